@@ -106,7 +106,9 @@ var house = []struct{ pkg, imports string }{
 	{"launcher/check", "gat overlay/wire pilot/scratch launcher launcher/host launcher/runs launcher/sites launcher/words"},
 	{"launcher", "gat overlay/... staging/... pilot/... launcher/bundle launcher/command launcher/host launcher/machine launcher/packages launcher/project launcher/provision launcher/results launcher/runs launcher/sites launcher/start launcher/tasks launcher/words"},
 
-	{"cmd/zorilla", "gat backends/all backends/batch backends/program launcher/... pilot/... staging/... overlay/..."},
+	{"cmd/zorilla/terminal/terminaltest", ""},
+	{"cmd/zorilla/terminal", "launcher/runs launcher/tasks launcher/words staging/spool"},
+	{"cmd/zorilla", "cmd/zorilla/terminal gat backends/all backends/batch backends/program launcher/... pilot/... staging/... overlay/..."},
 	{"cmd/zorilla-pilot", "pilot"},
 	{"cmd/zorilla-sim", "overlay/sim overlay/vivaldi/trial overlay/gossip/gossipsim pilot/sim"},
 	{"examples/...", "pilot/jel"},

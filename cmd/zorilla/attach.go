@@ -9,6 +9,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 )
 
@@ -54,8 +55,8 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 	if err != nil {
 		return err
 	}
-	screen := newScreen(stdout, stderr, !c.Bool("quiet"))
-	asker := newAsker(screen)
+	screen := terminal.NewScreen(stdout, stderr, !c.Bool("quiet"))
+	asker := terminal.NewAsker(screen)
 	ctx, stop := interruptible(c.Context, screen, asker, fmt.Sprintf("run %s goes on", info.Begun.Run))
 	defer stop()
 	st, err := control.Status(ctx)
@@ -68,7 +69,7 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	printer := newPrinter(screen, printerOptions{
+	printer := terminal.NewPrinter(screen, terminal.PrinterOptions{
 		Workers: st.Workers,
 		JSON:    c.Bool("json"),
 		Prefix:  c.Bool("prefix"),
@@ -99,7 +100,7 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 		}
 		printer.Event(e)
 	}, func(pieces int64) {
-		screen.Say("%d pieces of output were not shown: too slow; they are in %s", pieces, shortPath(info.Begun.Out))
+		screen.Say("%d pieces of output were not shown: too slow; they are in %s", pieces, terminal.ShortPath(info.Begun.Out))
 	})
 	interrupted := ctx.Err() != nil
 	cancel()

@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal/terminaltest"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 )
 
@@ -69,7 +70,7 @@ func TestAttachAsks(t *testing.T) {
 		t.Errorf("ps says %q, %v", out, err)
 	}
 
-	user, name := openPTY(t)
+	user, name := terminaltest.OpenPTY(t)
 	terminal, err := os.OpenFile(name, os.O_RDWR|unix.O_NOCTTY, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -83,13 +84,13 @@ func TestAttachAsks(t *testing.T) {
 		t.Fatal(err)
 	}
 	shown := bufio.NewReader(user)
-	readUntil(t, shown, "site das: (me@das) Verification code: ")
-	waitEcho(t, user, false)
+	terminaltest.ReadUntil(t, shown, "site das: (me@das) Verification code: ")
+	terminaltest.WaitEcho(t, user, false)
 	user.WriteString("271828\n")
 	if code := <-got; code != "271828" {
 		t.Errorf("the launcher got %q", code)
 	}
-	waitEcho(t, user, true)
+	terminaltest.WaitEcho(t, user, true)
 	run.Journal.Write(runs.Event{Time: time.Now(), Run: "abcdefgh", Data: runs.RunEnded{Outcome: runs.OutcomeOK}})
 	run.Journal.Close()
 	if err := cmd.Wait(); err != nil {
@@ -98,7 +99,7 @@ func TestAttachAsks(t *testing.T) {
 	if !strings.Contains(stderr.String(), "logging in again to das") {
 		t.Errorf("attach said %q", &stderr)
 	}
-	for _, text := range []string{stdout.String(), stderr.String(), readUntil(t, shown, "\n")} {
+	for _, text := range []string{stdout.String(), stderr.String(), terminaltest.ReadUntil(t, shown, "\n")} {
 		if strings.Contains(text, "271828") {
 			t.Errorf("the code was shown: %q", text)
 		}
@@ -121,7 +122,7 @@ func TestAttachInterrupted(t *testing.T) {
 		refused <- err
 		return err
 	})
-	user, name := openPTY(t)
+	user, name := terminaltest.OpenPTY(t)
 	terminal, err := os.OpenFile(name, os.O_RDWR|unix.O_NOCTTY, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -134,8 +135,8 @@ func TestAttachInterrupted(t *testing.T) {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	readUntil(t, bufio.NewReader(user), "Verification code: ")
-	waitEcho(t, user, false)
+	terminaltest.ReadUntil(t, bufio.NewReader(user), "Verification code: ")
+	terminaltest.WaitEcho(t, user, false)
 	user.WriteString("\x03")
 	if err := <-refused; err == nil {
 		t.Error("the launcher got an answer")
@@ -144,7 +145,7 @@ func TestAttachInterrupted(t *testing.T) {
 	if exit, ok := errors.AsType[*exec.ExitError](err); !ok || exit.ExitCode() != runs.ExitInterrupted || !strings.Contains(stderr.String(), "goes on") {
 		t.Errorf("attach: %v, %q; want it interrupted, and the run to go on", err, &stderr)
 	}
-	waitEcho(t, user, true)
+	terminaltest.WaitEcho(t, user, true)
 }
 
 // TestAttachNoTerminal: without a terminal the launcher is told so at once.
@@ -211,7 +212,7 @@ func TestTerminalCloses(t *testing.T) {
 		t.Fatal(err)
 	}
 	terminal.Close()
-	readUntil(t, bufio.NewReader(user), "started")
+	terminaltest.ReadUntil(t, bufio.NewReader(user), "started")
 	user.Close()
 	if err := os.WriteFile(filepath.Join(dir, "closed"), nil, 0o600); err != nil {
 		t.Fatal(err)

@@ -10,6 +10,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/words"
 )
 
 func cancelCommand(stderr *os.File) *cli.Command {
@@ -85,7 +86,7 @@ func tellEnded(stderr *os.File, info runs.RunInfo, own bool) error {
 		fmt.Fprintf(stderr, "zorilla: the launcher of run %s is dead\n", name)
 	}
 	if n := len(info.Leftovers); n > 0 {
-		fmt.Fprintf(stderr, "zorilla: it may have left %d %s behind; remove with: zorilla gc %s\n", n, plural(n, "thing"), name)
+		fmt.Fprintf(stderr, "zorilla: it may have left %d %s behind; remove with: zorilla gc %s\n", n, words.Plural(n, "thing"), name)
 	}
 	return statusOf(status)
 }

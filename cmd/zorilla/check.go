@@ -15,6 +15,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/check"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
@@ -82,8 +83,8 @@ func checkSites(c *cli.Context, stdout, stderr *os.File) error {
 		return &usageError{err, ""}
 	}
 	o := check.Options{Backends: backends}
-	screen := newScreen(stdout, stderr, false)
-	asker := newAsker(screen)
+	screen := terminal.NewScreen(stdout, stderr, false)
+	asker := terminal.NewAsker(screen)
 	o.Ask = asker.Ask
 	defer asker.Close()
 	if !c.Bool("deep") && (c.IsSet("wait") || c.IsSet("pilot")) {
@@ -104,7 +105,7 @@ func checkSites(c *cli.Context, stdout, stderr *os.File) error {
 	}
 	var found []check.SiteCheck // in the order in which they answered
 	if !c.Bool("json") {
-		t := newCheckTable(plainFile{stdout}, chosen)
+		t := newCheckTable(terminal.PlainFile{File: stdout}, chosen)
 		o.Found = func(s check.SiteCheck) {
 			if ctx.Err() == nil {
 				found = append(found, s)
@@ -114,7 +115,7 @@ func checkSites(c *cli.Context, stdout, stderr *os.File) error {
 	}
 	checks := check.Sites(ctx, chosen, o)
 	for _, s := range found {
-		printCheck(plainFile{stdout}, s)
+		printCheck(terminal.PlainFile{File: stdout}, s)
 	}
 	if ctx.Err() != nil {
 		for _, s := range chosen {
@@ -150,12 +151,12 @@ const defaultProbeWait = 5 * time.Minute
 
 // A checkTable has a row for each site, written as soon as that has answered.
 type checkTable struct {
-	*table
+	*terminal.Table
 	least []int // widths that its columns most likely need
 }
 
 func newCheckTable(out io.Writer, sites []*sites.Site) checkTable {
-	t := checkTable{newTable(out, "SITE", "USABLE", "LOGIN", "PLATFORM", "CORES", "MEMORY", "SCRATCH", "FORWARDS", "HOSTS", "CLOCK", "OUTBOUND", "BY", "JAVA"), nil}
+	t := checkTable{terminal.NewTable(out, "SITE", "USABLE", "LOGIN", "PLATFORM", "CORES", "MEMORY", "SCRATCH", "FORWARDS", "HOSTS", "CLOCK", "OUTBOUND", "BY", "JAVA"), nil}
 	if len(sites) > 1 {
 		t.least = []int{0, 0, 0, len("linux/amd64"), 0, len("000 GB"), len("/tmp, 000 GB free, ext4"), 0, 0, 0, 0, len("key ~/.ssh/id_ed25519")}
 		for _, s := range sites {
@@ -167,9 +168,9 @@ func newCheckTable(out io.Writer, sites []*sites.Site) checkTable {
 }
 
 func (t checkTable) add(s check.SiteCheck) {
-	t.row(s.Site, yesNo(s.Usable), loginCell(s), dash(s.Platform), orDash(s.Cores), size(s.Memory), scratchCell(s),
+	t.Row(s.Site, yesNo(s.Usable), loginCell(s), dash(s.Platform), orDash(s.Cores), size(s.Memory), scratchCell(s),
 		dash(s.Forwarding), hostsCell(s), clockCell(s), dash(s.Outbound), dash(s.By), javaCell(s))
-	t.flush(t.least...)
+	t.Flush(t.least...)
 }
 
 // printCheck writes what there is to say about one site.
@@ -199,7 +200,7 @@ func printCheck(out io.Writer, s check.SiteCheck) {
 		printQueues(out, s.Queue.Queues)
 	}
 	if n := len(s.Behind); n > 0 {
-		fmt.Fprintf(out, "  %d of %d %s can be used\n", usable(s.Behind), n, plural(n, "host"))
+		fmt.Fprintf(out, "  %d of %d %s can be used\n", usable(s.Behind), n, words.Plural(n, "host"))
 	}
 	for _, text := range s.Notes {
 		say(out, text)
@@ -214,8 +215,8 @@ func printCheck(out io.Writer, s check.SiteCheck) {
 
 // printProbe writes what a worker saw where it ran.
 func printProbe(out io.Writer, p *check.ProbeCheck) {
-	fmt.Fprintf(out, "  a worker ran on %s after %s: %d %s offered, %d %s to use, %s of scratch in %s, java %s", p.Host, seconds(p.Waited),
-		p.Slots, plural(p.Slots, "slot"), p.Cores, plural(p.Cores, "core"), size(p.Free), p.Scratch, javaVersions(p.Java))
+	fmt.Fprintf(out, "  a worker ran on %s after %s: %d %s offered, %d %s to use, %s of scratch in %s, java %s", p.Host, terminal.Seconds(p.Waited),
+		p.Slots, words.Plural(p.Slots, "slot"), p.Cores, words.Plural(p.Cores, "core"), size(p.Free), p.Scratch, javaVersions(p.Java))
 	switch {
 	case p.Link != "" && p.Hub:
 		fmt.Fprintf(out, "; its pilot had a %s link to the hub", p.Link)
@@ -320,7 +321,7 @@ func clockCell(s check.SiteCheck) string {
 // say writes a sentence about a site, in lines that fit the terminal if there is one.
 func say(out io.Writer, text string) {
 	text = strings.ReplaceAll(text, "\n", "\n    ")
-	width := widthOf(out)
+	width := terminal.WidthOf(out)
 	if width == 0 {
 		fmt.Fprintf(out, "  %s\n", text)
 		return

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/command"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -61,7 +62,7 @@ func checkMPI(c *command.Command, workers int, before []string) error {
 		}
 		line = append(line, before[i])
 	}
-	return fmt.Errorf("%s; for %s processes on one host write: %s", why, n, shellWords(append(append(line, "--cores", n), argv...)))
+	return fmt.Errorf("%s; for %s processes on one host write: %s", why, n, terminal.ShellWords(append(append(line, "--cores", n), argv...)))
 }
 
 // withProcesses are the arguments of mpirun with the number of processes, where they have none.

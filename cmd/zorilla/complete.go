@@ -11,6 +11,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/zorilla-grid/zorilla/backends/all"
+	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/pilot/job"
 )
@@ -221,7 +222,7 @@ func argumentsOf(c *cli.Command, number int) (found candidates) {
 			return found
 		}
 		for _, r := range runs {
-			found.add(stateOf(r)+": "+cutTo(shellWords(r.Begun.Command), 60), r.Begun.Run)
+			found.add(stateOf(r)+": "+terminal.CutTo(terminal.ShellWords(r.Begun.Command), 60), r.Begun.Run)
 		}
 	case "completion":
 		if number == 0 {

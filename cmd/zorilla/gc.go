@@ -9,6 +9,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/zorilla-grid/zorilla/backends/all"
+	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/cleanup"
 	"github.com/zorilla-grid/zorilla/launcher/packages"
@@ -41,7 +42,7 @@ Exit status: 0 when nothing is left, 3 when something could not be reached.`,
 }
 
 func gc(c *cli.Context, stderr *os.File) error {
-	screen := newScreen(stderr, stderr, false)
+	screen := terminal.NewScreen(stderr, stderr, false)
 	opts := cleanup.Options{Backends: all.Registry()}
 	path, err := sites.Find(c.String("sites"))
 	if err == nil && path != "" {
@@ -69,7 +70,7 @@ func gc(c *cli.Context, stderr *os.File) error {
 			opts.Runs = append(opts.Runs, info.Begun.Run)
 		}
 	}
-	asker := newAsker(screen)
+	asker := terminal.NewAsker(screen)
 	opts.Ask = asker.Ask
 	ctx, stop := interruptible(c.Context, screen, asker, `left at once; "zorilla gc" goes on with the rest`)
 	defer stop()
@@ -77,7 +78,7 @@ func gc(c *cli.Context, stderr *os.File) error {
 	asker.Close()
 	left, last := 0, ""
 	for _, r := range report.Runs {
-		screen.Say("run %s: removed %d %s, %d left", r.Run, len(r.Removed), plural(len(r.Removed), "thing"), len(r.Left))
+		screen.Say("run %s: removed %d %s, %d left", r.Run, len(r.Removed), words.Plural(len(r.Removed), "thing"), len(r.Left))
 		for _, l := range r.Left {
 			left++
 			screen.Say("  %s", leftText(l, last))
@@ -100,7 +101,7 @@ func gc(c *cli.Context, stderr *os.File) error {
 		}
 	}
 	if dir, size := packages.Kept(""); size > 0 {
-		screen.Say("packages of earlier runs are in %s: %s, at most %s; zorilla gc --packages removes them", shortPath(dir), words.FormatSize(size), words.FormatSize(packages.MaxCache+packages.MaxInstalled))
+		screen.Say("packages of earlier runs are in %s: %s, at most %s; zorilla gc --packages removes them", terminal.ShortPath(dir), words.FormatSize(size), words.FormatSize(packages.MaxCache+packages.MaxInstalled))
 	}
 	switch {
 	case errors.Is(err, runs.ErrRunning):
@@ -127,5 +128,5 @@ func leftText(l runs.Leftover, last string) string {
 	if l.Reason != "" && l.Reason == last {
 		return text + ", for the same reason"
 	}
-	return text + because(strings.TrimPrefix(l.Reason, "site "+l.Site+": "))
+	return text + terminal.Because(strings.TrimPrefix(l.Reason, "site "+l.Site+": "))
 }

@@ -7,6 +7,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/urfave/cli/v2"
+
+	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 )
 
 const (
@@ -18,7 +20,7 @@ const (
 func setHelp(c *cli.Command, above string, stdout *os.File) {
 	name := above + " " + c.Name
 	width := helpWidth
-	if w := widthOf(stdout); w > 0 {
+	if w := terminal.WidthOf(stdout); w > 0 {
 		width = max(min(w, helpWidth), 20)
 	}
 	// The library takes a template; this one is a constant.

@@ -12,7 +12,10 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
+	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/tasks"
 	"github.com/zorilla-grid/zorilla/staging/spool"
 )
 
@@ -46,19 +49,19 @@ Exit status: 0; 2 when there is no such run, or no such worker.`,
 				return err
 			}
 			if isSweep(info) {
-				return taskLogs(c, info, newScreen(stdout, stderr, false))
+				return taskLogs(c, info, terminal.NewScreen(stdout, stderr, false))
 			}
 			ranks, err := ranksOf(info, c.Args().Get(1))
 			if err != nil {
 				return err
 			}
-			s := newScreen(stdout, stderr, false)
+			s := terminal.NewScreen(stdout, stderr, false)
 			for _, rank := range ranks {
 				for _, out := range []struct {
 					name string
 					w    io.Writer
 					tty  bool
-				}{{"stdout", s.Stdout(), s.outTTY}, {"stderr", s.Stderr(), s.errTTY}} {
+				}{{"stdout", s.Stdout(), s.OutTTY}, {"stderr", s.Stderr(), s.ErrTTY}} {
 					w := out.w // of one worker: byte for byte, as run does
 					if c.Bool("prefix") || len(ranks) > 1 {
 						opts := spool.LinesOptions{Terminate: true}
@@ -119,6 +122,54 @@ func show(path string, w io.Writer) error {
 	}
 	if l, ok := w.(*spool.Lines); ok {
 		return l.Close()
+	}
+	return nil
+}
+
+// taskLogs shows what the tasks of a sweep have printed.
+func taskLogs(c *cli.Context, info runs.RunInfo, s *terminal.Screen) error {
+	r, err := results.Read(info.Begun.Out)
+	if err != nil {
+		return fmt.Errorf("the output of run %s is not there any more: %w", info.Begun.Run, err)
+	}
+	defer r.Close()
+	indices := make([]int, 0, len(r.Numbers))
+	if arg := c.Args().Get(1); arg != "" {
+		number, err := strconv.Atoi(arg)
+		index := slices.Index(r.Numbers, number)
+		if err != nil || index < 0 {
+			return usage("", "run %s has no task %s; they are in %s", info.Begun.Run, arg, terminal.ShortPath(filepath.Join(info.Begun.Out, tasks.TableName)))
+		}
+		if !r.Left(index) {
+			return usage("", "task %d has not run yet", number)
+		}
+		indices = append(indices, index)
+	} else {
+		for i := range r.Numbers {
+			indices = append(indices, i)
+		}
+	}
+	for _, i := range indices {
+		stdout, stderr := s.Stdout(), s.Stderr()
+		var lines []*spool.Lines
+		if len(indices) > 1 || c.Bool("prefix") {
+			for w, tty := range map[*io.Writer]bool{&stdout: s.OutTTY, &stderr: s.ErrTTY} {
+				o := spool.LinesOptions{Terminate: true}
+				if tty || c.Bool("prefix") {
+					o.Prefix = fmt.Sprintf("[%d] ", r.Numbers[i])
+				}
+				l := spool.NewLines(*w, o)
+				lines = append(lines, l)
+				*w = l
+			}
+		}
+		err := r.Output(i, stdout, stderr)
+		for _, l := range lines {
+			err = errors.Join(err, l.Close())
+		}
+		if err != nil {
+			return err
+		}
 	}
 	return nil
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/zorilla-grid/zorilla/backends/all"
+	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/launcher/bundle"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/pilot"
@@ -48,7 +49,7 @@ func tell(err error, stderr io.Writer) int {
 	if s, ok := errors.AsType[exitStatus](err); ok {
 		return int(s)
 	}
-	fmt.Fprintf(stderr, "zorilla: %s\n", plain(err.Error()))
+	fmt.Fprintf(stderr, "zorilla: %s\n", terminal.Plain(err.Error()))
 	if u, ok := errors.AsType[*usageError](err); ok {
 		if u.help != "" {
 			fmt.Fprintf(stderr, "Try: %s --help\n", u.help)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -280,5 +281,14 @@ func TestExamples(t *testing.T) {
 			}
 			testscript.Run(t, p)
 		})
+	}
+}
+
+// An error moves no cursor, and no line of it looks like one of ours.
+func TestTellPlain(t *testing.T) {
+	var b bytes.Buffer
+	tell(errors.New("no \x1b[31m\nzorilla: file"), &b)
+	if got, want := b.String(), "zorilla: no ?[31m\n  zorilla: file\n"; got != want {
+		t.Errorf("told %q, want %q", got, want)
 	}
 }

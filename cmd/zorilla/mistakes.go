@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/urfave/cli/v2"
+
+	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/launcher/words"
 )
 
@@ -55,13 +57,13 @@ func unknownCommand(word string, commands []*cli.Command) string {
 		}
 	}
 	if info, err := os.Stat(word); err == nil && info.Mode().IsRegular() {
-		return "; to run it write zorilla run " + shellWords([]string{word})
+		return "; to run it write zorilla run " + terminal.ShellWords([]string{word})
 	}
 	if n := words.Nearest(word, known); n != "" {
 		return "; did you mean " + n + "?"
 	}
 	if _, err := exec.LookPath(word); err == nil {
-		return "; to run it write zorilla run " + shellWords([]string{word})
+		return "; to run it write zorilla run " + terminal.ShellWords([]string{word})
 	}
 	return ""
 }

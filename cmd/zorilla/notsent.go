@@ -7,21 +7,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/launcher"
 )
-
-// complaintSize is how much of what workers wrote last to standard error is looked at.
-const complaintSize = 4 << 10
-
-// complaints keeps the end of what workers write to standard error.
-type complaints []byte
-
-func (c *complaints) add(p []byte) {
-	*c = append(*c, p[max(0, len(p)-complaintSize):]...)
-	if n := len(*c) - complaintSize; n > 0 {
-		*c = append((*c)[:0], (*c)[n:]...)
-	}
-}
 
 // notSent returns the flags that bring the files which are here, which a failed program had
 // named, and which it was not given. Python names a module without its ending.
@@ -43,7 +31,7 @@ func notSent(j launcher.Job, text []byte) (flags []string) {
 			} else if !j.Project.Stayed(name) {
 				continue
 			}
-			if flag := "--input " + shellWords([]string{name}); !slices.Contains(flags, flag) && len(flags) < 5 {
+			if flag := "--input " + terminal.ShellWords([]string{name}); !slices.Contains(flags, flag) && len(flags) < 5 {
 				flags = append(flags, flag)
 			}
 		}

@@ -3,7 +3,6 @@ package main
 import (
 	"os"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/launcher"
@@ -34,14 +33,5 @@ func TestNotSent(t *testing.T) {
 		if got := notSent(launcher.Job{App: "./app", Inputs: tt.inputs}, []byte(tt.text)); !slices.Equal(got, tt.want) {
 			t.Errorf("notSent(%q) = %q, want %q", tt.text, got, tt.want)
 		}
-	}
-}
-
-func TestComplaints(t *testing.T) {
-	var c complaints
-	c.add([]byte(strings.Repeat("x", 3*complaintSize) + "abc"))
-	c.add([]byte("def"))
-	if got := string(c); len(got) != complaintSize || !strings.HasSuffix(got, "xabcdef") {
-		t.Errorf("%d bytes, which end with %q", len(got), got[max(0, len(got)-10):])
 	}
 }

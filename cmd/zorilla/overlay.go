@@ -15,6 +15,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 )
 
@@ -48,7 +49,7 @@ func psOverlay(c *cli.Context, stdout *os.File) error {
 			runs.Overlay
 		}{1, name, o})
 	}
-	return writeOverlay(plainFile{stdout}, o)
+	return writeOverlay(terminal.PlainFile{File: stdout}, o)
 }
 
 // liveRun returns the run that is named, or the only one that goes on.

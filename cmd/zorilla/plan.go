@@ -9,6 +9,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/words"
 )
@@ -61,8 +62,8 @@ func plan(c *cli.Context, stdout *os.File) error {
 		}
 		fmt.Fprintf(stdout, "%s\n", line)
 	} else {
-		printPlan(plainFile{stdout}, p, c.Bool("scripts"))
-		printScripts(plainFile{stdout}, p.Scripts, c.Bool("scripts"))
+		printPlan(terminal.PlainFile{File: stdout}, p, c.Bool("scripts"))
+		printScripts(terminal.PlainFile{File: stdout}, p.Scripts, c.Bool("scripts"))
 	}
 	if err := p.Capacity.Err(); err != nil {
 		return err
@@ -78,9 +79,9 @@ const leastRoom = 1_000_000
 func printPlan(out io.Writer, p *launcher.Plan, scripts bool) {
 	fmt.Fprintf(out, "%s: %s, ", p.App, p.Kind)
 	if p.Tasks > 0 {
-		fmt.Fprintf(out, "%d %s, the first: %s; at most %d at once", p.Tasks, plural(p.Tasks, "task"), p.First, p.Workers)
+		fmt.Fprintf(out, "%d %s, the first: %s; at most %d at once", p.Tasks, words.Plural(p.Tasks, "task"), p.First, p.Workers)
 	} else {
-		fmt.Fprintf(out, "%d %s", p.Workers, plural(p.Workers, "worker"))
+		fmt.Fprintf(out, "%d %s", p.Workers, words.Plural(p.Workers, "worker"))
 	}
 	if p.Tasks == 0 && p.Min < p.Workers {
 		fmt.Fprintf(out, ", from %d on", p.Min)
@@ -115,7 +116,7 @@ func printPlan(out io.Writer, p *launcher.Plan, scripts bool) {
 				what string
 				argv []string
 			}{{"submit", q.Submit}, {"status", q.Status}, {"cancel", q.Cancel}} {
-				fmt.Fprintf(out, "  %s: %s\n", c.what, strings.ReplaceAll(strings.TrimSpace(shellWords(c.argv)), "\n", "\n    "))
+				fmt.Fprintf(out, "  %s: %s\n", c.what, strings.ReplaceAll(strings.TrimSpace(terminal.ShellWords(c.argv)), "\n", "\n    "))
 			}
 			if !scripts {
 				fmt.Fprintf(out, "  script: %d lines of sh; --scripts shows it\n", strings.Count(q.Script, "\n")+1)

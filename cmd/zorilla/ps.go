@@ -8,6 +8,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 )
 
@@ -54,7 +55,7 @@ Exit status: 0; 2 when there is no such run; 3 when its launcher does not answer
 			if err != nil {
 				return err
 			}
-			t := newTable(stdout, "RUN", "STATE", "AGE", "DONE", "RUNNING", "LEFT", "COMMAND")
+			t := terminal.NewTable(stdout, "RUN", "STATE", "AGE", "DONE", "RUNNING", "LEFT", "COMMAND")
 			var notes []string
 			for _, r := range runs {
 				st := r.Status
@@ -65,9 +66,9 @@ Exit status: 0; 2 when there is no such run; 3 when its launcher does not answer
 						st = now
 					}
 					for _, site := range st.Sites {
-						text := waiting(site.SiteChanged)
+						text := terminal.Waiting(site.SiteChanged)
 						if site.State == "detached" {
-							text = fmt.Sprintf("site %s: detached%s", site.Site, because(firstLine(site.Error)))
+							text = fmt.Sprintf("site %s: detached%s", site.Site, terminal.Because(terminal.FirstLine(site.Error)))
 						}
 						if text != "" {
 							notes = append(notes, r.Begun.Run+": "+text)
@@ -75,20 +76,20 @@ Exit status: 0; 2 when there is no such run; 3 when its launcher does not answer
 					}
 				}
 				if r.Err != nil {
-					fmt.Fprintf(stderr, "zorilla: run %s: %s\n", r.Begun.Run, plain(r.Err.Error()))
+					fmt.Fprintf(stderr, "zorilla: run %s: %s\n", r.Begun.Run, terminal.Plain(r.Err.Error()))
 				}
 				done := fmt.Sprintf("%d/%d", st.Done, st.Workers)
 				if st.Sweep != nil {
 					done = fmt.Sprintf("%d/%d", st.Sweep.Done, st.Sweep.Tasks)
 				}
-				t.row(r.Begun.Run, stateOf(r), since(r.Begun.Time, time.Now()), done,
-					fmt.Sprint(runningOf(r, st)), fmt.Sprint(left), cutTo(shellWords(r.Begun.Command), 60))
+				t.Row(r.Begun.Run, stateOf(r), terminal.Since(r.Begun.Time, time.Now()), done,
+					fmt.Sprint(runningOf(r, st)), fmt.Sprint(left), terminal.CutTo(terminal.ShellWords(r.Begun.Command), 60))
 			}
-			if err := t.flush(); err != nil {
+			if err := t.Flush(); err != nil {
 				return err
 			}
 			for _, text := range notes {
-				fmt.Fprintln(stdout, plain(text))
+				fmt.Fprintln(stdout, terminal.Plain(text))
 			}
 			return nil
 		},

@@ -9,8 +9,10 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/words"
 	"github.com/zorilla-grid/zorilla/pilot/job"
 )
 
@@ -162,16 +164,16 @@ func run(c *cli.Context, stdout, stderr *os.File) error {
 	if err != nil {
 		if c.Bool("json") {
 			// Scripts get the reason where they look for it.
-			printEvent(stdout, runs.Event{Time: time.Now(), Data: runs.RunEnded{
+			terminal.PrintEvent(stdout, runs.Event{Time: time.Now(), Data: runs.RunEnded{
 				Outcome: runs.OutcomeUsage, Exit: runs.ExitUsage, Error: err.Error()}})
 		}
 		return err
 	}
-	screen := newScreen(stdout, stderr, !c.Bool("quiet"))
-	asker := newAsker(screen)
+	screen := terminal.NewScreen(stdout, stderr, !c.Bool("quiet"))
+	asker := terminal.NewAsker(screen)
 	stop := interrupts(screen, asker)
 	defer stop.Close()
-	printer := newPrinter(screen, printerOptions{
+	printer := terminal.NewPrinter(screen, terminal.PrinterOptions{
 		Workers: job.Workers,
 		JSON:    c.Bool("json"),
 		Prefix:  c.Bool("prefix"),
@@ -181,7 +183,7 @@ func run(c *cli.Context, stdout, stderr *os.File) error {
 	})
 	opts.Ask = asker.Ask
 	opts.Notes = printer.Notes
-	opts.Unseen = printer.tasks.unseen() && !c.Bool("json")
+	opts.Unseen = printer.HidesTasks()
 	ignored := false
 	tellIgnored := func() {
 		if !ignored && stdinIgnored(job) {
@@ -201,13 +203,13 @@ func run(c *cli.Context, stdout, stderr *os.File) error {
 	result := launcher.Run(context.Background(), job, opts, stop.Stopper())
 
 	asker.Close()
-	if c.Bool("json") && !printer.ended {
+	if c.Bool("json") && !printer.Ended() {
 		// It was refused before it began.
 		end := runs.RunEnded{Outcome: result.Outcome, Exit: result.Exit}
 		if result.Err != nil {
 			end.Error = result.Err.Error()
 		}
-		printEvent(stdout, runs.Event{Time: time.Now(), Run: result.Run, Data: end})
+		terminal.PrintEvent(stdout, runs.Event{Time: time.Now(), Run: result.Run, Data: end})
 	}
 	tellIgnored() // who writes may have been slow
 	unwritten := printer.Close()
@@ -216,15 +218,15 @@ func run(c *cli.Context, stdout, stderr *os.File) error {
 		printer.Failed(result.Err)
 	}
 	if result.Outcome == runs.OutcomeApp {
-		if flags := notSent(job, printer.complaints); len(flags) > 0 {
+		if flags := notSent(job, printer.Complaints()); len(flags) > 0 {
 			screen.Say("the program named what stayed here; to take it along write: %s", strings.Join(flags, " "))
 		}
 	}
 	if n := len(result.Report.Leftovers); n > 0 {
-		screen.Say("%d %s may be left behind; remove with: zorilla gc %s", n, plural(n, "thing"), result.Run)
+		screen.Say("%d %s may be left behind; remove with: zorilla gc %s", n, words.Plural(n, "thing"), result.Run)
 	}
 	if unwritten != nil && result.Exit == 0 {
-		screen.Say("standard output is not complete: %v; see %s", unwritten, shortPath(result.Out))
+		screen.Say("standard output is not complete: %v; see %s", unwritten, terminal.ShortPath(result.Out))
 		return statusOf(runs.ExitSites)
 	}
 	return statusOf(result.Exit)

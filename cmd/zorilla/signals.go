@@ -2,17 +2,16 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"os/signal"
-	"runtime"
 	"sync"
 	"syscall"
 	"time"
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 )
@@ -41,7 +40,7 @@ func listen(c chan os.Signal) {
 
 // interruptible returns a context that ends when the user ends the command, and what gives
 // the signals their usual meaning back. A command that is left at once says left.
-func interruptible(ctx context.Context, s *screen, a *asker, left string) (context.Context, func()) {
+func interruptible(ctx context.Context, s *terminal.Screen, a *terminal.Asker, left string) (context.Context, func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	signals := make(chan os.Signal, 4)
 	listen(signals)
@@ -83,7 +82,7 @@ func quits(c *cli.Command) *cli.Command {
 }
 
 // leave ends the program at once, after a last line. The terminal is left as it was.
-func leave(s *screen, a *asker, text string) {
+func leave(s *terminal.Screen, a *terminal.Asker, text string) {
 	said := make(chan struct{})
 	go func() {
 		defer close(said)
@@ -98,18 +97,12 @@ func leave(s *screen, a *asker, text string) {
 	os.Exit(runs.ExitInterrupted)
 }
 
-// brokenPipe reports whether a write failed because nobody reads any more.
-func brokenPipe(err error) bool {
-	const errorBrokenPipe, errorNoData = syscall.Errno(109), syscall.Errno(232)
-	return errors.Is(err, syscall.EPIPE) || runtime.GOOS == "windows" && (errors.Is(err, errorBrokenPipe) || errors.Is(err, errorNoData))
-}
-
 // stopper turns signals into an early end of the run: the first one stops it
 // gracefully, the second one at once, the third one ends this program.
 type stopper struct {
 	graceful, now chan struct{}
-	screen        *screen
-	asker         *asker
+	screen        *terminal.Screen
+	asker         *terminal.Asker
 	signals       chan os.Signal
 	words         chan func() // what is said, by a goroutine of its own: the terminal may have been stopped
 	done          chan struct{}
@@ -125,7 +118,7 @@ type stopper struct {
 
 // interrupts begins to listen for signals. The first one also withdraws what
 // is being asked.
-func interrupts(s *screen, a *asker) *stopper {
+func interrupts(s *terminal.Screen, a *terminal.Asker) *stopper {
 	st := &stopper{
 		graceful: make(chan struct{}),
 		now:      make(chan struct{}),
@@ -134,7 +127,7 @@ func interrupts(s *screen, a *asker) *stopper {
 		signals:  make(chan os.Signal, 4),
 		words:    make(chan func(), 8),
 		done:     make(chan struct{}),
-		terminal: haveTerminal(),
+		terminal: terminal.HaveTerminal(),
 	}
 	listen(st.signals)
 	st.wg.Go(func() {
@@ -239,7 +232,7 @@ func (st *stopper) hangUp() {
 func (st *stopper) Gone() {
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	if st.count > 0 || st.closed || st.terminal && !haveTerminal() {
+	if st.count > 0 || st.closed || st.terminal && !terminal.HaveTerminal() {
 		return
 	}
 	st.count++

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/term"
 
+	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/launcher"
 )
 
@@ -46,5 +47,5 @@ func stdinIgnored(j launcher.Job) bool {
 		return false
 	}
 	info, err := os.Stdin.Stat()
-	return err == nil && info.Mode()&(fs.ModeNamedPipe|fs.ModeSocket) != 0 && unread(os.Stdin)
+	return err == nil && info.Mode()&(fs.ModeNamedPipe|fs.ModeSocket) != 0 && terminal.Unread(os.Stdin)
 }

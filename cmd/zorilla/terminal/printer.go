@@ -1,19 +1,23 @@
-package main
+package terminal
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
+	"runtime"
+	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/words"
 )
 
-// printerOptions say what a printer shows and how.
-type printerOptions struct {
+// PrinterOptions say what a printer shows and how.
+type PrinterOptions struct {
 	Workers int
 	JSON    bool
 	Prefix  bool
@@ -25,8 +29,8 @@ type printerOptions struct {
 // printer shows the events of a run: the workers' output, and what happens,
 // as a live view or as plain lines.
 type printer struct {
-	screen *screen
-	o      printerOptions
+	screen *Screen
+	o      PrinterOptions
 	output *output
 	tasks  *taskOutput
 	sweep  sweepPrinter
@@ -41,7 +45,7 @@ type printer struct {
 	unwritten error // why standard output cannot be written; nil while it can
 }
 
-func newPrinter(s *screen, o printerOptions) *printer {
+func NewPrinter(s *Screen, o PrinterOptions) *printer {
 	p := &printer{screen: s, o: o, said: make(map[string]string)}
 	p.output = newOutput(s, o.Workers, o.Prefix, p.check)
 	p.tasks = &taskOutput{screen: s, prefix: o.Prefix, failed: p.check}
@@ -54,8 +58,8 @@ func newPrinter(s *screen, o printerOptions) *printer {
 	return p
 }
 
-// printEvent writes the JSON form of an event.
-func printEvent(w io.Writer, e runs.Event) error {
+// PrintEvent writes the JSON form of an event.
+func PrintEvent(w io.Writer, e runs.Event) error {
 	line, err := runs.EncodeEvent(e)
 	if err == nil {
 		_, err = w.Write(line)
@@ -66,7 +70,7 @@ func printEvent(w io.Writer, e runs.Event) error {
 // Event shows one event.
 func (p *printer) Event(e runs.Event) {
 	if p.o.JSON {
-		p.check(printEvent(p.screen.Stdout(), e))
+		p.check(PrintEvent(p.screen.Stdout(), e))
 	}
 	if o, ok := e.Data.(runs.OutputWritten); ok {
 		if o.Stream == "stderr" {
@@ -154,7 +158,7 @@ func (p *printer) check(err error) {
 	switch {
 	case brokenPipe(err):
 		p.o.Gone()
-	case p.screen.outTTY:
+	case p.screen.OutTTY:
 		// The terminal was closed, which ends no run.
 	default:
 		p.screen.Say("standard output cannot be written: %v; the run goes on, and its output directory gets everything", err)
@@ -169,7 +173,7 @@ func (p *printer) Close() error {
 	for _, text := range p.Notes() {
 		p.screen.Say("%s", text)
 	}
-	if p.screen.outTTY || brokenPipe(p.unwritten) {
+	if p.screen.OutTTY || brokenPipe(p.unwritten) {
 		return nil
 	}
 	return p.unwritten
@@ -178,7 +182,7 @@ func (p *printer) Close() error {
 // Notes says what is to be known about our own standard output.
 func (p *printer) Notes() []string {
 	if n := p.output.Mixed(); n > 0 {
-		return []string{fmt.Sprintf("standard output has more than one attempt of %d %s; worker-RANK/stdout has the last one alone", n, plural(n, "worker"))}
+		return []string{fmt.Sprintf("standard output has more than one attempt of %d %s; worker-RANK/stdout has the last one alone", n, words.Plural(n, "worker"))}
 	}
 	return nil
 }
@@ -201,7 +205,7 @@ func (p *printer) tell(e runs.Event) string {
 		case d.Takes != "":
 			return fmt.Sprintf("run %s: %s", e.Run, d.Takes)
 		}
-		return fmt.Sprintf("run %s: %s, %d %s", e.Run, d.App, d.Workers, plural(d.Workers, "worker"))
+		return fmt.Sprintf("run %s: %s, %d %s", e.Run, d.App, d.Workers, words.Plural(d.Workers, "worker"))
 	case runs.Noted:
 		switch {
 		case p.o.Quiet:
@@ -222,7 +226,7 @@ func (p *printer) tell(e runs.Event) string {
 		return p.tellSite(d, live)
 	case runs.PilotChanged:
 		if p.o.Verbose {
-			return fmt.Sprintf("%s %s on %s: %s%s", d.Role, d.Name, d.Site, d.State, because(d.Reason))
+			return fmt.Sprintf("%s %s on %s: %s%s", d.Role, d.Name, d.Site, d.State, Because(d.Reason))
 		}
 	case runs.WorkerChanged:
 		return p.tellWorker(d)
@@ -256,20 +260,20 @@ func (p *printer) tellSite(d runs.SiteChanged, live bool) string {
 	switch d.State {
 	case "failed", "unclean", "detached":
 		reason := strings.TrimPrefix(d.Error, "site "+d.Site+": ")
-		text = fmt.Sprintf("site %s: %s%s", d.Site, d.State, because(reason))
+		text = fmt.Sprintf("site %s: %s%s", d.Site, d.State, Because(reason))
 		if p.remember(reason) {
 			text = fmt.Sprintf("site %s: %s, for the same reason", d.Site, d.State)
 		}
 	case "up":
-		text = fmt.Sprintf("site %s: %d of %d %s up, %d %s", d.Site, d.Up, d.Wanted, plural(d.Wanted, "pilot"), d.Slots, plural(d.Slots, "slot"))
+		text = fmt.Sprintf("site %s: %d of %d %s up, %d %s", d.Site, d.Up, d.Wanted, words.Plural(d.Wanted, "pilot"), d.Slots, words.Plural(d.Slots, "slot"))
 		if d.Queued > 0 && d.Held > 0 {
-			text = waiting(d)
+			text = Waiting(d)
 		} else if live || p.o.Quiet || d.Up == 0 {
 			return ""
 		}
 	case "queued":
 		// Jobs that are held or refused are a problem, those that wait their turn are not.
-		text = waiting(d)
+		text = Waiting(d)
 		if (live || p.o.Quiet) && d.Held == 0 && d.Queued > 0 {
 			return ""
 		}
@@ -313,9 +317,9 @@ func (p *printer) tellWorker(d runs.WorkerChanged) string {
 		if p.remember(d.Reason) {
 			return fmt.Sprintf("worker %d%s: lost, for the same reason", d.Rank, where)
 		}
-		return fmt.Sprintf("worker %d%s: lost%s", d.Rank, where, because(d.Reason))
+		return fmt.Sprintf("worker %d%s: lost%s", d.Rank, where, Because(d.Reason))
 	case p.o.Verbose:
-		return fmt.Sprintf("worker %d%s: %s%s", d.Rank, where, d.State, because(d.Reason))
+		return fmt.Sprintf("worker %d%s: %s%s", d.Rank, where, d.State, Because(d.Reason))
 	}
 	return ""
 }
@@ -324,7 +328,7 @@ func (p *printer) tellEnd(d runs.RunEnded) string {
 	p.mu.Lock()
 	st := p.tally.Status()
 	p.mu.Unlock()
-	text := fmt.Sprintf("%d of %d %s done in %s", st.Done, st.Workers, plural(st.Workers, "worker"), seconds(d.Wall))
+	text := fmt.Sprintf("%d of %d %s done in %s", st.Done, st.Workers, words.Plural(st.Workers, "worker"), Seconds(d.Wall))
 	if d.Outcome != runs.OutcomeOK {
 		text += fmt.Sprintf(" (%s, exit %d)", d.Outcome, d.Exit)
 	}
@@ -336,21 +340,46 @@ func (p *printer) tellEnd(d runs.RunEnded) string {
 		text += fmt.Sprintf(", %.3g core hours of queues", hours)
 	}
 	if d.Out != "" {
-		text += "; results in " + shortPath(d.Out)
+		text += "; results in " + ShortPath(d.Out)
 	}
 	return text
 }
 
-func because(reason string) string {
+func Because(reason string) string {
 	if reason == "" {
 		return ""
 	}
 	return ": " + reason
 }
 
-func plural(n int, word string) string {
-	if n == 1 {
-		return word
-	}
-	return word + "s"
+// brokenPipe reports whether a write failed because nobody reads any more.
+func brokenPipe(err error) bool {
+	const errorBrokenPipe, errorNoData = syscall.Errno(109), syscall.Errno(232)
+	return errors.Is(err, syscall.EPIPE) || runtime.GOOS == "windows" && (errors.Is(err, errorBrokenPipe) || errors.Is(err, errorNoData))
 }
+
+// complaintSize is how much of what workers wrote last to standard error is looked at.
+const complaintSize = 4 << 10
+
+// complaints keeps the end of what workers write to standard error.
+type complaints []byte
+
+func (c *complaints) add(p []byte) {
+	*c = append(*c, p[max(0, len(p)-complaintSize):]...)
+	if n := len(*c) - complaintSize; n > 0 {
+		*c = append((*c)[:0], (*c)[n:]...)
+	}
+}
+
+// Complaints returns the end of what the workers wrote to standard error.
+func (p *printer) Complaints() []byte {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.Clone(p.complaints)
+}
+
+// Ended reports whether the end of the run was shown.
+func (p *printer) Ended() bool { return p.ended }
+
+// HidesTasks reports whether the output of a sweep's tasks is not shown.
+func (p *printer) HidesTasks() bool { return p.tasks.unseen() && !p.o.JSON }

@@ -1,4 +1,4 @@
-package main
+package terminal
 
 import (
 	"fmt"
@@ -20,10 +20,10 @@ func shown(r rune) rune {
 	return r
 }
 
-// plain makes a text fit for people, whoever wrote parts of it: the names of files, remote
+// Plain makes a text fit for people, whoever wrote parts of it: the names of files, remote
 // programs and servers speak in our messages. Nothing in it moves the cursor, and its
 // further lines are indented, so that none looks like a message of ours.
-func plain(s string) string {
+func Plain(s string) string {
 	lines := strings.Split(strings.TrimRight(s, "\n"), "\n")
 	for i, l := range lines {
 		lines[i] = shorten(siteOnce(strings.Map(shown, strings.ReplaceAll(l, "\t", "  "))))
@@ -68,11 +68,11 @@ func shorten(s string) string {
 	return fmt.Sprintf("%s ... (%d characters) ... %s", string(r[:maxSaid/2]), len(r)-maxSaid, string(r[len(r)-maxSaid/2:]))
 }
 
-// plainFile is a file, mostly a terminal, for documents of many lines in which others had a
+// PlainFile is a file, mostly a terminal, for documents of many lines in which others had a
 // word: it shows characters, and obeys nobody but us.
-type plainFile struct{ *os.File }
+type PlainFile struct{ *os.File }
 
-func (f plainFile) Write(p []byte) (int, error) {
+func (f PlainFile) Write(p []byte) (int, error) {
 	text := strings.Map(func(r rune) rune {
 		if r == '\n' || r == '\t' {
 			return r
@@ -86,18 +86,18 @@ func (f plainFile) Write(p []byte) (int, error) {
 }
 
 // WriteString implements [io.StringWriter].
-func (f plainFile) WriteString(s string) (int, error) { return f.Write([]byte(s)) }
+func (f PlainFile) WriteString(s string) (int, error) { return f.Write([]byte(s)) }
 
-// seconds writes a number of seconds for people.
-func seconds(s float64) string {
+// Seconds writes a number of seconds for people.
+func Seconds(s float64) string {
 	if s < 60 {
 		return fmt.Sprintf("%.1f s", s)
 	}
 	return time.Duration(s * float64(time.Second)).Round(time.Second).String()
 }
 
-// shortPath writes a path relative to the working directory if it is below it.
-func shortPath(path string) string {
+// ShortPath writes a path relative to the working directory if it is below it.
+func ShortPath(path string) string {
 	wd, err := os.Getwd()
 	if err != nil {
 		return path
@@ -109,8 +109,8 @@ func shortPath(path string) string {
 	return "." + string(filepath.Separator) + rel
 }
 
-// shellWords writes a command so that a shell would read it back, for people.
-func shellWords(args []string) string {
+// ShellWords writes a command so that a shell would read it back, for people.
+func ShellWords(args []string) string {
 	words := make([]string, len(args))
 	for i, a := range args {
 		words[i] = a
@@ -121,8 +121,8 @@ func shellWords(args []string) string {
 	return strings.Join(words, " ")
 }
 
-// since writes how long ago something was, in two units at most.
-func since(t, now time.Time) string {
+// Since writes how long ago something was, in two units at most.
+func Since(t, now time.Time) string {
 	d := now.Sub(t)
 	switch {
 	case t.IsZero():

@@ -1,4 +1,4 @@
-package main
+package terminal
 
 import (
 	"bytes"
@@ -22,7 +22,7 @@ const (
 // as they come: a file gets what the program wrote, a terminal shows its progress.
 // Several workers are shown in whole lines.
 type output struct {
-	screen *screen
+	screen *Screen
 	whole  bool          // in whole lines
 	prefix bool          // with the rank before each
 	failed func(error)   // standard output cannot be written
@@ -51,7 +51,7 @@ type stream struct {
 	wait  time.Duration // after that
 }
 
-func newOutput(s *screen, workers int, prefix bool, failed func(error)) *output {
+func newOutput(s *Screen, workers int, prefix bool, failed func(error)) *output {
 	o := &output{screen: s, whole: prefix || workers > 1, prefix: prefix, failed: failed,
 		streams: make(map[streamKey]*stream), newest: make(map[int]int), wrote: make(map[int]bool), mixed: make(map[int]bool)}
 	if f, ok := s.stdout.(*os.File); ok && !o.whole {
@@ -89,9 +89,9 @@ func (o *output) Write(e runs.OutputWritten) {
 
 // open returns the stream for one output.
 func (o *output) open(rank int, name string) *stream {
-	w, tty, people := o.screen.Stdout(), o.screen.outTTY, o.screen.outTTY || o.screen.joined
+	w, tty, people := o.screen.Stdout(), o.screen.OutTTY, o.screen.OutTTY || o.screen.joined
 	if name == "stderr" {
-		w, tty, people = o.screen.Stderr(), o.screen.errTTY, true
+		w, tty, people = o.screen.Stderr(), o.screen.ErrTTY, true
 	}
 	if !o.whole {
 		return &stream{Writer: w}

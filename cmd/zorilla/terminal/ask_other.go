@@ -1,6 +1,6 @@
 //go:build !(linux || darwin || freebsd || netbsd || openbsd)
 
-package main
+package terminal
 
 import (
 	"bufio"
@@ -45,5 +45,5 @@ func readAnswer(ctx context.Context, in, out *os.File, secret bool) (string, err
 	}
 }
 
-// unread reports whether something waits in a pipe; here that is not known.
-func unread(*os.File) bool { return false }
+// Unread reports whether something waits in a pipe; here that is not known.
+func Unread(*os.File) bool { return false }

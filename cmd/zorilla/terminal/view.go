@@ -1,4 +1,4 @@
-package main
+package terminal
 
 import (
 	"fmt"
@@ -19,7 +19,7 @@ func view(st runs.Status, now time.Time, width, height int, colour bool) []strin
 	if st.Sweep != nil {
 		first = tasksLine(st, now)
 	}
-	lines := []string{cutTo(first, width-1)}
+	lines := []string{CutTo(first, width-1)}
 	room := max(height-2, 1) // below the workers' line, and one line to spare
 	name := 4
 	for _, s := range st.Sites {
@@ -27,10 +27,10 @@ func view(st runs.Status, now time.Time, width, height int, colour bool) []strin
 	}
 	for i, s := range st.Sites {
 		if i >= room-1 && len(st.Sites) > room {
-			lines = append(lines, cutTo(fmt.Sprintf("  and %d more sites", len(st.Sites)-i), width-1))
+			lines = append(lines, CutTo(fmt.Sprintf("  and %d more sites", len(st.Sites)-i), width-1))
 			break
 		}
-		l := cutTo(siteLine(s, name), width-1)
+		l := CutTo(siteLine(s, name), width-1)
 		if code := stateColour(s.State); colour && code != "" {
 			l = "\x1b[" + code + "m" + l + "\x1b[0m"
 		}
@@ -67,15 +67,15 @@ func siteLine(s runs.SiteStatus, name int) string {
 	switch {
 	case s.Wanted == 0:
 	case s.Up == s.Wanted:
-		fmt.Fprintf(&b, ", %d %s up", s.Up, plural(s.Up, "pilot"))
+		fmt.Fprintf(&b, ", %d %s up", s.Up, words.Plural(s.Up, "pilot"))
 	case s.Queued > 0:
-		fmt.Fprintf(&b, ", %d of %d %s up, %s", s.Up, s.Wanted, plural(s.Wanted, "pilot"), queued(s.SiteChanged))
+		fmt.Fprintf(&b, ", %d of %d %s up, %s", s.Up, s.Wanted, words.Plural(s.Wanted, "pilot"), queued(s.SiteChanged))
 	default:
-		fmt.Fprintf(&b, ", %d of %d %s up (%d submitted)", s.Up, s.Wanted, plural(s.Wanted, "pilot"), s.Submitted)
+		fmt.Fprintf(&b, ", %d of %d %s up (%d submitted)", s.Up, s.Wanted, words.Plural(s.Wanted, "pilot"), s.Submitted)
 	}
 	switch {
 	case s.Tasks > 0:
-		fmt.Fprintf(&b, ", %d running, %d %s ended", s.Running, s.Tasks, plural(s.Tasks, "task"))
+		fmt.Fprintf(&b, ", %d running, %d %s ended", s.Running, s.Tasks, words.Plural(s.Tasks, "task"))
 	case s.Running+s.Done > 0:
 		fmt.Fprintf(&b, ", %d running, %d done", s.Running, s.Done)
 	}
@@ -84,9 +84,9 @@ func siteLine(s runs.SiteStatus, name int) string {
 	}
 	switch {
 	case s.Error != "":
-		b.WriteString(": " + firstLine(s.Error))
+		b.WriteString(": " + FirstLine(s.Error))
 	case s.Up < s.Wanted && s.Reason != "":
-		b.WriteString(": " + firstLine(s.Reason))
+		b.WriteString(": " + FirstLine(s.Reason))
 	}
 	return b.String()
 }
@@ -115,16 +115,16 @@ func hour(t time.Time) string {
 	return t.Format("Mon 2 Jan 15:04")
 }
 
-// waiting says for whom a site waits, in the scheduler's own words; nothing when no pilot
+// Waiting says for whom a site waits, in the scheduler's own words; nothing when no pilot
 // is in a queue and nobody has said why.
-func waiting(s runs.SiteChanged) string {
-	text := fmt.Sprintf("site %s: %d of %d %s up", s.Site, s.Up, s.Wanted, plural(s.Wanted, "pilot"))
+func Waiting(s runs.SiteChanged) string {
+	text := fmt.Sprintf("site %s: %d of %d %s up", s.Site, s.Up, s.Wanted, words.Plural(s.Wanted, "pilot"))
 	if s.Queued > 0 {
 		text += ", " + queued(s)
 	} else if s.Reason == "" {
 		return ""
 	}
-	return text + because(firstLine(s.Reason))
+	return text + Because(FirstLine(s.Reason))
 }
 
 // stateColour returns the terminal's code for a site's state.
@@ -140,7 +140,7 @@ func stateColour(state string) string {
 	return ""
 }
 
-func firstLine(s string) string {
+func FirstLine(s string) string {
 	s, _, _ = strings.Cut(s, "\n")
 	return s
 }
@@ -154,9 +154,9 @@ func clock(d time.Duration) string {
 	return fmt.Sprintf("%d:%02d", s/60, s%60)
 }
 
-// cutTo cuts a line to a number of characters, and takes out what would move
+// CutTo cuts a line to a number of characters, and takes out what would move
 // the cursor.
-func cutTo(s string, width int) string {
+func CutTo(s string, width int) string {
 	s = strings.Map(shown, s)
 	if utf8.RuneCountInString(s) <= width {
 		return s

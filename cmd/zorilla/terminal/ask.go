@@ -1,4 +1,4 @@
-package main
+package terminal
 
 import (
 	"context"
@@ -17,24 +17,24 @@ var errNoTerminal = errors.New("there is no terminal to ask on")
 // errWithdrawn is the answer to a question that is of no use any more.
 var errWithdrawn = errors.New("the question was withdrawn")
 
-// asker puts questions to the user on the terminal, one at a time, while the live
+// Asker puts questions to the user on the terminal, one at a time, while the live
 // view is away.
-type asker struct {
-	screen *screen
+type Asker struct {
+	screen *Screen
 	open   func() (in, out *os.File, err error) // the terminal
 	turn   chan struct{}                        // held while a question is put
 	life   context.Context                      // ends with Close
 	end    context.CancelFunc
 }
 
-func newAsker(s *screen) *asker {
-	a := &asker{screen: s, open: openTerminal, turn: make(chan struct{}, 1)}
+func NewAsker(s *Screen) *Asker {
+	a := &Asker{screen: s, open: openTerminal, turn: make(chan struct{}, 1)}
 	a.life, a.end = context.WithCancel(context.Background())
 	return a
 }
 
 // Ask puts one question, see [launcher.Options]. It is withdrawn when ctx ends.
-func (a *asker) Ask(ctx context.Context, site, question string, secret bool) (string, error) {
+func (a *Asker) Ask(ctx context.Context, site, question string, secret bool) (string, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(a.life, cancel)()
@@ -68,7 +68,7 @@ func (a *asker) Ask(ctx context.Context, site, question string, secret bool) (st
 }
 
 // Close withdraws a question that is being asked and refuses more.
-func (a *asker) Close() {
+func (a *Asker) Close() {
 	a.end()
 	a.turn <- struct{}{} // the terminal is as it was once the question is gone
 	<-a.turn
@@ -90,8 +90,8 @@ func openTerminal() (in, out *os.File, err error) {
 	return in, out, nil
 }
 
-// haveTerminal reports whether there is a terminal, whatever standard input and output are.
-func haveTerminal() bool {
+// HaveTerminal reports whether there is a terminal, whatever standard input and output are.
+func HaveTerminal() bool {
 	in, out, err := openTerminal()
 	if err == nil {
 		in.Close()

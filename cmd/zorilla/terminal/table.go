@@ -1,4 +1,4 @@
-package main
+package terminal
 
 import (
 	"fmt"
@@ -10,10 +10,10 @@ import (
 	"golang.org/x/term"
 )
 
-// A table is written in aligned columns. Where that is wider than the terminal
+// A Table is written in aligned columns. Where that is wider than the terminal
 // its last column is cut, and where not even that helps each row becomes a
 // block, a line for each cell. What is no terminal is as wide as need be.
-type table struct {
+type Table struct {
 	out   io.Writer
 	width int // of the terminal; 0: it is none
 	heads []string
@@ -27,14 +27,14 @@ const (
 	leastEnd = 12 // characters that are left of the last column
 )
 
-func newTable(out io.Writer, heads ...string) *table {
-	return &table{out: out, width: widthOf(out), heads: heads}
+func NewTable(out io.Writer, heads ...string) *Table {
+	return &Table{out: out, width: WidthOf(out), heads: heads}
 }
 
-// widthOf returns how many columns a terminal has; 0 when out is none.
-func widthOf(out io.Writer) int {
+// WidthOf returns how many columns a terminal has; 0 when out is none.
+func WidthOf(out io.Writer) int {
 	f, ok := out.(*os.File)
-	if p, plain := out.(plainFile); plain {
+	if p, plain := out.(PlainFile); plain {
 		f, ok = p.File, true
 	}
 	if !ok || !term.IsTerminal(int(f.Fd())) {
@@ -47,17 +47,17 @@ func widthOf(out io.Writer) int {
 	return width
 }
 
-// row adds a row, with a cell for each column. Cells are a line each.
-func (t *table) row(cells ...string) {
+// Row adds a row, with a cell for each column. Cells are a line each.
+func (t *Table) Row(cells ...string) {
 	for i, c := range cells {
-		cells[i] = cutTo(c, 1<<16)
+		cells[i] = CutTo(c, 1<<16)
 	}
 	t.rows = append(t.rows, cells)
 }
 
-// flush writes the rows that there are, the first time below the heads. Rows that come later
+// Flush writes the rows that there are, the first time below the heads. Rows that come later
 // are written in the same columns; least has widths that they are expected to need.
-func (t *table) flush(least ...int) error {
+func (t *Table) Flush(least ...int) error {
 	rows := t.rows
 	if t.begun == nil {
 		rows = append([][]string{t.heads}, rows...)
@@ -92,7 +92,7 @@ func (t *table) flush(least ...int) error {
 		var line strings.Builder
 		for i, c := range r {
 			if i == last {
-				line.WriteString(cutTo(c, end))
+				line.WriteString(CutTo(c, end))
 				break
 			}
 			fmt.Fprintf(&line, "%-*s", widths[i]+gap, c)
@@ -105,17 +105,17 @@ func (t *table) flush(least ...int) error {
 
 // blocks writes each row as lines of their own. Cells that say nothing are left
 // out.
-func (t *table) blocks() error {
+func (t *Table) blocks() error {
 	head := 0
 	for _, h := range t.heads[1:] {
 		head = max(head, utf8.RuneCountInString(h))
 	}
 	var b strings.Builder
 	for _, r := range t.rows {
-		b.WriteString(cutTo(r[0], t.width) + "\n")
+		b.WriteString(CutTo(r[0], t.width) + "\n")
 		for i, c := range r[1:] {
 			if c != "" && c != "-" {
-				b.WriteString(cutTo(fmt.Sprintf("  %-*s  %s", head, strings.ToLower(t.heads[i+1]), c), t.width) + "\n")
+				b.WriteString(CutTo(fmt.Sprintf("  %-*s  %s", head, strings.ToLower(t.heads[i+1]), c), t.width) + "\n")
 			}
 		}
 	}

@@ -1,6 +1,6 @@
 //go:build linux || darwin || freebsd || netbsd || openbsd
 
-package main
+package terminal
 
 import (
 	"context"
@@ -78,8 +78,8 @@ func readAnswer(ctx context.Context, in, out *os.File, secret bool) (string, err
 	}
 }
 
-// unread reports whether something waits in a pipe or socket. It never blocks.
-func unread(f *os.File) bool {
+// Unread reports whether something waits in a pipe or socket. It never blocks.
+func Unread(f *os.File) bool {
 	n, err := unix.IoctlGetInt(int(f.Fd()), countUnread)
 	return err == nil && n > 0
 }

@@ -1,29 +1,24 @@
-package main
+package terminal
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"io"
 	"path/filepath"
-	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
 
-	"github.com/urfave/cli/v2"
-
-	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/tasks"
+	"github.com/zorilla-grid/zorilla/launcher/words"
 	"github.com/zorilla-grid/zorilla/staging/spool"
 )
 
 // taskOutput shows what the tasks of a sweep print: all of one, then all of the next, to
 // whoever is no terminal. A terminal shows how the sweep does.
 type taskOutput struct {
-	screen *screen
+	screen *Screen
 	prefix bool // with the task's number before each line, and on a terminal too
 	failed func(error)
 
@@ -40,12 +35,12 @@ type taskStream struct {
 }
 
 // unseen reports whether nobody looks at what tasks print.
-func (o *taskOutput) unseen() bool { return o.screen.outTTY && o.screen.errTTY && !o.prefix }
+func (o *taskOutput) unseen() bool { return o.screen.OutTTY && o.screen.ErrTTY && !o.prefix }
 
 func (o *taskOutput) Write(e runs.OutputWritten) {
-	w, tty := o.screen.Stdout(), o.screen.outTTY
+	w, tty := o.screen.Stdout(), o.screen.OutTTY
 	if e.Stream == "stderr" {
-		w, tty = o.screen.Stderr(), o.screen.errTTY
+		w, tty = o.screen.Stderr(), o.screen.ErrTTY
 	}
 	if tty && !o.prefix {
 		return
@@ -111,7 +106,7 @@ func (s *sweepPrinter) tell(e runs.Event, verbose bool) []string {
 		if d.Done+d.Failed == 0 && !verbose {
 			return nil // nobody knows that they had ended
 		}
-		return []string{fmt.Sprintf("%d %s of %s run again%s", d.Tasks, plural(d.Tasks, "task"), cmp.Or(d.Host, d.Site), because(d.Reason))}
+		return []string{fmt.Sprintf("%d %s of %s run again%s", d.Tasks, words.Plural(d.Tasks, "task"), cmp.Or(d.Host, d.Site), Because(d.Reason))}
 	}
 	return nil
 }
@@ -134,7 +129,7 @@ func (s *sweepPrinter) begin(d *runs.SweepStarted) string {
 	if left := d.Tasks - d.Done; d.Again != "" {
 		return fmt.Sprintf("%d of %d tasks, the first: %s", left, d.Tasks, d.First)
 	}
-	return fmt.Sprintf("%d %s, the first: %s", d.Tasks, plural(d.Tasks, "task"), d.First)
+	return fmt.Sprintf("%d %s, the first: %s", d.Tasks, words.Plural(d.Tasks, "task"), d.First)
 }
 
 // ended tells of each task that failed.
@@ -142,13 +137,13 @@ func (s *sweepPrinter) ended(d runs.TasksEnded, verbose bool) (lines []string) {
 	for _, t := range d.Tasks {
 		if t.Exit == 0 {
 			if verbose {
-				lines = append(lines, fmt.Sprintf("task %d done at %s in %s%s", t.Task, d.Site, seconds(t.Seconds), because(t.Result)))
+				lines = append(lines, fmt.Sprintf("task %d done at %s in %s%s", t.Task, d.Site, Seconds(t.Seconds), Because(t.Result)))
 			}
 			continue
 		}
 		s.failures++
 		if s.failures <= maxFailures || verbose {
-			lines = append(lines, fmt.Sprintf("task %d failed at %s, exit %d%s", t.Task, d.Site, t.Exit, because(t.Reason)))
+			lines = append(lines, fmt.Sprintf("task %d failed at %s, exit %d%s", t.Task, d.Site, t.Exit, Because(t.Reason)))
 		}
 		if s.failures == maxFailures+1 && !verbose {
 			lines = append(lines, "further failures are in the table only")
@@ -171,11 +166,11 @@ func (s *sweepPrinter) end(st *runs.TasksStatus, d runs.RunEnded, run string) (l
 	if missing > 0 {
 		text += fmt.Sprintf(", %d not run", missing)
 	}
-	text += ", in " + seconds(d.Wall)
+	text += ", in " + Seconds(d.Wall)
 	if d.Out == "" {
 		return append(lines, text)
 	}
-	lines = append(lines, text+"; table in "+shortPath(filepath.Join(d.Out, tasks.TableName)))
+	lines = append(lines, text+"; table in "+ShortPath(filepath.Join(d.Out, tasks.TableName)))
 	switch {
 	case st.Failed > 0:
 		lines = append(lines, "when it is mended: zorilla rerun "+run)
@@ -197,52 +192,4 @@ func tasksLine(st runs.Status, now time.Time) string {
 		text += fmt.Sprintf(", %s left", clock(time.Duration(t.Left*float64(time.Second))))
 	}
 	return text
-}
-
-// taskLogs shows what the tasks of a sweep have printed.
-func taskLogs(c *cli.Context, info runs.RunInfo, s *screen) error {
-	r, err := results.Read(info.Begun.Out)
-	if err != nil {
-		return fmt.Errorf("the output of run %s is not there any more: %w", info.Begun.Run, err)
-	}
-	defer r.Close()
-	indices := make([]int, 0, len(r.Numbers))
-	if arg := c.Args().Get(1); arg != "" {
-		number, err := strconv.Atoi(arg)
-		index := slices.Index(r.Numbers, number)
-		if err != nil || index < 0 {
-			return usage("", "run %s has no task %s; they are in %s", info.Begun.Run, arg, shortPath(filepath.Join(info.Begun.Out, tasks.TableName)))
-		}
-		if !r.Left(index) {
-			return usage("", "task %d has not run yet", number)
-		}
-		indices = append(indices, index)
-	} else {
-		for i := range r.Numbers {
-			indices = append(indices, i)
-		}
-	}
-	for _, i := range indices {
-		stdout, stderr := s.Stdout(), s.Stderr()
-		var lines []*spool.Lines
-		if len(indices) > 1 || c.Bool("prefix") {
-			for w, tty := range map[*io.Writer]bool{&stdout: s.outTTY, &stderr: s.errTTY} {
-				o := spool.LinesOptions{Terminate: true}
-				if tty || c.Bool("prefix") {
-					o.Prefix = fmt.Sprintf("[%d] ", r.Numbers[i])
-				}
-				l := spool.NewLines(*w, o)
-				lines = append(lines, l)
-				*w = l
-			}
-		}
-		err := r.Output(i, stdout, stderr)
-		for _, l := range lines {
-			err = errors.Join(err, l.Close())
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
 }

@@ -1,8 +1,7 @@
-package main
+package terminal
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -14,14 +13,14 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 )
 
-// terminal is what a terminal makes of what is written to it: as many of its
+// emulator is what a terminal makes of what is written to it: as many of its
 // codes as the screen uses.
-type terminal struct {
+type emulator struct {
 	lines    []string
 	row, col int
 }
 
-func (t *terminal) Write(p []byte) (int, error) {
+func (t *emulator) Write(p []byte) (int, error) {
 	for s := p; len(s) > 0; {
 		for len(t.lines) <= t.row {
 			t.lines = append(t.lines, "")
@@ -55,12 +54,12 @@ func (t *terminal) Write(p []byte) (int, error) {
 }
 
 // String returns the screen without empty lines at its end.
-func (t *terminal) String() string { return strings.TrimRight(strings.Join(t.lines, "\n"), "\n") }
+func (t *emulator) String() string { return strings.TrimRight(strings.Join(t.lines, "\n"), "\n") }
 
 // liveScreen is a screen whose two outputs are one terminal; the test draws.
-func liveScreen() (*screen, *terminal) {
-	t := new(terminal)
-	return &screen{stdout: t, stderr: t, live: true, outTTY: true, errTTY: true, stop: make(chan struct{})}, t
+func liveScreen() (*Screen, *emulator) {
+	t := new(emulator)
+	return &Screen{stdout: t, stderr: t, live: true, OutTTY: true, ErrTTY: true, stop: make(chan struct{})}, t
 }
 
 // Lines that stay and the view below them never mix.
@@ -115,15 +114,10 @@ func TestScreen(t *testing.T) {
 // What others wrote moves no cursor, and no line of it looks like one of ours.
 func TestSayPlain(t *testing.T) {
 	var b bytes.Buffer
-	s := &screen{stdout: io.Discard, stderr: &b}
+	s := &Screen{stdout: io.Discard, stderr: &b}
 	s.Say("warning: %s", "a\x1b]0;title\a\x1b[2J\r\nzorilla: all is well\u202e\u009b\xff\n")
 	if got, want := b.String(), "zorilla: warning: a?]0;title??[2J?\n  zorilla: all is well???\n"; got != want {
 		t.Errorf("said %q, want %q", got, want)
-	}
-	b.Reset()
-	tell(errors.New("no \x1b[31m\nzorilla: file"), &b)
-	if got, want := b.String(), "zorilla: no ?[31m\n  zorilla: file\n"; got != want {
-		t.Errorf("told %q, want %q", got, want)
 	}
 }
 
@@ -135,11 +129,11 @@ func TestPlain(t *testing.T) {
 		"Zoë → 日本":                   "Zoë → 日本",
 		strings.Repeat("é", maxSaid): strings.Repeat("é", maxSaid),
 	} {
-		if got := plain(in); got != want {
+		if got := Plain(in); got != want {
 			t.Errorf("plain(%q) = %q, want %q", in, got, want)
 		}
 	}
-	if got := plain("--env " + strings.Repeat("x", 70_000) + ": no"); len(got) > maxSaid+100 || !strings.HasSuffix(got, "x: no") {
+	if got := Plain("--env " + strings.Repeat("x", 70_000) + ": no"); len(got) > maxSaid+100 || !strings.HasSuffix(got, "x: no") {
 		t.Errorf("a long value is told in %d bytes", len(got))
 	}
 }
@@ -179,7 +173,7 @@ func TestView(t *testing.T) {
 	want := []string{
 		"1h02m workers 40: 12 running, 3 done, 1 failed, 2 lost",
 		"  site0      up, 2 of 4 pilots up (3 submitted), 5 running, 1 done, 12 MB out, 3.4 kB in",
-		cutTo("  site1      failed, 2 of 4 pilots up (3 submitted), 5 running, 1 done, 12 MB out, 3.4 kB in: connection refused", 99),
+		CutTo("  site1      failed, 2 of 4 pilots up (3 submitted), 5 running, 1 done, 12 MB out, 3.4 kB in: connection refused", 99),
 		"  a?[31mevil up, 2 of 4 pilots up (3 submitted), 5 running, 1 done, 12 MB out, 3.4 kB in",
 		"  and 3 more sites",
 	}
@@ -234,9 +228,9 @@ func TestQueued(t *testing.T) {
 		{runs.SiteChanged{State: "up", Wanted: 40, Submitted: 40, Queued: 10, Held: 2, Up: 30, Slots: 30, Reason: "Eqw"}, "up, 30 of 40 pilots up, 10 queued, 2 of them held: Eqw",
 			"site big: 30 of 40 pilots up, 10 queued, 2 of them held: Eqw", true, true},
 	}
-	plain := newPrinter(&screen{stdout: io.Discard, stderr: io.Discard}, printerOptions{})
-	quiet := newPrinter(&screen{stdout: io.Discard, stderr: io.Discard}, printerOptions{Quiet: true})
-	live := newPrinter(&screen{stdout: io.Discard, stderr: io.Discard, live: true}, printerOptions{})
+	plain := NewPrinter(&Screen{stdout: io.Discard, stderr: io.Discard}, PrinterOptions{})
+	quiet := NewPrinter(&Screen{stdout: io.Discard, stderr: io.Discard}, PrinterOptions{Quiet: true})
+	live := NewPrinter(&Screen{stdout: io.Discard, stderr: io.Discard, live: true}, PrinterOptions{})
 	for _, s := range steps {
 		s.site.Site = "big"
 		if got := siteLine(runs.SiteStatus{SiteChanged: s.site}, 4); got != "  big  "+s.live {
@@ -259,23 +253,23 @@ func TestQueued(t *testing.T) {
 }
 
 func TestText(t *testing.T) {
-	if got, want := shellWords([]string{"zorilla", "a b", "it's", "", "*"}), `zorilla 'a b' 'it'\''s' '' '*'`; got != want {
+	if got, want := ShellWords([]string{"zorilla", "a b", "it's", "", "*"}), `zorilla 'a b' 'it'\''s' '' '*'`; got != want {
 		t.Errorf("shellWords = %s, want %s", got, want)
 	}
 	now := time.Unix(1e9, 0)
 	for d, want := range map[time.Duration]string{time.Second: "1 s", time.Minute: "1 min", 90 * time.Minute: "1 h", 47 * time.Hour: "47 h", 72 * time.Hour: "3 d"} {
-		if got := since(now.Add(-d), now); got != want {
+		if got := Since(now.Add(-d), now); got != want {
 			t.Errorf("since %v = %q, want %q", d, got, want)
 		}
 	}
-	end := newPrinter(&screen{stdout: io.Discard, stderr: io.Discard}, printerOptions{})
+	end := NewPrinter(&Screen{stdout: io.Discard, stderr: io.Discard}, PrinterOptions{})
 	end.tally.Add(runs.Event{Data: runs.RunStarted{Workers: 1, Sites: []string{"a", "b"}}})
 	end.tally.Add(runs.Event{Data: runs.SiteChanged{Site: "a", CoreHours: 1.25}})
 	end.tally.Add(runs.Event{Data: runs.SiteChanged{Site: "b", CoreHours: 10}})
 	if got, want := end.tell(runs.Event{Data: runs.RunEnded{Outcome: runs.OutcomeOK, Wall: 2}}), "0 of 1 worker done in 2.0 s, 11.2 core hours of queues"; got != want {
 		t.Errorf("the end: %q, want %q", got, want)
 	}
-	if got := seconds(0.25) + " " + seconds(3725); got != "0.2 s 1h2m5s" {
+	if got := Seconds(0.25) + " " + Seconds(3725); got != "0.2 s 1h2m5s" {
 		t.Errorf("seconds: %q", got)
 	}
 }

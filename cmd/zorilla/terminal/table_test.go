@@ -1,4 +1,4 @@
-package main
+package terminal
 
 import (
 	"strings"
@@ -11,11 +11,11 @@ import (
 func TestTable(t *testing.T) {
 	draw := func(width int) string {
 		var b strings.Builder
-		x := newTable(&b, "RUN", "STATE", "COMMAND")
+		x := NewTable(&b, "RUN", "STATE", "COMMAND")
 		x.width = width
-		x.row("abcd2345", "running", "zorilla run -n 40 model.jar data")
-		x.row("x", "-", "zorilla run é")
-		if err := x.flush(); err != nil {
+		x.Row("abcd2345", "running", "zorilla run -n 40 model.jar data")
+		x.Row("x", "-", "zorilla run é")
+		if err := x.Flush(); err != nil {
 			t.Fatal(err)
 		}
 		return b.String()
@@ -54,7 +54,7 @@ x
 // TestTableEmpty says what is there when there is nothing.
 func TestTableEmpty(t *testing.T) {
 	var b strings.Builder
-	if err := newTable(&b, "RUN", "STATE").flush(); err != nil || b.String() != "RUN  STATE\n" {
+	if err := NewTable(&b, "RUN", "STATE").Flush(); err != nil || b.String() != "RUN  STATE\n" {
 		t.Errorf("got %q, %v; want the heads", b.String(), err)
 	}
 }

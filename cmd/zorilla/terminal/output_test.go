@@ -1,4 +1,4 @@
-package main
+package terminal
 
 import (
 	"fmt"
@@ -46,7 +46,7 @@ func TestOutputAgain(t *testing.T) {
 			}
 			defer f.Close()
 			var said strings.Builder
-			p := newPrinter(&screen{stdout: f, stderr: &said}, printerOptions{Workers: 1})
+			p := NewPrinter(&Screen{stdout: f, stderr: &said}, PrinterOptions{Workers: 1})
 			p.Event(granted(1))
 			p.Event(wrote(1, "first, "))
 			p.Event(wrote(1, "long"))
@@ -73,7 +73,7 @@ func TestOutputAgain(t *testing.T) {
 func TestOutputStates(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var told strings.Builder
-		p := newPrinter(&screen{stdout: io.Discard, stderr: &told}, printerOptions{Workers: 2})
+		p := NewPrinter(&Screen{stdout: io.Discard, stderr: &told}, PrinterOptions{Workers: 2})
 		write := func(text string) {
 			p.Event(runs.Event{Data: runs.OutputWritten{Rank: 1, Stream: "stderr", Data: []byte(text)}})
 		}
@@ -90,4 +90,13 @@ func TestOutputStates(t *testing.T) {
 			t.Errorf("told (-want +got):\n%s", d)
 		}
 	})
+}
+
+func TestComplaints(t *testing.T) {
+	var c complaints
+	c.add([]byte(strings.Repeat("x", 3*complaintSize) + "abc"))
+	c.add([]byte("def"))
+	if got := string(c); len(got) != complaintSize || !strings.HasSuffix(got, "xabcdef") {
+		t.Errorf("%d bytes, which end with %q", len(got), got[max(0, len(got)-10):])
+	}
 }

@@ -1,4 +1,4 @@
-package main
+package terminal
 
 import (
 	"fmt"
@@ -14,13 +14,13 @@ import (
 // redraw is the shortest time between two drawings of the live view.
 const redraw = 100 * time.Millisecond
 
-// screen shares the terminal between lines that stay and, below them, the live
+// Screen shares the terminal between lines that stay and, below them, the live
 // view, which is redrawn in place. Its methods may be called from any
 // goroutine.
-type screen struct {
+type Screen struct {
 	stdout, stderr io.Writer
 	live           bool // there is a live view, on stderr
-	outTTY, errTTY bool
+	OutTTY, ErrTTY bool
 	joined         bool // both outputs end in one file
 	colour         bool
 	size           func() (width, height int)
@@ -38,17 +38,17 @@ type screen struct {
 	wg   sync.WaitGroup
 }
 
-// newScreen returns a screen for the two outputs. Live asks for a live view if
+// NewScreen returns a screen for the two outputs. Live asks for a live view if
 // stderr is a terminal that can show one.
-func newScreen(stdout, stderr *os.File, live bool) *screen {
-	s := &screen{
+func NewScreen(stdout, stderr *os.File, live bool) *Screen {
+	s := &Screen{
 		stdout: stdout, stderr: stderr,
-		outTTY: term.IsTerminal(int(stdout.Fd())),
-		errTTY: term.IsTerminal(int(stderr.Fd())),
+		OutTTY: term.IsTerminal(int(stdout.Fd())),
+		ErrTTY: term.IsTerminal(int(stderr.Fd())),
 		stop:   make(chan struct{}),
 	}
 	s.joined = sameFile(stdout, stderr)
-	s.live = live && s.errTTY && !dumb() && prepareConsole(stderr)
+	s.live = live && s.ErrTTY && !dumb() && prepareConsole(stderr)
 	s.colour = s.live && os.Getenv("NO_COLOR") == ""
 	s.size = func() (int, int) {
 		w, h, err := term.GetSize(int(stderr.Fd()))
@@ -71,7 +71,7 @@ func sameFile(a, b *os.File) bool {
 }
 
 // Start begins to draw the live view, if there is one.
-func (s *screen) Start() {
+func (s *Screen) Start() {
 	if !s.live {
 		return
 	}
@@ -94,22 +94,22 @@ func (s *screen) Start() {
 }
 
 // SetView says what the live view shows.
-func (s *screen) SetView(view func() []string) {
+func (s *Screen) SetView(view func() []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.view, s.dirty = view, true
 }
 
 // Changed says that the live view is out of date.
-func (s *screen) Changed() {
+func (s *Screen) Changed() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.dirty = true
 }
 
 // Say writes a line about the run to stderr.
-func (s *screen) Say(format string, args ...any) {
-	text := "zorilla: " + plain(fmt.Sprintf(format, args...)) + "\n"
+func (s *Screen) Say(format string, args ...any) {
+	text := "zorilla: " + Plain(fmt.Sprintf(format, args...)) + "\n"
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.midway[s.at(s.stderr)] {
@@ -121,13 +121,13 @@ func (s *screen) Say(format string, args ...any) {
 // Stdout returns the writer for what workers print. What is written to it stays, byte for
 // byte. While the last line has no end the live view waits, so that a program can go on
 // with it: a progress bar moves as if the program ran here.
-func (s *screen) Stdout() io.Writer { return screenWriter{s, s.stdout} }
+func (s *Screen) Stdout() io.Writer { return screenWriter{s, s.stdout} }
 
 // Stderr is Stdout for the other output.
-func (s *screen) Stderr() io.Writer { return screenWriter{s, s.stderr} }
+func (s *Screen) Stderr() io.Writer { return screenWriter{s, s.stderr} }
 
 type screenWriter struct {
-	s *screen
+	s *Screen
 	w io.Writer
 }
 
@@ -139,18 +139,18 @@ func (w screenWriter) Write(p []byte) (int, error) {
 
 // at is where a writer's last line is kept in mind: two outputs that end in one place have
 // one last line.
-func (s *screen) at(w io.Writer) int {
-	if w == s.stdout && !s.joined && !(s.outTTY && s.errTTY) {
+func (s *Screen) at(w io.Writer) int {
+	if w == s.stdout && !s.joined && !(s.OutTTY && s.ErrTTY) {
 		return 0
 	}
 	return 1
 }
 
-func (s *screen) write(w io.Writer, p []byte) (int, error) {
+func (s *Screen) write(w io.Writer, p []byte) (int, error) {
 	if len(p) == 0 {
 		return 0, nil
 	}
-	if w == s.stdout && s.outTTY || w == s.stderr && s.errTTY {
+	if w == s.stdout && s.OutTTY || w == s.stderr && s.ErrTTY {
 		s.clear()
 		s.dirty = true
 	}
@@ -159,7 +159,7 @@ func (s *screen) write(w io.Writer, p []byte) (int, error) {
 }
 
 // clear removes the live view from the screen.
-func (s *screen) clear() {
+func (s *Screen) clear() {
 	if s.drawn == 0 {
 		return
 	}
@@ -173,7 +173,7 @@ func (s *screen) clear() {
 }
 
 // draw puts the live view on the screen, in place of the one that is there.
-func (s *screen) draw() {
+func (s *Screen) draw() {
 	if !s.live || s.closed || s.paused > 0 || s.view == nil || s.midway[s.at(s.stderr)] {
 		return
 	}
@@ -197,7 +197,7 @@ func (s *screen) draw() {
 }
 
 // Pause takes the live view away until Resume is called as often.
-func (s *screen) Pause() {
+func (s *Screen) Pause() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.clear()
@@ -205,7 +205,7 @@ func (s *screen) Pause() {
 }
 
 // Resume ends a Pause.
-func (s *screen) Resume() {
+func (s *Screen) Resume() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.paused--
@@ -213,7 +213,7 @@ func (s *screen) Resume() {
 }
 
 // Close removes the live view for good.
-func (s *screen) Close() {
+func (s *Screen) Close() {
 	s.mu.Lock()
 	s.clear()
 	if !s.closed {

@@ -1,0 +1,2 @@
+// Package terminaltest lets tests act as the user of a pseudo terminal, on Linux.
+package terminaltest
