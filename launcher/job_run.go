@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/launcher/receipt"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/tasks"
@@ -327,7 +328,7 @@ func (j *jobRun) conclude(end core.JobEnded, err error) Result {
 	if !j.oneJob {
 		return r
 	}
-	if err := j.out.WriteReceipt(runs.ReadReceipt(j.run.Name, j.run.Path, true)); err != nil {
+	if err := receipt.Write(j.out, j.run); err != nil {
 		r.Err = errors.Join(r.Err, err)
 	}
 	return r

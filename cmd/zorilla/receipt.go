@@ -6,6 +6,8 @@ import (
 	"os"
 
 	"github.com/urfave/cli/v2"
+
+	"github.com/zorilla-grid/zorilla/launcher/receipt"
 )
 
 const receiptHelp = `It tells what a run did at its sites: logins and by what right, every command,
@@ -34,14 +36,14 @@ func receiptCommand(stdout *os.File) *cli.Command {
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "json", DisableDefaultText: true, Usage: "print it as one line of JSON"},
 		},
-		Action: func(c *cli.Context) error { return receipt(c, stdout) },
+		Action: func(c *cli.Context) error { return showReceipt(c, stdout) },
 	}
 }
 
 // exitLeft is the status when something may be left behind.
 const exitLeft = 1
 
-func receipt(c *cli.Context, stdout *os.File) error {
+func showReceipt(c *cli.Context, stdout *os.File) error {
 	if c.Args().Len() != 1 {
 		return usage(c.Command.HelpName, "name one run; zorilla ps lists them")
 	}
@@ -53,7 +55,7 @@ func receipt(c *cli.Context, stdout *os.File) error {
 	if err != nil {
 		return err
 	}
-	r, err := state.Receipt(info.Begun.Run)
+	r, err := receipt.Read(state, info.Begun.Run)
 	if err != nil {
 		return &usageError{err, ""}
 	}

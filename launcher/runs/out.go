@@ -211,7 +211,7 @@ func (o *Out) Create(rank int, stream string) (*os.File, error) {
 func (o *Out) WriteReport(r Report) error {
 	data, err := json.MarshalIndent(r, "", "  ")
 	if err == nil {
-		err = o.writeFile("report.json", append(data, '\n'))
+		err = o.WriteFile("report.json", append(data, '\n'))
 	}
 	if err != nil {
 		return fmt.Errorf("write report: %w", err)
@@ -219,23 +219,8 @@ func (o *Out) WriteReport(r Report) error {
 	return nil
 }
 
-// WriteReceipt writes receipt.json and receipt.txt, each in one step.
-func (o *Out) WriteReceipt(r Receipt) error {
-	data, err := json.MarshalIndent(r, "", "  ")
-	if err == nil {
-		err = o.writeFile("receipt.json", append(data, '\n'))
-	}
-	if err == nil {
-		err = o.writeFile("receipt.txt", []byte(r.Text()))
-	}
-	if err != nil {
-		return fmt.Errorf("write receipt: %w", err)
-	}
-	return nil
-}
-
-// writeFile writes a file in one step.
-func (o *Out) writeFile(name string, data []byte) error {
+// WriteFile writes a file in one step.
+func (o *Out) WriteFile(name string, data []byte) error {
 	part := "." + name + ".part"
 	if err := o.Root.WriteFile(part, data, 0o666); err != nil {
 		o.Root.Remove(part)

@@ -17,7 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/bundle"
 	"github.com/zorilla-grid/zorilla/launcher/check"
 	"github.com/zorilla-grid/zorilla/launcher/launchertest"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/receipt"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
 
@@ -86,13 +86,13 @@ func placePilots(t *testing.T, hosts []*testbed.Host) (remove func()) {
 }
 
 // receiptOf reads what a run left in its output directory.
-func receiptOf(t *testing.T, r launcher.Result) runs.Receipt {
+func receiptOf(t *testing.T, r launcher.Result) receipt.Receipt {
 	t.Helper()
 	data, err := os.ReadFile(filepath.Join(r.Out, "receipt.json"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	var receipt runs.Receipt
+	var receipt receipt.Receipt
 	if err := json.Unmarshal(data, &receipt); err != nil {
 		t.Fatal(err)
 	}
@@ -100,7 +100,7 @@ func receiptOf(t *testing.T, r launcher.Result) runs.Receipt {
 }
 
 // loginsAtOnce returns how many logins a run made, and how many at most at a time.
-func loginsAtOnce(r runs.Receipt) (all, most int) {
+func loginsAtOnce(r receipt.Receipt) (all, most int) {
 	type change struct {
 		at time.Time
 		by int

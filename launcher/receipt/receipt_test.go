@@ -1,4 +1,4 @@
-package runs_test
+package receipt_test
 
 import (
 	"os"
@@ -11,6 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
+	"github.com/zorilla-grid/zorilla/launcher/receipt"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 )
 
@@ -70,7 +71,7 @@ func TestReceiptCountsCores(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	r, err := state.Receipt("abcdefgh")
+	r, err := receipt.Read(state, "abcdefgh")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -107,13 +108,13 @@ func TestReceiptCountsCores(t *testing.T) {
 func TestReceiptTextIsPlain(t *testing.T) {
 	t.Parallel()
 	evil := "a\x1b[2J\r\nb\u0085" + strings.Repeat(" word", 60)
-	r := runs.Receipt{Run: "abcdefgh", State: "app", User: evil, Machine: evil, Command: []string{evil}, Dir: evil, App: evil, Error: evil, Unread: []string{evil},
-		Sites: []runs.SiteReceipt{{Site: "das", URLs: []string{evil}, Error: evil, Check: "left",
+	r := receipt.Receipt{Run: "abcdefgh", State: "app", User: evil, Machine: evil, Command: []string{evil}, Dir: evil, App: evil, Error: evil, Unread: []string{evil},
+		Sites: []receipt.Site{{Site: "das", URLs: []string{evil}, Error: evil, Check: "left",
 			Operations: []runs.OperationCount{
 				{Op: "log in", URL: evil, Detail: evil, Count: 2, Failed: 1, Error: evil},
 				{Op: "run", Host: evil, Detail: evil, Count: 3, Failed: 2, Error: evil, Open: 1, Jobs: []string{evil}},
 				{Op: "listen", Detail: evil, Count: 1}},
-			Things: []runs.ThingReceipt{{Kind: runs.KindDir, Path: evil, Left: true}, {Kind: runs.KindJob, Name: evil, IDs: []string{evil}}},
+			Things: []receipt.Thing{{Kind: runs.KindDir, Path: evil, Left: true}, {Kind: runs.KindJob, Name: evil, IDs: []string{evil}}},
 		}}}
 	for line := range strings.Lines(r.Text()) {
 		line = strings.TrimSuffix(line, "\n")
@@ -154,7 +155,7 @@ func TestReceiptOfDamage(t *testing.T) {
 	writeText(t, filepath.Join(run.Path, "events.jsonl"), "[]\n{\"v\":1,\"type\":\"later\"}\n{\"v\":1,\"type\":\"pilot\",\"slots\":\"many\"}\n", 0o600)
 	os.Remove(filepath.Join(run.Path, "operations.jsonl"))
 
-	r, err := state.Receipt("abcdefgh")
+	r, err := receipt.Read(state, "abcdefgh")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -167,14 +168,14 @@ func TestReceiptOfDamage(t *testing.T) {
 			t.Errorf("%q is not told:\n%s", want, told)
 		}
 	}
-	if _, err := state.Receipt("../../etc"); err == nil {
+	if _, err := receipt.Read(state, "../../etc"); err == nil {
 		t.Error("a path is taken for a run")
 	}
 	if os.Getuid() >= 0 { // not on Windows
 		if err := os.Chmod(run.Path, 0o777); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := state.Receipt("abcdefgh"); err == nil || !strings.Contains(err.Error(), "open to others") {
+		if _, err := receipt.Read(state, "abcdefgh"); err == nil || !strings.Contains(err.Error(), "open to others") {
 			t.Errorf("a directory that all may write: %v", err)
 		}
 	}
@@ -200,7 +201,7 @@ func FuzzReceipt(f *testing.F) {
 				t.Fatal(err)
 			}
 		}
-		r, err := state.Receipt("abcdefgh")
+		r, err := receipt.Read(state, "abcdefgh")
 		if err != nil {
 			t.Fatal(err)
 		}

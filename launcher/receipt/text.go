@@ -1,4 +1,4 @@
-package runs
+package receipt
 
 import (
 	"cmp"
@@ -9,6 +9,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/words"
 )
 
@@ -135,7 +136,7 @@ func outcomeText(r Receipt) string {
 		return "none yet: what follows is as of now"
 	case "dead":
 		return "its launcher was killed before it could clean up"
-	case string(OutcomeOK):
+	case string(runs.OutcomeOK):
 		return "all went well"
 	}
 	text := fmt.Sprintf("%s, exit status %d", r.State, r.Exit)
@@ -145,7 +146,7 @@ func outcomeText(r Receipt) string {
 	return text
 }
 
-func (w *receiptWriter) site(r Receipt, s SiteReceipt) {
+func (w *receiptWriter) site(r Receipt, s Site) {
 	w.line("")
 	title := "Site " + printed(s.Site)
 	w.line(title)
@@ -174,9 +175,9 @@ func (w *receiptWriter) site(r Receipt, s SiteReceipt) {
 		w.row(0, "", "%.3g core hours by the queueing system's jobs", s.CoreHours)
 	}
 	w.row(0, "Bytes", "%s sent there, %s received", words.FormatSize(s.Up), words.FormatSize(s.Down))
-	w.list("Queue jobs", w.things(s, KindJob))
-	w.list("Processes", w.things(s, KindHub, KindPilot))
-	w.list("Files", append(w.things(s, KindDir, KindFile, KindBinary, KindSocket, KindResults, KindLocalDir, KindPackages), w.operations(s, "put", "get", "remove")...))
+	w.list("Queue jobs", w.things(s, runs.KindJob))
+	w.list("Processes", w.things(s, runs.KindHub, runs.KindPilot))
+	w.list("Files", append(w.things(s, runs.KindDir, runs.KindFile, runs.KindBinary, runs.KindSocket, runs.KindResults, runs.KindLocalDir, runs.KindPackages), w.operations(s, "put", "get", "remove")...))
 	w.list("Ports", w.ports(s))
 	w.list("Commands", w.operations(s, "run", "run inside", "command"))
 	w.list("Requests", w.operations(s, "submit", "status", "cancel", "find jobs", "describe", "render submissions", "forward"))
@@ -220,7 +221,7 @@ func (w *receiptWriter) list(title string, items []string) {
 }
 
 // logins says how many logins were made, and by what right.
-func (w *receiptWriter) logins(s SiteReceipt) (texts []string) {
+func (w *receiptWriter) logins(s Site) (texts []string) {
 	behind, by := 0, ""
 	for _, op := range s.Operations {
 		good := op.Count - op.Failed
@@ -260,7 +261,7 @@ func onHost(host string) string {
 }
 
 // when says when an operation took place.
-func (w *receiptWriter) when(op OperationCount) string {
+func (w *receiptWriter) when(op runs.OperationCount) string {
 	switch {
 	case op.First.IsZero():
 		return "at a time that is not known"
@@ -271,13 +272,13 @@ func (w *receiptWriter) when(op OperationCount) string {
 }
 
 // checkText says what is left, and how that is known.
-func (w *receiptWriter) checkText(r Receipt, s SiteReceipt) string {
+func (w *receiptWriter) checkText(r Receipt, s Site) string {
 	who, how := "the final clean-up", "looked for the run's directory and processes"
 	for _, t := range s.Things {
 		if t.How == "gc" {
 			who = "zorilla gc"
 		}
-		if t.Kind == KindJob {
+		if t.Kind == runs.KindJob {
 			how = "asked the queue for the run's jobs and looked for its directory and processes"
 		}
 	}
@@ -299,7 +300,7 @@ func (w *receiptWriter) checkText(r Receipt, s SiteReceipt) string {
 }
 
 // things tells of what was made, of some kinds.
-func (w *receiptWriter) things(s SiteReceipt, kinds ...Kind) (texts []string) {
+func (w *receiptWriter) things(s Site, kinds ...runs.Kind) (texts []string) {
 	for _, t := range s.Things {
 		if !slices.Contains(kinds, t.Kind) {
 			continue
@@ -321,22 +322,22 @@ func (w *receiptWriter) things(s SiteReceipt, kinds ...Kind) (texts []string) {
 // maxIDs is how many identifiers of jobs are named in a line.
 const maxIDs = 200
 
-func thingText(t ThingReceipt) string {
+func thingText(t Thing) string {
 	ids := strings.Join(t.IDs[:min(len(t.IDs), maxIDs)], ", ")
 	if n := len(t.IDs) - maxIDs; n > 0 {
 		ids += fmt.Sprintf(" and %d more", n)
 	}
 	var text string
 	switch t.Kind {
-	case KindJob:
+	case runs.KindJob:
 		text = cmp.Or(ids, "no identifier known") + ", named " + t.Name
-	case KindHub:
+	case runs.KindHub:
 		text = "a hub, at the lowest priority (" + cmp.Or(ids, "no identifier known") + ")"
-	case KindPilot:
+	case runs.KindPilot:
 		text = "a pilot (" + cmp.Or(ids, "no identifier known") + ")"
-	case KindDir:
+	case runs.KindDir:
 		text = "the directory " + cmp.Or(t.Path, "of the run in scratch")
-	case KindBinary:
+	case runs.KindBinary:
 		text = "the pilot " + t.Path
 	default:
 		text = string(t.Kind) + " " + t.Path
@@ -345,7 +346,7 @@ func thingText(t ThingReceipt) string {
 }
 
 // ports tells which ports hubs opened.
-func (w *receiptWriter) ports(s SiteReceipt) (texts []string) {
+func (w *receiptWriter) ports(s Site) (texts []string) {
 	for _, op := range s.Operations {
 		if op.Op == "listen" {
 			texts = append(texts, fmt.Sprintf("%s of the hub%s, from %s until the hub ended", printed(op.Detail), onHost(op.Host), w.clock(op.First)))
@@ -355,7 +356,7 @@ func (w *receiptWriter) ports(s SiteReceipt) (texts []string) {
 }
 
 // operations tells of what was done, of some kinds.
-func (w *receiptWriter) operations(s SiteReceipt, ops ...string) (texts []string) {
+func (w *receiptWriter) operations(s Site, ops ...string) (texts []string) {
 	for _, op := range s.Operations {
 		if !slices.Contains(ops, op.Op) {
 			continue

@@ -1,10 +1,11 @@
-package runs_test
+package receipt_test
 
 import (
 	"os"
 	"path/filepath"
 	"testing"
 
+	"github.com/zorilla-grid/zorilla/launcher/receipt"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 )
 
@@ -35,7 +36,7 @@ func TestRecordedState(t *testing.T) {
 		if err != nil || info.Err != nil || info.Running || info.Ended || info.User != "alice" || len(info.Leftovers) != left || info.Status.Workers != 2 {
 			t.Errorf("%s: the run is %+v, %v; want one that was killed, with %d things left", when, info, err, left)
 		}
-		r, err := state.Receipt("abcdefgh")
+		r, err := receipt.Read(state, "abcdefgh")
 		if err != nil || len(r.Unread) > 0 || r.State != "dead" || len(r.Sites) != 1 || len(r.Sites[0].Things) != 2 || len(r.Sites[0].Operations) != 2 || r.Sites[0].Operations[1].Count != 8 {
 			t.Errorf("%s: the receipt is %+v, %v", when, r, err)
 		}
