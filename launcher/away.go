@@ -216,13 +216,6 @@ func (h *homeFault) stayNow() {
 	}
 }
 
-// peer returns what is known of a pilot that is up.
-func (u *supply) peer(id wire.NodeID) wire.Peer {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	return u.peers[id]
-}
-
 // tellFiles adds to a report what of the workers' files is not here as they left it.
 func (o *outputs) tellFiles(r *runs.Report) {
 	o.mu.Lock()

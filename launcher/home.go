@@ -43,7 +43,7 @@ func (j *jobRun) countWarnings() {
 
 // shunned tells of a pilot on which workers of the job do not start.
 func (j *jobRun) shunned(e core.PilotShunned) {
-	j.demand.shun(e.Peer, e.Reason)
+	j.demand.Shun(e.Peer, e.Reason)
 	j.events.Emit(runs.Warned{Site: e.Peer.Site, Text: fmt.Sprintf("%s gets no more workers: %s", e.Peer.Name, e.Reason)})
 }
 
@@ -70,7 +70,7 @@ func (j *jobRun) worker(e core.WorkerChanged) {
 		if e.Key.Attempt > 1 {
 			j.again(e)
 		}
-		j.demand.granted()
+		j.demand.Granted()
 	case job.Lost:
 		j.lost[e.Key.Rank] = e.Result.Exit.Reason
 	case job.Done:
@@ -80,7 +80,7 @@ func (j *jobRun) worker(e core.WorkerChanged) {
 			j.warned(e.Key.Rank, e.Peer.Site, text)
 		}
 	}
-	j.demand.worker(e.Key.Rank, e.Change)
+	j.demand.Worker(e.Key.Rank, e.Change)
 	if e.Change.Final() {
 		j.stayed(e)
 	}
@@ -228,7 +228,7 @@ func (o *outputs) has(key wire.Key) wire.Peer {
 	if ok {
 		return hub
 	}
-	return o.j.supply.peer(id)
+	return o.j.supply.Peer(id)
 }
 
 // serve takes one output stream.

@@ -14,6 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/receipt"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/supply"
 	"github.com/zorilla-grid/zorilla/launcher/tasks"
 	"github.com/zorilla-grid/zorilla/launcher/words"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -42,7 +43,7 @@ type jobRun struct {
 	journal *runs.Journal
 
 	sweep  *sweepRun // nil: every worker runs the program once
-	demand *demand
+	demand *supply.Demand
 	sink   *outputs
 	saves  saves
 	kept   *staging.Keep  // the inputs as they were when the job began
@@ -173,7 +174,7 @@ func (j *jobRun) openBeside(out string, events func(runs.Event)) (err error) {
 	for _, r := range j.everySite() {
 		r.TellBound()
 	}
-	j.supply.nudge()
+	j.supply.Nudge()
 	return nil
 }
 
@@ -183,7 +184,7 @@ const jobPrefix = "job-"
 // enter makes the job one of the session's.
 func (j *jobRun) enter() {
 	j.sink = newOutputs(j)
-	j.demand = j.supply.demand(j.jobID, &j.job, j.needs())
+	j.demand = j.supply.Demand(j.jobID, j.job.wanted(), j.needs())
 	j.going.Add(1)
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -214,7 +215,7 @@ func (j *jobRun) submit(ctx context.Context) error {
 	if err := <-answer; err != nil {
 		return &usageError{err}
 	}
-	j.demand.open()
+	j.demand.Open()
 	return nil
 }
 
@@ -224,7 +225,7 @@ func (j *jobRun) end(e core.JobEnded) {
 		return
 	}
 	j.going.Add(-1)
-	j.demand.end()
+	j.demand.End()
 	j.ended <- e
 }
 
@@ -250,7 +251,7 @@ func (j *jobRun) close() {
 	j.mu.Lock()
 	delete(j.jobs, j.jobID)
 	j.mu.Unlock()
-	j.supply.forget(j.demand)
+	j.supply.Forget(j.demand)
 	if j.agent != nil {
 		j.agent.Library().Drop(j.jobID)
 	}

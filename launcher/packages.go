@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/packages"
+	"github.com/zorilla-grid/zorilla/launcher/plan"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/words"
@@ -165,27 +166,9 @@ func (s *session) servePackages(ctx context.Context, st *transport.Stream) {
 	}
 }
 
-// PackagesPlan is what a site would get of the job's packages.
-type PackagesPlan struct {
-	From  string `json:"from"`            // what names them, such as "uv.lock"
-	Bytes int64  `json:"bytes,omitempty"` // for each host, as far as that is known; 0: it is not
-	Error string `json:"error,omitempty"` // why they cannot be had there
-}
-
-// String says it in a sentence.
-func (p *PackagesPlan) String() string {
-	switch {
-	case p.Error != "":
-		return "its hosts cannot have the packages: " + p.Error
-	case p.Bytes > 0:
-		return fmt.Sprintf("the packages of %s (%s) are installed once on each host", p.From, words.FormatSize(p.Bytes))
-	}
-	return fmt.Sprintf("the packages of %s are installed once on each host", p.From)
-}
-
 // planPackages finds out what a site would get.
-func planPackages(ctx context.Context, p *packages.Packages, site *sites.Site) *PackagesPlan {
-	plan := &PackagesPlan{From: p.From()}
+func planPackages(ctx context.Context, p *packages.Packages, site *sites.Site) *plan.Packages {
+	plan := &plan.Packages{From: p.From()}
 	var err error
 	if plan.Bytes, err = p.Plan(ctx, platformOf(site)); err != nil {
 		plan.Error = words.OneLine(err)

@@ -19,6 +19,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/supply"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/transport/hostnet"
@@ -63,7 +64,7 @@ type session struct {
 	installed string // where packages of jobs stay on this machine; empty: they go
 
 	sites  []*provision.Site // see all
-	supply *supply
+	supply *supply.Supply
 
 	deploys sync.WaitGroup     // bringing up sites
 	wg      sync.WaitGroup     // the agent and the listener
@@ -90,12 +91,17 @@ func newSession(opts Options) *session {
 	var five [5]byte
 	rand.Read(five[:])
 	s.id = wire.SessionIDOf(five)
-	s.supply = newSupply(s)
+	s.supply = supply.New(s.over, s.giveUp)
 	return s
 }
 
 // over reports whether nothing more is wanted of the sites.
 func (s *session) over() bool { return s.closing.Load() || s.oneJob && s.going.Load() == 0 }
+
+// giveUp ends a job for which the sites have no room.
+func (s *session) giveUp(id wire.JobID) {
+	s.agent.Do(func(now time.Duration, n *core.Node) { n.Cancel(now, id, job.Sites, false) })
+}
 
 // open makes the session's record. Out is the directory in which the user finds the
 // results, where there is one for all.
@@ -173,11 +179,11 @@ func (s *session) add(r *provision.Site) {
 	s.mu.Lock()
 	s.sites = append(s.sites, r)
 	s.mu.Unlock()
-	s.supply.add(r)
+	s.supply.Add(r)
 }
 
 // look finds out of what kind a site is, and brings it up.
-func (s *session) look(r *provision.Site) {
+func (s *session) look(r *provision.Site, added func()) {
 	r.Look(s.work, func(site *sites.Site) *sites.Site {
 		if site.Batch() {
 			s.events.Emit(runs.Noted{Site: site.Name, Text: fmt.Sprintf("it has %s, so pilots go through its queue; --site ssh://... means the host itself", site.Kind.Queue)})
@@ -189,7 +195,7 @@ func (s *session) look(r *provision.Site) {
 		return site
 	})
 	s.add(r)
-	s.supply.Update(func() { s.supply.looks-- })
+	added()
 	r.Run(s.work)
 }
 
@@ -222,8 +228,8 @@ func (s *session) start() error {
 			return &usageError{err}
 		}
 		if site.Look {
-			s.supply.looks++
-			begin = append(begin, func() { s.look(r) })
+			added := s.supply.Expect()
+			begin = append(begin, func() { s.look(r, added) })
 			continue
 		}
 		s.add(r)

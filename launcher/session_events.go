@@ -17,7 +17,7 @@ import (
 func (s *session) Event(e core.Event) {
 	switch e := e.(type) {
 	case core.PeerUp:
-		s.supply.peerUp(e.Peer)
+		s.supply.PeerUp(e.Peer)
 		if e.Peer.Role != wire.RoleLauncher {
 			s.events.Emit(runs.PilotChanged{Site: e.Peer.Site, Node: e.Peer.ID.String(), Name: e.Peer.Name, Role: e.Peer.Role.String(), State: "up", Slots: int(e.Peer.Offer.Slots), Cores: int(e.Peer.Offer.Cores)})
 		}
@@ -26,7 +26,7 @@ func (s *session) Event(e core.Event) {
 			for _, j := range s.all() {
 				j.sink.lost(p.ID)
 			}
-			s.supply.peerDown(p, e.Reason)
+			s.supply.PeerDown(p, e.Reason)
 			if p.Role != wire.RoleLauncher {
 				s.events.Emit(runs.PilotChanged{Site: p.Site, Node: p.ID.String(), Name: p.Name, Role: p.Role.String(), State: "gone", Reason: e.Reason})
 			}

@@ -91,9 +91,9 @@ func TestSessionOfJobs(t *testing.T) {
 		for _, err := os.Stat(filepath.Join(dir, name)); err != nil; _, err = os.Stat(filepath.Join(dir, name)) {
 			select {
 			case over := <-a.ended:
-				t.Fatalf("job a has ended: %+v, %v", over, a.demand.why(over))
+				t.Fatalf("job a has ended: %+v, %v", over, a.demand.Why(over))
 			case over := <-b.ended:
-				t.Fatalf("job b has ended: %+v, %v", over, b.demand.why(over))
+				t.Fatalf("job b has ended: %+v, %v", over, b.demand.Why(over))
 			case <-time.After(10 * time.Millisecond):
 			}
 		}

@@ -5,9 +5,9 @@ import (
 	"path"
 	"path/filepath"
 	"strings"
-	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/command"
+	"github.com/zorilla-grid/zorilla/launcher/supply"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/job"
 	"github.com/zorilla-grid/zorilla/pilot/worker/runtimes"
@@ -141,13 +141,9 @@ func (j *jobRun) needs() wire.Requirements {
 		GPUs:      uint32(j.job.GPUs),
 		Platforms: platformsOf(j.app),
 		Runtime:   j.app.Kind.String(),
-		Walltime:  max(0, j.job.Walltime-walltimeMargin),
+		Walltime:  max(0, j.job.Walltime-supply.WalltimeMargin),
 	}
 }
-
-// walltimeMargin is how much sooner than the job's limit a pilot may leave that still
-// counts as one that stays for all of it.
-const walltimeMargin = time.Minute
 
 // platformsOf lists the platforms that an application runs on; none means all.
 func platformsOf(a runtimes.App) []string {

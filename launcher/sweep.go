@@ -226,7 +226,7 @@ func (s *sweepRun) check(err error) {
 func (s *sweepRun) ended(e core.TasksDone) {
 	last, host := s.place(e), e.Peer.Name
 	if of := e.Bundle.Of; !of.IsZero() { // the hub had them, where they did not run
-		host = s.j.supply.peer(of).Name
+		host = s.j.supply.Peer(of).Name
 	}
 	rows := make(map[int]tasks.Row, len(e.Bundle.Ended))
 	told := runs.TasksEnded{Site: e.Peer.Site, Host: host}

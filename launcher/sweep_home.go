@@ -58,7 +58,7 @@ func (s *sweepRun) gather(ctx context.Context, g core.Gather) error {
 
 // move takes a bundle that lies on this machine, at a pilot of its own.
 func (s *sweepRun) move(ctx context.Context, g core.Gather, into string) error {
-	peer := s.j.supply.peer(g.Node)
+	peer := s.j.supply.Peer(g.Node)
 	if r := s.j.site(peer.Site); r == nil || !r.Spec().Local() || !filepath.IsAbs(g.Bundle.Place) {
 		return fmt.Errorf("%s says that its results are here", peer.Name)
 	}

@@ -28,7 +28,7 @@ func (j *jobRun) wait(ctx context.Context, stop Stopper) (core.JobEnded, error) 
 	for {
 		select {
 		case over := <-j.ended:
-			return over, j.demand.why(over)
+			return over, j.demand.Why(over)
 		case <-graceful:
 			graceful = nil
 			end()

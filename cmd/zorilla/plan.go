@@ -11,6 +11,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/launcher"
+	"github.com/zorilla-grid/zorilla/launcher/plan"
 	"github.com/zorilla-grid/zorilla/launcher/words"
 )
 
@@ -39,11 +40,11 @@ func planCommand(stdout *os.File) *cli.Command {
 			&cli.BoolFlag{Name: "json", DisableDefaultText: true, Usage: "print it as one line of JSON"},
 			&cli.BoolFlag{Name: "scripts", DisableDefaultText: true, Usage: "print the scripts of jobs, and those that are run at hosts, too"},
 		),
-		Action: func(c *cli.Context) error { return plan(c, stdout) },
+		Action: func(c *cli.Context) error { return showPlan(c, stdout) },
 	}
 }
 
-func plan(c *cli.Context, stdout *os.File) error {
+func showPlan(c *cli.Context, stdout *os.File) error {
 	job, opts, err := wanted(c)
 	if err != nil {
 		return err
@@ -55,7 +56,7 @@ func plan(c *cli.Context, stdout *os.File) error {
 	if c.Bool("json") {
 		line, err := json.Marshal(struct {
 			V int `json:"v"`
-			*launcher.Plan
+			*plan.Plan
 		}{1, p})
 		if err != nil {
 			return err
@@ -76,7 +77,7 @@ const leastRoom = 1_000_000
 
 // printPlan writes a plan for people: what happens in sentences, then, if that is wanted,
 // the scripts of jobs, which are hundreds of lines.
-func printPlan(out io.Writer, p *launcher.Plan, scripts bool) {
+func printPlan(out io.Writer, p *plan.Plan, scripts bool) {
 	fmt.Fprintf(out, "%s: %s, ", p.App, p.Kind)
 	if p.Tasks > 0 {
 		fmt.Fprintf(out, "%d %s, the first: %s; at most %d at once", p.Tasks, words.Plural(p.Tasks, "task"), p.First, p.Workers)
@@ -137,7 +138,7 @@ func printPlan(out io.Writer, p *launcher.Plan, scripts bool) {
 }
 
 // printScripts lists our scripts, and writes them whole if that is wanted.
-func printScripts(out io.Writer, scripts []launcher.ScriptPlan, whole bool) {
+func printScripts(out io.Writer, scripts []plan.Script, whole bool) {
 	if len(scripts) == 0 {
 		return
 	}

@@ -151,7 +151,7 @@ func jobFlags() []cli.Flag {
 
 func run(c *cli.Context, stdout, stderr *os.File) error {
 	if c.Bool("dry-run") {
-		return plan(c, stdout)
+		return showPlan(c, stdout)
 	}
 	job, opts, err := wanted(c)
 	if err == nil {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 
-	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/host"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -21,6 +20,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/launcher/plan"
 )
 
 // The scripts run at a host by /bin/sh; their arguments are data.
@@ -292,7 +292,7 @@ func checkSite(ctx context.Context, site *sites.Site, o Options) (c SiteCheck) {
 		c.queue(site, info, queueErr, saw.facts, saw.around)
 		spec := site.PilotJob("SESSION", site.PilotCount())
 		spec.Argv = []string{"/bin/true"}
-		if _, err := launcher.Rendered(o.Backends, site, spec); err != nil {
+		if _, err := plan.Rendered(o.Backends, site, spec); err != nil {
 			c.wrong("%v", err)
 		}
 	}

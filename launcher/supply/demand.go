@@ -1,4 +1,4 @@
-package launcher
+package supply
 
 import (
 	"errors"
@@ -16,12 +16,12 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/job"
 )
 
-// A demand is what one job wants of the pilots, and what it has. The lock of its
+// A Demand is what one job wants of the pilots, and what it has. The lock of its
 // supply guards it.
-type demand struct {
-	u     *supply
+type Demand struct {
+	u     *Supply
 	id    wire.JobID
-	job   *Job
+	job   sites.Wanted
 	needs wire.Requirements
 
 	shunned map[wire.NodeID]string // pilots that the job takes no more claims of, with reasons
@@ -32,30 +32,30 @@ type demand struct {
 	failed  error                  // why it was ended for want of pilots
 }
 
-// demand notes a job that is to come.
-func (u *supply) demand(id wire.JobID, j *Job, needs wire.Requirements) *demand {
-	d := &demand{u: u, id: id, job: j, needs: needs, shunned: make(map[wire.NodeID]string), ranks: make(map[uint32]job.Change)}
+// Demand notes a job that is to come.
+func (u *Supply) Demand(id wire.JobID, j sites.Wanted, needs wire.Requirements) *Demand {
+	d := &Demand{u: u, id: id, job: j, needs: needs, shunned: make(map[wire.NodeID]string), ranks: make(map[uint32]job.Change)}
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.demands = append(u.demands, d)
 	return d
 }
 
-// open says that the job is there.
-func (d *demand) open() { d.u.Update(func() { d.opened = true }) }
+// Open says that the job is there.
+func (d *Demand) Open() { d.u.Update(func() { d.opened = true }) }
 
-// granted says that the job has got workers.
-func (d *demand) granted() { d.u.Update(func() { d.began = true }) }
+// Granted says that the job has got workers.
+func (d *Demand) Granted() { d.u.Update(func() { d.began = true }) }
 
-// end says that the job has ended.
-func (d *demand) end() {
+// End says that the job has ended.
+func (d *Demand) End() {
 	d.u.mu.Lock()
 	defer d.u.mu.Unlock()
 	d.over = true
 }
 
-// worker takes what happened to the newest attempt of a rank.
-func (d *demand) worker(rank uint32, c job.Change) {
+// Worker takes what happened to the newest attempt of a rank.
+func (d *Demand) Worker(rank uint32, c job.Change) {
 	if c == job.Lost { // it wants slots again, and its pilot may have been the last one
 		d.u.Update(func() { d.ranks[rank] = c })
 	} else {
@@ -63,18 +63,18 @@ func (d *demand) worker(rank uint32, c job.Change) {
 		d.ranks[rank] = c
 		d.u.mu.Unlock()
 	}
-	d.u.nudge()
+	d.u.Nudge()
 }
 
-// shun notes that workers of the job do not start on a pilot.
-func (d *demand) shun(p wire.Peer, reason string) {
+// Shun notes that workers of the job do not start on a pilot.
+func (d *Demand) Shun(p wire.Peer, reason string) {
 	d.u.Update(func() {
 		d.shunned[p.ID] = fmt.Sprintf("site %s: workers do not start on %s: %s", p.Site, p.Name, reason)
 	})
 }
 
 // count returns how many ranks' newest attempts do one of these.
-func (d *demand) count(changes ...job.Change) (n int) {
+func (d *Demand) count(changes ...job.Change) (n int) {
 	for _, c := range d.ranks {
 		if slices.Contains(changes, c) {
 			n++
@@ -84,7 +84,7 @@ func (d *demand) count(changes ...job.Change) (n int) {
 }
 
 // judge ends the job when the pilots that are up have no room for it. No others come.
-func (d *demand) judge() {
+func (d *Demand) judge() {
 	if d.count(job.Exited, job.Done) >= d.job.Workers {
 		return // the programs have ended by themselves; what they left may wait on a head node
 	}
@@ -98,12 +98,12 @@ func (d *demand) judge() {
 	}
 	d.failed = d.explain(room, need)
 	// Not from here: we may be on the agent's loop.
-	go d.u.s.agent.Do(func(now time.Duration, n *core.Node) { n.Cancel(now, d.id, job.Sites, false) })
+	go d.u.giveUp(d.id)
 }
 
 // room is how many workers fit on the pilots that are up, as far as their sites were
 // asked for so many.
-func (d *demand) room() (n int) {
+func (d *Demand) room() (n int) {
 	sites := make(map[string]int)
 	for id, p := range d.u.peers {
 		if d.shunned[id] == "" {
@@ -122,7 +122,7 @@ func (d *demand) room() (n int) {
 }
 
 // fit is how many workers fit on a pilot when it is empty.
-func (d *demand) fit(p wire.Peer) int {
+func (d *Demand) fit(p wire.Peer) int {
 	if len(d.needs.Platforms) > 0 && !slices.Contains(d.needs.Platforms, p.Platform) {
 		return 0
 	}
@@ -134,7 +134,7 @@ func (d *demand) fit(p wire.Peer) int {
 }
 
 // explain tells why there is no room for a job.
-func (d *demand) explain(room, need int) error {
+func (d *Demand) explain(room, need int) error {
 	text := fmt.Sprintf("the sites gave room for %d of the %d %s needed", room, need, words.Plural(need, "worker"))
 	if room > 0 {
 		text += "; " + sites.Fewer(room)
@@ -162,7 +162,7 @@ func (d *demand) explain(room, need int) error {
 const maxLacks = 10
 
 // lacks says why no worker fits on a pilot, however empty it is; nothing if one does.
-func (d *demand) lacks(p wire.Peer) string {
+func (d *Demand) lacks(p wire.Peer) string {
 	if d.fit(p) > 0 {
 		return ""
 	}
@@ -185,8 +185,8 @@ func (d *demand) lacks(p wire.Peer) string {
 	return ""
 }
 
-// why returns what is behind the end of a job, nil when it speaks for itself.
-func (d *demand) why(end core.JobEnded) error {
+// Why returns what is behind the end of a job, nil when it speaks for itself.
+func (d *Demand) Why(end core.JobEnded) error {
 	d.u.mu.Lock()
 	defer d.u.mu.Unlock()
 	if end.Outcome == job.Sites && d.failed != nil {
@@ -194,3 +194,7 @@ func (d *demand) why(end core.JobEnded) error {
 	}
 	return nil
 }
+
+// WalltimeMargin is how much sooner than the job's limit a pilot may leave that still
+// counts as one that stays for all of it.
+const WalltimeMargin = time.Minute

@@ -1,4 +1,4 @@
-package launcher
+package plan
 
 import (
 	"crypto/sha256"
@@ -12,9 +12,9 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/start"
 )
 
-// ScriptPlan is one of our scripts that a run has /bin/sh run at hosts. What differs
+// Script is one of our scripts that a run has /bin/sh run at hosts. What differs
 // from run to run are its arguments, which are data.
-type ScriptPlan struct {
+type Script struct {
 	Name  string   `json:"name"`
 	What  string   `json:"what"`  // it does, a phrase
 	Sites []string `json:"sites"` // where
@@ -25,9 +25,9 @@ type ScriptPlan struct {
 	Text   string `json:"text"`
 }
 
-// planScripts lists the scripts that a run has run at the sites, in the order of their
+// Scripts lists the scripts that a run has run at the sites, in the order of their
 // use.
-func planScripts(list []*sites.Site) []ScriptPlan {
+func Scripts(list []*sites.Site) []Script {
 	scripts := []struct {
 		name, what, text string
 		where            func(*sites.Site) bool
@@ -40,7 +40,7 @@ func planScripts(list []*sites.Site) []ScriptPlan {
 		{"find.sh", "finds the run's directory, where the launcher did not hear of it", host.FindScript, func(s *sites.Site) bool { return !s.Local() }},
 		{"clean.sh", "sees to it that nothing is left, and says what is", host.CleanScript, func(*sites.Site) bool { return true }},
 	}
-	var plans []ScriptPlan
+	var plans []Script
 	for _, x := range scripts {
 		var at []string
 		for _, s := range list {
@@ -49,7 +49,7 @@ func planScripts(list []*sites.Site) []ScriptPlan {
 			}
 		}
 		if len(at) > 0 {
-			plans = append(plans, ScriptPlan{x.name, x.what, at, len(x.text), fmt.Sprintf("%.6x", sha256.Sum256([]byte(x.text))), strings.TrimSuffix(x.text, "\n") + "\n"})
+			plans = append(plans, Script{x.name, x.what, at, len(x.text), fmt.Sprintf("%.6x", sha256.Sum256([]byte(x.text))), strings.TrimSuffix(x.text, "\n") + "\n"})
 		}
 	}
 	return plans

@@ -1,11 +1,10 @@
-package launcher
+package supply
 
 import (
-	"path/filepath"
 	"testing"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -13,27 +12,20 @@ import (
 // last pilot comes up: at no time there is neither a pilot nor one to come.
 func TestPilotComes(t *testing.T) {
 	t.Parallel()
-	s := newSession(Options{})
-	journal, err := runs.OpenJournal(filepath.Join(t.TempDir(), "events.jsonl"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer journal.Close()
-	s.events = runs.NewEmitter("run", journal, nil)
-	defer s.events.Close()
+	u := New(func() bool { return false }, func(wire.JobID) {})
 	r := &slowSource{counting: make(chan struct{}), more: true}
-	s.supply.add(r)
-	want := s.supply.demand(wire.JobID{1}, &Job{Workers: 1, Min: 1}, wire.Requirements{})
-	want.open()
+	u.Add(r)
+	want := u.Demand(wire.JobID{1}, sites.Wanted{Workers: 1, Min: 1}, wire.Requirements{})
+	want.Open()
 
 	counted := make(chan struct{})
 	go func() {
 		defer close(counted)
-		s.supply.peerUp(wire.Peer{ID: wire.NodeID{1}, Role: wire.RolePilot, Site: "here", Offer: wire.Offer{Slots: 1, Cores: 1}})
+		u.PeerUp(wire.Peer{ID: wire.NodeID{1}, Role: wire.RolePilot, Site: "here", Offer: wire.Offer{Slots: 1, Cores: 1}})
 	}()
 	room := func() int {
-		s.supply.mu.Lock()
-		defer s.supply.mu.Unlock()
+		u.mu.Lock()
+		defer u.mu.Unlock()
 		return want.room()
 	}
 	for late := time.Now().Add(10 * time.Second); room() == 0; <-time.After(time.Millisecond) {
@@ -44,14 +36,14 @@ func TestPilotComes(t *testing.T) {
 	}
 	close(r.counting)
 	<-counted
-	if s.supply.GaveUp() {
+	if u.GaveUp() {
 		t.Error("the job was given up")
 	}
 }
 
 // slowSource is a site whose one pilot is counted when the test says so.
 type slowSource struct {
-	source
+	Source
 	counting chan struct{}
 	more     bool
 }

@@ -1,4 +1,4 @@
-package launcher
+package supply
 
 import (
 	"maps"
@@ -10,22 +10,23 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/job"
 )
 
-// A supply knows what pilots there are and what may still come, and ends a job
+// A Supply knows what pilots there are and what may still come, and ends a job
 // that cannot get what it needs any more: a user waits for a queue, but never
 // for nothing.
-type supply struct {
-	s *session
+type Supply struct {
+	over   func() bool
+	giveUp func(wire.JobID)
 
 	mu      sync.Mutex
-	sites   []source
+	sites   []Source
 	looks   int                       // sites whose kind is not known yet
 	peers   map[wire.NodeID]wire.Peer // pilots that are up
-	demands []*demand                 // of the session's jobs, those that ended included
+	demands []*Demand                 // of the session's jobs, those that ended included
 	changed chan struct{}             // closed and replaced whenever something changed
 }
 
-// A source is a site, as far as it gives pilots.
-type source interface {
+// A Source is a site, as far as it gives pilots.
+type Source interface {
 	Name() string
 	PilotUp(p wire.Peer)
 	PilotDown(p wire.Peer, reason string)
@@ -35,29 +36,38 @@ type source interface {
 	Nudge()         // has it look soon whether more pilots are wanted
 }
 
-func newSupply(s *session) *supply {
-	return &supply{s: s, peers: make(map[wire.NodeID]wire.Peer), changed: make(chan struct{})}
+// New returns the supply of a session. Over reports whether the session wants nothing
+// more of its sites. GiveUp ends a job for want of pilots, on a goroutine of its own.
+func New(over func() bool, giveUp func(wire.JobID)) *Supply {
+	return &Supply{over: over, giveUp: giveUp, peers: make(map[wire.NodeID]wire.Peer), changed: make(chan struct{})}
 }
 
-func (u *supply) add(r source) {
+// Expect says that a site is still to be added. No job is given up before added is called.
+func (u *Supply) Expect() (added func()) {
+	u.Update(func() { u.looks++ })
+	return func() { u.Update(func() { u.looks-- }) }
+}
+
+// Add adds a site.
+func (u *Supply) Add(r Source) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.sites = append(u.sites, r)
 }
 
 // every returns the sites.
-func (u *supply) every() []source {
+func (u *Supply) every() []Source {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return u.sites[:len(u.sites):len(u.sites)]
 }
 
 // Over reports whether no job is left, and none comes.
-func (u *supply) Over() bool { return u.s.over() }
+func (u *Supply) Over() bool { return u.over() }
 
 // Full reports whether the jobs have all the workers that they want, so that they have
 // no use for more pilots.
-func (u *supply) Full() bool {
+func (u *Supply) Full() bool {
 	if u.Over() {
 		return true
 	}
@@ -73,7 +83,7 @@ func (u *supply) Full() bool {
 
 // Short reports whether fewer workers fit than the jobs want, and gives a channel
 // that is closed when that may have changed.
-func (u *supply) Short() (bool, <-chan struct{}) {
+func (u *Supply) Short() (bool, <-chan struct{}) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	part := 0.0 // of all pilots that the jobs take
@@ -86,7 +96,7 @@ func (u *supply) Short() (bool, <-chan struct{}) {
 }
 
 // Cores returns how many cores the smallest worker needs; 0 means one slot.
-func (u *supply) Cores() int {
+func (u *Supply) Cores() int {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	least := -1
@@ -99,7 +109,7 @@ func (u *supply) Cores() int {
 }
 
 // Walltime returns for how long the longest worker needs a pilot; 0 means that it is not known.
-func (u *supply) Walltime() (longest time.Duration) {
+func (u *Supply) Walltime() (longest time.Duration) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	for _, d := range u.demands {
@@ -109,33 +119,34 @@ func (u *supply) Walltime() (longest time.Duration) {
 		if d.job.Walltime == 0 {
 			return 0
 		}
-		longest = max(longest, d.job.Walltime+walltimeMargin)
+		longest = max(longest, d.job.Walltime+WalltimeMargin)
 	}
 	return longest
 }
 
 // GaveUp reports whether a job was ended because it could not be had.
-func (u *supply) GaveUp() bool {
+func (u *Supply) GaveUp() bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	return slices.ContainsFunc(u.demands, func(d *demand) bool { return d.failed != nil })
+	return slices.ContainsFunc(u.demands, func(d *Demand) bool { return d.failed != nil })
 }
 
-// forget takes a job that is over out of the account.
-func (u *supply) forget(d *demand) {
+// Forget takes a job that is over out of the account.
+func (u *Supply) Forget(d *Demand) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	u.demands = slices.DeleteFunc(u.demands, func(e *demand) bool { return e == d })
+	u.demands = slices.DeleteFunc(u.demands, func(e *Demand) bool { return e == d })
 }
 
-// nudge has sites with a queue look whether more pilots are wanted.
-func (u *supply) nudge() {
+// Nudge has sites with a queue look whether more pilots are wanted.
+func (u *Supply) Nudge() {
 	for _, r := range u.every() {
 		r.Nudge()
 	}
 }
 
-func (u *supply) peerUp(p wire.Peer) {
+// PeerUp counts a node that has joined.
+func (u *Supply) PeerUp(p wire.Peer) {
 	if p.Role != wire.RolePilot {
 		return
 	}
@@ -149,7 +160,8 @@ func (u *supply) peerUp(p wire.Peer) {
 	u.Update(func() {})
 }
 
-func (u *supply) peerDown(p wire.Peer, reason string) {
+// PeerDown counts a node that is gone.
+func (u *Supply) PeerDown(p wire.Peer, reason string) {
 	if p.Role != wire.RolePilot {
 		return
 	}
@@ -159,9 +171,9 @@ func (u *supply) peerDown(p wire.Peer, reason string) {
 	u.Update(func() { delete(u.peers, p.ID) })
 }
 
-func (u *supply) site(name string) source { return named(u.every(), name) }
+func (u *Supply) site(name string) Source { return named(u.every(), name) }
 
-func named(sites []source, name string) source {
+func named(sites []Source, name string) Source {
 	for _, r := range sites {
 		if r.Name() == name {
 			return r
@@ -171,13 +183,13 @@ func named(sites []source, name string) source {
 }
 
 // Update changes the supply and looks whether the job can still be had.
-func (u *supply) Update(f func()) {
+func (u *Supply) Update(f func()) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	f()
 	close(u.changed)
 	u.changed = make(chan struct{})
-	waiting := func(d *demand) bool { return d.opened && !d.over && d.failed == nil }
+	waiting := func(d *Demand) bool { return d.opened && !d.over && d.failed == nil }
 	if u.looks > 0 || !slices.ContainsFunc(u.demands, waiting) {
 		return
 	}
@@ -194,7 +206,7 @@ func (u *supply) Update(f func()) {
 }
 
 // PilotOf returns a pilot of a site that is up.
-func (u *supply) PilotOf(site string) (wire.Peer, bool) {
+func (u *Supply) PilotOf(site string) (wire.Peer, bool) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	for _, id := range slices.SortedFunc(maps.Keys(u.peers), wire.NodeID.Compare) {
@@ -203,4 +215,11 @@ func (u *supply) PilotOf(site string) (wire.Peer, bool) {
 		}
 	}
 	return wire.Peer{}, false
+}
+
+// Peer returns what is known of a pilot that is up.
+func (u *Supply) Peer(id wire.NodeID) wire.Peer {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return u.peers[id]
 }
