@@ -96,6 +96,8 @@ var house = []struct{ pkg, imports string }{
 	{"launcher/words", ""},
 	{"launcher/command", ""},
 	{"launcher/results", "overlay/wire pilot/scratch pilot/sweep launcher/tasks"},
+	{"launcher/inplace", "launcher/project launcher/words"},
+	{"launcher/onend", ""},
 	{"launcher/tasks", "pilot/sweep launcher/words"},
 	{"launcher/project", "overlay/wire staging launcher/words"},
 	{"launcher/sites", "gat overlay/flood overlay/wire pilot/policy launcher/ownership launcher/words"},
@@ -107,7 +109,7 @@ var house = []struct{ pkg, imports string }{
 	{"launcher/plan", "gat overlay/wire pilot/... launcher/host launcher/provision launcher/sites launcher/start launcher/words"},
 	{"launcher/cleanup", "gat overlay/wire pilot/scratch launcher/host launcher/machine launcher/provision launcher/runs launcher/words"},
 	{"launcher/check", "gat overlay/wire pilot/scratch launcher launcher/plan launcher/host launcher/runs launcher/sites launcher/words"},
-	{"launcher", "gat overlay/... staging/... pilot/... launcher/bundle launcher/command launcher/host launcher/machine launcher/packages launcher/plan launcher/project launcher/provision launcher/receipt launcher/results launcher/runs launcher/sites launcher/supply launcher/tasks launcher/words"},
+	{"launcher", "gat overlay/... staging/... pilot/... launcher/bundle launcher/command launcher/host launcher/inplace launcher/machine launcher/onend launcher/packages launcher/plan launcher/project launcher/provision launcher/receipt launcher/results launcher/runs launcher/sites launcher/supply launcher/tasks launcher/words"},
 
 	{"cmd/zorilla/terminal/terminaltest", ""},
 	{"cmd/zorilla/terminal", "launcher/runs launcher/tasks launcher/words staging/spool"},

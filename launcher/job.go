@@ -85,6 +85,12 @@ type Options struct {
 	Out      string        // output directory; empty means ./zorilla-SESSION
 	State    string        // state directory; empty means $XDG_STATE_HOME/zorilla or its default
 
+	// InPlace moves the files that come home from the output directory to where the program would
+	// have put them here, at the end: see package inplace.
+	InPlace bool
+	// OnEnd is a command that is kept in the run's state, for the caller to run: see package onend.
+	OnEnd string
+
 	// Lease is how long workers go on when this machine is not heard; 0 means [DefaultLease]; a
 	// site's own lease goes first. Results wait for home as [job.Stay] says.
 	Lease time.Duration

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/launcher/inplace"
 	"github.com/zorilla-grid/zorilla/launcher/receipt"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -38,7 +39,8 @@ type jobRun struct {
 
 	dir     string // for what the job keeps while it runs
 	out     *runs.Out
-	outGone bool // it was removed, and that was told
+	outGone bool         // it was removed, and that was told
+	inPlace *inplace.Run // nil: results stay in out
 	events  *runs.Emitter
 	journal *runs.Journal
 
@@ -299,6 +301,11 @@ func (j *jobRun) conclude(end core.JobEnded, err error) Result {
 			r.Outcome, r.Exit, r.Err = runs.OutcomeSites, runs.ExitSites, fmt.Errorf("the results of %d %s are not here", n, words.Plural(n, "task"))
 		}
 	}
+	if err := j.putInPlace(); err != nil && r.Exit == 0 {
+		r.Outcome, r.Exit, r.Err = runs.OutcomeSites, runs.ExitSites, err
+	} else if err != nil {
+		j.events.Emit(runs.Warned{Text: err.Error()})
+	}
 	over := runs.RunEnded{Outcome: r.Outcome, Exit: r.Exit, Out: r.Out, Wall: time.Since(j.began).Seconds(), Idle: end.Idle.Seconds()}
 	if r.Err != nil {
 		over.Error = r.Err.Error()
@@ -306,7 +313,7 @@ func (j *jobRun) conclude(end core.JobEnded, err error) Result {
 	j.countWarnings()
 	j.events.Emit(over)
 	j.events.Close()
-	r.Report = j.journal.Report()
+	r.Report, r.Status, r.State = j.journal.Report(), j.journal.Status(), j.dir
 	r.Report.Command, r.Report.Version = j.opts.Command, j.opts.Version
 	if j.oneJob { // else the session's end tells what is left
 		r.Report.Leftovers = runs.LeftoversOf(j.run.Ledger.All(), j.reasonOf)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"os"
 
 	"github.com/zorilla-grid/zorilla/launcher/runs"
@@ -19,6 +20,8 @@ type Result struct {
 	Exit    int   // the exit status the command should end with
 	Err     error // what went wrong, for people; nil when all went well
 	Report  runs.Report
+	Status  runs.Status // at its end
+	State   string      // its state directory; empty: it was refused before it began
 }
 
 // Stopper lets the caller end a run early.
@@ -70,6 +73,9 @@ func Run(ctx context.Context, job Job, opts Options, stop Stopper) Result {
 	}
 	var end core.JobEnded
 	err = j.interruptible(s.work, stop, func(ctx context.Context) error {
+		if err := j.prepareEnd(); err != nil {
+			return fmt.Errorf("state of the run: %w", err)
+		}
 		if err := s.start(); err != nil {
 			return err
 		}

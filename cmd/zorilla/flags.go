@@ -12,6 +12,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/command"
+	"github.com/zorilla-grid/zorilla/launcher/inplace"
 	"github.com/zorilla-grid/zorilla/launcher/packages"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/words"
@@ -27,6 +28,10 @@ const maxCores = 1 << 16
 // wanted turns the command line into a job and its options. All its errors are
 // the user's.
 func wanted(c *cli.Context) (launcher.Job, launcher.Options, error) {
+	onEnd, err := takeOnEnd(c)
+	if err != nil {
+		return launcher.Job{}, launcher.Options{}, err
+	}
 	job, command, err := jobOf(c)
 	if err != nil {
 		if _, ok := errors.AsType[*usageError](err); !ok {
@@ -36,10 +41,15 @@ func wanted(c *cli.Context) (launcher.Job, launcher.Options, error) {
 	}
 	opts := launcher.Options{
 		Out:     c.String("out"),
+		InPlace: inplace.Asked(c.String("out")),
+		OnEnd:   onEnd,
 		Pilot:   c.String("pilot"),
 		Version: version(),
 		Command: append([]string{"zorilla"}, os.Args[1:]...),
 		Verbose: c.Bool("verbose"),
+	}
+	if opts.InPlace {
+		opts.Out = ""
 	}
 	if job.Again != "" {
 		opts.Out = job.Record.Out

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -30,7 +31,8 @@ func gcCommand(stderr *os.File) *cli.Command {
 		Description: `It logs in again wherever runs without a launcher made something, ends what lives
 there and removes the rest. Without RUN it does so for all runs. Runs that go on
 are not touched, nor those that another machine with the same home directory has
-started, until nothing was heard of them for as long as their lease.
+started, until nothing was heard of them for as long as their lease. If a run that was
+killed has a command of --on-end, that runs now.
 
 Examples:
    zorilla gc
@@ -74,6 +76,14 @@ func gc(c *cli.Context, stderr *os.File) error {
 	opts.Ask = asker.Ask
 	ctx, stop := interruptible(c.Context, screen, asker, `left at once; "zorilla gc" goes on with the rest`)
 	defer stop()
+	if state, err := openState(); err == nil { // else cleaning up tells why
+		all, _ := state.Runs()
+		for _, run := range all {
+			if len(opts.Runs) == 0 || slices.Contains(opts.Runs, run.Begun.Run) {
+				runMissedOnEnd(ctx, run, stderr)
+			}
+		}
+	}
 	report, err := cleanup.Run(ctx, opts)
 	asker.Close()
 	left, last := 0, ""

@@ -64,6 +64,8 @@ func params(t *testing.T, dir string) testscript.Params {
 			switch cond {
 			case "root":
 				return os.Getuid() == 0, nil
+			case "mount": // in a namespace of its own
+				return exec.CommandContext(t.Context(), "unshare", "-rm", "mount", "-t", "tmpfs", "none", os.TempDir()).Run() == nil, nil
 			case "registry": // packages may be fetched
 				return os.Getenv("ZORILLA_TESTBED") == "install", nil
 			}

@@ -11,6 +11,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/zorilla-grid/zorilla/launcher"
+	"github.com/zorilla-grid/zorilla/launcher/inplace"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 )
 
@@ -25,7 +26,8 @@ values, and the directory of the results with its table. A task's results are
 replaced when the new ones are whole.
 
 It goes on where a run was interrupted or killed, too. Without RUN it is the newest
-sweep. Flags of run that are given here are added to those given then.
+sweep. Flags of run that are given here are added to those given then. Of any run with
+--out . it puts in place what a full disk or a crash has left in the output directory.
 
 Examples:
    zorilla rerun
@@ -50,16 +52,23 @@ func rerun(c *cli.Context, stdout, stderr *os.File) error {
 	if c.NArg() > 1 {
 		return usage(c.Command.HelpName, "unexpected argument %q; the command is that of the sweep", c.Args().Get(1))
 	}
+	onEnd, err := takeOnEnd(c)
+	if err != nil {
+		return err
+	}
 	state, err := openState()
 	if err != nil {
 		return err
 	}
-	info, err := chosenRun(c, state, isSweep)
+	info, err := chosenRun(c, state, hasRest)
 	if err != nil {
 		return err
 	}
 	if info.Running {
 		return &usageError{fmt.Errorf("run %s goes on; \"zorilla attach %s\" follows it", info.Begun.Run, info.Begun.Run), ""}
+	}
+	if put, err := putRest(c, info, stderr); put || err != nil {
+		return err
 	}
 	record, err := launcher.ReadSweep(info)
 	if err != nil {
@@ -74,14 +83,15 @@ func rerun(c *cli.Context, stdout, stderr *os.File) error {
 	})
 	record.Flags = append(record.Flags, added...)
 	args := slices.Concat([]string{"zorilla"}, record.Flags, []string{"--"}, record.Command)
-	return newApp(stdout, stderr).RunContext(context.WithValue(c.Context, againKey{}, &again{info.Begun.Run, record, c.Bool(sameFlag)}), args)
+	return newApp(stdout, stderr).RunContext(context.WithValue(c.Context, againKey{}, &again{info.Begun.Run, record, c.Bool(sameFlag), onEnd}), args)
 }
 
 // again is the sweep of which a run does the rest.
 type again struct {
 	run    string
 	record *launcher.SweepRecord
-	same   bool // with the files that it had
+	same   bool   // with the files that it had
+	onEnd  string // empty: the one that it had
 }
 
 // againKey is that of an [again] in a command's context.
@@ -90,6 +100,34 @@ type againKey struct{}
 func anyRun(runs.RunInfo) bool { return true }
 
 func isSweep(r runs.RunInfo) bool { return r.Status.Sweep != nil }
+
+// hasRest reports whether a run is of a kind that may leave something to do.
+func hasRest(r runs.RunInfo) bool {
+	if isSweep(r) {
+		return true
+	}
+	_, err := inplace.Open(r.Path)
+	return err == nil && !r.Running
+}
+
+// putRest finishes a run with --out . of which nothing has to run again.
+func putRest(c *cli.Context, info runs.RunInfo, stderr *os.File) (bool, error) {
+	put, err := launcher.PutRest(info, func(l inplace.Line) {
+		if l.Warning {
+			fmt.Fprintf(stderr, "zorilla: warning: %s\n", l.Text)
+		} else if !c.Bool("quiet") {
+			fmt.Fprintf(stderr, "zorilla: %s\n", l.Text)
+		}
+	})
+	if !put || err != nil {
+		return put, err
+	}
+	runMissedOnEnd(c.Context, info, stderr)
+	if st := info.Status; st.Sweep == nil && st.Done < st.Workers {
+		return true, &usageError{fmt.Errorf("run %s is no sweep, and not all its workers were done: start it again with zorilla run", info.Begun.Run), ""}
+	}
+	return true, nil
+}
 
 // chosenRun returns the run that the first argument names, or the newest one of a kind.
 func chosenRun(c *cli.Context, s *runs.State, is func(runs.RunInfo) bool) (runs.RunInfo, error) {

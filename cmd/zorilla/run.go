@@ -11,6 +11,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/launcher"
+	"github.com/zorilla-grid/zorilla/launcher/onend"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/words"
 	"github.com/zorilla-grid/zorilla/pilot/job"
@@ -47,6 +48,18 @@ directory: worker-RANK/stdout, worker-RANK/stderr, worker-RANK/ with the files
 that the worker made or changed in its directory, and report.json. What cannot
 come home stays where it is for three days; report.json has the command that
 fetches it, and the exit status is not 0.
+
+With --out . these files go where the program would have put them had it run here, when
+all workers or tasks have ended. Files of one name that differ between them stay in the
+output directory, and those that are replaced go to replaced/ there. A file that you have
+edited since the start stays: the new one lies beside it, as NAME.zorilla-RUN. Nothing is
+removed, nothing is written below .git or to your settings, and each script or program
+that changes is named.
+
+--on-end runs once, for at most 10 minutes, also when the terminal was closed; after a
+crash "zorilla gc" runs it. It finds ZORILLA_RUN, ZORILLA_OUTCOME, ZORILLA_EXIT,
+ZORILLA_SECONDS, ZORILLA_OUT, and the numbers of tasks or workers in ZORILLA_TOTAL,
+ZORILLA_DONE and ZORILLA_FAILED. It may hold a token: no site and no report gets it.
 
 What goes along is read when the run begins: you can go on editing. Results of
 earlier runs do not go along.
@@ -129,7 +142,8 @@ func jobFlags() []cli.Flag {
 		&cli.StringFlag{Name: "dir", Usage: "bring `DIR` in place of the current directory, or none", DefaultText: "that of the project"},
 		&cli.StringSliceFlag{Name: "input", Usage: "bring `SRC[:DST]`, a file or directory, to each worker, or with SRC:DST:ro one copy for all of a host, to be read only; may be repeated"},
 		&cli.StringSliceFlag{Name: "output", Usage: "bring files that match `GLOB` home, and no others; may be repeated"},
-		&cli.StringFlag{Name: "out", Usage: "output `DIR`, new or empty", DefaultText: "./zorilla-RUN, to which zorilla-last leads"},
+		&cli.StringFlag{Name: "out", Usage: "output `DIR`, new or empty; with . files go where the program would have put them here", DefaultText: "./zorilla-RUN, to which zorilla-last leads"},
+		&cli.StringFlag{Name: onend.Flag, Usage: "run `COMMAND`, a line for the shell, on this machine when the run has ended"},
 		&cli.StringSliceFlag{Name: "env", Usage: "set `K=V` for the workers, or K to its value here; may be repeated"},
 		&cli.StringFlag{Name: "stdin", Usage: "give `FILE`, or with - what is piped in, to each worker as standard input"},
 		&cli.IntFlag{Name: "cores", Usage: "`CORES` for each worker", DefaultText: "those of a slot"},
@@ -201,6 +215,8 @@ func run(c *cli.Context, stdout, stderr *os.File) error {
 	screen.Start()
 
 	result := launcher.Run(context.Background(), job, opts, stop.Stopper())
+	tellOnEnd := runOnEnd(result)
+	defer tellOnEnd(stderr)
 
 	asker.Close()
 	if c.Bool("json") && !printer.Ended() {

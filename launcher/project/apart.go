@@ -22,9 +22,9 @@ func (p *Project) Apart(value string) (word, at string) {
 	if _, err := os.Stat(file); err != nil {
 		return value, ""
 	}
-	file = filepath.Join(real(filepath.Dir(file)), filepath.Base(file))
+	file = filepath.Join(Real(filepath.Dir(file)), filepath.Base(file))
 	if !in(p.Root, file) {
-		at = outside + "/" + filepath.Base(file)
+		at = p.outside() + "/" + filepath.Base(file)
 		return mark(at), at
 	}
 	if at = slashed(p.Root, file); at == "" {

@@ -68,13 +68,13 @@ func New(o Options) (*Project, error) {
 		return p, nil
 	}
 	if isShared(root) {
-		p.note = fmt.Sprintf("the directory alone, for %s, which it is a part of, holds more", shown(start, root))
+		p.note = fmt.Sprintf("the directory alone, for %s, which it is a part of, holds more", Shown(start, root))
 		return p, nil
 	}
 	whole := newProject(start, true)
 	whole.Root, whole.Dir = root, slashed(root, start)
 	if err := whole.Scan(); err != nil {
-		p.note = fmt.Sprintf("the directory alone, for %s, which it is a part of, is too large: %s", shown(start, root), whole.tally.amount)
+		p.note = fmt.Sprintf("the directory alone, for %s, which it is a part of, is too large: %s", Shown(start, root), whole.tally.amount)
 		return p, nil
 	}
 	whole.script = o.Script
@@ -147,7 +147,7 @@ func located(file string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return filepath.Join(real(filepath.Dir(abs)), filepath.Base(abs)), nil
+	return filepath.Join(Real(filepath.Dir(abs)), filepath.Base(abs)), nil
 }
 
 // Inputs are the files that go along.

@@ -45,7 +45,7 @@ func exists(path string) bool {
 // is above it, one for temporary files, and those of the system.
 func isShared(dir string) bool {
 	for _, d := range []string{home(), os.TempDir(), "/tmp", "/var/tmp"} {
-		if d != "" && in(dir, real(d)) {
+		if d != "" && in(dir, Real(d)) {
 			return true
 		}
 	}
@@ -76,13 +76,13 @@ func in(dir, path string) bool {
 	return err == nil && filepath.IsLocal(rel)
 }
 
-// real returns a path without links; as much of it as there is.
-func real(path string) string {
+// Real returns a path without links; as much of it as there is.
+func Real(path string) string {
 	if r, err := filepath.EvalSymlinks(path); err == nil {
 		return r
 	}
 	if up := filepath.Dir(path); up != path {
-		return filepath.Join(real(up), filepath.Base(path))
+		return filepath.Join(Real(up), filepath.Base(path))
 	}
 	return path
 }

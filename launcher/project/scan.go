@@ -59,7 +59,7 @@ func (p *Project) scan() error {
 	}
 	for _, o := range p.places {
 		if !o.out {
-			if err := p.tally.place(o.src, shown(p.start, o.src)); err != nil {
+			if err := p.tally.place(o.src, Shown(p.start, o.src)); err != nil {
 				return err
 			}
 		}

@@ -121,7 +121,7 @@ func (t *tally) check(p *Project) error {
 		cure = fmt.Sprintf("write what the program does not need into .zorillaignore, such as /%s; what --input names has no limit", largest[0])
 	}
 	return fmt.Errorf("%s is too large to go along: %s%s, where 1 GiB and %d files may; the largest: %s; %s",
-		shown(p.start, p.Root), more, counted, MaxFiles, strings.Join(list, ", "), cure)
+		Shown(p.start, p.Root), more, counted, MaxFiles, strings.Join(list, ", "), cure)
 }
 
 // weight is how much of a limit an entry takes.

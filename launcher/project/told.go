@@ -25,11 +25,11 @@ func (p *Project) String() string {
 			}
 		}
 	default:
-		what = append(what, shown(p.start, p.Root))
+		what = append(what, Shown(p.start, p.Root))
 	}
 	for _, o := range p.places {
 		if !o.out && o.at != p.App {
-			what = append(what, shown(p.start, o.src))
+			what = append(what, Shown(p.start, o.src))
 		}
 	}
 	if len(what) == 0 {
@@ -120,11 +120,11 @@ func (p *Project) Stayed(name string) bool {
 
 // shown is a path below Root for who is where the command is run.
 func (p *Project) shown(at string) string {
-	return shown(p.start, filepath.Join(p.Root, filepath.FromSlash(at)))
+	return Shown(p.start, filepath.Join(p.Root, filepath.FromSlash(at)))
 }
 
-// shown is a path for people who are in a directory.
-func shown(dir, file string) string {
+// Shown is a path for people who are in a directory.
+func Shown(dir, file string) string {
 	if rel, err := filepath.Rel(dir, file); err == nil && (filepath.IsLocal(rel) || strings.Count(rel, "..") <= 2) {
 		return words.Shown(rel)
 	}

@@ -59,7 +59,7 @@ func (p *Project) path(word string) (to string, ok bool) {
 			return "", false
 		}
 	}
-	file = filepath.Join(real(filepath.Dir(file)), filepath.Base(file))
+	file = filepath.Join(Real(filepath.Dir(file)), filepath.Base(file))
 	if in(p.Root, file) {
 		at := slashed(p.Root, file)
 		switch {
@@ -115,12 +115,18 @@ func (p *Project) place(file string, out bool) string {
 	return at
 }
 
-// free returns a place that nothing else has.
-func (p *Project) free(file string) string {
+// outside returns the directory for what lies elsewhere: one that the project does not have.
+func (p *Project) outside() string {
 	top := outside
 	for n := 2; exists(filepath.Join(p.Root, top)); n++ {
 		top = outside + "-" + strconv.Itoa(n)
 	}
+	return top
+}
+
+// free returns a place that nothing else has.
+func (p *Project) free(file string) string {
+	top := p.outside()
 	at := path.Join(top, filepath.Base(file))
 	for n := 2; p.taken(at); n++ {
 		at = path.Join(top, strconv.Itoa(n), filepath.Base(file))

@@ -1,0 +1,111 @@
+package launcher
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/zorilla-grid/zorilla/launcher/inplace"
+	"github.com/zorilla-grid/zorilla/launcher/onend"
+	"github.com/zorilla-grid/zorilla/launcher/project"
+	"github.com/zorilla-grid/zorilla/launcher/results"
+	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/tasks"
+)
+
+// prepareEnd writes down what is to be done here when the run has ended.
+func (j *jobRun) prepareEnd() (err error) {
+	earlier := ""
+	if j.job.Again != "" {
+		earlier = filepath.Join(filepath.Dir(j.dir), j.job.Again)
+		err = onend.Inherit(j.dir, earlier)
+	}
+	if err == nil && j.opts.OnEnd != "" {
+		err = onend.Keep(j.dir, j.opts.OnEnd)
+	}
+	if err != nil || !j.opts.InPlace {
+		return err
+	}
+	r := inplace.Run{Out: j.out.Path, Layout: project.Layout{Root: project.Real(filepath.Dir(j.out.Path))}}
+	if j.job.Project != nil {
+		r.Layout = j.job.Project.Layout()
+	}
+	if j.job.Project != nil && j.sweep != nil {
+		r.Own = j.sweep.ownPlaces(r.Layout.Root)
+	}
+	j.inPlace, err = inplace.Begin(r, j.dir, earlier)
+	return err
+}
+
+// ownPlaces returns the files of --each that lie outside the project, by the directory of their task.
+func (s *sweepRun) ownPlaces(root string) map[string]project.Place {
+	places := make(map[string]project.Place)
+	for i := 0; len(s.files) > 0 && i < s.tasks.Count(); i++ {
+		f := s.files[s.tasks.Values(i)[s.tasks.Each()]]
+		if _, err := os.Lstat(filepath.Join(root, f.at)); err != nil {
+			abs, _ := filepath.Abs(f.src)
+			places[tasks.Name(s.tasks.Number(i))] = project.Place{At: f.at, Path: project.Real(abs)}
+		}
+	}
+	return places
+}
+
+// putInPlace moves the results to where the program would have put them here, if that is wanted.
+func (j *jobRun) putInPlace() error {
+	if j.inPlace == nil || j.out.Removed() {
+		return nil
+	}
+	failed := make(map[string]bool)
+	if s := j.sweep; s != nil {
+		if s.dir.Count(tasks.Waiting) > 0 {
+			j.events.Emit(runs.Warned{Text: fmt.Sprintf("files are put in place when all tasks have ended: zorilla rerun %s", j.id)})
+			return nil
+		}
+		for i := range s.tasks.Count() {
+			if s.dir.Row(i).State == tasks.Failed {
+				failed[tasks.Name(s.tasks.Number(i))] = true
+			}
+		}
+	}
+	err := j.inPlace.Put(failed, func(l inplace.Line) {
+		if l.Warning {
+			j.events.Emit(runs.Warned{Text: l.Text})
+		} else {
+			j.events.Emit(runs.Noted{Text: l.Text})
+		}
+	})
+	if err != nil {
+		return fmt.Errorf("%w; when that is mended: zorilla rerun %s", err, j.id)
+	}
+	return nil
+}
+
+// PutRest puts in place what a run could not, because it was killed or the disk was full. It
+// reports false, and does nothing, if there is no such rest or tasks have to run first.
+func PutRest(run runs.RunInfo, tell func(inplace.Line)) (bool, error) {
+	r, err := inplace.Open(run.Path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	} else if err != nil {
+		return false, err
+	}
+	if record, err := ReadSweep(run); err == nil {
+		out, err := runs.OpenOut(r.Out) // no other run uses it meanwhile
+		if err != nil {
+			return false, err
+		}
+		defer out.Close()
+		dir, err := results.Open(r.Out, record.Sweep)
+		if err != nil {
+			return false, err
+		}
+		if err := dir.Close(); err != nil || len(dir.Missing()) > 0 {
+			return false, err
+		}
+	} else if !errors.Is(err, ErrNoSweep) {
+		return false, err
+	}
+	return true, r.Put(nil, tell)
+}

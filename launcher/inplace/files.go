@@ -1,0 +1,165 @@
+package inplace
+
+import (
+	"bytes"
+	"crypto/rand"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+)
+
+// create makes a file appear whole under a new name, and replaces nothing. Part is a free name
+// beside the new one.
+func create(from, to, part string) error {
+	if err := link(from, to); err == nil || errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	if err := duplicate(from, part); err != nil {
+		return err
+	}
+	defer os.Remove(part)
+	if link(part, to) == nil {
+		return nil
+	}
+	if exists(to) {
+		return fs.ErrExist
+	}
+	return os.Rename(part, to) // the file system has no hard links
+}
+
+// link gives a file or a symbolic link a second name.
+func link(from, to string) error {
+	if target, err := os.Readlink(from); err == nil {
+		return os.Symlink(target, to)
+	}
+	return os.Link(from, to)
+}
+
+// duplicate gives a file a second name, or else copies it. After an error there is no copy.
+func duplicate(from, to string) error {
+	info, err := os.Lstat(from)
+	if err != nil {
+		return err
+	}
+	if err := link(from, to); err == nil || !info.Mode().IsRegular() {
+		return err
+	}
+	in, err := os.Open(from)
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+	out, err := os.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_EXCL, info.Mode().Perm())
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(out, in)
+	if err = errors.Join(err, out.Sync(), out.Close(), os.Chtimes(to, time.Time{}, info.ModTime())); err != nil {
+		os.Remove(to)
+	}
+	return err
+}
+
+// exchangeInSteps is exchange where the file system cannot do it in one step.
+func exchangeInSteps(part, path string) error {
+	aside := part + "." + rand.Text()
+	if link(path, aside) != nil {
+		if err := os.Rename(path, aside); err != nil {
+			return err
+		}
+	}
+	if err := os.Rename(part, path); err != nil {
+		if exists(path) {
+			return errors.Join(err, os.Remove(aside))
+		}
+		return errors.Join(err, os.Rename(aside, path))
+	}
+	return os.Rename(aside, part)
+}
+
+// equal reports whether two paths are directories, links to the same name, or files with the
+// same content of which both or none can be run. What cannot be read is not equal.
+func equal(a, b string) bool {
+	x, errA := os.Lstat(a)
+	y, errB := os.Lstat(b)
+	switch {
+	case errA != nil || errB != nil || x.Mode().Type() != y.Mode().Type():
+		return false
+	case x.IsDir() || os.SameFile(x, y):
+		return true
+	case isLink(x):
+		s, errA := os.Readlink(a)
+		t, errB := os.Readlink(b)
+		return errA == nil && errB == nil && s == t
+	}
+	return x.Size() == y.Size() && x.Mode()&0o100 == y.Mode()&0o100 && sameBytes(a, b, x.Size())
+}
+
+func sameBytes(a, b string, size int64) bool {
+	var files [2]*os.File
+	var blocks [2][]byte
+	for i, path := range []string{a, b} {
+		f, err := os.Open(path)
+		if err != nil {
+			return false
+		}
+		defer f.Close()
+		files[i], blocks[i] = f, make([]byte, min(size, 256<<10))
+	}
+	for size > 0 {
+		n := min(size, int64(len(blocks[0])))
+		for i, f := range files {
+			if _, err := io.ReadFull(f, blocks[i][:n]); err != nil {
+				return false
+			}
+		}
+		if !bytes.Equal(blocks[0][:n], blocks[1][:n]) {
+			return false
+		}
+		size -= n
+	}
+	return true
+}
+
+// unchanged reports whether a path has the file that was seen before, as it was then.
+func unchanged(path string, was fs.FileInfo) bool {
+	now, err := os.Lstat(path)
+	return err == nil && now.Mode() == was.Mode() && now.Size() == was.Size() && (isLink(now) || now.ModTime().Equal(was.ModTime()))
+}
+
+// head returns the first bytes of a regular file; nothing of anything else.
+func head(path string) []byte {
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
+		return nil
+	}
+	f, err := os.Open(path)
+	if err != nil {
+		return nil
+	}
+	defer f.Close()
+	b := make([]byte, 64)
+	n, _ := io.ReadFull(f, b)
+	return b[:n]
+}
+
+func isLink(info fs.FileInfo) bool { return info.Mode()&fs.ModeSymlink != 0 }
+
+func exists(path string) bool {
+	_, err := os.Lstat(path)
+	return err == nil
+}
+
+func sameFile(a, b string) bool {
+	x, errA := os.Stat(a)
+	y, errB := os.Stat(b)
+	return errA == nil && errB == nil && os.SameFile(x, y)
+}
+
+// within reports whether a path is dir or in it.
+func within(dir, path string) bool {
+	rel, err := filepath.Rel(dir, path)
+	return err == nil && filepath.IsLocal(rel)
+}

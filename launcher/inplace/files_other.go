@@ -1,0 +1,14 @@
+//go:build !linux && !darwin
+
+package inplace
+
+import (
+	"io/fs"
+	"time"
+)
+
+// changeTime returns when a file was last written.
+func changeTime(info fs.FileInfo) time.Time { return info.ModTime() }
+
+// exchange gives two files each other's name.
+func exchange(part, path string) error { return exchangeInSteps(part, path) }

@@ -1,0 +1,126 @@
+package inplace
+
+import (
+	"bytes"
+	"encoding/gob"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/project"
+)
+
+// A Run is what must be known to put the results of a run in place. It is kept in the run's state
+// directory for as long as there may be something left to do.
+type Run struct {
+	Out    string // the output directory
+	Layout project.Layout
+	Own    map[string]project.Place // the file of --each from outside the project, by the directory of its task
+
+	// The start, of a sweep that of its first run: by the clock of the project's file system,
+	// which may be a server's, and by that of this machine.
+	Since, SinceHere time.Time
+
+	Placed map[string]Placed // what earlier runs of the sweep have put in place, by its path here
+
+	state string
+}
+
+// Placed is a file that was put in place while some tasks had failed.
+type Placed struct {
+	Done     string // the directory of a task that made it and will not run again; empty: there is none
+	Size     int64
+	Modified time.Time
+}
+
+// recordName is the file of a [Run]. It is no JSON, since names of files are any bytes.
+const recordName = "inplace.gob"
+
+// Asked reports whether the value of --out is the current directory.
+func Asked(out string) bool { return sameFile(out, ".") }
+
+// Begin notes in a run's state directory that it starts now, before its inputs are read. Earlier
+// is the state directory of the run whose rest it does, if there is one.
+func Begin(r Run, state, earlier string) (*Run, error) {
+	info, err := os.Stat(r.Out) // it was written to a moment ago
+	if err != nil {
+		return nil, err
+	}
+	r.Out = project.Real(r.Out)
+	r.state, r.Since, r.SinceHere = state, changeTime(info), time.Now()
+	if earlier != "" {
+		switch old, err := Open(earlier); {
+		case err == nil:
+			r.Since, r.SinceHere, r.Placed = old.Since, old.SinceHere, old.Placed
+		case !errors.Is(err, fs.ErrNotExist):
+			return nil, err
+		}
+	}
+	return &r, r.save()
+}
+
+// Open reads what a state directory has. The error matches [fs.ErrNotExist] when the run has
+// nothing to put in place.
+func Open(state string) (*Run, error) {
+	f, err := os.Open(filepath.Join(state, recordName))
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	r := &Run{state: state}
+	if err := gob.NewDecoder(f).Decode(r); err != nil {
+		return nil, fmt.Errorf("read %s: %w", f.Name(), err)
+	}
+	return r, nil
+}
+
+func (r *Run) save() error {
+	var b bytes.Buffer
+	if err := gob.NewEncoder(&b).Encode(r); err != nil {
+		return err
+	}
+	file := filepath.Join(r.state, recordName)
+	if err := os.WriteFile(file+".part", b.Bytes(), 0o600); err != nil {
+		return err
+	}
+	return os.Rename(file+".part", file)
+}
+
+// remember notes the files that are about to be put in place, for the run that repeats the tasks
+// that failed.
+func (r *Run) remember(list []*result, failed map[string]bool) error {
+	if r.Placed == nil {
+		r.Placed = make(map[string]Placed)
+	}
+	for _, f := range list {
+		if f.info.IsDir() || f.edited {
+			continue
+		}
+		p := Placed{Done: r.Placed[f.path].Done, Size: f.info.Size(), Modified: f.info.ModTime()}
+		for _, c := range f.copies {
+			if p.Done == "" && !failed[c.dir] {
+				p.Done = c.dir
+			}
+		}
+		r.Placed[f.path] = p
+	}
+	return r.save()
+}
+
+// edited reports whether somebody has changed a file here since the start.
+func (r *Run) edited(path string, info fs.FileInfo) bool {
+	if p, ok := r.Placed[path]; ok && p.Size == info.Size() && p.Modified.Equal(info.ModTime()) {
+		return false
+	}
+	since, changed := r.Since, changeTime(info)
+	if !within(r.Layout.Root, path) && r.SinceHere.Before(since) {
+		since = r.SinceHere
+	}
+	if changed.Nanosecond() == 0 { // its file system counts seconds, FAT even pairs of them
+		return !changed.Before(since.Truncate(2 * time.Second))
+	}
+	return changed.After(since)
+}
