@@ -54,6 +54,37 @@ func TestEndedWhileUnpacking(t *testing.T) {
 	}
 }
 
+// A scheduler signals all processes of a job. Whichever tool of the script runs at that
+// moment, also one that cleans up, nothing is left.
+func TestEndedInEachTool(t *testing.T) {
+	t.Parallel()
+	f := batchtest.Slurm(t, slurm.Dialect(), local.Backend{})
+	f.Write(t, "hold", "")
+	l := f.Open(t)
+	defer l.Close()
+	script := carrying(t, f, l, "exit 0")
+	for _, tool := range []string{"mkdir", "chmod", "df", "rm", "base64", "gzip", "wc", "cut"} {
+		path, err := exec.LookPath(tool)
+		if err != nil {
+			t.Fatal(err)
+		}
+		bin, scratch := t.TempDir(), t.TempDir()
+		wrapper := "#!/bin/sh\n: >\"$0.ran\"; kill -TERM 0; exec " + path + ` "$@"`
+		// A shell writes it: a child of another test could inherit our descriptor and keep the file busy.
+		cmd := exec.CommandContext(t.Context(), "/bin/sh", "-c", `echo "$1" >"$0" && chmod 700 "$0" && PATH=${0%/*}:$PATH exec /bin/sh`, filepath.Join(bin, tool), wrapper)
+		cmd.Stdin, cmd.Dir = bytes.NewReader(script), "/"
+		cmd.Env = append(os.Environ(), "TMPDIR="+scratch)
+		cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+		out, _ := cmd.CombinedOutput()
+		if _, err := os.Stat(filepath.Join(bin, tool+".ran")); err != nil {
+			t.Errorf("the script did not run %s: %s", tool, out)
+		}
+		if left, _ := os.ReadDir(scratch); len(left) > 0 {
+			t.Errorf("ended in %s it left %v: %s", tool, left, out)
+		}
+	}
+}
+
 // carrying returns the script of a job with files whose command is text.
 func carrying(t *testing.T, f *batchtest.Fake, l gat.Login, text string) []byte {
 	t.Helper()

@@ -65,11 +65,13 @@ gat_base64() {
 
 # gat_put NAME MODE SIZE: makes a file of its input, which gzip compressed.
 gat_put() {
-	(umask 077 && gat_base64 | gzip -dc >"$gat_dir/$1") 2>/dev/null && [ "$(($(wc -c <"$gat_dir/$1")))" -eq "$3" ] && chmod "$2" "$gat_dir/$1"
+	(umask 077 && gat_base64 | gzip -dc >"$gat_dir/$1") 2>/dev/null && [ "$(($(wc -c <"$gat_dir/$1") + 0))" -eq "$3" ] && chmod "$2" "$gat_dir/$1"
 }
 
-# gat_fail STATUS: ends without having run the command.
+# gat_fail STATUS: removes the files' directory and ends. Schedulers signal every process
+# of a job, and more than once: those that remove the directory ignore that.
 gat_fail() {
+	trap '' TERM HUP INT USR1 USR2 PIPE
 	trap - 0
 	PATH=$gat_path
 	[ -z "$gat_dir" ] || { cd /; gat_remove "$gat_dir" >&2; }
@@ -77,13 +79,17 @@ gat_fail() {
 }
 
 # gat_run COMMAND...: runs it in the files' directory and removes that afterwards.
+# A shell that was just forked loses signals until it has reset its traps, so it looks
+# for the mark of gat_pass.
 gat_run() {
 	gat_catch
 	exec 4<&0
-	"$@" <&4 4<&- &
+	{ [ ! -e "$gat_dir/.signal" ] || exit 143; exec "$@"; } <&4 4<&- &
 	gat_wait $!
 	gat_fail "$gat_s"
 }
 
-# Until the command has its own say, a signal ends the job and leaves nothing.
-trap 'gat_fail 143' TERM HUP INT USR2
+# Until the command has its own say, a signal ends the job and leaves nothing. An
+# error that ends the shell leaves nothing either.
+trap 'gat_fail $?' 0
+trap 'gat_fail 143' TERM HUP INT USR1 USR2

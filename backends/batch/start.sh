@@ -9,19 +9,22 @@ gat_path=$PATH gat_dir=
 
 # gat_catch: hands the signals that come on to the processes that gat_wait waits for.
 gat_catch() {
-	gat_pid=
+	gat_pid= gat_early=
 	for gat_s in TERM USR1 USR2 XCPU HUP INT; do
 		(trap : "$gat_s") 2>/dev/null && trap "gat_pass $gat_s" "$gat_s"
 	done
 }
 
+# gat_pass SIGNAL: hands it on, now or when the processes are known. It leaves a mark for gat_run.
 gat_pass() {
-	[ -z "$gat_pid" ] || kill -"$1" $gat_pid 2>/dev/null
-}
+	[ -z "$gat_dir" ] || true >"$gat_dir/.signal"
+	if [ -n "$gat_pid" ]; then kill -"$1" $gat_pid; else gat_early=$1; fi
+} 2>/dev/null
 
 # gat_wait PID...: sets gat_s to the worst status that they end with.
 gat_wait() {
 	gat_pid=$* gat_worst=0
+	[ -z "$gat_early" ] || gat_pass "$gat_early"
 	for gat_p; do
 		while :; do
 			wait "$gat_p"
