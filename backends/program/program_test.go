@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"io"
 	"net/url"
 	"os"
 	"os/exec"
@@ -29,7 +30,33 @@ func TestMain(m *testing.M) {
 }
 
 // The example in Python keeps the contract.
-func TestExample(t *testing.T) {
+func TestExample(t *testing.T) { conformance(t, example(t), true) }
+
+// A signal cuts a write to a full pipe short. The example writes the rest.
+func TestExampleInterrupted(t *testing.T) {
+	l, err := program.Backend{Scheme: "test", Path: example(t)}.Open(t.Context(), target)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	const interrupt = `dd bs=1 count=1 >/dev/null 2>&1; kill -STOP $PPID; sleep 0.2; kill -CONT $PPID; wc -c`
+	p, err := l.(gat.Runner).Run(t.Context(), gat.Command{Argv: []string{"/bin/sh", "-c", interrupt}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer p.Close()
+	if _, err := p.Stdin().Write(make([]byte, 1+200000)); err != nil {
+		t.Fatal(err)
+	}
+	p.Stdin().Close()
+	if got, err := io.ReadAll(p.Stdout()); string(got) != "200000\n" {
+		t.Errorf("the command counted %q bytes (%v), want 200000", got, err)
+	}
+}
+
+// example returns the path of the example in Python.
+func example(t *testing.T) string {
+	t.Helper()
 	if _, err := exec.LookPath("python3"); err != nil || runtime.GOOS != "linux" {
 		t.Skip("the example is for Linux and needs python3")
 	}
@@ -37,7 +64,7 @@ func TestExample(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	conformance(t, path, true)
+	return path
 }
 
 // So does a program that knows all that there is to know.
