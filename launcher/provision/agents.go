@@ -211,7 +211,7 @@ func (r *Site) watch(ctx context.Context, h *siteHost, kind runs.Kind, id gat.Jo
 			if err := denied(r.site.Name, h.Hostname, text, status.Exit); err != nil {
 				r.gone(err)
 			} else if text != "" {
-				r.s.Events.Emit(runs.Warned{Site: r.site.Name, Text: fmt.Sprintf("the hub on %s ended%s", h.Hostname, text)})
+				r.warn(fmt.Sprintf("the hub on %s ended%s", h.Hostname, text))
 			}
 		}
 		if kind == runs.KindPilot && r.outstanding() && timer.Stop() {

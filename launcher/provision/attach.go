@@ -7,7 +7,6 @@ import (
 	"net"
 	"path"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
@@ -56,6 +55,7 @@ func (r *Site) stayAttached(ctx context.Context, h *siteHost, socket string, up 
 					c.State, c.Error = "up", ""
 				}
 			})
+			r.kind.nudge()
 			select {
 			case up <- nil:
 			default:
@@ -214,7 +214,7 @@ func (r *Site) agentDied(ctx context.Context, h *siteHost, socket string, dead w
 		r.gone(err)
 		return err
 	}
-	r.s.Events.Emit(runs.Warned{Site: r.site.Name, Text: fmt.Sprintf("the hub on %s is gone; starting another", h.Hostname)})
+	r.warn(fmt.Sprintf("the hub on %s is gone; starting another", h.Hostname))
 	err := r.revive(ctx, h, func() error { return r.startHub(ctx, h, true) })
 	if err != nil {
 		r.gone(err)
@@ -228,7 +228,7 @@ func (r *Site) agentDied(ctx context.Context, h *siteHost, socket string, dead w
 	// The pilots behind the hub know the addresses of the dead one.
 	for _, address := range r.listening(h) {
 		if _, err := r.listenAt(ctx, h, address); err != nil {
-			r.s.Events.Emit(runs.Warned{Site: r.site.Name, Text: fmt.Sprintf("the new hub on %s does not listen where the dead one did: %v", h.Hostname, err)})
+			r.warn(fmt.Sprintf("the new hub on %s does not listen where the dead one did: %v", h.Hostname, err))
 		}
 	}
 	r.expect(returnPatience)
@@ -263,36 +263,29 @@ func (r *Site) hubLinked(h *siteHost) wire.NodeID {
 	return h.hub
 }
 
-// listening returns the addresses that pilots behind a hub know it by.
-func (r *Site) listening(hub *siteHost) []string {
+// noteListening notes addresses at which pilots call the hub on a host.
+func (r *Site) noteListening(h *siteHost, addresses ...string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	var list []string
-	if b := r.queued(); b != nil {
-		list = b.listening()
-	}
-	for _, h := range r.hosts {
-		for _, address := range h.hubs {
-			if a, ok := strings.CutPrefix(address, "tcp:"); ok && h != hub && !slices.Contains(list, a) {
-				list = append(list, a)
-			}
+	for _, a := range addresses {
+		if !slices.Contains(h.listening, a) {
+			h.listening = append(h.listening, a)
 		}
 	}
-	return list
+}
+
+// listening returns the addresses at which pilots call the hub on a host.
+func (r *Site) listening(h *siteHost) []string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.Clone(h.listening)
 }
 
 // gone gives the site up.
 func (r *Site) gone(err error) {
-	r.s.Jobs.Update(func() {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		r.err = err
-		r.gaveUp = max(r.gaveUp, r.status.Submitted-r.joined)
-		if b := r.queued(); b != nil {
-			b.giveUp(err)
-		}
-	})
+	r.update(func() { r.err = err })
 	r.change(func(c *runs.SiteChanged) { c.State, c.Error = "failed", words.OneLine(err) })
+	r.kind.giveUp(err)
 	r.expect(0)
 }
 

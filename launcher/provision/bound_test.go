@@ -48,13 +48,14 @@ func TestBound(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			r := &Site{site: &tt.site}
-			r.s = &Shared{Jobs: &jobs{t: t, site: r, each: tt.each}}
+			r.s = &Shared{Life: t.Context(), Jobs: &jobs{t: t, site: r, each: tt.each}}
 			r.kind = kindOf(r)
-			if b := r.queued(); b != nil {
-				b.deployed = true
+			if b, ok := r.kind.(*queueSite); ok {
+				var info gat.QueueInfo
 				for _, cores := range tt.seen {
-					b.info.Queues = append(b.info.Queues, gat.QueueState{NodeCores: cores})
+					info.Queues = append(info.Queues, gat.QueueState{NodeCores: cores})
 				}
+				b.fitNodes(info)
 			} else {
 				for _, cores := range tt.seen {
 					if cores == 0 {

@@ -1,15 +1,22 @@
 // Package provision gets pilots to the sites of a session, and leaves nothing there.
 //
-// A [Site] is one site's part in a session: the login, the hosts used there with what was
-// put on them, the hub, the connections to agents, and the pilots that come, go and are started
-// again. What kind of site it is decides how pilots get there (see kind): on this machine
-// they are processes that dial this node; on hosts they are started over the login; of a
-// queueing system they are asked for, and come when it likes to start them. Which kind it is
-// the backend says, before anybody logs in ([gat.Kind]).
+// A [Site] is one site's part in a session: its login, its hosts, its hub and its pilots.
+// The site's kind decides how pilots get there. On this machine they are processes that dial
+// this node. On hosts the launcher starts them over the login. A queueing system starts them
+// when it has room. The backend declares the kind before any login ([gat.Kind]).
 //
-// The one rule to know: the ledger is told of everything before it is made, so that whoever
-// cleans up knows where to look, though this process may be dead by then.
+// The one rule: everything goes into the ledger before it is made, so that a later clean-up
+// knows where to look even if this process has died.
 //
-// The package knows nothing of programs, files and workers. What sites need of their session
-// is in [Shared]; of its jobs they know only how much these want, all together.
+// The package knows nothing of programs, files and workers. [Shared] holds what sites need of
+// their session. Of its jobs they know only how much these want, all together.
+//
+// # Who waits for whom
+//
+// Each may wait for those to its right, and never for one to its left:
+//
+//	work on logins > the node's loop > a queue site's loop > the jobs' lock > a site's lock
+//
+// One goroutine owns the state of each queue (see queueLoop). The two locks guard counters
+// and lists; nobody holds them during I/O.
 package provision

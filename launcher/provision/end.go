@@ -46,14 +46,12 @@ func (r *Site) Finish(ctx context.Context) {
 		r.keepLog(ctx)
 	}
 	r.state("cleaning")
-	var emptied error
-	if b := r.queued(); b != nil {
-		// What a scheduler does not answer takes no time from the files.
-		ctx, cancel := context.WithTimeout(ctx, emptyTimeout)
-		if emptied = b.empty(ctx); emptied != nil {
-			silence = min(silence, cleanSilence/2) // it may be the head node that is silent
-		}
-		cancel()
+	// A scheduler that does not answer must not use up the time for removing files.
+	draining, cancel := context.WithTimeout(ctx, emptyTimeout)
+	emptied := r.kind.drain(draining)
+	cancel()
+	if emptied != nil {
+		silence = min(silence, cleanSilence/2) // it may be the head node that is silent
 	}
 	// What gets on there is not given up: many files take their time on a busy host.
 	ctx, done := context.WithTimeout(context.WithoutCancel(ctx), cleanLongest)
@@ -91,11 +89,11 @@ func (r *Site) Finish(ctx context.Context) {
 		c.State, c.Leftovers, c.Error = "unclean", max(1, len(left)), words.Shortened(words.OneLine(err), maxReason)
 	})
 	if len(left) > 0 && errors.Join(errs[:len(errs)-len(left)]...) == nil {
-		r.s.Events.Emit(runs.Warned{Site: r.site.Name, Text: fmt.Sprintf("what is named there stays until somebody removes it who may; then \"zorilla gc %s\" looks again", r.s.ID)})
+		r.warn(fmt.Sprintf("what is named there stays until somebody removes it who may; then \"zorilla gc %s\" looks again", r.s.ID))
 		return
 	}
-	r.s.Events.Emit(runs.Warned{Site: r.site.Name, Text: fmt.Sprintf("what may be left there ends by itself within %s, its lease; \"zorilla gc %s\" removes it sooner",
-		words.FormatDuration(r.lease()), r.s.ID)})
+	r.warn(fmt.Sprintf("what may be left there ends by itself within %s, its lease; \"zorilla gc %s\" removes it sooner",
+		words.FormatDuration(r.lease()), r.s.ID))
 }
 
 // NoteRemains takes what a pilot could not remove. On a cluster's node nobody looks after it; at
@@ -111,8 +109,9 @@ func (r *Site) NoteRemains(e core.Remains) {
 // recordRemains writes down what pilots could not remove, and returns it for people.
 func (r *Site) recordRemains() (left []string, err error) {
 	r.mu.Lock()
-	defer r.mu.Unlock()
-	for _, m := range r.remains {
+	remains := slices.Clone(r.remains)
+	r.mu.Unlock()
+	for _, m := range remains {
 		left = append(left, m.Peer.Name+": "+m.What)
 		seq, e := r.Record(runs.KindDir, m.Peer.Name, runs.What{Path: m.Dir})
 		if e == nil {

@@ -19,11 +19,12 @@ type siteHost struct {
 	token *wire.Token // what they join by
 	hub   wire.NodeID // the hub here, once it is part of the session
 
-	// Counted under the site's lock.
-	agents      int // started here, ever
-	pilots      int // pilots among them
-	seen        int // cores, once a pilot is started here; -1 when they are not known
-	restarts    int // pilots started in the place of dead ones
+	// The site's lock guards these.
+	listening   []string // where pilots on other hosts call the hub here, HOST:PORT
+	agents      int      // started here, ever
+	pilots      int      // pilots among them
+	seen        int      // cores, once a pilot is started here; -1 when they are not known
+	restarts    int      // pilots started in the place of dead ones
 	hubRestarts int
 
 	restoring sync.Mutex // held while it is prepared again

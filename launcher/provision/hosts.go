@@ -85,10 +85,29 @@ func (s hostsSite) deploy(ctx context.Context) error {
 
 func (s hostsSite) mayGrow() bool {
 	r := s.r
-	return r.deploying > 0 || r.status.Submitted > r.joined+r.gaveUp
+	return r.status.Submitted > r.joined+r.gaveUp
 }
 
-func (s hostsSite) replace(p wire.Peer, text string) { s.r.another(s.r.hostNamed(p.Name), text) }
+func (s hostsSite) pilotUp(p wire.Peer) { s.r.change(func(c *runs.SiteChanged) { countUp(c, p) }) }
+
+func (s hostsSite) pilotDown(p wire.Peer, reason string) {
+	s.r.mu.Lock()
+	defer s.r.mu.Unlock()
+	s.r.another(s.r.hostNamed(p.Name), goneText(p, reason))
+}
+
+func (s hostsSite) pilotDenied(err error) { s.r.gaveUpOn(err) }
+
+func (s hostsSite) giveUp(error) {
+	r := s.r
+	r.update(func() { r.gaveUp = max(r.gaveUp, r.status.Submitted-r.joined) })
+}
+
+// nudge does nothing: deploy starts all pilots.
+func (hostsSite) nudge() {}
+
+// drain does nothing: pilots end when their hosts are cleaned.
+func (hostsSite) drain(context.Context) error { return nil }
 
 // room is by the cores that the first look at the hosts saw.
 func (s hostsSite) room(fit func(cores int) int) (workers int, known bool) {
@@ -127,7 +146,7 @@ func (r *Site) deployInner(ctx context.Context, head *siteHost) error {
 			slots <- struct{}{}
 			defer func() { <-slots }()
 			if err := r.deployBehind(ctx, head, name, per); err != nil && ctx.Err() == nil {
-				r.s.Events.Emit(runs.Warned{Site: r.site.Name, Text: words.OneLine(err)})
+				r.warn(words.OneLine(err))
 				mu.Lock()
 				errs = append(errs, err)
 				mu.Unlock()
@@ -164,6 +183,7 @@ func (r *Site) deployBehind(ctx context.Context, head *siteHost, name string, pi
 		} else {
 			h.hubs = []string{"tcp:" + address}
 			h.token = head.token
+			r.noteListening(head, address)
 		}
 	}
 	return r.startPilots(ctx, h, pilots)

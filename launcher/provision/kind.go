@@ -14,9 +14,17 @@ type kind interface {
 	// mayGrow reports whether more pilots may still come up. The site's lock is held.
 	mayGrow() bool
 
-	// replace sees to another pilot in the place of one that is gone while there is work;
-	// text tells of that one. The site's lock is held.
-	replace(p wire.Peer, text string)
+	// nudge says that the jobs' demand or the site's hub has changed. It does not wait.
+	nudge()
+
+	// These take what happened to pilots. MayGrow is up to date when they return.
+	pilotUp(p wire.Peer)
+	pilotDown(p wire.Peer, reason string) // the kind replaces it while there is work
+	pilotDenied(err error)                // its host does not allow it, or cannot run the job
+	giveUp(err error)                     // no more pilots will come
+
+	// drain ends the pilots that cleaning the site's hosts would not end.
+	drain(ctx context.Context) error
 
 	// room returns how many workers fit on the site's pilots where the sites file does not say,
 	// by how many fit on so many cores. Known is not set where nobody can tell.

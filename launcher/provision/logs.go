@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/words"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -40,10 +39,10 @@ func (r *Site) keepLog(ctx context.Context) {
 		err = os.WriteFile(path, data, 0o600)
 	}
 	if err != nil {
-		r.s.Events.Emit(runs.Warned{Site: r.site.Name, Text: fmt.Sprintf("the log of the %s on %s was not to be had: %s", w.role, w.host, words.OneLine(err))})
+		r.warn(fmt.Sprintf("the log of the %s on %s was not to be had: %s", w.role, w.host, words.OneLine(err)))
 		return
 	}
-	r.s.Events.Emit(runs.Warned{Site: r.site.Name, Text: fmt.Sprintf("the log of the %s on %s is in %s", w.role, w.host, path)})
+	r.warn(fmt.Sprintf("the log of the %s on %s is in %s", w.role, w.host, path))
 }
 
 // agentLog fetches the newest part of an agent's log.

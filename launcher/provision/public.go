@@ -10,7 +10,6 @@ import (
 	"syscall"
 
 	"github.com/zorilla-grid/zorilla/launcher/host"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/words"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -71,6 +70,6 @@ func (r *Site) openToAll(ctx context.Context, h *siteHost) {
 		err = fmt.Errorf("%s refuses connections, though the hub on %s listens on port %s: a firewall rejects them, or the name leads to another host", r.site.Public, h.Hostname, port)
 	}
 	if err != nil && ctx.Err() == nil && !r.ending() {
-		r.s.Events.Emit(runs.Warned{Site: r.site.Name, Text: words.OneLine(r.site.Located(err))})
+		r.warn(words.OneLine(r.site.Located(err)))
 	}
 }

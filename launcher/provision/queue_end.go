@@ -20,13 +20,13 @@ const (
 	emptyLookTo = 4 * time.Second
 )
 
-// empty ends the site's pilots, those that wait in the queue too, and waits until the
+// drain ends the site's pilots, those that wait in the queue too, and waits until the
 // queue holds nothing of ours.
-func (b *queueSite) empty(ctx context.Context) error {
+func (b *queueSite) drain(ctx context.Context) error {
 	r := b.r
-	b.mu.Lock()
-	waiting, deployed := b.queue.Idle(), b.deployed
-	b.mu.Unlock()
+	var waiting []gat.JobID
+	deployed, left := false, make(chan struct{})
+	b.call(func(l *queueLoop) { waiting, deployed, l.left = l.queue.Idle(), l.phase != preparing, left })
 	if !deployed {
 		return nil
 	}
@@ -40,10 +40,13 @@ func (b *queueSite) empty(ctx context.Context) error {
 	}()
 	// Pilots that are up leave by themselves, and take what they made with them.
 	r.s.Agent.Call(ctx, func(now time.Duration, n *core.Node) { n.Retire(now, r.site.Name, "the run is over") })
-	b.awaitLeaving(ctx)
-	b.mu.Lock()
-	hours := b.queue.Spent(time.Now()).Hours()
-	b.mu.Unlock()
+	select {
+	case <-left:
+	case <-time.After(leavePatience):
+	case <-ctx.Done():
+	}
+	var hours float64
+	b.call(func(l *queueLoop) { hours = l.queue.Spent(time.Now()).Hours() })
 	r.change(func(c *runs.SiteChanged) { c.Queued, c.Held, c.CoreHours = 0, 0, rounded3(hours) })
 	if err := <-cancelled; err != nil {
 		return err
@@ -57,10 +60,8 @@ func (b *queueSite) empty(ctx context.Context) error {
 	if len(open) == 0 {
 		return nil
 	}
-	b.mu.Lock()
-	up := b.queue.Unfinished()
-	idle := b.queue.Idle()
-	b.mu.Unlock()
+	var up, idle []gat.JobID
+	b.call(func(l *queueLoop) { up, idle = l.queue.Unfinished(), l.queue.Idle() })
 	up = slices.DeleteFunc(up, func(id gat.JobID) bool { return slices.Contains(idle, id) })
 	if err := EmptyQueue(ctx, r.gat, r.s.Polls, open, func(id gat.JobID) bool { return !slices.Contains(up, id) }); err != nil {
 		return err
@@ -71,27 +72,6 @@ func (b *queueSite) empty(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-// awaitLeaving waits until the pilots that are up have left, but not for long.
-func (b *queueSite) awaitLeaving(ctx context.Context) {
-	late := time.NewTimer(leavePatience)
-	defer late.Stop()
-	for {
-		b.mu.Lock()
-		up := b.queue.Counts().Up
-		b.mu.Unlock()
-		if up == 0 {
-			return
-		}
-		select {
-		case <-b.wake:
-		case <-late.C:
-			return
-		case <-ctx.Done():
-			return
-		}
-	}
 }
 
 // EmptyQueue sees to it that no jobs of the ledger's entries are in a site's queue any more:

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/words"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -29,59 +28,69 @@ const (
 // growName is the name of the script that a hub submits.
 const growName = "grow"
 
-// growth is what is known of the order that the site's hub has.
+// growth is what the loop knows of the hub's order. The order tells the hub what to do while
+// the launcher is away: replace lost pilots, and cancel waiting ones that nobody wants.
 type growth struct {
-	texts  *gat.SubmitScripts // nil before they were rendered
-	never  bool               // nothing can be rendered for this queueing system
-	order  wire.GrowOrder
-	hub    wire.NodeID // that has it
-	first  time.Time   // when it is to get one
-	sent   time.Time   // when one was to get the last one
-	to     wire.NodeID // who that was
-	asking bool
+	texts *gat.SubmitScripts // nil before they were rendered
+	never bool               // nothing can be rendered for this queueing system
+	jobs  []gat.JobID        // that the hub has submitted
+
+	order wire.GrowOrder // the last one that was accepted
+	hub   wire.NodeID    // that accepted it
+
+	first   time.Time   // no order is sent before
+	sending bool        // an order is under way
+	to      wire.NodeID // the hub that the last order was sent to
+	again   time.Time   // that hub gets no other order before
 }
 
-// mayOrder returns the order that the hub is to get now, if it needs a new one, and notes
-// that it was given. The lock is held.
-func (b *queueSite) mayOrder(now time.Time, hub wire.NodeID) (*wire.GrowOrder, bool) {
-	g := &b.growth
-	if g.never || g.asking || b.inside || hub.IsZero() || b.submissions == 0 {
-		return nil, false
+// updateOrder sends the hub a new order if it needs one. If it is too early for that, it
+// returns when to try again.
+func (l *queueLoop) updateOrder(now time.Time) (again time.Time) {
+	b, g := l.b, &l.growth
+	hub := l.r.hubLinked(b.head)
+	if g.never || g.sending || l.inside || hub.IsZero() || l.submissions == 0 {
+		return time.Time{}
 	}
 	if g.first.IsZero() {
 		g.first = now
-		if b.r.s.Poll == 0 {
+		if l.r.s.Poll == 0 {
 			g.first = now.Add(growFirst)
-			time.AfterFunc(growFirst, b.nudge)
 		}
 	}
 	if now.Before(g.first) {
-		return nil, false
+		return g.first
 	}
-	o := b.orderNow()
-	if o == nil || g.hub == hub && same(o, &g.order) || g.to == hub && now.Sub(g.sent) < growPause {
-		return nil, false
+	o := l.orderNow()
+	if o == nil || g.hub == hub && same(o, &g.order) {
+		return time.Time{}
+	}
+	if g.to == hub && now.Before(g.again) {
+		return g.again
 	}
 	o.Seq = g.order.Seq + 1
-	g.asking, g.sent, g.to = true, now, hub
-	return o, true
+	g.sending, g.to, g.again = true, hub, now.Add(growPause)
+	l.spawn(func(ctx context.Context) {
+		accepted, err := b.sendOrder(ctx, hub, o)
+		b.call(func(l *queueLoop) { l.orderSent(o, accepted, err) })
+	})
+	return time.Time{}
 }
 
-// orderNow is what the hub should do if it were alone now; nil when that cannot be said. The
-// lock is held.
-func (b *queueSite) orderNow() *wire.GrowOrder {
+// orderNow is what the hub should do if it were alone now; nil when no order can express that.
+func (l *queueLoop) orderNow() *wire.GrowOrder {
 	o := &wire.GrowOrder{Every: growEvery, Away: growAway, TTL: growLife}
-	if b.r.s.Poll > 0 {
-		o.Every, o.Away = b.r.s.Poll, growAway/2
+	if l.r.s.Poll > 0 {
+		o.Every, o.Away = l.r.s.Poll, growAway/2
 	}
-	for _, id := range b.queue.Unfinished() {
+	for _, id := range l.queue.Unfinished() {
 		if !wire.IsGrowJob(string(id)) || len(o.Jobs) == wire.MaxGrowJobs {
 			return nil
 		}
 		o.Jobs = append(o.Jobs, string(id))
 	}
-	pilots, most := b.queue.Wanted()
-	if b.r.site.MaxCoreHours > 0 || b.r.site.Shape == sites.ShapeMulti {
+	pilots, most := l.queue.Wanted()
+	if l.r.site.MaxCoreHours > 0 || l.r.site.Shape == sites.ShapeMulti {
 		most = 0 // a hub counts neither core hours nor the pilots of a job
 	}
 	o.Pilots, o.Most = uint32(pilots), uint32(most)
@@ -93,36 +102,22 @@ func same(a, b *wire.GrowOrder) bool {
 	return a.Pilots == b.Pilots && a.Most == b.Most && slices.Equal(a.Jobs, b.Jobs)
 }
 
-// giveOrder sees to it that the hub knows what to do for us while we are away: to replace
-// pilots that are lost, and to cancel those in the queue that nobody wants. What it has
-// done is taken over first.
-func (b *queueSite) giveOrder(ctx context.Context, hub wire.NodeID, o *wire.GrowOrder) {
-	done, err := b.tryOrder(ctx, hub, o)
-	b.mu.Lock()
-	g := &b.growth
-	g.asking = false
-	if done {
-		g.order, g.hub = *o, hub
+// orderSent takes the result of sendOrder.
+func (l *queueLoop) orderSent(o *wire.GrowOrder, accepted bool, err error) {
+	g := &l.growth
+	g.sending, g.never = false, errors.Is(err, gat.ErrCannot)
+	if accepted {
+		g.order, g.hub = *o, g.to
 	}
-	if errors.Is(err, gat.ErrCannot) {
-		g.never = true
+	if err != nil && l.r.s.Work.Err() == nil {
+		g.again = time.Now().Add(growFirst)
+		l.r.s.Log.Info("no order for the hub", "site", l.r.site.Name, "error", err)
 	}
-	wait := growPause
-	if err != nil {
-		g.sent = time.Now().Add(growFirst)
-		wait += growFirst
-		time.AfterFunc(growPause, b.nudge) // there may be another hub
-	}
-	b.mu.Unlock()
-	if err != nil && ctx.Err() == nil {
-		b.r.s.Log.Info("no order for the hub", "site", b.r.site.Name, "error", err)
-	}
-	time.AfterFunc(wait, b.nudge)
 }
 
-// tryOrder gives one order, and reports whether the hub has it. It does not when what the
-// hub has done meanwhile makes another one necessary.
-func (b *queueSite) tryOrder(ctx context.Context, hub wire.NodeID, o *wire.GrowOrder) (bool, error) {
+// sendOrder first takes over what the hub has done. If that makes the order out of date, it
+// sends nothing. It reports whether the hub has the order.
+func (b *queueSite) sendOrder(ctx context.Context, hub wire.NodeID, o *wire.GrowOrder) (bool, error) {
 	told, err := b.askHub(ctx, hub, &wire.GrowOrder{})
 	if err != nil {
 		return false, err
@@ -169,54 +164,40 @@ func (b *queueSite) askHub(ctx context.Context, hub wire.NodeID, o *wire.GrowOrd
 // cancelled. It reports whether there was anything new.
 func (b *queueSite) takeOver(told *wire.Grown) (news bool, err error) {
 	var grown, cancelled []gat.JobID
-	b.mu.Lock()
-	for _, j := range told.Jobs {
-		id := gat.JobID(j.ID)
-		switch {
-		case j.Cancelled && !b.queue.Dropped(id):
-			cancelled = append(cancelled, id)
-		case j.Ours && !j.Cancelled && j.State != wire.GrowDone && !slices.Contains(b.grown, id):
-			grown = append(grown, id)
+	b.call(func(l *queueLoop) {
+		for _, j := range told.Jobs {
+			id := gat.JobID(j.ID)
+			switch {
+			case j.Cancelled && !l.queue.Dropped(id):
+				cancelled = append(cancelled, id)
+			case j.Ours && !j.Cancelled && j.State != wire.GrowDone && !slices.Contains(l.growth.jobs, id):
+				grown = append(grown, id)
+			}
 		}
-	}
-	b.mu.Unlock()
+	})
 	if len(grown)+len(cancelled) == 0 {
 		return false, nil
 	}
-	r := b.r
-	if len(grown) > 0 {
-		what := runs.What{Name: r.site.PilotJob(r.s.ID, 1).Name}
-		for _, id := range grown {
-			what.Jobs = append(what.Jobs, string(id))
-		}
-		seq, err := r.Record(runs.KindJob, "", what)
-		if err == nil {
-			err = r.s.Run.Ledger.Confirm(seq, nil)
-		}
-		if err != nil {
-			return false, err
-		}
+	if err := b.recordFound(grown); err != nil {
+		return false, err
 	}
-	b.mu.Lock()
-	b.grown = append(b.grown, grown...)
-	b.queue.Adopt(time.Now(), grown)
-	b.queue.Drop(cancelled)
-	b.mu.Unlock()
-	r.s.Events.Emit(runs.Warned{Site: r.site.Name, Text: fmt.Sprintf("while the connection was away the hub submitted %d %s and cancelled %d",
-		len(grown), words.Plural(len(grown), "pilot"), len(cancelled))})
-	if len(grown) > 0 {
-		r.change(func(c *runs.SiteChanged) { c.Submitted += len(grown) })
-		r.wg.Go(func() { b.watch(r.s.Life, grown) })
-	}
+	b.r.warn(fmt.Sprintf("while the connection was away the hub submitted %d %s and cancelled %d",
+		len(grown), words.Plural(len(grown), "pilot"), len(cancelled)))
+	b.call(func(l *queueLoop) {
+		l.growth.jobs = append(l.growth.jobs, grown...)
+		l.queue.Adopt(time.Now(), grown)
+		l.queue.Drop(cancelled)
+		l.follow(grown, 1)
+	})
 	return true, nil
 }
 
 // growTexts renders, once, what the hub needs to submit a pilot, and puts the script at the
 // head node.
 func (b *queueSite) growTexts(ctx context.Context) (*gat.SubmitScripts, error) {
-	b.mu.Lock()
-	texts, most := b.growth.texts, b.queue.Limit()
-	b.mu.Unlock()
+	var texts *gat.SubmitScripts
+	var most int
+	b.call(func(l *queueLoop) { texts, most = l.growth.texts, l.queue.Limit() })
 	if texts != nil {
 		return texts, nil
 	}
@@ -224,18 +205,13 @@ func (b *queueSite) growTexts(ctx context.Context) (*gat.SubmitScripts, error) {
 	spec := b.job(1)
 	spec.Resources.Shape, spec.Resources.Nodes = gat.Single, 0
 	script := path.Join(b.head.SessionDir(r.s.ID), r.own(growName))
-	// Whether there is any is known before anything is made for it.
+	// Find out whether the backend can render a script before a token is made for it.
 	probe := spec
 	probe.Argv = []string{"/bin/true"}
 	if _, err := r.gat.Grow(ctx, probe, script); err != nil {
 		return nil, err
 	}
-	token := newToken(wire.RolePilot, 3*most)
-	number, err := b.admit(ctx, token)
-	if err != nil {
-		return nil, err
-	}
-	if err := b.equip(ctx, &spec, token, number); err != nil {
+	if err := b.equip(ctx, &spec, most); err != nil {
 		return nil, err
 	}
 	g, err := r.gat.Grow(ctx, spec, script)
@@ -246,8 +222,6 @@ func (b *queueSite) growTexts(ctx context.Context) (*gat.SubmitScripts, error) {
 		return nil, fmt.Errorf("site %s: %w", r.site.Name, err)
 	}
 	g.Script = nil
-	b.mu.Lock()
-	b.growth.texts = &g
-	b.mu.Unlock()
+	b.call(func(l *queueLoop) { l.growth.texts = &g })
 	return &g, nil
 }

@@ -2,10 +2,6 @@ package provision
 
 import (
 	"context"
-
-	"github.com/zorilla-grid/zorilla/launcher/host"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
-
 	_ "embed"
 	"errors"
 	"fmt"
@@ -14,6 +10,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/launcher/host"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -34,24 +31,20 @@ const callSoon = time.Second
 // scheduler.
 const bringTimeout = 2 * time.Minute
 
-// late handles jobs that run while their pilots do not call. Where no pilot has called yet nodes
-// and head node may have no way to each other: then those of the site are called through
-// the scheduler from now on, if it lets us.
-func (b *queueSite) late(ctx context.Context, ids []gat.JobID) {
-	b.mu.Lock()
-	reached := b.reached
-	b.mu.Unlock()
-	err := error(nil)
+// late handles jobs that run while their pilots do not call. If no pilot has ever reached the
+// hub, a firewall may be in the way: then it tries to call pilots through the scheduler.
+func (b *queueSite) late(ctx context.Context, ids []gat.JobID, reached bool) {
 	if !reached {
-		if err = b.looksInside(ctx, ids[0]); err == nil {
-			b.callInside(ctx, ids)
+		err := b.looksInside(ctx, ids[0])
+		if err == nil {
+			b.call(func(l *queueLoop) { l.callInside(ids) })
 			return
 		}
 		b.r.s.Log.Info("no way through the scheduler", "site", b.r.site.Name, "error", err)
 	}
-	for _, id := range ids {
-		b.failed(ctx, id, fmt.Errorf("job %s runs, and its pilot did not call the head node (%s) within %v", id, strings.Join(b.listening(), ", "), joinPatience))
-	}
+	b.failed(ctx, ids, func(id gat.JobID) error {
+		return fmt.Errorf("job %s runs, and its pilot did not call the head node (%s) within %v", id, strings.Join(b.addresses, ", "), joinPatience)
+	})
 }
 
 // looksInside runs a command that does nothing where a job runs.
@@ -92,24 +85,16 @@ func (b *queueSite) runInside(ctx context.Context, id gat.JobID, node int, c gat
 // NotKept is said beforehand where no hub keeps what workers left whose pilots must leave.
 const NotKept = "what is not home when a pilot must leave is lost, for no hub is there to keep it"
 
-// callInside has the site's pilots called through the scheduler from now on. Jobs that
-// run already cannot be called; they are cancelled, and are no failure.
-func (b *queueSite) callInside(ctx context.Context, running []gat.JobID) {
-	b.mu.Lock()
-	b.inside = true
-	b.queue.Drop(running)
-	b.queue.SetJoin(callSoon)
-	b.mu.Unlock()
-	b.r.s.Events.Emit(runs.Warned{Site: b.r.site.Name, Text: "the compute nodes do not reach the head node: pilots are submitted again and called through the scheduler; " + NotKept})
-	b.nudge()
-	b.cancel(ctx, running)
-}
-
-// isInside reports whether pilots are called through the scheduler.
-func (b *queueSite) isInside() bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.inside
+// callInside switches to calling pilots through the scheduler. Jobs that run already cannot
+// be called: they are cancelled and do not count as failures.
+func (l *queueLoop) callInside(running []gat.JobID) {
+	if !l.inside {
+		l.r.warn("the compute nodes do not reach the head node: pilots are submitted again and called through the scheduler; " + NotKept)
+	}
+	l.inside = true
+	l.queue.Drop(running)
+	l.queue.SetJoin(callSoon)
+	l.unwanted = append(l.unwanted, running...)
 }
 
 // stayInside keeps a connection, through the scheduler, to the pilot of a job on one of
@@ -136,7 +121,9 @@ func (b *queueSite) stayInside(ctx context.Context, id gat.JobID, node int) {
 		case b.r.ending():
 			return
 		case errors.Is(err, gat.ErrCannot) || linked.IsZero() && time.Since(began) > joinPatience:
-			b.failed(ctx, id, fmt.Errorf("the pilot of job %s cannot be called through the scheduler: %w", id, err))
+			b.failed(ctx, []gat.JobID{id}, func(id gat.JobID) error {
+				return fmt.Errorf("the pilot of job %s cannot be called through the scheduler: %w", id, err)
+			})
 			return
 		case errors.Is(err, errNoAgent) && !linked.IsZero():
 			b.r.s.Agent.Do(func(now time.Duration, n *core.Node) { n.Gone(now, linked, "it was killed") })

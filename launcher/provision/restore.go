@@ -9,7 +9,6 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/host"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/words"
 )
 
@@ -40,7 +39,7 @@ func (r *Site) persist(ctx context.Context, h *host.Host, what string, do func()
 			return err
 		}
 		if lost == now {
-			r.s.Events.Emit(runs.Warned{Site: r.site.Name, Text: fmt.Sprintf("%s did not succeed and is tried again: %s", what, words.Shortened(words.OneLine(err), maxReason))})
+			r.warn(fmt.Sprintf("%s did not succeed and is tried again: %s", what, words.Shortened(words.OneLine(err), maxReason)))
 		}
 		if detached {
 			r.detached(err, lost)
@@ -64,15 +63,13 @@ func (r *Site) another(h *siteHost, gone string) bool {
 	h.restarts++
 	r.restarts++
 	r.deploying++
-	r.s.Events.Emit(runs.Warned{Site: r.site.Name, Text: gone + "; starting another"})
+	r.warn(gone + "; starting another")
 	r.s.Deploys.Go(func() {
 		err := r.revive(r.s.Work, h, func() error { return r.startPilot(r.s.Work, h) })
 		if err != nil && r.s.Work.Err() == nil {
-			r.s.Events.Emit(runs.Warned{Site: r.site.Name, Text: words.OneLine(err)})
+			r.warn(words.OneLine(err))
 		}
-		r.s.Jobs.Update(func() {
-			r.mu.Lock()
-			defer r.mu.Unlock()
+		r.update(func() {
 			r.deploying--
 			if err != nil && r.err == nil && r.s.Work.Err() == nil {
 				r.err = err
@@ -123,7 +120,7 @@ func (s hostsSite) restore(ctx context.Context, h *siteHost) error {
 	}
 	h.restores++
 	h.restored = joined
-	r.s.Events.Emit(runs.Warned{Site: r.site.Name, Text: fmt.Sprintf("what was put on %s is gone, as after a reboot; preparing it again", h.Hostname)})
+	r.warn(fmt.Sprintf("what was put on %s is gone, as after a reboot; preparing it again", h.Hostname))
 	// Others read what is known of h: it must stay as it is.
 	again := &host.Host{Name: h.Name, Behind: h.Behind, Gat: h.Gat}
 	if err := r.lookAt(ctx, again, h.Scratch); err != nil {

@@ -59,14 +59,14 @@ type Shared struct {
 
 // wanted is all that sites know of the session's jobs: how much they want, all together.
 type wanted interface {
-	// Update changes what a site has to offer, and looks whether the jobs can still be had.
-	Update(change func())
+	// Changed says that a site has less or more to offer. It ends jobs that no longer fit.
+	Changed()
 
 	// Short reports whether more workers are wanted than fit, and gives a channel that is
 	// closed when that may have changed.
 	Short() (bool, <-chan struct{})
 
-	Over() bool                                 // nobody wants anything any more
+	Over() bool                                 // nobody wants anything any more; takes no lock
 	Full() bool                                 // the jobs have all workers that they want
 	GaveUp() bool                               // a job was ended because it could not be had
 	Cores() int                                 // that the smallest worker needs; 0 means one slot

@@ -44,6 +44,7 @@ type Site struct {
 
 	most atomic.Int64 // workers that its pilots may have, see TellBound; 0: no bound is known
 
+	// mu guards what follows. Its holder waits for nothing: see the package comment.
 	mu        sync.Mutex
 	status    runs.SiteChanged
 	sent, got int64
@@ -109,8 +110,9 @@ func (r *Site) Look(ctx context.Context, sized func(*sites.Site) *sites.Site) {
 		r.looked = err
 		return
 	}
-	r.mu.Lock() // for those that look at all sites
-	r.site = sized(site)
+	site = sized(site)
+	r.mu.Lock() // other sites read r.site
+	r.site = site
 	r.status.Wanted = r.site.PilotCount()
 	r.kind = kindOf(r)
 	r.mu.Unlock()
@@ -131,19 +133,13 @@ func (r *Site) lease() time.Duration { return cmp.Or(r.site.Lease, r.s.Lease) }
 // patience is how long everything else lives there without one.
 func (r *Site) patience() time.Duration { return min(r.lease(), r.s.Patience) }
 
-// Nudge has the site look soon whether more pilots are wanted.
-func (r *Site) Nudge() {
-	if b := r.queued(); b != nil {
-		b.nudge()
-	}
-}
+// Nudge makes the site check soon whether more pilots are wanted.
+func (r *Site) Nudge() { r.kind.nudge() }
 
 // Run brings the site up and tells how that went.
 func (r *Site) Run(ctx context.Context) {
 	err := r.deploy(ctx)
-	r.s.Jobs.Update(func() {
-		r.mu.Lock()
-		defer r.mu.Unlock()
+	r.update(func() {
 		r.deploying--
 		if err != nil && ctx.Err() == nil && !r.finishing {
 			r.err = err
@@ -184,20 +180,37 @@ func (r *Site) deploy(ctx context.Context) error {
 	return r.kind.deploy(ctx)
 }
 
-// queued returns the site as one with a queueing system, nil if it has none.
-func (r *Site) queued() *queueSite {
-	b, _ := r.kind.(*queueSite)
-	return b
-}
-
-// change changes what is told of the site, and tells it.
+// change changes the site's status and emits it.
 func (r *Site) change(f func(*runs.SiteChanged)) {
 	r.mu.Lock()
+	defer r.mu.Unlock()
 	f(&r.status)
-	status := r.status
-	r.mu.Unlock()
-	r.s.Events.Emit(status)
+	r.s.Events.Emit(r.status) // under the lock, so that the last event has the latest status
 }
+
+// changeIfNew is like change, but emits nothing if the status stays the same.
+func (r *Site) changeIfNew(f func(*runs.SiteChanged)) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	old := r.status
+	if f(&r.status); r.status != old {
+		r.s.Events.Emit(r.status)
+	}
+}
+
+// update runs f under the site's lock. Then it tells the jobs that the answer of MayGrow
+// or Failure may have changed.
+func (r *Site) update(f func()) {
+	r.mu.Lock()
+	f()
+	r.mu.Unlock()
+	r.s.Jobs.Changed()
+}
+
+func (r *Site) warn(text string) { r.s.Events.Emit(runs.Warned{Site: r.site.Name, Text: text}) }
+
+// needed reports whether the session still has use for the site's pilots.
+func (r *Site) needed() bool { return !r.ending() && !r.s.Jobs.Over() }
 
 func (r *Site) state(name string) { r.change(func(c *runs.SiteChanged) { c.State = name }) }
 
@@ -220,18 +233,14 @@ func (r *Site) PilotUp(p wire.Peer) {
 	if text := r.freeText(p.Offer); text != "" {
 		r.s.Events.Emit(runs.Noted{Site: r.site.Name, Text: text})
 	}
-	b := r.queued()
-	if b != nil {
-		b.up(p)
-	}
-	r.change(func(c *runs.SiteChanged) {
-		c.State = "up"
-		c.Up++
-		c.Slots += int(p.Offer.Slots)
-		if b != nil {
-			c.Queued, c.Held = b.waiting()
-		}
-	})
+	r.kind.pilotUp(p)
+}
+
+// countUp adds a pilot to the status of a site.
+func countUp(c *runs.SiteChanged, p wire.Peer) {
+	c.State = "up"
+	c.Up++
+	c.Slots += int(p.Offer.Slots)
 }
 
 // freeText says how much of a host is free that others use too; nothing when all is.
@@ -261,12 +270,8 @@ func (r *Site) freeText(o wire.Offer) string {
 // place while the job goes on.
 func (r *Site) PilotDown(p wire.Peer, reason string) {
 	if p.Offer.Slots == 0 {
-		switch err := denied(r.site.Name, p.Name, reason, 0); {
-		case err == nil:
-		case r.queued() != nil:
-			r.queued().refused(err)
-		default:
-			r.gaveUpOn(err)
+		if err := denied(r.site.Name, p.Name, reason, 0); err != nil {
+			r.kind.pilotDenied(err)
 		}
 		return
 	}
@@ -274,16 +279,14 @@ func (r *Site) PilotDown(p wire.Peer, reason string) {
 		c.Up = max(0, c.Up-1)
 		c.Slots = max(0, c.Slots-int(p.Offer.Slots))
 	})
-	if b := r.queued(); b != nil {
-		b.down(p, reason)
+	if r.needed() {
+		r.s.Deploys.Go(func() { r.keepLog(r.s.Work) })
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.finishing || r.s.Jobs.Over() {
-		return
-	}
-	r.s.Deploys.Go(func() { r.keepLog(r.s.Work) })
-	r.kind.replace(p, fmt.Sprintf("a pilot on %s is gone (%s)", p.Name, cmp.Or(reason, "no reason known")))
+	r.kind.pilotDown(p, reason)
+}
+
+func goneText(p wire.Peer, reason string) string {
+	return fmt.Sprintf("a pilot on %s is gone (%s)", p.Name, cmp.Or(reason, "no reason known"))
 }
 
 // hostNamed returns the host that gives itself a name. The lock is held.
@@ -314,9 +317,7 @@ func (r *Site) Behind(p wire.Peer) string {
 
 // gaveUpOn counts a pilot that was submitted and never joined.
 func (r *Site) gaveUpOn(err error) {
-	r.s.Jobs.Update(func() {
-		r.mu.Lock()
-		defer r.mu.Unlock()
+	r.update(func() {
 		r.gaveUp++
 		r.err = err
 	})
@@ -332,7 +333,7 @@ func (r *Site) gaveUpOn(err error) {
 func (r *Site) MayGrow() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return !r.finishing && r.kind.mayGrow()
+	return !r.finishing && (r.deploying > 0 || r.kind.mayGrow())
 }
 
 // Failure is why the site gave less than it should.
@@ -415,12 +416,7 @@ func (r *Site) detached(err error, lost time.Time) {
 		text = fmt.Sprintf("\"zorilla attach %s\" brings it back, its login needs you; what runs there goes on until %s",
 			r.s.ID, lost.Add(r.lease()).Format("15:04"))
 	}
-	r.mu.Lock()
-	told := r.status.State == "detached" && r.status.Error == text
-	r.mu.Unlock()
-	if !told {
-		r.change(func(c *runs.SiteChanged) { c.State, c.Error = "detached", text })
-	}
+	r.changeIfNew(func(c *runs.SiteChanged) { c.State, c.Error = "detached", text })
 }
 
 func urlTexts(urls []*url.URL) []string {

@@ -42,10 +42,10 @@ func (u *Supply) Demand(id wire.JobID, j sites.Wanted, needs wire.Requirements) 
 }
 
 // Open says that the job is there.
-func (d *Demand) Open() { d.u.Update(func() { d.opened = true }) }
+func (d *Demand) Open() { d.u.update(func() { d.opened = true }) }
 
 // Granted says that the job has got workers.
-func (d *Demand) Granted() { d.u.Update(func() { d.began = true }) }
+func (d *Demand) Granted() { d.u.update(func() { d.began = true }) }
 
 // End says that the job has ended.
 func (d *Demand) End() {
@@ -57,7 +57,7 @@ func (d *Demand) End() {
 // Worker takes what happened to the newest attempt of a rank.
 func (d *Demand) Worker(rank uint32, c job.Change) {
 	if c == job.Lost { // it wants slots again, and its pilot may have been the last one
-		d.u.Update(func() { d.ranks[rank] = c })
+		d.u.update(func() { d.ranks[rank] = c })
 	} else {
 		d.u.mu.Lock()
 		d.ranks[rank] = c
@@ -68,7 +68,7 @@ func (d *Demand) Worker(rank uint32, c job.Change) {
 
 // Shun notes that workers of the job do not start on a pilot.
 func (d *Demand) Shun(p wire.Peer, reason string) {
-	d.u.Update(func() {
+	d.u.update(func() {
 		d.shunned[p.ID] = fmt.Sprintf("site %s: workers do not start on %s: %s", p.Site, p.Name, reason)
 	})
 }

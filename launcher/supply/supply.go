@@ -25,7 +25,8 @@ type Supply struct {
 	changed chan struct{}             // closed and replaced whenever something changed
 }
 
-// A Source is a site, as far as it gives pilots.
+// A Source is a site that gives pilots. The supply holds its lock while it calls Name, MayGrow,
+// Most and Failure, so these must not wait or call the supply.
 type Source interface {
 	Name() string
 	PilotUp(p wire.Peer)
@@ -44,8 +45,8 @@ func New(over func() bool, giveUp func(wire.JobID)) *Supply {
 
 // Expect says that a site is still to be added. No job is given up before added is called.
 func (u *Supply) Expect() (added func()) {
-	u.Update(func() { u.looks++ })
-	return func() { u.Update(func() { u.looks-- }) }
+	u.update(func() { u.looks++ })
+	return func() { u.update(func() { u.looks-- }) }
 }
 
 // Add adds a site.
@@ -157,7 +158,7 @@ func (u *Supply) PeerUp(p wire.Peer) {
 	if r := u.site(p.Site); r != nil {
 		r.PilotUp(p)
 	}
-	u.Update(func() {})
+	u.Changed()
 }
 
 // PeerDown counts a node that is gone.
@@ -168,7 +169,7 @@ func (u *Supply) PeerDown(p wire.Peer, reason string) {
 	if r := u.site(p.Site); r != nil {
 		r.PilotDown(p, reason)
 	}
-	u.Update(func() { delete(u.peers, p.ID) })
+	u.update(func() { delete(u.peers, p.ID) })
 }
 
 func (u *Supply) site(name string) Source { return named(u.every(), name) }
@@ -182,8 +183,11 @@ func named(sites []Source, name string) Source {
 	return nil
 }
 
-// Update changes the supply and looks whether the job can still be had.
-func (u *Supply) Update(f func()) {
+// Changed says that a site has less or more to offer.
+func (u *Supply) Changed() { u.update(func() {}) }
+
+// update runs f under the lock, and then ends the jobs that can no longer get their pilots.
+func (u *Supply) update(f func()) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	f()
