@@ -1,11 +1,9 @@
 package launcher
 
 import (
-	"log/slog"
 	"os"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/packages"
 	"github.com/zorilla-grid/zorilla/launcher/project"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
@@ -77,13 +75,11 @@ type Input struct {
 
 // Options say how to run a job.
 type Options struct {
-	Sites    []*sites.Site // where; at least one
-	Backends []gat.Backend // the middleware that can be reached
-	Dial     gat.DialFunc  // opens connections to sites; nil means plainly
-	Home     string        // holds the user's .ssh; empty means the home directory
-	Log      *slog.Logger  // for developers; nil is silent
-	Out      string        // output directory; empty means ./zorilla-SESSION
-	State    string        // state directory; empty means $XDG_STATE_HOME/zorilla or its default
+	sites.Access
+
+	Sites []*sites.Site // where; at least one
+	Out   string        // output directory; empty means ./zorilla-SESSION
+	State string        // state directory; empty means $XDG_STATE_HOME/zorilla or its default
 
 	// InPlace moves the files that come home from the output directory to where the program would
 	// have put them here, at the end: see package inplace.
@@ -111,12 +107,6 @@ type Options struct {
 	// Verbose has agents log more, and brings the log of a site's hub into the run's
 	// state directory when a pilot of the site is lost or the site fails.
 	Verbose bool
-
-	// Ask puts a question to the user (see gat.Asker); nil when nobody is there.
-	Ask runs.AskFunc
-
-	// AskTimeout bounds the time for each answer; 0 means 5 min.
-	AskTimeout time.Duration
 
 	// Events takes every event, in order, one call at a time. It must not block for long:
 	// while it does, workers that print are held back. Nil discards them.

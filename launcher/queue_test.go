@@ -423,7 +423,7 @@ func TestQueueGC(t *testing.T) {
 	if len(made) != 3 || made[2] != runs.KindJob {
 		t.Fatalf("the ledger holds %q, want a directory, a hub and jobs", made)
 	}
-	report, err := cleanup.Run(t.Context(), cleanup.Options{Runs: []string{x.Name}, State: filepath.Join(b.Dir, "kept"), Backends: []gat.Backend{local.Backend{}, q}})
+	report, err := cleanup.Run(t.Context(), cleanup.Options{Runs: []string{x.Name}, State: filepath.Join(b.Dir, "kept"), Access: sites.Access{Backends: []gat.Backend{local.Backend{}, q}}})
 	if err != nil || len(report.Runs) != 1 || len(report.Runs[0].Left) > 0 || len(report.Runs[0].Removed) != 3 {
 		t.Errorf("gc: %+v, error %v; want three things removed", report, err)
 	}
@@ -521,7 +521,7 @@ func queueRefused(t *testing.T, back bool) {
 		t.Fatalf("exit %d, away %+v; want a directory of the head node that has the results", r.Exit, away)
 	}
 	wantResult(t, away.Path)
-	if _, err := cleanup.Run(t.Context(), cleanup.Options{Runs: []string{x.Name}, State: filepath.Join(b.Dir, "state"), Backends: []gat.Backend{local.Backend{}, q}}); err != nil {
+	if _, err := cleanup.Run(t.Context(), cleanup.Options{Runs: []string{x.Name}, State: filepath.Join(b.Dir, "state"), Access: sites.Access{Backends: []gat.Backend{local.Backend{}, q}}}); err != nil {
 		t.Error(err)
 	}
 	if _, err := os.Lstat(away.Path); !errors.Is(err, os.ErrNotExist) {

@@ -13,7 +13,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/bundle"
 	"github.com/zorilla-grid/zorilla/launcher/machine"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
@@ -48,11 +47,9 @@ type session struct {
 
 	programs []string // that pilots must have on their PATH: those of its only job
 
-	run       *runs.Dir
-	polls     *runs.PollStore // what queueing systems answered
-	logins    gat.Semaphore   // for the logins to all sites
-	questions chan struct{}   // held while the user is asked something
-	events    *runs.Emitter
+	run    *runs.Dir
+	polls  *runs.PollStore // what queueing systems answered
+	events *runs.Emitter
 
 	authority *ca.Authority
 	signer    *ca.Signer
@@ -83,8 +80,7 @@ type session struct {
 
 func newSession(opts Options) *session {
 	opts.Command = runs.ShortCommand(runs.MaskEnv(opts.Command)) // it is written down in several places, and shared
-	s := &session{opts: opts, began: time.Now(), log: opts.Log, logins: gat.NewSemaphore(runs.MaxLogins), questions: make(chan struct{}, 1),
-		program: rand.Text(), jobs: make(map[wire.JobID]*jobRun)}
+	s := &session{opts: opts, began: time.Now(), log: opts.Log, program: rand.Text(), jobs: make(map[wire.JobID]*jobRun)}
 	if s.log == nil {
 		s.log = slog.New(slog.DiscardHandler)
 	}
@@ -144,14 +140,12 @@ func (s *session) open(ctx context.Context, out string) error {
 
 // shared is what the session's sites have of it.
 func (s *session) shared() *provision.Shared {
+	cfg := s.opts.Config()
+	cfg.Ask, cfg.Polls, cfg.Observe = s.ask, s.polls, s.run.Operations.Observe
 	return &provision.Shared{
 		ID: s.id, Sites: s.opts.Sites, Lease: s.lease(), Patience: s.patience(), Poll: s.opts.Poll, Verbose: s.opts.Verbose, OneJob: s.oneJob, Sweep: s.needs.Elastic, Programs: s.programs,
 		Jobs: s.supply, Life: s.life, Work: s.work, Deploys: &s.deploys,
-		Gat: gat.SiteConfig{
-			Backends: s.opts.Backends, Dial: s.opts.Dial, Ask: s.ask, AskTimeout: s.opts.AskTimeout, Questions: s.questions, Home: s.opts.Home,
-			Logger: s.log, Polls: s.polls, Logins: s.logins, Observe: s.run.Operations.Observe,
-		},
-		Log: s.log, Events: s.events, Run: s.run, Polls: s.polls,
+		Gat: cfg, Log: s.log, Events: s.events, Run: s.run, Polls: s.polls,
 		Pin: s.authority.Pin().String(), Signer: s.signer, Agent: s.agent, Endpoint: s.ep, Socket: s.socket, Moved: s.moved,
 		Pilots: s.pilots, Program: s.program, Installed: s.installed,
 	}

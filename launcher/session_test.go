@@ -36,7 +36,7 @@ func TestSessionOfJobs(t *testing.T) {
 	var logins atomic.Int32
 	site := sites.LocalSite()
 	site.Slots, site.Cores = 2, 2
-	s := newSession(Options{Sites: []*sites.Site{site}, Backends: []gat.Backend{counted{logins: &logins}}, Home: dir, State: filepath.Join(dir, "state")})
+	s := newSession(Options{Sites: []*sites.Site{site}, Access: sites.Access{Backends: []gat.Backend{counted{logins: &logins}}, Home: dir}, State: filepath.Join(dir, "state")})
 	if err := s.open(t.Context(), ""); err != nil {
 		t.Fatal(err)
 	}

@@ -70,7 +70,7 @@ func TestSilentSiteChecked(t *testing.T) {
 	site, here := silentSite, sites.Site{Name: "here", URLs: []*url.URL{{Scheme: "local"}}, Kind: gat.Kind{Here: true}, Pilots: 1, Slots: 1}
 	var told []string
 	check.Sites(ctx, []*sites.Site{&site, &here}, check.Options{
-		Backends: []gat.Backend{local.Backend{}, silent{}},
+		Access: sites.Access{Backends: []gat.Backend{local.Backend{}, silent{}}},
 		Found: func(c check.SiteCheck) {
 			told = append(told, c.Site)
 			cancel() // or it would be some seconds more

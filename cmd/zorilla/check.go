@@ -82,7 +82,7 @@ func checkSites(c *cli.Context, stdout, stderr *os.File) error {
 	if err != nil {
 		return &usageError{err, ""}
 	}
-	o := check.Options{Backends: backends}
+	o := check.Options{Access: sites.Access{Backends: backends}}
 	screen := terminal.NewScreen(stdout, stderr, false)
 	asker := terminal.NewAsker(screen)
 	o.Ask = asker.Ask
@@ -97,7 +97,7 @@ func checkSites(c *cli.Context, stdout, stderr *os.File) error {
 		return &usageError{err, ""}
 	}
 	if c.Bool("deep") {
-		opts := launcher.Options{Backends: backends, Pilot: c.String("pilot"), Version: version(), Ask: asker.Ask,
+		opts := launcher.Options{Access: o.Access, Pilot: c.String("pilot"), Version: version(),
 			Command: append([]string{"zorilla"}, os.Args[1:]...)}
 		o.Probe = func(ctx context.Context, site *sites.Site) check.ProbeCheck {
 			return check.ProbeSite(ctx, site, cmp.Or(wait, defaultProbeWait), opts)

@@ -45,7 +45,7 @@ Exit status: 0 when nothing is left, 3 when something could not be reached.`,
 
 func gc(c *cli.Context, stderr *os.File) error {
 	screen := terminal.NewScreen(stderr, stderr, false)
-	opts := cleanup.Options{Backends: all.Registry()}
+	opts := cleanup.Options{Access: sites.Access{Backends: all.Registry()}}
 	path, err := sites.Find(c.String("sites"))
 	if err == nil && path != "" {
 		var backends []gat.Backend

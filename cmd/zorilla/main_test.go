@@ -24,6 +24,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/batch/batchtest"
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/bundle"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
 
 // TestMain lets the test binary play the program: as zorilla in the scripts,
@@ -233,7 +234,7 @@ func TestExampleDialects(t *testing.T) {
 				t.Fatalf("%d dialects and %d sites, want one of each", len(file.Dialects), len(file.List))
 			}
 			app := filepath.Join("..", "..", "examples", "hello", "hello.sh")
-			p, err := launcher.PlanRun(t.Context(), launcher.Job{App: app, Workers: 1}, launcher.Options{Sites: file.List, Backends: backends})
+			p, err := launcher.PlanRun(t.Context(), launcher.Job{App: app, Workers: 1}, launcher.Options{Sites: file.List, Access: sites.Access{Backends: backends}})
 			if err != nil {
 				t.Fatal(err)
 			}

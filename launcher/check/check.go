@@ -3,15 +3,9 @@ package check
 import (
 	"cmp"
 	"context"
-
-	"github.com/zorilla-grid/zorilla/launcher/host"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
-	"github.com/zorilla-grid/zorilla/launcher/sites"
-
 	_ "embed"
 	"errors"
 	"fmt"
-	"log/slog"
 	"runtime"
 	"strings"
 	"sync"
@@ -20,7 +14,9 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/launcher/host"
 	"github.com/zorilla-grid/zorilla/launcher/plan"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
 
 // The scripts run at a host by /bin/sh; their arguments are data.
@@ -44,7 +40,7 @@ func glanceScript() string {
 
 // Bounds on looking at sites.
 const (
-	checkSites   = 64               // at a time; their logins are made maxLogins at a time
+	checkSites   = 64               // at a time; their logins are made sites.MaxLogins at a time
 	checkProbes  = 32               // probes at a time, which may wait in queues
 	checkHosts   = 10               // hosts behind a site's own, at a time
 	checkLogin   = 20 * time.Second // for one login
@@ -136,13 +132,9 @@ type QueueLimit struct {
 	Why      string  `json:"why,omitempty"` // why not
 }
 
-// Options say how to look at sites. The fields mean what they mean in [launcher.Options].
+// Options say how to look at sites.
 type Options struct {
-	Backends []gat.Backend
-	Dial     gat.DialFunc
-	Home     string
-	Log      *slog.Logger
-	Ask      runs.AskFunc
+	sites.Access
 
 	// Found, if set, is told of each site as soon as it has been looked at, one at a time.
 	Found func(SiteCheck)
@@ -151,8 +143,7 @@ type Options struct {
 	// a look finds usable.
 	Probe func(ctx context.Context, site *sites.Site) ProbeCheck
 
-	logins    gat.Semaphore
-	questions chan struct{} // of who asks the user
+	config gat.SiteConfig // that all sites share
 }
 
 // Sites logs in to the sites, some at a time, and tells what works there, in
@@ -160,7 +151,7 @@ type Options struct {
 // Probe does. It takes some seconds, and bounded time whatever the sites do.
 func Sites(ctx context.Context, sites []*sites.Site, o Options) []SiteCheck {
 	checks := make([]SiteCheck, len(sites))
-	o.logins, o.questions = gat.NewSemaphore(runs.MaxLogins), make(chan struct{}, 1)
+	o.config = o.Config()
 	var wg sync.WaitGroup
 	var telling sync.Mutex
 	slots, probes := make(chan struct{}, checkSites), make(chan struct{}, checkProbes)
@@ -201,13 +192,13 @@ func (c *SiteCheck) note(format string, args ...any) {
 
 // siteOf is a site to look at.
 func (o *Options) siteOf(site *sites.Site, took *atomic.Int64) (*gat.Site, error) {
-	cfg := gat.SiteConfig{Name: site.Name, URLs: site.URLs, Backends: o.Backends, Dial: o.Dial, Home: o.Home, Logger: o.Log,
-		Retries: -1, LoginTimeout: checkLogin, Logins: o.logins, Questions: o.questions, Ask: o.Ask,
-		Observe: func(op gat.Operation) {
-			if op.Op == "log in" && op.Site == site.Name {
-				took.Store(int64(op.Took))
-			}
-		}}
+	cfg := o.config
+	cfg.Name, cfg.URLs, cfg.Retries, cfg.LoginTimeout = site.Name, site.URLs, -1, checkLogin
+	cfg.Observe = func(op gat.Operation) {
+		if op.Op == "log in" && op.Site == site.Name {
+			took.Store(int64(op.Took))
+		}
+	}
 	return gat.NewSite(cfg)
 }
 

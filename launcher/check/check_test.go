@@ -93,7 +93,7 @@ func TestCheckSites(t *testing.T) {
 		{Name: "full", URLs: here, Kind: gat.Kind{Here: true}, Scratch: shut},
 		{Name: "setup", URLs: here, Kind: gat.Kind{Here: true}, Setup: []string{"echo one", "echo no such module >&2; false", "echo three"}},
 		{Name: "nowhere", URLs: []*url.URL{{Scheme: "nothing"}}},
-	}, check.Options{Backends: []gat.Backend{local.Backend{}}})
+	}, check.Options{Access: sites.Access{Backends: []gat.Backend{local.Backend{}}}})
 	var names []string
 	for _, c := range got {
 		names = append(names, c.Site)
@@ -129,7 +129,7 @@ func TestCheckSitesModules(t *testing.T) {
 	t.Setenv("MODULESHOME", modules)
 	t.Setenv("LMOD_PKG", "")
 	got := check.Sites(t.Context(), []*sites.Site{{Name: "a", URLs: []*url.URL{{Scheme: "local"}}, Kind: gat.Kind{Here: true}}},
-		check.Options{Backends: []gat.Backend{local.Backend{}}})[0]
+		check.Options{Access: sites.Access{Backends: []gat.Backend{local.Backend{}}}})[0]
 	if want := []string{"java/17", "openjdk/21"}; !slices.Equal(got.JavaModules, want) || !got.Usable {
 		t.Errorf("modules %q, usable %v; want %q", got.JavaModules, got.Usable, want)
 	}
@@ -174,7 +174,7 @@ func TestCheckSitesQueue(t *testing.T) {
 			site := tt.site
 			site.Name, site.URLs, site.Kind = "big", []*url.URL{{Scheme: "q+local"}}, queued{}.Kind()
 			got := check.Sites(t.Context(), []*sites.Site{&site}, check.Options{
-				Backends: []gat.Backend{queued{local.Backend{}, tt.info, tt.err}}})[0]
+				Access: sites.Access{Backends: []gat.Backend{queued{local.Backend{}, tt.info, tt.err}}}})[0]
 			if got.Usable != (tt.wrong == "") || !strings.Contains(strings.Join(got.Wrong, "\n"), tt.wrong) {
 				t.Errorf("usable %v, wrong %q; want %q", got.Usable, got.Wrong, tt.wrong)
 			}
@@ -202,12 +202,12 @@ func TestCannotBeAsked(t *testing.T) {
 	backends := []gat.Backend{batch.New(pbs.Dialect(), local.Backend{})}
 	site := &sites.Site{Name: "big", URLs: []*url.URL{{Scheme: "pbs+local"}}, Kind: gat.KindOf(backends[0]), NoHub: true}
 	const want = `leave out hub = "none"`
-	if c := check.Sites(t.Context(), []*sites.Site{site}, check.Options{Backends: backends})[0]; c.Usable || !strings.Contains(strings.Join(c.Wrong, "\n"), want) {
+	if c := check.Sites(t.Context(), []*sites.Site{site}, check.Options{Access: sites.Access{Backends: backends}})[0]; c.Usable || !strings.Contains(strings.Join(c.Wrong, "\n"), want) {
 		t.Errorf("usable %v, wrong %q; want %q", c.Usable, c.Wrong, want)
 	}
 	app := filepath.Join(t.TempDir(), "app")
 	writeFile(t, app, "#!/bin/sh\n", 0o700)
-	if _, err := launcher.PlanRun(t.Context(), launcher.Job{App: app, Workers: 1}, launcher.Options{Sites: []*sites.Site{site}, Backends: backends}); err == nil || !strings.Contains(err.Error(), want) {
+	if _, err := launcher.PlanRun(t.Context(), launcher.Job{App: app, Workers: 1}, launcher.Options{Sites: []*sites.Site{site}, Access: sites.Access{Backends: backends}}); err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("the plan: %v; want %q", err, want)
 	}
 }

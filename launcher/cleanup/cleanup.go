@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -19,6 +18,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/machine"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/words"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/scratch"
@@ -32,17 +32,13 @@ const (
 
 // Options say what to clean up after.
 type Options struct {
-	Runs     []string      // names of runs; none means all that are over
-	State    string        // state directory; empty means the default
-	Backends []gat.Backend // the middleware that can be reached
-	Dial     gat.DialFunc  // opens connections to sites; nil means plainly
-	Home     string        // holds the user's .ssh; empty means the home directory
-	Log      *slog.Logger
-	Ask      runs.AskFunc // puts a question to the user; nil when nobody is there
+	sites.Access
 
-	polls     *runs.PollStore
-	logins    gat.Semaphore
-	questions chan struct{} // of who asks the user
+	Runs  []string // names of runs; none means all that are over
+	State string   // state directory; empty means the default
+
+	polls  *runs.PollStore
+	config gat.SiteConfig // that all sites share
 }
 
 // Report says what was cleaned up.
@@ -72,7 +68,7 @@ func Run(ctx context.Context, o Options) (Report, error) {
 	if o.polls, err = state.Polls(); err != nil {
 		return report, err
 	}
-	o.logins, o.questions = gat.NewSemaphore(runs.MaxLogins), make(chan struct{}, 1)
+	o.config = o.Config()
 	names := o.Runs
 	if len(names) == 0 {
 		reports, err := state.Runs()
@@ -210,8 +206,8 @@ func logIn(ctx context.Context, o Options, run *runs.Dir, name string, login run
 		}
 		urls = append(urls, u)
 	}
-	cfg := gat.SiteConfig{Name: name, URLs: urls, Backends: o.Backends, Dial: o.Dial, Home: o.Home, Logger: o.Log, Polls: o.polls,
-		Logins: o.logins, Questions: o.questions, Ask: o.Ask, Observe: run.Operations.Observe}
+	cfg := o.config
+	cfg.Name, cfg.URLs, cfg.Polls, cfg.Observe = name, urls, o.polls, run.Operations.Observe
 	site, err := gat.NewSite(cfg)
 	if err != nil {
 		return nil, err

@@ -132,6 +132,15 @@ func takeAll(list []*sites.Site, text string) []*sites.Site {
 	return list
 }
 
+// Access is how the bench's user logs in.
+func (b *Bench) Access() sites.Access {
+	a := sites.Access{Backends: all.Registry(), Home: b.Home}
+	if b.Net != nil {
+		a.Dial = b.Net.Dial
+	}
+	return a
+}
+
 // URL is how to log in to a host.
 func (b *Bench) URL(h *testbed.Host) string { return "ssh://" + h.User + "@" + h.Addr }
 
@@ -154,11 +163,10 @@ func (b *Bench) Run(job launcher.Job, sites string, change func(*launcher.Option
 	b.T.Helper()
 	var events []runs.Event
 	opts := launcher.Options{
-		Sites:    b.Sites(sites),
-		Backends: all.Registry(),
-		Home:     b.Home,
-		Out:      filepath.Join(b.Dir, fmt.Sprintf("out-%d", time.Now().UnixNano())),
-		State:    filepath.Join(b.Dir, "state"),
+		Sites:  b.Sites(sites),
+		Access: b.Access(),
+		Out:    filepath.Join(b.Dir, fmt.Sprintf("out-%d", time.Now().UnixNano())),
+		State:  filepath.Join(b.Dir, "state"),
 		Events: func(e runs.Event) {
 			if o, ok := e.Data.(runs.OutputWritten); ok {
 				o.Data = append([]byte(nil), o.Data...)
@@ -166,9 +174,6 @@ func (b *Bench) Run(job launcher.Job, sites string, change func(*launcher.Option
 			}
 			events = append(events, e)
 		},
-	}
-	if b.Net != nil {
-		opts.Dial = b.Net.Dial
 	}
 	if change != nil {
 		change(&opts)

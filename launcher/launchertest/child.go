@@ -41,12 +41,12 @@ func childMain(text string) int {
 		fmt.Fprintln(os.Stderr, err)
 		return 2
 	}
-	sites, err := sites.Parse("sites.toml", []byte(c.Sites), rules)
+	file, err := sites.Parse("sites.toml", []byte(c.Sites), rules)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 2
 	}
-	o := launcher.Options{Sites: takeAll(sites.List, c.Sites), Home: c.Home, Out: c.Out, State: c.State}
+	o := launcher.Options{Sites: takeAll(file.List, c.Sites), Access: sites.Access{Home: c.Home}, Out: c.Out, State: c.State}
 	Impatient(c.Lease)(&o)
 	o.Patience = c.Patience
 	if o.Poll = c.Poll; c.Poll > 0 {

@@ -12,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/backends/all"
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
@@ -67,12 +66,10 @@ func (b *Bench) Start(job launcher.Job, sites string, change func(*launcher.Opti
 func (b *Bench) Options(sites string) launcher.Options {
 	b.T.Helper()
 	return launcher.Options{
-		Sites:    b.Sites(sites),
-		Backends: all.Registry(),
-		Dial:     b.Net.Dial,
-		Home:     b.Home,
-		Out:      filepath.Join(b.Dir, fmt.Sprintf("out-%d", time.Now().UnixNano())),
-		State:    filepath.Join(b.Dir, "state"),
+		Sites:  b.Sites(sites),
+		Access: b.Access(),
+		Out:    filepath.Join(b.Dir, fmt.Sprintf("out-%d", time.Now().UnixNano())),
+		State:  filepath.Join(b.Dir, "state"),
 	}
 }
 

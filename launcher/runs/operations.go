@@ -15,11 +15,6 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/words"
 )
 
-// MaxLogins is how many logins a run, a look at sites or a clean-up makes at once. Where
-// nobody changed it, an sshd begins to refuse connections when ten of them have not
-// said yet who they are.
-const MaxLogins = 10
-
 // Bounds on what is written down of operations.
 const (
 	maxOperations    = 8192            // different ones; of more, only the kind is told

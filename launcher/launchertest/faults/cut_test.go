@@ -178,7 +178,7 @@ func gc(b *launchertest.Bench, run string) cleanup.RunReport {
 	b.T.Helper()
 	o := b.Options("[site.none]\nurl = \"local:\"\n")
 	launchertest.Impatient(0)(&o)
-	report, err := cleanup.Run(b.T.Context(), cleanup.Options{Runs: []string{run}, State: o.State, Backends: o.Backends, Dial: o.Dial, Home: o.Home})
+	report, err := cleanup.Run(b.T.Context(), cleanup.Options{Runs: []string{run}, State: o.State, Access: o.Access})
 	if err != nil || len(report.Runs) != 1 {
 		b.T.Fatalf("gc: %+v, error %v", report, err)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/cleanup"
 	"github.com/zorilla-grid/zorilla/launcher/launchertest"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
 
 // cutEnv says how long [TestDetached] keeps the network cut.
@@ -248,7 +249,7 @@ func TestDetachedAtTheEnd(t *testing.T) {
 	}
 	restoreWay(b, head)
 	o := b.Options("[site.none]\nurl = \"local:\"\n")
-	report, err := cleanup.Run(t.Context(), cleanup.Options{Runs: []string{r.Run}, State: o.State, Backends: o.Backends, Dial: o.Dial, Home: o.Home, Ask: u.Ask})
+	report, err := cleanup.Run(t.Context(), cleanup.Options{Runs: []string{r.Run}, State: o.State, Access: sites.Access{Backends: o.Backends, Dial: o.Dial, Home: o.Home, Ask: u.Ask}})
 	if err != nil || len(report.Runs) != 1 || len(report.Runs[0].Left) > 0 {
 		t.Errorf("gc: %+v, %v", report, err)
 	}

@@ -5,7 +5,6 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/zorilla-grid/zorilla/backends/all"
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/cleanup"
@@ -99,7 +98,7 @@ read -r stat </proc/$!/stat; set -- ${stat##*) }; echo ${20} >agent-$!`
 				}
 			}
 			died(b, run, url, c.scratch, c.inner, runs.KindHub)
-			report, err := cleanup.Run(t.Context(), cleanup.Options{State: filepath.Join(b.Dir, "state"), Backends: all.Registry(), Dial: farm.Dial, Home: b.Home})
+			report, err := cleanup.Run(t.Context(), cleanup.Options{State: filepath.Join(b.Dir, "state"), Access: b.Access()})
 			if err != nil || len(report.Runs) != 1 || len(report.Runs[0].Left) > 0 || len(report.Runs[0].Removed) != 2 {
 				t.Errorf("gc gives %+v, %v; want two things removed and none left", report, err)
 			}

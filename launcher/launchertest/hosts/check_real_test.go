@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/backends/all"
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/launcher/check"
 	"github.com/zorilla-grid/zorilla/launcher/launchertest"
@@ -17,7 +16,7 @@ import (
 // look checks sites from the bench.
 func look(b *launchertest.Bench, file string, probe bool) map[string]check.SiteCheck {
 	b.T.Helper()
-	o := check.Options{Backends: all.Registry(), Dial: b.Net.Dial, Home: b.Home}
+	o := check.Options{Access: b.Access()}
 	if probe {
 		o.Probe = func(ctx context.Context, site *sites.Site) check.ProbeCheck {
 			return check.ProbeSite(ctx, site, 2*time.Minute, b.Options("[site.none]\nurl = \"local:\"\n"))

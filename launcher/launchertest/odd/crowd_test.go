@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/backends/all"
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/bundle"
@@ -140,7 +139,7 @@ func TestFiftySitesOfOneServer(t *testing.T) {
 		fmt.Fprintf(&sites, "[site.s%d]\nurl = %q\nslots = 1\nhub = \"none\"\nkeep = true\n", i, b.URL(farm.Plain))
 	}
 	checked := 0
-	for _, c := range check.Sites(t.Context(), b.Sites(sites.String()), check.Options{Backends: all.Registry(), Dial: b.Net.Dial, Home: b.Home}) {
+	for _, c := range check.Sites(t.Context(), b.Sites(sites.String()), check.Options{Access: b.Access()}) {
 		if c.Usable {
 			checked++
 		} else {
@@ -230,7 +229,7 @@ func BenchmarkCheckSites(b *testing.B) {
 	list := x.Sites(text.String())
 	look := func(list []*sites.Site) time.Duration {
 		began := time.Now()
-		for _, c := range check.Sites(b.Context(), list, check.Options{Backends: all.Registry(), Dial: x.Net.Dial, Home: x.Home}) {
+		for _, c := range check.Sites(b.Context(), list, check.Options{Access: x.Access()}) {
 			if !c.Usable || c.Platform == "" || c.Forwarding == "" {
 				b.Fatalf("%+v", c)
 			}
