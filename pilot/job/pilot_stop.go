@@ -1,0 +1,144 @@
+package job
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// Stop takes a primary's Stop. What is to stay goes to a hub, if one is given.
+func (c *Pilot) Stop(now time.Duration, m *wire.Stop, hub wire.NodeID, fx *Effects) {
+	for _, a := range m.Workers {
+		i, ok := c.find(a)
+		if !ok {
+			fx.send(c.primary, c.gone(a, c.placeOf(a)))
+			continue
+		}
+		w := c.workers[i]
+		if m.Stay && w.state == wire.WorkerExited && w.started {
+			switch {
+			case w.staying || w.handed:
+			case !hub.IsZero():
+				c.handOver(w, hub, true, fx)
+			default:
+				w.staying = true
+				fx.Discards = append(fx.Discards, Discard{c.key(w), Stay(c.lease)})
+			}
+			continue
+		}
+		if w.state == wire.WorkerExited && m.Keep && w.changed <= c.acked {
+			c.touch(w) // the primary should know by now, and does not
+		}
+		grace := c.grace()
+		if m.Now {
+			grace = 0
+		}
+		c.end(now, w, !m.Keep, wire.ExitKilled, grace, m.Reason, fx)
+	}
+	c.report(now, fx)
+}
+
+// Close ends all workers at once: the job has ended, or this pilot was alone for
+// the job's lease.
+func (c *Pilot) Close(now time.Duration, why wire.ExitReason, fx *Effects) {
+	if c.closing {
+		return
+	}
+	c.closing, c.queue = true, nil
+	if len(c.workers) == 0 {
+		c.drop(fx)
+		return
+	}
+	for _, w := range slices.Clone(c.workers) {
+		c.end(now, w, true, why, 0, why.String(), fx)
+	}
+}
+
+// Drain ends the workers that run, for the pilot leaves. They have a grace, or when
+// that is 0 the program's own, to save what they have.
+func (c *Pilot) Drain(now time.Duration, reason string, grace time.Duration, fx *Effects) {
+	c.Recall(fx)
+	for _, w := range slices.Clone(c.workers) {
+		if w.state < wire.WorkerExited {
+			c.end(now, w, false, wire.ExitDrained, cmp.Or(grace, c.grace()), reason, fx)
+		}
+	}
+	c.report(now, fx)
+}
+
+// end ends a worker in whatever state it is.
+func (c *Pilot) end(now time.Duration, w *worker, discard bool, why wire.ExitReason, grace time.Duration, reason string, fx *Effects) {
+	w.discard = w.discard || discard
+	switch {
+	case w.state >= wire.WorkerExited:
+		if w.discard {
+			c.remove(w, fx)
+		}
+	case !w.started:
+		c.exited(w, wire.Result{Exit: wire.Exit{Reason: why, Text: reason}}, fx)
+	case w.killed == 0 || grace < w.grace:
+		if w.killed == 0 {
+			w.killed, w.why = why, reason
+		}
+		w.grace = grace
+		fx.Kills = append(fx.Kills, Kill{c.key(w), grace, cmp.Or(reason, why.String()), why == wire.ExitDrained && !w.discard})
+	}
+}
+
+func (c *Pilot) grace() time.Duration { return cmp.Or(c.program.KillGrace, DefaultKillGrace) }
+
+// remove forgets a worker that has ended, and tells the primary.
+func (c *Pilot) remove(w *worker, fx *Effects) {
+	if w.staying {
+		return // it goes when that is done
+	}
+	if w.started {
+		fx.Discards = append(fx.Discards, Discard{Key: c.key(w)})
+	}
+	c.workers = slices.DeleteFunc(c.workers, func(x *worker) bool { return x == w })
+	if !c.closing {
+		fx.send(c.primary, c.gone(w.Attempt, ""))
+	}
+	c.drop(fx)
+}
+
+// drop forgets the job's files once a closing Pilot has no worker left.
+func (c *Pilot) drop(fx *Effects) {
+	if c.closing && len(c.workers) == 0 {
+		fx.Drops = append(fx.Drops, c.job)
+	}
+}
+
+// stayed says where what an attempt left stays.
+type stayed struct {
+	wire.Attempt
+	place string
+}
+
+// Stayed answers a [Discard] with a lease, or a [Handover] of what is to stay that no hub takes: what a worker left is in a directory that outlives this
+// node, or, when place is empty, could not be kept.
+func (c *Pilot) Stayed(key wire.Key, place string, fx *Effects) {
+	w := c.worker(key)
+	if w == nil || !w.staying && !w.handed {
+		return
+	}
+	fx.Discards = append(fx.Discards, Discard{Key: key})
+	c.workers = slices.DeleteFunc(c.workers, func(x *worker) bool { return x == w })
+	c.places = append(c.places, stayed{w.Attempt, place})
+	if !c.closing {
+		fx.send(c.primary, c.gone(w.Attempt, place))
+	}
+	c.drop(fx)
+}
+
+// placeOf returns where what an attempt left stays.
+func (c *Pilot) placeOf(a wire.Attempt) string {
+	for _, s := range c.places {
+		if s.Attempt == a {
+			return s.place
+		}
+	}
+	return ""
+}
