@@ -80,7 +80,7 @@ var house = []struct{ pkg, imports string }{
 	{"pilot/others", "pilot/clock pilot/worker"},
 	{"pilot/grow", "overlay/wire"},
 	{"pilot/bootrecord", "overlay/wire pilot/policy pilot/worker"},
-	{"pilot/sessiondir", "overlay/wire pilot/clock pilot/scratch pilot/worker"},
+	{"pilot/sessiondir", "overlay/wire pilot/clock pilot/scratch pilot/sweep pilot/worker"},
 	{"pilot/agent", "overlay/wire overlay/ca overlay/transport staging pilot/clock pilot/core"},
 	{"pilot/executor", "overlay/wire staging staging/spool pilot/agent pilot/bootrecord pilot/core pilot/scratch pilot/sessiondir pilot/sweep pilot/worker/... pilot/packages"},
 	{"pilot", "pilot/agent pilot/bootrecord pilot/clock pilot/executor pilot/grow pilot/sessiondir overlay/wire overlay/ca overlay/transport/... staging staging/spool staging/store pilot/core pilot/job pilot/pool pilot/jelserver pilot/policy pilot/scratch pilot/worker/... pilot/packages pilot/others"},

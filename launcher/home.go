@@ -87,7 +87,7 @@ func (j *jobRun) worker(e core.WorkerChanged) {
 	var away *runs.Away
 	if e.Reason != "" && (e.Change == job.Done || e.Place != "") {
 		away = j.away(e)
-		j.events.Emit(runs.Warned{Site: e.Peer.Site, Text: fmt.Sprintf("worker %d: %v", e.Key.Rank, away)})
+		j.events.Emit(runs.Warned{Site: e.Peer.Site, Text: fmt.Sprintf("worker %d: not all that it left is here: %v", e.Key.Rank, away)})
 	}
 	w := runs.WorkerChanged{
 		GoesOn:  !e.From.Root.IsZero(),
@@ -399,6 +399,9 @@ func (o *outputs) moved(node wire.NodeID) {
 
 // stay leaves where it is what has not come yet.
 func (o *outputs) stay() {
+	if s := o.j.sweep; s != nil {
+		s.stopTaking(errOver)
+	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for w := range o.waiting {

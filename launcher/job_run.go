@@ -310,6 +310,10 @@ func (j *jobRun) conclude(end core.JobEnded, err error) Result {
 	if r.Err != nil {
 		over.Error = r.Err.Error()
 	}
+	var away []runs.Away
+	if j.sweep != nil {
+		away = j.sweep.stays.tell()
+	}
 	j.countWarnings()
 	j.events.Emit(over)
 	j.events.Close()
@@ -319,6 +323,9 @@ func (j *jobRun) conclude(end core.JobEnded, err error) Result {
 		r.Report.Leftovers = runs.LeftoversOf(j.run.Ledger.All(), j.reasonOf)
 		j.run.Operations.Flush()
 	}
+	if r.Report.Sweep != nil {
+		r.Report.Sweep.Away = away
+	}
 	if j.opts.Notes != nil {
 		r.Report.Notes = j.opts.Notes()
 	}
@@ -327,19 +334,36 @@ func (j *jobRun) conclude(end core.JobEnded, err error) Result {
 		return r
 	}
 	j.sink.tellFiles(&r.Report)
-	if j.out.Removed() {
+	if err := j.writeReport(r.Report); err != nil {
+		r.Err = errors.Join(r.Err, err)
 		return r
 	}
-	if err := j.out.WriteReport(r.Report); err != nil {
-		r.Err = errors.Join(r.Err, err)
-	}
-	if !j.oneJob {
+	if !j.oneJob || j.out.Removed() {
 		return r
 	}
 	if err := receipt.Write(j.out, j.run); err != nil {
 		r.Err = errors.Join(r.Err, err)
 	}
 	return r
+}
+
+// writeReport writes report.json. When the output directory does not take it, it goes beside the
+// run's ledger: it says how to fetch the results that did not come home either.
+func (j *jobRun) writeReport(report runs.Report) error {
+	err := j.out.WriteReport(report)
+	if err == nil {
+		return nil
+	}
+	if root, rerr := os.OpenRoot(j.dir); rerr == nil {
+		defer root.Close()
+		if (&runs.Out{Root: root}).WriteReport(report) == nil {
+			err = fmt.Errorf("%w; it is in %s", err, filepath.Join(j.dir, "report.json"))
+		}
+	}
+	if j.out.Removed() {
+		return nil // that was told
+	}
+	return err
 }
 
 // refuse ends a run before it began.

@@ -521,16 +521,5 @@ func queueRefused(t *testing.T, back bool) {
 		t.Fatalf("exit %d, away %+v; want a directory of the head node that has the results", r.Exit, away)
 	}
 	wantResult(t, away.Path)
-	if _, err := cleanup.Run(t.Context(), cleanup.Options{Runs: []string{x.Name}, State: filepath.Join(b.Dir, "state"), Access: sites.Access{Backends: []gat.Backend{local.Backend{}, q}}}); err != nil {
-		t.Error(err)
-	}
-	if _, err := os.Lstat(away.Path); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("%s after gc: %v", away.Path, err)
-	}
-	for _, p := range launchertest.ProcessesHere(x.Name) { // who was to remove it looks once a minute
-		syscall.Kill(p.PID, syscall.SIGKILL)
-	}
-	launchertest.Eventually(t, "it has ended", time.Minute, func() bool { return len(launchertest.ProcessesHere(x.Name)) == 0 })
-	q.empty()
-	launchertest.NothingHere(t, r.Run)
+	collect(b, x, q, away.Path)
 }

@@ -38,6 +38,10 @@ type sweepRun struct {
 	set   *staging.Set       // what all tasks have
 	kept  atomic.Bool        // a copy of that was begun
 
+	taking     context.Context // ends, with the reason, when results are to stay on their hosts
+	stopTaking context.CancelCauseFunc
+	stays      *staysOfTasks
+
 	told bool // that the table cannot be written; the teller's own
 
 	mu    sync.Mutex
@@ -58,6 +62,8 @@ const maxSweepWorkers = 65_536
 func (j *jobRun) checkSweep() (err error) {
 	want := &j.job
 	s := &sweepRun{j: j, tasks: want.Sweep, parts: make(map[bundleKey]string), wake: make(chan struct{}, 1), over: make(chan struct{})}
+	s.taking, s.stopTaking = context.WithCancelCause(context.Background())
+	s.stays = newStaysOfTasks(j)
 	if err := s.tasks.Check(); err != nil {
 		return err
 	}
@@ -224,6 +230,10 @@ func (s *sweepRun) check(err error) {
 }
 
 func (s *sweepRun) ended(e core.TasksDone) {
+	if s.stays.done(e) { // in the table they go on waiting
+		s.j.events.Emit(runs.TasksEnded{Site: e.Peer.Site, Host: e.Peer.Name, Tasks: []runs.TaskEnded{}, Away: len(e.Bundle.Ended)})
+		return
+	}
 	last, host := s.place(e), e.Peer.Name
 	if of := e.Bundle.Of; !of.IsZero() { // the hub had them, where they did not run
 		host = s.j.supply.Peer(of).Name

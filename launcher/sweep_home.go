@@ -36,23 +36,68 @@ type said struct {
 }
 
 // gather brings what tasks left into a directory of its own beside their places. Which of it counts
-// is known when the tasks are done.
+// is known when the tasks are done. Once the run has given up on that, results stay on their hosts.
 func (s *sweepRun) gather(ctx context.Context, g core.Gather) error {
-	part, err := s.dir.Part()
+	if s.taking.Err() == nil {
+		if err := s.bring(ctx, g); err == nil || s.taking.Err() == nil {
+			return err
+		}
+	}
+	return s.stays.leave(ctx, g, context.Cause(s.taking))
+}
+
+// incoming is a bundle on its way here.
+type incoming struct {
+	core.Gather
+	part    string // its directory; empty: there is none yet
+	set     staging.Gathered
+	missing int64 // bytes
+}
+
+// bring brings a bundle here. While this machine cannot take it, it waits at its pilot.
+func (s *sweepRun) bring(ctx context.Context, g core.Gather) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(s.taking, cancel)()
+	in := &incoming{Gather: g}
+	err := s.try(ctx, in)
+	for pause := homeFirst; errors.Is(err, staging.ErrHome); pause = min(2*pause, homeMost) {
+		if !s.j.sink.home.wait(ctx, err, in.missing, pause) {
+			s.stopTaking(fmt.Errorf("it could not be written here: %s", diskReason(err)))
+			break
+		}
+		err = s.try(ctx, in)
+	}
+	if err != nil {
+		if in.part != "" {
+			err = errors.Join(err, scratch.Remove(in.part))
+		}
+		return err
+	}
+	s.j.sink.home.over()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.parts[bundleKey{g.Node, g.Bundle.Seq}] = in.part
+	return nil
+}
+
+// try brings what is missing of a bundle. Its error matches [staging.ErrHome] when the fault is here.
+func (s *sweepRun) try(ctx context.Context, in *incoming) (err error) {
+	if err = s.dir.Writable(); err == nil && in.part == "" {
+		in.part, err = s.dir.Part()
+	}
 	if err != nil {
 		return staging.AtHome(err)
 	}
-	if g.Bundle.Place != "" {
-		err = s.move(ctx, g, part)
-	} else {
-		err = s.fetch(ctx, g, part)
+	if in.Bundle.Place != "" {
+		return s.move(ctx, in.Gather, in.part)
 	}
-	if err != nil {
-		return errors.Join(err, scratch.Remove(part))
+	if err := s.fetch(ctx, in); err != nil {
+		return err
 	}
-	s.mu.Lock()
-	s.parts[bundleKey{g.Node, g.Bundle.Seq}] = part
-	s.mu.Unlock()
+	if err := s.dir.Writable(); err != nil { // its pilot is about to forget it
+		return staging.AtHome(err)
+	}
 	return nil
 }
 
@@ -62,15 +107,15 @@ func (s *sweepRun) move(ctx context.Context, g core.Gather, into string) error {
 	if r := s.j.site(peer.Site); r == nil || !r.Spec().Local() || !filepath.IsAbs(g.Bundle.Place) {
 		return fmt.Errorf("%s says that its results are here", peer.Name)
 	}
-	if err := os.Remove(into); err != nil {
-		return err
+	if err := scratch.Remove(into); err != nil {
+		return staging.AtHome(err)
 	}
 	if os.Rename(g.Bundle.Place, into) == nil {
 		return nil
 	}
 	// It is on another file system.
 	if err := os.Mkdir(into, 0o700); err != nil {
-		return err
+		return staging.AtHome(err)
 	}
 	set, err := staging.Build(ctx, []staging.Input{{Src: g.Bundle.Place, Dst: "."}}, staging.BuildOptions{})
 	if err != nil {
@@ -84,39 +129,26 @@ func (s *sweepRun) move(ctx context.Context, g core.Gather, into string) error {
 	return bringHere(ctx, set.Set, root)
 }
 
-// fetch brings the file set of a bundle. While this machine cannot take it, it waits at its pilot.
-func (s *sweepRun) fetch(ctx context.Context, g core.Gather, into string) error {
-	root, err := os.OpenRoot(into)
+// fetch brings the file set of a bundle.
+func (s *sweepRun) fetch(ctx context.Context, in *incoming) error {
+	root, err := os.OpenRoot(in.part)
 	if err != nil {
 		return staging.AtHome(err)
 	}
 	defer root.Close()
-	var set staging.Gathered
-	missing := int64(0)
-	request := staging.Request{
-		Job:     g.Job,
-		Set:     staging.Name{Root: g.Bundle.Root, Times: g.Bundle.Times},
-		Holders: []wire.NodeID{g.Node},
+	_, err = in.set.Fetch(ctx, staging.Request{
+		Job:     in.Job,
+		Set:     staging.Name{Root: in.Bundle.Root, Times: in.Bundle.Times},
+		Holders: []wire.NodeID{in.Node},
 		Open: func(ctx context.Context, id wire.NodeID) (staging.Stream, error) {
 			return s.j.ep.OpenStream(ctx, id, wire.StreamFetch)
 		},
-		Progress: func(done, total int64) { missing = total - done },
+		Progress: func(done, total int64) { in.missing = total - done },
 		Wanted:   s.wanted(),
+		Room:     s.j.sink.room(),
 		Log:      s.j.log,
-	}
-	for pause := homeFirst; ; pause = min(2*pause, homeMost) {
-		request.Room = s.j.sink.room()
-		_, err := set.Fetch(ctx, request, root)
-		switch {
-		case err == nil:
-			s.j.sink.home.over()
-			return nil
-		case ctx.Err() != nil || !errors.Is(err, staging.ErrHome):
-			return err
-		case !s.j.sink.home.wait(ctx, err, missing, pause):
-			return err
-		}
-	}
+	}, root)
+	return err
 }
 
 // wanted are the globs of what may come: the outputs, and what the user asked for.
@@ -144,6 +176,9 @@ func (s *sweepRun) place(e core.TasksDone) map[uint32]said {
 	}
 	packed, err := os.ReadFile(filepath.Join(part, sweep.PackName))
 	isPacked := err == nil
+	if isPacked {
+		os.Remove(filepath.Join(part, sweep.PackName)) // on a full disk its room is needed below
+	}
 	for o, err := range sweep.Outputs(bytes.NewReader(packed)) {
 		if err != nil {
 			s.check(err)

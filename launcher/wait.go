@@ -36,7 +36,7 @@ func (j *jobRun) wait(ctx context.Context, stop Stopper) (core.JobEnded, error) 
 			asked = nil
 			end()
 		case <-patience:
-			if !late {
+			if !late || j.sweep != nil && j.sweep.stays.moved.Swap(false) {
 				late = true
 				j.sink.stay()
 				patience = time.After(stayPatience)

@@ -226,6 +226,7 @@ func (r *daemon) live(ctx context.Context) error {
 		keeper := newKeeper(ctx, r.agent, r.dir, r.program, r.self, r.log)
 		defer keeper.close()
 		r.agent.Handle(keeper.apply)
+		r.agent.HandleStay(keeper.stayTasks)
 		cfg.Handlers[wire.StreamHandover] = keeper.serve
 	}
 	if r.ep, err = transport.New(cfg); err != nil {
@@ -310,6 +311,7 @@ func (r *daemon) live(ctx context.Context) error {
 		defer sharing.Wait()
 		defer cancel()
 		r.agent.Handle(x.Apply)
+		r.agent.HandleStay(x.Stay)
 		r.agent.Handle(func(_ context.Context, fx core.Effects) {
 			if len(fx.Unresponsive) == 0 {
 				return

@@ -91,15 +91,11 @@ func (k *keeper) take(ctx context.Context, s *transport.Stream, h *wire.Handover
 	if err := k.agent.Call(ctx, func(_ time.Duration, n *core.Node) { may = n.MayKeep(pilot, h) }); err != nil || may != nil {
 		return errors.Join(err, may)
 	}
-	select {
-	case k.taking <- struct{}{}:
-		defer func() { <-k.taking }()
-	case <-k.ctx.Done():
-		return k.ctx.Err()
+	ctx, done, err := k.admit(ctx)
+	if err != nil {
+		return err
 	}
-	ctx, stop := context.WithCancel(ctx)
-	defer stop()
-	defer context.AfterFunc(k.ctx, stop)()
+	defer done()
 	defer context.AfterFunc(ctx, func() { s.Close() })()
 	if h.Bundle != nil {
 		return k.takeTasks(ctx, pilot, h)
@@ -127,6 +123,28 @@ func (k *keeper) take(ctx context.Context, s *transport.Stream, h *wire.Handover
 		k.remove(key)
 	}
 	return err
+}
+
+// admit waits until fewer than maxTaking results are on their way here. The context that it returns
+// also ends when the hub leaves.
+func (k *keeper) admit(ctx context.Context) (_ context.Context, done func(), err error) {
+	ctx, cancel := context.WithCancel(ctx)
+	stop := context.AfterFunc(k.ctx, cancel)
+	select {
+	case k.taking <- struct{}{}:
+		return ctx, func() { stop(); cancel(); <-k.taking }, nil
+	case <-ctx.Done():
+		stop()
+		return nil, nil, ctx.Err()
+	}
+}
+
+// request asks a pilot for a set of files.
+func (k *keeper) request(job wire.JobID, set staging.Name, pilot wire.NodeID) staging.Request {
+	return staging.Request{Job: job, Set: set, Holders: []wire.NodeID{pilot}, Log: k.log,
+		Open: func(ctx context.Context, holder wire.NodeID) (staging.Stream, error) {
+			return k.agent.OpenStream(ctx, holder, wire.StreamFetch)
+		}}
 }
 
 // arrived frees the room that was reserved for results on their way: they are on the disk
@@ -197,10 +215,7 @@ func (w *keptWorker) bring(ctx context.Context, k *keeper, s *transport.Stream, 
 		return err
 	}
 	w.store = store
-	err = store.Fetch(ctx, staging.Request{Job: h.Job, Set: w.set, Holders: []wire.NodeID{w.pilot}, Log: k.log,
-		Open: func(ctx context.Context, holder wire.NodeID) (staging.Stream, error) {
-			return k.agent.OpenStream(ctx, holder, wire.StreamFetch)
-		}})
+	err = store.Fetch(ctx, k.request(h.Job, w.set, w.pilot))
 	if err == nil {
 		k.agent.Library().Add(h.Job, store)
 	}
@@ -252,7 +267,7 @@ func (k *keeper) leave(d core.Discard) (place string, err error) {
 	if w == nil || w.store == nil {
 		return "", errors.New("there are no files")
 	}
-	dir := folder(filepath.Join(w.dir, "worker"))
+	dir := sessiondir.Folder(filepath.Join(w.dir, "worker"))
 	if err := os.Mkdir(string(dir), 0o700); err != nil {
 		return "", err
 	}
@@ -266,12 +281,6 @@ func (k *keeper) leave(d core.Discard) (place string, err error) {
 	}
 	return k.stays.Take(dir, d.Key, d.Lease)
 }
-
-// A folder is a directory that can be moved.
-type folder string
-
-func (f folder) Path() string             { return string(f) }
-func (f folder) MoveTo(path string) error { return os.Rename(string(f), path) }
 
 // remove removes the results of a worker.
 func (k *keeper) remove(key wire.Key) {

@@ -31,11 +31,7 @@ func (k *keeper) takeTasks(ctx context.Context, pilot wire.NodeID, h *wire.Hando
 	}
 	defer k.tasksCame(t, h.Room)
 	if !h.Bundle.Root.IsZero() {
-		err := t.store.Fetch(ctx, staging.Request{Job: h.Job, Set: staging.Name{Root: h.Bundle.Root, Times: h.Bundle.Times},
-			Holders: []wire.NodeID{pilot}, Log: k.log,
-			Open: func(ctx context.Context, holder wire.NodeID) (staging.Stream, error) {
-				return k.agent.OpenStream(ctx, holder, wire.StreamFetch)
-			}})
+		err := t.store.Fetch(ctx, k.request(h.Job, staging.Name{Root: h.Bundle.Root, Times: h.Bundle.Times}, pilot))
 		if err != nil {
 			return err
 		}

@@ -42,6 +42,14 @@ func TestKeepsForItsSite(t *testing.T) {
 		if a, ok := m.(*wire.Accepted); !ok || !strings.Contains(a.Error, "pilots of this site") {
 			t.Errorf("the hub answers %+v", m)
 		}
+		s, m, err = ask(t.Context(), ep, hub, wire.StreamStay, &wire.Stay{Job: h.Job, Primary: h.Primary, Lease: h.Lease, Tasks: []wire.TaskNumber{{}}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		s.Close()
+		if a, ok := m.(*wire.Stayed); !ok || !strings.Contains(a.Error, "pilots of this site") && !strings.Contains(a.Error, "another node's") {
+			t.Errorf("the hub answers %+v", m)
+		}
 	}
 	w.call(func(now time.Duration, n *core.Node) error { n.Retire(now, "", "all is done"); return nil })
 	w.clean(p)

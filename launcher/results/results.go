@@ -23,6 +23,7 @@ const (
 	outputsName = sweep.PackName
 	logName     = ".tasks.log" // lines of the table that are newer than it
 	partName    = ".part"      // what is on its way, and what is being replaced
+	probeName   = ".probe"     // is there for a moment, see [Dir.Writable]
 	oldPrefix   = "old-"
 )
 
@@ -115,6 +116,17 @@ func mendOutputs(path string) error {
 		whole += o.Size()
 	}
 	return nil
+}
+
+// Writable says why a task's directory cannot be put into its place now.
+func (d *Dir) Writable() error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	probe := filepath.Join(d.path, probeName)
+	if err := os.Mkdir(probe, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	return os.Remove(probe)
 }
 
 // Part returns a fresh directory for something on its way here.

@@ -45,6 +45,7 @@ type SweepReport struct {
 	Failed int     `json:"failed"`
 	Busy   float64 `json:"busy_s"`          // for how long the programs of this run's tasks ran, together
 	Again  string  `json:"again,omitempty"` // the run of which this one did the rest
+	Away   []Away  `json:"away,omitempty"`  // results that stay on hosts
 }
 
 // WorkerReport is how one rank went: its newest attempt.
@@ -144,8 +145,9 @@ func ReadReport(path string) (Report, error) {
 	return r, nil
 }
 
-// Away tells of what a worker left and is not all at home.
+// Away tells of what a worker, or some tasks, left and is not all at home.
 type Away struct {
+	Tasks string    `json:"tasks,omitempty"` // their numbers, as --array takes them
 	Why   string    `json:"why"`
 	Host  string    `json:"host,omitempty"`
 	Path  string    `json:"path,omitempty"`  // the directory there that has everything; empty: it is lost
@@ -153,11 +155,10 @@ type Away struct {
 	Until time.Time `json:"until,omitzero"`  // it is removed then
 }
 
-// String says it in one line, for people.
+// String says why, and where it is, in one line for people.
 func (a *Away) String() string {
 	if a.Path == "" {
-		return "not all that it left is here, and the rest is lost: " + a.Why
+		return a.Why + "; the rest is lost"
 	}
-	return fmt.Sprintf("not all that it left is here: %s; it stays on %s until %s; to fetch it: %s",
-		a.Why, a.Host, a.Until.Local().Format("15:04"), a.Fetch)
+	return fmt.Sprintf("%s; it stays on %s until %s; to fetch it: %s", a.Why, a.Host, a.Until.Local().Format("Jan 2 15:04"), a.Fetch)
 }

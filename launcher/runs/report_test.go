@@ -195,7 +195,7 @@ func TestTallyOfSweep(t *testing.T) {
 	after(3, runs.TasksAgain{Site: "a", Failed: 1, Reason: "bad host"})
 	after(4, runs.TasksEnded{Site: "a", Tasks: []runs.TaskEnded{{Task: 2, Seconds: 2}}})
 	r := tally.Report()
-	if got, want := *r.Sweep, (runs.SweepReport{Tasks: 10, Done: 4, Busy: 4, Again: "bbbbbbbb"}); got != want || r.Sites[0].Tasks != 3 {
+	if got, want := *r.Sweep, (runs.SweepReport{Tasks: 10, Done: 4, Busy: 4, Again: "bbbbbbbb"}); !cmp.Equal(got, want) || r.Sites[0].Tasks != 3 {
 		t.Errorf("got %+v, %d tasks at the site, want %+v and 3", got, r.Sites[0].Tasks, want)
 	}
 }

@@ -16,6 +16,7 @@ type TasksEnded struct {
 	Site  string      `json:"site"`
 	Host  string      `json:"host"`
 	Tasks []TaskEnded `json:"tasks"`
+	Away  int         `json:"away,omitempty"` // others, whose results stay on a host
 }
 
 // EventType implements [EventData].
@@ -60,6 +61,7 @@ type TasksStatus struct {
 	Tasks  int `json:"tasks"`
 	Done   int `json:"done"`
 	Failed int `json:"failed"`
+	Away   int `json:"away,omitempty"` // see [TasksEnded]
 
 	// Left is for how long it will go on if it goes on as it did, in seconds; 0: not known yet.
 	Left float64 `json:"left_s,omitempty"`
@@ -68,11 +70,11 @@ type TasksStatus struct {
 // tasksTally counts the tasks of a sweep.
 type tasksTally struct {
 	SweepStarted
-	done, failed int
-	ended        int       // in this run
-	first        time.Time // something ran
-	last         time.Time // tasks ended
-	busy         float64   // seconds that their programs ran
+	done, failed, away int
+	ended              int       // in this run
+	first              time.Time // something ran
+	last               time.Time // tasks ended
+	busy               float64   // seconds that their programs ran
 }
 
 func (t *tasksTally) add(at time.Time, d TasksEnded) {
@@ -84,7 +86,7 @@ func (t *tasksTally) add(at time.Time, d TasksEnded) {
 		}
 		t.busy += task.Seconds
 	}
-	t.ended += len(d.Tasks)
+	t.ended, t.away = t.ended+len(d.Tasks), t.away+d.Away
 	t.last = at
 }
 
@@ -94,7 +96,7 @@ func (t *tasksTally) again(d TasksAgain) {
 
 // status returns how the tasks do.
 func (t *tasksTally) status() *TasksStatus {
-	s := &TasksStatus{Tasks: t.Tasks, Done: t.Done + t.done, Failed: t.failed}
+	s := &TasksStatus{Tasks: t.Tasks, Done: t.Done + t.done, Failed: t.failed, Away: t.away}
 	if left := s.Tasks - s.Done - s.Failed; left > 0 && t.ended > 0 && !t.first.IsZero() {
 		s.Left = t.last.Sub(t.first).Seconds() / float64(t.ended) * float64(left)
 	}

@@ -87,6 +87,10 @@ func newMessage(k Kind) Message {
 		return new(GrowOrder)
 	case KindGrown:
 		return new(Grown)
+	case KindStay:
+		return new(Stay)
+	case KindStayed:
+		return new(Stayed)
 	case KindHandover:
 		return new(Handover)
 	case KindPackagesWanted:

@@ -114,6 +114,8 @@ var samples = []wire.Message{
 	&wire.Grown{Seq: 3, Jobs: []wire.GrowJob{{ID: "17.2", State: wire.GrowDone}, {ID: "18.1", State: wire.GrowQueued, Ours: true, Cancelled: true}}, Submitted: 1, Cancelled: 1, Commands: 7, Error: "exit status 1"},
 	&wire.Handover{Job: jobID, Epoch: 1, Primary: id(1), Lease: time.Minute, Worker: wire.Attempt{Rank: 7, Attempt: 2}, Result: exited, Room: 1 << 40,
 		Bundle: &wire.Bundle{Seq: 6, Ended: []wire.TaskEnd{{Index: 3, Attempt: 1, Exit: exited.Exit}}, Root: digest, Of: id(4)}},
+	&wire.Stay{Job: jobID, Primary: id(1), Lease: time.Hour, Bundle: 6, Root: digest, Times: digest, Tasks: []wire.TaskNumber{{Index: 3, Number: 17}}, Room: 1 << 20},
+	&wire.Stayed{Place: "/tmp/tasks", AtHub: true, Host: "head", Error: "no room"},
 	&wire.PackagesWanted{Job: jobID, Platform: "manylinux_2_36_x86_64", Lacks: []string{"python 3.12"}},
 	&wire.Packages{Wait: true, Root: digest, Times: wire.Digest{4, 5}, Error: "no wheel"},
 	&wire.Join{Token: "t1", Proof: bytes.Repeat([]byte{6}, 32), CSR: []byte{1}, HubCSR: []byte{2}},

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/transport"
@@ -47,6 +48,7 @@ type Agent struct {
 	home    Home // nil: never a primary
 	others  []func(context.Context, core.Effects)
 	library staging.Library
+	stay    atomic.Pointer[StayFunc]
 
 	ep       *transport.Endpoint
 	node     *core.Node // the loop's own
@@ -82,6 +84,7 @@ func New(home Home, log *slog.Logger) *Agent {
 func (a *Agent) Handlers() map[wire.StreamKind]transport.Handler {
 	return map[wire.StreamKind]transport.Handler{
 		wire.StreamFetch: a.serveFetch,
+		wire.StreamStay:  a.serveStay,
 	}
 }
 

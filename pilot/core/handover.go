@@ -41,6 +41,25 @@ func (n *Node) MayKeep(pilot wire.NodeID, m *wire.Handover) error {
 	return nil
 }
 
+// MayStay says why a node may not have results of tasks stay here. On a pilot in a queue it returns the hub
+// that is to keep them, which may fetch them from now on.
+func (n *Node) MayStay(from wire.NodeID, m *wire.Stay) (hub wire.NodeID, err error) {
+	if from != m.Primary {
+		return hub, n.MayKeep(from, &wire.Handover{Job: m.Job, Primary: m.Primary})
+	}
+	c := n.jobs.hostedJob(m.Job)
+	if c == nil || c.Primary() != from || c.Closing() {
+		return hub, errors.New("the job has ended, or is another node's")
+	}
+	if n.overlay.Config.Job != "" {
+		hub = n.jobs.resultsHub()
+	}
+	if !hub.IsZero() {
+		c.ShareWith(hub)
+	}
+	return hub, nil
+}
+
 // Keep takes what a worker left, all of which the shell has: the primary is told, and collects
 // it from this hub. It ends in a [Discard].
 func (n *Node) Keep(now time.Duration, pilot wire.NodeID, m *wire.Handover) error {

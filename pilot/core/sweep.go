@@ -52,6 +52,9 @@ func (n *Node) Sweep(id wire.JobID) (sweep.Summary, bool) {
 	return sweep.Summary{}, false
 }
 
+// Describe returns what is known of another node.
+func (n *Node) Describe(id wire.NodeID) wire.Peer { return n.overlay.Describe(id) }
+
 // hostOf names the host of a pilot.
 func (js *jobs) hostOf(pilot wire.NodeID) string {
 	p := js.overlay.Describe(pilot)

@@ -34,7 +34,7 @@ func (t *attempt) handOver(h core.Handover) {
 		}
 		t.log.Warn("the hub does not have the results yet", "error", err)
 		if h.Stays && tries == handoverTries {
-			place := t.stay(h.Lease)
+			place := t.stay(h.Stay())
 			t.x.Agent.Do(func(now time.Duration, n *core.Node) { n.Stayed(now, h.Key, place) })
 			return
 		}

@@ -27,6 +27,9 @@ type Handover struct {
 	Stays   bool // home cannot take it: when the hub does not, either, it stays on the pilot's host
 }
 
+// Stay returns for how long what is to stay does.
+func (h *Handover) Stay() time.Duration { return Stay(h.Lease) }
+
 // HandOver hands over what workers left that ended a pause ago, or longer: home has had the time
 // to collect what does not take long. It returns when to look again; 0 is never.
 func (c *Pilot) HandOver(now, pause time.Duration, hub wire.NodeID, fx *Effects) (next time.Duration) {
@@ -75,6 +78,9 @@ func collected(r *wire.Result) bool {
 
 // Shares reports whether a node may have what workers left.
 func (c *Pilot) Shares(with wire.NodeID) bool { return with == c.primary || with == c.hub }
+
+// ShareWith lets a hub have what workers left.
+func (c *Pilot) ShareWith(hub wire.NodeID) { c.hub = hub }
 
 // NewKeeper returns the Pilot with which a hub keeps what workers of a job left.
 func NewKeeper(now time.Duration, m *wire.Handover) *Pilot {

@@ -97,6 +97,9 @@ func (p *Primary) Prepared(now time.Duration, batch uint64, root, times wire.Dig
 // Gathered answers a [sweep.Gather].
 func (p *Primary) Gathered(now time.Duration, node wire.NodeID, bundle uint64, err string, fx *Effects) {
 	p.sweeping(now, fx, func(d *sweep.Dispatcher, sx *sweep.Effects) { d.Gathered(now, node, bundle, err, sx) })
+	if p.stopping != nil && err == "" { // after a night there are thousands
+		p.deadline = max(p.deadline, now+collectTime)
+	}
 	p.changed(now)
 	p.finish(now, fx)
 }

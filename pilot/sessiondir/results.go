@@ -8,6 +8,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -29,13 +30,19 @@ type Results struct {
 	dir     string
 	program string // a path that this program can be started by
 	name    string // that it is listed under
+	session string
+	own     func(what string) string // see [Dir.Own]
+
+	mu     sync.Mutex
+	places map[wire.JobID]string // of the tasks of sweeps
 }
 
 // NewResults returns those of a session. Program is a path that this program can be started by,
 // and name what its processes are listed under.
 func NewResults(dir *Dir, program, name string) *Results {
 	session := strings.TrimPrefix(filepath.Base(dir.Path), sessionPrefix)
-	return &Results{dir: filepath.Join(dir.base, resultsPrefix+session), program: program, name: name}
+	return &Results{dir: filepath.Join(dir.base, resultsPrefix+session), program: program, name: name,
+		session: session, own: dir.Own, places: make(map[wire.JobID]string)}
 }
 
 // A movable directory holds results of a worker.
@@ -44,12 +51,25 @@ type movable interface {
 	MoveTo(path string) error // on the same file system
 }
 
+// A Folder is a plain directory of results.
+type Folder string
+
+// Path returns where it is.
+func (f Folder) Path() string { return string(f) }
+
+// MoveTo renames it.
+func (f Folder) MoveTo(path string) error { return os.Rename(string(f), path) }
+
 // Take moves a worker's directory to where it stays, and returns that.
 func (s *Results) Take(box movable, key wire.Key, lease time.Duration) (string, error) {
+	return s.take(box, fmt.Sprintf("worker-%d-%d", key.Rank, key.Attempt), lease)
+}
+
+func (s *Results) take(box movable, name string, lease time.Duration) (string, error) {
 	if err := scratch.SafeDir(s.dir); err != nil {
 		return "", err
 	}
-	path := filepath.Join(s.dir, fmt.Sprintf("worker-%d-%d", key.Rank, key.Attempt))
+	path := filepath.Join(s.dir, name)
 	// The process that removes the results starts before they are there.
 	cmd := exec.Command(s.program, "results", path, min(lease, maxStay).String())
 	cmd.Args[0], cmd.Dir, cmd.Env = s.name, "/", []string{"GOMAXPROCS=1"}

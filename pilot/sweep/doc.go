@@ -30,5 +30,6 @@
 // For the launcher: a [Gather] asks for the results of a bundle, and is answered once. They are put
 // into their place when the event TasksDone names their tasks: meanwhile another attempt may
 // have come to count. A task that is done can run again, when its host turns out to be broken; the
-// event TasksAgain tells of that, and what the later attempt leaves replaces what is there.
+// event TasksAgain tells of that, and what the later attempt leaves replaces what is there. Results that home
+// cannot take count as gathered once the launcher has had them stay on their host, see [wire.Stay].
 package sweep

@@ -162,7 +162,10 @@ func (s *sweepPrinter) end(st *runs.TasksStatus, d runs.RunEnded, run string) (l
 	if st.Failed > 0 {
 		text += fmt.Sprintf(", %d failed", st.Failed)
 	}
-	missing := st.Tasks - st.Done - st.Failed
+	if st.Away > 0 {
+		text += fmt.Sprintf(", %d not brought home", st.Away)
+	}
+	missing := st.Tasks - st.Done - st.Failed - st.Away
 	if missing > 0 {
 		text += fmt.Sprintf(", %d not run", missing)
 	}

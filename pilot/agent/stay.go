@@ -1,0 +1,69 @@
+package agent
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/transport"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// stayTimeout bounds one request that results stay: a hub may have to fetch them first.
+const stayTimeout = 5 * time.Minute
+
+// A StayFunc does what a node asks for with a [wire.Stay].
+type StayFunc func(ctx context.Context, from wire.NodeID, m *wire.Stay) (wire.Stayed, error)
+
+// HandleStay says who answers requests that results of tasks stay. Until then they are refused.
+func (a *Agent) HandleStay(f StayFunc) { a.stay.Store(&f) }
+
+func (a *Agent) serveStay(ctx context.Context, s *transport.Stream) {
+	ctx, cancel := context.WithTimeout(ctx, stayTimeout)
+	defer cancel()
+	defer context.AfterFunc(ctx, func() { s.Close() })()
+	m, err := wire.ReadFrame(s, 0)
+	request, ok := m.(*wire.Stay)
+	handle := a.stay.Load()
+	if err != nil || !ok || handle == nil {
+		s.Reset()
+		return
+	}
+	answer, err := (*handle)(ctx, s.Peer().ID, request)
+	if err != nil {
+		a.log.Warn("results of tasks do not stay", "job", request.Job.Short(), "bundle", request.Bundle, "error", err)
+		answer = wire.Stayed{Error: wire.Reason(err.Error())}
+	} else if answer.Host == "" {
+		answer.Host, _ = os.Hostname()
+	}
+	wire.WriteFrame(s, &answer) //nolint:errcheck // the results go with their lease
+}
+
+// AskToStay asks a node to keep results of tasks, and returns where they are.
+func (a *Agent) AskToStay(ctx context.Context, node wire.NodeID, m *wire.Stay) (wire.Stayed, error) {
+	var none wire.Stayed
+	ctx, cancel := context.WithTimeout(ctx, stayTimeout)
+	defer cancel()
+	s, err := a.OpenStream(ctx, node, wire.StreamStay)
+	if err != nil {
+		return none, err
+	}
+	defer s.Close()
+	defer context.AfterFunc(ctx, func() { s.Close() })()
+	if err := wire.WriteFrame(s, m); err != nil {
+		return none, err
+	}
+	frame, err := wire.ReadFrame(s, 0)
+	if err != nil {
+		return none, err
+	}
+	answer, ok := frame.(*wire.Stayed)
+	switch {
+	case !ok:
+		return none, fmt.Errorf("%w: %T answers a request to keep results", wire.ErrInvalid, frame)
+	case answer.Error != "":
+		return none, fmt.Errorf("node %s does not keep them: %s", node.Short(), answer.Error)
+	}
+	return *answer, nil
+}

@@ -1,0 +1,58 @@
+package pilot
+
+import (
+	"context"
+	"errors"
+	"os"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/scratch"
+	"github.com/zorilla-grid/zorilla/staging"
+)
+
+// stayTasks keeps results of tasks that home cannot take in a directory that outlives this hub. The
+// primary asks that for a bundle which was handed over, a pilot of the site for one of its own.
+func (k *keeper) stayTasks(ctx context.Context, from wire.NodeID, m *wire.Stay) (wire.Stayed, error) {
+	var none wire.Stayed
+	var refused error
+	if err := k.agent.Call(ctx, func(_ time.Duration, n *core.Node) { _, refused = n.MayStay(from, m) }); err != nil {
+		return none, err
+	}
+	if refused != nil {
+		return none, refused
+	}
+	ctx, done, err := k.admit(ctx)
+	if err != nil {
+		return none, err
+	}
+	defer done()
+	t, err := k.expectTasks(m.Job, m.Room)
+	if err != nil {
+		return none, err
+	}
+	defer k.tasksCame(t, m.Room)
+	dir, err := os.MkdirTemp(t.dir, "stay-")
+	if err != nil {
+		return none, err
+	}
+	defer scratch.Remove(dir) //nolint:errcheck // it goes with the directory above
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return none, err
+	}
+	set := staging.Name{Root: m.Root, Times: m.Times}
+	if from == m.Primary {
+		err = staging.Materialize(ctx, set, t.store, root)
+	} else {
+		request := k.request(m.Job, set, from)
+		request.Room = max(m.Room, 1)
+		_, err = new(staging.Gathered).Fetch(ctx, request, root)
+	}
+	if err := errors.Join(err, root.Close()); err != nil {
+		return none, err
+	}
+	place, err := k.stays.TakeTasks(dir, m)
+	return wire.Stayed{Place: place, AtHub: true}, err
+}
