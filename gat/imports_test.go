@@ -60,10 +60,11 @@ var house = []struct{ pkg, imports string }{
 	{"overlay/transport", "overlay/wire overlay/hub overlay/ca overlay/transport/mux overlay/transport/throttle"},
 
 	{"staging/swarm", "overlay/wire"},
-	{"staging/store", "overlay/wire"},
+	{"staging/disk", ""},
+	{"staging/store", "overlay/wire staging/disk pilot/scratch"},
 	{"staging/glob", "overlay/wire"},
-	{"staging/spool", "overlay/wire staging"},
-	{"staging", "overlay/wire staging/glob staging/swarm staging/store pilot/scratch"},
+	{"staging/spool", "overlay/wire staging staging/disk"},
+	{"staging", "overlay/wire staging/disk staging/glob staging/swarm staging/store pilot/scratch"},
 
 	{"pilot/sweep", "overlay/wire"},
 	{"pilot/job", "overlay/wire overlay/flood overlay/vivaldi pilot/sweep"},
@@ -80,9 +81,9 @@ var house = []struct{ pkg, imports string }{
 	{"pilot/others", "pilot/clock pilot/worker"},
 	{"pilot/grow", "overlay/wire"},
 	{"pilot/bootrecord", "overlay/wire pilot/policy pilot/worker"},
-	{"pilot/sessiondir", "overlay/wire pilot/clock pilot/scratch pilot/sweep pilot/worker"},
+	{"pilot/sessiondir", "overlay/wire staging/store pilot/clock pilot/scratch pilot/sweep pilot/worker"},
 	{"pilot/agent", "overlay/wire overlay/ca overlay/transport staging pilot/clock pilot/core"},
-	{"pilot/executor", "overlay/wire staging staging/spool pilot/agent pilot/bootrecord pilot/core pilot/scratch pilot/sessiondir pilot/sweep pilot/worker/... pilot/packages"},
+	{"pilot/executor", "overlay/wire staging staging/store staging/spool pilot/agent pilot/bootrecord pilot/core pilot/scratch pilot/sessiondir pilot/sweep pilot/worker/... pilot/packages"},
 	{"pilot", "pilot/agent pilot/bootrecord pilot/clock pilot/executor pilot/grow pilot/sessiondir overlay/wire overlay/ca overlay/transport/... staging staging/spool staging/store pilot/core pilot/job pilot/pool pilot/jelserver pilot/policy pilot/scratch pilot/worker/... pilot/packages pilot/others"},
 
 	{"launcher/ownership", ""},

@@ -294,6 +294,9 @@ func (r *daemon) live(ctx context.Context) error {
 	} else {
 		workers := executor.Config{Agent: r.agent, Dir: r.dir, Program: r.program, Name: r.self, Offer: node.Offer, GPUs: r.gpus, Environment: r.env, Shielded: r.given.notify, Log: r.log}
 		workers.Packages = r.packages()
+		if r.boot.KeepFiles {
+			workers.Cache = sessiondir.Files(r.boot.Base)
+		}
 		if r.given.inJob() {
 			workers.Preemption = taken
 		}

@@ -15,7 +15,9 @@ import (
 	"unicode/utf8"
 
 	"github.com/zeebo/blake3"
+
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/glob"
 )
 
@@ -437,7 +439,7 @@ func (a *arrival) name(f *wire.File, in string, mode fs.FileMode, make func(home
 			return home, nil
 		case errors.Is(err, fs.ErrExist) && n < 10_000:
 			name = fmt.Sprintf("%s~%d", plain, n)
-		case !escaped && (local == "" || isBadName(err)):
+		case !escaped && (local == "" || disk.IsBadName(err)):
 			escaped, n = true, 1
 			plain = plainName(plain)
 			name = plain

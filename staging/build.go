@@ -1,13 +1,10 @@
 package staging
 
 import (
-	"bytes"
 	"cmp"
-	"container/heap"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"iter"
 	"os"
@@ -16,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // Input is one file or directory of an input set.
@@ -168,7 +166,7 @@ func Real(file string) (string, error) {
 }
 
 func (b *builder) open(input uint32, at string) (*os.File, error) {
-	return os.OpenFile(b.local(input, at), readFlags, 0)
+	return os.OpenFile(b.local(input, at), disk.ReadFlags, 0)
 }
 
 func (b *builder) name(input uint32, at string) string {
@@ -293,199 +291,6 @@ func (b *builder) entry(n uint32, f *found) (*given, error) {
 		}
 	}
 	return regular(f.path, info, n), nil
-}
-
-// target returns where a link leads in the set, relative, or else the absolute
-// place here that it leads to.
-func (b *builder) target(n uint32, at, target string) (to string, inside bool) {
-	if slashed := filepath.ToSlash(target); !filepath.IsAbs(target) && staysInside(at, slashed) && b.isSent(path.Join(parent(at), slashed)) {
-		return slashed, true
-	}
-	abs := target
-	if !filepath.IsAbs(target) {
-		abs = filepath.Join(filepath.Dir(b.local(n, at)), target)
-		if real, err := filepath.EvalSymlinks(b.local(n, at)); err == nil {
-			abs = real
-		}
-	}
-	for i := range b.inputs {
-		t := &b.inputs[i]
-		if rel, ok := below(t.src, abs); t.info.IsDir() && ok {
-			return relative(at, path.Join(t.dst, filepath.ToSlash(rel))), true
-		}
-	}
-	return filepath.ToSlash(abs), false
-}
-
-// isSent reports whether a place of the set is that of an input, or in it.
-func (b *builder) isSent(at string) bool {
-	for i := range b.inputs {
-		if dst := b.inputs[i].dst; dst == "" || dst == at || isBelow(at, dst) || isBelow(dst, at) {
-			return true
-		}
-	}
-	return false
-}
-
-// relative returns the target of a link that leads from one entry to another.
-func relative(from, to string) string {
-	for dir := parent(from); ; dir = parent(dir) {
-		if dir == "" || to == dir || isBelow(to, dir) {
-			up := strings.Count(from, "/")
-			if dir != "" {
-				up -= strings.Count(dir, "/") + 1
-			}
-			rest := strings.TrimPrefix(to[len(dir):], "/")
-			if target := strings.Repeat("../", up) + rest; target != "" {
-				return target
-			}
-			return "."
-		}
-	}
-}
-
-// stream is one input while inputs are joined.
-type stream struct {
-	next func() (*given, error, bool)
-	head *given
-	n    int
-}
-
-type streams []*stream
-
-func (s streams) Len() int { return len(s) }
-func (s streams) Less(i, j int) bool {
-	return cmp.Or(wire.ComparePaths(s[i].head.file.Path, s[j].head.file.Path), cmp.Compare(s[i].n, s[j].n)) < 0
-}
-func (s streams) Swap(i, j int) { s[i], s[j] = s[j], s[i] }
-func (s *streams) Push(x any)   { *s = append(*s, x.(*stream)) }
-func (s *streams) Pop() any {
-	old := *s
-	last := old[len(old)-1]
-	*s = old[:len(old)-1]
-	return last
-}
-
-// merge gives the entries of all inputs to add, in order, each place once.
-func (b *builder) merge(add func(entry) error) error {
-	var all streams
-	advance := func(s *stream) (bool, error) {
-		g, err, ok := s.next()
-		s.head = g
-		return ok && err == nil, err
-	}
-	for n := range b.inputs {
-		next, stop := iter.Pull2(b.entries(n))
-		defer stop()
-		s := &stream{next: next, n: n}
-		if ok, err := advance(s); err != nil {
-			return err
-		} else if ok {
-			all = append(all, s)
-		}
-	}
-	heap.Init(&all)
-	var last *given
-	for len(all) > 0 {
-		s := all[0]
-		g := s.head
-		if last != nil && last.file.Path == g.file.Path {
-			if err := b.join(last, g); err != nil {
-				return err
-			}
-		} else {
-			if last != nil {
-				if err := b.emit(last, g, add); err != nil {
-					return err
-				}
-			}
-			last = g
-		}
-		ok, err := advance(s)
-		if err != nil {
-			return err
-		}
-		if ok {
-			heap.Fix(&all, 0)
-		} else {
-			heap.Pop(&all)
-		}
-	}
-	if last != nil {
-		return add(last.entry)
-	}
-	return nil
-}
-
-// emit adds an entry, once what follows it is known: only a directory may have
-// something below it.
-func (b *builder) emit(g, next *given, add func(entry) error) error {
-	if !g.isDir() && isBelow(next.file.Path, g.file.Path) {
-		return b.conflict(g, next, g.file.Path)
-	}
-	return add(g.entry)
-}
-
-func (b *builder) conflict(x, y *given, at string) error {
-	return fmt.Errorf("%s and %s would both be at %s; give one another place with SRC:DST", b.name(x.input, x.file.Path), b.name(y.input, y.file.Path), at)
-}
-
-// join makes one entry of two for the same place.
-func (b *builder) join(old, g *given) error {
-	switch {
-	case old.isDir() && g.isDir():
-		if old.implied { // the real one knows its mode
-			*old = *g
-		}
-		return nil
-	case old.isDir() || g.isDir():
-	case old.file.Link != "" && old.file.Link == g.file.Link:
-		return nil
-	case b.isSame(old, g):
-		if old.file.Link != "" { // what a link leads to was given by name
-			*old = *g
-		}
-		return nil
-	}
-	return b.conflict(old, g, g.file.Path)
-}
-
-// isSame reports whether two entries are the same file, or have the same content.
-func (b *builder) isSame(x, y *given) bool {
-	one, two := b.local(x.input, x.file.Path), b.local(y.input, y.file.Path)
-	fx, err := os.Stat(one)
-	if err != nil {
-		return false
-	}
-	fy, err := os.Stat(two)
-	if err != nil {
-		return false
-	}
-	return os.SameFile(fx, fy) || fx.Mode().IsRegular() && fy.Mode().IsRegular() && fx.Size() == fy.Size() && sameContent(one, two)
-}
-
-func sameContent(one, two string) bool {
-	x, err := os.Open(one)
-	if err != nil {
-		return false
-	}
-	defer x.Close()
-	y, err := os.Open(two)
-	if err != nil {
-		return false
-	}
-	defer y.Close()
-	var a, b [32 << 10]byte
-	for {
-		n, err := io.ReadFull(x, a[:])
-		m, _ := io.ReadFull(y, b[:])
-		if !bytes.Equal(a[:n], b[:m]) {
-			return false
-		}
-		if err != nil {
-			return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
-		}
-	}
 }
 
 // changeTries is how often a file is read that somebody still writes.

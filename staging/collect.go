@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/glob"
 )
 
@@ -125,14 +126,14 @@ func (l *skippedList) add(name string, why wire.Absence, detail string) {
 
 func (c *collector) open(_ uint32, path string) (*os.File, error) {
 	if c.recent == nil {
-		return c.root.OpenFile(path, readFlags, 0)
+		return c.root.OpenFile(path, disk.ReadFlags, 0)
 	}
 	dir, err := c.recent.get(c.root, cmp.Or(parent(path), "."))
 	if err != nil {
 		return nil, err
 	}
 	defer c.recent.put(dir)
-	return dir.OpenFile(path[strings.LastIndexByte(path, '/')+1:], readFlags, 0)
+	return dir.OpenFile(path[strings.LastIndexByte(path, '/')+1:], disk.ReadFlags, 0)
 }
 
 func (c *collector) name(_ uint32, path string) string { return "output " + path }
@@ -148,14 +149,14 @@ func (c *collector) walk(ctx context.Context) error {
 			return err
 		}
 	}
-	c.device = deviceOf(top)
+	c.device = disk.DeviceOf(top)
 	c.names = []string{c.root.Name()}
 	if real, err := filepath.EvalSymlinks(c.root.Name()); err == nil {
 		c.names = append(c.names, real)
 	}
 	w := walker{visit: c.visit, enter: func(f *found) bool {
 		c.openUp(f, 0o500)
-		return deviceOf(f.info) == c.device
+		return disk.DeviceOf(f.info) == c.device
 	}}
 	return w.walk(ctx, c.root, "")
 }
@@ -178,7 +179,7 @@ func (c *collector) visit(f *found) error {
 	}
 	mode := c.modeOf(f)
 	e := entry{file: wire.File{Path: f.path, Mode: mode}, mtime: nanos(f.info.ModTime())}
-	isDir := f.info.IsDir() && f.err == nil && deviceOf(f.info) == c.device
+	isDir := f.info.IsDir() && f.err == nil && disk.DeviceOf(f.info) == c.device
 	if isDir {
 		e.file.Mode |= wire.ModeDir
 		c.dirs = append(c.dirs, inDir{entry: e})
@@ -297,33 +298,6 @@ func (c *collector) modeOf(f *found) uint32 {
 		return uint32(old)
 	}
 	return uint32(mode)
-}
-
-// target returns where a link leads: relative to it when that is in the sandbox.
-func (c *collector) target(name, target string) (to string, inside bool) {
-	if slashed := filepath.ToSlash(target); staysInside(name, slashed) && !filepath.IsAbs(target) {
-		return slashed, true
-	}
-	if filepath.IsAbs(target) {
-		for _, dir := range c.names {
-			if rel, ok := below(dir, target); ok {
-				return relative(name, filepath.ToSlash(rel)), true
-			}
-		}
-	}
-	return filepath.ToSlash(target), false
-}
-
-// below returns a path relative to a directory that it is in.
-func below(dir, name string) (string, bool) {
-	rel, err := filepath.Rel(dir, name)
-	if err != nil || !filepath.IsLocal(rel) {
-		return "", false
-	}
-	if rel == "." {
-		rel = ""
-	}
-	return rel, true
 }
 
 // absenceOf says why what is neither file, directory nor link cannot travel.

@@ -37,6 +37,7 @@
 //   - What a worker left and cannot travel is listed in the set, with a
 //     [wire.Absence], so that home knows of it.
 //
+// How content lies on a host, and outlives a pilot there, is in package store.
 // What a worker prints travels differently: see package spool.
 //
 // The package knows no network and no scheduling: it speaks over a [Stream]

@@ -1,10 +1,12 @@
 package staging
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 	"sync"
 	"time"
 
@@ -99,7 +101,7 @@ func (s *Store) Fetch(ctx context.Context, r Request) error {
 		go func() { // owned by its waiters: the last one ends it and waits
 			defer close(c.done)
 			defer c.cancel()
-			c.err = s.fetch(callCtx, r, c.report)
+			c.err = cmp.Or(s.fetch(callCtx, r, c.report), s.Flush(r.Job))
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			if s.calls[key] == c {
@@ -136,6 +138,10 @@ func (s *Store) Fetch(ctx context.Context, r Request) error {
 	return nil
 }
 
+// ownPrefix begins the names of the files that a launcher adds to a set: arguments, variables, standard input.
+// They may hold secrets, and never outlive their job.
+const ownPrefix = ".zorilla-"
+
 // fetch gets one manifest after the other, each with its files.
 func (s *Store) fetch(ctx context.Context, r Request, report func(done, total int64)) error {
 	f := newFetcher(&r)
@@ -157,17 +163,18 @@ func (s *Store) fetch(ctx context.Context, r Request, report func(done, total in
 		bytes := make(map[wire.Digest]int64) // of the files, that a missing chunk stands for
 		var missing []wire.Chunk
 		for i := range next.files {
-			for _, c := range next.files[i].Chunks {
-				n, wanted := bytes[c.Digest]
-				switch {
-				case wanted:
-					bytes[c.Digest] = n + int64(c.Size)
-				case c.IsHole() || s.keep(r.Job, c.Digest):
-					done += int64(c.Size)
-				default:
-					bytes[c.Digest] = int64(c.Size)
+			file := &next.files[i]
+			lacks, err := s.Expect(ctx, r.Job, file, strings.HasPrefix(file.Path, ownPrefix))
+			if err != nil {
+				return err
+			}
+			done += file.Size
+			for _, c := range lacks {
+				if _, wanted := bytes[c.Digest]; !wanted {
 					missing = append(missing, c)
 				}
+				bytes[c.Digest] += int64(c.Size)
+				done -= int64(c.Size)
 			}
 		}
 		report(done, total)
@@ -203,7 +210,7 @@ func (s *Store) lists(ctx context.Context, digests ...wire.Digest) ([][]byte, er
 func (s *Store) fetchLists(ctx context.Context, f *fetcher, digests []wire.Digest) ([][]byte, error) {
 	var missing []wire.Digest
 	for _, d := range digests {
-		if !s.keep(f.r.Job, d) {
+		if !s.Hold(f.r.Job, d) {
 			missing = append(missing, d)
 		}
 	}

@@ -243,14 +243,8 @@ func TestStoreLimit(t *testing.T) {
 	}
 }
 
-// Small blobs share files, large ones have their own.
 func TestStore(t *testing.T) {
-	for name, data := range map[string][]byte{"small": []byte("chunk"), "large": random(100 << 10)} {
-		t.Run(name, func(t *testing.T) { testStore(t, data) })
-	}
-}
-
-func testStore(t *testing.T, data []byte) {
+	data := []byte("chunk")
 	dir := t.TempDir() + "/s"
 	s, err := staging.OpenStore(dir, 0)
 	if err != nil {
@@ -268,6 +262,9 @@ func testStore(t *testing.T, data []byte) {
 		if err := s.Put(job, d, data); err != nil {
 			t.Fatal(err)
 		}
+	}
+	if err := s.Flush(one); err != nil {
+		t.Fatal(err)
 	}
 	if s.Used() != int64(len(data)) {
 		t.Errorf("used %d", s.Used())

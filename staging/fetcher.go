@@ -18,7 +18,7 @@ import (
 
 // Limits of what one stream asks for ahead.
 const (
-	aheadBlobs = 64
+	aheadBlobs = MaxOutstanding - wire.MaxWanted // small files must fill a long path, too
 	aheadBytes = 8 << 20
 	manyBytes  = 2 << 20 // less than this does not need a second stream
 )
@@ -263,9 +263,7 @@ func (f *fetcher) drain(ctx context.Context, h *holder, take func(wire.Chunk, []
 			}
 			if len(more) > 0 {
 				asked = append(asked, more...)
-				want := &wire.Want{Job: f.r.Job}
 				for _, it := range more {
-					want.Digests = append(want.Digests, it.Digest)
 					askedBytes += int64(it.Size)
 				}
 				if s == nil {
@@ -274,7 +272,7 @@ func (f *fetcher) drain(ctx context.Context, h *holder, take func(wire.Chunk, []
 					}
 				}
 				s.touch()
-				if err := wire.WriteFrame(s, want); err != nil {
+				if err := s.want(f.r.Job, more); err != nil {
 					s.Stop()
 					return s.Cause(err)
 				}
@@ -354,7 +352,19 @@ type fetchStream struct {
 	buf []byte
 }
 
-func (s *fetchStream) Write(p []byte) (int, error) { return s.s.Write(p) }
+// want asks for blobs.
+func (s *fetchStream) want(job wire.JobID, items []*item) error {
+	for part := range slices.Chunk(items, wire.MaxWanted) {
+		m := &wire.Want{Job: job}
+		for _, it := range part {
+			m.Digests = append(m.Digests, it.Digest)
+		}
+		if err := wire.WriteFrame(s.s, m); err != nil {
+			return err
+		}
+	}
+	return nil
+}
 
 // next reads the answer to the oldest want. The data are valid until the next
 // call, and not verified.

@@ -9,10 +9,11 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// TellsHoles is tellsHoles, for tests from outside.
-var TellsHoles = tellsHoles
+// TellsHoles is disk.TellsHoles, for tests from outside.
+var TellsHoles = disk.TellsHoles
 
 // filled is a file in whose hole somebody writes when it is opened for the nth time.
 type filled struct {

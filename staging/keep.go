@@ -15,6 +15,7 @@ import (
 	"github.com/zeebo/blake3"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // KeepBytes is how much a [Keep] copies at most. What a file system copies by
@@ -119,7 +120,7 @@ func (k *Keep) copy(in *os.File, file *wire.File, pause func() error) (at int64,
 	at = (k.end + block - 1) / block * block
 	k.end = at + file.Size
 	k.mu.Unlock() // what is there can be read meanwhile
-	if shareBlocks(k.file, in, at) {
+	if disk.ShareBlocks(k.file, in, at) {
 		return at, true
 	}
 	stored := storedBytes(file)
@@ -132,7 +133,7 @@ func (k *Keep) copy(in *os.File, file *wire.File, pause func() error) (at int64,
 			if pause() != nil {
 				return 0, false
 			}
-			if err := copyRange(k.file, at+off, in, off, int64(c.Size)); err != nil {
+			if err := disk.CopyRange(k.file, at+off, in, off, int64(c.Size)); err != nil {
 				k.failed = !errors.Is(err, io.EOF) // a full disk: nothing more is tried
 				k.file.Truncate(at)                //nolint:errcheck // it gives back what others need now
 				return 0, false
@@ -142,18 +143,6 @@ func (k *Keep) copy(in *os.File, file *wire.File, pause func() error) (at int64,
 	}
 	k.left -= stored
 	return at, true
-}
-
-// copyRange copies a part of a file into another, inside the kernel where it can.
-func copyRange(out *os.File, to int64, in *os.File, from, size int64) error {
-	if _, err := out.Seek(to, io.SeekStart); err != nil {
-		return err
-	}
-	if _, err := in.Seek(from, io.SeekStart); err != nil {
-		return err
-	}
-	_, err := io.CopyN(out, in, size)
-	return err
 }
 
 // InPlace is what a set reads where the user has it.

@@ -192,27 +192,3 @@ func (s *Store) Files(ctx context.Context, set Name) iter.Seq2[*wire.File, error
 func isBelow(path, dir string) bool {
 	return len(path) > len(dir) && path[len(dir)] == '/' && strings.HasPrefix(path, dir)
 }
-
-// staysInside reports whether a link leads nowhere but into the set, also when
-// it leads through other links for which the same is true: its target is
-// relative, and every ".." comes before its other elements. So it goes up from a
-// real directory, and then down.
-func staysInside(name, target string) bool {
-	depth := strings.Count(name, "/")
-	down := false
-	if target == "" || target[0] == '/' || strings.ContainsAny(target, "\\\x00") {
-		return false
-	}
-	for elem := range strings.SplitSeq(target, "/") {
-		switch elem {
-		case "", ".":
-		case "..":
-			if depth--; down || depth < 0 {
-				return false
-			}
-		default:
-			down = true
-		}
-	}
-	return true
-}

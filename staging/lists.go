@@ -10,6 +10,7 @@ import (
 	"github.com/zeebo/blake3"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // lists holds the encoded manifests and times of a set: some 80 bytes a file.
@@ -48,7 +49,7 @@ func (l *lists) put(data []byte) (wire.Digest, error) {
 		name := ".zorilla-" + rand.Text()
 		f, err := l.dir.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
 		if err != nil {
-			return d, DiskError(err)
+			return d, disk.Error(err)
 		}
 		l.file = f // closed when the set is forgotten: nothing else refers to it
 		if err := l.dir.Remove(name); err != nil {
@@ -56,7 +57,7 @@ func (l *lists) put(data []byte) (wire.Digest, error) {
 		}
 	}
 	if _, err := l.file.WriteAt(data, l.end); err != nil {
-		return d, DiskError(err)
+		return d, disk.Error(err)
 	}
 	l.held[d] = listAt{off: l.end, size: len(data)}
 	l.end += int64(len(data))

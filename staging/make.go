@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // How the entries of a set are shared out among manifests. A manifest ends when
@@ -303,10 +304,10 @@ func (m *maker) pieces(e *entry) ([]int64, error) {
 	}
 	defer f.Close()
 	var pieces []int64
-	tells := tellsHoles(f)
+	tells := disk.TellsHoles(f)
 	for first := int64(0); first < total; first += hashBatch {
 		if tells {
-			data := nextData(f, first, total)
+			data := disk.NextData(f, first, total)
 			if data == total {
 				break
 			}
@@ -331,14 +332,14 @@ func (m *maker) hashRange(ctx context.Context, e *entry, first int64, buf []byte
 	if e.file.Size <= hashBatch && m.set.keep != nil { // it is read in one piece, here
 		kept = make([]int64, len(e.file.Chunks))
 	}
-	tells := e.file.Size > size && tellsHoles(f)
+	tells := e.file.Size > size && disk.TellsHoles(f)
 	for off := first; off < min(first+hashBatch, e.file.Size); off += size {
 		if ctx.Err() != nil {
 			return buf, context.Cause(ctx)
 		}
 		chunk := &e.file.Chunks[off/size]
 		n := int64(chunk.Size)
-		if tells && nextData(f, off, e.file.Size) >= off+n {
+		if tells && disk.NextData(f, off, e.file.Size) >= off+n {
 			continue
 		}
 		if int64(cap(buf)) < n {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -12,7 +11,11 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+	"github.com/zorilla-grid/zorilla/staging/store"
 )
+
+const smallBlob = store.SmallFile
 
 // Materialize writes a set, whose blobs a store holds, into a worker's sandbox.
 // Every file is a copy of its own, because workers may change what they are
@@ -76,7 +79,7 @@ func (t *tree) write(ctx context.Context, set Name) error {
 			}
 			if f := &next.files[i]; f.Absent == 0 && t.wanted(f) {
 				if err := t.entry(f, next.time(i)); err != nil {
-					return fmt.Errorf("%s: %w", f.Path, DiskError(err))
+					return fmt.Errorf("%s: %w", f.Path, disk.Error(err))
 				}
 			}
 		}
@@ -223,50 +226,8 @@ func (t *tree) file(dir *os.Root, base string, f *wire.File, mtime int64) (err e
 			dir.Remove(base) // best effort: no half a file
 		}
 	}()
-	holes := false
-	for _, c := range f.Chunks {
-		if c.IsHole() {
-			holes = true
-			_, err = out.Seek(int64(c.Size), io.SeekCurrent)
-		} else {
-			err = t.store.copyTo(out, c, t.buf)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	if holes {
-		if err := out.Truncate(f.Size); err != nil {
-			return err
-		}
-	}
-	return out.Chmod(fs.FileMode(f.Mode & 0o777))
-}
-
-// copyTo appends a chunk to a file, inside the kernel where it can. Small ones go
-// through buf, of smallBlob bytes.
-func (s *Store) copyTo(out *os.File, c wire.Chunk, buf []byte) error {
-	s.mu.Lock()
-	b := s.blobs[c.Digest]
-	s.mu.Unlock()
-	if b == nil || b.size != int64(c.Size) {
-		return fmt.Errorf("chunk %s: %w", c.Digest, ErrNotHeld)
-	}
-	in, err := s.open(c.Digest, b)
-	if err != nil {
-		return fmt.Errorf("chunk store in %s: %w", s.dir, err)
-	}
-	if b.pack != nil {
-		if err := readFull(in, buf[:b.size], b.off); err != nil {
-			return fmt.Errorf("chunk store in %s: read %s: %w", s.dir, c.Digest, err)
-		}
-		_, err := out.Write(buf[:b.size])
+	if err := t.store.CopyTo(out, f, t.buf); err != nil {
 		return err
 	}
-	defer in.Close()
-	n, err := io.Copy(out, in)
-	if err == nil && n != int64(c.Size) {
-		err = fmt.Errorf("chunk store in %s: %s: %w", s.dir, c.Digest, ErrWrongBytes)
-	}
-	return err
+	return out.Chmod(fs.FileMode(f.Mode & 0o777))
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/scratch"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/glob"
 )
 
@@ -40,7 +41,7 @@ func (r *reset) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	r.device = deviceOf(top)
+	r.device = disk.DeviceOf(top)
 	w := walker{visit: r.visit, enter: r.enter}
 	if err := w.walk(ctx, r.root, ""); err != nil {
 		return err
@@ -72,7 +73,7 @@ func (r *reset) run(ctx context.Context) error {
 
 // enter makes sure that we can see what is in a directory and move it.
 func (r *reset) enter(f *found) bool {
-	if deviceOf(f.info) != r.device {
+	if disk.DeviceOf(f.info) != r.device {
 		return false
 	}
 	if mode := f.info.Mode().Perm(); mode&0o700 != 0o700 {
@@ -105,7 +106,7 @@ func (r *reset) visit(f *found) error {
 	mode := f.info.Mode()
 	why := wire.Absence(0)
 	switch {
-	case mode.IsDir() && deviceOf(f.info) != r.device:
+	case mode.IsDir() && disk.DeviceOf(f.info) != r.device:
 		why = wire.AbsentMount
 	case mode&(fs.ModeSocket|fs.ModeNamedPipe|fs.ModeDevice) != 0:
 		why = absenceOf(mode)

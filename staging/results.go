@@ -12,6 +12,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/scratch"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // Results brings home the files that workers leave, to DIR/worker-RANK: whole,
@@ -261,4 +262,4 @@ func WorkerDir(dir *os.Root, rank uint32) (*os.Root, error) {
 }
 
 // AtHome makes an error match [ErrHome].
-func AtHome(err error) error { return fmt.Errorf("%w: %w", ErrHome, DiskError(err)) }
+func AtHome(err error) error { return fmt.Errorf("%w: %w", ErrHome, disk.Error(err)) }

@@ -9,6 +9,8 @@ import (
 	"os"
 	"slices"
 	"strings"
+
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // Snapshot is what was in a sandbox before its program started.
@@ -33,7 +35,7 @@ func stampOf(fi fs.FileInfo) stamp {
 		return stamp{mode: fs.ModeDir} // its content is compared by itself
 	}
 	s := stamp{mode: fi.Mode(), size: fi.Size(), mtime: nanos(fi.ModTime())}
-	s.inode, s.ctime = changeStamp(fi)
+	s.inode, s.ctime = disk.ChangeStamp(fi)
 	return s
 }
 

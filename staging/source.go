@@ -8,18 +8,20 @@ import (
 	"sync"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+	"github.com/zorilla-grid/zorilla/staging/store"
 )
 
 // Errors that callers branch on.
 var (
 	// ErrNotHeld says that a source does not hold a blob.
-	ErrNotHeld = errors.New("not held")
+	ErrNotHeld = store.ErrNotHeld
 	// ErrChanged says that a file is not what it was when its set was made.
 	ErrChanged = errors.New("changed while it was being sent")
 	// ErrWrongBytes says that bytes do not have the digest they were sent under.
-	ErrWrongBytes = errors.New("wrong bytes")
+	ErrWrongBytes = store.ErrWrongBytes
 	// ErrFull says that a store has reached its limit or its disk is full.
-	ErrFull = errors.New("no space left")
+	ErrFull = disk.ErrFull
 	// ErrHome says that results cannot be written where they are brought to.
 	ErrHome = errors.New("cannot write at home")
 	// ErrSuperseded says that a newer attempt of the rank counts.

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/glob"
 )
 
@@ -116,7 +117,7 @@ func (w *Workspace) path(name string) string { return filepath.Join(w.dir, filep
 func (w *Workspace) Reset(ctx context.Context, to string) (lost int, err error) {
 	r := &reset{Workspace: w, to: to, back: make(map[string]bool)}
 	if err := r.run(ctx); err != nil {
-		return r.lost, fmt.Errorf("put %s in order: %w", w.dir, DiskError(err))
+		return r.lost, fmt.Errorf("put %s in order: %w", w.dir, disk.Error(err))
 	}
 	return r.lost, nil
 }

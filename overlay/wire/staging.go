@@ -250,6 +250,9 @@ func decodeList(b []byte, v any) error {
 	return nil
 }
 
+// MaxWanted is how many blobs one [Want] can ask for.
+const MaxWanted = 1024
+
 // Want asks for chunks, by digest, on a fetch stream. A manifest is asked for
 // by its own digest: it is a blob like any other, up to [MaxManifest] bytes.
 type Want struct {
@@ -262,7 +265,7 @@ func (*Want) Kind() Kind { return KindWant }
 
 // Validate implements [Message].
 func (m *Want) Validate() error {
-	if len(m.Digests) == 0 || len(m.Digests) > 1024 {
+	if len(m.Digests) == 0 || len(m.Digests) > MaxWanted {
 		return invalidf("want of %d digests", len(m.Digests))
 	}
 	return nil

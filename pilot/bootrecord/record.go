@@ -88,6 +88,9 @@ type Record struct {
 	Packages     string `json:"packages,omitempty"`
 	KeepPackages bool   `json:"keep_packages,omitempty"`
 
+	// KeepFiles has the files of jobs stay in Base for later sessions.
+	KeepFiles bool `json:"keep_files,omitempty"`
+
 	Name   string `json:"name,omitempty"`   // the host's name; empty asks the system
 	Slots  int    `json:"slots,omitempty"`  // 0 means one per core
 	Cores  int    `json:"cores,omitempty"`  // cores offered; 0 means all usable ones

@@ -17,6 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/worker"
 	"github.com/zorilla-grid/zorilla/pilot/worker/runtimes"
 	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/store"
 )
 
 // closePatience bounds the wait for workers to end when an agent does.
@@ -35,6 +36,7 @@ type Config struct {
 	Shielded    bool           // workers; see [worker.Config]
 	Most        time.Duration  // that a worker can have here; 0: no bound
 	Packages    packages.Store // for what jobs have installed
+	Cache       *store.Cache   // keeps the files of jobs for later pilots; nil: they go with their job
 	Log         *slog.Logger
 }
 
@@ -70,11 +72,12 @@ func New(cfg Config) (*Executor, error) {
 	if err != nil {
 		return nil, fmt.Errorf("workers' directory: %w", err)
 	}
-	store, err := staging.OpenStore(cfg.Dir.Own("files"), 0)
+	files, err := staging.OpenStore(cfg.Dir.Own("files"), 0)
 	if err != nil {
 		supervisor.Close()
 		return nil, fmt.Errorf("files' directory: %w", err)
 	}
+	files.Cache = cfg.Cache
 	open := func(ctx context.Context, holder wire.NodeID) (staging.Stream, error) {
 		return cfg.Agent.OpenStream(ctx, holder, wire.StreamFetch)
 	}
@@ -85,7 +88,7 @@ func New(cfg Config) (*Executor, error) {
 		memory:     cfg.Offer.Memory / int64(max(cfg.Offer.Slots, 1)),
 		supervisor: supervisor,
 		gpus:       newGPUPool(cfg.GPUs),
-		files:      fileSets{store: store, library: cfg.Agent.Library(), own: cfg.Dir.Own, open: open, log: cfg.Log},
+		files:      fileSets{store: files, library: cfg.Agent.Library(), own: cfg.Dir.Own, open: open, log: cfg.Log},
 		finder:     &runtimes.Finder{Getenv: cfg.Environment.getenv, NoShell: true},
 		installs:   installs{store: &cfg.Packages, most: packages.MaxTime, room: packages.LeastFree, ask: (*attempt).askForPackages},
 		attempts:   make(map[wire.Key]*attempt),

@@ -36,6 +36,7 @@ type jobFiles struct {
 	fetching sync.WaitGroup
 	before   <-chan struct{} // closed when the files of the same job from before are removed; nil: there were none
 	dropped  bool
+	keep     sync.Once             // its inputs come first; what follows has no use in later runs
 	holders  []wire.NodeID         // who has them, as was said first
 	sets     map[staging.Name]bool // that are here
 
@@ -129,6 +130,11 @@ func (s *fileSets) fetch(j *jobFiles, f core.Fetch) error {
 	if err := s.store.Fetch(j.ctx, staging.Request{Job: f.Job, Set: set, Holders: f.From, Open: s.open, Log: s.log}); err != nil {
 		return err
 	}
+	j.keep.Do(func() {
+		if err := s.store.Keep(f.Job); err != nil {
+			s.log.Warn("the job's files are not kept for later runs", "error", err)
+		}
+	})
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if j.dropped {

@@ -160,7 +160,7 @@ func removeHeld(path string) error {
 }
 
 // Sweep removes what killed agents left below a base directory: session directories without an
-// agent, with the processes that still run in them, and old pilot programs. It returns what it
+// agent, with the processes that still run in them, and old pilot programs and files. It returns what it
 // removed. It goes on after errors, until ctx ends.
 func Sweep(ctx context.Context, base string) (removed []string, err error) {
 	if err := scratch.CheckDir(base); err != nil {
@@ -173,7 +173,7 @@ func Sweep(ctx context.Context, base string) (removed []string, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("sweep %s: %w", base, err)
 	}
-	removed = prunePilots(base, entries)
+	removed, err = prunePilots(base, entries), Files(base).Prune()
 	for _, e := range entries {
 		if ctx.Err() != nil {
 			break

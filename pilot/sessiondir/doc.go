@@ -7,5 +7,5 @@
 // agent that comes does ([Sweep]).
 //
 // Results that could not be brought home stay beside the session's directory until their
-// lease ends ([Results]).
+// lease ends ([Results]). So do the files of jobs, where a site keeps them for later runs ([Files]).
 package sessiondir

@@ -11,6 +11,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // What of an output is not home when its pilot must leave goes to a hub in blocks: the
@@ -55,7 +56,7 @@ func TakeOver(r io.Reader, key wire.Output, size int64, dir string, log *slog.Lo
 	}
 	f, err := os.CreateTemp(dir, "output-")
 	if err != nil {
-		return nil, staging.DiskError(err)
+		return nil, disk.Error(err)
 	}
 	s := &Spool{
 		key: key, o: Options{MaxSpill: size + 1, Log: log}, // so that each byte is at its offset
@@ -93,7 +94,7 @@ func takeBlocks(r io.Reader, f *os.File, size int64) (from int64, err error) {
 			return 0, err
 		}
 		if _, err := f.WriteAt(buf[:n], off); err != nil {
-			return 0, staging.DiskError(err)
+			return 0, disk.Error(err)
 		}
 		next = off + n
 	}

@@ -13,9 +13,11 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
-	"golang.org/x/sync/errgroup"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // SinkOptions are the options of [NewSink]. Every function may be nil; they
@@ -279,7 +281,7 @@ func (k *Sink) block(r io.Reader, n int, out wire.Output, o *sinkOutput, file *o
 			return fmt.Errorf("%w: bytes after the end", wire.ErrInvalid)
 		}
 		if _, err := file.WriteAt(p, off); err != nil {
-			err = staging.DiskError(err)
+			err = disk.Error(err)
 			k.failed(out, err)
 			return err
 		}
@@ -363,7 +365,7 @@ func (k *Sink) begin(out wire.Output, o *sinkOutput) (*os.File, error) {
 	}
 	f, err := dir.OpenFile(name, flags, 0o666)
 	if err != nil {
-		return nil, staging.DiskError(err)
+		return nil, disk.Error(err)
 	}
 	if !o.begun && k.o.Begun != nil {
 		k.o.Begun(out.Rank, out.FD, out.Attempt)

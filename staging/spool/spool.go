@@ -9,9 +9,11 @@ import (
 	"os"
 	"sync"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
-	"golang.org/x/sync/errgroup"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // Limits of an output stream.
@@ -202,7 +204,7 @@ func (s *Spool) spillSome() bool {
 	}
 	if err != nil {
 		s.noDisk = true // until home is back
-		s.o.Log.Warn("cannot spill output; the worker waits", "rank", s.key.Rank, "fd", s.key.FD, "error", staging.DiskError(err))
+		s.o.Log.Warn("cannot spill output; the worker waits", "rank", s.key.Rank, "fd", s.key.FD, "error", disk.Error(err))
 		return false
 	}
 	s.ring.start += n

@@ -1,4 +1,4 @@
-package staging
+package disk
 
 import (
 	"errors"
@@ -7,10 +7,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// tellsHoles reports whether a file is on a file system that tells where its holes
+// TellsHoles reports whether a file is on a file system that tells where its holes
 // are. Only those count that have always told it right: some others, such as ZFS,
 // had versions that took for a hole what had just been written.
-func tellsHoles(f *os.File) bool {
+func TellsHoles(f *os.File) bool {
 	var st unix.Statfs_t
 	if unix.Fstatfs(int(f.Fd()), &st) != nil {
 		return false
@@ -22,9 +22,9 @@ func tellsHoles(f *os.File) bool {
 	return false
 }
 
-// nextData returns where a file of some size has data next, from an offset on;
+// NextData returns where a file of some size has data next, from an offset on;
 // the size when it has no more. What lies between reads as zeros.
-func nextData(f *os.File, off, size int64) int64 {
+func NextData(f *os.File, off, size int64) int64 {
 	data, err := f.Seek(off, unix.SEEK_DATA)
 	switch {
 	case errors.Is(err, unix.ENXIO):

@@ -1,6 +1,6 @@
 //go:build !unix
 
-package staging
+package disk
 
 import (
 	"errors"
@@ -8,8 +8,8 @@ import (
 	"syscall"
 )
 
-// readFlags open a file for reading.
-const readFlags = os.O_RDONLY
+// ReadFlags open a file for reading.
+const ReadFlags = os.O_RDONLY
 
 // noSpace reports whether an error says that a disk is full.
 func noSpace(err error) bool {
@@ -17,8 +17,8 @@ func noSpace(err error) bool {
 	return errors.Is(err, handleDiskFull) || errors.Is(err, diskFull)
 }
 
-// isBadName reports whether an error says that a file system cannot hold a name.
-func isBadName(err error) bool {
+// IsBadName reports whether an error says that a file system cannot hold a name.
+func IsBadName(err error) bool {
 	const invalidName, pathTooLong = syscall.Errno(123), syscall.Errno(206) // ERROR_INVALID_NAME, ERROR_FILENAME_EXCED_RANGE
 	return errors.Is(err, invalidName) || errors.Is(err, pathTooLong)
 }

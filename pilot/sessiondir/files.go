@@ -1,0 +1,28 @@
+package sessiondir
+
+import (
+	"path/filepath"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/pilot/worker"
+	"github.com/zorilla-grid/zorilla/staging/store"
+)
+
+// FilesName is the directory, beside those of the sessions, in which a site with "keep" has the files of
+// jobs for later runs.
+const FilesName = "files"
+
+// Bounds of that directory. Every agent that comes to the host holds it to them.
+const (
+	FilesLease = 7 * 24 * time.Hour // after a file's last use
+	MaxFiles   = 10e9               // bytes, and no more than half of what is free on the disk
+)
+
+// Files returns the cache of files below a base directory.
+func Files(base string) *store.Cache {
+	most := int64(MaxFiles)
+	if free, err := worker.DiskFree(base); err == nil {
+		most = min(most, free/2)
+	}
+	return &store.Cache{Dir: filepath.Join(base, FilesName), Most: most, Lease: FilesLease}
+}

@@ -1,0 +1,183 @@
+//go:build unix
+
+package staging_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/store"
+)
+
+// A cachedProject is a directory that one pilot after the other fetches, on a host with a cache.
+type cachedProject struct {
+	t     *testing.T
+	dir   string
+	files map[string][]byte
+	cache *store.Cache
+}
+
+const (
+	projectBytes = 3<<20 + 100<<10 + 50*3000
+	listBytes    = 5000 // the manifest and the times take less
+)
+
+func newCachedProject(t *testing.T) *cachedProject {
+	p := &cachedProject{t: t, dir: t.TempDir(), files: make(map[string][]byte),
+		cache: &store.Cache{Dir: t.TempDir() + "/cache", Most: 1 << 30, Lease: time.Hour}}
+	p.put("large", append(random(3<<20), make([]byte, 1<<20)...))
+	p.put("middle", random(100<<10))
+	for i := range 50 {
+		p.put(fmt.Sprintf("d/%d", i), random(3000))
+	}
+	return p
+}
+
+func (p *cachedProject) put(name string, data []byte) {
+	p.files[name] = data
+	write(p.t, filepath.Join(p.dir, name), data, 0o644)
+}
+
+// metered counts the bytes that a source gives.
+type metered struct {
+	staging.Source
+	bytes atomic.Int64
+}
+
+func (m *metered) Blob(ctx context.Context, d wire.Digest, buf []byte) ([]byte, error) {
+	b, err := m.Source.Blob(ctx, d, buf)
+	m.bytes.Add(int64(len(b)))
+	return b, err
+}
+
+// run is the life of one pilot, whose worker gets the right files and spoils them. It checks how much content was sent.
+func (p *cachedProject) run(content int64, meanwhile ...func()) {
+	t := p.t
+	t.Helper()
+	set := build(t, staging.Input{Src: p.dir, Dst: "."})
+	s, src, sandbox := openStore(t, 0), &metered{Source: set}, t.TempDir()
+	s.Cache = p.cache
+	if err := s.Fetch(t.Context(), request(serving(t, src), set.Name())); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.Keep(testJob); err != nil {
+		t.Log(err) // a pilot goes on, too
+	}
+	for _, f := range meanwhile {
+		f()
+	}
+	if err := errors.Join(staging.Materialize(t.Context(), set.Name(), s, openRoot(t, sandbox)), s.Drop(testJob)); err != nil {
+		t.Fatal(err)
+	}
+	for name, want := range p.files {
+		if got, err := os.ReadFile(filepath.Join(sandbox, name)); !bytes.Equal(got, want) {
+			t.Errorf("the worker's %s differs: %v", name, err)
+		}
+		write(t, filepath.Join(sandbox, name), []byte("spoilt"), 0o644)
+	}
+	if sent := src.bytes.Load(); sent < content || sent > content+listBytes {
+		t.Errorf("%d bytes were sent, want %d and the lists", sent, content)
+	}
+}
+
+// each does something to every file of the cache.
+func (p *cachedProject) each(do func(path string, data []byte) error) {
+	p.t.Helper()
+	paths, _ := filepath.Glob(p.cache.Dir + "/*")
+	for _, path := range paths {
+		data, err := os.ReadFile(path)
+		if err := errors.Join(err, do(path, data)); err != nil {
+			p.t.Fatal(err)
+		}
+	}
+}
+
+func TestCacheSendsWhatChanged(t *testing.T) {
+	p := newCachedProject(t)
+	p.run(projectBytes)
+	whole := false
+	p.each(func(_ string, data []byte) error { whole = whole || bytes.Equal(data, p.files["large"]); return nil })
+	if info, err := os.Stat(p.cache.Dir); err != nil || info.Mode().Perm() != 0o700 || !whole {
+		t.Errorf("the cache is %v, error %v; it has the large file whole: %v", info, err, whole)
+	}
+	p.run(0)
+	p.files["large"][1<<20]++
+	p.put("large", p.files["large"])
+	p.put("d/7", random(9000))
+	p.put("copy", p.files["middle"])
+	p.run(1<<20 + 9000)
+	p.run(0, func() { os.RemoveAll(p.cache.Dir) }) // a pilot does not depend on it
+}
+
+func TestCacheKeepsNoArguments(t *testing.T) {
+	p := newCachedProject(t)
+	p.put(".zorilla-words", []byte("TOKEN=secret"))
+	p.run(projectBytes)
+	p.each(func(path string, data []byte) error {
+		if bytes.Contains(data, []byte("TOKEN=secret")) {
+			t.Errorf("%s has the job's variables", path)
+		}
+		return nil
+	})
+}
+
+// What a cache cannot give is sent again, and is kept from then on.
+func TestCacheIsNotTrusted(t *testing.T) {
+	old := time.Now().Add(-2 * time.Hour)
+	for name, spoil := range map[string]func(path string, data []byte) error{
+		"cut off": func(path string, _ []byte) error { return os.Truncate(path, 10) },
+		"expired": func(path string, _ []byte) error { return os.Chtimes(path, old, old) },
+		"other content": func(path string, data []byte) error {
+			if strings.HasSuffix(path, ".index") {
+				return nil
+			}
+			return os.WriteFile(path, random(len(data)), 0o600)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := newCachedProject(t)
+			p.run(projectBytes)
+			p.each(spoil)
+			p.run(projectBytes)
+			p.run(0)
+		})
+	}
+	t.Run("behind a link", func(t *testing.T) {
+		p := newCachedProject(t)
+		p.run(projectBytes)
+		symlink(t, p.cache.Dir, p.cache.Dir+".link")
+		p.cache.Dir += ".link"
+		p.run(projectBytes)
+	})
+}
+
+func TestCacheBounds(t *testing.T) {
+	p := newCachedProject(t)
+	p.cache.Most = 5 << 20
+	p.run(projectBytes)
+	p.put("large", random(3<<20))
+	p.run(3 << 20)
+	p.run(0) // the old one had to go
+	size := 0
+	p.each(func(_ string, data []byte) error { size += len(data); return nil })
+	if size > 5<<20 {
+		t.Errorf("the cache has %d bytes", size)
+	}
+	p.cache.Lease = 0
+	if err := p.cache.Prune(); err != nil {
+		t.Error(err)
+	}
+	if _, err := os.Stat(p.cache.Dir); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("after its lease the cache is there: %v", err)
+	}
+}

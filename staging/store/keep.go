@@ -1,0 +1,171 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"sync"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/scratch"
+)
+
+// Keep puts what has come for a job so far into the store's cache, if it has one.
+func (s *Store) Keep(job wire.JobID) error {
+	if s.Cache == nil {
+		return nil
+	}
+	fresh, err := s.seal(job)
+	if err != nil || len(fresh) == 0 {
+		return s.failed(err)
+	}
+	err = scratch.SafeDir(s.Cache.Dir)
+	for name, seg := range fresh {
+		if err == nil {
+			err = s.Cache.add(name, seg)
+		}
+	}
+	if err = errors.Join(err, s.Cache.Prune()); err != nil {
+		return fmt.Errorf("keep files in %s: %w", s.Cache.Dir, err)
+	}
+	return nil
+}
+
+// seal returns the segments of a job that are to go into the cache, by their names there. They do not
+// change any more.
+func (s *Store) seal(job wire.JobID) (map[string]*segment, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	h := s.holdingOf(job)
+	if err := h.flush(); err != nil {
+		return nil, err
+	}
+	fresh := make(map[string]*segment)
+	if h.pack != nil {
+		fresh[cacheName(packPrefix, h.pack.chunks)] = h.pack
+		h.pack = nil
+	}
+	for name, seg := range h.files {
+		if seg.toKeep && seg.missing == 0 {
+			fresh[name], seg.toKeep = seg, false
+		}
+	}
+	return fresh, nil
+}
+
+// link makes a segment of the cache one of a job's, not verified yet. Nil means that the cache does not have it.
+func (s *Store) link(h *holding, name string) *segment {
+	s.mu.Lock()
+	seg := s.newSegment()
+	s.mu.Unlock()
+	if scratch.CheckDir(s.Cache.Dir) != nil || os.Link(s.Cache.path(name), seg.path) != nil {
+		return nil
+	}
+	info, err := os.Lstat(seg.path)
+	usable := err == nil && info.Mode().IsRegular() && !s.Cache.expired(info)
+	if usable && isPack(name) {
+		seg.file, err = os.Open(seg.path)
+	}
+	if !usable || err != nil {
+		os.Remove(seg.path)
+		return nil
+	}
+	seg.size = info.Size()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	h.use(seg)
+	return seg
+}
+
+// takeCachedFile gives a job a whole file of the cache. It reports whether the cache has it, undamaged.
+func (s *Store) takeCachedFile(ctx context.Context, h *holding, name string, f *wire.File) bool {
+	seg := s.link(h, name)
+	if seg == nil {
+		return false
+	}
+	seg.chunks = f.Chunks
+	var buf []byte
+	for d, at := range seg.extents() {
+		if ctx.Err() != nil {
+			return false
+		}
+		if seg.size != f.Size || !at.has(d, &buf) {
+			s.Cache.remove(name) //nolint:errcheck // then the next one finds it damaged, too
+			return false
+		}
+	}
+	s.Cache.renew(name)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	h.addFile(name, seg)
+	return true
+}
+
+// A cacheView is what a job has read of the cache's indexes.
+type cacheView struct {
+	mu     sync.Mutex
+	blobs  map[wire.Digest]cachedBlob // nil: not read yet
+	linked map[string]*segment        // by name; nil: it is gone
+	buf    []byte
+}
+
+type cachedBlob struct {
+	segment   string
+	off, size int64
+}
+
+func (v *cacheView) load(c *Cache) {
+	v.blobs, v.linked = make(map[wire.Digest]cachedBlob), make(map[string]*segment)
+	within, _ := c.list()
+	for _, s := range within {
+		if s.indexed == 0 {
+			continue
+		}
+		for d, at := range (&segment{chunks: c.index(s.Name())}).extents() {
+			if _, newer := v.blobs[d]; !newer && at.size <= max(wire.MaxChunk, wire.MaxManifest) {
+				v.blobs[d] = cachedBlob{s.Name(), at.off, at.size}
+			}
+		}
+	}
+}
+
+// takeCachedBlob gives a job a blob of the cache. It reports whether the cache has it, undamaged.
+func (s *Store) takeCachedBlob(h *holding, d wire.Digest) bool {
+	s.mu.Lock()
+	if h.cached == nil {
+		h.cached = new(cacheView)
+	}
+	v := h.cached
+	s.mu.Unlock()
+
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.blobs == nil {
+		v.load(s.Cache)
+	}
+	b, ok := v.blobs[d]
+	if !ok {
+		return false
+	}
+	seg, ok := v.linked[b.segment]
+	if !ok {
+		seg = s.link(h, b.segment)
+		v.linked[b.segment] = seg
+		if isPack(b.segment) { // a file of which only parts are wanted is an old version
+			s.Cache.renew(b.segment)
+		}
+	}
+	if seg == nil {
+		return false
+	}
+	at := extent{seg, b.off, b.size}
+	if !at.has(d, &v.buf) {
+		s.Cache.remove(b.segment) //nolint:errcheck // then the next one finds it damaged, too
+		return false
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	h.add(d, at)
+	return true
+}

@@ -1,0 +1,113 @@
+package store
+
+import (
+	"errors"
+	"io/fs"
+	"iter"
+	"os"
+	"slices"
+
+	"github.com/zeebo/blake3"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// packBuffer is how many bytes of small blobs are written at once.
+const packBuffer = 256 << 10
+
+// A segment is one file in a store's directory: a whole file, or a pack. Its store's mutex guards what changes.
+type segment struct {
+	path     string
+	chunks   []wire.Chunk // what it consists of, in order
+	size     int64        // with holes, and with what is not written
+	reserved int64        // of the store's limit
+	users    int          // jobs, and readers
+	toKeep   bool         // of a whole file: it may go to a cache, and is not there
+	missing  int          // of a whole file: chunks that have not come
+
+	file      *os.File // of a pack: it stays open
+	unwritten []byte   // of a pack: its end
+}
+
+// An extent is the place of a blob.
+type extent struct {
+	segment   *segment
+	off, size int64
+}
+
+// extents yields the segment's chunks but for holes.
+func (seg *segment) extents() iter.Seq2[wire.Digest, extent] {
+	return func(yield func(wire.Digest, extent) bool) {
+		off := int64(0)
+		for _, c := range seg.chunks {
+			if !c.IsHole() && !yield(c.Digest, extent{seg, off, int64(c.Size)}) {
+				return
+			}
+			off += int64(c.Size)
+		}
+	}
+}
+
+// append adds a blob to a pack.
+func (seg *segment) append(d wire.Digest, data []byte) extent {
+	at := extent{seg, seg.size, int64(len(data))}
+	seg.chunks = append(seg.chunks, wire.Chunk{Digest: d, Size: uint32(len(data))})
+	seg.unwritten = append(seg.unwritten, data...)
+	seg.size += at.size
+	return at
+}
+
+// written returns where the part begins that is in memory only.
+func (seg *segment) written() int64 { return seg.size - int64(len(seg.unwritten)) }
+
+func (seg *segment) flush() error {
+	if _, err := seg.file.WriteAt(seg.unwritten, seg.written()); err != nil {
+		return err
+	}
+	seg.unwritten = seg.unwritten[:0]
+	return nil
+}
+
+func (seg *segment) remove() error {
+	if seg.file != nil {
+		seg.file.Close() // some systems do not remove open files
+	}
+	if err := os.Remove(seg.path); !errors.Is(err, fs.ErrNotExist) { // no chunk of it may have come
+		return err
+	}
+	return nil
+}
+
+// read reads a blob from the disk, into buf if that is large enough.
+func (at extent) read(buf []byte) (_ []byte, err error) {
+	f := at.segment.file
+	if f == nil {
+		if f, err = os.Open(at.segment.path); err != nil {
+			return nil, err
+		}
+		defer f.Close()
+	}
+	buf = slices.Grow(buf[:0], int(at.size))[:at.size]
+	_, err = f.ReadAt(buf, at.off)
+	return buf, err
+}
+
+// has reports whether the disk has a blob here. It reads through *buf.
+func (at extent) has(d wire.Digest, buf *[]byte) bool {
+	var err error
+	*buf, err = at.read(*buf)
+	return err == nil && wire.Digest(blake3.Sum256(*buf)) == d
+}
+
+// write writes a chunk of a whole file.
+func (at extent) write(data []byte) error {
+	seg := at.segment
+	f, err := os.OpenFile(seg.path, os.O_WRONLY|os.O_CREATE, 0o600)
+	if err != nil {
+		return err
+	}
+	if _, err = f.WriteAt(data, at.off); err == nil && seg.chunks[len(seg.chunks)-1].IsHole() {
+		err = f.Truncate(seg.size)
+	}
+	return errors.Join(err, f.Close()) // a full quota may show here only
+}
