@@ -30,7 +30,7 @@ func BenchmarkNumbers(b *testing.B) {
 	b.Run("local-first-output", p.localFirstOutput)
 	b.Run("ssh-first-output-kept", p.sshKept)
 	b.Run("ssh-first-output-cold", p.sshCold)
-	b.Run("packages-second-run", p.packages)
+	b.Run("projects", p.projects)
 	b.Run("worker-launches", p.launches)
 	b.Run("local-output", BenchmarkLocalOutput)
 	b.Run("ssh-output", BenchmarkSSHOutput)
@@ -62,14 +62,14 @@ func buildPrograms(b *testing.B) *programs {
 	return p
 }
 
-// zorillaRun is a command that runs a job as a user would, from the client of a farm
+// zorillaRun is a command that runs a job as a user would, from the client of a network
 // if there is one.
 func (p *programs) run(b *testing.B, h *launchertest.Bench, args ...string) *exec.Cmd {
 	b.Helper()
 	args = append([]string{p.zorilla, "run", "--quiet", "--out", filepath.Join(b.TempDir(), "out")}, args...)
 	cmd := exec.CommandContext(b.Context(), args[0], args[1:]...)
-	if h.Farm != nil {
-		cmd = h.Farm.Command(b.Context(), args...)
+	if h.Net != nil {
+		cmd = h.Net.Command(b.Context(), args...)
 	}
 	cmd.Env = append(os.Environ(), "HOME="+h.Home, "XDG_STATE_HOME="+filepath.Join(h.Dir, "xdg"), "ZORILLA_PILOT="+p.pilot, "SSH_AUTH_SOCK=")
 	cmd.Dir = h.Dir
@@ -119,35 +119,6 @@ func (p *programs) localFirstOutput(b *testing.B) {
 		}
 		b.ReportMetric(ms(median(took)), "ms")
 		b.ReportMetric(ms(slices.Min(took)), "ms-at-best")
-	}
-}
-
-// packages is how long a program takes to its first output whose packages are installed already,
-// beside one that has none.
-func (p *programs) packages(b *testing.B) {
-	h := launchertest.NewBench(b, nil)
-	dir := launchertest.Locked(b)
-	path := "/usr/bin:/bin" // the interpreter itself, not what chooses one
-	if uv, err := exec.LookPath("uv"); err == nil {
-		path = filepath.Dir(uv) + ":" + path
-	}
-	run := func(args ...string) time.Duration {
-		cmd := p.run(b, h, args...)
-		cmd.Dir = dir
-		cmd.Env = append(cmd.Env, "PATH="+path, "XDG_CACHE_HOME="+filepath.Join(h.Dir, "cache"))
-		return firstByte(b, cmd)
-	}
-	with := []string{"python3", "-c", "import small; print(small.word)"}
-	without := []string{"--packages", "none", "python3", "-c", "print('none')"}
-	run(with...) // installs them
-	for b.Loop() {
-		var took, none []time.Duration
-		for range rounds {
-			took, none = append(took, run(with...)), append(none, run(without...))
-		}
-		b.ReportMetric(ms(median(took)), "ms")
-		b.ReportMetric(ms(median(none)), "ms-without")
-		b.ReportMetric(ms(median(took)-median(none)), "ms-more")
 	}
 }
 
