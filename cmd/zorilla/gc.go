@@ -100,8 +100,11 @@ func gc(c *cli.Context, stderr *os.File) error {
 	}
 	for _, k := range report.Kept {
 		goes := "when it was not used for 30 days"
-		if k.Kind == runs.KindPackages {
+		switch k.Kind {
+		case runs.KindPackages:
 			goes = "with the first run there after a week"
+		case runs.KindFiles:
+			goes = "with the first run there after a week without use, and you may remove it at any time"
 		}
 		screen.Say("site %s keeps %s for later runs; it goes %s", k.Site, k.What.Path, goes)
 	}

@@ -45,7 +45,7 @@ type Options struct {
 type Report struct {
 	Runs      []RunReport
 	Elsewhere []runs.RunInfo // passed over: they may go on, on another machine
-	Kept      []runs.Made    // pilot binaries that sites keep for later runs, each once
+	Kept      []runs.Made    // pilots, files and packages that sites keep for later runs, each once
 }
 
 // RunReport is the clean-up after one run.

@@ -196,6 +196,9 @@ func (p *Site) ownPolicy() {
 func scratchOf(site *sites.Site, otherwise string) string { return cmp.Or(site.Scratch, otherwise) }
 
 func keptText(site *sites.Site) string {
+	if site.Keep && !site.Batch() {
+		return ", but for the pilot, files and packages, which are kept for the next run"
+	}
 	if site.Keep {
 		return ", but for the pilot, which is kept for the next run"
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/bootrecord"
 	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/sessiondir"
 	"github.com/zorilla-grid/zorilla/pilot/worker"
 )
 
@@ -82,6 +83,11 @@ func (r *Site) startPilot(ctx context.Context, h *siteHost) error {
 	if !r.site.Local() && h.Behind == "" || len(h.hubs) == 0 {
 		boot.Socket = r.pilotSocket(number)
 	}
+	if r.keepsFiles() && number == 0 {
+		if _, err := r.Record(runs.KindFiles, h.Behind, runs.What{Path: path.Join(h.Base, sessiondir.FilesName), Keep: true}); err != nil {
+			return err
+		}
+	}
 	if r.keepsPackages() && number == 0 {
 		if _, err := r.Record(runs.KindPackages, h.Behind, runs.What{Path: path.Join(h.Base, "packages"), Keep: true}); err != nil {
 			return err
@@ -97,11 +103,12 @@ func (r *Site) startPilot(ctx context.Context, h *siteHost) error {
 	return nil
 }
 
-// keepsPackages reports whether packages that are installed on the site's hosts stay for later
-// runs. On nodes of a queue they go with the job.
-func (r *Site) keepsPackages() bool {
-	return r.site.Keep && !r.site.Batch() && !r.site.Local() && r.s.Installed != ""
-}
+// keepsFiles reports whether the files of jobs stay on the site's hosts for later runs. On nodes of
+// a queue they go with the job.
+func (r *Site) keepsFiles() bool { return r.site.Keep && !r.site.Batch() && !r.site.Local() }
+
+// keepsPackages reports the same of packages that are installed there.
+func (r *Site) keepsPackages() bool { return r.keepsFiles() && r.s.Installed != "" }
 
 // brief writes down for an agent what all agents of the site are told.
 func (r *Site) brief(boot bootrecord.Record, t wire.Token) ([]byte, error) {
@@ -116,6 +123,7 @@ func (r *Site) brief(boot bootrecord.Record, t wire.Token) ([]byte, error) {
 	boot.Lease, boot.Alone = bootrecord.Duration(r.patience()), bootrecord.Duration(r.lease())
 	boot.Verbose = r.s.Verbose
 	if boot.Role == "pilot" {
+		boot.KeepFiles = r.keepsFiles()
 		if boot.KeepPackages = r.keepsPackages(); site.Local() {
 			boot.Packages = r.s.Installed
 		}

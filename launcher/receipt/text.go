@@ -177,7 +177,7 @@ func (w *receiptWriter) site(r Receipt, s Site) {
 	w.row(0, "Bytes", "%s sent there, %s received", words.FormatSize(s.Up), words.FormatSize(s.Down))
 	w.list("Queue jobs", w.things(s, runs.KindJob))
 	w.list("Processes", w.things(s, runs.KindHub, runs.KindPilot))
-	w.list("Files", append(w.things(s, runs.KindDir, runs.KindFile, runs.KindBinary, runs.KindSocket, runs.KindResults, runs.KindLocalDir, runs.KindPackages), w.operations(s, "put", "get", "remove")...))
+	w.list("Files", append(w.things(s, runs.KindDir, runs.KindFile, runs.KindBinary, runs.KindSocket, runs.KindResults, runs.KindLocalDir, runs.KindFiles, runs.KindPackages), w.operations(s, "put", "get", "remove")...))
 	w.list("Ports", w.ports(s))
 	w.list("Commands", w.operations(s, "run", "run inside", "command"))
 	w.list("Requests", w.operations(s, "submit", "status", "cancel", "find jobs", "describe", "render submissions", "forward"))

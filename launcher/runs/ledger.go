@@ -28,6 +28,7 @@ const (
 	KindSocket   Kind = "socket"   // a unix socket (Path)
 	KindResults  Kind = "results"  // a directory of results that could not come home (Path), which goes with its lease
 	KindLocalDir Kind = "localdir" // a directory on this machine (Path)
+	KindFiles    Kind = "files"    // a directory with the files of jobs (Path), which stays for later runs
 	KindPackages Kind = "packages" // a directory of installed packages (Path), which stays for later runs
 )
 

@@ -52,7 +52,7 @@ func TestEndsWhileComingUp(t *testing.T) {
 			if r.Report.Wall > 10 {
 				t.Errorf("%q at the state %s: the run took %.1f s", site, state, r.Report.Wall)
 			}
-			launchertest.OnHost(t, farm.Bastion, "rm -f /tmp/zorilla-*/pilot-* && rmdir /tmp/zorilla-* 2>/dev/null; true")
+			launchertest.OnHost(t, farm.Bastion, "rm -rf /tmp/zorilla-*/pilot-* /tmp/zorilla-*/files && rmdir /tmp/zorilla-* 2>/dev/null; true")
 		}
 		farm.NoLeftovers(t)
 	}

@@ -1,12 +1,16 @@
 package hosts_test
 
 import (
+	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/launcher"
+	"github.com/zorilla-grid/zorilla/launcher/cleanup"
 	"github.com/zorilla-grid/zorilla/launcher/launchertest"
+	"github.com/zorilla-grid/zorilla/launcher/runs"
 )
 
 // cold is more than a run sends that finds the pilot there, and less than one
@@ -19,7 +23,7 @@ func TestKeep(t *testing.T) {
 	b := launchertest.NewBench(t, farm)
 	site := launchertest.BadURL(b.URL(farm.Plain))
 	list := func() string {
-		return launchertest.OnHost(t, farm.Plain, "cd /tmp && find . -mindepth 1 -printf '%M %U %p\\n' | sort -k3")
+		return launchertest.OnHost(t, farm.Plain, "cd /tmp && find . -mindepth 1 -name files -prune -o -printf '%M %U %p\\n' | sort -k3")
 	}
 	// run runs a job and says how many bytes it sent, and what it left.
 	run := func(site string) (sent int64, left string) {
@@ -68,6 +72,38 @@ func TestKeep(t *testing.T) {
 		}
 	}
 	launchertest.OnHost(t, farm.Plain, "rm -r /tmp/zorilla-*")
+	farm.NoLeftovers(t)
+}
+
+// TestKeepFiles: the second run sends what has changed, gc lists what the host keeps, and any run
+// removes it when its lease is over.
+func TestKeepFiles(t *testing.T) {
+	t.Parallel()
+	farm := testbed.SSH(t)
+	b := launchertest.NewBench(t, farm)
+	site := launchertest.BadURL(b.URL(farm.Plain))
+	inputs := []launcher.Input{{Src: b.File("data", 3*cold)}}
+	run := func(site, script string) (sent int64, printed string) {
+		t.Helper()
+		r, _ := b.Run(launcher.Job{App: b.Script(script), Inputs: inputs, Workers: 1}, site, nil)
+		launchertest.WantOK(t, r)
+		return r.Report.Sites[0].Sent, b.Stdout(r, 0)
+	}
+	_, sum := run(site+"keep = true\n", "cksum data; echo spoilt >data\n")
+	if sent, got := run(site+"keep = true\n", "cksum data\n"); sent >= cold || got != sum {
+		t.Errorf("the second run sent %d bytes and printed %q, want %q", sent, got, sum)
+	}
+	report, err := cleanup.Run(t.Context(), cleanup.Options{State: filepath.Join(b.Dir, "state")})
+	i := slices.IndexFunc(report.Kept, func(m runs.Made) bool { return m.Kind == runs.KindFiles })
+	if err != nil || i < 0 {
+		t.Fatalf("gc lists %+v, error %v", report.Kept, err)
+	}
+	dir := report.Kept[i].What.Path
+	if got := launchertest.OnHost(t, farm.Plain, `stat -c '%a %U' "$1" && touch -d '8 days ago' "$1"/*`, dir); strings.TrimSpace(got) != "700 alice" {
+		t.Errorf("%s is %q", dir, got)
+	}
+	run(site, "true\n")
+	launchertest.OnHost(t, farm.Plain, "rm /tmp/zorilla-*/pilot-* && rmdir /tmp/zorilla-*")
 	farm.NoLeftovers(t)
 }
 

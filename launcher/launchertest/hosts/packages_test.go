@@ -51,5 +51,5 @@ func TestPackages(t *testing.T) {
 	}
 	// What is kept for later runs, the pilot too, is in a directory of the user's.
 	dir := places[0][:strings.Index(places[0], "/packages/")]
-	launchertest.OnHost(t, farm.Plain, `cd "$1" && chmod -R u+w packages && find packages pilot-* -delete; rmdir "$1" 2>/dev/null || ls "$1"`, dir)
+	launchertest.OnHost(t, farm.Plain, `cd "$1" && chmod -R u+w packages && find packages files pilot-* -delete; rmdir "$1" 2>/dev/null || ls "$1"`, dir)
 }

@@ -48,7 +48,7 @@ func TestProgramFails(t *testing.T) {
 			}
 		}
 	}
-	b.Exec(farm.Plain, "sh", "-c", "rm -r /tmp/zorilla-*") // keep = true keeps the pilot, and only that
+	b.Exec(farm.Plain, "sh", "-c", "rm -r /tmp/zorilla-*") // keep = true keeps the pilot and the files
 	farm.NoLeftovers(t)
 }
 
