@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -36,17 +37,21 @@ func setCommand(j *launcher.Job, words []string) (*command.Command, error) {
 }
 
 // checkMPI answers -n N with a program whose processes mpirun starts: each worker would start
-// all of them, or be alone. Before are the words before the command, as they were typed.
-func checkMPI(c *command.Command, workers int, before []string) error {
+// all of them, or be alone. Before are the words before the command, typed its own.
+func checkMPI(c *command.Command, workers int, before, typed []string) error {
 	n := strconv.Itoa(workers)
 	var why string
 	var argv []string
-	switch {
-	case c.StartsMPI():
-		why = fmt.Sprintf("each of %s workers would start all processes of %s", n, c.App)
-		argv = append([]string{c.App}, withProcesses(c.Args, n)...)
-	case c.NeedsMPI():
-		why = fmt.Sprintf("%s uses MPI: its processes find each other only when mpirun starts them", c.App)
+	switch starter, user := c.Starter(), c.MPIUser(); {
+	case starter == "srun":
+		return fmt.Errorf("each of %s workers would start all processes of srun; leave srun out: -n %[1]s starts %[1]s processes itself, and for MPI write --cores %[1]s mpirun -np %[1]s PROGRAM", n)
+	case starter != "":
+		why, argv = fmt.Sprintf("each of %s workers would start all processes of %s", n, starter), typed
+		if i := slices.IndexFunc(typed, func(w string) bool { return filepath.Base(w) == starter }); i >= 0 {
+			argv = slices.Concat(typed[:i+1], withProcesses(typed[i+1:], n))
+		}
+	case user != "":
+		why = fmt.Sprintf("%s uses MPI: its processes find each other only when mpirun starts them", user)
 		argv = append([]string{"mpirun", "-np", n, c.App}, c.Args...)
 	default:
 		return nil

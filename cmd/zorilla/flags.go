@@ -115,7 +115,7 @@ func jobOf(c *cli.Context) (launcher.Job, *command.Command, error) {
 		return j, nil, fmt.Errorf("--retries %d: want 0 to 1000", j.Retries)
 	}
 	if j.Workers > 1 {
-		if err := checkMPI(cmd, j.Workers, os.Args[1:len(os.Args)-c.NArg()]); err != nil {
+		if err := checkMPI(cmd, j.Workers, os.Args[1:len(os.Args)-c.NArg()], c.Args().Slice()); err != nil {
 			return j, nil, err
 		}
 	}

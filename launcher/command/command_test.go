@@ -102,30 +102,45 @@ func TestRead(t *testing.T) {
 }
 
 // A program that is linked to MPI is known by its libraries.
-func TestNeedsMPI(t *testing.T) {
-	cc, err := exec.LookPath("cc")
+func TestLinkedToMPI(t *testing.T) {
+	mpicc, err := exec.LookPath("mpicc")
 	if err != nil || runtime.GOOS != "linux" {
-		t.Skip("there is no C compiler to link a program with")
+		t.Skip("there is no mpicc to link a program with")
 	}
 	t.Chdir(t.TempDir())
-	if err := os.WriteFile("a.c", []byte("int MPI_Init(void){return 0;}\n"), 0o644); err != nil {
-		t.Fatal(err)
+	cc := exec.CommandContext(t.Context(), mpicc, "-o", "sim", "-x", "c", "-")
+	cc.Stdin = strings.NewReader("#include <mpi.h>\nint main(void){return MPI_Init(0, 0);}\n")
+	if out, err := cc.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
 	}
-	if err := os.WriteFile("b.c", []byte("int MPI_Init(void); int main(void){return MPI_Init();}\n"), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	for _, args := range [][]string{{"-shared", "-fPIC", "-Wl,-soname,libmpi.so.40", "-o", "libmpi.so", "a.c"}, {"-o", "with", "b.c", "-L.", "-lmpi"}, {"-o", "without", "a.c", "b.c"}} {
-		if out, err := exec.Command(cc, args...).CombinedOutput(); err != nil {
-			t.Fatalf("%v: %s", err, out)
-		}
-	}
-	for name, want := range map[string]bool{"./with": true, "./without": false} {
-		c, err := command.Read([]string{name})
+	for line, want := range map[string]string{"./sim": "./sim", "nice -n 5 ./sim > log": "./sim", "ls ./sim": ""} {
+		c, err := command.Read([]string{line})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := c.NeedsMPI(); got != want {
-			t.Errorf("%s needs MPI: got %v, want %v", name, got, want)
+		if got := c.MPIUser(); got != want {
+			t.Errorf("%s: %q uses MPI, want %q", line, got, want)
+		}
+	}
+}
+
+func TestMPIInScripts(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for name, text := range map[string]string{"a.py": "import os\nfrom mpi4py import MPI\n", "may.py": "try:\n  import mpi4py\nexcept: pass\n", "job.sh": "cd x\nexec mpiexec ./sim\n"} {
+		if err := os.WriteFile(name, []byte(text), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for words, want := range map[string]string{
+		"a.py": "a.py", "python3,-u,a.py": "a.py", "uv,run,a.py": "a.py", "python3,-m,mpi4py,x": "python3", "may.py": "", "wc,a.py": "",
+		"srun,hostname": "srun", "env,A=b,mpirun,x": "mpirun", "cd x && srun y": "srun", "job.sh": "mpiexec", "which,mpirun": "",
+	} {
+		c, err := command.Read(strings.Split(words, ","))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := c.Starter() + c.MPIUser(); got != want {
+			t.Errorf("%s: got %q, want %q", words, got, want)
 		}
 	}
 }
