@@ -195,10 +195,14 @@ func (c *Command) Separate(is func(name string) bool, last bool) error {
 	if len(names) == 0 {
 		return nil
 	}
-	if len(names) > maxPlaces || strings.ContainsFunc(line, func(r rune) bool { return r >= firstMark && r < firstMark+maxPlaces }) {
+	if len(names) > maxPlaces || strings.ContainsFunc(line, isMark) {
 		return fmt.Errorf("the line for the shell has too many places, or characters that are nobody's")
 	}
 	f, err := parse(c.shell, marked)
+	if err == nil {
+		marked, names = wholePaths(f, marked, names)
+		f, err = parse(c.shell, marked)
+	}
 	if err != nil {
 		return err
 	}
@@ -257,36 +261,6 @@ func prologue(n int, numbers map[int]bool) string {
 	return b.String()
 }
 
-// Paths gives each word that may name a file to a function, and puts what that returns in its
-// place. In a line for the shell these are its words, but for the names of commands.
-func (c *Command) Paths(change func(word string) string) {
-	for i, a := range c.Args {
-		if i != c.line || c.line == 0 {
-			c.Args[i] = change(a)
-		}
-	}
-	if c.line == 0 {
-		return
-	}
-	line := c.Args[c.line]
-	f, err := parse(c.shell, line)
-	if err != nil {
-		return // its shell will tell
-	}
-	_, words := leaves(f)
-	slices.SortFunc(words, func(a, b *syntax.Word) int { return int(b.Pos().Offset()) - int(a.Pos().Offset()) })
-	for _, w := range words {
-		text, ok := textOf(w.Parts)
-		if !ok {
-			continue
-		}
-		if to := change(text); to != text {
-			line = line[:w.Pos().Offset()] + quote(to) + line[w.End().Offset():]
-		}
-	}
-	c.Args[c.line] = line
-}
-
 // Text writes a command for people. A line that was made by [Command.Separate] is written with
 // its values in their places.
 func Text(argv []string) string {
@@ -333,29 +307,6 @@ func word(text string) string {
 	}
 	return text
 }
-
-// textOf returns a word without its quotes; ok is false when a shell puts something in.
-func textOf(parts []syntax.WordPart) (text string, ok bool) {
-	for _, part := range parts {
-		switch p := part.(type) {
-		case *syntax.Lit:
-			text += escaped.ReplaceAllString(p.Value, "$1")
-		case *syntax.SglQuoted:
-			text += p.Value
-		case *syntax.DblQuoted:
-			inside, ok := textOf(p.Parts)
-			if !ok {
-				return "", false
-			}
-			text += inside
-		default:
-			return "", false
-		}
-	}
-	return text, true
-}
-
-var escaped = regexp.MustCompile(`\\(.)`)
 
 // quote writes a text so that a shell reads it as one word.
 func quote(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }

@@ -2,25 +2,35 @@ package project
 
 import (
 	"os"
-	"path/filepath"
+	"path"
 	"slices"
 	"strings"
+
+	"github.com/bmatcuk/doublestar/v4"
 )
 
-// shares are the directories of clusters and workstations in which data lie.
-var shares = []string{"archive", "beegfs", "cephfs", "cluster", "data", "datasets", "fast", "gpfs", "group", "groups", "home", "local", "lustre", "mnt", "nfs", "project", "projects",
-	"scratch", "shared", "software", "storage", "users", "work"}
+// maxElsewhere is how many paths sites are asked for. Each task of a sweep may name its own.
+const maxElsewhere = 16
 
-// Elsewhere returns the paths in the command that are not here, and that some site may have: it
-// can run the command only there.
+// Elsewhere returns the words of the command that may be paths which only sites have.
 func (p *Project) Elsewhere() []string { return p.far }
 
-// isElsewhere reports whether a file that is not here, nor its directory, can be one of a site.
-func isElsewhere(file string) bool {
-	top, rest, _ := strings.Cut(strings.TrimPrefix(filepath.ToSlash(file), "/"), "/")
-	if !slices.Contains(shares, strings.TrimRight(strings.ToLower(top), "0123456789")) || rest == "" {
+// elsewhere notes a word that names nothing here, if it is an absolute path that cannot be an
+// output of this machine either.
+func (p *Project) elsewhere(word string) bool {
+	if !path.IsAbs(word) {
 		return false
 	}
-	_, err := os.Stat(filepath.Dir(file))
-	return os.IsNotExist(err)
+	file := path.Clean(word)
+	dir := path.Dir(file)
+	if _, err := os.Stat(dir); in(p.Root, file) || err == nil && dir != "/" && !isSystem(dir) {
+		return false
+	}
+	if strings.ContainsAny(file, "*?[") {
+		file, _ = doublestar.SplitPattern(file)
+	}
+	if len(p.far) < maxElsewhere && !slices.Contains(p.far, file) {
+		p.far = append(p.far, file)
+	}
+	return true
 }

@@ -19,8 +19,11 @@ type Place struct{ At, Path string }
 // Layout is to be called when all words are known.
 func (p *Project) Layout() Layout {
 	l := Layout{Root: p.Root, Places: make(map[string]string)}
+	if len(p.places) > 0 {
+		l.Outside = p.outside()
+	}
 	for _, o := range p.places {
-		l.Outside, l.Places[o.at] = p.outside(), Real(o.src)
+		l.Places[o.at] = Real(o.src)
 	}
 	for at := range p.named {
 		if to := Real(filepath.Join(p.Root, filepath.FromSlash(at))); !in(p.Root, to) && !isShared(to) {

@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -25,9 +26,18 @@ func isPrivate(dir string, d fs.DirEntry) bool {
 		return !slices.Contains([]string{"example", "sample", "template", "dist"}, name[len(".env."):])
 	case !d.Type().IsRegular():
 		return false
+	case slices.Contains(registrySettings, name):
+		text, _ := os.ReadFile(filepath.Join(dir, name))
+		return password.Match(text)
 	}
 	return isKey(dir, name)
 }
+
+// registrySettings are files that may hold a password for a registry of packages. No site needs it.
+var (
+	registrySettings = []string{".npmrc", ".pypirc", "pip.conf", "uv.toml", ".git-credentials"}
+	password         = regexp.MustCompile(`(?i)(_auth|_authToken|password)\s*[=:]|://[^/\s]+@`)
+)
 
 // isKey reports whether a file is a private key.
 func isKey(dir, name string) bool {

@@ -24,17 +24,19 @@ type Project struct {
 	Dir  string // where workers start: a path below Root, with slashes; empty: Root itself
 	App  string // where the program is in a worker's directory; empty: it is the sites' own
 
-	start  string // where the command is run
-	script bool
-	few    bool            // only what the command names goes: Root holds more than one project
-	note   string          // why Root is not what one would expect
-	named  map[string]bool // paths below Root that the command names
-	wants  map[string]bool // these, and others that go though they are ignored
-	holds  map[string]bool // the directories that these are in
-	given  map[string]bool // paths below Root that travel by themselves
-	places []place         // of what lies elsewhere
-	far    []string        // what may lie at a site
-	alone  *place          // of a program that goes without its directory
+	start   string // where the command is run
+	script  bool
+	few     bool              // only what the command names goes: Root holds more than one project
+	note    string            // why Root is not what one would expect
+	named   map[string]bool   // paths below Root that the command names
+	wants   map[string]bool   // these, and others that go though they are ignored
+	holds   map[string]bool   // the directories that these are in
+	given   map[string]bool   // paths below Root that travel by themselves
+	places  []place           // of what lies elsewhere
+	placeOf map[string]string // where these are at a worker, by their paths here
+	names   map[string]int    // how many of them have each name
+	far     []string          // what may lie at a site
+	alone   *place            // of a program that goes without its directory
 
 	contents // set by Scan
 }
@@ -82,7 +84,7 @@ func New(o Options) (*Project, error) {
 }
 
 func newProject(dir string, script bool) *Project {
-	return &Project{Root: dir, start: dir, script: script,
+	return &Project{Root: dir, start: dir, script: script, placeOf: make(map[string]string), names: make(map[string]int),
 		named: make(map[string]bool), wants: make(map[string]bool), holds: make(map[string]bool), given: make(map[string]bool)}
 }
 
@@ -159,9 +161,12 @@ func (p *Project) Inputs() []staging.Input {
 	if p.alone != nil {
 		list = append(list, staging.Input{Src: p.alone.src, Dst: p.alone.at})
 	}
+	made := make(map[string]bool)
 	for _, o := range p.places {
 		switch {
+		case o.out && made[path.Dir(o.at)]:
 		case o.out: // the directory that it is to be in
+			made[path.Dir(o.at)] = true
 			list = append(list, staging.Input{Src: filepath.Dir(o.src), Dst: path.Dir(o.at), Part: func(string) staging.Part { return staging.None }})
 		default:
 			list = append(list, staging.Input{Src: o.src, Dst: o.at})

@@ -3,6 +3,7 @@ package project
 import (
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -17,9 +18,24 @@ func rootOf(dir string) string {
 		return at
 	}
 	if at := above(dir, marks...); at != "" {
-		return at
+		return workspaceOf(at)
 	}
 	return dir
+}
+
+// workspace matches the files of uv and npm that make one project of several.
+var workspace = regexp.MustCompile(`(?m)^\[tool\.uv\.workspace\]|"workspaces"\s*:`)
+
+// workspaceOf returns the root of the workspace that a project lies in, else the project.
+func workspaceOf(project string) string {
+	if up := above(filepath.Dir(project), marks...); up != "" && !isShared(up) {
+		for _, name := range marks {
+			if text, _ := os.ReadFile(filepath.Join(up, name)); workspace.Match(text) {
+				return up
+			}
+		}
+	}
+	return project
 }
 
 // above returns the nearest directory, from dir upwards, that has one of some files.

@@ -4,7 +4,6 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -43,14 +42,11 @@ func (p *Project) path(word string) (to string, ok bool) {
 	file = filepath.Clean(file)
 	_, err := os.Stat(file)
 	isHere := err == nil
-	if !isHere && p.pattern(file) {
-		return word, true
-	}
 	if !isHere {
-		if fixed && isElsewhere(file) {
-			if !slices.Contains(p.far, file) {
-				p.far = append(p.far, file)
-			}
+		if to, ok := p.pattern(word, file, fixed); ok {
+			return to, true
+		}
+		if p.elsewhere(word) {
 			return word, true
 		}
 		// What is to be made has a directory already; a plain word is no path.
@@ -60,6 +56,7 @@ func (p *Project) path(word string) (to string, ok bool) {
 		}
 	}
 	file = filepath.Join(Real(filepath.Dir(file)), filepath.Base(file))
+	slash := word[len(strings.TrimSuffix(word, "/")):] // programs put names right behind it
 	if in(p.Root, file) {
 		at := slashed(p.Root, file)
 		switch {
@@ -72,26 +69,14 @@ func (p *Project) path(word string) (to string, ok bool) {
 			p.name(parent(at))
 		}
 		if fixed {
-			return mark(at), true
+			return mark(at) + slash, true
 		}
 		return word, true
 	}
 	if isSystem(file) || isShared(file) || !isHere && filepath.Dir(file) == "/" {
 		return word, true
 	}
-	return mark(p.place(file, !isHere)), true
-}
-
-// pattern notes the files of the project that a pattern matches, as in a line for the shell.
-func (p *Project) pattern(file string) bool {
-	if !strings.ContainsAny(file, "*?[") || !in(p.Root, file) {
-		return false
-	}
-	found, err := filepath.Glob(file)
-	for _, f := range found {
-		p.name(slashed(p.Root, f))
-	}
-	return err == nil && len(found) > 0
+	return mark(p.place(file, !isHere)) + slash, true
 }
 
 // name notes a path below Root that the command names.
@@ -105,14 +90,27 @@ func mark(at string) string { return wire.DirMark + "/" + at }
 
 // place finds a place for something from outside.
 func (p *Project) place(file string, out bool) string {
-	for _, o := range p.places {
-		if in(o.src, file) {
-			return path.Join(o.at, slashed(o.src, file))
+	at, ok := p.placed(file)
+	if !ok {
+		at = p.free(file)
+		p.addPlace(place{src: file, at: at, out: out})
+	}
+	return at
+}
+
+// placed returns where a file is that goes along already, by itself or with a directory.
+func (p *Project) placed(file string) (at string, ok bool) {
+	for dir := file; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		if at, ok := p.placeOf[dir]; ok {
+			return path.Join(at, slashed(dir, file)), true
 		}
 	}
-	at := p.free(file)
-	p.places = append(p.places, place{src: file, at: at, out: out})
-	return at
+	return "", false
+}
+
+func (p *Project) addPlace(o place) {
+	p.places = append(p.places, o)
+	p.placeOf[o.src] = o.at
 }
 
 // outside returns the directory for what lies elsewhere: one that the project does not have.
@@ -124,23 +122,14 @@ func (p *Project) outside() string {
 	return top
 }
 
-// free returns a place that nothing else has.
+// free takes a place that nothing else has: outside/NAME, or else outside/2/NAME and so on.
 func (p *Project) free(file string) string {
-	top := p.outside()
-	at := path.Join(top, filepath.Base(file))
-	for n := 2; p.taken(at); n++ {
-		at = path.Join(top, strconv.Itoa(n), filepath.Base(file))
+	name := filepath.Base(file)
+	p.names[name]++
+	if n := p.names[name]; n > 1 || strings.Trim(name, "0123456789") == "" {
+		return path.Join(p.outside(), strconv.Itoa(n), name)
 	}
-	return at
-}
-
-func (p *Project) taken(at string) bool {
-	for _, o := range p.places {
-		if o.at == at || strings.HasPrefix(o.at, at+"/") {
-			return true
-		}
-	}
-	return false
+	return path.Join(p.outside(), name)
 }
 
 // parent is the path of the directory that a path is in; empty for the top.

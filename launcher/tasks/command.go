@@ -194,7 +194,8 @@ func (c *Command) Task(index int) *sweep.Task {
 			continue
 		}
 		text := c.word(i, index, values)
-		if c.Path != nil && t.Inputs == nil && strings.Contains(text, "/") {
+		own := t.Inputs != nil && slices.ContainsFunc(w, func(p part) bool { return p.place == place(c.sweep.Each()) })
+		if c.Path != nil && !own && strings.Contains(text, "/") {
 			text = c.Path(text)
 		}
 		t.Words = append(t.Words, sweep.Word{At: i, Text: text})
