@@ -78,6 +78,6 @@ func PlanRun(ctx context.Context, job Job, opts Options) (*plan.Plan, error) {
 		sp.PublicHubs(site, opts.Sites)
 		p.Sites = append(p.Sites, sp)
 	}
-	p.Scripts = plan.Scripts(opts.Sites)
+	p.Scripts = plan.Scripts(opts.Sites, j.pathSurvey().Paths())
 	return p, nil
 }

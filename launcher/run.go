@@ -41,7 +41,7 @@ func Run(ctx context.Context, job Job, opts Options, stop Stopper) Result {
 	if err := j.check(); err != nil {
 		return j.refuse(runs.OutcomeUsage, runs.ExitUsage, err)
 	}
-	s.programs = j.programs()
+	s.programs, s.survey = j.programs(), j.pathSurvey()
 	notes := s.size(&j.job)
 	if err := sites.CapacityOf(j.job.wanted(), s.opts.Sites, nil).Err(); err != nil {
 		return j.refuse(runs.OutcomeSites, runs.ExitSites, err)

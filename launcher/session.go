@@ -19,6 +19,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/supply"
+	"github.com/zorilla-grid/zorilla/launcher/survey"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/transport/hostnet"
@@ -45,7 +46,8 @@ type session struct {
 	began  time.Time
 	oneJob bool // it ends with its job, and their records are one
 
-	programs []string // that pilots must have on their PATH: those of its only job
+	programs []string       // that pilots must have on their PATH: those of its only job
+	survey   *survey.Survey // of the paths that this job names
 
 	run    *runs.Dir
 	polls  *runs.PollStore // what queueing systems answered
@@ -143,7 +145,7 @@ func (s *session) shared() *provision.Shared {
 	cfg := s.opts.Config()
 	cfg.Ask, cfg.Polls, cfg.Observe = s.ask, s.polls, s.run.Operations.Observe
 	return &provision.Shared{
-		ID: s.id, Sites: s.opts.Sites, Lease: s.lease(), Patience: s.patience(), Poll: s.opts.Poll, Verbose: s.opts.Verbose, OneJob: s.oneJob, Sweep: s.needs.Elastic, Programs: s.programs,
+		ID: s.id, Sites: s.opts.Sites, Lease: s.lease(), Patience: s.patience(), Poll: s.opts.Poll, Verbose: s.opts.Verbose, OneJob: s.oneJob, Sweep: s.needs.Elastic, Programs: s.programs, Survey: s.survey,
 		Jobs: s.supply, Life: s.life, Work: s.work, Deploys: &s.deploys,
 		Gat: cfg, Log: s.log, Events: s.events, Run: s.run, Polls: s.polls,
 		Pin: s.authority.Pin().String(), Signer: s.signer, Agent: s.agent, Endpoint: s.ep, Socket: s.socket, Moved: s.moved,

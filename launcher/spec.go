@@ -7,7 +7,9 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/launcher/command"
+	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/supply"
+	"github.com/zorilla-grid/zorilla/launcher/survey"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/job"
 	"github.com/zorilla-grid/zorilla/pilot/worker/runtimes"
@@ -59,15 +61,20 @@ func (job *Job) words() (w wire.Words, err error) {
 }
 
 // programs are what the job's workers need on the PATH of their site, where packages may not
-// have them, and the files of some sites that the command names.
+// have them.
 func (j *jobRun) programs() (list []string) {
 	if j.app.Kind == runtimes.Command && (j.job.Packages == nil || !command.Packaged(j.app.Path)) {
 		list = append(list, j.app.Path)
 	}
-	if j.job.Project != nil && len(j.opts.Sites) > 1 {
-		list = append(list, j.job.Project.Elsewhere()...)
-	}
 	return list
+}
+
+// pathSurvey looks for the paths in the command that only sites may have; nil: there are none.
+func (j *jobRun) pathSurvey() *survey.Survey {
+	if j.job.Project == nil {
+		return nil
+	}
+	return provision.NewSurvey(j.job.Project.Elsewhere(), j.opts.Sites)
 }
 
 // sharedInputs are the paths of those of which a host has one copy.

@@ -10,6 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/start"
+	"github.com/zorilla-grid/zorilla/launcher/survey"
 )
 
 // Script is one of our scripts that a run has /bin/sh run at hosts. What differs
@@ -26,14 +27,15 @@ type Script struct {
 }
 
 // Scripts lists the scripts that a run has run at the sites, in the order of their
-// use.
-func Scripts(list []*sites.Site) []Script {
+// use. Paths are those that are looked for there.
+func Scripts(list []*sites.Site, paths []string) []Script {
 	scripts := []struct {
 		name, what, text string
 		where            func(*sites.Site) bool
 	}{
 		{"probe.sh", "looks at a host and makes the run's directory", host.ProbeScript, func(s *sites.Site) bool { return !s.Local() }},
 		{"upload.sh", "takes the pilot", host.UploadScript, func(s *sites.Site) bool { return !s.Local() }},
+		{"paths.sh", "looks for " + strings.Join(paths, ", ") + ": the run keeps to hosts that have what others lack", survey.Script, func(*sites.Site) bool { return len(paths) > 0 }},
 		{"start.sh", "begins a pilot in a job: gets its program, checks it and becomes it", start.Text(), func(s *sites.Site) bool { return s.Batch() && (s.Shared == "" || s.Shared == "none") }},
 		{"inside.sh", "finds the pilot of a job on its node, where the hub is not reached from there", provision.InsideScript, (*sites.Site).Batch},
 		{"relay.sh", "opens a connection to a host behind, where the server forwards none", host.RelayScript, func(s *sites.Site) bool { return len(s.Hosts) > 0 }},

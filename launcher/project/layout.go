@@ -52,6 +52,9 @@ func (l Layout) Here(name string, own Place) (base, file string) {
 	if top, _, _ := strings.Cut(name, "/"); top != l.Outside && top != parent(own.At) {
 		return l.Root, filepath.Join(l.Root, filepath.FromSlash(name))
 	}
+	if parent(name) == "" {
+		return "", ""
+	}
 	// Programs name files after those that they are given: x.bam.bai, x.log, prefix_1.csv.
 	var best Place
 	try := func(o Place) {

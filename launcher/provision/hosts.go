@@ -170,6 +170,7 @@ func (r *Site) deployBehind(ctx context.Context, head *siteHost, name string, pi
 		}
 	}
 	if err != nil {
+		r.s.Survey.Failed(r.site.Name)
 		return err
 	}
 	h := &siteHost{Host: &host.Host{Name: inner.Name(), Behind: name, Gat: inner}}
@@ -206,7 +207,11 @@ func (r *Site) further(ctx context.Context, head *siteHost, name string) (*gat.S
 // is there.
 func (r *Site) prepare(ctx context.Context, h *siteHost) error {
 	r.add(h)
-	return r.equip(ctx, h.Host, r.site.Keep)
+	if err := r.equip(ctx, h.Host, r.site.Keep); err != nil {
+		r.s.Survey.Failed(r.site.Name)
+		return err
+	}
+	return r.hasPaths(ctx, h.Host)
 }
 
 // equip finds a place at a host and sees to it that a pilot binary is there, with

@@ -23,6 +23,9 @@ func (l localSite) deploy(ctx context.Context) error {
 	r.state("starting")
 	h := &siteHost{Host: &host.Host{Name: r.site.Name, Gat: r.gat}}
 	h.Hostname, _ = os.Hostname()
+	if err := r.hasPaths(ctx, h.Host); err != nil {
+		return err
+	}
 	err := r.localScratch(ctx, h)
 	if err != nil {
 		return err

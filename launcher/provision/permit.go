@@ -2,7 +2,6 @@ package provision
 
 import (
 	"fmt"
-	"path"
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat"
@@ -45,10 +44,7 @@ func denied(site, host, said string, exit int) error {
 	if e, ok := bootrecord.SetupErrorIn(strings.TrimPrefix(said, ": ")); ok {
 		return &gat.Error{Class: gat.Permanent, Op: "prepare " + host, Site: site, Err: e, Hint: "mend setup in the sites file"}
 	}
-	if e, ok := bootrecord.MissingErrorIn(strings.TrimPrefix(said, ": ")); ok && path.IsAbs(e.Program) {
-		return &gat.Error{Class: gat.Permanent, Op: "prepare " + host, Site: site, Err: fmt.Errorf("there is no %s, which the command names", e.Program),
-			Hint: "the run goes on at sites that have it; with --dir none it goes anywhere"}
-	} else if ok {
+	if e, ok := bootrecord.MissingErrorIn(strings.TrimPrefix(said, ": ")); ok {
 		return &gat.Error{Class: gat.Permanent, Op: "prepare " + host, Site: site, Err: fmt.Errorf("there is no %s on the PATH", e.Program),
 			Hint: command.Cure(e.Program, site)}
 	}

@@ -68,6 +68,9 @@ func (b *queueSite) prepare(ctx context.Context) error {
 			return err
 		}
 	}
+	if err := r.hasPaths(ctx, head.Host); err != nil {
+		return err
+	}
 	store := head.Host
 	switch shared := r.site.Shared; {
 	case shared == "none":

@@ -10,6 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/bundle"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/survey"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -29,6 +30,7 @@ type Shared struct {
 
 	// Programs are what workers need on their PATH: a pilot without one of them is none.
 	Programs []string
+	Survey   *survey.Survey // of paths that only some sites may have
 
 	Sweep bool // the workers run tasks
 

@@ -139,6 +139,7 @@ func (r *Site) Nudge() { r.kind.nudge() }
 // Run brings the site up and tells how that went.
 func (r *Site) Run(ctx context.Context) {
 	err := r.deploy(ctx)
+	r.s.Survey.Done(r.site.Name)
 	r.update(func() {
 		r.deploying--
 		if err != nil && ctx.Err() == nil && !r.finishing {

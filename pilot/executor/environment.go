@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -105,16 +104,6 @@ func (s *Environment) Check(ctx context.Context, programs []string) error {
 		return err
 	}
 	for _, name := range programs {
-		if filepath.IsAbs(name) { // a file that the command names, or is to make
-			_, err := os.Stat(name)
-			if err != nil {
-				_, err = os.Stat(filepath.Dir(name))
-			}
-			if err != nil {
-				return &bootrecord.MissingError{Program: name}
-			}
-			continue
-		}
 		if _, err := runtimes.FindProgram(name, s.getenv("PATH")); err != nil {
 			return &bootrecord.MissingError{Program: name}
 		}

@@ -1,0 +1,43 @@
+package provision
+
+import (
+	"context"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/host"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/survey"
+)
+
+// pathsTimeout bounds the look for paths: a file server may hang.
+const pathsTimeout = 30 * time.Second
+
+// NewSurvey prepares the look for paths at the sites; nil when there is no choice to make.
+func NewSurvey(paths []string, list []*sites.Site) *survey.Survey {
+	if len(paths) == 0 || len(list) == 1 && len(list[0].Hosts) < 2 {
+		return nil
+	}
+	hosts := make(map[string]int)
+	for _, site := range list {
+		if site.After == 0 {
+			hosts[site.Name] = min(max(1, len(site.Hosts)), maxParallel)
+		}
+	}
+	return survey.New(paths, hosts)
+}
+
+// hasPaths returns an error for a host that lacks paths of the command which another one has. A
+// head node answers for the nodes of its queue.
+func (r *Site) hasPaths(ctx context.Context, h *host.Host) error {
+	paths := r.s.Survey.Paths()
+	if len(paths) == 0 || h.Behind == "" && len(r.site.Hosts) > 0 {
+		return nil
+	}
+	look, cancel := context.WithTimeout(ctx, pathsTimeout)
+	defer cancel()
+	digits, err := h.Script(look, survey.Script, nil, paths...)
+	if err != nil {
+		r.s.Log.Info("paths not looked for", "host", h.Name, "error", err)
+	}
+	return r.s.Survey.Answer(ctx, r.site.Name, h.Name, string(digits))
+}
