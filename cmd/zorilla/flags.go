@@ -162,7 +162,7 @@ func jobOf(c *cli.Context) (launcher.Job, *command.Command, error) {
 	} else {
 		j.Stdin = ""
 	}
-	wanted := packages.Options{Command: append([]string{j.App}, j.Args...), Choice: c.String("packages"), Build: c.Bool("build")}
+	wanted := packages.Options{Command: append([]string{j.App}, j.Args...), Starts: append(cmd.Programs(), j.Name), Choice: c.String("packages"), Build: c.Bool("build")}
 	if j.Project != nil {
 		wanted.Root, wanted.Dir = j.Project.Root, filepath.Join(j.Project.Root, filepath.FromSlash(j.Project.Dir))
 	}

@@ -50,7 +50,7 @@ func Read(words []string) (*Command, error) {
 	info, err := os.Stat(c.App)
 	bare := !strings.ContainsAny(c.App, `/`+string(filepath.Separator))
 	switch {
-	case err == nil && info.Mode().IsRegular() && isInterpreter(c.App) && !bare, err == nil && isSystem(c.App):
+	case err == nil && info.Mode().IsRegular() && isInterpreter(c.App) && !bare, err == nil && (isSystem(c.App) || isInstalled(c.App)):
 		c.atSites(filepath.Base(c.App))
 	case err == nil && info.Mode().IsRegular() && !(bare && isData(c.App, info)):
 		return c, c.file(info)

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -39,6 +40,13 @@ var packaged = regexp.MustCompile(`^(python|pypy|node)[0-9.]*$`)
 // each site has as its own system needs it.
 func isSystem(path string) bool {
 	return slices.Contains([]string{"/bin", "/sbin", "/usr/bin", "/usr/sbin"}, filepath.Dir(path))
+}
+
+// isInstalled reports whether a path is that of a program in a virtual environment. It holds paths
+// of this machine; the sites get their own with the packages.
+func isInstalled(path string) bool {
+	_, err := os.Stat(filepath.Join(path, "..", "..", "pyvenv.cfg"))
+	return err == nil && filepath.Base(filepath.Dir(path)) == "bin"
 }
 
 // byEnding has the interpreter of a script that does not name it.

@@ -1,40 +1,35 @@
 package packages
 
 import (
+	"cmp"
+	"context"
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"io"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
+	"time"
 )
 
 // build makes a wheel of a package's source on this machine. It fits the platform when it is
 // Python alone, or when the platform is that of this machine.
 func (w *preparation) build(p lockedPackage, minor int) (artefact, error) {
-	source := p.Sdist
-	if source == nil {
-		source = p.Archive
-	}
-	if source == nil {
-		return artefact{}, fmt.Errorf("%s %s has no source that can be built", p.Name, p.Version)
-	}
 	w.tell(fmt.Sprintf("builds %s %s", p.Name, p.Version))
-	if err := w.cache.fetch(w.ctx, []artefact{*source}); err != nil {
-		return artefact{}, err
-	}
 	dir, err := os.MkdirTemp(w.dir, "build-")
 	if err != nil {
 		return artefact{}, err
 	}
-	// uv knows an archive by its name.
-	archive := filepath.Join(dir, source.fileName())
-	if err := os.Symlink(w.cache.fileOf(*source), archive); err != nil {
-		return artefact{}, err
+	defer removeDir(filepath.Join(dir, cloneName))
+	source, err := w.sourceOf(p, dir)
+	if err != nil {
+		return artefact{}, fmt.Errorf("source of %s %s: %w", p.Name, p.Version, err)
 	}
 	out := filepath.Join(dir, "out")
-	if _, err := w.uv.run(w.ctx, dir, "build", "--wheel", "--python", fmt.Sprintf("3.%d", minor), "--out-dir", out, archive); err != nil {
+	if _, err := w.uv.run(w.ctx, dir, "build", "--wheel", "--python", fmt.Sprintf("3.%d", minor), "--out-dir", out, source); err != nil {
 		return artefact{}, fmt.Errorf("build of %s %s: %w", p.Name, p.Version, err)
 	}
 	made, _ := filepath.Glob(filepath.Join(out, "*.whl"))
@@ -56,4 +51,39 @@ func (w *preparation) build(p lockedPackage, minor int) (artefact, error) {
 	}
 	wheel.Hashes = map[string]string{"sha256": hex.EncodeToString(h.Sum(nil))}
 	return wheel, nil
+}
+
+// cloneName is the directory of a package's git repository.
+const cloneName = "clone"
+
+// cloneTime bounds how long git may take.
+const cloneTime = 30 * time.Minute
+
+// sourceOf brings the source of a package into a directory, and returns its path.
+func (w *preparation) sourceOf(p lockedPackage, dir string) (string, error) {
+	if a := cmp.Or(p.Sdist, p.Archive); a != nil {
+		if err := w.fetch([]artefact{*a}); err != nil {
+			return "", err
+		}
+		archive := filepath.Join(dir, a.fileName()) // uv knows an archive by its name
+		return archive, os.Symlink(w.cache.fileOf(*a), archive)
+	}
+	if p.VCS == nil || !isHex(p.VCS.Commit) || !filepath.IsLocal(cmp.Or(p.VCS.Subdirectory, ".")) {
+		return "", errors.New("the lock file names no archive and no commit")
+	}
+	ctx, cancel := context.WithTimeout(w.ctx, cloneTime)
+	defer cancel()
+	clone := filepath.Join(dir, cloneName)
+	for _, args := range [][]string{
+		{"clone", "--quiet", "--no-checkout", "--filter=blob:none", "--", p.VCS.URL, clone},
+		{"-C", clone, "checkout", "--quiet", "--detach", p.VCS.Commit},
+		{"-C", clone, "submodule", "update", "--quiet", "--init", "--recursive"},
+	} {
+		cmd := exec.CommandContext(ctx, "git", args...)
+		cmd.Env, cmd.WaitDelay = append(os.Environ(), "GIT_TERMINAL_PROMPT=0"), time.Second
+		if out, err := cmd.CombinedOutput(); err != nil {
+			return "", fmt.Errorf("git: %s", complaint(string(out), err))
+		}
+	}
+	return filepath.Join(clone, p.VCS.Subdirectory), nil
 }

@@ -9,7 +9,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 
 	"github.com/zorilla-grid/zorilla/pilot/packages"
 )
@@ -37,11 +36,8 @@ func (o *Options) conda() (source, error) {
 		return nil, errors.New("--packages conda: no conda environment is active; type \"conda activate NAME\" first")
 	case prefix == "" || !named && (o.Getenv("CONDA_DEFAULT_ENV") == "base" || isDir(filepath.Join(prefix, "condabin"))):
 		return nil, nil
-	case !named:
-		program, err := exec.LookPath(o.Command[0])
-		if err != nil || !strings.HasPrefix(program, prefix+string(filepath.Separator)) {
-			return nil, nil
-		}
+	case !named && !o.runsFrom(prefix):
+		return nil, nil
 	}
 	return &condaSource{prefix: prefix}, nil
 }
@@ -91,12 +87,18 @@ func (s *condaSource) prepare(w *preparation) error {
 	const tree = packages.Tree
 	w.recipe.Steps = append(w.recipe.Steps,
 		packages.Step{Argv: []string{"tar", "-xzf", "environment.tar.gz", "-C", tree}},
-		// It mends the paths in the environment, by the environment's own Python.
-		packages.Step{Argv: []string{"sh", "-c", `[ ! -f "$1/bin/conda-unpack" ] || PATH="$1/bin:$PATH" "$1/bin/python" "$1/bin/conda-unpack"`, "sh", tree}, Env: []string{"PYTHONHOME=", "PYTHONPATH="}},
+		// It mends the paths in the environment, by the environment's own Python if it has one.
+		packages.Step{Argv: []string{"sh", "-c", `[ ! -f "$1/bin/conda-unpack" ] || { PATH="$1/bin:$PATH"; "$(command -v python3 || echo python)" "$1/bin/conda-unpack"; }`, "sh", tree}, Env: []string{"PYTHONHOME=", "PYTHONPATH="}})
+	w.activateConda(tree)
+	return nil
+}
+
+// activateConda compiles the bytecode of the environment at a path, and has workers use it.
+func (w *preparation) activateConda(tree string) {
+	w.recipe.Steps = append(w.recipe.Steps,
 		packages.Step{Argv: []string{"sh", "-c", `"$1/bin/python" -m compileall -q -j 0 "$1"/lib/python3*/site-packages >/dev/null 2>&1 || :`, "sh", tree}, Env: []string{"PYTHONHOME=", "PYTHONPATH="}})
 	w.recipe.Env = append(w.recipe.Env, "PATH="+tree+"/bin:{PATH}", "CONDA_PREFIX="+tree, "CONDA_DEFAULT_ENV="+tree, "VIRTUAL_ENV=", "PYTHONHOME=")
 	w.recipe.Activate = tree + "/etc/conda/activate.d"
-	return nil
 }
 
 // pack has conda-pack make an archive of the environment, and keeps it in the cache.

@@ -10,5 +10,6 @@
 //
 // Everything about Python is done by uv, everything about JavaScript by npm. This package
 // reads what uv has locked, chooses the wheels for a platform, and downloads them into the user's
-// cache directory ([Cache]). Where there is no uv at home, pip brings it.
+// cache directory ([Cache]). Where there is no uv at home, pip brings it. Passwords of registries
+// are used for these downloads only: no site gets them.
 package packages

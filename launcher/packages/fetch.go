@@ -1,7 +1,6 @@
 package packages
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"crypto/sha512"
@@ -29,15 +28,18 @@ const (
 )
 
 // fetch sees to it that artefacts are in the cache, whole and with the bytes that the lock tells.
-func (c *Cache) fetch(ctx context.Context, list []artefact) error {
-	g, ctx := errgroup.WithContext(ctx)
+func (w *preparation) fetch(list []artefact) error {
+	g, ctx := errgroup.WithContext(w.ctx)
 	g.SetLimit(downloads)
 	client := retryablehttp.NewClient()
 	client.Logger = nil
 	client.RetryMax = 3
+	if t, ok := client.HTTPClient.Transport.(*http.Transport); ok {
+		t.ResponseHeaderTimeout = stall
+	}
 	for _, a := range list {
 		g.Go(func() error {
-			if err := c.fetchOne(ctx, client, a); err != nil {
+			if err := w.cache.fetchOne(ctx, &downloader{client, &w.logins}, a); err != nil {
 				return fmt.Errorf("%s: %w", a.fileName(), err)
 			}
 			return nil
@@ -46,21 +48,17 @@ func (c *Cache) fetch(ctx context.Context, list []artefact) error {
 	return g.Wait()
 }
 
-func (c *Cache) fetchOne(ctx context.Context, client *retryablehttp.Client, a artefact) error {
-	to, want, h := c.fileOf(a), "", hash.Hash(nil)
-	for name, sum := range a.Hashes {
-		if made := hashes[name]; made != nil && len(sum) == 2*made().Size() {
-			h, want = made(), strings.ToLower(sum)
-		}
-	}
+func (c *Cache) fetchOne(ctx context.Context, d *downloader, a artefact) error {
+	to := c.fileOf(a)
+	h, want := a.digest()
 	if h == nil {
-		return errors.New("the lock file has no SHA-256 or SHA-512 of it")
+		return errors.New("the lock file has no hash of it, SHA-256 or SHA-512")
 	}
 	if isFile(to) {
 		touch(to)
 		return nil
 	}
-	from, err := open(ctx, client, a)
+	from, err := d.open(ctx, a)
 	if err != nil {
 		return err
 	}
@@ -80,16 +78,34 @@ func (c *Cache) fetchOne(ctx context.Context, client *retryablehttp.Client, a ar
 	return os.Rename(f.Name(), to)
 }
 
-// hashes are those that are strong enough to trust what comes from anywhere.
-var hashes = map[string]func() hash.Hash{"sha256": sha256.New, "sha512": sha512.New}
+// digest returns a hash that is strong enough to trust what comes from anywhere, and the sum that
+// the lock has for it; nil if it has none.
+func (a artefact) digest() (h hash.Hash, sum string) {
+	if sum := a.Hashes["sha256"]; len(sum) == 2*sha256.Size && isHex(sum) {
+		return sha256.New(), strings.ToLower(sum)
+	}
+	if sum := a.Hashes["sha512"]; len(sum) == 2*sha512.Size && isHex(sum) {
+		return sha512.New(), strings.ToLower(sum)
+	}
+	return nil, "-"
+}
+
+func isHex(s string) bool { return s != "" && strings.Trim(s, "0123456789abcdefABCDEF") == "" }
 
 // fileOf is where an artefact is in the cache.
 func (c *Cache) fileOf(a artefact) string {
-	return c.at(filesName, strings.ToLower(cmp.Or(a.Hashes["sha256"], a.Hashes["sha512"], "-")))
+	_, sum := a.digest()
+	return c.at(filesName, sum)
+}
+
+// A downloader reads from registries.
+type downloader struct {
+	client *retryablehttp.Client
+	logins *logins
 }
 
 // open begins to read an artefact from where the lock file says that it is.
-func open(ctx context.Context, client *retryablehttp.Client, a artefact) (io.ReadCloser, error) {
+func (d *downloader) open(ctx context.Context, a artefact) (io.ReadCloser, error) {
 	if a.Path != "" {
 		return os.Open(a.Path)
 	}
@@ -102,7 +118,14 @@ func open(ctx context.Context, client *retryablehttp.Client, a artefact) (io.Rea
 		cancel(nil)
 		return nil, err
 	}
-	res, err := client.Do(req)
+	res, err := d.client.Do(req)
+	if err == nil && wantsLogin(res) {
+		if header := d.logins.header(ctx, req.URL); header != "" {
+			res.Body.Close()
+			req.Header.Set("Authorization", header) // a redirect to another host drops it
+			res, err = d.client.Do(req)
+		}
+	}
 	if err != nil {
 		cancel(nil)
 		return nil, err
@@ -110,11 +133,20 @@ func open(ctx context.Context, client *retryablehttp.Client, a artefact) (io.Rea
 	if res.StatusCode != http.StatusOK {
 		res.Body.Close()
 		cancel(nil)
-		return nil, fmt.Errorf("%s answers: %s", req.URL.Host, res.Status)
+		hint := ""
+		if wantsLogin(res) {
+			hint = "; a login for it is taken from ~/.netrc and from the settings of uv, pip and npm"
+		}
+		return nil, fmt.Errorf("%s answers: %s%s", req.URL.Host, res.Status, hint)
 	}
 	b := &body{ReadCloser: res.Body, cancel: cancel}
 	b.timer = time.AfterFunc(stall, func() { cancel(fmt.Errorf("%s sends nothing any more", req.URL.Host)) })
 	return b, nil
+}
+
+// wantsLogin reports whether a password may help. Some registries hide what is private.
+func wantsLogin(res *http.Response) bool {
+	return res.StatusCode == http.StatusUnauthorized || res.StatusCode == http.StatusForbidden || res.StatusCode == http.StatusNotFound
 }
 
 // A body is an answer that is given up when nothing comes for a while.

@@ -9,7 +9,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 )
 
@@ -22,12 +21,15 @@ const (
 // Options say whose packages are looked for.
 type Options struct {
 	Command []string // the program and its arguments
+	Starts  []string // programs and scripts that it starts, as they were typed
 	Dir     string   // where it is run; empty is the current directory
 	Root    string   // of the project that goes along; empty is Dir
 	Choice  string   // a lock file, a list, a packed environment, [None] or [Conda]; empty: what is found
 	Build   bool     // run install scripts, and build what has no wheel
 	Cache   string   // directory; empty is the user's own
 	Getenv  func(string) string
+
+	uv uvRun
 }
 
 // Packages are what a command needs.
@@ -61,6 +63,7 @@ func Find(o Options) (*Packages, error) {
 		return nil, err
 	}
 	o.Root = cmp.Or(o.Root, o.Dir)
+	o.uv = readUVRun(o.Command)
 	s, err := o.find()
 	if err != nil || s == nil {
 		return nil, err
@@ -70,7 +73,7 @@ func Find(o Options) (*Packages, error) {
 		return nil, err
 	}
 	h := sha256.New()
-	fmt.Fprintf(h, "1 %s %v\n", s.label(), o.Build)
+	fmt.Fprintf(h, "2 %s %v\n", s.label(), o.Build)
 	if err := s.identify(h); err != nil {
 		return nil, err
 	}
@@ -99,55 +102,70 @@ func (o *Options) find() (source, error) {
 	default:
 		return o.named(o.Choice)
 	}
-	language := languageOf(o.Command)
-	if language == "" {
-		return nil, nil
-	}
-	if language != javascript {
-		if script := o.script(); script != "" && filepath.Base(o.Command[0]) == "uv" {
-			return &pythonSource{o: o, kind: scriptList, path: script}, nil
-		}
-	}
-	for dir := o.Dir; ; dir = filepath.Dir(dir) {
-		if language != javascript {
-			for _, name := range []string{"uv.lock", "pylock.toml", "requirements.txt"} {
-				if path := filepath.Join(dir, name); isFile(path) {
-					return o.named(path)
-				}
-			}
-		}
-		if dir == o.Root || !strings.HasPrefix(dir, o.Root+string(filepath.Separator)) {
-			break
-		}
-	}
-	if language != python {
-		for dir := o.Dir; ; dir = filepath.Dir(dir) {
-			if path := filepath.Join(dir, "package-lock.json"); isFile(path) {
-				return &nodeSource{o, path}, nil
-			}
-			if dir == o.Root || dir == filepath.Dir(dir) {
-				break
-			}
-		}
-	}
-	if language == javascript {
-		return nil, nil
-	}
-	if script := o.script(); script != "" {
+	language, script := o.language(), o.script()
+	switch {
+	case language == "":
+		return o.conda()
+	case o.uv.Is && !o.uv.Tool && script != "":
 		return &pythonSource{o: o, kind: scriptList, path: script}, nil
+	case o.uv.Tool || o.uv.NoProject:
+		return &pythonSource{o: o, kind: commandLine}, nil
 	}
-	if project := filepath.Join(o.Root, "pyproject.toml"); filepath.Base(o.Command[0]) == "uv" && isFile(project) {
-		return &pythonSource{o: o, kind: requirements, path: project}, nil
+	if path := o.nearest("uv.lock", "pylock.toml", "requirements.txt"); path != "" && language != javascript {
+		return o.named(path)
 	}
-	if s, err := o.conda(); s != nil || err != nil {
+	if path := o.nearest("package-lock.json"); path != "" && language != python {
+		return o.named(path)
+	}
+	switch project := o.nearest("pyproject.toml"); {
+	case language == javascript:
+		return o.conda()
+	case script != "":
+		return &pythonSource{o: o, kind: scriptList, path: script}, nil
+	case o.uv.Is && project != "":
+		return o.named(project)
+	}
+	if s, err := o.conda(); !o.uv.Is && (s != nil || err != nil) {
 		return s, err
 	}
-	for _, dir := range []string{o.Getenv("VIRTUAL_ENV"), filepath.Join(o.Dir, ".venv"), filepath.Join(o.Root, ".venv")} {
-		if dir != "" && isFile(filepath.Join(dir, "pyvenv.cfg")) {
-			return &pythonSource{o: o, kind: environment, path: dir}, nil
-		}
+	if dir := o.environment(); dir != "" {
+		return &pythonSource{o: o, kind: environment, path: dir}, nil
+	}
+	if o.uv.Is {
+		return &pythonSource{o: o, kind: commandLine}, nil
 	}
 	return nil, nil
+}
+
+// nearest returns the first of some files in the command's directory or above it, in the project;
+// empty: there is none.
+func (o *Options) nearest(names ...string) string {
+	for dir := o.Dir; ; dir = filepath.Dir(dir) {
+		for _, name := range names {
+			if path := filepath.Join(dir, name); isFile(path) {
+				return path
+			}
+		}
+		if !strings.HasPrefix(dir, o.Root+string(filepath.Separator)) {
+			return ""
+		}
+	}
+}
+
+// environment returns the virtual environment that the command names, or the active one; empty: none.
+func (o *Options) environment() string {
+	var dirs []string
+	for _, program := range o.Starts {
+		if filepath.Base(program) != program {
+			dirs = append(dirs, filepath.Dir(filepath.Dir(absolute(o.Dir, program))))
+		}
+	}
+	for _, dir := range append(dirs, o.Getenv("VIRTUAL_ENV"), filepath.Join(o.Dir, ".venv"), filepath.Join(o.Root, ".venv")) {
+		if dir != "" && isFile(filepath.Join(dir, "pyvenv.cfg")) {
+			return dir
+		}
+	}
+	return ""
 }
 
 // named is the source that a file is.
@@ -167,40 +185,12 @@ func (o *Options) named(path string) (source, error) {
 		return &pythonSource{o: o, kind: standardLock, path: path}, nil
 	case strings.HasSuffix(base, ".tar.gz") || strings.HasSuffix(base, ".tgz"):
 		return &condaSource{archive: path}, nil
+	case strings.HasSuffix(base, ".tar"):
+		return &pixiSource{condaSource{archive: path}}, nil
 	case strings.HasSuffix(base, ".txt") || strings.HasSuffix(base, ".in") || base == "pyproject.toml":
 		return &pythonSource{o: o, kind: requirements, path: path}, nil
 	}
-	return nil, fmt.Errorf("--packages %s: it is none of uv.lock, pylock.toml, requirements.txt, package-lock.json, and the .tar.gz of conda-pack", o.Choice)
-}
-
-// Languages whose packages are known.
-const (
-	python     = "python"
-	javascript = "javascript"
-	either     = "any" // whatever the project has: a shell or make may start it
-)
-
-// starters start programs of any language.
-var starters = []string{"sh", "bash", "zsh", "dash", "ksh", "fish", "make", "ninja", "just", "env", "time", "nice", "parallel", "xargs", "snakemake", "mpirun", "mpiexec", "srun"}
-
-// pythonPrograms come with Python packages or run Python.
-var pythonPrograms = []string{"uv", "uvx", "pytest", "py.test", "ipython", "jupyter", "torchrun", "accelerate", "ray", "dask", "papermill", "tox", "nox", "mypy", "ruff"}
-
-// nodePrograms run JavaScript.
-var nodePrograms = []string{"node", "npm", "npx", "tsx", "ts-node", "vitest", "jest"}
-
-// languageOf says whose packages a command may use; empty is nobody's.
-func languageOf(command []string) string {
-	base := strings.TrimSuffix(strings.ToLower(filepath.Base(command[0])), ".exe")
-	switch {
-	case strings.HasPrefix(base, "python") || strings.HasPrefix(base, "pypy") || strings.HasSuffix(base, ".py") || slices.Contains(pythonPrograms, base):
-		return python
-	case slices.Contains(nodePrograms, base) || strings.HasSuffix(base, ".js") || strings.HasSuffix(base, ".mjs") || strings.HasSuffix(base, ".cjs") || strings.HasSuffix(base, ".ts"):
-		return javascript
-	case slices.Contains(starters, base) || strings.HasSuffix(base, ".sh"):
-		return either
-	}
-	return ""
+	return nil, fmt.Errorf("--packages %s: it is none of uv.lock, pylock.toml, requirements.txt, package-lock.json, the .tar.gz of conda-pack and the .tar of pixi-pack", o.Choice)
 }
 
 // script is the Python script of the command that lists its own packages; empty: none.

@@ -58,7 +58,7 @@ func (s *nodeSource) identify(w io.Writer) error {
 	return nil
 }
 
-// nodeSystems are npm's names of systems and processors.
+// node returns npm's names of systems and processors.
 func (p platform) node() (system, machine string) {
 	machine = map[string]string{"x86_64": "x64", "amd64": "x64", "aarch64": "arm64"}[p.machine]
 	switch p.family {
@@ -117,7 +117,10 @@ func (s *nodeSource) prepare(w *preparation) error {
 	var list []artefact
 	for _, at := range slices.Sorted(maps.Keys(lock.packages)) {
 		p, _ := lock.packages[at].(map[string]any)
-		if at == "" || p == nil || p["link"] == true || !strings.Contains(at, "node_modules/") || p["inBundle"] == true || p["dev"] == true {
+		if p["link"] == true {
+			return fmt.Errorf("%s is a link to %v, and packages that a host shares cannot lead into a worker's directory; take them along as files: --packages none --input node_modules", at, p["resolved"])
+		}
+		if at == "" || p == nil || !strings.Contains(at, "node_modules/") || p["inBundle"] == true {
 			continue
 		}
 		if !allows(p["os"], system) || !allows(p["cpu"], machine) || system == "linux" && !allows(p["libc"], libc) {
@@ -151,7 +154,7 @@ func (s *nodeSource) prepare(w *preparation) error {
 		list = append(list, a)
 		if !w.planned {
 			// The lock that a host gets leads to the files that came along.
-			dst := "npm/" + filepath.Base(w.cache.fileOf(a))[:32] + ".tgz"
+			dst := fmt.Sprintf("npm/%.32s.tgz", filepath.Base(w.cache.fileOf(a)))
 			if !slices.ContainsFunc(w.set.Files, func(f File) bool { return f.Dst == dst }) {
 				w.add(w.cache.fileOf(a), dst)
 			}
@@ -161,7 +164,8 @@ func (s *nodeSource) prepare(w *preparation) error {
 	if w.planned {
 		return nil // the lock tells no sizes
 	}
-	if err := w.cache.fetch(w.ctx, list); err != nil {
+	w.logins.readNPM(filepath.Dir(s.path))
+	if err := w.fetch(list); err != nil {
 		return err
 	}
 	text, err := json.Marshal(lock.all)
@@ -179,7 +183,7 @@ func (s *nodeSource) prepare(w *preparation) error {
 	if err != nil {
 		return err
 	}
-	install := []string{"npm", "ci", "--offline", "--omit=dev", "--no-audit", "--no-fund", "--cache", packages.Files + "/cache"}
+	install := []string{"npm", "ci", "--offline", "--include=dev", "--no-audit", "--no-fund", "--cache", packages.Files + "/cache"}
 	if !s.o.Build {
 		install = append(install, "--ignore-scripts")
 	}
@@ -187,7 +191,7 @@ func (s *nodeSource) prepare(w *preparation) error {
 	w.recipe.Steps = append(w.recipe.Steps,
 		packages.Step{Argv: []string{"node", "--version"}, Lacks: lacksNode},
 		packages.Step{Argv: install, Env: []string{"NODE_ENV=", "npm_config_update_notifier=false"}},
-		packages.Step{Argv: []string{"mv", "node_modules", modules}})
+		packages.Step{Argv: []string{"sh", "-c", `mkdir -p node_modules && mv node_modules "$0"`, modules}})
 	w.recipe.Env = append(w.recipe.Env, "PATH="+modules+"/.bin:{PATH}", "NODE_PATH="+modules)
 	w.recipe.Links = map[string]string{path.Join(filepath.ToSlash(below), "node_modules"): modules}
 	return nil

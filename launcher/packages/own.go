@@ -3,6 +3,7 @@ package packages
 import (
 	"archive/zip"
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/hex"
@@ -58,19 +59,31 @@ type pyproject struct {
 // compiled are build backends of packages that are not Python alone.
 var compiled = []string{"maturin", "scikit_build_core", "mesonpy", "setuptools_rust", "cmake"}
 
-// ownPackageOf describes the package in a directory below the project's root; nil when there is
-// none, for a project may be no package.
-func ownPackageOf(root, dir string) (*ownPackage, error) {
-	file := filepath.Join(dir, "pyproject.toml")
+// readProject reads a pyproject.toml; one that is not there is empty.
+func readProject(file string) (*pyproject, error) {
 	data, err := readIfThere(file)
-	if err != nil || data == nil {
+	if err != nil {
 		return nil, err
 	}
-	var p pyproject
-	if err := toml.Unmarshal(data, &p); err != nil {
+	p := new(pyproject)
+	if err := toml.Unmarshal(data, p); err != nil {
 		return nil, fmt.Errorf("%s: %w", file, err)
 	}
-	if p.Project.Name == "" || p.Build == nil && (p.Tool.UV.Package == nil || !*p.Tool.UV.Package) || p.Tool.UV.Package != nil && !*p.Tool.UV.Package {
+	return p, nil
+}
+
+// ownPackageOf describes the package in a directory below the project's root. Locked is its name in
+// a lock file; without one it may return nil, for a project may be no package.
+func ownPackageOf(root, dir, locked string) (*ownPackage, error) {
+	p, err := readProject(filepath.Join(dir, "pyproject.toml"))
+	if err != nil {
+		return nil, err
+	}
+	isPackage := p.Build != nil
+	if p.Tool.UV.Package != nil {
+		isPackage = *p.Tool.UV.Package
+	}
+	if p.Project.Name = cmp.Or(p.Project.Name, locked); locked == "" && (p.Project.Name == "" || !isPackage) {
 		return nil, nil
 	}
 	if p.Build != nil && slices.ContainsFunc(compiled, func(s string) bool { return strings.HasPrefix(p.Build.Backend, s) }) {

@@ -29,7 +29,7 @@ func TestOwnPackage(t *testing.T) {
 			if err := os.WriteFile(filepath.Join(root, "part", "pyproject.toml"), []byte(c.toml), 0o600); err != nil {
 				t.Fatal(err)
 			}
-			own, err := ownPackageOf(root, filepath.Join(root, "part"))
+			own, err := ownPackageOf(root, filepath.Join(root, "part"), "")
 			if (err != nil) != (c.want == "error") {
 				t.Fatal(err)
 			}

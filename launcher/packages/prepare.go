@@ -29,6 +29,7 @@ type preparation struct {
 	*Packages
 	ctx      context.Context
 	uv       *tool // of Python packages
+	logins   logins
 	platform platform
 	lacks    []string
 	tell     func(string)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/url"
 	"path"
+	"path/filepath"
 	"strings"
 
 	"github.com/pelletier/go-toml/v2"
@@ -14,18 +15,26 @@ import (
 type pylock struct {
 	Version  string          `toml:"lock-version"`
 	Creator  string          `toml:"created-by"`
+	Groups   []string        `toml:"default-groups,omitempty"`
 	Packages []lockedPackage `toml:"packages"`
 }
 
 type lockedPackage struct {
 	Name    string     `toml:"name"`
 	Version string     `toml:"version,omitempty"`
+	Marker  string     `toml:"marker,omitempty"`
 	Wheels  []artefact `toml:"wheels,omitempty"`
 
 	Sdist     *artefact        `toml:"sdist,omitempty"`
 	Archive   *artefact        `toml:"archive,omitempty"`
-	VCS       map[string]any   `toml:"vcs,omitempty"`
+	VCS       *lockedCommit    `toml:"vcs,omitempty"`
 	Directory *lockedDirectory `toml:"directory,omitempty"`
+}
+
+type lockedCommit struct {
+	URL          string `toml:"url"`
+	Commit       string `toml:"commit-id"`
+	Subdirectory string `toml:"subdirectory"`
 }
 
 type lockedDirectory struct {
@@ -47,7 +56,7 @@ func (a artefact) fileName() string {
 	if a.Name != "" {
 		return path.Base(a.Name)
 	}
-	name := path.Base(cmp.Or(a.Path, a.URL))
+	name := path.Base(cmp.Or(filepath.ToSlash(a.Path), a.URL))
 	if u, err := url.Parse(a.URL); a.Path == "" && err == nil {
 		name = path.Base(u.Path)
 	}
@@ -69,4 +78,23 @@ func readLock(name string, data []byte) (*pylock, error) {
 		}
 	}
 	return l, nil
+}
+
+// locate makes the paths in a lock absolute, which are seen from a directory.
+func (l *pylock) locate(dir string) *pylock {
+	for _, p := range l.Packages {
+		files := []*artefact{p.Sdist, p.Archive}
+		for i := range p.Wheels {
+			files = append(files, &p.Wheels[i])
+		}
+		for _, a := range files {
+			if a != nil && a.Path != "" {
+				a.Path = absolute(dir, a.Path)
+			}
+		}
+		if p.Directory != nil {
+			p.Directory.Path = absolute(dir, p.Directory.Path)
+		}
+	}
+	return l
 }

@@ -27,6 +27,7 @@ const (
 	requirements                   // requirements.txt, or pyproject.toml without a lock
 	scriptList                     // the list in a script
 	environment                    // a virtual environment
+	commandLine                    // nothing but what the command of uv names
 )
 
 // A pythonSource is a file that names Python packages.
@@ -36,10 +37,18 @@ type pythonSource struct {
 	path string
 }
 
-func (s *pythonSource) label() string { return filepath.Base(s.path) }
+func (s *pythonSource) label() string {
+	if s.kind == commandLine {
+		return "the command"
+	}
+	return filepath.Base(s.path)
+}
 
 // text is what is written in the source.
 func (s *pythonSource) text() ([]byte, error) {
+	if s.kind == commandLine {
+		return nil, nil
+	}
 	if s.kind == environment {
 		found, _ := filepath.Glob(filepath.Join(s.path, "lib", "python3*", "site-packages", "*.dist-info"))
 		onWindows, _ := filepath.Glob(filepath.Join(s.path, "Lib", "site-packages", "*.dist-info"))
@@ -62,29 +71,57 @@ func (s *pythonSource) identify(w io.Writer) error {
 	if err != nil {
 		return err
 	}
-	version := s.o.pythonVersion()
-	fmt.Fprintf(w, "%d python %s\n%d\n%s%+v\n%q\n", s.kind, version, len(text), text, own, s.flags())
+	fmt.Fprintf(w, "%d python %s\n%d\n%s%+v\n%+v %q %v\n", s.kind, s.version(), len(text), text, own, s.o.uv, s.selection(), s.inProject())
+	for _, file := range s.lists() {
+		text, _ := readSmall(file) // uv tells what is wrong with it
+		at, _ := filepath.Rel(s.o.Root, file)
+		fmt.Fprintf(w, "%q %s\n", at, sumOf(text))
+	}
 	return nil
 }
 
-// flags are those of "uv run" in the command that choose packages; uv export knows them too.
-func (s *pythonSource) flags() (flags []string) {
-	if s.kind != uvLock || filepath.Base(s.o.Command[0]) != "uv" {
-		return nil
+// inProject reports whether "uv run" would bring the environment up to a project's lock file.
+func (s *pythonSource) inProject() bool {
+	return s.kind != scriptList && s.kind != commandLine && (s.o.nearest("pyproject.toml") != "" || isFile(filepath.Join(filepath.Dir(s.path), "pyproject.toml")))
+}
+
+// lists are the files that name the packages.
+func (s *pythonSource) lists() (files []string) {
+	if s.kind == uvLock || s.kind == standardLock || s.kind == requirements {
+		files = append(files, s.path)
 	}
-	for i, word := range s.o.Command[1:] {
-		name, _, joined := strings.Cut(word, "=")
-		switch name {
-		case "--extra", "--group", "--no-group", "--only-group", "--package", "--no-extra":
-			flags = append(flags, word)
-			if !joined && i+2 < len(s.o.Command) {
-				flags = append(flags, s.o.Command[i+2])
-			}
-		case "--all-extras", "--all-groups", "--no-dev", "--only-dev", "--no-default-groups", "--all-packages":
-			flags = append(flags, word)
-		}
+	for _, file := range s.o.uv.WithFiles {
+		files = append(files, absolute(s.o.Dir, file))
 	}
-	return flags
+	return withReferences(files...)
+}
+
+// usualPython is the version where nothing names one.
+const usualPython = "3.12"
+
+var leastPython = regexp.MustCompile(`(?m)^(?:# )?requires-python *= *["'] *[>~=]= *(3\.\d+)`)
+
+// version is that of the Python for the workers: the one here, unless the source needs a newer one.
+func (s *pythonSource) version() string {
+	version := s.o.uv.Python
+	if version == "" && s.kind == environment {
+		cfg, _ := readSmall(filepath.Join(s.path, "pyvenv.cfg"))
+		version = environmentVersion(string(cfg))
+	}
+	if version == "" {
+		version = cmp.Or(s.o.pythonVersion(), usualPython)
+	}
+	text, _ := s.text()
+	if m := leastPython.FindSubmatch(text); m != nil && minorOf(string(m[1])) > minorOf(version) {
+		return string(m[1])
+	}
+	return version
+}
+
+// minorOf returns 12 for "3.12".
+func minorOf(version string) int {
+	minor, _ := strconv.Atoi(strings.TrimPrefix(version, "3."))
+	return minor
 }
 
 var minorVersion = regexp.MustCompile(`3\.(\d+)`)
@@ -134,27 +171,51 @@ func (s *pythonSource) prepare(w *preparation) (err error) {
 	if w.uv, err = w.cache.uv(w.ctx, w.tell); err != nil {
 		return err
 	}
-	version := s.o.pythonVersion()
-	if version == "" {
-		version = "3.12"
+	w.useRegistries(s.lists())
+	version := s.version()
+	list, err := s.lock(w, version)
+	if err == nil {
+		list, err = w.addWith(list, version)
 	}
-	minor, err := strconv.Atoi(strings.TrimPrefix(version, "3."))
-	if err != nil {
-		return fmt.Errorf("Python %s is not known", version)
-	}
-	file, chosen, err := s.lock(w, version)
 	if err != nil {
 		return err
 	}
-	data, err := os.ReadFile(file)
+	own, err := s.own()
 	if err != nil {
 		return err
 	}
-	lock, err := readLock(s.label(), data)
-	if err != nil {
+	if err := w.addPython(list, own, version); err != nil || w.planned {
 		return err
 	}
-	wheels, err := s.choose(w, lock, chosen, minor)
+	const venv = packages.Tree + "/venv"
+	if err := w.installSteps(venv, version, version); err != nil {
+		return err
+	}
+	w.recipe.Steps = append(w.recipe.Steps, packages.Step{Argv: []string{"sh", "-c", `chmod +x uvx && cp uv uvx "$0"`, packages.Tree}})
+	w.recipe.Env = append(w.recipe.Env, "PATH="+venv+"/bin:"+packages.Tree+":{PATH}", "VIRTUAL_ENV="+venv, "UV_PROJECT_ENVIRONMENT="+venv,
+		"UV_OFFLINE=1", "UV_PYTHON_DOWNLOADS=never", "UV_CACHE_DIR="+packages.Cache, "UV_TOOL_DIR="+packages.Cache+"/tools", "CONDA_PREFIX=", "PYTHONHOME=")
+	if s.inProject() { // elsewhere uv warns of it
+		w.recipe.Env = append(w.recipe.Env, "UV_NO_SYNC=1")
+	}
+	if (s.kind == scriptList || s.o.uv.Tool) && len(list) > 0 { // uv makes an environment of its own for these
+		w.recipe.Steps = append(w.recipe.Steps, packages.Step{Argv: []string{"cp", "-R", "wheels", packages.Tree + "/wheels"}})
+		w.recipe.Env = append(w.recipe.Env, "UV_FIND_LINKS="+packages.Tree+"/wheels", "UV_NO_INDEX=1", "UV_PYTHON="+venv+"/bin/python")
+	}
+	return w.write("uvx", []byte("#!/bin/sh\nexec \"${0%x}\" tool run \"$@\"\n"))
+}
+
+// addPython puts the wheels of packages into the set, and a lock file of these.
+func (w *preparation) addPython(list []lockedPackage, own []ownPackage, version string) error {
+	for _, p := range list {
+		if p.Directory != nil {
+			one, err := ownPackageOf(w.opts.Root, p.Directory.Path, p.Name)
+			if err != nil {
+				return err
+			}
+			own = append(slices.DeleteFunc(own, func(o ownPackage) bool { return o.Name == one.Name }), *one)
+		}
+	}
+	wheels, err := w.choose(list, minorOf(version))
 	if err != nil {
 		return err
 	}
@@ -164,7 +225,7 @@ func (s *pythonSource) prepare(w *preparation) (err error) {
 		}
 		return nil
 	}
-	if err := w.cache.fetch(w.ctx, wheels); err != nil {
+	if err := w.fetch(wheels); err != nil {
 		return err
 	}
 	sent := pylock{Version: "1.0", Creator: "zorilla"}
@@ -175,12 +236,8 @@ func (s *pythonSource) prepare(w *preparation) (err error) {
 		sent.Packages = append(sent.Packages, lockedPackage{Name: strings.ToLower(strings.ReplaceAll(parts[0], "_", "-")), Version: parts[1],
 			Wheels: []artefact{{Path: "wheels/" + name, Hashes: a.Hashes}}})
 	}
-	own, err := s.own()
-	if err != nil {
-		return err
-	}
-	if own.Name != "" {
-		p, err := w.addOwn(&own)
+	for _, one := range own {
+		p, err := w.addOwn(&one)
 		if err != nil {
 			return err
 		}
@@ -190,142 +247,52 @@ func (s *pythonSource) prepare(w *preparation) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := w.write("pylock.toml", text); err != nil {
-		return err
-	}
-	if err := w.pythonRecipe(version); err != nil {
-		return err
-	}
-	if s.kind == scriptList { // uv makes an environment of its own for each such script
-		w.recipe.Steps = append(w.recipe.Steps, packages.Step{Argv: []string{"cp", "-R", "wheels", packages.Tree + "/wheels"}})
-		w.recipe.Env = append(w.recipe.Env, "UV_FIND_LINKS="+packages.Tree+"/wheels", "UV_NO_INDEX=1")
-	}
-	return nil
+	return w.write("pylock.toml", text)
 }
 
-// lock returns a standard lock file, and which of its packages, as NAME==VERSION, the platform gets.
-func (s *pythonSource) lock(w *preparation, version string) (file string, chosen []string, err error) {
-	file = filepath.Join(w.dir, "pylock.all.toml")
-	dir := filepath.Dir(s.path)
-	switch s.kind {
-	case uvLock:
-		args := append([]string{"export", "--frozen", "--no-emit-project", "--format", "pylock.toml", "--output-file", file}, s.flags()...)
-		if _, err := w.uv.run(w.ctx, dir, args...); err != nil {
-			return "", nil, err
-		}
-	case standardLock:
-		file = s.path
-	case scriptList:
-		w.tell("locks the packages of " + s.label())
-		if _, err := w.uv.run(w.ctx, dir, "export", "--script", s.path, "--format", "pylock.toml", "--output-file", file); err != nil {
-			return "", nil, err
-		}
-	case requirements:
-		w.tell("locks " + s.label())
-		return file, nil, s.compile(w, version, dir, s.path, file)
-	case environment:
-		w.tell("locks what is installed in " + s.label())
-		list, err := w.uv.run(w.ctx, w.dir, "pip", "freeze", "--python", s.path)
-		if err != nil {
-			return "", nil, err
-		}
-		pins := filepath.Join(w.dir, "installed.txt")
-		if err := os.WriteFile(pins, s.foreign(list), 0o600); err != nil {
-			return "", nil, err
-		}
-		return file, nil, s.compile(w, version, w.dir, pins, file)
-	}
-	// uv evaluates the markers; it installs nothing here.
-	_, plan, err := w.uv.both(w.ctx, w.dir, "pip", "install", "--dry-run", "--offline", "--preview-features", "pylock", "--target", filepath.Join(w.dir, "nothing"),
-		"--python-version", version, "--python-platform", w.platform.uv(), "-r", file)
-	if err != nil {
-		return "", nil, err
-	}
-	chosen = []string{}
-	for line := range strings.Lines(string(plan)) {
-		if name, ok := strings.CutPrefix(strings.TrimSpace(line), "+ "); ok {
-			name, _, _ = strings.Cut(name, " ")
-			chosen = append(chosen, name)
-		}
-	}
-	return file, chosen, nil
-}
-
-// compile has uv lock a list of requirements for the platform.
-func (s *pythonSource) compile(w *preparation, version, dir, list, file string) error {
-	args := []string{"pip", "compile", "--python-version", version, "--python-platform", w.platform.uv(), "--format", "pylock.toml", "--output-file", file, list}
-	if !s.o.Build {
-		args = append(args, "--only-binary", ":all:")
-	}
-	_, err := w.uv.run(w.ctx, dir, args...)
-	if err != nil && strings.Contains(err.Error(), "no usable wheels") {
-		err = fmt.Errorf("%w; --build builds here what has no wheel", err)
-	}
-	return err
-}
-
-// foreign leaves out of a list of what is installed the packages whose source is in a directory here.
-func (s *pythonSource) foreign(list []byte) []byte {
-	var others []string
-	for line := range strings.Lines(string(list)) {
-		if !strings.HasPrefix(line, "-e ") && !strings.Contains(line, " @ file:") {
-			others = append(others, line)
-		}
-	}
-	return []byte(strings.Join(others, ""))
-}
-
-// choose returns the wheel of each package that fits the platform best. A nil list has all packages.
-func (s *pythonSource) choose(w *preparation, lock *pylock, chosen []string, minor int) (wheels []artefact, err error) {
+// choose returns the wheel of each package that fits the platform best.
+func (w *preparation) choose(list []lockedPackage, minor int) (wheels []artefact, err error) {
 	var errs []error
-	for _, p := range lock.Packages {
-		if chosen != nil && !slices.Contains(chosen, p.Name+"=="+p.Version) {
-			continue
+	for _, p := range list {
+		if p.Archive != nil && strings.HasSuffix(p.Archive.fileName(), ".whl") {
+			p.Wheels, p.Archive = []artefact{*p.Archive}, nil
 		}
-		wheel, ok := best(p.Wheels, w.platform, minor)
-		if !ok && s.o.Build && !w.planned {
-			if wheel, err = w.build(p, minor); err != nil {
-				errs = append(errs, err)
-				continue
-			}
-			ok = true
-		}
-		if !ok {
+		switch wheel, ok := best(p.Wheels, w.platform, minor); {
+		case p.Directory != nil:
+		case ok:
+			wheels = append(wheels, wheel)
+		case !w.opts.Build:
 			errs = append(errs, noWheel(p, w.platform, minor))
-			continue
+		case !w.planned:
+			wheel, err := w.build(p, minor)
+			wheels, errs = append(wheels, wheel), append(errs, err)
 		}
-		if wheel.Path != "" && !filepath.IsAbs(wheel.Path) {
-			wheel.Path = filepath.Join(filepath.Dir(s.path), wheel.Path)
-		}
-		wheels = append(wheels, wheel)
 	}
 	return wheels, errors.Join(errs...)
 }
 
 // noWheel says why a package cannot be had for a platform.
 func noWheel(p lockedPackage, on platform, minor int) error {
-	name := p.Name + " " + cmp.Or(p.Version, "of a directory")
+	name := strings.TrimSpace(p.Name + " " + p.Version)
 	if len(p.Wheels) == 0 {
 		return fmt.Errorf("%s has no wheel and must be built: --build does that here", name)
-	}
-	var made []string
-	for _, w := range p.Wheels {
-		made = append(made, strings.TrimSuffix(w.fileName(), ".whl"))
 	}
 	return fmt.Errorf("%s has no wheel for Python 3.%d and %v; another version of it may have one", name, minor, on)
 }
 
-// pythonRecipe says how a host makes an environment of the set.
-func (w *preparation) pythonRecipe(version string) error {
+// offline is the environment in which uv installs at a host.
+var offline = []string{"UV_OFFLINE=1", "UV_PYTHON_DOWNLOADS=never", "UV_CACHE_DIR=" + packages.Files + "/cache", "UV_NO_CONFIG=1", "NO_COLOR=1",
+	"VIRTUAL_ENV=", "CONDA_PREFIX=", "PYTHONHOME=", "PYTHONPATH="}
+
+// installSteps say how a host makes an environment of the set's wheels, with an interpreter of its
+// own such as "3.12" or ">=3.10". A host that has none is sent one of a version.
+func (w *preparation) installSteps(venv, interpreter, version string) error {
 	uv, err := w.uvFor()
 	if err != nil {
 		return err
 	}
 	w.add(uv, "uv")
-	const venv = packages.Tree + "/venv"
-	quiet := []string{"UV_OFFLINE=1", "UV_PYTHON_DOWNLOADS=never", "UV_CACHE_DIR=" + packages.Files + "/cache", "UV_NO_CONFIG=1", "NO_COLOR=1",
-		"VIRTUAL_ENV=", "CONDA_PREFIX=", "PYTHONHOME=", "PYTHONPATH="}
-	lacks, interpreter := "Python "+version, version
+	lacks := "Python " + version
 	if slices.Contains(w.lacks, lacks) {
 		home, err := w.standalone(version)
 		if err != nil {
@@ -336,28 +303,28 @@ func (w *preparation) pythonRecipe(version string) error {
 		lacks, interpreter = "", packages.Tree+"/python/bin/python"+version
 	}
 	w.recipe.Steps = append(w.recipe.Steps,
-		packages.Step{Argv: []string{"./uv", "venv", "--no-project", "--python", interpreter, venv}, Env: quiet, Lacks: lacks},
-		packages.Step{Argv: []string{"./uv", "pip", "sync", "--preview-features", "pylock", "--python", venv, "--compile-bytecode", "--link-mode", "hardlink", "pylock.toml"}, Env: quiet},
-		packages.Step{Argv: []string{"cp", "uv", packages.Tree + "/uv"}})
-	w.recipe.Env = append(w.recipe.Env, "PATH="+venv+"/bin:"+packages.Tree+":{PATH}", "VIRTUAL_ENV="+venv, "UV_PROJECT_ENVIRONMENT="+venv,
-		"UV_NO_SYNC=1", "UV_OFFLINE=1", "UV_PYTHON_DOWNLOADS=never", "UV_CACHE_DIR="+packages.Cache, "CONDA_PREFIX=", "PYTHONHOME=")
+		packages.Step{Argv: []string{"./uv", "venv", "--no-project", "--python", interpreter, venv}, Env: offline, Lacks: lacks},
+		packages.Step{Argv: []string{"./uv", "pip", "sync", "--preview-features", "pylock", "--python", venv, "--compile-bytecode", "--link-mode", "hardlink", "pylock.toml"}, Env: offline})
 	return nil
 }
 
-// own returns the project itself, where that is a package.
-func (s *pythonSource) own() (own ownPackage, err error) {
-	if s.kind == scriptList {
-		return own, nil
-	}
+// own returns the project itself, where that is a package which the source may not name.
+func (s *pythonSource) own() ([]ownPackage, error) {
 	dir := filepath.Dir(s.path)
-	if s.kind == environment {
+	switch s.kind {
+	case uvLock, scriptList, commandLine:
+		return nil, nil
+	case environment:
 		dir = s.o.Root
 	}
-	p, err := ownPackageOf(s.o.Root, dir)
-	if p != nil {
-		own = *p
+	p, err := ownPackageOf(s.o.Root, dir, "")
+	switch {
+	case p != nil:
+		return []ownPackage{*p}, nil
+	case s.o.Choice != "": // the user has said what is wanted
+		return nil, nil
 	}
-	return own, err
+	return nil, err
 }
 
 // standalone has uv fetch a Python that runs on any host of the platform, and returns where it is.

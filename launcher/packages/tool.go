@@ -202,7 +202,7 @@ func (w *preparation) uvFor() (string, error) {
 		if !ok {
 			continue
 		}
-		if err := w.cache.fetch(w.ctx, []artefact{wheel}); err != nil {
+		if err := w.fetch([]artefact{wheel}); err != nil {
 			return "", err
 		}
 		return path, unpackUV(w.cache.fileOf(wheel), path)

@@ -1,0 +1,70 @@
+package command
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+
+	"mvdan.cc/sh/v3/syntax"
+)
+
+// scriptText returns the text of a file that may be a script.
+func scriptText(path string) string {
+	const most = 1 << 20
+	if info, err := os.Stat(path); err != nil || info.Size() > most {
+		return ""
+	}
+	text, _ := os.ReadFile(path)
+	return string(text)
+}
+
+// Programs returns the words that may be programs or scripts which the command starts, also in its
+// line or its script for a shell.
+func (c *Command) Programs() []string {
+	list := programsIn(append([]string{c.App}, c.Args...))
+	text := ""
+	if c.line > 0 {
+		text = c.Args[c.line]
+	} else if c.Script != "" {
+		text = scriptText(c.Script)
+		if line, _, _ := strings.Cut(text, "\n"); strings.HasPrefix(line, "#!") {
+			list = append(list, programsIn(interpreterOf(line[2:]))...)
+		}
+	}
+	f, err := parse("bash", text)
+	if err != nil {
+		return list
+	}
+	syntax.Walk(f, func(node syntax.Node) bool {
+		switch n := node.(type) {
+		case *syntax.IfClause, *syntax.CaseClause: // it may be for one rank only
+			return false
+		case *syntax.CallExpr:
+			words := make([]string, len(n.Args))
+			for i, w := range n.Args {
+				words[i], _ = textOf(w.Parts)
+			}
+			list = append(list, programsIn(words)...)
+		}
+		return true
+	})
+	return list
+}
+
+// programsIn returns the first word of a simple command, and what that is told to run.
+func programsIn(words []string) (list []string) {
+	for _, w := range words {
+		if len(list) > 0 && notProgram.MatchString(w) {
+			continue
+		}
+		list = append(list, w)
+		if name := filepath.Base(w); !isInterpreter(name) && !readsDirectory(name) && name != "exec" {
+			break
+		}
+	}
+	return list
+}
+
+// notProgram matches what stands between a program such as env, timeout or uv and what it runs.
+var notProgram = regexp.MustCompile(`^(-|\w+=|[0-9.]+[smhd]?$|run$)`)

@@ -1,0 +1,62 @@
+package packages
+
+import (
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// Languages whose packages are known.
+const (
+	python     = "python"
+	javascript = "javascript"
+	either     = "any" // whatever the project has: a shell or make may start it
+)
+
+// starters start programs of any language.
+var starters = []string{"sh", "bash", "zsh", "dash", "ksh", "fish", "make", "ninja", "just", "env", "time", "nice", "parallel", "xargs", "snakemake", "mpirun", "mpiexec", "srun"}
+
+// pythonPrograms come with Python packages or run Python.
+var pythonPrograms = []string{"uv", "uvx", "pytest", "py.test", "ipython", "jupyter", "torchrun", "accelerate", "ray", "dask", "papermill", "tox", "nox", "mypy", "ruff"}
+
+// nodePrograms run JavaScript.
+var nodePrograms = []string{"node", "npm", "npx", "tsx", "ts-node", "vitest", "jest"}
+
+// languageOf says whose packages a program may use, by its name; empty is nobody's.
+func languageOf(program string) string {
+	base := strings.TrimSuffix(strings.ToLower(filepath.Base(program)), ".exe")
+	switch {
+	case strings.HasPrefix(base, "python") || strings.HasPrefix(base, "pypy") || strings.HasSuffix(base, ".py") || slices.Contains(pythonPrograms, base):
+		return python
+	case slices.Contains(nodePrograms, base) || strings.HasSuffix(base, ".js") || strings.HasSuffix(base, ".mjs") || strings.HasSuffix(base, ".cjs") || strings.HasSuffix(base, ".ts"):
+		return javascript
+	case slices.Contains(starters, base) || strings.HasSuffix(base, ".sh"):
+		return either
+	}
+	return ""
+}
+
+// language says whose packages the command may use; empty is nobody's.
+func (o *Options) language() (language string) {
+	for _, program := range append([]string{o.Command[0]}, o.Starts...) {
+		switch one := languageOf(program); {
+		case one == python:
+			return python
+		case one == javascript, language == "":
+			language = one
+		}
+	}
+	if dir := o.environment(); language == "" && dir != "" && o.runsFrom(dir) {
+		return python
+	}
+	return language
+}
+
+// runsFrom reports whether a program of the command is, here, one of the environment in a directory.
+func (o *Options) runsFrom(dir string) bool {
+	return slices.ContainsFunc(append([]string{o.Command[0]}, o.Starts...), func(program string) bool {
+		path, err := exec.LookPath(program)
+		return err == nil && strings.HasPrefix(absolute(o.Dir, path), dir+string(filepath.Separator))
+	})
+}

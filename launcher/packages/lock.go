@@ -1,0 +1,213 @@
+package packages
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/pelletier/go-toml/v2"
+)
+
+// lock returns the packages that the source has for the platform.
+func (s *pythonSource) lock(w *preparation, version string) ([]lockedPackage, error) {
+	dir := filepath.Dir(s.path)
+	var data []byte
+	var err error
+	switch s.kind {
+	case uvLock:
+		data, err = w.uv.run(w.ctx, dir, slices.Concat([]string{"export", "--frozen", "--format", "pylock.toml"}, s.selection())...)
+	case standardLock:
+		data, err = readSmall(s.path)
+	case scriptList:
+		w.tell("locks the packages of " + s.label())
+		data, err = w.uv.run(w.ctx, dir, slices.Concat([]string{"export", "--script", s.path, "--format", "pylock.toml"}, s.o.uv.Index, w.noBuild())...)
+	case requirements:
+		w.tell("locks " + s.label())
+		return w.compile(version, dir, append(s.selection(), s.path)...)
+	case environment:
+		w.tell("locks what is installed in " + s.label())
+		if data, err = w.uv.run(w.ctx, w.dir, "pip", "freeze", "--python", s.path); err != nil {
+			return nil, err
+		}
+		return w.compileList(version, foreign(data))
+	case commandLine:
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	lock, err := readLock(s.label(), data)
+	if err != nil {
+		return nil, err
+	}
+	return w.applying(lock.locate(dir), version)
+}
+
+var devGroup = regexp.MustCompile(`(?ms)^\[dependency-groups\].*^dev *=`)
+
+// selection returns the flags by which uv chooses the packages that "uv run" would install.
+func (s *pythonSource) selection() []string {
+	flags := slices.Clone(s.o.uv.Select)
+	has := func(flag string) bool {
+		return slices.ContainsFunc(flags, func(f string) bool { return strings.HasPrefix(f, flag) })
+	}
+	switch {
+	case s.kind == uvLock:
+		// In the directory of a workspace's member, that member is meant.
+		file := s.o.nearest("pyproject.toml")
+		if p, _ := readProject(file); p != nil && p.Project.Name != "" && len(filepath.Dir(file)) > len(filepath.Dir(s.path)) && !has("--package") && !has("--all-packages") {
+			flags = append(flags, "--package="+p.Project.Name)
+		}
+		return flags
+	case filepath.Base(s.path) == "pyproject.toml":
+		if text, _ := s.text(); s.o.uv.Is && devGroup.Match(text) && !has("--no-d") {
+			flags = append(flags, "--group=dev")
+		}
+		return slices.DeleteFunc(flags, func(f string) bool { return strings.HasPrefix(f, "--no-") })
+	}
+	return nil
+}
+
+// applying returns the packages of a lock whose markers hold for the platform. It has uv decide, on a
+// copy in which each package is a plain wheel, so that nothing is fetched or built for that.
+func (w *preparation) applying(lock *pylock, version string) (list []lockedPackage, err error) {
+	probe := *lock
+	probe.Packages = nil
+	for i, p := range lock.Packages {
+		name := "p" + strconv.Itoa(i)
+		probe.Packages = append(probe.Packages, lockedPackage{Name: name, Version: "0", Marker: p.Marker,
+			Wheels: []artefact{{Path: name + "-0-py3-none-any.whl", Hashes: map[string]string{"sha256": sumOf(nil)}}}})
+	}
+	if len(probe.Packages) == 0 {
+		return nil, nil
+	}
+	text, err := toml.Marshal(probe)
+	if err != nil {
+		return nil, err
+	}
+	file := filepath.Join(w.dir, "pylock.markers.toml")
+	if err := os.WriteFile(file, text, 0o600); err != nil {
+		return nil, err
+	}
+	_, plan, err := w.uv.both(w.ctx, w.dir, "pip", "install", "--dry-run", "--offline", "--preview-features", "pylock", "--target", filepath.Join(w.dir, "nothing"),
+		"--python-version", version, "--python-platform", w.platform.uv(), "-r", file)
+	for i, p := range lock.Packages {
+		if strings.Contains(string(plan), fmt.Sprintf("+ p%d==0", i)) {
+			list = append(list, p)
+		}
+	}
+	return list, err
+}
+
+// addWith adds what "uv run --with" names. As for uv, it goes before the project's own packages,
+// whose versions stay where they can.
+func (w *preparation) addWith(base []lockedPackage, version string) ([]lockedPackage, error) {
+	u := w.opts.uv
+	if len(u.With)+len(u.WithFiles) == 0 {
+		return base, nil
+	}
+	w.tell("locks " + strings.Join(slices.Concat(u.With, u.WithFiles), ", "))
+	var pins strings.Builder
+	for _, p := range base {
+		if p.Version != "" {
+			fmt.Fprintf(&pins, "%s==%s\n", p.Name, p.Version)
+		}
+	}
+	file := filepath.Join(w.dir, "pins.txt")
+	if err := os.WriteFile(file, []byte(pins.String()), 0o600); err != nil {
+		return nil, err
+	}
+	with, err := w.compileList(version, u.With, append([]string{"--constraints", file}, u.WithFiles...)...)
+	if err != nil {
+		if with, err = w.compileList(version, u.With, u.WithFiles...); err != nil {
+			return nil, err
+		}
+	}
+	for _, p := range with {
+		if p.VCS != nil || p.Directory != nil || p.Archive != nil {
+			return nil, fmt.Errorf("uv would fetch or build %s again at each site; add it to the project with \"uv add\", and leave it out of the command", p.Name)
+		}
+		base = slices.DeleteFunc(base, func(b lockedPackage) bool { return b.Name == p.Name })
+	}
+	return append(base, with...), nil
+}
+
+// compileList is compile for requirements that are in no file.
+func (w *preparation) compileList(version string, list []string, args ...string) ([]lockedPackage, error) {
+	file := filepath.Join(w.dir, "wanted.txt")
+	if err := os.WriteFile(file, []byte(strings.Join(list, "\n")), 0o600); err != nil {
+		return nil, err
+	}
+	defer os.Remove(file)
+	return w.compile(version, w.opts.Dir, append([]string{file}, args...)...)
+}
+
+// compile has uv lock lists of requirements for the platform.
+func (w *preparation) compile(version, dir string, args ...string) ([]lockedPackage, error) {
+	data, err := w.uv.run(w.ctx, dir, slices.Concat([]string{"pip", "compile", "--generate-hashes", "--python-version", version, "--python-platform", w.platform.uv(), "--format", "pylock.toml"},
+		w.opts.uv.Index, w.noBuild(), args)...)
+	if err != nil {
+		if text := err.Error(); strings.Contains(text, "no usable wheels") || strings.Contains(text, "is disabled") {
+			if w.opts.Build && w.planned {
+				return nil, nil // only a build can tell more
+			}
+			err = fmt.Errorf("%w; --build builds here what has no wheel", err)
+		}
+		return nil, err
+	}
+	lock, err := readLock("what uv has locked", data)
+	if err != nil {
+		return nil, err
+	}
+	return lock.locate(dir).Packages, nil
+}
+
+// noBuild returns the flags that keep uv from running the code of a package.
+func (w *preparation) noBuild() []string {
+	if w.opts.Build && !w.planned {
+		return nil
+	}
+	return []string{"--no-build"}
+}
+
+// foreign leaves out of a list of what is installed the packages whose source is in a directory here.
+func foreign(list []byte) []string {
+	return slices.DeleteFunc(strings.Split(string(list), "\n"), func(line string) bool {
+		return strings.HasPrefix(line, "-e ") || strings.Contains(line, " @ file:") && !strings.Contains(line, ".whl")
+	})
+}
+
+// references match where a list or a lock file names another list, or the directory of a package.
+var references = regexp.MustCompile(`(?m)^\s*(?:-[rce]|--requirement|--constraint|--editable)[ =]*([^\s\[]+)|^(\.[^\s\[]*)|(?:editable|directory|path) = "([^"]+)"`)
+
+// maxReferences bounds the files that decide on one set of packages.
+const maxReferences = 1000
+
+// withReferences returns files that name packages, and all such files that they refer to.
+func withReferences(files ...string) []string {
+	for i := 0; i < len(files) && i < maxReferences; i++ {
+		text, _ := readSmall(files[i]) // uv tells what is wrong with it
+		for _, m := range references.FindAllStringSubmatch(string(text), -1) {
+			file := absolute(filepath.Dir(files[i]), m[1]+m[2]+m[3])
+			if isDir(file) {
+				file = filepath.Join(file, "pyproject.toml")
+			}
+			if isFile(file) && !slices.Contains(files, file) {
+				files = append(files, file)
+			}
+		}
+	}
+	return files
+}
+
+// absolute returns a path as seen from a directory.
+func absolute(dir, path string) string {
+	if filepath.IsAbs(path) {
+		return path
+	}
+	return filepath.Join(dir, path)
+}

@@ -1,0 +1,184 @@
+package packages
+
+import (
+	"cmp"
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"net/url"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/jdx/go-netrc"
+	"github.com/pelletier/go-toml/v2"
+)
+
+// logins are the user's passwords and tokens for registries, from where uv, pip and npm have them.
+// They are used for downloads to this machine, are sent only to the host that they are for, and are
+// written nowhere.
+type logins struct {
+	list []login
+	uv   *tool // knows those of "uv auth login"; may be nil
+}
+
+type login struct {
+	host, path string
+	secure     bool   // for https only
+	header     string // the value of Authorization
+}
+
+// header returns the Authorization for a download; empty: there is none. Of those for its host the
+// one counts whose path is most like its own: files seldom lie below their index.
+func (l *logins) header(ctx context.Context, u *url.URL) string {
+	best, most := "", -1
+	for _, one := range l.list {
+		n := 0
+		for n < min(len(one.path), len(u.Path)) && one.path[n] == u.Path[n] {
+			n++
+		}
+		if strings.EqualFold(one.host, u.Host) && (u.Scheme == "https" || !one.secure) && n > most {
+			best, most = one.header, n
+		}
+	}
+	if best != "" {
+		return best
+	}
+	home, _ := os.UserHomeDir()
+	if file, err := netrc.Parse(cmp.Or(os.Getenv("NETRC"), filepath.Join(home, ".netrc"))); err == nil {
+		if m := file.Machine(u.Hostname()); m != nil {
+			return basic(m.Get("login"), m.Get("password"))
+		}
+	}
+	if l.uv == nil {
+		return ""
+	}
+	ctx, cancel := context.WithTimeout(ctx, stall)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, l.uv.path, "auth", "helper", "--protocol=bazel", "get")
+	cmd.Env, cmd.Stdin = l.uv.env, strings.NewReader(fmt.Sprintf(`{"uri": %q}`, u))
+	var answer struct {
+		Headers struct{ Authorization []string }
+	}
+	if out, err := cmd.Output(); err != nil || json.Unmarshal(out, &answer) != nil {
+		return ""
+	}
+	return cmp.Or(answer.Headers.Authorization...)
+}
+
+func basic(user, password string) string {
+	return "Basic " + base64.StdEncoding.EncodeToString([]byte(user+":"+password))
+}
+
+func (l *logins) add(address, header string) {
+	if u, err := url.Parse(address); err == nil {
+		l.list = append(l.list, login{u.Host, u.Path, u.Scheme == "https", header})
+	}
+}
+
+var (
+	urlWithUser = regexp.MustCompile(`https?://[^\s/"']+@[^\s"']+`)
+	variable    = regexp.MustCompile(`\$\{\w+\}`)
+	setting     = regexp.MustCompile(`(?m)^[ \t]*([^#;=\s]+)[ \t]*=[ \t]*(.*(?:\n[ \t]+https?://.*)*)`)
+	namesIndex  = regexp.MustCompile(`(?m)^\s*(-i\b|--index-url|--no-index|index-url|\[\[(tool\.uv\.)?index\]\])`)
+	notLetters  = regexp.MustCompile(`[^A-Z0-9]`)
+)
+
+// expanded returns the text of a file with the values of ${NAME}; nothing if it cannot be read.
+func expanded(file string) string {
+	text, _ := readSmall(file)
+	return variable.ReplaceAllStringFunc(string(text), os.ExpandEnv)
+}
+
+// settings reads lines of KEY = VALUE, as npm and pip have them. Later files win.
+func settings(files ...string) map[string]string {
+	all := make(map[string]string)
+	for _, file := range files {
+		for _, m := range setting.FindAllStringSubmatch(expanded(file), -1) {
+			all[m[1]] = strings.Trim(strings.Join(strings.Fields(m[2]), " "), `"'`)
+		}
+	}
+	return all
+}
+
+// readNPM takes the logins of the user's .npmrc and of that in a directory.
+func (l *logins) readNPM(dir string) {
+	home, _ := os.UserHomeDir()
+	all := settings(cmp.Or(os.Getenv("NPM_CONFIG_USERCONFIG"), os.Getenv("npm_config_userconfig"), filepath.Join(home, ".npmrc")), filepath.Join(dir, ".npmrc"))
+	for key, value := range all {
+		switch address, name, _ := cutLast(key, ":"); name {
+		case "_authToken":
+			l.add(address, "Bearer "+value)
+		case "_auth":
+			l.add(address, "Basic "+value)
+		case "_password":
+			password, _ := base64.StdEncoding.DecodeString(value)
+			l.add(address, basic(all[address+":username"], string(password)))
+		}
+	}
+}
+
+// configFiles returns where a tool's settings may be: the system's first.
+func configFiles(name string) []string {
+	home, _ := os.UserHomeDir()
+	config, _ := os.UserConfigDir()
+	return []string{filepath.Join("/etc", name), filepath.Join(home, ".config", name), filepath.Join(config, name)}
+}
+
+// useRegistries finds the user's Python registries and their logins. Lists are the files that name
+// the packages.
+func (w *preparation) useRegistries(lists []string) {
+	type index struct{ Name, URL string }
+	var indexes []index
+	texts := slices.Clone(w.opts.uv.Index)
+	for _, file := range slices.Concat(lists, configFiles("uv/uv.toml"), []string{os.Getenv("UV_CONFIG_FILE"), w.opts.nearest("uv.toml"), w.opts.nearest("pyproject.toml"), filepath.Join(w.opts.Root, "pyproject.toml")}) {
+		var config struct {
+			Index []index
+			Tool  struct{ UV struct{ Index []index } }
+		}
+		text := expanded(file)
+		if texts = append(texts, text); toml.Unmarshal([]byte(text), &config) == nil {
+			indexes = slices.Concat(indexes, config.Index, config.Tool.UV.Index)
+		}
+	}
+	own := strings.Fields(os.ExpandEnv("$UV_INDEX $UV_DEFAULT_INDEX $UV_INDEX_URL $UV_EXTRA_INDEX_URL"))
+	for _, word := range own {
+		if name, address, ok := strings.Cut(word, "="); ok {
+			indexes = append(indexes, index{name, address})
+		}
+	}
+	if len(own) == 0 && !w.opts.uv.Is && !slices.ContainsFunc(texts, namesIndex.MatchString) {
+		// Who installs with pip must not get a public package in place of a private one.
+		own = pipIndexes()
+		w.uv.env = append(w.uv.env, own...)
+	}
+	w.logins.uv = w.uv
+	for _, x := range indexes {
+		name := "UV_INDEX_" + notLetters.ReplaceAllString(strings.ToUpper(x.Name), "_")
+		if user, password := os.Getenv(name+"_USERNAME"), os.Getenv(name+"_PASSWORD"); user+password != "" {
+			w.logins.add(x.URL, basic(user, password))
+		}
+	}
+	for _, address := range urlWithUser.FindAllString(strings.Join(append(own, texts...), "\n"), -1) {
+		if u, err := url.Parse(address); err == nil {
+			password, _ := u.User.Password()
+			w.logins.add(address, basic(u.User.Username(), password))
+		}
+	}
+}
+
+// pipIndexes returns the registries of pip's settings as variables for uv, which does not read these.
+func pipIndexes() (env []string) {
+	home, _ := os.UserHomeDir()
+	all := settings(slices.Concat([]string{"/etc/pip.conf", filepath.Join(home, ".pip", "pip.conf")}, configFiles("pip/pip.conf"), configFiles("pip/pip.ini"), []string{os.Getenv("PIP_CONFIG_FILE")})...)
+	for key, name := range map[string]string{"index-url": "INDEX_URL", "extra-index-url": "EXTRA_INDEX_URL"} {
+		if value := cmp.Or(os.Getenv("PIP_"+name), all[key]); value != "" {
+			env = append(env, "UV_"+name+"="+value)
+		}
+	}
+	return env
+}

@@ -1,0 +1,193 @@
+package packages
+
+import (
+	"crypto/sha512"
+	"encoding/base64"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+)
+
+// sh runs lines in a directory, as the user would before a run.
+func sh(t *testing.T, dir, lines string) {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), "sh", "-ec", lines)
+	cmd.Dir = dir
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%s: %v: %s", lines, err, out)
+	}
+}
+
+// says installs packages at a new host, and checks what their command prints there.
+func says(t *testing.T, p *Packages, want string) {
+	t.Helper()
+	h := newHost(t)
+	h.env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + t.TempDir(), "TMPDIR=" + t.TempDir()}
+	place, err := h.install(p)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := strings.ReplaceAll(h.run(place, p.opts.Root, p.opts.Command...), place.Tree(), "TREE"); got != want {
+		t.Errorf("%s says %q, want %q", p.opts.Command, got, want)
+	}
+}
+
+func refused(t *testing.T, p *Packages, on, want string) {
+	t.Helper()
+	if _, err := p.Prepare(t.Context(), on, nil, func(string) {}); err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("got %v, want %q in it", err, want)
+	}
+}
+
+func TestReadUVRun(t *testing.T) {
+	for command, want := range map[string]uvRun{
+		"uv -q run --extra a --with=b[x,y]>=1,<2,c -p 3.13 x.py --group g": {Is: true, Python: "3.13", Select: []string{"--extra=a"}, With: []string{"b[x,y]>=1,<2", "c"}},
+		"uvx ruff@1.0 check":       {Is: true, Tool: true, With: []string{"ruff==1.0"}},
+		"uv tool run --from a b":   {Is: true, Tool: true, With: []string{"a"}},
+		"uv tool list":             {},
+		"python3 run --with other": {},
+	} {
+		if diff := cmp.Diff(want, readUVRun(strings.Fields(command))); diff != "" {
+			t.Errorf("%s (-want +got):\n%s", command, diff)
+		}
+	}
+}
+
+func TestIncludedListsCount(t *testing.T) {
+	dir := t.TempDir()
+	lay(t, dir, map[string]string{".python-version": "3.12", "requirements.txt": "-r more/a.txt\n", "more/a.txt": "-r ../requirements.txt\n-c b.txt\n", "more/b.txt": "x==1"})
+	before := find(t, dir, "python3", nil).Name()
+	lay(t, dir, map[string]string{"more/b.txt": "x==2"})
+	if find(t, dir, "python3", nil).Name() == before {
+		t.Error("the packages of before the change are taken")
+	}
+}
+
+// Members of a workspace are each worker's own; a package from git is built at its locked commit.
+func TestWorkspaceAndGit(t *testing.T) {
+	t.Parallel()
+	needUV(t)
+	top := t.TempDir()
+	sh(t, top, `export UV_OFFLINE=1
+		commit() { echo "word = '$1'" > repo/far/src/far/__init__.py; git -C repo add -A; git -C repo -c user.name=a -c user.email=a@b commit -qm x; }
+		git init -q repo; uv init --lib repo/far; commit locked
+		uv init --vcs none all; uv init --vcs none --lib all/near
+		uv add --directory all --no-sync near "far @ git+file://$PWD/repo#subdirectory=far"; commit later`)
+	dir := filepath.Join(top, "all")
+	lay(t, dir, map[string]string{"x.py": "import far, near, os; print(far.word, os.path.relpath(near.__file__))"})
+	refused(t, find(t, dir, "uv run x.py", nil), Here(), "--build")
+	says(t, find(t, dir, "uv run x.py", func(o *Options) { o.Build = true }), "locked near/src/near/__init__.py")
+	// The member alone needs no build.
+	says(t, find(t, filepath.Join(dir, "near"), "python3 -c print(__import__('near').hello())", func(o *Options) { o.Root = dir }), "Hello from near!")
+}
+
+// private serves a directory to the user me with the password s3cret. It has the package small.
+func private(t *testing.T) (dir, host string) {
+	dir = t.TempDir()
+	wheel, _ := small(t, dir, "small", "a word")
+	lay(t, dir, map[string]string{"simple/small/index.html": fmt.Sprintf(`<a href="/%s">%[1]s</a>`, wheel)})
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if got := r.Header.Get("Authorization"); got != basic("me", "s3cret") && got != "Bearer s3cret" {
+			w.WriteHeader(http.StatusUnauthorized)
+			return
+		}
+		http.FileServer(http.Dir(dir)).ServeHTTP(w, r)
+	}))
+	t.Cleanup(server.Close)
+	return dir, server.Listener.Addr().String()
+}
+
+func TestPrivateRegistry(t *testing.T) {
+	needUV(t)
+	_, host := private(t)
+	const project = "[project]\nname = 'p'\nversion = '1'\n"
+	index, login := "http://"+host+"/simple", "http://me:s3cret@"+host+"/simple"
+	for name, c := range map[string]struct {
+		files   map[string]string
+		env     string
+		before  string
+		command string
+	}{
+		"a named index": {map[string]string{"pyproject.toml": project + "dependencies = ['small']\n[[tool.uv.index]]\nname = 'our-lab'\nurl = '" + index + "'\n"},
+			"UV_INDEX_OUR_LAB_USERNAME=me UV_INDEX_OUR_LAB_PASSWORD=s3cret", "uv lock", "python3"},
+		"in the list":        {map[string]string{"requirements.txt": "-i http://me:${TOKEN}@" + host + "/simple\nsmall"}, "TOKEN=s3cret", "", "python3"},
+		"settings of pip":    {map[string]string{"requirements.txt": "small", "../.config/pip/pip.conf": "[global]\nindex-url = " + login}, "", "", "python3"},
+		"netrc, with":        {map[string]string{"../.netrc": "machine 127.0.0.1 login me password s3cret\n"}, "UV_DEFAULT_INDEX=" + index, "", "uv run --with small small"},
+		"with, in a project": {map[string]string{"pyproject.toml": project}, "UV_DEFAULT_INDEX=" + login, "uv lock", "uv run --with small small"},
+		"a tool by uv auth":  {nil, "UV_DEFAULT_INDEX=" + index, "uv auth login http://" + host + " -u me --password s3cret", "uvx small"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			home := t.TempDir()
+			for _, kv := range strings.Fields("HOME=" + home + " XDG_CONFIG_HOME= XDG_DATA_HOME= PIP_INDEX_URL= " + c.env) {
+				name, value, _ := strings.Cut(kv, "=")
+				t.Setenv(name, value)
+			}
+			dir := filepath.Join(home, "p")
+			lay(t, dir, c.files)
+			sh(t, home, "mkdir -p p; cd p; "+c.before)
+			p := find(t, dir, c.command, nil)
+			if strings.HasSuffix(c.command, " small") {
+				says(t, p, "a word")
+			} else if _, err := p.Prepare(t.Context(), Here(), nil, func(string) {}); err != nil {
+				t.Fatal(err)
+			}
+			sh(t, p.opts.Cache, "! grep -r s3cret .")
+		})
+	}
+}
+
+func TestPrivateNPMRegistry(t *testing.T) {
+	t.Parallel()
+	if _, err := exec.LookPath("npm"); err != nil {
+		t.Skip("no npm here")
+	}
+	served, host := private(t)
+	lay(t, served, map[string]string{"package/package.json": `{"name": "small", "version": "1.0.0"}`, "package/index.js": "module.exports = 'a word'"})
+	sh(t, served, "tar czf small.tgz package")
+	data, _ := os.ReadFile(filepath.Join(served, "small.tgz"))
+	sum := sha512.Sum512(data)
+	dir := t.TempDir()
+	const manifest = `{"devDependencies": {"small": "1.0.0"}}`
+	lay(t, dir, map[string]string{"package.json": manifest, "package-lock.json": fmt.Sprintf(`{"lockfileVersion": 3, "packages": {"": %s,
+		"node_modules/small": {"version": "1.0.0", "dev": true, "resolved": "http://%s/small.tgz", "integrity": "sha512-%s"}}}`, manifest, host, base64.StdEncoding.EncodeToString(sum[:]))})
+	p := find(t, dir, "node -p require('small')", nil)
+	refused(t, p, Here(), "401 Unauthorized; a login")
+	lay(t, dir, map[string]string{".npmrc": "//" + host + "/:_authToken=s3cret\n"})
+	says(t, p, "a word")
+}
+
+func TestLoginsStayWithTheirHost(t *testing.T) {
+	var l logins
+	l.add("https://lab.test/a/simple", "a")
+	l.add("https://lab.test/b/simple", "b")
+	for address, want := range map[string]string{"https://lab.test/b/files/x": "b", "http://lab.test/a": "", "https://lab.test:8/a": "", "https://lab.test.evil.test/a": ""} {
+		if u, _ := url.Parse(address); l.header(t.Context(), u) != want {
+			t.Errorf("%s does not get %q", address, want)
+		}
+	}
+}
+
+// The archive is made as pixi-pack documents it: a channel, and a note of the platform.
+func TestPixiPack(t *testing.T) {
+	t.Parallel()
+	needRegistry(t)
+	dir := t.TempDir()
+	script, err := os.ReadFile("testdata/conda.py")
+	if err != nil {
+		t.Fatal(err)
+	}
+	lay(t, dir, map[string]string{"conda.py": string(script), "pixi-pack.json": `{"version": "1", "platform": "linux-64"}`})
+	sh(t, dir, "uv run --no-project --with "+rattler+" conda.py; tar cf environment.tar channel pixi-pack.json; tar cf other.tar channel; rm -r channel env cache")
+	p := find(t, dir, "mytool", func(o *Options) { o.Choice = "environment.tar" })
+	says(t, p, "TREE/env TREE/env/share")
+	refused(t, p, "manylinux_2_28_aarch64", "pixi-pack --platform linux-aarch64")
+	refused(t, find(t, dir, "mytool", func(o *Options) { o.Choice = "other.tar" }), Here(), "no archive of pixi-pack")
+}
