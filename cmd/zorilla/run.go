@@ -29,7 +29,8 @@ other files that words name. What git ignores stays here unless it is named; the
 
 Packages go along too: those of uv.lock, pylock.toml, requirements.txt or
 package-lock.json, else of the script's own list or the active environment. Each host
-installs them once. --packages none uses what each site has.
+installs them once. --packages also takes an archive of conda-pack or pixi-pack, and none
+for what each site has.
 
 --array, --each and --grid run COMMAND once for each of many values, which stand in it
 as {}, {#} (the task's number) or {NAME}: as many tasks at once as there is room for. -n

@@ -131,7 +131,7 @@ func (h *host) run(place *packages.Place, dir string, argv ...string) string {
 		h.t.Fatalf("%v: %s", err, out)
 	}
 	for from, to := range place.Links() {
-		if err := os.Symlink(to, filepath.Join(worker, from)); err != nil {
+		if err := os.Symlink(to, h.at(worker, from)); err != nil {
 			h.t.Fatal(err)
 		}
 	}

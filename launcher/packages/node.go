@@ -117,10 +117,7 @@ func (s *nodeSource) prepare(w *preparation) error {
 	var list []artefact
 	for _, at := range slices.Sorted(maps.Keys(lock.packages)) {
 		p, _ := lock.packages[at].(map[string]any)
-		if p["link"] == true {
-			return fmt.Errorf("%s is a link to %v, and packages that a host shares cannot lead into a worker's directory; take them along as files: --packages none --input node_modules", at, p["resolved"])
-		}
-		if at == "" || p == nil || !strings.Contains(at, "node_modules/") || p["inBundle"] == true {
+		if at == "" || p == nil || p["link"] == true || !strings.Contains(at, "node_modules/") || p["inBundle"] == true {
 			continue
 		}
 		if !allows(p["os"], system) || !allows(p["cpu"], machine) || system == "linux" && !allows(p["libc"], libc) {
@@ -183,6 +180,10 @@ func (s *nodeSource) prepare(w *preparation) error {
 	if err != nil {
 		return err
 	}
+	members, err := s.addMembers(w, lock)
+	if err != nil {
+		return err
+	}
 	install := []string{"npm", "ci", "--offline", "--include=dev", "--no-audit", "--no-fund", "--cache", packages.Files + "/cache"}
 	if !s.o.Build {
 		install = append(install, "--ignore-scripts")
@@ -191,9 +192,12 @@ func (s *nodeSource) prepare(w *preparation) error {
 	w.recipe.Steps = append(w.recipe.Steps,
 		packages.Step{Argv: []string{"node", "--version"}, Lacks: lacksNode},
 		packages.Step{Argv: install, Env: []string{"NODE_ENV=", "npm_config_update_notifier=false"}},
-		packages.Step{Argv: []string{"sh", "-c", `mkdir -p node_modules && mv node_modules "$0"`, modules}})
+		packages.Step{Argv: append([]string{"sh", "-ec", `for d; do mkdir -p "./$d/node_modules" "$0/$d"; mv "./$d/node_modules" "$0/$d"; done`, packages.Tree, "."}, members...)})
 	w.recipe.Env = append(w.recipe.Env, "PATH="+modules+"/.bin:{PATH}", "NODE_PATH="+modules)
 	w.recipe.Links = map[string]string{path.Join(filepath.ToSlash(below), "node_modules"): modules}
+	if len(members) > 0 {
+		w.recipe.Links = lock.workspaceLinks(filepath.ToSlash(below))
+	}
 	return nil
 }
 

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -120,7 +121,7 @@ func (w *preparation) add(src, dst string) { w.set.Files = append(w.set.Files, F
 
 // write puts a file with a content of its own into the set.
 func (w *preparation) write(dst string, data []byte) error {
-	path := filepath.Join(w.dir, strings.ReplaceAll(dst, "/", "-"))
+	path := filepath.Join(w.dir, url.PathEscape(dst))
 	w.add(path, dst)
 	return os.WriteFile(path, data, 0o600)
 }

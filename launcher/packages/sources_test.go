@@ -164,6 +164,17 @@ func TestPrivateNPMRegistry(t *testing.T) {
 	says(t, p, "a word")
 }
 
+func TestNPMWorkspace(t *testing.T) {
+	t.Parallel()
+	if _, err := exec.LookPath("npm"); err != nil {
+		t.Skip("no npm here")
+	}
+	dir := t.TempDir()
+	lay(t, dir, map[string]string{"package.json": `{"workspaces": ["libs/*"]}`, "libs/a/package.json": `{"name": "@our/a"}`, "libs/a/index.js": "module.exports = require('path').relative('.', __dirname)",
+		"package-lock.json": `{"lockfileVersion": 3, "packages": {"": {"workspaces": ["libs/*"]}, "libs/a": {"name": "@our/a"}, "node_modules/@our/a": {"resolved": "libs/a", "link": true}}}`})
+	says(t, find(t, dir, "node -p require('@our/a')", nil), "libs/a")
+}
+
 func TestLoginsStayWithTheirHost(t *testing.T) {
 	var l logins
 	l.add("https://lab.test/a/simple", "a")

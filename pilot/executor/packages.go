@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -110,6 +111,9 @@ func (t *attempt) linkPackages(root *os.Root) error {
 	}
 	for from, to := range t.installed.Links() {
 		root.Remove(from) //nolint:errcheck // an empty directory that stands for one that stayed at home
+		if err := root.MkdirAll(filepath.Dir(from), 0o777); err != nil {
+			return fmt.Errorf("packages: %w", err)
+		}
 		if err := root.Symlink(to, from); err != nil && !errors.Is(err, fs.ErrExist) {
 			return fmt.Errorf("packages: %w", err)
 		}
