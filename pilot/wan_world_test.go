@@ -14,11 +14,13 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/launcher/bundle"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -48,13 +50,13 @@ func newWide(t *testing.T, log *slog.Logger, places ...testbed.Place) *wide {
 	t.Helper()
 	net := testbed.WideArea(t, places...) // first of all: it may skip the test
 	w := &wide{world: newLoggedWorld(t, log), net: net, base: filepath.Join("/tmp", scratch.BaseName(hostUID))}
-	path := filepath.Join(t.TempDir(), "zorilla-pilot")
-	build := exec.Command("go", "build", "-trimpath", "-ldflags", "-s -w", "-o", path, "github.com/zorilla-grid/zorilla/cmd/zorilla-pilot")
-	build.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("build the pilot: %v: %s", err, out)
+	pilots := bundle.New(bundle.Options{})
+	defer pilots.Close()
+	binary, err := pilots.Find(t.Context(), "linux/"+runtime.GOARCH)
+	if err != nil {
+		t.Fatal(err)
 	}
-	program, err := os.ReadFile(path)
+	program, err := os.ReadFile(binary.Path)
 	if err != nil {
 		t.Fatal(err)
 	}

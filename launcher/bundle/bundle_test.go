@@ -12,6 +12,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -45,7 +46,8 @@ func program(t *testing.T, platform string) string {
 	}
 	out := filepath.Join(dir, "program")
 	goos, goarch, _ := strings.Cut(platform, "/")
-	cmd := exec.Command(gocmd, "build", "-ldflags=-s -w", "-o", out, src)
+	// With the pilot's flags, so that the runtime is compiled once for both.
+	cmd := exec.Command(gocmd, slices.Concat([]string{"build"}, bundle.Flags(), []string{"-o", out, src})...)
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS="+goos, "GOARCH="+goarch, "GOFLAGS=")
 	if said, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, said)
