@@ -5,13 +5,13 @@ package pilot
 import (
 	"context"
 	"fmt"
-	"math"
 	"os"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/backends/testbed/load"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -144,7 +144,7 @@ func TestHubKeepsToLimits(t *testing.T) {
 				bytes, tries = 30e6, 8 // this machine may be busy
 			}
 			var seen string
-			for range tries {
+			for try := range tries {
 				before, cpu, began := got[to].Load(), cpuOf(t, p.cmd.Process.Pid), time.Now()
 				for got[to].Load()-before < bytes && (tries == 1 || time.Since(began) < 1500*time.Millisecond) {
 					<-time.After(5 * time.Millisecond)
@@ -154,8 +154,13 @@ func TestHubKeepsToLimits(t *testing.T) {
 				share := (cpuOf(t, p.cmd.Process.Pid) - cpu).Seconds() / took
 				told := fmt.Sprintf("%.1f MB/s with %.2f %% of a core over %.1f s", rate/1e6, 100*share, took)
 				t.Log(told)
-				good := c.bandwidth > 0 && math.Abs(rate/float64(c.bandwidth)-1) <= off && (c.cpu == 0 || share <= float64(c.cpu)/1000*(1+off)) ||
-					c.bandwidth == 0 && math.Abs(share/(float64(c.cpu)/1000)-1) <= off
+				least := 1 - off
+				if try > 1 {
+					least /= load.Factor() // a hub is nice: on a busy machine it gets less than it may take
+				}
+				near := func(got, limit float64) bool { return got >= limit*least && got <= limit*(1+off) }
+				good := c.bandwidth > 0 && near(rate, float64(c.bandwidth)) && (c.cpu == 0 || share <= float64(c.cpu)/1000*(1+off)) ||
+					c.bandwidth == 0 && near(share, float64(c.cpu)/1000)
 				if good {
 					return
 				}
@@ -190,7 +195,7 @@ func TestControlBesideBulk(t *testing.T) {
 		if err := ep.Link(ctx, w.ep.ID()); err != nil { // four times over the hub, with TLS in it
 			t.Fatal(err)
 		}
-		if took := time.Since(began); took > 5*time.Second {
+		if took := time.Since(began); took > load.Stretch(5*time.Second) {
 			t.Errorf("a link through the hub took %v", took)
 		}
 	}

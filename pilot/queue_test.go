@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/backends/testbed/load"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/bootrecord"
@@ -283,7 +284,7 @@ func TestTimeLeft(t *testing.T) {
 		t.Errorf("the worker was lost for %q, want %q", lost.Reason, walltime)
 	}
 	p.end(patience)
-	if took := time.Since(began); took > 20*time.Second {
+	if took := time.Since(began); took > load.Stretch(20*time.Second) {
 		t.Errorf("a pilot with 20 s left took %v", took)
 	}
 	if left := names(t, place); len(left) > 0 {

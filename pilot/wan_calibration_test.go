@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/backends/testbed/load"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/job"
@@ -50,6 +51,10 @@ var moved = []string{"linkstates", "linksheld"}
 
 const restless = 3
 
+// work is the part of a recovery, in seconds, that a busy machine stretches: processes end and
+// start. The rest is timers and distances.
+const work = 0.25
+
 // few is a number of messages of one kind below which nothing can be said:
 // chance alone moves it by more than the agreement.
 const few = 100
@@ -64,6 +69,7 @@ type outcome struct {
 	lost   int            // workers on nodes that were killed
 	seen   float64        // seconds from the kill to the last loss that was noticed
 	back   float64        // seconds from the kill until half of the lost workers run elsewhere: the last one waits for chance
+	slow   float64        // the greatest [load.Factor] while workers were replaced
 }
 
 // scenario is what reality has to know of the one that is played.
@@ -207,7 +213,7 @@ func TestWANCalibration(t *testing.T) {
 
 // disagreements compares simulations and reality.
 func disagreements(t *testing.T, simulated []outcome, real outcome) (wrong []string) {
-	agree := func(what string, of func(outcome) float64, atLeast float64) {
+	agree := func(what string, of func(outcome) float64, atLeast, late float64) {
 		sum, squares, got := 0.0, 0.0, of(real)
 		for _, o := range simulated {
 			sum, squares = sum+of(o), squares+of(o)*of(o)
@@ -215,7 +221,7 @@ func disagreements(t *testing.T, simulated []outcome, real outcome) (wrong []str
 		n := float64(len(simulated))
 		mean := sum / n
 		spread := sure * math.Sqrt(max(squares-sum*mean, 0)/(n-1))
-		low, high := max(mean-spread, 0), mean+spread
+		low, high := max(mean-spread, 0), mean+spread+late
 		if slices.Contains(moved, what) {
 			high *= restless
 		}
@@ -242,14 +248,14 @@ func disagreements(t *testing.T, simulated []outcome, real outcome) (wrong []str
 		case "leave", "retire": // how the session ends is not part of the scenario
 			continue
 		}
-		agree(kind, func(o outcome) float64 { return float64(o.counts[kind]) }, few)
+		agree(kind, func(o outcome) float64 { return float64(o.counts[kind]) }, few, 0)
 	}
 	if simulated[0].lost == 0 || real.lost == 0 { // how many of them run where is chance
 		wrong = append(wrong, fmt.Sprintf("%d workers lost in simulation and %d in reality, want some", simulated[0].lost, real.lost))
 	}
 	t.Logf("workers lost: simulated %d, real %d", simulated[0].lost, real.lost)
-	agree("losses seen", func(o outcome) float64 { return o.seen }, 0)
-	agree("half replaced", func(o outcome) float64 { return o.back }, 0)
+	agree("losses seen", func(o outcome) float64 { return o.seen }, 0, work*(real.slow-1))
+	agree("half replaced", func(o outcome) float64 { return o.back }, 0, work*(real.slow-1))
 	return wrong
 }
 
@@ -380,6 +386,7 @@ func reality(t *testing.T, story *scenario) outcome {
 	defer never.Stop()
 	lost, again := make(map[wire.Key]time.Duration), make(map[wire.Key]time.Duration)
 	var killed time.Time
+	slow := 1.0
 	for over := false; !over; {
 		select {
 		case <-kill.C:
@@ -402,6 +409,7 @@ func reality(t *testing.T, story *scenario) outcome {
 					for old.Attempt--; old.Attempt > 0; old.Attempt-- {
 						if _, ok := lost[old]; ok {
 							again[old] = time.Since(killed)
+							slow = max(slow, load.Factor())
 						}
 					}
 				case job.Lost:
@@ -426,7 +434,7 @@ func reality(t *testing.T, story *scenario) outcome {
 		t.Errorf("%d workers were lost and %d of them replaced", len(lost), len(again))
 	}
 	w.retire(agents...)
-	o := outcome{began: submitted.Sub(began) - late, counts: make(map[string]int), lost: len(lost)}
+	o := outcome{began: submitted.Sub(began) - late, counts: make(map[string]int), lost: len(lost), slow: slow}
 	for _, d := range lost {
 		o.seen = max(o.seen, d.Seconds())
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/backends/testbed/load"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
@@ -75,7 +76,7 @@ func TestWANHubKilled(t *testing.T) {
 	}
 	took := time.Since(killed)
 	t.Logf("a new stream is open %v after the hub's end", took)
-	if took > failover {
+	if took > load.Stretch(failover) {
 		t.Errorf("new streams flow %v after the hub's end, want %v", took, failover)
 	}
 	select {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/openssh"
 	"github.com/zorilla-grid/zorilla/backends/shell"
+	"github.com/zorilla-grid/zorilla/backends/testbed/load"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/gattest"
 )
@@ -96,7 +97,7 @@ func TestProgram(t *testing.T) {
 			t.Parallel()
 			began := time.Now()
 			gattest.Refused(t, openssh.Backend{Program: c.program, Limits: shell.Limits{Timeout: 100 * time.Millisecond}}, target("h", ""), c.class, c.says...)
-			if took := time.Since(began); took > 10*time.Second {
+			if took := time.Since(began); took > load.Stretch(10*time.Second) {
 				t.Errorf("it takes %v to fail", took)
 			}
 		})

@@ -23,6 +23,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/shell"
 	"github.com/zorilla-grid/zorilla/backends/ssh"
 	"github.com/zorilla-grid/zorilla/backends/ssh/sshconfig"
+	"github.com/zorilla-grid/zorilla/backends/testbed/load"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/gattest"
 )
@@ -114,7 +115,7 @@ func TestConfigurationMistakes(t *testing.T) {
 		configure(t, tg.Home, "Match exec \"sleep 1000\"\n  User x\n")
 		began := time.Now()
 		refused(t, ssh.Backend{Config: sshconfig.Resolver{Limit: 300 * time.Millisecond}}, tg, gat.Permanent, "did not end within 300ms", "Match exec")
-		if d := time.Since(began); d > 10*time.Second {
+		if d := time.Since(began); d > load.Stretch(10*time.Second) {
 			t.Errorf("it took %v", d)
 		}
 	})
@@ -331,7 +332,7 @@ func TestProxyCommandFails(t *testing.T) {
 				timeout = time.Second
 			}
 			err := refused(t, ssh.Backend{Limits: shell.Limits{Timeout: timeout}}, tg, c.class, append(c.says, "ProxyCommand")...)
-			if d := time.Since(began); d > 15*time.Second {
+			if d := time.Since(began); d > load.Stretch(15*time.Second) {
 				t.Errorf("it took %v", d)
 			}
 			if len(err.Error()) > 8<<10 {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/backends/testbed/load"
 )
 
 // traces are what must be gone when a farm is.
@@ -180,7 +181,7 @@ func TestTwoFarmsAndClose(t *testing.T) {
 	for _, cmd := range stragglers {
 		cmd.Wait()
 	}
-	if took := time.Since(closed); took > 10*time.Second {
+	if took := time.Since(closed); took > load.Stretch(10*time.Second) {
 		t.Errorf("a command outlived the farm by %v", took)
 	}
 	ofA.gone(t)

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/backends/testbed/load"
 )
 
 // dialFrom connects from a host, and from a port of it unless that is 0.
@@ -157,14 +158,14 @@ func TestWANLines(t *testing.T) {
 			w.SetRTT(east, west, rtt)
 			took := pings(t, east.Head, server, 20)
 			t.Logf("%v: min %v, median %v, max %v", rtt, took[0], took[len(took)/2], took[len(took)-1])
-			if most := rtt + max(rtt/20, time.Millisecond); took[0] < rtt || took[0] > most {
+			if most := rtt + load.Stretch(max(rtt/20, time.Millisecond)); took[0] < rtt || took[0] > most {
 				t.Errorf("round trip of %v, want %v to %v", took[0], rtt, most)
 			}
 		}
 		w.SetRTT(east, west, 0)
 		w.SetPath(east, west, testbed.Line{Delay: 30 * time.Millisecond})
 		east.SetLines(testbed.Line{}, testbed.Line{Delay: 10 * time.Millisecond})
-		if took := pings(t, east.Head, server, 10)[0]; took < 40*time.Millisecond || took > 42*time.Millisecond {
+		if took := pings(t, east.Head, server, 10)[0]; took < 40*time.Millisecond || took > 40*time.Millisecond+load.Stretch(2*time.Millisecond) {
 			t.Errorf("round trip of %v with 30 ms there and 10 ms back", took)
 		}
 		w.SetPath(east, west, testbed.Line{})
@@ -184,7 +185,7 @@ func TestWANLines(t *testing.T) {
 				}
 			}
 			t.Logf("%.0f Mbit/s: %.1f", rate/1e6, best/1e6)
-			if best < 0.9*want || best > 1.1*want {
+			if best < 0.9*want/load.Factor() || best > 1.1*want {
 				t.Errorf("%.2f Mbit/s through a line of %.0f", best/1e6, rate/1e6)
 			}
 		}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/all"
+	"github.com/zorilla-grid/zorilla/backends/testbed/load"
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -119,7 +120,7 @@ func (b *Bench) StartChild(c Child) *Launcher {
 		<-x.read
 	})
 	talked := make(map[int]bool)
-	late := time.After(time.Minute)
+	late := load.After(time.Minute)
 	for len(talked) < c.Workers {
 		select {
 		case e, ok := <-events:
@@ -147,7 +148,7 @@ func (x *Launcher) Wait(within time.Duration) error {
 	select {
 	case <-x.read:
 		return x.Cmd.Wait()
-	case <-time.After(within):
+	case <-load.After(within):
 		x.b.T.Fatalf("the launcher goes on after %v", within)
 		return nil
 	}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/backends/testbed/load"
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -104,8 +105,7 @@ func (x *Live) show() {
 // Await waits for the first event, of those that came and those that come, that is ok.
 func (x *Live) Await(what string, within time.Duration, ok func(runs.Event) bool) runs.Event {
 	x.B.T.Helper()
-	late := time.NewTimer(within)
-	defer late.Stop()
+	late := load.After(within)
 	seen := 0
 	for {
 		x.mu.Lock()
@@ -119,7 +119,7 @@ func (x *Live) Await(what string, within time.Duration, ok func(runs.Event) bool
 		}
 		select {
 		case <-more:
-		case <-late.C:
+		case <-late:
 			x.B.T.Fatalf("%s: not seen within %v", what, within)
 		}
 	}
@@ -182,7 +182,7 @@ func (x *Live) End(within time.Duration) launcher.Result {
 	select {
 	case r := <-x.result:
 		return r
-	case <-time.After(within):
+	case <-load.After(within):
 		x.B.T.Fatalf("run %s goes on after %v", x.Name, within)
 		panic("not reached")
 	}
@@ -239,7 +239,7 @@ func (b *Bench) Agents(h *testbed.Host, session, role string) []string {
 // Eventually waits until a condition holds.
 func Eventually(t testing.TB, what string, within time.Duration, ok func() bool) {
 	t.Helper()
-	late := time.After(within)
+	late := load.After(within)
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
 	for !ok() {

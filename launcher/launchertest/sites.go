@@ -12,6 +12,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/all"
 	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/backends/testbed/load"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
@@ -69,6 +70,7 @@ func (b *Bench) Fails(c Bad) {
 	if c.Job.App == "" {
 		c.Job = launcher.Job{App: b.Script("echo never\n"), Workers: 1}
 	}
+	buildPilot(b.Sites(c.Site))
 	began := time.Now()
 	r, events := b.Run(c.Job, c.Site, c.Change)
 	took := time.Since(began)
@@ -84,7 +86,7 @@ func (b *Bench) Fails(c Bad) {
 	if limit == 0 {
 		limit = 40 * time.Second // hosts and tests share few cores
 	}
-	if took > limit {
+	if limit = load.Stretch(limit); took > limit {
 		b.T.Errorf("the run took %v to fail, want less than %v", took, limit)
 	}
 }

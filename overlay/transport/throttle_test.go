@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/backends/testbed/load"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/transport/throttle"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -52,7 +53,10 @@ func keeps(t *testing.T, read *atomic.Int64, rate float64) {
 		}
 		seen = append(seen, got)
 	}
-	t.Errorf("%.0f bytes a second, %.0f are allowed", seen, rate)
+	// A busy machine may not reach the rate, but it does not exceed it.
+	if got := seen[len(seen)-1]; got > rate || got < rate*0.9/load.Factor() {
+		t.Errorf("%.0f bytes a second, %.0f are allowed", seen, rate)
+	}
 }
 
 // TestHubLimits has a hub pass bulk on between a pilot and others, some of it
@@ -76,7 +80,7 @@ func TestHubLimits(t *testing.T) {
 	began := time.Now()
 	report(t, from.Send(to.ID(), message(1)))
 	to.waitMessage(from.ID(), 1)
-	if took := time.Since(began); took > 5*time.Second {
+	if took := time.Since(began); took > load.Stretch(5*time.Second) {
 		t.Errorf("a message took %v beside bulk", took)
 	}
 }

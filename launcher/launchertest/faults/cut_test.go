@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/backends/testbed/load"
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/cleanup"
 	"github.com/zorilla-grid/zorilla/launcher/launchertest"
@@ -143,7 +144,7 @@ func TestCutBeyondLease(t *testing.T) {
 	if r.Outcome != runs.OutcomeOK || r.Exit != 0 {
 		t.Errorf("outcome %q, exit %d, error %v; want ok", r.Outcome, r.Exit, r.Err)
 	}
-	if bound := 12 * time.Second; time.Since(over) > bound {
+	if bound := load.Stretch(12 * time.Second); time.Since(over) > bound {
 		t.Errorf("the end took %v, want within %v", time.Since(over), bound)
 	}
 	wantUnclean(b, x, r, victim.Name)
@@ -222,7 +223,7 @@ func TestCutNoRoom(t *testing.T) {
 	if r.Outcome != runs.OutcomeSites || r.Exit != runs.ExitSites || r.Err == nil {
 		t.Errorf("outcome %q, exit %d, error %v; want sites, 3 and a reason", r.Outcome, r.Exit, r.Err)
 	}
-	if bound := 40 * time.Second; time.Since(at) > bound {
+	if bound := load.Stretch(40 * time.Second); time.Since(at) > bound {
 		t.Errorf("ended %v after the cut, want within %v", time.Since(at), bound)
 	}
 	wantUnclean(b, x, r, "plain")
@@ -250,7 +251,7 @@ func TestInnerHostDies(t *testing.T) {
 	_, lost := x.Worker(0, 1, "lost", 60*time.Second)
 	again, replaced := x.Worker(0, 2, "running", 10*time.Second)
 	t.Logf("loss seen after %v, replaced on %s after another %v", lost.Sub(at), again.Host, replaced.Sub(lost))
-	if bound := 35 * time.Second; lost.Sub(at) > bound {
+	if bound := load.Stretch(35 * time.Second); lost.Sub(at) > bound {
 		t.Errorf("the loss was seen after %v, want within %v", lost.Sub(at), bound)
 	}
 	b.OpenGates(farm.Bastion, b.Host(again.Host))

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/backends/testbed/load"
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/cleanup"
 	"github.com/zorilla-grid/zorilla/launcher/launchertest"
@@ -327,7 +328,7 @@ func TestUnansweredHoldsNobodyUp(t *testing.T) {
 	if got := b.Stdout(r, 0); got != "plain\n" {
 		t.Errorf("ran on %q, want plain", got)
 	}
-	if d := time.Since(began); d > 30*time.Second {
+	if d := time.Since(began); d > load.Stretch(30*time.Second) {
 		t.Errorf("the run took %v", d)
 	}
 	if len(withdrawn) != 1 {

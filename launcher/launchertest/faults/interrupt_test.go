@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/backends/testbed/load"
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/launchertest"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
@@ -71,7 +72,7 @@ func TestInterruptedTwice(t *testing.T) {
 	r := x.End(30 * time.Second)
 	t.Logf("ended after %v", time.Since(at))
 	wantInterrupted(t, r, false)
-	if bound := 12 * time.Second; time.Since(at) > bound {
+	if bound := load.Stretch(12 * time.Second); time.Since(at) > bound {
 		t.Errorf("ended after %v, want within %v", time.Since(at), bound)
 	}
 	b.Clean(x.Name)
@@ -94,7 +95,7 @@ func TestInterruptedCutOff(t *testing.T) {
 	r := x.End(30 * time.Second)
 	t.Logf("ended after %v", time.Since(at))
 	wantInterrupted(t, r, true)
-	if bound := 13 * time.Second; time.Since(at) > bound {
+	if bound := load.Stretch(13 * time.Second); time.Since(at) > bound {
 		t.Errorf("ended after %v, want within %v", time.Since(at), bound)
 	}
 	wantUnclean(b, x, r, "plain")

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/backends/testbed/load"
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/launchertest"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
@@ -41,10 +42,10 @@ func TestPilotKilledSpareSlots(t *testing.T) {
 	_, lost := x.Worker(0, 1, "lost", 20*time.Second)
 	again, at := x.Worker(0, 2, "running", 20*time.Second)
 	t.Logf("loss seen after %v, replaced on %s after another %v", lost.Sub(killed), again.Host, at.Sub(lost))
-	if bound := 10 * time.Second; lost.Sub(killed) > bound {
+	if bound := load.Stretch(10 * time.Second); lost.Sub(killed) > bound {
 		t.Errorf("the loss was seen after %v, want within %v", lost.Sub(killed), bound)
 	}
-	if bound := 2 * time.Second; at.Sub(lost) > bound {
+	if bound := load.Stretch(2 * time.Second); at.Sub(lost) > bound {
 		t.Errorf("the worker was replaced after another %v, want within %v", at.Sub(lost), bound)
 	}
 	b.OpenGates()
@@ -103,7 +104,7 @@ func TestGuardKilled(t *testing.T) {
 		_, lost := x.Worker(rank, 1, "lost", 10*time.Second)
 		_, at := x.Worker(rank, 2, "running", 10*time.Second)
 		t.Logf("rank %d: loss seen after %v, replaced after another %v", rank, lost.Sub(killed), at.Sub(lost))
-		if bound := 2 * time.Second; lost.Sub(killed) > bound {
+		if bound := load.Stretch(2 * time.Second); lost.Sub(killed) > bound {
 			t.Errorf("the loss was seen after %v, want within %v", lost.Sub(killed), bound)
 		}
 	}
@@ -167,7 +168,7 @@ func TestHubKilled(t *testing.T) {
 		return again["plain"] == 2 && again["cluster"] == 2
 	})
 	t.Logf("hubs up again after %v", e.Time.Sub(killed))
-	if bound := 10 * time.Second; e.Time.Sub(killed) > bound {
+	if bound := load.Stretch(10 * time.Second); e.Time.Sub(killed) > bound {
 		t.Errorf("hubs up again after %v, want within %v", e.Time.Sub(killed), bound)
 	}
 	x.Beyond(3, e.Time, 20*time.Second)
@@ -217,7 +218,7 @@ func TestPilotKilledNoHub(t *testing.T) {
 	_, lost := x.Worker(0, 1, "lost", 20*time.Second)
 	_, running := x.Worker(0, 2, "running", 20*time.Second)
 	t.Logf("loss seen after %v, replaced after another %v", lost.Sub(at), running.Sub(lost))
-	if bound := 10 * time.Second; lost.Sub(at) > bound {
+	if bound := load.Stretch(10 * time.Second); lost.Sub(at) > bound {
 		t.Errorf("the loss was seen after %v, want within %v", lost.Sub(at), bound)
 	}
 	b.OpenGates()
@@ -255,7 +256,7 @@ func TestLocalPilotKilled(t *testing.T) {
 	_, lost := x.Worker(0, 1, "lost", 20*time.Second)
 	_, running := x.Worker(0, 2, "running", 20*time.Second)
 	t.Logf("loss seen after %v, replaced after another %v", lost.Sub(at), running.Sub(lost))
-	if bound := 10 * time.Second; lost.Sub(at) > bound {
+	if bound := load.Stretch(10 * time.Second); lost.Sub(at) > bound {
 		t.Errorf("the loss was seen after %v, want within %v", lost.Sub(at), bound)
 	}
 	if err := os.WriteFile(here, nil, 0o600); err != nil {

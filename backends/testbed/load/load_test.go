@@ -1,0 +1,17 @@
+package load
+
+import "testing"
+
+func TestFactor(t *testing.T) {
+	for loadavg, want := range map[string]float64{
+		"":                             1,
+		"0.90 7.00 7.00 1/200 4711\n":  1,
+		"6.00 1.00 1.00 1/200 4711\n":  3,
+		"0.10 0.10 0.10 9/200 4711\n":  4,
+		"90.00 1.00 1.00 1/200 4711\n": maxFactor,
+	} {
+		if got := factor(loadavg, 4); got != want {
+			t.Errorf("factor(%q) with four cores = %v, want %v", loadavg, got, want)
+		}
+	}
+}
