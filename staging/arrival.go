@@ -272,7 +272,7 @@ func (a *arrival) create(root *os.Root, i int, data []byte) error {
 	defer a.recent.put(dir)
 	var out *os.File
 	home, err := a.name(f, a.leaf.in[i], fileMode(f), func(home string) (err error) {
-		out, err = dir.OpenFile(filepath.Base(home), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+		out, err = dir.OpenFile(filepath.Base(home), disk.CreateFlags, 0o600)
 		return err
 	})
 	if err != nil {

@@ -1,21 +1,24 @@
 package staging
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
+	"path"
 	"path/filepath"
 	"runtime"
+	"sync/atomic"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/store"
 )
-
-const smallBlob = store.SmallFile
 
 // Materialize writes a set, whose blobs a store holds, into a worker's sandbox.
 // Every file is a copy of its own, because workers may change what they are
@@ -33,31 +36,41 @@ func Materialize(ctx context.Context, set Name, store *Store, root *os.Root) err
 // materialize writes those entries for which wanted says so; the directories that they are in
 // are there, or wanted too.
 func materialize(ctx context.Context, set Name, store *Store, root *os.Root, wanted func(*wire.File) bool) error {
-	t := &tree{top: root, store: store, wanted: wanted, past: time.Now().Add(-2 * time.Second).Truncate(time.Second), buf: make([]byte, smallBlob)}
-	defer t.close()
+	t := &tree{top: root, store: store, wanted: wanted, past: time.Now().Add(-2 * time.Second).Truncate(time.Second)}
 	if err := t.write(ctx, set); err != nil {
 		return fmt.Errorf("materialize: %w", err)
 	}
 	return nil
 }
 
-// tree writes the entries of a set below a directory, in their order.
+// Making files costs more than all else that happens to small ones. A directory makes one at a time, so
+// several directories are filled at once.
+const (
+	maxWriters = 4
+	batchFiles = 256
+)
+
+// tree writes the entries of a set below a directory, one manifest after the other.
 type tree struct {
 	top    *os.Root
 	store  *Store
 	wanted func(*wire.File) bool
 	past   time.Time
-	buf    []byte // for small chunks
 
-	dirs []treeDir // that the next entry may be in
-	in   *os.Root  // the directory of the last entry; nil: none is open
-	at   string    // its path
+	dirs   []treeDir // that the next entry may be in
+	closed []treeDir // that no later entry is in
 }
 
 // treeDir is a directory whose time is set when all is in it.
 type treeDir struct {
 	path  string
 	mtime int64
+}
+
+// A fileBatch is files and links of one directory.
+type fileBatch struct {
+	dir     string
+	entries []int // of their manifest
 }
 
 func (t *tree) write(ctx context.Context, set Name) error {
@@ -71,26 +84,60 @@ func (t *tree) write(ctx context.Context, set Name) error {
 			return err
 		}
 		if next == nil {
-			return t.leave("")
+			t.leave("")
+			return t.setTimes()
 		}
-		for i := range next.files {
-			if ctx.Err() != nil {
-				return context.Cause(ctx)
-			}
-			if f := &next.files[i]; f.Absent == 0 && t.wanted(f) {
-				if err := t.entry(f, next.time(i)); err != nil {
-					return fmt.Errorf("%s: %w", f.Path, disk.Error(err))
-				}
-			}
+		batches, err := t.makeDirs(ctx, next)
+		if err == nil {
+			err = t.fill(ctx, next, batches)
+		}
+		if err == nil {
+			err = t.setTimes()
+		}
+		if err != nil {
+			return disk.Error(err)
 		}
 	}
 }
 
-// leave sets the times of directories that a path is not in.
-func (t *tree) leave(path string) error {
+// makeDirs makes the directories of a manifest, and returns its other entries.
+func (t *tree) makeDirs(ctx context.Context, l *leaf) (batches []fileBatch, err error) {
+	for i := range l.files {
+		f := &l.files[i]
+		if f.Absent != 0 || !t.wanted(f) {
+			continue
+		}
+		t.leave(f.Path)
+		if f.Mode&wire.ModeDir == 0 {
+			if n := len(batches); n == 0 || batches[n-1].dir != parent(f.Path) || len(batches[n-1].entries) == batchFiles {
+				batches = append(batches, fileBatch{dir: parent(f.Path)})
+			}
+			last := &batches[len(batches)-1]
+			last.entries = append(last.entries, i)
+			continue
+		}
+		t.dirs = append(t.dirs, treeDir{f.Path, l.time(i)})
+		name, err := localPath(f.Path)
+		if err = cmp.Or(err, context.Cause(ctx)); err == nil {
+			err = makeDir(t.top, name, fs.FileMode(f.Mode&0o777)|0o700)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", f.Path, err)
+		}
+	}
+	return batches, nil
+}
+
+// leave notes that no more entries follow for the directories that a path is not in.
+func (t *tree) leave(path string) {
 	for n := len(t.dirs); n > 0 && !isBelow(path, t.dirs[n-1].path); n-- {
-		d := t.dirs[n-1]
-		t.dirs = t.dirs[:n-1]
+		t.dirs, t.closed = t.dirs[:n-1], append(t.closed, t.dirs[n-1])
+	}
+}
+
+// setTimes sets the times of the directories that are complete.
+func (t *tree) setTimes() error {
+	for _, d := range t.closed {
 		if d.mtime == 0 {
 			continue
 		}
@@ -99,34 +146,56 @@ func (t *tree) leave(path string) error {
 			return err
 		}
 	}
+	t.closed = nil
 	return nil
 }
 
-func (t *tree) close() {
-	if t.in != nil && t.in != t.top {
-		t.in.Close()
+// fill writes the files and links of a manifest.
+func (t *tree) fill(ctx context.Context, l *leaf, batches []fileBatch) error {
+	var taken atomic.Int64
+	g, ctx := errgroup.WithContext(ctx)
+	for range min(maxWriters, runtime.GOMAXPROCS(0), len(batches)) {
+		g.Go(func() error {
+			buf := make([]byte, store.SmallFile)
+			for n := taken.Add(1); n <= int64(len(batches)); n = taken.Add(1) {
+				if err := t.batch(ctx, l, batches[n-1], buf); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
 	}
-	t.in = nil
+	return g.Wait()
 }
 
-// dir opens the directory of an entry; that of the last one is still open.
-func (t *tree) dir(path string) (*os.Root, error) {
-	if t.in != nil && t.at == path {
-		return t.in, nil
-	}
-	t.close()
-	t.in, t.at = t.top, path
-	if path == "" {
-		return t.in, nil
-	}
-	name, err := localPath(path)
-	if err == nil {
-		t.in, err = t.top.OpenRoot(name)
-	}
+func (t *tree) batch(ctx context.Context, l *leaf, b fileBatch, buf []byte) error {
+	name, err := localPath(cmp.Or(b.dir, "."))
 	if err != nil {
-		t.in = nil
+		return fmt.Errorf("%s: %w", b.dir, err)
 	}
-	return t.in, err
+	dir, err := t.top.OpenRoot(name)
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	for _, i := range b.entries {
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		f := &l.files[i]
+		base, err := localPath(path.Base(f.Path))
+		switch {
+		case err != nil:
+		case f.Mode&wire.ModeLink != 0:
+			err = replacing(dir, base, func() error { return dir.Symlink(filepath.FromSlash(f.Link), base) })
+		default:
+			err = t.file(dir, base, f, l.time(i), buf)
+		}
+		if err != nil {
+			return fmt.Errorf("%s: %w", f.Path, err)
+		}
+	}
+	return nil
 }
 
 // localPath returns a path as this system writes it.
@@ -139,32 +208,6 @@ func localPath(path string) (string, error) {
 		return "", errors.New("it cannot be a file's name on this system")
 	}
 	return name, nil
-}
-
-func (t *tree) entry(f *wire.File, mtime int64) error {
-	if err := t.leave(f.Path); err != nil {
-		return err
-	}
-	at := parent(f.Path)
-	dir, err := t.dir(at)
-	if err != nil {
-		return err
-	}
-	base := f.Path
-	if at != "" {
-		base = f.Path[len(at)+1:]
-	}
-	if base, err = localPath(base); err != nil {
-		return err
-	}
-	switch {
-	case f.Mode&wire.ModeDir != 0:
-		t.dirs = append(t.dirs, treeDir{f.Path, mtime})
-		return makeDir(dir, base, fs.FileMode(f.Mode&0o777)|0o700)
-	case f.Mode&wire.ModeLink != 0:
-		return replacing(dir, base, func() error { return dir.Symlink(filepath.FromSlash(f.Link), base) })
-	}
-	return t.file(dir, base, f, mtime)
 }
 
 // makeDir makes a directory, or uses the one that is there. It is a real one: a
@@ -201,33 +244,23 @@ func replacing(dir *os.Root, base string, make func() error) error {
 	return err
 }
 
-// file writes one file from the store's chunks.
-func (t *tree) file(dir *os.Root, base string, f *wire.File, mtime int64) (err error) {
+// file writes one file from the store.
+func (t *tree) file(dir *os.Root, base string, f *wire.File, mtime int64, buf []byte) error {
 	var out *os.File
-	err = replacing(dir, base, func() (err error) {
-		out, err = dir.OpenFile(base, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	err := replacing(dir, base, func() (err error) {
+		out, err = dir.OpenFile(base, disk.CreateFlags, 0o600)
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	defer func() {
-		if cerr := out.Close(); err == nil {
-			err = cerr
-		}
-		if err == nil {
-			when := t.past
-			if mtime != 0 {
-				when = time.Unix(0, mtime)
-			}
-			err = dir.Chtimes(base, when, when)
-		}
-		if err != nil {
-			dir.Remove(base) // best effort: no half a file
-		}
-	}()
-	if err := t.store.CopyTo(out, f, t.buf); err != nil {
-		return err
+	when := t.past
+	if mtime != 0 {
+		when = time.Unix(0, mtime)
 	}
-	return out.Chmod(fs.FileMode(f.Mode & 0o777))
+	err = cmp.Or(t.store.CopyTo(out, f, buf), out.Chmod(fs.FileMode(f.Mode&0o777)), out.Close(), dir.Chtimes(base, when, when))
+	if err != nil {
+		dir.Remove(base) // best effort: no half a file
+	}
+	return err
 }

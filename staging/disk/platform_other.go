@@ -11,6 +11,9 @@ import (
 // ReadFlags open a file for reading.
 const ReadFlags = os.O_RDONLY
 
+// CreateFlags make a new file.
+const CreateFlags = os.O_WRONLY | os.O_CREATE | os.O_EXCL
+
 // noSpace reports whether an error says that a disk is full.
 func noSpace(err error) bool {
 	const handleDiskFull, diskFull = syscall.Errno(39), syscall.Errno(112) // ERROR_HANDLE_DISK_FULL, ERROR_DISK_FULL

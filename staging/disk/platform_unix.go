@@ -12,6 +12,9 @@ import (
 // call does not wait for a writer.
 const ReadFlags = os.O_RDONLY | syscall.O_NONBLOCK
 
+// CreateFlags make a new file. O_NONBLOCK means nothing for it, and saves package os four system calls.
+const CreateFlags = os.O_WRONLY | os.O_CREATE | os.O_EXCL | syscall.O_NONBLOCK
+
 // noSpace reports whether an error says that a disk or a quota is full.
 func noSpace(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
