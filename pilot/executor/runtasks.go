@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,7 +15,6 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
-	"github.com/zorilla-grid/zorilla/pilot/scratch"
 	"github.com/zorilla-grid/zorilla/pilot/sweep"
 	"github.com/zorilla-grid/zorilla/pilot/worker"
 	"github.com/zorilla-grid/zorilla/staging"
@@ -57,7 +55,6 @@ func (t *attempt) runTasks(id string) (wire.Result, error) {
 	defer func() {
 		r.settle()
 		r.space.Close()
-		r.tmp.close()
 		if err := r.sandbox.Renew(); err != nil {
 			t.log.Warn("the worker's directory", "error", err)
 		}
@@ -253,134 +250,4 @@ func (r *taskRunner) reset() (lost int, err error) {
 		}
 	}
 	return r.space.Reset(context.WithoutCancel(r.starting), r.outputs.dir)
-}
-
-// taskTemp is a slot's directory for temporary files, which is empty before each task. It stays open: to
-// look into it is most of what there is to do.
-type taskTemp struct {
-	path string // "": there is none
-	dir  *os.File
-	is   os.FileInfo
-}
-
-func (t *taskTemp) clear() error {
-	if t.path == "" {
-		return nil
-	}
-	if now, err := os.Lstat(t.path); err == nil && t.dir != nil && os.SameFile(t.is, now) && now.Mode() == t.is.Mode() {
-		if _, err := t.dir.Seek(0, io.SeekStart); err == nil {
-			if _, err := t.dir.Readdirnames(1); errors.Is(err, io.EOF) {
-				return nil
-			}
-		}
-	}
-	t.close()
-	err := scratch.Remove(t.path)
-	if err == nil {
-		err = os.Mkdir(t.path, 0o700)
-	}
-	if err == nil {
-		t.dir, err = os.Open(t.path)
-	}
-	if err == nil {
-		t.is, err = t.dir.Stat()
-	}
-	return err
-}
-
-func (t *taskTemp) close() {
-	if t.dir != nil {
-		t.dir.Close()
-		t.dir = nil
-	}
-}
-
-// taskOutputs are the files that take what the task of a slot prints, in the directory for all that it
-// leaves.
-type taskOutputs struct {
-	dir   string
-	pack  bool        // short ones go into a file with those of other tasks
-	files [2]*os.File // nil: there is no directory
-}
-
-var outputNames = [2]string{"stdout", "stderr"}
-
-// open makes them for the next task, unless those of the last one can serve again.
-func (o *taskOutputs) open() error {
-	if o.files[0] != nil {
-		return nil
-	}
-	if err := os.Mkdir(o.dir, 0o777); err != nil { // as at home, where it goes; nobody else gets here
-		return err
-	}
-	for i, name := range outputNames {
-		f, err := os.OpenFile(filepath.Join(o.dir, name), os.O_CREATE|os.O_EXCL|os.O_RDWR|os.O_APPEND, 0o666)
-		if err != nil {
-			return err
-		}
-		o.files[i] = f
-	}
-	return nil
-}
-
-// take returns what a task has left.
-func (o *taskOutputs) take(k task) (what left, err error) {
-	what.dir = o.dir
-	if !o.pack {
-		o.close()
-		return what, nil
-	}
-	out := sweep.Output{Index: k.index, Attempt: k.attempt}
-	short := 0
-	for i, to := range []*[]byte{&out.Stdout, &out.Stderr} {
-		info, err := o.files[i].Stat()
-		if err != nil {
-			return what, err
-		}
-		if info.Size() > sweep.MaxPacked {
-			continue
-		}
-		short++
-		*to = make([]byte, info.Size())
-		if len(*to) == 0 {
-			continue
-		}
-		if _, err := o.files[i].ReadAt(*to, 0); err != nil {
-			return what, err
-		}
-		if err := o.files[i].Truncate(0); err != nil {
-			return what, err
-		}
-	}
-	what.packed = out.Append(nil)
-	names, err := os.ReadDir(o.dir)
-	if err != nil {
-		return what, err
-	}
-	if short == 2 && len(names) == 2 { // all goes on in the same files
-		what.dir = ""
-		return what, nil
-	}
-	for i, name := range outputNames {
-		if info, err := o.files[i].Stat(); err == nil && info.Size() == 0 {
-			os.Remove(filepath.Join(o.dir, name)) // it is packed
-		}
-	}
-	o.close()
-	return what, nil
-}
-
-func (o *taskOutputs) close() {
-	for _, f := range o.files {
-		if f != nil {
-			f.Close()
-		}
-	}
-	o.files = [2]*os.File{}
-}
-
-// discard removes them with all that the task has left.
-func (o *taskOutputs) discard() error {
-	o.close()
-	return scratch.Remove(o.dir)
 }

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"time"
 
 	"github.com/zorilla-grid/zorilla/pilot/scratch"
 )
@@ -67,3 +68,31 @@ func (t temporaries) clear(slot int) error {
 
 // close removes all of them.
 func (t temporaries) close() error { return scratch.Remove(t.dir) }
+
+// taskTemp is a slot's directory for temporary files, which is empty before each task. Its modification time is
+// set to the past, so that one system call tells that a task has not used it.
+type taskTemp struct {
+	path  string      // "": there is none
+	empty os.FileInfo // the directory when it was last found empty; nil: never
+}
+
+func (t *taskTemp) clear() error {
+	if t.path == "" {
+		return nil
+	}
+	now, err := os.Lstat(t.path)
+	if err == nil && t.empty != nil && os.SameFile(t.empty, now) && now.Mode() == t.empty.Mode() && now.ModTime().Equal(t.empty.ModTime()) {
+		return nil
+	}
+	if err := scratch.Remove(t.path); err != nil {
+		return err
+	}
+	if err := os.Mkdir(t.path, 0o700); err != nil {
+		return err
+	}
+	if t.empty = nil; os.Chtimes(t.path, time.Time{}, time.Now().Add(-time.Hour)) != nil {
+		return nil // then it is made anew for each task
+	}
+	t.empty, err = os.Lstat(t.path)
+	return err
+}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"iter"
+	"slices"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -46,9 +47,9 @@ func (o *Output) Append(b []byte) []byte {
 // last.
 func Outputs(r io.Reader) iter.Seq2[*Output, error] {
 	return func(yield func(*Output, error) bool) {
-		in := bufio.NewReaderSize(r, MaxPacked)
+		in := bufio.NewReader(r)
 		var head [outputHead]byte
-		buf := make([]byte, 2*MaxPacked)
+		buf := []byte{}
 		for {
 			if _, err := io.ReadFull(in, head[:]); err == io.EOF {
 				return
@@ -61,6 +62,7 @@ func Outputs(r io.Reader) iter.Seq2[*Output, error] {
 				yield(nil, err)
 				return
 			}
+			buf = slices.Grow(buf[:0], int(all))
 			if _, err := io.ReadFull(in, buf[:all]); err != nil {
 				yield(nil, fmt.Errorf("%w: %w", ErrOutputs, err))
 				return

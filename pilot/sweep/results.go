@@ -81,6 +81,9 @@ func (d *Dispatcher) Report(now time.Duration, from wire.NodeID, rep *wire.TaskR
 		p.order = slices.DeleteFunc(p.order, func(i uint32) bool { return !d.has(p, i) })
 	}
 	d.judge(fx)
+	if p.pace == 0 && p.took > 0 { // its first result: it need not wait for a Tick to get its share
+		d.look(now)
+	}
 	d.feed(now, p, fx)
 	d.checkFails()
 	if len(rep.Bundles) > 0 || rep.Seen == 0 || p.unsent() {

@@ -139,7 +139,10 @@ func (k *spawner) serve(slot int, g *guard) {
 	k.mu.Lock()
 	delete(k.guards, g.cmd.Process.Pid)
 	k.mu.Unlock()
-	killed, left := k.sweepStrays()
+	killed, left := 0, 0
+	if !closing || g.cmd.ProcessState.ExitCode() != 0 { // else it has ended all below it, and close looks again
+		killed, left = k.sweepStrays()
+	}
 
 	g.reading.Lock() // its last words have been heard
 	g.hangUp()
@@ -164,6 +167,9 @@ func (k *spawner) serve(slot int, g *guard) {
 // sweepStrays kills what dead guards have left to us: our children in a foreign
 // session that are no guards, and all below them.
 func (k *spawner) sweepStrays() (killed, left int) {
+	if unix.Waitid(unix.P_ALL, 0, nil, unix.WEXITED|unix.WNOHANG|unix.WNOWAIT, nil) == unix.ECHILD {
+		return 0, 0 // without children there is no need to read all of /proc
+	}
 	self, err := unix.Getsid(0)
 	if err != nil {
 		return 0, 0

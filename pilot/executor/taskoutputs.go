@@ -1,0 +1,102 @@
+package executor
+
+import (
+	"os"
+	"path/filepath"
+	"syscall"
+
+	"github.com/zorilla-grid/zorilla/pilot/scratch"
+	"github.com/zorilla-grid/zorilla/pilot/sweep"
+)
+
+// taskOutputs are the files that take what the task of a slot prints, in the directory for all that it
+// leaves.
+type taskOutputs struct {
+	dir   string
+	pack  bool        // short ones go into a file with those of other tasks
+	files [2]*os.File // nil: there is no directory
+}
+
+var outputNames = [2]string{"stdout", "stderr"}
+
+// open makes them for the next task, unless those of the last one can serve again.
+func (o *taskOutputs) open() error {
+	if o.files[0] != nil {
+		return nil
+	}
+	if err := os.Mkdir(o.dir, 0o777); err != nil { // as at home, where it goes; nobody else gets here
+		return err
+	}
+	for i, name := range outputNames {
+		// os.OpenFile would make five more system calls, to find that the file cannot be polled.
+		path := filepath.Join(o.dir, name)
+		fd, err := syscall.Open(path, os.O_CREATE|os.O_EXCL|os.O_RDWR|os.O_APPEND|syscall.O_CLOEXEC, 0o666)
+		if err != nil {
+			return &os.PathError{Op: "open", Path: path, Err: err}
+		}
+		o.files[i] = os.NewFile(uintptr(fd), path)
+	}
+	return nil
+}
+
+// take returns what a task has left.
+func (o *taskOutputs) take(k task) (what left, err error) {
+	what.dir = o.dir
+	if !o.pack {
+		o.close()
+		return what, nil
+	}
+	out := sweep.Output{Index: k.index, Attempt: k.attempt}
+	short := 0
+	for i, to := range []*[]byte{&out.Stdout, &out.Stderr} {
+		info, err := o.files[i].Stat()
+		if err != nil {
+			return what, err
+		}
+		if info.Size() > sweep.MaxPacked {
+			continue
+		}
+		short++
+		*to = make([]byte, info.Size())
+		if len(*to) == 0 {
+			continue
+		}
+		if _, err := o.files[i].ReadAt(*to, 0); err != nil {
+			return what, err
+		}
+		if err := o.files[i].Truncate(0); err != nil {
+			return what, err
+		}
+	}
+	what.packed = out.Append(nil)
+	names, err := os.ReadDir(o.dir)
+	if err != nil {
+		return what, err
+	}
+	if short == 2 && len(names) == 2 { // all goes on in the same files
+		what.dir = ""
+		return what, nil
+	}
+	for i, name := range outputNames {
+		if info, err := o.files[i].Stat(); err == nil && info.Size() == 0 {
+			os.Remove(filepath.Join(o.dir, name)) // it is packed
+		}
+	}
+	o.close()
+	return what, nil
+}
+
+func (o *taskOutputs) close() {
+	for _, f := range o.files {
+		if f != nil {
+			f.Close()
+		}
+	}
+	o.files = [2]*os.File{}
+}
+
+// discard removes them with all that the task has left.
+func (o *taskOutputs) discard() error {
+	o.close()
+	return scratch.Remove(o.dir)
+}
