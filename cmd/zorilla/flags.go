@@ -81,6 +81,11 @@ func jobOf(c *cli.Context) (launcher.Job, *command.Command, error) {
 		Runtime: c.String("runtime"),
 		JVMOpts: c.StringSlice("jvm-opt"),
 	}
+	for _, name := range []string{"out", "dir", "packages", "stdin", "sites", "pilot"} {
+		if c.IsSet(name) && c.String(name) == "" {
+			return j, nil, fmt.Errorf("--%s has no value; is a variable of your shell empty?", name)
+		}
+	}
 	// First what a shell may have made of the flags: then the command is not what was meant.
 	if err := expanded(c); err != nil {
 		return j, nil, err
@@ -94,7 +99,7 @@ func jobOf(c *cli.Context) (launcher.Job, *command.Command, error) {
 	if err := checkOthers(c.Args().Slice(), j.Outputs); err != nil {
 		return j, nil, err
 	}
-	cmd, err := setCommand(&j, c.Args().Slice())
+	cmd, err := setCommand(&j, locateProgram(&j, c.Args().Slice(), c.String("dir")))
 	if err != nil {
 		return j, nil, err
 	}
@@ -162,12 +167,15 @@ func jobOf(c *cli.Context) (launcher.Job, *command.Command, error) {
 	} else {
 		j.Stdin = ""
 	}
-	wanted := packages.Options{Command: append([]string{j.App}, j.Args...), Starts: append(cmd.Programs(), j.Name), Choice: c.String("packages"), Build: c.Bool("build")}
+	wanted := packages.Options{Command: append([]string{j.App}, j.Args...), Calls: cmd.Calls(), Starts: append(cmd.Programs(), j.Name), Choice: c.String("packages"), Build: c.Bool("build")}
 	if j.Project != nil {
 		wanted.Root, wanted.Dir = j.Project.Root, filepath.Join(j.Project.Root, filepath.FromSlash(j.Project.Dir))
 	}
 	if j.Packages, err = packages.Find(wanted); err != nil {
 		return j, nil, fmt.Errorf("packages: %w", err)
+	}
+	if j.Packages != nil && j.Project != nil && j.Packages.Archive() != "" {
+		j.Project.Apart(j.Packages.Archive()) // it travels with the packages
 	}
 	return j, cmd, nil
 }

@@ -1,7 +1,10 @@
 package main
 
 import (
+	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/command"
@@ -12,6 +15,7 @@ import (
 // --dir says.
 func takeProject(j *launcher.Job, c *command.Command, dir string) error {
 	if dir == "none" {
+		takeScript(j, c)
 		return nil
 	}
 	p, err := project.New(project.Options{Dir: dir, Script: c.Reads})
@@ -51,4 +55,34 @@ func takeProject(j *launcher.Job, c *command.Command, dir string) error {
 	}
 	j.Project = p
 	return nil
+}
+
+// locateProgram returns the words of a command so that its program is found: that may be in the
+// directory that --dir names, or differ from task to task.
+func locateProgram(j *launcher.Job, words []string, dir string) []string {
+	if j.Sweep != nil && j.Sweep.HasPlace(words[0]) && !strings.ContainsAny(words[0], " \t\n|;&<>=") {
+		return append([]string{"env"}, words...)
+	}
+	if dir == "" || dir == "none" {
+		return words
+	}
+	for _, file := range []string{words[0], filepath.Join(dir, words[0])} {
+		if info, err := os.Stat(file); err == nil && info.Mode().IsRegular() {
+			abs, _ := filepath.Abs(file)
+			return append([]string{abs}, words[1:]...)
+		}
+	}
+	return words
+}
+
+// takeScript brings a script along that goes without its directory.
+func takeScript(j *launcher.Job, c *command.Command) {
+	i := slices.Index(j.Args, c.Script)
+	if !c.Site || c.Script == "" || i < 0 || slices.ContainsFunc(j.Inputs, func(in launcher.Input) bool { return in.Src == c.Script }) {
+		return
+	}
+	if !filepath.IsLocal(c.Script) {
+		j.Args[i] = filepath.Base(c.Script)
+	}
+	j.Inputs = append(j.Inputs, launcher.Input{Src: c.Script, Dst: filepath.Clean(j.Args[i])})
 }

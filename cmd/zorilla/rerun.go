@@ -129,7 +129,8 @@ func putRest(c *cli.Context, info runs.RunInfo, stderr *os.File) (bool, error) {
 	return true, nil
 }
 
-// chosenRun returns the run that the first argument names, or the newest one of a kind.
+// chosenRun returns the run that the first argument names, or the newest one of a kind: that of
+// this directory, where it has results, for the user may work in several.
 func chosenRun(c *cli.Context, s *runs.State, is func(runs.RunInfo) bool) (runs.RunInfo, error) {
 	if c.Args().Present() {
 		return findRun(c, s, c.Args().First())
@@ -137,6 +138,14 @@ func chosenRun(c *cli.Context, s *runs.State, is func(runs.RunInfo) bool) (runs.
 	all, err := s.Runs()
 	if err != nil {
 		return runs.RunInfo{}, err
+	}
+	if last, err := os.Stat(runs.LastOut); err == nil {
+		dir, _ := os.Getwd()
+		for _, r := range slices.Backward(all) {
+			if out, err := os.Stat(r.Begun.Out); is(r) && (r.Dir == dir || err == nil && os.SameFile(out, last)) {
+				return r, nil
+			}
+		}
 	}
 	for _, r := range slices.Backward(all) {
 		if is(r) {

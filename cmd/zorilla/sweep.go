@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -28,6 +29,8 @@ func sweepFlags() []cli.Flag {
 	}
 }
 
+var parallelPlace = regexp.MustCompile(`\{(\.|/|//|/\.)\}`)
+
 // setSweep gives a sweep its command, with places for the values.
 func setSweep(c *cli.Context, j *launcher.Job, command *command.Command) error {
 	if j.Sweep == nil {
@@ -37,6 +40,12 @@ func setSweep(c *cli.Context, j *launcher.Job, command *command.Command) error {
 		return err
 	}
 	j.Workers = 0
+	for _, name := range j.Sweep.Command(c.Args().Slice()).Unused() {
+		command.Notes = append(command.Notes, fmt.Sprintf("the command has no {%s}, so it does not get the values of --grid %[1]s", name))
+	}
+	if found := parallelPlace.FindString(strings.Join(c.Args().Slice(), " ")); found != "" {
+		command.Notes = append(command.Notes, found+` is GNU parallel's, and stays as it is; a line for the shell can cut a value: 'f={}; echo "${f%.*}" "${f##*/}"'`)
+	}
 	if err := command.Separate(j.Sweep.IsPlace, j.Sweep.Each() >= 0); err != nil {
 		return err
 	}
@@ -110,6 +119,9 @@ func readList(name string) ([]byte, error) {
 
 // glob finds files as a shell does: without hidden ones, in order.
 func glob(pattern string) ([]string, error) {
+	if home, err := os.UserHomeDir(); err == nil && strings.HasPrefix(pattern, "~/") {
+		pattern = home + pattern[1:]
+	}
 	found, err := doublestar.FilepathGlob(pattern, doublestar.WithNoHidden())
 	slices.Sort(found)
 	return found, err

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -52,9 +53,10 @@ func Read(words []string) (*Command, error) {
 	switch {
 	case err == nil && info.Mode().IsRegular() && isInterpreter(c.App) && !bare, err == nil && (isSystem(c.App) || isInstalled(c.App)):
 		c.atSites(filepath.Base(c.App))
+		c.Reads = c.Reads || isInstalled(words[0])
 	case err == nil && info.Mode().IsRegular() && !(bare && isData(c.App, info)):
 		return c, c.file(info)
-	case len(words) == 1 && strings.ContainsAny(c.App, " \t\n"):
+	case len(words) == 1 && strings.ContainsAny(c.App, " \t\n|;&<>"):
 		return c, c.setLine(c.App)
 	case !bare && isInterpreter(c.App) && errors.Is(err, os.ErrNotExist): // it may be that of a site
 		c.atSites(filepath.Base(c.App))
@@ -62,6 +64,9 @@ func Read(words []string) (*Command, error) {
 		return nil, fmt.Errorf("%s: a variable is set by a flag before the command: --env %s", c.App, word(c.App))
 	case bare:
 		c.atSites(c.App)
+		if path, err := exec.LookPath(words[0]); err == nil && isInstalled(path) {
+			c.Reads = true // it is a script, and may be the project's own
+		}
 	case err == nil && info.IsDir():
 		return nil, fmt.Errorf("%s: application is a directory; name the program in it", c.App)
 	case err == nil:

@@ -19,10 +19,10 @@ func (c *Command) file(info fs.FileInfo) error {
 	if first, ok := bytes.CutPrefix(bytes.TrimPrefix(head, mark), []byte("#!")); ok {
 		c.Script, c.Reads = c.App, true
 		c.look()
-		if !c.Mend && (info.Mode()&0o111 != 0 || filepath.Separator == '\\') {
+		line, _, _ := bytes.Cut(first, []byte("\n"))
+		if !c.Mend && !namesOwnInterpreter(string(line)) && (info.Mode()&0o111 != 0 || filepath.Separator == '\\') {
 			return nil
 		}
-		line, _, _ := bytes.Cut(first, []byte("\n"))
 		if words := interpreterOf(string(line)); len(words) > 0 {
 			c.through(words)
 		}
@@ -47,6 +47,13 @@ func (c *Command) file(info fs.FileInfo) error {
 		c.through([]string{"sh"})
 	}
 	return nil
+}
+
+// namesOwnInterpreter reports whether a script's first line has a path of an interpreter that other
+// machines may have elsewhere. The system's shells are at the same place everywhere.
+func namesOwnInterpreter(line string) bool {
+	words := strings.Fields(line)
+	return len(words) > 0 && isInterpreter(words[0]) && !(isSystem(words[0]) && strings.HasSuffix(words[0], "sh"))
 }
 
 // isData reports whether a file that has the name of a program of this machine is none itself:

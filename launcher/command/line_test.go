@@ -51,7 +51,7 @@ func TestSeparate(t *testing.T) {
 			}
 			args := slices.Clone(c.Args)
 			for i, a := range args {
-				args[i] = map[string]string{"{}": nasty, "{n}": "7"}[a]
+				args[i] = map[string]string{"{}": nasty, "{n}": "7", "{n}.txt": "7.txt"}[a]
 				if args[i] == "" {
 					args[i] = a
 				}
@@ -99,6 +99,8 @@ func TestSeparateText(t *testing.T) {
 		for i, a := range argv {
 			if (a == "{}" || a == "{n}") && len(tt.values) > 0 {
 				argv[i], tt.values = tt.values[0], tt.values[1:]
+			} else if a == "{}.txt" { // a path is one place
+				argv[i] = argv[i-1] + ".txt"
 			}
 		}
 		if got := command.Text(argv); err != nil || got != tt.want {

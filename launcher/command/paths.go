@@ -114,10 +114,10 @@ func wholePaths(f *syntax.File, line string, names []string) (string, []string) 
 	return line, names
 }
 
-// isPathWithPlace reports whether a text has a directory and a mark, and needs no shell.
+// isPathWithPlace reports whether a text has a mark and a directory or an ending, and needs no shell.
 func isPathWithPlace(text string) bool {
 	slash := strings.LastIndex(text, "/")
-	if slash < 0 || !strings.ContainsFunc(text, isMark) {
+	if !strings.ContainsAny(text, "/.") || !strings.ContainsFunc(text, isMark) {
 		return false
 	}
 	if strings.HasPrefix(text, "~/") { // what is not here is below the site's home directory

@@ -19,17 +19,25 @@ func scriptText(path string) string {
 	return string(text)
 }
 
-// Programs returns the words that may be programs or scripts which the command starts, also in its
-// line or its script for a shell.
-func (c *Command) Programs() []string {
-	list := programsIn(append([]string{c.App}, c.Args...))
+// Programs returns the words that may be programs or scripts which the command starts.
+func (c *Command) Programs() (list []string) {
+	for _, words := range c.Calls() {
+		list = append(list, programsIn(words)...)
+	}
+	return list
+}
+
+// Calls returns the command, and the simple commands in its line or its script for a shell. A word
+// is empty where the shell puts something in.
+func (c *Command) Calls() [][]string {
+	list := [][]string{append([]string{c.App}, c.Args...)}
 	text := ""
 	if c.line > 0 {
 		text = c.Args[c.line]
 	} else if c.Script != "" {
 		text = scriptText(c.Script)
 		if line, _, _ := strings.Cut(text, "\n"); strings.HasPrefix(line, "#!") {
-			list = append(list, programsIn(interpreterOf(line[2:]))...)
+			list = append(list, append(strings.Fields(line[2:]), c.Script))
 		}
 	}
 	f, err := parse("bash", text)
@@ -45,7 +53,7 @@ func (c *Command) Programs() []string {
 			for i, w := range n.Args {
 				words[i], _ = textOf(w.Parts)
 			}
-			list = append(list, programsIn(words)...)
+			list = append(list, words)
 		}
 		return true
 	})

@@ -20,13 +20,14 @@ const (
 
 // Options say whose packages are looked for.
 type Options struct {
-	Command []string // the program and its arguments
-	Starts  []string // programs and scripts that it starts, as they were typed
-	Dir     string   // where it is run; empty is the current directory
-	Root    string   // of the project that goes along; empty is Dir
-	Choice  string   // a lock file, a list, a packed environment, [None] or [Conda]; empty: what is found
-	Build   bool     // run install scripts, and build what has no wheel
-	Cache   string   // directory; empty is the user's own
+	Command []string   // the program and its arguments
+	Calls   [][]string // the commands in its line or its script for a shell
+	Starts  []string   // programs and scripts that it starts, as they were typed
+	Dir     string     // where it is run; empty is the current directory
+	Root    string     // of the project that goes along; empty is Dir
+	Choice  string     // a lock file, a list, a packed environment, [None] or [Conda]; empty: what is found
+	Build   bool       // run install scripts, and build what has no wheel
+	Cache   string     // directory; empty is the user's own
 	Getenv  func(string) string
 
 	uv uvRun
@@ -63,7 +64,9 @@ func Find(o Options) (*Packages, error) {
 		return nil, err
 	}
 	o.Root = cmp.Or(o.Root, o.Dir)
-	o.uv = readUVRun(o.Command)
+	if o.uv = readUVRun(o.Command); !o.uv.Is {
+		o.uv = uvRunOf(o.Calls)
+	}
 	s, err := o.find()
 	if err != nil || s == nil {
 		return nil, err
@@ -93,6 +96,17 @@ func (p *Packages) Installed() string { return p.cache.Installed() }
 // From is what names them, such as "uv.lock".
 func (p *Packages) From() string { return p.source.label() }
 
+// Archive is the path of the packed environment that they are; empty: they are none.
+func (p *Packages) Archive() string {
+	switch s := p.source.(type) {
+	case *condaSource:
+		return s.archive
+	case *pixiSource:
+		return s.archive
+	}
+	return ""
+}
+
 // find chooses the source.
 func (o *Options) find() (source, error) {
 	switch o.Choice {
@@ -108,7 +122,7 @@ func (o *Options) find() (source, error) {
 		return o.conda()
 	case o.uv.Is && !o.uv.Tool && script != "":
 		return &pythonSource{o: o, kind: scriptList, path: script}, nil
-	case o.uv.Tool || o.uv.NoProject:
+	case (o.uv.Tool || o.uv.NoProject) && languageOf(o.Command[0]) == python: // a shell may run more
 		return &pythonSource{o: o, kind: commandLine}, nil
 	}
 	if path := o.nearest("uv.lock", "pylock.toml", "requirements.txt"); path != "" && language != javascript {
@@ -195,14 +209,18 @@ func (o *Options) named(path string) (source, error) {
 
 // script is the Python script of the command that lists its own packages; empty: none.
 func (o *Options) script() string {
-	for _, word := range o.Command {
-		if !strings.HasSuffix(word, ".py") {
+	words := o.Command
+	if o.uv.Is { // "uv run python x.py" does not read the list
+		words = []string{o.uv.Program}
+	}
+	for _, word := range words {
+		if !strings.HasSuffix(word, ".py") && !o.uv.Is {
 			continue
 		}
 		if !filepath.IsAbs(word) {
 			word = filepath.Join(o.Dir, word)
 		}
-		if text, err := os.ReadFile(word); err == nil && listOf(text) != "" {
+		if text, err := readSmall(word); err == nil && listOf(text) != "" {
 			return word
 		}
 		break

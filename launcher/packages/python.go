@@ -71,7 +71,9 @@ func (s *pythonSource) identify(w io.Writer) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(w, "%d python %s\n%d\n%s%+v\n%+v %q %v\n", s.kind, s.version(), len(text), text, own, s.o.uv, s.selection(), s.inProject())
+	uv := s.o.uv
+	uv.Program = "" // all scripts of a project have the same packages
+	fmt.Fprintf(w, "%d python %s\n%d\n%s%+v\n%+v %q %v\n", s.kind, s.version(), len(text), text, own, uv, s.selection(), s.inProject())
 	for _, file := range s.lists() {
 		text, _ := readSmall(file) // uv tells what is wrong with it
 		at, _ := filepath.Rel(s.o.Root, file)

@@ -49,15 +49,22 @@ func refused(t *testing.T, p *Packages, on, want string) {
 
 func TestReadUVRun(t *testing.T) {
 	for command, want := range map[string]uvRun{
-		"uv -q run --extra a --with=b[x,y]>=1,<2,c -p 3.13 x.py --group g": {Is: true, Python: "3.13", Select: []string{"--extra=a"}, With: []string{"b[x,y]>=1,<2", "c"}},
-		"uvx ruff@1.0 check":       {Is: true, Tool: true, With: []string{"ruff==1.0"}},
-		"uv tool run --from a b":   {Is: true, Tool: true, With: []string{"a"}},
+		"uv -q run --extra a --with=b[x,y]>=1,<2,c -p 3.13 x.py --group g": {Is: true, Program: "x.py", Python: "3.13", Select: []string{"--extra=a"}, With: []string{"b[x,y]>=1,<2", "c"}},
+		"uvx ruff@1.0 check":       {Is: true, Tool: true, Program: "ruff@1.0", With: []string{"ruff==1.0"}},
+		"uv tool run --from a b":   {Is: true, Tool: true, Program: "b", With: []string{"a"}},
 		"uv tool list":             {},
 		"python3 run --with other": {},
 	} {
 		if diff := cmp.Diff(want, readUVRun(strings.Fields(command))); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", command, diff)
 		}
+	}
+}
+
+func TestUVInAScript(t *testing.T) {
+	got := uvRunOf([][]string{{}, {"echo", "uvx", "no"}, {"uv", "sync"}, {"srun", "uv", "run", "--with", "a", "x"}, {"uv", "run", "--extra", "", "--with", "b", "y"}})
+	if diff := cmp.Diff(uvRun{Is: true, Program: "x", With: []string{"a", "b"}}, got); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
 	}
 }
 

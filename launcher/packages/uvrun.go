@@ -11,6 +11,7 @@ type uvRun struct {
 	Is        bool     // the command is one of them
 	Tool      bool     // uvx, which has an environment of its own
 	NoProject bool     // the packages of the directory do not count
+	Program   string   // what it runs
 	Python    string   // such as "3.12"
 	Select    []string // flags that choose among the project's packages
 	Index     []string // flags that say where packages are found
@@ -50,6 +51,7 @@ func readUVRun(command []string) (u uvRun) {
 			if !u.Is {
 				return uvRun{}
 			}
+			u.Program = word
 			if u.Tool && from == "" {
 				from = strings.Replace(strings.TrimSuffix(word, "@latest"), "@", "==", 1)
 			}
@@ -59,6 +61,7 @@ func readUVRun(command []string) (u uvRun) {
 			return u
 		case slices.Contains(uvSwitches, flag):
 			u.Select = append(u.Select, flag)
+		case value == "" && flag != "--no-project": // a shell puts it in
 		case slices.Contains(uvSelect, flag):
 			u.Select = append(u.Select, flag+"="+value)
 		case slices.Contains(uvIndex, flag):
@@ -76,6 +79,30 @@ func readUVRun(command []string) (u uvRun) {
 		}
 	}
 	return u
+}
+
+// uvRunOf returns what the uses of uv among some commands need together. One that runs a tool, or
+// does without the project, counts only where it is the only one.
+func uvRunOf(commands [][]string) (all uvRun) {
+	for _, words := range commands {
+		i := slices.IndexFunc(words, func(w string) bool { return strings.HasPrefix(filepath.Base(w), "uv") })
+		if i < 0 || i > 0 && !slices.Contains(starters, filepath.Base(words[0])) && words[0] != "exec" {
+			continue
+		}
+		switch u := readUVRun(words[i:]); {
+		case !u.Is:
+		case !all.Is || all.Tool || all.NoProject:
+			all = u
+		case !u.Tool:
+			all.With, all.WithFiles = append(all.With, u.With...), append(all.WithFiles, u.WithFiles...)
+			for _, flag := range u.Select {
+				if !slices.Contains(all.Select, flag) {
+					all.Select = append(all.Select, flag)
+				}
+			}
+		}
+	}
+	return all
 }
 
 // splitRequirements cuts "a[x,y]>=1,<2,b" into its two requirements.

@@ -25,6 +25,7 @@ type Project struct {
 	App  string // where the program is in a worker's directory; empty: it is the sites' own
 
 	start   string // where the command is run
+	typedIn string // where the user is
 	script  bool
 	few     bool              // only what the command names goes: Root holds more than one project
 	note    string            // why Root is not what one would expect
@@ -84,7 +85,8 @@ func New(o Options) (*Project, error) {
 }
 
 func newProject(dir string, script bool) *Project {
-	return &Project{Root: dir, start: dir, script: script, placeOf: make(map[string]string), names: make(map[string]int),
+	here, _ := os.Getwd()
+	return &Project{Root: dir, typedIn: Real(here), start: dir, script: script, placeOf: make(map[string]string), names: make(map[string]int),
 		named: make(map[string]bool), wants: make(map[string]bool), holds: make(map[string]bool), given: make(map[string]bool)}
 }
 

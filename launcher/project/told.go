@@ -25,11 +25,11 @@ func (p *Project) String() string {
 			}
 		}
 	default:
-		what = append(what, Shown(p.start, p.Root))
+		what = append(what, Shown(p.typedIn, p.Root))
 	}
 	for _, o := range p.places {
 		if !o.out && o.at != p.App {
-			what = append(what, Shown(p.start, o.src))
+			what = append(what, Shown(p.typedIn, o.src))
 		}
 	}
 	if len(what) == 0 {
@@ -118,9 +118,9 @@ func (p *Project) Stayed(name string) bool {
 	return !p.goes()
 }
 
-// shown is a path below Root for who is where the command is run.
+// shown is a path below Root as the user would type it.
 func (p *Project) shown(at string) string {
-	return Shown(p.start, filepath.Join(p.Root, filepath.FromSlash(at)))
+	return Shown(p.typedIn, filepath.Join(p.Root, filepath.FromSlash(at)))
 }
 
 // Shown is a path for people who are in a directory.

@@ -133,17 +133,22 @@ func (s *Sweep) CheckPlaces(typed []string) error {
 	return nil
 }
 
-// MakesPaths reports whether words that differ from task to task may be paths with a directory.
+// MakesPaths reports whether words that differ from task to task may be paths: they have a
+// directory or an ending.
 func (c *Command) MakesPaths() bool {
 	each := c.sweep.Each()
 	return slices.ContainsFunc(c.words, func(w []part) bool {
 		differs := len(w) > 1 || w[0].place != noPlace
 		return differs && slices.ContainsFunc(w, func(p part) bool {
-			return strings.Contains(p.text, "/") || p.place >= 0 && int(p.place) != each &&
-				slices.ContainsFunc(c.sweep.Params[p.place].Values, func(v string) bool { return strings.Contains(v, "/") })
+			return mayBePath(p.text) || p.place >= 0 && int(p.place) != each &&
+				slices.ContainsFunc(c.sweep.Params[p.place].Values, mayBePath)
 		})
 	})
 }
+
+var pathLike = regexp.MustCompile(`/|\.[A-Za-z]`)
+
+func mayBePath(text string) bool { return pathLike.MatchString(text) }
 
 // Unused returns the parameters of --grid that the command does not use.
 func (c *Command) Unused() (names []string) {
@@ -195,7 +200,7 @@ func (c *Command) Task(index int) *sweep.Task {
 		}
 		text := c.word(i, index, values)
 		own := t.Inputs != nil && slices.ContainsFunc(w, func(p part) bool { return p.place == place(c.sweep.Each()) })
-		if c.Path != nil && !own && strings.Contains(text, "/") {
+		if c.Path != nil && !own && mayBePath(text) {
 			text = c.Path(text)
 		}
 		t.Words = append(t.Words, sweep.Word{At: i, Text: text})

@@ -158,7 +158,7 @@ func (s *sweepPrinter) end(st *runs.TasksStatus, d runs.RunEnded, run string) (l
 	if _, why, ok := strings.Cut(d.Error, " tasks failed, and "); ok {
 		lines = append(lines, why)
 	}
-	text := fmt.Sprintf("%d of %d tasks done", st.Done, st.Tasks)
+	text := fmt.Sprintf("%d of %d %s done", st.Done, st.Tasks, words.Plural(st.Tasks, "task"))
 	if st.Failed > 0 {
 		text += fmt.Sprintf(", %d failed", st.Failed)
 	}
