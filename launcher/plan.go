@@ -42,6 +42,7 @@ func PlanRun(ctx context.Context, job Job, opts Options) (*plan.Plan, error) {
 		return nil, err
 	}
 	p := &plan.Plan{App: cmp.Or(job.Name, job.App), Kind: j.app.Kind.String(), Workers: j.job.Workers, Min: j.job.Min, Inputs: set.Size(), Copies: j.copies(set), Takes: j.takes(),
+		InPlace: opts.InPlace, OnEnd: opts.OnEnd != "",
 		Capacity: sites.CapacityOf(j.job.wanted(), opts.Sites, nil)}
 	if j.sweep != nil {
 		p.Tasks, p.First = j.sweep.tasks.Count(), j.sweep.first(0)

@@ -91,6 +91,12 @@ func printPlan(out io.Writer, p *plan.Plan, scripts bool) {
 	if p.Takes != "" {
 		fmt.Fprintf(out, "%s\n", p.Takes)
 	}
+	if p.InPlace {
+		fmt.Fprintln(out, "at the end, files go where the program would have put them here")
+	}
+	if p.OnEnd {
+		fmt.Fprintln(out, "the command of --on-end runs here when the run has ended")
+	}
 	if p.Copies > leastRoom {
 		fmt.Fprintf(out, "room at a host: %s, and as much as %s for each worker there, unless its file system shares blocks\n", words.FormatSize(p.Inputs), words.FormatSize(p.Copies))
 	}

@@ -25,10 +25,10 @@ var (
 // isCode reports whether a result, or what it replaces, may be run here one day. Hidden files
 // count, since editors and other tools take commands from them, and so do links to directories,
 // which give new names to all that is in them.
-func isCode(f *result) bool {
+func isCode(f *result, root string) bool {
 	name := plainName(filepath.Base(f.path))
 	if slices.Contains(codeNames, name) || slices.Contains(codeEndings, filepath.Ext(name)) ||
-		strings.Contains(filepath.ToSlash(f.path[len(f.base):]), "/.") {
+		strings.Contains(filepath.ToSlash(strings.TrimPrefix(f.path, root)), "/.") {
 		return true
 	}
 	paths := []string{f.copies[0].path, f.path}

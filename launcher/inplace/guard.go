@@ -93,8 +93,8 @@ func (g *guard) path(base, path string) string {
 		return whyOutside
 	}
 	for elem := range strings.SplitSeq(base, string(filepath.Separator)) {
-		if forbiddenName(elem) == whyHistory {
-			return whyHistory
+		if why := forbiddenName(elem); why != "" {
+			return why
 		}
 	}
 	for ; len(path) > len(base); path = filepath.Dir(path) {

@@ -54,7 +54,7 @@ func (p *putter) putAll(list []*result) {
 	var code []string
 	var files, links []*result
 	for _, f := range list {
-		if !f.info.IsDir() && !f.equal && !f.edited && isCode(f) {
+		if !f.info.IsDir() && !f.equal && !f.edited && isCode(f, p.Layout.Root) {
 			code = append(code, f.path)
 		}
 		if isLink(f.info) {

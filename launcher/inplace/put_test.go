@@ -166,6 +166,15 @@ func TestHostileResults(t *testing.T) {
 	r.says(t, "version control", "a link leads out", "take settings or commands", "runs keep")
 }
 
+// A path that the command names opens no more than itself and files that are named after it.
+func TestNamedPaths(t *testing.T) {
+	r := begin(t, files{"../.ssh/config": "c", "../data/x.bam": "x"}, files{"task-1/outside/config": "evil", "task-1/outside/x.bai": "i", "task-1/outside/y": "evil"})
+	top := filepath.Dir(r.root)
+	r.Layout.Outside, r.Layout.Places = "outside", map[string]string{"outside/config": top + "/.ssh/config", "outside/x.bam": top + "/data/x.bam"}
+	must(t, r.Put(nil, r.tell))
+	holds(t, top, files{".ssh/config": "c", "data/x.bam": "x", "data/x.bai": "i"})
+}
+
 func TestNothingIsWrittenThroughALink(t *testing.T) {
 	r := begin(t, files{"x": "-> .git/config", ".git/config": "c"}, files{"task-1/x": "new"})
 	must(t, r.Put(nil, r.tell))

@@ -29,6 +29,8 @@ type Plan struct {
 	Inputs   int64  `json:"inputs"`               // bytes that go to each host that runs workers
 	Copies   int64  `json:"copies"`               // bytes of each worker's own copy; they take no room where the file system shares blocks
 	Takes    string `json:"takes,omitempty"`      // what goes along, in a phrase
+	InPlace  bool   `json:"in_place,omitempty"`   // results go where the program would have put them here
+	OnEnd    bool   `json:"on_end,omitempty"`     // a command runs here at the end
 	Pilot    int64  `json:"pilot,omitempty"`      // bytes of the pilot binary; 0 when it has to be built first
 	Room     int    `json:"room"`                 // workers that fit on the sites whose capacity is known
 	AllKnown bool   `json:"all_known"`            // that is all of them
