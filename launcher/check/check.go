@@ -335,8 +335,7 @@ const lookOnly = "-"
 func (c *SiteCheck) facts(site *sites.Site, f host.Facts, err error) {
 	c.Host, c.Platform, c.Cores = f.Hostname, f.Platform, f.Cores
 	if f.Platform != "" {
-		hub, pilots := !site.NoHub && !site.Local(), !site.Batch() && len(site.Hosts) == 0
-		if d := f.Denial(hub, pilots); d != nil {
+		if d := f.Denial(site.AtLogin()); d != nil {
 			c.Policy = "denied"
 			c.wrong("%v", d)
 		} else if c.Policy = f.Policy.Bounds(); c.Policy != "" {

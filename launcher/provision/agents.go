@@ -29,9 +29,10 @@ func (r *Site) startHub(ctx context.Context, h *siteHost, wait bool) error {
 	if err := r.admit(t); err != nil {
 		return err
 	}
-	boot := bootrecord.Record{Role: "hub", Socket: r.hubSocket(), Nice: HubNice, Publish: h.publish,
-		HubCPU: uint32(r.site.HubCPU), HubBandwidth: uint64(r.site.HubBandwidth)}
-	if r.site.Batch() || r.site.Public != "" {
+	boot := r.bootRecord("hub")
+	boot.Socket, boot.Nice, boot.Publish = r.hubSocket(), HubNice, h.publish
+	boot.HubCPU, boot.HubBandwidth = uint32(r.site.HubCPU), uint64(r.site.HubBandwidth)
+	if r.site.Public != "" {
 		boot.Program = r.s.Program
 	}
 	if err := r.startAgent(ctx, h, runs.KindHub, boot, t); err != nil {
@@ -64,7 +65,8 @@ func (r *Site) startPilots(ctx context.Context, h *siteHost, count int) error {
 // its own to be called, over the login.
 func (r *Site) startPilot(ctx context.Context, h *siteHost) error {
 	r.allot(h)
-	boot := bootrecord.Record{Role: "pilot", Hubs: h.hubs, HangUp: r.site.Local(), Free: !r.site.Local() && !r.site.UseAll}
+	boot := r.bootRecord("pilot")
+	boot.Hubs = h.hubs
 	if h.Behind != "" && len(h.hubs) > 0 {
 		boot.Hubs = r.calls(h.hubs)
 	}
@@ -80,15 +82,15 @@ func (r *Site) startPilot(ctx context.Context, h *siteHost) error {
 			return err
 		}
 	}
-	if !r.site.Local() && h.Behind == "" || len(h.hubs) == 0 {
+	if h.bulk || len(h.hubs) == 0 {
 		boot.Socket = r.pilotSocket(number)
 	}
-	if r.keepsFiles() && number == 0 {
+	if boot.KeepFiles && number == 0 {
 		if _, err := r.Record(runs.KindFiles, h.Behind, runs.What{Path: path.Join(h.Base, sessiondir.FilesName), Keep: true}); err != nil {
 			return err
 		}
 	}
-	if r.keepsPackages() && number == 0 {
+	if boot.KeepPackages && number == 0 {
 		if _, err := r.Record(runs.KindPackages, h.Behind, runs.What{Path: path.Join(h.Base, "packages"), Keep: true}); err != nil {
 			return err
 		}
@@ -103,19 +105,12 @@ func (r *Site) startPilot(ctx context.Context, h *siteHost) error {
 	return nil
 }
 
-// keepsFiles reports whether the files of jobs stay on the site's hosts for later runs. On nodes of
-// a queue they go with the job.
-func (r *Site) keepsFiles() bool { return r.site.Keep && !r.site.Batch() && !r.site.Local() }
-
-// keepsPackages reports the same of packages that are installed there.
-func (r *Site) keepsPackages() bool { return r.keepsFiles() && r.s.Installed != "" }
-
-// brief writes down for an agent what all agents of the site are told.
-func (r *Site) brief(boot bootrecord.Record, t wire.Token) ([]byte, error) {
+// bootRecord returns the settings that all hubs, or all pilots, of the site start with.
+func (r *Site) bootRecord(role string) bootrecord.Record {
+	boot := bootrecord.Record{Role: role}
 	site := r.site
 	boot.Session, boot.Site = r.s.ID, site.Name
 	boot.Pin = r.s.Pin
-	boot.Token, boot.Secret = t.Name, hex.EncodeToString(t.Secret)
 	boot.Slots, boot.Cores, boot.Memory, boot.Disk, boot.GPUs = site.Slots, site.Cores, site.Memory, site.Disk, site.GPUs
 	if site.Chosen {
 		boot.Cores = 0 // all that the scheduler grants
@@ -123,26 +118,27 @@ func (r *Site) brief(boot bootrecord.Record, t wire.Token) ([]byte, error) {
 	boot.Lease, boot.Alone = bootrecord.Duration(r.patience()), bootrecord.Duration(r.lease())
 	boot.Verbose = r.s.Verbose
 	if boot.Role == "pilot" {
-		boot.KeepFiles = r.keepsFiles()
-		if boot.KeepPackages = r.keepsPackages(); site.Local() {
-			boot.Packages = r.s.Installed
-		}
 		boot.Setup, boot.SetupAt, boot.Programs = site.Setup, site.SetupAt, r.s.Programs
 	}
-	if !site.Batch() || boot.Role == "pilot" {
-		boot.StopBefore = bootrecord.Duration(site.StopBefore)
-		boot.Walltime = bootrecord.Duration(site.Walltime)
-	}
+	boot.StopBefore = bootrecord.Duration(site.StopBefore)
+	boot.Walltime = bootrecord.Duration(site.Walltime)
 	if !r.s.OneJob { // else the pilots leave with the job
 		boot.Idle = bootrecord.Duration(core.Forever)
 	}
+	r.kind.configure(&boot)
+	return boot
+}
+
+// encodeBoot encodes a boot record with the token that its agent joins by.
+func encodeBoot(boot bootrecord.Record, t wire.Token) ([]byte, error) {
+	boot.Token, boot.Secret = t.Name, hex.EncodeToString(t.Secret)
 	return boot.Encode()
 }
 
 // startAgent starts a hub or a pilot on a host and watches over it.
 func (r *Site) startAgent(ctx context.Context, h *siteHost, kind runs.Kind, boot bootrecord.Record, t wire.Token) error {
 	boot.Base, boot.Name = h.Base, h.Hostname
-	data, err := r.brief(boot, t)
+	data, err := encodeBoot(boot, t)
 	if err != nil {
 		return err
 	}

@@ -51,7 +51,7 @@ func (r *Site) stayAttached(ctx context.Context, h *siteHost, socket string, up 
 				}
 			}
 			r.change(func(c *runs.SiteChanged) {
-				if c.State == "detached" || c.State == "starting" && socket == r.hubSocket() && c.Submitted == 0 && !r.site.Batch() {
+				if c.State == "detached" || c.State == "starting" && socket == r.hubSocket() && c.Submitted == 0 && h.upWithHub {
 					c.State, c.Error = "up", ""
 				}
 			})

@@ -27,7 +27,7 @@ func (r *Site) direct(ctx context.Context, h *siteHost) {
 	var sockets []string
 	for number := range h.pilots {
 		socket := r.pilotSocket(number)
-		if h.direct[socket] || len(h.direct) >= maxDirect || len(h.hubs) == 0 || h.Behind != "" || r.site.Local() {
+		if h.direct[socket] || len(h.direct) >= maxDirect || !h.bulk {
 			continue
 		}
 		if h.direct == nil {

@@ -35,7 +35,7 @@ func (r *Site) Finish(ctx context.Context) {
 	r.finishing = true
 	hosts := r.hosts
 	silence := cleanSilence
-	if !r.answered && !r.site.Local() { // the wait for its first answer counts
+	if !r.answered { // the wait for its first answer counts
 		silence = max(leastSilence, silence-time.Since(r.asked))
 	}
 	r.mu.Unlock()
@@ -99,7 +99,7 @@ func (r *Site) Finish(ctx context.Context) {
 // NoteRemains takes what a pilot could not remove. On a cluster's node nobody looks after it; at
 // other sites the host is looked at when the run ends.
 func (r *Site) NoteRemains(e core.Remains) {
-	if r.site.Batch() {
+	if _, cleaned := r.kind.hostOf(e.Peer); !cleaned {
 		r.mu.Lock()
 		r.remains = append(r.remains, e)
 		r.mu.Unlock()
@@ -166,7 +166,7 @@ func (r *Site) Close() {
 
 // cleanHost cleans one host and writes down what is gone.
 func (r *Site) cleanHost(ctx context.Context, h *siteHost) (left []string, err error) {
-	clean, err := r.kind.halt(ctx, h)
+	clean, err := h.upkeep.halt(ctx, h)
 	if err != nil {
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 package provision
 
 import (
+	"context"
 	"sync"
 	"sync/atomic"
 
@@ -11,6 +12,10 @@ import (
 // A siteHost is one host's part in a session.
 type siteHost struct {
 	*host.Host
+	upkeep upkeep
+
+	upWithHub bool // the site counts as up once the hub here has joined
+	bulk      bool // pilots here listen on sockets for bulk data that bypasses the hub
 
 	publish []string   // files in which a hub there is to say where it listens
 	store   *host.Host // for a head node, where else something is for the compute nodes; may be nil
@@ -35,4 +40,17 @@ type siteHost struct {
 
 	direct  map[string]bool // sockets of pilots that this node is connected to past the hub
 	bridges atomic.Int32    // for single bulk streams
+}
+
+// upkeep is how the launcher looks after a host that it has prepared.
+type upkeep interface {
+	// equipped reports whether the session's directory and the pilot binary are there.
+	equipped(ctx context.Context, h *siteHost) (bool, error)
+
+	// restore prepares the host again if they are gone.
+	restore(ctx context.Context, h *siteHost) error
+
+	// halt ends processes that would not leave by themselves. It reports whether the host
+	// is known to be clean, so that no script has to look.
+	halt(ctx context.Context, h *siteHost) (clean bool, err error)
 }

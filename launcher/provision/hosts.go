@@ -17,6 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/words"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/bootrecord"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
@@ -47,7 +48,7 @@ func (s hostsSite) deploy(ctx context.Context) error {
 	if err := r.gat.Login(ctx); err != nil {
 		return err
 	}
-	head := &siteHost{Host: &host.Host{Name: r.site.Name, Gat: r.gat}}
+	head := &siteHost{Host: &host.Host{Name: r.site.Name, Gat: r.gat}, upkeep: s, upWithHub: true}
 	if err := r.prepare(ctx, head); err != nil {
 		return err
 	}
@@ -69,6 +70,7 @@ func (s hostsSite) deploy(ctx context.Context) error {
 	}
 	// The pilots wait for the hub by themselves: start both at once.
 	head.hubs = []string{"unix:" + path.Join(head.SessionDir(r.s.ID), r.hubSocket())}
+	head.bulk = true
 	if r.gat.Attended() {
 		// There is one connection, on which the server may allow one session only: that
 		// to the hub, which stays.
@@ -81,6 +83,22 @@ func (s hostsSite) deploy(ctx context.Context) error {
 	go func() { hub <- r.startHub(ctx, head, false) }()
 	err := r.startPilots(ctx, head, r.site.PilotCount())
 	return errors.Join(<-hub, err)
+}
+
+func (s hostsSite) configure(boot *bootrecord.Record) {
+	if site := s.r.site; boot.Role == "pilot" {
+		boot.Free = !site.UseAll
+		boot.KeepFiles, boot.KeepPackages = site.Keep, site.Keep && s.r.s.Installed != ""
+	}
+}
+
+func (s hostsSite) hostOf(p wire.Peer) (name string, cleaned bool) {
+	s.r.mu.Lock()
+	defer s.r.mu.Unlock()
+	if h := s.r.hostNamed(p.Name); h != nil {
+		name = h.Behind
+	}
+	return name, true
 }
 
 func (s hostsSite) mayGrow() bool {
@@ -173,7 +191,7 @@ func (r *Site) deployBehind(ctx context.Context, head *siteHost, name string, pi
 		r.s.Survey.Failed(r.site.Name)
 		return err
 	}
-	h := &siteHost{Host: &host.Host{Name: inner.Name(), Behind: name, Gat: inner}}
+	h := &siteHost{Host: &host.Host{Name: inner.Name(), Behind: name, Gat: inner}, upkeep: head.upkeep}
 	if err := r.prepare(ctx, h); err != nil {
 		return err
 	}

@@ -2,17 +2,35 @@ package provision
 
 import (
 	"context"
+	"time"
 
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/bootrecord"
 )
 
-// A kind is what differs between sites: how pilots get there, and how they go.
+// A kind is what differs between sites: how pilots get there, and how they go. A new kind of
+// site is a type with these methods and a line in [kindOf].
 type kind interface {
-	// deploy brings up what the site is asked for. Of some kinds pilots come only later.
+	// deploy starts pilots, or asks for them. They may come later.
 	deploy(ctx context.Context) error
+
+	// drain ends the pilots that cleaning the site's hosts would not end.
+	drain(ctx context.Context) error
+
+	// configure adds the kind's own settings to the boot record of a hub or pilot.
+	configure(boot *bootrecord.Record)
 
 	// mayGrow reports whether more pilots may still come up. The site's lock is held.
 	mayGrow() bool
+
+	// room returns how many workers fit on the site's pilots where the sites file does not
+	// say. Fit gives the workers for a number of cores.
+	room(fit func(cores int) int) (workers int, known bool)
+
+	// hostOf returns the name of a pilot's host, empty for the host that is logged in to,
+	// and whether [Site.Finish] cleans that host.
+	hostOf(p wire.Peer) (name string, cleaned bool)
 
 	// nudge says that the jobs' demand or the site's hub has changed. It does not wait.
 	nudge()
@@ -22,26 +40,9 @@ type kind interface {
 	pilotDown(p wire.Peer, reason string) // the kind replaces it while there is work
 	pilotDenied(err error)                // its host does not allow it, or cannot run the job
 	giveUp(err error)                     // no more pilots will come
-
-	// drain ends the pilots that cleaning the site's hosts would not end.
-	drain(ctx context.Context) error
-
-	// room returns how many workers fit on the site's pilots where the sites file does not say,
-	// by how many fit on so many cores. Known is not set where nobody can tell.
-	room(fit func(cores int) int) (workers int, known bool)
-
-	// restore prepares a host again if what was put there is gone.
-	restore(ctx context.Context, h *siteHost) error
-
-	// equipped reports whether what was put on a host is there.
-	equipped(ctx context.Context, h *siteHost) (bool, error)
-
-	// halt ends what has no agent yet that leaves by itself, and reports whether nothing is
-	// left on the host, so that it need not be looked at.
-	halt(ctx context.Context, h *siteHost) (clean bool, err error)
 }
 
-// kindOf returns the kind of a site.
+// kindOf chooses by what the site's backend declares.
 func kindOf(r *Site) kind {
 	switch {
 	case r.site.Local():
@@ -50,6 +51,19 @@ func kindOf(r *Site) kind {
 		return newQueueSite(r)
 	}
 	return hostsSite{r}
+}
+
+// polling returns how often a site is asked for the states of jobs, and in how many answers
+// a job may be missing; zeros leave it to the backend. A shell may be asked often and
+// forgets nothing. A scheduler is asked seldom and may forget a job for a moment.
+func polling(site *sites.Site, queue time.Duration) (every time.Duration, grace int) {
+	switch {
+	case site.Look, site.Batch():
+		return queue, 0
+	case site.Local():
+		return time.Second, 1
+	}
+	return 5 * time.Second, 1
 }
 
 var (

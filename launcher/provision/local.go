@@ -10,6 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/host"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/pilot/bootrecord"
 	"github.com/zorilla-grid/zorilla/pilot/scratch"
 	"github.com/zorilla-grid/zorilla/pilot/sessiondir"
 )
@@ -21,7 +22,8 @@ type localSite struct{ hostsSite }
 func (l localSite) deploy(ctx context.Context) error {
 	r := l.r
 	r.state("starting")
-	h := &siteHost{Host: &host.Host{Name: r.site.Name, Gat: r.gat}}
+	h := &siteHost{Host: &host.Host{Name: r.site.Name, Gat: r.gat}, upkeep: l}
+	r.heard()
 	h.Hostname, _ = os.Hostname()
 	if err := r.hasPaths(ctx, h.Host); err != nil {
 		return err
@@ -41,7 +43,11 @@ func (l localSite) deploy(ctx context.Context) error {
 	return r.startPilots(ctx, h, r.site.PilotCount())
 }
 
-// room is seen when the pilots are up.
+func (l localSite) configure(boot *bootrecord.Record) {
+	boot.HangUp, boot.Packages = true, l.r.s.Installed
+}
+
+// room is not known before the pilots are up.
 func (l localSite) room(func(int) int) (int, bool) { return 0, false }
 
 // restore makes the session's directory again, which the last agent to leave removes with

@@ -28,8 +28,10 @@ func (e *deniedError) Unwrap() error {
 // permitted reports, as an error, that the policy of a host, as a look at it told,
 // does not let run there what would.
 func (r *Site) permitted(h *host.Host) error {
-	hub := !r.site.NoHub && h.Behind == ""
-	pilots := h.Behind != "" || !r.site.Batch() && len(r.site.Hosts) == 0
+	hub, pilots := r.site.AtLogin()
+	if h.Behind != "" {
+		hub, pilots = false, true
+	}
 	d := h.Denial(hub, pilots)
 	if d == nil {
 		return nil

@@ -10,6 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/host"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/bootrecord"
 )
 
 // describeTimeout is how long a queueing system may take to describe itself; one that does not is
@@ -19,7 +20,7 @@ const describeTimeout = 20 * time.Second
 // A queueSite gets its pilots from a queueing system. What changes during a run belongs to
 // its [queueLoop]. The methods of queueSite run on other goroutines and may wait.
 type queueSite struct {
-	hostsSite // of its head node
+	r *Site
 
 	calls chan loopCall
 	wake  chan struct{} // takes one value
@@ -37,7 +38,7 @@ type queueSite struct {
 
 // newQueueSite starts the site's loop, which ends with the session's network.
 func newQueueSite(r *Site) *queueSite {
-	b := &queueSite{hostsSite: hostsSite{r}, calls: make(chan loopCall), wake: make(chan struct{}, 1)}
+	b := &queueSite{r: r, calls: make(chan loopCall), wake: make(chan struct{}, 1)}
 	r.wg.Go(newQueueLoop(b).run)
 	return b
 }
@@ -104,6 +105,16 @@ func (b *queueSite) fitNodes(info gat.QueueInfo) {
 	b.call(func(l *queueLoop) { l.queue.Resize(pilots, cores) })
 	b.r.change(func(c *runs.SiteChanged) { c.Wanted = pilots })
 }
+
+// configure lets the hub serve the pilot's program, and live longer than a pilot's wall time.
+func (b *queueSite) configure(boot *bootrecord.Record) {
+	if boot.Role == "hub" {
+		boot.Program, boot.StopBefore, boot.Walltime = b.r.s.Program, 0, 0
+	}
+}
+
+// hostOf returns a compute node. The launcher has no login there.
+func (b *queueSite) hostOf(p wire.Peer) (name string, cleaned bool) { return p.Name, false }
 
 func (b *queueSite) mayGrow() bool { return b.growing.Load() }
 

@@ -37,7 +37,7 @@ const MaxListen = 3
 // deployHead prepares the head node and starts a hub there that compute nodes can reach.
 func (b *queueSite) deployHead(ctx context.Context, info func() gat.QueueInfo) (err error) {
 	r := b.r
-	b.head = &siteHost{Host: &host.Host{Name: r.site.Name, Gat: r.gat.Head()}}
+	b.head = &siteHost{Host: &host.Host{Name: r.site.Name, Gat: r.gat.Head()}, upkeep: headNode{hostsSite{r}}}
 	if err := b.prepare(ctx); err != nil {
 		return err
 	}
@@ -154,8 +154,11 @@ func private(address string) bool {
 	return err == nil && (ip.IsPrivate() || ip.Is4() && ip.As4()[0] == 100 && ip.As4()[1]&0xc0 == 64)
 }
 
+// headNode is the upkeep of a host that runs no pilots.
+type headNode struct{ hostsSite }
+
 // halt has nothing to do: jobs are ended with the queue, and the hub leaves by itself.
-func (b *queueSite) halt(context.Context, *siteHost) (clean bool, err error) { return false, nil }
+func (headNode) halt(context.Context, *siteHost) (clean bool, err error) { return false, nil }
 
 // said returns the last line that pilots wrote to their standard error where we can
 // read it.

@@ -13,7 +13,6 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/start"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/bootrecord"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
@@ -137,7 +136,8 @@ func (b *queueSite) equip(ctx context.Context, spec *gat.JobSpec, pilots int) er
 		return err
 	}
 	spec.Resources.Inside = inside
-	boot := bootrecord.Record{Role: "pilot", Scratch: b.r.site.Scratch}
+	boot := b.r.bootRecord("pilot")
+	boot.Scratch = b.r.site.Scratch
 	if inside {
 		boot.Socket = insideSocket
 	} else {
@@ -148,7 +148,7 @@ func (b *queueSite) equip(ctx context.Context, spec *gat.JobSpec, pilots int) er
 	}
 	session := string(b.r.s.ID)
 	if b.shared == nil {
-		data, err := b.r.brief(boot, t)
+		data, err := encodeBoot(boot, t)
 		if err != nil {
 			return err
 		}
@@ -170,7 +170,7 @@ func (b *queueSite) equip(ctx context.Context, spec *gat.JobSpec, pilots int) er
 	if b.shared == b.head.Host {
 		boot.Scratch = "" // that directory is shared; what a pilot makes is its node's alone
 	}
-	data, err := b.r.brief(boot, t)
+	data, err := encodeBoot(boot, t)
 	if err != nil {
 		return err
 	}

@@ -61,7 +61,6 @@ func (r *Site) another(h *siteHost, gone string) bool {
 		return false
 	}
 	h.restarts++
-	r.restarts++
 	r.deploying++
 	r.warn(gone + "; starting another")
 	r.s.Deploys.Go(func() {
@@ -83,14 +82,14 @@ func (r *Site) another(h *siteHost, gone string) bool {
 // it, may still take away what both need: then it is prepared and started again.
 func (r *Site) revive(ctx context.Context, h *siteHost, start func() error) error {
 	for tries := 0; ; tries++ {
-		err := r.kind.restore(ctx, h)
+		err := h.upkeep.restore(ctx, h)
 		if err == nil {
 			err = start()
 		}
 		if err == nil || ctx.Err() != nil || tries == maxRestarts {
 			return err
 		}
-		if there, look := r.kind.equipped(ctx, h); there || look != nil {
+		if there, look := h.upkeep.equipped(ctx, h); there || look != nil {
 			return err
 		}
 	}

@@ -55,7 +55,6 @@ type Site struct {
 	deploying int         // things under way that may bring pilots
 	joined    int         // pilots that have ever been up
 	gaveUp    int         // pilots that never came up
-	restarts  int         // pilots submitted again
 	err       error       // why the site failed
 	unclean   error       // why something may have stayed behind
 	finishing bool
@@ -67,18 +66,7 @@ type Site struct {
 func New(s *Shared, site *sites.Site) (*Site, error) {
 	cfg := s.Gat
 	cfg.Name, cfg.URLs = site.Name, site.URLs
-	// A shell can be asked often for the states of jobs, and does not forget what runs. A
-	// queueing system says itself how often it may be asked, and forgets for a moment.
-	switch {
-	case site.Look:
-		cfg.PollEvery = s.Poll // it may be either
-	case site.Local():
-		cfg.PollEvery, cfg.Grace = time.Second, 1
-	case site.Batch():
-		cfg.PollEvery, cfg.Grace = s.Poll, gat.DefaultGrace
-	default:
-		cfg.PollEvery, cfg.Grace = 5*time.Second, 1
-	}
+	cfg.PollEvery, cfg.Grace = polling(site, s.Poll)
 	g, err := gat.NewSite(cfg)
 	if err != nil {
 		return nil, err
@@ -305,15 +293,8 @@ func (r *Site) Behind(p wire.Peer) string {
 	if p.Role == wire.RoleHub {
 		return ""
 	}
-	if r.site.Batch() {
-		return p.Name
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if h := r.hostNamed(p.Name); h != nil {
-		return h.Behind
-	}
-	return ""
+	name, _ := r.kind.hostOf(p)
+	return name
 }
 
 // gaveUpOn counts a pilot that was submitted and never joined.

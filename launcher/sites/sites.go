@@ -206,6 +206,11 @@ func (s *Site) Batch() bool {
 	return s.Kind.Queue != ""
 }
 
+// AtLogin reports what runs on the host that is logged in to.
+func (s *Site) AtLogin() (hub, pilots bool) {
+	return !s.NoHub && !s.Local(), !s.Batch() && len(s.Hosts) == 0
+}
+
 // PilotCount returns how many pilots the site is to have.
 func (s *Site) PilotCount() int {
 	switch {
