@@ -68,7 +68,7 @@ func (r *Site) startPilot(ctx context.Context, h *siteHost) error {
 	boot := r.bootRecord("pilot")
 	boot.Hubs = h.hubs
 	if h.Behind != "" && len(h.hubs) > 0 {
-		boot.Hubs = r.calls(h.hubs)
+		boot.Hubs = r.withPublicHubs(h.hubs)
 	}
 	r.mu.Lock()
 	number := h.pilots
@@ -145,7 +145,7 @@ func (r *Site) startAgent(ctx context.Context, h *siteHost, kind runs.Kind, boot
 	r.mu.Lock()
 	h.agents++
 	number := h.agents
-	complaints := path.Join(h.SessionDir(r.s.ID), r.own("stderr-%d", number))
+	stderrFile := path.Join(h.SessionDir(r.s.ID), r.fileName("stderr-%d", number))
 	r.mu.Unlock()
 	seq, err := r.Record(kind, h.Behind, runs.What{Path: h.SessionDir(r.s.ID)})
 	if err != nil {
@@ -155,16 +155,16 @@ func (r *Site) startAgent(ctx context.Context, h *siteHost, kind runs.Kind, boot
 		h.hubStarted.Store(int32(number))
 	}
 	var id gat.JobID
-	err = r.persist(ctx, h.Host, fmt.Sprintf("the start of a %s on %s", kind, h.Hostname), func() error {
+	err = r.retry(ctx, h.Host, fmt.Sprintf("the start of a %s on %s", kind, h.Hostname), func() error {
 		ids, err := h.Gat.Submit(ctx, gat.JobSpec{
 			Name:   "zorilla-" + string(r.s.ID),
 			Argv:   []string{h.Binary, "agent", string(r.s.ID), "-"},
 			Stdin:  data,
-			Stderr: complaints,
+			Stderr: stderrFile,
 		})
 		if err == nil {
 			id = ids[0]
-		} else if errors.Is(err, gat.ErrUnsure) && ctx.Err() == nil && h.Has(ctx, complaints) {
+		} else if errors.Is(err, gat.ErrUnsure) && ctx.Err() == nil && h.Has(ctx, stderrFile) {
 			err = nil // it began: it joins, or is found to be late
 		}
 		return err
@@ -175,13 +175,12 @@ func (r *Site) startAgent(ctx context.Context, h *siteHost, kind runs.Kind, boot
 	if err := r.s.Run.Ledger.Confirm(seq, func(w *runs.What) { w.Job = string(id) }); err != nil {
 		return err
 	}
-	r.wg.Go(func() { r.watch(r.s.Life, h, kind, id, number, complaints) })
+	r.wg.Go(func() { r.watch(r.s.Life, h, kind, id, number, stderrFile) })
 	return nil
 }
 
-// watch waits for the end of an agent that should not end, or that never joins,
-// and says why.
-func (r *Site) watch(ctx context.Context, h *siteHost, kind runs.Kind, id gat.JobID, number int, complaints string) {
+// watch reports an agent that ends too early or never joins.
+func (r *Site) watch(ctx context.Context, h *siteHost, kind runs.Kind, id gat.JobID, number int, stderrFile string) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	late := make(chan struct{})
@@ -192,7 +191,7 @@ func (r *Site) watch(ctx context.Context, h *siteHost, kind runs.Kind, id gat.Jo
 			select {
 			case <-late:
 				if r.outstanding() {
-					r.neverJoined(h, fmt.Sprintf("was started and did not join within %v", joinPatience), r.said(ctx, h, complaints))
+					r.neverJoined(h, fmt.Sprintf("was started and did not join within %v", joinPatience), r.lastOutput(ctx, h, stderrFile))
 				}
 			case <-ctx.Done():
 			}
@@ -211,17 +210,17 @@ func (r *Site) watch(ctx context.Context, h *siteHost, kind runs.Kind, id gat.Jo
 		}
 		if kind == runs.KindHub && !r.ending() {
 			h.hubEnded.Store(int32(number))
-			text := r.said(ctx, h, complaints)
+			text := r.lastOutput(ctx, h, stderrFile)
 			if err := denied(r.site.Name, h.Hostname, text, status.Exit); err != nil {
-				r.gone(err)
+				r.giveUp(err)
 			} else if text != "" {
 				r.warn(fmt.Sprintf("the hub on %s ended%s", h.Hostname, text))
 			}
 		}
 		if kind == runs.KindPilot && r.outstanding() && timer.Stop() {
-			text := r.said(ctx, h, complaints)
+			text := r.lastOutput(ctx, h, stderrFile)
 			if err := denied(r.site.Name, h.Hostname, text, status.Exit); err != nil {
-				r.gaveUpOn(err)
+				r.pilotFailed(err)
 			} else {
 				r.neverJoined(h, "ended before it joined", text)
 			}
@@ -229,12 +228,12 @@ func (r *Site) watch(ctx context.Context, h *siteHost, kind runs.Kind, id gat.Jo
 	}
 }
 
-// neverJoined handles a pilot on a host that did not join. One that complained would do so again;
-// one that was killed, or stopped for too long, has another one started in its place.
-func (r *Site) neverJoined(h *siteHost, what, said string) {
-	if said == "" || strings.Contains(said, bootrecord.LeaseEnded) {
+// neverJoined handles a pilot that did not join. It replaces one that was killed or stopped
+// for too long. It does not replace one that printed an error, since the next would fail too.
+func (r *Site) neverJoined(h *siteHost, what, output string) {
+	if output == "" || strings.Contains(output, bootrecord.LeaseEnded) {
 		r.mu.Lock()
-		again := r.another(h, fmt.Sprintf("a pilot on %s %s", h.Hostname, what))
+		again := r.replacePilot(h, fmt.Sprintf("a pilot on %s %s", h.Hostname, what))
 		if again {
 			r.gaveUp++
 		}
@@ -243,7 +242,7 @@ func (r *Site) neverJoined(h *siteHost, what, said string) {
 			return
 		}
 	}
-	r.gaveUpOn(fmt.Errorf("site %s: a pilot on %s %s%s", r.site.Name, h.Hostname, what, said))
+	r.pilotFailed(fmt.Errorf("site %s: a pilot on %s %s%s", r.site.Name, h.Hostname, what, output))
 }
 
 // outstanding reports whether some pilot of the site has not joined yet.
@@ -253,9 +252,8 @@ func (r *Site) outstanding() bool {
 	return !r.finishing && r.status.Submitted > r.joined+r.gaveUp
 }
 
-// said returns what an agent complained of, or what else may have ended it, with
-// a colon before it.
-func (r *Site) said(ctx context.Context, h *siteHost, file string) string {
+// lastOutput returns an agent's error output, or a note that the disk is full, after a colon.
+func (r *Site) lastOutput(ctx context.Context, h *siteHost, file string) string {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	var b strings.Builder

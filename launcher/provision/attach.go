@@ -32,8 +32,8 @@ const (
 	returnPatience = 15 * time.Second
 )
 
-// stayAttached keeps a connection to an agent's socket over the login to its host.
-// That there is one goes to up, or why there cannot be one.
+// stayAttached keeps a connection to an agent's socket over the login to its host. It sends
+// nil to up when the connection is made, or the error that prevents it.
 func (r *Site) stayAttached(ctx context.Context, h *siteHost, socket string, up chan<- error) {
 	began, wait := time.Now(), redialFirst
 	lost := time.Time{} // when the last connection ended
@@ -74,7 +74,7 @@ func (r *Site) stayAttached(ctx context.Context, h *siteHost, socket string, up 
 		}
 		dead := socket == r.hubSocket() && h.hubEnded.Load() == h.hubStarted.Load()
 		if errors.Is(err, errNoAgent) && last.IsZero() && time.Since(began) < startPatience && !dead {
-			// What refuses is the socket of the agent before.
+			// The previous agent's socket is still there.
 			select {
 			case <-time.After(wait):
 				continue
@@ -97,7 +97,7 @@ func (r *Site) stayAttached(ctx context.Context, h *siteHost, socket string, up 
 		}
 		if !lost.IsZero() {
 			if time.Since(lost) > r.lease() {
-				r.gone(fmt.Errorf("site %s: the connection was lost for longer than the lease of %v: %w", r.site.Name, r.lease(), err))
+				r.giveUp(fmt.Errorf("site %s: the connection was lost for longer than the lease of %v: %w", r.site.Name, r.lease(), err))
 				return
 			}
 			r.detached(err, lost)
@@ -148,7 +148,7 @@ var errNoAgent = errors.New("no agent answers")
 func (r *Site) attach(ctx context.Context, h *siteHost, socket string, closed chan<- error) (transport.Peer, error) {
 	tctx, cancel := context.WithTimeout(ctx, attachTimeout)
 	defer cancel()
-	return r.bridge(ctx, tctx, h, socket, transport.Options{Admit: true, Path: wire.PathSSH, More: r.more(h, socket), OnClose: func(err error) { closed <- err }})
+	return r.bridge(ctx, tctx, h, socket, transport.Options{Admit: true, Path: wire.PathSSH, More: r.dialBulk(h, socket), OnClose: func(err error) { closed <- err }})
 }
 
 // bridge connects this node to an agent's socket by a command that is run over
@@ -200,10 +200,10 @@ func (r *Site) agentDied(ctx context.Context, h *siteHost, socket string, dead w
 		r.s.Agent.Do(func(now time.Duration, n *core.Node) { n.Gone(now, dead, "it was killed") })
 	}
 	if socket != r.hubSocket() {
-		return errNoAgent // its loss is answered as any pilot's
+		return errNoAgent // PilotDown handles the loss
 	}
 	if err := r.Failure(); gat.ClassOf(err) == gat.Denied {
-		return err // another one would not be let either
+		return err // another one would be denied too
 	}
 	r.mu.Lock()
 	again := h.hubRestarts < maxRestarts
@@ -211,13 +211,13 @@ func (r *Site) agentDied(ctx context.Context, h *siteHost, socket string, dead w
 	r.mu.Unlock()
 	if !again {
 		err := fmt.Errorf("site %s: the hub on %s died %d times", r.site.Name, h.Hostname, maxRestarts+1)
-		r.gone(err)
+		r.giveUp(err)
 		return err
 	}
 	r.warn(fmt.Sprintf("the hub on %s is gone; starting another", h.Hostname))
 	err := r.revive(ctx, h, func() error { return r.startHub(ctx, h, true) })
 	if err != nil {
-		r.gone(err)
+		r.giveUp(err)
 		return err
 	}
 	r.change(func(c *runs.SiteChanged) {
@@ -281,8 +281,8 @@ func (r *Site) listening(h *siteHost) []string {
 	return slices.Clone(h.listening)
 }
 
-// gone gives the site up.
-func (r *Site) gone(err error) {
+// giveUp gives the site up.
+func (r *Site) giveUp(err error) {
 	r.update(func() { r.err = err })
 	r.change(func(c *runs.SiteChanged) { c.State, c.Error = "failed", words.OneLine(err) })
 	r.kind.giveUp(err)

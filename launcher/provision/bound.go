@@ -9,10 +9,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
-// bound returns how many workers of the job the site's pilots may have slots for at a
-// time: as many as the sites file asks for there, else as the first look at its
-// hosts saw cores, or as the largest node of a queue has by the scheduler's word. Known is
-// not set where nobody says.
+// bound returns how many workers the site's pilots may run at a time. It goes by the sites
+// file, else by the cores of the hosts or of the queue's largest node.
 func (r *Site) bound() (workers int, known bool) {
 	s := r.site
 	needs := &wire.Requirements{Cores: uint32(r.s.Jobs.Cores())} // not asked with the site's lock held
@@ -26,8 +24,7 @@ func (r *Site) bound() (workers int, known bool) {
 	return r.kind.room(func(cores int) int { return fit(cores, cores) })
 }
 
-// allot has the job's primary take no more claims of the site's pilots than that,
-// before a pilot is started on a host.
+// allot adds a host's cores to the site's bound, before a pilot starts there.
 func (r *Site) allot(h *siteHost) {
 	r.mu.Lock()
 	if h.seen = h.Cores; h.seen == 0 {

@@ -58,7 +58,7 @@ func (r *Site) direct(ctx context.Context, h *siteHost) {
 // copies of a bridge, else by a bridge. tctx bounds the making of the
 // connection, ctx its life.
 func (r *Site) bulk(ctx, tctx context.Context, h *siteHost, socket string, closed func(error)) (transport.Peer, error) {
-	o := transport.Options{Bulk: true, Path: wire.PathSSH, OnClose: closed, More: r.more(h, socket)}
+	o := transport.Options{Bulk: true, Path: wire.PathSSH, OnClose: closed, More: r.dialBulk(h, socket)}
 	conn, err := h.Gat.Forward(tctx, "unix", path.Join(h.SessionDir(r.s.ID), socket))
 	if err != nil {
 		r.s.Log.Debug("not forwarded to a socket", "site", r.site.Name, "error", err)
@@ -76,8 +76,8 @@ func (r *Site) bulk(ctx, tctx context.Context, h *siteHost, socket string, close
 // conversations that it allows.
 const maxBridges = 2
 
-// more returns what makes further connections to an agent, each for one bulk stream.
-func (r *Site) more(h *siteHost, socket string) func(context.Context) (io.ReadWriteCloser, error) {
+// dialBulk returns a function that opens a connection to an agent for one bulk stream.
+func (r *Site) dialBulk(h *siteHost, socket string) func(context.Context) (io.ReadWriteCloser, error) {
 	return func(ctx context.Context) (io.ReadWriteCloser, error) {
 		address := path.Join(h.SessionDir(r.s.ID), socket)
 		conn, err := h.Gat.Forward(ctx, "unix", address)

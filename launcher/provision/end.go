@@ -20,16 +20,15 @@ import (
 
 // Bounds on the end of a site's part in a session.
 const (
-	cleanLongest  = 10 * time.Minute // for the clean-up of a site that shows that it gets on
-	emptyTimeout  = 10 * time.Second // of it for a queue to hold nothing of ours any more
-	cleanSilence  = 10 * time.Second // it is given up for a site of which nothing is heard
-	workSilence   = 20 * time.Second // the same of a script that has begun there
-	leastSilence  = 3 * time.Second  // that also where nothing was heard for long before
+	cleanLongest  = 10 * time.Minute // for the clean-up of a site that makes progress
+	emptyTimeout  = 10 * time.Second // for our jobs to leave a queue
+	cleanSilence  = 10 * time.Second // without an answer, until the clean-up is given up
+	workSilence   = 20 * time.Second // the same, once a script has begun
+	leastSilence  = 3 * time.Second  // the same, where the site was silent before
 	leavePatience = 3 * time.Second  // for agents to leave by themselves
 )
 
-// Finish ends what is left of the site's agents and sees to it that nothing
-// stays behind.
+// Finish ends the site's agents and removes everything that the session made there.
 func (r *Site) Finish(ctx context.Context) {
 	r.mu.Lock()
 	r.finishing = true
@@ -53,7 +52,7 @@ func (r *Site) Finish(ctx context.Context) {
 	if emptied != nil {
 		silence = min(silence, cleanSilence/2) // it may be the head node that is silent
 	}
-	// What gets on there is not given up: many files take their time on a busy host.
+	// Only silence ends the clean-up early: removing many files takes long on a busy host.
 	ctx, done := context.WithTimeout(context.WithoutCancel(ctx), cleanLongest)
 	defer done()
 	// The hosts behind go first: the hub may be the only way there.
@@ -190,9 +189,9 @@ func (r *Site) cleanHost(ctx context.Context, h *siteHost) (left []string, err e
 	return nil, nil
 }
 
-// leftByItself waits for the agents on this machine to leave: their directory
-// goes with the last one. It is quicker than a script that looks. An agent signs
-// as soon as it starts: where none has, there is soon none to wait for.
+// leftByItself waits until the agents on this machine have left and removed their directory,
+// which is quicker than the clean-up script. Each agent makes a file there when it starts;
+// without any such file the wait is short.
 func (r *Site) leftByItself(ctx context.Context, h *siteHost) bool {
 	dir := h.SessionDir(r.s.ID)
 	ctx, cancel := context.WithTimeout(ctx, leavePatience)

@@ -21,9 +21,9 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
-// own is the name of something of the site's in a session's directory, which sites may
-// share: two that are queues of one cluster have the same head node.
-func (r *Site) own(name string, args ...any) string {
+// fileName makes a name in the session's directory unique to this site. Two sites share that
+// directory when they are queues of one cluster.
+func (r *Site) fileName(name string, args ...any) string {
 	name = fmt.Sprintf(name, args...)
 	if r.number == 0 {
 		return name
@@ -32,10 +32,10 @@ func (r *Site) own(name string, args ...any) string {
 }
 
 // hubSocket is the name of the hub's socket.
-func (r *Site) hubSocket() string { return r.own("hub.sock") }
+func (r *Site) hubSocket() string { return r.fileName("hub.sock") }
 
 // pilotSocket is the name of the socket of one of a host's pilots.
-func (r *Site) pilotSocket(number int) string { return r.own("pilot-%d.sock", number) }
+func (r *Site) pilotSocket(number int) string { return r.fileName("pilot-%d.sock", number) }
 
 // A hostsSite is hosts over a login: the one logged in to, or those behind it.
 type hostsSite struct{ r *Site }
@@ -111,10 +111,10 @@ func (s hostsSite) pilotUp(p wire.Peer) { s.r.change(func(c *runs.SiteChanged) {
 func (s hostsSite) pilotDown(p wire.Peer, reason string) {
 	s.r.mu.Lock()
 	defer s.r.mu.Unlock()
-	s.r.another(s.r.hostNamed(p.Name), goneText(p, reason))
+	s.r.replacePilot(s.r.hostNamed(p.Name), goneText(p, reason))
 }
 
-func (s hostsSite) pilotDenied(err error) { s.r.gaveUpOn(err) }
+func (s hostsSite) pilotDenied(err error) { s.r.pilotFailed(err) }
 
 func (s hostsSite) giveUp(error) {
 	r := s.r
@@ -127,7 +127,7 @@ func (hostsSite) nudge() {}
 // drain does nothing: pilots end when their hosts are cleaned.
 func (hostsSite) drain(context.Context) error { return nil }
 
-// room is by the cores that the first look at the hosts saw.
+// room counts the cores that the hosts reported when they were probed.
 func (s hostsSite) room(fit func(cores int) int) (workers int, known bool) {
 	r := s.r
 	each := r.site.PilotCount() / max(1, len(r.site.Hosts))
@@ -180,11 +180,11 @@ func (r *Site) deployInner(ctx context.Context, head *siteHost) error {
 
 // deployBehind brings up the pilots of one host behind the site's own.
 func (r *Site) deployBehind(ctx context.Context, head *siteHost, name string, pilots int) error {
-	inner, err := r.further(ctx, head, name)
+	inner, err := r.loginBehind(ctx, head, name)
 	if err != nil && broken(head.Host) && ctx.Err() == nil {
 		// It was the way there that failed.
-		if r.persist(ctx, head.Host, "the login to "+name, func() error { _, err := head.Script(ctx, ":", nil); return err }) == nil {
-			inner, err = r.further(ctx, head, name)
+		if r.retry(ctx, head.Host, "the login to "+name, func() error { _, err := head.Script(ctx, ":", nil); return err }) == nil {
+			inner, err = r.loginBehind(ctx, head, name)
 		}
 	}
 	if err != nil {
@@ -208,8 +208,8 @@ func (r *Site) deployBehind(ctx context.Context, head *siteHost, name string, pi
 	return r.startPilots(ctx, h, pilots)
 }
 
-// further logs in to a host behind the site's own.
-func (r *Site) further(ctx context.Context, head *siteHost, name string) (*gat.Site, error) {
+// loginBehind logs in to a host behind the site's own.
+func (r *Site) loginBehind(ctx context.Context, head *siteHost, name string) (*gat.Site, error) {
 	inner, err := r.gat.Inner(ctx, name, nil)
 	if errors.Is(err, gat.ErrForwarding) {
 		dial := host.RelayThrough(r.gat)
@@ -221,8 +221,7 @@ func (r *Site) further(ctx context.Context, head *siteHost, name string) (*gat.S
 	return inner, err
 }
 
-// prepare looks at a host for the first time and sees to it that a pilot binary
-// is there.
+// prepare registers a new host for the clean-up and equips it.
 func (r *Site) prepare(ctx context.Context, h *siteHost) error {
 	r.add(h)
 	if err := r.equip(ctx, h.Host, r.site.Keep); err != nil {
@@ -232,8 +231,8 @@ func (r *Site) prepare(ctx context.Context, h *siteHost) error {
 	return r.hasPaths(ctx, h.Host)
 }
 
-// equip finds a place at a host and sees to it that a pilot binary is there, with
-// keep one that outlives the session.
+// equip finds scratch space on a host and brings the pilot binary there. With keep the binary
+// outlives the session.
 func (r *Site) equip(ctx context.Context, h *host.Host, keep bool) error {
 	if h.Behind == "" {
 		r.state("probing")
@@ -244,7 +243,7 @@ func (r *Site) equip(ctx context.Context, h *host.Host, keep bool) error {
 	return r.bring(ctx, h, keep)
 }
 
-// lookAt finds a place at a host, below a directory unless that is empty.
+// lookAt probes a host and makes the session's directory there, below scratch if that is set.
 func (r *Site) lookAt(ctx context.Context, h *host.Host, scratch string) error {
 	h.Scratch = scratch
 	seq, err := r.Record(runs.KindDir, h.Behind, runs.What{Path: h.Scratch})
@@ -255,7 +254,7 @@ func (r *Site) lookAt(ctx context.Context, h *host.Host, scratch string) error {
 	if b := r.atHand(ctx, usualPlatform); b != nil {
 		digests[usualPlatform] = b.Digest
 	}
-	if err := r.persist(ctx, h, "the look at "+h.Name, func() error { return h.Look(ctx, r.s.ID, r.patience(), digests) }); err != nil {
+	if err := r.retry(ctx, h, "the look at "+h.Name, func() error { return h.Look(ctx, r.s.ID, r.patience(), digests) }); err != nil {
 		return err
 	}
 	r.heard()
@@ -269,7 +268,7 @@ func (r *Site) lookAt(ctx context.Context, h *host.Host, scratch string) error {
 // usualPlatform is the one that hosts are taken for before they are looked at.
 const usualPlatform = "linux/amd64"
 
-// bring sees to it that a pilot binary is at a host.
+// bring uploads the pilot binary to a host, unless an earlier run has left it there.
 func (r *Site) bring(ctx context.Context, h *host.Host, keep bool) error {
 	if h.Kept != "" {
 		h.Binary = h.Kept
@@ -310,12 +309,12 @@ func (r *Site) bring(ctx context.Context, h *host.Host, keep bool) error {
 			return ctx.Err()
 		}
 	}
-	return r.persist(ctx, h, "the upload of the pilot to "+h.Name, func() error {
+	return r.retry(ctx, h, "the upload of the pilot to "+h.Name, func() error {
 		return h.Put(ctx, r.s.ID, r.patience(), data, keep, func(n int) { r.moved(n, 0) })
 	})
 }
 
-// atHand returns a pilot binary that needs no waiting for.
+// atHand returns the pilot binary, or nil if it is still being built.
 func (r *Site) atHand(ctx context.Context, platform string) *bundle.Binary {
 	ctx, cancel := context.WithTimeout(ctx, 200*time.Millisecond)
 	defer cancel()

@@ -19,15 +19,14 @@ const (
 	logPatience = 3 * time.Second
 )
 
-// keepLog puts the newest part of the log of the site's hub, or of a pilot where
-// there is no hub, into the run's directory, and says where. It is for when
-// something went wrong, and does nothing unless the user wants to know.
+// keepLog copies the end of the hub's log, or of a pilot's where there is no hub, into the
+// run's directory. It is called after a failure, and acts only in verbose runs.
 func (r *Site) keepLog(ctx context.Context) {
 	if !r.s.Verbose || !r.logging.TryLock() {
 		return // whoever holds it brings the same log
 	}
 	defer r.logging.Unlock()
-	w, ok := r.witness()
+	w, ok := r.logSource()
 	if !ok {
 		return
 	}
@@ -61,24 +60,24 @@ func (r *Site) agentLog(ctx context.Context, node wire.NodeID) ([]byte, error) {
 	return data, err
 }
 
-// A witness is an agent that may have seen what went wrong at a site.
-type witness struct {
+// A logSource is an agent that may have seen what went wrong at a site.
+type logSource struct {
 	node       wire.NodeID
 	role, host string
 }
 
-// witness returns the site's hub, or else a pilot that is up.
-func (r *Site) witness() (witness, bool) {
+// logSource returns the site's hub, or else a pilot that is up.
+func (r *Site) logSource() (logSource, bool) {
 	r.mu.Lock()
 	for _, h := range r.hosts {
 		if !h.hub.IsZero() {
 			r.mu.Unlock()
-			return witness{h.hub, "hub", h.Hostname}, true
+			return logSource{h.hub, "hub", h.Hostname}, true
 		}
 	}
 	r.mu.Unlock()
 	if p, ok := r.s.Jobs.PilotOf(r.site.Name); ok {
-		return witness{p.ID, "pilot", p.Name}, true
+		return logSource{p.ID, "pilot", p.Name}, true
 	}
-	return witness{}, false
+	return logSource{}, false
 }

@@ -25,8 +25,8 @@ func (e *deniedError) Unwrap() error {
 	return &gat.Error{Class: gat.Denied, Op: "start", Site: e.site, Err: e.denial}
 }
 
-// permitted reports, as an error, that the policy of a host, as a look at it told,
-// does not let run there what would.
+// permitted returns an error if a host's policy forbids the hub or pilots that would run
+// there.
 func (r *Site) permitted(h *host.Host) error {
 	hub, pilots := r.site.AtLogin()
 	if h.Behind != "" {
@@ -39,18 +39,17 @@ func (r *Site) permitted(h *host.Host) error {
 	return &deniedError{r.site.Name, d}
 }
 
-// denied returns the error of an agent that ended on a host whose administrator does
-// not want it, or where a line of the site's setup fails, by what it said and its exit
-// status; nil when that was not why.
-func denied(site, host, said string, exit int) error {
-	if e, ok := bootrecord.SetupErrorIn(strings.TrimPrefix(said, ": ")); ok {
+// denied reads from an agent's output and exit status whether the host's policy forbade it, a
+// setup line failed, or a program is missing. It returns nil for any other end.
+func denied(site, host, output string, exit int) error {
+	if e, ok := bootrecord.SetupErrorIn(strings.TrimPrefix(output, ": ")); ok {
 		return &gat.Error{Class: gat.Permanent, Op: "prepare " + host, Site: site, Err: e, Hint: "mend setup in the sites file"}
 	}
-	if e, ok := bootrecord.MissingErrorIn(strings.TrimPrefix(said, ": ")); ok {
+	if e, ok := bootrecord.MissingErrorIn(strings.TrimPrefix(output, ": ")); ok {
 		return &gat.Error{Class: gat.Permanent, Op: "prepare " + host, Site: site, Err: fmt.Errorf("there is no %s on the PATH", e.Program),
 			Hint: command.Cure(e.Program, site)}
 	}
-	d, ok := policy.DenialIn(strings.TrimPrefix(said, ": "))
+	d, ok := policy.DenialIn(strings.TrimPrefix(output, ": "))
 	switch {
 	case ok:
 	case exit == policy.ExitDenied:

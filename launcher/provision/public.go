@@ -39,9 +39,9 @@ func (r *Site) programHubs(platform string) []string {
 	})
 }
 
-// calls returns the addresses of a pilot's boot record: those of its site's hub, and of
+// withPublicHubs returns the addresses of a pilot's boot record: those of its site's hub, and of
 // the public hubs of others.
-func (r *Site) calls(own []string) []string {
+func (r *Site) withPublicHubs(own []string) []string {
 	list := append([]string(nil), own...)
 	for _, address := range PublicHubs(r.s.Sites, r.site) {
 		list = append(list, "public:"+address)

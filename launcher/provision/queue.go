@@ -144,7 +144,7 @@ func (b *queueSite) pilotDenied(err error) {
 	alone := false
 	b.call(func(l *queueLoop) { alone = l.queue.Counts().Up == 0 })
 	if alone {
-		b.r.gone(err)
+		b.r.giveUp(err)
 	}
 }
 

@@ -74,9 +74,9 @@ func (b *queueSite) drain(ctx context.Context) error {
 	return nil
 }
 
-// EmptyQueue sees to it that no jobs of the ledger's entries are in a site's queue any more:
-// it looks, and cancels those that are, until they are gone. Jobs that are about to go
-// by themselves, if they are given, are cancelled only if they are seen again.
+// EmptyQueue cancels the jobs of the ledger's entries until the queue holds none of them.
+// Going, if not nil, names jobs that are about to end by themselves; the first round spares
+// them.
 func EmptyQueue(ctx context.Context, site *gat.Site, polls *runs.PollStore, made []runs.Made, going func(gat.JobID) bool) error {
 	var ids []gat.JobID
 	var names []string

@@ -204,7 +204,7 @@ func (b *queueSite) growTexts(ctx context.Context) (*gat.SubmitScripts, error) {
 	r := b.r
 	spec := b.job(1)
 	spec.Resources.Shape, spec.Resources.Nodes = gat.Single, 0
-	script := path.Join(b.head.SessionDir(r.s.ID), r.own(growName))
+	script := path.Join(b.head.SessionDir(r.s.ID), r.fileName(growName))
 	// Find out whether the backend can render a script before a token is made for it.
 	probe := spec
 	probe.Argv = []string{"/bin/true"}

@@ -108,7 +108,7 @@ func (b *queueSite) prepare(ctx context.Context) error {
 
 // hubsFile is the file in which the hub says where it listens.
 func (b *queueSite) hubsFile() string {
-	return path.Join(b.shared.SessionDir(b.r.s.ID), b.r.own(hubsName))
+	return path.Join(b.shared.SessionDir(b.r.s.ID), b.r.fileName(hubsName))
 }
 
 // listen has the hub listen toward the compute nodes, or, where nobody can name one, on
@@ -160,24 +160,24 @@ type headNode struct{ hostsSite }
 // halt has nothing to do: jobs are ended with the queue, and the hub leaves by itself.
 func (headNode) halt(context.Context, *siteHost) (clean bool, err error) { return false, nil }
 
-// said returns the last line that pilots wrote to their standard error where we can
+// lastOutput returns the last line that pilots wrote to their standard error where we can
 // read it.
-func (b *queueSite) said(ctx context.Context) string {
+func (b *queueSite) lastOutput(ctx context.Context) string {
 	if b.shared == nil {
 		return ""
 	}
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	var text bytes.Buffer
-	if err := b.head.Gat.Get(ctx, b.complaints(), &text, 4096); err != nil {
+	if err := b.head.Gat.Get(ctx, b.stderrFile(), &text, 4096); err != nil {
 		return ""
 	}
 	lines := strings.Split(strings.TrimSpace(text.String()), "\n")
 	return strings.TrimSpace(lines[len(lines)-1])
 }
 
-// complaints is the file that takes what pilots write to their standard error, in the
+// stderrFile is the file that takes what pilots write to their standard error, in the
 // directory that they share with the head node.
-func (b *queueSite) complaints() string {
-	return path.Join(b.shared.SessionDir(b.r.s.ID), b.r.own("stderr-pilots"))
+func (b *queueSite) stderrFile() string {
+	return path.Join(b.shared.SessionDir(b.r.s.ID), b.r.fileName("stderr-pilots"))
 }

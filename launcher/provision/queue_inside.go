@@ -82,7 +82,7 @@ func (b *queueSite) runInside(ctx context.Context, id gat.JobID, node int, c gat
 	return err
 }
 
-// NotKept is said beforehand where no hub keeps what workers left whose pilots must leave.
+// NotKept is the warning for a queue without a hub.
 const NotKept = "what is not home when a pilot must leave is lost, for no hub is there to keep it"
 
 // callInside switches to calling pilots through the scheduler. Jobs that run already cannot

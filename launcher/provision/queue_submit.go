@@ -144,7 +144,7 @@ func (b *queueSite) equip(ctx context.Context, spec *gat.JobSpec, pilots int) er
 		for _, address := range b.addresses {
 			boot.Hubs = append(boot.Hubs, "tcp:"+address)
 		}
-		boot.Hubs = b.r.calls(boot.Hubs)
+		boot.Hubs = b.r.withPublicHubs(boot.Hubs)
 	}
 	session := string(b.r.s.ID)
 	if b.shared == nil {
@@ -174,12 +174,12 @@ func (b *queueSite) equip(ctx context.Context, spec *gat.JobSpec, pilots int) er
 	if err != nil {
 		return err
 	}
-	file := path.Join(b.shared.SessionDir(b.r.s.ID), b.r.own(BootName, number))
+	file := path.Join(b.shared.SessionDir(b.r.s.ID), b.r.fileName(BootName, number))
 	if err := b.head.Gat.Put(ctx, file, 0o600, bytes.NewReader(data)); err != nil {
 		return fmt.Errorf("site %s: %w", b.r.site.Name, err)
 	}
 	spec.Argv = []string{b.shared.Binary, "agent", session, file}
-	spec.Stderr = b.complaints()
+	spec.Stderr = b.stderrFile()
 	return nil
 }
 

@@ -77,7 +77,7 @@ func (b *queueSite) unanswered(text string) {
 
 // failed handles jobs that brought no pilot. Symptom describes what was seen of each.
 func (b *queueSite) failed(ctx context.Context, ids []gat.JobID, symptom func(gat.JobID) error) {
-	output := b.said(ctx)
+	output := b.lastOutput(ctx)
 	var denial error
 	b.call(func(l *queueLoop) {
 		for _, id := range ids {

@@ -12,10 +12,10 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/words"
 )
 
-// persist does a step of bringing a host up, with the second chances that everything has later on:
-// again for as long as the lease while the login is broken, and a few times for what was killed
-// there. The user is told once. What no host of the site has ever answered is not waited for twice.
-func (r *Site) persist(ctx context.Context, h *host.Host, what string, do func() error) error {
+// retry repeats a step of preparing a host after transient errors: until the lease ends while
+// the login is broken, else a few times. It warns once. It does not repeat a step that timed
+// out at a site that has never answered.
+func (r *Site) retry(ctx context.Context, h *host.Host, what string, do func() error) error {
 	var lost time.Time // when it first failed
 	wait, tries := redialFirst, 0
 	for {
@@ -54,9 +54,9 @@ func (r *Site) persist(ctx context.Context, h *host.Host, what string, do func()
 	}
 }
 
-// another starts a pilot on a host in the place of one that is gone, unless that happened too
+// replacePilot starts a pilot on a host in the place of one that is gone, unless that happened too
 // often there, and reports whether it does. The lock is held.
-func (r *Site) another(h *siteHost, gone string) bool {
+func (r *Site) replacePilot(h *siteHost, gone string) bool {
 	if h == nil || h.restarts >= maxRestarts || r.finishing || r.s.Jobs.Over() {
 		return false
 	}
@@ -78,8 +78,8 @@ func (r *Site) another(h *siteHost, gone string) bool {
 	return true
 }
 
-// revive starts an agent in the place of one that is gone. That one, or another that leaves with
-// it, may still take away what both need: then it is prepared and started again.
+// revive starts an agent in the place of one that is gone. An agent that is leaving may remove
+// the session's directory meanwhile; then revive prepares the host and tries again.
 func (r *Site) revive(ctx context.Context, h *siteHost, start func() error) error {
 	for tries := 0; ; tries++ {
 		err := h.upkeep.restore(ctx, h)
@@ -99,10 +99,9 @@ func (s hostsSite) equipped(ctx context.Context, h *siteHost) (bool, error) {
 	return h.Equipped(ctx, s.r.s.ID)
 }
 
-// restore prepares a host again if what was put there is gone, as it is from a
-// scratch directory that a reboot empties. It does so once: where scratch is
-// emptied under our feet nothing can be relied on. What agents took with them that ended before
-// any pilot joined does not count.
+// restore prepares a host again if its files are gone, as after a reboot. It does so only
+// once, since scratch space that keeps being emptied is of no use. Losses before the next
+// pilot has joined do not count: agents that fail to start remove the files themselves.
 func (s hostsSite) restore(ctx context.Context, h *siteHost) error {
 	r := s.r
 	h.restoring.Lock()

@@ -81,8 +81,8 @@ func New(s *Shared, site *sites.Site) (*Site, error) {
 	return r, nil
 }
 
-// Look finds out whether the site's host has a queueing system, before anybody else has the
-// site and before it runs; sized is told of one that has, and returns what is to be asked of it.
+// Look finds out whether the site's host has a queueing system. It must return before any
+// other method is called. Sized gets the site as it was found, and decides what to ask of it.
 func (r *Site) Look(ctx context.Context, sized func(*sites.Site) *sites.Site) {
 	r.state("connecting")
 	_, err := r.Record(runs.KindLogin, "", runs.What{URLs: urlTexts(r.site.URLs)})
@@ -278,7 +278,7 @@ func goneText(p wire.Peer, reason string) string {
 	return fmt.Sprintf("a pilot on %s is gone (%s)", p.Name, cmp.Or(reason, "no reason known"))
 }
 
-// hostNamed returns the host that gives itself a name. The lock is held.
+// hostNamed returns the host with pilots that has this host name. The lock is held.
 func (r *Site) hostNamed(name string) *siteHost {
 	for _, h := range r.hosts {
 		if h.Hostname == name && h.pilots > 0 {
@@ -288,7 +288,7 @@ func (r *Site) hostNamed(name string) *siteHost {
 	return nil
 }
 
-// Behind returns what a node's host is called behind the site's own; empty for that one.
+// Behind returns the name of a node's host; it is empty for the host that is logged in to.
 func (r *Site) Behind(p wire.Peer) string {
 	if p.Role == wire.RoleHub {
 		return ""
@@ -297,8 +297,8 @@ func (r *Site) Behind(p wire.Peer) string {
 	return name
 }
 
-// gaveUpOn counts a pilot that was submitted and never joined.
-func (r *Site) gaveUpOn(err error) {
+// pilotFailed counts a pilot that was submitted and never joined.
+func (r *Site) pilotFailed(err error) {
 	r.update(func() {
 		r.gaveUp++
 		r.err = err
@@ -390,8 +390,7 @@ func (r *Site) loggedIn() <-chan struct{} {
 	return r.again
 }
 
-// detached tells that the connection to the site was lost at a time, and who
-// brings it back.
+// detached tells the user that the connection to the site is lost, and how to bring it back.
 func (r *Site) detached(err error, lost time.Time) {
 	text := words.OneLine(err)
 	if errors.Is(err, gat.ErrDetached) || r.gat.Detached() {
