@@ -110,7 +110,7 @@ var house = []struct{ pkg, imports string }{
 	{"launcher/supply", "overlay/flood overlay/wire pilot/core pilot/job launcher/sites launcher/words"},
 	{"launcher/plan", "gat overlay/wire pilot/... launcher/host launcher/provision launcher/sites launcher/start launcher/survey launcher/words"},
 	{"launcher/cleanup", "gat overlay/wire pilot/scratch launcher/host launcher/machine launcher/provision launcher/runs launcher/sites launcher/words"},
-	{"launcher/check", "gat overlay/wire pilot/scratch launcher launcher/plan launcher/host launcher/runs launcher/sites launcher/words"},
+	{"launcher/check", "gat overlay/wire pilot/scratch launcher launcher/plan launcher/provision launcher/host launcher/runs launcher/sites launcher/words"},
 	{"launcher", "gat overlay/... staging/... pilot/... launcher/bundle launcher/command launcher/host launcher/inplace launcher/machine launcher/onend launcher/packages launcher/plan launcher/project launcher/provision launcher/receipt launcher/results launcher/runs launcher/sites launcher/supply launcher/tasks launcher/survey launcher/words"},
 
 	{"cmd/zorilla/terminal/terminaltest", ""},

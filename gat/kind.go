@@ -10,6 +10,10 @@ type Kind struct {
 	// Queue is the name of the queueing system that starts jobs on nodes of its choice, such
 	// as "slurm". It is empty where jobs run on the host logged in to.
 	Queue string
+
+	// NoShell says that the site runs no commands: it has no head node to log in to. Its
+	// queue takes jobs that carry their files.
+	NoShell bool
 }
 
 // Kinded is the ability of a [Backend] to say of what kind its sites are. Those of others

@@ -11,6 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/bundle"
 	"github.com/zorilla-grid/zorilla/launcher/plan"
 	"github.com/zorilla-grid/zorilla/launcher/project"
+	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/staging"
 )
@@ -58,7 +59,7 @@ func PlanRun(ctx context.Context, job Job, opts Options) (*plan.Plan, error) {
 	}
 	for _, site := range opts.Sites {
 		sp, err := plan.At(site, plan.Run{Session: j.id, Backends: opts.Backends, Pilot: p.Pilot, Walltime: j.job.Walltime, Lease: j.leaseOf(site), Patience: j.patience()})
-		if err != nil {
+		if err = cmp.Or(err, provision.CheckPublicHub(opts.Sites, site)); err != nil {
 			return nil, fmt.Errorf("site %s: %w", site.Name, err)
 		}
 		for _, n := range notes {

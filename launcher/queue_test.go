@@ -385,18 +385,10 @@ func TestQueueCoreHours(t *testing.T) {
 	launchertest.NothingHere(t, r.Run)
 }
 
-// TestQueueGC: what a launcher that died left in a queue, and on its head node, is found by
-// the ledger.
-func TestQueueGC(t *testing.T) {
-	b := localBench(t)
-	q := newFakeQueue(t, "fake")
-	q.arrive = nil
-	wait, _ := gateHere(b)
-	app := b.Script("echo here\n" + wait)
-	state := filepath.Join(b.Dir, "state")
-	x := startWith(b, []*fakeQueue{q}, launcher.Job{App: app, Workers: 2}, q.site(3))
-	x.Site("fake", "queued", time.Minute)
-	// What is in the ledger now is what a launcher that dies now leaves.
+// stateNow returns a state directory with what a launcher would leave if it died now.
+func stateNow(b *launchertest.Bench, x *launchertest.Live) string {
+	t, state := b.T, filepath.Join(b.Dir, "state")
+	t.Helper()
 	kept := filepath.Join(b.Dir, "kept", "runs")
 	if err := os.MkdirAll(filepath.Join(kept, x.Name), 0o700); err != nil {
 		t.Fatal(err)
@@ -410,6 +402,20 @@ func TestQueueGC(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	return filepath.Dir(kept)
+}
+
+// TestQueueGC: what a launcher that died left in a queue, and on its head node, is found by
+// the ledger.
+func TestQueueGC(t *testing.T) {
+	b := localBench(t)
+	q := newFakeQueue(t, "fake")
+	q.arrive = nil
+	wait, _ := gateHere(b)
+	app := b.Script("echo here\n" + wait)
+	x := startWith(b, []*fakeQueue{q}, launcher.Job{App: app, Workers: 2}, q.site(3))
+	x.Site("fake", "queued", time.Minute)
+	kept := filepath.Join(stateNow(b, x), "runs")
 	ledger, err := runs.ReadLedger(filepath.Join(kept, x.Name, "ledger.jsonl"))
 	if err != nil {
 		t.Fatal(err)

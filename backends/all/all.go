@@ -35,7 +35,7 @@ func Registry() []gat.Backend {
 		self = "" // then ssh can ask nobody
 	}
 	all := []gat.Backend{local.Backend{}, ssh.Backend{Shared: ssh.NewShared()}, openssh.Backend{Self: self}}
-	shells := slices.Clone(all)
+	shells := slices.DeleteFunc(slices.Clone(all), func(b gat.Backend) bool { return !isShell(b) })
 	for _, d := range []*batch.Dialect{slurm.Dialect(), sge.Dialect(), pbs.Dialect(), prun.Dialect()} {
 		for _, shell := range shells {
 			all = append(all, batch.New(d, shell))
@@ -55,12 +55,21 @@ func Program(registry []gat.Backend, scheme string) (gat.Backend, bool) {
 	if !ok || !queue {
 		return own, ok
 	}
+	if !isShell(own) {
+		return nil, false
+	}
 	for _, b := range registry {
 		if over, ok := batch.Over(b, own); ok && slices.Contains(over.Schemes(), scheme) {
 			return over, true
 		}
 	}
 	return nil, false
+}
+
+// isShell reports whether a queueing system's commands can be run over a backend.
+func isShell(b gat.Backend) bool {
+	k := gat.KindOf(b)
+	return k.Queue == "" && !k.NoShell
 }
 
 // Hosts returns the names of hosts in the user's ssh configuration, without patterns.
@@ -83,7 +92,7 @@ func Custom(registry []gat.Backend, cfg CustomConfig) ([]gat.Backend, error) {
 	}
 	var backends []gat.Backend
 	for _, b := range registry {
-		if gat.KindOf(b).Queue == "" {
+		if isShell(b) {
 			backends = append(backends, batch.New(d, b))
 		}
 	}

@@ -35,10 +35,12 @@ type Backend struct {
 
 	Start  time.Duration // for its first line; 0 means DefaultStart
 	Answer time.Duration // for any answer but those to open, read, write and wait; 0 means DefaultAnswer
+
+	kind gat.Kind
 }
 
 // Find returns the backend for a scheme, if there is a program for it on PATH or beside
-// the program that runs.
+// the program that runs. It starts that program to learn the kind of its sites; it does not log in.
 func Find(scheme string) (Backend, bool) {
 	places := []string{Prefix + scheme}
 	if self, err := os.Executable(); err == nil {
@@ -46,11 +48,31 @@ func Find(scheme string) (Backend, bool) {
 	}
 	for _, p := range places {
 		if path, err := exec.LookPath(p); err == nil {
-			return Backend{Scheme: scheme, Path: path}, true
+			b := Backend{Scheme: scheme, Path: path}
+			b.kind = b.askKind()
+			return b, true
 		}
 	}
 	return Backend{}, false
 }
+
+// askKind reads the program's greeting. A program that fails is taken for a shell; the login
+// will report its error.
+func (b Backend) askKind() gat.Kind {
+	l, err := b.start(context.Background())
+	if err != nil {
+		return gat.Kind{}
+	}
+	defer l.Close()
+	g, err := l.greeting(context.Background(), DefaultStart)
+	if err != nil || slices.Contains(g.Can, canRun) {
+		return gat.Kind{}
+	}
+	return gat.Kind{Queue: b.Scheme, NoShell: true}
+}
+
+// Kind returns what [Find] has learnt.
+func (b Backend) Kind() gat.Kind { return b.kind }
 
 // Schemes returns the one scheme.
 func (b Backend) Schemes() []string { return []string{b.Scheme} }

@@ -240,3 +240,25 @@ exec cat`)}
 		t.Errorf("without an answer: %v", err)
 	}
 }
+
+// The greeting tells the kind of a program's sites, before any login.
+func TestKind(t *testing.T) {
+	for greeting, want := range map[string]gat.Kind{
+		`{"version": 1, "can": ["run"]}`: {},
+		`{"version": 1}`:                 {Queue: "mine", NoShell: true},
+		`no JSON`:                        {},
+	} {
+		dir := t.TempDir()
+		requests := filepath.Join(dir, "requests")
+		if err := os.Rename(script(t, "exec 3>'"+requests+"'; echo '"+greeting+"'; cat >&3"), filepath.Join(dir, program.Prefix+"mine")); err != nil {
+			t.Fatal(err)
+		}
+		t.Setenv("PATH", dir+string(os.PathListSeparator)+os.Getenv("PATH"))
+		if b, ok := program.Find("mine"); !ok || gat.KindOf(b) != want {
+			t.Errorf("%s: found %v, kind %+v; want %+v", greeting, ok, gat.KindOf(b), want)
+		}
+		if got, err := os.ReadFile(requests); err != nil || len(got) > 0 {
+			t.Errorf("%s: the program was asked %q (%v), want nothing", greeting, got, err)
+		}
+	}
+}

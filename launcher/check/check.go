@@ -16,6 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/host"
 	"github.com/zorilla-grid/zorilla/launcher/plan"
+	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
 
@@ -160,7 +161,12 @@ func Sites(ctx context.Context, sites []*sites.Site, o Options) []SiteCheck {
 			slots <- struct{}{}
 			checks[i] = checkSite(ctx, site, o)
 			<-slots
-			if checks[i].Usable && o.Probe != nil {
+			if err := provision.CheckPublicHub(sites, site); err != nil {
+				checks[i].wrong("%v", err)
+			}
+			if o.Probe != nil && site.Kind.NoShell {
+				checks[i].note("no job was sent: the site cannot run one without another site's hub")
+			} else if checks[i].Usable && o.Probe != nil {
 				probes <- struct{}{}
 				defer func() { <-probes }()
 				p := o.Probe(ctx, site)
@@ -235,6 +241,11 @@ func checkSite(ctx context.Context, site *sites.Site, o Options) (c SiteCheck) {
 
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
+	if site.Kind.NoShell {
+		info, err := g.Describe(ctx)
+		c.queue(site, info, err, host.Facts{}, surroundings{})
+		return c
+	}
 	ctx, patience := host.WithPatience(ctx, checkSilence, checkWork)
 	defer patience.End()
 	head := &host.Host{Name: site.Name, Gat: g, Scratch: site.Scratch}

@@ -225,12 +225,15 @@ func cleanPlace(ctx context.Context, o Options, run *runs.Dir, site *gat.Site, p
 	if site.Kind().Queue == "" {
 		return cleanFiles(ctx, run, site, h, p, made)
 	}
-	h.Gat = site.Head()
-	defer h.Gat.Close()
-	// What a scheduler does not answer takes no time from the files.
+	// A scheduler that does not answer must not use up the time for removing files.
 	queue, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	err := provision.EmptyQueue(queue, site, o.polls, made, nil)
+	if site.Kind().NoShell && p.host == "" {
+		return err // only jobs were made
+	}
+	h.Gat = site.Head()
+	defer h.Gat.Close()
 	return errors.Join(err, cleanFiles(ctx, run, site, h, p, made))
 }
 

@@ -246,7 +246,9 @@ func (p *Site) PublicHubs(site *sites.Site, all []*sites.Site) {
 		_, port, _ := net.SplitHostPort(site.Public)
 		p.port("TCP port %s of the hub, on all addresses of its host, for pilots of other sites that this machine admits", port)
 	}
-	if list := provision.PublicHubs(all, site); len(list) > 0 && p.Hub != nil && p.Hub.Ports > 0 {
+	if list := provision.PublicHubs(all, site); site.Kind.NoShell {
+		p.Step("pilots join at %s", strings.Join(list, " or "))
+	} else if len(list) > 0 && p.Hub != nil && p.Hub.Ports > 0 {
 		p.Step("a pilot that does not reach the hub there joins at %s", strings.Join(list, " or "))
 	}
 }

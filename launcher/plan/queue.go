@@ -38,6 +38,29 @@ func (run Run) planQueue(site *sites.Site, p *Site) error {
 	each := p.Pilots / max(1, spec.Count)
 	q := &Queue{Jobs: spec.Count, Nodes: each, Cores: p.Pilots * max(1, spec.Resources.Cores)}
 	p.Queue = q
+	polls := ", for all runs of yours together"
+	if site.Kind.NoShell {
+		polls = ""
+		p.Step("connect to the scheduler by %s; there is no head node", strings.Join(p.URLs, ", else "))
+		p.Step("%s", Travels(site, "the pilot ("+pilotText(run.Pilot)+")"))
+		p.Step("%s", provision.NotKept)
+		p.port("%s", briefly)
+	} else {
+		run.planHead(site, p)
+	}
+	p.Step("submit %s, and cancel those that still wait when the job has what it wants", askedText(site, spec, each))
+	p.Step("a pilot finds scratch on its own node: %s", scratchOf(site, "$TMPDIR, /local, /scratch/$USER, /var/tmp, /tmp or /dev/shm"))
+	p.Step("ask the queue at most once in 60 s%s", polls)
+	p.Step("give the site up when the scheduler holds pilots, or takes none, for %s", words.FormatDuration(cmp.Or(site.Patience, sites.DefaultPatience)))
+	run.price(site, p)
+	if err := run.carry(site, &spec); err != nil {
+		return err
+	}
+	return run.render(site, spec, q)
+}
+
+// planHead says what is done on a head node.
+func (run Run) planHead(site *sites.Site, p *Site) {
 	p.Step("log in to the head node by %s", strings.Join(p.URLs, ", else "))
 	if site.NoHub {
 		p.Step("bring the pilot to %s on the head node, removed at the end%s", scratchOf(site, "$TMPDIR, /tmp or another scratch directory"), keptText(site))
@@ -52,27 +75,20 @@ func (run Run) planQueue(site *sites.Site, p *Site) error {
 	}
 	p.port("%s", briefly)
 	if site.Shared != "" && site.Shared != "none" {
-		q.Shared = site.Shared
+		p.Queue.Shared = site.Shared
 		p.Step("bring the pilot (%s) to %s, from where the compute nodes start it, removed at the end%s", pilotText(run.Pilot), site.Shared, keptText(site))
 	} else {
 		p.Step("%s%s", Travels(site, "the pilot ("+pilotText(run.Pilot)+")"), unlessShared(site))
 	}
-	p.Step("submit %s, and cancel those that still wait when the job has what it wants", askedText(site, spec, each))
-	p.Step("a pilot finds scratch on its own node: %s", scratchOf(site, "$TMPDIR, /local, /scratch/$USER, /var/tmp, /tmp or /dev/shm"))
-	p.Step("ask the queue at most once in 60 s, for all runs of yours together")
-	p.Step("give the site up when the scheduler holds pilots, or takes none, for %s", words.FormatDuration(cmp.Or(site.Patience, sites.DefaultPatience)))
-	run.price(site, p)
-	if err := run.carry(site, &spec); err != nil {
-		return err
-	}
-	return run.render(site, spec, q)
 }
 
 // Travels says how the pilot gets to compute nodes that share no directory with the head
 // node. pilot is a phrase for it.
 func Travels(site *sites.Site, pilot string) string {
 	from := "fetches " + pilot + " from the hub"
-	if site.NoHub {
+	if site.Kind.NoShell {
+		from = "fetches " + pilot + " from a public hub"
+	} else if site.NoHub {
 		from = "gets " + pilot + " from the head node through the scheduler's own commands"
 	}
 	return "the token travels in the script body, with a small start that " + from + " and checks its SHA-256"

@@ -29,18 +29,20 @@ type Script struct {
 // Scripts lists the scripts that a run has run at the sites, in the order of their
 // use. Paths are those that are looked for there.
 func Scripts(list []*sites.Site, paths []string) []Script {
+	shell := func(s *sites.Site) bool { return !s.Kind.NoShell }
+	remote := func(s *sites.Site) bool { return shell(s) && !s.Local() }
 	scripts := []struct {
 		name, what, text string
 		where            func(*sites.Site) bool
 	}{
-		{"probe.sh", "looks at a host and makes the run's directory", host.ProbeScript, func(s *sites.Site) bool { return !s.Local() }},
-		{"upload.sh", "takes the pilot", host.UploadScript, func(s *sites.Site) bool { return !s.Local() }},
-		{"paths.sh", "looks for " + strings.Join(paths, ", ") + ": the run keeps to hosts that have what others lack", survey.Script, func(*sites.Site) bool { return len(paths) > 0 }},
+		{"probe.sh", "looks at a host and makes the run's directory", host.ProbeScript, remote},
+		{"upload.sh", "takes the pilot", host.UploadScript, remote},
+		{"paths.sh", "looks for " + strings.Join(paths, ", ") + ": the run keeps to hosts that have what others lack", survey.Script, func(s *sites.Site) bool { return len(paths) > 0 && shell(s) }},
 		{"start.sh", "begins a pilot in a job: gets its program, checks it and becomes it", start.Text(), func(s *sites.Site) bool { return s.Batch() && (s.Shared == "" || s.Shared == "none") }},
-		{"inside.sh", "finds the pilot of a job on its node, where the hub is not reached from there", provision.InsideScript, (*sites.Site).Batch},
+		{"inside.sh", "finds the pilot of a job on its node, where the hub is not reached from there", provision.InsideScript, func(s *sites.Site) bool { return s.Batch() && shell(s) }},
 		{"relay.sh", "opens a connection to a host behind, where the server forwards none", host.RelayScript, func(s *sites.Site) bool { return len(s.Hosts) > 0 }},
-		{"find.sh", "finds the run's directory, where the launcher did not hear of it", host.FindScript, func(s *sites.Site) bool { return !s.Local() }},
-		{"clean.sh", "sees to it that nothing is left, and says what is", host.CleanScript, func(*sites.Site) bool { return true }},
+		{"find.sh", "finds the run's directory, where the launcher did not hear of it", host.FindScript, remote},
+		{"clean.sh", "sees to it that nothing is left, and says what is", host.CleanScript, shell},
 	}
 	var plans []Script
 	for _, x := range scripts {

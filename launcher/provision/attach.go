@@ -253,11 +253,11 @@ func (r *Site) hubOf(h *siteHost) wire.NodeID {
 	return h.hub
 }
 
-// hubLinked is hubOf as long as there is a connection to the site.
+// hubLinked is hubOf as long as there is a connection to the site. The host may be nil.
 func (r *Site) hubLinked(h *siteHost) wire.NodeID {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.status.State == "detached" {
+	if h == nil || r.status.State == "detached" {
 		return wire.NodeID{}
 	}
 	return h.hub

@@ -38,7 +38,7 @@ func (r *Site) Finish(ctx context.Context) {
 		silence = max(leastSilence, silence-time.Since(r.asked))
 	}
 	r.mu.Unlock()
-	if len(hosts) == 0 {
+	if len(hosts) == 0 && len(r.openJobs()) == 0 {
 		return
 	}
 	if r.Failure() != nil || r.s.Jobs.GaveUp() {

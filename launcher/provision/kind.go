@@ -1,6 +1,7 @@
 package provision
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -58,6 +59,8 @@ func kindOf(r *Site) kind {
 // forgets nothing. A scheduler is asked seldom and may forget a job for a moment.
 func polling(site *sites.Site, queue time.Duration) (every time.Duration, grace int) {
 	switch {
+	case site.Kind.NoShell:
+		return cmp.Or(queue, time.Minute), 0
 	case site.Look, site.Batch():
 		return queue, 0
 	case site.Local():

@@ -27,7 +27,15 @@ func PublicHubs(all []*sites.Site, site *sites.Site) []string {
 	return list
 }
 
-// programHubs returns those of publicHubs that can give the pilot's program for a
+// CheckPublicHub returns an error if a site needs the public hub of another, and none has one.
+func CheckPublicHub(all []*sites.Site, site *sites.Site) error {
+	if site.Kind.NoShell && len(PublicHubs(all, site)) == 0 {
+		return errors.New(`it has no head node, so its pilots need a public hub: use it together with a site that they can reach, and write public = "HOST:PORT" there`)
+	}
+	return nil
+}
+
+// programHubs returns those of [PublicHubs] that can give the pilot's program for a
 // platform: each has that of its own host.
 func (r *Site) programHubs(platform string) []string {
 	return slices.DeleteFunc(PublicHubs(r.s.Sites, r.site), func(address string) bool {

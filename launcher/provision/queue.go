@@ -2,6 +2,8 @@ package provision
 
 import (
 	"context"
+	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -26,7 +28,8 @@ type queueSite struct {
 	wake  chan struct{} // takes one value
 
 	// Deploy sets these before the first submission. They do not change afterwards.
-	head      *siteHost
+	head      *siteHost  // nil where the site has no shell
+	platform  string     // of the compute nodes
 	shared    *host.Host // where nodes find the pilot; nil when it is brought to them
 	addresses []string   // on which the hub listens for pilots, HOST:PORT
 	cores     int        // of each pilot, where the site's do not fit a node; else 0
@@ -38,15 +41,19 @@ type queueSite struct {
 
 // newQueueSite starts the site's loop, which ends with the session's network.
 func newQueueSite(r *Site) *queueSite {
-	b := &queueSite{r: r, calls: make(chan loopCall), wake: make(chan struct{}, 1)}
+	b := &queueSite{r: r, platform: usualPlatform, calls: make(chan loopCall), wake: make(chan struct{}, 1)}
 	r.wg.Go(newQueueLoop(b).run)
 	return b
 }
 
-// deploy logs in, prepares the head node, and lets the loop submit pilots until ctx ends.
+// deploy logs in, prepares the head node if there is one, and lets the loop submit pilots
+// until ctx ends.
 func (b *queueSite) deploy(ctx context.Context) error {
 	r := b.r
 	r.s.Pilots.Prefetch(usualPlatform)
+	if err := CheckPublicHub(r.s.Sites, r.site); err != nil {
+		return fmt.Errorf("site %s: %w", r.site.Name, err)
+	}
 	if r.site.NoHub {
 		r.warn(NotKept + `; to change that, remove hub = "none" from the site`)
 	}
@@ -56,7 +63,10 @@ func (b *queueSite) deploy(ctx context.Context) error {
 	}
 	info := sync.OnceValue(func() gat.QueueInfo { return b.describe(ctx) })
 	r.wg.Go(func() { info() }) // while the head node is prepared
-	if err := b.deployHead(ctx, info); err != nil {
+	if r.site.Kind.NoShell {
+		r.warn(NotKept)
+		r.state("starting")
+	} else if err := b.deployHead(ctx, info); err != nil {
 		return err
 	}
 	b.fitNodes(info())
@@ -68,6 +78,14 @@ func (b *queueSite) deploy(ctx context.Context) error {
 		b.call(func(l *queueLoop) { l.phase = stopped })
 	})
 	return ctx.Err()
+}
+
+// hubText names the hubs that pilots try first, for messages.
+func (b *queueSite) hubText() string {
+	if b.head == nil {
+		return strings.Join(PublicHubs(b.r.s.Sites, b.r.site), ", ")
+	}
+	return strings.Join(b.addresses, ", ")
 }
 
 // describe asks the queueing system about its queues and nodes.

@@ -51,12 +51,7 @@ func (b *queueSite) drain(ctx context.Context) error {
 	if err := <-cancelled; err != nil {
 		return err
 	}
-	var open []runs.Made
-	for _, m := range r.s.Run.Ledger.Open() {
-		if m.Site == r.site.Name && m.Kind == runs.KindJob {
-			open = append(open, m)
-		}
-	}
+	open := r.openJobs()
 	if len(open) == 0 {
 		return nil
 	}
@@ -72,6 +67,16 @@ func (b *queueSite) drain(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// openJobs returns the ledger's entries for jobs that may be in the site's queue.
+func (r *Site) openJobs() (open []runs.Made) {
+	for _, m := range r.s.Run.Ledger.Open() {
+		if m.Site == r.site.Name && m.Kind == runs.KindJob {
+			open = append(open, m)
+		}
+	}
+	return open
 }
 
 // EmptyQueue cancels the jobs of the ledger's entries until the queue holds none of them.

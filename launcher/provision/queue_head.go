@@ -41,6 +41,7 @@ func (b *queueSite) deployHead(ctx context.Context, info func() gat.QueueInfo) (
 	if err := b.prepare(ctx); err != nil {
 		return err
 	}
+	b.platform = b.head.Platform
 	r.state("starting")
 	if r.site.NoHub {
 		return nil

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strings"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
@@ -34,7 +33,7 @@ const bringTimeout = 2 * time.Minute
 // late handles jobs that run while their pilots do not call. If no pilot has ever reached the
 // hub, a firewall may be in the way: then it tries to call pilots through the scheduler.
 func (b *queueSite) late(ctx context.Context, ids []gat.JobID, reached bool) {
-	if !reached {
+	if !reached && b.head != nil {
 		err := b.looksInside(ctx, ids[0])
 		if err == nil {
 			b.call(func(l *queueLoop) { l.callInside(ids) })
@@ -43,7 +42,7 @@ func (b *queueSite) late(ctx context.Context, ids []gat.JobID, reached bool) {
 		b.r.s.Log.Info("no way through the scheduler", "site", b.r.site.Name, "error", err)
 	}
 	b.failed(ctx, ids, func(id gat.JobID) error {
-		return fmt.Errorf("job %s runs, and its pilot did not call the head node (%s) within %v", id, strings.Join(b.addresses, ", "), joinPatience)
+		return fmt.Errorf("job %s runs, and its pilot did not call the hub (%s) within %v", id, b.hubText(), joinPatience)
 	})
 }
 

@@ -100,13 +100,13 @@ func (b *queueSite) job(n int) gat.JobSpec {
 	return spec
 }
 
-// admit lets pilots join with a token. The site's hub admits them, or this node if it calls
-// them through the scheduler.
+// admit lets pilots join with a token. The site's hub admits them, or this node if they come
+// through the scheduler or a public hub.
 func (b *queueSite) admit(ctx context.Context, t wire.Token, inside bool) error {
 	if inside {
 		return b.r.admit(t)
 	}
-	if err := b.r.admitAnywhere(t); err != nil {
+	if err := b.r.admitAnywhere(t); err != nil || b.head == nil {
 		return err
 	}
 	return b.r.s.Agent.Call(ctx, func(now time.Duration, n *core.Node) {
@@ -152,13 +152,17 @@ func (b *queueSite) equip(ctx context.Context, spec *gat.JobSpec, pilots int) er
 		if err != nil {
 			return err
 		}
-		binary, err := b.r.s.Pilots.Find(ctx, b.head.Platform)
+		binary, err := b.r.s.Pilots.Find(ctx, b.platform)
 		if err != nil {
 			return fmt.Errorf("site %s: %w", b.r.site.Name, err)
 		}
 		program := start.Program{Digest: binary.Digest, Wait: b.r.patience()}
 		if !inside {
-			program.Hubs, program.Name = slices.Concat(b.addresses, b.r.programHubs(b.head.Platform)), b.r.s.Program
+			program.Hubs, program.Name = slices.Concat(b.addresses, b.r.programHubs(b.platform)), b.r.s.Program
+			if len(program.Hubs) == 0 {
+				return &gat.Error{Class: gat.Invalid, Op: "submit", Site: b.r.site.Name, Err: fmt.Errorf("no public hub has the pilot for %s", b.platform),
+					Hint: "write public at a site of that platform"}
+			}
 		}
 		spec.Files = []gat.JobFile{program.File(), {Name: "boot", Mode: 0o600, Data: data}}
 		spec.Argv = []string{"./" + start.Name, "agent", session, "boot"}

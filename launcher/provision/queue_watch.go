@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
@@ -99,7 +98,7 @@ func (b *queueSite) failed(ctx context.Context, ids []gat.JobID, symptom func(ga
 // explain adds a job's exit status, the scheduler's reason and the pilot's last output to err.
 func (b *queueSite) explain(err error, st gat.JobStatus, output string) error {
 	if st.Exit == start.ExitNoProgram && b.shared == nil {
-		err = fmt.Errorf("%w: it could not fetch the pilot from the hub (%s)", err, strings.Join(b.addresses, ", "))
+		err = fmt.Errorf("%w: it could not fetch the pilot from the hub (%s)", err, b.hubText())
 	} else if st.Exit > 0 {
 		err = fmt.Errorf("%w, with exit status %d", err, st.Exit)
 	}

@@ -1,9 +1,11 @@
 package sites_test
 
 import (
+	"net/url"
 	"strings"
 	"testing"
 
+	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
 
@@ -84,5 +86,21 @@ func TestPublic(t *testing.T) {
 		case !strings.HasSuffix(got.List[0].Public, ":7420"):
 			t.Errorf("%s: public at %q", file, got.List[0].Public)
 		}
+	}
+}
+
+// A site without a shell refuses keys that need a head node, and ignores them in [defaults].
+func TestNoShell(t *testing.T) {
+	t.Parallel()
+	rules := sites.Rules{Kind: func(*url.URL) gat.Kind { return gat.Kind{Queue: "grid", NoShell: true} }}
+	const site = "[site.a]\nurl = \"grid://h\"\nqueue = \"long\"\n"
+	for _, line := range []string{`hub = "none"`, `keep = true`, `shared = "/data"`, `public = "h:7420"`} {
+		if _, err := sites.Parse("sites.toml", []byte(site+line), rules); err == nil || !strings.Contains(err.Error(), "needs a head node") {
+			t.Errorf("%s: error %v, want that it needs a head node", line, err)
+		}
+	}
+	got, err := sites.Parse("sites.toml", []byte("[defaults]\nhub = \"none\"\nshared = \"/data\"\n"+site), rules)
+	if err != nil || got.List[0].NoHub || got.List[0].Shared != "" {
+		t.Errorf("with defaults: %+v, %v", got, err)
 	}
 }

@@ -322,6 +322,9 @@ func (r *sitesReader) whole(path []string, t map[string]any, s *Site) {
 			break
 		}
 	}
+	if s.Kind.NoShell {
+		r.noShell(path, t, s)
+	}
 	r.hub(path, t, s)
 	if s.Batch() {
 		r.batch(path, s)
@@ -362,6 +365,16 @@ func (r *sitesReader) hub(path []string, t map[string]any, s *Site) {
 		}
 	}
 	s.HubCPU, s.HubBandwidth, s.Public = 0, 0, ""
+}
+
+// noShell refuses keys that need a head node. In [defaults] they do not concern the site.
+func (r *sitesReader) noShell(path []string, t map[string]any, s *Site) {
+	for _, key := range append([]string{"hub", "keep", "shared"}, hubKeys...) {
+		if _, ok := t[key]; ok {
+			r.errorf(append(path, key), s.Name, "%q needs a head node, and %s: sites have none; remove it", key, s.URLs[0].Scheme)
+		}
+	}
+	s.NoHub, s.Keep, s.Shared, s.HubCPU, s.HubBandwidth, s.Public = false, false, "", 0, 0, ""
 }
 
 // batch checks a site that has a queueing system.

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/launchertest"
 )
@@ -26,14 +27,25 @@ nft add rule ip door in ip daddr "$1" tcp dport 10000-65535 ct state new counter
 
 	sites := fmt.Sprintf("[site.lily]\nurl = %q\nslots = 1\nshared = \"none\"\n[site.lab]\nurl = %q\nslots = 1\npublic = \"%s:7420\"\n",
 		launchertest.QueueURL(c), b.URL(other), other.Addr)
-	r, _ := b.Run(launcher.Job{App: b.Script("hostname"), Workers: 2}, sites, launchertest.Often)
-	launchertest.WantOK(t, r)
-	if got := b.Stdout(r, 0) + b.Stdout(r, 1); !strings.Contains(got, node.Name) || !strings.Contains(got, other.Name) {
-		t.Errorf("workers ran on %q, want %s and %s", got, node.Name, other.Name)
+	run := func(change func(*launcher.Options)) {
+		t.Helper()
+		r, _ := b.Run(launcher.Job{App: b.Script("hostname"), Workers: 2}, sites, change)
+		launchertest.WantOK(t, r)
+		if got := b.Stdout(r, 0) + b.Stdout(r, 1); !strings.Contains(got, node.Name) || !strings.Contains(got, other.Name) {
+			t.Errorf("workers ran on %q, want %s and %s", got, node.Name, other.Name)
+		}
 	}
+	run(launchertest.Often)
 	if rules := launchertest.OnHost(t, c.Head, "nft list chain ip door in"); strings.Contains(rules, "packets 0 ") {
 		t.Errorf("nobody called the hub of the cluster:\n%s", rules)
 	}
+
+	// The same works without any use of the head node.
+	run(func(o *launcher.Options) {
+		launchertest.Often(o)
+		jobs := launchertest.NoShell{Backend: gat.Serving(o.Backends, "slurm+ssh")}
+		o.Backends, o.Sites[0].Kind = []gat.Backend{jobs, gat.Serving(o.Backends, "ssh")}, jobs.Kind()
+	})
 	other.NoLeftovers(t)
 	c.NoLeftovers(t)
 }
