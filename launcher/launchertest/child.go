@@ -2,6 +2,7 @@ package launchertest
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -25,6 +26,7 @@ const childEnv = "ZORILLA_TEST_CHILD"
 type Child struct {
 	App      string
 	Workers  int
+	Min      int
 	Sites    string
 	Home     string
 	Out      string
@@ -63,7 +65,7 @@ func childMain(text string) int {
 			os.Stdout.Write(line)
 		}
 	}
-	r := launcher.Run(context.Background(), launcher.Job{App: c.App, Workers: c.Workers}, o, launcher.Stopper{})
+	r := launcher.Run(context.Background(), launcher.Job{App: c.App, Workers: c.Workers, Min: c.Min}, o, launcher.Stopper{})
 	return r.Exit
 }
 
@@ -78,7 +80,7 @@ type Launcher struct {
 	Said    strings.Builder
 }
 
-// StartChild starts a launcher in a process of its own and waits until all workers have
+// StartChild starts a launcher in a process of its own and waits until its first workers have
 // printed something.
 func (b *Bench) StartChild(c Child) *Launcher {
 	b.T.Helper()
@@ -117,11 +119,13 @@ func (b *Bench) StartChild(c Child) *Launcher {
 	}()
 	b.T.Cleanup(func() {
 		cancel()
+		for range events { // nobody else reads them after a failure
+		}
 		<-x.read
 	})
 	talked := make(map[int]bool)
 	late := load.After(time.Minute)
-	for len(talked) < c.Workers {
+	for len(talked) < cmp.Or(c.Min, c.Workers) {
 		select {
 		case e, ok := <-events:
 			if !ok {

@@ -52,6 +52,9 @@ func (l *queueLoop) updateOrder(now time.Time) (again time.Time) {
 	if g.never || g.sending || l.inside || hub.IsZero() || l.submissions == 0 {
 		return time.Time{}
 	}
+	if l.submitting {
+		return time.Time{} // the order would lack the new jobs, and the hub would submit them again
+	}
 	if g.first.IsZero() {
 		g.first = now
 		if l.r.s.Poll == 0 {

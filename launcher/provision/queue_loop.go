@@ -31,6 +31,7 @@ type queueLoop struct {
 	phase phase
 	queue *queue.Queue
 
+	submitting  bool // a submission is under way
 	submissions int
 	tokens      []wire.Token // of the latest submissions
 	doubt       doubt        // about the last submission
@@ -176,6 +177,7 @@ func (l *queueLoop) do(d queue.Do) {
 		})
 	}
 	if doubt := l.doubt; d.Submit > 0 {
+		l.submitting = true
 		l.spawn(func(ctx context.Context) { b.submit(ctx, d.Submit, doubt) })
 	}
 }

@@ -41,7 +41,7 @@ func (b *queueSite) submit(ctx context.Context, n int, d doubt) {
 		}
 	}
 	b.call(func(l *queueLoop) {
-		l.doubt = d
+		l.submitting, l.doubt = false, d
 		l.submitted(ids, each, b.r.site.Located(err))
 	})
 }

@@ -27,7 +27,8 @@ func leaveHubAlone(t *testing.T, killed bool) {
 	const gate = "/shared/gate"
 	x := b.StartChild(launchertest.Child{
 		App:     b.Script("while [ ! -e " + gate + " ]; do echo here; sleep 0.2; done\n"),
-		Workers: 2,
+		Workers: 3, // a hub replaces pilots only for a job that is short of workers
+		Min:     2,
 		Sites:   fmt.Sprintf("[site.tulip]\nurl = %q\npilots = 2\nslots = 1\nshared = \"/shared\"\n", launchertest.QueueURL(c)),
 		Poll:    time.Second,
 	})
@@ -44,6 +45,9 @@ func leaveHubAlone(t *testing.T, killed bool) {
 		return err == nil && strings.Contains(string(text), what)
 	}
 	launchertest.Eventually(t, "the hub has an order for both jobs", time.Minute, func() bool { return hub("pilots=2 most=6 jobs=2") })
+	if hub("jobs=0") {
+		t.Error("the hub got an order that lacks the jobs of a submission under way")
+	}
 	jobs := func() (ids []string) {
 		list, err := c.Jobs(t.Context())
 		if err != nil {
