@@ -99,6 +99,9 @@ type Dialect struct {
 	// they cannot.
 	Growing *Growing
 
+	// Naming is for the queues, accounts and other names of job scripts; nil: the site knows none.
+	Naming *Naming
+
 	// Probe is sh that describes the system, for Facts to read. An error of class
 	// Invalid from Facts says that this is another system.
 	Probe string
@@ -141,6 +144,7 @@ type Facts struct {
 // A Node is the size of a node.
 type Node struct {
 	Cores  int
+	GPUs   int
 	Memory int64 // bytes
 }
 

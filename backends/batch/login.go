@@ -285,6 +285,7 @@ var (
 	_ gat.Inward    = (*login)(nil)
 	_ gat.Headed    = (*login)(nil)
 	_ gat.Describer = (*login)(nil)
+	_ gat.Namer     = (*login)(nil)
 	_ gat.Finder    = (*login)(nil)
 	_ gat.Insider   = (*login)(nil)
 	_ gat.Paced     = (*login)(nil)

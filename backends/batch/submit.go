@@ -201,6 +201,8 @@ func (f *Facts) allow(spec gat.JobSpec) error {
 		return refusal(Cores, spec, fmt.Sprintf("the largest of %s has %d", q.Name, n.Cores))
 	} else if n.Memory > 0 && r.Memory > n.Memory {
 		return refusal(Memory, spec, fmt.Sprintf("the largest of %s has %d", q.Name, n.Memory>>20))
+	} else if n.GPUs > 0 && r.GPUs > n.GPUs {
+		return refusal(GPUs, spec, fmt.Sprintf("the largest of %s has %d", q.Name, n.GPUs))
 	}
 	if names := f.Features[q.Name]; f.Features != nil && identifier.MatchString(r.Constraint) {
 		for _, name := range names {

@@ -25,7 +25,7 @@ var (
 
 	// grants name what a job was granted: GPUs, and what our own scripts tell of it.
 	grants = []string{"CUDA_VISIBLE_DEVICES", "ROCR_VISIBLE_DEVICES", "HIP_VISIBLE_DEVICES", "GPU_DEVICE_ORDINAL", "ZE_AFFINITY_MASK",
-		"GAT_JOB", "GAT_NODE", "GAT_CORES", "GAT_MEMORY", "GAT_GPUS", "GAT_LEFT", "GAT_NOTIFY"}
+		"GAT_JOB", "GAT_JOB_*", "GAT_NODE", "GAT_CORES", "GAT_MEMORY", "GAT_GPUS", "GAT_LEFT", "GAT_NOTIFY"}
 )
 
 // The variables of each system.

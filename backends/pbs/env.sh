@@ -1,5 +1,6 @@
 # PBS gives jobs a PATH without its own commands.
 command -v pbsdsh >/dev/null 2>&1 || PATH=$PATH:$(sed -n 's/^PBS_EXEC=//p' "${PBS_CONF_FILE:-/etc/pbs.conf}" 2>/dev/null)/bin
+export GAT_JOB_QUEUE="$PBS_QUEUE" GAT_JOB_ACCOUNT="$PBS_ACCOUNT"
 if [ -z "$gat_given" ]; then
 	GAT_JOB=$PBS_JOBID
 	GAT_CORES=${NCPUS:-$OMP_NUM_THREADS}

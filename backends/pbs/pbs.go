@@ -68,6 +68,7 @@ func Dialect() *batch.Dialect {
 		Cancel:   func(ids []gat.JobID) []string { return append([]string{"qdel"}, texts(ids)...) },
 		Gone:     regexp.MustCompile(`(?i)has finished|unknown job id|request invalid for state`),
 		Growing:  growing,
+		Naming:   &batch.Naming{Script: namesText, Add: addName},
 		Probe:    probeText,
 		Facts:    facts,
 		Faults:   faults,

@@ -1,4 +1,5 @@
 GAT_NOTIFY=all; export GAT_NOTIFY
+export GAT_JOB_QUEUE="$QUEUE"
 if [ -z "$gat_given" ]; then
 	GAT_JOB=$JOB_ID
 	case $SGE_TASK_ID in

@@ -79,9 +79,8 @@ func (o own) environment(r gat.Resources) (name string, slots int, err error) {
 		Hint: `name one yourself: native = ["-pe NAME SLOTS"] in the sites file`}
 }
 
-// memory names the resource that the site counts memory by, and whether an amount
-// is for each slot.
-func (o own) memory() (name string, eachSlot bool) {
+// memory returns the resource that the site counts memory by.
+func (o own) memory() resource {
 	best := resource{name: "mem_free", consumable: "NO"}
 	rank := -1
 	for _, r := range o.resources {
@@ -102,7 +101,7 @@ func (o own) memory() (name string, eachSlot bool) {
 			best, rank = r, i
 		}
 	}
-	return best.name, best.consumable != "JOB"
+	return best
 }
 
 func (o own) gpus() (string, error) {

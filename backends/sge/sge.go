@@ -63,6 +63,7 @@ func Dialect() *batch.Dialect {
 		Gone:      regexp.MustCompile(`(?i)does not exist|already in deletion|registered the job|has deleted job`),
 		Inside:    inside,
 		Growing:   growing,
+		Naming:    &batch.Naming{Script: namesText, Add: addName},
 		Probe:     probeText,
 		Facts:     facts,
 		Faults:    faults,
@@ -89,7 +90,9 @@ func submit(j *batch.Job) ([]string, error) {
 		return nil, err
 	}
 	argv := []string{"qsub", "-terse", "-b", "n", "-sync", "n", "-S", "/bin/sh", "-N", j.Name, "-o", "/dev/null", "-j", "y", "-wd", "/"}
-	if !slices.Contains(native, "-w") {
+	// The check of -w e ignores what hosts report, and so refuses every request for memory that
+	// the site only measures.
+	if !slices.Contains(native, "-w") && (r.Memory == 0 || site.memory().consumable != "NO") {
 		argv = append(argv, "-w", "e")
 	}
 	if j.Count > 1 {
@@ -117,12 +120,12 @@ func submit(j *batch.Job) ([]string, error) {
 		argv = append(argv, "-notify") // by SIGUSR2 some time before a job is killed, whoever wants that
 	}
 	if r.Memory > 0 {
-		name, each := site.memory()
+		memory := site.memory()
 		bytes := r.Memory * int64(max(r.Nodes, 1))
-		if each {
+		if memory.consumable != "JOB" { // the amount is for each slot
 			bytes = (bytes + int64(slots) - 1) / int64(slots)
 		}
-		add("%s=%dM", name, (bytes+1<<20-1)>>20)
+		add("%s=%dM", memory.name, (bytes+1<<20-1)>>20)
 	}
 	if r.GPUs > 0 {
 		name, err := site.gpus()

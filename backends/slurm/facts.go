@@ -15,6 +15,7 @@ var (
 	versionForm = regexp.MustCompile(`([0-9]+\.[0-9]+(?:\.[0-9A-Za-z-]+)*)`)
 	setting     = regexp.MustCompile(`^([A-Za-z]+)\s*=\s*(.*)$`)
 	scriptSize  = regexp.MustCompile(`(?:^|,)max_script_size=([0-9]+)`)
+	gpuCount    = regexp.MustCompile(`\bgpu:(?:[^:,(]+:)*([0-9]+)`)
 	assignment  = regexp.MustCompile(`(?:^| )([A-Za-z]+)=(\S*)`)
 )
 
@@ -102,9 +103,9 @@ func partition(f *batch.Facts, line string) error {
 	return nil
 }
 
-// size reads "name*|cores|MiB" of one kind of nodes.
+// size reads "name*|cores|MiB|resources" of one kind of nodes.
 func size(f *batch.Facts, p []string) {
-	if len(p) != 3 {
+	if len(p) < 3 {
 		return
 	}
 	cores, ok1 := batch.Number(strings.TrimSuffix(p[1], "+"))
@@ -123,7 +124,12 @@ func size(f *batch.Facts, p []string) {
 	}
 	name := strings.TrimSuffix(p[0], "*")
 	n := f.Largest[name]
-	f.Largest[name] = batch.Node{Cores: max(n.Cores, cores), Memory: max(n.Memory, int64(mib)<<20)}
+	gpus := 0
+	for _, m := range gpuCount.FindAllStringSubmatch(strings.Join(p[3:], ""), -1) {
+		count, _ := batch.Number(m[1])
+		gpus += count
+	}
+	f.Largest[name] = batch.Node{GPUs: max(n.GPUs, gpus), Cores: max(n.Cores, cores), Memory: max(n.Memory, int64(mib)<<20)}
 }
 
 // permit finds the partitions that do not take this user's jobs.

@@ -7,7 +7,7 @@ scontrol -o show partition 2>/dev/null
 echo '== features'
 sinfo -h -o '%P|%f'
 echo '== sizes'
-sinfo -h -e -o '%P|%c|%m'
+sinfo -h -e -o '%P|%c|%m|%G'
 echo '== nodes'
 sinfo -h -N -o '%N' | sort -u | head -n 16
 echo '== config'

@@ -61,6 +61,7 @@ func Dialect() *batch.Dialect {
 		Gone:      regexp.MustCompile(`(?i)invalid job id|already completing or completed|job/step already|does not exist`),
 		Inside:    inside,
 		Growing:   growing,
+		Naming:    &batch.Naming{Script: namesText, Add: addName},
 		Probe:     probeText,
 		Facts:     facts,
 		Faults:    faults,

@@ -38,9 +38,9 @@ func packages() []string {
 // set and the testbed cannot be had. With "install", missing Debian packages
 // are installed; no daemon of theirs is started. Test processes that install
 // at the same time wait for each other.
-func Require(t testing.TB) {
+func Require(t testing.TB, more ...string) {
 	t.Helper()
-	require(t)
+	require(t, more...)
 }
 
 // require is [Require] for a test that needs more packages.

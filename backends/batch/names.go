@@ -1,0 +1,86 @@
+package batch
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/gat"
+)
+
+// Naming is how a dialect finds out whether a site knows a name, and asks for it.
+type Naming struct {
+	// Script is sh that fails when the system does not answer, and defines the function gat_knows. That
+	// gets kind, value and scheduler of a [gat.Name], and succeeds when the site knows it. Queues
+	// come first.
+	Script string
+	// Add has a job ask for a name that is known.
+	Add func(r *gat.Resources, n gat.Name)
+}
+
+// maxNames is how many names are looked up; further ones count as unknown.
+const maxNames = 32
+
+// AddNames implements [gat.Namer].
+func (l *login) AddNames(ctx context.Context, r gat.Resources, names []gat.Name) (gat.Resources, []gat.Name, error) {
+	naming := l.d.Naming
+	if naming == nil {
+		return r, nil, nil
+	}
+	var queues, others []gat.Name
+	for _, n := range names[:min(len(names), maxNames)] {
+		switch {
+		case strings.ContainsFunc(n.Value, func(c rune) bool { return c < ' ' }):
+		case strings.HasPrefix(n.Value, "-") != (n.Kind == gat.OptionName):
+		case n.Kind == gat.QueueName:
+			queues = append(queues, n)
+		default:
+			others = append(others, n)
+		}
+	}
+	names = append(queues, others...)
+	var args []string
+	for i, n := range names {
+		args = append(args, strconv.Itoa(i), string(n.Kind), n.Value, n.Scheduler)
+	}
+	const loop = `while [ $# -gt 0 ]; do
+	if gat_knows "$2" "$3" "$4" >/dev/null 2>&1 </dev/null; then echo "known $1"; fi
+	shift 4
+done`
+	out, err := l.ask(ctx, "look up names", "set -f\n"+naming.Script+loop, args...)
+	if err != nil {
+		return r, nil, err
+	}
+	var known []gat.Name
+	own := r.Native // the user's flags stay last
+	r.Native = nil
+	for i, n := range names {
+		if slices.Contains(lines(out), fmt.Sprint("known ", i)) {
+			naming.Add(&r, n)
+			known = append(known, n)
+		}
+	}
+	r.Native = append(r.Native, own...)
+	return r, known, nil
+}
+
+// AddFlag adds words to the submit command of a job.
+func AddFlag(r *gat.Resources, words ...string) { r.Native = append(r.Native, quoteAll(words)) }
+
+// Joined adds a part to a list that may be empty.
+func Joined(list, separator, part string) string {
+	if list == "" {
+		return part
+	}
+	return list + separator + part
+}
+
+// OptionWords parts the value of a [gat.OptionName], --NAME=VALUE or -NAME VALUE, into words.
+func OptionWords(option string) []string {
+	if name, value, ok := strings.Cut(option, " "); ok && !strings.Contains(name, "=") {
+		return []string{name, value}
+	}
+	return []string{option}
+}

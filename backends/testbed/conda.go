@@ -1,0 +1,35 @@
+package testbed
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+)
+
+// condaRoot holds the environments of [Conda]. They stay for later tests, as Debian's packages do.
+const condaRoot = "/opt/zorilla-testbed"
+
+// Conda returns the directory of an environment with packages of conda-forge, which micromamba
+// makes if it is not there. It is for programs that Debian has not, or that would change every
+// login on the machine. Hosts that start afterwards see it.
+func Conda(t testing.TB, name string, packages ...string) string {
+	t.Helper()
+	Require(t)
+	dir := filepath.Join(condaRoot, name)
+	whole := filepath.Join(dir, ".whole")
+	if _, err := os.Stat(whole); err == nil {
+		return dir
+	}
+	if os.Getenv(Env) != "install" {
+		t.Fatalf("%s is missing; %s=install makes it", dir, Env)
+	}
+	out, err := exec.CommandContext(t.Context(), "micromamba", append([]string{"create", "-y", "-q", "-p", dir, "-c", "conda-forge"}, packages...)...).CombinedOutput()
+	if err == nil {
+		err = os.WriteFile(whole, nil, 0o644)
+	}
+	if err != nil {
+		t.Fatalf("make %s with micromamba: %v\n%s", dir, err, out)
+	}
+	return dir
+}

@@ -1,0 +1,62 @@
+package gat
+
+import "context"
+
+// A Name is something that a job asks for and that only some clusters have, such as a queue
+// or an account.
+type Name struct {
+	Kind  NameKind
+	Value string
+	// Scheduler is the queueing system in whose words Value is written, such as "slurm".
+	Scheduler string
+}
+
+// NameKind says what a [Name] names.
+type NameKind string
+
+// The kinds of names.
+const (
+	QueueName       NameKind = "queue"
+	AccountName     NameKind = "account"
+	ProjectName     NameKind = "project"
+	QOSName         NameKind = "QOS"
+	ReservationName NameKind = "reservation"
+	ConstraintName  NameKind = "constraint" // what the node must have
+	ResourceName    NameKind = "resource"   // what the job must have
+	LicenseName     NameKind = "license"
+	NodeName        NameKind = "node"
+	ExcludedName    NameKind = "excluded node"
+	GPUName         NameKind = "GPU model"
+	OptionName      NameKind = "option" // of the submit command, with its value
+)
+
+// String returns kind and value, such as "partition short".
+func (n Name) String() string {
+	if n.Kind == QueueName && n.Scheduler == "slurm" {
+		return "partition " + n.Value
+	}
+	return string(n.Kind) + " " + n.Value
+}
+
+// Namer is the ability to ask a queueing system which names it knows.
+type Namer interface {
+	// AddNames returns those of some names that the system knows, and resources that ask for
+	// them too. It submits nothing.
+	AddNames(ctx context.Context, r Resources, names []Name) (Resources, []Name, error)
+}
+
+// AddNames adds to resources the names that the site's queueing system knows. Sites without
+// one give an error that matches [ErrCannot]. See [Namer].
+func (s *Site) AddNames(ctx context.Context, to Resources, names []Name) (with Resources, known []Name, err error) {
+	const op = "look up names"
+	err = s.each(ctx, op, s.routes, func(ctx context.Context, r *route, l Login) error {
+		a, err := able[Namer](l, op)
+		if err != nil {
+			return err
+		}
+		o := s.observe(r, op, "")
+		with, known, err = a.AddNames(ctx, to, names)
+		return o.end(err)
+	})
+	return with, known, err
+}
