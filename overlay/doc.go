@@ -21,6 +21,7 @@
 //	worker        one process of a job; it has a rank, from 0 on
 //	sweep         a job whose workers run independent tasks, one after another
 //	task          one run of a sweep's program, with arguments of its own; it has an index, from 0 on
+//	job script    a script with directives, lines such as #SBATCH; what Slurm calls its tasks are processes
 //	number        what the user calls a task by: the one given to --array, or its place from 1 on
 //	batch         tasks that a pilot is given together
 //	bundle        what some tasks left that ended at about the same time

@@ -1,6 +1,8 @@
 package pilot
 
 import (
+	"context"
+	"os"
 	"strconv"
 	"strings"
 	"time"
@@ -8,6 +10,8 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/bootrecord"
+	"github.com/zorilla-grid/zorilla/pilot/executor"
+	"github.com/zorilla-grid/zorilla/pilot/others"
 	"github.com/zorilla-grid/zorilla/pilot/worker"
 )
 
@@ -21,6 +25,8 @@ type allocation struct {
 	memory int64         // GAT_MEMORY, bytes on this host; 0 is not known
 	left   time.Duration // GAT_LEFT, wall time left at the start, in seconds; 0 is not known
 	notify bool          // GAT_NOTIFY, the scheduler's warnings go to every process of the job
+
+	queue, account string // GAT_JOB_QUEUE, GAT_JOB_ACCOUNT
 }
 
 // allocationOf reads an environment.
@@ -39,6 +45,9 @@ func allocationOf(getenv func(string) string) allocation {
 		memory: number("GAT_MEMORY", wire.MaxBytes),
 		left:   time.Duration(number("GAT_LEFT", int64(wire.MaxTime/time.Second))) * time.Second,
 		notify: getenv("GAT_NOTIFY") == "all",
+
+		queue:   getenv("GAT_JOB_QUEUE"),
+		account: getenv("GAT_JOB_ACCOUNT"),
 	}
 	if len(g.job) > wire.MaxName || strings.ContainsFunc(g.job, func(r rune) bool { return r <= ' ' || r == 0x7f || r == utf8.RuneError }) {
 		g.job = ""
@@ -72,7 +81,7 @@ func (a allocation) offer(b *bootrecord.Record, c worker.Capacity, gpus int) wir
 			cores = max(1, min(cores, b.Cores))
 		}
 		switch {
-		case a.memory > 0 && (memory == 0 || a.memory < memory):
+		case a.memory > 0 && (memory == 0 || a.memory <= c.Memory): // also where a control group holds the job to just that
 			memory = a.memory
 		case a.memory == 0 && c.Machine > cores && !c.MemoryLimited:
 			memory = memory / int64(c.Machine) * int64(cores)
@@ -100,6 +109,27 @@ func (a allocation) offer(b *bootrecord.Record, c worker.Capacity, gpus int) wir
 		o.Slots = o.Cores
 	}
 	return o
+}
+
+// check finds out whether the host has the GPUs and programs that workers need.
+func (a allocation) check(ctx context.Context, b *bootrecord.Record, env *executor.Environment) error {
+	if _, err := a.gpus(ctx, b); err != nil {
+		return err
+	}
+	return env.Check(ctx, b.Programs)
+}
+
+// gpus returns the devices that the pilot offers. It is an error when none is of a model that is wanted.
+func (a allocation) gpus(ctx context.Context, b *bootrecord.Record) ([]worker.GPU, error) {
+	all := a.devices("/", os.LookupEnv, b.GPUs)
+	if b.GPUModel == "" {
+		return all, nil
+	}
+	found, rest := others.Named(ctx, all, b.GPUModel)
+	if len(found) == 0 {
+		return nil, bootrecord.MissingGPU(b.GPUModel, rest)
+	}
+	return found, nil
 }
 
 // devices returns the GPUs that the pilot may use: those that the scheduler named; or else all

@@ -99,7 +99,7 @@ func runDaemon(ctx context.Context, boot *bootrecord.Record, policyFile, self, p
 		if err == nil {
 			defer env.End()
 			if given.inJob() { // others look while they join
-				err = env.Check(ctx, boot.Programs)
+				err = given.check(ctx, boot, env)
 			}
 		}
 		if err != nil {
@@ -297,6 +297,7 @@ func (r *daemon) live(ctx context.Context) error {
 		if r.boot.KeepFiles {
 			workers.Cache = sessiondir.Files(r.boot.Base)
 		}
+		workers.Site, workers.Queue, workers.Account = r.boot.Site, r.given.queue, r.given.account
 		if r.given.inJob() {
 			workers.Preemption = taken
 		}
@@ -336,7 +337,7 @@ func (r *daemon) live(ctx context.Context) error {
 		defer cancel()
 	}
 	if !hub && !r.given.inJob() {
-		if err := r.env.Check(ctx, r.boot.Programs); err != nil {
+		if err := r.given.check(ctx, r.boot, r.env); err != nil {
 			node.Offer = wire.Offer{} // it stays to say why
 			r.agent.Go(func() { r.leaveWith(ctx, err) })
 		}
@@ -410,7 +411,7 @@ func (r *daemon) config(id *ca.Identity) core.Config {
 		if err != nil {
 			r.log.Warn("capacity not known", "error", err)
 		}
-		r.gpus = r.given.devices("/", os.LookupEnv, b.GPUs)
+		r.gpus, _ = r.given.gpus(r.ctx, b) // check tells when there are none
 		cfg.Offer = r.permit.fit(r.given.offer(b, capacity, len(r.gpus)))
 		r.share(&cfg, capacity.Cores, capacity.MemoryFree)
 		cfg.Job, cfg.Part = r.given.job, r.given.part

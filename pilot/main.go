@@ -6,10 +6,13 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"runtime/debug"
+	"strings"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/batchjob"
 	"github.com/zorilla-grid/zorilla/pilot/bootrecord"
 	"github.com/zorilla-grid/zorilla/pilot/policy"
 	"github.com/zorilla-grid/zorilla/pilot/sessiondir"
@@ -29,8 +32,17 @@ usage: zorilla-pilot agent SESSION BOOTFILE   lives as a pilot or hub; "-" reads
 // first. It returns the exit status.
 func Main(args []string) int { return mainUnder(policy.Path, args) }
 
+// Answers reports whether a binary that is started under a name is to call [Main]: the name is
+// zorilla-pilot, or that of a command for job scripts, such as srun.
+func Answers(argv0 string) bool {
+	return strings.TrimSuffix(filepath.Base(argv0), ".exe") == "zorilla-pilot" || batchjob.IsCommand(argv0)
+}
+
 // mainUnder is Main on a host with a policy, if there is such a file.
 func mainUnder(path string, args []string) int {
+	if batchjob.IsCommand(args[0]) {
+		return batchjob.Main(args)
+	}
 	if len(args) < 2 {
 		fmt.Fprint(os.Stderr, usage)
 		return 2

@@ -16,6 +16,9 @@ func PerWorker(o *wire.Offer, needs *wire.Requirements) (int, bool) {
 		return 0, false
 	}
 	per := int64(1)
+	if needs.Exclusive {
+		per = n
+	}
 	share := func(need, have int64) bool {
 		if need == 0 {
 			return true

@@ -99,6 +99,11 @@ func (m *Advert) AppendSigned(b []byte) []byte {
 	for _, p := range m.Needs.Platforms {
 		s = s.text(p)
 	}
+	if m.Needs.Exclusive {
+		s = append(s, 1)
+	} else {
+		s = append(s, 0)
+	}
 	return s.text(m.Needs.Runtime).nodes(m.Hubs).author(m.Author)
 }
 

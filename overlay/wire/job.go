@@ -48,6 +48,8 @@ type Requirements struct {
 	// Walltime is how long a worker may need: a pilot that leaves sooner makes
 	// no claim. 0 means that it is not known.
 	Walltime time.Duration `cbor:"7,keyasint,omitempty"`
+	// Exclusive says that a worker takes all slots of its pilot.
+	Exclusive bool `cbor:"8,keyasint,omitempty"`
 }
 
 // Validate reports the first field that is out of its limits.

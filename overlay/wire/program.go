@@ -41,6 +41,9 @@ type Program struct {
 
 	// Shared are paths in the manifest of which all workers of a host have one copy, to read only.
 	Shared []string `cbor:"20,keyasint,omitempty"`
+
+	// Script is set when the program is a job script.
+	Script *Script `cbor:"21,keyasint,omitempty"`
 }
 
 // DirMark stands in an argument for the absolute path of the worker's directory: no argument
@@ -102,6 +105,7 @@ func (p *Program) Validate() error {
 		return invalidf("Java %d, %d bytes of memory", p.Java, p.Memory)
 	}
 	return firstError(
+		p.Script.Validate(),
 		checkList("arguments", WordsIn("", p.Argv), MaxArgs, MaxText),
 		checkList("environment", p.Env, MaxArgs, MaxText),
 		checkList("JVM options", p.JVM, MaxArgs, MaxText),

@@ -111,6 +111,9 @@ type Result struct {
 	// Whole says of an attempt that was told to stop that it had about all the time
 	// that a pilot there can give.
 	Whole bool `cbor:"9,keyasint,omitempty"`
+
+	// Requeued says that a job script has asked to start again: it has its whole wall time anew.
+	Requeued bool `cbor:"10,keyasint,omitempty"`
 }
 
 // Validate reports the first field that is out of its limits.

@@ -42,11 +42,14 @@ var (
 	peer   = wire.Peer{ID: id(7), Role: wire.RolePilot, Site: "das5", Name: "node001",
 		Offer: wire.Offer{Slots: 16, Cores: 32, Memory: 64 << 30, Disk: 1 << 40, GPUs: 2}, Platform: "linux/amd64", Path: wire.PathSSH, RTT: 1500, Job: "4711_3", Part: 5}
 	advert = wire.Advert{Job: jobID, Epoch: 1, Seq: 3, Primary: id(1), Order: 9, Open: 40,
-		Needs: wire.Requirements{Cores: 2, Memory: 4 << 30, Disk: 1 << 30, GPUs: 1, Platforms: []string{"linux/amd64", "linux/arm64"}, Runtime: "jvm", Walltime: 2 * time.Hour},
+		Needs: wire.Requirements{Cores: 2, Memory: 4 << 30, Disk: 1 << 30, GPUs: 1, Platforms: []string{"linux/amd64", "linux/arm64"}, Runtime: "jvm", Walltime: 2 * time.Hour, Exclusive: true},
 		Lease: 10 * time.Minute, Hubs: []wire.NodeID{id(2)}, To: []wire.Ask{{Node: id(4), Workers: 12}, {Node: id(5)}}, Hops: 3, Author: &author, Mandate: &mandate}
 	program = wire.Program{Argv: []string{"app.jar", "-x", "é"}, Env: []string{"A=b", "C="}, Runtime: "jvm", Java: 17, JVM: []string{"-Xss1m"},
-		Root: digest, Holders: []wire.NodeID{id(2), id(1)}, Stdin: "in/data", Outputs: []string{"*.csv"}, Memory: 1 << 30, KillGrace: 5 * time.Second, GPUs: 2, Times: wire.Digest{4, 5}, Words: "words", Walltime: 3 * time.Hour, Table: "tasks", Packages: digest}
-	exited = wire.Result{Exit: wire.Exit{Reason: wire.ExitProgram, Code: 3, Text: "exit status 3"}, Root: digest, Stdout: 10, Stderr: 1 << 40, Warnings: []string{"*.csv matches nothing"}, Missing: 3, Memory: 1 << 31, Whole: true, Times: wire.Digest{4, 5}}
+		Root: digest, Holders: []wire.NodeID{id(2), id(1)}, Stdin: "in/data", Outputs: []string{"*.csv"}, Memory: 1 << 30, KillGrace: 5 * time.Second, GPUs: 2, Times: wire.Digest{4, 5}, Words: "words", Walltime: 3 * time.Hour, Table: "tasks", Packages: digest, Script: &script}
+	script = wire.Script{Scheduler: wire.Slurm, Name: "sim", Path: "sim.sh", SubmitHost: "laptop", Cores: 8, Processes: 4, PerHost: true, ProcessCores: 2, ProcessGPUs: 1, MemoryPerCore: 1 << 30,
+		Exclusive: true, Stdout: "%j.out", Stderr: "%j.err", Join: true, Append: true, Dir: "run", Warning: wire.Warning{Signal: "USR1", Before: time.Minute, Shell: true},
+		Array: wire.Array{First: 2, Last: 10, Step: 2, Count: 5}, Defaults: []string{"LR=1"}, Withheld: []string{"TOKEN"}}
+	exited = wire.Result{Exit: wire.Exit{Reason: wire.ExitProgram, Code: 3, Text: "exit status 3"}, Root: digest, Stdout: 10, Stderr: 1 << 40, Warnings: []string{"*.csv matches nothing"}, Missing: 3, Memory: 1 << 31, Whole: true, Requeued: true, Times: wire.Digest{4, 5}}
 )
 
 var (

@@ -43,17 +43,40 @@ func SetupErrorIn(text string) (*SetupError, bool) {
 // A MissingError says that a host has not the program that workers need.
 type MissingError struct {
 	Program string
+	Module  string // that has it; empty when none was found
 }
 
-const missing = "missing program: "
+const (
+	missing    = "missing program: "
+	inModule   = ", which is in the module "
+	missingGPU = "missing GPU: "
+)
 
-func (e *MissingError) Error() string { return missing + e.Program }
+func (e *MissingError) Error() string {
+	if e.Module == "" {
+		return missing + e.Program
+	}
+	return missing + e.Program + inModule + e.Module
+}
 
 // MissingErrorIn finds a [MissingError] as [SetupErrorIn] finds a SetupError.
 func MissingErrorIn(text string) (*MissingError, bool) {
 	rest, ok := after(missing, text)
-	return &MissingError{Program: rest}, ok
+	program, module, _ := strings.Cut(rest, inModule)
+	return &MissingError{Program: program, Module: module}, ok
 }
+
+// MissingGPU returns the error of a host that has no GPU of a model, but those of other names.
+func MissingGPU(model string, others []string) error {
+	text := missingGPU + "there is no GPU named " + model
+	if len(others) > 0 {
+		text += ", only " + strings.Join(others, ", ")
+	}
+	return errors.New(text)
+}
+
+// MissingGPUIn finds the text of such an error in what an agent said.
+func MissingGPUIn(text string) (string, bool) { return after(missingGPU, text) }
 
 // after returns the line that follows a beginning in what an agent said.
 func after(beginning, text string) (rest string, ok bool) {

@@ -117,6 +117,8 @@ type Record struct {
 
 	// Programs are what workers need on their PATH: a pilot that has not all of them leaves.
 	Programs []string `json:"programs,omitempty"`
+	// GPUModel is the name of the GPUs that count, such as "a100": a pilot that has none leaves.
+	GPUModel string `json:"gpu_model,omitempty"`
 
 	// What a hub may take of its host, 0 without a bound. It is bulk that is held
 	// back, both what the hub passes on and its own.

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/batchjob"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/packages"
 	"github.com/zorilla-grid/zorilla/pilot/worker"
@@ -46,6 +47,7 @@ type attempt struct {
 	temp      string // directory for temporary files; "" if it has none
 	sandbox   *worker.Sandbox
 	installed *packages.Place // nil: no packages
+	script    *batchjob.Job   // nil: the program is no job script
 	outputs   *staging.Set
 	printed   []*output
 	over      chan struct{} // closed when run has returned
@@ -68,7 +70,7 @@ func newAttempt(ctx context.Context, x *Executor, s core.Start) *attempt {
 func (t *attempt) run() {
 	defer close(t.over)
 	defer t.cancelStart()
-	gpus, err := t.x.gpus.take(int(t.start.Program.GPUs))
+	gpus, err := t.x.gpus.take(t.gpusWanted())
 	var result wire.Result
 	if err == nil {
 		t.gpus = gpus
@@ -165,6 +167,7 @@ func (t *attempt) live() (wire.Result, error) {
 	if t.x.Preemption != nil {
 		result.Exit = t.x.Preemption.explain(t.ctx, result.Exit, ended, ran)
 	}
+	t.requeue(&result)
 	save := result.Exit.Reason == wire.ExitDrained || result.Exit.Reason == wire.ExitKilled && t.isSaved()
 	result.Whole = save && t.x.Most > 0 && ran >= t.x.Most/5*4
 	t.printed = []*output{stdout, stderr}
@@ -234,6 +237,9 @@ func (t *attempt) spec(slot int, id string) (worker.Spec, error) {
 	if err != nil {
 		return none, err
 	}
+	if p.Script != nil {
+		env = batchjob.Base(env, p.Script, t.x.Environment.typed)
+	}
 	// Of a variable that is there twice the last one counts.
 	env = (&exec.Cmd{Env: slices.Concat(env, tempVariables(t.temp, t.x.Environment.desktop), p.Env, t.variables())}).Environ()
 	if t.installed != nil {
@@ -244,7 +250,7 @@ func (t *attempt) spec(slot int, id string) (worker.Spec, error) {
 			return none, err
 		}
 	}
-	return worker.Spec{
+	return t.asScript(worker.Spec{
 		Slot:      slot,
 		ID:        id,
 		Argv:      launch.Argv,
@@ -252,7 +258,7 @@ func (t *attempt) spec(slot int, id string) (worker.Spec, error) {
 		Dir:       p.Dir,
 		KillGrace: p.KillGrace,
 		Memory:    p.Memory,
-	}, nil
+	})
 }
 
 // begin starts a process with the program's standard input.

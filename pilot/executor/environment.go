@@ -26,6 +26,7 @@ type Environment struct {
 	stop    context.CancelFunc
 	known   chan struct{} // closed when the rest is set
 	env     []string
+	typed   bool   // it comes from the terminal
 	desktop bool   // it is that of the terminal, on the same machine
 	doubt   string // why it is not the user's; empty when it is
 }
@@ -38,7 +39,7 @@ func FindEnvironment(ctx context.Context, boot *bootrecord.Record, inJob bool) (
 	s := &Environment{stop: stop, known: make(chan struct{})}
 	typed := os.Getenv(terminal) != ""
 	base := environ()
-	s.desktop = typed && !inJob
+	s.typed, s.desktop = typed, typed && !inJob
 	if s.desktop && len(boot.Setup) == 0 {
 		s.env = base
 		close(s.known)
@@ -105,7 +106,7 @@ func (s *Environment) Check(ctx context.Context, programs []string) error {
 	}
 	for _, name := range programs {
 		if _, err := runtimes.FindProgram(name, s.getenv("PATH")); err != nil {
-			return &bootrecord.MissingError{Program: name}
+			return &bootrecord.MissingError{Program: name, Module: s.shells.ModuleWith(ctx, s.env, name)}
 		}
 	}
 	return nil

@@ -13,6 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/packages"
+	"github.com/zorilla-grid/zorilla/pilot/scratch"
 	"github.com/zorilla-grid/zorilla/pilot/sessiondir"
 	"github.com/zorilla-grid/zorilla/pilot/worker"
 	"github.com/zorilla-grid/zorilla/pilot/worker/runtimes"
@@ -38,6 +39,9 @@ type Config struct {
 	Packages    packages.Store // for what jobs have installed
 	Cache       *store.Cache   // keeps the files of jobs for later pilots; nil: they go with their job
 	Log         *slog.Logger
+
+	// Job scripts are told these. Queue and Account are those of the pilot's own job, if it has one.
+	Site, Queue, Account string
 }
 
 // An Executor runs the workers of one pilot: it does what the core wants done with
@@ -221,7 +225,7 @@ func (x *Executor) clean() (remains string) {
 	}
 	x.installs.close()
 	x.Environment.End() // before the supervisor kills what it finds
-	if err := errors.Join(x.supervisor.Close(), x.temps.close(), x.files.close()); err != nil {
+	if err := errors.Join(x.supervisor.Close(), x.temps.close(), scratch.Remove(x.scriptsDir()), x.files.close()); err != nil {
 		x.Log.Warn("not everything could be removed", "error", err)
 		return strings.ReplaceAll(err.Error(), "\n", "; ")
 	}

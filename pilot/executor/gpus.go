@@ -56,6 +56,18 @@ func (x *Executor) ShareGPUs(inUse []bool) (n int) {
 	return n
 }
 
+// free counts the devices that a worker can get.
+func (p *gpuPool) free() (n int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for i, used := range p.used {
+		if !used && (p.lent == nil || !p.lent[i]) {
+			n++
+		}
+	}
+	return n
+}
+
 // put frees a worker's devices.
 func (p *gpuPool) put(devices []int) {
 	p.mu.Lock()

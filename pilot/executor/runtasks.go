@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/batchjob"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/sweep"
 	"github.com/zorilla-grid/zorilla/pilot/worker"
@@ -184,6 +185,18 @@ func (r *taskRunner) run(k task) (wire.Exit, error) {
 	if err != nil {
 		return wire.Exit{}, err
 	}
+	env := slices.Clip(spec.Env)
+	for restarts := 1; ; restarts++ {
+		exit, err := r.runOnce(spec)
+		if !r.script.Requeued() || err != nil || exit.Reason != wire.ExitProgram {
+			return exit, err
+		}
+		spec.Env = append(env, batchjob.RestartsVariable+"="+strconv.Itoa(restarts))
+	}
+}
+
+// runOnce starts the process of a task and waits for its end.
+func (r *taskRunner) runOnce(spec worker.Spec) (wire.Exit, error) {
 	process, err := r.begin(spec)
 	if err != nil {
 		return wire.Exit{Reason: wire.ExitStartFailed, Text: wire.Reason(err.Error())}, nil

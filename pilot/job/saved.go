@@ -20,6 +20,9 @@ func (p *Primary) saved(now time.Duration, i uint32, err string, fx *Effects) {
 	if err == "" {
 		r.from = wire.From{Root: res.Root, Times: res.Times, Used: r.from.Used + now - r.began}
 	}
+	if res.Requeued {
+		r.from.Used = 0
+	}
 	if vain {
 		p.giveUpRank(now, i, fx)
 		return

@@ -26,6 +26,10 @@ const (
 		`[ -r "$gat_f/etc/profile.d/conda.sh" ] && . "$gat_f/etc/profile.d/conda.sh" && break; done; `
 )
 
+// Functions is a line for bash that defines module, conda and mamba as a login does, where the host has them.
+const Functions = modules + `declare -F conda >/dev/null || ` + conda +
+	`[ -x "$MAMBA_EXE" ] && ! declare -F "${MAMBA_EXE##*/}" >/dev/null && eval "$("$MAMBA_EXE" shell hook --shell bash)"`
+
 // A SetupError says which line of a site's setup failed, and how.
 type SetupError struct {
 	Number int    // of the line, from 1; 0 is not known

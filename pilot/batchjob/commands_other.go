@@ -1,0 +1,6 @@
+//go:build !unix
+
+package batchjob
+
+// Job scripts need Unix.
+var commands map[string]command

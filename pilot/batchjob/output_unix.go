@@ -1,0 +1,110 @@
+//go:build unix
+
+package batchjob
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path"
+	"syscall"
+	"time"
+)
+
+// redirect has what a script prints go to the worker's own output, as that of any program, and
+// to the files that the script names. Flush is to be called when the script has ended.
+func (j *Job) redirect(cmd *exec.Cmd) (flush func() error, err error) {
+	var tees []*tee
+	through := func(pattern string, out *os.File) *os.File {
+		if pattern == "" || err != nil {
+			return out
+		}
+		var t *tee
+		if t, err = j.newTee(j.fileName(pattern, "batch", 0), out); err != nil {
+			return out
+		}
+		tees = append(tees, t)
+		return t.in
+	}
+	cmd.Stdout, cmd.Stderr = through(j.Stdout, os.Stdout), through(j.Stderr, os.Stderr)
+	if j.Join {
+		cmd.Stderr = cmd.Stdout
+	}
+	return func() (err error) {
+		for _, t := range tees {
+			err = cmp.Or(t.close(), err)
+		}
+		return err
+	}, err
+}
+
+// A tee copies from a pipe to a file and to one of the worker's outputs.
+type tee struct {
+	in, pipe *os.File // the two ends
+	file     *os.File
+	out      *os.File
+	err      error // the first of writing the file
+	stopped  chan struct{}
+}
+
+// newTee makes a file below the worker's directory, and the directories that it is in.
+func (j *Job) newTee(name string, out *os.File) (*tee, error) {
+	root, err := os.OpenRoot(j.Root)
+	if err != nil {
+		return nil, err
+	}
+	defer root.Close()
+	flags := os.O_WRONLY | os.O_CREATE | os.O_APPEND
+	if !j.Append && !j.Resumed && numberIn(RestartsVariable) == 0 {
+		flags |= os.O_TRUNC
+	}
+	t := &tee{out: out, stopped: make(chan struct{})}
+	if err = root.MkdirAll(path.Dir(name), 0o777); err == nil {
+		t.file, err = root.OpenFile(name, flags, 0o666)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("output file of the script: %w", err)
+	}
+	if t.pipe, t.in, err = os.Pipe(); err != nil {
+		return nil, err
+	}
+	go func() {
+		defer close(t.stopped)
+		io.Copy(t, t.pipe) //nolint:errcheck // close ends it
+	}()
+	return t, nil
+}
+
+// Write never fails: a full disk must not block the script.
+func (t *tee) Write(p []byte) (int, error) {
+	if t.err == nil {
+		_, t.err = t.file.Write(p)
+	}
+	t.out.Write(p) //nolint:errcheck // the file has it
+	return len(p), nil
+}
+
+// maxPipe is how many bytes a pipe can hold.
+const maxPipe = 1 << 20
+
+// close copies what is in the pipe. It does not wait for the pipe's end: a process that the script has
+// left running may hold it open.
+func (t *tee) close() error {
+	if err := t.pipe.SetReadDeadline(time.Now()); err != nil {
+		return err
+	}
+	<-t.stopped
+	raw, err := t.pipe.SyscallConn()
+	if err != nil {
+		return err
+	}
+	err = raw.Control(func(fd uintptr) {
+		rest := make([]byte, maxPipe)
+		if n, _ := syscall.Read(int(fd), rest); n > 0 {
+			t.Write(rest[:n]) //nolint:errcheck // it never fails
+		}
+	})
+	return cmp.Or(t.err, t.file.Close(), err)
+}

@@ -1,0 +1,158 @@
+//go:build unix
+
+package batchjob
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+// argumentMark begins each argument of zorilla-task: mpirun would read some, such as ":", as its own.
+const argumentMark = "+"
+
+// taskArgs is the command that starts one process of a step.
+func (j *Job) taskArgs(argv []string) []string {
+	args := []string{j.command(taskCommand)}
+	for _, a := range argv {
+		args = append(args, argumentMark+a)
+	}
+	return args
+}
+
+// runTask is one process of a step.
+func (j *Job) runTask(argv []string) (int, error) {
+	var s step
+	if err := json.Unmarshal([]byte(os.Getenv(stepVariable)), &s); err != nil || len(argv) == 0 {
+		return 1, errors.New("only srun starts this")
+	}
+	for i := range argv {
+		argv[i] = strings.TrimPrefix(argv[i], argumentMark)
+	}
+	rank := os.Getenv("SLURM_PROCID")
+	if s.MPI {
+		rank = cmp.Or(os.Getenv("OMPI_COMM_WORLD_RANK"), os.Getenv("PMIX_RANK"), os.Getenv("PMI_RANK"), os.Getenv("PALS_RANKID"))
+	}
+	process, err := strconv.Atoi(rank)
+	if err != nil || process < 0 || process >= s.Processes {
+		return 1, errors.New("this host's mpirun does not tell a process its rank; write srun --mpi=none")
+	}
+	return j.becomeTask(&s, process, argv)
+}
+
+// becomeTask replaces this process by the program, with the variables and files of one process of a step.
+func (j *Job) becomeTask(s *step, process int, argv []string) (int, error) {
+	// SLURM_STEP_ID is not set: by it MPI libraries would call Slurm's daemon.
+	setenv("SLURM_PROCID SLURM_LOCALID", process)
+	setenv("SLURM_NTASKS SLURM_NPROCS SLURM_STEP_NUM_TASKS SLURM_TASKS_PER_NODE SLURM_STEP_TASKS_PER_NODE", s.Processes)
+	setenv("SLURM_STEP_NODELIST", host())
+	setenv("SLURM_STEP_NUM_NODES", 1)
+	setenv("SLURM_LAUNCH_NODE_IPADDR SLURM_SRUN_COMM_HOST", "127.0.0.1")
+	setenv("SLURM_TASK_PID", os.Getpid())
+	setAsked("SLURM_CPUS_PER_TASK", s.Cores)
+	setAsked("SLURM_STEP_GPUS", strings.Join(s.Devices, ","))
+	setenv("PATH", j.pathWithCommands())
+	devices := s.Devices
+	if s.GPUs > 0 {
+		devices = devices[process*s.GPUs:][:s.GPUs]
+	}
+	for _, name := range gpuVariables {
+		if os.Getenv(name) != "" {
+			setAsked(name, strings.Join(devices, ","))
+		}
+	}
+	program, err := findProgram(argv[0])
+	if err = cmp.Or(err, j.redirectTask(s, process), j.registerTask()); err != nil {
+		return 2, err
+	}
+	if !s.Label {
+		return 2, fmt.Errorf("%s: %w", argv[0], syscall.Exec(program, argv, os.Environ()))
+	}
+	label := fmt.Sprintf("%*d: ", len(strconv.Itoa(s.Processes-1)), process)
+	stdout, stderr := &labelled{to: os.Stdout, label: label}, &labelled{to: os.Stderr, label: label}
+	defer stdout.flush()
+	defer stderr.flush()
+	return supervise([]*exec.Cmd{{Path: program, Args: argv, Stdin: os.Stdin, Stdout: stdout, Stderr: stderr, WaitDelay: killWait}}, false)
+}
+
+// findProgram looks on the PATH and then, as srun does, in the current directory.
+func findProgram(name string) (string, error) {
+	path, err := exec.LookPath(name)
+	if err != nil && !strings.Contains(name, "/") {
+		if here, err := exec.LookPath("./" + name); err == nil {
+			return here, nil
+		}
+	}
+	if err != nil && !errors.Is(err, exec.ErrDot) {
+		return "", fmt.Errorf("%s: %w", name, errors.Unwrap(err))
+	}
+	return path, nil
+}
+
+// redirectTask gives this process the files that srun was told to.
+func (j *Job) redirectTask(s *step, process int) error {
+	for fd, pattern := range []string{s.Stdin, s.Stdout, cmp.Or(s.Stderr, s.Stdout)} {
+		flags := os.O_WRONLY | os.O_CREATE | os.O_APPEND
+		if fd == 0 {
+			flags = os.O_RDONLY
+		}
+		if pattern == "" || fd == 0 && (pattern == "all" || pattern == "0") {
+			continue
+		}
+		f, err := j.openForTask(s, pattern, process, flags)
+		if err != nil {
+			return err
+		}
+		if err := cmp.Or(unix.Dup2(int(f.Fd()), fd), f.Close()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (j *Job) openForTask(s *step, pattern string, process, flags int) (*os.File, error) {
+	name := j.fileName(pattern, strconv.Itoa(s.ID), process)
+	if name == "none" {
+		name = os.DevNull
+	}
+	if flags&os.O_CREATE != 0 {
+		os.MkdirAll(filepath.Dir(name), 0o777) //nolint:errcheck // opening tells
+	}
+	return os.OpenFile(name, flags, 0o666)
+}
+
+// labelled writes whole lines with a label before each.
+type labelled struct {
+	to    *os.File
+	label string
+	line  []byte
+}
+
+// maxLine is the length at which a line is written though it has not ended.
+const maxLine = 64 << 10
+
+func (l *labelled) Write(p []byte) (int, error) {
+	for part := range bytes.Lines(p) {
+		if l.line = append(l.line, part...); part[len(part)-1] == '\n' || len(l.line) > maxLine {
+			l.flush()
+		}
+	}
+	return len(p), nil
+}
+
+func (l *labelled) flush() {
+	if len(l.line) > 0 {
+		fmt.Fprintf(l.to, "%s%s\n", l.label, bytes.TrimSuffix(l.line, []byte("\n")))
+		l.line = l.line[:0]
+	}
+}

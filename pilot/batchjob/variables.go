@@ -1,0 +1,233 @@
+package batchjob
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// Base returns the environment that a job script starts from, before the user's own variables: a
+// host's, without what a job around it has set, and with the script's defaults. Typed says that it is
+// the environment of the user's terminal.
+func Base(env []string, s *wire.Script, typed bool) []string {
+	env = slices.DeleteFunc(env, func(kv string) bool {
+		name, _, _ := strings.Cut(kv, "=")
+		return OfJob(name) || typed && slices.Contains(s.Withheld, name)
+	})
+	return slices.Concat(s.Defaults, env) // the last of two counts
+}
+
+// OfJob reports whether a variable is one that a scheduler sets for a job.
+func OfJob(name string) bool {
+	begins := func(list string) bool {
+		return slices.ContainsFunc(strings.Fields(list), func(prefix string) bool { return strings.HasPrefix(name+"=", prefix) })
+	}
+	return begins(`SLURM_ SLURMD_ PBS_O_ PBS_JOB PBS_ARRAY PBS_NODE PBS_NUM_ PBS_NP= PBS_QUEUE= PBS_ENVIRONMENT= PBS_GPUFILE= NCPUS=
+		SGE_O_ SGE_TASK_ JOB_ID= JOB_NAME= NSLOTS= NHOSTS= PE_HOSTFILE= LSB_ LS_SUBCWD=`) && !begins("SLURM_CONF SLURM_DIR= SLURM_ROOT= SLURM_HOME=")
+}
+
+// setenv gives variables of this process, whose names stand apart by spaces, a value.
+func setenv(names string, value any) {
+	for name := range strings.FieldsSeq(names) {
+		os.Setenv(name, fmt.Sprint(value))
+	}
+}
+
+// setAsked is setenv for a value that is zero when nobody has asked for it.
+func setAsked[T comparable](names string, value T) {
+	var none T
+	if value != none {
+		setenv(names, value)
+	}
+}
+
+// setDefault is setenv for variables that the user may have set.
+func setDefault(names string, value any) {
+	for name := range strings.FieldsSeq(names) {
+		if os.Getenv(name) == "" {
+			setenv(name, value)
+		}
+	}
+}
+
+// setVariables gives this process the variables of the script's scheduler.
+func (j *Job) setVariables() error {
+	setenv("PATH", j.pathWithCommands())
+	j.setMPI()
+	switch j.Scheduler {
+	case wire.Slurm:
+		j.setSlurm()
+	case wire.PBS:
+		return j.setPBS()
+	case wire.GridEngine:
+		j.setGridEngine()
+	case wire.LSF:
+		j.setLSF()
+	}
+	return nil
+}
+
+func (j *Job) setSlurm() {
+	setenv("SLURM_JOB_ID SLURM_JOBID", j.number())
+	setenv("SLURM_JOB_NAME", j.Name)
+	setenv("SLURM_JOB_USER", user())
+	setenv("SLURM_JOB_UID", os.Getuid())
+	setenv("SLURM_JOB_GID", os.Getgid())
+	setenv("SLURM_JOB_PARTITION", j.queue())
+	setAsked("SLURM_JOB_ACCOUNT", j.Account)
+	setenv("SLURM_CLUSTER_NAME", j.Site)
+	setenv("SLURM_SUBMIT_DIR", j.SubmitDir)
+	setenv("SLURM_SUBMIT_HOST", j.SubmitHost)
+	setenv("SLURM_TMPDIR SLURM_JOBTMP", os.Getenv("TMPDIR"))
+	setAsked("SLURM_RESTART_COUNT", restarts())
+
+	setenv("SLURM_JOB_NODELIST SLURM_NODELIST SLURMD_NODENAME", host())
+	setenv("SLURM_JOB_NUM_NODES SLURM_NNODES", 1)
+	setenv("SLURM_NODEID SLURM_PROCID SLURM_LOCALID SLURM_GTIDS", 0)
+	setenv("SLURM_CPUS_ON_NODE SLURM_JOB_CPUS_PER_NODE", j.Cores)
+	setenv("SLURM_TASKS_PER_NODE", cmp.Or(j.Processes, max(1, j.Cores/max(j.ProcessCores, 1))))
+	setAsked("SLURM_NTASKS SLURM_NPROCS", j.Processes)
+	setAsked("SLURM_CPUS_PER_TASK", j.ProcessCores)
+	if j.PerHost {
+		setenv("SLURM_NTASKS_PER_NODE", j.Processes)
+	}
+	if j.MemoryPerCore > 0 {
+		setenv("SLURM_MEM_PER_CPU", j.MemoryPerCore>>20)
+	} else {
+		setAsked("SLURM_MEM_PER_NODE", j.Memory>>20)
+	}
+	setAsked("SLURM_GPUS SLURM_GPUS_ON_NODE SLURM_GPUS_PER_NODE", j.GPUs)
+	setAsked("SLURM_GPUS_PER_TASK", j.ProcessGPUs)
+	setAsked("SLURM_JOB_GPUS", strings.Join(j.devices(), ","))
+
+	if a := j.Array; a.Count > 0 {
+		setenv("SLURM_ARRAY_JOB_ID", j.arrayNumber())
+		setenv("SLURM_ARRAY_TASK_MIN", a.First)
+		setenv("SLURM_ARRAY_TASK_MAX", a.Last)
+		setenv("SLURM_ARRAY_TASK_STEP", a.Step)
+		setenv("SLURM_ARRAY_TASK_COUNT", a.Count)
+	}
+}
+
+func (j *Job) setPBS() error {
+	setenv("PBS_JOBID", fmt.Sprintf("%d.%s", j.number(), j.Site))
+	setenv("PBS_JOBNAME", j.Name)
+	setenv("PBS_ENVIRONMENT", "PBS_BATCH")
+	setenv("PBS_QUEUE PBS_O_QUEUE", j.queue())
+	setAsked("PBS_ACCOUNT", j.Account)
+	setenv("PBS_JOBDIR", j.SubmitDir)
+	setenv("PBS_JOBFS", os.Getenv("TMPDIR"))
+	j.setOrigin("PBS_O_")
+
+	setenv("PBS_NODEFILE", j.file(hostsName))
+	setenv("PBS_NUM_NODES PBS_TASKNUM", 1)
+	setenv("PBS_NODENUM", 0)
+	setenv("PBS_NP PBS_NUM_PPN PBS_NCPUS", j.Cores)
+	threads := cmp.Or(j.ProcessCores, max(1, j.Cores/max(j.Processes, 1)))
+	setenv("NCPUS", threads)
+	if j.ProcessCores > 0 || j.Processes <= 1 { // Torque's ppn is for threads as well as for processes
+		setDefault("OMP_NUM_THREADS", threads)
+	}
+	if j.Array.Count > 0 {
+		setenv("PBS_ARRAYID", task())
+		setenv("PBS_ARRAY_ID", fmt.Sprintf("%d[].%s", j.arrayNumber(), j.Site))
+	}
+
+	var gpus strings.Builder
+	for _, d := range j.devices() {
+		fmt.Fprintf(&gpus, "%s-gpu%s\n", host(), d)
+	}
+	setenv("PBS_GPUFILE", j.file(gpusName))
+	return os.WriteFile(j.file(gpusName), []byte(gpus.String()), 0o600)
+}
+
+func (j *Job) setGridEngine() {
+	setenv("JOB_ID", j.number())
+	setenv("JOB_NAME REQUEST", j.Name)
+	setenv("JOB_SCRIPT", j.scriptPath())
+	setenv("QUEUE", j.queue())
+	setenv("HOSTNAME", host())
+	setenv("ENVIRONMENT", "BATCH")
+	setenv("RESTARTED", min(restarts(), 1))
+	setenv("SGE_CWD_PATH", j.SubmitDir)
+	j.setOrigin("SGE_O_")
+
+	setenv("NSLOTS", j.Cores)
+	setenv("NHOSTS NQUEUES", 1)
+	setenv("PE_HOSTFILE", j.file(slotsName))
+	if a := j.Array; a.Count > 0 {
+		setenv("SGE_TASK_FIRST", a.First)
+		setenv("SGE_TASK_LAST", a.Last)
+		setenv("SGE_TASK_STEPSIZE", a.Step)
+	} else {
+		setenv("SGE_TASK_ID SGE_TASK_FIRST SGE_TASK_LAST SGE_TASK_STEPSIZE", "undefined")
+	}
+}
+
+func (j *Job) setLSF() {
+	setenv("LSB_JOBID", j.number())
+	setenv("LSB_JOBNAME", j.Name)
+	setenv("LSB_JOBINDEX", task())
+	setAsked("LSB_JOBINDEX_END", j.Array.Last)
+	setAsked("LSB_JOBINDEX_STEP", j.Array.Step)
+	setenv("LSB_QUEUE", j.queue())
+	setenv("LSB_SUB_HOST", j.SubmitHost)
+	setenv("LS_SUBCWD", j.SubmitDir)
+
+	setenv("LSB_DJOB_NUMPROC LSB_MAX_NUM_PROCESSORS", j.Cores)
+	setenv("LSB_DJOB_HOSTFILE", j.file(hostsName))
+	setenv("LSB_HOSTS", strings.TrimSpace(strings.Repeat(host()+" ", j.hostSlots())))
+	setenv("LSB_MCPU_HOSTS", host()+" "+strconv.Itoa(j.hostSlots()))
+}
+
+// setOrigin sets the variables by which PBS and Grid Engine tell where a job was submitted. Their
+// paths are those of this host.
+func (j *Job) setOrigin(prefix string) {
+	setenv(prefix+"WORKDIR", j.SubmitDir)
+	setenv(prefix+"HOST", j.SubmitHost)
+	setenv(prefix+"LOGNAME", user())
+	for _, name := range []string{"HOME", "PATH", "SHELL"} {
+		setAsked(prefix+name, os.Getenv(name))
+	}
+}
+
+// setMPI has mpirun start its processes on this host. OMPI_ is for Open MPI 4, PRTE_ for 5, HYDRA_
+// for MPICH and I_MPI_ for Intel's.
+func (j *Job) setMPI() {
+	setenv("HYDRA_LAUNCHER HYDRA_BOOTSTRAP I_MPI_HYDRA_BOOTSTRAP", "fork")
+	if !j.Exclusive { // each worker of a host would bind its processes to the first cores
+		setDefault("OMPI_MCA_hwloc_base_binding_policy PRTE_MCA_hwloc_default_binding_policy", "none")
+		setDefault("I_MPI_PIN", "off")
+	}
+	if j.Scheduler != wire.Slurm { // of Slurm mpirun reads variables; the others it would call
+		setenv("OMPI_MCA_ras OMPI_MCA_plm PRTE_MCA_ras PRTE_MCA_plm", "^tm,pbs,lsf,gridengine")
+		if j.hostSlots() > 1 {
+			setenv("OMPI_MCA_orte_default_hostfile PRTE_MCA_prte_default_hostfile", j.file(hostsName))
+		}
+	}
+}
+
+// gpuVariables name the devices of a process.
+var gpuVariables = []string{"CUDA_VISIBLE_DEVICES", "ROCR_VISIBLE_DEVICES"}
+
+// devices returns the GPUs of this process.
+func (j *Job) devices() []string {
+	if j.GPUs == 0 {
+		return nil
+	}
+	return strings.Split(cmp.Or(os.Getenv(gpuVariables[0]), os.Getenv(gpuVariables[1])), ",")
+}
+
+func (j *Job) queue() string { return cmp.Or(j.Queue, j.Site) }
+
+// task is the number of this task of an array; 0 without one.
+func task() int { return numberIn("ZORILLA_TASK") }
+
+func user() string {
+	return cmp.Or(os.Getenv("USER"), os.Getenv("LOGNAME"), strconv.Itoa(os.Getuid()))
+}
