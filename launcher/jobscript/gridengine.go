@@ -1,0 +1,120 @@
+package jobscript
+
+import (
+	"cmp"
+	"strings"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// gridEngine reads the options of Grid Engine's qsub(1).
+func gridEngine() *dialect {
+	return dialect{scheduler: wire.GridEngine, title: "Grid Engine", prefix: "#$", anywhere: true, finish: func(r *reader) { r.Append = true }}.with(true, map[string]handler{
+		"l=":     func(r *reader, v string) { r.each("-l ", strings.Split(v, ","), r.gridEngineResource) },
+		"pe=":    parallelEnvironment,
+		"t=":     tasks,
+		"tc=":    mostTasks,
+		"r=":     requeue,
+		"notify": notify,
+
+		"N=":  jobName,
+		"o=":  func(r *reader, v string) { r.setText(&r.Stdout, gridEnginePath(v, StdoutName), keyStdout) },
+		"e=":  func(r *reader, v string) { r.setText(&r.Stderr, gridEnginePath(v, StderrName), keyStderr) },
+		"j=":  func(r *reader, v string) { join(r, yes(v)) },
+		"i=":  stdin,
+		"cwd": inSubmitDir,
+		"wd=": directory,
+		"S=":  shell,
+		"v=":  export,
+		"V":   exportAll,
+
+		"q= masterq=": named(gat.QueueName),
+		"P=":          named(gat.ProjectName),
+		"A=":          named(gat.AccountName),
+		"ar=":         named(gat.ReservationName),
+
+		"m=":                     mail,
+		"M=":                     forAddress,
+		"a= h":                   later,
+		"hold_jid= hold_jid_ad=": dependency,
+		"binding=":               func(r *reader, v string) { r.operands(); forBinding(r, v) },
+
+		"p= js= R= dl= now= hard soft ckpt= c= ac= dc= sc= jc=": forQueue,
+		"terse verbose verify sync= w= b= shell= C= clear jsv=": forSubmit,
+	})
+}
+
+// parallelEnvironment takes -pe NAME SLOTS. Each site has a name of its own for slots on one host.
+func parallelEnvironment(r *reader, _ string) {
+	if len(r.rest) == 0 {
+		r.refuse("want a name and a number of slots, such as -pe smp 4")
+		return
+	}
+	slots := r.rest[0]
+	r.text, r.rest = r.text+" "+slots, r.rest[1:]
+	cores(r, least(slots, "-"))
+}
+
+// gridEngineSize has powers of 1000 in lower case, of 1024 in upper case.
+var gridEngineSize = form[int64]{
+	func(s string) (int64, bool) {
+		if s == strings.ToLower(s) {
+			return parseSize(s, 1, 1000)
+		}
+		return parseSize(s, 1, 1024)
+	},
+	sizeText, size(1).want}
+
+// gridEngineResource takes one resource of -l.
+func (r *reader) gridEngineResource(name, value, text string) {
+	switch name {
+	case "h_rt":
+		set(r, &r.Walltime, seconds, value, keyWalltime, FlagWalltime)
+	case "s_rt":
+		if r.find(keyWalltime) != nil {
+			r.note(NoMeaning, "h_rt is the wall time")
+			return
+		}
+		set(r, &r.Walltime, seconds, value, keyWalltime, FlagWalltime)
+	case "h_vmem", "s_vmem", "h_data", "h_rss", "mem", "mem_free", "mf", "m_mem_free", "virtual_free", "vf", "tmem", "rmem", "mem_per_core":
+		// Clusters use different ones, and scripts name several: the largest counts.
+		if r.memories == nil {
+			r.memories = make(map[string]int64)
+		}
+		var n int64
+		set(r, &n, gridEngineSize, value, "memory for each core ("+name+")", FlagMemory)
+		r.memories[name], r.MemoryPerCore = n, 0
+		for _, n := range r.memories {
+			r.MemoryPerCore = max(r.MemoryPerCore, n)
+		}
+	case "gpu", "gpus", "ngpus", "gpu_card":
+		if value == "" || yes(value) {
+			value = "1"
+		}
+		gpus(r, value)
+	case "exclusive", "excl":
+		if !yes(cmp.Or(value, "y")) {
+			forQueue(r, value)
+			return
+		}
+		exclusive(r, value)
+	case "hostname", "h":
+		r.setName(gat.NodeName, value)
+	case "h_cpu", "s_cpu", "h_stack", "s_stack", "h_fsize", "s_fsize", "h_core", "s_core":
+		forLimit(r, value)
+	default:
+		r.addName(gat.ResourceName, text)
+	}
+}
+
+func notify(r *reader, _ string) {
+	r.Warning = wire.Warning{Signal: "USR2", Before: time.Minute, Shell: true}
+	r.obey(keyWarning, "%s: SIGUSR2, 60 s before", keyWarning)
+}
+
+// gridEnginePath has the variables that Grid Engine replaces.
+func gridEnginePath(value, byDefault string) string {
+	return outputPath(value, byDefault, "JOB_ID", "%j", "JOB_NAME", "%x", "TASK_ID", "%a", "HOSTNAME", "%N", "USER", "%u", "HOME", "~")
+}

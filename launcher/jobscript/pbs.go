@@ -1,0 +1,178 @@
+package jobscript
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// pbs reads the options of qsub(1B) of PBS Professional and OpenPBS, and those of Torque's.
+func pbs() *dialect {
+	return dialect{scheduler: wire.PBS, title: "PBS", prefix: "#PBS", indented: true, finish: finishPBS}.with(false, map[string]handler{
+		"l=":    func(r *reader, v string) { r.each("-l ", strings.Split(v, ","), r.pbsResource) },
+		"W=":    func(r *reader, v string) { r.each("-W ", []string{v}, r.pbsAttribute) },
+		"J= t=": tasks,
+		"n":     exclusive,
+		"r=":    requeue,
+
+		"N=":    jobName,
+		"o=":    func(r *reader, v string) { r.setText(&r.Stdout, pbsPath(v, StdoutName), keyStdout) },
+		"e=":    func(r *reader, v string) { r.setText(&r.Stderr, pbsPath(v, StderrName), keyStderr) },
+		"j=":    pbsJoin,
+		"k= R=": noMeaning("output always comes home"),
+		"d= w=": directory,
+		"S=":    shell,
+		"v=":    export,
+		"V":     exportAll,
+
+		"q=": named(gat.QueueName),
+		"A=": named(gat.AccountName),
+		"P=": named(gat.ProjectName),
+
+		"m=":       mail,
+		"M=":       forAddress,
+		"a= h":     later,
+		"I":        interactive,
+		"p= c= u=": forQueue,
+		"f z X C=": forSubmit,
+	})
+}
+
+func finishPBS(r *reader) {
+	if r.chunks > 1 && r.packed {
+		r.hosts = 1
+		r.Cores, r.Processes, r.GPUs = max(r.Cores, 1)*r.chunks, max(r.Processes, 1)*r.chunks, r.GPUs*r.chunks
+		r.Memory = times(r.Memory, r.chunks)
+	}
+	if r.Cores > 0 && r.ProcessCores*max(r.Processes, 1) > r.Cores { // more threads than cores get no more cores
+		r.ProcessCores = max(1, r.Cores/max(r.Processes, 1))
+	}
+}
+
+// pbsResource takes one resource of -l. Of two with one name the first counts.
+func (r *reader) pbsResource(name, value, text string) {
+	if slices.Contains(r.resources, name) {
+		r.ignore("PBS takes the first " + name + " of a script, not this one")
+		return
+	}
+	r.resources = append(r.resources, name)
+	switch name {
+	case "select":
+		r.pbsChunks("-l select=", value)
+		r.chunks = r.hosts
+	case "nodes":
+		r.pbsChunks("-l nodes=", value)
+	case "place":
+		r.packed = strings.Contains(value, "pack")
+		switch {
+		case strings.Contains(value, "excl"):
+			exclusive(r, value)
+		case r.packed:
+			r.note(Obeyed, "all chunks are on one host")
+		default:
+			forHosts(r, value)
+		}
+	case "walltime":
+		set(r, &r.Walltime, seconds, value, keyWalltime, FlagWalltime)
+	case "wd":
+		inSubmitDir(r, value)
+	case "cput", "pcput", "file":
+		forLimit(r, value)
+	default:
+		if !r.pbsAmount(name, value) {
+			r.addName(gat.ResourceName, text)
+		}
+	}
+}
+
+// pbsAmount takes a resource that a whole job or a chunk can ask for, if it is one of those that
+// all clusters have.
+func (r *reader) pbsAmount(name, value string) bool {
+	switch name {
+	case "ncpus":
+		cores(r, value)
+	case "mpiprocs", "ppn", "procs":
+		processes(r, value)
+	case "ompthreads":
+		set(r, &r.ProcessCores, positive, value, "threads of each process", FlagCores)
+	case "ngpus", "gpus":
+		gpus(r, value)
+	case "mem":
+		set(r, &r.Memory, size(1), value, keyMemory, FlagMemory)
+	case "vmem":
+		set(r, &r.leastMemory, size(1), value, "memory, at least", FlagMemory)
+	case "pmem", "pvmem":
+		set(r, &r.MemoryPerCore, size(1), value, "memory for each core", FlagMemory)
+	default:
+		return false
+	}
+	return true
+}
+
+// pbsChunks takes [COUNT:]NAME=VALUE:... of select, and COUNT|HOST:NAME=VALUE:PROPERTY... of nodes.
+func (r *reader) pbsChunks(option, value string) {
+	if n := strings.Count(value, "+"); n > 0 {
+		r.refuse("it asks for %d kinds of hosts; %s", n+1, oneHost)
+		return
+	}
+	parts := strings.Split(value, ":")
+	r.hosts, r.text = 1, option+parts[0]
+	if _, err := strconv.Atoi(parts[0]); err == nil || unfilled(parts[0]) != "" && !strings.Contains(parts[0], "=") {
+		hosts(r, parts[0])
+		parts = parts[1:]
+	} else if !strings.Contains(parts[0], "=") {
+		r.setName(gat.NodeName, parts[0])
+		parts = parts[1:]
+	}
+	r.each(option+"...:", parts, func(name, value, text string) {
+		switch name {
+		case "host", "vnode":
+			r.setName(gat.NodeName, value)
+		case "shared", "exclusive", "exclusive_process", "exclusive_thread", "default":
+			r.note(NoMeaning, "a worker has its GPUs for itself")
+		default:
+			if !r.pbsAmount(name, value) {
+				r.addName(gat.ConstraintName, text)
+			}
+		}
+	})
+}
+
+// pbsAttribute takes the attribute of -W.
+func (r *reader) pbsAttribute(name, value, text string) {
+	switch {
+	case strings.Contains(text, "depend="):
+		dependency(r, value)
+	case name == "stagein", name == "stageout":
+		r.refuse("the directory goes along and results come home; remove the line, and name other files with --input")
+	case name == "max_run_subjobs":
+		mostTasks(r, value)
+	case name == "block", name == "umask", name == "sandbox":
+		forSubmit(r, value)
+	default:
+		r.addName(gat.OptionName, "-W "+text)
+	}
+}
+
+func pbsJoin(r *reader, value string) {
+	join(r, value == "oe" || value == "eo")
+	r.joinToStderr = value == "eo"
+}
+
+func join(r *reader, on bool) {
+	meaning := ""
+	if r.Join = on; on {
+		meaning = "standard output and error are one"
+	}
+	r.obey("join", "%s", cmp.Or(meaning, "standard output and error stay apart"))
+}
+
+// pbsPath has the variables that Torque replaces, and the placeholder of PBS Professional.
+func pbsPath(value, byDefault string) string {
+	path := outputPath(value, byDefault, "PBS_JOBID", "%j", "PBS_JOBNAME", "%x", "PBS_ARRAYID", "%a", "PBS_O_WORKDIR", ".")
+	return strings.ReplaceAll(path, "^array_index^", "%a")
+}

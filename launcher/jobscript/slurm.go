@@ -1,0 +1,172 @@
+package jobscript
+
+import (
+	"cmp"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// slurm reads the options of sbatch(1).
+func slurm() *dialect {
+	return dialect{scheduler: wire.Slurm, title: "Slurm", prefix: "#SBATCH", finish: finishSlurm}.with(false, map[string]handler{
+		"nodes|N=":                        func(r *reader, v string) { hosts(r, least(v, "-")) },
+		"ntasks|n=":                       processes,
+		"ntasks-per-node|tasks-per-node=": perHost,
+		"ntasks-per-gpu=":                 func(r *reader, v string) { set(r, &r.processesPerGPU, positive, v, "processes for each GPU", "") },
+		"cpus-per-task|c=":                func(r *reader, v string) { set(r, &r.ProcessCores, positive, v, "cores of each process", FlagCores) },
+		"cpus-per-gpu=":                   func(r *reader, v string) { set(r, &r.coresPerGPU, positive, v, "cores for each GPU", FlagCores) },
+		"mincpus=":                        cores,
+		"exclusive":                       exclusive,
+
+		"mem=":         func(r *reader, v string) { slurmMemory(r, &r.Memory, v, "") },
+		"mem-per-cpu=": func(r *reader, v string) { slurmMemory(r, &r.MemoryPerCore, v, " for each core") },
+		"mem-per-gpu=": func(r *reader, v string) { slurmMemory(r, &r.memoryPerGPU, v, " for each GPU") },
+		"tmp=":         func(r *reader, v string) { set(r, &r.Disk, size(mb), v, "scratch space", FlagDisk) },
+
+		"gres=": gres,
+		"gpus|G= gpus-per-node= gpus-per-socket=": func(r *reader, v string) { slurmGPUs(r, &r.GPUs, v, "GPUs") },
+		"gpus-per-task=": func(r *reader, v string) { slurmGPUs(r, &r.ProcessGPUs, v, "GPUs of each process") },
+
+		"time|t=":    func(r *reader, v string) { set(r, &r.Walltime, slurmTime, v, keyWalltime, FlagWalltime) },
+		"signal=":    slurmSignal,
+		"array|a=":   tasks,
+		"requeue":    fixed(requeue, "y"),
+		"no-requeue": fixed(requeue, "n"),
+
+		"job-name|J=":      jobName,
+		"output|o=":        func(r *reader, v string) { r.setText(&r.Stdout, slurmPath(v), keyStdout) },
+		"error|e=":         func(r *reader, v string) { r.setText(&r.Stderr, slurmPath(v), keyStderr) },
+		"open-mode=":       openMode,
+		"input|i=":         stdin,
+		"chdir|D|workdir=": directory,
+		"export=":          exportOnly,
+		"get-user-env":     loginEnviron,
+
+		"partition|p=":  named(gat.QueueName),
+		"account|A=":    named(gat.AccountName),
+		"qos|q=":        named(gat.QOSName),
+		"reservation=":  named(gat.ReservationName),
+		"constraint|C=": named(gat.ConstraintName),
+		"nodelist|w=":   named(gat.NodeName),
+		"exclude|x=":    named(gat.ExcludedName),
+		"licenses|L=":   named(gat.LicenseName),
+
+		"mail-type=":          mail,
+		"mail-user=":          forAddress,
+		"begin|b= hold|H":     later,
+		"dependency|d=":       slurmDependency,
+		"clusters|cluster|M=": noMeaning("--site chooses the cluster"),
+		"wrap= export-file= nodefile|F= container= bb= bbf= uid= gid=": refused("there is no such thing here; remove the line"),
+
+		"nice priority= time-min= deadline= comment= wckey= prefer= oversubscribe|s|share overcommit|O kill-on-invalid-dep= profile= acctg-freq= reboot": forQueue,
+		"parsable verbose|v quiet|Q wait|W test-only ignore-pbs propagate":                                                                               forSubmit,
+		"contiguous switches= wait-all-nodes= no-kill|k spread-job use-min-nodes network= distribution|m=":                                               forHosts,
+		"hint= threads-per-core= cores-per-socket= sockets-per-node= extra-node-info|B= ntasks-per-core= ntasks-per-socket=":                             forBinding,
+		"core-spec|S= thread-spec= cpu-freq= mem-bind= gpu-bind= gpu-freq= gres-flags=":                                                                  forBinding,
+	})
+}
+
+func finishSlurm(r *reader) {
+	r.Join = r.Stdout != "" && r.Stderr == ""
+	if r.Processes > 0 { // sbatch leaves no host without a process
+		r.hosts = min(r.hosts, r.Processes)
+	}
+	if d := r.find(keyMemory); d != nil && r.Memory+r.MemoryPerCore+r.memoryPerGPU == 0 {
+		d.Meaning = "memory: all that the host has"
+		r.Exclusive = !r.given(FlagCores)
+	}
+}
+
+// slurmTime is M, M:S, H:M:S, D-H, D-H:M or D-H:M:S. Slurm rounds up to minutes.
+var slurmTime = form[time.Duration]{
+	func(s string) (time.Duration, bool) {
+		if days, clock, ok := strings.Cut(s, "-"); ok && days != "" {
+			s = days + ":" + clock + strings.Repeat(":0", max(0, 2-strings.Count(clock, ":")))
+		} else if _, err := strconv.ParseUint(s, 10, 63); err == nil {
+			s += ":0"
+		}
+		d, ok := seconds.parse(s)
+		return (d + time.Minute - 1).Truncate(time.Minute), ok
+	},
+	timeText, "minutes, or a time such as 02:30:00 or 1-12"}
+
+// slurmMemory takes one of the three ways to ask for memory, in place of the others.
+func slurmMemory(r *reader, to *int64, value, each string) {
+	r.Memory, r.MemoryPerCore, r.memoryPerGPU = 0, 0, 0
+	if set(r, to, size(mb), value, keyMemory, FlagMemory) {
+		r.last().Meaning += each
+	}
+}
+
+// gres takes a list such as gpu:a100:2,lscratch:10.
+func gres(r *reader, list string) {
+	r.each("--gres=", strings.Split(list, ","), func(_, _, part string) {
+		switch name, rest, _ := strings.Cut(part, ":"); name {
+		case "gpu":
+			slurmGPUs(r, &r.GPUs, cmp.Or(rest, "1"), "GPUs")
+		default:
+			r.addName(gat.ResourceName, part)
+		}
+	})
+}
+
+// slurmGPUs takes COUNT, MODEL:COUNT or MODEL.
+func slurmGPUs(r *reader, to *int, value, what string) {
+	model, number, both := strings.Cut(value, ":")
+	switch {
+	case unfilled(value) != "", !both && strings.Trim(value, "0123456789-") == "":
+		model, number = "", value
+	case !both:
+		number = "1"
+	}
+	if set(r, to, count, number, what, FlagGPUs) {
+		if r.GPUModel = model; model != "" {
+			r.last().Meaning += ", of a host whose GPUs are named " + model
+		}
+	}
+}
+
+// slurmSignal takes [{R|B}:]SIGNAL[@SECONDS].
+func slurmSignal(r *reader, value string) {
+	to, rest, ok := strings.Cut(value, ":")
+	if !ok {
+		to, rest = "", value
+	}
+	name, before, _ := strings.Cut(rest, "@")
+	n, err := strconv.ParseUint(cmp.Or(before, "60"), 10, 16)
+	if err != nil {
+		r.refuse("want up to 65535 seconds behind the @")
+		return
+	}
+	if set(r, &r.Warning.Signal, signal, name, keyWarning, "") {
+		r.Warning.Before, r.Warning.Shell = time.Duration(n)*time.Second, strings.ContainsAny(to, "Bb")
+		r.last().Meaning += ", " + strconv.Itoa(int(n)) + " s before its own or its pilot's wall time ends (stop_before)"
+	}
+}
+
+func slurmPath(value string) string {
+	if value == "none" {
+		return "/dev/null"
+	}
+	return value
+}
+
+func openMode(r *reader, value string) {
+	meaning := "output files begin anew"
+	if r.Append = strings.HasPrefix(strings.ToLower(value), "a"); r.Append {
+		meaning = "output is added to its files"
+	}
+	r.obey("open-mode", "%s", meaning)
+}
+
+func slurmDependency(r *reader, value string) {
+	if value == "singleton" || value == "" {
+		r.note(NoMeaning, "each run has its own copy of the directory, and waits for no other")
+		return
+	}
+	dependency(r, value)
+}

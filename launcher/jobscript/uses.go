@@ -1,0 +1,267 @@
+package jobscript
+
+import (
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"mvdan.cc/sh/v3/syntax"
+)
+
+// Used is what the commands of a script name, as far as can be told without running it.
+type Used struct {
+	// Reads are words that may name files, relative to the submit directory. A * stands for
+	// what is known only when the script runs. Absolute paths are the host's own, and not listed.
+	Reads []string
+	// Writes are such words that name what the script makes.
+	Writes []string
+	// Variables are those that the script reads before it sets them.
+	Variables []string
+}
+
+// Uses looks at the commands of a script that starts in dir, a relative path. Shell says that it is
+// one for sh or bash. Getenv returns the value of a variable that the script gets, or "".
+func Uses(text, dir string, shell bool, getenv func(string) string) Used {
+	u := &usage{dir: path.Clean(dir), values: make(map[string]string), getenv: getenv}
+	u.add(u.dir)
+	var file *syntax.File
+	var err error
+	if shell {
+		file, err = syntax.NewParser().Parse(strings.NewReader(text), "")
+	}
+	if shell && err == nil {
+		syntax.Walk(file, u.visit)
+	} else {
+		u.guess(text)
+	}
+	slices.Sort(u.Reads)
+	slices.Sort(u.Variables)
+	return Used{slices.Compact(u.Reads), u.Writes, slices.Compact(u.Variables)}
+}
+
+// usage follows a script from top to bottom.
+type usage struct {
+	Used
+	dir    string            // the current one
+	values map[string]string // of variables that the script has set
+	getenv func(string) string
+}
+
+// submitDir stands for the submit directory in a value.
+const submitDir = "\x00"
+
+// maxValue is the length beyond which a value is taken for unknown.
+const maxValue = 4096
+
+// readNoFiles are commands whose arguments are no inputs.
+var readNoFiles = []string{"echo", "printf", "rm", "rmdir", "module", "ml", "set", "unset", "exit", "trap"}
+
+func (u *usage) visit(node syntax.Node) bool {
+	switch n := node.(type) {
+	case *syntax.ParamExp:
+		if n.Param != nil {
+			u.reads(n.Param.Value)
+		}
+	case *syntax.ArithmExp:
+		syntax.Walk(n, func(node syntax.Node) bool { // there a name needs no $
+			if lit, ok := node.(*syntax.Lit); ok {
+				u.reads(lit.Value)
+			}
+			return true
+		})
+	case *syntax.Assign:
+		if n.Name == nil {
+			break
+		}
+		switch {
+		case n.Naked: // export NAME
+			u.reads(n.Name.Value)
+		case n.Value != nil:
+			syntax.Walk(n.Value, u.visit)
+			u.values[n.Name.Value] = u.expand(n.Value.Parts)
+			return false
+		default:
+			u.values[n.Name.Value] = "*"
+		}
+	case *syntax.DeclClause: // programs read what exported variables name
+		for _, a := range n.Args {
+			if a.Value != nil && n.Variant.Value == "export" {
+				u.names(a.Value)
+			}
+		}
+	case *syntax.ArrayElem:
+		if n.Value != nil {
+			u.names(n.Value)
+		}
+	case *syntax.WordIter:
+		u.values[n.Name.Value] = "*"
+		u.names(n.Items...)
+	case *syntax.Redirect:
+		switch n.Op {
+		case syntax.RdrIn:
+			u.names(n.Word)
+		case syntax.RdrOut, syntax.AppOut, syntax.RdrAll, syntax.AppAll:
+			u.makes(n.Word)
+		}
+	case *syntax.CallExpr:
+		u.call(n.Args)
+	}
+	return true
+}
+
+// call takes a command.
+func (u *usage) call(args []*syntax.Word) {
+	if len(args) == 0 {
+		return
+	}
+	switch name := u.expand(args[0].Parts); {
+	case name == "cd" && len(args) == 2:
+		if dir, ok := u.resolve(u.expand(args[1].Parts)); ok {
+			u.dir = dir
+			u.add(dir)
+		}
+	case name == "read":
+		for _, a := range args[1:] {
+			u.values[a.Lit()] = "*"
+		}
+	case name == "mkdir", name == "touch", name == "tee":
+		u.makes(args[1:]...)
+	case slices.Contains(readNoFiles, name):
+	case strings.Contains(name, "/"):
+		u.names(args...)
+	default:
+		u.names(args[1:]...)
+	}
+}
+
+func (u *usage) reads(name string) {
+	if _, set := u.values[name]; !set && syntax.ValidName(name) {
+		u.Variables = append(u.Variables, name)
+	}
+}
+
+// names takes words that may name files, by themselves or behind a =.
+func (u *usage) names(words ...*syntax.Word) {
+	for _, w := range words {
+		text := u.expand(w.Parts)
+		for _, field := range append(strings.Fields(text), text) {
+			if _, value, ok := strings.Cut(field, "="); ok {
+				field = value
+			}
+			if file, ok := u.resolve(field); ok {
+				u.add(file)
+			}
+		}
+	}
+}
+
+// makes takes words that name what is written.
+func (u *usage) makes(words ...*syntax.Word) {
+	for _, w := range words {
+		if file, ok := u.resolve(u.expand(w.Parts)); ok {
+			u.Writes = append(u.Writes, file)
+		}
+	}
+}
+
+func (u *usage) add(file string) {
+	if file != "." {
+		u.Reads = append(u.Reads, file)
+	}
+}
+
+// resolve returns the path that a word means. A word that begins with an unknown directory, or is
+// unknown as a whole, means none.
+func (u *usage) resolve(word string) (string, bool) {
+	dir := u.dir
+	if rest, ok := strings.CutPrefix(word, submitDir); ok {
+		dir, word = ".", "./"+rest
+	}
+	first, _, _ := strings.Cut(path.Clean(word), "/")
+	if word == "" || strings.Trim(first, "*") == "" || strings.ContainsAny(word[:1], "-~") || strings.Contains(word, submitDir) {
+		return "", false
+	}
+	return path.Join(dir, word), true
+}
+
+// expand returns a word as the shell would, with a * for each part that is not known.
+func (u *usage) expand(parts []syntax.WordPart) string {
+	var b strings.Builder
+	for _, part := range parts {
+		switch p := part.(type) {
+		case *syntax.Lit:
+			b.WriteString(p.Value)
+		case *syntax.SglQuoted:
+			b.WriteString(p.Value)
+		case *syntax.DblQuoted:
+			b.WriteString(u.expand(p.Parts))
+		case *syntax.ParamExp:
+			b.WriteString(u.value(p))
+		case *syntax.CmdSubst:
+			b.WriteString(u.output(p))
+		default:
+			b.WriteString("*")
+		}
+	}
+	if b.Len() > maxValue {
+		return "*"
+	}
+	return b.String()
+}
+
+// output knows what $(pwd) prints.
+func (u *usage) output(p *syntax.CmdSubst) string {
+	if len(p.Stmts) == 1 {
+		if call, ok := p.Stmts[0].Cmd.(*syntax.CallExpr); ok && len(call.Args) > 0 && call.Args[0].Lit() == "pwd" {
+			return submitDir + "/" + u.dir
+		}
+	}
+	return "*"
+}
+
+// value returns that of $NAME or ${NAME:-DEFAULT}.
+func (u *usage) value(p *syntax.ParamExp) string {
+	withDefault := p.Exp != nil && p.Exp.Word != nil && strings.ContainsAny(p.Exp.Op.String(), "-=")
+	if p.Param == nil || p.Length || p.Index != nil || p.Slice != nil || p.Repl != nil || p.Exp != nil && !withDefault {
+		return "*"
+	}
+	name := p.Param.Value
+	if value, set := u.values[name]; set {
+		return value
+	}
+	switch {
+	case slices.Contains([]string{"SLURM_SUBMIT_DIR", "PBS_O_WORKDIR", "SGE_O_WORKDIR", "LS_SUBCWD"}, name):
+		return submitDir
+	case name == "PWD":
+		return submitDir + "/" + u.dir
+	case u.getenv(name) != "":
+		return u.getenv(name)
+	case withDefault:
+		return u.expand(p.Exp.Word.Parts)
+	}
+	return "*"
+}
+
+// Patterns for scripts in other languages.
+var (
+	likePath     = regexp.MustCompile(`["']([\w./*-]+)["']|(?:^|[\s=<])([\w.*-]*[./][\w./*-]+)`)
+	likeVariable = regexp.MustCompile(`(?:environ(?:\.get)?|getenv|ENV)\s*[\[({,]\s*["']?(\w+)|\$\{?([A-Z]\w*)`)
+)
+
+// guess finds what looks like a path or a variable of the environment in any language.
+func (u *usage) guess(text string) {
+	for line := range strings.Lines(text) {
+		if strings.HasPrefix(strings.TrimSpace(line), "#") {
+			continue
+		}
+		for _, m := range likePath.FindAllStringSubmatch(line, -1) {
+			if file, ok := u.resolve(m[1] + m[2]); ok {
+				u.add(file)
+			}
+		}
+		for _, m := range likeVariable.FindAllStringSubmatch(strings.ReplaceAll(line, "$ENV{", "ENV{"), -1) {
+			u.reads(m[1] + m[2])
+		}
+	}
+}

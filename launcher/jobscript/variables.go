@@ -1,0 +1,57 @@
+package jobscript
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// Variables says which of the user's variables a script gets.
+type Variables struct {
+	Set      []string // K=V, that its directives set
+	Defaults []string // K=V, that it reads: they count where the site has no value of its own
+	NeedFlag []string // names that it reads, which look like secrets or are too long: only --env sends them
+	Withheld []string // these, and those that its directives keep back
+}
+
+// Choose decides about the variables that the script reads or exports. Lookup is os.LookupEnv.
+func (s *Script) Choose(read []string, lookup func(string) (string, bool)) (v Variables) {
+	var exported []string
+	for _, one := range s.Export {
+		if name, _, hasValue := strings.Cut(one, "="); !hasValue {
+			exported = append(exported, name)
+		} else if name != "" {
+			v.Set = append(v.Set, one)
+		}
+	}
+	room := wire.MaxDefaults
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(read, exported)))) {
+		value, ok := lookup(name)
+		kv := name + "=" + value
+		switch {
+		case !ok || ofHost.MatchString(name) || slices.ContainsFunc(v.Set, func(kv string) bool { return strings.HasPrefix(kv, name+"=") }):
+		case s.OnlyExport && !slices.Contains(exported, name):
+			v.Withheld = append(v.Withheld, name)
+		case secretName.MatchString(name) || secretValue.MatchString(value) || len(kv) > room || !utf8.ValidString(value):
+			v.NeedFlag, v.Withheld = append(v.NeedFlag, name), append(v.Withheld, name)
+		case slices.Contains(exported, name):
+			v.Set = append(v.Set, kv)
+		default:
+			v.Defaults, room = append(v.Defaults, kv), room-len(kv)
+		}
+	}
+	return v
+}
+
+var (
+	// ofHost matches the variables that describe one machine, login or job.
+	ofHost = regexp.MustCompile(`^(_|HOME|USER|USERNAME|LOGNAME|SHELL|SHLVL|PWD|OLDPWD|HOST|HOSTNAME|TERM|DISPLAY|LANG|MAIL|PS1|TMP|TEMP|TMPDIR|VIRTUAL_ENV|` +
+		`(|MAN|INFO|PYTHON|CLASS|C|MODULE|LIBRARY_|PKG_CONFIG_|CMAKE_PREFIX_)PATH|(JAVA_|CUDA_|MODULES)HOME|LOADEDMODULES|NCPUS|NSLOTS|NHOSTS|JOB_ID|` +
+		`(LD|DYLD|LC|XDG|SSH|BASH|CONDA|MAMBA|LMOD|SLURMD?|PBS|SGE|LSB|ZORILLA)_.*|.*_VISIBLE_DEVICES)$`)
+
+	secretName  = regexp.MustCompile(`(?i)SECRET|PASSW|PASSPHRASE|CREDENTIAL|APIKEY|WEBHOOK|TOKEN(_|$)|(^|_)(KEY|PASS|PWD|PW|PAT|AUTH|COOKIE|JWT)(_|$)`)
+	secretValue = regexp.MustCompile(`://[^/@\s]*:[^/@\s]*@|PRIVATE KEY|^(hf_|gh[opsu]_|github_pat_|glpat-|sk-|xox[abp]-|AKIA|eyJ)[\w.-]{16}`)
+)
