@@ -4,6 +4,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/launcher/jobscript"
 	"github.com/zorilla-grid/zorilla/launcher/packages"
 	"github.com/zorilla-grid/zorilla/launcher/project"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
@@ -27,6 +28,10 @@ type Job struct {
 
 	Workers int // wanted number of workers, at least 1; of a sweep: 0 means as many as there are slots
 	Min     int // workers without which nothing starts; 0 means Workers
+
+	// Script is set when the program is a job script. What it asks for is in the fields here, as far
+	// as they can say it.
+	Script *jobscript.Script
 
 	// Project is what of this machine's files goes along; nil: App and Inputs alone.
 	Project *project.Project
@@ -97,6 +102,7 @@ type Options struct {
 
 	Pilot    string   // explicit pilot binary; empty means the bundle's chain
 	Version  string   // shown in reports
+	Remarks  []string // said at the start
 	Warnings []string // said at the start, with the first events
 	Command  []string // the command line, for ps and the report
 
@@ -123,5 +129,8 @@ type Options struct {
 
 // wanted is what the job wants of its sites.
 func (job *Job) wanted() sites.Wanted {
-	return sites.Wanted{Workers: job.Workers, Min: job.Min, Cores: job.Cores, Memory: job.Memory, Disk: job.Disk, GPUs: job.GPUs, Walltime: job.Walltime}
+	return sites.Wanted{Workers: job.Workers, Min: job.Min, Cores: job.Cores, Memory: job.Memory, Disk: job.Disk, GPUs: job.GPUs, Walltime: job.Walltime, Exclusive: job.exclusive()}
 }
+
+// exclusive reports whether each worker is to have a host for itself.
+func (job *Job) exclusive() bool { return job.Script != nil && job.Script.Exclusive }

@@ -48,6 +48,17 @@ func PlanRun(ctx context.Context, job Job, opts Options) (*plan.Plan, error) {
 	if j.sweep != nil {
 		p.Tasks, p.First = j.sweep.tasks.Count(), j.sweep.first(0)
 	}
+	if p.Notes = opts.Remarks; job.Script != nil {
+		p.Kind, p.Directives = "job script", job.Script.Directives
+	}
+	for _, n := range notes {
+		if n.Site == "" {
+			p.Notes = append(p.Notes, n.Text)
+		}
+	}
+	for _, text := range opts.Warnings {
+		p.Notes = append(p.Notes, "warning: "+text)
+	}
 	p.Room, p.AllKnown = p.Capacity.Workers()
 	finder := bundle.New(bundle.Options{Pilot: opts.Pilot, Go: "none"})
 	defer finder.Close()

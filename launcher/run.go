@@ -59,6 +59,9 @@ func Run(ctx context.Context, job Job, opts Options, stop Stopper) Result {
 		began.Sweep = j.sweep.started()
 	}
 	s.events.Emit(began)
+	for _, text := range opts.Remarks {
+		s.events.Emit(runs.Noted{Text: text})
+	}
 	for _, n := range notes {
 		s.events.Emit(n)
 	}

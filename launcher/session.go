@@ -198,7 +198,10 @@ func (s *session) look(r *provision.Site, added func()) {
 // size decides what queueing systems are to be asked for by a job, where the sites do not say
 // it, and returns what is to be told of that.
 func (s *session) size(job *Job) (notes []runs.Noted) {
-	s.needs = sites.Needs{Workers: job.Workers, Elastic: job.Sweep != nil, Cores: job.Cores, GPUs: job.GPUs, Memory: job.Memory}
+	s.needs = sites.Needs{Workers: job.Workers, Elastic: job.Sweep != nil, Cores: job.Cores, GPUs: job.GPUs, Memory: job.Memory, Script: job.Script}
+	if text := sites.UnknownEverywhere(job.Script, s.opts.Sites); text != "" {
+		notes = append(notes, runs.Noted{Text: text})
+	}
 	s.opts.Sites = slices.Clone(s.opts.Sites)
 	for i, site := range s.opts.Sites {
 		sized, text := site.Sized(s.needs)

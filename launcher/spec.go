@@ -122,6 +122,9 @@ func (j *jobRun) spec(set *staging.Built) job.Spec {
 			p.Argv[0] = want.Project.App
 		}
 	}
+	if want.Script != nil {
+		p.Script = &want.Script.Script
+	}
 	p.Shared = j.sharedInputs()
 	if want.Stdin != "" {
 		p.Stdin = stdinName
@@ -147,6 +150,7 @@ func (j *jobRun) needs() wire.Requirements {
 		Disk:      j.job.Disk,
 		GPUs:      uint32(j.job.GPUs),
 		Platforms: platformsOf(j.app),
+		Exclusive: j.job.exclusive(),
 		Runtime:   j.app.Kind.String(),
 		Walltime:  max(0, j.job.Walltime-supply.WalltimeMargin),
 	}

@@ -247,6 +247,9 @@ func (s *sweepRun) ended(e core.TasksDone) {
 		one := runs.TaskEnded{Task: s.tasks.Number(index), Exit: row.Exit, Seconds: row.Seconds, Result: words.Shortened(text.result, maxTold)}
 		if !t.Exit.OK() {
 			row.State = tasks.Failed
+			if script := s.j.job.Script; script != nil && script.Join {
+				text.complaint = cmp.Or(text.complaint, text.result)
+			}
 			one.Reason = words.Shortened(cmp.Or(t.Exit.Text, text.complaint), maxTold)
 			if one.Reason == "" && t.Exit.Signal != 0 {
 				one.Reason = "killed by " + signalName(int(t.Exit.Signal))

@@ -15,7 +15,10 @@ import (
 )
 
 // setCommand gives a job its program: what the words of COMMAND mean.
-func setCommand(j *launcher.Job, words []string) (*command.Command, error) {
+func setCommand(j *launcher.Job, words []string, script *scriptFile) (*command.Command, error) {
+	if script != nil {
+		return script.setCommand(j, words), nil
+	}
 	if j.Runtime != "" && j.Runtime != "auto" {
 		c := &command.Command{App: words[0], Args: words[1:], Site: j.Runtime == "command"}
 		j.App, j.Args = c.App, c.Args
@@ -25,7 +28,13 @@ func setCommand(j *launcher.Job, words []string) (*command.Command, error) {
 	if err != nil {
 		return nil, err
 	}
-	j.App, j.Args, j.Name = c.App, c.Args, words[0]
+	useCommand(j, c, words[0])
+	return c, nil
+}
+
+// useCommand gives a job a command that was read, and the name by which the user knows it.
+func useCommand(j *launcher.Job, c *command.Command, name string) {
+	j.App, j.Args, j.Name = c.App, c.Args, name
 	j.JVMOpts = append(c.JVMOpts, j.JVMOpts...)
 	if c.Site {
 		j.Runtime = "command"
@@ -33,7 +42,6 @@ func setCommand(j *launcher.Job, words []string) (*command.Command, error) {
 	if c.Mend {
 		j.Mend = c.Script
 	}
-	return c, nil
 }
 
 // checkMPI answers -n N with a program whose processes mpirun starts: each worker would start

@@ -32,7 +32,12 @@ func wanted(c *cli.Context) (launcher.Job, launcher.Options, error) {
 	if err != nil {
 		return launcher.Job{}, launcher.Options{}, err
 	}
-	job, command, err := jobOf(c)
+	list, backends, sitesErr := chosenSites(c.String("sites"), c.StringSlice("site")) // mistakes in the command are told first
+	script, err := readScript(c, list)
+	if err != nil {
+		return launcher.Job{}, launcher.Options{}, &usageError{err, ""}
+	}
+	job, command, err := jobOf(c, script)
 	if err != nil {
 		if _, ok := errors.AsType[*usageError](err); !ok {
 			err = &usageError{err, ""}
@@ -55,7 +60,7 @@ func wanted(c *cli.Context) (launcher.Job, launcher.Options, error) {
 		opts.Out = job.Record.Out
 	}
 	if opts.Lease, err = timeFlag(c, "lease", sites.MinLease); err == nil {
-		opts.Sites, opts.Backends, err = chosenSites(c.String("sites"), c.StringSlice("site"))
+		opts.Sites, opts.Backends, err = list, backends, sitesErr
 	}
 	if err == nil {
 		err = checkHere(job, opts.Sites)
@@ -64,11 +69,14 @@ func wanted(c *cli.Context) (launcher.Job, launcher.Options, error) {
 		return launcher.Job{}, launcher.Options{}, &usageError{err, ""}
 	}
 	opts.Warnings = command.Notes
+	if script != nil {
+		opts.Remarks, opts.Warnings = script.notes, append(opts.Warnings, script.warnings...)
+	}
 	return job, opts, nil
 }
 
-// jobOf reads what is to be run.
-func jobOf(c *cli.Context) (launcher.Job, *command.Command, error) {
+// jobOf reads what is to be run. Script is nil unless that is a job script.
+func jobOf(c *cli.Context, script *scriptFile) (launcher.Job, *command.Command, error) {
 	help := c.Command.HelpName
 	j := launcher.Job{
 		Workers: c.Int("workers"),
@@ -90,7 +98,7 @@ func jobOf(c *cli.Context) (launcher.Job, *command.Command, error) {
 	if err := expanded(c); err != nil {
 		return j, nil, err
 	}
-	if err := readSweep(c, &j); err != nil {
+	if err := readSweep(c, &j, script); err != nil {
 		return j, nil, err
 	}
 	if !c.Args().Present() {
@@ -99,7 +107,7 @@ func jobOf(c *cli.Context) (launcher.Job, *command.Command, error) {
 	if err := checkOthers(c.Args().Slice(), j.Outputs); err != nil {
 		return j, nil, err
 	}
-	cmd, err := setCommand(&j, locateProgram(&j, c.Args().Slice(), c.String("dir")))
+	cmd, err := setCommand(&j, locateProgram(&j, c.Args().Slice(), c.String("dir")), script)
 	if err != nil {
 		return j, nil, err
 	}
@@ -114,8 +122,8 @@ func jobOf(c *cli.Context) (launcher.Job, *command.Command, error) {
 		return j, nil, fmt.Errorf("--min %d: want 1 to %d, the number of workers", j.Min, j.Workers)
 	case c.IsSet("cores") && (j.Cores < 1 || j.Cores > maxCores):
 		return j, nil, fmt.Errorf("--cores %d: want 1 to %d", j.Cores, maxCores)
-	case c.IsSet("gpus") && (j.GPUs < 1 || j.GPUs > sites.MaxGPUs):
-		return j, nil, fmt.Errorf("--gpus %d: want 1 to %d", j.GPUs, sites.MaxGPUs)
+	case j.GPUs < 0 || j.GPUs > sites.MaxGPUs:
+		return j, nil, fmt.Errorf("--gpus %d: want 0 to %d", j.GPUs, sites.MaxGPUs)
 	case j.Retries < 0 || j.Retries > 1000:
 		return j, nil, fmt.Errorf("--retries %d: want 0 to 1000", j.Retries)
 	}
@@ -146,7 +154,7 @@ func jobOf(c *cli.Context) (launcher.Job, *command.Command, error) {
 		}
 		j.Inputs = append(j.Inputs, in)
 	}
-	if err := takeProject(&j, cmd, c.String("dir")); err != nil {
+	if err := takeProject(&j, cmd, script, c.String("dir")); err != nil {
 		return j, nil, err
 	}
 	for _, s := range c.StringSlice("env") {
@@ -155,6 +163,11 @@ func jobOf(c *cli.Context) (launcher.Job, *command.Command, error) {
 			return j, nil, fmt.Errorf("--env %q: %w", s, err)
 		}
 		j.Env = append(j.Env, kv)
+	}
+	if script != nil {
+		if err := script.apply(c, &j); err != nil {
+			return j, nil, err
+		}
 	}
 	if j.Stdin != "" && j.Stdin != "-" {
 		if info, err := os.Stat(j.Stdin); err != nil {

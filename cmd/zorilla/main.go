@@ -12,14 +12,12 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 	"strings"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/zorilla-grid/zorilla/backends/all"
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
-	"github.com/zorilla-grid/zorilla/launcher/bundle"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/pilot"
 	"github.com/zorilla-grid/zorilla/pilot/worker"
@@ -29,7 +27,7 @@ func main() { os.Exit(Main(os.Args, os.Stdout, os.Stderr)) }
 
 // Main runs the program and returns its exit status.
 func Main(args []string, stdout, stderr *os.File) int {
-	if strings.TrimSuffix(filepath.Base(args[0]), ".exe") == bundle.LocalName {
+	if pilot.Answers(args[0]) {
 		return pilot.Main(args)
 	}
 	if err := worker.RoomToBegin(); err != nil {

@@ -25,13 +25,13 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/bundle"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/pilot"
 )
 
 // TestMain lets the test binary play the program: as zorilla in the scripts,
 // as zorilla-pilot on the machines of their sites.
 func TestMain(m *testing.M) {
-	switch name := strings.TrimSuffix(filepath.Base(os.Args[0]), ".exe"); name {
-	case "zorilla", bundle.LocalName:
+	if strings.TrimSuffix(filepath.Base(os.Args[0]), ".exe") == "zorilla" || pilot.Answers(os.Args[0]) {
 		os.Exit(Main(os.Args, os.Stdout, os.Stderr))
 	}
 	testscript.Main(m, map[string]func(){"zorilla": func() {}})
@@ -264,7 +264,7 @@ func TestExamples(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("the scripts run programs for sh")
 	}
-	for _, name := range []string{"backend", "dialects", "hello", "montecarlo", "sites", "sweep", "uv"} {
+	for _, name := range []string{"backend", "dialects", "hello", "jobscript", "montecarlo", "sites", "sweep", "uv"} {
 		t.Run(name, func(t *testing.T) {
 			dir, err := filepath.Abs(filepath.Join("..", "..", "examples", name))
 			if err != nil {

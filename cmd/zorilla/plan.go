@@ -2,15 +2,18 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"os"
 	"strings"
+	"text/tabwriter"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/launcher"
+	"github.com/zorilla-grid/zorilla/launcher/jobscript"
 	"github.com/zorilla-grid/zorilla/launcher/plan"
 	"github.com/zorilla-grid/zorilla/launcher/words"
 )
@@ -46,6 +49,9 @@ func planCommand(stdout *os.File) *cli.Command {
 
 func showPlan(c *cli.Context, stdout *os.File) error {
 	job, opts, err := wanted(c)
+	if refused, ok := errors.AsType[*refusedScript](err); ok && !c.Bool("json") {
+		printDirectives(terminal.PlainFile{File: stdout}, refused.directives)
+	}
 	if err != nil {
 		return err
 	}
@@ -100,6 +106,13 @@ func printPlan(out io.Writer, p *plan.Plan, scripts bool) {
 	if p.Copies > leastRoom {
 		fmt.Fprintf(out, "room at a host: %s, and as much as %s for each worker there, unless its file system shares blocks\n", words.FormatSize(p.Inputs), words.FormatSize(p.Copies))
 	}
+	for _, text := range p.Notes {
+		fmt.Fprintln(out, text)
+	}
+	if len(p.Directives) > 0 {
+		fmt.Fprintln(out)
+		printDirectives(out, p.Directives)
+	}
 	fmt.Fprintf(out, "\n%s\n", p.Capacity.Table())
 	for _, s := range p.Sites {
 		fmt.Fprintf(out, "\n%s\n", s.Site)
@@ -141,6 +154,16 @@ func printPlan(out io.Writer, p *plan.Plan, scripts bool) {
 			}
 		}
 	}
+}
+
+// printDirectives tells what becomes of each line of a job script.
+func printDirectives(out io.Writer, directives []jobscript.Directive) {
+	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(table, "LINE\tDIRECTIVE\tEFFECT\tWHAT OR WHY")
+	for _, d := range directives {
+		fmt.Fprintf(table, "%d\t%s\t%s\t%s\n", d.Line, words.Shortened(strings.ReplaceAll(d.Text, "\t", " "), 48), d.Effect, d.Meaning)
+	}
+	table.Flush()
 }
 
 // printScripts lists our scripts, and writes them whole if that is wanted.

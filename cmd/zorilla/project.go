@@ -13,7 +13,7 @@ import (
 
 // takeProject decides what of this machine's files goes along with a command. Dir is what
 // --dir says.
-func takeProject(j *launcher.Job, c *command.Command, dir string) error {
+func takeProject(j *launcher.Job, c *command.Command, script *scriptFile, dir string) error {
 	if dir == "none" {
 		takeScript(j, c)
 		return nil
@@ -22,6 +22,7 @@ func takeProject(j *launcher.Job, c *command.Command, dir string) error {
 	if err != nil {
 		return err
 	}
+	script.nameFiles(p)
 	change := p.Word
 	if j.Sweep != nil {
 		change = func(word string) string {

@@ -39,6 +39,10 @@ task-NUMBER/ for each task, and tasks.csv with values, exit status, time, host a
 line of all; "zorilla rerun" runs again what failed. A task finds its number in
 ZORILLA_TASK, as in SLURM_ARRAY_TASK_ID, SGE_TASK_ID and PBS_ARRAY_INDEX.
 
+A script with #SBATCH, #PBS, #$ or #BSUB lines runs as it is at any site, on one host:
+its lines stand for the flags that you do not give. It finds its scheduler's variables and
+srun; "zorilla plan SCRIPT" tells what becomes of each line.
+
 Standard input that is a file (< FILE) is given to each worker, as is the file that
 --stdin names; a pipe is with --stdin -.
 

@@ -53,8 +53,8 @@ func setSweep(c *cli.Context, j *launcher.Job, command *command.Command) error {
 	return nil
 }
 
-// readSweep makes a job a sweep if flags say so.
-func readSweep(c *cli.Context, j *launcher.Job) error {
+// readSweep makes a job a sweep if flags say so, or its job script, which may be nil.
+func readSweep(c *cli.Context, j *launcher.Job, script *scriptFile) error {
 	if a, ok := c.Context.Value(againKey{}).(*again); ok {
 		j.Sweep, j.Record, j.Again, j.Same = a.record.Sweep, *a.record, a.run, a.same
 		if j.Sweep.MaxFails = c.Int("max-fails"); c.IsSet("jobs") {
@@ -63,6 +63,13 @@ func readSweep(c *cli.Context, j *launcher.Job) error {
 		return nil
 	}
 	wanted := wantedTasks(c)
+	ofScript := script != nil && script.Tasks != ""
+	if ofScript {
+		if c.IsSet("jobs") {
+			script.Tasks, _, _ = strings.Cut(script.Tasks, "%")
+		}
+		wanted.Array = []string{script.Tasks}
+	}
 	if !wanted.Any() {
 		for _, name := range []string{"jobs", "max-fails"} {
 			if c.IsSet(name) {
@@ -83,6 +90,9 @@ func readSweep(c *cli.Context, j *launcher.Job) error {
 	}
 	var err error
 	if j.Sweep, err = tasks.Parse(wanted, tasks.Files{Read: readList, Glob: glob}); err != nil {
+		if ofScript {
+			return script.tasksError(err)
+		}
 		return err
 	}
 	j.Sweep.MaxFails = c.Int("max-fails")

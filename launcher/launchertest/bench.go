@@ -31,7 +31,7 @@ import (
 // Main is the TestMain of a package whose tests run jobs: the test program is also the
 // pilot of the local site, the helper of a backend, or a launcher of its own.
 func Main(m *testing.M) {
-	if filepath.Base(os.Args[0]) == bundle.LocalName {
+	if pilot.Answers(os.Args[0]) {
 		os.Exit(pilot.Main(os.Args)) // the local site's pilot, where no binary is at hand
 	}
 	if status, played := all.Role(); played {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/host"
+	"github.com/zorilla-grid/zorilla/launcher/jobscript"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/words"
@@ -35,6 +36,9 @@ type Plan struct {
 	Room     int    `json:"room"`                 // workers that fit on the sites whose capacity is known
 	AllKnown bool   `json:"all_known"`            // that is all of them
 	Sites    []Site `json:"sites"`
+
+	Notes      []string              `json:"notes,omitempty"`      // what a run would say at its start
+	Directives []jobscript.Directive `json:"directives,omitempty"` // of a job script
 
 	// Scripts are those of ours that are run at the sites, exactly; what goes to a queueing
 	// system is in Queue.

@@ -35,6 +35,7 @@ type Queue struct {
 // would be submitted.
 func (run Run) planQueue(site *sites.Site, p *Site) error {
 	spec := site.PilotJob("SESSION", p.Pilots)
+	spec.Resources.Walltime = site.PilotTime(run.Walltime, 0, false)
 	each := p.Pilots / max(1, spec.Count)
 	q := &Queue{Jobs: spec.Count, Nodes: each, Cores: p.Pilots * max(1, spec.Resources.Cores)}
 	p.Queue = q

@@ -187,8 +187,13 @@ func (p *Project) part(at string) staging.Part {
 // want notes a path below Root that goes whatever the rules say.
 func (p *Project) want(at string) {
 	p.wants[at] = true
-	for up := parent(at); up != "" && !p.holds[up]; up = parent(up) {
-		p.holds[up] = true
+	p.hold(parent(at))
+}
+
+// hold notes a directory below Root that is there at a worker, if only empty.
+func (p *Project) hold(dir string) {
+	for ; dir != "" && !p.holds[dir]; dir = parent(dir) {
+		p.holds[dir] = true
 	}
 }
 

@@ -119,6 +119,9 @@ func (r *Site) bootRecord(role string) bootrecord.Record {
 	boot.Verbose = r.s.Verbose
 	if boot.Role == "pilot" {
 		boot.Setup, boot.SetupAt, boot.Programs = site.Setup, site.SetupAt, r.s.Programs
+		if !r.gpusChosen.Load() {
+			boot.GPUModel = site.GPUModel
+		}
 	}
 	boot.StopBefore = bootrecord.Duration(site.StopBefore)
 	boot.Walltime = bootrecord.Duration(site.Walltime)

@@ -1,6 +1,7 @@
 package provision
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 
@@ -47,7 +48,10 @@ func denied(site, host, output string, exit int) error {
 	}
 	if e, ok := bootrecord.MissingErrorIn(strings.TrimPrefix(output, ": ")); ok {
 		return &gat.Error{Class: gat.Permanent, Op: "prepare " + host, Site: site, Err: fmt.Errorf("there is no %s on the PATH", e.Program),
-			Hint: command.Cure(e.Program, site)}
+			Hint: command.Cure(e.Program, e.Module, site)}
+	}
+	if text, ok := bootrecord.MissingGPUIn(strings.TrimPrefix(output, ": ")); ok {
+		return &gat.Error{Class: gat.Permanent, Op: "prepare " + host, Site: site, Err: errors.New(text), Hint: "--gpus N asks for GPUs of any model, --gpus 0 for none"}
 	}
 	d, ok := policy.DenialIn(strings.TrimPrefix(output, ": "))
 	switch {

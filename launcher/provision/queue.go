@@ -32,7 +32,9 @@ type queueSite struct {
 	platform  string     // of the compute nodes
 	shared    *host.Host // where nodes find the pilot; nil when it is brought to them
 	addresses []string   // on which the hub listens for pilots, HOST:PORT
-	cores     int        // of each pilot, where the site's do not fit a node; else 0
+
+	resources   gat.Resources // of each pilot
+	maxWalltime time.Duration // of its queue; 0: none, or not known
 
 	// These are for callers that must not wait for the loop.
 	growing   atomic.Bool  // more pilots may still come up
@@ -69,6 +71,10 @@ func (b *queueSite) deploy(ctx context.Context) error {
 	} else if err := b.deployHead(ctx, info); err != nil {
 		return err
 	}
+	if err := b.addNames(ctx); err != nil {
+		return err
+	}
+	b.maxWalltime = b.chosenQueue(info()).MaxWalltime
 	b.fitNodes(info())
 	r.TellBound()
 	b.call(func(l *queueLoop) { l.phase = active })
@@ -102,16 +108,16 @@ func (b *queueSite) describe(ctx context.Context) gat.QueueInfo {
 
 // fitNodes makes pilots smaller if we chose their size and it exceeds a node.
 func (b *queueSite) fitNodes(info gat.QueueInfo) {
-	site, most, largest := b.r.site, 0, 0
+	site, most, largest := b.r.site, b.chosenQueue(info).NodeCores, 0
 	for _, q := range info.Queues {
-		if q.Name == site.Queue || site.Queue == "" && q.Default {
-			most = q.NodeCores
-		}
 		largest = max(largest, q.NodeCores)
 	}
 	b.nodeCores.Store(int64(largest))
 	if most == 0 {
 		most = largest // the scheduler chooses
+	}
+	if site.AllCores {
+		b.resources.Cores = max(b.resources.Cores, most)
 	}
 	if !site.Chosen || most == 0 || most >= site.Cores {
 		return
@@ -119,7 +125,7 @@ func (b *queueSite) fitNodes(info gat.QueueInfo) {
 	worker := max(1, b.r.s.Jobs.Cores())
 	cores := max(worker, most/worker*worker)
 	pilots := (site.Pilots*site.Cores + cores - 1) / cores
-	b.cores = cores
+	b.resources.Cores = cores
 	b.call(func(l *queueLoop) { l.queue.Resize(pilots, cores) })
 	b.r.change(func(c *runs.SiteChanged) { c.Wanted = pilots })
 }

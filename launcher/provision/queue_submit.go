@@ -88,18 +88,6 @@ func (b *queueSite) trySubmit(ctx, sctx context.Context, n int) (ids []gat.JobID
 	return ids, each, err
 }
 
-// job is a submission of n pilots, without the command.
-func (b *queueSite) job(n int) gat.JobSpec {
-	spec := b.r.site.PilotJob(b.r.s.ID, n)
-	if w := b.r.s.Jobs.Walltime(); w > 0 && spec.Resources.Walltime == 0 {
-		spec.Resources.Walltime = w
-	}
-	if b.cores > 0 {
-		spec.Resources.Cores = b.cores
-	}
-	return spec
-}
-
 // admit lets pilots join with a token. The site's hub admits them, or this node if they come
 // through the scheduler or a public hub.
 func (b *queueSite) admit(ctx context.Context, t wire.Token, inside bool) error {

@@ -42,7 +42,8 @@ type Site struct {
 
 	logging sync.Mutex // held while a log of the site is brought here
 
-	most atomic.Int64 // workers that its pilots may have, see TellBound; 0: no bound is known
+	most       atomic.Int64 // workers that its pilots may have, see TellBound; 0: no bound is known
+	gpusChosen atomic.Bool  // the scheduler gives pilots GPUs of the wanted model
 
 	// mu guards what follows. Its holder waits for nothing: see the package comment.
 	mu        sync.Mutex

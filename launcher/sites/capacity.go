@@ -18,11 +18,12 @@ type Wanted struct {
 	Min     int // workers without which nothing starts; 0 means Workers
 
 	// Of each worker.
-	Cores    int
-	Memory   int64 // bytes
-	Disk     int64 // bytes
-	GPUs     int
-	Walltime time.Duration
+	Cores     int
+	Memory    int64 // bytes
+	Disk      int64 // bytes
+	GPUs      int
+	Walltime  time.Duration
+	Exclusive bool // it takes all slots of a pilot
 }
 
 // Capacity is how many workers of a job fit on sites, as far as is known
@@ -69,15 +70,15 @@ func siteCapacity(job Wanted, s *Site, found int) SiteCapacity {
 	// What cannot be whatever the slots are.
 	switch {
 	case s.Cores > 0 && job.Cores > s.Cores:
-		c.Known, c.Why = true, fmt.Sprintf("a worker needs %d %s, a pilot has %d", job.Cores, words.Plural(job.Cores, "core"), s.Cores)
+		c.Known, c.Why = true, fmt.Sprintf("a worker needs %d %s, a pilot has %d; --cores %[3]d asks for that", job.Cores, words.Plural(job.Cores, "core"), s.Cores)
 	case s.Memory > 0 && job.Memory > s.Memory:
-		c.Known, c.Why = true, fmt.Sprintf("a worker needs %s of memory, a pilot has %s", words.FormatSize(job.Memory), words.FormatSize(s.Memory))
+		c.Known, c.Why = true, fmt.Sprintf("a worker needs %s of memory, a pilot has %s; --memory asks for less", words.FormatSize(job.Memory), words.FormatSize(s.Memory))
 	case s.Disk > 0 && job.Disk > s.Disk:
 		c.Known, c.Why = true, fmt.Sprintf("a worker needs %s of scratch, a pilot has %s", words.FormatSize(job.Disk), words.FormatSize(s.Disk))
 	case s.Walltime > 0 && job.Walltime > s.Walltime:
-		c.Known, c.Why = true, fmt.Sprintf("the job may take %v, a pilot leaves after %v", job.Walltime, s.Walltime)
+		c.Known, c.Why = true, fmt.Sprintf("the job may take %v, a pilot leaves after %v; --walltime asks for less", job.Walltime, s.Walltime)
 	case s.GPUs > 0 && job.GPUs > s.GPUs:
-		c.Known, c.Why = true, fmt.Sprintf("a worker needs %d %s, a pilot has %d", job.GPUs, words.Plural(job.GPUs, "GPU"), s.GPUs)
+		c.Known, c.Why = true, fmt.Sprintf("a worker needs %d %s, a pilot has %d; --gpus %[3]d asks for that", job.GPUs, words.Plural(job.GPUs, "GPU"), s.GPUs)
 	case job.GPUs > 0 && s.GPUs == 0 && s.Batch() && !s.Exclusive && len(s.Native) == 0:
 		c.Known, c.Why = true, fmt.Sprintf("no GPUs are asked of the queueing system; write gpus = %d under [site.%s]", job.GPUs, s.Name)
 	}
@@ -92,7 +93,7 @@ func siteCapacity(job Wanted, s *Site, found int) SiteCapacity {
 	// A worker takes as many slots of one pilot as it needs. What is not declared
 	// is taken for enough.
 	offer := wire.Offer{Slots: uint32(c.Slots), Cores: uint32(s.Cores), Memory: s.Memory, Disk: s.Disk, GPUs: uint32(s.GPUs)}
-	needs := wire.Requirements{Memory: job.Memory, Disk: job.Disk, GPUs: uint32(job.GPUs)}
+	needs := wire.Requirements{Memory: job.Memory, Disk: job.Disk, GPUs: uint32(job.GPUs), Exclusive: job.Exclusive}
 	if s.Cores > 0 {
 		needs.Cores = uint32(job.Cores)
 	}

@@ -49,3 +49,28 @@ func (s *Site) PilotJob(session wire.SessionID, n int) gat.JobSpec {
 	}
 	return spec
 }
+
+// What a pilot asks for beyond the wall time of its workers.
+const (
+	startTime  = time.Minute // to join and fetch files
+	sweepTimes = 4           // tasks that have time after each other: the last one may be cut off
+)
+
+// PilotTime is the wall time to ask of the queueing system for workers or tasks that may take a time,
+// in a queue that allows most. Each may be 0 for no limit. Workers that may take all that the queue
+// allows get a little less.
+func (s *Site) PilotTime(worker, most time.Duration, sweep bool) time.Duration {
+	if s.Walltime > 0 || worker == 0 {
+		return s.Walltime
+	}
+	pilot := worker + startTime + s.StopBefore
+	switch {
+	case most == 0:
+		return pilot
+	case worker > most:
+		return worker // the refusal names the user's own time
+	case sweep:
+		pilot += (sweepTimes - 1) * worker
+	}
+	return min(pilot, most)
+}

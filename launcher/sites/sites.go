@@ -87,6 +87,12 @@ type Site struct {
 
 	Unnamed bool // nobody has named a site: it is [LocalSite]
 
+	// What a job script wants of the site, see [Site.Sized].
+	Scripted bool       // the size of pilots is the script's, where no key says it
+	Names    []gat.Name // to be used as far as its scheduler knows them
+	GPUModel string     // only GPUs of that name count
+	AllCores bool       // a pilot asks for all cores of a node
+
 	// What only a site with a queueing system has (see [Site.Batch]).
 	Queue      string   // queue or partition; empty means the default one
 	Account    string   // account or project that pays
@@ -117,7 +123,13 @@ var inFile = regexp.MustCompile(`(?:see )?the key ([a-z_]+) of the site in the s
 
 // Located is an error with the line to change in the place of "the sites file".
 func (s *Site) Located(err error) error {
-	if err == nil || s.File == "" {
+	if err == nil {
+		return nil
+	}
+	if m := inFile.FindStringSubmatch(err.Error()); m != nil && s.Scripted && s.Keys[m[1]] == 0 && slices.Contains([]string{"cores", "memory", "gpus", "walltime"}, m[1]) {
+		return &locatedError{err, strings.Replace(err.Error(), m[0], "--"+m[1]+" asks for less than the script does", 1)}
+	}
+	if s.File == "" {
 		return err
 	}
 	file := filepath.Base(s.File)

@@ -3,6 +3,7 @@ package sites
 import (
 	"fmt"
 
+	"github.com/zorilla-grid/zorilla/launcher/jobscript"
 	"github.com/zorilla-grid/zorilla/launcher/words"
 )
 
@@ -19,12 +20,17 @@ type Needs struct {
 	Cores   int   // of each; 0 means one
 	GPUs    int   // of each
 	Memory  int64 // of each, in bytes
+
+	Script *jobscript.Script // that the workers run; nil when it is no job script
 }
 
 // Sized returns the site with what its queueing system is to be asked for by a job, where
 // nobody has written how many pilots there are to be, and a sentence that tells of it; that is
 // empty where there was nothing to choose.
 func (s *Site) Sized(n Needs) (*Site, string) {
+	if n.Script != nil {
+		s = s.forScript(n)
+	}
 	if s.Unnamed {
 		return s.shared(n)
 	}
@@ -54,7 +60,7 @@ func (s *Site) Sized(n Needs) (*Site, string) {
 		each = min(each, (workers+sized.Pilots-1)/sized.Pilots*worker)
 		sized.Cores = each
 	}
-	if s.File == "" { // nobody can have written the other keys either
+	if s.File == "" && n.Script == nil { // nobody can have written the other keys either
 		sized.GPUs = n.GPUs
 		sized.Memory = n.Memory * int64(each/worker)
 	}
@@ -81,7 +87,7 @@ func (s *Site) shared(n Needs) (*Site, string) {
 		workers = 1
 	}
 	slots := min(workers*max(1, n.Cores), s.Cores*mostPerCore)
-	if slots <= s.Slots {
+	if slots <= s.Slots || slots < n.Cores {
 		return s, ""
 	}
 	sized := *s

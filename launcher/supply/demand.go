@@ -172,15 +172,15 @@ func (d *Demand) lacks(p wire.Peer) string {
 	case len(needs.Platforms) > 0 && !slices.Contains(needs.Platforms, p.Platform):
 		return text + fmt.Sprintf("its pilots run on %s, the application on %s", p.Platform, strings.Join(needs.Platforms, ", "))
 	case needs.GPUs > has.GPUs && has.GPUs == 0:
-		return text + fmt.Sprintf("no GPU was found there, a worker needs %d (--gpus)", needs.GPUs)
+		return text + fmt.Sprintf("no GPU was found there, a worker needs %d; --gpus 0 asks for none", needs.GPUs)
 	case needs.GPUs > has.GPUs:
-		return text + fmt.Sprintf("a pilot has %d %s, a worker needs %d (--gpus)", has.GPUs, words.Plural(int(has.GPUs), "GPU"), needs.GPUs)
+		return text + fmt.Sprintf("a pilot has %d %s, a worker needs %d; --gpus %[1]d asks for what there is", has.GPUs, words.Plural(int(has.GPUs), "GPU"), needs.GPUs)
 	case needs.Cores > has.Cores:
-		return text + fmt.Sprintf("a pilot has %d %s, a worker needs %d (--cores)", has.Cores, words.Plural(int(has.Cores), "core"), needs.Cores)
+		return text + fmt.Sprintf("a pilot has %d %s, a worker needs %d; --cores %[1]d asks for what there is", has.Cores, words.Plural(int(has.Cores), "core"), needs.Cores)
 	case needs.Memory > has.Memory:
-		return text + fmt.Sprintf("a pilot has %s of memory, a worker needs %s (--memory)", words.FormatSize(has.Memory), words.FormatSize(needs.Memory))
+		return text + fmt.Sprintf("a pilot has %s of memory, a worker needs %s; --memory asks for less", words.FormatSize(has.Memory), words.FormatSize(needs.Memory))
 	case needs.Disk > has.Disk:
-		return text + fmt.Sprintf("a pilot has %s of scratch, a worker needs %s (--disk)", words.FormatSize(has.Disk), words.FormatSize(needs.Disk))
+		return text + fmt.Sprintf("a pilot has %s of scratch, a worker needs %s; --disk asks for less", words.FormatSize(has.Disk), words.FormatSize(needs.Disk))
 	}
 	return ""
 }

@@ -120,7 +120,7 @@ func (u *Supply) Walltime() (longest time.Duration) {
 		if d.job.Walltime == 0 {
 			return 0
 		}
-		longest = max(longest, d.job.Walltime+WalltimeMargin)
+		longest = max(longest, d.job.Walltime)
 	}
 	return longest
 }

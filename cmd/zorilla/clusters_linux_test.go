@@ -1,0 +1,85 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/rogpeppe/go-internal/testscript"
+
+	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/launcher/launchertest"
+)
+
+func TestJobScriptsAtSlurm(t *testing.T) {
+	testbed.Require(t, "openmpi-bin", "python3-mpi4py")
+	atCluster(t, testbed.Slurm, "slurm")
+}
+
+func TestJobScriptsAtGridEngine(t *testing.T) { atCluster(t, testbed.SGE, "sge") }
+
+func TestJobScriptsAtPBS(t *testing.T) { atCluster(t, testbed.PBS, "pbs") }
+
+// TestJobScriptsWithPrograms brings some 3 GB of packages.
+func TestJobScriptsWithPrograms(t *testing.T) {
+	if !launchertest.Long() {
+		t.Skip("takes minutes: set ZORILLA_LONG=1")
+	}
+	atCluster(t, testbed.Slurm, "long",
+		"LMOD="+testbed.Conda(t, "lmod", "lmod"),
+		"MODULES="+testbed.Conda(t, "modules", "environment-modules"),
+		"CONDA="+testbed.Conda(t, "conda", "conda"),
+		"OPENMPI5="+testbed.Conda(t, "openmpi5", "openmpi=5", "mpi4py"),
+		"LIGHTNING="+testbed.Conda(t, "lightning", "pytorch-cpu", "pytorch-lightning"))
+}
+
+// atCluster runs the scripts of a directory, one at a time, with two sites in their sites file: lab,
+// a host, and das, a cluster. They have these commands:
+//
+//	client PROGRAM...   a program that runs another where the sites can be reached
+//	everywhere LINE     runs a line of sh as the user on all hosts
+//	sbatch SCRIPT ARG   runs a script by Slurm itself, and prints its output
+func atCluster(t *testing.T, system testbed.System, dir string, env ...string) {
+	t.Parallel()
+	grid := testbed.Clusters(t, testbed.Spec{Name: "das", System: system, Nodes: 1, Shared: "/shared"})
+	cluster, bench := grid.Clusters[0], launchertest.NewBenchIn(t, grid.Net)
+	on := func(ts *testscript.TestScript, h *testbed.Host, args ...string) {
+		out, err := h.ExecAs(t.Context(), h.User, append([]string{"sh", "-c"}, args...)...)
+		ts.Stdout().Write(out)
+		ts.Check(err)
+	}
+	p := params(t, filepath.Join("testdata", dir))
+	p.Cmds["everywhere"] = func(ts *testscript.TestScript, _ bool, args []string) {
+		for _, h := range grid.Hosts() {
+			on(ts, h, args...)
+		}
+	}
+	p.Cmds["sbatch"] = func(ts *testscript.TestScript, _ bool, args []string) {
+		const submit = `cd "$(mktemp -d -p /shared)"; printf %s "$0" >job; sbatch -Q -W -o out job "$@" >&2; status=$?; cat out; rm -r "$PWD"; exit $status`
+		on(ts, cluster.Head, append([]string{submit, ts.ReadFile(args[0])}, args[1:]...)...)
+	}
+	var one sync.Mutex
+	setup := p.Setup
+	p.Setup = func(e *testscript.Env) error {
+		one.Lock()
+		e.Defer(one.Unlock)
+		e.Defer(func() { grid.NoLeftovers(t) })
+		e.Vars = append(e.Vars, env...)
+		e.Setenv("PATH", filepath.Join(e.WorkDir, ".bin")+":"+e.Getenv("PATH"))
+		for name, text := range map[string]string{
+			".bin/client":                "#!/bin/sh\nexec " + strings.Join(grid.Command(t.Context(), `"$@"`).Args, " ") + "\n",
+			".config/zorilla/sites.toml": fmt.Sprintf("[site.lab]\nurl = %q\nuse = \"all\"\ncores = 2\n[site.das]\nurl = %q\n", bench.URL(grid.Plain), launchertest.QueueURL(cluster)),
+		} {
+			path := filepath.Join(e.WorkDir, name)
+			if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(text), 0o700)); err != nil {
+				return err
+			}
+		}
+		return errors.Join(os.Symlink(filepath.Join(bench.Home, ".ssh"), filepath.Join(e.WorkDir, ".ssh")), setup(e))
+	}
+	testscript.Run(t, p)
+}

@@ -1,0 +1,89 @@
+package project
+
+import (
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"strings"
+)
+
+// Script notes the files that the commands of a script read and write: patterns, seen from where
+// it starts. A script is not changed, so its relative paths must lead to the same files at a
+// worker: where one leads above Root, a directory above becomes Root, of which only the old one and
+// what is named goes. It is to be called before any word is known.
+func (p *Project) Script(reads, writes []string) {
+	var files, dirs []string
+	for _, pattern := range reads {
+		found := p.matches(pattern)
+		if files = append(files, found...); len(found) == 0 {
+			writes = append(writes, pattern)
+		}
+	}
+	for _, pattern := range writes {
+		dirs = append(dirs, p.matches(path.Dir(pattern))...)
+	}
+	root := p.Root
+	for _, file := range append(dirs, files...) {
+		for !in(root, file) {
+			root = filepath.Dir(root)
+		}
+	}
+	p.raise(root)
+	for _, file := range files {
+		switch {
+		case isShared(file):
+		case file == p.Root:
+			p.few = false
+		default:
+			p.name(slashed(p.Root, file))
+		}
+	}
+	for _, dir := range dirs {
+		p.hold(slashed(p.Root, dir))
+	}
+}
+
+// matches returns the files that a relative pattern means, but for those of the system.
+func (p *Project) matches(pattern string) (files []string) {
+	dir := p.start
+	for pattern = path.Clean(pattern); pattern == ".." || strings.HasPrefix(pattern, "../"); pattern = path.Clean("." + pattern[2:]) {
+		dir = filepath.Dir(dir)
+	}
+	found, _ := fs.Glob(os.DirFS(dir), pattern) // a word that is no pattern names nothing
+	for _, name := range found {
+		if file := filepath.Join(dir, name); in(p.Root, file) || !isSystem(file) {
+			files = append(files, file)
+		}
+	}
+	return files
+}
+
+// raise makes a directory above Root the new one.
+func (p *Project) raise(root string) {
+	if root == p.Root {
+		return
+	}
+	wider := newProject(p.start, p.script)
+	wider.Root, wider.Dir, wider.few = root, slashed(root, p.start), true
+	wider.hold(wider.Dir)
+	if old := slashed(root, p.Root); !p.few {
+		wider.name(old)
+		for _, name := range tracked(p.Root) {
+			wider.want(join(old, name))
+		}
+	}
+	*p = *wider
+}
+
+// Inside returns the path below Root, with slashes, of a file as the command names it, if it lies there.
+func (p *Project) Inside(file string) (at string, ok bool) {
+	if rest, ok := strings.CutPrefix(file, "~/"); ok {
+		file = filepath.Join(home(), rest)
+	}
+	if !filepath.IsAbs(file) {
+		file = filepath.Join(p.start, file)
+	}
+	file = Real(filepath.Clean(file))
+	return slashed(p.Root, file), in(p.Root, file)
+}

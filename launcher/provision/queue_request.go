@@ -1,0 +1,62 @@
+package provision
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+)
+
+// namesTimeout is how long a queueing system may take to say which names it knows. Without an answer
+// nothing is submitted: another queue or account would pay.
+const namesTimeout = 2 * time.Minute
+
+// addNames asks the queueing system which of a job script's names it knows, has the pilots ask for
+// these, and tells the user.
+func (b *queueSite) addNames(ctx context.Context) error {
+	site := b.r.site
+	if b.resources = site.Resources(); len(site.Names) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, namesTimeout)
+	defer cancel()
+	defer b.expectAnswer()()
+	resources, known, err := b.r.gat.AddNames(ctx, b.resources, site.Names)
+	if err == nil {
+		b.resources = resources
+	} else if !errors.Is(err, gat.ErrCannot) {
+		return err
+	}
+	b.r.gpusChosen.Store(slices.ContainsFunc(known, func(n gat.Name) bool { return n.Kind == gat.GPUName }))
+	if text := sites.NamesText(site.Names, known); text != "" {
+		b.r.s.Events.Emit(runs.Noted{Site: site.Name, Text: text})
+	}
+	return nil
+}
+
+// chosenQueue returns the queue that pilots go to, the first of several; a zero one if that is not known.
+func (b *queueSite) chosenQueue(info gat.QueueInfo) gat.QueueState {
+	name, _, _ := strings.Cut(b.resources.Queue, ",")
+	for _, q := range info.Queues {
+		if q.Name == name || name == "" && q.Default {
+			return q
+		}
+	}
+	return gat.QueueState{}
+}
+
+// job is a submission of n pilots, without the command.
+func (b *queueSite) job(n int) gat.JobSpec {
+	site := b.r.site
+	spec := site.PilotJob(b.r.s.ID, n)
+	nodes := spec.Resources.Nodes
+	spec.Resources = b.resources
+	spec.Resources.Nodes = nodes
+	spec.Resources.Walltime = site.PilotTime(b.r.s.Jobs.Walltime(), b.maxWalltime, b.r.s.Sweep)
+	return spec
+}
