@@ -3,11 +3,13 @@ package jobscript
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/launcher/words"
 	"github.com/zorilla-grid/zorilla/pilot/batchjob/getopt"
 )
 
@@ -105,7 +107,7 @@ func directiveOf(line string) (string, string) {
 		}
 		// Comments begin so, too: "#$HOME/bin/sim", "#PBS settings", "#$ ----".
 		plain := strings.TrimSpace(typographic.Replace(rest))
-		if strings.HasPrefix(plain, "-") && strings.Trim(plain, "- ") != "" || plain == "hetjob" || plain == "packjob" || strings.HasPrefix(plain, "{{") {
+		if strings.HasPrefix(plain, "-") && strings.Trim(plain, "- ") != "" || prefix == "#SBATCH" && plain != "" && plain != rest || strings.HasPrefix(plain, "{{") {
 			return prefix, strings.TrimSpace(rest)
 		}
 	}
@@ -188,6 +190,12 @@ func (r *reader) stray() {
 func (r *reader) unknown() {
 	r.text = strings.TrimSpace(r.text + " " + r.operands())
 	r.addName(gat.OptionName, r.text)
+	if long, ok := strings.CutPrefix(r.text, "--"); ok {
+		name := long[:strings.IndexAny(long+"=", "= ")]
+		if near := words.Nearest(name, slices.Sorted(maps.Keys(r.handlers))); near != "" {
+			r.last().Warning = fmt.Sprintf("%s has no --%s, unless a cluster has added it; did you mean --%s?", r.title, name, near)
+		}
+	}
 }
 
 // split parts a line into words, with quotes and backslashes as for a shell. A # outside of

@@ -85,12 +85,19 @@ func TestWarnings(t *testing.T) {
 		"#SBATCH -A <ACCOUNT>":     "<ACCOUNT> is a placeholder",
 		"#SBATCH -J $USER":         "no scheduler replaces $USER",
 		"#SBATCH -J my job":        `"job" is no option`,
+		"#SBATCH time=5":           `"time=5" is no option`,
 		"#SBATCH --begin=noon":     "the run begins now",
 	} {
 		s := read(t, text, jobscript.Flags{})
 		if got := s.Warnings("job"); len(got) != 1 || !strings.Contains(got[0], want) || s.Err("job") != nil || s.Names != nil {
 			t.Errorf("%q: warnings %q, error %v, names %v; want only %q", text, got, s.Err("job"), s.Names, want)
 		}
+	}
+}
+
+func TestMisspelled(t *testing.T) {
+	if got := read(t, "#SBATCH --cpu-per-task=4", jobscript.Flags{}).Warnings("job"); !strings.Contains(fmt.Sprint(got), "did you mean --cpus-per-task?") {
+		t.Errorf("warnings %q", got)
 	}
 }
 
@@ -112,8 +119,8 @@ func TestNames(t *testing.T) {
 func TestUses(t *testing.T) {
 	got := jobscript.Uses(`LR=${LR:-1}; own=data; echo notes $own
 		for seed in $SEEDS; do ./sim --in=$own/$seed.csv $1 $SCRATCH/x /etc/hosts $((N+1)) <list >out/x; done
-		cd sub && run "$SLURM_SUBMIT_DIR/image.sif" ../../up`, ".", true, func(string) string { return "" })
-	if want := "{[../up data/*.csv image.sif list sim sub] [out/x] [LR N SCRATCH SEEDS SLURM_SUBMIT_DIR]}"; fmt.Sprint(got) != want {
+		cd sub && run "$SLURM_SUBMIT_DIR/image.sif" ../../up ../../$1 runs/$SLURM_JOB_ID`, ".", true, func(string) string { return "" })
+	if want := "{[../up data/*.csv image.sif list sim sub sub/runs/SLURM_JOB_ID] [out/x] [LR N SCRATCH SEEDS SLURM_JOB_ID SLURM_SUBMIT_DIR]}"; fmt.Sprint(got) != want {
 		t.Errorf("uses %v, want %s", got, want)
 	}
 	got = jobscript.Uses(`open("data/x.csv"), os.environ.get('LR')`, ".", false, nil)

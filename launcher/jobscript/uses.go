@@ -178,7 +178,10 @@ func (u *usage) resolve(word string) (string, bool) {
 	if rest, ok := strings.CutPrefix(word, submitDir); ok {
 		dir, word = ".", "./"+rest
 	}
-	first, _, _ := strings.Cut(path.Clean(word), "/")
+	first, rest, _ := strings.Cut(path.Clean(word), "/")
+	for first == ".." && rest != "" {
+		first, rest, _ = strings.Cut(rest, "/")
+	}
 	if word == "" || strings.Trim(first, "*") == "" || strings.ContainsAny(word[:1], "-~") || strings.Contains(word, submitDir) {
 		return "", false
 	}
@@ -233,6 +236,8 @@ func (u *usage) value(p *syntax.ParamExp) string {
 	switch {
 	case slices.Contains([]string{"SLURM_SUBMIT_DIR", "PBS_O_WORKDIR", "SGE_O_WORKDIR", "LS_SUBCWD"}, name):
 		return submitDir
+	case strings.HasSuffix(name, "JOB_ID"), strings.HasSuffix(name, "JOBID"):
+		return name // a new number: what earlier jobs have made is not meant
 	case name == "PWD":
 		return submitDir + "/" + u.dir
 	case u.getenv(name) != "":

@@ -44,7 +44,8 @@ func (p *Project) Script(reads, writes []string) {
 	}
 }
 
-// matches returns the files that a relative pattern means, but for those of the system.
+// matches returns the files that a relative pattern means, but for those of the system. What is private
+// has to be named in full.
 func (p *Project) matches(pattern string) (files []string) {
 	dir := p.start
 	for pattern = path.Clean(pattern); pattern == ".." || strings.HasPrefix(pattern, "../"); pattern = path.Clean("." + pattern[2:]) {
@@ -52,11 +53,28 @@ func (p *Project) matches(pattern string) (files []string) {
 	}
 	found, _ := fs.Glob(os.DirFS(dir), pattern) // a word that is no pattern names nothing
 	for _, name := range found {
+		if name != pattern && hasPrivate(dir, name) {
+			continue
+		}
 		if file := filepath.Join(dir, name); in(p.Root, file) || !isSystem(file) {
 			files = append(files, file)
 		}
 	}
 	return files
+}
+
+// hasPrivate reports whether a path below a directory is, or lies in, something hidden or private, or
+// the results of a run.
+func hasPrivate(dir, at string) bool {
+	for name := range strings.SplitSeq(at, "/") {
+		file := filepath.Join(dir, name)
+		info, err := os.Lstat(file)
+		if err != nil || name[0] == '.' || isPrivate(dir, fs.FileInfoToDirEntry(info)) || !info.Mode().IsRegular() && IsResults(file) {
+			return true
+		}
+		dir = file
+	}
+	return false
 }
 
 // raise makes a directory above Root the new one.

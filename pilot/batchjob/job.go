@@ -1,6 +1,7 @@
 package batchjob
 
 import (
+	"cmp"
 	_ "embed"
 	"encoding/binary"
 	"encoding/json"
@@ -28,6 +29,7 @@ type Job struct {
 	Account   string
 	Root      string // the worker's directory
 	SubmitDir string // its copy of the directory in which the user typed
+	Temp      string // its own directory for temporary files; if it has none Install makes one, for scripts empty it
 	Memory    int64  // bytes; 0 when none was asked for
 	GPUs      int
 
@@ -69,8 +71,9 @@ func (j *Job) Install(dir, program string) (starter, variable string, err error)
 		return "", "", errors.New("job scripts do not run on this system; name a site with Linux: --site ssh://HOST")
 	}
 	j.dir = dir
+	j.Temp = cmp.Or(j.Temp, j.file("tmp"))
 	text, err := json.Marshal(j)
-	errs := []error{err, os.MkdirAll(j.file(binName), 0o700), os.Mkdir(j.file(tasksName), 0o700)}
+	errs := []error{err, os.MkdirAll(j.file(binName), 0o700), os.Mkdir(j.file(tasksName), 0o700), os.MkdirAll(j.Temp, 0o700)}
 	for name := range commands {
 		errs = append(errs, os.Symlink(program, j.command(name)))
 	}

@@ -83,7 +83,7 @@ func (j *Job) setSlurm() {
 	setenv("SLURM_CLUSTER_NAME", j.Site)
 	setenv("SLURM_SUBMIT_DIR", j.SubmitDir)
 	setenv("SLURM_SUBMIT_HOST", j.SubmitHost)
-	setenv("SLURM_TMPDIR SLURM_JOBTMP", os.Getenv("TMPDIR"))
+	setenv("SLURM_TMPDIR SLURM_JOBTMP", j.Temp)
 	setAsked("SLURM_RESTART_COUNT", restarts())
 
 	setenv("SLURM_JOB_NODELIST SLURM_NODELIST SLURMD_NODENAME", host())
@@ -121,7 +121,7 @@ func (j *Job) setPBS() error {
 	setenv("PBS_QUEUE PBS_O_QUEUE", j.queue())
 	setAsked("PBS_ACCOUNT", j.Account)
 	setenv("PBS_JOBDIR", j.SubmitDir)
-	setenv("PBS_JOBFS", os.Getenv("TMPDIR"))
+	setenv("PBS_JOBFS", j.Temp)
 	j.setOrigin("PBS_O_")
 
 	setenv("PBS_NODEFILE", j.file(hostsName))

@@ -30,6 +30,7 @@ func (t *attempt) asScript(spec worker.Spec) (worker.Spec, error) {
 		Account:   t.x.Account,
 		Root:      root,
 		SubmitDir: filepath.Join(root, filepath.FromSlash(p.Dir)),
+		Temp:      t.temp,
 		Memory:    p.Memory,
 		GPUs:      len(t.gpus),
 		Walltime:  max(0, p.Walltime-t.start.From.Used),

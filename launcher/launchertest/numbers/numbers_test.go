@@ -28,6 +28,7 @@ func BenchmarkNumbers(b *testing.B) {
 	p := buildPrograms(b)
 	b.Setenv("ZORILLA_PILOT", p.pilot)
 	b.Run("local-first-output", p.localFirstOutput)
+	b.Run("job-script-first-output", p.jobScript)
 	b.Run("ssh-first-output-kept", p.sshKept)
 	b.Run("ssh-first-output-cold", p.sshCold)
 	b.Run("projects", p.projects)
@@ -119,6 +120,20 @@ func (p *programs) localFirstOutput(b *testing.B) {
 		}
 		b.ReportMetric(ms(median(took)), "ms")
 		b.ReportMetric(ms(slices.Min(took)), "ms-at-best")
+	}
+}
+
+// jobScript compares a job script with the same program without directives.
+func (p *programs) jobScript(b *testing.B) {
+	h := launchertest.NewBench(b, nil)
+	plain, script := h.Script("echo here\n"), h.Script("#SBATCH -J first -t 5\necho here\n")
+	for b.Loop() {
+		var without, with []time.Duration
+		for range 3 * rounds {
+			without, with = append(without, firstByte(b, p.run(b, h, plain))), append(with, firstByte(b, p.run(b, h, script)))
+		}
+		b.ReportMetric(ms(median(with)), "ms")
+		b.ReportMetric(ms(median(without)), "ms-without-directives")
 	}
 }
 
