@@ -50,6 +50,7 @@
 //	place         a hub with its pilots, where workers can be
 //	token         what a process shows to join; the session's CA makes it
 //	guard         the process that ends a worker's processes
+//	keeper        the part of a hub that holds results of pilots that had to leave
 //	growth        the submission of more pilots to a site's queue by its hub
 //	semaphore     a bound on how many do something at once
 //

@@ -21,14 +21,14 @@ const maxAsking = 8
 
 // asks puts the prompts of one master to the user, one at a time.
 type asks struct {
-	listener net.Listener
-	site     string
-	ask      gat.Asker
-	tell     func()          // called when an answer cannot be given again
-	ctx      context.Context // ends with the login
-	cancel   context.CancelFunc
-	slots    chan struct{}
-	asking   sync.Mutex
+	listener  net.Listener
+	site      string
+	ask       gat.Asker
+	tell      func()          // called when an answer cannot be given again
+	ctx       context.Context // ends with the login
+	cancel    context.CancelFunc
+	semaphore chan struct{}
+	asking    sync.Mutex
 
 	mu   sync.Mutex
 	open int  // prompts that wait for an answer
@@ -42,7 +42,7 @@ func newAsks(ctx context.Context, dir string, t gat.Target) (*asks, error) {
 	if err != nil {
 		return nil, fmt.Errorf("listen for the prompts of ssh: %w", err)
 	}
-	a := &asks{listener: listener, site: t.Site, ask: t.Ask, slots: make(chan struct{}, maxAsking)}
+	a := &asks{listener: listener, site: t.Site, ask: t.Ask, semaphore: make(chan struct{}, maxAsking)}
 	a.ctx, a.cancel = context.WithCancel(ctx)
 	a.tell = func() {
 		if t.Prompted != nil {
@@ -60,9 +60,9 @@ func (a *asks) serve() {
 			return
 		}
 		select {
-		case a.slots <- struct{}{}:
+		case a.semaphore <- struct{}{}:
 			go func() { // ends with the connection or the login
-				defer func() { <-a.slots }()
+				defer func() { <-a.semaphore }()
 				defer conn.Close()
 				a.answer(conn)
 			}()

@@ -24,10 +24,10 @@ const (
 	keptText  = 16 << 10               // bytes of what ssh says
 )
 
-// keeperScript binds the life of a process to a pipe of ours.
+// watchdogScript binds the life of a process to a pipe of ours.
 //
-//go:embed keeper.sh
-var keeperScript string
+//go:embed watchdog.sh
+var watchdogScript string
 
 // A master is an ssh process of ours that makes a connection and lets others
 // use it over a socket. It lives no longer than this process, whatever ends that.
@@ -68,7 +68,7 @@ func (m *master) socket() string { return filepath.Join(m.dir, "m") }
 
 // start runs ssh as a master with these arguments.
 func (m *master) start(program string, args, env []string) error {
-	argv := append([]string{"-c", keeperScript, "zorilla-ssh-keeper", m.dir, program}, args...)
+	argv := append([]string{"-c", watchdogScript, "zorilla-ssh-watchdog", m.dir, program}, args...)
 	m.cmd = exec.Command("/bin/sh", argv...)
 	m.cmd.Env, m.cmd.Stderr, m.cmd.WaitDelay = env, m.said, endTime
 	apart(m.cmd)

@@ -237,7 +237,7 @@ func (l *login) greeting(ctx context.Context, limit time.Duration) (greeting, er
 		case <-ctx.Done():
 			return greeting{}, shell.Classified("log in", "", context.Cause(ctx))
 		case <-l.done:
-			return greeting{}, l.gone("log in")
+			return greeting{}, l.endedError("log in")
 		}
 	}
 }
@@ -286,7 +286,7 @@ func (l *login) exchange(ctx context.Context, c *call, q request, limit time.Dur
 		case <-late:
 			l.fail(shell.Problem(gat.Transient, "", fmt.Errorf("it did not answer %q within %v", q.Do, limit)))
 		case <-l.done:
-			return answer{}, l.gone(c.op)
+			return answer{}, l.endedError(c.op)
 		case <-ctx.Done():
 			l.mu.Lock()
 			c.left = true
@@ -318,8 +318,8 @@ func (l *login) call(ctx context.Context, op string, q request, limit time.Durat
 	return l.exchange(ctx, c, q, limit)
 }
 
-// gone is the error of what cannot be done as the login is over.
-func (l *login) gone(op string) error {
+// endedError is the error of what cannot be done as the login is over.
+func (l *login) endedError(op string) error {
 	if err := l.Err(); err != nil {
 		return shell.Classified(op, "", err)
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// Texts for sh: what starts a keeper, lists them and ends them, and what a job
+// Texts for sh: what starts a monitor, lists them and ends them, and what a job
 // learns of itself.
 var (
 	//go:embed submit.sh

@@ -80,7 +80,7 @@ func TestRecord(t *testing.T) {
 	}
 	until("the job is forgotten", func() bool { return len(records()) == 0 && state(ids[0]) == gat.Unknown })
 
-	// A record whose keeper died is nobody's.
+	// A record whose monitor died is nobody's.
 	dead := filepath.Join(home, ".gat-prun-aaaaaaaaaa")
 	if err := os.Mkdir(dead, 0o700); err != nil {
 		t.Fatal(err)
@@ -94,7 +94,7 @@ func TestRecord(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	until("a dead keeper's record is removed", func() bool { return state("aaaaaaaaaa") == gat.Unknown && len(records()) == 0 })
+	until("a dead monitor's record is removed", func() bool { return state("aaaaaaaaaa") == gat.Unknown && len(records()) == 0 })
 }
 
 func FuzzStates(f *testing.F) {

@@ -11,8 +11,8 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// own is what is known of a site beyond what other systems have.
-type own struct {
+// siteFacts is what is known of a site beyond what other systems have.
+type siteFacts struct {
 	environments []environment
 	resources    []resource
 	known        bool // false: make up names
@@ -33,18 +33,18 @@ type resource struct {
 
 // ownOf returns what is known, which may be nothing; without facts only a rendering
 // is wanted.
-func ownOf(f *batch.Facts) own {
+func ownOf(f *batch.Facts) siteFacts {
 	if f == nil {
-		return own{}
+		return siteFacts{}
 	}
-	o, _ := f.Own.(own)
+	o, _ := f.Own.(siteFacts)
 	o.known = true
 	return o
 }
 
 // environment chooses what puts a job's slots where they are wanted, and how many
 // they are. A job of one core on one host needs none, unless it is to be entered.
-func (o own) environment(r gat.Resources) (name string, slots int, err error) {
+func (o siteFacts) environment(r gat.Resources) (name string, slots int, err error) {
 	multi := r.Shape == gat.Multi && r.Nodes > 1
 	cores, nodes := max(r.Cores, 1), max(r.Nodes, 1)
 	if cores == 1 && !multi && !r.Inside {
@@ -80,7 +80,7 @@ func (o own) environment(r gat.Resources) (name string, slots int, err error) {
 }
 
 // memory returns the resource that the site counts memory by.
-func (o own) memory() resource {
+func (o siteFacts) memory() resource {
 	best := resource{name: "mem_free", consumable: "NO"}
 	rank := -1
 	for _, r := range o.resources {
@@ -104,7 +104,7 @@ func (o own) memory() resource {
 	return best
 }
 
-func (o own) gpus() (string, error) {
+func (o siteFacts) gpus() (string, error) {
 	for _, name := range []string{"gpu", "gpus", "ngpus", "num_gpus", "nvidia_gpu", "cuda"} {
 		if !o.known || slices.ContainsFunc(o.resources, func(r resource) bool { return r.name == name && r.requestable != "NO" }) {
 			return name, nil
@@ -114,7 +114,7 @@ func (o own) gpus() (string, error) {
 		Hint: `ask for it yourself: native = ["-l NAME=1"] in the sites file`}
 }
 
-func (o own) exclusive() (string, error) {
+func (o siteFacts) exclusive() (string, error) {
 	if !o.known {
 		return "exclusive", nil
 	}
@@ -144,7 +144,7 @@ func facts(out string) (*batch.Facts, error) {
 			f.Info.Version = m[1]
 		}
 	}
-	var o own
+	var o siteFacts
 	queues := records(s["queues"], "qname")
 	for _, line := range s["load"] {
 		if q, ok := load(line); ok {

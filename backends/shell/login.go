@@ -99,9 +99,9 @@ type Login struct {
 	cfg  Config
 	line Line
 
-	slots  chan struct{} // one per session that is open
-	proven atomic.Bool   // the server executes what it is asked to
-	files  transfers
+	semaphore chan struct{} // one per session that is open
+	proven    atomic.Bool   // the server executes what it is asked to
+	files     transfers
 
 	wg     sync.WaitGroup
 	ctx    context.Context // ends with the login
@@ -118,9 +118,9 @@ type Login struct {
 func New(line Line, cfg Config) *Login {
 	l := &Login{
 		cfg: cfg, line: line,
-		slots: make(chan struct{}, cfg.Sessions),
-		done:  make(chan struct{}),
-		procs: make(map[*process]struct{}),
+		semaphore: make(chan struct{}, cfg.Sessions),
+		done:      make(chan struct{}),
+		procs:     make(map[*process]struct{}),
 	}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	l.wg.Go(func() {
@@ -267,22 +267,22 @@ func (l *Login) take(ctx context.Context) error {
 		return context.Cause(ctx)
 	}
 	select {
-	case l.slots <- struct{}{}:
+	case l.semaphore <- struct{}{}:
 		return nil
 	default:
 	}
 	select {
-	case l.slots <- struct{}{}:
+	case l.semaphore <- struct{}{}:
 		return nil
 	case <-l.done:
 		return l.Gone()
 	case <-ctx.Done():
 		return Problem(gat.Transient, "other commands hold them: end one, or allow more",
-			fmt.Errorf("all %d sessions of the login are in use: %w", cap(l.slots), context.Cause(ctx)))
+			fmt.Errorf("all %d sessions of the login are in use: %w", cap(l.semaphore), context.Cause(ctx)))
 	}
 }
 
-func (l *Login) release() { <-l.slots }
+func (l *Login) release() { <-l.semaphore }
 
 // open opens a session in a slot. The caller calls release when the session is over.
 func (l *Login) open(ctx context.Context) (Session, error) {
@@ -317,7 +317,7 @@ func (l *Login) patiently(ctx context.Context, do func() error) error {
 		}
 		timer.Stop()
 		if time.Now().After(end) {
-			open := len(l.slots)
+			open := len(l.semaphore)
 			return Problem(gat.Transient, fmt.Sprintf("the server's MaxSessions may be %d: end one of them first", open),
 				fmt.Errorf("%w while %d are open", err, open))
 		}

@@ -178,21 +178,21 @@ func (c *connector) handshake(ctx context.Context, h *hop, dial gat.DialFunc) (*
 	unwatch := context.AfterFunc(ctx, func() { w.Close() })
 
 	// What the callbacks saw tells the steps of a failed handshake apart.
-	keeper, err := c.keeper(ctx, h, clock)
+	verifier, err := c.verifier(ctx, h, clock)
 	if err != nil {
 		clock.stop()
 		unwatch()
 		w.Close()
 		return nil, err
 	}
-	try := h.ring.attempt(asking, h.endpoint, clock)
+	try := h.ring.authentication(asking, h.endpoint, clock)
 	try.call = ctx
 	config := &gossh.ClientConfig{
 		User:              h.user,
-		HostKeyAlgorithms: keeper.known.algorithms(h),
+		HostKeyAlgorithms: verifier.known.algorithms(h),
 		HostKeyCallback: func(_ string, _ net.Addr, key gossh.PublicKey) error {
-			first := !keeper.trusted
-			err := keeper.check(key)
+			first := !verifier.trusted
+			err := verifier.check(key)
 			if err == nil && first {
 				clock.set(3 * max(h.timeout, c.backend.Timeout))
 			}
@@ -212,7 +212,7 @@ func (c *connector) handshake(ctx context.Context, h *hop, dial gat.DialFunc) (*
 		err = context.Cause(ctx)
 	}
 	if err == nil {
-		k := &link{end: h.endpoint, how: try.how(h, keeper), client: gossh.NewClient(sc, chans, reqs), wire: w}
+		k := &link{end: h.endpoint, how: try.how(h, verifier), client: gossh.NewClient(sc, chans, reqs), wire: w}
 		if !try.answered && try.rounds == 0 {
 			k.again = func(ctx context.Context) (*link, error) { return c.connect(ctx, h, dial) }
 		}
@@ -220,13 +220,13 @@ func (c *connector) handshake(ctx context.Context, h *hop, dial gat.DialFunc) (*
 	}
 	w.Close()
 	switch {
-	case keeper.err != nil:
-		return nil, keeper.err
-	case keeper.trusted:
+	case verifier.err != nil:
+		return nil, verifier.err
+	case verifier.trusted:
 		return nil, try.failure(ctx, timedOut, err)
 	}
 	if neg, ok := errors.AsType[*gossh.AlgorithmNegotiationError](err); ok && neg.What == "host key" {
-		if f := keeper.known.noCommonKey(h, neg); f != nil {
+		if f := verifier.known.noCommonKey(h, neg); f != nil {
 			return nil, fmt.Errorf("greet %s: %w", h.addr(), f)
 		}
 	}

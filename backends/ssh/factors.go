@@ -49,7 +49,7 @@ type factors struct {
 
 // factor picks what the user has to do next. No method means that nothing is left
 // to try.
-func (t *attempt) factor(c *gossh.ClientAuthContext) (gossh.AuthMethod, error) {
+func (t *authentication) factor(c *gossh.ClientAuthContext) (gossh.AuthMethod, error) {
 	f := &t.factors
 	if n := len(c.PartialSuccessMethods); n > f.stage {
 		*f = factors{stage: n, answered: f.answered, rounds: f.rounds, said: f.said}
@@ -76,7 +76,7 @@ func (t *attempt) factor(c *gossh.ClientAuthContext) (gossh.AuthMethod, error) {
 // challenge answers one request of keyboard-interactive (RFC 4256): the SSH library
 // calls it. What the server says is shown to the user and never acted upon, but for
 // one thing: a new password is not chosen here.
-func (t *attempt) challenge(name, instruction string, questions []string, echos []bool) ([]string, error) {
+func (t *authentication) challenge(name, instruction string, questions []string, echos []bool) ([]string, error) {
 	f := &t.factors
 	t.prompted()
 	if f.rounds++; f.rounds > maxRounds || len(questions) > maxQuestions {
@@ -105,7 +105,7 @@ func (t *attempt) challenge(name, instruction string, questions []string, echos 
 }
 
 // password asks for the user's password, for the SSH library.
-func (t *attempt) password() (string, error) {
+func (t *authentication) password() (string, error) {
 	f := &t.factors
 	t.prompted()
 	f.gave++
@@ -119,7 +119,7 @@ func (t *attempt) password() (string, error) {
 }
 
 // prompted notes that this login cannot be made again without the user.
-func (t *attempt) prompted() {
+func (t *authentication) prompted() {
 	if t.ring.prompted != nil {
 		t.ring.prompted(t.ctx)
 	}
@@ -127,7 +127,7 @@ func (t *attempt) prompted() {
 
 // put puts one question of the server's to the user. Nothing of a server looks like
 // a question of ours: its lines are marked, and the question has the server's name.
-func (t *attempt) put(question string, secret, again bool) (string, error) {
+func (t *authentication) put(question string, secret, again bool) (string, error) {
 	words := lines(question)
 	if len(words) == 0 {
 		words = []string{"(an empty question):"}
@@ -173,7 +173,7 @@ func (t *attempt) put(question string, secret, again bool) (string, error) {
 }
 
 // nobody is the error of a question that could not be put.
-func (t *attempt) nobody(err error) error {
+func (t *authentication) nobody(err error) error {
 	wants := "the server asks for a password or a code"
 	if tried := t.offered(); tried != "" && t.stage == 0 {
 		wants = tried + "; then " + wants
@@ -182,7 +182,7 @@ func (t *attempt) nobody(err error) error {
 }
 
 // stop ends the login for a reason of ours.
-func (t *attempt) stop(err error) error {
+func (t *authentication) stop(err error) error {
 	if t.stopped == nil {
 		t.stopped = err
 	}

@@ -17,10 +17,10 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// A keeper decides about the host key that one server shows. A key that has
+// A verifier decides about the host key that one server shows. A key that has
 // changed or is revoked is never taken, whoever says so; an unknown one as
 // StrictHostKeyChecking says: never, when the user says yes, or always the first time.
-type keeper struct {
+type verifier struct {
 	c     *connector
 	h     *hop
 	ctx   context.Context
@@ -32,16 +32,16 @@ type keeper struct {
 	note    string // what the user should know of how it was
 }
 
-func (c *connector) keeper(ctx context.Context, h *hop, clock *alarm) (*keeper, error) {
+func (c *connector) verifier(ctx context.Context, h *hop, clock *alarm) (*verifier, error) {
 	known, err := readKnownHosts(c.home, h.config)
 	if err != nil {
 		return nil, err
 	}
-	return &keeper{c: c, h: h, ctx: ctx, clock: clock, known: known}, nil
+	return &verifier{c: c, h: h, ctx: ctx, clock: clock, known: known}, nil
 }
 
 // check says whether to go on with a server that shows key.
-func (k *keeper) check(key gossh.PublicKey) error {
+func (k *verifier) check(key gossh.PublicKey) error {
 	k.err = k.known.check(k.h, key)
 	if unknown, ok := errors.AsType[*unknownHost](k.err); ok {
 		if cert, ok := key.(*gossh.Certificate); ok {
@@ -54,7 +54,7 @@ func (k *keeper) check(key gossh.PublicKey) error {
 }
 
 // first decides about the key of a host of which nothing is known; refusal says so.
-func (k *keeper) first(key gossh.PublicKey, unknown *unknownHost, refusal error) error {
+func (k *verifier) first(key gossh.PublicKey, unknown *unknownHost, refusal error) error {
 	ask := k.c.target.Ask
 	strict := k.h.config.StrictHostKeyChecking
 	d := k.c.shared.host(k.h.name(), string(key.Marshal()))
@@ -99,7 +99,7 @@ func (k *keeper) first(key gossh.PublicKey, unknown *unknownHost, refusal error)
 }
 
 // ask has the user decide, as ssh does: by yes, no or the fingerprint.
-func (k *keeper) ask(key gossh.PublicKey, unknown *unknownHost) error {
+func (k *verifier) ask(key gossh.PublicKey, unknown *unknownHost) error {
 	print := gossh.FingerprintSHA256(key)
 	at := k.h.addr()
 	if k.h.port == "22" {
@@ -130,7 +130,7 @@ func (k *keeper) ask(key gossh.PublicKey, unknown *unknownHost) error {
 }
 
 // remember appends the host's key to the user's known_hosts.
-func (k *keeper) remember(key gossh.PublicKey) error {
+func (k *verifier) remember(key gossh.PublicKey) error {
 	file := k.known.file
 	if file == "" {
 		return nil

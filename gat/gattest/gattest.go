@@ -142,8 +142,8 @@ func (s *site) found(text string, n int) {
 	s.eventually("the processes run", func() bool { return len(s.Find(text)) >= n })
 }
 
-// gone waits until no process carries a mark.
-func (s *site) gone(text string) {
+// awaitGone waits until no process carries a mark.
+func (s *site) awaitGone(text string) {
 	s.Helper()
 	if s.Find == nil {
 		s.Log("leftovers not looked for: the harness cannot find processes")

@@ -103,7 +103,7 @@ var jobTests = map[string]func(*site){
 		s.cancel(ids[1:2])
 		s.runs([]gat.JobID{ids[0], ids[2]}) // only the one that was meant
 		s.cancel(ids)
-		s.gone(mark)
+		s.awaitGone(mark)
 	},
 
 	"nothing asked": func(s *site) {
@@ -120,7 +120,7 @@ var jobTests = map[string]func(*site){
 		ids := s.submit(gat.JobSpec{Argv: s.Tool(ToolTree), Env: env})
 		s.found(mark, 2)
 		s.cancel(ids)
-		s.gone(mark)
+		s.awaitGone(mark)
 		for range 2 { // once more, and with others that are none
 			if err := s.Cancel(s.ctx, append(ids, s.Foreign)...); err != nil {
 				s.Errorf("cancel again: %v", err)
@@ -136,7 +136,7 @@ var jobTests = map[string]func(*site){
 		ids := s.submit(gat.JobSpec{Argv: s.Tool(ToolEscape), Env: env})
 		s.found(mark, 3)
 		s.cancel(ids)
-		s.gone(mark)
+		s.awaitGone(mark)
 	},
 
 	"bad identifiers": func(s *site) {
@@ -164,7 +164,7 @@ var jobTests = map[string]func(*site){
 			s.Error("an identifier was run as a command")
 		}
 		s.cancel(bystander)
-		s.gone(mark)
+		s.awaitGone(mark)
 	},
 
 	"bad specifications": func(s *site) {
@@ -226,7 +226,7 @@ var jobTests = map[string]func(*site){
 			s.Errorf("the secret can be seen in %q", seen)
 		}
 		s.cancel(ids)
-		s.gone(mark)
+		s.awaitGone(mark)
 	},
 }
 
@@ -238,7 +238,7 @@ func testJobOutlivesLogin(s *site, again func() *site) {
 	later := again()
 	later.runs(ids)
 	later.cancel(ids)
-	later.gone(mark)
+	later.awaitGone(mark)
 }
 
 // submit submits, and cancels at the end of the test what is left.

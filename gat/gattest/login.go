@@ -67,7 +67,7 @@ var loginTests = map[string]func(*site){
 		later := s.again()
 		later.runs(ids)
 		later.cancel(ids)
-		later.gone(mark)
+		later.awaitGone(mark)
 	},
 
 	"ended context": func(s *site) {
@@ -84,7 +84,7 @@ var loginTests = map[string]func(*site){
 				s.Error("run with an ended context: no error")
 			}
 		}
-		s.gone(mark)
+		s.awaitGone(mark)
 		// The login itself must have survived.
 		if _, err := s.Status(s.ctx, s.Foreign); err != nil {
 			s.Errorf("status afterwards: %v", err)
@@ -105,7 +105,7 @@ var loginTests = map[string]func(*site){
 				s.Error(err)
 			}
 		}
-		s.gone(mark)
+		s.awaitGone(mark)
 	},
 }
 

@@ -103,7 +103,7 @@ var runTests = map[string]func(*site){
 		s.found(mark, 1)
 		p.Close()
 		s.over(p)
-		s.gone(mark)
+		s.awaitGone(mark)
 	},
 
 	"close kills":   testKill(func(_ context.CancelFunc, _ gat.Login, p gat.Process) { p.Close() }),
@@ -146,7 +146,7 @@ func testKill(do func(context.CancelFunc, gat.Login, gat.Process)) func(*site) {
 		s.found(mark, 1)
 		do(end, s.Login, p)
 		s.over(p)
-		s.gone(mark)
+		s.awaitGone(mark)
 	}
 }
 
@@ -165,7 +165,7 @@ func testUnread(s *site) {
 	}
 	p.Close()
 	s.over(p)
-	s.gone(mark)
+	s.awaitGone(mark)
 	select {
 	case <-written:
 	case <-time.After(Patience):

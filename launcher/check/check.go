@@ -155,12 +155,12 @@ func Sites(ctx context.Context, sites []*sites.Site, o Options) []SiteCheck {
 	o.config = o.Config()
 	var wg sync.WaitGroup
 	var telling sync.Mutex
-	slots, probes := make(chan struct{}, checkSites), make(chan struct{}, checkProbes)
+	semaphore, probes := make(chan struct{}, checkSites), make(chan struct{}, checkProbes)
 	for i, site := range sites {
 		wg.Go(func() {
-			slots <- struct{}{}
+			semaphore <- struct{}{}
 			checks[i] = checkSite(ctx, site, o)
-			<-slots
+			<-semaphore
 			if err := provision.CheckPublicHub(sites, site); err != nil {
 				checks[i].wrong("%v", err)
 			}
@@ -375,11 +375,11 @@ func (c *SiteCheck) facts(site *sites.Site, f host.Facts, err error) {
 func checkBehind(ctx context.Context, g *gat.Site, site *sites.Site) []HostCheck {
 	checks := make([]HostCheck, len(site.Hosts))
 	var wg sync.WaitGroup
-	slots := make(chan struct{}, checkHosts)
+	semaphore := make(chan struct{}, checkHosts)
 	for i, name := range site.Hosts {
 		wg.Go(func() {
-			slots <- struct{}{}
-			defer func() { <-slots }()
+			semaphore <- struct{}{}
+			defer func() { <-semaphore }()
 			checks[i] = lookBehind(ctx, g, site, name)
 		})
 	}

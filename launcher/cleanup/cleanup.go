@@ -93,11 +93,11 @@ func Run(ctx context.Context, o Options) (Report, error) {
 	// Runs are cleaned up after beside each other: a host that does not answer holds up its own only.
 	reports, errs := make([]RunReport, len(names)), make([]error, len(names))
 	var wg sync.WaitGroup
-	slots := make(chan struct{}, atOnce)
+	semaphore := make(chan struct{}, atOnce)
 	for i, name := range names {
 		wg.Go(func() {
-			slots <- struct{}{}
-			defer func() { <-slots }()
+			semaphore <- struct{}{}
+			defer func() { <-semaphore }()
 			reports[i], errs[i] = cleanRun(ctx, o, state, name)
 		})
 	}
@@ -113,8 +113,8 @@ func Run(ctx context.Context, o Options) (Report, error) {
 	return report, errors.Join(errs...)
 }
 
-// place is where things were made: a host of a site.
-type place struct {
+// siteHost is where things were made: a host of a site.
+type siteHost struct {
 	site, host string
 	local      bool
 }
@@ -127,8 +127,8 @@ func cleanRun(ctx context.Context, o Options, state *runs.State, name string) (R
 	}
 	defer run.Close()
 	logins := make(map[string]runs.What)
-	places := make(map[place][]runs.Made)
-	hosts := make(map[string][]place) // by site
+	made := make(map[siteHost][]runs.Made)
+	hosts := make(map[string][]siteHost) // by site
 	for _, m := range run.Ledger.All() {
 		if m.Kind == runs.KindLogin {
 			logins[m.Site] = m.What
@@ -136,19 +136,19 @@ func cleanRun(ctx context.Context, o Options, state *runs.State, name string) (R
 		if !m.Leftover() {
 			continue
 		}
-		p := place{m.Site, m.Host, m.Local}
-		if places[p] == nil {
+		p := siteHost{m.Site, m.Host, m.Local}
+		if made[p] == nil {
 			hosts[p.site] = append(hosts[p.site], p)
 		}
-		places[p] = append(places[p], m)
+		made[p] = append(made[p], m)
 	}
 	var mu sync.Mutex
 	var wg sync.WaitGroup
-	reasons := make(map[place]string)
-	done := func(p place, err error) {
+	reasons := make(map[siteHost]string)
+	done := func(p siteHost, err error) {
 		mu.Lock()
 		defer mu.Unlock()
-		for _, m := range places[p] {
+		for _, m := range made[p] {
 			if err != nil {
 				reasons[p] = words.OneLine(err)
 			} else if err := run.Ledger.Remove(m.Seq, "gc"); err != nil {
@@ -168,7 +168,7 @@ func cleanRun(ctx context.Context, o Options, state *runs.State, name string) (R
 					done(p, err)
 					continue
 				}
-				cleaned.Go(func() { done(p, cleanPlace(ctx, o, run, site, p, logins[name], places[p])) })
+				cleaned.Go(func() { done(p, cleanHost(ctx, o, run, site, p, logins[name], made[p])) })
 			}
 			cleaned.Wait()
 			if err == nil {
@@ -182,7 +182,7 @@ func cleanRun(ctx context.Context, o Options, state *runs.State, name string) (R
 	}
 	os.Remove(filepath.Join(run.Path, runs.ControlName))
 	os.Remove(filepath.Join(run.Path, runs.NodeSocket))
-	report.Left = runs.LeftoversOf(run.Ledger.All(), func(m runs.Made) string { return reasons[place{m.Site, m.Host, m.Local}] })
+	report.Left = runs.LeftoversOf(run.Ledger.All(), func(m runs.Made) string { return reasons[siteHost{m.Site, m.Host, m.Local}] })
 	slices.SortFunc(report.Removed, func(a, b runs.Made) int { return a.Seq - b.Seq })
 	return report, nil
 }
@@ -219,8 +219,8 @@ func logIn(ctx context.Context, o Options, run *runs.Dir, name string, login run
 	return site, nil
 }
 
-// cleanPlace cleans one host of a site.
-func cleanPlace(ctx context.Context, o Options, run *runs.Dir, site *gat.Site, p place, login runs.What, made []runs.Made) error {
+// cleanHost cleans one host of a site.
+func cleanHost(ctx context.Context, o Options, run *runs.Dir, site *gat.Site, p siteHost, login runs.What, made []runs.Made) error {
 	h := &host.Host{Name: p.site, Behind: p.host, Gat: site, Scratch: login.Path}
 	if site.Kind().Queue == "" {
 		return cleanFiles(ctx, run, site, h, p, made)
@@ -238,7 +238,7 @@ func cleanPlace(ctx context.Context, o Options, run *runs.Dir, site *gat.Site, p
 }
 
 // cleanFiles ends what lives on a host, and removes what was put there.
-func cleanFiles(ctx context.Context, run *runs.Dir, site *gat.Site, h *host.Host, p place, made []runs.Made) error {
+func cleanFiles(ctx context.Context, run *runs.Dir, site *gat.Site, h *host.Host, p siteHost, made []runs.Made) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	if begun := run.Ledger.Begun(); site.Kind().Here && begun.On != nil && !begun.On.MayBe(machine.Here()) {

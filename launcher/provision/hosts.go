@@ -158,11 +158,11 @@ func (r *Site) deployInner(ctx context.Context, head *siteHost) error {
 	var wg sync.WaitGroup
 	var mu sync.Mutex
 	var errs []error
-	slots := make(chan struct{}, maxParallel)
+	semaphore := make(chan struct{}, maxParallel)
 	for _, name := range r.site.Hosts {
 		wg.Go(func() {
-			slots <- struct{}{}
-			defer func() { <-slots }()
+			semaphore <- struct{}{}
+			defer func() { <-semaphore }()
 			if err := r.deployBehind(ctx, head, name, per); err != nil && ctx.Err() == nil {
 				r.warn(words.OneLine(err))
 				mu.Lock()

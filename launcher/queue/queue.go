@@ -124,7 +124,7 @@ func (q *Queue) Submitted(now time.Time, ids []gat.JobID, each int) {
 			q.add(now, id, each)
 		}
 	}
-	q.place()
+	q.assignPilots()
 }
 
 // add takes a job that the scheduler has told of. Its pilots may have been quicker than that.
@@ -151,8 +151,8 @@ func (j *job) hand(to *job, node wire.NodeID) {
 	to.failed = false
 }
 
-// place gives pilots whose jobs nobody knows to those that wait for one.
-func (q *Queue) place() {
+// assignPilots gives pilots whose jobs nobody knows to those that wait for one.
+func (q *Queue) assignPilots() {
 	for _, o := range q.order {
 		if o.ours {
 			continue
@@ -338,7 +338,7 @@ func (q *Queue) Adopt(now time.Time, ids []gat.JobID) {
 			q.lost++
 		}
 	}
-	q.place()
+	q.assignPilots()
 }
 
 // Resize changes how many pilots are wanted, and for how many cores each counts, before

@@ -69,14 +69,14 @@ type Controls struct {
 
 // ControlServer answers on the control socket of a running run.
 type ControlServer struct {
-	run      *Dir
-	controls Controls
-	listener net.Listener
-	ctx      context.Context // ends with Close
-	stop     context.CancelFunc
-	wg       sync.WaitGroup
-	slots    chan struct{}
-	path     string
+	run       *Dir
+	controls  Controls
+	listener  net.Listener
+	ctx       context.Context // ends with Close
+	stop      context.CancelFunc
+	wg        sync.WaitGroup
+	semaphore chan struct{}
+	path      string
 }
 
 // ServeControl opens the control socket of a run, for its user alone.
@@ -99,7 +99,7 @@ func ServeControl(run *Dir, c Controls) (*ControlServer, error) {
 		os.Remove(path)
 		return nil, fmt.Errorf("control socket of run %s: %w", run.Name, err)
 	}
-	s := &ControlServer{run: run, controls: c, listener: l, slots: make(chan struct{}, maxControlConns), path: path}
+	s := &ControlServer{run: run, controls: c, listener: l, semaphore: make(chan struct{}, maxControlConns), path: path}
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	s.wg.Go(s.accept)
 	return s, nil
@@ -131,7 +131,7 @@ func (s *ControlServer) accept() {
 			}
 		}
 		select {
-		case s.slots <- struct{}{}:
+		case s.semaphore <- struct{}{}:
 			s.wg.Go(func() { s.serve(conn) })
 		default:
 			conn.Close()
@@ -183,7 +183,7 @@ func (s *ControlServer) serve(conn net.Conn) {
 		}
 		c.send(done) // nobody may be there to hear it
 		conn.Close()
-		<-s.slots
+		<-s.semaphore
 	}
 	c.conn.SetReadDeadline(time.Now().Add(ControlPatience)) //nolint:errcheck // what is closed is not read from either
 	q, err := c.receive()
@@ -201,7 +201,7 @@ func (s *ControlServer) serve(conn net.Conn) {
 			f, before, ferr := s.run.Journal.follow(q.Output)
 			if ferr != nil { // the run has just ended, and so does this server: hanging up says so
 				conn.Close()
-				<-s.slots
+				<-s.semaphore
 				return
 			}
 			s.run.followers.Go(func() {

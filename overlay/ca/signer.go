@@ -30,7 +30,7 @@ const (
 // Signer admits nodes: the CA of a session, or a hub for pilots of its own
 // site. It is safe for concurrent use.
 type Signer struct {
-	slots chan struct{}
+	semaphore chan struct{}
 
 	mu     sync.Mutex
 	with   credentials
@@ -45,7 +45,7 @@ type credentials struct {
 }
 
 func newSigner(id *Identity, by issuer, own *x509.Certificate) *Signer {
-	return &Signer{with: credentials{id, by, own}, slots: make(chan struct{}, MaxJoins), tokens: make(map[string]*Token)}
+	return &Signer{with: credentials{id, by, own}, semaphore: make(chan struct{}, MaxJoins), tokens: make(map[string]*Token)}
 }
 
 // Launcher reports whether the signer has the CA's own key, as only a launcher has.
@@ -74,8 +74,8 @@ func (s *Signer) Renew(newer *Signer) {
 func (s *Signer) ServeJoin(ctx context.Context, conn net.Conn) (Member, error) {
 	defer conn.Close()
 	select {
-	case s.slots <- struct{}{}:
-		defer func() { <-s.slots }()
+	case s.semaphore <- struct{}{}:
+		defer func() { <-s.semaphore }()
 	default:
 		return Member{}, fmt.Errorf("%w: %d joins at once", ErrRefused, MaxJoins)
 	}

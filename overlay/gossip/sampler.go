@@ -313,7 +313,7 @@ func (s *Sampler) remember(id wire.NodeID) {
 // filled by attackers finds out over its links.
 func (s *Sampler) subset(now time.Duration, peer wire.NodeID) []wire.Entry {
 	list := make([]wire.Entry, 1, s.exchange)
-	list[0] = s.own(now)
+	list[0] = s.ownCard(now)
 	parts := 4
 	if slices.Contains(s.links, peer) {
 		parts = 2
@@ -335,8 +335,8 @@ func (s *Sampler) pick(list []wire.Entry, now time.Duration, half []held, n int,
 	return list
 }
 
-// own returns the node's own card, signed not too long ago.
-func (s *Sampler) own(now time.Duration) wire.Entry {
+// ownCard returns the node's own card, signed not too long ago.
+func (s *Sampler) ownCard(now time.Duration) wire.Entry {
 	if age := now - s.signed; s.card == nil || age >= Resign || s.changed != nil && age >= Period {
 		c := *s.About()
 		c.Seq = 1

@@ -21,7 +21,7 @@ const (
 	maxLocal     = 8               // addresses of interfaces that are told
 	maxWitnesses = 3               // acceptors that are asked how they see this end
 	observeBound = 2 * time.Second // for all of them
-	observeHold  = attemptBound    // how long a translator is reminded of the port
+	observeHold  = punchBound      // how long a translator is reminded of the port
 	maxObserved  = 200             // connections that are held for it; others end at once
 	firstPort    = 1024            // lower ports are other programs'
 )
@@ -149,8 +149,8 @@ func (e *Endpoint) serveObserve(conn net.Conn, id *ca.Identity, kind CarrierKind
 		return err
 	}
 	select {
-	case e.reach.observed <- struct{}{}:
-		defer func() { <-e.reach.observed }()
+	case e.puncher.observed <- struct{}{}:
+		defer func() { <-e.puncher.observed }()
 	default:
 		return nil
 	}

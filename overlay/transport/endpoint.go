@@ -113,7 +113,7 @@ type Endpoint struct {
 	joins     chan struct{}
 	strangers chan struct{} // joins from anywhere
 	admitting chan struct{}
-	reach     *reacher
+	puncher   *puncher
 	bulk      bulk
 	throttle  *throttle.Throttle
 
@@ -159,7 +159,7 @@ func New(c Config) (*Endpoint, error) {
 		joins:     make(chan struct{}, ca.MaxJoins),
 		strangers: make(chan struct{}, publicJoins),
 		admitting: make(chan struct{}, 1),
-		reach:     newReacher(),
+		puncher:   newPuncher(),
 		identity:  c.Identity,
 		signer:    c.Signer,
 		carriers:  make(map[*carrier]struct{}),

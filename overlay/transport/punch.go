@@ -189,7 +189,7 @@ func (a *punch) call(ctx context.Context, c hub.Call) net.Conn {
 func (a *punch) take(ctx context.Context, by hub.Method, hand func(net.Conn, hub.Method)) {
 	var busy sync.WaitGroup
 	defer busy.Wait()
-	slots := make(chan struct{}, maxCallers)
+	semaphore := make(chan struct{}, maxCallers)
 	for {
 		conn, err := a.listener.Accept()
 		if err != nil {
@@ -199,13 +199,13 @@ func (a *punch) take(ctx context.Context, by hub.Method, hand func(net.Conn, hub
 			return
 		}
 		select {
-		case slots <- struct{}{}:
+		case semaphore <- struct{}{}:
 		default:
 			conn.Close()
 			continue
 		}
 		busy.Go(func() {
-			defer func() { <-slots }()
+			defer func() { <-semaphore }()
 			stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Now()) })
 			_ = conn.SetDeadline(time.Now().Add(showBound))
 			method, err := a.see(conn)

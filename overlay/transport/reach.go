@@ -31,34 +31,34 @@ type Network interface {
 
 // Limits of hole punches.
 const (
-	maxAtOnce    = 8                // at once, asked for and answered
-	attemptBound = 20 * time.Second // the conversation before and after the calls
-	callBound    = 5 * time.Second  // the calls
-	secureBound  = 4 * time.Second  // TLS on a connection that came about
-	maxAgain     = 64               // of them at once, asked for by neighbours
-	firstRetry   = time.Minute      // after a failure; then twice as long each time
-	lastRetry    = 30 * time.Minute
-	answerEvery  = 5 * time.Second // punches of one peer that are answered
-	maxReached   = 4096            // peers that are remembered
-	maxDirect    = 128             // carriers made for bulk
+	maxAtOnce   = 8                // at once, asked for and answered
+	punchBound  = 20 * time.Second // the conversation before and after the calls
+	callBound   = 5 * time.Second  // the calls
+	secureBound = 4 * time.Second  // TLS on a connection that came about
+	maxAgain    = 64               // of them at once, asked for by neighbours
+	firstRetry  = time.Minute      // after a failure; then twice as long each time
+	lastRetry   = 30 * time.Minute
+	answerEvery = 5 * time.Second // punches of one peer that are answered
+	maxReached  = 4096            // peers that are remembered
+	maxDirect   = 128             // carriers made for bulk
 )
 
-// reacher is what an endpoint knows about hole punches.
-type reacher struct {
-	slots    chan struct{} // punches
-	again    chan struct{} // further connections
-	observed chan struct{} // connections held for those who asked as what they are seen
-	mu       sync.Mutex
-	peers    map[wire.NodeID]*reached
+// puncher is what an endpoint knows about hole punches.
+type puncher struct {
+	semaphore chan struct{} // punches
+	again     chan struct{} // further connections
+	observed  chan struct{} // connections held for those who asked as what they are seen
+	mu        sync.Mutex
+	peers     map[wire.NodeID]*punchHistory
 }
 
-func newReacher() *reacher {
-	return &reacher{slots: make(chan struct{}, maxAtOnce), again: make(chan struct{}, maxAgain),
-		observed: make(chan struct{}, maxObserved), peers: make(map[wire.NodeID]*reached)}
+func newPuncher() *puncher {
+	return &puncher{semaphore: make(chan struct{}, maxAtOnce), again: make(chan struct{}, maxAgain),
+		observed: make(chan struct{}, maxObserved), peers: make(map[wire.NodeID]*punchHistory)}
 }
 
-// reached is what became of punches with one peer.
-type reached struct {
+// punchHistory is what became of punches with one peer.
+type punchHistory struct {
 	asking   bool      // one of this end's is under way
 	failures int       // in a row
 	next     time.Time // not before that the next one
@@ -67,7 +67,7 @@ type reached struct {
 
 // peerLocked returns what is known of a peer; nil when there are too many that
 // cannot be forgotten yet.
-func (r *reacher) peerLocked(id wire.NodeID, now time.Time) *reached {
+func (r *puncher) peerLocked(id wire.NodeID, now time.Time) *punchHistory {
 	p := r.peers[id]
 	if p != nil {
 		return p
@@ -82,14 +82,14 @@ func (r *reacher) peerLocked(id wire.NodeID, now time.Time) *reached {
 			return nil
 		}
 	}
-	p = new(reached)
+	p = new(punchHistory)
 	r.peers[id] = p
 	return p
 }
 
 // ask reports whether a punch may begin; done ends it. One that is near may
 // begin at any time.
-func (r *reacher) ask(id wire.NodeID, now time.Time, near bool) bool {
+func (r *puncher) ask(id wire.NodeID, now time.Time, near bool) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	p := r.peerLocked(id, now)
@@ -97,7 +97,7 @@ func (r *reacher) ask(id wire.NodeID, now time.Time, near bool) bool {
 		return false
 	}
 	select {
-	case r.slots <- struct{}{}:
+	case r.semaphore <- struct{}{}:
 	default:
 		return false
 	}
@@ -106,10 +106,10 @@ func (r *reacher) ask(id wire.NodeID, now time.Time, near bool) bool {
 }
 
 // done says what has become of a punch.
-func (r *reacher) done(id wire.NodeID, now time.Time, ok bool) {
+func (r *puncher) done(id wire.NodeID, now time.Time, ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	<-r.slots
+	<-r.semaphore
 	p := r.peers[id]
 	p.asking = false
 	if ok {
@@ -123,7 +123,7 @@ func (r *reacher) done(id wire.NodeID, now time.Time, ok bool) {
 // answer reports why a punch of a peer's may not begin, or how to say that
 // it is over. Of two punches of the same two nodes at the same time
 // that of the smaller identity goes on.
-func (r *reacher) answer(self, id wire.NodeID, now time.Time) (free func(), err error) {
+func (r *puncher) answer(self, id wire.NodeID, now time.Time) (free func(), err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	p := r.peerLocked(id, now)
@@ -136,16 +136,16 @@ func (r *reacher) answer(self, id wire.NodeID, now time.Time) (free func(), err 
 		return nil, errors.New("asked too often")
 	}
 	select {
-	case r.slots <- struct{}{}:
+	case r.semaphore <- struct{}{}:
 	default:
-		return nil, fmt.Errorf("%d punches already", cap(r.slots))
+		return nil, fmt.Errorf("%d punches already", cap(r.semaphore))
 	}
 	p.answered = now
-	return func() { <-r.slots }, nil
+	return func() { <-r.semaphore }, nil
 }
 
 // answerNeighbour is the same for one who wants a further connection.
-func (r *reacher) answerNeighbour() (free func(), err error) {
+func (r *puncher) answerNeighbour() (free func(), err error) {
 	select {
 	case r.again <- struct{}{}:
 		return func() { <-r.again }, nil
@@ -176,20 +176,20 @@ func (e *Endpoint) improve(id wire.NodeID, o Options) {
 		}
 		try = e.moveLink
 	}
-	if o.Bulk && e.directs() >= maxDirect || !e.reach.ask(id, time.Now(), near) {
+	if o.Bulk && e.directs() >= maxDirect || !e.puncher.ask(id, time.Now(), near) {
 		return
 	}
 	if !e.spawn(func() {
-		ctx, cancel := context.WithTimeout(e.life, attemptBound)
+		ctx, cancel := context.WithTimeout(e.life, punchBound)
 		defer cancel()
 		err := try(ctx, id, o)
 		there := e.neighbour(id)
-		e.reach.done(id, time.Now(), there)
+		e.puncher.done(id, time.Now(), there)
 		if err != nil && !there {
 			e.log.Debug("no direct connection", "peer", id, "err", err)
 		}
 	}) {
-		e.reach.done(id, time.Now(), false)
+		e.puncher.done(id, time.Now(), false)
 	}
 }
 
@@ -267,7 +267,7 @@ func (e *Endpoint) punch(ctx context.Context, id wire.NodeID, o Options) error {
 	tried := errors.New("no call came through")
 	for f := range a.run(calling, asks, hub.Reverse) {
 		o.Path, o.want = f.path(), id
-		o.More = func(ctx context.Context) (io.ReadWriteCloser, error) { return e.another(ctx, id) }
+		o.More = func(ctx context.Context) (io.ReadWriteCloser, error) { return e.dialAgain(ctx, id) }
 		p, err := e.secureFound(ctx, f, o)
 		if err == nil {
 			e.log.Info("direct connection", "peer", id, "path", p.Path.String(), "address", f.conn.RemoteAddr().String())
@@ -319,16 +319,16 @@ func (e *Endpoint) serveReach(ctx context.Context, s *Stream) {
 	switch {
 	case e.config.Network == nil:
 	case s.Peer().Direct:
-		free, err = e.reach.answerNeighbour()
+		free, err = e.puncher.answerNeighbour()
 	default:
-		free, err = e.reach.answer(e.ID(), s.Peer().ID, time.Now())
+		free, err = e.puncher.answer(e.ID(), s.Peer().ID, time.Now())
 	}
 	if err != nil {
 		_ = wire.WriteFrame(s, &wire.Reach{Error: reason(err)})
 		return
 	}
 	defer free()
-	ctx, cancel := context.WithTimeout(ctx, attemptBound)
+	ctx, cancel := context.WithTimeout(ctx, punchBound)
 	defer cancel()
 	defer context.AfterFunc(ctx, s.Reset)()
 	if err := e.answer(ctx, s); err != nil {

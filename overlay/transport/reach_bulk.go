@@ -17,10 +17,10 @@ const (
 	idleBound  = 2 * time.Minute // a carrier made for bulk ends when it is not used for so long
 )
 
-// another makes a further connection to a node that there is a direct carrier
+// dialAgain makes a further connection to a node that there is a direct carrier
 // to, for one stream: both ends talk about it over that, and tell only what
 // they know without asking others.
-func (e *Endpoint) another(ctx context.Context, id wire.NodeID) (net.Conn, error) {
+func (e *Endpoint) dialAgain(ctx context.Context, id wire.NodeID) (net.Conn, error) {
 	s, err := e.openTo(ctx, id, wire.StreamReach)
 	if err != nil {
 		return nil, err

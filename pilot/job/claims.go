@@ -237,7 +237,7 @@ func (p *Primary) grantAll(now time.Duration, fx *Effects) {
 		p.open = slices.Delete(p.open, 0, n)
 		fx.send(c.m.id, p.grant(c.m, c.seq))
 		p.repeat(now, c.m)
-		p.seat(now, c.m, fx)
+		p.offerWorkers(now, c.m, fx)
 	}
 }
 

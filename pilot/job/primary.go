@@ -354,7 +354,7 @@ func (p *Primary) leave(now time.Duration, i uint32, tell bool, fx *Effects) {
 	if tell {
 		p.stop(now, m, stop{Attempt: wire.Attempt{Rank: i, Attempt: r.attempt}, now: true}, fx)
 	}
-	p.seat(now, m, fx)
+	p.offerWorkers(now, m, fx)
 }
 
 func (p *Primary) reopen(i uint32) {

@@ -39,8 +39,8 @@ func (p *Primary) sweeping(now time.Duration, fx *Effects, do func(d *sweep.Disp
 	}
 }
 
-// seat tells how many workers a pilot has for tasks.
-func (p *Primary) seat(now time.Duration, m *member, fx *Effects) {
+// offerWorkers tells how many workers a pilot has for tasks.
+func (p *Primary) offerWorkers(now time.Duration, m *member, fx *Effects) {
 	if p.sweep == nil || p.stopping != nil {
 		return
 	}

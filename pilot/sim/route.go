@@ -10,9 +10,9 @@ import (
 
 // routes is what a node's core has told its transport about ways through hubs.
 type routes struct {
-	graph  map[wire.NodeID][]wire.NodeID // for each hub the hubs to cross, that one last
-	wheres map[wire.NodeID][]wire.NodeID // by which hubs nodes are found
-	gate   wire.NodeID                   // where streams go that no other route is known for
+	graph        map[wire.NodeID][]wire.NodeID // for each hub the hubs to cross, that one last
+	locations    map[wire.NodeID][]wire.NodeID // by which hubs nodes are found
+	defaultRoute wire.NodeID                   // where streams go that no other route is known for
 }
 
 // learn takes what a core says of the network.
@@ -21,14 +21,14 @@ func (r *routes) learn(fx *core.Effects) {
 		r.graph = fx.Routes
 	}
 	if fx.DefaultRoute != nil {
-		r.gate = *fx.DefaultRoute
+		r.defaultRoute = *fx.DefaultRoute
 	}
 	for _, a := range fx.Locations {
-		if r.wheres == nil {
-			r.wheres = make(map[wire.NodeID][]wire.NodeID)
+		if r.locations == nil {
+			r.locations = make(map[wire.NodeID][]wire.NodeID)
 		}
-		if r.wheres[a.ID] = a.Hubs; len(a.Hubs) == 0 {
-			delete(r.wheres, a.ID)
+		if r.locations[a.ID] = a.Hubs; len(a.Hubs) == 0 {
+			delete(r.locations, a.ID)
 		}
 	}
 }
@@ -45,9 +45,9 @@ type search struct {
 // message takes; 0 when there is no way. Each node on it decides with what its
 // own core has told its transport, in the order in which the transport does.
 func (w *world) way(a, b *node) (hops []hop, delay time.Duration) {
-	s := search{dst: b.id, hubs: a.routes.wheres[b.id]}
+	s := search{dst: b.id, hubs: a.routes.locations[b.id]}
 	for x := a; len(hops) <= wire.MaxHops; {
-		l := s.onward(x)
+		l := s.nextHop(x)
 		if l == nil {
 			return nil, 0
 		}
@@ -58,7 +58,7 @@ func (w *world) way(a, b *node) (hops []hop, delay time.Duration) {
 			return hops, max(delay, 1)
 		}
 		if len(s.hubs) == 0 && len(hops) == 1 {
-			s.hubs = x.routes.wheres[b.id]
+			s.hubs = x.routes.locations[b.id]
 		}
 		if slices.Contains(s.hubs, x.id) {
 			s.hubs = slices.DeleteFunc(slices.Clone(s.hubs), func(id wire.NodeID) bool { return id == x.id })
@@ -67,11 +67,11 @@ func (w *world) way(a, b *node) (hops []hop, delay time.Duration) {
 	return nil, 0
 }
 
-// onward returns the connection by which a stream leaves a node: to the
+// nextHop returns the connection by which a stream leaves a node: to the
 // destination, else by the route that came with it, else by a route to a hub of
 // the destination, else by the node's gate. It leaves the rest of its route in
 // the search.
-func (s *search) onward(x *node) *link {
+func (s *search) nextHop(x *node) *link {
 	if l := s.neighbour(x, s.dst); l != nil {
 		return l
 	}
@@ -85,12 +85,12 @@ func (s *search) onward(x *node) *link {
 	if l := s.toward(x, s.dst, s.hubs); l != nil {
 		return l
 	}
-	if gate := x.routes.gate; !gate.IsZero() && gate != s.dst {
-		if l := s.neighbour(x, gate); l != nil {
+	if defaultRoute := x.routes.defaultRoute; !defaultRoute.IsZero() && defaultRoute != s.dst {
+		if l := s.neighbour(x, defaultRoute); l != nil {
 			return l
 		}
-		if l := s.toward(x, gate, x.routes.wheres[gate]); l != nil {
-			s.route = append(slices.Clone(s.route), gate)
+		if l := s.toward(x, defaultRoute, x.routes.locations[defaultRoute]); l != nil {
+			s.route = append(slices.Clone(s.route), defaultRoute)
 			return l
 		}
 	}

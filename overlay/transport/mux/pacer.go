@@ -140,7 +140,7 @@ func (p *pacer) run() {
 		p.room.Broadcast()
 		p.mu.Unlock()
 	}()
-	slots := make(chan struct{}, maxPings)
+	semaphore := make(chan struct{}, maxPings)
 	for {
 		select {
 		case <-p.done:
@@ -150,7 +150,7 @@ func (p *pacer) run() {
 		select {
 		case <-p.done:
 			return
-		case slots <- struct{}{}:
+		case semaphore <- struct{}{}:
 		}
 		p.mu.Lock()
 		mark := p.sent
@@ -158,7 +158,7 @@ func (p *pacer) run() {
 		p.marked = mark
 		p.mu.Unlock()
 		if !news { // a ping behind all of it is under way
-			<-slots
+			<-semaphore
 			continue
 		}
 		pings.Go(func() {
@@ -171,7 +171,7 @@ func (p *pacer) run() {
 			}
 			p.room.Broadcast() // who still has to wait asks for the next ping
 			p.mu.Unlock()
-			<-slots
+			<-semaphore
 		})
 	}
 }

@@ -14,9 +14,9 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// TestDoor has many logins to one server at once, which is greeted by few of them at a
+// TestLoginsAtOnce has many logins to one server at once, which is greeted by few of them at a
 // time, and by one when it has hung up on somebody.
-func TestDoor(t *testing.T) {
+func TestLoginsAtOnce(t *testing.T) {
 	t.Parallel()
 	s, tg := setup(t, "h")
 	dial := tg.Dial

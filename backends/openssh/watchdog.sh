@@ -1,4 +1,4 @@
-# keeper DIR COMMAND...: runs a command as long as somebody holds the other end of
+# watchdog DIR COMMAND...: runs a command as long as somebody holds the other end of
 # standard input, and removes a directory when it has ended.
 dir=$1
 shift

@@ -14,13 +14,13 @@ import (
 )
 
 // manyKeys is how many keys offered make a server hang up that allows few
-// (MaxAuthTries of sshd_config(5)), the attempt without one included.
+// (MaxAuthTries of sshd_config(5)), the request without one included.
 const manyKeys = 5
 
-// An attempt is one authentication: it offers each key once, one by one, and then
+// An authentication offers each key once, one by one, and then
 // lets the user answer what the server asks.
-type attempt struct {
-	ctx   context.Context // of the call that makes the attempt, which outlives it; ends also when the server hangs up
+type authentication struct {
+	ctx   context.Context // of the call that authenticates, which outlives it; ends also when the server hangs up
 	call  context.Context // the same without that: an unlocked key is of use whatever the server does
 	ring  *keyring
 	end   endpoint
@@ -34,12 +34,12 @@ type attempt struct {
 	factors
 }
 
-func (r *keyring) attempt(ctx context.Context, e endpoint, clock *alarm) *attempt {
-	return &attempt{ctx: ctx, call: ctx, ring: r, end: e, clock: clock}
+func (r *keyring) authentication(ctx context.Context, e endpoint, clock *alarm) *authentication {
+	return &authentication{ctx: ctx, call: ctx, ring: r, end: e, clock: clock}
 }
 
 // next picks what to try next; the SSH library calls it.
-func (t *attempt) next(c *gossh.ClientAuthContext) (gossh.AuthMethod, error) {
+func (t *authentication) next(c *gossh.ClientAuthContext) (gossh.AuthMethod, error) {
 	t.allowed = c.AllowedMethods
 	t.partial = len(c.PartialSuccessMethods) > 0
 	if t.stopped != nil {
@@ -54,7 +54,7 @@ func (t *attempt) next(c *gossh.ClientAuthContext) (gossh.AuthMethod, error) {
 }
 
 // nextKey offers the next key; nil when all have been.
-func (t *attempt) nextKey() gossh.AuthMethod {
+func (t *authentication) nextKey() gossh.AuthMethod {
 	keys, _ := t.ring.list()
 	for t.at < len(keys) {
 		k := keys[t.at]
@@ -77,7 +77,7 @@ func (t *attempt) nextKey() gossh.AuthMethod {
 // An offer is a key on offer to a server. It signs only after the server said
 // that it takes the key, so a passphrase is asked for a key that is of use only.
 type offer struct {
-	t   *attempt
+	t   *authentication
 	k   *key
 	pub gossh.PublicKey
 	at  int // index in t.tried
@@ -101,7 +101,7 @@ func (o *offer) SignWithAlgorithm(rand io.Reader, data []byte, algorithm string)
 }
 
 // failure says why the server did not let us in.
-func (t *attempt) failure(ctx context.Context, timedOut bool, err error) error {
+func (t *authentication) failure(ctx context.Context, timedOut bool, err error) error {
 	at := "authenticate as " + t.end.user + " at " + t.end.addr()
 	if ctx.Err() != nil {
 		return fmt.Errorf("%s: %w", at, context.Cause(ctx))
@@ -118,7 +118,7 @@ func (t *attempt) failure(ctx context.Context, timedOut bool, err error) error {
 	case t.typed > 0:
 		refusal := fmt.Errorf("%s: permission denied: %s not accepted", at, counted(t.typed, "answer was", "answers were"))
 		if !strings.Contains(text, "unable to authenticate") {
-			refusal = fmt.Errorf("%w: the server ends the login: %s", refusal, said(text))
+			refusal = fmt.Errorf("%w: the server ends the login: %s", refusal, disconnectReason(text))
 		}
 		return problem(gat.Denied, hintWrong, refusal)
 	case t.answered && broken(err):
@@ -152,8 +152,8 @@ func (t *attempt) failure(ctx context.Context, timedOut bool, err error) error {
 // 11.1), in the words of the SSH library.
 var farewell = regexp.MustCompile(`ssh: disconnect, reason \d+: "?(.*?)"?$`)
 
-// said is what a server said at the end of a login, without the library's words.
-func said(text string) string {
+// disconnectReason is what a server said at the end of a login, without the library's words.
+func disconnectReason(text string) string {
 	if m := farewell.FindStringSubmatch(text); m != nil {
 		text = m[1]
 	}
@@ -161,7 +161,7 @@ func said(text string) string {
 }
 
 // offered says which keys were tried and which could not be.
-func (t *attempt) offered() string {
+func (t *authentication) offered() string {
 	_, notes := t.ring.list()
 	tried := "no key was found (the agent, ~/.ssh/id_rsa, id_ecdsa, id_ed25519)"
 	if !t.ring.config.UsualIdentities {
@@ -180,7 +180,7 @@ func (t *attempt) offered() string {
 }
 
 // how says by what right the login was made, in a few words.
-func (t *attempt) how(h *hop, k *keeper) string {
+func (t *authentication) how(h *hop, k *verifier) string {
 	var parts []string
 	switch {
 	case t.signed == "":
