@@ -33,11 +33,11 @@ const alpnObserve = "zorilla-observe/1"
 // describe returns what this end tells of itself in a punch, others being
 // asked about it or not, and closes the connections to them with the function
 // it returns: until then translators remember the port.
-func (e *Endpoint) describe(ctx context.Context, port uint16, listens, ask bool) (hub.End, func()) {
+func (r *puncher) describe(ctx context.Context, port uint16, listens, ask bool) (hub.End, func()) {
 	end := hub.End{Port: port, Listens: listens}
-	local, err := e.config.Network.Addresses()
+	local, err := r.e.config.Network.Addresses()
 	if err != nil {
-		e.log.Warn("own addresses", "err", err)
+		r.e.log.Warn("own addresses", "err", err)
 	}
 	for _, p := range local {
 		if p.IsValid() && callable(p.Addr()) && len(end.Local) < maxLocal {
@@ -52,11 +52,11 @@ func (e *Endpoint) describe(ctx context.Context, port uint16, listens, ask bool)
 	ctx, cancel := context.WithTimeout(ctx, observeBound)
 	defer cancel()
 	var asked sync.WaitGroup
-	for _, witness := range e.witnesses() {
+	for _, witness := range r.witnesses() {
 		asked.Go(func() {
-			seen, conn, err := e.observe(ctx, port, witness)
+			seen, conn, err := r.observe(ctx, port, witness)
 			if err != nil {
-				e.log.Debug("not observed", "by", witness.String(), "err", err)
+				r.e.log.Debug("not observed", "by", witness.String(), "err", err)
 				return
 			}
 			mu.Lock()
@@ -77,11 +77,11 @@ func (e *Endpoint) describe(ctx context.Context, port uint16, listens, ask bool)
 
 // witnesses returns acceptors that this end has dialled, no two at the same
 // address: a translator may show each address another port.
-func (e *Endpoint) witnesses() []netip.AddrPort {
-	e.mu.Lock()
-	defer e.mu.Unlock()
+func (r *puncher) witnesses() []netip.AddrPort {
+	r.e.mu.Lock()
+	defer r.e.mu.Unlock()
 	var all []netip.AddrPort
-	for c := range e.carriers {
+	for c := range r.e.carriers {
 		if c.acceptor.IsValid() {
 			all = append(all, c.acceptor)
 		}
@@ -102,9 +102,9 @@ func endpointOf(conn net.Conn) netip.AddrPort {
 }
 
 // observe asks an acceptor how it sees a local port.
-func (e *Endpoint) observe(ctx context.Context, port uint16, by netip.AddrPort) (netip.AddrPort, net.Conn, error) {
-	id, _ := e.self()
-	conn, err := e.config.Network.Dial(ctx, port, by)
+func (r *puncher) observe(ctx context.Context, port uint16, by netip.AddrPort) (netip.AddrPort, net.Conn, error) {
+	id, _ := r.e.self()
+	conn, err := r.e.config.Network.Dial(ctx, port, by)
 	if err != nil {
 		return netip.AddrPort{}, nil, err
 	}
@@ -127,11 +127,11 @@ func (e *Endpoint) observe(ctx context.Context, port uint16, by netip.AddrPort) 
 
 // serveObserve tells a member of the session as what it is seen, and keeps the
 // connection for as long as a punch may take.
-func (e *Endpoint) serveObserve(conn net.Conn, id *ca.Identity, kind CarrierKind) error {
+func (r *puncher) serveObserve(conn net.Conn, id *ca.Identity, kind CarrierKind) error {
 	defer conn.Close()
-	defer context.AfterFunc(e.life, func() { conn.Close() })()
+	defer context.AfterFunc(r.e.life, func() { conn.Close() })()
 	c := tls.Server(conn, id.TLSConfig(alpnObserve))
-	if err := c.HandshakeContext(e.life); err != nil {
+	if err := c.HandshakeContext(r.e.life); err != nil {
 		return err
 	}
 	m, err := id.Verify(c.ConnectionState(), alpnObserve)
@@ -149,8 +149,8 @@ func (e *Endpoint) serveObserve(conn net.Conn, id *ca.Identity, kind CarrierKind
 		return err
 	}
 	select {
-	case e.puncher.observed <- struct{}{}:
-		defer func() { <-e.puncher.observed }()
+	case r.observed <- struct{}{}:
+		defer func() { <-r.observed }()
 	default:
 		return nil
 	}

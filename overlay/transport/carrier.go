@@ -409,7 +409,7 @@ func (c *carrier) serve(st *mux.Stream) (err error) {
 func (c *carrier) serveStream(p pipe, o *wire.Open, id *ca.Identity, release func()) error {
 	handler := c.e.config.Handlers[o.Stream]
 	if handler == nil && o.Stream == wire.StreamReach {
-		handler = c.e.serveReach
+		handler = c.e.puncher.serveReach
 	}
 	if handler == nil {
 		refuse(p, fmt.Errorf("streams of kind %d are not served here", o.Stream))

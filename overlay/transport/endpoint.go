@@ -159,12 +159,12 @@ func New(c Config) (*Endpoint, error) {
 		joins:     make(chan struct{}, ca.MaxJoins),
 		strangers: make(chan struct{}, publicJoins),
 		admitting: make(chan struct{}, 1),
-		puncher:   newPuncher(),
 		identity:  c.Identity,
 		signer:    c.Signer,
 		carriers:  make(map[*carrier]struct{}),
 		nodes:     make(map[wire.NodeID]*node),
 	}
+	e.puncher = newPuncher(e)
 	e.life, e.end = context.WithCancel(context.Background())
 	e.throttle = throttle.New(c.Limits, e.life.Done())
 	return e, nil
@@ -363,7 +363,7 @@ func (e *Endpoint) OpenStream(ctx context.Context, dst wire.NodeID, kind wire.St
 		return nil, fmt.Errorf("%s: %w", dst.Short(), err)
 	}
 	if isBulk(kind) && !s.peer.Direct {
-		e.improve(dst, Options{Bulk: true})
+		e.puncher.improve(dst, Options{Bulk: true})
 	}
 	return s, nil
 }

@@ -159,7 +159,7 @@ func (e *Endpoint) welcome(conn net.Conn, kind CarrierKind) error {
 		return ErrNotAdmitted
 	}
 	if slices.Contains(protocols, alpnObserve) {
-		return e.serveObserve(conn, id, kind)
+		return e.puncher.serveObserve(conn, id, kind)
 	}
 	byLauncher := slices.Contains(protocols, ca.LauncherProtocol)
 	if byLauncher || slices.Contains(protocols, ca.JoinProtocol) {

@@ -40,16 +40,16 @@ type punch struct {
 }
 
 // prepare gets ready for a punch and tells each other what there is to know.
-func (e *Endpoint) prepare(ctx context.Context, s *Stream) (*punch, error) {
-	id, _ := e.self()
-	a := &punch{e: e, forget: func() {}, sameSite: id.Site == s.Peer().Site, shows: make([]byte, wire.ReachSecret)}
+func (r *puncher) prepare(ctx context.Context, s *Stream) (*punch, error) {
+	id, _ := r.e.self()
+	a := &punch{e: r.e, forget: func() {}, sameSite: id.Site == s.Peer().Site, shows: make([]byte, wire.ReachSecret)}
 	crand.Read(a.shows)
-	if e.config.NoListen {
+	if r.e.config.NoListen {
 		a.port = firstOwn + uint16(rand.IntN(lastOwn-firstOwn))
 	} else if err := a.listen(); err != nil {
 		return nil, err
 	}
-	a.own, a.forget = e.describe(ctx, a.port, a.listener != nil, !s.peer.Direct)
+	a.own, a.forget = r.describe(ctx, a.port, a.listener != nil, !s.peer.Direct)
 	if err := a.exchange(s); err != nil {
 		a.close()
 		return nil, err

@@ -43,8 +43,10 @@ const (
 	maxDirect   = 128             // carriers made for bulk
 )
 
-// puncher is what an endpoint knows about hole punches.
+// A puncher makes direct connections for an endpoint, by hole punches.
 type puncher struct {
+	e *Endpoint
+
 	semaphore chan struct{} // punches
 	again     chan struct{} // further connections
 	observed  chan struct{} // connections held for those who asked as what they are seen
@@ -52,8 +54,8 @@ type puncher struct {
 	peers     map[wire.NodeID]*punchHistory
 }
 
-func newPuncher() *puncher {
-	return &puncher{semaphore: make(chan struct{}, maxAtOnce), again: make(chan struct{}, maxAgain),
+func newPuncher(e *Endpoint) *puncher {
+	return &puncher{e: e, semaphore: make(chan struct{}, maxAtOnce), again: make(chan struct{}, maxAgain),
 		observed: make(chan struct{}, maxObserved), peers: make(map[wire.NodeID]*punchHistory)}
 }
 
@@ -120,10 +122,10 @@ func (r *puncher) done(id wire.NodeID, now time.Time, ok bool) {
 	p.failures = min(p.failures+1, 5)
 }
 
-// answer reports why a punch of a peer's may not begin, or how to say that
+// mayAnswer reports why a punch of a peer's may not begin, or how to say that
 // it is over. Of two punches of the same two nodes at the same time
 // that of the smaller identity goes on.
-func (r *puncher) answer(self, id wire.NodeID, now time.Time) (free func(), err error) {
+func (r *puncher) mayAnswer(self, id wire.NodeID, now time.Time) (free func(), err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	p := r.peerLocked(id, now)
@@ -163,42 +165,42 @@ func (r *puncher) answerNeighbour() (free func(), err error) {
 //
 // A stream for bulk that goes through hubs does the same by itself, for a
 // carrier that later streams use and the link does not.
-func (e *Endpoint) Improve(id wire.NodeID) { e.improve(id, Options{}) }
+func (e *Endpoint) Improve(id wire.NodeID) { e.puncher.improve(id, Options{}) }
 
-func (e *Endpoint) improve(id wire.NodeID, o Options) {
-	if e.config.Network == nil || id.IsZero() || id == e.ID() {
+func (r *puncher) improve(id wire.NodeID, o Options) {
+	if r.e.config.Network == nil || id.IsZero() || id == r.e.ID() {
 		return
 	}
-	try, near := e.punch, e.neighbour(id)
+	try, near := r.punch, r.neighbour(id)
 	if near {
-		if o.Bulk || !e.linkedByHubs(id) {
+		if o.Bulk || !r.linkedByHubs(id) {
 			return
 		}
-		try = e.moveLink
+		try = r.moveLink
 	}
-	if o.Bulk && e.directs() >= maxDirect || !e.puncher.ask(id, time.Now(), near) {
+	if o.Bulk && r.directs() >= maxDirect || !r.ask(id, time.Now(), near) {
 		return
 	}
-	if !e.spawn(func() {
-		ctx, cancel := context.WithTimeout(e.life, punchBound)
+	if !r.e.spawn(func() {
+		ctx, cancel := context.WithTimeout(r.e.life, punchBound)
 		defer cancel()
 		err := try(ctx, id, o)
-		there := e.neighbour(id)
-		e.puncher.done(id, time.Now(), there)
+		there := r.neighbour(id)
+		r.done(id, time.Now(), there)
 		if err != nil && !there {
-			e.log.Debug("no direct connection", "peer", id, "err", err)
+			r.e.log.Debug("no direct connection", "peer", id, "err", err)
 		}
 	}) {
-		e.puncher.done(id, time.Now(), false)
+		r.done(id, time.Now(), false)
 	}
 }
 
 // directs returns how many carriers this end's punches have made.
-func (e *Endpoint) directs() int {
-	e.mu.Lock()
-	defer e.mu.Unlock()
+func (r *puncher) directs() int {
+	r.e.mu.Lock()
+	defer r.e.mu.Unlock()
 	var n int
-	for c := range e.carriers {
+	for c := range r.e.carriers {
 		if c.reached {
 			n++
 		}
@@ -207,24 +209,24 @@ func (e *Endpoint) directs() int {
 }
 
 // neighbour reports whether there is a carrier to a node.
-func (e *Endpoint) neighbour(id wire.NodeID) bool {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	n := e.nodes[id]
+func (r *puncher) neighbour(id wire.NodeID) bool {
+	r.e.mu.Lock()
+	defer r.e.mu.Unlock()
+	n := r.e.nodes[id]
 	return n != nil && len(n.carriers) > 0
 }
 
 // linkedByHubs reports whether the link to a node goes through hubs.
-func (e *Endpoint) linkedByHubs(id wire.NodeID) bool {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	n := e.nodes[id]
+func (r *puncher) linkedByHubs(id wire.NodeID) bool {
+	r.e.mu.Lock()
+	defer r.e.mu.Unlock()
+	n := r.e.nodes[id]
 	return n != nil && n.link != nil && !n.link.peer.Direct
 }
 
 // moveLink makes a link over the carrier that there is to a node.
-func (e *Endpoint) moveLink(ctx context.Context, id wire.NodeID, _ Options) error {
-	s, err := e.openTo(ctx, id, wire.StreamLink)
+func (r *puncher) moveLink(ctx context.Context, id wire.NodeID, _ Options) error {
+	s, err := r.e.openTo(ctx, id, wire.StreamLink)
 	if err != nil {
 		return err
 	}
@@ -232,18 +234,18 @@ func (e *Endpoint) moveLink(ctx context.Context, id wire.NodeID, _ Options) erro
 		s.raw.Reset()
 		return err
 	}
-	return e.attach(s, true)
+	return r.e.attach(s, true)
 }
 
 // punch talks a node into a direct connection and makes a carrier of it.
-func (e *Endpoint) punch(ctx context.Context, id wire.NodeID, o Options) error {
-	s, err := e.openTo(ctx, id, wire.StreamReach)
+func (r *puncher) punch(ctx context.Context, id wire.NodeID, o Options) error {
+	s, err := r.e.openTo(ctx, id, wire.StreamReach)
 	if err != nil {
 		return err
 	}
 	defer s.Close()
 	defer context.AfterFunc(ctx, s.Reset)()
-	a, err := e.prepare(ctx, s)
+	a, err := r.prepare(ctx, s)
 	if err != nil {
 		return err
 	}
@@ -259,7 +261,7 @@ func (e *Endpoint) punch(ctx context.Context, id wire.NodeID, o Options) error {
 	if err := wire.WriteFrame(s, &wire.Punch{Go: true, Bound: callBound}); err != nil {
 		return err
 	}
-	if !pause(ctx, e.life, rtt/2) {
+	if !pause(ctx, r.e.life, rtt/2) {
 		return ctx.Err()
 	}
 	calling, cancel := context.WithTimeout(ctx, callBound)
@@ -267,10 +269,10 @@ func (e *Endpoint) punch(ctx context.Context, id wire.NodeID, o Options) error {
 	tried := errors.New("no call came through")
 	for f := range a.run(calling, asks, hub.Reverse) {
 		o.Path, o.want = f.path(), id
-		o.More = func(ctx context.Context) (io.ReadWriteCloser, error) { return e.dialAgain(ctx, id) }
-		p, err := e.secureFound(ctx, f, o)
+		o.More = func(ctx context.Context) (io.ReadWriteCloser, error) { return r.dialAgain(ctx, id) }
+		p, err := r.secureFound(ctx, f, o)
 		if err == nil {
-			e.log.Info("direct connection", "peer", id, "path", p.Path.String(), "address", f.conn.RemoteAddr().String())
+			r.e.log.Info("direct connection", "peer", id, "path", p.Path.String(), "address", f.conn.RemoteAddr().String())
 			return nil
 		}
 		tried = err
@@ -280,10 +282,10 @@ func (e *Endpoint) punch(ctx context.Context, id wire.NodeID, o Options) error {
 
 // secureFound makes a carrier of a connection, soon or not at all: others may
 // wait.
-func (e *Endpoint) secureFound(ctx context.Context, f found, o Options) (Peer, error) {
+func (r *puncher) secureFound(ctx context.Context, f found, o Options) (Peer, error) {
 	ctx, cancel := context.WithTimeout(ctx, secureBound)
 	defer cancel()
-	return e.connect(ctx, f.conn, TCP, o)
+	return r.e.connect(ctx, f.conn, TCP, o)
 }
 
 // measure returns how long the other end's answer takes.
@@ -314,14 +316,14 @@ func readPunch(s *Stream) (*wire.Punch, error) {
 const maxPunches = 4
 
 // serveReach is the other end of punch.
-func (e *Endpoint) serveReach(ctx context.Context, s *Stream) {
+func (r *puncher) serveReach(ctx context.Context, s *Stream) {
 	free, err := func() {}, errors.New("no direct connections here")
 	switch {
-	case e.config.Network == nil:
+	case r.e.config.Network == nil:
 	case s.Peer().Direct:
-		free, err = e.puncher.answerNeighbour()
+		free, err = r.answerNeighbour()
 	default:
-		free, err = e.puncher.answer(e.ID(), s.Peer().ID, time.Now())
+		free, err = r.mayAnswer(r.e.ID(), s.Peer().ID, time.Now())
 	}
 	if err != nil {
 		_ = wire.WriteFrame(s, &wire.Reach{Error: reason(err)})
@@ -331,13 +333,13 @@ func (e *Endpoint) serveReach(ctx context.Context, s *Stream) {
 	ctx, cancel := context.WithTimeout(ctx, punchBound)
 	defer cancel()
 	defer context.AfterFunc(ctx, s.Reset)()
-	if err := e.answer(ctx, s); err != nil {
-		e.log.Debug("no direct connection", "peer", s.Peer().ID, "err", err)
+	if err := r.answer(ctx, s); err != nil {
+		r.e.log.Debug("no direct connection", "peer", s.Peer().ID, "err", err)
 	}
 }
 
-func (e *Endpoint) answer(ctx context.Context, s *Stream) error {
-	a, err := e.prepare(ctx, s)
+func (r *puncher) answer(ctx context.Context, s *Stream) error {
+	a, err := r.prepare(ctx, s)
 	if err != nil {
 		return err
 	}
@@ -371,10 +373,10 @@ func (e *Endpoint) answer(ctx context.Context, s *Stream) error {
 	defer s.Reset()
 	for f := range a.run(ctx, answers, hub.Direct) {
 		conn := &madeConn{Conn: f.conn, want: s.Peer().ID, path: f.path()}
-		if !e.spawn(func() {
-			if err := e.welcome(conn, TCP); err != nil {
+		if !r.e.spawn(func() {
+			if err := r.e.welcome(conn, TCP); err != nil {
 				conn.Close()
-				e.log.Debug("direct connection not used", "peer", s.Peer().ID, "err", err)
+				r.e.log.Debug("direct connection not used", "peer", s.Peer().ID, "err", err)
 			}
 		}) {
 			conn.Close()

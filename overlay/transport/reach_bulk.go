@@ -20,8 +20,8 @@ const (
 // dialAgain makes a further connection to a node that there is a direct carrier
 // to, for one stream: both ends talk about it over that, and tell only what
 // they know without asking others.
-func (e *Endpoint) dialAgain(ctx context.Context, id wire.NodeID) (net.Conn, error) {
-	s, err := e.openTo(ctx, id, wire.StreamReach)
+func (r *puncher) dialAgain(ctx context.Context, id wire.NodeID) (net.Conn, error) {
+	s, err := r.e.openTo(ctx, id, wire.StreamReach)
 	if err != nil {
 		return nil, err
 	}
@@ -30,7 +30,7 @@ func (e *Endpoint) dialAgain(ctx context.Context, id wire.NodeID) (net.Conn, err
 	if !s.peer.Direct {
 		return nil, fmt.Errorf("%w: no carrier any more", ErrNoRoute)
 	}
-	a, err := e.prepare(ctx, s)
+	a, err := r.prepare(ctx, s)
 	if err != nil {
 		return nil, err
 	}
