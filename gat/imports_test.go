@@ -118,7 +118,7 @@ var house = []struct{ pkg, imports string }{
 
 	{"cmd/zorilla/terminal/terminaltest", ""},
 	{"cmd/zorilla/terminal", "launcher/runs launcher/tasks launcher/words staging/spool"},
-	{"cmd/zorilla", "cmd/zorilla/terminal gat backends/all backends/batch backends/program launcher/... pilot/... staging/... overlay/..."},
+	{"cmd/zorilla", "cmd/zorilla/terminal gat backends/all backends/program launcher/... pilot/... staging/... overlay/..."},
 	{"cmd/zorilla-pilot", "pilot"},
 	{"cmd/zorilla-sim", "overlay/sim overlay/vivaldi/trial overlay/gossip/gossipsim pilot/sim"},
 	{"examples/...", "pilot/jel"},

@@ -80,12 +80,9 @@ func Hosts() []string {
 // IsHost reports whether the user's ssh configuration is about a host of that name.
 func IsHost(name string) bool { return sshconfig.Named(sshconfig.Names(""), name) }
 
-// CustomConfig describes a queueing system in texts.
-type CustomConfig = batch.CustomConfig
-
 // Custom returns the backends for a queueing system that is described in texts, over
 // the shells of a registry. See [batch.Custom] for its errors.
-func Custom(registry []gat.Backend, cfg CustomConfig) ([]gat.Backend, error) {
+func Custom(registry []gat.Backend, cfg gat.CustomDialect) ([]gat.Backend, error) {
 	d, err := batch.Custom(cfg)
 	if err != nil {
 		return nil, err

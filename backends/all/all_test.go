@@ -58,7 +58,7 @@ func TestSchemes(t *testing.T) {
 // A sites file's own dialect is served over the same shells.
 func TestCustom(t *testing.T) {
 	t.Parallel()
-	cfg := all.CustomConfig{Name: "lsf", Submit: "bsub < {script}", Status: "bjobs -u {user}", Cancel: "bkill {ids}", ID: "<([0-9]+)>",
+	cfg := gat.CustomDialect{Name: "lsf", Submit: "bsub < {script}", Status: "bjobs -u {user}", Cancel: "bkill {ids}", ID: "<([0-9]+)>",
 		Job: `^(?P<id>[0-9]+) (?P<state>[A-Z]+)`, States: map[string]string{"PEND": "queued"}}
 	backends, err := all.Custom(all.Registry(), cfg)
 	if err != nil {

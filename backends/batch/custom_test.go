@@ -21,8 +21,8 @@ import (
 )
 
 // homemade describes the small Slurm as a site would describe a system of its own.
-func homemade() batch.CustomConfig {
-	return batch.CustomConfig{
+func homemade() gat.CustomDialect {
+	return gat.CustomDialect{
 		Name:   "homemade",
 		Submit: "sbatch --job-name={name} {count:--array=1-%s} {queue:--partition=%s} {native} < {script}",
 		Status: "squeue -u {user} | tail -n +2",
@@ -36,7 +36,7 @@ func homemade() batch.CustomConfig {
 	}
 }
 
-func custom(t *testing.T, cfg batch.CustomConfig) *batch.Dialect {
+func custom(t *testing.T, cfg gat.CustomDialect) *batch.Dialect {
 	t.Helper()
 	d, err := batch.Custom(cfg)
 	if err != nil {
@@ -52,24 +52,24 @@ func TestCustomConformance(t *testing.T) {
 // What is wrong is said by the key in the sites file.
 func TestCustomMistakes(t *testing.T) {
 	t.Parallel()
-	for want, change := range map[string]func(*batch.CustomConfig){
-		"name: ":                          func(c *batch.CustomConfig) { c.Name = "No" },
-		"submit: is empty":                func(c *batch.CustomConfig) { c.Submit = " " },
-		"submit: there is no placeholder": func(c *batch.CustomConfig) { c.Submit = "x {memory}" },
-		"submit: {queue:-q} has no":       func(c *batch.CustomConfig) { c.Submit = "x {queue:-q}" },
-		"status: holds a NUL":             func(c *batch.CustomConfig) { c.Status = "x\x00" },
-		"cancel: has no {ids}":            func(c *batch.CustomConfig) { c.Cancel = "x" },
-		"id: is empty":                    func(c *batch.CustomConfig) { c.ID = "" },
-		"id: error parsing regexp":        func(c *batch.CustomConfig) { c.ID = "(" },
-		"job: has no group":               func(c *batch.CustomConfig) { c.Job = "(?P<id>x)" },
-		"states: is empty":                func(c *batch.CustomConfig) { c.States = nil },
-		"states: R is \"run\"":            func(c *batch.CustomConfig) { c.States = map[string]string{"R": "run"} },
-		"task: ":                          func(c *batch.CustomConfig) { c.Task = "x" },
-		"array: ":                         func(c *batch.CustomConfig) { c.Submit = "x" },
-		"directives: \"x\" is not":        func(c *batch.CustomConfig) { c.Directives = []string{"x"} },
-		"directives: there is no pla":     func(c *batch.CustomConfig) { c.Directives = []string{"#x {y}"} },
-		"env: \"HOME\" is none":           func(c *batch.CustomConfig) { c.Env = map[string]string{"HOME": "x"} },
-		"env: GAT_JOB holds":              func(c *batch.CustomConfig) { c.Env = map[string]string{"GAT_JOB": `"; rm`} },
+	for want, change := range map[string]func(*gat.CustomDialect){
+		"name: ":                          func(c *gat.CustomDialect) { c.Name = "No" },
+		"submit: is empty":                func(c *gat.CustomDialect) { c.Submit = " " },
+		"submit: there is no placeholder": func(c *gat.CustomDialect) { c.Submit = "x {memory}" },
+		"submit: {queue:-q} has no":       func(c *gat.CustomDialect) { c.Submit = "x {queue:-q}" },
+		"status: holds a NUL":             func(c *gat.CustomDialect) { c.Status = "x\x00" },
+		"cancel: has no {ids}":            func(c *gat.CustomDialect) { c.Cancel = "x" },
+		"id: is empty":                    func(c *gat.CustomDialect) { c.ID = "" },
+		"id: error parsing regexp":        func(c *gat.CustomDialect) { c.ID = "(" },
+		"job: has no group":               func(c *gat.CustomDialect) { c.Job = "(?P<id>x)" },
+		"states: is empty":                func(c *gat.CustomDialect) { c.States = nil },
+		"states: R is \"run\"":            func(c *gat.CustomDialect) { c.States = map[string]string{"R": "run"} },
+		"task: ":                          func(c *gat.CustomDialect) { c.Task = "x" },
+		"array: ":                         func(c *gat.CustomDialect) { c.Submit = "x" },
+		"directives: \"x\" is not":        func(c *gat.CustomDialect) { c.Directives = []string{"x"} },
+		"directives: there is no pla":     func(c *gat.CustomDialect) { c.Directives = []string{"#x {y}"} },
+		"env: \"HOME\" is none":           func(c *gat.CustomDialect) { c.Env = map[string]string{"HOME": "x"} },
+		"env: GAT_JOB holds":              func(c *gat.CustomDialect) { c.Env = map[string]string{"GAT_JOB": `"; rm`} },
 	} {
 		cfg := homemade()
 		change(&cfg)
@@ -127,7 +127,7 @@ func TestCustomExamples(t *testing.T) {
 			t.Errorf("%s does not say that it is untested", file)
 		}
 		var sites struct {
-			Dialect map[string]batch.CustomConfig
+			Dialect map[string]gat.CustomDialect
 		}
 		if err := toml.Unmarshal(text, &sites); err != nil {
 			t.Fatalf("%s: %v", file, err)
@@ -152,7 +152,7 @@ func TestCustomExamples(t *testing.T) {
 	}
 	lsf := "Job <811> is submitted to queue <normal>.\n"
 	var sites struct {
-		Dialect map[string]batch.CustomConfig
+		Dialect map[string]gat.CustomDialect
 	}
 	text, _ := os.ReadFile("../../examples/dialects/lsf.toml")
 	if err := toml.Unmarshal(text, &sites); err != nil {

@@ -39,7 +39,7 @@ func FuzzCustomAnswers(f *testing.F) {
 func FuzzCustomConfig(f *testing.F) {
 	f.Add("qsub {queue:-q %s} {script}", "qstat {user}", "qdel {ids}", "([0-9]+)", "(?P<id>x)(?P<state>y)", "{id}.{index}")
 	f.Fuzz(func(t *testing.T, submit, status, cancel, id, job, task string) {
-		d, err := batch.Custom(batch.CustomConfig{Name: "x", Submit: submit, Status: status, Cancel: cancel, ID: id, Job: job, Task: task, Array: true, States: map[string]string{"y": "queued"}})
+		d, err := batch.Custom(gat.CustomDialect{Name: "x", Submit: submit, Status: status, Cancel: cancel, ID: id, Job: job, Task: task, Array: true, States: map[string]string{"y": "queued"}})
 		if err != nil {
 			return
 		}

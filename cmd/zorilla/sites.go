@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/backends/all"
-	"github.com/zorilla-grid/zorilla/backends/batch"
 	"github.com/zorilla-grid/zorilla/backends/program"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -99,12 +98,11 @@ func (b *backends) needFile(word string) bool {
 // rules are what sites may be with the backends, which become more as sites name them.
 func (b *backends) rules() sites.Rules {
 	return sites.Rules{
-		Dialect: func(d sites.Dialect) error {
+		Dialect: func(d gat.CustomDialect) error {
 			if gat.Serving(b.list, d.Name+"+ssh") != nil {
 				return fmt.Errorf("there is a dialect of that name already; write another")
 			}
-			more, err := all.Custom(b.list, batch.CustomConfig{Name: d.Name, Submit: d.Submit, Status: d.Status, Cancel: d.Cancel, ID: d.ID, Job: d.Job,
-				States: d.States, Array: d.Array, Task: d.Task, Directives: d.Directives, Env: d.Env})
+			more, err := all.Custom(b.list, d)
 			b.list = append(b.list, more...)
 			return err
 		},

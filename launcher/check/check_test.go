@@ -163,7 +163,7 @@ func TestCheckSitesQueue(t *testing.T) {
 		{"closed to us", sites.Site{Queue: "long"}, info, nil, "the queue long cannot be used: group staff only", ""},
 		{"no queue at all", sites.Site{}, shut, nil, "none of the queues takes jobs of yours", ""},
 		{"too long", sites.Site{Walltime: 2 * time.Hour}, info, nil, "walltime is 2h, the queue short ends jobs after 1h", ""},
-		{"too wide", sites.Site{Shape: sites.ShapeMulti, Pilots: 5}, info, nil, "a job of 5 nodes is asked for, the queue short has 4", ""},
+		{"too wide", sites.Site{Shape: gat.Multi, Pilots: 5}, info, nil, "a job of 5 nodes is asked for, the queue short has 4", ""},
 		{"no account", sites.Site{}, strict, nil, `jobs need an account; write account = "physics"`, ""},
 		{"account", sites.Site{Account: "chem"}, strict, nil, "", ""},
 		{"another's account", sites.Site{Account: "math"}, strict, nil, `the account "math" is not one of yours: physics, chem`, ""},

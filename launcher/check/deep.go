@@ -3,12 +3,6 @@ package check
 import (
 	"bytes"
 	"context"
-
-	"github.com/zorilla-grid/zorilla/launcher"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
-	"github.com/zorilla-grid/zorilla/launcher/sites"
-	"github.com/zorilla-grid/zorilla/launcher/words"
-
 	_ "embed"
 	"fmt"
 	"os"
@@ -18,6 +12,11 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/launcher"
+	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/words"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/scratch"
 )
@@ -98,8 +97,8 @@ func probed(site *sites.Site) *sites.Site {
 	if one.Batch() && (one.Walltime == 0 || one.Walltime > probeWall) {
 		one.Walltime = probeWall
 	}
-	if one.Shape == sites.ShapeMulti {
-		one.Shape = sites.ShapeSingle
+	if one.Shape == gat.Multi {
+		one.Shape = gat.Single
 	}
 	return &one
 }

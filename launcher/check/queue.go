@@ -69,7 +69,7 @@ func (c *SiteCheck) choice(site *sites.Site, info gat.QueueInfo) {
 		c.wrong("the queue %s cannot be used: %s", q.Name, cmp.Or(q.Why, q.State, "the scheduler says so"))
 	case q.MaxWalltime > 0 && site.Walltime > q.MaxWalltime:
 		c.wrong("walltime is %s, the queue %s ends jobs after %s", words.FormatDuration(site.Walltime), q.Name, words.FormatDuration(q.MaxWalltime))
-	case q.Nodes > 0 && site.Shape == sites.ShapeMulti && site.PilotCount() > q.Nodes:
+	case q.Nodes > 0 && site.Shape == gat.Multi && site.PilotCount() > q.Nodes:
 		c.wrong("a job of %d nodes is asked for, the queue %s has %d", site.PilotCount(), q.Name, q.Nodes)
 	}
 	if ok && q.MaxWalltime > 0 && site.Walltime == 0 {

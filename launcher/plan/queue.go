@@ -108,7 +108,7 @@ func askedText(site *sites.Site, spec gat.JobSpec, each int) string {
 	switch {
 	case each > 1:
 		what = fmt.Sprintf("one job of %d nodes, a pilot on each", each)
-	case spec.Count > 1 && site.Shape != sites.ShapeSingle:
+	case spec.Count > 1 && site.Shape != gat.Single:
 		what = fmt.Sprintf("%d jobs, a pilot each, as an array where the system has them", spec.Count)
 	default:
 		what = fmt.Sprintf("%d %s, a pilot each", spec.Count, words.Plural(spec.Count, "job"))

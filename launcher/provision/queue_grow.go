@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/words"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -93,7 +92,7 @@ func (l *queueLoop) orderNow() *wire.GrowOrder {
 		o.Jobs = append(o.Jobs, string(id))
 	}
 	pilots, most := l.queue.Wanted()
-	if l.r.site.MaxCoreHours > 0 || l.r.site.Shape == sites.ShapeMulti {
+	if l.r.site.MaxCoreHours > 0 || l.r.site.Shape == gat.Multi {
 		most = 0 // a hub counts neither core hours nor the pilots of a job
 	}
 	o.Pilots, o.Most = uint32(pilots), uint32(most)

@@ -6,21 +6,22 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/words"
 )
 
 // dialectKeys are the keys of a [dialect.NAME] table, with what reads them.
-var dialectKeys = map[string]func(f *siteField, d *Dialect){
-	"submit":     func(f *siteField, d *Dialect) { d.Submit = f.template("bsub < {script}") },
-	"status":     func(f *siteField, d *Dialect) { d.Status = f.template("bjobs {ids}") },
-	"cancel":     func(f *siteField, d *Dialect) { d.Cancel = f.template("bkill {ids}") },
-	"id":         func(f *siteField, d *Dialect) { d.ID = f.template("Job <([0-9]+)>") },
-	"job":        func(f *siteField, d *Dialect) { d.Job = f.template("^(?P<id>[0-9]+) (?P<state>[A-Z]+)") },
-	"states":     func(f *siteField, d *Dialect) { d.States = f.pairs("PEND", "queued") },
-	"array":      func(f *siteField, d *Dialect) { d.Array = f.boolean() },
-	"task":       func(f *siteField, d *Dialect) { d.Task = f.template("{id}[{index}]") },
-	"directives": func(f *siteField, d *Dialect) { d.Directives = f.templates("#BSUB -q {queue}") },
-	"env":        func(f *siteField, d *Dialect) { d.Env = f.pairs("GAT_JOB", "$LSB_JOBID") },
+var dialectKeys = map[string]func(f *siteField, d *gat.CustomDialect){
+	"submit":     func(f *siteField, d *gat.CustomDialect) { d.Submit = f.template("bsub < {script}") },
+	"status":     func(f *siteField, d *gat.CustomDialect) { d.Status = f.template("bjobs {ids}") },
+	"cancel":     func(f *siteField, d *gat.CustomDialect) { d.Cancel = f.template("bkill {ids}") },
+	"id":         func(f *siteField, d *gat.CustomDialect) { d.ID = f.template("Job <([0-9]+)>") },
+	"job":        func(f *siteField, d *gat.CustomDialect) { d.Job = f.template("^(?P<id>[0-9]+) (?P<state>[A-Z]+)") },
+	"states":     func(f *siteField, d *gat.CustomDialect) { d.States = f.pairs("PEND", "queued") },
+	"array":      func(f *siteField, d *gat.CustomDialect) { d.Array = f.boolean() },
+	"task":       func(f *siteField, d *gat.CustomDialect) { d.Task = f.template("{id}[{index}]") },
+	"directives": func(f *siteField, d *gat.CustomDialect) { d.Directives = f.templates("#BSUB -q {queue}") },
+	"env":        func(f *siteField, d *gat.CustomDialect) { d.Env = f.pairs("GAT_JOB", "$LSB_JOBID") },
 }
 
 // neededDialectKeys are those without which nothing can be submitted or followed.
@@ -29,7 +30,7 @@ var neededDialectKeys = []string{"submit", "status", "cancel", "id", "job", "sta
 const maxTemplate = 4 << 10 // bytes of a template or pattern
 
 // dialects reads the [dialect.NAME] tables.
-func (r *sitesReader) dialects(v any) map[string]Dialect {
+func (r *sitesReader) dialects(v any) map[string]gat.CustomDialect {
 	tables, ok := v.(map[string]any)
 	switch {
 	case v == nil:
@@ -41,7 +42,7 @@ func (r *sitesReader) dialects(v any) map[string]Dialect {
 		r.errorf([]string{"dialect"}, "", "%d dialects, at most %d are possible", len(tables), maxDialects)
 		return nil
 	}
-	all := make(map[string]Dialect)
+	all := make(map[string]gat.CustomDialect)
 	for _, name := range slices.Sorted(maps.Keys(tables)) {
 		path := []string{"dialect", name}
 		t, ok := tables[name].(map[string]any)
@@ -57,8 +58,8 @@ func (r *sitesReader) dialects(v any) map[string]Dialect {
 	return all
 }
 
-func (r *sitesReader) dialect(path []string, name string, t map[string]any) Dialect {
-	d := Dialect{Name: name, File: r.file, Line: r.lines[keyPath(path...)]}
+func (r *sitesReader) dialect(path []string, name string, t map[string]any) gat.CustomDialect {
+	d := gat.CustomDialect{Name: name}
 	known := slices.Sorted(maps.Keys(dialectKeys))
 	before := len(r.errs)
 	for _, key := range slices.Sorted(maps.Keys(t)) {

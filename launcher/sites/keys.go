@@ -15,6 +15,7 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/words"
 	"github.com/zorilla-grid/zorilla/pilot/policy"
 )
@@ -289,16 +290,13 @@ func (f *siteField) shared() string {
 	return path.Clean(s)
 }
 
-func (f *siteField) shape() Shape {
-	s, ok := f.text(string(ShapeArray))
-	switch Shape(s) {
-	case ShapeArray, ShapeSingle, ShapeMulti:
-	default:
-		if ok {
-			f.wrong(`%q is unknown; write shape = "array" (one array of single-node jobs, the default), "single" (a job for each pilot) or "multi" (one job of many nodes)`, s)
-		}
+func (f *siteField) shape() gat.Shape {
+	s, ok := f.text(gat.Array.String())
+	shape, known := gat.ParseShape(s)
+	if ok && (!known || s == "") {
+		f.wrong(`%q is unknown; write shape = "array" (one array of single-node jobs, the default), "single" (a job for each pilot) or "multi" (one job of many nodes)`, s)
 	}
-	return Shape(s)
+	return shape
 }
 
 // word reads a name as a scheduler has it.

@@ -10,9 +10,8 @@ import (
 
 // Resources is what is asked of the site's queueing system for one pilot.
 func (s *Site) Resources() gat.Resources {
-	shape, _ := gat.ParseShape(string(s.Shape)) // an unknown one was refused when the file was read
 	return gat.Resources{
-		Shape:      shape,
+		Shape:      s.Shape,
 		Cores:      cmp.Or(s.Cores, s.Slots),
 		GPUs:       s.GPUs,
 		Memory:     s.Memory,

@@ -81,7 +81,7 @@ func (e *FileError) Error() string {
 //	patience = "10m"                    # given up when held or refused this long
 //	max_core_hours = 500
 //
-//	[dialect.lsf]                       # a queueing system of one's own (see [Dialect])
+//	[dialect.lsf]                       # a queueing system of one's own (see [gat.CustomDialect])
 //	submit = "bsub < {script}"
 //
 // Only the URLs are needed. What makes no sense for a site is refused rather
@@ -117,7 +117,7 @@ type Rules struct {
 	// Dialect says what is wrong with a dialect that the file defines. A text
 	// that begins with a key and a colon is told with that key's line. It is
 	// called before URL.
-	Dialect func(Dialect) error
+	Dialect func(gat.CustomDialect) error
 
 	// URL says what is wrong with a URL, its scheme included.
 	URL func(*url.URL) error
@@ -392,6 +392,6 @@ func (r *sitesReader) notBatch(path []string, t map[string]any, s *Site) {
 			r.errorf(append(path, key), s.Name, "%q is for sites with a queueing system, such as slurm+%s://: %s", key, s.URLs[0].Scheme, queueKeys[key])
 		}
 	}
-	s.Queue, s.Account, s.Constraint, s.Shape, s.Shared = "", "", "", "", ""
+	s.Queue, s.Account, s.Constraint, s.Shape, s.Shared = "", "", "", gat.Array, ""
 	s.Exclusive, s.Native, s.Patience, s.MaxCoreHours = false, nil, 0, 0
 }

@@ -18,8 +18,8 @@ import (
 
 // File is what a sites file holds.
 type File struct {
-	List     []*Site            // in the order of the file
-	Dialects map[string]Dialect // the queueing systems that the file itself defines, by name
+	List     []*Site                      // in the order of the file
+	Dialects map[string]gat.CustomDialect // the queueing systems that the file itself defines, by name
 }
 
 // Site is a place to get resources: one table of the sites file.
@@ -94,12 +94,12 @@ type Site struct {
 	AllCores bool       // a pilot asks for all cores of a node
 
 	// What only a site with a queueing system has (see [Site.Batch]).
-	Queue      string   // queue or partition; empty means the default one
-	Account    string   // account or project that pays
-	Constraint string   // features that the nodes must have, as the scheduler writes them
-	Shape      Shape    // how pilots are put into jobs; empty means Array
-	Exclusive  bool     // pilots have their nodes for themselves
-	Native     []string // flags for the scheduler's submit command, after ours; split as sh splits words
+	Queue      string    // queue or partition; empty means the default one
+	Account    string    // account or project that pays
+	Constraint string    // features that the nodes must have, as the scheduler writes them
+	Shape      gat.Shape // how pilots are put into jobs; empty means Array
+	Exclusive  bool      // pilots have their nodes for themselves
+	Native     []string  // flags for the scheduler's submit command, after ours; split as sh splits words
 
 	// Shared is a directory that head node and compute nodes share; pilots are started
 	// from there. "none" says that there is none, empty that it is to be found out.
@@ -161,39 +161,8 @@ type locatedError struct {
 func (e *locatedError) Error() string { return e.text }
 func (e *locatedError) Unwrap() error { return e.error }
 
-// Shape is how the pilots of a site with a queueing system are put into jobs.
-type Shape string
-
-// The shapes.
-const (
-	ShapeArray  Shape = "array"  // one array of single-node jobs, the default
-	ShapeSingle Shape = "single" // a job for each pilot
-	ShapeMulti  Shape = "multi"  // one job of as many nodes as there are pilots
-)
-
 // DefaultPatience is the patience of a site that says nothing about it.
 const DefaultPatience = 10 * time.Minute
-
-// Dialect is a queueing system that a sites file defines itself, as a
-// [dialect.NAME] table: how jobs are submitted, listed and cancelled with its commands, and
-// how their answers are to be read. Sites use it as NAME+ssh://. What may stand in the
-// templates and patterns is the business of the backend that is made of it.
-type Dialect struct {
-	Name       string
-	Submit     string            // template of the command that submits a script
-	Status     string            // template of the command that lists jobs
-	Cancel     string            // template of the command that ends jobs
-	ID         string            // pattern of the identifier in what Submit prints
-	Job        string            // pattern of a line of Status: groups id, state and reason
-	States     map[string]string // what the scheduler's states mean
-	Array      bool              // one submit starts many
-	Task       string            // form of the identifiers of those
-	Directives []string          // templates of lines at the head of the script
-	Env        map[string]string // what a job knows of itself, as shell text
-
-	File string
-	Line int
-}
 
 // Limits of a sites file.
 const (

@@ -39,7 +39,7 @@ var rules = sites.Rules{
 		}
 		return gat.Kind{Here: strings.HasSuffix(u.Scheme, "local"), Queue: queue}
 	},
-	Dialect: func(d sites.Dialect) error {
+	Dialect: func(d gat.CustomDialect) error {
 		if _, err := regexp.Compile(d.Job); err != nil {
 			return fmt.Errorf("job: %w", err)
 		}
@@ -49,7 +49,7 @@ var rules = sites.Rules{
 		return nil
 	},
 	Site: func(s *sites.Site) error {
-		if s.Shape == sites.ShapeMulti && s.URLs[0].Scheme == "sge+ssh" {
+		if s.Shape == gat.Multi && s.URLs[0].Scheme == "sge+ssh" {
 			return errors.New("no jobs of several nodes")
 		}
 		return nil
@@ -305,7 +305,7 @@ url = "ssh://me@d"
 	want := &sites.File{
 		List: []*sites.Site{{
 			Name: "big", URLs: []*url.URL{u("slurm+ssh://me@a"), u("slurm+ssh://me@b")}, Kind: gat.Kind{Queue: "slurm"}, Pilots: 40, GPUs: 2, Account: "physics",
-			Queue: "short,long", Constraint: "intel&gpu", Shape: sites.ShapeMulti, Exclusive: true,
+			Queue: "short,long", Constraint: "intel&gpu", Shape: gat.Multi, Exclusive: true,
 			Native: []string{"-l a=b", "--comment='two words'"}, Shared: "/home/me", Patience: 20 * time.Minute, MaxCoreHours: 12.5,
 			File: "sites.toml", Line: 20,
 		}, {
@@ -314,11 +314,10 @@ url = "ssh://me@d"
 		}, {
 			Name: "lab", URLs: []*url.URL{u("ssh://me@d")}, GPUs: 2, File: "sites.toml", Line: 37,
 		}},
-		Dialects: map[string]sites.Dialect{"lsf": {
+		Dialects: map[string]gat.CustomDialect{"lsf": {
 			Name: "lsf", Submit: "bsub < {script}", Status: "bjobs -noheader -o 'jobid stat' {ids}", Cancel: "bkill {ids}",
 			ID: "Job <([0-9]+)>", Job: "^(?P<id>[0-9]+) (?P<state>[A-Z]+)", States: map[string]string{"PEND": "queued", "RUN": "running"},
 			Array: true, Directives: []string{"#BSUB -q {queue}"}, Env: map[string]string{"GAT_JOB": "$LSB_JOBID"},
-			File: "sites.toml", Line: 8,
 		}},
 	}
 	if d := cmp.Diff(want, got, cmp.Comparer(func(a, b *url.URL) bool { return a.String() == b.String() }), cmpopts.IgnoreFields(sites.Site{}, "Keys")); d != "" {

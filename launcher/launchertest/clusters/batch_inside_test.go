@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/launchertest"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
-	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
 
 // TestThroughTheScheduler runs jobs where no hub may be: the links to all pilots, those
@@ -20,10 +20,10 @@ func TestThroughTheScheduler(t *testing.T) {
 	iris := testbed.Spec{Name: "iris", System: testbed.Slurm, Nodes: 2, Walled: true}
 	for _, test := range []struct {
 		spec  testbed.Spec
-		shape sites.Shape
+		shape gat.Shape
 	}{
-		{iris, sites.ShapeArray}, {iris, sites.ShapeMulti},
-		{launchertest.Poppy(), sites.ShapeArray}, {launchertest.Poppy(), sites.ShapeMulti},
+		{iris, gat.Array}, {iris, gat.Multi},
+		{launchertest.Poppy(), gat.Array}, {launchertest.Poppy(), gat.Multi},
 	} {
 		t.Run(fmt.Sprintf("%s %s", test.spec.System, test.shape), func(t *testing.T) {
 			c, b := launchertest.Cluster(t, test.spec)
