@@ -5,9 +5,7 @@ package openssh_test
 import (
 	"io"
 	"net/url"
-	"os"
 	"os/exec"
-	"path/filepath"
 	"strconv"
 	"testing"
 
@@ -27,15 +25,7 @@ const bulk = 256 << 20 // bytes
 func ways(b *testing.B, do func(b *testing.B, l gat.Login), byHand func(b *testing.B, cmd func(argv ...string) *exec.Cmd)) {
 	f := testbed.Shared(b)
 	dir := home(b, f)
-	for name, file := range map[string]string{"id_ed25519": f.Key, "known_hosts": f.KnownHosts} {
-		data, err := os.ReadFile(file)
-		if err != nil {
-			b.Fatal(err)
-		}
-		if err := os.WriteFile(filepath.Join(dir, ".ssh", name), data, 0o600); err != nil {
-			b.Fatal(err)
-		}
-	}
+	f.InstallKeys(b, dir)
 	to := target(f.Bastion.Name, dir)
 	shared := open(b, client(b, f), to)
 	b.Run("openssh", func(b *testing.B) { do(b, shared) })

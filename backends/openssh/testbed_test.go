@@ -410,15 +410,7 @@ c.sendall(data.upper())
 		t.Errorf("%v is no ErrForwarding", err)
 	}
 	// A command at the host makes the connection instead.
-	in, err := no.(gat.Inward).Inner(ctx, "inner3", func(ctx context.Context, _, addr string) (net.Conn, error) {
-		host, port, _ := net.SplitHostPort(addr)
-		p, err := no.(gat.Runner).Run(context.WithoutCancel(ctx), gat.Command{Argv: []string{"bash", "-c",
-			`exec 3<>"/dev/tcp/$0/$1"; cat <&3 & exec cat >&3`, host, port}})
-		if err != nil {
-			return nil, err
-		}
-		return &processConn{Process: p}, nil
-	})
+	in, err := no.(gat.Inward).Inner(ctx, "inner3", gattest.Relay(no))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -427,16 +419,6 @@ c.sendall(data.upper())
 		t.Errorf("logged in to %q", out)
 	}
 }
-
-// processConn is a connection over the standard streams of a process.
-type processConn struct {
-	gat.Process
-	net.Conn // nil: only the methods below are used
-}
-
-func (c *processConn) Read(p []byte) (int, error)  { return c.Stdout().Read(p) }
-func (c *processConn) Write(p []byte) (int, error) { return c.Stdin().Write(p) }
-func (c *processConn) Close() error                { return c.Process.Close() }
 
 // A command that is given up while the server does not answer takes nothing else with it.
 func TestImpatience(t *testing.T) {

@@ -31,18 +31,7 @@ func TestMain(m *testing.M) { os.Exit(testbed.Main(m)) }
 func farmHome(t testing.TB, f *testbed.Farm) string {
 	t.Helper()
 	home := t.TempDir()
-	if err := os.Mkdir(filepath.Join(home, ".ssh"), 0o700); err != nil {
-		t.Fatal(err)
-	}
-	for name, from := range map[string]string{"id_ed25519": f.Key, "known_hosts": f.KnownHosts} {
-		data, err := os.ReadFile(from)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(filepath.Join(home, ".ssh", name), data, 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
+	f.InstallKeys(t, home)
 	return home
 }
 
@@ -123,15 +112,7 @@ func TestFarmForbidsForwarding(t *testing.T) {
 		t.Fatalf("%v is no ErrForwarding", err)
 	}
 	// A command at the host makes the connection instead.
-	dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
-		host, port, _ := net.SplitHostPort(addr)
-		p, err := l.(gat.Runner).Run(context.WithoutCancel(ctx), gat.Command{Argv: []string{"bash", "-c",
-			`exec 3<>"/dev/tcp/$0/$1"; cat <&3 & exec cat >&3`, host, port}})
-		if err != nil {
-			return nil, err
-		}
-		return &processConn{Process: p}, nil
-	}
+	dial := gattest.Relay(l)
 	in, err := l.(gat.Inward).Inner(t.Context(), f.Inner3.Addr, dial)
 	if err != nil {
 		t.Fatal(err)
@@ -141,18 +122,6 @@ func TestFarmForbidsForwarding(t *testing.T) {
 		t.Errorf("logged in to %q, want %s", out, f.Inner3.Name)
 	}
 }
-
-// processConn is a connection over the standard streams of a process.
-type processConn struct {
-	gat.Process
-	net.Conn // nil: only the methods below are used
-}
-
-func (c *processConn) Read(p []byte) (int, error)  { return c.Stdout().Read(p) }
-func (c *processConn) Write(p []byte) (int, error) { return c.Stdin().Write(p) }
-func (c *processConn) Close() error                { return c.Process.Close() }
-func (c *processConn) LocalAddr() net.Addr         { return &net.TCPAddr{} }
-func (c *processConn) RemoteAddr() net.Addr        { return &net.TCPAddr{} }
 
 func TestFarmDenied(t *testing.T) {
 	f := testbed.Shared(t)

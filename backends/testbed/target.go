@@ -14,8 +14,20 @@ import (
 func (n *Net) Target(t testing.TB, scheme string, h *Host) gat.Target {
 	t.Helper()
 	home := t.TempDir()
+	n.InstallKeys(t, home)
+	return gat.Target{
+		Site: h.Name,
+		URL:  &url.URL{Scheme: scheme, User: url.User(h.User), Host: h.Addr},
+		Dial: n.Dial,
+		Home: home,
+	}
+}
+
+// InstallKeys puts the network's key and known hosts into the .ssh of a home directory.
+func (n *Net) InstallKeys(t testing.TB, home string) {
+	t.Helper()
 	dir := filepath.Join(home, ".ssh")
-	if err := os.Mkdir(dir, 0o700); err != nil {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
 	for name, from := range map[string]string{"id_ed25519": n.Key, "known_hosts": n.KnownHosts} {
@@ -26,11 +38,5 @@ func (n *Net) Target(t testing.TB, scheme string, h *Host) gat.Target {
 		if err := os.WriteFile(filepath.Join(dir, name), data, 0o600); err != nil {
 			t.Fatal(err)
 		}
-	}
-	return gat.Target{
-		Site: h.Name,
-		URL:  &url.URL{Scheme: scheme, User: url.User(h.User), Host: h.Addr},
-		Dial: n.Dial,
-		Home: home,
 	}
 }

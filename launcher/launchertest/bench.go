@@ -73,17 +73,8 @@ func NewBenchIn(t testing.TB, net *testbed.Net) *Bench {
 	if err := os.Mkdir(ssh, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if net == nil {
-		return b
-	}
-	for name, src := range map[string]string{"id_ed25519": net.Key, "known_hosts": net.KnownHosts} {
-		data, err := os.ReadFile(src)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(filepath.Join(ssh, name), data, 0o600); err != nil {
-			t.Fatal(err)
-		}
+	if net != nil {
+		net.InstallKeys(t, b.Home)
 	}
 	return b
 }

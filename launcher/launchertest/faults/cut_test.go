@@ -3,47 +3,20 @@ package faults_test
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/backends/testbed/load"
 	"github.com/zorilla-grid/zorilla/launcher"
-	"github.com/zorilla-grid/zorilla/launcher/cleanup"
 	"github.com/zorilla-grid/zorilla/launcher/launchertest"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 )
 
-// cut takes hosts off the network and ends the connections that they serve, so that
-// these do not go on when the network is back.
-func cut(b *launchertest.Bench, hosts ...*testbed.Host) {
-	b.T.Helper()
-	for _, h := range hosts {
-		if err := h.Cut(); err != nil {
-			b.T.Fatal(err)
-		}
-		b.Exec(h, "pkill", "-KILL", "-f", "^sshd: alice")
-	}
-}
-
-func restore(b *launchertest.Bench, hosts ...*testbed.Host) {
-	b.T.Helper()
-	for _, h := range hosts {
-		if err := h.Restore(); err != nil {
-			b.T.Fatal(err)
-		}
-	}
-}
-
 // TestHiccup is a network that is away for a moment: connections bear it.
 func TestHiccup(t *testing.T) {
-	testbed.Require(t)
-	t.Parallel()
-	farm := testbed.SSH(t)
-	b := launchertest.NewBench(t, farm)
-	x := b.Start(launcher.Job{App: b.Script(launchertest.Counting), Workers: 2}, fmt.Sprintf("[site.plain]\nurl = %q\nslots = 2\n", b.URL(farm.Plain)), nil)
-	x.Running(2)
+	farm, b := ownFarm(t)
+	x := startTwo(b, farm, launchertest.Counting, nil)
 	before := b.Logins(farm.Plain)
 	if err := farm.Plain.Cut(); err != nil {
 		t.Fatal(err)
@@ -65,10 +38,7 @@ func TestHiccup(t *testing.T) {
 }
 
 func TestCutWithinLease(t *testing.T) {
-	testbed.Require(t)
-	t.Parallel()
-	farm := testbed.SSH(t)
-	b := launchertest.NewBench(t, farm)
+	farm, b := ownFarm(t)
 	sites := fmt.Sprintf("[site.plain]\nurl = %q\nslots = 2\n[site.cluster]\nurl = %q\nhosts = [\"inner1\"]\nslots = 1\n", b.URL(farm.Plain), b.URL(farm.Bastion))
 	x := b.Start(launcher.Job{App: b.Script(launchertest.Counting), Workers: 3}, sites, launchertest.Impatient(time.Minute))
 	x.Running(3)
@@ -97,29 +67,8 @@ func TestCutWithinLease(t *testing.T) {
 	b.Clean(x.Name)
 }
 
-// leftAlone waits until nothing of a session is left on a host that nobody can reach.
-func leftAlone(b *launchertest.Bench, h *testbed.Host, within time.Duration) {
-	b.T.Helper()
-	var left []string
-	defer func() {
-		if b.T.Failed() {
-			b.T.Logf("left on %s: %q", h.Name, left)
-		}
-	}()
-	launchertest.Eventually(b.T, h.Name+" is clean", within, func() bool {
-		var err error
-		if left, err = h.Leftovers(b.T.Context()); err != nil {
-			b.T.Fatal(err)
-		}
-		return len(left) == 0
-	})
-}
-
 func TestCutBeyondLease(t *testing.T) {
-	testbed.Require(t)
-	t.Parallel()
-	farm := testbed.SSH(t)
-	b := launchertest.NewBench(t, farm)
+	farm, b := ownFarm(t)
 	const lease = 6 * time.Second
 	x := b.Start(launcher.Job{App: b.Script(launchertest.Waiting), Workers: 2}, b.PairOf(farm.Plain, farm.NoForward), launchertest.Impatient(lease))
 	x.Running(2)
@@ -154,68 +103,10 @@ func TestCutBeyondLease(t *testing.T) {
 	b.Clean(x.Name)
 }
 
-// wantUnclean checks that a run names the site it could not clean, and the way to finish.
-func wantUnclean(b *launchertest.Bench, x *launchertest.Live, r launcher.Result, site string) {
-	b.T.Helper()
-	if len(r.Report.Leftovers) == 0 {
-		b.T.Errorf("nothing is reported as left, though %s could not be reached", site)
-	}
-	for _, l := range r.Report.Leftovers {
-		if l.Site != site {
-			b.T.Errorf("%+v is reported as left, though only %s could not be reached", l, site)
-		}
-	}
-	n := x.Count(func(e runs.Event) bool {
-		w, ok := e.Data.(runs.Warned)
-		return ok && w.Site == site && strings.Contains(w.Text, "zorilla gc "+r.Run)
-	})
-	if n != 1 {
-		b.T.Errorf("%d warnings name zorilla gc %s, want one", n, r.Run)
-	}
-}
-
-// gc cleans up after a run.
-func gc(b *launchertest.Bench, run string) cleanup.RunReport {
-	b.T.Helper()
-	o := b.Options("[site.none]\nurl = \"local:\"\n")
-	launchertest.Impatient(0)(&o)
-	report, err := cleanup.Run(b.T.Context(), cleanup.Options{Runs: []string{run}, State: o.State, Access: o.Access})
-	if err != nil || len(report.Runs) != 1 {
-		b.T.Fatalf("gc: %+v, error %v", report, err)
-	}
-	return report.Runs[0]
-}
-
-// gcFinds checks that gc names the site that it cannot reach, with a reason.
-func gcFinds(b *launchertest.Bench, run, site string) {
-	b.T.Helper()
-	report := gc(b, run)
-	if len(report.Left) == 0 {
-		b.T.Errorf("gc leaves nothing, though %s cannot be reached", site)
-	}
-	for _, l := range report.Left {
-		if l.Site != site || l.Reason == "" {
-			b.T.Errorf("gc leaves %+v, want something of %s, with a reason", l, site)
-		}
-	}
-}
-
-// gcFinishes checks that gc leaves nothing.
-func gcFinishes(b *launchertest.Bench, run string) {
-	b.T.Helper()
-	if report := gc(b, run); len(report.Left) > 0 {
-		b.T.Errorf("gc leaves %+v", report.Left)
-	}
-}
-
 func TestCutNoRoom(t *testing.T) {
-	testbed.Require(t)
-	t.Parallel()
-	farm := testbed.SSH(t)
-	b := launchertest.NewBench(t, farm)
+	farm, b := ownFarm(t)
 	const lease = 6 * time.Second
-	x := b.Start(launcher.Job{App: b.Script(launchertest.Waiting), Workers: 2}, fmt.Sprintf("[site.plain]\nurl = %q\nslots = 2\n", b.URL(farm.Plain)), launchertest.Impatient(lease))
-	x.Running(2)
+	x := startTwo(b, farm, launchertest.Waiting, launchertest.Impatient(lease))
 	at := time.Now()
 	cut(b, farm.Plain)
 	r := x.End(time.Minute)
@@ -235,10 +126,7 @@ func TestCutNoRoom(t *testing.T) {
 
 // TestInnerHostDies loses power at a host behind another one: its hub notices.
 func TestInnerHostDies(t *testing.T) {
-	testbed.Require(t)
-	t.Parallel()
-	farm := testbed.SSH(t)
-	b := launchertest.NewBench(t, farm)
+	farm, b := ownFarm(t)
 	sites := fmt.Sprintf("[site.cluster]\nurl = %q\nhosts = [\"inner[1-2]\"]\nslots = 2\n", b.URL(farm.Bastion))
 	x := b.Start(launcher.Job{App: b.Script(launchertest.Waiting), Workers: 2}, sites, nil)
 	x.Running(2)

@@ -36,10 +36,7 @@ func wantInterrupted(t *testing.T, r launcher.Result, leftovers bool) {
 }
 
 func TestInterruptedOnce(t *testing.T) {
-	testbed.Require(t)
-	t.Parallel()
-	farm := testbed.SSH(t)
-	b := launchertest.NewBench(t, farm)
+	_, b := ownFarm(t)
 	x := b.Start(launcher.Job{App: b.Script(polite), Workers: 3, Outputs: []string{"words.txt"}}, interruptSites(b), nil)
 	x.Running(3)
 	at := time.Now()
@@ -60,10 +57,7 @@ func TestInterruptedOnce(t *testing.T) {
 }
 
 func TestInterruptedTwice(t *testing.T) {
-	testbed.Require(t)
-	t.Parallel()
-	farm := testbed.SSH(t)
-	b := launchertest.NewBench(t, farm)
+	_, b := ownFarm(t)
 	x := b.Start(launcher.Job{App: b.Script(stubborn), Workers: 3}, interruptSites(b), nil)
 	x.Running(3)
 	at := time.Now()
@@ -81,10 +75,7 @@ func TestInterruptedTwice(t *testing.T) {
 // TestInterruptedCutOff ends a run while a site cannot be reached: the rest is cleaned, the
 // site is named, and nobody waits long.
 func TestInterruptedCutOff(t *testing.T) {
-	testbed.Require(t)
-	t.Parallel()
-	farm := testbed.SSH(t)
-	b := launchertest.NewBench(t, farm)
+	farm, b := ownFarm(t)
 	x := b.Start(launcher.Job{App: b.Script(stubborn), Workers: 3}, interruptSites(b), launchertest.Impatient(10*time.Second))
 	x.Running(3)
 	if err := farm.Plain.Cut(); err != nil {
@@ -111,10 +102,7 @@ func TestInterruptedCutOff(t *testing.T) {
 
 // TestCancelledEarly ends runs before their sites are up.
 func TestCancelledEarly(t *testing.T) {
-	testbed.Require(t)
-	t.Parallel()
-	farm := testbed.SSH(t)
-	b := launchertest.NewBench(t, farm)
+	farm, b := ownFarm(t)
 	for _, state := range []string{"connecting", "probing", "uploading", "starting"} {
 		x := b.Start(launcher.Job{App: b.Script(polite), Workers: 1}, fmt.Sprintf("[site.plain]\nurl = %q\n", b.URL(farm.Plain)), nil)
 		x.Site("plain", state, 20*time.Second)
@@ -131,10 +119,7 @@ func TestCancelledEarly(t *testing.T) {
 // TestFenced stops a pilot, as a machine that sleeps would, until its worker was given to
 // another one: when it wakes up, what the old worker prints is refused and the worker ends.
 func TestFenced(t *testing.T) {
-	testbed.Require(t)
-	t.Parallel()
-	farm := testbed.SSH(t)
-	b := launchertest.NewBench(t, farm)
+	farm, b := ownFarm(t)
 	body := "trap '' TERM\ni=0\nwhile [ ! -e " + launchertest.Gate + " ]; do i=$((i+1)); echo attempt $ZORILLA_ATTEMPT pid $$ line $i; sleep 0.05; done\necho end\n"
 	x := b.Start(launcher.Job{App: b.Script(body), Workers: 1}, b.PairOf(farm.Plain, farm.NoForward), launchertest.Impatient(6*time.Second))
 	x.Running(1)

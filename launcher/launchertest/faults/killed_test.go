@@ -15,20 +15,8 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 )
 
-// kill ends processes of a host for good, as somebody else would.
-func kill(b *launchertest.Bench, h *testbed.Host, pids ...string) {
-	b.T.Helper()
-	if len(pids) == 0 {
-		b.T.Fatalf("%s: nothing to kill", h.Name)
-	}
-	b.Exec(h, append([]string{"kill", "-9"}, pids...)...)
-}
-
 func TestPilotKilledSpareSlots(t *testing.T) {
-	testbed.Require(t)
-	t.Parallel()
-	farm := testbed.SSH(t)
-	b := launchertest.NewBench(t, farm)
+	farm, b := ownFarm(t)
 	x := b.Start(launcher.Job{App: b.Script(launchertest.Waiting), Workers: 2}, b.PairOf(farm.Plain, farm.NoForward), nil)
 	x.Running(2)
 	for _, name := range []string{"plain", "noforward"} {
@@ -53,29 +41,9 @@ func TestPilotKilledSpareSlots(t *testing.T) {
 	b.Clean(x.Name)
 }
 
-// eventuallyUp waits until n pilots are up.
-func eventuallyUp(x *launchertest.Live, n int) {
-	x.B.T.Helper()
-	up := make(map[string]bool)
-	x.Await(fmt.Sprintf("%d pilots up", n), time.Minute, func(e runs.Event) bool {
-		if p, ok := e.Data.(runs.PilotChanged); ok && p.Role == "pilot" {
-			if p.State == "up" {
-				up[p.Node] = true
-			} else {
-				delete(up, p.Node)
-			}
-		}
-		return len(up) >= n
-	})
-}
-
 func TestPilotKilledAlone(t *testing.T) {
-	testbed.Require(t)
-	t.Parallel()
-	farm := testbed.SSH(t)
-	b := launchertest.NewBench(t, farm)
-	x := b.Start(launcher.Job{App: b.Script(launchertest.Waiting), Workers: 2}, fmt.Sprintf("[site.plain]\nurl = %q\nslots = 2\n", b.URL(farm.Plain)), nil)
-	x.Running(2)
+	farm, b := ownFarm(t)
+	x := startTwo(b, farm, launchertest.Waiting, nil)
 	before := strings.Fields(b.Exec(farm.Plain, "pgrep", "-u", "alice", "-f", "app-"))
 	killed := time.Now()
 	kill(b, farm.Plain, b.Agents(farm.Plain, x.Name, "pilot")...)
@@ -92,12 +60,8 @@ func TestPilotKilledAlone(t *testing.T) {
 }
 
 func TestGuardKilled(t *testing.T) {
-	testbed.Require(t)
-	t.Parallel()
-	farm := testbed.SSH(t)
-	b := launchertest.NewBench(t, farm)
-	x := b.Start(launcher.Job{App: b.Script(launchertest.Waiting), Workers: 2}, fmt.Sprintf("[site.plain]\nurl = %q\nslots = 2\n", b.URL(farm.Plain)), nil)
-	x.Running(2)
+	farm, b := ownFarm(t)
+	x := startTwo(b, farm, launchertest.Waiting, nil)
 	killed := time.Now()
 	kill(b, farm.Plain, strings.Fields(b.Exec(farm.Plain, "pgrep", "-u", "alice", "-f", "pilot guard"))...)
 	for rank := range 2 {
@@ -117,12 +81,8 @@ func TestGuardKilled(t *testing.T) {
 }
 
 func TestWorkerKilled(t *testing.T) {
-	testbed.Require(t)
-	t.Parallel()
-	farm := testbed.SSH(t)
-	b := launchertest.NewBench(t, farm)
-	x := b.Start(launcher.Job{App: b.Script(launchertest.Waiting), Workers: 2}, fmt.Sprintf("[site.plain]\nurl = %q\nslots = 2\n", b.URL(farm.Plain)), nil)
-	x.Running(2)
+	farm, b := ownFarm(t)
+	x := startTwo(b, farm, launchertest.Waiting, nil)
 	var pid string
 	e := x.Await("rank 1's line", time.Minute, func(e runs.Event) bool {
 		o, ok := e.Data.(runs.OutputWritten)
@@ -149,10 +109,7 @@ func TestWorkerKilled(t *testing.T) {
 }
 
 func TestHubKilled(t *testing.T) {
-	testbed.Require(t)
-	t.Parallel()
-	farm := testbed.SSH(t)
-	b := launchertest.NewBench(t, farm)
+	farm, b := ownFarm(t)
 	sites := fmt.Sprintf("[defaults]\nslots = 1\n[site.plain]\nurl = %q\n[site.cluster]\nurl = %q\nhosts = [\"inner[1-2]\"]\n", b.URL(farm.Plain), b.URL(farm.Bastion))
 	x := b.Start(launcher.Job{App: b.Script(launchertest.Counting), Workers: 3}, sites, nil)
 	x.Running(3)
@@ -185,12 +142,8 @@ func TestHubKilled(t *testing.T) {
 // TestAllAgentsKilled ends everything of a host but the workers, at once: those that come
 // after sweep them.
 func TestAllAgentsKilled(t *testing.T) {
-	testbed.Require(t)
-	t.Parallel()
-	farm := testbed.SSH(t)
-	b := launchertest.NewBench(t, farm)
-	x := b.Start(launcher.Job{App: b.Script(launchertest.Waiting), Workers: 2}, fmt.Sprintf("[site.plain]\nurl = %q\nslots = 2\n", b.URL(farm.Plain)), nil)
-	x.Running(2)
+	farm, b := ownFarm(t)
+	x := startTwo(b, farm, launchertest.Waiting, nil)
 	workers := strings.Fields(b.Exec(farm.Plain, "pgrep", "-u", "alice", "-f", "app-"))
 	at := time.Now()
 	// Guards first: they leave by themselves when their pilot is gone.
@@ -207,10 +160,7 @@ func TestAllAgentsKilled(t *testing.T) {
 
 // TestPilotKilledNoHub ends a pilot that is called over the login.
 func TestPilotKilledNoHub(t *testing.T) {
-	testbed.Require(t)
-	t.Parallel()
-	farm := testbed.SSH(t)
-	b := launchertest.NewBench(t, farm)
+	farm, b := ownFarm(t)
 	x := b.Start(launcher.Job{App: b.Script(launchertest.Waiting), Workers: 2}, fmt.Sprintf("[site.plain]\nurl = %q\nslots = 2\nhub = \"none\"\n", b.URL(farm.Plain)), nil)
 	x.Running(2)
 	at := time.Now()
@@ -228,10 +178,7 @@ func TestPilotKilledNoHub(t *testing.T) {
 
 // TestLocalPilotKilled ends the pilot of this machine.
 func TestLocalPilotKilled(t *testing.T) {
-	testbed.Require(t)
-	t.Parallel()
-	farm := testbed.SSH(t)
-	b := launchertest.NewBench(t, farm)
+	_, b := ownFarm(t)
 	here := filepath.Join(b.Dir, "gate")
 	body := strings.ReplaceAll(launchertest.Waiting, launchertest.Gate, here)
 	x := b.Start(launcher.Job{App: b.Script(body), Workers: 2}, "[site.here]\nurl = \"local:\"\nslots = 2\n", nil)

@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/launcher/launchertest"
 )
 
@@ -19,10 +18,7 @@ import (
 // that computes goes on until its worker has ended, for longer than the other one stays. When the
 // lid is opened the results come home, and nothing runs again.
 func TestLidClosed(t *testing.T) {
-	testbed.Require(t)
-	t.Parallel()
-	farm := testbed.SSH(t)
-	b := launchertest.NewBench(t, farm)
+	farm, b := ownFarm(t)
 	x := b.StartChild(launchertest.Child{App: b.Script(launchertest.Waiting + "echo $ZORILLA_ATTEMPT >result\n"), Workers: 1,
 		Sites: fmt.Sprintf("[site.plain]\nurl = %q\npilots = 2\nslots = 1\n", b.URL(farm.Plain)), Lease: 5 * time.Minute, Patience: 5 * time.Second})
 	pilots := func() int { return len(b.Agents(farm.Plain, x.Session, "pilot")) }

@@ -5,7 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/launcher/launchertest"
 )
 
@@ -34,10 +33,7 @@ func orphanSites(b *launchertest.Bench) string {
 const talking = "while :; do echo here; sleep 0.2; done\n"
 
 func TestLauncherKilled(t *testing.T) {
-	testbed.Require(t)
-	t.Parallel()
-	farm := testbed.SSH(t)
-	b := launchertest.NewBench(t, farm)
+	farm, b := ownFarm(t)
 	const lease = 6 * time.Second
 	session, at := orphan(b, launchertest.Child{App: b.Script(talking), Workers: 4, Sites: orphanSites(b), Lease: lease})
 	launchertest.Eventually(t, "the pilots on this machine are gone", time.Minute, func() bool { return len(launchertest.ProcessesHere(session)) == 0 })
@@ -51,10 +47,7 @@ func TestLauncherKilled(t *testing.T) {
 }
 
 func TestLauncherKilledThenGC(t *testing.T) {
-	testbed.Require(t)
-	t.Parallel()
-	farm := testbed.SSH(t)
-	b := launchertest.NewBench(t, farm)
+	farm, b := ownFarm(t)
 	session, _ := orphan(b, launchertest.Child{App: b.Script(talking), Workers: 4, Sites: orphanSites(b), Lease: 10 * time.Minute})
 	if err := farm.Plain.Cut(); err != nil {
 		t.Fatal(err)

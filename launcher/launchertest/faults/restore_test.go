@@ -55,10 +55,7 @@ func TestScratchWiped(t *testing.T) {
 
 // TestScratchWipedTwice has the same happen again: the site is given up, and says why.
 func TestScratchWipedTwice(t *testing.T) {
-	testbed.Require(t)
-	t.Parallel()
-	farm := testbed.SSH(t)
-	b := launchertest.NewBench(t, farm)
+	farm, b := ownFarm(t)
 	x := b.Start(launcher.Job{App: b.Script(launchertest.Waiting), Workers: 1}, fmt.Sprintf("[site.plain]\nurl = %q\n", b.URL(farm.Plain)), nil)
 	x.Running(1)
 	reboot(b, farm.Plain)
@@ -73,10 +70,7 @@ func TestScratchWipedTwice(t *testing.T) {
 
 // TestVerboseKeepsLog loses a pilot while the user wants to know more.
 func TestVerboseKeepsLog(t *testing.T) {
-	testbed.Require(t)
-	t.Parallel()
-	farm := testbed.SSH(t)
-	b := launchertest.NewBench(t, farm)
+	farm, b := ownFarm(t)
 	x := b.Start(launcher.Job{App: b.Script(launchertest.Waiting), Workers: 1}, fmt.Sprintf("[site.plain]\nurl = %q\n", b.URL(farm.Plain)),
 		func(o *launcher.Options) { o.Verbose = true })
 	x.Running(1)
@@ -103,10 +97,7 @@ func TestVerboseKeepsLog(t *testing.T) {
 
 // TestVerboseKeepsLogOfFailure has a site come up as far as its hub.
 func TestVerboseKeepsLogOfFailure(t *testing.T) {
-	testbed.Require(t)
-	t.Parallel()
-	farm := testbed.SSH(t)
-	b := launchertest.NewBench(t, farm)
+	farm, b := ownFarm(t)
 	sites := fmt.Sprintf("[site.cluster]\nurl = %q\nhosts = [\"inner[1-2]\"]\nsetup = ['[ \"$(uname -n)\" = bastion ]']\n", b.URL(farm.Bastion))
 	r, events := b.Run(launcher.Job{App: b.Script("echo never\n"), Workers: 1}, sites, func(o *launcher.Options) { o.Verbose = true })
 	if r.Outcome != runs.OutcomeSites {
