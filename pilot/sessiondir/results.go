@@ -26,6 +26,9 @@ const maxStay = 30 * 24 * time.Hour
 
 // Results keeps, on this host, results of one session that could not be brought home, each until
 // its lease ends. They outlive the agent: a process of its own removes them.
+//
+// They are renamed, not copied, so they take no more room than the program had taken, and none is
+// refused for its size: it is the only copy. A hub, which does copy, takes half of its free space at most.
 type Results struct {
 	dir     string
 	program string // a path that this program can be started by
