@@ -12,6 +12,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/all"
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/gattest"
 )
 
 // TestFindQueue has hosts with the commands of queueing systems, set up and not.
@@ -36,7 +37,7 @@ func TestFindQueue(t *testing.T) {
 			dir := t.TempDir()
 			for _, some := range []map[string]string{tools, c.tools} {
 				for name, text := range some {
-					if err := os.WriteFile(filepath.Join(dir, name), []byte("#!/bin/sh\n"+text+"\n"), 0o755); err != nil {
+					if err := gattest.WriteProgram(filepath.Join(dir, name), []byte("#!/bin/sh\n"+text+"\n"), 0o755); err != nil {
 						t.Fatal(err)
 					}
 				}

@@ -15,6 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/local"
 	"github.com/zorilla-grid/zorilla/backends/slurm"
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/gattest"
 )
 
 // A job that is ended while it still unpacks its files leaves nothing of them.
@@ -70,10 +71,12 @@ func TestEndedInEachTool(t *testing.T) {
 		}
 		bin, scratch := t.TempDir(), t.TempDir()
 		wrapper := "#!/bin/sh\n: >\"$0.ran\"; kill -TERM 0; exec " + path + ` "$@"`
-		// A shell writes it: a child of another test could inherit our descriptor and keep the file busy.
-		cmd := exec.CommandContext(t.Context(), "/bin/sh", "-c", `echo "$1" >"$0" && chmod 700 "$0" && PATH=${0%/*}:$PATH exec /bin/sh`, filepath.Join(bin, tool), wrapper)
+		if err := gattest.WriteProgram(filepath.Join(bin, tool), []byte(wrapper), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		cmd := exec.CommandContext(t.Context(), "/bin/sh")
 		cmd.Stdin, cmd.Dir = bytes.NewReader(script), "/"
-		cmd.Env = append(os.Environ(), "TMPDIR="+scratch)
+		cmd.Env = append(os.Environ(), "TMPDIR="+scratch, "PATH="+bin+":"+os.Getenv("PATH"))
 		cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 		out, _ := cmd.CombinedOutput()
 		if _, err := os.Stat(filepath.Join(bin, tool+".ran")); err != nil {

@@ -51,7 +51,7 @@ func client(t testing.TB, f *testbed.Farm) openssh.Backend {
 	}
 	path := filepath.Join(t.TempDir(), "ssh")
 	script := "#!/bin/sh\nexec " + strings.Join(words, " ") + ` "$@"` + "\n"
-	if err := os.WriteFile(path, []byte(script), 0o755); err != nil {
+	if err := gattest.WriteProgram(path, []byte(script), 0o755); err != nil {
 		t.Fatal(err)
 	}
 	return openssh.Backend{Program: path, Self: self(t)}

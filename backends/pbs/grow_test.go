@@ -11,6 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/batch"
 	"github.com/zorilla-grid/zorilla/backends/pbs"
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/gattest"
 )
 
 // TestGrowStatus holds the text that others follow jobs by to the dialect's own
@@ -35,7 +36,7 @@ func TestGrowStatus(t *testing.T) {
 			if err := os.WriteFile(file, []byte(answer), 0o600); err != nil {
 				t.Fatal(err)
 			}
-			if err := os.WriteFile(filepath.Join(bin, tool), []byte("#!/bin/sh\ncat "+batch.Quote(file)+"\n"), 0o700); err != nil {
+			if err := gattest.WriteProgram(filepath.Join(bin, tool), []byte("#!/bin/sh\ncat "+batch.Quote(file)+"\n"), 0o700); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -108,7 +108,7 @@ func script(t *testing.T, text string) string {
 		t.Skip("the programs are for sh")
 	}
 	path := filepath.Join(t.TempDir(), program.Prefix+"test")
-	if err := os.WriteFile(path, []byte("#!/bin/sh\n"+text+"\n"), 0o700); err != nil {
+	if err := gattest.WriteProgram(path, []byte("#!/bin/sh\n"+text+"\n"), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	return path

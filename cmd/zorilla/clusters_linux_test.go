@@ -12,6 +12,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/gat/gattest"
 	"github.com/zorilla-grid/zorilla/launcher/launchertest"
 )
 
@@ -75,7 +76,7 @@ func atCluster(t *testing.T, system testbed.System, dir string, env ...string) {
 			".config/zorilla/sites.toml": fmt.Sprintf("[site.lab]\nurl = %q\nuse = \"all\"\ncores = 2\n[site.das]\nurl = %q\n", bench.URL(grid.Plain), launchertest.QueueURL(cluster)),
 		} {
 			path := filepath.Join(e.WorkDir, name)
-			if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(text), 0o700)); err != nil {
+			if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), gattest.WriteProgram(path, []byte(text), 0o700)); err != nil {
 				return err
 			}
 		}

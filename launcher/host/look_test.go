@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+
+	"github.com/zorilla-grid/zorilla/gat/gattest"
 )
 
 // Who ends a look at a host in the middle of its try of a directory finds nothing there.
@@ -19,7 +21,7 @@ func TestLookEnded(t *testing.T) {
 	if err := syscall.Mkfifo(began, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(filepath.Join(tools, "df"), []byte("#!/bin/sh\necho now >"+began+"\nexec sleep 60\n"), 0o700); err != nil {
+	if err := gattest.WriteProgram(filepath.Join(tools, "df"), []byte("#!/bin/sh\necho now >"+began+"\nexec sleep 60\n"), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	look := exec.Command("/bin/sh", "-c", ProbeScript, "sh", "abcdefgh", scratch, "60", "")

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/gattest"
 	"github.com/zorilla-grid/zorilla/pilot/worker"
 )
 
@@ -51,7 +52,7 @@ func TestLook(t *testing.T) {
 func TestGPUs(t *testing.T) {
 	dir := t.TempDir()
 	tool := func(name, text string) {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte("#!/bin/sh\n"+text), 0o755); err != nil {
+		if err := gattest.WriteProgram(filepath.Join(dir, name), []byte("#!/bin/sh\n"+text), 0o755); err != nil {
 			t.Fatal(err)
 		}
 	}

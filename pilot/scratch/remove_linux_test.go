@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/gattest"
 )
 
 // What this program does when the variables are set.
@@ -45,7 +46,7 @@ func removers(t *testing.T) map[string]func(path string) *exec.Cmd {
 	os.Chmod(filepath.Dir(filepath.Dir(self)), 0o755)
 	program, err := os.ReadFile("/proc/self/exe")
 	if err == nil {
-		err = os.WriteFile(self, program, 0o755)
+		err = gattest.WriteProgram(self, program, 0o755)
 	}
 	if err != nil {
 		t.Fatal(err)

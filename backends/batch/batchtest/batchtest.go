@@ -86,7 +86,7 @@ func Install(system, bin, queue string) error {
 		}
 	}
 	for c := range strings.FieldsSeq(s.commands) {
-		if err := os.WriteFile(filepath.Join(bin, c), []byte("#!/bin/sh\n"+core+s.text), 0o700); err != nil {
+		if err := gattest.WriteProgram(filepath.Join(bin, c), []byte("#!/bin/sh\n"+core+s.text), 0o700); err != nil {
 			return err
 		}
 	}

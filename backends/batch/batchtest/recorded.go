@@ -12,6 +12,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/batch"
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/gattest"
 )
 
 // Recorded returns what a command printed, by the name it has in the txtar archive
@@ -86,7 +87,7 @@ func GrowStatus(t *testing.T, d *batch.Dialect, command, listing string) {
 	if err := os.WriteFile(answer, []byte(listing), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(filepath.Join(bin, command), []byte("#!/bin/sh\ncat "+batch.Quote(answer)+"\n"), 0o700); err != nil {
+	if err := gattest.WriteProgram(filepath.Join(bin, command), []byte("#!/bin/sh\ncat "+batch.Quote(answer)+"\n"), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	cmd := exec.Command("/bin/sh", "-s")

@@ -17,6 +17,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/zorilla-grid/zorilla/backends/ssh/sshconfig"
+	"github.com/zorilla-grid/zorilla/gat/gattest"
 )
 
 // home makes a home with a configuration.
@@ -235,7 +236,7 @@ func TestHostileNames(t *testing.T) {
 func fake(t *testing.T, script string) sshconfig.Resolver {
 	t.Helper()
 	name := filepath.Join(t.TempDir(), "ssh")
-	if err := os.WriteFile(name, []byte("#!/bin/sh\n"+script+"\n"), 0o700); err != nil {
+	if err := gattest.WriteProgram(name, []byte("#!/bin/sh\n"+script+"\n"), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	return sshconfig.Resolver{Program: name}

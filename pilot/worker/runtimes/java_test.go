@@ -14,6 +14,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/zorilla-grid/zorilla/gat/gattest"
 	"github.com/zorilla-grid/zorilla/pilot/worker/runtimes"
 )
 
@@ -35,7 +36,7 @@ func fakeJava(t *testing.T, dir, version string, release bool) string {
 		}
 	}
 	java := filepath.Join(dir, "bin", "java")
-	if err := os.WriteFile(java, []byte(script), 0o755); err != nil {
+	if err := gattest.WriteProgram(java, []byte(script), 0o755); err != nil {
 		t.Fatal(err)
 	}
 	real, err := filepath.EvalSymlinks(java)
@@ -113,7 +114,7 @@ func TestLoginShell(t *testing.T) {
 	java := fakeJava(t, filepath.Join(dir, "module"), "21.0.1", true)
 	shell := filepath.Join(dir, "bash")
 	script := fmt.Sprintf("#!/bin/sh\necho Welcome to the cluster; echo /etc/motd\nPATH=%s:$PATH; shift\neval \"$1\"\nprintf bye\n", filepath.Dir(java))
-	if err := os.WriteFile(shell, []byte(script), 0o755); err != nil {
+	if err := gattest.WriteProgram(shell, []byte(script), 0o755); err != nil {
 		t.Fatal(err)
 	}
 	f := runtimes.Finder{Getenv: env("SHELL", shell), Dirs: []string{}}
@@ -141,7 +142,7 @@ func TestShellHangs(t *testing.T) {
 	dir := t.TempDir()
 	fakeJava(t, dir, "17", true)
 	shell := filepath.Join(dir, "bash")
-	os.WriteFile(shell, []byte("#!/bin/sh\nsleep 1000\n"), 0o755)
+	gattest.WriteProgram(shell, []byte("#!/bin/sh\nsleep 1000\n"), 0o755)
 	f := runtimes.Finder{Getenv: env("SHELL", shell), Dirs: []string{}}
 	begin := time.Now()
 	f.Java(t.Context(), 999)

@@ -1,0 +1,15 @@
+package gattest
+
+import (
+	"os"
+	"syscall"
+)
+
+// WriteProgram is [os.WriteFile] for a file that the test will execute. It keeps other
+// tests from starting processes meanwhile: a child would inherit the open file for a
+// moment, and executing it would fail with "text file busy".
+func WriteProgram(path string, data []byte, mode os.FileMode) error {
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
+	return os.WriteFile(path, data, mode)
+}
