@@ -14,6 +14,9 @@ type Kind struct {
 	// NoShell says that the site runs no commands: it has no head node to log in to. Its
 	// queue takes jobs that carry their files.
 	NoShell bool
+
+	// MakesHosts says that the site runs nothing itself: its logins are a [HostMaker].
+	MakesHosts bool
 }
 
 // Kinded is the ability of a [Backend] to say of what kind its sites are. Those of others

@@ -69,7 +69,7 @@ func Program(registry []gat.Backend, scheme string) (gat.Backend, bool) {
 // isShell reports whether a queueing system's commands can be run over a backend.
 func isShell(b gat.Backend) bool {
 	k := gat.KindOf(b)
-	return k.Queue == "" && !k.NoShell
+	return k.Queue == "" && !k.NoShell && !k.MakesHosts
 }
 
 // Hosts returns the names of hosts in the user's ssh configuration, without patterns.

@@ -65,7 +65,10 @@ func (b Backend) askKind() gat.Kind {
 	}
 	defer l.Close()
 	g, err := l.greeting(context.Background(), DefaultStart)
-	if err != nil || slices.Contains(g.Can, canRun) {
+	switch {
+	case slices.Contains(g.Can, canHosts):
+		return gat.Kind{MakesHosts: true}
+	case err != nil, slices.Contains(g.Can, canRun):
 		return gat.Kind{}
 	}
 	return gat.Kind{Queue: b.Scheme, NoShell: true}
@@ -96,6 +99,8 @@ func (b Backend) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 	}
 	run, move := slices.Contains(g.Can, canRun), slices.Contains(g.Can, canFiles)
 	switch {
+	case slices.Contains(g.Can, canHosts):
+		return maker{l}, nil
 	case run && move:
 		return struct {
 			*login

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/program"
+	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/gattest"
 )
@@ -26,7 +27,7 @@ func TestMain(m *testing.M) {
 		serve()
 		return
 	}
-	os.Exit(m.Run())
+	os.Exit(testbed.Main(m))
 }
 
 // The example in Python keeps the contract.
@@ -244,9 +245,10 @@ exec cat`)}
 // The greeting tells the kind of a program's sites, before any login.
 func TestKind(t *testing.T) {
 	for greeting, want := range map[string]gat.Kind{
-		`{"version": 1, "can": ["run"]}`: {},
-		`{"version": 1}`:                 {Queue: "mine", NoShell: true},
-		`no JSON`:                        {},
+		`{"version": 1, "can": ["run"]}`:   {},
+		`{"version": 1}`:                   {Queue: "mine", NoShell: true},
+		`{"version": 1, "can": ["hosts"]}`: {MakesHosts: true},
+		`no JSON`:                          {},
 	} {
 		dir := t.TempDir()
 		requests := filepath.Join(dir, "requests")

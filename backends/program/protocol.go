@@ -34,6 +34,7 @@ type greeting struct {
 const (
 	canRun   = "run"
 	canFiles = "files"
+	canHosts = "hosts"
 )
 
 // A request asks the program for one thing. Fields that a request does not need are left out.
@@ -55,6 +56,10 @@ type request struct {
 	Output    text       `json:"output,omitempty"`
 	Files     []file     `json:"files,omitempty"`
 	Resources *resources `json:"resources,omitempty"`
+
+	Group string      `json:"group,omitempty"` // make, hosts
+	Key   string      `json:"key,omitempty"`
+	IDs   []gat.JobID `json:"ids,omitempty"` // end
 
 	Jobs []gat.JobID `json:"jobs,omitempty"` // status, cancel
 
@@ -98,13 +103,16 @@ func submission(spec gat.JobSpec) request {
 	for _, f := range spec.Files {
 		q.Files = append(q.Files, file(f))
 	}
-	r := spec.Resources
-	q.Resources = &resources{
+	q.Resources = resourcesOf(spec.Resources)
+	return q
+}
+
+func resourcesOf(r gat.Resources) *resources {
+	return &resources{
 		Shape: r.Shape.String(), Nodes: r.Nodes, Cores: r.Cores, GPUs: r.GPUs, Memory: r.Memory,
 		Walltime: int64((r.Walltime + time.Second - 1) / time.Second), Warning: int64(r.Warning / time.Second),
 		Queue: r.Queue, Account: r.Account, Constraint: r.Constraint, Exclusive: r.Exclusive, Native: r.Native,
 	}
-	return q
 }
 
 // An answer is what the program says to the request with the same ID.
@@ -115,6 +123,7 @@ type answer struct {
 	Secret bool        `json:"secret"`
 	Jobs   []jobState  `json:"jobs"`
 	IDs    []gat.JobID `json:"ids"`
+	Hosts  []madeHost  `json:"hosts"`
 	Data   []byte      `json:"data"`
 	Exit   *int        `json:"exit"`
 }
@@ -155,6 +164,11 @@ func readAnswer(line []byte) (answer, error) {
 	}
 	for _, id := range a.IDs {
 		if err := id.Validate(); err != nil {
+			return a, err
+		}
+	}
+	for _, h := range a.Hosts {
+		if err := h.validate(); err != nil {
 			return a, err
 		}
 	}
