@@ -41,6 +41,8 @@ type fakeQueue struct {
 	program  func(node int) (argv []string) // instead of the pilot; nil or empty is the pilot
 	lose     int                            // answers to submissions that get lost
 	mute     bool                           // its commands wait for an answer for ever
+	hang     bool                           // only submissions do
+	hanging  bool                           // one does
 	submits  int
 	cancels  int
 	statuses int
@@ -150,6 +152,12 @@ func (l *fakeLogin) Inside(ctx context.Context, id gat.JobID, _ int, c gat.Comma
 
 func (l *fakeLogin) Submit(ctx context.Context, spec gat.JobSpec) ([]gat.JobID, error) {
 	q := l.q
+	var hang bool
+	q.do(func() { hang, q.hanging = q.hang, q.hang })
+	if hang {
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
 	if err := q.answers(ctx); err != nil {
 		return nil, err
 	}

@@ -309,6 +309,24 @@ func TestQueueLost(t *testing.T) {
 	launchertest.NothingHere(t, r.Run)
 }
 
+// TestQueueHangs: while a submission hangs, the site still takes pilots and the job gets done.
+func TestQueueHangs(t *testing.T) {
+	b := localBench(t)
+	q := newFakeQueue(t, "fake")
+	q.arrive = nil
+	wait, open := gateHere(b)
+	x := startWith(b, []*fakeQueue{q}, launcher.Job{App: b.Script("echo here\n" + wait), Workers: 2, Min: 1}, q.site(2))
+	x.Site("fake", "queued", time.Minute)
+	q.do(func() { q.job(0).start() })
+	x.Running(1)
+	q.do(func() { q.hang = true; q.job(0).kill(syscall.SIGKILL) })
+	q.await("a submission hangs", func() bool { return q.hanging })
+	q.do(func() { q.job(1).start() })
+	open()
+	launchertest.WantOK(t, x.End(time.Minute))
+	q.empty()
+}
+
 // TestQueueAnswerLost: jobs of a submission whose answer was lost are found by their name,
 // and no others are submitted.
 func TestQueueAnswerLost(t *testing.T) {
