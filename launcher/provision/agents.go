@@ -22,9 +22,10 @@ import (
 // HubNice is the priority that hubs take: the lowest.
 const HubNice = 19
 
-// startHub starts the hub on a host and keeps a connection to it. With wait it
+// startHub starts the hub on the host and keeps a connection to it. With wait it
 // returns when the hub is part of the session.
-func (r *Site) startHub(ctx context.Context, h *siteHost, wait bool) error {
+func (h *siteHost) startHub(ctx context.Context, wait bool) error {
+	r := h.r
 	t := newToken(wire.RoleHub, maxRestarts+1)
 	if err := r.admit(t); err != nil {
 		return err
@@ -35,11 +36,11 @@ func (r *Site) startHub(ctx context.Context, h *siteHost, wait bool) error {
 	if r.site.Public != "" {
 		boot.Program = r.s.Program
 	}
-	if err := r.startAgent(ctx, h, runs.KindHub, boot, t); err != nil {
+	if err := h.startAgent(ctx, runs.KindHub, boot, t); err != nil {
 		return err
 	}
 	up := make(chan error, 1)
-	r.wg.Go(func() { r.stayAttached(r.s.Life, h, r.hubSocket(), up) })
+	r.wg.Go(func() { h.stayAttached(r.s.Life, r.hubSocket(), up) })
 	if !wait {
 		return nil
 	}
@@ -51,10 +52,10 @@ func (r *Site) startHub(ctx context.Context, h *siteHost, wait bool) error {
 	}
 }
 
-// startPilots starts the pilots of a host.
-func (r *Site) startPilots(ctx context.Context, h *siteHost, count int) error {
+// startPilots starts the pilots of the host.
+func (h *siteHost) startPilots(ctx context.Context, count int) error {
 	for range count {
-		if err := r.startPilot(ctx, h); err != nil {
+		if err := h.startPilot(ctx); err != nil {
 			return err
 		}
 	}
@@ -63,8 +64,9 @@ func (r *Site) startPilots(ctx context.Context, h *siteHost, count int) error {
 
 // startPilot starts one pilot. Without a hub to dial it waits on a socket of
 // its own to be called, over the login.
-func (r *Site) startPilot(ctx context.Context, h *siteHost) error {
-	r.allot(h)
+func (h *siteHost) startPilot(ctx context.Context) error {
+	r := h.r
+	h.allot()
 	boot := r.bootRecord("pilot")
 	boot.Hubs = h.hubs
 	if h.Behind != "" && len(h.hubs) > 0 {
@@ -95,12 +97,12 @@ func (r *Site) startPilot(ctx context.Context, h *siteHost) error {
 			return err
 		}
 	}
-	if err := r.startAgent(ctx, h, runs.KindPilot, boot, *token); err != nil {
+	if err := h.startAgent(ctx, runs.KindPilot, boot, *token); err != nil {
 		return err
 	}
 	r.change(func(c *runs.SiteChanged) { c.Submitted++ })
 	if len(h.hubs) == 0 {
-		r.wg.Go(func() { r.stayAttached(r.s.Life, h, boot.Socket, make(chan error, 1)) })
+		r.wg.Go(func() { h.stayAttached(r.s.Life, boot.Socket, make(chan error, 1)) })
 	}
 	return nil
 }
@@ -138,8 +140,9 @@ func encodeBoot(boot bootrecord.Record, t wire.Token) ([]byte, error) {
 	return boot.Encode()
 }
 
-// startAgent starts a hub or a pilot on a host and watches over it.
-func (r *Site) startAgent(ctx context.Context, h *siteHost, kind runs.Kind, boot bootrecord.Record, t wire.Token) error {
+// startAgent starts a hub or a pilot on the host and watches over it.
+func (h *siteHost) startAgent(ctx context.Context, kind runs.Kind, boot bootrecord.Record, t wire.Token) error {
+	r := h.r
 	boot.Base, boot.Name = h.Base, h.Hostname
 	data, err := encodeBoot(boot, t)
 	if err != nil {
@@ -178,12 +181,13 @@ func (r *Site) startAgent(ctx context.Context, h *siteHost, kind runs.Kind, boot
 	if err := r.s.Run.Ledger.Confirm(seq, func(w *runs.What) { w.Job = string(id) }); err != nil {
 		return err
 	}
-	r.wg.Go(func() { r.watch(r.s.Life, h, kind, id, number, stderrFile) })
+	r.wg.Go(func() { h.watch(r.s.Life, kind, id, number, stderrFile) })
 	return nil
 }
 
 // watch reports an agent that ends too early or never joins.
-func (r *Site) watch(ctx context.Context, h *siteHost, kind runs.Kind, id gat.JobID, number int, stderrFile string) {
+func (h *siteHost) watch(ctx context.Context, kind runs.Kind, id gat.JobID, number int, stderrFile string) {
+	r := h.r
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	late := make(chan struct{})
@@ -194,7 +198,7 @@ func (r *Site) watch(ctx context.Context, h *siteHost, kind runs.Kind, id gat.Jo
 			select {
 			case <-late:
 				if r.outstanding() {
-					r.neverJoined(h, fmt.Sprintf("was started and did not join within %v", joinPatience), r.lastOutput(ctx, h, stderrFile))
+					h.neverJoined(fmt.Sprintf("was started and did not join within %v", joinPatience), h.lastOutput(ctx, stderrFile))
 				}
 			case <-ctx.Done():
 			}
@@ -213,7 +217,7 @@ func (r *Site) watch(ctx context.Context, h *siteHost, kind runs.Kind, id gat.Jo
 		}
 		if kind == runs.KindHub && !r.ending() {
 			h.hubEnded.Store(int32(number))
-			text := r.lastOutput(ctx, h, stderrFile)
+			text := h.lastOutput(ctx, stderrFile)
 			if err := denied(r.site.Name, h.Hostname, text, status.Exit); err != nil {
 				r.giveUp(err)
 			} else if text != "" {
@@ -221,11 +225,11 @@ func (r *Site) watch(ctx context.Context, h *siteHost, kind runs.Kind, id gat.Jo
 			}
 		}
 		if kind == runs.KindPilot && r.outstanding() && timer.Stop() {
-			text := r.lastOutput(ctx, h, stderrFile)
+			text := h.lastOutput(ctx, stderrFile)
 			if err := denied(r.site.Name, h.Hostname, text, status.Exit); err != nil {
 				r.pilotFailed(err)
 			} else {
-				r.neverJoined(h, "ended before it joined", text)
+				h.neverJoined("ended before it joined", text)
 			}
 		}
 	}
@@ -233,7 +237,8 @@ func (r *Site) watch(ctx context.Context, h *siteHost, kind runs.Kind, id gat.Jo
 
 // neverJoined handles a pilot that did not join. It replaces one that was killed or stopped
 // for too long. It does not replace one that printed an error, since the next would fail too.
-func (r *Site) neverJoined(h *siteHost, what, output string) {
+func (h *siteHost) neverJoined(what, output string) {
+	r := h.r
 	if output == "" || strings.Contains(output, bootrecord.LeaseEnded) {
 		r.mu.Lock()
 		again := r.replacePilot(h, fmt.Sprintf("a pilot on %s %s", h.Hostname, what))
@@ -256,7 +261,7 @@ func (r *Site) outstanding() bool {
 }
 
 // lastOutput returns an agent's error output, or a note that the disk is full, after a colon.
-func (r *Site) lastOutput(ctx context.Context, h *siteHost, file string) string {
+func (h *siteHost) lastOutput(ctx context.Context, file string) string {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	var b strings.Builder

@@ -34,20 +34,21 @@ const (
 
 // stayAttached keeps a connection to an agent's socket over the login to its host. It sends
 // nil to up when the connection is made, or the error that prevents it.
-func (r *Site) stayAttached(ctx context.Context, h *siteHost, socket string, up chan<- error) {
+func (h *siteHost) stayAttached(ctx context.Context, socket string, up chan<- error) {
+	r := h.r
 	began, wait := time.Now(), redialFirst
 	lost := time.Time{} // when the last connection ended
 	var last wire.NodeID
 	for ctx.Err() == nil {
 		again := r.loggedIn()
 		closed := make(chan error, 4)
-		peer, err := r.attach(ctx, h, socket, closed)
+		peer, err := h.attach(ctx, socket, closed)
 		if err == nil {
 			wait, last = redialFirst, peer.ID
 			if socket == r.hubSocket() {
-				r.setHub(h, peer.ID)
+				h.setHub(peer.ID)
 				if r.site.Public != "" {
-					r.wg.Go(func() { r.openToAll(ctx, h) })
+					r.wg.Go(func() { h.openToAll(ctx) })
 				}
 			}
 			r.change(func(c *runs.SiteChanged) {
@@ -60,7 +61,7 @@ func (r *Site) stayAttached(ctx context.Context, h *siteHost, socket string, up 
 			case up <- nil:
 			default:
 			}
-			r.wg.Go(func() { r.direct(ctx, h) })
+			r.wg.Go(func() { h.bypassHub(ctx) })
 			if err = r.whileAttached(ctx, peer, closed); ctx.Err() != nil {
 				return
 			}
@@ -89,7 +90,7 @@ func (r *Site) stayAttached(ctx context.Context, h *siteHost, socket string, up 
 			}
 		}
 		if errors.Is(err, errNoAgent) {
-			tell(r.agentDied(ctx, h, socket, last))
+			tell(h.agentDied(ctx, socket, last))
 			return
 		}
 		if !last.IsZero() || !broken(h.Host) || time.Since(began) > r.lease() {
@@ -145,15 +146,16 @@ var errNoAgent = errors.New("no agent answers")
 
 // attach connects this node to an agent through a bridge that is run over the
 // login. Streams that carry much get connections of their own.
-func (r *Site) attach(ctx context.Context, h *siteHost, socket string, closed chan<- error) (transport.Peer, error) {
+func (h *siteHost) attach(ctx context.Context, socket string, closed chan<- error) (transport.Peer, error) {
 	tctx, cancel := context.WithTimeout(ctx, attachTimeout)
 	defer cancel()
-	return r.bridge(ctx, tctx, h, socket, transport.Options{Admit: true, Path: wire.PathSSH, More: r.dialBulk(h, socket), OnClose: func(err error) { closed <- err }})
+	return h.bridge(ctx, tctx, socket, transport.Options{Admit: true, Path: wire.PathSSH, More: h.dialBulk(socket), OnClose: func(err error) { closed <- err }})
 }
 
 // bridge connects this node to an agent's socket by a command that is run over
 // the login. tctx bounds the making of the connection, ctx its life.
-func (r *Site) bridge(ctx, tctx context.Context, h *siteHost, socket string, o transport.Options) (transport.Peer, error) {
+func (h *siteHost) bridge(ctx, tctx context.Context, socket string, o transport.Options) (transport.Peer, error) {
+	r := h.r
 	// The command outlives this call: it ends with the connection.
 	cctx, cancel := context.WithCancel(ctx)
 	stop := context.AfterFunc(tctx, cancel)
@@ -195,7 +197,8 @@ func broken(h *host.Host) bool {
 
 // agentDied tells that an agent does not listen any more, and starts a hub again. Its error
 // says why there is none.
-func (r *Site) agentDied(ctx context.Context, h *siteHost, socket string, dead wire.NodeID) error {
+func (h *siteHost) agentDied(ctx context.Context, socket string, dead wire.NodeID) error {
+	r := h.r
 	if !dead.IsZero() {
 		r.s.Agent.Do(func(now time.Duration, n *core.Node) { n.Gone(now, dead, "it was killed") })
 	}
@@ -215,7 +218,7 @@ func (r *Site) agentDied(ctx context.Context, h *siteHost, socket string, dead w
 		return err
 	}
 	r.warn(fmt.Sprintf("the hub on %s is gone; starting another", h.Hostname))
-	err := r.revive(ctx, h, func() error { return r.startHub(ctx, h, true) })
+	err := h.revive(ctx, func() error { return h.startHub(ctx, true) })
 	if err != nil {
 		r.giveUp(err)
 		return err
@@ -226,8 +229,8 @@ func (r *Site) agentDied(ctx context.Context, h *siteHost, socket string, dead w
 		}
 	})
 	// The pilots behind the hub know the addresses of the dead one.
-	for _, address := range r.listening(h) {
-		if _, err := r.listenAt(ctx, h, address); err != nil {
+	for _, address := range h.hubAddresses() {
+		if _, err := h.listenAt(ctx, address); err != nil {
 			r.warn(fmt.Sprintf("the new hub on %s does not listen where the dead one did: %v", h.Hostname, err))
 		}
 	}
@@ -240,20 +243,20 @@ func (r *Site) expect(within time.Duration) {
 	r.s.Agent.Do(func(now time.Duration, n *core.Node) { n.Expect(now, r.site.Name, within) })
 }
 
-func (r *Site) setHub(h *siteHost, id wire.NodeID) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
+func (h *siteHost) setHub(id wire.NodeID) {
+	h.r.mu.Lock()
+	defer h.r.mu.Unlock()
 	h.hub = id
 }
 
-// hubOf returns the hub on a host; another one takes the place of one that died.
-func (r *Site) hubOf(h *siteHost) wire.NodeID {
-	r.mu.Lock()
-	defer r.mu.Unlock()
+// hubID returns the hub on the host; another one takes the place of one that died.
+func (h *siteHost) hubID() wire.NodeID {
+	h.r.mu.Lock()
+	defer h.r.mu.Unlock()
 	return h.hub
 }
 
-// hubLinked is hubOf as long as there is a connection to the site. The host may be nil.
+// hubLinked returns a host's hub as long as there is a connection to the site. The host may be nil.
 func (r *Site) hubLinked(h *siteHost) wire.NodeID {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -263,10 +266,10 @@ func (r *Site) hubLinked(h *siteHost) wire.NodeID {
 	return h.hub
 }
 
-// noteListening notes addresses at which pilots call the hub on a host.
-func (r *Site) noteListening(h *siteHost, addresses ...string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
+// noteListening notes addresses at which pilots call the hub on the host.
+func (h *siteHost) noteListening(addresses ...string) {
+	h.r.mu.Lock()
+	defer h.r.mu.Unlock()
 	for _, a := range addresses {
 		if !slices.Contains(h.listening, a) {
 			h.listening = append(h.listening, a)
@@ -274,10 +277,10 @@ func (r *Site) noteListening(h *siteHost, addresses ...string) {
 	}
 }
 
-// listening returns the addresses at which pilots call the hub on a host.
-func (r *Site) listening(h *siteHost) []string {
-	r.mu.Lock()
-	defer r.mu.Unlock()
+// hubAddresses returns the addresses at which pilots call the hub on the host.
+func (h *siteHost) hubAddresses() []string {
+	h.r.mu.Lock()
+	defer h.r.mu.Unlock()
 	return slices.Clone(h.listening)
 }
 
@@ -296,9 +299,9 @@ func (r *Site) ending() bool {
 }
 
 // dialThrough opens connections from the host of a hub.
-func (r *Site) dialThrough(h *siteHost) gat.DialFunc {
+func (h *siteHost) dialThrough() gat.DialFunc {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
-		s, err := r.s.Endpoint.OpenStream(ctx, r.hubOf(h), wire.StreamDial)
+		s, err := h.r.s.Endpoint.OpenStream(ctx, h.hubID(), wire.StreamDial)
 		if err != nil {
 			return nil, err
 		}
@@ -316,13 +319,13 @@ func (r *Site) dialThrough(h *siteHost) gat.DialFunc {
 }
 
 // listenAt has a hub listen for the site's pilots.
-func (r *Site) listenAt(ctx context.Context, h *siteHost, address string) (string, error) {
-	return r.listenOn(ctx, h, wire.Listen{Host: address})
+func (h *siteHost) listenAt(ctx context.Context, address string) (string, error) {
+	return h.listenOn(ctx, wire.Listen{Host: address})
 }
 
 // listenOn has a hub listen where the site's pilots can reach it, and returns where.
-func (r *Site) listenOn(ctx context.Context, h *siteHost, want wire.Listen) (string, error) {
-	s, err := r.s.Endpoint.OpenStream(ctx, r.hubOf(h), wire.StreamListen)
+func (h *siteHost) listenOn(ctx context.Context, want wire.Listen) (string, error) {
+	s, err := h.r.s.Endpoint.OpenStream(ctx, h.hubID(), wire.StreamListen)
 	if err != nil {
 		return "", err
 	}
@@ -334,7 +337,7 @@ func (r *Site) listenOn(ctx context.Context, h *siteHost, want wire.Listen) (str
 	if answer.Error != "" {
 		return "", errors.New(answer.Error)
 	}
-	r.s.Run.Operations.Listen(r.site.Name, h.Behind, answer.Address)
+	h.r.s.Run.Operations.Listen(h.r.site.Name, h.Behind, answer.Address)
 	return answer.Address, nil
 }
 

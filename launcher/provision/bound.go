@@ -24,14 +24,14 @@ func (r *Site) bound() (workers int, known bool) {
 	return r.kind.room(func(cores int) int { return fit(cores, cores) })
 }
 
-// allot adds a host's cores to the site's bound, before a pilot starts there.
-func (r *Site) allot(h *siteHost) {
-	r.mu.Lock()
+// allot adds the host's cores to the site's bound, before a pilot starts there.
+func (h *siteHost) allot() {
+	h.r.mu.Lock()
 	if h.seen = h.Cores; h.seen == 0 {
 		h.seen = -1
 	}
-	r.mu.Unlock()
-	r.TellBound()
+	h.r.mu.Unlock()
+	h.r.TellBound()
 }
 
 // TellBound tells the job's primary how many workers the site was asked for.

@@ -61,7 +61,7 @@ func TestBound(t *testing.T) {
 					if cores == 0 {
 						cores = -1
 					}
-					r.hosts = append(r.hosts, &siteHost{Host: &host.Host{}, seen: cores})
+					r.hosts = append(r.hosts, &siteHost{r: r, Host: &host.Host{}, seen: cores})
 				}
 			}
 			if got, known := r.bound(); known != tt.known || known && got != tt.want {

@@ -17,10 +17,11 @@ import (
 // their own for bulk data: servers allow ten conversations over a login.
 const maxDirect = 4
 
-// direct connects this node to the pilots of a host once more, past the hub,
+// bypassHub connects this node to the pilots of the host once more, past the hub,
 // for bulk data: each process less on the way is a copy less. It is an
 // improvement only, so what fails is not tried again before the next change.
-func (r *Site) direct(ctx context.Context, h *siteHost) {
+func (h *siteHost) bypassHub(ctx context.Context) {
+	r := h.r
 	ctx, cancel := context.WithTimeout(ctx, attachTimeout)
 	defer cancel()
 	r.mu.Lock()
@@ -43,7 +44,7 @@ func (r *Site) direct(ctx context.Context, h *siteHost) {
 			defer r.mu.Unlock()
 			delete(h.direct, socket)
 		}
-		peer, err := r.bulk(r.s.Life, ctx, h, socket, forget)
+		peer, err := h.connectBulk(r.s.Life, ctx, socket, forget)
 		if err != nil {
 			forget(err)
 			r.s.Log.Info("no connection past the hub", "site", r.site.Name, "socket", socket, "error", err)
@@ -53,16 +54,17 @@ func (r *Site) direct(ctx context.Context, h *siteHost) {
 	}
 }
 
-// bulk makes a further connection to an agent, for bulk data: the site's own
+// connectBulk makes a further connection to an agent, for bulk data: the site's own
 // server connects to the socket where it is willing to, which spares the
 // copies of a bridge, else by a bridge. tctx bounds the making of the
 // connection, ctx its life.
-func (r *Site) bulk(ctx, tctx context.Context, h *siteHost, socket string, closed func(error)) (transport.Peer, error) {
-	o := transport.Options{Bulk: true, Path: wire.PathSSH, OnClose: closed, More: r.dialBulk(h, socket)}
+func (h *siteHost) connectBulk(ctx, tctx context.Context, socket string, closed func(error)) (transport.Peer, error) {
+	r := h.r
+	o := transport.Options{Bulk: true, Path: wire.PathSSH, OnClose: closed, More: h.dialBulk(socket)}
 	conn, err := h.Gat.Forward(tctx, "unix", path.Join(h.SessionDir(r.s.ID), socket))
 	if err != nil {
 		r.s.Log.Debug("not forwarded to a socket", "site", r.site.Name, "error", err)
-		return r.bridge(ctx, tctx, h, socket, o)
+		return h.bridge(ctx, tctx, socket, o)
 	}
 	peer, err := r.s.Endpoint.Connect(tctx, countedConn{conn, r.moved}, transport.Local, o)
 	if err != nil {
@@ -77,7 +79,8 @@ func (r *Site) bulk(ctx, tctx context.Context, h *siteHost, socket string, close
 const maxBridges = 2
 
 // dialBulk returns a function that opens a connection to an agent for one bulk stream.
-func (r *Site) dialBulk(h *siteHost, socket string) func(context.Context) (io.ReadWriteCloser, error) {
+func (h *siteHost) dialBulk(socket string) func(context.Context) (io.ReadWriteCloser, error) {
+	r := h.r
 	return func(ctx context.Context) (io.ReadWriteCloser, error) {
 		address := path.Join(h.SessionDir(r.s.ID), socket)
 		conn, err := h.Gat.Forward(ctx, "unix", address)

@@ -42,7 +42,7 @@ func (r *Site) Finish(ctx context.Context) {
 		return
 	}
 	if r.Failure() != nil || r.s.Jobs.GaveUp() {
-		r.keepLog(ctx)
+		r.logs.keep(ctx)
 	}
 	r.state("cleaning")
 	// A scheduler that does not answer must not use up the time for removing files.
@@ -138,7 +138,7 @@ func (r *Site) cleanHosts(ctx context.Context, p *host.Patience, behind bool) (l
 			continue
 		}
 		wg.Go(func() {
-			l, err := r.cleanHost(ctx, h)
+			l, err := h.finish(ctx)
 			if err == nil {
 				p.Answered()
 			}
@@ -163,8 +163,9 @@ func (r *Site) Close() {
 	r.wg.Wait()
 }
 
-// cleanHost cleans one host and writes down what is gone.
-func (r *Site) cleanHost(ctx context.Context, h *siteHost) (left []string, err error) {
+// finish cleans one host and writes down what is gone.
+func (h *siteHost) finish(ctx context.Context) (left []string, err error) {
+	r := h.r
 	clean, err := h.upkeep.halt(ctx, h)
 	if err != nil {
 		return nil, err
@@ -192,15 +193,15 @@ func (r *Site) cleanHost(ctx context.Context, h *siteHost) (left []string, err e
 // leftByItself waits until the agents on this machine have left and removed their directory,
 // which is quicker than the clean-up script. Each agent makes a file there when it starts;
 // without any such file the wait is short.
-func (r *Site) leftByItself(ctx context.Context, h *siteHost) bool {
-	dir := h.SessionDir(r.s.ID)
+func (h *siteHost) leftByItself(ctx context.Context) bool {
+	dir := h.SessionDir(h.r.s.ID)
 	ctx, cancel := context.WithTimeout(ctx, leavePatience)
 	defer cancel()
 	tick := time.NewTicker(2 * time.Millisecond)
 	defer tick.Stop()
 	began := time.Now()
 	for {
-		if _, err := os.Lstat(dir); errors.Is(err, fs.ErrNotExist) && !r.anyRuns(ctx, h) {
+		if _, err := os.Lstat(dir); errors.Is(err, fs.ErrNotExist) && !h.anyRuns(ctx) {
 			return true
 		}
 		if time.Since(began) > leavePatience/6 {
@@ -216,10 +217,10 @@ func (r *Site) leftByItself(ctx context.Context, h *siteHost) bool {
 	}
 }
 
-// anyRuns reports whether something that was started on a host still runs:
+// anyRuns reports whether something that was started on the host still runs:
 // an agent lives for a moment after its directory is gone.
-func (r *Site) anyRuns(ctx context.Context, h *siteHost) bool {
-	ids := r.submitted(h)
+func (h *siteHost) anyRuns(ctx context.Context) bool {
+	ids := h.submitted()
 	if len(ids) == 0 {
 		return false
 	}
@@ -227,10 +228,10 @@ func (r *Site) anyRuns(ctx context.Context, h *siteHost) bool {
 	return err != nil || slices.ContainsFunc(list, func(s gat.JobStatus) bool { return s.State == gat.Queued || s.State == gat.Running })
 }
 
-// submitted lists what was started on a host, as the ledger has it.
-func (r *Site) submitted(h *siteHost) (ids []gat.JobID) {
-	for _, m := range r.s.Run.Ledger.Open() {
-		if m.Site == r.site.Name && m.Host == h.Behind && m.What.Job != "" {
+// submitted lists what was started on the host, as the ledger has it.
+func (h *siteHost) submitted() (ids []gat.JobID) {
+	for _, m := range h.r.s.Run.Ledger.Open() {
+		if m.Site == h.r.site.Name && m.Host == h.Behind && m.What.Job != "" {
 			ids = append(ids, gat.JobID(m.What.Job))
 		}
 	}

@@ -9,9 +9,11 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// A siteHost is one host's part in a session.
+// A siteHost is one host's part in a session. It starts the agents there, stays connected to
+// them, and cleans up after them.
 type siteHost struct {
 	*host.Host
+	r      *Site
 	upkeep upkeep
 
 	upWithHub bool // the site counts as up once the hub here has joined

@@ -5,13 +5,11 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"io"
 	"path"
 	"sync"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/launcher/bundle"
 	"github.com/zorilla-grid/zorilla/launcher/host"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/words"
@@ -48,25 +46,25 @@ func (s hostsSite) deploy(ctx context.Context) error {
 	if err := r.gat.Login(ctx); err != nil {
 		return err
 	}
-	head := &siteHost{Host: &host.Host{Name: r.site.Name, Gat: r.gat}, upkeep: s, upWithHub: true}
-	if err := r.prepare(ctx, head); err != nil {
+	head := &siteHost{r: r, Host: &host.Host{Name: r.site.Name, Gat: r.gat}, upkeep: s, upWithHub: true}
+	if err := head.prepare(ctx); err != nil {
 		return err
 	}
 	r.state("starting")
 	if r.site.NoHub {
 		if len(r.site.Hosts) == 0 {
-			return r.startPilots(ctx, head, r.site.PilotCount())
+			return head.startPilots(ctx, r.site.PilotCount())
 		}
-		return r.deployInner(ctx, head)
+		return head.deployInner(ctx)
 	}
-	if err := r.useTokens(ctx, head); err != nil {
+	if err := head.useTokens(ctx); err != nil {
 		return err
 	}
 	if len(r.site.Hosts) > 0 {
-		if err := r.startHub(ctx, head, true); err != nil {
+		if err := head.startHub(ctx, true); err != nil {
 			return err
 		}
-		return r.deployInner(ctx, head)
+		return head.deployInner(ctx)
 	}
 	// The pilots wait for the hub by themselves: start both at once.
 	head.hubs = []string{"unix:" + path.Join(head.SessionDir(r.s.ID), r.hubSocket())}
@@ -74,14 +72,14 @@ func (s hostsSite) deploy(ctx context.Context) error {
 	if r.gat.Attended() {
 		// There is one connection, on which the server may allow one session only: that
 		// to the hub, which stays.
-		if err := r.startPilots(ctx, head, r.site.PilotCount()); err != nil {
+		if err := head.startPilots(ctx, r.site.PilotCount()); err != nil {
 			return err
 		}
-		return r.startHub(ctx, head, false)
+		return head.startHub(ctx, false)
 	}
 	hub := make(chan error, 1)
-	go func() { hub <- r.startHub(ctx, head, false) }()
-	err := r.startPilots(ctx, head, r.site.PilotCount())
+	go func() { hub <- head.startHub(ctx, false) }()
+	err := head.startPilots(ctx, r.site.PilotCount())
 	return errors.Join(<-hub, err)
 }
 
@@ -146,14 +144,15 @@ func (s hostsSite) room(fit func(cores int) int) (workers int, known bool) {
 
 // halt ends the lines of setup that may still run.
 func (s hostsSite) halt(ctx context.Context, h *siteHost) (clean bool, err error) {
-	if ids := s.r.submitted(h); len(s.r.site.Setup) > 0 && len(ids) > 0 {
+	if ids := h.submitted(); len(s.r.site.Setup) > 0 && len(ids) > 0 {
 		return false, h.Gat.Cancel(ctx, ids...)
 	}
 	return false, nil
 }
 
 // deployInner brings up the pilots on the hosts behind the site's own.
-func (r *Site) deployInner(ctx context.Context, head *siteHost) error {
+func (h *siteHost) deployInner(ctx context.Context) error {
+	r := h.r
 	per := max(1, r.site.PilotCount()/len(r.site.Hosts))
 	var wg sync.WaitGroup
 	var mu sync.Mutex
@@ -163,7 +162,7 @@ func (r *Site) deployInner(ctx context.Context, head *siteHost) error {
 		wg.Go(func() {
 			semaphore <- struct{}{}
 			defer func() { <-semaphore }()
-			if err := r.deployBehind(ctx, head, name, per); err != nil && ctx.Err() == nil {
+			if err := h.deployBehind(ctx, name, per); err != nil && ctx.Err() == nil {
 				r.warn(words.OneLine(err))
 				mu.Lock()
 				errs = append(errs, err)
@@ -179,160 +178,58 @@ func (r *Site) deployInner(ctx context.Context, head *siteHost) error {
 }
 
 // deployBehind brings up the pilots of one host behind the site's own.
-func (r *Site) deployBehind(ctx context.Context, head *siteHost, name string, pilots int) error {
-	inner, err := r.loginBehind(ctx, head, name)
-	if err != nil && broken(head.Host) && ctx.Err() == nil {
+func (h *siteHost) deployBehind(ctx context.Context, name string, pilots int) error {
+	r := h.r
+	inner, err := h.loginBehind(ctx, name)
+	if err != nil && broken(h.Host) && ctx.Err() == nil {
 		// It was the way there that failed.
-		if r.retry(ctx, head.Host, "the login to "+name, func() error { _, err := head.Script(ctx, ":", nil); return err }) == nil {
-			inner, err = r.loginBehind(ctx, head, name)
+		if r.retry(ctx, h.Host, "the login to "+name, func() error { _, err := h.Script(ctx, ":", nil); return err }) == nil {
+			inner, err = h.loginBehind(ctx, name)
 		}
 	}
 	if err != nil {
 		r.s.Survey.Failed(r.site.Name)
 		return err
 	}
-	h := &siteHost{Host: &host.Host{Name: inner.Name(), Behind: name, Gat: inner}, upkeep: head.upkeep}
-	if err := r.prepare(ctx, h); err != nil {
+	behind := &siteHost{r: r, Host: &host.Host{Name: inner.Name(), Behind: name, Gat: inner}, upkeep: h.upkeep}
+	if err := behind.prepare(ctx); err != nil {
 		return err
 	}
-	if !r.hubOf(head).IsZero() && h.From != "" {
-		address, err := r.listenAt(ctx, head, h.From)
+	if !h.hubID().IsZero() && behind.From != "" {
+		address, err := h.listenAt(ctx, behind.From)
 		if err != nil {
-			r.s.Log.Info("the hub does not listen", "site", r.site.Name, "address", h.From, "error", err)
+			r.s.Log.Info("the hub does not listen", "site", r.site.Name, "address", behind.From, "error", err)
 		} else {
-			h.hubs = []string{"tcp:" + address}
-			h.token = head.token
-			r.noteListening(head, address)
+			behind.hubs = []string{"tcp:" + address}
+			behind.token = h.token
+			h.noteListening(address)
 		}
 	}
-	return r.startPilots(ctx, h, pilots)
+	return behind.startPilots(ctx, pilots)
 }
 
-// loginBehind logs in to a host behind the site's own.
-func (r *Site) loginBehind(ctx context.Context, head *siteHost, name string) (*gat.Site, error) {
-	inner, err := r.gat.Inner(ctx, name, nil)
+// loginBehind logs in to a host behind this one.
+func (h *siteHost) loginBehind(ctx context.Context, name string) (*gat.Site, error) {
+	inner, err := h.r.gat.Inner(ctx, name, nil)
 	if errors.Is(err, gat.ErrForwarding) {
-		dial := host.RelayThrough(r.gat)
-		if !r.hubOf(head).IsZero() {
-			dial = r.dialThrough(head)
+		dial := host.RelayThrough(h.r.gat)
+		if !h.hubID().IsZero() {
+			dial = h.dialThrough()
 		}
-		inner, err = r.gat.Inner(ctx, name, dial)
+		inner, err = h.r.gat.Inner(ctx, name, dial)
 	}
 	return inner, err
 }
 
 // prepare registers a new host for the clean-up and equips it.
-func (r *Site) prepare(ctx context.Context, h *siteHost) error {
+func (h *siteHost) prepare(ctx context.Context) error {
+	r := h.r
 	r.add(h)
-	if err := r.equip(ctx, h.Host, r.site.Keep); err != nil {
+	if err := r.installer.equip(ctx, h.Host, r.site.Keep); err != nil {
 		r.s.Survey.Failed(r.site.Name)
 		return err
 	}
-	return r.hasPaths(ctx, h.Host)
-}
-
-// equip finds scratch space on a host and brings the pilot binary there. With keep the binary
-// outlives the session.
-func (r *Site) equip(ctx context.Context, h *host.Host, keep bool) error {
-	if h.Behind == "" {
-		r.state("probing")
-	}
-	if err := r.lookAt(ctx, h, r.site.Scratch); err != nil {
-		return err
-	}
-	return r.bring(ctx, h, keep)
-}
-
-// lookAt probes a host and makes the session's directory there, below scratch if that is set.
-func (r *Site) lookAt(ctx context.Context, h *host.Host, scratch string) error {
-	h.Scratch = scratch
-	seq, err := r.Record(runs.KindDir, h.Behind, runs.What{Path: h.Scratch})
-	if err != nil {
-		return err
-	}
-	digests := make(map[string]string)
-	if b := r.atHand(ctx, usualPlatform); b != nil {
-		digests[usualPlatform] = b.Digest
-	}
-	if err := r.retry(ctx, h, "the look at "+h.Name, func() error { return h.Look(ctx, r.s.ID, r.patience(), digests) }); err != nil {
-		return err
-	}
-	r.heard()
-	if err := r.s.Run.Ledger.Confirm(seq, func(w *runs.What) { w.Path = h.SessionDir(r.s.ID) }); err != nil {
-		return err
-	}
-	r.change(func(c *runs.SiteChanged) { c.Platform = h.Platform })
-	return r.permitted(h)
-}
-
-// usualPlatform is the one that hosts are taken for before they are looked at.
-const usualPlatform = "linux/amd64"
-
-// bring uploads the pilot binary to a host, unless an earlier run has left it there.
-func (r *Site) bring(ctx context.Context, h *host.Host, keep bool) error {
-	if h.Kept != "" {
-		h.Binary = h.Kept
-		return nil
-	}
-	b, err := r.s.Pilots.Find(ctx, h.Platform)
-	if err != nil {
-		return fmt.Errorf("site %s: %w", h.Name, err)
-	}
-	if keep && h.Platform != usualPlatform {
-		// Whether this one is kept there has not been asked yet.
-		if err := h.Look(ctx, r.s.ID, r.patience(), map[string]string{h.Platform: b.Digest}); err != nil {
-			return err
-		}
-		if h.Kept != "" {
-			h.Binary = h.Kept
-			return nil
-		}
-	}
-	if keep {
-		what := runs.What{Path: path.Join(h.Base, "pilot-"+b.Digest), Digest: b.Digest, Keep: true}
-		if _, err := r.Record(runs.KindBinary, h.Behind, what); err != nil {
-			return err
-		}
-	}
-	if h.Behind == "" {
-		r.state("uploading")
-	}
-	data, err := readBinary(b)
-	if err != nil {
-		return err
-	}
-	if h.Behind != "" {
-		select {
-		case r.uploads <- struct{}{}:
-			defer func() { <-r.uploads }()
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
-	return r.retry(ctx, h, "the upload of the pilot to "+h.Name, func() error {
-		return h.Put(ctx, r.s.ID, r.patience(), data, keep, func(n int) { r.moved(n, 0) })
-	})
-}
-
-// atHand returns the pilot binary, or nil if it is still being built.
-func (r *Site) atHand(ctx context.Context, platform string) *bundle.Binary {
-	ctx, cancel := context.WithTimeout(ctx, 200*time.Millisecond)
-	defer cancel()
-	b, err := r.s.Pilots.Find(ctx, platform)
-	if err != nil {
-		return nil
-	}
-	return b
-}
-
-func readBinary(b *bundle.Binary) (host.PilotBinary, error) {
-	f, err := b.Open()
-	if err != nil {
-		return host.PilotBinary{}, err
-	}
-	defer f.Close()
-	raw, err := io.ReadAll(f)
-	return host.PilotBinary{Raw: raw, Digest: b.Digest, Gzip: b.Gzip}, err
+	return r.installer.hasPaths(ctx, h.Host)
 }
 
 // add makes a host known to the final clean-up.
@@ -346,7 +243,8 @@ func (r *Site) add(h *siteHost) {
 }
 
 // useTokens has the hub admit the site's pilots by a token.
-func (r *Site) useTokens(ctx context.Context, h *siteHost) error {
+func (h *siteHost) useTokens(ctx context.Context) error {
+	r := h.r
 	t := r.pilotToken()
 	h.token = &t
 	if err := r.admitAnywhere(t); err != nil {

@@ -22,13 +22,13 @@ type localSite struct{ hostsSite }
 func (l localSite) deploy(ctx context.Context) error {
 	r := l.r
 	r.state("starting")
-	h := &siteHost{Host: &host.Host{Name: r.site.Name, Gat: r.gat}, upkeep: l}
+	h := &siteHost{r: r, Host: &host.Host{Name: r.site.Name, Gat: r.gat}, upkeep: l}
 	r.heard()
 	h.Hostname, _ = os.Hostname()
-	if err := r.hasPaths(ctx, h.Host); err != nil {
+	if err := r.installer.hasPaths(ctx, h.Host); err != nil {
 		return err
 	}
-	err := r.localScratch(ctx, h)
+	err := h.localScratch(ctx)
 	if err != nil {
 		return err
 	}
@@ -40,7 +40,7 @@ func (l localSite) deploy(ctx context.Context) error {
 	if err := r.admit(t); err != nil {
 		return err
 	}
-	return r.startPilots(ctx, h, r.site.PilotCount())
+	return h.startPilots(ctx, r.site.PilotCount())
 }
 
 func (l localSite) configure(boot *bootrecord.Record) {
@@ -69,11 +69,12 @@ func (l localSite) halt(ctx context.Context, h *siteHost) (clean bool, err error
 	if _, err := l.hostsSite.halt(ctx, h); err != nil {
 		return false, err
 	}
-	return l.r.leftByItself(ctx, h), nil
+	return h.leftByItself(ctx), nil
 }
 
 // localScratch makes the session's directory on this machine.
-func (r *Site) localScratch(ctx context.Context, h *siteHost) error {
+func (h *siteHost) localScratch(ctx context.Context) error {
+	r := h.r
 	candidates := []string{r.site.Scratch}
 	if r.site.Scratch == "" {
 		candidates = []string{os.TempDir(), "/tmp", "/var/tmp", "/dev/shm"}

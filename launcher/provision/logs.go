@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"sync"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/words"
@@ -19,21 +20,28 @@ const (
 	logPatience = 3 * time.Second
 )
 
-// keepLog copies the end of the hub's log, or of a pilot's where there is no hub, into the
+// A logFetcher brings the logs of a site's agents home.
+type logFetcher struct {
+	r    *Site
+	busy sync.Mutex // held during a fetch; nobody waits for it
+}
+
+// keep copies the end of the hub's log, or of a pilot's where there is no hub, into the
 // run's directory. It is called after a failure, and acts only in verbose runs.
-func (r *Site) keepLog(ctx context.Context) {
-	if !r.s.Verbose || !r.logging.TryLock() {
+func (f *logFetcher) keep(ctx context.Context) {
+	r := f.r
+	if !r.s.Verbose || !f.busy.TryLock() {
 		return // whoever holds it brings the same log
 	}
-	defer r.logging.Unlock()
-	w, ok := r.logSource()
+	defer f.busy.Unlock()
+	w, ok := f.source()
 	if !ok {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, logPatience)
 	defer cancel()
 	path := filepath.Join(r.s.Run.Path, "log-"+r.site.Name)
-	data, err := r.agentLog(ctx, w.node)
+	data, err := f.fetch(ctx, w.node)
 	if err == nil {
 		err = os.WriteFile(path, data, 0o600)
 	}
@@ -44,9 +52,9 @@ func (r *Site) keepLog(ctx context.Context) {
 	r.warn(fmt.Sprintf("the log of the %s on %s is in %s", w.role, w.host, path))
 }
 
-// agentLog fetches the newest part of an agent's log.
-func (r *Site) agentLog(ctx context.Context, node wire.NodeID) ([]byte, error) {
-	st, err := r.s.Endpoint.OpenStream(ctx, node, wire.StreamLog)
+// fetch fetches the newest part of an agent's log.
+func (f *logFetcher) fetch(ctx context.Context, node wire.NodeID) ([]byte, error) {
+	st, err := f.r.s.Endpoint.OpenStream(ctx, node, wire.StreamLog)
 	if err != nil {
 		return nil, err
 	}
@@ -66,8 +74,9 @@ type logSource struct {
 	role, host string
 }
 
-// logSource returns the site's hub, or else a pilot that is up.
-func (r *Site) logSource() (logSource, bool) {
+// source returns the site's hub, or else a pilot that is up.
+func (f *logFetcher) source() (logSource, bool) {
+	r := f.r
 	r.mu.Lock()
 	for _, h := range r.hosts {
 		if !h.hub.IsZero() {

@@ -28,7 +28,8 @@ func NewSurvey(paths []string, list []*sites.Site) *survey.Survey {
 
 // hasPaths returns an error for a host that lacks paths of the command which another one has. A
 // head node answers for the nodes of its queue.
-func (r *Site) hasPaths(ctx context.Context, h *host.Host) error {
+func (in *installer) hasPaths(ctx context.Context, h *host.Host) error {
+	r := in.r
 	paths := r.s.Survey.Paths()
 	if len(paths) == 0 || h.Behind == "" && len(r.site.Hosts) > 0 {
 		return nil

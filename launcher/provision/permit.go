@@ -28,8 +28,8 @@ func (e *deniedError) Unwrap() error {
 
 // permitted returns an error if a host's policy forbids the hub or pilots that would run
 // there.
-func (r *Site) permitted(h *host.Host) error {
-	hub, pilots := r.site.AtLogin()
+func (in *installer) permitted(h *host.Host) error {
+	hub, pilots := in.r.site.AtLogin()
 	if h.Behind != "" {
 		hub, pilots = false, true
 	}
@@ -37,7 +37,7 @@ func (r *Site) permitted(h *host.Host) error {
 	if d == nil {
 		return nil
 	}
-	return &deniedError{r.site.Name, d}
+	return &deniedError{in.r.site.Name, d}
 }
 
 // denied reads from an agent's output and exit status whether the host's policy forbade it, a

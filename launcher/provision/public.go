@@ -68,10 +68,11 @@ func (r *Site) admitAnywhere(t wire.Token) error {
 
 // openToAll has the site's hub listen for pilots of all sites, and finds out whether it
 // can be called from here.
-func (r *Site) openToAll(ctx context.Context, h *siteHost) {
+func (h *siteHost) openToAll(ctx context.Context) {
+	r := h.r
 	_, port, _ := net.SplitHostPort(r.site.Public) // as the sites file was read
 	n, _ := strconv.ParseUint(port, 10, 16)
-	_, err := r.listenOn(ctx, h, wire.Listen{Public: uint16(n)})
+	_, err := h.listenOn(ctx, wire.Listen{Public: uint16(n)})
 	if err != nil {
 		err = fmt.Errorf("the hub on %s cannot listen on port %s for other sites: %w; write another port under public", h.Hostname, port, err)
 	} else if err = host.CallPublic(ctx, r.s.Gat.Dial, r.site.Public); errors.Is(err, syscall.ECONNREFUSED) {

@@ -37,7 +37,7 @@ const MaxListen = 3
 // deployHead prepares the head node and starts a hub there that compute nodes can reach.
 func (b *queueSite) deployHead(ctx context.Context, info func() gat.QueueInfo) (err error) {
 	r := b.r
-	b.head = &siteHost{Host: &host.Host{Name: r.site.Name, Gat: r.gat.Head()}, upkeep: headNode{hostsSite{r}}}
+	b.head = &siteHost{r: r, Host: &host.Host{Name: r.site.Name, Gat: r.gat.Head()}, upkeep: headNode{hostsSite{r}}}
 	if err := b.prepare(ctx); err != nil {
 		return err
 	}
@@ -46,11 +46,11 @@ func (b *queueSite) deployHead(ctx context.Context, info func() gat.QueueInfo) (
 	if r.site.NoHub {
 		return nil
 	}
-	if err := r.startHub(ctx, b.head, true); err != nil {
+	if err := b.head.startHub(ctx, true); err != nil {
 		return err
 	}
 	b.addresses, err = b.listen(ctx, info().Nodes)
-	r.noteListening(b.head, b.addresses...)
+	b.head.noteListening(b.addresses...)
 	return err
 }
 
@@ -60,16 +60,16 @@ func (b *queueSite) prepare(ctx context.Context) error {
 	r, head := b.r, b.head
 	r.add(head)
 	r.state("probing")
-	if err := r.lookAt(ctx, head.Host, r.site.Scratch); err != nil {
+	if err := r.installer.lookAt(ctx, head.Host, r.site.Scratch); err != nil {
 		// Scratch of the compute nodes need not be there on the head node.
 		if r.site.Scratch == "" || ctx.Err() != nil || gat.ClassOf(err) != gat.Permanent {
 			return err
 		}
-		if err := r.lookAt(ctx, head.Host, ""); err != nil {
+		if err := r.installer.lookAt(ctx, head.Host, ""); err != nil {
 			return err
 		}
 	}
-	if err := r.hasPaths(ctx, head.Host); err != nil {
+	if err := r.installer.hasPaths(ctx, head.Host); err != nil {
 		return err
 	}
 	store := head.Host
@@ -77,7 +77,7 @@ func (b *queueSite) prepare(ctx context.Context) error {
 	case shared == "none":
 	case shared != "":
 		store = &host.Host{Name: head.Name, Gat: head.Gat, Beside: head.SessionDir(r.s.ID)}
-		if err := r.lookAt(ctx, store, shared); err != nil {
+		if err := r.installer.lookAt(ctx, store, shared); err != nil {
 			return err
 		}
 		b.shared = store
@@ -90,7 +90,7 @@ func (b *queueSite) prepare(ctx context.Context) error {
 	if b.shared != nil && !r.site.NoHub {
 		head.publish = []string{b.hubsFile()}
 	}
-	if err := r.bring(ctx, store, r.site.Keep); err != nil {
+	if err := r.installer.bring(ctx, store, r.site.Keep); err != nil {
 		return err
 	}
 	head.Binary = store.Binary
@@ -117,7 +117,7 @@ func (b *queueSite) hubsFile() string {
 func (b *queueSite) listen(ctx context.Context, nodes []string) (list []string, err error) {
 	var errs []error
 	add := func(want wire.Listen) {
-		address, err := b.r.listenOn(ctx, b.head, want)
+		address, err := b.head.listenOn(ctx, want)
 		if err != nil {
 			errs = append(errs, err)
 		} else if !slices.Contains(list, address) {

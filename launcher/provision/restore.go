@@ -64,7 +64,7 @@ func (r *Site) replacePilot(h *siteHost, gone string) bool {
 	r.deploying++
 	r.warn(gone + "; starting another")
 	r.s.Deploys.Go(func() {
-		err := r.revive(r.s.Work, h, func() error { return r.startPilot(r.s.Work, h) })
+		err := h.revive(r.s.Work, func() error { return h.startPilot(r.s.Work) })
 		if err != nil && r.s.Work.Err() == nil {
 			r.warn(words.OneLine(err))
 		}
@@ -80,7 +80,7 @@ func (r *Site) replacePilot(h *siteHost, gone string) bool {
 
 // revive starts an agent in the place of one that is gone. An agent that is leaving may remove
 // the session's directory meanwhile; then revive prepares the host and tries again.
-func (r *Site) revive(ctx context.Context, h *siteHost, start func() error) error {
+func (h *siteHost) revive(ctx context.Context, start func() error) error {
 	for tries := 0; ; tries++ {
 		err := h.upkeep.restore(ctx, h)
 		if err == nil {
@@ -121,17 +121,17 @@ func (s hostsSite) restore(ctx context.Context, h *siteHost) error {
 	r.warn(fmt.Sprintf("what was put on %s is gone, as after a reboot; preparing it again", h.Hostname))
 	// Others read what is known of h: it must stay as it is.
 	again := &host.Host{Name: h.Name, Behind: h.Behind, Gat: h.Gat}
-	if err := r.lookAt(ctx, again, h.Scratch); err != nil {
+	if err := r.installer.lookAt(ctx, again, h.Scratch); err != nil {
 		return err
 	}
 	store := again
 	if h.store != nil {
 		store = &host.Host{Name: h.Name, Gat: h.Gat, Beside: again.SessionDir(r.s.ID)}
-		if err := r.lookAt(ctx, store, h.store.Scratch); err != nil {
+		if err := r.installer.lookAt(ctx, store, h.store.Scratch); err != nil {
 			return err
 		}
 	}
-	if err := r.bring(ctx, store, path.Dir(h.Binary) == store.Base); err != nil {
+	if err := r.installer.bring(ctx, store, path.Dir(h.Binary) == store.Base); err != nil {
 		return err
 	}
 	again.Binary = store.Binary

@@ -38,9 +38,8 @@ type Site struct {
 	gat    *gat.Site
 	wg     sync.WaitGroup // what was started for the site beside Run
 
-	uploads chan struct{} // has a value for each host behind that is sent the pilot
-
-	logging sync.Mutex // held while a log of the site is brought here
+	installer installer
+	logs      logFetcher
 
 	most       atomic.Int64 // workers that its pilots may have, see TellBound; 0: no bound is known
 	gpusChosen atomic.Bool  // the scheduler gives pilots GPUs of the wanted model
@@ -74,9 +73,9 @@ func New(s *Shared, site *sites.Site) (*Site, error) {
 	}
 	r := &Site{
 		s: s, site: site, number: len(s.made), gat: g, deploying: 1, again: make(chan struct{}),
-		uploads: make(chan struct{}, maxUploads),
-		status:  runs.SiteChanged{Site: site.Name, Wanted: site.PilotCount()},
+		status: runs.SiteChanged{Site: site.Name, Wanted: site.PilotCount()},
 	}
+	r.installer, r.logs.r = installer{r, make(chan struct{}, maxUploads)}, r
 	r.kind = kindOf(r)
 	s.made = append(s.made, r)
 	return r, nil
@@ -217,7 +216,7 @@ func (r *Site) PilotUp(p wire.Peer) {
 	r.mu.Lock()
 	r.joined++
 	if h := r.hostNamed(p.Name); h != nil && !r.finishing {
-		r.wg.Go(func() { r.direct(r.s.Life, h) })
+		r.wg.Go(func() { h.bypassHub(r.s.Life) })
 	}
 	r.mu.Unlock()
 	if text := r.freeText(p.Offer); text != "" {
@@ -270,7 +269,7 @@ func (r *Site) PilotDown(p wire.Peer, reason string) {
 		c.Slots = max(0, c.Slots-int(p.Offer.Slots))
 	})
 	if r.needed() {
-		r.s.Deploys.Go(func() { r.keepLog(r.s.Work) })
+		r.s.Deploys.Go(func() { r.logs.keep(r.s.Work) })
 	}
 	r.kind.pilotDown(p, reason)
 }
