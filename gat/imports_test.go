@@ -240,7 +240,17 @@ func inspect(t *testing.T, root fs.FS) []string {
 	found := make(map[string]bool)
 	say := func(format string, args ...any) { found[fmt.Sprintf(format, args...)] = true }
 
-	err = fs.WalkDir(root, ".", func(name string, d fs.DirEntry, err error) error {
+	eachFile(t, root, func(pkg string, _ []byte, f *ast.File) { inspectFile(pkg, module, f, say) })
+	if len(found) == 0 {
+		return nil
+	}
+	return slices.Sorted(maps.Keys(found))
+}
+
+// eachFile parses each file of program code in a module.
+func eachFile(t *testing.T, root fs.FS, visit func(pkg string, src []byte, f *ast.File)) {
+	t.Helper()
+	err := fs.WalkDir(root, ".", func(name string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
@@ -262,16 +272,12 @@ func inspect(t *testing.T, root fs.FS) []string {
 		if err != nil {
 			return err
 		}
-		inspectFile(path.Dir(name), module, f, say)
+		visit(path.Dir(name), src, f)
 		return nil
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(found) == 0 {
-		return nil
-	}
-	return slices.Sorted(maps.Keys(found))
 }
 
 func inspectFile(pkg, module string, f *ast.File, say func(string, ...any)) {

@@ -12,14 +12,9 @@
 // workers. A run is a session with one job. Sites know of jobs only how much they want,
 // all together.
 //
-// The sites file is read by package sites and the records are kept by package runs. Package
-// provision gets the pilots to the sites and cleans up there; package host does its work on
-// each single machine.
-//
-// At a site with a queueing system the hub runs on the head node and the pilots
-// come out of the queue when the scheduler likes to: what is known of them, and
-// done about them, is package queue's business. What all runs of a user ask one
-// scheduler is asked once.
+// Package sites reads the sites file. Package provision gets pilots to the sites and cleans
+// up there, and package plan describes that beforehand. Package supply compares those pilots
+// with what the jobs want. Package runs keeps the records, and package receipt sums them up.
 //
 // The one rule: nothing is made anywhere before the ledger says so, so that
 // package cleanup can always finish what a run could not.
