@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -243,7 +244,9 @@ func run(c *cli.Context, stdout, stderr *os.File) error {
 			screen.Say("the program named what stayed here; to take it along write: %s", strings.Join(flags, " "))
 		}
 	}
-	if n := len(result.Report.Leftovers); n > 0 {
+	if slices.ContainsFunc(result.Report.Leftovers, func(l runs.Leftover) bool { return l.Kind == runs.KindResults }) {
+		screen.Say("fetch the results that stay first; then this removes them, and all else that is left: zorilla gc %s", result.Run)
+	} else if n := len(result.Report.Leftovers); n > 0 {
 		screen.Say("%d %s may be left behind; remove with: zorilla gc %s", n, words.Plural(n, "thing"), result.Run)
 	}
 	if unwritten != nil && result.Exit == 0 {
