@@ -63,6 +63,7 @@ func guardMain(args []string, pidfd bool) error {
 	if args[2] == "true" {
 		signal.Ignore(unix.SIGUSR1, unix.SIGUSR2) // workers inherit that; see Config.Shielded
 	}
+	dropRealTimeHandlers()
 	if err := inheritOrphans(); err != nil {
 		return err
 	}
@@ -91,6 +92,21 @@ func guardMain(args []string, pidfd bool) error {
 		err = errors.Join(err, g.clean())
 	}
 	return err
+}
+
+// dropRealTimeHandlers gives the real-time signals their default action. The runtime has a handler for each,
+// which every child must remove before its exec: that is a third of the system calls of a start.
+func dropRealTimeHandlers() {
+	const first, last, setBytes = 35, 64, 8 // C libraries use those before
+	var action [4]uint64                    // a struct sigaction with SIG_DFL
+	setDefault := func(sig unix.Signal) bool {
+		_, _, errno := unix.RawSyscall6(unix.SYS_RT_SIGACTION, uintptr(sig), uintptr(unsafe.Pointer(&action)), 0, setBytes, 0, 0)
+		return errno == 0
+	}
+	for sig := unix.Signal(first); sig <= last && setDefault(sig); sig++ {
+		signal.Ignore(sig) // the only way to have the runtime forget a handler
+		setDefault(sig)    // workers would inherit that it is ignored
+	}
 }
 
 // SetName sets the name that this process has in lists of processes: one that
