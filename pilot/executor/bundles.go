@@ -52,6 +52,7 @@ type bundle struct {
 	bytes  int64
 	packed []byte // short outputs of its tasks
 	due    *time.Timer
+	begun  []*taskOutputs     // of slots that have begun a task in its directory
 	set    *staging.Collected // for a home elsewhere; nil: none
 	root   *os.Root           // that it reads
 	handed bool               // the hub has it, or will soon
@@ -76,8 +77,8 @@ const leastRoom = 512 << 20
 
 const roomPause = time.Second // between two looks at the disk
 
-// awaitRoom waits while results that home has not taken fill the disk. Before it waits it calls rest.
-func (s *bundles) awaitRoom(ctx context.Context, rest func()) {
+// awaitRoom waits while results that home has not taken fill the disk.
+func (s *bundles) awaitRoom(ctx context.Context) {
 	for told := false; ; told = true {
 		s.mu.Lock()
 		look := len(s.told) > 0 && time.Since(s.looked) >= roomPause
@@ -98,7 +99,6 @@ func (s *bundles) awaitRoom(ctx context.Context, rest func()) {
 			return
 		}
 		if !told {
-			rest()
 			s.log.Warn("results that wait for home fill the disk; no task begins")
 		}
 		select {
@@ -162,7 +162,29 @@ func (b *bundle) take(dir string, index uint32) error {
 	if err := b.make(); err != nil {
 		return err
 	}
-	return syscall.Rename(dir, filepath.Join(b.dir, strconv.FormatUint(uint64(index), 10)))
+	if to := b.taskDir(index); to != dir {
+		return syscall.Rename(dir, to)
+	}
+	return nil
+}
+
+func (b *bundle) taskDir(index uint32) string {
+	return filepath.Join(b.dir, strconv.FormatUint(uint64(index), 10))
+}
+
+// placeFor returns the directory that a task will have if it ends before the bundle that is being filled is
+// closed; "" if there is no such bundle.
+func (s *bundles) placeFor(o *taskOutputs, index uint32) string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	b := s.filled
+	if b == nil || !b.made {
+		return ""
+	}
+	if !slices.Contains(b.begun, o) {
+		b.begun = append(b.begun, o)
+	}
+	return b.taskDir(index)
 }
 
 // idle tells that a worker has nothing to do: no more results will follow soon.
@@ -204,14 +226,24 @@ func (s *bundles) tell() {
 		}
 		b := s.closed[0]
 		s.closed = s.closed[1:]
-		s.told = append(s.told, b)
 		s.mu.Unlock()
+		for _, o := range b.begun {
+			if err := o.moveOut(b); err != nil {
+				s.log.Warn("outputs of a task lost", "error", err)
+			}
+		}
 		if p := s.x.Preemption; p != nil {
 			for i := range b.Ended {
 				b.Ended[i].Exit = p.explain(s.ctx, b.Ended[i].Exit, b.times[i], b.Ended[i].Took)
 			}
 		}
 		s.offer(b)
+		s.mu.Lock()
+		s.told = append(s.told, b) // from now on it may be handed over
+		s.mu.Unlock()
+		if s.ctx.Err() != nil {
+			s.forget(b.Seq) // the job was dropped meanwhile
+		}
 		s.x.tasksEnded(s.job, b.Bundle)
 		s.handMore()
 	}

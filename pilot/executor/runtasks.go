@@ -31,19 +31,7 @@ type taskRunner struct {
 	base    worker.Spec // of the program, without what a task has of its own
 	space   *staging.Workspace
 	tmp     taskTemp
-	outputs *taskOutputs // of the task that runs
-	spare   *taskOutputs // of the last one, then of the next one
-	last    *endedTask   // nil: all is told
-}
-
-// endedTask has ended, and the slot is in order. What is left to be done for it is done while the next
-// one begins, which then need not wait.
-type endedTask struct {
-	task
-	exit  wire.Exit
-	took  time.Duration
-	lost  int  // things that cannot come home
-	keeps bool // what it has left goes home
+	outputs *taskOutputs
 }
 
 // runTasks runs one task after another until the worker is killed.
@@ -54,18 +42,18 @@ func (t *attempt) runTasks(id string) (wire.Result, error) {
 		return none, err
 	}
 	defer func() {
-		r.settle()
 		r.space.Close()
 		if err := r.sandbox.Renew(); err != nil {
 			t.log.Warn("the worker's directory", "error", err)
 		}
-		r.drop(r.outputs)
-		r.drop(r.spare)
+		r.outputs.mu.Lock()
+		defer r.outputs.mu.Unlock()
+		r.dropOutputs()
 	}()
 	shared := worker.SeeSharedMemory()
 	t.x.Agent.Do(func(now time.Duration, n *core.Node) { n.Started(now, t.start.Key, os.Getpid()) })
 	for {
-		next, err := t.tasks.next(t.starting, r.settle)
+		next, err := t.tasks.next(t.starting)
 		if err != nil {
 			result := wire.Result{Exit: wire.Exit{Reason: wire.ExitKilled}}
 			if t.start.Program.Memory > 0 && !worker.HasMemoryWatch {
@@ -78,63 +66,38 @@ func (t *attempt) runTasks(id string) (wire.Result, error) {
 		}
 		began := time.Now()
 		exit, err := r.run(next)
-		took := time.Since(began)
-		lost, resetErr := r.reset()
-		err = errors.Join(err, resetErr)
-		keeps := false
-		switch {
-		case t.wasKilled():
-			exit = wire.Exit{Reason: wire.ExitDrained}
-		case err != nil:
-			exit = lostExit(err)
-		default:
-			keeps = true
-		}
-		r.settle() // unless that is done: it may not have begun
-		r.last = &endedTask{next, exit, took, lost, keeps}
-		r.outputs, r.spare = r.spare, r.outputs
-		if err != nil {
+		if err := r.end(next, exit, time.Since(began), err); err != nil {
 			return none, err
 		}
 	}
 }
 
-func lostExit(err error) wire.Exit {
-	return wire.Exit{Reason: wire.ExitLost, Text: wire.Reason(err.Error())}
-}
-
-// settle tells of the last task, with what it has left, unless that is done.
-func (r *taskRunner) settle() {
-	l := r.last
-	if l == nil {
-		return
-	}
-	r.last = nil
-	var what left
-	if l.keeps {
-		var err error
-		if what, err = r.spare.take(l.task); err != nil {
-			l.exit, l.keeps, what = lostExit(err), false, left{}
+// end puts the slot in order after a task, and tells of the task and what it has left. Err is that of
+// running it; an error that is returned means that the worker cannot go on.
+func (r *taskRunner) end(k task, exit wire.Exit, took time.Duration, err error) error {
+	r.outputs.mu.Lock()
+	defer r.outputs.mu.Unlock()
+	lost, resetErr := r.reset()
+	killed := r.wasKilled()
+	if err = errors.Join(err, resetErr); err == nil && !killed {
+		var what left
+		if what, err = r.outputs.take(k); err == nil {
+			what.lost = lost
+			r.tasks.ended(k, exit, took, what)
+			return nil
 		}
-		what.lost = l.lost
 	}
-	if !l.keeps {
-		r.drop(r.spare)
+	if exit = (wire.Exit{Reason: wire.ExitDrained}); !killed {
+		exit = wire.Exit{Reason: wire.ExitLost, Text: wire.Reason(err.Error())}
 	}
-	r.tasks.ended(l.task, l.exit, l.took, what)
+	r.dropOutputs()
+	r.tasks.ended(k, exit, took, left{})
+	return err
 }
 
-// meanwhile does, while a task begins, what is left to do for the last one, and what can be done for the next.
-func (r *taskRunner) meanwhile() {
-	r.settle()
-	if r.spare.open() != nil {
-		r.drop(r.spare) // the next one tries again, and tells
-	}
-}
-
-// drop removes outputs that nobody wants.
-func (r *taskRunner) drop(o *taskOutputs) {
-	if err := o.discard(); err != nil {
+// dropOutputs removes outputs that nobody wants. Their mutex is held.
+func (r *taskRunner) dropOutputs() {
+	if err := r.outputs.discard(); err != nil {
 		r.log.Warn("outputs of a task not removed", "error", err)
 	}
 }
@@ -151,13 +114,11 @@ func (r *taskRunner) prepareSlot(id string) (err error) {
 	if err := t.tasks.results.ready(); err != nil {
 		return err
 	}
-	for i, o := range []**taskOutputs{&r.outputs, &r.spare} {
-		*o = &taskOutputs{dir: filepath.Join(t.tasks.results.dir, fmt.Sprintf("of-%s.%d", id, i)), pack: r.table.Len() > sweep.PackOver}
-	}
+	own := filepath.Join(t.tasks.results.dir, "of-"+id)
+	r.outputs = &taskOutputs{own: own, dir: own, pack: r.table.Len() > sweep.PackOver}
 	if r.base, err = t.spec(t.start.Slots[0], id); err != nil {
 		return err
 	}
-	r.base.Meanwhile = r.meanwhile
 	r.tmp.path = t.temp
 	r.base.Env = slices.DeleteFunc(r.base.Env, func(kv string) bool {
 		name, _, _ := strings.Cut(kv, "=")
@@ -173,7 +134,7 @@ func (r *taskRunner) prepareSlot(id string) (err error) {
 
 // run runs a task. An error means that the worker cannot go on.
 func (r *taskRunner) run(k task) (wire.Exit, error) {
-	if err := r.outputs.open(); err != nil {
+	if err := r.outputs.open(r.tasks.results, k.index); err != nil {
 		return wire.Exit{}, err
 	}
 	if k.inputs != nil {

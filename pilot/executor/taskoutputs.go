@@ -3,6 +3,8 @@ package executor
 import (
 	"os"
 	"path/filepath"
+	"runtime"
+	"sync"
 	"syscall"
 
 	"github.com/zorilla-grid/zorilla/pilot/scratch"
@@ -11,20 +13,35 @@ import (
 
 // taskOutputs are the files that take what the task of a slot prints, in the directory for all that it
 // leaves.
+//
+// That directory is made in the bundle that is being filled, if there is one: a short task ends before
+// the bundle is closed, and its directory need not be moved. Otherwise it moves out then.
 type taskOutputs struct {
-	dir   string
+	own   string      // a path for the directory while it is in no bundle
 	pack  bool        // short ones go into a file with those of other tasks
 	files [2]*os.File // nil: there is no directory
+
+	mu  sync.Mutex // held while dir is used; taken before that of the bundles
+	dir string
 }
 
 var outputNames = [2]string{"stdout", "stderr"}
 
 // open makes them for the next task, unless those of the last one can serve again.
-func (o *taskOutputs) open() error {
+func (o *taskOutputs) open(results *bundles, index uint32) error {
 	if o.files[0] != nil {
 		return nil
 	}
-	if err := os.Mkdir(o.dir, 0o777); err != nil { // as at home, where it goes; nobody else gets here
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	dir := ""
+	if !o.pack && runtime.GOOS != "windows" { // which does not move directories with open files
+		dir = results.placeFor(o, index)
+	}
+	const mode = 0o777 // as at home, where it goes; nobody else gets here
+	if dir != "" && os.Mkdir(dir, mode) == nil {
+		o.dir = dir
+	} else if err := os.Mkdir(o.own, mode); err != nil {
 		return err
 	}
 	for i, name := range outputNames {
@@ -39,7 +56,19 @@ func (o *taskOutputs) open() error {
 	return nil
 }
 
-// take returns what a task has left.
+// moveOut takes the directory of a task that has not ended out of a bundle.
+func (o *taskOutputs) moveOut(b *bundle) error {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if filepath.Dir(o.dir) != b.dir {
+		return nil
+	}
+	from := o.dir
+	o.dir = o.own // after an error its task is lost, for nothing is there
+	return os.Rename(from, o.own)
+}
+
+// take returns what a task has left. The mutex is held.
 func (o *taskOutputs) take(k task) (what left, err error) {
 	what.dir = o.dir
 	if !o.pack {
@@ -92,11 +121,12 @@ func (o *taskOutputs) close() {
 			f.Close()
 		}
 	}
-	o.files = [2]*os.File{}
+	o.files, o.dir = [2]*os.File{}, o.own
 }
 
 // discard removes them with all that the task has left.
 func (o *taskOutputs) discard() error {
+	dir := o.dir
 	o.close()
-	return scratch.Remove(o.dir)
+	return scratch.Remove(dir)
 }

@@ -97,10 +97,10 @@ func (s *tasks) recall(ranges []wire.Range) (taken []task) {
 	return taken
 }
 
-// next waits for a task to run, until ctx ends. Before it waits it calls rest.
-func (s *tasks) next(ctx context.Context, rest func()) (task, error) {
+// next waits for a task to run, until ctx ends.
+func (s *tasks) next(ctx context.Context) (task, error) {
 	for ctx.Err() == nil {
-		s.results.awaitRoom(ctx, rest)
+		s.results.awaitRoom(ctx)
 		s.mu.Lock()
 		if len(s.waiting) > 0 {
 			w := &s.waiting[0]
@@ -117,7 +117,6 @@ func (s *tasks) next(ctx context.Context, rest func()) (task, error) {
 		}
 		more := s.more
 		s.mu.Unlock()
-		rest()
 		s.results.idle()
 		select {
 		case <-more:

@@ -443,3 +443,23 @@ func BenchmarkTasks(b *testing.B) {
 		n += len((<-s.bundles).Ended)
 	}
 }
+
+// A task that begins while a bundle is being filled, and ends after that is at home, loses nothing.
+func TestTaskOutlastsBundle(t *testing.T) {
+	gate := filepath.Join(t.TempDir(), "gate")
+	s := newSweep(t, 1, true, nil, wire.Program{Argv: []string{"/bin/sh", "-c", "?"}},
+		words("true"), words("echo before; until [ -e "+gate+" ]; do sleep 0.02; done; echo after; echo made >file"))
+	s.give(false, 0, 2)
+	_, places := s.ends(1)
+	first := filepath.Dir(places[0])
+	if d := gocmp.Diff(map[string]string{"0/stdout": "", "0/stderr": ""}, tree(t, first)); d != "" {
+		t.Errorf("the first bundle: %s", d)
+	}
+	if err := cmp.Or(os.RemoveAll(first), os.WriteFile(gate, nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	_, places = s.ends(1)
+	if d := gocmp.Diff(map[string]string{"stdout": "before\nafter\n", "stderr": "", "file": "made\n"}, tree(t, places[1])); d != "" {
+		t.Errorf("the second task: %s", d)
+	}
+}

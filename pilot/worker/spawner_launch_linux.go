@@ -83,10 +83,6 @@ func (k *spawner) launch(ctx context.Context, p *Process, program, dir string) e
 		return err
 	}
 
-	if p.spec.Meanwhile != nil {
-		p.spec.Meanwhile()
-	}
-
 	// The right to read the replies is ours now. Who waits for them and who
 	// reads them is the same goroutine: handing them on would wake a thread.
 	stop := context.AfterFunc(ctx, func() { g.end(ctx.Err()) })

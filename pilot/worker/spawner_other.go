@@ -62,9 +62,6 @@ func (k *spawner) launch(_ context.Context, p *Process, program, dir string) err
 	}
 	l.cmd, p.pid = cmd, cmd.Process.Pid
 	k.wg.Go(func() { k.wait(p) })
-	if p.spec.Meanwhile != nil {
-		p.spec.Meanwhile()
-	}
 	return nil
 }
 

@@ -110,9 +110,6 @@ type Spec struct {
 	// more is ended; see Exit.OverMemory. 0 is no limit. Where we may make control groups the
 	// kernel holds it; files that the worker makes in memory (tmpfs) count there too.
 	Memory int64
-	// Meanwhile, if not nil, is called once by a Start that gets as far as that, while the worker begins:
-	// for what can be done at that time.
-	Meanwhile func()
 	// KillGrace is how long the worker has between SIGTERM and SIGKILL when
 	// the supervisor is closed, and for Kill with a negative grace.
 	KillGrace time.Duration
