@@ -3,6 +3,8 @@
 package launcher_test
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -55,7 +57,11 @@ func TestQueueNoShellCancelled(t *testing.T) {
 	}
 	q.await("the job is cancelled and replaced", func() bool { return q.in(gat.Cancelled) == 1 && q.in(gat.Queued) == 1 })
 	close(x.Now)
-	if r := x.End(time.Minute); len(r.Report.Leftovers) > 0 {
+	r := x.End(time.Minute)
+	if text, err := os.ReadFile(filepath.Join(r.Out, "receipt.txt")); !strings.Contains(strings.Join(strings.Fields(string(text)), " "), "could not look at any host") {
+		t.Errorf("the receipt claims more than was checked (%v):\n%s", err, text)
+	}
+	if len(r.Report.Leftovers) > 0 {
 		t.Errorf("left: %+v", r.Report.Leftovers)
 	}
 	q.empty()

@@ -205,7 +205,7 @@ func printCheck(out io.Writer, s check.SiteCheck) {
 	for _, text := range s.Notes {
 		say(out, text)
 	}
-	if s.Queue != nil && s.Probe == nil {
+	if s.Queue != nil && s.Host != "" && s.Probe == nil {
 		fmt.Fprintln(out, "  the table has what its head node has; --deep looks at a compute node")
 	}
 	if p := s.Probe; p != nil && p.Host != "" {

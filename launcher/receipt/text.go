@@ -282,6 +282,9 @@ func (w *receiptWriter) checkText(r Receipt, s Site) string {
 			how = "asked the queue for the run's jobs and looked for its directory and processes"
 		}
 	}
+	if !slices.ContainsFunc(s.Things, func(t Thing) bool { return t.Kind != runs.KindJob }) {
+		how = "asked the queue for the run's jobs; it could not look at any host there"
+	}
 	switch s.Check {
 	case "running":
 		return "the run goes on and uses what is listed below"
