@@ -59,12 +59,15 @@ var house = []struct{ pkg, imports string }{
 	{"overlay/transport/hostnet", "overlay/transport"},
 	{"overlay/transport", "overlay/wire overlay/hub overlay/ca overlay/transport/mux overlay/transport/throttle"},
 
+	{"staging/swarm/swarmsim", "overlay/wire staging/swarm"},
+	{"staging/compress", "overlay/wire"},
+	{"staging/peers", "overlay/wire overlay/transport/throttle staging staging/compress staging/swarm"},
 	{"staging/swarm", "overlay/wire"},
 	{"staging/disk", ""},
 	{"staging/store", "overlay/wire staging/disk pilot/scratch"},
 	{"staging/glob", "overlay/wire"},
 	{"staging/spool", "overlay/wire staging staging/disk"},
-	{"staging", "overlay/wire staging/disk staging/glob staging/swarm staging/store pilot/scratch"},
+	{"staging", "overlay/wire staging/disk staging/glob staging/compress staging/store pilot/scratch"},
 
 	{"pilot/sweep", "overlay/wire"},
 	{"pilot/job", "overlay/wire overlay/flood overlay/vivaldi pilot/sweep"},
@@ -84,8 +87,8 @@ var house = []struct{ pkg, imports string }{
 	{"pilot/grow", "overlay/wire"},
 	{"pilot/bootrecord", "overlay/wire pilot/policy pilot/worker"},
 	{"pilot/sessiondir", "overlay/wire staging/store pilot/clock pilot/scratch pilot/sweep pilot/worker"},
-	{"pilot/agent", "overlay/wire overlay/ca overlay/transport staging pilot/clock pilot/core"},
-	{"pilot/executor", "overlay/wire staging staging/store staging/spool pilot/agent pilot/bootrecord pilot/core pilot/scratch pilot/sessiondir pilot/sweep pilot/worker/... pilot/packages pilot/batchjob"},
+	{"pilot/agent", "staging/peers overlay/wire overlay/ca overlay/transport staging pilot/clock pilot/core"},
+	{"pilot/executor", "staging/peers overlay/wire staging staging/store staging/spool pilot/agent pilot/bootrecord pilot/core pilot/scratch pilot/sessiondir pilot/sweep pilot/worker/... pilot/packages pilot/batchjob"},
 	{"pilot", "pilot/agent pilot/bootrecord pilot/clock pilot/executor pilot/grow pilot/sessiondir overlay/wire overlay/ca overlay/transport/... staging staging/spool staging/store pilot/core pilot/job pilot/pool pilot/jelserver pilot/policy pilot/scratch pilot/worker/... pilot/packages pilot/others pilot/batchjob"},
 
 	{"launcher/ownership", ""},
@@ -114,13 +117,14 @@ var house = []struct{ pkg, imports string }{
 	{"launcher/plan", "gat overlay/wire pilot/... launcher/host launcher/provision launcher/sites launcher/start launcher/survey launcher/words launcher/jobscript"},
 	{"launcher/cleanup", "gat overlay/wire pilot/scratch launcher/host launcher/machine launcher/provision launcher/runs launcher/sites launcher/words"},
 	{"launcher/check", "gat overlay/wire pilot/scratch launcher launcher/plan launcher/provision launcher/host launcher/runs launcher/sites launcher/words"},
-	{"launcher", "gat overlay/... staging/... pilot/... launcher/bundle launcher/command launcher/host launcher/inplace launcher/machine launcher/onend launcher/packages launcher/plan launcher/project launcher/provision launcher/receipt launcher/results launcher/runs launcher/sites launcher/supply launcher/tasks launcher/survey launcher/words launcher/jobscript"},
+	{"launcher/spread", "launcher/runs launcher/sites staging/peers"},
+	{"launcher", "gat launcher/spread overlay/... staging/... pilot/... launcher/bundle launcher/command launcher/host launcher/inplace launcher/machine launcher/onend launcher/packages launcher/plan launcher/project launcher/provision launcher/receipt launcher/results launcher/runs launcher/sites launcher/supply launcher/tasks launcher/survey launcher/words launcher/jobscript"},
 
 	{"cmd/zorilla/terminal/terminaltest", ""},
 	{"cmd/zorilla/terminal", "launcher/runs launcher/tasks launcher/words staging/spool"},
 	{"cmd/zorilla", "cmd/zorilla/terminal gat backends/all backends/program launcher/... pilot/... staging/... overlay/..."},
 	{"cmd/zorilla-pilot", "pilot"},
-	{"cmd/zorilla-sim", "overlay/sim overlay/vivaldi/trial overlay/gossip/gossipsim pilot/sim"},
+	{"cmd/zorilla-sim", "overlay/sim overlay/vivaldi/trial overlay/gossip/gossipsim pilot/sim staging/swarm/swarmsim launcher/words"},
 	{"examples/...", "pilot/jel"},
 }
 

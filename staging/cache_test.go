@@ -115,7 +115,7 @@ func TestCacheSendsWhatChanged(t *testing.T) {
 	p.put("large", p.files["large"])
 	p.put("d/7", random(9000))
 	p.put("copy", p.files["middle"])
-	p.run(1<<20 + 9000)
+	p.run(256<<10 + 9000)
 	p.run(0, func() { os.RemoveAll(p.cache.Dir) }) // a pilot does not depend on it
 }
 

@@ -78,7 +78,7 @@ func TestHoleFilledWhileRead(t *testing.T) {
 			t.Fatal(err)
 		}
 		late := from.opens.Load() >= nth
-		if stored := s.Stored(); (stored == 2<<20) != late || (changes > 0) != late {
+		if stored := s.Stored(); (stored == 2*wire.ChunkSize(size)) != late || (changes > 0) != late {
 			t.Errorf("filled at open %d of %d: %d bytes stored, changed %d times", nth, from.opens.Load(), stored, changes)
 		}
 	}

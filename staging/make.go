@@ -67,7 +67,7 @@ func (m *maker) add(e entry) error {
 	}
 	weight := int64(len(e.file.Path)+len(e.file.Link)) + 24
 	if e.file.Size > 0 {
-		weight += 42 * (e.file.Size/chunkSize(e.file.Size) + 1)
+		weight += 42 * (e.file.Size/wire.ChunkSize(e.file.Size) + 1)
 	}
 	n := len(m.batch)
 	if n > 0 && (m.bytes+weight > leafBytes || n >= leafMost || n >= leafLeast && ends(e.file.Path)) {
@@ -171,18 +171,6 @@ func (m *maker) finish() (*Set, error) {
 	}
 	s.name.Times, err = s.lists.put(wire.EncodeTimes(&m.times))
 	return s, err
-}
-
-// chunkSize returns the size of a file's chunks: the smallest power of two of
-// MiB that gives at most 256 of them, up to 4 MiB; larger only for files that
-// would have more than 256 Ki. It depends on nothing but the file's size, so
-// that equal files have equal chunks in every set.
-func chunkSize(size int64) int64 {
-	c := int64(1 << 20)
-	for c < 4<<20 && size > 256*c || c < wire.MaxChunk && size > 256<<10*c {
-		c *= 2
-	}
-	return c
 }
 
 // hashBatch is how many bytes of a file are hashed as one piece of work.
@@ -289,7 +277,7 @@ func (m *maker) pieces(e *entry) ([]int64, error) {
 		e.file.Chunks = nil
 		return nil, nil
 	}
-	size := chunkSize(total)
+	size := wire.ChunkSize(total)
 	e.file.Chunks = make([]wire.Chunk, (total+size-1)/size)
 	for i := range e.file.Chunks {
 		e.file.Chunks[i].Size = uint32(min(size, total-int64(i)*size))
@@ -327,7 +315,7 @@ func (m *maker) hashRange(ctx context.Context, e *entry, first int64, buf []byte
 		return buf, openError(name, err)
 	}
 	defer f.Close()
-	size := chunkSize(e.file.Size)
+	size := wire.ChunkSize(e.file.Size)
 	var kept []int64
 	if e.file.Size <= hashBatch && m.set.keep != nil { // it is read in one piece, here
 		kept = make([]int64, len(e.file.Chunks))

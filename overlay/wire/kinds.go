@@ -107,6 +107,18 @@ func newMessage(k Kind) Message {
 		return new(BlobHeader)
 	case KindMissing:
 		return new(Missing)
+	case KindSwarmJoin:
+		return new(SwarmJoin)
+	case KindRoster:
+		return new(Roster)
+	case KindSwarmStatus:
+		return new(SwarmStatus)
+	case KindHave:
+		return new(Have)
+	case KindPieceWanted:
+		return new(PieceWanted)
+	case KindPiece:
+		return new(Piece)
 	case KindOutput:
 		return new(Output)
 	case KindResume:

@@ -42,6 +42,9 @@ type Program struct {
 	// Shared are paths in the manifest of which all workers of a host have one copy, to read only.
 	Shared []string `cbor:"20,keyasint,omitempty"`
 
+	// Swarm is from how many bytes on pilots fetch the job's files and packages from each other; 0 means never.
+	Swarm int64 `cbor:"30,keyasint,omitempty"`
+
 	// Script is set when the program is a job script.
 	Script *Script `cbor:"21,keyasint,omitempty"`
 }

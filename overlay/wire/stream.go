@@ -29,6 +29,7 @@ const (
 	StreamHandover StreamKind = 13 // gives a hub what a worker left; pilots of its site only
 	StreamPackages StreamKind = 14 // asks home for a job's packages, for a platform
 	StreamStay     StreamKind = 15 // has results of tasks stay on a host; from the primary, or from a pilot to its hub
+	StreamSwarm    StreamKind = 16 // pieces of a file set, or who has them; a launcher does not relay it
 )
 
 // MaxHops is the largest number of hubs a stream may cross.
@@ -61,7 +62,7 @@ func (*Open) Kind() Kind { return KindOpen }
 
 // Validate implements [Message].
 func (m *Open) Validate() error {
-	if m.Stream < StreamLink || m.Stream > StreamStay {
+	if m.Stream < StreamLink || m.Stream > StreamSwarm {
 		return invalidf("stream kind %d", m.Stream)
 	}
 	if m.Hops > MaxHops {

@@ -1,0 +1,23 @@
+// Package swarm decides who gives which piece of a file set to whom next. A piece is a chunk, or several
+// small ones.
+//
+//	                 ┌─► importer ◄─► members of its site, among each other
+//	origin (Seeder) ─┤      ▲▼
+//	       (Tracker) └─► importer ◄─► members of its site, among each other
+//
+// The [Tracker] gives each member a few neighbours at its own site. The member that came first to a site is
+// its importer, and also has importers of other sites as neighbours. The tracker knows nothing of pieces, so
+// its work does not grow with the files, and a swarm goes on without it.
+//
+// Each member has a [Picker], which asks every neighbour for the rarest piece that this one has. The
+// [Seeder] has the origin send every piece once before it sends any twice.
+//
+// The one rule: a member relies on its seniors, the neighbours that joined before it. While a senior of its
+// site works, it takes nothing from outside, so a piece enters a site once. While a senior of another site
+// works, it leaves the origin to the first few importers. Whoever has no working senior fetches from the
+// origin. So a dead importer is replaced without an election, and a site that reaches no other site
+// needs no special case.
+//
+// The package is pure: no clock, lock or I/O. Package peers moves the bytes, and package swarmsim runs
+// thousands of pickers over a model of bandwidth.
+package swarm

@@ -1,0 +1,63 @@
+package swarmsim
+
+import (
+	"slices"
+)
+
+// A link is one direction of a node's card, or of a site's line to the others.
+type link struct {
+	capacity float64 // bytes in a step
+	carried  float64 // bytes so far
+
+	// While a step is shared out:
+	step  int
+	free  float64
+	flows int // that can still take more
+}
+
+// A flow is a piece on its way.
+type flow struct {
+	path []*link
+	left float64 // bytes
+	gain float64 // in this round
+}
+
+// rounds is how often the capacity that slower flows leave is shared out again. The result comes close to
+// max-min fairness, which is what TCP aims at, and never exceeds a link's capacity.
+const rounds = 4
+
+// share moves flows on by one step. It reorders and overwrites the list.
+func share(step int, flows []*flow) {
+	for _, f := range flows {
+		for _, l := range f.path {
+			if l.step != step {
+				l.step, l.free, l.flows = step, l.capacity, 0
+			}
+			l.flows++
+		}
+	}
+	for range rounds {
+		for _, f := range flows {
+			f.gain = f.left
+			for _, l := range f.path {
+				f.gain = min(f.gain, l.free/float64(l.flows))
+			}
+		}
+		for _, f := range flows {
+			f.left -= f.gain
+			for _, l := range f.path {
+				l.free -= f.gain
+				l.carried += f.gain
+			}
+		}
+		flows = slices.DeleteFunc(flows, func(f *flow) bool {
+			if f.left > 0 && !slices.ContainsFunc(f.path, func(l *link) bool { return l.free < l.capacity/1000 }) {
+				return false
+			}
+			for _, l := range f.path {
+				l.flows--
+			}
+			return true
+		})
+	}
+}

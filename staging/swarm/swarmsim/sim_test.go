@@ -1,0 +1,52 @@
+package swarmsim
+
+import (
+	"math"
+	"testing"
+)
+
+func run(t *testing.T, c Config) Result {
+	t.Helper()
+	r, err := Run(c)
+	if err != nil {
+		t.Fatalf("%+v: %v", c, err)
+	}
+	return r
+}
+
+func TestNearTheBound(t *testing.T) {
+	for _, c := range []Config{
+		{Nodes: 20, Sites: 5, Size: 32e6, WAN: 0.01},
+		{Nodes: 100, Sites: 5, Size: 512e6, WAN: 0.25},
+		{Nodes: 50, Sites: 50, Size: 512e6, WAN: 0.25},
+		{Nodes: 12, Sites: 3, Size: 64e6, WAN: 0.25, Apart: true},
+		{Nodes: 20, Sites: 5, Size: 32e6, WAN: 0.01, OriginLeaves: true},
+	} {
+		r := run(t, c)
+		if r.Time < r.Bound || r.Time > 1.2*r.Bound || r.Copies < 0.999 || r.Copies > 1.05 || !c.Apart && r.HomeCopies > 1.05 {
+			t.Errorf("%+v: %+v", c, r)
+		}
+	}
+}
+
+func TestFaults(t *testing.T) {
+	for seed := range uint64(10) {
+		c := Config{Nodes: 40, Sites: 4, Size: 16e6, WAN: 0.05, Faults: true, Seed: seed}
+		r := run(t, c)
+		if r.Duplicates > 0.02 {
+			t.Errorf("seed %d: %.1f %% of all pieces came twice", seed, 100*r.Duplicates)
+		}
+		if again := run(t, c); again != r {
+			t.Errorf("seed %d: %+v, and then %+v", seed, r, again)
+		}
+	}
+}
+
+func TestShare(t *testing.T) {
+	wide, narrow := &link{capacity: 10}, &link{capacity: 2}
+	slow, fast := &flow{path: []*link{wide, narrow}, left: 100}, &flow{path: []*link{wide}, left: 100}
+	share(1, []*flow{slow, fast})
+	if math.Abs(slow.left-98)+math.Abs(fast.left-92) > 1e-9 {
+		t.Errorf("%v and %v bytes are left, want 98 and 92", slow.left, fast.left)
+	}
+}
