@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/command"
 	"github.com/zorilla-grid/zorilla/launcher/project"
@@ -128,6 +129,13 @@ func (j *jobRun) tellOfInputs(set *staging.Built) {
 	}
 	if away && len(set.Outside) > 0 {
 		j.events.Emit(runs.Warned{Text: fmt.Sprintf("inputs are links to places that are not sent, and must be there at each site: %s; to send what a link leads to, name that with --input", some(set.Outside))})
+	}
+}
+
+// tellSent tells how far the job's files have come, if that is due.
+func (j *jobRun) tellSent(last bool) {
+	if e, due := j.sent.Look(time.Now(), j.agent.Swarms().Progress(j.jobID), last); due {
+		j.events.Emit(e)
 	}
 }
 

@@ -100,6 +100,9 @@ type Options struct {
 	// that is shorter.
 	Patience time.Duration
 
+	// UploadLimit bounds the bytes per second of files and packages that this machine sends; 0 means no bound.
+	UploadLimit int64
+
 	Pilot    string   // explicit pilot binary; empty means the bundle's chain
 	Version  string   // shown in reports
 	Remarks  []string // said at the start

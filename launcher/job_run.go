@@ -15,6 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/receipt"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/spread"
 	"github.com/zorilla-grid/zorilla/launcher/supply"
 	"github.com/zorilla-grid/zorilla/launcher/tasks"
 	"github.com/zorilla-grid/zorilla/launcher/words"
@@ -56,6 +57,7 @@ type jobRun struct {
 	isOver atomic.Bool        // the job has ended
 	wishes wishes
 	packed packageSets
+	sent   spread.Watch
 
 	// The loop's own.
 	warnings map[string]int             // how often each warning about a worker came
@@ -205,7 +207,7 @@ func (j *jobRun) submit(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	j.agent.Library().Add(j.jobID, set)
+	j.agent.Offer(j.jobID, set.Set)
 	spec := j.spec(set)
 	if j.sweep != nil {
 		spec.Sweep, spec.Program.Table, spec.Retries = j.sweep.spec(), tableName, 0
@@ -255,6 +257,8 @@ func (j *jobRun) close() {
 	j.mu.Unlock()
 	j.supply.Forget(j.demand)
 	if j.agent != nil {
+		j.tellSent(true)
+		j.agent.Swarms().Withdraw(j.jobID)
 		j.agent.Library().Drop(j.jobID)
 	}
 	if j.sweep != nil {

@@ -106,7 +106,7 @@ func (j *jobRun) packageSet(ctx context.Context, want *wire.PackagesWanted) (sta
 	if err != nil {
 		return staging.Name{}, err
 	}
-	j.agent.Library().Add(j.jobID, set)
+	j.agent.Offer(j.jobID, set.Set)
 	if j.packed.sets == nil {
 		j.packed.sets = make(map[string]staging.Name)
 	}

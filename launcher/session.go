@@ -18,6 +18,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/spread"
 	"github.com/zorilla-grid/zorilla/launcher/supply"
 	"github.com/zorilla-grid/zorilla/launcher/survey"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
@@ -254,6 +255,7 @@ func (s *session) tellTransfers(ctx context.Context) {
 		}
 		for _, j := range s.all() {
 			j.lookAtOut()
+			j.tellSent(false)
 		}
 		for _, r := range s.everySite() {
 			if t := r.Transferred(); t != told[t.Site] && (t.Up > 0 || t.Down > 0) {
@@ -279,6 +281,7 @@ func (s *session) network(ctx context.Context) (err error) {
 	s.signer = s.authority.Signer(identity)
 	s.agent = agent.New(s, s.log)
 	s.agent.Handle(s.effects)
+	s.agent.Swarms().SetSites(ctx, spread.Bandwidths(s.opts.Sites), s.opts.UploadLimit)
 	cfg := transport.Config{Identity: identity, Signer: s.signer, Logger: s.log, Handlers: s.agent.Handlers(), Network: hostnet.New(), NoListen: true}
 	cfg.Handlers[wire.StreamOutput] = s.output
 	cfg.Handlers[wire.StreamPackages] = s.servePackages

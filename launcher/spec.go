@@ -8,6 +8,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/launcher/command"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
+	"github.com/zorilla-grid/zorilla/launcher/spread"
 	"github.com/zorilla-grid/zorilla/launcher/supply"
 	"github.com/zorilla-grid/zorilla/launcher/survey"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -105,6 +106,7 @@ func (j *jobRun) spec(set *staging.Built) job.Spec {
 		Root:    set.Name().Root,
 		Times:   set.Name().Times,
 		Holders: []wire.NodeID{j.ep.ID()},
+		Swarm:   spread.SwarmFrom(j.opts.Sites, want.Workers),
 		Outputs: want.Outputs,
 		Memory:  want.Memory,
 

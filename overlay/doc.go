@@ -33,7 +33,10 @@
 //	packages      what a job's lock file names, installed once on each host
 //	artefact      a file that packages are installed from, such as a wheel
 //	manifest      the list of a file set, with digests
-//	chunk         a piece of a file, named by its digest
+//	chunk         a part of a file, named by its digest
+//	swarm         the pilots that fetch one file set from each other; its origin has all of it
+//	piece         the chunks that travel together in a swarm
+//	importer      the member of a swarm that fetches from outside its site
 //	home          the user's machine, where results go
 //	ledger        the record of everything made anywhere, written before it is made
 //	lease         how long a remote thing lives without a sign of life
@@ -129,6 +132,7 @@
 // is written outside the worker's directory or through a link.
 //
 //	pilot TestRogueMember
+//	staging/peers TestPiecesOnlyWithGrant
 //	staging TestResultsAreBounded
 //	staging TestResults
 //

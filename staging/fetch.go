@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"log/slog"
 	"strings"
 	"sync"
@@ -25,6 +26,10 @@ type Request struct {
 	// there before counts. For results, holes do not. One call at a time; it must not
 	// block.
 	Progress func(done, total int64)
+	// Shortcut is called when a store lacks Large bytes of a set or more, and has its manifests. It may put
+	// any chunks of the files, which have that size together, into the store; the holders are asked for the rest.
+	Shortcut func(files iter.Seq[*wire.File], size int64)
+	Large    int64 // 0: there is no short cut
 	// Wanted, for results, are the globs that a worker's files were asked for by;
 	// without any, all may come. Whoever sends another file is refused.
 	Wanted []string
@@ -153,6 +158,11 @@ func (s *Store) fetch(ctx context.Context, r Request, report func(done, total in
 		return err
 	}
 	total := l.bytes()
+	if r.Large > 0 && total >= r.Large {
+		if err := s.shortcut(ctx, r, *l); err != nil {
+			return err
+		}
+	}
 	var mu sync.Mutex
 	var done int64
 	for {
@@ -192,6 +202,39 @@ func (s *Store) fetch(ctx context.Context, r Request, report func(done, total in
 			return err
 		}
 	}
+}
+
+// shortcut has the store expect all files of a listing, and takes the request's short cut if much is missing.
+func (s *Store) shortcut(ctx context.Context, r Request, l listing) error {
+	var missing int64
+	for {
+		next, err := l.next(ctx)
+		if err != nil {
+			return err
+		}
+		if next == nil {
+			break
+		}
+		for i := range next.files {
+			lacks, err := s.Expect(ctx, r.Job, &next.files[i], strings.HasPrefix(next.files[i].Path, ownPrefix))
+			if err != nil {
+				return err
+			}
+			for _, c := range lacks {
+				missing += int64(c.Size)
+			}
+		}
+	}
+	if missing >= r.Large {
+		r.Shortcut(func(yield func(*wire.File) bool) {
+			for f, err := range s.Files(ctx, r.Set) {
+				if err != nil || !yield(f) { // the fetch meets the error again
+					return
+				}
+			}
+		}, l.bytes())
+	}
+	return nil
 }
 
 // lists returns manifests and times that the store holds.

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/compress"
 )
 
 // Limits of what one stream asks for ahead.
@@ -271,7 +272,7 @@ func (f *fetcher) drain(ctx context.Context, h *holder, take func(wire.Chunk, []
 						return err
 					}
 				}
-				s.touch()
+				s.Touch()
 				if err := s.want(f.r.Job, more); err != nil {
 					s.Stop()
 					return s.Cause(err)
@@ -327,7 +328,11 @@ func (f *fetcher) stream(ctx context.Context, h *holder) (*fetchStream, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open stream: %w", err)
 	}
-	return &fetchStream{Watchdog: Watch(ctx, raw, f.r.Stall), r: bufio.NewReaderSize(raw, 16<<10)}, nil
+	s := &fetchStream{Watchdog: Watch(ctx, raw, f.r.Stall), r: bufio.NewReaderSize(raw, 16<<10)}
+	if far, ok := raw.(interface{ Far() bool }); ok && far.Far() {
+		s.r = compress.NewReader(s.r)
+	}
+	return s, nil
 }
 
 // release keeps a stream for the fetcher's next get.
@@ -348,7 +353,7 @@ func (f *fetcher) release(h *holder, s *fetchStream) {
 // fetchStream is the asking end of a fetch stream.
 type fetchStream struct {
 	*Watchdog
-	r   *bufio.Reader
+	r   io.Reader
 	buf []byte
 }
 
@@ -356,6 +361,7 @@ type fetchStream struct {
 func (s *fetchStream) want(job wire.JobID, items []*item) error {
 	for part := range slices.Chunk(items, wire.MaxWanted) {
 		m := &wire.Want{Job: job}
+		_, m.Compress = s.r.(*compress.Reader)
 		for _, it := range part {
 			m.Digests = append(m.Digests, it.Digest)
 		}
@@ -373,7 +379,7 @@ func (s *fetchStream) next(it *item) (data []byte, missing *wire.Missing, err er
 	if err != nil {
 		return nil, nil, s.Cause(err)
 	}
-	s.touch()
+	s.Touch()
 	switch m := m.(type) {
 	case *wire.Missing:
 		if m.Digest != it.Digest {
@@ -396,7 +402,7 @@ func (s *fetchStream) next(it *item) (data []byte, missing *wire.Missing, err er
 			if err != nil {
 				return nil, nil, s.Cause(err)
 			}
-			s.touch()
+			s.Touch()
 			off += n
 		}
 		return data, nil, nil

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/compress"
 )
 
 // Limits of a fetch stream.
@@ -40,8 +41,9 @@ const answerBuffer = 32 << 10
 // Serve returns the first one in the end.
 func Serve(ctx context.Context, s Stream, lookup func(wire.JobID) (Source, error)) error {
 	type want struct {
-		job    wire.JobID
-		digest wire.Digest
+		job      wire.JobID
+		digest   wire.Digest
+		compress bool
 	}
 	var outstanding atomic.Int64
 	wants := make(chan want, MaxOutstanding)
@@ -60,7 +62,7 @@ func Serve(ctx context.Context, s Stream, lookup func(wire.JobID) (Source, error
 			if err != nil {
 				return w.Cause(fmt.Errorf("read wants: %w", err))
 			}
-			w.touch()
+			w.Touch()
 			m2, ok := m.(*wire.Want)
 			if !ok {
 				return fmt.Errorf("read wants: %w: %T on a fetch stream", wire.ErrInvalid, m)
@@ -69,7 +71,7 @@ func Serve(ctx context.Context, s Stream, lookup func(wire.JobID) (Source, error
 				return fmt.Errorf("read wants: %w: %d at once", wire.ErrInvalid, n)
 			}
 			for _, d := range m2.Digests {
-				wants <- want{m2.Job, d} // has room: outstanding counts
+				wants <- want{m2.Job, d, m2.Compress} // has room: outstanding counts
 			}
 		}
 	})
@@ -82,7 +84,7 @@ func Serve(ctx context.Context, s Stream, lookup func(wire.JobID) (Source, error
 			src Source
 			no  error = ErrNotHeld
 		)
-		for {
+		for first := true; ; first = false {
 			var q want
 			var ok bool
 			if len(wants) == 0 {
@@ -97,6 +99,9 @@ func Serve(ctx context.Context, s Stream, lookup func(wire.JobID) (Source, error
 			}
 			if !ok {
 				return s.CloseWrite()
+			}
+			if first && q.compress {
+				out.Reset(compress.NewWriter(s))
 			}
 			if src == nil || q.job != job {
 				job = q.job
@@ -121,7 +126,7 @@ func Serve(ctx context.Context, s Stream, lookup func(wire.JobID) (Source, error
 			if err != nil {
 				return w.Cause(fmt.Errorf("send chunk: %w", err))
 			}
-			w.touch()
+			w.Touch()
 			outstanding.Add(-1)
 		}
 	})
@@ -142,7 +147,7 @@ func writeBlob(out *bufio.Writer, w *Watchdog, d wire.Digest, blob []byte) error
 		if _, err := out.Write(blob[:n]); err != nil {
 			return err
 		}
-		w.touch()
+		w.Touch()
 		blob = blob[n:]
 	}
 	return nil
@@ -178,8 +183,8 @@ func Watch(ctx context.Context, s Stream, limit time.Duration) *Watchdog {
 	return w
 }
 
-// touch says that something moved.
-func (w *Watchdog) touch() { w.timer.Reset(w.limit) }
+// Touch says that something moved.
+func (w *Watchdog) Touch() { w.timer.Reset(w.limit) }
 
 // Pause stops the clock until something moves again; false when it has run out already.
 func (w *Watchdog) Pause() bool { return w.timer.Stop() }

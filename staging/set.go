@@ -96,6 +96,17 @@ func (s *Set) Stored() (n int64) {
 	return n
 }
 
+// Payload returns the bytes that a node fetches for the set: its manifests, and equal chunks once.
+func (s *Set) Payload() int64 {
+	n := s.lists.used
+	for i := range s.chunks {
+		if i == 0 || s.chunks[i].key != s.chunks[i-1].key {
+			n += int64(s.chunks[i].size)
+		}
+	}
+	return n
+}
+
 // storedBytes returns the bytes of a file that are not in holes.
 func storedBytes(f *wire.File) (n int64) {
 	for _, c := range f.Chunks {

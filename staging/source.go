@@ -30,7 +30,8 @@ var (
 
 // Stream is a byte stream to one peer. Read, Write and Close may be called
 // from different goroutines at once; Close ends blocked calls. CloseWrite ends
-// one's own direction only.
+// one's own direction only. If it has a method Far that reports true, blobs come compressed
+// where that pays.
 type Stream interface {
 	io.ReadWriteCloser
 	CloseWrite() error

@@ -17,6 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/words"
 	"github.com/zorilla-grid/zorilla/pilot/job"
+	"github.com/zorilla-grid/zorilla/pilot/policy"
 )
 
 // maxWorkers is the largest number of workers of a job.
@@ -58,6 +59,11 @@ func wanted(c *cli.Context) (launcher.Job, launcher.Options, error) {
 	}
 	if job.Again != "" {
 		opts.Out = job.Record.Out
+	}
+	if c.IsSet("upload-limit") {
+		if opts.UploadLimit, err = policy.ParseRate(c.String("upload-limit")); err != nil {
+			return launcher.Job{}, launcher.Options{}, &usageError{fmt.Errorf("--upload-limit: %w", err), ""}
+		}
 	}
 	if opts.Lease, err = timeFlag(c, "lease", sites.MinLease); err == nil {
 		opts.Sites, opts.Backends, err = list, backends, sitesErr

@@ -164,6 +164,7 @@ func jobFlags() []cli.Flag {
 		&cli.StringFlag{Name: "packages", Usage: "install what `FILE` names for the workers, none, or conda: the active environment", DefaultText: "what the directory has"},
 		&cli.StringFlag{Name: "runtime", Value: "auto", Usage: "auto, command, native or jvm: `HOW` to run COMMAND; command is a program that the sites have"},
 		&cli.StringSliceFlag{Name: "jvm-opt", Usage: "`OPTION` for the java command; may be repeated"},
+		&cli.StringFlag{Name: "upload-limit", Usage: "send files and packages from this machine at `RATE` at most, such as 5MB/s"},
 		&cli.StringFlag{Name: "lease", Usage: "workers elsewhere go on for `TIME` without this machine; what they leave waits for three days", DefaultText: "16h"},
 		&cli.StringFlag{Name: "pilot", Usage: "use `FILE` as the pilot binary", DefaultText: "$ZORILLA_PILOT, else found or built"},
 	}...)

@@ -32,6 +32,9 @@ type Receipt struct {
 	Sites []Site `json:"sites"`
 	Total Usage  `json:"total"`
 
+	// Files is what each site has got of inputs and packages, and from where.
+	Files *runs.FilesSent `json:"files,omitempty"`
+
 	// HeldIdle is for how many core-seconds slots were held for workers that had to
 	// wait for others; known once the run has ended.
 	HeldIdle float64 `json:"held_idle_core_s"`
@@ -131,7 +134,8 @@ func newReceipt(h runs.History, use *cores) Receipt {
 	if st.Sweep != nil {
 		r.Tasks = st.Sweep.Tasks
 	}
-	r.Started, r.HeldIdle = begun.Time.UTC(), use.tally.Report().Idle
+	report := use.tally.Report()
+	r.Started, r.HeldIdle, r.Files = begun.Time.UTC(), report.Idle, report.Files
 	switch {
 	case st.Outcome != "":
 		r.State = string(st.Outcome)

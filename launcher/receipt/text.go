@@ -397,6 +397,18 @@ func (w *receiptWriter) operations(s Site, ops ...string) (texts []string) {
 	return texts
 }
 
+// inputs tells what has crossed each link.
+func (w *receiptWriter) inputs(f *runs.FilesSent) {
+	w.row(0, "Inputs", "%s of files and packages went", words.FormatSize(f.Size))
+	for _, l := range f.Links {
+		way := fmt.Sprintf("from %s to %s", cmp.Or(l.From, "home"), l.To)
+		if l.From == l.To {
+			way = "within " + l.To
+		}
+		w.item(labelWidth, "%s: %.2f copies in %s", way, l.Copies, words.FormatSize(l.Bytes))
+	}
+}
+
 func (w *receiptWriter) total(r Receipt) {
 	t := r.Total
 	w.line("")
@@ -406,6 +418,9 @@ func (w *receiptWriter) total(r Receipt) {
 	w.row(0, "Logins", "%d made, %d refused or failed", t.Logins, t.Refused)
 	w.row(0, "Commands", "%d, and %d %s in queues", t.Commands, t.Jobs, words.Plural(t.Jobs, "job"))
 	w.row(0, "Bytes", "%s sent, %s received", words.FormatSize(t.Up), words.FormatSize(t.Down))
+	if r.Files != nil {
+		w.inputs(r.Files)
+	}
 	w.row(0, "Cores", "%s", coresText(t))
 	if r.HeldIdle >= 0.05 {
 		w.row(0, "", "of the idle ones %s were held for workers that waited for others", amount(r.HeldIdle))

@@ -35,6 +35,7 @@ type Report struct {
 	Sweep     *SweepReport   `json:"sweep,omitempty"` // nil: every worker ran the program once
 	Workers   []WorkerReport `json:"workers"`
 	Sites     []SiteReport   `json:"sites"`
+	Files     *FilesSent     `json:"files,omitempty"` // nil: none have left this machine
 	Leftovers []Leftover     `json:"leftovers"`
 }
 

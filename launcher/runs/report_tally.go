@@ -61,6 +61,7 @@ type Tally struct {
 	started time.Time
 	ended   time.Time
 	end     *RunEnded
+	files   *FilesSent
 	order   []string // of the sites
 	sites   map[string]*SiteStatus
 	workers map[int]*WorkerReport // by rank
@@ -87,6 +88,8 @@ func (t *Tally) Add(e Event) {
 		}
 	case SiteChanged:
 		t.site(d.Site).SiteChanged = d
+	case FilesSent:
+		t.files = &d
 	case Transferred:
 		s := t.site(d.Site)
 		s.Sent, s.Got = d.Up, d.Down
@@ -208,7 +211,7 @@ func (t *Tally) Status() Status {
 func (t *Tally) Report() Report {
 	s := t.Status()
 	r := Report{V: 1, Run: t.name, App: t.run.App, Outcome: s.Outcome, Exit: s.Exit, Error: s.Error, Started: t.started,
-		Workers: []WorkerReport{}, Sites: []SiteReport{}, Leftovers: []Leftover{}}
+		Workers: []WorkerReport{}, Sites: []SiteReport{}, Leftovers: []Leftover{}, Files: t.files}
 	if t.end != nil {
 		r.Wall, r.Idle = t.end.Wall, t.end.Idle
 	}

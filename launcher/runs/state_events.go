@@ -97,6 +97,8 @@ func DecodeEvent(line []byte) (Event, error) {
 		e.Data, err = decodeAs[FilesChanged](line)
 	case "tasks_again":
 		e.Data, err = decodeAs[TasksAgain](line)
+	case "files":
+		e.Data, err = decodeAs[FilesSent](line)
 	case "transfer":
 		e.Data, err = decodeAs[Transferred](line)
 	case "warning":

@@ -43,6 +43,7 @@ var siteKeys = map[string]func(f *siteField, s *Site){
 
 	"stop_before": func(f *siteField, s *Site) { s.StopBefore = f.time(10 * time.Second) },
 
+	"bandwidth":     func(f *siteField, s *Site) { s.Bandwidth = bounded(f, "50MB/s", policy.ParseRate) },
 	"hub_bandwidth": func(f *siteField, s *Site) { s.HubBandwidth = bounded(f, "10MB/s", policy.ParseRate) },
 
 	"public": func(f *siteField, s *Site) { s.Public = f.address() },

@@ -78,6 +78,7 @@ type Site struct {
 	Setup   []string      // lines for bash, or sh where there is none, whose environment workers inherit, such as "module load java"; one that fails fails the pilot
 	SetupAt string        // where the file has them: "sites.toml:12"
 
+	Bandwidth    int64 // bytes per second of inputs and packages to the site, and from it to others; 0 means no bound
 	HubBandwidth int64 // bytes per second that the hub may move in bulk; 0 means no bound
 
 	// Public is the address, HOST:PORT, at which the whole world reaches the site's hub;

@@ -134,7 +134,7 @@ func TestParseSitesErrors(t *testing.T) {
 		{"duplicate key", ok + "slots = 1\nslots = 2\n", `sites.toml:4:1: key slots is already defined; every site needs a name of its own, every key comes once`},
 		{"unknown key", ok + "slts = 4\n", `sites.toml:3: site "a": unknown key "slts"; did you mean "slots"?`},
 		{"swapped letters", ok + "mmeory = \"1GB\"\n", `sites.toml:3: site "a": unknown key "mmeory"; did you mean "memory"?`},
-		{"key like no other", ok + "wibble = 4\n", `sites.toml:3: site "a": unknown key "wibble"; known are account, after, constraint, cores, disk, `},
+		{"key like no other", ok + "wibble = 4\n", `sites.toml:3: site "a": unknown key "wibble"; known are account, after, `},
 		{"unknown table", ok + "[sites.b]\n", `sites.toml:3: unknown key "sites"; did you mean "site"?`},
 		{"stray key", "url = \"local:\"\n" + ok, `sites.toml:1: unknown key "url"; want [defaults], [site.NAME] and [dialect.NAME] tables`},
 		{"key for later", ok + "idle = \"5m\"\n", `sites.toml:3: site "a": "idle" is for sessions that outlive a job`},

@@ -295,7 +295,7 @@ func (c *carrier) prove(ctx context.Context, p pipe, o *wire.Open, id *ca.Identi
 
 // newStream makes a stream of a channel.
 func (c *carrier) newStream(ch channel, o *wire.Open, id *ca.Identity, opener bool) (*Stream, error) {
-	s := &Stream{raw: ch.pipe, peer: ch.peer, self: id.ID, kind: o.Stream, spawn: c.e.spawn, log: c.e.once, gone: make(chan struct{})}
+	s := &Stream{raw: ch.pipe, peer: ch.peer, self: id.ID, site: id.Site, kind: o.Stream, spawn: c.e.spawn, log: c.e.once, gone: make(chan struct{})}
 	switch {
 	case isBulk(o.Stream):
 		f, err := c.e.newFlow(ch, o, id, opener)

@@ -167,6 +167,19 @@ func (r *puncher) answerNeighbour() (free func(), err error) {
 // carrier that later streams use and the link does not.
 func (e *Endpoint) Improve(id wire.NodeID) { e.puncher.improve(id, Options{}) }
 
+// Approach asks for a direct carrier to a node, as a stream for bulk does, and waits for it no longer than
+// given: for a stream that will last long, and keeps the way that it has begun on.
+func (e *Endpoint) Approach(ctx context.Context, id wire.NodeID, wait time.Duration) {
+	// Either end's punch may make the carrier, and there may be no room for a punch at first.
+	const lookEvery = 10 * time.Millisecond
+	for end := time.Now().Add(wait); e.config.Network != nil && !e.puncher.neighbour(id); {
+		e.puncher.improve(id, Options{Bulk: true})
+		if !time.Now().Before(end) || !pause(ctx, e.life, lookEvery) {
+			return
+		}
+	}
+}
+
 func (r *puncher) improve(id wire.NodeID, o Options) {
 	if r.e.config.Network == nil || id.IsZero() || id == r.e.ID() {
 		return

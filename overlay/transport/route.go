@@ -45,6 +45,11 @@ func (e *Endpoint) passOn(ctx context.Context, from *carrier, o *wire.Open) (pip
 		if err != nil {
 			return nil, err
 		}
+		if o.Stream == wire.StreamSwarm {
+			if err := e.refuseDetour(next, to.known().ID); err != nil {
+				return nil, err
+			}
+		}
 		out, err := to.pass(ctx, next)
 		if err == nil || !to.ending(ctx) {
 			if err != nil {
@@ -53,6 +58,19 @@ func (e *Endpoint) passOn(ctx context.Context, from *carrier, o *wire.Open) (pip
 			return out, err
 		}
 	}
+}
+
+// refuseDetour keeps a swarm stream off the lines of home and of third sites, which a swarm is there to spare. A
+// hub that refuses tries to get a direct way for the next time.
+func (e *Endpoint) refuseDetour(o *wire.Open, via wire.NodeID) error {
+	if self, _ := e.self(); self.Role == wire.RoleLauncher {
+		return errors.New("files do not go from site to site through home")
+	}
+	if via != o.Dst && len(o.Hubs) > 0 && !slices.Contains(o.Hubs, via) {
+		e.Improve(o.Hubs[0])
+		return errors.New("files do not go through a third site")
+	}
+	return nil
 }
 
 // ending reports whether a carrier on which something has failed has ended, as

@@ -32,7 +32,7 @@ const (
 // for bulk, or takes credit.
 func isBulk(k wire.StreamKind) bool {
 	switch k {
-	case wire.StreamFetch, wire.StreamOutput, wire.StreamDial, wire.StreamLog, wire.StreamStripe:
+	case wire.StreamFetch, wire.StreamSwarm, wire.StreamOutput, wire.StreamDial, wire.StreamLog, wire.StreamStripe:
 		return true
 	}
 	return false
@@ -74,6 +74,7 @@ type Stream struct {
 	raw  ground
 	peer Peer
 	self wire.NodeID
+	site string // of this end
 	kind wire.StreamKind
 	gone chan struct{} // closed when the stream is over on this side
 
@@ -90,6 +91,9 @@ type Stream struct {
 
 // Peer returns the node at the other end.
 func (s *Stream) Peer() Peer { return s.peer }
+
+// Far reports whether the other end is at another site, and not behind a socket of this machine.
+func (s *Stream) Far() bool { return s.peer.Site != s.site && s.peer.Path != wire.PathLocal }
 
 // Kind returns what the stream is for.
 func (s *Stream) Kind() wire.StreamKind { return s.kind }

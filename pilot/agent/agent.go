@@ -13,6 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/clock"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/peers"
 )
 
 // maxNap is the longest time that an agent sleeps: timers stand still while a machine is
@@ -48,6 +49,7 @@ type Agent struct {
 	home    Home // nil: never a primary
 	others  []func(context.Context, core.Effects)
 	library staging.Library
+	swarms  *peers.Node
 	stay    atomic.Pointer[StayFunc]
 
 	ep       *transport.Endpoint
@@ -71,11 +73,12 @@ func New(home Home, log *slog.Logger) *Agent {
 		log = slog.New(slog.DiscardHandler)
 	}
 	return &Agent{
-		log:   log,
-		home:  home,
-		calls: make(chan func(time.Duration, *core.Node), 64),
-		done:  make(chan struct{}),
-		paths: make(map[wire.NodeID]wire.Path),
+		log:    log,
+		home:   home,
+		swarms: peers.New(),
+		calls:  make(chan func(time.Duration, *core.Node), 64),
+		done:   make(chan struct{}),
+		paths:  make(map[wire.NodeID]wire.Path),
 	}
 }
 
@@ -84,6 +87,7 @@ func New(home Home, log *slog.Logger) *Agent {
 func (a *Agent) Handlers() map[wire.StreamKind]transport.Handler {
 	return map[wire.StreamKind]transport.Handler{
 		wire.StreamFetch: a.serveFetch,
+		wire.StreamSwarm: a.serveSwarm,
 		wire.StreamStay:  a.serveStay,
 	}
 }
@@ -284,7 +288,7 @@ func (a *Agent) serveFetch(ctx context.Context, s *transport.Stream) {
 		}
 		return a.library.Lookup(id)
 	}
-	if err := staging.Serve(ctx, s, lookup); err != nil && ctx.Err() == nil {
+	if err := a.swarms.ServeFetch(ctx, s, peers.Peer{ID: peer, Site: s.Peer().Site}, lookup); err != nil && ctx.Err() == nil {
 		a.log.Debug("serving files", "peer", s.Peer().ID.Short(), "error", err)
 		s.Reset()
 	}

@@ -104,6 +104,14 @@ func (n *Node) Retire(now time.Duration, site, reason string) {
 // one, by identity. A pilot knows those it has links to.
 func (n *Node) Peers() []wire.Peer { return n.overlay.Peers() }
 
+// Hub returns the best of the hubs that relay to this node; zero when there is none.
+func (n *Node) Hub() (id wire.NodeID) {
+	if hubs := n.overlay.Hubs(); len(hubs) > 0 {
+		id = hubs[0]
+	}
+	return id
+}
+
 // Place returns where the node is in the network; false when it does not know.
 func (n *Node) Place() (wire.Coordinate, bool) { return n.overlay.Place() }
 

@@ -92,7 +92,7 @@ func New(cfg Config) (*Executor, error) {
 		memory:     cfg.Offer.Memory / int64(max(cfg.Offer.Slots, 1)),
 		supervisor: supervisor,
 		gpus:       newGPUPool(cfg.GPUs),
-		files:      fileSets{store: files, library: cfg.Agent.Library(), own: cfg.Dir.Own, open: open, log: cfg.Log},
+		files:      fileSets{store: files, library: cfg.Agent.Library(), own: cfg.Dir.Own, open: open, site: cfg.Site, join: cfg.Agent.JoinSwarm, log: cfg.Log},
 		finder:     &runtimes.Finder{Getenv: cfg.Environment.getenv, NoShell: true},
 		installs:   installs{store: &cfg.Packages, most: packages.MaxTime, room: packages.LeastFree, ask: (*attempt).askForPackages},
 		attempts:   make(map[wire.Key]*attempt),

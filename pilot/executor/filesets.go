@@ -3,6 +3,7 @@ package executor
 import (
 	"context"
 	"errors"
+	"iter"
 	"log/slog"
 	"maps"
 	"os"
@@ -13,6 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/scratch"
 	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/peers"
 )
 
 // fileSets holds the files of a pilot's jobs. It keeps what it has fetched for a job, and
@@ -22,6 +24,8 @@ type fileSets struct {
 	library *staging.Library
 	own     func(name string) string // a path for a directory of ours
 	open    func(ctx context.Context, holder wire.NodeID) (staging.Stream, error)
+	site    string
+	join    func(context.Context, peers.Config) *peers.Member
 	log     *slog.Logger
 
 	mu      sync.Mutex
@@ -127,7 +131,9 @@ func (s *fileSets) fetch(j *jobFiles, f core.Fetch) error {
 		}
 	}
 	set := staging.Name{Root: f.Root, Times: f.Times}
-	if err := s.store.Fetch(j.ctx, staging.Request{Job: f.Job, Set: set, Holders: f.From, Open: s.open, Log: s.log}); err != nil {
+	request := staging.Request{Job: f.Job, Set: set, Holders: f.From, Open: s.open, Log: s.log, Large: f.Swarm}
+	request.Shortcut = func(files iter.Seq[*wire.File], size int64) { s.swarm(j, f, files, size) }
+	if err := s.store.Fetch(j.ctx, request); err != nil {
 		return err
 	}
 	j.keep.Do(func() {
@@ -145,6 +151,18 @@ func (s *fileSets) fetch(j *jobFiles, f core.Fetch) error {
 	}
 	j.sets[set] = true
 	return nil
+}
+
+// swarm fetches what it can of a set from other pilots. The pilot serves them in turn, until the job is dropped.
+func (s *fileSets) swarm(j *jobFiles, f core.Fetch, files iter.Seq[*wire.File], size int64) {
+	m := s.join(j.ctx, peers.Config{Job: f.Job, Root: f.Root, Files: files, Size: size, Store: s.store, Origin: f.From[len(f.From)-1], Site: s.site})
+	if m == nil {
+		return
+	}
+	j.fetching.Go(m.Run)
+	if err := m.Wait(); err != nil && j.ctx.Err() == nil {
+		s.log.Info("the rest of the files comes from their origin", "job", f.Job.Short(), "reason", err)
+	}
 }
 
 // holders returns who has the files of a job.

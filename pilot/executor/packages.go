@@ -152,7 +152,7 @@ func (t *attempt) installSet(ctx context.Context, place *packages.Place, want *w
 	if err != nil {
 		return err
 	}
-	fetch := t.x.files.expect(t.agent, core.Fetch{Job: want.Job, Root: set.Root, Times: set.Times, From: []wire.NodeID{t.start.Primary}})
+	fetch := t.x.files.expect(t.agent, core.Fetch{Job: want.Job, Root: set.Root, Times: set.Times, From: []wire.NodeID{t.start.Primary}, Swarm: t.start.Program.Swarm})
 	if err := fetch(); err != nil {
 		return err
 	}

@@ -21,6 +21,7 @@ type Fetch struct {
 	Root  wire.Digest   // of the manifest
 	From  []wire.NodeID // holders, the origin last
 	Times wire.Digest   // of the files' modification times
+	Swarm int64         // as in [wire.Program]
 }
 
 // Start asks for a worker's process. It is answered when the process runs, and

@@ -43,6 +43,8 @@ type printer struct {
 	ended      bool              // the end of the run was shown
 
 	unwritten error // why standard output cannot be written; nil while it can
+
+	filesMissing int64 // bytes, when a transfer was told last
 }
 
 func NewPrinter(s *Screen, o PrinterOptions) *printer {
@@ -230,6 +232,14 @@ func (p *printer) tell(e runs.Event) string {
 		}
 	case runs.WorkerChanged:
 		return p.tellWorker(d)
+	case runs.FilesSent:
+		// A long transfer is told each time that a quarter of its rest has gone.
+		if d.Waiting == 0 {
+			p.filesMissing = 0
+		} else if !p.o.Quiet && (p.filesMissing == 0 || d.Missing < p.filesMissing/4*3) {
+			p.filesMissing = d.Missing
+			return d.String()
+		}
 	case runs.PackagesFound:
 		switch {
 		case p.o.Quiet:

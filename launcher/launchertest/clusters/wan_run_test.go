@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -27,7 +28,7 @@ func TestWANTwoClusters(t *testing.T) {
 	w.SetRTT(east, west, 50*time.Millisecond)
 	b := launchertest.NewBenchIn(t, w.Net)
 
-	data := make([]byte, 3<<20)
+	data := make([]byte, 5<<20)
 	rand.Read(data)
 	input := filepath.Join(b.Dir, "data")
 	if err := os.WriteFile(input, data, 0o600); err != nil {
@@ -53,6 +54,9 @@ func TestWANTwoClusters(t *testing.T) {
 		if err != nil || !bytes.Equal(got, append(data[:len(data):len(data)], data...)) {
 			t.Errorf("worker %d left %d bytes that are not its input twice, %v", rank, len(got), err)
 		}
+	}
+	if !slices.ContainsFunc(r.Report.Files.Links, func(l runs.LinkBytes) bool { return l.From != "" }) {
+		t.Errorf("no pilot has got files from another: %+v", r.Report.Files)
 	}
 	if len(hosts) != 4 {
 		t.Errorf("workers ran on %v, want the four inner hosts", hosts)

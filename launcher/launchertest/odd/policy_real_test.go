@@ -144,8 +144,8 @@ func TestHubOnHead(t *testing.T) {
 			t.Errorf("rank %d printed %q, want %q", rank, got, want)
 		}
 	}
-	// Each host gets the files by the hub, and each of them once.
-	rate := 2 * float64(size) / time.Since(began).Seconds()
+	// All that home sends goes by the hub.
+	rate := float64(max(r.Report.Files.Links[0].Bytes, size)) / time.Since(began).Seconds()
 	t.Logf("%.1f MB/s in all, %.1f are allowed", rate/1e6, float64(most)/1e6)
 	if rate > 1.1*float64(most) {
 		t.Errorf("%.0f bytes a second went over a hub that may pass on %d", rate, most)

@@ -1,0 +1,65 @@
+package clusters_test
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/launcher"
+	"github.com/zorilla-grid/zorilla/launcher/launchertest"
+	"github.com/zorilla-grid/zorilla/launcher/runs"
+)
+
+// TestWANSwarm sends files to three clusters, of which one meets the others only through home.
+func TestWANSwarm(t *testing.T) {
+	if !launchertest.Long() {
+		t.Skip("nine hosts: set ZORILLA_LONG")
+	}
+	w := testbed.WideArea(t, testbed.Place{Name: "east", Inner: 2}, testbed.Place{Name: "west", Inner: 2}, testbed.Place{Name: "apart", Inner: 2})
+	east, west, apart := w.Sites[0], w.Sites[1], w.Sites[2]
+	w.SetPath(apart, east, testbed.Line{Loss: 1})
+	w.SetPath(apart, west, testbed.Line{Loss: 1})
+	b := launchertest.NewBenchIn(t, w.Net)
+	noise, text := b.File("noise", 6e6), bytes.Repeat([]byte("0.25,17,setosa\n"), 200_000)
+	data, err := os.ReadFile(noise)
+	if err == nil {
+		err = os.WriteFile(filepath.Join(b.Dir, "csv"), text, 0o600)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	job := launcher.Job{App: b.Script("cat noise csv | sha256sum\n"), Workers: 6, Inputs: []launcher.Input{{Src: noise}, {Src: filepath.Join(b.Dir, "csv")}}}
+	r, _ := b.Run(job, b.Cluster(east, "")+b.Cluster(west, "")+b.Cluster(apart, ""), func(o *launcher.Options) { o.UploadLimit = 3e6 })
+	launchertest.WantOK(t, r)
+	want := fmt.Sprintf("%x  -\n", sha256.Sum256(append(data, text...)))
+	for rank := range job.Workers {
+		if got := b.Stdout(r, rank); got != want {
+			t.Errorf("worker %d printed %q, want %q", rank, got, want)
+		}
+	}
+	t.Logf("%+v", r.Report.Files)
+	into := make(map[string]runs.LinkBytes)
+	for _, l := range r.Report.Files.Links {
+		if l.From != l.To {
+			into[l.To] = runs.LinkBytes{Bytes: into[l.To].Bytes + l.Bytes, Copies: into[l.To].Copies + l.Copies}
+		}
+		if l.From != "" && (l.From == "apart") != (l.To == "apart") {
+			t.Errorf("files went from %s to %s, through home", l.From, l.To)
+		}
+	}
+	for _, s := range w.Sites {
+		// On a busy machine some pieces are late, and come twice.
+		if l := into[s.Name]; l.Copies < 0.99 || l.Copies > 1.7 || float64(l.Bytes) > 0.97*l.Copies*float64(r.Report.Files.Size) {
+			t.Errorf("site %s got %.2f copies in %d bytes, want one, compressed", s.Name, l.Copies, l.Bytes)
+		}
+	}
+	if receipt, err := os.ReadFile(filepath.Join(r.Out, "receipt.txt")); !strings.Contains(string(receipt), "- from home to apart: 1.") {
+		t.Errorf("the receipt does not tell of the link: %v\n%s", err, receipt)
+	}
+	b.Clean(r.Run)
+}

@@ -1,0 +1,59 @@
+package agent
+
+import (
+	"context"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/transport"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/peers"
+)
+
+// directWait is how long a pilot waits for a direct connection to a neighbour at its site, before it goes
+// through the hub on the head node.
+const directWait = time.Second
+
+// Swarms returns the agent's part in the swarms of files.
+func (a *Agent) Swarms() *peers.Node { return a.swarms }
+
+// Offer serves a set to the pilots of a job that the agent manages, each by itself or as a swarm.
+func (a *Agent) Offer(job wire.JobID, set *staging.Set) {
+	a.library.Add(job, set)
+	a.swarms.Offer(job, set)
+}
+
+// JoinSwarm is [peers.Node.Join] over the agent's network.
+func (a *Agent) JoinSwarm(ctx context.Context, c peers.Config) *peers.Member {
+	var hub wire.NodeID
+	if a.Call(ctx, func(_ time.Duration, n *core.Node) { hub = n.Hub() }) != nil {
+		return nil
+	}
+	c.Hub, c.Log = hub, a.log
+	c.Open = func(ctx context.Context, to wire.Neighbour) (staging.Stream, error) {
+		if !to.Hub.IsZero() {
+			a.ep.SetHubs(to.ID, []wire.NodeID{to.Hub})
+		}
+		switch {
+		case to.ID == c.Origin:
+		case to.Site == c.Site:
+			a.ep.Approach(ctx, to.ID, directWait)
+		default: // for the next try, if the hubs of the two sites do not reach each other
+			a.ep.Approach(ctx, to.ID, 0)
+		}
+		return a.ep.OpenStream(ctx, to.ID, wire.StreamSwarm)
+	}
+	return a.swarms.Join(ctx, c)
+}
+
+func (a *Agent) serveSwarm(ctx context.Context, s *transport.Stream) {
+	from := s.Peer()
+	granted := func(job wire.JobID) bool {
+		shared := false
+		return a.Call(ctx, func(_ time.Duration, n *core.Node) { shared = n.Shares(job, from.ID) }) == nil && shared
+	}
+	if err := a.swarms.Serve(ctx, s, peers.Peer{ID: from.ID, Site: from.Site}, granted); err != nil && ctx.Err() == nil {
+		a.log.Debug("serving a swarm", "peer", from.ID.Short(), "error", err)
+	}
+}

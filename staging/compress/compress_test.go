@@ -1,0 +1,77 @@
+package compress
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"io"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// link takes a time for each block, on a clock that also goes on whenever it is read.
+type link struct {
+	bytes.Buffer
+	now  time.Time
+	each time.Duration
+}
+
+func (l *link) Write(p []byte) (int, error) {
+	l.now = l.now.Add(l.each)
+	return l.Buffer.Write(p)
+}
+
+func TestWhenItPays(t *testing.T) {
+	text := bytes.Repeat([]byte("0.25,17,setosa\n"), 600_000)
+	noise := make([]byte, 1<<20)
+	rand.NewChaCha8([32]byte{}).Read(noise)
+	for _, c := range []struct {
+		name        string
+		data        []byte
+		each        time.Duration
+		least, most float64 // of its size
+	}{
+		{"text", text, time.Second, 0, 0.01},
+		{"noise", noise, time.Second, 1, 1.001},
+		{"text after noise", slices.Concat(noise, text), time.Second, 0.1, 0.25},
+		{"text on a link faster than the encoder", text, -time.Millisecond, 0.5, 1},
+	} {
+		l := &link{now: time.Unix(0, 0), each: c.each}
+		w := NewWriter(l)
+		w.now = func() time.Time { l.now = l.now.Add(time.Millisecond); return l.now }
+		if _, err := w.Write(c.data); err != nil {
+			t.Fatal(err)
+		}
+		if got := float64(l.Len()) / float64(len(c.data)); got < c.least || got > c.most {
+			t.Errorf("%s: %.3f of its size was sent, want %v to %v", c.name, got, c.least, c.most)
+		}
+		if got, err := io.ReadAll(NewReader(l)); err != nil || !bytes.Equal(got, c.data) {
+			t.Errorf("%s: other bytes came, %v", c.name, err)
+		}
+	}
+}
+
+func TestBadBlocks(t *testing.T) {
+	block := func(header uint32, body []byte) []byte {
+		return append(binary.BigEndian.AppendUint32(nil, header), body...)
+	}
+	bomb := encoder().EncodeAll(make([]byte, 8<<20), nil)
+	for name, c := range map[string]struct {
+		stream []byte
+		want   error
+	}{
+		"empty":    {block(0, nil), wire.ErrInvalid},
+		"too long": {block(compressed|1<<30, nil), wire.ErrInvalid},
+		"garbage":  {block(compressed|7, []byte("garbage")), wire.ErrInvalid},
+		"bomb":     {block(compressed|uint32(len(bomb)), bomb), wire.ErrInvalid},
+		"cut off":  {block(7, []byte("gar")), io.ErrUnexpectedEOF},
+	} {
+		if _, err := io.ReadAll(NewReader(bytes.NewReader(c.stream))); !errors.Is(err, c.want) {
+			t.Errorf("%s: %v, want %v", name, err, c.want)
+		}
+	}
+}

@@ -1,0 +1,143 @@
+package peers
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/swarm"
+)
+
+// An origin is home's part in the swarm of one set.
+type origin struct {
+	job    *homeJob
+	set    *staging.Set
+	pieces []piece
+
+	mu      sync.Mutex
+	seeder  *swarm.Seeder
+	tracker *swarm.Tracker
+	members map[wire.NodeID]*tracked
+}
+
+// tracked is a member's stream to the tracker. It is a member for as long as its newest one lasts.
+type tracked struct {
+	stream  staging.Stream
+	changed chan struct{} // has a value when its roster has changed
+	missing atomic.Int64
+}
+
+func newOrigin(j *homeJob, set *staging.Set) *origin {
+	pieces := cut(set.All(), set.Size())
+	return &origin{job: j, set: set, pieces: pieces, seeder: swarm.NewSeeder(len(pieces)), tracker: swarm.NewTracker(newRand()), members: make(map[wire.NodeID]*tracked)}
+}
+
+func (o *origin) have() (swarm.Bits, <-chan struct{}) { return swarm.All(len(o.pieces)), nil }
+
+func (o *origin) choose(asked int) int {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.seeder.Answer(asked)
+}
+
+// track tells a member its rosters, and hears how far it is.
+func (o *origin) track(ctx context.Context, s staging.Stream, who wire.Neighbour, rate int64, granted func() bool) error {
+	t := &tracked{stream: s, changed: make(chan struct{}, 1)}
+	o.join(who, t)
+	defer o.leave(who.ID, t)
+	g, ctx := errgroup.WithContext(ctx)
+	w := staging.Watch(ctx, s, silence)
+	defer w.Stop()
+	g.Go(func() error {
+		for {
+			status, err := read[*wire.SwarmStatus](s)
+			if err != nil {
+				return err
+			}
+			o.count(who.Site, status.From)
+			t.missing.Store(min(status.Missing, o.set.Size()))
+			switch {
+			case status.Missing == 0: // it stays as a source, and has no more to say
+				w.Pause()
+			case granted():
+				w.Touch()
+			default:
+				return staging.ErrNotHeld
+			}
+		}
+	})
+	g.Go(func() error {
+		for {
+			select {
+			case <-t.changed:
+			case <-ctx.Done():
+			}
+			o.mu.Lock()
+			roster := o.tracker.Roster(who.ID)
+			o.mu.Unlock()
+			if ctx.Err() != nil { // members keep their neighbours when home goes
+				return ctx.Err()
+			}
+			roster.Rate = rate
+			if err := wire.WriteFrame(s, roster); err != nil {
+				return err
+			}
+		}
+	})
+	return g.Wait()
+}
+
+func (o *origin) count(to string, from []wire.Traffic) {
+	for _, t := range from {
+		if _, known := o.job.sites[t.Site]; known {
+			c := o.job.counter(t.Site, to)
+			c.content.Add(t.Content)
+			c.bytes.Add(t.Bytes)
+		}
+	}
+}
+
+func (o *origin) join(who wire.Neighbour, t *tracked) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if old := o.members[who.ID]; old != nil {
+		old.stream.Close()
+	}
+	o.members[who.ID] = t
+	o.tracker.Join(who)
+	o.notify()
+}
+
+func (o *origin) leave(id wire.NodeID, t *tracked) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.members[id] == t {
+		delete(o.members, id)
+		o.tracker.Leave(id)
+		o.notify()
+	}
+}
+
+// notify has the rosters sent that have changed. The mutex is held.
+func (o *origin) notify() {
+	for _, id := range o.tracker.Changed() {
+		select {
+		case o.members[id].changed <- struct{}{}:
+		default:
+		}
+	}
+}
+
+func (o *origin) addTo(p *Progress) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, t := range o.members {
+		if missing := t.missing.Load(); missing > 0 {
+			p.Waiting, p.Missing = p.Waiting+1, max(p.Missing, missing)
+		}
+	}
+}

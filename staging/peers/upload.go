@@ -1,0 +1,133 @@
+package peers
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/compress"
+	"github.com/zorilla-grid/zorilla/staging/swarm"
+)
+
+// An upload is the source's end of a stream: the origin's, or a member's.
+type upload struct {
+	buffers *buffers
+	pieces  []piece
+	source  staging.Source
+	have    func() (pieces swarm.Bits, changed <-chan struct{})
+	choose  func(asked int) int
+	allowed func() bool // the client may still have pieces
+
+	out     io.Writer
+	changed <-chan struct{} // since the client was told last
+}
+
+// run serves the client until it ends the stream.
+func (u *upload) run(ctx context.Context, s staging.Stream, compressed bool) error {
+	g, ctx := errgroup.WithContext(ctx)
+	w := staging.Watch(ctx, s, staging.ServeIdle)
+	defer w.Stop()
+	if u.out = (&meter{Stream: s, wrote: func(int) error { w.Touch(); return nil }}); compressed {
+		u.out = compress.NewWriter(u.out)
+	}
+	asks := make(chan int, swarm.MaxAsks)
+	g.Go(func() error { return u.listen(s, asks) })
+	g.Go(func() error { return u.answer(ctx, asks) })
+	if err := g.Wait(); !errors.Is(err, io.EOF) {
+		return err
+	}
+	return nil
+}
+
+func (u *upload) listen(r io.Reader, asks chan<- int) error {
+	for {
+		m, err := read[*wire.PieceWanted](r)
+		if err != nil {
+			return err
+		}
+		if m.Piece >= len(u.pieces) || len(asks) == cap(asks) {
+			return fmt.Errorf("%w: piece %d of %d is wanted, behind %d others", wire.ErrInvalid, m.Piece, len(u.pieces), len(asks))
+		}
+		asks <- m.Piece
+	}
+}
+
+func (u *upload) answer(ctx context.Context, asks <-chan int) error {
+	beat := time.NewTicker(beatEvery)
+	defer beat.Stop()
+	err := u.tell()
+	for err == nil {
+		select {
+		case <-u.changed: // news go before the next piece
+			err = u.tell()
+		default:
+		}
+		if err != nil {
+			break
+		}
+		select {
+		case <-u.changed:
+		case <-beat.C:
+			err = u.tell()
+		case n := <-asks:
+			err = u.send(ctx, u.choose(n))
+		case <-ctx.Done():
+			err = context.Cause(ctx)
+		}
+	}
+	return err
+}
+
+// tell tells the client which pieces there are.
+func (u *upload) tell() error {
+	var have swarm.Bits
+	if have, u.changed = u.have(); !u.allowed() {
+		return staging.ErrNotHeld
+	}
+	return wire.WriteFrame(u.out, &wire.Have{Pieces: have})
+}
+
+func (u *upload) send(ctx context.Context, n int) error {
+	if n == wire.AnyPiece {
+		return wire.WriteFrame(u.out, &wire.Piece{Piece: n})
+	}
+	buf, err := u.buffer(ctx, u.pieces[n].size)
+	if err != nil {
+		return err
+	}
+	defer u.buffers.put(buf)
+	rest := *buf
+	for _, c := range u.pieces[n].chunks {
+		data, err := u.source.Blob(ctx, c.Digest, rest[:0:c.Size])
+		if err != nil {
+			return wire.WriteFrame(u.out, &wire.Piece{Piece: n, Error: wire.Reason(err.Error())})
+		}
+		rest = rest[copy(rest[:c.Size], data):] // it is there already, unless the source has memory of its own
+	}
+	if err := wire.WriteFrame(u.out, &wire.Piece{Piece: n}); err != nil {
+		return err
+	}
+	_, err = u.out.Write(*buf)
+	return err
+}
+
+// buffer waits for a buffer, and gives signs of life meanwhile.
+func (u *upload) buffer(ctx context.Context, size int64) (*[]byte, error) {
+	for {
+		beat, cancel := context.WithTimeout(ctx, beatEvery)
+		buf, err := u.buffers.get(beat, size)
+		cancel()
+		if err == nil || ctx.Err() != nil {
+			return buf, err
+		}
+		if err := u.tell(); err != nil {
+			return nil, err
+		}
+	}
+}
