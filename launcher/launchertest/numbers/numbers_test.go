@@ -151,7 +151,7 @@ func sshTrue(b *testing.B, farm *testbed.Farm) time.Duration {
 func (p *programs) siteFile(b *testing.B, h *launchertest.Bench, extra string) string {
 	b.Helper()
 	path := filepath.Join(b.TempDir(), "sites.toml")
-	text := "[site.bastion]\nurl = \"" + h.URL(h.Farm.Bastion) + "\"\nslots = 1\n" + extra
+	text := "[site.bastion]\nurl = \"" + h.URL(h.Farm.Bastion) + "\"\nslots = 1\nuse = \"all\"\n" + extra
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		b.Fatal(err)
 	}
