@@ -12,8 +12,12 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// When a flow asks for its first stripe: after this many bytes were sent.
-const firstStripe = 256 << 10
+// When a flow asks for its first stripe: after this many bytes were sent. A swarm's flow asks with its first
+// piece: others fill the same line, and a carrier's bulk gives way to them.
+const (
+	firstStripe      = 256 << 10
+	firstSwarmStripe = 16 << 10
+)
 
 // joinPatience is how long a stripe that the other end uses already may take
 // to be made on this side.
@@ -82,6 +86,9 @@ func (e *Endpoint) newFlow(c channel, o *wire.Open, self *ca.Identity, opener bo
 	f := &flow{
 		e: e, peer: c.peer.ID, self: self, name: name, opener: opener,
 		stripes: []*stripe{first}, joined: make(chan struct{}), out: first, in: first, nextAsk: firstStripe,
+	}
+	if o.Stream == wire.StreamSwarm {
+		f.nextAsk = firstSwarmStripe
 	}
 	f.life, f.stop = context.WithCancel(e.life)
 	if opener {

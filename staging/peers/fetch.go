@@ -166,8 +166,9 @@ func (f *fetch) download(ctx context.Context, d *download) error {
 	return g.Wait()
 }
 
-// maxRTT bounds what is taken for a round trip: the source may have waited for its roster.
-const maxRTT = 300 * time.Millisecond
+// maxRTT bounds what is taken for a round trip: the source may have waited for its roster, and its answer
+// behind the pieces of others.
+const maxRTT = 150 * time.Millisecond
 
 func (f *fetch) receive(ctx context.Context, d *download, r io.Reader, w *staging.Watchdog) error {
 	id, asked := d.from.ID, time.Now()
