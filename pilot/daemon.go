@@ -295,7 +295,7 @@ func (r *daemon) live(ctx context.Context) error {
 		workers := executor.Config{Agent: r.agent, Dir: r.dir, Program: r.program, Name: r.self, Offer: node.Offer, GPUs: r.gpus, Environment: r.env, Shielded: r.given.notify, Log: r.log}
 		workers.Packages = r.packages()
 		if r.boot.KeepFiles {
-			workers.Cache = sessiondir.Files(r.boot.Base)
+			workers.Cache = sessiondir.Files(r.boot.Base, cmp.Or(r.boot.Cache, sessiondir.MaxFiles))
 		}
 		workers.Site, workers.Queue, workers.Account = r.boot.Site, r.given.queue, r.given.account
 		if r.given.inJob() {
@@ -432,7 +432,7 @@ func (r *daemon) packages() packages.Store {
 	case r.boot.Packages != "":
 		return packages.Store{Dir: r.boot.Packages, Most: packages.MaxKept}
 	case r.boot.KeepPackages:
-		return packages.Store{Dir: filepath.Join(r.boot.Base, "packages"), Most: packages.MaxKept, Age: packagesAge}
+		return packages.Store{Dir: filepath.Join(r.boot.Base, "packages"), Most: cmp.Or(r.boot.Cache, packages.MaxKept), Age: packagesAge}
 	}
 	return packages.Store{Dir: filepath.Join(r.dir.Path, "packages")}
 }

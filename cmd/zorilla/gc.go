@@ -32,7 +32,8 @@ func gcCommand(stderr *os.File) *cli.Command {
 there and removes the rest. Without RUN it does so for all runs. Runs that go on
 are not touched, nor those that another machine with the same home directory has
 started, until nothing was heard of them for as long as their lease. If a run that was
-killed has a command of --on-end, that runs now.
+killed has a command of --on-end, that runs now. Without RUN, and when no run goes on,
+it also empties what hosts keep because of "cache" in the sites file.
 
 Examples:
    zorilla gc
@@ -97,6 +98,9 @@ func gc(c *cli.Context, stderr *os.File) error {
 	}
 	for _, r := range report.Elsewhere {
 		screen.Say("run %s is left alone: %s", r.Begun.Run, elsewhere(r))
+	}
+	for _, m := range report.Emptied {
+		screen.Say("site %s: removed the cache %s", m.Site, strings.TrimPrefix(m.Host+":"+m.What.Path, ":"))
 	}
 	for _, k := range report.Kept {
 		goes := "when it was not used for 30 days"

@@ -46,6 +46,7 @@ type Report struct {
 	Runs      []RunReport
 	Elsewhere []runs.RunInfo // passed over: they may go on, on another machine
 	Kept      []runs.Made    // pilots, files and packages that sites keep for later runs, each once
+	Emptied   []runs.Made    // the same of sites with a cache, which are gone now
 }
 
 // RunReport is the clean-up after one run.
@@ -77,7 +78,7 @@ func Run(ctx context.Context, o Options) (Report, error) {
 		}
 		for _, r := range reports {
 			for _, m := range r.Kept {
-				if !slices.ContainsFunc(report.Kept, func(k runs.Made) bool { return k.Site == m.Site && k.Host == m.Host && k.What.Path == m.What.Path }) {
+				if !slices.ContainsFunc(report.Kept, samePlace(m)) {
 					report.Kept = append(report.Kept, m)
 				}
 			}
@@ -107,10 +108,21 @@ func Run(ctx context.Context, o Options) (Report, error) {
 			report.Runs = append(report.Runs, run)
 		}
 	}
+	if len(report.Kept) > 0 {
+		report.Emptied, err = emptyCaches(ctx, o, state)
+		errs = append(errs, err)
+		for _, m := range report.Emptied {
+			report.Kept = slices.DeleteFunc(report.Kept, samePlace(m))
+		}
+	}
 	if _, err := state.Prune(runs.KeepRuns); err != nil {
 		errs = append(errs, err)
 	}
 	return report, errors.Join(errs...)
+}
+
+func samePlace(m runs.Made) func(runs.Made) bool {
+	return func(k runs.Made) bool { return k.Site == m.Site && k.Host == m.Host && k.What.Path == m.What.Path }
 }
 
 // siteHost is where things were made: a host of a site.
@@ -245,10 +257,7 @@ func cleanFiles(ctx context.Context, run *runs.Dir, site *gat.Site, h *host.Host
 		return fmt.Errorf("it is on %s: type \"zorilla gc %s\" there", begun.On.Name, run.Name)
 	}
 	if p.host != "" {
-		inner, err := site.Inner(ctx, p.host, nil)
-		if errors.Is(err, gat.ErrForwarding) {
-			inner, err = site.Inner(ctx, p.host, host.RelayThrough(site))
-		}
+		inner, err := innerHost(ctx, site, p.host)
 		if err != nil {
 			return err
 		}

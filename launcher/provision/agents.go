@@ -88,12 +88,12 @@ func (h *siteHost) startPilot(ctx context.Context) error {
 		boot.Socket = r.pilotSocket(number)
 	}
 	if boot.KeepFiles && number == 0 {
-		if _, err := r.Record(runs.KindFiles, h.Behind, runs.What{Path: path.Join(h.Base, sessiondir.FilesName), Keep: true}); err != nil {
+		if _, err := r.Record(runs.KindFiles, h.Behind, runs.What{Path: path.Join(h.Base, sessiondir.FilesName), Keep: true, Cache: boot.Cache > 0}); err != nil {
 			return err
 		}
 	}
 	if boot.KeepPackages && number == 0 {
-		if _, err := r.Record(runs.KindPackages, h.Behind, runs.What{Path: path.Join(h.Base, "packages"), Keep: true}); err != nil {
+		if _, err := r.Record(runs.KindPackages, h.Behind, runs.What{Path: path.Join(h.Base, "packages"), Keep: true, Cache: boot.Cache > 0}); err != nil {
 			return err
 		}
 	}

@@ -86,7 +86,8 @@ func (s hostsSite) deploy(ctx context.Context) error {
 func (s hostsSite) configure(boot *bootrecord.Record) {
 	if site := s.r.site; boot.Role == "pilot" {
 		boot.Free = !site.UseAll
-		boot.KeepFiles, boot.KeepPackages = site.Keep, site.Keep && s.r.s.Installed != ""
+		boot.Cache, boot.KeepFiles = site.Cache, site.Keep || site.Cache > 0
+		boot.KeepPackages = boot.KeepFiles && s.r.s.Installed != ""
 	}
 }
 

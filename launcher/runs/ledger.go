@@ -45,6 +45,7 @@ type What struct {
 	Hosts  []string `json:"hosts,omitempty"`  // hosts behind the login
 	Digest string   `json:"digest,omitempty"` // content of a file, hexadecimal
 	Keep   bool     `json:"keep,omitempty"`   // stays on purpose: not a leftover
+	Cache  bool     `json:"cache,omitempty"`  // with Keep: until zorilla gc
 }
 
 // Made is a thing that was made, or that was about to be made when the

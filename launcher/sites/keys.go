@@ -34,6 +34,7 @@ var siteKeys = map[string]func(f *siteField, s *Site){
 	"lease":    func(f *siteField, s *Site) { s.Lease = f.time(MinLease) },
 	"after":    func(f *siteField, s *Site) { s.After = f.time(0) },
 	"scratch":  func(f *siteField, s *Site) { s.Scratch = f.absolute() },
+	"cache":    func(f *siteField, s *Site) { s.Cache = f.size() },
 	"keep":     func(f *siteField, s *Site) { s.Keep = f.boolean() },
 	"hub":      func(f *siteField, s *Site) { s.NoHub = f.hub() },
 	"hub_cpu":  func(f *siteField, s *Site) { s.HubCPU = bounded(f, "10%", policy.ParseCPU) },

@@ -90,6 +90,8 @@ type Record struct {
 
 	// KeepFiles has the files of jobs stay in Base for later sessions.
 	KeepFiles bool `json:"keep_files,omitempty"`
+	// Cache bounds the bytes of these files, and those of the packages in Base; 0 means the usual bounds.
+	Cache int64 `json:"cache,omitempty"`
 
 	Name   string `json:"name,omitempty"`   // the host's name; empty asks the system
 	Slots  int    `json:"slots,omitempty"`  // 0 means one per core

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -173,7 +174,7 @@ func Sweep(ctx context.Context, base string) (removed []string, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("sweep %s: %w", base, err)
 	}
-	removed, err = prunePilots(base, entries), Files(base).Prune()
+	removed, err = prunePilots(base, entries), Files(base, math.MaxInt64).Prune()
 	for _, e := range entries {
 		if ctx.Err() != nil {
 			break

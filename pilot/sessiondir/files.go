@@ -12,15 +12,16 @@ import (
 // jobs for later runs.
 const FilesName = "files"
 
-// Bounds of that directory. Every agent that comes to the host holds it to them.
+// Bounds of that directory. Every agent that comes to the host holds it to the lease, and whoever adds to it
+// to the size.
 const (
 	FilesLease = 7 * 24 * time.Hour // after a file's last use
-	MaxFiles   = 10e9               // bytes, and no more than half of what is free on the disk
+	MaxFiles   = 10e9               // bytes, unless the site says otherwise
 )
 
-// Files returns the cache of files below a base directory.
-func Files(base string) *store.Cache {
-	most := int64(MaxFiles)
+// Files returns the cache of files below a base directory: of so many bytes at most, and no more than half of what
+// is free on the disk.
+func Files(base string, most int64) *store.Cache {
 	if free, err := worker.DiskFree(base); err == nil {
 		most = min(most, free/2)
 	}

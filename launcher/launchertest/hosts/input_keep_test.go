@@ -107,6 +107,27 @@ func TestKeepFiles(t *testing.T) {
 	farm.NoLeftovers(t)
 }
 
+// TestCache: a host keeps what fits for the next run, until gc.
+func TestCache(t *testing.T) {
+	t.Parallel()
+	farm := testbed.SSH(t)
+	b := launchertest.NewBench(t, farm)
+	site := launchertest.BadURL(b.URL(farm.Plain)) + "cache = \"1500kB\"\n"
+	job := launcher.Job{App: b.Script("true\n"), Inputs: []launcher.Input{{Src: b.File("fits", 200e3)}, {Src: b.File("large", 2e6)}}, Workers: 1}
+	for _, want := range []int64{2.2e6, 2e6} {
+		r, _ := b.Run(job, site, nil)
+		launchertest.WantOK(t, r)
+		if sent := r.Report.Files.Links[0].Bytes; sent < want || sent > want+10e3 {
+			t.Errorf("%d bytes were sent, want some %d", sent, want)
+		}
+	}
+	report, err := cleanup.Run(t.Context(), cleanup.Options{Access: b.Access(), State: filepath.Join(b.Dir, "state")})
+	if err != nil || len(report.Emptied) != 1 || len(report.Kept) != 0 {
+		t.Errorf("gc: %+v, error %v", report, err)
+	}
+	farm.NoLeftovers(t)
+}
+
 // TestPlantedBinary has another user put a binary where a kept one would be.
 func TestPlantedBinary(t *testing.T) {
 	t.Parallel()
