@@ -89,7 +89,8 @@ var house = []struct{ pkg, imports string }{
 	{"pilot/sessiondir", "overlay/wire staging/store pilot/clock pilot/scratch pilot/sweep pilot/worker"},
 	{"pilot/agent", "staging/peers overlay/wire overlay/ca overlay/transport staging pilot/clock pilot/core"},
 	{"pilot/executor", "staging/peers overlay/wire staging staging/store staging/spool pilot/agent pilot/bootrecord pilot/core pilot/scratch pilot/sessiondir pilot/sweep pilot/worker/... pilot/packages pilot/batchjob"},
-	{"pilot", "pilot/agent pilot/bootrecord pilot/clock pilot/executor pilot/grow pilot/sessiondir overlay/wire overlay/ca overlay/transport/... staging staging/spool staging/store pilot/core pilot/job pilot/pool pilot/jelserver pilot/policy pilot/scratch pilot/worker/... pilot/packages pilot/others pilot/batchjob"},
+	{"pilot/export", "overlay/wire staging staging/peers"},
+	{"pilot", "pilot/export pilot/agent pilot/bootrecord pilot/clock pilot/executor pilot/grow pilot/sessiondir overlay/wire overlay/ca overlay/transport/... staging staging/spool staging/store pilot/core pilot/job pilot/pool pilot/jelserver pilot/policy pilot/scratch pilot/worker/... pilot/packages pilot/others pilot/batchjob"},
 
 	{"launcher/ownership", ""},
 	{"launcher/packages", "pilot/packages pilot/scratch"},
@@ -117,7 +118,7 @@ var house = []struct{ pkg, imports string }{
 	{"launcher/plan", "gat overlay/wire pilot/... launcher/host launcher/provision launcher/sites launcher/start launcher/survey launcher/words launcher/jobscript"},
 	{"launcher/cleanup", "gat overlay/wire pilot/scratch launcher/host launcher/machine launcher/provision launcher/runs launcher/sites launcher/words"},
 	{"launcher/check", "gat overlay/wire pilot/scratch launcher launcher/plan launcher/provision launcher/host launcher/runs launcher/sites launcher/words"},
-	{"launcher/spread", "launcher/runs launcher/sites staging/peers"},
+	{"launcher/spread", "overlay/wire pilot/agent pilot/core launcher/runs launcher/sites staging/peers"},
 	{"launcher", "gat launcher/spread overlay/... staging/... pilot/... launcher/bundle launcher/command launcher/host launcher/inplace launcher/machine launcher/onend launcher/packages launcher/plan launcher/project launcher/provision launcher/receipt launcher/results launcher/runs launcher/sites launcher/supply launcher/tasks launcher/survey launcher/words launcher/jobscript"},
 
 	{"cmd/zorilla/terminal/terminaltest", ""},

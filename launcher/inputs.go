@@ -134,7 +134,7 @@ func (j *jobRun) tellOfInputs(set *staging.Built) {
 
 // tellSent tells how far the job's files have come, if that is due.
 func (j *jobRun) tellSent(last bool) {
-	if e, due := j.sent.Look(time.Now(), j.agent.Swarms().Progress(j.jobID), last); due {
+	if e, due := j.sent.Look(time.Now(), j.exports.With(j.agent.Swarms().Progress(j.jobID)), last); due {
 		j.events.Emit(e)
 	}
 }

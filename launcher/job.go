@@ -76,6 +76,10 @@ type Input struct {
 	Dst string // path in the worker's directory; empty means the base name of Src
 
 	Shared bool // all workers of a host read one copy; needs a Dst
+
+	// An input that is not on this machine has one of these, and a Dst.
+	Site   string // Src is a path on the host of this site; such an input is always shared
+	SHA256 string // Src is a URL, of content with this digest
 }
 
 // Options say how to run a job.

@@ -53,11 +53,12 @@ type jobRun struct {
 	words  wire.Words     // arguments and environment, where they travel with the inputs
 	wg     sync.WaitGroup // of copying inputs and forgetting what was saved
 
-	ended  chan core.JobEnded // takes one value
-	isOver atomic.Bool        // the job has ended
-	wishes wishes
-	packed packageSets
-	sent   spread.Watch
+	ended   chan core.JobEnded // takes one value
+	isOver  atomic.Bool        // the job has ended
+	wishes  wishes
+	packed  packageSets
+	sent    spread.Watch
+	exports spread.Exports
 
 	// The loop's own.
 	warnings map[string]int             // how often each warning about a worker came
@@ -103,6 +104,9 @@ func (j *jobRun) check() (err error) {
 	}
 	if len(j.opts.Sites) == 0 {
 		return errors.New("no sites")
+	}
+	if err := j.checkAway(); err != nil {
+		return err
 	}
 	kind, err := runtimes.ParseKind(want.Runtime)
 	if err != nil {
@@ -201,6 +205,9 @@ func (j *jobRun) submit(ctx context.Context) error {
 		return &usageError{err}
 	}
 	if err := j.preparePackages(ctx); err != nil {
+		return err
+	}
+	if err := j.prepareAway(ctx); err != nil {
 		return err
 	}
 	set, err := j.buildInputs(ctx)

@@ -51,6 +51,11 @@ func PlanRun(ctx context.Context, job Job, opts Options) (*plan.Plan, error) {
 	if p.Notes = opts.Remarks; job.Script != nil {
 		p.Kind, p.Directives = "job script", job.Script.Directives
 	}
+	for _, in := range job.Inputs {
+		if in.Away() {
+			p.Notes = append(p.Notes, "the input "+in.Dst+" is not on this machine, and its size is not counted")
+		}
+	}
 	for _, n := range notes {
 		if n.Site == "" {
 			p.Notes = append(p.Notes, n.Text)

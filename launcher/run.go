@@ -87,6 +87,7 @@ func Run(ctx context.Context, job Job, opts Options, stop Stopper) Result {
 	switch {
 	case err == nil:
 		end, err = j.wait(s.work, stop)
+		j.exports.Update(s.work) // while the hubs are there
 	case errors.Is(err, errInterrupted):
 		end, err = interrupted, nil
 	}

@@ -28,7 +28,9 @@ func (j *jobRun) inputs() []staging.Input {
 		list = append(list, staging.Input{Src: j.job.App, Dst: filepath.Base(j.job.App)})
 	}
 	for _, in := range j.job.Inputs {
-		list = append(list, staging.Input{Src: in.Src, Dst: filepath.ToSlash(in.Dst)})
+		if !in.Away() {
+			list = append(list, staging.Input{Src: in.Src, Dst: filepath.ToSlash(in.Dst)})
+		}
 	}
 	if j.job.Stdin != "" {
 		list = append(list, staging.Input{Src: j.job.Stdin, Dst: stdinName})
@@ -81,7 +83,7 @@ func (j *jobRun) pathSurvey() *survey.Survey {
 // sharedInputs are the paths of those of which a host has one copy.
 func (j *jobRun) sharedInputs() (list []string) {
 	for _, in := range j.job.Inputs {
-		if in.Shared {
+		if in.Shared && in.Site == "" {
 			list = append(list, path.Clean(filepath.ToSlash(in.Dst)))
 		}
 	}
@@ -127,7 +129,7 @@ func (j *jobRun) spec(set *staging.Built) job.Spec {
 	if want.Script != nil {
 		p.Script = &want.Script.Script
 	}
-	p.Shared = j.sharedInputs()
+	p.Shared, p.SiteInputs = j.sharedInputs(), j.exports.Inputs()
 	if want.Stdin != "" {
 		p.Stdin = stdinName
 	}

@@ -143,7 +143,8 @@
 //	pilot/job TestKept
 //
 // Only a launcher can have a hub listen, connect to other hosts, submit jobs to
-// the site's scheduler, or show its log.
+// the site's scheduler, show its log, or serve files of its host. These go to whoever knows a
+// secret key, which is in the grants of their job.
 //
 //	pilot TestOnlyLaunchersAsk
 //

@@ -22,6 +22,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/clock"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/executor"
+	"github.com/zorilla-grid/zorilla/pilot/export"
 	"github.com/zorilla-grid/zorilla/pilot/packages"
 	"github.com/zorilla-grid/zorilla/pilot/policy"
 	"github.com/zorilla-grid/zorilla/pilot/scratch"
@@ -222,6 +223,13 @@ func (r *daemon) live(ctx context.Context) error {
 		cfg.Handlers[wire.StreamDial] = r.serveDial
 		cfg.Handlers[wire.StreamListen] = r.serveListen
 		cfg.Handlers[wire.StreamGrow] = r.serveGrow
+		exports := export.New(ctx, r.agent.Swarms())
+		defer exports.Close()
+		cfg.Handlers[wire.StreamExport] = func(ctx context.Context, s *transport.Stream) {
+			if m := requestedUpTo[wire.Export](r, s, wire.MaxFrame); m != nil {
+				wire.WriteFrame(s, exports.Answer(ctx, m)) //nolint:errcheck // the launcher asks again
+			}
+		}
 		cfg.Request = r.serveProgram
 		keeper := newKeeper(ctx, r.agent, r.dir, r.program, r.self, r.log)
 		defer keeper.close()

@@ -3,8 +3,11 @@ package main
 import (
 	"errors"
 	"fmt"
+	"net/url"
 	"os"
+	"path"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"time"
 
@@ -208,6 +211,9 @@ func inputOf(s string) (launcher.Input, error) {
 		}
 		return in, err
 	}
+	if name, _, ok := strings.Cut(s, ":/"); ok && name != "" && !strings.ContainsAny(name, "/:") && filepath.VolumeName(s) == "" && !exists(s) && !exists(name) {
+		return awayInputOf(s)
+	}
 	in := launcher.Input{Src: s}
 	if _, err := os.Lstat(s); err != nil {
 		// A colon may be part of the file's name, so that goes first.
@@ -226,6 +232,37 @@ func inputOf(s string) (launcher.Input, error) {
 	}
 	if in.Dst != "" && !filepath.IsLocal(filepath.FromSlash(in.Dst)) {
 		return in, fmt.Errorf("the destination %q leads out of the worker's directory", in.Dst)
+	}
+	return in, nil
+}
+
+var urlInput = regexp.MustCompile(`^(https?://[^#]+)#sha256=([0-9a-fA-F]{64})(?::(.+))?$`)
+
+// awayInputOf reads SITE:/PATH[:DST] or URL#sha256=DIGEST[:DST].
+func awayInputOf(s string) (in launcher.Input, err error) {
+	site, rest, _ := strings.Cut(s, ":")
+	var name string
+	switch m := urlInput.FindStringSubmatch(s); {
+	case m != nil:
+		u, err := url.Parse(m[1])
+		if err != nil {
+			return in, errors.Unwrap(err)
+		}
+		if u.User != nil {
+			return in, errors.New("a login in a URL would be written into reports; put it into ~/.netrc")
+		}
+		in.Src, in.SHA256, in.Dst, name = m[1], m[2], m[3], path.Base(u.Path)
+	case strings.HasPrefix(rest, "//"):
+		return in, errors.New("write https://HOST/PATH#sha256=DIGEST, with the digest that sha256sum prints for the file")
+	default:
+		in.Src, in.Dst, _ = strings.Cut(rest, ":")
+		in.Site, name = site, path.Base(in.Src)
+	}
+	if in.Dst == "" || strings.HasSuffix(in.Dst, "/") {
+		in.Dst += name
+	}
+	if !filepath.IsLocal(filepath.FromSlash(in.Dst)) || path.Clean(in.Dst) == "." {
+		return in, errors.New("it needs a name below the worker's directory: write SRC:NAME")
 	}
 	return in, nil
 }

@@ -146,7 +146,7 @@ func jobFlags() []cli.Flag {
 		&cli.IntFlag{Name: "workers", Aliases: []string{"n"}, Value: 1, Usage: "start `N` workers"},
 		&cli.IntFlag{Name: "min", Usage: "start as soon as `N` workers have a place", DefaultText: "all"},
 		&cli.StringFlag{Name: "dir", Usage: "bring `DIR` in place of the current directory, or none", DefaultText: "that of the project"},
-		&cli.StringSliceFlag{Name: "input", Usage: "bring `SRC[:DST]`, a file or directory, to each worker, or with SRC:DST:ro one copy for all of a host, to be read only; may be repeated"},
+		&cli.StringSliceFlag{Name: "input", Usage: "bring `SRC[:DST]`, a file or directory, to each worker, or with SRC:DST:ro one copy for all of a host, to be read only; SRC may be SITE:/PATH or URL#sha256=DIGEST; may be repeated"},
 		&cli.StringSliceFlag{Name: "output", Usage: "bring files that match `GLOB` home, and no others; may be repeated"},
 		&cli.StringFlag{Name: "out", Usage: "output `DIR`, new or empty; with . files go where the program would have put them here", DefaultText: "./zorilla-RUN, to which zorilla-last leads"},
 		&cli.StringFlag{Name: onend.Flag, Usage: "run `COMMAND`, a line for the shell, on this machine when the run has ended"},

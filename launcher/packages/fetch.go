@@ -31,15 +31,10 @@ const (
 func (w *preparation) fetch(list []artefact) error {
 	g, ctx := errgroup.WithContext(w.ctx)
 	g.SetLimit(downloads)
-	client := retryablehttp.NewClient()
-	client.Logger = nil
-	client.RetryMax = 3
-	if t, ok := client.HTTPClient.Transport.(*http.Transport); ok {
-		t.ResponseHeaderTimeout = stall
-	}
+	d := newDownloader(&w.logins)
 	for _, a := range list {
 		g.Go(func() error {
-			if err := w.cache.fetchOne(ctx, &downloader{client, &w.logins}, a); err != nil {
+			if err := w.cache.fetchOne(ctx, d, a); err != nil {
 				return fmt.Errorf("%s: %w", a.fileName(), err)
 			}
 			return nil
@@ -72,7 +67,10 @@ func (c *Cache) fetchOne(ctx context.Context, d *downloader, a artefact) error {
 	if err = errors.Join(err, f.Close()); err != nil {
 		return err
 	}
-	if got := hex.EncodeToString(h.Sum(nil)); got != want || n > maxArtefact {
+	if n > maxArtefact {
+		return fmt.Errorf("it has more than %d GiB; download it, and name the file", maxArtefact>>30)
+	}
+	if got := hex.EncodeToString(h.Sum(nil)); got != want {
 		return fmt.Errorf("what came is not what was locked: its hash is %.16s..., want %.16s...", got, want)
 	}
 	return os.Rename(f.Name(), to)
@@ -102,6 +100,16 @@ func (c *Cache) fileOf(a artefact) string {
 type downloader struct {
 	client *retryablehttp.Client
 	logins *logins
+}
+
+func newDownloader(l *logins) *downloader {
+	client := retryablehttp.NewClient()
+	client.Logger = nil
+	client.RetryMax = 3
+	if t, ok := client.HTTPClient.Transport.(*http.Transport); ok {
+		t.ResponseHeaderTimeout = stall
+	}
+	return &downloader{client, l}
 }
 
 // open begins to read an artefact from where the lock file says that it is.

@@ -46,7 +46,7 @@ func (e *Endpoint) passOn(ctx context.Context, from *carrier, o *wire.Open) (pip
 			return nil, err
 		}
 		if o.Stream == wire.StreamSwarm {
-			if err := e.refuseDetour(next, to.known().ID); err != nil {
+			if err := e.refuseDetour(next, from.known(), to.known()); err != nil {
 				return nil, err
 			}
 		}
@@ -62,15 +62,22 @@ func (e *Endpoint) passOn(ctx context.Context, from *carrier, o *wire.Open) (pip
 
 // refuseDetour keeps a swarm stream off the lines of home and of third sites, which a swarm is there to spare. A
 // hub that refuses tries to get a direct way for the next time.
-func (e *Endpoint) refuseDetour(o *wire.Open, via wire.NodeID) error {
-	if self, _ := e.self(); self.Role == wire.RoleLauncher {
-		return errors.New("files do not go from site to site through home")
-	}
-	if via != o.Dst && len(o.Hubs) > 0 && !slices.Contains(o.Hubs, via) {
+func (e *Endpoint) refuseDetour(o *wire.Open, from, via Peer) error {
+	self, _ := e.self()
+	switch {
+	case self.Role == wire.RoleLauncher && from.Path == wire.PathLocal: // a pilot at home has no other way
+		return nil
+	case self.Role == wire.RoleLauncher:
+	case via.ID == o.Dst || slices.Contains(o.Hubs, via.ID):
+		return nil
+	case len(o.Hubs) > 0:
 		e.Improve(o.Hubs[0])
-		return errors.New("files do not go through a third site")
+	case via.Role == wire.RoleLauncher:
+		e.Improve(o.Dst)
+	default:
+		return nil
 	}
-	return nil
+	return errors.New("the two sites do not reach each other, and files do not go through home or a third site")
 }
 
 // ending reports whether a carrier on which something has failed has ended, as

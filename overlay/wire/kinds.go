@@ -119,6 +119,10 @@ func newMessage(k Kind) Message {
 		return new(PieceWanted)
 	case KindPiece:
 		return new(Piece)
+	case KindExport:
+		return new(Export)
+	case KindExported:
+		return new(Exported)
 	case KindOutput:
 		return new(Output)
 	case KindResume:

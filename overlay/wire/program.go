@@ -45,6 +45,9 @@ type Program struct {
 	// Swarm is from how many bytes on pilots fetch the job's files and packages from each other; 0 means never.
 	Swarm int64 `cbor:"30,keyasint,omitempty"`
 
+	// SiteInputs are further inputs, which lie at sites. Workers have them as they have Shared.
+	SiteInputs []SiteInput `cbor:"31,keyasint,omitempty"`
+
 	// Script is set when the program is a job script.
 	Script *Script `cbor:"21,keyasint,omitempty"`
 }
@@ -109,6 +112,7 @@ func (p *Program) Validate() error {
 	}
 	return firstError(
 		p.Script.Validate(),
+		checkSiteInputs(p.SiteInputs),
 		checkList("arguments", WordsIn("", p.Argv), MaxArgs, MaxText),
 		checkList("environment", p.Env, MaxArgs, MaxText),
 		checkList("JVM options", p.JVM, MaxArgs, MaxText),

@@ -30,6 +30,7 @@ const (
 	StreamPackages StreamKind = 14 // asks home for a job's packages, for a platform
 	StreamStay     StreamKind = 15 // has results of tasks stay on a host; from the primary, or from a pilot to its hub
 	StreamSwarm    StreamKind = 16 // pieces of a file set, or who has them; a launcher does not relay it
+	StreamExport   StreamKind = 17 // has a hub serve files of its host; launchers only
 )
 
 // MaxHops is the largest number of hubs a stream may cross.
@@ -62,7 +63,7 @@ func (*Open) Kind() Kind { return KindOpen }
 
 // Validate implements [Message].
 func (m *Open) Validate() error {
-	if m.Stream < StreamLink || m.Stream > StreamSwarm {
+	if m.Stream < StreamLink || m.Stream > StreamExport {
 		return invalidf("stream kind %d", m.Stream)
 	}
 	if m.Hops > MaxHops {

@@ -30,6 +30,7 @@ type SwarmJoin struct {
 	Tracker  bool   `cbor:"3,keyasint,omitempty"` // the stream is to the tracker
 	Hub      NodeID `cbor:"4,keyasint,omitzero"`  // that relays to the opener
 	Compress bool   `cbor:"5,keyasint,omitempty"` // as in [Want]
+	Fetch    bool   `cbor:"6,keyasint,omitempty"` // it goes on as a fetch stream instead, for an [Export]
 }
 
 // Kind implements [Message].

@@ -119,6 +119,8 @@ var samples = []wire.Message{
 		Bundle: &wire.Bundle{Seq: 6, Ended: []wire.TaskEnd{{Index: 3, Attempt: 1, Exit: exited.Exit}}, Root: digest, Of: id(4)}},
 	&wire.Stay{Job: jobID, Primary: id(1), Lease: time.Hour, Bundle: 6, Root: digest, Times: digest, Tasks: []wire.TaskNumber{{Index: 3, Number: 17}}, Room: 1 << 20},
 	&wire.Stayed{Place: "/tmp/tasks", AtHub: true, Host: "head", Error: "no room"},
+	&wire.Export{Key: jobID, Src: "/data/x", Dst: "x", Sites: []wire.SiteRate{{Site: "das", Rate: 50e6}}, Rate: 50e6},
+	&wire.Exported{Root: digest, Size: 4096, Links: []wire.SiteLink{{To: "lab", From: wire.Traffic{Content: 4096, Bytes: 1000}}}},
 	&wire.SwarmJoin{Job: jobID, Root: digest, Tracker: true, Hub: id(2), Compress: true},
 	&wire.Roster{Neighbours: []wire.Neighbour{{ID: id(1), Hub: id(2), Site: "das", Senior: true}}, Feeds: true, Rate: 50e6},
 	&wire.SwarmStatus{Missing: 1 << 20, From: []wire.Traffic{{Site: "das", Content: 4096, Bytes: 1000}}},

@@ -57,3 +57,17 @@ func (a *Agent) serveSwarm(ctx context.Context, s *transport.Stream) {
 		a.log.Debug("serving a swarm", "peer", from.ID.Short(), "error", err)
 	}
 }
+
+// OpenExport opens a fetch stream for an input that a hub has exported. It does not go through home.
+func (a *Agent) OpenExport(ctx context.Context, in wire.SiteInput) (staging.Stream, error) {
+	s, err := a.ep.OpenStream(ctx, in.Hub, wire.StreamSwarm)
+	if err != nil {
+		a.ep.Approach(ctx, in.Hub, 0)
+		return nil, err
+	}
+	if err := wire.WriteFrame(s, &wire.SwarmJoin{Job: in.Key, Root: in.Root, Fetch: true}); err != nil {
+		s.Reset()
+		return nil, err
+	}
+	return s, nil
+}

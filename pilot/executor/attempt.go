@@ -42,15 +42,16 @@ type attempt struct {
 	killed  bool
 	save    bool // it is told to stop, and its next attempt wants all that it has changed
 
-	tasks     *tasks // of its job, if that is a sweep
-	gpus      []int  // its devices, by number
-	temp      string // directory for temporary files; "" if it has none
-	sandbox   *worker.Sandbox
-	installed *packages.Place // nil: no packages
-	script    *batchjob.Job   // nil: the program is no job script
-	outputs   *staging.Set
-	printed   []*output
-	over      chan struct{} // closed when run has returned
+	tasks      *tasks // of its job, if that is a sweep
+	gpus       []int  // its devices, by number
+	temp       string // directory for temporary files; "" if it has none
+	sandbox    *worker.Sandbox
+	installed  *packages.Place // nil: no packages
+	siteInputs []*siteInput
+	script     *batchjob.Job // nil: the program is no job script
+	outputs    *staging.Set
+	printed    []*output
+	over       chan struct{} // closed when run has returned
 }
 
 func newAttempt(ctx context.Context, x *Executor, s core.Start) *attempt {
@@ -117,6 +118,9 @@ func (t *attempt) live() (wire.Result, error) {
 		if err != nil {
 			return none, err
 		}
+	}
+	if err := t.linkSiteInputs(sandbox.Root()); err != nil {
+		return none, err
 	}
 	if p.Words != "" {
 		if err := t.readWords(); err != nil {

@@ -58,6 +58,8 @@ type Executor struct {
 	finder     *runtimes.Finder
 	installs   installs
 
+	siteInputs map[wire.JobID][]*siteInput
+
 	attempts map[wire.Key]*attempt
 	tasks    map[wire.JobID]*tasks
 	diskFree func(path string) (int64, error)
@@ -95,6 +97,7 @@ func New(cfg Config) (*Executor, error) {
 		files:      fileSets{store: files, library: cfg.Agent.Library(), own: cfg.Dir.Own, open: open, site: cfg.Site, join: cfg.Agent.JoinSwarm, log: cfg.Log},
 		finder:     &runtimes.Finder{Getenv: cfg.Environment.getenv, NoShell: true},
 		installs:   installs{store: &cfg.Packages, most: packages.MaxTime, room: packages.LeastFree, ask: (*attempt).askForPackages},
+		siteInputs: make(map[wire.JobID][]*siteInput),
 		attempts:   make(map[wire.Key]*attempt),
 		tasks:      make(map[wire.JobID]*tasks),
 		diskFree:   worker.DiskFree,
@@ -134,6 +137,7 @@ func (x *Executor) begin(ctx context.Context, fx core.Effects) {
 	}
 	for _, s := range fx.Starts {
 		t := newAttempt(ctx, x, s)
+		t.siteInputs = x.fetchSiteInputs(ctx, s)
 		if s.Program.Table != "" {
 			t.tasks = x.tasksOf(ctx, s.Key.Job)
 		}
@@ -174,6 +178,7 @@ func (x *Executor) begin(ctx context.Context, fx core.Effects) {
 	}
 	for _, id := range fx.Drops {
 		x.dropTasks(id)
+		x.dropSiteInputs(id)
 		x.installs.drop(id)
 		if remove := x.files.drop(id); remove != nil {
 			x.Agent.Go(remove)
@@ -197,6 +202,9 @@ func (x *Executor) end() {
 		return
 	}
 	x.ended = make(chan struct{})
+	for job := range x.siteInputs {
+		x.dropSiteInputs(job)
+	}
 	for _, t := range x.attempts {
 		t.cancel()
 		t.kill(0, false)

@@ -104,6 +104,14 @@ func (s *fileSets) close() error {
 // expect returns a function that fetches files of a job. A job that is dropped between the
 // two calls gets none.
 func (s *fileSets) expect(ctx context.Context, f core.Fetch) (fetch func() error) {
+	return s.expectOver(ctx, f, s.open)
+}
+
+// An opener opens a fetch stream.
+type opener = func(ctx context.Context, holder wire.NodeID) (staging.Stream, error)
+
+// expectOver is expect with streams of another kind.
+func (s *fileSets) expectOver(ctx context.Context, f core.Fetch, open opener) (fetch func() error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.jobs == nil {
@@ -118,11 +126,11 @@ func (s *fileSets) expect(ctx context.Context, f core.Fetch) (fetch func() error
 	j.fetching.Add(1)
 	return func() error {
 		defer j.fetching.Done()
-		return s.fetch(j, f)
+		return s.fetch(j, f, open)
 	}
 }
 
-func (s *fileSets) fetch(j *jobFiles, f core.Fetch) error {
+func (s *fileSets) fetch(j *jobFiles, f core.Fetch, open opener) error {
 	if j.before != nil {
 		select {
 		case <-j.before:
@@ -131,7 +139,7 @@ func (s *fileSets) fetch(j *jobFiles, f core.Fetch) error {
 		}
 	}
 	set := staging.Name{Root: f.Root, Times: f.Times}
-	request := staging.Request{Job: f.Job, Set: set, Holders: f.From, Open: s.open, Log: s.log, Large: f.Swarm}
+	request := staging.Request{Job: f.Job, Set: set, Holders: f.From, Open: open, Log: s.log, Large: f.Swarm}
 	request.Shortcut = func(files iter.Seq[*wire.File], size int64) { s.swarm(j, f, files, size) }
 	if err := s.store.Fetch(j.ctx, request); err != nil {
 		return err

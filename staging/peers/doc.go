@@ -6,7 +6,7 @@
 //
 // Home is tracker and origin. It admits a pilot only while that holds a grant of the job, and a pilot serves
 // only the neighbours that home has named. Home also keeps to the user's limits of bandwidth, and counts what
-// crosses each link between two sites.
+// crosses each link between two sites. For an input that lies at a site, the hub there takes the place of home.
 //
 // The one rule: a swarm is a short cut, never a precondition. [Member.Wait] may end with any part of the set
 // in the store, and package staging fetches the rest from the origin. That also reports a file that has changed, or a

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/zorilla-grid/zorilla/overlay/transport/throttle"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -27,9 +28,10 @@ func (n *Node) SetSites(ctx context.Context, sites map[string]int64, upload int6
 
 // A homeJob is what home knows of the files of one job.
 type homeJob struct {
-	life  context.Context
-	end   context.CancelFunc
-	sites map[string]limit
+	life   context.Context
+	end    context.CancelFunc
+	sites  map[string]limit
+	export atomic.Pointer[staging.Set] // nil: a grant is needed
 
 	mu      sync.Mutex
 	size    int64
@@ -54,6 +56,12 @@ func (n *Node) Offer(job wire.JobID, set *staging.Set) {
 		j.sets[set.Root()] = set
 		j.size += set.Payload()
 	}
+}
+
+// Export is Offer for a hub, which knows of no grants: it serves the set to whoever knows its secret key.
+func (n *Node) Export(key wire.JobID, set *staging.Set) {
+	n.Offer(key, set)
+	n.job(key).export.Store(set)
 }
 
 // Withdraw forgets a job at home.

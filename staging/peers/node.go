@@ -64,11 +64,18 @@ func (n *Node) Serve(ctx context.Context, s staging.Stream, from Peer, granted f
 	m, job := n.members[key{join.Job, join.Root}], n.jobs[join.Job]
 	limit, remote := n.limits[from.Site]
 	n.mu.Unlock()
-	if m != nil && !join.Tracker {
+	if m != nil && !join.Tracker && !join.Fetch {
 		return m.serve(ctx, s, from, join)
 	}
-	allowed := func() bool { return granted(join.Job) }
-	if job == nil || !remote || !allowed() {
+	if job == nil {
+		return staging.ErrNotHeld
+	}
+	export := job.export.Load()
+	if export != nil && join.Fetch {
+		return n.ServeFetch(ctx, s, from, func(wire.JobID) (staging.Source, error) { return export, nil })
+	}
+	allowed := func() bool { return export != nil || granted(join.Job) }
+	if join.Fetch || !remote || !allowed() {
 		return staging.ErrNotHeld
 	}
 	o := job.origin(join.Root)

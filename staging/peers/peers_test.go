@@ -186,9 +186,13 @@ func TestPiecesOnlyWithGrant(t *testing.T) {
 		stranger.stranger = true
 		w.swarm(member)
 		for _, to := range []*node{w.home, member} {
-			for _, tracker := range []bool{true, false} {
+			for _, join := range []wire.SwarmJoin{{}, {Tracker: true}, {Fetch: true}} {
+				join.Job, join.Root = job, w.set.Root()
 				s, err := w.open(stranger, to.ID)
-				w.must(errors.Join(err, wire.WriteFrame(s, &wire.SwarmJoin{Job: job, Root: w.set.Root(), Tracker: tracker})))
+				w.must(errors.Join(err, wire.WriteFrame(s, &join)))
+				if join.Fetch {
+					wire.WriteFrame(s, &wire.Want{Job: job, Digests: []wire.Digest{join.Root}})
+				}
 				if m, err := wire.ReadFrame(s, 0); err == nil {
 					w.Errorf("node %d answers a stranger with %T", to.ID[0], m)
 				}

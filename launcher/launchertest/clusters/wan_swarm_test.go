@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/launchertest"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/tasks"
 )
 
 // TestWANSwarm sends files to three clusters, of which one meets the others only through home.
@@ -61,5 +63,37 @@ func TestWANSwarm(t *testing.T) {
 	if receipt, err := os.ReadFile(filepath.Join(r.Out, "receipt.txt")); !strings.Contains(string(receipt), "- from home to apart: 1.") {
 		t.Errorf("the receipt does not tell of the link: %v\n%s", err, receipt)
 	}
+	b.Clean(r.Run)
+}
+
+// TestWANInputAtSite sends a directory of one site to itself, to another, and to this machine.
+func TestWANInputAtSite(t *testing.T) {
+	w := testbed.WideArea(t, testbed.Place{Name: "east"}, testbed.Place{Name: "west", Inner: 2})
+	east, west := w.Sites[0], w.Sites[1]
+	b := launchertest.NewBenchIn(t, w.Net)
+	sites := fmt.Sprintf("[site.east]\nurl = %q\nslots = 1\n", b.URL(east.Head))
+	sum := launchertest.OnHost(t, east.Head, "mkdir /var/tmp/data && head -c 6000000 /dev/urandom | tee /var/tmp/data/x | cksum")
+	job := launcher.Job{App: b.Script("cksum <in/data/x\n"), Workers: 4, Inputs: []launcher.Input{{Site: "east", Src: "/var/tmp/data", Dst: "in/data"}}}
+	r, _ := b.Run(job, sites+b.Cluster(west, "")+"[site.here]\nurl = \"local:\"\nslots = 1\n", nil)
+	launchertest.WantOK(t, r)
+	for rank := range job.Workers {
+		if got := b.Stdout(r, rank); strings.TrimSpace(got) != strings.TrimSpace(sum) {
+			t.Errorf("worker %d printed %q, want %q", rank, got, sum)
+		}
+	}
+	told := slices.ContainsFunc(r.Report.Files.Links, func(l runs.LinkBytes) bool { return l.From == "east" && l.To == "west" && l.Copies > 0.9 })
+	if direct := w.Traffic(east, west).Bytes; direct < 6e6 || !told {
+		t.Errorf("%d bytes went from east to west, and the report has %+v", direct, r.Report.Files)
+	}
+
+	// Each task finds the link, whatever the one before has done to it.
+	r, _ = b.Run(launcher.Job{App: b.Script("test -s in/data/x && rm in/data\n"), Inputs: job.Inputs, Sweep: &tasks.Sweep{Numbers: []int{1, 2}}}, sites, nil)
+	launchertest.WantOK(t, r)
+	launchertest.OnHost(t, east.Head, "rm -r /var/tmp/data")
+	b.Clean(r.Run)
+
+	job.Workers = 1
+	r, _ = b.Run(job, sites, nil)
+	launchertest.WantError(t, r.Err, "site east", "/var/tmp/data", "no such file")
 	b.Clean(r.Run)
 }

@@ -1,0 +1,36 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/zorilla-grid/zorilla/launcher"
+)
+
+func TestInputsAway(t *testing.T) {
+	sum := strings.Repeat("ab", 32)
+	for typed, want := range map[string]launcher.Input{
+		"das:/data/x/":                              {Site: "das", Src: "/data/x/", Dst: "x"},
+		"das:/data/x:in/":                           {Site: "das", Src: "/data/x", Dst: "in/x"},
+		"das:/data/x:y:ro":                          {Site: "das", Src: "/data/x", Dst: "y", Shared: true},
+		"https://h:8443/a.tar?v=1#sha256=" + sum:    {Src: "https://h:8443/a.tar?v=1", SHA256: sum, Dst: "a.tar"},
+		"https://h/a.tar#sha256=" + sum + ":b/c:ro": {Src: "https://h/a.tar", SHA256: sum, Dst: "b/c", Shared: true},
+	} {
+		if got, err := inputOf(typed); err != nil || got != want {
+			t.Errorf("%s: %+v, %v; want %+v", typed, got, err, want)
+		}
+	}
+	for typed, want := range map[string]string{
+		"https://h/a":                     "#sha256=",
+		"https://h/a#sha256=abc":          "#sha256=",
+		"https://me:pw@h/a#sha256=" + sum: ".netrc",
+		"https://h#sha256=" + sum:         "a name",
+		"s3://bucket/a":                   "https://",
+		"das:/":                           "a name",
+		"das:/data:../x":                  "a name",
+	} {
+		if _, err := inputOf(typed); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v, want %q", typed, err, want)
+		}
+	}
+}

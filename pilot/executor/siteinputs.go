@@ -1,0 +1,88 @@
+package executor
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/staging"
+)
+
+// A siteInput is an input that comes from a hub. Its files are kept as those of a job of their own, which
+// its key names.
+type siteInput struct {
+	wire.SiteInput
+	done chan struct{} // closed when the rest is set
+	dir  string        // with the one copy that all workers read
+	err  error
+}
+
+func (in *siteInput) failed() bool {
+	select {
+	case <-in.done:
+		return in.err != nil
+	default:
+		return false
+	}
+}
+
+// fetchSiteInputs returns those of a worker's job, and begins to fetch what is not here or under way.
+func (x *Executor) fetchSiteInputs(ctx context.Context, s core.Start) (list []*siteInput) {
+	old := x.siteInputs[s.Key.Job]
+	for _, want := range s.Program.SiteInputs {
+		if i := slices.IndexFunc(old, func(in *siteInput) bool { return in.SiteInput == want && !in.failed() }); i >= 0 {
+			list = append(list, old[i])
+			continue
+		}
+		in := &siteInput{SiteInput: want, done: make(chan struct{})}
+		list = append(list, in)
+		open := func(ctx context.Context, _ wire.NodeID) (staging.Stream, error) { return x.Agent.OpenExport(ctx, want) }
+		fetch := x.files.expectOver(ctx, core.Fetch{Job: in.Key, Root: in.Root, Times: in.Times, From: []wire.NodeID{in.Hub}, Swarm: s.Program.Swarm}, open)
+		x.Agent.Go(func() {
+			defer close(in.done)
+			if in.err = fetch(); in.err == nil {
+				in.dir, in.err = x.files.share(ctx, in.Key, staging.Name{Root: in.Root, Times: in.Times}, []string{in.Path})
+			}
+		})
+	}
+	if list != nil {
+		x.siteInputs[s.Key.Job] = list
+	}
+	return list
+}
+
+func (x *Executor) dropSiteInputs(job wire.JobID) {
+	for _, in := range x.siteInputs[job] {
+		if remove := x.files.drop(in.Key); remove != nil {
+			x.running.Go(func() { <-in.done; remove() })
+		}
+	}
+	delete(x.siteInputs, job)
+}
+
+// linkSiteInputs waits for them, and makes links to them in a worker's directory.
+func (t *attempt) linkSiteInputs(root *os.Root) error {
+	for _, in := range t.siteInputs {
+		select {
+		case <-in.done:
+		case <-t.starting.Done():
+			return context.Cause(t.starting)
+		}
+		name, err := filepath.FromSlash(in.Path), in.err
+		if err == nil {
+			root.Remove(name) //nolint:errcheck // such as an empty directory that stands for one that stayed at home
+			err = root.MkdirAll(filepath.Dir(name), 0o777)
+		}
+		if err == nil {
+			err = root.Symlink(filepath.Join(in.dir, name), name)
+		}
+		if err != nil {
+			return fmt.Errorf("input %s: %w", in.Path, err)
+		}
+	}
+	return nil
+}
