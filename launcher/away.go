@@ -32,6 +32,7 @@ func (j *jobRun) away(e core.WorkerChanged) *runs.Away {
 	if r == nil {
 		return a
 	}
+	a.Until = time.Now().Add(job.Stay(j.leaseOf(r.Spec()))).Round(time.Second)
 	a.Fetch = fetchCommand(r.Spec(), r.Behind(e.Peer), a.Path, j.out.Path)
 	return a
 }

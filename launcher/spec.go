@@ -133,6 +133,10 @@ func (j *jobRun) spec(set *staging.Built) job.Spec {
 	if want.Stdin != "" {
 		p.Stdin = stdinName
 	}
+	shortest := j.lease()
+	for _, site := range j.opts.Sites {
+		shortest = min(shortest, j.leaseOf(site))
+	}
 	return job.Spec{
 		ID:        j.jobID,
 		Want:      want.Workers,
@@ -143,6 +147,7 @@ func (j *jobRun) spec(set *staging.Built) job.Spec {
 		Retries:   want.Retries,
 		Lease:     j.patience(),
 		Alone:     j.lease(),
+		Shortest:  shortest,
 		GangWait:  want.GangWait,
 	}
 }

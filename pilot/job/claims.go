@@ -38,7 +38,7 @@ func (p *Primary) Claim(now time.Duration, from wire.NodeID, site string, c *wir
 		return int(c.Workers)
 	}
 	if len(m.claims) == 0 && len(m.live) == 0 {
-		m.renewAt = now + RenewEvery(p.spec.Lease)
+		m.renewAt = now + RenewEvery(p.spec.Shortest)
 	}
 	m.involved = true
 	h := held{seq: c.Seq, workers: n, cores: n * p.coresOf(from)}

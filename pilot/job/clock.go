@@ -148,7 +148,7 @@ func (p *Primary) tend(now time.Duration, m *member, fx *Effects) {
 	if p.end == nil && p.busy(m) && now >= m.renewAt {
 		m.renewed++
 		m.unheard++
-		m.renewAt = now + RenewEvery(p.spec.Lease)
+		m.renewAt = now + RenewEvery(p.spec.Shortest)
 		fx.send(m.id, &wire.Renew{Job: p.spec.ID, Epoch: p.epoch, Seq: m.renewed, Lease: p.spec.Alone})
 	}
 }

@@ -61,6 +61,9 @@ type Spec struct {
 	// Alone is how long the job's workers go on without a sign of life from the primary; what
 	// they leave then waits for it, see [Stay]. 0 means Lease.
 	Alone time.Duration
+	// Shortest is the shortest lease that a pilot has of its own, in place of Alone. The primary
+	// gives signs of life often enough for it. 0 means that no pilot has one.
+	Shortest time.Duration
 	// GangWait is the longest time for which claims are held while there are
 	// fewer than Min; then they are refused and the job starts to gather again.
 	// 0 means [DefaultGangWait].
@@ -100,6 +103,10 @@ func (s Spec) Complete() (Spec, error) {
 	if s.Alone == 0 {
 		s.Alone = s.Lease
 	}
+	if s.Shortest <= 0 {
+		s.Shortest = s.Alone
+	}
+	s.Shortest = min(s.Shortest, s.Alone, s.Lease)
 	if s.GangWait == 0 {
 		s.GangWait = DefaultGangWait
 	}

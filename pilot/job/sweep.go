@@ -117,7 +117,7 @@ func (p *Primary) tickSweep(now time.Duration, fx *Effects) {
 	p.sweeping(now, fx, func(d *sweep.Dispatcher, sx *sweep.Effects) {
 		for _, m := range p.list {
 			// It answers each Renew. Time alone says nothing: this machine may have slept.
-			if silent := m.unheard > 3; silent != m.silent {
+			if silent := time.Duration(m.unheard)*RenewEvery(p.spec.Shortest) > 3*RenewEvery(p.spec.Lease); silent != m.silent {
 				m.silent = silent
 				d.Silent(m.id, silent)
 			}

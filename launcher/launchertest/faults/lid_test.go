@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/launchertest"
 )
 
@@ -56,4 +58,19 @@ func TestLidClosed(t *testing.T) {
 	}
 	b.CloseGates()
 	farm.NoLeftovers(t)
+}
+
+// TestShortLeaseOfSite: a site's lease is much shorter than the run's. Its worker runs for
+// longer than that, and is not ended while the launcher is there.
+func TestShortLeaseOfSite(t *testing.T) {
+	testbed.Require(t)
+	t.Parallel()
+	farm := testbed.SSH(t)
+	b := launchertest.NewBench(t, farm)
+	app := b.Script(`[ "$ZORILLA_ATTEMPT" != 1 ] || sleep 17; echo "attempt $ZORILLA_ATTEMPT"`)
+	r, _ := b.Run(launcher.Job{App: app, Workers: 1}, "[site.plain]\nlease = \"15s\"\nurl = \""+b.URL(farm.Plain)+"\"\n", nil)
+	launchertest.WantOK(t, r)
+	if got := b.Stdout(r, 0); got != "attempt 1\n" {
+		t.Errorf("the worker printed %q, want the first attempt", got)
+	}
 }
