@@ -80,7 +80,7 @@ type Asker func(ctx context.Context, site, question string, secret bool) (string
 // Login is one open login to a site. All methods are safe for concurrent use.
 // A Login may implement the optional abilities [Runner], [Files], [Forwarder]
 // and [Inward], that of a queueing system [Headed], [Describer], [Finder],
-// [Insider] and [Paced], [HostMaker], and [Described].
+// [Insider] and [Paced], and [Described].
 type Login interface {
 	Jobs
 

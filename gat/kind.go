@@ -15,7 +15,7 @@ type Kind struct {
 	// queue takes jobs that carry their files.
 	NoShell bool
 
-	// MakesHosts says that the site runs nothing itself: its logins are a [HostMaker].
+	// MakesHosts says that the site takes no jobs: it starts instances, which cost money. See package iaas.
 	MakesHosts bool
 }
 

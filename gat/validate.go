@@ -18,8 +18,10 @@ const (
 // Validate reports what is wrong with a specification by itself. Backends may
 // call it before anything else; [Site] does.
 func (s JobSpec) Validate() error {
-	if err := validateName(s.Name); err != nil {
-		return fmt.Errorf("job %w", err)
+	if i := strings.IndexFunc(s.Name, func(r rune) bool {
+		return !(r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("._-", r))
+	}); i >= 0 {
+		return fmt.Errorf("job name %q: only letters, digits, '.', '_' and '-' are allowed", s.Name)
 	}
 	if s.Count < 0 || s.Count > MaxCount {
 		return fmt.Errorf("job count %d is not between 1 and %d", s.Count, MaxCount)
@@ -40,15 +42,6 @@ func (s JobSpec) Validate() error {
 		return err
 	}
 	return validate(s.Argv, s.Env, s.Dir, s.Stderr)
-}
-
-func validateName(name string) error {
-	if i := strings.IndexFunc(name, func(r rune) bool {
-		return !(r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("._-", r))
-	}); i >= 0 {
-		return fmt.Errorf("name %q: only letters, digits, '.', '_' and '-' are allowed", name)
-	}
-	return nil
 }
 
 func (s JobSpec) validateFiles() error {

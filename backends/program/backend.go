@@ -42,18 +42,26 @@ type Backend struct {
 // Find returns the backend for a scheme, if there is a program for it on PATH or beside
 // the program that runs. It starts that program to learn the kind of its sites; it does not log in.
 func Find(scheme string) (Backend, bool) {
+	b := Backend{Scheme: scheme, Path: Locate(scheme)}
+	if b.Path == "" {
+		return Backend{}, false
+	}
+	b.kind = b.askKind()
+	return b, true
+}
+
+// Locate returns the path of the program that [Find] would take; it is empty if there is none.
+func Locate(scheme string) string {
 	places := []string{Prefix + scheme}
 	if self, err := os.Executable(); err == nil {
 		places = append(places, filepath.Join(filepath.Dir(self), Prefix+scheme))
 	}
 	for _, p := range places {
 		if path, err := exec.LookPath(p); err == nil {
-			b := Backend{Scheme: scheme, Path: path}
-			b.kind = b.askKind()
-			return b, true
+			return path
 		}
 	}
-	return Backend{}, false
+	return ""
 }
 
 // askKind reads the program's greeting. A program that fails is taken for a shell; the login
@@ -65,11 +73,11 @@ func (b Backend) askKind() gat.Kind {
 	}
 	defer l.Close()
 	g, err := l.greeting(context.Background(), DefaultStart)
-	switch {
-	case slices.Contains(g.Can, canHosts):
-		return gat.Kind{MakesHosts: true}
-	case err != nil, slices.Contains(g.Can, canRun):
+	if err != nil || slices.Contains(g.Can, canRun) {
 		return gat.Kind{}
+	}
+	if slices.Contains(g.Can, canHosts) {
+		return gat.Kind{MakesHosts: true}
 	}
 	return gat.Kind{Queue: b.Scheme, NoShell: true}
 }
@@ -99,8 +107,8 @@ func (b Backend) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 	}
 	run, move := slices.Contains(g.Can, canRun), slices.Contains(g.Can, canFiles)
 	switch {
-	case slices.Contains(g.Can, canHosts):
-		return maker{l}, nil
+	case !run && slices.Contains(g.Can, canHosts):
+		return cloud{l}, nil
 	case run && move:
 		return struct {
 			*login

@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/program"
-	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/gattest"
 )
@@ -27,7 +26,7 @@ func TestMain(m *testing.M) {
 		serve()
 		return
 	}
-	os.Exit(testbed.Main(m))
+	os.Exit(m.Run())
 }
 
 // The example in Python keeps the contract.

@@ -57,10 +57,6 @@ type request struct {
 	Files     []file     `json:"files,omitempty"`
 	Resources *resources `json:"resources,omitempty"`
 
-	Group string      `json:"group,omitempty"` // make, hosts
-	Key   string      `json:"key,omitempty"`
-	IDs   []gat.JobID `json:"ids,omitempty"` // end
-
 	Jobs []gat.JobID `json:"jobs,omitempty"` // status, cancel
 
 	Path  text        `json:"path,omitempty"` // get, put
@@ -70,6 +66,8 @@ type request struct {
 	Of     int64  `json:"of,omitempty"` // read, write, wait, close: the request that began it
 	Stream string `json:"stream,omitempty"`
 	Data   []byte `json:"data,omitempty"`
+
+	With json.RawMessage `json:"with,omitempty"` // of a cloud
 }
 
 type file struct {
@@ -103,16 +101,13 @@ func submission(spec gat.JobSpec) request {
 	for _, f := range spec.Files {
 		q.Files = append(q.Files, file(f))
 	}
-	q.Resources = resourcesOf(spec.Resources)
-	return q
-}
-
-func resourcesOf(r gat.Resources) *resources {
-	return &resources{
+	r := spec.Resources
+	q.Resources = &resources{
 		Shape: r.Shape.String(), Nodes: r.Nodes, Cores: r.Cores, GPUs: r.GPUs, Memory: r.Memory,
 		Walltime: int64((r.Walltime + time.Second - 1) / time.Second), Warning: int64(r.Warning / time.Second),
 		Queue: r.Queue, Account: r.Account, Constraint: r.Constraint, Exclusive: r.Exclusive, Native: r.Native,
 	}
+	return q
 }
 
 // An answer is what the program says to the request with the same ID.
@@ -123,9 +118,10 @@ type answer struct {
 	Secret bool        `json:"secret"`
 	Jobs   []jobState  `json:"jobs"`
 	IDs    []gat.JobID `json:"ids"`
-	Hosts  []madeHost  `json:"hosts"`
 	Data   []byte      `json:"data"`
 	Exit   *int        `json:"exit"`
+
+	Result json.RawMessage `json:"result"` // of a cloud
 }
 
 type fault struct {
@@ -164,11 +160,6 @@ func readAnswer(line []byte) (answer, error) {
 	}
 	for _, id := range a.IDs {
 		if err := id.Validate(); err != nil {
-			return a, err
-		}
-	}
-	for _, h := range a.Hosts {
-		if err := h.validate(); err != nil {
 			return a, err
 		}
 	}
