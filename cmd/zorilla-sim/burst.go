@@ -1,0 +1,71 @@
+package main
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/zorilla-grid/zorilla/launcher/burst/burstsim"
+)
+
+// burstCommand runs bursts to the cloud under faults.
+func burstCommand(stdout io.Writer) *cli.Command {
+	return &cli.Command{
+		Name:  "burst",
+		Usage: "rent instances while laptop, guests and provider fail, and compare each bill with its cap",
+		Description: "`over_cap` counts runs whose bill is above their cap, `understated` those whose bill is above their receipt,\n" +
+			"`leaked` instances that outlive the time that was reserved for them. `seconds` are those of this computer.",
+		Flags: []cli.Flag{
+			&cli.Uint64Flag{Name: "faults", Value: 10_000, Usage: "how many runs, each with faults of its own"},
+			&cli.Uint64Flag{Name: "seed", Value: 1, Usage: "of the first run"},
+			&cli.BoolFlag{Name: "json", Usage: "one line of JSON"},
+		},
+		Action: func(c *cli.Context) error { return runBurst(c, stdout) },
+	}
+}
+
+type burstTotal struct {
+	Runs        uint64  `json:"runs"`
+	Done        int     `json:"jobs_done"`
+	Instances   int     `json:"instances"`
+	Faults      int     `json:"faults"`
+	OverCap     int     `json:"over_cap"`
+	Understated int     `json:"understated"`
+	Leaked      int     `json:"leaked"`
+	Closest     float64 `json:"closest_to_cap"` // the highest bill, as a part of its cap
+	Seconds     float64 `json:"seconds"`
+}
+
+func runBurst(c *cli.Context, stdout io.Writer) (err error) {
+	t, began := burstTotal{Runs: c.Uint64("faults")}, time.Now()
+	if c.Args().Present() || t.Runs == 0 {
+		return errors.New("burst takes no argument, and --faults of 1 or more")
+	}
+	count := func(n *int, is bool) {
+		if is {
+			*n++
+		}
+	}
+	for i := range t.Runs {
+		seed := c.Uint64("seed") + i
+		r := burstsim.Run(seed, burstsim.Options{})
+		count(&t.Done, r.Done)
+		count(&t.OverCap, r.OverCap)
+		count(&t.Understated, r.Understated)
+		t.Instances, t.Faults, t.Leaked = t.Instances+r.Instances, t.Faults+r.Faults, t.Leaked+r.Leaked
+		t.Closest = max(t.Closest, r.Billed.Dollars()/r.Cap.Dollars())
+		if err == nil && (r.OverCap || r.Understated || r.Leaked > 0) {
+			err = fmt.Errorf("%+v; replay: zorilla-sim burst --faults 1 --seed %d", r, seed)
+		}
+	}
+	if t.Seconds = time.Since(began).Seconds(); c.Bool("json") {
+		return errors.Join(err, json.NewEncoder(stdout).Encode(t))
+	}
+	fmt.Fprintf(stdout, "%d runs, %d instances, %d faults in %.1f s: %d over the cap (the closest spent %.1f %%), %d above their receipt, %d instances after their lifetime\n",
+		t.Runs, t.Instances, t.Faults, t.Seconds, t.OverCap, 100*t.Closest, t.Understated, t.Leaked)
+	return err
+}
