@@ -320,6 +320,7 @@ func (r *daemon) live(ctx context.Context) error {
 		x.ShareGPUs(r.gpusInUse)
 		var sharing sync.WaitGroup
 		sharing.Go(func() { r.staySharing(ctx, x) })
+		sharing.Go(func() { r.followNotices(ctx) })
 		defer sharing.Wait()
 		defer cancel()
 		r.agent.Handle(x.Apply)

@@ -58,6 +58,11 @@ type Record struct {
 	// read whenever no hub can be reached. An absolute path, or none.
 	HubsFile string `json:"hubs_file,omitempty"`
 
+	// A pilot leaves when one of these files appears, for the reason in it. After StopFile its
+	// workers are told to save their state; after FinishFile they run to their end.
+	StopFile   string `json:"stop_file,omitempty"`
+	FinishFile string `json:"finish_file,omitempty"`
+
 	// Publish are files that a hub keeps for the HubsFile of pilots: it writes
 	// the addresses it listens on into each, mode 0600, whenever they change.
 	Publish []string `json:"publish,omitempty"`
@@ -229,7 +234,7 @@ func (b *Record) validate() error {
 	case len(b.Name) > wire.MaxName:
 		return fmt.Errorf("host name of %d bytes", len(b.Name))
 	}
-	for _, path := range append([]string{b.Base, b.Scratch, b.HubsFile, b.Packages}, b.Publish...) {
+	for _, path := range append([]string{b.Base, b.Scratch, b.HubsFile, b.StopFile, b.FinishFile, b.Packages}, b.Publish...) {
 		if path != "" && !filepath.IsAbs(path) || strings.ContainsRune(path, 0) {
 			return fmt.Errorf("%q is not an absolute path", path)
 		}

@@ -19,6 +19,9 @@ const (
 // LeaseOver is why a node leaves that is alone.
 const LeaseOver = "nothing was heard of the session for its lease"
 
+// NoWork is why a pilot leaves whose jobs have ended.
+const NoWork = "there is no work"
+
 // leaving is how far a node is with leaving.
 type leaving struct {
 	reason string        // empty: it stays
@@ -52,7 +55,7 @@ func (n *Node) Drain(now time.Duration, reason string, grace time.Duration) {
 // collected until a time after now. What is not collected soon goes to the hub of the site, if
 // there is one.
 func (n *Node) DrainBy(now time.Duration, reason string, grace, until time.Duration) {
-	if n.exit.reason == "" {
+	if n.exit.reason == "" || n.exit.killAt > now+until { // or it was waiting for its workers
 		n.exit.grace = grace
 		n.exit.pause = max((until-grace)/4, 1)
 	}
@@ -122,7 +125,7 @@ func (n *Node) checkLease(now time.Duration) {
 		n.exit.idleAt = max(now+n.exit.idle, 1)
 	}
 	if n.exit.idleAt != 0 && now >= n.exit.idleAt && n.exit.reason == "" {
-		n.drain(now, "there is no work", 0, 0)
+		n.drain(now, NoWork, 0, 0)
 	}
 	if n.exit.reason != "" {
 		n.tickLeaving(now)

@@ -76,6 +76,7 @@ type pilot struct {
 	slots int // workers that run tasks
 
 	silent bool // it is cut off, it seems
+	spared bool // it is to leave when its tasks have ended
 
 	life    uint64 // 0: it was not heard of
 	term    uint32
@@ -258,6 +259,13 @@ func (d *Dispatcher) Next() (next time.Duration, some bool) {
 func (d *Dispatcher) Silent(id wire.NodeID, silent bool) {
 	if p := d.index[id]; p != nil {
 		p.silent = silent
+	}
+}
+
+// Spare gives a pilot no more tasks, and takes back those that have not begun.
+func (d *Dispatcher) Spare(id wire.NodeID) {
+	if p := d.index[id]; p != nil {
+		p.spared = true
 	}
 }
 

@@ -28,7 +28,9 @@ const (
 func (p *pilot) turn() time.Duration { return cmp.Or(p.rtt, firstRTT) + tickPause }
 
 // open reports whether a pilot can run tasks.
-func (d *Dispatcher) open(p *pilot) bool { return p.slots > 0 && !p.silent && d.mayRun(p.host) }
+func (d *Dispatcher) open(p *pilot) bool {
+	return p.slots > 0 && !p.silent && !p.spared && d.mayRun(p.host)
+}
 
 // waits returns how many tasks a pilot has not begun, about.
 func (p *pilot) waits() int { return max(0, p.given-p.back-p.slots) }

@@ -1,0 +1,54 @@
+package core
+
+import (
+	"slices"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// Hosts is a launcher's view of the hosts of one site, by which it gives them back while its
+// jobs go on.
+type Hosts struct {
+	n     *Node
+	peers []wire.Peer
+}
+
+// HostsOf returns the hosts of a site as they are now.
+func HostsOf(n *Node, site string) Hosts {
+	return Hosts{n, slices.DeleteFunc(n.Peers(), func(p wire.Peer) bool { return p.Site != site })}
+}
+
+// Load returns for how many workers the jobs have work at all sites, and the names of the hosts
+// that have workers, or results that are not home.
+func (h Hosts) Load() (workers int, busy map[string]bool) {
+	busy = make(map[string]bool)
+	for _, p := range h.n.jobs.primaries {
+		workers += p.Remaining()
+		for _, peer := range h.peers {
+			busy[peer.Name] = busy[peer.Name] || p.Uses(peer.ID)
+		}
+	}
+	return workers, busy
+}
+
+// Spare gives the pilots of a host no more tasks, and takes back those that have not begun.
+func (h Hosts) Spare(now time.Duration, host string) {
+	for _, peer := range h.peers {
+		for _, p := range h.n.jobs.primaries {
+			if peer.Name == host {
+				p.Spare(now, peer.ID)
+			}
+		}
+	}
+	h.n.settle(now)
+}
+
+// Gone is [Node.Gone] for all nodes of a host.
+func (h Hosts) Gone(now time.Duration, host, reason string) {
+	for _, peer := range h.peers {
+		if peer.Name == host {
+			h.n.Gone(now, peer.ID, reason)
+		}
+	}
+}
