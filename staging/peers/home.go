@@ -15,12 +15,12 @@ import (
 
 // SetSites tells home which sites are on other machines, with the bandwidth of each, and how much it may send
 // to all of them together: bytes per second, 0 for no limit. Only pilots of these sites are counted, and admitted
-// to swarms. Waiting for a limit ends with ctx.
-func (n *Node) SetSites(ctx context.Context, sites map[string]int64, upload int64) {
+// to swarms. Waiting for a limit ends with ctx. Pilots of metered sites serve no other site.
+func (n *Node) SetSites(ctx context.Context, sites map[string]int64, upload int64, metered ...string) {
 	home := throttle.New(throttle.Limits{Bandwidth: upload}, ctx.Done())
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.limits = make(map[string]limit)
+	n.limits, n.metered = make(map[string]limit), metered
 	for site, rate := range sites {
 		n.limits[site] = limit{rate, throttle.New(throttle.Limits{Bandwidth: rate}, ctx.Done()), home}
 	}
@@ -32,6 +32,8 @@ type homeJob struct {
 	end    context.CancelFunc
 	sites  map[string]limit
 	export atomic.Pointer[staging.Set] // nil: a grant is needed
+
+	metered []string
 
 	mu      sync.Mutex
 	size    int64
@@ -45,7 +47,7 @@ func (n *Node) Offer(job wire.JobID, set *staging.Set) {
 	n.mu.Lock()
 	j := n.jobs[job]
 	if j == nil {
-		j = &homeJob{sites: n.limits, sets: make(map[wire.Digest]*staging.Set), origins: make(map[wire.Digest]*origin), links: make(map[[2]string]*counter)}
+		j = &homeJob{sites: n.limits, metered: n.metered, sets: make(map[wire.Digest]*staging.Set), origins: make(map[wire.Digest]*origin), links: make(map[[2]string]*counter)}
 		j.life, j.end = context.WithCancel(context.Background())
 		n.jobs[job] = j
 	}

@@ -38,6 +38,7 @@ type Node struct {
 	members map[key]*Member
 	jobs    map[wire.JobID]*homeJob
 	limits  map[string]limit // by site
+	metered []string         // sites that pay for what they send
 }
 
 type key struct {

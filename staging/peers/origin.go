@@ -33,7 +33,7 @@ type tracked struct {
 
 func newOrigin(j *homeJob, set *staging.Set) *origin {
 	pieces := cut(set.All(), set.Size())
-	return &origin{job: j, set: set, pieces: pieces, seeder: swarm.NewSeeder(len(pieces)), tracker: swarm.NewTracker(newRand()), members: make(map[wire.NodeID]*tracked)}
+	return &origin{job: j, set: set, pieces: pieces, seeder: swarm.NewSeeder(len(pieces)), tracker: swarm.NewTracker(newRand(), j.metered...), members: make(map[wire.NodeID]*tracked)}
 }
 
 func (o *origin) have() (swarm.Bits, <-chan struct{}) { return swarm.All(len(o.pieces)), nil }

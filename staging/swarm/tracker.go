@@ -23,6 +23,7 @@ type Tracker struct {
 	members   map[wire.NodeID]*member
 	sites     map[string]*mesh
 	importers mesh
+	metered   []string
 	changed   []*member
 	joins     int
 }
@@ -46,9 +47,10 @@ type vertex struct {
 	edges  []*vertex
 }
 
-// NewTracker returns the tracker of an empty swarm.
-func NewTracker(r *rand.Rand) *Tracker {
-	return &Tracker{rand: r, members: make(map[wire.NodeID]*member), sites: make(map[string]*mesh), importers: mesh{degree: importerDegree}}
+// NewTracker returns the tracker of an empty swarm. Metered sites pay for what they send, so their members
+// get no neighbours at other sites.
+func NewTracker(r *rand.Rand, metered ...string) *Tracker {
+	return &Tracker{rand: r, metered: metered, members: make(map[wire.NodeID]*member), sites: make(map[string]*mesh), importers: mesh{degree: importerDegree}}
 }
 
 // Join adds a member. One that is there already keeps its neighbours.
@@ -129,7 +131,7 @@ func (t *Tracker) appoint(site *mesh) {
 	if len(site.vertices) == 0 {
 		return
 	}
-	if m := site.vertices[0].member; m.far == nil {
+	if m := site.vertices[0].member; m.far == nil && !slices.Contains(t.metered, m.Site) {
 		m.far = t.add(&t.importers, m)
 	}
 }
