@@ -12,9 +12,9 @@ import (
 
 // writeArchive packs a program with its licence and README: a zip for Windows, else a
 // tar.gz. Its name has no version, so that a link to the newest release stays the same.
-func writeArchive(dir, platform, program string) (name string, err error) {
+func writeArchive(dir, platform, program string, backends ...string) (name string, err error) {
 	name = "zorilla-" + strings.ReplaceAll(platform, "/", "-")
-	files := []string{program, "LICENSE", "README.md"}
+	files := append([]string{program, "LICENSE", "README.md"}, backends...)
 	if strings.HasPrefix(platform, "windows/") {
 		name += ".zip"
 		return name, create(filepath.Join(dir, name), func(w io.Writer) error { return writeZip(w, files) })

@@ -67,7 +67,11 @@ func release(ctx context.Context, out string, platforms []string) error {
 		if err != nil {
 			return err
 		}
-		files, err := pack(out, platform, info.Main.Version, program)
+		backend := filepath.Join(filepath.Dir(program), bundle.BackendName("ec2", platform))
+		if err := bundle.New(bundle.Options{Dir: "."}).BuildBackend(ctx, "ec2", platform, backend); err != nil {
+			return err
+		}
+		files, err := pack(out, platform, info.Main.Version, program, backend)
 		if err != nil {
 			return err
 		}
@@ -79,13 +83,13 @@ func release(ctx context.Context, out string, platforms []string) error {
 	return writeSums(out, made)
 }
 
-// pack writes the archive and the wheel of one program, and returns their names.
-func pack(out, platform, version, program string) ([]string, error) {
-	archive, err := writeArchive(out, platform, program)
+// pack writes the archive and the wheel of a program and its backends, and returns their names.
+func pack(out, platform, version, program string, backends ...string) ([]string, error) {
+	archive, err := writeArchive(out, platform, program, backends...)
 	if err != nil {
 		return nil, err
 	}
-	wheel, err := writeWheel(out, platform, version, program)
+	wheel, err := writeWheel(out, platform, version, program, backends...)
 	return []string{archive, wheel}, err
 }
 

@@ -32,7 +32,7 @@ var startPy string
 // writeWheel packs a program as a Python package, in the binary distribution format of the
 // Python packaging specifications. Installing it puts zorilla into the environment's
 // programs, and zorilla-grid, which uvx looks for, beside it.
-func writeWheel(dir, platform, version, program string) (name string, err error) {
+func writeWheel(dir, platform, version, program string, backends ...string) (name string, err error) {
 	tag, ok := wheelTags[platform]
 	if !ok {
 		return "", fmt.Errorf("no wheel for %s", platform)
@@ -52,11 +52,12 @@ func writeWheel(dir, platform, version, program string) (name string, err error)
 	}
 	base := distribution + "-" + version
 	info := base + ".dist-info/"
-	files := []struct {
+	type file struct {
 		name string
 		mode int64
 		data []byte
-	}{
+	}
+	files := []file{
 		{distribution + "/__init__.py", 0o644, nil},
 		{distribution + "/__main__.py", 0o644, []byte(startPy)},
 		{base + ".data/scripts/" + programName(platform), 0o755, data},
@@ -72,6 +73,13 @@ Description-Content-Type: text/markdown
 %s`, version, readme)},
 		{info + "WHEEL", 0o644, []byte("Wheel-Version: 1.0\nGenerator: zorilla\nRoot-Is-Purelib: false\n" + tags.String())},
 		{info + "entry_points.txt", 0o644, []byte("[console_scripts]\nzorilla-grid = " + distribution + ".__main__:main\n")},
+	}
+	for _, path := range backends {
+		data, err := os.ReadFile(path)
+		if err != nil {
+			return "", err
+		}
+		files = append(files, file{base + ".data/scripts/" + filepath.Base(path), 0o755, data})
 	}
 	name = base + "-py3-none-" + tag + ".whl"
 	return name, create(filepath.Join(dir, name), func(w io.Writer) error {

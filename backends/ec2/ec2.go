@@ -1,0 +1,134 @@
+// Package ec2 reaches Amazon EC2, and other clouds that have its API:
+//
+//	ec2://REGION[?profile=NAME][&endpoint=https://HOST]
+//
+// The client of that API takes minutes and gigabytes to compile. So it is in package sdk, which
+// only the program zorilla-backend-ec2 imports, and only with the build tag ec2. This package has
+// what needs no client: the URL, prices, and the way to that program.
+package ec2
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/backends/program"
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/iaas"
+)
+
+const scheme = "ec2"
+
+// Backend reaches a region through zorilla-backend-ec2. Its logins are [iaas.Cloud]s.
+type Backend struct {
+	Path string // of the program; empty means on PATH or beside this one
+}
+
+// Schemes returns "ec2".
+func (Backend) Schemes() []string { return []string{scheme} }
+
+// Kind says that its sites are clouds.
+func (Backend) Kind() gat.Kind { return gat.Kind{MakesHosts: true} }
+
+// Check reports what is wrong with u.
+func (Backend) Check(u *url.URL) error {
+	_, err := Parse(u)
+	return err
+}
+
+// Installed reports whether the program is at hand.
+func (b Backend) Installed() bool { return b.Path != "" || program.Locate(scheme) != "" }
+
+// At returns the backend for a program that the caller has built.
+func (Backend) At(path string) gat.Backend { return Backend{Path: path} }
+
+// Open starts the program, which looks for the user's credentials.
+func (b Backend) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
+	if b.Path == "" {
+		if b.Path = program.Locate(scheme); b.Path == "" {
+			return nil, fmt.Errorf("%s%s is neither on PATH nor beside this program", program.Prefix, scheme)
+		}
+	}
+	return program.Backend{Scheme: scheme, Path: b.Path}.Open(ctx, t)
+}
+
+// Address is what a URL says.
+type Address struct {
+	Region   string
+	Profile  string // empty means as the environment has it
+	Endpoint string // empty means Amazon's
+}
+
+var (
+	anyRegion    = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_-]{0,62}$`)
+	amazonRegion = regexp.MustCompile(`^[a-z]{2,4}(-gov|-de)?-(central|(north|south)(east|west)?|east|west)-[1-9]$`)
+)
+
+// Parse reads a URL.
+func Parse(u *url.URL) (Address, error) {
+	q, err := url.ParseQuery(u.RawQuery)
+	a := Address{Region: u.Host, Profile: q.Get("profile"), Endpoint: q.Get("endpoint")}
+	if u.User != nil {
+		return a, errors.New(`credentials do not belong in a URL; write profile = "NAME" for those of ~/.aws`)
+	}
+	if !anyRegion.MatchString(a.Region) || strings.Trim(u.Path, "/") != "" {
+		return a, fmt.Errorf("%q is no region; write for example ec2://eu-west-1", u.Opaque+u.Host+u.Path)
+	}
+	for key, values := range q {
+		if key != "profile" && key != "endpoint" || len(values) != 1 || values[0] == "" {
+			return a, fmt.Errorf("the option %q is unknown, empty or given twice; known are endpoint, profile", key)
+		}
+	}
+	if e, err := url.Parse(a.Endpoint); a.Endpoint != "" && (err != nil || e.Host == "" || e.User != nil || e.Scheme != "https" && e.Scheme != "http") {
+		return a, errors.New(`the endpoint is no URL of a server; write for example endpoint = "https://cloud.example.org:8773"`)
+	}
+	return a, err
+}
+
+// CheckRegion refuses a region that Amazon cannot have, unless the endpoint is another one.
+func (a Address) CheckRegion() error {
+	if a.Endpoint == "" && !amazonRegion.MatchString(a.Region) {
+		return fmt.Errorf("%q is no region of Amazon's; write for example ec2://eu-west-1", a.Region)
+	}
+	return nil
+}
+
+// AddressService is Amazon's service that tells callers their public address.
+const AddressService = "https://checkip.amazonaws.com"
+
+// OwnAddress asks a service for the address from which this machine's logins come. So it
+// uses IPv4 and no proxy.
+func OwnAddress(ctx context.Context, service string) (netip.Prefix, error) {
+	q, err := http.NewRequestWithContext(ctx, http.MethodGet, service, nil)
+	if err != nil {
+		return netip.Prefix{}, err
+	}
+	dial := func(ctx context.Context, _, address string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "tcp4", address)
+	}
+	client := http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{DisableKeepAlives: true, DialContext: dial}}
+	r, err := client.Do(q)
+	if err != nil {
+		return netip.Prefix{}, err
+	}
+	defer r.Body.Close()
+	text, _ := io.ReadAll(io.LimitReader(r.Body, 64))
+	ip, err := netip.ParseAddr(strings.TrimSpace(string(text)))
+	if err != nil || r.StatusCode != http.StatusOK || !ip.Is4() || !ip.IsGlobalUnicast() {
+		return netip.Prefix{}, fmt.Errorf("%s answers %d %q", service, r.StatusCode, text)
+	}
+	return netip.PrefixFrom(ip, 32), nil
+}
+
+var (
+	_ gat.Backend = Backend{}
+	_ iaas.Priced = Backend{}
+)

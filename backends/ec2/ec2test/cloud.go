@@ -1,0 +1,231 @@
+// Package ec2test is an EC2 for tests: moto, an independent server of that API, with a proxy in
+// front that plays what moto does not, and a loop beside it that boots each instance as a host
+// of the testbed.
+//
+// The proxy listens in the testbed's network, which leads nowhere else. So a program that a test
+// runs at the testbed's client cannot reach a real provider.
+//
+// Not played: cloud-init itself (see [Boot]), and the filtering that security groups do.
+package ec2test
+
+import (
+	"context"
+	"encoding/base64"
+	"encoding/xml"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"net/http"
+	"net/url"
+	"os"
+	"os/exec"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/backends/testbed"
+)
+
+// Region is the one that has the account's things.
+const Region = "eu-west-1"
+
+// A Cloud is one account.
+type Cloud struct {
+	URL string
+
+	t       testing.TB
+	grid    *testbed.Grid
+	moto    string
+	account string
+
+	mu        sync.Mutex
+	ways      Ways
+	calls     []url.Values
+	answers   map[string]answer // by action and token
+	instances []*Instance
+	booted    int
+}
+
+// Ways are how a cloud misbehaves.
+type Ways struct {
+	// Fail returns the code of the error that a call gets, [Lost], or nothing. It is called for one call at a time.
+	Fail   func(q url.Values) string
+	NoBoot bool          // instances run nothing, not even their user-data
+	Empty  string        // fleets get no instances, for this reason
+	Lag    time.Duration // new instances are denied for so long
+	Ahead  time.Duration // of its clock
+}
+
+// Lost, in the place of a code, has a call succeed and its reply get lost.
+const Lost = "lost"
+
+// An Instance is one that moto has reported.
+type Instance struct {
+	ID     string
+	Spot   bool
+	Host   *testbed.Host // nil if it has not booted
+	Booted time.Time
+	Ended  string // by what: "api", "poweroff" or "expiry"; empty while it runs
+
+	made, expires time.Time
+	group         string
+	remove        func()
+}
+
+// Start starts a cloud in a grid, until the test ends.
+func Start(t testing.TB, grid *testbed.Grid, ways Ways) *Cloud {
+	t.Helper()
+	c := &Cloud{t: t, grid: grid, ways: ways, account: fmt.Sprint(1e11 + rand.Int64N(1e11)), answers: make(map[string]answer)}
+	var l net.Listener
+	var err error
+	if c.moto, err = moto(); err == nil {
+		err = grid.Plain.InNetwork(func() (err error) { l, err = net.Listen("tcp", grid.Plain.Addr+":0"); return err })
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.URL = "http://" + l.Addr().String()
+	c.Ask("DescribeVpcs") // moto sets up the account
+	server := &http.Server{Handler: c, ReadHeaderTimeout: time.Minute}
+	var wg sync.WaitGroup
+	wg.Go(func() { server.Serve(l) })
+	wg.Go(func() {
+		for tick := time.Tick(200 * time.Millisecond); t.Context().Err() == nil; <-tick {
+			c.step()
+		}
+	})
+	t.Cleanup(func() {
+		server.Shutdown(context.Background())
+		wg.Wait()
+		for _, in := range c.instances {
+			in.end("the test")
+		}
+	})
+	return c
+}
+
+// Set changes how the cloud misbehaves.
+func (c *Cloud) Set(ways Ways) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.ways = ways
+}
+
+// Instances returns all that there have been, and how many of them run.
+func (c *Cloud) Instances() (all []Instance, running int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, in := range c.instances {
+		if all = append(all, *in); in.Ended == "" {
+			running++
+		}
+	}
+	return all, running
+}
+
+// Calls returns the calls so far of an action; "" means all.
+func (c *Cloud) Calls(action string) []url.Values {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(c.calls), func(q url.Values) bool { return action != "" && q.Get("Action") != action })
+}
+
+func (in *Instance) end(by string) {
+	if in.Ended == "" {
+		if in.Ended = by; in.remove != nil {
+			in.remove()
+		}
+	}
+}
+
+// step ends the instances that have powered off or expired.
+func (c *Cloud) step() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, in := range c.instances {
+		switch {
+		case in.Ended != "":
+			continue
+		case in.Host != nil && PoweredOff(in.Host):
+			in.end("poweroff")
+		case !in.expires.IsZero() && time.Now().Add(c.ways.Ahead).After(in.expires):
+			in.end("expiry")
+		default:
+			continue
+		}
+		c.Ask("TerminateInstances", "InstanceId.1", in.ID)
+	}
+}
+
+// follow boots the instances that a call has made, and ends those that it has terminated.
+func (c *Cloud) follow(q url.Values) error {
+	var listed struct {
+		Instances []struct {
+			ID        string `xml:"instanceId"`
+			State     string `xml:"instanceState>name"`
+			Lifecycle string `xml:"instanceLifecycle"`
+		} `xml:"reservationSet>item>instancesSet>item"`
+	}
+	err := xml.Unmarshal([]byte(c.Ask("DescribeInstances")), &listed)
+	for _, l := range listed.Instances {
+		if i := slices.IndexFunc(c.instances, func(in *Instance) bool { return in.ID == l.ID }); i < 0 {
+			in := &Instance{ID: l.ID, Spot: l.Lifecycle == "spot", made: time.Now()}
+			c.instances = append(c.instances, in)
+			err = errors.Join(err, c.boot(in, q))
+		} else if l.State == "terminated" {
+			c.instances[i].end("api")
+		}
+	}
+	return err
+}
+
+func (c *Cloud) boot(in *Instance, q url.Values) error {
+	prefix := ""
+	if q.Get("Action") == "CreateFleet" {
+		if q.Get("Type") != "instant" && q.Get("TerminateInstancesWithExpiration") == "true" {
+			in.expires, _ = time.Parse(time.RFC3339, q.Get("ValidUntil"))
+		}
+		name := q.Get("LaunchTemplateConfigs.1.LaunchTemplateSpecification.LaunchTemplateName")
+		q, prefix = c.calls[slices.IndexFunc(c.calls, func(q url.Values) bool { return q.Get("LaunchTemplateName") == name })], "LaunchTemplateData."
+	}
+	for key, want := range map[string]string{
+		"InstanceInitiatedShutdownBehavior": "terminate", "BlockDeviceMapping.1.Ebs.DeleteOnTermination": "true",
+		"MetadataOptions.HttpTokens": "required", "IamInstanceProfile.Name": "", "IamInstanceProfile.Arn": "",
+	} {
+		if got := q.Get(prefix + key); got != want {
+			return fmt.Errorf("an instance with %s %q, want %q", key, got, want)
+		}
+	}
+	in.group = q.Get(prefix + "NetworkInterface.1.SecurityGroupId.1")
+	data, err := base64.StdEncoding.DecodeString(q.Get(prefix + "UserData"))
+	if err != nil || c.ways.NoBoot {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	c.booted++
+	if in.Host, in.remove, err = c.grid.Add(ctx, c.booted-1); err != nil {
+		return err
+	}
+	in.Booted = time.Now()
+	return Boot(ctx, in.Host, data)
+}
+
+// Interrupt gives an instance a spot notice, by Amazon's own mock of the metadata service.
+func (c *Cloud) Interrupt(in Instance) {
+	c.t.Helper()
+	const at, address = "/usr/local/bin/metadata", "169.254.169.254"
+	path, err := metadataMock()
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	program, err := os.ReadFile(path)
+	err = errors.Join(err, in.Host.WriteFile(at, program, 0o700))
+	cmd := exec.Command("/bin/sh", "-c", "ip address add "+address+" dev lo && exec "+at+" spot --imdsv2 --port 80 --hostname "+address)
+	if err = errors.Join(err, in.Host.Start("root", cmd)); err != nil {
+		c.t.Fatal(err)
+	}
+	go cmd.Wait() // it ends with its host
+}

@@ -1,0 +1,161 @@
+package ec2
+
+import (
+	_ "embed"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/url"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/iaas"
+)
+
+// table has the prices for accounts that may not read Amazon's list. With an account that may:
+//
+//	go run -tags ec2 ./cmd/zorilla-backend-ec2 prices us-east-1 eu-west-1 ... >new && mv new backends/ec2/prices.txt
+//
+//go:embed prices.txt
+var table string
+
+// keepPrices is how long Amazon's list is used before it is asked for again.
+const keepPrices = 24 * time.Hour
+
+// Fees returns the dearest fees in a region's part of the world. Free allowances do not
+// count, since others may have used them. Other providers are taken to ask no more than Amazon.
+func (a Address) Fees() iaas.Fees {
+	f := iaas.Fees{Disk: 16 * iaas.Cent / (28 * 24), Address: iaas.Cent / 2, Out: 16 * iaas.Cent, Inner: 2 * iaas.Cent}
+	for _, prefix := range []string{"us-east-", "us-west-", "eu-", "ca-"} {
+		if strings.HasPrefix(a.Region, prefix) {
+			f.Out = 9 * iaas.Cent
+		}
+	}
+	return f
+}
+
+// Prices implements [iaas.Priced].
+func (Backend) Prices(u *url.URL) iaas.Catalogue {
+	a, _ := Parse(u)
+	c, _ := a.Prices()
+	return c
+}
+
+// Prices returns the types whose price is known here, and whether they are from a list of
+// Amazon's that is less than a day old. Amazon's prices say nothing about other endpoints.
+func (a Address) Prices() (c iaas.Catalogue, fresh bool) {
+	c.Fees, c.Fleets = a.Fees(), a.Endpoint == ""
+	if a.Endpoint != "" {
+		return c, false
+	}
+	text, source := table, "the built-in table of "
+	if path, err := a.cache(); err == nil {
+		if info, err := os.Stat(path); err == nil && time.Since(info.ModTime()).Abs() < keepPrices {
+			if data, err := os.ReadFile(path); err == nil {
+				text, source, fresh = string(data), ListSource, true
+			}
+		}
+	}
+	date, rows, _ := strings.Cut(text, "\n")
+	c.Source = source + date
+	for row := range strings.Lines(rows) {
+		var t iaas.Type
+		var region, price string
+		if _, err := fmt.Sscan(row, &region, &t.Name, &t.Arch, &t.Cores, &t.Memory, &t.GPUs, &price); err == nil && region == a.Region {
+			if t.Price, err = iaas.ParseMoney(price); err == nil {
+				t.Memory, t.Special = t.Memory<<20, Special(t.Name)
+				c.Types = append(c.Types, t)
+			}
+		}
+	}
+	return c, fresh && len(c.Types) > 0
+}
+
+// ListSource, followed by a date, names Amazon's list as the source of prices.
+const ListSource = "Amazon's list of "
+
+// TableHead returns the first lines of a table of today.
+func TableHead() string {
+	return time.Now().Format(time.DateOnly) + "\n# region, type, processor, cores, MiB, GPUs, US dollars an hour on demand\n"
+}
+
+// TableRows returns the lines of a table for the region's types.
+func (a Address) TableRows(types []iaas.Type) string {
+	var b strings.Builder
+	for _, t := range types {
+		fmt.Fprintf(&b, "%s %s %s %d %d %d %f\n", a.Region, t.Name, t.Arch, t.Cores, t.Memory>>20, t.GPUs, t.Price.Dollars())
+	}
+	return b.String()
+}
+
+func (a Address) cache() (string, error) {
+	dir, err := os.UserCacheDir()
+	return filepath.Join(dir, "zorilla", "prices", a.Region), err
+}
+
+// Keep saves Amazon's list for a day.
+func (a Address) Keep(types []iaas.Type) error {
+	path, err := a.cache()
+	if err == nil {
+		err = os.MkdirAll(filepath.Dir(path), 0o700)
+	}
+	if err != nil {
+		return err
+	}
+	f, err := os.CreateTemp(filepath.Dir(path), ".part-*")
+	if err != nil {
+		return err
+	}
+	defer os.Remove(f.Name())
+	_, err = f.WriteString(TableHead() + a.TableRows(types))
+	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
+		return err // half a price would be a lower one
+	}
+	return os.Rename(f.Name(), path)
+}
+
+// ReadProduct reads one entry of Amazon's list. It reports false if that has no price in US
+// dollars for an hour, or one of 0, as new types often do.
+func ReadProduct(text string) (t iaas.Type, ok bool) {
+	var p struct {
+		Product struct {
+			Attributes struct{ InstanceType, VCPU, Memory, GPU, PhysicalProcessor string }
+		}
+		Terms struct {
+			OnDemand map[string]struct {
+				PriceDimensions map[string]struct {
+					Unit         string
+					PricePerUnit struct{ USD string }
+				}
+			}
+		}
+	}
+	if json.Unmarshal([]byte(text), &p) != nil {
+		return t, false
+	}
+	for _, term := range p.Terms.OnDemand {
+		for _, d := range term.PriceDimensions {
+			if price, err := iaas.ParseMoney(d.PricePerUnit.USD); err == nil && d.Unit == "Hrs" {
+				t.Price = max(t.Price, price)
+			}
+		}
+	}
+	a := p.Product.Attributes
+	var gib float64
+	_, err := fmt.Sscan(strings.ReplaceAll(a.InstanceType+" "+a.VCPU+" "+a.Memory, ",", ""), &t.Name, &t.Cores, &gib)
+	fmt.Sscan(a.GPU, &t.GPUs) //nolint:errcheck // most have none
+	t.Arch, t.Memory = "amd64", int64(gib*(1<<30))
+	if strings.Contains(a.PhysicalProcessor, "Graviton") {
+		t.Arch = "arm64"
+	}
+	return t, err == nil && t.Price > 0
+}
+
+var usualType = regexp.MustCompile(`^([cmr]([5-9]|[1-9][0-9])[agi]?|g4dn|[gp][5-9]e?|p4d)\.(medium|[0-9]*x?large)$`)
+
+// Special reports whether a type is used only when the user names it: one that is old,
+// slows down under load, or has hardware that few need.
+func Special(name string) bool { return !usualType.MatchString(name) }

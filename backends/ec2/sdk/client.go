@@ -1,0 +1,171 @@
+//go:build ec2
+
+// Package sdk is an [iaas.Cloud] on Amazon's client library.
+//
+// Instances come from fleets of type request, since only these live on at the provider and end
+// their instances when they expire. RunInstances has no such clock. It is used only at endpoints
+// without fleets, never because the quota of fleets is reached.
+//
+// The library repeats calls that were throttled, but not those that start instances: their
+// caller must know whether an earlier try may have succeeded.
+package sdk
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/url"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/config"
+	api "github.com/aws/aws-sdk-go-v2/service/ec2"
+	"github.com/aws/smithy-go"
+
+	"github.com/zorilla-grid/zorilla/backends/ec2"
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/iaas"
+)
+
+// maxPages bounds the calls for one listing.
+const maxPages = 100
+
+// Client is one account in one region.
+type Client struct {
+	at  ec2.Address
+	cfg aws.Config
+	api *api.Client
+}
+
+// Open finds the user's credentials as Amazon's own tools do.
+func Open(ctx context.Context, u *url.URL) (*Client, error) {
+	at, err := ec2.Parse(u)
+	if err = cmp.Or(err, at.CheckRegion()); err != nil {
+		return nil, err
+	}
+	c := &Client{at: at}
+	c.cfg, err = config.LoadDefaultConfig(ctx, config.WithRegion(at.Region), config.WithSharedConfigProfile(at.Profile))
+	if err == nil {
+		_, err = c.cfg.Credentials.Retrieve(ctx)
+	}
+	if err != nil {
+		return nil, &gat.Error{Class: gat.Denied, Hint: `type "aws configure" or "aws sso login"`,
+			Err: fmt.Errorf("no credentials in AWS_ACCESS_KEY_ID, in profile %q of %s and %s, or from a role of this machine: %w",
+				cmp.Or(at.Profile, os.Getenv("AWS_PROFILE"), "default"), cmp.Or(os.Getenv("AWS_SHARED_CREDENTIALS_FILE"), "~/.aws/credentials"),
+				cmp.Or(os.Getenv("AWS_CONFIG_FILE"), "~/.aws/config"), err)}
+	}
+	c.api = api.NewFromConfig(c.cfg, func(o *api.Options) {
+		if at.Endpoint != "" {
+			o.BaseEndpoint = &at.Endpoint
+		}
+	})
+	return c, nil
+}
+
+// once makes a call that is not repeated.
+func once(o *api.Options) { o.Retryer, o.RetryMaxAttempts = aws.NopRetryer{}, 0 }
+
+// has reports whether the provider's code for an error contains one of the words.
+func has(err error, words ...string) bool {
+	e, ok := errors.AsType[smithy.APIError](err)
+	return ok && contains(e.ErrorCode(), words...)
+}
+
+func contains(text string, words ...string) bool {
+	return slices.ContainsFunc(words, func(w string) bool { return strings.Contains(text, w) })
+}
+
+func throttled(err error) bool { return has(err, "RequestLimitExceeded", "Throttl") }
+func denied(err error) bool    { return has(err, "UnauthorizedOperation", "AccessDenied") }
+
+// lacks reports whether an endpoint other than Amazon's does not know an action.
+func (c *Client) lacks(err error) bool {
+	return c.at.Endpoint != "" && has(err, "InvalidAction", "Unsupported", "NotImplemented", "InvalidRequest")
+}
+
+// rejected reports whether the provider has surely done nothing.
+func rejected(err error) bool {
+	var r interface{ HTTPStatusCode() int }
+	return errors.As(err, &r) && r.HTTPStatusCode()/100 == 4 && !has(err, "Idempotent") || throttled(err) || has(err, "Insufficient")
+}
+
+// classify says what went wrong with a call, and what helps.
+func (c *Client) classify(err error) error {
+	op, ok := errors.AsType[*smithy.OperationError](err)
+	if !ok {
+		return err
+	}
+	e := &gat.Error{Class: gat.Transient, Err: fmt.Errorf("%s: %w", op.OperationName, op.Err)}
+	if told, ok := errors.AsType[smithy.APIError](err); ok {
+		text, _, _ := strings.Cut(told.ErrorMessage(), " Encoded authorization")
+		e.Err = fmt.Errorf("%s: %s: %.300s", op.OperationName, told.ErrorCode(), text)
+	}
+	dns, _ := errors.AsType[*net.DNSError](err)
+	switch {
+	case denied(err):
+		e.Class, e.Hint = gat.Denied, fmt.Sprintf(`a policy with {"Effect": "Allow", "Action": "ec2:%s", "Resource": "*"} allows it; examples/cloud/policy.json has all that a run needs`, op.OperationName)
+	case has(err, "Expired", "AuthFailure", "InvalidClientTokenId", "Signature", "OptInRequired"), strings.Contains(err.Error(), "get credentials"):
+		e.Class, e.Hint = gat.Denied, `the credentials are expired or wrong, the account has not enabled the region, or this machine's clock is wrong; "aws sso login" renews them`
+	case has(err, "NotFound", "Malformed"):
+		e.Class = gat.NotFound
+	case dns != nil && dns.IsNotFound:
+		e.Hint = fmt.Sprintf("is %s a region, and is this machine online?", c.at.Region)
+	case rejected(err) && !throttled(err) && !has(err, "DependencyViolation", "InUse"):
+		e.Class = gat.Permanent
+	}
+	return e
+}
+
+// refusal returns the reason for an error after which no instance comes.
+func (c *Client) refusal(err error) iaas.Refusal {
+	e, ok := errors.AsType[*gat.Error](c.classify(err))
+	if !ok {
+		return iaas.Refusal{Cause: iaas.Final, Text: err.Error()}
+	}
+	r := refusalOf(e.Err.Error())
+	switch {
+	case throttled(err), has(err, "LaunchTemplate", "InvalidGroup") && e.Class == gat.NotFound: // they are too new
+		r = iaas.Refusal{Cause: iaas.Busy, Text: e.Err.Error()}
+	case r.Cause == iaas.Final && e.Class == gat.Transient:
+		r.Cause = iaas.Busy
+	case e.Hint != "":
+		r.Text += " (" + e.Hint + ")"
+	}
+	return r
+}
+
+// refusalOf reads the provider's words, of an error or of a fleet's history.
+func refusalOf(text string) iaas.Refusal {
+	switch {
+	case contains(text, "LimitExceeded", "CountExceeded", "vCPU limit"):
+		return iaas.Refusal{Cause: iaas.Quota, Text: "a quota of the account is reached; Service Quotas in the provider's console raises it: " + text}
+	case contains(text, "Insufficient", "Unfulfillable", "Unsupported:", "launchSpecUnusable", "Blacklisted"):
+		return iaas.Refusal{Cause: iaas.Capacity, Text: text}
+	}
+	return iaas.Refusal{Cause: iaas.Final, Text: text}
+}
+
+// A paginator is what the library has for each call with a long answer.
+type paginator[Page, Options any] interface {
+	HasMorePages() bool
+	NextPage(context.Context, ...func(*Options)) (*Page, error)
+}
+
+func pages[Page, Options any](ctx context.Context, p paginator[Page, Options], each func(*Page)) error {
+	for range maxPages {
+		page, err := p.NextPage(ctx)
+		if err != nil {
+			return err
+		}
+		if each(page); !p.HasMorePages() {
+			return nil
+		}
+	}
+	return fmt.Errorf("the provider's answer has more than %d pages", maxPages)
+}
+
+var _ iaas.Cloud = (*Client)(nil)

@@ -1,0 +1,221 @@
+//go:build ec2
+
+package sdk
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	api "github.com/aws/aws-sdk-go-v2/service/ec2"
+	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
+	"github.com/aws/aws-sdk-go-v2/service/pricing"
+	pricingtypes "github.com/aws/aws-sdk-go-v2/service/pricing/types"
+
+	"github.com/zorilla-grid/zorilla/backends/ec2"
+	"github.com/zorilla-grid/zorilla/gat/iaas"
+)
+
+const (
+	debianAccount = "136693071363"
+	pricesTimeout = 30 * time.Second
+)
+
+func filter(name string, values ...string) types.Filter {
+	return types.Filter{Name: &name, Values: values}
+}
+
+// Describe implements [iaas.Cloud].
+func (c *Client) Describe(ctx context.Context, q iaas.Query) (iaas.Catalogue, error) {
+	cat := iaas.Catalogue{Fees: c.at.Fees(), Images: make(map[string]iaas.Image)}
+	for _, step := range []func(context.Context, iaas.Query, *iaas.Catalogue) error{c.subnets, c.images, c.types, c.fleets, c.rights} {
+		if err := step(ctx, q, &cat); err != nil {
+			return cat, c.classify(err)
+		}
+	}
+	return cat, nil
+}
+
+func (c *Client) fleets(ctx context.Context, _ iaas.Query, cat *iaas.Catalogue) error {
+	_, err := c.api.DescribeFleets(ctx, &api.DescribeFleetsInput{MaxResults: aws.Int32(5)})
+	if cat.Fleets = err == nil; c.lacks(err) {
+		return nil
+	}
+	return err
+}
+
+// subnets chooses one subnet in each zone, and refuses those where the region's prices do not hold.
+func (c *Client) subnets(ctx context.Context, q iaas.Query, cat *iaas.Catalogue) error {
+	in := &api.DescribeSubnetsInput{SubnetIds: q.Subnets}
+	if len(q.Subnets) == 0 {
+		in.Filters = []types.Filter{filter("default-for-az", "true")}
+	}
+	out, err := c.api.DescribeSubnets(ctx, in)
+	if err != nil {
+		return err
+	}
+	zones := make(map[string]bool)
+	for _, s := range out.Subnets {
+		id, zone, network := aws.ToString(s.SubnetId), aws.ToString(s.AvailabilityZone), aws.ToString(s.VpcId)
+		block, err := netip.ParsePrefix(aws.ToString(s.CidrBlock))
+		if err != nil || zones[zone] || network != cmp.Or(cat.Network, network) || c.at.Endpoint == "" && len(zone) != len(c.at.Region)+1 {
+			if len(q.Subnets) > 0 {
+				return fmt.Errorf("%s in %s cannot be used: name IPv4 subnets of one network, each in another zone, and none in a Local Zone, which has other prices", id, zone)
+			}
+			continue
+		}
+		zones[zone], cat.Network = true, network
+		cat.Subnets, cat.Inner = append(cat.Subnets, id), append(cat.Inner, block)
+	}
+	if len(cat.Subnets) == 0 {
+		return fmt.Errorf(`the account has no default network in %s; write subnet = "subnet-..." for one that leads to the internet`, c.at.Region)
+	}
+	networks, err := c.api.DescribeVpcs(ctx, &api.DescribeVpcsInput{VpcIds: []string{cat.Network}})
+	if err == nil && slices.ContainsFunc(networks.Vpcs, func(v types.Vpc) bool { return cmp.Or(v.InstanceTenancy, types.TenancyDefault) != types.TenancyDefault }) {
+		return fmt.Errorf("the network %s has dedicated hardware, whose fee the cap would not cover; name another subnet", cat.Network)
+	}
+	return err
+}
+
+func archOf(name string) string { return map[string]string{"x86_64": "amd64", "arm64": "arm64"}[name] }
+
+// images finds the user's image, or Debian's newest for each processor.
+func (c *Client) images(ctx context.Context, q iaas.Query, cat *iaas.Catalogue) error {
+	in := &api.DescribeImagesInput{ImageIds: []string{q.Image}}
+	if q.Image == "" {
+		in = &api.DescribeImagesInput{Owners: []string{debianAccount}, Filters: []types.Filter{filter("name", "debian-??-a??64-2*"), filter("state", "available")}}
+	}
+	out, err := c.api.DescribeImages(ctx, in)
+	if err != nil {
+		return err
+	}
+	err = fmt.Errorf(`%s has no image %s; write image = "ami-..." for Linux with cloud-init`, c.at.Region, cmp.Or(q.Image, "of Debian"))
+	for _, i := range out.Images {
+		image := iaas.Image{ID: aws.ToString(i.ImageId), Name: aws.ToString(i.Name), Root: aws.ToString(i.RootDeviceName)}
+		for _, m := range i.BlockDeviceMappings {
+			switch device := aws.ToString(m.DeviceName); {
+			case m.Ebs == nil:
+			case device == image.Root:
+				image.GiB = int(aws.ToInt32(m.Ebs.VolumeSize))
+			default:
+				image.Other = append(image.Other, device)
+			}
+		}
+		switch arch := archOf(string(i.Architecture)); {
+		case len(i.ProductCodes) > 0 || strings.EqualFold(string(i.Platform), "windows") || cmp.Or(aws.ToString(i.UsageOperation), "RunInstances") != "RunInstances":
+			err = fmt.Errorf("the image %s may have a fee of its own, which the cap would not cover; name a free Linux that is not from the Marketplace", image.ID)
+		case arch == "":
+			err = fmt.Errorf("the image %s is for %s; pilots run on x86_64 and arm64", image.ID, i.Architecture)
+		case image.Name >= cat.Images[arch].Name:
+			cat.Images[arch] = image
+		}
+	}
+	if len(cat.Images) > 0 {
+		return nil
+	}
+	return err
+}
+
+// types finds the types that the user has named, or all with a price.
+func (c *Client) types(ctx context.Context, q iaas.Query, cat *iaas.Catalogue) error {
+	known, fresh := c.at.Prices()
+	if !fresh && !q.Priced && c.at.Endpoint == "" {
+		if list, err := c.Prices(ctx); err == nil { // else the table serves, and the run says so
+			known.Types, known.Source = list, ec2.ListSource+time.Now().Format(time.DateOnly)
+			c.at.Keep(list) //nolint:errcheck // then the next run asks again
+		}
+	}
+	if cat.Source = known.Source; len(q.Types) == 0 {
+		cat.Types = known.Types
+		return nil
+	}
+	in := new(api.DescribeInstanceTypesInput)
+	for _, name := range q.Types {
+		in.InstanceTypes = append(in.InstanceTypes, types.InstanceType(name))
+	}
+	out, err := c.api.DescribeInstanceTypes(ctx, in)
+	if c.lacks(err) {
+		return nil // the sites file has to describe them
+	}
+	if err != nil {
+		return err
+	}
+	for _, i := range out.InstanceTypes {
+		if i.VCpuInfo == nil || i.MemoryInfo == nil || i.ProcessorInfo == nil {
+			continue
+		}
+		t := iaas.Type{Name: string(i.InstanceType), Cores: int(aws.ToInt32(i.VCpuInfo.DefaultVCpus)), Memory: aws.ToInt64(i.MemoryInfo.SizeInMiB) << 20}
+		for _, arch := range i.ProcessorInfo.SupportedArchitectures {
+			t.Arch = cmp.Or(t.Arch, archOf(string(arch)))
+		}
+		for _, gpu := range cmp.Or(i.GpuInfo, new(types.GpuInfo)).Gpus {
+			t.GPUs += int(aws.ToInt32(gpu.Count))
+		}
+		if at := slices.IndexFunc(known.Types, func(k iaas.Type) bool { return k.Name == t.Name }); at >= 0 {
+			t.Price = known.Types[at].Price
+		}
+		cat.Types = append(cat.Types, t)
+	}
+	return nil
+}
+
+// Prices asks for Amazon's list of the region: Linux on demand, by name. Of two prices for
+// one type the higher counts.
+func (c *Client) Prices(ctx context.Context) (list []iaas.Type, err error) {
+	ctx, cancel := context.WithTimeout(ctx, pricesTimeout)
+	defer cancel()
+	in := &pricing.GetProductsInput{ServiceCode: aws.String("AmazonEC2")}
+	for field, value := range map[string]string{"regionCode": c.at.Region, "operation": "RunInstances", "tenancy": "Shared", "capacitystatus": "Used"} {
+		in.Filters = append(in.Filters, pricingtypes.Filter{Type: pricingtypes.FilterTypeTermMatch, Field: &field, Value: &value})
+	}
+	client := pricing.NewFromConfig(c.cfg, func(o *pricing.Options) { o.Region = "us-east-1" })
+	err = pages(ctx, pricing.NewGetProductsPaginator(client, in), func(p *pricing.GetProductsOutput) {
+		for _, text := range p.PriceList {
+			if t, ok := ec2.ReadProduct(text); ok {
+				t.Special = ec2.Special(t.Name)
+				list = append(list, t)
+			}
+		}
+	})
+	if err == nil && len(list) == 0 {
+		err = errors.New("the list of prices is empty")
+	}
+	slices.SortFunc(list, func(a, b iaas.Type) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(b.Price, a.Price)) })
+	return slices.CompactFunc(list, func(a, b iaas.Type) bool { return a.Name == b.Name }), err
+}
+
+// rights tries with DryRun what a run does. Only a denial counts: the things that the calls name
+// do not exist. Other endpoints are not tried, since some ignore DryRun.
+func (c *Client) rights(ctx context.Context, q iaas.Query, cat *iaas.Catalogue) error {
+	at := slices.IndexFunc(cat.Types, func(t iaas.Type) bool { return cat.Images[t.Arch].ID != "" })
+	if !q.Rights || c.at.Endpoint != "" || at < 0 {
+		return nil
+	}
+	const none = "-00000000000000000"
+	t, dry, group := cat.Types[at], aws.Bool(true), aws.String("sg"+none)
+	o := iaas.Order{Tags: iaas.Tags{Run: "check", Expires: time.Now().Add(time.Minute)}, Count: 1, Types: []string{t.Name}, Image: cat.Images[t.Arch], GiB: cat.Images[t.Arch].GiB, Subnets: cat.Subnets, Firewall: *group}
+	template, fleet, run, firewall := templateInput(o), fleetInput(o), runInput(o), groupInput(iaas.Firewall{Tags: o.Tags, Network: cat.Network})
+	template.DryRun, fleet.DryRun, run.DryRun, firewall.DryRun, run.NetworkInterfaces[0].Groups = dry, dry, dry, dry, nil
+	var first error
+	try := func(_ any, err error) {
+		if denied(err) {
+			first = cmp.Or(first, err)
+		}
+	}
+	try(c.api.CreateSecurityGroup(ctx, firewall, once))
+	try(c.api.AuthorizeSecurityGroupIngress(ctx, &api.AuthorizeSecurityGroupIngressInput{DryRun: dry, GroupId: group}, once))
+	try(c.api.CreateLaunchTemplate(ctx, template, once))
+	try(c.api.CreateFleet(ctx, fleet, once))
+	try(c.api.RunInstances(ctx, run, once))
+	try(c.api.TerminateInstances(ctx, &api.TerminateInstancesInput{DryRun: dry, InstanceIds: []string{"i" + none}}, once))
+	try(c.api.DeleteFleets(ctx, &api.DeleteFleetsInput{DryRun: dry, TerminateInstances: dry, FleetIds: []string{"fleet-00000000-0000-0000-0000-000000000000"}}, once))
+	try(c.api.DeleteLaunchTemplate(ctx, &api.DeleteLaunchTemplateInput{DryRun: dry, LaunchTemplateId: aws.String("lt" + none)}, once))
+	try(c.api.DeleteSecurityGroup(ctx, &api.DeleteSecurityGroupInput{DryRun: dry, GroupId: group}, once))
+	return first
+}

@@ -1,0 +1,162 @@
+//go:build ec2
+
+package sdk
+
+import (
+	"context"
+	"encoding/base64"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	api "github.com/aws/aws-sdk-go-v2/service/ec2"
+	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
+
+	"github.com/zorilla-grid/zorilla/gat/iaas"
+)
+
+// Launch implements [iaas.Cloud].
+func (c *Client) Launch(ctx context.Context, o iaas.Order) (a iaas.Answer, err error) {
+	if err := o.Validate(); err != nil {
+		return iaas.Answer{Refusal: c.refusal(err)}, nil
+	}
+	made := func(kind iaas.Kind, id *string) {
+		a.Made = append(a.Made, iaas.Thing{Tags: o.Tags, Kind: kind, ID: aws.ToString(id)})
+	}
+	if o.Fleet {
+		switch out, err := c.api.CreateLaunchTemplate(ctx, templateInput(o)); {
+		case err == nil && out.LaunchTemplate != nil:
+			made(iaas.KindTemplate, out.LaunchTemplate.LaunchTemplateId)
+		case err != nil && !has(err, "AlreadyExists"):
+			return iaas.Answer{Refusal: c.refusal(err)}, nil
+		}
+		var out *api.CreateFleetOutput
+		if out, err = c.api.CreateFleet(ctx, fleetInput(o), once); err == nil {
+			made(iaas.KindFleet, out.FleetId)
+		}
+	} else {
+		var out *api.RunInstancesOutput
+		if out, err = c.api.RunInstances(ctx, runInput(o), once); err == nil {
+			for _, i := range out.Instances {
+				made(iaas.KindInstance, i.InstanceId)
+			}
+		}
+	}
+	if rejected(err) {
+		a.Refusal, err = c.refusal(err), nil
+	}
+	return a, c.classify(err)
+}
+
+var burstable = regexp.MustCompile(`^t[2-9]`)
+
+// credits keeps burstable types from buying processor time beyond their price.
+func credits(o iaas.Order) *types.CreditSpecificationRequest {
+	if slices.ContainsFunc(o.Types, burstable.MatchString) {
+		return &types.CreditSpecificationRequest{CpuCredits: aws.String("standard")}
+	}
+	return nil
+}
+
+// What a gp3 disk does without a surcharge. An image may ask for more.
+const (
+	freeIOPS       = 3000
+	freeThroughput = 125
+)
+
+func templateInput(o iaas.Order) *api.CreateLaunchTemplateInput {
+	yes := aws.Bool(true)
+	data := &types.RequestLaunchTemplateData{
+		ImageId:                           &o.Image.ID,
+		UserData:                          aws.String(base64.StdEncoding.EncodeToString(o.UserData)),
+		InstanceInitiatedShutdownBehavior: types.ShutdownBehaviorTerminate,
+		CreditSpecification:               credits(o),
+		MetadataOptions: &types.LaunchTemplateInstanceMetadataOptionsRequest{
+			HttpEndpoint: "enabled", HttpTokens: "required", HttpPutResponseHopLimit: aws.Int32(1),
+		},
+		NetworkInterfaces: []types.LaunchTemplateInstanceNetworkInterfaceSpecificationRequest{
+			{DeviceIndex: aws.Int32(0), AssociatePublicIpAddress: yes, DeleteOnTermination: yes, Groups: []string{o.Firewall}},
+		},
+		BlockDeviceMappings: []types.LaunchTemplateBlockDeviceMappingRequest{{DeviceName: &o.Image.Root, Ebs: &types.LaunchTemplateEbsBlockDeviceRequest{
+			DeleteOnTermination: yes, VolumeSize: aws.Int32(int32(o.GiB)), VolumeType: types.VolumeTypeGp3, Iops: aws.Int32(freeIOPS), Throughput: aws.Int32(freeThroughput),
+		}}},
+	}
+	for _, device := range o.Image.Other {
+		data.BlockDeviceMappings = append(data.BlockDeviceMappings, types.LaunchTemplateBlockDeviceMappingRequest{DeviceName: &device, NoDevice: new(string)})
+	}
+	for _, s := range tagged(o.Tags, types.ResourceTypeInstance, types.ResourceTypeVolume) {
+		data.TagSpecifications = append(data.TagSpecifications, types.LaunchTemplateTagSpecificationRequest{ResourceType: s.ResourceType, Tags: s.Tags})
+	}
+	name := o.Name()
+	return &api.CreateLaunchTemplateInput{LaunchTemplateName: &name, ClientToken: &name, LaunchTemplateData: data, TagSpecifications: tagged(o.Tags, types.ResourceTypeLaunchTemplate)}
+}
+
+// fleetInput makes no bid: the price on demand is then the ceiling for spot, and a lower one
+// would only bring more interruptions.
+func fleetInput(o iaas.Order) *api.CreateFleetInput {
+	name := o.Name()
+	config := types.FleetLaunchTemplateConfigRequest{LaunchTemplateSpecification: &types.FleetLaunchTemplateSpecificationRequest{LaunchTemplateName: &name, Version: aws.String("1")}}
+	for _, t := range o.Types {
+		for _, subnet := range o.Subnets {
+			config.Overrides = append(config.Overrides, types.FleetLaunchTemplateOverridesRequest{InstanceType: types.InstanceType(t), SubnetId: &subnet})
+		}
+	}
+	in := &api.CreateFleetInput{
+		Type: types.FleetTypeRequest, ValidUntil: aws.Time(o.Expires.Truncate(time.Second)), TerminateInstancesWithExpiration: aws.Bool(true),
+		ClientToken: &name, TagSpecifications: tagged(o.Tags, types.ResourceTypeFleet), LaunchTemplateConfigs: []types.FleetLaunchTemplateConfigRequest{config},
+		TargetCapacitySpecification: &types.TargetCapacitySpecificationRequest{TotalTargetCapacity: aws.Int32(int32(o.Count)), DefaultTargetCapacityType: types.DefaultTargetCapacityTypeOnDemand},
+	}
+	if o.Spot {
+		in.TargetCapacitySpecification.DefaultTargetCapacityType = types.DefaultTargetCapacityTypeSpot
+		in.SpotOptions = &types.SpotOptionsRequest{AllocationStrategy: types.SpotAllocationStrategyPriceCapacityOptimized, InstanceInterruptionBehavior: "terminate"}
+	}
+	return in
+}
+
+// runInput is for endpoints without fleets. Each order tries the next zone.
+func runInput(o iaas.Order) *api.RunInstancesInput {
+	yes := aws.Bool(true)
+	in := &api.RunInstancesInput{
+		MinCount: aws.Int32(1), MaxCount: aws.Int32(int32(o.Count)), ImageId: &o.Image.ID, InstanceType: types.InstanceType(o.Types[0]),
+		ClientToken: aws.String(o.Name()), TagSpecifications: tagged(o.Tags, types.ResourceTypeInstance, types.ResourceTypeVolume),
+
+		UserData:                          aws.String(base64.StdEncoding.EncodeToString(o.UserData)),
+		InstanceInitiatedShutdownBehavior: types.ShutdownBehaviorTerminate,
+		CreditSpecification:               credits(o),
+		MetadataOptions:                   &types.InstanceMetadataOptionsRequest{HttpEndpoint: "enabled", HttpTokens: "required", HttpPutResponseHopLimit: aws.Int32(1)},
+		NetworkInterfaces: []types.InstanceNetworkInterfaceSpecification{
+			{DeviceIndex: aws.Int32(0), AssociatePublicIpAddress: yes, DeleteOnTermination: yes, Groups: []string{o.Firewall}, SubnetId: &o.Subnets[o.Order%len(o.Subnets)]},
+		},
+		BlockDeviceMappings: []types.BlockDeviceMapping{{DeviceName: &o.Image.Root, Ebs: &types.EbsBlockDevice{DeleteOnTermination: yes, VolumeSize: aws.Int32(int32(o.GiB))}}},
+	}
+	for _, device := range o.Image.Other {
+		in.BlockDeviceMappings = append(in.BlockDeviceMappings, types.BlockDeviceMapping{DeviceName: &device, NoDevice: new(string)})
+	}
+	if o.Spot {
+		in.InstanceMarketOptions = &types.InstanceMarketOptionsRequest{MarketType: types.MarketTypeSpot}
+	}
+	return in
+}
+
+// Explain implements [iaas.Cloud]. A fleet tells its errors only in its history.
+func (c *Client) Explain(ctx context.Context, fleet string) (iaas.Refusal, error) {
+	out, err := c.api.DescribeFleetHistory(ctx, &api.DescribeFleetHistoryInput{FleetId: &fleet, StartTime: aws.Time(time.Now().Add(-24 * time.Hour))})
+	if err != nil {
+		return iaas.Refusal{}, c.classify(err)
+	}
+	why := iaas.Refusal{Cause: iaas.Capacity, Text: "the fleet gives no reason"}
+	for _, record := range out.HistoryRecords {
+		if e := record.EventInformation; e != nil {
+			r := refusalOf(aws.ToString(e.EventSubType) + ": " + aws.ToString(e.EventDescription))
+			if r.Cause == iaas.Quota {
+				return r, nil
+			}
+			if r.Cause != iaas.Final || strings.Contains(string(record.EventType), "error") {
+				why = r
+			}
+		}
+	}
+	return why, nil
+}

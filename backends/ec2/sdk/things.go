@@ -1,0 +1,163 @@
+//go:build ec2
+
+package sdk
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/aws/middleware"
+	api "github.com/aws/aws-sdk-go-v2/service/ec2"
+	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
+	"github.com/aws/smithy-go"
+
+	"github.com/zorilla-grid/zorilla/gat/iaas"
+)
+
+// The names of our tags.
+const (
+	tagRun     = "zorilla-run"
+	tagSite    = "zorilla-site"
+	tagOwner   = "zorilla-owner"
+	tagOrder   = "zorilla-order"
+	tagExpires = "zorilla-expires"
+)
+
+func tagged(t iaas.Tags, kinds ...types.ResourceType) (list []types.TagSpecification) {
+	var tags []types.Tag
+	for _, tag := range [][2]string{
+		{"Name", t.Name()}, {tagRun, t.Run}, {tagSite, t.Site}, {tagOwner, t.Owner}, {tagOrder, strconv.Itoa(t.Order)}, {tagExpires, t.Expires.UTC().Format(time.RFC3339)},
+	} {
+		tags = append(tags, types.Tag{Key: &tag[0], Value: &tag[1]})
+	}
+	for _, kind := range kinds {
+		list = append(list, types.TagSpecification{ResourceType: kind, Tags: tags})
+	}
+	return list
+}
+
+func thingOf(kind iaas.Kind, id *string, state string, tags []types.Tag) iaas.Thing {
+	values := make(map[string]string)
+	for _, tag := range tags {
+		values[aws.ToString(tag.Key)] = aws.ToString(tag.Value)
+	}
+	t := iaas.Thing{Kind: kind, ID: aws.ToString(id), Tags: iaas.Tags{Run: values[tagRun], Site: values[tagSite], Owner: values[tagOwner]}}
+	t.Order, _ = strconv.Atoi(values[tagOrder])
+	t.Expires, _ = time.Parse(time.RFC3339, values[tagExpires])
+	switch state {
+	case "stopping", "stopped":
+		t.State = iaas.Stopped
+	case "shutting-down":
+		t.State = iaas.Ending
+	case "terminated", "deleting", "deleted", "deleted_terminating", "deleted_running", "failed":
+		t.State = iaas.Gone
+	}
+	return t
+}
+
+// List implements [iaas.Cloud]. Public addresses are not listed: they are not reserved, and go
+// with their instances.
+func (c *Client) List(ctx context.Context, f iaas.Filter) (l iaas.Listing, err error) {
+	ours := []types.Filter{filter("tag-key", tagRun)}
+	if f.Run != "" {
+		ours = []types.Filter{filter("tag:"+tagRun, f.Run)}
+	}
+	add := func(t iaas.Thing) { // what is listed may be removed, so the provider's filter is not relied on
+		if t.Run != "" && (f.Run == "" || t.Run == f.Run && t.Site == f.Site) {
+			l.Things = append(l.Things, t)
+		}
+	}
+	err = pages(ctx, api.NewDescribeInstancesPaginator(c.api, &api.DescribeInstancesInput{Filters: ours}), func(p *api.DescribeInstancesOutput) {
+		l.Now, _ = middleware.GetServerTime(p.ResultMetadata)
+		for _, r := range p.Reservations {
+			for _, i := range r.Instances {
+				t := thingOf(iaas.KindInstance, i.InstanceId, string(cmp.Or(i.State, new(types.InstanceState)).Name), i.Tags)
+				t.Type = string(i.InstanceType)
+				t.Public, _ = netip.ParseAddr(aws.ToString(i.PublicIpAddress))
+				t.Private, _ = netip.ParseAddr(aws.ToString(i.PrivateIpAddress))
+				add(t)
+			}
+		}
+	})
+	if err != nil || !f.All {
+		return l, c.classify(err)
+	}
+	errs := []error{
+		pages(ctx, api.NewDescribeFleetsPaginator(c.api, &api.DescribeFleetsInput{Filters: []types.Filter{filter("type", "request")}}), func(p *api.DescribeFleetsOutput) {
+			for _, f := range p.Fleets {
+				add(thingOf(iaas.KindFleet, f.FleetId, string(f.FleetState), f.Tags))
+			}
+		}),
+		pages(ctx, api.NewDescribeLaunchTemplatesPaginator(c.api, &api.DescribeLaunchTemplatesInput{Filters: ours}), func(p *api.DescribeLaunchTemplatesOutput) {
+			for _, t := range p.LaunchTemplates {
+				add(thingOf(iaas.KindTemplate, t.LaunchTemplateId, "", t.Tags))
+			}
+		}),
+		pages(ctx, api.NewDescribeVolumesPaginator(c.api, &api.DescribeVolumesInput{Filters: ours}), func(p *api.DescribeVolumesOutput) {
+			for _, v := range p.Volumes {
+				add(thingOf(iaas.KindDisk, v.VolumeId, string(v.State), v.Tags))
+			}
+		}),
+		pages(ctx, api.NewDescribeSecurityGroupsPaginator(c.api, &api.DescribeSecurityGroupsInput{Filters: ours}), func(p *api.DescribeSecurityGroupsOutput) {
+			for _, g := range p.SecurityGroups {
+				add(thingOf(iaas.KindFirewall, g.GroupId, "", g.Tags))
+			}
+		}),
+	}
+	return l, c.classify(cmp.Or(slices.DeleteFunc(errs, c.lacks)...))
+}
+
+// Remove implements [iaas.Cloud].
+func (c *Client) Remove(ctx context.Context, things []iaas.Thing) error {
+	if len(things) > 1 && things[0].Kind == iaas.KindInstance {
+		in := new(api.TerminateInstancesInput)
+		for _, t := range things {
+			in.InstanceIds = append(in.InstanceIds, t.ID)
+		}
+		// One instance that is unknown, or protected, spoils the call for all.
+		if _, err := c.api.TerminateInstances(ctx, in); !has(err, "NotFound", "NotPermitted") {
+			return c.classify(err)
+		}
+	}
+	var failed, unknown error
+	for _, t := range things {
+		if err := c.remove(ctx, t); has(err, "NotFound") {
+			unknown = err
+		} else {
+			failed = cmp.Or(failed, err)
+		}
+	}
+	return c.classify(cmp.Or(failed, unknown))
+}
+
+func (c *Client) remove(ctx context.Context, t iaas.Thing) (err error) {
+	switch t.Kind {
+	case iaas.KindFleet:
+		out, err := c.api.DeleteFleets(ctx, &api.DeleteFleetsInput{FleetIds: []string{t.ID}, TerminateInstances: aws.Bool(true)})
+		if err != nil || len(out.UnsuccessfulFleetDeletions) == 0 {
+			return err
+		}
+		e := cmp.Or(out.UnsuccessfulFleetDeletions[0].Error, new(types.DeleteFleetError))
+		if e.Code == types.DeleteFleetErrorCodeFleetIdDoesNotExist {
+			e.Code = "NotFound"
+		}
+		return &smithy.OperationError{OperationName: "DeleteFleets", Err: &smithy.GenericAPIError{Code: string(e.Code), Message: aws.ToString(e.Message)}}
+	case iaas.KindInstance:
+		_, err = c.api.TerminateInstances(ctx, &api.TerminateInstancesInput{InstanceIds: []string{t.ID}})
+	case iaas.KindTemplate:
+		_, err = c.api.DeleteLaunchTemplate(ctx, &api.DeleteLaunchTemplateInput{LaunchTemplateId: &t.ID})
+	case iaas.KindDisk:
+		_, err = c.api.DeleteVolume(ctx, &api.DeleteVolumeInput{VolumeId: &t.ID})
+	case iaas.KindFirewall:
+		_, err = c.api.DeleteSecurityGroup(ctx, &api.DeleteSecurityGroupInput{GroupId: &t.ID})
+	default:
+		err = fmt.Errorf("%q is no kind of thing", t.Kind)
+	}
+	return err
+}

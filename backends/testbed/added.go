@@ -1,0 +1,44 @@
+package testbed
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+)
+
+// MaxAdded is how many hosts [Grid.Add] can start.
+const MaxAdded = 40
+
+// Add starts a further host, as a cloud does; number counts them from 0. Its Addr is in the
+// client's network, its InnerAddr in 192.168.0.0/24, which has its default route. The
+// caller calls remove before the grid ends.
+func (g *Grid) Add(ctx context.Context, number int) (h *Host, remove func(), err error) {
+	if number >= MaxAdded {
+		return nil, nil, fmt.Errorf("at most %d hosts can be added", MaxAdded)
+	}
+	name, last := fmt.Sprint("added", number), byte(20+number)
+	public := subnet(g.clientPort.addr.Addr()).on(outer, "eth1", name+"o", last)
+	private := port{device: "eth0", peer: name + "i", bridge: "added", addr: netip.PrefixFrom(netip.AddrFrom4([4]byte{192, 168, 0, last}), 24)}
+	h = &Host{Name: name, User: "alice", Addr: public.addr.Addr().String(), InnerAddr: private.addr.Addr().String(), ports: []port{public, private}, switches: g.routers[0]}
+	h.daemons = func(context.Context) error { return nil } // nobody looks for leftovers there
+	h.files = func() []hostFile {
+		return []hostFile{{path: sshdKey, content: g.machine.hostKeys[g.Plain.Name], mode: 0o600}}
+	}
+	if h.net, err = newNetwork(); err != nil {
+		return nil, nil, err
+	}
+	var w wiring
+	if number == 0 {
+		w.bridge(private.bridge)
+	}
+	w.plug(h.net, netip.AddrFrom4([4]byte{192, 168, 0, 1}), h.ports...)
+	if err = w.make(ctx, h.switches); err == nil {
+		err = h.boot(ctx, g.reader, g.machine)
+	}
+	remove = func() { _ = errors.Join(h.Kill(), h.release()) } // the grid's end ends it anyway
+	return h, remove, err
+}
+
+// ReadFile reads a file of the host as root.
+func (h *Host) ReadFile(name string) ([]byte, error) { return h.readFile(name) }

@@ -1,0 +1,66 @@
+//go:build ec2
+
+// Command zorilla-backend-ec2 serves ec2:// sites; zorilla starts it. It is built only with the
+// tag ec2, since its client library takes minutes to compile.
+//
+//	zorilla-backend-ec2 prices REGION...
+//
+// prints the table of prices that is built into zorilla.
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"os"
+	"os/signal"
+	"slices"
+	"syscall"
+
+	"github.com/zorilla-grid/zorilla/backends/ec2"
+	"github.com/zorilla-grid/zorilla/backends/ec2/sdk"
+	"github.com/zorilla-grid/zorilla/backends/program"
+	"github.com/zorilla-grid/zorilla/gat/iaas"
+)
+
+func main() {
+	if err := run(context.Background(), os.Args[1:]); err != nil {
+		fmt.Fprintln(os.Stderr, "zorilla-backend-ec2:", err)
+		os.Exit(1)
+	}
+}
+
+func run(ctx context.Context, args []string) error {
+	switch {
+	case len(args) > 1 && args[0] == "prices":
+		return printPrices(ctx, args[1:])
+	case len(args) > 0:
+		return errors.New("zorilla starts this program; by hand there is only: prices REGION [REGION ...]")
+	}
+	signal.Ignore(os.Interrupt, syscall.SIGHUP) // the clean-up after Ctrl-C needs it
+	return program.ServeCloud(ctx, os.Stdin, os.Stdout, func(ctx context.Context, u *url.URL) (iaas.Cloud, error) {
+		c, err := sdk.Open(ctx, u)
+		if err != nil {
+			return nil, err
+		}
+		return c, nil
+	})
+}
+
+func printPrices(ctx context.Context, regions []string) error {
+	text := ec2.TableHead()
+	for _, region := range regions {
+		c, err := sdk.Open(ctx, &url.URL{Host: region})
+		if err != nil {
+			return err
+		}
+		list, err := c.Prices(ctx)
+		if err != nil {
+			return fmt.Errorf("%s: %w", region, err)
+		}
+		text += ec2.Address{Region: region}.TableRows(slices.DeleteFunc(list, func(t iaas.Type) bool { return t.Special }))
+	}
+	_, err := fmt.Print(text)
+	return err
+}
