@@ -4,6 +4,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/launcher/jobscript"
 	"github.com/zorilla-grid/zorilla/launcher/packages"
 	"github.com/zorilla-grid/zorilla/launcher/project"
@@ -89,6 +90,10 @@ type Options struct {
 	Sites []*sites.Site // where; at least one
 	Out   string        // output directory; empty means ./zorilla-SESSION
 	State string        // state directory; empty means $XDG_STATE_HOME/zorilla or its default
+
+	// MaxCost caps what all clouds together may cost, and is the user's yes to spending that.
+	// 0 means that the user is asked about the cap of each site.
+	MaxCost iaas.Money
 
 	// InPlace moves the files that come home from the output directory to where the program would
 	// have put them here, at the end: see package inplace.

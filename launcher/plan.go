@@ -74,7 +74,7 @@ func PlanRun(ctx context.Context, job Job, opts Options) (*plan.Plan, error) {
 		return nil, err
 	}
 	for _, site := range opts.Sites {
-		sp, err := plan.At(site, plan.Run{Session: j.id, Backends: opts.Backends, Pilot: p.Pilot, Walltime: j.job.Walltime, Lease: j.leaseOf(site), Patience: j.patience()})
+		sp, err := plan.At(site, plan.Run{Session: j.id, Backends: opts.Backends, Cloud: j.account(), Pilot: p.Pilot, Walltime: j.job.Walltime, Lease: j.leaseOf(site), Patience: j.patience()})
 		if err = cmp.Or(err, provision.CheckPublicHub(opts.Sites, site)); err != nil {
 			return nil, fmt.Errorf("site %s: %w", site.Name, err)
 		}

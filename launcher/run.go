@@ -42,6 +42,7 @@ func Run(ctx context.Context, job Job, opts Options, stop Stopper) Result {
 		return j.refuse(runs.OutcomeUsage, runs.ExitUsage, err)
 	}
 	s.programs, s.survey = j.programs(), j.pathSurvey()
+	s.cloud = j.account()
 	notes := s.size(&j.job)
 	if err := sites.CapacityOf(j.job.wanted(), s.opts.Sites, nil).Err(); err != nil {
 		return j.refuse(runs.OutcomeSites, runs.ExitSites, err)

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/bundle"
+	"github.com/zorilla-grid/zorilla/launcher/cloud"
 	"github.com/zorilla-grid/zorilla/launcher/machine"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
@@ -65,6 +66,7 @@ type session struct {
 
 	sites  []*provision.Site // see all
 	supply *supply.Supply
+	cloud  *cloud.Account
 
 	deploys sync.WaitGroup     // bringing up sites
 	wg      sync.WaitGroup     // the agent and the listener
@@ -90,6 +92,7 @@ func newSession(opts Options) *session {
 	var five [5]byte
 	rand.Read(five[:])
 	s.id = wire.SessionIDOf(five)
+	s.cloud = new(cloud.Account)
 	s.supply = supply.New(s.over, s.giveUp)
 	return s
 }
@@ -147,7 +150,7 @@ func (s *session) shared() *provision.Shared {
 	cfg.Ask, cfg.Polls, cfg.Observe = s.ask, s.polls, s.run.Operations.Observe
 	return &provision.Shared{
 		ID: s.id, Sites: s.opts.Sites, Lease: s.lease(), Patience: s.patience(), Poll: s.opts.Poll, Verbose: s.opts.Verbose, OneJob: s.oneJob, Sweep: s.needs.Elastic, Programs: s.programs, Survey: s.survey,
-		Jobs: s.supply, Life: s.life, Work: s.work, Deploys: &s.deploys,
+		Jobs: s.supply, Cloud: s.cloud, Life: s.life, Work: s.work, Deploys: &s.deploys,
 		Gat: cfg, Log: s.log, Events: s.events, Run: s.run, Polls: s.polls,
 		Pin: s.authority.Pin().String(), Signer: s.signer, Agent: s.agent, Endpoint: s.ep, Socket: s.socket, Moved: s.moved,
 		Pilots: s.pilots, Program: s.program, Installed: s.installed,
@@ -203,6 +206,7 @@ func (s *session) size(job *Job) (notes []runs.Noted) {
 	if text := sites.UnknownEverywhere(job.Script, s.opts.Sites); text != "" {
 		notes = append(notes, runs.Noted{Text: text})
 	}
+	s.needs.Unpaid = slices.ContainsFunc(s.opts.Sites, func(site *sites.Site) bool { return !site.Kind.MakesHosts })
 	s.opts.Sites = slices.Clone(s.opts.Sites)
 	for i, site := range s.opts.Sites {
 		sized, text := site.Sized(s.needs)
@@ -281,7 +285,7 @@ func (s *session) network(ctx context.Context) (err error) {
 	s.signer = s.authority.Signer(identity)
 	s.agent = agent.New(s, s.log)
 	s.agent.Handle(s.effects)
-	s.agent.Swarms().SetSites(ctx, spread.Bandwidths(s.opts.Sites), s.opts.UploadLimit)
+	s.agent.Swarms().SetSites(ctx, spread.Bandwidths(s.opts.Sites), s.opts.UploadLimit, spread.Metered(s.opts.Sites)...)
 	cfg := transport.Config{Identity: identity, Signer: s.signer, Logger: s.log, Handlers: s.agent.Handlers(), Network: hostnet.New(), NoListen: true}
 	cfg.Handlers[wire.StreamOutput] = s.output
 	cfg.Handlers[wire.StreamPackages] = s.servePackages

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/launcher/cloud"
 	"github.com/zorilla-grid/zorilla/launcher/command"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/spread"
@@ -163,6 +164,11 @@ func (j *jobRun) needs() wire.Requirements {
 		Runtime:   j.app.Kind.String(),
 		Walltime:  max(0, j.job.Walltime-supply.WalltimeMargin),
 	}
+}
+
+// account is what clouds may rent for the job.
+func (j *jobRun) account() *cloud.Account {
+	return &cloud.Account{Cap: j.opts.MaxCost, Job: cloud.Job{Wanted: j.job.wanted(), Platforms: platformsOf(j.app)}}
 }
 
 // platformsOf lists the platforms that an application runs on; none means all.

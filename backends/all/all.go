@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/backends/batch"
+	"github.com/zorilla-grid/zorilla/backends/ec2"
 	"github.com/zorilla-grid/zorilla/backends/local"
 	"github.com/zorilla-grid/zorilla/backends/openssh"
 	"github.com/zorilla-grid/zorilla/backends/pbs"
@@ -41,7 +42,7 @@ func Registry() []gat.Backend {
 			all = append(all, batch.New(d, shell))
 		}
 	}
-	return all
+	return append(all, ec2.Backend{})
 }
 
 // Program returns the backend for a scheme that a program of the user's own serves, by itself

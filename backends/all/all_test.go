@@ -28,6 +28,9 @@ func TestSchemes(t *testing.T) {
 					t.Errorf("%s takes a URL without a host", s)
 				}
 			}
+			if s == "ec2" {
+				u.Host = "eu-west-1"
+			}
 			if err := b.Check(u); err != nil {
 				t.Errorf("check %s: %v", u, err)
 			}
@@ -35,7 +38,7 @@ func TestSchemes(t *testing.T) {
 			if !queued {
 				queue = ""
 			}
-			if got, want := gat.KindOf(b), (gat.Kind{Here: strings.HasSuffix(s, "local"), Queue: queue}); got != want {
+			if got, want := gat.KindOf(b), (gat.Kind{Here: strings.HasSuffix(s, "local"), Queue: queue, MakesHosts: s == "ec2"}); got != want {
 				t.Errorf("%s is %+v, want %+v", s, got, want)
 			}
 			_, renders := b.(gat.Renderer)
@@ -45,7 +48,7 @@ func TestSchemes(t *testing.T) {
 		}
 	}
 	slices.Sort(schemes)
-	want := []string{"local", "openssh"}
+	want := []string{"ec2", "local", "openssh"}
 	for _, dialect := range []string{"pbs", "prun", "sge", "slurm"} {
 		want = append(want, dialect+"+local", dialect+"+openssh", dialect+"+ssh")
 	}

@@ -85,7 +85,7 @@ func checkSites(c *cli.Context, stdout, stderr *os.File) error {
 	o := check.Options{Access: sites.Access{Backends: backends}}
 	screen := terminal.NewScreen(stdout, stderr, false)
 	asker := terminal.NewAsker(screen)
-	o.Ask = asker.Ask
+	o.Ask, o.Say = asker.Ask, func(text string) { screen.Say("%s", text) }
 	defer asker.Close()
 	if !c.Bool("deep") && (c.IsSet("wait") || c.IsSet("pilot")) {
 		return usage("zorilla sites check", "--wait and --pilot go with --deep")

@@ -13,6 +13,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/command"
 	"github.com/zorilla-grid/zorilla/launcher/inplace"
@@ -57,6 +58,14 @@ func wanted(c *cli.Context) (launcher.Job, launcher.Options, error) {
 		Command: append([]string{"zorilla"}, os.Args[1:]...),
 		Verbose: c.Bool("verbose"),
 	}
+	if c.IsSet("max-cost") {
+		if opts.MaxCost, err = iaas.ParseMoney(c.String("max-cost")); err != nil {
+			return launcher.Job{}, launcher.Options{}, usage("", "--max-cost: %w", err)
+		}
+	}
+	if a, ok := c.Context.Value(againKey{}).(*again); ok && !a.paid {
+		opts.MaxCost = 0 // that yes was for the first run
+	}
 	if opts.InPlace {
 		opts.Out = ""
 	}
@@ -98,7 +107,7 @@ func jobOf(c *cli.Context, script *scriptFile) (launcher.Job, *command.Command, 
 		Runtime: c.String("runtime"),
 		JVMOpts: c.StringSlice("jvm-opt"),
 	}
-	for _, name := range []string{"out", "dir", "packages", "stdin", "sites", "pilot"} {
+	for _, name := range []string{"out", "dir", "packages", "stdin", "sites", "pilot", "max-cost"} {
 		if c.IsSet(name) && c.String(name) == "" {
 			return j, nil, fmt.Errorf("--%s has no value; is a variable of your shell empty?", name)
 		}

@@ -35,6 +35,9 @@ started, until nothing was heard of them for as long as their lease. If a run th
 killed has a command of --on-end, that runs now. Without RUN, and when no run goes on,
 it also empties what hosts keep because of "cache" in the sites file.
 
+Without RUN it also asks each cloud of the sites file for what any run has there, also one
+of another machine. It removes what is past its lifetime, and lists the rest with its owner.
+
 Examples:
    zorilla gc
    zorilla gc ab12cd34
@@ -47,11 +50,13 @@ Exit status: 0 when nothing is left, 3 when something could not be reached.`,
 func gc(c *cli.Context, stderr *os.File) error {
 	screen := terminal.NewScreen(stderr, stderr, false)
 	opts := cleanup.Options{Access: sites.Access{Backends: all.Registry()}}
+	var list []*sites.Site
 	path, err := sites.Find(c.String("sites"))
 	if err == nil && path != "" {
 		var backends []gat.Backend
-		if _, backends, err = readSites(path); err == nil {
-			opts.Backends = backends
+		var file *sites.File
+		if file, backends, err = readSites(path); err == nil {
+			opts.Backends, list = backends, file.List
 		}
 	}
 	switch {
@@ -74,7 +79,7 @@ func gc(c *cli.Context, stderr *os.File) error {
 		}
 	}
 	asker := terminal.NewAsker(screen)
-	opts.Ask = asker.Ask
+	opts.Ask, opts.Say = asker.Ask, func(text string) { screen.Say("%s", text) }
 	ctx, stop := interruptible(c.Context, screen, asker, `left at once; "zorilla gc" goes on with the rest`)
 	defer stop()
 	if state, err := openState(); err == nil { // else cleaning up tells why
@@ -86,7 +91,16 @@ func gc(c *cli.Context, stderr *os.File) error {
 		}
 	}
 	report, err := cleanup.Run(ctx, opts)
+	var rented []string
+	if len(opts.Runs) == 0 {
+		var failed error
+		rented, failed = cleanup.Clouds(ctx, opts, list)
+		err = errors.Join(err, failed)
+	}
 	asker.Close()
+	for _, text := range rented {
+		screen.Say("%s", text)
+	}
 	left, last := 0, ""
 	for _, r := range report.Runs {
 		screen.Say("run %s: removed %d %s, %d left", r.Run, len(r.Removed), words.Plural(len(r.Removed), "thing"), len(r.Left))
@@ -129,7 +143,7 @@ func gc(c *cli.Context, stderr *os.File) error {
 		return exitStatus(runs.ExitInterrupted)
 	case left > 0:
 		return exitStatus(runs.ExitSites)
-	case len(report.Runs)+len(report.Elsewhere) == 0:
+	case len(report.Runs)+len(report.Elsewhere)+len(rented) == 0:
 		if len(report.Kept) > 0 {
 			screen.Say("nothing else is left behind")
 		} else {

@@ -28,6 +28,7 @@ replaced when the new ones are whole.
 It goes on where a run was interrupted or killed, too. Without RUN it is the newest
 sweep. Flags of run that are given here are added to those given then. Of any run with
 --out . it puts in place what a full disk or a crash has left in the output directory.
+Only --max-cost is not taken over: give it again to spend more.
 
 Examples:
    zorilla rerun
@@ -83,7 +84,7 @@ func rerun(c *cli.Context, stdout, stderr *os.File) error {
 	})
 	record.Flags = append(record.Flags, added...)
 	args := slices.Concat([]string{"zorilla"}, record.Flags, []string{"--"}, record.Command)
-	return newApp(stdout, stderr).RunContext(context.WithValue(c.Context, againKey{}, &again{info.Begun.Run, record, c.Bool(sameFlag), onEnd}), args)
+	return newApp(stdout, stderr).RunContext(context.WithValue(c.Context, againKey{}, &again{info.Begun.Run, record, c.Bool(sameFlag), onEnd, c.IsSet("max-cost")}), args)
 }
 
 // again is the sweep of which a run does the rest.
@@ -92,6 +93,7 @@ type again struct {
 	record *launcher.SweepRecord
 	same   bool   // with the files that it had
 	onEnd  string // empty: the one that it had
+	paid   bool   // --max-cost was given again
 }
 
 // againKey is that of an [again] in a command's context.

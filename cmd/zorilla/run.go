@@ -88,6 +88,9 @@ this machine. A file:
    pilots = 40                        # jobs in its queue
    cores = 16                         # of each
 
+   [site.cloud]
+   url = "ec2://eu-west-1"            # when the others stay full; needs --max-cost
+
    [site.here]
    url = "local:"
 
@@ -157,6 +160,7 @@ func jobFlags() []cli.Flag {
 		&cli.IntFlag{Name: "gpus", Usage: "`N` GPUs for each worker", DefaultText: "none"},
 		&cli.StringFlag{Name: "disk", Usage: "`SIZE` of scratch space for each worker"},
 		&cli.StringFlag{Name: "walltime", Usage: "end a worker that runs for longer than `TIME`, such as 1h30m or 01:30:00"},
+		&cli.StringFlag{Name: "max-cost", Usage: "spend up to `DOLLARS` at clouds, without being asked", DefaultText: "nothing unasked"},
 		&cli.StringFlag{Name: "gang-wait", Usage: "hold pilots at most `TIME` for a job that still lacks others", DefaultText: "10m"},
 		&cli.StringFlag{Name: "on-failure", Value: string(job.Replace), Usage: "replace, ignore, or cancel: `WHAT` to do when a worker is lost with its machine"},
 		&cli.IntFlag{Name: "retries", Usage: "start a program that failed by itself up to `N` times again"},

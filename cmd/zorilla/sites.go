@@ -145,9 +145,6 @@ func checkQueue(backends []gat.Backend, s *sites.Site) error {
 // checkURL says what is wrong with a site's URL.
 func checkURL(backends []gat.Backend, u *url.URL) error {
 	if b := gat.Serving(backends, u.Scheme); b != nil {
-		if gat.KindOf(b).MakesHosts {
-			return fmt.Errorf("%q makes hosts, and runs cannot use such sites yet; start the hosts yourself and write ssh://", u.Redacted())
-		}
 		return b.Check(u)
 	}
 	var known []string

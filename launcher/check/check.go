@@ -166,6 +166,8 @@ func Sites(ctx context.Context, sites []*sites.Site, o Options) []SiteCheck {
 			}
 			if o.Probe != nil && site.Kind.NoShell {
 				checks[i].note("no job was sent: the site cannot run one without another site's hub")
+			} else if o.Probe != nil && site.Kind.MakesHosts {
+				checks[i].note("no job was sent: that would cost money")
 			} else if checks[i].Usable && o.Probe != nil {
 				probes <- struct{}{}
 				defer func() { <-probes }()
@@ -212,6 +214,10 @@ func checkSite(ctx context.Context, site *sites.Site, o Options) (c SiteCheck) {
 	c = SiteCheck{Site: site.Name, Usable: true}
 	if site.Local() && runtime.GOOS == "windows" { // no shell to ask
 		c.URL, c.Platform, c.Cores = site.URLs[0].String(), runtime.GOOS+"/"+runtime.GOARCH, runtime.NumCPU()
+		return c
+	}
+	if site.Kind.MakesHosts {
+		c.cloud(ctx, site, o)
 		return c
 	}
 	var took atomic.Int64

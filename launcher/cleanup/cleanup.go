@@ -172,6 +172,13 @@ func cleanRun(ctx context.Context, o Options, state *runs.State, name string) (R
 	}
 	for name, hosts := range hosts {
 		wg.Go(func() {
+			if rents(run, name) {
+				err := cleanCloud(ctx, o, run, name, logins[name])
+				for _, p := range hosts {
+					done(p, err)
+				}
+				return
+			}
 			// All hosts of a site are reached over one login, which the user may be asked for.
 			site, err := logIn(ctx, o, run, name, logins[name])
 			var cleaned sync.WaitGroup

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/launcher/cloud"
 	"github.com/zorilla-grid/zorilla/launcher/host"
 	"github.com/zorilla-grid/zorilla/launcher/jobscript"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
@@ -67,7 +68,8 @@ type Site struct {
 	Hub    *Hub   `json:"hub,omitempty"`    // that would run there; nil: none
 	Policy string `json:"policy,omitempty"` // what the administrator allows, where that is known; empty: everything
 
-	Queue *Queue `json:"queue,omitempty"` // of a site with a queueing system
+	Queue *Queue      `json:"queue,omitempty"` // of a site with a queueing system
+	Cloud *cloud.Plan `json:"cloud,omitempty"`
 }
 
 // Hub is what a hub would be on the host that is logged in to. What its
@@ -117,6 +119,7 @@ func hubPlan(site *sites.Site, ports int) *Hub {
 type Run struct {
 	Session  wire.SessionID
 	Backends []gat.Backend
+	Cloud    *cloud.Account
 	Pilot    int64         // bytes of the pilot binary; 0 when it has to be built first
 	Walltime time.Duration // of a worker; 0: no limit
 	Lease    time.Duration // how long workers at the site go on without the launcher
@@ -141,6 +144,11 @@ func At(site *sites.Site, run Run) (Site, error) {
 		p.Step("%s on this machine, in %s, removed at the end", pilots, scratchOf(site, "$TMPDIR or /tmp"))
 		p.port("none")
 		p.ownPolicy()
+		return p, nil
+	case site.Kind.MakesHosts:
+		p.Cloud = cloud.PlanOf(site, run.Cloud.Job, run.Cloud.Cap, run.Backends)
+		p.Steps, p.Hub, p.Pilots = append(p.Steps, p.Cloud.Steps...), hubPlan(site, 1), cmp.Or(p.Cloud.Count, p.Pilots)
+		p.port("SSH on each instance, for this machine's address or those under allow; all ports among the instances")
 		return p, nil
 	case site.Batch():
 		if err := run.planQueue(site, &p); err != nil {

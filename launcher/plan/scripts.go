@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/launcher/cloud/guest"
 	"github.com/zorilla-grid/zorilla/launcher/host"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -35,6 +36,7 @@ func Scripts(list []*sites.Site, paths []string) []Script {
 		name, what, text string
 		where            func(*sites.Site) bool
 	}{
+		{"boot.sh", "sets an instance's clocks and traffic quota, as root", guest.Script, func(s *sites.Site) bool { return s.Kind.MakesHosts }},
 		{"probe.sh", "looks at a host and makes the run's directory", host.ProbeScript, remote},
 		{"upload.sh", "takes the pilot", host.UploadScript, remote},
 		{"paths.sh", "looks for " + strings.Join(paths, ", ") + ": the run keeps to hosts that have what others lack", survey.Script, func(s *sites.Site) bool { return len(paths) > 0 && shell(s) }},

@@ -40,7 +40,7 @@ func (h *siteHost) startHub(ctx context.Context, wait bool) error {
 		return err
 	}
 	up := make(chan error, 1)
-	r.wg.Go(func() { h.stayAttached(r.s.Life, r.hubSocket(), up) })
+	r.wg.Go(func() { h.stayAttached(h.life(), r.hubSocket(), up) })
 	if !wait {
 		return nil
 	}
@@ -68,7 +68,7 @@ func (h *siteHost) startPilot(ctx context.Context) error {
 	r := h.r
 	h.allot()
 	boot := r.bootRecord("pilot")
-	boot.Hubs = h.hubs
+	boot.Hubs, boot.Walltime = h.hubs, max(boot.Walltime, bootrecord.Duration(h.walltime))
 	if h.Behind != "" && len(h.hubs) > 0 {
 		boot.Hubs = r.withPublicHubs(h.hubs)
 	}
@@ -181,7 +181,9 @@ func (h *siteHost) startAgent(ctx context.Context, kind runs.Kind, boot bootreco
 	if err := r.s.Run.Ledger.Confirm(seq, func(w *runs.What) { w.Job = string(id) }); err != nil {
 		return err
 	}
-	r.wg.Go(func() { h.watch(r.s.Life, kind, id, number, stderrFile) })
+	if h.rental == nil || kind == runs.KindHub { // an instance whose pilot does not join is replaced
+		r.wg.Go(func() { h.watch(h.life(), kind, id, number, stderrFile) })
+	}
 	return nil
 }
 

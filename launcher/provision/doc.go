@@ -4,7 +4,8 @@
 // The site's kind decides how pilots get there. On this machine they are processes that dial
 // this node. On hosts the launcher starts them over the login. A queueing system starts them
 // when it has room; they join at the hub on its head node or, where it has no shell, at the public
-// hub of another site. The backend declares the kind before any login ([gat.Kind]).
+// hub of another site. At a cloud the hosts are rented first, see package cloud.
+// The backend declares the kind before any login ([gat.Kind]).
 //
 // The one rule: everything goes into the ledger before it is made, so that a later clean-up
 // knows where to look even if this process has died.

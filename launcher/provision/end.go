@@ -38,6 +38,10 @@ func (r *Site) Finish(ctx context.Context) {
 		silence = max(leastSilence, silence-time.Since(r.asked))
 	}
 	r.mu.Unlock()
+	if s, ok := r.kind.(*cloudSite); ok {
+		s.finish(ctx)
+		return
+	}
 	if len(hosts) == 0 && len(r.openJobs()) == 0 {
 		return
 	}

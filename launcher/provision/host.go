@@ -1,9 +1,11 @@
 package provision
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/host"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -18,6 +20,9 @@ type siteHost struct {
 
 	upWithHub bool // the site counts as up once the hub here has joined
 	bulk      bool // pilots here listen on sockets for bulk data that bypasses the hub
+
+	rental   context.Context // of an instance: it ends with that; nil for other hosts
+	walltime time.Duration   // of its pilot
 
 	publish []string   // files in which a hub there is to say where it listens
 	store   *host.Host // for a head node, where else something is for the compute nodes; may be nil
@@ -43,6 +48,9 @@ type siteHost struct {
 	direct  map[string]bool // sockets of pilots that this node is connected to past the hub
 	bridges atomic.Int32    // for single bulk streams
 }
+
+// life ends when the agents here need no more watching.
+func (h *siteHost) life() context.Context { return cmp.Or(h.rental, h.r.s.Life) }
 
 // upkeep is how the launcher looks after a host that it has prepared.
 type upkeep interface {

@@ -48,6 +48,8 @@ func kindOf(r *Site) kind {
 	switch {
 	case r.site.Local():
 		return localSite{hostsSite{r}}
+	case r.site.Kind.MakesHosts:
+		return newCloudSite(r)
 	case r.site.Batch():
 		return newQueueSite(r)
 	}

@@ -126,7 +126,7 @@ func (l *queueLoop) step() <-chan time.Time {
 		return nil
 	}
 	now := time.Now()
-	l.queue.Full(now, l.r.s.Jobs.Full())
+	l.queue.Full(now, l.r.s.Jobs.Full() && !(l.r.s.Sweep && l.r.s.Cloud.Renting())) // tasks can move here from instances
 	d := l.queue.Next(now)
 	l.do(d)
 	l.publish(now)

@@ -8,6 +8,8 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/bundle"
+	"github.com/zorilla-grid/zorilla/launcher/burst"
+	"github.com/zorilla-grid/zorilla/launcher/cloud"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/survey"
@@ -35,6 +37,7 @@ type Shared struct {
 	Sweep bool // the workers run tasks
 
 	Jobs    wanted
+	Cloud   *cloud.Account
 	Life    context.Context // of the network: ends last
 	Work    context.Context // of bringing things up: ends when the last job has
 	Deploys *sync.WaitGroup // what brings things up
@@ -68,6 +71,7 @@ type wanted interface {
 	// closed when that may have changed.
 	Short() (bool, <-chan struct{})
 
+	Unpaid() burst.Demand                       // what sites give that cost nothing
 	Over() bool                                 // nobody wants anything any more; takes no lock
 	Full() bool                                 // the jobs have all workers that they want
 	GaveUp() bool                               // a job was ended because it could not be had

@@ -112,6 +112,9 @@ func (r *Site) Spec() *sites.Site { return r.site }
 // Name is the site's.
 func (r *Site) Name() string { return r.site.Name }
 
+// Paid reports whether the site's pilots cost money.
+func (r *Site) Paid() bool { return r.site.Kind.MakesHosts }
+
 // Most is how many workers the site's pilots may have; 0 when no bound is known.
 func (r *Site) Most() int { return int(r.most.Load()) }
 
@@ -144,7 +147,7 @@ func (r *Site) deploy(ctx context.Context) error {
 	if r.looked != nil {
 		return r.looked
 	}
-	if r.site.After > 0 {
+	if r.site.After > 0 && !r.site.Kind.MakesHosts { // a cloud asks its questions first, and waits by itself
 		select {
 		case <-time.After(r.site.After):
 		case <-ctx.Done():
@@ -216,7 +219,7 @@ func (r *Site) PilotUp(p wire.Peer) {
 	r.mu.Lock()
 	r.joined++
 	if h := r.hostNamed(p.Name); h != nil && !r.finishing {
-		r.wg.Go(func() { h.bypassHub(r.s.Life) })
+		r.wg.Go(func() { h.bypassHub(h.life()) })
 	}
 	r.mu.Unlock()
 	if text := r.freeText(p.Offer); text != "" {

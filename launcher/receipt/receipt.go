@@ -58,6 +58,8 @@ type Usage struct {
 	Taken float64 `json:"taken_core_s"`
 	Used  float64 `json:"used_core_s"`
 	Idle  float64 `json:"idle_core_s"`
+
+	Cost float64 `json:"usd,omitempty"` // at clouds, at most
 }
 
 // Site is what a run did at one site.
@@ -94,6 +96,8 @@ type Thing struct {
 	Kept  bool      `json:"kept,omitempty"` // stays on purpose
 	Left  bool      `json:"left,omitempty"` // should be gone and may not be
 	Local bool      `json:"local,omitempty"`
+	Type  string    `json:"type,omitempty"` // of an instance
+	Cost  float64   `json:"usd,omitempty"`  // at most; that of an order includes its instances
 }
 
 // Read returns the receipt of a run as of now, also of one that goes on or that
@@ -185,6 +189,9 @@ func (r *Receipt) sites(made []runs.Made, st runs.Status, done []runs.OperationC
 		default:
 			s := at(m.Site)
 			s.Things = append(s.Things, thingOf(m))
+			if m.Kind == runs.KindOrder {
+				s.Cost += m.What.Cost
+			}
 			if m.Kind == runs.KindJob {
 				s.Jobs += len(m.What.Jobs)
 			}
@@ -209,7 +216,10 @@ func (r *Receipt) sites(made []runs.Made, st runs.Status, done []runs.OperationC
 
 func thingOf(m runs.Made) Thing {
 	t := Thing{Host: m.Host, Kind: m.Kind, Path: m.What.Path, Name: m.What.Name, Made: m.Time.UTC(), Sure: m.Confirmed, Gone: m.RemovedAt, How: m.How,
-		Kept: m.What.Keep && !m.Removed, Left: m.Leftover(), Local: m.Local, IDs: m.What.Jobs}
+		Kept: m.What.Keep && !m.Removed, Left: m.Leftover(), Local: m.Local, IDs: m.What.Jobs, Type: m.What.Type, Cost: m.What.Cost}
+	if m.What.ID != "" {
+		t.IDs = []string{m.What.ID}
+	}
 	if m.Kind == runs.KindJob && m.What.Name == "" {
 		t.Name = m.Name()
 	}
@@ -238,7 +248,7 @@ func (u *Usage) count(op runs.OperationCount) {
 
 func (u *Usage) add(v Usage) {
 	u.Logins, u.Refused, u.Commands, u.Jobs = u.Logins+v.Logins, u.Refused+v.Refused, u.Commands+v.Commands, u.Jobs+v.Jobs
-	u.Up, u.Down = u.Up+v.Up, u.Down+v.Down
+	u.Up, u.Down, u.Cost = u.Up+v.Up, u.Down+v.Down, u.Cost+v.Cost
 	u.Taken, u.Used, u.Idle = u.Taken+v.Taken, u.Used+v.Used, u.Idle+v.Idle
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/words"
 )
@@ -174,7 +175,11 @@ func (w *receiptWriter) site(r Receipt, s Site) {
 	if s.CoreHours > 0 {
 		w.row(0, "", "%.3g core hours by the queueing system's jobs", s.CoreHours)
 	}
+	if s.Cost > 0 {
+		w.row(0, "Cost", "at most %v before tax, at the prices on demand", money(s.Cost))
+	}
 	w.row(0, "Bytes", "%s sent there, %s received", words.FormatSize(s.Up), words.FormatSize(s.Down))
+	w.list("Rented", w.things(s, runs.KindRented))
 	w.list("Queue jobs", w.things(s, runs.KindJob))
 	w.list("Processes", w.things(s, runs.KindHub, runs.KindPilot))
 	w.list("Files", append(w.things(s, runs.KindDir, runs.KindFile, runs.KindBinary, runs.KindSocket, runs.KindResults, runs.KindLocalDir, runs.KindFiles, runs.KindPackages), w.operations(s, "put", "get", "remove")...))
@@ -182,6 +187,8 @@ func (w *receiptWriter) site(r Receipt, s Site) {
 	w.list("Commands", w.operations(s, "run", "run inside", "command"))
 	w.list("Requests", w.operations(s, "submit", "status", "cancel", "find jobs", "describe", "render submissions", "forward"))
 }
+
+func money(dollars float64) iaas.Money { return iaas.Money(dollars * float64(iaas.Dollar)) }
 
 func coresText(u Usage) string {
 	return fmt.Sprintf("%s core-seconds used by workers, %s held idle, %s taken in all", amount(u.Used), amount(u.Idle), amount(u.Taken))
@@ -285,6 +292,9 @@ func (w *receiptWriter) checkText(r Receipt, s Site) string {
 	if !slices.ContainsFunc(s.Things, func(t Thing) bool { return t.Kind != runs.KindJob }) {
 		how = "asked the queue for the run's jobs; it could not look at any host there"
 	}
+	if slices.ContainsFunc(s.Things, func(t Thing) bool { return t.Kind == runs.KindOrder }) {
+		how = "asked the provider for everything with the run's tag"
+	}
 	switch s.Check {
 	case "running":
 		return "the run goes on and uses what is listed below"
@@ -334,6 +344,12 @@ func thingText(t Thing) string {
 	switch t.Kind {
 	case runs.KindJob:
 		text = cmp.Or(ids, "no identifier known") + ", named " + t.Name
+	case runs.KindOrder:
+		text = "the order " + t.Name
+	case runs.KindRented:
+		if text = t.Name + " " + ids; t.Cost > 0 {
+			text += fmt.Sprintf(" (%s, at most %v)", t.Type, money(t.Cost))
+		}
 	case runs.KindHub:
 		text = "a hub, at the lowest priority (" + cmp.Or(ids, "no identifier known") + ")"
 	case runs.KindPilot:

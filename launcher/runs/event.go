@@ -37,7 +37,7 @@ type SiteChanged struct {
 	Site string `json:"site"`
 	// State is "connecting", "probing", "uploading", "starting", "queued" (no
 	// pilot has left the queue yet), "up", "detached" (connection lost, work goes
-	// on), "failed", "cleaning", "clean" or "unclean".
+	// on), "standby" (a cloud without instances), "failed", "cleaning", "clean" or "unclean".
 	State     string `json:"state"`
 	Wanted    int    `json:"wanted"`             // pilots wanted
 	Submitted int    `json:"submitted"`          // pilots submitted

@@ -30,6 +30,8 @@ const (
 	KindLocalDir Kind = "localdir" // a directory on this machine (Path)
 	KindFiles    Kind = "files"    // a directory with the files of jobs (Path), which stays for later runs
 	KindPackages Kind = "packages" // a directory of installed packages (Path), which stays for later runs
+	KindOrder    Kind = "order"    // a request to a cloud (Name, which is its token; Cost); what it makes has the run's tags
+	KindRented   Kind = "rented"   // a thing at a cloud (Name of its kind, ID; Type and Cost of an instance)
 )
 
 // What is all that is needed to find a thing and remove it. Which fields are
@@ -46,6 +48,10 @@ type What struct {
 	Digest string   `json:"digest,omitempty"` // content of a file, hexadecimal
 	Keep   bool     `json:"keep,omitempty"`   // stays on purpose: not a leftover
 	Cache  bool     `json:"cache,omitempty"`  // with Keep: until zorilla gc
+
+	ID   string  `json:"id,omitempty"`   // that a cloud gave
+	Type string  `json:"type,omitempty"` // of an instance
+	Cost float64 `json:"usd,omitempty"`  // at most; that of an order includes its instances
 }
 
 // Made is a thing that was made, or that was about to be made when the
@@ -312,6 +318,10 @@ func (m Made) Leftover() bool {
 func (m Made) Name() string {
 	var s string
 	switch {
+	case m.Kind == KindOrder:
+		s = "order " + m.What.Name
+	case m.Kind == KindRented:
+		s = m.What.Name + " " + m.What.ID
 	case m.What.PID != 0:
 		s = fmt.Sprintf("%s process %d", m.Kind, m.What.PID)
 	case m.What.Job != "":

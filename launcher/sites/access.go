@@ -18,6 +18,7 @@ type Access struct {
 	Home       string        // holds the user's .ssh; empty means the home directory
 	Log        *slog.Logger  // for developers; nil is silent
 	Ask        gat.Asker     // puts a question to the user; nil when nobody is there
+	Say        func(string)  // tells the user that something slow begins; may be nil
 	AskTimeout time.Duration // for each answer; 0 means 5 min
 }
 

@@ -80,14 +80,6 @@ var queueKeys = map[string]string{
 	"max_core_hours": "nobody counts core hours there; walltime bounds how long pilots stay",
 }
 
-// foreignKeys are keys of sites that this version cannot reach, or of sessions
-// it cannot have; they are refused rather than ignored, because each of them
-// is a promise.
-var foreignKeys = map[string]string{
-	"idle":     "is for sessions that outlive a job; the pilots of a run leave with its job",
-	"max_cost": "is for sites that cost money, which this version does not know; max_core_hours bounds a site with a queueing system",
-}
-
 // MinLease is the shortest lease: a shorter one would end pilots for a hiccup
 // of the network.
 const MinLease = 10 * time.Second
@@ -112,7 +104,7 @@ func (f *siteField) at() string {
 
 // table reads the keys of one table into s.
 func (r *sitesReader) table(at []string, site string, t map[string]any, s *Site, defaults bool) {
-	known := slices.Sorted(maps.Keys(siteKeys))
+	known := append(slices.Sorted(maps.Keys(siteKeys)), slices.Sorted(maps.Keys(cloudKeys))...)
 	lines := make(map[string]int)
 	maps.Copy(lines, s.Keys)
 	s.Keys = lines
@@ -124,8 +116,9 @@ func (r *sitesReader) table(at []string, site string, t map[string]any, s *Site,
 		case ok:
 			read(f, s)
 			lines[key] = r.lines[keyPath(f.path...)]
-		case foreignKeys[key] != "":
-			r.errorf(f.path, site, "%q %s", key, foreignKeys[key])
+		case cloudKeys[key] != nil:
+			cloudKeys[key](f, &s.Cloud)
+			lines[key] = r.lines[keyPath(f.path...)]
 		default:
 			hint := words.DidYouMean(key, known)
 			if hint == "" {

@@ -317,6 +317,10 @@ func (r *sitesReader) whole(path []string, t map[string]any, s *Site) {
 			r.errorf(append(path, "urls"), s.Name, "%q is this machine and the others are not; make two sites of them", "local:")
 			break
 		}
+		if other.Kind.MakesHosts && !s.Kind.MakesHosts {
+			r.errorf(append(path, "urls"), s.Name, "%q is a cloud; make a site of its own of it", u.Redacted())
+			break
+		}
 		if other.Kind.Queue != s.Kind.Queue {
 			r.errorf(append(path, "urls"), s.Name, "%q and %q lead to different queueing systems; make two sites of them", s.URLs[0].Redacted(), u.Redacted())
 			break
@@ -325,6 +329,7 @@ func (r *sitesReader) whole(path []string, t map[string]any, s *Site) {
 	if s.Kind.NoShell {
 		r.noShell(path, t, s)
 	}
+	r.cloud(path, t, s)
 	r.hub(path, t, s)
 	if s.Batch() {
 		r.batch(path, s)

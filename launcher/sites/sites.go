@@ -115,6 +115,8 @@ type Site struct {
 	// cores times hours. 0 means no bound.
 	MaxCoreHours float64
 
+	Cloud Cloud
+
 	File string // where the site was read from; empty for the built-in one
 	Line int
 	Keys map[string]int // the line of each key that is set, which may be in [defaults]

@@ -137,7 +137,7 @@ func TestParseSitesErrors(t *testing.T) {
 		{"key like no other", ok + "wibble = 4\n", `sites.toml:3: site "a": unknown key "wibble"; known are account, after, `},
 		{"unknown table", ok + "[sites.b]\n", `sites.toml:3: unknown key "sites"; did you mean "site"?`},
 		{"stray key", "url = \"local:\"\n" + ok, `sites.toml:1: unknown key "url"; want [defaults], [site.NAME] and [dialect.NAME] tables`},
-		{"key for later", ok + "idle = \"5m\"\n", `sites.toml:3: site "a": "idle" is for sessions that outlive a job`},
+		{"key of a cloud", ok + "idle = \"5m\"\n", `sites.toml:3: site "a": "idle" is for sites that cost money`},
 		{"key of a queue", ok + "queue = \"short\"\n", `sites.toml:3: site "a": "queue" is for sites with a queueing system, such as slurm+local://: there is no queue to choose`},
 		{"core hours elsewhere", "[site.a]\nurl = \"ssh://h\"\nmax_core_hours = 3\n", `sites.toml:3: site "a": "max_core_hours" is for sites with a queueing system, such as slurm+ssh://: nobody counts core hours there; walltime bounds`},
 		{"shared elsewhere", "[site.a]\nurl = \"ssh://h\"\nshared = \"none\"\n", `sites.toml:3: site "a": "shared" is for sites with a queueing system`},

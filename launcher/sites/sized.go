@@ -16,6 +16,7 @@ const (
 // Needs are what a job wants of the sites.
 type Needs struct {
 	Workers int   // how many
+	Unpaid  bool  // the run has sites that cost nothing
 	Elastic bool  // fewer do, too
 	Cores   int   // of each; 0 means one
 	GPUs    int   // of each
@@ -30,6 +31,9 @@ type Needs struct {
 func (s *Site) Sized(n Needs) (*Site, string) {
 	if n.Script != nil {
 		s = s.forScript(n)
+	}
+	if s.Kind.MakesHosts {
+		return s.rented(n), ""
 	}
 	if s.Unnamed {
 		return s.shared(n)

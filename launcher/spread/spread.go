@@ -48,6 +48,16 @@ func Bandwidths(list []*sites.Site) map[string]int64 {
 	return rates
 }
 
+// Metered returns the sites that pay for what they send to others.
+func Metered(list []*sites.Site) (names []string) {
+	for _, s := range list {
+		if s.Kind.MakesHosts {
+			names = append(names, s.Name)
+		}
+	}
+	return names
+}
+
 // tellEvery is the least time between two events about a transfer. A shorter transfer is told at its end only.
 const tellEvery = 5 * time.Second
 

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/launcher/burst"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/job"
 )
@@ -26,11 +27,12 @@ type Supply struct {
 }
 
 // A Source is a site that gives pilots. The supply holds its lock while it calls Name, MayGrow,
-// Most and Failure, so these must not wait or call the supply.
+// Paid, Most and Failure, so these must not wait or call the supply.
 type Source interface {
 	Name() string
 	PilotUp(p wire.Peer)
 	PilotDown(p wire.Peer, reason string)
+	Paid() bool     // its pilots cost money
 	MayGrow() bool  // more pilots may still come up
 	Most() int      // workers that its pilots may have; 0 when no bound is known
 	Failure() error // why it gave less than it should
@@ -94,6 +96,30 @@ func (u *Supply) Short() (bool, <-chan struct{}) {
 		}
 	}
 	return part > 1, u.changed
+}
+
+// Unpaid returns what the sites that cost nothing give the jobs, and how many workers these need
+// to start.
+func (u *Supply) Unpaid() (b burst.Demand) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	b.More = u.looks > 0 || slices.ContainsFunc(u.sites, func(r Source) bool { return !r.Paid() && r.MayGrow() })
+	for _, d := range u.demands {
+		if d.over {
+			continue
+		}
+		if b.Least = max(b.Least, 1); !d.began {
+			b.Least = max(b.Least, d.job.Min)
+		}
+		room := 0
+		for id, p := range u.peers {
+			if r := named(u.sites, p.Site); r != nil && !r.Paid() && d.shunned[id] == "" && p.Offer.Slots > p.Offer.Busy {
+				room += d.fit(p) * int(p.Offer.Slots-p.Offer.Busy) / int(p.Offer.Slots)
+			}
+		}
+		b.Others = max(b.Others, room)
+	}
+	return b
 }
 
 // Cores returns how many cores the smallest worker needs; 0 means one slot.

@@ -50,6 +50,7 @@ type slowSource struct {
 
 func (r *slowSource) Name() string   { return "here" }
 func (r *slowSource) MayGrow() bool  { return r.more }
+func (r *slowSource) Paid() bool     { return false }
 func (r *slowSource) Most() int      { return 0 }
 func (r *slowSource) Failure() error { return nil }
 func (r *slowSource) PilotUp(wire.Peer) {

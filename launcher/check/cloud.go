@@ -1,0 +1,25 @@
+package check
+
+import (
+	"context"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/cloud"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+)
+
+// cloud asks a provider, and starts no instance.
+func (c *SiteCheck) cloud(ctx context.Context, site *sites.Site, o Options) {
+	client, err := cloud.Open(ctx, o.config, site.Name, site.URLs[0], o.Say)
+	if err != nil {
+		c.wrong("%v", err)
+		return
+	}
+	defer client.Close()
+	began := time.Now()
+	if c.Notes, err = client.Check(ctx, site); err != nil {
+		c.wrong("%v", err)
+		return
+	}
+	c.URL, c.Login = site.URLs[0].Scheme+"://"+site.URLs[0].Host, time.Since(began).Seconds()
+}

@@ -1,0 +1,142 @@
+# Runs as root, early in every boot. The lines above set its variables.
+PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
+umask 022
+state=/var/lib/zorilla tell=/run/zorilla ask=/run/zorilla/ask key=/etc/ssh/zorilla_host_key
+[ ! -d $tell ] || exit 0
+mkdir -p $tell $state
+exec </dev/null >/dev/null 2>&1 # cloud-init waits for the end of the output
+
+# off terminates the instance. It needs no new process and no service manager.
+off() { exec poweroff -f; }
+
+# tick sets up to the seconds since the boot, which no wrong date changes.
+tick() { IFS=. read -r up _ </proc/uptime; }
+
+# The lifetime comes first, in a process that does nothing else. A later boot keeps the deadline.
+clock() {
+	trap off EXIT
+	echo -1000 >/proc/self/oom_score_adj
+	now=$(date +%s)
+	[ $((now + lifetime)) -gt "$expires" ] || expires=$((now + lifetime))
+	[ -s $state/deadline ] || echo "$expires" >$state/deadline
+	read -r deadline <$state/deadline
+	[ $((deadline - now)) -gt "$lifetime" ] || lifetime=$((deadline - now))
+	tick
+	end=$((up + lifetime))
+	while tick && [ "$up" -lt $end ] && [ "$(date +%s)" -lt "$deadline" ]; do sleep 2; done
+	off
+}
+trap '' HUP
+clock &
+
+# After a reboot the pilot is gone, and the traffic quota would begin anew.
+[ ! -e $state/used ] || off
+
+# Only root reads the metadata, which has this script. Traffic within the subnet is free. Results
+# go first: all else gets a quarter of the quota.
+firewall() {
+	export DEBIAN_FRONTEND=noninteractive
+	for _ in 1 2 3 4 5; do # cloud-init may still be setting up the sources of packages
+		! command -v nft || break
+		{ apt-get update && apt-get install -y -o DPkg::Lock::Timeout=120 nftables; } ||
+			dnf install -y nftables || yum install -y nftables || zypper -n install nftables || sleep 10
+	done
+	device=$(ip -4 route show default | sed -n '1s/.* dev \([^ ]*\).*/\1/p')
+	own=$(ip -4 route show dev "$device" scope link | sed -n 's,^\([0-9.]*/[0-9]*\) .*,\1,p' | head -n 1)
+	nft -f - <<EOF
+table inet zorilla {
+	quota out { over $out bytes }
+	quota inner { over $inner bytes }
+	chain sent {
+		type filter hook output priority 0
+		ip daddr 169.254.169.254 meta skuid != 0 drop
+		oifname "lo" accept
+		ip daddr 169.254.0.0/16 accept
+		${own:+ip daddr $own accept}
+		${subnets:+ip daddr $subnets goto nearby}
+		tcp sport 22 goto afar
+		ip daddr $allow goto afar
+		quota over $((out / 4)) bytes drop
+		goto afar
+	}
+	chain nearby { quota name "inner" drop; }
+	chain afar { quota name "out" drop; }
+}
+EOF
+}
+
+# used prints how many bytes of a quota are used.
+used() { nft -j list quota inet zorilla "$1" | sed -n 's/.*"used": *\([0-9]*\).*/\1/p'; }
+
+# account makes the only user who can log in. It has no password and no sudo.
+account() {
+	id zorilla || useradd -m -d /home/zorilla -p '*' -s "$(command -v bash || echo /bin/sh)" zorilla || return
+	rm -f $key.own $key.own.pub
+	ssh-keygen -q -t ed25519 -N '' -C '' -f $key.own && cp $key.own.pub $tell/key &&
+		mkdir -p $ask $state/scratch && chown zorilla $ask $state/scratch &&
+		echo "$user_key" >/etc/ssh/zorilla_authorized_keys
+}
+
+reload() { kill -HUP "$(cat /run/sshd.pid)"; }
+
+# notice has the pilot stop its workers and send their state home.
+notice() { [ -e $tell/stop ] || { echo "$1" >$tell/new && mv $tell/new $tell/stop; }; }
+
+taken_back() {
+	url=http://169.254.169.254/latest
+	token=$(curl -fs -m 1 -X PUT -H 'X-aws-ec2-metadata-token-ttl-seconds: 60' $url/api/token) &&
+		echo "X-aws-ec2-metadata-token: $token" | curl -fs -m 1 -H @- $url/meta-data/spot/instance-action
+}
+
+look() {
+	while sleep 5; do
+		[ -z "$spot" ] || ! taken_back || notice "$spot"
+		sent=$(used out)
+		[ "$sent" -lt "$out" ] || off # nothing can come home any more
+		[ "$sent" -lt $((out / 10 * 9)) ] && [ "$(used inner)" -lt $((inner / 10 * 9)) ] || notice "$traffic"
+	done
+}
+
+# watch is the idle clock. It also does the two things that the user may ask of root.
+watch() {
+	trap off EXIT
+	echo -1000 >/proc/self/oom_score_adj
+	tick
+	end=$((up + login))
+	while tick && [ "$up" -lt $end ]; do
+		if [ -e $ask/rekey ] && [ ! -e $state/used ]; then
+			: >$state/used && sync $state && mv $key.own $key || off
+			reload
+			echo yes >$tell/rekey
+			end=$((up + join))
+		fi
+		if [ -e $ask/seal ]; then
+			nft insert rule inet zorilla sent quota over "$last" bytes drop && echo "$(used out) $(used inner)" >$tell/seal
+			sleep 10
+			off
+		fi
+		if pgrep -u zorilla -f " agent $run"; then
+			end=$((up + idle))
+			# The provider does not charge for the first hour of an instance that it ends itself.
+			[ ! -e $tell/stop ] || end=$((up + 150))
+		fi
+		sleep 1
+	done
+	off
+}
+watch &
+
+(umask 077 && echo "$host_key" >$key)
+rm -f /etc/ssh/zorilla_authorized_keys
+cat >/etc/ssh/sshd_config <<EOF
+HostKey $key
+PidFile /run/sshd.pid
+AllowUsers zorilla
+AuthorizedKeysFile /etc/ssh/zorilla_authorized_keys
+AuthenticationMethods publickey
+Subsystem sftp internal-sftp
+EOF
+reload
+
+# Nobody gets in before the quota is set. The boot goes on meanwhile: installing may need that.
+{ firewall && account || off; look >/dev/null 2>&1; } >$state/log 2>&1 &

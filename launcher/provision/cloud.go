@@ -1,0 +1,140 @@
+package provision
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/launcher/burst"
+	"github.com/zorilla-grid/zorilla/launcher/cloud"
+	"github.com/zorilla-grid/zorilla/launcher/cloud/guest"
+	"github.com/zorilla-grid/zorilla/launcher/host"
+	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/words"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/bootrecord"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+)
+
+// A cloudSite is hosts that package cloud rents. It is that package's [cloud.Hosts].
+type cloudSite struct {
+	hostsSite
+	rented *cloud.Site
+	token  wire.Token
+}
+
+func newCloudSite(r *Site) *cloudSite {
+	s := &cloudSite{hostsSite: hostsSite{r}, token: newToken(wire.RolePilot, burst.MaxOrders*r.site.PilotCount())}
+	s.rented = r.s.Cloud.Site(cloud.Options{Spec: r.site, Gat: r.s.Gat, Run: r.s.Run, Events: r.s.Events, Hosts: s})
+	return s
+}
+
+func (s *cloudSite) deploy(ctx context.Context) error {
+	r := s.r
+	if err := cmp.Or(s.rented.Start(ctx), r.admitAnywhere(s.token)); err != nil {
+		return fmt.Errorf("site %s: %w", r.site.Name, err)
+	}
+	r.s.Agent.Do(func(now time.Duration, n *core.Node) { n.Admit(now, r.site.Name, []wire.Token{s.token}) })
+	r.wg.Go(func() { s.rented.Loop(ctx) })
+	return nil
+}
+
+// finish takes the place of cleaning hosts: they go as a whole.
+func (s *cloudSite) finish(ctx context.Context) {
+	r := s.r
+	if made, err := s.rented.Finish(ctx, func() { r.state("cleaning") }); err != nil {
+		r.update(func() { r.unclean = err })
+		r.change(func(c *runs.SiteChanged) { c.State, c.Leftovers, c.Error = "unclean", 1, words.OneLine(err) })
+	} else if made {
+		r.s.Events.Emit(r.Transferred())
+		r.state("clean")
+	}
+}
+
+func (s *cloudSite) configure(boot *bootrecord.Record) { cloud.Configure(boot, s.r.site) }
+func (s *cloudSite) mayGrow() bool                     { return s.rented.MayGrow() }
+func (s *cloudSite) giveUp(err error)                  { s.rented.Stop(err) }
+func (s *cloudSite) pilotDenied(err error)             { s.rented.Abandon(err) }
+func (s *cloudSite) pilotDown(p wire.Peer, why string) { s.rented.PilotDown(p.Name, why) }
+
+func (s *cloudSite) pilotUp(p wire.Peer) {
+	s.rented.PilotUp(p.Name)
+	s.hostsSite.pilotUp(p)
+}
+
+func (s *cloudSite) room(fit func(cores int) int) (workers int, known bool) {
+	workers, known = s.hostsSite.room(fit)
+	return workers / s.r.site.PilotCount(), known // each host has one pilot
+}
+
+func (s *cloudSite) Demand(ctx context.Context) (burst.Demand, error) {
+	d := s.r.s.Jobs.Unpaid()
+	if err := s.r.s.Agent.Call(ctx, func(_ time.Duration, n *core.Node) { d.Want, d.Busy = core.HostsOf(n, s.r.site.Name).Load() }); err != nil {
+		return burst.Demand{}, err
+	}
+	return d, nil
+}
+
+func (s *cloudSite) Report(instances int, err error) {
+	r := s.r
+	r.changeIfNew(func(c *runs.SiteChanged) { cloud.Show(c, instances, err) })
+	r.update(func() { r.err = err })
+}
+
+func (s *cloudSite) Build(ctx context.Context, platform string) error {
+	b, err := s.r.s.Pilots.Find(ctx, platform)
+	if err == nil {
+		_, err = b.Gzip()
+	}
+	return err
+}
+
+func (s *cloudSite) Equip(ctx context.Context, id string, login *gat.Site) (cloud.Host, error) {
+	r := s.r
+	h := &siteHost{Host: &host.Host{Name: login.Name(), Behind: id, Gat: login}, r: r, upkeep: s, token: &s.token, bulk: true, rental: ctx}
+	err := r.installer.lookAt(ctx, h.Host, guest.Scratch)
+	if err == nil {
+		err = r.installer.bring(ctx, h.Host, false)
+	}
+	if err != nil {
+		return nil, err
+	}
+	h.Hostname = id
+	r.add(h)
+	return rentedHost{h}, r.installer.hasPaths(ctx, h.Host)
+}
+
+// A rentedHost is a [cloud.Host].
+type rentedHost struct{ *siteHost }
+
+func (h rentedHost) StartHub(address string) (listening string, err error) {
+	if err = h.startHub(h.rental, true); err != nil {
+		return "", err
+	}
+	if listening, err = h.listenAt(h.rental, address); err == nil {
+		h.noteListening(listening)
+	}
+	return "tcp:" + listening, err
+}
+
+func (h rentedHost) StartPilot(hub string, life time.Duration) error {
+	h.hubs, h.walltime = []string{hub}, life
+	return h.startPilot(h.rental)
+}
+
+func (h rentedHost) Spare() {
+	h.r.s.Agent.Do(func(now time.Duration, n *core.Node) { core.HostsOf(n, h.r.site.Name).Spare(now, h.Hostname) })
+}
+
+func (h rentedHost) Forget() {
+	r := h.r
+	r.s.Agent.Do(func(now time.Duration, n *core.Node) {
+		core.HostsOf(n, r.site.Name).Gone(now, h.Hostname, "its instance has ended")
+	})
+	r.update(func() {
+		r.hosts = slices.DeleteFunc(slices.Clone(r.hosts), func(o *siteHost) bool { return o == h.siteHost })
+	})
+}

@@ -1,0 +1,142 @@
+package sites
+
+import (
+	"maps"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/iaas"
+)
+
+// Cloud is what only a site that rents instances has. Package cloud has the defaults.
+type Cloud struct {
+	MaxCost  iaas.Money // of a run at this site
+	Price    iaas.Money // of an hour of each of Types
+	Types    []string
+	Image    string
+	Subnets  []string
+	Allow    []netip.Prefix // who may log in
+	Spot     bool
+	Lifetime time.Duration
+	Idle     time.Duration
+	Traffic  int64 // bytes that an instance may send to the internet
+	Workers  int   // at a time, by [Site.Sized]; 0 means no bound
+
+	// These become options of the URL, so that the ledger has them.
+	Endpoint, Profile string
+}
+
+const (
+	burstAfter   = 2 * time.Minute
+	maxInstances = 64 // where the sites file does not say
+	maxLifetime  = 30 * 24 * time.Hour
+)
+
+// cloudKeys make sense only at a cloud.
+var cloudKeys = map[string]func(f *siteField, c *Cloud){
+	"max_cost": func(f *siteField, c *Cloud) { c.MaxCost = f.money() },
+	"price":    func(f *siteField, c *Cloud) { c.Price = f.money() },
+	"type":     func(f *siteField, c *Cloud) { c.Types = f.texts("c7i.large", true) },
+	"image":    func(f *siteField, c *Cloud) { c.Image = f.word("ami-0123456789abcdef0") },
+	"subnet":   func(f *siteField, c *Cloud) { c.Subnets = f.texts("subnet-0123456789abcdef0", true) },
+	"allow":    func(f *siteField, c *Cloud) { c.Allow = f.networks() },
+	"spot":     func(f *siteField, c *Cloud) { c.Spot = f.boolean() },
+	"lifetime": func(f *siteField, c *Cloud) { c.Lifetime = f.time(time.Minute) },
+	"idle":     func(f *siteField, c *Cloud) { c.Idle = f.time(MinLease) },
+	"traffic":  func(f *siteField, c *Cloud) { c.Traffic = f.size() },
+	"endpoint": func(f *siteField, c *Cloud) { c.Endpoint = f.word("https://cloud.example.org") },
+	"profile":  func(f *siteField, c *Cloud) { c.Profile = f.word("lab") },
+}
+
+// notForClouds are keys that make no sense at a cloud, and why.
+var notForClouds = map[string]string{
+	"urls":     "make a site of each region",
+	"hosts":    "pilots says how many instances there may be",
+	"walltime": "lifetime says how long an instance lives",
+	"keep":     "nothing outlives an instance",
+	"cache":    "nothing outlives an instance",
+	"scratch":  "disk says how much room an instance has",
+	"hub":      "the first instance has the hub",
+	"public":   "instances have no address before they start",
+	"use":      "nobody else uses its instances",
+}
+
+func (f *siteField) money() iaas.Money {
+	n := f.amount()
+	m, err := iaas.ParseMoney(strconv.FormatFloat(n, 'f', -1, 64))
+	if err != nil && n > 0 {
+		f.wrong("%v", err)
+	}
+	return m
+}
+
+func (f *siteField) networks() (list []netip.Prefix) {
+	for _, text := range f.texts("203.0.113.0/24", true) {
+		if !strings.Contains(text, "/") {
+			text += "/32"
+		}
+		switch p, err := netip.ParsePrefix(text); {
+		case err != nil || !p.Addr().Is4():
+			f.wrong(`%q is no IPv4 address or network; write for example "203.0.113.0/24"`, text)
+		case slices.ContainsFunc(list, p.Overlaps):
+			f.wrong("%s overlaps with an earlier one", text)
+		default:
+			list = append(list, p.Masked())
+		}
+	}
+	return list
+}
+
+// cloud checks the keys that are for clouds only, or not for them. In [defaults] they concern
+// the sites for which they make sense.
+func (r *sitesReader) cloud(path []string, t map[string]any, s *Site) {
+	for _, key := range slices.Sorted(maps.Keys(t)) {
+		if s.Kind.MakesHosts && notForClouds[key] != "" {
+			r.errorf(append(path, key), s.Name, "%q is not for a cloud: %s", key, notForClouds[key])
+		} else if !s.Kind.MakesHosts && cloudKeys[key] != nil {
+			r.errorf(append(path, key), s.Name, "%q is for sites that cost money, such as ec2://eu-west-1", key)
+		}
+	}
+	c := s.Cloud
+	switch {
+	case !s.Kind.MakesHosts:
+		s.Cloud = Cloud{}
+		return
+	case c.Price > 0 && len(c.Types) == 0:
+		r.errorf(append(path, "price"), s.Name, `"price" needs "type", which says what costs that much`)
+	case c.Lifetime > maxLifetime:
+		r.errorf(append(path, "lifetime"), s.Name, "lifetime: want at most 30 days")
+	case c.Endpoint != "" && len(c.Allow) == 0:
+		r.errorf(append(path, "endpoint"), s.Name, `"endpoint" needs "allow", the addresses that you log in from; write for example allow = "203.0.113.0/24"`)
+	}
+	s.Walltime, s.Cache, s.Keep, s.Scratch, s.NoHub = 0, 0, false, "", false
+	options := s.URLs[0].Query()
+	for key, value := range map[string]string{"endpoint": c.Endpoint, "profile": c.Profile} {
+		if value != "" {
+			options.Add(key, value)
+		}
+	}
+	if s.URLs[0].RawQuery = options.Encode(); r.rules.URL != nil {
+		if err := r.rules.URL(s.URLs[0]); err != nil {
+			r.errorf(append(path, "endpoint"), s.Name, "%v", err)
+		}
+	}
+}
+
+// rented is Sized for a cloud.
+func (s *Site) rented(n Needs) *Site {
+	sized := *s
+	if _, set := s.Keys["after"]; !set && n.Unpaid {
+		sized.After = burstAfter
+	}
+	if s.Pilots == 0 {
+		sized.Pilots = min(max(1, n.Workers), maxInstances)
+		if n.Elastic {
+			sized.Cloud.Workers = max(1, MostCores/max(1, n.Cores))
+		}
+	}
+	return &sized
+}
