@@ -37,7 +37,7 @@ func CheckSource(list []*sites.Site, name string) error {
 		return fmt.Errorf("there is no such file, and the run has no site %s; add it with --site", name)
 	case list[i].Local():
 		return fmt.Errorf("site %s is this machine; write the path alone", name)
-	case list[i].NoHub || list[i].Kind.NoShell || list[i].After > 0:
+	case list[i].NoHub || list[i].Kind.NoShell || list[i].Kind.MakesHosts || list[i].After > 0:
 		return fmt.Errorf("a site's hub sends its files, and site %s has none when the run begins; copy them here", name)
 	}
 	return nil
