@@ -9,6 +9,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/command"
 	"github.com/zorilla-grid/zorilla/launcher/project"
+	"github.com/zorilla-grid/zorilla/launcher/runs"
 )
 
 // takeProject decides what of this machine's files goes along with a command. Dir is what
@@ -18,7 +19,7 @@ func takeProject(j *launcher.Job, c *command.Command, script *scriptFile, dir st
 		takeScript(j, c)
 		return nil
 	}
-	p, err := project.New(project.Options{Dir: dir, Script: c.Reads})
+	p, err := project.New(project.Options{Dir: dir, Script: c.Reads, Own: ownDirs()})
 	if err != nil {
 		return err
 	}
@@ -86,4 +87,15 @@ func takeScript(j *launcher.Job, c *command.Command) {
 		j.Args[i] = filepath.Base(c.Script)
 	}
 	j.Inputs = append(j.Inputs, launcher.Input{Src: c.Script, Dst: filepath.Clean(j.Args[i])})
+}
+
+// ownDirs returns where zorilla has its state and its cache.
+func ownDirs() (dirs []string) {
+	if dir, err := runs.StateDir(); err == nil {
+		dirs = append(dirs, dir)
+	}
+	if dir, err := os.UserCacheDir(); err == nil {
+		dirs = append(dirs, filepath.Join(dir, "zorilla"))
+	}
+	return dirs
 }

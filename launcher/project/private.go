@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging"
 )
 
 // histories are directories of version control.
@@ -31,6 +32,24 @@ func isPrivate(dir string, d fs.DirEntry) bool {
 		return password.Match(text)
 	}
 	return isKey(dir, name)
+}
+
+// leaveOwn keeps zorilla's own directories here: they tell of all runs and sites of the user.
+// So do the directories that hold nothing else, unless the command names something there.
+func (p *Project) leaveOwn() {
+	for _, dir := range p.own {
+		for dir = Real(dir); dir != p.Root && in(p.Root, dir); dir = filepath.Dir(dir) {
+			at := slashed(p.Root, dir)
+			if p.wants[at] || p.holds[at] {
+				break
+			}
+			p.stays[at] = staging.None
+			list, err := os.ReadDir(filepath.Dir(dir))
+			if err == nil && (len(list) != 1 || list[0].Name() != filepath.Base(dir)) {
+				break
+			}
+		}
+	}
 }
 
 // registrySettings are files that may hold a password for a registry of packages. No site needs it.

@@ -16,6 +16,9 @@ type Options struct {
 	// Script says that the command is a script or an interpreter, which may need any file
 	// of its directory.
 	Script bool
+	// Own are directories of zorilla itself, such as that of its state. They stay, also
+	// where they lie in the project or will be made there.
+	Own []string
 }
 
 // Project is what goes along with a command.
@@ -27,6 +30,7 @@ type Project struct {
 	start   string // where the command is run
 	typedIn string // where the user is
 	script  bool
+	own     []string
 	few     bool              // only what the command names goes: Root holds more than one project
 	note    string            // why Root is not what one would expect
 	named   map[string]bool   // paths below Root that the command names
@@ -63,6 +67,7 @@ func New(o Options) (*Project, error) {
 	}
 	o.Script = o.Script || o.Dir != "" // who names it wants it
 	p := newProject(start, o.Script)
+	p.own = o.Own
 	if p.few = isShared(start); p.few {
 		return p, nil
 	}
@@ -75,6 +80,7 @@ func New(o Options) (*Project, error) {
 		return p, nil
 	}
 	whole := newProject(start, true)
+	whole.own = o.Own
 	whole.Root, whole.Dir = root, slashed(root, start)
 	if err := whole.Scan(); err != nil {
 		p.note = fmt.Sprintf("the directory alone, for %s, which it is a part of, is too large: %s", Shown(start, root), whole.tally.amount)

@@ -48,6 +48,7 @@ func (p *Project) scan() error {
 				p.want(name)
 			}
 		}
+		p.leaveOwn()
 		p.rules = rulesFor(p.Root)
 		list, err := os.ReadDir(p.Root)
 		if err != nil {
@@ -88,6 +89,9 @@ func (p *Project) walk(dir, at string, list []fs.DirEntry, in rule) error {
 
 // entry decides how much of an entry goes, and looks at what is in it.
 func (p *Project) entry(dir, at string, d fs.DirEntry, in rule) error {
+	if _, own := p.stays[at]; own {
+		return nil
+	}
 	if p.given[at] { // it comes by itself
 		p.stays[at] = staging.Empty
 		return nil
