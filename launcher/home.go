@@ -5,9 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"path/filepath"
 	"slices"
 	"sync"
 	"time"
+
+	"golang.org/x/sync/semaphore"
 
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/words"
@@ -131,6 +134,9 @@ type outputs struct {
 	sink *spool.Sink
 	sets *staging.Results
 	home *homeFault
+	seen staging.Seen
+	// fetching has a semaphore for each site, by its name: one that is cut off holds up no other.
+	fetching sync.Map
 
 	mu      sync.Mutex
 	granted map[uint32]grantee             // by rank
@@ -326,9 +332,17 @@ func (o *outputs) announce(size int64) {
 	}
 }
 
+// maxFetching is how many workers of a site have their files fetched at once.
+const maxFetching = 64
+
 // files fetches the files that a worker left. While this machine cannot take them
 // they wait at the pilot.
 func (o *outputs) files(ctx context.Context, c core.Collect, w *collection) error {
+	site, _ := o.fetching.LoadOrStore(o.has(c.Key).Site, semaphore.NewWeighted(maxFetching))
+	if err := site.(*semaphore.Weighted).Acquire(ctx, 1); err != nil {
+		return fmt.Errorf("output files: %w", context.Cause(ctx))
+	}
+	defer site.(*semaphore.Weighted).Release(1)
 	missing := int64(-1)
 	request := staging.Request{
 		Job:     c.Key.Job,
@@ -344,6 +358,8 @@ func (o *outputs) files(ctx context.Context, c core.Collect, w *collection) erro
 			missing = total - done
 		},
 		Wanted: o.j.job.Outputs,
+		Seen:   &o.seen,
+		Place:  func(name string) string { return filepath.Join(o.j.out.Path, runs.WorkerName(int(c.Key.Rank)), name) },
 		Log:    o.j.log,
 	}
 	for pause := homeFirst; ; pause = min(2*pause, homeMost) {

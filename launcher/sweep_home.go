@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/tasks"
@@ -145,10 +146,22 @@ func (s *sweepRun) fetch(ctx context.Context, in *incoming) error {
 		},
 		Progress: func(done, total int64) { in.missing = total - done },
 		Wanted:   s.wanted(),
+		Seen:     &s.j.sink.seen,
+		Place:    s.placeOf,
 		Room:     s.j.sink.room(),
 		Log:      s.j.log,
 	}, root)
 	return err
+}
+
+// placeOf returns the path that a file of a bundle has here in the end; empty: it has none.
+func (s *sweepRun) placeOf(name string) string {
+	top, rest, _ := strings.Cut(name, "/")
+	index, err := strconv.Atoi(top)
+	if err != nil || index < 0 || index >= s.tasks.Count() {
+		return ""
+	}
+	return filepath.Join(s.j.out.Path, tasks.Name(s.tasks.Number(index)), rest)
 }
 
 // wanted are the globs of what may come: the outputs, and what the user asked for.

@@ -115,11 +115,11 @@ func (a *arrival) bring(ctx context.Context, r *Request, root *os.Root) error {
 			}
 			a.leaf.next++
 		}
-		err := f.get(ctx, a.leaf.missing(), func(c wire.Chunk, data []byte) error {
+		err := r.Seen.get(ctx, f, a.leaf.missing(), func(c wire.Chunk, data []byte) error {
 			if wire.Digest(blake3.Sum256(data)) != c.Digest {
 				return fmt.Errorf("chunk %s: %w", c.Digest, ErrWrongBytes)
 			}
-			if err := a.take(root, c.Digest, data); err != nil {
+			if err := a.take(r, root, c.Digest, data); err != nil {
 				return err
 			}
 			a.mu.Lock()
@@ -331,7 +331,7 @@ func fileMode(f *wire.File) fs.FileMode { return fs.FileMode(f.Mode&0o777) | 0o4
 
 // take writes a verified chunk to all its targets. Chunks come from several
 // goroutines, each once.
-func (a *arrival) take(root *os.Root, d wire.Digest, data []byte) error {
+func (a *arrival) take(r *Request, root *os.Root, d wire.Digest, data []byte) error {
 	a.mu.Lock()
 	targets := a.leaf.targets[d]
 	a.mu.Unlock()
@@ -342,6 +342,9 @@ func (a *arrival) take(root *os.Root, d wire.Digest, data []byte) error {
 		}
 		if err := a.write(root, at, data); err != nil {
 			return fmt.Errorf("%q: %w", a.leaf.files[at.entry].Path, AtHome(err))
+		}
+		if home := a.leaf.home[at.entry]; r.Seen != nil && at.size >= leastSeen {
+			r.Seen.Add(wire.Chunk{Digest: d, Size: at.size}, at.off, filepath.Join(root.Name(), home), r.Place(home))
 		}
 		targets = targets[1:]
 		a.mu.Lock()

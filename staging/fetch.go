@@ -33,6 +33,10 @@ type Request struct {
 	// Wanted, for results, are the globs that a worker's files were asked for by;
 	// without any, all may come. Whoever sends another file is refused.
 	Wanted []string
+	// Seen, for results, has content that need not be sent again; it may be nil. With it,
+	// Place returns the path that a file of the set will have here in the end.
+	Seen  *Seen
+	Place func(name string) string
 	// Room, for results, is how many bytes of them home can take from now on; 0 is
 	// not known. More are not begun, however small the worker's chunks are.
 	Room     int64

@@ -31,7 +31,7 @@ func (t *attempt) output(fd uint8, pipe *os.File) *output {
 	key := t.start.Key
 	o := &output{fd: fd, pipe: pipe, over: make(chan struct{})}
 	o.spool = spool.New(wire.Output{Job: key.Job, Rank: key.Rank, Attempt: key.Attempt, FD: fd}, pipe,
-		spool.Options{Dir: t.x.Dir.Path, Log: t.x.Log})
+		spool.Options{Dir: t.x.Dir.Path, Log: t.x.Log, Pause: spool.PauseFor(t.start.Size)})
 	t.x.running.Go(func() {
 		defer close(o.over)
 		err := o.spool.Run(t.ctx, func(ctx context.Context) (staging.Stream, error) {

@@ -7,4 +7,7 @@
 // on from there. While home cannot be reached the spool keeps what it reads, first in memory,
 // then in a file up to a limit; after that the worker waits. [Lines] prepares outputs
 // for a display.
+//
+// The spools of a large job send batches and close their streams in between, so that home has few
+// streams open however many workers there are.
 package spool

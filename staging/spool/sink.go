@@ -11,6 +11,7 @@ import (
 	"log/slog"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -42,7 +43,8 @@ type Sink struct {
 	job    wire.JobID
 	dir    *os.Root
 	o      SinkOptions
-	blocks sync.Pool // *[sinkBlock]byte: only busy streams need one
+	blocks sync.Pool    // *[sinkBlock]byte: only busy streams need one
+	open   atomic.Int32 // streams
 
 	mu     sync.Mutex
 	closed bool
@@ -115,6 +117,10 @@ func ReadOutput(ctx context.Context, s staging.Stream) (wire.Output, error) {
 func (k *Sink) Accept(ctx context.Context, s staging.Stream, out wire.Output) error {
 	defer s.Close()
 	defer context.AfterFunc(ctx, func() { s.Close() })()
+	defer k.open.Add(-1)
+	if k.open.Add(1) > maxStreams {
+		return fmt.Errorf("output of worker %d: %d streams are open already", out.Rank, maxStreams)
+	}
 	o, replaced, err := k.enter(s, out)
 	if errors.Is(err, staging.ErrSuperseded) {
 		_ = wire.WriteFrame(s, &wire.Resume{Refused: true}) // the error says it anyhow

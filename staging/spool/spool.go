@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"sync"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -34,6 +35,9 @@ type Options struct {
 	Dir      string       // where to spill; empty: nowhere
 	MaxSpill int64        // bytes spilled; 0 means 256 MiB
 	Log      *slog.Logger // nil discards
+	// Pause, unless it is 0, has the output sent in batches, so far apart, with no stream
+	// open in between. See [PauseFor].
+	Pause time.Duration
 }
 
 // Spool takes home what a worker prints on one descriptor. It reads the
@@ -50,6 +54,8 @@ type Spool struct {
 	space chan struct{} // 1: there may be room again, or home went away
 	done  chan struct{}
 	ended chan struct{}
+
+	nextBatch time.Time // not before; the sender's own
 
 	mu     sync.Mutex
 	ring   ring     // what is not in the file
@@ -167,7 +173,7 @@ func (s *Spool) room(ctx context.Context) ([]byte, error) {
 		if p == nil && s.ring.grow(s.o.Memory) {
 			p = s.ring.free()
 		}
-		if p == nil && !s.online && s.spillSome() {
+		if p == nil && (!s.online || s.o.Pause > 0) && s.spillSome() {
 			p = s.ring.free()
 		}
 		s.mu.Unlock()

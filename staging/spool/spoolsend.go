@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -30,6 +31,9 @@ func (s *Spool) deliver(ctx context.Context, open func(context.Context) (staging
 		case err == nil:
 			close(s.done)
 			return nil
+		case errors.Is(err, errBatchSent):
+			pause, s.nextBatch = redialFirst, time.Now().Add(s.o.Pause)
+			continue
 		case errors.Is(err, staging.ErrSuperseded):
 			s.supersede()
 			close(s.done)
@@ -60,6 +64,11 @@ func (s *Spool) ackedBytes() int64 {
 
 // sendOver opens one stream and sends over it.
 func (s *Spool) sendOver(ctx context.Context, open func(context.Context) (staging.Stream, error)) error {
+	if s.o.Pause > 0 {
+		if more, err := s.awaitBatch(ctx); !more {
+			return err
+		}
+	}
 	openCtx, cancel := context.WithTimeout(ctx, openLimit)
 	stream, err := open(openCtx)
 	cancel()
@@ -97,6 +106,13 @@ func (s *Spool) send(ctx context.Context, stream staging.Stream) error {
 		return w.Cause(errors.New("greeting took too long"))
 	}
 
+	limit := int64(math.MaxInt64) // where this stream ends
+	if s.o.Pause > 0 {
+		if limit, _ = s.Size(); limit == resume.Offset {
+			return errBatchSent
+		}
+	}
+
 	// From here on only the overlay says that a stream is dead: the user may
 	// hold the output for hours.
 	g, ctx := errgroup.WithContext(ctx)
@@ -104,7 +120,7 @@ func (s *Spool) send(ctx context.Context, stream staging.Stream) error {
 	defer undo()
 	all := make(chan int64, 1) // the size, once the end is sent
 	g.Go(func() error {
-		size, err := s.sendBlocks(ctx, stream, resume.Offset)
+		size, err := s.sendBlocks(ctx, stream, resume.Offset, limit)
 		if err == nil {
 			all <- size
 		}
@@ -123,6 +139,9 @@ func (s *Spool) send(ctx context.Context, stream staging.Stream) error {
 			}
 			if err := s.ack(received.Offset); err != nil {
 				return err
+			}
+			if received.Offset == limit {
+				return errBatchSent
 			}
 			// The sink has all when it says so after it was told the end.
 			select {
@@ -163,13 +182,16 @@ func (s *Spool) farewell(stream staging.Stream) {
 }
 
 // sendBlocks sends blocks from an offset on, as soon as there is anything,
-// and the end. It returns the output's size.
-func (s *Spool) sendBlocks(ctx context.Context, stream staging.Stream, off int64) (int64, error) {
+// up to a limit or with the end. It returns how far it got.
+func (s *Spool) sendBlocks(ctx context.Context, stream staging.Stream, off, limit int64) (int64, error) {
 	buf := make([]byte, 4+firstRing)
 	for {
 		n, end, err := s.next(buf[4:], off)
 		if err != nil {
 			return 0, err
+		}
+		if n = int(min(int64(n), limit-off)); off == limit && !end {
+			return off, nil
 		}
 		if n == 0 && !end {
 			select {

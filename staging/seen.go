@@ -1,0 +1,155 @@
+package staging
+
+import (
+	"context"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/zeebo/blake3"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+// Limits of a [Seen].
+const (
+	leastSeen = 4 << 10   // bytes; a smaller chunk is sent faster than it is looked for
+	maxSeen   = 128 << 10 // chunks
+	// seenPatience is how long a fetch waits for a chunk that another one brings.
+	seenPatience = 15 * time.Second
+)
+
+// Seen knows which chunks of a job's results are at home, or on their way, so that content which
+// many workers leave is sent once. It holds no content: it reads the files that have come, and
+// verifies what it reads. The zero value is ready; it is safe for concurrent use.
+type Seen struct {
+	mu     sync.Mutex
+	chunks map[wire.Digest]*seenChunk
+}
+
+type seenChunk struct {
+	coming chan struct{} // closed when it has come, or will not; nil after that
+	paths  []string      // that its file has, one after the other
+	off    int64
+}
+
+// Add notes where a chunk lies: in a file that may move from one path to the next.
+func (s *Seen) Add(c wire.Chunk, off int64, paths ...string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if at := s.entry(c); at != nil {
+		at.paths, at.off = paths, off
+		at.settle()
+	}
+}
+
+// entry returns nil for a chunk that is not worth an entry.
+func (s *Seen) entry(c wire.Chunk) *seenChunk {
+	at := s.chunks[c.Digest]
+	if at == nil && c.Size >= leastSeen && len(s.chunks) < maxSeen {
+		if s.chunks == nil {
+			s.chunks = make(map[wire.Digest]*seenChunk)
+		}
+		at = new(seenChunk)
+		s.chunks[c.Digest] = at
+	}
+	return at
+}
+
+func (c *seenChunk) settle() {
+	if c != nil && c.coming != nil {
+		close(c.coming)
+		c.coming = nil
+	}
+}
+
+// get hands each chunk to take. It fetches those that nobody else brings before it waits for
+// any, so two calls never wait for each other.
+func (s *Seen) get(ctx context.Context, f *fetcher, chunks []wire.Chunk, take func(wire.Chunk, []byte) error) error {
+	if s == nil {
+		return f.get(ctx, chunks, take)
+	}
+	own, others := s.claim(chunks)
+	err := f.get(ctx, own, take)
+	s.release(own)
+	if err != nil {
+		return err
+	}
+	var missing []wire.Chunk
+	var buf []byte
+	patient := true
+	for _, c := range others {
+		patient = patient && s.await(ctx, c.Digest)
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		if buf = slices.Grow(buf[:0], int(c.Size))[:c.Size]; !s.read(c.Digest, buf) {
+			missing = append(missing, c)
+		} else if err := take(c, buf); err != nil {
+			return err
+		}
+	}
+	return f.get(ctx, missing, take)
+}
+
+// claim returns the chunks that the caller is to fetch, and those that others have or bring.
+func (s *Seen) claim(chunks []wire.Chunk) (own, others []wire.Chunk) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, c := range chunks {
+		switch at := s.entry(c); {
+		case at == nil:
+			own = append(own, c)
+		case at.coming == nil && at.paths == nil:
+			at.coming = make(chan struct{})
+			own = append(own, c)
+		default:
+			others = append(others, c)
+		}
+	}
+	return own, others
+}
+
+func (s *Seen) release(chunks []wire.Chunk) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, c := range chunks {
+		s.chunks[c.Digest].settle()
+	}
+}
+
+func (s *Seen) lookup(d wire.Digest) seenChunk {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return *s.chunks[d]
+}
+
+// await waits while a chunk is on its way. It reports false when that takes too long.
+func (s *Seen) await(ctx context.Context, d wire.Digest) bool {
+	coming := s.lookup(d).coming
+	if coming == nil {
+		return true
+	}
+	select {
+	case <-coming:
+		return true
+	case <-time.After(seenPatience):
+	case <-ctx.Done():
+	}
+	return false
+}
+
+// read fills buf with a chunk, unless its file was changed or removed.
+func (s *Seen) read(d wire.Digest, buf []byte) bool {
+	at := s.lookup(d)
+	return slices.ContainsFunc(at.paths, func(name string) bool {
+		f, err := os.OpenFile(name, disk.ReadFlags, 0)
+		if err != nil {
+			return false
+		}
+		defer f.Close()
+		return readFull(f, buf, at.off) == nil && wire.Digest(blake3.Sum256(buf)) == d
+	})
+}

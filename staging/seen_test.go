@@ -1,0 +1,59 @@
+package staging_test
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging"
+)
+
+// meteredSource counts the bytes that it serves.
+type meteredSource struct {
+	staging.Source
+	bytes atomic.Int64
+}
+
+func (m *meteredSource) Blob(ctx context.Context, d wire.Digest, buf []byte) ([]byte, error) {
+	b, err := m.Source.Blob(ctx, d, buf)
+	m.bytes.Add(int64(len(b)))
+	return b, err
+}
+
+func TestSameFileIsSentOnce(t *testing.T) {
+	const ranks, size = 8, 3 << 19
+	model := random(size)
+	c := collect(t, nil, func(dir string) { write(t, dir+"/d/model", model, 0o644) })
+	source := &meteredSource{Source: c.Set}
+	home := t.TempDir()
+	results := staging.NewResults(openRoot(t, home))
+	common := request(serving(t, source), c.Set.Name())
+	common.Seen = new(staging.Seen)
+	place := func(rank uint32, name string) string { return fmt.Sprintf("%s/worker-%d/%s", home, rank, name) }
+	fetch := func(rank uint32) {
+		r := common
+		r.Place = func(name string) string { return place(rank, name) }
+		_, err := results.Fetch(t.Context(), r, rank, 1)
+		if got, _ := os.ReadFile(place(rank, "d/model")); err != nil || !bytes.Equal(got, model) {
+			t.Errorf("rank %d has %d wrong bytes: %v", rank, len(got), err)
+		}
+	}
+	var wg sync.WaitGroup
+	for rank := range uint32(ranks - 1) {
+		wg.Go(func() { fetch(rank) })
+	}
+	wg.Wait()
+	fetch(ranks - 1) // when the files have moved to their places
+	if got := source.bytes.Load(); got > size*101/100 {
+		t.Errorf("%d bytes were sent for %d equal files of %d", got, ranks, size)
+	}
+	for rank := range uint32(ranks) { // what the user has edited is no source
+		write(t, place(rank, "d/model"), make([]byte, size), 0o644)
+	}
+	fetch(ranks)
+}
