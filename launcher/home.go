@@ -69,7 +69,7 @@ func (j *jobRun) worker(e core.WorkerChanged) {
 				j.log.Warn("output of an earlier start", "rank", e.Key.Rank, "error", err)
 			}
 		}
-		j.sink.grant(e.Key, e.Peer.ID)
+		j.sink.grant(e.Key, e.Peer)
 		if e.Key.Attempt > 1 {
 			j.again(e)
 		}
@@ -78,6 +78,9 @@ func (j *jobRun) worker(e core.WorkerChanged) {
 		j.lost[e.Key.Rank] = e.Result.Exit.Reason
 	case job.Done:
 		j.saves.keep(e.Key.Rank, wire.Digest{})
+		if j.sweep == nil && e.Result.Exit.OK() {
+			j.checkpoints.Done(e.Key.Rank)
+		}
 	case job.Exited:
 		for _, text := range e.Result.Warnings {
 			j.warned(e.Key.Rank, e.Peer.Site, text)
@@ -153,6 +156,7 @@ type outputs struct {
 type grantee struct {
 	attempt uint32
 	node    wire.NodeID
+	site    string
 }
 
 type collection struct {
@@ -193,9 +197,9 @@ func streamName(fd uint8) string {
 }
 
 // grant makes an attempt its rank's newest.
-func (o *outputs) grant(key wire.Key, node wire.NodeID) {
+func (o *outputs) grant(key wire.Key, pilot wire.Peer) {
 	o.mu.Lock()
-	o.granted[key.Rank] = grantee{key.Attempt, node}
+	o.granted[key.Rank] = grantee{key.Attempt, pilot.ID, pilot.Site}
 	o.mu.Unlock()
 	if err := o.sink.Advance(key.Rank, key.Attempt); err != nil {
 		o.j.log.Warn("output of an older attempt", "rank", key.Rank, "error", err)
@@ -209,13 +213,20 @@ func (o *outputs) kept(key wire.Key, hub wire.Peer) {
 	defer o.mu.Unlock()
 	o.hubs[hub.ID] = hub
 	if g := o.granted[key.Rank]; g.attempt == key.Attempt {
-		o.granted[key.Rank] = grantee{key.Attempt, hub.ID}
+		o.granted[key.Rank] = grantee{key.Attempt, hub.ID, g.site}
 	}
 	for w := range o.waiting {
 		if w.key == key {
 			w.node = hub.ID
 		}
 	}
+}
+
+// siteOf returns the site of a rank's newest attempt.
+func (o *outputs) siteOf(rank uint32) string {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.granted[rank].site
 }
 
 // holder returns who has what a collection is for.
@@ -338,11 +349,12 @@ const maxFetching = 64
 // files fetches the files that a worker left. While this machine cannot take them
 // they wait at the pilot.
 func (o *outputs) files(ctx context.Context, c core.Collect, w *collection) error {
-	site, _ := o.fetching.LoadOrStore(o.has(c.Key).Site, semaphore.NewWeighted(maxFetching))
+	site, _ := o.fetching.LoadOrStore(o.siteOf(c.Key.Rank), semaphore.NewWeighted(maxFetching))
 	if err := site.(*semaphore.Weighted).Acquire(ctx, 1); err != nil {
 		return fmt.Errorf("output files: %w", context.Cause(ctx))
 	}
 	defer site.(*semaphore.Weighted).Release(1)
+	o.j.live.Ended(c.Key.Rank)
 	missing := int64(-1)
 	request := staging.Request{
 		Job:     c.Key.Job,
@@ -357,6 +369,7 @@ func (o *outputs) files(ctx context.Context, c core.Collect, w *collection) erro
 			}
 			missing = total - done
 		},
+		Whole:  func() error { return o.j.live.Clear(c.Key.Rank) },
 		Wanted: o.j.job.Outputs,
 		Seen:   &o.seen,
 		Place:  func(name string) string { return filepath.Join(o.j.out.Path, runs.WorkerName(int(c.Key.Rank)), name) },
@@ -374,6 +387,7 @@ func (o *outputs) files(ctx context.Context, c core.Collect, w *collection) erro
 				o.mu.Lock()
 				o.arrived[c.Key.Rank] = files
 				o.mu.Unlock()
+				o.j.live.Placed(c.Key.Rank)
 			}
 		}
 		switch {

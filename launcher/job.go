@@ -42,6 +42,9 @@ type Job struct {
 	Stdin   string   // file given to every worker as standard input; empty means none
 	Env     []string // K=V
 
+	Live       []string // globs of files that come home while they are written
+	Checkpoint []string // globs of files that a program saves its state in, and starts with again
+
 	// Mend is the path here of a script whose copy for the workers is mended:
 	// it has no line ends of Windows there, and no byte order mark. Empty means none.
 	Mend string

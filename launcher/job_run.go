@@ -53,6 +53,8 @@ type jobRun struct {
 	words  wire.Words     // arguments and environment, where they travel with the inputs
 	wg     sync.WaitGroup // of copying inputs and forgetting what was saved
 
+	followed
+
 	ended   chan core.JobEnded // takes one value
 	isOver  atomic.Bool        // the job has ended
 	wishes  wishes
@@ -122,6 +124,9 @@ func (j *jobRun) check() (err error) {
 		if err := want.Project.Scan(); err != nil {
 			return err
 		}
+	}
+	if err := want.checkFollowed(); err != nil {
+		return err
 	}
 	for _, pattern := range want.Outputs {
 		if err := glob.Check(pattern); err != nil {
@@ -220,7 +225,7 @@ func (j *jobRun) submit(ctx context.Context) error {
 		spec.Sweep, spec.Program.Table, spec.Retries = j.sweep.spec(), tableName, 0
 	}
 	answer := make(chan error, 1)
-	if err := j.agent.Call(ctx, func(now time.Duration, n *core.Node) { answer <- n.Submit(now, spec) }); err != nil {
+	if err := j.agent.Call(ctx, func(now time.Duration, n *core.Node) { answer <- errors.Join(j.follow(), n.Submit(now, spec)) }); err != nil {
 		return err
 	}
 	if err := <-answer; err != nil {
@@ -280,6 +285,7 @@ func (j *jobRun) close() {
 	if j.ep != nil {
 		j.saves.close()
 	}
+	j.endFollowing()
 	j.sink.close()
 }
 

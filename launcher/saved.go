@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/watch"
 )
 
 // saveTime bounds how long what was saved is written to the output directory at the end.
@@ -31,6 +33,7 @@ type saves struct {
 type savedSet struct {
 	set     staging.Name
 	attempt uint32 // that left it
+	site    string
 	store   *staging.Store
 	files   int
 	names   []string // of the first files
@@ -38,12 +41,14 @@ type savedSet struct {
 
 // fetch brings home what a worker had changed.
 func (v *saves) fetch(ctx context.Context, c core.Collect, request staging.Request) error {
+	defer v.j.checkpoints.Saving()()
+	site := v.j.sink.siteOf(c.Key.Rank)
 	dir := filepath.Join(v.j.dir, fmt.Sprintf("%s%d-%d", runs.SavedPrefix, c.Key.Rank, c.Key.Attempt))
 	store, err := staging.OpenStore(dir, 0)
 	if err != nil {
 		return err
 	}
-	saved := savedSet{set: request.Set, attempt: c.Key.Attempt, store: store}
+	saved := savedSet{set: request.Set, attempt: c.Key.Attempt, site: site, store: store}
 	err = store.Fetch(ctx, request)
 	for f, e := range store.Files(ctx, saved.set) {
 		if err = errors.Join(err, e); err != nil {
@@ -56,6 +61,9 @@ func (v *saves) fetch(ctx context.Context, c core.Collect, request staging.Reque
 			saved.names = append(saved.names, f.Path)
 		}
 	}
+	if err == nil {
+		err = v.j.checkpoints.Saved(ctx, c.Key, site, store, saved.set)
+	}
 	if err != nil {
 		store.Close()
 		return err
@@ -65,6 +73,16 @@ func (v *saves) fetch(ctx context.Context, c core.Collect, request staging.Reque
 	defer v.mu.Unlock()
 	v.sets[c.Key.Rank] = append(v.sets[c.Key.Rank], saved)
 	return nil
+}
+
+// site returns where a rank has saved last; empty: nowhere.
+func (v *saves) site(rank uint32) string {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if sets := v.sets[rank]; len(sets) > 0 {
+		return sets[len(sets)-1].site
+	}
+	return ""
 }
 
 // maxNamed is how many files are named of what a worker goes on from.
@@ -102,6 +120,7 @@ func (v *saves) close() {
 		last := sets[len(sets)-1]
 		_, err := v.j.sink.sets.Fetch(ctx, staging.Request{
 			Job: v.j.jobID, Set: last.set, Holders: []wire.NodeID{v.j.ep.ID()}, Log: v.j.log,
+			Whole: func() error { return v.j.live.Clear(rank) },
 			Open: func(context.Context, wire.NodeID) (staging.Stream, error) {
 				here, there := newPipe()
 				go staging.Serve(ctx, there, func(wire.JobID) (staging.Source, error) { return last.store, nil }) //nolint:errcheck // the other end knows
@@ -114,7 +133,9 @@ func (v *saves) close() {
 			v.j.events.Emit(runs.Warned{Text: fmt.Sprintf("what worker %d had saved when it was told to stop is lost: %v", rank, err)})
 		default:
 			v.j.events.Emit(runs.Warned{Text: fmt.Sprintf("worker %d is not done; what it had saved when it was told to stop is in %s", rank, filepath.Join(v.j.out.Path, runs.WorkerName(int(rank))))})
-			v.j.out.Root.Remove(filepath.Join(runs.WorkerName(int(rank)), staging.RemovedName)) //nolint:errcheck // most have none
+			for _, name := range []string{staging.RemovedName, watch.MarkerName} {
+				v.j.out.Root.Remove(filepath.Join(runs.WorkerName(int(rank)), name)) //nolint:errcheck // most have none
+			}
 		}
 		for _, set := range sets {
 			set.store.Close()
@@ -129,6 +150,7 @@ func (j *jobRun) again(e core.WorkerChanged) {
 	if j.sweep != nil {
 		return // its workers have nothing of their own: tasks that were lost run again
 	}
+	savedAt := j.saves.site(e.Key.Rank)
 	saved := j.saves.keep(e.Key.Rank, e.From.Root)
 	why := ""
 	switch j.lost[e.Key.Rank] {
@@ -140,6 +162,12 @@ func (j *jobRun) again(e core.WorkerChanged) {
 		return
 	}
 	delete(j.lost, e.Key.Rank)
+	if j.checkpoints.Has(e.Key.Rank) {
+		return // it is told when its pilot asks for one
+	}
+	if savedAt != e.Peer.Site && slices.Contains(j.keepData(), savedAt) {
+		why = fmt.Sprintf(`what it had saved must not go from site %s to %s (keep_data = "here")`, savedAt, e.Peer.Site)
+	}
 	text := fmt.Sprintf("start %d: it begins anew, for %s", e.Key.Attempt, why)
 	if saved.files > 0 {
 		names := strings.Join(saved.names, ", ")

@@ -29,6 +29,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/job"
+	"github.com/zorilla-grid/zorilla/pilot/replica"
 )
 
 // Bounds on the end of a run.
@@ -59,6 +60,7 @@ type session struct {
 	signer    *ca.Signer
 	ep        *transport.Endpoint
 	agent     *agent.Agent
+	replicas  *replica.Node
 	socket    string // of this node, for the pilots on this machine
 	pilots    *bundle.Finder
 	program   string // the name by which hubs give theirs to compute nodes
@@ -289,9 +291,12 @@ func (s *session) network(ctx context.Context) (err error) {
 	cfg := transport.Config{Identity: identity, Signer: s.signer, Logger: s.log, Handlers: s.agent.Handlers(), Network: hostnet.New(), NoListen: true}
 	cfg.Handlers[wire.StreamOutput] = s.output
 	cfg.Handlers[wire.StreamPackages] = s.servePackages
+	s.replicas = replica.New(filepath.Join(s.run.Path, runs.SavedPrefix+"versions"))
+	s.replicas.Handle(cfg.Handlers, s.answerVersions)
 	if s.ep, err = transport.New(cfg); err != nil {
 		return err
 	}
+	s.replicas.Endpoint = s.ep
 	s.socket = filepath.Join(s.run.Path, runs.NodeSocket)
 	l, err := agent.ListenUnix(s.socket)
 	if err != nil {

@@ -22,6 +22,9 @@ func (s *session) Event(e core.Event) {
 			s.events.Emit(runs.PilotChanged{Site: e.Peer.Site, Node: e.Peer.ID.String(), Name: e.Peer.Name, Role: e.Peer.Role.String(), State: "up", Slots: int(e.Peer.Offer.Slots), Cores: int(e.Peer.Offer.Cores)})
 		}
 	case core.PeersDown:
+		for _, j := range s.all() {
+			j.checkpoints.Down(e.Peers)
+		}
 		for _, p := range e.Peers {
 			for _, j := range s.all() {
 				j.sink.lost(p.ID)

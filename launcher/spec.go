@@ -113,7 +113,9 @@ func (j *jobRun) spec(set *staging.Built) job.Spec {
 		Outputs: want.Outputs,
 		Memory:  want.Memory,
 
-		Walltime: want.Walltime,
+		Walltime:   want.Walltime,
+		Live:       want.Live,
+		Checkpoint: want.Checkpoint,
 	}
 	if want.Packages != nil {
 		p.Packages = want.Packages.Name()
@@ -150,6 +152,7 @@ func (j *jobRun) spec(set *staging.Built) job.Spec {
 		Alone:     j.lease(),
 		Shortest:  shortest,
 		GangWait:  want.GangWait,
+		KeepData:  j.keepData(),
 	}
 }
 

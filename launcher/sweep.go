@@ -259,6 +259,9 @@ func (s *sweepRun) ended(e core.TasksDone) {
 			row = tasks.Row{}
 			one.Exit, one.Reason = runs.ExitSites, "its results cannot be written here: "+diskReason(text.lost)
 		}
+		if row.State == tasks.Done {
+			s.j.checkpoints.Done(t.Index)
+		}
 		rows[index] = row
 		told.Tasks = append(told.Tasks, one)
 	}

@@ -60,6 +60,9 @@ func (s *sweepRun) bring(ctx context.Context, g core.Gather) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(s.taking, cancel)()
+	for _, t := range g.Bundle.Ended {
+		s.j.live.Ended(t.Index)
+	}
 	in := &incoming{Gather: g}
 	err := s.try(ctx, in)
 	for pause := homeFirst; errors.Is(err, staging.ErrHome); pause = min(2*pause, homeMost) {
@@ -208,7 +211,10 @@ func (s *sweepRun) place(e core.TasksDone) map[uint32]said {
 		result, out := lastLine(filepath.Join(dir, "stdout"))
 		complaint, errs := lastLine(filepath.Join(dir, "stderr"))
 		one.result, one.complaint, one.printed = cmp.Or(result, one.result), cmp.Or(complaint, one.complaint), one.printed || out || errs
-		one.lost = s.dir.Place(int(t.Index), dir)
+		s.j.live.Clear(t.Index) //nolint:errcheck // the whole directory is replaced
+		if one.lost = s.dir.Place(int(t.Index), dir); one.lost == nil {
+			s.j.live.Placed(t.Index)
+		}
 		last[t.Index] = one
 		if isPacked { // also without any output: what an earlier run has packed does not count any more
 			one.Index, one.Attempt = t.Index, t.Attempt

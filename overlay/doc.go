@@ -136,6 +136,12 @@
 //	staging TestResultsAreBounded
 //	staging TestResults
 //
+// Live files and checkpoints are taken from the node that runs their attempt, as far as the job's
+// globs name them. Only a launcher has a node hold a checkpoint, and tells who may fetch it.
+//
+//	pilot/replica TestStrangers
+//	staging/versions TestHostileVersions
+//
 // A pilot that must leave can give what its workers left to the hub of its site, and to no
 // other; a primary takes the word of a hub of the pilot's site for that.
 //

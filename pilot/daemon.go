@@ -25,6 +25,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/export"
 	"github.com/zorilla-grid/zorilla/pilot/packages"
 	"github.com/zorilla-grid/zorilla/pilot/policy"
+	"github.com/zorilla-grid/zorilla/pilot/replica"
 	"github.com/zorilla-grid/zorilla/pilot/scratch"
 	"github.com/zorilla-grid/zorilla/pilot/sessiondir"
 	"github.com/zorilla-grid/zorilla/pilot/worker"
@@ -214,6 +215,9 @@ func (r *daemon) live(ctx context.Context) error {
 	// A hub's host is a login node: no port of it is opened for a direct link.
 	cfg := transport.Config{Logger: r.log, Handlers: r.agent.Handlers(), Network: hostnet.New(), NoListen: hub, Limits: r.permit.limits(r.boot)}
 	cfg.Handlers[wire.StreamLog] = r.serveLog
+	replicas := replica.New(r.dir.Own("versions"))
+	defer replicas.Store.Close()
+	replicas.Handle(cfg.Handlers, replicas.Orders)
 	r.hubs.told, r.hubs.file = r.boot.Hubs, r.boot.HubsFile
 	called := len(r.boot.Hubs) == 0 && r.boot.HubsFile == "" // whoever admits us comes to our socket
 	if called {
@@ -241,6 +245,7 @@ func (r *daemon) live(ctx context.Context) error {
 		return err
 	}
 	defer r.ep.Close()
+	replicas.Endpoint = r.ep
 	if r.boot.Socket != "" {
 		l, err := agent.ListenUnix(filepath.Join(r.dir.Path, r.boot.Socket))
 		if err != nil {
@@ -301,7 +306,7 @@ func (r *daemon) live(ctx context.Context) error {
 		})
 	} else {
 		workers := executor.Config{Agent: r.agent, Dir: r.dir, Program: r.program, Name: r.self, Offer: node.Offer, GPUs: r.gpus, Environment: r.env, Shielded: r.given.notify, Log: r.log}
-		workers.Packages = r.packages()
+		workers.Packages, workers.Replicas = r.packages(), replicas
 		if r.boot.KeepFiles {
 			workers.Cache = sessiondir.Files(r.boot.Base, cmp.Or(r.boot.Cache, sessiondir.MaxFiles))
 		}

@@ -39,6 +39,7 @@
 //
 // How content lies on a host, and outlives a pilot there, is in package store.
 // Pilots pass large sets on to each other: see packages peers and swarm.
+// Files that travel while their program runs are in packages watch and versions.
 // What a worker prints travels differently: see package spool.
 //
 // The package knows no network and no scheduling: it speaks over a [Stream]

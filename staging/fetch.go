@@ -37,6 +37,8 @@ type Request struct {
 	// Place returns the path that a file of the set will have here in the end.
 	Seen  *Seen
 	Place func(name string) string
+	// Whole, if it is set, is called when all files of a worker have come, before they get their places.
+	Whole func() error
 	// Room, for results, is how many bytes of them home can take from now on; 0 is
 	// not known. More are not begun, however small the worker's chunks are.
 	Room     int64

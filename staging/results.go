@@ -124,7 +124,7 @@ func (h *Results) fetch(ctx context.Context, r Request, rank, attempt uint32) (*
 	}
 	defer worker.Close()
 	if r.Set.Root.IsZero() {
-		return new(Arrived), k.clear(worker, attempt)
+		return new(Arrived), k.clear(worker, attempt, r.Whole)
 	}
 	if k.arrival == nil {
 		if err := h.dir.Mkdir(part, 0o700); err != nil {
@@ -140,7 +140,7 @@ func (h *Results) fetch(ctx context.Context, r Request, rank, attempt uint32) (*
 	if err := k.arrival.bring(ctx, &r, root); err != nil {
 		return nil, err
 	}
-	if err := k.clear(worker, attempt); err != nil {
+	if err := k.clear(worker, attempt, r.Whole); err != nil {
 		return nil, err
 	}
 	if err := k.install(h.dir, root, worker, part, workerName(rank)); err != nil {
@@ -175,8 +175,13 @@ func (h *Results) enter(ctx context.Context, rank, attempt uint32) (*homeRank, e
 	return k, nil
 }
 
-// clear removes the files of an older attempt, and nothing else.
-func (k *homeRank) clear(worker *os.Root, attempt uint32) error {
+// clear removes the files of an older attempt, and has the caller remove its own.
+func (k *homeRank) clear(worker *os.Root, attempt uint32, whole func() error) error {
+	if whole != nil {
+		if err := whole(); err != nil {
+			return AtHome(err)
+		}
+	}
 	if k.placed == attempt {
 		return nil
 	}

@@ -106,6 +106,9 @@ func jobOf(c *cli.Context, script *scriptFile) (launcher.Job, *command.Command, 
 		Retries: c.Int("retries"),
 		Runtime: c.String("runtime"),
 		JVMOpts: c.StringSlice("jvm-opt"),
+
+		Live:       c.StringSlice("live"),
+		Checkpoint: c.StringSlice("checkpoint"),
 	}
 	for _, name := range []string{"out", "dir", "packages", "stdin", "sites", "pilot", "max-cost"} {
 		if c.IsSet(name) && c.String(name) == "" {

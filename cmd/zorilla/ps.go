@@ -22,7 +22,7 @@ another machine with the same home directory has started, and that may go on. LE
 is the number of things that may still be at its sites; "zorilla gc" removes them.
 Runs that left nothing are forgotten after 30 days. Below the table are the sites
 that wait for you to attach, and those where pilots wait in a queue, with the
-scheduler's own reason.
+scheduler's own reason; and of a run with --checkpoint which step is safe, and where.
 
 With --overlay it shows the network of a run that goes on: its nodes, where they are
 in the space of round-trip times, and the links between them and how each was made.
@@ -64,6 +64,12 @@ Exit status: 0; 2 when there is no such run; 3 when its launcher does not answer
 					left = 0 // in use
 					if now, err := statusNow(c.Context, state, r.Begun.Run); err == nil {
 						st = now
+					}
+					for _, c := range st.Checkpoints {
+						notes = append(notes, r.Begun.Run+": "+c.String())
+					}
+					if n := st.MoreCheckpoints; n > 0 {
+						notes = append(notes, fmt.Sprintf("%s: %d more have checkpoints", r.Begun.Run, n))
 					}
 					for _, site := range st.Sites {
 						text := terminal.Waiting(site.SiteChanged)

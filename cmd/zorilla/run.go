@@ -62,6 +62,19 @@ edited since the start stays: the new one lies beside it, as NAME.zorilla-RUN. N
 removed, nothing is written below .git or to your settings, and each script or program
 that changes is named.
 
+--live brings files to where the end would put them, within seconds: whole when the program
+has closed or renamed them, and as they are once they have been open for 5 seconds, as logs
+are. They go when another attempt starts. With --out . scripts, programs and names that
+several workers have wait for the end.
+
+--checkpoint names the files in which the program saves its state. A worker or task that
+starts again finds the newest complete set. A file counts once it was renamed into place, or
+closed by a program that goes on or was told to stop. For files that belong together, write
+the number of the step to a file and rename that to $ZORILLA_CHECKPOINT: then all ranks go
+on from the newest step that each of them has, and find it there. Copies are made while this
+machine is reachable; "zorilla ps" tells which step is safe. What is not done at the end
+has its last one in checkpoints/ of the output directory.
+
 --on-end runs once, for at most 10 minutes, also when the terminal was closed; after a
 crash "zorilla gc" runs it. It finds ZORILLA_RUN, ZORILLA_OUTCOME, ZORILLA_EXIT,
 ZORILLA_SECONDS, ZORILLA_OUT, and the numbers of tasks or workers in ZORILLA_TOTAL,
@@ -151,6 +164,8 @@ func jobFlags() []cli.Flag {
 		&cli.StringFlag{Name: "dir", Usage: "bring `DIR` in place of the current directory, or none", DefaultText: "that of the project"},
 		&cli.StringSliceFlag{Name: "input", Usage: "bring `SRC[:DST]`, a file or directory, to each worker, or with SRC:DST:ro one copy for all of a host, to be read only; SRC may be SITE:/PATH or URL#sha256=DIGEST; may be repeated"},
 		&cli.StringSliceFlag{Name: "output", Usage: "bring files that match `GLOB` home, and no others; may be repeated"},
+		&cli.StringSliceFlag{Name: "live", Usage: "bring files that match `GLOB` home while they are written; may be repeated"},
+		&cli.StringSliceFlag{Name: "checkpoint", Usage: "keep files that match `GLOB` safe at another site and here, and start again with them; may be repeated"},
 		&cli.StringFlag{Name: "out", Usage: "output `DIR`, new or empty; with . files go where the program would have put them here", DefaultText: "./zorilla-RUN, to which zorilla-last leads"},
 		&cli.StringFlag{Name: onend.Flag, Usage: "run `COMMAND`, a line for the shell, on this machine when the run has ended"},
 		&cli.StringSliceFlag{Name: "env", Usage: "set `K=V` for the workers, or K to its value here; may be repeated"},

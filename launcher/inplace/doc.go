@@ -2,7 +2,8 @@
 // run on this machine: it is "--out .".
 //
 // Results come home to zorilla-RUN/task-N or worker-N as in any run. [Begin] notes when the run
-// started; [Run.Put] moves the files from there when it has ended.
+// started; [Run.Put] moves the files from there when it has ended. Until then a [Preview] shows
+// those of --live.
 //
 // The one rule: nothing is lost. A file that was edited since the start stays, and the new one
 // lies beside it. Any other file that is replaced goes to zorilla-RUN/replaced. Files of one name

@@ -37,6 +37,8 @@ type Report struct {
 	Sites     []SiteReport   `json:"sites"`
 	Files     *FilesSent     `json:"files,omitempty"` // nil: none have left this machine
 	Leftovers []Leftover     `json:"leftovers"`
+
+	Checkpoints []Checkpoint `json:"checkpoints,omitempty"`
 }
 
 // SweepReport is how a sweep went. What became of each task is in its table.

@@ -24,6 +24,10 @@ type Status struct {
 
 	Sweep *TasksStatus `json:"sweep,omitempty"` // nil: every worker runs the program once
 
+	// Checkpoints are those of the first workers or tasks that are not done; MoreCheckpoints counts the others.
+	Checkpoints     []Checkpoint `json:"checkpoints,omitempty"`
+	MoreCheckpoints int          `json:"more_checkpoints,omitempty"`
+
 	Sites []SiteStatus `json:"sites,omitempty"`
 
 	Outcome Outcome `json:"outcome,omitempty"` // empty while it goes on
@@ -66,6 +70,7 @@ type Tally struct {
 	sites   map[string]*SiteStatus
 	workers map[int]*WorkerReport // by rank
 	tasks   *tasksTally           // nil: it is no sweep
+	safe    checkpoints
 }
 
 // Add takes the next event.
@@ -73,6 +78,7 @@ func (t *Tally) Add(e Event) {
 	if t.sites == nil {
 		t.sites = make(map[string]*SiteStatus)
 		t.workers = make(map[int]*WorkerReport)
+		t.safe = make(checkpoints)
 	}
 	if t.name == "" {
 		t.name = e.Run
@@ -107,6 +113,8 @@ func (t *Tally) Add(e Event) {
 		if t.tasks != nil {
 			t.tasks.again(d)
 		}
+	case Checkpoint:
+		t.safe[d.Of] = d
 	case RunEnded:
 		t.end, t.ended = &d, e.Time
 	}
@@ -169,6 +177,9 @@ func (t *Tally) Status() Status {
 	if t.tasks != nil {
 		s.Sweep = t.tasks.status()
 	}
+	if s.Checkpoints = t.safe.list(false); len(s.Checkpoints) > maxInStatus {
+		s.Checkpoints, s.MoreCheckpoints = s.Checkpoints[:maxInStatus], len(s.Checkpoints)-maxInStatus
+	}
 	sites := make(map[string]*SiteStatus)
 	for _, name := range t.order {
 		site := *t.sites[name]
@@ -218,6 +229,7 @@ func (t *Tally) Report() Report {
 	if s.Sweep != nil {
 		r.Sweep = &SweepReport{Tasks: s.Sweep.Tasks, Done: s.Sweep.Done, Failed: s.Sweep.Failed, Busy: t.tasks.busy, Again: t.tasks.Again}
 	}
+	r.Checkpoints = t.safe.list(true)
 	var first, last time.Time
 	var busy time.Duration
 	for _, rank := range slices.Sorted(maps.Keys(t.workers)) {

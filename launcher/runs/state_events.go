@@ -101,6 +101,8 @@ func DecodeEvent(line []byte) (Event, error) {
 		e.Data, err = decodeAs[FilesSent](line)
 	case "transfer":
 		e.Data, err = decodeAs[Transferred](line)
+	case "checkpoint":
+		e.Data, err = decodeAs[Checkpoint](line)
 	case "warning":
 		e.Data, err = decodeAs[Warned](line)
 	case "note":

@@ -42,6 +42,8 @@ var siteKeys = map[string]func(f *siteField, s *Site){
 	"use":      func(f *siteField, s *Site) { s.UseAll = f.use() },
 	"gpus":     func(f *siteField, s *Site) { s.GPUs = f.count(MaxGPUs) },
 
+	"keep_data": func(f *siteField, s *Site) { s.KeepData = f.keepData() },
+
 	"stop_before": func(f *siteField, s *Site) { s.StopBefore = f.time(10 * time.Second) },
 
 	"bandwidth":     func(f *siteField, s *Site) { s.Bandwidth = bounded(f, "50MB/s", policy.ParseRate) },
@@ -213,6 +215,14 @@ func (f *siteField) use() bool {
 		f.wrong(`%q is unknown; write use = "free" (the default: what nobody else uses there) or use = "all"`, s)
 	}
 	return s == "all"
+}
+
+func (f *siteField) keepData() bool {
+	s, ok := f.text("here")
+	if ok && s != "here" && s != "anywhere" {
+		f.wrong(`%q is unknown; write keep_data = "anywhere" (the default) or keep_data = "here"`, s)
+	}
+	return s == "here"
 }
 
 func (f *siteField) hub() bool {

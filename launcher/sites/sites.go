@@ -70,9 +70,12 @@ type Site struct {
 
 	Lease time.Duration // life without a sign of life from us; 0 means Options.Lease
 
-	Scratch string        // directory for all we make there; empty means the site's $TMPDIR or /tmp
-	Keep    bool          // leave the pilot binary, and only that, for the next run; a run without Keep leaves one that is there
-	Cache   int64         // bytes of files, and of packages, that each host keeps for later runs; 0 means as Keep says
+	Scratch string // directory for all we make there; empty means the site's $TMPDIR or /tmp
+	Keep    bool   // leave the pilot binary, and only that, for the next run; a run without Keep leaves one that is there
+	Cache   int64  // bytes of files, and of packages, that each host keeps for later runs; 0 means as Keep says
+
+	KeepData bool // what its workers write goes home, and to no other site
+
 	NoHub   bool          // start no hub on the site's host
 	HubCPU  int           // what the hub may take, in thousandths of a core; 0 means no bound
 	After   time.Duration // do nothing there until the job has been short for this long

@@ -72,6 +72,13 @@ func (e *Endpoint) SetHubs(id wire.NodeID, hubs []wire.NodeID) {
 	e.hubTable.put(id, kept)
 }
 
+// HubsOf returns the hubs that are known to relay to a node.
+func (e *Endpoint) HubsOf(id wire.NodeID) []wire.NodeID {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return slices.Clone(e.hubTable.get(id))
+}
+
 // way is how a stream leaves this node.
 type way struct {
 	by    *carrier

@@ -91,6 +91,14 @@ func newMessage(k Kind) Message {
 		return new(Stay)
 	case KindStayed:
 		return new(Stayed)
+	case KindNewVersion:
+		return new(NewVersion)
+	case KindCheckpointWanted:
+		return new(CheckpointWanted)
+	case KindReplicate:
+		return new(Replicate)
+	case KindVersionReply:
+		return new(VersionReply)
 	case KindHandover:
 		return new(Handover)
 	case KindPackagesWanted:

@@ -36,6 +36,10 @@ type Program struct {
 	// nothing. The primary has it: see [PackagesWanted].
 	Packages Digest `cbor:"17,keyasint,omitzero"`
 
+	// Live and Checkpoint are globs of files that are sent while the program runs: see [NewVersion].
+	Live       []string `cbor:"40,keyasint,omitempty"`
+	Checkpoint []string `cbor:"41,keyasint,omitempty"`
+
 	// Dir is where the program starts: a path below the worker's directory; empty means that itself.
 	Dir string `cbor:"16,keyasint,omitempty"`
 
@@ -71,7 +75,7 @@ func (p *Program) Validate() error {
 		return invalidf("program without a name")
 	}
 	total := 0
-	for _, l := range [][]string{p.Argv, p.Env, p.JVM, p.Outputs} {
+	for _, l := range [][]string{p.Argv, p.Env, p.JVM, p.Outputs, p.Live, p.Checkpoint} {
 		for _, s := range l {
 			total += len(s)
 		}
@@ -117,6 +121,8 @@ func (p *Program) Validate() error {
 		checkList("environment", p.Env, MaxArgs, MaxText),
 		checkList("JVM options", p.JVM, MaxArgs, MaxText),
 		checkList("outputs", p.Outputs, MaxOutputs, MaxPath),
+		checkList("live files", p.Live, MaxOutputs, MaxPath),
+		checkList("checkpoints", p.Checkpoint, MaxOutputs, MaxPath),
 		checkList("shared inputs", p.Shared, MaxOutputs, MaxPath),
 		checkText("standard input", p.Stdin, MaxPath),
 		checkText("runtime", p.Runtime, 64),

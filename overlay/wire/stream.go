@@ -31,6 +31,9 @@ const (
 	StreamStay     StreamKind = 15 // has results of tasks stay on a host; from the primary, or from a pilot to its hub
 	StreamSwarm    StreamKind = 16 // pieces of a file set, or who has them; a launcher does not relay it
 	StreamExport   StreamKind = 17 // has a hub serve files of its host; launchers only
+
+	StreamVersions StreamKind = 18 // one call about live files or checkpoints, to or from a launcher
+	StreamReplica  StreamKind = 19 // as StreamFetch, of the version that a [Ticket] names
 )
 
 // MaxHops is the largest number of hubs a stream may cross.
@@ -63,7 +66,7 @@ func (*Open) Kind() Kind { return KindOpen }
 
 // Validate implements [Message].
 func (m *Open) Validate() error {
-	if m.Stream < StreamLink || m.Stream > StreamExport {
+	if m.Stream < StreamLink || m.Stream > StreamReplica {
 		return invalidf("stream kind %d", m.Stream)
 	}
 	if m.Hops > MaxHops {

@@ -39,6 +39,12 @@ func (n *Node) Shares(id wire.JobID, with wire.NodeID) bool {
 	return c != nil && c.Shares(with)
 }
 
+// Runs reports whether this node is the primary of a job, and another runs an attempt that counts.
+func (n *Node) Runs(id wire.JobID, node wire.NodeID, a wire.Attempt) bool {
+	p := n.jobs.primary(id)
+	return p != nil && p.Runs(node, a)
+}
+
 // Mandate lets another node manage a job for this launcher, for as long as given
 // and no longer than [wire.MaxTime]: the node submits it with the mandate in the
 // job's Spec.

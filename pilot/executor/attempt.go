@@ -20,6 +20,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/batchjob"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/packages"
+	"github.com/zorilla-grid/zorilla/pilot/replica"
 	"github.com/zorilla-grid/zorilla/pilot/worker"
 	"github.com/zorilla-grid/zorilla/pilot/worker/runtimes"
 	"github.com/zorilla-grid/zorilla/staging"
@@ -48,7 +49,8 @@ type attempt struct {
 	sandbox    *worker.Sandbox
 	installed  *packages.Place // nil: no packages
 	siteInputs []*siteInput
-	script     *batchjob.Job // nil: the program is no job script
+	script     *batchjob.Job     // nil: the program is no job script
+	follower   *replica.Follower // nil: no files are sent while it runs
 	outputs    *staging.Set
 	printed    []*output
 	over       chan struct{} // closed when run has returned
@@ -140,10 +142,17 @@ func (t *attempt) live() (wire.Result, error) {
 	if err != nil {
 		return none, err
 	}
+	if t.follower, err = t.follow(key.Rank, key.Attempt); err != nil {
+		return none, err
+	}
+	defer t.follower.Close()
 	if !t.start.From.Root.IsZero() { // after the snapshot: it all counts as changed
 		if err := t.resume(); err != nil {
 			return none, err
 		}
+	}
+	if err := t.follower.Start(t.starting); err != nil {
+		return none, err
 	}
 	shared := worker.SeeSharedMemory()
 	began := time.Now()
@@ -174,6 +183,10 @@ func (t *attempt) live() (wire.Result, error) {
 	t.requeue(&result)
 	save := result.Exit.Reason == wire.ExitDrained || result.Exit.Reason == wire.ExitKilled && t.isSaved()
 	result.Whole = save && t.x.Most > 0 && ran >= t.x.Most/5*4
+	t.follower.End(save, result.Exit)
+	if !save {
+		t.follower.Finish(t.ctx, !result.Exit.OK() && !t.wasKilled())
+	}
 	t.printed = []*output{stdout, stderr}
 	for _, o := range t.printed {
 		if !o.rest(t.ctx, holdProbe) {
@@ -245,7 +258,7 @@ func (t *attempt) spec(slot int, id string) (worker.Spec, error) {
 		env = batchjob.Base(env, p.Script, t.x.Environment.typed)
 	}
 	// Of a variable that is there twice the last one counts.
-	env = (&exec.Cmd{Env: slices.Concat(env, tempVariables(t.temp, t.x.Environment.desktop), p.Env, t.variables())}).Environ()
+	env = (&exec.Cmd{Env: slices.Concat(env, tempVariables(t.temp, t.x.Environment.desktop), p.Env, t.variables(), t.markerVariable())}).Environ()
 	if t.installed != nil {
 		env = t.installed.Environ(env)
 	}
@@ -337,7 +350,8 @@ func (t *attempt) gather(before *staging.Snapshot, all bool, result *wire.Result
 	err := t.sandbox.Renew()
 	if all && err == nil {
 		globs = nil
-		err = noteRemoved(t.sandbox.Root(), before)
+		// In this order: an input that was half overwritten comes back as it was.
+		err = errors.Join(noteRemoved(t.sandbox.Root(), before), t.completeCheckpoint(result))
 	}
 	var found *staging.Collected
 	if err == nil {

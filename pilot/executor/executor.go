@@ -13,6 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/packages"
+	"github.com/zorilla-grid/zorilla/pilot/replica"
 	"github.com/zorilla-grid/zorilla/pilot/scratch"
 	"github.com/zorilla-grid/zorilla/pilot/sessiondir"
 	"github.com/zorilla-grid/zorilla/pilot/worker"
@@ -27,6 +28,7 @@ const closePatience = 15 * time.Second
 // Config says for whom and with what an [Executor] works.
 type Config struct {
 	Agent       *agent.Agent
+	Replicas    *replica.Node
 	Dir         *sessiondir.Dir
 	Program     string // a path that this program can be started by
 	Name        string // that its processes are listed under

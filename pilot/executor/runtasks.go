@@ -142,6 +142,11 @@ func (r *taskRunner) run(k task) (wire.Exit, error) {
 			return wire.Exit{Reason: wire.ExitStagingFailed, Text: wire.Reason(err.Error())}, nil
 		}
 	}
+	return r.runFollowed(k)
+}
+
+// runProgram runs the program of a task, and again while it asks for that.
+func (r *taskRunner) runProgram(k task) (wire.Exit, error) {
 	spec, err := r.specOf(k)
 	if err != nil {
 		return wire.Exit{}, err

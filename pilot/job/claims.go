@@ -228,6 +228,7 @@ func (p *Primary) grantAll(now time.Duration, fx *Effects) {
 		for _, i := range p.open[:n] {
 			r := &p.ranks[i]
 			r.attempt++
+			p.moveTo(r, c.m.site)
 			r.state, r.confirmed, r.node, r.claim, r.result = rankGranted, false, c.m.id, c.seq, nil
 			c.m.live = insert(c.m.live, i)
 			p.live++

@@ -105,6 +105,7 @@ type rank struct {
 	retries   int32
 	fails     int32
 	node      wire.NodeID
+	site      string // of the newest attempt
 	claim     uint64
 	result    *wire.Result
 	away      string // why not all it left is at home

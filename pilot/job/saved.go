@@ -2,6 +2,7 @@ package job
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -62,4 +63,26 @@ func (p *Primary) giveUpRank(now time.Duration, i uint32, fx *Effects) {
 	r.state = rankStopped
 	p.left--
 	p.update(fx, i, Stopped, r.limit)
+}
+
+// Runs reports whether a pilot has the newest attempt of a rank, or in a sweep of a task, and has
+// not ended it.
+func (p *Primary) Runs(node wire.NodeID, a wire.Attempt) bool {
+	if p.sweep != nil {
+		return p.sweep.Runs(node, a.Rank, a.Attempt)
+	}
+	if int(a.Rank) >= len(p.ranks) {
+		return false
+	}
+	r := &p.ranks[a.Rank]
+	return r.node == node && r.attempt == a.Attempt && r.state >= rankGranted && r.state <= rankRunning
+}
+
+// moveTo notes the site of a rank's next attempt. What was saved at a site that keeps its data
+// does not go along to another.
+func (p *Primary) moveTo(r *rank, site string) {
+	if r.site != site && slices.Contains(p.spec.KeepData, r.site) {
+		r.from = wire.From{}
+	}
+	r.site = site
 }

@@ -209,6 +209,12 @@ func (d *Dispatcher) has(p *pilot, i uint32) bool {
 	return d.tasks[i].state == taskGiven && d.tasks[i].pilot == p.index
 }
 
+// Runs reports whether a pilot has the attempt of a task that counts, and has not ended it.
+func (d *Dispatcher) Runs(node wire.NodeID, index, attempt uint32) bool {
+	p := d.index[node]
+	return p != nil && int(index) < len(d.tasks) && d.has(p, index) && d.tasks[index].attempt == attempt
+}
+
 // Tick lets time pass, gives tasks to pilots that have room, and repeats what they have not seen. It is
 // wanted at [Dispatcher.Next] and soon after every change.
 func (d *Dispatcher) Tick(now time.Duration, fx *Effects) {

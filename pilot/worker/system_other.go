@@ -32,3 +32,6 @@ func SeeSharedMemory() SharedMemory { return SharedMemory{} }
 
 // Left returns the commands that remove what is there now and was not when s was seen.
 func (SharedMemory) Left() []string { return nil }
+
+// Family knows only the main process of a worker on this system.
+func Family(pid int) []int { return []int{pid} }

@@ -117,6 +117,38 @@ func below(all []proc, root func(proc) bool, self bool) []proc {
 	return found
 }
 
+// Family returns the processes of a worker, given its main one; none when that has ended. They are
+// all that is below its guard.
+func Family(pid int) (pids []int) {
+	main, ok := readProc(pid, make([]byte, 1024))
+	if !ok || main.zombie {
+		return nil
+	}
+	if pids = childrenBelow(main.ppid); len(pids) > 0 {
+		return pids
+	}
+	all, _ := processes() // the kernel does not list children
+	for _, p := range below(all, func(p proc) bool { return p.pid == main.ppid }, false) {
+		pids = append(pids, p.pid)
+	}
+	return pids
+}
+
+// childrenBelow lists the descendants of a process without a look at all others.
+func childrenBelow(pid int) (pids []int) {
+	tasks := "/proc/" + strconv.Itoa(pid) + "/task/"
+	threads, _ := os.ReadDir(tasks)
+	for _, thread := range threads {
+		list, _ := os.ReadFile(tasks + thread.Name() + "/children")
+		for field := range bytes.FieldsSeq(list) {
+			if child, err := strconv.Atoi(string(field)); err == nil {
+				pids = append(append(pids, child), childrenBelow(child)...)
+			}
+		}
+	}
+	return pids
+}
+
 // killer ends a changing set of processes: it stops all before it kills any,
 // so that none can replace itself meanwhile.
 type killer struct {

@@ -1,0 +1,77 @@
+package checkpoints
+
+import (
+	"cmp"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+var somewhere = wire.Peer{ID: wire.NodeID{1}}
+
+func newBook(ranks int) *book {
+	return &book{ranks: ranks, units: make(map[uint32]*unit), dropped: func(*point) {}}
+}
+
+func (b *book) save(rank uint32, safe bool, steps ...int64) {
+	for _, step := range steps {
+		p := &point{order: uint64(b.added), step: step, origin: somewhere}
+		if safe {
+			p.copies[home] = somewhere
+		}
+		b.add(rank, p)
+		b.prune(time.Time{})
+	}
+}
+
+func stepOf(p *point) int64 { return cmp.Or(p, &point{}).step }
+
+func TestRanksStartFromOneStep(t *testing.T) {
+	for name, c := range map[string]struct {
+		ranks int
+		saved [2][]int64
+		want  [2]int64 // 0: anew
+	}{
+		"one is ahead":      {2, [2][]int64{{1, 2, 3, 4}, {1, 2}}, [2]int64{2, 2}},
+		"one is behind":     {2, [2][]int64{{1, 2}, {1, 2, 3}}, [2]int64{2, 2}},
+		"a step was missed": {2, [2][]int64{{1, 2, 4}, {1, 3}}, [2]int64{1, 1}},
+		"only one saves":    {2, [2][]int64{{1, 2}, nil}, [2]int64{2, 0}},
+		"nothing in common": {2, [2][]int64{{2}, {3}}, [2]int64{0, 0}},
+		"tasks":             {0, [2][]int64{{1, 2, 3}, {1}}, [2]int64{3, 1}},
+	} {
+		b := newBook(c.ranks)
+		b.save(0, true, c.saved[0]...)
+		b.save(1, true, c.saved[1]...)
+		var got [2]int64
+		got[0] = stepOf(b.decide(b.unit(0)))
+		b.save(0, true, 3) // it goes on before the other one has a slot
+		if got[1] = stepOf(b.decide(b.unit(1))); got != c.want {
+			t.Errorf("%s: steps %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+// Links of different speeds leave out different steps. A recent one is safe for all ranks
+// nevertheless, and few are kept.
+func TestSlowLinksAgreeOnSteps(t *testing.T) {
+	takes := []int64{3, 7, 11} // steps, for one copy
+	b := newBook(len(takes))
+	copying, done := make([]*point, len(takes)), make([]int64, len(takes))
+	for step := int64(1); step < 300; step++ {
+		for rank, p := range copying {
+			if b.save(uint32(rank), false, step); p != nil && done[rank] == step {
+				p.copies[home], p.copying[home], copying[rank] = somewhere, nil, nil
+			}
+		}
+		next := b.next(home, func(*point) bool { return true })
+		for rank, u := range b.units {
+			if p := next(u); p != nil && copying[rank] == nil {
+				copying[rank], done[rank], p.copying[home] = p, step+takes[rank], func() {}
+			}
+			if safe := b.common((*point).safe); safe < step-44 || len(u.points) > 5 {
+				t.Fatalf("at step %d, %d is safe, and rank %d keeps %d", step, safe, rank, len(u.points))
+			}
+		}
+	}
+}

@@ -1,0 +1,241 @@
+package checkpoints
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/words"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/replica"
+	"github.com/zorilla-grid/zorilla/staging/versions"
+	"github.com/zorilla-grid/zorilla/staging/watch"
+)
+
+const (
+	lookEvery   = time.Second // at the peers, and at what the user is to be told
+	roundPause  = 10 * time.Millisecond
+	dropTimeout = 30 * time.Second
+	maxDropping = 16   // nodes at once
+	maxUnwanted = 8192 // tickets of one node; the rest goes when the node leaves
+	maxToHome   = 16   // copies at once
+	maxToPeers  = 128
+)
+
+// A slot makes the copies of a unit at one place, one after the other.
+type slot struct {
+	busy      bool
+	node      wire.Peer // that took the last one, and so has most chunks of the next
+	notBefore time.Time
+	failures  int // in a row
+}
+
+func (p *point) cancel() {
+	for _, cancel := range p.copying {
+		if cancel != nil {
+			cancel()
+		}
+	}
+}
+
+// run keeps the copies as the book wants them.
+func (k *Keeper) run(ctx context.Context) {
+	tick := time.NewTicker(lookEvery)
+	defer tick.Stop()
+	for {
+		select {
+		case <-k.wake:
+		case <-tick.C:
+			peers := k.Peers(ctx)
+			k.mu.Lock()
+			k.peers = slices.DeleteFunc(peers, func(p wire.Peer) bool { return p.Role == wire.RoleLauncher || slices.Contains(k.Local, p.Site) })
+			k.tell()
+			k.sendDrops(ctx)
+			k.mu.Unlock()
+		case <-ctx.Done():
+			return
+		}
+		k.mu.Lock()
+		began := time.Now()
+		k.startCopies(ctx, home, maxToHome)
+		k.startCopies(ctx, peer, maxToPeers)
+		k.prune(began)
+		k.mu.Unlock()
+		watch.Sleep(ctx, roundPause+5*time.Since(began))
+	}
+}
+
+// hosts returns the nodes that may hold the checkpoints of a site. Pilots outside of queues live
+// longest; login nodes come last.
+func (k *Keeper) hosts(site string) (list [3][]wire.Peer) {
+	for _, p := range k.peers {
+		switch {
+		case p.Site == site || slices.Contains(k.KeepData, site):
+		case p.Role == wire.RoleHub:
+			list[2] = append(list[2], p)
+		case p.Job != "":
+			list[1] = append(list[1], p)
+		default:
+			list[0] = append(list[0], p)
+		}
+	}
+	return list
+}
+
+// pick spreads the units over the best kind of hosts. After a failure the next host has its turn.
+func (s *slot) pick(rank uint32, hosts [3][]wire.Peer) wire.Peer {
+	all := slices.Concat(hosts[:]...)
+	best := cmp.Or(len(hosts[0]), len(hosts[1]), len(hosts[2]))
+	switch last := slices.IndexFunc(all, func(p wire.Peer) bool { return p.ID == s.node.ID }); {
+	case last >= 0 && s.failures > 0:
+		return all[(last+1)%len(all)]
+	case last >= 0 && (last < best || s.node.Role != wire.RoleHub):
+		return s.node
+	}
+	return all[int(rank)%best]
+}
+
+func (k *Keeper) startCopies(ctx context.Context, to place, most int) {
+	hosts := make(map[string][3][]wire.Peer)
+	next := k.next(to, func(p *point) bool {
+		list, ok := hosts[p.site]
+		if !ok {
+			list = k.hosts(p.site)
+			hosts[p.site] = list
+		}
+		return to == home || len(list[0])+len(list[1])+len(list[2]) > 0
+	})
+	for rank, u := range k.units {
+		s, p := &u.slots[to], next(u)
+		if p == nil || s.busy || time.Now().Before(s.notBefore) || k.copying[to] == most {
+			continue
+		}
+		node := k.self()
+		if to == peer {
+			node = s.pick(rank, hosts[p.site])
+		}
+		order := &wire.Replicate{Version: p.name, From: k.addresses(p.origin, p.copies[peer], p.copies[home])}
+		ctx, cancel := context.WithCancel(ctx)
+		s.busy, s.node, p.copying[to] = true, node, cancel
+		k.copying[to]++
+		k.running.Go(func() {
+			defer cancel()
+			began := time.Now()
+			err := k.order(ctx, node.ID, order, replica.TransferTimeout)
+			defer k.change()()
+			k.copied(rank, u, p, to, time.Since(began), cmp.Or(ctx.Err(), err))
+		})
+	}
+}
+
+// copied notes how a copy has ended.
+func (k *Keeper) copied(rank uint32, u *unit, p *point, to place, took time.Duration, err error) {
+	s := &u.slots[to]
+	s.busy, p.copying[to] = false, nil
+	k.copying[to]--
+	switch {
+	case k.tickets[p.name.Ticket] != p:
+		k.dropAt(s.node.ID, p.name.Ticket)
+	case errors.Is(err, context.Canceled):
+	case err != nil:
+		p.failures[to]++
+		s.notBefore = time.Now().Add(time.Second << min(s.failures, 6))
+		if s.failures++; s.failures == maxTries {
+			k.Warn(rank, fmt.Sprintf("checkpoints cannot be copied to %s: %s", cmp.Or(s.node.Site, "this machine"), words.OneLine(err)))
+		}
+	default:
+		p.copies[to], s.failures = s.node, 0
+		if to == home && p.at(peer) && u.order > p.order { // the link is too slow for every one: leave most of it free
+			s.notBefore = time.Now().Add(3 * took)
+		}
+	}
+}
+
+func (k *Keeper) order(ctx context.Context, node wire.NodeID, m *wire.Replicate, within time.Duration) error {
+	if node == k.self().ID {
+		return k.Node.Obey(ctx, m, versions.Filter{Allows: watch.InCheckpoint(k.Globs)})
+	}
+	reply, err := k.Node.Call(ctx, node, m, within)
+	if err == nil && reply.Error != "" {
+		err = errors.New(reply.Error)
+	}
+	return err
+}
+
+// addresses returns how other nodes reach some holders; those that are zero are left out.
+func (k *Keeper) addresses(holders ...wire.Peer) (list []wire.Address) {
+	for _, p := range holders {
+		if !p.ID.IsZero() {
+			list = append(list, wire.Address{ID: p.ID, Hubs: k.Node.Endpoint.HubsOf(p.ID)})
+		}
+	}
+	return list
+}
+
+// forget has all holders drop a point.
+func (k *Keeper) forget(p *point) {
+	p.cancel()
+	delete(k.tickets, p.name.Ticket)
+	for _, holder := range []wire.Peer{p.origin, p.copies[peer], k.self()} {
+		k.dropAt(holder.ID, p.name.Ticket)
+	}
+}
+
+func (k *Keeper) dropAt(node wire.NodeID, t wire.Ticket) {
+	if node == k.self().ID {
+		k.Node.Drop(t)
+	} else if !node.IsZero() && len(k.unwanted[node]) < maxUnwanted {
+		k.unwanted[node] = append(k.unwanted[node], t)
+	}
+}
+
+// sendDrops tells nodes what they need not hold any more. One that does not answer is told again.
+func (k *Keeper) sendDrops(ctx context.Context) {
+	for node, tickets := range k.unwanted {
+		if k.dropping[node] || len(k.dropping) == maxDropping {
+			continue
+		}
+		k.dropping[node] = true
+		m := &wire.Replicate{Drop: slices.Clone(tickets[:min(len(tickets), wire.MaxDropped)])}
+		k.running.Go(func() {
+			err := k.order(ctx, node, m, dropTimeout)
+			k.mu.Lock()
+			defer k.mu.Unlock()
+			if delete(k.dropping, node); err != nil {
+				return
+			}
+			if rest := k.unwanted[node]; len(rest) > len(m.Drop) {
+				k.unwanted[node] = rest[len(m.Drop):]
+			} else {
+				delete(k.unwanted, node)
+			}
+			k.sendDrops(ctx)
+		})
+	}
+}
+
+// tell tells what each unit would start with now, where that has changed.
+func (k *Keeper) tell() {
+	best := k.best((*point).safe)
+	for rank, u := range k.units {
+		if now := k.status(rank, best(u)); !now.Time.Equal(u.told.Time) || now.Home != u.told.Home || now.Site != u.told.Site {
+			u.told = now
+			k.Emit(now)
+		}
+	}
+}
+
+func (k *Keeper) status(rank uint32, p *point) runs.Checkpoint {
+	c := runs.Checkpoint{Of: k.Name(rank)}
+	if p != nil {
+		c.Time, c.Home, c.Site = p.heard, p.atHome(), p.copies[peer].Site
+		if p.step != wire.NoStep {
+			c.Step = new(p.step)
+		}
+	}
+	return c
+}

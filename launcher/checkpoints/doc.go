@@ -1,0 +1,13 @@
+// Package checkpoints keeps the checkpoints of a job safe, and says which one a worker starts
+// with: it is home's part of --checkpoint.
+//
+// A pilot announces each complete checkpoint. The [Keeper] has it copied to a node of another site,
+// and copies it home. Each of the two takes the newest one when it has finished the last, so a slow
+// link leaves steps out and delays nothing. What no start can use any more is dropped everywhere.
+//
+// The one rule: ranks of one program that name steps go on from the same step. So copies aim at a
+// step that all of them have, and a step stays until a later one is safe for all. Tasks of a sweep,
+// and ranks without steps, are on their own.
+//
+// book.go decides, without I/O; keeper.go answers pilots; copies.go moves and drops.
+package checkpoints

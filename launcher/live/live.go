@@ -1,0 +1,201 @@
+// Package live keeps copies at home of files that programs are still writing: it is --live.
+//
+// The one rule: a live file is a preview, never a result. It lies where the result will be, and goes
+// when the result is whole, or when the next attempt starts. The result then takes from it what has
+// not changed.
+package live
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/replica"
+	"github.com/zorilla-grid/zorilla/pilot/scratch"
+	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/glob"
+	"github.com/zorilla-grid/zorilla/staging/versions"
+)
+
+// maxFetching is how many workers have their live files fetched at once. The others ask again.
+const maxFetching = 32
+
+// Config says where the live files of a job go.
+type Config struct {
+	Out   *os.Root
+	Name  func(rank uint32) string // of the directory in Out of a worker, or of a task by its index
+	Tasks bool
+	Globs glob.List
+	Node  *replica.Node
+	Seen  *staging.Seen
+	Room  func() int64 // bytes that Out can take; 0: not known
+	// Changed is told of files in a directory that were written or removed.
+	Changed func(dir string, names []string)
+}
+
+// Home has the live files of one job. It is safe for concurrent use. On nil its methods but
+// Receive do nothing.
+type Home struct {
+	Config
+	fetching chan struct{} // a semaphore
+
+	mu     sync.Mutex
+	copies map[uint32]*workerCopy
+}
+
+// workerCopy is the live files of a worker or task.
+type workerCopy struct {
+	cancel context.CancelFunc // of what is being received; guarded by Home.mu
+
+	sync.Mutex
+	mirror
+	attempt uint32
+}
+
+// New returns the home of a job's live files.
+func New(cfg Config) *Home {
+	return &Home{Config: cfg, fetching: make(chan struct{}, maxFetching), copies: make(map[uint32]*workerCopy)}
+}
+
+// Receive brings a version from a node that runs its attempt; runs reports whether it still does.
+// Wait says that the node is to ask again.
+func (h *Home) Receive(ctx context.Context, from wire.NodeID, m *wire.NewVersion, runs func() bool) (wait bool, err error) {
+	select {
+	case h.fetching <- struct{}{}:
+		defer func() { <-h.fetching }()
+	default:
+		return true, nil
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	c := h.takeOver(m.Of.Rank, cancel)
+	defer c.Unlock()
+	if !runs() { // its result may be in place by now
+		return false, context.Canceled
+	}
+	before := c.names()
+	if c.attempt != m.Of.Attempt {
+		if err := h.begin(c); err != nil {
+			return false, staging.AtHome(err)
+		}
+		c.attempt = m.Of.Attempt
+		h.Changed(c.dir, before)
+	}
+	here := c.index()
+	v, err := h.Node.Fetch(ctx, m.Version, []wire.Address{{ID: from}}, versions.Filter{Allows: h.Globs.Match, Has: here.has})
+	if err != nil {
+		return false, cmp.Or(ctx.Err(), err)
+	}
+	defer v.Release()
+	changed, err := c.update(ctx, v, here, h.Room())
+	h.Changed(c.dir, changed)
+	return false, err
+}
+
+// earlierSuffix ends the name of a task's directory from an earlier run, until the new result is whole.
+const earlierSuffix = ".before"
+
+// begin removes what other attempts have left.
+func (h *Home) begin(c *workerCopy) error {
+	if c.attempt > 0 || !h.Tasks {
+		return c.clear()
+	}
+	if _, err := h.Out.Lstat(c.dir + earlierSuffix); err == nil { // the directory has a killed run's live files
+		return scratch.Remove(filepath.Join(h.Out.Name(), c.dir))
+	}
+	if err := h.Out.Rename(c.dir, c.dir+earlierSuffix); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+// takeOver ends what is being received for a rank, and returns its copy, locked. Without a
+// function that ends the next reception it makes no new copy, and may return nil.
+func (h *Home) takeOver(rank uint32, cancel context.CancelFunc) *workerCopy {
+	if h == nil {
+		return nil
+	}
+	h.mu.Lock()
+	c := h.copies[rank]
+	if c != nil {
+		c.cancel()
+	} else if cancel != nil {
+		c = &workerCopy{mirror: newMirror(h.Out, h.Name(rank))}
+		h.copies[rank] = c
+	}
+	if cancel != nil {
+		c.cancel = cancel
+	}
+	h.mu.Unlock()
+	if c != nil {
+		c.Lock()
+	}
+	return c
+}
+
+// Ended is called before a result is fetched: what is here of it need not be sent.
+func (h *Home) Ended(rank uint32) {
+	if c := h.takeOver(rank, nil); c != nil {
+		defer c.Unlock()
+		for _, at := range c.index() {
+			h.Seen.Add(at.Chunk, at.off, filepath.Join(h.Out.Name(), at.path))
+		}
+	}
+}
+
+// Clear removes the live files of a rank whose result is whole.
+func (h *Home) Clear(rank uint32) error {
+	c := h.takeOver(rank, nil)
+	if c == nil {
+		return nil
+	}
+	defer c.Unlock()
+	return c.clear()
+}
+
+// Placed is called when the result of a rank is in its place.
+func (h *Home) Placed(rank uint32) {
+	c := h.takeOver(rank, nil)
+	if c == nil {
+		return
+	}
+	defer c.Unlock()
+	h.Changed(c.dir, c.cleared)
+	if h.Tasks {
+		scratch.Remove(filepath.Join(h.Out.Name(), c.dir+earlierSuffix)) //nolint:errcheck // its name says what it is
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	delete(h.copies, rank)
+}
+
+// Close waits for what is being written. It returns the directories that have live files, and no result.
+func (h *Home) Close() (dirs []string) {
+	if h == nil {
+		return nil
+	}
+	h.mu.Lock()
+	ranks := slices.Sorted(maps.Keys(h.copies))
+	h.mu.Unlock()
+	for _, rank := range ranks {
+		if c := h.takeOver(rank, nil); c != nil {
+			if len(c.files) > 0 {
+				dirs = append(dirs, c.dir)
+			}
+			c.Unlock()
+		}
+	}
+	return dirs
+}
+
+// IsFault reports whether the user is to hear of an error of Receive. Broken links mend by themselves.
+func IsFault(err error) bool {
+	return !errors.Is(err, context.Canceled) && (errors.Is(err, staging.ErrHome) || errors.Is(err, versions.ErrStore) || errors.Is(err, wire.ErrInvalid))
+}

@@ -1,0 +1,82 @@
+package executor
+
+import (
+	"cmp"
+	"path/filepath"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/replica"
+	"github.com/zorilla-grid/zorilla/pilot/worker"
+	"github.com/zorilla-grid/zorilla/staging/watch"
+)
+
+// follow prepares to send the live files and checkpoints of a worker or a task. It returns nil for
+// a job that has none.
+func (t *attempt) follow(rank, attempt uint32) (*replica.Follower, error) {
+	p := t.start.Program
+	if len(p.Live)+len(p.Checkpoint) == 0 {
+		return nil, nil
+	}
+	return t.x.Replicas.Follow(replica.Program{
+		Job: t.start.Key.Job, Of: wire.Attempt{Rank: rank, Attempt: attempt}, Primary: t.start.Primary, Workers: t.atOnce(),
+		Dir: t.sandbox.Path(), Live: p.Live, Checkpoint: p.Checkpoint, Processes: t.processes,
+	})
+}
+
+// atOnce returns how many workers share home's time with one. The size of a sweep is only a bound.
+func (t *attempt) atOnce() int {
+	if t.tasks != nil {
+		return min(t.start.Size, 1000)
+	}
+	return t.start.Size
+}
+
+// processes returns those of a program that runs and was not told to stop.
+func (t *attempt) processes() []int {
+	t.mu.Lock()
+	process, killed := t.process, t.killed
+	t.mu.Unlock()
+	if process == nil || killed {
+		return nil
+	}
+	return worker.Family(process.PID())
+}
+
+// markerVariable names the file by which a program says that its checkpoint is complete.
+func (t *attempt) markerVariable() []string {
+	if len(t.start.Program.Checkpoint) == 0 {
+		return nil
+	}
+	return []string{"ZORILLA_CHECKPOINT=" + filepath.Join(t.sandbox.Path(), watch.MarkerName)}
+}
+
+// completeCheckpoint sees to it that the next attempt gets no file of a checkpoint half-written.
+func (t *attempt) completeCheckpoint(result *wire.Result) error {
+	removed, err := t.follower.Complete(t.ctx)
+	if removed {
+		result.Warnings = append(result.Warnings, "a signal killed it before its newest checkpoint was complete: the one before counts")
+	}
+	return err
+}
+
+// runFollowed runs a task whose own files are there, from its checkpoint if it has one.
+func (r *taskRunner) runFollowed(k task) (wire.Exit, error) {
+	f, err := r.follow(k.index, k.attempt)
+	if f == nil && err == nil {
+		return r.runProgram(k)
+	}
+	defer f.Close()
+	if err = cmp.Or(err, f.Start(r.starting)); err != nil {
+		return wire.Exit{Reason: wire.ExitStagingFailed, Text: wire.Reason(err.Error())}, nil
+	}
+	began := time.Now()
+	exit, err := r.runProgram(k)
+	if r.x.Preemption != nil {
+		exit = r.x.Preemption.explain(r.ctx, exit, time.Now(), time.Since(began))
+	}
+	told := r.wasKilled() || exit.Reason == wire.ExitDrained || exit.Reason == wire.ExitLimit
+	f.End(told && err == nil, exit)
+	f.Finish(r.ctx, told || !exit.OK())
+	return exit, err
+}

@@ -1,0 +1,308 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/glob"
+	"github.com/zorilla-grid/zorilla/staging/versions"
+	"github.com/zorilla-grid/zorilla/staging/watch"
+)
+
+const (
+	liveEvery   = time.Second           // at most
+	takePause   = 20 * time.Millisecond // between two looks for a checkpoint, at least
+	retryFirst  = 100 * time.Millisecond
+	retryMost   = 3 * time.Second
+	callTimeout = 30 * time.Second // of a call that moves no files
+	lastCall    = 5 * time.Second  // the same when the program has ended
+	lastTimeout = 5 * time.Minute  // for the last checkpoint to become safe
+	maxWaiting  = 2                // checkpoints that home has not heard of
+	maxRestores = 4                // checkpoints that a start tries
+)
+
+// Program is one start of a worker or of a task, whose files are followed.
+type Program struct {
+	Job        wire.JobID
+	Of         wire.Attempt
+	Primary    wire.NodeID
+	Workers    int // of the job
+	Dir        string
+	Live       []string // globs
+	Checkpoint []string
+	// Processes is [watch.Config.Processes].
+	Processes func() []int
+}
+
+// A Follower sends the live files and the checkpoints of a program. Its methods are called in the
+// order in which they stand here, and do nothing on nil.
+type Follower struct {
+	Program
+	node   *Node
+	live   *watch.Live        // nil: there are no such files
+	points *watch.Checkpoints // likewise
+
+	stop    context.CancelFunc
+	running sync.WaitGroup
+	waiting chan *wire.NewVersion // checkpoints and warnings
+	newest  *wire.NewVersion      // checkpoint
+	unsure  wire.Ticket           // of one that home may not have heard of
+	count   uint32
+	killed  bool // the directory may have half a checkpoint
+}
+
+// Follow is called when the directory has the job's inputs and nothing else.
+func (n *Node) Follow(p Program) (f *Follower, err error) {
+	f = &Follower{Program: p, node: n, stop: func() {}, waiting: make(chan *wire.NewVersion, maxWaiting)}
+	cfg := watch.Config{Dir: p.Dir, Store: n.Store, Processes: p.Processes}
+	if cfg.Globs, err = glob.ParseList(p.Live); len(cfg.Globs) > 0 {
+		f.live, err = watch.NewLive(cfg)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("--live: %w", err)
+	}
+	if cfg.Globs, err = glob.ParseList(p.Checkpoint); len(cfg.Globs) > 0 {
+		f.points, err = watch.NewCheckpoints(cfg)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("--checkpoint: %w", err)
+	}
+	return f, nil
+}
+
+// Start puts the checkpoint that home names into the directory, unless this is the first attempt,
+// and begins to send. Then the program may start.
+func (f *Follower) Start(ctx context.Context) error {
+	if f == nil {
+		return nil
+	}
+	if f.points != nil && f.Of.Attempt > 1 {
+		if err := f.restore(ctx); err != nil {
+			return fmt.Errorf("checkpoint: %w", err)
+		}
+	}
+	ctx, f.stop = context.WithCancel(context.WithoutCancel(ctx))
+	if f.live != nil {
+		f.running.Go(func() { f.sendLive(ctx) })
+	}
+	if f.points != nil {
+		f.running.Go(func() { f.takeCheckpoints(ctx) })
+		f.running.Go(func() { f.tellCheckpoints(ctx) })
+	}
+	return nil
+}
+
+// End is called when the program has ended. Told says that it was told to stop.
+func (f *Follower) End(told bool, exit wire.Exit) {
+	if f == nil {
+		return
+	}
+	f.stop()
+	f.running.Wait()
+	f.killed = !told || exit.Reason == wire.ExitLost || exit.Signal != 0 || exit.Code == 128+int32(syscall.SIGKILL)
+}
+
+// Complete leaves a complete checkpoint in a directory that goes to the next start as it is. It
+// reports whether it had to remove files for that.
+func (f *Follower) Complete(ctx context.Context) (removed bool, err error) {
+	if f == nil || f.points == nil || !f.killed {
+		return false, nil
+	}
+	v, _ := f.points.TakeRest(ctx) // else the one before counts
+	v.Release()
+	return f.points.RollBack(ctx)
+}
+
+// Finish takes the marker out of a directory that has results. If the program may start again, it
+// first waits until the last checkpoint is safe, as long as home answers.
+func (f *Follower) Finish(ctx context.Context, again bool) {
+	if f == nil || f.points == nil {
+		return
+	}
+	defer os.Remove(filepath.Join(f.Dir, watch.MarkerName))
+	if !again {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, lastTimeout)
+	defer cancel()
+	take := f.points.TakeAll
+	if f.killed {
+		take = f.points.TakeRest
+	}
+	v, err := take(ctx)
+	for f.queue(ctx, v, err); len(f.waiting) > 0; {
+		if m := <-f.waiting; m != f.newest {
+			f.tell(ctx, m, lastCall)
+		}
+	}
+	if f.newest != nil {
+		if f.unsure == f.newest.Version.Ticket {
+			f.unsure = wire.Ticket{}
+		}
+		f.newest.Last = true
+		f.tell(ctx, f.newest, lastCall)
+	}
+}
+
+// Close releases all that home has not heard of.
+func (f *Follower) Close() {
+	if f == nil {
+		return
+	}
+	f.stop()
+	f.running.Wait()
+	f.node.Drop(f.unsure)
+	for len(f.waiting) > 0 {
+		f.node.Drop((<-f.waiting).Version.Ticket)
+	}
+	if f.live != nil {
+		f.live.Close()
+	}
+	if f.points != nil {
+		f.points.Close()
+	}
+}
+
+// ask repeats a message until home has an answer, or ctx ends: at the latest with the job's lease.
+// When the program has ended, a home that is away is not waited for.
+func (f *Follower) ask(ctx context.Context, m wire.Message, within time.Duration) (*wire.VersionReply, error) {
+	for pause := retryFirst; ; pause = min(2*pause, retryMost) {
+		reply, err := f.node.Call(ctx, f.Primary, m, within)
+		switch {
+		case err == nil && reply.Error != "":
+			return reply, errors.New(reply.Error)
+		case err == nil && !reply.Wait, err != nil && within == lastCall:
+			return reply, err
+		case !watch.Sleep(ctx, pause+f.share()):
+			return nil, context.Cause(ctx)
+		}
+	}
+}
+
+// share is the pause that keeps all workers together at some hundred calls a second.
+func (f *Follower) share() time.Duration { return time.Duration(f.Workers) * 3 * time.Millisecond }
+
+func (f *Follower) restore(ctx context.Context) (err error) {
+	saved, _ := f.points.TakeAll(ctx) // what an earlier start has left here is not fetched again
+	defer saved.Release()
+	wanted := &wire.CheckpointWanted{Job: f.Job, Of: f.Of}
+	for range maxRestores {
+		reply, refused := f.ask(ctx, wanted, callTimeout)
+		if refused != nil {
+			return errors.Join(refused, err)
+		}
+		v := f.node.Store.New()
+		if err = nil; !reply.Version.Root.IsZero() {
+			v, err = f.node.Fetch(ctx, reply.Version, reply.From, versions.Filter{Allows: watch.InCheckpoint(f.points.Globs)})
+		}
+		if err == nil {
+			_, err = f.points.Restore(ctx, v)
+			v.Release()
+			return err
+		}
+		if errors.Is(err, versions.ErrStore) {
+			break
+		}
+		wanted.Failed = reply.Version.Ticket
+	}
+	return err
+}
+
+// sendLive sends one version after the other. A slow link gets fewer versions, and holds up nothing.
+func (f *Follower) sendLive(ctx context.Context) {
+	send := func(v *versions.Version) error {
+		m := &wire.NewVersion{Job: f.Job, Of: f.Of, Version: f.node.Hold(v)}
+		defer f.node.Drop(m.Version.Ticket)
+		_, err := f.ask(ctx, m, TransferTimeout)
+		return err
+	}
+	if none := f.node.Store.New(); f.Of.Attempt > 1 && none.Seal() == nil {
+		send(none) //nolint:errcheck // any later version removes the files of the last attempt, too
+	}
+	for pause, failures := liveEvery, 0; watch.Sleep(ctx, max(pause, f.share())); {
+		began := time.Now()
+		v, err := f.live.Take(ctx, began)
+		pause = max(liveEvery, 2*time.Since(began))
+		if err != nil {
+			f.tell(ctx, f.warning("--live", err), callTimeout)
+		} else if v != nil {
+			if err = send(v); err != nil {
+				f.live.Forget()
+			}
+		}
+		if err != nil {
+			pause, failures = pause<<failures, min(failures+1, 6)
+			continue
+		}
+		failures = 0
+		f.live.Wait(ctx)
+	}
+}
+
+func (f *Follower) warning(flag string, err error) *wire.NewVersion {
+	return &wire.NewVersion{Job: f.Job, Of: f.Of, Warning: wire.Reason(flag + ": " + err.Error())}
+}
+
+func (f *Follower) takeCheckpoints(ctx context.Context) {
+	for f.points.Wait(ctx); ctx.Err() == nil; f.points.Wait(ctx) {
+		began := time.Now()
+		v, err := f.points.Take(ctx, began)
+		f.queue(ctx, v, err)
+		pause := takePause
+		if v == nil { // looks in vain take a small part of a core
+			pause = min(max(pause, 10*time.Since(began)), retryMost)
+		}
+		f.points.Pause(ctx, pause)
+	}
+}
+
+// queue has home told of a checkpoint, or of why there is none. The oldest one makes room.
+func (f *Follower) queue(ctx context.Context, v *versions.Version, err error) {
+	if v == nil {
+		if err != nil && ctx.Err() == nil && len(f.waiting) == 0 {
+			f.waiting <- f.warning("--checkpoint", err)
+		}
+		return
+	}
+	f.count++
+	f.newest = &wire.NewVersion{Job: f.Job, Of: f.Of, Checkpoint: f.count, Step: watch.StepOf(context.WithoutCancel(ctx), v), Version: f.node.Hold(v)}
+	if f.newest.Step == wire.NoStep && v.Find(watch.MarkerName) != nil {
+		f.newest.Warning = "--checkpoint: the marker has no whole number, so the checkpoint has no step"
+	}
+	if len(f.waiting) == maxWaiting {
+		select {
+		case old := <-f.waiting:
+			f.node.Drop(old.Version.Ticket)
+		default:
+		}
+	}
+	f.waiting <- f.newest // nobody else sends
+}
+
+func (f *Follower) tellCheckpoints(ctx context.Context) {
+	for ctx.Err() == nil {
+		select {
+		case m := <-f.waiting:
+			if !f.tell(ctx, m, callTimeout) {
+				f.unsure = m.Version.Ticket
+			}
+		case <-ctx.Done():
+		}
+	}
+}
+
+// tell tells home of a checkpoint. From then on home says when it is dropped.
+func (f *Follower) tell(ctx context.Context, m *wire.NewVersion, within time.Duration) (answered bool) {
+	reply, err := f.ask(ctx, m, within)
+	if reply != nil && err != nil {
+		f.node.Drop(m.Version.Ticket)
+	}
+	return reply != nil
+}

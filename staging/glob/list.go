@@ -1,0 +1,57 @@
+package glob
+
+import (
+	"path"
+	"slices"
+	"strings"
+)
+
+// A List matches what one of its globs matches.
+type List []*Glob
+
+// ParseList parses several patterns.
+func ParseList(patterns []string) (List, error) {
+	var l List
+	for _, pattern := range patterns {
+		g, err := Parse(pattern)
+		if err != nil {
+			return nil, err
+		}
+		l = append(l, g)
+	}
+	return l, nil
+}
+
+// Match reports whether a glob matches a path or a directory above it.
+func (l List) Match(name string) bool {
+	return slices.ContainsFunc(l, func(g *Glob) bool { return g.Match(name) })
+}
+
+// Enters reports whether something in a directory may match.
+func (l List) Enters(dir string) bool {
+	elems := strings.Split(dir, "/")
+	enters := func(c choice) bool {
+		for i := 0; i < min(len(c), len(elems)) && c[i] != "**"; i++ {
+			if ok, _ := path.Match(c[i], elems[i]); !ok {
+				return false
+			}
+		}
+		return true
+	}
+	return slices.ContainsFunc(l, func(g *Glob) bool { return slices.ContainsFunc(g.choices, enters) })
+}
+
+// AlsoIn returns a pattern that matches at the top and also in a directory.
+func AlsoIn(dir, pattern string) string {
+	if dir == "" {
+		return pattern
+	}
+	var quoted strings.Builder
+	for _, r := range dir {
+		if strings.ContainsRune(`\*?[]{},`, r) {
+			quoted.WriteByte('\\')
+		}
+		quoted.WriteRune(r)
+	}
+	return "{," + quoted.String() + "/}" + pattern
+}
