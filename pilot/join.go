@@ -29,6 +29,7 @@ func (r *daemon) join(ctx context.Context, request ca.JoinRequest, called bool) 
 			r.log.Info("joined", "id", identity.ID)
 			return identity, nil, nil
 		}
+		r.log.Debug("not admitted yet", "error", err)
 		if r.isHangUp(err) {
 			return nil, nil, fmt.Errorf("the launcher is gone: %w", err)
 		}

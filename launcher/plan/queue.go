@@ -86,13 +86,13 @@ func (run Run) planHead(site *sites.Site, p *Site) {
 // Travels says how the pilot gets to compute nodes that share no directory with the head
 // node. pilot is a phrase for it.
 func Travels(site *sites.Site, pilot string) string {
-	from := "fetches " + pilot + " from the hub"
+	token, from := "the token travels in the script body", "fetches "+pilot+" from the hub"
 	if site.Kind.NoShell {
-		from = "fetches " + pilot + " from a public hub"
+		token, from = "a token that is good once travels in the job's description", "fetches "+pilot+" from a public hub"
 	} else if site.NoHub {
 		from = "gets " + pilot + " from the head node through the scheduler's own commands"
 	}
-	return "the token travels in the script body, with a small start that " + from + " and checks its SHA-256"
+	return token + ", with a small start that " + from + " and checks its SHA-256"
 }
 
 // unlessShared tells of what is decided at the site.
@@ -108,7 +108,7 @@ func askedText(site *sites.Site, spec gat.JobSpec, each int) string {
 	switch {
 	case each > 1:
 		what = fmt.Sprintf("one job of %d nodes, a pilot on each", each)
-	case spec.Count > 1 && site.Shape != gat.Single:
+	case spec.Count > 1 && site.Shape != gat.Single && !site.Kind.NoShell:
 		what = fmt.Sprintf("%d jobs, a pilot each, as an array where the system has them", spec.Count)
 	default:
 		what = fmt.Sprintf("%d %s, a pilot each", spec.Count, words.Plural(spec.Count, "job"))

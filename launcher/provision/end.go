@@ -50,7 +50,11 @@ func (r *Site) Finish(ctx context.Context) {
 	}
 	r.state("cleaning")
 	// A scheduler that does not answer must not use up the time for removing files.
-	draining, cancel := context.WithTimeout(ctx, emptyTimeout)
+	limit := emptyTimeout
+	if r.site.Kind.NoShell {
+		limit = emptyNoShell
+	}
+	draining, cancel := context.WithTimeout(ctx, limit)
 	emptied := r.kind.drain(draining)
 	cancel()
 	if emptied != nil {

@@ -213,7 +213,7 @@ func (b *queueSite) growTexts(ctx context.Context) (*gat.SubmitScripts, error) {
 	if _, err := r.gat.Grow(ctx, probe, script); err != nil {
 		return nil, err
 	}
-	if err := b.equip(ctx, &spec, most); err != nil {
+	if err := b.equip(ctx, &spec, newToken(wire.RolePilot, joinsPerPilot*most)); err != nil {
 		return nil, err
 	}
 	g, err := r.gat.Grow(ctx, spec, script)

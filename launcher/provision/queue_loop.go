@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -36,6 +37,8 @@ type queueLoop struct {
 	tokens      []wire.Token // of the latest submissions
 	doubt       doubt        // about the last submission
 	growth      growth       // what the hub does while the launcher is away
+
+	ownTokens map[gat.JobID]string // their names; see [queueSite.submitApart]
 
 	unwanted   []gat.JobID // to be cancelled next
 	cancelling bool        // a cancellation is under way
@@ -71,7 +74,7 @@ func newQueueLoop(b *queueSite) *queueLoop {
 	if site.NoHub {
 		limits.Join = callSoon
 	}
-	return &queueLoop{b: b, r: b.r, queue: queue.New(limits), inside: site.NoHub}
+	return &queueLoop{b: b, r: b.r, queue: queue.New(limits), inside: site.NoHub, ownTokens: make(map[gat.JobID]string)}
 }
 
 type loopCall struct {
@@ -153,6 +156,7 @@ func (l *queueLoop) do(d queue.Do) {
 		r.warn(fmt.Sprintf("max_core_hours = %g is reached: its pilots leave", r.site.MaxCoreHours))
 		d.Cancel = l.queue.Unfinished()
 	}
+	l.withdraw(slices.Concat(d.Cancel, d.Late, d.Ended))
 	l.unwanted = append(l.unwanted, d.Cancel...)
 	if ids := l.unwanted; len(ids) > 0 && !l.cancelling {
 		l.unwanted, l.cancelling = nil, true
@@ -199,6 +203,7 @@ func (l *queueLoop) pilotDown(p wire.Peer, reason string) {
 	switch reason {
 	case "walltime", policy.Ended:
 		why = queue.Expired
+		l.r.s.Signer.Revoke(l.ownTokens[gat.JobID(p.Job)]) // makes room for the token of its successor
 	case member.RequeuedReason:
 		why = queue.Restarted
 		l.r.s.Log.Info("the scheduler runs a job again", "site", l.r.site.Name, "job", p.Job, "node", p.Name)

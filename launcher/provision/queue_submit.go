@@ -21,6 +21,7 @@ const (
 	submitTimeout = 2 * time.Minute
 	submitHalt    = 3 * time.Second // for a submission under way when the run ends
 	maxBatchToken = 64              // submissions whose pilots may still join for the first time
+	joinsPerPilot = 3               // a scheduler may run a job again
 )
 
 // submit submits n pilots, unless it finds the jobs of a submission that is in doubt.
@@ -36,7 +37,12 @@ func (b *queueSite) submit(ctx context.Context, n int, d doubt) {
 		d = doubt{}
 	}
 	if err == nil && len(ids) == 0 {
-		if ids, each, err = b.trySubmit(ctx, sctx, n); errors.Is(err, gat.ErrUnsure) {
+		if b.head == nil {
+			ids, each, err = b.submitApart(ctx, sctx, n)
+		} else {
+			ids, each, err = b.trySubmit(ctx, sctx, n, newToken(wire.RolePilot, joinsPerPilot*n))
+		}
+		if errors.Is(err, gat.ErrUnsure) {
 			d = doubt{time.Now(), each}
 		}
 	}
@@ -65,11 +71,11 @@ func (l *queueLoop) submitted(ids []gat.JobID, each int, err error) {
 
 // trySubmit submits n pilots in jobs of so many each. The ledger knows of them before
 // the scheduler does.
-func (b *queueSite) trySubmit(ctx, sctx context.Context, n int) (ids []gat.JobID, each int, err error) {
+func (b *queueSite) trySubmit(ctx, sctx context.Context, n int, t wire.Token) (ids []gat.JobID, each int, err error) {
 	r := b.r
 	spec := b.job(n)
 	each = n / spec.Count
-	if err := b.equip(ctx, &spec, n); err != nil {
+	if err := b.equip(ctx, &spec, t); err != nil {
 		return nil, each, err
 	}
 	seq, err := r.Record(runs.KindJob, "", runs.What{Name: spec.Name})
@@ -113,10 +119,9 @@ func (l *queueLoop) addToken(t wire.Token) int {
 	return l.submissions
 }
 
-// equip gives a submission its command and a boot record with a token for so many pilots.
+// equip gives a submission its command and a boot record with a token.
 // The record goes into the shared directory, or else travels with the job.
-func (b *queueSite) equip(ctx context.Context, spec *gat.JobSpec, pilots int) error {
-	t := newToken(wire.RolePilot, 3*pilots)
+func (b *queueSite) equip(ctx context.Context, spec *gat.JobSpec, t wire.Token) error {
 	var number int
 	var inside bool // this can change during a run
 	b.call(func(l *queueLoop) { number, inside = l.addToken(t), l.inside })

@@ -69,6 +69,18 @@ func (s *Signer) Revoke(name string) {
 	delete(s.tokens, name)
 }
 
+// Withdraw makes a token admit no more nodes. Those that it admitted can still renew their
+// certificates with it.
+func (s *Signer) Withdraw(name string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if t := s.tokens[name]; t != nil && len(t.admitted) > 0 {
+		t.Joins = 0
+	} else {
+		delete(s.tokens, name)
+	}
+}
+
 // Reasons for which a join is refused.
 var (
 	errUnknownToken = errors.New("token is unknown or revoked")

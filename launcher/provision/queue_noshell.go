@@ -1,0 +1,54 @@
+package provision
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// Bounds at a site without a shell.
+const (
+	parallelSubmits = 4
+	emptyNoShell    = time.Minute // for our jobs to leave: its middleware polls the scheduler in turn
+)
+
+// submitApart submits n pilots to a site without a shell. There a token travels in the job's
+// description, which the middleware stores as it likes. So each job gets a token of its own that
+// admits only its pilots, once, and the loop withdraws it when it stops waiting for them.
+func (b *queueSite) submitApart(ctx, sctx context.Context, n int) (ids []gat.JobID, each int, err error) {
+	jobs := make([][]gat.JobID, b.job(n).Count)
+	each = n / len(jobs)
+	group, going := errgroup.WithContext(ctx)
+	group.SetLimit(parallelSubmits)
+	for i := range jobs {
+		group.Go(func() (err error) {
+			if err := going.Err(); err != nil {
+				return err
+			}
+			t := newToken(wire.RolePilot, each)
+			if jobs[i], _, err = b.trySubmit(ctx, sctx, each, t); len(jobs[i]) == 0 {
+				b.r.s.Signer.Withdraw(t.Name)
+			} else {
+				b.call(func(l *queueLoop) { l.ownTokens[jobs[i][0]] = t.Name })
+			}
+			return err
+		})
+	}
+	err = group.Wait()
+	return slices.Concat(jobs...), each, err
+}
+
+// withdraw lets no more pilots join with the tokens of these jobs.
+func (l *queueLoop) withdraw(ids []gat.JobID) {
+	for _, id := range ids {
+		if name, ok := l.ownTokens[id]; ok {
+			l.r.s.Signer.Withdraw(name)
+			delete(l.ownTokens, id)
+		}
+	}
+}
