@@ -80,6 +80,9 @@ type Site struct {
 	// "clean", "left" or "unknown".
 	Check   string    `json:"check"`
 	Checked time.Time `json:"checked,omitzero"` // when the last thing was seen to be gone
+
+	// Unchecked is what that check cannot look at, at a site without a login.
+	Unchecked []string `json:"unchecked,omitempty"`
 }
 
 // Thing is one thing that a run made.
@@ -261,6 +264,7 @@ func (s *Site) judge(running, unknown bool) {
 		}
 		s.Checked = later(s.Checked, t.Gone)
 	}
+	s.Unchecked = unchecked(s.Things)
 	switch {
 	case running:
 		s.Check = "running"
@@ -273,6 +277,22 @@ func (s *Site) judge(running, unknown bool) {
 	default:
 		s.Check = "clean"
 	}
+}
+
+// unchecked lists what nobody can look at where a run made only jobs. With a login it makes a
+// directory first.
+func unchecked(things []Thing) []string {
+	if len(things) == 0 || slices.ContainsFunc(things, func(t Thing) bool { return t.Kind != runs.KindJob && t.Host == "" }) {
+		return nil
+	}
+	list := []string{
+		"files and processes on its nodes, for the site has no login; each pilot removes its own and reports what it cannot",
+		"what the site's middleware keeps for itself, such as logs and directories in the account's home",
+	}
+	if slices.ContainsFunc(things, func(t Thing) bool { return !t.Sure }) {
+		list = append(list, "jobs without a known identifier, unless the site lists jobs by name; such a pilot cannot join, and ends")
+	}
+	return list
 }
 
 func later(a, b time.Time) time.Time {

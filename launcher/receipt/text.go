@@ -169,6 +169,9 @@ func (w *receiptWriter) site(r Receipt, s Site) {
 			w.item(labelWidth, "kept on purpose, for the next run (keep = true): %s", thingText(t))
 		}
 	}
+	for i, text := range s.Unchecked {
+		w.row(0, label(i, "Unchecked"), "%s", text)
+	}
 	if s.Taken > 0 {
 		w.row(0, "Cores", "%s", coresText(s.Usage))
 	}
@@ -289,7 +292,7 @@ func (w *receiptWriter) checkText(r Receipt, s Site) string {
 			how = "asked the queue for the run's jobs and looked for its directory and processes"
 		}
 	}
-	if !slices.ContainsFunc(s.Things, func(t Thing) bool { return t.Kind != runs.KindJob }) {
+	if len(s.Unchecked) > 0 {
 		how = "asked the queue for the run's jobs; it could not look at any host there"
 	}
 	if slices.ContainsFunc(s.Things, func(t Thing) bool { return t.Kind == runs.KindOrder }) {
@@ -456,6 +459,8 @@ func (w *receiptWriter) total(r Receipt) {
 		w.row(0, "Left", "%d %s that may be left", left, words.Plural(left, "thing"))
 	case len(r.Unread) > 0:
 		w.row(0, "Left", "nothing that is known of; see what is missing above")
+	case slices.ContainsFunc(r.Sites, func(s Site) bool { return len(s.Unchecked) > 0 }):
+		w.row(0, "Left", "nothing that is known of; see what is unchecked above")
 	default:
 		w.row(0, "Left", "nothing")
 	}
