@@ -134,7 +134,8 @@ type JobSpec struct {
 	Count int      // how many; 0 means 1
 
 	// Stdin is given to the job as its standard input (at most 64 KiB); it may hold
-	// a secret and never appears in an argument list, environment or log.
+	// a secret and never appears in an argument list, environment or log. A site without
+	// a shell gets it, and the Files, in the job's description.
 	Stdin []byte
 
 	// Stderr is an absolute path that takes the job's standard output and

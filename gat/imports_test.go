@@ -34,6 +34,7 @@ var house = []struct{ pkg, imports string }{
 	{"backends/batch", "gat"},
 	{"backends/batch/batchtest", "gat gat/gattest backends/batch"},
 	{"backends/testbed/queuetest", "gat gat/gattest backends/testbed"},
+	{"backends/testbed/gatekeeper", "backends/testbed"},
 	{"backends/testbed/...", "gat"},
 	{"backends/ec2", "gat gat/iaas backends/program"},
 	{"backends/ec2/sdk", "gat gat/iaas backends/ec2"},
@@ -43,6 +44,8 @@ var house = []struct{ pkg, imports string }{
 	{"backends/ssh", "gat backends/shell backends/ssh/sshconfig"},
 	{"backends/openssh", "gat backends/shell"},
 	{"backends/program", "gat backends/local backends/shell gat/iaas"},
+	{"backends/gram/gsi", "gat"},
+	{"backends/gram", "gat backends/batch backends/gram/gsi backends/sge backends/slurm"},
 	{"backends/...", "gat backends/batch"},
 
 	{"overlay", ""},

@@ -11,7 +11,7 @@ const (
 	Queued                 // accepted, waiting
 	Held                   // accepted, will not start without intervention
 	Running                // started
-	Done                   // ended with exit status 0
+	Done                   // ended with exit status 0, or with one that the middleware does not tell
 	Failed                 // ended otherwise
 	Cancelled              // ended by request
 )

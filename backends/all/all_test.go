@@ -21,6 +21,12 @@ func TestSchemes(t *testing.T) {
 				t.Errorf("two backends serve %s", s)
 			}
 			schemes = append(schemes, s)
+			if s == "gram" { // a queue without a shell below it
+				if !gat.KindOf(b).NoShell {
+					t.Error("gram claims a shell")
+				}
+				continue
+			}
 			u := &url.URL{Scheme: s}
 			if strings.HasSuffix(s, "ssh") {
 				u = &url.URL{Scheme: s, User: url.User("me"), Host: "head:2222"}
@@ -48,7 +54,7 @@ func TestSchemes(t *testing.T) {
 		}
 	}
 	slices.Sort(schemes)
-	want := []string{"ec2", "local", "openssh"}
+	want := []string{"ec2", "gram", "local", "openssh"}
 	for _, dialect := range []string{"pbs", "prun", "sge", "slurm"} {
 		want = append(want, dialect+"+local", dialect+"+openssh", dialect+"+ssh")
 	}

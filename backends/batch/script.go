@@ -37,6 +37,20 @@ var exitReasons = map[int]string{
 // roomKiB is what must be free in a directory beyond what goes there.
 const roomKiB = 32 << 10
 
+// Script returns the script for one job on one node, for middleware that submits it by other
+// means than a command. The dialect needs only Env and Variables.
+func (d *Dialect) Script(spec gat.JobSpec) string {
+	return d.script(oneJob(spec), func(data []byte) []byte { return encoded(squeeze(data)) })
+}
+
+// ShortScript is [Dialect.Script] for people to read: it leaves the files out.
+func (d *Dialect) ShortScript(spec gat.JobSpec) string { return d.script(oneJob(spec), shorten) }
+
+func oneJob(spec gat.JobSpec) *Job {
+	spec.Resources.Shape = gat.Single
+	return &Job{Spec: spec, Count: 1}
+}
+
 // script renders a job's script.
 func (d *Dialect) script(j *Job, pack packer) string {
 	var b strings.Builder

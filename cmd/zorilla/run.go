@@ -102,7 +102,10 @@ this machine. A file:
    cores = 16                         # of each
 
    [site.cloud]
-   url = "ec2://eu-west-1"            # when the others stay full; needs --max-cost
+   url = "ec2://eu-west-1"            # when others stay full; needs --max-cost
+
+   [site.grid]                        # Globus; needs "public" at another site
+   url = "gram://grid.example.org/jobmanager-slurm"
 
    [site.here]
    url = "local:"

@@ -49,6 +49,16 @@ type Harness struct {
 
 	// NoSweep says that cancelling a job misses processes that left its session.
 	NoSweep bool
+
+	// NoExit says that the middleware cannot tell a job that failed from one that did not.
+	NoExit bool
+
+	// MaxStdin is how many bytes of input a job can have. 0 means [gat.MaxStdin].
+	MaxStdin int
+
+	// Read returns a file of a site whose logins cannot move files. Nil skips the tests
+	// that need one.
+	Read func(path string) ([]byte, error)
 }
 
 // Test checks that a backend keeps the contract. It returns when all is done.
@@ -204,6 +214,9 @@ func (s *site) mustRun(tool string, args ...string) result {
 
 // read returns a file of the site by whatever ability there is.
 func (s *site) read(name string) ([]byte, error) {
+	if s.Read != nil {
+		return s.Read(name)
+	}
 	f, ok := s.Login.(gat.Files)
 	if !ok {
 		s.Skip("nothing can be read from the site: the login cannot move files")

@@ -2,6 +2,7 @@ package gattest
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/rand"
 	"fmt"
 	"strings"
@@ -70,7 +71,7 @@ var jobTests = map[string]func(*site){
 		if err != nil {
 			return // said at once: best
 		}
-		if st := s.end(ids)[0]; st.State == gat.Done {
+		if st := s.end(ids)[0]; st.State == gat.Done && !(s.NoExit && st.Exit == -1) {
 			s.Errorf("a job whose program does not exist is %v", st)
 		}
 	},
@@ -191,7 +192,7 @@ var jobTests = map[string]func(*site){
 	"outlives its login": func(s *site) { testJobOutlivesLogin(s, s.again) },
 
 	"input": func(s *site) {
-		data := make([]byte, gat.MaxStdin)
+		data := make([]byte, cmp.Or(s.MaxStdin, gat.MaxStdin))
 		rand.Read(data)
 		for _, data := range [][]byte{nil, []byte("line\n"), data} {
 			file := s.file()

@@ -1,0 +1,156 @@
+package gram
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/url"
+	"os"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/backends/gram/gsi"
+	"github.com/zorilla-grid/zorilla/gat"
+)
+
+// Backend serves gram:// URLs. Its logins share the keys that the user unlocks.
+type Backend struct {
+	getenv  func(string) string
+	now     func() time.Time
+	timeout time.Duration // of one request
+
+	lock  chan struct{} // guards users; held while the user is asked
+	users map[gsi.Paths]*gsi.User
+}
+
+// New returns a backend that has read no key yet.
+func New() *Backend {
+	return &Backend{getenv: os.Getenv, now: time.Now, timeout: time.Minute,
+		lock: make(chan struct{}, 1), users: make(map[gsi.Paths]*gsi.User)}
+}
+
+// Schemes implements [gat.Backend].
+func (*Backend) Schemes() []string { return []string{"gram"} }
+
+// Kind implements [gat.Kinded].
+func (*Backend) Kind() gat.Kind { return gat.Kind{Queue: "gram", NoShell: true} }
+
+// Check implements [gat.Backend].
+func (*Backend) Check(u *url.URL) error {
+	_, err := parseURL(u)
+	return err
+}
+
+// A service is one job manager behind a gatekeeper.
+type service struct {
+	host, port, name string
+	pe               string // Grid Engine's parallel environment; empty for other schedulers
+}
+
+func (s service) address() string { return net.JoinHostPort(s.host, s.port) }
+
+var plainName = regexp.MustCompile(`^\w[\w.-]*$`)
+
+func parseURL(u *url.URL) (service, error) {
+	s := service{host: u.Hostname(), port: cmp.Or(u.Port(), "2119"), name: cmp.Or(strings.Trim(u.Path, "/"), "jobmanager")}
+	if port, err := strconv.ParseUint(s.port, 10, 16); err != nil || port == 0 || s.host == "" || !plainName.MatchString(s.name) || u.Fragment != "" {
+		return s, errors.New("write gram://HOST[:PORT]/SERVICE, such as gram://grid.example.org/jobmanager-slurm")
+	}
+	if u.User != nil {
+		return s, errors.New("your certificate says who you are: remove the user from the URL")
+	}
+	if u.RawQuery != "" {
+		var ok bool
+		if s.pe, ok = strings.CutPrefix(u.RawQuery, "pe="); !ok || !plainName.MatchString(s.pe) {
+			return s, errors.New("the only option is ?pe=NAME, Grid Engine's parallel environment for the cores of one node")
+		}
+	} else if strings.Contains(s.name, "sge") {
+		s.pe = "smp"
+	}
+	return s, nil
+}
+
+// Open checks that the gatekeeper knows the user and the service. It starts nothing there.
+func (b *Backend) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
+	s, err := parseURL(t.URL)
+	if err != nil {
+		return nil, &gat.Error{Class: gat.Invalid, Err: err}
+	}
+	paths := gsi.Locate(b.getenv, t.Home, b.now())
+	l := &login{backend: b, service: s, dial: t.Dial, slots: make(chan struct{}, maxConnections), jobs: make(map[gat.JobID]*job)}
+	if l.dial == nil {
+		l.dial = new(net.Dialer).DialContext
+	}
+	if l.user, err = b.user(ctx, t, paths); err != nil {
+		return nil, err
+	}
+	proxy, err := l.user.Proxy(b.now())
+	if err != nil {
+		return nil, err
+	}
+	if l.trust, err = gsi.ReadTrust(paths.Authorities); err != nil {
+		return nil, err
+	}
+	if l.owner, err = l.trust.Owner(proxy.Chain, b.now()); err != nil {
+		return nil, err
+	}
+	l.how = fmt.Sprintf("certificate %q", gsi.Subject(l.owner))
+	if paths.Proxy != "" {
+		l.how += ", proxy " + paths.Proxy
+	}
+	l.life, l.end = context.WithCancel(context.Background())
+	if err := l.ping(ctx, proxy); err != nil {
+		defer l.Close()
+		if errors.Is(err, errRejected) {
+			err = cmp.Or(l.checkClock(ctx), err)
+		}
+		return nil, err
+	}
+	return l, nil
+}
+
+// user loads a credential once, so that several sites ask for one passphrase.
+func (b *Backend) user(ctx context.Context, t gat.Target, paths gsi.Paths) (_ *gsi.User, err error) {
+	wait := func() { err = acquire(ctx, b.lock) }
+	if t.Pause != nil && len(b.lock) > 0 {
+		t.Pause(ctx, wait)
+	} else {
+		wait()
+	}
+	if err != nil {
+		return nil, err
+	}
+	defer func() { <-b.lock }()
+	if u := b.users[paths]; u != nil {
+		return u, nil
+	}
+	var ask gsi.Prompt
+	if t.Ask != nil {
+		ask = func(question string) (string, error) { return t.Ask(ctx, t.Site, question, true) }
+	}
+	u, err := gsi.Load(paths, ask, b.now())
+	if err == nil {
+		b.users[paths] = u
+	}
+	return u, err
+}
+
+// acquire takes a place in a semaphore.
+func acquire(ctx context.Context, semaphore chan<- struct{}) error {
+	select {
+	case semaphore <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+var (
+	_ gat.Backend  = (*Backend)(nil)
+	_ gat.Kinded   = (*Backend)(nil)
+	_ gat.Renderer = (*Backend)(nil)
+)

@@ -1,0 +1,20 @@
+//go:build unix
+
+package gsi
+
+import (
+	"fmt"
+	"io/fs"
+	"os"
+	"syscall"
+)
+
+func checkPrivate(path string, info fs.FileInfo) error {
+	if s, ok := info.Sys().(*syscall.Stat_t); ok && int(s.Uid) != os.Getuid() {
+		return denied(fmt.Errorf("%s belongs to another user", path), "")
+	}
+	if info.Mode().Perm()&0o077 != 0 {
+		return denied(fmt.Errorf("others can read or change %s", path), "chmod 600 "+path)
+	}
+	return nil
+}

@@ -1,0 +1,140 @@
+package gsi
+
+import (
+	"cmp"
+	"crypto/rand"
+	"crypto/rsa"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat"
+)
+
+// Paths says where a user's files are.
+type Paths struct {
+	Proxy       string // if set, Cert and Key are not used
+	Cert, Key   string
+	Authorities string // the CA directory
+}
+
+// Locate finds a user's files where the Globus tools do. An empty home means the user's own;
+// only then a valid proxy of grid-proxy-init in /tmp counts.
+func Locate(getenv func(string) string, home string, now time.Time) Paths {
+	p := Paths{getenv("X509_USER_PROXY"), getenv("X509_USER_CERT"), getenv("X509_USER_KEY"), getenv("X509_CERT_DIR")}
+	if home == "" {
+		home, _ = os.UserHomeDir() // without one the files are missing, and the error names them
+		usual := fmt.Sprintf("/tmp/x509up_u%d", os.Getuid())
+		if c, err := readProxy(usual, now); err == nil && p.Proxy+p.Cert == "" && c.Expires().Sub(now) > time.Hour {
+			p.Proxy = usual
+		}
+	}
+	dir := filepath.Join(home, ".globus")
+	p.Cert = cmp.Or(p.Cert, filepath.Join(dir, "usercert.pem"))
+	p.Key = cmp.Or(p.Key, filepath.Join(dir, "userkey.pem"))
+	if p.Authorities == "" {
+		p.Authorities = filepath.Join(dir, "certificates")
+		if _, err := os.Stat(p.Authorities); err != nil {
+			p.Authorities = "/etc/grid-security/certificates"
+		}
+	}
+	return p
+}
+
+// A User gives full proxies to log in with. It is safe for concurrent use.
+type User struct {
+	paths Paths
+	own   *Credential     // nil if the user has a proxy file
+	key   *rsa.PrivateKey // of the proxies that we make
+}
+
+// A Prompt asks the user for a passphrase.
+type Prompt func(question string) (string, error)
+
+// Load reads a user's credential. Ask is nil if nobody can be asked.
+func Load(p Paths, ask Prompt, now time.Time) (*User, error) {
+	if p.Proxy != "" {
+		return &User{paths: p}, nil
+	}
+	chain, err := readChain(p.Cert)
+	if err != nil {
+		return nil, denied(fmt.Errorf("read your certificate: %w", err),
+			"name its PEM files in X509_USER_CERT and X509_USER_KEY, or a proxy in X509_USER_PROXY")
+	}
+	u := &User{paths: p, own: &Credential{Chain: chain}}
+	if err := u.checkTime(now); err != nil {
+		return nil, err
+	}
+	data, err := readPrivate(p.Key)
+	if err != nil {
+		return nil, err
+	}
+	if u.own.Key, err = unlock(p.Key, data, ask); err != nil {
+		return nil, err
+	}
+	if !u.own.fits() {
+		return nil, denied(fmt.Errorf("the key %s does not fit the certificate %s", p.Key, p.Cert), "a renewed certificate often has a new key")
+	}
+	u.key, err = rsa.GenerateKey(rand.Reader, 2048)
+	return u, err
+}
+
+func (u *User) checkTime(now time.Time) error {
+	err := checkTime(u.own.Chain[0], now)
+	if err != nil {
+		return denied(fmt.Errorf("your certificate %s %w", u.paths.Cert, err), "if the clock is right, ask your authority for a new one")
+	}
+	return nil
+}
+
+// Proxy returns a full proxy that is valid now. It makes a new one, or reads the user's proxy
+// file again: the user may have renewed that.
+func (u *User) Proxy(now time.Time) (*Credential, error) {
+	if u.own == nil {
+		return readProxy(u.paths.Proxy, now)
+	}
+	return u.Backdated(now, Backdate)
+}
+
+// Backdated returns a full proxy that has been valid for some time already. That takes the
+// user's own key.
+func (u *User) Backdated(now time.Time, by time.Duration) (*Credential, error) {
+	if u.own == nil {
+		return nil, errors.New("a proxy file cannot be backdated")
+	}
+	if err := u.checkTime(now); err != nil {
+		return nil, err
+	}
+	return u.own.Proxy(u.key, now.Add(-by), now.Add(Lifetime))
+}
+
+func readProxy(path string, now time.Time) (*Credential, error) {
+	const cure = "run grid-proxy-init, or unset X509_USER_PROXY to use your certificate"
+	data, err := readPrivate(path)
+	if err != nil {
+		return nil, err
+	}
+	c := &Credential{}
+	if c.Chain, err = parseChain(path, data); err != nil {
+		return nil, denied(err, cure)
+	}
+	if c.Key, err = unlock(path, data, nil); err != nil {
+		return nil, err
+	}
+	switch err = checkTime(c.Chain[0], now); {
+	case err != nil:
+	case !c.fits():
+		err = errors.New("has a key that does not fit")
+	case Limited(c.Chain):
+		err = errors.New("is limited, and gatekeepers refuse those")
+	default:
+		return c, nil
+	}
+	return nil, denied(fmt.Errorf("your proxy %s %w", path, err), cure)
+}
+
+func denied(err error, hint string) error {
+	return &gat.Error{Class: gat.Denied, Err: err, Hint: hint}
+}

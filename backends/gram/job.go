@@ -1,0 +1,219 @@
+package gram
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"regexp"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/backends/gram/gsi"
+	"github.com/zorilla-grid/zorilla/gat"
+)
+
+// What a job manager can be asked.
+const (
+	queryStatus    = "status"
+	queryCancel    = "cancel"
+	queryRenew     = "renew"
+	queryCommit    = "signal 5 "
+	queryCommitEnd = "signal 10 "
+)
+
+// The states of a job in GRAM.
+const (
+	statePending = 1 << iota
+	stateActive
+	stateFailed
+	stateDone
+	stateSuspended
+	stateUnsubmitted
+	stateStageIn
+	stateStageOut
+)
+
+const (
+	maxJobs    = 4 * gat.MaxCount // that a login remembers
+	endTime    = 10 * time.Second // for a job manager to take the commit of a job's end
+	stopBefore = 10 * time.Minute // a job manager stops this long before its proxy expires
+)
+
+// contactForm matches a job contact, with its address and its path.
+var contactForm = regexp.MustCompile(`^https://((?:[\w.-]{1,190}|\[[0-9a-fA-F:.]{2,45}\]):\d{1,5})(/\d{1,20}/\d{1,20}/)$`)
+
+// A job is what a login knows of one GRAM job. Its identifier is its first contact.
+type job struct {
+	l    *login
+	lock chan struct{} // guards the rest
+
+	contact gat.JobID // a restarted job manager has another port
+	expires time.Time // the job's proxy; zero if another login submitted it
+	status  gat.JobStatus
+	over    bool // it has ended, or the site does not know it
+}
+
+// with calls f with the job locked. It skips identifiers that are not GRAM's.
+func (l *login) with(ctx context.Context, id gat.JobID, f func(*job) error) error {
+	if !contactForm.MatchString(string(id)) {
+		return nil
+	}
+	l.mu.Lock()
+	j := l.jobs[id]
+	if j == nil {
+		if len(l.jobs) >= maxJobs { // the site can be asked again
+			maps.DeleteFunc(l.jobs, func(_ gat.JobID, j *job) bool { return len(j.lock) == 0 })
+		}
+		j = &job{l: l, lock: make(chan struct{}, 1), contact: id, status: gat.JobStatus{ID: id, Exit: -1}}
+		l.jobs[id] = j
+	}
+	l.mu.Unlock()
+	if err := acquire(ctx, j.lock); err != nil {
+		return err
+	}
+	defer func() { <-j.lock }()
+	return f(j)
+}
+
+func (l *login) Status(ctx context.Context, ids ...gat.JobID) ([]gat.JobStatus, error) {
+	all := make([]gat.JobStatus, len(ids))
+	err := each(ctx, len(ids), func(i int) error {
+		all[i] = gat.JobStatus{ID: ids[i], Exit: -1}
+		return l.with(ctx, ids[i], func(j *job) error {
+			err := j.update(ctx, queryStatus)
+			if all[i] = j.status; err == nil && !j.over {
+				j.renew(ctx)
+			}
+			return err
+		})
+	})
+	if err != nil {
+		return nil, err
+	}
+	return all, nil
+}
+
+// Cancel tries every job, also after an error.
+func (l *login) Cancel(ctx context.Context, ids ...gat.JobID) error {
+	errs := make([]error, len(ids))
+	err := each(ctx, len(ids), func(i int) error {
+		errs[i] = l.with(ctx, ids[i], func(j *job) error { return j.cancel(ctx) })
+		return nil
+	})
+	return cmp.Or(append(errs, err)...)
+}
+
+func (j *job) cancel(ctx context.Context) error {
+	refusal := j.update(ctx, queryCancel)
+	if !errors.Is(refusal, codeWrongState) && !errors.Is(refusal, codeNotCancelled) {
+		return refusal
+	}
+	// The job may have ended by itself.
+	if err := j.update(ctx, queryStatus); err != nil || j.over {
+		return err
+	}
+	if errors.Is(refusal, codeWrongState) && j.restart(ctx) == nil { // its manager had stopped
+		return j.update(ctx, queryCancel)
+	}
+	return refusal
+}
+
+func (j *job) request(query string) *request {
+	m := contactForm.FindStringSubmatch(string(j.contact))
+	return &request{kind: querying, address: m[1], path: m[2], body: message("", query)}
+}
+
+// update sends a query and notes the job's state. It restarts a job manager that is gone.
+func (j *job) update(ctx context.Context, query string) error {
+	if j.over {
+		return nil
+	}
+	r := j.request(query)
+	answer, err := j.l.send(ctx, r)
+	if err != nil && !r.sent && ctx.Err() == nil {
+		if err = j.restart(ctx); err == nil {
+			answer, err = j.l.send(ctx, j.request(query))
+		}
+	}
+	switch {
+	case errors.Is(err, codeNoStateFile), answer.failure == codeNoJob:
+		j.status.State, j.status.Reason, j.over = gat.Unknown, "", true
+	case err != nil:
+		return err
+	case answer.failure != 0:
+		return answer.failure.explain(answer.detail)
+	default:
+		j.note(ctx, answer)
+	}
+	return nil
+}
+
+// note takes the job's state from an answer. If the job has ended it lets the site remove it.
+func (j *job) note(ctx context.Context, answer reply) {
+	st := gat.JobStatus{ID: j.status.ID, Exit: -1}
+	switch answer.status {
+	case stateUnsubmitted, stateStageIn, statePending:
+		st.State = gat.Queued
+	case stateActive, stateStageOut:
+		st.State = gat.Running
+	case stateSuspended:
+		st.State, st.Reason = gat.Held, "suspended"
+	case stateDone:
+		if st.State, st.Exit = gat.Done, answer.exit; st.Exit > 0 {
+			st.State = gat.Failed
+		}
+	case stateFailed:
+		if st.State = gat.Failed; answer.jobFailure == codeCancelled {
+			st.State = gat.Cancelled
+		} else if answer.jobFailure != 0 {
+			st.Reason = answer.jobFailure.Error()
+		}
+	default:
+		st.State, st.Reason = gat.Held, fmt.Sprintf("unknown GRAM state %d", answer.status)
+	}
+	if j.status, j.over = st, st.State.Final(); j.over {
+		// If this fails the site removes the job after commitTime.
+		j.repeat(ctx, queryCommitEnd, endTime, func(r reply) bool { return r.failure == codeWrongState })
+	}
+}
+
+// restart has a job manager take the job over from its saved state. The job is not run again.
+func (j *job) restart(ctx context.Context) error {
+	// A job manager crashes on a restart without a callback, and keeps an ended job that has one.
+	const callback = "https://localhost:1/"
+	var r rsl
+	r.add("restart", string(j.contact))
+	contact, _, err := j.l.propose(ctx, jobMessage(r, callback))
+	if err != nil {
+		return err
+	}
+	j.contact = contact
+	if _, err := j.l.send(ctx, j.request("unregister "+callback)); err != nil {
+		return err
+	}
+	_, err = j.l.send(ctx, j.request(queryCommit))
+	return err
+}
+
+// renew gives the job a new proxy when half of a lifetime is left. If that fails the next poll
+// tries again; the job itself goes on without a proxy.
+func (j *job) renew(ctx context.Context) {
+	now := j.l.backend.now()
+	left := j.expires.Sub(now)
+	if j.expires.IsZero() || left > gsi.Lifetime/2 {
+		return
+	}
+	proxy, err := j.l.user.Proxy(now)
+	if err != nil || !proxy.Expires().After(j.expires) {
+		return
+	}
+	if left < stopBefore && j.restart(ctx) != nil {
+		return
+	}
+	r := j.request(queryRenew)
+	r.kind, r.proxy = renewing, proxy
+	if answer, err := j.l.send(ctx, r); err == nil && answer.failure == 0 {
+		j.expires = r.delegated
+	}
+}

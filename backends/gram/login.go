@@ -1,0 +1,82 @@
+package gram
+
+import (
+	"context"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/backends/gram/gsi"
+	"github.com/zorilla-grid/zorilla/gat"
+)
+
+// maxConnections is how many connections a login has open at a time.
+const maxConnections = 4
+
+// A login holds no connection, so it never breaks.
+type login struct {
+	backend *Backend
+	service service
+	dial    gat.DialFunc
+	slots   chan struct{} // a semaphore for connections
+
+	user  *gsi.User
+	owner *x509.Certificate // the user's
+	trust *gsi.Trust
+	how   string
+
+	life context.Context // ends with Close
+	end  context.CancelFunc
+
+	mu   sync.Mutex
+	jobs map[gat.JobID]*job
+}
+
+func (l *login) Done() <-chan struct{}    { return l.life.Done() }
+func (l *login) Err() error               { return nil }
+func (l *login) How() string              { return l.how }
+func (l *login) PollEvery() time.Duration { return time.Minute }
+
+func (l *login) Close() error {
+	l.end()
+	return nil
+}
+
+func (l *login) ping(ctx context.Context, proxy *gsi.Credential) error {
+	_, err := l.send(ctx, &request{kind: pinging, address: l.service.address(), path: "ping/" + l.service.name, proxy: proxy})
+	return err
+}
+
+// checkClock returns an error if the gatekeeper rejects our proxies because they begin in its
+// future. GRAM does not tell the time, so it searches for the newest proxy that is accepted.
+func (l *login) checkClock(ctx context.Context) error {
+	accepts := func(age time.Duration) bool {
+		proxy, err := l.user.Backdated(l.backend.now(), age)
+		return err == nil && l.ping(ctx, proxy) == nil
+	}
+	low, high := gsi.Backdate, 26*time.Hour // more than any wrong time zone
+	if !accepts(high) {
+		return nil
+	}
+	if accepts(low) {
+		return &gat.Error{Class: gat.Transient, Err: errors.New("the gatekeeper closed the connection")}
+	}
+	for high-low > gsi.Backdate {
+		if middle := (low + high) / 2; accepts(middle) {
+			high = middle
+		} else {
+			low = middle
+		}
+	}
+	about := strings.TrimSuffix(high.Round(2*gsi.Backdate).String(), "0s")
+	return &gat.Error{Class: gat.Denied, Err: fmt.Errorf("this machine's clock is about %s ahead of the gatekeeper's", about),
+		Hint: `if "date -u" is wrong here, set the clock; else tell the site`}
+}
+
+var (
+	_ gat.Described = (*login)(nil)
+	_ gat.Paced     = (*login)(nil)
+)

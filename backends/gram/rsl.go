@@ -1,0 +1,165 @@
+package gram
+
+import (
+	"errors"
+	"fmt"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/backends/batch"
+	"github.com/zorilla-grid/zorilla/backends/sge"
+	"github.com/zorilla-grid/zorilla/backends/slurm"
+	"github.com/zorilla-grid/zorilla/gat"
+)
+
+// commitTime is how long a site waits for a commit, and how long it remembers a job that has
+// ended. It is longer than the time between two polls.
+const commitTime = 150 * time.Second
+
+// Commands for sh, each of one line.
+const (
+	// unpack runs the script in a new shell, so that no process keeps it in its environment.
+	unpack = `gat_s=$(printf %b "$GAT_SCRIPT"); unset GAT_SCRIPT; eval "$(printf 'exec /bin/sh <<E\n$gat_s\nE')"`
+
+	// onlyFirst ends all copies of a command but one. Grid Engine gives each job its own TMPDIR.
+	onlyFirst = `mkdir "$TMPDIR/gat-first" || exit 0; `
+)
+
+// rsl is a job in the Resource Specification Language.
+type rsl []relation
+
+type relation struct{ name, value string } // the value is quoted
+
+func (r *rsl) add(name string, values ...string) {
+	*r = append(*r, relation{name, quote(values...)})
+}
+
+// has reports whether an attribute is set. RSL ignores case and underscores in names.
+func (r rsl) has(name string) bool {
+	return slices.ContainsFunc(r, func(x relation) bool {
+		return strings.EqualFold(strings.ReplaceAll(x.name, "_", ""), strings.ReplaceAll(name, "_", ""))
+	})
+}
+
+func (r rsl) String() string {
+	var b strings.Builder
+	b.WriteString("&")
+	for _, x := range r {
+		fmt.Fprintf(&b, "(%s=%s)", x.name, x.value)
+	}
+	return b.String()
+}
+
+// quote makes literals, in which RSL replaces nothing.
+func quote(values ...string) string {
+	quoted := make([]string, len(values))
+	for i, v := range values {
+		quoted[i] = `"` + strings.ReplaceAll(v, `"`, `""`) + `"`
+	}
+	return strings.Join(quoted, " ")
+}
+
+// describe returns the RSL for one job that runs a script.
+func (s service) describe(want gat.Resources, script string) (rsl, error) {
+	switch {
+	case want.Shape == gat.Multi:
+		return nil, errors.New(`a GRAM job has one node: remove shape = "multi"`)
+	case want.Constraint != "" || want.Exclusive:
+		return nil, errors.New(`GRAM cannot ask for "constraint" or "exclusive": choose a queue, or write the site's own attributes as native = ["NAME=VALUE"]`)
+	case want.GPUs > 0 && want.Queue == "" && len(want.Native) == 0:
+		return nil, errors.New(`GRAM cannot ask for GPUs: choose a queue that gives them, or write the site's own attribute as native = ["NAME=VALUE"]`)
+	}
+	cores, memory := int64(max(1, want.Cores)), want.Memory
+	command, jobType, env := unpack, "single", "("+quote("GAT_SCRIPT", oneLine(script))+")"
+	if s.pe != "" && cores > 1 {
+		// This job manager makes an array of a single job with a count. Memory is that of a slot.
+		command, jobType, memory = onlyFirst+unpack, "multiple", memory/cores
+		env += "(" + quote("SGE_PE", s.pe) + ")"
+	}
+	var r rsl
+	number := func(name string, n, unit int64) {
+		if n > 0 {
+			r.add(name, strconv.FormatInt((n+unit-1)/unit, 10))
+		}
+	}
+	r.add("executable", "/bin/sh")
+	r.add("arguments", "-c", command)
+	r = append(r, relation{"environment", env})
+	r.add("job_type", jobType)
+	r.add("host_count", "1")
+	number("count", cores, 1)
+	number("max_memory", memory, 1<<20)
+	number("max_wall_time", int64(want.Walltime), int64(time.Minute))
+	if want.Queue != "" {
+		r.add("queue", want.Queue)
+	}
+	if want.Account != "" {
+		r.add("project", want.Account)
+	}
+	r.add("save_state", "yes")
+	number("two_phase", int64(commitTime), int64(time.Second))
+	for _, attribute := range want.Native {
+		name, value, ok := strings.Cut(attribute, "=")
+		if !ok || !plainName.MatchString(name) {
+			return nil, fmt.Errorf("native %q: GRAM takes attributes of RSL, as NAME=VALUE", attribute)
+		}
+		if r.has(name) {
+			return nil, fmt.Errorf("native %q: the job has that attribute already", attribute)
+		}
+		r.add(name, value)
+	}
+	return r, nil
+}
+
+// oneLine encodes text for printf %b. Job managers copy it into their own scripts, where a
+// scheduler could take a part of it for a directive.
+func oneLine(text string) string {
+	var b strings.Builder
+	for _, c := range []byte(text) {
+		switch {
+		case c == '\n':
+			b.WriteString(`\n`)
+		case c == '\t':
+			b.WriteString(`\t`)
+		case c < ' ' || c > '~' || c == '\\' || c == '#':
+			fmt.Fprintf(&b, `\0%03o`, c)
+		default:
+			b.WriteByte(c)
+		}
+	}
+	return b.String()
+}
+
+// dialect makes scripts that find out on the node which scheduler has started them. They ask it
+// for the time that is left, because Slurm's job manager does not pass max_wall_time on.
+func dialect() *batch.Dialect {
+	return &batch.Dialect{
+		Variables: batch.SlurmVariables.With(batch.SGEVariables).With(batch.PBSVariables),
+		Env: func(j *batch.Job) string {
+			return "if [ -n \"$SLURM_JOB_ID\" ]; then\n" + slurm.Dialect().Env(&batch.Job{}) +
+				"elif [ -n \"$SGE_TASK_ID\" ]; then\n" + sge.Dialect().Env(j) +
+				"fi\nexport GAT_JOB=\"$GLOBUS_GRAM_JOB_CONTACT\"\n"
+		},
+	}
+}
+
+// Render implements [gat.Renderer].
+func (*Backend) Render(u *url.URL, spec gat.JobSpec) (gat.Rendering, error) {
+	s, err := parseURL(u)
+	if err != nil {
+		return gat.Rendering{}, err
+	}
+	r, err := s.describe(spec.Resources, "SCRIPT")
+	if err != nil {
+		return gat.Rendering{}, err
+	}
+	return gat.Rendering{
+		Script: dialect().ShortScript(spec),
+		Submit: []string{"POST", s.address() + "/" + s.name, r.String()},
+		Status: []string{"POST", "JOB", queryStatus},
+		Cancel: []string{"POST", "JOB", queryCancel},
+	}, nil
+}

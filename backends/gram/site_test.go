@@ -1,0 +1,214 @@
+package gram_test
+
+import (
+	"context"
+	"crypto/x509"
+	"net"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/backends/gram"
+	"github.com/zorilla-grid/zorilla/backends/gram/gsi"
+	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/backends/testbed/gatekeeper"
+	"github.com/zorilla-grid/zorilla/backends/testbed/load"
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/gattest"
+)
+
+func TestMain(m *testing.M) { os.Exit(testbed.Main(m)) }
+
+func long(t *testing.T) {
+	if os.Getenv("ZORILLA_LONG") == "" {
+		t.Skip("takes minutes: set ZORILLA_LONG=1")
+	}
+}
+
+// site is a gatekeeper and a user who may submit to it.
+type site struct {
+	testing.TB
+	gat.Target
+	ca      *gatekeeper.CA
+	user    gatekeeper.Identity
+	env     map[string]string
+	ahead   time.Duration // the user's clock
+	backend *gram.Backend
+
+	grid *testbed.Grid // nil without daemons
+	host *testbed.Host
+}
+
+func newSite(t testing.TB, host, service string) *site {
+	s := &site{TB: t, ca: gatekeeper.NewCA(t, "testbed"), env: make(map[string]string)}
+	s.Target = gat.Target{Site: "grid", URL: &url.URL{Scheme: "gram", Host: host, Path: "/jobmanager-" + service}, Home: t.TempDir()}
+	s.user = s.ca.Issue(t, gatekeeper.User)
+	s.ca.Install(t, s.Home, s.user)
+	s.backend = gram.NewWith(s.env, func() time.Time { return time.Now().Add(s.ahead) }, 2*time.Minute)
+	return s
+}
+
+const fork testbed.System = "fork"
+
+// realSite starts a real gatekeeper, with a cluster of one node behind it unless the system is fork.
+func realSite(t testing.TB, system testbed.System) *site {
+	var grid *testbed.Grid
+	var host *testbed.Host
+	if system == fork {
+		grid = gatekeeper.Grid(t)
+		host = grid.Plain
+	} else {
+		grid = gatekeeper.Grid(t, testbed.Spec{Name: "aster", System: system, Nodes: 1, Shared: "/home"})
+		host = grid.Clusters[0].Head
+	}
+	s := newSite(t, host.Name, string(system))
+	s.grid, s.host, s.Dial = grid, host, grid.Dial
+	gatekeeper.Start(t, host, s.ca)
+	return s
+}
+
+func (s *site) check(err error) {
+	s.Helper()
+	if err != nil {
+		s.Fatal(err)
+	}
+}
+
+func (s *site) open() gat.Login {
+	s.Helper()
+	l, err := s.backend.Open(s.Context(), s.Target)
+	s.check(err)
+	s.Cleanup(func() { l.Close() })
+	return l
+}
+
+func (s *site) refused(class gat.Class, says ...string) {
+	s.Helper()
+	s.Log(gattest.Refused(s, s.backend, s.Target, class, says...))
+}
+
+func (s *site) wantError(err error, says ...string) {
+	s.Helper()
+	s.Log(err)
+	for _, text := range says {
+		if err == nil || !strings.Contains(err.Error(), text) {
+			s.Errorf("error %v, want one that says %q", err, text)
+		}
+	}
+}
+
+// sh runs a script on the gatekeeper's host, as root.
+func (s *site) sh(script string) string {
+	s.Helper()
+	out, err := s.host.Exec(s.Context(), "sh", "-c", script)
+	s.check(err)
+	return strings.TrimSpace(string(out))
+}
+
+// script is a job whose output goes to what [site.output] reads.
+func script(text string) gat.JobSpec {
+	return gat.JobSpec{Argv: []string{"/bin/sh", "-c", text}, Stderr: "/home/alice/out"}
+}
+
+// output waits until jobs have written something.
+func (s *site) output() (text string) {
+	s.Helper()
+	s.eventually("a job writes", func() bool {
+		text = s.sh("cat /home/alice/out; true")
+		return text != ""
+	})
+	return text
+}
+
+func (s *site) submit(l gat.Jobs, spec gat.JobSpec) gat.JobID {
+	s.Helper()
+	ids, err := l.Submit(s.Context(), spec)
+	s.check(err)
+	if len(ids) != max(1, spec.Count) {
+		s.Fatalf("submitted %q", ids)
+	}
+	return ids[0]
+}
+
+func (s *site) await(l gat.Jobs, id gat.JobID, want gat.State) {
+	s.Helper()
+	s.eventually("the job is "+want.String(), func() bool {
+		all, err := l.Status(s.Context(), id)
+		s.check(err)
+		if got := all[0].State; got != want && (got.Final() || got == gat.Unknown) {
+			s.Fatalf("the job is %+v, want %v", all[0], want)
+		}
+		return all[0].State == want
+	})
+}
+
+func (s *site) eventually(what string, holds func() bool) {
+	s.Helper()
+	late := load.After(90 * time.Second)
+	for !holds() {
+		select {
+		case <-time.After(500 * time.Millisecond):
+		case <-late:
+			s.Fatalf("waited in vain until %s", what)
+		}
+	}
+}
+
+func (s *site) awaitNoJobs() {
+	s.Helper()
+	s.eventually("the site has removed all jobs", func() bool { return len(gatekeeper.Jobs(s, s.host)) == 0 })
+}
+
+// useProxy writes a proxy that expires after some time, and names it in X509_USER_PROXY.
+func (s *site) useProxy(left time.Duration) {
+	own := gsi.Credential{Chain: []*x509.Certificate{s.user.Cert}, Key: s.user.Key}
+	c, err := own.Proxy(s.user.Key, time.Now().Add(s.ahead-time.Hour), time.Now().Add(s.ahead+left))
+	s.check(err)
+	proxy, path := gatekeeper.Identity{Cert: c.Chain[0], Key: c.Key}, filepath.Join(s.Home, "proxy")
+	s.check(os.WriteFile(path, slices.Concat(proxy.CertPEM(), proxy.KeyPEM(), s.user.CertPEM()), 0o600))
+	s.env["X509_USER_PROXY"] = path
+}
+
+// wrapConnections passes the connections of later logins through a function.
+func (s *site) wrapConnections(wrap func(net.Conn) net.Conn) {
+	dial := s.Dial
+	s.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
+		conn, err := dial(ctx, network, address)
+		if err != nil {
+			return nil, err
+		}
+		return wrap(conn), nil
+	}
+}
+
+// countConnections returns a place that has the most connections that were open at a time.
+func (s *site) countConnections() (most *int) {
+	var mu sync.Mutex
+	open, most := 0, new(int)
+	add := func(n int) {
+		mu.Lock()
+		defer mu.Unlock()
+		open += n
+		*most = max(*most, open)
+	}
+	s.wrapConnections(func(c net.Conn) net.Conn {
+		add(1)
+		return counted{c, sync.OnceFunc(func() { add(-1) })}
+	})
+	return most
+}
+
+type counted struct {
+	net.Conn
+	closed func()
+}
+
+func (c counted) Close() error {
+	defer c.closed()
+	return c.Conn.Close()
+}

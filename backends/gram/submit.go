@@ -1,0 +1,125 @@
+package gram
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/zorilla-grid/zorilla/gat"
+)
+
+// handOverTime is how long a submission waits for the scheduler to take or refuse the job.
+const handOverTime = 20 * time.Second
+
+// Submit makes a GRAM job for each job. It returns every job that may run, so its errors
+// never leave a doubt.
+func (l *login) Submit(ctx context.Context, spec gat.JobSpec) ([]gat.JobID, error) {
+	if err := spec.Validate(); err != nil {
+		return nil, &gat.Error{Class: gat.Invalid, Err: err}
+	}
+	r, err := l.service.describe(spec.Resources, dialect().Script(spec))
+	if size := len(jobMessage(r, "")); size >= maxMessage {
+		err = fmt.Errorf("the job has %d bytes with its files and input, and GRAM takes %d", size, maxMessage)
+	}
+	if err != nil {
+		return nil, &gat.Error{Class: gat.Invalid, Err: err}
+	}
+	ids := make([]gat.JobID, max(1, spec.Count))
+	err = each(ctx, len(ids), func(i int) (err error) {
+		ids[i], err = l.submit(ctx, r)
+		return err
+	})
+	return slices.DeleteFunc(ids, func(id gat.JobID) bool { return id == "" }), err
+}
+
+// each makes n calls, a few at a time. After an error it begins no more of them.
+func each(ctx context.Context, n int, call func(i int) error) error {
+	group, going := errgroup.WithContext(ctx)
+	group.SetLimit(maxConnections)
+	for i := range n {
+		group.Go(func() error {
+			if err := going.Err(); err != nil {
+				return err
+			}
+			return call(i)
+		})
+	}
+	return group.Wait()
+}
+
+func (l *login) submit(ctx context.Context, r rsl) (gat.JobID, error) {
+	id, expires, err := l.propose(ctx, jobMessage(r, ""))
+	if err != nil {
+		return "", err
+	}
+	err = l.with(ctx, id, func(j *job) error {
+		j.expires = expires
+		commit := j.request(queryCommit)
+		answer, err := l.send(ctx, commit)
+		switch {
+		case err != nil && commit.sent:
+			return nil // the job may run: its state will tell
+		case err != nil:
+			return err
+		case answer.failure != 0:
+			return answer.failure.explain("")
+		}
+		return j.awaitScheduler(ctx)
+	})
+	if err != nil {
+		return "", err
+	}
+	return id, nil
+}
+
+// jobMessage asks for no callbacks, whatever their URL is: the site cannot reach us.
+func jobMessage(r rsl, callback string) string {
+	return message("job-state-mask: 0\r\ncallback-url: "+callback+"\r\nrsl: ", r.String())
+}
+
+// propose is the first phase of a submission or a restart. It returns the job's contact and
+// the end of the proxy that the site got.
+func (l *login) propose(ctx context.Context, body string) (contact gat.JobID, expires time.Time, err error) {
+	post := &request{kind: submitting, address: l.service.address(), path: "/" + l.service.name, body: body}
+	answer, err := l.send(ctx, post)
+	switch code := Code(answer.status); {
+	case err != nil:
+	case code != 0 && code != codeAwaitsCommit:
+		err = code.explain(answer.detail)
+	case !contactForm.MatchString(answer.contact):
+		err = post.classify(fmt.Errorf("%w: job contact %.100q", errGarbage, answer.contact))
+	}
+	return gat.JobID(answer.contact), post.delegated, err
+}
+
+// awaitScheduler returns an error if the scheduler refuses a job that was just committed.
+// Without an answer the job counts as submitted.
+func (j *job) awaitScheduler(ctx context.Context) error {
+	// A second commit changes nothing. Unlike a status it never tells a failure without its code.
+	answer := j.repeat(ctx, queryCommit, handOverTime, func(r reply) bool { return r.status == stateUnsubmitted })
+	if answer.status != stateFailed || answer.jobFailure == 0 {
+		return nil
+	}
+	j.note(ctx, answer)
+	return answer.jobFailure.explain(answer.detail)
+}
+
+// repeat sends a query as long as it comes too early, for a limited time. It returns the zero
+// reply if it gets no other answer.
+func (j *job) repeat(ctx context.Context, query string, limit time.Duration, early func(reply) bool) reply {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	for wait := 10 * time.Millisecond; ; wait += wait / 2 {
+		if answer, err := j.l.send(ctx, j.request(query)); err != nil || !early(answer) {
+			return answer
+		}
+		select {
+		case <-time.After(wait):
+		case <-ctx.Done():
+			return reply{}
+		}
+	}
+}

@@ -1,0 +1,67 @@
+// Package gatekeeper runs a real Globus GRAM5 gatekeeper on a host of the testbed, with a
+// certificate authority of its own.
+//
+// The service jobmanager-fork runs jobs on the host itself. On the head of a cluster,
+// jobmanager-slurm or jobmanager-sge submits them to its queue.
+package gatekeeper
+
+import (
+	_ "embed"
+	"io/fs"
+	"strings"
+	"testing"
+
+	"github.com/zorilla-grid/zorilla/backends/testbed"
+)
+
+// User is the common name that the gatekeeper maps to the account alice.
+const User = "Alice Grid"
+
+//go:embed start.sh
+var startScript string
+
+// Grid is [testbed.Clusters] with the packages that [Start] needs.
+func Grid(t testing.TB, specs ...testbed.Spec) *testbed.Grid {
+	t.Helper()
+	packages := []string{"globus-gatekeeper", "globus-gram-job-manager", "globus-gram-job-manager-fork-setup-poll",
+		"globus-gram-client-tools"}
+	for _, s := range specs {
+		switch s.System {
+		case testbed.Slurm:
+			packages = append(packages, "globus-gram-job-manager-slurm")
+		case testbed.SGE:
+			packages = append(packages, "mailutils", "gridengine-client", "globus-gram-job-manager-sge-setup-poll")
+		}
+	}
+	testbed.Require(t, packages...)
+	return testbed.Clusters(t, specs...)
+}
+
+// Start starts a gatekeeper on port 2119 of a host. It ends with the host.
+func Start(t testing.TB, h *testbed.Host, ca *CA) {
+	t.Helper()
+	const dir = "/etc/grid-security/"
+	_, err := h.Exec(t.Context(), "mkdir", "-p", dir+"certificates")
+	check(t, err)
+	host, files := ca.Issue(t, "host/"+h.Name), ca.files()
+	files["hostcert.pem"], files["hostkey.pem"] = host.CertPEM(), host.KeyPEM()
+	files["grid-mapfile"] = []byte(`"/O=Testbed/CN=` + User + "\" alice\n")
+	for name, data := range files {
+		mode := fs.FileMode(0o644)
+		if name == "hostkey.pem" {
+			mode = 0o600
+		}
+		check(t, h.WriteFile(dir+name, data, mode))
+	}
+	_, err = h.Exec(t.Context(), "sh", "-c", startScript)
+	check(t, err)
+}
+
+// Jobs lists the state files and directories that job managers keep for jobs.
+func Jobs(t testing.TB, h *testbed.Host) []string {
+	t.Helper()
+	// Files vanish while find looks, and the home directory has none at first.
+	out, err := h.Exec(t.Context(), "sh", "-c", `find /var/lib/globus/gram_job_state /home/alice/.globus/job -regex '.*[/.][0-9]+\.[0-9]+' -prune; true`)
+	check(t, err)
+	return strings.Fields(string(out))
+}
