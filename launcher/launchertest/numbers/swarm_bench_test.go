@@ -177,7 +177,7 @@ func (f *fanOut) copyTo(h *testbed.Host, from, to string) {
 func (f *fanOut) scp() time.Duration {
 	began := f.begin()
 	for _, h := range f.hosts {
-		f.must(f.atHome(f.b.Context(), "scp", "-q", "-F", f.wan.SSHConfig, f.file, h.Name+":/tmp/data"))
+		f.must(f.atHome(f.b.Context(), "scp", "-o", "HostKeyAlias="+h.Name, "-F", f.wan.SSHConfig, f.file, h.Name+":/tmp/data"))
 	}
 	return time.Since(began)
 }
