@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -12,13 +13,22 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/swarm"
 )
 
+// The first rosters wait until no pilot has joined for gatherPause, and for gatherMost at most. Pilots of one
+// grant then open their streams together, on idle lines: that takes many times as long behind the pieces of the first.
+const (
+	gatherPause = 200 * time.Millisecond
+	gatherMost  = time.Second
+)
+
 // An origin is home's part in the swarm of one set.
 type origin struct {
 	job    *homeJob
 	set    *staging.Set
 	pieces []piece
+	made   time.Time
 
 	mu      sync.Mutex
+	joined  time.Time // when a member did last
 	seeder  *swarm.Seeder
 	tracker *swarm.Tracker
 	members map[wire.NodeID]*tracked
@@ -33,7 +43,7 @@ type tracked struct {
 
 func newOrigin(j *homeJob, set *staging.Set) *origin {
 	pieces := cut(set.All(), set.Size())
-	return &origin{job: j, set: set, pieces: pieces, seeder: swarm.NewSeeder(len(pieces)), tracker: swarm.NewTracker(newRand(), j.metered...), members: make(map[wire.NodeID]*tracked)}
+	return &origin{job: j, set: set, pieces: pieces, made: time.Now(), seeder: swarm.NewSeeder(len(pieces)), tracker: swarm.NewTracker(newRand(), j.metered...), members: make(map[wire.NodeID]*tracked)}
 }
 
 func (o *origin) have() (swarm.Bits, <-chan struct{}) { return swarm.All(len(o.pieces)), nil }
@@ -71,6 +81,7 @@ func (o *origin) track(ctx context.Context, s staging.Stream, who wire.Neighbour
 		}
 	})
 	g.Go(func() error {
+		o.gather(ctx)
 		for {
 			select {
 			case <-t.changed:
@@ -91,6 +102,23 @@ func (o *origin) track(ctx context.Context, s staging.Stream, who wire.Neighbour
 	return g.Wait()
 }
 
+// gather waits until the first rosters are due.
+func (o *origin) gather(ctx context.Context) {
+	for {
+		o.mu.Lock()
+		left := min(gatherPause-time.Since(o.joined), gatherMost-time.Since(o.made))
+		o.mu.Unlock()
+		if left <= 0 {
+			return
+		}
+		select {
+		case <-time.After(left):
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
 func (o *origin) count(to string, from []wire.Traffic) {
 	for _, t := range from {
 		if _, known := o.job.sites[t.Site]; known {
@@ -107,7 +135,7 @@ func (o *origin) join(who wire.Neighbour, t *tracked) {
 	if old := o.members[who.ID]; old != nil {
 		old.stream.Close()
 	}
-	o.members[who.ID] = t
+	o.members[who.ID], o.joined = t, time.Now()
 	o.tracker.Join(who)
 	o.notify()
 }
