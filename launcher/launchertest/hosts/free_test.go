@@ -13,15 +13,24 @@ import (
 )
 
 // occupied has a host say that all its cores are in use as long as /run/occupied is there, and
-// that none is after it: how busy this machine really is nobody knows.
+// that none is after it: how busy this machine really is nobody knows. Its /proc/stat is a pipe, so
+// that each look gets a new number, however near two looks are.
 const occupied = `
 echo 99.00 99.00 99.00 9/999 99 >/run/load
-now() { read -r up _ </proc/uptime; printf 'cpu  %015d 0 0 0 0 0 0 0 0 0\n' $((${up%.*} * 100 * $(nproc))) 1<>/run/stat; }
-now
+mkfifo -m 644 /run/stat
 touch /run/occupied
 mount --bind /run/load /proc/loadavg
 mount --bind /run/stat /proc/stat
-(while [ -e /run/occupied ]; do now; sleep 0.05; done) >/dev/null 2>&1 &
+(
+	trap '' PIPE
+	used=0
+	while [ -p /run/stat ]; do
+		[ ! -e /run/occupied ] || used=$((used + 1000000))
+		echo "cpu  $used 0 0 0 0 0 0 0 0 0" >/run/stat || :
+		sleep 0.05
+	done
+) >/dev/null 2>&1 &
+echo $! >/run/writer
 `
 
 // TestOccupiedHost starts nothing on a host that its owner uses, and says so; when the owner has
@@ -46,6 +55,6 @@ func TestOccupiedHost(t *testing.T) {
 	if got := b.Stdout(r, 0); got != "hello\n" {
 		t.Errorf("the worker printed %q", got)
 	}
-	launchertest.OnHost(t, farm.Plain, "umount /proc/stat /proc/loadavg; rm /run/stat /run/load")
+	launchertest.OnHost(t, farm.Plain, "umount /proc/stat /proc/loadavg; kill $(cat /run/writer); rm /run/stat /run/load /run/writer")
 	farm.NoLeftovers(t)
 }
