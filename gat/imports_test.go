@@ -100,7 +100,8 @@ var house = []struct{ pkg, imports string }{
 	{"pilot/agent", "staging/peers overlay/wire overlay/ca overlay/transport staging pilot/clock pilot/core"},
 	{"pilot/executor", "staging/watch pilot/replica staging/peers overlay/wire staging staging/store staging/spool pilot/agent pilot/bootrecord pilot/core pilot/scratch pilot/sessiondir pilot/sweep pilot/worker/... pilot/packages pilot/batchjob"},
 	{"pilot/export", "overlay/wire staging staging/peers"},
-	{"pilot", "pilot/replica pilot/export pilot/agent pilot/bootrecord pilot/clock pilot/executor pilot/grow pilot/sessiondir overlay/wire overlay/ca overlay/transport/... staging staging/spool staging/store pilot/core pilot/job pilot/pool pilot/jelserver pilot/policy pilot/scratch pilot/worker/... pilot/packages pilot/others pilot/batchjob"},
+	{"pilot/keeper", "overlay/wire overlay/transport staging staging/spool pilot/agent pilot/core pilot/scratch pilot/sessiondir pilot/worker"},
+	{"pilot", "pilot/keeper pilot/replica pilot/export pilot/agent pilot/bootrecord pilot/clock pilot/executor pilot/grow pilot/sessiondir overlay/wire overlay/ca overlay/transport/... staging staging/spool staging/store pilot/core pilot/job pilot/pool pilot/jelserver pilot/policy pilot/scratch pilot/worker/... pilot/packages pilot/others pilot/batchjob"},
 
 	{"launcher/ownership", ""},
 	{"launcher/packages", "pilot/packages pilot/scratch"},

@@ -23,6 +23,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/executor"
 	"github.com/zorilla-grid/zorilla/pilot/export"
+	"github.com/zorilla-grid/zorilla/pilot/keeper"
 	"github.com/zorilla-grid/zorilla/pilot/packages"
 	"github.com/zorilla-grid/zorilla/pilot/policy"
 	"github.com/zorilla-grid/zorilla/pilot/replica"
@@ -235,11 +236,11 @@ func (r *daemon) live(ctx context.Context) error {
 			}
 		}
 		cfg.Request = r.serveProgram
-		keeper := newKeeper(ctx, r.agent, r.dir, r.program, r.self, r.log)
-		defer keeper.close()
-		r.agent.Handle(keeper.apply)
-		r.agent.HandleStay(keeper.stayTasks)
-		cfg.Handlers[wire.StreamHandover] = keeper.serve
+		kept := keeper.New(ctx, r.agent, r.dir, r.program, r.self, r.log)
+		defer kept.Close()
+		r.agent.Handle(kept.Apply)
+		r.agent.HandleStay(kept.Stay)
+		cfg.Handlers[wire.StreamHandover] = kept.Serve
 	}
 	if r.ep, err = transport.New(cfg); err != nil {
 		return err

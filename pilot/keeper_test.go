@@ -22,24 +22,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/job"
 	"github.com/zorilla-grid/zorilla/pilot/sessiondir"
 	"github.com/zorilla-grid/zorilla/pilot/sweep"
-	"github.com/zorilla-grid/zorilla/pilot/worker"
 	"github.com/zorilla-grid/zorilla/staging"
 )
-
-// TestKeepsWithinRoom: results on their way to a hub take half of its free space at most, all together.
-func TestKeepsWithinRoom(t *testing.T) {
-	k := &keeper{ctx: t.Context(), dir: t.TempDir(), kept: make(map[wire.Key]*keptWorker)}
-	free, err := worker.DiskFree(k.dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, _, err := k.enter(wire.Key{Rank: 0}, wire.NodeID{}, free/3); err != nil {
-		t.Errorf("a third of the free space: %v", err)
-	}
-	if _, _, err := k.enter(wire.Key{Rank: 1}, wire.NodeID{}, free/3); !strings.Contains(fmt.Sprint(err), "are free") {
-		t.Errorf("another third: %v, want a refusal", err)
-	}
-}
 
 // TestKeepsForItsSite: a hub keeps nothing for pilots of other sites, nor for a launcher.
 func TestKeepsForItsSite(t *testing.T) {

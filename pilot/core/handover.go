@@ -10,19 +10,18 @@ import (
 )
 
 // handOver gives the hub what is not home, while this pilot leaves.
-func (n *Node) handOver(now time.Duration) {
-	x := &n.exit
+func (x *leaving) handOver(now time.Duration) {
 	x.handAt = 0
-	hub := n.jobs.resultsHub()
+	hub := x.jobs.resultsHub()
 	if x.pause == 0 || hub.IsZero() || now >= x.until {
 		return
 	}
-	for _, c := range slices.Clone(n.jobs.hosted) {
+	for _, c := range slices.Clone(x.jobs.hosted) {
 		if !c.Closing() {
-			if at := c.HandOver(now, x.pause, hub, n.jobs.jobEffects()); at != 0 && (x.handAt == 0 || at < x.handAt) {
+			if at := c.HandOver(now, x.pause, hub, x.jobs.jobEffects()); at != 0 && (x.handAt == 0 || at < x.handAt) {
 				x.handAt = at
 			}
-			n.jobs.absorb(now)
+			x.jobs.absorb(now)
 		}
 	}
 }

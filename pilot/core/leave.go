@@ -24,6 +24,10 @@ const NoWork = "there is no work"
 
 // leaving is how far a node is with leaving.
 type leaving struct {
+	overlay *member.Node
+	slots   *slots
+	jobs    *jobs
+
 	reason string        // empty: it stays
 	killAt time.Duration // when the workers are ended; 0: they are
 	until  time.Duration // when what they left is given up
@@ -46,7 +50,7 @@ type leaving struct {
 // end by themselves before they are killed; what they left can be collected
 // for a while after. Jobs of which this node is the primary are interrupted.
 func (n *Node) Drain(now time.Duration, reason string, grace time.Duration) {
-	n.drain(now, reason, max(grace, 0), collectPatience)
+	n.exit.drain(now, reason, max(grace, 0), collectPatience)
 	n.settle(now)
 }
 
@@ -55,23 +59,26 @@ func (n *Node) Drain(now time.Duration, reason string, grace time.Duration) {
 // collected until a time after now. What is not collected soon goes to the hub of the site, if
 // there is one.
 func (n *Node) DrainBy(now time.Duration, reason string, grace, until time.Duration) {
-	if n.exit.reason == "" || n.exit.killAt > now+until { // or it was waiting for its workers
-		n.exit.grace = grace
-		n.exit.pause = max((until-grace)/4, 1)
-	}
-	n.drain(now, reason, 0, until)
+	n.exit.drainBy(now, reason, grace, until)
 	n.settle(now)
+}
+
+func (x *leaving) drainBy(now time.Duration, reason string, grace, until time.Duration) {
+	if x.reason == "" || x.killAt > now+until { // or it was waiting for its workers
+		x.grace = grace
+		x.pause = max((until-grace)/4, 1)
+	}
+	x.drain(now, reason, 0, until)
 }
 
 // Abandon ends this node's work and leaves: those it worked for are known to be
 // gone, so that nobody will collect anything.
 func (n *Node) Abandon(now time.Duration, reason string) {
-	n.drain(now, reason, 0, 0)
+	n.exit.drain(now, reason, 0, 0)
 	n.settle(now)
 }
 
-func (n *Node) drain(now time.Duration, reason string, grace, patience time.Duration) {
-	x := &n.exit
+func (x *leaving) drain(now time.Duration, reason string, grace, patience time.Duration) {
 	if x.done {
 		return
 	}
@@ -80,16 +87,16 @@ func (n *Node) drain(now time.Duration, reason string, grace, patience time.Dura
 		if x.reason == "" {
 			x.reason = "drained"
 		}
-		n.slots.leaving = true
+		x.slots.leaving = true
 		x.killAt, x.until = now+grace+1, now+grace+patience
-		if n.slots.own != nil {
-			for _, c := range slices.Clone(n.slots.own.Claims()) {
-				n.slots.release(c, x.reason)
+		if x.slots.own != nil {
+			for _, c := range slices.Clone(x.slots.own.Claims()) {
+				x.slots.release(c, x.reason)
 			}
 		}
-		for _, p := range slices.Clone(n.jobs.primaries) {
-			p.Cancel(now, job.Interrupted, false, n.jobs.jobEffects())
-			n.jobs.absorbJob(now, p)
+		for _, p := range slices.Clone(x.jobs.primaries) {
+			p.Cancel(now, job.Interrupted, false, x.jobs.jobEffects())
+			x.jobs.absorbJob(now, p)
 		}
 	} else {
 		if x.killAt != 0 {
@@ -102,85 +109,83 @@ func (n *Node) drain(now time.Duration, reason string, grace, patience time.Dura
 // needed reports whether a node that nobody has been heard of for its lease stays
 // nevertheless: a pilot computes, or has results that are not home, which both end by the
 // job's own lease; a hub serves such pilots, for others have left.
-func (n *Node) needed() bool {
-	return slices.ContainsFunc(n.jobs.hosted, func(c *hostedJob) bool { return c.Needed() }) ||
-		n.overlay.Config.Role == wire.RoleHub && slices.ContainsFunc(n.overlay.Links(), n.overlay.Serves)
+func (x *leaving) needed() bool {
+	return slices.ContainsFunc(x.jobs.hosted, func(c *hostedJob) bool { return c.Needed() }) ||
+		x.overlay.Config.Role == wire.RoleHub && slices.ContainsFunc(x.overlay.Links(), x.overlay.Serves)
 }
 
 // checkLease lets the node leave when its lease is over, or a pilot has no work any
 // more.
-func (n *Node) checkLease(now time.Duration) {
-	if len(n.jobs.primaries) > 0 {
-		n.overlay.ExtendLease(now)
+func (x *leaving) checkLease(now time.Duration) {
+	if len(x.jobs.primaries) > 0 {
+		x.overlay.ExtendLease(now)
 	}
-	if n.overlay.Config.Role != wire.RoleLauncher && n.exit.reason == "" && n.overlay.Quiet(now) >= n.overlay.Config.Lease && !n.needed() {
-		n.drain(now, LeaseOver, 0, 0)
+	if x.overlay.Config.Role != wire.RoleLauncher && x.reason == "" && x.overlay.Quiet(now) >= x.overlay.Config.Lease && !x.needed() {
+		x.drain(now, LeaseOver, 0, 0)
 	}
-	idle := n.overlay.Config.Role == wire.RolePilot && n.exit.idle >= 0 && n.jobs.hadJob &&
-		n.overlay.Board.Len() == 0 && len(n.jobs.hosted) == 0 && len(n.jobs.primaries) == 0
+	idle := x.overlay.Config.Role == wire.RolePilot && x.idle >= 0 && x.jobs.hadJob &&
+		x.overlay.Board.Len() == 0 && len(x.jobs.hosted) == 0 && len(x.jobs.primaries) == 0
 	switch {
 	case !idle:
-		n.exit.idleAt = 0
-	case n.exit.idleAt == 0:
-		n.exit.idleAt = max(now+n.exit.idle, 1)
+		x.idleAt = 0
+	case x.idleAt == 0:
+		x.idleAt = max(now+x.idle, 1)
 	}
-	if n.exit.idleAt != 0 && now >= n.exit.idleAt && n.exit.reason == "" {
-		n.drain(now, NoWork, 0, 0)
+	if x.idleAt != 0 && now >= x.idleAt && x.reason == "" {
+		x.drain(now, NoWork, 0, 0)
 	}
-	if n.exit.reason != "" {
-		n.tickLeaving(now)
+	if x.reason != "" {
+		x.tick(now)
 	}
 }
 
-// tickLeaving leaves as soon as everything is in order.
-func (n *Node) tickLeaving(now time.Duration) {
-	x := &n.exit
+// tick leaves as soon as everything is in order.
+func (x *leaving) tick(now time.Duration) {
 	if x.reason == "" || x.done {
 		return
 	}
 	over := now >= x.until
-	for _, c := range slices.Clone(n.jobs.hosted) {
-		idle := !c.Closing() && c.Recall(n.jobs.jobEffects())
+	for _, c := range slices.Clone(x.jobs.hosted) {
+		idle := !c.Closing() && c.Recall(x.jobs.jobEffects())
 		switch {
 		case c.Closing():
 		case over:
-			c.Close(now, wire.ExitDrained, n.jobs.jobEffects())
+			c.Close(now, wire.ExitDrained, x.jobs.jobEffects())
 		case c.Empty():
-			c.Close(now, wire.ExitDrained, n.jobs.jobEffects())
+			c.Close(now, wire.ExitDrained, x.jobs.jobEffects())
 		case idle || x.killAt != 0 && now >= x.killAt-1:
-			c.Drain(now, x.reason, x.grace, n.jobs.jobEffects())
+			c.Drain(now, x.reason, x.grace, x.jobs.jobEffects())
 		}
-		n.jobs.absorb(now)
+		x.jobs.absorb(now)
 	}
 	if x.killAt != 0 && now >= x.killAt-1 {
 		x.killAt = 0
 	}
-	n.handOver(now)
-	if len(n.jobs.hosted) > 0 && now < x.until+killPatience {
+	x.handOver(now)
+	if len(x.jobs.hosted) > 0 && now < x.until+killPatience {
 		return
 	}
-	if now < x.waitTo && slices.ContainsFunc(n.overlay.Links(), n.waitsFor) {
+	if now < x.waitTo && slices.ContainsFunc(x.overlay.Links(), x.waitsFor) {
 		return
 	}
-	if n.slots.own != nil && !n.clean(now) {
+	if x.slots.own != nil && !x.clean(now) {
 		return
 	}
-	for _, l := range n.overlay.Links() {
+	for _, l := range x.overlay.Links() {
 		if x.remains != nil && l.Peer.Role != wire.RolePilot {
-			n.overlay.Send(l.Peer.ID, x.remains)
+			x.overlay.Send(l.Peer.ID, x.remains)
 		}
-		n.overlay.Send(l.Peer.ID, &wire.Leave{Reason: x.reason})
+		x.overlay.Send(l.Peer.ID, &wire.Leave{Reason: x.reason})
 	}
 	x.done = true
-	n.jobs.effects().Leave = &Leave{x.reason}
+	x.jobs.effects().Leave = &Leave{x.reason}
 }
 
 // clean has the shell remove what was made for jobs, and reports whether that is over.
-func (n *Node) clean(now time.Duration) bool {
-	x := &n.exit
+func (x *leaving) clean(now time.Duration) bool {
 	if x.cleanBy == 0 {
 		x.cleanBy = now + cleanPatience
-		n.jobs.effects().Clean = true
+		x.jobs.effects().Clean = true
 	}
 	return x.cleaned || now >= x.cleanBy
 }
@@ -195,17 +200,16 @@ func (n *Node) Cleaned(now time.Duration, dir, remains string) {
 	n.settle(now)
 }
 
-// nextLeaving returns when tickLeaving is wanted.
-func (n *Node) nextLeaving(now time.Duration) time.Duration {
-	x := &n.exit
+// next returns when tick is wanted.
+func (x *leaving) next(now time.Duration) time.Duration {
 	if x.reason == "" {
-		if n.overlay.Config.Role == wire.RoleLauncher {
+		if x.overlay.Config.Role == wire.RoleLauncher {
 			return now + time.Hour
 		}
-		if ends := n.overlay.LeaseEnds(); ends > now {
+		if ends := x.overlay.LeaseEnds(); ends > now {
 			return ends
 		}
-		return now + n.overlay.Config.Lease // it is needed; an input ends that
+		return now + x.overlay.Config.Lease // it is needed; an input ends that
 	}
 	next := now + time.Hour
 	for _, t := range []time.Duration{x.killAt, x.until, x.waitTo, x.until + killPatience, x.handAt, x.cleanBy} {
@@ -217,39 +221,39 @@ func (n *Node) nextLeaving(now time.Duration) time.Duration {
 }
 
 // retire follows the request to leave. A hub passes it on and lets its site go first.
-func (n *Node) retire(now time.Duration, from wire.NodeID, reason string, save time.Duration) {
-	l := n.overlay.Link(from)
-	if n.overlay.Config.Role == wire.RoleLauncher || l == nil || l.Peer.Role != wire.RoleLauncher && (l.Peer.Role != wire.RoleHub || l.Peer.Site != n.overlay.Config.Site) {
+func (x *leaving) retire(now time.Duration, from wire.NodeID, reason string, save time.Duration) {
+	l := x.overlay.Link(from)
+	if x.overlay.Config.Role == wire.RoleLauncher || l == nil || l.Peer.Role != wire.RoleLauncher && (l.Peer.Role != wire.RoleHub || l.Peer.Site != x.overlay.Config.Site) {
 		return
 	}
-	if n.overlay.Config.Role == wire.RoleHub {
-		for _, l := range n.overlay.Links() {
-			if l.Peer.ID != from && n.isSameSite(l) {
-				n.overlay.Send(l.Peer.ID, &wire.Retire{Reason: reason})
+	if x.overlay.Config.Role == wire.RoleHub {
+		for _, l := range x.overlay.Links() {
+			if l.Peer.ID != from && x.isSameSite(l) {
+				x.overlay.Send(l.Peer.ID, &wire.Retire{Reason: reason})
 			}
 		}
-		if n.exit.waitTo == 0 {
-			n.exit.waitTo, n.exit.by = now+retirePatience, from
+		if x.waitTo == 0 {
+			x.waitTo, x.by = now+retirePatience, from
 		}
 	}
 	if reason == "" {
 		reason = "retired"
 	}
 	if save > 0 {
-		n.DrainBy(now, reason, save/2, save-save/6)
+		x.drainBy(now, reason, save/2, save-save/6)
 		return
 	}
-	n.drain(now, reason, 0, 0)
+	x.drain(now, reason, 0, 0)
 }
 
 // isSameSite reports whether a link leads to a node that retires together with this hub.
-func (n *Node) isSameSite(l *member.Link) bool {
-	return l.Peer.Site == n.overlay.Config.Site && l.Peer.Role != wire.RoleLauncher
+func (x *leaving) isSameSite(l *member.Link) bool {
+	return l.Peer.Site == x.overlay.Config.Site && l.Peer.Role != wire.RoleLauncher
 }
 
 // waitsFor reports whether a hub that retires lets a node leave first: those of its
 // site, hubs, and the pilots that it serves, which may have no other way to the
 // launcher.
-func (n *Node) waitsFor(l *member.Link) bool {
-	return l.Peer.ID != n.exit.by && (n.isSameSite(l) || l.Peer.Role == wire.RoleHub || n.overlay.Serves(l))
+func (x *leaving) waitsFor(l *member.Link) bool {
+	return l.Peer.ID != x.by && (x.isSameSite(l) || l.Peer.Role == wire.RoleHub || x.overlay.Serves(l))
 }

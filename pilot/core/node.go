@@ -91,6 +91,7 @@ type Node struct {
 func New(cfg Config, now time.Duration) *Node {
 	n := &Node{overlay: member.New(cfg.Config, now)}
 	n.slots.overlay, n.jobs.overlay, n.jobs.slots = n.overlay, n.overlay, &n.slots
+	n.exit.overlay, n.exit.slots, n.exit.jobs = n.overlay, &n.slots, &n.jobs
 	n.slots.until, n.slots.runtimes, n.jobs.blind, n.exit.idle = cfg.Until, cfg.Runtimes, cfg.Blind, cfg.Idle
 	n.jobs.next = now + time.Hour
 	if cfg.Offer.Slots > 0 {
@@ -134,7 +135,7 @@ func (n *Node) Tick(now time.Duration) {
 	n.jobs.absorbEvents(now)
 	n.jobs.tickHosted(now)
 	n.jobs.tickJobs(now)
-	n.tickLeaving(now)
+	n.exit.tick(now)
 	n.settle(now)
 }
 
@@ -158,12 +159,12 @@ func (n *Node) settle(now time.Duration) {
 	}
 	n.jobs.absorbEvents(now)
 	n.slots.claimForJobs(now)
-	n.checkLease(now)
+	n.exit.checkLease(now)
 	if n.exit.done {
 		n.next = now + wire.MaxTime
 		return
 	}
-	next := min(n.overlay.Next(now), n.jobs.nextHosted(now), n.jobs.next, n.nextLeaving(now))
+	next := min(n.overlay.Next(now), n.jobs.nextHosted(now), n.jobs.next, n.exit.next(now))
 	if n.exit.idleAt != 0 {
 		next = min(next, n.exit.idleAt)
 	}
@@ -191,7 +192,7 @@ func (n *Node) Receive(now time.Duration, from wire.NodeID, m wire.Message) {
 	taken := n.overlay.Receive(now, l, m)
 	n.jobs.absorbEvents(now)
 	if r, ok := m.(*wire.Retire); ok {
-		n.retire(now, from, r.Reason, r.Save)
+		n.exit.retire(now, from, r.Reason, r.Save)
 	} else if !taken {
 		n.jobs.receiveJob(now, from, l.Peer.Site, m)
 	}

@@ -1,4 +1,4 @@
-package pilot
+package keeper
 
 import (
 	"context"
@@ -24,7 +24,7 @@ type keptTasks struct {
 }
 
 // takeTasks takes a bundle that a pilot hands over.
-func (k *keeper) takeTasks(ctx context.Context, pilot wire.NodeID, h *wire.Handover) error {
+func (k *Keeper) takeTasks(ctx context.Context, pilot wire.NodeID, h *wire.Handover) error {
 	t, err := k.expectTasks(h.Job, h.Room)
 	if err != nil {
 		return err
@@ -53,7 +53,7 @@ func (k *keeper) takeTasks(ctx context.Context, pilot wire.NodeID, h *wire.Hando
 }
 
 // expectTasks reserves room for a bundle.
-func (k *keeper) expectTasks(job wire.JobID, room int64) (*keptTasks, error) {
+func (k *Keeper) expectTasks(job wire.JobID, room int64) (*keptTasks, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if err := k.fits(room); err != nil {
@@ -79,7 +79,7 @@ func (k *keeper) expectTasks(job wire.JobID, room int64) (*keptTasks, error) {
 }
 
 // tasksCame tells that a bundle is here, or does not come.
-func (k *keeper) tasksCame(t *keptTasks, room int64) {
+func (k *Keeper) tasksCame(t *keptTasks, room int64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	t.coming--
@@ -88,7 +88,7 @@ func (k *keeper) tasksCame(t *keptTasks, room int64) {
 }
 
 // forgetTasks tells that the bundles of a job up to one are at home.
-func (k *keeper) forgetTasks(job wire.JobID, seq uint64) {
+func (k *Keeper) forgetTasks(job wire.JobID, seq uint64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if t := k.left[job]; t != nil {
@@ -98,7 +98,7 @@ func (k *keeper) forgetTasks(job wire.JobID, seq uint64) {
 }
 
 // dropTasks tells that nothing of a job is wanted. Should more come, it is numbered anew.
-func (k *keeper) dropTasks(job wire.JobID) {
+func (k *Keeper) dropTasks(job wire.JobID) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if t := k.left[job]; t != nil {
@@ -108,14 +108,14 @@ func (k *keeper) dropTasks(job wire.JobID) {
 }
 
 // tidyTasks removes the results of a job when nobody wants any of them. The mutex is held.
-func (k *keeper) tidyTasks(t *keptTasks) {
+func (k *Keeper) tidyTasks(t *keptTasks) {
 	if t.coming == 0 && t.home == t.last {
 		delete(k.left, t.job)
 		k.busy.Go(func() { k.removeTasks(t) })
 	}
 }
 
-func (k *keeper) removeTasks(t *keptTasks) {
+func (k *Keeper) removeTasks(t *keptTasks) {
 	k.agent.Library().Remove(t.job, t.store)
 	t.store.Close() //nolint:errcheck // the directory is removed
 	if err := scratch.Remove(t.dir); err != nil {

@@ -1,4 +1,4 @@
-package pilot
+package keeper
 
 import (
 	"context"
@@ -12,9 +12,9 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// stayTasks keeps results of tasks that home cannot take in a directory that outlives this hub. The
+// Stay keeps results of tasks that home cannot take in a directory that outlives this hub. The
 // primary asks that for a bundle which was handed over, a pilot of the site for one of its own.
-func (k *keeper) stayTasks(ctx context.Context, from wire.NodeID, m *wire.Stay) (wire.Stayed, error) {
+func (k *Keeper) Stay(ctx context.Context, from wire.NodeID, m *wire.Stay) (wire.Stayed, error) {
 	var none wire.Stayed
 	var refused error
 	if err := k.agent.Call(ctx, func(_ time.Duration, n *core.Node) { _, refused = n.MayStay(from, m) }); err != nil {

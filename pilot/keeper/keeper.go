@@ -1,4 +1,5 @@
-package pilot
+// Package keeper holds results on a hub for pilots that must leave before the results are home.
+package keeper
 
 import (
 	"context"
@@ -28,10 +29,13 @@ const (
 	keepShare = 2   // all together take no more than one part in so many of the space that is free
 )
 
-// A keeper is the service of a hub that takes results from pilots that must leave before the
+// frameDeadline bounds the wait for a request.
+const frameDeadline = 10 * time.Second
+
+// A Keeper is the service of a hub that takes results from pilots that must leave before the
 // results are home. It keeps them in the hub's session directory, which is removed with
 // all that is in it when the hub leaves.
-type keeper struct {
+type Keeper struct {
 	agent  *agent.Agent
 	ctx    context.Context // ends when the hub leaves
 	stop   context.CancelFunc
@@ -61,14 +65,15 @@ type keptWorker struct {
 	here    bool // complete, and the primary knows
 }
 
-func newKeeper(ctx context.Context, a *agent.Agent, dir *sessiondir.Dir, program, name string, log *slog.Logger) *keeper {
+// New returns the keeper of a hub. Program and name start the reaper of results that outlive the hub.
+func New(ctx context.Context, a *agent.Agent, dir *sessiondir.Dir, program, name string, log *slog.Logger) *Keeper {
 	ctx, stop := context.WithCancel(ctx)
-	return &keeper{agent: a, ctx: ctx, stop: stop, dir: dir.Own("kept"), stays: sessiondir.NewResults(dir, program, name), log: log,
+	return &Keeper{agent: a, ctx: ctx, stop: stop, dir: dir.Own("kept"), stays: sessiondir.NewResults(dir, program, name), log: log,
 		taking: make(chan struct{}, maxTaking), kept: make(map[wire.Key]*keptWorker), left: make(map[wire.JobID]*keptTasks)}
 }
 
-// serve takes what a pilot hands over.
-func (k *keeper) serve(ctx context.Context, s *transport.Stream) {
+// Serve takes what a pilot hands over.
+func (k *Keeper) Serve(ctx context.Context, s *transport.Stream) {
 	s.SetReadDeadline(time.Now().Add(frameDeadline))
 	m, err := wire.ReadFrame(s, 0)
 	h, ok := m.(*wire.Handover)
@@ -85,7 +90,7 @@ func (k *keeper) serve(ctx context.Context, s *transport.Stream) {
 	wire.WriteFrame(s, answer) // a lost answer is asked for again
 }
 
-func (k *keeper) take(ctx context.Context, s *transport.Stream, h *wire.Handover) error {
+func (k *Keeper) take(ctx context.Context, s *transport.Stream, h *wire.Handover) error {
 	pilot := s.Peer().ID
 	may := errors.New("this hub leaves")
 	if err := k.agent.Call(ctx, func(_ time.Duration, n *core.Node) { may = n.MayKeep(pilot, h) }); err != nil || may != nil {
@@ -127,7 +132,7 @@ func (k *keeper) take(ctx context.Context, s *transport.Stream, h *wire.Handover
 
 // admit waits until fewer than maxTaking results are on their way here. The context that it returns
 // also ends when the hub leaves.
-func (k *keeper) admit(ctx context.Context) (_ context.Context, done func(), err error) {
+func (k *Keeper) admit(ctx context.Context) (_ context.Context, done func(), err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	stop := context.AfterFunc(k.ctx, cancel)
 	select {
@@ -140,7 +145,7 @@ func (k *keeper) admit(ctx context.Context) (_ context.Context, done func(), err
 }
 
 // request asks a pilot for a set of files.
-func (k *keeper) request(job wire.JobID, set staging.Name, pilot wire.NodeID) staging.Request {
+func (k *Keeper) request(job wire.JobID, set staging.Name, pilot wire.NodeID) staging.Request {
 	return staging.Request{Job: job, Set: set, Holders: []wire.NodeID{pilot}, Log: k.log,
 		Open: func(ctx context.Context, holder wire.NodeID) (staging.Stream, error) {
 			return k.agent.OpenStream(ctx, holder, wire.StreamFetch)
@@ -149,14 +154,14 @@ func (k *keeper) request(job wire.JobID, set staging.Name, pilot wire.NodeID) st
 
 // arrived frees the room that was reserved for results on their way: they are on the disk
 // now, or do not come.
-func (k *keeper) arrived(room int64) {
+func (k *Keeper) arrived(room int64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.room -= room
 }
 
 // enter reserves room for the results of a worker. Again says that they are here already.
-func (k *keeper) enter(key wire.Key, pilot wire.NodeID, room int64) (w *keptWorker, again bool, err error) {
+func (k *Keeper) enter(key wire.Key, pilot wire.NodeID, room int64) (w *keptWorker, again bool, err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if old := k.kept[key]; old != nil {
@@ -182,7 +187,7 @@ func (k *keeper) enter(key wire.Key, pilot wire.NodeID, room int64) (w *keptWork
 }
 
 // fits says why there is no room for results. It makes the directory.
-func (k *keeper) fits(room int64) error {
+func (k *Keeper) fits(room int64) error {
 	if err := os.Mkdir(k.dir, 0o700); err != nil && !errors.Is(err, os.ErrExist) {
 		return err
 	}
@@ -197,7 +202,7 @@ func (k *keeper) fits(room int64) error {
 }
 
 // bring reads what the worker printed from the stream, and fetches its files.
-func (w *keptWorker) bring(ctx context.Context, k *keeper, s *transport.Stream, h *wire.Handover) error {
+func (w *keptWorker) bring(ctx context.Context, k *Keeper, s *transport.Stream, h *wire.Handover) error {
 	for i, size := range []int64{h.Result.Stdout, h.Result.Stderr} {
 		key := wire.Output{Job: h.Job, Rank: h.Worker.Rank, Attempt: h.Worker.Attempt, FD: uint8(i + 1)}
 		o, err := spool.TakeOver(s, key, size, w.dir, k.log)
@@ -223,7 +228,7 @@ func (w *keptWorker) bring(ctx context.Context, k *keeper, s *transport.Stream, 
 }
 
 // send sends home what the worker printed.
-func (w *keptWorker) send(k *keeper, home wire.NodeID) {
+func (w *keptWorker) send(k *Keeper, home wire.NodeID) {
 	for _, o := range w.printed {
 		w.sending.Go(func() {
 			err := o.Deliver(w.ctx, func(ctx context.Context) (staging.Stream, error) {
@@ -236,8 +241,8 @@ func (w *keptWorker) send(k *keeper, home wire.NodeID) {
 	}
 }
 
-// apply removes results when the core says so, or leaves them on the host for a lease.
-func (k *keeper) apply(_ context.Context, fx core.Effects) {
+// Apply removes results when the core says so, or leaves them on the host for a lease.
+func (k *Keeper) Apply(_ context.Context, fx core.Effects) {
 	for _, f := range fx.Forgets {
 		k.forgetTasks(f.Job, f.Bundle)
 	}
@@ -260,7 +265,7 @@ func (k *keeper) apply(_ context.Context, fx core.Effects) {
 }
 
 // leave writes a worker's files to a directory that outlives this hub, and returns it.
-func (k *keeper) leave(d core.Discard) (place string, err error) {
+func (k *Keeper) leave(d core.Discard) (place string, err error) {
 	k.mu.Lock()
 	w := k.kept[d.Key]
 	k.mu.Unlock()
@@ -283,7 +288,7 @@ func (k *keeper) leave(d core.Discard) (place string, err error) {
 }
 
 // remove removes the results of a worker.
-func (k *keeper) remove(key wire.Key) {
+func (k *Keeper) remove(key wire.Key) {
 	k.mu.Lock()
 	w := k.kept[key]
 	k.mu.Unlock()
@@ -308,8 +313,8 @@ func (k *keeper) remove(key wire.Key) {
 	k.mu.Unlock()
 }
 
-// close removes everything. The agent's loop has ended.
-func (k *keeper) close() {
+// Close removes everything. The agent's loop has ended.
+func (k *Keeper) Close() {
 	k.stop()
 	for range maxTaking {
 		k.taking <- struct{}{} // those on their way end, and no others begin
