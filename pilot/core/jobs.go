@@ -84,8 +84,8 @@ func (js *jobs) receiveJob(now time.Duration, from wire.NodeID, site string, m w
 	case *wire.Claim:
 		js.overlay.AddLocation(wire.Address{ID: from, Hubs: m.Hubs})
 		if p := js.openPrimary(from, m.Job, m.Epoch); p != nil {
-			if k := p.Claim(now, from, site, js.limitClaim(from, site, p, m), js.jobEffects()); k > 0 {
-				p.search.Claimed(hubOf(m, js.overlay.Config.ID), k)
+			if limited := js.limitClaim(from, site, p, m); limited == m || !p.Postpone(now, from, m) {
+				js.takeClaim(now, from, site, p, limited)
 			}
 			js.absorbJob(now, p)
 		}
@@ -104,6 +104,11 @@ func (js *jobs) receiveJob(now time.Duration, from wire.NodeID, site string, m w
 			} else {
 				p.Report(now, from, m, js.jobEffects())
 			}
+			if c := p.Postponed(now, from); c != nil {
+				if limited := js.limitClaim(from, site, p, c); limited == c || !p.Granted(from) {
+					js.takeClaim(now, from, site, p, limited)
+				}
+			}
 			js.absorbJob(now, p)
 		}
 	case *wire.TaskReport:
@@ -120,6 +125,12 @@ func (js *jobs) receiveJob(now time.Duration, from wire.NodeID, site string, m w
 			p.Ack(now, from, m, js.jobEffects())
 			js.absorbJob(now, p)
 		}
+	}
+}
+
+func (js *jobs) takeClaim(now time.Duration, from wire.NodeID, site string, p *primary, m *wire.Claim) {
+	if k := p.Claim(now, from, site, m, js.jobEffects()); k > 0 {
+		p.search.Claimed(hubOf(m, js.overlay.Config.ID), k)
 	}
 }
 

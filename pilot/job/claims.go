@@ -80,6 +80,26 @@ func (p *Primary) Fits(pilot wire.NodeID, o *wire.Offer) (all, more int) {
 	return all, max(0, min(all, left))
 }
 
+// Postpone keeps a claim that does not fit yet, and reports whether it does so. A claim can overtake the end
+// of the worker that had its slots, and a refusal would leave them idle for a second. A claim that the pilot
+// repeats has waited long enough.
+func (p *Primary) Postpone(now time.Duration, pilot wire.NodeID, c *wire.Claim) bool {
+	m := p.pilots[pilot]
+	if m == nil || len(m.live) == 0 || p.wanted(now) == 0 || c.Seq <= m.claim || m.early != nil && c.Seq <= m.early.Seq {
+		return false
+	}
+	m.early, m.earlyUntil = c, now+min(c.TTL/2, repeatFirst)
+	return true
+}
+
+// Postponed returns a pilot's claim that waits for an answer, or nil.
+func (p *Primary) Postponed(now time.Duration, pilot wire.NodeID) *wire.Claim {
+	if m := p.pilots[pilot]; m != nil && now < m.earlyUntil && m.early.Seq > m.claim {
+		return m.early
+	}
+	return nil
+}
+
 // Granted reports whether a pilot has workers of the job.
 func (p *Primary) Granted(pilot wire.NodeID) bool {
 	m := p.pilots[pilot]
@@ -335,6 +355,7 @@ func (p *Primary) Release(now time.Duration, from wire.NodeID, rel *wire.Release
 	if m == nil {
 		return
 	}
+	m.earlyUntil = 0
 	why := cmp.Or(rel.Reason, "its claim was released")
 	switch {
 	case rel.Ask:

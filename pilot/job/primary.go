@@ -136,6 +136,9 @@ type member struct {
 	shunned  bool
 	gone     bool // and so not to be told anything
 
+	early      *wire.Claim // see [Primary.Postpone]
+	earlyUntil time.Duration
+
 	due     time.Duration // when to repeat what is not answered
 	backoff time.Duration
 	renewAt time.Duration
