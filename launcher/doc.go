@@ -12,6 +12,7 @@
 // workers. A run is a session with one job. Sites know of jobs only how much they want,
 // all together.
 //
+// Package session holds what outlives a job, and package home brings one job's results here.
 // Package sites reads the sites file. Package provision gets pilots to the sites and cleans
 // up there, and package plan describes that beforehand. Package supply compares those pilots
 // with what the jobs want. Package runs keeps the records, and package receipt sums them up.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/checkpoints"
+	"github.com/zorilla-grid/zorilla/launcher/home"
 	"github.com/zorilla-grid/zorilla/launcher/inplace"
 	"github.com/zorilla-grid/zorilla/launcher/live"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
@@ -22,9 +23,7 @@ import (
 
 // followed is what a job has here of files that are sent while its programs run.
 type followed struct {
-	live        *live.Home          // nil without --live
-	preview     *inplace.Preview    // nil without that and --out .
-	checkpoints *checkpoints.Keeper // nil without --checkpoint
+	preview     *inplace.Preview // nil without --live and --out .
 	toldOfFiles words.Once
 }
 
@@ -52,38 +51,30 @@ func (j *jobRun) follow() error {
 	liveGlobs, err := glob.ParseList(j.job.Live)
 	if len(liveGlobs) > 0 {
 		j.preview = j.inPlace.Preview()
-		j.live = live.New(live.Config{Out: j.out.Root, Name: j.dirOf, Tasks: j.sweep != nil, Globs: liveGlobs,
-			Node: j.replicas, Seen: &j.sink.seen, Room: j.sink.room, Changed: j.preview.Show})
+		j.home.Live = live.New(live.Config{Out: j.out.Root, Name: j.dirOf, Tasks: j.sweep != nil, Globs: liveGlobs,
+			Node: j.session.Replicas, Seen: &j.sink.Seen, Room: j.sink.Room, Changed: j.preview.Show})
 	}
 	if err != nil || len(j.job.Checkpoint) == 0 {
 		return err
 	}
-	cfg := checkpoints.Config{Name: j.dirOf, Node: j.replicas, Local: j.sitesThat((*sites.Site).Local), KeepData: j.keepData(), Emit: j.events.Emit, Warn: j.warnOfFiles}
+	cfg := checkpoints.Config{Name: j.dirOf, Node: j.session.Replicas, Local: j.session.SitesThat((*sites.Site).Local), KeepData: j.session.KeepData(), Emit: j.events.Emit, Warn: j.warnOfFiles}
 	cfg.Peers = func(ctx context.Context) []wire.Peer { return askNode(ctx, j.session, (*core.Node).Peers) }
 	if j.sweep == nil {
 		cfg.Ranks = j.job.Workers
 	}
 	if cfg.Globs, err = glob.ParseList(j.job.Checkpoint); err == nil {
-		j.checkpoints = checkpoints.New(j.work, cfg)
+		j.home.Checkpoints = checkpoints.New(j.session.Work, cfg)
 	}
 	return err
 }
 
 // askNode returns an answer of this machine's node; zero when that has stopped.
-func askNode[T any](ctx context.Context, s *session, question func(*core.Node) T) (none T) {
+func askNode[T any](ctx context.Context, s *Session, question func(*core.Node) T) (none T) {
 	var answer T
-	if s.agent.Call(ctx, func(_ time.Duration, n *core.Node) { answer = question(n) }) != nil {
+	if s.Agent.Call(ctx, func(_ time.Duration, n *core.Node) { answer = question(n) }) != nil {
 		return none
 	}
 	return answer
-}
-
-func (s *session) sitesThat(are func(*sites.Site) bool) []string {
-	return siteNames(slices.DeleteFunc(slices.Clone(s.opts.Sites), func(site *sites.Site) bool { return !are(site) }))
-}
-
-func (s *session) keepData() []string {
-	return s.sitesThat(func(site *sites.Site) bool { return site.KeepData })
 }
 
 // dirOf names the directory of a rank, or in a sweep of a task by its index.
@@ -102,15 +93,15 @@ func (j *jobRun) warnOfFiles(rank uint32, text string) {
 }
 
 // answerVersions answers a pilot about the live files or checkpoints of an attempt that it runs.
-func (s *session) answerVersions(ctx context.Context, from transport.Peer, m wire.Message) (reply wire.VersionReply, err error) {
+func (s *Session) answerVersions(ctx context.Context, from transport.Peer, m wire.Message) (reply wire.VersionReply, err error) {
 	pilot := wire.Peer{ID: from.ID, Site: from.Site}
 	running := func(id wire.JobID, a wire.Attempt) bool {
 		return askNode(ctx, s, func(n *core.Node) bool { return n.Runs(id, from.ID, a) })
 	}
 	switch m := m.(type) {
 	case *wire.CheckpointWanted:
-		if j := s.jobOf(m.Job); j != nil && running(m.Job, m.Of) && j.checkpoints != nil {
-			return j.checkpoints.Wanted(ctx, pilot, m)
+		if j := s.jobOf(m.Job); j != nil && running(m.Job, m.Of) && j.home.Checkpoints != nil {
+			return j.home.Checkpoints.Wanted(ctx, pilot, m)
 		}
 	case *wire.NewVersion:
 		j := s.jobOf(m.Job)
@@ -122,12 +113,12 @@ func (s *session) answerVersions(ctx context.Context, from transport.Peer, m wir
 		}
 		switch {
 		case m.Version.Root.IsZero():
-		case m.Checkpoint > 0 && j.checkpoints != nil:
-			reply.Wait = j.checkpoints.Announced(pilot, m)
-		case m.Checkpoint == 0 && j.live != nil:
-			reply.Wait, err = j.live.Receive(ctx, from.ID, m, func() bool { return running(m.Job, m.Of) })
+		case m.Checkpoint > 0 && j.home.Checkpoints != nil:
+			reply.Wait = j.home.Checkpoints.Announced(pilot, m)
+		case m.Checkpoint == 0 && j.home.Live != nil:
+			reply.Wait, err = j.home.Live.Receive(ctx, from.ID, m, func() bool { return running(m.Job, m.Of) })
 			if live.IsFault(err) {
-				j.warnOfFiles(m.Of.Rank, "--live: files cannot be written here: "+diskReason(err))
+				j.warnOfFiles(m.Of.Rank, "--live: files cannot be written here: "+home.DiskReason(err))
 			}
 		}
 		return reply, err
@@ -137,16 +128,16 @@ func (s *session) answerVersions(ctx context.Context, from transport.Peer, m wir
 
 // endFollowing leaves in the output directory what is here of programs that have no result.
 func (j *jobRun) endFollowing() {
-	ctx, cancel := context.WithTimeout(context.Background(), saveTime)
+	ctx, cancel := context.WithTimeout(context.Background(), home.SaveTime)
 	defer cancel()
-	j.checkpoints.Close(ctx, j.out.Root)
-	if dirs := j.live.Close(); len(dirs) > 0 {
+	j.home.Checkpoints.Close(ctx, j.out.Root)
+	if dirs := j.home.Live.Close(); len(dirs) > 0 {
 		j.events.Emit(runs.Warned{Text: "these have live files only, and no result: " + words.Shortened(strings.Join(dirs, ", "), maxTold)})
 	}
 	if err := j.preview.Close(); err != nil {
-		j.log.Warn("state of the run", "error", err)
+		j.session.Log.Warn("state of the run", "error", err)
 	}
-	if j.oneJob && j.replicas != nil {
-		j.replicas.Store.Close() // what cannot be removed goes with the run's directory
+	if j.session.OneJob && j.session.Replicas != nil {
+		j.session.Replicas.Store.Close() // what cannot be removed goes with the run's directory
 	}
 }

@@ -58,7 +58,7 @@ func (j *jobRun) buildInputs(ctx context.Context) (*staging.Built, error) {
 	j.tellOfInputs(set)
 	if j.sweep != nil {
 		if err := j.sweep.compare(set.Set); err != nil {
-			j.log.Warn("which files have changed is not known", "error", err)
+			j.session.Log.Warn("which files have changed is not known", "error", err)
 		}
 	}
 	return set, j.keepRest(ctx, set)
@@ -92,7 +92,7 @@ func (j *jobRun) scriptCopy() string { return filepath.Join(j.dir, "script") }
 // results of runs, and the state of all runs, which has their keys.
 func (j *jobRun) leaveOut() func(dir string) bool {
 	var ours []os.FileInfo // under whatever name
-	for _, path := range []string{j.out.Path, filepath.Dir(j.run.Path)} {
+	for _, path := range []string{j.out.Path, filepath.Dir(j.session.Run.Path)} {
 		if fi, err := os.Stat(path); err == nil {
 			ours = append(ours, fi)
 		}
@@ -124,7 +124,7 @@ func (j *jobRun) tellOfInputs(set *staging.Built) {
 		j.events.Emit(runs.Warned{Text: fmt.Sprintf("inputs that cannot be sent are left out: %s", some(set.Skipped))})
 	}
 	away := false
-	for _, site := range j.opts.Sites {
+	for _, site := range j.session.Sites {
 		away = away || !site.Local()
 	}
 	if away && len(set.Outside) > 0 {
@@ -134,7 +134,7 @@ func (j *jobRun) tellOfInputs(set *staging.Built) {
 
 // tellSent tells how far the job's files have come, if that is due.
 func (j *jobRun) tellSent(last bool) {
-	if e, due := j.sent.Look(time.Now(), j.exports.With(j.agent.Swarms().Progress(j.jobID)), last); due {
+	if e, due := j.sent.Look(time.Now(), j.exports.With(j.session.Agent.Swarms().Progress(j.jobID)), last); due {
 		j.events.Emit(e)
 	}
 }

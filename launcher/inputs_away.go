@@ -23,7 +23,7 @@ func (j *jobRun) checkAway() error {
 		if in.Site == "" {
 			continue
 		}
-		if err := spread.CheckSource(j.opts.Sites, in.Site); err != nil {
+		if err := spread.CheckSource(j.session.Sites, in.Site); err != nil {
 			return fmt.Errorf("input %s:%s: %w", in.Site, in.Src, err)
 		}
 		if n++; n > wire.MaxSiteInputs {
@@ -52,15 +52,15 @@ func (j *jobRun) prepareAway(ctx context.Context) error {
 		}
 	}
 	if len(j.exports.Inputs()) > 0 {
-		j.session.wg.Go(func() { j.exports.Follow(j.work) })
+		j.session.Go(func() { j.exports.Follow(j.session.Work) })
 	}
 	return nil
 }
 
 func (j *jobRun) export(ctx context.Context, in Input) error {
 	j.events.Emit(runs.Noted{Site: in.Site, Text: "reading " + in.Src})
-	err := j.exports.Add(ctx, j.agent, j.opts.Sites, in.Site, in.Src, path.Clean(in.Dst), func() error {
-		if r := j.site(in.Site); r != nil {
+	err := j.exports.Add(ctx, j.session.Agent, j.session.Sites, in.Site, in.Src, path.Clean(in.Dst), func() error {
+		if r := j.session.Site(in.Site); r != nil {
 			return r.Failure()
 		}
 		return nil

@@ -104,7 +104,7 @@ type Options struct {
 	// OnEnd is a command that is kept in the run's state, for the caller to run: see package onend.
 	OnEnd string
 
-	// Lease is how long workers go on when this machine is not heard; 0 means [DefaultLease]; a
+	// Lease is how long workers go on when this machine is not heard; 0 means [session.DefaultLease]; a
 	// site's own lease goes first. Results wait for home as [job.Stay] says.
 	Lease time.Duration
 	// Patience is how long everything else at a site lives when this machine is not heard, and how
@@ -142,9 +142,17 @@ type Options struct {
 	Notes func() []string
 }
 
+// command is the command line as it may be written down and shared.
+func (o *Options) command() []string { return runs.ShortCommand(runs.MaskEnv(o.Command)) }
+
 // wanted is what the job wants of its sites.
 func (job *Job) wanted() sites.Wanted {
 	return sites.Wanted{Workers: job.Workers, Min: job.Min, Cores: job.Cores, Memory: job.Memory, Disk: job.Disk, GPUs: job.GPUs, Walltime: job.Walltime, Exclusive: job.exclusive()}
+}
+
+// size is what queues are asked for on the job's behalf.
+func (job *Job) size() sites.Needs {
+	return sites.Needs{Workers: job.Workers, Elastic: job.Sweep != nil, Cores: job.Cores, GPUs: job.GPUs, Memory: job.Memory, Script: job.Script}
 }
 
 // exclusive reports whether each worker is to have a host for itself.

@@ -11,10 +11,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/launcher/home"
 	"github.com/zorilla-grid/zorilla/launcher/inplace"
 	"github.com/zorilla-grid/zorilla/launcher/receipt"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
-	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/spread"
 	"github.com/zorilla-grid/zorilla/launcher/supply"
 	"github.com/zorilla-grid/zorilla/launcher/tasks"
@@ -31,7 +31,8 @@ import (
 // A jobRun is one job of a session: its program and inputs, the directory where its
 // results go, and how its workers do.
 type jobRun struct {
-	*session
+	session *Session
+	opts    Options
 
 	jobID wire.JobID
 	job   Job
@@ -47,11 +48,11 @@ type jobRun struct {
 
 	sweep  *sweepRun // nil: every worker runs the program once
 	demand *supply.Demand
-	sink   *outputs
-	saves  saves
+	home   *home.Job
+	sink   *home.Outputs
 	kept   *staging.Keep  // the inputs as they were when the job began
 	words  wire.Words     // arguments and environment, where they travel with the inputs
-	wg     sync.WaitGroup // of copying inputs and forgetting what was saved
+	wg     sync.WaitGroup // of copying inputs
 
 	followed
 
@@ -68,18 +69,18 @@ type jobRun struct {
 }
 
 // newJob is a job that is to run in the session.
-func (s *session) newJob(want Job) *jobRun {
+func (s *Session) newJob(want Job, opts Options) *jobRun {
 	if want.Packages != nil {
-		s.installed = want.Packages.Installed()
+		s.Installed = want.Packages.Installed()
 	}
-	j := &jobRun{session: s, job: want, began: time.Now(), ended: make(chan core.JobEnded, 1), wishes: wishes{make(chan struct{}), make(chan struct{})}, lost: make(map[uint32]wire.ExitReason)}
-	j.saves = saves{j: j, sets: make(map[uint32][]savedSet)}
+	opts.Command = opts.command()
+	j := &jobRun{session: s, opts: opts, job: want, began: time.Now(), ended: make(chan core.JobEnded, 1), wishes: wishes{make(chan struct{}), make(chan struct{})}, lost: make(map[uint32]wire.ExitReason)}
 	rand.Read(j.jobID[:])
 	return j
 }
 
 // over reports whether the job has ended.
-func (j *jobRun) over() bool { return j.isOver.Load() || j.closing.Load() }
+func (j *jobRun) over() bool { return j.isOver.Load() || j.session.Closing() }
 
 // leastThreads is how many this program has while a run goes on, at least.
 const leastThreads = 24
@@ -104,7 +105,7 @@ func (j *jobRun) check() (err error) {
 	if want.Min < 1 || want.Min > want.Workers {
 		return fmt.Errorf("at least %d of %d workers wanted: give a number from 1 to %d", want.Min, want.Workers, want.Workers)
 	}
-	if len(j.opts.Sites) == 0 {
+	if len(j.session.Sites) == 0 {
 		return errors.New("no sites")
 	}
 	if err := j.checkAway(); err != nil {
@@ -142,7 +143,7 @@ func (j *jobRun) openAlone(ctx context.Context) (err error) {
 	if j.job.Again != "" {
 		j.out, err = runs.OpenOut(j.opts.Out)
 	} else {
-		j.out, err = runs.CreateOut(j.opts.Out, string(j.id))
+		j.out, err = runs.CreateOut(j.opts.Out, string(j.session.ID))
 	}
 	if err != nil {
 		return err
@@ -151,14 +152,14 @@ func (j *jobRun) openAlone(ctx context.Context) (err error) {
 		err = j.sweep.open()
 	}
 	if err == nil {
-		err = j.open(ctx, j.out.Path)
+		err = j.session.Open(ctx, j.out.Path)
 	}
 	if err != nil {
 		j.out.Discard()
 		j.out.Close()
 		return err
 	}
-	j.dir, j.events, j.journal = j.run.Path, j.session.events, j.run.Journal
+	j.dir, j.events, j.journal = j.session.Run.Path, j.session.Events, j.session.Run.Journal
 	if j.sweep != nil {
 		if err := j.sweep.record(); err != nil {
 			j.events.Emit(runs.Warned{Text: fmt.Sprintf("zorilla rerun will not know this sweep: %v", err)})
@@ -171,23 +172,23 @@ func (j *jobRun) openAlone(ctx context.Context) (err error) {
 // openBeside makes the places of a job beside others of a session that is under way.
 func (j *jobRun) openBeside(out string, events func(runs.Event)) (err error) {
 	name := j.jobID.Short()
-	j.dir = filepath.Join(j.run.Path, jobPrefix+name)
+	j.dir = filepath.Join(j.session.Run.Path, jobPrefix+name)
 	if err := os.Mkdir(j.dir, 0o700); err != nil {
 		return err
 	}
 	if j.journal, err = runs.OpenJournal(filepath.Join(j.dir, "events.jsonl")); err != nil {
 		return err
 	}
-	if j.out, err = runs.CreateOut(out, string(j.id)+"-"+name); err != nil {
+	if j.out, err = runs.CreateOut(out, string(j.session.ID)+"-"+name); err != nil {
 		j.journal.Close()
 		return err
 	}
-	j.events = runs.NewEmitter(string(j.id), j.journal, events)
+	j.events = runs.NewEmitter(string(j.session.ID), j.journal, events)
 	j.enter()
-	for _, r := range j.everySite() {
+	for _, r := range j.session.Provisioned() {
 		r.TellBound()
 	}
-	j.supply.Nudge()
+	j.session.Supply.Nudge()
 	return nil
 }
 
@@ -196,12 +197,15 @@ const jobPrefix = "job-"
 
 // enter makes the job one of the session's.
 func (j *jobRun) enter() {
-	j.sink = newOutputs(j)
-	j.demand = j.supply.Demand(j.jobID, j.job.wanted(), j.needs())
-	j.going.Add(1)
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	j.jobs[j.jobID] = j
+	j.home = &home.Job{Session: j.session.Session, ID: j.jobID, Dir: j.dir, Out: j.out, Events: j.events, Wanted: j.job.Outputs}
+	j.sink = home.New(j.home)
+	if j.sweep != nil {
+		j.sweep.stays = home.NewTaskStays(j.home, j.job.Sweep)
+	}
+	j.demand = j.session.Supply.Demand(j.jobID, j.job.wanted(), j.needs())
+	j.session.mu.Lock()
+	defer j.session.mu.Unlock()
+	j.session.jobs[j.jobID] = j
 }
 
 // submit reads the inputs and gives the job to this machine's node.
@@ -219,13 +223,13 @@ func (j *jobRun) submit(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	j.agent.Offer(j.jobID, set.Set)
+	j.session.Agent.Offer(j.jobID, set.Set)
 	spec := j.spec(set)
 	if j.sweep != nil {
 		spec.Sweep, spec.Program.Table, spec.Retries = j.sweep.spec(), tableName, 0
 	}
 	answer := make(chan error, 1)
-	if err := j.agent.Call(ctx, func(now time.Duration, n *core.Node) { answer <- errors.Join(j.follow(), n.Submit(now, spec)) }); err != nil {
+	if err := j.session.Agent.Call(ctx, func(now time.Duration, n *core.Node) { answer <- errors.Join(j.follow(), n.Submit(now, spec)) }); err != nil {
 		return err
 	}
 	if err := <-answer; err != nil {
@@ -240,7 +244,7 @@ func (j *jobRun) end(e core.JobEnded) {
 	if j.isOver.Swap(true) {
 		return
 	}
-	j.going.Add(-1)
+	j.session.JobEnded()
 	j.demand.End()
 	j.ended <- e
 }
@@ -264,14 +268,14 @@ func (j *jobRun) close() {
 		case <-time.After(haltPatience):
 		}
 	}
-	j.mu.Lock()
-	delete(j.jobs, j.jobID)
-	j.mu.Unlock()
-	j.supply.Forget(j.demand)
-	if j.agent != nil {
+	j.session.mu.Lock()
+	delete(j.session.jobs, j.jobID)
+	j.session.mu.Unlock()
+	j.session.Supply.Forget(j.demand)
+	if j.session.Agent != nil {
 		j.tellSent(true)
-		j.agent.Swarms().Withdraw(j.jobID)
-		j.agent.Library().Drop(j.jobID)
+		j.session.Agent.Swarms().Withdraw(j.jobID)
+		j.session.Agent.Library().Drop(j.jobID)
 	}
 	if j.sweep != nil {
 		j.sweep.close()
@@ -279,14 +283,14 @@ func (j *jobRun) close() {
 	j.wg.Wait()
 	if j.kept != nil {
 		if err := j.kept.Close(); err != nil {
-			j.log.Warn("copy of the inputs not removed", "error", err)
+			j.session.Log.Warn("copy of the inputs not removed", "error", err)
 		}
 	}
-	if j.ep != nil {
-		j.saves.close()
+	if j.session.Endpoint != nil {
+		j.sink.Saves.Close()
 	}
 	j.endFollowing()
-	j.sink.close()
+	j.sink.Close()
 }
 
 // A usageError is an error in what the user gave.
@@ -297,7 +301,7 @@ func (e *usageError) Unwrap() error { return e.err }
 
 // conclude writes the report and says how the run ended.
 func (j *jobRun) conclude(end core.JobEnded, err error) Result {
-	r := Result{Run: string(j.id), Out: j.out.Path, Outcome: end.Outcome, Exit: end.Exit, Err: err}
+	r := Result{Run: string(j.session.ID), Out: j.out.Path, Outcome: end.Outcome, Exit: end.Exit, Err: err}
 	if _, ok := errors.AsType[*usageError](err); ok {
 		r.Outcome, r.Exit = runs.OutcomeUsage, runs.ExitUsage
 	} else if end.Outcome == "" {
@@ -329,16 +333,16 @@ func (j *jobRun) conclude(end core.JobEnded, err error) Result {
 	}
 	var away []runs.Away
 	if j.sweep != nil {
-		away = j.sweep.stays.tell()
+		away = j.sweep.stays.Tell()
 	}
 	j.countWarnings()
 	j.events.Emit(over)
 	j.events.Close()
 	r.Report, r.Status, r.State = j.journal.Report(), j.journal.Status(), j.dir
 	r.Report.Command, r.Report.Version = j.opts.Command, j.opts.Version
-	if j.oneJob { // else the session's end tells what is left
-		r.Report.Leftovers = runs.LeftoversOf(j.run.Ledger.All(), j.reasonOf)
-		j.run.Operations.Flush()
+	if j.session.OneJob { // else the session's end tells what is left
+		r.Report.Leftovers = runs.LeftoversOf(j.session.Run.Ledger.All(), j.session.ReasonOf)
+		j.session.Run.Operations.Flush()
 	}
 	if r.Report.Sweep != nil {
 		r.Report.Sweep.Away = away
@@ -350,15 +354,15 @@ func (j *jobRun) conclude(end core.JobEnded, err error) Result {
 		j.out.Discard()
 		return r
 	}
-	j.sink.tellFiles(&r.Report)
+	j.sink.TellFiles(&r.Report)
 	if err := j.writeReport(r.Report); err != nil {
 		r.Err = errors.Join(r.Err, err)
 		return r
 	}
-	if !j.oneJob || j.out.Removed() {
+	if !j.session.OneJob || j.out.Removed() {
 		return r
 	}
-	if err := receipt.Write(j.out, j.run); err != nil {
+	if err := receipt.Write(j.out, j.session.Run); err != nil {
 		r.Err = errors.Join(r.Err, err)
 	}
 	return r
@@ -385,13 +389,5 @@ func (j *jobRun) writeReport(report runs.Report) error {
 
 // refuse ends a run before it began.
 func (j *jobRun) refuse(outcome runs.Outcome, exit int, err error) Result {
-	return Result{Run: string(j.id), Outcome: outcome, Exit: exit, Err: err}
-}
-
-func siteNames(sites []*sites.Site) []string {
-	var names []string
-	for _, s := range sites {
-		names = append(names, s.Name)
-	}
-	return names
+	return Result{Run: string(j.session.ID), Outcome: outcome, Exit: exit, Err: err}
 }

@@ -38,7 +38,7 @@ func (j *jobRun) preparePackages(ctx context.Context) error {
 		return nil
 	}
 	wanted := make(map[string]bool)
-	for _, site := range j.opts.Sites {
+	for _, site := range j.session.Sites {
 		wanted[platformOf(site)] = true
 	}
 	var errs []error
@@ -65,7 +65,7 @@ func (j *jobRun) takesPackages() string {
 		return ""
 	}
 	text := j.job.Packages.String()
-	if set := j.job.Packages.Ready(platformOf(j.opts.Sites[0])); set != nil {
+	if set := j.job.Packages.Ready(platformOf(j.session.Sites[0])); set != nil {
 		j.packed.told = true
 		text += ", " + words.FormatSize(set.Bytes)
 	}
@@ -106,7 +106,7 @@ func (j *jobRun) packageSet(ctx context.Context, want *wire.PackagesWanted) (sta
 	if err != nil {
 		return staging.Name{}, err
 	}
-	j.agent.Offer(j.jobID, set.Set)
+	j.session.Agent.Offer(j.jobID, set.Set)
 	if j.packed.sets == nil {
 		j.packed.sets = make(map[string]staging.Name)
 	}
@@ -118,7 +118,7 @@ func (j *jobRun) packageSet(ctx context.Context, want *wire.PackagesWanted) (sta
 const waitEvery = 10 * time.Second
 
 // servePackages tells a pilot which file set has the packages of a job for its platform.
-func (s *session) servePackages(ctx context.Context, st *transport.Stream) {
+func (s *Session) servePackages(ctx context.Context, st *transport.Stream) {
 	defer st.Close()
 	m, err := wire.ReadFrame(st, 0)
 	if err != nil {
@@ -129,7 +129,7 @@ func (s *session) servePackages(ctx context.Context, st *transport.Stream) {
 		return
 	}
 	shared := false
-	if err := s.agent.Call(ctx, func(_ time.Duration, n *core.Node) { shared = n.Shares(want.Job, st.Peer().ID) }); err != nil {
+	if err := s.Agent.Call(ctx, func(_ time.Duration, n *core.Node) { shared = n.Shares(want.Job, st.Peer().ID) }); err != nil {
 		return
 	}
 	j := s.jobOf(want.Job)
@@ -139,10 +139,10 @@ func (s *session) servePackages(ctx context.Context, st *transport.Stream) {
 	}
 	answer := make(chan *wire.Packages, 1)
 	go func() {
-		name, err := j.packageSet(s.work, want)
+		name, err := j.packageSet(s.Work, want)
 		a := &wire.Packages{Root: name.Root, Times: name.Times}
 		if err != nil {
-			a = &wire.Packages{Error: wire.Reason(cmp.Or(context.Cause(s.work), err).Error())}
+			a = &wire.Packages{Error: wire.Reason(cmp.Or(context.Cause(s.Work), err).Error())}
 		}
 		answer <- a
 	}()
@@ -159,7 +159,7 @@ func (s *session) servePackages(ctx context.Context, st *transport.Stream) {
 		}
 		if err := wire.WriteFrame(st, a); err != nil || !a.Wait {
 			if err != nil && !errors.Is(err, context.Canceled) {
-				s.log.Debug("packages not told", "peer", st.Peer().ID.Short(), "error", err)
+				s.Log.Debug("packages not told", "peer", st.Peer().ID.Short(), "error", err)
 			}
 			return
 		}

@@ -32,12 +32,12 @@ func (j *jobRun) copies(set *staging.Built) (n int64) {
 // an error, as in a run; that the sites have too little room is not, see
 // [plan.Plan.Capacity].
 func PlanRun(ctx context.Context, job Job, opts Options) (*plan.Plan, error) {
-	j := newSession(opts).newJob(job)
+	j := newSession(opts).newJob(job, opts)
 	if err := j.check(); err != nil {
 		return nil, err
 	}
-	notes := j.size(&j.job)
-	opts.Sites = j.opts.Sites
+	notes := j.session.Size(j.job.size())
+	opts.Sites = j.session.Sites
 	set, err := staging.Build(ctx, j.inputs(), staging.BuildOptions{LeaveOut: project.IsResults})
 	if err != nil {
 		return nil, err
@@ -74,7 +74,7 @@ func PlanRun(ctx context.Context, job Job, opts Options) (*plan.Plan, error) {
 		return nil, err
 	}
 	for _, site := range opts.Sites {
-		sp, err := plan.At(site, plan.Run{Session: j.id, Backends: opts.Backends, Cloud: j.account(), Pilot: p.Pilot, Walltime: j.job.Walltime, Lease: j.leaseOf(site), Patience: j.patience()})
+		sp, err := plan.At(site, plan.Run{Session: j.session.ID, Backends: opts.Backends, Cloud: j.account(), Pilot: p.Pilot, Walltime: j.job.Walltime, Lease: j.session.LeaseOf(site), Patience: j.session.Patience()})
 		if err = cmp.Or(err, provision.CheckPublicHub(opts.Sites, site)); err != nil {
 			return nil, fmt.Errorf("site %s: %w", site.Name, err)
 		}

@@ -36,47 +36,47 @@ type Stopper struct {
 // ends everything is cleaned up as if Stopper.Now were closed.
 func Run(ctx context.Context, job Job, opts Options, stop Stopper) Result {
 	s := newSession(opts)
-	s.oneJob = true
-	j := s.newJob(job)
+	s.OneJob = true
+	j := s.newJob(job, opts)
 	if err := j.check(); err != nil {
 		return j.refuse(runs.OutcomeUsage, runs.ExitUsage, err)
 	}
-	s.programs, s.survey = j.programs(), j.pathSurvey()
-	s.cloud = j.account()
-	notes := s.size(&j.job)
-	if err := sites.CapacityOf(j.job.wanted(), s.opts.Sites, nil).Err(); err != nil {
+	s.Programs, s.Survey = j.programs(), j.pathSurvey()
+	s.Cloud = j.account()
+	notes := s.Size(j.job.size())
+	if err := sites.CapacityOf(j.job.wanted(), s.Sites, nil).Err(); err != nil {
 		return j.refuse(runs.OutcomeSites, runs.ExitSites, err)
 	}
 	if err := j.openAlone(ctx); err != nil {
 		return j.refuse(runs.OutcomeUsage, runs.ExitUsage, err)
 	}
-	defer s.run.Close()
+	defer s.Run.Close()
 	defer j.out.Close()
 	defer os.Remove(j.stdinCopy())
 	defer os.Remove(j.scriptCopy())
 
-	began := runs.RunStarted{App: cmp.Or(job.Name, job.App), Workers: j.job.Workers, Min: j.job.Min, Cores: job.Cores, Out: j.out.Path, Sites: siteNames(opts.Sites), Takes: j.takes()}
+	began := runs.RunStarted{App: cmp.Or(job.Name, job.App), Workers: j.job.Workers, Min: j.job.Min, Cores: job.Cores, Out: j.out.Path, Sites: sites.Names(opts.Sites), Takes: j.takes()}
 	if j.sweep != nil {
 		began.Sweep = j.sweep.started()
 	}
-	s.events.Emit(began)
+	s.Events.Emit(began)
 	for _, text := range opts.Remarks {
-		s.events.Emit(runs.Noted{Text: text})
+		s.Events.Emit(runs.Noted{Text: text})
 	}
 	for _, n := range notes {
-		s.events.Emit(n)
+		s.Events.Emit(n)
 	}
 	for _, text := range opts.Warnings {
-		s.events.Emit(runs.Warned{Text: text})
+		s.Events.Emit(runs.Warned{Text: text})
 	}
-	control, err := runs.ServeControl(s.run, runs.Controls{Cancel: s.cancel, Redial: s.redial, Overlay: s.overlay})
+	control, err := runs.ServeControl(s.Run, runs.Controls{Cancel: s.cancel, Redial: s.Redial, Overlay: s.Overlay})
 	if err != nil {
-		s.events.Emit(runs.Warned{Text: err.Error()})
+		s.Events.Emit(runs.Warned{Text: err.Error()})
 	} else {
 		defer control.Close()
 	}
 	var end core.JobEnded
-	err = j.interruptible(s.work, stop, func(ctx context.Context) error {
+	err = j.interruptible(s.Work, stop, func(ctx context.Context) error {
 		if err := j.prepareEnd(); err != nil {
 			return fmt.Errorf("state of the run: %w", err)
 		}
@@ -87,8 +87,8 @@ func Run(ctx context.Context, job Job, opts Options, stop Stopper) Result {
 	})
 	switch {
 	case err == nil:
-		end, err = j.wait(s.work, stop)
-		j.exports.Update(s.work) // while the hubs are there
+		end, err = j.wait(s.Work, stop)
+		j.exports.Update(s.Work) // while the hubs are there
 	case errors.Is(err, errInterrupted):
 		end, err = interrupted, nil
 	}

@@ -37,11 +37,11 @@ func TestSessionOfJobs(t *testing.T) {
 	site := sites.LocalSite()
 	site.Slots, site.Cores = 2, 2
 	s := newSession(Options{Sites: []*sites.Site{site}, Access: sites.Access{Backends: []gat.Backend{counted{logins: &logins}}, Home: dir}, State: filepath.Join(dir, "state")})
-	if err := s.open(t.Context(), ""); err != nil {
+	if err := s.Open(t.Context(), ""); err != nil {
 		t.Fatal(err)
 	}
-	defer s.run.Close()
-	defer s.events.Close()
+	defer s.Run.Close()
+	defer s.Events.Close()
 	defer s.close()
 	if err := s.start(); err != nil {
 		t.Fatal(err)
@@ -55,7 +55,7 @@ func TestSessionOfJobs(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		j := s.newJob(Job{App: app, Workers: 1, Inputs: []Input{{Src: input, Dst: "input"}}})
+		j := s.newJob(Job{App: app, Workers: 1, Inputs: []Input{{Src: input, Dst: "input"}}}, Options{})
 		if err := j.check(); err != nil {
 			t.Fatal(err)
 		}
@@ -119,9 +119,9 @@ func TestSessionOfJobs(t *testing.T) {
 }
 
 // fetchAs asks the session's pilot for a set of files as one of a job's.
-func fetchAs(t *testing.T, job wire.JobID, set staging.Name, s *session, patience time.Duration) error {
+func fetchAs(t *testing.T, job wire.JobID, set staging.Name, s *Session, patience time.Duration) error {
 	t.Helper()
-	pilot, ok := s.supply.PilotOf("local")
+	pilot, ok := s.Supply.PilotOf("local")
 	if !ok {
 		t.Fatal("no pilot is up")
 	}
@@ -132,6 +132,6 @@ func fetchAs(t *testing.T, job wire.JobID, set staging.Name, s *session, patienc
 	defer store.Close()
 	return store.Fetch(t.Context(), staging.Request{Job: job, Set: set, Holders: []wire.NodeID{pilot.ID}, Patience: patience,
 		Open: func(ctx context.Context, id wire.NodeID) (staging.Stream, error) {
-			return s.ep.OpenStream(ctx, id, wire.StreamFetch)
+			return s.Endpoint.OpenStream(ctx, id, wire.StreamFetch)
 		}})
 }

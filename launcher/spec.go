@@ -78,7 +78,7 @@ func (j *jobRun) pathSurvey() *survey.Survey {
 	if j.job.Project == nil {
 		return nil
 	}
-	return provision.NewSurvey(j.job.Project.Elsewhere(), j.opts.Sites)
+	return provision.NewSurvey(j.job.Project.Elsewhere(), j.session.Sites)
 }
 
 // sharedInputs are the paths of those of which a host has one copy.
@@ -108,8 +108,8 @@ func (j *jobRun) spec(set *staging.Built) job.Spec {
 		JVM:     want.JVMOpts,
 		Root:    set.Name().Root,
 		Times:   set.Name().Times,
-		Holders: []wire.NodeID{j.ep.ID()},
-		Swarm:   spread.SwarmFrom(j.opts.Sites, want.Workers),
+		Holders: []wire.NodeID{j.session.Endpoint.ID()},
+		Swarm:   spread.SwarmFrom(j.session.Sites, want.Workers),
 		Outputs: want.Outputs,
 		Memory:  want.Memory,
 
@@ -136,9 +136,9 @@ func (j *jobRun) spec(set *staging.Built) job.Spec {
 	if want.Stdin != "" {
 		p.Stdin = stdinName
 	}
-	shortest := j.lease()
-	for _, site := range j.opts.Sites {
-		shortest = min(shortest, j.leaseOf(site))
+	shortest := j.session.Lease()
+	for _, site := range j.session.Sites {
+		shortest = min(shortest, j.session.LeaseOf(site))
 	}
 	return job.Spec{
 		ID:        j.jobID,
@@ -148,11 +148,11 @@ func (j *jobRun) spec(set *staging.Built) job.Spec {
 		Program:   p,
 		OnFailure: want.OnFailure,
 		Retries:   want.Retries,
-		Lease:     j.patience(),
-		Alone:     j.lease(),
+		Lease:     j.session.Patience(),
+		Alone:     j.session.Lease(),
 		Shortest:  shortest,
 		GangWait:  want.GangWait,
-		KeepData:  j.keepData(),
+		KeepData:  j.session.KeepData(),
 	}
 }
 

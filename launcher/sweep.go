@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/command"
+	"github.com/zorilla-grid/zorilla/launcher/home"
 	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/tasks"
@@ -40,14 +41,14 @@ type sweepRun struct {
 
 	taking     context.Context // ends, with the reason, when results are to stay on their hosts
 	stopTaking context.CancelCauseFunc
-	stays      *staysOfTasks
+	stays      *home.TaskStays
 
 	told bool // that the table cannot be written; the teller's own
 
 	mu    sync.Mutex
-	parts map[bundleKey]string // directories of results that came, until it is known which count
-	queue []core.Event         // to be told and put into the table
-	wake  chan struct{}        // takes one value
+	parts map[home.BundleKey]string // directories of results that came, until it is known which count
+	queue []core.Event              // to be told and put into the table
+	wake  chan struct{}             // takes one value
 	over  chan struct{}
 	wg    sync.WaitGroup // who tells
 }
@@ -61,9 +62,8 @@ const maxSweepWorkers = 65_536
 // checkSweep finds what is wrong with the job's sweep before anything is made.
 func (j *jobRun) checkSweep() (err error) {
 	want := &j.job
-	s := &sweepRun{j: j, tasks: want.Sweep, parts: make(map[bundleKey]string), wake: make(chan struct{}, 1), over: make(chan struct{})}
+	s := &sweepRun{j: j, tasks: want.Sweep, parts: make(map[home.BundleKey]string), wake: make(chan struct{}, 1), over: make(chan struct{})}
 	s.taking, s.stopTaking = context.WithCancelCause(context.Background())
-	s.stays = newStaysOfTasks(j)
 	if err := s.tasks.Check(); err != nil {
 		return err
 	}
@@ -143,11 +143,11 @@ func (s *sweepRun) spec() *sweep.Spec {
 }
 
 // effects does what the core of this machine's node wants done for sweeps.
-func (s *session) effects(ctx context.Context, fx core.Effects) {
+func (s *Session) effects(ctx context.Context, fx core.Effects) {
 	for _, p := range fx.Prepares {
-		s.agent.Go(func() {
+		s.Agent.Go(func() {
 			var set staging.Name
-			err := errOver
+			err := home.ErrOver
 			if j := s.jobOf(p.Job); j != nil && j.sweep != nil {
 				set, err = j.sweep.prepare(ctx, p)
 			}
@@ -155,20 +155,20 @@ func (s *session) effects(ctx context.Context, fx core.Effects) {
 			if err != nil {
 				text = err.Error()
 			}
-			s.agent.Do(func(now time.Duration, n *core.Node) {
+			s.Agent.Do(func(now time.Duration, n *core.Node) {
 				n.Prepared(now, p.Job, p.Batch.Seq, set.Root, set.Times, wire.Reason(text))
 			})
 		})
 	}
 	for _, g := range fx.Gathers {
-		s.agent.Go(func() {
+		s.Agent.Go(func() {
 			text := ""
 			if j := s.jobOf(g.Job); j == nil || j.sweep == nil {
-				text = errOver.Error()
+				text = home.ErrOver.Error()
 			} else if err := j.sweep.gather(ctx, g); err != nil {
 				text = err.Error()
 			}
-			s.agent.Do(func(now time.Duration, n *core.Node) { n.Gathered(now, g.Job, g.Node, g.Bundle.Seq, wire.Reason(text)) })
+			s.Agent.Do(func(now time.Duration, n *core.Node) { n.Gathered(now, g.Job, g.Node, g.Bundle.Seq, wire.Reason(text)) })
 		})
 	}
 }
@@ -198,7 +198,7 @@ func (s *sweepRun) tell() {
 		case <-tick.C:
 			s.check(s.dir.SaveDue())
 			if time.Since(s.j.began) > keepAfter && !s.j.over() {
-				s.j.wg.Go(func() { s.keep(s.j.life) })
+				s.j.wg.Go(func() { s.keep(s.j.session.Life) })
 			}
 		case <-s.over:
 			over = true
@@ -225,18 +225,18 @@ func (s *sweepRun) tell() {
 func (s *sweepRun) check(err error) {
 	if err != nil && !s.told && !s.j.out.Removed() {
 		s.told = true
-		s.j.events.Emit(runs.Warned{Text: fmt.Sprintf("%s cannot be written: %s", filepath.Join(s.j.out.Path, tasks.TableName), diskReason(err))})
+		s.j.events.Emit(runs.Warned{Text: fmt.Sprintf("%s cannot be written: %s", filepath.Join(s.j.out.Path, tasks.TableName), home.DiskReason(err))})
 	}
 }
 
 func (s *sweepRun) ended(e core.TasksDone) {
-	if s.stays.done(e) { // in the table they go on waiting
+	if s.stays.Done(e) { // in the table they go on waiting
 		s.j.events.Emit(runs.TasksEnded{Site: e.Peer.Site, Host: e.Peer.Name, Tasks: []runs.TaskEnded{}, Away: len(e.Bundle.Ended)})
 		return
 	}
 	last, host := s.place(e), e.Peer.Name
 	if of := e.Bundle.Of; !of.IsZero() { // the hub had them, where they did not run
-		host = s.j.supply.Peer(of).Name
+		host = s.j.session.Supply.Peer(of).Name
 	}
 	rows := make(map[int]tasks.Row, len(e.Bundle.Ended))
 	told := runs.TasksEnded{Site: e.Peer.Site, Host: host}
@@ -257,10 +257,10 @@ func (s *sweepRun) ended(e core.TasksDone) {
 		}
 		if text.lost != nil { // it counts as one that has not run
 			row = tasks.Row{}
-			one.Exit, one.Reason = runs.ExitSites, "its results cannot be written here: "+diskReason(text.lost)
+			one.Exit, one.Reason = runs.ExitSites, "its results cannot be written here: "+home.DiskReason(text.lost)
 		}
 		if row.State == tasks.Done {
-			s.j.checkpoints.Done(t.Index)
+			s.j.home.Checkpoints.Done(t.Index)
 		}
 		rows[index] = row
 		told.Tasks = append(told.Tasks, one)
@@ -312,7 +312,7 @@ func (s *sweepRun) close() {
 	close(s.over)
 	s.wg.Wait()
 	if s.dir.Count(tasks.Done) < s.tasks.Count() {
-		ctx, cancel := context.WithTimeout(context.Background(), cleanTimeout)
+		ctx, cancel := context.WithTimeout(context.Background(), keepTimeout)
 		s.keep(ctx)
 		cancel()
 	} else {

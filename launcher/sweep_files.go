@@ -73,6 +73,6 @@ func (s *sweepRun) prepare(ctx context.Context, p core.Prepare) (staging.Name, e
 	if err != nil {
 		return staging.Name{}, err
 	}
-	s.j.agent.Offer(s.j.jobID, set.Set)
+	s.j.session.Agent.Offer(s.j.jobID, set.Set)
 	return set.Name(), nil
 }

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/launcher/home"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/tasks"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -20,12 +21,6 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/sweep"
 	"github.com/zorilla-grid/zorilla/staging"
 )
-
-// bundleKey names a bundle of results.
-type bundleKey struct {
-	node wire.NodeID
-	seq  uint64
-}
 
 // said is what a task said.
 type said struct {
@@ -44,7 +39,7 @@ func (s *sweepRun) gather(ctx context.Context, g core.Gather) error {
 			return err
 		}
 	}
-	return s.stays.leave(ctx, g, context.Cause(s.taking))
+	return s.stays.Leave(ctx, g, context.Cause(s.taking))
 }
 
 // incoming is a bundle on its way here.
@@ -61,13 +56,13 @@ func (s *sweepRun) bring(ctx context.Context, g core.Gather) error {
 	defer cancel()
 	defer context.AfterFunc(s.taking, cancel)()
 	for _, t := range g.Bundle.Ended {
-		s.j.live.Ended(t.Index)
+		s.j.home.Live.Ended(t.Index)
 	}
 	in := &incoming{Gather: g}
 	err := s.try(ctx, in)
-	for pause := homeFirst; errors.Is(err, staging.ErrHome); pause = min(2*pause, homeMost) {
-		if !s.j.sink.home.wait(ctx, err, in.missing, pause) {
-			s.stopTaking(fmt.Errorf("it could not be written here: %s", diskReason(err)))
+	for pause := home.FirstPause; errors.Is(err, staging.ErrHome); pause = min(2*pause, home.LongestPause) {
+		if !s.j.sink.Fault.Wait(ctx, err, in.missing, pause) {
+			s.stopTaking(fmt.Errorf("it could not be written here: %s", home.DiskReason(err)))
 			break
 		}
 		err = s.try(ctx, in)
@@ -78,10 +73,10 @@ func (s *sweepRun) bring(ctx context.Context, g core.Gather) error {
 		}
 		return err
 	}
-	s.j.sink.home.over()
+	s.j.sink.Fault.Over()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.parts[bundleKey{g.Node, g.Bundle.Seq}] = in.part
+	s.parts[home.BundleKey{Node: g.Node, Seq: g.Bundle.Seq}] = in.part
 	return nil
 }
 
@@ -107,8 +102,8 @@ func (s *sweepRun) try(ctx context.Context, in *incoming) (err error) {
 
 // move takes a bundle that lies on this machine, at a pilot of its own.
 func (s *sweepRun) move(ctx context.Context, g core.Gather, into string) error {
-	peer := s.j.supply.Peer(g.Node)
-	if r := s.j.site(peer.Site); r == nil || !r.Spec().Local() || !filepath.IsAbs(g.Bundle.Place) {
+	peer := s.j.session.Supply.Peer(g.Node)
+	if r := s.j.session.Site(peer.Site); r == nil || !r.Spec().Local() || !filepath.IsAbs(g.Bundle.Place) {
 		return fmt.Errorf("%s says that its results are here", peer.Name)
 	}
 	if err := scratch.Remove(into); err != nil {
@@ -130,7 +125,7 @@ func (s *sweepRun) move(ctx context.Context, g core.Gather, into string) error {
 		return err
 	}
 	defer root.Close()
-	return bringHere(ctx, set.Set, root)
+	return home.Copy(ctx, set.Set, root)
 }
 
 // fetch brings the file set of a bundle.
@@ -145,14 +140,14 @@ func (s *sweepRun) fetch(ctx context.Context, in *incoming) error {
 		Set:     staging.Name{Root: in.Bundle.Root, Times: in.Bundle.Times},
 		Holders: []wire.NodeID{in.Node},
 		Open: func(ctx context.Context, id wire.NodeID) (staging.Stream, error) {
-			return s.j.ep.OpenStream(ctx, id, wire.StreamFetch)
+			return s.j.session.Endpoint.OpenStream(ctx, id, wire.StreamFetch)
 		},
 		Progress: func(done, total int64) { in.missing = total - done },
 		Wanted:   s.wanted(),
-		Seen:     &s.j.sink.seen,
+		Seen:     &s.j.sink.Seen,
 		Place:    s.placeOf,
-		Room:     s.j.sink.room(),
-		Log:      s.j.log,
+		Room:     s.j.sink.Room(),
+		Log:      s.j.session.Log,
 	}, root)
 	return err
 }
@@ -181,7 +176,7 @@ func (s *sweepRun) wanted() []string {
 
 // place moves what tasks left to where the user finds it, and returns what they said last.
 func (s *sweepRun) place(e core.TasksDone) map[uint32]said {
-	key := bundleKey{e.Peer.ID, e.Bundle.Seq}
+	key := home.BundleKey{Node: e.Peer.ID, Seq: e.Bundle.Seq}
 	s.mu.Lock()
 	part := s.parts[key]
 	delete(s.parts, key)
@@ -211,9 +206,9 @@ func (s *sweepRun) place(e core.TasksDone) map[uint32]said {
 		result, out := lastLine(filepath.Join(dir, "stdout"))
 		complaint, errs := lastLine(filepath.Join(dir, "stderr"))
 		one.result, one.complaint, one.printed = cmp.Or(result, one.result), cmp.Or(complaint, one.complaint), one.printed || out || errs
-		s.j.live.Clear(t.Index) //nolint:errcheck // the whole directory is replaced
+		s.j.home.Live.Clear(t.Index) //nolint:errcheck // the whole directory is replaced
 		if one.lost = s.dir.Place(int(t.Index), dir); one.lost == nil {
-			s.j.live.Placed(t.Index)
+			s.j.home.Live.Placed(t.Index)
 		}
 		last[t.Index] = one
 		if isPacked { // also without any output: what an earlier run has packed does not count any more

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/launcher/home"
 	"github.com/zorilla-grid/zorilla/pilot/scratch"
 	"github.com/zorilla-grid/zorilla/staging"
 )
@@ -25,8 +25,8 @@ func (s *sweepRun) keep(ctx context.Context) {
 	if s.set == nil || s.set.Stored() > staging.KeepBytes || s.kept.Swap(true) {
 		return
 	}
-	if err := s.copyFiles(ctx, filepath.Join(s.j.run.Path, keptName)); err != nil {
-		s.j.log.Warn("no copy of the files is kept", "error", err)
+	if err := s.copyFiles(ctx, filepath.Join(s.j.session.Run.Path, keptName)); err != nil {
+		s.j.session.Log.Warn("no copy of the files is kept", "error", err)
 	}
 }
 
@@ -40,7 +40,7 @@ func (s *sweepRun) copyFiles(ctx context.Context, path string) error {
 		return err
 	}
 	defer root.Close()
-	if err := bringHere(ctx, s.set, root); err != nil {
+	if err := home.Copy(ctx, s.set, root); err != nil {
 		return err
 	}
 	for _, name := range ours {
@@ -49,32 +49,18 @@ func (s *sweepRun) copyFiles(ctx context.Context, path string) error {
 	return os.Rename(part, path)
 }
 
-// bringHere writes a set of this machine into a directory.
-func bringHere(ctx context.Context, set *staging.Set, into *os.Root) error {
-	var g staging.Gathered
-	_, err := g.Fetch(ctx, staging.Request{
-		Set: set.Name(), Holders: []wire.NodeID{{1}},
-		Open: func(context.Context, wire.NodeID) (staging.Stream, error) {
-			here, there := newPipe()
-			go staging.Serve(ctx, there, func(wire.JobID) (staging.Source, error) { return set, nil }) //nolint:errcheck // the other end knows
-			return here, nil
-		},
-	}, into)
-	return err
-}
-
 // unkeep removes the copy: nothing is left to be run.
 func (s *sweepRun) unkeep() {
 	for _, name := range []string{keptName, keptName + ".part"} {
-		if err := scratch.Remove(filepath.Join(s.j.run.Path, name)); err != nil {
-			s.j.log.Warn("copy of the files not removed", "error", err)
+		if err := scratch.Remove(filepath.Join(s.j.session.Run.Path, name)); err != nil {
+			s.j.session.Log.Warn("copy of the files not removed", "error", err)
 		}
 	}
 }
 
 // sameFiles are the files that the run had whose rest this one does.
 func (s *sweepRun) sameFiles() ([]staging.Input, error) {
-	path := filepath.Join(filepath.Dir(s.j.run.Path), s.j.job.Again, keptName)
+	path := filepath.Join(filepath.Dir(s.j.session.Run.Path), s.j.job.Again, keptName)
 	if _, err := os.Stat(path); err != nil {
 		return nil, &usageError{fmt.Errorf("--same: run %s has kept no copy of its files; without --same the tasks get them as they are now", s.j.job.Again)}
 	}

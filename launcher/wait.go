@@ -5,9 +5,18 @@ import (
 	"errors"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/launcher/home"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/job"
+)
+
+// Bounds on the end of a job.
+const (
+	haltPatience = 4 * time.Second  // for a job that was cancelled at once to end
+	stopPatience = 30 * time.Second // for a job that was cancelled gracefully to end
+	stayPatience = 5 * time.Second  // after it, for results that are not home to be left where they are
+	keepTimeout  = time.Minute      // for the copy of a sweep's files
 )
 
 // interrupted is the end of a job that the user wanted ended at once.
@@ -22,7 +31,7 @@ func (j *jobRun) wait(ctx context.Context, stop Stopper) (core.JobEnded, error) 
 		if patience == nil {
 			patience = time.After(stopPatience)
 			j.stop(job.Interrupted, true)
-			j.sink.home.stayNow()
+			j.sink.Fault.StayNow()
 		}
 	}
 	for {
@@ -36,9 +45,12 @@ func (j *jobRun) wait(ctx context.Context, stop Stopper) (core.JobEnded, error) 
 			asked = nil
 			end()
 		case <-patience:
-			if !late || j.sweep != nil && j.sweep.stays.moved.Swap(false) {
+			if !late || j.sweep != nil && j.sweep.stays.Moved() {
 				late = true
-				j.sink.stay()
+				if j.sweep != nil {
+					j.sweep.stopTaking(home.ErrOver)
+				}
+				j.sink.Stay()
 				patience = time.After(stayPatience)
 				continue
 			}
@@ -82,7 +94,7 @@ var errInterrupted = errors.New("interrupted")
 
 // stop ends the job with an outcome.
 func (j *jobRun) stop(outcome job.Outcome, graceful bool) {
-	j.agent.Do(func(now time.Duration, n *core.Node) { n.Cancel(now, j.jobID, outcome, graceful) })
+	j.session.Agent.Do(func(now time.Duration, n *core.Node) { n.Cancel(now, j.jobID, outcome, graceful) })
 }
 
 // wishes are what others want over the control socket: channels that are
@@ -91,8 +103,8 @@ type wishes struct{ graceful, now chan struct{} }
 
 // cancel has the job end.
 func (j *jobRun) cancel(now bool) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
+	j.session.mu.Lock()
+	defer j.session.mu.Unlock()
 	wish := j.wishes.graceful
 	if now {
 		wish = j.wishes.now

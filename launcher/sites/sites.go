@@ -274,3 +274,11 @@ func validSiteName(s string) bool {
 	}
 	return true
 }
+
+// Names returns the names of sites.
+func Names(list []*Site) (names []string) {
+	for _, s := range list {
+		names = append(names, s.Name)
+	}
+	return names
+}

@@ -1,4 +1,4 @@
-package launcher
+package session
 
 import (
 	"context"
@@ -11,9 +11,9 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
-// redial logs in again to the sites that were lost. Questions go to whoever
+// Redial logs in again to the sites that were lost. Questions go to whoever
 // wanted it.
-func (s *session) redial(ctx context.Context, ask runs.AskFunc) error {
+func (s *Session) Redial(ctx context.Context, ask runs.AskFunc) error {
 	s.mu.Lock()
 	if s.redialer != nil {
 		s.mu.Unlock()
@@ -26,7 +26,7 @@ func (s *session) redial(ctx context.Context, ask runs.AskFunc) error {
 		s.redialer = nil
 		s.mu.Unlock()
 	}()
-	all := s.everySite()
+	all := s.Provisioned()
 	errs := make([]error, len(all))
 	var wg sync.WaitGroup
 	for i, r := range all {
@@ -38,7 +38,7 @@ func (s *session) redial(ctx context.Context, ask runs.AskFunc) error {
 
 // ask puts a backend's question to the user: to the one who logs in again, or
 // to the one who started the run.
-func (s *session) ask(ctx context.Context, site, question string, secret bool) (string, error) {
+func (s *Session) ask(ctx context.Context, site, question string, secret bool) (string, error) {
 	s.mu.Lock()
 	ask := s.redialer
 	if ask == nil {
@@ -51,15 +51,15 @@ func (s *session) ask(ctx context.Context, site, question string, secret bool) (
 	return ask(ctx, site, question, secret)
 }
 
-var _ gat.Asker = (*session)(nil).ask
+var _ gat.Asker = (*Session)(nil).ask
 
-// overlay asks the node of this launcher.
-func (s *session) overlay(ctx context.Context) (runs.Overlay, error) {
+// Overlay asks the node of this launcher.
+func (s *Session) Overlay(ctx context.Context) (runs.Overlay, error) {
 	var o core.Overview
-	if s.agent == nil {
+	if s.Agent == nil {
 		return runs.Overlay{}, errors.New("the session has no network yet")
 	}
-	if err := s.agent.Call(ctx, func(_ time.Duration, n *core.Node) { o = n.Overview() }); err != nil {
+	if err := s.Agent.Call(ctx, func(_ time.Duration, n *core.Node) { o = n.Overview() }); err != nil {
 		return runs.Overlay{}, err
 	}
 	return runs.OverlayOf(o), nil

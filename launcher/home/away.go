@@ -1,4 +1,4 @@
-package launcher
+package home
 
 import (
 	"context"
@@ -21,19 +21,19 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/worker"
 )
 
-// away makes the report on a worker whose files stay where they are.
-func (j *jobRun) away(e core.WorkerChanged) *runs.Away {
+// Away makes the report on a worker whose files stay where they are.
+func (o *Outputs) Away(e core.WorkerChanged) *runs.Away {
 	a := &runs.Away{Why: e.Reason, Host: e.Peer.Name, Path: e.Place}
 	if a.Path == "" {
 		return a
 	}
-	a.Until = time.Now().Add(job.Stay(j.lease())).Round(time.Second)
-	r := j.site(e.Peer.Site)
+	a.Until = time.Now().Add(job.Stay(o.j.Session.Lease())).Round(time.Second)
+	r := o.j.Session.Site(e.Peer.Site)
 	if r == nil {
 		return a
 	}
-	a.Until = time.Now().Add(job.Stay(j.leaseOf(r.Spec()))).Round(time.Second)
-	a.Fetch = fetchCommand(r.Spec(), r.Behind(e.Peer), a.Path, j.out.Path)
+	a.Until = time.Now().Add(job.Stay(o.j.Session.LeaseOf(r.Spec()))).Round(time.Second)
+	a.Fetch = fetchCommand(r.Spec(), r.Behind(e.Peer), a.Path, o.j.Out.Path)
 	return a
 }
 
@@ -85,28 +85,28 @@ type staying struct {
 
 // willStay writes down that results are about to stay at their pilot's host, and returns
 // the error that has the primary see to it.
-func (j *jobRun) willStay(c core.Collect, why error) error {
-	p := j.sink.has(c.Key)
-	if r := j.site(p.Site); r != nil {
+func (o *Outputs) willStay(c core.Collect, why error) error {
+	p := o.has(c.Key)
+	if r := o.j.Session.Site(p.Site); r != nil {
 		behind := r.Behind(p)
 		seq, err := r.Record(runs.KindResults, behind, runs.What{})
 		if err != nil {
 			return err
 		}
-		j.sink.mu.Lock()
-		j.sink.stays[c.Key] = staying{seq, behind}
-		j.sink.mu.Unlock()
+		o.mu.Lock()
+		o.stays[c.Key] = staying{seq, behind}
+		o.mu.Unlock()
 	}
 	return &agent.StayError{Reason: words.OneLine(why)}
 }
 
-// stayed writes down where results stay: with their pilot, or with the hub that took them over.
-func (j *jobRun) stayed(e core.WorkerChanged) {
-	j.sink.mu.Lock()
-	s, ok := j.sink.stays[e.Key]
-	delete(j.sink.stays, e.Key)
-	j.sink.mu.Unlock()
-	r := j.site(e.Peer.Site)
+// Stayed writes down where results stay: with their pilot, or with the hub that took them over.
+func (o *Outputs) Stayed(e core.WorkerChanged) {
+	o.mu.Lock()
+	s, ok := o.stays[e.Key]
+	delete(o.stays, e.Key)
+	o.mu.Unlock()
+	r := o.j.Session.Site(e.Peer.Site)
 	if !ok || r == nil {
 		return
 	}
@@ -114,30 +114,30 @@ func (j *jobRun) stayed(e core.WorkerChanged) {
 	if behind := r.Behind(e.Peer); e.Place != "" && behind != s.behind {
 		moved := s.seq
 		if s.seq, err = r.Record(runs.KindResults, behind, runs.What{Path: e.Place}); err == nil {
-			err = j.run.Ledger.Remove(moved, "went to the head node")
+			err = o.j.Session.Run.Ledger.Remove(moved, "went to the head node")
 		}
 	}
 	switch {
 	case err != nil:
 	case e.Place == "":
-		err = j.run.Ledger.Remove(s.seq, "could not be kept")
+		err = o.j.Session.Run.Ledger.Remove(s.seq, "could not be kept")
 	default:
-		err = j.run.Ledger.Confirm(s.seq, func(w *runs.What) { w.Path = e.Place })
+		err = o.j.Session.Run.Ledger.Confirm(s.seq, func(w *runs.What) { w.Path = e.Place })
 	}
 	if err != nil {
-		j.log.Warn("ledger", "error", err)
+		o.j.Session.Log.Warn("ledger", "error", err)
 	}
 }
 
 // Times of waiting for home.
 const (
-	homeFirst = time.Second // before the second try to write results; it doubles
-	homeMost  = 30 * time.Second
+	FirstPause   = time.Second // before the second try to write results; it doubles
+	LongestPause = 30 * time.Second
 )
 
-// A homeFault is what keeps this machine from taking results. It is told once for all
+// A Fault is what keeps this machine from taking results. It is told once for all
 // workers; their results wait where they are.
-type homeFault struct {
+type Fault struct {
 	events *runs.Emitter
 	dir    string
 	gone   func() bool // the directory was removed, which is told elsewhere
@@ -148,8 +148,8 @@ type homeFault struct {
 	leave   chan struct{} // closed when nobody is to wait any more
 }
 
-// diskReason is what the system said when something could not be written here.
-func diskReason(err error) string {
+// DiskReason is what the system said when something could not be written here.
+func DiskReason(err error) string {
 	if e, ok := errors.AsType[*fs.PathError](err); ok {
 		return e.Err.Error()
 	}
@@ -159,9 +159,9 @@ func diskReason(err error) string {
 	return words.OneLine(err)
 }
 
-// wait tells of a fault and waits before another try, until there is room for need bytes.
+// Wait tells of a fault and waits before another try, until there is room for need bytes.
 // It reports whether another try is wanted.
-func (h *homeFault) wait(ctx context.Context, err error, need int64, pause time.Duration) bool {
+func (h *Fault) Wait(ctx context.Context, err error, need int64, pause time.Duration) bool {
 	if h.gone() {
 		return false
 	}
@@ -170,7 +170,7 @@ func (h *homeFault) wait(ctx context.Context, err error, need int64, pause time.
 	if !h.told {
 		h.told = true
 		h.events.Emit(runs.Warned{Text: fmt.Sprintf("results cannot be written to %s: %s; they wait where they are, the program is not run again; "+
-			"make room, or interrupt the run to leave them there", h.dir, diskReason(err))})
+			"make room, or interrupt the run to leave them there", h.dir, DiskReason(err))})
 	}
 	h.mu.Unlock()
 	defer func() {
@@ -187,7 +187,7 @@ func (h *homeFault) wait(ctx context.Context, err error, need int64, pause time.
 			if err != nil || free >= need {
 				return true
 			}
-			timer.Reset(homeFirst)
+			timer.Reset(FirstPause)
 		case <-h.leave:
 			return false
 		case <-ctx.Done():
@@ -196,8 +196,8 @@ func (h *homeFault) wait(ctx context.Context, err error, need int64, pause time.
 	}
 }
 
-// over tells that results can be written again, once nobody waits.
-func (h *homeFault) over() {
+// Over tells that results can be written again, once nobody waits.
+func (h *Fault) Over() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.told && h.waiting == 0 {
@@ -206,8 +206,8 @@ func (h *homeFault) over() {
 	}
 }
 
-// stayNow has results that wait for home stay where they are, from now on.
-func (h *homeFault) stayNow() {
+// StayNow has results that wait for home stay where they are, from now on.
+func (h *Fault) StayNow() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	select {
@@ -217,8 +217,8 @@ func (h *homeFault) stayNow() {
 	}
 }
 
-// tellFiles adds to a report what of the workers' files is not here as they left it.
-func (o *outputs) tellFiles(r *runs.Report) {
+// TellFiles adds to a report what of the workers' files is not here as they left it.
+func (o *Outputs) TellFiles(r *runs.Report) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for i := range r.Workers {

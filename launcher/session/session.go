@@ -1,0 +1,376 @@
+package session
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"fmt"
+	"log/slog"
+	"os"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/bundle"
+	"github.com/zorilla-grid/zorilla/launcher/cloud"
+	"github.com/zorilla-grid/zorilla/launcher/machine"
+	"github.com/zorilla-grid/zorilla/launcher/provision"
+	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/supply"
+	"github.com/zorilla-grid/zorilla/launcher/survey"
+	"github.com/zorilla-grid/zorilla/overlay/ca"
+	"github.com/zorilla-grid/zorilla/overlay/transport"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/agent"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/job"
+	"github.com/zorilla-grid/zorilla/pilot/replica"
+)
+
+// Bounds on the end of a session.
+const (
+	haltPatience = 4 * time.Second // for what is being made to be made no further
+	cleanTimeout = time.Minute     // final clean-up of a site that answers, all in parallel
+)
+
+// Config describes a session. Package launcher documents the fields that the user sets.
+type Config struct {
+	sites.Access
+
+	Sites           []*sites.Site
+	State           string
+	Lease, Patience time.Duration
+	Poll            time.Duration
+	UploadLimit     int64
+	Pilot, Version  string
+	Command         []string
+	Verbose         bool
+	Events          func(runs.Event)
+}
+
+// Jobs are the functions by which a session passes on what concerns its jobs.
+type Jobs struct {
+	Home     agent.Home // gets all events of this machine's node
+	Effects  func(context.Context, core.Effects)
+	Streams  map[wire.StreamKind]transport.Handler
+	Versions replica.AnswerFunc
+	Moved    func(wire.NodeID) // there is a better path to a node
+	Tick     func()            // called once a second
+}
+
+// A Session is an overlay with one CA: the record of everything made for it, this
+// machine's node, and the sites.
+type Session struct {
+	ID     wire.SessionID
+	Log    *slog.Logger
+	Sites  []*sites.Site
+	Supply *supply.Supply
+
+	// The caller may set these before Start.
+	OneJob    bool           // it ends with its job, and their records are one
+	Programs  []string       // that pilots must have on their PATH: those of its only job
+	Survey    *survey.Survey // of the paths that this job names
+	Installed string         // where packages of jobs stay on this machine; empty: they go
+	Cloud     *cloud.Account
+
+	// Open sets these.
+	Run    *runs.Dir
+	Events *runs.Emitter
+	Life   context.Context // of the network: ends last
+	Work   context.Context // of bringing things up: ends with Close
+
+	// Start sets these.
+	Endpoint *transport.Endpoint
+	Agent    *agent.Agent
+	Replicas *replica.Node
+
+	opts      Config
+	jobs      Jobs
+	began     time.Time
+	needs     sites.Needs     // by which queues are asked for pilots
+	polls     *runs.PollStore // what queueing systems answered
+	authority *ca.Authority
+	signer    *ca.Signer
+	socket    string // of this node, for the pilots on this machine
+	pilots    *bundle.Finder
+	program   string // the name by which hubs give theirs to compute nodes
+
+	deploys   sync.WaitGroup     // bringing up sites
+	wg        sync.WaitGroup     // the agent and the listener
+	die, halt context.CancelFunc // end Life and Work
+	closing   atomic.Bool
+	done      atomic.Bool // its only job has ended
+
+	mu       sync.Mutex
+	sites    []*provision.Site
+	redialer runs.AskFunc // who logs in again, while somebody does
+}
+
+// New returns a session that has made nothing yet.
+func New(opts Config) *Session {
+	s := &Session{opts: opts, began: time.Now(), Log: opts.Log, Sites: opts.Sites, program: rand.Text()}
+	if s.Log == nil {
+		s.Log = slog.New(slog.DiscardHandler)
+	}
+	var five [5]byte
+	rand.Read(five[:])
+	s.ID = wire.SessionIDOf(five)
+	s.Cloud = new(cloud.Account)
+	s.Supply = supply.New(s.over, s.giveUp)
+	return s
+}
+
+// over reports whether nothing more is wanted of the sites.
+func (s *Session) over() bool { return s.closing.Load() || s.done.Load() }
+
+// JobEnded tells the session that one of its jobs has ended.
+func (s *Session) JobEnded() { s.done.Store(s.OneJob) }
+
+// Closing reports whether Close was called.
+func (s *Session) Closing() bool { return s.closing.Load() }
+
+// Go runs f, which must return when Life ends. Close waits for it.
+func (s *Session) Go(f func()) { s.wg.Go(f) }
+
+// giveUp ends a job for which the sites have no room.
+func (s *Session) giveUp(id wire.JobID) {
+	s.Agent.Do(func(now time.Duration, n *core.Node) { n.Cancel(now, id, job.Sites, false) })
+}
+
+// Open makes the session's record. Out is the directory in which the user finds the
+// results, where there is one for all.
+func (s *Session) Open(ctx context.Context, out string) error {
+	state, err := runs.OpenState(s.opts.State)
+	if err != nil {
+		return err
+	}
+	if s.polls, err = state.Polls(); err != nil {
+		return err
+	}
+	dir, _ := os.Getwd()
+	on := machine.Here()
+	lease := s.Lease()
+	for _, site := range s.Sites {
+		lease = max(lease, s.LeaseOf(site))
+	}
+	s.Run, err = state.Create(runs.Begun{
+		Run:     string(s.ID),
+		Time:    s.began,
+		Command: s.opts.Command,
+		Dir:     dir,
+		Out:     out,
+		PID:     os.Getpid(),
+		Version: s.opts.Version,
+		User:    runs.UserName(),
+		Machine: on.Name,
+		On:      &on,
+		Lease:   lease.Seconds(),
+	})
+	if err != nil {
+		return err
+	}
+	s.Events = runs.NewEmitter(string(s.ID), s.Run.Journal, s.opts.Events)
+	// The network outlives the user's patience: clean-up needs it.
+	s.Life, s.die = context.WithCancel(context.WithoutCancel(ctx))
+	s.Work, s.halt = context.WithCancel(ctx)
+	return nil
+}
+
+// shared is what the session's sites have of it.
+func (s *Session) shared() *provision.Shared {
+	cfg := s.opts.Config()
+	cfg.Ask, cfg.Polls, cfg.Observe = s.ask, s.polls, s.Run.Operations.Observe
+	return &provision.Shared{
+		ID: s.ID, Sites: s.Sites, Lease: s.Lease(), Patience: s.Patience(), Poll: s.opts.Poll, Verbose: s.opts.Verbose, OneJob: s.OneJob, Sweep: s.needs.Elastic, Programs: s.Programs, Survey: s.Survey,
+		Jobs: s.Supply, Cloud: s.Cloud, Life: s.Life, Work: s.Work, Deploys: &s.deploys,
+		Gat: cfg, Log: s.Log, Events: s.Events, Run: s.Run, Polls: s.polls,
+		Pin: s.authority.Pin().String(), Signer: s.signer, Agent: s.Agent, Endpoint: s.Endpoint, Socket: s.socket, Moved: s.jobs.Moved,
+		Pilots: s.pilots, Program: s.program, Installed: s.Installed,
+	}
+}
+
+// Provisioned returns the sites whose kind is known.
+func (s *Session) Provisioned() []*provision.Site {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Clone(s.sites)
+}
+
+// Site returns the site of a name, nil if there is none.
+func (s *Session) Site(name string) *provision.Site {
+	all := s.Provisioned()
+	i := slices.IndexFunc(all, func(r *provision.Site) bool { return r.Name() == name })
+	if i < 0 {
+		return nil
+	}
+	return all[i]
+}
+
+// add takes a site among those that pilots come from.
+func (s *Session) add(r *provision.Site) {
+	s.mu.Lock()
+	s.sites = append(s.sites, r)
+	s.mu.Unlock()
+	s.Supply.Add(r)
+}
+
+// look finds out of what kind a site is, and brings it up.
+func (s *Session) look(r *provision.Site, added func()) {
+	r.Look(s.Work, func(site *sites.Site) *sites.Site {
+		if site.Batch() {
+			s.Events.Emit(runs.Noted{Site: site.Name, Text: fmt.Sprintf("it has %s, so pilots go through its queue; --site ssh://... means the host itself", site.Kind.Queue)})
+		}
+		site, text := site.Sized(s.needs)
+		if text != "" {
+			s.Events.Emit(runs.Noted{Site: site.Name, Text: text})
+		}
+		return site
+	})
+	s.add(r)
+	added()
+	r.Run(s.Work)
+}
+
+// Size decides what queueing systems are to be asked for by a job, where the sites do not say
+// it, and returns what is to be told of that.
+func (s *Session) Size(needs sites.Needs) (notes []runs.Noted) {
+	s.needs = needs
+	if text := sites.UnknownEverywhere(needs.Script, s.Sites); text != "" {
+		notes = append(notes, runs.Noted{Text: text})
+	}
+	s.needs.Unpaid = slices.ContainsFunc(s.Sites, func(site *sites.Site) bool { return !site.Kind.MakesHosts })
+	s.Sites = slices.Clone(s.Sites)
+	for i, site := range s.Sites {
+		sized, text := site.Sized(s.needs)
+		s.Sites[i] = sized
+		if text != "" {
+			notes = append(notes, runs.Noted{Site: site.Name, Text: text})
+		}
+	}
+	return notes
+}
+
+// A SiteError is a mistake in the description of a site.
+type SiteError struct{ error }
+
+func (e *SiteError) Unwrap() error { return e.error }
+
+// Start makes the network and brings up the sites, which goes on after it returns.
+func (s *Session) Start(jobs Jobs) error {
+	s.jobs = jobs
+	if err := s.network(s.Life); err != nil {
+		return err
+	}
+	s.pilots = bundle.New(bundle.Options{Pilot: s.opts.Pilot, Log: func(text string) { s.Events.Emit(runs.Warned{Text: text}) }})
+	common := s.shared()
+	var begin []func()
+	for _, site := range s.Sites {
+		r, err := provision.New(common, site)
+		if err != nil {
+			return &SiteError{err}
+		}
+		if site.Look {
+			added := s.Supply.Expect()
+			begin = append(begin, func() { s.look(r, added) })
+			continue
+		}
+		s.add(r)
+		begin = append(begin, func() { r.Run(s.Work) })
+	}
+	for _, f := range begin {
+		s.deploys.Go(f)
+	}
+	s.wg.Go(func() { s.tellTransfers(s.Life) })
+	return nil
+}
+
+// tellTransfers tells once a second what has moved to and from the sites.
+func (s *Session) tellTransfers(ctx context.Context) {
+	tick := time.NewTicker(time.Second)
+	defer tick.Stop()
+	told := make(map[string]runs.Transferred)
+	for {
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return
+		}
+		s.jobs.Tick()
+		for _, r := range s.Provisioned() {
+			if t := r.Transferred(); t != told[t.Site] && (t.Up > 0 || t.Down > 0) {
+				told[t.Site] = t
+				s.Events.Emit(t)
+			}
+		}
+	}
+}
+
+// DefaultLease is how long workers go on without this machine: overnight.
+const DefaultLease = 16 * time.Hour
+
+// Lease is how long workers go on without this machine.
+func (s *Session) Lease() time.Duration { return cmp.Or(s.opts.Lease, DefaultLease) }
+
+// Patience is how long everything else lives without this machine.
+func (s *Session) Patience() time.Duration {
+	return cmp.Or(s.opts.Patience, min(s.Lease(), core.DefaultLease))
+}
+
+// LeaseOf is the lease of workers at a site.
+func (s *Session) LeaseOf(site *sites.Site) time.Duration { return cmp.Or(site.Lease, s.Lease()) }
+
+// Close cancels the given jobs and takes everything down, at every site at once, within bounds.
+func (s *Session) Close(jobs []wire.JobID) {
+	s.closing.Store(true)
+	s.halt()
+	ctx, done := context.WithTimeout(context.Background(), cleanTimeout)
+	defer done()
+	// What is being made is made no further, and known, before it is removed.
+	stopped := make(chan struct{})
+	go func() { s.deploys.Wait(); close(stopped) }()
+	select {
+	case <-stopped:
+	case <-time.After(haltPatience):
+	}
+	if s.Agent != nil {
+		for _, id := range jobs {
+			s.Agent.Call(ctx, func(now time.Duration, n *core.Node) { n.Cancel(now, id, job.Interrupted, false) })
+		}
+	}
+	var wg sync.WaitGroup
+	for _, r := range s.Provisioned() {
+		wg.Go(func() { r.Finish(ctx) })
+	}
+	wg.Wait()
+	s.die()
+	if s.Endpoint != nil {
+		s.Endpoint.Close()
+	}
+	if s.pilots != nil {
+		s.pilots.Close()
+	}
+	s.wg.Wait()
+	for _, r := range s.Provisioned() {
+		r.Close()
+	}
+}
+
+// ReasonOf says why a thing was not removed.
+func (s *Session) ReasonOf(m runs.Made) string {
+	if r := s.Site(m.Site); r != nil {
+		return r.UncleanReason()
+	}
+	return ""
+}
+
+// SitesThat returns the names of some sites.
+func (s *Session) SitesThat(are func(*sites.Site) bool) []string {
+	return sites.Names(slices.DeleteFunc(slices.Clone(s.Sites), func(site *sites.Site) bool { return !are(site) }))
+}
+
+// KeepData returns the names of the sites whose workers' files must not go to other sites.
+func (s *Session) KeepData() []string {
+	return s.SitesThat(func(site *sites.Site) bool { return site.KeepData })
+}

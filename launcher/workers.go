@@ -1,0 +1,157 @@
+package launcher
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/words"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/job"
+)
+
+// warned tells a warning about a worker: the first of its text at once, how
+// many others there were at the end. It is the loop's own.
+func (j *jobRun) warned(rank uint32, site, text string) {
+	if j.warnings == nil {
+		j.warnings = make(map[string]int)
+	}
+	j.warnings[text]++
+	if j.warnings[text] == 1 {
+		j.events.Emit(runs.Warned{Site: site, Text: fmt.Sprintf("worker %d: %s", rank, text)})
+	}
+}
+
+// countWarnings tells of the warnings that were held back. The loop has ended.
+func (j *jobRun) countWarnings() {
+	for _, text := range slices.Sorted(maps.Keys(j.warnings)) {
+		if n := j.warnings[text] - 1; n > 0 {
+			j.events.Emit(runs.Warned{Text: fmt.Sprintf("%d more %s: %s", n, words.Plural(n, "worker"), text)})
+		}
+	}
+}
+
+// shunned tells of a pilot on which workers of the job do not start.
+func (j *jobRun) shunned(e core.PilotShunned) {
+	j.demand.Shun(e.Peer, e.Reason)
+	j.events.Emit(runs.Warned{Site: e.Peer.Site, Text: fmt.Sprintf("%s gets no more workers: %s", e.Peer.Name, e.Reason)})
+}
+
+// dispersed tells that slots were held in vain.
+func (j *jobRun) dispersed(e core.GangDispersed) {
+	j.events.Emit(runs.Warned{Text: fmt.Sprintf("%d of %d workers had slots for %v and the others had none (--gang-wait): the slots are free for others for %v",
+		e.Held, e.Held+e.Missing, e.Waited.Round(time.Second), e.Pause.Round(time.Second))})
+}
+
+// worker takes what happened to a worker of the job, and tells it.
+func (j *jobRun) worker(e core.WorkerChanged) {
+	switch e.Change {
+	case job.Kept:
+		j.sink.Kept(e.Key, e.Peer)
+		j.warned(e.Key.Rank, e.Peer.Site, "its pilot had to leave before everything was home: the rest waits on the head node, and comes from there")
+		return
+	case job.Granted:
+		if !e.From.Root.IsZero() {
+			if err := j.out.SetAside(int(e.Key.Rank), e.Key.Attempt-1); err != nil {
+				j.session.Log.Warn("output of an earlier start", "rank", e.Key.Rank, "error", err)
+			}
+		}
+		j.sink.Grant(e.Key, e.Peer)
+		if e.Key.Attempt > 1 {
+			j.again(e)
+		}
+		j.demand.Granted()
+	case job.Lost:
+		j.lost[e.Key.Rank] = e.Result.Exit.Reason
+	case job.Done:
+		j.sink.Saves.Keep(e.Key.Rank, wire.Digest{})
+		if j.sweep == nil && e.Result.Exit.OK() {
+			j.home.Checkpoints.Done(e.Key.Rank)
+		}
+	case job.Exited:
+		for _, text := range e.Result.Warnings {
+			j.warned(e.Key.Rank, e.Peer.Site, text)
+		}
+	}
+	j.demand.Worker(e.Key.Rank, e.Change)
+	if e.Change.Final() {
+		j.sink.Stayed(e)
+	}
+	var away *runs.Away
+	if e.Reason != "" && (e.Change == job.Done || e.Place != "") {
+		away = j.sink.Away(e)
+		j.events.Emit(runs.Warned{Site: e.Peer.Site, Text: fmt.Sprintf("worker %d: not all that it left is here: %v", e.Key.Rank, away)})
+	}
+	w := runs.WorkerChanged{
+		GoesOn:  !e.From.Root.IsZero(),
+		Away:    away,
+		Rank:    int(e.Key.Rank),
+		Attempt: int(e.Key.Attempt),
+		Site:    e.Peer.Site,
+		Host:    e.Peer.Name,
+		State:   e.Change.String(),
+		Reason:  e.Reason,
+	}
+	if e.Change == job.Failed {
+		w.State = "stopped"
+	}
+	if e.Peer.Role == wire.RoleHub {
+		w.Host = "" // it ran elsewhere, which was told
+	} else if !e.Peer.ID.IsZero() {
+		w.Node = e.Peer.ID.String()
+	}
+	if x := e.Result.Exit; e.Change >= job.Exited && x.Reason == wire.ExitProgram {
+		code := int(x.Code)
+		if x.Signal != 0 {
+			code = 128 + int(x.Signal)
+			w.Signal = signalName(int(x.Signal))
+		}
+		w.Exit = &code
+	}
+	if e.Change >= job.Exited {
+		w.Memory = e.Result.Memory
+	}
+	if w.Reason == "" && e.Change >= job.Exited {
+		w.Reason = e.Result.Exit.Text
+	}
+	j.events.Emit(w)
+}
+
+// again tells of a start that is not a worker's first, when the one before was told to stop,
+// or was lost before that.
+func (j *jobRun) again(e core.WorkerChanged) {
+	if j.sweep != nil {
+		return // its workers have nothing of their own: tasks that were lost run again
+	}
+	savedAt := j.sink.Saves.Site(e.Key.Rank)
+	files, first := j.sink.Saves.Keep(e.Key.Rank, e.From.Root)
+	why := ""
+	switch j.lost[e.Key.Rank] {
+	case wire.ExitDrained:
+		why = "it had saved nothing when it was told to stop"
+	case wire.ExitLost:
+		why = "the start before was lost with all that it had changed"
+	default:
+		return
+	}
+	delete(j.lost, e.Key.Rank)
+	if j.home.Checkpoints.Has(e.Key.Rank) {
+		return // it is told when its pilot asks for one
+	}
+	if savedAt != e.Peer.Site && slices.Contains(j.session.KeepData(), savedAt) {
+		why = fmt.Sprintf(`what it had saved must not go from site %s to %s (keep_data = "here")`, savedAt, e.Peer.Site)
+	}
+	text := fmt.Sprintf("start %d: it begins anew, for %s", e.Key.Attempt, why)
+	if files > 0 {
+		names := strings.Join(first, ", ")
+		if n := files - len(first); n > 0 {
+			names += fmt.Sprintf(" and %d more", n)
+		}
+		text = fmt.Sprintf("start %d: it goes on from what it had changed when it was told to stop: %s", e.Key.Attempt, names)
+	}
+	j.warned(e.Key.Rank, "", text)
+}
