@@ -63,7 +63,7 @@ func guardMain(args []string, pidfd bool) error {
 	if args[2] == "true" {
 		signal.Ignore(unix.SIGUSR1, unix.SIGUSR2) // workers inherit that; see Config.Shielded
 	}
-	dropRealTimeHandlers()
+	dropHandlers()
 	if err := inheritOrphans(); err != nil {
 		return err
 	}
@@ -94,18 +94,25 @@ func guardMain(args []string, pidfd bool) error {
 	return err
 }
 
-// dropRealTimeHandlers gives the real-time signals their default action. The runtime has a handler for each,
+// dropHandlers gives the real-time signals their default action. The runtime has a handler for each,
 // which every child must remove before its exec: that is a third of the system calls of a start.
-func dropRealTimeHandlers() {
+// It does the same for SIGCHLD, which would interrupt a thread at each end. There is no child yet.
+func dropHandlers() {
 	const first, last, setBytes = 35, 64, 8 // C libraries use those before
 	var action [4]uint64                    // a struct sigaction with SIG_DFL
 	setDefault := func(sig unix.Signal) bool {
 		_, _, errno := unix.RawSyscall6(unix.SYS_RT_SIGACTION, uintptr(sig), uintptr(unsafe.Pointer(&action)), 0, setBytes, 0, 0)
 		return errno == 0
 	}
-	for sig := unix.Signal(first); sig <= last && setDefault(sig); sig++ {
-		signal.Ignore(sig) // the only way to have the runtime forget a handler
-		setDefault(sig)    // workers would inherit that it is ignored
+	drop := func(sig unix.Signal) {
+		if setDefault(sig) {
+			signal.Ignore(sig) // the only way to have the runtime forget a handler
+			setDefault(sig)    // workers would inherit that it is ignored
+		}
+	}
+	drop(unix.SIGCHLD)
+	for sig := unix.Signal(first); sig <= last; sig++ {
+		drop(sig)
 	}
 }
 
