@@ -27,6 +27,7 @@ import (
 var house = []struct{ pkg, imports string }{
 	{"gat", ""},
 	{"gat/iaas", ""},
+	{"gat/lazyregexp", ""},
 	{"gat/gatmem", "gat"},
 	{"gat/gattest", "gat gat/iaas"},
 
@@ -147,6 +148,9 @@ var house = []struct{ pkg, imports string }{
 	{"cmd/zorilla-sim", "overlay/sim overlay/vivaldi/trial overlay/gossip/gossipsim pilot/sim staging/swarm/swarmsim launcher/words launcher/burst/burstsim"},
 	{"examples/...", "pilot/jel"},
 }
+
+// anywhere is what every package may import.
+const anywhere = "gat/lazyregexp"
 
 // pure are the packages that only decide.
 var pure = []string{
@@ -328,7 +332,7 @@ func inspectFile(pkg, module string, f *ast.File, say func(string, ...any)) {
 		}
 		imported[local] = name
 		if own, ok := strings.CutPrefix(name, module+"/"); ok {
-			if !slices.ContainsFunc(strings.Fields(house[room].imports), func(p string) bool { return within(own, p) }) {
+			if !slices.ContainsFunc(strings.Fields(house[room].imports+" "+anywhere), func(p string) bool { return within(own, p) }) {
 				say("%s must not import %s", pkg, own)
 			}
 			continue

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
 // Limits of a description.
@@ -19,10 +20,10 @@ const (
 )
 
 var (
-	customName  = regexp.MustCompile(`^[a-z][a-z0-9-]{0,31}$`)
-	customID    = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._@#\[\]-]*$`)
-	placeholder = regexp.MustCompile(`\{([a-z_0-9]+)(?::([^{}]*))?\}`)
-	safe        = regexp.MustCompile(`^[A-Za-z0-9_.,:/@=+*-]*$`)
+	customName  = lazyregexp.New(`^[a-z][a-z0-9-]{0,31}$`)
+	customID    = lazyregexp.New(`^[A-Za-z0-9][A-Za-z0-9._@#\[\]-]*$`)
+	placeholder = lazyregexp.New(`\{([a-z_0-9]+)(?::([^{}]*))?\}`)
+	safe        = lazyregexp.New(`^[A-Za-z0-9_.,:/@=+*-]*$`)
 
 	placeholders = []string{"script", "ids", "ids_comma", "user", "name", "count", "nodes", "cores", "gpus", "queue", "account", "constraint",
 		"walltime_s", "walltime_m", "walltime_hm", "walltime_hms", "memory_kb", "memory_mb", "memory_gb", "native"}
@@ -66,7 +67,7 @@ func Custom(cfg gat.CustomDialect) (*Dialect, error) {
 		Cancel: func(ids []gat.JobID) []string {
 			return []string{"/bin/sh", "-c", "set -f\n" + fill(c.Cancel, idValues(ids)) + "\n"}
 		},
-		Gone:     regexp.MustCompile(`(?i)finished|completed|not found|unknown job|no such job|does not exist|not exist|already|is being terminated|invalid job`),
+		Gone:     lazyregexp.New(`(?i)finished|completed|not found|unknown job|no such job|does not exist|not exist|already|is being terminated|invalid job`),
 		Nameless: c.job.SubexpIndex("name") < 0,
 	}
 	if cfg.Array {

@@ -1,13 +1,13 @@
 package batch
 
 import (
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
 // A Dialect is what the engine knows of one queueing system. Its functions are
@@ -42,7 +42,7 @@ type Dialect struct {
 
 	// Unsure matches errors of the submit command after which the jobs may be in the
 	// queue all the same. What is said of any system to time out is among them.
-	Unsure *regexp.Regexp
+	Unsure *lazyregexp.Regexp
 
 	// Directives are lines of the script, below "#!/bin/sh".
 	Directives func(j *Job) []string
@@ -89,7 +89,7 @@ type Dialect struct {
 	// Cancel is the command line that ends jobs. Gone matches lines of its error
 	// output that say that a job ended already or never was.
 	Cancel func(ids []gat.JobID) []string
-	Gone   *regexp.Regexp
+	Gone   *lazyregexp.Regexp
 
 	// Inside is sh that runs "$@" in a running job, on one of its nodes, counted from
 	// 0. Nil means that it cannot be done.

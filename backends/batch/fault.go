@@ -3,15 +3,15 @@ package batch
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
 // A Fault tells one kind of error of a system's commands.
 type Fault struct {
-	Match *regexp.Regexp
+	Match *lazyregexp.Regexp
 	Class gat.Class
 	About Subject // what of the job it is about
 	Hint  string  // what the user can try, where About does not say it
@@ -119,8 +119,8 @@ func (d *Dialect) fault(op string, spec gat.JobSpec, out, complaint string, stat
 
 // anySystem is what any system's commands may say.
 var anySystem = []Fault{
-	{Match: regexp.MustCompile(`(?i)timed out|time-?out|temporarily unavailable|try again|connection (refused|reset|closed)|cannot connect|can't connect|unable to (connect|contact)|could not connect|communication (failure|error)|no route to host|server (is )?(down|not running|busy)`), Class: gat.Transient, Hint: "the scheduler does not answer at the moment"},
-	{Match: regexp.MustCompile(`(?i)permission denied|not authori[sz]ed|access denied|not allowed|unauthori[sz]ed`), Class: gat.Denied},
+	{Match: lazyregexp.New(`(?i)timed out|time-?out|temporarily unavailable|try again|connection (refused|reset|closed)|cannot connect|can't connect|unable to (connect|contact)|could not connect|communication (failure|error)|no route to host|server (is )?(down|not running|busy)`), Class: gat.Transient, Hint: "the scheduler does not answer at the moment"},
+	{Match: lazyregexp.New(`(?i)permission denied|not authori[sz]ed|access denied|not allowed|unauthori[sz]ed`), Class: gat.Denied},
 }
 
 // maxSaid bounds the words of a scheduler in an error, in bytes.

@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"strings"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
 // one is sh that runs a submit command with the script as its input.
@@ -143,10 +143,10 @@ func unsure(err error) error {
 }
 
 // late matches what commands say that have waited too long for an answer.
-var late = regexp.MustCompile(`(?i)timed out|time-?out|connection (was )?(reset|closed)|broken pipe`)
+var late = lazyregexp.New(`(?i)timed out|time-?out|connection (was )?(reset|closed)|broken pipe`)
 
 // refused matches what commands say that reached nobody.
-var refused = regexp.MustCompile(`(?i)connection refused|connect failure|no route to host|unable to (contact|resolve)`)
+var refused = lazyregexp.New(`(?i)connection refused|connect failure|no route to host|unable to (contact|resolve)`)
 
 // unsure reports whether jobs may have been submitted by a command that failed: it
 // waited too long, or was killed.

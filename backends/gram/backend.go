@@ -8,13 +8,13 @@ import (
 	"net"
 	"net/url"
 	"os"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/gram/gsi"
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
 // Backend serves gram:// URLs. Its logins share the keys that the user unlocks.
@@ -53,7 +53,7 @@ type service struct {
 
 func (s service) address() string { return net.JoinHostPort(s.host, s.port) }
 
-var plainName = regexp.MustCompile(`^\w[\w.-]*$`)
+var plainName = lazyregexp.New(`^\w[\w.-]*$`)
 
 func parseURL(u *url.URL) (service, error) {
 	s := service{host: u.Hostname(), port: cmp.Or(u.Port(), "2119"), name: cmp.Or(strings.Trim(u.Path, "/"), "jobmanager")}

@@ -6,11 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/gram/gsi"
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
 // What a job manager can be asked.
@@ -41,7 +41,7 @@ const (
 )
 
 // contactForm matches a job contact, with its address and its path.
-var contactForm = regexp.MustCompile(`^https://((?:[\w.-]{1,190}|\[[0-9a-fA-F:.]{2,45}\]):\d{1,5})(/\d{1,20}/\d{1,20}/)$`)
+var contactForm = lazyregexp.New(`^https://((?:[\w.-]{1,190}|\[[0-9a-fA-F:.]{2,45}\]):\d{1,5})(/\d{1,20}/\d{1,20}/)$`)
 
 // A job is what a login knows of one GRAM job. Its identifier is its first contact.
 type job struct {

@@ -3,10 +3,10 @@ package openssh
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
 // A sign is a text by which ssh tells why it ended.
@@ -39,9 +39,9 @@ var signs = [...]sign{
 }
 
 // chatter is what ssh says when nothing is wrong.
-var chatter = regexp.MustCompile(`(?m)^(Transferred: |Bytes per second: |Authenticated to ).*\n?`)
+var chatter = lazyregexp.New(`(?m)^(Transferred: |Bytes per second: |Authenticated to ).*\n?`)
 
-var removeKey = regexp.MustCompile(`ssh-keygen -f .*`)
+var removeKey = lazyregexp.New(`ssh-keygen -f .*`)
 
 // explain makes an error of what ssh said before it ended. Whether somebody could
 // be asked is part of the cure.

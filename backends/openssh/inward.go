@@ -9,7 +9,6 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strconv"
 	"strings"
 	"sync"
@@ -17,6 +16,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/shell"
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
 // A login is one connection that is shared, and everything done over it.
@@ -44,7 +44,7 @@ func (l *login) How() string {
 }
 
 // authenticated is how ssh tells by what it has logged in.
-var authenticated = regexp.MustCompile(`(?m)^Authenticated to .* using "([a-z0-9-]{1,40})"`)
+var authenticated = lazyregexp.New(`(?m)^Authenticated to .* using "([a-z0-9-]{1,40})"`)
 
 // Forward implements [gat.Forwarder]. To unix sockets OpenSSH before 9.4 connects only
 // by listening here too, which would not tell whether the host does; the error then

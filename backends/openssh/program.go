@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"runtime"
 	"slices"
 	"strconv"
@@ -17,6 +16,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/shell"
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
 // A version is one of OpenSSH, such as 9.2.
@@ -34,7 +34,7 @@ func (v version) before(w version) bool {
 
 func (v version) String() string { return fmt.Sprintf("%d.%d", v.major, v.minor) }
 
-var versionForm = regexp.MustCompile(`OpenSSH_(?:for_Windows_)?([0-9]{1,4})\.([0-9]{1,4})`)
+var versionForm = lazyregexp.New(`OpenSSH_(?:for_Windows_)?([0-9]{1,4})\.([0-9]{1,4})`)
 
 // A program is the system's ssh.
 type program struct {

@@ -3,19 +3,19 @@ package pbs
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/batch"
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
 var (
-	versionForm = regexp.MustCompile(`pbs_version = ([0-9A-Za-z.]+)`)
-	torqueForm  = regexp.MustCompile(`(?i)^version: *[0-9]`)
-	heading     = regexp.MustCompile(`^(?:Queue|Server): (\S+)$`)
+	versionForm = lazyregexp.New(`pbs_version = ([0-9A-Za-z.]+)`)
+	torqueForm  = lazyregexp.New(`(?i)^version: *[0-9]`)
+	heading     = lazyregexp.New(`^(?:Queue|Server): (\S+)$`)
 )
 
 // facts reads what probe.sh prints.

@@ -2,11 +2,11 @@ package pbs
 
 import (
 	"fmt"
-	"regexp"
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/backends/batch"
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
 // states reads what list.sh prints.
@@ -32,7 +32,7 @@ func states(out string) (*batch.Listing, error) {
 	return l, nil
 }
 
-var unknown = regexp.MustCompile(`(?i)unknown job id (\S+)`)
+var unknown = lazyregexp.New(`(?i)unknown job id (\S+)`)
 
 // accounts reads what qstat prints of jobs that are not listed any more.
 func accounts(out string) (*batch.Listing, error) {
@@ -66,7 +66,7 @@ func sections(out string) map[string][]string {
 	return all
 }
 
-var attribute = regexp.MustCompile(`^    ([A-Za-z_.]+) = (.*)$`)
+var attribute = lazyregexp.New(`^    ([A-Za-z_.]+) = (.*)$`)
 
 // jobs reads the text of qstat -f: "Job Id: ID", attributes four spaces in, and lines
 // that go on after a tab. It returns the numbers of jobs, too, those of arrays whose

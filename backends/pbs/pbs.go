@@ -5,11 +5,11 @@ import (
 	_ "embed"
 	"encoding/hex"
 	"fmt"
-	"regexp"
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/backends/batch"
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
 // Texts for sh: what a job learns of itself, how long it may run when nobody said
@@ -30,7 +30,7 @@ var (
 	probeText string
 )
 
-var idForm = regexp.MustCompile(`^([0-9]{1,12})(\[[0-9]{0,9}\])?(\.[A-Za-z0-9][A-Za-z0-9_.-]{0,200})?$`)
+var idForm = lazyregexp.New(`^([0-9]{1,12})(\[[0-9]{0,9}\])?(\.[A-Za-z0-9][A-Za-z0-9_.-]{0,200})?$`)
 
 const (
 	maxTasks = 1000 // max_array_size is 10000 by default
@@ -54,7 +54,7 @@ func Dialect() *batch.Dialect {
 		MaxTasks:  maxTasks,
 		JobName:   jobName,
 		Submit:    submit,
-		Unsure:    regexp.MustCompile(`(?i)batch protocol error|end of file`),
+		Unsure:    lazyregexp.New(`(?i)batch protocol error|end of file`),
 		IDs:       ids,
 		Env:       env,
 		Spread:    spread,
@@ -66,7 +66,7 @@ func Dialect() *batch.Dialect {
 		},
 		Accounts: accounts,
 		Cancel:   func(ids []gat.JobID) []string { return append([]string{"qdel"}, texts(ids)...) },
-		Gone:     regexp.MustCompile(`(?i)has finished|unknown job id|request invalid for state`),
+		Gone:     lazyregexp.New(`(?i)has finished|unknown job id|request invalid for state`),
 		Growing:  growing,
 		Naming:   &batch.Naming{Script: namesText, Add: addName},
 		Probe:    probeText,
@@ -176,7 +176,7 @@ func shorter(name string, f *batch.Facts) string {
 	return name
 }
 
-var submitted = regexp.MustCompile(`^([0-9]{1,12})(\[\])?(\.[A-Za-z0-9][A-Za-z0-9_.-]*)$`)
+var submitted = lazyregexp.New(`^([0-9]{1,12})(\[\])?(\.[A-Za-z0-9][A-Za-z0-9_.-]*)$`)
 
 // ids finds the identifier among whatever else is printed.
 func ids(out string, j *batch.Job) []gat.JobID {
@@ -204,16 +204,16 @@ func env(j *batch.Job) string {
 }
 
 var faults = []batch.Fault{
-	{Match: regexp.MustCompile(`(?i)unknown queue|queue is not enabled|access to queue is denied|route rejected|unauthorized request`), Class: gat.Denied, About: batch.Queue},
-	{Match: regexp.MustCompile(`(?i)invalid (account|project)|(account|project).*(is not valid|not found|required|denied)`), About: batch.Account},
-	{Match: regexp.MustCompile(`(?i)walltime`), About: batch.Walltime},
-	{Match: regexp.MustCompile(`(?i)unknown resource: ngpus`), About: batch.GPUs},
-	{Match: regexp.MustCompile(`(?i)unknown resource: `), About: batch.Constraint}, // one of "select"; of others the name follows without a colon
-	{Match: regexp.MustCompile(`(?i)illegally formed job identifier`), Class: gat.Invalid},
-	{Match: regexp.MustCompile(`(?i)unknown resource|illegal (attribute|option|-)|invalid option|unrecognized option`), About: batch.NativeFlags},
-	{Match: regexp.MustCompile(`(?i)exceeds.*resource limits|violates queue and/or server resource limits`), About: batch.Size},
-	{Match: regexp.MustCompile(`(?i)would exceed|limit on number of jobs|max_queued|maximum number of jobs`), Class: gat.Transient, Hint: "the limit of jobs is reached: ask for fewer pilots"},
-	{Match: regexp.MustCompile(`(?i)array.*(size|range)|max_array_size`), Class: gat.Invalid, Hint: `ask for fewer pilots, or write shape = "single" in the sites file`},
-	{Match: regexp.MustCompile(`(?i)cannot connect to|pbs_iff|server shutting down|batch protocol error|end of file|no permission\.`), Class: gat.Transient, Hint: "the server does not answer at the moment"},
-	{Match: regexp.MustCompile(`(?i)bad uid`), Class: gat.Denied},
+	{Match: lazyregexp.New(`(?i)unknown queue|queue is not enabled|access to queue is denied|route rejected|unauthorized request`), Class: gat.Denied, About: batch.Queue},
+	{Match: lazyregexp.New(`(?i)invalid (account|project)|(account|project).*(is not valid|not found|required|denied)`), About: batch.Account},
+	{Match: lazyregexp.New(`(?i)walltime`), About: batch.Walltime},
+	{Match: lazyregexp.New(`(?i)unknown resource: ngpus`), About: batch.GPUs},
+	{Match: lazyregexp.New(`(?i)unknown resource: `), About: batch.Constraint}, // one of "select"; of others the name follows without a colon
+	{Match: lazyregexp.New(`(?i)illegally formed job identifier`), Class: gat.Invalid},
+	{Match: lazyregexp.New(`(?i)unknown resource|illegal (attribute|option|-)|invalid option|unrecognized option`), About: batch.NativeFlags},
+	{Match: lazyregexp.New(`(?i)exceeds.*resource limits|violates queue and/or server resource limits`), About: batch.Size},
+	{Match: lazyregexp.New(`(?i)would exceed|limit on number of jobs|max_queued|maximum number of jobs`), Class: gat.Transient, Hint: "the limit of jobs is reached: ask for fewer pilots"},
+	{Match: lazyregexp.New(`(?i)array.*(size|range)|max_array_size`), Class: gat.Invalid, Hint: `ask for fewer pilots, or write shape = "single" in the sites file`},
+	{Match: lazyregexp.New(`(?i)cannot connect to|pbs_iff|server shutting down|batch protocol error|end of file|no permission\.`), Class: gat.Transient, Hint: "the server does not answer at the moment"},
+	{Match: lazyregexp.New(`(?i)bad uid`), Class: gat.Denied},
 }

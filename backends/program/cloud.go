@@ -8,12 +8,12 @@ import (
 	"fmt"
 	"io"
 	"net/url"
-	"regexp"
 	"sync"
 
 	"github.com/zorilla-grid/zorilla/backends/shell"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/iaas"
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
 // cloud is the ability to start instances. Each method of [iaas.Cloud] is a request with its
@@ -66,7 +66,7 @@ func (c cloud) Remove(ctx context.Context, things []iaas.Thing) error {
 }
 
 // thingID matches identifiers that are safe as names of hosts and files.
-var thingID = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_-]{0,62}$`)
+var thingID = lazyregexp.New(`^[A-Za-z0-9][A-Za-z0-9_-]{0,62}$`)
 
 // checkThings refuses odd identifiers, and makes tags printable: others in the account can write them.
 func checkThings(things []iaas.Thing) error {

@@ -4,11 +4,11 @@ import (
 	_ "embed"
 	"errors"
 	"fmt"
-	"regexp"
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/backends/batch"
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
 // Texts for sh: what starts a monitor, lists them and ends them, and what a job
@@ -24,7 +24,7 @@ var (
 	envText string
 )
 
-var idForm = regexp.MustCompile(`^[A-Za-z0-9]{10}$`)
+var idForm = lazyregexp.New(`^[A-Za-z0-9]{10}$`)
 
 // Dialect returns the dialect of prun. A job of several nodes is one prun, which
 // starts the script on each by itself.
@@ -46,7 +46,7 @@ func Dialect() *batch.Dialect {
 		Probe:     "prun -version </dev/null 2>&1 | head -n 1\nexit 0\n",
 		Facts:     facts,
 		Faults: []batch.Fault{
-			{Match: regexp.MustCompile(`(?i)quota exceeded|no space left`), Class: gat.Permanent, Hint: "prun's jobs need a little room in the home directory, from which the nodes read their script"},
+			{Match: lazyregexp.New(`(?i)quota exceeded|no space left`), Class: gat.Permanent, Hint: "prun's jobs need a little room in the home directory, from which the nodes read their script"},
 		},
 		Everywhere: true,
 	}

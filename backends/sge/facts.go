@@ -2,13 +2,13 @@ package sge
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/batch"
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
 // siteFacts is what is known of a site beyond what other systems have.
@@ -127,7 +127,7 @@ func (o siteFacts) exclusive() (string, error) {
 		Hint: "drop the key exclusive of the site in the sites file"}
 }
 
-var versionForm = regexp.MustCompile(`^(?:[A-Za-z(]+ ?)*([0-9]+(?:\.[0-9]+)*[a-z0-9_.-]*)`)
+var versionForm = lazyregexp.New(`^(?:[A-Za-z(]+ ?)*([0-9]+(?:\.[0-9]+)*[a-z0-9_.-]*)`)
 
 // facts reads what probe.sh prints.
 func facts(out string) (*batch.Facts, error) {

@@ -4,12 +4,12 @@ import (
 	"encoding/xml"
 	"errors"
 	"fmt"
-	"regexp"
 	"strings"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/batch"
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
 // jobInfo is what qstat -xml prints, in either of its schemas: they differ in name
@@ -104,7 +104,7 @@ func addTasks(l *batch.Listing, id, tasks, name string, st gat.JobStatus) error 
 	return nil
 }
 
-var stateForm = regexp.MustCompile(`^[a-zA-Z]{1,8}$`)
+var stateForm = lazyregexp.New(`^[a-zA-Z]{1,8}$`)
 
 // state reads the letters: d deletion, E error, h hold, r running, R restarted, s S T
 // suspended, t transferring, q queued, w waiting.
@@ -149,7 +149,7 @@ func account(ids []gat.JobID) string {
 	return b.String() + ":\n"
 }
 
-var reasonLine = regexp.MustCompile(`^error reason\s+([0-9]+):\s*(.*)$`)
+var reasonLine = lazyregexp.New(`^error reason\s+([0-9]+):\s*(.*)$`)
 
 // accounts reads what account prints.
 func accounts(out string) (*batch.Listing, error) {

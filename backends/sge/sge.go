@@ -3,12 +3,12 @@ package sge
 import (
 	_ "embed"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/backends/batch"
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
 // Texts for sh: what a job learns of itself, how long it may run when nobody said
@@ -27,7 +27,7 @@ var (
 	insideText string
 )
 
-var idForm = regexp.MustCompile(`^([1-9][0-9]{0,9})(?:\.([1-9][0-9]{0,8}))?$`)
+var idForm = lazyregexp.New(`^([1-9][0-9]{0,9})(?:\.([1-9][0-9]{0,8}))?$`)
 
 // maxTasks bounds an array; max_aj_tasks is 75000 by default.
 const maxTasks = 10_000
@@ -50,7 +50,7 @@ func Dialect() *batch.Dialect {
 		MaxTasks:  maxTasks,
 		JobName:   jobName,
 		Submit:    submit,
-		Unsure:    regexp.MustCompile(`(?i)got no response|error reading answer list|failed receiving gdi|got (read|select) error`),
+		Unsure:    lazyregexp.New(`(?i)got no response|error reading answer list|failed receiving gdi|got (read|select) error`),
 		IDs:       ids,
 		Env:       env,
 		Spread:    func(*batch.Job) string { return spreadText },
@@ -60,7 +60,7 @@ func Dialect() *batch.Dialect {
 		Accounts:  accounts,
 		Unclear:   func(st gat.JobStatus) bool { return st.State == gat.Held && strings.Contains(st.Reason, "E") },
 		Cancel:    cancel,
-		Gone:      regexp.MustCompile(`(?i)does not exist|already in deletion|registered the job|has deleted job`),
+		Gone:      lazyregexp.New(`(?i)does not exist|already in deletion|registered the job|has deleted job`),
 		Inside:    inside,
 		Growing:   growing,
 		Naming:    &batch.Naming{Script: namesText, Add: addName},
@@ -161,8 +161,8 @@ func env(j *batch.Job) string {
 }
 
 var (
-	terse     = regexp.MustCompile(`^([1-9][0-9]{0,9})(?:\.([0-9]+)-([0-9]+):([0-9]+))?$`)
-	submitted = regexp.MustCompile(`Your job(?:-array)? ([1-9][0-9]{0,9})(?:\.([0-9]+)-([0-9]+):([0-9]+))? \(`)
+	terse     = lazyregexp.New(`^([1-9][0-9]{0,9})(?:\.([0-9]+)-([0-9]+):([0-9]+))?$`)
+	submitted = lazyregexp.New(`Your job(?:-array)? ([1-9][0-9]{0,9})(?:\.([0-9]+)-([0-9]+):([0-9]+))? \(`)
 )
 
 // ids finds what -terse prints, or the sentence of versions and wrappers that drop
@@ -243,12 +243,12 @@ func cancel(ids []gat.JobID) []string {
 }
 
 var faults = []batch.Fault{
-	{Match: regexp.MustCompile(`(?i)unknown queue|queue .* does not exist|no such queue`), About: batch.Queue},
-	{Match: regexp.MustCompile(`(?i)project .* does not exist|no project|project .*(not|has no) (access|permission)|job rejected:.*project|needs? a project|enforce_project`), About: batch.Account},
-	{Match: regexp.MustCompile(`(?i)unknown resource|parallel environment .* does not exist|unknown option|invalid option|ERROR! -`), About: batch.NativeFlags},
-	{Match: regexp.MustCompile(`(?i)no suitable queues`), About: batch.Size},
-	{Match: regexp.MustCompile(`(?i)not allowed to submit|only allows? .* jobs|max_u_jobs|max_jobs|job-array.* more tasks`), Class: gat.Transient, Hint: "the limit of jobs is reached: ask for fewer pilots"},
-	{Match: regexp.MustCompile(`(?i)unable to contact qmaster|cannot connect to qmaster|can.t connect|unable to send message to qmaster|got no response|unable to read qmaster name|error reading answer list|failed receiving gdi|commlib|can't (get|resolve)`), Class: gat.Transient, Hint: "the qmaster does not answer at the moment"},
-	{Match: regexp.MustCompile(`(?i)no submit host|is no (submit|admin)|neither submit nor admin`), Class: gat.Denied, Hint: "this host may not submit jobs: log in to one that may"},
-	{Match: regexp.MustCompile(`(?i)SGE_ROOT`), Class: gat.Permanent, Hint: "the settings of Grid Engine are not in the start files of this login"},
+	{Match: lazyregexp.New(`(?i)unknown queue|queue .* does not exist|no such queue`), About: batch.Queue},
+	{Match: lazyregexp.New(`(?i)project .* does not exist|no project|project .*(not|has no) (access|permission)|job rejected:.*project|needs? a project|enforce_project`), About: batch.Account},
+	{Match: lazyregexp.New(`(?i)unknown resource|parallel environment .* does not exist|unknown option|invalid option|ERROR! -`), About: batch.NativeFlags},
+	{Match: lazyregexp.New(`(?i)no suitable queues`), About: batch.Size},
+	{Match: lazyregexp.New(`(?i)not allowed to submit|only allows? .* jobs|max_u_jobs|max_jobs|job-array.* more tasks`), Class: gat.Transient, Hint: "the limit of jobs is reached: ask for fewer pilots"},
+	{Match: lazyregexp.New(`(?i)unable to contact qmaster|cannot connect to qmaster|can.t connect|unable to send message to qmaster|got no response|unable to read qmaster name|error reading answer list|failed receiving gdi|commlib|can't (get|resolve)`), Class: gat.Transient, Hint: "the qmaster does not answer at the moment"},
+	{Match: lazyregexp.New(`(?i)no submit host|is no (submit|admin)|neither submit nor admin`), Class: gat.Denied, Hint: "this host may not submit jobs: log in to one that may"},
+	{Match: lazyregexp.New(`(?i)SGE_ROOT`), Class: gat.Permanent, Hint: "the settings of Grid Engine are not in the start files of this login"},
 }

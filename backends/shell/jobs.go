@@ -7,10 +7,10 @@ import (
 	"fmt"
 	"io"
 	"path"
-	"regexp"
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
 const (
@@ -27,7 +27,7 @@ var jobScript string
 // idForm is PID.START.BOOT: the number of a process, when it started as the
 // host tells it, and the beginning of the host's boot id. A number that is used
 // again thus is another job.
-var idForm = regexp.MustCompile(`^[1-9][0-9]{0,9}\.[A-Za-z0-9_:]{1,64}\.[a-z0-9-]{1,36}$`)
+var idForm = lazyregexp.New(`^[1-9][0-9]{0,9}\.[A-Za-z0-9_:]{1,64}\.[a-z0-9-]{1,36}$`)
 
 // Submit starts jobs on the host itself, all in one round trip. They lead
 // sessions of their own. Spec.Name is not used.

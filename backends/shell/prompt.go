@@ -1,10 +1,11 @@
 package shell
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 	"unicode"
+
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
 const (
@@ -47,7 +48,7 @@ const HintExpired = "log in with ssh in a terminal and choose a new one there; n
 // renewal matches what servers say when they want a new password: PAM's modules, those
 // of directories and of one-time codes, whose PIN is such a password. "Will expire" is a
 // warning only, and a new code is none of it.
-var renewal = regexp.MustCompile(`(?i)\b(new|retype|re-enter)\s+(\S+\s+){0,2}(password|passphrase|pin)\b` +
+var renewal = lazyregexp.New(`(?i)\b(new|retype|re-enter)\s+(\S+\s+){0,2}(password|passphrase|pin)\b` +
 	`|\b(must|required to|need to|have to)\s+(\S+\s+){0,2}(change|reset|renew)\s+(\S+\s+){0,2}(password|passphrase|pin)\b` +
 	`|\b(password|passphrase|pin)\s+(has\s+|is\s+)?expired\b|\bexpired\s+(password|passphrase|pin)\b` +
 	`|\b(password|passphrase|pin)\s+change\s+(is\s+)?required\b`)

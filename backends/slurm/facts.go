@@ -2,21 +2,21 @@ package slurm
 
 import (
 	"errors"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/batch"
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
 var (
-	versionForm = regexp.MustCompile(`([0-9]+\.[0-9]+(?:\.[0-9A-Za-z-]+)*)`)
-	setting     = regexp.MustCompile(`^([A-Za-z]+)\s*=\s*(.*)$`)
-	scriptSize  = regexp.MustCompile(`(?:^|,)max_script_size=([0-9]+)`)
-	gpuCount    = regexp.MustCompile(`\bgpu:(?:[^:,(]+:)*([0-9]+)`)
-	assignment  = regexp.MustCompile(`(?:^| )([A-Za-z]+)=(\S*)`)
+	versionForm = lazyregexp.New(`([0-9]+\.[0-9]+(?:\.[0-9A-Za-z-]+)*)`)
+	setting     = lazyregexp.New(`^([A-Za-z]+)\s*=\s*(.*)$`)
+	scriptSize  = lazyregexp.New(`(?:^|,)max_script_size=([0-9]+)`)
+	gpuCount    = lazyregexp.New(`\bgpu:(?:[^:,(]+:)*([0-9]+)`)
+	assignment  = lazyregexp.New(`(?:^| )([A-Za-z]+)=(\S*)`)
 )
 
 // facts reads what probe.sh prints.

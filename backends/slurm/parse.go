@@ -3,13 +3,13 @@ package slurm
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/batch"
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
 // status lists the user's jobs, tasks of arrays each by itself, in fields that
@@ -71,7 +71,7 @@ func states(out string) (*batch.Listing, error) {
 	return &l, nil
 }
 
-var ranged = regexp.MustCompile(`^([1-9][0-9]{0,9})_\[([0-9,:-]+)(%[0-9]+)?\]$`)
+var ranged = lazyregexp.New(`^([1-9][0-9]{0,9})_\[([0-9,:-]+)(%[0-9]+)?\]$`)
 
 // add adds a job, or the tasks that wait in one line: 6_[2-3,7%2].
 func add(l *batch.Listing, id, cluster, name string, st gat.JobStatus) error {
@@ -109,7 +109,7 @@ func add(l *batch.Listing, id, cluster, name string, st gat.JobStatus) error {
 }
 
 var (
-	never = regexp.MustCompile(`^(JobHeld.*|PartitionNodeLimit|PartitionTimeLimit|PartitionConfig|.*account not (known|allowed|permitted).*|PartitionDown|PartitionInactive|BadConstraints|AccountNotAllowed|Invalid(Account|QOS)|QOSNotAllowed|(QOS|Assoc).*PerJob(Limit)?|DependencyNeverSatisfied|ReservationDeleted|JobHoldMaxRequeue|.*requeued?[ _]held.*)$`)
+	never = lazyregexp.New(`^(JobHeld.*|PartitionNodeLimit|PartitionTimeLimit|PartitionConfig|.*account not (known|allowed|permitted).*|PartitionDown|PartitionInactive|BadConstraints|AccountNotAllowed|Invalid(Account|QOS)|QOSNotAllowed|(QOS|Assoc).*PerJob(Limit)?|DependencyNeverSatisfied|ReservationDeleted|JobHoldMaxRequeue|.*requeued?[ _]held.*)$`)
 
 	// why says in words what some of Slurm's do not.
 	why = map[string]string{
@@ -188,8 +188,8 @@ func account(ids []gat.JobID) string {
 }
 
 var (
-	accounted = regexp.MustCompile(`^([1-9][0-9]{0,9}(?:_(?:[0-9]{1,9}|\[[^\]]*\]))?)\|([A-Z_]+[^|]*)\|([0-9]{1,3}):([0-9]{1,3})$`)
-	shown     = regexp.MustCompile(`(?:^| )(JobId|ArrayJobId|ArrayTaskId|JobState|Reason|ExitCode)=(\S*)`)
+	accounted = lazyregexp.New(`^([1-9][0-9]{0,9}(?:_(?:[0-9]{1,9}|\[[^\]]*\]))?)\|([A-Z_]+[^|]*)\|([0-9]{1,3}):([0-9]{1,3})$`)
+	shown     = lazyregexp.New(`(?:^| )(JobId|ArrayJobId|ArrayTaskId|JobState|Reason|ExitCode)=(\S*)`)
 )
 
 // accounts reads what account prints. Nothing of it is taken for another job's.

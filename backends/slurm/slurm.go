@@ -3,12 +3,12 @@ package slurm
 import (
 	_ "embed"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/backends/batch"
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
 // Texts for sh: what a job learns of itself, how long it may run when nobody said
@@ -34,7 +34,7 @@ const (
 const present = `limit=; command -v timeout >/dev/null && limit="timeout 5"
 case $($limit sinfo -h -o %P 2>&1) in *"configuration source"*|*"fetch config"*|*"status file"*) exit 1;; esac`
 
-var idForm = regexp.MustCompile(`^([1-9][0-9]{0,9})(_[0-9]{1,9})?(?:;([A-Za-z0-9][A-Za-z0-9_.-]{0,62}))?$`)
+var idForm = lazyregexp.New(`^([1-9][0-9]{0,9})(_[0-9]{1,9})?(?:;([A-Za-z0-9][A-Za-z0-9_.-]{0,62}))?$`)
 
 // Dialect returns the dialect of Slurm.
 func Dialect() *batch.Dialect {
@@ -49,7 +49,7 @@ func Dialect() *batch.Dialect {
 		MaxScript: maxScript,
 		MaxTasks:  maxTasks,
 		Submit:    submit,
-		Unsure:    regexp.MustCompile(`(?i)zero bytes were transmitted|unexpected message received|error receiving`),
+		Unsure:    lazyregexp.New(`(?i)zero bytes were transmitted|unexpected message received|error receiving`),
 		IDs:       ids,
 		Env:       env,
 		Spread:    func(*batch.Job) string { return spreadText },
@@ -58,7 +58,7 @@ func Dialect() *batch.Dialect {
 		Account:   account,
 		Accounts:  accounts,
 		Cancel:    cancel,
-		Gone:      regexp.MustCompile(`(?i)invalid job id|already completing or completed|job/step already|does not exist`),
+		Gone:      lazyregexp.New(`(?i)invalid job id|already completing or completed|job/step already|does not exist`),
 		Inside:    inside,
 		Growing:   growing,
 		Naming:    &batch.Naming{Script: namesText, Add: addName},
@@ -131,8 +131,8 @@ func before(v string, major, minor int) bool {
 }
 
 var (
-	parsable  = regexp.MustCompile(`^([1-9][0-9]{0,9})(;[A-Za-z0-9][A-Za-z0-9_.-]{0,62})?$`)
-	submitted = regexp.MustCompile(`Submitted batch job ([1-9][0-9]{0,9})(?: on cluster ([A-Za-z0-9][A-Za-z0-9_.-]{0,62}))?`)
+	parsable  = lazyregexp.New(`^([1-9][0-9]{0,9})(;[A-Za-z0-9][A-Za-z0-9_.-]{0,62})?$`)
+	submitted = lazyregexp.New(`Submitted batch job ([1-9][0-9]{0,9})(?: on cluster ([A-Za-z0-9][A-Za-z0-9_.-]{0,62}))?`)
 )
 
 // ids finds what --parsable prints, or the sentence of wrappers that drop the flag,
@@ -233,19 +233,19 @@ exec srun%[2]s $gat_more --jobid="$gat_j" --relative=%[3]d --nodes=1 --ntasks=1 
 }
 
 var faults = []batch.Fault{
-	{Match: regexp.MustCompile(`(?i)invalid partition|partition specification|not permitted to use this partition|required partition not available`), About: batch.Queue},
-	{Match: regexp.MustCompile(`(?i)invalid account|account specified is invalid|invalid account or account/partition`), About: batch.Account},
-	{Match: regexp.MustCompile(`(?i)invalid feature|invalid constraint`), About: batch.Constraint},
-	{Match: regexp.MustCompile(`(?i)requested time limit is invalid|exceeds? (the )?(partition )?time limit|invalid time limit|PartitionTimeLimit`), About: batch.Walltime},
-	{Match: regexp.MustCompile(`(?i)node count specification|PartitionNodeLimit|too many nodes`), About: batch.Nodes},
-	{Match: regexp.MustCompile(`(?i)cpu count per node`), About: batch.Cores},
-	{Match: regexp.MustCompile(`(?i)memory specification can not|memory required by task is not available`), About: batch.Memory},
-	{Match: regexp.MustCompile(`(?i)invalid generic resource|invalid gres|gpus`), About: batch.GPUs},
-	{Match: regexp.MustCompile(`(?i)requested node configuration is not available|more processors requested`), About: batch.Size},
-	{Match: regexp.MustCompile(`(?i)unrecognized option|invalid option|unknown option|requires an argument|invalid qos|invalid license|invalid reservation|requested reservation`), About: batch.NativeFlags},
-	{Match: regexp.MustCompile(`(?i)script.*too (large|long|big)|other parameter too long`), Class: gat.Invalid, Hint: "name a directory that this host and the nodes share: the key shared of the site in the sites file"},
-	{Match: regexp.MustCompile(`(?i)invalid job array specification`), Class: gat.Invalid, Hint: `ask for fewer pilots, or write shape = "single" in the sites file`},
-	{Match: regexp.MustCompile(`(?i)violates accounting/qos policy|MaxSubmit|submit limit`), Class: gat.Transient, Hint: "the user's limit of jobs is reached: ask for fewer pilots"},
-	{Match: regexp.MustCompile(`(?i)invalid user id|access/permission denied|group not permitted`), Class: gat.Denied},
-	{Match: regexp.MustCompile(`(?i)socket timed out|unable to contact slurm|slurm controller|backup controller|zero bytes were transmitted|unexpected message received|temporarily unable|configuration|munge|credential|step creation temporarily`), Class: gat.Transient, Hint: "the controller does not answer at the moment"},
+	{Match: lazyregexp.New(`(?i)invalid partition|partition specification|not permitted to use this partition|required partition not available`), About: batch.Queue},
+	{Match: lazyregexp.New(`(?i)invalid account|account specified is invalid|invalid account or account/partition`), About: batch.Account},
+	{Match: lazyregexp.New(`(?i)invalid feature|invalid constraint`), About: batch.Constraint},
+	{Match: lazyregexp.New(`(?i)requested time limit is invalid|exceeds? (the )?(partition )?time limit|invalid time limit|PartitionTimeLimit`), About: batch.Walltime},
+	{Match: lazyregexp.New(`(?i)node count specification|PartitionNodeLimit|too many nodes`), About: batch.Nodes},
+	{Match: lazyregexp.New(`(?i)cpu count per node`), About: batch.Cores},
+	{Match: lazyregexp.New(`(?i)memory specification can not|memory required by task is not available`), About: batch.Memory},
+	{Match: lazyregexp.New(`(?i)invalid generic resource|invalid gres|gpus`), About: batch.GPUs},
+	{Match: lazyregexp.New(`(?i)requested node configuration is not available|more processors requested`), About: batch.Size},
+	{Match: lazyregexp.New(`(?i)unrecognized option|invalid option|unknown option|requires an argument|invalid qos|invalid license|invalid reservation|requested reservation`), About: batch.NativeFlags},
+	{Match: lazyregexp.New(`(?i)script.*too (large|long|big)|other parameter too long`), Class: gat.Invalid, Hint: "name a directory that this host and the nodes share: the key shared of the site in the sites file"},
+	{Match: lazyregexp.New(`(?i)invalid job array specification`), Class: gat.Invalid, Hint: `ask for fewer pilots, or write shape = "single" in the sites file`},
+	{Match: lazyregexp.New(`(?i)violates accounting/qos policy|MaxSubmit|submit limit`), Class: gat.Transient, Hint: "the user's limit of jobs is reached: ask for fewer pilots"},
+	{Match: lazyregexp.New(`(?i)invalid user id|access/permission denied|group not permitted`), Class: gat.Denied},
+	{Match: lazyregexp.New(`(?i)socket timed out|unable to contact slurm|slurm controller|backup controller|zero bytes were transmitted|unexpected message received|temporarily unable|configuration|munge|credential|step creation temporarily`), Class: gat.Transient, Hint: "the controller does not answer at the moment"},
 }

@@ -4,13 +4,13 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"strings"
 
 	gossh "golang.org/x/crypto/ssh"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
 // manyKeys is how many keys offered make a server hang up that allows few
@@ -150,7 +150,7 @@ func (t *authentication) failure(ctx context.Context, timedOut bool, err error) 
 
 // farewell matches what a server says when it ends a connection (RFC 4253, section
 // 11.1), in the words of the SSH library.
-var farewell = regexp.MustCompile(`ssh: disconnect, reason \d+: "?(.*?)"?$`)
+var farewell = lazyregexp.New(`ssh: disconnect, reason \d+: "?(.*?)"?$`)
 
 // disconnectReason is what a server said at the end of a login, without the library's words.
 func disconnectReason(text string) string {

@@ -6,11 +6,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"mvdan.cc/sh/v3/syntax"
+
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
 // A Command is a command line that was understood.
@@ -78,7 +79,7 @@ func Read(words []string) (*Command, error) {
 }
 
 // variableSet matches what sets a variable for a command of a shell.
-var variableSet = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*=`)
+var variableSet = lazyregexp.New(`^[A-Za-z_][A-Za-z0-9_]*=`)
 
 // atSites says that the program is one of the sites'.
 func (c *Command) atSites(name string) {

@@ -3,12 +3,13 @@ package command
 import (
 	"fmt"
 	"os/exec"
-	"regexp"
 	"strings"
+
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
 // moduleName matches what the user can safely copy into a line for the shell.
-var moduleName = regexp.MustCompile(`^\w[\w./+@-]*$`)
+var moduleName = lazyregexp.New(`^\w[\w./+@-]*$`)
 
 // Cure says what helps when a site has no program of a name. Module is the one that has it by
 // the site's word; empty when there is none.

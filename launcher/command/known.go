@@ -3,13 +3,14 @@ package command
 import (
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
 // interpreters run a script that one of their arguments names.
-var interpreters = regexp.MustCompile(`^(python|pypy|lua|php|perl|ruby|node|octave|tclsh)[0-9.]*$|^(sh|bash|dash|ash|ksh|zsh|fish|csh|tcsh|Rscript|R|julia|deno|bun|gnuplot|runghc|groovy|guile|racket)$`)
+var interpreters = lazyregexp.New(`^(python|pypy|lua|php|perl|ruby|node|octave|tclsh)[0-9.]*$|^(sh|bash|dash|ash|ksh|zsh|fish|csh|tcsh|Rscript|R|julia|deno|bun|gnuplot|runghc|groovy|guile|racket)$`)
 
 // isInterpreter reports whether a path or name is that of an interpreter.
 func isInterpreter(path string) bool {
@@ -34,7 +35,7 @@ func Packaged(name string) bool {
 	return !isInterpreter(name) || packaged.MatchString(name)
 }
 
-var packaged = regexp.MustCompile(`^(python|pypy|node)[0-9.]*$`)
+var packaged = lazyregexp.New(`^(python|pypy|node)[0-9.]*$`)
 
 // isSystem reports whether a path is that of a program that comes with the system, which
 // each site has as its own system needs it.

@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"mvdan.cc/sh/v3/syntax"
+
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
 // shells take a line with -c.
@@ -153,7 +155,7 @@ func leaves(f *syntax.File) (list []leaf, words []*syntax.Word) {
 }
 
 // places are what may be the place of a value; a shell's own ${NAME} is none.
-var places = regexp.MustCompile(`\$?\{(#|[A-Za-z_][A-Za-z0-9_.-]*)?\}`)
+var places = lazyregexp.New(`\$?\{(#|[A-Za-z_][A-Za-z0-9_.-]*)?\}`)
 
 // variable is how our variables begin, by which a line gets its values.
 const variable = "zorilla_"

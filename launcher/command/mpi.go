@@ -6,9 +6,10 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
 // mpiStarters start the processes of an MPI program.
@@ -44,7 +45,7 @@ func (c *Command) MPIUser() string {
 }
 
 // importsMPI matches scripts that always use MPI. One that imports it in a branch can do without.
-var importsMPI = regexp.MustCompile(`(?m)^((from|import) +mpi4py|(using|import) +MPI|library\("?(Rmpi|pbdMPI))\b`)
+var importsMPI = lazyregexp.New(`(?m)^((from|import) +mpi4py|(using|import) +MPI|library\("?(Rmpi|pbdMPI))\b`)
 
 // linksMPI reports whether a program is linked to MPI.
 func linksMPI(path string) bool {

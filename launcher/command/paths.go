@@ -2,11 +2,12 @@ package command
 
 import (
 	"os"
-	"regexp"
 	"slices"
 	"strings"
 
 	"mvdan.cc/sh/v3/syntax"
+
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
 // Paths gives each word that may name a file to a function, and puts what that returns in its
@@ -61,10 +62,10 @@ func textOf(parts []syntax.WordPart) (text string, ok bool) {
 	return text, true
 }
 
-var escaped = regexp.MustCompile(`\\(.)`)
+var escaped = lazyregexp.New(`\\(.)`)
 
 // wildcards are the parts of a pattern that must not be in quotes.
-var wildcards = regexp.MustCompile(`[*?]+|\[[!^]?[\w.:-]+\]|\{[\w.-]*,[\w.,-]*\}`)
+var wildcards = lazyregexp.New(`[*?]+|\[[!^]?[\w.:-]+\]|\{[\w.-]*,[\w.,-]*\}`)
 
 // isPattern reports whether the shell puts names of files in the place of a word.
 func isPattern(w *syntax.Word) bool {

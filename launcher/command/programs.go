@@ -3,10 +3,11 @@ package command
 import (
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 
 	"mvdan.cc/sh/v3/syntax"
+
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
 // scriptText returns the text of a file that may be a script.
@@ -75,4 +76,4 @@ func programsIn(words []string) (list []string) {
 }
 
 // notProgram matches what stands between a program such as env, timeout or uv and what it runs.
-var notProgram = regexp.MustCompile(`^(-|\w+=|[0-9.]+[smhd]?$|run$)`)
+var notProgram = lazyregexp.New(`^(-|\w+=|[0-9.]+[smhd]?$|run$)`)

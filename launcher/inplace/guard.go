@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode"
 
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher/project"
 )
 
@@ -22,15 +22,15 @@ const (
 
 // Names as [plainName] gives them. Those with ~ are the short names of Windows.
 var (
-	historyName  = regexp.MustCompile(`^(\.(git|hg|svn|jj|bzr)|(git|hg|svn|jj|bzr)~\d+)$`)
-	settingsName = regexp.MustCompile(`^(\.ssh|ssh~\d+|[._]netrc|\.env|\.envrc|\.direnv|\.venv|pyvenv\.cfg|sites\.toml|sites~\d+\.tom|\.zorillaignore)$`)
-	homeName     = regexp.MustCompile(`^(\..*|bin|library|appdata)$`)
-	ourName      = regexp.MustCompile(`^(\.zorilla-.*|zorilla-last)$`)
+	historyName  = lazyregexp.New(`^(\.(git|hg|svn|jj|bzr)|(git|hg|svn|jj|bzr)~\d+)$`)
+	settingsName = lazyregexp.New(`^(\.ssh|ssh~\d+|[._]netrc|\.env|\.envrc|\.direnv|\.venv|pyvenv\.cfg|sites\.toml|sites~\d+\.tom|\.zorillaignore)$`)
+	homeName     = lazyregexp.New(`^(\..*|bin|library|appdata)$`)
+	ourName      = lazyregexp.New(`^(\.zorilla-.*|zorilla-last)$`)
 )
 
 // gitHead matches the file HEAD that makes git take any directory for a repository, and obey the
 // file config in it.
-var gitHead = regexp.MustCompile(`^(ref:|[0-9a-fA-F]{40})`)
+var gitHead = lazyregexp.New(`^(ref:|[0-9a-fA-F]{40})`)
 
 // A guard knows where nothing that comes from a site is written.
 type guard struct {

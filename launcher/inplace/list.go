@@ -5,9 +5,9 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher/project"
 )
 
@@ -30,8 +30,8 @@ type source struct {
 }
 
 var (
-	sourceName = regexp.MustCompile(`^(task|worker)-\d+$`)
-	streamName = regexp.MustCompile(`^std(out|err)(\.start-\d+)?$`)
+	sourceName = lazyregexp.New(`^(task|worker)-\d+$`)
+	streamName = lazyregexp.New(`^std(out|err)(\.start-\d+)?$`)
 )
 
 // renamed are the files of a program that came home under another name, beside its output.

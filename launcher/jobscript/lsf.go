@@ -2,12 +2,12 @@ package jobscript
 
 import (
 	"cmp"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -97,7 +97,7 @@ func lsfMemory(r *reader, to *int64, value, what string) {
 }
 
 // lsfSection matches a part of a resource requirement, such as rusage[mem=4GB].
-var lsfSection = regexp.MustCompile(`(\w+)\s*\[([^\]]*)\]`)
+var lsfSection = lazyregexp.New(`(\w+)\s*\[([^\]]*)\]`)
 
 // lsfResources takes the requirement of -R.
 func lsfResources(r *reader, value string) {

@@ -4,11 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher/words"
 	"github.com/zorilla-grid/zorilla/pilot/batchjob/getopt"
 )
@@ -128,9 +128,9 @@ type reader struct {
 
 // Patterns for what somebody or something was to replace.
 var (
-	template    = regexp.MustCompile(`\{\{.*?\}\}|\{%.*?%\}|<%.*?%>`)
-	placeholder = regexp.MustCompile(`<[A-Za-z][^<>=]*>|\{[A-Za-z_]\w*\}`)
-	variable    = regexp.MustCompile(`\$(\{\w+\}|\w+|\(.*?\))`)
+	template    = lazyregexp.New(`\{\{.*?\}\}|\{%.*?%\}|<%.*?%>`)
+	placeholder = lazyregexp.New(`<[A-Za-z][^<>=]*>|\{[A-Za-z_]\w*\}`)
+	variable    = lazyregexp.New(`\$(\{\w+\}|\w+|\(.*?\))`)
 )
 
 // readLine reads the options of one line.
@@ -239,7 +239,7 @@ func unfilled(value string) string {
 	if found := variable.FindString(value); found != "" {
 		return fmt.Sprintf("no scheduler replaces %s in a directive; write its value", found)
 	}
-	for _, pattern := range []*regexp.Regexp{template, placeholder} {
+	for _, pattern := range []*lazyregexp.Regexp{template, placeholder} {
 		if found := pattern.FindString(value); found != "" {
 			return fmt.Sprintf("%s is a placeholder of a template; write a value in its place", found)
 		}

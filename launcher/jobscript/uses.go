@@ -2,11 +2,12 @@ package jobscript
 
 import (
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
 	"mvdan.cc/sh/v3/syntax"
+
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
 // Used is what the commands of a script name, as far as can be told without running it.
@@ -250,8 +251,8 @@ func (u *usage) value(p *syntax.ParamExp) string {
 
 // Patterns for scripts in other languages.
 var (
-	likePath     = regexp.MustCompile(`["']([\w./*-]+)["']|(?:^|[\s=<])([\w.*-]*[./][\w./*-]+)`)
-	likeVariable = regexp.MustCompile(`(?:environ(?:\.get)?|getenv|ENV)\s*[\[({,]\s*["']?(\w+)|\$\{?([A-Z]\w*)`)
+	likePath     = lazyregexp.New(`["']([\w./*-]+)["']|(?:^|[\s=<])([\w.*-]*[./][\w./*-]+)`)
+	likeVariable = lazyregexp.New(`(?:environ(?:\.get)?|getenv|ENV)\s*[\[({,]\s*["']?(\w+)|\$\{?([A-Z]\w*)`)
 )
 
 // guess finds what looks like a path or a variable of the environment in any language.

@@ -2,12 +2,12 @@ package jobscript
 
 import (
 	"math"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -112,7 +112,7 @@ func timeText(d time.Duration) string {
 	return strings.Join(parts, " ")
 }
 
-var arrayPattern = regexp.MustCompile(`^\d+(-\d+(:\d+)?)?(,\d+(-\d+(:\d+)?)?)*(%\d+)?$`)
+var arrayPattern = lazyregexp.New(`^\d+(-\d+(:\d+)?)?(,\d+(-\d+(:\d+)?)?)*(%\d+)?$`)
 
 // array is the form of the numbers of tasks. A limit of 0 is none.
 var array = form[string]{

@@ -1,11 +1,11 @@
 package jobscript
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
 
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -48,10 +48,10 @@ func (s *Script) Choose(read []string, lookup func(string) (string, bool)) (v Va
 
 var (
 	// ofHost matches the variables that describe one machine, login or job.
-	ofHost = regexp.MustCompile(`^(_|HOME|USER|USERNAME|LOGNAME|SHELL|SHLVL|PWD|OLDPWD|HOST|HOSTNAME|TERM|DISPLAY|LANG|MAIL|PS1|TMP|TEMP|TMPDIR|VIRTUAL_ENV|` +
+	ofHost = lazyregexp.New(`^(_|HOME|USER|USERNAME|LOGNAME|SHELL|SHLVL|PWD|OLDPWD|HOST|HOSTNAME|TERM|DISPLAY|LANG|MAIL|PS1|TMP|TEMP|TMPDIR|VIRTUAL_ENV|` +
 		`(|MAN|INFO|PYTHON|CLASS|C|MODULE|LIBRARY_|PKG_CONFIG_|CMAKE_PREFIX_)PATH|(JAVA_|CUDA_|MODULES)HOME|LOADEDMODULES|NCPUS|NSLOTS|NHOSTS|JOB_ID|` +
 		`(LD|DYLD|LC|XDG|SSH|BASH|CONDA|MAMBA|LMOD|SLURMD?|PBS|SGE|LSB|ZORILLA)_.*|.*_VISIBLE_DEVICES)$`)
 
-	secretName  = regexp.MustCompile(`(?i)SECRET|PASSW|PASSPHRASE|CREDENTIAL|APIKEY|WEBHOOK|TOKEN(_|$)|(^|_)(KEY|PASS|PWD|PW|PAT|AUTH|COOKIE|JWT)(_|$)`)
-	secretValue = regexp.MustCompile(`://[^/@\s]*:[^/@\s]*@|PRIVATE KEY|^(hf_|gh[opsu]_|github_pat_|glpat-|sk-|xox[abp]-|AKIA|eyJ)[\w.-]{16}`)
+	secretName  = lazyregexp.New(`(?i)SECRET|PASSW|PASSPHRASE|CREDENTIAL|APIKEY|WEBHOOK|TOKEN(_|$)|(^|_)(KEY|PASS|PWD|PW|PAT|AUTH|COOKIE|JWT)(_|$)`)
+	secretValue = lazyregexp.New(`://[^/@\s]*:[^/@\s]*@|PRIVATE KEY|^(hf_|gh[opsu]_|github_pat_|glpat-|sk-|xox[abp]-|AKIA|eyJ)[\w.-]{16}`)
 )

@@ -4,12 +4,13 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/pelletier/go-toml/v2"
+
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
 // lock returns the packages that the source has for the platform.
@@ -47,7 +48,7 @@ func (s *pythonSource) lock(w *preparation, version string) ([]lockedPackage, er
 	return w.applying(lock.locate(dir), version)
 }
 
-var devGroup = regexp.MustCompile(`(?ms)^\[dependency-groups\].*^dev *=`)
+var devGroup = lazyregexp.New(`(?ms)^\[dependency-groups\].*^dev *=`)
 
 // selection returns the flags by which uv chooses the packages that "uv run" would install.
 func (s *pythonSource) selection() []string {
@@ -182,7 +183,7 @@ func foreign(list []byte) []string {
 }
 
 // references match where a list or a lock file names another list, or the directory of a package.
-var references = regexp.MustCompile(`(?m)^\s*(?:-[rce]|--requirement|--constraint|--editable)[ =]*([^\s\[]+)|^(\.[^\s\[]*)|(?:editable|directory|path) = "([^"]+)"`)
+var references = lazyregexp.New(`(?m)^\s*(?:-[rce]|--requirement|--constraint|--editable)[ =]*([^\s\[]+)|^(\.[^\s\[]*)|(?:editable|directory|path) = "([^"]+)"`)
 
 // maxReferences bounds the files that decide on one set of packages.
 const maxReferences = 1000

@@ -10,12 +10,13 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/jdx/go-netrc"
 	"github.com/pelletier/go-toml/v2"
+
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
 // logins are the user's passwords and tokens for registries, from where uv, pip and npm have them.
@@ -81,11 +82,11 @@ func (l *logins) add(address, header string) {
 }
 
 var (
-	urlWithUser = regexp.MustCompile(`https?://[^\s/"']+@[^\s"']+`)
-	variable    = regexp.MustCompile(`\$\{\w+\}`)
-	setting     = regexp.MustCompile(`(?m)^[ \t]*([^#;=\s]+)[ \t]*=[ \t]*(.*(?:\n[ \t]+https?://.*)*)`)
-	namesIndex  = regexp.MustCompile(`(?m)^\s*(-i\b|--index-url|--no-index|index-url|\[\[(tool\.uv\.)?index\]\])`)
-	notLetters  = regexp.MustCompile(`[^A-Z0-9]`)
+	urlWithUser = lazyregexp.New(`https?://[^\s/"']+@[^\s"']+`)
+	variable    = lazyregexp.New(`\$\{\w+\}`)
+	setting     = lazyregexp.New(`(?m)^[ \t]*([^#;=\s]+)[ \t]*=[ \t]*(.*(?:\n[ \t]+https?://.*)*)`)
+	namesIndex  = lazyregexp.New(`(?m)^\s*(-i\b|--index-url|--no-index|index-url|\[\[(tool\.uv\.)?index\]\])`)
+	notLetters  = lazyregexp.New(`[^A-Z0-9]`)
 )
 
 // expanded returns the text of a file with the values of ${NAME}; nothing if it cannot be read.

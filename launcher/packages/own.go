@@ -12,11 +12,12 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/pelletier/go-toml/v2"
+
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
 // An ownPackage is a package whose source is in the project's own directory: the project itself,
@@ -132,7 +133,7 @@ func (p *pyproject) sources(dir string) []string {
 	return []string{"."}
 }
 
-var notInNames = regexp.MustCompile(`[^A-Za-z0-9.]+`)
+var notInNames = lazyregexp.New(`[^A-Za-z0-9.]+`)
 
 // wheel makes the wheel that a host installs: it has no modules, but adds the worker's own copy to
 // the places where Python looks for them.

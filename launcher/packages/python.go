@@ -8,13 +8,13 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/pelletier/go-toml/v2"
 
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/pilot/packages"
 )
 
@@ -101,7 +101,7 @@ func (s *pythonSource) lists() (files []string) {
 // usualPython is the version where nothing names one.
 const usualPython = "3.12"
 
-var leastPython = regexp.MustCompile(`(?m)^(?:# )?requires-python *= *["'] *[>~=]= *(3\.\d+)`)
+var leastPython = lazyregexp.New(`(?m)^(?:# )?requires-python *= *["'] *[>~=]= *(3\.\d+)`)
 
 // version is that of the Python for the workers: the one here, unless the source needs a newer one.
 func (s *pythonSource) version() string {
@@ -126,7 +126,7 @@ func minorOf(version string) int {
 	return minor
 }
 
-var minorVersion = regexp.MustCompile(`3\.(\d+)`)
+var minorVersion = lazyregexp.New(`3\.(\d+)`)
 
 // pythonVersion is the version that the command runs here, such as "3.12"; empty when there is none.
 func (o *Options) pythonVersion() string {

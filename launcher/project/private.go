@@ -5,10 +5,10 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
 )
@@ -55,7 +55,7 @@ func (p *Project) leaveOwn() {
 // registrySettings are files that may hold a password for a registry of packages. No site needs it.
 var (
 	registrySettings = []string{".npmrc", ".pypirc", "pip.conf", "uv.toml", ".git-credentials"}
-	password         = regexp.MustCompile(`(?i)(_auth|_authToken|password)\s*[=:]|://[^/\s]+@`)
+	password         = lazyregexp.New(`(?i)(_auth|_authToken|password)\s*[=:]|://[^/\s]+@`)
 )
 
 // isKey reports whether a file is a private key.

@@ -3,9 +3,10 @@ package project
 import (
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
 // marks are the files that tell the root of a project.
@@ -24,7 +25,7 @@ func rootOf(dir string) string {
 }
 
 // workspace matches the files of uv and npm that make one project of several.
-var workspace = regexp.MustCompile(`(?m)^\[tool\.uv\.workspace\]|"workspaces"\s*:`)
+var workspace = lazyregexp.New(`(?m)^\[tool\.uv\.workspace\]|"workspaces"\s*:`)
 
 // workspaceOf returns the root of the workspace that a project lies in, else the project.
 func workspaceOf(project string) string {

@@ -5,13 +5,13 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
-	"regexp"
 	"runtime"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher/ownership"
 	"github.com/zorilla-grid/zorilla/launcher/words"
 )
@@ -126,7 +126,7 @@ type Site struct {
 }
 
 // inFile matches how errors speak of a key of the sites file, or of the file.
-var inFile = regexp.MustCompile(`(?:see )?the key ([a-z_]+) of the site in the sites file|the sites file`)
+var inFile = lazyregexp.New(`(?:see )?the key ([a-z_]+) of the site in the sites file|the sites file`)
 
 // Located is an error with the line to change in the place of "the sites file".
 func (s *Site) Located(err error) error {

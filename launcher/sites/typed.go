@@ -6,14 +6,14 @@ import (
 	"fmt"
 	"net/netip"
 	"net/url"
-	"regexp"
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
 // schemed matches words that are URLs: "host:22" is none.
-var schemed = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9+.-]*:(//|$)`)
+var schemed = lazyregexp.New(`^[A-Za-z][A-Za-z0-9+.-]*:(//|$)`)
 
 // IsURL reports whether a word that was typed is a URL, and not a name.
 func IsURL(word string) bool { return schemed.MatchString(word) }

@@ -2,11 +2,11 @@ package tasks
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher/words"
 	"github.com/zorilla-grid/zorilla/pilot/sweep"
 )
@@ -60,7 +60,7 @@ func (s *Sweep) HasPlace(word string) bool {
 func (s *Sweep) IsPlace(name string) bool { return s.place(name) != noPlace }
 
 // braces are what may be a place.
-var braces = regexp.MustCompile(`\{(#|[A-Za-z_][A-Za-z0-9_.-]*)?\}`)
+var braces = lazyregexp.New(`\{(#|[A-Za-z_][A-Za-z0-9_.-]*)?\}`)
 
 // parts cuts a word at the places in it.
 func (s *Sweep) parts(word string) (list []part) {
@@ -100,7 +100,7 @@ func (c *Command) has(p place) bool {
 }
 
 // ownBraces are programs in whose language braces have a meaning.
-var ownBraces = regexp.MustCompile(`(^|[\s/;|&(])([gmn]?awk|perl|ruby|jq|sed|find)(\s|$)`)
+var ownBraces = lazyregexp.New(`(^|[\s/;|&(])([gmn]?awk|perl|ruby|jq|sed|find)(\s|$)`)
 
 // CheckPlaces refuses a name that no parameter has: it would reach every task as it is.
 func (s *Sweep) CheckPlaces(typed []string) error {
@@ -146,7 +146,7 @@ func (c *Command) MakesPaths() bool {
 	})
 }
 
-var pathLike = regexp.MustCompile(`/|\.[A-Za-z]`)
+var pathLike = lazyregexp.New(`/|\.[A-Za-z]`)
 
 func mayBePath(text string) bool { return pathLike.MatchString(text) }
 

@@ -4,10 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"math/big"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
 // Wanted is what the user writes to have a sweep: the values of the flags.
@@ -176,7 +177,7 @@ func read(name string, files Files) (list, error) {
 }
 
 // gridName is the name of a parameter.
-var gridName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_.-]*$`)
+var gridName = lazyregexp.New(`^[A-Za-z_][A-Za-z0-9_.-]*$`)
 
 // grid reads NAME=VALUES.
 func grid(text string, files Files) (string, list, error) {

@@ -6,10 +6,11 @@ import (
 	"fmt"
 	"math"
 	"math/big"
-	"regexp"
 	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
 // A span is a range of numbers: first, first+step, ... up to last. Numbers with decimals are
@@ -21,7 +22,7 @@ type span struct {
 }
 
 // spanText is a range, with a step or without.
-var spanText = regexp.MustCompile(`^(-?[0-9]+(?:\.[0-9]+)?)-(-?[0-9]+(?:\.[0-9]+)?)(?::(-?[0-9]+(?:\.[0-9]+)?))?$`)
+var spanText = lazyregexp.New(`^(-?[0-9]+(?:\.[0-9]+)?)-(-?[0-9]+(?:\.[0-9]+)?)(?::(-?[0-9]+(?:\.[0-9]+)?))?$`)
 
 // parseSpan reads FIRST-LAST or FIRST-LAST:STEP. It reports whether the text is a range at all.
 func parseSpan(text string) (s span, is bool, err error) {

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -28,9 +27,11 @@ const (
 	maxPublish = 16
 )
 
-// programName is what a program may be asked for by: at least 128 bits for whoever
-// would guess it.
-var programName = regexp.MustCompile(`^[A-Z2-7]{26,64}$`)
+// isProgramName reports whether a program may be asked for by that name. It has at least
+// 128 bits in base 32, so that nobody guesses it.
+func isProgramName(s string) bool {
+	return len(s) >= 26 && len(s) <= 64 && strings.Trim(s, "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567") == ""
+}
 
 // Record is all an agent is told at its start. It holds a secret: it travels on
 // a pipe or in a file of mode 0600. The agent removes the file once it has read
@@ -207,7 +208,7 @@ func (b *Record) validate() error {
 		return fmt.Errorf("%d hubs", len(b.Hubs))
 	case len(b.Publish) > maxPublish:
 		return fmt.Errorf("%d files to publish", len(b.Publish))
-	case b.Program != "" && (role != wire.RoleHub || !programName.MatchString(b.Program)):
+	case b.Program != "" && (role != wire.RoleHub || !isProgramName(b.Program)):
 		return fmt.Errorf("a %v gives its program by the name %.64q", role, b.Program)
 	case role == wire.RolePilot && (b.HubCPU != 0 || b.HubBandwidth != 0):
 		return errors.New("bounds of a hub for a pilot")

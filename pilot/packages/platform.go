@@ -1,16 +1,28 @@
 package packages
 
 import (
+	"bytes"
+	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"runtime"
 )
 
 // libraries are where the C library of a Linux host may be.
 var libraries = []string{"/lib/*-linux-gnu/libc.so.6", "/lib64/libc.so.6", "/usr/lib64/libc.so.6", "/usr/lib/libc.so.6", "/lib/libc.so.6"}
 
-var glibcVersion = regexp.MustCompile(`GNU C Library [^\n]*version (\d+)\.(\d+)`)
+// glibcVersion finds the version in the file of glibc, which has a line such as
+// "GNU C Library (Debian GLIBC 2.36-9) stable release version 2.36."
+func glibcVersion(file []byte) (major, minor int, ok bool) {
+	for _, rest := range bytes.Split(file, []byte("GNU C Library "))[1:] {
+		line, _, _ := bytes.Cut(rest, []byte("\n"))
+		_, version, _ := bytes.Cut(line, []byte("version "))
+		if _, err := fmt.Sscanf(string(version), "%d.%d", &major, &minor); err == nil {
+			return major, minor, true
+		}
+	}
+	return 0, 0, false
+}
 
 // machines are the names of processors in those of platforms.
 var machines = map[string]string{"amd64": "x86_64", "arm64": "aarch64", "386": "i686"}
@@ -35,8 +47,8 @@ func Platform() string {
 		found, _ := filepath.Glob(pattern)
 		for _, path := range found {
 			data, err := os.ReadFile(path)
-			if v := glibcVersion.FindSubmatch(data); err == nil && v != nil {
-				return "manylinux_" + string(v[1]) + "_" + string(v[2]) + "_" + machine
+			if major, minor, ok := glibcVersion(data); err == nil && ok {
+				return fmt.Sprintf("manylinux_%d_%d_%s", major, minor, machine)
 			}
 		}
 	}

@@ -14,6 +14,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
 // Trust holds the authorities of a CA directory. Each has a certificate HASH.0, the names that
@@ -24,7 +26,7 @@ type Trust struct {
 	files         map[string]string // path without extension, by certificate
 }
 
-var authorityFile = regexp.MustCompile(`^[0-9a-f]{8}\.[0-9]$`)
+var authorityFile = lazyregexp.New(`^[0-9a-f]{8}\.[0-9]$`)
 
 // ReadTrust reads a CA directory. It skips certificates that it cannot read.
 func ReadTrust(dir string) (*Trust, error) {
@@ -107,8 +109,8 @@ func (t *Trust) VerifySame(chain []*x509.Certificate, as *x509.Certificate, now 
 }
 
 var (
-	policyLine = regexp.MustCompile(`(?m)^\s*(access_id_CA|cond_subjects)\s+\S+\s+(?:'(.*)'|'([^']*)'|(\S+))`)
-	policyName = regexp.MustCompile(`"([^"]*)"|([^"\s][^"]*)`)
+	policyLine = lazyregexp.New(`(?m)^\s*(access_id_CA|cond_subjects)\s+\S+\s+(?:'(.*)'|'([^']*)'|(\S+))`)
+	policyName = lazyregexp.New(`"([^"]*)"|([^"\s][^"]*)`)
 )
 
 // checkPolicy checks that an authority may sign a certificate's name.
