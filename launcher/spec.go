@@ -117,6 +117,9 @@ func (j *jobRun) spec(set *staging.Built) job.Spec {
 		Live:       want.Live,
 		Checkpoint: want.Checkpoint,
 	}
+	if want.Workers > 1 && want.Sweep == nil {
+		p.Network = wire.NetworkHost
+	}
 	if want.Packages != nil {
 		p.Packages = want.Packages.Name()
 	}

@@ -64,7 +64,7 @@ func (e *Endpoint) pour(from, to pipe, bulk bool) {
 	case e.throttle != nil && bulk:
 		err = e.throttle.Copy(to, from)
 	default:
-		_, err = io.CopyBuffer(e.throttle.Control(to), onlyReader{from}, make([]byte, spliceBuffer))
+		err = copyGrowing(e.throttle.Control(to), from)
 	}
 	// Closed: the other end of from wants nothing more, and all that it sent has
 	// been passed on. Or was it a reset?
@@ -73,6 +73,15 @@ func (e *Endpoint) pour(from, to pipe, bulk bool) {
 	}
 	to.Reset()
 	from.Reset()
+}
+
+// copyGrowing copies with a small buffer until much has come: a hub relays thousands of streams that say little.
+func copyGrowing(to io.Writer, from io.Reader) error {
+	n, err := io.CopyBuffer(onlyWriter{to}, io.LimitReader(from, spliceBuffer), make([]byte, 2<<10))
+	if err == nil && n == spliceBuffer {
+		_, err = io.CopyBuffer(to, onlyReader{from}, make([]byte, spliceBuffer))
+	}
+	return err
 }
 
 // SendFile writes a file to a connection within the endpoint's limits, as fast as may

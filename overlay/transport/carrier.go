@@ -371,12 +371,13 @@ func (c *carrier) serve(st *mux.Stream) (err error) {
 		st.Reset()
 		return nil
 	}
+	quota := c.e.quota(o.Stream)
 	select {
-	case c.e.streams <- struct{}{}:
-		defer func() { <-c.e.streams }()
+	case quota <- struct{}{}:
+		defer func() { <-quota }()
 	default:
-		refuse(st, fmt.Errorf("%d streams already", cap(c.e.streams)))
-		return fmt.Errorf("%w: %d streams already", ErrRefused, cap(c.e.streams))
+		refuse(st, fmt.Errorf("%d streams already", cap(quota)))
+		return fmt.Errorf("%w: %d streams already", ErrRefused, cap(quota))
 	}
 	var p pipe = st
 	if len(o.Ticket) > 0 {
@@ -403,6 +404,15 @@ func (c *carrier) serve(st *mux.Stream) (err error) {
 		return nil
 	}
 	return c.serveStream(p, o, id, release)
+}
+
+// quota returns the semaphore that counts streams of a kind. Programs decide how many connections, and
+// so stripes, there are: these must leave room for links, files and output.
+func (e *Endpoint) quota(kind wire.StreamKind) chan struct{} {
+	if kind == wire.StreamNetwork || kind == wire.StreamStripe {
+		return e.programs
+	}
+	return e.streams
 }
 
 // serveStream runs the handler of a stream to this node.

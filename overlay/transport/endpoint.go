@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"net/netip"
 	"sort"
 	"sync"
 	"time"
@@ -75,6 +76,7 @@ type Config struct {
 	// included, open at a time; zero means 4096. What one holds at most in memory, when its reader stalls, is
 	// the window of its carrier: 1 MiB on short paths, 2 MiB on local carriers,
 	// up to 16 MiB on long ones.
+	// The networks of jobs may have four times as many besides.
 	MaxStreams int
 	// Limits bound the bulk that the node moves, what it passes on for others
 	// above all.
@@ -110,6 +112,7 @@ type Endpoint struct {
 	callers   callers // of the session's own networks
 	public    callers // from anywhere
 	streams   chan struct{}
+	programs  chan struct{} // as streams, see quota
 	joins     chan struct{}
 	strangers chan struct{} // joins from anywhere
 	admitting chan struct{}
@@ -156,6 +159,7 @@ func New(c Config) (*Endpoint, error) {
 		callers:   callers{make(chan struct{}, maxPending), rateLimit{per: acceptRate, burst: maxPending}},
 		public:    callers{make(chan struct{}, maxPublic), rateLimit{per: publicRate, burst: maxPublic}},
 		streams:   make(chan struct{}, c.MaxStreams),
+		programs:  make(chan struct{}, 4*c.MaxStreams),
 		joins:     make(chan struct{}, ca.MaxJoins),
 		strangers: make(chan struct{}, publicJoins),
 		admitting: make(chan struct{}, 1),
@@ -180,6 +184,22 @@ func (e *Endpoint) Admit(id *ca.Identity, s *ca.Signer) error {
 	}
 	e.identity, e.signer = id, s
 	return nil
+}
+
+// SiteAddress returns this end's address in a TCP connection to a hub of its site; the zero
+// address when it has none.
+func (e *Endpoint) SiteAddress() netip.Addr {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for c := range e.carriers {
+		if c.kind == Local || c.peer.Role != wire.RoleHub || c.peer.Site != e.identity.Site {
+			continue
+		}
+		if a, ok := c.conn.LocalAddr().(*net.TCPAddr); ok {
+			return a.AddrPort().Addr().Unmap()
+		}
+	}
+	return netip.Addr{}
 }
 
 // ID returns the node's identity; zero before it is admitted.

@@ -115,8 +115,31 @@ func Decode(b []byte) (Message, error) {
 }
 
 // WriteFrame writes one message with its length, in one Write.
-func WriteFrame(w io.Writer, m Message) error {
-	b := Encode(m)
+func WriteFrame(w io.Writer, m Message) error { return writeFrame(w, Encode(m)) }
+
+// WriteValue writes a struct as a frame without a kind, for protocols that have a stream of their own.
+func WriteValue(w io.Writer, v any) error {
+	b, err := messages.enc.Marshal(v)
+	if err != nil {
+		return err
+	}
+	return writeFrame(w, b)
+}
+
+// ReadValue reads what WriteValue wrote, of at most limit bytes (0 means [MaxFrame]). The caller
+// checks the fields.
+func ReadValue(r io.Reader, limit int, v any) error {
+	b, err := readFrame(r, limit)
+	if err != nil {
+		return err
+	}
+	if err := messages.dec.Unmarshal(b, v); err != nil {
+		return invalidf("%T: %v", v, err)
+	}
+	return nil
+}
+
+func writeFrame(w io.Writer, b []byte) error {
 	frame := make([]byte, 4, 4+len(b))
 	binary.BigEndian.PutUint32(frame, uint32(len(b)))
 	_, err := w.Write(append(frame, b...))
@@ -126,6 +149,14 @@ func WriteFrame(w io.Writer, m Message) error {
 // ReadFrame reads one message of at most limit bytes (0 means [MaxFrame]).
 // It returns io.EOF only at a frame's boundary.
 func ReadFrame(r io.Reader, limit int) (Message, error) {
+	b, err := readFrame(r, limit)
+	if err != nil {
+		return nil, err
+	}
+	return Decode(b)
+}
+
+func readFrame(r io.Reader, limit int) ([]byte, error) {
 	if limit <= 0 || limit > MaxFrame {
 		limit = MaxFrame
 	}
@@ -144,5 +175,5 @@ func ReadFrame(r io.Reader, limit int) (Message, error) {
 		}
 		return nil, err
 	}
-	return Decode(b)
+	return b, nil
 }

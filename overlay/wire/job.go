@@ -121,6 +121,9 @@ type Claim struct {
 	Workers uint32        `cbor:"4,keyasint"`           // how many workers the offered slots hold
 	TTL     time.Duration `cbor:"5,keyasint"`           // how long the slots stay offered
 	Hubs    []NodeID      `cbor:"6,keyasint,omitempty"` // those that relay to the pilot, best first
+
+	// NoNetwork says why a job cannot have a network of its own on the pilot's host; empty when it can.
+	NoNetwork string `cbor:"20,keyasint,omitempty"`
 }
 
 // Kind implements [Message].
@@ -131,7 +134,7 @@ func (m *Claim) Validate() error {
 	if m.Workers == 0 || m.Workers > MaxSlots {
 		return invalidf("claim for %d workers", m.Workers)
 	}
-	return firstError(checkTime("claim's time", m.TTL), checkHubs(NodeID{}, m.Hubs))
+	return firstError(checkTime("claim's time", m.TTL), checkHubs(NodeID{}, m.Hubs), checkText("reason", m.NoNetwork, MaxReason))
 }
 
 // Hold answers a claim that waits for the rest of a gang: the pilot keeps

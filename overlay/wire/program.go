@@ -40,6 +40,9 @@ type Program struct {
 	Live       []string `cbor:"40,keyasint,omitempty"`
 	Checkpoint []string `cbor:"41,keyasint,omitempty"`
 
+	// Network is how the workers reach each other; empty means that they do not know of each other.
+	Network Network `cbor:"50,keyasint,omitempty"`
+
 	// Dir is where the program starts: a path below the worker's directory; empty means that itself.
 	Dir string `cbor:"16,keyasint,omitempty"`
 
@@ -55,6 +58,16 @@ type Program struct {
 	// Script is set when the program is a job script.
 	Script *Script `cbor:"21,keyasint,omitempty"`
 }
+
+// Network says which network the workers of a job have.
+type Network string
+
+// The networks.
+const (
+	NetworkHost Network = "host" // each has that of its host
+	NetworkJob  Network = "job"  // one of the job's own, over the overlay
+	NetworkAuto Network = "auto" // host if all get their slots at one site, else job
+)
 
 // DirMark stands in an argument for the absolute path of the worker's directory: no argument
 // can have a NUL otherwise.
@@ -104,6 +117,9 @@ func (p *Program) Validate() error {
 		if !ValidPath(at) {
 			return invalidf("shared input %.64q", at)
 		}
+	}
+	if n := p.Network; n != "" && n != NetworkHost && n != NetworkJob && n != NetworkAuto {
+		return invalidf("network %.64q", n)
 	}
 	if len(p.Holders) > MaxHolders {
 		return invalidf("%d holders", len(p.Holders))

@@ -34,6 +34,11 @@ const (
 
 	StreamVersions StreamKind = 18 // one call about live files or checkpoints, to or from a launcher
 	StreamReplica  StreamKind = 19 // as StreamFetch, of the version that a [Ticket] names
+
+	StreamRoster  StreamKind = 30 // where the workers of a job are, from its primary to a pilot
+	StreamNetwork StreamKind = 31 // a connection, or datagrams, between workers in a job's own network
+
+	maxStreamKind StreamKind = 63 // hubs relay all kinds; the destination refuses those that it does not serve
 )
 
 // MaxHops is the largest number of hubs a stream may cross.
@@ -66,7 +71,7 @@ func (*Open) Kind() Kind { return KindOpen }
 
 // Validate implements [Message].
 func (m *Open) Validate() error {
-	if m.Stream < StreamLink || m.Stream > StreamReplica {
+	if m.Stream < StreamLink || m.Stream > maxStreamKind {
 		return invalidf("stream kind %d", m.Stream)
 	}
 	if m.Hops > MaxHops {

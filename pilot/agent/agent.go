@@ -12,6 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/clock"
 	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/roster"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/peers"
 )
@@ -50,6 +51,7 @@ type Agent struct {
 	others  []func(context.Context, core.Effects)
 	library staging.Library
 	swarms  *peers.Node
+	rosters roster.Node
 	stay    atomic.Pointer[StayFunc]
 
 	ep       *transport.Endpoint
@@ -89,8 +91,13 @@ func (a *Agent) Handlers() map[wire.StreamKind]transport.Handler {
 		wire.StreamFetch: a.serveFetch,
 		wire.StreamSwarm: a.serveSwarm,
 		wire.StreamStay:  a.serveStay,
+
+		wire.StreamRoster: a.rosters.Serve,
 	}
 }
+
+// Rosters returns what the agent knows of where the workers of its jobs are.
+func (a *Agent) Rosters() *roster.Node { return &a.rosters }
 
 // Library returns the files that the agent serves to other nodes.
 func (a *Agent) Library() *staging.Library { return &a.library }
@@ -113,6 +120,7 @@ func (a *Agent) OpenStream(ctx context.Context, id wire.NodeID, kind wire.Stream
 func (a *Agent) Run(ctx context.Context, ep *transport.Endpoint, cfg core.Config) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer a.tasks.Wait()
+	defer a.rosters.Wait()
 	defer close(a.done) // before the wait: tasks that answer must not wait for the loop
 	defer cancel()
 
@@ -236,6 +244,7 @@ func (a *Agent) apply(ctx context.Context, fx core.Effects) (leave bool) {
 	for _, id := range fx.Unresponsive {
 		a.ep.HangUp(id)
 	}
+	a.rosters.Apply(ctx, a.ep, &fx)
 	for _, s := range fx.Sends {
 		a.sent.count(s.Msg)
 		if err := a.ep.Send(s.To, s.Msg); err != nil {

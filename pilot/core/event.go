@@ -35,6 +35,8 @@ type WorkerChanged struct {
 	From   wire.From   // when Granted: what it goes on from
 	Reason string      // of a loss, or why not everything came home, for people
 	Place  string      // where on the pilot's host the rest stays
+
+	Placement job.Placement // when Granted
 }
 
 // PilotShunned tells that a job takes no more claims of a pilot, because

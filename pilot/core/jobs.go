@@ -268,7 +268,7 @@ func (js *jobs) absorbJob(now time.Duration, p *primary) {
 	}
 	for _, u := range jx.Updates {
 		js.tell(WorkerChanged{Key: u.Key, Change: u.Change,
-			Peer: js.overlay.Describe(u.Node), PID: u.PID, Result: u.Result, From: u.From, Reason: u.Reason, Place: u.Place})
+			Peer: js.overlay.Describe(u.Node), PID: u.PID, Result: u.Result, From: u.From, Reason: u.Reason, Place: u.Place, Placement: u.Placement})
 	}
 	for _, s := range jx.Shunned {
 		js.tell(PilotShunned{p.id, js.overlay.Describe(s.Node), s.Reason})
@@ -307,6 +307,7 @@ func (js *jobs) absorb(now time.Duration) {
 		js.overlay.Send(s.To, s.Msg)
 	}
 	fx := js.effects()
+	fx.Follows = append(fx.Follows, jx.Follows...)
 	fx.Fetches = append(fx.Fetches, jx.Fetches...)
 	fx.Starts = append(fx.Starts, jx.Starts...)
 	fx.Kills = append(fx.Kills, jx.Kills...)

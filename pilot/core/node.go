@@ -32,6 +32,8 @@ type Config struct {
 	// Runtimes are the kinds of runtimes that this pilot can serve; nil means
 	// that it takes jobs of any kind and sees.
 	Runtimes []string
+	// NoNetwork says why a job cannot have a network of its own on this host; empty when it can.
+	NoNetwork string
 	// Blind lets jobs of this node be searched for in rings, without a look at
 	// which slots are known to be free; for comparison.
 	GPUsInUse int // of those offered, by others, when the node starts; see [Node.Occupy]
@@ -60,6 +62,7 @@ type Leave struct {
 // rest in this order.
 type Effects struct {
 	member.Effects
+	Follows   []job.Follow
 	Fetches   []Fetch
 	Starts    []Start
 	Kills     []Kill
@@ -93,6 +96,7 @@ func New(cfg Config, now time.Duration) *Node {
 	n.slots.overlay, n.jobs.overlay, n.jobs.slots = n.overlay, n.overlay, &n.slots
 	n.exit.overlay, n.exit.slots, n.exit.jobs = n.overlay, &n.slots, &n.jobs
 	n.slots.until, n.slots.runtimes, n.jobs.blind, n.exit.idle = cfg.Until, cfg.Runtimes, cfg.Blind, cfg.Idle
+	n.slots.noNetwork = clip(cfg.NoNetwork)
 	n.jobs.next = now + time.Hour
 	if cfg.Offer.Slots > 0 {
 		n.slots.own = flood.NewSlots(cfg.Offer)

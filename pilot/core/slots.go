@@ -18,6 +18,7 @@ type slots struct {
 	leaving   bool          // there are none for anybody
 	until     time.Duration // see Config.Until
 	runtimes  []string      // see Config.Runtimes
+	noNetwork string        // see Config.NoNetwork
 	interests []*interest   // by job, in the order in which they were heard of
 	tables    tables
 }
@@ -92,7 +93,7 @@ func (ss *slots) fits(now time.Duration, needs *wire.Requirements) (per int, ok 
 
 func (ss *slots) sendClaim(now time.Duration, c *flood.Claim, s *interest) {
 	s.sendAt, s.linked = now+claimEvery, ss.overlay.Link(c.Primary) != nil
-	ss.overlay.Send(c.Primary, &wire.Claim{Job: c.Job, Epoch: c.Epoch, Seq: c.Seq, Workers: s.workers, TTL: max(0, c.Expires-now), Hubs: ss.overlay.Hubs()})
+	ss.overlay.Send(c.Primary, &wire.Claim{Job: c.Job, Epoch: c.Epoch, Seq: c.Seq, Workers: s.workers, TTL: max(0, c.Expires-now), Hubs: ss.overlay.Hubs(), NoNetwork: ss.noNetwork})
 }
 
 // claimAgain repeats the claims on offer to a node that can be reached again.

@@ -21,6 +21,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/packages"
 	"github.com/zorilla-grid/zorilla/pilot/replica"
+	"github.com/zorilla-grid/zorilla/pilot/roster"
 	"github.com/zorilla-grid/zorilla/pilot/worker"
 	"github.com/zorilla-grid/zorilla/pilot/worker/runtimes"
 	"github.com/zorilla-grid/zorilla/staging"
@@ -42,6 +43,10 @@ type attempt struct {
 	process *worker.Process
 	killed  bool
 	save    bool // it is told to stop, and its next attempt wants all that it has changed
+
+	roster *roster.Job   // nil: the workers do not know of each other
+	table  *roster.Table // as it was when the worker started
+	hosts  string        // the file that ZORILLA_HOSTS names
 
 	tasks      *tasks // of its job, if that is a sweep
 	gpus       []int  // its devices, by number
@@ -154,6 +159,11 @@ func (t *attempt) live() (wire.Result, error) {
 	if err := t.follower.Start(t.starting); err != nil {
 		return none, err
 	}
+	leave, err := t.meet(id)
+	if err != nil {
+		return none, err
+	}
+	defer leave()
 	shared := worker.SeeSharedMemory()
 	began := time.Now()
 	process, err := t.launch(slot, id)
@@ -258,7 +268,7 @@ func (t *attempt) spec(slot int, id string) (worker.Spec, error) {
 		env = batchjob.Base(env, p.Script, t.x.Environment.typed)
 	}
 	// Of a variable that is there twice the last one counts.
-	env = (&exec.Cmd{Env: slices.Concat(env, tempVariables(t.temp, t.x.Environment.desktop), p.Env, t.variables(), t.markerVariable())}).Environ()
+	env = (&exec.Cmd{Env: slices.Concat(env, tempVariables(t.temp, t.x.Environment.desktop), p.Env, t.variables(), t.rosterVariables(), t.markerVariable())}).Environ()
 	if t.installed != nil {
 		env = t.installed.Environ(env)
 	}

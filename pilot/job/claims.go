@@ -19,7 +19,7 @@ func (p *Primary) Claim(now time.Duration, from wire.NodeID, site string, c *wir
 	if m == nil {
 		return 0
 	}
-	m.site = site
+	m.site, m.noNetwork = site, c.NoNetwork
 	if len(c.Hubs) > 0 {
 		m.hub = c.Hubs[0]
 	}
@@ -30,6 +30,10 @@ func (p *Primary) Claim(now time.Duration, from wire.NodeID, site string, c *wir
 	m.claim = c.Seq
 	if m.shunned {
 		fx.send(from, &wire.Refuse{Job: p.spec.ID, Epoch: p.epoch, Seq: c.Seq, Shun: p.spec.Lease})
+		return 0
+	}
+	if pause := p.unreachable(now, m, fx); pause > 0 {
+		fx.send(from, &wire.Refuse{Job: p.spec.ID, Epoch: p.epoch, Seq: c.Seq, Shun: pause})
 		return 0
 	}
 	n := min(int(c.Workers), p.room(now))
@@ -213,31 +217,51 @@ func (p *Primary) answerAgain(now time.Duration, m *member, seq uint64, fx *Effe
 	fx.send(m.id, &wire.Refuse{Job: p.spec.ID, Epoch: p.epoch, Seq: seq})
 }
 
-// grantAll gives ranks to held claims, in the order of sites and nodes. Of more
+// A share is how many workers a held claim is to get.
+type share struct {
+	m       *member
+	seq     uint64
+	workers int
+}
+
+// shares divides the open ranks among the held claims, in the order of sites and nodes. Of more
 // than are needed it takes those that are close together.
-func (p *Primary) grantAll(now time.Duration, fx *Effects) {
-	away := p.trim()
-	type one struct {
-		m *member
-		held
-	}
-	var claims []one
+func (p *Primary) shares() (list []share) {
 	for _, m := range p.list {
 		for _, h := range m.claims {
-			claims = append(claims, one{m, h})
+			list = append(list, share{m, h.seq, h.workers})
 		}
-		m.claims = nil
 	}
-	sort.SliceStable(claims, func(i, j int) bool { return claims[i].m.site < claims[j].m.site })
+	sort.SliceStable(list, func(i, j int) bool { return list[i].m.site < list[j].m.site })
+	away, open := p.trim(), len(p.open)
+	for i := range list {
+		s := &list[i]
+		k := min(away[s.m.hub], s.workers)
+		if k > 0 {
+			away[s.m.hub] -= k
+		}
+		s.workers = min(s.workers-k, open)
+		open -= s.workers
+	}
+	return list
+}
+
+// grantAll gives ranks to held claims.
+func (p *Primary) grantAll(now time.Duration, fx *Effects) {
+	shares := p.shares()
+	for !p.chooseNetwork(now, shares, fx) {
+		if !p.complete(now) {
+			p.tell(fx)
+			return
+		}
+		shares = p.shares()
+	}
 	p.takeNone(now)
 	p.started, p.gathering, p.holdAt, p.settleAt, p.wounds = true, 0, 0, 0, 0
 	p.Open()
-	for _, c := range claims {
-		k := min(away[c.m.hub], c.workers)
-		if k > 0 {
-			away[c.m.hub] -= k
-		}
-		n := min(c.workers-k, len(p.open))
+	for _, c := range shares {
+		c.m.claims = nil
+		n := c.workers
 		if n == 0 {
 			fx.send(c.m.id, &wire.Refuse{Job: p.spec.ID, Epoch: p.epoch, Seq: c.seq})
 			continue
@@ -253,7 +277,8 @@ func (p *Primary) grantAll(now time.Duration, fx *Effects) {
 			c.m.live = insert(c.m.live, i)
 			p.live++
 			p.update(fx, i, Granted, "")
-			fx.Updates[len(fx.Updates)-1].From = r.from
+			u := &fx.Updates[len(fx.Updates)-1]
+			u.From, u.Placement = r.from, p.placement(c.m)
 		}
 		p.open = slices.Delete(p.open, 0, n)
 		fx.send(c.m.id, p.grant(c.m, c.seq))

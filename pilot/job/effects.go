@@ -75,6 +75,8 @@ type Update struct {
 	From   wire.From   // when Granted: what it goes on from, see [Start]
 	Reason string      // of a loss, or why not everything came home, for people
 	Place  string      // where on its pilot's host the rest stays, if it does
+
+	Placement Placement // when Granted
 }
 
 // End says how a job ended.
@@ -102,6 +104,7 @@ type Dispersed struct {
 // the Effects they are given.
 type Effects struct {
 	Sends    []Send
+	Follows  []Follow
 	Fetches  []Fetch
 	Starts   []Start
 	Kills    []Kill

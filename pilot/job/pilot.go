@@ -141,6 +141,9 @@ func (c *Pilot) Granted(now time.Duration, g *wire.Grant, fx *Effects) bool {
 // Grant takes a grant; slots are those of each of its workers.
 func (c *Pilot) Grant(now time.Duration, g *wire.Grant, slots [][]int, fx *Effects) {
 	c.size, c.program, c.first = int(g.Size), &g.Program, min(c.first, g.Seq)
+	if c.program.Network != "" {
+		fx.Follows = append(fx.Follows, Follow{c.job, c.primary})
+	}
 	for i, a := range g.Workers {
 		if i >= len(slots) {
 			break

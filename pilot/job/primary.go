@@ -53,6 +53,9 @@ type Primary struct {
 	pilots map[wire.NodeID]*member
 	list   []*member // the pilots, by identity
 
+	network  wire.Network // of the workers that live
+	onlySite string       // that replacements come from while one lives; empty: any
+
 	started   bool          // the gang was granted
 	gathering time.Duration // since when claims are held
 	pausedTo  time.Duration // no gathering before this time
@@ -138,6 +141,8 @@ type member struct {
 
 	early      *wire.Claim // see [Primary.Postpone]
 	earlyUntil time.Duration
+
+	noNetwork string // as in [wire.Claim]
 
 	due     time.Duration // when to repeat what is not answered
 	backoff time.Duration

@@ -1,0 +1,137 @@
+package roster
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/transport"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+const (
+	// latePatience is how long news may take to reach this pilot after it has reached another.
+	latePatience = 5 * time.Second
+	// directWait is how long the first stream to a pilot of the same site waits for a direct connection.
+	directWait = time.Second
+)
+
+// A Job is the roster of one job on one node. Its methods may be called from any goroutine.
+type Job struct {
+	id     wire.JobID
+	ep     *transport.Endpoint
+	life   context.Context
+	cancel context.CancelFunc
+
+	unfollow context.CancelFunc // nil: it follows nobody; the agent loop's own
+
+	mu         sync.Mutex
+	primary    wire.NodeID
+	network    wire.Network
+	members    []Member
+	pilots     map[wire.NodeID]*Pilot
+	table      *Table // a copy of the above; nil: none was made since the last change
+	changed    chan struct{}
+	approached map[wire.NodeID]time.Time // when the first stream to a node was opened
+}
+
+// ID returns the job's identity.
+func (j *Job) ID() wire.JobID { return j.id }
+
+// Self returns this node's identity.
+func (j *Job) Self() wire.NodeID { return j.ep.ID() }
+
+// Context ends when the job does, on this node.
+func (j *Job) Context() context.Context { return j.life }
+
+// Primary returns the node that manages the job.
+func (j *Job) Primary() wire.NodeID {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.primary
+}
+
+// Table returns the table, and a channel that is closed when there is a newer one.
+func (j *Job) Table() (*Table, <-chan struct{}) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if j.table == nil {
+		j.table = &Table{Network: j.network, Members: slices.Clone(j.members)}
+		j.changed = make(chan struct{})
+	}
+	return j.table, j.changed
+}
+
+// change runs f, which changes the table, under the lock.
+func (j *Job) change(f func()) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	f()
+	if j.table != nil {
+		j.table = nil
+		close(j.changed)
+	}
+}
+
+// grow makes room for the members of a job of a size.
+func (j *Job) grow(size int) {
+	if more := size - len(j.members); more > 0 {
+		j.members = append(j.members, slices.Repeat([]Member{{Pilot: new(Pilot)}}, more)...)
+	}
+}
+
+// Wait returns the first table that is ok. When ctx or the job ends it returns the newest one, with an error.
+func (j *Job) Wait(ctx context.Context, ok func(*Table) bool) (*Table, error) {
+	for {
+		t, changed := j.Table()
+		if t.Network != "" && ok(t) {
+			return t, nil
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return t, context.Cause(ctx)
+		case <-j.life.Done():
+			return t, j.life.Err()
+		}
+	}
+}
+
+// Soon is Wait for what another pilot may know already. It waits for some seconds at most.
+func (j *Job) Soon(ctx context.Context, ok func(*Table) bool) (*Table, bool) {
+	ctx, cancel := context.WithTimeout(ctx, latePatience)
+	defer cancel()
+	t, err := j.Wait(ctx, ok)
+	return t, err == nil
+}
+
+// Granted reports whether a node has a live worker of the job. Nobody has one of a nil Job.
+func (j *Job) Granted(ctx context.Context, node wire.NodeID) bool {
+	if j == nil {
+		return false
+	}
+	_, ok := j.Soon(ctx, func(t *Table) bool { return t.Has(node) })
+	return ok
+}
+
+// Open opens a stream to another pilot of the job, or to its primary.
+func (j *Job) Open(ctx context.Context, node wire.NodeID, kind wire.StreamKind) (*transport.Stream, error) {
+	self := j.Self()
+	j.mu.Lock()
+	from, to := j.pilots[self], j.pilots[node]
+	if j.approached[node].IsZero() {
+		j.approached[node] = time.Now()
+	}
+	wait := directWait - time.Since(j.approached[node])
+	j.mu.Unlock()
+	if from != nil && to != nil {
+		if !to.Hub.IsZero() {
+			j.ep.SetHubs(node, []wire.NodeID{to.Hub})
+		}
+		if from.Site == to.Site { // spare the head node
+			j.ep.Approach(ctx, node, wait)
+		}
+	}
+	return j.ep.OpenStream(ctx, node, kind)
+}

@@ -1,0 +1,191 @@
+package roster
+
+import (
+	"context"
+	"io"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/transport"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+const (
+	helloTimeout = 20 * time.Second
+	maxHello     = 256 // bytes
+	maxEntries   = 256 // in an update
+
+	// pausePerRank keeps updates apart, so that in a large job each tells of many changes.
+	pausePerRank = 200 * time.Microsecond
+	maxPause     = 2 * time.Second
+
+	retryFirst = 100 * time.Millisecond // it doubles
+	retryMost  = 3 * time.Second
+)
+
+type hello struct {
+	Job     wire.JobID `cbor:"1,keyasint"`
+	Address string     `cbor:"2,keyasint"`
+	Port    uint16     `cbor:"3,keyasint"`
+}
+
+type update struct {
+	Network wire.Network `cbor:"1,keyasint"`
+	Size    uint32       `cbor:"2,keyasint"`
+	Entries []entry      `cbor:"3,keyasint"`
+	More    bool         `cbor:"4,keyasint,omitempty"` // the next update belongs to the same table
+}
+
+type entry struct {
+	Rank    uint32 `cbor:"1,keyasint"`
+	Attempt uint32 `cbor:"2,keyasint"`
+	State   State  `cbor:"3,keyasint"`
+	Pilot   *Pilot `cbor:"4,keyasint,omitempty"` // nil: that of the entry before
+}
+
+// Serve sends a pilot the table of a job that this node manages, and its changes.
+func (n *Node) Serve(ctx context.Context, s *transport.Stream) {
+	defer s.Reset()
+	var h hello
+	_ = s.SetReadDeadline(time.Now().Add(helloTimeout))
+	if wire.ReadValue(s, maxHello, &h) != nil {
+		return
+	}
+	j := n.Job(h.Job)
+	if j == nil || j.Primary() != j.Self() || !j.greet(s.Peer().ID, h) {
+		return
+	}
+	_ = s.SetReadDeadline(time.Time{})
+	ctx, cancel := context.WithCancel(ctx)
+	defer context.AfterFunc(j.life, s.Reset)()
+	sent := make(chan struct{})
+	go func() {
+		defer close(sent)
+		j.send(ctx, s)
+	}()
+	_, _ = s.Read(make([]byte, 1)) // until the stream ends
+	cancel()
+	s.Reset()
+	<-sent
+}
+
+// greet enters what a pilot tells of itself. It returns false for one that was never granted a worker.
+func (j *Job) greet(node wire.NodeID, h hello) (known bool) {
+	if a, err := netip.ParseAddr(h.Address); err != nil || a.Zone() != "" {
+		return false
+	}
+	j.change(func() {
+		old := j.pilots[node]
+		if known = old != nil; !known || old.Address != "" {
+			return
+		}
+		p := *old
+		p.Address, p.Port = h.Address, h.Port
+		j.pilots[node] = &p
+		for i := range j.members {
+			if j.members[i].Pilot == old {
+				j.members[i].Pilot = &p
+			}
+		}
+	})
+	return known
+}
+
+func (j *Job) send(ctx context.Context, w io.Writer) {
+	told := new(Table)
+	for {
+		t, changed := j.Table()
+		for list := difference(told, t); len(list) > 0; {
+			n := min(len(list), maxEntries)
+			if wire.WriteValue(w, update{t.Network, uint32(len(t.Members)), list[:n], n < len(list)}) != nil {
+				return
+			}
+			list = list[n:]
+		}
+		told = t
+		pause(ctx, min(time.Duration(len(t.Members))*pausePerRank, maxPause))
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// difference returns the entries that make one table of another.
+func difference(from, to *Table) (list []entry) {
+	var last *Pilot
+	for rank, m := range to.Members {
+		if m.State == Waiting || rank < len(from.Members) && m == from.Members[rank] {
+			continue
+		}
+		e := entry{Rank: uint32(rank), Attempt: m.Attempt, State: m.State}
+		if m.Pilot != last {
+			e.Pilot, last = m.Pilot, m.Pilot
+		}
+		list = append(list, e)
+	}
+	return list
+}
+
+// follow keeps the table the same as the primary's, until ctx ends.
+func (j *Job) follow(ctx context.Context, primary wire.NodeID) {
+	h := hello{j.id, ownAddress(j.ep).String(), freePort()}
+	if primary == j.Self() {
+		j.greet(primary, h)
+		return
+	}
+	for wait := retryFirst; ctx.Err() == nil; wait = min(2*wait, retryMost) {
+		if s, err := j.ep.OpenStream(ctx, primary, wire.StreamRoster); err == nil {
+			stop := context.AfterFunc(ctx, s.Reset)
+			if wire.WriteValue(s, h) == nil {
+				j.receive(s)
+			}
+			stop()
+			s.Reset()
+		}
+		pause(ctx, wait)
+	}
+}
+
+// receive takes updates until the stream ends or one is invalid.
+func (j *Job) receive(r io.Reader) {
+	var list []entry
+	for {
+		var u update
+		if wire.ReadValue(r, 0, &u) != nil {
+			return
+		}
+		list = append(list, u.Entries...)
+		if u.Network != wire.NetworkHost && u.Network != wire.NetworkJob || u.Size > wire.MaxRanks || len(list) == 0 || len(list) > int(u.Size) {
+			return
+		}
+		if u.More {
+			continue
+		}
+		if list[0].Pilot == nil || slices.ContainsFunc(list, func(e entry) bool { return e.Rank >= u.Size || e.State > Lost }) {
+			return
+		}
+		j.change(func() {
+			j.network = u.Network
+			j.grow(int(u.Size))
+			var p *Pilot
+			for _, e := range list {
+				if e.Pilot != nil {
+					p = e.Pilot
+					j.pilots[p.Node] = p
+				}
+				j.members[e.Rank] = Member{e.Attempt, e.State, p}
+			}
+		})
+		list = nil
+	}
+}
+
+func pause(ctx context.Context, d time.Duration) {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+}

@@ -1,0 +1,117 @@
+package roster
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// A Table says where the workers of a job are, at one moment. It never changes.
+type Table struct {
+	Network wire.Network // host or job; empty until the primary was heard
+	Members []Member     // by rank; none until the primary was heard
+}
+
+// A Member is the newest attempt of a rank.
+type Member struct {
+	Attempt uint32
+	State   State
+	*Pilot  // never nil; empty while the rank waits
+}
+
+// State says how a member does.
+type State uint8
+
+// The states.
+const (
+	Waiting State = iota // the rank has had no slots yet
+	Live                 // it has slots, and has not ended
+	Ended                // its process has ended
+	Lost                 // with its node, or it could not start
+)
+
+// A Pilot is where members run. Host, Address and Port are its own word.
+type Pilot struct {
+	Node    wire.NodeID `cbor:"1,keyasint"`
+	Hub     wire.NodeID `cbor:"2,keyasint,omitzero"`
+	Site    string      `cbor:"3,keyasint,omitempty"`
+	Host    string      `cbor:"4,keyasint,omitempty"`
+	Address string      `cbor:"5,keyasint,omitempty"` // in the network of its site; empty until it has told
+	Port    uint16      `cbor:"6,keyasint,omitempty"` // a TCP port that was free there; 0 until it has told
+}
+
+// Member returns the member of a rank; one that waits if there is no such rank.
+func (t *Table) Member(rank int) Member {
+	if rank < 0 || rank >= len(t.Members) {
+		return Member{Pilot: new(Pilot)}
+	}
+	return t.Members[rank]
+}
+
+// Has reports whether a node has a live member.
+func (t *Table) Has(node wire.NodeID) bool {
+	return slices.ContainsFunc(t.Members, func(m Member) bool { return m.State == Live && m.Node == node })
+}
+
+// Complete reports whether the pilots of all live members have told their addresses.
+func (t *Table) Complete() bool {
+	return !slices.ContainsFunc(t.Members, func(m Member) bool { return m.State == Live && m.Address == "" })
+}
+
+// Address returns what other workers connect to for a rank; empty when that is not known.
+func (t *Table) Address(rank int) string {
+	if t.Network == wire.NetworkJob {
+		return Addr(rank).String()
+	}
+	m := t.Member(rank)
+	return cmp.Or(m.Address, m.Host)
+}
+
+// Hosts returns a line with rank and address for each worker that has an address.
+func (t *Table) Hosts() (text []byte) {
+	for rank := range t.Members {
+		if a := t.Address(rank); a != "" {
+			text = fmt.Appendf(text, "%d %s\n", rank, a)
+		}
+	}
+	return text
+}
+
+// Workers have the first addresses of each block of 256 in 198.18.0.0/15, but for 0.
+const (
+	perBlock = 250
+	// MaxRanks is how many workers a job's own network has addresses for.
+	MaxRanks = 512 * perBlock
+)
+
+// Name returns the name of a worker in a job's own network.
+func Name(rank int) string { return "worker-" + strconv.Itoa(rank) }
+
+// RankNamed is the inverse of [Name].
+func RankNamed(name string) (rank int, ok bool) {
+	rank, err := strconv.Atoi(strings.TrimPrefix(name, "worker-"))
+	return rank, err == nil && rank >= 0 && Name(rank) == name
+}
+
+// Addr returns the address of a worker in a job's own network.
+func Addr(rank int) netip.Addr {
+	block := rank / perBlock
+	return netip.AddrFrom4([4]byte{198, 18 + byte(block>>8), byte(block), byte(rank%perBlock + 1)})
+}
+
+// Private reports whether an address belongs to the networks of jobs.
+func Private(a netip.Addr) bool { return a.Is4() && a.As4()[0] == 198 && a.As4()[1]&^1 == 18 }
+
+// RankAt is the inverse of [Addr].
+func RankAt(a netip.Addr) (rank int, ok bool) {
+	if !Private(a) {
+		return 0, false
+	}
+	b := a.As4()
+	return (int(b[1]&1)<<8|int(b[2]))*perBlock + int(b[3]) - 1, b[3] >= 1 && b[3] <= perBlock
+}
