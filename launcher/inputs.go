@@ -17,6 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/words"
 	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/digests"
 )
 
 // buildInputs reads what every worker finds in its directory, and copies it, so that the run
@@ -51,7 +52,7 @@ func (j *jobRun) buildInputs(ctx context.Context) (*staging.Built, error) {
 	if err != nil {
 		return nil, err
 	}
-	set, err := staging.Build(ctx, inputs, staging.BuildOptions{Keep: j.kept, LeaveOut: j.leaveOut(), Instead: mended})
+	set, err := staging.Build(ctx, inputs, staging.BuildOptions{Keep: j.kept, LeaveOut: j.leaveOut(), Instead: mended, Digests: j.digests()})
 	if err != nil {
 		return nil, &usageError{err}
 	}
@@ -62,6 +63,11 @@ func (j *jobRun) buildInputs(ctx context.Context) (*staging.Built, error) {
 		}
 	}
 	return set, j.keepRest(ctx, set)
+}
+
+// digests returns what earlier runs know of the files here, for one set.
+func (j *jobRun) digests() *digests.Cache {
+	return digests.Open(filepath.Join(j.session.Run.Path, "..", "..", "digests"), time.Now())
 }
 
 // mended makes the mended copy of a script, and says which file it is to replace. The set is

@@ -102,7 +102,7 @@ func (j *jobRun) packageSet(ctx context.Context, want *wire.PackagesWanted) (sta
 	for i, f := range made.Files {
 		inputs[i] = staging.Input{Src: f.Src, Dst: f.Dst}
 	}
-	set, err := staging.Build(ctx, inputs, staging.BuildOptions{})
+	set, err := staging.Build(ctx, inputs, staging.BuildOptions{Digests: j.digests()})
 	if err != nil {
 		return staging.Name{}, err
 	}

@@ -69,7 +69,7 @@ func (s *sweepRun) prepare(ctx context.Context, p core.Prepare) (staging.Name, e
 	if len(inputs) == 0 {
 		return staging.Name{}, nil
 	}
-	set, err := staging.Build(ctx, inputs, staging.BuildOptions{LeaveOut: s.j.leaveOut()})
+	set, err := staging.Build(ctx, inputs, staging.BuildOptions{LeaveOut: s.j.leaveOut(), Digests: s.j.digests()})
 	if err != nil {
 		return staging.Name{}, err
 	}

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/digests"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -49,6 +50,9 @@ type BuildOptions struct {
 	// Instead has, by the absolute path of a file here without links, the file that is read
 	// in its place.
 	Instead map[string]string
+	// Digests remembers files for later builds, which do not read them while they are unchanged; nil:
+	// nothing does. It serves this one build. What Keep copies is read all the same.
+	Digests *digests.Cache
 }
 
 // Built is what [Build] made.
@@ -83,11 +87,16 @@ func Build(ctx context.Context, inputs []Input, o BuildOptions) (*Built, error) 
 	m := newMaker(ctx, b, dir)
 	m.set.keep = o.Keep
 	m.failed = b.failed
+	if m.set.digests = o.Digests; o.Digests != nil {
+		m.known = func(input uint32) *digests.List { return o.Digests.Of(b.inputs[input].src) }
+	}
 	if err := b.merge(m.add); err != nil {
 		return nil, err
 	}
 	var err error
-	b.out.Set, err = m.finish()
+	if b.out.Set, err = m.finish(); err == nil {
+		o.Digests.Save()
+	}
 	return b.out, err
 }
 
@@ -245,7 +254,7 @@ func (b *builder) entries(n int) iter.Seq2[*given, error] {
 }
 
 func regular(at string, fi fs.FileInfo, input uint32) *given {
-	return &given{entry: entry{file: wire.File{Path: at, Mode: uint32(fi.Mode().Perm()), Size: fi.Size()}, mtime: nanos(fi.ModTime()), input: input}, info: fi}
+	return &given{entry: entry{file: wire.File{Path: at, Mode: uint32(fi.Mode().Perm()), Size: fi.Size()}, mtime: nanos(fi.ModTime()), input: input, stamp: digests.StampOf(fi)}, info: fi}
 }
 
 func directory(at string, fi fs.FileInfo, input uint32) *given {
@@ -316,7 +325,7 @@ func (b *builder) failed(e *entry, tries int) (again bool, err error) {
 	if err != nil || !fi.Mode().IsRegular() {
 		return false, e.err
 	}
-	e.file.Size, e.mtime = fi.Size(), nanos(fi.ModTime())
+	e.file.Size, e.mtime, e.known = fi.Size(), nanos(fi.ModTime()), nil
 	return true, nil
 }
 

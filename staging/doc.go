@@ -38,6 +38,7 @@
 //     [wire.Absence], so that home knows of it.
 //
 // How content lies on a host, and outlives a pilot there, is in package store.
+// Package digests spares home the reading of files that have not changed.
 // Pilots pass large sets on to each other: see packages peers and swarm.
 // Files that travel while their program runs are in packages watch and versions.
 // What a worker prints travels differently: see package spool.

@@ -67,6 +67,16 @@ func (k *Keep) Close() error {
 	return errors.Join(err, k.dir.Close())
 }
 
+// room returns how many bytes may still be copied; none by nil.
+func (k *Keep) room() int64 {
+	if k == nil {
+		return 0
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.left
+}
+
 // add keeps a chunk of a small file and returns where, or -1.
 func (k *Keep) add(b []byte) int64 {
 	k.mu.Lock()
@@ -193,6 +203,14 @@ func (s *Set) KeepRest(ctx context.Context) (InPlace, error) {
 		}
 	}
 	slices.SortStableFunc(files, func(a, b file) int { return cmp.Compare(a.size, b.size) })
+	// Few manifests are in memory at a time: go through them twice, not once for each file.
+	fit := 0
+	for room := s.keep.room(); fit < len(files) && files[fit].size <= room; fit++ {
+		room -= files[fit].size
+	}
+	for _, part := range [][]file{files[:fit], files[fit:]} {
+		slices.SortStableFunc(part, func(a, b file) int { return cmp.Compare(a.leaf, b.leaf) })
+	}
 	for _, f := range files {
 		if ctx.Err() != nil {
 			return rest, context.Cause(ctx)

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/digests"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -38,6 +39,8 @@ type entry struct {
 	kept  []int64 // beside file.Chunks: where each is kept, or -1; nil: nowhere
 	grows bool    // somebody writes it all the time: what is read of it counts
 	err   error
+	stamp digests.Stamp
+	known *digests.List // that is to remember its chunks; nil: none
 }
 
 // maker makes a set of entries that come in the order of [wire.ComparePaths].
@@ -53,6 +56,7 @@ type maker struct {
 	// again, or else to take it as it now is; an error ends all. Without a path it
 	// is left out.
 	failed func(e *entry, tries int) (again bool, err error)
+	known  func(input uint32) *digests.List // nil: all files are read
 }
 
 // newMaker makes a set of an origin's files. Lists that are long are written to
@@ -186,8 +190,17 @@ func (m *maker) hash() error {
 		first int64 // offset
 	}
 	var jobs []job
+	room := m.set.keep.room()
 	for i := range m.batch {
 		e := &m.batch[i]
+		if e.file.Size <= min(hashBatch, room) { // it is read for its copy
+			room -= e.file.Size
+		} else if m.known != nil {
+			e.known = m.known(e.input)
+			if e.file.Chunks = e.known.Find(e.file.Path, e.stamp); e.file.Chunks != nil {
+				continue
+			}
+		}
 		var pieces []int64
 		pieces, e.err = m.pieces(e)
 		for _, first := range pieces {
@@ -264,7 +277,9 @@ func (m *maker) settle(e *entry) error {
 		}
 		n++
 	}
-	e.file.Chunks = e.file.Chunks[:n]
+	if e.file.Chunks = e.file.Chunks[:n]; e.known != nil {
+		e.known.Add(e.file.Path, e.stamp, e.file.Chunks)
+	}
 	return nil
 }
 

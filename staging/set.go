@@ -17,21 +17,23 @@ import (
 	"github.com/zeebo/blake3"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/digests"
 )
 
 // Set is a file set and the files behind it. It holds no file content but what
 // it was told to keep: it serves chunks by reading the files again, and notices
 // when they are not what they were. It is safe for concurrent use.
 type Set struct {
-	name   Name
-	files  int
-	size   int64
-	from   origin
-	lists  lists // the manifests and times that it serves
-	leaves []setLeaf
-	chunks []chunkRef   // sorted by key
-	keep   *Keep        // copies of the files; nil: there are none
-	served atomic.Int64 // when a file was read last, in nanoseconds since 1970
+	name    Name
+	files   int
+	size    int64
+	from    origin
+	lists   lists // the manifests and times that it serves
+	leaves  []setLeaf
+	chunks  []chunkRef     // sorted by key
+	keep    *Keep          // copies of the files; nil: there are none
+	digests *digests.Cache // that its chunks may be from
+	served  atomic.Int64   // when a file was read last, in nanoseconds since 1970
 
 	mu     sync.Mutex
 	recent []recentLeaf // the newest last
@@ -189,6 +191,7 @@ func (s *Set) Blob(_ context.Context, d wire.Digest, buf []byte) ([]byte, error)
 		failed = cmp.Or(failed, err)
 	}
 	if failed != nil {
+		s.digests.Forget() // a file may have changed without its stamp
 		return nil, failed
 	}
 	return s.lists.get(d)

@@ -7,9 +7,6 @@ import (
 	"os"
 )
 
-// ChangeStamp returns zeros: size and time of modification must do here.
-func ChangeStamp(fs.FileInfo) (inode uint64, ctime int64) { return 0, 0 }
-
 // DeviceOf returns zero: mounted file systems are not told from directories here.
 func DeviceOf(fs.FileInfo) uint64 { return 0 }
 

@@ -1,0 +1,14 @@
+package disk
+
+import (
+	"io/fs"
+	"syscall"
+)
+
+// ChangeStamp returns a file's identity and the time of its last change.
+func ChangeStamp(fi fs.FileInfo) (inode uint64, ctime int64) {
+	if st, ok := fi.Sys().(*syscall.Stat_t); ok {
+		return st.Ino, st.Ctimespec.Nano()
+	}
+	return 0, 0
+}
