@@ -1,7 +1,6 @@
 package staging
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -112,7 +111,7 @@ func (s *Store) Fetch(ctx context.Context, r Request) error {
 		go func() { // owned by its waiters: the last one ends it and waits
 			defer close(c.done)
 			defer c.cancel()
-			c.err = cmp.Or(s.fetch(callCtx, r, c.report), s.Flush(r.Job))
+			c.err = s.fetchShared(callCtx, r, c.report)
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			if s.calls[key] == c {

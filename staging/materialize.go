@@ -36,8 +36,12 @@ func Materialize(ctx context.Context, set Name, store *Store, root *os.Root) err
 // materialize writes those entries for which wanted says so; the directories that they are in
 // are there, or wanted too.
 func materialize(ctx context.Context, set Name, store *Store, root *os.Root, wanted func(*wire.File) bool) error {
-	t := &tree{top: root, store: store, wanted: wanted, past: time.Now().Add(-2 * time.Second).Truncate(time.Second)}
-	if err := t.write(ctx, set); err != nil {
+	return tree{top: root, store: store, wanted: wanted}.materialize(ctx, set)
+}
+
+func (t tree) materialize(ctx context.Context, set Name) error {
+	t.past = time.Now().Add(-2 * time.Second).Truncate(time.Second)
+	if err := t.store.mending(ctx, set, func() error { return new(t).write(ctx, set) }); err != nil {
 		return fmt.Errorf("materialize: %w", err)
 	}
 	return nil
@@ -56,6 +60,7 @@ type tree struct {
 	store  *Store
 	wanted func(*wire.File) bool
 	past   time.Time
+	shared bool // nobody will write its files: they need not be copies
 
 	dirs   []treeDir // that the next entry may be in
 	closed []treeDir // that no later entry is in
@@ -188,6 +193,9 @@ func (t *tree) batch(ctx context.Context, l *leaf, b fileBatch, buf []byte) erro
 		case err != nil:
 		case f.Mode&wire.ModeLink != 0:
 			err = replacing(dir, base, func() error { return dir.Symlink(filepath.FromSlash(f.Link), base) })
+		case t.shared && t.store.LinkTo(filepath.Join(t.top.Name(), name, base), f):
+			when := time.Unix(0, cmp.Or(l.time(i), t.past.UnixNano()))
+			err = cmp.Or(dir.Chmod(base, fs.FileMode(f.Mode&0o555)), dir.Chtimes(base, when, when))
 		default:
 			err = t.file(dir, base, f, l.time(i), buf)
 		}

@@ -2,6 +2,7 @@ package staging
 
 import (
 	"context"
+	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -10,12 +11,24 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Share writes those entries of a set that are at some paths, or below them, for all workers of a
-// host: nobody has the right to write there.
-func Share(ctx context.Context, set Name, store *Store, root *os.Root, paths []string) error {
-	err := materialize(ctx, set, store, root, func(f *wire.File) bool {
+// Share returns a directory with those entries of a job's set that are at some paths, or below them, for all
+// workers of a host: nobody has the right to write there.
+func (s *Store) Share(ctx context.Context, job wire.JobID, set Name, paths []string) (string, error) {
+	if !s.Holds(job, set.Root) {
+		return "", errors.New("the job's files are not here")
+	}
+	return s.Tree(ctx, job, func(dir string) error { return s.fillShared(ctx, set, dir, paths) })
+}
+
+func (s *Store) fillShared(ctx context.Context, set Name, dir string, paths []string) error {
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	err = tree{top: root, store: s, shared: true, wanted: func(f *wire.File) bool {
 		return isShared(f.Path, paths) || slices.ContainsFunc(paths, func(p string) bool { return isBelow(p, f.Path) })
-	})
+	}}.materialize(ctx, set)
 	if err != nil {
 		return err
 	}

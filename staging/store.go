@@ -1,7 +1,10 @@
 package staging
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"maps"
 	"sync"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -12,8 +15,9 @@ import (
 type Store struct {
 	*store.Store
 
-	mu    sync.Mutex
-	calls map[callKey]*call // fetches under way
+	mu      sync.Mutex
+	calls   map[callKey]*call   // fetches under way
+	fetched map[callKey]Request // until their jobs are dropped
 }
 
 // OpenStore opens a store as [store.Open] does.
@@ -22,7 +26,47 @@ func OpenStore(dir string, maxBytes int64) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Store{Store: s, calls: make(map[callKey]*call)}, nil
+	return &Store{Store: s, calls: make(map[callKey]*call), fetched: make(map[callKey]Request)}, nil
+}
+
+// fetchShared is fetch for a store that may have a directory in common with others.
+func (s *Store) fetchShared(ctx context.Context, r Request, report func(done, total int64)) error {
+	err := s.Together(ctx, r.Job, r.Set.Root, func() error { return cmp.Or(s.fetch(ctx, r, report), s.Flush(r.Job)) })
+	if err == nil {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.fetched[callKey{r.Job, r.Set}] = Request{Job: r.Job, Set: r.Set, Holders: r.Holders, Open: r.Open, Log: r.Log}
+	}
+	return err
+}
+
+// mending calls use, which reads a set. If something of that was altered on the disk, it fetches this part
+// again, and calls use once more.
+func (s *Store) mending(ctx context.Context, set Name, use func() error) error {
+	err := use()
+	if !errors.Is(err, ErrWrongBytes) && !errors.Is(err, ErrNotHeld) {
+		return err
+	}
+	s.mu.Lock()
+	fetched := maps.Clone(s.fetched)
+	s.mu.Unlock()
+	for _, r := range fetched {
+		if r.Set == set {
+			r.Log.Warn("files were damaged on this host, and are fetched again", "error", err)
+			if s.Verify(ctx, r.Job); s.Fetch(ctx, r) == nil {
+				return use()
+			}
+		}
+	}
+	return err
+}
+
+// Drop is [store.Store.Drop].
+func (s *Store) Drop(job wire.JobID) error {
+	s.mu.Lock()
+	maps.DeleteFunc(s.fetched, func(key callKey, _ Request) bool { return key.job == job })
+	s.mu.Unlock()
+	return s.Store.Drop(job)
 }
 
 // Of returns what the store holds for one job, and nothing that it holds for others.

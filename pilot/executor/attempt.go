@@ -117,7 +117,7 @@ func (t *attempt) live() (wire.Result, error) {
 		}
 		if len(p.Shared) == 0 {
 			err = staging.Materialize(t.starting, set, t.x.files.store, sandbox.Root())
-		} else if dir, serr := t.x.files.share(t.starting, key.Job, set, p.Shared); serr != nil {
+		} else if dir, serr := t.x.files.store.Share(t.starting, key.Job, set, p.Shared); serr != nil {
 			err = serr
 		} else {
 			err = staging.MaterializeShared(t.starting, set, t.x.files.store, sandbox.Root(), p.Shared, dir)

@@ -80,12 +80,12 @@ func New(cfg Config) (*Executor, error) {
 	if err != nil {
 		return nil, fmt.Errorf("workers' directory: %w", err)
 	}
-	files, err := staging.OpenStore(cfg.Dir.Own("files"), 0)
+	files, err := staging.OpenStore(cfg.Dir.Own("files"), max(cfg.Offer.Disk, store.DefaultBytes))
 	if err != nil {
 		supervisor.Close()
 		return nil, fmt.Errorf("files' directory: %w", err)
 	}
-	files.Cache = cfg.Cache
+	files.Cache, files.Common = cfg.Cache, cfg.Dir.Path
 	open := func(ctx context.Context, holder wire.NodeID) (staging.Stream, error) {
 		return cfg.Agent.OpenStream(ctx, holder, wire.StreamFetch)
 	}
@@ -96,7 +96,7 @@ func New(cfg Config) (*Executor, error) {
 		memory:     cfg.Offer.Memory / int64(max(cfg.Offer.Slots, 1)),
 		supervisor: supervisor,
 		gpus:       newGPUPool(cfg.GPUs),
-		files:      fileSets{store: files, library: cfg.Agent.Library(), own: cfg.Dir.Own, open: open, site: cfg.Site, join: cfg.Agent.JoinSwarm, log: cfg.Log},
+		files:      fileSets{store: files, library: cfg.Agent.Library(), open: open, site: cfg.Site, join: cfg.Agent.JoinSwarm, log: cfg.Log},
 		finder:     &runtimes.Finder{Getenv: cfg.Environment.getenv, NoShell: true},
 		installs:   installs{store: &cfg.Packages, most: packages.MaxTime, room: packages.LeastFree, ask: (*attempt).askForPackages},
 		siteInputs: make(map[wire.JobID][]*siteInput),
@@ -235,7 +235,7 @@ func (x *Executor) clean() (remains string) {
 	}
 	x.installs.close()
 	x.Environment.End() // before the supervisor kills what it finds
-	if err := errors.Join(x.supervisor.Close(), x.temps.close(), scratch.Remove(x.scriptsDir()), x.files.close()); err != nil {
+	if err := errors.Join(x.supervisor.Close(), x.temps.close(), scratch.Remove(x.scriptsDir()), x.files.store.Close()); err != nil {
 		x.Log.Warn("not everything could be removed", "error", err)
 		return strings.ReplaceAll(err.Error(), "\n", "; ")
 	}

@@ -2,17 +2,12 @@ package executor
 
 import (
 	"context"
-	"errors"
 	"iter"
 	"log/slog"
-	"maps"
-	"os"
-	"slices"
 	"sync"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
-	"github.com/zorilla-grid/zorilla/pilot/scratch"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/peers"
 )
@@ -22,7 +17,6 @@ import (
 type fileSets struct {
 	store   *staging.Store
 	library *staging.Library
-	own     func(name string) string // a path for a directory of ours
 	open    func(ctx context.Context, holder wire.NodeID) (staging.Stream, error)
 	site    string
 	join    func(context.Context, peers.Config) *peers.Member
@@ -43,62 +37,6 @@ type jobFiles struct {
 	keep     sync.Once             // its inputs come first; what follows has no use in later runs
 	holders  []wire.NodeID         // who has them, as was said first
 	sets     map[staging.Name]bool // that are here
-
-	sharing sync.Mutex
-	shared  string // the directory of what all workers read; empty: there is none yet
-}
-
-// share returns the directory with the inputs that all workers of a job read and none changes.
-func (s *fileSets) share(ctx context.Context, job wire.JobID, set staging.Name, paths []string) (string, error) {
-	s.mu.Lock()
-	j := s.jobs[job]
-	s.mu.Unlock()
-	if j == nil {
-		return "", errors.New("the job's files are not here")
-	}
-	j.sharing.Lock()
-	defer j.sharing.Unlock()
-	if j.shared != "" {
-		return j.shared, nil
-	}
-	dir := s.own("shared-" + job.Short())
-	if err := os.Mkdir(dir, 0o700); err != nil {
-		return "", err
-	}
-	root, err := os.OpenRoot(dir)
-	if err == nil {
-		err = staging.Share(ctx, set, s.store, root, paths)
-		root.Close()
-	}
-	if err != nil {
-		return "", errors.Join(err, scratch.Remove(dir))
-	}
-	j.shared = dir
-	return dir, nil
-}
-
-// unshare removes that directory.
-func (j *jobFiles) unshare() error {
-	j.sharing.Lock()
-	defer j.sharing.Unlock()
-	if j.shared == "" {
-		return nil
-	}
-	dir := j.shared
-	j.shared = ""
-	return scratch.Remove(dir)
-}
-
-// close removes all files.
-func (s *fileSets) close() error {
-	s.mu.Lock()
-	jobs := slices.Collect(maps.Values(s.jobs))
-	s.mu.Unlock()
-	var errs []error
-	for _, j := range jobs {
-		errs = append(errs, j.unshare())
-	}
-	return errors.Join(append(errs, s.store.Close())...)
 }
 
 // expect returns a function that fetches files of a job. A job that is dropped between the
@@ -211,7 +149,7 @@ func (s *fileSets) drop(job wire.JobID) (remove func()) {
 	s.leaving[job] = gone
 	return func() {
 		j.fetching.Wait() // a fetch could bring what is about to be removed
-		if err := errors.Join(j.unshare(), s.store.Drop(job)); err != nil {
+		if err := s.store.Drop(job); err != nil {
 			s.log.Warn("forgetting a job's files", "job", job.Short(), "error", err)
 		}
 		s.mu.Lock()

@@ -45,7 +45,7 @@ func (x *Executor) fetchSiteInputs(ctx context.Context, s core.Start) (list []*s
 		x.Agent.Go(func() {
 			defer close(in.done)
 			if in.err = fetch(); in.err == nil {
-				in.dir, in.err = x.files.share(ctx, in.Key, staging.Name{Root: in.Root, Times: in.Times}, []string{in.Path})
+				in.dir, in.err = x.files.store.Share(ctx, in.Key, staging.Name{Root: in.Root, Times: in.Times}, []string{in.Path})
 			}
 		})
 	}

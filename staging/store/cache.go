@@ -63,12 +63,17 @@ func isPack(name string) bool { return strings.HasPrefix(name, packPrefix) }
 func (c *Cache) path(name string) string { return filepath.Join(c.Dir, name) }
 
 // index returns the chunks of a segment; nil if its index is missing or damaged.
-func (c *Cache) index(name string) (chunks []wire.Chunk) {
+func (c *Cache) index(name string) []wire.Chunk {
 	b, err := os.ReadFile(c.path(name + indexSuffix))
 	if err != nil || len(b)%indexRecord != 0 || !strings.HasSuffix(name, fmt.Sprintf("%x", blake3.Sum256(b))) {
 		return nil
 	}
-	for r := range slices.Chunk(b, indexRecord) {
+	return decodeIndex(b)
+}
+
+// decodeIndex leaves out a last record that is not complete.
+func decodeIndex(b []byte) (chunks []wire.Chunk) {
+	for r := range slices.Chunk(b[:len(b)-len(b)%indexRecord], indexRecord) {
 		chunks = append(chunks, wire.Chunk{Digest: wire.Digest(r), Size: binary.LittleEndian.Uint32(r[indexRecord-4:])})
 	}
 	return chunks

@@ -3,6 +3,7 @@ package store
 import (
 	"context"
 	"fmt"
+	"maps"
 	"os"
 	"slices"
 
@@ -13,8 +14,21 @@ import (
 // SmallFile is the size of the largest files that go into a pack.
 const SmallFile = 64 << 10
 
+// Verify reads all that the store has for a job. What is damaged is missing from then on.
+func (s *Store) Verify(ctx context.Context, job wire.JobID) {
+	s.mu.Lock()
+	held := slices.Collect(maps.Keys(s.holdingOf(job).blobs))
+	s.mu.Unlock()
+	var buf []byte
+	for _, d := range held {
+		if ctx.Err() == nil {
+			buf, _ = s.read(d, buf)
+		}
+	}
+}
+
 // Expect has a job refer to the content of a file, and returns the chunks that are still to be given to
-// [Store.Put]. A private file never goes to a cache.
+// [Store.Put]. A private file never leaves this store.
 func (s *Store) Expect(ctx context.Context, job wire.JobID, f *wire.File, private bool) (missing []wire.Chunk, err error) {
 	if f.Size > SmallFile || private {
 		return s.expectWhole(ctx, job, f, private)
@@ -41,11 +55,22 @@ func (s *Store) expectWhole(ctx context.Context, job wire.JobID, f *wire.File, p
 	if whole != nil || s.Cache != nil && s.takeCachedFile(ctx, h, name, f) {
 		return nil, nil
 	}
-	if missing, err = s.await(h, name, f, private); err != nil {
+	begun, err := s.await(h, name, f, private)
+	if err != nil {
 		return nil, s.failed(err)
 	}
-	// Other files may have some of its chunks, such as its older version in the cache.
 	var buf []byte
+	if begun != nil {
+		for d, at := range begun.extents() {
+			if ctx.Err() == nil && at.has(d, &buf) {
+				s.arrived(h, d, at)
+			}
+		}
+	}
+	s.mu.Lock()
+	missing = slices.DeleteFunc(slices.Clone(f.Chunks), func(c wire.Chunk) bool { return len(h.awaited[c.Digest]) == 0 })
+	s.mu.Unlock()
+	// Other files may have some of its chunks, such as its older version in the cache.
 	missing = slices.DeleteFunc(missing, func(c wire.Chunk) bool {
 		if ctx.Err() != nil || !s.Hold(job, c.Digest) {
 			return false
@@ -59,7 +84,7 @@ func (s *Store) expectWhole(ctx context.Context, job wire.JobID, f *wire.File, p
 // findFile looks for a complete whole file of any job. The mutex is held.
 func (s *Store) findFile(name string) *segment {
 	for _, h := range s.jobs {
-		if seg := h.files[name]; seg != nil && seg.missing == 0 {
+		if seg := h.files[name]; seg != nil && seg.missing == 0 && !seg.damaged {
 			return seg
 		}
 	}
@@ -74,11 +99,12 @@ func (h *holding) addFile(name string, seg *segment) {
 	}
 }
 
-// await reserves a segment for a whole file, unless the job has one, and returns the chunks that it lacks.
-func (s *Store) await(h *holding, name string, f *wire.File, private bool) (missing []wire.Chunk, err error) {
+// await reserves a segment for a whole file, unless the job has one. It returns the new segment if another
+// store has written to it.
+func (s *Store) await(h *holding, name string, f *wire.File, private bool) (begun *segment, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if h.files[name] == nil {
+	if old := h.files[name]; old == nil || old.damaged && old.missing == 0 {
 		seg, stored := s.newSegment(), int64(0)
 		seg.chunks, seg.size, seg.toKeep = f.Chunks, f.Size, !private
 		for _, at := range seg.extents() {
@@ -93,8 +119,11 @@ func (s *Store) await(h *holding, name string, f *wire.File, private bool) (miss
 		}
 		h.files[name] = seg
 		h.use(seg)
+		if !private && h.common.shareFile(name, seg) {
+			return seg, nil
+		}
 	}
-	return slices.DeleteFunc(slices.Clone(f.Chunks), func(c wire.Chunk) bool { return len(h.awaited[c.Digest]) == 0 }), nil
+	return nil, nil
 }
 
 // putInFiles writes a verified chunk to its places in whole files. Two fetches may do that at once.
@@ -106,21 +135,50 @@ func (s *Store) putInFiles(h *holding, d wire.Digest, data []byte, parts []exten
 		if err := at.write(data); err != nil {
 			return err
 		}
-		s.mu.Lock()
-		if rest := h.awaited[d]; len(rest) > 0 && rest[0] == at { // all write them in the same order
-			if h.awaited[d] = rest[1:]; len(rest) == 1 {
-				delete(h.awaited, d)
-			}
-			at.segment.missing--
-			h.add(d, at)
-		}
-		s.mu.Unlock()
+		s.arrived(h, d, at)
 	}
 	return nil
 }
 
+// arrived notes that a part of a whole file has its chunk.
+func (s *Store) arrived(h *holding, d wire.Digest, at extent) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	rest := h.awaited[d]
+	i := slices.Index(rest, at)
+	if i < 0 {
+		return
+	}
+	rest[i] = rest[0]
+	if h.awaited[d] = rest[1:]; len(rest) == 1 {
+		delete(h.awaited, d)
+	}
+	if at.segment.missing--; at.segment.missing == 0 {
+		at.segment.stamp = stampOf(at.segment.path)
+	}
+	h.add(d, at)
+}
+
+// LinkTo gives the store's own copy of a large file a further name, and reports whether it did. The caller
+// sets its time, and takes away the right to write.
+func (s *Store) LinkTo(path string, f *wire.File) bool {
+	if s.Cache != nil || f.Mode&0o400 == 0 { // a cache needs the time, and the store reads on
+		return false
+	}
+	seg := s.useFile(f)
+	if seg == nil {
+		return false
+	}
+	defer s.done(seg)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	info, err := os.Lstat(seg.path) // only the first name can choose mode and time
+	return err == nil && info.Mode() == 0o600 && !seg.hasHoles() && os.Link(seg.path, path) == nil && os.Chmod(path, 0o400) == nil
+}
+
 // CopyTo writes the content of a file into an empty one, which shares the store's blocks where the file
-// system can. Holes stay holes. Small files go through buf, of [SmallFile] bytes.
+// system can. Holes stay holes. Small files go through buf, of [SmallFile] bytes. The error matches
+// [ErrWrongBytes] or [ErrNotHeld] when the store's copy was altered: then it is to be fetched again.
 func (s *Store) CopyTo(out *os.File, f *wire.File, buf []byte) (err error) {
 	if whole := s.useFile(f); whole != nil {
 		defer s.done(whole)
@@ -134,19 +192,42 @@ func (s *Store) CopyTo(out *os.File, f *wire.File, buf []byte) (err error) {
 	return err
 }
 
-// useFile returns the segment that is a large file, or nil. It stays until done is called.
+// useFile returns the segment that is a large file, or nil. It stays until done is called. One that somebody
+// has written to is verified again, and counts as missing if it is wrong.
 func (s *Store) useFile(f *wire.File) *segment {
 	if f.Size <= SmallFile {
 		return nil
 	}
 	name := cacheName(filePrefix, f.Chunks)
 	s.mu.Lock()
-	defer s.mu.Unlock()
 	seg := s.findFile(name)
-	if seg != nil {
-		seg.users++
+	if seg == nil {
+		s.mu.Unlock()
+		return nil
 	}
+	seg.users++
+	known := seg.stamp
+	s.mu.Unlock()
+	now := stampOf(seg.path)
+	right := now == known || now.size == seg.size && seg.intact()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if seg.damaged = seg.damaged || !right; seg.damaged {
+		s.release(seg) //nolint:errcheck // Close tries again, and tells
+		return nil
+	}
+	seg.stamp = now
 	return seg
+}
+
+func (seg *segment) intact() bool {
+	var buf []byte
+	for d, at := range seg.extents() {
+		if !at.has(d, &buf) {
+			return false
+		}
+	}
+	return true
 }
 
 func (seg *segment) copyTo(out *os.File) error {
@@ -155,8 +236,8 @@ func (seg *segment) copyTo(out *os.File) error {
 		return err
 	}
 	defer in.Close()
-	// In a segment from a cache nobody has verified that holes read as zeros.
-	if !slices.ContainsFunc(seg.chunks, func(c wire.Chunk) bool { return c.IsHole() }) && disk.ShareBlocks(out, in, 0) {
+	// In a segment from elsewhere nobody has verified that holes read as zeros.
+	if !seg.hasHoles() && disk.ShareBlocks(out, in, 0) {
 		return nil
 	}
 	for _, at := range seg.extents() {

@@ -23,7 +23,13 @@ func (s *Store) Keep(job wire.JobID) error {
 	err = scratch.SafeDir(s.Cache.Dir)
 	for name, seg := range fresh {
 		if err == nil {
+			before := stampOf(seg.path)
 			err = s.Cache.add(name, seg)
+			s.mu.Lock()
+			if seg.stamp == before { // the cache has set its time
+				seg.stamp = stampOf(seg.path)
+			}
+			s.mu.Unlock()
 		}
 	}
 	if err = errors.Join(err, s.Cache.Prune()); err != nil {
@@ -98,6 +104,7 @@ func (s *Store) takeCachedFile(ctx context.Context, h *holding, name string, f *
 	s.Cache.renew(name)
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	seg.stamp = stampOf(seg.path)
 	h.addFile(name, seg)
 	return true
 }
@@ -123,7 +130,7 @@ func (v *cacheView) load(c *Cache) {
 			continue
 		}
 		for d, at := range (&segment{chunks: c.index(s.Name())}).extents() {
-			if _, newer := v.blobs[d]; !newer && at.size <= max(wire.MaxChunk, wire.MaxManifest) {
+			if _, newer := v.blobs[d]; !newer && at.size <= maxBlob {
 				v.blobs[d] = cachedBlob{s.Name(), at.off, at.size}
 			}
 		}

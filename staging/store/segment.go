@@ -2,6 +2,8 @@ package store
 
 import (
 	"errors"
+	"fmt"
+	"io"
 	"io/fs"
 	"iter"
 	"os"
@@ -24,9 +26,27 @@ type segment struct {
 	users    int          // jobs, and readers
 	toKeep   bool         // of a whole file: it may go to a cache, and is not there
 	missing  int          // of a whole file: chunks that have not come
+	stamp    stamp        // of a whole file, when it was last known to be right
+	damaged  bool         // a blob of it was
 
 	file      *os.File // of a pack: it stays open
 	unwritten []byte   // of a pack: its end
+	index     string   // of a pack that other stores read: the file that lists its blobs
+	indexed   int      // blobs in that file
+}
+
+// maxBlob bounds what an index may say of a blob's size.
+const maxBlob = max(wire.MaxChunk, wire.MaxManifest)
+
+// A stamp changes when somebody writes to a file. It is zero for a file that is gone.
+type stamp struct{ size, modified int64 }
+
+func stampOf(path string) stamp {
+	info, err := os.Lstat(path)
+	if err != nil {
+		return stamp{}
+	}
+	return stamp{info.Size(), info.ModTime().UnixNano()}
 }
 
 // An extent is the place of a blob.
@@ -65,7 +85,18 @@ func (seg *segment) flush() error {
 		return err
 	}
 	seg.unwritten = seg.unwritten[:0]
+	if seg.index == "" || seg.indexed == len(seg.chunks) {
+		return nil
+	}
+	// Closing any descriptor of the pack sends it to the server of a network file system.
+	if writeAt(seg.path, nil, 0) == nil && writeAt(seg.index, encodeIndex(seg.chunks[seg.indexed:]), int64(seg.indexed*indexRecord)) == nil {
+		seg.indexed = len(seg.chunks)
+	}
 	return nil
+}
+
+func (seg *segment) hasHoles() bool {
+	return slices.ContainsFunc(seg.chunks, func(c wire.Chunk) bool { return c.IsHole() })
 }
 
 func (seg *segment) remove() error {
@@ -92,22 +123,42 @@ func (at extent) read(buf []byte) (_ []byte, err error) {
 	return buf, err
 }
 
+// verified is read for a blob that must have a digest.
+func (at extent) verified(d wire.Digest, buf []byte) ([]byte, error) {
+	buf, err := at.read(buf)
+	if errors.Is(err, io.EOF) || errors.Is(err, fs.ErrNotExist) || err == nil && wire.Digest(blake3.Sum256(buf)) != d {
+		err = fmt.Errorf("%s: %w", d, ErrWrongBytes)
+	}
+	return buf, err
+}
+
 // has reports whether the disk has a blob here. It reads through *buf.
 func (at extent) has(d wire.Digest, buf *[]byte) bool {
 	var err error
-	*buf, err = at.read(*buf)
-	return err == nil && wire.Digest(blake3.Sum256(*buf)) == d
+	*buf, err = at.verified(d, *buf)
+	return err == nil
 }
 
 // write writes a chunk of a whole file.
 func (at extent) write(data []byte) error {
 	seg := at.segment
-	f, err := os.OpenFile(seg.path, os.O_WRONLY|os.O_CREATE, 0o600)
+	err := writeAt(seg.path, data, at.off)
+	if errors.Is(err, fs.ErrPermission) { // it is in a tree, and is being mended
+		if info, _ := os.Lstat(seg.path); info != nil && os.Chmod(seg.path, info.Mode()|0o200) == nil {
+			err = errors.Join(writeAt(seg.path, data, at.off), os.Chmod(seg.path, info.Mode()&^0o200))
+		}
+	}
+	if err == nil && seg.chunks[len(seg.chunks)-1].IsHole() {
+		err = os.Truncate(seg.path, seg.size)
+	}
+	return err
+}
+
+func writeAt(path string, data []byte, off int64) error {
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE, 0o600)
 	if err != nil {
 		return err
 	}
-	if _, err = f.WriteAt(data, at.off); err == nil && seg.chunks[len(seg.chunks)-1].IsHole() {
-		err = f.Truncate(seg.size)
-	}
+	_, err = f.WriteAt(data, off)
 	return errors.Join(err, f.Close()) // a full quota may show here only
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -16,6 +17,7 @@ import (
 	"github.com/zeebo/blake3"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/scratch"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -36,6 +38,9 @@ type Store struct {
 	// Cache is asked for what is missing, and takes what [Store.Keep] keeps; nil: there is none. It is on the
 	// same file system, and is set before the store is used.
 	Cache *Cache
+	// Common is a private directory on the same file system. Stores that name the same one fetch and keep a
+	// job's files once for all of them. It may be empty, and is set before the store is used.
+	Common string
 
 	dir   string
 	limit int64
@@ -54,6 +59,10 @@ type holding struct {
 	segments map[*segment]bool        // all that it refers to
 	pack     *segment                 // that takes its small blobs; nil: there is none yet
 	cached   *cacheView               // nil: the cache was not asked yet
+
+	join    sync.Once
+	common  *jobDir    // nil: nothing is shared
+	filling sync.Mutex // the job's tree
 }
 
 // Open opens a store in a directory, which it makes (0700) when absent, and which must be for the store
@@ -85,7 +94,7 @@ func (s *Store) removeSegments() error {
 	}
 	for _, e := range entries {
 		if strings.HasPrefix(e.Name(), segmentPrefix) {
-			err = cmp.Or(err, os.Remove(filepath.Join(s.dir, e.Name())))
+			err = cmp.Or(err, scratch.Remove(filepath.Join(s.dir, e.Name())))
 		}
 	}
 	return err
@@ -184,6 +193,7 @@ func (s *Store) putInPack(h *holding, d wire.Digest, data []byte) (err error) {
 		}
 		h.pack = pack
 		h.use(pack)
+		h.common.sharePack(pack)
 	}
 	if len(h.pack.unwritten)+len(data) > packBuffer {
 		if err := h.pack.flush(); err != nil {
@@ -226,16 +236,11 @@ func (s *Store) Holds(job wire.JobID, d wire.Digest) bool {
 }
 
 // Blob returns a blob of any job, in buf if that is large enough. It is verified again: disks of
-// strangers are not trusted with what is passed on.
+// strangers are not trusted with what is passed on. A damaged one is missing from then on.
 func (s *Store) Blob(_ context.Context, d wire.Digest, buf []byte) ([]byte, error) {
-	buf, err := s.read(d, buf)
-	if err == nil && wire.Digest(blake3.Sum256(buf)) != d {
-		return nil, s.failed(fmt.Errorf("%s: %w", d, ErrWrongBytes))
-	}
-	return buf, err
+	return s.read(d, buf)
 }
 
-// read is Blob without a second verification.
 func (s *Store) read(d wire.Digest, buf []byte) ([]byte, error) {
 	s.mu.Lock()
 	at, ok := s.find(d)
@@ -250,7 +255,17 @@ func (s *Store) read(d wire.Digest, buf []byte) ([]byte, error) {
 	at.segment.users++ // it may be another job's, which is dropped meanwhile
 	s.mu.Unlock()
 	defer s.done(at.segment)
-	buf, err := at.read(buf)
+	buf, err := at.verified(d, buf)
+	if errors.Is(err, ErrWrongBytes) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		at.segment.damaged = true
+		for _, h := range s.jobs {
+			if h.blobs[d] == at {
+				delete(h.blobs, d)
+			}
+		}
+	}
 	return buf, s.failed(err)
 }
 
@@ -279,26 +294,25 @@ func (s *Store) Used() int64 {
 
 // Drop ends a job's references and removes the segments that no job refers to. All other calls for the
 // job must have ended.
-func (s *Store) Drop(job wire.JobID) error {
+func (s *Store) Drop(job wire.JobID) (err error) {
 	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.failed(s.drop(job))
-}
-
-func (s *Store) drop(job wire.JobID) (err error) {
-	for seg := range s.holdingOf(job).segments {
+	h := s.holdingOf(job)
+	for seg := range h.segments {
 		err = cmp.Or(err, s.release(seg))
 	}
 	delete(s.jobs, job)
-	return err
+	common := h.common
+	s.mu.Unlock()
+	return s.failed(cmp.Or(err, common.leave(), scratch.Remove(s.ownTree(job))))
 }
 
 // Close removes all blobs, and the directory when nothing else is in it.
 func (s *Store) Close() error {
 	s.mu.Lock()
-	defer s.mu.Unlock()
-	for job := range s.jobs {
-		s.drop(job) //nolint:errcheck // what resists is tried again, and told, below
+	jobs := slices.Collect(maps.Keys(s.jobs))
+	s.mu.Unlock()
+	for _, job := range jobs {
+		s.Drop(job) //nolint:errcheck // what resists is tried again: below, or with the common directory
 	}
 	return s.failed(errors.Join(s.removeSegments(), os.Remove(s.dir)))
 }

@@ -41,6 +41,7 @@ func TestScratchUnusable(t *testing.T) {
 		{"too small", 16 << 20, false, "", []string{"KiB free", `scratch = "/path"`}},
 		{"no programs", 64 << 20, true, "", []string{"noexec", `scratch = "/path"`}},
 		{"read only", 64 << 20, false, "chmod 755 /bad", []string{"/bad: not writable"}},
+		{"mounted read-only", 64 << 20, false, "mount -o remount,ro /bad", []string{"/bad: not writable"}},
 		{"open to all", 64 << 20, false, "chmod 777 /bad", []string{"/bad: others may rename what is in it", `scratch = "/path"`}},
 		{"open to a group", 64 << 20, false, "chmod 770 /bad; chown alice:bob /bad", []string{"/bad: others may rename what is in it"}},
 	} {

@@ -1,0 +1,75 @@
+package clusters_test
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/launcher"
+	"github.com/zorilla-grid/zorilla/launcher/launchertest"
+)
+
+const storedBytes = 12_000_000
+
+// readers is a job whose workers tell which file their input is, and where they are.
+func readers(b *launchertest.Bench, workers int) launcher.Job {
+	return launcher.Job{App: b.Script("echo $(stat -Lc '%i %s' data) $(cksum <data) on $(uname -n)\n"), Workers: workers,
+		Inputs: []launcher.Input{{Src: b.File("data", storedBytes), Dst: "data", Shared: true}}}
+}
+
+// wantOneFile returns the number of hosts that have read it.
+func wantOneFile(b *launchertest.Bench, r launcher.Result, workers int) int {
+	launchertest.WantOK(b.T, r)
+	files, hosts := make(map[string]bool), make(map[string]bool)
+	for rank := range workers {
+		file, host, _ := strings.Cut(b.Stdout(r, rank), " on ")
+		files[file], hosts[host] = true, true
+	}
+	if len(files) != 1 || !strings.Contains(b.Stdout(r, 0), strconv.Itoa(storedBytes)) {
+		b.T.Errorf("the workers have read %v, want one file", files)
+	}
+	return len(hosts)
+}
+
+// TestStoreOfHost kills all pilots of a host when half of their input is there. Their successors fetch
+// the other half, once.
+func TestStoreOfHost(t *testing.T) {
+	testbed.Require(t)
+	t.Parallel()
+	farm := testbed.SSH(t)
+	b := launchertest.NewBench(t, farm)
+	number := func(script string) int {
+		n, _ := strconv.Atoi(strings.TrimSpace(launchertest.OnHost(t, farm.Plain, script)))
+		return n
+	}
+	const stored = "du -B1 /tmp/zorilla-*/s-*/inputs-*/file-* 2>/dev/null | cut -f1"
+	const received = `awk '/:/ && !/lo:/ { n += $2 } END { printf "%d", n }' /proc/net/dev`
+	x := b.Start(readers(b, 2), fmt.Sprintf("[site.plain]\nurl = %q\npilots = 2\nslots = 1\n", b.URL(farm.Plain)),
+		func(o *launcher.Options) { o.UploadLimit = storedBytes / 4 })
+	x.Worker(1, 1, "staging", 2*time.Minute)
+	pilots := strings.Join(b.Agents(farm.Plain, x.Name, "pilot"), " ")
+	before := number(fmt.Sprintf(`for i in $(seq 2000); do [ 0$(%s) -lt %d ] || break; sleep 0.05; done; kill -9 %s; %s`, stored, storedBytes/2, pilots, received))
+	r := x.End(2 * time.Minute)
+	wantOneFile(b, r, 2)
+	if rest := number(received) - before; rest <= 0 || rest > storedBytes*9/10 {
+		t.Errorf("%d bytes came after the crash, want half of %d", rest, storedBytes)
+	}
+	b.Clean(r.Run)
+}
+
+func TestStoreOnSharedFileSystem(t *testing.T) {
+	if !launchertest.Long() {
+		t.Skip("a cluster of its own: set ZORILLA_LONG")
+	}
+	spec := launchertest.Tulip()
+	spec.Shared = "/shared"
+	c, b := launchertest.Cluster(t, spec)
+	r, _ := b.Run(readers(b, 2), launchertest.SiteOf(c, "scratch = \"/shared\"\ncores = 2"), nil)
+	if hosts := wantOneFile(b, r, 2); hosts != 2 {
+		t.Errorf("the workers were on %d hosts, want 2", hosts)
+	}
+	c.NoLeftovers(t)
+}

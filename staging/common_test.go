@@ -1,0 +1,159 @@
+//go:build unix
+
+package staging_test
+
+import (
+	"bytes"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/staging"
+)
+
+func must(t *testing.T, errs ...error) {
+	t.Helper()
+	if err := errors.Join(errs...); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// A host has pilots that want the same project.
+type host struct {
+	*cachedProject
+	session string
+	set     staging.Name
+	origin  *metered
+}
+
+func newHost(t *testing.T) *host {
+	p := newCachedProject(t)
+	p.put("large", p.files["large"][:3<<20])
+	set := build(t, staging.Input{Src: p.dir, Dst: "."})
+	return &host{p, t.TempDir(), set.Name(), &metered{Source: set}}
+}
+
+func (h *host) pilot(name string) *staging.Store {
+	s, err := staging.OpenStore(filepath.Join(h.session, name), 0)
+	must(h.t, err)
+	s.Common = h.session
+	h.t.Cleanup(func() { s.Close() })
+	return s
+}
+
+func (h *host) fetch(s *staging.Store) error {
+	return s.Fetch(h.t.Context(), request(serving(h.t, h.origin), h.set))
+}
+
+// work checks what a worker gets, and how much content was sent since the last call.
+func (h *host) work(s *staging.Store, content int64) {
+	t, dir := h.t, h.t.TempDir()
+	t.Helper()
+	must(t, staging.Materialize(t.Context(), h.set, s, openRoot(t, dir)))
+	for name, want := range h.files {
+		if got, err := os.ReadFile(filepath.Join(dir, name)); !bytes.Equal(got, want) {
+			t.Errorf("the worker's %s differs: %v", name, err)
+		}
+	}
+	if sent := h.origin.bytes.Swap(0); sent < content || sent > content+listBytes {
+		t.Errorf("%d bytes were sent, want %d and the lists", sent, content)
+	}
+}
+
+// stored returns the sizes of the files in the session's directory, by one name of each.
+func (h *host) stored() (sizes map[string]int64, all int64) {
+	sizes, seen := make(map[string]int64), make(map[uint64]bool)
+	must(h.t, filepath.Walk(h.session, func(path string, info fs.FileInfo, err error) error {
+		if err == nil && !info.IsDir() && !seen[info.Sys().(*syscall.Stat_t).Ino] {
+			seen[info.Sys().(*syscall.Stat_t).Ino], sizes[path], all = true, info.Size(), all+info.Size()
+		}
+		return err
+	}))
+	return sizes, all
+}
+
+// damage alters the last chunk of the large file, the middle one, and the last small one.
+func (h *host) damage() (content int64) {
+	sizes, _ := h.stored()
+	for path, size := range sizes {
+		if size > listBytes {
+			data, err := os.ReadFile(path)
+			data[size-1]++
+			must(h.t, err, os.WriteFile(path, data, 0o600), os.Chtimes(path, time.Time{}, time.Now().Add(time.Second)))
+		}
+	}
+	return 256<<10 + 100<<10 + 3000
+}
+
+func TestOneCopyForAllPilots(t *testing.T) {
+	h := newHost(t)
+	pilots := []*staging.Store{h.pilot("a"), h.pilot("b"), h.pilot("c")}
+	trees := make([]string, len(pilots))
+	var wg sync.WaitGroup
+	for i, s := range pilots {
+		wg.Go(func() {
+			err := h.fetch(s)
+			if err == nil {
+				trees[i], err = s.Share(t.Context(), testJob, h.set, []string{"large"})
+			}
+			if err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	wg.Wait()
+	if sizes, all := h.stored(); all > projectBytes+2*listBytes {
+		t.Errorf("the host has %d bytes for %d: %v", all, projectBytes, sizes)
+	}
+	for i, content := range []int64{projectBytes, 0, 0} { // one after the other leaves
+		h.work(pilots[i], content)
+		got, err := os.ReadFile(trees[i] + "/large")
+		if info, _ := os.Stat(trees[i] + "/large"); !bytes.Equal(got, h.files["large"]) || info.Mode() != 0o444 {
+			t.Errorf("the file that all workers read differs, or can be written: %v", err)
+		}
+		must(t, pilots[i].Drop(testJob))
+	}
+	if left, _ := h.stored(); len(left) > 0 {
+		t.Errorf("left: %v", left)
+	}
+}
+
+func TestNextPilotVerifiesAndResumes(t *testing.T) {
+	h := newHost(t)
+	first, next := h.pilot("a"), h.pilot("b")
+	must(t, h.fetch(first))
+	h.work(first, projectBytes)
+	must(t, os.RemoveAll(h.session+"/a")) // as its reaper does
+	lost := h.damage()
+	must(t, h.fetch(next))
+	h.work(next, lost)
+}
+
+func TestAlteredOnDisk(t *testing.T) {
+	for _, shares := range []bool{true, false} {
+		h := newHost(t)
+		s := h.pilot("a")
+		if !shares {
+			s.Common = h.session + "/missing"
+		}
+		must(t, h.fetch(s))
+		h.work(s, projectBytes)
+		h.work(s, h.damage())
+		h.work(s, 0)
+	}
+}
+
+func TestFilesOfDeadPilotsAreSwept(t *testing.T) {
+	h, old := newHost(t), time.Now().Add(-time.Hour)
+	dead, recent := write(t, h.session+"/inputs-1/file", nil, 0o600), write(t, h.session+"/inputs-2/file", nil, 0o600)
+	must(t, os.Chtimes(filepath.Dir(dead), old, old), h.fetch(h.pilot("a")))
+	_, err := os.Stat(recent)
+	if _, gone := os.Stat(dead); gone == nil || err != nil {
+		t.Errorf("the old files: %v; the recent ones: %v", gone, err)
+	}
+}

@@ -1,0 +1,77 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"os"
+	"sync"
+	"time"
+)
+
+const (
+	// The holder of a lock renews the file's time. Others go on without one that has stopped doing so.
+	renewEvery   = 2 * time.Second
+	lockPatience = 30 * time.Second
+
+	firstPause = 2 * time.Millisecond // between two tries
+	mostPause  = 250 * time.Millisecond
+)
+
+var errLocked = errors.New("another process has the lock")
+
+// awaitLock waits for the lock of a file. It returns nil when the file has content, when the holder
+// shows no sign of life, when the file system has no locks, and when ctx ends.
+func awaitLock(ctx context.Context, path string, exclusive bool) *os.File {
+	var renewed time.Time // by the holder's clock
+	heard := time.Now()
+	for pause := firstPause; time.Since(heard) < lockPatience; pause = min(pause*5/4, mostPause) {
+		f, err := tryLock(path, exclusive)
+		info, _ := os.Stat(path)
+		switch {
+		case info != nil && info.Size() > 0:
+			if f != nil {
+				unlock(f)
+			}
+			return nil
+		case !errors.Is(err, errLocked):
+			return f
+		case info != nil && !info.ModTime().Equal(renewed):
+			renewed, heard = info.ModTime(), time.Now()
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return nil
+		}
+	}
+	return nil
+}
+
+// oneFirst runs work in one process after the other until it has succeeded, and then in all others at
+// once: they find it done. This only saves effort. The work must be right without the lock, too.
+func oneFirst(ctx context.Context, path string, work func() error) error {
+	f := awaitLock(ctx, path, true)
+	if f == nil {
+		return work()
+	}
+	defer unlock(f)
+	var renewing sync.WaitGroup
+	defer renewing.Wait()
+	over := make(chan struct{})
+	defer close(over)
+	renewing.Go(func() {
+		for {
+			select {
+			case now := <-time.After(renewEvery):
+				os.Chtimes(path, now, now) //nolint:errcheck // then others do the work, too
+			case <-over:
+				return
+			}
+		}
+	})
+	err := work()
+	if err == nil {
+		f.Truncate(1) //nolint:errcheck // then others come one after the other
+	}
+	return err
+}

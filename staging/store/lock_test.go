@@ -1,0 +1,32 @@
+//go:build unix
+
+package store
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestWaitForLiveHolderOnly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		waits := func(path string, want time.Duration) {
+			began := time.Now()
+			oneFirst(t.Context(), path, func() error { return nil })
+			if got := time.Since(began); (got - want).Abs() > time.Second {
+				t.Errorf("waited %v for %s, want %v", got, path, want)
+			}
+		}
+		slow, stopped := t.TempDir()+"/slow", t.TempDir()+"/stopped"
+		go oneFirst(t.Context(), slow, func() error { time.Sleep(3 * lockPatience); return nil })
+		synctest.Wait()
+		waits(slow, 3*lockPatience)
+
+		f, err := tryLock(stopped, true)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer unlock(f)
+		waits(stopped, lockPatience)
+	})
+}
