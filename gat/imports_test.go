@@ -139,6 +139,7 @@ var house = []struct{ pkg, imports string }{
 	{"launcher/check", "gat overlay/wire pilot/scratch launcher launcher/plan launcher/provision launcher/host launcher/runs launcher/sites launcher/words launcher/cloud"},
 	{"launcher/spread", "overlay/wire pilot/agent pilot/core launcher/runs launcher/sites staging/peers"},
 	{"launcher/session", "gat overlay/... pilot/... launcher/bundle launcher/cloud launcher/machine launcher/provision launcher/runs launcher/sites launcher/spread launcher/supply launcher/survey"},
+	{"launcher/daemon", "launcher launcher/packages launcher/runs launcher/sites"},
 	{"launcher/home", "overlay/... staging/... pilot/... launcher/checkpoints launcher/host launcher/live launcher/runs launcher/session launcher/sites launcher/tasks launcher/words"},
 	{"launcher", "gat launcher/home launcher/session launcher/spread overlay/... staging/... pilot/... launcher/bundle launcher/command launcher/checkpoints launcher/host launcher/live launcher/inplace launcher/machine launcher/onend launcher/packages launcher/plan launcher/project launcher/provision launcher/receipt launcher/results launcher/runs launcher/sites launcher/supply launcher/tasks launcher/survey launcher/words launcher/jobscript gat/iaas launcher/cloud"},
 

@@ -9,7 +9,8 @@
 //
 // A session has the network, its CA, the sites and the record of all that is made, from
 // the first login to the clean-up. A job has a program, inputs, an output directory and
-// workers. A run is a session with one job. Sites know of jobs only how much they want,
+// workers. [Run] is a session with one job; [Up] starts one that stays for many, and package
+// daemon keeps that in the background. Sites know of jobs only how much they want,
 // all together.
 //
 // Package session holds what outlives a job, and package home brings one job's results here.

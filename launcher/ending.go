@@ -60,7 +60,7 @@ func (j *jobRun) putInPlace() error {
 	failed := make(map[string]bool)
 	if s := j.sweep; s != nil {
 		if s.dir.Count(tasks.Waiting) > 0 {
-			j.events.Emit(runs.Warned{Text: fmt.Sprintf("files are put in place when all tasks have ended: zorilla rerun %s", j.session.ID)})
+			j.events.Emit(runs.Warned{Text: fmt.Sprintf("files are put in place when all tasks have ended: zorilla rerun %s", j.name)})
 			return nil
 		}
 		for i := range s.tasks.Count() {
@@ -77,7 +77,7 @@ func (j *jobRun) putInPlace() error {
 		}
 	})
 	if err != nil {
-		return fmt.Errorf("%w; when that is mended: zorilla rerun %s", err, j.session.ID)
+		return fmt.Errorf("%w; when that is mended: zorilla rerun %s", err, j.name)
 	}
 	return nil
 }

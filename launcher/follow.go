@@ -63,7 +63,7 @@ func (j *jobRun) follow() error {
 		cfg.Ranks = j.job.Workers
 	}
 	if cfg.Globs, err = glob.ParseList(j.job.Checkpoint); err == nil {
-		j.home.Checkpoints = checkpoints.New(j.session.Work, cfg)
+		j.home.Checkpoints = checkpoints.New(j.work, cfg)
 	}
 	return err
 }

@@ -170,14 +170,15 @@ func (j *jobRun) keepRest(ctx context.Context, set *staging.Built) error {
 // file of its own.
 const maxStdin = 1_000_000_000
 
-// readStdin turns Job.StdinFrom into a file, which all workers can be given, however often
-// they are started. The file is the user's own where that is possible, else a copy in the
-// run's state directory.
-func (j *jobRun) readStdin(ctx context.Context) error {
-	f := j.job.StdinFrom
+// ReadStdin turns Job.StdinFrom into a file, which all workers can be given, however often
+// they are started. The file is the user's own where that is possible, else a copy that the
+// caller removes.
+func (job *Job) ReadStdin(ctx context.Context, copyPath string) error {
+	f := job.StdinFrom
 	if f == nil {
 		return nil
 	}
+	job.StdinFrom = nil
 	info, err := f.Stat()
 	if err != nil {
 		return fmt.Errorf("standard input: %w", err)
@@ -189,13 +190,13 @@ func (j *jobRun) readStdin(ctx context.Context) error {
 			return fmt.Errorf("standard input: %w", err)
 		}
 		if path := pathOf(f, info); at == 0 && path != "" {
-			j.job.Stdin = path
+			job.Stdin = path
 			return nil
 		}
 		// Who shares the file with us, such as a loop of a shell, goes on where it was.
 		from = io.NewSectionReader(f, at, info.Size()-at)
 	}
-	copied, err := os.OpenFile(j.stdinCopy(), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	copied, err := os.OpenFile(copyPath, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return fmt.Errorf("standard input: %w", err)
 	}
@@ -220,7 +221,7 @@ func (j *jobRun) readStdin(ctx context.Context) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	j.job.Stdin = j.stdinCopy()
+	job.Stdin = copyPath
 	return nil
 }
 
@@ -229,7 +230,7 @@ func (j *jobRun) stdinCopy() string { return filepath.Join(j.dir, "stdin") }
 
 // pathOf returns the path of an open file; empty where that cannot be known, or leads to
 // another one by now.
-func pathOf(f *os.File, info os.FileInfo) string {
+func pathOf(f File, info os.FileInfo) string {
 	path, err := os.Readlink("/proc/self/fd/" + strconv.Itoa(int(f.Fd())))
 	if err != nil {
 		return ""

@@ -52,7 +52,7 @@ func (j *jobRun) prepareAway(ctx context.Context) error {
 		}
 	}
 	if len(j.exports.Inputs()) > 0 {
-		j.session.Go(func() { j.exports.Follow(j.session.Work) })
+		j.session.Go(func() { j.exports.Follow(j.work) })
 	}
 	return nil
 }

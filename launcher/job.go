@@ -1,7 +1,8 @@
 package launcher
 
 import (
-	"os"
+	"io"
+	"io/fs"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/iaas"
@@ -14,8 +15,11 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/job"
 )
 
-// Job is what the user wants run.
+// Job is what the user wants run. It is plain data, which encoding/gob takes to a session in
+// another process.
 type Job struct {
+	Dir string // that relative paths of the job and its options count from; empty: the current one
+
 	App  string   // path of the application, or with Runtime "command" the name of a program that the sites have
 	Args []string // its arguments
 	Name string   // what people call it; empty means App
@@ -51,7 +55,7 @@ type Job struct {
 
 	// StdinFrom is read where Stdin is empty: a pipe to its end, a regular file from its
 	// position, which does not move. It stays the caller's.
-	StdinFrom *os.File
+	StdinFrom File
 
 	Cores  int   // cores per worker; 0 means one slot
 	Memory int64 // bytes per worker; 0 means the slot's share
@@ -74,6 +78,14 @@ type Job struct {
 	Retries   int        // how often a program that failed by itself is started again
 }
 
+// A File is an open [os.File].
+type File interface {
+	fs.File
+	io.Seeker
+	io.ReaderAt
+	Fd() uintptr
+}
+
 // Input is a file or directory to stage in.
 type Input struct {
 	Src string // path on this machine
@@ -93,6 +105,11 @@ type Options struct {
 	Sites []*sites.Site // where; at least one
 	Out   string        // output directory; empty means ./zorilla-SESSION
 	State string        // state directory; empty means $XDG_STATE_HOME/zorilla or its default
+
+	// These are for sessions that stay, see [Up].
+	Name     string        // of the session; empty means that of its run
+	Idle     time.Duration // for which a pilot waits for work; 0 means [DefaultIdle]
+	Unlisted bool          // the job is no run of its own: ps and logs do not know it, and it has no report.json
 
 	// MaxCost caps what all clouds together may cost, and is the user's yes to spending that.
 	// 0 means that the user is asked about the cap of each site.

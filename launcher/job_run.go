@@ -22,6 +22,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/job"
+	"github.com/zorilla-grid/zorilla/pilot/scratch"
 	"github.com/zorilla-grid/zorilla/pilot/worker"
 	"github.com/zorilla-grid/zorilla/pilot/worker/runtimes"
 	"github.com/zorilla-grid/zorilla/staging"
@@ -34,6 +35,7 @@ type jobRun struct {
 	session *Session
 	opts    Options
 
+	name  string // of its run
 	jobID wire.JobID
 	job   Job
 	began time.Time
@@ -45,6 +47,13 @@ type jobRun struct {
 	inPlace *inplace.Run // nil: results stay in out
 	events  *runs.Emitter
 	journal *runs.Journal
+	record  *runs.Dir
+	control *runs.ControlServer // nil: it has none
+
+	work  context.Context // ends when the job is closed
+	halt  context.CancelFunc
+	users sync.WaitGroup // see [Session.with]
+	meter supply.Meter
 
 	sweep  *sweepRun // nil: every worker runs the program once
 	demand *supply.Demand
@@ -58,7 +67,7 @@ type jobRun struct {
 
 	ended   chan core.JobEnded // takes one value
 	isOver  atomic.Bool        // the job has ended
-	wishes  wishes
+	wishes  *wishes
 	packed  packageSets
 	sent    spread.Watch
 	exports spread.Exports
@@ -70,11 +79,12 @@ type jobRun struct {
 
 // newJob is a job that is to run in the session.
 func (s *Session) newJob(want Job, opts Options) *jobRun {
-	if want.Packages != nil {
+	want.locate()
+	if want.Packages != nil && s.OneJob {
 		s.Installed = want.Packages.Installed()
 	}
 	opts.Command = opts.command()
-	j := &jobRun{session: s, opts: opts, job: want, began: time.Now(), ended: make(chan core.JobEnded, 1), wishes: wishes{make(chan struct{}), make(chan struct{})}, lost: make(map[uint32]wire.ExitReason)}
+	j := &jobRun{session: s, name: string(s.ID), opts: opts, job: want, began: time.Now(), ended: make(chan core.JobEnded, 1), wishes: newWishes(), lost: make(map[uint32]wire.ExitReason)}
 	rand.Read(j.jobID[:])
 	return j
 }
@@ -88,8 +98,10 @@ const leastThreads = 24
 // check finds what is wrong with the job before anything is made.
 func (j *jobRun) check() (err error) {
 	want := &j.job
-	if err := errors.Join(worker.RoomForProcesses(leastThreads), worker.RoomForAddresses()); err != nil {
-		return err
+	if j.session.Agent == nil { // else it has its threads
+		if err := errors.Join(worker.RoomForProcesses(leastThreads), worker.RoomForAddresses()); err != nil {
+			return err
+		}
 	}
 	if want.Sweep != nil {
 		if err := j.checkSweep(); err != nil {
@@ -137,13 +149,12 @@ func (j *jobRun) check() (err error) {
 	return nil
 }
 
-// openAlone makes the places on this machine of a job that has its session for itself:
-// they have one record.
-func (j *jobRun) openAlone(ctx context.Context) (err error) {
+// open makes the job's places on this machine. Record sets j.record and j.events.
+func (j *jobRun) open(record func() error) (err error) {
 	if j.job.Again != "" {
 		j.out, err = runs.OpenOut(j.opts.Out)
 	} else {
-		j.out, err = runs.CreateOut(j.opts.Out, string(j.session.ID))
+		j.out, err = runs.CreateOutIn(j.job.Dir, j.job.path(j.opts.Out), j.name)
 	}
 	if err != nil {
 		return err
@@ -152,65 +163,63 @@ func (j *jobRun) openAlone(ctx context.Context) (err error) {
 		err = j.sweep.open()
 	}
 	if err == nil {
-		err = j.session.Open(ctx, j.out.Path)
+		err = record()
 	}
 	if err != nil {
+		if j.sweep != nil && j.sweep.dir != nil {
+			j.sweep.dir.Close()
+		}
 		j.out.Discard()
 		j.out.Close()
 		return err
 	}
-	j.dir, j.events, j.journal = j.session.Run.Path, j.session.Events, j.session.Run.Journal
+	j.dir, j.journal = j.record.Path, j.record.Journal
 	if j.sweep != nil {
 		if err := j.sweep.record(); err != nil {
 			j.events.Emit(runs.Warned{Text: fmt.Sprintf("zorilla rerun will not know this sweep: %v", err)})
 		}
 	}
-	j.enter()
 	return nil
 }
 
-// openBeside makes the places of a job beside others of a session that is under way.
-func (j *jobRun) openBeside(out string, events func(runs.Event)) (err error) {
-	name := j.jobID.Short()
-	j.dir = filepath.Join(j.session.Run.Path, jobPrefix+name)
-	if err := os.Mkdir(j.dir, 0o700); err != nil {
-		return err
+// release undoes open, but for the results and the record of a run.
+func (j *jobRun) release() {
+	if j.control != nil {
+		j.control.Close()
 	}
-	if j.journal, err = runs.OpenJournal(filepath.Join(j.dir, "events.jsonl")); err != nil {
-		return err
+	os.Remove(j.stdinCopy())
+	os.Remove(j.scriptCopy())
+	j.out.Close()
+	j.record.Close()
+	if j.opts.Unlisted {
+		scratch.Remove(j.dir) //nolint:errcheck // it goes with the session's directory
 	}
-	if j.out, err = runs.CreateOut(out, string(j.session.ID)+"-"+name); err != nil {
-		j.journal.Close()
-		return err
-	}
-	j.events = runs.NewEmitter(string(j.session.ID), j.journal, events)
-	j.enter()
-	for _, r := range j.session.Provisioned() {
-		r.TellBound()
-	}
-	j.session.Supply.Nudge()
-	return nil
 }
-
-// jobPrefix begins the names of the directories of jobs beside others, in that of their session.
-const jobPrefix = "job-"
 
 // enter makes the job one of the session's.
 func (j *jobRun) enter() {
+	j.work, j.halt = context.WithCancel(j.session.Work)
 	j.home = &home.Job{Session: j.session.Session, ID: j.jobID, Dir: j.dir, Out: j.out, Events: j.events, Wanted: j.job.Outputs}
 	j.sink = home.New(j.home)
 	if j.sweep != nil {
 		j.sweep.stays = home.NewTaskStays(j.home, j.job.Sweep)
+		j.sweep.wg.Go(j.sweep.tell)
 	}
 	j.demand = j.session.Supply.Demand(j.jobID, j.job.wanted(), j.needs())
 	j.session.mu.Lock()
 	defer j.session.mu.Unlock()
 	j.session.jobs[j.jobID] = j
+	for _, state := range j.session.siteList() {
+		j.events.Emit(state)
+	}
+	if down := j.session.down; down != nil && closed(down.graceful) {
+		j.wishes.make(true)
+	}
 }
 
 // submit reads the inputs and gives the job to this machine's node.
 func (j *jobRun) submit(ctx context.Context) error {
-	if err := j.readStdin(ctx); err != nil {
+	if err := j.job.ReadStdin(ctx, j.stdinCopy()); err != nil {
 		return &usageError{err}
 	}
 	if err := j.preparePackages(ctx); err != nil {
@@ -236,6 +245,7 @@ func (j *jobRun) submit(ctx context.Context) error {
 		return &usageError{err}
 	}
 	j.demand.Open()
+	j.session.Supply.Nudge()
 	return nil
 }
 
@@ -261,7 +271,8 @@ func (j *jobRun) lookAtOut() {
 
 // close ends what this machine does for the job.
 func (j *jobRun) close() {
-	if !j.over() { // the session goes on without it
+	known := func(n *core.Node) bool { _, ok := n.Job(j.jobID); return ok }
+	if !j.over() && askNode(j.session.Life, j.session, known) { // the session goes on without it
 		j.stop(job.Interrupted, false)
 		select {
 		case <-j.ended:
@@ -270,7 +281,12 @@ func (j *jobRun) close() {
 	}
 	j.session.mu.Lock()
 	delete(j.session.jobs, j.jobID)
+	j.session.ended++
 	j.session.mu.Unlock()
+	j.halt()
+	if !j.session.OneJob {
+		j.users.Wait()
+	}
 	j.session.Supply.Forget(j.demand)
 	if j.session.Agent != nil {
 		j.tellSent(true)
@@ -301,7 +317,7 @@ func (e *usageError) Unwrap() error { return e.err }
 
 // conclude writes the report and says how the run ended.
 func (j *jobRun) conclude(end core.JobEnded, err error) Result {
-	r := Result{Run: string(j.session.ID), Out: j.out.Path, Outcome: end.Outcome, Exit: end.Exit, Err: err}
+	r := Result{Run: j.name, Out: j.out.Path, Outcome: end.Outcome, Exit: end.Exit, Err: err}
 	if _, ok := errors.AsType[*usageError](err); ok {
 		r.Outcome, r.Exit = runs.OutcomeUsage, runs.ExitUsage
 	} else if end.Outcome == "" {
@@ -354,7 +370,9 @@ func (j *jobRun) conclude(end core.JobEnded, err error) Result {
 		j.out.Discard()
 		return r
 	}
-	j.sink.TellFiles(&r.Report)
+	if j.sink.TellFiles(&r.Report); j.opts.Unlisted {
+		return r
+	}
 	if err := j.writeReport(r.Report); err != nil {
 		r.Err = errors.Join(r.Err, err)
 		return r
@@ -389,5 +407,5 @@ func (j *jobRun) writeReport(report runs.Report) error {
 
 // refuse ends a run before it began.
 func (j *jobRun) refuse(outcome runs.Outcome, exit int, err error) Result {
-	return Result{Run: string(j.session.ID), Outcome: outcome, Exit: exit, Err: err}
+	return Result{Run: j.name, Outcome: outcome, Exit: exit, Err: err}
 }

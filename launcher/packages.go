@@ -139,10 +139,10 @@ func (s *Session) servePackages(ctx context.Context, st *transport.Stream) {
 	}
 	answer := make(chan *wire.Packages, 1)
 	go func() {
-		name, err := j.packageSet(s.Work, want)
+		name, err := j.packageSet(j.work, want)
 		a := &wire.Packages{Root: name.Root, Times: name.Times}
 		if err != nil {
-			a = &wire.Packages{Error: wire.Reason(cmp.Or(context.Cause(s.Work), err).Error())}
+			a = &wire.Packages{Error: wire.Reason(cmp.Or(context.Cause(j.work), err).Error())}
 		}
 		answer <- a
 	}()

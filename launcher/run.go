@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -36,7 +35,7 @@ type Stopper struct {
 // ends everything is cleaned up as if Stopper.Now were closed.
 func Run(ctx context.Context, job Job, opts Options, stop Stopper) Result {
 	s := newSession(opts)
-	s.OneJob = true
+	s.OneJob, opts.Unlisted = true, false
 	j := s.newJob(job, opts)
 	if err := j.check(); err != nil {
 		return j.refuse(runs.OutcomeUsage, runs.ExitUsage, err)
@@ -47,52 +46,64 @@ func Run(ctx context.Context, job Job, opts Options, stop Stopper) Result {
 	if err := sites.CapacityOf(j.job.wanted(), s.Sites, nil).Err(); err != nil {
 		return j.refuse(runs.OutcomeSites, runs.ExitSites, err)
 	}
-	if err := j.openAlone(ctx); err != nil {
+	err := j.open(func() error { // the job and its session have one record
+		err := s.Open(ctx, j.out.Path)
+		j.record, j.events = s.Run, s.Events
+		return err
+	})
+	if err != nil {
 		return j.refuse(runs.OutcomeUsage, runs.ExitUsage, err)
 	}
-	defer s.Run.Close()
-	defer j.out.Close()
-	defer os.Remove(j.stdinCopy())
-	defer os.Remove(j.scriptCopy())
+	defer j.release()
+	j.announce(notes)
+	j.enter()
+	end, err := j.execute(s.Work, stop, s.start)
+	s.close()
+	j.close()
+	return j.conclude(end, err)
+}
 
-	began := runs.RunStarted{App: cmp.Or(job.Name, job.App), Workers: j.job.Workers, Min: j.job.Min, Cores: job.Cores, Out: j.out.Path, Sites: sites.Names(opts.Sites), Takes: j.takes()}
+// announce tells the first events of a job.
+func (j *jobRun) announce(notes []runs.Noted) {
+	job := &j.job
+	began := runs.RunStarted{App: cmp.Or(job.Name, job.App), Workers: job.Workers, Min: job.Min, Cores: job.Cores, Out: j.out.Path, Sites: sites.Names(j.session.Sites), Takes: j.takes()}
 	if j.sweep != nil {
 		began.Sweep = j.sweep.started()
 	}
-	s.Events.Emit(began)
-	for _, text := range opts.Remarks {
-		s.Events.Emit(runs.Noted{Text: text})
+	j.events.Emit(began)
+	for _, text := range j.opts.Remarks {
+		j.events.Emit(runs.Noted{Text: text})
 	}
 	for _, n := range notes {
-		s.Events.Emit(n)
+		j.events.Emit(n)
 	}
-	for _, text := range opts.Warnings {
-		s.Events.Emit(runs.Warned{Text: text})
+	for _, text := range j.opts.Warnings {
+		j.events.Emit(runs.Warned{Text: text})
 	}
-	control, err := runs.ServeControl(s.Run, runs.Controls{Cancel: s.cancel, Redial: s.Redial, Overlay: s.Overlay})
-	if err != nil {
-		s.Events.Emit(runs.Warned{Text: err.Error()})
-	} else {
-		defer control.Close()
+}
+
+// execute submits the job once start has returned, and waits for its end.
+func (j *jobRun) execute(ctx context.Context, stop Stopper, start func() error) (end core.JobEnded, err error) {
+	if s := j.session; !j.opts.Unlisted {
+		if j.control, err = runs.ServeControl(j.record, runs.Controls{Cancel: j.cancel, Redial: s.Redial, Overlay: s.Overlay}); err != nil {
+			j.events.Emit(runs.Warned{Text: err.Error()})
+		}
 	}
-	var end core.JobEnded
-	err = j.interruptible(s.Work, stop, func(ctx context.Context) error {
+	err = j.interruptible(ctx, stop, func(ctx context.Context) error {
 		if err := j.prepareEnd(); err != nil {
 			return fmt.Errorf("state of the run: %w", err)
 		}
-		if err := s.start(); err != nil {
+		if err := start(); err != nil {
 			return err
 		}
 		return j.submit(ctx)
 	})
 	switch {
 	case err == nil:
-		end, err = j.wait(s.Work, stop)
-		j.exports.Update(s.Work) // while the hubs are there
+		end, err = j.wait(ctx, stop)
+		j.exports.Update(ctx) // while the hubs are there
 	case errors.Is(err, errInterrupted):
 		end, err = interrupted, nil
 	}
-	s.close()
-	j.close()
-	return j.conclude(end, err)
+	return end, err
 }

@@ -20,6 +20,7 @@ import (
 // stream of the network to the job that it is for.
 type Session struct {
 	*session.Session
+	staying // zero when it has one job
 
 	mu   sync.Mutex
 	jobs map[wire.JobID]*jobRun
@@ -57,8 +58,13 @@ func (s *Session) close() {
 
 func (s *Session) tick() {
 	for _, j := range s.all() {
-		j.lookAtOut()
-		j.tellSent(false)
+		s.with(s.Life, j.jobID, func(context.Context, *jobRun) {
+			j.lookAtOut()
+			j.tellSent(false)
+		})
+	}
+	if !s.OneJob {
+		s.stopUnused()
 	}
 }
 
@@ -118,11 +124,9 @@ func (s *Session) Event(e core.Event) {
 // Collect implements [agent.Home]: it waits until all that a worker printed is
 // in its files, and fetches the files it left.
 func (s *Session) Collect(ctx context.Context, c core.Collect) error {
-	j := s.jobOf(c.Key.Job)
-	if j == nil {
-		return home.ErrOver
-	}
-	return j.sink.Collect(ctx, c)
+	err := home.ErrOver
+	s.with(ctx, c.Key.Job, func(ctx context.Context, j *jobRun) { err = j.sink.Collect(ctx, c) })
+	return err
 }
 
 // output takes one output stream.
@@ -132,13 +136,10 @@ func (s *Session) output(ctx context.Context, st *transport.Stream) {
 		st.Reset()
 		return
 	}
-	j := s.jobOf(out.Job)
-	if j == nil {
+	if !s.with(ctx, out.Job, func(ctx context.Context, j *jobRun) { j.sink.Serve(ctx, st, out) }) {
 		s.Log.Warn("output of no job refused", "peer", st.Peer().ID.Short())
 		st.Reset()
-		return
 	}
-	j.sink.Serve(ctx, st, out)
 }
 
 // moved has a node send its outputs anew, from where they are, because there is
@@ -154,6 +155,27 @@ func (s *Session) jobOf(id wire.JobID) *jobRun {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.jobs[id]
+}
+
+// with runs f for a job, and reports whether there is one. Closing the job ends f's context and
+// waits for f, so that nothing writes to its results afterwards.
+func (s *Session) with(ctx context.Context, id wire.JobID, f func(context.Context, *jobRun)) bool {
+	s.mu.Lock()
+	j := s.jobs[id]
+	if j == nil {
+		s.mu.Unlock()
+		return false
+	}
+	j.users.Add(1)
+	s.mu.Unlock()
+	defer j.users.Done()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	if !s.OneJob { // else its session is closed first, and output may come until then
+		defer context.AfterFunc(j.work, cancel)()
+	}
+	f(ctx, j)
+	return true
 }
 
 // all returns the session's jobs.

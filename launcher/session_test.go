@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"reflect"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -36,16 +37,11 @@ func TestSessionOfJobs(t *testing.T) {
 	var logins atomic.Int32
 	site := sites.LocalSite()
 	site.Slots, site.Cores = 2, 2
-	s := newSession(Options{Sites: []*sites.Site{site}, Access: sites.Access{Backends: []gat.Backend{counted{logins: &logins}}, Home: dir}, State: filepath.Join(dir, "state")})
-	if err := s.Open(t.Context(), ""); err != nil {
+	s, err := Up(t.Context(), Job{}, Options{Sites: []*sites.Site{site}, Access: sites.Access{Backends: []gat.Backend{counted{logins: &logins}}, Home: dir}, State: filepath.Join(dir, "state")})
+	if err != nil {
 		t.Fatal(err)
 	}
-	defer s.Run.Close()
-	defer s.Events.Close()
-	defer s.close()
-	if err := s.start(); err != nil {
-		t.Fatal(err)
-	}
+	defer s.Down(true)
 
 	begin := func(name, script string) *jobRun {
 		t.Helper()
@@ -55,13 +51,15 @@ func TestSessionOfJobs(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		j := s.newJob(Job{App: app, Workers: 1, Inputs: []Input{{Src: input, Dst: "input"}}}, Options{})
+		j := s.newJob(Job{App: app, Workers: 1, Inputs: []Input{{Src: input, Dst: "input"}}}, Options{Out: filepath.Join(dir, "out-"+name), Unlisted: true})
+		j.name = name
 		if err := j.check(); err != nil {
 			t.Fatal(err)
 		}
-		if err := j.openBeside(filepath.Join(dir, "out-"+name), nil); err != nil {
+		if err := j.open(j.recordBeside); err != nil {
 			t.Fatal(err)
 		}
+		j.enter()
 		if err := j.submit(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -72,7 +70,7 @@ func TestSessionOfJobs(t *testing.T) {
 		over, err := j.wait(t.Context(), Stopper{})
 		j.close()
 		r := j.conclude(over, err)
-		j.out.Close()
+		j.release()
 		got, readErr := os.ReadFile(filepath.Join(r.Out, runs.WorkerName(0), "stdout"))
 		if r.Err != nil || r.Outcome != runs.OutcomeOK || readErr != nil || string(got) != "the text of "+name {
 			t.Errorf("job %s: outcome %q, error %v, output %q, %v", name, r.Outcome, r.Err, got, readErr)
@@ -134,4 +132,27 @@ func fetchAs(t *testing.T, job wire.JobID, set staging.Name, s *Session, patienc
 		Open: func(ctx context.Context, id wire.NodeID) (staging.Stream, error) {
 			return s.Endpoint.OpenStream(ctx, id, wire.StreamFetch)
 		}})
+}
+
+// A field that encoding/gob leaves out would be lost, without an error, for jobs of a session in the background.
+func TestJobIsPlainData(t *testing.T) {
+	var walk func(path string, of reflect.Type)
+	walk = func(path string, of reflect.Type) {
+		if _, ok := reflect.PointerTo(of).MethodByName("GobEncode"); ok || path == "Job.StdinFrom" || path == "Job.Script.Directives" {
+			return // it encodes itself, or only the command reads it
+		}
+		switch of.Kind() {
+		case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
+			walk(path, of.Elem())
+		case reflect.Func, reflect.Chan, reflect.Interface:
+			t.Errorf("%s is a %s", path, of.Kind())
+		case reflect.Struct:
+			for f := range of.Fields() {
+				if walk(path+"."+f.Name, f.Type); !f.IsExported() && f.Name != "_" {
+					t.Errorf("%s.%s is not exported", path, f.Name)
+				}
+			}
+		}
+	}
+	walk("Job", reflect.TypeFor[Job]())
 }

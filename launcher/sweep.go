@@ -99,7 +99,6 @@ func (s *sweepRun) open() (err error) {
 	if len(s.run) == 0 {
 		return fmt.Errorf("all %d tasks are done; there is nothing to run again", s.tasks.Count())
 	}
-	s.wg.Go(s.tell)
 	return nil
 }
 
@@ -148,9 +147,7 @@ func (s *Session) effects(ctx context.Context, fx core.Effects) {
 		s.Agent.Go(func() {
 			var set staging.Name
 			err := home.ErrOver
-			if j := s.jobOf(p.Job); j != nil && j.sweep != nil {
-				set, err = j.sweep.prepare(ctx, p)
-			}
+			s.with(ctx, p.Job, func(ctx context.Context, j *jobRun) { set, err = j.sweep.prepare(ctx, p) })
 			text := ""
 			if err != nil {
 				text = err.Error()
@@ -162,10 +159,9 @@ func (s *Session) effects(ctx context.Context, fx core.Effects) {
 	}
 	for _, g := range fx.Gathers {
 		s.Agent.Go(func() {
-			text := ""
-			if j := s.jobOf(g.Job); j == nil || j.sweep == nil {
-				text = home.ErrOver.Error()
-			} else if err := j.sweep.gather(ctx, g); err != nil {
+			text, err := "", home.ErrOver
+			s.with(ctx, g.Job, func(ctx context.Context, j *jobRun) { err = j.sweep.gather(ctx, g) })
+			if err != nil {
 				text = err.Error()
 			}
 			s.Agent.Do(func(now time.Duration, n *core.Node) { n.Gathered(now, g.Job, g.Node, g.Bundle.Seq, wire.Reason(text)) })

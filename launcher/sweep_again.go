@@ -37,7 +37,7 @@ func (s *sweepRun) record() error {
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(filepath.Join(s.j.session.Run.Path, recordName), data, 0o600)
+	return os.WriteFile(filepath.Join(s.j.dir, recordName), data, 0o600)
 }
 
 // ErrNoSweep matches the error for a run that is no sweep.

@@ -52,7 +52,7 @@ func contents(set *staging.Set) map[string]string {
 func (s *sweepRun) compare(set *staging.Set) error {
 	s.set = set
 	now := contents(set)
-	f, err := os.OpenFile(filepath.Join(s.j.session.Run.Path, listName), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	f, err := os.OpenFile(filepath.Join(s.j.dir, listName), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return err
 	}
@@ -63,7 +63,7 @@ func (s *sweepRun) compare(set *staging.Set) error {
 	if err := errors.Join(w.Flush(), f.Close()); err != nil || s.j.job.Again == "" {
 		return err
 	}
-	before, err := readContents(filepath.Join(filepath.Dir(s.j.session.Run.Path), s.j.job.Again, listName))
+	before, err := readContents(filepath.Join(filepath.Dir(s.j.dir), s.j.job.Again, listName))
 	if errors.Is(err, fs.ErrNotExist) { // it ended before it had looked at its files
 		return nil
 	}

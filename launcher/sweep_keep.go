@@ -25,7 +25,7 @@ func (s *sweepRun) keep(ctx context.Context) {
 	if s.set == nil || s.set.Stored() > staging.KeepBytes || s.kept.Swap(true) {
 		return
 	}
-	if err := s.copyFiles(ctx, filepath.Join(s.j.session.Run.Path, keptName)); err != nil {
+	if err := s.copyFiles(ctx, filepath.Join(s.j.dir, keptName)); err != nil {
 		s.j.session.Log.Warn("no copy of the files is kept", "error", err)
 	}
 }
@@ -52,7 +52,7 @@ func (s *sweepRun) copyFiles(ctx context.Context, path string) error {
 // unkeep removes the copy: nothing is left to be run.
 func (s *sweepRun) unkeep() {
 	for _, name := range []string{keptName, keptName + ".part"} {
-		if err := scratch.Remove(filepath.Join(s.j.session.Run.Path, name)); err != nil {
+		if err := scratch.Remove(filepath.Join(s.j.dir, name)); err != nil {
 			s.j.session.Log.Warn("copy of the files not removed", "error", err)
 		}
 	}
@@ -60,7 +60,7 @@ func (s *sweepRun) unkeep() {
 
 // sameFiles are the files that the run had whose rest this one does.
 func (s *sweepRun) sameFiles() ([]staging.Input, error) {
-	path := filepath.Join(filepath.Dir(s.j.session.Run.Path), s.j.job.Again, keptName)
+	path := filepath.Join(filepath.Dir(s.j.dir), s.j.job.Again, keptName)
 	if _, err := os.Stat(path); err != nil {
 		return nil, &usageError{fmt.Errorf("--same: run %s has kept no copy of its files; without --same the tasks get them as they are now", s.j.job.Again)}
 	}

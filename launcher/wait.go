@@ -2,7 +2,7 @@ package launcher
 
 import (
 	"context"
-	"errors"
+	"fmt"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/home"
@@ -65,32 +65,33 @@ func (j *jobRun) wait(ctx context.Context, stop Stopper) (core.JobEnded, error) 
 	}
 }
 
-// interruptible runs f with a context that ends with any wish to stop: there
-// are no workers yet that could be stopped gracefully.
-func (j *jobRun) interruptible(ctx context.Context, stop Stopper, f func(context.Context) error) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	done := make(chan struct{})
+// During runs f with a context that ends with either wish to stop. If f fails then, the error matches
+// [context.Canceled].
+func (stop Stopper) During(ctx context.Context, f func(context.Context) error) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	go func() {
 		select {
 		case <-stop.Graceful:
 		case <-stop.Now:
-		case <-j.wishes.graceful:
-		case <-j.wishes.now:
-		case <-done:
-			return
+		case <-ctx.Done():
 		}
-		cancel(errInterrupted)
+		cancel()
 	}()
-	defer close(done)
 	err := f(ctx)
-	if cause := context.Cause(ctx); err != nil && cause != nil {
+	if err != nil && ctx.Err() != nil {
 		return errInterrupted
 	}
 	return err
 }
 
-var errInterrupted = errors.New("interrupted")
+// interruptible runs f with a context that ends with any wish to stop: there
+// are no workers yet that could be stopped gracefully.
+func (j *jobRun) interruptible(ctx context.Context, stop Stopper, f func(context.Context) error) error {
+	return stop.During(ctx, func(ctx context.Context) error { return Stopper{j.wishes.graceful, j.wishes.now}.During(ctx, f) })
+}
+
+var errInterrupted = fmt.Errorf("interrupted: %w", context.Canceled)
 
 // stop ends the job with an outcome.
 func (j *jobRun) stop(outcome job.Outcome, graceful bool) {
@@ -101,17 +102,31 @@ func (j *jobRun) stop(outcome job.Outcome, graceful bool) {
 // closed once.
 type wishes struct{ graceful, now chan struct{} }
 
+func newWishes() *wishes { return &wishes{make(chan struct{}), make(chan struct{})} }
+
+// make closes one of the channels. The session's lock is held.
+func (w *wishes) make(now bool) {
+	wish := w.graceful
+	if now {
+		wish = w.now
+	}
+	if !closed(wish) {
+		close(wish)
+	}
+}
+
+func closed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}
+
 // cancel has the job end.
 func (j *jobRun) cancel(now bool) {
 	j.session.mu.Lock()
 	defer j.session.mu.Unlock()
-	wish := j.wishes.graceful
-	if now {
-		wish = j.wishes.now
-	}
-	select {
-	case <-wish:
-	default:
-		close(wish)
-	}
+	j.wishes.make(now)
 }

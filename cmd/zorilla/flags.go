@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/url"
@@ -31,8 +32,8 @@ const maxWorkers = 100_000
 const maxCores = 1 << 16
 
 // wanted turns the command line into a job and its options. All its errors are
-// the user's.
-func wanted(c *cli.Context) (launcher.Job, launcher.Options, error) {
+// the user's. In is the session that the job runs in, if any.
+func wanted(c *cli.Context, in *runningSession) (launcher.Job, launcher.Options, error) {
 	onEnd, err := takeOnEnd(c)
 	if err != nil {
 		return launcher.Job{}, launcher.Options{}, err
@@ -49,39 +50,16 @@ func wanted(c *cli.Context) (launcher.Job, launcher.Options, error) {
 		}
 		return launcher.Job{}, launcher.Options{}, err
 	}
-	opts := launcher.Options{
-		Out:     c.String("out"),
-		InPlace: inplace.Asked(c.String("out")),
-		OnEnd:   onEnd,
-		Pilot:   c.String("pilot"),
-		Version: version(),
-		Command: append([]string{"zorilla"}, os.Args[1:]...),
-		Verbose: c.Bool("verbose"),
-	}
-	if c.IsSet("max-cost") {
-		if opts.MaxCost, err = iaas.ParseMoney(c.String("max-cost")); err != nil {
-			return launcher.Job{}, launcher.Options{}, usage("", "--max-cost: %w", err)
-		}
-	}
-	if a, ok := c.Context.Value(againKey{}).(*again); ok && !a.paid {
-		opts.MaxCost = 0 // that yes was for the first run
-	}
+	opts, err := optionsOf(c)
+	opts.Out, opts.InPlace, opts.OnEnd = c.String("out"), inplace.Asked(c.String("out")), onEnd
 	if opts.InPlace {
 		opts.Out = ""
 	}
 	if job.Again != "" {
 		opts.Out = job.Record.Out
 	}
-	if c.IsSet("upload-limit") {
-		if opts.UploadLimit, err = policy.ParseRate(c.String("upload-limit")); err != nil {
-			return launcher.Job{}, launcher.Options{}, &usageError{fmt.Errorf("--upload-limit: %w", err), ""}
-		}
-	}
-	if opts.Lease, err = timeFlag(c, "lease", sites.MinLease); err == nil {
-		opts.Sites, opts.Backends, err = list, backends, sitesErr
-	}
-	if err == nil {
-		err = checkHere(job, opts.Sites)
+	if err == nil && in == nil {
+		opts.Sites, opts.Backends, err = list, backends, cmp.Or(sitesErr, checkHere(job, list))
 	}
 	if err != nil {
 		return launcher.Job{}, launcher.Options{}, &usageError{err, ""}
@@ -90,7 +68,61 @@ func wanted(c *cli.Context) (launcher.Job, launcher.Options, error) {
 	if script != nil {
 		opts.Remarks, opts.Warnings = script.notes, append(opts.Warnings, script.warnings...)
 	}
+	if in != nil {
+		opts.Remarks = append(opts.Remarks, in.adopt(c, &job))
+	}
 	return job, opts, nil
+}
+
+// optionsOf reads the options that runs and sessions have in common, but for the sites.
+func optionsOf(c *cli.Context) (opts launcher.Options, err error) {
+	opts = launcher.Options{Pilot: c.String("pilot"), Version: version(), Command: append([]string{"zorilla"}, os.Args[1:]...), Verbose: c.Bool("verbose")}
+	if c.IsSet("max-cost") {
+		if opts.MaxCost, err = iaas.ParseMoney(c.String("max-cost")); err != nil {
+			return opts, fmt.Errorf("--max-cost: %w", err)
+		}
+	}
+	if a, ok := c.Context.Value(againKey{}).(*again); ok && !a.paid {
+		opts.MaxCost = 0 // that yes was for the first run
+	}
+	if c.IsSet("upload-limit") {
+		if opts.UploadLimit, err = policy.ParseRate(c.String("upload-limit")); err != nil {
+			return opts, fmt.Errorf("--upload-limit: %w", err)
+		}
+	}
+	opts.Lease, err = timeFlag(c, "lease", sites.MinLease)
+	return opts, err
+}
+
+func noEmptyFlags(c *cli.Context) error {
+	for _, name := range []string{"in", "out", "dir", "packages", "stdin", "sites", "pilot", "max-cost"} {
+		if c.IsSet(name) && c.String(name) == "" {
+			return fmt.Errorf("--%s has no value; is a variable of your shell empty?", name)
+		}
+	}
+	return nil
+}
+
+// readSize checks the numbers that a job has, and reads the rest of what a worker needs.
+func readSize(c *cli.Context, j *launcher.Job) (err error) {
+	switch {
+	case j.Sweep == nil && (j.Workers < 1 || j.Workers > maxWorkers):
+		return fmt.Errorf("-n %d: want 1 to %d workers", j.Workers, maxWorkers)
+	case c.IsSet("cores") && (j.Cores < 1 || j.Cores > maxCores):
+		return fmt.Errorf("--cores %d: want 1 to %d", j.Cores, maxCores)
+	case j.GPUs < 0 || j.GPUs > sites.MaxGPUs:
+		return fmt.Errorf("--gpus %d: want 0 to %d", j.GPUs, sites.MaxGPUs)
+	}
+	if j.Memory, err = sizeFlag(c, "memory"); err != nil {
+		return err
+	}
+	if j.Disk, err = sizeFlag(c, "disk"); err != nil {
+		return err
+	}
+	if j.Walltime, err = timeFlag(c, "walltime", time.Second); err != nil {
+		return err
+	}
+	return nil
 }
 
 // jobOf reads what is to be run. Script is nil unless that is a job script.
@@ -110,10 +142,8 @@ func jobOf(c *cli.Context, script *scriptFile) (launcher.Job, *command.Command, 
 		Live:       c.StringSlice("live"),
 		Checkpoint: c.StringSlice("checkpoint"),
 	}
-	for _, name := range []string{"out", "dir", "packages", "stdin", "sites", "pilot", "max-cost"} {
-		if c.IsSet(name) && c.String(name) == "" {
-			return j, nil, fmt.Errorf("--%s has no value; is a variable of your shell empty?", name)
-		}
+	if err := noEmptyFlags(c); err != nil {
+		return j, nil, err
 	}
 	// First what a shell may have made of the flags: then the command is not what was meant.
 	if err := expanded(c); err != nil {
@@ -136,15 +166,12 @@ func jobOf(c *cli.Context, script *scriptFile) (launcher.Job, *command.Command, 
 	if err := setSweep(c, &j, cmd); err != nil {
 		return j, nil, err
 	}
+	if err := readSize(c, &j); err != nil {
+		return j, nil, err
+	}
 	switch {
-	case j.Sweep == nil && (j.Workers < 1 || j.Workers > maxWorkers):
-		return j, nil, fmt.Errorf("-n %d: want 1 to %d workers", j.Workers, maxWorkers)
 	case c.IsSet("min") && (j.Min < 1 || j.Min > j.Workers):
 		return j, nil, fmt.Errorf("--min %d: want 1 to %d, the number of workers", j.Min, j.Workers)
-	case c.IsSet("cores") && (j.Cores < 1 || j.Cores > maxCores):
-		return j, nil, fmt.Errorf("--cores %d: want 1 to %d", j.Cores, maxCores)
-	case j.GPUs < 0 || j.GPUs > sites.MaxGPUs:
-		return j, nil, fmt.Errorf("--gpus %d: want 0 to %d", j.GPUs, sites.MaxGPUs)
 	case j.Retries < 0 || j.Retries > 1000:
 		return j, nil, fmt.Errorf("--retries %d: want 0 to 1000", j.Retries)
 	}
@@ -155,15 +182,6 @@ func jobOf(c *cli.Context, script *scriptFile) (launcher.Job, *command.Command, 
 	}
 	if j.OnFailure, err = job.ParsePolicy(c.String("on-failure")); err != nil {
 		return j, nil, fmt.Errorf("--on-failure %w", err)
-	}
-	if j.Memory, err = sizeFlag(c, "memory"); err != nil {
-		return j, nil, err
-	}
-	if j.Disk, err = sizeFlag(c, "disk"); err != nil {
-		return j, nil, err
-	}
-	if j.Walltime, err = timeFlag(c, "walltime", time.Second); err != nil {
-		return j, nil, err
 	}
 	if j.GangWait, err = timeFlag(c, "gang-wait", time.Second); err != nil {
 		return j, nil, err

@@ -109,6 +109,8 @@ func newApp(stdout, stderr *os.File) *cli.App {
 	commands := []*cli.Command{
 		runCommand(stdout, stderr),
 		rerunCommand(stdout, stderr),
+		upCommand(stdout, stderr),
+		downCommand(stdout, stderr),
 		quits(planCommand(stdout)),
 		sitesCommand(stdout, stderr),
 		quits(psCommand(stdout, stderr)),

@@ -48,12 +48,17 @@ func planCommand(stdout *os.File) *cli.Command {
 }
 
 func showPlan(c *cli.Context, stdout *os.File) error {
-	job, opts, err := wanted(c)
+	job, opts, err := wanted(c, nil)
 	if refused, ok := errors.AsType[*refusedScript](err); ok && !c.Bool("json") {
 		printDirectives(terminal.PlainFile{File: stdout}, refused.directives)
 	}
 	if err != nil {
 		return err
+	}
+	if in, err := chosenSession(c); err != nil {
+		return err
+	} else if in != nil {
+		opts.Remarks = append(opts.Remarks, fmt.Sprintf("it would run in session %s, which has %s; the sites here are those of --new", in.Name, slotsText(in.info)))
 	}
 	p, err := launcher.PlanRun(c.Context, job, opts)
 	if err != nil {

@@ -9,6 +9,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
+	"github.com/zorilla-grid/zorilla/launcher"
+	"github.com/zorilla-grid/zorilla/launcher/daemon"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 )
 
@@ -23,6 +25,7 @@ is the number of things that may still be at its sites; "zorilla gc" removes the
 Runs that left nothing are forgotten after 30 days. Below the table are the sites
 that wait for you to attach, and those where pilots wait in a queue, with the
 scheduler's own reason; and of a run with --checkpoint which step is safe, and where.
+A session is "up": its row counts jobs, and below the table is what it and they cost.
 
 With --overlay it shows the network of a run that goes on: its nodes, where they are
 in the space of round-trip times, and the links between them and how each was made.
@@ -76,7 +79,7 @@ Exit status: 0; 2 when there is no such run; 3 when its launcher does not answer
 						if site.State == "detached" {
 							text = fmt.Sprintf("site %s: detached%s", site.Site, terminal.Because(terminal.FirstLine(site.Error)))
 						}
-						if text != "" {
+						if text != "" && r.Session == "" {
 							notes = append(notes, r.Begun.Run+": "+text)
 						}
 					}
@@ -87,6 +90,14 @@ Exit status: 0; 2 when there is no such run; 3 when its launcher does not answer
 				done := fmt.Sprintf("%d/%d", st.Done, st.Workers)
 				if st.Sweep != nil {
 					done = fmt.Sprintf("%d/%d", st.Sweep.Done, st.Sweep.Tasks)
+				}
+				if r.Name != "" {
+					done = "-"
+				}
+				if info, ok := sessionNow(c.Context, r); ok {
+					done, st.Running = fmt.Sprintf("%d/%d", info.Ended, info.Ended+len(info.Jobs)), len(info.Jobs)
+					notes = append(notes, fmt.Sprintf("%s: session %s: %s%s", info.Run, info.Name, slotsText(info), costText(info.Run)))
+					notes = append(notes, jobLines(info)...)
 				}
 				t.Row(r.Begun.Run, stateOf(r), terminal.Since(r.Begun.Time, time.Now()), done,
 					fmt.Sprint(runningOf(r, st)), fmt.Sprint(left), terminal.CutTo(terminal.ShellWords(r.Begun.Command), 60))
@@ -100,6 +111,18 @@ Exit status: 0; 2 when there is no such run; 3 when its launcher does not answer
 			return nil
 		},
 	}
+}
+
+// sessionNow asks a run that is a session in the background for its state.
+func sessionNow(ctx context.Context, r runs.RunInfo) (info launcher.Info, ok bool) {
+	if !r.Running || r.Name == "" {
+		return info, false
+	}
+	client, err := daemon.Find("", r.Name)
+	if err == nil {
+		info, err = client.Info(ctx)
+	}
+	return info, err == nil
 }
 
 // statusNow asks a launcher, who may be busy, how its run does.
@@ -118,6 +141,8 @@ func stateOf(r runs.RunInfo) string {
 	switch {
 	case r.Running && r.Elsewhere():
 		return "on " + r.Begun.Machine
+	case r.Running && r.Name != "":
+		return "up"
 	case r.Running:
 		return "running"
 	case r.Ended:

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -19,7 +20,7 @@ It holds no secrets: of what was written to commands, only the size.
 It reads the state of the run on this machine and logs in nowhere. A run that goes
 on, or that was killed, has a receipt too, which says so. RUN may be shortened. The
 same text is receipt.txt, and receipt.json, in the output directory of a run, as of
-its end.
+its end. A run in a session has the receipt of that session.
 
 Exit status: 0; 1 when something may be left at a site; 2 when there is no such run.
 
@@ -55,7 +56,7 @@ func showReceipt(c *cli.Context, stdout *os.File) error {
 	if err != nil {
 		return err
 	}
-	r, err := receipt.Read(state, info.Begun.Run)
+	r, err := receipt.Read(state, cmp.Or(info.Session, info.Begun.Run))
 	if err != nil {
 		return &usageError{err, ""}
 	}

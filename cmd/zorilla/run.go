@@ -87,7 +87,8 @@ earlier runs do not go along.
 qsub the workers go through the queue. --site ssh://lab is the host itself, and needs no
 file either. Of a host that others use only what is free is taken.
 
-Without --site the sites come from --sites, else ./sites.toml, if nobody else can write it, else
+Without --site and --sites it runs in the session that is up, if there is one: see "zorilla up".
+Otherwise the sites come from --sites, else ./sites.toml, if nobody else can write it, else
 zorilla/sites.toml in your configuration directory. Without any the program runs on
 this machine. A file:
 
@@ -162,6 +163,8 @@ func jobFlags() []cli.Flag {
 	return append(sweepFlags(), []cli.Flag{
 		&cli.StringFlag{Name: "sites", Usage: "the sites are in `FILE`", DefaultText: "see below"},
 		&cli.StringSliceFlag{Name: "site", Usage: "use only `SITE`: one of the file by its name, or a URL such as ssh://me@host; may be repeated"},
+		&cli.StringFlag{Name: "in", Usage: "use the session `NAME`, see zorilla up", DefaultText: "the one that is up"},
+		&cli.BoolFlag{Name: "new", DisableDefaultText: true, Usage: "take machines of its own, though a session is up"},
 		&cli.IntFlag{Name: "workers", Aliases: []string{"n"}, Value: 1, Usage: "start `N` workers"},
 		&cli.IntFlag{Name: "min", Usage: "start as soon as `N` workers have a place", DefaultText: "all"},
 		&cli.StringFlag{Name: "dir", Usage: "bring `DIR` in place of the current directory, or none", DefaultText: "that of the project"},
@@ -196,7 +199,12 @@ func run(c *cli.Context, stdout, stderr *os.File) error {
 	if c.Bool("dry-run") {
 		return showPlan(c, stdout)
 	}
-	job, opts, err := wanted(c)
+	var job launcher.Job
+	var opts launcher.Options
+	in, err := chosenSession(c)
+	if err == nil {
+		job, opts, err = wanted(c, in)
+	}
 	if err == nil {
 		var stdin io.Closer
 		if stdin, err = setStdin(&job, c.String("stdin")); err != nil {
@@ -243,7 +251,12 @@ func run(c *cli.Context, stdout, stderr *os.File) error {
 	}
 	screen.Start()
 
-	result := launcher.Run(context.Background(), job, opts, stop.Stopper())
+	launch := launcher.Run
+	if in != nil {
+		launch = in.Run
+		defer in.redial(asker.Ask, screen.Say)()
+	}
+	result := launch(context.Background(), job, opts, stop.Stopper())
 	tellOnEnd := runOnEnd(result)
 	defer tellOnEnd(stderr)
 
@@ -267,14 +280,18 @@ func run(c *cli.Context, stdout, stderr *os.File) error {
 			screen.Say("the program named what stayed here; to take it along write: %s", strings.Join(flags, " "))
 		}
 	}
-	if slices.ContainsFunc(result.Report.Leftovers, func(l runs.Leftover) bool { return l.Kind == runs.KindResults }) {
-		screen.Say("fetch the results that stay first; then this removes them, and all else that is left: zorilla gc %s", result.Run)
-	} else if n := len(result.Report.Leftovers); n > 0 {
-		screen.Say("%d %s may be left behind; remove with: zorilla gc %s", n, words.Plural(n, "thing"), result.Run)
-	}
+	tellLeftovers(screen, result)
 	if unwritten != nil && result.Exit == 0 {
 		screen.Say("standard output is not complete: %v; see %s", unwritten, terminal.ShortPath(result.Out))
 		return statusOf(runs.ExitSites)
 	}
 	return statusOf(result.Exit)
+}
+
+func tellLeftovers(screen *terminal.Screen, result launcher.Result) {
+	if slices.ContainsFunc(result.Report.Leftovers, func(l runs.Leftover) bool { return l.Kind == runs.KindResults }) {
+		screen.Say("fetch the results that stay first; then this removes them, and all else that is left: zorilla gc %s", result.Run)
+	} else if n := len(result.Report.Leftovers); n > 0 {
+		screen.Say("%d %s may be left behind; remove with: zorilla gc %s", n, words.Plural(n, "thing"), result.Run)
+	}
 }

@@ -2,6 +2,7 @@ package packages
 
 import (
 	"cmp"
+	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -39,6 +40,8 @@ type Packages struct {
 	source source
 	name   [32]byte
 	cache  *Cache
+
+	delegate func(ctx context.Context, on string, lacks []string) error // nil: this process makes the sets
 }
 
 // A source is what packages are named by.

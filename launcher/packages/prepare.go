@@ -58,6 +58,11 @@ func (p *Packages) Prepare(ctx context.Context, on string, lacks []string, tell 
 	if s := readSet(dir); s != nil {
 		return s, nil
 	}
+	if p.delegate != nil {
+		if err := p.delegate(ctx, on, lacks); err != nil {
+			return nil, err
+		}
+	}
 	lock, err := p.cache.lock(ctx)
 	if err != nil {
 		return nil, err

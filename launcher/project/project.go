@@ -41,7 +41,7 @@ type Project struct {
 	placeOf map[string]string // where these are at a worker, by their paths here
 	names   map[string]int    // how many of them have each name
 	far     []string          // what may lie at a site
-	alone   *place            // of a program that goes without its directory
+	alone   place             // of a program that goes without its directory
 
 	contents // set by Scan
 }
@@ -116,7 +116,7 @@ func (p *Project) Program(file string) error {
 	switch {
 	case alone:
 		p.App = filepath.Base(abs)
-		p.alone = &place{src: abs, at: p.App}
+		p.alone = place{src: abs, at: p.App}
 	case in(p.Root, abs):
 		p.App = slashed(p.Root, abs)
 		p.name(p.App)
@@ -166,7 +166,7 @@ func (p *Project) Inputs() []staging.Input {
 	if p.goes() {
 		list = append(list, staging.Input{Src: p.Root, Dst: ".", Part: p.part})
 	}
-	if p.alone != nil {
+	if p.alone.src != "" {
 		list = append(list, staging.Input{Src: p.alone.src, Dst: p.alone.at})
 	}
 	made := make(map[string]bool)

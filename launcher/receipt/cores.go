@@ -17,6 +17,7 @@ type cores struct {
 	pilots  map[string]*pilotSpan
 	workers map[attemptID]*workerSpan
 	ends    map[string]time.Time // of sites
+	jobs    map[string]float64   // core-seconds of a session's jobs, by site
 	last    time.Time            // event
 }
 
@@ -36,12 +37,17 @@ type workerSpan struct {
 func (c *cores) add(e runs.Event) {
 	if c.pilots == nil {
 		c.pilots, c.workers, c.ends = make(map[string]*pilotSpan), make(map[attemptID]*workerSpan), make(map[string]time.Time)
+		c.jobs = make(map[string]float64)
 	}
 	c.tally.Add(e)
 	c.last = later(c.last, e.Time)
 	switch d := e.Data.(type) {
 	case runs.RunStarted:
 		c.each = d.Cores
+	case runs.JobCounted:
+		for site, seconds := range d.Used {
+			c.jobs[site] += seconds
+		}
 	case runs.SiteChanged:
 		if d.State == "clean" || d.State == "unclean" || d.State == "failed" {
 			c.ends[d.Site] = e.Time
@@ -92,6 +98,9 @@ func (c *cores) seconds(now time.Time) map[string]Usage {
 	}
 	for _, p := range c.pilots {
 		add(p.site, end(p.site, p.to).Sub(p.from).Seconds()*float64(p.cores), 0)
+	}
+	for site, seconds := range c.jobs {
+		add(site, 0, seconds)
 	}
 	for _, w := range c.workers {
 		cores := float64(max(1, c.each))

@@ -81,15 +81,27 @@ type ControlServer struct {
 
 // ServeControl opens the control socket of a run, for its user alone.
 func ServeControl(run *Dir, c Controls) (*ControlServer, error) {
-	path := filepath.Join(run.Path, ControlName)
-	os.Remove(path) // of a launcher that died; we hold the run's lock
+	l, err := listenControl(run.Path)
+	if err != nil {
+		return nil, fmt.Errorf("control socket of run %s: %w", run.Name, err)
+	}
+	s := &ControlServer{run: run, controls: c, listener: l, semaphore: make(chan struct{}, maxControlConns), path: filepath.Join(run.Path, ControlName)}
+	s.ctx, s.stop = context.WithCancel(context.Background())
+	s.wg.Go(s.accept)
+	return s, nil
+}
+
+// listenControl opens the socket in a directory. The caller removes it.
+func listenControl(dir string) (net.Listener, error) {
+	path := filepath.Join(dir, ControlName)
+	os.Remove(path) // of a launcher that died; the caller holds the lock
 	var l net.Listener
-	err := viaShortPath(run.Path, func(dir string) (err error) {
+	err := viaShortPath(dir, func(dir string) (err error) {
 		l, err = net.Listen("unix", filepath.Join(dir, ControlName))
 		return err
 	})
 	if err != nil {
-		return nil, fmt.Errorf("control socket of run %s: %w", run.Name, err)
+		return nil, err
 	}
 	if u, ok := l.(*net.UnixListener); ok {
 		u.SetUnlinkOnClose(false) // its name may be the short one, see Close
@@ -97,12 +109,9 @@ func ServeControl(run *Dir, c Controls) (*ControlServer, error) {
 	if err := os.Chmod(path, 0o600); err != nil {
 		l.Close()
 		os.Remove(path)
-		return nil, fmt.Errorf("control socket of run %s: %w", run.Name, err)
+		return nil, err
 	}
-	s := &ControlServer{run: run, controls: c, listener: l, semaphore: make(chan struct{}, maxControlConns), path: path}
-	s.ctx, s.stop = context.WithCancel(context.Background())
-	s.wg.Go(s.accept)
-	return s, nil
+	return l, nil
 }
 
 // Close removes the socket and waits for answers under way. Who follows the

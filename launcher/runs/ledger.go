@@ -87,6 +87,9 @@ type Begun struct {
 	User    string    `json:"user,omitempty"` // who ran it, on this machine
 	Machine string    `json:"machine,omitempty"`
 
+	Name    string `json:"name,omitempty"`    // of a session that stays for many jobs
+	Session string `json:"session,omitempty"` // of such a job: the run whose ledger has what is made for it
+
 	// On is the machine that the launcher runs on; nil in old ledgers: this one. Lease is how many
 	// seconds what it made elsewhere lives without it, the longest of all sites.
 	On    *machine.ID `json:"on,omitempty"`

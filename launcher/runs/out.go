@@ -36,10 +36,13 @@ const LastOut = "zorilla-last"
 // CreateOut makes the output directory at path, or ./zorilla-RUN if path is
 // empty. A directory that exists must be empty, or have nothing but the report of a run in
 // which no worker ran: results of two runs are never mixed.
-func CreateOut(path, run string) (*Out, error) {
+func CreateOut(path, run string) (*Out, error) { return CreateOutIn("", path, run) }
+
+// CreateOutIn is [CreateOut] with zorilla-RUN in the given directory.
+func CreateOutIn(dir, path, run string) (*Out, error) {
 	named := path != ""
 	if !named {
-		path = "zorilla-" + run
+		path = filepath.Join(dir, "zorilla-"+run)
 	}
 	path, err := filepath.Abs(path)
 	if err != nil {

@@ -107,6 +107,10 @@ func DecodeEvent(line []byte) (Event, error) {
 		e.Data, err = decodeAs[Warned](line)
 	case "note":
 		e.Data, err = decodeAs[Noted](line)
+	case "packages":
+		e.Data, err = decodeAs[PackagesFound](line)
+	case "job":
+		e.Data, err = decodeAs[JobCounted](line)
 	case "end":
 		e.Data, err = decodeAs[RunEnded](line)
 	case "output":

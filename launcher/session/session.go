@@ -70,12 +70,15 @@ type Session struct {
 
 	// The caller may set these before Start.
 	OneJob    bool           // it ends with its job, and their records are one
+	Name      string         // of one that stays
+	Idle      time.Duration  // for which its pilots wait for work
 	Programs  []string       // that pilots must have on their PATH: those of its only job
 	Survey    *survey.Survey // of the paths that this job names
 	Installed string         // where packages of jobs stay on this machine; empty: they go
 	Cloud     *cloud.Account
 
 	// Open sets these.
+	State  *runs.State
 	Run    *runs.Dir
 	Events *runs.Emitter
 	Life   context.Context // of the network: ends last
@@ -114,12 +117,17 @@ func New(opts Config) *Session {
 	if s.Log == nil {
 		s.Log = slog.New(slog.DiscardHandler)
 	}
-	var five [5]byte
-	rand.Read(five[:])
-	s.ID = wire.SessionIDOf(five)
+	s.ID = NewID()
 	s.Cloud = new(cloud.Account)
 	s.Supply = supply.New(s.over, s.giveUp)
 	return s
+}
+
+// NewID returns a random name for a run.
+func NewID() wire.SessionID {
+	var five [5]byte
+	rand.Read(five[:])
+	return wire.SessionIDOf(five)
 }
 
 // over reports whether nothing more is wanted of the sites.
@@ -155,7 +163,9 @@ func (s *Session) Open(ctx context.Context, out string) error {
 	for _, site := range s.Sites {
 		lease = max(lease, s.LeaseOf(site))
 	}
+	s.State = state
 	s.Run, err = state.Create(runs.Begun{
+		Name:    s.Name,
 		Run:     string(s.ID),
 		Time:    s.began,
 		Command: s.opts.Command,

@@ -1,6 +1,7 @@
 package supply
 
 import (
+	"errors"
 	"maps"
 	"slices"
 	"sync"
@@ -252,4 +253,25 @@ func (u *Supply) Peer(id wire.NodeID) wire.Peer {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return u.peers[id]
+}
+
+// Pilots returns the pilots that are up.
+func (u *Supply) Pilots() []wire.Peer {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return slices.SortedFunc(maps.Values(u.peers), func(a, b wire.Peer) int { return a.ID.Compare(b.ID) })
+}
+
+// Exhausted returns why no pilot is up and none will come; nil while that is not so.
+func (u *Supply) Exhausted() error {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.looks > 0 || len(u.peers) > 0 || slices.ContainsFunc(u.sites, Source.MayGrow) {
+		return nil
+	}
+	errs := []error{errors.New("no site gave a pilot")}
+	for _, r := range u.sites {
+		errs = append(errs, r.Failure())
+	}
+	return errors.Join(errs...)
 }

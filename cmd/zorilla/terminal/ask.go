@@ -58,7 +58,10 @@ func (a *Asker) Ask(ctx context.Context, site, question string, secret bool) (st
 	}
 	a.screen.Pause()
 	defer a.screen.Resume()
-	fmt.Fprintf(out, "site %s: %s ", site, strings.TrimRight(question, " "))
+	if site != "" {
+		question = "site " + site + ": " + question
+	}
+	fmt.Fprintf(out, "%s ", strings.TrimRight(question, " "))
 	text, err := readAnswer(ctx, in, out, secret)
 	if ctx.Err() != nil && err != nil {
 		fmt.Fprintln(out)

@@ -42,6 +42,7 @@ type printer struct {
 	told       []string          // reasons that were told, each once
 	ended      bool              // the end of the run was shown
 
+	session   bool  // the events are those of a session, not of a job
 	unwritten error // why standard output cannot be written; nil while it can
 
 	filesMissing int64 // bytes, when a transfer was told last
@@ -195,7 +196,7 @@ func (p *printer) tell(e runs.Event) string {
 	switch d := e.Data.(type) {
 	case runs.RunStarted:
 		p.sweep.started = d.Sweep
-		if p.o.Quiet {
+		if p.session = d.Workers == 0; p.o.Quiet || p.session {
 			return ""
 		}
 		switch {
@@ -250,7 +251,7 @@ func (p *printer) tell(e runs.Event) string {
 		}
 	case runs.RunEnded:
 		switch {
-		case p.o.Quiet:
+		case p.o.Quiet, p.session:
 		case p.sweep.started != nil:
 			p.mu.Lock()
 			st := p.tally.Status()

@@ -1,0 +1,162 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"sync"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
+	"github.com/zorilla-grid/zorilla/launcher"
+	"github.com/zorilla-grid/zorilla/launcher/daemon"
+	"github.com/zorilla-grid/zorilla/launcher/runs"
+)
+
+// ofTheSession are the flags of run that describe machines. A session that is up has its own.
+var ofTheSession = []string{"sites", "site", "max-cost", "upload-limit", "lease", "pilot"}
+
+// machineFlags say which machines a session gets, and how many.
+func machineFlags() []cli.Flag {
+	return slices.Concat([]cli.Flag{
+		&cli.StringFlag{Name: "sites", Usage: "the sites are in `FILE`", DefaultText: "as for run"},
+		&cli.IntFlag{Name: "workers", Aliases: []string{"n"}, Value: 1, Usage: "ask queues and clouds for room for `N` workers"},
+		&cli.StringFlag{Name: "memory", Usage: "ask for `SIZE` of memory for each worker, such as 4GB"},
+	}, flagsNamed(jobFlags(), "cores", "gpus", "disk"), flagsNamed(jobFlags(), ofTheSession[1:]...))
+}
+
+// sessionFlags are for commands that run many jobs: in the session that is up, or in one of their own.
+func sessionFlags() []cli.Flag {
+	return append(flagsNamed(jobFlags(), "in", "new"), machineFlags()...)
+}
+
+func flagsNamed(flags []cli.Flag, names ...string) []cli.Flag {
+	return slices.DeleteFunc(flags, func(f cli.Flag) bool { return !slices.Contains(names, f.Names()[0]) })
+}
+
+// machinesWanted reads [machineFlags]. All its errors are the user's.
+func machinesWanted(c *cli.Context) (size launcher.Job, opts launcher.Options, err error) {
+	size = launcher.Job{Workers: c.Int("workers"), Cores: c.Int("cores"), GPUs: c.Int("gpus")}
+	if err = cmp.Or(noEmptyFlags(c), readSize(c, &size)); err == nil {
+		opts, err = optionsOf(c)
+	}
+	if err == nil {
+		opts.Sites, opts.Backends, err = chosenSites(c.String("sites"), c.StringSlice("site"))
+	}
+	if err != nil {
+		err = &usageError{err, ""}
+	}
+	return size, opts, err
+}
+
+// A runningSession is one in the background, with its state at the start of this command.
+type runningSession struct {
+	*daemon.Client
+	info launcher.Info
+}
+
+// chosenSession returns the session that a command line means; nil when it takes machines of its own.
+func chosenSession(c *cli.Context) (*runningSession, error) {
+	if !c.IsSet("in") && (c.IsSet("site") || c.IsSet("sites")) || c.Bool("new") && (!c.IsSet("in") || c.Context.Value(againKey{}) != nil) {
+		return nil, nil
+	}
+	if c.Bool("new") {
+		return nil, usage("", "--in and --new exclude each other")
+	}
+	client, err := daemon.Find("", c.String("in"))
+	if errors.Is(err, daemon.ErrNone) && !c.IsSet("in") {
+		return nil, nil
+	} else if err != nil {
+		return nil, usage("", "%w; --in NAME chooses a session, --new takes other machines", err)
+	}
+	if i := slices.IndexFunc(ofTheSession, c.IsSet); i >= 0 {
+		return nil, usage("", "session %s has its own --%s; leave that out, or take other machines with --new", client.Name, ofTheSession[i])
+	}
+	info, err := client.Info(c.Context)
+	if err != nil {
+		return nil, fmt.Errorf("%w; --new takes other machines", err)
+	}
+	return &runningSession{client, info}, nil
+}
+
+// adopt gives a job the sizes of the session that it does not name itself, and returns what to tell of it.
+func (s *runningSession) adopt(c *cli.Context, job *launcher.Job) string {
+	text := fmt.Sprintf("in session %s", s.Name)
+	if job.Script == nil && !c.IsSet("cores") && s.info.Cores > 0 {
+		job.Cores = s.info.Cores
+		text += fmt.Sprintf(", with its --cores %d", job.Cores)
+	}
+	if job.Script == nil && !c.IsSet("gpus") && s.info.GPUs > 0 {
+		job.GPUs = s.info.GPUs
+		text += fmt.Sprintf(", with its --gpus %d", job.GPUs)
+	}
+	return text + "; --new takes other machines"
+}
+
+// redial logs in again, beside the command's work, to the sites that need the user for it.
+func (s *runningSession) redial(ask runs.AskFunc, say func(string, ...any)) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var wg sync.WaitGroup
+	if slices.ContainsFunc(s.info.Sites, func(c runs.SiteChanged) bool { return c.State == "detached" }) && terminal.HaveTerminal() {
+		wg.Go(func() {
+			state, err := openState()
+			if err != nil {
+				return
+			}
+			control, err := state.Control(s.info.Run)
+			if err == nil {
+				err = control.Redial(ctx, ask)
+			}
+			if err != nil && ctx.Err() == nil {
+				say("%v; \"zorilla attach %s\" tries again", err, s.info.Run)
+			}
+		})
+	}
+	return func() { cancel(); wg.Wait() }
+}
+
+// A jobSession runs the jobs of one command.
+type jobSession struct {
+	Run   func(context.Context, launcher.Job, launcher.Options, launcher.Stopper) launcher.Result
+	Info  func(context.Context) (launcher.Info, error)
+	Close func() // ends a session of the command's own
+}
+
+// sessionFor returns the session that [sessionFlags] mean: the one that is up, or a new one in this
+// process. What happens at the sites of a new one is told on stderr.
+func sessionFor(c *cli.Context, stderr *os.File) (*jobSession, error) {
+	in, err := chosenSession(c)
+	if err != nil {
+		return nil, err
+	}
+	screen := terminal.NewScreen(stderr, stderr, false)
+	asker := terminal.NewAsker(screen)
+	if in != nil {
+		if !c.Bool("quiet") {
+			screen.Say("in session %s, with %s", in.Name, slotsText(in.info))
+		}
+		return &jobSession{in.Run, in.Info, in.redial(asker.Ask, screen.Say)}, nil
+	}
+	size, opts, err := machinesWanted(c)
+	if err != nil {
+		return nil, err
+	}
+	opts.Ask = asker.Ask
+	opts.Events = terminal.NewPrinter(screen, terminal.PrinterOptions{Quiet: c.Bool("quiet"), Verbose: c.Bool("verbose")}).Event
+	s, err := launcher.Up(context.WithoutCancel(c.Context), size, opts)
+	if err != nil {
+		return nil, err
+	}
+	return &jobSession{
+		Run:  s.RunJob,
+		Info: func(context.Context) (launcher.Info, error) { return s.Info(), nil },
+		Close: func() {
+			asker.Close()
+			tellLeftovers(screen, s.Down(false))
+		},
+	}, nil
+}

@@ -1,0 +1,119 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"os/signal"
+	"slices"
+	"syscall"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
+	"github.com/zorilla-grid/zorilla/launcher"
+	"github.com/zorilla-grid/zorilla/launcher/daemon"
+	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/words"
+)
+
+const upHelp = `It takes sites and sizes as run does, returns when the first slot is there, and stays
+in the background. From then on "zorilla run" without --site or --sites starts at once
+on these machines, with the --cores and --gpus that are given here unless it has its
+own. Runs from several terminals go on at the same time. Files and packages stay on
+the hosts.
+
+--max-cost and max_core_hours hold for the whole session. When a site needs a code or a
+password again, the next run asks for it. "zorilla ps" shows the session, its jobs and
+what they cost; "zorilla down" ends it, and so does a day without a job.
+
+Examples:
+   zorilla up --site slurm+ssh://das --gpus 1
+   zorilla up --name big --sites sites.toml -n 200
+   zorilla run --in big --array 1-1000 ./sim {}
+
+Exit status: 0 when the session is up; 2 for a mistake, or when one of that name is up
+already; 3 when no site gave resources; 130 for Ctrl-C, which ends the session.`
+
+// backgroundVariable is set for the process in which a session stays.
+const backgroundVariable = "ZORILLA_IN_BACKGROUND"
+
+func upCommand(stdout, stderr *os.File) *cli.Command {
+	return &cli.Command{
+		Name:        "up",
+		Usage:       "get machines that stay for many runs",
+		UsageText:   "[flags]",
+		Description: upHelp,
+		Flags: slices.Concat([]cli.Flag{
+			&cli.StringFlag{Name: "name", Value: daemon.DefaultName, Usage: "call the session `NAME`"},
+		}, machineFlags(), flagsNamed(viewFlags(), "json", "quiet", "verbose")),
+		Action: func(c *cli.Context) error { return up(c, stdout, stderr) },
+	}
+}
+
+func up(c *cli.Context, stdout, stderr *os.File) error {
+	if err := noArguments(c); err != nil {
+		return err
+	}
+	size, opts, err := machinesWanted(c)
+	if err != nil {
+		return err
+	}
+	state, err := openState()
+	if err != nil {
+		return err
+	}
+	opts.Name = c.String("name")
+	if _, err := state.SessionPath(opts.Name); err != nil {
+		return usage("", "--name: %w", err)
+	}
+	if os.Getenv(backgroundVariable) == "" {
+		return startSession(c, opts, stdout, stderr)
+	}
+	os.Unsetenv(backgroundVariable)
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE, syscall.SIGHUP)
+	ctx, stop := signal.NotifyContext(c.Context, os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	daemon.Serve(ctx, size, opts, os.Stdin, stdout)
+	return nil
+}
+
+// startSession runs this command again in the background, and shows what happens until a slot is there.
+func startSession(c *cli.Context, opts launcher.Options, stdout, stderr *os.File) error {
+	self, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	screen := terminal.NewScreen(stdout, stderr, false)
+	defer screen.Close()
+	asker := terminal.NewAsker(screen)
+	defer asker.Close()
+	stop := interrupts(screen, asker)
+	defer stop.Close()
+	printer := terminal.NewPrinter(screen, terminal.PrinterOptions{JSON: c.Bool("json"), Quiet: c.Bool("quiet"), Verbose: c.Bool("verbose"), Gone: stop.Gone})
+	opts.Ask = asker.Ask
+	opts.Events = func(e runs.Event) {
+		stop.Began(e.Run)
+		printer.Event(e)
+	}
+	screen.Start()
+	info, end, err := daemon.Start(&exec.Cmd{Path: self, Args: os.Args, Env: append(os.Environ(), backgroundVariable+"=1")}, opts, stop.Stopper())
+	switch {
+	case err != nil:
+		return err
+	case end.Err != nil:
+		printer.Failed(end.Err)
+	case info != nil && !c.Bool("quiet"):
+		screen.Say("session %s is up, with %s; zorilla run uses it, zorilla down ends it", info.Name, slotsText(*info))
+	}
+	tellLeftovers(screen, end)
+	return statusOf(end.Exit)
+}
+
+func slotsText(info launcher.Info) string {
+	slots := 0
+	for _, p := range info.Pilots {
+		slots += int(p.Offer.Slots)
+	}
+	return fmt.Sprintf("%d %s", slots, words.Plural(slots, "slot"))
+}

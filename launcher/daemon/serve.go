@@ -1,0 +1,215 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher"
+	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+)
+
+// maxConnections bounds the commands that are served at a time; more wait to be accepted.
+const maxConnections = 16 << 10
+
+// Serve is the background process. It starts the session that opts.Name names, and takes requests until
+// that has ended. In and out lead to [Start]. When ctx ends the session goes down gracefully.
+func Serve(ctx context.Context, size launcher.Job, opts launcher.Options, in io.Reader, out io.Writer) {
+	up := newCommand(newConn(in, out))
+	go up.listen() // a read of standard input cannot be broken off; it ends with the process
+	fail := func(outcome runs.Outcome, exit int, err error) {
+		up.tell(resultOf(launcher.Result{Outcome: outcome, Exit: exit, Err: err}))
+	}
+	l, err := claim(opts.State, opts.Name)
+	if err != nil {
+		fail(runs.OutcomeUsage, runs.ExitUsage, err)
+		return
+	}
+	changed := make(chan struct{}, 1)
+	opts.Ask = up.ask
+	opts.Events = func(e runs.Event) {
+		up.event(e)
+		select {
+		case changed <- struct{}{}:
+		default:
+		}
+	}
+	s, err := launcher.Up(context.WithoutCancel(ctx), size, opts)
+	if err != nil {
+		l.Close()
+		fail(runs.OutcomeSites, runs.ExitSites, err)
+		return
+	}
+	defer context.AfterFunc(ctx, func() { s.Stop(false) })()
+	v := &server{session: s, version: opts.Version, closed: make(chan struct{})}
+	v.wg.Go(func() { v.accept(l) })
+	defer v.wg.Wait()
+
+	if err = awaitSlot(s, up, changed); err == nil {
+		up.tell(message{Info: new(s.Info())})
+	} else {
+		s.Stop(true)
+	}
+	end := s.Wait()
+	l.Close()
+	close(v.closed)
+	if errors.Is(err, context.Canceled) {
+		end.Outcome, end.Exit = runs.OutcomeInterrupted, runs.ExitInterrupted
+	} else if err != nil {
+		end.Outcome, end.Exit, end.Err = runs.OutcomeSites, runs.ExitSites, err
+	}
+	up.tell(resultOf(end))
+}
+
+func claim(stateDir, name string) (net.Listener, error) {
+	state, err := runs.OpenState(stateDir)
+	if err != nil {
+		return nil, err
+	}
+	l, err := state.ClaimSession(name)
+	if errors.Is(err, runs.ErrRunning) {
+		err = fmt.Errorf("session %s is up already; \"zorilla down %[1]s\" ends it, --name starts another beside it", name)
+	}
+	return l, err
+}
+
+// awaitSlot returns when the session can take jobs, or why it never will.
+func awaitSlot(s *launcher.Session, up *command, changed <-chan struct{}) error {
+	for {
+		_, supplied := s.Supply.Short()
+		if err := s.Supply.Exhausted(); err != nil {
+			return err
+		}
+		if ready(s.Sites, s.Info()) {
+			return nil
+		}
+		select {
+		case <-changed:
+			continue
+		case <-supplied:
+			continue
+		case <-up.graceful:
+		case <-up.now:
+		case <-up.gone:
+		case <-s.Stopping():
+		}
+		return context.Canceled
+	}
+}
+
+// ready reports whether the user has nothing to wait for: no login may still ask something, and
+// there is a slot, or the sites that are left bring pilots only when there is work.
+func ready(list []*sites.Site, info launcher.Info) bool {
+	slots, coming, standby := 0, false, false
+	for _, site := range list {
+		var state runs.SiteChanged
+		if i := slices.IndexFunc(info.Sites, func(c runs.SiteChanged) bool { return c.Site == site.Name }); i >= 0 {
+			state = info.Sites[i]
+		}
+		switch slots += state.Slots; {
+		case state.State == "standby", state.State == "" && site.After > 0 && !site.Kind.MakesHosts:
+			standby = true
+		case state.State == "", state.State == "connecting":
+			return false
+		case state.State != "failed":
+			coming = true
+		}
+	}
+	return slots > 0 || standby && !coming
+}
+
+type server struct {
+	session *launcher.Session
+	version string
+	closed  chan struct{} // the session has ended, and its name is free
+	wg      sync.WaitGroup
+}
+
+func (v *server) accept(l net.Listener) {
+	semaphore := make(chan struct{}, maxConnections)
+	for {
+		c, err := l.Accept()
+		if errors.Is(err, net.ErrClosed) {
+			return
+		} else if err != nil {
+			time.Sleep(100 * time.Millisecond) // out of descriptors
+			continue
+		}
+		semaphore <- struct{}{}
+		v.wg.Go(func() {
+			defer func() { <-semaphore }()
+			defer c.Close()
+			v.serve(c)
+		})
+	}
+}
+
+func (v *server) serve(socket net.Conn) {
+	c := newCommand(newConn(socket, impatient{socket, v.session.Stopping()}))
+	late := time.AfterFunc(patience, func() { socket.Close() })
+	m, err := c.receive()
+	if !late.Stop() || err != nil {
+		return
+	}
+	v.wg.Go(c.listen)
+	switch {
+	case m.Status:
+		c.tell(message{Info: new(v.session.Info())})
+	case m.Down:
+		v.session.Stop(m.Now)
+		<-v.closed
+		c.tell(resultOf(v.session.Wait()))
+	case m.Run != nil:
+		c.tell(resultOf(v.run(c, m.Run)))
+	}
+}
+
+// run runs a job. It goes on when its command dies, unless it is unlisted: then nobody could find it.
+func (v *server) run(c *command, q *runRequest) launcher.Result {
+	if q.Version != "" && q.Version != v.version {
+		return launcher.Result{Outcome: runs.OutcomeUsage, Exit: runs.ExitUsage,
+			Err: fmt.Errorf("session %s is of zorilla %s, and this is %s; end it with \"zorilla down %[1]s\", or write --new", v.session.Name, v.version, q.Version)}
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	if q.Options.Unlisted {
+		v.wg.Go(func() { <-c.gone; cancel() })
+	}
+	if q.Job.Packages != nil {
+		q.Job.Packages.Delegate(c.preparePackages)
+	}
+	opts := q.Options.Options()
+	opts.Events = c.event
+	return v.session.RunJob(ctx, q.Job, opts, launcher.Stopper{Graceful: c.graceful, Now: c.now})
+}
+
+// impatient writes to a command. One that does not read, for it is suspended, holds back its own
+// job, but not the end of the session.
+type impatient struct {
+	socket   net.Conn
+	stopping <-chan struct{}
+}
+
+func (w impatient) Write(p []byte) (written int, err error) {
+	for {
+		if err := w.socket.SetWriteDeadline(time.Now().Add(patience)); err != nil {
+			return written, err
+		}
+		n, err := w.socket.Write(p[written:])
+		if written += n; !errors.Is(err, os.ErrDeadlineExceeded) {
+			return written, err
+		}
+		select {
+		case <-w.stopping:
+			return written, err
+		default:
+		}
+	}
+}

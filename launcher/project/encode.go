@@ -1,0 +1,46 @@
+package project
+
+import (
+	"bytes"
+	"encoding/gob"
+	"fmt"
+)
+
+// fields lists what is known of a project before [Project.Scan].
+func (p *Project) fields() []any {
+	return []any{&p.Root, &p.Dir, &p.App, &p.start, &p.typedIn, &p.script, &p.own, &p.few, &p.note,
+		&p.named, &p.wants, &p.holds, &p.given, &p.places, &p.placeOf, &p.names, &p.far, &p.alone}
+}
+
+// GobEncode describes the project to another process of this machine, which scans it again.
+func (p *Project) GobEncode() ([]byte, error) {
+	var b bytes.Buffer
+	enc := gob.NewEncoder(&b)
+	for _, field := range p.fields() {
+		if err := enc.Encode(field); err != nil {
+			return nil, err
+		}
+	}
+	return b.Bytes(), nil
+}
+
+// GobDecode is the inverse of GobEncode.
+func (p *Project) GobDecode(data []byte) error {
+	*p = *newProject("", false)
+	dec := gob.NewDecoder(bytes.NewReader(data))
+	for _, field := range p.fields() {
+		if err := dec.Decode(field); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (o place) GobEncode() ([]byte, error) {
+	return fmt.Appendf(nil, "%q %q %t", o.src, o.at, o.out), nil
+}
+
+func (o *place) GobDecode(data []byte) error {
+	_, err := fmt.Sscanf(string(data), "%q %q %t", &o.src, &o.at, &o.out)
+	return err
+}
