@@ -12,6 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/tasks"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/job"
 )
 
@@ -33,6 +34,9 @@ type Job struct {
 
 	Workers int // wanted number of workers, at least 1; of a sweep: 0 means as many as there are slots
 	Min     int // workers without which nothing starts; 0 means Workers
+
+	// Network is host or job; empty means host if all workers are at one site, else job.
+	Network wire.Network
 
 	// Script is set when the program is a job script. What it asks for is in the fields here, as far
 	// as they can say it.

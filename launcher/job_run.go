@@ -75,6 +75,8 @@ type jobRun struct {
 	// The loop's own.
 	warnings map[string]int             // how often each warning about a worker came
 	lost     map[uint32]wire.ExitReason // why the last attempt of a rank was lost
+
+	placement job.Placement // of the newest grant
 }
 
 // newJob is a job that is to run in the session.
@@ -121,6 +123,9 @@ func (j *jobRun) check() (err error) {
 		return errors.New("no sites")
 	}
 	if err := j.checkAway(); err != nil {
+		return err
+	}
+	if err := want.checkNetwork(); err != nil {
 		return err
 	}
 	kind, err := runtimes.ParseKind(want.Runtime)

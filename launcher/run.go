@@ -41,6 +41,7 @@ func Run(ctx context.Context, job Job, opts Options, stop Stopper) Result {
 		return j.refuse(runs.OutcomeUsage, runs.ExitUsage, err)
 	}
 	s.Programs, s.Survey = j.programs(), j.pathSurvey()
+	s.JobNetwork = j.job.mayHaveNetwork(len(s.Sites))
 	s.Cloud = j.account()
 	notes := s.Size(j.job.size())
 	if err := sites.CapacityOf(j.job.wanted(), s.Sites, nil).Err(); err != nil {

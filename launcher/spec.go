@@ -117,9 +117,7 @@ func (j *jobRun) spec(set *staging.Built) job.Spec {
 		Live:       want.Live,
 		Checkpoint: want.Checkpoint,
 	}
-	if want.Workers > 1 && want.Sweep == nil {
-		p.Network = wire.NetworkHost
-	}
+	p.Network = want.network(len(j.session.Sites))
 	if want.Packages != nil {
 		p.Packages = want.Packages.Name()
 	}

@@ -49,6 +49,7 @@ func (j *jobRun) dispersed(e core.GangDispersed) {
 
 // worker takes what happened to a worker of the job, and tells it.
 func (j *jobRun) worker(e core.WorkerChanged) {
+	tellNetwork(j, e)
 	j.meter.Worker(time.Now(), e, j.job.Cores)
 	switch e.Change {
 	case job.Kept:

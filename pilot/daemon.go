@@ -24,6 +24,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/executor"
 	"github.com/zorilla-grid/zorilla/pilot/export"
 	"github.com/zorilla-grid/zorilla/pilot/keeper"
+	"github.com/zorilla-grid/zorilla/pilot/network"
 	"github.com/zorilla-grid/zorilla/pilot/packages"
 	"github.com/zorilla-grid/zorilla/pilot/policy"
 	"github.com/zorilla-grid/zorilla/pilot/replica"
@@ -216,6 +217,13 @@ func (r *daemon) live(ctx context.Context) error {
 	// A hub's host is a login node: no port of it is opened for a direct link.
 	cfg := transport.Config{Logger: r.log, Handlers: r.agent.Handlers(), Network: hostnet.New(), NoListen: hub, Limits: r.permit.limits(r.boot)}
 	cfg.Handlers[wire.StreamLog] = r.serveLog
+	networks := network.New(r.agent.Rosters(), r.given.notify, r.log)
+	cfg.Handlers[wire.StreamNetwork] = networks.Serve
+	noNetwork := func() string { return "" }
+	if r.boot.JobNetwork {
+		noNetwork = networks.TryAhead()
+		defer noNetwork()
+	}
 	replicas := replica.New(r.dir.Own("versions"))
 	defer replicas.Store.Close()
 	replicas.Handle(cfg.Handlers, replicas.Orders)
@@ -297,6 +305,7 @@ func (r *daemon) live(ctx context.Context) error {
 	}
 	late.Stop()
 	node := r.config(identity)
+	node.NoNetwork = noNetwork()
 	if hub {
 		r.listenAsBefore(ctx)
 		r.resumeGrowth()
@@ -308,6 +317,7 @@ func (r *daemon) live(ctx context.Context) error {
 	} else {
 		workers := executor.Config{Agent: r.agent, Dir: r.dir, Program: r.program, Name: r.self, Offer: node.Offer, GPUs: r.gpus, Environment: r.env, Shielded: r.given.notify, Log: r.log}
 		workers.Packages, workers.Replicas = r.packages(), replicas
+		workers.Networks = networks
 		if r.boot.KeepFiles {
 			workers.Cache = sessiondir.Files(r.boot.Base, cmp.Or(r.boot.Cache, sessiondir.MaxFiles))
 		}

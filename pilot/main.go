@@ -14,6 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/batchjob"
 	"github.com/zorilla-grid/zorilla/pilot/bootrecord"
+	"github.com/zorilla-grid/zorilla/pilot/network"
 	"github.com/zorilla-grid/zorilla/pilot/policy"
 	"github.com/zorilla-grid/zorilla/pilot/sessiondir"
 	"github.com/zorilla-grid/zorilla/pilot/worker"
@@ -23,6 +24,7 @@ const usage = `zorilla-pilot is started by zorilla on the machines it uses.
 
 usage: zorilla-pilot agent SESSION BOOTFILE   lives as a pilot or hub; "-" reads the boot record from standard input
        zorilla-pilot attach SOCKET            connects standard input and output to an agent's socket
+       zorilla-pilot network                  tells whether a job can have a network of its own on this host
        zorilla-pilot version
 
 "zorilla gc" removes whatever a run has left behind.
@@ -35,7 +37,7 @@ func Main(args []string) int { return mainUnder(policy.Path, args) }
 // Answers reports whether a binary that is started under a name is to call [Main]: the name is
 // zorilla-pilot, or that of a command for job scripts, such as srun.
 func Answers(argv0 string) bool {
-	return strings.TrimSuffix(filepath.Base(argv0), ".exe") == "zorilla-pilot" || batchjob.IsCommand(argv0)
+	return strings.TrimSuffix(filepath.Base(argv0), ".exe") == "zorilla-pilot" || batchjob.IsCommand(argv0) || network.IsProgram(argv0)
 }
 
 // mainUnder is Main on a host with a policy, if there is such a file.
@@ -51,6 +53,8 @@ func mainUnder(path string, args []string) int {
 	switch command, rest := args[1], args[2:]; {
 	case command == "guard":
 		return worker.GuardMain(rest)
+	case command == network.Command:
+		return network.Main(rest)
 	case command == "reaper" && len(rest) == 2:
 		sessiondir.IgnoreSignals()
 		err = sessiondir.ReaperMain(os.Stdin, rest[0], rest[1])

@@ -196,6 +196,8 @@ func valuesOf(f cli.Flag, given map[string]string) (found candidates) {
 			found.add(s.URLs[0].Redacted(), s.Name)
 		}
 		found.add("a host of ~/.ssh/config", all.Hosts()...)
+	case "network":
+		found.add("", "host", "job")
 	case "on-failure":
 		found.add("", string(job.Replace), string(job.Ignore), string(job.Cancel))
 	case "runtime":

@@ -21,6 +21,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/packages"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/words"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/job"
 	"github.com/zorilla-grid/zorilla/pilot/policy"
 )
@@ -180,6 +181,7 @@ func jobOf(c *cli.Context, script *scriptFile) (launcher.Job, *command.Command, 
 			return j, nil, err
 		}
 	}
+	j.Network = wire.Network(c.String("network"))
 	if j.OnFailure, err = job.ParsePolicy(c.String("on-failure")); err != nil {
 		return j, nil, fmt.Errorf("--on-failure %w", err)
 	}

@@ -183,6 +183,7 @@ func jobFlags() []cli.Flag {
 		&cli.StringFlag{Name: "walltime", Usage: "end a worker that runs for longer than `TIME`, such as 1h30m or 01:30:00"},
 		&cli.StringFlag{Name: "max-cost", Usage: "spend up to `DOLLARS` at clouds, without being asked", DefaultText: "nothing unasked"},
 		&cli.StringFlag{Name: "gang-wait", Usage: "hold pilots at most `TIME` for a job that still lacks others", DefaultText: "10m"},
+		&cli.StringFlag{Name: "network", Usage: "host or job: `WHICH` network several workers have; in job they are worker-0, worker-1, ... across sites", DefaultText: "host at one site, else job"},
 		&cli.StringFlag{Name: "on-failure", Value: string(job.Replace), Usage: "replace, ignore, or cancel: `WHAT` to do when a worker is lost with its machine"},
 		&cli.IntFlag{Name: "retries", Usage: "start a program that failed by itself up to `N` times again"},
 		&cli.BoolFlag{Name: "build", DisableDefaultText: true, Usage: "build packages that have no wheel, and run install scripts"},

@@ -11,7 +11,7 @@ import (
 )
 
 // Waiting is a worker that says who it is and waits for the gate.
-const Waiting = "echo rank $ZORILLA_RANK attempt $ZORILLA_ATTEMPT pid $$ on $(uname -n)\n" + GateScript + "echo done\n"
+const Waiting = "echo rank $ZORILLA_RANK attempt $ZORILLA_ATTEMPT pid $$ on ${ZORILLA_HOSTNAME:-$(uname -n)}\n" + GateScript + "echo done\n"
 
 // PairOf is a sites file with two hosts of two slots each.
 func (b *Bench) PairOf(first, second *testbed.Host) string {

@@ -121,6 +121,7 @@ func (r *Site) bootRecord(role string) bootrecord.Record {
 	boot.Verbose = r.s.Verbose
 	if boot.Role == "pilot" {
 		boot.Setup, boot.SetupAt, boot.Programs = site.Setup, site.SetupAt, r.s.Programs
+		boot.JobNetwork = r.s.JobNetwork
 		if !r.gpusChosen.Load() {
 			boot.GPUModel = site.GPUModel
 		}

@@ -31,8 +31,9 @@ type Shared struct {
 	OneJob   bool          // pilots leave with the job; else they stay for the next one
 
 	// Programs are what workers need on their PATH: a pilot without one of them is none.
-	Programs []string
-	Survey   *survey.Survey // of paths that only some sites may have
+	Programs   []string
+	JobNetwork bool           // a job may need a network of its own
+	Survey     *survey.Survey // of paths that only some sites may have
 
 	Sweep bool // the workers run tasks
 

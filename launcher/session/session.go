@@ -77,6 +77,8 @@ type Session struct {
 	Installed string         // where packages of jobs stay on this machine; empty: they go
 	Cloud     *cloud.Account
 
+	JobNetwork bool // its only job may need a network of its own
+
 	// Open sets these.
 	State  *runs.State
 	Run    *runs.Dir
@@ -194,7 +196,8 @@ func (s *Session) shared() *provision.Shared {
 	cfg.Ask, cfg.Polls, cfg.Observe = s.ask, s.polls, s.Run.Operations.Observe
 	return &provision.Shared{
 		ID: s.ID, Sites: s.Sites, Lease: s.Lease(), Patience: s.Patience(), Poll: s.opts.Poll, Verbose: s.opts.Verbose, OneJob: s.OneJob, Sweep: s.needs.Elastic, Programs: s.Programs, Survey: s.Survey,
-		Jobs: s.Supply, Cloud: s.Cloud, Life: s.Life, Work: s.Work, Deploys: &s.deploys,
+		JobNetwork: s.JobNetwork || !s.OneJob,
+		Jobs:       s.Supply, Cloud: s.Cloud, Life: s.Life, Work: s.Work, Deploys: &s.deploys,
 		Gat: cfg, Log: s.Log, Events: s.Events, Run: s.Run, Polls: s.polls,
 		Pin: s.authority.Pin().String(), Signer: s.signer, Agent: s.Agent, Endpoint: s.Endpoint, Socket: s.socket, Moved: s.jobs.Moved,
 		Pilots: s.pilots, Program: s.program, Installed: s.Installed,

@@ -125,6 +125,8 @@ type Record struct {
 
 	// Programs are what workers need on their PATH: a pilot that has not all of them leaves.
 	Programs []string `json:"programs,omitempty"`
+	// JobNetwork says that jobs may need a network of their own: a pilot tries whether its host allows that.
+	JobNetwork bool `json:"job_network,omitempty"`
 	// GPUModel is the name of the GPUs that count, such as "a100": a pilot that has none leaves.
 	GPUModel string `json:"gpu_model,omitempty"`
 

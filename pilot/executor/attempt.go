@@ -19,6 +19,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/batchjob"
 	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/network"
 	"github.com/zorilla-grid/zorilla/pilot/packages"
 	"github.com/zorilla-grid/zorilla/pilot/replica"
 	"github.com/zorilla-grid/zorilla/pilot/roster"
@@ -44,9 +45,10 @@ type attempt struct {
 	killed  bool
 	save    bool // it is told to stop, and its next attempt wants all that it has changed
 
-	roster *roster.Job   // nil: the workers do not know of each other
-	table  *roster.Table // as it was when the worker started
-	hosts  string        // the file that ZORILLA_HOSTS names
+	roster *roster.Job     // nil: the workers do not know of each other
+	table  *roster.Table   // as it was when the worker started
+	hosts  string          // the file that ZORILLA_HOSTS names
+	net    *network.Worker // nil: it has the host's network
 
 	tasks      *tasks // of its job, if that is a sweep
 	gpus       []int  // its devices, by number
@@ -164,6 +166,10 @@ func (t *attempt) live() (wire.Result, error) {
 		return none, err
 	}
 	defer leave()
+	if err := t.joinNetwork(); err != nil {
+		return none, err
+	}
+	defer t.net.Close()
 	shared := worker.SeeSharedMemory()
 	began := time.Now()
 	process, err := t.launch(slot, id)
@@ -208,6 +214,9 @@ func (t *attempt) live() (wire.Result, error) {
 	if t.x.Environment.doubt != "" {
 		result.Warnings = append(result.Warnings, t.x.Environment.doubt)
 	}
+	if result.Exit.OK() {
+		t.net.Flush(t.ctx)
+	}
 	t.gather(before, save, &result)
 	return result, nil
 }
@@ -246,6 +255,9 @@ func (t *attempt) launch(slot int, id string) (*worker.Process, error) {
 	if err != nil {
 		return nil, err
 	}
+	if spec, err = t.inNetwork(spec); err != nil {
+		return nil, err
+	}
 	return t.begin(spec)
 }
 
@@ -269,6 +281,7 @@ func (t *attempt) spec(slot int, id string) (worker.Spec, error) {
 	}
 	// Of a variable that is there twice the last one counts.
 	env = (&exec.Cmd{Env: slices.Concat(env, tempVariables(t.temp, t.x.Environment.desktop), p.Env, t.variables(), t.rosterVariables(), t.markerVariable())}).Environ()
+	env = t.net.Environ(env)
 	if t.installed != nil {
 		env = t.installed.Environ(env)
 	}

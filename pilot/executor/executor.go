@@ -12,6 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/network"
 	"github.com/zorilla-grid/zorilla/pilot/packages"
 	"github.com/zorilla-grid/zorilla/pilot/replica"
 	"github.com/zorilla-grid/zorilla/pilot/scratch"
@@ -29,6 +30,7 @@ const closePatience = 15 * time.Second
 type Config struct {
 	Agent       *agent.Agent
 	Replicas    *replica.Node
+	Networks    *network.Node
 	Dir         *sessiondir.Dir
 	Program     string // a path that this program can be started by
 	Name        string // that its processes are listed under

@@ -47,7 +47,7 @@ func (t *attempt) asScript(spec worker.Spec) (worker.Spec, error) {
 	}
 	// The path by which we start ourselves means another program to another process.
 	program := strings.Replace(t.x.Program, "/proc/self/", "/proc/"+strconv.Itoa(os.Getpid())+"/", 1)
-	starter, variable, err := job.Install(dir, program)
+	starter, variable, err := job.Install(dir, t.net.Program(program))
 	spec.Argv, spec.Env = slices.Insert(spec.Argv, 0, starter), append(spec.Env, variable)
 	t.script = job
 	return spec, err

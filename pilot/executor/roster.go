@@ -6,8 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/roster"
+	"github.com/zorilla-grid/zorilla/pilot/worker"
 )
 
 // meet waits until the job's roster tells of this attempt and the others. The job's lease bounds that.
@@ -60,5 +63,25 @@ func (t *attempt) rosterVariables() []string {
 	if t.table == nil {
 		return nil
 	}
-	return []string{"ZORILLA_NETWORK=" + string(t.table.Network), "ZORILLA_HOSTS=" + t.hosts}
+	host, _ := os.Hostname()
+	return []string{"ZORILLA_NETWORK=" + string(t.table.Network), "ZORILLA_HOSTS=" + t.hosts, "ZORILLA_HOSTNAME=" + host}
+}
+
+// joinNetwork gives the attempt its place in the job's own network, if that has one.
+func (t *attempt) joinNetwork() (err error) {
+	if t.table != nil && t.table.Network == wire.NetworkJob {
+		t.net, err = t.x.Networks.Join(t.roster, wire.Attempt{Rank: t.start.Key.Rank, Attempt: t.start.Key.Attempt})
+	}
+	return err
+}
+
+// inNetwork changes what is started, so that it runs in the attempt's network.
+func (t *attempt) inNetwork(spec worker.Spec) (worker.Spec, error) {
+	if t.net == nil {
+		return spec, nil
+	}
+	// Behind the wrapper a start that fails would look like a failure of the program.
+	err := worker.Startable(spec.Argv[0], filepath.Join(t.sandbox.Path(), spec.Dir), spec.Env)
+	spec.Argv = t.net.Wrap(spec.Argv)
+	return spec, err
 }

@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -360,6 +361,25 @@ func Find(name, dir string, env []string) (string, error) {
 		}
 	}
 	return "", fmt.Errorf("%s: %w in the PATH of the worker (%s); to run a file of the sandbox write ./%s", name, fs.ErrNotExist, path, name)
+}
+
+// Startable returns why a program cannot be started in a directory, as far as its file tells.
+func Startable(name, dir string, env []string) error {
+	program, err := Find(name, dir, env)
+	if err != nil {
+		return err
+	}
+	if !filepath.IsAbs(program) {
+		program = filepath.Join(dir, program)
+	}
+	_, err = exec.LookPath(program)
+	if first := interpreter(program); err == nil && filepath.IsAbs(first) {
+		_, err = exec.LookPath(first)
+	}
+	if err != nil {
+		return fmt.Errorf("start %s: %w", name, explain(errors.Unwrap(err), program, dir))
+	}
+	return nil
 }
 
 // interpreter returns the program that the first line of a script names, if it is one.

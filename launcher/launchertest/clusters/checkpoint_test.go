@@ -21,12 +21,12 @@ func training(b *launchertest.Bench, spare *testbed.Host) launcher.Job {
 	return launcher.Job{Workers: 2, Checkpoint: []string{"ckpt"}, Live: []string{"progress"}, App: b.Script(`
 save() { seq $1 300000 >ckpt/model; echo $1 >step; mv step "$ZORILLA_CHECKPOINT"; }
 if [ $ZORILLA_ATTEMPT != 1 ]; then
-	[ -e ckpt ] || [ -e progress ] || exec echo "anew on $(uname -n)"
+	[ -e ckpt ] || [ -e progress ] || exec echo "anew on $ZORILLA_HOSTNAME"
 	step=$(cat "$ZORILLA_CHECKPOINT")
-	seq $step 300000 | cmp - ckpt/model && echo "step $step on $(uname -n)"
+	seq $step 300000 | cmp - ckpt/model && echo "step $step on $ZORILLA_HOSTNAME"
 	exit
 fi
-[ $(uname -n) != ` + spare.Name + ` ] || exit 0
+[ $ZORILLA_HOSTNAME != ` + spare.Name + ` ] || exit 0
 mkdir ckpt
 save 1
 ` + launchertest.GateScript + `save 2

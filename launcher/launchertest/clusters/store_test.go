@@ -16,7 +16,7 @@ const storedBytes = 12_000_000
 
 // readers is a job whose workers tell which file their input is, and where they are.
 func readers(b *launchertest.Bench, workers int) launcher.Job {
-	return launcher.Job{App: b.Script("echo $(stat -Lc '%i %s' data) $(cksum <data) on $(uname -n)\n"), Workers: workers,
+	return launcher.Job{App: b.Script("echo $(stat -Lc '%i %s' data) $(cksum <data) on ${ZORILLA_HOSTNAME:-$(uname -n)}\n"), Workers: workers,
 		Inputs: []launcher.Input{{Src: b.File("data", storedBytes), Dst: "data", Shared: true}}}
 }
 

@@ -35,7 +35,7 @@ func TestWANTwoClusters(t *testing.T) {
 		t.Fatal(err)
 	}
 	job := launcher.Job{
-		App:     b.Script("uname -n\nsha256sum <data\ncat data data >result-$ZORILLA_RANK\n"),
+		App:     b.Script("echo $ZORILLA_HOSTNAME\nsha256sum <data\ncat data data >result-$ZORILLA_RANK\n"),
 		Workers: 4,
 		Inputs:  []launcher.Input{{Src: input}},
 		Outputs: []string{"result-*"},

@@ -55,7 +55,7 @@ func TestManySites(t *testing.T) {
 		t.Fatal(err)
 	}
 	job := launcher.Job{
-		App:     b.Script("wc -l < data.txt\nuname -n\necho $ZORILLA_RANK > result-$ZORILLA_RANK.txt\n"),
+		App:     b.Script("wc -l < data.txt\necho $ZORILLA_HOSTNAME\necho $ZORILLA_RANK > result-$ZORILLA_RANK.txt\n"),
 		Workers: 5,
 		Inputs:  []launcher.Input{{Src: input}},
 		Outputs: []string{"result-*"},

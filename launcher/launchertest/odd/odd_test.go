@@ -94,7 +94,7 @@ hub = "none"
 url = %q
 `, b.URL(net.Host("arm")), b.URL(net.Host("same")))
 	for _, kept := range []bool{false, true} {
-		r, events := b.Run(launcher.Job{App: b.Script("uname -n\n"), Workers: 2}, sites, nil)
+		r, events := b.Run(launcher.Job{App: b.Script("uname -n\n"), Workers: 2, Network: "host"}, sites, nil) // the emulator allows no other
 		launchertest.WantOK(t, r)
 		platforms := make(map[string]string)
 		for _, e := range events {
@@ -193,7 +193,7 @@ func TestFewStartups(t *testing.T) {
 	for i := range sites {
 		file += fmt.Sprintf("[site.s%d]\nurl = %q\n", i, b.URL(h))
 	}
-	r, _ := b.Run(launcher.Job{App: b.Script("uname -n\n"), Workers: sites}, file, nil)
+	r, _ := b.Run(launcher.Job{App: b.Script("echo $ZORILLA_HOSTNAME\n"), Workers: sites}, file, nil)
 	launchertest.WantOK(t, r)
 	for rank := range sites {
 		if got := b.Stdout(r, rank); got != "strict\n" {

@@ -1,0 +1,150 @@
+package netns
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+	"os/signal"
+	"runtime"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/zorilla-grid/zorilla/pilot/network/sock"
+	"github.com/zorilla-grid/zorilla/pilot/roster"
+)
+
+const (
+	innerFD, outerFD = 3, 4 // the helper's connections to the pilot, one for each namespace
+
+	loIndex, innerIndex, outerIndex = 1, 100, 101 // kernels put tunnel devices into each new namespace
+	outerName                       = "outer"
+)
+
+// Helper is the life of the process that holds a worker's namespaces; it has one thread in each. It
+// starts in the inner one, and ends when the pilot closes its connections.
+func Helper(rank int, device string) error {
+	signal.Ignore(unix.SIGTERM, unix.SIGINT, unix.SIGHUP, unix.SIGUSR1, unix.SIGUSR2) // a scheduler sends them to all
+	runtime.LockOSThread()
+	addr, thread := roster.Addr(rank), unix.Gettid()
+	// Without ARP a device sends to its own hardware address, so both ends have the same.
+	link := sock.Link{Name: device, Index: innerIndex, Flags: unix.IFF_NOARP, Hardware: sock.HardwareAddr(addr), Prefix: netip.PrefixFrom(addr, sock.PrefixBits)}
+	var outside int
+	made := make(chan error)
+	go func() {
+		runtime.LockOSThread()
+		var err error
+		outside, err = makeOuter(link, thread)
+		made <- err
+		serveSockets(outerFD)
+	}()
+	if err := <-made; err != nil {
+		return err
+	}
+	inside, raw, err := makeInner(link, roster.Name(rank))
+	if err != nil {
+		return err
+	}
+	// Workers may follow /proc/THREAD/exe only if the thread has no more rights than they.
+	var none [2]unix.CapUserData
+	if err := unix.Capset(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &none[0]); err != nil {
+		return err
+	}
+	if err := unix.Sendmsg(innerFD, sock.Uint32(thread), unix.UnixRights(outside, inside, raw), nil, 0); err != nil {
+		return err
+	}
+	serveSockets(innerFD)
+	return nil
+}
+
+// serveSockets answers each byte with a TCP socket of this thread's namespace.
+func serveSockets(conn uintptr) {
+	f, request := os.NewFile(conn, "pilot"), make([]byte, 1)
+	for {
+		if _, err := f.Read(request); err != nil {
+			return
+		}
+		fd, err := sock.Host()
+		if err != nil || unix.Sendmsg(int(conn), request, unix.UnixRights(fd), nil, 0) != nil {
+			_, _ = f.Write(request)
+		}
+		unix.Close(fd)
+	}
+}
+
+func makeOuter(inner sock.Link, innerThread int) (packets int, err error) {
+	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
+		return 0, fmt.Errorf("make a network namespace: %w", err)
+	}
+	tune("conf/all/rp_filter", "conf/default/rp_filter")
+	const peer = 1 // VETH_INFO_PEER
+	outer := inner
+	outer.Name, outer.Index = outerName, outerIndex
+	err = change(unix.RTM_NEWLINK, outer.Describe(sock.Attr(unix.IFLA_LINKINFO, sock.Attr(unix.IFLA_INFO_KIND, []byte("veth")),
+		sock.Attr(unix.IFLA_INFO_DATA, sock.Attr(peer, inner.Describe(sock.Attr(unix.IFLA_NET_NS_PID, sock.Uint32(innerThread))))))))
+	if err != nil {
+		return 0, fmt.Errorf("make a veth device: %w", err)
+	}
+	if err := errors.Join(up(loIndex), up(outerIndex),
+		change(unix.RTM_NEWROUTE, sock.Route(everywhere(), unix.RT_TABLE_LOCAL, unix.RT_SCOPE_HOST, unix.RTN_LOCAL, loIndex)),
+		change(unix.RTM_NEWROUTE, sock.Route(netip.PrefixFrom(inner.Prefix.Addr(), 32), unix.RT_TABLE_LOCAL, unix.RT_SCOPE_UNIVERSE, unix.RTN_UNREACHABLE, 0)),
+	); err != nil {
+		return 0, fmt.Errorf("set up the outer namespace: %w", err)
+	}
+	return packetSocket(outerIndex)
+}
+
+func makeInner(link sock.Link, name string) (packets, raw int, err error) {
+	tune("ip_unprivileged_port_start")
+	_ = os.WriteFile("/proc/sys/net/ipv6/conf/"+link.Name+"/disable_ipv6", []byte("1"), 0) // no address that leads nowhere
+	if err := errors.Join(unix.Sethostname([]byte(name)), up(loIndex), up(innerIndex), change(unix.RTM_NEWADDR, link.Address()),
+		change(unix.RTM_NEWROUTE, sock.Route(everywhere(), unix.RT_TABLE_MAIN, unix.RT_SCOPE_LINK, unix.RTN_UNICAST, innerIndex)),
+	); err != nil {
+		return 0, 0, fmt.Errorf("set up the worker's namespace: %w", err)
+	}
+	// The host's name server may be on localhost. This socket keeps the kernel from refusing questions to it.
+	dns, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM, 0)
+	if err := errors.Join(err, unix.BindToDevice(dns, "lo"), unix.SetsockoptInt(dns, unix.SOL_SOCKET, unix.SO_REUSEADDR, 1), unix.Bind(dns, &unix.SockaddrInet4{Port: sock.DNSPort})); err != nil {
+		return 0, 0, fmt.Errorf("take the port of DNS: %w", err)
+	}
+	if raw, err = unix.Socket(unix.AF_INET, unix.SOCK_RAW|unix.SOCK_NONBLOCK, unix.IPPROTO_RAW); err != nil {
+		return 0, 0, fmt.Errorf("make a raw socket: %w", err)
+	}
+	packets, err = packetSocket(loIndex)
+	return packets, raw, err
+}
+
+func everywhere() netip.Prefix { return netip.PrefixFrom(netip.IPv4Unspecified(), 0) }
+
+// tune sets settings of this thread's namespace to 0, where /proc/sys may be written.
+func tune(names ...string) {
+	for _, name := range names {
+		_ = os.WriteFile("/proc/sys/net/ipv4/"+name, []byte("0"), 0)
+	}
+}
+
+func up(index int) error {
+	return change(unix.RTM_SETLINK, slices.Concat(sock.Uint32(0), sock.Uint32(index), sock.Uint32(unix.IFF_UP), sock.Uint32(unix.IFF_UP)))
+}
+
+// change sends the kernel one request about this thread's namespace.
+func change(kind int, body []byte) error {
+	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW, unix.NETLINK_ROUTE)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(fd)
+	if _, err := unix.Write(fd, sock.Message(kind, unix.NLM_F_REQUEST|unix.NLM_F_ACK|unix.NLM_F_CREATE, 1, 0, body)); err != nil {
+		return err
+	}
+	answer := make([]byte, 1024)
+	if _, err := unix.Read(fd, answer); err != nil {
+		return err
+	}
+	if errno := -int32(binary.NativeEndian.Uint32(answer[unix.NLMSG_HDRLEN:])); errno != 0 {
+		return unix.Errno(errno)
+	}
+	return nil
+}

@@ -1,0 +1,176 @@
+package network
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+	jobs "github.com/zorilla-grid/zorilla/pilot/job"
+)
+
+func TestSockets(t *testing.T) {
+	eachWay(t, func(t *testing.T, w *world) {
+		host := must(net.Listen("tcp4", ":0"))
+		defer host.Close()
+		go func() {
+			for c, err := host.Accept(); err == nil; c, err = host.Accept() {
+				io.WriteString(c, "host")
+				c.Close()
+			}
+		}()
+		argv := []string{"python3", "testdata/sockets.py", fmt.Sprint(host.Addr().(*net.TCPAddr).Port)}
+		for _, a := range must(net.InterfaceAddrs()) {
+			if ip := a.(*net.IPNet).IP; ip.To4() != nil && !ip.IsLoopback() {
+				argv = append(argv[:3], ip.String())
+			}
+		}
+		a, b := w.pilot(), w.pilot()
+		for rank, p := range []*member{a, a, b} {
+			worker := w.worker(p, uint32(rank))
+			open := func(context.Context) (net.Conn, error) { return net.Dial("tcp", host.Addr().String()) }
+			closed := func(context.Context) (net.Conn, error) { return nil, errRefused }
+			must(0, errors.Join(worker.Serve("zorilla", 80, open), worker.Serve("localhost", 5432, open), worker.Serve("localhost", 5433, closed)))
+			t.Log("worker", rank)
+			w.start(worker, argv...).want("ok")
+			if rank == 0 {
+				must(worker.Dial(t.Context(), 4711)).Close()
+			}
+		}
+	})
+}
+
+const echoServer = `
+l = create_server(("", 7)); print("listens")
+c, _ = l.accept()
+while data := c.recv(99): c.send(data)`
+
+// A connection outlives the link that it goes over, and not the worker at its other end.
+func TestLinkBreaks(t *testing.T) {
+	eachWay(t, func(t *testing.T, w *world) {
+		w.python(w.worker(w.pilot(), 0), echoServer).want("listens")
+		b := w.pilot()
+		client := w.python(w.worker(b, 1), `
+c = create_connection(("worker-0", 7)); print("connected")
+input(); c.send(b"echo"); print("sent"); print(c.recv(9).decode())
+try: c.recv(9)
+except ConnectionResetError: print("reset")`)
+		client.want("connected")
+		b.ep.HangUp(w.primary.ep.ID())
+		client.goOn()
+		client.want("sent")
+		w.link(b, w.primary)
+		client.want("echo")
+		w.tell(0, core.WorkerChanged{Change: jobs.Lost})
+		client.want("reset")
+	})
+}
+
+func TestOnlyWithGrant(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, ways()[0])
+	a, granted, stranger := w.pilot(), w.pilot(), w.pilot()
+	w.python(w.worker(a, 0), echoServer).want("listens")
+	w.worker(granted, 1)
+	first, second := wire.Attempt{Rank: 0, Attempt: 1}, wire.Attempt{Rank: 1, Attempt: 1}
+	for _, c := range []struct {
+		name string
+		who  *member
+		r    request
+		want byte
+	}{
+		{"its own worker", granted, request{Job: testJob, Kind: kindConnect, From: second}, answerYes},
+		{"a stranger", stranger, request{Job: testJob, Kind: kindConnect, From: second}, answerNo},
+		{"a stranger's datagrams", stranger, request{Job: testJob, Kind: kindDatagrams, From: second}, answerNo},
+		{"another's connection", stranger, request{Job: testJob, Kind: kindResume, From: second}, answerNo},
+		{"a rank that nobody has", stranger, request{Job: testJob, Kind: kindConnect, From: wire.Attempt{Rank: 1 << 31}}, answerNo},
+		{"another's worker", granted, request{Job: testJob, Kind: kindConnect, From: first}, answerNo},
+		{"another job", granted, request{Job: wire.JobID{2}, Kind: kindConnect, From: second}, answerNo},
+	} {
+		s := must(c.who.ep.OpenStream(t.Context(), a.ep.ID(), wire.StreamNetwork))
+		defer s.Reset()
+		c.r.To, c.r.ToPort = first, 7
+		must(0, wire.WriteValue(s, c.r))
+		var got [1]byte
+		if _, err := s.Read(got[:]); err != nil || got[0] != c.want {
+			t.Errorf("%s: answer %d, %v; want %d", c.name, got[0], err, c.want)
+		}
+	}
+	for who, want := range map[*member]bool{granted: true, stranger: false} {
+		s := must(who.ep.OpenStream(t.Context(), w.primary.ep.ID(), wire.StreamRoster))
+		defer s.Reset()
+		must(0, wire.WriteValue(s, map[int]any{1: testJob, 2: "10.0.0.1"}))
+		if _, err := s.Read(make([]byte, 1)); (err == nil) != want {
+			t.Errorf("a pilot with a grant (%v) reads the roster: %v", want, err)
+		}
+	}
+}
+
+// A flood to a worker that does not read stops the sender, and all arrives after the sender has ended.
+func TestFlood(t *testing.T) {
+	eachWay(t, func(t *testing.T, w *world) {
+		a, b := w.pilot(), w.pilot()
+		slow := w.python(w.worker(a, 0), `
+l = create_server(("", 9)); print("listens")
+c, _ = l.accept(); input(); print(len(c.makefile("rb").read()))`)
+		slow.want("listens")
+		sent := w.python(w.worker(b, 1), `
+c = create_connection(("worker-0", 9)); c.settimeout(.2); n = 0
+try:
+    while n < 1 << 28: n += c.send(bytes(1 << 20))
+except timeout: pass
+print(n)`).line()
+		if held := a.buffers.Held() + b.buffers.Held(); held > 32<<20 {
+			t.Errorf("the pilots hold %d of the %s bytes sent", held, sent)
+		}
+		slow.goOn()
+		slow.want(sent)
+	})
+}
+
+// Connections that come at once and are never closed all work, up to a limit; the rest is refused. They go
+// with their worker. Both pilots share this process's descriptors: package talk has the test with 10,000.
+func TestManyConnections(t *testing.T) {
+	eachWay(t, func(t *testing.T, w *world) {
+		a, b := w.pilot(), w.pilot()
+		b.connections = make(chan struct{}, 100)
+		w.start(w.worker(a, 0), "python3", "testdata/many.py", "0").want("listens")
+		w.start(w.worker(b, 1), "python3", "testdata/many.py", "120").want("100 answered, 20 refused")
+		for _, p := range []*member{a, b} {
+			for range cap(p.connections) {
+				select {
+				case p.connections <- struct{}{}:
+				case <-time.After(time.Minute):
+					t.Fatal("connections stay after their worker has ended")
+				}
+			}
+		}
+	})
+}
+
+func TestEnviron(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, ways()[0])
+	got := w.worker(w.pilot(), 2).Environ([]string{"UCX_TLS=mine", "HOSTNAME=node7"})
+	if want := []string{"UCX_TLS=mine", "HOSTNAME=worker-2", "NCCL_IB_DISABLE=1", "FI_PROVIDER=tcp"}; !slices.Equal(got[:4], want) {
+		t.Errorf("got %q, want %q first", got, want)
+	}
+}
+
+func FuzzQuestion(f *testing.F) {
+	f.Add([]byte("id\x01\x00\x00\x01\x00\x00\x00\x00\x00\x00\x08worker-1\x03lab\x00\x00\x01\x00\x01"))
+	f.Fuzz(func(t *testing.T, m []byte) {
+		if q, ok := parseQuestion(m); ok {
+			if reply := (&job{size: 2, search: []string{"lab"}}).lookUp(q); reply != nil && !strings.HasPrefix(string(reply), string(m[:2])) {
+				t.Errorf("%q is answered with %q", m, reply)
+			}
+		}
+	})
+}

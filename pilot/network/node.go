@@ -1,0 +1,199 @@
+package network
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/transport"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/network/tunnel"
+	"github.com/zorilla-grid/zorilla/pilot/roster"
+)
+
+// Limits of one pilot.
+const (
+	maxConnections = 16000 // more are refused; fewer where a process may not have so many files
+	maxOpening     = 64    // streams to one pilot that are being opened; more wait
+)
+
+// A Node is a pilot's part in the networks of its jobs.
+type Node struct {
+	rosters  *roster.Node
+	shielded bool
+	log      *slog.Logger
+	ways     []way
+	chosen   func() (way, error)
+
+	buffers     tunnel.Buffers
+	connections chan struct{} // a semaphore
+	full        sync.Once
+	queued      atomic.Int64 // bytes of datagrams that wait for streams
+	lastID      atomic.Uint64
+
+	mu   sync.Mutex
+	jobs map[*roster.Job]*job
+}
+
+// New returns a node. Shielded workers start with SIGUSR1 and SIGUSR2 ignored.
+func New(rosters *roster.Node, shielded bool, log *slog.Logger) *Node {
+	n := &Node{rosters: rosters, shielded: shielded, log: log, ways: ways(), jobs: make(map[*roster.Job]*job)}
+	n.connections = make(chan struct{}, min(maxConnections, maxFiles()/4*3))
+	n.chosen = sync.OnceValues(n.choose)
+	return n
+}
+
+// reserve counts a connection, unless there are too many. Release undoes that.
+func (n *Node) reserve() bool {
+	select {
+	case n.connections <- struct{}{}:
+		return true
+	default:
+		n.full.Do(func() { n.log.Warn("connections of workers are refused", "open", cap(n.connections)) })
+		return false
+	}
+}
+
+func (n *Node) release() { <-n.connections }
+
+// A job is the network of one job on this pilot. It lives as long as its roster, so that what a
+// worker has sent still arrives when the worker has ended. All its goroutines end with it.
+type job struct {
+	node   *Node
+	roster *roster.Job
+	size   int
+	attach attachFunc
+	search []string // the domains that the host's resolver appends to names
+
+	mu          sync.Mutex
+	workers     map[int]*Worker
+	connections map[connectionID]*connection
+	opening     map[wire.NodeID]chan struct{} // semaphores
+}
+
+func (n *Node) job(r *roster.Job) (*job, error) {
+	way, err := n.chosen()
+	if err != nil {
+		return nil, err
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if j := n.jobs[r]; j != nil {
+		return j, nil
+	}
+	table, _ := r.Table()
+	if len(table.Members) > roster.MaxRanks {
+		return nil, fmt.Errorf("it has addresses for %d workers; give --network host", roster.MaxRanks)
+	}
+	j := &job{node: n, roster: r, size: len(table.Members), search: searchDomains(),
+		workers: make(map[int]*Worker), connections: make(map[connectionID]*connection), opening: make(map[wire.NodeID]chan struct{})}
+	if j.attach, err = way.open(r.Context(), j.size, n.shielded); err != nil {
+		return nil, err
+	}
+	n.jobs[r] = j
+	go func() {
+		j.watch()
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		delete(n.jobs, r)
+	}()
+	return j, nil
+}
+
+// watch resets the connections to workers that are lost, until the job ends.
+func (j *job) watch() {
+	for {
+		table, changed := j.roster.Table()
+		for _, c := range j.allConnections() {
+			if !counts(table, c.peer) {
+				c.Abort()
+			}
+		}
+		select {
+		case <-changed:
+		case <-j.roster.Context().Done():
+			return
+		}
+	}
+}
+
+// counts reports whether an attempt is neither lost nor replaced.
+func counts(t *roster.Table, a wire.Attempt) bool {
+	m := t.Member(int(a.Rank))
+	return m.Attempt < a.Attempt || m.Attempt == a.Attempt && m.State != roster.Lost
+}
+
+func (j *job) worker(rank int) *Worker {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.workers[rank]
+}
+
+// A request is the first frame of a stream. The answer is one byte.
+type request struct {
+	Job      wire.JobID    `cbor:"1,keyasint"`
+	Kind     uint8         `cbor:"2,keyasint"`
+	From     wire.Attempt  `cbor:"3,keyasint"`
+	To       wire.Attempt  `cbor:"4,keyasint"`
+	FromPort uint16        `cbor:"5,keyasint,omitempty"`
+	ToPort   uint16        `cbor:"6,keyasint,omitempty"`
+	ID       uint64        `cbor:"7,keyasint,omitempty"` // of the connection, at the pilot that asks
+	Setup    time.Duration `cbor:"8,keyasint,omitempty"` // how long it took to open the stream
+}
+
+const (
+	kindConnect = iota + 1
+	kindResume
+	kindDatagrams
+
+	answerNo, answerYes = 0, 1
+
+	maxRequest     = 256 // bytes
+	requestTimeout = 20 * time.Second
+)
+
+// Serve serves a stream of kind [wire.StreamNetwork].
+func (n *Node) Serve(ctx context.Context, s *transport.Stream) {
+	var r request
+	_ = s.SetReadDeadline(time.Now().Add(requestTimeout))
+	if wire.ReadValue(s, maxRequest, &r) != nil {
+		s.Reset()
+		return
+	}
+	_ = s.SetReadDeadline(time.Time{})
+	n.mu.Lock()
+	j := n.jobs[n.rosters.Job(r.Job)]
+	n.mu.Unlock()
+	if j == nil || !j.speaksFor(ctx, s.Peer().ID, r.From) || !j.serve(s, r) {
+		answer(s, answerNo)
+	}
+}
+
+func answer(s net.Conn, word byte) { _, _ = s.Write([]byte{word}) }
+
+// speaksFor reports whether a pilot was granted an attempt that counts.
+func (j *job) speaksFor(ctx context.Context, pilot wire.NodeID, a wire.Attempt) bool {
+	table, ok := j.roster.Soon(ctx, func(t *roster.Table) bool { return t.Member(int(a.Rank)).Attempt >= a.Attempt })
+	return ok && counts(table, a) && table.Member(int(a.Rank)).Node == pilot
+}
+
+// serve returns false if it refuses.
+func (j *job) serve(s *transport.Stream, r request) bool {
+	if r.Kind == kindResume {
+		return j.resume(s, r)
+	}
+	switch w := j.worker(int(r.To.Rank)); {
+	case w == nil || w.self != r.To:
+	case r.Kind == kindConnect:
+		return w.accept(s, r)
+	case r.Kind == kindDatagrams:
+		answer(s, answerYes)
+		w.receiveDatagrams(s, r.From)
+		return true
+	}
+	return false
+}

@@ -1,0 +1,186 @@
+//go:build linux && (amd64 || arm64)
+
+package seccomp
+
+import (
+	"errors"
+	"net/netip"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/zorilla-grid/zorilla/pilot/network/sock"
+	"github.com/zorilla-grid/zorilla/pilot/roster"
+)
+
+func (w *Worker) endpoint(udp bool, port uint16) endpoint {
+	return endpoint{udp, netip.AddrPortFrom(w.addr, port)}
+}
+
+// bound returns the binding of a port of the worker.
+func (w *Worker) bound(udp bool, port uint16) (binding, bool) {
+	w.net.mu.Lock()
+	defer w.net.mu.Unlock()
+	b, ok := w.net.byWanted[w.endpoint(udp, port)]
+	return b, ok
+}
+
+// onLocalhost returns the binding that an address of localhost means: the worker believes to have
+// that port on all addresses, and has it on its own only.
+func (w *Worker) onLocalhost(udp bool, a netip.AddrPort) (binding, bool) {
+	b, ok := w.bound(udp, a.Port())
+	return b, ok && isLocalhost(a.Addr()) && b.wanted.Addr().IsUnspecified() && w.net.has(b.actual.Addr())
+}
+
+func isLocalhost(a netip.Addr) bool {
+	return a == sock.Localhost(0).Addr() || a == netip.IPv6Loopback() || a.IsUnspecified()
+}
+
+// reachedAt returns where the pilot reaches a bound socket.
+func (w *Worker) reachedAt(s socket) netip.AddrPort {
+	switch a := s.local(); {
+	case !a.Addr().IsUnspecified() || s.onlyV6():
+		return a
+	case s.udp:
+		return sock.Localhost(a.Port()) // which it also sends from
+	default:
+		return netip.AddrPortFrom(w.net.loopback(w.addr), a.Port())
+	}
+}
+
+// note records a bound socket, unless that was done.
+func (w *Worker) note(s socket, wanted netip.AddrPort) {
+	b := binding{w, s.cookie, wanted, w.reachedAt(s)}
+	if wanted.Port() == 0 {
+		b.wanted = netip.AddrPortFrom(wanted.Addr(), b.actual.Port())
+	}
+	n, at := w.net, endpoint{s.udp, b.actual}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if old, ok := n.byActual[at]; ok {
+		if old.cookie == s.cookie {
+			return
+		}
+		if key := old.worker.endpoint(s.udp, old.wanted.Port()); n.byWanted[key] == old {
+			delete(n.byWanted, key)
+		}
+	}
+	n.byActual[at] = b
+	if b.actual.Addr().Is4() {
+		n.byWanted[w.endpoint(s.udp, b.wanted.Port())] = b
+	}
+}
+
+func (w *Worker) bind(c *call) error {
+	raw, a := c.readAddr(c.args[1], c.args[2])
+	if len(raw) >= unix.SizeofSockaddrNetlink && raw[0] == unix.AF_NETLINK {
+		return w.bindNetlink(c, raw)
+	}
+	if !a.IsValid() || !c.take() || !c.socket.inet() {
+		return errPass
+	}
+	s, everywhere := c.socket, a.Addr().IsUnspecified()
+	var err error
+	switch {
+	case everywhere && a.Port() == 0: // it may be about to connect to anywhere
+		err = s.bind(a.Addr(), 0)
+	case everywhere && s.onlyV6(): // no worker connects to it, so any port does if another worker has this one
+		if err = s.bind(a.Addr(), a.Port()); err != nil {
+			err = s.bind(a.Addr(), 0)
+		}
+	case everywhere || a.Addr() == w.addr:
+		err = w.bindOwn(s, a.Port())
+	case roster.Private(a.Addr()):
+		return unix.EADDRNOTAVAIL
+	default:
+		return w.bindElsewhere(s, a)
+	}
+	if err == nil {
+		w.note(s, a)
+	}
+	return err
+}
+
+// bindOwn binds a socket to the worker's address. In place of a port that needs root, or that a
+// program of the host has on all addresses, it takes another.
+func (w *Worker) bindOwn(s socket, port uint16) error {
+	own := w.net.loopback(w.addr)
+	if b, ok := w.bound(s.udp, port); ok { // the kernel knows whether that socket is still there
+		return s.bind(own, b.actual.Port())
+	}
+	err := s.bind(own, port)
+	if errors.Is(err, unix.EACCES) || errors.Is(err, unix.EADDRINUSE) {
+		return s.bind(own, 0)
+	}
+	return err
+}
+
+// bindElsewhere sees to it that a port of localhost no longer means an earlier socket of the worker.
+func (w *Worker) bindElsewhere(s socket, a netip.AddrPort) error {
+	if b, ok := w.onLocalhost(s.udp, a); ok {
+		key := w.endpoint(s.udp, a.Port())
+		b.wanted = key.AddrPort
+		w.net.mu.Lock()
+		defer w.net.mu.Unlock()
+		w.net.byWanted[key] = b
+	}
+	return errPass
+}
+
+// listen keeps the host's network away from a listener that is bound to all addresses.
+func (w *Worker) listen(c *call) error {
+	if !c.take() || !c.socket.tcp || !c.socket.local().Addr().IsUnspecified() {
+		return errPass
+	}
+	s := c.socket
+	_ = unix.BindToDevice(s.fd, "lo") // fails if the program has chosen a device
+	err := unix.Listen(s.fd, int(int32(c.args[1])))
+	if err == nil {
+		w.note(s, s.local())
+	}
+	return err
+}
+
+func (w *Worker) getsockname(c *call) error {
+	if !c.take() {
+		return errPass
+	}
+	s := c.socket
+	if id, ok := w.netlinkID(s); ok {
+		return c.writeAddr(c.args[1], c.args[2], netlinkAddr(id))
+	}
+	actual, peer := s.local(), s.peer()
+	a := w.net.shown(s.udp, actual)
+	if b, ok := w.net.bindingAt(s.udp, w.reachedAt(s)); ok && b.cookie == s.cookie && !peer.IsValid() {
+		a = b.wanted
+	} else if to := w.peerOf(s, peer).Addr(); to.Is4() && !isLocalhost(to) && (s.udp || peer == w.net.hold.Addr) {
+		a = netip.AddrPortFrom(w.addr, a.Port()) // programs connect by UDP to anywhere to learn their address
+	}
+	if a == actual {
+		return errPass
+	}
+	return c.writeAddr(c.args[1], c.args[2], s.encode(a))
+}
+
+func (w *Worker) getpeername(c *call) error {
+	if !c.take() {
+		return errPass
+	}
+	peer := c.socket.peer()
+	if !w.net.has(peer.Addr()) {
+		return errPass
+	}
+	return c.writeAddr(c.args[1], c.args[2], c.socket.encode(w.peerOf(c.socket, peer)))
+}
+
+// peerOf returns what a program is told of the address that its socket talks to.
+func (w *Worker) peerOf(s socket, actual netip.AddrPort) netip.AddrPort {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if a := w.peers[s.cookie]; a != nil {
+		return *a
+	}
+	if p := w.proxyAt[actual]; p != nil && s.udp {
+		return p.remote
+	}
+	return w.net.shown(s.udp, actual)
+}

@@ -1,0 +1,117 @@
+//go:build linux && (amd64 || arm64)
+
+package seccomp
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"runtime"
+	"syscall"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/zorilla-grid/zorilla/pilot/network/sock"
+)
+
+// Enter puts the filter on this process, has the pilot behind a socket take it over, and becomes
+// the command. It returns only with an error.
+func Enter(socket string, argv []string) error {
+	path, err := exec.LookPath(argv[0])
+	if err != nil && !errors.Is(err, exec.ErrDot) {
+		return err
+	}
+	runtime.LockOSThread() // the filter is this thread's
+	pilot, err := unix.Socket(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
+	if err == nil {
+		err = unix.Connect(pilot, &unix.SockaddrUnix{Name: socket})
+	}
+	if err != nil {
+		return fmt.Errorf("the worker's network is gone: %w", err)
+	}
+	if peer, err := unix.GetsockoptUcred(pilot, unix.SOL_SOCKET, unix.SO_PEERCRED); err != nil || int(peer.Uid) != os.Geteuid() {
+		return errors.New("the worker's network is gone")
+	}
+	listener, err := install()
+	if err != nil {
+		return fmt.Errorf("the kernel takes no filter with notification: %w", err)
+	}
+	answer := make([]byte, 256)
+	conn := os.NewFile(uintptr(pilot), "pilot")
+	_, _ = conn.Write(sock.Uint32(listener))
+	if n, _ := conn.Read(answer); string(answer[:n]) != taken {
+		return fmt.Errorf("the pilot cannot take over the filter: %s", answer[:n])
+	}
+	_ = unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(unix.SIGKILL), 0, 0, 0) // the guard has set it for the first thread only
+	return fmt.Errorf("%s: %w", argv[0], syscall.Exec(path, argv, os.Environ()))
+}
+
+// taken is the pilot's answer when all is well.
+const taken = "taken"
+
+func install() (listener int, err error) {
+	if err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil {
+		return 0, err
+	}
+	code := filter()
+	program := unix.SockFprog{Len: uint16(len(code)), Filter: &code[0]}
+	// Without SPEC_ALLOW older kernels slow the program down, against attacks from a sandbox.
+	// WAIT_KILLABLE_RECV (Linux 5.19) keeps signals from interrupting a call that the pilot has half done.
+	for _, more := range []uintptr{unix.SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV, 0} {
+		flags := unix.SECCOMP_FILTER_FLAG_NEW_LISTENER | unix.SECCOMP_FILTER_FLAG_SPEC_ALLOW | more
+		fd, _, errno := unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, flags, uintptr(unsafe.Pointer(&program)))
+		if errno == 0 {
+			return int(fd), nil
+		}
+		err = errno
+	}
+	return 0, err
+}
+
+// A condition holds when the low half of an argument lies in a range.
+type condition struct{ arg, least, most uint32 }
+
+// filter returns the BPF program that chooses the calls.
+func filter() []unix.SockFilter {
+	const number, architecture, arguments = 0, 4, 16 // offsets in struct seccomp_data
+	load := func(offset uint32) unix.SockFilter {
+		return unix.SockFilter{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, K: offset}
+	}
+	jump := func(test uint16, k uint32, yes, no int) unix.SockFilter {
+		return unix.SockFilter{Code: unix.BPF_JMP | test, K: k, Jt: uint8(yes), Jf: uint8(no)}
+	}
+	result := func(k uint32) unix.SockFilter { return unix.SockFilter{Code: unix.BPF_RET, K: k} }
+	native := uint32(unix.AUDIT_ARCH_X86_64)
+	if runtime.GOARCH == "arm64" {
+		native = unix.AUDIT_ARCH_AARCH64
+	}
+	allow := result(unix.SECCOMP_RET_ALLOW)
+	code := []unix.SockFilter{
+		load(architecture), jump(unix.BPF_JEQ, native, 1, 0), allow, load(number),
+		// The connects of io_uring would pass the filter. Libraries do without it.
+		jump(unix.BPF_JEQ, unix.SYS_IO_URING_SETUP, 0, 1), result(unix.SECCOMP_RET_ERRNO | uint32(unix.ENOSYS)),
+	}
+	catch := func(call uint32, when ...condition) {
+		code = append(code, jump(unix.BPF_JEQ, call, 0, 3*len(when)+2))
+		for i, c := range when {
+			toAllow := 3*(len(when)-i) - 2
+			code = append(code, load(arguments+8*c.arg), jump(unix.BPF_JGE, c.least, 0, toAllow+1), jump(unix.BPF_JGT, c.most, toAllow, 0))
+		}
+		code = append(code, result(unix.SECCOMP_RET_USER_NOTIF), allow)
+	}
+	withAddress := condition{5, 1, 1<<32 - 1}
+	catch(unix.SYS_SENDTO, withAddress)
+	catch(unix.SYS_RECVFROM, withAddress)
+	catch(unix.SYS_IOCTL, condition{1, unix.SIOCGIFNAME, unix.SIOCGIFINDEX})
+	catch(unix.SYS_SOCKET, condition{0, unix.AF_NETLINK, unix.AF_NETLINK}, condition{2, unix.NETLINK_ROUTE, unix.NETLINK_ROUTE})
+	catch(unix.SYS_GETSOCKOPT, condition{1, unix.SOL_SOCKET, unix.SOL_SOCKET}, condition{2, unix.SO_ERROR, unix.SO_ERROR})
+	for _, call := range []uint32{
+		unix.SYS_SENDMSG, unix.SYS_RECVMSG, unix.SYS_SENDMMSG, unix.SYS_RECVMMSG, unix.SYS_CONNECT, unix.SYS_BIND, unix.SYS_LISTEN,
+		unix.SYS_ACCEPT, unix.SYS_ACCEPT4, unix.SYS_GETSOCKNAME, unix.SYS_GETPEERNAME, unix.SYS_UNAME,
+	} {
+		catch(call)
+	}
+	return append(code, allow)
+}

@@ -1,0 +1,137 @@
+//go:build linux && (amd64 || arm64)
+
+package seccomp
+
+import (
+	"errors"
+	"net"
+	"net/netip"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/zorilla-grid/zorilla/pilot/network/sock"
+	"github.com/zorilla-grid/zorilla/pilot/roster"
+)
+
+// maxProxies bounds the proxies of a worker. The one that was not used for longest goes first.
+const maxProxies = 1024
+
+// A proxy is a UDP socket of the pilot that stands for one address, towards one worker.
+type proxy struct {
+	conn       *net.UDPConn
+	at, remote netip.AddrPort
+	used       time.Time // the worker's lock guards it
+}
+
+// datagramTarget returns where the kernel is to send a socket's datagrams for an address, or errPass.
+func (w *Worker) datagramTarget(s socket, to netip.AddrPort) (netip.AddrPort, error) {
+	local := s.local()
+	_, own := w.onLocalhost(true, to)
+	confined := w.net.has(local.Addr()) // on loopback it reaches no other host by itself
+	if !own && !confined && !roster.Private(to.Addr()) && to.Port() != sock.DNSPort {
+		return to, errPass
+	}
+	if local.Port() == 0 {
+		if err := s.bind(local.Addr(), 0); err != nil {
+			return to, err
+		}
+	}
+	if !confined {
+		w.note(s, s.local())
+	}
+	p, err := w.proxy(to)
+	if err != nil {
+		return to, err
+	}
+	return p.at, nil
+}
+
+// Deliver gives a datagram to a port of the worker.
+func (w *Worker) Deliver(from netip.AddrPort, port uint16, data []byte) {
+	if b, ok := w.bound(true, port); ok {
+		if p, err := w.proxy(from); err == nil {
+			_, _ = p.conn.WriteToUDPAddrPort(data, b.actual)
+		}
+	}
+}
+
+func (w *Worker) proxy(remote netip.AddrPort) (*proxy, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.life.Err() != nil {
+		return nil, unix.ENETDOWN
+	}
+	p := w.proxies[remote]
+	if p == nil {
+		conn, err := net.ListenUDP("udp4", net.UDPAddrFromAddrPort(w.net.pilot(0)))
+		if err != nil {
+			return nil, err
+		}
+		if len(w.proxies) == maxProxies {
+			w.dropOldestProxy()
+		}
+		p = &proxy{conn: conn, at: w.net.pilot(uint16(conn.LocalAddr().(*net.UDPAddr).Port)), remote: remote}
+		w.proxies[remote], w.proxyAt[p.at] = p, p
+		w.running.Go(func() { w.forward(p) })
+	}
+	p.used = time.Now()
+	return p, nil
+}
+
+func (w *Worker) dropOldestProxy() {
+	var oldest *proxy
+	for _, p := range w.proxies {
+		if oldest == nil || p.used.Before(oldest.used) {
+			oldest = p
+		}
+	}
+	oldest.stop()
+	delete(w.proxies, oldest.remote)
+	delete(w.proxyAt, oldest.at)
+}
+
+func (w *Worker) closeProxies() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, p := range w.proxies {
+		p.stop()
+	}
+}
+
+func (p *proxy) stop() { _ = p.conn.SetReadDeadline(time.Now()) }
+
+// forward passes on what the worker sends to a proxy, up to its last datagram.
+func (w *Worker) forward(p *proxy) {
+	defer p.conn.Close()
+	raw, _ := p.conn.SyscallConn()
+	for raw.Read(func(fd uintptr) bool { return w.forwardOne(p, int(fd)) }) == nil {
+	}
+	_ = raw.Control(func(fd uintptr) {
+		for left := 1000; left > 0 && w.forwardOne(p, int(fd)); left-- {
+		}
+	})
+}
+
+// forwardOne reports whether a datagram was there. A proxy that waits has no buffer.
+func (w *Worker) forwardOne(p *proxy, fd int) bool {
+	size, _, err := unix.Recvfrom(fd, nil, unix.MSG_PEEK|unix.MSG_TRUNC)
+	if err != nil {
+		return !errors.Is(err, unix.EAGAIN)
+	}
+	data := make([]byte, size)
+	_, from, _ := unix.Recvfrom(fd, data, 0)
+	b, _ := w.net.bindingAt(true, sock.AddrPort(from))
+	if b.worker != w {
+		return true
+	}
+	w.mu.Lock()
+	p.used = time.Now()
+	w.mu.Unlock()
+	if _, own := w.bound(true, p.remote.Port()); own && isLocalhost(p.remote.Addr()) {
+		w.Deliver(sock.Localhost(b.wanted.Port()), p.remote.Port(), data)
+	} else {
+		w.router.Send(b.wanted.Port(), p.remote, data)
+	}
+	return true
+}

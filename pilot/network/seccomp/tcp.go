@@ -1,0 +1,221 @@
+//go:build linux && (amd64 || arm64)
+
+package seccomp
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"net"
+	"net/netip"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/zorilla-grid/zorilla/pilot/network/sock"
+	"github.com/zorilla-grid/zorilla/pilot/network/tunnel"
+	"github.com/zorilla-grid/zorilla/pilot/roster"
+)
+
+// Dial connects to a port of the worker, from the address of another.
+func (w *Worker) Dial(ctx context.Context, from netip.AddrPort, port uint16) (net.Conn, error) {
+	b, ok := w.bound(false, port)
+	if !ok {
+		return nil, unix.ECONNREFUSED
+	}
+	return sock.Maker(sock.Host).DialFrom(ctx, netip.AddrPortFrom(w.net.loopback(from.Addr()), from.Port()), b.actual)
+}
+
+// DialOwn connects to a port on the worker's address or its localhost, as a process of the worker would.
+func (w *Worker) DialOwn(ctx context.Context, port uint16) (net.Conn, error) {
+	host := sock.Maker(sock.Host)
+	if b, ok := w.bound(false, port); ok {
+		if c, err := host.Dial(ctx, sock.Localhost(0), b.actual); err == nil {
+			return c, nil
+		}
+	}
+	return host.Dial(ctx, sock.Localhost(0), sock.Localhost(port))
+}
+
+// Divert sends the worker's connects to a port of localhost to the router.
+func (w *Worker) Divert(port uint16) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.diverted[port] = true
+	return nil
+}
+
+// target returns where the kernel is to connect a TCP socket to; the zero value if nothing changes.
+func (w *Worker) target(to netip.AddrPort) netip.AddrPort {
+	w.mu.Lock()
+	diverted := isLocalhost(to.Addr()) && w.diverted[to.Port()]
+	w.mu.Unlock()
+	if neighbour := w.net.worker(to.Addr()); neighbour != nil {
+		if b, ok := neighbour.bound(false, to.Port()); ok {
+			return b.actual
+		}
+		return w.net.closedPort()
+	}
+	if diverted || roster.Private(to.Addr()) {
+		return w.net.hold.Addr
+	}
+	if b, ok := w.onLocalhost(false, to); ok {
+		return b.actual
+	}
+	return netip.AddrPort{}
+}
+
+func (w *Worker) connect(c *call) error {
+	raw, to := c.readAddr(c.args[1], c.args[2])
+	if !to.IsValid() && bytes.Contains(raw, []byte("/io.systemd.Resolve\x00")) {
+		return unix.ECONNREFUSED // it knows no workers; the C library then asks by DNS
+	}
+	if !to.IsValid() || !c.take() || c.socket.onlyV6() {
+		return errPass
+	}
+	s := c.socket
+	if s.udp {
+		at, err := w.datagramTarget(s, to)
+		if err != nil {
+			return err
+		}
+		return s.connect(at)
+	}
+	at := w.target(to)
+	if !s.tcp || !at.IsValid() {
+		return errPass
+	}
+	if local := s.local(); roster.Private(to.Addr()) && local.Addr().IsUnspecified() && local.Port() == 0 {
+		_ = unix.SetsockoptInt(s.fd, unix.IPPROTO_IP, unix.IP_BIND_ADDRESS_NO_PORT, 1) // then ports are used again sooner
+		if err := s.bind(w.net.loopback(w.addr), 0); err != nil {
+			return err
+		}
+	}
+	connect := func() error {
+		w.connecting.Lock()
+		defer w.connecting.Unlock()
+		return s.connect(at)
+	}
+	err := connect()
+	if errors.Is(err, unix.EINPROGRESS) && at == w.net.hold.Addr {
+		w.route(c, to)
+	}
+	if !sock.InProgress(err) || !s.blocks() {
+		return err
+	}
+	return &blocked{unix.EPOLLOUT, unix.SO_SNDTIMEO, unix.EINPROGRESS, func() error {
+		if err := connect(); !sock.InProgress(err) { // tells how it went
+			return err
+		}
+		return unix.EAGAIN
+	}}
+}
+
+// route gives a connect that is in progress to the router. The pilot keeps no copy of the socket
+// meanwhile: the program may close it, and must then get no more events of it.
+func (w *Worker) route(c *call, to netip.AddrPort) {
+	from, cookie, thread, number := c.socket.local(), c.socket.cookie, int(c.thread), int(int32(c.args[0]))
+	w.mu.Lock()
+	w.peers[cookie], w.waiting[from] = &to, &to
+	w.mu.Unlock()
+	accept := func() (net.Conn, error) { return sock.Maker(sock.Host).Dial(w.life, w.net.hold.Addr, from) }
+	target := to
+	if isLocalhost(to.Addr()) {
+		target = sock.Localhost(to.Port())
+	}
+	w.router.Connect(w.net.shown(false, from).Port(), target, sock.Pending{
+		Accept: func() (net.Conn, error) {
+			if !w.stillWaits(from, &to) {
+				return nil, unix.ECONNABORTED
+			}
+			return accept()
+		},
+		Refuse: func() {
+			if !w.stillWaits(from, &to) || w.refuse(socketOf(thread, number), cookie) {
+				return
+			}
+			if conn, err := accept(); err == nil { // the socket has another number by now
+				tunnel.Reset(conn)
+			}
+		},
+		Done: func() {
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			if w.peers[cookie] == &to {
+				delete(w.peers, cookie)
+			}
+		},
+	})
+}
+
+// stillWaits reports whether a connect is the newest from its address. A program may have given
+// it up, and its port may be that of a connect to another worker now.
+func (w *Worker) stillWaits(from netip.AddrPort, to *netip.AddrPort) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.waiting[from] != to {
+		return false
+	}
+	delete(w.waiting, from)
+	return true
+}
+
+// refuse ends a connect that is in progress with ECONNREFUSED: it takes the connect back, and
+// connects to a closed port. It closes s, and reports whether that was the socket meant.
+func (w *Worker) refuse(s socket, cookie uint64) bool {
+	if s.cookie == 0 {
+		return false
+	}
+	w.connecting.Lock()
+	defer w.connecting.Unlock()
+	defer unix.Close(s.fd)
+	if s.cookie == cookie && s.state() == unix.BPF_TCP_SYN_SENT {
+		_ = s.withAddr(unix.SYS_CONNECT, make([]byte, unix.SizeofSockaddrInet4)) // AF_UNSPEC
+		_ = s.connect(w.net.closedPort())
+		ready(s.fd, unix.POLLOUT, 100)
+	}
+	return s.cookie == cookie
+}
+
+func (w *Worker) accept(c *call) error {
+	if !c.take() || !c.socket.tcp || !w.net.has(w.reachedAt(c.socket).Addr()) {
+		return errPass
+	}
+	try := func() error { return w.tryAccept(c) }
+	if err := try(); !errors.Is(err, unix.EAGAIN) || !c.socket.blocks() {
+		return err
+	}
+	return &blocked{unix.EPOLLIN, unix.SO_RCVTIMEO, unix.EAGAIN, try}
+}
+
+func (w *Worker) tryAccept(c *call) (err error) {
+	s, flags := c.socket, c.args[3]
+	if c.number == unix.SYS_ACCEPT {
+		flags = 0
+	}
+	w.accepting.Lock()
+	defer w.accepting.Unlock()
+	a, ok := w.unclaimed[s.cookie]
+	if !ok {
+		if ready(s.fd, unix.POLLIN, 0) == 0 {
+			return unix.EAGAIN
+		}
+		if a.fd, a.peer, err = unix.Accept4(s.fd, int(int32(flags))|unix.SOCK_CLOEXEC); err != nil {
+			return err
+		}
+	}
+	if err = c.writeAddr(c.args[1], c.args[2], s.encode(w.net.shown(false, sock.AddrPort(a.peer)))); err == nil {
+		err = c.give(a.fd, flags)
+	}
+	if err != nil {
+		w.unclaimed[s.cookie] = a
+		return err
+	}
+	delete(w.unclaimed, s.cookie)
+	return unix.Close(a.fd)
+}
+
+// accepted is a connection that the pilot has accepted for a program.
+type accepted struct {
+	fd   int
+	peer unix.Sockaddr
+}

@@ -1,0 +1,50 @@
+package sock
+
+import (
+	"net"
+	"net/netip"
+)
+
+// A Router takes what one worker sends from a port of its own. Its methods do not block.
+type Router interface {
+	// Connect makes a TCP connection for the worker.
+	Connect(port uint16, to netip.AddrPort, c Pending)
+	// Send sends a datagram, or drops it. It does not keep data.
+	Send(port uint16, to netip.AddrPort, data []byte)
+}
+
+// Pending is a worker's connect that is in progress. The router calls Accept or Refuse, and Done
+// when the connection is over.
+type Pending struct {
+	Accept func() (net.Conn, error) // returns the pilot's end
+	Refuse func()
+	Done   func()
+}
+
+// Constants of a job's network.
+const (
+	PrefixBits  = 15
+	MTU         = 65535
+	MaxDatagram = 65507
+	DNSPort     = 53
+)
+
+// Localhost returns a port of 127.0.0.1.
+func Localhost(port uint16) netip.AddrPort {
+	return netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), port)
+}
+
+// Interface returns the name and index of a worker's interface. They are those of a real one,
+// because programs also look into /sys/class/net, which stays the host's.
+func Interface() (name string, index int) {
+	all, _ := net.Interfaces()
+	for _, i := range all {
+		if i.Flags&(net.FlagRunning|net.FlagLoopback) == net.FlagRunning && len(i.HardwareAddr) == 6 {
+			return i.Name, i.Index
+		}
+	}
+	return "eth0", 2
+}
+
+// HardwareAddr returns the Ethernet address of a worker.
+func HardwareAddr(a netip.Addr) []byte { return append([]byte{2, 0}, a.AsSlice()...) }

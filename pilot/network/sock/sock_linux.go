@@ -1,0 +1,138 @@
+package sock
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/netip"
+	"os"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// connectTimeout bounds a connect within the host, which waits only for a listener's full queue.
+const connectTimeout = 2 * time.Minute
+
+// A Maker makes TCP sockets that do not block, in some network namespace.
+type Maker func() (fd int, err error)
+
+// Host is the [Maker] of the pilot's own namespace.
+func Host() (int, error) {
+	return unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0)
+}
+
+// Sockaddr converts an IPv4 address.
+func Sockaddr(a netip.AddrPort) unix.Sockaddr {
+	return &unix.SockaddrInet4{Addr: a.Addr().As4(), Port: int(a.Port())}
+}
+
+// AddrPort converts an address of IPv4 or IPv6; others give the zero value.
+func AddrPort(sa unix.Sockaddr) netip.AddrPort {
+	switch sa := sa.(type) {
+	case *unix.SockaddrInet4:
+		return netip.AddrPortFrom(netip.AddrFrom4(sa.Addr), uint16(sa.Port))
+	case *unix.SockaddrInet6:
+		return netip.AddrPortFrom(netip.AddrFrom16(sa.Addr).Unmap(), uint16(sa.Port))
+	}
+	return netip.AddrPort{}
+}
+
+// Local returns what a socket is bound to.
+func Local(fd int) netip.AddrPort {
+	sa, _ := unix.Getsockname(fd)
+	return AddrPort(sa)
+}
+
+// bound returns a socket at an address, which other sockets of this user may have too.
+func (m Maker) bound(at netip.AddrPort) (int, error) {
+	fd, err := m()
+	if err != nil {
+		return -1, err
+	}
+	if err := errors.Join(unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEPORT, 1),
+		unix.SetsockoptInt(fd, unix.IPPROTO_IP, unix.IP_BIND_ADDRESS_NO_PORT, 1), unix.Bind(fd, Sockaddr(at))); err != nil {
+		unix.Close(fd)
+		return -1, err
+	}
+	return fd, nil
+}
+
+// Dial connects from one address to another.
+func (m Maker) Dial(ctx context.Context, from, to netip.AddrPort) (net.Conn, error) {
+	if !from.Addr().Is4() || !to.Addr().Is4() {
+		return nil, unix.EAFNOSUPPORT
+	}
+	fd, err := m.bound(from)
+	if err != nil {
+		return nil, err
+	}
+	f := os.NewFile(uintptr(fd), "socket")
+	defer f.Close()
+	raw, err := f.SyscallConn()
+	if err != nil {
+		return nil, err
+	}
+	_ = f.SetWriteDeadline(time.Now().Add(connectTimeout))
+	defer context.AfterFunc(ctx, func() { _ = f.SetWriteDeadline(time.Now()) })()
+	late := raw.Write(func(uintptr) bool {
+		err = unix.Connect(fd, Sockaddr(to)) // a further call tells how the first one went
+		return !InProgress(err)
+	})
+	if err := errors.Join(late, err); err != nil {
+		return nil, err
+	}
+	return net.FileConn(f)
+}
+
+// DialFrom is Dial that takes another port to connect from if the wanted one cannot be had.
+func (m Maker) DialFrom(ctx context.Context, from, to netip.AddrPort) (net.Conn, error) {
+	c, err := m.Dial(ctx, from, to)
+	if errors.Is(err, unix.EADDRINUSE) || errors.Is(err, unix.EADDRNOTAVAIL) || errors.Is(err, unix.EACCES) {
+		return m.Dial(ctx, netip.AddrPortFrom(from.Addr(), 0), to)
+	}
+	return c, err
+}
+
+// InProgress reports whether the result of a connect says that it goes on.
+func InProgress(err error) bool {
+	return errors.Is(err, unix.EINPROGRESS) || errors.Is(err, unix.EALREADY)
+}
+
+// A Hold is a listener whose queue is full, so that every connect to it stays in progress.
+type Hold struct {
+	Addr     netip.AddrPort
+	listener int
+	filler   net.Conn
+}
+
+// Hold makes one at an address; port 0 means any.
+func (m Maker) Hold(ctx context.Context, at netip.AddrPort) (*Hold, error) {
+	fd, err := m.bound(at)
+	if err != nil {
+		return nil, err
+	}
+	h := &Hold{listener: fd}
+	if err = unix.Listen(fd, 1); err == nil { // without SYN cookies a queue of length 0 takes nobody
+		h.Addr = Local(fd)
+		h.filler, err = m.Dial(ctx, netip.AddrPortFrom(at.Addr(), 0), h.Addr)
+	}
+	if err != nil {
+		unix.Close(fd)
+		return nil, err
+	}
+	if err := unix.Listen(fd, 0); err != nil {
+		h.Close()
+		return nil, err
+	}
+	return h, nil
+}
+
+// Close frees the address.
+func (h *Hold) Close() {
+	unix.Close(h.listener)
+	h.filler.Close()
+}
+
+// FilledBy reports whether an address is that of the connection which fills the queue.
+func (h *Hold) FilledBy(a netip.AddrPort) bool { return h.filler.LocalAddr().String() == a.String() }

@@ -1,0 +1,259 @@
+package network
+
+import (
+	"context"
+	"errors"
+	"io"
+	"maps"
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/transport"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/network/sock"
+	"github.com/zorilla-grid/zorilla/pilot/network/tunnel"
+	"github.com/zorilla-grid/zorilla/pilot/roster"
+)
+
+const (
+	connectTimeout = 2 * time.Minute       // as the kernel's
+	retryFirst     = 50 * time.Millisecond // it doubles
+	retryMost      = 2 * time.Second
+)
+
+var errRefused = errors.New("connection refused")
+
+// A connection joins a worker of this pilot to one of another.
+type connection struct {
+	*tunnel.Tunnel
+	worker *Worker
+	peer   wire.Attempt
+}
+
+type connectionID struct {
+	opener wire.NodeID
+	number uint64
+}
+
+// Connect implements [sock.Router].
+func (w router) Connect(port uint16, to netip.AddrPort, p sock.Pending) {
+	n := w.job.node
+	if !n.reserve() {
+		p.Refuse()
+		p.Done()
+		return
+	}
+	go func() {
+		defer n.release()
+		defer p.Done()
+		if w.connect(port, to, p.Accept) != nil {
+			p.Refuse()
+		}
+	}()
+}
+
+// connect makes a connection and carries it to its end. An error means that nobody has accepted it.
+func (w *Worker) connect(port uint16, to netip.AddrPort, accept func() (net.Conn, error)) (err error) {
+	w.mu.Lock()
+	service := w.services[to]
+	w.mu.Unlock()
+	var far net.Conn
+	switch rank, isWorker := roster.RankAt(to.Addr()); {
+	case service != nil:
+		far, err = service(w.life)
+	case !roster.Private(to.Addr()):
+		far, err = (&net.Dialer{Timeout: connectTimeout}).DialContext(w.life, "tcp", to.String())
+	case !isWorker:
+		return errRefused
+	default:
+		neighbour := w.job.worker(rank)
+		if neighbour == nil {
+			return w.connectFar(port, rank, to.Port(), accept)
+		}
+		far, err = neighbour.way.Dial(w.life, at(w.self, port), to.Port())
+	}
+	if err != nil {
+		return err
+	}
+	if !w.job.node.reserve() { // it takes two descriptors
+		tunnel.Reset(far)
+		return errRefused
+	}
+	defer w.job.node.release()
+	if near, err := accept(); err == nil {
+		join(w.job.roster.Context(), near, far)
+	} else {
+		tunnel.Reset(far)
+	}
+	return nil
+}
+
+// join copies between two connections until both directions have ended.
+func join(ctx context.Context, a, b net.Conn) {
+	reset := func() { tunnel.Reset(a); tunnel.Reset(b) }
+	defer context.AfterFunc(ctx, reset)()
+	pour := func(to, from net.Conn) {
+		// Not by splice, whose pipes would take four more descriptors.
+		if _, err := io.Copy(struct{ io.Writer }{to}, struct{ io.Reader }{from}); err != nil {
+			reset()
+		}
+		_ = tunnel.CloseWrite(to)
+	}
+	var wg sync.WaitGroup
+	wg.Go(func() { pour(a, b) })
+	pour(b, a)
+	wg.Wait()
+	a.Close()
+	b.Close()
+}
+
+// request returns one for the newest attempt of a rank.
+func (w *Worker) request(kind uint8, rank int) request {
+	table, _ := w.job.roster.Table()
+	return request{Job: w.job.roster.ID(), Kind: kind, From: w.self, To: wire.Attempt{Rank: uint32(rank), Attempt: table.Member(rank).Attempt}}
+}
+
+// connectFar is connect for a worker of another pilot.
+func (w *Worker) connectFar(port uint16, rank int, toPort uint16, accept func() (net.Conn, error)) error {
+	j, r := w.job, w.request(kindConnect, rank)
+	r.FromPort, r.ToPort, r.ID = port, toPort, j.node.lastID.Add(1)
+	s, err := j.ask(w.life, &r, connectTimeout)
+	if err != nil {
+		return err
+	}
+	near, err := accept()
+	if err != nil { // the program has given up
+		tunnel.Cancel(s)
+		return nil
+	}
+	c, end := w.track(connectionID{j.roster.Self(), r.ID}, near, r.To)
+	defer end()
+	r.Kind = kindResume
+	for err == nil && !c.Carry(s, r.Setup) {
+		s, err = j.ask(j.roster.Context(), &r, tunnel.Patience)
+	}
+	return nil
+}
+
+// ask opens a stream for a request. While the other pilot cannot be reached it tries again, for so long.
+func (j *job) ask(ctx context.Context, r *request, patience time.Duration) (*transport.Stream, error) {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	for wait := retryFirst; ; wait = min(2*wait, retryMost) {
+		table, _ := j.roster.Table()
+		m := table.Member(int(r.To.Rank))
+		if !counts(table, r.To) || m.Node == j.roster.Self() || m.State != roster.Live && r.Kind != kindResume {
+			return nil, errRefused
+		}
+		s, err := j.askOnce(ctx, m.Node, r)
+		if err == nil || errors.Is(err, errRefused) {
+			return s, err
+		}
+		select {
+		case <-time.After(wait):
+		case <-ctx.Done():
+			j.node.log.Debug("a worker is not reached", "rank", r.To.Rank, "error", err)
+			return nil, err
+		}
+	}
+}
+
+func (j *job) askOnce(ctx context.Context, pilot wire.NodeID, r *request) (*transport.Stream, error) {
+	j.mu.Lock()
+	if j.opening[pilot] == nil {
+		j.opening[pilot] = make(chan struct{}, maxOpening)
+	}
+	opening := j.opening[pilot]
+	j.mu.Unlock()
+	select {
+	case opening <- struct{}{}:
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	began := time.Now()
+	s, err := j.roster.Open(ctx, pilot, wire.StreamNetwork)
+	<-opening
+	if err != nil {
+		return nil, err
+	}
+	defer context.AfterFunc(ctx, s.Reset)()
+	r.Setup = time.Since(began)
+	var word [1]byte
+	if err = wire.WriteValue(s, r); err == nil {
+		_, err = io.ReadFull(s, word[:])
+	}
+	if err == nil && word[0] != answerYes {
+		err = errRefused
+	}
+	if err != nil {
+		s.Reset()
+		return nil, err
+	}
+	return s, nil
+}
+
+// accept connects a worker of another pilot to this one, and reports whether it could.
+func (w *Worker) accept(s *transport.Stream, r request) bool {
+	n := w.job.node
+	if w.job.resume(s, r) { // the first answer was lost
+		return true
+	}
+	if !n.reserve() {
+		return false
+	}
+	near, err := w.way.Dial(w.life, at(r.From, r.FromPort), r.ToPort)
+	if err != nil {
+		n.release()
+		return false
+	}
+	c, end := w.track(connectionID{s.Peer().ID, r.ID}, near, r.From)
+	answer(s, answerYes)
+	c.Carry(s, r.Setup)
+	go func() { // other streams may follow
+		<-c.Done()
+		end()
+		n.release()
+	}()
+	return true
+}
+
+// resume carries a connection on over a new stream, and reports whether there is such a connection.
+func (j *job) resume(s *transport.Stream, r request) bool {
+	j.mu.Lock()
+	c := j.connections[connectionID{s.Peer().ID, r.ID}]
+	j.mu.Unlock()
+	if c == nil {
+		return false
+	}
+	answer(s, answerYes)
+	c.Carry(s, r.Setup)
+	return true
+}
+
+// track makes a connection of the job, which lasts until end is called or the job ends.
+func (w *Worker) track(id connectionID, near net.Conn, peer wire.Attempt) (c *connection, end func()) {
+	j := w.job
+	c = &connection{tunnel.New(near, &j.node.buffers), w, peer}
+	stop := context.AfterFunc(j.roster.Context(), c.Abort)
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.connections[id] = c
+	return c, func() {
+		stop()
+		c.Abort()
+		j.mu.Lock()
+		defer j.mu.Unlock()
+		if j.connections[id] == c {
+			delete(j.connections, id)
+		}
+	}
+}
+
+func (j *job) allConnections() []*connection {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return slices.Collect(maps.Values(j.connections))
+}

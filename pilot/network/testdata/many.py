@@ -1,0 +1,38 @@
+"""many.py N: worker 0 is an echo server; another makes N connections at once, and closes none."""
+import resource, selectors, socket, sys, time
+
+resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+n, events = int(sys.argv[1]), selectors.DefaultSelector()
+if socket.gethostname() == "worker-0":
+    listener = socket.create_server(("", 7), backlog=4096)
+    events.register(listener, selectors.EVENT_READ)
+    print("listens", flush=True)
+    while True:
+        for key, _ in events.select():
+            c = key.fileobj
+            if c is listener:
+                events.register(c.accept()[0], selectors.EVENT_READ)
+            elif not c.send(c.recv(9)):
+                sys.exit()
+
+server = (socket.gethostbyname("worker-0"), 7)
+sockets = [socket.socket() for _ in range(n)]
+while sockets[0].connect_ex(server):
+    time.sleep(0.1)
+for s in sockets[1:]:
+    s.setblocking(False)
+    s.connect_ex(server)
+    events.register(s, selectors.EVENT_WRITE)
+connected = sockets[:1]
+while events.get_map():
+    for key, _ in events.select():
+        events.unregister(key.fileobj)
+        try:
+            key.fileobj.getpeername()
+            connected.append(key.fileobj)
+        except OSError:
+            pass
+for s in connected:
+    s.setblocking(True)
+    s.send(b"x")
+print(sum(s.recv(9) == b"x" for s in connected), "answered,", n - len(connected), "refused", flush=True)

@@ -1,0 +1,194 @@
+package tunnel
+
+import (
+	"io"
+	"time"
+)
+
+// resetGrace is how long a worker has to take what was sent before a reset.
+const resetGrace = time.Second
+
+// A Stream leads to the tunnel's other end. Close and Reset do not block, and make Read and
+// Write fail. After Close what was written still arrives.
+type Stream interface {
+	io.ReadWriteCloser
+	Reset()
+}
+
+// Cancel resets the connection at the other end of a stream, for which there is none at this end.
+func Cancel(s Stream) {
+	if _, err := s.Write(append(header(kindStart, 0), header(kindReset, 0)...)); err == nil {
+		late := time.AfterFunc(Patience, s.Reset)
+		defer late.Stop()
+		_, _ = io.Copy(io.Discard, s)
+	}
+	s.Close()
+}
+
+// Carry uses a stream, in place of the one before, until it breaks or the connection ends, and
+// reports whether the connection has ended. Setup is how long it took to open the stream: some round trips.
+func (t *Tunnel) Carry(s Stream, setup time.Duration) (ended bool) {
+	t.mu.Lock()
+	t.setStream(s)
+	t.giveUp.Stop()
+	t.window.period = min(max(2*setup, 5*time.Millisecond), 2*time.Second)
+	t.mu.Unlock()
+
+	t.carrying.Lock()
+	defer t.carrying.Unlock()
+	received := make(chan struct{})
+	go func() {
+		defer close(received)
+		t.receive(s)
+		t.release(s)
+	}()
+	t.send(s)
+	t.release(s)
+	<-received
+
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.finished() {
+		t.close()
+	}
+	return t.closed
+}
+
+func (t *Tunnel) setStream(s Stream) {
+	if t.stream != nil {
+		t.stream.Reset()
+	}
+	t.stream = s
+	t.maySend.Signal()
+}
+
+// release takes a stream out of use.
+func (t *Tunnel) release(s Stream) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.stream != s {
+		return
+	}
+	if t.finished() {
+		s.Close()
+		t.stream = nil
+	}
+	t.setStream(nil)
+	if !t.closed {
+		t.giveUp.Reset(Patience)
+	}
+}
+
+// finished reports whether nothing is left to do but, perhaps, to acknowledge.
+func (t *Tunnel) finished() bool {
+	return t.got == kindReset || len(t.kept) == 0 && (t.last == kindReset || t.last == kindEnd && t.got == kindEnd)
+}
+
+func (t *Tunnel) send(s Stream) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	next := t.acked
+	var sent []frame // not recycled yet; only this goroutine knows that no Write uses them
+	f := append(header(kindStart, next), header(kindAck, t.delivered)...)
+	for t.stream == s && !t.closed {
+		ahead := int(int32(next - t.acked))
+		for ; len(sent) > max(ahead, 0); sent = sent[1:] {
+			t.buffers.put(sent[0])
+			sent[0] = nil
+		}
+		switch {
+		case f != nil:
+		case t.untold >= ackAfter:
+			f, t.untold = header(kindAck, t.delivered), 0
+		case t.finished():
+			return
+		case ahead < 0: // an earlier stream has brought them
+			f, next = header(kindStart, t.acked), t.acked
+		case ahead < len(t.kept):
+			f = t.kept[ahead]
+			sent = append(sent, f)
+			next++
+		default:
+			t.maySend.Wait()
+			continue
+		}
+		t.mu.Unlock()
+		_, err := s.Write(f)
+		t.mu.Lock()
+		if f = nil; err != nil {
+			return
+		}
+	}
+}
+
+func (t *Tunnel) receive(s Stream) {
+	var next uint32
+	h := make(frame, headerSize)
+	for valid := true; valid; {
+		if _, err := io.ReadFull(s, h); err != nil {
+			return
+		}
+		switch n := h.number(); {
+		case h.kind() == kindStart:
+			next = n
+		case h.kind() == kindAck:
+			valid = t.acknowledged(n)
+		case h.kind() < kindData || h.kind() > kindReset || n > largeFrame-headerSize:
+			valid = false
+		default:
+			f := t.buffers.get(headerSize + int(n))
+			if _, err := io.ReadFull(s, f[copy(f, h):]); err != nil {
+				return
+			}
+			valid = t.enqueue(next, f)
+			next++
+		}
+	}
+	t.Abort()
+}
+
+func (t *Tunnel) acknowledged(upTo uint32) (valid bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	n := upTo - t.acked
+	if t.closed || n > uint32(len(t.kept)) {
+		return false
+	}
+	cost := 0
+	for _, f := range t.kept[:n] {
+		cost += f.cost()
+	}
+	clear(t.kept[:n])
+	t.kept, t.acked = t.kept[n:], upTo
+	t.keptCost -= cost
+	t.buffers.kept.Add(-int64(cost))
+	t.window.acknowledged(time.Now(), cost)
+	if len(t.kept) == 0 {
+		t.maySend.Signal()
+		if t.last > kindData {
+			t.flush.Do(func() { close(t.flushed) })
+		}
+	}
+	t.mayRead.Signal()
+	return true
+}
+
+func (t *Tunnel) enqueue(number uint32, f frame) (valid bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if number != t.received {
+		return int32(number-t.received) < 0 // it came before
+	}
+	if t.closed || t.queuedCost > 2*maxWindow || t.queuedCost > 2*reserved && t.buffers.queued.Load() > maxQueued {
+		return false
+	}
+	if f.kind() == kindReset {
+		_ = t.local.SetWriteDeadline(time.Now().Add(resetGrace))
+	}
+	t.queue = append(t.queue, f)
+	t.received++
+	t.queuedCost += f.cost()
+	t.buffers.queued.Add(int64(f.cost()))
+	t.mayWrite.Signal()
+	return true
+}

@@ -1,0 +1,132 @@
+package tunnel
+
+import (
+	"bytes"
+	"io"
+	"math/rand/v2"
+	"net"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// A line is a stream that breaks after so many bytes were written.
+type line struct {
+	net.Conn
+	left int
+}
+
+func (l *line) Reset() { l.Close() }
+
+func (l *line) Write(p []byte) (int, error) {
+	n, err := l.Conn.Write(p[:min(len(p), l.left)])
+	if l.left -= n; n < len(p) {
+		l.Close()
+		return n, io.ErrClosedPipe
+	}
+	return n, err
+}
+
+type pair struct {
+	workers [2]net.Conn
+	ends    [2]*Tunnel
+	buffers Buffers
+}
+
+func newPair(t *testing.T) *pair {
+	p := new(pair)
+	for i := range 2 {
+		worker, local := net.Pipe()
+		p.workers[i], p.ends[i] = worker, New(local, &p.buffers)
+		t.Cleanup(p.ends[i].Abort)
+	}
+	return p
+}
+
+func (p *pair) carry(bytes int) (ended bool) {
+	a, b := net.Pipe()
+	go p.ends[1].Carry(&line{b, bytes}, 0)
+	return p.ends[0].Carry(&line{a, bytes}, 0)
+}
+
+func TestStreamsBreak(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPair(t)
+		go func() {
+			for r := rand.New(rand.NewPCG(1, 2)); !p.carry(r.IntN(3 * largeFrame)); {
+				time.Sleep(20 * time.Second)
+			}
+		}()
+		var wg sync.WaitGroup
+		for i, w := range p.workers {
+			want := make([]byte, 8<<20)
+			rand.NewChaCha8([32]byte{byte(i)}).Read(want)
+			wg.Go(func() { w.Write(want) })
+			wg.Go(func() {
+				got := make([]byte, len(want))
+				if n, err := io.ReadFull(p.workers[1-i], got); !bytes.Equal(got, want) {
+					t.Errorf("other bytes arrived than worker %d sent: %d, %v", i, n, err)
+				}
+			})
+		}
+		wg.Wait()
+		p.workers[0].Close()
+		<-p.ends[0].Done()
+		<-p.ends[1].Done()
+		if n := p.buffers.Held(); n != 0 {
+			t.Errorf("%d bytes are held after the end", n)
+		}
+		time.Sleep(Patience)
+	})
+}
+
+func TestNoStreamForEver(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, began := newPair(t), time.Now()
+		p.carry(3)
+		for _, w := range p.workers {
+			if _, err := w.Read(make([]byte, 1)); err == nil || time.Since(began) != Patience {
+				t.Errorf("a read ends after %v with %v, want an error after %v", time.Since(began), err, Patience)
+			}
+		}
+	})
+}
+
+// A worker that does not read stops its peer, and can still send to it.
+func TestSlowReader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPair(t)
+		go p.carry(1 << 30)
+		go p.workers[0].Write(make([]byte, 16<<20))
+		synctest.Wait()
+		if n := p.buffers.Held(); n < minWindow || n > 4*minWindow {
+			t.Errorf("%d bytes are held, want a window at each end", n)
+		}
+		go io.Copy(io.Discard, p.workers[0])
+		if _, err := p.workers[1].Write(make([]byte, 16<<20)); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestHostilePeer(t *testing.T) {
+	for name, says := range map[string][]byte{
+		"unknown kind":      header(99, 0),
+		"huge frame":        header(kindData, 1<<31),
+		"ack of the unsent": header(kindAck, 7),
+		"gap":               append(header(kindStart, 5), header(kindEnd, 0)...),
+		"no window":         append(header(kindData, 200<<10), make([]byte, 200<<10)...),
+	} {
+		a, b := net.Pipe()
+		go func() {
+			for range 1000 {
+				b.Write(says)
+			}
+			b.Close()
+		}()
+		if !newPair(t).ends[0].Carry(&line{a, 1 << 30}, 0) {
+			t.Errorf("%s: the connection goes on", name)
+		}
+	}
+}

@@ -1,0 +1,155 @@
+package network
+
+import (
+	"context"
+	"encoding/binary"
+	"io"
+	"net"
+	"net/netip"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/transport"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/network/sock"
+	"github.com/zorilla-grid/zorilla/pilot/roster"
+)
+
+const (
+	// On a stream each datagram follows its two ports and its length.
+	datagramHeader = 6
+
+	maxOutbox  = 512      // datagrams that wait for one stream; more are dropped
+	maxQueued  = 16 << 20 // bytes that wait for all streams
+	maxOutside = 256      // ports of a worker that talk to the host's network
+
+	datagramPatience = 10 * time.Second // for a stream
+	datagramIdle     = time.Minute      // after which a stream or a socket of the host is closed
+)
+
+// Send implements [sock.Router].
+func (w router) Send(port uint16, to netip.AddrPort, data []byte) {
+	switch rank, isWorker := roster.RankAt(to.Addr()); {
+	case isWorker && rank < w.job.size:
+		if neighbour := w.job.worker(rank); neighbour != nil {
+			neighbour.way.Deliver(at(w.self, port), to.Port(), data)
+		} else {
+			w.sendFar(port, rank, to.Port(), data)
+		}
+	case to.Port() == sock.DNSPort:
+		w.resolve(port, to, data)
+	case !roster.Private(to.Addr()):
+		w.sendOutside(port, to, data)
+	}
+}
+
+func (w *Worker) sendFar(port uint16, rank int, toPort uint16, data []byte) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	outbox := w.outboxes[rank]
+	if outbox == nil {
+		outbox = make(chan []byte, maxOutbox)
+		w.outboxes[rank] = outbox
+		go w.empty(rank, outbox)
+	}
+	if queued := &w.job.node.queued; len(outbox) < cap(outbox) && queued.Load() < maxQueued {
+		frame := make([]byte, 0, datagramHeader+len(data))
+		for _, n := range []uint16{port, toPort, uint16(len(data))} {
+			frame = binary.BigEndian.AppendUint16(frame, n)
+		}
+		queued.Add(int64(datagramHeader + len(data)))
+		outbox <- append(frame, data...)
+	}
+}
+
+// empty sends the datagrams of an outbox until none come or the stream breaks, and drops the rest.
+func (w *Worker) empty(rank int, outbox chan []byte) {
+	ctx, queued := w.job.roster.Context(), &w.job.node.queued
+	defer func() {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		delete(w.outboxes, rank)
+		for len(outbox) > 0 {
+			queued.Add(-int64(len(<-outbox)))
+		}
+	}()
+	r := w.request(kindDatagrams, rank)
+	s, err := w.job.ask(ctx, &r, datagramPatience)
+	if err != nil {
+		return
+	}
+	defer s.Close()
+	for err == nil {
+		select {
+		case frame := <-outbox:
+			queued.Add(-int64(len(frame)))
+			_ = s.SetWriteDeadline(time.Now().Add(datagramPatience))
+			_, err = s.Write(frame)
+		case <-time.After(datagramIdle):
+			return
+		case <-ctx.Done():
+			return
+		}
+		if table, _ := w.job.roster.Table(); !counts(table, r.To) {
+			return
+		}
+	}
+}
+
+func (w *Worker) receiveDatagrams(s *transport.Stream, from wire.Attempt) {
+	defer context.AfterFunc(w.life, s.Reset)()
+	for head := make([]byte, datagramHeader); ; {
+		if _, err := io.ReadFull(s, head); err != nil {
+			return
+		}
+		data := make([]byte, binary.BigEndian.Uint16(head[4:]))
+		_, err := io.ReadFull(s, data)
+		if table, _ := w.job.roster.Table(); err != nil || !counts(table, from) {
+			return
+		}
+		w.way.Deliver(at(from, binary.BigEndian.Uint16(head)), binary.BigEndian.Uint16(head[2:]), data)
+	}
+}
+
+// sendOutside sends a datagram into the host's network, from a socket that stands for the worker's port.
+func (w *Worker) sendOutside(port uint16, to netip.AddrPort, data []byte) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	conn := w.outside[port]
+	if conn == nil {
+		var err error
+		if conn, err = net.ListenUDP("udp", nil); err != nil {
+			return
+		}
+		for other, c := range w.outside {
+			if len(w.outside) < maxOutside {
+				break
+			}
+			c.Close()
+			delete(w.outside, other)
+		}
+		w.outside[port] = conn
+		go w.receiveOutside(port, conn)
+	}
+	_ = conn.SetReadDeadline(time.Now().Add(datagramIdle))
+	_, _ = conn.WriteToUDPAddrPort(data, to)
+}
+
+func (w *Worker) receiveOutside(port uint16, conn *net.UDPConn) {
+	defer conn.Close()
+	defer context.AfterFunc(w.life, func() { conn.Close() })()
+	for buf := make([]byte, sock.MaxDatagram); ; {
+		n, from, err := conn.ReadFromUDPAddrPort(buf)
+		if err != nil {
+			break
+		}
+		if a := from.Addr().Unmap(); !roster.Private(a) { // nobody outside speaks for a worker
+			w.way.Deliver(netip.AddrPortFrom(a, from.Port()), port, buf[:n])
+		}
+		_ = conn.SetReadDeadline(time.Now().Add(datagramIdle))
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.outside[port] == conn {
+		delete(w.outside, port)
+	}
+}

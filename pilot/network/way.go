@@ -1,0 +1,161 @@
+package network
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"net/netip"
+	"os"
+	"os/exec"
+	"runtime"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/pilot/network/sock"
+	"github.com/zorilla-grid/zorilla/pilot/roster"
+)
+
+// A way gets the traffic out of a worker's programs.
+type way struct {
+	name string
+	// open prepares for the workers of a job, until ctx ends.
+	open func(ctx context.Context, size int, shielded bool) (attachFunc, error)
+}
+
+type attachFunc func(ctx context.Context, rank int, r sock.Router) (attachment, error)
+
+// An attachment is a way's part of one worker. Packages seccomp and netns describe the methods.
+type attachment interface {
+	Wrap(argv []string) []string
+	Program() string
+	Dial(ctx context.Context, from netip.AddrPort, port uint16) (net.Conn, error)
+	DialOwn(ctx context.Context, port uint16) (net.Conn, error)
+	Deliver(from netip.AddrPort, port uint16, data []byte)
+	Divert(port uint16) error
+	Close()
+}
+
+// tryTimeout bounds the trial of one way, which takes milliseconds.
+const tryTimeout = 20 * time.Second
+
+// Try returns the name of the way by which workers on this host get into a job's network, or why there
+// is none. The first call finds that out, with a real process and a real connection.
+func (n *Node) Try() (string, error) {
+	way, err := n.chosen()
+	return way.name, err
+}
+
+// TryAhead begins Try beside other work. The function that it returns waits for that, and returns why
+// there is no way; nothing if there is one.
+func (n *Node) TryAhead() (wait func() string) {
+	go n.Try() //nolint:errcheck // wait gets the same answer
+	return func() string {
+		if _, err := n.Try(); err != nil {
+			return err.Error()
+		}
+		return ""
+	}
+}
+
+func (n *Node) choose() (way, error) {
+	var reasons []string
+	for _, w := range n.ways {
+		err := w.try()
+		if err == nil {
+			return w, nil
+		}
+		reasons = append(reasons, w.name+": "+strings.Join(strings.Fields(strings.TrimPrefix(err.Error(), complaint)), " "))
+		n.log.Info("no way into the networks of jobs", "way", w.name, "error", err)
+	}
+	return way{}, errors.New(cmp.Or(strings.Join(reasons, "; "), "it needs Linux on amd64 or arm64, and this is "+runtime.GOOS+"/"+runtime.GOARCH))
+}
+
+func (w way) try() error {
+	ctx, cancel := context.WithTimeout(context.Background(), tryTimeout)
+	defer cancel()
+	attach, err := w.open(ctx, 2, false)
+	if err != nil {
+		return err
+	}
+	a, err := attach(ctx, 0, greeter{})
+	if err != nil {
+		return err
+	}
+	defer a.Close()
+	argv := a.Wrap([]string{a.Program(), Command, "trial"})
+	if said, err := exec.CommandContext(ctx, argv[0], argv[1:]...).CombinedOutput(); err != nil {
+		return errors.New(cmp.Or(string(said), err.Error()))
+	}
+	return nil
+}
+
+// A greeter is the router of a trial: it says one byte on each connection.
+type greeter struct{}
+
+func (greeter) Send(uint16, netip.AddrPort, []byte) {}
+
+func (greeter) Connect(_ uint16, _ netip.AddrPort, p sock.Pending) {
+	defer p.Done()
+	if c, err := p.Accept(); err == nil {
+		answer(c, answerYes)
+		c.Close()
+	}
+}
+
+// trial is the worker of a trial.
+func trial() error {
+	if name, _ := os.Hostname(); name != roster.Name(0) {
+		return errors.New("the pilot cannot write to the memory of a worker")
+	}
+	if _, err := net.InterfaceAddrs(); err != nil {
+		return err
+	}
+	c, err := net.DialTimeout("tcp4", netip.AddrPortFrom(roster.Addr(1), 1).String(), tryTimeout/2)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	_, err = io.ReadFull(c, make([]byte, 1))
+	return err
+}
+
+// Command is the first argument with which the pilot's program calls [Main].
+const Command = "network"
+
+const complaint = "zorilla-pilot: "
+
+// ownProgram is a path of this program that other processes can use, also when its file is removed.
+func ownProgram() string { return "/proc/" + strconv.Itoa(os.Getpid()) + "/exe" }
+
+// IsProgram reports whether this package starts the pilot's program under a name.
+func IsProgram(argv0 string) bool {
+	_, err := strconv.Atoi(strings.TrimSuffix(strings.TrimPrefix(argv0, "/proc/"), "/exe"))
+	return err == nil && strings.HasPrefix(argv0, "/proc/")
+}
+
+// Main is the life of the processes that this package starts. Without arguments it prints what this host allows.
+func Main(args []string) (status int) {
+	var err error
+	switch {
+	case len(args) == 0:
+		if name, err := New(nil, false, slog.New(slog.DiscardHandler)).Try(); err == nil {
+			fmt.Println("yes, by", name)
+		} else {
+			fmt.Println("no:", err)
+		}
+	case args[0] == "trial":
+		err = trial()
+	default:
+		err = wayMain(args)
+	}
+	if err != nil {
+		fmt.Fprintln(os.Stderr, complaint+err.Error())
+		return 127
+	}
+	return 0
+}

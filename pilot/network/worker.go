@@ -1,0 +1,175 @@
+package network
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/network/sock"
+	"github.com/zorilla-grid/zorilla/pilot/roster"
+)
+
+// flushPatience is how long the end of a worker waits for what it has sent to arrive.
+const flushPatience = 10 * time.Second
+
+// A Worker is one attempt's place in its job's network. A nil Worker is one on the host's network:
+// all methods but Serve work on it.
+type Worker struct {
+	job       *job
+	self      wire.Attempt
+	way       attachment
+	life      context.Context
+	cancel    context.CancelFunc
+	questions chan struct{} // a semaphore for those to the host's name server
+
+	mu       sync.Mutex
+	services map[netip.AddrPort]Service
+	outboxes map[int]chan []byte     // of datagrams, by rank
+	outside  map[uint16]*net.UDPConn // the host's sockets, by the worker's port
+}
+
+// A Service returns what a worker's connection is joined to. An error refuses the connection.
+type Service = func(context.Context) (net.Conn, error)
+
+// Join gives an attempt its place in the network of its job.
+func (n *Node) Join(r *roster.Job, self wire.Attempt) (*Worker, error) {
+	j, err := n.job(r)
+	if err != nil {
+		return nil, fmt.Errorf("the job's network: %w", err)
+	}
+	w := &Worker{job: j, self: self, questions: make(chan struct{}, maxQuestions),
+		services: make(map[netip.AddrPort]Service), outboxes: make(map[int]chan []byte), outside: make(map[uint16]*net.UDPConn)}
+	w.life, w.cancel = context.WithCancel(r.Context())
+	if w.way, err = j.attach(w.life, int(self.Rank), router{w}); err != nil {
+		w.cancel()
+		return nil, fmt.Errorf("the job's network: %w", err)
+	}
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.workers[int(self.Rank)] = w
+	return w, nil
+}
+
+// Flush waits, after the worker's processes have ended, until what they have sent has arrived: the
+// pilot may leave soon.
+func (w *Worker) Flush(ctx context.Context) {
+	if w == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, flushPatience)
+	defer cancel()
+	for _, c := range w.job.allConnections() {
+		if c.worker == w {
+			select {
+			case <-c.Flushed():
+			case <-ctx.Done():
+			}
+		}
+	}
+}
+
+// Close takes the worker out of the network.
+func (w *Worker) Close() {
+	if w == nil {
+		return
+	}
+	w.job.mu.Lock()
+	if rank := int(w.self.Rank); w.job.workers[rank] == w {
+		delete(w.job.workers, rank)
+	}
+	w.job.mu.Unlock()
+	w.way.Close()
+	w.cancel()
+}
+
+// Wrap returns a command that runs another in the worker's network, as the same process. It must
+// be started by the pilot or a descendant of it that is in no such network.
+func (w *Worker) Wrap(argv []string) []string {
+	if w == nil {
+		return argv
+	}
+	return w.way.Wrap(argv)
+}
+
+// Program returns a path by which the worker's processes can start the pilot's program, given
+// the one that other processes of the host use.
+func (w *Worker) Program(path string) string {
+	if w == nil {
+		return path
+	}
+	return w.way.Program()
+}
+
+// Environ returns an environment with what programs need in the worker's network. What it has already stays.
+func (w *Worker) Environ(env []string) []string {
+	if w == nil {
+		return env
+	}
+	table, _ := w.job.roster.Table()
+	m := table.Member(int(w.self.Rank))
+	defaults := []string{
+		"NCCL_IB_DISABLE=1", "UCX_TLS=^ib", "FI_PROVIDER=tcp", // InfiniBand does not reach the other sites
+		"NCCL_HOSTID=" + m.Site + "/" + m.Host, // workers with different names may share memory and links between GPUs
+	}
+	if _, err := os.Stat("/var/run/nscd/socket"); err == nil {
+		defaults = append(defaults, "LOCALDOMAIN="+strings.Join(w.job.search, " ")) // then glibc does not ask nscd, which knows no workers
+	}
+	index := func(name string) int {
+		return slices.IndexFunc(env, func(kv string) bool { return strings.HasPrefix(kv, name+"=") })
+	}
+	env = slices.Clone(env)
+	for _, kv := range defaults {
+		if name, _, _ := strings.Cut(kv, "="); index(name) < 0 {
+			env = append(env, kv)
+		}
+	}
+	if i := index("HOSTNAME"); i >= 0 {
+		env[i] = "HOSTNAME=" + roster.Name(int(w.self.Rank))
+	}
+	return env
+}
+
+// Dial connects to a port of the worker, on its address or its localhost.
+func (w *Worker) Dial(ctx context.Context, port uint16) (net.Conn, error) {
+	if w == nil {
+		return new(net.Dialer).DialContext(ctx, "tcp", "localhost:"+strconv.Itoa(int(port)))
+	}
+	return w.way.DialOwn(ctx, port)
+}
+
+// Serve has the worker's connections to a port of "zorilla" or "localhost" go to a service.
+func (w *Worker) Serve(host string, port uint16, s Service) error {
+	at := netip.AddrPortFrom(pilotAddr(), port)
+	switch host {
+	case pilotName:
+	case "localhost":
+		at = sock.Localhost(port)
+		if err := w.way.Divert(port); err != nil {
+			return fmt.Errorf("serve %v: %w", at, err)
+		}
+	default:
+		return fmt.Errorf("%s is no name of the pilot", host)
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.services[at] = s
+	return nil
+}
+
+// at returns a port of an attempt.
+func at(a wire.Attempt, port uint16) netip.AddrPort {
+	return netip.AddrPortFrom(roster.Addr(int(a.Rank)), port)
+}
+
+// router is a worker as its way sees it.
+type router struct{ *Worker }
+
+var _ sock.Router = router{}
