@@ -27,6 +27,12 @@ func (s *pythonSource) lock(w *preparation, version string) ([]lockedPackage, er
 		w.tell("locks the packages of " + s.label())
 		data, err = w.uv.run(w.ctx, dir, slices.Concat([]string{"export", "--script", s.path, "--format", "pylock.toml"}, s.o.uv.Index, w.noBuild())...)
 	case requirements:
+		switch name := editableByCode(s.path); {
+		case name != "" && !w.opts.Build:
+			return nil, fmt.Errorf("only a build of %s tells its version and what it needs; --build allows that, or write both into its pyproject.toml", name)
+		case name != "" && w.planned:
+			return nil, nil
+		}
 		w.tell("locks " + s.label())
 		return w.compile(version, dir, append(s.selection(), s.path)...)
 	case environment:
@@ -173,6 +179,23 @@ func (w *preparation) noBuild() []string {
 		return nil
 	}
 	return []string{"--no-build"}
+}
+
+var editables = lazyregexp.New(`(?m)^\s*(?:-e|--editable)[ =]*(?:file:(?://)?)?([^\s\[#]+)`)
+
+// editableByCode returns an editable package of a list whose code uv would run to lock the list, for
+// --no-build does not hold for those; "" if there is none.
+func editableByCode(list string) string {
+	for _, file := range withReferences(list) {
+		text, _ := readSmall(file) // uv tells what is wrong with it
+		for _, m := range editables.FindAllStringSubmatch(string(text), -1) {
+			dir := absolute(filepath.Dir(list), m[1])
+			if p, err := readProject(filepath.Join(dir, "pyproject.toml")); err == nil && isDir(dir) && !p.static() {
+				return m[1]
+			}
+		}
+	}
+	return ""
 }
 
 // foreign leaves out of a list of what is installed the packages whose source is in a directory here.

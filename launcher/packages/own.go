@@ -36,6 +36,7 @@ type pyproject struct {
 	Project struct {
 		Name        string                       `toml:"name"`
 		Version     string                       `toml:"version"`
+		Dynamic     []string                     `toml:"dynamic"`
 		Scripts     map[string]string            `toml:"scripts"`
 		GUIScripts  map[string]string            `toml:"gui-scripts"`
 		EntryPoints map[string]map[string]string `toml:"entry-points"`
@@ -55,6 +56,13 @@ type pyproject struct {
 			Packages any               `toml:"packages"` // a list, or a table with find.where
 		} `toml:"setuptools"`
 	} `toml:"tool"`
+}
+
+// static reports whether the file itself has all that a lock needs to know of the package (PEP 621).
+func (p *pyproject) static() bool {
+	return p.Project.Name != "" && !slices.ContainsFunc(p.Project.Dynamic, func(field string) bool {
+		return slices.Contains([]string{"version", "dependencies", "optional-dependencies", "requires-python"}, field)
+	})
 }
 
 // compiled are build backends of packages that are not Python alone.

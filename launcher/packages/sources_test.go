@@ -96,6 +96,21 @@ func TestWorkspaceAndGit(t *testing.T) {
 	says(t, find(t, filepath.Join(dir, "near"), "python3 -c print(__import__('near').hello())", func(o *Options) { o.Root = dir }), "Hello from near!")
 }
 
+// No code of an editable package runs without --build.
+func TestEditable(t *testing.T) {
+	t.Parallel()
+	needUV(t)
+	dir := t.TempDir()
+	lay(t, dir, map[string]string{"requirements.txt": "-r more.txt", "more.txt": "-e ./lib", "lib/near.py": "word = 'mine'", "lib/setup.py": "open('ran', 'w')"})
+	const command = "python3 -c print(__import__('near').word)"
+	refused(t, find(t, dir, command, nil), Here(), "only a build of ./lib")
+	lay(t, dir, map[string]string{"lib/pyproject.toml": "[project]\nname = 'near'\nversion = '1'\n"})
+	says(t, find(t, dir, command, nil), "mine")
+	if isFile(filepath.Join(dir, "lib", "ran")) {
+		t.Error("setup.py ran")
+	}
+}
+
 // private serves a directory to the user me with the password s3cret. It has the package small.
 func private(t *testing.T) (dir, host string) {
 	dir = t.TempDir()
