@@ -30,6 +30,10 @@ import (
 // have been stopped.
 const leavePatience = time.Second
 
+// sameInterrupt is the time within which signals count as one. The command timeout signals both its
+// child and its process group, and wrappers pass on what the terminal has sent to all.
+const sameInterrupt = 100 * time.Millisecond
+
 // listen has a channel take the signals, but for those that mean nothing.
 func listen(c chan os.Signal) {
 	signal.Notify(c, os.Interrupt, syscall.SIGTERM, syscall.SIGQUIT, syscall.SIGPIPE)
@@ -110,8 +114,9 @@ type stopper struct {
 
 	mu     sync.Mutex
 	count  int
-	run    string // its name, once it has one
-	closed bool   // the terminal was
+	last   time.Time // of the last interrupt that counted
+	run    string    // its name, once it has one
+	closed bool      // the terminal was
 
 	terminal bool // there was one at the start
 }
@@ -140,7 +145,7 @@ func interrupts(s *terminal.Screen, a *terminal.Asker) *stopper {
 				case syscall.SIGQUIT:
 					leave(s, a, st.left())
 				case os.Interrupt, syscall.SIGTERM:
-					st.interrupt()
+					st.interrupt(time.Now())
 				}
 			case <-st.done:
 				return
@@ -183,9 +188,13 @@ func (st *stopper) say(format string, args ...any) {
 	}
 }
 
-func (st *stopper) interrupt() {
+func (st *stopper) interrupt(now time.Time) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
+	if now.Sub(st.last) < sameInterrupt {
+		return
+	}
+	st.last = now
 	st.count++
 	switch st.count {
 	case 1:
