@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/pilot/policy"
 )
 
@@ -25,7 +26,7 @@ func TestMain(m *testing.M) {
 			os.Exit(mainUnder(cmp.Or(os.Getenv(testPolicy), policy.Path), os.Args))
 		}
 	}
-	os.Exit(m.Run())
+	os.Exit(testbed.Main(m))
 }
 
 // testPolicy is the variable that names a policy for the agents of a test.

@@ -183,6 +183,7 @@ func (s *scenario) condemn(place string) error {
 // forty real ones, at four sites, and compares what they send and how soon they
 // recover.
 func TestWANCalibration(t *testing.T) {
+	t.Parallel()
 	testbed.Require(t)
 	text, ok := sim.BuiltIn("calibration")
 	if !ok {

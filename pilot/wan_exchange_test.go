@@ -236,6 +236,7 @@ func (w *wide) startSites(from int) (sites []*site, agents []*process) {
 // TestWANSimultaneousOpen has nodes behind the NATs of two sites exchange files.
 // Where the NATs allow it they find a direct path; else they go on through hubs.
 func TestWANSimultaneousOpen(t *testing.T) {
+	t.Parallel()
 	for _, test := range []struct {
 		far    testbed.Way
 		direct bool

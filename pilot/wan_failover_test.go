@@ -22,6 +22,7 @@ const failover = 2 * time.Second
 // files go over it: what was under way comes all the same, and new streams
 // take the other way soon.
 func TestWANHubKilled(t *testing.T) {
+	t.Parallel()
 	w := newWide(t, nil, testbed.Place{Name: "east", Inner: 1}, testbed.Place{Name: "west", Inner: 1}, testbed.Place{Name: "middle"})
 	home, east, west, middle := w.net.Home, w.net.Sites[0], w.net.Sites[1], w.net.Sites[2]
 	for _, s := range w.net.Sites {

@@ -46,5 +46,6 @@ func TestRealQueue(t *testing.T) {
 	}
 	h.Warned = &gat.Resources{Walltime: 30 * time.Second, Warning: 25 * time.Second}
 	h.Dead = nil // it waits for the node to come back
+	h.MoreClusters = 2
 	queuetest.Test(t, h)
 }

@@ -51,6 +51,7 @@ func TestRealQueue(t *testing.T) {
 	}
 	h.Warned, h.Warn = &gat.Resources{}, "scancel --batch --signal=USR1"
 	h.Dead = []gat.State{gat.Queued, gat.Held, gat.Failed}
+	h.MoreClusters = 2
 	queuetest.Test(t, h)
 }
 

@@ -128,13 +128,12 @@ func idleCluster(spec Spec) (*Cluster, error) {
 //
 //	func TestMain(m *testing.M) { os.Exit(testbed.Main(m)) }
 //
-// Where there are real daemons half as many parallel tests again run at once, unless the
+// Where there are real daemons three times as many parallel tests run at once, unless the
 // flag -parallel says how many: they wait for daemons, for deaths to be noticed and for
 // leases to end more than they work.
 func Main(m *testing.M) int {
 	if os.Getenv(Env) != "" {
-		n := runtime.GOMAXPROCS(0)
-		flag.Set("test.parallel", strconv.Itoa(n+n/2)) //nolint:errcheck // flags that are given come later
+		flag.Set("test.parallel", strconv.Itoa(3*runtime.GOMAXPROCS(0))) //nolint:errcheck // flags that are given come later
 	}
 	code := m.Run()
 	if err := Close(); err != nil {

@@ -6,6 +6,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -24,6 +25,8 @@ const (
 type Harness struct {
 	// Cluster has a directory that its hosts share.
 	Cluster *testbed.Cluster
+	// MoreClusters is how many more of its kind [Test] takes, to run tests beside each other.
+	MoreClusters int
 	// Backend serves Scheme.
 	Backend gat.Backend
 	Scheme  string
@@ -71,11 +74,12 @@ type Refusal struct {
 
 // Test puts the backend through everything.
 func Test(t *testing.T, h Harness) {
-	for _, test := range []struct {
+	type test struct {
 		name string
 		run  func(*site)
-		skip bool
-	}{
+		skip bool // the dialect cannot, or has no such thing
+	}
+	tests := []test{
 		{"what a job learns", testLearns, false},
 		{"files", testFiles, h.NoFiles},
 		{"several nodes", testNodes, h.NoMulti},
@@ -95,19 +99,36 @@ func Test(t *testing.T, h Harness) {
 		{"no controller", testController, h.Blocks},
 		{"head reboots", testReboot, h.Blocks},
 		{"node dies", testDeadNode, h.Blocks || h.SlowDeath},
-	} {
-		if !t.Run(test.name, func(t *testing.T) {
-			if test.skip {
-				t.Skip("the dialect cannot, or has no such thing")
-			}
-			s := h.site(t)
-			test.run(s)
-			s.login.Close()
-			h.Cluster.NoLeftovers(t)
-		}) {
-			t.Fatal("the others are not tried: the cluster may not be what it was")
-		}
 	}
+	tests = slices.DeleteFunc(tests, func(c test) bool { return c.skip })
+	next := make(chan test, len(tests))
+	for _, c := range slices.Backward(tests) { // the longest first
+		next <- c
+	}
+	close(next)
+	// The tests mostly wait for the scheduler, so some clusters share them.
+	clusters := []*testbed.Cluster{h.Cluster}
+	for range h.MoreClusters {
+		clusters = append(clusters, testbed.SharedCluster(t, h.Cluster.Spec))
+	}
+	var wg sync.WaitGroup
+	for _, cluster := range clusters {
+		h := h
+		h.Cluster = cluster
+		wg.Go(func() {
+			for c := range next {
+				if !t.Run(c.name, func(t *testing.T) {
+					s := h.site(t)
+					c.run(s)
+					s.login.Close()
+					h.Cluster.NoLeftovers(t)
+				}) {
+					return // the cluster may not be what it was
+				}
+			}
+		})
+	}
+	wg.Wait()
 }
 
 // site is a login in the hands of one test.

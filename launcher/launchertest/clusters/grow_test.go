@@ -18,6 +18,7 @@ import (
 // is lost, and the hub gets another one through the queue. The launcher takes it over, also
 // when that hub is killed before it can tell.
 func TestHubLeftAlone(t *testing.T) {
+	t.Parallel()
 	t.Run("lives", func(t *testing.T) { leaveHubAlone(t, false) })
 	t.Run("is killed", func(t *testing.T) { leaveHubAlone(t, true) })
 }

@@ -21,6 +21,7 @@ import (
 // TestWANTwoClusters runs a job on two clusters far apart, whose inner hosts
 // reach nothing but their own head: files get there, outputs come home.
 func TestWANTwoClusters(t *testing.T) {
+	t.Parallel()
 	w := testbed.WideArea(t, testbed.Place{Name: "east", Inner: 2}, testbed.Place{Name: "west", Inner: 2})
 	east, west := w.Sites[0], w.Sites[1]
 	w.SetRTT(w.Home, east, 20*time.Millisecond)
@@ -67,6 +68,7 @@ func TestWANTwoClusters(t *testing.T) {
 // TestWANSiteAway cuts a site off for a moment, and then its lines are slow and
 // drop packets: the run bears it.
 func TestWANSiteAway(t *testing.T) {
+	t.Parallel()
 	w := testbed.WideArea(t, testbed.Place{Name: "east"}, testbed.Place{Name: "west", Inner: 1})
 	east, west := w.Sites[0], w.Sites[1]
 	w.SetRTT(w.Home, west, 80*time.Millisecond)

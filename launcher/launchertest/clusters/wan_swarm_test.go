@@ -68,6 +68,7 @@ func TestWANSwarm(t *testing.T) {
 
 // TestWANInputAtSite sends a directory of one site to itself, to another, and to this machine.
 func TestWANInputAtSite(t *testing.T) {
+	t.Parallel()
 	w := testbed.WideArea(t, testbed.Place{Name: "east"}, testbed.Place{Name: "west", Inner: 2})
 	east, west := w.Sites[0], w.Sites[1]
 	b := launchertest.NewBenchIn(t, w.Net)
