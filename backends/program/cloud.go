@@ -57,6 +57,7 @@ func (c cloud) List(ctx context.Context, f iaas.Filter) (iaas.Listing, error) {
 	if err == nil && l.Now.IsZero() {
 		err = fmt.Errorf("%s does not tell the provider's time", c.name)
 	}
+	l.Account = shell.Printable(l.Account)
 	return l, errors.Join(err, checkThings(l.Things))
 }
 

@@ -186,6 +186,9 @@ type Filter struct {
 type Listing struct {
 	Now    time.Time `json:"now"`
 	Things []Thing   `json:"things"`
+
+	// Account is whose things these are. It is empty if the provider does not tell.
+	Account string `json:"account,omitempty"`
 }
 
 // Kind is the kind of a [Thing].

@@ -129,7 +129,15 @@ func Describe(things []iaas.Thing) string {
 func keysDir(run *runs.Dir, site string) string { return filepath.Join(run.Path, "keys-"+site) }
 
 // Clean removes everything that a run has at the client's site, and verifies that.
-func (c *Client) Clean(ctx context.Context, run *runs.Dir) error { return c.clean(ctx, run, nil) }
+func (c *Client) Clean(ctx context.Context, run *runs.Dir) error {
+	c.Close() // the next login checks the account
+	for _, m := range run.Ledger.All() {
+		if m.Site == c.target.Site {
+			c.account = cmp.Or(c.account, m.What.Account)
+		}
+	}
+	return c.clean(ctx, run, nil)
+}
 
 func (c *Client) clean(ctx context.Context, run *runs.Dir, see func(iaas.Listing) []iaas.Thing) error {
 	w := &sweep{filter: iaas.Filter{Run: run.Name, Site: c.target.Site}, choose: see, young: make(map[string]youngThing)}

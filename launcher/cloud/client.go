@@ -1,6 +1,7 @@
 package cloud
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,6 +22,7 @@ type Client struct {
 	backend gat.Backend
 	target  gat.Target
 	login   gat.Login
+	account string // that every login must lead to; empty means any
 }
 
 // buildable is a backend whose program can be built from our sources.
@@ -55,21 +57,41 @@ func (c *Client) Close() {
 	}
 }
 
+// logIn reads the credentials anew. It refuses those of another account: the run has nothing
+// there, which would look as if all were gone.
+func (c *Client) logIn(ctx context.Context) error {
+	c.Close()
+	login, err := c.backend.Open(ctx, c.target)
+	if err != nil {
+		return err
+	}
+	c.login = login
+	provider, ok := login.(iaas.Cloud)
+	if !ok {
+		return errors.New("its backend starts no instances")
+	}
+	if c.account == "" {
+		return nil
+	}
+	l, err := provider.List(ctx, iaas.Filter{})
+	if err == nil && l.Account != c.account {
+		err = &gat.Error{Class: gat.Denied, Op: "login", Site: c.target.Site, Hint: "choose the run's credentials, for example with AWS_PROFILE=NAME",
+			Err: fmt.Errorf("the run has used account %s, and these credentials are of account %s", c.account, cmp.Or(l.Account, "unknown"))}
+	}
+	return err
+}
+
 // call calls a method of the provider.
 func call[With, Result any](ctx context.Context, c *Client, method func(iaas.Cloud, context.Context, With) (Result, error), with With) (r Result, err error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	if c.login == nil || c.login.Err() != nil {
-		c.Close()
-		if c.login, err = c.backend.Open(ctx, c.target); err != nil {
+		if err := c.logIn(ctx); err != nil {
+			c.Close()
 			return r, err
 		}
 	}
-	provider, ok := c.login.(iaas.Cloud)
-	if !ok {
-		return r, errors.New("its backend starts no instances")
-	}
-	if r, err = method(provider, ctx, with); gat.ClassOf(err) == gat.Denied {
+	if r, err = method(c.login.(iaas.Cloud), ctx, with); gat.ClassOf(err) == gat.Denied {
 		c.Close() // the next call reads the credentials again, which the user may have renewed
 	}
 	return r, err

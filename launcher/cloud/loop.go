@@ -178,7 +178,7 @@ func (s *Site) tags(order int, expires time.Time) iaas.Tags {
 func (s *Site) admit(ctx context.Context, expires time.Time) error {
 	want := iaas.Firewall{Tags: s.tags(0, expires), Network: s.offer.Network, Allow: s.Spec.Cloud.Allow}
 	if s.firewall.Run == "" {
-		entry, err := s.Run.Ledger.Make(runs.Made{Site: s.Spec.Name, Kind: runs.KindOrder, What: runs.What{Name: want.Name()}})
+		entry, err := s.Run.Ledger.Make(runs.Made{Site: s.Spec.Name, Kind: runs.KindOrder, What: runs.What{Name: want.Name(), Account: s.client.account}})
 		if err != nil {
 			return err
 		}

@@ -157,6 +157,7 @@ func (s *Site) Start(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	s.client.account = l.Account
 	epoch := l.Now.Add(-clock.Now())
 	if !cat.Fleets {
 		s.warn("it has no fleets, so " + withoutFleets)

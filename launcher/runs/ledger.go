@@ -49,9 +49,10 @@ type What struct {
 	Keep   bool     `json:"keep,omitempty"`   // stays on purpose: not a leftover
 	Cache  bool     `json:"cache,omitempty"`  // with Keep: until zorilla gc
 
-	ID   string  `json:"id,omitempty"`   // that a cloud gave
-	Type string  `json:"type,omitempty"` // of an instance
-	Cost float64 `json:"usd,omitempty"`  // at most; that of an order includes its instances
+	Account string  `json:"account,omitempty"` // at a cloud
+	ID      string  `json:"id,omitempty"`      // that a cloud gave
+	Type    string  `json:"type,omitempty"`    // of an instance
+	Cost    float64 `json:"usd,omitempty"`     // at most; that of an order includes its instances
 }
 
 // Made is a thing that was made, or that was about to be made when the

@@ -56,6 +56,8 @@ type Ways struct {
 	Empty  string        // fleets get no instances, for this reason
 	Lag    time.Duration // new instances are denied for so long
 	Ahead  time.Duration // of its clock
+
+	Stranger bool // all credentials are of another account
 }
 
 // Lost, in the place of a code, has a call succeed and its reply get lost.

@@ -30,18 +30,22 @@ func (c *Cloud) Ask(action string, pairs ...string) string {
 	for pair := range slices.Chunk(pairs, 2) {
 		q.Set(pair[0], pair[1])
 	}
-	a := c.forward(q)
+	a := c.forward(c.account, q)
 	if a.status != http.StatusOK {
 		c.t.Errorf("moto: %s: %s", action, a.body)
 	}
 	return a.body
 }
 
-func (c *Cloud) forward(q url.Values) answer {
+func (c *Cloud) forward(account string, q url.Values) answer {
+	service := "ec2"
+	if q.Get("Action") == "GetCallerIdentity" {
+		service = "sts"
+	}
 	r, _ := http.NewRequest(http.MethodPost, c.moto, strings.NewReader(q.Encode()))
 	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-	r.Header.Set("Authorization", "AWS4-HMAC-SHA256 Credential=test/20260101/"+Region+"/ec2/aws4_request, SignedHeaders=host, Signature=0")
-	r.Header.Set("X-Moto-Account-Id", c.account)
+	r.Header.Set("Authorization", "AWS4-HMAC-SHA256 Credential=test/20260101/"+Region+"/"+service+"/aws4_request, SignedHeaders=host, Signature=0")
+	r.Header.Set("X-Moto-Account-Id", account)
 	reply, err := (&http.Client{Timeout: 3 * time.Minute}).Do(r)
 	if err != nil {
 		return answer{http.StatusBadGateway, err.Error()}
@@ -102,6 +106,8 @@ func (c *Cloud) answer(q url.Values) answer {
 	}
 	some := func(is func(*Instance) bool) bool { return slices.ContainsFunc(c.instances, is) }
 	switch {
+	case c.ways.Stranger:
+		return c.forward("999999999999", q)
 	case action == "GetProducts":
 		return answer{http.StatusOK, fmt.Sprintf(`{"PriceList": [%q]}`, product)}
 	case action == "CreateFleet" && c.ways.Empty != "":
@@ -114,7 +120,7 @@ func (c *Cloud) answer(q url.Values) answer {
 	case action == "DeleteSecurityGroup" && some(func(in *Instance) bool { return in.Ended == "" && in.group == q.Get("GroupId") }):
 		return refuse("DependencyViolation")
 	}
-	a := c.forward(q)
+	a := c.forward(c.account, q)
 	switch action {
 	case "DescribeInstances":
 		a.body = c.rewrite(a.body)

@@ -6,6 +6,9 @@
 // their instances when they expire. RunInstances has no such clock. It is used only at endpoints
 // without fleets, never because the quota of fleets is reached.
 //
+// Quotas are not read beforehand: that takes a further service and right, and others in the
+// account use them too. The first refusal is told, and is final for that market.
+//
 // The library repeats calls that were throttled, but not those that start instances: their
 // caller must know whether an earlier try may have succeeded.
 package sdk
@@ -20,10 +23,13 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/config"
 	api "github.com/aws/aws-sdk-go-v2/service/ec2"
+	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
+	"github.com/aws/aws-sdk-go-v2/service/sts"
 	"github.com/aws/smithy-go"
 
 	"github.com/zorilla-grid/zorilla/backends/ec2"
@@ -39,6 +45,8 @@ type Client struct {
 	at  ec2.Address
 	cfg aws.Config
 	api *api.Client
+
+	id atomic.Pointer[string] // of the account, once it is known
 }
 
 // Open finds the user's credentials as Amazon's own tools do.
@@ -64,6 +72,31 @@ func Open(ctx context.Context, u *url.URL) (*Client, error) {
 		}
 	})
 	return c, nil
+}
+
+// account returns whose the credentials are. Amazon tells that without any right. Other
+// endpoints have no such service, but each of their accounts owns a default security group.
+func (c *Client) account(ctx context.Context) (id string, err error) {
+	if known := c.id.Load(); known != nil {
+		return *known, nil
+	}
+	if c.at.Endpoint == "" {
+		out, err := sts.NewFromConfig(c.cfg).GetCallerIdentity(ctx, nil)
+		if err != nil {
+			return "", err
+		}
+		id = aws.ToString(out.Account)
+	} else {
+		out, err := c.api.DescribeSecurityGroups(ctx, &api.DescribeSecurityGroupsInput{Filters: []types.Filter{filter("group-name", "default")}})
+		if err != nil {
+			return "", err
+		}
+		for _, g := range out.SecurityGroups {
+			id = max(id, aws.ToString(g.OwnerId)) // the same in any order
+		}
+	}
+	c.id.Store(&id)
+	return id, nil
 }
 
 // once makes a call that is not repeated.

@@ -85,6 +85,9 @@ func (c *Client) List(ctx context.Context, f iaas.Filter) (l iaas.Listing, err e
 			}
 		}
 	})
+	if err == nil {
+		l.Account, err = c.account(ctx)
+	}
 	if err != nil || !f.All {
 		return l, c.classify(err)
 	}

@@ -127,6 +127,22 @@ func TestKilledAndColleagues(t *testing.T) {
 	u.clean(2)
 }
 
+// Another account has nothing of the run, which does not make the run clean.
+func TestGCWithAnotherAccount(t *testing.T) {
+	u := newUser(t, ec2test.Ways{NoBoot: true})
+	for i, more := range []string{"", u.endpoint()} {
+		u.sites(more)
+		run := u.start("run --max-cost 1 true")
+		u.running(1)
+		run.kill()
+		u.cloud.Set(ec2test.Ways{Stranger: true})
+		u.start("gc").end(3, "credentials are of account 999999999999")
+		u.cloud.Set(ec2test.Ways{NoBoot: true})
+		u.start("gc").end(0, " 0 left")
+		u.clean(i + 1)
+	}
+}
+
 func TestCredentialsExpireMeanwhile(t *testing.T) {
 	u := newUser(t, ec2test.Ways{})
 	run := u.start("run --max-cost 1", gated)
