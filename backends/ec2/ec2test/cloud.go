@@ -5,7 +5,8 @@
 // The proxy listens in the testbed's network, which leads nowhere else. So a program that a test
 // runs at the testbed's client cannot reach a real provider.
 //
-// Not played: cloud-init itself (see [Boot]), and the filtering that security groups do.
+// Not played: systemd, cloud-init on each instance (see [Boot] and [BootByCloudInit]), and
+// the filtering that security groups do.
 package ec2test
 
 import (

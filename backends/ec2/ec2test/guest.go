@@ -4,6 +4,10 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 )
@@ -17,9 +21,47 @@ func Boot(ctx context.Context, h *testbed.Host, userData []byte) error {
 	if !ok {
 		return errors.New("the user-data is no boothook")
 	}
-	err := errors.Join(h.WriteFile("/usr/local/sbin/poweroff", []byte("#!/bin/sh\n: >"+offFile+"\n"), 0o700), h.WriteFile("/root/boothook", script, 0o700))
+	err := errors.Join(replacePoweroff(h), h.WriteFile("/root/boothook", script, 0o700))
 	if err == nil {
 		_, err = h.Exec(ctx, "sh", "/root/boothook")
+	}
+	return err
+}
+
+func replacePoweroff(h *testbed.Host) error {
+	return h.WriteFile("/usr/local/sbin/poweroff", []byte("#!/bin/sh\n: >"+offFile+"\n"), 0o700)
+}
+
+// downloadScript gets cloud-init, and the Python packages for it that this machine lacks.
+const downloadScript = `apt-get download cloud-init $(apt-get install -s --no-install-recommends cloud-init | awk '/^Inst (lib)?(python|yaml)/ { print $2 }')`
+
+// cloudInitScript runs the four stages of a boot. It leaves out the modules for disks, which are
+// this machine's, and that for locales, which is slow.
+const cloudInitScript = `set -e
+for deb in *.deb; do dpkg-deb --fsys-tarfile "$deb" | tar -x --keep-directory-symlink -C /; done
+sed -i -E '/- (growpart|resizefs|disk.setup|mounts|grub.dpkg|locale)$/d' /etc/cloud/cloud.cfg
+echo '{datasource_list: [NoCloud], network: {config: disabled}}' >/etc/cloud/cloud.cfg.d/99_test.cfg
+seed=/var/lib/cloud/seed/nocloud
+mkdir -p $seed
+mv user-data $seed
+echo 'instance-id: i-1' >$seed/meta-data
+for stage in 'init --local' init 'modules --mode config' 'modules --mode final'; do cloud-init $stage; done`
+
+// BootByCloudInit is [Boot] by Debian's cloud-init. That is downloaded into dir and unpacked
+// on the host only: installed on this machine, it would change it at its next boot.
+func BootByCloudInit(ctx context.Context, h *testbed.Host, userData []byte, dir string) error {
+	download := exec.CommandContext(ctx, "sh", "-c", downloadScript)
+	download.Dir = dir
+	if said, err := download.CombinedOutput(); err != nil {
+		return fmt.Errorf("download cloud-init: %w\n%s", err, said)
+	}
+	packages, err := filepath.Glob(filepath.Join(dir, "*.deb"))
+	for _, path := range packages {
+		data, readErr := os.ReadFile(path)
+		err = errors.Join(err, readErr, h.WriteFile("/root/"+filepath.Base(path), data, 0o600))
+	}
+	if err = errors.Join(err, replacePoweroff(h), h.WriteFile("/root/user-data", userData, 0o600)); err == nil {
+		_, err = h.Exec(ctx, "sh", "-c", cloudInitScript)
 	}
 	return err
 }

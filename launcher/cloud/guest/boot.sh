@@ -6,6 +6,11 @@ state=/var/lib/zorilla tell=/run/zorilla ask=/run/zorilla/ask key=/etc/ssh/zoril
 mkdir -p $tell $state
 exec </dev/null >/dev/null 2>&1 # cloud-init waits for the end of the output
 
+# When a service of cloud-init fails or is stopped, systemd kills all in its control group.
+for group in /sys/fs/cgroup /sys/fs/cgroup/systemd /sys/fs/cgroup/unified; do
+	[ ! -e $group/cgroup.procs ] || echo $$ >$group/cgroup.procs
+done
+
 # off terminates the instance. It needs no new process and no service manager.
 off() { exec poweroff -f; }
 
@@ -14,7 +19,7 @@ tick() { IFS=. read -r up _ </proc/uptime; }
 
 # The lifetime comes first, in a process that does nothing else. A later boot keeps the deadline.
 clock() {
-	trap off EXIT
+	trap off EXIT TERM
 	echo -1000 >/proc/self/oom_score_adj
 	now=$(date +%s)
 	[ $((now + lifetime)) -gt "$expires" ] || expires=$((now + lifetime))
@@ -99,12 +104,13 @@ look() {
 
 # watch is the idle clock. It also does the two things that the user may ask of root.
 watch() {
-	trap off EXIT
+	trap off EXIT TERM
 	echo -1000 >/proc/self/oom_score_adj
 	tick
 	end=$((up + login))
 	while tick && [ "$up" -lt $end ]; do
-		if [ -e $ask/rekey ] && [ ! -e $state/used ]; then
+		if [ ! -e $state/used ]; then
+			[ -e $ask/rekey ] || { sleep 0.2 || sleep 1; continue; }
 			: >$state/used && sync $state && mv $key.own $key || off
 			reload
 			echo yes >$tell/rekey

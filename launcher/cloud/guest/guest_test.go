@@ -2,6 +2,7 @@ package guest_test
 
 import (
 	"net/netip"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -72,7 +73,6 @@ func (b *bench) login() *guest.Login {
 }
 
 func (b *bench) enter() (*guest.Login, func(script string) error) {
-	b.boot()
 	l := b.login()
 	b.await("the first login", func() bool { return l.Enter(b.Context()) == nil })
 	return l, func(script string) error {
@@ -89,7 +89,13 @@ func TestPowersOff(t *testing.T) {
 			b.root("cd /usr/local/sbin; echo 'echo 1000' >date; chmod +x date")
 		},
 		"by an earlier boot": func(b *bench) { b.root("mkdir /var/lib/zorilla; date +%s >/var/lib/zorilla/deadline") },
-		"without a quota":    func(b *bench) { b.root("ln -s /bin/false /usr/local/sbin/nft") },
+		"when its clocks are killed": func(b *bench) {
+			b.boot()
+			b.await("the clock", func() bool { return b.root("cat /var/lib/zorilla/deadline || true") != "" })
+			b.root("pkill -f '^sh /root/boothook'")
+			b.await("poweroff", b.off)
+		},
+		"without a quota": func(b *bench) { b.root("ln -s /bin/false /usr/local/sbin/nft") },
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := newBench(t)
@@ -102,6 +108,23 @@ func TestPowersOff(t *testing.T) {
 
 func TestFirstLogin(t *testing.T) {
 	b := newBench(t)
+	b.boot()
+	b.checkFirstLogin()
+}
+
+// The modules of cloud-init, which make users and host keys too, undo nothing of the boothook.
+func TestUnderCloudInit(t *testing.T) {
+	if os.Getenv("ZORILLA_LONG") == "" {
+		t.Skip("downloads cloud-init: set ZORILLA_LONG=1")
+	}
+	b := newBench(t)
+	b.must(ec2test.BootByCloudInit(t.Context(), b.host, b.UserData(), t.TempDir()))
+	t.Log(b.root("cloud-init --version && cloud-init status --long && id debian"))
+	b.checkFirstLogin()
+}
+
+func (b *bench) checkFirstLogin() {
+	t := b.T
 	l, run := b.enter()
 	b.await("the refusal of the first host key", func() bool { return gat.ClassOf(b.login().Gat.Login(t.Context())) == gat.Denied })
 	broken := l.Gat.Broken()
@@ -111,7 +134,8 @@ func TestFirstLogin(t *testing.T) {
 
 	const ask = "bash -c 'echo >/dev/udp/169.254.169.254/80'"
 	b.root(ask)
-	for _, script := range []string{ask, "cat /etc/ssh/zorilla_host_key", "sudo -n true", "echo 9999999999 >/var/lib/zorilla/deadline", "/usr/sbin/nft flush ruleset"} {
+	for _, script := range []string{ask, "cat /etc/ssh/zorilla_host_key", "cat /var/lib/cloud/instance/user-data.txt", "grep -rqs PRIVATE.KEY /run/cloud-init /var/lib/cloud /var/log/cloud-init*",
+		"sudo -n true", "echo 9999999999 >/var/lib/zorilla/deadline", "/usr/sbin/nft flush ruleset"} {
 		if run(script) == nil {
 			t.Errorf("the user can %s", script)
 		}
@@ -127,6 +151,7 @@ func TestFirstLogin(t *testing.T) {
 
 func TestTrafficQuota(t *testing.T) {
 	b := newBench(t)
+	b.boot()
 	l, run := b.enter()
 	flood := func(address string, kilobytes string) error {
 		return run("bash -c 'dd if=/dev/zero bs=1000 count=" + kilobytes + " >/dev/udp/" + address + "/9'")
