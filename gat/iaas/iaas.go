@@ -121,6 +121,7 @@ type Firewall struct {
 	ID      string         `json:"id,omitempty"`
 	Network string         `json:"network"`
 	Allow   []netip.Prefix `json:"allow,omitempty"` // none means this machine's public address
+	Port    uint16         `json:"port,omitempty"`  // a TCP port that is open to everybody; 0 means none
 }
 
 // MaxUserData is the largest [Order.UserData], in bytes.

@@ -264,3 +264,27 @@ func TestUselessInstances(t *testing.T) {
 		})
 	}
 }
+
+func TestPublicHub(t *testing.T) {
+	cfg := config()
+	cfg.PublicHub, cfg.Spot, cfg.After = true, true, 2*time.Minute
+	b := newBench(five(), cfg, 8)
+	b.demand.Least, b.demand.More = 8, true
+	b.pass(10 * time.Second)
+	b.want(t, "1 cheap", 1) // at once, on demand, and not for the whole gang
+
+	b.demand.Least, b.demand.Others = 1, 8
+	b.leave("0")
+	b.pass(time.Hour)
+	b.want(t, "1 cheap", 1) // though it has no work
+	b.pass(3*time.Hour + time.Minute)
+	b.want(t, "1 cheap, 1 cheap", 1) // its lifetime is no longer than others
+
+	b.demand.Want = 0 // results are on their way
+	b.leave("1")
+	b.pass(time.Hour)
+	b.want(t, "1 cheap, 1 cheap", 1)
+	b.demand.Least = 0
+	b.pass(cfg.Idle + time.Minute)
+	b.want(t, "1 cheap, 1 cheap", 0)
+}

@@ -199,8 +199,11 @@ func (s *Site) chooseHead() {
 	}
 }
 
-// needed reports whether other instances, up to a state, depend on the hub of this one.
+// needed reports whether other sites, or other instances up to a state, depend on the hub of this one.
 func (s *Site) needed(in *Instance, upTo state) bool {
+	if s.public && (in == s.head || s.head == nil && in.state < serving) {
+		return true
+	}
 	return in == s.head && s.has(func(other *Instance) bool { return other != in && other.state <= upTo })
 }
 

@@ -43,10 +43,11 @@ func (q Quote) Names() (names []string) {
 	return names
 }
 
-// grow orders instances while the job is short of workers.
+// grow orders instances while the job is short of workers, or other sites lack their public hub.
 func (s *Site) grow(now time.Time, d Demand) {
 	s.lacks = nil
-	if d.Want <= d.Others {
+	forHub := s.calledAt.Equal(now) && s.head == nil && s.Count() == 0
+	if d.Want <= d.Others && !forHub {
 		s.shortSince = time.Time{}
 		return
 	}
@@ -57,19 +58,22 @@ func (s *Site) grow(now time.Time, d Demand) {
 		s.Stop(fmt.Errorf("%d orders are the most for one run", MaxOrders))
 	}
 	room := s.room(d)
-	want, least := d.Want-room, d.Least-room
+	want, least, after := d.Want-room, d.Least-room, s.cfg.After
+	if forHub {
+		want, least, after = 1, 1, 0
+	}
 	if want <= 0 || s.err != nil {
 		return
 	}
 	cheaper := false
 	for _, other := range s.budget.sites {
-		if other != s {
+		if other != s && !forHub {
 			least -= other.could
 			cheaper = cheaper || other.could > 0 && other.cfg.workerPrice() < s.cfg.workerPrice()
 		}
 	}
 	// Sites whose waits end at about the same time compete by price.
-	wait := max(s.cfg.After-now.Sub(s.shortSince), s.pausedTo.Sub(now))
+	wait := max(after-now.Sub(s.shortSince), s.pausedTo.Sub(now))
 	if s.could = 0; wait > listSoon {
 		return
 	}
@@ -79,7 +83,7 @@ func (s *Site) grow(now time.Time, d Demand) {
 	case q.Count == 0:
 		s.lacks = s.whyNot(d, want, least)
 	case now.Sub(s.listed) > 2*listSeldom: // the provider's time is needed first
-		if s.doubt && now.Sub(s.shortSince) > s.cfg.After+listSeldom {
+		if s.doubt && now.Sub(s.shortSince) > after+listSeldom {
 			s.could = 0 // it does not answer: dearer sites need not wait
 		}
 		s.doubt = true

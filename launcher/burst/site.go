@@ -48,12 +48,13 @@ type Config struct {
 	Idle      time.Duration // for which an instance may have no worker
 	Spot      bool
 	Fleets    bool // see [iaas.Catalogue]
+	PublicHub bool // other sites depend on the head: it comes at once, and stays while they have a job
 }
 
 // Demand is what the jobs want at one time.
 type Demand struct {
 	Want   int  // workers, those that run included
-	Least  int  // workers without which nothing starts
+	Least  int  // workers without which nothing starts; 0 only when no job is under way
 	Others int  // workers that fit on pilots that cost nothing
 	More   bool // more such pilots may come
 
@@ -89,6 +90,8 @@ type Site struct {
 	listed, asked time.Time // of the last listing, and the last request for one
 	doubt         bool      // a listing is wanted soon
 	shortSince    time.Time
+	calledAt      time.Time // when other sites last had use for the public hub
+	public        bool      // so there must be a head
 	pausedTo      time.Time
 	empty         map[pool]time.Time // until when
 	failures      int
@@ -115,6 +118,10 @@ func (b *Budget) Add(cfg Config) *Site {
 
 // Tick decides what is to be done now. It is wanted every second or so, and after each answer.
 func (s *Site) Tick(now time.Time, d Demand) Effects {
+	if s.cfg.PublicHub && d.Least > 0 && (d.More || d.Others > 0) {
+		s.calledAt = now
+	}
+	s.public = now.Sub(s.calledAt) < s.cfg.Idle
 	s.chooseHead()
 	s.shrink(now, d)
 	for _, in := range s.live {

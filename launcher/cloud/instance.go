@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
@@ -170,11 +171,7 @@ func (x *instance) serve(ctx context.Context) error {
 			if hub, err = host.StartHub(x.Private.String()); err != nil {
 				return err
 			}
-			s.tell(func(time.Time) {
-				if s.plan.Head() == x.ID {
-					s.hub.instance, s.hub.address = x.ID, hub
-				}
-			})
+			x.announce(hub)
 		case hub != "" && told == "":
 			if err := host.StartPilot(hub, max(s.left(x.order), time.Second)); err != nil {
 				return err
@@ -190,4 +187,18 @@ func (x *instance) serve(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// announce makes the instance's hub that of the site.
+func (x *instance) announce(address string) {
+	s, h := x.s, hub{instance: x.ID, platform: "linux/" + x.order.Types[0].Arch, address: address}
+	if port := s.Spec.PublicPort(); port != 0 {
+		h.public = netip.AddrPortFrom(x.Public, port).String()
+		s.note("%s has the public hub, at %s, until %s at most", x.ID, h.public, time.Now().Add(s.left(x.order)).Format("Mon 15:04"))
+	}
+	s.tell(func(time.Time) {
+		if s.plan.Head() == x.ID {
+			s.hub, s.account.hubMissed = h, time.Time{}
+		}
+	})
 }

@@ -45,7 +45,7 @@ func (s *Site) Loop(ctx context.Context) {
 		var count int
 		var trouble bool
 		s.locked(func(now time.Time) {
-			if s.account.starting == 0 { // a cheaper site may still come
+			if !slices.ContainsFunc(s.account.sites, func(o *Site) bool { return !o.started }) { // a cheaper site may still come
 				fx = s.plan.Tick(now, d)
 			}
 			count, err = s.plan.Count(), s.plan.Err()
@@ -176,7 +176,7 @@ func (s *Site) tags(order int, expires time.Time) iaas.Tags {
 
 // admit sees to it that the firewall exists and lets this machine in.
 func (s *Site) admit(ctx context.Context, expires time.Time) error {
-	want := iaas.Firewall{Tags: s.tags(0, expires), Network: s.offer.Network, Allow: s.Spec.Cloud.Allow}
+	want := iaas.Firewall{Tags: s.tags(0, expires), Network: s.offer.Network, Allow: s.Spec.Cloud.Allow, Port: s.Spec.PublicPort()}
 	if s.firewall.Run == "" {
 		entry, err := s.Run.Ledger.Make(runs.Made{Site: s.Spec.Name, Kind: runs.KindOrder, What: runs.What{Name: want.Name(), Account: s.client.account}})
 		if err != nil {
@@ -213,7 +213,8 @@ func (s *Site) prepare(ctx context.Context, o *burst.Order) error {
 	if err != nil {
 		return err
 	}
-	kept := &order{boot: guest.Boot{Run: s.Run.Name, Expires: o.Expires, Lifetime: o.Lifetime, Traffic: o.Traffic, Spot: o.Spot, Allow: s.firewall.Allow, Inner: s.offer.Inner, Host: key, User: s.user}}
+	kept := &order{boot: guest.Boot{Run: s.Run.Name, Expires: o.Expires, Lifetime: o.Lifetime, Traffic: o.Traffic, Spot: o.Spot,
+		Port: s.Spec.PublicPort(), Allow: s.firewall.Allow, Inner: s.offer.Inner, Host: key, User: s.user}}
 	kept.sent = iaas.Order{Tags: s.tags(o.Number, o.Expires), Count: o.Count, Types: o.Names(), Spot: o.Spot, Fleet: s.offer.Fleets,
 		Image: s.offer.Images[arch], GiB: s.offer.gib, Subnets: s.offer.Subnets, Firewall: s.firewall.ID, UserData: kept.boot.UserData()}
 	if err := errors.Join(kept.sent.Validate(), ctx.Err()); err != nil {

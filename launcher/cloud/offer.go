@@ -55,7 +55,7 @@ func offerOf(site *sites.Site, job Job, cat iaas.Catalogue) (offer, error) {
 	c := site.Cloud
 	o := offer{Catalogue: cat, gib: systemGiB, config: burst.Config{
 		Fees: cat.Fees, Cap: c.MaxCost, Instances: site.PilotCount(), Workers: c.Workers, Lifetime: cmp.Or(c.Lifetime, defaultLifetime),
-		Traffic: c.Traffic, After: site.After, Idle: cmp.Or(c.Idle, defaultIdle), Spot: c.Spot, Fleets: cat.Fleets,
+		Traffic: c.Traffic, After: site.After, Idle: cmp.Or(c.Idle, defaultIdle), Spot: c.Spot, Fleets: cat.Fleets, PublicHub: c.PublicHub,
 	}}
 	cfg := &o.config
 	if cfg.Least = min(cfg.Lifetime, spareTime); job.Walltime > 0 {
@@ -204,6 +204,9 @@ func PlanOf(site *sites.Site, job Job, all iaas.Money, backends []gat.Backend) *
 		p.Count, p.Types, p.Hourly, p.Lifetime, p.Ceiling = q.Count, q.Names(), q.Hourly().Dollars(), q.Lifetime.Seconds(), (q.Each * iaas.Money(q.Count)).Dollars()
 		step("%s", o.text(q))
 		step("prices are from %s, with %d GiB of disk and a public address", o.Source, o.gib)
+	}
+	if site.Cloud.PublicHub {
+		step("one instance starts at once and stays while the job runs: it has the public hub, and what it relays counts as its traffic")
 	}
 	step("an instance ends when it has had no work for %s, and at the end of its lifetime, with results that are not home by then", words.FormatDuration(o.config.Idle))
 	if cat.Fleets {

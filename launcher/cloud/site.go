@@ -28,10 +28,10 @@ type Account struct {
 	Job Job
 
 	// mu guards the budget and the sites' shared fields. Its holder waits for nothing.
-	mu       sync.Mutex
-	budget   burst.Budget
-	sites    []*Site
-	starting int // sites whose prices are not known yet
+	mu        sync.Mutex
+	budget    burst.Budget
+	sites     []*Site
+	hubMissed time.Time // since when sites have waited for a public hub
 }
 
 // Renting reports whether the run pays for instances now.
@@ -93,9 +93,10 @@ type Site struct {
 	finished   bool
 
 	// The account's lock guards these.
+	started bool // Start has returned
 	plan    *burst.Site
 	epoch   time.Time // the provider's time when the core's clock was 0
-	hub     struct{ instance, address string }
+	hub     hub
 	trouble bool      // a login has failed
 	reached time.Time // when an instance other than the head last answered
 }
@@ -104,7 +105,7 @@ type Site struct {
 func (a *Account) Site(o Options) *Site {
 	s := &Site{Options: o, account: a, wake: make(chan struct{}, 1),
 		orders: make(map[*burst.Order]*order), entries: make(map[string]int), instances: make(map[string]*instance)}
-	a.sites, a.starting, a.budget.Cap = append(a.sites, s), a.starting+1, a.Cap
+	a.sites, a.budget.Cap = append(a.sites, s), a.Cap
 	return s
 }
 
@@ -132,7 +133,7 @@ func (s *Site) warn(text string) { s.Events.Emit(runs.Warned{Site: s.Spec.Name, 
 func (s *Site) Start(ctx context.Context) (err error) {
 	s.running.Lock()
 	defer s.running.Unlock()
-	defer s.locked(func(time.Time) { s.account.starting-- })
+	defer s.locked(func(time.Time) { s.started = true })
 	a := s.account
 	limit := limitOf(s.Spec, a.Cap)
 	if limit == 0 {

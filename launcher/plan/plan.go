@@ -3,7 +3,6 @@ package plan
 import (
 	"cmp"
 	"fmt"
-	"net"
 	"os"
 	"strings"
 	"time"
@@ -148,6 +147,9 @@ func At(site *sites.Site, run Run) (Site, error) {
 	case site.Kind.MakesHosts:
 		p.Cloud = cloud.PlanOf(site, run.Cloud.Job, run.Cloud.Cap, run.Backends)
 		p.Steps, p.Hub, p.Pilots = append(p.Steps, p.Cloud.Steps...), hubPlan(site, 1), cmp.Or(p.Cloud.Count, p.Pilots)
+		if port := site.PublicPort(); port != 0 {
+			p.Hub.Public = fmt.Sprint("INSTANCE:", port)
+		}
 		p.port("SSH on each instance, for this machine's address or those under allow; all ports among the instances")
 		return p, nil
 	case site.Batch():
@@ -257,11 +259,16 @@ func (p *Packages) String() string {
 
 // PublicHubs adds what the site does with the public hubs of all sites.
 func (p *Site) PublicHubs(site *sites.Site, all []*sites.Site) {
-	if site.Public != "" {
-		_, port, _ := net.SplitHostPort(site.Public)
-		p.port("TCP port %s of the hub, on all addresses of its host, for pilots of other sites that this machine admits", port)
+	if port := site.PublicPort(); port != 0 {
+		p.port("TCP port %d of the hub, on all addresses of its host, for pilots of other sites that this machine admits", port)
 	}
-	if list := provision.PublicHubs(all, site); site.Kind.NoShell {
+	list := site.PublicHubs(all)
+	for _, other := range all {
+		if other.Cloud.PublicHub && !site.Kind.MakesHosts {
+			list = append(list, "the first instance of site "+other.Name)
+		}
+	}
+	if site.Kind.NoShell {
 		p.Step("pilots join at %s", strings.Join(list, " or "))
 	} else if len(list) > 0 && p.Hub != nil && p.Hub.Ports > 0 {
 		p.Step("a pilot that does not reach the hub there joins at %s", strings.Join(list, " or "))

@@ -33,7 +33,7 @@ func (h *siteHost) startHub(ctx context.Context, wait bool) error {
 	boot := r.bootRecord("hub")
 	boot.Socket, boot.Nice, boot.Publish = r.hubSocket(), HubNice, h.publish
 	boot.HubCPU, boot.HubBandwidth = uint32(r.site.HubCPU), uint64(r.site.HubBandwidth)
-	if r.site.Public != "" {
+	if r.site.PublicPort() != 0 {
 		boot.Program = r.s.Program
 	}
 	if err := h.startAgent(ctx, runs.KindHub, boot, t); err != nil {
@@ -70,6 +70,7 @@ func (h *siteHost) startPilot(ctx context.Context) error {
 	boot := r.bootRecord("pilot")
 	boot.Hubs, boot.Walltime = h.hubs, max(boot.Walltime, bootrecord.Duration(h.walltime))
 	if h.Behind != "" && len(h.hubs) > 0 {
+		r.s.Cloud.AwaitPublicHub(ctx, r.site, r.s.Sites)
 		boot.Hubs = r.withPublicHubs(h.hubs)
 	}
 	r.mu.Lock()

@@ -47,7 +47,7 @@ func (h *siteHost) stayAttached(ctx context.Context, socket string, up chan<- er
 			wait, last = redialFirst, peer.ID
 			if socket == r.hubSocket() {
 				h.setHub(peer.ID)
-				if r.site.Public != "" {
+				if r.site.PublicPort() != 0 {
 					r.wg.Go(func() { h.openToAll(ctx) })
 				}
 			}

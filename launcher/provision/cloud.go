@@ -132,9 +132,12 @@ func (h rentedHost) Spare() {
 func (h rentedHost) Forget() {
 	r := h.r
 	r.s.Agent.Do(func(now time.Duration, n *core.Node) {
-		core.HostsOf(n, r.site.Name).Gone(now, h.Hostname, "its instance has ended")
+		core.HostsOf(n, r.site.Name).Gone(now, h.Hostname, "its instance has ended", returnPatience)
 	})
 	r.update(func() {
 		r.hosts = slices.DeleteFunc(slices.Clone(r.hosts), func(o *siteHost) bool { return o == h.siteHost })
 	})
+	for _, other := range r.s.made {
+		other.Nudge() // it may have had their public hub
+	}
 }

@@ -89,7 +89,7 @@ func (b *queueSite) deploy(ctx context.Context) error {
 // hubText names the hubs that pilots try first, for messages.
 func (b *queueSite) hubText() string {
 	if b.head == nil {
-		return strings.Join(PublicHubs(b.r.s.Sites, b.r.site), ", ")
+		return strings.Join(b.r.programHubs(b.platform), ", ")
 	}
 	return strings.Join(b.addresses, ", ")
 }

@@ -39,6 +39,7 @@ type queueLoop struct {
 	growth      growth       // what the hub does while the launcher is away
 
 	ownTokens map[gat.JobID]string // their names; see [queueSite.submitApart]
+	hubs      []string             // the public ones, at the last step
 
 	unwanted   []gat.JobID // to be cancelled next
 	cancelling bool        // a cancellation is under way
@@ -129,6 +130,7 @@ func (l *queueLoop) step() <-chan time.Time {
 		return nil
 	}
 	now := time.Now()
+	l.checkHubs()
 	l.queue.Full(now, l.r.s.Jobs.Full() && !(l.r.s.Sweep && l.r.s.Cloud.Renting())) // tasks can move here from instances
 	d := l.queue.Next(now)
 	l.do(d)

@@ -52,3 +52,12 @@ func (l *queueLoop) withdraw(ids []gat.JobID) {
 		}
 	}
 }
+
+// checkHubs has the jobs replaced when no hub that they know is left: a cloud's next one has another address.
+func (l *queueLoop) checkHubs() {
+	hubs := l.r.withPublicHubs(nil)
+	if l.b.head == nil && len(l.hubs) > 0 && !slices.ContainsFunc(l.hubs, func(h string) bool { return slices.Contains(hubs, h) }) {
+		l.queue.Outdate()
+	}
+	l.hubs = hubs
+}

@@ -26,6 +26,7 @@ const (
 
 // submit submits n pilots, unless it finds the jobs of a submission that is in doubt.
 func (b *queueSite) submit(ctx context.Context, n int, d doubt) {
+	b.r.s.Cloud.AwaitPublicHub(ctx, b.r.site, b.r.s.Sites)
 	// A submission under way may finish when the run ends: its jobs must be known.
 	sctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), submitTimeout)
 	defer cancel()
@@ -36,7 +37,7 @@ func (b *queueSite) submit(ctx context.Context, n int, d doubt) {
 	if err == nil {
 		d = doubt{}
 	}
-	if err == nil && len(ids) == 0 {
+	if err == nil && len(ids) == 0 && ctx.Err() == nil {
 		if b.head == nil {
 			ids, each, err = b.submitApart(ctx, sctx, n)
 		} else {
@@ -141,10 +142,6 @@ func (b *queueSite) equip(ctx context.Context, spec *gat.JobSpec, t wire.Token) 
 	}
 	session := string(b.r.s.ID)
 	if b.shared == nil {
-		data, err := encodeBoot(boot, t)
-		if err != nil {
-			return err
-		}
 		binary, err := b.r.s.Pilots.Find(ctx, b.platform)
 		if err != nil {
 			return fmt.Errorf("site %s: %w", b.r.site.Name, err)
@@ -154,8 +151,12 @@ func (b *queueSite) equip(ctx context.Context, spec *gat.JobSpec, t wire.Token) 
 			program.Hubs, program.Name = slices.Concat(b.addresses, b.r.programHubs(b.platform)), b.r.s.Program
 			if len(program.Hubs) == 0 {
 				return &gat.Error{Class: gat.Invalid, Op: "submit", Site: b.r.site.Name, Err: fmt.Errorf("no public hub has the pilot for %s", b.platform),
-					Hint: "write public at a site of that platform"}
+					Hint: "write public at a site of that platform; a cloud with public_hub needs --max-cost, and a type of that platform"}
 			}
+		}
+		data, err := encodeBoot(boot, t)
+		if err != nil {
+			return err
 		}
 		spec.Files = []gat.JobFile{program.File(), {Name: "boot", Mode: 0o600, Data: data}}
 		spec.Argv = []string{"./" + start.Name, "agent", session, "boot"}

@@ -68,7 +68,7 @@ func (q *Queue) Next(now time.Time) (d Do) {
 	case !q.full:
 		q.cancelSurplus(&d)
 	}
-	q.cancel(&d, func(j *job) bool { return j.failed })
+	q.cancel(&d, func(j *job) bool { return j.failed || j.outdated && len(j.up) == 0 })
 	if n := q.short(); n > 0 && q.submitting == 0 && !q.full && due(q.pauseTo) {
 		if q.most > 0 {
 			n = min(n, q.most)

@@ -85,6 +85,7 @@ type job struct {
 
 	cancelled bool // by us
 	failed    bool // it brought no pilot
+	outdated  bool // see [Queue.Outdate]
 }
 
 type pilot struct {
@@ -317,6 +318,14 @@ func (q *Queue) Fail(now time.Time, id gat.JobID, err error) {
 		q.close(fmt.Errorf("%d jobs started and brought no pilot: %w", q.failed, err))
 	}
 	q.backOff(now, q.failed)
+}
+
+// Outdate tells that no further pilot of the jobs so far can call. Each job is cancelled as soon
+// as none of its pilots is up.
+func (q *Queue) Outdate() {
+	for _, j := range q.order {
+		j.outdated = true
+	}
 }
 
 // Drop takes jobs for no use, which is not their fault: they are cancelled by the caller.

@@ -25,6 +25,8 @@ type Cloud struct {
 	Traffic  int64 // bytes that an instance may send to the internet
 	Workers  int   // at a time, by [Site.Sized]; 0 means no bound
 
+	PublicHub bool // pilots of other sites may call the hub on its first instance
+
 	// These become options of the URL, so that the ledger has them.
 	Endpoint, Profile string
 }
@@ -49,6 +51,8 @@ var cloudKeys = map[string]func(f *siteField, c *Cloud){
 	"traffic":  func(f *siteField, c *Cloud) { c.Traffic = f.size() },
 	"endpoint": func(f *siteField, c *Cloud) { c.Endpoint = f.word("https://cloud.example.org") },
 	"profile":  func(f *siteField, c *Cloud) { c.Profile = f.word("lab") },
+
+	"public_hub": func(f *siteField, c *Cloud) { c.PublicHub = f.boolean() },
 }
 
 // notForClouds are keys that make no sense at a cloud, and why.
@@ -60,7 +64,7 @@ var notForClouds = map[string]string{
 	"cache":    "nothing outlives an instance",
 	"scratch":  "disk says how much room an instance has",
 	"hub":      "the first instance has the hub",
-	"public":   "instances have no address before they start",
+	"public":   "instances have no address before they start; write public_hub = true",
 	"use":      "nobody else uses its instances",
 }
 
@@ -129,6 +133,7 @@ func (r *sitesReader) cloud(path []string, t map[string]any, s *Site) {
 // rented is Sized for a cloud.
 func (s *Site) rented(n Needs) *Site {
 	sized := *s
+	sized.Cloud.PublicHub = s.Cloud.PublicHub && n.Unpaid // else nobody would call
 	if _, set := s.Keys["after"]; !set && n.Unpaid {
 		sized.After = burstAfter
 	}

@@ -79,6 +79,17 @@ func (n *Node) Gone(now time.Duration, id wire.NodeID, reason string) {
 	n.peers.down(now, []wire.NodeID{id}, id, reason, true)
 }
 
+// SitesBehind returns the sites of the pilots that a hub has told of, by name.
+func (n *Node) SitesBehind(hub wire.NodeID) (sites []string) {
+	for _, p := range n.peers.known {
+		if p.via == hub && p.Role == wire.RolePilot {
+			sites = append(sites, p.Site)
+		}
+	}
+	slices.Sort(sites)
+	return slices.Compact(sites)
+}
+
 // Expect sets the time by which the lost pilots of a site must be back.
 func (n *Node) Expect(now time.Duration, site string, within time.Duration) {
 	n.watch.detector.Expect(now, site, within)

@@ -44,11 +44,18 @@ func (h Hosts) Spare(now time.Duration, host string) {
 	h.n.settle(now)
 }
 
-// Gone is [Node.Gone] for all nodes of a host.
-func (h Hosts) Gone(now time.Duration, host, reason string) {
+// Gone is [Node.Gone] for all nodes of a host. Pilots of other sites that have called a hub
+// there get so much time to reach another.
+func (h Hosts) Gone(now time.Duration, host, reason string, within time.Duration) {
 	for _, peer := range h.peers {
 		if peer.Name == host {
+			callers := h.n.overlay.SitesBehind(peer.ID)
 			h.n.Gone(now, peer.ID, reason)
+			for _, site := range callers {
+				if site != peer.Site {
+					h.n.Expect(now, site, within)
+				}
+			}
 		}
 	}
 }

@@ -63,17 +63,20 @@ func (c *Client) admit(ctx context.Context, f *iaas.Firewall) error {
 		for _, r := range rule.IpRanges {
 			if from := aws.ToString(r.CidrIp); aws.ToInt32(rule.FromPort) == sshPort {
 				if !missing[from] {
-					drop = append(drop, sshFrom(from))
+					drop = append(drop, tcpFrom(from, sshPort))
 				}
 				delete(missing, from)
 			}
 		}
 	}
 	for from := range missing {
-		add = append(add, sshFrom(from))
+		add = append(add, tcpFrom(from, sshPort))
 	}
 	if !slices.ContainsFunc(rules, func(r types.IpPermission) bool { return len(r.UserIdGroupPairs) > 0 }) {
 		add = append(add, types.IpPermission{IpProtocol: aws.String("-1"), UserIdGroupPairs: []types.UserIdGroupPair{{GroupId: &f.ID}}})
+	}
+	if port := int32(f.Port); port != 0 && !slices.ContainsFunc(rules, func(r types.IpPermission) bool { return aws.ToInt32(r.FromPort) == port }) {
+		add = append(add, tcpFrom("0.0.0.0/0", port))
 	}
 	if len(add) > 0 {
 		_, err = c.api.AuthorizeSecurityGroupIngress(ctx, &api.AuthorizeSecurityGroupIngressInput{GroupId: &f.ID, IpPermissions: add})
@@ -86,8 +89,8 @@ func (c *Client) admit(ctx context.Context, f *iaas.Firewall) error {
 
 const sshPort = 22
 
-func sshFrom(addresses string) types.IpPermission {
-	return types.IpPermission{IpProtocol: aws.String("tcp"), FromPort: aws.Int32(sshPort), ToPort: aws.Int32(sshPort), IpRanges: []types.IpRange{{CidrIp: &addresses}}}
+func tcpFrom(addresses string, port int32) types.IpPermission {
+	return types.IpPermission{IpProtocol: aws.String("tcp"), FromPort: &port, ToPort: &port, IpRanges: []types.IpRange{{CidrIp: &addresses}}}
 }
 
 func groupInput(f iaas.Firewall) *api.CreateSecurityGroupInput {

@@ -47,7 +47,7 @@ func newProvider(w *world, budget *burst.Budget) *provider {
 	cfg := burst.Config{
 		Fees: iaas.Fees{Out: 9 * iaas.Cent, Inner: 2 * iaas.Cent}, Instances: 1 + w.rand.IntN(12),
 		Lifetime: 20*time.Minute + w.upTo(4*time.Hour), Least: 15 * time.Minute, After: w.upTo(3 * time.Minute), Idle: 3 * time.Minute,
-		Spot: w.rand.IntN(2) == 0, Fleets: w.rand.IntN(5) > 0,
+		Spot: w.rand.IntN(2) == 0, Fleets: w.rand.IntN(5) > 0, PublicHub: w.rand.IntN(5) == 0,
 	}
 	if w.rand.IntN(3) == 0 {
 		cfg.Cap = budget.Cap / 2

@@ -38,7 +38,7 @@ clock &
 [ ! -e $state/used ] || off
 
 # Only root reads the metadata, which has this script. Traffic within the subnet is free. Results
-# go first: all else gets a quarter of the quota.
+# and a public hub go first: all else gets a quarter of the quota.
 firewall() {
 	export DEBIAN_FRONTEND=noninteractive
 	for _ in 1 2 3 4 5; do # cloud-init may still be setting up the sources of packages
@@ -59,7 +59,7 @@ table inet zorilla {
 		ip daddr 169.254.0.0/16 accept
 		${own:+ip daddr $own accept}
 		${subnets:+ip daddr $subnets goto nearby}
-		tcp sport 22 goto afar
+		tcp sport { 22, $hub } goto afar
 		ip daddr $allow goto afar
 		quota over $((out / 4)) bytes drop
 		goto afar

@@ -53,6 +53,7 @@ type Boot struct {
 	Lifetime time.Duration // from the first boot, in case the guest's date is wrong
 	Traffic  int64
 	Spot     bool
+	Port     uint16         // of a public hub; 0 means none
 	Allow    []netip.Prefix // the launcher's addresses
 	Inner    []netip.Prefix // those of other instances
 	Host     Key            // for the first login
@@ -65,9 +66,9 @@ func (b Boot) UserData() []byte {
 	if b.Spot {
 		spot = TakenBack
 	}
-	text := fmt.Appendf(nil, "#cloud-boothook\n#!/bin/sh\nexpires=%d lifetime=%d login=%d join=%d idle=%d out=%d inner=%d last=%d\n",
+	text := fmt.Appendf(nil, "#cloud-boothook\n#!/bin/sh\nexpires=%d lifetime=%d login=%d join=%d idle=%d out=%d inner=%d last=%d hub=%d\n",
 		b.Expires.Unix(), b.Lifetime/time.Second, burst.LoginPatience/time.Second, burst.JoinPatience/time.Second, agentless/time.Second,
-		b.Traffic, burst.InnerTraffic*b.Traffic, lastBytes)
+		b.Traffic, burst.InnerTraffic*b.Traffic, lastBytes, b.Port)
 	for _, v := range [][2]string{
 		{"run", b.Run}, {"spot", spot}, {"traffic", TrafficUsed}, {"allow", set(b.Allow)}, {"subnets", set(b.Inner)},
 		{"host_key", string(b.Host.private)}, {"user_key", b.User.public},

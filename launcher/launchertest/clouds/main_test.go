@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -56,14 +57,22 @@ type user struct {
 	grid  *testbed.Grid
 	dir   string
 	env   []string
+	wrap  []string // runs each command
 }
 
-func newUser(t *testing.T, ways ec2test.Ways, clusters ...testbed.Spec) *user {
+func long(t *testing.T) {
 	if os.Getenv("ZORILLA_LONG") == "" {
 		t.Skip("compiles for minutes: set ZORILLA_LONG=1")
 	}
 	t.Parallel()
-	grid := testbed.Clusters(t, clusters...)
+}
+
+func newUser(t *testing.T, ways ec2test.Ways, clusters ...testbed.Spec) *user {
+	long(t)
+	return userIn(t, testbed.Clusters(t, clusters...), ways)
+}
+
+func userIn(t *testing.T, grid *testbed.Grid, ways ec2test.Ways) *user {
 	return (&user{T: t, grid: grid, cloud: ec2test.Start(t, grid, ways)}).colleague()
 }
 
@@ -86,6 +95,15 @@ func (u *user) sites(more string) {
 	if err := os.WriteFile(filepath.Join(u.dir, "sites.toml"), []byte(text), 0o600); err != nil {
 		u.Fatal(err)
 	}
+}
+
+// resolve lets the user's commands find a host by its name.
+func (u *user) resolve(h *testbed.Host) {
+	hosts := filepath.Join(u.TempDir(), "hosts")
+	if err := os.WriteFile(hosts, []byte(h.Addr+" "+h.Name+"\n"), 0o600); err != nil {
+		u.Fatal(err)
+	}
+	u.wrap = []string{"unshare", "--mount", "--propagation=private", "sh", "-c", `mount --bind "$0" /etc/hosts && exec "$@"`, hosts}
 }
 
 // A command is zorilla, under way.
@@ -111,7 +129,7 @@ func (c *command) said() string {
 
 // start starts zorilla without a terminal, with flags and perhaps a line for the shell.
 func (u *user) start(flags string, line ...string) *command {
-	argv := append(strings.Fields("setsid "+filepath.Join(bin, "zorilla")+" "+flags), line...)
+	argv := slices.Concat(u.wrap, strings.Fields("setsid "+filepath.Join(bin, "zorilla")+" "+flags), line)
 	c := &command{Cmd: u.grid.Command(u.Context(), argv...), u: u, ended: make(chan struct{})}
 	c.Dir, c.Env, c.Stdout, c.Stderr = u.dir, u.env, c, c
 	if err := c.Start(); err != nil {
