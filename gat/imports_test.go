@@ -38,6 +38,7 @@ var house = []struct{ pkg, imports string }{
 	{"backends/testbed/gatekeeper", "backends/testbed"},
 	{"backends/testbed/...", "gat"},
 	{"backends/ec2", "gat gat/iaas backends/program"},
+	{"backends/ec2/pricetable", "gat/iaas backends/ec2"},
 	{"backends/ec2/sdk", "gat gat/iaas backends/ec2"},
 	{"backends/ec2/ec2test", "backends/testbed/..."},
 	{"backends/shell", "gat"},

@@ -1,6 +1,7 @@
 package ec2
 
 import (
+	"cmp"
 	_ "embed"
 	"encoding/json"
 	"errors"
@@ -9,13 +10,15 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 )
 
-// table has the prices for accounts that may not read Amazon's list. With an account that may:
+// table has the prices for accounts that may not read Amazon's list. The command pricetable
+// makes it from a public catalog; with an account that may, this makes it from the list:
 //
 //	go run -tags ec2 ./cmd/zorilla-backend-ec2 prices us-east-1 eu-west-1 ... >new && mv new backends/ec2/prices.txt
 //
@@ -153,6 +156,15 @@ func ReadProduct(text string) (t iaas.Type, ok bool) {
 	}
 	return t, err == nil && t.Price > 0
 }
+
+// Dearest sorts types by name, and keeps the highest price of each.
+func Dearest(list []iaas.Type) []iaas.Type {
+	slices.SortFunc(list, func(a, b iaas.Type) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(b.Price, a.Price)) })
+	return slices.CompactFunc(list, func(a, b iaas.Type) bool { return a.Name == b.Name })
+}
+
+// Arch turns Amazon's name of a processor into Go's. It is empty where no pilot runs.
+func Arch(name string) string { return map[string]string{"x86_64": "amd64", "arm64": "arm64"}[name] }
 
 var usualType = regexp.MustCompile(`^([cmr]([5-9]|[1-9][0-9])[agi]?|g4dn|[gp][5-9]e?|p4d)\.(medium|[0-9]*x?large)$`)
 

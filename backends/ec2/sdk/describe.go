@@ -83,8 +83,6 @@ func (c *Client) subnets(ctx context.Context, q iaas.Query, cat *iaas.Catalogue)
 	return err
 }
 
-func archOf(name string) string { return map[string]string{"x86_64": "amd64", "arm64": "arm64"}[name] }
-
 // images finds the user's image, or Debian's newest for each processor.
 func (c *Client) images(ctx context.Context, q iaas.Query, cat *iaas.Catalogue) error {
 	in := &api.DescribeImagesInput{ImageIds: []string{q.Image}}
@@ -107,7 +105,7 @@ func (c *Client) images(ctx context.Context, q iaas.Query, cat *iaas.Catalogue) 
 				image.Other = append(image.Other, device)
 			}
 		}
-		switch arch := archOf(string(i.Architecture)); {
+		switch arch := ec2.Arch(string(i.Architecture)); {
 		case len(i.ProductCodes) > 0 || strings.EqualFold(string(i.Platform), "windows") || cmp.Or(aws.ToString(i.UsageOperation), "RunInstances") != "RunInstances":
 			err = fmt.Errorf("the image %s may have a fee of its own, which the cap would not cover; name a free Linux that is not from the Marketplace", image.ID)
 		case arch == "":
@@ -152,7 +150,7 @@ func (c *Client) types(ctx context.Context, q iaas.Query, cat *iaas.Catalogue) e
 		}
 		t := iaas.Type{Name: string(i.InstanceType), Cores: int(aws.ToInt32(i.VCpuInfo.DefaultVCpus)), Memory: aws.ToInt64(i.MemoryInfo.SizeInMiB) << 20}
 		for _, arch := range i.ProcessorInfo.SupportedArchitectures {
-			t.Arch = cmp.Or(t.Arch, archOf(string(arch)))
+			t.Arch = cmp.Or(t.Arch, ec2.Arch(string(arch)))
 		}
 		for _, gpu := range cmp.Or(i.GpuInfo, new(types.GpuInfo)).Gpus {
 			t.GPUs += int(aws.ToInt32(gpu.Count))
@@ -186,8 +184,7 @@ func (c *Client) Prices(ctx context.Context) (list []iaas.Type, err error) {
 	if err == nil && len(list) == 0 {
 		err = errors.New("the list of prices is empty")
 	}
-	slices.SortFunc(list, func(a, b iaas.Type) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(b.Price, a.Price)) })
-	return slices.CompactFunc(list, func(a, b iaas.Type) bool { return a.Name == b.Name }), err
+	return ec2.Dearest(list), err
 }
 
 // rights tries with DryRun what a run does. Only a denial counts: the things that the calls name
