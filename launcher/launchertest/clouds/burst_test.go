@@ -46,6 +46,26 @@ func TestOneRun(t *testing.T) {
 	}
 }
 
+// Run alone and with -v, this tells how soon the first worker comes. The aims are 5 s after the
+// boot, and 10 s after the wait.
+func TestFirstWorker(t *testing.T) {
+	const after = 5 * time.Second
+	u := newUser(t, ec2test.Ways{})
+	u.sites(fmt.Sprintf("after = %q", after))
+	for i := range 3 {
+		due := time.Now().Add(after)
+		run := u.start("run --max-cost 1", gated)
+		run.await(1, "working\n")
+		booted := u.running(1)[i].Booted
+		if t.Logf("a worker runs %v after the boot, %v after the wait", time.Since(booted), time.Since(due)); booted.Before(due) {
+			t.Error("it has not waited")
+		}
+		u.open()
+		run.end(0)
+	}
+	u.clean(3)
+}
+
 // A cluster is full, four instances come; its two nodes become free, two instances go.
 func TestBurst(t *testing.T) {
 	u := newUser(t, ec2test.Ways{}, testbed.Spec{Name: "tulip", System: testbed.Slurm, Nodes: 2, Shared: "/shared"})
