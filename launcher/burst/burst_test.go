@@ -288,3 +288,18 @@ func TestPublicHub(t *testing.T) {
 	b.pass(cfg.Idle + time.Minute)
 	b.want(t, "1 cheap, 1 cheap", 0)
 }
+
+func TestSizeOfInstances(t *testing.T) {
+	cfg := config()
+	cfg.Types = []burst.Type{{Name: "small", Workers: 2, Hourly: 11 * iaas.Cent}, {Name: "large", Workers: 8, Hourly: 41 * iaas.Cent}}
+	for _, c := range []struct {
+		least int
+		spot  bool
+		count int
+	}{{8, false, 1}, {1, false, 4}, {8, true, 4}} {
+		cfg.Spot = c.spot
+		if q := five().Add(cfg).Quote(8, c.least); q.Count != c.count {
+			t.Errorf("%+v: got %+v", c, q)
+		}
+	}
+}

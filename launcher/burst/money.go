@@ -102,6 +102,13 @@ func (s *Site) quote(types []Type, want, least int) (best Quote) {
 		want = min(want, s.cfg.Workers-workers)
 	}
 	free, good := s.free(), min(s.cfg.Lifetime, max(goodLifetime, s.cfg.Least))
+	// One large instance is a little cheaper than several small ones. But it cannot be given back
+	// in part, and as the head it is never spot. So half an instance counts as wasted.
+	waste := 0
+	if least < want || s.cfg.Spot {
+		waste = 1
+	}
+	price := func(q Quote) iaas.Money { return q.Hourly() * iaas.Money(2*q.Count+waste) }
 	for i, t := range types {
 		var q Quote
 		fewest := max(1, (least+t.Workers-1)/t.Workers)
@@ -115,7 +122,7 @@ func (s *Site) quote(types []Type, want, least int) (best Quote) {
 		if best.Count == 0 || cmp.Or(
 			cmp.Compare(min(q.Lifetime, good), min(best.Lifetime, good)),
 			cmp.Compare(min(q.Workers(), want), min(best.Workers(), want)),
-			cmp.Compare(best.Hourly()*iaas.Money(best.Count), q.Hourly()*iaas.Money(q.Count))) > 0 {
+			cmp.Compare(price(best), price(q))) > 0 {
 			best = q
 		}
 	}
