@@ -59,13 +59,26 @@ func (j *jobRun) follow() error {
 	}
 	cfg := checkpoints.Config{Name: j.dirOf, Node: j.session.Replicas, Local: j.session.SitesThat((*sites.Site).Local), KeepData: j.session.KeepData(), Emit: j.events.Emit, Warn: j.warnOfFiles}
 	cfg.Peers = func(ctx context.Context) []wire.Peer { return askNode(ctx, j.session, (*core.Node).Peers) }
+	cfg.Out, cfg.Again, cfg.Lease = j.out.Root, j.job.Again != "", j.session.depotLease
 	if j.sweep == nil {
 		cfg.Ranks = j.job.Workers
+	} else {
+		cfg.Tasks = j.job.Sweep.Count()
 	}
 	if cfg.Globs, err = glob.ParseList(j.job.Checkpoint); err == nil {
 		j.home.Checkpoints = checkpoints.New(j.work, cfg)
 	}
 	return err
+}
+
+// depotLease is [checkpoints.Config.Lease]. No instance of a cloud is paid for to hold checkpoints.
+func (s *Session) depotLease(name string) time.Duration {
+	for _, site := range s.Sites {
+		if site.Name == name && !site.Kind.MakesHosts {
+			return min(s.LeaseOf(site), wire.MaxTime)
+		}
+	}
+	return 0
 }
 
 // askNode returns an answer of this machine's node; zero when that has stopped.
@@ -103,6 +116,10 @@ func (s *Session) answerVersions(ctx context.Context, from transport.Peer, m wir
 		if j := s.jobOf(m.Job); j != nil && running(m.Job, m.Of) && j.home.Checkpoints != nil {
 			return j.home.Checkpoints.Wanted(ctx, pilot, m)
 		}
+	case *wire.DepotsWanted:
+		if j := s.jobOf(m.Job); j != nil && running(m.Job, m.Of) && j.home.Checkpoints != nil {
+			return wire.VersionReply{Depots: j.home.Checkpoints.Depots(pilot, m.Of)}, nil
+		}
 	case *wire.NewVersion:
 		j := s.jobOf(m.Job)
 		if j == nil || !running(m.Job, m.Of) {
@@ -130,7 +147,9 @@ func (s *Session) answerVersions(ctx context.Context, from transport.Peer, m wir
 func (j *jobRun) endFollowing() {
 	ctx, cancel := context.WithTimeout(context.Background(), home.SaveTime)
 	defer cancel()
-	j.home.Checkpoints.Close(ctx, j.out.Root)
+	if j.home.Checkpoints.Close(ctx); !j.session.OneJob {
+		j.home.Checkpoints.Release(ctx)
+	}
 	if dirs := j.home.Live.Close(); len(dirs) > 0 {
 		j.events.Emit(runs.Warned{Text: "these have live files only, and no result: " + words.Shortened(strings.Join(dirs, ", "), maxTold)})
 	}

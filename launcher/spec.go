@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/launcher/checkpoints"
 	"github.com/zorilla-grid/zorilla/launcher/cloud"
 	"github.com/zorilla-grid/zorilla/launcher/command"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
@@ -118,6 +119,9 @@ func (j *jobRun) spec(set *staging.Built) job.Spec {
 		Checkpoint: want.Checkpoint,
 	}
 	p.Network = want.network(len(j.session.Sites))
+	if want.Again != "" {
+		p.ResumeBelow = checkpoints.ResumeBelow(j.out.Root, want.Sweep.Index)
+	}
 	if want.Packages != nil {
 		p.Packages = want.Packages.Name()
 	}

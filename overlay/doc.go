@@ -137,8 +137,11 @@
 //	staging TestResults
 //
 // Live files and checkpoints are taken from the node that runs their attempt, as far as the job's
-// globs name them. Only a launcher has a node hold a checkpoint, and tells who may fetch it.
+// globs name them. Only a launcher has a node hold a checkpoint, or take deposits from the pilots of a job.
+// Such a node gets them encrypted; the key goes to pilots with a grant.
 //
+//	staging/versions TestEncrypted
+//	launcher/checkpoints TestWhoseDepositsCount
 //	pilot/replica TestStrangers
 //	staging/versions TestHostileVersions
 //

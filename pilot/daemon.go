@@ -226,6 +226,7 @@ func (r *daemon) live(ctx context.Context) error {
 	}
 	replicas := replica.New(r.dir.Own("versions"))
 	defer replicas.Store.Close()
+	replicas.Needed = func(d time.Duration) { r.agent.Do(func(now time.Duration, n *core.Node) { n.NeededUntil(now + d) }) }
 	replicas.Handle(cfg.Handlers, replicas.Orders)
 	r.hubs.told, r.hubs.file = r.boot.Hubs, r.boot.HubsFile
 	called := len(r.boot.Hubs) == 0 && r.boot.HubsFile == "" // whoever admits us comes to our socket

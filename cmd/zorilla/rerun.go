@@ -23,7 +23,8 @@ func rerunCommand(stdout, stderr *os.File) *cli.Command {
 		Description: `Tasks run with the files as they are now, which you may have mended; those that have
 changed are named. Everything else is as it was: the command, the tasks' numbers and
 values, and the directory of the results with its table. A task's results are
-replaced when the new ones are whole.
+replaced when the new ones are whole. With --checkpoint it goes on from what it has left
+in checkpoints/ of that directory; remove that to begin anew.
 
 It goes on where a run was interrupted or killed, too. Without RUN it is the newest
 sweep. Flags of run that are given here are added to those given then. Of any run with

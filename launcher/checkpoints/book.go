@@ -24,22 +24,23 @@ type place int
 
 const (
 	home place = iota
-	peer       // of another site
+	peer       // of another site, or a depot
 	places
 )
 
 // A point is one checkpoint.
 type point struct {
-	name     wire.FileVersion
-	order    uint64 // by attempt, then by its count
-	step     int64
-	site     string // that made it
-	heard    time.Time
-	atStop   bool              // its program saved it when it was told to stop
-	origin   wire.Peer         // zero: it is gone
-	copies   [places]wire.Peer // zero: there is none
-	copying  [places]func()    // cancels; nil: nothing is being copied
-	failures [places]int
+	name      wire.FileVersion
+	encrypted wire.FileVersion // as the peer has it
+	order     uint64           // by attempt, then by its count
+	step      int64
+	site      string // that made it
+	heard     time.Time
+	atStop    bool              // its program saved it when it was told to stop
+	origin    wire.Peer         // zero: it is gone
+	copies    [places]wire.Peer // zero: there is none
+	copying   [places]func()    // cancels; nil: nothing is being copied
+	failures  [places]int
 }
 
 func (p *point) at(where place) bool { return !p.copies[where].ID.IsZero() }
@@ -90,7 +91,8 @@ func (b *book) unit(rank uint32) *unit {
 
 func (b *book) add(rank uint32, p *point) {
 	u := b.unit(rank)
-	u.points, u.order = append(u.points, p), p.order
+	u.points, u.order = append(u.points, p), max(u.order, p.order)
+	slices.SortStableFunc(u.points, func(a, b *point) int { return cmp.Compare(a.order, b.order) }) // deposits are heard of late
 	b.added++
 	u.inGang = u.inGang || b.ranks > 1 && p.step != wire.NoStep
 	if !p.atStop {

@@ -3,6 +3,7 @@ package checkpoints
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"slices"
@@ -53,6 +54,7 @@ func (k *Keeper) run(ctx context.Context) {
 			peers := k.Peers(ctx)
 			k.mu.Lock()
 			k.peers = slices.DeleteFunc(peers, func(p wire.Peer) bool { return p.Role == wire.RoleLauncher || slices.Contains(k.Local, p.Site) })
+			slices.SortFunc(k.peers, func(a, b wire.Peer) int { return a.ID.Compare(b.ID) })
 			k.tell()
 			k.sendDrops(ctx)
 			k.mu.Unlock()
@@ -61,6 +63,8 @@ func (k *Keeper) run(ctx context.Context) {
 		}
 		k.mu.Lock()
 		began := time.Now()
+		k.openDepots(ctx)
+		k.readEarlier(ctx)
 		k.startCopies(ctx, home, maxToHome)
 		k.startCopies(ctx, peer, maxToPeers)
 		k.prune(began)
@@ -114,33 +118,75 @@ func (k *Keeper) startCopies(ctx context.Context, to place, most int) {
 		if p == nil || s.busy || time.Now().Before(s.notBefore) || k.copying[to] == most {
 			continue
 		}
-		node := k.self()
+		node, transfer := k.self(), k.copyHome
 		if to == peer {
-			node = s.pick(rank, hosts[p.site])
+			node, transfer = s.pick(rank, hosts[p.site]), k.copyToPeer
 		}
-		order := &wire.Replicate{Version: p.name, From: k.addresses(p.origin, p.copies[peer], p.copies[home])}
+		source := *p
 		ctx, cancel := context.WithCancel(ctx)
 		s.busy, s.node, p.copying[to] = true, node, cancel
 		k.copying[to]++
 		k.running.Go(func() {
 			defer cancel()
 			began := time.Now()
-			err := k.order(ctx, node.ID, order, replica.TransferTimeout)
+			name, err := transfer(ctx, &source, node.ID)
 			defer k.change()()
-			k.copied(rank, u, p, to, time.Since(began), cmp.Or(ctx.Err(), err))
+			k.copied(rank, u, p, to, name, time.Since(began), cmp.Or(ctx.Err(), err))
 		})
 	}
 }
 
+// copyHome fetches a point from its origin, or else from its peer.
+func (k *Keeper) copyHome(ctx context.Context, p *point, _ wire.NodeID) (wire.FileVersion, error) {
+	filter := versions.Filter{Allows: watch.InCheckpoint(k.Globs)}
+	v, err := k.Node.Fetch(ctx, p.name, k.addresses(p.origin), filter)
+	if err != nil && p.at(peer) && !errors.Is(err, versions.ErrStore) {
+		v, err = k.Node.Decrypt(ctx, p.name, k.encryptedCopy(p), filter)
+	}
+	if err == nil {
+		k.Node.HoldAs(p.name.Ticket, v)
+	}
+	return p.name, err
+}
+
+// copyToPeer has the origin of a point, or else home, encrypt it, and a node fetch that.
+func (k *Keeper) copyToPeer(ctx context.Context, p *point, to wire.NodeID) (name wire.FileVersion, err error) {
+	from := p.origin
+	if from.ID.IsZero() || p.atHome() && p.failures[peer] > 0 {
+		from = k.self()
+	}
+	rand.Read(name.Ticket[:])
+	defer func() {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		k.dropAt(from.ID, name.Ticket)
+	}()
+	reply, err := k.order(ctx, from.ID, &wire.Replicate{Version: p.name, EncryptAs: name.Ticket, Key: k.key}, replica.TransferTimeout)
+	if err == nil {
+		name.Root, name.Times = reply.Version.Root, reply.Version.Times
+		_, err = k.order(ctx, to, &wire.Replicate{Version: name, From: k.addresses(from)}, replica.TransferTimeout)
+	}
+	return name, err
+}
+
+func (k *Keeper) encryptedCopy(p *point) *wire.EncryptedCopy {
+	if !p.at(peer) {
+		return nil
+	}
+	return &wire.EncryptedCopy{Version: p.encrypted, At: k.addresses(p.copies[peer])[0], Key: k.key}
+}
+
 // copied notes how a copy has ended.
-func (k *Keeper) copied(rank uint32, u *unit, p *point, to place, took time.Duration, err error) {
+func (k *Keeper) copied(rank uint32, u *unit, p *point, to place, name wire.FileVersion, took time.Duration, err error) {
 	s := &u.slots[to]
 	s.busy, p.copying[to] = false, nil
 	k.copying[to]--
+	dropped := k.tickets[p.name.Ticket] != p
+	if dropped || err != nil && to == peer {
+		k.dropAt(s.node.ID, name.Ticket)
+	}
 	switch {
-	case k.tickets[p.name.Ticket] != p:
-		k.dropAt(s.node.ID, p.name.Ticket)
-	case errors.Is(err, context.Canceled):
+	case dropped, errors.Is(err, context.Canceled):
 	case err != nil:
 		p.failures[to]++
 		s.notBefore = time.Now().Add(time.Second << min(s.failures, 6))
@@ -148,22 +194,21 @@ func (k *Keeper) copied(rank uint32, u *unit, p *point, to place, took time.Dura
 			k.Warn(rank, fmt.Sprintf("checkpoints cannot be copied to %s: %s", cmp.Or(s.node.Site, "this machine"), words.OneLine(err)))
 		}
 	default:
-		p.copies[to], s.failures = s.node, 0
+		if p.copies[to], s.failures = s.node, 0; to == peer {
+			p.encrypted = name
+		}
 		if to == home && p.at(peer) && u.order > p.order { // the link is too slow for every one: leave most of it free
 			s.notBefore = time.Now().Add(3 * took)
 		}
 	}
 }
 
-func (k *Keeper) order(ctx context.Context, node wire.NodeID, m *wire.Replicate, within time.Duration) error {
+func (k *Keeper) order(ctx context.Context, node wire.NodeID, m *wire.Replicate, within time.Duration) (*wire.VersionReply, error) {
 	if node == k.self().ID {
-		return k.Node.Obey(ctx, m, versions.Filter{Allows: watch.InCheckpoint(k.Globs)})
+		reply, err := k.Node.Obey(ctx, m)
+		return &reply, err
 	}
-	reply, err := k.Node.Call(ctx, node, m, within)
-	if err == nil && reply.Error != "" {
-		err = errors.New(reply.Error)
-	}
-	return err
+	return k.Node.Order(ctx, node, m, within)
 }
 
 // addresses returns how other nodes reach some holders; those that are zero are left out.
@@ -180,9 +225,9 @@ func (k *Keeper) addresses(holders ...wire.Peer) (list []wire.Address) {
 func (k *Keeper) forget(p *point) {
 	p.cancel()
 	delete(k.tickets, p.name.Ticket)
-	for _, holder := range []wire.Peer{p.origin, p.copies[peer], k.self()} {
-		k.dropAt(holder.ID, p.name.Ticket)
-	}
+	k.Node.Drop(p.name.Ticket)
+	k.dropAt(p.origin.ID, p.name.Ticket)
+	k.dropAt(p.copies[peer].ID, p.encrypted.Ticket)
 }
 
 func (k *Keeper) dropAt(node wire.NodeID, t wire.Ticket) {
@@ -202,7 +247,7 @@ func (k *Keeper) sendDrops(ctx context.Context) {
 		k.dropping[node] = true
 		m := &wire.Replicate{Drop: slices.Clone(tickets[:min(len(tickets), wire.MaxDropped)])}
 		k.running.Go(func() {
-			err := k.order(ctx, node, m, dropTimeout)
+			_, err := k.order(ctx, node, m, dropTimeout)
 			k.mu.Lock()
 			defer k.mu.Unlock()
 			if delete(k.dropping, node); err != nil {
@@ -214,6 +259,25 @@ func (k *Keeper) sendDrops(ctx context.Context) {
 				delete(k.unwanted, node)
 			}
 			k.sendDrops(ctx)
+		})
+	}
+}
+
+// Release has other nodes drop all that they hold for a job that was closed. Nodes that leave with the job
+// need not be told; those that do not answer keep it until they leave.
+func (k *Keeper) Release(ctx context.Context) {
+	if k == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, listTimeout)
+	defer cancel()
+	defer k.running.Wait()
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.sendDrops(ctx)
+	for hub := range k.depots {
+		k.running.Go(func() {
+			k.order(ctx, hub, &wire.Replicate{Depot: &wire.DepotOrder{Ticket: k.depotTicket}}, listTimeout) //nolint:errcheck // it has a lease
 		})
 	}
 }

@@ -3,22 +3,19 @@ package checkpoints
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"math"
 	"os"
-	"path"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/replica"
-	"github.com/zorilla-grid/zorilla/pilot/scratch"
-	"github.com/zorilla-grid/zorilla/pilot/worker"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/glob"
 	"github.com/zorilla-grid/zorilla/staging/versions"
@@ -34,19 +31,21 @@ const (
 	homePatience = 5 * time.Second
 	// maxPoints bounds the checkpoints of one unit, however fast its pilot announces them.
 	maxPoints = 32
-	// DirName is the directory in the output that gets the checkpoints of those that are not done.
-	DirName = "checkpoints"
 )
 
 // Config says of which job a [Keeper] has the checkpoints.
 type Config struct {
-	Ranks    int                      // 0 for a sweep
+	Ranks    int  // 0 for a sweep
+	Tasks    int  // of a sweep
+	Again    bool // it does the rest of an earlier run
+	Out      *os.Root
 	Name     func(rank uint32) string // such as "worker-0"; in a sweep of a task, by its index
 	Globs    glob.List
 	Node     *replica.Node
 	Peers    func(context.Context) []wire.Peer // that are up
 	Local    []string                          // the sites on this machine
 	KeepData []string                          // the sites whose checkpoints go to no other
+	Lease    func(site string) time.Duration   // for which its hub may be a depot without this machine; 0: it may not
 	Emit     func(runs.EventData)
 	Warn     func(rank uint32, text string)
 }
@@ -59,6 +58,10 @@ type Keeper struct {
 	running sync.WaitGroup
 	wake    chan struct{} // holds one
 
+	key         wire.Secret // of the copies at peers
+	notesKey    wire.Secret // that those of the pilots' notes are made from
+	depotTicket wire.Ticket
+
 	mu sync.Mutex
 	book
 	tickets  map[wire.Ticket]*point
@@ -67,12 +70,21 @@ type Keeper struct {
 	copying  [places]int
 	unwanted map[wire.NodeID][]wire.Ticket // what nodes are yet to drop
 	dropping map[wire.NodeID]bool
+	depots   map[wire.NodeID]*depot
+	runners  map[uint32]runner
+	sites    map[wire.NodeID]string // of the runners
+	earlier  map[uint32]*earlier
+	reading  int // of those
 }
 
 // New returns a keeper that works until Close.
 func New(ctx context.Context, cfg Config) *Keeper {
 	k := &Keeper{Config: cfg, wake: make(chan struct{}, 1), tickets: make(map[wire.Ticket]*point),
-		unwanted: make(map[wire.NodeID][]wire.Ticket), dropping: make(map[wire.NodeID]bool)}
+		unwanted: make(map[wire.NodeID][]wire.Ticket), dropping: make(map[wire.NodeID]bool), depots: make(map[wire.NodeID]*depot),
+		runners: make(map[uint32]runner), sites: make(map[wire.NodeID]string), earlier: make(map[uint32]*earlier)}
+	rand.Read(k.key[:])
+	rand.Read(k.notesKey[:])
+	rand.Read(k.depotTicket[:])
 	k.book = book{ranks: cfg.Ranks, units: make(map[uint32]*unit), dropped: k.forget}
 	ctx, k.stop = context.WithCancel(ctx)
 	k.running.Go(func() { k.run(ctx) })
@@ -101,10 +113,17 @@ func (k *Keeper) Announced(from wire.Peer, m *wire.NewVersion) (wait bool) {
 	defer k.change()()
 	u, order := k.unit(m.Of.Rank), orderOf(m.Of.Attempt, m.Checkpoint)
 	p := k.tickets[m.Version.Ticket]
-	if p == nil {
-		if order <= u.order || len(u.points) >= maxPoints {
-			return order > u.order
+	switch k.runs(from, m.Of); {
+	case p != nil:
+		if p.origin.ID.IsZero() && p.order == order { // a depot has told of it first
+			p.origin = from
 		}
+	case order <= u.order:
+		k.dropAt(from.ID, m.Version.Ticket)
+		return false
+	case len(u.points) >= maxPoints:
+		return true
+	default:
 		p = &point{name: m.Version, order: order, step: m.Step, site: from.Site, origin: from, heard: time.Now()}
 		k.tickets[p.name.Ticket] = p
 		k.add(m.Of.Rank, p)
@@ -163,10 +182,17 @@ func (k *Keeper) Wanted(ctx context.Context, from wire.Peer, m *wire.CheckpointW
 	if v := k.Node.Held(m.Failed); v != nil && v.Intact(ctx, versions.Filter{}) {
 		return reply, errors.New("it is whole at home, and cannot be fetched from there")
 	}
+	if m.Of.Attempt > 1 {
+		k.awaitDepots(ctx)
+	}
 	defer k.change()()
 	rank, u := m.Of.Rank, k.units[m.Of.Rank]
 	if u == nil {
-		return reply, nil
+		if k.Ranks > 0 && len(k.depots) > 0 {
+			k.Warn(rank, fmt.Sprintf("start %d: it has no checkpoint", m.Of.Attempt))
+		}
+		reply.Wait, err = k.wantEarlier(rank)
+		return reply, err
 	}
 	if u.start.attempt != m.Of.Attempt {
 		u.start = start{attempt: m.Of.Attempt, asked: time.Now()}
@@ -185,7 +211,7 @@ func (k *Keeper) Wanted(ctx context.Context, from wire.Peer, m *wire.CheckpointW
 		}
 	}
 	if p := u.start.point; p != nil {
-		reply.Version, reply.From = p.name, k.addresses(p.copies[peer], p.copies[home])
+		reply.Version, reply.From, reply.Copy = p.name, k.addresses(p.copies[home]), k.encryptedCopy(p)
 	}
 	return reply, nil
 }
@@ -222,6 +248,9 @@ func (k *Keeper) choose(rank uint32, u *unit, site string) error {
 	text := "it begins anew, for " + why
 	if p := k.decide(u); p != nil {
 		text = "it goes on from " + describe(p)
+		if p.order < orderOf(1, 0) {
+			text += " of an earlier run; to begin anew, remove " + filepath.Join(k.Out.Name(), DirName) + " first"
+		}
 	}
 	k.Warn(rank, fmt.Sprintf("start %d: %s", u.start.attempt, text))
 	return nil
@@ -234,14 +263,14 @@ func describe(p *point) string {
 	return fmt.Sprintf("the checkpoint of step %d", p.step)
 }
 
-// Has reports whether a rank has ever had a checkpoint.
+// Has reports whether a rank has ever had a checkpoint, or a depot may have one.
 func (k *Keeper) Has(rank uint32) bool {
 	if k == nil {
 		return false
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.units[rank] != nil
+	return k.units[rank] != nil || len(k.depots) > 0
 }
 
 // Done tells that a worker or task has ended well, and its result is at home.
@@ -251,6 +280,7 @@ func (k *Keeper) Done(rank uint32) {
 	}
 	defer k.change()()
 	k.done++
+	k.runners[rank] = runner{attempt: math.MaxUint32}
 	if u := k.units[rank]; u != nil {
 		last := k.status(rank, u.newest((*point).safe))
 		last.Done = true
@@ -270,6 +300,9 @@ func (k *Keeper) Down(peers []wire.Peer) {
 	for _, p := range peers {
 		gone[p.ID] = true
 		delete(k.unwanted, p.ID)
+		if d := k.depots[p.ID]; d != nil {
+			d.awaited = time.Now().Add(-depotPatience)
+		}
 	}
 	k.peers = slices.DeleteFunc(k.peers, func(p wire.Peer) bool { return gone[p.ID] })
 	for _, u := range k.units {
@@ -288,7 +321,7 @@ func (k *Keeper) Down(peers []wire.Peer) {
 }
 
 // Close writes the checkpoints that are at home into the output directory, and drops them.
-func (k *Keeper) Close(ctx context.Context, out *os.Root) {
+func (k *Keeper) Close(ctx context.Context) {
 	if k == nil {
 		return
 	}
@@ -299,8 +332,8 @@ func (k *Keeper) Close(ctx context.Context, out *os.Root) {
 	best, written := k.best((*point).atHome), false
 	for rank, u := range k.units {
 		last := k.status(rank, nil)
-		if p, dir := best(u), path.Join(DirName, k.Name(rank)); p != nil {
-			if err := export(ctx, k.Node.Held(p.name.Ticket), out, dir); err != nil {
+		if p, dir := best(u), k.dirOf(rank); p != nil {
+			if err := k.export(ctx, p, dir); err != nil {
 				k.Warn(rank, fmt.Sprintf("%s cannot be written to %s: %v", describe(p), dir, err))
 			} else {
 				last, written = k.status(rank, p), true
@@ -310,35 +343,15 @@ func (k *Keeper) Close(ctx context.Context, out *os.Root) {
 		k.Emit(last)
 		k.drop(u, func(*point) bool { return true })
 	}
+	for rank := range k.earlier {
+		if k.runners[rank].attempt == math.MaxUint32 && k.remove(k.dirOf(rank)) == nil { // it is done
+			k.Out.Remove(DirName) //nolint:errcheck // only when it is empty
+		}
+	}
 	if k.added == 0 {
 		k.Emit(runs.Noted{Text: "--checkpoint: none was taken; no file that matches was complete while its program went on"})
 	}
 	if written {
-		k.Emit(runs.Noted{Text: "the last checkpoints of what is not done are in " + filepath.Join(out.Name(), DirName)})
+		k.Emit(runs.Noted{Text: "the last checkpoints of what is not done are in " + filepath.Join(k.Out.Name(), DirName)})
 	}
-}
-
-// export writes a checkpoint into a directory, which appears whole. Links that may lead outside are not made.
-func export(ctx context.Context, v *versions.Version, out *os.Root, dir string) error {
-	if free, err := worker.DiskFree(out.Name()); err == nil && versions.Stored(v.Files...) > free {
-		return staging.ErrFull
-	}
-	part := dir + ".part"
-	remove := func(name string) error { return scratch.Remove(filepath.Join(out.Name(), name)) }
-	if err := cmp.Or(out.MkdirAll(DirName, 0o777), remove(part), out.Mkdir(part, 0o777)); err != nil {
-		return err
-	}
-	root, err := out.OpenRoot(part)
-	if err != nil {
-		return err
-	}
-	for _, f := range v.Files {
-		if err == nil && (f.Link == "" || filepath.IsLocal(f.Link) && !strings.Contains(f.Link, "..")) {
-			err = f.Write(ctx, v, root, f.Path)
-		}
-	}
-	if root.Close(); err != nil {
-		return errors.Join(err, remove(part))
-	}
-	return cmp.Or(remove(dir), out.Rename(part, dir))
 }

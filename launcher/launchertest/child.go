@@ -35,6 +35,8 @@ type Child struct {
 	Patience time.Duration
 	Poll     time.Duration // of queueing systems; not 0 brings all backends
 	Quiet    bool          // outputs are told without their data
+
+	Checkpoint []string
 }
 
 // childMain runs a job, in the network of a farm's client, and prints its events.
@@ -65,7 +67,7 @@ func childMain(text string) int {
 			os.Stdout.Write(line)
 		}
 	}
-	r := launcher.Run(context.Background(), launcher.Job{App: c.App, Workers: c.Workers, Min: c.Min}, o, launcher.Stopper{})
+	r := launcher.Run(context.Background(), launcher.Job{App: c.App, Workers: c.Workers, Min: c.Min, Checkpoint: c.Checkpoint}, o, launcher.Stopper{})
 	return r.Exit
 }
 

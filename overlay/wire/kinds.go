@@ -93,6 +93,10 @@ func newMessage(k Kind) Message {
 		return new(Stayed)
 	case KindNewVersion:
 		return new(NewVersion)
+	case KindDepotsWanted:
+		return new(DepotsWanted)
+	case KindDeposit:
+		return new(Deposit)
 	case KindCheckpointWanted:
 		return new(CheckpointWanted)
 	case KindReplicate:

@@ -39,6 +39,8 @@ type Program struct {
 	// Live and Checkpoint are globs of files that are sent while the program runs: see [NewVersion].
 	Live       []string `cbor:"40,keyasint,omitempty"`
 	Checkpoint []string `cbor:"41,keyasint,omitempty"`
+	// Tasks with an index below ResumeBelow may have a checkpoint of an earlier run.
+	ResumeBelow uint32 `cbor:"42,keyasint,omitempty"`
 
 	// Network is how the workers reach each other; empty means that they do not know of each other.
 	Network Network `cbor:"50,keyasint,omitempty"`

@@ -128,6 +128,8 @@ var samples = []wire.Message{
 	&wire.PieceWanted{Piece: wire.AnyPiece},
 	&wire.Piece{Piece: 7, Error: "not held"},
 	&wire.NewVersion{Job: jobID, Of: wire.Attempt{Rank: 7, Attempt: 2}, Version: wire.FileVersion{Ticket: wire.Ticket{9}, Root: digest, Times: digest}, Warning: "full", Checkpoint: 3, Step: 40, Last: true},
+	&wire.DepotsWanted{Job: jobID, Of: wire.Attempt{Rank: 7, Attempt: 2}},
+	&wire.Deposit{Depot: wire.Ticket{8}, Rank: 7, Version: wire.FileVersion{Ticket: wire.Ticket{9}, Root: digest, Times: digest}, Note: []byte{1}, Hubs: []wire.NodeID{id(1)}, Done: true},
 	&wire.CheckpointWanted{Job: jobID, Of: wire.Attempt{Rank: 7, Attempt: 2}, Failed: wire.Ticket{9}},
 	&wire.Replicate{Drop: []wire.Ticket{{8}}, Version: wire.FileVersion{Ticket: wire.Ticket{9}, Root: digest, Times: digest}, From: []wire.Address{{ID: id(1)}}},
 	&wire.VersionReply{Error: "full", Wait: true, Version: wire.FileVersion{Ticket: wire.Ticket{9}, Root: digest, Times: digest}, From: []wire.Address{{ID: id(1)}}},

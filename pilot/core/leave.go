@@ -38,6 +38,8 @@ type leaving struct {
 	idle   time.Duration // see Config.Idle
 	idleAt time.Duration // when a pilot without work leaves; 0: it has some
 
+	neededUntil time.Duration // see [Node.NeededUntil]
+
 	cleanBy time.Duration // when its shell is not waited for any more; 0: it was not asked
 	cleaned bool
 	remains *wire.Remains // what it could not remove; nil: nothing
@@ -114,13 +116,16 @@ func (x *leaving) needed() bool {
 		x.overlay.Config.Role == wire.RoleHub && slices.ContainsFunc(x.overlay.Links(), x.overlay.Serves)
 }
 
+// NeededUntil keeps a node from leaving by its lease before a time: it holds checkpoints of others.
+func (n *Node) NeededUntil(t time.Duration) { n.exit.neededUntil = t }
+
 // checkLease lets the node leave when its lease is over, or a pilot has no work any
 // more.
 func (x *leaving) checkLease(now time.Duration) {
 	if len(x.jobs.primaries) > 0 {
 		x.overlay.ExtendLease(now)
 	}
-	if x.overlay.Config.Role != wire.RoleLauncher && x.reason == "" && x.overlay.Quiet(now) >= x.overlay.Config.Lease && !x.needed() {
+	if x.overlay.Config.Role != wire.RoleLauncher && x.reason == "" && x.overlay.Quiet(now) >= x.overlay.Config.Lease && now >= x.neededUntil && !x.needed() {
 		x.drain(now, LeaseOver, 0, 0)
 	}
 	idle := x.overlay.Config.Role == wire.RolePilot && x.idle >= 0 && x.jobs.hadJob &&

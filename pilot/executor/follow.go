@@ -21,6 +21,7 @@ func (t *attempt) follow(rank, attempt uint32) (*replica.Follower, error) {
 	return t.x.Replicas.Follow(replica.Program{
 		Job: t.start.Key.Job, Of: wire.Attempt{Rank: rank, Attempt: attempt}, Primary: t.start.Primary, Workers: t.atOnce(),
 		Dir: t.sandbox.Path(), Live: p.Live, Checkpoint: p.Checkpoint, Processes: t.processes,
+		Task: t.tasks != nil, Resume: rank < p.ResumeBelow,
 	})
 }
 

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -33,7 +34,9 @@ type Program struct {
 	Job        wire.JobID
 	Of         wire.Attempt
 	Primary    wire.NodeID
-	Workers    int // of the job
+	Workers    int  // of the job
+	Task       bool // of a sweep
+	Resume     bool // also its first attempt may have a checkpoint
 	Dir        string
 	Live       []string // globs
 	Checkpoint []string
@@ -56,11 +59,17 @@ type Follower struct {
 	unsure  wire.Ticket           // of one that home may not have heard of
 	count   uint32
 	killed  bool // the directory may have half a checkpoint
+	well    bool // the program has ended by itself, with status 0
+
+	latest    atomic.Pointer[wire.NewVersion] // a copy of newest
+	changed   chan struct{}                   // holds one: there may be something to deposit
+	deposited map[wire.NodeID]depotUse
 }
 
 // Follow is called when the directory has the job's inputs and nothing else.
 func (n *Node) Follow(p Program) (f *Follower, err error) {
-	f = &Follower{Program: p, node: n, stop: func() {}, waiting: make(chan *wire.NewVersion, maxWaiting)}
+	f = &Follower{Program: p, node: n, stop: func() {}, waiting: make(chan *wire.NewVersion, maxWaiting),
+		changed: make(chan struct{}, 1), deposited: make(map[wire.NodeID]depotUse)}
 	cfg := watch.Config{Dir: p.Dir, Store: n.Store, Processes: p.Processes}
 	if cfg.Globs, err = glob.ParseList(p.Live); len(cfg.Globs) > 0 {
 		f.live, err = watch.NewLive(cfg)
@@ -77,13 +86,13 @@ func (n *Node) Follow(p Program) (f *Follower, err error) {
 	return f, nil
 }
 
-// Start puts the checkpoint that home names into the directory, unless this is the first attempt,
+// Start puts the checkpoint that home names into the directory, if there can be one,
 // and begins to send. Then the program may start.
 func (f *Follower) Start(ctx context.Context) error {
 	if f == nil {
 		return nil
 	}
-	if f.points != nil && f.Of.Attempt > 1 {
+	if f.points != nil && (f.Of.Attempt > 1 || f.Resume) {
 		if err := f.restore(ctx); err != nil {
 			return fmt.Errorf("checkpoint: %w", err)
 		}
@@ -95,6 +104,8 @@ func (f *Follower) Start(ctx context.Context) error {
 	if f.points != nil {
 		f.running.Go(func() { f.takeCheckpoints(ctx) })
 		f.running.Go(func() { f.tellCheckpoints(ctx) })
+		f.running.Go(func() { f.watchHome(ctx) })
+		f.running.Go(func() { f.depositWhileAway(ctx) })
 	}
 	return nil
 }
@@ -106,6 +117,7 @@ func (f *Follower) End(told bool, exit wire.Exit) {
 	}
 	f.stop()
 	f.running.Wait()
+	f.well = !told && exit.OK()
 	f.killed = !told || exit.Reason == wire.ExitLost || exit.Signal != 0 || exit.Code == 128+int32(syscall.SIGKILL)
 }
 
@@ -121,12 +133,15 @@ func (f *Follower) Complete(ctx context.Context) (removed bool, err error) {
 }
 
 // Finish takes the marker out of a directory that has results. If the program may start again, it
-// first waits until the last checkpoint is safe, as long as home answers.
+// first waits until the last checkpoint is safe, as long as home or a depot answers.
 func (f *Follower) Finish(ctx context.Context, again bool) {
 	if f == nil || f.points == nil {
 		return
 	}
 	defer os.Remove(filepath.Join(f.Dir, watch.MarkerName))
+	if f.well {
+		f.withdraw(ctx)
+	}
 	if !again {
 		return
 	}
@@ -137,7 +152,10 @@ func (f *Follower) Finish(ctx context.Context, again bool) {
 		take = f.points.TakeRest
 	}
 	v, err := take(ctx)
-	for f.queue(ctx, v, err); len(f.waiting) > 0; {
+	if f.queue(ctx, v, err); f.home().away {
+		f.deposit(ctx)
+	}
+	for len(f.waiting) > 0 {
 		if m := <-f.waiting; m != f.newest {
 			f.tell(ctx, m, lastCall)
 		}
@@ -147,7 +165,9 @@ func (f *Follower) Finish(ctx context.Context, again bool) {
 			f.unsure = wire.Ticket{}
 		}
 		f.newest.Last = true
-		f.tell(ctx, f.newest, lastCall)
+		if !f.tell(ctx, f.newest, lastCall) {
+			f.deposit(ctx)
+		}
 	}
 }
 
@@ -200,7 +220,7 @@ func (f *Follower) restore(ctx context.Context) (err error) {
 		}
 		v := f.node.Store.New()
 		if err = nil; !reply.Version.Root.IsZero() {
-			v, err = f.node.Fetch(ctx, reply.Version, reply.From, versions.Filter{Allows: watch.InCheckpoint(f.points.Globs)})
+			v, err = f.fetch(ctx, reply)
 		}
 		if err == nil {
 			_, err = f.points.Restore(ctx, v)
@@ -213,6 +233,17 @@ func (f *Follower) restore(ctx context.Context) (err error) {
 		wanted.Failed = reply.Version.Ticket
 	}
 	return err
+}
+
+// fetch tries a peer before home, whose link is the slowest.
+func (f *Follower) fetch(ctx context.Context, at *wire.VersionReply) (*versions.Version, error) {
+	filter := versions.Filter{Allows: watch.InCheckpoint(f.points.Globs)}
+	if at.Copy != nil {
+		if v, err := f.node.Decrypt(ctx, at.Version, at.Copy, filter); err == nil || len(at.From) == 0 {
+			return v, err
+		}
+	}
+	return f.node.Fetch(ctx, at.Version, at.From, filter)
 }
 
 // sendLive sends one version after the other. A slow link gets fewer versions, and holds up nothing.
@@ -276,6 +307,8 @@ func (f *Follower) queue(ctx context.Context, v *versions.Version, err error) {
 	if f.newest.Step == wire.NoStep && v.Find(watch.MarkerName) != nil {
 		f.newest.Warning = "--checkpoint: the marker has no whole number, so the checkpoint has no step"
 	}
+	f.latest.Store(new(*f.newest))
+	f.wakeDepositor()
 	if len(f.waiting) == maxWaiting {
 		select {
 		case old := <-f.waiting:

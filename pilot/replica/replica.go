@@ -4,8 +4,14 @@
 //	  ▲                        │                              │
 //	  └────────── fetch ───────┴──────────── fetch ───────────┘
 //
-// The one rule: a version is served to whoever knows its ticket, and only the launcher passes
-// tickets on. A node holds a version until the launcher has it dropped, or until the node leaves.
+// While the launcher is away, pilots give their checkpoints to hubs that it has named before. These depots
+// keep the newest ones, and tell the launcher of them when it is back:
+//
+//	pilot ── Deposit ──► a hub ◄── DepotOrder ── launcher
+//
+// The one rule: a version is served to whoever knows its ticket, and only the launcher and pilots with a
+// grant learn the ticket of one that is not encrypted. A node holds a version until the launcher has it
+// dropped, or until the node leaves.
 package replica
 
 import (
@@ -35,25 +41,33 @@ type Node struct {
 	Store *versions.Store
 	// Endpoint is set before the first stream comes.
 	Endpoint *transport.Endpoint
+	// Needed is told how long the node has to stay for its depots, whether or not it hears of the launcher.
+	Needed func(time.Duration)
 
-	mu   sync.Mutex
-	held map[wire.Ticket]*versions.Version
+	depositing chan struct{} // a semaphore
+
+	mu     sync.Mutex
+	depots map[wire.Ticket]*depot
+	homes  map[wire.JobID]home
+	held   map[wire.Ticket]*versions.Version
 }
 
 // New returns a node that has its chunks in a directory, which it makes when it needs it.
 func New(dir string) *Node {
-	return &Node{Store: versions.NewStore(dir, worker.DiskFree), held: make(map[wire.Ticket]*versions.Version)}
+	return &Node{Store: versions.NewStore(dir, worker.DiskFree), held: make(map[wire.Ticket]*versions.Version),
+		Needed: func(time.Duration) {}, depositing: make(chan struct{}, maxDepositing), depots: make(map[wire.Ticket]*depot), homes: make(map[wire.JobID]home)}
 }
 
 // Hold takes a version over, and serves it under a new ticket.
 func (n *Node) Hold(v *versions.Version) wire.FileVersion {
 	name := wire.FileVersion{Root: v.Name.Root, Times: v.Name.Times}
 	rand.Read(name.Ticket[:])
-	n.hold(name.Ticket, v)
+	n.HoldAs(name.Ticket, v)
 	return name
 }
 
-func (n *Node) hold(t wire.Ticket, v *versions.Version) {
+// HoldAs is Hold under a ticket that is known.
+func (n *Node) HoldAs(t wire.Ticket, v *versions.Version) {
 	n.mu.Lock()
 	old := n.held[t]
 	if n.held[t] = v; v == nil {
@@ -64,7 +78,7 @@ func (n *Node) hold(t wire.Ticket, v *versions.Version) {
 }
 
 // Drop releases a version, if the node holds it.
-func (n *Node) Drop(t wire.Ticket) { n.hold(t, nil) }
+func (n *Node) Drop(t wire.Ticket) { n.HoldAs(t, nil) }
 
 // Held returns a version, or nil.
 func (n *Node) Held(t wire.Ticket) *versions.Version {
@@ -73,8 +87,7 @@ func (n *Node) Held(t wire.Ticket) *versions.Version {
 	return n.held[t]
 }
 
-// Fetch gets a version from the first of some nodes that can serve it. The caller releases it.
-func (n *Node) Fetch(ctx context.Context, name wire.FileVersion, from []wire.Address, filter versions.Filter) (*versions.Version, error) {
+func (n *Node) request(name wire.FileVersion, from []wire.Address) staging.Request {
 	r := staging.Request{Job: wire.JobID(name.Ticket), Set: staging.Name{Root: name.Root, Times: name.Times}, Streams: 1, Patience: fetchPatience,
 		Open: func(ctx context.Context, id wire.NodeID) (staging.Stream, error) {
 			return n.Endpoint.OpenStream(ctx, id, wire.StreamReplica)
@@ -89,25 +102,64 @@ func (n *Node) Fetch(ctx context.Context, name wire.FileVersion, from []wire.Add
 			n.Endpoint.SetHubs(at.ID, at.Hubs)
 		}
 	}
+	return r
+}
+
+// Fetch gets a version from the first of some nodes that can serve it. The caller releases it.
+func (n *Node) Fetch(ctx context.Context, name wire.FileVersion, from []wire.Address, filter versions.Filter) (*versions.Version, error) {
 	if v := n.Held(name.Ticket); v != nil && v.Intact(ctx, filter) {
 		return v.Clone(), nil
 	}
-	return n.Store.Fetch(ctx, r, filter)
+	return n.Store.Fetch(ctx, n.request(name, from), filter)
+}
+
+// Decrypt is Fetch from an encrypted copy.
+func (n *Node) Decrypt(ctx context.Context, name wire.FileVersion, c *wire.EncryptedCopy, filter versions.Filter) (*versions.Version, error) {
+	plain := staging.Name{Root: name.Root, Times: name.Times}
+	if v := n.Held(c.Version.Ticket); v != nil {
+		return v.Decrypt(ctx, c.Key, plain, v.Chunks, filter)
+	}
+	r := n.request(c.Version, []wire.Address{c.At})
+	list, err := n.Store.Fetch(ctx, r, versions.Filter{Has: func(wire.Digest) bool { return true }})
+	if err != nil {
+		return nil, err
+	}
+	defer list.Release()
+	blobs, err := staging.OpenBlobs(r)
+	if err != nil {
+		return nil, err
+	}
+	defer blobs.Close()
+	return list.Decrypt(ctx, c.Key, plain, blobs.Chunks, filter)
+}
+
+func (n *Node) encrypt(ctx context.Context, t wire.Ticket, key wire.Secret) (*versions.Version, error) {
+	if v := n.Held(t); v != nil {
+		return v.Encrypt(ctx, key)
+	}
+	return nil, staging.ErrNotHeld
 }
 
 // Obey does what a launcher orders.
-func (n *Node) Obey(ctx context.Context, m *wire.Replicate, filter versions.Filter) error {
+func (n *Node) Obey(ctx context.Context, m *wire.Replicate) (reply wire.VersionReply, err error) {
 	for _, t := range m.Drop {
 		n.Drop(t)
 	}
-	if m.Version.Root.IsZero() {
-		return nil
+	var v *versions.Version
+	switch {
+	case m.Depot != nil:
+		reply.Deposits = n.manageDepot(m.Depot)
+	case m.EncryptAs != wire.Ticket{}:
+		if v, err = n.encrypt(ctx, m.Version.Ticket, m.Key); err == nil {
+			reply.Version = wire.FileVersion{Ticket: m.EncryptAs, Root: v.Name.Root, Times: v.Name.Times}
+			n.HoldAs(m.EncryptAs, v)
+		}
+	case !m.Version.Root.IsZero():
+		if v, err = n.Fetch(ctx, m.Version, m.From, versions.Filter{}); err == nil {
+			n.HoldAs(m.Version.Ticket, v)
+		}
 	}
-	v, err := n.Fetch(ctx, m.Version, m.From, filter)
-	if err == nil {
-		n.hold(m.Version.Ticket, v)
-	}
-	return err
+	return reply, err
 }
 
 // An AnswerFunc answers one message of a peer.
@@ -115,11 +167,14 @@ type AnswerFunc func(ctx context.Context, from transport.Peer, m wire.Message) (
 
 // Orders is the [AnswerFunc] of pilots and hubs.
 func (n *Node) Orders(ctx context.Context, from transport.Peer, m wire.Message) (wire.VersionReply, error) {
+	if d, ok := m.(*wire.Deposit); ok {
+		return n.takeDeposit(ctx, from, d)
+	}
 	order, ok := m.(*wire.Replicate)
 	if !ok || from.Role != wire.RoleLauncher {
 		return wire.VersionReply{}, errors.New("only a launcher says what this node holds")
 	}
-	return wire.VersionReply{}, n.Obey(ctx, order, versions.Filter{})
+	return n.Obey(ctx, order)
 }
 
 // Handle adds the node's streams to the handlers of an endpoint.
@@ -179,6 +234,15 @@ func (n *Node) Call(ctx context.Context, to wire.NodeID, m wire.Message, within 
 	reply, ok := frame.(*wire.VersionReply)
 	if err == nil && !ok {
 		err = fmt.Errorf("%w: %T instead of a reply", wire.ErrInvalid, frame)
+	}
+	return reply, err
+}
+
+// Order is Call for which a refusal is an error, too.
+func (n *Node) Order(ctx context.Context, to wire.NodeID, m wire.Message, within time.Duration) (*wire.VersionReply, error) {
+	reply, err := n.Call(ctx, to, m, within)
+	if err == nil && reply.Error != "" {
+		err = errors.New(reply.Error)
 	}
 	return reply, err
 }

@@ -3,7 +3,9 @@ package replica
 import (
 	"errors"
 	"path/filepath"
+	"slices"
 	"testing"
+	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -23,5 +25,44 @@ func TestStrangers(t *testing.T) {
 		if dropped := n.Held(held) == nil; dropped != (role == wire.RoleLauncher) || dropped != (err == nil) {
 			t.Errorf("order of a %v: dropped %v, error %v", role, dropped, err)
 		}
+	}
+}
+
+func TestDepot(t *testing.T) {
+	n, ticket := New(filepath.Join(t.TempDir(), "chunks")), wire.Ticket{1}
+	var stays time.Duration
+	n.Needed = func(d time.Duration) { stays = d }
+	var pilot, other transport.Peer
+	pilot.ID, other.ID = wire.NodeID{1}, wire.NodeID{2}
+	give := func(from transport.Peer, count int) {
+		for range count {
+			if err := n.addDeposit(from.ID, &wire.Deposit{Depot: ticket}, n.Store.New()); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	lists := func(after uint64, held int, want ...uint64) {
+		t.Helper()
+		var got []uint64
+		for _, x := range n.manageDepot(&wire.DepotOrder{Ticket: ticket, Lease: time.Hour, After: after}) {
+			got = append(got, x.Seq)
+		}
+		if !slices.Equal(got, want) || len(n.held) != held || stays < time.Hour/2 {
+			t.Errorf("it lists %v, holds %d and stays for %v; want %v and %d", got, len(n.held), stays, want, held)
+		}
+	}
+	lists(0, 0)
+	if _, err := n.Orders(t.Context(), pilot, &wire.Deposit{Depot: wire.Ticket{2}}); !errors.Is(err, errNoDepot) {
+		t.Errorf("without the ticket: %v", err)
+	}
+	give(pilot, 5)
+	give(other, 4) // it cannot push out, or withdraw, those of another pilot
+	n.Orders(t.Context(), other, &wire.Deposit{Depot: ticket, Done: true})
+	lists(0, 3, 3, 4, 5)
+	give(pilot, 1)
+	lists(0, 4, 3, 4, 5, 10) // the launcher may have heard of them, or not
+	lists(5, 4, 10)
+	if n.manageDepot(&wire.DepotOrder{Ticket: ticket}); len(n.held) != 3 || stays != 0 {
+		t.Errorf("a closed depot holds %d, and stays for %v", len(n.held), stays)
 	}
 }

@@ -6,5 +6,6 @@
 //
 // The one rule: a version that was sealed or fetched never changes, whatever the program does next.
 //
+// A node that is to hold a version without reading it gets it from [Version.Encrypt].
 // Package watch makes versions, and package pilot/replica moves them between nodes.
 package versions

@@ -176,6 +176,13 @@ func (v *Version) Blob(_ context.Context, d wire.Digest, buf []byte) ([]byte, er
 	case v.Name.Times:
 		return v.times, nil
 	}
+	if v.encryption != nil {
+		return v.encrypted(v.encryption.plain[d], buf)
+	}
+	return v.chunk(d, buf)
+}
+
+func (v *Version) chunk(d wire.Digest, buf []byte) ([]byte, error) {
 	v.store.mu.Lock()
 	c := v.chunks[d]
 	v.store.mu.Unlock()

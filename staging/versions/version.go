@@ -31,6 +31,7 @@ type Version struct {
 	manifest, times []byte
 	store           *Store
 	chunks          map[wire.Digest]*chunk // guarded by the store's mutex
+	encryption      *encryption            // nil: the chunks are served as they are
 }
 
 // File is an entry of a version.

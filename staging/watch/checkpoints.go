@@ -76,6 +76,18 @@ func NewCheckpoints(cfg Config) (*Checkpoints, error) {
 	return c, nil
 }
 
+// ReadCheckpoint returns the checkpoint that a directory has, or nil. No program may write there.
+func ReadCheckpoint(ctx context.Context, cfg Config) (*versions.Version, error) {
+	cfg.Poll = true
+	c, err := NewCheckpoints(cfg)
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+	c.inputs = nil
+	return c.TakeAll(ctx)
+}
+
 // Close ends the watching.
 func (c *Checkpoints) Close() {
 	c.events.close()

@@ -101,9 +101,11 @@ func TestNodeDiesInCheckpoint(t *testing.T) {
 	}
 	launchertest.Eventually(t, "the live file is here", 10*time.Second, func() bool { return len(find("out-*/worker-*/progress")) == 1 })
 	launchertest.Eventually(t, "step 1 is dropped", time.Minute, func() bool {
-		const markers = "find /tmp/zorilla-*/s-*/versions-* -size 2c -exec cat {} + 2>/dev/null; :"
-		return b.Exec(west.Head, "sh", "-c", markers)+b.Exec(west.Inner[0], "sh", "-c", markers) == "2"
+		return markers(b, west.Head)+markers(b, west.Inner[0]) == 1
 	})
+	if plain := b.Exec(west.Inner[0], "sh", "-c", "grep -rlx 299999 /tmp/zorilla-*/s-*/versions-*; :"); plain != "" {
+		t.Errorf("a node without a worker can read the checkpoint: %s", plain)
+	}
 	chunks := find("state/runs/*/saved-versions/*")
 	if len(chunks) == 0 {
 		t.Fatal("no chunks at home")
@@ -121,4 +123,9 @@ func TestNodeDiesInCheckpoint(t *testing.T) {
 		t.Errorf("left at home: %q", left)
 	}
 	b.Clean(r.Run)
+}
+
+// markers counts the steps from 0 to 9 that a host holds.
+func markers(b *launchertest.Bench, h *testbed.Host) int {
+	return len(strings.Fields(b.Exec(h, "sh", "-c", "find /tmp/zorilla-*/s-*/versions-* -size 2c 2>/dev/null; :")))
 }
