@@ -49,7 +49,6 @@ type Sink struct {
 	mu     sync.Mutex
 	closed bool
 	ranks  map[uint32]*sinkRank
-	wake   chan struct{} // not nil when somebody waits: closed when any output moves
 	active sync.WaitGroup
 }
 
@@ -66,6 +65,7 @@ type sinkOutput struct {
 	// Guarded by Sink.mu:
 	stream   staging.Stream // the newest: it holds or waits for the token
 	replaced chan struct{}  // closed when there is a newer one
+	wake     chan struct{}  // not nil when somebody waits: closed when the output moves
 	offset   int64          // bytes in the file
 	made     bool           // the file is there, and this attempt's
 	ended    bool
@@ -202,19 +202,19 @@ func (k *Sink) advance(rank, attempt uint32) error {
 		old := r.outputs[fd]
 		old.stale = true
 		old.leave()
+		old.moved()
 		// The new attempt's stream waits until the old one's has left the file.
 		next.outputs[fd].token = old.token
 	}
 	k.ranks[rank] = next
-	k.moved()
 	return nil
 }
 
-// moved wakes those who wait. The mutex is held.
-func (k *Sink) moved() {
-	if k.wake != nil {
-		close(k.wake)
-		k.wake = nil
+// moved wakes those who wait. Sink.mu is held.
+func (o *sinkOutput) moved() {
+	if o.wake != nil {
+		close(o.wake)
+		o.wake = nil
 	}
 }
 
@@ -256,7 +256,7 @@ func (k *Sink) receive(ctx context.Context, s staging.Stream, out wire.Output, o
 			if n == 0 {
 				k.mu.Lock()
 				o.ended = true
-				k.moved()
+				o.moved()
 				k.mu.Unlock()
 				return nil
 			}
@@ -296,7 +296,7 @@ func (k *Sink) block(r io.Reader, n int, out wire.Output, o *sinkOutput, file *o
 		}
 		k.mu.Lock()
 		o.offset += int64(len(p))
-		k.moved()
+		o.moved()
 		k.mu.Unlock()
 		signal(moved)
 		n -= len(p)
@@ -380,7 +380,7 @@ func (k *Sink) begin(out wire.Output, o *sinkOutput) (*os.File, error) {
 		o.begun = true
 		k.mu.Lock()
 		o.made = true
-		k.moved()
+		o.moved()
 		k.mu.Unlock()
 	}
 	return f, nil
@@ -409,14 +409,15 @@ func (k *Sink) Wait(ctx context.Context, out wire.Output, size int64) error {
 	}
 	for {
 		k.mu.Lock()
-		if k.wake == nil {
-			k.wake = make(chan struct{})
-		}
-		r, wake, closed := k.ranks[out.Rank], k.wake, k.closed
+		r, closed := k.ranks[out.Rank], k.closed
 		var err error
 		var have int64
 		var token chan struct{} // nil, which nobody gets, unless the file is still to be made
 		o := r.outputs[out.FD]
+		if o.wake == nil {
+			o.wake = make(chan struct{})
+		}
+		wake := o.wake
 		switch {
 		case r.attempt > out.Attempt:
 			err = fmt.Errorf("attempt %d: %w: %d", out.Attempt, staging.ErrSuperseded, r.attempt)
@@ -460,9 +461,9 @@ func (k *Sink) Close() {
 	for _, r := range k.ranks {
 		for _, o := range r.outputs[1:] {
 			o.leave()
+			o.moved()
 		}
 	}
-	k.moved()
 	k.mu.Unlock()
 	k.active.Wait()
 }

@@ -100,7 +100,7 @@ func signal(c chan<- struct{}) {
 // Run reads the pipe to its end and delivers everything, until all is
 // acknowledged (nil), a newer attempt counts (the error matches
 // [ErrSuperseded]) or ctx ends. open opens an output stream to the job's
-// primary; it is called again, with growing pauses of up to 5 s, whenever a
+// primary; it is called again, with growing pauses, whenever a
 // stream breaks, and must end with its context. Run is called once; it closes
 // the pipe and removes what it spilled.
 func (s *Spool) Run(ctx context.Context, open func(context.Context) (staging.Stream, error)) error {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"math/rand/v2"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -45,7 +46,7 @@ func (s *Spool) deliver(ctx context.Context, open func(context.Context) (staging
 		if s.ackedBytes() > before {
 			pause = redialFirst
 		}
-		t := time.NewTimer(pause)
+		t := time.NewTimer(pause + rand.N(s.o.Pause+1)) // many that were refused together do not come back together
 		select {
 		case <-t.C:
 		case <-ctx.Done():

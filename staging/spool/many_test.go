@@ -1,0 +1,67 @@
+package spool_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/spool"
+)
+
+type memoryStream struct{ net.Conn }
+
+func (s memoryStream) CloseWrite() error { return s.Close() }
+
+// All workers print a line and end at the same moment, while home is busy for a second. All lines come, and
+// those that home refuses do not keep it busier.
+func TestManyWorkers(t *testing.T) {
+	if os.Getenv("ZORILLA_LONG") == "" {
+		t.Skip("10,000 workers: set ZORILLA_LONG")
+	}
+	const workers = 10_000
+	ended, free := make(chan struct{}), make(chan struct{})
+	var streams, taken atomic.Int64
+	h := newHome(t, spool.SinkOptions{Tee: func(wire.Output, []byte) { taken.Add(1); <-free }})
+	open := func(context.Context) (staging.Stream, error) {
+		<-ended
+		streams.Add(1)
+		a, b := net.Pipe()
+		h.wg.Go(func() {
+			if out, err := spool.ReadOutput(t.Context(), memoryStream{b}); err == nil {
+				h.sink.Accept(t.Context(), memoryStream{b}, out)
+			}
+		})
+		return memoryStream{a}, nil
+	}
+	var collecting sync.WaitGroup
+	for rank := range uint32(workers) {
+		key, line := wire.Output{Job: testJob, Rank: rank, Attempt: 1, FD: 1}, fmt.Appendln(nil, "rank", rank)
+		w, _, done := start(t, key, spool.Options{Pause: spool.PauseFor(workers)}, open)
+		w.Write(line)
+		w.Close()
+		collecting.Go(func() {
+			if err := errors.Join(h.sink.Wait(t.Context(), key, int64(len(line))), <-done); err != nil {
+				t.Error(err)
+			}
+			h.check(key, line)
+		})
+	}
+	began := time.Now()
+	close(ended)
+	<-time.After(time.Second)
+	atOnce := taken.Load()
+	close(free)
+	collecting.Wait()
+	t.Logf("%v; %d streams, of which home took %d at once", time.Since(began), streams.Load(), atOnce)
+	if atOnce > 1024 || streams.Load() > 3*workers {
+		t.Errorf("want 1024 streams at once, and 3 for each worker, at most")
+	}
+}
