@@ -264,7 +264,7 @@ func TestExamples(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("the scripts run programs for sh")
 	}
-	for _, name := range []string{"backend", "dialects", "hello", "jobscript", "montecarlo", "sites", "sweep", "uv"} {
+	for _, name := range []string{"backend", "dialects", "hello", "jobscript", "montecarlo", "pool", "sites", "sweep", "uv"} {
 		t.Run(name, func(t *testing.T) {
 			dir, err := filepath.Abs(filepath.Join("..", "..", "examples", name))
 			if err != nil {

@@ -169,6 +169,10 @@ func newMessage(k Kind) Message {
 		return new(Advice)
 	case KindServe:
 		return new(Serve)
+	case KindPoolRequests:
+		return new(PoolRequests)
+	case KindPoolEvents:
+		return new(PoolEvents)
 	case KindBeat:
 		return new(Beat)
 	case KindInquiry:

@@ -159,6 +159,10 @@ var samples = []wire.Message{
 	&wire.LinksHeld{Held: []wire.Held{{Origin: id(2), Seq: 12}}, More: true},
 	&wire.Advice{Hubs: []wire.HubHint{{ID: id(3), Site: "das4", RTT: 12 * time.Millisecond, Cuts: []wire.NodeID{id(2)}}}, Deputies: []wire.NodeID{id(7), id(8)}},
 	&wire.Serve{Hub: id(2), Term: 3, Answer: true, Serves: true},
+	&wire.PoolRequests{Job: jobID, Life: 2, Have: 9, Batch: 3, Requests: []wire.PoolEvent{
+		{Kind: wire.PoolJoined, Member: wire.Attempt{Rank: 7, Attempt: 2}, Data: "4000", Site: "das5", Host: "worker-7", Closed: true}}},
+	&wire.PoolEvents{Job: jobID, Life: 2, After: 9, Batch: 3, Answers: []wire.PoolAnswer{{Event: 10}, {Refusal: "closed"}}, Events: []wire.PoolEvent{
+		{Kind: wire.PoolSignal, Member: wire.Attempt{Rank: 7, Attempt: 2}, Name: "stop", To: []wire.Attempt{{Attempt: 1}}}}},
 	&wire.Beat{Incarnation: 4, Ask: 7, Answer: 6, Suspected: 4, Dead: true, Health: 2},
 	&wire.Inquiry{Seq: 9, Subjects: []wire.Subject{{ID: id(7), Incarnation: 3}}},
 	&wire.Finding{Seq: 9, Alive: []wire.Subject{{ID: id(7), Incarnation: 4}}, Silent: []wire.NodeID{id(8)}, NoWay: []wire.NodeID{id(9)}, Health: 1},

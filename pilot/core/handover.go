@@ -81,7 +81,7 @@ func (n *Node) keep(now time.Duration, pilot wire.NodeID, m *wire.Handover, take
 	}
 	c := n.jobs.hostedJob(m.Job)
 	if c == nil {
-		c = &hostedJob{job.NewKeeper(now, m), m.Job}
+		c = &hostedJob{Pilot: job.NewKeeper(now, m), id: m.Job}
 		n.jobs.hosted = append(n.jobs.hosted, c)
 	}
 	err := take(c)

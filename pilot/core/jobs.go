@@ -9,6 +9,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/member"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/job"
+	"github.com/zorilla-grid/zorilla/pilot/pool"
 )
 
 // MaxJobs is how many jobs one node can be the primary of at a time.
@@ -42,6 +43,8 @@ type primary struct {
 	question uint64        // Seq of the Find that is not answered
 	mandate  *wire.Mandate // nil on a launcher
 	closed   *wire.Closed  // signed; nil before the job has ended
+
+	pool *pool.Sequencer // nil until a worker uses it
 }
 
 func (js *jobs) primary(id wire.JobID) *primary {
@@ -77,6 +80,10 @@ func (js *jobs) receiveJob(now time.Duration, from wire.NodeID, site string, m w
 		js.slots.receiveTables(now, from, m)
 	case *wire.Find:
 		js.slots.receiveFind(now, from, m)
+	case *wire.PoolRequests:
+		js.receivePoolRequests(now, from, site, m)
+	case *wire.PoolEvents:
+		js.receivePoolEvents(now, from, m)
 	case *wire.Found:
 		js.receiveFound(now, from, m)
 	case *wire.Closed:
@@ -270,6 +277,7 @@ func (js *jobs) absorbJob(now time.Duration, p *primary) {
 		js.tell(WorkerChanged{Key: u.Key, Change: u.Change,
 			Peer: js.overlay.Describe(u.Node), PID: u.PID, Result: u.Result, From: u.From, Reason: u.Reason, Place: u.Place, Placement: u.Placement})
 	}
+	p.tellPool(jx.Updates)
 	for _, s := range jx.Shunned {
 		js.tell(PilotShunned{p.id, js.overlay.Describe(s.Node), s.Reason})
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/member"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/job"
+	"github.com/zorilla-grid/zorilla/pilot/pool"
 )
 
 // Defaults of a Config.
@@ -73,6 +74,7 @@ type Effects struct {
 	Forgets   []Forget
 	Prepares  []Prepare
 	Gathers   []Gather
+	Pool      []pool.News  // for the workers here, in order
 	Drops     []wire.JobID // forget these jobs' files
 	Clean     bool         // remove what was made for jobs; answered with [Node.Cleaned]
 	Events    []Event      // for the user of this node
@@ -139,6 +141,7 @@ func (n *Node) Tick(now time.Duration) {
 	n.jobs.absorbEvents(now)
 	n.jobs.tickHosted(now)
 	n.jobs.tickJobs(now)
+	n.jobs.tickPools(now)
 	n.exit.tick(now)
 	n.settle(now)
 }
@@ -168,7 +171,7 @@ func (n *Node) settle(now time.Duration) {
 		n.next = now + wire.MaxTime
 		return
 	}
-	next := min(n.overlay.Next(now), n.jobs.nextHosted(now), n.jobs.next, n.exit.next(now))
+	next := min(n.overlay.Next(now), n.jobs.nextHosted(now), n.jobs.next, n.jobs.nextPools(now), n.exit.next(now))
 	if n.exit.idleAt != 0 {
 		next = min(next, n.exit.idleAt)
 	}

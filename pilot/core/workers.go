@@ -10,6 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/member"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/job"
+	"github.com/zorilla-grid/zorilla/pilot/pool"
 )
 
 const (
@@ -21,6 +22,8 @@ const (
 type hostedJob struct {
 	*job.Pilot
 	id wire.JobID
+
+	pool *pool.Replica // nil until a worker here uses it
 }
 
 func (js *jobs) hostedJob(id wire.JobID) *hostedJob {
@@ -125,7 +128,7 @@ func (js *jobs) grant(now time.Duration, from wire.NodeID, m *wire.Grant) {
 	js.slots.interest(m.Job).backoff = claimEvery
 	slots := js.slots.own.Commit(c, len(m.Workers))
 	if w == nil {
-		w = &hostedJob{job.NewPilot(now, from, m), m.Job}
+		w = &hostedJob{Pilot: job.NewPilot(now, from, m), id: m.Job}
 		w.GoOn(js.alone(m.Lease))
 		js.hosted = append(js.hosted, w)
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/batchjob"
 	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/jelserver"
 	"github.com/zorilla-grid/zorilla/pilot/network"
 	"github.com/zorilla-grid/zorilla/pilot/packages"
 	"github.com/zorilla-grid/zorilla/pilot/replica"
@@ -58,6 +59,7 @@ type attempt struct {
 	siteInputs []*siteInput
 	script     *batchjob.Job     // nil: the program is no job script
 	follower   *replica.Follower // nil: no files are sent while it runs
+	pool       *jelserver.Worker // nil: the job has none
 	outputs    *staging.Set
 	printed    []*output
 	over       chan struct{} // closed when run has returned
@@ -85,7 +87,8 @@ func (t *attempt) run() {
 	if err == nil {
 		t.gpus = gpus
 		result, err = t.live()
-		t.x.gpus.put(gpus) // before the slots are free
+		t.pool.Close(result.Exit) // if it was not started
+		t.x.gpus.put(gpus)        // before the slots are free
 	}
 	if err != nil {
 		reason := wire.ExitStartFailed
@@ -183,6 +186,7 @@ func (t *attempt) live() (wire.Result, error) {
 	exit := process.Exit()
 	ended := time.Now()
 	result := wire.Result{Exit: exitWithin(p, exit), Memory: exit.Memory}
+	t.pool.Close(result.Exit)
 	if p.Memory > 0 && !worker.HasMemoryWatch {
 		result.Warnings = append(result.Warnings, memoryNotWatched)
 	}
@@ -282,6 +286,11 @@ func (t *attempt) spec(slot int, id string) (worker.Spec, error) {
 	// Of a variable that is there twice the last one counts.
 	env = (&exec.Cmd{Env: slices.Concat(env, tempVariables(t.temp, t.x.Environment.desktop), p.Env, t.variables(), t.rosterVariables(), t.markerVariable())}).Environ()
 	env = t.net.Environ(env)
+	pool, err := t.openPool(id, env)
+	if err != nil {
+		return none, err
+	}
+	env = (&exec.Cmd{Env: append(env, pool...)}).Environ()
 	if t.installed != nil {
 		env = t.installed.Environ(env)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/jelserver"
 	"github.com/zorilla-grid/zorilla/pilot/network"
 	"github.com/zorilla-grid/zorilla/pilot/packages"
 	"github.com/zorilla-grid/zorilla/pilot/replica"
@@ -61,6 +62,7 @@ type Executor struct {
 	files      fileSets
 	finder     *runtimes.Finder
 	installs   installs
+	pools      *jelserver.Server
 
 	siteInputs map[wire.JobID][]*siteInput
 
@@ -104,6 +106,7 @@ func New(cfg Config) (*Executor, error) {
 		siteInputs: make(map[wire.JobID][]*siteInput),
 		attempts:   make(map[wire.Key]*attempt),
 		tasks:      make(map[wire.JobID]*tasks),
+		pools:      newPools(cfg.Agent),
 		diskFree:   worker.DiskFree,
 		tasksEnded: func(job wire.JobID, b wire.Bundle) {
 			cfg.Agent.Do(func(now time.Duration, n *core.Node) { n.TasksEnded(now, job, b) })
@@ -180,7 +183,11 @@ func (x *Executor) begin(ctx context.Context, fx core.Effects) {
 			x.running.Go(func() { t.handOver(h) })
 		}
 	}
+	for _, news := range fx.Pool {
+		x.pools.Tell(news)
+	}
 	for _, id := range fx.Drops {
+		x.pools.Drop(id)
 		x.dropTasks(id)
 		x.dropSiteInputs(id)
 		x.installs.drop(id)

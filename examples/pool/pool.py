@@ -1,0 +1,36 @@
+"""A client of the pool, and a program that uses it: zorilla run -n 3 python3 pool.py"""
+import json
+import os
+import urllib.request
+
+
+class Pool:
+    def __init__(self, url, token_file):
+        with open(token_file) as f:
+            self.url, self.headers = url, {"Authorization": "Bearer " + f.read()}
+
+    def call(self, request, **fields):
+        """Returns the event that a request causes. A refusal raises HTTPError."""
+        with self._open(request, json.dumps(fields).encode()) as answer:
+            return json.load(answer)
+
+    def events(self, after=0):
+        """Yields events until this member has left or the pool has terminated."""
+        with self._open(f"events?after={after}", None) as lines:
+            yield from map(json.loads, lines)
+
+    def _open(self, path, body):
+        return urllib.request.urlopen(urllib.request.Request(self.url + path, body, self.headers))
+
+
+if __name__ == "__main__":
+    pool = Pool(os.environ["ZORILLA_POOL"], os.environ["ZORILLA_POOL_TOKEN_FILE"])
+    me = pool.call("join", closed=True)["member"]
+    for e in pool.events():
+        if e["event"] == "closed":  # all are there
+            pool.call("elect", name="speaker")
+        elif e["event"] == "elected" and e["member"] == me:
+            print(me, "is the speaker")
+            break  # it leaves, and the next one is elected
+        elif e["event"] in ("left", "died"):
+            print(me, "hears that", e["member"], e["event"])
