@@ -127,6 +127,24 @@ func newGrid(specs []Spec) (*Grid, error) {
 
 // layOut names the hosts of the cluster of that number and connects them.
 func (c *Cluster) layOut(s subnet, number int) {
+	in := segment(number + 1)
+	add := func(name string, ports ...port) *Host {
+		return &Host{Name: name, User: "alice", Addr: ports[0].addr.Addr().String(), ports: ports}
+	}
+	name := c.Spec.Name
+	c.Head = add(name, s.on(outer, "eth0", name+"o", byte(10+number)), s.on(in, "eth1", name+"i", 1))
+	c.Head.InnerAddr = c.Head.ports[1].addr.Addr().String()
+	for i := range c.Spec.Nodes {
+		node := fmt.Sprintf("%s%d", name, i+1)
+		h := add(node, s.on(in, "eth0", node+"n", byte(11+i)))
+		h.jump = c.Head
+		c.Nodes = append(c.Nodes, h)
+	}
+	c.equip()
+}
+
+// equip gives the hosts the files, disks and daemons of the queueing system.
+func (c *Cluster) equip() {
 	switch c.Spec.System {
 	case Slurm:
 		c.system = &slurm{Cluster: c}
@@ -135,15 +153,12 @@ func (c *Cluster) layOut(s subnet, number int) {
 	case PBS:
 		c.system = &pbs{Cluster: c}
 	}
-	in := segment(number + 1)
-	add := func(name string, ports ...port) *Host {
-		h := &Host{Name: name, User: "alice", ports: ports}
-		h.Addr = ports[0].addr.Addr().String()
+	for _, h := range c.Hosts() {
 		h.files = func() []hostFile {
 			return append(c.system.files(h), hostFile{path: "/etc/hosts", content: c.hostsFile(), mode: 0o644})
 		}
 		h.daemons = func(ctx context.Context) error { return c.system.start(ctx, h) }
-		h.disks = []disk{{dir: filepath.Join(c.dir, "disks", name, "home"), at: "/home"}}
+		h.disks = []disk{{dir: filepath.Join(c.dir, "disks", h.Name, "home"), at: "/home"}}
 		if c.Spec.Shared != "" {
 			h.disks = slices.DeleteFunc(h.disks, func(d disk) bool { return d.at == c.Spec.Shared })
 			h.disks = append(h.disks, disk{filepath.Join(c.dir, "disks", c.Spec.Name, "shared"), c.Spec.Shared, true})
@@ -151,19 +166,9 @@ func (c *Cluster) layOut(s subnet, number int) {
 		for _, at := range c.system.shares() {
 			h.disks = append(h.disks, disk{dir: filepath.Join(c.dir, "disks", c.Spec.Name, path.Base(at)), at: at})
 		}
-		return h
 	}
-	name := c.Spec.Name
-	c.Head = add(name, s.on(outer, "eth0", name+"o", byte(10+number)), s.on(in, "eth1", name+"i", 1))
-	c.Head.InnerAddr = c.Head.ports[1].addr.Addr().String()
 	for _, at := range c.system.disks() {
-		c.Head.disks = append(c.Head.disks, disk{dir: filepath.Join(c.dir, "disks", name, path.Base(at)), at: at})
-	}
-	for i := range c.Spec.Nodes {
-		node := fmt.Sprintf("%s%d", name, i+1)
-		h := add(node, s.on(in, "eth0", node+"n", byte(11+i)))
-		h.jump = c.Head
-		c.Nodes = append(c.Nodes, h)
+		c.Head.disks = append(c.Head.disks, disk{dir: filepath.Join(c.dir, "disks", c.Spec.Name, path.Base(at)), at: at})
 	}
 }
 
@@ -216,10 +221,8 @@ func (g *Grid) start(ctx context.Context) (err error) {
 	if g.machine, err = g.makeFiles(); err != nil {
 		return err
 	}
-	for _, c := range g.Clusters {
-		if err := c.prepare(); err != nil {
-			return fmt.Errorf("prepare %s: %w", c.Spec.Name, err)
-		}
+	if err := g.prepare(); err != nil {
+		return err
 	}
 	if err := g.connect(ctx); err != nil {
 		return err
@@ -227,6 +230,19 @@ func (g *Grid) start(ctx context.Context) (err error) {
 	if err := g.boot(ctx, g.machine); err != nil {
 		return err
 	}
+	return g.startDaemons(ctx)
+}
+
+func (g *Grid) prepare() error {
+	for _, c := range g.Clusters {
+		if err := c.prepare(); err != nil {
+			return fmt.Errorf("prepare %s: %w", c.Spec.Name, err)
+		}
+	}
+	return nil
+}
+
+func (g *Grid) startDaemons(ctx context.Context) error {
 	var wait errgroup.Group
 	for _, c := range g.Clusters {
 		wait.Go(func() error {

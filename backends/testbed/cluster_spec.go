@@ -41,7 +41,7 @@ type Spec struct {
 	Name string
 	// System is what runs the queue.
 	System System
-	// Nodes is how many nodes there are, at most nine.
+	// Nodes is how many nodes there are, at most 16.
 	Nodes int
 	// Shared is the path of a directory that head and nodes share and all users
 	// can write to, or of a home directory of that kind: "/home". Empty, they
@@ -58,8 +58,8 @@ func (s Spec) check() error {
 	switch {
 	case s.Name == "" || len(s.Name) > 8 || slices.ContainsFunc([]byte(s.Name), func(c byte) bool { return c < 'a' || c > 'z' }):
 		return errors.New("want a name of up to eight lower-case letters")
-	case s.Nodes < 1 || s.Nodes > 9:
-		return fmt.Errorf("%d nodes, want 1 to 9", s.Nodes)
+	case s.Nodes < 1 || s.Nodes > 16:
+		return fmt.Errorf("%d nodes, want 1 to 16", s.Nodes)
 	case s.Shared != "" && (!path.IsAbs(s.Shared) || path.Clean(s.Shared) != s.Shared):
 		return fmt.Errorf("shared directory %q is no clean absolute path", s.Shared)
 	case s.System != Slurm && s.System != SGE && s.System != PBS:

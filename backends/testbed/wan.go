@@ -33,6 +33,9 @@ type Place struct {
 	NoUDP bool
 	// Up and Down are the site's own lines to the rest and from there.
 	Up, Down Line
+	// Cluster, if it has a System, makes the inner hosts the nodes of a queueing
+	// system on the head. Its Name and Nodes are those of the place.
+	Cluster Spec
 
 	number int
 }
@@ -66,6 +69,7 @@ type WAN struct {
 	Sites []*Site
 
 	clientPort port
+	clusters   *Grid // has no hosts of its own
 	router     *router
 	tuns       *tuns
 }
@@ -79,6 +83,8 @@ type Site struct {
 	// inner hosts. Home has none.
 	Head  *Host
 	Inner []*Host
+	// Cluster is nil unless the place has asked for one.
+	Cluster *Cluster
 
 	place Place
 	wan   *WAN
@@ -89,26 +95,34 @@ type Site struct {
 // [WAN.SetPath], [WAN.SetRTT] or [Site.SetLines] say otherwise, or their Up and Down.
 func WideArea(t testing.TB, places ...Place) *WAN {
 	t.Helper()
-	return during(t, func(ctx context.Context) (*WAN, error) { return startWAN(ctx, places) })
-}
-
-func startWAN(ctx context.Context, places []Place) (_ *WAN, err error) {
-	ctx, cancel := context.WithTimeout(ctx, startTime)
-	defer cancel()
 	w := &WAN{Net: newNet()}
 	if err := w.layOut(places); err != nil {
-		return nil, err
+		t.Fatalf("start testbed: %v", err)
 	}
+	for _, c := range w.clusters.Clusters {
+		requirePBS(t, c.Spec)
+		require(t, c.system.packages()...)
+	}
+	return during(t, w.start)
+}
+
+func (w *WAN) start(ctx context.Context) (_ *WAN, err error) {
+	ctx, cancel := context.WithTimeout(ctx, startTime*time.Duration(1+len(w.clusters.Clusters)))
+	defer cancel()
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, w.Close())
 		}
 	}()
-	if err := w.make(1 + len(places)); err != nil {
+	if err := w.make(1 + len(w.Sites)); err != nil {
 		return nil, err
 	}
 	machine, err := w.makeFiles()
 	if err != nil {
+		return nil, err
+	}
+	w.clusters.machine = machine
+	if err := w.clusters.prepare(); err != nil {
 		return nil, err
 	}
 	if w.tuns, err = openTUNs(w.routers); err != nil {
@@ -129,7 +143,7 @@ func startWAN(ctx context.Context, places []Place) (_ *WAN, err error) {
 	if err := w.boot(ctx, machine); err != nil {
 		return nil, err
 	}
-	return w, nil
+	return w, w.clusters.startDaemons(ctx)
 }
 
 // Close is [Net.Close], and ends the router.
@@ -181,6 +195,7 @@ func (w *WAN) layOut(places []Place) error {
 	}
 	w.Home = &Site{Name: "home", place: Place{Name: "home", Way: Masquerade, Inbound: Nothing}, Outer: publicAddr(0, outerNumber).String(), wan: w}
 	w.clientPort = port{device: "eth0", peer: "client", bridge: "br1", addr: netip.PrefixFrom(privateAddr(clientNumber), 24)}
+	w.clusters = &Grid{Net: w.Net}
 	names := []string{w.Home.Name}
 	var inner []*Host
 	for i, p := range places {
@@ -221,10 +236,32 @@ func (w *WAN) layOut(places []Place) error {
 			h.Addr = h.ports[0].addr.Addr().String()
 			s.Inner = append(s.Inner, h)
 		}
+		if err := s.addCluster(); err != nil {
+			return fmt.Errorf("cluster %q: %w", p.Name, err)
+		}
 		inner = append(inner, s.Inner...)
 		w.Sites = append(w.Sites, s)
 	}
 	w.hosts = append(w.hosts, inner...)
+	return nil
+}
+
+// addCluster gives the site the queueing system that its place asks for, if any.
+func (s *Site) addCluster() error {
+	spec, g := s.place.Cluster, s.wan.clusters
+	if spec.System == "" {
+		return nil
+	}
+	if spec.Walled || s.Head.InnerAddr == "" {
+		return errors.New("want the head in the private network of the nodes, without a wall")
+	}
+	spec.Name, spec.Nodes = s.Name, len(s.Inner)
+	if err := spec.check(); err != nil {
+		return err
+	}
+	s.Cluster = &Cluster{Net: g.Net, Spec: spec, Head: s.Head, Nodes: s.Inner, grid: g}
+	s.Cluster.equip()
+	g.Clusters = append(g.Clusters, s.Cluster)
 	return nil
 }
 

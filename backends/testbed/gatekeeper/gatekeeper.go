@@ -23,6 +23,13 @@ var startScript string
 // Grid is [testbed.Clusters] with the packages that [Start] needs.
 func Grid(t testing.TB, specs ...testbed.Spec) *testbed.Grid {
 	t.Helper()
+	Require(t, specs...)
+	return testbed.Clusters(t, specs...)
+}
+
+// Require is [testbed.Require] with the packages that [Start] needs on such clusters.
+func Require(t testing.TB, specs ...testbed.Spec) {
+	t.Helper()
 	packages := []string{"globus-gatekeeper", "globus-gram-job-manager", "globus-gram-job-manager-fork-setup-poll",
 		"globus-gram-client-tools"}
 	for _, s := range specs {
@@ -34,7 +41,6 @@ func Grid(t testing.TB, specs ...testbed.Spec) *testbed.Grid {
 		}
 	}
 	testbed.Require(t, packages...)
-	return testbed.Clusters(t, specs...)
 }
 
 // Start starts a gatekeeper on port 2119 of a host. It ends with the host.
