@@ -150,8 +150,9 @@ var house = []struct{ pkg, imports string }{
 	{"cmd/zorilla", "cmd/zorilla/terminal gat backends/all backends/program launcher/... pilot/... staging/... overlay/... gat/iaas"},
 	{"cmd/zorilla-backend-ec2", "gat/iaas backends/ec2/... backends/program"},
 	{"cmd/zorilla-pilot", "pilot"},
-	{"cmd/zorilla-sim", "overlay/sim overlay/vivaldi/trial overlay/gossip/gossipsim pilot/sim staging/swarm/swarmsim launcher/words launcher/burst/burstsim"},
-	{"examples/...", "pilot/jel"},
+	{"cmd/zorilla-sim", "examples/paper overlay/sim overlay/vivaldi/trial overlay/gossip/gossipsim pilot/sim staging/swarm/swarmsim launcher/words launcher/burst/burstsim"},
+	{"examples/paper", "examples/... overlay/wire pilot/sim"},
+	{"examples/...", "examples/... pilot/jel"},
 }
 
 // anywhere is what every package may import.

@@ -1,0 +1,87 @@
+package steal
+
+import (
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// ID names a member by the number of the event in which it joined. 0 is nobody.
+type ID int32
+
+// Range is the tasks from First to before End.
+type Range struct{ First, End int }
+
+// Result is the outcome of one task.
+type Result struct {
+	Task  int
+	Value int64
+	Took  time.Duration
+	By    ID
+}
+
+// Kind tells messages apart.
+type Kind int
+
+// The kinds of messages.
+const (
+	Reply      Kind = iota // to any other, with the tasks that were stolen
+	StealAhead             // all cores of the thief are still busy
+	Steal
+	ReportPart // more results follow
+	Report     // with the tasks that the sender holds
+)
+
+// Message is a request or a reply. On a socket it is one line of decimal numbers:
+//
+//	KIND FROM RANGES (FIRST END)... (TASK VALUE NANOSECONDS BY)...
+type Message struct {
+	Kind    Kind
+	From    ID
+	Ranges  []Range
+	Results []Result
+}
+
+func (m Message) String() string {
+	b := fmt.Append(nil, m.Kind, m.From, len(m.Ranges))
+	for _, r := range m.Ranges {
+		b = fmt.Appendf(b, " %d %d", r.First, r.End)
+	}
+	for _, r := range m.Results {
+		b = fmt.Appendf(b, " %d %d %d %d", r.Task, r.Value, r.Took, r.By)
+	}
+	return string(b)
+}
+
+var errMessage = errors.New("the line is no message about this job's tasks")
+
+// parseMessage reads a message about so many tasks.
+func parseMessage(line string, tasks int) (m Message, err error) {
+	var n []int64
+	for word := range strings.FieldsSeq(line) {
+		v, err := strconv.ParseInt(word, 10, 64)
+		if err != nil {
+			return m, errMessage
+		}
+		n = append(n, v)
+	}
+	if len(n) < 3 || n[2] < 0 || n[2] > int64(len(n)-3)/2 || (len(n)-3-2*int(n[2]))%4 != 0 {
+		return m, errMessage
+	}
+	m.Kind, m.From = Kind(n[0]), ID(n[1])
+	for r := n[3 : 3+2*n[2]]; len(r) > 0; r = r[2:] {
+		if r[0] < 0 || r[0] >= r[1] || r[1] > int64(tasks) {
+			return m, errMessage
+		}
+		m.Ranges = append(m.Ranges, Range{int(r[0]), int(r[1])})
+	}
+	for r := n[3+2*n[2]:]; len(r) > 0; r = r[4:] {
+		if r[0] < 0 || r[0] >= int64(tasks) {
+			return m, errMessage
+		}
+		m.Results = append(m.Results, Result{int(r[0]), r[1], time.Duration(r[2]), ID(r[3])})
+	}
+	return m, nil
+}
