@@ -22,7 +22,8 @@
 // faults, a time in which all jobs have to come to an end, and the end of the
 // session, after which nothing may be left. A [Scenario] is one that was
 // written down, with what is expected of it; some are built in. The same
-// [Config], and the same scenario, give the same digest.
+// [Config], and the same scenario, give the same digest. In a [Session] the workers
+// are a program of the caller's.
 //
 // It is not a model of bandwidth: bulk bytes are not simulated.
 package sim

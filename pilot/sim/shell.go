@@ -87,6 +87,9 @@ func (w *world) apply(n *node, fx core.Effects) {
 		})
 	}
 	w.applyTasks(n, fx)
+	for _, news := range fx.Pool {
+		w.session.tell(n, news)
+	}
 	for _, id := range fx.Drops {
 		delete(n.tasks, id)
 	}
@@ -139,6 +142,10 @@ func (w *world) startWorker(n *node, s core.Start) {
 		w.input(n, func(n *node) { n.core.Started(w.local(n), p.key, 1000+int(p.key.Rank)) })
 		if j.sweep != nil {
 			w.nextTask(n, p)
+			return
+		}
+		if w.session != nil {
+			w.session.begin(n, p)
 			return
 		}
 		last := j.last

@@ -48,6 +48,7 @@ type world struct {
 	deaths     int // told of nodes that had not left
 	traffic    traffic
 	violations []string
+	session    *Session // nil: workers only take time
 	onSend     func(n, to *node, m wire.Message)
 	onEvent    func(n *node, e core.Event)
 }

@@ -1,0 +1,72 @@
+// Command replay is the worker of the paper's experiments on the testbed. It is firstcapture, but it
+// sleeps the time that each task took in the trace.
+//
+//	replay STRETCH SITE=CORES...
+//
+// It prints when it joins and when it ends. The leader writes the results that count to results.json.
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log"
+	"os"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/examples/firstcapture/steal"
+	"github.com/zorilla-grid/zorilla/examples/paper/trace"
+	"github.com/zorilla-grid/zorilla/pilot/jel"
+)
+
+const usage = "usage: replay STRETCH SITE=CORES..."
+
+func main() {
+	if len(os.Args) < 3 {
+		log.Fatal(usage)
+	}
+	cores := make(map[string]int)
+	for _, arg := range os.Args[2:] {
+		site, n, _ := strings.Cut(arg, "=")
+		cores[site] = number(n)
+	}
+	if err := run(trace.Tasks(number(os.Args[1])), cores); err != nil && !errors.Is(err, jel.ErrTerminated) {
+		log.Fatal(err)
+	}
+}
+
+func number(text string) int {
+	n, err := strconv.Atoi(text)
+	if err != nil || n < 1 {
+		log.Fatal(usage)
+	}
+	return n
+}
+
+func run(tasks []trace.Task, cores map[string]int) error {
+	pool, err := jel.Open()
+	if err != nil {
+		return err
+	}
+	began := time.Now()
+	results, err := steal.Run(context.Background(), pool, steal.Program{
+		Tasks: len(tasks),
+		Joined: func(e jel.Event) int {
+			fmt.Println("joined", began.UnixNano(), e.Seq, e.Site)
+			return max(1, cores[e.Site])
+		},
+		Solve: func(task int) (int64, time.Duration) {
+			time.Sleep(tasks[task].Took)
+			return tasks[task].Value, tasks[task].Took
+		},
+	})
+	fmt.Println("ended", time.Now().UnixNano())
+	if err != nil {
+		return err
+	}
+	text, err := json.Marshal(results)
+	return errors.Join(err, os.WriteFile("results.json", text, 0o644))
+}

@@ -1,0 +1,194 @@
+package paper
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/examples/firstcapture/steal"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/sim"
+)
+
+const (
+	maxScale = 100
+	// maxCopies bounds how often a larger world has each site; beyond that the sites grow.
+	maxCopies = 10
+)
+
+// simulation is one run of an experiment.
+type simulation struct {
+	*Experiment
+	scale   int
+	seed    uint64
+	session *sim.Session
+	sites   []sim.Site
+	rows    map[string]Site // by the names of their copies
+	ids     map[wire.Attempt]steal.ID
+	workers map[steal.ID]*worker
+	lives   map[steal.ID]*Life
+	leader  *worker // that has terminated the pool
+}
+
+// worker does in the simulation what [steal.Run] does with sockets and threads.
+type worker struct {
+	*steal.Worker
+	Life
+	run     *simulation
+	process *sim.Process
+	stepAt  time.Duration
+}
+
+// Simulate runs the experiment with scale times the nodes and the tasks. Log may be nil.
+func (x *Experiment) Simulate(scale int, seed uint64, log func(time.Duration, string)) (*Figures, error) {
+	s, err := x.newSimulation(scale, seed, log)
+	if err != nil {
+		return nil, err
+	}
+	return s.play()
+}
+
+func (x *Experiment) newSimulation(scale int, seed uint64, log func(time.Duration, string)) (s *simulation, err error) {
+	if scale < 1 || scale > maxScale {
+		return nil, fmt.Errorf("scale %d: want 1 to %d", scale, maxScale)
+	}
+	s = &simulation{Experiment: x, scale: scale, seed: seed, rows: make(map[string]Site),
+		ids: make(map[wire.Attempt]steal.ID), workers: make(map[steal.ID]*worker), lives: make(map[steal.ID]*Life)}
+	copies := min(scale, maxCopies)
+	for i := range copies {
+		for _, row := range x.Sites {
+			name := row.Name
+			if copies > 1 {
+				name = fmt.Sprint(name, "-", i)
+			}
+			s.rows[name] = row
+			s.sites = append(s.sites, sim.Site{Name: name, Pilots: row.Nodes * ((scale + i) / copies), Slots: 1, Home: row.Home})
+		}
+	}
+	s.session, err = sim.NewSession(seed, s.sites, log)
+	return s, err
+}
+
+func (s *simulation) play() (*Figures, error) {
+	r := s.session.Run(s.scale*s.Workers, s.Work()/time.Duration(s.Workers)+5*time.Minute, s.start)
+	if len(r.Violations) > 0 || s.leader == nil {
+		return nil, fmt.Errorf("seed %d: the job's outcome is %s\n%s", s.seed, r.Jobs[0].Outcome, strings.Join(r.Violations, "\n"))
+	}
+	results, _ := s.leader.Results()
+	f := s.Measure(s.scale, s.lives, results)
+	f.Overlay = r.Overlay
+	return f, nil
+}
+
+func (s *simulation) start(p *sim.Process) {
+	row := s.rows[p.Site]
+	w := &worker{run: s, process: p, Life: Life{Site: row.Name, Joined: s.session.Now()}}
+	portAndSecret := strings.Repeat("x", 32) // as long as the real ones
+	p.Ask(wire.PoolEvent{Kind: wire.PoolJoined, Host: fmt.Sprint("worker-", p.Member.Rank), Data: portAndSecret}, func(a wire.PoolAnswer) {
+		if a.Refusal != "" {
+			p.Exit(0)
+			return
+		}
+		id := steal.ID(a.Event)
+		w.Worker, p.Hear = steal.New(id, s.scale*len(s.Tasks), row.Cores, s.seed), w.hear
+		s.workers[id], s.lives[id] = w, &w.Life
+		p.Ask(wire.PoolEvent{Kind: wire.PoolElected, Name: steal.Election}, nil)
+		if s.KillAt > 0 && len(s.workers) == s.scale*s.Workers {
+			s.session.After(s.KillAt, func() { s.kill(Nearest) })
+		}
+	})
+}
+
+// kill kills the nodes of all copies of a site.
+func (s *simulation) kill(name string) {
+	for _, w := range s.workers {
+		if w.Site == name && w.process.Alive() {
+			w.Ended, w.Killed = s.session.Now(), true
+		}
+	}
+	for _, site := range s.sites {
+		if s.rows[site.Name].Name == name {
+			s.session.Kill(site.Name)
+		}
+	}
+}
+
+func (w *worker) hear(first int, events []wire.PoolEvent) {
+	s := w.run
+	for i, e := range events {
+		switch e.Kind {
+		case wire.PoolJoined:
+			s.ids[e.Member] = steal.ID(first + i)
+			w.Add(steal.ID(first+i), e.Site == w.process.Site)
+		case wire.PoolAlive:
+			other := s.workers[s.ids[e.Member]]
+			w.Add(s.ids[e.Member], other != nil && other.process.Site == w.process.Site)
+		case wire.PoolLeft, wire.PoolDied, wire.PoolMaybeDead:
+			w.Remove(s.ids[e.Member])
+		case wire.PoolElected:
+			w.Elect(s.ids[e.Member])
+		case wire.PoolTerminated:
+			w.Ended = s.session.Now()
+			w.process.Exit(0)
+			return
+		}
+	}
+	w.step()
+}
+
+func (w *worker) step() {
+	s, p := w.run, w.process
+	now := s.session.Now()
+	w.Ended = now // so far
+	start, calls, next := w.Step(now)
+	for _, task := range start {
+		t := s.Tasks[task%len(s.Tasks)]
+		p.After(t.Took, func() {
+			w.Finished(steal.Result{Task: task, Value: t.Value, Took: t.Took})
+			w.step()
+		})
+	}
+	for _, c := range calls {
+		w.call(c)
+	}
+	if _, complete := w.Results(); complete && s.leader != w {
+		s.leader = w
+		p.Ask(wire.PoolEvent{Kind: wire.PoolTerminated}, nil)
+	}
+	if w.stepAt <= now || next < w.stepAt {
+		w.stepAt = next
+		p.After(next-now, func() {
+			if w.stepAt == next {
+				w.step()
+			}
+		})
+	}
+}
+
+func (w *worker) call(c *steal.Call) {
+	s, open := w.run, true
+	end := func(reply *steal.Message) {
+		if open {
+			open = false
+			w.Returned(s.session.Now(), c, reply)
+			w.step()
+		}
+	}
+	w.process.After(steal.Timeout, func() { end(nil) })
+	var send func()
+	send = func() {
+		to := s.workers[c.To]
+		if to == nil { // it has not heard of its own joining yet, and takes the call then
+			if open {
+				w.process.After(20*time.Millisecond, send)
+			}
+			return
+		}
+		w.process.Send(to.process, func() {
+			reply := to.Answer(s.session.Now(), c.Message)
+			to.process.Send(w.process, func() { end(&reply) })
+			to.step()
+		})
+	}
+	send()
+}

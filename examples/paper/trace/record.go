@@ -1,0 +1,31 @@
+//go:build ignore
+
+// Record prints trace.txt. A position's time is the least of some searches: others were disturbed.
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/examples/firstcapture/game"
+	"github.com/zorilla-grid/zorilla/examples/paper/trace"
+)
+
+func main() {
+	positions := trace.Board().Split(trace.Depth)
+	least := make(map[game.Position]time.Duration)
+	for range 3 {
+		for _, p := range positions {
+			began := time.Now()
+			p.Solve()
+			least[p] = min(time.Since(began), cmp.Or(least[p], time.Hour))
+		}
+	}
+	for _, p := range positions {
+		if took, ok := least[p]; ok {
+			fmt.Println(p.Solve().Number(), took.Nanoseconds())
+			delete(least, p)
+		}
+	}
+}

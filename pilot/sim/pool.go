@@ -1,0 +1,84 @@
+package sim
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// PoolTimes are the times after which the last member of a pool had heard of something.
+type PoolTimes struct {
+	Joined     time.Duration // that all have joined, which they did at once
+	WorkerDied time.Duration
+	NodeDied   time.Duration // of all its workers
+}
+
+// RunPool measures a pool at ten sites, 10 to 100 ms from home. Each has so many pilots of 50
+// members.
+func RunPool(seed uint64, pilots int) (times PoolTimes, err error) {
+	const slots = 50
+	var sites []Site
+	for i := range 10 {
+		sites = append(sites, Site{fmt.Sprint("site", i), pilots, slots, time.Duration(i+1) * 10 * time.Millisecond})
+	}
+	s, err := NewSession(seed, sites, nil)
+	if err != nil {
+		return times, err
+	}
+	size := len(sites) * pilots * slots
+	var all []*Process
+	// await measures until every living member has heard so many events of a kind, and goes on.
+	await := func(kind wire.PoolKind, count int, took *time.Duration, then func()) {
+		began, last, missing := s.Now(), len(s.events), 0
+		for _, p := range all {
+			if !p.Alive() {
+				continue
+			}
+			missing++
+			p.Hear = func(int, []wire.PoolEvent) {
+				for ; count > 0 && last < len(s.events); last++ {
+					if s.events[last].Kind == kind {
+						count--
+					}
+				}
+				if count > 0 || p.heard < last {
+					return
+				}
+				p.Hear = nil
+				if missing--; missing == 0 {
+					*took = s.Now() - began
+					s.After(time.Second, then)
+				}
+			}
+		}
+	}
+	end := func() {
+		for _, p := range all {
+			p.Exit(0)
+		}
+	}
+	killNode := func() {
+		at := s.pilots[s.w.pilots()[len(sites)*pilots-2]].processes
+		s.w.crash(at[0].node, true)
+		await(wire.PoolDied, slots, &times.NodeDied, end)
+	}
+	killWorker := func() {
+		s.pilots[s.w.pilots()[len(sites)*pilots-1]].processes[0].Exit(1)
+		await(wire.PoolDied, 1, &times.WorkerDied, killNode)
+	}
+	r := s.Run(size, 2*time.Minute, func(p *Process) {
+		if len(all) == size { // it replaces one
+			p.Exit(0)
+		} else if all = append(all, p); len(all) == size {
+			await(wire.PoolJoined, size, &times.Joined, killWorker)
+			for _, p := range all {
+				p.Ask(wire.PoolEvent{Kind: wire.PoolJoined, Host: fmt.Sprint("worker-", p.Member.Rank), Data: "40000"}, nil)
+			}
+		}
+	})
+	if len(r.Violations) > 0 {
+		return times, fmt.Errorf("seed %d: %s", seed, r.Violations[0])
+	}
+	return times, nil
+}

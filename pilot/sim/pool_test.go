@@ -1,0 +1,21 @@
+package sim_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/pilot/sim"
+)
+
+func TestPoolOfTenThousand(t *testing.T) {
+	t.Parallel()
+	pilots := 20
+	if testing.Short() {
+		pilots = 1
+	}
+	got, err := sim.RunPool(1, pilots)
+	t.Logf("%+v", got)
+	if err != nil || got.Joined > 5*time.Second || got.WorkerDied > time.Second || got.NodeDied > 10*time.Second {
+		t.Errorf("want 5 s, 1 s and 10 s at most (%v)", err)
+	}
+}

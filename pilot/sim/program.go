@@ -1,0 +1,195 @@
+package sim
+
+import (
+	"slices"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/job"
+	"github.com/zorilla-grid/zorilla/pilot/pool"
+)
+
+// Site is a site of a [Session]. Its firewall lets nothing through but the launcher's login.
+type Site struct {
+	Name          string
+	Pilots, Slots int           // slots of each pilot
+	Home          time.Duration // the round trip from the launcher
+}
+
+// A Session runs one job whose workers are a program of the caller's, which uses the job's pool
+// and talks to the other workers.
+type Session struct {
+	w     *world
+	start func(*Process)
+
+	events  []wire.PoolEvent // as the first pilot got them; all others must get the same
+	pilots  map[*node]*poolPilot
+	answers []func(wire.PoolAnswer) // by ticket
+}
+
+type poolPilot struct {
+	have      int
+	processes []*Process
+}
+
+// A Process is a worker of a [Session]. Nothing happens in it once it has ended.
+type Process struct {
+	Member wire.Attempt
+	Site   string
+	// Hear, once it is set, gets all events of the pool in turn; first is the number of events[0].
+	Hear func(first int, events []wire.PoolEvent)
+
+	s         *Session
+	node      *node
+	process   *process
+	heard     int
+	connected map[*Process]bool
+}
+
+const (
+	sessionLAN = 200 * time.Microsecond
+	// sessionStart is the time in which the nodes boot and find out where they are.
+	sessionStart = 15 * time.Second
+	// setupTrips are the round trips for a new connection between workers: stream, TLS, connect.
+	setupTrips = 3
+)
+
+// NewSession starts a launcher, and a hub and pilots at each site. Log may be nil.
+func NewSession(seed uint64, sites []Site, log func(time.Duration, string)) (*Session, error) {
+	var l layout
+	for _, s := range sites {
+		l.Sites = append(l.Sites, site{Name: s.Name, Hubs: 1, Reach: closed, Behind: -1, LAN: sessionLAN,
+			Groups: []group{{Count: s.Pilots, Offer: offer(uint32(s.Slots)), Reach: closed}}})
+		var row []time.Duration
+		for _, other := range sites {
+			row = append(row, s.Home+other.Home)
+		}
+		l.Home, l.WAN = append(l.Home, s.Home), append(l.WAN, row)
+	}
+	if err := l.validate(); err != nil {
+		return nil, err
+	}
+	w := newWorld(worldConfig{Seed: seed, Layout: l, Skew: true, Log: log})
+	w.session = &Session{w: w, pilots: make(map[*node]*poolPilot)}
+	w.build(5 * time.Second)
+	w.watch()
+	w.k.Run(sessionStart)
+	return w.session, nil
+}
+
+// Run runs the job for at most so long, and ends the session. It calls start for each worker whose
+// process begins.
+func (s *Session) Run(workers int, limit time.Duration, start func(*Process)) Result {
+	w := s.w
+	s.start = start
+	j := w.submit(w.home(), job.Spec{ID: w.jobID(), Want: workers, Lease: nodeLease,
+		Program: wire.Program{Argv: []string{"app"}, KillGrace: time.Second, Root: wire.Digest{1}}}, 0)
+	for end := w.k.Now() + limit; w.k.Now() < end && !j.ended && len(w.violations) == 0; {
+		w.k.Run(w.k.Now() + time.Second)
+	}
+	w.checkEnded()
+	picture := w.picture()
+	w.finish()
+	result := w.result()
+	result.Overlay = picture
+	return result
+}
+
+// Now returns the virtual time.
+func (s *Session) Now() time.Duration { return s.w.k.Now() }
+
+// After does something later.
+func (s *Session) After(d time.Duration, do func()) { s.w.k.After(d, do) }
+
+// Kill cuts the power of the machines of a site's pilots. Nobody is told.
+func (s *Session) Kill(site string) {
+	for _, n := range s.w.pilots() {
+		if n.spot.site.name == site {
+			s.w.crash(n, true)
+		}
+	}
+}
+
+// Cut lets nothing into a site or out of it for a time.
+func (s *Session) Cut(site string, d time.Duration) { s.w.cutSite(s.w.siteNamed(site), d) }
+
+func (s *Session) begin(n *node, p *process) {
+	if s.pilots[n] == nil {
+		s.pilots[n] = new(poolPilot)
+	}
+	x := &Process{Member: wire.Attempt{Rank: p.key.Rank, Attempt: p.key.Attempt}, Site: n.spot.site.name,
+		s: s, node: n, process: p, connected: make(map[*Process]bool)}
+	s.pilots[n].processes = append(s.pilots[n].processes, x)
+	s.start(x)
+}
+
+// tell checks that a pilot has got the events that all get, and hands them to its workers.
+func (s *Session) tell(n *node, news pool.News) {
+	at := s.pilots[n]
+	known := min(len(news.Events), len(s.events)-at.have)
+	same := func(a, b wire.PoolEvent) bool { return a.Kind == b.Kind && a.Member == b.Member && a.Name == b.Name }
+	if !slices.EqualFunc(news.Events[:known], s.events[at.have:at.have+known], same) {
+		s.w.violate("%s gets other events after %d than the rest of the pool", n.spot.name(), at.have)
+	}
+	s.events = append(s.events, news.Events[known:]...)
+	at.have += len(news.Events)
+	s.After(0, func() {
+		for _, a := range news.Answers {
+			s.answers[a.Ticket](a.PoolAnswer)
+		}
+		for _, p := range at.processes {
+			if from := p.heard; p.Alive() && p.Hear != nil && from < at.have {
+				p.heard = at.have
+				p.Hear(from+1, s.events[from:at.have])
+			}
+		}
+	})
+}
+
+// Alive reports whether the process runs.
+func (p *Process) Alive() bool { return p.node.alive && !p.process.ended }
+
+// After does something later, if the process still runs.
+func (p *Process) After(d time.Duration, do func()) {
+	p.s.After(d, func() {
+		if p.Alive() {
+			do()
+		}
+	})
+}
+
+// Ask asks the pool for an event. Answered may be nil.
+func (p *Process) Ask(e wire.PoolEvent, answered func(wire.PoolAnswer)) {
+	s := p.s
+	e.Member = p.Member
+	q := pool.Request{Ticket: uint64(len(s.answers)), Event: e}
+	s.answers = append(s.answers, func(a wire.PoolAnswer) {
+		if answered != nil && p.Alive() {
+			answered(a)
+		}
+	})
+	s.w.input(p.node, func(n *node) { n.core.AskPool(s.w.local(n), p.process.key.Job, q) })
+}
+
+// Send has arrive called in another process, after the time that the overlay's route to it takes.
+// Without a route nothing arrives.
+func (p *Process) Send(to *Process, arrive func()) {
+	delay := sessionLAN
+	if a, b := p.node.spot.site, to.node.spot.site; a != b {
+		_, between := p.s.w.way(a.hubs[0].node, b.hubs[0].node)
+		if between == 0 {
+			return
+		}
+		delay += between
+	}
+	if !p.connected[to] {
+		p.connected[to], to.connected[p] = true, true
+		delay += 2 * setupTrips * delay
+	}
+	to.After(delay, arrive)
+}
+
+// Exit ends the process with a status.
+func (p *Process) Exit(status int32) {
+	p.s.w.end(p.node, p.process, wire.Exit{Reason: wire.ExitProgram, Code: status})
+}
