@@ -50,6 +50,9 @@ type Job struct {
 	Stdin   string   // file given to every worker as standard input; empty means none
 	Env     []string // K=V
 
+	Share []uint16   // ports of this machine that workers find at their localhost
+	Once  *wire.Once // set: only worker 0 runs the program, which starts processes in the others
+
 	Live       []string // globs of files that come home while they are written
 	Checkpoint []string // globs of files that a program saves its state in, and starts with again
 
@@ -168,7 +171,7 @@ func (o *Options) command() []string { return runs.ShortCommand(runs.MaskEnv(o.C
 
 // wanted is what the job wants of its sites.
 func (job *Job) wanted() sites.Wanted {
-	return sites.Wanted{Workers: job.Workers, Min: job.Min, Cores: job.Cores, Memory: job.Memory, Disk: job.Disk, GPUs: job.GPUs, Walltime: job.Walltime, Exclusive: job.exclusive()}
+	return sites.Wanted{Workers: job.Workers, Min: job.Min, Cores: job.Cores, Memory: job.Memory, Disk: job.Disk, GPUs: job.GPUs, Walltime: job.Walltime, Exclusive: job.exclusive(), Whole: job.Once != nil}
 }
 
 // size is what queues are asked for on the job's behalf.

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/launcher/gateway"
 	"github.com/zorilla-grid/zorilla/launcher/home"
 	"github.com/zorilla-grid/zorilla/launcher/inplace"
 	"github.com/zorilla-grid/zorilla/launcher/receipt"
@@ -64,6 +65,7 @@ type jobRun struct {
 	wg     sync.WaitGroup // of copying inputs
 
 	followed
+	gateway *gateway.Gateway
 
 	ended   chan core.JobEnded // takes one value
 	isOver  atomic.Bool        // the job has ended
@@ -206,6 +208,12 @@ func (j *jobRun) enter() {
 	j.work, j.halt = context.WithCancel(j.session.Work)
 	j.home = &home.Job{Session: j.session.Session, ID: j.jobID, Dir: j.dir, Out: j.out, Events: j.events, Wanted: j.job.Outputs}
 	j.sink = home.New(j.home)
+	j.gateway = gateway.New(j.job.Workers, j.job.Share)
+	if !j.opts.Unlisted {
+		if err := j.gateway.Listen(j.dir, j.session.openAccess); err != nil {
+			j.events.Emit(runs.Warned{Text: err.Error()})
+		}
+	}
 	if j.sweep != nil {
 		j.sweep.stays = home.NewTaskStays(j.home, j.job.Sweep)
 		j.sweep.wg.Go(j.sweep.tell)
@@ -310,6 +318,7 @@ func (j *jobRun) close() {
 	if j.session.Endpoint != nil {
 		j.sink.Saves.Close()
 	}
+	j.gateway.Close()
 	j.endFollowing()
 	j.sink.Close()
 }

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"net"
 	"slices"
 	"sync"
 
+	"github.com/zorilla-grid/zorilla/launcher/gateway"
 	"github.com/zorilla-grid/zorilla/launcher/home"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/session"
@@ -40,6 +42,7 @@ func (s *Session) start() error {
 		Streams: map[wire.StreamKind]transport.Handler{
 			wire.StreamOutput:   s.output,
 			wire.StreamPackages: s.servePackages,
+			wire.StreamAccess:   s.serveShared,
 		},
 	})
 	if _, ok := errors.AsType[*session.SiteError](err); ok {
@@ -190,4 +193,19 @@ func (s *Session) cancel(now bool) {
 	for _, j := range s.all() {
 		j.cancel(now)
 	}
+}
+
+// serveShared answers a pilot about a port that a job shares.
+func (s *Session) serveShared(ctx context.Context, st *transport.Stream) {
+	gateway.ServePilot(ctx, st, st.Peer().ID, func(id wire.JobID) *gateway.Gateway {
+		if j := s.jobOf(id); j != nil {
+			return j.gateway
+		}
+		return nil
+	})
+}
+
+// openAccess opens a stream into a worker. A job is entered before there is an agent, but has no worker then.
+func (s *Session) openAccess(ctx context.Context, pilot wire.NodeID) (net.Conn, error) {
+	return s.Agent.OpenAccess(ctx, pilot)
 }

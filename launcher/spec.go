@@ -137,6 +137,7 @@ func (j *jobRun) spec(set *staging.Built) job.Spec {
 	if want.Script != nil {
 		p.Script = &want.Script.Script
 	}
+	p.Share, p.Once = j.gateway.Share(j.session.Endpoint.ID()), want.Once
 	p.Shared, p.SiteInputs = j.sharedInputs(), j.exports.Inputs()
 	if want.Stdin != "" {
 		p.Stdin = stdinName

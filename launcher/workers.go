@@ -51,6 +51,7 @@ func (j *jobRun) dispersed(e core.GangDispersed) {
 func (j *jobRun) worker(e core.WorkerChanged) {
 	tellNetwork(j, e)
 	j.meter.Worker(time.Now(), e, j.job.Cores)
+	j.gateway.Changed(e)
 	switch e.Change {
 	case job.Kept:
 		j.sink.Kept(e.Key, e.Peer)

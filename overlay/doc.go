@@ -157,7 +157,18 @@
 //
 //	pilot TestOnlyLaunchersAsk
 //
+// Only a launcher gets a shell beside a worker, or a connection to its ports. In a job whose command
+// runs once, the pilot of worker 0 can run commands in the other workers. A pilot reaches those
+// ports at home that a job shares which has granted it workers.
+//
+//	pilot TestRogueMember
+//	pilot TestOnlyWorkerZeroCommands
+//	launcher/gateway TestServePilot
+//	pilot/share TestWhoConnects
+//
 // # What is not protected
+//
+// The sites of one MPI job must trust each other: mpirun and its daemons start what they are told to.
 //
 // A program may do what its account may do on its host: read the files there, and
 // the keys of the pilots and hubs that run there under the same account. So it has

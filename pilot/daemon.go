@@ -342,6 +342,7 @@ func (r *daemon) live(ctx context.Context) error {
 		defer cancel()
 		r.agent.Handle(x.Apply)
 		r.agent.HandleStay(x.Stay)
+		r.agent.HandleAccess(x.Access)
 		r.agent.Handle(func(_ context.Context, fx core.Effects) {
 			if len(fx.Unresponsive) == 0 {
 				return

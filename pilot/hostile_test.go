@@ -14,6 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/access"
 	"github.com/zorilla-grid/zorilla/pilot/bootrecord"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/job"
@@ -181,6 +182,16 @@ func TestRogueMember(t *testing.T) {
 		r.say(pilot, end, &wire.Stop{Job: id, Epoch: 1, Workers: []wire.Attempt{{Attempt: 1}}, Now: true}, &wire.Retire{Reason: "go"})
 		r.say(home, end, &wire.Notices{List: []*wire.Notice{dead}}, &wire.PeersChanged{Down: []wire.NodeID{pilot}, Why: []string{"it died"}})
 	}
+	// It wants a command, a terminal or a connection in the worker.
+	for _, op := range []access.Op{access.Dial, access.Shell, access.Meet, access.Command, access.Release} {
+		s, err := r.ep.OpenStream(t.Context(), pilot, wire.StreamAccess)
+		if err == nil {
+			err = access.Ask(t.Context(), s, access.Request{Op: op, Worker: wire.Key{Job: id, Attempt: 1}, Port: 22})
+		}
+		if err == nil || !strings.Contains(err.Error(), "may not ask") {
+			t.Errorf("request %d: %v", op, err)
+		}
+	}
 	// It wants the job's files.
 	for _, from := range []wire.NodeID{home, pilot} {
 		if got := r.steal(from, id, set.Root()); !strings.Contains(got, staging.ErrNotHeld.Error()) {
@@ -201,6 +212,31 @@ func TestRogueMember(t *testing.T) {
 		t.Error("its program ran")
 	}
 	w.call(func(now time.Duration, n *core.Node) error { n.Retire(now, "", "all is done"); return nil })
+	w.clean(p)
+}
+
+// TestOnlyWorkerZeroCommands: where mpirun may start processes, another member may not.
+func TestOnlyWorkerZeroCommands(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	b := w.boot(wire.RolePilot)
+	b.Idle, b.Slots = bootrecord.Duration(core.Forever), 2
+	p := w.start(b)
+	id := wire.JobID{1}
+	w.submitSpec(job.Spec{ID: id, Want: 2, Program: wire.Program{Argv: []string{"/bin/sleep", "600"}, Once: new(wire.Once), Network: wire.NetworkHost}})
+	pilot := wait(w, func(e core.WorkerChanged) bool { return e.Change == job.Running && e.Key.Rank == 0 }).Peer.ID
+	s, err := w.rogue(pilot).ep.OpenStream(t.Context(), pilot, wire.StreamAccess)
+	if err == nil {
+		err = access.Ask(t.Context(), s, access.Request{Op: access.Command, Worker: wire.Key{Job: id, Rank: 1, Attempt: 1}})
+	}
+	if err == nil || !strings.Contains(err.Error(), "may not ask") {
+		t.Errorf("its request for a command: %v", err)
+	}
+	w.call(func(now time.Duration, n *core.Node) error {
+		n.Cancel(now, id, job.Interrupted, false)
+		n.Retire(now, "", "all is done")
+		return nil
+	})
 	w.clean(p)
 }
 

@@ -14,8 +14,11 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/batchjob"
 	"github.com/zorilla-grid/zorilla/pilot/bootrecord"
+	"github.com/zorilla-grid/zorilla/pilot/mpi"
 	"github.com/zorilla-grid/zorilla/pilot/network"
 	"github.com/zorilla-grid/zorilla/pilot/policy"
+	"github.com/zorilla-grid/zorilla/pilot/rsh"
+	"github.com/zorilla-grid/zorilla/pilot/samepath"
 	"github.com/zorilla-grid/zorilla/pilot/sessiondir"
 	"github.com/zorilla-grid/zorilla/pilot/worker"
 )
@@ -37,13 +40,26 @@ func Main(args []string) int { return mainUnder(policy.Path, args) }
 // Answers reports whether a binary that is started under a name is to call [Main]: the name is
 // zorilla-pilot, or that of a command for job scripts, such as srun.
 func Answers(argv0 string) bool {
-	return strings.TrimSuffix(filepath.Base(argv0), ".exe") == "zorilla-pilot" || batchjob.IsCommand(argv0) || network.IsProgram(argv0)
+	return strings.TrimSuffix(filepath.Base(argv0), ".exe") == "zorilla-pilot" || commandNamed(argv0) != nil || network.IsProgram(argv0)
+}
+
+// commandNamed returns the main function of a command that runs inside workers, or nil.
+func commandNamed(argv0 string) func([]string) int {
+	switch name := filepath.Base(argv0); {
+	case name == mpi.AgentName:
+		return mpi.AgentMain
+	case name == samepath.Name:
+		return samepath.Main
+	case batchjob.IsCommand(name):
+		return batchjob.Main
+	}
+	return nil
 }
 
 // mainUnder is Main on a host with a policy, if there is such a file.
 func mainUnder(path string, args []string) int {
-	if batchjob.IsCommand(args[0]) {
-		return batchjob.Main(args)
+	if command := commandNamed(args[0]); command != nil {
+		return command(args)
 	}
 	if len(args) < 2 {
 		fmt.Fprint(os.Stderr, usage)
@@ -62,6 +78,8 @@ func mainUnder(path string, args []string) int {
 		err = sessiondir.ResultsMain(rest[0], rest[1])
 	case command == "agent" && len(rest) == 2:
 		err = agentMain(path, args[0], rest[0], rest[1])
+	case command == "commands" && len(rest) == 2:
+		err = rsh.Main(samepath.Bind{Path: rest[0], Real: rest[1]})
 	case command == "attach" && len(rest) == 1:
 		err = attach(context.Background(), rest[0], os.Stdin, os.Stdout)
 	case command == "version" && len(rest) == 0:

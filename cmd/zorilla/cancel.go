@@ -52,10 +52,15 @@ run; 3 when its launcher is dead: "zorilla gc" removes what it left.`,
 // controlOf returns the one run that the arguments name, and the means to
 // speak to its launcher.
 func controlOf(c *cli.Context) (runs.RunInfo, *runs.Control, error) {
-	var info runs.RunInfo
 	if c.NArg() != 1 {
-		return info, nil, usage(c.Command.HelpName, "want one RUN; zorilla ps lists them")
+		return runs.RunInfo{}, nil, usage(c.Command.HelpName, "want one RUN; zorilla ps lists them")
 	}
+	return namedControl(c)
+}
+
+// namedControl is controlOf for a command that has more arguments.
+func namedControl(c *cli.Context) (runs.RunInfo, *runs.Control, error) {
+	var info runs.RunInfo
 	state, err := openState()
 	if err != nil {
 		return info, nil, err

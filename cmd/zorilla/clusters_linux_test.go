@@ -45,9 +45,14 @@ func TestJobScriptsWithPrograms(t *testing.T) {
 //	everywhere LINE     runs a line of sh as the user on all hosts
 //	sbatch SCRIPT ARG   runs a script by Slurm itself, and prints its output
 func atCluster(t *testing.T, system testbed.System, dir string, env ...string) {
+	atNodes(t, system, 1, dir, env...)
+}
+
+// atNodes is atCluster with so many nodes.
+func atNodes(t *testing.T, system testbed.System, nodes int, dir string, env ...string) {
 	t.Parallel()
-	grid := testbed.Clusters(t, testbed.Spec{Name: "das", System: system, Nodes: 1, Shared: "/shared"})
-	cluster, bench := grid.Clusters[0], launchertest.NewBenchIn(t, grid.Net)
+	grid := testbed.Clusters(t, testbed.Spec{Name: "das", System: system, Nodes: nodes, Shared: "/shared"})
+	cluster := grid.Clusters[0]
 	on := func(ts *testscript.TestScript, h *testbed.Host, args ...string) {
 		out, err := h.ExecAs(t.Context(), h.User, append([]string{"sh", "-c"}, args...)...)
 		ts.Stdout().Write(out)
@@ -63,17 +68,24 @@ func atCluster(t *testing.T, system testbed.System, dir string, env ...string) {
 		const submit = `cd "$(mktemp -d -p /shared)"; printf %s "$0" >job; sbatch -Q -W -o out job "$@" >&2; status=$?; cat out; rm -r "$PWD"; exit $status`
 		on(ts, cluster.Head, append([]string{submit, ts.ReadFile(args[0])}, args[1:]...)...)
 	}
+	sites := fmt.Sprintf("[site.lab]\nurl = 'ssh://%s@%s'\nuse = 'all'\ncores = 2\n[site.das]\nurl = %q\n", grid.Plain.User, grid.Plain.Addr, launchertest.QueueURL(cluster))
+	runIn(t, grid.Net, p, sites, env)
+}
+
+// runIn runs scripts one at a time, with the program client, a sites file and the keys of a network.
+func runIn(t *testing.T, net *testbed.Net, p testscript.Params, sites string, env []string) {
+	bench := launchertest.NewBenchIn(t, net)
 	var one sync.Mutex
 	setup := p.Setup
 	p.Setup = func(e *testscript.Env) error {
 		one.Lock()
 		e.Defer(one.Unlock)
-		e.Defer(func() { grid.NoLeftovers(t) })
+		e.Defer(func() { net.NoLeftovers(t) })
 		e.Vars = append(e.Vars, env...)
 		e.Setenv("PATH", filepath.Join(e.WorkDir, ".bin")+":"+e.Getenv("PATH"))
 		for name, text := range map[string]string{
-			".bin/client":                "#!/bin/sh\nexec " + strings.Join(grid.Command(t.Context(), `"$@"`).Args, " ") + "\n",
-			".config/zorilla/sites.toml": fmt.Sprintf("[site.lab]\nurl = %q\nuse = \"all\"\ncores = 2\n[site.das]\nurl = %q\n", bench.URL(grid.Plain), launchertest.QueueURL(cluster)),
+			".bin/client":                "#!/bin/sh\nexec " + strings.Join(net.Command(t.Context(), `"$@"`).Args, " ") + "\n",
+			".config/zorilla/sites.toml": sites,
 		} {
 			path := filepath.Join(e.WorkDir, name)
 			if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), gattest.WriteProgram(path, []byte(text), 0o700)); err != nil {

@@ -3,12 +3,8 @@ package main
 import (
 	"fmt"
 	"os/exec"
-	"path/filepath"
 	"slices"
-	"strconv"
-	"strings"
 
-	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/command"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -42,48 +38,6 @@ func useCommand(j *launcher.Job, c *command.Command, name string) {
 	if c.Mend {
 		j.Mend = c.Script
 	}
-}
-
-// checkMPI answers -n N with a program whose processes mpirun starts: each worker would start
-// all of them, or be alone. Before are the words before the command, typed its own.
-func checkMPI(c *command.Command, workers int, before, typed []string) error {
-	n := strconv.Itoa(workers)
-	var why string
-	var argv []string
-	switch starter, user := c.Starter(), c.MPIUser(); {
-	case starter == "srun":
-		return fmt.Errorf("each of %s workers would start all processes of srun; leave srun out: -n %[1]s starts %[1]s processes itself, and for MPI write --cores %[1]s mpirun -np %[1]s PROGRAM", n)
-	case starter != "":
-		why, argv = fmt.Sprintf("each of %s workers would start all processes of %s", n, starter), typed
-		if i := slices.IndexFunc(typed, func(w string) bool { return filepath.Base(w) == starter }); i >= 0 {
-			argv = slices.Concat(typed[:i+1], withProcesses(typed[i+1:], n))
-		}
-	case user != "":
-		why = fmt.Sprintf("%s uses MPI: its processes find each other only when mpirun starts them", user)
-		argv = append([]string{"mpirun", "-np", n, c.App}, c.Args...)
-	default:
-		return nil
-	}
-	line := []string{"zorilla"}
-	for i := 0; i < len(before); i++ {
-		name, _, joined := strings.Cut(strings.TrimLeft(before[i], "-"), "=")
-		if strings.HasPrefix(before[i], "-") && (name == "n" || name == "workers" || name == "cores") {
-			if !joined {
-				i++
-			}
-			continue
-		}
-		line = append(line, before[i])
-	}
-	return fmt.Errorf("%s; for %s processes on one host write: %s", why, n, terminal.ShellWords(append(append(line, "--cores", n), argv...)))
-}
-
-// withProcesses are the arguments of mpirun with the number of processes, where they have none.
-func withProcesses(args []string, n string) []string {
-	if slices.ContainsFunc(args, func(a string) bool { return slices.Contains([]string{"-n", "-np", "--np", "-c"}, a) }) {
-		return args
-	}
-	return append([]string{"-np", n}, args...)
 }
 
 // checkHere finds a program missing that this machine is to have, where no other site is used.

@@ -176,10 +176,11 @@ func jobOf(c *cli.Context, script *scriptFile) (launcher.Job, *command.Command, 
 	case j.Retries < 0 || j.Retries > 1000:
 		return j, nil, fmt.Errorf("--retries %d: want 0 to 1000", j.Retries)
 	}
-	if j.Workers > 1 {
-		if err := checkMPI(cmd, j.Workers, os.Args[1:len(os.Args)-c.NArg()], c.Args().Slice()); err != nil {
-			return j, nil, err
-		}
+	if err := setOnce(c, &j, cmd, script); err != nil {
+		return j, nil, err
+	}
+	if j.Share, err = sharedPorts(c.StringSlice("share")); err != nil {
+		return j, nil, err
 	}
 	j.Network = wire.Network(c.String("network"))
 	if j.OnFailure, err = job.ParsePolicy(c.String("on-failure")); err != nil {

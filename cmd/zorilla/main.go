@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -117,6 +118,8 @@ func newApp(stdout, stderr *os.File) *cli.App {
 		quits(logsCommand(stdout, stderr)),
 		quits(cancelCommand(stderr)),
 		attachCommand(stdout, stderr),
+		quits(forwardCommand(stdout, stderr)),
+		shellCommand(stdout, stderr),
 		gcCommand(stderr),
 		quits(receiptCommand(stdout)),
 		quits(completionCommand(stdout)),
@@ -170,7 +173,7 @@ Usage:
 Commands:{{range .VisibleCommands}}
    {{printf "%-10s" .Name}} {{.Usage}}{{end}}
 
-Each command tells more with --help.
+Each command tells more with --help. RUN may be zorilla-last, the newest run.
 `
 
 // noArguments refuses arguments of a command that takes none.
@@ -191,8 +194,11 @@ func openState() (*runs.State, error) {
 }
 
 // findRun returns the run that an argument names: by its whole name, or by
-// a beginning that no other run has.
+// a beginning that no other run has. The newest is also called zorilla-last.
 func findRun(c *cli.Context, s *runs.State, arg string) (runs.RunInfo, error) {
+	if filepath.Clean(arg) == runs.LastOut {
+		return newestRun(s, anyRun)
+	}
 	if info, err := s.Run(arg); err == nil {
 		return info, nil
 	}

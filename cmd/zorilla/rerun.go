@@ -138,6 +138,10 @@ func chosenRun(c *cli.Context, s *runs.State, is func(runs.RunInfo) bool) (runs.
 	if c.Args().Present() {
 		return findRun(c, s, c.Args().First())
 	}
+	return newestRun(s, is)
+}
+
+func newestRun(s *runs.State, is func(runs.RunInfo) bool) (runs.RunInfo, error) {
 	all, err := s.Runs()
 	if err != nil {
 		return runs.RunInfo{}, err

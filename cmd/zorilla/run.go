@@ -40,9 +40,14 @@ task-NUMBER/ for each task, and tasks.csv with values, exit status, time, host a
 line of all; "zorilla rerun" runs again what failed. A task finds its number in
 ZORILLA_TASK, as in SLURM_ARRAY_TASK_ID, SGE_TASK_ID and PBS_ARRAY_INDEX.
 
-A script with #SBATCH, #PBS, #$ or #BSUB lines runs as it is at any site, on one host:
+A script with #SBATCH, #PBS, #$ or #BSUB lines runs as it is at any site, a worker a node:
 its lines stand for the flags that you do not give. It finds its scheduler's variables and
 srun; "zorilla plan SCRIPT" tells what becomes of each line.
+
+mpirun or mpiexec under -n runs once and starts a rank for each worker, with --cores
+threads; --once does that for a script. The ranks of a host share the directory of its
+lowest worker. When a worker is lost the job ends, or with --retries starts again as a whole.
+Other commands find RANK, WORLD_SIZE, MASTER_ADDR and what else PyTorch reads.
 
 Standard input that is a file (< FILE) is given to each worker, as is the file that
 --stdin names; a pipe is with --stdin -.
@@ -126,7 +131,7 @@ Examples:
    zorilla run python3 sim.py --seed 1                        here
    zorilla run --site ssh://lab --array 1-300 python3 sim.py --seed {}
    zorilla run -n 4 --output 'result-*' ./simulate --steps 1000
-   zorilla run --cores 8 mpirun -np 8 ./solve
+   zorilla run -n 32 mpirun ./solve
    zorilla run --sites sites.toml -n 40 --min 10 model.jar data
 
 Exit status:
@@ -167,6 +172,8 @@ func jobFlags() []cli.Flag {
 		&cli.BoolFlag{Name: "new", DisableDefaultText: true, Usage: "take machines of its own, though a session is up"},
 		&cli.IntFlag{Name: "workers", Aliases: []string{"n"}, Value: 1, Usage: "start `N` workers"},
 		&cli.IntFlag{Name: "min", Usage: "start as soon as `N` workers have a place", DefaultText: "all"},
+		&cli.BoolFlag{Name: "once", DisableDefaultText: true, Usage: "run COMMAND in worker 0 alone; mpirun in it starts a rank in each worker"},
+		&cli.StringSliceFlag{Name: "share", Usage: "workers reach `PORT[,PORT]` of this machine at their own localhost"},
 		&cli.StringFlag{Name: "dir", Usage: "bring `DIR` in place of the current directory, or none", DefaultText: "that of the project"},
 		&cli.StringSliceFlag{Name: "input", Usage: "bring `SRC[:DST]`, a file or directory, to each worker, or with SRC:DST:ro one copy for all of a host, to be read only; SRC may be SITE:/PATH or URL#sha256=DIGEST; may be repeated"},
 		&cli.StringSliceFlag{Name: "output", Usage: "bring files that match `GLOB` home, and no others; may be repeated"},

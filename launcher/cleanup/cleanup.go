@@ -201,6 +201,7 @@ func cleanRun(ctx context.Context, o Options, state *runs.State, name string) (R
 	}
 	os.Remove(filepath.Join(run.Path, runs.ControlName))
 	os.Remove(filepath.Join(run.Path, runs.NodeSocket))
+	os.Remove(filepath.Join(run.Path, runs.AccessSocket))
 	report.Left = runs.LeftoversOf(run.Ledger.All(), func(m runs.Made) string { return reasons[siteHost{m.Site, m.Host, m.Local}] })
 	slices.SortFunc(report.Removed, func(a, b runs.Made) int { return a.Seq - b.Seq })
 	return report, nil

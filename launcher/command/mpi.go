@@ -26,22 +26,47 @@ func (c *Command) Starter() string {
 	return ""
 }
 
+// IsMPIRun reports whether the command itself is mpirun, also behind a program such as env or uv run.
+func (c *Command) IsMPIRun() bool {
+	return slices.ContainsFunc(programsIn(c.Calls()[0]), func(program string) bool { return slices.Contains(mpiStarters, filepath.Base(program)) })
+}
+
+// MPIRun returns the mpirun that the command needs; empty when it is not seen to use MPI.
+func (c *Command) MPIRun() string {
+	for _, words := range c.Calls() {
+		for _, w := range programsIn(words) {
+			if slices.Contains(mpiStarters, filepath.Base(w)) {
+				return w
+			}
+			if w == "srun" && slices.ContainsFunc(words, usesMPI) {
+				return "mpirun"
+			}
+		}
+	}
+	return ""
+}
+
 // MPIUser returns the program or script in the command that uses MPI, whose processes find each
 // other only when mpirun has started them; empty: there is none.
 func (c *Command) MPIUser() string {
 	for _, program := range c.Programs() {
-		path := program
-		if found, err := exec.LookPath(program); err == nil {
-			path = found
-		}
 		if importsMPI.MatchString(program) || program == "mpi4py" || program == "mpi4py.futures" {
 			return c.App
 		}
-		if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() && (linksMPI(path) || importsMPI.MatchString(scriptText(path))) {
+		if usesMPI(program) {
 			return program
 		}
 	}
 	return ""
+}
+
+// usesMPI reports whether a word names a program or script that does.
+func usesMPI(path string) bool {
+	if found, err := exec.LookPath(path); err == nil {
+		path = found
+	}
+	info, err := os.Stat(path)
+	return err == nil && info.Mode().IsRegular() && (linksMPI(path) || importsMPI.MatchString(scriptText(path)))
 }
 
 // importsMPI matches scripts that always use MPI. One that imports it in a branch can do without.

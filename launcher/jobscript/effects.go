@@ -122,7 +122,7 @@ var (
 	forQueue     = noMeaning("it is about the job's place in a queue, and a queue sees only pilots")
 	forSubmit    = noMeaning("it is about the submit command")
 	forBinding   = noMeaning("the host decides on which cores and devices a process runs")
-	forHosts     = noMeaning("it is about jobs on several hosts")
+	forHosts     = noMeaning("zorilla places the workers, and fills one after the other with processes")
 	forLimit     = noMeaning("workers have no such limit")
 	forAddress   = noMeaning(noMail)
 	dependency   = refused("it waits for other jobs of its cluster; remove the line, and put && between two runs")

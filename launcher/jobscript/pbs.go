@@ -116,7 +116,7 @@ func (r *reader) pbsAmount(name, value string) bool {
 // pbsChunks takes [COUNT:]NAME=VALUE:... of select, and COUNT|HOST:NAME=VALUE:PROPERTY... of nodes.
 func (r *reader) pbsChunks(option, value string) {
 	if n := strings.Count(value, "+"); n > 0 {
-		r.refuse("it asks for %d kinds of hosts; %s", n+1, oneHost)
+		r.refuse("it asks for %d kinds of hosts; %s", n+1, alike)
 		return
 	}
 	parts := strings.Split(value, ":")

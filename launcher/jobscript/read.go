@@ -180,7 +180,7 @@ func (r *reader) operands() string {
 // stray takes words that belong to no option.
 func (r *reader) stray() {
 	if r.text = r.operands(); r.text == "hetjob" || r.text == "packjob" {
-		r.refuse("a job of several parts needs several hosts; %s", oneHost)
+		r.refuse("it asks for a job of several parts; %s", alike)
 		return
 	}
 	r.ignore(fmt.Sprintf("%q is no option and is left out; a value with spaces needs quotes, a comment a #", r.text))

@@ -2,7 +2,6 @@ package jobscript
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -24,6 +23,7 @@ type request struct {
 	resources       []string         // of PBS, that were named
 	chunks          int              // of PBS
 	packed          bool             // all chunks are on one host
+	allGPUs         bool             // their number is that of all hosts
 	joinToStderr    bool
 }
 
@@ -39,11 +39,11 @@ const (
 	keyStderr    = "file for standard error"
 )
 
-const oneHost = "a job script runs on one host, as workers have no network of their own yet"
+const alike = "the workers of a job are all alike"
 
 // total adds up what one worker needs.
 func (r *reader) total() {
-	r.checkHosts()
+	r.divide()
 	if r.perHost > 0 {
 		r.Processes, r.PerHost = cmp.Or(r.Processes, r.perHost), true
 	}
@@ -56,6 +56,7 @@ func (r *reader) total() {
 	if r.given(FlagCores) {
 		r.Cores = max(r.flags.Cores, 1)
 		r.Processes = min(r.Processes, r.Cores)
+		r.AllProcesses = min(r.AllProcesses, r.Processes*r.Hosts)
 		r.ProcessCores = r.Cores / max(r.Processes, 1)
 	}
 	if r.Cores > wire.MaxCores || r.GPUs > wire.MaxCores {
@@ -85,18 +86,24 @@ func times(size int64, n int) int64 {
 	return int64(min(float64(size)*float64(n), float64(wire.MaxBytes)))
 }
 
-// checkHosts refuses a script that needs several hosts.
-func (r *reader) checkHosts() {
-	hosts, d := r.hosts, r.find(keyHosts)
-	var why string
+// divide makes the numbers of a script for several hosts those of each host.
+func (r *reader) divide() {
+	hosts := r.hosts
 	if r.perHost > 0 && r.Processes > r.perHost*max(hosts, 1) {
-		hosts, d = (r.Processes+r.perHost-1)/r.perHost, r.find(keyPerHost)
-		why = fmt.Sprintf("%d processes, %d on each host, need %d hosts", r.Processes, r.perHost, hosts)
-	} else if why = fmt.Sprintf("it asks for %d hosts", hosts); hosts > 1 && r.scheduler == wire.Slurm && r.Processes%hosts != 0 {
-		why += fmt.Sprintf(", by which its %d processes do not divide", r.Processes)
+		hosts = (r.Processes + r.perHost - 1) / r.perHost
 	}
-	if hosts > 1 && d != nil {
-		d.Effect, d.Meaning = Refused, why+"; "+oneHost+": ask for one node with all the processes"
+	if hosts < 2 {
+		return
+	}
+	r.Hosts = hosts
+	each := func(all int) int { return (all + hosts - 1) / hosts }
+	if r.scheduler != wire.PBS { // whose numbers are those of each chunk
+		r.AllProcesses, r.Processes = r.Processes, each(r.Processes)
+	} else if slices.Contains(r.resources, "mem") {
+		r.Memory /= int64(hosts)
+	}
+	if r.allGPUs {
+		r.GPUs = each(r.GPUs)
 	}
 }
 

@@ -181,6 +181,9 @@ func (s *Script) String() string {
 	if len(list) > 1 {
 		text = strings.Join(list[:len(list)-1], ", ") + " and " + text
 	}
+	if s.Hosts > 1 {
+		text = fmt.Sprintf("%d nodes, each with %s", s.Hosts, text)
+	}
 	if s.Tasks != "" {
 		return fmt.Sprintf("tasks %s, %s each", words.Shortened(s.Tasks, 40), text)
 	}

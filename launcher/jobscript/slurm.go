@@ -27,9 +27,10 @@ func slurm() *dialect {
 		"mem-per-gpu=": func(r *reader, v string) { slurmMemory(r, &r.memoryPerGPU, v, " for each GPU") },
 		"tmp=":         func(r *reader, v string) { set(r, &r.Disk, size(mb), v, "scratch space", FlagDisk) },
 
-		"gres=": gres,
-		"gpus|G= gpus-per-node= gpus-per-socket=": func(r *reader, v string) { slurmGPUs(r, &r.GPUs, v, "GPUs") },
-		"gpus-per-task=": func(r *reader, v string) { slurmGPUs(r, &r.ProcessGPUs, v, "GPUs of each process") },
+		"gres=":                           gres,
+		"gpus|G=":                         func(r *reader, v string) { slurmGPUs(r, &r.GPUs, v, "GPUs"); r.allGPUs = true },
+		"gpus-per-node= gpus-per-socket=": func(r *reader, v string) { slurmGPUs(r, &r.GPUs, v, "GPUs"); r.allGPUs = false },
+		"gpus-per-task=":                  func(r *reader, v string) { slurmGPUs(r, &r.ProcessGPUs, v, "GPUs of each process") },
 
 		"time|t=":    func(r *reader, v string) { set(r, &r.Walltime, slurmTime, v, keyWalltime, FlagWalltime) },
 		"signal=":    slurmSignal,
@@ -107,6 +108,7 @@ func gres(r *reader, list string) {
 	r.each("--gres=", strings.Split(list, ","), func(_, _, part string) {
 		switch name, rest, _ := strings.Cut(part, ":"); name {
 		case "gpu":
+			r.allGPUs = false
 			slurmGPUs(r, &r.GPUs, cmp.Or(rest, "1"), "GPUs")
 		default:
 			r.addName(gat.ResourceName, part)

@@ -81,7 +81,7 @@ type ControlServer struct {
 
 // ServeControl opens the control socket of a run, for its user alone.
 func ServeControl(run *Dir, c Controls) (*ControlServer, error) {
-	l, err := listenControl(run.Path)
+	l, err := ListenIn(run.Path, ControlName)
 	if err != nil {
 		return nil, fmt.Errorf("control socket of run %s: %w", run.Name, err)
 	}
@@ -91,13 +91,13 @@ func ServeControl(run *Dir, c Controls) (*ControlServer, error) {
 	return s, nil
 }
 
-// listenControl opens the socket in a directory. The caller removes it.
-func listenControl(dir string) (net.Listener, error) {
-	path := filepath.Join(dir, ControlName)
+// ListenIn opens a socket in a directory, for its user alone. The caller removes it.
+func ListenIn(dir, name string) (net.Listener, error) {
+	path := filepath.Join(dir, name)
 	os.Remove(path) // of a launcher that died; the caller holds the lock
 	var l net.Listener
 	err := viaShortPath(dir, func(dir string) (err error) {
-		l, err = net.Listen("unix", filepath.Join(dir, ControlName))
+		l, err = net.Listen("unix", filepath.Join(dir, name))
 		return err
 	})
 	if err != nil {

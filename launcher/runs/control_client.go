@@ -88,12 +88,9 @@ func (c *Control) Events(ctx context.Context, output bool, f func(Event), skippe
 
 // talk makes one request. It returns when the answer is complete.
 func (c *Control) talk(ctx context.Context, q controlRequest, reply func(controlReply, func(controlRequest) error) error, event func(Event)) error {
-	conn, err := dialControl(ctx, c.dir)
+	conn, err := c.Dial(ctx, ControlName)
 	if err != nil {
-		if errors.Is(err, os.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED) {
-			return fmt.Errorf("run %s: %w", c.name, ErrNotRunning)
-		}
-		return fmt.Errorf("run %s: %w", c.name, err)
+		return err
 	}
 	defer conn.Close()
 	stop := context.AfterFunc(ctx, func() { conn.SetDeadline(time.Now()) })
@@ -152,9 +149,21 @@ func (c *Control) talk(ctx context.Context, q controlRequest, reply func(control
 	}
 }
 
-func dialControl(ctx context.Context, dir string) (conn net.Conn, err error) {
+// Dial connects to a socket in the run's directory.
+func (c *Control) Dial(ctx context.Context, socket string) (net.Conn, error) {
+	conn, err := dialIn(ctx, c.dir, socket)
+	if errors.Is(err, os.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED) {
+		err = ErrNotRunning
+	}
+	if err != nil {
+		return nil, fmt.Errorf("run %s: %w", c.name, err)
+	}
+	return conn, nil
+}
+
+func dialIn(ctx context.Context, dir, socket string) (conn net.Conn, err error) {
 	err = viaShortPath(dir, func(short string) error {
-		conn, err = (&net.Dialer{Timeout: ControlPatience}).DialContext(ctx, "unix", filepath.Join(short, ControlName))
+		conn, err = (&net.Dialer{Timeout: ControlPatience}).DialContext(ctx, "unix", filepath.Join(short, socket))
 		return err
 	})
 	return conn, err

@@ -57,7 +57,7 @@ func (s *State) ClaimSession(name string) (net.Listener, error) {
 	if err != nil {
 		return nil, err
 	}
-	l, err := listenControl(dir)
+	l, err := ListenIn(dir, ControlName)
 	if err != nil {
 		lock.Close()
 		return nil, err
@@ -81,7 +81,7 @@ func (s *State) DialSession(ctx context.Context, name string) (net.Conn, error) 
 	if err != nil {
 		return nil, err
 	}
-	return dialControl(ctx, dir)
+	return dialIn(ctx, dir, ControlName)
 }
 
 // JobCounted is the event of a session for a job that has ended.

@@ -27,12 +27,13 @@ var (
 
 // Names in a run's directory.
 const (
-	ledgerName  = "ledger.jsonl"
-	eventsName  = "events.jsonl"
-	ControlName = "control.sock"
-	NodeSocket  = "node.sock" // of this machine's node
-	SavedPrefix = "saved-"    // begins directories with what workers had changed that were told to stop
-	lockName    = "lock"
+	ledgerName   = "ledger.jsonl"
+	eventsName   = "events.jsonl"
+	ControlName  = "control.sock"
+	NodeSocket   = "node.sock"   // of this machine's node
+	AccessSocket = "access.sock" // for forward and shell
+	SavedPrefix  = "saved-"      // begins directories with what workers had changed that were told to stop
+	lockName     = "lock"
 )
 
 // KeepRuns is how long the state of a run that ended and left nothing behind is

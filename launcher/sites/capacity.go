@@ -15,7 +15,8 @@ import (
 // Wanted is what a job wants of sites. 0 means whatever there is.
 type Wanted struct {
 	Workers int
-	Min     int // workers without which nothing starts; 0 means Workers
+	Min     int  // workers without which nothing starts; 0 means Workers
+	Whole   bool // no worker starts again without all others
 
 	// Of each worker.
 	Cores     int
@@ -32,6 +33,7 @@ type Capacity struct {
 	Sites []SiteCapacity
 	Want  int // workers wanted
 	Min   int // workers without which nothing starts
+	whole bool
 }
 
 // SiteCapacity is what one site has for a job.
@@ -49,7 +51,7 @@ type SiteCapacity struct {
 // the name of the site, the slots of a pilot there where they are known from asking;
 // it may be nil. What is not declared is taken for unlimited.
 func CapacityOf(job Wanted, sites []*Site, found map[string]int) Capacity {
-	c := Capacity{Want: job.Workers, Min: job.Min}
+	c := Capacity{Want: job.Workers, Min: job.Min, whole: job.Whole}
 	if c.Min == 0 {
 		c.Min = c.Want
 	}
@@ -129,13 +131,16 @@ func (c Capacity) Err() error {
 	}
 	text := fmt.Sprintf("the sites have room for %d %s, the job needs %d:\n%s", n, words.Plural(n, "worker"), c.Min, c.Table())
 	if n > 0 {
-		text = strings.TrimRight(text, "\n") + "\n" + Fewer(n)
+		text = strings.TrimRight(text, "\n") + "\n" + Fewer(n, c.whole)
 	}
 	return errors.New(text)
 }
 
 // Fewer says how a job runs where there is room for n of its workers.
-func Fewer(n int) string {
+func Fewer(n int, whole bool) string {
+	if whole {
+		return fmt.Sprintf("a command that runs once needs all its workers: ask for %d, or add a site", n)
+	}
 	return fmt.Sprintf("--min %d starts %d, and each other one when a worker has ended", n, n)
 }
 

@@ -56,7 +56,7 @@ func (d *Demand) End() {
 
 // Worker takes what happened to the newest attempt of a rank.
 func (d *Demand) Worker(rank uint32, c job.Change) {
-	if c == job.Lost { // it wants slots again, and its pilot may have been the last one
+	if c == job.Lost || c == job.Stopped && d.job.Whole { // it wants slots again, and its pilot may have been the last one
 		d.u.update(func() { d.ranks[rank] = c })
 	} else {
 		d.u.mu.Lock()
@@ -90,7 +90,7 @@ func (d *Demand) judge() {
 	}
 	room := d.room()
 	need := d.job.Min
-	if d.began {
+	if d.began && (!d.job.Whole || d.count(job.Granted, job.Staging, job.Running, job.Exited, job.Done) > 0) {
 		need = 1 // what is lost now can take the slots of those that end
 	}
 	if room >= need {
@@ -137,7 +137,7 @@ func (d *Demand) fit(p wire.Peer) int {
 func (d *Demand) explain(room, need int) error {
 	text := fmt.Sprintf("the sites gave room for %d of the %d %s needed", room, need, words.Plural(need, "worker"))
 	if room > 0 {
-		text += "; " + sites.Fewer(room)
+		text += "; " + sites.Fewer(room, d.job.Whole)
 	}
 	errs := []error{errors.New(text)}
 	told := make(map[string]bool)

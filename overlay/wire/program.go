@@ -45,6 +45,9 @@ type Program struct {
 	// Network is how the workers reach each other; empty means that they do not know of each other.
 	Network Network `cbor:"50,keyasint,omitempty"`
 
+	Share *Share `cbor:"60,keyasint,omitempty"` // nil: no port of home is shared
+	Once  *Once  `cbor:"61,keyasint,omitempty"` // nil: every worker runs the program
+
 	// Dir is where the program starts: a path below the worker's directory; empty means that itself.
 	Dir string `cbor:"16,keyasint,omitempty"`
 
@@ -134,6 +137,8 @@ func (p *Program) Validate() error {
 	}
 	return firstError(
 		p.Script.Validate(),
+		p.Share.validate(),
+		p.Once.validate(),
 		checkSiteInputs(p.SiteInputs),
 		checkList("arguments", WordsIn("", p.Argv), MaxArgs, MaxText),
 		checkList("environment", p.Env, MaxArgs, MaxText),

@@ -114,6 +114,9 @@ type Result struct {
 
 	// Requeued says that a job script has asked to start again: it has its whole wall time anew.
 	Requeued bool `cbor:"10,keyasint,omitempty"`
+
+	// Unfit says where no worker of the job can start; 0: it is not known of any place.
+	Unfit Unfit `cbor:"20,keyasint,omitempty"`
 }
 
 // Validate reports the first field that is out of its limits.

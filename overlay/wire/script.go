@@ -30,6 +30,11 @@ type Script struct {
 	MemoryPerCore int64 `cbor:"10,keyasint,omitempty"` // bytes
 	Exclusive     bool  `cbor:"11,keyasint,omitempty"` // the worker has all that its pilot has
 
+	// Hosts is how many workers a script has that asks for several hosts. The numbers above then
+	// are those of each, and AllProcesses is the sum, if the script has named that.
+	Hosts        int `cbor:"21,keyasint,omitempty"`
+	AllProcesses int `cbor:"22,keyasint,omitempty"`
+
 	// Stdout and Stderr are files that get a copy of what the script prints: paths below the worker's
 	// directory, with the placeholders of sbatch, such as %j. With Join there is only Stdout.
 	Stdout string `cbor:"12,keyasint,omitempty"`
@@ -74,7 +79,7 @@ func (s *Script) Validate() error {
 	if !slices.Contains([]string{Slurm, PBS, GridEngine, LSF}, s.Scheduler) {
 		return invalidf("job script for %.64q", s.Scheduler)
 	}
-	for _, n := range []int{s.Cores, s.Processes, s.ProcessCores, s.ProcessGPUs} {
+	for _, n := range []int{s.Cores, s.Processes, s.ProcessCores, s.ProcessGPUs, s.Hosts, s.AllProcesses} {
 		if n < 0 || n > MaxCores {
 			return invalidf("job script with %d cores, processes or GPUs", n)
 		}

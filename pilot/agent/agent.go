@@ -53,6 +53,7 @@ type Agent struct {
 	swarms  *peers.Node
 	rosters roster.Node
 	stay    atomic.Pointer[StayFunc]
+	access  atomic.Pointer[AccessFunc]
 
 	ep       *transport.Endpoint
 	node     *core.Node // the loop's own
@@ -88,9 +89,10 @@ func New(home Home, log *slog.Logger) *Agent {
 // configuration. The caller may add others.
 func (a *Agent) Handlers() map[wire.StreamKind]transport.Handler {
 	return map[wire.StreamKind]transport.Handler{
-		wire.StreamFetch: a.serveFetch,
-		wire.StreamSwarm: a.serveSwarm,
-		wire.StreamStay:  a.serveStay,
+		wire.StreamFetch:  a.serveFetch,
+		wire.StreamSwarm:  a.serveSwarm,
+		wire.StreamStay:   a.serveStay,
+		wire.StreamAccess: a.serveAccess,
 
 		wire.StreamRoster: a.rosters.Serve,
 	}

@@ -52,7 +52,7 @@ func (j *Job) scontrol(args []string) (int, error) {
 	words = append(words, "", "", "")
 	switch verb, what := strings.ToLower(words[0]), strings.ToLower(words[1]); {
 	case verb == "show" && strings.HasPrefix(what, "hostn"):
-		hosts, err := expandHosts(cmp.Or(words[2], host()))
+		hosts, err := expandHosts(cmp.Or(words[2], os.Getenv("SLURM_JOB_NODELIST"), host()))
 		for _, h := range hosts {
 			fmt.Println(h)
 		}
@@ -69,7 +69,7 @@ func (j *Job) showJob(id string) error {
 	if err := j.checkOwn(id); err != nil {
 		return err
 	}
-	limit := "UNLIMITED"
+	nodes, limit := j.nodes(), "UNLIMITED"
 	if s := int(j.Walltime.Seconds()); s > 0 {
 		limit = fmt.Sprintf("%02d:%02d:%02d", s/3600, s/60%60, s%60)
 	}
@@ -79,10 +79,11 @@ func (j *Job) showJob(id string) error {
    TimeLimit=%s
    Partition=%s
    NodeList=%s
-   NumNodes=1 NumCPUs=%d NumTasks=%d CPUs/Task=%d
+   NumNodes=%d NumCPUs=%d NumTasks=%d CPUs/Task=%d
    Command=%s
    WorkDir=%s
-`, j.number(), j.Name, user(), os.Getuid(), restarts(), limit, j.queue(), host(), j.Cores, max(j.Processes, 1), max(j.ProcessCores, 1), j.scriptPath(), j.SubmitDir)
+`, j.number(), j.Name, user(), os.Getuid(), restarts(), limit, j.queue(), strings.Join(nodes, ","),
+		len(nodes), j.Cores*len(nodes), max(j.allProcesses(), len(nodes)), max(j.ProcessCores, 1), j.scriptPath(), j.SubmitDir)
 	return err
 }
 

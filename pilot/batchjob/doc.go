@@ -14,6 +14,9 @@
 // real job has, and the commands act on this worker alone. So a script behaves the same on a
 // workstation and inside a pilot's own Slurm job, which it cannot end by mistake.
 //
+// A script that asks for several hosts runs in worker 0 and has a worker for each node. Its srun and
+// mpirun reach the others by package mpi.
+//
 // The variables are those of sbatch(1), qsub(1) and bsub(1). Those that a scheduler sets only on
 // request, such as SLURM_NTASKS, are set only on request here too: programs decide by them.
 package batchjob

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/mpi"
 	"github.com/zorilla-grid/zorilla/pilot/worker/login"
 )
 
@@ -37,7 +38,8 @@ type Job struct {
 	Resumed  bool          // the output files have what an earlier start printed
 	Shielded bool          // a real scheduler sends SIGUSR1 and SIGUSR2 to all processes
 
-	dir string // that Install has made
+	dir  string    // that Install has made
+	plan *mpi.Plan // of a job on several hosts, in worker 0
 }
 
 // Files in the directory of a job.
@@ -80,8 +82,6 @@ func (j *Job) Install(dir, program string) (starter, variable string, err error)
 	files := map[string]string{
 		jobName:   string(text),
 		startName: strings.Replace(startText, "@FUNCTIONS@", login.Functions, 1),
-		hostsName: strings.Repeat(host()+"\n", j.hostSlots()),
-		slotsName: fmt.Sprintf("%s %d %s@%[1]s UNDEFINED\n", host(), j.Cores, j.queue()),
 	}
 	for name, text := range files {
 		errs = append(errs, os.WriteFile(j.file(name), []byte(text), 0o600))
@@ -139,7 +139,10 @@ func load() (*Job, error) {
 	if err != nil {
 		return nil, err
 	}
-	return j, json.Unmarshal(text, j)
+	if err = json.Unmarshal(text, j); err == nil && j.Hosts > 1 && numberIn("ZORILLA_RANK") == 0 {
+		j.plan, err = mpi.Load()
+	}
+	return j, err
 }
 
 // Numbers of jobs are far above those of schedulers (Slurm counts to 67,043,328, the others by
@@ -153,7 +156,12 @@ const (
 func (j *Job) arrayNumber() int { return leastNumber + int(binary.BigEndian.Uint32(j.ID[:])%numbers) }
 
 // number is the job number of this worker or task. It is the same at each start.
-func (j *Job) number() int { return j.arrayNumber() + numberIn("ZORILLA_RANK") }
+func (j *Job) number() int {
+	if j.Hosts > 1 {
+		return j.arrayNumber()
+	}
+	return j.arrayNumber() + numberIn("ZORILLA_RANK")
+}
 
 // restarts is how many starts came before this one.
 func restarts() int { return max(0, numberIn("ZORILLA_ATTEMPT")-1) + numberIn(RestartsVariable) }
@@ -163,7 +171,7 @@ func numberIn(variable string) int {
 	return n
 }
 
-// hostSlots is how many processes mpirun starts when nobody tells it.
+// hostSlots is how many processes mpirun starts on a node when nobody tells it.
 func (j *Job) hostSlots() int {
 	if j.Scheduler == wire.GridEngine {
 		return j.Cores

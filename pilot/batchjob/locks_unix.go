@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"time"
 
@@ -65,37 +66,44 @@ func (j *Job) taskProcesses() (pids []int) {
 // reserveEvery is the time between two looks for free cores.
 const reserveEvery = 50 * time.Millisecond
 
-// reserve waits until other steps leave so many of the job's cores and devices free, and keeps them
-// until this process ends. It returns the devices of the step. Each is one byte of a file; byte 0 lets
-// one step wait at a time.
-func (j *Job) reserve(cores, gpus int, devices []string) ([]string, error) {
+// reserve waits until other steps leave so many cores and GPUs free on enough of the allowed nodes, each
+// of which has so many devices. It keeps them until this process ends, and calls got for each node in
+// order. A core or device is one byte of a file; byte 0 lets one step wait at a time.
+func (j *Job) reserve(allowed []int, nodes, cores, gpus, devices int, got func(i, node int, gpus []int)) error {
 	fd, err := openForLocks(j.file("reserved"))
 	if err == nil {
 		err = lockByte(fd, unix.F_SETLKW, unix.F_WRLCK, 0)
 	}
 	if err != nil {
-		return nil, err
+		return err
+	}
+	free := func(first, all, want int) (list []int) {
+		for i := 0; i < all && len(list) < want; i++ {
+			lock := unix.Flock_t{Type: unix.F_WRLCK, Start: int64(first + i), Len: 1}
+			if unix.FcntlFlock(fd, unix.F_GETLK, &lock) == nil && lock.Type == unix.F_UNLCK {
+				list = append(list, i)
+			}
+		}
+		return list
 	}
 	take := func(first, all, want int) []int {
-		for ; ; time.Sleep(reserveEvery) {
-			var got []int
-			for i := 0; i < all && len(got) < want; i++ {
-				if lockByte(fd, unix.F_SETLK, unix.F_WRLCK, first+i) == nil {
-					got = append(got, i)
-				}
+		list := free(first, all, want)
+		for _, i := range list {
+			err = errors.Join(err, lockByte(fd, unix.F_SETLK, unix.F_WRLCK, first+i))
+		}
+		return list
+	}
+	start := func(node int) int { return 1 + node*(j.Cores+devices) }
+	busy := func(node int) bool {
+		return len(free(start(node), j.Cores, cores)) < cores || len(free(start(node)+j.Cores, devices, gpus)) < gpus
+	}
+	for ; ; time.Sleep(reserveEvery) {
+		if found := slices.DeleteFunc(slices.Clone(allowed), busy); len(found) >= nodes {
+			for i, node := range found[:nodes] {
+				take(start(node), j.Cores, cores)
+				got(i, node, take(start(node)+j.Cores, devices, gpus))
 			}
-			if len(got) == want {
-				return got
-			}
+			return errors.Join(err, lockByte(fd, unix.F_SETLK, unix.F_UNLCK, 0))
 		}
 	}
-	take(1, j.Cores, cores)
-	if gpus > 0 {
-		var own []string
-		for _, i := range take(1+j.Cores, len(devices), gpus) {
-			own = append(own, devices[i])
-		}
-		devices = own
-	}
-	return devices, lockByte(fd, unix.F_SETLK, unix.F_UNLCK, 0)
 }

@@ -10,36 +10,41 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
 
 	"github.com/zorilla-grid/zorilla/pilot/batchjob/getopt"
+	"github.com/zorilla-grid/zorilla/pilot/mpi"
 )
 
-// srunOptions are those of srun(1) that are obeyed, and then those that mean nothing on one host. Of
+// srunOptions are those of srun(1) that are obeyed, and then those that mean nothing here. Of
 // these only the ones with a value, or a short name, have to be known.
-const srunOptions = `ntasks|n= ntasks-per-node|tasks-per-node= nodes|N= cpus-per-task|c= gpus-per-task= gpus|G|gpus-per-node= gres=
+const srunOptions = `ntasks|n= ntasks-per-node|tasks-per-node= nodes|N= cpus-per-task|c= gpus-per-task= gpus|G= gpus-per-node= gres=
 	exclusive exact overlap overcommit|O label|l output|o= error|e= input|i= open-mode= chdir|D= export= mpi= kill-on-bad-exit|K
-	multi-prog container= container-image= version|V
+	multi-prog container= container-image= version|V nodelist|w= exclude|x= relative|r=
 
 	account|A= accel-bind= extra-node-info|B= begin|b= constraint|C= comment= cores-per-socket= cpu-bind|cpu_bind= cpu-freq= cpus-per-gpu=
-	dependency|d= distribution|m= exclude|x= gpu-bind= gpu-freq= gres-flags= hint= job-name|J= jobid= licenses|L= mail-type= mail-user=
-	mem= mem-bind|mem_bind= mem-per-cpu= mem-per-gpu= mincpus= network= nodelist|w= ntasks-per-core= ntasks-per-gpu= ntasks-per-socket=
-	partition|p= profile= qos|q= relative|r= reservation= signal= sockets-per-node= threads-per-core= time|t= tmp= wait|W= core-spec|S=
+	dependency|d= distribution|m= gpu-bind= gpu-freq= gres-flags= hint= job-name|J= jobid= licenses|L= mail-type= mail-user=
+	mem= mem-bind|mem_bind= mem-per-cpu= mem-per-gpu= mincpus= network= ntasks-per-core= ntasks-per-gpu= ntasks-per-socket=
+	partition|p= profile= qos|q= reservation= signal= sockets-per-node= threads-per-core= time|t= tmp= wait|W= core-spec|S=
 	unbuffered|u verbose|v quiet|Q oversubscribe|s no-kill|k preserve-env|E disable-status|X pty`
 
 // A step is what one srun starts. Each of its processes gets it in stepVariable.
 type step struct {
 	ID        int
 	Processes int
-	Cores     int      // of each; 0 when nobody has said it
-	GPUs      int      // of each; 0 when they share all
-	Devices   []string // of all
-	Label     bool     // lines begin with the number of their process
-	MPI       bool     // mpirun starts the processes
+	Cores     int        // of each; 0 when nobody has said it
+	GPUs      int        // of each; 0 when they share all
+	Devices   []string   // of all
+	Label     bool       // lines begin with the number of their process
+	MPI       bool       // mpirun starts the processes
+	Nodes     []stepNode // nil: the job has one host
 
 	Stdin, Stdout, Stderr string // files
+
+	allowed []int // the nodes that it may use
 }
 
 const stepVariable = "ZORILLA_STEP"
@@ -82,13 +87,22 @@ func (j *Job) srun(args []string) (int, error) {
 	// A program need not look like MPI to use it. An mpirun that calls srun is not called again.
 	mpirun, err := exec.LookPath("mpirun")
 	s.MPI = err == nil && s.Processes > 1 && options["mpi"] != "none" && os.Getenv(stepVariable) == ""
+	if s.MPI && s.Nodes != nil && !j.plan.SameMPI() {
+		fmt.Fprintln(os.Stderr, "srun: the nodes do not have the same MPI, so this step runs as with --mpi=none")
+		s.MPI = false
+	}
+	if s.Nodes != nil { // this process passes signals on to all nodes
+		if err := cmp.Or(j.registerTask(), j.setStepHosts(s)); err != nil {
+			return 1, err
+		}
+	}
 	text, err := json.Marshal(s)
 	if err != nil {
 		return 1, err
 	}
 	setenv(stepVariable, string(text))
 	switch {
-	case s.Processes == 1:
+	case s.Processes == 1 && s.Nodes == nil:
 		return j.becomeTask(s, 0, args)
 	case s.MPI:
 		return 1, j.becomeMPI(s, mpirun, args)
@@ -116,17 +130,25 @@ func (j *Job) newStep(options map[string]string) (s *step, err error) {
 		GPUs:      cmp.Or(number("gpus-per-task"), j.ProcessGPUs),
 		Devices:   j.devices(),
 	}
-	if s.Cores == 0 && s.Processes*j.ProcessCores <= j.Cores {
+	here, stepGPUs := s.Processes, number("gpus") // on one node
+	if j.plan != nil {
+		most, bad := j.spread(s, options, number("nodes"), number("ntasks"), number("ntasks-per-node"))
+		if bad != nil {
+			return nil, bad
+		}
+		here, stepGPUs, s.Devices = most, (stepGPUs+len(s.Nodes)-1)/len(s.Nodes), s.Nodes[0].Devices
+	}
+	if s.Cores == 0 && here*j.ProcessCores <= j.Cores {
 		s.Cores = j.ProcessCores
 	}
-	cores, gpus := s.Processes*max(s.Cores, 1), max(s.Processes*s.GPUs, number("gpus"))
+	cores, gpus := here*max(s.Cores, 1), max(here*s.GPUs, stepGPUs, number("gpus-per-node"))
 	if gres := options["gres"]; strings.HasPrefix(gres, "gpu:") && !strings.Contains(gres, ",") {
 		gpus = max(gpus, number("gres"))
 	}
 	switch hosts := number("nodes"); {
 	case err != nil:
 		return nil, err
-	case hosts > 1:
+	case hosts > 1 && j.plan == nil:
 		return nil, fmt.Errorf("%d nodes are asked for, the job has one", hosts)
 	case cores > j.Cores && options["overcommit"] == "":
 		return nil, fmt.Errorf("%d cores are asked for, the job has %d; ask for more in the script's directives, or write --overcommit", cores, j.Cores)
@@ -134,7 +156,7 @@ func (j *Job) newStep(options map[string]string) (s *step, err error) {
 		return nil, fmt.Errorf("%d GPUs are asked for, the job has %d", gpus, len(s.Devices))
 	}
 	if options["exclusive"]+options["exact"] != "" && options["overlap"]+options["overcommit"]+os.Getenv(stepVariable) == "" {
-		s.Devices, err = j.reserve(cores, gpus, s.Devices)
+		err = j.reserveFor(s, cores, gpus)
 	} else if gpus > 0 {
 		s.Devices = s.Devices[:gpus]
 	}
@@ -174,8 +196,12 @@ func (j *Job) becomeMPI(s *step, mpirun string, argv []string) error {
 	setDefault("OMPI_MCA_rmaps_base_oversubscribe OMPI_ALLOW_RUN_AS_ROOT OMPI_ALLOW_RUN_AS_ROOT_CONFIRM", 1)
 	setDefault("PRTE_MCA_rmaps_default_mapping_policy", "slot:oversubscribe")
 	setDefault("OMPI_MCA_hwloc_base_binding_policy PRTE_MCA_hwloc_default_binding_policy", "none")
+	args := []string{"mpirun", "-np", strconv.Itoa(s.Processes)}
+	if s.Nodes != nil {
+		args = slices.Insert(args, 1, mpi.Options(mpirun)...)
+	}
 	// Under its absolute path Open MPI's mpirun would put its own directory first on the PATH.
-	return syscall.Exec(mpirun, append([]string{"mpirun", "-np", strconv.Itoa(s.Processes)}, j.taskArgs(argv)...), os.Environ())
+	return syscall.Exec(mpirun, append(args, j.taskArgs(argv)...), os.Environ())
 }
 
 // startTasks starts the processes of a step and returns their highest exit status.
@@ -183,6 +209,7 @@ func (j *Job) startTasks(s *step, argv []string, killOnFailure bool) (int, error
 	argv = j.taskArgs(argv)
 	var cmds []*exec.Cmd
 	for process := range s.Processes {
+		argv := j.onNode(s, process, argv)
 		cmd := exec.Command(argv[0], argv[1:]...)
 		cmd.Env = append(os.Environ(), "SLURM_PROCID="+strconv.Itoa(process))
 		if cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr; process == 0 {

@@ -24,6 +24,9 @@ const argumentMark = "+"
 // taskArgs is the command that starts one process of a step.
 func (j *Job) taskArgs(argv []string) []string {
 	args := []string{j.command(taskCommand)}
+	if j.plan != nil { // each host has it at a path of its own
+		args = []string{"/bin/sh", "-c", `exec "$` + dirVariable + "/" + binName + `/$0" "$@"`, taskCommand}
+	}
 	for _, a := range argv {
 		args = append(args, argumentMark+a)
 	}
@@ -59,12 +62,18 @@ func (j *Job) becomeTask(s *step, process int, argv []string) (int, error) {
 	setenv("SLURM_STEP_NUM_NODES", 1)
 	setenv("SLURM_LAUNCH_NODE_IPADDR SLURM_SRUN_COMM_HOST", "127.0.0.1")
 	setenv("SLURM_TASK_PID", os.Getpid())
+	local := process
+	if s.Nodes != nil {
+		local = s.enterNode(process)
+	} else if err := j.registerTask(); err != nil {
+		return 2, err
+	}
 	setAsked("SLURM_CPUS_PER_TASK", s.Cores)
 	setAsked("SLURM_STEP_GPUS", strings.Join(s.Devices, ","))
 	setenv("PATH", j.pathWithCommands())
 	devices := s.Devices
 	if s.GPUs > 0 {
-		devices = devices[process*s.GPUs:][:s.GPUs]
+		devices = devices[local*s.GPUs:][:s.GPUs]
 	}
 	for _, name := range gpuVariables {
 		if os.Getenv(name) != "" {
@@ -72,7 +81,7 @@ func (j *Job) becomeTask(s *step, process int, argv []string) (int, error) {
 		}
 	}
 	program, err := findProgram(argv[0])
-	if err = cmp.Or(err, j.redirectTask(s, process), j.registerTask()); err != nil {
+	if err = cmp.Or(err, j.redirectTask(s, process)); err != nil {
 		return 2, err
 	}
 	if !s.Label {

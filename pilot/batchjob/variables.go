@@ -58,7 +58,12 @@ func setDefault(names string, value any) {
 // setVariables gives this process the variables of the script's scheduler.
 func (j *Job) setVariables() error {
 	setenv("PATH", j.pathWithCommands())
-	j.setMPI()
+	if err := j.writeHosts(); err != nil {
+		return err
+	}
+	if j.plan == nil {
+		j.setMPI()
+	}
 	switch j.Scheduler {
 	case wire.Slurm:
 		j.setSlurm()
@@ -86,12 +91,15 @@ func (j *Job) setSlurm() {
 	setenv("SLURM_TMPDIR SLURM_JOBTMP", j.Temp)
 	setAsked("SLURM_RESTART_COUNT", restarts())
 
-	setenv("SLURM_JOB_NODELIST SLURM_NODELIST SLURMD_NODENAME", host())
-	setenv("SLURM_JOB_NUM_NODES SLURM_NNODES", 1)
+	nodes := j.nodes()
+	setenv("SLURM_JOB_NODELIST SLURM_NODELIST", strings.Join(nodes, ","))
+	setenv("SLURMD_NODENAME", nodes[0])
+	setenv("SLURM_JOB_NUM_NODES SLURM_NNODES", len(nodes))
 	setenv("SLURM_NODEID SLURM_PROCID SLURM_LOCALID SLURM_GTIDS", 0)
-	setenv("SLURM_CPUS_ON_NODE SLURM_JOB_CPUS_PER_NODE", j.Cores)
-	setenv("SLURM_TASKS_PER_NODE", cmp.Or(j.Processes, max(1, j.Cores/max(j.ProcessCores, 1))))
-	setAsked("SLURM_NTASKS SLURM_NPROCS", j.Processes)
+	setenv("SLURM_CPUS_ON_NODE", j.Cores)
+	setenv("SLURM_JOB_CPUS_PER_NODE", countsText(slices.Repeat([]int{j.Cores}, len(nodes))))
+	setenv("SLURM_TASKS_PER_NODE", countsText(blocks(cmp.Or(j.allProcesses(), len(nodes)*max(1, j.Cores/max(j.ProcessCores, 1))), len(nodes))))
+	setAsked("SLURM_NTASKS SLURM_NPROCS", j.allProcesses())
 	setAsked("SLURM_CPUS_PER_TASK", j.ProcessCores)
 	if j.PerHost {
 		setenv("SLURM_NTASKS_PER_NODE", j.Processes)
@@ -101,7 +109,8 @@ func (j *Job) setSlurm() {
 	} else {
 		setAsked("SLURM_MEM_PER_NODE", j.Memory>>20)
 	}
-	setAsked("SLURM_GPUS SLURM_GPUS_ON_NODE SLURM_GPUS_PER_NODE", j.GPUs)
+	setAsked("SLURM_GPUS", j.GPUs*len(nodes))
+	setAsked("SLURM_GPUS_ON_NODE SLURM_GPUS_PER_NODE", j.GPUs)
 	setAsked("SLURM_GPUS_PER_TASK", j.ProcessGPUs)
 	setAsked("SLURM_JOB_GPUS", strings.Join(j.devices(), ","))
 
@@ -125,9 +134,11 @@ func (j *Job) setPBS() error {
 	j.setOrigin("PBS_O_")
 
 	setenv("PBS_NODEFILE", j.file(hostsName))
-	setenv("PBS_NUM_NODES PBS_TASKNUM", 1)
+	setenv("PBS_NUM_NODES", len(j.nodes()))
+	setenv("PBS_TASKNUM", 1)
 	setenv("PBS_NODENUM", 0)
-	setenv("PBS_NP PBS_NUM_PPN PBS_NCPUS", j.Cores)
+	setenv("PBS_NP PBS_NCPUS", j.Cores*len(j.nodes()))
+	setenv("PBS_NUM_PPN", j.Cores)
 	threads := cmp.Or(j.ProcessCores, max(1, j.Cores/max(j.Processes, 1)))
 	setenv("NCPUS", threads)
 	if j.ProcessCores > 0 || j.Processes <= 1 { // Torque's ppn is for threads as well as for processes
@@ -179,10 +190,11 @@ func (j *Job) setLSF() {
 	setenv("LSB_SUB_HOST", j.SubmitHost)
 	setenv("LS_SUBCWD", j.SubmitDir)
 
-	setenv("LSB_DJOB_NUMPROC LSB_MAX_NUM_PROCESSORS", j.Cores)
+	each, counted := j.hostLists()
+	setenv("LSB_DJOB_NUMPROC LSB_MAX_NUM_PROCESSORS", cmp.Or(j.AllProcesses, j.Cores*len(counted)))
 	setenv("LSB_DJOB_HOSTFILE", j.file(hostsName))
-	setenv("LSB_HOSTS", strings.TrimSpace(strings.Repeat(host()+" ", j.hostSlots())))
-	setenv("LSB_MCPU_HOSTS", host()+" "+strconv.Itoa(j.hostSlots()))
+	setenv("LSB_HOSTS", strings.Join(each, " "))
+	setenv("LSB_MCPU_HOSTS", strings.Join(counted, " "))
 }
 
 // setOrigin sets the variables by which PBS and Grid Engine tell where a job was submitted. Their

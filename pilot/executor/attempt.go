@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -41,6 +42,12 @@ type attempt struct {
 	starting    context.Context // of what is done before it has a process
 	cancelStart context.CancelFunc
 
+	alive   context.Context // ends with its process
+	die     context.CancelFunc
+	started chan struct{} // closed when env is set
+	env     []string      // that it has started with
+	once    *once         // nil: every worker runs the program
+
 	mu      sync.Mutex
 	process *worker.Process
 	killed  bool
@@ -75,6 +82,11 @@ func newAttempt(ctx context.Context, x *Executor, s core.Start) *attempt {
 	}
 	t.ctx, t.cancel = context.WithCancel(ctx)
 	t.starting, t.cancelStart = context.WithCancel(t.ctx)
+	t.alive, t.die = context.WithCancel(t.ctx)
+	t.started = make(chan struct{})
+	if s.Program.Once != nil {
+		t.once = &once{t: t, meetings: make(chan net.Conn), met: make(chan struct{})}
+	}
 	return t
 }
 
@@ -82,6 +94,8 @@ func newAttempt(ctx context.Context, x *Executor, s core.Start) *attempt {
 func (t *attempt) run() {
 	defer close(t.over)
 	defer t.cancelStart()
+	defer t.die()
+	defer t.once.close()
 	gpus, err := t.x.gpus.take(t.gpusWanted())
 	var result wire.Result
 	if err == nil {
@@ -98,6 +112,9 @@ func (t *attempt) run() {
 		}
 		t.log.Warn("worker not started", "error", err)
 		result = wire.Result{Exit: wire.Exit{Reason: reason, Text: wire.Reason(err.Error())}}
+		if u, ok := errors.AsType[unfitError](err); ok {
+			result.Unfit = u.where
+		}
 	}
 	t.x.Agent.Do(func(now time.Duration, n *core.Node) { n.Exited(now, t.start.Key, result) })
 }
@@ -184,6 +201,7 @@ func (t *attempt) live() (wire.Result, error) {
 	stdout := t.output(1, process.Stdout)
 	stderr := t.output(2, process.Stderr)
 	exit := process.Exit()
+	t.die()
 	ended := time.Now()
 	result := wire.Result{Exit: exitWithin(p, exit), Memory: exit.Memory}
 	t.pool.Close(result.Exit)
@@ -201,6 +219,7 @@ func (t *attempt) live() (wire.Result, error) {
 		result.Exit = t.x.Preemption.explain(t.ctx, result.Exit, ended, ran)
 	}
 	t.requeue(&result)
+	t.once.ended(&result)
 	save := result.Exit.Reason == wire.ExitDrained || result.Exit.Reason == wire.ExitKilled && t.isSaved()
 	result.Whole = save && t.x.Most > 0 && ran >= t.x.Most/5*4
 	t.follower.End(save, result.Exit)
@@ -256,13 +275,21 @@ func (t *attempt) readWords() error {
 // launch starts the process in its sandbox.
 func (t *attempt) launch(slot int, id string) (*worker.Process, error) {
 	spec, err := t.spec(slot, id)
+	if err == nil && t.once != nil {
+		err = t.once.prepare(&spec)
+		defer spec.Stdin.Close()
+	}
 	if err != nil {
 		return nil, err
 	}
 	if spec, err = t.inNetwork(spec); err != nil {
 		return nil, err
 	}
-	return t.begin(spec)
+	process, err := t.begin(spec)
+	if err == nil {
+		t.admit(spec.Env)
+	}
+	return process, err
 }
 
 // spec returns what is to be started, but for its standard input.
@@ -271,6 +298,9 @@ func (t *attempt) spec(slot int, id string) (worker.Spec, error) {
 	p := t.start.Program
 	env, err := t.x.Environment.get(t.starting)
 	if err != nil {
+		return none, err
+	}
+	if err := t.sharePorts(); err != nil {
 		return none, err
 	}
 	if t.temp, err = t.x.temps.take(slot); err != nil {
@@ -283,6 +313,7 @@ func (t *attempt) spec(slot int, id string) (worker.Spec, error) {
 	if p.Script != nil {
 		env = batchjob.Base(env, p.Script, t.x.Environment.typed)
 	}
+	env = append(t.torchVariables(slices.Concat(env, p.Env)), env...)
 	// Of a variable that is there twice the last one counts.
 	env = (&exec.Cmd{Env: slices.Concat(env, tempVariables(t.temp, t.x.Environment.desktop), p.Env, t.variables(), t.rosterVariables(), t.markerVariable())}).Environ()
 	env = t.net.Environ(env)
@@ -312,7 +343,7 @@ func (t *attempt) spec(slot int, id string) (worker.Spec, error) {
 
 // begin starts a process with the program's standard input.
 func (t *attempt) begin(spec worker.Spec) (*worker.Process, error) {
-	if in := t.start.Program.Stdin; in != "" {
+	if in := t.start.Program.Stdin; in != "" && spec.Stdin == nil {
 		stdin, err := t.sandbox.Root().Open(in)
 		if err != nil {
 			return nil, fmt.Errorf("standard input: %w", err)

@@ -18,6 +18,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/replica"
 	"github.com/zorilla-grid/zorilla/pilot/scratch"
 	"github.com/zorilla-grid/zorilla/pilot/sessiondir"
+	"github.com/zorilla-grid/zorilla/pilot/share"
 	"github.com/zorilla-grid/zorilla/pilot/worker"
 	"github.com/zorilla-grid/zorilla/pilot/worker/runtimes"
 	"github.com/zorilla-grid/zorilla/staging"
@@ -64,6 +65,10 @@ type Executor struct {
 	installs   installs
 	pools      *jelserver.Server
 
+	shared      share.Ports
+	shells      chan int               // free slots for them
+	programFile func() (string, error) // see keepProgram
+
 	siteInputs map[wire.JobID][]*siteInput
 
 	attempts map[wire.Key]*attempt
@@ -79,7 +84,7 @@ type Executor struct {
 
 // New makes the directories of a pilot's workers in the session's.
 func New(cfg Config) (*Executor, error) {
-	supervisor, err := worker.Open(worker.Config{Root: cfg.Dir.Own("workers"), Slots: int(cfg.Offer.Slots),
+	supervisor, err := worker.Open(worker.Config{Root: cfg.Dir.Own("workers"), Slots: min(int(cfg.Offer.Slots)+maxShells, worker.MaxSlots),
 		Guard: []string{cfg.Name, "guard"}, Program: cfg.Program, Shielded: cfg.Shielded, Logger: cfg.Log})
 	if err != nil {
 		return nil, fmt.Errorf("workers' directory: %w", err)
@@ -93,7 +98,7 @@ func New(cfg Config) (*Executor, error) {
 	open := func(ctx context.Context, holder wire.NodeID) (staging.Stream, error) {
 		return cfg.Agent.OpenStream(ctx, holder, wire.StreamFetch)
 	}
-	return &Executor{
+	x := &Executor{
 		Config:     cfg,
 		results:    sessiondir.NewResults(cfg.Dir, cfg.Program, cfg.Name),
 		temps:      temporaries{cfg.Dir.Temporary()},
@@ -111,7 +116,10 @@ func New(cfg Config) (*Executor, error) {
 		tasksEnded: func(job wire.JobID, b wire.Bundle) {
 			cfg.Agent.Do(func(now time.Duration, n *core.Node) { n.TasksEnded(now, job, b) })
 		},
-	}, nil
+	}
+	x.shells, x.programFile = shellSlots(int(cfg.Offer.Slots)), sync.OnceValues(x.keepProgram)
+	x.shared.Open = cfg.Agent.OpenAccess
+	return x, nil
 }
 
 // Apply does the part of the core's effects that is the executor's.
@@ -189,6 +197,7 @@ func (x *Executor) begin(ctx context.Context, fx core.Effects) {
 	for _, id := range fx.Drops {
 		x.pools.Drop(id)
 		x.dropTasks(id)
+		x.shared.Drop(id)
 		x.dropSiteInputs(id)
 		x.installs.drop(id)
 		if remove := x.files.drop(id); remove != nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/worker"
 )
 
-// scriptsDir holds a directory for each slot that runs a job script.
+// scriptsDir holds a directory for each slot that runs a job script, and what else our own commands in workers need.
 func (x *Executor) scriptsDir() string { return x.Dir.Own("scripts") }
 
 // asScript changes what is started, so that a job script finds what it expects of its scheduler.
@@ -47,7 +47,14 @@ func (t *attempt) asScript(spec worker.Spec) (worker.Spec, error) {
 	}
 	// The path by which we start ourselves means another program to another process.
 	program := strings.Replace(t.x.Program, "/proc/self/", "/proc/"+strconv.Itoa(os.Getpid())+"/", 1)
-	starter, variable, err := job.Install(dir, t.net.Program(program))
+	program = t.net.Program(program)
+	if t.once != nil {
+		var err error
+		if program, err = t.x.programFile(); err != nil {
+			return spec, err
+		}
+	}
+	starter, variable, err := job.Install(dir, program)
 	spec.Argv, spec.Env = slices.Insert(spec.Argv, 0, starter), append(spec.Env, variable)
 	t.script = job
 	return spec, err

@@ -50,6 +50,7 @@ func (t *attempt) runTasks(id string) (wire.Result, error) {
 		defer r.outputs.mu.Unlock()
 		r.dropOutputs()
 	}()
+	t.admit(r.base.Common)
 	shared := worker.SeeSharedMemory()
 	t.x.Agent.Do(func(now time.Duration, n *core.Node) { n.Started(now, t.start.Key, os.Getpid()) })
 	for {

@@ -28,6 +28,9 @@ func (p *Primary) Claim(now time.Duration, from wire.NodeID, site string, c *wir
 		return 0
 	}
 	m.claim = c.Seq
+	if why, unfit := p.unfit[site]; unfit {
+		p.shun(now, m, why, fx)
+	}
 	if m.shunned {
 		fx.send(from, &wire.Refuse{Job: p.spec.ID, Epoch: p.epoch, Seq: c.Seq, Shun: p.spec.Lease})
 		return 0

@@ -95,6 +95,7 @@ func (p *Primary) Tick(now time.Duration, fx *Effects) {
 		p.disperse(now, fx)
 	}
 	p.tickSweep(now, fx)
+	p.tickOnce(now, fx)
 	p.unstick(now, fx)
 	if p.stopping != nil && p.end == nil && now >= p.deadline {
 		p.close(now, fx)
@@ -218,7 +219,7 @@ func (p *Primary) Next() time.Duration {
 	if p.stopping != nil {
 		next = min(next, p.deadline)
 	}
-	for _, t := range []time.Duration{p.holdAt, p.settleAt} {
+	for _, t := range []time.Duration{p.holdAt, p.settleAt, p.haltAt} {
 		if t != 0 {
 			next = min(next, t)
 		}

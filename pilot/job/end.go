@@ -152,7 +152,7 @@ func (p *Primary) verdict() *End {
 	switch {
 	case limit != "":
 		return &End{Outcome: Limit, Exit: ExitLimit, Reason: limit}
-	case done == 0:
+	case done == 0, p.runsOnce() && done < len(p.ranks):
 		return &End{Outcome: Sites, Exit: ExitSites, Reason: p.why}
 	case failures > 0:
 		workers := "workers"

@@ -80,6 +80,9 @@ type Primary struct {
 	refloods int
 	stuckAt  time.Duration // 0: not stuck
 
+	unfit  map[string]string // sites that get no workers, and why
+	haltAt time.Duration     // see [Primary.onceLost]; 0: never
+
 	stopping *End
 	deadline time.Duration
 	end      *End
@@ -301,6 +304,9 @@ func (p *Primary) status(now time.Duration, m *member, s *wire.Status, fx *Effec
 func (p *Primary) exited(now time.Duration, m *member, i uint32, res *wire.Result, fx *Effects) {
 	r := &p.ranks[i]
 	r.result = res
+	if p.runsOnce() && p.onceExited(now, m, i, fx) {
+		return
+	}
 	own := res.Exit.Reason == wire.ExitProgram && p.sweep == nil
 	r.saving = p.stopping == nil && res.Exit.Reason == wire.ExitDrained && !res.Root.IsZero() && p.spec.OnFailure == Replace && p.sweep == nil
 	switch {
@@ -317,38 +323,18 @@ func (p *Primary) exited(now time.Duration, m *member, i uint32, res *wire.Resul
 		p.leave(now, i, true, fx)
 		p.reopen(i)
 	default:
-		if res.Exit.Reason == wire.ExitStartFailed || res.Exit.Reason == wire.ExitStagingFailed {
+		if res.Unfit != 0 {
+			p.shunUnfit(now, m, res, fx)
+		} else if res.Exit.Reason == wire.ExitStartFailed || res.Exit.Reason == wire.ExitStagingFailed {
 			p.failed(now, m, res.Exit.Text, fx)
 		}
-		count := res.Exit.Reason != wire.ExitDrained && res.Exit.Reason != wire.ExitLease && p.sweep == nil
+		count := res.Exit.Reason != wire.ExitDrained && res.Exit.Reason != wire.ExitLease && p.sweep == nil && res.Unfit == 0
 		if res.Exit.Reason == wire.ExitDrained && p.vain(i, res, true) {
 			p.giveUpRank(now, i, fx)
 			return
 		}
 		p.lost(now, i, res.Exit, count, fx)
 	}
-}
-
-// failed counts a failed start against a pilot.
-func (p *Primary) failed(now time.Duration, m *member, why string, fx *Effects) {
-	m.fails++
-	if m.fails >= ShunAfter {
-		p.shun(now, m, why, fx)
-	}
-}
-
-// shun takes no more claims of a pilot.
-func (p *Primary) shun(now time.Duration, m *member, why string, fx *Effects) {
-	if m.shunned {
-		return
-	}
-	m.shunned = true
-	fx.Shunned = append(fx.Shunned, Shunned{m.id, why})
-	for _, h := range m.claims {
-		p.untake(now, h)
-		fx.send(m.id, &wire.Refuse{Job: p.spec.ID, Epoch: p.epoch, Seq: h.seq, Shun: p.spec.Lease})
-	}
-	m.claims = nil
 }
 
 // leave takes a rank's attempt from its pilot; tell says whether to stop it there.
@@ -375,6 +361,9 @@ func (p *Primary) reopen(i uint32) {
 // program. Count says that it counts against the rank.
 func (p *Primary) lost(now time.Duration, i uint32, exit wire.Exit, count bool, fx *Effects) {
 	r := &p.ranks[i]
+	if r.state == rankOpen { // it starts again with one that was lost just before
+		return
+	}
 	if r.result == nil {
 		r.result = &wire.Result{Exit: exit}
 	}
@@ -392,6 +381,10 @@ func (p *Primary) lost(now time.Duration, i uint32, exit wire.Exit, count bool, 
 	case p.stopping != nil:
 		r.state = rankStopped
 		p.left--
+	case p.runsOnce():
+		p.onceLost(now, i, why, fx)
+	case r.result.Unfit != 0: // nothing has run
+		p.reopen(i)
 	case p.spec.OnFailure == Ignore:
 		r.state = rankIgnored
 		p.left--

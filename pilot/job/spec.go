@@ -124,6 +124,8 @@ func (s Spec) Complete() (Spec, error) {
 		return s, fmt.Errorf("job of %d workers", s.Want)
 	case s.Min < 1 || s.Min > s.Want:
 		return s, fmt.Errorf("at least %d of %d workers", s.Min, s.Want)
+	case s.Program.Once != nil && (s.Min < s.Want || s.Sweep != nil):
+		return s, errors.New("a program that runs once needs all its workers")
 	case unknown != nil:
 		return s, fmt.Errorf("policy %w", unknown)
 	case s.Retries < 0 || s.Retries > MaxRetries:

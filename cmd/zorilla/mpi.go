@@ -1,0 +1,63 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
+	"github.com/zorilla-grid/zorilla/launcher"
+	"github.com/zorilla-grid/zorilla/launcher/command"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/job"
+)
+
+// setOnce decides whether the command runs in worker 0 alone, and starts processes in the others.
+func setOnce(c *cli.Context, j *launcher.Job, cmd *command.Command, script *scriptFile) error {
+	hosts := script != nil && script.Hosts > 1
+	switch {
+	case j.Sweep != nil && hosts:
+		return fmt.Errorf("%s asks for %d hosts, but each task of a sweep has one; ask for one node, or run the tasks one by one", script.file, script.Hosts)
+	case j.Sweep != nil && c.Bool("once"):
+		return errors.New("--once is for -n N; each task of a sweep runs the command by itself")
+	case hosts && c.IsSet("workers") && j.Workers != script.Hosts:
+		return fmt.Errorf("%s asks for %d hosts, each of which is a worker; leave -n out, or change the script", script.file, script.Hosts)
+	case hosts:
+		j.Workers = script.Hosts
+	case j.Sweep != nil || j.Workers < 2:
+		return nil
+	case script != nil && (c.Bool("once") || cmd.Starter() != ""):
+		return fmt.Errorf("%s asks for one host; leave -n out, and ask for %d nodes in its directives", script.file, j.Workers)
+	case !c.Bool("once") && !cmd.IsMPIRun():
+		return checkMPI(cmd, j.Workers, os.Args[1:len(os.Args)-c.NArg()], c.Args().Slice())
+	}
+	if j.Min != 0 && j.Min < j.Workers || c.String("on-failure") == string(job.Ignore) {
+		return errors.New("a command that runs once needs all its workers: leave out --min and --on-failure ignore")
+	}
+	j.Once = &wire.Once{MPI: cmd.MPIRun()}
+	if script == nil {
+		j.Cores = max(j.Cores, 1)
+		j.Once.Threads = uint32(j.Cores)
+	}
+	return nil
+}
+
+// checkMPI refuses a command of which each worker would start all processes, or be alone. Before are
+// the words before the command, typed its own.
+func checkMPI(c *command.Command, workers int, before, typed []string) error {
+	line := func(word string, rest []string) string {
+		return terminal.ShellWords(slices.Concat([]string{"zorilla"}, before, []string{word}, rest))
+	}
+	switch starter, user := c.Starter(), c.MPIUser(); {
+	case starter == "srun":
+		return fmt.Errorf("each of %d workers would start all processes of srun; leave srun out: -n %[1]d starts %[1]d processes itself, and for MPI write -n %[1]d mpirun PROGRAM", workers)
+	case starter != "":
+		return fmt.Errorf("each of %d workers would start all processes of %s; to run it once, with a rank in each worker, write: %s", workers, starter, line("--once", typed))
+	case user != "":
+		return fmt.Errorf("%s uses MPI: its processes find each other only when mpirun starts them; write: %s", user, line("mpirun", append([]string{c.App}, c.Args...)))
+	}
+	return nil
+}

@@ -1,0 +1,65 @@
+package main
+
+import (
+	"fmt"
+	"path/filepath"
+	"testing"
+
+	"github.com/rogpeppe/go-internal/testscript"
+
+	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/launcher/launchertest"
+)
+
+// withMPIs returns the variables by which scripts find four kinds of MPI, and a program for them.
+func withMPIs(t *testing.T) []string {
+	if !launchertest.Long() {
+		t.Skip("takes minutes: set ZORILLA_LONG=1")
+	}
+	testbed.Require(t, "openmpi-bin", "libopenmpi-dev", "gcc", "python3-mpi4py", "postgresql", "curl")
+	here, _ := filepath.Abs(".")
+	return []string{
+		"SUM=" + filepath.Join(here, "../../examples/mpi/sum.c"),
+		"BUILD=" + filepath.Join(here, "testdata/hosts/build.sh"),
+		"OPENMPI5=" + testbed.Conda(t, "openmpi5", "openmpi=5", "mpi4py"),
+		"MPICH=" + testbed.Conda(t, "mpich", "mpich"),
+		"INTELMPI=" + testbed.Conda(t, "intelmpi", "impi_rt"),
+	}
+}
+
+func TestMPIAtSlurm(t *testing.T) { atNodes(t, testbed.Slurm, 2, "hosts", withMPIs(t)...) }
+
+// TestMPIOverSites runs scripts with the hosts b, c and old, whose firewalls let in nothing but logins.
+// Each is a site with two slots; at c the user is another, and old has no seccomp.
+// The scripts have these commands:
+//
+//	on HOST USER LINE   runs a line of sh
+//	traffic             prints the bytes and packets that have reached host c from outside, and left it
+func TestMPIOverSites(t *testing.T) {
+	env := withMPIs(t)
+	wan := testbed.WideArea(t, testbed.Place{Name: "b"}, testbed.Place{Name: "c"}, testbed.Place{Name: "old"})
+	launchertest.WithoutSeccomp(t, wan.Host("old"))
+	site := func(name, user, host string, slots int) string {
+		return fmt.Sprintf("[site.%s]\nurl = 'ssh://%s@%s'\nuse = 'all'\ncores = %d\nslots = %[4]d\n", name, user, wan.Host(host).Addr, slots)
+	}
+	sites := site("b", "alice", "b", 2) + site("b2", "alice", "b", 2) + site("c", "bob", "c", 2) +
+		site("old", "alice", "old", 2) + site("b4", "alice", "b", 4) + site("c4", "bob", "c", 4) +
+		site("five", "bob", "c", 2) + fmt.Sprintf("setup = ['PATH=%s/bin:$PATH']\n", testbed.Conda(t, "openmpi5"))
+	p := params(t, "testdata/wan")
+	p.Cmds["on"] = func(ts *testscript.TestScript, neg bool, args []string) {
+		out, err := wan.Host(args[0]).ExecAs(t.Context(), args[1], "sh", "-c", args[2])
+		if ts.Stdout().Write(out); (err != nil) != neg {
+			ts.Fatalf("the line has ended with %v", err)
+		}
+	}
+	p.Cmds["traffic"] = func(ts *testscript.TestScript, _ bool, _ []string) {
+		c, sum := wan.Sites[1], testbed.Traffic{}
+		for _, other := range []*testbed.Site{wan.Home, wan.Sites[0]} {
+			out, in := wan.Traffic(c, other), wan.Traffic(other, c)
+			sum.Bytes += out.Bytes + in.Bytes
+			sum.Packets += out.Packets + in.Packets
+		}
+		fmt.Fprintln(ts.Stdout(), sum.Bytes, sum.Packets)
+	}
+	runIn(t, wan.Net, p, sites, env)
+}

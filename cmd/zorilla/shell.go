@@ -1,0 +1,99 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"os"
+	"os/signal"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/urfave/cli/v2"
+	"golang.org/x/term"
+
+	"github.com/zorilla-grid/zorilla/launcher/gateway"
+	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/pilot/access"
+	"github.com/zorilla-grid/zorilla/pilot/rsh"
+)
+
+func shellCommand(stdout, stderr *os.File) *cli.Command {
+	return &cli.Command{
+		Name:      "shell",
+		Usage:     "open a terminal where a worker runs",
+		UsageText: "RUN [RANK [COMMAND [ARG...]]]",
+		Description: `Your shell, or COMMAND, starts in the worker's directory, with its environment and its
+network. Without RANK it is worker 0. It ends with the worker, and so does all that you
+start in it when you leave. Files that you make there come home as the worker's.
+
+Examples:
+   zorilla shell zorilla-last 3             zorilla-last is the newest run
+   zorilla shell ab12cd34 0 nvidia-smi
+
+Exit status: that of the shell or COMMAND; 2 when there is no such run; 3 when the
+worker does not run or cannot be reached.`,
+		Action: func(c *cli.Context) error { return openShell(c, stdout, stderr) },
+	}
+}
+
+func openShell(c *cli.Context, stdout, stderr *os.File) error {
+	if !c.Args().Present() {
+		return usage(c.Command.HelpName, "want RUN, such as: zorilla shell zorilla-last")
+	}
+	rank, err := rankOf(cmp.Or(c.Args().Get(1), "0"))
+	if err != nil {
+		return &usageError{err, c.Command.HelpName}
+	}
+	info, control, err := namedControl(c)
+	if err != nil {
+		return err
+	}
+	conn, err := gateway.Dial(c.Context, control, access.Shell, rank, 0)
+	if err != nil {
+		return notReached(stderr, info, err)
+	}
+	ctx, stop := signal.NotifyContext(c.Context, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT)
+	defer stop()
+	context.AfterFunc(ctx, func() { conn.Close() })
+
+	command := rsh.Command{Argv: c.Args().Slice()[min(2, c.NArg()):]}
+	if len(command.Argv) == 1 && strings.Contains(command.Argv[0], " ") { // a line, as for run
+		command.Argv = []string{"sh", "-c", command.Argv[0]}
+	}
+	if in := int(os.Stdin.Fd()); term.IsTerminal(in) && term.IsTerminal(int(stdout.Fd())) {
+		before, err := term.MakeRaw(in)
+		if err != nil {
+			return err
+		}
+		defer term.Restore(in, before) //nolint:errcheck // the terminal has gone
+		command.Terminal, command.Env = new(terminalSize(stdout)), []string{"TERM=" + cmp.Or(os.Getenv("TERM"), "xterm")}
+	}
+	client, err := rsh.Start(conn, command)
+	if err != nil {
+		return err
+	}
+	if command.Terminal != nil {
+		go followSize(ctx, stdout, *command.Terminal, client)
+	}
+	status, err := client.Wait(os.Stdin, stdout, stderr)
+	if ctx.Err() != nil {
+		return exitStatus(runs.ExitInterrupted)
+	}
+	return cmp.Or(err, statusOf(status))
+}
+
+func terminalSize(f *os.File) rsh.Size {
+	columns, rows, _ := term.GetSize(int(f.Fd()))
+	return rsh.Size{Rows: uint16(rows), Columns: uint16(columns)}
+}
+
+// followSize tells of changes of the window. It looks for them, as Windows has no signal for that.
+func followSize(ctx context.Context, f *os.File, size rsh.Size, client *rsh.Client) {
+	for tick := time.Tick(200 * time.Millisecond); ctx.Err() == nil; <-tick {
+		if now := terminalSize(f); now != size {
+			size = now
+			client.Resize(size)
+		}
+	}
+}

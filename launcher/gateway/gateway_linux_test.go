@@ -1,0 +1,69 @@
+package gateway
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"testing"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/access"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/job"
+	"github.com/zorilla-grid/zorilla/pilot/share"
+)
+
+// A pilot reaches only the ports that are shared, and only for a job that has granted it workers.
+func TestServePilot(t *testing.T) {
+	var ports []uint16
+	for range 2 {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer l.Close()
+		go access.Serve(l, 1, func(c net.Conn) { io.WriteString(c, "hello") })
+		ports = append(ports, l.Addr().(*net.TCPAddr).AddrPort().Port())
+	}
+	const closed = 1
+	id, pilot, shared := wire.JobID{1}, wire.NodeID{1}, ports[0]
+	g := New(1, []uint16{shared, closed})
+	defer g.Close()
+	g.Changed(core.WorkerChanged{Change: job.Granted, Peer: wire.Peer{ID: pilot}})
+	ask := func(from wire.NodeID, op access.Op, of wire.JobID, port uint16) (string, error) {
+		c, home := net.Pipe()
+		go func() {
+			defer home.Close()
+			ServePilot(context.Background(), home, from, func(of wire.JobID) *Gateway { return map[wire.JobID]*Gateway{id: g}[of] })
+		}()
+		err := access.Ask(t.Context(), c, access.Request{Op: op, Worker: wire.Key{Job: of}, Port: port})
+		text, _ := io.ReadAll(c)
+		return string(text), err
+	}
+	if text, err := ask(pilot, access.DialHome, id, shared); text != "hello" {
+		t.Errorf("the shared port says %q, %v", text, err)
+	}
+	if _, err := ask(pilot, access.Await, id, shared); err != nil {
+		t.Error(err)
+	}
+	refused := func(text string, err error) {
+		t.Helper()
+		if _, ok := errors.AsType[access.Refusal](err); !ok || text != "" {
+			t.Errorf("not refused: %q, %v", text, err)
+		}
+	}
+	for _, op := range []access.Op{access.DialHome, access.Listens} {
+		refused(ask(pilot, op, id, ports[1]))
+		refused(ask(pilot, op, id, closed))
+		refused(ask(pilot, op, wire.JobID{2}, shared))
+		refused(ask(wire.NodeID{2}, op, id, shared))
+	}
+	refused(ask(pilot, access.Shell, id, shared))
+	for range maxShared {
+		g.semaphore <- struct{}{}
+	}
+	if _, err := ask(pilot, access.DialHome, id, shared); !errors.Is(err, share.ErrBusy) {
+		t.Errorf("a connection too many: %v", err)
+	}
+}

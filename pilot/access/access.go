@@ -1,0 +1,187 @@
+// Package access is the protocol that leads into a running worker, and out of it to home.
+//
+//	zorilla forward, shell ── socket ── launcher ── stream ──▶ pilot ── a port, or package rsh
+//	mpirun's agent ── socket ── pilot of worker 0 ── stream ──▶ pilot ── package rsh
+//	a worker ── localhost ── its pilot ── stream ──▶ launcher ── a shared port
+//
+// Each socket and each stream ([wire.StreamAccess]) begins with one [Request] and its answer; then it
+// carries the bytes of what was asked for. The node that answers decides who may ask: see [Op].
+package access
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// Op is what a request asks for.
+type Op uint8
+
+const (
+	// A launcher may ask a pilot for these.
+	Dial  Op = iota + 1 // a connection to a port of a worker
+	Shell               // a command beside a worker
+
+	// In a job whose command runs once, the pilot of worker 0 may ask the others for these.
+	Meet    // the worker's place in the job, before the command starts: see package mpi
+	Command // a command in the worker
+	Release // the end of the worker
+
+	// A pilot that was granted workers may ask home for these, about a port that their job shares.
+	DialHome // a connection
+	Listens  // whether something listens there
+	Await    // the same, but a no comes only after a while
+
+	// The user may ask the launcher for this.
+	Watch // nothing; the connection ends when the job does
+)
+
+// A Request is the first frame of a connection.
+type Request struct {
+	Op     Op
+	Worker wire.Key // of a request to home only the job counts
+	Port   uint16
+}
+
+// A Refusal is the reason that the other end has given for a no.
+type Refusal string
+
+func (r Refusal) Error() string { return string(r) }
+
+// Patience bounds the wait for a request, and for its answer.
+const Patience = time.Minute
+
+const maxFrame = 4 * wire.MaxReason
+
+// Ask sends a request and waits for the answer. After an error the connection is closed.
+func Ask(ctx context.Context, c net.Conn, r Request) error {
+	ctx, cancel := context.WithTimeout(ctx, Patience)
+	defer cancel()
+	defer context.AfterFunc(ctx, func() { Reset(c) })()
+	var no string
+	err := wire.WriteValue(c, &r)
+	if err == nil {
+		err = wire.ReadValue(c, maxFrame, &no)
+	}
+	if err == nil && no != "" {
+		err = Refusal(wire.Reason(no))
+	}
+	if err != nil {
+		c.Close()
+	}
+	return err
+}
+
+// Read reads the request of a connection.
+func Read(c net.Conn) (r Request, err error) {
+	defer time.AfterFunc(Patience, func() { Reset(c) }).Stop()
+	err = wire.ReadValue(c, maxFrame, &r)
+	return r, err
+}
+
+// Answer says yes to a request, or no with a reason. It reports whether a yes was sent.
+func Answer(c net.Conn, no error) bool {
+	text := ""
+	if no != nil {
+		text = wire.Reason(no.Error())
+	}
+	return wire.WriteValue(c, &text) == nil && no == nil
+}
+
+// Relay answers a request with the result of a dial, and joins the two connections.
+func Relay(ctx context.Context, c, to net.Conn, dialErr error) {
+	if Answer(c, dialErr); dialErr == nil {
+		Join(ctx, c, to)
+	}
+}
+
+// Join copies between two connections until both directions have ended, and closes them. When one
+// breaks, or the context ends, both are reset.
+func Join(ctx context.Context, a, b net.Conn) {
+	defer a.Close()
+	defer b.Close()
+	reset := func() { Reset(a); Reset(b) }
+	defer context.AfterFunc(ctx, reset)()
+	pass := func(to, from net.Conn) {
+		source := &reader{from: from}
+		if _, err := io.Copy(struct{ io.Writer }{to}, source); source.broken {
+			reset()
+		} else if err != nil {
+			time.AfterFunc(lastWords, reset)
+		} else if half, ok := to.(interface{ CloseWrite() error }); ok {
+			half.CloseWrite() //nolint:errcheck // the other direction sees it
+		} else {
+			to.Close()
+		}
+	}
+	var wg sync.WaitGroup
+	wg.Go(func() { pass(a, b) })
+	pass(b, a)
+	wg.Wait()
+}
+
+// A reader notes whether a copy has failed at its source.
+type reader struct {
+	from   io.Reader
+	broken bool
+}
+
+func (r *reader) Read(p []byte) (int, error) {
+	n, err := r.from.Read(p)
+	r.broken = err != nil && err != io.EOF
+	return n, err
+}
+
+// lastWords is how long a connection is read after a write to it has failed: a server may answer and
+// close without reading all.
+const lastWords = 5 * time.Second
+
+// Reset closes a connection so that the other end sees an error, where its kind can do that.
+func Reset(c net.Conn) {
+	switch c := c.(type) {
+	case interface{ Reset() }:
+		c.Reset()
+	case *net.TCPConn:
+		c.SetLinger(0) //nolint:errcheck // it is closed already
+	}
+	c.Close()
+}
+
+// Serve calls handle for the connections of a listener until that is closed, for at most so many at
+// a time. The others wait in the listener's queue. It does not wait for the handlers.
+func Serve(l net.Listener, most int, handle func(net.Conn)) {
+	semaphore := make(chan struct{}, most)
+	for {
+		c, err := l.Accept()
+		if errors.Is(err, net.ErrClosed) {
+			return
+		}
+		if err != nil { // there are no descriptors left
+			time.Sleep(100 * time.Millisecond)
+			continue
+		}
+		semaphore <- struct{}{}
+		go func() {
+			defer func() { c.Close(); <-semaphore }()
+			handle(c)
+		}()
+	}
+}
+
+// DialLocal connects to a port of this host, by IPv4 or IPv6.
+func DialLocal(ctx context.Context, port uint16) (net.Conn, error) {
+	d, number := net.Dialer{Timeout: Patience / 2}, strconv.Itoa(int(port))
+	c, err := d.DialContext(ctx, "tcp", "127.0.0.1:"+number)
+	if err != nil {
+		if c, err := d.DialContext(ctx, "tcp", "[::1]:"+number); err == nil {
+			return c, nil
+		}
+	}
+	return c, err
+}

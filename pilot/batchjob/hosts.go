@@ -1,0 +1,81 @@
+package batchjob
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// A script that asks for several hosts has a worker for each, which it sees as a node. It runs in worker 0.
+
+// nodes returns the names of the job's nodes.
+func (j *Job) nodes() (names []string) {
+	if j.plan == nil {
+		return []string{host()}
+	}
+	for _, w := range j.plan.Workers {
+		names = append(names, w.Name)
+	}
+	return names
+}
+
+// allProcesses is how many processes the script has asked for on all nodes; 0 when it has not.
+func (j *Job) allProcesses() int { return cmp.Or(j.AllProcesses, j.Processes*max(j.Hosts, 1)) }
+
+// Slots returns how many ranks mpirun starts in each of so many workers. Without a job that is one.
+func (j *Job) Slots(workers int) []int {
+	if j == nil {
+		return blocks(workers, workers)
+	}
+	return blocks(cmp.Or(j.AllProcesses, j.hostSlots()*workers), workers)
+}
+
+// blocks divides processes among nodes as evenly as can be; the first nodes have more.
+func blocks(processes, nodes int) []int {
+	counts := slices.Repeat([]int{processes / nodes}, nodes)
+	for i := range processes % nodes {
+		counts[i]++
+	}
+	return counts
+}
+
+// countsText writes a number for each node as Slurm does: 2(x3),1.
+func countsText(counts []int) string {
+	var parts []string
+	for len(counts) > 0 {
+		same := 1
+		for same < len(counts) && counts[same] == counts[0] {
+			same++
+		}
+		part := strconv.Itoa(counts[0])
+		if same > 1 {
+			part += fmt.Sprintf("(x%d)", same)
+		}
+		parts, counts = append(parts, part), counts[same:]
+	}
+	return strings.Join(parts, ",")
+}
+
+// hostLists returns the name of a node for each process, and for each node its name and their number.
+func (j *Job) hostLists() (each, counted []string) {
+	nodes := j.nodes()
+	for i, n := range j.Slots(len(nodes)) {
+		each = append(each, slices.Repeat(nodes[i:i+1], n)...)
+		counted = append(counted, nodes[i]+" "+strconv.Itoa(n))
+	}
+	return each, counted
+}
+
+// writeHosts writes the files in which schedulers list a job's nodes.
+func (j *Job) writeHosts() error {
+	each, _ := j.hostLists()
+	var slots []byte
+	for _, name := range j.nodes() {
+		slots = fmt.Appendf(slots, "%s %d %s@%[1]s UNDEFINED\n", name, j.Cores, j.queue())
+	}
+	return errors.Join(os.WriteFile(j.file(hostsName), []byte(strings.Join(each, "\n")+"\n"), 0o600), os.WriteFile(j.file(slotsName), slots, 0o600))
+}
