@@ -257,6 +257,7 @@ func (j *jobRun) submit(ctx context.Context) error {
 	if err := <-answer; err != nil {
 		return &usageError{err}
 	}
+	j.countTasks()
 	j.demand.Open()
 	j.session.Supply.Nudge()
 	return nil

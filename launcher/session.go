@@ -63,11 +63,13 @@ func (s *Session) tick() {
 	for _, j := range s.all() {
 		s.with(s.Life, j.jobID, func(context.Context, *jobRun) {
 			j.lookAtOut()
+			j.countTasks()
 			j.tellSent(false)
 		})
 	}
 	if !s.OneJob {
 		s.stopUnused()
+		s.Supply.Nudge() // wall times come nearer
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"os"
 	"slices"
 	"sync"
 	"time"
@@ -16,9 +17,10 @@ import (
 
 // Defaults and bounds of a session that stays.
 const (
-	DefaultIdle = 10 * time.Minute
-	Unused      = 24 * time.Hour // without a job, after which a session ends by itself
-	MaxJobs     = 200            // at a time; more wait. A node needs room for ended ones too, see [core.MaxJobs].
+	DefaultIdle      = 10 * time.Minute
+	DefaultPilotTime = time.Hour      // that queues are asked for
+	Unused           = 24 * time.Hour // without a job, after which a session ends by itself
+	MaxJobs          = 200            // at a time; more wait. A node needs room for ended ones too, see [core.MaxJobs].
 )
 
 // staying is the part of a [Session] that outlives jobs. The session's lock guards the last group.
@@ -57,6 +59,7 @@ func Up(ctx context.Context, size Job, opts Options) (*Session, error) {
 	s.staying = staying{size: size, opts: opts, semaphore: make(chan struct{}, MaxJobs), down: newWishes(), done: make(chan struct{}),
 		siteStates: make(map[string]runs.SiteChanged), lastUse: time.Now().Round(0)}
 	s.Name, s.Idle = cmp.Or(opts.Name, string(s.ID)), cmp.Or(opts.Idle, DefaultIdle)
+	s.Supply.Stay(cmp.Or(size.Walltime, DefaultPilotTime))
 	s.Cloud = s.newJob(size, opts).account()
 	if cache, err := packages.OpenCache(""); err == nil { // else the first job with packages tells it
 		s.Installed = cache.Installed()
@@ -69,6 +72,9 @@ func Up(ctx context.Context, size Job, opts Options) (*Session, error) {
 		return nil, err
 	}
 	s.Events.Emit(runs.RunStarted{App: "session " + s.Name, Sites: sites.Names(s.Sites)})
+	if size.Walltime == 0 && slices.ContainsFunc(s.Sites, func(site *sites.Site) bool { return (site.Batch() || site.Look) && site.Walltime == 0 }) {
+		notes = append(notes, runs.Noted{Text: "queues are asked for an hour at a time; give --walltime to a run that must not be cut off, or here"})
+	}
 	for _, n := range notes {
 		s.Events.Emit(n)
 	}
@@ -139,12 +145,12 @@ func (s *Session) finish(err error) {
 	record.Close()
 }
 
-// stopUnused ends a session that its user has forgotten.
+// stopUnused ends a session that its user has forgotten, or can no longer reach.
 func (s *Session) stopUnused() {
 	s.mu.Lock()
 	unused := s.calls == 0 && time.Since(s.lastUse) > max(Unused, s.Idle)
 	s.mu.Unlock()
-	if unused {
+	if _, err := os.Stat(s.Run.Path); unused || errors.Is(err, os.ErrNotExist) {
 		s.Stop(false)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/session"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/tasks"
 )
 
 // RunJob runs a job in a session that stays, beside its other jobs, and returns when the results are
@@ -146,5 +147,16 @@ func (job *Job) locate() {
 		if !in.Away() {
 			job.Inputs[i].Src = job.path(in.Src)
 		}
+	}
+}
+
+// countTasks tells the sites how much of a sweep is left.
+func (j *jobRun) countTasks() {
+	if s := j.sweep; s != nil && !j.session.OneJob {
+		left := s.dir.Count(tasks.Waiting)
+		if j.job.Again != "" { // the table shows the failures of the run before until they have run again
+			left += s.dir.Count(tasks.Failed)
+		}
+		j.demand.Tasks(left)
 	}
 }

@@ -321,6 +321,8 @@ func (r *daemon) live(ctx context.Context) error {
 		workers.Networks = networks
 		if r.boot.KeepFiles {
 			workers.Cache = sessiondir.Files(r.boot.Base, cmp.Or(r.boot.Cache, sessiondir.MaxFiles))
+		} else if r.boot.ManyJobs {
+			workers.Cache = sessiondir.Files(r.dir.Path, sessiondir.MaxFiles)
 		}
 		workers.Site, workers.Queue, workers.Account = r.boot.Site, r.given.queue, r.given.account
 		if r.given.inJob() {
@@ -429,6 +431,7 @@ func (r *daemon) config(id *ca.Identity) core.Config {
 	cfg := agent.Member(id)
 	cfg.Name = b.Name
 	cfg.Platform = runtime.GOOS + "/" + runtime.GOARCH
+	cfg.ManyJobs = b.ManyJobs
 	cfg.Lease, cfg.Alone, cfg.Idle = time.Duration(b.Lease), time.Duration(b.Alone), time.Duration(b.Idle)
 	if cfg.Name == "" {
 		cfg.Name, _ = os.Hostname()

@@ -8,6 +8,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -26,6 +27,8 @@ func machineFlags() []cli.Flag {
 		&cli.StringFlag{Name: "sites", Usage: "the sites are in `FILE`", DefaultText: "as for run"},
 		&cli.IntFlag{Name: "workers", Aliases: []string{"n"}, Value: 1, Usage: "ask queues and clouds for room for `N` workers"},
 		&cli.StringFlag{Name: "memory", Usage: "ask for `SIZE` of memory for each worker, such as 4GB"},
+		&cli.StringFlag{Name: "walltime", Usage: "ask queues for `TIME` at a time, unless a run needs more", DefaultText: "1h"},
+		&cli.StringFlag{Name: "idle", Usage: "a pilot leaves after `TIME` without work, and comes again when there is some", DefaultText: "10m"},
 	}, flagsNamed(jobFlags(), "cores", "gpus", "disk"), flagsNamed(jobFlags(), ofTheSession[1:]...))
 }
 
@@ -43,6 +46,9 @@ func machinesWanted(c *cli.Context) (size launcher.Job, opts launcher.Options, e
 	size = launcher.Job{Workers: c.Int("workers"), Cores: c.Int("cores"), GPUs: c.Int("gpus")}
 	if err = cmp.Or(noEmptyFlags(c), readSize(c, &size)); err == nil {
 		opts, err = optionsOf(c)
+	}
+	if err == nil {
+		opts.Idle, err = timeFlag(c, "idle", time.Second)
 	}
 	if err == nil {
 		opts.Sites, opts.Backends, err = chosenSites(c.String("sites"), c.StringSlice("site"))

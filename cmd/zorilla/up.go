@@ -20,8 +20,13 @@ import (
 const upHelp = `It takes sites and sizes as run does, returns when the first slot is there, and stays
 in the background. From then on "zorilla run" without --site or --sites starts at once
 on these machines, with the --cores and --gpus that are given here unless it has its
-own. Runs from several terminals go on at the same time. Files and packages stay on
-the hosts.
+own. Runs from several terminals go on at the same time and get slots in turn: a sweep
+makes room between two tasks. Files and packages stay on the hosts.
+
+A pilot that is idle leaves, and comes again when there is work. Before its wall time in
+a queue ends, the next one is asked for if there is work for it. A worker or task with
+--walltime starts only where it has that time; one without is started again when it is
+cut off.
 
 --max-cost and max_core_hours hold for the whole session. When a site needs a code or a
 password again, the next run asks for it. "zorilla ps" shows the session, its jobs and

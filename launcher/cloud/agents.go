@@ -8,6 +8,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/words"
 	"github.com/zorilla-grid/zorilla/pilot/bootrecord"
+	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
 // Configure adds to a boot record what an agent on an instance needs. Its lease is the idle
@@ -15,6 +16,9 @@ import (
 // instance follows.
 func Configure(boot *bootrecord.Record, site *sites.Site) {
 	boot.Lease = min(boot.Lease, bootrecord.Duration(cmp.Or(site.Cloud.Idle, defaultIdle)))
+	if boot.ManyJobs {
+		boot.Idle = bootrecord.Duration(core.Forever) // its instance has an idle clock
+	}
 	if boot.Role == "pilot" {
 		boot.HubsFile, boot.StopFile, boot.FinishFile = guest.HubsFile, guest.StopFile, guest.FinishFile
 		boot.StopBefore = cmp.Or(boot.StopBefore, bootrecord.Duration(defaultStopBefore))

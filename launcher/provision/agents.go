@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/launcher/denial"
 	"github.com/zorilla-grid/zorilla/launcher/host"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/bootrecord"
-	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/sessiondir"
 	"github.com/zorilla-grid/zorilla/pilot/worker"
 )
@@ -130,7 +130,7 @@ func (r *Site) bootRecord(role string) bootrecord.Record {
 	boot.StopBefore = bootrecord.Duration(site.StopBefore)
 	boot.Walltime = bootrecord.Duration(site.Walltime)
 	if !r.s.OneJob { // else the pilots leave with the job
-		boot.Idle = bootrecord.Duration(core.Forever)
+		boot.ManyJobs, boot.Idle = true, bootrecord.Duration(r.s.Idle)
 	}
 	r.kind.configure(&boot)
 	return boot
@@ -194,14 +194,14 @@ func (h *siteHost) watch(ctx context.Context, kind runs.Kind, id gat.JobID, numb
 	r := h.r
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	late := make(chan struct{})
+	began, late := time.Now(), make(chan struct{})
 	timer := time.AfterFunc(joinPatience, func() { close(late) })
 	defer timer.Stop()
 	if kind == runs.KindPilot {
 		r.wg.Go(func() {
 			select {
 			case <-late:
-				if r.outstanding() {
+				if r.outstanding(began) {
 					h.neverJoined(fmt.Sprintf("was started and did not join within %v", joinPatience), h.lastOutput(ctx, stderrFile))
 				}
 			case <-ctx.Done():
@@ -222,15 +222,15 @@ func (h *siteHost) watch(ctx context.Context, kind runs.Kind, id gat.JobID, numb
 		if kind == runs.KindHub && !r.ending() {
 			h.hubEnded.Store(int32(number))
 			text := h.lastOutput(ctx, stderrFile)
-			if err := denied(r.site.Name, h.Hostname, text, status.Exit); err != nil {
+			if err := denial.In(r.site.Name, h.Hostname, text, status.Exit); err != nil {
 				r.giveUp(err)
 			} else if text != "" {
 				r.warn(fmt.Sprintf("the hub on %s ended%s", h.Hostname, text))
 			}
 		}
-		if kind == runs.KindPilot && r.outstanding() && timer.Stop() {
+		if kind == runs.KindPilot && r.outstanding(began) && timer.Stop() {
 			text := h.lastOutput(ctx, stderrFile)
-			if err := denied(r.site.Name, h.Hostname, text, status.Exit); err != nil {
+			if err := denial.In(r.site.Name, h.Hostname, text, status.Exit); err != nil {
 				r.pilotFailed(err)
 			} else {
 				h.neverJoined("ended before it joined", text)
@@ -257,11 +257,11 @@ func (h *siteHost) neverJoined(what, output string) {
 	r.pilotFailed(fmt.Errorf("site %s: a pilot on %s %s%s", r.site.Name, h.Hostname, what, output))
 }
 
-// outstanding reports whether some pilot of the site has not joined yet.
-func (r *Site) outstanding() bool {
+// outstanding reports whether a pilot that was started at a time may not have joined yet.
+func (r *Site) outstanding(started time.Time) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return !r.finishing && r.status.Submitted > r.joined+r.gaveUp
+	return !r.finishing && started.After(r.allJoined) && r.status.Submitted > r.joined+r.gaveUp
 }
 
 // lastOutput returns an agent's error output, or a note that the disk is full, after a colon.

@@ -209,6 +209,7 @@ func (h *siteHost) agentDied(ctx context.Context, socket string, dead wire.NodeI
 		return err // another one would be denied too
 	}
 	r.mu.Lock()
+	h.forgive()
 	again := h.hubRestarts < maxRestarts
 	h.hubRestarts++
 	r.mu.Unlock()

@@ -38,9 +38,10 @@ type siteHost struct {
 	seen        int      // cores, once a pilot is started here; -1 when they are not known
 	restarts    int      // pilots started in the place of dead ones
 	hubRestarts int
+	restores    int       // how often it was prepared again
+	forgiven    time.Time // when these three were set to 0
 
 	restoring sync.Mutex // held while it is prepared again
-	restores  int        // how often it has been
 	restored  int        // how many pilots of the site had joined by the last time
 
 	hubStarted, hubEnded atomic.Int32 // numbers of the newest hub here, and of one whose process has ended

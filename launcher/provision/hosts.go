@@ -102,26 +102,28 @@ func (s hostsSite) hostOf(p wire.Peer) (name string, cleaned bool) {
 
 func (s hostsSite) mayGrow() bool {
 	r := s.r
-	return r.status.Submitted > r.joined+r.gaveUp
+	return r.status.Submitted > r.joined+r.gaveUp || len(r.resting) > 0
 }
 
 func (s hostsSite) pilotUp(p wire.Peer) { s.r.change(func(c *runs.SiteChanged) { countUp(c, p) }) }
 
 func (s hostsSite) pilotDown(p wire.Peer, reason string) {
+	unneeded := s.r.unneeded(reason)
 	s.r.mu.Lock()
 	defer s.r.mu.Unlock()
-	s.r.replacePilot(s.r.hostNamed(p.Name), goneText(p, reason))
+	if h := s.r.hostNamed(p.Name); h != nil && unneeded && s.r.status.State != "failed" {
+		s.r.resting = append(s.r.resting, h)
+	} else {
+		s.r.replacePilot(h, goneText(p, reason))
+	}
 }
 
 func (s hostsSite) pilotDenied(err error) { s.r.pilotFailed(err) }
 
 func (s hostsSite) giveUp(error) {
 	r := s.r
-	r.update(func() { r.gaveUp = max(r.gaveUp, r.status.Submitted-r.joined) })
+	r.update(func() { r.gaveUp, r.resting = max(r.gaveUp, r.status.Submitted-r.joined), nil })
 }
-
-// nudge does nothing: deploy starts all pilots.
-func (hostsSite) nudge() {}
 
 // drain does nothing: pilots end when their hosts are cleaned.
 func (hostsSite) drain(context.Context) error { return nil }
@@ -255,6 +257,9 @@ func (h *siteHost) useTokens(ctx context.Context) error {
 }
 
 func (r *Site) pilotToken() wire.Token {
+	if !r.s.OneJob {
+		return newToken(wire.RolePilot, sessionJoins*r.site.PilotCount())
+	}
 	return newToken(wire.RolePilot, 3*r.site.PilotCount()+maxRestarts)
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/bundle"
+	"github.com/zorilla-grid/zorilla/launcher/denial"
 	"github.com/zorilla-grid/zorilla/launcher/host"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 )
@@ -122,4 +123,18 @@ func readBinary(b *bundle.Binary) (host.PilotBinary, error) {
 	defer f.Close()
 	raw, err := io.ReadAll(f)
 	return host.PilotBinary{Raw: raw, Digest: b.Digest, Gzip: b.Gzip}, err
+}
+
+// permitted returns an error if a host's policy forbids the hub or pilots that would run
+// there.
+func (in *installer) permitted(h *host.Host) error {
+	hub, pilots := in.r.site.AtLogin()
+	if h.Behind != "" {
+		hub, pilots = false, true
+	}
+	d := h.Denial(hub, pilots)
+	if d == nil {
+		return nil
+	}
+	return &denial.Error{Site: in.r.site.Name, Denial: d}
 }

@@ -38,6 +38,7 @@ type queueSite struct {
 
 	// These are for callers that must not wait for the loop.
 	growing   atomic.Bool  // more pilots may still come up
+	asked     atomic.Int64 // the wall time of the latest submission
 	nodeCores atomic.Int64 // of the largest node; 0 when it is not known
 }
 
@@ -156,7 +157,7 @@ func (b *queueSite) pilotUp(p wire.Peer) {
 }
 
 func (b *queueSite) pilotDown(p wire.Peer, reason string) {
-	if b.r.needed() {
+	if b.r.needed() && !b.r.unneeded(reason) {
 		b.r.warn(goneText(p, reason))
 	}
 	b.call(func(l *queueLoop) { l.pilotDown(p, reason) })

@@ -69,6 +69,7 @@ func newQueueLoop(b *queueSite) *queueLoop {
 		Lost:     maxRestarts * site.PilotCount(),
 		Patience: cmp.Or(site.Patience, sites.DefaultPatience),
 		Join:     joinPatience,
+		Settle:   b.r.s.Idle,
 		Cores:    site.Resources().Cores,
 		CoreTime: time.Duration(site.MaxCoreHours * float64(time.Hour)),
 	}
@@ -131,7 +132,13 @@ func (l *queueLoop) step() <-chan time.Time {
 	}
 	now := time.Now()
 	l.checkHubs()
-	l.queue.Full(now, l.r.s.Jobs.Full() && !(l.r.s.Sweep && l.r.s.Cloud.Renting())) // tasks can move here from instances
+	if l.r.s.OneJob {
+		l.queue.Full(now, l.r.s.Jobs.Full() && !(l.r.s.Sweep && l.r.s.Cloud.Renting())) // tasks can move here from instances
+	} else {
+		wanted, ending := l.r.s.Jobs.Wants(now, l.r.site.Name)
+		l.queue.Full(now, !wanted && l.submissions > 0 && !l.r.s.Cloud.Renting())
+		l.queue.Ending(ending)
+	}
 	d := l.queue.Next(now)
 	l.do(d)
 	l.publish(now)
@@ -193,6 +200,8 @@ func (l *queueLoop) pilotUp(p wire.Peer) {
 	if l.queue.Up(time.Now(), gat.JobID(p.Job), p.ID, int(p.Offer.Cores)) {
 		l.r.s.Log.Info("the scheduler runs a job again", "site", l.r.site.Name, "job", p.Job, "node", p.Name)
 	}
+	longest := cmp.Or(l.r.site.Walltime, l.b.maxWalltime)
+	l.r.s.Jobs.Lasts(time.Now(), p, cmp.Or(time.Duration(l.b.asked.Load()), longest), longest)
 	counts := l.queue.Counts()
 	l.r.change(func(c *runs.SiteChanged) {
 		countUp(c, p)
@@ -202,6 +211,10 @@ func (l *queueLoop) pilotUp(p wire.Peer) {
 
 func (l *queueLoop) pilotDown(p wire.Peer, reason string) {
 	why := queue.Lost
+	if l.r.unneeded(reason) {
+		why = queue.Unneeded
+		l.r.s.Signer.Revoke(l.ownTokens[gat.JobID(p.Job)])
+	}
 	switch reason {
 	case "walltime", policy.Ended:
 		why = queue.Expired

@@ -57,6 +57,10 @@ func (b *queueSite) job(n int) gat.JobSpec {
 	nodes := spec.Resources.Nodes
 	spec.Resources = b.resources
 	spec.Resources.Nodes = nodes
-	spec.Resources.Walltime = site.PilotTime(b.r.s.Jobs.Walltime(), b.maxWalltime, b.r.s.Sweep)
+	wanted := b.r.s.Jobs.Walltime()
+	if !b.r.s.OneJob && b.maxWalltime > 0 {
+		wanted = min(wanted, b.maxWalltime) // a refusal would cost all jobs the site
+	}
+	spec.Resources.Walltime = site.PilotTime(wanted, b.maxWalltime, b.r.s.Sweep)
 	return spec
 }

@@ -76,6 +76,7 @@ func (b *queueSite) trySubmit(ctx, sctx context.Context, n int, t wire.Token) (i
 	r := b.r
 	spec := b.job(n)
 	each = n / spec.Count
+	b.asked.Store(int64(spec.Resources.Walltime))
 	if err := b.equip(ctx, &spec, t); err != nil {
 		return nil, each, err
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/launcher/denial"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/start"
 	"github.com/zorilla-grid/zorilla/launcher/words"
@@ -77,21 +78,21 @@ func (b *queueSite) unanswered(text string) {
 // failed handles jobs that brought no pilot. Symptom describes what was seen of each.
 func (b *queueSite) failed(ctx context.Context, ids []gat.JobID, symptom func(gat.JobID) error) {
 	output := b.lastOutput(ctx)
-	var denial error
+	var denied error
 	b.call(func(l *queueLoop) {
 		for _, id := range ids {
 			st := l.queue.Status(id)
 			err := b.explain(symptom(id), st, output)
 			l.r.s.Log.Info("no pilot", "site", l.r.site.Name, "error", err)
-			denial = cmp.Or(denial, denied(l.r.site.Name, "the node of job "+string(id), output, st.Exit))
-			if denial != nil && l.queue.Counts().Up == 0 {
-				l.queue.GiveUp(denial) // it explains more than a count of failed jobs
+			denied = cmp.Or(denied, denial.In(l.r.site.Name, "the node of job "+string(id), output, st.Exit))
+			if denied != nil && l.queue.Counts().Up == 0 {
+				l.queue.GiveUp(denied) // it explains more than a count of failed jobs
 			}
 			l.queue.Fail(time.Now(), id, err)
 		}
 	})
-	if denial != nil {
-		b.pilotDenied(denial)
+	if denied != nil {
+		b.pilotDenied(denied)
 	}
 }
 

@@ -57,12 +57,21 @@ func (r *Site) retry(ctx context.Context, h *host.Host, what string, do func() e
 // replacePilot starts a pilot on a host in the place of one that is gone, unless that happened too
 // often there, and reports whether it does. The lock is held.
 func (r *Site) replacePilot(h *siteHost, gone string) bool {
-	if h == nil || h.restarts >= maxRestarts || r.finishing || r.s.Jobs.Over() {
+	if h == nil {
+		return false
+	}
+	if h.forgive(); h.restarts >= maxRestarts || r.finishing || r.s.Jobs.Over() {
 		return false
 	}
 	h.restarts++
-	r.deploying++
 	r.warn(gone + "; starting another")
+	r.restartPilot(h)
+	return true
+}
+
+// restartPilot starts a pilot on a host that has had one. The lock is held.
+func (r *Site) restartPilot(h *siteHost) {
+	r.deploying++
 	r.s.Deploys.Go(func() {
 		err := h.revive(r.s.Work, func() error { return h.startPilot(r.s.Work) })
 		if err != nil && r.s.Work.Err() == nil {
@@ -75,7 +84,6 @@ func (r *Site) replacePilot(h *siteHost, gone string) bool {
 			}
 		})
 	})
-	return true
 }
 
 // revive starts an agent in the place of one that is gone. An agent that is leaving may remove
@@ -111,14 +119,17 @@ func (s hostsSite) restore(ctx context.Context, h *siteHost) error {
 		return err
 	}
 	r.mu.Lock()
-	joined := r.joined
+	h.forgive()
+	joined, before := r.joined, h.restores
+	h.restores++
 	r.mu.Unlock()
-	if h.restores > maxRestarts || h.restores > 0 && joined > h.restored {
+	if rested := !r.s.OneJob && r.site.NoHub; !rested && (before > maxRestarts || before > 0 && joined > h.restored) {
 		return fmt.Errorf("site %s: what was put on %s is gone again (%s is emptied?): %s", h.Name, h.Hostname, h.Base, host.ScratchHint)
 	}
-	h.restores++
 	h.restored = joined
-	r.warn(fmt.Sprintf("what was put on %s is gone, as after a reboot; preparing it again", h.Hostname))
+	if r.s.OneJob { // else the last agent that left has removed it
+		r.warn(fmt.Sprintf("what was put on %s is gone, as after a reboot; preparing it again", h.Hostname))
+	}
 	// Others read what is known of h: it must stay as it is.
 	again := &host.Host{Name: h.Name, Behind: h.Behind, Gat: h.Gat}
 	if err := r.installer.lookAt(ctx, again, h.Scratch); err != nil {

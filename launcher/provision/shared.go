@@ -29,6 +29,7 @@ type Shared struct {
 	Poll     time.Duration // how often a queueing system is asked at most; 0 means what its backend says
 	Verbose  bool          // agents log more, and their logs come here when something went wrong
 	OneJob   bool          // pilots leave with the job; else they stay for the next one
+	Idle     time.Duration // for so long
 
 	// Programs are what workers need on their PATH: a pilot without one of them is none.
 	Programs   []string
@@ -79,4 +80,10 @@ type wanted interface {
 	Cores() int                                 // that the smallest worker needs; 0 means one slot
 	Walltime() time.Duration                    // for which the longest worker needs a pilot; 0 means that it is not known
 	PilotOf(site string) (p wire.Peer, up bool) // one that is up
+	FreeText(o wire.Offer, sweep bool) string
+
+	// These are for sessions that stay: see package supply.
+	Wants(now time.Time, site string) (wanted bool, ending int)
+	Lasts(now time.Time, p wire.Peer, walltime, longest time.Duration)
+	Unused() bool
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/launcher/denial"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/words"
@@ -49,11 +50,13 @@ type Site struct {
 	status    runs.SiteChanged
 	sent, got int64
 	hosts     []*siteHost // where something was or may have been made
+	resting   []*siteHost // one for each pilot that is to come again when there is work
 	looked    error       // why the first look at a host of unknown kind failed
 	asked     time.Time   // when the first of them was told to do something
 	answered  bool        // one of them has done something
 	deploying int         // things under way that may bring pilots
 	joined    int         // pilots that have ever been up
+	allJoined time.Time   // no pilot that was started before is still to join
 	gaveUp    int         // pilots that never came up
 	err       error       // why the site failed
 	unclean   error       // why something may have stayed behind
@@ -222,7 +225,7 @@ func (r *Site) PilotUp(p wire.Peer) {
 		r.wg.Go(func() { h.bypassHub(h.life()) })
 	}
 	r.mu.Unlock()
-	if text := r.freeText(p.Offer); text != "" {
+	if text := r.s.Jobs.FreeText(p.Offer, r.s.Sweep); text != "" {
 		r.s.Events.Emit(runs.Noted{Site: r.site.Name, Text: text})
 	}
 	r.kind.pilotUp(p)
@@ -235,43 +238,23 @@ func countUp(c *runs.SiteChanged, p wire.Peer) {
 	c.Slots += int(p.Offer.Slots)
 }
 
-// freeText says how much of a host is free that others use too; nothing when all is.
-func (r *Site) freeText(o wire.Offer) string {
-	free, all, what := o.Slots-o.Busy, o.Slots, "slots"
-	if o.Slots == o.Cores {
-		what = "cores"
-	}
-	each := uint32(1)
-	if cores := r.s.Jobs.Cores(); cores > 0 {
-		each = max(1, (uint32(cores)*o.Slots+o.Cores-1)/max(1, o.Cores))
-	}
-	switch {
-	case o.Busy == 0:
-		return ""
-	case free < each:
-		return fmt.Sprintf(`%d of %d %s are free, others use the rest: it waits until there are more; use = "all" in a sites file takes them`, free, all, what)
-	}
-	one := "worker"
-	if r.s.Sweep {
-		one = "task"
-	}
-	return fmt.Sprintf("%d of %d %s are free: %d %s at a time", free, all, what, free/each, words.Plural(int(free/each), one))
-}
-
 // PilotDown counts a pilot that is gone, and has another one started in its
 // place while the job goes on.
 func (r *Site) PilotDown(p wire.Peer, reason string) {
 	if p.Offer.Slots == 0 {
-		if err := denied(r.site.Name, p.Name, reason, 0); err != nil {
+		if err := denial.In(r.site.Name, p.Name, reason, 0); err != nil {
 			r.kind.pilotDenied(err)
 		}
 		return
 	}
 	r.change(func(c *runs.SiteChanged) {
+		if r.deploying == 0 && c.Submitted <= r.joined+r.gaveUp {
+			r.allJoined = time.Now()
+		}
 		c.Up = max(0, c.Up-1)
 		c.Slots = max(0, c.Slots-int(p.Offer.Slots))
 	})
-	if r.needed() {
+	if r.needed() && !r.unneeded(reason) {
 		r.s.Deploys.Go(func() { r.logs.keep(r.s.Work) })
 	}
 	r.kind.pilotDown(p, reason)

@@ -62,7 +62,7 @@ func (q *Queue) Next(now time.Time) (d Do) {
 	switch {
 	case q.closed != nil:
 		q.cancel(&d, func(j *job) bool { return j.pending() > 0 })
-	case q.full && due(q.fullAt.Add(settle)):
+	case q.full && due(q.fullAt.Add(max(settle, q.lim.Settle))):
 		// A job without its pilot may be run again: that would be surplus too.
 		q.cancel(&d, func(j *job) bool { return len(j.up) == 0 })
 	case !q.full:
@@ -108,7 +108,7 @@ func (q *Queue) cancel(d *Do, which func(*job) bool) {
 // cancelSurplus cancels what is more than wanted, as after a scheduler has run
 // a job again whose pilot has been replaced: the newest that only wait.
 func (q *Queue) cancelSurplus(d *Do) {
-	surplus := q.live() + q.waited() - q.lim.Pilots
+	surplus := q.live() + q.waited() - q.lim.Pilots - q.ending
 	for i := len(q.order) - 1; i >= 0 && surplus > 0; i-- {
 		j := q.order[i]
 		if n := j.pending(); n > 0 && n <= surplus && len(j.up) == 0 && j.state < gat.Running {

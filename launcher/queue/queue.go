@@ -34,6 +34,7 @@ type Limits struct {
 	Lost     int           // how many lost pilots are replaced
 	Patience time.Duration // with jobs that are held, and with submissions that are refused
 	Join     time.Duration // from the start of a job to the call of its pilot
+	Settle   time.Duration // without work for them, before queued jobs are cancelled; 0 means a moment
 
 	Cores    int           // a pilot counts for so many; 0 means what it offers
 	CoreTime time.Duration // cores times time that all pilots may take together; 0 means no bound
@@ -57,6 +58,7 @@ type Queue struct {
 	closed     error         // why nothing is submitted any more
 	trouble    error         // the last refusal or failure since a pilot has called
 
+	ending int       // pilots whose successors are wanted already
 	full   bool      // the application has all the workers it wants
 	fullAt time.Time // since when
 
@@ -277,6 +279,7 @@ const (
 	Lost      Loss = iota // it died, or left for a reason of its own
 	Expired               // its wall time came
 	Restarted             // the scheduler runs its job again, and has started another
+	Unneeded              // it had no work
 )
 
 // Down tells that a pilot is gone. One whose wall time came is replaced without being
@@ -290,7 +293,7 @@ func (q *Queue) Down(now time.Time, node wire.NodeID, why Loss) {
 		}
 		delete(j.up, node)
 		switch {
-		case j.cancelled || q.drained:
+		case j.cancelled || q.drained || why == Unneeded:
 		case why == Expired && now.Sub(p.since) >= fullLife:
 		case why == Restarted && len(j.up) == j.pilots: // the other one has come
 		case why == Restarted:
@@ -386,6 +389,9 @@ func (q *Queue) Full(now time.Time, full bool) {
 	q.full = full
 }
 
+// Ending tells how many pilots that are up end too soon for the work: their successors are asked for now.
+func (q *Queue) Ending(pilots int) { q.ending = min(pilots, q.lim.Pilots) }
+
 // Err returns why no more pilots are submitted: the queue is given up, or too many were
 // lost. It is nil as long as that is not so.
 func (q *Queue) Err() error {
@@ -422,7 +428,7 @@ func (q *Queue) short() int {
 	if q.closed != nil || q.worn() {
 		return 0
 	}
-	return max(0, q.lim.Pilots-q.live()-q.waited()-q.submitting)
+	return max(0, q.lim.Pilots+q.ending-q.live()-q.waited()-q.submitting)
 }
 
 // MayGrow reports whether more pilots may still call.

@@ -475,3 +475,22 @@ func TestOwnJobIsToldLate(t *testing.T) {
 		t.Errorf("without pilots (-want +got):\n%s", diff)
 	}
 }
+
+func TestPilotsOfASession(t *testing.T) {
+	x := begin(t, queue.Limits{Pilots: 1, Cores: 1, Settle: 10 * time.Minute, CoreTime: 3 * time.Hour})
+	x.Up(x.now, x.submit(1)[0], wire.NodeID{1}, 1)
+	x.pass(time.Hour).Ending(1)
+	next := x.submit(1)[0]
+	x.Full(x.now, true)
+	x.pass(9 * time.Minute).want(queue.Do{}) // it keeps its place between two jobs
+	x.Up(x.now, next, wire.NodeID{2}, 1)
+	x.Ending(0)
+	x.Down(x.now, wire.NodeID{1}, queue.Expired)
+	x.pass(time.Hour).Down(x.now, wire.NodeID{2}, queue.Unneeded)
+	x.told(gat.Done, "", "1", next)
+	x.pass(time.Hour).want(queue.Do{})
+
+	x.Full(x.now, false) // none was lost, and the cap counts all
+	x.Up(x.now, x.submit(1)[0], wire.NodeID{3}, 1)
+	x.pass(51 * time.Minute).want(queue.Do{Drain: true})
+}

@@ -79,7 +79,7 @@ func (w *receiptWriter) head(r Receipt) {
 	if len(r.Command) > 0 {
 		w.row(0, "What", "%s", printed(strings.Join(r.Command, " ")))
 	}
-	if r.App != "" {
+	if r.App != "" && r.Workers > 0 { // a session that stays has no application
 		n, what := r.Workers, "worker"
 		if r.Tasks > 0 {
 			n, what = r.Tasks, "task"

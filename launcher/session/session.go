@@ -195,7 +195,7 @@ func (s *Session) shared() *provision.Shared {
 	cfg := s.opts.Config()
 	cfg.Ask, cfg.Polls, cfg.Observe = s.ask, s.polls, s.Run.Operations.Observe
 	return &provision.Shared{
-		ID: s.ID, Sites: s.Sites, Lease: s.Lease(), Patience: s.Patience(), Poll: s.opts.Poll, Verbose: s.opts.Verbose, OneJob: s.OneJob, Sweep: s.needs.Elastic, Programs: s.Programs, Survey: s.Survey,
+		ID: s.ID, Sites: s.Sites, Lease: s.Lease(), Patience: s.Patience(), Poll: s.opts.Poll, Verbose: s.opts.Verbose, OneJob: s.OneJob, Idle: s.Idle, Sweep: s.needs.Elastic, Programs: s.Programs, Survey: s.Survey,
 		JobNetwork: s.JobNetwork || !s.OneJob,
 		Jobs:       s.Supply, Cloud: s.Cloud, Life: s.Life, Work: s.Work, Deploys: &s.deploys,
 		Gat: cfg, Log: s.Log, Events: s.Events, Run: s.Run, Polls: s.polls,

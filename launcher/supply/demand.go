@@ -30,6 +30,9 @@ type Demand struct {
 	over    bool                   // it has ended
 	ranks   map[uint32]job.Change  // how the newest attempt of each rank does
 	failed  error                  // why it was ended for want of pilots
+
+	tasks, left int       // of a sweep: at its start, and now
+	content     time.Time // when it last had all the workers that it wanted
 }
 
 // Demand notes a job that is to come.
@@ -123,7 +126,7 @@ func (d *Demand) room() (n int) {
 
 // fit is how many workers fit on a pilot when it is empty.
 func (d *Demand) fit(p wire.Peer) int {
-	if len(d.needs.Platforms) > 0 && !slices.Contains(d.needs.Platforms, p.Platform) {
+	if len(d.needs.Platforms) > 0 && !slices.Contains(d.needs.Platforms, p.Platform) || d.outlasts(p.Site) {
 		return 0
 	}
 	per, ok := flood.NewSlots(p.Offer).PerWorker(&d.needs)
@@ -141,8 +144,12 @@ func (d *Demand) explain(room, need int) error {
 	}
 	errs := []error{errors.New(text)}
 	told := make(map[string]bool)
-	for _, id := range slices.SortedFunc(maps.Keys(d.u.peers), wire.NodeID.Compare) {
-		if text := d.lacks(d.u.peers[id]); text != "" && !told[text] && len(told) < maxLacks {
+	pilots := slices.SortedFunc(maps.Values(d.u.peers), func(a, b wire.Peer) int { return a.ID.Compare(b.ID) })
+	for _, r := range d.u.sites {
+		pilots = append(pilots, d.u.seen[r.Name()].kinds...)
+	}
+	for _, p := range pilots {
+		if text := d.lacks(p); text != "" && !told[text] && len(told) < maxLacks {
 			told[text] = true
 			errs = append(errs, errors.New(text))
 		}
@@ -171,6 +178,8 @@ func (d *Demand) lacks(p wire.Peer) string {
 	switch {
 	case len(needs.Platforms) > 0 && !slices.Contains(needs.Platforms, p.Platform):
 		return text + fmt.Sprintf("its pilots run on %s, the application on %s", p.Platform, strings.Join(needs.Platforms, ", "))
+	case d.outlasts(p.Site):
+		return text + fmt.Sprintf("its pilots last %v at most; --walltime asks for less", d.u.seen[p.Site].longest)
 	case needs.GPUs > has.GPUs && has.GPUs == 0:
 		return text + fmt.Sprintf("no GPU was found there, a worker needs %d; --gpus 0 asks for none", needs.GPUs)
 	case needs.GPUs > has.GPUs:

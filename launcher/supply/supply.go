@@ -2,13 +2,16 @@ package supply
 
 import (
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/burst"
+	"github.com/zorilla-grid/zorilla/launcher/words"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/job"
 )
 
@@ -25,6 +28,11 @@ type Supply struct {
 	peers   map[wire.NodeID]wire.Peer // pilots that are up
 	demands []*Demand                 // of the session's jobs, those that ended included
 	changed chan struct{}             // closed and replaced whenever something changed
+
+	// These are zero unless the session stays.
+	walltime time.Duration
+	seen     map[string]history // by site
+	lives    map[wire.NodeID]life
 }
 
 // A Source is a site that gives pilots. The supply holds its lock while it calls Name, MayGrow,
@@ -140,6 +148,9 @@ func (u *Supply) Cores() int {
 func (u *Supply) Walltime() (longest time.Duration) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
+	if u.walltime > 0 {
+		return u.pilotTime()
+	}
 	for _, d := range u.demands {
 		if d.over {
 			continue
@@ -166,7 +177,7 @@ func (u *Supply) Forget(d *Demand) {
 	u.demands = slices.DeleteFunc(u.demands, func(e *Demand) bool { return e == d })
 }
 
-// Nudge has sites with a queue look whether more pilots are wanted.
+// Nudge has sites look whether more pilots are wanted.
 func (u *Supply) Nudge() {
 	for _, r := range u.every() {
 		r.Nudge()
@@ -181,6 +192,7 @@ func (u *Supply) PeerUp(p wire.Peer) {
 	// It is here before it is no more to come: others may look in between.
 	u.mu.Lock()
 	u.peers[p.ID] = p
+	u.remember(p, false)
 	u.mu.Unlock()
 	if r := u.site(p.Site); r != nil {
 		r.PilotUp(p)
@@ -196,7 +208,11 @@ func (u *Supply) PeerDown(p wire.Peer, reason string) {
 	if r := u.site(p.Site); r != nil {
 		r.PilotDown(p, reason)
 	}
-	u.update(func() { delete(u.peers, p.ID) })
+	u.update(func() {
+		delete(u.peers, p.ID)
+		delete(u.lives, p.ID)
+		u.remember(p, reason == core.NoWork)
+	})
 }
 
 func (u *Supply) site(name string) Source { return named(u.every(), name) }
@@ -224,13 +240,9 @@ func (u *Supply) update(f func()) {
 	if u.looks > 0 || !slices.ContainsFunc(u.demands, waiting) {
 		return
 	}
-	for _, r := range u.sites {
-		if r.MayGrow() {
-			return
-		}
-	}
+	growing := slices.DeleteFunc(slices.Clone(u.sites), func(r Source) bool { return !r.MayGrow() })
 	for _, d := range u.demands {
-		if waiting(d) {
+		if waiting(d) && !slices.ContainsFunc(growing, func(r Source) bool { return d.mayFit(r.Name()) }) {
 			d.judge()
 		}
 	}
@@ -274,4 +286,27 @@ func (u *Supply) Exhausted() error {
 		errs = append(errs, r.Failure())
 	}
 	return errors.Join(errs...)
+}
+
+// FreeText says how much of a host is free that others use too; nothing when all is.
+func (u *Supply) FreeText(o wire.Offer, sweep bool) string {
+	free, all, what := o.Slots-o.Busy, o.Slots, "slots"
+	if o.Slots == o.Cores {
+		what = "cores"
+	}
+	each := uint32(1)
+	if cores := u.Cores(); cores > 0 {
+		each = max(1, (uint32(cores)*o.Slots+o.Cores-1)/max(1, o.Cores))
+	}
+	switch {
+	case o.Busy == 0:
+		return ""
+	case free < each:
+		return fmt.Sprintf(`%d of %d %s are free, others use the rest: it waits until there are more; use = "all" in a sites file takes them`, free, all, what)
+	}
+	one := "worker"
+	if sweep {
+		one = "task"
+	}
+	return fmt.Sprintf("%d of %d %s are free: %d %s at a time", free, all, what, free/each, words.Plural(int(free/each), one))
 }

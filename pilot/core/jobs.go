@@ -28,7 +28,9 @@ type jobs struct {
 	jobFx     *job.Effects // see jobEffects
 	primaries []*primary   // in the order of their submission
 	next      time.Duration
-	hosted    []*hostedJob // in the order in which they came
+	hosted    []*hostedJob  // in the order in which they came
+	many      bool          // see Config.ManyJobs
+	turnAt    time.Duration // when takeTurns is due; 0: never
 	hadJob    bool
 	blind     bool           // see Config.Blind
 	allotted  map[string]int // workers of one job, by site, see [Node.Allot]

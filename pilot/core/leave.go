@@ -130,6 +130,9 @@ func (x *leaving) checkLease(now time.Duration) {
 	}
 	idle := x.overlay.Config.Role == wire.RolePilot && x.idle >= 0 && x.jobs.hadJob &&
 		x.overlay.Board.Len() == 0 && len(x.jobs.hosted) == 0 && len(x.jobs.primaries) == 0
+	if x.jobs.many {
+		idle = x.idle >= 0 && x.jobs.unused()
+	}
 	switch {
 	case !idle:
 		x.idleAt = 0

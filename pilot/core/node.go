@@ -30,6 +30,9 @@ type Config struct {
 	// Idle is how long a pilot lives without a job once it has had one; 0
 	// means that it leaves with its last job, [Forever] that it stays.
 	Idle time.Duration
+	// ManyJobs is for a session that stays: jobs get slots in turn, see [Share], and Idle counts
+	// whenever this pilot has no work, whatever others have.
+	ManyJobs bool
 	// Runtimes are the kinds of runtimes that this pilot can serve; nil means
 	// that it takes jobs of any kind and sees.
 	Runtimes []string
@@ -71,6 +74,7 @@ type Effects struct {
 	Discards  []Discard
 	Handovers []Handover
 	Hands     []Hand // in order
+	Shares    []Share
 	Forgets   []Forget
 	Prepares  []Prepare
 	Gathers   []Gather
@@ -99,7 +103,7 @@ func New(cfg Config, now time.Duration) *Node {
 	n.exit.overlay, n.exit.slots, n.exit.jobs = n.overlay, &n.slots, &n.jobs
 	n.slots.until, n.slots.runtimes, n.jobs.blind, n.exit.idle = cfg.Until, cfg.Runtimes, cfg.Blind, cfg.Idle
 	n.slots.noNetwork = clip(cfg.NoNetwork)
-	n.jobs.next = now + time.Hour
+	n.jobs.next, n.jobs.many = now+time.Hour, cfg.ManyJobs
 	if cfg.Offer.Slots > 0 {
 		n.slots.own = flood.NewSlots(cfg.Offer)
 		n.slots.own.Withhold(int(cfg.Offer.Busy))
@@ -165,13 +169,16 @@ func (n *Node) settle(now time.Duration) {
 		n.slots.tables.slotTable = new(slotTable)
 	}
 	n.jobs.absorbEvents(now)
-	n.slots.claimForJobs(now)
+	n.slots.claimForJobs(now, n.jobs.claimants(now))
 	n.exit.checkLease(now)
 	if n.exit.done {
 		n.next = now + wire.MaxTime
 		return
 	}
 	next := min(n.overlay.Next(now), n.jobs.nextHosted(now), n.jobs.next, n.jobs.nextPools(now), n.exit.next(now))
+	if n.jobs.turnAt > now {
+		next = min(next, n.jobs.turnAt)
+	}
 	if n.exit.idleAt != 0 {
 		next = min(next, n.exit.idleAt)
 	}

@@ -25,6 +25,7 @@ type slots struct {
 
 // interest is how far a pilot is with claiming slots for a job.
 type interest struct {
+	turn
 	job          wire.JobID
 	tried        uint64        // Seq of the advert for which there was a claim
 	retryAt      time.Duration // for the same advert; 0: never
@@ -47,13 +48,10 @@ func (ss *slots) interest(id wire.JobID) *interest {
 	return s
 }
 
-// claimForJobs claims free slots for open jobs, the oldest job first.
-func (ss *slots) claimForJobs(now time.Duration) {
+// claimForJobs claims free slots for open jobs, in the given order.
+func (ss *slots) claimForJobs(now time.Duration, ads []*wire.Advert) {
 	defer ss.noteFree(now)
-	if ss.own == nil || ss.leaving || ss.overlay.Board.Len() == 0 {
-		return
-	}
-	for _, ad := range ss.overlay.Board.All() {
+	for _, ad := range ads {
 		if ad.Open == 0 {
 			continue
 		}
@@ -151,6 +149,7 @@ func (ss *slots) refuse(now time.Duration, from wire.NodeID, m *wire.Refuse) {
 	}
 	ss.own.Drop(c)
 	ss.closeOffer(m.Job, m.Seq)
+	ss.answered(m.Job, 0)
 	s := ss.interest(m.Job)
 	s.backoff = claimEvery
 	s.refusedUntil = now + max(m.Shun, claimEvery)

@@ -126,6 +126,7 @@ func (js *jobs) grant(now time.Duration, from wire.NodeID, m *wire.Grant) {
 	}
 	js.slots.closeOffer(m.Job, m.Seq)
 	js.slots.interest(m.Job).backoff = claimEvery
+	js.slots.answered(m.Job, len(m.Workers))
 	slots := js.slots.own.Commit(c, len(m.Workers))
 	if w == nil {
 		w = &hostedJob{Pilot: job.NewPilot(now, from, m), id: m.Job}

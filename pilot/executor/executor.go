@@ -145,6 +145,9 @@ func (x *Executor) begin(ctx context.Context, fx core.Effects) {
 	for _, h := range fx.Hands {
 		x.tasksOf(ctx, h.Job).hand(h, x.files.holders(h.Job))
 	}
+	for _, s := range fx.Shares {
+		x.tasksOf(ctx, s.Job).bound(s.Workers)
+	}
 	for _, f := range fx.Forgets {
 		if s := x.tasks[f.Job]; s != nil {
 			x.running.Go(func() { s.results.forget(f.Bundle) })

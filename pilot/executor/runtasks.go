@@ -53,10 +53,14 @@ func (t *attempt) runTasks(id string) (wire.Result, error) {
 	t.admit(r.base.Common)
 	shared := worker.SeeSharedMemory()
 	t.x.Agent.Do(func(now time.Duration, n *core.Node) { n.Started(now, t.start.Key, os.Getpid()) })
+	defer t.tasks.leave(t.start.Key)
 	for {
-		next, err := t.tasks.next(t.starting)
+		next, err := t.tasks.next(t.starting, t.start.Key)
 		if err != nil {
 			result := wire.Result{Exit: wire.Exit{Reason: wire.ExitKilled}}
+			if err == errShare {
+				result.Exit.Text = err.Error()
+			}
 			if t.start.Program.Memory > 0 && !worker.HasMemoryWatch {
 				result.Warnings = append(result.Warnings, memoryNotWatched)
 			}

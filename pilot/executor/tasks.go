@@ -26,6 +26,8 @@ type tasks struct {
 	more    chan struct{}  // closed when there may be one for a worker that waits; nil: none does
 	file    *os.File       // of the table; nil until a worker has the job's files
 	table   *sweep.Table
+	workers map[wire.Key]bool // that take tasks; true once one has had a task
+	share   int               // of workers, see [core.Share]
 }
 
 // waitingTasks follow each other.
@@ -45,7 +47,7 @@ type task struct {
 func (x *Executor) tasksOf(ctx context.Context, job wire.JobID) *tasks {
 	s := x.tasks[job]
 	if s == nil {
-		s = new(tasks)
+		s = &tasks{workers: make(map[wire.Key]bool), share: -1}
 		s.ctx, s.cancel = context.WithCancel(ctx)
 		s.results = newBundles(s.ctx, x, job)
 		x.tasks[job] = s
@@ -73,6 +75,26 @@ func (s *tasks) hand(h core.Hand, holders []wire.NodeID) {
 	for _, r := range h.Batch.Ranges {
 		s.waiting = append(s.waiting, waitingTasks{r, h.Batch.Attempt, inputs})
 	}
+	s.wake()
+}
+
+// bound sets how many workers go on taking tasks.
+func (s *tasks) bound(workers int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.share = workers
+	s.wake()
+}
+
+// leave notes that a worker takes no more tasks.
+func (s *tasks) leave(worker wire.Key) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.workers, worker)
+}
+
+// wake has the workers look again that wait. The lock is held.
+func (s *tasks) wake() {
 	if s.more != nil {
 		close(s.more)
 		s.more = nil
@@ -97,11 +119,22 @@ func (s *tasks) recall(ranges []wire.Range) (taken []task) {
 	return taken
 }
 
-// next waits for a task to run, until ctx ends.
-func (s *tasks) next(ctx context.Context) (task, error) {
+var errShare = errors.New("it is the turn of another job")
+
+// next waits for a task to run, until ctx ends or the job has more workers than its share. A new
+// worker takes one that waits all the same, or jobs with slow starts would only take turns.
+func (s *tasks) next(ctx context.Context, worker wire.Key) (task, error) {
 	for ctx.Err() == nil {
 		s.results.awaitRoom(ctx)
 		s.mu.Lock()
+		worked := s.workers[worker]
+		s.workers[worker] = worked || len(s.waiting) > 0
+		if s.share >= 0 && len(s.workers) > s.share && (worked || len(s.waiting) == 0) {
+			delete(s.workers, worker)
+			s.mu.Unlock()
+			s.results.idle()
+			return task{}, errShare
+		}
 		if len(s.waiting) > 0 {
 			w := &s.waiting[0]
 			t := task{w.First, w.attempt, w.inputs}

@@ -127,6 +127,9 @@ func (q *Queue) Drain(fx *Effects) {
 	}
 }
 
+// Len returns how many tasks have not ended.
+func (q *Queue) Len() int { return max(0, q.running) }
+
 // Idle reports whether every task has ended.
 func (q *Queue) Idle() bool { return q.running <= 0 }
 

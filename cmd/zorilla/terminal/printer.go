@@ -276,7 +276,7 @@ func (p *printer) tellSite(d runs.SiteChanged, live bool) string {
 			text = fmt.Sprintf("site %s: %s, for the same reason", d.Site, d.State)
 		}
 	case "up":
-		text = fmt.Sprintf("site %s: %d of %d %s up, %d %s", d.Site, d.Up, d.Wanted, words.Plural(d.Wanted, "pilot"), d.Slots, words.Plural(d.Slots, "slot"))
+		text = fmt.Sprintf("site %s: %d of %d %s up, %d %s", d.Site, d.Up, max(d.Up, d.Wanted), words.Plural(max(d.Up, d.Wanted), "pilot"), d.Slots, words.Plural(d.Slots, "slot"))
 		if d.Queued > 0 && d.Held > 0 {
 			text = Waiting(d)
 		} else if live || p.o.Quiet || d.Up == 0 {

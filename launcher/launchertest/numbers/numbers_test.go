@@ -32,6 +32,7 @@ func BenchmarkNumbers(b *testing.B) {
 	b.Run("ssh-first-output-kept", p.sshKept)
 	b.Run("ssh-first-output-cold", p.sshCold)
 	b.Run("projects", p.projects)
+	b.Run("sessions", p.sessions)
 	b.Run("worker-launches", p.launches)
 	b.Run("local-output", BenchmarkLocalOutput)
 	b.Run("ssh-output", BenchmarkSSHOutput)
@@ -67,14 +68,7 @@ func buildPrograms(b *testing.B) *programs {
 // if there is one.
 func (p *programs) run(b *testing.B, h *launchertest.Bench, args ...string) *exec.Cmd {
 	b.Helper()
-	args = append([]string{p.zorilla, "run", "--quiet", "--out", filepath.Join(b.TempDir(), "out")}, args...)
-	cmd := exec.CommandContext(b.Context(), args[0], args[1:]...)
-	if h.Net != nil {
-		cmd = h.Net.Command(b.Context(), args...)
-	}
-	cmd.Env = append(os.Environ(), "HOME="+h.Home, "XDG_STATE_HOME="+filepath.Join(h.Dir, "xdg"), "ZORILLA_PILOT="+p.pilot, "SSH_AUTH_SOCK=")
-	cmd.Dir = h.Dir
-	return cmd
+	return p.command(h, append([]string{p.zorilla, "run", "--quiet", "--out", filepath.Join(b.TempDir(), "out")}, args...)...)
 }
 
 // firstByte starts a command and returns the time to its first byte of output, once

@@ -1,4 +1,5 @@
-package provision
+// Package denial explains why a host refuses an agent for good, so that no other is started there.
+package denial
 
 import (
 	"errors"
@@ -7,42 +8,27 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/command"
-	"github.com/zorilla-grid/zorilla/launcher/host"
 	"github.com/zorilla-grid/zorilla/pilot/bootrecord"
 	"github.com/zorilla-grid/zorilla/pilot/policy"
 )
 
-// A deniedError says that the administrator of a site's host does not want us
+// An Error says that the administrator of a site's host does not want us
 // there. Its class is [gat.Denied]: trying again is no use.
-type deniedError struct {
-	site   string
-	denial *policy.Denial
+type Error struct {
+	Site   string
+	Denial *policy.Denial
 }
 
-func (e *deniedError) Error() string { return fmt.Sprintf("site %s: %v", e.site, e.denial) }
+func (e *Error) Error() string { return fmt.Sprintf("site %s: %v", e.Site, e.Denial) }
 
 // Unwrap returns the error with its class.
-func (e *deniedError) Unwrap() error {
-	return &gat.Error{Class: gat.Denied, Op: "start", Site: e.site, Err: e.denial}
+func (e *Error) Unwrap() error {
+	return &gat.Error{Class: gat.Denied, Op: "start", Site: e.Site, Err: e.Denial}
 }
 
-// permitted returns an error if a host's policy forbids the hub or pilots that would run
-// there.
-func (in *installer) permitted(h *host.Host) error {
-	hub, pilots := in.r.site.AtLogin()
-	if h.Behind != "" {
-		hub, pilots = false, true
-	}
-	d := h.Denial(hub, pilots)
-	if d == nil {
-		return nil
-	}
-	return &deniedError{in.r.site.Name, d}
-}
-
-// denied reads from an agent's output and exit status whether the host's policy forbade it, a
+// In reads from an agent's output and exit status whether the host's policy forbade it, a
 // setup line failed, or a program is missing. It returns nil for any other end.
-func denied(site, host, output string, exit int) error {
+func In(site, host, output string, exit int) error {
 	if e, ok := bootrecord.SetupErrorIn(strings.TrimPrefix(output, ": ")); ok {
 		return &gat.Error{Class: gat.Permanent, Op: "prepare " + host, Site: site, Err: e, Hint: "mend setup in the sites file"}
 	}
@@ -61,5 +47,5 @@ func denied(site, host, output string, exit int) error {
 	default:
 		return nil
 	}
-	return &deniedError{site, d}
+	return &Error{site, d}
 }

@@ -1,0 +1,176 @@
+package main
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"runtime"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal/terminaltest"
+	"github.com/zorilla-grid/zorilla/launcher/bundle"
+	"github.com/zorilla-grid/zorilla/launcher/launchertest"
+)
+
+// A sessionUser types commands at the client of a testbed.
+type sessionUser struct {
+	*launchertest.Bench
+	env []string
+}
+
+func longTest(t *testing.T) {
+	if !launchertest.Long() {
+		t.Skip("takes a minute or more: set ZORILLA_LONG=1")
+	}
+	testbed.Require(t)
+	t.Parallel()
+}
+
+func newSessionUser(t *testing.T, net *testbed.Net, sites string) *sessionUser {
+	finder := bundle.New(bundle.Options{})
+	t.Cleanup(func() { finder.Close() })
+	pilot, err := finder.Find(t.Context(), "linux/"+runtime.GOARCH)
+	if err != nil {
+		t.Fatal(err)
+	}
+	u := &sessionUser{Bench: launchertest.NewBenchIn(t, net)}
+	u.env = append(os.Environ(), "HOME="+u.Home, "XDG_STATE_HOME="+u.Home, "ZORILLA_PILOT="+pilot.Path, "SSH_AUTH_SOCK=")
+	if err := os.WriteFile(filepath.Join(u.Dir, "sites.toml"), []byte(sites), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if out, _ := u.command("zorilla down -y --now; cat ~/zorilla/sessions/*/stderr; cat ~/zorilla/runs/*/events.jsonl | sort").CombinedOutput(); t.Failed() {
+			t.Logf("%s", out)
+		}
+	})
+	return u
+}
+
+func (u *sessionUser) command(line string) *exec.Cmd {
+	ctx, cancel := context.WithTimeout(context.Background(), 2*patience)
+	u.T.Cleanup(cancel)
+	cmd := u.Net.Command(ctx, "sh", "-c", line)
+	cmd.Dir, cmd.Env, cmd.WaitDelay = u.Dir, u.env, time.Second
+	return cmd
+}
+
+// does runs a line of sh, which must succeed and print what matches the pattern.
+func (u *sessionUser) does(line, pattern string) string {
+	u.T.Helper()
+	out, err := u.command(line).CombinedOutput()
+	if u.T.Logf("$ %s\n%s", line, out); err != nil || !regexp.MustCompile(pattern).Match(out) {
+		u.T.Fatalf("%v; want %q", err, pattern)
+	}
+	return string(out)
+}
+
+// withCode runs a line on a terminal, and types the code that it must ask for.
+func (u *sessionUser) withCode(t *testing.T, line string) {
+	t.Helper()
+	keys, name := terminaltest.OpenPTY(t)
+	var out bytes.Buffer
+	cmd := u.command("setsid -wc " + line + " <>" + name)
+	cmd.Stdout, cmd.Stderr = &out, &out
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	terminaltest.ReadUntil(t, bufio.NewReader(keys), "site head: ")
+	terminaltest.WaitEcho(t, keys, false)
+	keys.WriteString("123456\n")
+	if err := cmd.Wait(); err != nil {
+		t.Fatalf("%s: %v\n%s", line, err, &out)
+	}
+}
+
+func (u *sessionUser) awaitPs(text string) {
+	u.T.Helper()
+	u.does("until zorilla ps | grep '"+text+"'; do sleep 0.5; done", "")
+}
+
+func hostSite(h *testbed.Host, slots int) string {
+	return fmt.Sprintf("[site.%s]\nurl = \"ssh://%s@%s\"\nslots = %d\nuse = \"all\"\n", h.Name, h.User, h.Addr, slots)
+}
+
+func TestSessionAsksAgain(t *testing.T) {
+	longTest(t)
+	net := testbed.OddHosts(t, testbed.Factor{Code: "123456"}.Oddity("head"), testbed.Oddity{Name: "plain"})
+	head := net.Host("head")
+	u := newSessionUser(t, net.Net, hostSite(head, 2)+hostSite(net.Host("plain"), 1))
+	u.withCode(t, "zorilla up")
+	u.does("zorilla run -n 3 hostname", "head")
+	u.Exec(head, "pkill", "-KILL", "-f", "^sshd: "+head.User) // the host sees its own processes only
+	u.awaitPs("site head: detached")
+	u.does("setsid -w zorilla run hostname", "(?m)^plain$")
+	u.withCode(t, "zorilla run -n 3 hostname")
+	u.does("zorilla down", "after 3 jobs")
+	u.WantLogins(head, 2, 2)
+	head.NoLeftovers(t)
+}
+
+func TestSessionOnAHost(t *testing.T) {
+	longTest(t)
+	net := testbed.OddHosts(t, testbed.Oddity{Name: "lab"})
+	lab := net.Host("lab")
+	u := newSessionUser(t, net.Net, hostSite(lab, 1))
+	u.does("zorilla up --idle 2s --lease 10s", "is up")
+
+	// Files stay, also when the pilot leaves more often than a lost one is replaced.
+	u.does("head -c 20000000 /dev/urandom >data", "")
+	for range 5 {
+		if out := u.does("zorilla run wc -c data", "20000000"); strings.Contains(out, "warning") {
+			t.Error("an idle pilot is nothing to warn of")
+		}
+		u.awaitPs("session default: 0 slots")
+	}
+	u.does(`cat ~/zorilla/runs/*/events.jsonl | grep '"transfer"' | tail -1`, `"up":[23]\d{7},`)
+
+	// This machine sleeps, twice, until all is gone from the host.
+	const pid = `$(sed -n 's/.*"pid":\([0-9]*\).*"name":"default".*/\1/p' ~/zorilla/runs/*/ledger.jsonl)`
+	defer u.command("kill -CONT " + pid).Run()
+	for range 2 {
+		u.does("kill -STOP "+pid, "")
+		u.Exec(lab, "sh", "-c", "while ls -d /tmp/zorilla-*/s-*; do sleep 0.5; done")
+		u.does("kill -CONT "+pid+"; zorilla run hostname", "(?m)^lab$")
+	}
+
+	// All its sites have gone, and then its own process.
+	if err := lab.Kill(); err != nil {
+		t.Fatal(err)
+	}
+	u.does("zorilla run hostname; test $? = 3", "(?s)site lab.*zorilla down default")
+	u.does("kill -KILL "+pid, "")
+	u.awaitPs("dead")
+	u.does("zorilla run hostname; test $? = 2", "its process was killed")
+	u.does("zorilla down; test $? = 1 && zorilla down", "(?s)zorilla gc.*no session is up")
+}
+
+func TestSessionInAQueue(t *testing.T) {
+	longTest(t)
+	grid := testbed.Clusters(t, testbed.Spec{Name: "das", System: testbed.Slurm, Nodes: 2, Shared: "/shared"})
+	das := grid.Clusters[0]
+	u := newSessionUser(t, grid.Net, fmt.Sprintf("[site.das]\nurl = %q\nslots = 1\ncores = 1\nstop_before = \"10s\"\n", launchertest.QueueURL(das)))
+	const submitted = `cat ~/zorilla/runs/*/ledger.jsonl | grep -c '"op":"made".*"kind":"job"'`
+	u.does("zorilla up --idle 10s --walltime 1m", "is up, with 1 slot")
+	u.does("zorilla run -q true && zorilla run -q true && "+submitted, "^1\n")
+	u.does("zorilla run -q --walltime 30m true && "+submitted, "^2\n") // the first pilot has not that time
+	u.awaitPs("session default: 0 slots")
+	u.does("zorilla run --gpus 1 true; test $? = 3 && "+submitted, "(?s)GPU.*\n2\n")
+
+	// The next pilot is there before the wall time of the one before ends.
+	u.does("zorilla run --array 1-80 sleep 1", "(?s)2 slots.*80 of 80 tasks done")
+	u.does("zorilla down", "is down")
+	das.NoLeftovers(t)
+
+	u.does("echo 'max_core_hours = 0.005' >>sites.toml && zorilla up", "an hour at a time")
+	u.does("while zorilla run -q sleep 2; do echo ran; done", "(?s)ran.*core hours are used up")
+	u.does("zorilla down", "is down")
+	das.NoLeftovers(t)
+}

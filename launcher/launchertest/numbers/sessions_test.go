@@ -1,0 +1,53 @@
+package numbers_test
+
+import (
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/launcher/launchertest"
+)
+
+// command is a program of the user's at the client of the bench's network, if it has one.
+func (p *programs) command(h *launchertest.Bench, args ...string) *exec.Cmd {
+	cmd := exec.CommandContext(h.T.Context(), args[0], args[1:]...)
+	if h.Net != nil {
+		cmd = h.Net.Command(h.T.Context(), args...)
+	}
+	cmd.Env = append(os.Environ(), "HOME="+h.Home, "XDG_STATE_HOME="+filepath.Join(h.Dir, "xdg"), "ZORILLA_PILOT="+p.pilot, "SSH_AUTH_SOCK=")
+	cmd.Dir = h.Dir
+	return cmd
+}
+
+func (p *programs) sessions(b *testing.B) {
+	b.Run("first-output", p.sessionFirstOutput)
+}
+
+// sessionFirstOutput compares a run in a session with ssh on a connection that is open. It may take 100 ms more.
+func (p *programs) sessionFirstOutput(b *testing.B) {
+	farm := testbed.SSH(b)
+	h := launchertest.NewBench(b, farm)
+	ssh := func(args ...string) *exec.Cmd {
+		return p.command(h, append([]string{"ssh", "-F", farm.SSHConfig, "-S", "master", "bastion"}, args...)...)
+	}
+	if err := errors.Join(ssh("-MNf").Run(), p.command(h, p.zorilla, "up", "--sites", p.siteFile(b, h, "")).Run()); err != nil {
+		b.Fatal(err)
+	}
+	defer ssh("-O", "exit").Run()
+	defer p.command(h, p.zorilla, "down", "--yes").Run()
+	app := h.Script("echo here\n")
+	for b.Loop() {
+		var ours, theirs []time.Duration
+		for range 3 * rounds {
+			theirs, ours = append(theirs, firstByte(b, ssh("echo", "here"))), append(ours, firstByte(b, p.run(b, h, app)))
+		}
+		b.ReportMetric(ms(median(ours)), "ms")
+		b.ReportMetric(ms(slices.Max(ours)), "ms-at-worst")
+		b.ReportMetric(ms(median(theirs)), "ms-ssh")
+	}
+}

@@ -1,0 +1,138 @@
+package core
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/flood"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// In a session with many jobs a pilot gives its slots to them in turn: first to the job that has the
+// fewest here, and among equals to the one that has waited longest. Nothing is stopped for that. The
+// workers of a sweep, which would keep their slots to its end, leave between two tasks.
+
+// minTurn is how long a sweep keeps its last worker on a pilot while others wait.
+const minTurn = 5 * time.Second
+
+// A Share bounds the workers of a sweep on this pilot. Those over it end instead of taking another task.
+type Share struct {
+	Job     wire.JobID
+	Workers int // negative: no bound
+}
+
+// turn is what a pilot remembers of a job for taking turns.
+type turn struct {
+	slots   int           // that its workers have here
+	since   time.Duration // it has had some, or none; 0: it is new
+	settled uint64        // Seq of an advert that wants nothing more of this pilot
+}
+
+// claimants returns the adverts that may claim slots now, in order.
+func (js *jobs) claimants(now time.Duration) []*wire.Advert {
+	switch ss := js.slots; {
+	case ss.own == nil || ss.leaving || ss.overlay.Board.Len() == 0:
+		return nil
+	case js.many:
+		return js.takeTurns(now)
+	}
+	return js.overlay.Board.All() // the oldest job first
+}
+
+// takeTurns sets the shares of sweeps, and returns the adverts whose turn it is.
+func (js *jobs) takeTurns(now time.Duration) []*wire.Advert {
+	ss := js.slots
+	ads := ss.overlay.Board.All()
+	turns := make(map[wire.JobID]*interest, len(ads))
+	for _, ad := range ads {
+		s, slots := ss.interest(ad.Job), 0
+		if c := js.hostedJob(ad.Job); c != nil {
+			slots = c.Use().Slots
+		}
+		if s.since == 0 || (slots == 0) != (s.slots == 0) {
+			s.since = max(now, 1)
+		}
+		s.slots, turns[ad.Job] = slots, s
+	}
+	slices.SortStableFunc(ads, func(a, b *wire.Advert) int {
+		x, y := turns[a.Job], turns[b.Job]
+		return cmp.Or(cmp.Compare(x.slots, y.slots), cmp.Compare(x.since, y.since))
+	})
+	sweeps := slices.DeleteFunc(slices.Clone(js.hosted), func(c *hostedJob) bool { return !c.Use().Sweep || turns[c.id] == nil })
+	if js.turnAt = 0; len(sweeps) == 0 {
+		return ads
+	}
+	js.turnAt = now + time.Second // turns and wall times end by the clock alone
+	slices.SortStableFunc(sweeps, func(a, b *hostedJob) int { return cmp.Compare(turns[b.id].slots, turns[a.id].slots) })
+
+	var keep map[wire.JobID]int
+	for i, ad := range ads {
+		s := turns[ad.Job]
+		per, fits := ss.fits(now, &ad.Needs)
+		if !fits || ad.Open == 0 || ad.Seq <= s.settled || s.claim != 0 || now < s.refusedUntil {
+			continue
+		}
+		missing := per - ss.own.Count(flood.Free)
+		if missing <= 0 {
+			break
+		}
+		if keep = makeRoom(now, sweeps, turns, s, per, missing); keep != nil {
+			ads = ads[:i+1] // slots that become free wait for it
+			break
+		}
+	}
+	for _, c := range sweeps {
+		most, bounded := keep[c.id]
+		if !flood.Lasts(&ss.overlay.Board.Advert(c.id).Needs, ss.timeLeft(now, ss.until)) {
+			most = 0 // another task could not end in time
+		} else if !bounded {
+			most = -1
+		}
+		if c.SetShare(most) {
+			fx := js.effects()
+			fx.Shares = append(fx.Shares, Share{c.id, most})
+		}
+	}
+	return ads
+}
+
+// makeRoom returns how many workers sweeps may keep so that a waiting job gets the slots that it misses
+// for one worker; nil when they need not give so many.
+func makeRoom(now time.Duration, sweeps []*hostedJob, turns map[wire.JobID]*interest, waiting *interest, per, missing int) map[wire.JobID]int {
+	keep := make(map[wire.JobID]int)
+	for _, c := range sweeps {
+		use := c.Use()
+		if c.id == waiting.job || use.Workers == 0 {
+			continue
+		}
+		each := use.Slots / use.Workers
+		least, hadTurn := (waiting.slots+per+each-1)/each, now-turns[c.id].since >= minTurn
+		if hadTurn && waiting.slots == 0 {
+			least = 0
+		} else if hadTurn {
+			least = min(least, use.Tasks)
+		}
+		if give := min(use.Workers-least, (missing+each-1)/each); give > 0 {
+			keep[c.id] = use.Workers - give
+			if missing -= give * each; missing <= 0 {
+				return keep
+			}
+		}
+	}
+	return nil
+}
+
+// answered notes a primary's answer to a claim. When that is a refusal, or grants all that the advert
+// asks for, no sweep has to make room for this advert.
+func (ss *slots) answered(id wire.JobID, granted int) {
+	if ad := ss.overlay.Board.Advert(id); ad != nil && (granted == 0 || granted >= int(ad.Open)) {
+		ss.interest(id).settled = ad.Seq
+	}
+}
+
+// unused reports whether no job has slots, tasks or results on this pilot.
+func (js *jobs) unused() bool {
+	return js.slots.own != nil && len(js.slots.own.Claims()) == 0 && len(js.primaries) == 0 &&
+		!slices.ContainsFunc(js.hosted, func(c *hostedJob) bool { return !c.Empty() })
+}
