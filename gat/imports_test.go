@@ -68,7 +68,7 @@ var house = []struct{ pkg, imports string }{
 	{"overlay/transport/hostnet", "overlay/transport"},
 	{"overlay/transport", "overlay/wire overlay/hub overlay/ca overlay/transport/mux overlay/transport/throttle"},
 
-	{"staging/swarm/swarmsim", "overlay/wire staging/swarm"},
+	{"pilot/sim/swarmsim", "overlay/wire staging/swarm"},
 	{"staging/compress", "overlay/wire"},
 	{"staging/peers", "overlay/wire overlay/transport/throttle staging staging/compress staging/swarm"},
 	{"staging/swarm", "overlay/wire"},
@@ -146,7 +146,7 @@ var house = []struct{ pkg, imports string }{
 	{"launcher/plan", "gat overlay/wire pilot/... launcher/host launcher/provision launcher/sites launcher/start launcher/survey launcher/words launcher/jobscript launcher/cloud/..."},
 	{"launcher/cleanup", "gat overlay/wire pilot/scratch launcher/host launcher/machine launcher/provision launcher/runs launcher/sites launcher/words gat/iaas launcher/cloud"},
 	{"launcher/check", "gat overlay/wire pilot/scratch launcher launcher/plan launcher/provision launcher/host launcher/runs launcher/sites launcher/words launcher/cloud"},
-	{"launcher/spread", "overlay/wire pilot/agent pilot/core launcher/runs launcher/sites staging/peers"},
+	{"launcher/spread", "overlay/wire overlay/transport pilot/agent pilot/core launcher/packages launcher/runs launcher/sites staging/peers"},
 	{"launcher/session", "gat overlay/... pilot/... launcher/bundle launcher/cloud launcher/machine launcher/provision launcher/runs launcher/sites launcher/spread launcher/supply launcher/survey"},
 	{"launcher/daemon", "launcher launcher/packages launcher/runs launcher/sites"},
 	{"launcher/home", "overlay/... staging/... pilot/... launcher/checkpoints launcher/host launcher/live launcher/runs launcher/session launcher/sites launcher/tasks launcher/words"},
@@ -157,7 +157,7 @@ var house = []struct{ pkg, imports string }{
 	{"cmd/zorilla", "cmd/zorilla/terminal gat backends/all backends/program launcher/... pilot/... staging/... overlay/... gat/iaas"},
 	{"cmd/zorilla-backend-ec2", "gat/iaas backends/ec2/... backends/program"},
 	{"cmd/zorilla-pilot", "pilot"},
-	{"cmd/zorilla-sim", "examples/paper overlay/sim overlay/vivaldi/trial overlay/gossip/gossipsim pilot/sim staging/swarm/swarmsim launcher/words launcher/burst/burstsim"},
+	{"cmd/zorilla-sim", "examples/paper overlay/sim overlay/vivaldi/trial overlay/gossip/gossipsim pilot/sim pilot/sim/swarmsim launcher/words launcher/burst/burstsim"},
 	{"examples/paper", "examples/... overlay/wire pilot/sim"},
 	{"examples/...", "examples/... pilot/jel"},
 }

@@ -7,7 +7,6 @@ import (
 	"path"
 	"slices"
 
-	"github.com/zorilla-grid/zorilla/launcher/packages"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/spread"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -40,7 +39,7 @@ func (j *jobRun) prepareAway(ctx context.Context) error {
 	for i, in := range j.job.Inputs {
 		switch {
 		case in.SHA256 != "":
-			file, err := packages.Download(ctx, "", in.Src, in.SHA256, func() { j.events.Emit(runs.Noted{Text: "downloading " + path.Base(in.Dst)}) })
+			file, err := j.hubs().Download(ctx, in.Src, in.SHA256, func(site string) { j.events.Emit(runs.Noted{Site: site, Text: "downloading " + path.Base(in.Dst)}) })
 			if err != nil {
 				return &usageError{fmt.Errorf("input %s: %w", in.Src, err)}
 			}
@@ -51,22 +50,23 @@ func (j *jobRun) prepareAway(ctx context.Context) error {
 			}
 		}
 	}
-	if len(j.exports.Inputs()) > 0 {
-		j.session.Go(func() { j.exports.Follow(j.work) })
-	}
 	return nil
 }
 
 func (j *jobRun) export(ctx context.Context, in Input) error {
 	j.events.Emit(runs.Noted{Site: in.Site, Text: "reading " + in.Src})
-	err := j.exports.Add(ctx, j.session.Agent, j.session.Sites, in.Site, in.Src, path.Clean(in.Dst), func() error {
-		if r := j.session.Site(in.Site); r != nil {
-			return r.Failure()
-		}
-		return nil
-	})
+	err := j.exports.Add(ctx, j.hubs(), in.Site, in.Src, path.Clean(in.Dst))
 	if _, ok := errors.AsType[*spread.Refusal](err); ok {
 		return &usageError{err}
 	}
 	return err
+}
+
+func (j *jobRun) hubs() spread.Hubs {
+	return spread.Hubs{Agent: j.session.Agent, Sites: j.session.Sites, Failure: func(site string) error {
+		if r := j.session.Site(site); r != nil {
+			return r.Failure()
+		}
+		return nil
+	}}
 }

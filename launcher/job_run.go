@@ -303,6 +303,7 @@ func (j *jobRun) close() {
 	}
 	j.session.Supply.Forget(j.demand)
 	if j.session.Agent != nil {
+		j.exports.End(j.session.Work)
 		j.tellSent(true)
 		j.session.Agent.Swarms().Withdraw(j.jobID)
 		j.session.Agent.Library().Drop(j.jobID)

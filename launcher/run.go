@@ -102,7 +102,7 @@ func (j *jobRun) execute(ctx context.Context, stop Stopper, start func() error) 
 	switch {
 	case err == nil:
 		end, err = j.wait(ctx, stop)
-		j.exports.Update(ctx) // while the hubs are there
+		j.exports.End(ctx) // while the hubs are there
 	case errors.Is(err, errInterrupted):
 		end, err = interrupted, nil
 	}

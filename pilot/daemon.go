@@ -237,7 +237,7 @@ func (r *daemon) live(ctx context.Context) error {
 		cfg.Handlers[wire.StreamDial] = r.serveDial
 		cfg.Handlers[wire.StreamListen] = r.serveListen
 		cfg.Handlers[wire.StreamGrow] = r.serveGrow
-		exports := export.New(ctx, r.agent.Swarms())
+		exports := export.New(ctx, r.agent.Swarms(), r.boot.Site)
 		defer exports.Close()
 		cfg.Handlers[wire.StreamExport] = func(ctx context.Context, s *transport.Stream) {
 			if m := requestedUpTo[wire.Export](r, s, wire.MaxFrame); m != nil {

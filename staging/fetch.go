@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"iter"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -25,10 +26,9 @@ type Request struct {
 	// there before counts. For results, holes do not. One call at a time; it must not
 	// block.
 	Progress func(done, total int64)
-	// Shortcut is called when a store lacks Large bytes of a set or more, and has its manifests. It may put
-	// any chunks of the files, which have that size together, into the store; the holders are asked for the rest.
-	Shortcut func(files iter.Seq[*wire.File], size int64)
-	Large    int64 // 0: there is no short cut
+	// Swarm, if it is not nil, is asked before the holders when a store lacks Large bytes of a set or more.
+	Swarm Swarm
+	Large int64
 	// Wanted, for results, are the globs that a worker's files were asked for by;
 	// without any, all may come. Whoever sends another file is refused.
 	Wanted []string
@@ -46,6 +46,24 @@ type Request struct {
 	Patience time.Duration // how long to go on without a single blob; 0 means 2 min
 	Log      *slog.Logger  // nil discards
 }
+
+// A Swarm is the other nodes that fetch the same set. It puts what it can get from them into the store. One
+// goroutine calls its methods.
+type Swarm interface {
+	// Lists gets manifests and times.
+	Lists(ctx context.Context, digests []wire.Digest)
+	// Listed says that the store has these manifests and times.
+	Listed(digests []wire.Digest)
+	// Chunks gets the content of the set's files, which the store expects and which have that size together.
+	Chunks(ctx context.Context, files iter.Seq[*wire.File], size int64)
+	// Seed, in place of Chunks, says that the store has all. It does not wait, and reads the files later.
+	Seed(files iter.Seq[*wire.File], size int64)
+	// Leave says that the fetch has failed.
+	Leave()
+}
+
+// A manifest is worth a swarm when it has this part of [Request.Large]: its files have many times as much.
+const listPart = 16
 
 func (r *Request) validate() error {
 	if r.Open == nil || len(r.Holders) == 0 {
@@ -112,6 +130,9 @@ func (s *Store) Fetch(ctx context.Context, r Request) error {
 			defer close(c.done)
 			defer c.cancel()
 			c.err = s.fetchShared(callCtx, r, c.report)
+			if c.err != nil && r.Swarm != nil {
+				r.Swarm.Leave()
+			}
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			if s.calls[key] == c {
@@ -162,12 +183,33 @@ func (s *Store) fetch(ctx context.Context, r Request, report func(done, total in
 	if err != nil {
 		return err
 	}
-	total := l.bytes()
-	if r.Large > 0 && total >= r.Large {
-		if err := s.shortcut(ctx, r, *l); err != nil {
-			return err
+	if r.Swarm == nil || l.bytes() < r.Large && !f.longLists {
+		return s.fetchFiles(ctx, f, l, report)
+	}
+	missing, err := s.expectAll(ctx, r.Job, *l)
+	if err != nil {
+		return err
+	}
+	files := func(yield func(*wire.File) bool) {
+		for f, err := range s.Files(context.WithoutCancel(ctx), r.Set) {
+			if err != nil || !yield(f) { // whoever uses the set meets the error again
+				return
+			}
 		}
 	}
+	if missing >= r.Large {
+		r.Swarm.Chunks(ctx, files, l.bytes())
+		return s.fetchFiles(ctx, f, l, report)
+	}
+	if err = s.fetchFiles(ctx, f, l, report); err == nil {
+		r.Swarm.Seed(files, l.bytes())
+	}
+	return err
+}
+
+// fetchFiles gets from the holders what the store lacks of a listing.
+func (s *Store) fetchFiles(ctx context.Context, f *fetcher, l *listing, report func(done, total int64)) error {
+	r, total := f.r, l.bytes()
 	var mu sync.Mutex
 	var done int64
 	for {
@@ -209,37 +251,23 @@ func (s *Store) fetch(ctx context.Context, r Request, report func(done, total in
 	}
 }
 
-// shortcut has the store expect all files of a listing, and takes the request's short cut if much is missing.
-func (s *Store) shortcut(ctx context.Context, r Request, l listing) error {
-	var missing int64
+// expectAll has the store expect all files of a listing, and returns how many bytes it lacks.
+func (s *Store) expectAll(ctx context.Context, job wire.JobID, l listing) (missing int64, err error) {
 	for {
 		next, err := l.next(ctx)
-		if err != nil {
-			return err
-		}
-		if next == nil {
-			break
+		if err != nil || next == nil {
+			return missing, err
 		}
 		for i := range next.files {
-			lacks, err := s.Expect(ctx, r.Job, &next.files[i], strings.HasPrefix(next.files[i].Path, ownPrefix))
+			lacks, err := s.Expect(ctx, job, &next.files[i], strings.HasPrefix(next.files[i].Path, ownPrefix))
 			if err != nil {
-				return err
+				return 0, err
 			}
 			for _, c := range lacks {
 				missing += int64(c.Size)
 			}
 		}
 	}
-	if missing >= r.Large {
-		r.Shortcut(func(yield func(*wire.File) bool) {
-			for f, err := range s.Files(ctx, r.Set) {
-				if err != nil || !yield(f) { // the fetch meets the error again
-					return
-				}
-			}
-		}, l.bytes())
-	}
-	return nil
 }
 
 // lists returns manifests and times that the store holds.
@@ -256,23 +284,30 @@ func (s *Store) lists(ctx context.Context, digests ...wire.Digest) ([][]byte, er
 
 // fetchLists is lists for what may have to be fetched first.
 func (s *Store) fetchLists(ctx context.Context, f *fetcher, digests []wire.Digest) ([][]byte, error) {
-	var missing []wire.Digest
-	for _, d := range digests {
-		if !s.Hold(f.r.Job, d) {
-			missing = append(missing, d)
-		}
+	r, missing := f.r, slices.Clone(digests)
+	lacks := func() bool {
+		missing = slices.DeleteFunc(missing, func(d wire.Digest) bool { return s.Hold(r.Job, d) })
+		return len(missing) > 0
 	}
-	blobs, err := f.lists(ctx, missing...)
-	if err != nil {
-		return nil, err
-	}
-	for i, d := range missing {
-		if err := s.Put(f.r.Job, d, blobs[i]); err != nil {
+	put := func(c wire.Chunk, data []byte) error { return s.Put(r.Job, c.Digest, data) }
+	if r.Swarm != nil && !f.longLists && lacks() { // only a holder knows how long they are
+		f.most = uint32(min(r.Large/listPart+1, wire.MaxManifest))
+		err := f.get(ctx, unsized(missing), put)
+		if f.most = 0; err != nil {
 			return nil, err
 		}
 	}
-	if len(missing) == len(digests) {
-		return blobs, nil
+	if r.Swarm != nil && lacks() {
+		f.longLists = true
+		r.Swarm.Lists(ctx, missing)
+	}
+	if lacks() {
+		if err := f.get(ctx, unsized(missing), put); err != nil {
+			return nil, err
+		}
+	}
+	if r.Swarm != nil {
+		r.Swarm.Listed(digests)
 	}
 	return s.lists(ctx, digests...)
 }

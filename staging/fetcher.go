@@ -26,7 +26,9 @@ const (
 
 // fetcher gets blobs from holders over a few streams.
 type fetcher struct {
-	r *Request
+	r         *Request
+	most      uint32 // if not 0, get leaves out the blobs that are larger, or that a holder lacks
+	longLists bool   // the set has manifests that are worth a swarm
 
 	mu      sync.Mutex
 	holders []*holder
@@ -66,15 +68,20 @@ func (f *fetcher) close() {
 	}
 }
 
+// unsized returns blobs whose sizes are not known.
+func unsized(digests []wire.Digest) []wire.Chunk {
+	blobs := make([]wire.Chunk, len(digests))
+	for i, d := range digests {
+		blobs[i].Digest = d
+	}
+	return blobs
+}
+
 // lists gets manifests and times, verified.
 func (f *fetcher) lists(ctx context.Context, digests ...wire.Digest) ([][]byte, error) {
-	wanted := make([]wire.Chunk, len(digests))
-	for i, d := range digests {
-		wanted[i].Digest = d
-	}
 	var mu sync.Mutex
 	got := make(map[wire.Digest][]byte)
-	err := f.get(ctx, wanted, func(c wire.Chunk, data []byte) error {
+	err := f.get(ctx, unsized(digests), func(c wire.Chunk, data []byte) error {
 		if wire.Digest(blake3.Sum256(data)) != c.Digest {
 			return fmt.Errorf("list of files %s: %w", c.Digest, ErrWrongBytes)
 		}
@@ -273,7 +280,7 @@ func (f *fetcher) drain(ctx context.Context, h *holder, take func(wire.Chunk, []
 					}
 				}
 				s.Touch()
-				if err := s.want(f.r.Job, more); err != nil {
+				if err := s.want(f.r.Job, more, f.most); err != nil {
 					s.Stop()
 					return s.Cause(err)
 				}
@@ -291,7 +298,9 @@ func (f *fetcher) drain(ctx context.Context, h *holder, take func(wire.Chunk, []
 				it.lacking = make(map[*holder]string)
 			}
 			it.lacking[h] = missing.Reason
-			f.pending = append(f.pending, it)
+			if f.most == 0 {
+				f.pending = append(f.pending, it)
+			}
 			f.mu.Unlock()
 		} else {
 			if err := take(it.Chunk, data); err != nil {
@@ -358,9 +367,9 @@ type fetchStream struct {
 }
 
 // want asks for blobs.
-func (s *fetchStream) want(job wire.JobID, items []*item) error {
+func (s *fetchStream) want(job wire.JobID, items []*item, most uint32) error {
 	for part := range slices.Chunk(items, wire.MaxWanted) {
-		m := &wire.Want{Job: job}
+		m := &wire.Want{Job: job, Most: most}
 		_, m.Compress = s.r.(*compress.Reader)
 		for _, it := range part {
 			m.Digests = append(m.Digests, it.Digest)

@@ -32,6 +32,12 @@ const pieceSize = 64 << 10
 // answerBuffer is how much of small blobs is written at once.
 const answerBuffer = 32 << 10
 
+// Counted is a source that [Serve] tells of each blob that it sends.
+type Counted interface {
+	Source
+	Sends(d wire.Digest, size int)
+}
+
 // Serve answers the wants on a fetch stream until the peer ends it (nil), ctx
 // ends, the peer breaks the protocol or its limits, or nothing moves for
 // [ServeIdle]. It closes the stream. lookup returns what the members of a job
@@ -44,6 +50,7 @@ func Serve(ctx context.Context, s Stream, lookup func(wire.JobID) (Source, error
 		job      wire.JobID
 		digest   wire.Digest
 		compress bool
+		most     uint32
 	}
 	var outstanding atomic.Int64
 	wants := make(chan want, MaxOutstanding)
@@ -71,7 +78,7 @@ func Serve(ctx context.Context, s Stream, lookup func(wire.JobID) (Source, error
 				return fmt.Errorf("read wants: %w: %d at once", wire.ErrInvalid, n)
 			}
 			for _, d := range m2.Digests {
-				wants <- want{m2.Job, d, m2.Compress} // has room: outstanding counts
+				wants <- want{m2.Job, d, m2.Compress, m2.Most} // has room: outstanding counts
 			}
 		}
 	})
@@ -111,6 +118,9 @@ func Serve(ctx context.Context, s Stream, lookup func(wire.JobID) (Source, error
 			if no == nil {
 				blob, err = src.Blob(ctx, q.digest, buf)
 			}
+			if err == nil && q.most > 0 && len(blob) > int(q.most) {
+				err = ErrNotHeld
+			}
 			if err != nil {
 				src = nil // asked again next time: it may be allowed by then
 				if no == nil && !errors.Is(err, ErrNotHeld) && sourceErr == nil {
@@ -120,6 +130,9 @@ func Serve(ctx context.Context, s Stream, lookup func(wire.JobID) (Source, error
 			} else {
 				if len(blob) > cap(buf) && len(blob) <= wire.MaxChunk {
 					buf = make([]byte, 0, len(blob)) // blob itself may be the source's own memory
+				}
+				if counted, ok := src.(Counted); ok {
+					counted.Sends(q.digest, len(blob))
 				}
 				err = writeBlob(out, w, q.digest, blob)
 			}

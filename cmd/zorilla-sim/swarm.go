@@ -4,11 +4,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"runtime/debug"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/zorilla-grid/zorilla/launcher/words"
-	"github.com/zorilla-grid/zorilla/staging/swarm/swarmsim"
+	"github.com/zorilla-grid/zorilla/pilot/sim/swarmsim"
 )
 
 // swarmCommand brings one file to many nodes.
@@ -41,6 +42,7 @@ func runSwarm(c *cli.Context, stdout io.Writer) error {
 	if err != nil {
 		return fmt.Errorf("--size: %w", err)
 	}
+	defer debug.SetGCPercent(debug.SetGCPercent(300)) // see run
 	r, err := swarmsim.Run(swarmsim.Config{Nodes: c.Int("nodes"), Sites: c.Int("sites"), Size: size, WAN: c.Float64("wan"),
 		Apart: c.Bool("apart"), Faults: c.Bool("faults"), Seed: c.Uint64("seed")})
 	if err != nil {

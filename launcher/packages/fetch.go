@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"hash"
 	"io"
+	"net"
 	"net/http"
 	"os"
 	"strings"
@@ -25,6 +26,7 @@ const (
 	downloads   = 8           // at a time
 	maxArtefact = 8 << 30     // bytes of one
 	stall       = time.Minute // without a byte
+	maxResumes  = 20          // of one
 )
 
 // fetch sees to it that artefacts are in the cache, whole and with the bytes that the lock tells.
@@ -98,8 +100,9 @@ func (c *Cache) fileOf(a artefact) string {
 
 // A downloader reads from registries.
 type downloader struct {
-	client *retryablehttp.Client
-	logins *logins
+	client  *retryablehttp.Client
+	logins  *logins
+	relayed bool // another machine sees what is not encrypted
 }
 
 func newDownloader(l *logins) *downloader {
@@ -109,7 +112,7 @@ func newDownloader(l *logins) *downloader {
 	if t, ok := client.HTTPClient.Transport.(*http.Transport); ok {
 		t.ResponseHeaderTimeout = stall
 	}
-	return &downloader{client, l}
+	return &downloader{client: client, logins: l}
 }
 
 // open begins to read an artefact from where the lock file says that it is.
@@ -120,14 +123,49 @@ func (d *downloader) open(ctx context.Context, a artefact) (io.ReadCloser, error
 	if path, ok := strings.CutPrefix(a.URL, "file://"); ok {
 		return os.Open(path)
 	}
+	r := &resuming{get: func(from int64) (io.ReadCloser, error) { return d.get(ctx, a.URL, from) }}
+	var err error
+	r.ReadCloser, err = r.get(0)
+	return r, err
+}
+
+// resuming reads an answer, and asks for the rest when the connection breaks.
+type resuming struct {
+	io.ReadCloser
+	get        func(from int64) (io.ReadCloser, error)
+	read, from int64 // bytes so far; before this answer
+	resumes    int
+}
+
+func (r *resuming) Read(p []byte) (int, error) {
+	n, err := r.ReadCloser.Read(p)
+	if r.read += int64(n); err == nil || err == io.EOF || r.read == r.from || r.resumes == maxResumes {
+		return n, err
+	}
+	r.from, r.resumes = r.read, r.resumes+1
+	rest, again := r.get(r.read)
+	if again != nil {
+		return n, fmt.Errorf("%w, and then: %w", err, again)
+	}
+	r.Close()
+	r.ReadCloser = rest
+	return n, nil
+}
+
+// get begins to read a URL from an offset on.
+func (d *downloader) get(ctx context.Context, url string, from int64) (io.ReadCloser, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	req, err := retryablehttp.NewRequestWithContext(ctx, http.MethodGet, a.URL, nil)
+	req, err := retryablehttp.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		cancel(nil)
 		return nil, err
 	}
+	req.Header.Set("Accept-Encoding", "identity") // offsets and hashes are those of the file
+	if from > 0 {
+		req.Header.Set("Range", fmt.Sprintf("bytes=%d-", from))
+	}
 	res, err := d.client.Do(req)
-	if err == nil && wantsLogin(res) {
+	if err == nil && wantsLogin(res) && (!d.relayed || req.URL.Scheme == "https") {
 		if header := d.logins.header(ctx, req.URL); header != "" {
 			res.Body.Close()
 			req.Header.Set("Authorization", header) // a redirect to another host drops it
@@ -136,19 +174,32 @@ func (d *downloader) open(ctx context.Context, a artefact) (io.ReadCloser, error
 	}
 	if err != nil {
 		cancel(nil)
+		if _, ok := errors.AsType[*net.OpError](err); ok {
+			err = unreachable{err}
+		}
 		return nil, err
 	}
-	if res.StatusCode != http.StatusOK {
+	if res.StatusCode != http.StatusOK && res.StatusCode != http.StatusPartialContent {
 		res.Body.Close()
 		cancel(nil)
 		hint := ""
 		if wantsLogin(res) {
 			hint = "; a login for it is taken from ~/.netrc and from the settings of uv, pip and npm"
 		}
-		return nil, fmt.Errorf("%s answers: %s%s", req.URL.Host, res.Status, hint)
+		err := fmt.Errorf("%s answers: %s%s", req.URL.Host, res.Status, hint)
+		if res.StatusCode == http.StatusForbidden {
+			err = unreachable{err}
+		}
+		return nil, err
 	}
 	b := &body{ReadCloser: res.Body, cancel: cancel}
 	b.timer = time.AfterFunc(stall, func() { cancel(fmt.Errorf("%s sends nothing any more", req.URL.Host)) })
+	if res.StatusCode == http.StatusOK { // the server knows no ranges
+		if _, err := io.CopyN(io.Discard, b, from); err != nil {
+			b.Close()
+			return nil, err
+		}
+	}
 	return b, nil
 }
 

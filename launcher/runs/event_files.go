@@ -12,7 +12,7 @@ type FilesSent struct {
 	Size  int64       `json:"size"` // of one copy
 	Links []LinkBytes `json:"links"`
 
-	// While pilots fetch from each other:
+	// While pilots fetch:
 	Waiting int   `json:"waiting,omitempty"` // pilots that lack something
 	Missing int64 `json:"missing,omitempty"` // bytes that the last of them lacks
 	Rate    int64 `json:"rate,omitempty"`    // bytes per second that it gets

@@ -31,7 +31,7 @@ func (s *Session) network(ctx context.Context) (err error) {
 	s.signer = s.authority.Signer(identity)
 	s.Agent = agent.New(s.jobs.Home, s.Log)
 	s.Agent.Handle(s.jobs.Effects)
-	s.Agent.Swarms().SetSites(ctx, spread.Bandwidths(s.Sites), s.opts.UploadLimit, spread.Metered(s.Sites)...)
+	s.Agent.Swarms().SetSites(ctx, spread.Bandwidths(s.Sites), s.opts.UploadLimit, "")
 	cfg := transport.Config{Identity: identity, Signer: s.signer, Logger: s.Log, Handlers: s.Agent.Handlers(), Network: hostnet.New(), NoListen: true}
 	maps.Copy(cfg.Handlers, s.jobs.Streams)
 	s.Replicas = replica.New(filepath.Join(s.Run.Path, runs.SavedPrefix+"versions"))

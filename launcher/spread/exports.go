@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -13,15 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
-	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/staging/peers"
-)
-
-// Bounds on waiting for a hub.
-const (
-	hubPatience = 10 * time.Minute // without an answer; a login may wait for the user
-	callTimeout = 10 * time.Second
-	retryEvery  = 50 * time.Millisecond
 )
 
 // A Refusal is a hub's word that it cannot read an input.
@@ -45,8 +36,10 @@ func CheckSource(list []*sites.Site, name string) error {
 
 // Exports are the inputs of a job that lie at sites. The zero value is ready, and safe for concurrent use.
 type Exports struct {
-	mu   sync.Mutex
-	list []*export
+	mu        sync.Mutex
+	list      []*export
+	stop      context.CancelFunc // ends following
+	following sync.WaitGroup
 }
 
 type export struct {
@@ -57,27 +50,30 @@ type export struct {
 	last    *wire.Exported // guarded by Exports.mu
 }
 
-// Add has the hub of a site export a path, and waits until it has read the files. Failure tells why the site
-// will not come up.
-func (x *Exports) Add(ctx context.Context, a *agent.Agent, all []*sites.Site, site, src, dst string, failure func() error) error {
-	e := &export{agent: a, site: site, request: wire.Export{Src: src, Dst: dst}}
+// Add has the hub of a site export a path, and waits until it has read the files.
+func (x *Exports) Add(ctx context.Context, h Hubs, site, src, dst string) (err error) {
+	e := &export{agent: h.Agent, site: site, request: wire.Export{Src: src, Dst: dst, Sites: Bandwidths(h.Sites)}}
 	rand.Read(e.request.Key[:])
-	for name, rate := range Bandwidths(all) {
-		if e.request.Sites = append(e.request.Sites, wire.SiteRate{Site: name, Rate: rate}); name == site {
-			e.request.Rate = rate
+	for _, s := range e.request.Sites {
+		if s.Site == site {
+			e.request.Rate = s.Rate
 		}
 	}
 	if err := e.request.Validate(); err != nil {
 		return &Refusal{site, err.Error()}
 	}
+	defer func() {
+		if err != nil && !e.hub.IsZero() {
+			e.end(ctx)
+		}
+	}()
 	for heard := time.Now(); ; {
-		err := e.findHub(ctx)
-		if err == nil {
+		if e.hub, err = h.await(ctx, site); err == nil {
 			e.last, err = e.ask(ctx)
 		}
 		switch {
 		case err != nil:
-			if failed := failure(); failed != nil || time.Since(heard) > hubPatience {
+			if failed := h.Failure(site); failed != nil || time.Since(heard) > hubPatience {
 				return fmt.Errorf("input %s:%s: %w", site, src, cmp.Or(failed, err))
 			}
 		case e.last.Error != "":
@@ -85,9 +81,7 @@ func (x *Exports) Add(ctx context.Context, a *agent.Agent, all []*sites.Site, si
 		case e.last.Root.IsZero():
 			heard = time.Now()
 		default:
-			x.mu.Lock()
-			defer x.mu.Unlock()
-			x.list = append(x.list, e)
+			x.add(ctx, e)
 			return nil
 		}
 		select {
@@ -98,38 +92,46 @@ func (x *Exports) Add(ctx context.Context, a *agent.Agent, all []*sites.Site, si
 	}
 }
 
-func (e *export) findHub(ctx context.Context) error {
-	var known []wire.Peer
-	if err := e.agent.Call(ctx, func(_ time.Duration, n *core.Node) { known = n.Peers() }); err != nil {
-		return err
+func (x *Exports) add(ctx context.Context, e *export) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.list = append(x.list, e); x.stop == nil {
+		ctx, x.stop = context.WithCancel(context.WithoutCancel(ctx))
+		x.following.Go(func() { x.follow(ctx) })
 	}
-	for _, p := range known {
-		if p.Role == wire.RoleHub && p.Site == e.site {
-			e.hub = p.ID
-			return nil
-		}
-	}
-	return errors.New("the site's hub has not come up")
 }
 
 func (e *export) ask(ctx context.Context) (*wire.Exported, error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	s, err := e.agent.OpenStream(ctx, e.hub, wire.StreamExport)
-	if err != nil {
-		return nil, err
-	}
-	defer s.Close()
-	defer context.AfterFunc(ctx, s.Reset)()
-	if err := wire.WriteFrame(s, &e.request); err != nil {
-		return nil, err
-	}
-	m, err := wire.ReadFrame(s, 0)
-	answer, ok := m.(*wire.Exported)
-	if err == nil && !ok {
-		err = fmt.Errorf("%w: %T answers an export", wire.ErrInvalid, m)
+	answer, s, err := call[*wire.Exported](ctx, e.agent, e.hub, wire.StreamExport, &e.request)
+	if err == nil {
+		s.Close()
 	}
 	return answer, err
+}
+
+// end has the hub forget the input.
+func (e *export) end(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+	defer cancel()
+	e.request.End = true
+	e.ask(ctx) //nolint:errcheck // then it does so when it leaves
+}
+
+// End takes the hubs' last figures, and has them forget the inputs. A second call does nothing.
+func (x *Exports) End(ctx context.Context) {
+	x.mu.Lock()
+	list, stop := x.list, x.stop
+	x.stop = nil
+	x.mu.Unlock()
+	if stop == nil {
+		return
+	}
+	stop()
+	x.following.Wait()
+	x.update(ctx)
+	for _, e := range list {
+		e.end(ctx)
+	}
 }
 
 // Inputs returns them as a job names them.
@@ -142,20 +144,20 @@ func (x *Exports) Inputs() (list []wire.SiteInput) {
 	return list
 }
 
-// Follow asks the hubs how far they are, until ctx ends.
-func (x *Exports) Follow(ctx context.Context) {
+// follow asks the hubs how far they are, until ctx ends.
+func (x *Exports) follow(ctx context.Context) {
 	for {
 		select {
 		case <-time.After(tellEvery):
-			x.Update(ctx)
+			x.update(ctx)
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-// Update asks them once. Of a hub that does not answer soon, the last answer counts.
-func (x *Exports) Update(ctx context.Context) {
+// update asks them once. Of a hub that does not answer soon, the last answer counts.
+func (x *Exports) update(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, tellEvery)
 	defer cancel()
 	x.mu.Lock()

@@ -9,14 +9,15 @@ import (
 
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging/peers"
 )
 
 // A swarm takes some ten round trips to begin. It pays when home would otherwise send more than homeBytes,
-// and the set has several pieces.
+// and the set is larger than what joining costs.
 const (
 	homeBytes = 16 << 20
-	leastSet  = 512 << 10
+	leastSet  = 64 << 10
 )
 
 // SwarmFrom returns from how many bytes on the pilots of a job fetch a set from each other; 0 means never.
@@ -38,24 +39,13 @@ func SwarmFrom(list []*sites.Site, workers int) int64 {
 }
 
 // Bandwidths returns the sites on other machines, as [peers.Node.SetSites] takes them.
-func Bandwidths(list []*sites.Site) map[string]int64 {
-	rates := make(map[string]int64)
+func Bandwidths(list []*sites.Site) (rates []wire.SiteRate) {
 	for _, s := range list {
 		if !s.Local() {
-			rates[s.Name] = s.Bandwidth
+			rates = append(rates, wire.SiteRate{Site: s.Name, Rate: s.Bandwidth, Metered: s.Kind.MakesHosts})
 		}
 	}
 	return rates
-}
-
-// Metered returns the sites that pay for what they send to others.
-func Metered(list []*sites.Site) (names []string) {
-	for _, s := range list {
-		if s.Kind.MakesHosts {
-			names = append(names, s.Name)
-		}
-	}
-	return names
 }
 
 // tellEvery is the least time between two events about a transfer. A shorter transfer is told at its end only.

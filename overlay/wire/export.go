@@ -22,12 +22,14 @@ type Export struct {
 	Dst   string     `cbor:"3,keyasint"`           // path in the set
 	Sites []SiteRate `cbor:"4,keyasint,omitempty"` // whose pilots may form a swarm
 	Rate  int64      `cbor:"5,keyasint,omitempty"` // bytes per second to all of them; 0: no limit
+	End   bool       `cbor:"6,keyasint,omitempty"` // the job has ended: the hub forgets the input
 }
 
 // SiteRate is a site with its bandwidth in bytes per second; 0: no limit.
 type SiteRate struct {
-	Site string `cbor:"1,keyasint"`
-	Rate int64  `cbor:"2,keyasint,omitempty"`
+	Site    string `cbor:"1,keyasint"`
+	Rate    int64  `cbor:"2,keyasint,omitempty"`
+	Metered bool   `cbor:"3,keyasint,omitempty"` // it pays for what it sends
 }
 
 // Kind implements [Message].

@@ -98,11 +98,11 @@ type Chunk struct {
 }
 
 // ChunkSize returns the size of a file's chunks. A node passes a chunk on only when it has all of it, so
-// chunks are small: 256 KiB, and 1 MiB from some 256 MB on. They grow further where a file would have more than
+// chunks are small: 256 KiB, and 1 MiB from 1 GiB on. They grow further where a file would have more than
 // 16 Ki of them. The size depends on nothing but the file's, so equal files have equal chunks in every set.
 func ChunkSize(size int64) int64 {
 	c := int64(256 << 10)
-	for c < 1<<20 && size > 512*c || c < 4<<20 && size > 16<<10*c || c < MaxChunk && size > 256<<10*c {
+	for c < 1<<20 && size > 2048*c || c < 4<<20 && size > 16<<10*c || c < MaxChunk && size > 256<<10*c {
 		c *= 2
 	}
 	return c
@@ -270,7 +270,8 @@ type Want struct {
 	Job     JobID    `cbor:"1,keyasint"` // whose files; a holder serves a job's members only
 	Digests []Digest `cbor:"2,keyasint"`
 	// Compress, in the first want of a stream, asks for all answers in blocks that may be compressed.
-	Compress bool `cbor:"3,keyasint,omitempty"`
+	Compress bool   `cbor:"3,keyasint,omitempty"`
+	Most     uint32 `cbor:"4,keyasint,omitempty"` // a blob of more bytes is answered with [Missing]; 0: no limit
 }
 
 // Kind implements [Message].

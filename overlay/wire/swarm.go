@@ -20,6 +20,12 @@ const (
 // says that there is none left.
 const AnyPiece = -1
 
+// Quarters names some of the pieces of a set: piece n if bit n%4 is set.
+type Quarters uint8
+
+// AllQuarters names all pieces.
+const AllQuarters Quarters = 1<<4 - 1
+
 // SwarmJoin is the first frame of a swarm stream, which then goes on in one of two ways:
 //
 //	to the tracker:  SwarmStatus ->   <- Roster
@@ -30,7 +36,7 @@ type SwarmJoin struct {
 	Tracker  bool   `cbor:"3,keyasint,omitempty"` // the stream is to the tracker
 	Hub      NodeID `cbor:"4,keyasint,omitzero"`  // that relays to the opener
 	Compress bool   `cbor:"5,keyasint,omitempty"` // as in [Want]
-	Fetch    bool   `cbor:"6,keyasint,omitempty"` // it goes on as a fetch stream instead, for an [Export]
+	Fetch    bool   `cbor:"6,keyasint,omitempty"` // it goes on as a fetch stream instead: for manifests, or an [Export]
 }
 
 // Kind implements [Message].
@@ -41,10 +47,11 @@ func (*SwarmJoin) Validate() error { return nil }
 
 // A Neighbour is a member of a swarm with which another one exchanges pieces.
 type Neighbour struct {
-	ID     NodeID `cbor:"1,keyasint"`
-	Hub    NodeID `cbor:"2,keyasint,omitzero"`
-	Site   string `cbor:"3,keyasint,omitempty"`
-	Senior bool   `cbor:"4,keyasint,omitempty"` // it has joined earlier
+	ID      NodeID   `cbor:"1,keyasint"`
+	Hub     NodeID   `cbor:"2,keyasint,omitzero"`
+	Site    string   `cbor:"3,keyasint,omitempty"`
+	Senior  bool     `cbor:"4,keyasint,omitempty"` // it has joined earlier
+	Imports Quarters `cbor:"5,keyasint,omitempty"` // what it brings into its site
 }
 
 // Roster tells a member of a swarm who its neighbours are. It replaces the one before.
@@ -52,6 +59,7 @@ type Roster struct {
 	Neighbours []Neighbour `cbor:"1,keyasint,omitempty"`
 	Feeds      bool        `cbor:"2,keyasint,omitempty"` // it fetches from the origin even if it reaches other sites
 	Rate       int64       `cbor:"3,keyasint,omitempty"` // bytes per second from other sites, and to them; 0: no limit
+	Imports    Quarters    `cbor:"4,keyasint,omitempty"` // what it brings into its site
 }
 
 // Kind implements [Message].
@@ -120,7 +128,8 @@ func (m *Have) Validate() error {
 
 // PieceWanted asks a source for a piece. Answers come in the order of the questions.
 type PieceWanted struct {
-	Piece int `cbor:"1,keyasint"`
+	Piece int      `cbor:"1,keyasint"`
+	Among Quarters `cbor:"2,keyasint,omitempty"` // for [AnyPiece]
 }
 
 // Kind implements [Message].

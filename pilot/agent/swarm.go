@@ -26,11 +26,14 @@ func (a *Agent) Offer(job wire.JobID, set *staging.Set) {
 
 // JoinSwarm is [peers.Node.Join] over the agent's network.
 func (a *Agent) JoinSwarm(ctx context.Context, c peers.Config) *peers.Member {
-	var hub wire.NodeID
-	if a.Call(ctx, func(_ time.Duration, n *core.Node) { hub = n.Hub() }) != nil {
-		return nil
+	c.Log = a.log
+	c.Hub = func(ctx context.Context) wire.NodeID {
+		var hub wire.NodeID
+		if a.Call(ctx, func(_ time.Duration, n *core.Node) { hub = n.Hub() }) != nil {
+			return wire.NodeID{}
+		}
+		return hub
 	}
-	c.Hub, c.Log = hub, a.log
 	c.Open = func(ctx context.Context, to wire.Neighbour) (staging.Stream, error) {
 		if !to.Hub.IsZero() {
 			a.ep.SetHubs(to.ID, []wire.NodeID{to.Hub})

@@ -2,7 +2,6 @@ package executor
 
 import (
 	"context"
-	"iter"
 	"log/slog"
 	"sync"
 
@@ -78,7 +77,10 @@ func (s *fileSets) fetch(j *jobFiles, f core.Fetch, open opener) error {
 	}
 	set := staging.Name{Root: f.Root, Times: f.Times}
 	request := staging.Request{Job: f.Job, Set: set, Holders: f.From, Open: open, Log: s.log, Large: f.Swarm}
-	request.Shortcut = func(files iter.Seq[*wire.File], size int64) { s.swarm(j, f, files, size) }
+	if f.Swarm > 0 && len(f.From) > 0 {
+		// The pilot serves the others in turn, until the job is dropped.
+		request.Swarm = s.join(j.ctx, peers.Config{Job: f.Job, Root: f.Root, Store: s.store, Origin: f.From[len(f.From)-1], Site: s.site, Go: j.fetching.Go})
+	}
 	if err := s.store.Fetch(j.ctx, request); err != nil {
 		return err
 	}
@@ -97,18 +99,6 @@ func (s *fileSets) fetch(j *jobFiles, f core.Fetch, open opener) error {
 	}
 	j.sets[set] = true
 	return nil
-}
-
-// swarm fetches what it can of a set from other pilots. The pilot serves them in turn, until the job is dropped.
-func (s *fileSets) swarm(j *jobFiles, f core.Fetch, files iter.Seq[*wire.File], size int64) {
-	m := s.join(j.ctx, peers.Config{Job: f.Job, Root: f.Root, Files: files, Size: size, Store: s.store, Origin: f.From[len(f.From)-1], Site: s.site})
-	if m == nil {
-		return
-	}
-	j.fetching.Go(m.Run)
-	if err := m.Wait(); err != nil && j.ctx.Err() == nil {
-		s.log.Info("the rest of the files comes from their origin", "job", f.Job.Short(), "reason", err)
-	}
 }
 
 // holders returns who has the files of a job.

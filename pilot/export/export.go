@@ -1,7 +1,7 @@
 // Package export makes a hub the origin of inputs that lie on its host.
 //
 // Only a launcher can name a path. The hub reads the files where they are, writes nothing, and serves them
-// until it leaves, to whoever knows the key that the launcher has put into the job's grants.
+// until the job ends, to whoever knows the key that the launcher has put into the job's grants.
 package export
 
 import (
@@ -20,6 +20,8 @@ const answerWithin = 2 * time.Second
 // Exports are those of one hub. They are safe for concurrent use.
 type Exports struct {
 	node    *peers.Node
+	site    string
+	sites   sync.Once // of a session do not change
 	life    context.Context
 	end     context.CancelFunc
 	reading sync.WaitGroup
@@ -29,14 +31,15 @@ type Exports struct {
 }
 
 type export struct {
+	stop context.CancelFunc
 	read chan struct{} // closed when the rest is set
 	set  *staging.Built
 	err  error
 }
 
-// New returns exports that a node serves.
-func New(ctx context.Context, node *peers.Node) *Exports {
-	x := &Exports{node: node, all: make(map[wire.JobID]*export)}
+// New returns exports that a node at a site serves.
+func New(ctx context.Context, node *peers.Node, site string) *Exports {
+	x := &Exports{node: node, site: site, all: make(map[wire.JobID]*export)}
 	x.life, x.end = context.WithCancel(ctx)
 	return x
 }
@@ -51,6 +54,10 @@ func (x *Exports) Close() {
 func (x *Exports) Answer(ctx context.Context, m *wire.Export) *wire.Exported {
 	ctx, cancel := context.WithTimeout(ctx, answerWithin)
 	defer cancel()
+	if m.End {
+		x.forget(m.Key)
+		return new(wire.Exported)
+	}
 	e := x.begin(m)
 	select {
 	case <-e.read:
@@ -74,20 +81,27 @@ func (x *Exports) begin(m *wire.Export) *export {
 	if e := x.all[m.Key]; e != nil {
 		return e
 	}
-	if len(x.all) == 0 { // the sites of a session do not change
-		rates := make(map[string]int64)
-		for _, s := range m.Sites {
-			rates[s.Site] = s.Rate
-		}
-		x.node.SetSites(x.life, rates, m.Rate)
-	}
-	e := &export{read: make(chan struct{})}
+	x.sites.Do(func() { x.node.SetSites(x.life, m.Sites, m.Rate, x.site) })
+	ctx, stop := context.WithCancel(x.life)
+	e := &export{stop: stop, read: make(chan struct{})}
 	x.all[m.Key] = e
 	x.reading.Go(func() {
 		defer close(e.read)
-		if e.set, e.err = staging.Build(x.life, []staging.Input{{Src: m.Src, Dst: m.Dst}}, staging.BuildOptions{}); e.err == nil {
+		if e.set, e.err = staging.Build(ctx, []staging.Input{{Src: m.Src, Dst: m.Dst}}, staging.BuildOptions{}); e.err == nil {
 			x.node.Export(m.Key, e.set.Set)
 		}
 	})
 	return e
+}
+
+func (x *Exports) forget(key wire.JobID) {
+	x.mu.Lock()
+	e := x.all[key]
+	delete(x.all, key)
+	x.mu.Unlock()
+	if e != nil {
+		e.stop()
+		<-e.read
+		x.node.Withdraw(key)
+	}
 }

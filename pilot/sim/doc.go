@@ -25,5 +25,6 @@
 // [Config], and the same scenario, give the same digest. In a [Session] the workers
 // are a program of the caller's.
 //
-// It is not a model of bandwidth: bulk bytes are not simulated.
+// Bulk bytes never enter a node's core, and are not simulated here. Package swarmsim, below this one, has the
+// model of bandwidth, and runs the code that spreads files over it.
 package sim

@@ -21,6 +21,7 @@ import (
 type fetch struct {
 	*Member
 	picker    *swarm.Picker
+	known     *wire.Roster // to the picker
 	began     time.Time
 	lastPiece time.Duration
 	downloads map[wire.NodeID]*download
@@ -37,13 +38,13 @@ type event struct {
 // A download is the client's end of a stream.
 type download struct {
 	from  wire.Neighbour
-	asks  chan int
+	asks  chan wire.PieceWanted
 	count *counter
 	end   context.CancelFunc
 }
 
-// errRefused says that a source does not send a piece that it has claimed.
-var errRefused = errors.New("piece refused")
+// errRefused says that a source does not send a piece that it has claimed, or that the tracker does not answer.
+var errRefused = errors.New("refused")
 
 // fetch returns when the store has all pieces.
 func (m *Member) fetch(ctx context.Context) error {
@@ -56,8 +57,9 @@ func (m *Member) fetch(ctx context.Context) error {
 	defer tick.Stop()
 	for !f.picker.Done() {
 		select {
-		case r := <-m.rosters:
-			f.picker.SetRoster(f.now(), r)
+		case <-m.rosters:
+			f.known = m.told()
+			f.picker.SetRoster(f.now(), f.known)
 		case e := <-f.events:
 			if f.downloads[e.of.from.ID] == e.of {
 				e.do(f.now())
@@ -85,9 +87,9 @@ func (f *fetch) apply(ctx context.Context, fx swarm.Effects) {
 		}
 	}
 	for _, id := range fx.Opens {
-		from, _ := f.neighbour(id)
+		from, _ := neighbour(f.known, id)
 		ctx, cancel := context.WithCancel(ctx)
-		d := &download{from: from, asks: make(chan int, swarm.MaxAsks), count: f.counter(from), end: cancel}
+		d := &download{from: from, asks: make(chan wire.PieceWanted, swarm.MaxAsks), count: f.counter(from), end: cancel}
 		f.downloads[id] = d
 		f.running.Go(func() {
 			err := f.download(ctx, d)
@@ -96,7 +98,7 @@ func (f *fetch) apply(ctx context.Context, fx swarm.Effects) {
 	}
 	for _, a := range fx.Asks {
 		select {
-		case f.downloads[a.Source].asks <- a.Piece:
+		case f.downloads[a.Source].asks <- a.PieceWanted:
 		default: // the source answers without reading; the piece will be late
 		}
 	}
@@ -142,10 +144,7 @@ func (f *fetch) download(ctx context.Context, d *download) error {
 	far := d.from.Site != f.Site
 	var r io.Reader = bufio.NewReader(&meter{Stream: s, read: func(n int) error {
 		defer w.Touch()
-		if d.count.bytes.Add(int64(n)); far {
-			return f.in.Take(n)
-		}
-		return nil
+		return f.received(d.from, d.count, n)
 	}})
 	if far {
 		r = compress.NewReader(r)
@@ -155,8 +154,8 @@ func (f *fetch) download(ctx context.Context, d *download) error {
 		err := wire.WriteFrame(s, &wire.SwarmJoin{Job: f.Job, Root: f.Root, Compress: far})
 		for err == nil {
 			select {
-			case n := <-d.asks:
-				err = wire.WriteFrame(s, &wire.PieceWanted{Piece: n})
+			case ask := <-d.asks:
+				err = wire.WriteFrame(s, &ask)
 			case <-ctx.Done():
 				err = ctx.Err()
 			}
@@ -201,7 +200,7 @@ func (f *fetch) receive(ctx context.Context, d *download, r io.Reader, w *stagin
 func (f *fetch) take(ctx context.Context, d *download, m *wire.Piece, r io.Reader, w *staging.Watchdog) error {
 	switch {
 	case m.Error != "":
-		return fmt.Errorf("%w: %s", errRefused, m.Error)
+		return fmt.Errorf("piece %w: %s", errRefused, m.Error)
 	case m.Piece >= len(f.pieces):
 		return fmt.Errorf("%w: piece %d of %d", wire.ErrInvalid, m.Piece, len(f.pieces))
 	case m.Piece == wire.AnyPiece:

@@ -3,7 +3,6 @@ package peers
 import (
 	"cmp"
 	"context"
-	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -15,14 +14,18 @@ import (
 
 // SetSites tells home which sites are on other machines, with the bandwidth of each, and how much it may send
 // to all of them together: bytes per second, 0 for no limit. Only pilots of these sites are counted, and admitted
-// to swarms. Waiting for a limit ends with ctx. Pilots of metered sites serve no other site.
-func (n *Node) SetSites(ctx context.Context, sites map[string]int64, upload int64, metered ...string) {
+// to swarms. Waiting for a limit ends with ctx. Pilots of metered sites serve no other site. No limit holds
+// for the node's own site, if it has one.
+func (n *Node) SetSites(ctx context.Context, sites []wire.SiteRate, upload int64, own string) {
 	home := throttle.New(throttle.Limits{Bandwidth: upload}, ctx.Done())
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.limits, n.metered = make(map[string]limit), metered
-	for site, rate := range sites {
-		n.limits[site] = limit{rate, throttle.New(throttle.Limits{Bandwidth: rate}, ctx.Done()), home}
+	n.limits = make(map[string]limit)
+	for _, s := range sites {
+		n.limits[s.Site] = limit{s, throttle.New(throttle.Limits{Bandwidth: s.Rate}, ctx.Done()), home}
+		if s.Site == own {
+			n.limits[own] = limit{SiteRate: s}
+		}
 	}
 }
 
@@ -33,13 +36,12 @@ type homeJob struct {
 	sites  map[string]limit
 	export atomic.Pointer[staging.Set] // nil: a grant is needed
 
-	metered []string
-
 	mu      sync.Mutex
 	size    int64
 	sets    map[wire.Digest]*staging.Set
 	origins map[wire.Digest]*origin // of the sets that a pilot has come for
 	links   map[[2]string]*counter  // from, to
+	alone   map[wire.NodeID]*loneFetch
 }
 
 // Offer makes this node the origin of a set of a job, until [Node.Withdraw].
@@ -47,7 +49,7 @@ func (n *Node) Offer(job wire.JobID, set *staging.Set) {
 	n.mu.Lock()
 	j := n.jobs[job]
 	if j == nil {
-		j = &homeJob{sites: n.limits, metered: n.metered, sets: make(map[wire.Digest]*staging.Set), origins: make(map[wire.Digest]*origin), links: make(map[[2]string]*counter)}
+		j = &homeJob{sites: n.limits, alone: make(map[wire.NodeID]*loneFetch), sets: make(map[wire.Digest]*staging.Set), origins: make(map[wire.Digest]*origin), links: make(map[[2]string]*counter)}
 		j.life, j.end = context.WithCancel(context.Background())
 		n.jobs[job] = j
 	}
@@ -102,25 +104,6 @@ func (j *homeJob) counter(from, to string) *counter {
 	return j.links[ends]
 }
 
-// ServeFetch is [staging.Serve] that keeps to the limits of home, and counts.
-func (n *Node) ServeFetch(ctx context.Context, s staging.Stream, from Peer, lookup func(wire.JobID) (staging.Source, error)) error {
-	n.mu.Lock()
-	limit, remote := n.limits[from.Site]
-	n.mu.Unlock()
-	if !remote {
-		return staging.Serve(ctx, s, lookup)
-	}
-	count := new(counter) // of the job that was asked for last; one goroutine looks up and writes
-	return staging.Serve(ctx, &meter{Stream: s, wrote: limit.counting(func() *counter { return count })}, func(id wire.JobID) (staging.Source, error) {
-		source, err := lookup(id)
-		if j := n.job(id); j != nil && err == nil {
-			count = j.counter("", from.Site)
-			source = countedSource{source, count}
-		}
-		return source, err
-	})
-}
-
 // Progress says how far the files of a job have come.
 type Progress struct {
 	Size    int64  // of all its sets, as one copy travels
@@ -148,11 +131,19 @@ func (n *Node) Progress(job wire.JobID) (p Progress) {
 			p.Links = append(p.Links, Link{ends[0], ends[1], content, c.bytes.Load()})
 		}
 	}
-	origins := slices.Collect(maps.Values(j.origins))
+	missing := make(map[wire.NodeID]int64)
+	for _, o := range j.origins {
+		o.addMissing(missing)
+	}
+	for id, f := range j.alone {
+		if o := j.origins[f.root]; f.missing > 0 && (o == nil || !o.tracks(id)) {
+			missing[id] += f.missing
+		}
+	}
 	j.mu.Unlock()
 	slices.SortFunc(p.Links, func(a, b Link) int { return cmp.Or(cmp.Compare(a.To, b.To), cmp.Compare(a.From, b.From)) })
-	for _, o := range origins {
-		o.addTo(&p)
+	for _, n := range missing {
+		p.Waiting, p.Missing = p.Waiting+1, max(p.Missing, n)
 	}
 	return p
 }

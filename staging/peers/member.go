@@ -2,6 +2,8 @@ package peers
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"iter"
 	"log/slog"
 	"slices"
@@ -20,14 +22,13 @@ import (
 type Config struct {
 	Job    wire.JobID
 	Root   wire.Digest
-	Files  iter.Seq[*wire.File] // of the set; the store expects them
-	Size   int64                // of these together
 	Store  *staging.Store
 	Origin wire.NodeID
 	Site   string
-	Hub    wire.NodeID // that relays to the pilot
+	Hub    func(context.Context) wire.NodeID // that relays to the pilot
 	// Open opens a swarm stream. Of the origin it is told the identity alone.
 	Open func(context.Context, wire.Neighbour) (staging.Stream, error)
+	Go   func(func()) // starts a goroutine, for which the caller waits when the member's context has ended
 	Log  *slog.Logger
 }
 
@@ -35,64 +36,107 @@ type Config struct {
 type Member struct {
 	Config
 	node    *Node
-	pieces  []piece
 	life    context.Context
 	leave   context.CancelCauseFunc
-	rosters chan *wire.Roster // to the fetch
-	fetched chan struct{}     // closed when the fetch has ended
+	entered sync.Once
+	failed  []wire.NodeID // seniors that gave no manifests
+	rosters chan struct{} // has a value when the fetch has not seen the newest
+	fetched chan struct{} // closed when the fetch has ended
 
 	mu      sync.Mutex
+	lists   map[wire.Digest]bool // the manifests and times that the store has
+	pieces  []piece              // nil until it has them all
 	have    swarm.Bits
 	missing int64
 	roster  *wire.Roster
-	changed chan struct{}       // closed, and replaced, when have or roster is
+	changed chan struct{}       // closed, and replaced, when one of the above is
 	in, out *throttle.Throttle  // from and to other sites
 	traffic map[string]*counter // by the site it came from, since the last status
 }
 
-// Join returns a member that is to be run, and that lasts as long as ctx. It returns nil if the node is in that
-// swarm already, or the set is too large for one.
+// Join returns a member that lasts as long as ctx. It talks to nobody until a fetch needs it.
 func (n *Node) Join(ctx context.Context, c Config) *Member {
-	m := &Member{Config: c, node: n, pieces: cut(c.Files, c.Size), rosters: make(chan *wire.Roster), fetched: make(chan struct{}),
-		changed: make(chan struct{}), traffic: make(map[string]*counter)}
-	m.have = swarm.None(len(m.pieces))
-	for i, p := range m.pieces {
-		if slices.ContainsFunc(p.chunks, func(chunk wire.Chunk) bool { return !c.Store.Holds(c.Job, chunk.Digest) }) {
-			m.missing += p.size
-		} else {
-			m.have.Add(i)
-		}
-	}
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if len(m.pieces) == 0 || n.members[key{c.Job, c.Root}] != nil {
-		return nil
-	}
+	m := &Member{Config: c, node: n, rosters: make(chan struct{}, 1), fetched: make(chan struct{}), lists: make(map[wire.Digest]bool),
+		missing: wire.MaxBytes, changed: make(chan struct{}), traffic: make(map[string]*counter)}
 	m.life, m.leave = context.WithCancelCause(ctx)
-	n.members[key{c.Job, c.Root}] = m
 	return m
 }
 
-// Run fetches the pieces that are missing, and serves the member's neighbours. It returns when the member's
-// context has ended, or the fetch has failed.
-func (m *Member) Run() {
-	var wg sync.WaitGroup
-	wg.Go(m.stayTracked)
-	if err := m.fetch(m.life); err != nil {
-		m.leave(err)
-	}
-	close(m.fetched)
-	wg.Wait()
-	<-m.life.Done()
-	m.node.mu.Lock()
-	defer m.node.mu.Unlock()
-	delete(m.node.members, key{m.Job, m.Root})
+// enter goes to the tracker. If an earlier fetch of the set has a member there, this one leaves.
+func (m *Member) enter() {
+	m.entered.Do(func() {
+		n, k := m.node, key{m.Job, m.Root}
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		if old := n.members[k]; old != nil && old.life.Err() == nil {
+			m.Leave()
+			return
+		}
+		n.members[k] = m
+		m.Go(func() {
+			m.stayTracked()
+			n.mu.Lock()
+			defer n.mu.Unlock()
+			if n.members[k] == m {
+				delete(n.members, k)
+			}
+		})
+	})
 }
 
-// Wait waits until the store has all pieces, or returns why the member has left the swarm.
-func (m *Member) Wait() error {
-	<-m.fetched
-	return context.Cause(m.life)
+// Leave implements [staging.Swarm].
+func (m *Member) Leave() { m.leave(nil) }
+
+// Seed implements [staging.Swarm].
+func (m *Member) Seed(files iter.Seq[*wire.File], size int64) {
+	m.Go(func() { m.Chunks(m.life, files, size) })
+}
+
+// Chunks implements [staging.Swarm]. If it gets all, the member goes on serving its neighbours.
+func (m *Member) Chunks(ctx context.Context, files iter.Seq[*wire.File], size int64) {
+	defer close(m.fetched)
+	defer context.AfterFunc(ctx, m.Leave)()
+	pieces := cut(files, size)
+	if len(pieces) == 0 {
+		m.Leave()
+		return
+	}
+	have, missing := swarm.None(len(pieces)), int64(0)
+	for i, p := range pieces {
+		if slices.ContainsFunc(p.chunks, func(c wire.Chunk) bool { return !m.Store.Holds(m.Job, c.Digest) }) {
+			missing += p.size
+		} else {
+			have.Add(i)
+		}
+	}
+	m.update(func() { m.pieces, m.have, m.missing = pieces, have, missing })
+	m.enter()
+	if err := m.fetch(m.life); err != nil {
+		if m.leave(err); ctx.Err() == nil {
+			m.Log.Info("the rest of the files comes from their origin", "job", m.Job.Short(), "reason", err)
+		}
+	}
+}
+
+// await waits until a condition holds, which is tested under the mutex, and reports whether it does.
+func (m *Member) await(ctx context.Context, most time.Duration, holds func() bool) bool {
+	ctx, cancel := context.WithTimeout(ctx, most)
+	defer cancel()
+	for {
+		m.mu.Lock()
+		ok, changed := holds(), m.changed
+		m.mu.Unlock()
+		if ok {
+			return true
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return false
+		case <-m.life.Done():
+			return false
+		}
+	}
 }
 
 // update changes what the member's uploads look at.
@@ -110,13 +154,18 @@ func (m *Member) held() (swarm.Bits, <-chan struct{}) {
 	return m.have, m.changed
 }
 
-// neighbour looks for a node in the roster.
-func (m *Member) neighbour(id wire.NodeID) (wire.Neighbour, bool) {
+// told returns the newest roster, or nil.
+func (m *Member) told() *wire.Roster {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.roster != nil {
-		if i := slices.IndexFunc(m.roster.Neighbours, func(n wire.Neighbour) bool { return n.ID == id }); i >= 0 {
-			return m.roster.Neighbours[i], true
+	return m.roster
+}
+
+// neighbour looks for a node in a roster, which may be nil.
+func neighbour(r *wire.Roster, id wire.NodeID) (wire.Neighbour, bool) {
+	if r != nil {
+		if i := slices.IndexFunc(r.Neighbours, func(n wire.Neighbour) bool { return n.ID == id }); i >= 0 {
+			return r.Neighbours[i], true
 		}
 	}
 	return wire.Neighbour{ID: id}, false
@@ -125,33 +174,34 @@ func (m *Member) neighbour(id wire.NodeID) (wire.Neighbour, bool) {
 // serve serves a client, if the tracker has named it.
 func (m *Member) serve(ctx context.Context, s staging.Stream, client Peer, join *wire.SwarmJoin) error {
 	defer context.AfterFunc(m.life, func() { s.Close() })()
-	named := func() bool { _, ok := m.neighbour(client.ID); return ok }
-	wait, cancel := context.WithTimeout(ctx, rosterWait)
-	defer cancel()
-	for _, changed := m.held(); !named(); _, changed = m.held() {
-		select {
-		case <-changed:
-		case <-wait.Done():
-			return staging.ErrNotHeld
-		}
+	named := func(r *wire.Roster) bool { _, ok := neighbour(r, client.ID); return ok }
+	if !m.await(ctx, rosterWait, func() bool { return named(m.roster) }) {
+		return staging.ErrNotHeld
 	}
 	limited := &meter{Stream: s}
 	if client.Site != m.Site {
 		limited.wrote = m.out.Take
 	}
-	u := upload{buffers: m.node.sending, pieces: m.pieces, source: m.Store.Of(m.Job), have: m.held, choose: func(asked int) int { return asked }, allowed: named}
+	if join.Fetch {
+		return staging.Serve(ctx, limited, func(wire.JobID) (staging.Source, error) { return listSource{m}, nil })
+	}
+	if !m.await(ctx, silence, func() bool { return m.pieces != nil }) {
+		return staging.ErrNotHeld
+	}
+	u := upload{buffers: m.node.sending, pieces: m.pieces, source: m.Store.Of(m.Job), count: new(counter), have: m.held,
+		choose: func(asked wire.PieceWanted) int { return asked.Piece }, allowed: func() bool { return named(m.told()) }}
 	return u.run(ctx, limited, join.Compress)
 }
 
-// stayTracked keeps a stream to the tracker while pieces are missing. The last roster holds while there is none.
+// stayTracked keeps a stream to the tracker until the member leaves. The last roster holds while there is none.
 func (m *Member) stayTracked() {
 	for pause := statusEvery; ; pause = min(2*pause, silence) {
-		if err := m.track(m.life); m.roster == nil {
+		if err := m.track(m.life); m.roster == nil && (errors.Is(err, errRefused) || pause > 2*statusEvery) {
 			m.leave(err)
 		}
 		select {
 		case <-time.After(pause):
-		case <-m.fetched:
+		case <-m.life.Done():
 			return
 		}
 	}
@@ -176,7 +226,7 @@ func (m *Member) track(ctx context.Context) error {
 			m.setRoster(roster)
 		}
 	})
-	return g.Wait()
+	return fmt.Errorf("%w by the tracker: %w", errRefused, g.Wait())
 }
 
 func (m *Member) setRoster(r *wire.Roster) {
@@ -188,14 +238,14 @@ func (m *Member) setRoster(r *wire.Roster) {
 		m.roster = r
 	})
 	select {
-	case m.rosters <- r:
-	case <-m.fetched:
+	case m.rosters <- struct{}{}:
+	default:
 	}
 }
 
 // report tells the tracker how far the member is, until the fetch has ended.
 func (m *Member) report(ctx context.Context, s staging.Stream) error {
-	if err := wire.WriteFrame(s, &wire.SwarmJoin{Job: m.Job, Root: m.Root, Tracker: true, Hub: m.Hub}); err != nil {
+	if err := wire.WriteFrame(s, &wire.SwarmJoin{Job: m.Job, Root: m.Root, Tracker: true, Hub: m.Hub(ctx)}); err != nil {
 		return err
 	}
 	for {
@@ -224,6 +274,14 @@ func (m *Member) status() *wire.SwarmStatus {
 	return status
 }
 
+// received counts bytes from a source, and keeps to the site's limit.
+func (m *Member) received(from wire.Neighbour, count *counter, n int) error {
+	if count.bytes.Add(int64(n)); from.Site == m.Site {
+		return nil
+	}
+	return m.in.Take(n)
+}
+
 // counter returns where to count what comes from a source. The origin counts for itself.
 func (m *Member) counter(from wire.Neighbour) *counter {
 	if from.ID == m.Origin {
@@ -236,3 +294,5 @@ func (m *Member) counter(from wire.Neighbour) *counter {
 	}
 	return m.traffic[from.Site]
 }
+
+var _ staging.Swarm = (*Member)(nil)

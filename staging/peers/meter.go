@@ -2,7 +2,6 @@ package peers
 
 import (
 	"cmp"
-	"context"
 	"slices"
 	"sync/atomic"
 
@@ -19,7 +18,11 @@ const meterStep = 65 << 10
 type meter struct {
 	staging.Stream
 	wrote, read func(n int) error
+	far         bool
 }
+
+// Far is as in [staging.Stream].
+func (m *meter) Far() bool { return m.far }
 
 func (m *meter) Read(p []byte) (int, error) {
 	n, err := m.Stream.Read(p)
@@ -45,23 +48,9 @@ func (m *meter) Write(p []byte) (done int, err error) {
 // A counter counts what crosses a link, as a [wire.Traffic] does.
 type counter struct{ content, bytes atomic.Int64 }
 
-// A countedSource counts the content that is taken from it.
-type countedSource struct {
-	staging.Source
-	count *counter
-}
-
-func (s countedSource) Blob(ctx context.Context, d wire.Digest, buf []byte) ([]byte, error) {
-	data, err := s.Source.Blob(ctx, d, buf)
-	if err == nil {
-		s.count.content.Add(int64(len(data)))
-	}
-	return data, err
-}
-
 // A limit bounds what home sends to a site.
 type limit struct {
-	rate       int64 // of the site
+	wire.SiteRate
 	site, home *throttle.Throttle
 }
 

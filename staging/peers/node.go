@@ -38,7 +38,6 @@ type Node struct {
 	members map[key]*Member
 	jobs    map[wire.JobID]*homeJob
 	limits  map[string]limit // by site
-	metered []string         // sites that pay for what they send
 }
 
 type key struct {
@@ -65,7 +64,7 @@ func (n *Node) Serve(ctx context.Context, s staging.Stream, from Peer, granted f
 	m, job := n.members[key{join.Job, join.Root}], n.jobs[join.Job]
 	limit, remote := n.limits[from.Site]
 	n.mu.Unlock()
-	if m != nil && !join.Tracker && !join.Fetch {
+	if m != nil && !join.Tracker {
 		return m.serve(ctx, s, from, join)
 	}
 	if job == nil {
@@ -85,10 +84,10 @@ func (n *Node) Serve(ctx context.Context, s staging.Stream, from Peer, granted f
 	}
 	defer context.AfterFunc(job.life, func() { s.Close() })()
 	if join.Tracker {
-		return o.track(ctx, s, wire.Neighbour{ID: from.ID, Site: from.Site, Hub: join.Hub}, limit.rate, allowed)
+		return o.track(ctx, s, wire.Neighbour{ID: from.ID, Site: from.Site, Hub: join.Hub}, allowed)
 	}
 	count := job.counter("", from.Site)
-	u := upload{buffers: n.sending, pieces: o.pieces, source: countedSource{o.set, count}, have: o.have, choose: o.choose, allowed: allowed}
+	u := upload{buffers: n.sending, pieces: o.pieces, source: o.set, count: count, have: o.have, choose: o.choose, allowed: allowed}
 	return u.run(ctx, &meter{Stream: s, wrote: limit.counting(func() *counter { return count })}, join.Compress)
 }
 

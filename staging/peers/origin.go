@@ -43,19 +43,23 @@ type tracked struct {
 
 func newOrigin(j *homeJob, set *staging.Set) *origin {
 	pieces := cut(set.All(), set.Size())
-	return &origin{job: j, set: set, pieces: pieces, made: time.Now(), seeder: swarm.NewSeeder(len(pieces)), tracker: swarm.NewTracker(newRand(), j.metered...), members: make(map[wire.NodeID]*tracked)}
+	var sites []wire.SiteRate
+	for _, l := range j.sites {
+		sites = append(sites, l.SiteRate)
+	}
+	return &origin{job: j, set: set, pieces: pieces, made: time.Now(), seeder: swarm.NewSeeder(len(pieces)), tracker: swarm.NewTracker(newRand(), len(pieces), sites...), members: make(map[wire.NodeID]*tracked)}
 }
 
 func (o *origin) have() (swarm.Bits, <-chan struct{}) { return swarm.All(len(o.pieces)), nil }
 
-func (o *origin) choose(asked int) int {
+func (o *origin) choose(asked wire.PieceWanted) int {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.seeder.Answer(asked)
 }
 
 // track tells a member its rosters, and hears how far it is.
-func (o *origin) track(ctx context.Context, s staging.Stream, who wire.Neighbour, rate int64, granted func() bool) error {
+func (o *origin) track(ctx context.Context, s staging.Stream, who wire.Neighbour, granted func() bool) error {
 	t := &tracked{stream: s, changed: make(chan struct{}, 1)}
 	o.join(who, t)
 	defer o.leave(who.ID, t)
@@ -93,7 +97,6 @@ func (o *origin) track(ctx context.Context, s staging.Stream, who wire.Neighbour
 			if ctx.Err() != nil { // members keep their neighbours when home goes
 				return ctx.Err()
 			}
-			roster.Rate = rate
 			if err := wire.WriteFrame(s, roster); err != nil {
 				return err
 			}
@@ -160,12 +163,19 @@ func (o *origin) notify() {
 	}
 }
 
-func (o *origin) addTo(p *Progress) {
+// addMissing adds the bytes that members lack.
+func (o *origin) addMissing(missing map[wire.NodeID]int64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	for _, t := range o.members {
-		if missing := t.missing.Load(); missing > 0 {
-			p.Waiting, p.Missing = p.Waiting+1, max(p.Missing, missing)
+	for id, t := range o.members {
+		if n := t.missing.Load(); n > 0 {
+			missing[id] += n
 		}
 	}
+}
+
+func (o *origin) tracks(id wire.NodeID) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.members[id] != nil
 }

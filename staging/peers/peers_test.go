@@ -1,6 +1,7 @@
 package peers
 
 import (
+	"bytes"
 	"errors"
 	"io"
 	"os"
@@ -8,6 +9,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -27,6 +29,63 @@ func TestOnceIntoEachSite(t *testing.T) {
 			w.Errorf("home sent %.2f copies", n)
 		}
 	})
+}
+
+func TestLongManifestsComeFromSeniors(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.large = 1
+		w.swarm(w.node("a"), w.node("a"), w.node("a"), w.node("a"))
+		if n := w.copies(fromHome); n != 1 {
+			w.Errorf("home sent %v copies, want each chunk and manifest once", n)
+		}
+	})
+}
+
+func TestSeniorLiesAboutManifests(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.large = 1
+		bad, lied := w.node("a"), false
+		bad.tamper = func(_ int, p []byte) ([]byte, error) {
+			if i := bytes.Index(p, []byte("text7")); i >= 0 {
+				p[i], lied = 'n', true
+			}
+			return p, nil
+		}
+		w.swarm(bad)
+		if w.swarm(w.node("a")); !lied {
+			w.Error("the senior was not asked")
+		}
+	})
+}
+
+func TestWarmStoreSeeds(t *testing.T) {
+	inWorld(t, func(w *world) {
+		warm, began := w.node("a"), time.Now()
+		for _, p := range cut(w.set.All(), w.set.Size()) {
+			w.give(warm, p)
+		}
+		if w.swarm(warm); time.Since(began) >= gatherPause {
+			w.Errorf("a pilot that has all has waited for %v", time.Since(began))
+		}
+		if w.swarm(w.node("a"), w.node("a")); w.copies(fromHome) > 0.01 {
+			w.Errorf("home sent %.2f copies", w.copies(fromHome))
+		}
+	})
+}
+
+func TestProgress(t *testing.T) {
+	for name, large := range map[string]int64{"in a swarm": 1 << 20, "alone": 1 << 30} {
+		inWorld(t, func(w *world) {
+			w.large = large
+			half := make(chan Progress, 1)
+			time.AfterFunc(2100*time.Millisecond, func() { half <- w.home.Progress(job) })
+			w.must(w.fetch(w.node("a")))
+			synctest.Wait()
+			if p, end := <-half, w.home.Progress(job); p.Waiting != 1 || p.Missing < p.Size/5 || p.Missing > p.Size*4/5 || end.Waiting != 0 {
+				w.Errorf("%s: half way %+v, in the end %+v", name, p, end)
+			}
+		})
+	}
 }
 
 func TestLimits(t *testing.T) {
@@ -123,10 +182,7 @@ func TestOriginGone(t *testing.T) {
 		// Two sites have half of the pieces each, and nothing moves until home has gone.
 		nodes := []*node{w.node("a"), w.node("b"), w.node("b")}
 		for i, p := range cut(w.set.All(), w.set.Size()) {
-			for _, c := range p.chunks {
-				data, err := w.set.Blob(w.Context(), c.Digest, nil)
-				w.must(errors.Join(err, nodes[i%2].store.Put(job, c.Digest, data)))
-			}
+			w.give(nodes[i%2], p)
 		}
 		for _, n := range append(nodes, w.home) {
 			n.tamper = func(_ int, p []byte) ([]byte, error) {

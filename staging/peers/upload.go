@@ -20,8 +20,9 @@ type upload struct {
 	buffers *buffers
 	pieces  []piece
 	source  staging.Source
+	count   *counter // of content
 	have    func() (pieces swarm.Bits, changed <-chan struct{})
-	choose  func(asked int) int
+	choose  func(wire.PieceWanted) int
 	allowed func() bool // the client may still have pieces
 
 	out     io.Writer
@@ -36,7 +37,7 @@ func (u *upload) run(ctx context.Context, s staging.Stream, compressed bool) err
 	if u.out = (&meter{Stream: s, wrote: func(int) error { w.Touch(); return nil }}); compressed {
 		u.out = compress.NewWriter(u.out)
 	}
-	asks := make(chan int, swarm.MaxAsks)
+	asks := make(chan wire.PieceWanted, swarm.MaxAsks)
 	g.Go(func() error { return u.listen(s, asks) })
 	g.Go(func() error { return u.answer(ctx, asks) })
 	if err := g.Wait(); !errors.Is(err, io.EOF) {
@@ -45,7 +46,7 @@ func (u *upload) run(ctx context.Context, s staging.Stream, compressed bool) err
 	return nil
 }
 
-func (u *upload) listen(r io.Reader, asks chan<- int) error {
+func (u *upload) listen(r io.Reader, asks chan<- wire.PieceWanted) error {
 	for {
 		m, err := read[*wire.PieceWanted](r)
 		if err != nil {
@@ -54,11 +55,11 @@ func (u *upload) listen(r io.Reader, asks chan<- int) error {
 		if m.Piece >= len(u.pieces) || len(asks) == cap(asks) {
 			return fmt.Errorf("%w: piece %d of %d is wanted, behind %d others", wire.ErrInvalid, m.Piece, len(u.pieces), len(asks))
 		}
-		asks <- m.Piece
+		asks <- *m
 	}
 }
 
-func (u *upload) answer(ctx context.Context, asks <-chan int) error {
+func (u *upload) answer(ctx context.Context, asks <-chan wire.PieceWanted) error {
 	beat := time.NewTicker(beatEvery)
 	defer beat.Stop()
 	err := u.tell()
@@ -75,8 +76,8 @@ func (u *upload) answer(ctx context.Context, asks <-chan int) error {
 		case <-u.changed:
 		case <-beat.C:
 			err = u.tell()
-		case n := <-asks:
-			err = u.send(ctx, u.choose(n))
+		case m := <-asks:
+			err = u.send(ctx, u.choose(m))
 		case <-ctx.Done():
 			err = context.Cause(ctx)
 		}
@@ -113,6 +114,7 @@ func (u *upload) send(ctx context.Context, n int) error {
 	if err := wire.WriteFrame(u.out, &wire.Piece{Piece: n}); err != nil {
 		return err
 	}
+	u.count.content.Add(u.pieces[n].size)
 	_, err = u.out.Write(*buf)
 	return err
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"iter"
 	"log/slog"
 	"math/rand/v2"
 	"net"
@@ -41,6 +40,7 @@ type world struct {
 	set   *staging.Set
 	home  *node
 	nodes sync.Map // by identity
+	large int64    // as in a request
 	made  byte
 	wg    sync.WaitGroup
 }
@@ -62,7 +62,7 @@ type node struct {
 func inWorld(t *testing.T, test func(*world)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{T: t, dir: t.TempDir()}
+		w := &world{T: t, dir: t.TempDir(), large: 1 << 20}
 		data := make([]byte, dataSize)
 		rand.NewChaCha8([32]byte{}).Read(data)
 		w.must(errors.Join(os.WriteFile(filepath.Join(w.dir, "data"), data, 0o600), os.Link(filepath.Join(w.dir, "data"), filepath.Join(w.dir, "same"))))
@@ -72,7 +72,7 @@ func inWorld(t *testing.T, test func(*world)) {
 		built, err := staging.Build(t.Context(), []staging.Input{{Src: w.dir, Dst: "."}}, staging.BuildOptions{})
 		w.must(err)
 		w.set, w.home = built.Set, w.node("home")
-		w.home.SetSites(t.Context(), map[string]int64{"a": 0, "b": 0, "c": 0, "slow": 100e3}, 1e6)
+		w.home.SetSites(t.Context(), []wire.SiteRate{{Site: "a"}, {Site: "b"}, {Site: "c"}, {Site: "slow", Rate: 100e3}}, 1e6, "")
 		w.home.Offer(job, w.set)
 		defer t.Cleanup(w.wg.Wait)
 		test(w)
@@ -132,25 +132,40 @@ func (w *world) open(from *node, id wire.NodeID) (staging.Stream, error) {
 
 // fetch gets the set as a pilot does.
 func (w *world) fetch(n *node) error {
-	var plain counter
-	r := staging.Request{Job: job, Set: w.set.Name(), Holders: []wire.NodeID{w.home.ID}, Large: 1}
+	r := staging.Request{Job: job, Set: w.set.Name(), Holders: []wire.NodeID{w.home.ID}, Large: w.large}
 	r.Open = func(context.Context, wire.NodeID) (staging.Stream, error) {
 		here, there := net.Pipe()
 		w.wg.Go(func() {
-			w.home.ServeFetch(w.home.life, &pipe{Conn: there}, n.Peer, func(wire.JobID) (staging.Source, error) { return countedSource{w.set, &plain}, nil })
+			w.home.ServeFetch(w.home.life, &pipe{Conn: there}, n.Peer, func(wire.JobID) (staging.Source, error) { return plainSource{w, n}, nil })
 		})
 		return &pipe{Conn: here}, nil
 	}
-	r.Shortcut = func(files iter.Seq[*wire.File], size int64) {
-		m := n.Join(n.life, Config{Job: job, Root: w.set.Root(), Files: files, Size: size, Store: n.store, Origin: w.home.ID, Site: n.Site, Log: slog.New(slog.DiscardHandler),
-			Open: func(_ context.Context, to wire.Neighbour) (staging.Stream, error) { return w.open(n, to.ID) }})
-		w.wg.Go(m.Run)
-		m.Wait()
-		plain.content.Store(0)
+	r.Swarm = n.Join(n.life, Config{Job: job, Root: w.set.Root(), Store: n.store, Origin: w.home.ID, Site: n.Site, Go: w.wg.Go, Log: slog.New(slog.DiscardHandler),
+		Hub:  func(context.Context) wire.NodeID { return wire.NodeID{} },
+		Open: func(_ context.Context, to wire.Neighbour) (staging.Stream, error) { return w.open(n, to.ID) }})
+	return n.store.Fetch(n.life, r)
+}
+
+// A plainSource counts the chunks that a node fetches without the swarm.
+type plainSource struct {
+	*world
+	to *node
+}
+
+func (s plainSource) Blob(ctx context.Context, d wire.Digest, buf []byte) ([]byte, error) {
+	data, err := s.set.Blob(ctx, d, buf)
+	if name := s.set.Name(); d != name.Root && d != name.Times {
+		s.to.plain.Add(int64(len(data)))
 	}
-	err := n.store.Fetch(n.life, r)
-	n.plain.Store(plain.content.Load())
-	return err
+	return data, err
+}
+
+// give puts a piece into a node's store.
+func (w *world) give(n *node, p piece) {
+	for _, c := range p.chunks {
+		data, err := w.set.Blob(w.Context(), c.Digest, nil)
+		w.must(errors.Join(err, n.store.Put(job, c.Digest, data)))
+	}
 }
 
 // swarm has nodes fetch at once, and wants them to get everything from the swarm.

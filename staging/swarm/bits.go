@@ -3,6 +3,8 @@ package swarm
 import (
 	"math/bits"
 	"slices"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // Bits is a set of pieces.
@@ -43,4 +45,32 @@ func (b Bits) Len() (n int) {
 		n += bits.OnesCount64(w)
 	}
 	return n
+}
+
+// quarters is the number of bits in [wire.Quarters].
+const quarters = 4
+
+// maskOf returns the pieces of some quarters, in any word of a set.
+func maskOf(q wire.Quarters) uint64 { return uint64(q&wire.AllQuarters) * 0x1111111111111111 }
+
+// counts has a counter for each piece of a word: element n holds bit n of all 64.
+type counts [7]uint64
+
+// add counts the pieces of a word once more, up to [wire.MaxNeighbours] times.
+func (c *counts) add(word uint64) {
+	for n := 0; word != 0; n++ {
+		c[n], word = c[n]^word, c[n]&word
+	}
+}
+
+// least returns those pieces of a word that have the lowest count, and that count.
+func (c *counts) least(word uint64) (pieces uint64, count int) {
+	for n := len(c) - 1; n >= 0; n-- {
+		if lower := word &^ c[n]; lower != 0 {
+			word = lower
+		} else {
+			count |= 1 << n
+		}
+	}
+	return word, count
 }

@@ -9,67 +9,58 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// uses reports whether a source may be asked at present: the rule of the package.
-func (p *Picker) uses(now time.Duration, s *source) bool {
-	switch {
-	case s.near:
-		return true
-	case p.hasSenior(now, true):
-		return false
+// assign decides what each source may be asked for: the rule of the package.
+func (p *Picker) assign(now time.Duration) {
+	var atSite, atSeniorSites wire.Quarters // what can be expected there
+	for _, s := range p.peers {
+		switch {
+		case !s.works(now):
+		case s.near && s.senior:
+			atSite = wire.AllQuarters
+		case s.near:
+			atSite |= s.imports
+		case s.senior:
+			atSeniorSites |= s.imports
+		}
 	}
-	return s != p.origin || p.feeds || !p.hasSenior(now, false)
+	outside := p.imports | wire.AllQuarters&^atSite
+	for _, s := range p.peers {
+		if s.use = outside; s.near {
+			s.use = wire.AllQuarters
+		}
+	}
+	if p.origin.use = outside; !p.feeds {
+		p.origin.use &^= atSeniorSites
+	}
 }
 
-// hasSenior reports whether a senior works, at this site or at another.
-func (p *Picker) hasSenior(now time.Duration, near bool) bool {
-	return slices.ContainsFunc(p.peers, func(s *source) bool { return s.senior && s.near == near && s.works(now) })
+// awaitsSenior reports whether a senior at this site is about to tell what it has.
+func (p *Picker) awaitsSenior(now time.Duration) bool {
+	return slices.ContainsFunc(p.peers, func(s *source) bool { return s.near && s.senior && s.state == opening && s.works(now) })
 }
 
 // fill asks a source for as many pieces as its window has room for.
 func (p *Picker) fill(now time.Duration, s *source) {
-	if s.state != open || !p.offers(s) || !p.uses(now, s) {
+	if s.state != open || s.use == 0 || !s.near && p.awaitsSenior(now) {
 		return
 	}
-	window := s.window(now)
-	if s == p.origin || p.fewBusy(s) {
-		window++
-	}
-	for len(s.asks) < window {
+	for window := s.window(now); len(s.asks) < window; {
 		piece, ok := p.choose(now, s)
 		if !ok {
 			return
 		}
-		if piece != wire.AnyPiece {
+		ask := Ask{s.id, wire.PieceWanted{Piece: piece}}
+		if piece == wire.AnyPiece {
+			ask.Among = s.use
+		} else {
 			p.wanted.remove(piece)
 		}
 		if len(s.asks) == 0 {
 			s.since = now
 		}
 		s.asks = append(s.asks, piece)
-		p.fx.Asks = append(p.fx.Asks, Ask{s.id, piece})
+		p.fx.Asks = append(p.fx.Asks, ask)
 	}
-}
-
-// fewBusy reports whether too few other sources are at work to fill the pause between a source's answer and the
-// next question. Between sites that pause is long.
-func (p *Picker) fewBusy(s *source) bool {
-	busy := 0
-	for _, o := range p.peers {
-		if o != s && o.near == s.near && len(o.asks) > 0 {
-			busy++
-		}
-	}
-	return busy == 0 || !s.near && busy < importerDegree/2
-}
-
-// offers reports whether a source has a piece that is wanted.
-func (p *Picker) offers(s *source) bool {
-	for i, w := range p.wanted {
-		if w&s.has[i] != 0 {
-			return true
-		}
-	}
-	return false
 }
 
 // choose returns the piece to ask a source for next.
@@ -94,37 +85,39 @@ const maxCompared = 64
 // none. What a neighbour at this site has is not taken from outside.
 func (p *Picker) rarest(s *source) (piece, fewest int) {
 	piece, fewest = -1, math.MaxInt
-	first, compared, ties := p.rand.IntN(len(p.wanted)), 0, 0
+	i, compared, ties, mask := p.rand.IntN(len(p.wanted)), 0, 0, maskOf(s.use)
 	for n := 0; n < len(p.wanted) && compared < maxCompared; n++ {
-		i := (first + n) % len(p.wanted)
-		word := p.wanted[i] & s.has[i]
+		if i++; i == len(p.wanted) {
+			i = 0
+		}
+		word := p.wanted[i] & s.has[i] & mask
+		if word == 0 {
+			continue
+		}
+		var holders counts
 		for _, o := range p.peers {
-			if !s.near && o.near && o.state == open {
+			if o.state != open {
+				continue
+			}
+			if holders.add(o.has[i] & word); o.near && !s.near {
 				word &^= o.has[i]
 			}
 		}
-		for ; word != 0; word &= word - 1 {
-			candidate := 64*i + bits.TrailingZeros64(word)
-			holders := p.holders(candidate)
-			if compared++; holders < fewest {
-				fewest, ties = holders, 0
+		compared += bits.OnesCount64(word)
+		word, count := holders.least(word)
+		if word == 0 || count > fewest {
+			continue
+		}
+		if count < fewest {
+			fewest, ties = count, 0
+		}
+		ties += bits.OnesCount64(word)
+		if skip := p.rand.IntN(ties); skip < bits.OnesCount64(word) {
+			for range skip {
+				word &= word - 1
 			}
-			if holders == fewest {
-				if ties++; p.rand.IntN(ties) == 0 {
-					piece = candidate
-				}
-			}
+			piece = 64*i + bits.TrailingZeros64(word)
 		}
 	}
 	return piece, fewest
-}
-
-// holders returns how many neighbours can be asked for a piece.
-func (p *Picker) holders(piece int) (n int) {
-	for _, s := range p.peers {
-		if s.state == open && s.has.Has(piece) {
-			n++
-		}
-	}
-	return n
 }

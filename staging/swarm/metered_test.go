@@ -9,7 +9,7 @@ import (
 )
 
 func TestMeteredSiteServesNoOther(t *testing.T) {
-	tracker := swarm.NewTracker(rand.New(rand.NewPCG(1, 1)), "cloud")
+	tracker := swarm.NewTracker(rand.New(rand.NewPCG(1, 1)), 100, wire.SiteRate{Site: "cloud", Metered: true})
 	sites := []string{"cloud", "das", "cloud", "lab"}
 	for i, site := range sites {
 		tracker.Join(wire.Neighbour{ID: wire.NodeID{byte(i + 1)}, Site: site})

@@ -30,7 +30,7 @@ type Effects struct {
 // An Ask is a request for a piece, or for [wire.AnyPiece].
 type Ask struct {
 	Source wire.NodeID
-	Piece  int
+	wire.PieceWanted
 }
 
 // A Picker decides which pieces one member asks for, and whom. It asks nobody before its first roster.
@@ -41,11 +41,12 @@ type Picker struct {
 	wanted  Bits // missing, and not expected of any source that is in time
 	missing int
 
-	peers  []*source
-	origin *source
-	liars  []wire.NodeID
-	listed bool // a roster has come
-	feeds  bool
+	peers   []*source
+	origin  *source
+	liars   []wire.NodeID
+	listed  bool // a roster has come
+	feeds   bool
+	imports wire.Quarters
 
 	began     time.Duration
 	fresh     bool          // the origin may have pieces that nobody else has
@@ -81,7 +82,7 @@ func (p *Picker) Ready() Effects {
 
 // SetRoster replaces the member's neighbours.
 func (p *Picker) SetRoster(now time.Duration, r *wire.Roster) {
-	p.listed, p.feeds = true, r.Feeds
+	p.listed, p.feeds, p.imports = true, r.Feeds, r.Imports
 	for _, s := range slices.Clone(p.peers) {
 		if !slices.ContainsFunc(r.Neighbours, func(n wire.Neighbour) bool { return n.ID == s.id }) {
 			p.close(s)
@@ -97,7 +98,7 @@ func (p *Picker) SetRoster(now time.Duration, r *wire.Roster) {
 			}
 			p.peers = append(p.peers, s)
 		}
-		s.senior = n.Senior
+		s.senior, s.imports = n.Senior, n.Imports
 	}
 	p.Tick(now)
 }
@@ -180,16 +181,17 @@ func (p *Picker) Tick(now time.Duration) {
 		return
 	}
 	for s := range p.sources {
-		switch {
-		case s.state == closed && now >= s.retry && p.uses(now, s):
-			s.state, s.since = opening, now
-			p.fx.Opens = append(p.fx.Opens, s.id)
-		case s.state == open && len(s.asks) > 0 && now-s.since > p.paceOf(s).limit():
+		if s.state == open && len(s.asks) > 0 && now-s.since > p.paceOf(s).limit() {
 			s.state = late
 			p.release(s)
 		}
 	}
+	p.assign(now)
 	for s := range p.sources {
+		if s.state == closed && now >= s.retry && s.use != 0 {
+			s.state, s.since = opening, now
+			p.fx.Opens = append(p.fx.Opens, s.id)
+		}
 		p.fill(now, s)
 	}
 }

@@ -1,29 +1,27 @@
 package swarm
 
-import "github.com/zorilla-grid/zorilla/overlay/wire"
+import (
+	"math/bits"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
 
 // A Seeder chooses the pieces that the origin sends.
-type Seeder struct {
-	pieces int
-	sent   Bits
-	next   int // all pieces before it were sent
-}
+type Seeder struct{ unsent Bits }
 
 // NewSeeder returns the seeder of a set of so many pieces.
-func NewSeeder(pieces int) *Seeder { return &Seeder{pieces: pieces, sent: None(pieces)} }
+func NewSeeder(pieces int) *Seeder { return &Seeder{All(pieces)} }
 
 // Answer returns the piece to send to a member that has asked for one of the set, or for [wire.AnyPiece].
 // The latter gets one that was not sent yet, or AnyPiece when there is none.
-func (s *Seeder) Answer(piece int) int {
-	if piece == wire.AnyPiece {
-		for s.sent.Has(s.next) {
-			s.next++
+func (s *Seeder) Answer(m wire.PieceWanted) int {
+	for i := 0; m.Piece == wire.AnyPiece && i < len(s.unsent); i++ {
+		if word := s.unsent[i] & maskOf(m.Among); word != 0 {
+			m.Piece = 64*i + bits.TrailingZeros64(word)
 		}
-		if s.next == s.pieces {
-			return wire.AnyPiece
-		}
-		piece = s.next
 	}
-	s.sent.Add(piece)
-	return piece
+	if m.Piece != wire.AnyPiece {
+		s.unsent.remove(m.Piece)
+	}
+	return m.Piece
 }

@@ -32,17 +32,19 @@ const (
 
 // A source is a neighbour or the origin, as a picker sees it.
 type source struct {
-	id     wire.NodeID
-	state  state
-	near   bool // at the same site
-	senior bool
-	has    Bits
-	asks   []int           // not answered yet, the oldest first
-	since  time.Duration   // when the wait for its next answer began
-	recent []time.Duration // when its last pieces came
-	rtt    time.Duration
-	fails  int // since its last piece
-	retry  time.Duration
+	id      wire.NodeID
+	state   state
+	near    bool // at the same site
+	senior  bool
+	imports wire.Quarters // into its site
+	use     wire.Quarters // what it may be asked for at present
+	has     Bits
+	asks    []int           // not answered yet, the oldest first
+	since   time.Duration   // when the wait for its next answer began
+	recent  []time.Duration // when its last pieces came
+	rtt     time.Duration
+	fails   int // since its last piece
+	retry   time.Duration
 }
 
 // works reports whether pieces can be expected of the source. A stream that fails gets a second chance.
@@ -56,13 +58,13 @@ func (s *source) works(now time.Duration) bool {
 	return s.fails < 2 || s.state == open && len(s.asks) == 0
 }
 
-// window returns for how many pieces the source may be asked at once: those that it sent in the last three
-// round trips. The window grows until the path is full. A larger one would tie pieces to this source
+// window returns for how many pieces the source may be asked at once: those that it sent in the last two
+// round trips, and one that waits. The window grows until the path is full. A larger one would tie pieces to this source
 // that another could send sooner.
 func (s *source) window(now time.Duration) int {
-	old, _ := slices.BinarySearch(s.recent, now-3*max(s.rtt, leastRTT))
+	old, _ := slices.BinarySearch(s.recent, now-2*max(s.rtt, leastRTT))
 	s.recent = slices.Delete(s.recent, 0, old)
-	return min(max(len(s.recent), 1), MaxAsks-1)
+	return min(max(len(s.recent), 1)+1, MaxAsks)
 }
 
 // pace is how long pieces usually take; zero before the first.

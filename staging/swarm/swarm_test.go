@@ -20,12 +20,16 @@ func picker(pieces int) *swarm.Picker {
 	return p
 }
 
+func ask(source wire.NodeID, piece int) swarm.Ask {
+	return swarm.Ask{Source: source, PieceWanted: wire.PieceWanted{Piece: piece}}
+}
+
 func TestRarestFirst(t *testing.T) {
 	p := picker(64)
 	p.Opened(0, junior, 0, swarm.Bits{^uint64(1 << 17)})
 	p.Ready()
 	p.Opened(0, senior, 0, swarm.All(64))
-	if got, want := p.Ready().Asks, []swarm.Ask{{Source: senior, Piece: 17}}; !slices.Equal(got, want) {
+	if got, want := p.Ready().Asks[0], ask(senior, 17); got != want {
 		t.Errorf("asked for %v, want %v", got, want)
 	}
 }
@@ -39,7 +43,7 @@ func TestLatePieceIsAskedForOnceMore(t *testing.T) {
 	for _, step := range []struct {
 		at   time.Duration
 		want []swarm.Ask
-	}{{time.Second, nil}, {3 * time.Second, []swarm.Ask{{Source: junior, Piece: asks[1].Piece}}}, {4 * time.Second, nil}} {
+	}{{time.Second, nil}, {3 * time.Second, []swarm.Ask{ask(junior, asks[1].Piece)}}, {4 * time.Second, nil}} {
 		p.Tick(step.at)
 		if got := p.Ready().Asks; !slices.Equal(got, step.want) {
 			t.Errorf("after %v: asked for %v, want %v", step.at, got, step.want)
@@ -66,10 +70,28 @@ func TestOriginWithoutSenior(t *testing.T) {
 	}
 }
 
+func TestFirstImportsForAFailedImporter(t *testing.T) {
+	for lies, want := range map[bool]wire.Quarters{false: 0b1110, true: wire.AllQuarters} {
+		p := picker(8)
+		p.SetRoster(0, &wire.Roster{Imports: 0b1110, Neighbours: []wire.Neighbour{{ID: junior, Site: "a", Imports: 0b0001}}})
+		if lies {
+			p.Lied(0, junior)
+		}
+		p.Opened(0, origin, 0, swarm.All(8))
+		if got := p.Ready().Asks[0].Among; got != want {
+			t.Errorf("the other importer lies: %v; asked for the quarters %04b, want %04b", lies, got, want)
+		}
+	}
+}
+
 func TestSeederSendsEachOnce(t *testing.T) {
-	s := swarm.NewSeeder(3)
-	got := []int{s.Answer(1), s.Answer(wire.AnyPiece), s.Answer(wire.AnyPiece), s.Answer(wire.AnyPiece), s.Answer(0)}
-	if want := []int{1, 0, 2, wire.AnyPiece, 0}; !slices.Equal(got, want) {
+	s := swarm.NewSeeder(4)
+	next, last := wire.PieceWanted{Piece: wire.AnyPiece, Among: wire.AllQuarters}, wire.PieceWanted{Piece: wire.AnyPiece, Among: 0b1000}
+	var got []int
+	for _, m := range []wire.PieceWanted{{Piece: 1}, last, last, next, next, next, {Piece: 0}} {
+		got = append(got, s.Answer(m))
+	}
+	if want := []int{1, 3, wire.AnyPiece, 0, 2, wire.AnyPiece, 0}; !slices.Equal(got, want) {
 		t.Errorf("sent %v, want %v", got, want)
 	}
 }
@@ -77,7 +99,7 @@ func TestSeederSendsEachOnce(t *testing.T) {
 // TestRosters holds what members were told, while they come and go, to the rule of the package.
 func TestRosters(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
-	tracker, told := swarm.NewTracker(r), make(map[wire.NodeID]*wire.Roster)
+	tracker, told := swarm.NewTracker(r, 2000, wire.SiteRate{Site: "0", Rate: 1e6}), make(map[wire.NodeID]*wire.Roster)
 	siteOf := func(id wire.NodeID) string { return fmt.Sprint(id[0] % 12) }
 	for step := range 1000 {
 		if id := (wire.NodeID{byte(r.IntN(200))}); r.IntN(3) == 0 {
@@ -89,21 +111,26 @@ func TestRosters(t *testing.T) {
 		for _, id := range tracker.Changed() {
 			told[id] = tracker.Roster(id)
 		}
-		importers := make(map[string]int)
+		imported, firsts := make(map[string]wire.Quarters), make(map[string]int)
 		for id, roster := range told {
-			relies, far := false, roster.Feeds
+			site, relies, seen := siteOf(id), false, roster.Imports
 			for _, n := range roster.Neighbours {
-				relies, far = relies || n.Senior && n.Site == siteOf(id), far || n.Site != siteOf(id)
-				if other := told[n.ID]; other == nil || !slices.Contains(other.Neighbours, wire.Neighbour{ID: id, Site: siteOf(id), Senior: !n.Senior}) {
+				if n.Site == site {
+					relies, seen = relies || n.Senior, seen|n.Imports
+				}
+				if other := told[n.ID]; other == nil || !slices.Contains(other.Neighbours, wire.Neighbour{ID: id, Site: site, Senior: !n.Senior, Imports: roster.Imports}) {
 					t.Fatalf("step %d: %d is no neighbour of its neighbour %d", step, id[0], n.ID[0])
 				}
 			}
-			if far {
-				importers[siteOf(id)]++
+			if !relies {
+				if firsts[site]++; seen != wire.AllQuarters || roster.Rate > 0 && roster.Imports != seen {
+					t.Fatalf("step %d: the first member of site %s is told %+v", step, site, roster)
+				}
 			}
-			if relies == far || importers[siteOf(id)] > 1 {
-				t.Fatalf("step %d: member %d has a senior: %v; imports: %v; importers: %v", step, id[0], relies, far, importers)
+			if err := roster.Validate(); err != nil || imported[site]&roster.Imports != 0 || firsts[site] > 1 {
+				t.Fatalf("step %d: site %s imports pieces twice, or %v", step, site, err)
 			}
+			imported[site] |= roster.Imports
 		}
 	}
 }

@@ -1,7 +1,6 @@
 package swarm
 
 import (
-	"cmp"
 	"math/rand/v2"
 	"slices"
 
@@ -10,47 +9,46 @@ import (
 
 // The shape of a swarm.
 const (
-	siteDegree     = 6   // neighbours of a member at its site
-	importerDegree = 8   // of an importer among the importers
-	leastSeniors   = 2   // among them
-	feeders        = 8   // importers that fetch from the origin in any case
-	draws          = 128 // tries to find neighbours for a member
+	siteDegree     = 8 // neighbours of a member at its site
+	importerDegree = 8 // neighbours of a site among the sites
+	feeders        = 8 // sites that fetch from the origin in any case
+	// From so many pieces on a site has several importers. Their streams share its line, so each piece takes longer,
+	// which would show in a small set.
+	manyPieces = 1024
 )
 
 // A Tracker knows the members of a swarm, and chooses their neighbours.
 type Tracker struct {
-	rand      *rand.Rand
-	members   map[wire.NodeID]*member
-	sites     map[string]*mesh
-	importers mesh
-	metered   []string
-	changed   []*member
-	joins     int
+	pieces  int
+	limits  map[string]wire.SiteRate
+	members map[wire.NodeID]*member
+	sites   map[string]*site
+	wide    mesh[*site]
+	changed []*member
+}
+
+type site struct {
+	wire.SiteRate
+	members   mesh[*member]
+	importers []*member      // its oldest members
+	vertex    *vertex[*site] // nil: it is metered
 }
 
 type member struct {
 	wire.Neighbour
-	near, far *vertex // at its site; among the importers, or nil
-	changed   bool
+	vertex  *vertex[*member]
+	changed bool
 }
 
-// A mesh is a random graph in which every vertex but the first has seniors. All have about as many edges: a
-// member with fewer would get less than its share of bandwidth.
-type mesh struct {
-	degree   int
-	vertices []*vertex // by age
-}
-
-type vertex struct {
-	member *member
-	joined int
-	edges  []*vertex
-}
-
-// NewTracker returns the tracker of an empty swarm. Metered sites pay for what they send, so their members
-// get no neighbours at other sites.
-func NewTracker(r *rand.Rand, metered ...string) *Tracker {
-	return &Tracker{rand: r, metered: metered, members: make(map[wire.NodeID]*member), sites: make(map[string]*mesh), importers: mesh{degree: importerDegree}}
+// NewTracker returns the tracker of an empty swarm. A site with a rate has one importer, which keeps to it. A
+// metered site gets no neighbours at other sites.
+func NewTracker(r *rand.Rand, pieces int, limits ...wire.SiteRate) *Tracker {
+	t := &Tracker{pieces: pieces, limits: make(map[string]wire.SiteRate), members: make(map[wire.NodeID]*member), sites: make(map[string]*site)}
+	t.wide = mesh[*site]{degree: importerDegree, rand: r, changed: t.changeImporters}
+	for _, l := range limits {
+		t.limits[l.Site] = l
+	}
+	return t
 }
 
 // Join adds a member. One that is there already keeps its neighbours.
@@ -60,15 +58,17 @@ func (t *Tracker) Join(n wire.Neighbour) {
 		t.change(m)
 		return
 	}
-	site := t.sites[n.Site]
-	if site == nil {
-		site = &mesh{degree: siteDegree}
-		t.sites[n.Site] = site
+	s := t.sites[n.Site]
+	if s == nil {
+		s = &site{SiteRate: t.limits[n.Site], members: mesh[*member]{degree: siteDegree, rand: t.wide.rand, changed: t.change}}
+		if t.sites[n.Site] = s; !s.Metered {
+			s.vertex = t.wide.add(s)
+		}
 	}
 	m := &member{Neighbour: n}
 	t.members[n.ID] = m
-	m.near = t.add(site, m)
-	t.appoint(site)
+	m.vertex = s.members.add(m)
+	t.appoint(s)
 }
 
 // Leave removes a member. Its neighbours get others, and its site another importer.
@@ -78,12 +78,49 @@ func (t *Tracker) Leave(id wire.NodeID) {
 		return
 	}
 	delete(t.members, id)
-	t.remove(t.sites[m.Site], m.near)
-	if m.far != nil {
-		t.remove(&t.importers, m.far)
-		t.appoint(t.sites[m.Site])
-		for _, v := range t.feeders() {
-			t.change(v.member)
+	s := t.sites[m.Site]
+	if s.members.remove(m.vertex); len(s.members.vertices) > 0 {
+		t.appoint(s)
+		return
+	}
+	if delete(t.sites, m.Site); s.vertex != nil {
+		t.wide.remove(s.vertex)
+		for _, v := range t.wide.oldest(feeders) {
+			t.changeImporters(v.of)
+		}
+	}
+}
+
+// appoint makes the oldest members of a site its importers. The first has the quarters that no other has.
+func (t *Tracker) appoint(s *site) {
+	oldest := s.members.oldest(quarters)
+	if t.pieces < manyPieces || s.Rate > 0 || s.Metered {
+		oldest = oldest[:1]
+	}
+	if slices.EqualFunc(oldest, s.importers, func(v *vertex[*member], m *member) bool { return v.of == m }) {
+		return
+	}
+	first, left := oldest[0].of, wire.AllQuarters
+	for _, v := range oldest[1:] {
+		left &^= v.of.Imports
+	}
+	s.importers = []*member{first}
+	for _, v := range oldest[1:] {
+		if s.importers = append(s.importers, v.of); v.of.Imports == 0 {
+			v.of.Imports = left & -left
+			left &^= v.of.Imports
+		}
+	}
+	first.Imports = left
+	for _, m := range s.importers {
+		t.change(m)
+		for _, e := range m.vertex.edges {
+			t.change(e.of)
+		}
+	}
+	if s.vertex != nil {
+		for _, e := range s.vertex.edges {
+			t.changeImporters(e.of)
 		}
 	}
 }
@@ -101,39 +138,36 @@ func (t *Tracker) Changed() (ids []wire.NodeID) {
 
 // Roster returns what a member is to be told. That of a stranger is empty.
 func (t *Tracker) Roster(id wire.NodeID) *wire.Roster {
-	r, m := new(wire.Roster), t.members[id]
+	m := t.members[id]
 	if m == nil {
+		return new(wire.Roster)
+	}
+	s := t.sites[m.Site]
+	r := &wire.Roster{Imports: m.Imports, Rate: s.Rate}
+	add := func(n wire.Neighbour, senior bool) {
+		n.Senior = senior
+		r.Neighbours = append(r.Neighbours, n)
+	}
+	for _, e := range m.vertex.edges {
+		add(e.of.Neighbour, e.joined < m.vertex.joined)
+	}
+	if m.Imports == 0 || s.vertex == nil {
 		return r
 	}
-	r.Neighbours = m.near.neighbours()
-	if m.far != nil {
-		r.Neighbours = append(r.Neighbours, m.far.neighbours()...)
-		r.Feeds = slices.Contains(t.feeders(), m.far)
+	for _, other := range s.importers { // the first has to see whether the others work
+		if first := s.importers[0]; (m == first) != (other == first) && !slices.Contains(m.vertex.edges, other.vertex) {
+			add(other.Neighbour, other == first)
+		}
 	}
+	for _, e := range s.vertex.edges {
+		for _, other := range e.of.importers {
+			if other.Imports&m.Imports != 0 {
+				add(other.Neighbour, e.joined < s.vertex.joined)
+			}
+		}
+	}
+	r.Feeds = slices.Contains(t.wide.oldest(feeders), s.vertex)
 	return r
-}
-
-func (v *vertex) neighbours() (list []wire.Neighbour) {
-	for _, e := range v.edges {
-		n := e.member.Neighbour
-		n.Senior = e.joined < v.joined
-		list = append(list, n)
-	}
-	return list
-}
-
-func (t *Tracker) feeders() []*vertex {
-	return t.importers.vertices[:min(feeders, len(t.importers.vertices))]
-}
-
-// appoint makes the oldest member of a site its importer.
-func (t *Tracker) appoint(site *mesh) {
-	if len(site.vertices) == 0 {
-		return
-	}
-	if m := site.vertices[0].member; m.far == nil && !slices.Contains(t.metered, m.Site) {
-		m.far = t.add(&t.importers, m)
-	}
 }
 
 func (t *Tracker) change(m *member) {
@@ -143,79 +177,8 @@ func (t *Tracker) change(m *member) {
 	}
 }
 
-func (t *Tracker) add(g *mesh, m *member) *vertex {
-	t.joins++
-	v := &vertex{member: m, joined: t.joins}
-	g.vertices = append(g.vertices, v)
-	t.connect(g, v)
-	return v
-}
-
-func (t *Tracker) remove(g *mesh, v *vertex) {
-	i := g.index(v)
-	g.vertices = slices.Delete(g.vertices, i, i+1)
-	for _, e := range v.edges {
-		e.forget(v)
+func (t *Tracker) changeImporters(s *site) {
+	for _, m := range s.importers {
+		t.change(m)
 	}
-	for _, e := range v.edges {
-		t.connect(g, e)
-	}
-}
-
-func (g *mesh) index(v *vertex) int {
-	i, _ := slices.BinarySearchFunc(g.vertices, v, func(a, b *vertex) int { return cmp.Compare(a.joined, b.joined) })
-	return i
-}
-
-// connect gives a vertex the neighbours that it lacks, from among those that are older. Where these have enough, it
-// steps into an edge between two of them.
-func (t *Tracker) connect(g *mesh, v *vertex) {
-	t.change(v.member)
-	older := g.vertices[:g.index(v)]
-	for try := 0; try < draws && len(older) > 0 && len(v.edges) < g.degree; try++ {
-		switch a := older[t.rand.IntN(len(older))]; {
-		case slices.Contains(v.edges, a):
-		case len(a.edges) < g.degree:
-			t.link(v, a)
-		case len(v.edges)+2 <= g.degree:
-			if b := a.edges[t.rand.IntN(len(a.edges))]; !slices.Contains(v.edges, b) && canPart(a, b) {
-				a.forget(b)
-				b.forget(a)
-				t.link(v, a)
-				t.link(v, b)
-			}
-		}
-	}
-	for try := 0; try < draws && v.seniors() < min(leastSeniors, len(older)); try++ {
-		// A member is in two meshes at most.
-		if a := older[t.rand.IntN(len(older))]; !slices.Contains(v.edges, a) && max(len(a.edges), len(v.edges)) < wire.MaxNeighbours/2 {
-			t.link(v, a)
-		}
-	}
-}
-
-func (t *Tracker) link(v, other *vertex) {
-	v.edges, other.edges = append(v.edges, other), append(other.edges, v)
-	t.change(other.member)
-}
-
-func (v *vertex) forget(other *vertex) {
-	v.edges = slices.DeleteFunc(v.edges, func(e *vertex) bool { return e == other })
-}
-
-func (v *vertex) seniors() (n int) {
-	for _, e := range v.edges {
-		if e.joined < v.joined {
-			n++
-		}
-	}
-	return n
-}
-
-// canPart reports whether the younger of two neighbours has enough seniors without the other.
-func canPart(a, b *vertex) bool {
-	if a.joined < b.joined {
-		a = b
-	}
-	return a.seniors() > leastSeniors
 }

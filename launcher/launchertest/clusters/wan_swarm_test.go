@@ -2,8 +2,12 @@ package clusters_test
 
 import (
 	"bytes"
+	"context"
+	"crypto/rand"
 	"crypto/sha256"
 	"fmt"
+	"net"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -13,6 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/launchertest"
+	"github.com/zorilla-grid/zorilla/launcher/packages"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/tasks"
 )
@@ -83,12 +88,15 @@ func TestWANInputAtSite(t *testing.T) {
 		}
 	}
 	told := slices.ContainsFunc(r.Report.Files.Links, func(l runs.LinkBytes) bool { return l.From == "east" && l.To == "west" && l.Copies > 0.9 })
-	if direct := w.Traffic(east, west).Bytes; direct < 6e6 || !told {
+	back := slices.ContainsFunc(r.Report.Files.Links, func(l runs.LinkBytes) bool { return l.From == "west" && l.To == "east" })
+	if direct := w.Traffic(east, west).Bytes; direct < 6e6 || !told || back {
 		t.Errorf("%d bytes went from east to west, and the report has %+v", direct, r.Report.Files)
 	}
 
-	// Each task finds the link, whatever the one before has done to it.
-	r, _ = b.Run(launcher.Job{App: b.Script("test -s in/data/x && rm in/data\n"), Inputs: job.Inputs, Sweep: &tasks.Sweep{Numbers: []int{1, 2}}}, sites, nil)
+	// Each task finds the link, whatever the one before has done to it, and a URL that only the site reaches.
+	page, server := servedAt(t, east.Head)
+	r, _ = b.Run(launcher.Job{App: b.Script("test -s in/data/x && rm in/data && grep -q inside page\n"), Inputs: append(job.Inputs, page), Sweep: &tasks.Sweep{Numbers: []int{1, 2}}}, sites, nil)
+	server.Close()
 	launchertest.WantOK(t, r)
 	launchertest.OnHost(t, east.Head, "rm -r /var/tmp/data")
 	b.Clean(r.Run)
@@ -97,4 +105,21 @@ func TestWANInputAtSite(t *testing.T) {
 	r, _ = b.Run(job, sites, nil)
 	launchertest.WantError(t, r.Err, "site east", "/var/tmp/data", "no such file")
 	b.Clean(r.Run)
+}
+
+// servedAt returns the input "page", from a web server that one host alone can reach.
+func servedAt(t *testing.T, h *testbed.Host) (launcher.Input, *http.Server) {
+	text := "inside " + rand.Text()
+	sum := fmt.Sprintf("%x", sha256.Sum256([]byte(text)))
+	t.Cleanup(func() { // it is in the user's cache
+		file, _ := packages.Download(context.WithoutCancel(t.Context()), "", "", sum, nil, func() {})
+		os.Remove(file)
+	})
+	var l net.Listener
+	if err := h.InNetwork(func() (err error) { l, err = net.Listen("tcp4", "127.0.0.1:81"); return err }); err != nil {
+		t.Fatal(err)
+	}
+	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, text) })}
+	go server.Serve(l)
+	return launcher.Input{Src: "http://" + l.Addr().String(), SHA256: sum, Dst: "page"}, server
 }

@@ -32,11 +32,11 @@ func (p *programs) projects(b *testing.B) {
 	b.Run("packages-second-run", p.packages)
 	b.Run("small-files-near", func(b *testing.B) {
 		farm := testbed.SSH(b)
-		p.smallFiles(b, launchertest.NewBench(b, farm), farm.Bastion)
+		p.smallFiles(b, launchertest.NewBench(b, farm), farm.Bastion, 5000, longRounds)
 	})
 	b.Run("small-files-100ms-away", func(b *testing.B) {
 		h, host := farAway(b)
-		p.smallFiles(b, h, host)
+		p.smallFiles(b, h, host, 5000, longRounds)
 	})
 }
 
@@ -168,12 +168,13 @@ func (p *programs) packages(b *testing.B) {
 	}
 }
 
-// smallFiles measures the time until a program speaks at a host that has the pilot: without files, with 5,000 of 3 kB
+// smallFiles measures the time until a program speaks at a host that has the pilot: without files, with many of 3 kB
 // (cold), and with those when the host has kept them and one has changed (warm). The yardstick is tar | ssh.
 //
 // x-tar is what the files add to a run, over tar | ssh: it is to be 1 at most. x-tar-net leaves out the login of
 // tar | ssh, too; x-tar-whole leaves out nothing on either side.
-func (p *programs) smallFiles(b *testing.B, h *launchertest.Bench, host *testbed.Host) {
+func (p *programs) smallFiles(b *testing.B, h *launchertest.Bench, host *testbed.Host, files, rounds int) {
+	host.Scratch(b, "/tmp", 3e9, false)
 	project, sites := b.TempDir(), filepath.Join(b.TempDir(), "sites.toml")
 	write := func(path string, data []byte) {
 		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, data, 0o644)); err != nil {
@@ -183,15 +184,18 @@ func (p *programs) smallFiles(b *testing.B, h *launchertest.Bench, host *testbed
 	change := func(i int) {
 		data := make([]byte, 3000)
 		rand.Read(data)
-		write(fmt.Sprintf("%s/d%d/f%d", project, i%50, i), data)
+		write(fmt.Sprintf("%s/d%d/f%d", project, i%(files/100), i), data)
 	}
-	for i := range 5000 {
+	for i := range files {
 		change(i)
 	}
 	write(sites, fmt.Appendf(nil, "[site.a]\nurl = %q\nslots = 1\nuse = \"all\"\nkeep = true\nscratch = \"/tmp\"\n", h.URL(host)))
 	took, sent := make(map[string][]time.Duration), make(map[string]int64)
 	run := func(name, dir string) {
 		cmd := p.run(b, h, "--sites", sites, "--dir", dir, "echo", "here")
+		if dir != "none" && files > 20_000 { // too many for a project
+			cmd = p.run(b, h, "--sites", sites, "--dir", "none", "--input", dir, "echo", "here")
+		}
 		took[name] = append(took[name], firstByte(b, cmd))
 		report, err := runs.ReadReport(filepath.Join(cmd.Args[slices.Index(cmd.Args, "--out")+1], "report.json"))
 		if err != nil {
@@ -204,7 +208,7 @@ func (p *programs) smallFiles(b *testing.B, h *launchertest.Bench, host *testbed
 	}
 	run("the pilot's upload", "none")
 	for b.Loop() {
-		for i := range longRounds {
+		for i := range rounds {
 			shell("ssh", `ssh -F "$1" "$2" echo here`)
 			shell("tar-ssh", `tar -C "$3" -c . | ssh -F "$1" "$2" 'mkdir /tmp/copy && tar -C /tmp/copy -x && echo here'`)
 			launchertest.OnHost(b, host, "rm -rf /tmp/copy /tmp/zorilla-*/files")

@@ -19,17 +19,17 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 )
 
-// The world of BenchmarkSwarm: five sites of four hosts, 20 ms from each other and from home.
+// The world of twentyHosts: five sites of four hosts, 20 ms from each other and from home.
 const (
 	swarmSize = 32e6
 	swarmWAN  = 10e6 // bits per second of each site's line, and of home's, each way
 	swarmLAN  = "40mbit"
 )
 
-// BenchmarkSwarm brings one file from home to twenty hosts. The bound is the time of one copy at the rate that
+// twentyHosts brings one file from home to twenty hosts. The bound is the time of one copy at the rate that
 // iperf3 gets on such a line. Copies are what the router has carried, headers and acknowledgements
 // included, over what the line carries in that time.
-func BenchmarkSwarm(b *testing.B) {
+func twentyHosts(b *testing.B) {
 	testbed.Require(b, "rsync", "aria2", "mktorrent")
 	for _, c := range []struct {
 		name  string
@@ -86,9 +86,14 @@ func newFanOut(b *testing.B, like testbed.Place) *fanOut {
 		f.hosts = append(f.hosts, s.Inner...)
 	}
 	for _, h := range f.hosts {
-		f.Exec(h, "sh", "-c", `tc qdisc add dev "$(ip -o -4 address show scope global | awk '{print $2}')" root tbf burst 64k latency 50ms rate `+swarmLAN)
+		limitCard(b, h, "burst 64k rate "+swarmLAN)
 	}
 	return f
+}
+
+// limitCard bounds what a host with one network card sends, by options of tc-tbf(8).
+func limitCard(b *testing.B, h *testbed.Host, options string) {
+	launchertest.OnHostAs(b, h, "root", `tc qdisc replace dev "$(ip -o -4 address show scope global | awk '{print $2}')" root tbf latency 50ms `+options)
 }
 
 // begin slows the lines down, and begins to count.
@@ -122,7 +127,7 @@ func (f *fanOut) carried() (into, home float64) {
 func (f *fanOut) yardstick() (seconds, bytes float64) {
 	meter := f.wan.Sites[0]
 	meter.SetLines(testbed.Line{}, testbed.Line{Rate: swarmWAN})
-	seconds = 8 * swarmSize / iperfRate(f.b, f.sites[0].Head, meter.Head, "-P", "4")
+	seconds = 8 * swarmSize / iperfRate(f.b, f.sites[0].Head, meter.Head, "-P", "4", "-O", "1", "-t", "4")
 	return seconds, seconds * swarmWAN / 8
 }
 
@@ -161,23 +166,16 @@ func (f *fanOut) atHome(ctx context.Context, argv ...string) error {
 	return nil
 }
 
-func (f *fanOut) must(err error) {
-	f.b.Helper()
-	if err != nil {
-		f.b.Fatal(err)
-	}
-}
-
 func (f *fanOut) copyTo(h *testbed.Host, from, to string) {
 	data, err := os.ReadFile(from)
-	f.must(err)
-	f.must(h.WriteFile(to, data, 0o600))
+	must(f.b, err)
+	must(f.b, h.WriteFile(to, data, 0o600))
 }
 
 func (f *fanOut) scp() time.Duration {
 	began := f.begin()
 	for _, h := range f.hosts {
-		f.must(f.atHome(f.b.Context(), "scp", "-o", "HostKeyAlias="+h.Name, "-F", f.wan.SSHConfig, f.file, h.Name+":/tmp/data"))
+		must(f.b, f.atHome(f.b.Context(), "scp", "-o", "HostKeyAlias="+h.Name, "-F", f.wan.SSHConfig, f.file, h.Name+":/tmp/data"))
 	}
 	return time.Since(began)
 }
@@ -190,7 +188,7 @@ func (f *fanOut) rsync() time.Duration {
 	began := f.begin()
 	g, ctx := errgroup.WithContext(f.b.Context())
 	for _, s := range f.sites {
-		f.must(f.atHome(f.b.Context(), "rsync", "-W", "-e", "ssh -F "+f.wan.SSHConfig, f.file, s.Head.Name+":/tmp/data"))
+		must(f.b, f.atHome(f.b.Context(), "rsync", "-W", "-e", "ssh -F "+f.wan.SSHConfig, f.file, s.Head.Name+":/tmp/data"))
 		for _, h := range s.Inner {
 			g.Go(func() error {
 				_, err := s.Head.Exec(ctx, "rsync", "-W", "-e", "ssh -i /tmp/key -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null", "/tmp/data", h.User+"@"+h.Addr+":/tmp/data")
@@ -198,7 +196,7 @@ func (f *fanOut) rsync() time.Duration {
 			})
 		}
 	}
-	f.must(g.Wait())
+	must(f.b, g.Wait())
 	return time.Since(began)
 }
 
@@ -211,7 +209,7 @@ func (f *fanOut) aria2() time.Duration {
 	}
 	head := f.wan.Sites[0].Head
 	var l net.Listener
-	f.must(head.InNetwork(func() (err error) { l, err = net.Listen("tcp4", head.Addr+":0"); return err }))
+	must(f.b, head.InNetwork(func() (err error) { l, err = net.Listen("tcp4", head.Addr+":0"); return err }))
 	events := map[string]chan struct{}{"started": make(chan struct{}, 100), "completed": make(chan struct{}, 100)}
 	tracker := http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprintf(w, "d8:intervali5e5:peers%d:%se", len(peers), peers)
@@ -237,7 +235,7 @@ func (f *fanOut) aria2() time.Duration {
 		}
 	}
 	torrent := f.file + ".torrent"
-	f.must(f.atHome(ctx, "mktorrent", "-l", "18", "-a", "http://"+l.Addr().String()+"/announce", "-o", torrent, f.file))
+	must(f.b, f.atHome(ctx, "mktorrent", "-l", "18", "-a", "http://"+l.Addr().String()+"/announce", "-o", torrent, f.file))
 	aria2 := []string{"aria2c", "-q", "--enable-dht=false", "--seed-ratio=0", "--file-allocation=none", "--bt-request-peer-speed-limit=10M", fmt.Sprint("--listen-port=", port)}
 	for _, h := range f.hosts {
 		f.copyTo(h, torrent, "/tmp/torrent")

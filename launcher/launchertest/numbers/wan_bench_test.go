@@ -81,10 +81,6 @@ func iperfRate(b *testing.B, from, to *testbed.Host, args ...string) float64 {
 // the hosts'.
 func streamRate(b *testing.B, from, to *testbed.Host) float64 {
 	b.Helper()
-	authority, err := ca.NewAuthority("wanbench", 0)
-	if err != nil {
-		b.Fatal(err)
-	}
 	var received atomic.Int64
 	sink := func(_ context.Context, s *transport.Stream) {
 		buf := make([]byte, 256<<10)
@@ -96,50 +92,10 @@ func streamRate(b *testing.B, from, to *testbed.Host) float64 {
 			}
 		}
 	}
-	node := func(site string) *transport.Endpoint {
-		id, err := authority.Identity(wire.RoleHub, site)
-		if err != nil {
-			b.Fatal(err)
-		}
-		e, err := transport.New(transport.Config{Identity: id, Handlers: map[wire.StreamKind]transport.Handler{wire.StreamFetch: sink}})
-		if err != nil {
-			b.Fatal(err)
-		}
-		go func() {
-			for range e.Events() {
-			}
-		}()
-		b.Cleanup(func() { e.Close() })
-		return e
-	}
-	x, y := node("east"), node("west")
+	x, y := linked(b, from, to, sink)
 	defer x.Close()
 	defer y.Close()
-	var l net.Listener
-	if err := to.InNetwork(func() (err error) {
-		l, err = net.Listen("tcp4", to.Addr+":0")
-		return err
-	}); err != nil {
-		b.Fatal(err)
-	}
-	ctx, cancel := context.WithCancel(b.Context())
-	defer cancel()
-	go y.Serve(ctx, l, transport.TCP)
-	dial := func(ctx context.Context) (conn io.ReadWriteCloser, err error) {
-		err = from.InNetwork(func() error {
-			conn, err = new(net.Dialer).DialContext(ctx, "tcp4", l.Addr().String())
-			return err
-		})
-		return conn, err
-	}
-	conn, err := dial(ctx)
-	if err != nil {
-		b.Fatal(err)
-	}
-	if _, err := x.Connect(ctx, conn, transport.TCP, transport.Options{More: dial}); err != nil {
-		b.Fatal(err)
-	}
-	s, err := x.OpenStream(ctx, y.ID(), wire.StreamFetch)
+	s, err := x.OpenStream(b.Context(), y.ID(), wire.StreamFetch)
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -171,4 +127,54 @@ func streamRate(b *testing.B, from, to *testbed.Host) float64 {
 			b.Fatalf("the stream broke: %v", err)
 		}
 	}
+}
+
+// linked returns a node on each of two hosts, which serve fetch streams. The first has called the second.
+func linked(b *testing.B, from, to *testbed.Host, serve transport.Handler) (x, y *transport.Endpoint) {
+	b.Helper()
+	authority, err := ca.NewAuthority("wanbench", 0)
+	if err != nil {
+		b.Fatal(err)
+	}
+	node := func(site string) *transport.Endpoint {
+		id, err := authority.Identity(wire.RoleHub, site)
+		if err != nil {
+			b.Fatal(err)
+		}
+		e, err := transport.New(transport.Config{Identity: id, Handlers: map[wire.StreamKind]transport.Handler{wire.StreamFetch: serve}})
+		if err != nil {
+			b.Fatal(err)
+		}
+		go func() {
+			for range e.Events() {
+			}
+		}()
+		b.Cleanup(func() { e.Close() })
+		return e
+	}
+	x, y = node("east"), node("west")
+	var l net.Listener
+	if err := to.InNetwork(func() (err error) {
+		l, err = net.Listen("tcp4", to.Addr+":0")
+		return err
+	}); err != nil {
+		b.Fatal(err)
+	}
+	ctx := b.Context()
+	go y.Serve(ctx, l, transport.TCP)
+	dial := func(ctx context.Context) (conn io.ReadWriteCloser, err error) {
+		err = from.InNetwork(func() error {
+			conn, err = new(net.Dialer).DialContext(ctx, "tcp4", l.Addr().String())
+			return err
+		})
+		return conn, err
+	}
+	conn, err := dial(ctx)
+	if err != nil {
+		b.Fatal(err)
+	}
+	if _, err := x.Connect(ctx, conn, transport.TCP, transport.Options{More: dial}); err != nil {
+		b.Fatal(err)
+	}
+	return x, y
 }

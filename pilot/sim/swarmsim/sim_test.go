@@ -17,7 +17,7 @@ func run(t *testing.T, c Config) Result {
 func TestNearTheBound(t *testing.T) {
 	for _, c := range []Config{
 		{Nodes: 20, Sites: 5, Size: 32e6, WAN: 0.01},
-		{Nodes: 100, Sites: 5, Size: 512e6, WAN: 0.25},
+		{Nodes: 60, Sites: 5, Size: 512e6, WAN: 1},
 		{Nodes: 50, Sites: 50, Size: 512e6, WAN: 0.25},
 		{Nodes: 12, Sites: 3, Size: 64e6, WAN: 0.25, Apart: true},
 		{Nodes: 20, Sites: 5, Size: 32e6, WAN: 0.01, OriginLeaves: true},
@@ -32,6 +32,9 @@ func TestNearTheBound(t *testing.T) {
 func TestFaults(t *testing.T) {
 	for seed := range uint64(10) {
 		c := Config{Nodes: 40, Sites: 4, Size: 16e6, WAN: 0.05, Faults: true, Seed: seed}
+		if seed < 2 { // with several importers at a site
+			c.Size, c.WAN = 270e6, 0.5
+		}
 		r := run(t, c)
 		if r.Duplicates > 0.02 {
 			t.Errorf("seed %d: %.1f %% of all pieces came twice", seed, 100*r.Duplicates)

@@ -53,7 +53,7 @@ type node struct {
 func newWorld(c Config) *world {
 	chunk := wire.ChunkSize(c.Size)
 	w := &world{Config: c, rand: rand.New(rand.NewPCG(c.Seed, 0)), pieces: int((c.Size + chunk - 1) / chunk), plans: make(map[int][]func()), waiting: c.Nodes}
-	w.tracker, w.seeder, w.out = swarm.NewTracker(w.rand), swarm.NewSeeder(w.pieces), swarm.None(w.pieces)
+	w.tracker, w.seeder, w.out = swarm.NewTracker(w.rand, w.pieces), swarm.NewSeeder(w.pieces), swarm.None(w.pieces)
 	line := link{capacity: c.WAN * cardRate * stepTime.Seconds()}
 	w.origin = w.addNode(&site{"home", line, line})
 	w.origin.have = swarm.All(w.pieces)
@@ -163,7 +163,7 @@ func (w *world) apply(n *node) {
 		w.open(w.node(id), n)
 	}
 	for _, a := range fx.Asks {
-		w.post(message{stream: n.streamFrom(w.node(a.Source)), kind: wire.KindPieceWanted, piece: a.Piece})
+		w.post(message{stream: n.streamFrom(w.node(a.Source)), kind: wire.KindPieceWanted, piece: a.Piece, among: a.Among})
 	}
 }
 

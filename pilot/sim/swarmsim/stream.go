@@ -17,14 +17,15 @@ type stream struct {
 	delay          int  // steps, one way
 	untold         bool // the source has got pieces since it has told last
 	busy, closed   bool
-	asks           []int // that have come to the source
-	piece          int   // that it sends, while busy
+	asks           []wire.PieceWanted // that have come to the source
+	piece          int                // that it sends, while busy
 	flow
 }
 
 type message struct {
 	stream *stream
 	kind   wire.Kind
+	among  wire.Quarters
 	piece  int
 	have   swarm.Bits
 }
@@ -85,7 +86,7 @@ func (w *world) deliver(m message) {
 	case s.closed:
 		return
 	case m.kind == wire.KindPieceWanted:
-		s.asks = append(s.asks, m.piece)
+		s.asks = append(s.asks, wire.PieceWanted{Piece: m.piece, Among: m.among})
 		w.serve(s)
 		return
 	case m.kind == wire.KindHave:
@@ -108,11 +109,10 @@ func (w *world) serve(s *stream) {
 		w.post(message{stream: s, kind: wire.KindHave, have: s.source.have})
 	}
 	for len(s.asks) > 0 && !s.busy && !s.source.stalls {
-		s.piece = s.asks[0]
-		s.asks = slices.Delete(s.asks, 0, 1)
-		if s.source == w.origin {
-			s.piece = w.seeder.Answer(s.piece)
+		if s.piece = s.asks[0].Piece; s.source == w.origin {
+			s.piece = w.seeder.Answer(s.asks[0])
 		}
+		s.asks = slices.Delete(s.asks, 0, 1)
 		if s.piece == wire.AnyPiece {
 			w.post(message{stream: s, kind: wire.KindPiece, piece: s.piece})
 			continue

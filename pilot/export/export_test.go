@@ -1,0 +1,25 @@
+package export_test
+
+import (
+	"testing"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/export"
+	"github.com/zorilla-grid/zorilla/staging/peers"
+)
+
+func TestEndsWithItsJob(t *testing.T) {
+	node := peers.New()
+	x := export.New(t.Context(), node, "das")
+	defer x.Close()
+	m := &wire.Export{Key: wire.JobID{1}, Src: t.TempDir(), Dst: "data"}
+	for a := new(wire.Exported); a.Size == 0; {
+		if a = x.Answer(t.Context(), m); a.Error != "" {
+			t.Fatal(a.Error)
+		}
+	}
+	m.End = true
+	if x.Answer(t.Context(), m); node.Progress(m.Key).Size != 0 {
+		t.Error("the input is still served")
+	}
+}
