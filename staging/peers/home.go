@@ -14,8 +14,8 @@ import (
 
 // SetSites tells home which sites are on other machines, with the bandwidth of each, and how much it may send
 // to all of them together: bytes per second, 0 for no limit. Only pilots of these sites are counted, and admitted
-// to swarms. Waiting for a limit ends with ctx. Pilots of metered sites serve no other site. No limit holds
-// for the node's own site, if it has one.
+// to swarms. Waiting for a limit ends with ctx. Pilots of metered sites serve no other site. Those of the
+// node's own site, if it has one, keep to themselves too, and have no limit.
 func (n *Node) SetSites(ctx context.Context, sites []wire.SiteRate, upload int64, own string) {
 	home := throttle.New(throttle.Limits{Bandwidth: upload}, ctx.Done())
 	n.mu.Lock()
@@ -24,7 +24,7 @@ func (n *Node) SetSites(ctx context.Context, sites []wire.SiteRate, upload int64
 	for _, s := range sites {
 		n.limits[s.Site] = limit{s, throttle.New(throttle.Limits{Bandwidth: s.Rate}, ctx.Done()), home}
 		if s.Site == own {
-			n.limits[own] = limit{SiteRate: s}
+			n.limits[own] = limit{SiteRate: wire.SiteRate{Site: own, Metered: true}}
 		}
 	}
 }

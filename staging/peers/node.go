@@ -87,7 +87,8 @@ func (n *Node) Serve(ctx context.Context, s staging.Stream, from Peer, granted f
 		return o.track(ctx, s, wire.Neighbour{ID: from.ID, Site: from.Site, Hub: join.Hub}, allowed)
 	}
 	count := job.counter("", from.Site)
-	u := upload{buffers: n.sending, pieces: o.pieces, source: o.set, count: count, have: o.have, choose: o.choose, allowed: allowed}
+	u := upload{buffers: n.sending, pieces: o.pieces, source: o.set, count: count, have: o.have, allowed: allowed,
+		choose: func(asked wire.PieceWanted) int { return o.choose(from.Site, asked) }}
 	return u.run(ctx, &meter{Stream: s, wrote: limit.counting(func() *counter { return count })}, join.Compress)
 }
 

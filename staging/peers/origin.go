@@ -28,8 +28,8 @@ type origin struct {
 	made   time.Time
 
 	mu      sync.Mutex
-	joined  time.Time // when a member did last
-	seeder  *swarm.Seeder
+	joined  time.Time                // when a member did last
+	seeders map[string]*swarm.Seeder // of each metered site, which passes nothing on; "" for all others
 	tracker *swarm.Tracker
 	members map[wire.NodeID]*tracked
 }
@@ -47,15 +47,22 @@ func newOrigin(j *homeJob, set *staging.Set) *origin {
 	for _, l := range j.sites {
 		sites = append(sites, l.SiteRate)
 	}
-	return &origin{job: j, set: set, pieces: pieces, made: time.Now(), seeder: swarm.NewSeeder(len(pieces)), tracker: swarm.NewTracker(newRand(), len(pieces), sites...), members: make(map[wire.NodeID]*tracked)}
+	return &origin{job: j, set: set, pieces: pieces, made: time.Now(), seeders: make(map[string]*swarm.Seeder), tracker: swarm.NewTracker(newRand(), len(pieces), sites...), members: make(map[wire.NodeID]*tracked)}
 }
 
 func (o *origin) have() (swarm.Bits, <-chan struct{}) { return swarm.All(len(o.pieces)), nil }
 
-func (o *origin) choose(asked wire.PieceWanted) int {
+// choose returns the piece to send to a member at a site.
+func (o *origin) choose(site string, asked wire.PieceWanted) int {
+	if !o.job.sites[site].Metered {
+		site = ""
+	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.seeder.Answer(asked)
+	if o.seeders[site] == nil {
+		o.seeders[site] = swarm.NewSeeder(len(o.pieces))
+	}
+	return o.seeders[site].Answer(asked)
 }
 
 // track tells a member its rosters, and hears how far it is.
