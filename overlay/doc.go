@@ -36,7 +36,7 @@
 //	chunk         a part of a file, named by its digest
 //	swarm         the pilots that fetch one file set from each other; its origin has all of it
 //	piece         the chunks that travel together in a swarm
-//	importer      the member of a swarm that fetches from outside its site
+//	importer      a member of a swarm that fetches pieces from outside its site
 //	home          the user's machine, where results go
 //	ledger        the record of everything made anywhere, written before it is made
 //	lease         how long a remote thing lives without a sign of life

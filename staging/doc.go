@@ -28,7 +28,7 @@
 //
 //   - A name is bytes, of any encoding. Home may not be able to hold it: then
 //     [Results] changes it there, and says so.
-//   - A file is a list of chunks of 256 KiB to 16 MiB, each with its digest. Zeros are
+//   - A file is a list of chunks of 64 KiB to 16 MiB, each with its digest. Zeros are
 //     holes: they are not sent, and take no room where they arrive. Where the file
 //     system tells of holes they are not read either.
 //   - A link that stays in the set is relative. Among inputs, others lead to the

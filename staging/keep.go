@@ -186,7 +186,7 @@ func (s *Set) quiet(ctx context.Context) error {
 // It does nothing for a set that was made without a [Keep].
 func (s *Set) KeepRest(ctx context.Context) (InPlace, error) {
 	var rest InPlace
-	if s.keep == nil {
+	if s.keep == nil || !slices.ContainsFunc(s.chunks, func(c chunkRef) bool { return c.kept < 0 }) {
 		return rest, nil
 	}
 	type file struct{ leaf, entry, size int64 }

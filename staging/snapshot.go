@@ -9,6 +9,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
@@ -63,14 +64,17 @@ const RemovedName = ".zorilla-removed"
 // also by what a program cannot set as it likes.
 func TakeSnapshot(ctx context.Context, root *os.Root) (*Snapshot, error) {
 	s := &Snapshot{files: make(map[string]stamp), links: make(map[string]string)}
-	w := walker{visit: func(f *found) error {
+	var mu sync.Mutex
+	err := walkAtOnce(ctx, root, func(f *found) error {
+		mu.Lock()
+		defer mu.Unlock()
 		s.files[f.path] = stampOf(f.info)
 		if f.info.Mode()&fs.ModeSymlink != 0 {
 			s.links[f.path], f.err = f.dir.Readlink(f.base)
 		}
 		return f.err
-	}}
-	if err := w.walk(ctx, root, ""); err != nil {
+	})
+	if err != nil {
 		return nil, fmt.Errorf("look at the sandbox: %w", err)
 	}
 	return s, nil

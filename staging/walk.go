@@ -1,11 +1,14 @@
 package staging
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
 	"os"
 	"slices"
+
+	"golang.org/x/sync/errgroup"
 )
 
 // maxDepth bounds how deep a tree is walked: every directory on the way is open.
@@ -29,6 +32,15 @@ type walker struct {
 	visit func(*found) error
 	// enter is asked before a directory is opened, if it is not nil.
 	enter func(*found) bool
+	// helpers, if it is not nil, take over directories. Then there is no order.
+	helpers *errgroup.Group
+}
+
+// walkAtOnce visits what is below a directory from several goroutines.
+func walkAtOnce(ctx context.Context, dir *os.Root, visit func(*found) error) error {
+	w := walker{visit: visit, helpers: new(errgroup.Group)}
+	w.helpers.SetLimit(maxWriters)
+	return cmp.Or(w.walk(ctx, dir, ""), w.helpers.Wait())
 }
 
 // walk visits what is below dir, whose own path is at; empty for the top.
@@ -66,17 +78,26 @@ func (w *walker) one(ctx context.Context, f *found, depth int) error {
 		if depth >= maxDepth {
 			f.err = errTooDeep
 		} else if sub, f.err = f.dir.OpenRoot(f.base); f.err == nil {
-			defer sub.Close()
 			names, f.err = list(sub)
 		}
 	}
 	if err := w.visit(f); err != nil || f.err != nil || sub == nil {
+		if sub != nil {
+			sub.Close()
+		}
 		if errors.Is(err, fs.SkipDir) {
 			return nil
 		}
 		return err
 	}
-	return w.names(ctx, sub, f.path, names, depth+1)
+	below := func() error {
+		defer sub.Close()
+		return w.names(ctx, sub, f.path, names, depth+1)
+	}
+	if w.helpers != nil && w.helpers.TryGo(below) {
+		return nil
+	}
+	return below()
 }
 
 // list returns the sorted names in a directory.

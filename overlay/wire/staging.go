@@ -100,7 +100,16 @@ type Chunk struct {
 // ChunkSize returns the size of a file's chunks. A node passes a chunk on only when it has all of it, so
 // chunks are small: 256 KiB, and 1 MiB from 1 GiB on. They grow further where a file would have more than
 // 16 Ki of them. The size depends on nothing but the file's, so equal files have equal chunks in every set.
+//
+// A file of 16 to 64 MiB is worth a swarm by itself, and would have too few chunks to keep all links busy.
 func ChunkSize(size int64) int64 {
+	switch {
+	case size <= 16<<20:
+	case size <= 32<<20:
+		return 64 << 10
+	case size <= 64<<20:
+		return 128 << 10
+	}
 	c := int64(256 << 10)
 	for c < 1<<20 && size > 2048*c || c < 4<<20 && size > 16<<10*c || c < MaxChunk && size > 256<<10*c {
 		c *= 2
