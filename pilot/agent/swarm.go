@@ -38,14 +38,14 @@ func (a *Agent) JoinSwarm(ctx context.Context, c peers.Config) *peers.Member {
 		if !to.Hub.IsZero() {
 			a.ep.SetHubs(to.ID, []wire.NodeID{to.Hub})
 		}
-		switch {
-		case to.ID == c.Origin:
-		case to.Site == c.Site:
+		if to.ID != c.Origin && to.Site == c.Site {
 			a.ep.Approach(ctx, to.ID, directWait)
-		default: // for the next try, if the hubs of the two sites do not reach each other
+		}
+		s, err := a.ep.OpenStream(ctx, to.ID, wire.StreamSwarm)
+		if err != nil && to.ID != c.Origin { // for the next try: the hubs of the two sites may not reach each other
 			a.ep.Approach(ctx, to.ID, 0)
 		}
-		return a.ep.OpenStream(ctx, to.ID, wire.StreamSwarm)
+		return s, err
 	}
 	return a.swarms.Join(ctx, c)
 }

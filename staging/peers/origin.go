@@ -16,7 +16,7 @@ import (
 // The first rosters wait until no pilot has joined for gatherPause, and for gatherMost at most. Pilots of one
 // grant then open their streams together, on idle lines: that takes many times as long behind the pieces of the first.
 const (
-	gatherPause = 200 * time.Millisecond
+	gatherPause = 100 * time.Millisecond
 	gatherMost  = time.Second
 )
 

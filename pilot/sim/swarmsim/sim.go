@@ -3,7 +3,7 @@
 // Every node has a card of 1 Gbit/s each way. Every site, home too, has one line each way to the others. Pieces
 // that are under way share cards and lines fairly. Messages take 1 ms within a site and 10 ms between sites, and
 // wait behind the piece that is on their stream; their own bytes, and those of manifests, are not counted,
-// nor is the pause of 0.2 s in which a real tracker waits for further members.
+// nor is the pause of 0.1 s in which a real tracker waits for further members.
 // Everything that is left to chance comes from the seed.
 package swarmsim
 
