@@ -87,6 +87,9 @@ func removeCache(ctx context.Context, site *gat.Site, m runs.Made) (err error) {
 			return err
 		}
 		defer site.Close()
+	} else if site.Kind().Queue != "" {
+		site = site.Head()
+		defer site.Close()
 	}
 	const script = `gat_remove "$1" >&2; rmdir "${1%/*}" 2>/dev/null; [ ! -e "$1" ]`
 	h := &host.Host{Name: site.Name(), Behind: m.Host, Gat: site}

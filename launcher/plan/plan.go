@@ -215,7 +215,7 @@ func keptText(site *sites.Site) string {
 	if site.Keep && !site.Batch() {
 		return ", but for the pilot, files and packages, which are kept for the next run"
 	}
-	if site.Cache > 0 && !site.Batch() {
+	if site.Cache > 0 && site.KeepsFiles() {
 		return ", but for files and packages, which are kept until zorilla gc"
 	}
 	if site.Keep {

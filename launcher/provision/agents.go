@@ -88,13 +88,8 @@ func (h *siteHost) startPilot(ctx context.Context) error {
 	if h.bulk || len(h.hubs) == 0 {
 		boot.Socket = r.pilotSocket(number)
 	}
-	if boot.KeepFiles && number == 0 {
-		if _, err := r.Record(runs.KindFiles, h.Behind, runs.What{Path: path.Join(h.Base, sessiondir.FilesName), Keep: true, Cache: boot.Cache > 0}); err != nil {
-			return err
-		}
-	}
-	if boot.KeepPackages && number == 0 {
-		if _, err := r.Record(runs.KindPackages, h.Behind, runs.What{Path: path.Join(h.Base, "packages"), Keep: true, Cache: boot.Cache > 0}); err != nil {
+	if number == 0 {
+		if err := h.recordKept(boot); err != nil {
 			return err
 		}
 	}
@@ -106,6 +101,17 @@ func (h *siteHost) startPilot(ctx context.Context) error {
 		r.wg.Go(func() { h.stayAttached(r.s.Life, boot.Socket, make(chan error, 1)) })
 	}
 	return nil
+}
+
+// recordKept writes into the ledger what pilots leave in the host's scratch for later runs.
+func (h *siteHost) recordKept(boot bootrecord.Record) (err error) {
+	if boot.KeepFiles {
+		_, err = h.r.Record(runs.KindFiles, h.Behind, runs.What{Path: path.Join(h.Base, sessiondir.FilesName), Keep: true, Cache: boot.Cache > 0})
+	}
+	if boot.KeepPackages && err == nil {
+		_, err = h.r.Record(runs.KindPackages, h.Behind, runs.What{Path: path.Join(h.Base, "packages"), Keep: true, Cache: boot.Cache > 0})
+	}
+	return err
 }
 
 // bootRecord returns the settings that all hubs, or all pilots, of the site start with.
@@ -123,6 +129,7 @@ func (r *Site) bootRecord(role string) bootrecord.Record {
 	if boot.Role == "pilot" {
 		boot.Setup, boot.SetupAt, boot.Programs = site.Setup, site.SetupAt, r.s.Programs
 		boot.JobNetwork = r.s.JobNetwork
+		boot.Cache, boot.KeepFiles, boot.KeepPackages = site.Cache, site.KeepsFiles(), site.KeepsFiles() && r.s.Installed != ""
 		if !r.gpusChosen.Load() {
 			boot.GPUModel = site.GPUModel
 		}

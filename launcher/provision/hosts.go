@@ -84,11 +84,7 @@ func (s hostsSite) deploy(ctx context.Context) error {
 }
 
 func (s hostsSite) configure(boot *bootrecord.Record) {
-	if site := s.r.site; boot.Role == "pilot" {
-		boot.Free = !site.UseAll
-		boot.Cache, boot.KeepFiles = site.Cache, site.Keep || site.Cache > 0
-		boot.KeepPackages = boot.KeepFiles && s.r.s.Installed != ""
-	}
+	boot.Free = boot.Role == "pilot" && !s.r.site.UseAll
 }
 
 func (s hostsSite) hostOf(p wire.Peer) (name string, cleaned bool) {

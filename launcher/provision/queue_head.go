@@ -104,7 +104,7 @@ func (b *queueSite) prepare(ctx context.Context) error {
 			c.Files = fetched
 		}
 	})
-	return nil
+	return head.recordKept(r.bootRecord("pilot"))
 }
 
 // hubsFile is the file in which the hub says where it listens.

@@ -339,8 +339,8 @@ func (r *sitesReader) whole(path []string, t map[string]any, s *Site) {
 	if _, here := t["use"]; here && (s.Local() || s.Batch()) {
 		r.errorf(append(path, "use"), s.Name, `"use" is for hosts that others use too: a queueing system gives what nobody else has, and this machine what is asked`)
 	}
-	if _, here := t["cache"]; here && (s.Local() || s.Batch()) {
-		r.errorf(append(path, "cache"), s.Name, `"cache" is for hosts that you log in to: nothing stays on the nodes of a queue, and this machine has the files; remove it`)
+	if _, here := t["cache"]; here && (s.Local() || s.Batch()) && !s.KeepsFiles() {
+		r.errorf(append(path, "cache"), s.Name, `"cache" is for hosts that you log in to, and for a queue whose "scratch" and "shared" name the same directory; remove it, or set these`)
 	}
 	if s.Local() && len(s.Hosts) > 0 {
 		r.errorf(append(path, "hosts"), s.Name, `"hosts" are reached through a site's host; a "local:" site has none, give those hosts sites of their own`)

@@ -189,6 +189,14 @@ func (s *Site) Local() bool {
 	return s.Kind.Here && s.Kind.Queue == ""
 }
 
+// KeepsFiles reports whether the site's pilots leave the files of jobs for later runs.
+func (s *Site) KeepsFiles() bool {
+	if s.Batch() { // only there can zorilla gc reach them
+		return s.Cache > 0 && s.Scratch != "" && s.Scratch == s.Shared && !s.Kind.NoShell
+	}
+	return !s.Local() && (s.Keep || s.Cache > 0)
+}
+
 // Batch reports whether the site's pilots go through a queueing system.
 func (s *Site) Batch() bool {
 	return s.Kind.Queue != ""

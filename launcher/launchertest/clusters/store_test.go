@@ -2,6 +2,7 @@ package clusters_test
 
 import (
 	"fmt"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/launcher"
+	"github.com/zorilla-grid/zorilla/launcher/cleanup"
 	"github.com/zorilla-grid/zorilla/launcher/launchertest"
 )
 
@@ -67,9 +69,24 @@ func TestStoreOnSharedFileSystem(t *testing.T) {
 	spec := launchertest.Tulip()
 	spec.Shared = "/shared"
 	c, b := launchertest.Cluster(t, spec)
-	r, _ := b.Run(readers(b, 2), launchertest.SiteOf(c, "scratch = \"/shared\"\ncores = 2"), nil)
-	if hosts := wantOneFile(b, r, 2); hosts != 2 {
-		t.Errorf("the workers were on %d hosts, want 2", hosts)
+	job := readers(b, 2)
+	for _, want := range []int64{storedBytes, 0} {
+		r, _ := b.Run(job, launchertest.SiteOf(c, "scratch = '/shared'\nshared = '/shared'\ncache = '1GB'\ncores = 2"), nil)
+		if hosts := wantOneFile(b, r, 2); hosts != 2 {
+			t.Errorf("the workers were on %d hosts, want 2", hosts)
+		}
+		var sent int64
+		if r.Report.Files != nil {
+			for _, l := range r.Report.Files.Links {
+				sent += l.Bytes
+			}
+		}
+		if sent < want || sent > want+storedBytes/10 {
+			t.Errorf("%d bytes were sent, want %d", sent, want)
+		}
+	}
+	if report, err := cleanup.Run(t.Context(), cleanup.Options{Access: b.Access(), State: filepath.Join(b.Dir, "state")}); err != nil || len(report.Emptied) != 1 {
+		t.Errorf("gc: %+v, error %v", report, err)
 	}
 	c.NoLeftovers(t)
 }
