@@ -16,9 +16,11 @@ const (
 	maxHello     = 256 // bytes
 	maxEntries   = 256 // in an update
 
-	// pausePerRank keeps updates apart, so that in a large job each tells of many changes.
-	pausePerRank = 200 * time.Microsecond
-	maxPause     = 2 * time.Second
+	// Updates are apart by some multiple of what it costs to make one for each pilot, so that in a large job
+	// each tells of many changes. New workers wait for them.
+	pausePerPilot = time.Millisecond
+	pausePerRank  = 2 * time.Microsecond // for each pilot
+	maxPause      = 2 * time.Second
 
 	retryFirst = 100 * time.Millisecond // it doubles
 	retryMost  = 3 * time.Second
@@ -104,13 +106,19 @@ func (j *Job) send(ctx context.Context, w io.Writer) {
 			list = list[n:]
 		}
 		told = t
-		pause(ctx, min(time.Duration(len(t.Members))*pausePerRank, maxPause))
+		pause(ctx, j.betweenUpdates())
 		select {
 		case <-changed:
 		case <-ctx.Done():
 			return
 		}
 	}
+}
+
+func (j *Job) betweenUpdates() time.Duration {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return min(time.Duration(len(j.pilots))*(pausePerPilot+time.Duration(len(j.members))*pausePerRank), maxPause)
 }
 
 // difference returns the entries that make one table of another.

@@ -2,11 +2,11 @@ package roster
 
 import (
 	"cmp"
-	"fmt"
 	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -15,6 +15,9 @@ import (
 type Table struct {
 	Network wire.Network // host or job; empty until the primary was heard
 	Members []Member     // by rank; none until the primary was heard
+
+	listed sync.Once
+	hosts  []byte
 }
 
 // A Member is the newest attempt of a rank.
@@ -73,13 +76,16 @@ func (t *Table) Address(rank int) string {
 }
 
 // Hosts returns a line with rank and address for each worker that has an address.
-func (t *Table) Hosts() (text []byte) {
-	for rank := range t.Members {
-		if a := t.Address(rank); a != "" {
-			text = fmt.Appendf(text, "%d %s\n", rank, a)
+// All callers get the same bytes.
+func (t *Table) Hosts() []byte {
+	t.listed.Do(func() {
+		for rank := range t.Members {
+			if a := t.Address(rank); a != "" {
+				t.hosts = append(strconv.AppendInt(t.hosts, int64(rank), 10), " "+a+"\n"...)
+			}
 		}
-	}
-	return text
+	})
+	return t.hosts
 }
 
 // Workers have the first addresses of each block of 256 in 198.18.0.0/15, but for 0.
