@@ -61,6 +61,9 @@ func PlanRun(ctx context.Context, job Job, opts Options) (*plan.Plan, error) {
 			p.Notes = append(p.Notes, n.Text)
 		}
 	}
+	if n := j.job.network(len(opts.Sites)); n != "" {
+		p.Notes = append(p.Notes, j.job.describeNetwork(n))
+	}
 	for _, text := range opts.Warnings {
 		p.Notes = append(p.Notes, "warning: "+text)
 	}
@@ -92,6 +95,9 @@ func PlanRun(ctx context.Context, job Job, opts Options) (*plan.Plan, error) {
 		}
 		if list := j.programs(); len(list) > 0 && !site.Local() {
 			sp.Step("a pilot without %s on its PATH leaves, and says so", strings.Join(list, ", "))
+		}
+		if j.job.mayHaveNetwork(len(opts.Sites)) {
+			sp.Step("%s", planNetwork(site))
 		}
 		sp.PublicHubs(site, opts.Sites)
 		p.Sites = append(p.Sites, sp)

@@ -29,6 +29,7 @@
 //	primary       the node that manages a job
 //	advert        a primary's message that it looks for slots
 //	claim, grant  a pilot's answer to an advert; the primary's answer to a claim
+//	roster        the table of where each worker of a job is
 //	pool          the members of a job as its program sees them
 //	packages      what a job's lock file names, installed once on each host
 //	artefact      a file that packages are installed from, such as a wheel
@@ -136,6 +137,12 @@
 //	staging TestResultsAreBounded
 //	staging TestResults
 //
+// The roster of a job goes to pilots that were granted workers of it. Only these connect to its
+// workers, each in the name of its own, and only to ports that a worker has bound.
+//
+//	pilot/network TestOnlyWithGrant
+//	pilot/network TestSockets
+//
 // Live files and checkpoints are taken from the node that runs their attempt, as far as the job's
 // globs name them. Only a launcher has a node hold a checkpoint, or take deposits from the pilots of a job.
 // Such a node gets them encrypted; the key goes to pilots with a grant.
@@ -177,6 +184,9 @@
 // workers there; to say that nodes of its site are dead, or have free slots; to
 // hold back what only its hub can relay; to keep pilots that its hub serves from
 // ending with their lease.
+//
+// Workers of one job reach each other's ports. A program that runs what its peers send, as Dask and
+// Ray do, gives each of its sites the powers of the others.
 //
 // Where neither the sites file nor the scheduler says how many cores a pilot in a queue
 // can have, it gets as many workers as it says to have slots for.

@@ -30,6 +30,9 @@ func startInit(*os.File, string, string, []disk, *exec.Cmd, func() error) error 
 // Linux310 returns an ordinary host, which cannot be started either.
 func Linux310(name string) Oddity { return Oddity{Name: name} }
 
+// Linux418 is as [Linux310].
+func Linux418(name string) Oddity { return Oddity{Name: name} }
+
 // AArch64 skips or fails the test: it needs Linux.
 func AArch64(t testing.TB, _ string) Oddity {
 	t.Helper()

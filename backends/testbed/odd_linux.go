@@ -16,15 +16,20 @@ import (
 // on Linux 3.10, the oldest that is still met: that of RHEL 7. System calls and
 // socket options that came later fail as they do there, by a filter (seccomp) that
 // her login shell installs. What the kernel calls itself stays.
-func Linux310(name string) Oddity {
-	const shell = "/usr/local/bin/linux310"
-	return Oddity{Name: name, Shell: shell, Setup: fmt.Sprintf("cat >%s <<'E'\n%sE\nchmod 755 %[1]s", shell, filteredShell())}
+func Linux310(name string) Oddity { return oldKernel(name, unix.SYS_FINIT_MODULE) }
+
+// Linux418 is [Linux310] with the system calls of Linux 4.18, that of RHEL 8.
+func Linux418(name string) Oddity { return oldKernel(name, unix.SYS_RSEQ) }
+
+func oldKernel(name string, lastCall uint32) Oddity {
+	const shell = "/usr/local/bin/old-kernel"
+	return Oddity{Name: name, Shell: shell, Setup: fmt.Sprintf("cat >%s <<'E'\n%sE\nchmod 755 %[1]s", shell, filteredShell(lastCall))}
 }
 
 // filteredShell is a program that becomes bash after it has installed the
 // filter. Perl is on every Debian.
-func filteredShell() string {
-	program := laterCalls()
+func filteredShell(lastCall uint32) string {
+	program := laterCalls(lastCall)
 	var b strings.Builder
 	for _, i := range program {
 		fmt.Fprintf(&b, "%x", binary.LittleEndian.AppendUint32([]byte{byte(i.Code), byte(i.Code >> 8), i.Jt, i.Jf}, i.K))
@@ -45,8 +50,8 @@ const (
 	offArg2 = 16 + 16
 )
 
-// laterCalls is a filter that has what came after Linux 3.10 fail.
-func laterCalls() []unix.SockFilter {
+// laterCalls is a filter that has what came after a kernel's last system call fail.
+func laterCalls(lastCall uint32) []unix.SockFilter {
 	load := func(off uint32) unix.SockFilter {
 		return unix.SockFilter{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, K: off}
 	}
@@ -59,9 +64,8 @@ func laterCalls() []unix.SockFilter {
 		load(offArch),
 		jump(unix.BPF_JEQ, auditArch, 0, 5), // another architecture's calls pass
 		load(offCall),
-		// Calls are numbered in the order in which they came to the kernel, and
-		// finit_module is the last that 3.10 has.
-		jump(unix.BPF_JGT, unix.SYS_FINIT_MODULE, 4, 0),
+		// Calls are numbered in the order in which they came to the kernel.
+		jump(unix.BPF_JGT, lastCall, 4, 0),
 		jump(unix.BPF_JEQ, unix.SYS_SETSOCKOPT, 0, 2),
 		load(offArg1),
 		jump(unix.BPF_JEQ, unix.IPPROTO_TCP, 2, 0),

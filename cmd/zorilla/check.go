@@ -26,7 +26,8 @@ import (
 const checkHelp = `It logs in everywhere at once and tells of each site, as soon as it answers: by which URL and key, the
 platform, cores, memory, scratch that may be used with its file system, Java, whether
 the server forwards connections, how many of the hosts behind it can be used, how far
-its clock is off, whether it has a route outward, and what its administrator allows;
+its clock is off, whether it has a route outward, by which way a job gets a network of its
+own there, and what its administrator allows;
 of queueing systems the queues with their limits, whether an account is needed, and
 how pilots will get to the compute nodes. It submits nothing and leaves nothing
 behind. It sends nothing to find out about routes: a firewall may still drop what
@@ -156,9 +157,9 @@ type checkTable struct {
 }
 
 func newCheckTable(out io.Writer, sites []*sites.Site) checkTable {
-	t := checkTable{terminal.NewTable(out, "SITE", "USABLE", "LOGIN", "PLATFORM", "CORES", "MEMORY", "SCRATCH", "FORWARDS", "HOSTS", "CLOCK", "OUTBOUND", "BY", "JAVA"), nil}
+	t := checkTable{terminal.NewTable(out, "SITE", "USABLE", "LOGIN", "PLATFORM", "CORES", "MEMORY", "SCRATCH", "FORWARDS", "HOSTS", "CLOCK", "OUTBOUND", "NETWORK", "BY", "JAVA"), nil}
 	if len(sites) > 1 {
-		t.least = []int{0, 0, 0, len("linux/amd64"), 0, len("000 GB"), len("/tmp, 000 GB free, ext4"), 0, 0, 0, 0, len("key ~/.ssh/id_ed25519")}
+		t.least = []int{0, 0, 0, len("linux/amd64"), 0, len("000 GB"), len("/tmp, 000 GB free, ext4"), 0, 0, 0, 0, 0, len("key ~/.ssh/id_ed25519")}
 		for _, s := range sites {
 			t.least[0] = max(t.least[0], len(s.Name))
 			t.least[2] = max(t.least[2], len(s.URLs[0].Redacted()+" in 0.0 s"))
@@ -169,7 +170,7 @@ func newCheckTable(out io.Writer, sites []*sites.Site) checkTable {
 
 func (t checkTable) add(s check.SiteCheck) {
 	t.Row(s.Site, yesNo(s.Usable), loginCell(s), dash(s.Platform), orDash(s.Cores), size(s.Memory), scratchCell(s),
-		dash(s.Forwarding), hostsCell(s), clockCell(s), dash(s.Outbound), dash(s.By), javaCell(s))
+		dash(s.Forwarding), hostsCell(s), clockCell(s), dash(s.Outbound), dash(s.Network), dash(s.By), javaCell(s))
 	t.Flush(t.least...)
 }
 
@@ -206,7 +207,7 @@ func printCheck(out io.Writer, s check.SiteCheck) {
 		say(out, text)
 	}
 	if s.Queue != nil && s.Host != "" && s.Probe == nil {
-		fmt.Fprintln(out, "  the table has what its head node has; --deep looks at a compute node")
+		fmt.Fprintln(out, "  the table has what its head node has; --deep looks at a compute node, which may differ")
 	}
 	if p := s.Probe; p != nil && p.Host != "" {
 		printProbe(out, p)
@@ -217,6 +218,9 @@ func printCheck(out io.Writer, s check.SiteCheck) {
 func printProbe(out io.Writer, p *check.ProbeCheck) {
 	fmt.Fprintf(out, "  a worker ran on %s after %s: %d %s offered, %d %s to use, %s of scratch in %s, java %s", p.Host, terminal.Seconds(p.Waited),
 		p.Slots, words.Plural(p.Slots, "slot"), p.Cores, words.Plural(p.Cores, "core"), size(p.Free), p.Scratch, javaVersions(p.Java))
+	if p.Network != "" {
+		fmt.Fprintf(out, ", network %s", p.Network)
+	}
 	switch {
 	case p.Link != "" && p.Hub:
 		fmt.Fprintf(out, "; its pilot had a %s link to the hub", p.Link)

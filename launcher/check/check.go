@@ -26,6 +26,8 @@ var (
 	checkScript string
 	//go:embed check_java.sh
 	checkJavaScript string
+	//go:embed check_network.sh
+	checkNetworkScript string
 )
 
 // glanceScript is all that a look at a host runs there, as one command. Arguments: the
@@ -36,7 +38,7 @@ func glanceScript() string {
 		return "echo '== " + name + "'\n(\nset -- " + args + "\n" + text + "\n)\n"
 	}
 	return "# Looks at a host for zorilla sites check; leaves nothing.\n" +
-		part("around", `"$2"`, checkScript) + part("host", `- "$1" 0 ""`, host.ProbeScript) + part("java", `"$3"`, "shell=$(command -v bash) || shell=/bin/sh # as for the pilots\nexec \"$shell\" -c '"+strings.ReplaceAll(checkJavaScript, "'", `'\''`)+"' sh \"$@\"")
+		part("around", `"$2"`, checkNetworkScript+checkScript) + part("host", `- "$1" 0 ""`, host.ProbeScript) + part("java", `"$3"`, "shell=$(command -v bash) || shell=/bin/sh # as for the pilots\nexec \"$shell\" -c '"+strings.ReplaceAll(checkJavaScript, "'", `'\''`)+"' sh \"$@\"")
 }
 
 // Bounds on looking at sites.
@@ -82,6 +84,10 @@ type SiteCheck struct {
 	// Outbound is "route" where the host has a route to everywhere and "none" where it has
 	// not. Nothing is sent to find out, so a firewall may still drop what leaves.
 	Outbound string `json:"outbound,omitempty"`
+
+	// Network is how a job gets a network of its own on this host, as far as its settings tell:
+	// "seccomp", "namespaces" or "none". Compute nodes may differ.
+	Network string `json:"network,omitempty"`
 
 	// Policy is what the host's administrator allows, in words; empty: everything.
 	Policy string `json:"policy,omitempty"`

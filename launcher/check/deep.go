@@ -34,6 +34,7 @@ type ProbeCheck struct {
 	Memory   int64       `json:"memory,omitempty"`   // bytes, of the whole node
 	Scratch  string      `json:"scratch,omitempty"`  // directory of the worker
 	Free     int64       `json:"free,omitempty"`     // bytes there
+	Network  string      `json:"network,omitempty"`  // as in [SiteCheck]
 	Java     []JavaCheck `json:"java,omitempty"`
 	Link     string      `json:"link,omitempty"` // how the pilot was connected: direct, ssh, routed...; see [OverlayLink]
 	Hub      bool        `json:"hub,omitempty"`  // that link leads to a hub
@@ -61,7 +62,7 @@ func ProbeSite(ctx context.Context, site *sites.Site, wait time.Duration, opts l
 	}
 	defer scratch.Remove(dir)
 	app := filepath.Join(dir, "probe.sh")
-	if err := os.WriteFile(app, []byte(checkDeepScript+checkJavaScript), 0o700); err != nil {
+	if err := os.WriteFile(app, []byte(checkDeepScript+checkNetworkScript+checkJavaScript), 0o700); err != nil {
 		return ProbeCheck{Error: err.Error()}
 	}
 	opts.Sites = []*sites.Site{probed(site)}
@@ -200,6 +201,8 @@ func (p *probe) conclude(r launcher.Result, wait time.Duration) ProbeCheck {
 		switch key {
 		case "host":
 			c.Host = value
+		case "network":
+			c.Network, _, _ = strings.Cut(value, " ")
 		case "platform":
 			c.Platform = value
 		case "cores":

@@ -22,6 +22,10 @@ func (c *SiteCheck) surroundings(s surroundings) {
 	if off := s.offset.Round(time.Second); off.Abs() > clockSlack {
 		c.note("its clock is %v off; runs do not mind", off)
 	}
+	way, why, _ := strings.Cut(s.network, " ")
+	if c.Network = way; why != "" {
+		c.note("a job cannot have a network of its own there: %s; with several sites, -n needs --network host", why)
+	}
 	if s.outbound == "none" {
 		c.note("it has no route to everywhere: programs there reach other sites through zorilla only")
 	}
@@ -59,6 +63,7 @@ type surroundings struct {
 	locked   bool            // it cannot be written
 	offset   time.Duration   // how far its clock is ahead of ours
 	outbound string          // see [SiteCheck]
+	network  string          // a way, or none and why
 	busy     int             // thousandths of a core that are in use
 	gpus     map[string]bool // whether somebody computes on them, by number
 }
@@ -68,6 +73,8 @@ func parseSurroundings(out []byte, asked time.Time) (s surroundings) {
 	for line := range strings.Lines(string(out)) {
 		key, value, _ := strings.Cut(strings.TrimRight(line, "\n"), " ")
 		switch key {
+		case "network":
+			s.network = value
 		case "clock":
 			if at, ok := parseClock(value); ok {
 				s.offset = at.Sub(asked)

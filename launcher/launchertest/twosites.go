@@ -23,6 +23,6 @@ func TwoSites(t testing.TB, slots int) (w *testbed.WAN, b *Bench, sites string) 
 // WithoutSeccomp gives the user of a host an old kernel, so that workers get into a job's network by namespaces.
 func WithoutSeccomp(t testing.TB, h *testbed.Host) {
 	t.Helper()
-	old := testbed.Linux310(h.Name)
+	old := testbed.Linux418(h.Name)
 	OnHost(t, h, old.Setup+"\nusermod -s "+old.Shell+" "+h.User)
 }

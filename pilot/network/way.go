@@ -62,6 +62,15 @@ func (n *Node) TryAhead() (wait func() string) {
 	}
 }
 
+// Allowed tries this host, and returns the result for people.
+func Allowed() string {
+	name, err := New(nil, false, slog.New(slog.DiscardHandler)).Try()
+	if err != nil {
+		return "not possible: " + err.Error()
+	}
+	return "possible, by " + name
+}
+
 func (n *Node) choose() (way, error) {
 	var reasons []string
 	for _, w := range n.ways {
@@ -143,11 +152,7 @@ func Main(args []string) (status int) {
 	var err error
 	switch {
 	case len(args) == 0:
-		if name, err := New(nil, false, slog.New(slog.DiscardHandler)).Try(); err == nil {
-			fmt.Println("yes, by", name)
-		} else {
-			fmt.Println("no:", err)
-		}
+		fmt.Println(Allowed())
 	case args[0] == "trial":
 		err = trial()
 	default:

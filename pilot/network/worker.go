@@ -2,6 +2,7 @@ package network
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -41,6 +42,9 @@ type Service = func(context.Context) (net.Conn, error)
 
 // Join gives an attempt its place in the network of its job.
 func (n *Node) Join(r *roster.Job, self wire.Attempt) (*Worker, error) {
+	if table, _ := r.Table(); !counts(table, self) {
+		return nil, errors.New("a newer attempt has its place")
+	}
 	j, err := n.job(r)
 	if err != nil {
 		return nil, fmt.Errorf("the job's network: %w", err)

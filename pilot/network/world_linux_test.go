@@ -24,6 +24,10 @@ func TestMain(m *testing.M) {
 	if IsProgram(os.Args[0]) {
 		os.Exit(Main(os.Args[2:]))
 	}
+	if len(os.Args) > 1 && os.Args[1] == "pump" {
+		pump(os.Args[2:])
+		os.Exit(0)
+	}
 	os.Exit(m.Run())
 }
 

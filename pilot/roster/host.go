@@ -33,7 +33,7 @@ func freePort() uint16 {
 	var port int
 	for range 100 {
 		port = 20000 + rand.IntN(12000)
-		if l, err := net.ListenTCP("tcp", &net.TCPAddr{Port: port}); err == nil {
+		if l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: port}); err == nil {
 			l.Close()
 			break
 		}

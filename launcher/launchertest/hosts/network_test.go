@@ -35,6 +35,6 @@ print $in->peerhost, " ", scalar <$in>'`)}, sites, nil)
 
 	launchertest.OnHost(t, west, "rm /usr/bin/nsenter")
 	r, _ = b.Run(launcher.Job{Workers: 2, App: b.Script("true")}, sites, nil)
-	launchertest.WantError(t, r.Err, "site west", "seccomp: the kernel takes no filter", "namespaces: the command nsenter is missing", "--network host")
+	launchertest.WantError(t, r.Err, "site west", "it needs Linux 5.9", "namespaces: the command nsenter is missing", "--network host")
 	w.NoLeftovers(t)
 }

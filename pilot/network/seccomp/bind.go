@@ -128,10 +128,13 @@ func (w *Worker) bindElsewhere(s socket, a netip.AddrPort) error {
 
 // listen keeps the host's network away from a listener that is bound to all addresses.
 func (w *Worker) listen(c *call) error {
-	if !c.take() || !c.socket.tcp || !c.socket.local().Addr().IsUnspecified() {
+	if !c.take() || !c.socket.tcp {
 		return errPass
 	}
 	s := c.socket
+	if a := s.local(); !a.Addr().IsUnspecified() {
+		return w.bindElsewhere(s, a) // the kernel may have chosen the port
+	}
 	_ = unix.BindToDevice(s.fd, "lo") // fails if the program has chosen a device
 	err := unix.Listen(s.fd, int(int32(c.args[1])))
 	if err == nil {

@@ -24,6 +24,9 @@ func descriptorOf(thread, fd int) (int, error) {
 	const ofThread = unix.O_EXCL // PIDFD_THREAD, Linux 6.9
 	process, err := unix.PidfdOpen(thread, ofThread)
 	if err != nil {
+		process, err = unix.PidfdOpen(thread, 0) // works for the first thread
+	}
+	if err != nil {
 		process, err = unix.PidfdOpen(int(status(thread)("Tgid", 10)), 0)
 	}
 	if err != nil {

@@ -1,0 +1,29 @@
+#!/bin/sh
+# ray.sh COMMAND...: every worker becomes a Ray node. Worker 0 is the head, and runs COMMAND.
+address() { awk -v rank="$1" '$1 == rank {print $2}' "$ZORILLA_HOSTS"; }
+: "${ZORILLA_HOSTS:?run it with zorilla run -n 2 or more}"
+head=$(address 0) port=${MASTER_PORT:-6379}
+listens() { python3 -c "import socket; socket.create_connection(('$head', $port))" 2>/dev/null; }
+start() {
+	ray start --node-ip-address "$(address "$ZORILLA_RANK")" --num-cpus "${THREADS:-1}" --min-worker-port 0 --max-worker-port 0 \
+		--disable-usage-stats "$@" >&2 && return
+	tail "$temp"/session_latest/logs/*.err >&2
+	exit 1
+}
+# Ray uses the head's path for temporary files on all nodes, and wants it short.
+temp=/tmp/ray-$(echo "$ZORILLA_JOB" | cut -c1-12)
+if ln -sT "${TMPDIR:-$PWD}" "$temp" 2>/dev/null; then
+	trap 'rm -f "$temp"' EXIT
+	trap 'exit 143' TERM
+fi
+[ -n "$(find "$temp" -prune -user "$(id -u)")" ] || { echo "$temp is not yours" >&2; exit 1; }
+
+if [ "$ZORILLA_RANK" = 0 ]; then
+	start --head --port "$port" --temp-dir "$temp" --include-dashboard false
+	RAY_ADDRESS=$head:$port "$@"
+	exit
+fi
+tries=600
+until listens || [ $((tries -= 1)) = 0 ]; do sleep 1; done
+start --address "$head:$port"
+while listens; do sleep 2; done
