@@ -58,7 +58,7 @@ func New(number, stretch int) (*Experiment, error) {
 		{"multimedian", "prun", 16, 2, 3 * ms},
 		{"chicago", "ssh", 16, 1, 100 * ms},
 		{"grid", "ssh", 2, 2, ms / 2},
-		{"ec2", "ec2", 8, 1, 90 * ms},
+		{"amazon", "ec2", 8, 1, 90 * ms},
 		{"desktop", "local", 1, 1, ms / 10},
 	}}
 	if number == 2 {

@@ -1,0 +1,310 @@
+package numbers_test
+
+import (
+	"encoding/json"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/backends/testbed/gatekeeper"
+	"github.com/zorilla-grid/zorilla/examples/firstcapture/steal"
+	"github.com/zorilla-grid/zorilla/examples/paper"
+	"github.com/zorilla-grid/zorilla/launcher"
+	"github.com/zorilla-grid/zorilla/launcher/launchertest"
+	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/sim"
+)
+
+var (
+	paperStretch = flag.Int("paper.stretch", paper.DefaultStretch, "the factor for the times of the trace")
+	paperPlain   = flag.String("paper.plain", "", "sites, with commas between them, at which plain pilots stand for the middleware")
+	paperSVG     = flag.String("paper.svg", "../../..", "the directory for the drawings")
+)
+
+// paperPatience bounds each wait for 83 nodes on one machine.
+const paperPatience = 10 * time.Minute
+
+// BenchmarkPaper repeats the paper's experiments on real hosts and daemons: see examples/paper.
+func BenchmarkPaper(b *testing.B) {
+	gatekeeper.Require(b, testbed.Spec{System: testbed.Slurm})
+	replay := filepath.Join(b.TempDir(), "replay")
+	build := exec.Command("go", "build", "-ldflags=-s -w", "-o", replay, "github.com/zorilla-grid/zorilla/examples/paper/replay")
+	build.Env = append(os.Environ(), "CGO_ENABLED=0")
+	if out, err := build.CombinedOutput(); err != nil {
+		b.Fatalf("%v: %s", err, out)
+	}
+	for number := 1; number <= 2; number++ {
+		b.Run(fmt.Sprint(number), func(b *testing.B) {
+			x, err := paper.New(number, *paperStretch)
+			fatalIf(b, err)
+			f := newPaperWorld(b, x).run(replay)
+			overlay, nodes, err := f.Draw(*paperSVG)
+			fatalIf(b, err)
+			fmt.Printf("%vdrawn: %s, %s\n", f, filepath.Base(overlay), filepath.Base(nodes))
+			b.ReportMetric(100*f.Efficiency, "%-efficiency")
+			b.ReportMetric(100*x.Goal, "%-reach")
+			b.ReportMetric(0, "ns/op")
+			if _, _, again, _ := f.Recovery(); f.Lost+f.Duplicated > 0 || x.KillAt > 0 && (f.Killed != 11 || again != x.Workers) {
+				b.Error("results are lost or count twice, or the run has not lost 11 nodes and grown back")
+			}
+		})
+	}
+}
+
+func fatalIf(b testing.TB, err error) {
+	b.Helper()
+	if err != nil {
+		b.Fatal(err)
+	}
+}
+
+// paperWorld is Table III: a host for each node, behind a head at each site.
+type paperWorld struct {
+	*launchertest.Bench
+	x      *paper.Experiment
+	sites  string // the file
+	places map[string]*testbed.Site
+}
+
+// middlewareOf returns how the testbed plays a site.
+func middlewareOf(s paper.Site) string {
+	if s.Middleware == "ec2" || slices.Contains(strings.Split(*paperPlain, ","), s.Name) {
+		return "ssh"
+	}
+	return s.Middleware
+}
+
+// publicSite has the hub at which pilots join that GRAM has started.
+const publicSite = "grid"
+
+func placeOf(s paper.Site) testbed.Place {
+	p := testbed.Place{Name: s.Name[:min(len(s.Name), 8)], Inner: s.Nodes}
+	switch middlewareOf(s) {
+	case "sge":
+		p.Cluster = testbed.Spec{System: testbed.SGE, Shared: "/shared"}
+	case "prun":
+		p.Cluster = testbed.Spec{System: testbed.Slurm, Shared: "/home", Prun: true}
+	case "gram":
+		p.Cluster, p.Way, p.Inbound = testbed.Spec{System: testbed.Slurm}, testbed.Masquerade, testbed.Anything
+	}
+	if s.Name == publicSite {
+		p.Inbound = testbed.Anything
+	}
+	return p
+}
+
+func newPaperWorld(b *testing.B, x *paper.Experiment) *paperWorld {
+	remote, desktop := x.Sites[:len(x.Sites)-1], x.Sites[len(x.Sites)-1]
+	var places []testbed.Place
+	for _, s := range remote {
+		places = append(places, placeOf(s))
+	}
+	wan := testbed.WideArea(b, places...)
+	w := &paperWorld{Bench: launchertest.NewBenchIn(b, wan.Net), x: x, places: make(map[string]*testbed.Site),
+		sites: fmt.Sprintf("[site.%s]\nurl = \"local:\"\nslots = 1\n", desktop.Name)}
+	for i, s := range remote {
+		at := wan.Sites[i]
+		wan.SetRTT(wan.Home, at, s.Home)
+		for j, other := range remote[:i] {
+			wan.SetRTT(at, wan.Sites[j], s.Home+other.Home)
+		}
+		w.addSite(s, at)
+	}
+	return w
+}
+
+func (w *paperWorld) addSite(s paper.Site, at *testbed.Site) {
+	url, more := w.URL(at.Head), fmt.Sprintf("pilots = %d\ncores = 2\n", s.Nodes) // all that a queue has on a node
+	how := middlewareOf(s)
+	switch how {
+	case "ssh":
+		more = fmt.Sprintf("hosts = [\"%s[1-%d]\"]\n", at.Name, s.Nodes)
+	case "gram":
+		ca := gatekeeper.NewCA(w.T, "testbed")
+		gatekeeper.Start(w.T, at.Head, ca)
+		ca.Install(w.T, w.Home, ca.Issue(w.T, gatekeeper.User))
+		url = "gram://" + at.Name + "/jobmanager-slurm"
+	case "prun":
+		url, more = "prun+"+url, fmt.Sprintf("pilots = %d\n", s.Nodes)
+	default:
+		url = how + "+" + url
+	}
+	if how != s.Middleware {
+		fmt.Printf("at %s, pilots over ssh stand for %s\n", s.Name, s.Middleware)
+	}
+	if s.Name == publicSite {
+		more += fmt.Sprintf("public = \"%s:7420\"\n", at.Head.Addr)
+	}
+	w.places[s.Name] = at
+	w.sites += fmt.Sprintf("[site.%s]\nurl = %q\nslots = 1\n%s", s.Name, url, more)
+}
+
+// up starts a pilot on every node, as the paper did before it submitted the job.
+func (w *paperWorld) up(opts launcher.Options) *launcher.Session {
+	nodes, began := 0, time.Now()
+	for _, s := range w.x.Sites {
+		nodes += s.Nodes
+	}
+	opts.Poll, opts.Idle = 10*time.Second, time.Hour
+	opts.Events = w.hear
+	s, err := launcher.Up(w.T.Context(), launcher.Job{Workers: nodes}, opts)
+	fatalIf(w.T, err)
+	w.T.Cleanup(func() { s.Down(true) })
+	launchertest.Eventually(w.T, "all pilots are up", paperPatience, func() bool {
+		info := s.Info()
+		if slices.ContainsFunc(info.Sites, func(site runs.SiteChanged) bool { return site.State == "failed" }) {
+			w.T.Fatalf("a site has failed: %+v", info.Sites)
+		}
+		return len(info.Pilots) == nodes
+	})
+	fmt.Printf("%d pilots are up after %.0f s\n", nodes, time.Since(began).Seconds())
+	return s
+}
+
+// usualPriority gives the processes of the user $0, and their sessions, the priority 0.
+const usualPriority = `for p in $(pgrep -u "$0"); do echo 0 >/proc/$p/autogroup; done; renice 0 -u "$0"`
+
+func (w *paperWorld) hear(e runs.Event) {
+	switch d := e.Data.(type) {
+	case runs.Warned:
+		fmt.Printf("%s: %s\n", d.Site, d.Text)
+	case runs.PilotChanged:
+		// A hub yields to the users of its head node. Here all hosts share the processors, so it
+		// would yield to all nodes of all sites.
+		if at := w.places[d.Site]; at != nil && d.Role == "hub" && d.State == "up" {
+			if _, err := at.Head.Exec(w.T.Context(), "sh", "-c", usualPriority, at.Head.User); err != nil {
+				w.T.Error(err)
+			}
+		}
+	}
+}
+
+func (w *paperWorld) run(replay string) *paper.Figures {
+	x, ctx, opts := w.x, w.T.Context(), w.Options(w.sites)
+	s := w.up(opts)
+	job := launcher.Job{App: replay, Args: []string{fmt.Sprint(x.Stretch)}, Workers: x.Workers}
+	for _, site := range x.Sites {
+		job.Args = append(job.Args, fmt.Sprint(site.Name, "=", site.Cores))
+	}
+	log := &lifeLog{want: x.Workers, all: make(chan struct{}), printed: make(map[[2]int]string), lost: make(map[[2]int]time.Time)}
+	opts.Events = log.hear
+	ended := make(chan launcher.Result, 1)
+	go func() { ended <- s.RunJob(ctx, job, opts, launcher.Stopper{}) }()
+	select {
+	case <-log.all:
+		fmt.Printf("%d workers have joined\n", x.Workers)
+	case r := <-ended:
+		w.T.Fatalf("the job has ended before all workers joined: %v", r.Err)
+	case <-time.After(paperPatience):
+		w.T.Fatal("not all workers have joined")
+	}
+	var killed time.Time
+	if x.KillAt > 0 {
+		<-time.After(x.KillAt)
+		var g errgroup.Group
+		for _, h := range w.places[paper.Nearest].Inner {
+			g.Go(h.Kill)
+		}
+		killed = time.Now()
+		fatalIf(w.T, g.Wait())
+	}
+	r := <-ended
+	launchertest.WantOK(w.T, r)
+	f := x.Measure(1, log.lives(killed), w.results(r.Out))
+	overlay, err := s.Overlay(ctx)
+	fatalIf(w.T, err)
+	f.Overlay = w.picture(overlay)
+	return f
+}
+
+// results returns what the leader has counted.
+func (w *paperWorld) results(out string) (results []steal.Result) {
+	files, _ := filepath.Glob(filepath.Join(out, "worker-*", "results.json"))
+	if len(files) != 1 {
+		w.T.Fatalf("want the results of one leader, not %q", files)
+	}
+	text, err := os.ReadFile(files[0])
+	fatalIf(w.T, err)
+	fatalIf(w.T, json.Unmarshal(text, &results))
+	return results
+}
+
+// lifeLog collects what tells the lives of the workers, by rank and attempt.
+type lifeLog struct {
+	want    int
+	all     chan struct{} // closed when so many have joined
+	printed map[[2]int]string
+	lost    map[[2]int]time.Time
+}
+
+func (l *lifeLog) hear(e runs.Event) {
+	switch d := e.Data.(type) {
+	case runs.WorkerChanged:
+		if d.State == "lost" {
+			l.lost[[2]int{d.Rank, d.Attempt}] = e.Time
+			fmt.Printf("worker %d at %s is lost: %s\n", d.Rank, d.Site, d.Reason)
+		}
+	case runs.OutputWritten:
+		if d.Stream != "stdout" {
+			fmt.Printf("worker %d: %s", d.Rank, d.Data)
+			return
+		}
+		before := len(l.printed)
+		if l.printed[[2]int{d.Rank, d.Attempt}] += string(d.Data); before < l.want && len(l.printed) == l.want {
+			close(l.all)
+		}
+	}
+}
+
+// lives returns the lives. One that has not told its end lasted until the kill, or else until it was lost.
+func (l *lifeLog) lives(killed time.Time) map[steal.ID]*paper.Life {
+	lives := make(map[steal.ID]*paper.Life)
+	for key, text := range l.printed {
+		var id steal.ID
+		var life paper.Life
+		switch n, _ := fmt.Sscanf(text, "joined %d %d %s\nended %d", &life.Joined, &id, &life.Site, &life.Ended); {
+		case n < 3: // it came when all was done
+			continue
+		case n == 4:
+		case life.Site == paper.Nearest && !killed.IsZero() && l.lost[key].After(killed):
+			life.Ended, life.Killed = time.Duration(killed.UnixNano()), true
+		default:
+			life.Ended = time.Duration(l.lost[key].UnixNano())
+		}
+		lives[id] = &life
+	}
+	return lives
+}
+
+// picture returns the launcher's view of the overlay, to be drawn.
+func (w *paperWorld) picture(o runs.Overlay) *sim.Overlay {
+	p, index := new(sim.Overlay), make(map[string]int)
+	roles := map[string]wire.Role{"launcher": wire.RoleLauncher, "hub": wire.RoleHub, "pilot": wire.RolePilot}
+	for i, n := range o.Nodes {
+		node := sim.OverlayNode{Name: n.Host, Role: roles[n.Role], Site: 1 + slices.IndexFunc(w.x.Sites, func(s paper.Site) bool { return s.Name == n.Site })}
+		switch node.Role {
+		case wire.RoleLauncher:
+			node.Name = "launcher"
+		case wire.RoleHub:
+			node.Name = n.Site
+		}
+		if c := n.Coordinate; c != nil {
+			node.X, node.Y = c.PositionMS[0], c.PositionMS[1]
+		}
+		index[n.ID], p.Nodes = i, append(p.Nodes, node)
+	}
+	for _, l := range o.Links {
+		p.Links = append(p.Links, sim.OverlayLink{A: index[l.A], B: index[l.B], RTT: time.Duration(l.RTTMS * 1e6), Routed: l.Path == "routed"})
+	}
+	return p
+}
