@@ -53,7 +53,8 @@ Standard input that is a file (< FILE) is given to each worker, as is the file t
 --stdin names; a pipe is with --stdin -.
 
 Each worker finds its rank, from 0, in ZORILLA_RANK and their number in
-ZORILLA_SIZE. What the workers write to their standard output goes to ours;
+ZORILLA_SIZE. With -n 2 or more, HTTP at ZORILLA_POOL tells who joins, leaves
+and dies. What the workers write to their standard output goes to ours;
 everything else is told on standard error. Files and a report are in the output
 directory: worker-RANK/stdout, worker-RANK/stderr, worker-RANK/ with the files
 that the worker made or changed in its directory, and report.json. What cannot
