@@ -91,6 +91,7 @@ func (n *Net) make(routers int) (err error) {
 // boot starts all hosts.
 func (n *Net) boot(ctx context.Context, m *machine) error {
 	var g errgroup.Group
+	g.SetLimit(16) // more at once starve this process, which has to read their output in time
 	for _, h := range n.hosts {
 		g.Go(func() error {
 			if err := h.boot(ctx, n.reader, m); err != nil {
