@@ -24,6 +24,7 @@ import (
 // followed is what a job has here of files that are sent while its programs run.
 type followed struct {
 	preview     *inplace.Preview // nil without --live and --out .
+	layout      checkpoints.Layout
 	toldOfFiles words.Once
 }
 

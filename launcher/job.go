@@ -176,7 +176,7 @@ func (job *Job) wanted() sites.Wanted {
 
 // size is what queues are asked for on the job's behalf.
 func (job *Job) size() sites.Needs {
-	return sites.Needs{Workers: job.Workers, Elastic: job.Sweep != nil, Cores: job.Cores, GPUs: job.GPUs, Memory: job.Memory, Script: job.Script}
+	return sites.Needs{Workers: job.Workers, Elastic: job.Sweep != nil, MPI: job.Once != nil && job.Script == nil, Cores: job.Cores, GPUs: job.GPUs, Memory: job.Memory, Script: job.Script}
 }
 
 // exclusive reports whether each worker is to have a host for itself.

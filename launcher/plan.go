@@ -51,6 +51,12 @@ func PlanRun(ctx context.Context, job Job, opts Options) (*plan.Plan, error) {
 	if p.Notes = opts.Remarks; job.Script != nil {
 		p.Kind, p.Directives = "job script", job.Script.Directives
 	}
+	if job.Once != nil {
+		p.Notes = append(p.Notes, "the command runs once, in worker 0, and starts processes in the others")
+	}
+	for _, port := range job.Share {
+		p.Notes = append(p.Notes, fmt.Sprintf("port %d of this machine is at localhost of each worker", port))
+	}
 	for _, in := range job.Inputs {
 		if in.Away() {
 			p.Notes = append(p.Notes, "the input "+in.Dst+" is not on this machine, and its size is not counted")

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/launcher/checkpoints"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/words"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -57,7 +58,14 @@ func (j *jobRun) worker(e core.WorkerChanged) {
 		j.sink.Kept(e.Key, e.Peer)
 		j.warned(e.Key.Rank, e.Peer.Site, "its pilot had to leave before everything was home: the rest waits on the head node, and comes from there")
 		return
+	case job.Running:
+		if e.Key.Rank == 0 {
+			j.layout.Runs()
+		}
 	case job.Granted:
+		if j.job.Once != nil && len(j.job.Checkpoint) > 0 && j.layout.Granted(e.Key.Rank, e.Peer.Site+" "+e.Peer.Name) {
+			j.warnOfFiles(e.Key.Rank, checkpoints.LayoutChanged)
+		}
 		if !e.From.Root.IsZero() {
 			if err := j.out.SetAside(int(e.Key.Rank), e.Key.Attempt-1); err != nil {
 				j.session.Log.Warn("output of an earlier start", "rank", e.Key.Rank, "error", err)

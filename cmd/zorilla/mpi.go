@@ -39,8 +39,7 @@ func setOnce(c *cli.Context, j *launcher.Job, cmd *command.Command, script *scri
 	}
 	j.Once = &wire.Once{MPI: cmd.MPIRun()}
 	if script == nil {
-		j.Cores = max(j.Cores, 1)
-		j.Once.Threads = uint32(j.Cores)
+		j.Once.Threads = uint32(max(j.Cores, 1))
 	}
 	return nil
 }

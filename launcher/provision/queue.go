@@ -120,12 +120,10 @@ func (b *queueSite) fitNodes(info gat.QueueInfo) {
 	if site.AllCores {
 		b.resources.Cores = max(b.resources.Cores, most)
 	}
-	if !site.Chosen || most == 0 || most >= site.Cores {
+	pilots, cores, ok := site.OnNodes(most, max(1, b.r.s.Jobs.Cores()))
+	if !ok {
 		return
 	}
-	worker := max(1, b.r.s.Jobs.Cores())
-	cores := max(worker, most/worker*worker)
-	pilots := (site.Pilots*site.Cores + cores - 1) / cores
 	b.resources.Cores = cores
 	b.call(func(l *queueLoop) { l.queue.Resize(pilots, cores) })
 	b.r.change(func(c *runs.SiteChanged) { c.Wanted = pilots })

@@ -46,6 +46,7 @@ type Site struct {
 	// system as many as the job needs, see [Site.Sized].
 	Pilots int
 	Chosen bool // Pilots and Cores are by Sized: they suit the nodes, and a pilot offers all that it is granted
+	Large  bool // and they are to be as few as the nodes allow
 
 	// What each pilot offers. 0 means what the site turns out to have: all
 	// cores that may be used, a slot per core, nine tenths of the memory, the

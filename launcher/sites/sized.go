@@ -18,6 +18,7 @@ type Needs struct {
 	Workers int   // how many
 	Unpaid  bool  // the run has sites that cost nothing
 	Elastic bool  // fewer do, too
+	MPI     bool  // the workers of a node do best in one pilot
 	Cores   int   // of each; 0 means one
 	GPUs    int   // of each
 	Memory  int64 // of each, in bytes
@@ -54,6 +55,7 @@ func (s *Site) Sized(n Needs) (*Site, string) {
 			each = worker // GPUs of one node are few
 		}
 		sized.Chosen = cores > 1
+		sized.Large = n.MPI
 	}
 	sized.Pilots = min((cores+each-1)/each, maxPilots)
 	if n.Elastic && sized.Pilots*each > MostCores {
@@ -78,6 +80,21 @@ func (s *Site) Sized(n Needs) (*Site, string) {
 	cores = sized.Pilots * each
 	return &sized, fmt.Sprintf("asks %s for %d %s; pilots = ..., cores = ... and walltime = ... %s change that",
 		s.Kind.Queue, cores, words.Plural(cores, "core"), where)
+}
+
+// OnNodes returns the pilots of a Chosen site, and the cores of each, where a node has so many cores
+// and a worker needs so many. Ok is false when the site's own numbers stay.
+func (s *Site) OnNodes(node, worker int) (pilots, cores int, ok bool) {
+	grow := s.Large && s.Pilots > 1 && s.Memory == 0 && s.GPUs == 0 // what a node has of these is not known
+	if !s.Chosen || node == 0 || node >= s.Cores && !grow {
+		return 0, 0, false
+	}
+	all := s.Pilots * s.Cores
+	cores = max(worker, node/worker*worker)
+	if pilots = (all + cores - 1) / cores; grow { // all of about the same size
+		cores = (all/worker + pilots - 1) / pilots * worker
+	}
+	return pilots, cores, true
 }
 
 // mostPerCore is how many workers share a core of this machine at most.

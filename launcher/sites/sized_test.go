@@ -65,3 +65,15 @@ func TestSized(t *testing.T) {
 		t.Errorf("a pilot for 4 workers has %d bytes", got.Memory)
 	}
 }
+
+func TestOnNodes(t *testing.T) {
+	for _, c := range []struct {
+		large               bool
+		node, pilots, cores int
+	}{{false, 64, 0, 0}, {false, 3, 16, 2}, {true, 0, 0, 0}, {true, 64, 1, 32}, {true, 24, 2, 16}, {true, 4, 8, 4}} {
+		site := sites.Site{Chosen: true, Large: c.large, Pilots: 4, Cores: 8}
+		if pilots, cores, _ := site.OnNodes(c.node, 2); pilots != c.pilots || cores != c.cores {
+			t.Errorf("%+v: %d pilots of %d cores", c, pilots, cores)
+		}
+	}
+}

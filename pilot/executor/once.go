@@ -9,7 +9,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -36,10 +35,10 @@ type once struct {
 	met      chan struct{} // closed when that connection is of no more use
 	released atomic.Bool   // the command has ended well
 
-	dir     string // for its socket and mpirun's files
-	root    samepath.Bind
-	undo    []func()
-	warning string
+	dir      string // for its socket and mpirun's files
+	root     samepath.Bind
+	undo     []func()
+	warnings []string
 }
 
 // failPause lets the worker that has the reason report first, when a meeting fails.
@@ -59,7 +58,10 @@ func (o *once) prepare(spec *worker.Spec) (err error) {
 	}
 	o.dir = filepath.Join(t.x.scriptsDir(), spec.ID)
 	o.undo = append(o.undo, func() { scratch.Remove(o.dir) })
-	offer := mpi.Offer{GPUs: strings.FieldsFunc(cmp.Or(valueOf(spec.Env, "CUDA_VISIBLE_DEVICES"), valueOf(spec.Env, "ROCR_VISIBLE_DEVICES")), func(r rune) bool { return r == ',' })}
+	offer := mpi.Offer{CPUs: mpi.AllowedCPUs()}
+	for _, i := range t.gpus {
+		offer.GPUs = append(offer.GPUs, cmp.Or(t.x.GPUs[i].CUDA, t.x.GPUs[i].ROCR))
+	}
 	offer.Dir, err = filepath.EvalSymlinks(t.sandbox.Path())
 	if err = cmp.Or(err, os.MkdirAll(o.dir, 0o700)); err != nil {
 		return err
@@ -93,6 +95,7 @@ func (o *once) lead(spec *worker.Spec, offer mpi.Offer) error {
 		return err
 	}
 	o.take(spec, place)
+	o.warnings = plan.Warnings()
 	fixed, defaults, err := plan.Install(o.dir, program, t.script.Slots(t.start.Size))
 	if err != nil {
 		return err
@@ -236,13 +239,13 @@ func (o *once) take(spec *worker.Spec, place mpi.Place) {
 			env = append(env, name+"="+strings.Join(place.GPUs, ","))
 		}
 	}
+	if place.Beside { // in /dev/shm the ranks of two daemons would take the same files
+		env = append(env, "OMPI_MCA_btl_vader_backing_directory="+o.dir)
+	}
 	if p.Once.Threads > 0 && valueOf(p.Env, "OMP_NUM_THREADS") == "" {
 		env = append(env, fmt.Sprint("OMP_NUM_THREADS=", p.Once.Threads))
 	}
 	spec.Env = (&exec.Cmd{Env: env}).Environ()
-	if need := place.Workers * len(t.start.Slots); need > max(runtime.NumCPU(), int(t.x.Offer.Slots)) {
-		o.warning = fmt.Sprintf("the ranks of %d workers had only the %d cores of one pilot; raise the site's cores, so that a host has one pilot", place.Workers, runtime.NumCPU())
-	}
 }
 
 // showDirectory finds a way to have the host's directory at the path of worker 0's. It prefers a link
@@ -277,9 +280,7 @@ func (o *once) ended(result *wire.Result) {
 	if o == nil {
 		return
 	}
-	if o.warning != "" {
-		result.Warnings = append(result.Warnings, o.warning)
-	}
+	result.Warnings = append(result.Warnings, o.warnings...)
 	switch {
 	case o.released.Load():
 		result.Exit = wire.Exit{Reason: wire.ExitProgram}

@@ -60,6 +60,8 @@ func (p *Primary) onceLost(now time.Duration, i uint32, why string, fx *Effects)
 	r.state, r.away = rankStopped, why
 	p.left--
 	switch first := p.ranks[0].state; {
+	case r.result.Whole:
+		p.halt(now, End{Outcome: Limit, Exit: ExitLimit, Reason: "the wall time of its pilots has ended the job; give it more, or start it again with --retries and --checkpoint"}, fx)
 	case i == 0 || first < rankRunning:
 		p.halt(now, End{Outcome: Sites, Exit: ExitSites, Reason: p.why}, fx)
 	case first == rankRunning && p.haltAt == 0:

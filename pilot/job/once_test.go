@@ -17,7 +17,7 @@ func TestOnce(t *testing.T) {
 		"ok":    {Exit: wire.Exit{Reason: wire.ExitProgram}},
 		"fail":  {Exit: wire.Exit{Reason: wire.ExitProgram, Code: 7}},
 		"limit": {Exit: wire.Exit{Reason: wire.ExitLimit}},
-		"drain": {Exit: wire.Exit{Reason: wire.ExitDrained}, Root: wire.Digest{1}},
+		"drain": {Exit: wire.Exit{Reason: wire.ExitDrained}, Root: wire.Digest{1}, Whole: true},
 		"unfit": {Exit: wire.Exit{Reason: wire.ExitStartFailed}, Unfit: wire.UnfitSite},
 	}
 	for _, c := range []struct {
@@ -35,6 +35,7 @@ func TestOnce(t *testing.T) {
 		{1, "a1 b1 0:run -b1 c1 a1 0:run 0:ok", "ok 0 2 c1"},
 		{1, "a1 b1 0:run -a1 -b1 c1 d1 0:run -d1 wait", "sites 3 2 d1"},
 		{1, "a1 b1 0:run 2:drain a1 c1 0:ok", "ok 0 2 c1"},
+		{0, "a1 b1 0:run 2:drain", "limit 4 1 b1"},
 		{0, "a1 b1 -b1 a1 c1 0:ok", "ok 0 2 c1"},
 		{0, "a1 b1 2:unfit a1 b1 b2 c1 0:ok", "ok 0 2 c1"},
 	} {
@@ -50,6 +51,11 @@ func TestOnce(t *testing.T) {
 			a := wire.Attempt{Rank: rank, Attempt: ranks[rank].Key.Attempt}
 			p.Report(1, ranks[rank].Node, &wire.Report{Workers: []wire.Status{{Attempt: a, State: state, Result: r}}}, &fx)
 		}
+		collect := func() {
+			for _, c := range fx.Collects {
+				p.Collected(1, c.Key, "", &fx)
+			}
+		}
 		for i, step := range strings.Fields(c.steps) {
 			switch fx = (job.Effects{}); {
 			case step == "wait":
@@ -63,14 +69,13 @@ func TestOnce(t *testing.T) {
 			default:
 				p.Claim(1, wire.NodeID{step[0], step[1]}, step[:1], &wire.Claim{Seq: uint64(i + 1), Workers: 2}, &fx)
 			}
+			collect()
 			for _, send := range fx.Sends {
 				if stop, ok := send.Msg.(*wire.Stop); ok && stop.Keep {
 					report(stop.Workers[0].Rank, wire.WorkerExited, &wire.Result{Exit: wire.Exit{Reason: wire.ExitKilled}})
 				}
 			}
-			for _, collect := range fx.Collects {
-				p.Collected(1, collect.Key, "", &fx)
-			}
+			collect()
 			for _, u := range fx.Updates {
 				ranks[u.Key.Rank] = u
 			}

@@ -9,6 +9,8 @@
 // its directory appears there at the path that worker 0's has. Then the command's environment tells
 // Open MPI 4 and 5, MPICH and Intel MPI of hosts, slots and agent ([Plan.Install]).
 //
+// Where a scheduler confines the pilots of one host to different cores, each of them gets a daemon.
+//
 // The one rule to know: each host uses its own MPI and its own environment. Only what the command has
 // changed in the environment travels, and paths in worker 0's MPI become those of the host's.
 package mpi

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -20,6 +21,7 @@ import (
 type Offer struct {
 	Dir  string
 	GPUs []string
+	CPUs string       // see [AllowedCPUs]
 	MPI  Installation // only the leader of a host looks
 }
 
@@ -29,7 +31,9 @@ type Place struct {
 	Dir  string // of its host's leader, which is to appear at Path
 	MPI  string // the version that worker 0 has
 
-	// A leader has all of its host, another worker its own.
+	Beside bool // it belongs to a further daemon under the name of its host
+
+	// A worker with a daemon has all of that, another worker its own.
 	Workers int
 	GPUs    []string
 }
@@ -58,7 +62,7 @@ var ErrOther = errors.New("not all workers are ready")
 // Meet waits for the offers of all other workers and gives each its place. It returns the plan, and
 // the place of worker 0. Open connects to a worker that attends.
 func Meet(ctx context.Context, t *roster.Table, own Offer, open func(context.Context, int) (net.Conn, error)) (*Plan, Place, error) {
-	m := meeting{open, make([]Offer, len(t.Members))}
+	m := meeting{open, t.Network == wire.NetworkJob, make([]Offer, len(t.Members))}
 	m.offers[0] = own
 	hosts := Hosts(t)
 	group, ctx := errgroup.WithContext(ctx)
@@ -69,10 +73,11 @@ func Meet(ctx context.Context, t *roster.Table, own Offer, open func(context.Con
 	if err := group.Wait(); err != nil {
 		return nil, Place{}, err
 	}
-	p := &Plan{Private: t.Network == wire.NetworkJob}
+	p := &Plan{Private: m.private}
 	for _, ranks := range hosts {
-		for _, rank := range ranks {
-			w := Worker{Rank: rank, Leader: ranks[0], Name: t.Address(rank), Host: t.Members[rank].Host, GPUs: m.offers[rank].GPUs, MPI: m.offers[ranks[0]].MPI}
+		byDaemon := func(a, b int) int { return m.daemon(ranks, a) - m.daemon(ranks, b) }
+		for _, rank := range slices.SortedStableFunc(slices.Values(ranks), byDaemon) {
+			w := Worker{Rank: rank, Daemon: m.daemon(ranks, rank), Name: t.Address(rank), Host: t.Members[rank].Host, GPUs: m.offers[rank].GPUs, MPI: m.offers[ranks[0]].MPI}
 			if p.Private {
 				w.Name = roster.Name(rank)
 			}
@@ -83,8 +88,9 @@ func Meet(ctx context.Context, t *roster.Table, own Offer, open func(context.Con
 }
 
 type meeting struct {
-	open   func(context.Context, int) (net.Conn, error)
-	offers []Offer // by rank
+	open    func(context.Context, int) (net.Conn, error)
+	private bool
+	offers  []Offer // by rank
 }
 
 func (m meeting) host(ctx context.Context, ranks []int) error {
@@ -111,10 +117,24 @@ func (m meeting) host(ctx context.Context, ranks []int) error {
 	return nil
 }
 
+// daemon returns the worker whose daemon starts the ranks of another: the leader of their host, unless
+// a scheduler keeps that from the other's cores, as it does when their pilots are two of its jobs.
+func (m meeting) daemon(host []int, rank int) int {
+	return host[slices.IndexFunc(host, func(other int) bool { return m.offers[other].CPUs == m.offers[rank].CPUs })]
+}
+
+// AllowedCPUs names the cores that this process may use; empty where that is not known.
+func AllowedCPUs() string {
+	status, _ := os.ReadFile("/proc/self/status")
+	_, list, _ := strings.Cut(string(status), "Cpus_allowed_list:")
+	list, _, _ = strings.Cut(list, "\n")
+	return list
+}
+
 func (m meeting) place(host []int, rank int) Place {
-	p := Place{Path: m.offers[0].Dir, Dir: m.offers[host[0]].Dir, MPI: m.offers[0].MPI.Version}
+	p := Place{Path: m.offers[0].Dir, Dir: m.offers[host[0]].Dir, MPI: m.offers[0].MPI.Version, Beside: !m.private && m.daemon(host, rank) != host[0]}
 	for _, other := range host {
-		if rank == host[0] || rank == other {
+		if rank == m.daemon(host, other) || rank == other {
 			p.Workers, p.GPUs = p.Workers+1, append(p.GPUs, m.offers[other].GPUs...)
 		}
 	}

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/zorilla-grid/zorilla/pilot/roster"
 )
 
 // A Plan tells the command in worker 0 where the workers are.
@@ -20,7 +22,7 @@ type Plan struct {
 // A Worker is one of a plan.
 type Worker struct {
 	Rank   int
-	Leader int    // the lowest rank of its host
+	Daemon int    // the worker whose daemon starts its ranks
 	Name   string // by which the others reach it
 	Host   string // as the host calls itself
 	GPUs   []string
@@ -84,21 +86,39 @@ func Begin(dir string, env []string) error {
 // WriteHosts writes files of hosts for so many ranks in each of the plan's workers, and returns the
 // variables that name them.
 func (p *Plan) WriteHosts(path string, ranks []int) ([]string, error) {
-	slots := make(map[int]int)
+	byDaemon, byName := make(map[int]int), make(map[string]int)
 	for i, n := range ranks {
-		slots[p.Workers[i].Leader] += n
+		byDaemon[p.Workers[i].Daemon] += n
 	}
-	var open, hydra []byte
 	for _, w := range p.Workers {
-		if n := slots[w.Rank]; n > 0 {
-			open = fmt.Appendf(open, "%s slots=%d\n", w.Name, n)
+		byName[w.Name] += byDaemon[w.Rank]
+	}
+	var orte, prte, hydra []byte
+	for _, w := range p.Workers {
+		n, first := byName[w.Name]
+		if n > 0 { // Open MPI 5 cannot have two daemons at one address
+			prte = fmt.Appendf(prte, "%s slots=%d\n", w.Name, n)
+		}
+		if delete(byName, w.Name); !first { // only the agent has to know the name of a further daemon
+			w.Name = roster.Name(w.Rank)
+		}
+		if n := byDaemon[w.Rank]; n > 0 {
+			orte = fmt.Appendf(orte, "%s slots=%d\n", w.Name, n)
 			hydra = fmt.Appendf(hydra, "%s:%d\n", w.Name, n)
 		}
 	}
-	return slices.Concat(
-			set(path+".openmpi", "OMPI_MCA_orte_default_hostfile PRTE_MCA_prte_default_hostfile"),
-			set(path+".hydra", "HYDRA_HOST_FILE I_MPI_HYDRA_HOST_FILE")),
-		errors.Join(os.WriteFile(path+".openmpi", open, 0o600), os.WriteFile(path+".hydra", hydra, 0o600))
+	env := append(set(path+".hydra", "HYDRA_HOST_FILE I_MPI_HYDRA_HOST_FILE"), "OMPI_MCA_orte_default_hostfile="+path+".orte", "PRTE_MCA_prte_default_hostfile="+path+".prte")
+	return env, errors.Join(os.WriteFile(path+".orte", orte, 0o600), os.WriteFile(path+".prte", prte, 0o600), os.WriteFile(path+".hydra", hydra, 0o600))
+}
+
+// Warnings says why ranks may be slower than they should.
+func (p *Plan) Warnings() []string {
+	for i, w := range p.Workers {
+		if i > 0 && w.Daemon == w.Rank && w.Name == p.Workers[i-1].Name && strings.HasPrefix(w.MPI.Version, "Open MPI 5") {
+			return []string{w.Host + " has several pilots, and Open MPI 5 uses the cores and GPUs of only one; raise the site's cores and gpus to those of a node, or give --network job"}
+		}
+	}
+	return nil
 }
 
 // SameMPI reports whether all hosts have the version that worker 0 has.
