@@ -105,11 +105,11 @@ func TestSessionAsksAgain(t *testing.T) {
 	head := net.Host("head")
 	u := newSessionUser(t, net.Net, hostSite(head, 2)+hostSite(net.Host("plain"), 1))
 	u.withCode(t, "zorilla up")
-	u.does("zorilla run -n 3 hostname", "head")
+	u.does("zorilla run -n 3 printenv ZORILLA_HOSTNAME", "head")
 	u.Exec(head, "pkill", "-KILL", "-f", "^sshd: "+head.User) // the host sees its own processes only
 	u.awaitPs("site head: detached")
 	u.does("setsid -w zorilla run hostname", "(?m)^plain$")
-	u.withCode(t, "zorilla run -n 3 hostname")
+	u.withCode(t, "zorilla run -n 3 printenv ZORILLA_HOSTNAME")
 	u.does("zorilla down", "after 3 jobs")
 	u.WantLogins(head, 2, 2)
 	head.NoLeftovers(t)

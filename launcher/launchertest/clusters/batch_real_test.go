@@ -26,7 +26,7 @@ func TestOneJobEverywhere(t *testing.T) {
 	free := tulip.Fill(t, 5*time.Minute)
 	b := launchertest.NewBenchIn(t, g.Net)
 	x := b.Start(launcher.Job{
-		App:     b.Script("hostname; echo $ZORILLA_SITE >site-$ZORILLA_RANK\n"),
+		App:     b.Script("echo $ZORILLA_HOSTNAME; echo $ZORILLA_SITE >site-$ZORILLA_RANK\n"),
 		Workers: 6,
 		Outputs: []string{"site-*"},
 	}, fmt.Sprintf(`

@@ -45,7 +45,7 @@ func (g gramGrid) sites(manager string) string {
 // runOn runs a worker on each of the hosts, and checks that nothing of it stays.
 func (g gramGrid) runOn(sites string, hosts ...string) launcher.Result {
 	g.T.Helper()
-	job := launcher.Job{App: g.Script(`hostname; ! grep -qs GAT_SCRIPT= /proc/$$/environ /proc/$PPID/environ`), Workers: len(hosts)}
+	job := launcher.Job{App: g.Script(`echo $ZORILLA_HOSTNAME; ! grep -qs GAT_SCRIPT= /proc/$$/environ /proc/$PPID/environ`), Workers: len(hosts)}
 	r, _ := g.Run(job, sites, launchertest.Often)
 	launchertest.WantOK(g.T, r)
 	var got []string
@@ -132,7 +132,7 @@ func BenchmarkGRAMStart(b *testing.B) {
 		var times []float64
 		for range 5 {
 			free := g.cluster.Fill(b, time.Hour)
-			x := g.Start(launcher.Job{App: g.Script("hostname"), Workers: 2}, g.sites("slurm"), nil)
+			x := g.Start(launcher.Job{App: g.Script("echo $ZORILLA_HOSTNAME"), Workers: 2}, g.sites("slurm"), nil)
 			x.Site("lab", "up", time.Minute)
 			x.Site("grid", "queued", time.Minute)
 			free()

@@ -29,7 +29,7 @@ nft add rule ip door in ip daddr "$1" tcp dport 10000-65535 ct state new counter
 		launchertest.QueueURL(c), b.URL(other), other.Addr)
 	run := func(change func(*launcher.Options)) {
 		t.Helper()
-		r, _ := b.Run(launcher.Job{App: b.Script("hostname"), Workers: 2}, sites, change)
+		r, _ := b.Run(launcher.Job{App: b.Script("echo $ZORILLA_HOSTNAME"), Workers: 2}, sites, change)
 		launchertest.WantOK(t, r)
 		if got := b.Stdout(r, 0) + b.Stdout(r, 1); !strings.Contains(got, node.Name) || !strings.Contains(got, other.Name) {
 			t.Errorf("workers ran on %q, want %s and %s", got, node.Name, other.Name)

@@ -34,7 +34,7 @@ nft add rule ip door in ip daddr "$1" tcp dport != 22 ct state new counter drop 
 		}
 	}
 	says("connections get to " + public)
-	r, events := b.Run(launcher.Job{App: b.Script("hostname"), Workers: 2}, fmt.Sprintf("[site.cluster]\nurl = %q\nhosts = [\"inner1\"]\nslots = 1\n", b.URL(head))+lab, nil)
+	r, events := b.Run(launcher.Job{App: b.Script("echo $ZORILLA_HOSTNAME"), Workers: 2}, fmt.Sprintf("[site.cluster]\nurl = %q\nhosts = [\"inner1\"]\nslots = 1\n", b.URL(head))+lab, nil)
 	launchertest.WantOK(t, r)
 	if got := b.Stdout(r, 0) + b.Stdout(r, 1); !strings.Contains(got, node.Name) || !strings.Contains(got, other.Name) {
 		t.Errorf("workers ran on %q, want %s and %s", got, node.Name, other.Name)
