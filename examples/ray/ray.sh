@@ -4,9 +4,9 @@ address() { awk -v rank="$1" '$1 == rank {print $2}' "$ZORILLA_HOSTS"; }
 : "${ZORILLA_HOSTS:?run it with zorilla run -n 2 or more}"
 head=$(address 0) port=${MASTER_PORT:-6379}
 listens() { python3 -c "import socket; socket.create_connection(('$head', $port))" 2>/dev/null; }
-start() {
-	ray start --node-ip-address "$(address "$ZORILLA_RANK")" --num-cpus "${THREADS:-1}" --min-worker-port 0 --max-worker-port 0 \
-		--disable-usage-stats "$@" >&2 && return
+start() { # one at a time on a host, or two nodes choose the same names for their sockets
+	flock -o "$temp/start.lock" ray start --node-ip-address "$(address "$ZORILLA_RANK")" --num-cpus "${THREADS:-1}" \
+		--min-worker-port 0 --max-worker-port 0 --disable-usage-stats "$@" >&2 && return
 	tail "$temp"/session_latest/logs/*.err >&2
 	exit 1
 }
