@@ -26,8 +26,9 @@ const (
 	maxSkipped = 64      // blocks between two samples of what does not shrink
 	coders     = 2       // at work at once
 
-	period = 50 * time.Millisecond // over which the encoder's share of the time is taken
-	pause  = time.Second           // of an encoder that was the bottleneck
+	resample = 10 * time.Millisecond // between two samples at most: on a slow link they cost nothing
+	period   = 50 * time.Millisecond // over which the encoder's share of the time is taken
+	pause    = time.Second           // of an encoder that was the bottleneck
 )
 
 // The options are constant and valid, so there are no errors.
@@ -50,6 +51,7 @@ type Writer struct {
 	buf []byte
 
 	skip, skipped int           // blocks until the next sample; before the last one
+	sampled       time.Time     // when that was
 	began         time.Time     // of this period; in the future during a pause
 	spent         time.Duration // in the encoder since then
 }
@@ -80,12 +82,13 @@ func (w *Writer) encode(block []byte) bool {
 	if len(block) < leastBlock || before.Before(w.began) {
 		return false
 	}
-	if w.skip > 0 {
+	if w.skip > 0 && before.Sub(w.sampled) < resample {
 		w.skip--
 		return false
 	}
 	w.buf = encoder().EncodeAll(block, w.buf)
 	after := w.now()
+	w.skip, w.sampled = 0, after
 	w.spent += min(after.Sub(before), period/10) // in a longer time the process did not run
 	if passed := after.Sub(w.began); passed >= period {
 		if w.began = after; w.spent > passed/2 {

@@ -75,3 +75,18 @@ func TestBadBlocks(t *testing.T) {
 		}
 	}
 }
+
+func TestSlowLinkSamplesEachBlock(t *testing.T) {
+	var out bytes.Buffer
+	var now time.Time
+	w := NewWriter(&out)
+	w.now = func() time.Time { return now }
+	random := make([]byte, 20*maxBlock)
+	rand.NewChaCha8([32]byte{}).Read(random)
+	w.Write(random)
+	out.Reset()
+	now = now.Add(resample)
+	if w.Write(make([]byte, 4*maxBlock)); out.Len() > maxBlock/2 {
+		t.Errorf("zeros behind noise took %d bytes", out.Len())
+	}
+}
