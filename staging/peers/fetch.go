@@ -175,6 +175,7 @@ func (f *fetch) receive(ctx context.Context, d *download, r io.Reader, w *stagin
 	if err != nil {
 		return err
 	}
+	defer f.claimed.Delete(id)
 	rtt := min(time.Since(asked), maxRTT)
 	f.post(ctx, d, func(now time.Duration) { f.picker.Opened(now, id, rtt, first.Pieces) })
 	for {
@@ -184,6 +185,7 @@ func (f *fetch) receive(ctx context.Context, d *download, r io.Reader, w *stagin
 		}
 		switch m := frame.(type) {
 		case *wire.Have:
+			f.claimed.Store(id, swarm.Bits(m.Pieces))
 			f.post(ctx, d, func(now time.Duration) { f.picker.Has(now, id, m.Pieces) })
 		case *wire.Piece:
 			if err := f.take(ctx, d, m, r, w); err != nil {

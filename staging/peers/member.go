@@ -41,6 +41,7 @@ type Member struct {
 	entered sync.Once
 	failed  []wire.NodeID // seniors that gave no manifests
 	rosters chan struct{} // has a value when the fetch has not seen the newest
+	claimed sync.Map      // the swarm.Bits that each source has told last, by its identity
 	fetched chan struct{} // closed when the fetch has ended
 
 	mu      sync.Mutex
@@ -190,6 +191,11 @@ func (m *Member) serve(ctx context.Context, s staging.Stream, client Peer, join 
 	}
 	u := upload{buffers: m.node.sending, pieces: m.pieces, source: m.Store.Of(m.Job), count: new(counter), have: m.held,
 		choose: func(asked wire.PieceWanted) int { return asked.Piece }, allowed: func() bool { return named(m.told()) }}
+	u.theirs = func() swarm.Bits {
+		claimed, _ := m.claimed.Load(client.ID)
+		bits, _ := claimed.(swarm.Bits)
+		return bits
+	}
 	return u.run(ctx, limited, join.Compress)
 }
 

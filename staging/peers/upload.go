@@ -23,10 +23,12 @@ type upload struct {
 	count   *counter // of content
 	have    func() (pieces swarm.Bits, changed <-chan struct{})
 	choose  func(wire.PieceWanted) int
-	allowed func() bool // the client may still have pieces
+	theirs  func() swarm.Bits // what the client is known to have; nil for a source whose pieces never change
+	allowed func() bool       // the client may still have pieces
 
 	out     io.Writer
-	changed <-chan struct{} // since the client was told last
+	told    swarm.Bits
+	changed <-chan struct{} // since the last look
 }
 
 // run serves the client until it ends the stream.
@@ -66,7 +68,7 @@ func (u *upload) answer(ctx context.Context, asks <-chan wire.PieceWanted) error
 	for err == nil {
 		select {
 		case <-u.changed: // news go before the next piece
-			err = u.tell()
+			err = u.tellNews()
 		default:
 		}
 		if err != nil {
@@ -85,13 +87,28 @@ func (u *upload) answer(ctx context.Context, asks <-chan wire.PieceWanted) error
 	return err
 }
 
-// tell tells the client which pieces there are.
-func (u *upload) tell() error {
+// tellNews is tell, unless the client has all that is new.
+func (u *upload) tellNews() error {
 	var have swarm.Bits
-	if have, u.changed = u.have(); !u.allowed() {
+	have, u.changed = u.have()
+	theirs := u.theirs()
+	if !u.allowed() {
 		return staging.ErrNotHeld
 	}
-	return wire.WriteFrame(u.out, &wire.Have{Pieces: have})
+	for i, word := range have {
+		if i >= len(theirs) || word&^u.told[i]&^theirs[i] != 0 {
+			return u.tell()
+		}
+	}
+	return nil
+}
+
+// tell tells the client which pieces there are.
+func (u *upload) tell() error {
+	if u.told, u.changed = u.have(); !u.allowed() {
+		return staging.ErrNotHeld
+	}
+	return wire.WriteFrame(u.out, &wire.Have{Pieces: u.told})
 }
 
 func (u *upload) send(ctx context.Context, n int) error {

@@ -71,6 +71,38 @@ func TestWANSwarm(t *testing.T) {
 	b.Clean(r.Run)
 }
 
+// TestWANSwarmOfManyPieces sends a set that is large enough for several importers, and for manifests from peers.
+func TestWANSwarmOfManyPieces(t *testing.T) {
+	if !launchertest.Long() {
+		t.Skip("270 MB to three hosts: set ZORILLA_LONG")
+	}
+	w := testbed.WideArea(t, testbed.Place{Name: "east", Inner: 3})
+	for _, h := range w.Sites[0].Inner {
+		h.Scratch(t, "/tmp", 1e9, false)
+	}
+	b := launchertest.NewBenchIn(t, w.Net)
+	dir := t.TempDir()
+	for i := range 2000 {
+		if err := os.WriteFile(filepath.Join(dir, fmt.Sprintf("%0200d", i)), fmt.Append(nil, i), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	var data []byte // each chunk is another, and shrinks
+	for i := range 1030 {
+		data = append(data, bytes.Repeat(fmt.Appendf(nil, "%7d\n", i), 32<<10)...)
+	}
+	if err := os.WriteFile(filepath.Join(dir, "data"), data, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	r, _ := b.Run(launcher.Job{App: b.Script("tail -n 1 in/data | grep 1029\n"), Workers: 3, Inputs: []launcher.Input{{Src: dir, Dst: "in", Shared: true}}},
+		b.Cluster(w.Sites[0], "scratch = \"/tmp\"\n"), nil)
+	launchertest.WantOK(t, r)
+	if l := r.Report.Files.Links[0]; l.From != "" || l.Copies > 1.05 {
+		t.Errorf("%+v, want one copy from home", r.Report.Files)
+	}
+	b.Clean(r.Run)
+}
+
 // TestWANInputAtSite sends a directory of one site to itself, to another, and to this machine.
 func TestWANInputAtSite(t *testing.T) {
 	t.Parallel()

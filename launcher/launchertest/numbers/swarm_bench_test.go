@@ -17,6 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/launchertest"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // The world of twentyHosts: five sites of four hosts, 20 ms from each other and from home.
@@ -138,7 +139,7 @@ func (f *fanOut) zorilla() time.Duration {
 		sites.WriteString(f.Cluster(s, ""))
 	}
 	var first, last time.Time
-	r, _ := f.Run(launcher.Job{App: f.Script("test -s data\n"), Workers: len(f.hosts), Inputs: []launcher.Input{{Src: f.file}}}, sites.String(), func(o *launcher.Options) {
+	r, _ := f.Run(launcher.Job{App: f.Script("test -s data\n"), Workers: len(f.hosts), Network: wire.NetworkHost, Inputs: []launcher.Input{{Src: f.file}}}, sites.String(), func(o *launcher.Options) {
 		launchertest.Also(o, func(e runs.Event) {
 			if w, ok := e.Data.(runs.WorkerChanged); ok && first.IsZero() {
 				first = f.begin()

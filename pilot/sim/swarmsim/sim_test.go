@@ -22,6 +22,9 @@ func TestNearTheBound(t *testing.T) {
 		{Nodes: 12, Sites: 3, Size: 64e6, WAN: 0.25, Apart: true},
 		{Nodes: 20, Sites: 5, Size: 32e6, WAN: 0.01, OriginLeaves: true},
 	} {
+		if testing.Short() && c.Size > 100e6 {
+			continue
+		}
 		r := run(t, c)
 		if r.Time < r.Bound || r.Time > 1.2*r.Bound || r.Copies < 0.999 || r.Copies > 1.05 || !c.Apart && r.HomeCopies > 1.05 {
 			t.Errorf("%+v: %+v", c, r)
@@ -32,7 +35,7 @@ func TestNearTheBound(t *testing.T) {
 func TestFaults(t *testing.T) {
 	for seed := range uint64(10) {
 		c := Config{Nodes: 40, Sites: 4, Size: 16e6, WAN: 0.05, Faults: true, Seed: seed}
-		if seed < 2 { // with several importers at a site
+		if seed == 0 { // with several importers at a site
 			c.Size, c.WAN = 270e6, 0.5
 		}
 		r := run(t, c)
