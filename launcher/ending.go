@@ -28,7 +28,7 @@ func (j *jobRun) prepareEnd() (err error) {
 	if err != nil || !j.opts.InPlace {
 		return err
 	}
-	r := inplace.Run{Out: j.out.Path, Layout: project.Layout{Root: project.Real(filepath.Dir(j.out.Path))}}
+	r := inplace.Run{Out: j.out.Path, Watched: j.job.submitted(), Layout: project.Layout{Root: project.Real(filepath.Dir(j.out.Path))}}
 	if j.job.Project != nil {
 		r.Layout = j.job.Project.Layout()
 	}
@@ -76,10 +76,10 @@ func (j *jobRun) putInPlace() error {
 			j.events.Emit(runs.Noted{Text: l.Text})
 		}
 	})
-	if err != nil {
+	if err != nil && !j.opts.Unlisted {
 		return fmt.Errorf("%w; when that is mended: zorilla rerun %s", err, j.name)
 	}
-	return nil
+	return err
 }
 
 // PutRest puts in place what a run could not, because it was killed or the disk was full. It

@@ -181,3 +181,6 @@ func (job *Job) size() sites.Needs {
 
 // exclusive reports whether each worker is to have a host for itself.
 func (job *Job) exclusive() bool { return job.Script != nil && job.Script.Exclusive }
+
+// submitted reports whether the job was given to our own sbatch.
+func (job *Job) submitted() bool { return job.Script != nil && job.Script.Submitted != nil }

@@ -209,7 +209,7 @@ func (j *jobRun) enter() {
 	j.home = &home.Job{Session: j.session.Session, ID: j.jobID, Dir: j.dir, Out: j.out, Events: j.events, Wanted: j.job.Outputs}
 	j.sink = home.New(j.home)
 	j.gateway = gateway.New(j.job.Workers, j.job.Share)
-	if !j.opts.Unlisted {
+	if !j.opts.Unlisted || j.job.submitted() { // scancel sends signals this way
 		if err := j.gateway.Listen(j.dir, j.session.openAccess); err != nil {
 			j.events.Emit(runs.Warned{Text: err.Error()})
 		}

@@ -175,7 +175,8 @@ func (s *Session) tellJobs(e runs.EventData) {
 // Info is the state of a session that stays.
 type Info struct {
 	Name, Run   string
-	Cores, GPUs int // of a worker, as the session was asked for
+	Cores, GPUs int  // of a worker, as the session was asked for
+	Remote      bool // some site is another machine
 	Sites       []runs.SiteChanged
 	Pilots      []wire.Peer // that are up
 	Jobs        []JobInfo   // that have not ended, oldest first
@@ -194,6 +195,7 @@ type JobInfo struct {
 // Info returns the session's state.
 func (s *Session) Info() Info {
 	info := Info{Name: s.Name, Run: string(s.ID), Cores: s.size.Cores, GPUs: s.size.GPUs, Pilots: s.Supply.Pilots()}
+	info.Remote = len(s.SitesThat((*sites.Site).Local)) < len(s.Sites)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	info.Sites, info.Ended = s.siteList(), s.ended

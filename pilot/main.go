@@ -78,8 +78,9 @@ func mainUnder(path string, args []string) int {
 		err = sessiondir.ResultsMain(rest[0], rest[1])
 	case command == "agent" && len(rest) == 2:
 		err = agentMain(path, args[0], rest[0], rest[1])
-	case command == "commands" && len(rest) == 2:
-		err = rsh.Main(samepath.Bind{Path: rest[0], Real: rest[1]})
+	case command == "commands" && len(rest) >= 2:
+		binds := samepath.Pairs(rest)
+		err = rsh.Main(binds[0], binds[1:]...)
 	case command == "attach" && len(rest) == 1:
 		err = attach(context.Background(), rest[0], os.Stdin, os.Stdout)
 	case command == "version" && len(rest) == 0:

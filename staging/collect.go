@@ -151,6 +151,9 @@ func (c *collector) walk(ctx context.Context) error {
 	}
 	c.device = disk.DeviceOf(top)
 	c.names = []string{c.root.Name()}
+	if c.before.Alias != "" {
+		c.names = append(c.names, c.before.Alias)
+	}
 	if real, err := filepath.EvalSymlinks(c.root.Name()); err == nil {
 		c.names = append(c.names, real)
 	}

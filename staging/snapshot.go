@@ -16,6 +16,9 @@ import (
 
 // Snapshot is what was in a sandbox before its program started.
 type Snapshot struct {
+	// Alias is another path under which the program sees the sandbox; mostly empty.
+	Alias string
+
 	files map[string]stamp
 	links map[string]string // where those of files that are links lead
 	// opened holds the modes of what [Collect] had to change to read it.

@@ -15,6 +15,12 @@ const condaRoot = "/opt/zorilla-testbed"
 // login on the machine. Hosts that start afterwards see it.
 func Conda(t testing.TB, name string, packages ...string) string {
 	t.Helper()
+	return madeBy(t, name, `micromamba create -y -q -p "$0" -c conda-forge "$@"`, packages...)
+}
+
+// madeBy returns a directory, which a line of sh makes at $0 if it is not there.
+func madeBy(t testing.TB, name, line string, args ...string) string {
+	t.Helper()
 	Require(t)
 	dir := filepath.Join(condaRoot, name)
 	whole := filepath.Join(dir, ".whole")
@@ -24,12 +30,12 @@ func Conda(t testing.TB, name string, packages ...string) string {
 	if os.Getenv(Env) != "install" {
 		t.Fatalf("%s is missing; %s=install makes it", dir, Env)
 	}
-	out, err := exec.CommandContext(t.Context(), "micromamba", append([]string{"create", "-y", "-q", "-p", dir, "-c", "conda-forge"}, packages...)...).CombinedOutput()
+	out, err := exec.CommandContext(t.Context(), "sh", append([]string{"-c", line, dir}, args...)...).CombinedOutput()
 	if err == nil {
 		err = os.WriteFile(whole, nil, 0o644)
 	}
 	if err != nil {
-		t.Fatalf("make %s with micromamba: %v\n%s", dir, err, out)
+		t.Fatalf("make %s: %v\n%s", dir, err, out)
 	}
 	return dir
 }

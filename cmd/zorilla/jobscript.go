@@ -122,17 +122,7 @@ func arrayOf(sweep *tasks.Sweep) wire.Array {
 	case sweep.Numbers == nil:
 		return wire.Array{First: 1, Last: sweep.Count(), Step: 1, Count: sweep.Count()}
 	}
-	numbers := slices.Sorted(slices.Values(sweep.Numbers))
-	a := wire.Array{First: numbers[0], Last: numbers[len(numbers)-1], Step: 1, Count: len(numbers)}
-	if a.Count > 1 {
-		a.Step = numbers[1] - a.First
-	}
-	for i, n := range numbers {
-		if n != a.First+i*a.Step {
-			a.Step = 1
-		}
-	}
-	return a
+	return jobscript.ArrayOf(slices.Sorted(slices.Values(sweep.Numbers)))
 }
 
 // placeFiles decides where the script starts and where its output files are. These are always in

@@ -20,6 +20,8 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/all"
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/slurm"
+	"github.com/zorilla-grid/zorilla/launcher/slurm/commands"
 	"github.com/zorilla-grid/zorilla/pilot"
 	"github.com/zorilla-grid/zorilla/pilot/worker"
 )
@@ -28,6 +30,9 @@ func main() { os.Exit(Main(os.Args, os.Stdout, os.Stderr)) }
 
 // Main runs the program and returns its exit status.
 func Main(args []string, stdout, stderr *os.File) int {
+	if commands.Answers(args[0]) {
+		return commands.Main(args, os.Stdin, stdout, stderr)
+	}
 	if pilot.Answers(args[0]) {
 		return pilot.Main(args)
 	}
@@ -37,6 +42,7 @@ func Main(args []string, stdout, stderr *os.File) int {
 	if status, played := all.Role(); played {
 		return status
 	}
+	slurm.LeavePath()
 	return tell(newApp(stdout, stderr).Run(args), stderr)
 }
 
@@ -112,6 +118,7 @@ func newApp(stdout, stderr *os.File) *cli.App {
 		rerunCommand(stdout, stderr),
 		upCommand(stdout, stderr),
 		downCommand(stdout, stderr),
+		slurmCommand(stdout, stderr),
 		quits(planCommand(stdout)),
 		sitesCommand(stdout, stderr),
 		quits(psCommand(stdout, stderr)),

@@ -23,7 +23,7 @@ func Start(cmd *exec.Cmd, opts launcher.Options, stop launcher.Stopper) (info *l
 		return nil, end, err
 	}
 	defer log.Close()
-	cmd.Stderr, cmd.SysProcAttr = log, detached()
+	cmd.Stderr, cmd.SysProcAttr = log, Detached()
 	in, err := cmd.StdinPipe()
 	if err != nil {
 		return nil, end, err

@@ -22,13 +22,16 @@ var (
 	codeStarts = []string{"#!", "\x7fELF", "\xcf\xfa\xed\xfe", "\xca\xfe\xba\xbe"}
 )
 
+// records uncovers the hidden names under which workflow programs keep logs and records of each job.
+var records = strings.NewReplacer("/.snakemake/", "/", "/.submitit/", "/", "/.hydra/", "/", "/.command.", "/", "/.exitcode", "/")
+
 // isCode reports whether a result, or what it replaces, may be run here one day. Hidden files
 // count, since editors and other tools take commands from them, and so do links to directories,
 // which give new names to all that is in them.
 func isCode(f *result, root string) bool {
 	name := plainName(filepath.Base(f.path))
 	if slices.Contains(codeNames, name) || slices.Contains(codeEndings, filepath.Ext(name)) ||
-		strings.Contains(filepath.ToSlash(strings.TrimPrefix(f.path, root)), "/.") {
+		strings.Contains(records.Replace(filepath.ToSlash(strings.TrimPrefix(f.path, root))), "/.") {
 		return true
 	}
 	paths := []string{f.copies[0].path, f.path}

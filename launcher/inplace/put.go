@@ -1,6 +1,7 @@
 package inplace
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -31,7 +32,10 @@ func (r *Run) Put(failed map[string]bool, tell func(Line)) error {
 	if err != nil {
 		return err
 	}
-	p := &putter{Run: r, guard: newGuard(r), told: &summary{out: r.Out, tell: tell}, mask: out.Mode().Perm()}
+	p := &putter{Run: r, guard: newGuard(r), told: &summary{out: r.Out, from: filepath.Dir(r.Out), tell: tell}, mask: out.Mode().Perm()}
+	if r.Watched {
+		p.told.from = r.Layout.Root
+	}
 	list, err := p.list()
 	if err == nil && len(failed) > 0 {
 		err = r.remember(list, failed)
@@ -64,11 +68,25 @@ func (p *putter) putAll(list []*result) {
 		}
 	}
 	p.told.code(code)
-	for _, f := range slices.Concat(files, links) {
+	if list = slices.Concat(files, links); p.Watched {
+		slices.SortStableFunc(list, asWritten)
+	}
+	for _, f := range list {
 		if err := p.put(f); err != nil {
-			p.told.fail(f.path, err)
+			if p.told.fail(f.path, err); p.Watched {
+				return // the last file would say that all are there
+			}
 		}
 	}
+}
+
+// asWritten orders directories, then links, whose times are not known, then files by their times. Of
+// files with one time the smallest is last, as a marker would be.
+func asWritten(a, b *result) int {
+	if !a.info.Mode().IsRegular() || !b.info.Mode().IsRegular() {
+		return cmp.Compare(b.info.Mode().Type(), a.info.Mode().Type())
+	}
+	return cmp.Or(a.info.ModTime().Compare(b.info.ModTime()), cmp.Compare(b.info.Size(), a.info.Size()))
 }
 
 // errEdited says that somebody else has written a file in the last moment.

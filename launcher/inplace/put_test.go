@@ -263,3 +263,12 @@ func TestKilledInTheMiddle(t *testing.T) {
 		t.Errorf("%d older files are kept, want 298", n)
 	}
 }
+
+// Nextflow takes .exitcode for the end of a task, and then looks for its outputs.
+func TestWatchedFilesComeAsWritten(t *testing.T) {
+	r := begin(t, nil, files{"worker-0/result": "12", "worker-0/link": "-> result"})
+	files{"worker-0/.exitcode": "0"}.write(t, r.Out)
+	r.Watched = true
+	must(t, r.Put(nil, r.tell))
+	r.says(t, "put in place: link, result, .exitcode")
+}

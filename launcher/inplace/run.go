@@ -20,6 +20,10 @@ type Run struct {
 	Layout project.Layout
 	Own    map[string]project.Place // the file of --each from outside the project, by the directory of its task
 
+	// Watched says that a program here waits for the files, and may take the last one that the job
+	// wrote for its end. So they appear in the order in which they were written.
+	Watched bool
+
 	// The start, of a sweep that of its first run: by the clock of the project's file system,
 	// which may be a server's, and by that of this machine.
 	Since, SinceHere time.Time

@@ -22,6 +22,7 @@ type Line struct {
 // A summary collects what became of results, by their paths, and tells it.
 type summary struct {
 	out  string
+	from string // where the run was started
 	tell func(Line)
 
 	placed    []string
@@ -97,7 +98,7 @@ func (s *summary) end() error {
 }
 
 // name is a path as seen from where the run was started.
-func (s *summary) name(path string) string { return project.Shown(filepath.Dir(s.out), path) }
+func (s *summary) name(path string) string { return project.Shown(s.from, path) }
 
 func (s *summary) names(paths []string, most int) string {
 	var list []string

@@ -52,7 +52,15 @@ const maxDirectives = 1000
 // Read reads a script. It returns one [Script] for each scheduler that the text has lines
 // for, in the order of their first lines, and none for a text that is no job script.
 func Read(text string, flags Flags) []*Script {
-	var readers []*reader
+	var scripts []*Script
+	for _, r := range readLines(text, flags) {
+		scripts = append(scripts, r.script())
+	}
+	return scripts
+}
+
+// readLines gives each directive to the reader for its scheduler, and adds the readers that are missing.
+func readLines(text string, flags Flags, readers ...*reader) []*reader {
 	number, commands := 0, false
 	for line := range strings.Lines(strings.TrimPrefix(text, "\ufeff")) {
 		number++
@@ -81,17 +89,18 @@ func Read(text string, flags Flags) []*Script {
 			r.readLine(rest)
 		}
 	}
-	var scripts []*Script
-	for _, r := range readers {
-		r.Scheduler, r.Prefix = r.scheduler, r.prefix
-		if len(r.Directives) >= maxDirectives {
-			r.refuse("the script has more than %d directives", maxDirectives)
-		}
-		r.finish(r)
-		r.total()
-		scripts = append(scripts, &r.Script)
+	return readers
+}
+
+// script returns what all options together ask for.
+func (r *reader) script() *Script {
+	r.Scheduler, r.Prefix = r.scheduler, r.prefix
+	if len(r.Directives) >= maxDirectives {
+		r.refuse("the script has more than %d directives", maxDirectives)
 	}
-	return scripts
+	r.finish(r)
+	r.total()
+	return &r.Script
 }
 
 // typographic has the characters that web pages and word processors make of dashes, quotes and spaces.

@@ -191,3 +191,17 @@ func (s *Script) String() string {
 }
 
 func counted(n int, word string) string { return fmt.Sprintf("%d %s", n, words.Plural(n, word)) }
+
+// ArrayOf describes the sorted numbers of tasks, of which there is at least one.
+func ArrayOf(numbers []int) wire.Array {
+	a := wire.Array{First: numbers[0], Last: numbers[len(numbers)-1], Step: 1, Count: len(numbers)}
+	if a.Count > 1 {
+		a.Step = numbers[1] - a.First
+	}
+	for i, n := range numbers {
+		if n != a.First+i*a.Step {
+			a.Step = 1
+		}
+	}
+	return a
+}

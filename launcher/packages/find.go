@@ -27,6 +27,7 @@ type Options struct {
 	Dir     string     // where it is run; empty is the current directory
 	Root    string     // of the project that goes along; empty is Dir
 	Choice  string     // a lock file, a list, a packed environment, [None] or [Conda]; empty: what is found
+	Prefix  string     // a virtual or conda environment that goes along, unless Choice names something
 	Build   bool       // run install scripts, and build what has no wheel
 	Cache   string     // directory; empty is the user's own
 	Getenv  func(string) string
@@ -114,6 +115,11 @@ func (p *Packages) Archive() string {
 func (o *Options) find() (source, error) {
 	switch o.Choice {
 	case "":
+		if o.Prefix != "" && isDir(filepath.Join(o.Prefix, "conda-meta")) {
+			return &condaSource{prefix: o.Prefix}, nil
+		} else if o.Prefix != "" {
+			return &pythonSource{o: o, kind: environment, path: o.Prefix}, nil
+		}
 	case Conda:
 		return o.conda()
 	default:

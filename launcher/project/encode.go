@@ -9,7 +9,7 @@ import (
 // fields lists what is known of a project before [Project.Scan].
 func (p *Project) fields() []any {
 	return []any{&p.Root, &p.Dir, &p.App, &p.start, &p.typedIn, &p.script, &p.own, &p.few, &p.note,
-		&p.named, &p.wants, &p.holds, &p.given, &p.places, &p.placeOf, &p.names, &p.far, &p.alone}
+		&p.named, &p.wants, &p.holds, &p.given, &p.places, &p.placeOf, &p.names, &p.far, &p.alone, &p.all, &p.thin}
 }
 
 // GobEncode describes the project to another process of this machine, which scans it again.

@@ -43,6 +43,9 @@ type Project struct {
 	far     []string          // what may lie at a site
 	alone   place             // of a program that goes without its directory
 
+	all  bool   // see [Whole]
+	thin string // see [Project.Thin]
+
 	contents // set by Scan
 }
 

@@ -23,14 +23,15 @@ const (
 type rules struct {
 	*gitignore.Matcher
 	below string // the directory, seen from the top of its repository; empty: it is that
+	noGit bool   // only our own files of rules count
 }
 
 // rulesFor reads the rules that hold in a directory and come from elsewhere: the user's, the
 // repository's, and those of the directories above.
-func rulesFor(dir string) *rules {
+func rulesFor(dir string, noGit bool) *rules {
 	top := above(dir, ".git")
-	if top == "" {
-		r := &rules{Matcher: gitignore.New("")}
+	if top == "" || noGit {
+		r := &rules{Matcher: gitignore.New(""), noGit: noGit}
 		r.enter(dir, "")
 		return r
 	}
@@ -52,7 +53,9 @@ func rulesFor(dir string) *rules {
 func (r *rules) enter(dir, at string) { r.read(dir, path.Join(r.below, at)) }
 
 func (r *rules) read(dir, at string) {
-	r.AddFromFile(filepath.Join(dir, gitRules), at)
+	if !r.noGit {
+		r.AddFromFile(filepath.Join(dir, gitRules), at)
+	}
 	r.AddFromFile(filepath.Join(dir, ownRules), at)
 }
 

@@ -32,7 +32,7 @@ type contents struct {
 func (p *Project) Scan() error {
 	p.contents = contents{tally: newTally(), stays: make(map[string]staging.Part), sparse: make(map[string]bool)}
 	err := p.scan()
-	if err == nil || errors.Is(err, errMany) {
+	if !p.all && (err == nil || errors.Is(err, errMany)) {
 		err = p.tally.check(p)
 	}
 	return err
@@ -43,13 +43,13 @@ func (p *Project) scan() error {
 		in := ruled
 		if p.few {
 			in = few
-		} else {
+		} else if !p.all {
 			for _, name := range tracked(p.Root) {
 				p.want(name)
 			}
 		}
 		p.leaveOwn()
-		p.rules = rulesFor(p.Root)
+		p.rules = rulesFor(p.Root, p.all)
 		list, err := os.ReadDir(p.Root)
 		if err != nil {
 			return err
@@ -132,7 +132,7 @@ func (p *Project) entry(dir, at string, d fs.DirEntry, in rule) error {
 // judge says how much of an entry goes when nobody names it.
 func (p *Project) judge(dir, at string, d fs.DirEntry, list []fs.DirEntry, in rule) staging.Part {
 	switch {
-	case in == few, isPrivate(dir, d), isEnvironment(list), d.Name() == "__pycache__":
+	case in == few, at == p.thin, p.all && isOurs(at), isPrivate(dir, d), isEnvironment(list), d.Name() == "__pycache__":
 		return staging.None
 	case (d.IsDir() || d.Type()&fs.ModeSymlink != 0) && IsResults(filepath.Join(dir, d.Name())):
 		return staging.None
@@ -174,7 +174,7 @@ func (p *Project) file(path, at string, d fs.DirEntry) error {
 		}
 		f.Close()
 	}
-	return p.tally.file(at, info, p.named[at])
+	return p.tally.file(at, info, p.named[at] || p.all)
 }
 
 // part says how much of an entry goes. What came after [Project.Scan] goes with its directory.
@@ -182,7 +182,7 @@ func (p *Project) part(at string) staging.Part {
 	if part, ok := p.stays[at]; ok {
 		return part
 	}
-	if p.sparse[parent(at)] && !p.wants[at] && !p.holds[at] {
+	if p.sparse[parent(at)] && !p.wants[at] && !p.holds[at] || p.all && isOurs(at) {
 		return staging.None
 	}
 	return staging.Whole

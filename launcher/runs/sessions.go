@@ -102,3 +102,18 @@ func (r *Dir) Inner(name string) (inner *Dir, err error) {
 	}
 	return inner, err
 }
+
+// Inner returns the means to reach the workers of such a job.
+func (c *Control) Inner(name string) *Control {
+	return &Control{dir: filepath.Join(c.dir, SavedPrefix+"job-"+name), name: name}
+}
+
+// Lock holds a lock file until it is closed. The error matches [ErrRunning] when another process
+// has held it for a second.
+func Lock(path string) (*os.File, error) { return takeLock(path) }
+
+// Locked reports whether a process holds a lock file.
+func Locked(path string) (bool, error) { return lockHeld(path) }
+
+// DialIn connects to a socket of [ListenIn].
+func DialIn(ctx context.Context, dir, name string) (net.Conn, error) { return dialIn(ctx, dir, name) }

@@ -1,8 +1,11 @@
 package wire
 
 import (
+	"cmp"
 	"io/fs"
+	"path"
 	"slices"
+	"strconv"
 	"time"
 )
 
@@ -51,6 +54,38 @@ type Script struct {
 
 	Defaults []string `cbor:"19,keyasint,omitempty"` // K=V, for variables that the site does not set
 	Withheld []string `cbor:"20,keyasint,omitempty"` // names that are not taken from the user's terminal
+
+	Submitted *Submitted `cbor:"30,keyasint,omitempty"`
+}
+
+// Submitted describes a job that was given to our own sbatch. Its paths are absolute ones of the machine
+// that submits, and the job sees them at the worker too.
+type Submitted struct {
+	Number      int `cbor:"1,keyasint"`
+	ArrayNumber int `cbor:"2,keyasint"` // Number, for a job that is no task of an array
+
+	Root        string   `cbor:"3,keyasint"`           // shows the worker's directory
+	From        string   `cbor:"4,keyasint"`           // where sbatch was called
+	Environment string   `cbor:"5,keyasint,omitempty"` // of Python; it shows the job's packages, if it has any
+	Inputs      []string `cbor:"6,keyasint,omitempty"` // each shows the directory that [InputName] names
+
+	Link bool `cbor:"7,keyasint,omitempty"` // symbolic links may stand in for a mount namespace
+}
+
+// InputName is where one of [Submitted.Inputs] lies in the worker's directory.
+func InputName(i int) string { return ".zorilla-input-" + strconv.Itoa(i) }
+
+func (s *Submitted) validate() error {
+	if s == nil {
+		return nil
+	}
+	paths := append([]string{s.Root, s.From, cmp.Or(s.Environment, s.Root)}, s.Inputs...)
+	for _, p := range paths {
+		if !path.IsAbs(p) || p != path.Clean(p) || s.Root == "/" {
+			return invalidf("path %.64q of a submitted job", p)
+		}
+	}
+	return checkList("paths of a submitted job", paths, MaxArgs, MaxPath)
 }
 
 // Warning is a signal that a job script wants some time before it is ended.
@@ -90,6 +125,7 @@ func (s *Script) Validate() error {
 		}
 	}
 	return firstError(
+		s.Submitted.validate(),
 		checkList("names of a job script", []string{s.Name, s.SubmitHost, s.Warning.Signal}, 3, MaxName),
 		checkList("paths of a job script", WordsIn("", []string{s.Path, s.Stdout, s.Stderr, s.Dir}), 4, MaxPath),
 		checkList("variables of a job script", slices.Concat(s.Defaults, s.Withheld), MaxArgs, MaxText),

@@ -31,9 +31,6 @@ var commands = map[string]command{
 	"bsub":      refuseSubmit,
 }
 
-// version is that of the Slurm whose commands these follow. Open MPI 5 asks srun for it.
-const version = "slurm 23.02.0"
-
 func refuseSubmit(*Job, []string) (int, error) {
 	return 1, errors.New("a job script that zorilla runs cannot submit jobs; run the next script after this one: zorilla run --out . FIRST && zorilla run NEXT")
 }
@@ -42,7 +39,7 @@ func (j *Job) scontrol(args []string) (int, error) {
 	var words []string
 	for _, a := range args {
 		if a == "--version" || a == "-V" {
-			fmt.Println(version)
+			fmt.Println(Version)
 			return 0, nil
 		}
 		if !getopt.IsOption(a) {
@@ -59,10 +56,13 @@ func (j *Job) scontrol(args []string) (int, error) {
 		return 0, err
 	case verb == "show" && strings.HasPrefix(what, "job"):
 		return 0, j.showJob(cmp.Or(words[2], strconv.Itoa(j.number())))
+	case verb == "show" && strings.HasPrefix(what, "conf"):
+		_, err := fmt.Print(Config)
+		return 0, err
 	case verb == "requeue":
 		return 0, j.requeue(cmp.Or(words[2], words[1]))
 	}
-	return 1, errors.New(`under zorilla it knows "show hostnames", "show job" and "requeue"`)
+	return 1, errors.New(`under zorilla it knows "show hostnames", "show job", "show config" and "requeue"`)
 }
 
 func (j *Job) showJob(id string) error {

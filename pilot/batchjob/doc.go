@@ -17,6 +17,9 @@
 // A script that asks for several hosts runs in worker 0 and has a worker for each node. Its srun and
 // mpirun reach the others by package mpi.
 //
+// A script that was given to our own sbatch (launcher/slurm) has the number that this has printed, and
+// starts in a mount namespace with the paths of the machine that submitted it.
+//
 // The variables are those of sbatch(1), qsub(1) and bsub(1). Those that a scheduler sets only on
 // request, such as SLURM_NTASKS, are set only on request here too: programs decide by them.
 package batchjob

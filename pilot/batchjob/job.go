@@ -16,6 +16,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/mpi"
+	"github.com/zorilla-grid/zorilla/pilot/samepath"
 	"github.com/zorilla-grid/zorilla/pilot/worker/login"
 )
 
@@ -37,6 +38,10 @@ type Job struct {
 	Walltime time.Duration // that is left when the script starts; 0 means no limit
 	Resumed  bool          // the output files have what an earlier start printed
 	Shielded bool          // a real scheduler sends SIGUSR1 and SIGUSR2 to all processes
+
+	// Of a submitted job.
+	WorkDir string          // where it starts, by the path that it sees
+	Binds   []samepath.Bind // for its mount namespace; none when links do their work
 
 	dir  string    // that Install has made
 	plan *mpi.Plan // of a job on several hosts, in worker 0
@@ -108,11 +113,23 @@ const (
 	taskCommand = "zorilla-task"
 )
 
+// Version is that of the Slurm whose commands these follow. Open MPI 5 asks srun for it.
+const Version = "slurm 23.02.0"
+
+// Config is the answer to "scontrol show config".
+const Config = `ClusterName             = zorilla
+MaxArraySize            = 100001
+MinJobAge               = 300 sec
+`
+
 // A command returns its exit status, or an error for status 1.
 type command func(j *Job, args []string) (int, error)
 
 // IsCommand reports whether this binary is one of the commands when it is started under a name.
 func IsCommand(argv0 string) bool { return commands[filepath.Base(argv0)] != nil }
+
+// Inside reports whether this process is a part of a job script.
+func Inside() bool { return os.Getenv(dirVariable) != "" }
 
 // Main runs the command that args[0] names, and returns its exit status.
 func Main(args []string) int {
@@ -153,10 +170,18 @@ const (
 )
 
 // arrayNumber is the job number that all tasks of an array share.
-func (j *Job) arrayNumber() int { return leastNumber + int(binary.BigEndian.Uint32(j.ID[:])%numbers) }
+func (j *Job) arrayNumber() int {
+	if j.Submitted != nil {
+		return j.Submitted.ArrayNumber
+	}
+	return leastNumber + int(binary.BigEndian.Uint32(j.ID[:])%numbers)
+}
 
 // number is the job number of this worker or task. It is the same at each start.
 func (j *Job) number() int {
+	if j.Submitted != nil {
+		return j.Submitted.Number
+	}
 	if j.Hosts > 1 {
 		return j.arrayNumber()
 	}

@@ -16,6 +16,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/zorilla-grid/zorilla/pilot/samepath"
 )
 
 // Orders of the control pipe. Each is a line with the number of a signal behind it.
@@ -55,6 +57,12 @@ func (j *Job) run(argv []string) (int, error) {
 	cmd := exec.Command(argv[0], argv[1:]...)
 	cmd.Stdin = os.Stdin
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: ownGroup}
+	if cmd.Dir = j.WorkDir; cmd.Dir != "" {
+		setenv("PWD", cmd.Dir)
+	}
+	if len(j.Binds) > 0 {
+		samepath.Wrap(cmd, j.Binds...)
+	}
 	flush, err := j.redirect(cmd)
 	if err != nil {
 		return 1, err

@@ -69,7 +69,7 @@ func (j *Job) srun(args []string) (int, error) {
 	}
 	switch {
 	case options["version"] != "":
-		fmt.Println(version)
+		fmt.Println(Version)
 		return 0, nil
 	case len(args) == 0:
 		return 1, errors.New("no program is named")

@@ -165,6 +165,11 @@ func (t *attempt) asServer(spec *worker.Spec, socket string, root samepath.Bind)
 	}
 	defer l.Close()
 	spec.Argv = []string{program, "commands", root.Path, root.Real}
+	for _, b := range t.binds {
+		if b.Path != root.Path {
+			spec.Argv = append(spec.Argv, b.Path, b.Real)
+		}
+	}
 	spec.Stdin, err = l.File()
 	return err
 }

@@ -25,6 +25,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/packages"
 	"github.com/zorilla-grid/zorilla/pilot/replica"
 	"github.com/zorilla-grid/zorilla/pilot/roster"
+	"github.com/zorilla-grid/zorilla/pilot/samepath"
 	"github.com/zorilla-grid/zorilla/pilot/worker"
 	"github.com/zorilla-grid/zorilla/pilot/worker/runtimes"
 	"github.com/zorilla-grid/zorilla/staging"
@@ -65,6 +66,7 @@ type attempt struct {
 	installed  *packages.Place // nil: no packages
 	siteInputs []*siteInput
 	script     *batchjob.Job     // nil: the program is no job script
+	binds      []samepath.Bind   // of a submitted job
 	follower   *replica.Follower // nil: no files are sent while it runs
 	pool       *jelserver.Worker // nil: the job has none
 	outputs    *staging.Set
@@ -165,9 +167,17 @@ func (t *attempt) live() (wire.Result, error) {
 	if err := t.linkPackages(sandbox.Root()); err != nil {
 		return none, err
 	}
+	hide, err := t.showPaths()
+	if err != nil {
+		return none, err
+	}
+	defer hide()
 	before, err := staging.TakeSnapshot(t.starting, sandbox.Root())
 	if err != nil {
 		return none, err
+	}
+	if s := t.submitted(); s != nil {
+		before.Alias = s.Root
 	}
 	if t.follower, err = t.follow(key.Rank, key.Attempt); err != nil {
 		return none, err
@@ -324,6 +334,8 @@ func (t *attempt) spec(slot int, id string) (worker.Spec, error) {
 	env = (&exec.Cmd{Env: append(env, pool...)}).Environ()
 	if t.installed != nil {
 		env = t.installed.Environ(env)
+	} else if s := t.submitted(); s != nil && s.Environment != "" { // the host has it itself
+		env = packages.Environ(env, []string{"PATH=" + s.Environment + "/bin:{PATH}"})
 	}
 	if kindOf(p.Runtime) == runtimes.Command {
 		if launch.Argv[0], err = runtimes.FindProgram(launch.Argv[0], valueOf(env, "PATH")); err != nil {

@@ -68,6 +68,7 @@ type Executor struct {
 	shared      share.Ports
 	shells      chan int               // free slots for them
 	programFile func() (string, error) // see keepProgram
+	paths       samePaths
 
 	siteInputs map[wire.JobID][]*siteInput
 
@@ -118,6 +119,7 @@ func New(cfg Config) (*Executor, error) {
 		},
 	}
 	x.shells, x.programFile = shellSlots(int(cfg.Offer.Slots)), sync.OnceValues(x.keepProgram)
+	x.paths.semaphore = make(chan struct{}, 1)
 	x.shared.Open = cfg.Agent.OpenAccess
 	return x, nil
 }

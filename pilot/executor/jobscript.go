@@ -38,6 +38,9 @@ func (t *attempt) asScript(spec worker.Spec) (worker.Spec, error) {
 		Shielded:  t.x.Shielded,
 	}
 	job.Path = strings.ReplaceAll(job.Path, wire.DirMark, root)
+	if s := job.Submitted; s != nil {
+		job.SubmitDir, job.WorkDir, job.Binds = s.From, filepath.Join(s.Root, p.Dir), t.binds
+	}
 	if job.Exclusive {
 		job.Cores = max(job.Cores, int(t.x.Offer.Cores))
 	}
@@ -48,7 +51,7 @@ func (t *attempt) asScript(spec worker.Spec) (worker.Spec, error) {
 	// The path by which we start ourselves means another program to another process.
 	program := strings.Replace(t.x.Program, "/proc/self/", "/proc/"+strconv.Itoa(os.Getpid())+"/", 1)
 	program = t.net.Program(program)
-	if t.once != nil {
+	if t.once != nil || job.Submitted != nil {
 		var err error
 		if program, err = t.x.programFile(); err != nil {
 			return spec, err

@@ -231,6 +231,9 @@ func (o *once) otherMPI(own, first string) error {
 // take gives the worker's process what its place has.
 func (o *once) take(spec *worker.Spec, place mpi.Place) {
 	t, p := o.t, o.t.start.Program
+	if s := t.submitted(); s != nil {
+		place.Path = s.Root
+	}
 	o.root = samepath.Bind{Path: place.Path, Real: place.Dir}
 	spec.Memory *= int64(place.Workers)
 	env := append(spec.Env, "PWD="+filepath.Join(place.Path, filepath.FromSlash(p.Dir)))

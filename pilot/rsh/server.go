@@ -21,22 +21,23 @@ import (
 )
 
 type server struct {
-	root     samepath.Bind // the job's directory, as commands name it and as it is here
+	root     samepath.Bind   // the job's directory, as commands name it and as it is here
+	binds    []samepath.Bind // all that a namespace has
 	stopping chan struct{}
 	running  sync.RWMutex // held for reading by each command
 }
 
 // Main is the server. Its standard input is a listening socket, and PWD its directory. Commands see
 // root.Real at root.Path, in a namespace if they do not anyway. SIGTERM goes to the commands, and the
-// server ends when they have.
-func Main(root samepath.Bind) error {
+// server ends when they have. The namespace also has the further binds.
+func Main(root samepath.Bind, more ...samepath.Bind) error {
 	stop := make(chan os.Signal, 1)
 	signal.Notify(stop, syscall.SIGTERM)
 	l, err := net.FileListener(os.Stdin)
 	if err != nil {
 		return err
 	}
-	s := &server{root: root, stopping: make(chan struct{})}
+	s := &server{root: root, binds: append(more, root), stopping: make(chan struct{})}
 	go access.Serve(l, wire.MaxSlots, s.serve)
 	<-stop
 	close(s.stopping)
@@ -97,7 +98,7 @@ func (s *server) start(l *link, first *start) (*process, error) {
 		return nil, err
 	}
 	if !s.root.Holds() {
-		samepath.Wrap(cmd, s.root)
+		samepath.Wrap(cmd, s.binds...)
 	}
 	if err := cmd.Start(); err != nil {
 		p.terminal.finish()

@@ -16,6 +16,14 @@ const Name = "zorilla-samepath"
 // A Bind says that the directory Real is to be seen at Path. Both are absolute.
 type Bind struct{ Path, Real string }
 
+// Pairs reads binds from words: a path, then its directory.
+func Pairs(words []string) (binds []Bind) {
+	for ; len(words) >= 2; words = words[2:] {
+		binds = append(binds, Bind{words[0], words[1]})
+	}
+	return binds
+}
+
 // Holds reports whether the path leads to the directory already.
 func (b Bind) Holds() bool {
 	here, err := os.Stat(b.Path)

@@ -1,0 +1,260 @@
+package main
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"os/signal"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/urfave/cli/v2"
+	"golang.org/x/term"
+
+	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
+	"github.com/zorilla-grid/zorilla/launcher/daemon"
+	"github.com/zorilla-grid/zorilla/launcher/project"
+	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/slurm"
+	"github.com/zorilla-grid/zorilla/launcher/slurm/commands"
+	"github.com/zorilla-grid/zorilla/launcher/words"
+)
+
+const slurmHelp = `COMMAND runs here, and finds our sbatch, squeue, sacct, scancel, srun, scontrol, sinfo,
+sacctmgr and sshare first on its PATH. Its jobs run in the session that is up, or on
+sites that are taken as for "zorilla up". When it has ended, its jobs are waited for.
+This machine must stay on meanwhile. Without COMMAND a line is printed that gives a shell
+these commands for as long as the session is up.
+
+No shared file system is needed. Each job gets a copy of the project when it starts, with
+what git ignores but without what .zorillaignore names, at the same absolute path as
+here; so it gets the virtual or conda environment that submits. That needs Linux with
+user namespaces, or --link. Variables go along if the script reads them or COMMAND has
+set them.
+
+A job is RUNNING until the files that it made or changed are here, as with "run --out .";
+those that they replace go to .zorilla-jobs. Jobs that run at the same time do not see
+each other's files: if two change one, the second lies beside it as NAME.zorilla-JOB.
+What a job removes stays here. A job whose dependency has failed is cancelled.
+Partitions, accounts and --exclusive are ignored. sacct knows the jobs of a week.
+
+Examples:
+   zorilla slurm --build snakemake --executor slurm -j 200
+   zorilla slurm --site lab python app.py -m hydra/launcher=submitit_slurm
+   zorilla slurm --share 54321 python parsl_app.py
+   zorilla slurm sacct
+   eval "$(zorilla slurm)"
+
+Exit status: that of COMMAND; 2 for a mistake; 3 when there is no session; 130 for
+Ctrl-C, which cancels all its jobs.`
+
+func slurmCommand(stdout, stderr *os.File) *cli.Command {
+	return &cli.Command{
+		Name:        "slurm",
+		Usage:       "let a program that submits to Slurm use your machines",
+		UsageText:   "[flags] [COMMAND [ARG...]]",
+		Description: slurmHelp,
+		Flags: slices.Concat(sessionFlags(), []cli.Flag{
+			&cli.StringFlag{Name: "dir", Usage: "the project is `DIR`", DefaultText: "that of the current directory"},
+			&cli.StringSliceFlag{Name: "input", Usage: "jobs only read `DIR`, in the project or outside: a host has one copy for all; may be repeated"},
+			&cli.BoolFlag{Name: "link", DisableDefaultText: true, Usage: "hosts without user namespaces may make symbolic links at these paths, for one job at a time"},
+		}, flagsNamed(jobFlags(), "env", "share", "packages", "build"), flagsNamed(viewFlags(), "quiet", "verbose")),
+		Action: func(c *cli.Context) error { return runSlurm(c, stdout, stderr) },
+	}
+}
+
+func runSlurm(c *cli.Context, stdout, stderr *os.File) error {
+	if runtime.GOOS == "windows" {
+		return usage("", "no host can have the paths of Windows, which jobs would name; use zorilla slurm in WSL")
+	}
+	if commands.NeedsNoQueue(c.Args().First()) {
+		return statusOf(commands.Main(c.Args().Slice(), os.Stdin, stdout, stderr))
+	}
+	cfg, err := queueConfig(c)
+	if err != nil {
+		return &usageError{err, ""}
+	}
+	cfg.Tell = terminal.NewScreen(stderr, stderr, false).Say
+	if !c.Args().Present() {
+		return queueForShell(c, cfg, stdout, stderr)
+	}
+	if _, err := exec.LookPath(c.Args().First()); err != nil && !slices.Contains(cfg.Commands, c.Args().First()) {
+		return usage("", "%s: %w", c.Args().First(), errors.Unwrap(err))
+	}
+	signals := make(chan os.Signal, 2)
+	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
+	defer signal.Stop(signals)
+	if signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE); !signal.Ignored(syscall.SIGHUP) { // else COMMAND is to ignore it too
+		signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
+	}
+	session, err := sessionFor(c, stderr)
+	if err != nil {
+		return err
+	}
+	defer session.Close()
+	cfg.Run, cfg.Info = session.Run, session.Info
+	q, err := slurm.Open(c.Context, cfg)
+	if err != nil {
+		return err
+	}
+	// env looks for the program on the new PATH, which is not ours: a site's scheduler is the real one.
+	cmd := exec.Command("/usr/bin/env", c.Args().Slice()...)
+	cmd.Env = append(os.Environ(), slurm.Variable+"="+q.Dir(), "PATH="+q.Bin()+":"+os.Getenv("PATH"))
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, stdout, stderr
+	return cmp.Or(runWithQueue(q, cmd, signals, c.Bool("quiet")), q.Close())
+}
+
+// queueConfig reads the flags that concern all jobs.
+func queueConfig(c *cli.Context) (cfg slurm.Config, err error) {
+	opts, err := optionsOf(c)
+	if err != nil {
+		return cfg, err
+	}
+	cfg = slurm.Config{Commands: commands.Names(), Version: opts.Version, Own: ownDirs(), Packages: c.String("packages"), Build: c.Bool("build"), Link: c.Bool("link")}
+	if strings.Contains(cfg.Packages, ".") { // a file
+		cfg.Packages, _ = filepath.Abs(cfg.Packages)
+	}
+	if cfg.Root, err = directory(cmp.Or(c.String("dir"), ".")); err != nil {
+		return cfg, fmt.Errorf("--dir: %w", err)
+	}
+	if cfg.Root = project.Real(cfg.Root); !c.IsSet("dir") {
+		cfg.Root, _ = project.RootFor(cfg.Root) // sbatch tells it, if it is called here
+	}
+	for _, name := range c.StringSlice("input") {
+		dir, err := directory(name)
+		if err == nil && strings.HasPrefix(cfg.Root+"/", strings.TrimSuffix(project.Real(dir), "/")+"/") {
+			err = fmt.Errorf("%s holds the project, in which jobs write", name)
+		}
+		if err != nil {
+			return cfg, fmt.Errorf("--input: %w", err)
+		}
+		cfg.Inputs = append(cfg.Inputs, dir)
+	}
+	for _, s := range c.StringSlice("env") {
+		kv, err := envOf(s)
+		if err != nil {
+			return cfg, fmt.Errorf("--env %q: %w", s, err)
+		}
+		cfg.Env = append(cfg.Env, kv)
+	}
+	cfg.Share, err = sharedPorts(c.StringSlice("share"))
+	return cfg, err
+}
+
+// directory returns the absolute path of one.
+func directory(name string) (string, error) {
+	if info, err := os.Stat(name); err != nil || !info.IsDir() {
+		return "", fmt.Errorf("%s is no directory", name)
+	}
+	return filepath.Abs(name)
+}
+
+// runWithQueue runs a command, and waits for the jobs that it leaves.
+func runWithQueue(q *slurm.Queue, cmd *exec.Cmd, signals <-chan os.Signal, quiet bool) error {
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	ended := make(chan error, 1)
+	go func() { ended <- cmd.Wait() }()
+	var interrupted time.Time
+	for running := true; running; {
+		select {
+		case <-ended:
+			running = false
+		case s := <-signals: // the command decides whether it ends
+			if interrupted = time.Now(); s != os.Interrupt || !terminal.HaveTerminal() { // else it has got it too
+				cmd.Process.Signal(s) //nolint:errcheck // it has ended
+			}
+		}
+	}
+	status := cmd.ProcessState.ExitCode()
+	if s, ok := cmd.ProcessState.Sys().(syscall.WaitStatus); ok && s.Signaled() {
+		status = 128 + int(s.Signal())
+	}
+	// An interpreter may have gone on after a Ctrl-C of long ago.
+	cancelled := time.Since(interrupted) < time.Minute
+	left, done := q.Drain()
+	if cancelled {
+		q.CancelAll()
+	} else if left > 0 && !quiet {
+		q.Tell("waits for %d %s; Ctrl-C cancels", left, words.Plural(left, "job"))
+	}
+	for waiting := true; waiting; {
+		select {
+		case <-done:
+			waiting = false
+		case <-signals:
+			q.CancelAll()
+			waiting, cancelled = !cancelled, true
+		}
+	}
+	if cancelled {
+		status = runs.ExitInterrupted
+	}
+	return statusOf(status)
+}
+
+// queueForShell runs this command again in the background, where it is the queue until the session ends,
+// and prints the line that this gives.
+func queueForShell(c *cli.Context, cfg slurm.Config, stdout, stderr *os.File) error {
+	in, err := chosenSession(c)
+	if err != nil {
+		return err
+	} else if in == nil {
+		return usage(c.Command.HelpName, `without COMMAND it needs a session that is up, and no sites of its own: type "zorilla up" first`)
+	}
+	if os.Getenv(backgroundVariable) != "" {
+		return serveQueue(c.Context, in, cfg, stdout)
+	}
+	self, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	cmd := &exec.Cmd{Path: self, Args: os.Args, Env: append(os.Environ(), backgroundVariable+"=1"), SysProcAttr: daemon.Detached()}
+	if info, err := stderr.Stat(); err == nil && info.Mode().IsRegular() || term.IsTerminal(int(stderr.Fd())) {
+		cmd.Stderr = stderr // the reader of a pipe would wait for its end
+	}
+	out, err := cmd.StdoutPipe()
+	if err == nil {
+		err = cmd.Start()
+	}
+	if err != nil {
+		return err
+	}
+	line, _ := bufio.NewReader(out).ReadString(0) // the status tells
+	if !strings.HasPrefix(line, "export ") {
+		return fmt.Errorf("the queue has not started: %s", cmp.Or(line, fmt.Sprint(cmd.Wait())))
+	}
+	_, err = fmt.Fprintln(stdout, strings.TrimSuffix(line, "\x00"))
+	return err
+}
+
+// serveQueue writes the line for the shell, or an error, and stays until the session has ended.
+func serveQueue(ctx context.Context, in *runningSession, cfg slurm.Config, starter io.Writer) error {
+	os.Unsetenv(backgroundVariable)
+	signal.Ignore(syscall.SIGPIPE, syscall.SIGHUP)
+	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	cfg.Run, cfg.Info = in.Run, in.Info
+	q, err := slurm.Open(ctx, cfg)
+	if err != nil {
+		fmt.Fprint(starter, err)
+		return nil
+	}
+	fmt.Fprintf(starter, "export %s=%s PATH=%s:\"$PATH\"\x00", slurm.Variable, terminal.ShellWords([]string{q.Dir()}), terminal.ShellWords([]string{q.Bin()}))
+	for tick := time.Tick(time.Second); ctx.Err() == nil; <-tick {
+		if info, err := in.Info(ctx); info.Run != in.info.Run && !errors.Is(err, context.DeadlineExceeded) {
+			break
+		}
+	}
+	return q.Close()
+}

@@ -1,0 +1,57 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"testing"
+
+	"github.com/rogpeppe/go-internal/testscript"
+
+	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/launcher/launchertest"
+)
+
+func TestSubmittedOverSites(t *testing.T) {
+	submitOverSites(t, "submitted", func() []string { return nil })
+}
+
+// TestSubmitters runs the real programs.
+func TestSubmitters(t *testing.T) {
+	submitOverSites(t, "submitters", func() []string {
+		return []string{
+			"VENV=" + testbed.Venv(t, "submitters", "snakemake", "snakemake-executor-plugin-slurm", "submitit", "hydra-submitit-launcher", "parsl"),
+			"NEXTFLOW=" + testbed.Maven(t, "io.nextflow", "nextflow", "22.10.7"),
+		}
+	})
+}
+
+// submitOverSites runs the scripts of a directory with the sites east and west: hosts with two slots,
+// which see nothing of a script's directory. The scripts have this command:
+//
+//	on HOST LINE [FILE]   runs a line of sh as root, with the text of FILE in $0
+func submitOverSites(t *testing.T, dir string, install func() []string) {
+	if !launchertest.Long() {
+		t.Skip("takes minutes: set ZORILLA_LONG=1")
+	}
+	env := install()
+	for _, name := range []string{"SSL_CERT_FILE", "SSL_CERT_DIR"} { // for what fetches packages
+		if value, ok := os.LookupEnv(name); ok {
+			env = append(env, name+"="+value)
+		}
+	}
+	wan := testbed.WideArea(t, testbed.Place{Name: "east"}, testbed.Place{Name: "west"})
+	var sites string
+	for _, s := range wan.Sites {
+		sites += fmt.Sprintf("[site.%s]\nurl = 'ssh://alice@%s'\nuse = 'all'\ncores = 2\nslots = 2\n", s.Name, s.Head.Addr)
+	}
+	p := params(t, "testdata/"+dir)
+	p.Cmds["on"] = func(ts *testscript.TestScript, _ bool, args []string) {
+		argv := []string{"sh", "-c", args[1]}
+		if len(args) > 2 {
+			argv = append(argv, ts.ReadFile(args[2]))
+		}
+		_, err := wan.Host(args[0]).Exec(t.Context(), argv...)
+		ts.Check(err)
+	}
+	runIn(t, wan.Net, p, sites, env)
+}

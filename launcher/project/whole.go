@@ -1,0 +1,59 @@
+package project
+
+import (
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"strings"
+)
+
+// RootFor returns the project that a directory belongs to, for [Whole]. Dir is absolute and has no links.
+func RootFor(dir string) (string, error) {
+	if isShared(dir) {
+		return "", fmt.Errorf("%s holds more than one project, and all of it would go along with each job; work in a directory of its own, or name one with --dir", dir)
+	}
+	if root := rootOf(dir); !isShared(root) {
+		return root, nil
+	}
+	return dir, nil
+}
+
+// Whole returns a project in which the results of one job are the input of the next: what git ignores
+// goes along, and there is no limit on size. What is private, or in .zorillaignore, stays. Workers start in
+// dir, which lies in root; own is [Options.Own].
+func Whole(root, dir string, own []string) *Project {
+	p := newProject(dir, true)
+	p.Root, p.Dir, p.own, p.all = root, slashed(root, dir), own, true
+	p.hold(p.Dir)
+	return p
+}
+
+// isOurs reports whether a path is that of results on their way to their places.
+func isOurs(at string) bool { return strings.HasPrefix(path.Base(at), ".zorilla-") }
+
+// Thin leaves a directory of the project here, but for some paths in it and what their links lead to.
+func (p *Project) Thin(dir string, paths []string) {
+	if dir == p.Root || !in(p.Root, dir) {
+		return
+	}
+	p.thin = slashed(p.Root, dir)
+	for ; len(paths) > 0; paths = paths[1:] {
+		at := slashed(p.Root, paths[0])
+		if !in(dir, paths[0]) || at == p.thin || p.wants[at] {
+			continue
+		}
+		p.want(at)
+		filepath.WalkDir(paths[0], func(file string, d fs.DirEntry, err error) error { //nolint:errcheck // Scan tells
+			if err == nil && d.Type()&fs.ModeSymlink != 0 {
+				target, _ := os.Readlink(file)
+				if !filepath.IsAbs(target) {
+					target = filepath.Join(filepath.Dir(file), target)
+				}
+				paths = append(paths, target)
+			}
+			return nil
+		})
+	}
+}

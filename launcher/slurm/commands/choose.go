@@ -1,0 +1,143 @@
+package commands
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/launcher/slurm"
+	"github.com/zorilla-grid/zorilla/launcher/slurm/record"
+)
+
+// errNoJob has Slurm's own words, which programs look for.
+var errNoJob = errors.New("Invalid job id specified") //nolint:staticcheck // see above
+
+// choose returns the jobs that have one of some IDs, or without IDs those that had not ended before a
+// time; of these, the ones that the options name, partition, nodelist and states allow. All are the user's.
+func (c *call) choose(ids []string, since time.Time, o options) ([]*record.Job, error) {
+	wanted, err := parseIDs(strings.Join(ids, ","))
+	if err != nil {
+		return nil, err
+	}
+	if len(ids) > 0 {
+		since = time.Time{}
+	}
+	jobs, err := c.read(since)
+	if err != nil {
+		return nil, err
+	}
+	if len(ids) > 0 {
+		if jobs = slices.DeleteFunc(jobs, func(j *record.Job) bool { return !wanted.has(j) }); len(jobs) == 0 {
+			return nil, errNoJob
+		}
+	}
+	keep := func(option string, matches func(j *record.Job, value string) bool) {
+		if values := o.list(option); o.has(option) {
+			jobs = slices.DeleteFunc(jobs, func(j *record.Job) bool {
+				return !slices.ContainsFunc(values, func(v string) bool { return matches(j, v) })
+			})
+		}
+	}
+	keep("name", func(j *record.Job, v string) bool { return j.Name == v })
+	keep("nodelist", func(j *record.Job, v string) bool { return j.Host == v })
+	keep("partition", func(j *record.Job, v string) bool { return slices.Contains(strings.Split(j.Partition, ","), v) })
+	keep("states", func(j *record.Job, v string) bool {
+		return strings.EqualFold(v, "all") || strings.EqualFold(v, string(j.State)) || strings.EqualFold(v, j.State.Short())
+	})
+	return jobs, nil
+}
+
+func (c *call) read(since time.Time) ([]*record.Job, error) {
+	if c.queue == "" {
+		all, err := slurm.Records()
+		if err != nil {
+			return nil, err
+		}
+		return record.Read(all, since, nil)
+	}
+	r, err := slurm.Ask(c.queue, slurm.Request{Action: slurm.Flush}, nil)
+	if err != nil && !errors.Is(err, slurm.ErrEnded) {
+		return nil, err
+	}
+	return record.Read(filepath.Dir(c.queue), since, map[string]string{c.queue: r.Unwritten})
+}
+
+// An idSet has jobs and whole arrays, and ranges of tasks by the numbers of their arrays.
+type idSet struct {
+	whole map[int]bool
+	tasks map[int][][2]int
+}
+
+// idPattern matches the first of a list such as 17,18_2,19_[1-3,7],20.batch.
+var idPattern = lazyregexp.New(`^(\d+)(?:_(\d+)|_\[(\d+(?:[-,]\d+)*)\]|_\*)?(?:\.\w+)?(?:[, ]+|$)`)
+
+func parseIDs(list string) (idSet, error) {
+	s := idSet{make(map[int]bool), make(map[int][][2]int)}
+	for list != "" {
+		m := idPattern.FindStringSubmatch(list)
+		if m == nil {
+			return s, fmt.Errorf("%w: %.40q", errNoJob, list)
+		}
+		list = list[len(m[0]):]
+		if m[2]+m[3] == "" {
+			s.whole[number(m[1])] = true
+			continue
+		}
+		for one := range strings.SplitSeq(m[2]+m[3], ",") {
+			first, last, _ := strings.Cut(one, "-")
+			s.tasks[number(m[1])] = append(s.tasks[number(m[1])], [2]int{number(first), number(cmp.Or(last, first))})
+		}
+	}
+	return s, nil
+}
+
+func (s idSet) has(j *record.Job) bool {
+	return s.whole[j.Number] || s.whole[j.Array] || slices.ContainsFunc(s.tasks[j.Array], func(r [2]int) bool { return r[0] <= j.Task && j.Task <= r[1] })
+}
+
+// number is 0 for what is none.
+func number(text string) int {
+	n, _ := strconv.Atoi(text)
+	return n
+}
+
+const timeLayout = "2006-01-02T15:04:05"
+
+var relativeTime = lazyregexp.New(`^now(?:([-+]\d{1,9})(?:([smhdw])[a-z]*)?)?$`)
+
+// parseTime reads a time as Slurm's options have it; nothing is the zero time. A time of day that has
+// passed is today's, or with future tomorrow's.
+func parseTime(text string, now time.Time, future bool) (time.Time, error) {
+	if m := relativeTime.FindStringSubmatch(text); m != nil {
+		unit := map[string]time.Duration{"m": time.Minute, "h": time.Hour, "d": 24 * time.Hour, "w": 7 * 24 * time.Hour}[m[2]]
+		return now.Add(time.Duration(number(m[1])) * cmp.Or(unit, time.Second)), nil
+	}
+	switch text {
+	case "":
+		return time.Time{}, nil
+	case "today":
+		text = now.Format(time.DateOnly)
+	case "tomorrow":
+		text = now.AddDate(0, 0, 1).Format(time.DateOnly)
+	case "midnight":
+		text = "00:00"
+	}
+	for _, layout := range []string{timeLayout, "2006-01-02T15:04", time.DateTime, time.DateOnly, "01/02/06"} {
+		if t, err := time.ParseInLocation(layout, text, now.Location()); err == nil {
+			return t, nil
+		}
+		if t, err := time.ParseInLocation(layout, now.Format("2006-01-02T")+text, now.Location()); err == nil {
+			if future && t.Before(now) {
+				t = t.AddDate(0, 0, 1)
+			}
+			return t, nil
+		}
+	}
+	return time.Time{}, fmt.Errorf("%q is no time; write one such as 2027-01-31T18:00, 18:00 or now+2hours", text)
+}

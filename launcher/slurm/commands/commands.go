@@ -1,0 +1,123 @@
+// Package commands is sbatch, squeue and the other commands of Slurm, as far as programs that submit by
+// themselves use them. They are this program under other names; package slurm is their queue.
+//
+// Programs parse what these commands print, so:
+//
+//   - sbatch prints one line and nothing else. Warnings are told by the queue.
+//   - "I do not know" is exit status 1, never an empty list, which means "ended".
+//   - Each task of an array has a line of its own, and a state is one word.
+//   - No account is named: Snakemake would check it.
+package commands
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/slurm"
+	"github.com/zorilla-grid/zorilla/pilot/batchjob"
+	"github.com/zorilla-grid/zorilla/pilot/batchjob/getopt"
+)
+
+// A call is one start of a command.
+type call struct {
+	queue  string // its directory; empty: there is none
+	now    time.Time
+	stdin  io.Reader
+	stdout *bufio.Writer
+	stderr io.Writer
+	status int // to end with, if there is no error
+}
+
+var commands = map[string]func(*call, []string) error{
+	"sbatch":   (*call).sbatch,
+	"srun":     (*call).srun,
+	"squeue":   (*call).squeue,
+	"sacct":    (*call).sacct,
+	"scancel":  (*call).scancel,
+	"scontrol": (*call).scontrol,
+	"sinfo":    (*call).sinfo,
+	"sacctmgr": noAccounts,
+	"sshare":   noAccounts,
+}
+
+func noAccounts(*call, []string) error { return nil }
+
+// Names lists the commands.
+func Names() []string { return slices.Sorted(maps.Keys(commands)) }
+
+// Answers reports whether a binary that is started under a name is to call [Main]. Inside a job script
+// the commands are those of package batchjob.
+func Answers(argv0 string) bool {
+	return commands[filepath.Base(argv0)] != nil && (os.Getenv(slurm.Variable) != "" && !batchjob.Inside() || !batchjob.IsCommand(argv0))
+}
+
+// NeedsNoQueue reports whether a name is that of a command which works on the record alone, or on the
+// queues that this names.
+func NeedsNoQueue(name string) bool {
+	return commands[name] != nil && name != "sbatch" && name != "srun" && name != "sinfo"
+}
+
+// Main runs the command that args[0] names, and returns its exit status.
+func Main(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
+	name := filepath.Base(args[0])
+	c := &call{queue: os.Getenv(slurm.Variable), now: time.Now(), stdin: stdin, stdout: bufio.NewWriterSize(stdout, 64<<10), stderr: stderr}
+	var err error
+	switch strings.Join(args[1:], " ") {
+	case "--version", "-V":
+		fmt.Fprintln(c.stdout, batchjob.Version)
+	case "--help", "--usage":
+		fmt.Fprintf(c.stdout, "This %s is zorilla's, and takes the usual options of Slurm's. See: zorilla slurm --help\n", name)
+	default:
+		err = commands[name](c, args[1:])
+	}
+	if err = errors.Join(err, c.stdout.Flush()); err != nil {
+		fmt.Fprintf(stderr, "%s: error: %v\n", name, err)
+		return 1
+	}
+	return c.status
+}
+
+// options are the values of a command's options, by their first names. Unknown ones are under "".
+type options map[string][]string
+
+// readOptions parts arguments into options and other words, in any order.
+func readOptions(table string, args []string) (o options, words []string, err error) {
+	t, o := getopt.New(table), make(options)
+	for len(args) > 0 && err == nil {
+		if !getopt.IsOption(args[0]) {
+			words, args = append(words, args[0]), args[1:]
+			continue
+		}
+		var one getopt.Option
+		if one, args, err = t.Next(args); one.Name == "" {
+			one.Value = one.Text
+		}
+		o[one.Name] = append(o[one.Name], one.Value)
+	}
+	if slices.Contains(o[""], "--json") || slices.Contains(o[""], "--yaml") {
+		err = errors.New("under zorilla there is no --json and no --yaml")
+	}
+	return o, words, err
+}
+
+func (o options) has(name string) bool { return len(o[name]) > 0 }
+
+func (o options) last(name string) string {
+	if !o.has(name) {
+		return ""
+	}
+	return o[name][len(o[name])-1]
+}
+
+// list returns the values of an option that takes lists, and may be repeated.
+func (o options) list(name string) []string {
+	return strings.FieldsFunc(strings.Join(o[name], ","), func(r rune) bool { return r == ',' })
+}

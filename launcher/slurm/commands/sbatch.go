@@ -1,0 +1,162 @@
+package commands
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/launcher/command"
+	"github.com/zorilla-grid/zorilla/launcher/jobscript"
+	"github.com/zorilla-grid/zorilla/launcher/slurm"
+	"github.com/zorilla-grid/zorilla/pilot/batchjob/getopt"
+)
+
+// maxScript is Slurm's own limit.
+const maxScript = 4 << 20
+
+func (c *call) sbatch(args []string) error {
+	table := jobscript.SbatchOptions()
+	var list []getopt.Option
+	for len(args) > 0 && getopt.IsOption(args[0]) {
+		o, rest, err := table.Next(args)
+		if err != nil {
+			return err
+		}
+		// A word behind an unknown option is its value, unless it is a file.
+		if o.Name == "" && !strings.Contains(o.Text, "=") && len(rest) > 0 && !getopt.IsOption(rest[0]) {
+			if info, err := os.Stat(rest[0]); err != nil || info.IsDir() {
+				rest = rest[1:]
+			}
+		}
+		list, args = append(list, o), rest
+	}
+	args = operands(args)
+	name, text, err := c.script(list, args)
+	if err != nil {
+		return err
+	}
+	s, queue, err := c.submission(name, text, list)
+	if err != nil {
+		return err
+	}
+	if queue.has("test-only") {
+		fmt.Fprintf(c.stderr, "sbatch: the job would ask for %v\n", &s.Script)
+		return nil
+	}
+	s.Args, s.Wait = args[min(1, len(args)):], queue.has("wait")
+	return c.submit(s, func(r slurm.Reply) {
+		if queue.has("parsable") {
+			fmt.Fprintln(c.stdout, r.Number)
+		} else if !queue.has("quiet") {
+			fmt.Fprintln(c.stdout, "Submitted batch job", r.Number)
+		}
+	})
+}
+
+func operands(args []string) []string {
+	if len(args) > 0 && args[0] == "--" {
+		return args[1:]
+	}
+	return args
+}
+
+// script reads the script now: its file may be gone in a moment.
+func (c *call) script(list []getopt.Option, args []string) (name, text string, err error) {
+	for _, o := range slices.Backward(list) {
+		if o.Name == "wrap" && len(args) > 0 {
+			return "", "", fmt.Errorf("--wrap takes no script and no arguments, such as %q; put the whole command in quotes", args[0])
+		} else if o.Name == "wrap" {
+			return "wrap", "#!/bin/sh\n" + o.Value + "\n", nil
+		}
+	}
+	name, from := "sbatch", c.stdin
+	if len(args) > 0 && args[0] != "/dev/stdin" {
+		f, err := os.Open(args[0])
+		if err != nil {
+			return "", "", err
+		}
+		defer f.Close()
+		name, from = filepath.Base(args[0]), f
+	}
+	data, err := io.ReadAll(io.LimitReader(from, maxScript+1))
+	switch text = string(command.Mend(data)); {
+	case err != nil:
+	case len(data) > maxScript || strings.Contains(text, "\x00"):
+		err = errors.New("this is no script, or has more than 4 MiB; --wrap runs a program")
+	case strings.TrimSpace(text) == "":
+		err = errors.New("the script is empty")
+	}
+	return name, text, err
+}
+
+// submission reads what a job asks for. It also returns the options that concern the queue.
+func (c *call) submission(name, text string, list []getopt.Option) (*slurm.Submission, options, error) {
+	script, values := jobscript.Sbatch(text, list)
+	queue := make(options)
+	for name, value := range values {
+		queue[name] = []string{value}
+	}
+	script.Name = cmp.Or(script.Name, name)
+	s := &slurm.Submission{Script: *script, Text: text, Env: os.Environ(), Hold: queue.has("hold"),
+		Dependency: values["dependency"], Partition: values["partition"], Comment: values["comment"]}
+	errs := make([]error, 2)
+	s.Dir, errs[0] = os.Getwd()
+	s.Begin, errs[1] = parseTime(values["begin"], c.now, true)
+	for _, d := range script.Directives {
+		if d.Effect == jobscript.Refused {
+			why, _, _ := strings.Cut(d.Meaning, ", or give --") // a flag of zorilla run
+			errs = append(errs, fmt.Errorf("%s: %s", d.Text, why))
+		}
+	}
+	return s, queue, errors.Join(errs...)
+}
+
+func (c *call) submit(s *slurm.Submission, each func(slurm.Reply)) error {
+	last, err := slurm.Ask(c.queue, slurm.Request{Action: slurm.Submit, Submission: s}, func(r slurm.Reply) {
+		each(r)
+		c.stdout.Flush() //nolint:errcheck // Main tells
+	})
+	c.status = last.Exit
+	return err
+}
+
+// stepOptions are those of srun that the srun at the worker gets. Sbatch has none of them.
+const stepOptions = "label|l unbuffered|u mpi= cpu-bind|cpu_bind= kill-on-bad-exit|K overlap exact preserve-env|E pty"
+
+// srun submits a job of one step, shows its output, and waits for its files.
+func (c *call) srun(args []string) error {
+	ofStep, ofJob := getopt.New(stepOptions), jobscript.SbatchOptions()
+	var list []getopt.Option
+	var step []string
+	for len(args) > 0 && getopt.IsOption(args[0]) {
+		o, rest, err := ofStep.Next(args)
+		if o.Name != "" {
+			step = append(step, "--"+o.Name+"="+o.Value)
+		} else {
+			o, rest, err = ofJob.Next(args)
+			list = append(list, o)
+		}
+		if args = rest; err != nil {
+			return err
+		} else if o.Name == "pty" || o.Name == "array" {
+			return fmt.Errorf("under zorilla srun has no --%s", o.Name)
+		}
+	}
+	if args = operands(args); len(args) == 0 {
+		return errors.New("no program is named")
+	}
+	s, _, err := c.submission(filepath.Base(args[0]), "#!/bin/sh\nexec srun \"$@\"\n", list)
+	if err != nil {
+		return err
+	}
+	s.Args, s.Wait, s.Attached = slices.Concat(step, []string{"--"}, args), true, true
+	return c.submit(s, func(r slurm.Reply) {
+		c.stdout.Write(r.Stdout) //nolint:errcheck // Main tells
+		c.stderr.Write(r.Stderr) //nolint:errcheck // there is no place to tell it
+	})
+}

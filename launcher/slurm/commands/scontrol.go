@@ -1,0 +1,166 @@
+package commands
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/launcher/slurm"
+	"github.com/zorilla-grid/zorilla/pilot/batchjob"
+)
+
+func (c *call) scancel(args []string) error {
+	o, ids, err := readOptions("signal|s= batch|b full|f name|jobname|n= states|state|t= partition|p= nodelist|w= user|u= me quiet|Q verbose|v clusters|M= ctld hurry|H", args)
+	switch {
+	case err != nil:
+		return err
+	case o.has(""): // it may be meant to spare some jobs
+		return fmt.Errorf("under zorilla there is no %s", o.last(""))
+	case len(ids) == 0 && !slices.ContainsFunc(strings.Fields("name states partition nodelist user me"), o.has):
+		return errors.New("no job is named")
+	case o.has("user") && o.last("user") != slurm.User():
+		return fmt.Errorf("all jobs here belong to %s", slurm.User())
+	}
+	jobs, err := c.choose(ids, c.now, o)
+	if err != nil && (!o.has("quiet") || !errors.Is(err, errNoJob)) {
+		return err
+	}
+	request := slurm.Request{Action: slurm.Cancel}
+	if signal := strings.TrimPrefix(strings.ToUpper(o.last("signal")), "SIG"); signal != "" && signal != "KILL" && signal != "9" {
+		request = slurm.Request{Action: slurm.Signal, Signal: []string{"--signal=" + signal}}
+		for _, name := range []string{"batch", "full"} {
+			if o.has(name) {
+				request.Signal = append(request.Signal, "--"+name)
+			}
+		}
+	}
+	return order(request, jobs)
+}
+
+// order sends a request to the queues of the jobs that have not ended.
+func order(request slurm.Request, jobs []job) error {
+	numbers := make(map[string][]int)
+	for _, j := range jobs {
+		if !j.State.Final() {
+			numbers[j.Queue] = append(numbers[j.Queue], j.Number)
+		}
+	}
+	var errs []error
+	for queue := range numbers {
+		request.Jobs = numbers[queue]
+		_, err := slurm.Ask(queue, request, nil)
+		errs = append(errs, err)
+	}
+	return errors.Join(errs...)
+}
+
+func (c *call) scontrol(args []string) error {
+	o, words, err := readOptions("oneliner|o details|d all|a quiet|Q clusters|M=", args)
+	if err != nil {
+		return err
+	}
+	words = strings.Fields(strings.ToLower(strings.ReplaceAll(strings.Join(words, " "), "=", " "))) // show jobid=17
+	switch {
+	case len(words) < 2:
+	case words[0] == "show" && strings.HasPrefix(words[1], "conf"):
+		fmt.Fprint(c.stdout, batchjob.Config)
+		return nil
+	case words[0] == "show" && strings.HasPrefix(words[1], "job"):
+		jobs, err := c.choose(words[2:], c.now.Add(-minJobAge), nil)
+		if err == nil {
+			c.showJobs(jobs, o.has("oneliner"))
+		}
+		return err
+	case words[0] == "hold" || words[0] == "release":
+		request := slurm.Request{Action: slurm.Release}
+		if words[0] == "hold" {
+			request.Action = slurm.Hold
+		}
+		jobs, err := c.choose(words[1:], c.now, nil)
+		return errors.Join(err, order(request, jobs))
+	}
+	return errors.New(`under zorilla it knows "show config", "show job", "hold" and "release"`)
+}
+
+// shownLines are the fields that "show job" prints below its first line.
+var shownLines = []string{"UserId", "JobState Reason", "ExitCode", "RunTime TimeLimit", "SubmitTime", "StartTime EndTime", "Partition", "BatchHost", "NumNodes NumCPUs", "WorkDir", "StdErr", "StdOut"}
+
+func (c *call) showJobs(jobs []job, oneLine bool) {
+	between, end := "\n  ", "\n\n"
+	if oneLine {
+		between, end = "", "\n"
+	}
+	if len(jobs) == 0 {
+		fmt.Fprintln(c.stdout, "No jobs in the system")
+	}
+	all := c.jobFields(true)
+	for _, j := range jobs {
+		if fmt.Fprintf(c.stdout, "JobId=%d", j.Number); j.Task >= 0 {
+			fmt.Fprintf(c.stdout, " ArrayJobId=%d ArrayTaskId=%d", j.Array, j.Task)
+		}
+		fmt.Fprintf(c.stdout, " JobName=%s", printable(j.Name))
+		for _, names := range shownLines {
+			fmt.Fprint(c.stdout, between)
+			for name := range strings.FieldsSeq(names) {
+				f, _ := all.named(name, "")
+				fmt.Fprintf(c.stdout, " %s=%s", name, printable(f.value(j)))
+			}
+		}
+		fmt.Fprintf(c.stdout, "%s NodeList=%s%s", between, cmp.Or(j.Host, "(null)"), end)
+	}
+}
+
+// sinfo prints one line for the partition, with the sizes of its largest host, or one for each host.
+func (c *call) sinfo(args []string) error {
+	o, _, err := readOptions("noheader|h format|o= Format|O= Node|N all|a summarize|s exact|e long|l partition|p= states|t= clusters|M=", args)
+	if err != nil {
+		return err
+	}
+	r, err := slurm.Ask(c.queue, slurm.Request{Action: slurm.ListHosts}, nil)
+	if err != nil {
+		return err
+	}
+	type row = []slurm.Host
+	most := func(prefix string, size func(slurm.Host) int) func(row) string {
+		return func(hosts row) string {
+			n := 0
+			for _, h := range hosts {
+				n = max(n, size(h))
+			}
+			if n == 0 && prefix != "" {
+				return "(null)"
+			}
+			return prefix + strconv.Itoa(n)
+		}
+	}
+	columns := fields[row]{
+		{"P", "Partition", "PARTITION", always[row](slurm.Partition + "*")},
+		{"R", "PartitionName", "PARTITION", always[row](slurm.Partition)},
+		{"a", "Available", "AVAIL", always[row]("up")},
+		{"l", "Time", "TIMELIMIT", always[row]("infinite")},
+		{"p", "PriorityTier", "PRIO_TIER", always[row]("1")},
+		{"D", "Nodes", "NODES", func(hosts row) string { return strconv.Itoa(len(hosts)) }},
+		{"c", "CPUs", "CPUS", most("", func(h slurm.Host) int { return h.Cores })},
+		{"m", "Memory", "MEMORY", most("", func(h slurm.Host) int { return h.Megabytes })},
+		{"G", "Gres", "GRES", most("gpu:", func(h slurm.Host) int { return h.GPUs })},
+		{"Nn", "NodeList NodeHost", "NODELIST", func(hosts row) string {
+			var names []string
+			for _, h := range hosts {
+				names = append(names, h.Name)
+			}
+			return strings.Join(names, ",")
+		}},
+	}.columns(o, "%9P %.5a %.10l %.6D %.5c %N")
+	rows := []row{r.Hosts}
+	if o.has("Node") {
+		rows = slices.Collect(slices.Chunk(r.Hosts, 1))
+	}
+	if !o.has("noheader") {
+		printTitles(c.stdout, columns)
+	}
+	printRows(c.stdout, columns, rows)
+	return nil
+}

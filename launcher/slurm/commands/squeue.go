@@ -1,0 +1,172 @@
+package commands
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/slurm"
+	"github.com/zorilla-grid/zorilla/launcher/slurm/record"
+)
+
+// minJobAge is how long squeue knows a job that has ended, as [batchjob.Config] says.
+const minJobAge = 5 * time.Minute
+
+type job = *record.Job
+
+// jobFields are those of squeue, or with long those of sacct and scontrol, which write times in another way.
+func (c *call) jobFields(long bool) fields[job] {
+	unknown, noHost := "N/A", ""
+	if long {
+		unknown, noHost = "Unknown", "None assigned"
+	}
+	date := func(t int) string {
+		if t == 0 {
+			return unknown
+		}
+		return time.Unix(int64(t), 0).Format(timeLayout)
+	}
+	left := func(j job, used int) string {
+		if j.Limit == 0 {
+			return "UNLIMITED"
+		}
+		return clock(max(0, j.Limit-used), long)
+	}
+	return fields[job]{
+		{"i", "JobID JobIDRaw JobArrayID", "JOBID", job.ID},
+		{"A", "", "JOBID", func(j job) string { return strconv.Itoa(j.Number) }},
+		{"F", "ArrayJobID", "ARRAY_JOB_ID", func(j job) string { return strconv.Itoa(j.Array) }},
+		{"K", "ArrayTaskID", "ARRAY_TASK_ID", func(j job) string { _, task, _ := strings.Cut(j.ID(), "_"); return cmp.Or(task, "N/A") }},
+		{"j", "JobName Name", "NAME", func(j job) string { return j.Name }},
+		{"T", "State JobState", "STATE", func(j job) string { return string(j.State) }},
+		{"t", "StateCompact", "ST", func(j job) string { return j.State.Short() }},
+		{"r", "Reason", "REASON", func(j job) string { return j.Reason }},
+		{"R", "ReasonList", "NODELIST(REASON)", func(j job) string {
+			if j.State == record.Pending || j.Host == "" {
+				return "(" + j.Reason + ")"
+			}
+			return j.Host
+		}},
+		{"N", "NodeList", "NODELIST", func(j job) string { return cmp.Or(j.Host, noHost) }},
+		{"B", "BatchHost", "EXEC_HOST", func(j job) string { return cmp.Or(j.Host, "n/a") }},
+		{"", "ExitCode DerivedExitCode exit_code", "EXIT_CODE", func(j job) string { return strconv.Itoa(j.Exit) + ":0" }},
+		{"u", "User UserName UserId", "USER", always[job](slurm.User())},
+		{"a", "Account", "ACCOUNT", always[job]("")},
+		{"", "Cluster", "CLUSTER", always[job]("zorilla")},
+		{"P", "Partition", "PARTITION", func(j job) string { return j.Partition }},
+		{"k", "Comment", "COMMENT", func(j job) string { return j.Comment }},
+		{"D", "NNodes NumNodes AllocNodes", "NODES", func(j job) string { return strconv.Itoa(j.Nodes) }},
+		{"C", "NCPUS NumCPUs AllocCPUS ReqCPUS", "CPUS", func(j job) string { return strconv.Itoa(j.Cores) }},
+		{"m", "ReqMem MinMemory", "MIN_MEMORY", func(j job) string { return strconv.Itoa(j.Megabytes) + "M" }},
+		{"M", "Elapsed TimeUsed RunTime", "TIME", func(j job) string { return clock(j.Elapsed(c.now), long) }},
+		{"", "ElapsedRaw", "TIME", func(j job) string { return strconv.Itoa(j.Elapsed(c.now)) }},
+		{"l", "Timelimit", "TIME_LIMIT", func(j job) string { return left(j, 0) }},
+		{"L", "TimeLeft", "TIME_LEFT", func(j job) string { return left(j, j.Elapsed(c.now)) }},
+		{"V", "Submit SubmitTime", "SUBMIT_TIME", func(j job) string { return date(j.Submit) }},
+		{"S", "Start StartTime", "START_TIME", func(j job) string { return date(j.Start) }},
+		{"e", "End EndTime", "END_TIME", func(j job) string { return date(j.End) }},
+		{"Z", "WorkDir", "WORK_DIR", func(j job) string { return j.Dir }},
+		{"", "StdOut", "STDOUT", func(j job) string { return j.Stdout }},
+		{"", "StdErr", "STDERR", func(j job) string { return j.Stderr }},
+	}
+}
+
+// clock writes seconds as 1:02 or 1-02:03:04; with long as 00:01:02.
+func clock(s int, long bool) string {
+	switch {
+	case s >= 86400:
+		return fmt.Sprintf("%d-%s", s/86400, clock(s%86400, true))
+	case long:
+		return fmt.Sprintf("%02d:%02d:%02d", s/3600, s/60%60, s%60)
+	case s >= 3600:
+		return fmt.Sprintf("%d:%02d:%02d", s/3600, s/60%60, s%60)
+	}
+	return fmt.Sprintf("%d:%02d", s/60, s%60)
+}
+
+func (c *call) squeue(args []string) error {
+	o, _, err := readOptions(`noheader|h format|o= Format|O= jobs|j= states|t= name|n= partition|p= nodelist|w= long|l
+		user|users|u= me array|r all|a account|A= clusters|M= qos|q= sort|S=`, args)
+	if err != nil {
+		return err
+	}
+	if !o.has("states") {
+		o["states"] = []string{"PD,R"}
+	}
+	jobs, err := c.choose(o["jobs"], c.now.Add(-minJobAge), o)
+	if err != nil {
+		return err
+	}
+	usual := "%.18i %.9P %.8j %.8u %.2t %.10M %.6D %R"
+	if o.has("long") {
+		usual = "%.18i %.9P %.8j %.8u %.9T %.10M %.10l %.6D %R"
+	}
+	columns := c.jobFields(false).columns(o, usual)
+	if !o.has("noheader") {
+		printTitles(c.stdout, columns)
+	}
+	printRows(c.stdout, columns, jobs)
+	return nil
+}
+
+func (c *call) sacct(args []string) error {
+	o, _, err := readOptions(`noheader|n parsable|p parsable2|P delimiter= format|fields|o= brief|b helpformat|e jobs|j= name= states|state|s=
+		starttime|S= endtime|E= partition|r= nodelist|N= allocations|X user|uid|u= allusers|a allclusters|L duplicates|D clusters|M= accounts|A= units=`, args)
+	if err != nil {
+		return err
+	}
+	if o.has("helpformat") {
+		for _, f := range c.jobFields(true) {
+			if name, _, _ := strings.Cut(f.names, " "); name != "" {
+				fmt.Fprintln(c.stdout, name)
+			}
+		}
+		return nil
+	}
+	since, err1 := parseTime(cmp.Or(o.last("starttime"), "today"), c.now, false)
+	until, err2 := parseTime(o.last("endtime"), c.now, false)
+	jobs, err := c.choose(o["jobs"], since, o)
+	if err = errors.Join(err1, err2, err); err != nil {
+		return err
+	}
+	jobs = slices.DeleteFunc(jobs, func(j job) bool { return !until.IsZero() && int64(j.Submit) > until.Unix() })
+	columns := c.sacctColumns(o)
+	if !o.has("noheader") {
+		if printTitles(c.stdout, columns); columns[0].width > 0 {
+			fmt.Fprint(c.stdout, line(columns, func(c *column[job]) string { return strings.Repeat("-", c.width) }))
+		}
+	}
+	printRows(c.stdout, columns, jobs)
+	return nil
+}
+
+// sacctWidths are those other than 10. Below 0 a value stands at the left.
+var sacctWidths = map[string]int{"JobID": -16, "JobIDRaw": -16, "ExitCode": 8, "NodeList": 15, "Submit": 19, "Start": 19, "End": 19, "Reason": 24, "WorkDir": 20}
+
+func (c *call) sacctColumns(o options) (columns []column[job]) {
+	names := o.list("format")
+	if len(names) == 0 {
+		if names = strings.Fields("JobID JobName Partition Account AllocCPUS State ExitCode"); o.has("brief") {
+			names = strings.Fields("JobID State ExitCode")
+		}
+	}
+	all := c.jobFields(true)
+	for _, one := range names {
+		name, size, _ := strings.Cut(strings.TrimSpace(one), "%")
+		col := column[job]{suffix: cmp.Or(o.last("delimiter"), "|")}
+		col.field, name = all.named(name, "")
+		if col.title = name; !o.has("parsable") && !o.has("parsable2") {
+			width := cmp.Or(number(size), sacctWidths[name], 10)
+			col.width, col.right, col.mark, col.suffix = min(max(width, -width, 1), maxWidth), width > 0, "+", " "
+		}
+		columns = append(columns, col)
+	}
+	if o.has("parsable2") {
+		columns[len(columns)-1].suffix = ""
+	}
+	return columns
+}

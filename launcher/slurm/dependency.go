@@ -1,0 +1,171 @@
+package slurm
+
+import (
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/slurm/record"
+)
+
+// A verdict says whether a dependency is satisfied.
+type verdict int
+
+const (
+	never verdict = iota
+	notYet
+	satisfied
+)
+
+// A tally counts jobs by their states.
+type tally struct{ pending, open, bad int }
+
+func (t *tally) add(s record.State, n int) {
+	switch s {
+	case "", record.Completed:
+	case record.Pending:
+		t.pending += n
+		t.open += n
+	case record.Running:
+		t.open += n
+	default:
+		t.bad += n
+	}
+}
+
+// A dependency is the value of --dependency. The zero value is satisfied.
+type dependency struct {
+	text       string
+	any        bool // one condition is enough
+	conditions []condition
+}
+
+type condition struct {
+	kind  string // such as "afterok"
+	batch *batch
+	job   *job // nil: all of the batch
+}
+
+// check judges the dependency for a job. Oldest says that no earlier job of its name is left.
+func (d *dependency) check(j *job, oldest bool) verdict {
+	least, most := satisfied, never
+	for _, c := range d.conditions {
+		v := c.check(j, oldest)
+		least, most = min(least, v), max(most, v)
+	}
+	if d.any {
+		return most
+	}
+	return least
+}
+
+func (c condition) check(j *job, oldest bool) verdict {
+	when := func(yes bool, otherwise verdict) verdict {
+		if yes {
+			return satisfied
+		}
+		return otherwise
+	}
+	if c.kind == "singleton" {
+		return when(oldest, notYet)
+	}
+	if c.kind == "aftercorr" && c.job == nil {
+		c.job = c.batch.task(j.Task)
+	}
+	count := c.batch.count
+	if c.job != nil {
+		count = tally{}
+		count.add(c.job.State, 1)
+	}
+	switch {
+	case c.kind == "after":
+		return when(count.pending == 0, notYet)
+	case count.open > 0:
+		return notYet
+	case c.kind == "afternotok":
+		return when(count.bad > 0, never)
+	}
+	return when(count.bad == 0 || c.kind == "afterany", never)
+}
+
+// task returns the task of an array that has an index, or nil.
+func (b *batch) task(index int) *job {
+	if i, ok := slices.BinarySearchFunc(b.jobs, index, func(j *job, index int) int { return j.Task - index }); ok {
+		return b.jobs[i]
+	}
+	return nil
+}
+
+// readDependency reads a list such as afterok:17:18_2,singleton. The lock is held.
+func (q *Queue) readDependency(text string) (dependency, error) {
+	d := dependency{text: text, any: strings.Contains(text, "?")}
+	if d.any && strings.Contains(text, ",") {
+		return d, fmt.Errorf("--dependency=%s: write either , or ? between its parts", text)
+	}
+	for part := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == ',' || r == '?' }) {
+		kind, ids, _ := strings.Cut(part, ":")
+		switch kind {
+		case "singleton":
+			d.conditions = append(d.conditions, condition{kind: kind})
+			continue
+		case "after", "afterany", "afterok", "afternotok", "aftercorr":
+		default: // a bare number goes on with the kind before it
+			if kind, ids = "afterany", part; len(d.conditions) > 0 {
+				kind = d.conditions[len(d.conditions)-1].kind
+			}
+		}
+		for id := range strings.SplitSeq(ids, ":") {
+			c, err := q.conditionOn(id)
+			if err != nil {
+				return d, fmt.Errorf("--dependency=%s: %w", text, err)
+			}
+			c.kind = kind
+			d.conditions = append(d.conditions, c)
+		}
+	}
+	return d, nil
+}
+
+// conditionOn finds a job, an array or a task.
+func (q *Queue) conditionOn(id string) (c condition, err error) {
+	first, task, isTask := strings.Cut(strings.TrimSuffix(id, "_*"), "_")
+	number, _ := strconv.Atoi(first)
+	if q.jobs[number] == nil {
+		if err := q.recall(number); err != nil {
+			return c, err
+		}
+	}
+	j := q.jobs[number]
+	switch index, err := strconv.Atoi(task); {
+	case j == nil:
+	case !isTask && j.Number == j.Array:
+		return condition{batch: j.batch}, nil
+	case !isTask:
+		return condition{batch: j.batch, job: j}, nil
+	case err == nil && j.batch.task(index) != nil:
+		return condition{batch: j.batch, job: j.batch.task(index)}, nil
+	}
+	return c, fmt.Errorf("there is no job %q", id)
+}
+
+// recall takes a job or an array of another queue from the record, if it is there.
+func (q *Queue) recall(number int) error {
+	all, err := record.Read(filepath.Dir(q.Dir()), time.Time{}, nil)
+	b := new(batch)
+	for _, old := range all {
+		if old.Array == number {
+			b.count.add(old.State, 1)
+			b.jobs = append(b.jobs, &job{Job: *old, batch: b})
+		}
+	}
+	if b.count.open > 0 {
+		return fmt.Errorf(`job %d belongs to another "zorilla slurm" and has not ended; submit both under one`, number)
+	}
+	for _, j := range b.jobs {
+		q.jobs[j.Number] = j
+	}
+	return err
+}

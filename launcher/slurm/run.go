@@ -1,0 +1,250 @@
+package slurm
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher"
+	"github.com/zorilla-grid/zorilla/launcher/gateway"
+	"github.com/zorilla-grid/zorilla/launcher/project"
+	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/slurm/record"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/access"
+	"github.com/zorilla-grid/zorilla/pilot/rsh"
+)
+
+// A run is a job while the session has it.
+type run struct {
+	*template
+	q   *Queue
+	job *job // needs the queue's lock, but for the numbers and paths
+
+	stdout, stderr *output
+	site           string // where it has started; empty: nowhere
+	why            string // its worker has ended, if that was not by itself
+	err            error  // of writing its output here
+}
+
+// start gives a job to the session. The lock is held.
+func (q *Queue) start(j *job) {
+	j.stop, q.active[j] = make(chan struct{}), true
+	j.batch.active++
+	q.set(j, record.Pending, forResources)
+	r := &run{template: j.batch.template, q: q, job: j}
+	q.wg.Go(func() {
+		r.stdout, r.stderr = newOutput(r.submitted.Root, j.Stdout), newOutput(r.submitted.Root, j.Stderr)
+		state, reason, exit := r.conclude(r.execute())
+		q.change(func() {
+			delete(q.active, j)
+			j.batch.active--
+			q.end(j, state, reason, exit)
+		})
+		q.nudge()
+	})
+}
+
+// execute returns when the job's files are in their places.
+func (r *run) execute() launcher.Result {
+	opts := launcher.Options{InPlace: true, Unlisted: true, Version: r.q.Version, Command: []string{"sbatch", r.job.ID(), r.script.Name}, Events: r.event}
+	job, err := r.describe()
+	if err == nil {
+		opts.Out, err = makeArrivals(r.submitted.Root, &r.job.Job)
+	}
+	if err != nil {
+		return launcher.Result{Outcome: runs.OutcomeUsage, Err: err}
+	}
+	defer tidy(opts.Out, job.Workers)
+	return r.q.Run(r.q.life, job, opts, launcher.Stopper{Graceful: r.job.stop})
+}
+
+// describe returns the job as a session takes it.
+func (r *run) describe() (job launcher.Job, err error) {
+	script, submitted := r.script, r.submitted
+	submitted.Number, submitted.ArrayNumber = r.job.Number, r.job.Array
+	script.Submitted, script.Stdout, script.Stderr = &submitted, r.stdout.pattern(), r.stderr.pattern()
+	if script.Join = r.stdout.path != "" && r.stdout.path == r.stderr.path; script.Join {
+		script.Stderr = ""
+	}
+	job = launcher.Job{
+		Dir: r.dir, App: r.command.App, Args: r.command.Args, Name: script.Name, Runtime: "command", Script: &script,
+		Workers: max(script.Hosts, 1), Cores: script.Cores, Memory: script.Memory, GPUs: script.GPUs, Disk: script.Disk, Walltime: script.Walltime,
+		Project: project.Whole(submitted.Root, r.dir, r.q.Own), Inputs: []launcher.Input{{Src: r.file, Dst: scriptName}},
+		Stdin: script.Stdin, Env: r.env, Share: r.q.Share,
+	}
+	if job.Workers > 1 {
+		job.Once = new(wire.Once)
+	}
+	if task := r.job.Task; task >= 0 {
+		job.Env = append(slices.Clip(job.Env), fmt.Sprint("ZORILLA_TASK=", task), fmt.Sprint("SLURM_ARRAY_TASK_ID=", task))
+	}
+	if r.task != nil {
+		job.Project.Thin(filepath.Dir(filepath.Dir(r.dir)), slices.Clone(r.task))
+	}
+	for _, dir := range r.q.Inputs {
+		in := launcher.Input{Src: dir, Dst: wire.InputName(len(submitted.Inputs)), Shared: true}
+		if _, inside := below(submitted.Root, dir); inside {
+			in.Dst = job.Project.Input(dir, "")
+		} else {
+			submitted.Inputs = append(submitted.Inputs, dir)
+		}
+		job.Inputs = append(job.Inputs, in)
+	}
+	for _, at := range slices.Compact([]string{r.stdout.atWorker, r.stderr.atWorker}) {
+		if at != "" && !strings.ContainsAny(at, `*?[]{}\!`) {
+			job.Live = append(job.Live, strings.ReplaceAll(at, "%N", "*"))
+		}
+	}
+	job.Packages, err = r.q.packagesOf(&submitted)
+	return job, err
+}
+
+func (r *run) event(e runs.Event) {
+	switch d := e.Data.(type) {
+	case runs.WorkerChanged:
+		if d.Rank == 0 {
+			r.workerChanged(e.Run, d)
+		}
+	case runs.OutputWritten:
+		r.write(d.Stream, d.Data)
+	case runs.Warned:
+		r.q.warn(r.job.ID(), strings.TrimPrefix(d.Text, "worker 0: "))
+	case runs.PackagesFound:
+		r.q.warn("", fmt.Sprintf("packages of %s: %s", d.From, cmp.Or(d.Doing, "they go along")))
+	}
+}
+
+func (r *run) workerChanged(name string, w runs.WorkerChanged) {
+	if w.State == "running" {
+		r.site = w.Site
+		for _, o := range []*output{r.stdout, r.stderr} {
+			if o.atWorker == "" {
+				r.err = cmp.Or(r.err, o.open(r.site, !r.script.Append))
+			}
+		}
+	}
+	r.why = w.Reason
+	q, j := r.q, r.job
+	q.change(func() {
+		switch w.State {
+		case "granted":
+			j.run, j.granted, j.exited = name, true, false
+		case "running":
+			j.Host, j.Start = hostName(cmp.Or(w.Host, w.Site)), int(time.Now().Unix())
+			q.set(j, record.Running, noReason)
+		case "exited":
+			j.exited = w.Exit != nil
+		case "lost":
+			if j.granted, j.exited = false, false; j.unwanted {
+				j.stopAs(record.Cancelled)
+			} else if j.State == record.Running && r.script.NoRequeue {
+				j.stopAs(record.NodeFail)
+			} else {
+				q.set(j, record.Pending, forResources)
+			}
+		}
+	})
+}
+
+// write takes what the job prints.
+func (r *run) write(stream string, data []byte) {
+	o, reply := r.stdout, Reply{Stdout: data}
+	if stream == "stderr" {
+		o, reply = r.stderr, Reply{Stderr: data}
+	}
+	switch {
+	case o.path == "":
+		r.caller(reply)
+	case o.atWorker == "" && r.err == nil:
+		if r.err = o.open(r.site, !r.script.Append); r.err == nil {
+			_, r.err = o.file.Write(data)
+		}
+	}
+}
+
+// conclude returns how the job has ended. What went wrong outside of its script is told, and is added
+// to its output, where programs look for it.
+func (r *run) conclude(result launcher.Result) (state record.State, reason string, exit int) {
+	var stoppedAs record.State
+	r.q.change(func() { stoppedAs = r.job.stoppedAs })
+	err := cmp.Or(result.Err, r.err)
+	switch state, reason, exit = record.Failed, badLaunch, 1; {
+	case result.Outcome == runs.OutcomeOK && err == nil:
+		state, reason, exit = record.Completed, noReason, 0
+	case stoppedAs == record.NodeFail:
+		state, reason, err = stoppedAs, noReason, errors.New("its host was lost, and --no-requeue forbids another start")
+	case result.Outcome == runs.OutcomeInterrupted || stoppedAs != "":
+		state, reason, exit, err = record.Cancelled, noReason, 0, nil
+	case result.Outcome == runs.OutcomeApp:
+		if reason, exit = badExit, result.Exit; r.why == "" {
+			err = r.err
+		}
+	case result.Outcome == runs.OutcomeLimit && r.site != "":
+		state, reason = record.Timeout, timeLimit
+	case r.site != "":
+		reason = noReason
+	}
+	if err != nil {
+		r.q.warn(r.job.ID(), err.Error())
+		if r.stderr.open(r.site, false) == nil && r.stderr.file != nil {
+			fmt.Fprintf(r.stderr.file, "zorilla: job %s: %v\n", r.job.ID(), err)
+		}
+	}
+	r.stdout.file.Close()
+	r.stderr.file.Close()
+	return state, reason, exit
+}
+
+// signal runs scancel with some options at the workers of the jobs that run.
+func (q *Queue) signal(numbers []int, options []string) error {
+	names := make(map[int]string)
+	q.each(numbers, func(j *job) {
+		if j.State == record.Running && !j.exited {
+			names[j.Number] = j.run
+		}
+	})
+	state, err := runs.OpenState("")
+	if err != nil {
+		return err
+	}
+	session, err := state.Control(q.session.Run)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(q.life, patience/2)
+	defer cancel()
+	var errs []error
+	for number, name := range names {
+		argv := slices.Concat([]string{"sh", "-c", `exec "$ZORILLA_BATCH/bin/$0" "$@"`, "scancel"}, options, []string{strconv.Itoa(number)})
+		if err := atWorker(ctx, session.Inner(name), argv); err != nil {
+			errs = append(errs, fmt.Errorf("job %d did not get the signal: %w", number, err))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func atWorker(ctx context.Context, job *runs.Control, argv []string) error {
+	conn, err := gateway.Dial(ctx, job, access.Shell, 0, 0)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { conn.Close() })()
+	client, err := rsh.Start(conn, rsh.Command{Argv: argv})
+	if err != nil {
+		return err
+	}
+	// The connection ends with the job, which the signal may well end.
+	if status, err := client.Wait(strings.NewReader(""), io.Discard, io.Discard); err == nil && status == 1 {
+		return errors.New("its worker knows no such signal, or its script has not begun")
+	}
+	return ctx.Err()
+}

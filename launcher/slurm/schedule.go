@@ -1,0 +1,165 @@
+package slurm
+
+import (
+	"slices"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher"
+	"github.com/zorilla-grid/zorilla/launcher/jobscript"
+	"github.com/zorilla-grid/zorilla/launcher/slurm/record"
+)
+
+// Why a job waits or has ended, in Slurm's words: some programs know no others.
+const (
+	noReason       = "None"
+	forResources   = "Resources"
+	forDependency  = "Dependency"
+	neverSatisfied = "DependencyNeverSatisfied"
+	forUser        = "JobHeldUser"
+	forBeginTime   = "BeginTime"
+	forTaskLimit   = "JobArrayTaskLimit"
+	badExit        = "NonZeroExitCode"
+	badLaunch      = "JobLaunchFailure"
+	timeLimit      = "TimeLimit"
+)
+
+// lookEvery is how often the clock and the session's pilots are looked at while jobs wait.
+const lookEvery = 250 * time.Millisecond
+
+// loop gives jobs to the session.
+func (q *Queue) loop() {
+	var info launcher.Info
+	var asked time.Time
+	var timer <-chan time.Time
+	for {
+		select {
+		case <-q.wake:
+		case <-timer:
+		case <-q.life.Done():
+			return
+		}
+		if time.Since(asked) >= lookEvery {
+			info, _ = q.Info(q.life) // a session that has gone fails each job, with the reason
+			asked = time.Now()
+		}
+		q.change(func() {
+			q.schedule(time.Now(), roomOf(info))
+			if timer = nil; len(q.pending) > 0 {
+				timer = time.After(lookEvery)
+			}
+		})
+	}
+}
+
+// schedule starts the jobs that can, oldest first.
+func (q *Queue) schedule(now time.Time, free room) {
+	oldest := make(map[string]int) // for each name the first batch that has not ended
+	note := func(j *job) {
+		if first, ok := oldest[j.Name]; !ok || j.Array < first {
+			oldest[j.Name] = j.Array
+		}
+	}
+	for j := range q.active {
+		note(j)
+		if free.use(&j.batch.script); !j.granted {
+			free.requests--
+		}
+	}
+	q.pending = slices.DeleteFunc(q.pending, func(j *job) bool {
+		if j.State.Final() {
+			return true
+		}
+		note(j)
+		b, reason := j.batch, forResources
+		switch verdict := b.after.check(j, oldest[j.Name] == j.Array); {
+		case verdict == never:
+			if q.end(j, record.Cancelled, neverSatisfied, 0); b.count.open == 0 {
+				q.Tell("job %d is cancelled: its dependency %s can never be satisfied", j.Array, b.after.text)
+			}
+			return true
+		case j.held && q.draining != nil:
+			q.warn(j.ID(), "it is cancelled, as are all jobs that are still held")
+			q.end(j, record.Cancelled, forUser, 0)
+			return true
+		case j.held:
+			reason = forUser
+		case verdict == notYet:
+			reason = forDependency
+		case b.begin.Sub(now) > Settle:
+			reason = forBeginTime
+		case b.begin.After(now):
+			return false
+		case b.most > 0 && b.active >= b.most:
+			reason = forTaskLimit
+		case len(q.active) < launcher.MaxJobs && free.admit(&b.script):
+			q.start(j)
+			return true
+		}
+		q.set(j, record.Pending, reason)
+		return false
+	})
+}
+
+// An amount is what all pilots of a session have together, or what a job needs of that.
+type amount struct{ slots, gpus, memory int64 }
+
+func (a amount) within(b amount) bool {
+	return a.slots <= b.slots && a.gpus <= max(b.gpus, 0) && a.memory <= max(b.memory, 0)
+}
+
+// room estimates which jobs the session could start now. The session decides where they run.
+type room struct {
+	all, free amount
+	slotCores int64
+	requests  int  // jobs that may wait in the session beyond that, so that it asks its sites for pilots
+	reserved  bool // the next slots are for an older job
+}
+
+func roomOf(info launcher.Info) room {
+	var r room
+	for _, p := range info.Pilots {
+		r.all.slots += int64(p.Offer.Slots)
+		r.all.gpus += int64(p.Offer.GPUs)
+		r.all.memory += p.Offer.Memory
+		r.slotCores = max(r.slotCores, int64(p.Offer.Cores/max(p.Offer.Slots, 1)))
+	}
+	for _, s := range info.Sites {
+		hasQueue := s.Files != "" // whose pilots are replaced only while work waits
+		if s.State != "failed" && (hasQueue || s.Up < max(s.Wanted, 1)) {
+			r.requests += max(s.Wanted-s.Up, 1)
+		}
+	}
+	r.free, r.slotCores = r.all, max(r.slotCores, 1)
+	return r
+}
+
+func (r *room) need(s *jobscript.Script) amount {
+	hosts := int64(max(s.Hosts, 1))
+	a := amount{slots: hosts * ((int64(s.Cores) + r.slotCores - 1) / r.slotCores), gpus: hosts * int64(s.GPUs)}
+	if r.all.memory > 0 { // else it is not known
+		a.memory = hosts * s.Memory
+	}
+	return a
+}
+
+// use counts a job that the session has. One that its pilots are too small for takes nothing from others.
+func (r *room) use(s *jobscript.Script) {
+	if a := r.need(s); a.within(r.all) {
+		r.free = amount{r.free.slots - a.slots, r.free.gpus - a.gpus, r.free.memory - a.memory}
+	}
+}
+
+// admit reports whether the session is to get a job now, and counts it then.
+func (r *room) admit(s *jobscript.Script) bool {
+	a := r.need(s)
+	switch fits := a.within(r.all); {
+	case a.within(r.free) && !r.reserved:
+	case r.requests > 0, !fits && r.requests == 0: // the session gets more pilots, or tells why it cannot
+		r.requests--
+	default:
+		r.reserved = r.reserved || fits && a.slots > r.free.slots
+		return false
+	}
+	r.use(s)
+	return true
+}

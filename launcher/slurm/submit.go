@@ -1,0 +1,214 @@
+package slurm
+
+import (
+	"cmp"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/launcher/command"
+	"github.com/zorilla-grid/zorilla/launcher/jobscript"
+	"github.com/zorilla-grid/zorilla/launcher/project"
+	"github.com/zorilla-grid/zorilla/launcher/slurm/record"
+	"github.com/zorilla-grid/zorilla/launcher/tasks"
+	"github.com/zorilla-grid/zorilla/launcher/words"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// Partition is the one that sinfo lists. A job may name any.
+const Partition = "all"
+
+// scriptName is the name of the script in a worker's directory.
+const scriptName = ".zorilla-script"
+
+// A template is what the jobs of one submission have in common. It does not change.
+type template struct {
+	script    jobscript.Script
+	submitted wire.Submitted
+	file      string // our copy of the script
+	dir       string // where it starts
+	command   *command.Command
+	env       []string
+	task      []string    // see nextflowTask
+	caller    func(Reply) // takes its output; mostly nil
+}
+
+// submit records a job. It reads none of the project, and asks no site.
+func (q *Queue) submit(s *Submission, send func(Reply)) (*batch, error) {
+	t, err := q.templateOf(s)
+	if err != nil {
+		return nil, err
+	}
+	b := &batch{template: t, begin: time.Now().Add(Settle), done: make(chan struct{})}
+	if s.Attached { // who waits for srun writes no more files
+		t.caller, b.begin = send, time.Now()
+	}
+	if s.Begin.After(b.begin) {
+		b.begin = s.Begin
+	}
+	indexes := []int{-1}
+	if s.Script.Tasks != "" {
+		sweep, err := tasks.Parse(tasks.Wanted{Array: []string{s.Script.Tasks}}, tasks.Files{})
+		if err != nil {
+			return nil, err
+		}
+		indexes, b.most = slices.Sorted(slices.Values(sweep.Numbers)), sweep.Most
+		t.script.Array = jobscript.ArrayOf(indexes)
+	}
+	if err = os.WriteFile(t.file, []byte(s.Text), 0o700); err == nil {
+		q.change(func() { err = q.add(b, s, indexes) })
+	}
+	if err != nil {
+		os.Remove(t.file)
+		return nil, err
+	}
+	return b, nil
+}
+
+// add gives a batch its jobs. The lock is held.
+func (q *Queue) add(b *batch, s *Submission, indexes []int) (err error) {
+	switch {
+	case q.closing.Err() != nil:
+		return ErrEnded
+	case q.left+len(indexes) > maxJobs:
+		return fmt.Errorf("the queue holds at most %d jobs; zorilla run --array takes more", maxJobs)
+	}
+	if b.after, err = q.readDependency(s.Dependency); err != nil {
+		return err
+	}
+	first, err := q.log.Numbers(len(indexes))
+	if err != nil {
+		return fmt.Errorf("number of the job: %w", err)
+	}
+	hosts := max(b.script.Hosts, 1)
+	for i, index := range indexes {
+		j := &job{batch: b, held: s.Hold, Job: record.Job{
+			Number: first + i, Array: first, Task: index, Submit: int(time.Now().Unix()),
+			Nodes: hosts, Cores: hosts * b.script.Cores, Megabytes: int(b.script.Memory >> 20), Limit: int(b.script.Walltime.Seconds()),
+			Name: b.script.Name, Partition: cmp.Or(s.Partition, Partition), Comment: s.Comment, Dir: b.dir,
+		}}
+		j.Stdout, j.Stderr = b.outputPaths(&j.Job)
+		q.set(j, record.Pending, noReason)
+		q.jobs[j.Number], b.jobs = j, append(b.jobs, j)
+	}
+	if len(q.pending) == 0 || s.Attached { // else the loop looks soon
+		q.nudge()
+	}
+	q.pending, q.left = append(q.pending, b.jobs...), q.left+len(b.jobs)
+	q.roots[b.submitted.Root] = true
+	return nil
+}
+
+func (q *Queue) templateOf(s *Submission) (t *template, err error) {
+	t = &template{script: s.Script, dir: project.Real(absolute(s.Dir, s.Script.Dir)), file: filepath.Join(q.Dir(), scriptsName, rand.Text())}
+	if info, err := os.Stat(t.dir); err != nil || !info.IsDir() {
+		return nil, fmt.Errorf("--chdir %s: there is no such directory", t.dir)
+	}
+	root := q.Root
+	if _, ok := below(root, t.dir); !ok {
+		if root, err = project.RootFor(t.dir); err != nil {
+			return nil, err
+		}
+	}
+	env := make(map[string]string)
+	for _, kv := range s.Env {
+		name, value, _ := strings.Cut(kv, "=")
+		env[name] = value
+	}
+	t.submitted = wire.Submitted{Root: root, From: project.Real(s.Dir), Link: q.Link,
+		Environment: q.environmentOf(s.Text+" "+strings.Join(s.Args, " "), env["PATH"], root)}
+	if t.submitted.Environment == root && q.session.Remote {
+		return nil, errors.New("the project is itself a Python environment; make that in a directory of its own, such as .venv")
+	}
+	script := &t.script
+	script.Path, script.Dir = filepath.Join(root, scriptName), ""
+	script.Name = strings.ToValidUTF8(words.Shortened(script.Name, wire.MaxName/2), "_")
+	script.SubmitHost, _ = os.Hostname()
+	t.command = command.JobScript(append([]string{script.Path}, s.Args...), s.Text, "")
+	t.task = nextflowTask(s, t.dir)
+	q.chooseVariables(t, s.Text, env)
+	q.tellOfOptions(script)
+	script.Directives, script.Names = nil, nil
+	return t, nil
+}
+
+// chooseVariables has those go along that the script reads, and those that the program which submits has set.
+func (q *Queue) chooseVariables(t *template, text string, env map[string]string) {
+	for _, kv := range q.Env {
+		name, _, _ := strings.Cut(kv, "=")
+		delete(env, name)
+	}
+	names := jobscript.Uses(text, ".", t.command.InShell(), func(name string) string { return env[name] }).Variables
+	for name, value := range env {
+		if os.Getenv(name) != value {
+			names = append(names, name)
+		}
+	}
+	v := t.script.Choose(names, func(name string) (string, bool) { value, ok := env[name]; return value, ok })
+	t.env, t.script.Defaults, t.script.Withheld = slices.Concat(q.Env, v.Set), v.Defaults, v.Withheld
+	for _, name := range v.NeedFlag {
+		q.warn("", fmt.Sprintf("jobs do not get %s, which may be secret or is too long; to send it write zorilla slurm --env %[1]s", name))
+	}
+}
+
+func (q *Queue) tellOfOptions(s *jobscript.Script) {
+	for _, n := range s.Names {
+		if n.Kind == gat.OptionName {
+			q.warn("", fmt.Sprintf("the option %s is not known, and is left out", n.Value[:strings.IndexAny(n.Value+"=", "= ")]))
+		}
+	}
+	for _, d := range s.Directives {
+		if d.Warning != "" {
+			q.warn("", d.Warning)
+		}
+	}
+	if s.Mail {
+		q.warn("", "jobs ask for mail, which is not sent")
+	}
+}
+
+// nextflowTask returns the directory of a task of Nextflow, work/XX/HASH, and the paths in work that its
+// script names; nil for other jobs. Work keeps the files of all tasks, and each names those that it needs.
+func nextflowTask(s *Submission, dir string) []string {
+	if s.Script.Tasks != "" || !strings.Contains(s.Text, "nxf_stage()") || len(filepath.Base(filepath.Dir(dir))) != 2 || exists(dir, ".command.stage") {
+		return nil
+	}
+	work := filepath.Dir(filepath.Dir(dir))
+	if strings.ContainsAny(work, ` '"\()!&|<>;:`) { // the script has it with escapes
+		return nil
+	}
+	paths := []string{dir}
+	for _, rest := range strings.Split(s.Text, work+"/")[1:] {
+		path := rest[:strings.IndexAny(rest+" ", " \t\n\"';)")]
+		if before, _, escaped := strings.Cut(path, `\`); escaped {
+			path = filepath.Dir(before)
+		}
+		paths = append(paths, filepath.Join(work, path))
+	}
+	return paths
+}
+
+// absolute returns a path as seen from a directory.
+func absolute(dir, path string) string {
+	if filepath.IsAbs(path) {
+		return filepath.Clean(path)
+	}
+	return filepath.Join(dir, path)
+}
+
+// below returns a path relative to a directory, and whether it lies in that.
+func below(dir, path string) (string, bool) {
+	rel, err := filepath.Rel(dir, path)
+	return rel, err == nil && filepath.IsLocal(rel)
+}
+
+func exists(dir, name string) bool {
+	_, err := os.Stat(filepath.Join(dir, name))
+	return err == nil
+}
