@@ -6,10 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -107,7 +109,7 @@ func (b Bind) mount() error {
 	if err != nil {
 		return err
 	}
-	entries, _ := os.ReadDir(dir) // that of another user shows none
+	entries := entriesOf(dir)
 	// It is unbindable at first, so that no bind copies it into itself.
 	if err := cmp.Or(unix.Mount("none", at, "tmpfs", 0, "mode=755"), unix.Mount("", at, "", unix.MS_UNBINDABLE, "")); err != nil {
 		return err
@@ -135,6 +137,30 @@ func (b Bind) mount() error {
 		}
 	}
 	return bind(b.Real, b.Path)
+}
+
+// maxEntries is how many entries of a covered directory are all kept.
+const maxEntries = 256
+
+// entriesOf returns what stays visible of a directory that is to be covered. That is often a cluster's /home,
+// which may have thousands of entries, forbid to list them, or mount each that is touched. Then only
+// those stay that the command or its environment names.
+func entriesOf(dir string) []fs.DirEntry {
+	var system unix.Statfs_t
+	if unix.Statfs(dir, &system) == nil && system.Type != unix.AUTOFS_SUPER_MAGIC {
+		if all, err := os.ReadDir(dir); err == nil && len(all) <= maxEntries || dir == "/" {
+			return all
+		}
+	}
+	home, _ := filepath.EvalSymlinks(os.Getenv("HOME"))
+	named := make(map[string]fs.DirEntry)
+	for _, rest := range strings.Split(strings.Join(slices.Concat(os.Args, os.Environ(), []string{home}), ":"), dir+"/")[1:] {
+		name := rest[:strings.IndexAny(rest+":", "/:")]
+		if info, err := os.Lstat(dir + "/" + name); err == nil && strings.Trim(name, ".") != "" {
+			named[name] = fs.FileInfoToDirEntry(info)
+		}
+	}
+	return slices.Collect(maps.Values(named))
 }
 
 // keep shows an entry of a covered directory in the one that covers it.

@@ -4,6 +4,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"testing"
 )
 
@@ -54,5 +55,16 @@ func TestLink(t *testing.T) {
 	}
 	if left, _ := os.ReadDir(dir); len(left) > 0 {
 		t.Errorf("left: %v", left)
+	}
+}
+
+func TestManyHomes(t *testing.T) {
+	dir := t.TempDir()
+	for i := range maxEntries + 1 {
+		os.Mkdir(filepath.Join(dir, strconv.Itoa(i)), 0o700)
+	}
+	t.Setenv("HOME", dir+"/7")
+	if got := entriesOf(dir); len(got) != 1 || got[0].Name() != "7" {
+		t.Errorf("%d entries are kept, want the user's own", len(got))
 	}
 }
