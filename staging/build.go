@@ -276,7 +276,9 @@ func (b *builder) entry(n uint32, f *found) (*given, error) {
 		return directory(f.path, f.info, n), nil
 	case f.info.Mode()&fs.ModeSymlink != 0:
 		target, err := f.dir.Readlink(f.base)
-		if err != nil {
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil, nil
+		} else if err != nil {
 			return nil, fmt.Errorf("%s: %w", b.name(n, f.path), err)
 		}
 		to, inside := b.target(n, f.path, target)

@@ -80,6 +80,9 @@ func (w *walker) one(ctx context.Context, f *found, depth int) error {
 		} else if sub, f.err = f.dir.OpenRoot(f.base); f.err == nil {
 			names, f.err = list(sub)
 		}
+		if errors.Is(f.err, fs.ErrNotExist) {
+			f.err = nil // it was removed a moment ago, and so is empty
+		}
 	}
 	if err := w.visit(f); err != nil || f.err != nil || sub == nil {
 		if sub != nil {
