@@ -8,7 +8,7 @@ import (
 // Venv is [Conda] for a virtual environment of the system's Python, with packages that pip installs.
 func Venv(t testing.TB, name string, packages ...string) string {
 	t.Helper()
-	return madeBy(t, name, `/usr/bin/python3 -m venv --without-pip "$0" && python3 -m pip --python "$0/bin/python" install -q "$@"`, packages...)
+	return madeBy(t, name, `/usr/bin/python3 -m venv --without-pip "$0" && python3 -m pip --python "$0/bin/python" install -q pip "$@"`, packages...)
 }
 
 // Maven is [Conda] for a directory with the jars of an artefact and of all that it needs.

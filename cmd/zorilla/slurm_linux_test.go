@@ -19,7 +19,9 @@ func TestSubmittedOverSites(t *testing.T) {
 func TestSubmitters(t *testing.T) {
 	submitOverSites(t, "submitters", func() []string {
 		return []string{
-			"VENV=" + testbed.Venv(t, "submitters", "snakemake", "snakemake-executor-plugin-slurm", "submitit", "hydra-submitit-launcher", "parsl"),
+			"SNAKEMAKE=" + testbed.Venv(t, "snakemake", "snakemake", "snakemake-executor-plugin-slurm"),
+			"SUBMITIT=" + testbed.Venv(t, "submitit", "submitit", "hydra-submitit-launcher"),
+			"PARSL=" + testbed.Venv(t, "parsl", "parsl"),
 			"NEXTFLOW=" + testbed.Maven(t, "io.nextflow", "nextflow", "22.10.7"),
 		}
 	})

@@ -157,6 +157,9 @@ func (v *Preview) Close() error {
 	for path, s := range v.shown {
 		v.hide(path, s)
 	}
+	if v.run.Watched {
+		v.dirs = nil // other jobs are about to put files there
+	}
 	slices.Sort(v.dirs)
 	for _, dir := range slices.Backward(v.dirs) {
 		os.Remove(dir) // if it is empty
