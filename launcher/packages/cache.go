@@ -71,11 +71,14 @@ func (c *Cache) lock(ctx context.Context) (io.Closer, error) {
 	return packages.Lock(ctx, c.at("lock"))
 }
 
-// touch notes that files are in use.
+// touch notes that files are in use, at most once a day: other jobs may be sending them, and take a new
+// time for a change.
 func touch(paths ...string) {
 	now := time.Now()
 	for _, path := range paths {
-		os.Chtimes(path, now, now) //nolint:errcheck // it may go sooner
+		if info, err := os.Stat(path); err == nil && now.Sub(info.ModTime()) > 24*time.Hour {
+			os.Chtimes(path, now, now) //nolint:errcheck // it may go sooner
+		}
 	}
 }
 
