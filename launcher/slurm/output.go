@@ -12,6 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/slurm/record"
 	"github.com/zorilla-grid/zorilla/pilot/batchjob"
+	"github.com/zorilla-grid/zorilla/pilot/scratch"
 )
 
 // outputPaths returns the files for what a job prints; empty for what goes to the caller of srun. They
@@ -135,7 +136,7 @@ func removeEmpty(dir string) {
 	list, _ := os.ReadDir(dir) // then it stays
 	for _, e := range list {
 		if e.Name() == "__pycache__" {
-			os.RemoveAll(filepath.Join(dir, e.Name()))
+			scratch.Remove(filepath.Join(dir, e.Name()))
 		} else if e.IsDir() {
 			removeEmpty(filepath.Join(dir, e.Name()))
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/slurm/record"
 	"github.com/zorilla-grid/zorilla/launcher/words"
 	"github.com/zorilla-grid/zorilla/pilot/access"
+	"github.com/zorilla-grid/zorilla/pilot/scratch"
 )
 
 // Settle is how long after sbatch a job's files are taken at the earliest.
@@ -178,7 +179,7 @@ func (q *Queue) Close() error {
 	for root := range q.roots {
 		removeArrivals(root)
 	}
-	return errors.Join(os.Remove(filepath.Join(q.Dir(), socketName)), os.RemoveAll(filepath.Join(q.Dir(), scriptsName)), q.log.Close())
+	return errors.Join(os.Remove(filepath.Join(q.Dir(), socketName)), scratch.Remove(filepath.Join(q.Dir(), scriptsName)), q.log.Close())
 }
 
 // change calls f with the lock, and writes the record.

@@ -72,7 +72,7 @@ func (t *attempt) bindsFor(s *wire.Submitted) (binds []samepath.Bind, err error)
 		prefix := cmp.Or(valueOf(env, "VIRTUAL_ENV"), valueOf(env, "CONDA_PREFIX"))
 		if at, inside := strings.CutPrefix(s.Environment, s.Root+"/"); prefix != "" && inside {
 			root := t.sandbox.Root()
-			err = errors.Join(root.RemoveAll(at), root.MkdirAll(filepath.Dir(at), 0o777), root.Symlink(prefix, at))
+			err = errors.Join(root.MkdirAll(filepath.Dir(at), 0o777), root.Symlink(prefix, at))
 		} else if prefix != "" {
 			binds = append(binds, samepath.Bind{Path: s.Environment, Real: prefix})
 		}

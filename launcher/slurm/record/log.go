@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/pilot/scratch"
 )
 
 const (
@@ -46,7 +47,7 @@ func Create(all string) (_ *Log, err error) {
 	old, _ := queues(all) // Read tells what is wrong
 	for _, q := range old {
 		if !q.alive && time.Since(q.changed) > keepFor {
-			os.RemoveAll(q.dir)
+			scratch.Remove(q.dir)
 		}
 	}
 	l := new(Log)
@@ -58,7 +59,7 @@ func Create(all string) (_ *Log, err error) {
 	}
 	if err != nil {
 		l.lock.Close()
-		return nil, errors.Join(err, os.RemoveAll(l.Dir))
+		return nil, errors.Join(err, scratch.Remove(l.Dir))
 	}
 	return l, nil
 }
