@@ -28,6 +28,7 @@ const (
 
 // Send implements [sock.Router].
 func (w router) Send(port uint16, to netip.AddrPort, data []byte) {
+	<-w.attached
 	switch rank, isWorker := roster.RankAt(to.Addr()); {
 	case isWorker && rank < w.job.size:
 		if neighbour := w.job.worker(rank); neighbour != nil {

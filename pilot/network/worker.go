@@ -27,6 +27,7 @@ type Worker struct {
 	job       *job
 	self      wire.Attempt
 	way       attachment
+	attached  chan struct{} // closed when way is set, whose goroutines begin before that
 	life      context.Context
 	cancel    context.CancelFunc
 	questions chan struct{} // a semaphore for those to the host's name server
@@ -49,13 +50,14 @@ func (n *Node) Join(r *roster.Job, self wire.Attempt) (*Worker, error) {
 	if err != nil {
 		return nil, fmt.Errorf("the job's network: %w", err)
 	}
-	w := &Worker{job: j, self: self, questions: make(chan struct{}, maxQuestions),
+	w := &Worker{job: j, self: self, attached: make(chan struct{}), questions: make(chan struct{}, maxQuestions),
 		services: make(map[netip.AddrPort]Service), outboxes: make(map[int]chan []byte), outside: make(map[uint16]*net.UDPConn)}
 	w.life, w.cancel = context.WithCancel(r.Context())
 	if w.way, err = j.attach(w.life, int(self.Rank), router{w}); err != nil {
 		w.cancel()
 		return nil, fmt.Errorf("the job's network: %w", err)
 	}
+	close(w.attached)
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.workers[int(self.Rank)] = w
