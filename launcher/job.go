@@ -64,6 +64,10 @@ type Job struct {
 	// position, which does not move. It stays the caller's.
 	StdinFrom File
 
+	// Channel is the path of a Unix socket here, to which each worker's standard input is connected
+	// instead: see package channel.
+	Channel string
+
 	Cores  int   // cores per worker; 0 means one slot
 	Memory int64 // bytes per worker; 0 means the slot's share
 	GPUs   int   // GPUs per worker

@@ -26,7 +26,7 @@ func (job *Job) checkNetwork() error {
 // network returns which network the job's primary is to give to the workers, in a run over so many sites.
 func (job *Job) network(sites int) wire.Network {
 	switch {
-	case job.Sweep != nil || job.Workers < 2:
+	case job.Sweep != nil || job.Workers < 2 || job.Channel != "":
 		return ""
 	case sites == 1:
 		return cmp.Or(job.Network, wire.NetworkHost)

@@ -40,6 +40,7 @@ func (s *Session) start() error {
 	err := s.Start(session.Jobs{
 		Home: s, Effects: s.effects, Versions: s.answerVersions, Moved: s.moved, Tick: s.tick,
 		Streams: map[wire.StreamKind]transport.Handler{
+			wire.StreamChannel:  s.serveChannel,
 			wire.StreamOutput:   s.output,
 			wire.StreamPackages: s.servePackages,
 			wire.StreamAccess:   s.serveShared,

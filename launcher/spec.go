@@ -114,6 +114,7 @@ func (j *jobRun) spec(set *staging.Built) job.Spec {
 		Outputs: want.Outputs,
 		Memory:  want.Memory,
 
+		Channel:    want.Channel != "",
 		Walltime:   want.Walltime,
 		Live:       want.Live,
 		Checkpoint: want.Checkpoint,

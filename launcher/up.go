@@ -188,7 +188,8 @@ type JobInfo struct {
 	Run         string
 	Command     []string
 	Began       time.Time
-	Workers     int // that run
+	Workers     int  // that run
+	Waits       bool // for more slots
 	CoreSeconds float64
 }
 
@@ -200,7 +201,7 @@ func (s *Session) Info() Info {
 	defer s.mu.Unlock()
 	info.Sites, info.Ended = s.siteList(), s.ended
 	for _, j := range s.jobs {
-		one := JobInfo{Run: j.name, Command: j.opts.Command, Began: j.began}
+		one := JobInfo{Run: j.name, Command: j.opts.Command, Began: j.began, Waits: j.demand.Waits()}
 		var used map[string]float64
 		one.Workers, used = j.meter.Read(time.Now())
 		for _, seconds := range used {

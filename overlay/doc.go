@@ -188,6 +188,9 @@
 // Workers of one job reach each other's ports. A program that runs what its peers send, as Dask and
 // Ray do, gives each of its sites the powers of the others.
 //
+// A pool in Python (launcher/python) is the exception to all of this: results are pickles, which run
+// code where they are read. Who opens a pool trusts each of its sites with home, and so with all others.
+//
 // Where neither the sites file nor the scheduler says how many cores a pilot in a queue
 // can have, it gets as many workers as it says to have slots for.
 //

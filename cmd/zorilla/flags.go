@@ -70,7 +70,7 @@ func wanted(c *cli.Context, in *runningSession) (launcher.Job, launcher.Options,
 		opts.Remarks, opts.Warnings = script.notes, append(opts.Warnings, script.warnings...)
 	}
 	if in != nil {
-		opts.Remarks = append(opts.Remarks, in.adopt(c, &job))
+		opts.Remarks = append(opts.Remarks, adoptSizes(c, in.info, &job))
 	}
 	return job, opts, nil
 }

@@ -132,6 +132,7 @@ func newApp(stdout, stderr *os.File) *cli.App {
 		quits(completionCommand(stdout)),
 		quits(manCommand(stdout)),
 		quits(versionCommand(stdout)),
+		poolCommand(stdout, stderr),
 		completeCommand(func() *cli.App { return newApp(stdout, stderr) }, stdout),
 	}
 	for _, c := range commands {

@@ -89,15 +89,15 @@ func chosenSession(c *cli.Context) (*runningSession, error) {
 	return &runningSession{client, info}, nil
 }
 
-// adopt gives a job the sizes of the session that it does not name itself, and returns what to tell of it.
-func (s *runningSession) adopt(c *cli.Context, job *launcher.Job) string {
-	text := fmt.Sprintf("in session %s", s.Name)
-	if job.Script == nil && !c.IsSet("cores") && s.info.Cores > 0 {
-		job.Cores = s.info.Cores
+// adoptSizes gives a job the sizes of the session that it does not name itself, and returns what to tell of it.
+func adoptSizes(c *cli.Context, info launcher.Info, job *launcher.Job) string {
+	text := fmt.Sprintf("in session %s", info.Name)
+	if job.Script == nil && !c.IsSet("cores") && info.Cores > 0 {
+		job.Cores = info.Cores
 		text += fmt.Sprintf(", with its --cores %d", job.Cores)
 	}
-	if job.Script == nil && !c.IsSet("gpus") && s.info.GPUs > 0 {
-		job.GPUs = s.info.GPUs
+	if job.Script == nil && !c.IsSet("gpus") && info.GPUs > 0 {
+		job.GPUs = info.GPUs
 		text += fmt.Sprintf(", with its --gpus %d", job.GPUs)
 	}
 	return text + "; --new takes other machines"

@@ -136,6 +136,13 @@ func (d *Demand) Tasks(left int) {
 	d.tasks, d.left = max(d.tasks, left), left
 }
 
+// Waits reports whether the job wants more slots than it has.
+func (d *Demand) Waits() bool {
+	d.u.mu.Lock()
+	defer d.u.mu.Unlock()
+	return d.opened && !d.over && d.count(job.Granted, job.Staging, job.Running) < min(d.work(), d.job.Workers)
+}
+
 // work is how many workers, or tasks, have not ended.
 func (d *Demand) work() int {
 	if d.tasks > 0 {

@@ -32,7 +32,7 @@ const (
 // for bulk, or takes credit.
 func isBulk(k wire.StreamKind) bool {
 	switch k {
-	case wire.StreamAccess, wire.StreamFetch, wire.StreamSwarm, wire.StreamReplica, wire.StreamOutput, wire.StreamDial, wire.StreamLog, wire.StreamNetwork, wire.StreamStripe:
+	case wire.StreamAccess, wire.StreamFetch, wire.StreamSwarm, wire.StreamReplica, wire.StreamOutput, wire.StreamChannel, wire.StreamDial, wire.StreamLog, wire.StreamNetwork, wire.StreamStripe:
 		return true
 	}
 	return false

@@ -38,6 +38,8 @@ const (
 	StreamRoster  StreamKind = 30 // where the workers of a job are, from its primary to a pilot
 	StreamNetwork StreamKind = 31 // a connection, or datagrams, between workers in a job's own network
 
+	StreamChannel StreamKind = 50 // between a worker and a program at home, from the worker's pilot
+
 	maxStreamKind StreamKind = 63 // hubs relay all kinds; the destination refuses those that it does not serve
 )
 

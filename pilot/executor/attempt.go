@@ -19,6 +19,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/batchjob"
+	"github.com/zorilla-grid/zorilla/pilot/channel"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/jelserver"
 	"github.com/zorilla-grid/zorilla/pilot/network"
@@ -362,6 +363,13 @@ func (t *attempt) begin(spec worker.Spec) (*worker.Process, error) {
 		}
 		defer stdin.Close()
 		spec.Stdin = stdin
+	} else if t.start.Program.Channel {
+		stdin, err := t.openChannel()
+		if err != nil {
+			return nil, fmt.Errorf("channel to home: %w", err)
+		}
+		defer stdin.Close()
+		spec.Stdin, spec.Env = stdin, append(spec.Env, channel.DirVariable+"="+t.x.channelDir())
 	}
 	process, err := t.x.supervisor.Start(t.starting, spec)
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -72,6 +73,7 @@ type Executor struct {
 
 	siteInputs map[wire.JobID][]*siteInput
 
+	channels atomic.Int32 // that are open
 	attempts map[wire.Key]*attempt
 	tasks    map[wire.JobID]*tasks
 	diskFree func(path string) (int64, error)

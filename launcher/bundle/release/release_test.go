@@ -52,7 +52,7 @@ func TestWheel(t *testing.T) {
 		t.Skipf("no Python that makes virtual environments: %v: %s", err, out)
 	}
 	bin := filepath.Join(env, "bin")
-	if out, err := exec.Command(filepath.Join(bin, "python3"), "-m", "pip", "install", "--no-index", "--no-cache-dir", "--disable-pip-version-check", wheel).CombinedOutput(); err != nil {
+	if out, err := exec.Command(filepath.Join(bin, "python3"), "-m", "pip", "install", "--no-index", "--no-deps", "--no-cache-dir", "--disable-pip-version-check", wheel).CombinedOutput(); err != nil {
 		t.Fatalf("pip install: %v\n%s", err, out)
 	}
 	for _, name := range []string{"zorilla", "zorilla-grid"} {

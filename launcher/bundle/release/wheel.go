@@ -3,7 +3,6 @@ package main
 import (
 	"archive/zip"
 	"crypto/sha256"
-	_ "embed"
 	"encoding/base64"
 	"fmt"
 	"io"
@@ -26,12 +25,9 @@ var wheelTags = map[string]string{
 	"windows/amd64": "win_amd64",
 }
 
-//go:embed start.py
-var startPy string
-
 // writeWheel packs a program as a Python package, in the binary distribution format of the
 // Python packaging specifications. Installing it puts zorilla into the environment's
-// programs, and zorilla-grid, which uvx looks for, beside it.
+// programs, and zorilla-grid, which uvx looks for, beside it; and the module with the pool.
 func writeWheel(dir, platform, version, program string, backends ...string) (name string, err error) {
 	tag, ok := wheelTags[platform]
 	if !ok {
@@ -58,21 +54,28 @@ func writeWheel(dir, platform, version, program string, backends ...string) (nam
 		data []byte
 	}
 	files := []file{
-		{distribution + "/__init__.py", 0o644, nil},
-		{distribution + "/__main__.py", 0o644, []byte(startPy)},
 		{base + ".data/scripts/" + programName(platform), 0o755, data},
 		{info + "METADATA", 0o644, fmt.Appendf(nil, `Metadata-Version: 2.4
 Name: zorilla-grid
 Version: %s
 Summary: The command that works in your directory runs on every machine you can log in to
 License-Expression: Apache-2.0
-Requires-Python: >=3.7
+Requires-Python: >=3.8
+Requires-Dist: cloudpickle>=2
 Project-URL: Source, https://github.com/zorilla-grid/zorilla
 Description-Content-Type: text/markdown
 
 %s`, version, readme)},
 		{info + "WHEEL", 0o644, []byte("Wheel-Version: 1.0\nGenerator: zorilla\nRoot-Is-Purelib: false\n" + tags.String())},
 		{info + "entry_points.txt", 0o644, []byte("[console_scripts]\nzorilla-grid = " + distribution + ".__main__:main\n")},
+	}
+	modules, _ := filepath.Glob("launcher/python/" + distribution + "/*.py")
+	for _, path := range modules {
+		data, err := os.ReadFile(path)
+		if err != nil {
+			return "", err
+		}
+		files = append(files, file{distribution + "/" + filepath.Base(path), 0o644, data})
 	}
 	for _, path := range backends {
 		data, err := os.ReadFile(path)

@@ -2,10 +2,12 @@ package numbers_test
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -26,6 +28,31 @@ func (p *programs) command(h *launchertest.Bench, args ...string) *exec.Cmd {
 
 func (p *programs) sessions(b *testing.B) {
 	b.Run("first-output", p.sessionFirstOutput)
+	b.Run("python-pool", p.pythonPool)
+}
+
+// pythonPool compares calls that do nothing with those of dask.distributed.
+func (p *programs) pythonPool(b *testing.B) {
+	env, h := b.TempDir(), launchertest.NewBench(b, nil)
+	if out, err := exec.Command("sh", "-c", `python3 -m venv "$0" && "$0"/bin/pip -q install distributed`, env).CombinedOutput(); err != nil {
+		b.Fatalf("%v: %s", err, out)
+	}
+	source, _ := filepath.Abs("../../python")
+	for b.Loop() {
+		cmd := p.command(h, filepath.Join(env, "bin", "python"), "-B", filepath.Join(source, "tests", "beside_dask.py"))
+		cmd.Env, cmd.Stderr = append(cmd.Env, "PYTHONPATH="+source, "PATH="+p.dir+":"+os.Getenv("PATH")), os.Stderr
+		out, err := cmd.Output()
+		if err != nil {
+			b.Fatal(err)
+		}
+		for line := range strings.Lines(string(out)) {
+			seconds, unit := 0.0, ""
+			if _, err := fmt.Sscan(line, &seconds, &unit); err != nil {
+				b.Fatalf("%q: %v", line, err)
+			}
+			b.ReportMetric(seconds, unit)
+		}
+	}
 }
 
 // sessionFirstOutput compares a run in a session with ssh on a connection that is open. It may take 100 ms more.

@@ -1,0 +1,183 @@
+package python
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"net"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher"
+	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/agent"
+	"github.com/zorilla-grid/zorilla/pilot/channel"
+	"github.com/zorilla-grid/zorilla/pilot/scratch"
+)
+
+const (
+	// exitDisconnected is the status of a worker that has read the end of its channel.
+	exitDisconnected = 75
+	// endPatience is how long after the end of a channel the pilot may tell how its worker has ended.
+	// Then the worker counts as lost, and its call runs again.
+	endPatience = 10 * time.Second
+)
+
+// A job is workers that were asked for together. Each starts as soon as it has a slot.
+type job struct {
+	pool   *Pool
+	number int
+
+	mu       sync.Mutex
+	attempts map[[2]int]*attempt
+}
+
+type attempt struct {
+	connected bool
+	ended     chan struct{}
+	death     string // how its process has ended by itself; set before ended is closed
+}
+
+// run returns when the workers have ended. When ctx ends they are stopped.
+func (j *job) run(ctx context.Context, workers int) error {
+	p := j.pool
+	want, err := p.Job()
+	root := ""
+	if want.Project != nil {
+		root = want.Project.Root
+	}
+	if p.tell("started", j.number, cmp.Or(root, p.dir)); err != nil {
+		return err
+	}
+	out := filepath.Join(p.dir, strconv.Itoa(j.number))
+	want.Workers, want.Min, want.Channel = workers, 1, out+".sock"
+	l, err := agent.ListenUnix(want.Channel)
+	if err != nil {
+		return err
+	}
+	defer os.Remove(want.Channel)
+	j.attempts = make(map[[2]int]*attempt)
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer l.Close()
+	wg.Go(func() {
+		for c, err := l.Accept(); err == nil; c, err = l.Accept() {
+			wg.Go(func() { j.serve(ctx, c) })
+		}
+	})
+	r := p.Run(context.WithoutCancel(ctx), want, launcher.Options{Out: out, Unlisted: true, Command: command(), Events: j.event}, launcher.Stopper{Graceful: ctx.Done()})
+	if kept := keepFiles(out, "zorilla-"+r.Run); kept != "" {
+		p.Events(runs.Event{Data: runs.Noted{Text: "the files that calls have written are in " + kept}})
+	}
+	switch r.Outcome {
+	case runs.OutcomeOK, runs.OutcomeApp: // Python was told of each worker
+		if j.neverConnected() {
+			return r.Err
+		}
+		return nil
+	case runs.OutcomeInterrupted:
+		return errors.New("its session has gone down")
+	}
+	return r.Err
+}
+
+func (j *job) neverConnected() bool {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return !slices.ContainsFunc(slices.Collect(maps.Values(j.attempts)), func(a *attempt) bool { return a.connected })
+}
+
+// attempt returns what is known of one. The lock is held.
+func (j *job) attempt(rank, number int) *attempt {
+	key := [2]int{rank, number}
+	if j.attempts[key] == nil {
+		j.attempts[key] = &attempt{ended: make(chan struct{})}
+	}
+	return j.attempts[key]
+}
+
+func (j *job) event(e runs.Event) {
+	switch d := e.Data.(type) {
+	case runs.OutputWritten:
+		j.pool.tell("print", d.Stream, string(d.Data))
+	case runs.WorkerChanged:
+		if d.State == "exited" || d.State == "lost" || d.State == "stopped" {
+			j.ended(d)
+		}
+		if d.State == "done" { // the job replaces only workers that are lost
+			j.pool.tell("fewer", j.number)
+		}
+	default:
+		j.pool.Events(e)
+	}
+}
+
+func (j *job) ended(w runs.WorkerChanged) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	a := j.attempt(w.Rank, w.Attempt)
+	select {
+	case <-a.ended:
+		return
+	default:
+	}
+	if w.Exit != nil && *w.Exit != exitDisconnected {
+		a.death = strings.TrimSuffix(cmp.Or(w.Signal, fmt.Sprintf("exit status %d", *w.Exit))+": "+w.Reason, ": ")
+	}
+	close(a.ended)
+}
+
+// serve passes the frames of one worker's channel on, and then tells how the worker has ended.
+func (j *job) serve(ctx context.Context, c net.Conn) {
+	defer c.Close()
+	defer context.AfterFunc(ctx, func() { c.Close() })()
+	var who channel.Worker
+	if wire.ReadValue(c, channel.MaxFrame, &who) != nil {
+		return
+	}
+	j.mu.Lock()
+	a := j.attempt(who.Rank, who.Attempt)
+	again := a.connected
+	a.connected = true
+	j.mu.Unlock()
+	if again {
+		return
+	}
+	w := j.pool.add(c)
+	j.pool.tell("opened", w.number, j.number, who.Site, who.Host)
+	j.pool.relay(w, a.ended)
+	death := ""
+	select {
+	case <-a.ended:
+		death = a.death
+	case <-time.After(endPatience):
+	case <-ctx.Done():
+	}
+	j.pool.tell("closed", w.number, death)
+}
+
+// keepFiles moves an output directory to where the user finds it, if workers have left more than what
+// they printed, and returns where it is then. Otherwise it removes it.
+func keepFiles(out, to string) string {
+	files, _ := fs.Glob(os.DirFS(out), "worker-*/*")
+	if !slices.ContainsFunc(files, func(file string) bool {
+		name, _, _ := strings.Cut(path.Base(file), ".start-")
+		return name != "stdout" && name != "stderr"
+	}) {
+		to = ""
+	} else if os.Rename(out, to) != nil && os.CopyFS(to, os.DirFS(out)) != nil {
+		return out
+	}
+	scratch.Remove(out) //nolint:errcheck // it is among the temporary files
+	return to
+}

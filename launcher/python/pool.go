@@ -1,0 +1,200 @@
+package python
+
+import (
+	"bufio"
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"io"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher"
+	"github.com/zorilla-grid/zorilla/launcher/runs"
+)
+
+// mostYieldPause bounds the time between two workers that a pool gives up for a job that still waits.
+const mostYieldPause = time.Minute
+
+// A Pool serves one Executor.
+type Pool struct {
+	Job    func() (launcher.Job, error) // returns the job of workers, with the files as they are now
+	Run    func(context.Context, launcher.Job, launcher.Options, launcher.Stopper) launcher.Result
+	Info   func(context.Context) (launcher.Info, error)
+	Events func(runs.Event) // takes those of all jobs but output, on several goroutines
+
+	dir string // for sockets and output
+	wg  sync.WaitGroup
+
+	writing sync.Mutex
+	out     *bufio.Writer
+
+	mu      sync.Mutex
+	stops   map[int]context.CancelFunc // of jobs
+	workers map[int]*worker
+	last    int // number of a worker
+}
+
+// Serve does what Python asks for until that ends, or ctx does. It returns when all jobs have ended.
+func (p *Pool) Serve(ctx context.Context, in io.Reader, out io.Writer) (err error) {
+	if p.dir, err = os.MkdirTemp("", "zorilla-pool-"); err != nil {
+		return err
+	}
+	defer os.Remove(p.dir) // unless results had to stay there
+	p.out, p.stops, p.workers = bufio.NewWriterSize(out, 64<<10), make(map[int]context.CancelFunc), make(map[int]*worker)
+	ctx, cancel := context.WithCancel(ctx)
+	defer p.wg.Wait()
+	defer cancel()
+	requests := make(chan request)
+	go func() { // a read of standard input cannot be broken off; it ends with the process
+		defer cancel()
+		p.read(ctx, bufio.NewReaderSize(in, 64<<10), requests)
+	}()
+	var others yielder
+	tick := time.NewTicker(time.Second)
+	defer tick.Stop()
+	for p.tellStatus(ctx, &others); ; {
+		select {
+		case q := <-requests:
+			p.do(ctx, q)
+		case <-tick.C:
+			p.tellStatus(ctx, &others)
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+type request struct {
+	Do              string
+	Number, Workers int
+}
+
+// read takes Python's frames. It never waits for a worker.
+func (p *Pool) read(ctx context.Context, in io.Reader, requests chan<- request) {
+	for {
+		var header [12]byte
+		if _, err := io.ReadFull(in, header[:]); err != nil {
+			return
+		}
+		frame := make([]byte, 8+binary.LittleEndian.Uint64(header[4:]))
+		if _, err := io.ReadFull(in, frame[copy(frame, header[4:]):]); err != nil {
+			return
+		}
+		if number := int(binary.LittleEndian.Uint32(header[:])); number != 0 {
+			if w := p.worker(number); w != nil {
+				w.send(frame)
+			}
+			continue
+		}
+		var q request
+		if err := json.Unmarshal(frame[8:], &q); err != nil || q.Do == "quit" {
+			return
+		}
+		select {
+		case requests <- q:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (p *Pool) worker(number int) *worker {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.workers[number]
+}
+
+func (p *Pool) do(ctx context.Context, q request) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch {
+	case q.Do == "start":
+		ctx, stop := context.WithCancel(ctx)
+		p.stops[q.Number] = stop
+		p.wg.Go(func() {
+			text := ""
+			if err := (&job{pool: p, number: q.Number}).run(ctx, q.Workers); err != nil && ctx.Err() == nil {
+				text = err.Error()
+			}
+			p.tell("ended", q.Number, text)
+			p.do(ctx, request{Do: "stop", Number: q.Number})
+		})
+	case q.Do == "stop" && p.stops[q.Number] != nil:
+		p.stops[q.Number]()
+		delete(p.stops, q.Number)
+	case q.Do == "close" && p.workers[q.Number] != nil:
+		p.workers[q.Number].conn.Close()
+	}
+}
+
+// write sends Python a frame. When that fails Python has ended, which read finds out.
+func (p *Pool) write(worker int, data []byte, flush bool) {
+	p.writing.Lock()
+	defer p.writing.Unlock()
+	p.out.Write(binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint32(nil, uint32(worker)), uint64(len(data))))
+	if p.out.Write(data); flush {
+		p.out.Flush()
+	}
+}
+
+func (p *Pool) tell(message ...any) {
+	data, _ := json.Marshal(message) // of numbers and strings
+	p.write(0, data, true)
+}
+
+// command is what ps shows of this pool's jobs, and tells them from all others.
+func command() []string { return []string{"python", "pool", strconv.Itoa(os.Getpid())} }
+
+func (p *Pool) tellStatus(ctx context.Context, others *yielder) {
+	info, err := p.Info(ctx)
+	if err != nil {
+		return // the jobs tell why
+	}
+	slots, sites := 0, []string{}
+	for _, site := range info.Sites {
+		if slots += site.Slots; site.State != "failed" {
+			sites = append(sites, site.Site)
+		}
+	}
+	p.tell("status", map[string]any{"slots": slots, "sites": sites, "local": !info.Remote, "yield": others.due(time.Now(), info.Jobs)})
+}
+
+// A yielder decides when a pool gives up a worker, which would keep its slot for ever, for other jobs
+// of its session. The slot may be of no use to them, so it does that less and less often.
+type yielder struct {
+	served int // workers that the others had at the last look
+	pause  time.Duration
+	next   time.Time
+}
+
+func (y *yielder) due(now time.Time, jobs []launcher.JobInfo) bool {
+	own := 0
+	workers, waiting := make(map[string]int), make(map[string]bool) // by command: another pool has many jobs
+	for _, j := range jobs {
+		if slices.Equal(j.Command, command()) {
+			own += j.Workers
+			continue
+		}
+		key := strings.Join(j.Command, " ")
+		workers[key] += j.Workers
+		waiting[key] = waiting[key] || j.Waits
+	}
+	wanted, served := false, 0
+	for key, n := range workers {
+		wanted, served = wanted || waiting[key] && (n == 0 || n+1 < own), served+n
+	}
+	if !wanted || served > y.served {
+		*y = yielder{}
+	}
+	if y.served = served; !wanted || now.Before(y.next) {
+		return false
+	}
+	y.pause = min(y.pause+time.Second, mostYieldPause)
+	y.next = now.Add(y.pause)
+	return true
+}

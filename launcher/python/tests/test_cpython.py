@@ -1,0 +1,76 @@
+"""CPython's own tests for executors, as of 3.11 (Debian: libpython3.11-testsuite), on the pool.
+
+All classes run that CPython runs for both of its pools. These differ or are left out:
+
+- Three tests of ExecutorShutdownTest write a script that imports the executor from concurrent.futures.
+  They run with that one line changed.
+- FailingInitializerMixin expects the initializer's exception in a log. Here it is the cause of BrokenPool,
+  so the test runs without its look at the log.
+- The classes for ThreadPoolExecutor or ProcessPoolExecutor alone read private attributes of these, and
+  ExecutorDeadlockTest also wants a crashed call to break the whole pool. Here it costs that call only:
+  see test_pool.py.
+"""
+
+import contextlib
+import functools
+import os
+import time
+import unittest
+
+import zorilla_grid
+from test import test_concurrent_futures as cpython
+
+IMPORT = "import functools, zorilla_grid; Executor = functools.partial(zorilla_grid.Executor, quiet=True)"
+
+
+def run_script(run, flag, script):
+    return run(flag, script.replace("from concurrent.futures import Executor", IMPORT), PYTHONPATH=os.environ["PYTHONPATH"])
+
+
+cpython.assert_python_ok = functools.partial(run_script, cpython.assert_python_ok)
+
+
+class Pool(cpython.ExecutorMixin):
+    executor_type = zorilla_grid.Executor
+    executor_kwargs = {"quiet": True}
+
+
+class StartedPool(Pool):
+    """For tests that count seconds, and expect processes to be there at once."""
+
+    def setUp(self):
+        super().setUp()
+        seen = set()
+        while len(seen) < self.worker_count:
+            seen.update(self.executor.map(lambda _: time.sleep(0.2) or os.getpid(), range(self.worker_count)))
+
+
+class Executor(Pool, cpython.ExecutorTest, cpython.BaseTestCase):
+    pass
+
+
+class Shutdown(Pool, cpython.ExecutorShutdownTest, cpython.BaseTestCase):
+    def test_cancel_futures(self):
+        self.executor.submit(int).result()  # it expects that one call has begun
+        super().test_cancel_futures()
+
+
+class Wait(StartedPool, cpython.WaitTests, cpython.BaseTestCase):
+    pass
+
+
+class AsCompleted(Pool, cpython.AsCompletedTests, cpython.BaseTestCase):
+    pass
+
+
+class Initializer(cpython.InitializerMixin, Pool, cpython.BaseTestCase):
+    pass
+
+
+class FailingInitializer(cpython.FailingInitializerMixin, Pool, cpython.BaseTestCase):
+    def _assert_logged(self, message):
+        return contextlib.nullcontext()
+
+
+if __name__ == "__main__":
+    unittest.main()

@@ -1,0 +1,136 @@
+"""The pool on this machine. The Go tests of cmd/zorilla run this in an empty directory."""
+
+import contextlib
+import importlib
+import io
+import itertools
+import os
+import pathlib
+import signal
+import subprocess
+import sys
+import threading
+import time
+import traceback
+import unittest
+from unittest import mock
+
+from zorilla_grid import BrokenPool, Executor, WorkerDied, _program
+
+LONG = bool(os.environ.get("ZORILLA_LONG"))
+
+
+def await_file(path):
+    while not os.path.exists(path):
+        time.sleep(0.01)
+
+
+class Calls(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        sys.path.insert(0, os.getcwd())
+        cls.pool = Executor(2, quiet=True)
+        cls.addClassCleanup(cls.pool.shutdown)
+
+    def call(self, fn, *args):
+        return self.pool.submit(fn, *args).result()
+
+    def test_processes_stay_for_many_futures(self):
+        futures = [self.pool.submit(os.getpid) for _ in range(100_000 if LONG else 2000)]
+        self.assertLessEqual(len({f.result() for f in futures}), 2)
+
+    def test_traceback(self):
+        def divide_there(x):
+            return 1 / x
+
+        e = self.pool.submit(divide_there, x=0).exception()
+        self.assertIsInstance(e, ZeroDivisionError)
+        self.assertIn("in divide_there", "".join(traceback.format_exception(type(e), e, None)))
+
+    def test_what_cannot_be_pickled(self):
+        lock = threading.Lock()
+
+        def raises():
+            raise ValueError(threading.Lock())
+
+        for fn in lambda: lock.locked(), threading.Lock, raises:
+            self.assertRaisesRegex((TypeError, RuntimeError), "pickle", self.call, fn)
+
+    def test_exit_costs_its_own_call_only(self):
+        futures = [self.pool.submit(lambda i: os._exit(0) if i == 150 else i, i) for i in range(200)]
+        self.assertRaisesRegex(WorkerDied, "exit status 0", futures.pop(150).result)
+        self.assertEqual([f.result() for f in futures], [i for i in range(200) if i != 150])
+        self.assertRaisesRegex(WorkerDied, "SIGKILL", self.call, lambda: os.kill(os.getpid(), 9))
+        self.assertRaises(SystemExit, self.call, sys.exit)
+
+    def test_prints(self):
+        with contextlib.redirect_stdout(io.StringIO()) as out, contextlib.redirect_stderr(io.StringIO()) as errors:
+            self.call(lambda: print("hello", end=""))
+            self.assertEqual(out.getvalue(), "hello")
+            self.call(lambda: [print("x" * 999_999) for _ in range(1000)])
+        self.assertLess(len(out.getvalue()), 20e6)
+        self.assertIn("983222784 more characters", errors.getvalue())
+
+    def test_large_arguments_travel_once(self):
+        send, sent = _program.Program.send, []
+        with mock.patch.object(_program.Program, "send", lambda p, w, data: (sent.append(len(data)), send(p, w, data))):
+            for large in os.urandom(10**6), [os.urandom(1000) for _ in range(1000)]:
+                self.assertEqual(set(self.pool.map(len, itertools.repeat(large, 50))), {len(large)})
+                self.assertEqual(self.call(lambda x: x, large), large)
+        self.assertLess(sum(sent), 2.1e6)
+
+    def test_calls_do_not_wait_behind_a_long_one(self):
+        gate = pathlib.Path("gate").absolute()
+        list(self.pool.map(abs, range(200)))
+        long = self.pool.submit(await_file, gate)
+        try:
+            self.assertEqual(sum(self.pool.map(abs, range(200), timeout=100)), 19900)
+        finally:
+            gate.touch()
+        long.result()
+
+    def test_edited_module(self):
+        pathlib.Path("model.py").write_text("def value(): return 1\n")
+        importlib.invalidate_caches()
+        model = importlib.import_module("model")
+        self.assertEqual(self.call(model.value), 1)
+        pathlib.Path("model.py").write_text("def value(): return 2\n")
+        self.assertEqual(self.call(model.value), 2)
+
+
+class Ends(unittest.TestCase):
+    def test_threads_and_files_that_calls_leave(self):
+        with Executor(1, quiet=True) as pool:
+            pool.submit(lambda: threading.Thread(target=threading.Event().wait).start()).result()
+            pool.submit(pathlib.Path("made").touch).result()
+        self.assertEqual(len(list(pathlib.Path().glob("zorilla-*/worker-0/made"))), 1)
+
+    def test_interrupt(self):
+        script = """if True:
+            import time, zorilla_grid
+            with zorilla_grid.Executor(1, quiet=True) as pool:
+                def work(i): print("runs"); sum(range(10**15))  # holds the interpreter's lock
+                try:
+                    list(pool.map(work, range(100)))
+                except KeyboardInterrupt:
+                    print(pool.submit(str, "goes on").result(), flush=True)
+                list(pool.map(work, range(100)))
+        """
+        pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "text": True}
+        signal.signal(signal.SIGINT, signal.default_int_handler)  # a child would inherit that it is ignored
+        with subprocess.Popen([sys.executable, "-c", script], start_new_session=True, **pipes) as p:
+            for line in "runs\n", "goes on\n", "runs\n":
+                self.assertEqual(p.stdout.readline(), line)
+                if line == "runs\n":
+                    os.killpg(p.pid, signal.SIGINT)  # as a terminal does
+            self.assertIn("KeyboardInterrupt", p.communicate(timeout=100)[1])
+
+    def test_mistakes(self):
+        self.assertRaises(TypeError, Executor, gpu=1)
+        for options, text in ({"memory": "much"}, "--memory"), ({"gpus": 60}, "GPU"), ({"initializer": lambda: 1 / 0}, "initializer"):
+            with self.subTest(options), self.assertRaisesRegex(BrokenPool, text), Executor(quiet=True, **options) as pool:
+                pool.submit(int).result()
+
+
+if __name__ == "__main__":
+    unittest.main()

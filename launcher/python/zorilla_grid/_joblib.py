@@ -1,0 +1,63 @@
+"""The backend "zorilla" of joblib, and so of scikit-learn."""
+
+import threading
+
+import joblib
+from joblib.parallel import AutoBatchingMixin, ParallelBackendBase
+
+from ._executor import Executor
+
+_pools = {}  # by their options; they stay, so that the next search finds its machines
+_lock = threading.Lock()
+
+
+def register():
+    if hasattr(joblib, "parallel_config"):  # 1.3 and later
+        joblib.register_parallel_backend("zorilla", Backend)
+
+
+class Backend(AutoBatchingMixin, ParallelBackendBase):
+    """Keywords of parallel_config go to Executor; executor=POOL names one that is open."""
+
+    supports_retrieve_callback = True
+    default_n_jobs = -1
+
+    def __init__(self, nesting_level=None, executor=None, **options):
+        super().__init__(nesting_level=nesting_level)
+        self._executor, self._options = executor, options
+        self._futures = set()
+
+    def _pool(self):
+        with _lock:
+            if self._executor is None:
+                key = repr(sorted(self._options.items()))
+                if key not in _pools or _pools[key]._broken:
+                    _pools[key] = Executor(**self._options)
+                self._executor = _pools[key]
+        return self._executor
+
+    def effective_n_jobs(self, n_jobs):
+        if n_jobs == 0:
+            raise ValueError("n_jobs == 0 in Parallel has no meaning")
+        if n_jobs is None or n_jobs < 0:
+            return max(2, self._pool()._width() + 1 + (n_jobs or -1))  # with 1 joblib would compute here
+        return n_jobs
+
+    def submit(self, func, callback=None):
+        future = self._pool().submit(func)
+        self._futures.add(future)
+        future.add_done_callback(self._futures.discard)
+        if callback:
+            future.add_done_callback(callback)
+        return future
+
+    apply_async = submit  # its name before joblib 1.5
+
+    def retrieve_result_callback(self, future):
+        return future.result()
+
+    def terminate(self):
+        self.reset_batch_stats()
+
+    def abort_everything(self, ensure_ready=True):
+        self._pool()._abort(self._futures.copy())

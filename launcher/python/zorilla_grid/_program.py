@@ -1,0 +1,109 @@
+"""The zorilla process behind a pool. The Go package launcher/python describes what the two say."""
+
+import codecs
+import contextlib
+import importlib.util
+import json
+import os
+import pickle
+import shutil
+import struct
+import subprocess
+import sys
+import sysconfig
+import threading
+
+HEADER = struct.Struct("<IQ")  # the worker, or 0 for the process itself; the length
+HERE = os.path.dirname(os.path.abspath(__file__))
+SENT_TO = ".zorilla-pool"  # in a worker's directory
+
+
+def find_program():
+    name = "zorilla.exe" if os.name == "nt" else "zorilla"
+    user = sysconfig.get_preferred_scheme("user") if sys.version_info >= (3, 10) else os.name + "_user"
+    target = os.path.join(os.path.dirname(HERE), "bin")  # of pip install --target
+    places = [sysconfig.get_path("scripts"), target, sysconfig.get_path("scripts", user)]
+    found = shutil.which(name, path=os.pathsep.join(places + os.get_exec_path()))
+    if not found:
+        raise FileNotFoundError(f"{name} is neither in {places[0]} nor on the PATH; install zorilla-grid again")
+    return found
+
+
+def show(stream, text):
+    with contextlib.suppress(OSError, ValueError, AttributeError):  # closed, or there is none
+        to = getattr(sys, stream)
+        to.write(text)
+        to.flush()
+
+
+def _command(flags):
+    for package in HERE, os.path.dirname(importlib.util.find_spec("cloudpickle").origin):
+        for name in sorted(os.listdir(package)):
+            if name.endswith(".py"):
+                flags = flags + [f"--input={os.path.join(package, name)}:{SENT_TO}/{os.path.basename(package)}/{name}"]
+    # Its place tells the environment, its name the version.
+    python = os.path.join(os.path.dirname(sys.executable), "python%d.%d" % sys.version_info[:2])
+    script = f"{SENT_TO}/zorilla_grid/_worker.py"
+    return [find_program(), "__pool", "--python", sys.executable, *flags, "--", python, "-B", script, os.path.basename(python)]
+
+
+class Program:
+    """Shows what workers print, and calls deliver(name, *arguments) with everything else."""
+
+    def __init__(self, flags, deliver):
+        pipe = subprocess.PIPE
+        self._process = subprocess.Popen(_command(flags), stdin=pipe, stdout=pipe, stderr=pipe, bufsize=1 << 16)
+        self._deliver = deliver
+        self._last_words = ""
+        self._errors = threading.Thread(target=self._read_errors, name="zorilla-stderr", daemon=True)
+        self._reader = threading.Thread(target=self._read, name="zorilla-reader", daemon=True)
+        self._errors.start()
+        self._reader.start()
+
+    def send(self, worker, data):
+        with contextlib.suppress(OSError):  # the reader tells that the process has ended
+            self._process.stdin.write(HEADER.pack(worker, len(data)))
+            self._process.stdin.write(data)
+
+    def ask(self, do, **request):
+        self.send(0, json.dumps({"do": do, **request}).encode())
+
+    def flush(self):
+        with contextlib.suppress(OSError):
+            self._process.stdin.flush()
+
+    def close(self):
+        """Returns when the sites are clean."""
+        self.ask("quit")  # a forked child may hold the pipe open
+        with contextlib.suppress(OSError):
+            self._process.stdin.close()
+        self._reader.join()
+
+    def _read_errors(self):
+        decoder = codecs.getincrementaldecoder("utf-8")("replace")
+        with self._process.stderr as errors:
+            while data := errors.read1():
+                text = decoder.decode(data)
+                self._last_words = (self._last_words + text)[-1000:]
+                show("stderr", text)
+
+    def _read(self):
+        try:
+            with self._process.stdout as frames:
+                while len(header := frames.read(HEADER.size)) == HEADER.size:
+                    worker, length = HEADER.unpack(header)
+                    self._take(worker, frames.read(length))
+        except Exception as e:
+            self._deliver("failure", f"what zorilla says cannot be read: {e!r}")
+        status = self._process.wait()
+        self._errors.join(5)
+        self._deliver("failure", f"zorilla has ended with status {status}: {self._last_words.strip()}")
+
+    def _take(self, worker, data):
+        name, *arguments = pickle.loads(data) if worker else json.loads(data)
+        if name == "print":
+            show(*arguments)
+        elif worker:
+            self._deliver("message", worker, name, arguments)
+        else:
+            self._deliver(name, *arguments)
