@@ -104,8 +104,9 @@ func TestSessionAsksAgain(t *testing.T) {
 	net := testbed.OddHosts(t, testbed.Factor{Code: "123456"}.Oddity("head"), testbed.Oddity{Name: "plain"})
 	head := net.Host("head")
 	u := newSessionUser(t, net.Net, hostSite(head, 2)+hostSite(net.Host("plain"), 1))
-	u.withCode(t, "zorilla up")
+	u.withCode(t, "zorilla up --idle 5s")
 	u.does("zorilla run -n 3 printenv ZORILLA_HOSTNAME", "head")
+	u.awaitPs("session default: 0 slots")
 	u.Exec(head, "pkill", "-KILL", "-f", "^sshd: "+head.User) // the host sees its own processes only
 	u.awaitPs("site head: detached")
 	u.does("setsid -w zorilla run hostname", "(?m)^plain$")
@@ -141,15 +142,28 @@ func TestSessionOnAHost(t *testing.T) {
 		u.does("kill -CONT "+pid+"; zorilla run hostname", "(?m)^lab$")
 	}
 
-	// All its sites have gone, and then its own process.
-	if err := lab.Kill(); err != nil {
-		t.Fatal(err)
-	}
-	u.does("zorilla run hostname; test $? = 3", "(?s)site lab.*zorilla down default")
+	// Its process is killed.
 	u.does("kill -KILL "+pid, "")
 	u.awaitPs("dead")
 	u.does("zorilla run hostname; test $? = 2", "its process was killed")
 	u.does("zorilla down; test $? = 1 && zorilla down", "(?s)zorilla gc.*no session is up")
+}
+
+func TestSessionWhoseSitesHaveGone(t *testing.T) {
+	longTest(t)
+	net := testbed.OddHosts(t, testbed.Oddity{Name: "lab"})
+	lab := net.Host("lab")
+	u := newSessionUser(t, net.Net, hostSite(lab, 1))
+	u.does("zorilla up --idle 2s", "is up")
+	u.awaitPs("session default: 0 slots")
+	if err := lab.Cut(); err != nil {
+		t.Fatal(err)
+	}
+	u.does("zorilla run hostname; test $? = 3", "(?s)site lab.*zorilla down default")
+	if err := lab.Restore(); err != nil {
+		t.Fatal(err)
+	}
+	u.does("while zorilla ps | grep -q detached; do sleep 1; done; zorilla run hostname", "(?m)^lab$")
 }
 
 func TestSessionInAQueue(t *testing.T) {

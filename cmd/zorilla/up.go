@@ -21,7 +21,8 @@ const upHelp = `It takes sites and sizes as run does, returns when the first slo
 in the background. From then on "zorilla run" without --site or --sites starts at once
 on these machines, with the --cores and --gpus that are given here unless it has its
 own. Runs from several terminals go on at the same time and get slots in turn: a sweep
-makes room between two tasks. Files and packages stay on the hosts.
+makes room between two tasks. Files and packages stay on the hosts. Workers on this
+machine have the environment of this command; --env of a run adds to it.
 
 A pilot that is idle leaves, and comes again when there is work. Before its wall time in
 a queue ends, the next one is asked for if there is work for it. A worker or task with

@@ -98,7 +98,7 @@ func (s hostsSite) hostOf(p wire.Peer) (name string, cleaned bool) {
 
 func (s hostsSite) mayGrow() bool {
 	r := s.r
-	return r.status.Submitted > r.joined+r.gaveUp || len(r.resting) > 0
+	return r.status.Submitted > r.joined+r.gaveUp || r.mayWake()
 }
 
 func (s hostsSite) pilotUp(p wire.Peer) { s.r.change(func(c *runs.SiteChanged) { countUp(c, p) }) }

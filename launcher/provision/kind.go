@@ -1,11 +1,8 @@
 package provision
 
 import (
-	"cmp"
 	"context"
-	"time"
 
-	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/bootrecord"
 )
@@ -54,21 +51,6 @@ func kindOf(r *Site) kind {
 		return newQueueSite(r)
 	}
 	return hostsSite{r}
-}
-
-// polling returns how often a site is asked for the states of jobs, and in how many answers
-// a job may be missing; zeros leave it to the backend. A shell may be asked often and
-// forgets nothing. A scheduler is asked seldom and may forget a job for a moment.
-func polling(site *sites.Site, queue time.Duration) (every time.Duration, grace int) {
-	switch {
-	case site.Kind.NoShell:
-		return cmp.Or(queue, time.Minute), 0
-	case site.Look, site.Batch():
-		return queue, 0
-	case site.Local():
-		return time.Second, 1
-	}
-	return 5 * time.Second, 1
 }
 
 var (

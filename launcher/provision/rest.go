@@ -18,7 +18,7 @@ func (r *Site) unneeded(reason string) bool {
 func (s hostsSite) nudge() {
 	r := s.r
 	r.mu.Lock()
-	some := len(r.resting) > 0 && r.status.State != "detached"
+	some := r.mayWake() && !r.needsUser
 	r.mu.Unlock()
 	if some {
 		some, _ = r.s.Jobs.Wants(time.Now(), r.site.Name)
@@ -28,6 +28,11 @@ func (s hostsSite) nudge() {
 	for ; some && len(r.resting) > 0 && r.deploying < maxParallel && !r.s.Jobs.Over(); r.resting = r.resting[1:] {
 		r.restartPilot(r.resting[0])
 	}
+}
+
+// mayWake reports whether pilots rest at a site that is not known to be out of reach. The lock is held.
+func (r *Site) mayWake() bool {
+	return len(r.resting) > 0 && (r.status.State != "detached" || r.err == nil)
 }
 
 // forgive forgets a host's losses of long ago: a session that stays loses its agents whenever this

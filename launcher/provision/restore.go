@@ -71,15 +71,21 @@ func (r *Site) replacePilot(h *siteHost, gone string) bool {
 
 // restartPilot starts a pilot on a host that has had one. The lock is held.
 func (r *Site) restartPilot(h *siteHost) {
-	r.deploying++
+	if r.deploying++; !r.s.OneJob && r.status.State != "failed" {
+		r.err = nil // of an earlier try
+	}
 	r.s.Deploys.Go(func() {
 		err := h.revive(r.s.Work, func() error { return h.startPilot(r.s.Work) })
 		if err != nil && r.s.Work.Err() == nil {
 			r.warn(words.OneLine(err))
 		}
+		stays, needsUser := err != nil && !r.s.OneJob, errors.Is(err, gat.ErrDetached)
 		r.update(func() {
 			r.deploying--
-			if err != nil && r.err == nil && r.s.Work.Err() == nil {
+			if stays && (needsUser || r.status.State == "detached") {
+				r.resting, r.needsUser = append(r.resting, h), needsUser // until the login is back
+			}
+			if err != nil && !(stays && needsUser) && r.err == nil && r.s.Work.Err() == nil {
 				r.err = err
 			}
 		})

@@ -51,6 +51,7 @@ type Site struct {
 	sent, got int64
 	hosts     []*siteHost // where something was or may have been made
 	resting   []*siteHost // one for each pilot that is to come again when there is work
+	needsUser bool        // they cannot before somebody logs in again
 	looked    error       // why the first look at a host of unknown kind failed
 	asked     time.Time   // when the first of them was told to do something
 	answered  bool        // one of them has done something
@@ -69,7 +70,7 @@ type Site struct {
 func New(s *Shared, site *sites.Site) (*Site, error) {
 	cfg := s.Gat
 	cfg.Name, cfg.URLs = site.Name, site.URLs
-	cfg.PollEvery, cfg.Grace = polling(site, s.Poll)
+	cfg.PollEvery, cfg.Grace = site.Polling(s.Poll)
 	g, err := gat.NewSite(cfg)
 	if err != nil {
 		return nil, err
@@ -363,7 +364,7 @@ func (r *Site) Redial(ctx context.Context) error {
 	if lost {
 		r.mu.Lock()
 		close(r.again)
-		r.again = make(chan struct{})
+		r.again, r.needsUser = make(chan struct{}), false
 		r.mu.Unlock()
 	}
 	return errors.Join(errs...)

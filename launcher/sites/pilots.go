@@ -73,3 +73,18 @@ func (s *Site) PilotTime(worker, most time.Duration, sweep bool) time.Duration {
 	}
 	return min(pilot, most)
 }
+
+// Polling returns how often a site is asked for the states of jobs, and in how many answers
+// a job may be missing; zeros leave it to the backend. A shell may be asked often and
+// forgets nothing. A scheduler is asked seldom and may forget a job for a moment.
+func (s *Site) Polling(queue time.Duration) (every time.Duration, grace int) {
+	switch {
+	case s.Kind.NoShell:
+		return cmp.Or(queue, time.Minute), 0
+	case s.Look, s.Batch():
+		return queue, 0
+	case s.Local():
+		return time.Second, 1
+	}
+	return 5 * time.Second, 1
+}
