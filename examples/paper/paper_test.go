@@ -24,7 +24,7 @@ func TestExperiments(t *testing.T) {
 	}
 	t.Parallel()
 	for number := 1; number <= 2; number++ {
-		x, err := New(number, DefaultStretch/4) // a shorter run, in which losses weigh more
+		x, err := New(number, DefaultStretch)
 		check(t, err)
 		f, err := x.Simulate(1, 1, nil)
 		check(t, err)
