@@ -30,6 +30,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/replica"
 	"github.com/zorilla-grid/zorilla/pilot/scratch"
 	"github.com/zorilla-grid/zorilla/pilot/sessiondir"
+	"github.com/zorilla-grid/zorilla/pilot/stock"
 	"github.com/zorilla-grid/zorilla/pilot/worker"
 )
 
@@ -72,6 +73,7 @@ type daemon struct {
 	giving chan struct{} // holds one for each node that is getting this program
 
 	grow       grower
+	stocks     *stock.Stocks // of a hub
 	hubs       hubList
 	publishing sync.Mutex // held while files are written
 	mu         sync.Mutex
@@ -250,6 +252,9 @@ func (r *daemon) live(ctx context.Context) error {
 		r.agent.Handle(kept.Apply)
 		r.agent.HandleStay(kept.Stay)
 		cfg.Handlers[wire.StreamHandover] = kept.Serve
+		r.stocks = stock.New(r.agent, r.dir.Path, r.log)
+		r.agent.Handle(r.stocks.Apply)
+		cfg.Handlers[wire.StreamPackages] = r.stocks.ServePackages
 	}
 	if r.ep, err = transport.New(cfg); err != nil {
 		return err

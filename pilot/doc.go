@@ -15,7 +15,8 @@
 // A hub does for the pilots of its site what needs a place that stays. It publishes the
 // addresses that it listens on, gives the pilot's program to compute nodes, follows the grow
 // orders of a launcher that is away (package grow), and keeps results of pilots that had to
-// leave before the results were home (package keeper).
+// leave before the results were home (package keeper). It has the files that it needs to manage a sweep
+// in the launcher's place (package stock).
 //
 // An agent that the policy denies ends with [policy.ExitDenied] and prints a
 // [policy.Denial]. One that was started by a queueing system also tells the session.

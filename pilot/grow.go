@@ -33,10 +33,11 @@ const (
 
 // A grower runs, on a hub's host, the commands of the launcher's grow order.
 type grower struct {
-	mu     sync.Mutex   // held while a command runs, so that a report has its outcome
-	now    *grow.Growth // nil: there was no order yet
-	closed bool         // no more orders are taken
-	ticks  sync.WaitGroup
+	mu      sync.Mutex   // held while a command runs, so that a report has its outcome
+	now     *grow.Growth // nil: there was no order yet
+	managed bool         // the hub has managed a sweep since the launcher was heard
+	closed  bool         // no more orders are taken
+	ticks   sync.WaitGroup
 }
 
 // serveGrow takes a launcher's grow order, or its question, and answers what was done. It
@@ -76,7 +77,11 @@ func (r *daemon) followOrders(ctx context.Context) {
 func (r *daemon) growStep(ctx context.Context) time.Duration {
 	v := grow.View{Joined: make(map[string]bool)}
 	err := r.agent.Call(ctx, func(now time.Duration, n *core.Node) {
-		v.Now, v.Quiet, v.Work = now, n.LauncherQuiet(now), n.Stats(now).Jobs > 0
+		s := n.Stats(now)
+		v.Now, v.Quiet, v.Work, v.Manages = now, n.LauncherQuiet(now), s.Jobs > 0, s.Manages > 0
+		if r.stocks.Complete() {
+			v.Mandated = s.Pilots
+		}
 		for _, p := range n.Peers() {
 			if p.Role == wire.RolePilot && p.Site == r.boot.Site {
 				v.Pilots++
@@ -88,9 +93,16 @@ func (r *daemon) growStep(ctx context.Context) time.Duration {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	every := g.now.Order.Every
-	if err != nil || v.Quiet >= time.Duration(r.boot.Lease) { // more pilots would find no work
+	if err != nil {
 		return every
 	}
+	if v.Quiet >= time.Duration(r.boot.Lease) && !v.Manages {
+		if !g.managed {
+			return every // more pilots would find no work
+		}
+		v.Work = false // the mandate has ended
+	}
+	g.managed = v.Manages || g.managed && v.Quiet >= g.now.Order.Away
 	step := g.now.Next(v)
 	text, args := "", []string(nil)
 	switch {

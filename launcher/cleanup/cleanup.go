@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/launcher/dequeue"
 	"github.com/zorilla-grid/zorilla/launcher/host"
 	"github.com/zorilla-grid/zorilla/launcher/machine"
-	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/words"
@@ -248,7 +248,7 @@ func cleanHost(ctx context.Context, o Options, run *runs.Dir, site *gat.Site, p 
 	// A scheduler that does not answer must not use up the time for removing files.
 	queue, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	err := provision.EmptyQueue(queue, site, o.polls, made, nil)
+	err := dequeue.All(queue, site, o.polls, made, nil)
 	if site.Kind().NoShell && p.host == "" {
 		return err // only jobs were made
 	}

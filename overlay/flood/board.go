@@ -60,6 +60,9 @@ func (b *Board) News(ad *wire.Advert) bool {
 		return false
 	}
 	old := b.Advert(ad.Job)
+	if old != nil && (old.Mandate.ForSite() || ad.Mandate.ForSite()) && (old.Primary != ad.Primary || old.Order != ad.Order) {
+		return true // a manager takes over, or gives way
+	}
 	return old == nil || cmp.Or(cmp.Compare(ad.Epoch, old.Epoch), cmp.Compare(ad.Seq, old.Seq)) > 0
 }
 
@@ -74,9 +77,7 @@ func (b *Board) Close(job wire.JobID, primary wire.NodeID) bool {
 	if b.Closed(job, primary) {
 		return false
 	}
-	if i := b.index(job); i >= 0 && b.posts[i].ad.Primary == primary {
-		b.posts = slices.Delete(b.posts, i, i+1)
-	}
+	b.Withdraw(job, primary)
 	if len(b.closed) < MaxClosed {
 		b.closed = append(b.closed, tomb{job, primary})
 	} else {
@@ -84,6 +85,13 @@ func (b *Board) Close(job wire.JobID, primary wire.NodeID) bool {
 		b.oldest = (b.oldest + 1) % MaxClosed
 	}
 	return true
+}
+
+// Withdraw removes the advert of a primary's job.
+func (b *Board) Withdraw(job wire.JobID, primary wire.NodeID) {
+	if i := b.index(job); i >= 0 && b.posts[i].ad.Primary == primary {
+		b.posts = slices.Delete(b.posts, i, i+1)
+	}
 }
 
 // Closed reports whether there is a tombstone for a primary's job.

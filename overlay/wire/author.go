@@ -94,7 +94,7 @@ func (b signed) author(a *Author) []byte {
 func (m *Advert) AppendSigned(b []byte) []byte {
 	s := signed(append(b, advertDomain...))
 	s = append(append(s, m.Job[:]...), m.Primary[:]...)
-	s = s.number(uint64(m.Epoch), m.Seq, m.Order, uint64(m.Open), uint64(m.Lease),
+	s = s.number(uint64(m.Epoch), m.Seq, m.Order, uint64(m.Open), uint64(m.Lease), uint64(m.Beat),
 		uint64(m.Needs.Cores), uint64(m.Needs.Memory), uint64(m.Needs.Disk), uint64(m.Needs.GPUs), uint64(m.Needs.Walltime), uint64(len(m.Needs.Platforms)))
 	for _, p := range m.Needs.Platforms {
 		s = s.text(p)
@@ -151,13 +151,21 @@ type Mandate struct {
 	Until   int64    `cbor:"5,keyasint"` // seconds since 1970, in the time of the session's CA
 	By      NodeID   `cbor:"6,keyasint"` // the launcher
 	Author  *Author  `cbor:"7,keyasint"` // the launcher's
+
+	// These are set for a manager, which stands in for the launcher of a sweep.
+	Site   string `cbor:"8,keyasint,omitempty"`  // whose nodes follow it, and no others
+	Place  uint8  `cbor:"9,keyasint,omitempty"`  // in the site's order of succession, from 1 on
+	Pilots uint32 `cbor:"10,keyasint,omitempty"` // that it may ask the site's scheduler for
 }
+
+// ForSite reports whether there is a mandate, and it is a manager's.
+func (m *Mandate) ForSite() bool { return m != nil && m.Site != "" }
 
 // AppendSigned appends the bytes that the launcher signs: the whole mandate.
 func (m *Mandate) AppendSigned(b []byte) []byte {
 	s := signed(append(b, mandateDomain...))
 	s = append(append(append(append(s, m.Node[:]...), m.Job[:]...), m.Program[:]...), m.By[:]...)
-	return s.number(uint64(m.Size), uint64(m.Until)).author(m.Author)
+	return s.number(uint64(m.Size), uint64(m.Until), uint64(m.Place), uint64(m.Pilots)).text(m.Site).author(m.Author)
 }
 
 func (m *Mandate) validate() error {
@@ -166,8 +174,10 @@ func (m *Mandate) validate() error {
 		return nil
 	case m.Node.IsZero() || m.By.IsZero() || m.Size == 0 || m.Size > MaxRanks || m.Until < 0:
 		return invalidf("mandate of %s for %d ranks", m.Node.Short(), m.Size)
+	case m.ForSite() != (m.Place > 0) || m.Place > MaxManagers:
+		return invalidf("mandate for place %d at site %.64q", m.Place, m.Site)
 	}
-	return m.Author.validate()
+	return firstError(checkText("site", m.Site, MaxName), m.Author.validate())
 }
 
 // Sum is the SHA-256 digest of a program as a mandate names it: the command, its

@@ -69,7 +69,7 @@ func (r *Requirements) Validate() error {
 // every next one what is for hubs behind it.
 type Advert struct {
 	Job     JobID         `cbor:"1,keyasint"`
-	Epoch   uint32        `cbor:"2,keyasint"` // grows when another node becomes the job's primary
+	Epoch   uint32        `cbor:"2,keyasint"` // grows when another launcher takes the job over
 	Seq     uint64        `cbor:"3,keyasint"` // grows with every change of the advert
 	Primary NodeID        `cbor:"4,keyasint"`
 	Order   uint64        `cbor:"5,keyasint"` // a Lamport clock's time at submission: of two jobs the lower one is older and goes first
@@ -83,6 +83,9 @@ type Advert struct {
 
 	Author  *Author  `cbor:"12,keyasint,omitempty"` // the primary's signature, see [Advert.AppendSigned]
 	Mandate *Mandate `cbor:"13,keyasint,omitempty"` // of a primary that is no launcher
+
+	// Beat is set for a sweep that has managers: its primary sends the next advert within this time.
+	Beat time.Duration `cbor:"30,keyasint,omitempty"`
 }
 
 // Ask names a hub that an advert is for or, from there on, a pilot.
@@ -109,7 +112,7 @@ func (m *Advert) Validate() error {
 			return invalidf("advert that asks for %d workers of %s", a.Workers, a.Node.Short())
 		}
 	}
-	return firstError(m.Needs.Validate(), checkTime("lease", m.Lease), checkHubs(m.Primary, m.Hubs), m.Author.validate(), m.Mandate.validate())
+	return firstError(m.Needs.Validate(), checkTime("lease", m.Lease), checkTime("beat", m.Beat), checkHubs(m.Primary, m.Hubs), m.Author.validate(), m.Mandate.validate())
 }
 
 // Claim offers a pilot's slots to a job. It is repeated until it is answered

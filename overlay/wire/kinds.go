@@ -63,6 +63,12 @@ func newMessage(k Kind) Message {
 		return new(Tasks)
 	case KindTaskReport:
 		return new(TaskReport)
+	case KindAppointment:
+		return new(Appointment)
+	case KindRejoin:
+		return new(Rejoin)
+	case KindRejoined:
+		return new(Rejoined)
 	case KindOpen:
 		return new(Open)
 	case KindAccepted:

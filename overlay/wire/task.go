@@ -104,11 +104,12 @@ type TaskEnd struct {
 type Bundle struct {
 	Seq     uint64    `cbor:"1,keyasint"` // from 1 on, without a gap, in one job at one pilot
 	Ended   []TaskEnd `cbor:"2,keyasint"`
-	Root    Digest    `cbor:"3,keyasint,omitzero"`  // of the manifest of their files and outputs; zero: there are none
-	Times   Digest    `cbor:"4,keyasint,omitzero"`  // of the modification times of these
-	Missing uint32    `cbor:"5,keyasint,omitempty"` // what should come home and is not in the set
-	Place   string    `cbor:"6,keyasint,omitempty"` // a directory on the pilot's host with the same, for a home on the same host
-	Of      NodeID    `cbor:"7,keyasint,omitzero"`  // on a hub: the pilot whose tasks these are, see [Handover]
+	Root    Digest    `cbor:"3,keyasint,omitzero"`   // of the manifest of their files and outputs; zero: there are none
+	Times   Digest    `cbor:"4,keyasint,omitzero"`   // of the modification times of these
+	Missing uint32    `cbor:"5,keyasint,omitempty"`  // what should come home and is not in the set
+	Place   string    `cbor:"6,keyasint,omitempty"`  // a directory on the pilot's host with the same, for a home on the same host
+	Of      NodeID    `cbor:"7,keyasint,omitzero"`   // on a hub: the pilot whose tasks these are, see [Handover]
+	Host    string    `cbor:"20,keyasint,omitempty"` // and the name of its host
 }
 
 // Validate reports the first field that is out of its limits.
@@ -128,11 +129,11 @@ func (b *Bundle) Validate() error {
 	if n := b.texts(); n > MaxEndedText {
 		return invalidf("texts of %d bytes in a bundle", n)
 	}
-	return checkText("place", b.Place, MaxReason)
+	return firstError(checkText("place", b.Place, MaxReason), checkText("host", b.Host, MaxName))
 }
 
 func (b *Bundle) texts() int {
-	n := len(b.Place)
+	n := len(b.Place) + len(b.Host)
 	for i := range b.Ended {
 		n += len(b.Ended[i].Exit.Text)
 	}
@@ -141,7 +142,7 @@ func (b *Bundle) texts() int {
 
 // Clip shortens the texts of a bundle that the shell made from anything, so that all fit into it.
 func (b *Bundle) Clip() {
-	left := MaxEndedText - len(b.Place)
+	left := MaxEndedText - len(b.Place) - len(b.Host)
 	for i := range b.Ended {
 		t := Clip(b.Ended[i].Exit.Text, MaxReason)
 		if left -= len(t); left < 0 {

@@ -101,6 +101,10 @@ var samples = []wire.Message{
 	&wire.TaskReport{Job: jobID, Term: 2, Life: 3, Seen: 9, Delay: time.Second, Bundles: []wire.Bundle{
 		{Seq: 6, Ended: []wire.TaskEnd{{Index: 3, Attempt: 1, Exit: exited.Exit, Took: time.Minute}}, Root: digest, Times: wire.Digest{4, 5}, Missing: 1, Place: "/tmp/zorilla-1000/results"},
 		{Seq: 7, Ended: []wire.TaskEnd{{Attempt: 1, Exit: wire.Exit{Reason: wire.ExitDrained}}}}}},
+	&wire.Appointment{Mandate: wire.Mandate{Node: id(3), Job: jobID, Size: 4, Until: 99, By: id(4), Site: "das", Place: 2, Pilots: 8}, Program: wire.Program{Argv: []string{"app"}},
+		Lease: time.Minute, Alone: time.Hour, Beat: time.Second, Tasks: 50, Share: wire.TaskSet{8, 40}, Inputs: true, Retries: 1, MaxFails: 2, Queue: true},
+	&wire.Rejoin{Job: jobID, Life: 3, Claim: 1, Workers: 2, Home: 4, Last: 7, Held: []wire.HeldTasks{{Tasks: wire.Range{First: 8, Count: 8}, Attempt: 1}}, Done: wire.TaskSet{0, 3}},
+	&wire.Rejoined{Job: jobID, Life: 3, Term: 2, Workers: []wire.Attempt{{Rank: 1, Attempt: 2}}},
 	&wire.Open{Dst: id(3), Src: id(4), Stream: wire.StreamFetch, Hops: 8, Hubs: []wire.NodeID{id(5), id(6)}, Route: []wire.NodeID{id(7), id(5)},
 		Flow: bytes.Repeat([]byte{7}, wire.FlowSize), Ticket: bytes.Repeat([]byte{8}, wire.TicketSize), Call: true},
 	&wire.Accepted{Error: "no route"},

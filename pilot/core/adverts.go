@@ -35,14 +35,18 @@ func (ss *slots) receiveAdvert(now time.Duration, from wire.NodeID, ad *wire.Adv
 func (ss *slots) handleAdvert(now time.Duration, l *member.Link, ad *wire.Advert) {
 	flooded := len(ad.To) == 0
 	switch {
+	case ad.Mandate.ForSite():
+		ss.jobs.receiveManagerAdvert(now, l, ad)
 	case flooded && !ss.overlay.Board.News(ad):
 	case !ss.underLimit(now, ad.Primary):
 		ss.overlay.Blame(l, member.ReasonAdverts, "too many adverts of "+ad.Primary.Short()+" come over it")
 	case !ss.mayManage(now, l, ad.Primary, ad.Job, ad.Author, ad.Mandate, ad) || !ss.countAdvert(now, ad.Primary):
 	case flooded:
+		ss.jobs.heed(now, ad)
 		ss.overlay.AddLocation(wire.Address{ID: ad.Primary, Hubs: ad.Hubs})
 		ss.postAdvert(now, l.Peer.ID, ad)
 	default:
+		ss.jobs.heed(now, ad)
 		ss.overlay.AddLocation(wire.Address{ID: ad.Primary, Hubs: ad.Hubs})
 		ss.forwardAdvert(now, l.Peer.ID, ad)
 	}

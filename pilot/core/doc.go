@@ -23,4 +23,20 @@
 // simulation by an event heap, and does the same thing for the same inputs.
 // Time is a duration since any origin of a clock that runs through suspend.
 // Bulk bytes never pass through it.
+//
+// # Managers
+//
+// A sweep can go on without its launcher. The launcher divides the open tasks into a share for each site,
+// and keeps the site's managers up to date: its hub, and then two of its pilots. Each has a signed mandate.
+// Every primary sends an advert each beat (10 s), and a manager takes over when nobody before it was heard:
+//
+//	launcher ── Appointment ──> hub (after 3 silent beats), pilot (5), pilot (7)
+//	primary  ── Advert ───────> a pilot, or a hub with results, follows the first leader that it hears
+//	         <─ Rejoin ──────── its workers, the tasks that it holds
+//	         ── Rejoined ─────> new ranks; the workers go on
+//	         <─ TaskReport ──── all bundles that are not at home
+//
+// A launcher takes the sweep back in the same way, when it wakes or in the place of one that was killed.
+// There is no election. Two managers at once may run a task twice, and that is all the harm: only the launcher
+// counts results, has them removed, and ends the job.
 package core

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"time"
@@ -34,7 +35,7 @@ func (n *Node) MayKeep(pilot wire.NodeID, m *wire.Handover) error {
 		return errors.New("this node keeps nothing")
 	case l == nil || l.Peer.Role != wire.RolePilot || l.Peer.Site != n.overlay.Config.Site:
 		return errors.New("it is for pilots of this site")
-	case n.overlay.Board.Closed(m.Job, m.Primary) || !leader.IsZero() && leader != m.Primary:
+	case n.overlay.Board.Closed(m.Job, m.Primary) || !leader.IsZero() && leader != m.Primary && m.Bundle == nil: // a sweep may have another launcher by now
 		return errors.New("the job has ended, or is another node's")
 	}
 	return nil
@@ -47,7 +48,7 @@ func (n *Node) MayStay(from wire.NodeID, m *wire.Stay) (hub wire.NodeID, err err
 		return hub, n.MayKeep(from, &wire.Handover{Job: m.Job, Primary: m.Primary})
 	}
 	c := n.jobs.hostedJob(m.Job)
-	if c == nil || c.Primary() != from || c.Closing() {
+	if c == nil || c.Launcher() != from || c.Closing() {
 		return hub, errors.New("the job has ended, or is another node's")
 	}
 	if n.overlay.Config.Job != "" {
@@ -69,7 +70,11 @@ func (n *Node) Keep(now time.Duration, pilot wire.NodeID, m *wire.Handover) erro
 // of a later one, or when the job's files are dropped.
 func (n *Node) KeepTasks(now time.Duration, pilot wire.NodeID, m *wire.Handover) (seq uint64, err error) {
 	err = n.keep(now, pilot, m, func(c *hostedJob) error {
+		m.Bundle.Host = n.overlay.Describe(pilot).Name
 		seq, err = c.KeepTasks(now, pilot, m, n.jobs.jobEffects())
+		if ad := n.overlay.Board.Advert(m.Job); ad != nil && ad.Primary == n.overlay.Config.ID {
+			n.jobs.heed(now, ad) // it tells itself before the pilot has left
+		}
 		return err
 	})
 	return seq, err
@@ -81,6 +86,7 @@ func (n *Node) keep(now time.Duration, pilot wire.NodeID, m *wire.Handover, take
 	}
 	c := n.jobs.hostedJob(m.Job)
 	if c == nil {
+		m.Primary = cmp.Or(n.jobs.primaryOf(m.Job), m.Primary)
 		c = &hostedJob{Pilot: job.NewKeeper(now, m), id: m.Job}
 		n.jobs.hosted = append(n.jobs.hosted, c)
 	}

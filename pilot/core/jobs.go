@@ -31,6 +31,7 @@ type jobs struct {
 	hosted    []*hostedJob  // in the order in which they came
 	many      bool          // see Config.ManyJobs
 	turnAt    time.Duration // when takeTurns is due; 0: never
+	offices   []*office
 	hadJob    bool
 	blind     bool           // see Config.Blind
 	allotted  map[string]int // workers of one job, by site, see [Node.Allot]
@@ -46,7 +47,8 @@ type primary struct {
 	mandate  *wire.Mandate // nil on a launcher
 	closed   *wire.Closed  // signed; nil before the job has ended
 
-	pool *pool.Sequencer // nil until a worker uses it
+	appointer *appointer      // nil: this node appoints no managers for it
+	pool      *pool.Sequencer // nil until a worker uses it
 }
 
 func (js *jobs) primary(id wire.JobID) *primary {
@@ -88,6 +90,10 @@ func (js *jobs) receiveJob(now time.Duration, from wire.NodeID, site string, m w
 		js.receivePoolEvents(now, from, m)
 	case *wire.Found:
 		js.receiveFound(now, from, m)
+	case *wire.Appointment:
+		js.receiveAppointment(now, from, m)
+	case *wire.Rejoin:
+		js.receiveRejoin(now, from, site, m)
 	case *wire.Closed:
 		js.receiveClosed(now, from, m)
 	case *wire.Claim:
@@ -193,6 +199,9 @@ func (js *jobs) coresOf(pilot wire.NodeID, needs *wire.Requirements) int {
 // a job which has ended, or is unknown, is told that the job is closed.
 func (js *jobs) openPrimary(from wire.NodeID, id wire.JobID, epoch uint32) *primary {
 	p := js.primary(id)
+	if js.office(id) != nil && (p == nil || !js.ofSite(from)) {
+		return nil
+	}
 	if p == nil || p.Ended() != nil {
 		js.overlay.Send(from, &wire.Closed{Job: id, Epoch: epoch, Primary: js.overlay.Config.ID})
 		return nil
@@ -202,8 +211,11 @@ func (js *jobs) openPrimary(from wire.NodeID, id wire.JobID, epoch uint32) *prim
 
 // receiveClosed handles the end of another node's job.
 func (js *jobs) receiveClosed(now time.Duration, from wire.NodeID, m *wire.Closed) {
-	if p := js.primary(m.Job); p != nil && p.Ended() == nil {
+	if p := js.primary(m.Job); p != nil && p.Ended() == nil && !p.IsManager() {
 		return // nobody else can know
+	}
+	if m.Mandate.ForSite() || from == js.overlay.Config.ID && js.primaryOf(m.Job) != from {
+		return // a manager ends no job
 	}
 	l := js.overlay.Link(from)
 	if l != nil && !js.overlay.Board.Closed(m.Job, m.Primary) && !js.mayClose(now, l, m) {
@@ -238,21 +250,21 @@ func (js *jobs) mayClose(now time.Duration, l *member.Link, m *wire.Closed) bool
 	return js.slots.mayManage(now, l, m.Primary, m.Job, m.Author, m.Mandate, m) && js.slots.countAdvert(now, m.Primary)
 }
 
-// primaryOf returns the node that manages a job, as far as it is known; zero when it is
-// not.
+// primaryOf returns the node that manages a job, or that a manager stands in for; zero when
+// that is not known.
 func (js *jobs) primaryOf(id wire.JobID) wire.NodeID {
 	if c := js.hostedJob(id); c != nil {
-		return c.Primary()
+		return c.Launcher()
 	}
 	if js.slots.own != nil {
 		for _, c := range js.slots.own.Claims() {
 			if c.Job == id {
-				return c.Primary
+				return js.leader(c.Primary, c.Order, c.Mandate).By
 			}
 		}
 	}
 	if ad := js.overlay.Board.Advert(id); ad != nil {
-		return ad.Primary
+		return js.leader(ad.Primary, ad.Order, ad.Mandate).By
 	}
 	return wire.NodeID{}
 }
@@ -272,9 +284,7 @@ func (js *jobs) tickSoon(now time.Duration) { js.next = min(js.next, now+pokePau
 func (js *jobs) absorbJob(now time.Duration, p *primary) {
 	js.tickSoon(now)
 	jx := js.jobEffects()
-	for _, ad := range jx.Adverts {
-		js.advertise(now, p, ad)
-	}
+	adverts := jx.Adverts
 	for _, u := range jx.Updates {
 		js.tell(WorkerChanged{Key: u.Key, Change: u.Change,
 			Peer: js.overlay.Describe(u.Node), PID: u.PID, Result: u.Result, From: u.From, Reason: u.Reason, Place: u.Place, Placement: u.Placement})
@@ -294,6 +304,9 @@ func (js *jobs) absorbJob(now time.Duration, p *primary) {
 	}
 	end := jx.Ended
 	jx.Adverts, jx.Updates, jx.Shunned, jx.Ended, jx.Dispersed, jx.TasksAgain, jx.TasksDone = nil, nil, nil, nil, nil, nil, nil
+	for _, ad := range adverts {
+		js.advertise(now, p, ad)
+	}
 	js.absorb(now)
 	if end != nil {
 		js.tell(JobEnded{p.id, end.Outcome, end.Exit, end.Reason, p.Counts().Idle})
@@ -324,6 +337,7 @@ func (js *jobs) absorb(now time.Duration) {
 	fx.Collects = append(fx.Collects, jx.Collects...)
 	fx.Discards = append(fx.Discards, jx.Discards...)
 	fx.Handovers = append(fx.Handovers, jx.Handovers...)
+	fx.Leads = append(fx.Leads, jx.Leads...)
 	fx.Hands = append(fx.Hands, jx.Hands...)
 	fx.Forgets = append(fx.Forgets, jx.Forgets...)
 	fx.Prepares = append(fx.Prepares, jx.Prepares...)
@@ -410,6 +424,7 @@ func (js *jobs) tickJobs(now time.Duration) {
 	if now < js.next {
 		return
 	}
+	next := js.tickOffices(now)
 	for _, p := range slices.Clone(js.primaries) {
 		if p.searchAt != 0 && now >= p.searchAt {
 			p.searchAt = 0
@@ -420,11 +435,15 @@ func (js *jobs) tickJobs(now time.Duration) {
 		}
 		p.Tick(now, js.jobEffects())
 		js.absorbJob(now, p)
+		js.appoint(now, p)
 	}
 	js.primaries = slices.DeleteFunc(js.primaries, func(p *primary) bool { return p.Finished() })
-	js.next = now + time.Hour
+	js.next = next
 	for _, p := range js.primaries {
 		js.next = min(js.next, p.Next())
+		if p.appointer != nil {
+			js.next = min(js.next, p.appointer.next)
+		}
 		if p.searchAt != 0 {
 			js.next = min(js.next, p.searchAt)
 		}

@@ -96,6 +96,9 @@ func (x *leaving) drain(now time.Duration, reason string, grace, patience time.D
 				x.slots.release(c, x.reason)
 			}
 		}
+		for _, o := range slices.Clone(x.jobs.offices) {
+			x.jobs.endOffice(o.Mandate.Job)
+		}
 		for _, p := range slices.Clone(x.jobs.primaries) {
 			p.Cancel(now, job.Interrupted, false, x.jobs.jobEffects())
 			x.jobs.absorbJob(now, p)
@@ -110,9 +113,10 @@ func (x *leaving) drain(now time.Duration, reason string, grace, patience time.D
 
 // needed reports whether a node that nobody has been heard of for its lease stays
 // nevertheless: a pilot computes, or has results that are not home, which both end by the
-// job's own lease; a hub serves such pilots, for others have left.
+// job's own lease; a hub serves such pilots, for others have left; a manager wants workers.
 func (x *leaving) needed() bool {
-	return slices.ContainsFunc(x.jobs.hosted, func(c *hostedJob) bool { return c.Needed() }) ||
+	_, managed := x.jobs.work()
+	return managed || slices.ContainsFunc(x.jobs.hosted, func(c *hostedJob) bool { return c.Needed() }) ||
 		x.overlay.Config.Role == wire.RoleHub && slices.ContainsFunc(x.overlay.Links(), x.overlay.Serves)
 }
 
@@ -122,14 +126,18 @@ func (n *Node) NeededUntil(t time.Duration) { n.exit.neededUntil = t }
 // checkLease lets the node leave when its lease is over, or a pilot has no work any
 // more.
 func (x *leaving) checkLease(now time.Duration) {
-	if len(x.jobs.primaries) > 0 {
+	if x.jobs.leads() {
 		x.overlay.ExtendLease(now)
 	}
 	if x.overlay.Config.Role != wire.RoleLauncher && x.reason == "" && x.overlay.Quiet(now) >= x.overlay.Config.Lease && now >= x.neededUntil && !x.needed() {
 		x.drain(now, LeaseOver, 0, 0)
 	}
 	idle := x.overlay.Config.Role == wire.RolePilot && x.idle >= 0 && x.jobs.hadJob &&
-		x.overlay.Board.Len() == 0 && len(x.jobs.hosted) == 0 && len(x.jobs.primaries) == 0
+		len(x.jobs.hosted) == 0 && len(x.jobs.primaries) == 0
+	if idle {
+		jobs, _ := x.jobs.work()
+		idle = jobs == 0
+	}
 	if x.jobs.many {
 		idle = x.idle >= 0 && x.jobs.unused()
 	}

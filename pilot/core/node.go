@@ -2,6 +2,7 @@ package core
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/flood"
@@ -73,6 +74,8 @@ type Effects struct {
 	Collects  []Collect
 	Discards  []Discard
 	Handovers []Handover
+	Leads     []Lead
+	Offices   []Office
 	Hands     []Hand // in order
 	Shares    []Share
 	Forgets   []Forget
@@ -101,6 +104,7 @@ func New(cfg Config, now time.Duration) *Node {
 	n := &Node{overlay: member.New(cfg.Config, now)}
 	n.slots.overlay, n.jobs.overlay, n.jobs.slots = n.overlay, n.overlay, &n.slots
 	n.exit.overlay, n.exit.slots, n.exit.jobs = n.overlay, &n.slots, &n.jobs
+	n.slots.jobs = &n.jobs
 	n.slots.until, n.slots.runtimes, n.jobs.blind, n.exit.idle = cfg.Until, cfg.Runtimes, cfg.Blind, cfg.Idle
 	n.slots.noNetwork = clip(cfg.NoNetwork)
 	n.jobs.next, n.jobs.many = now+time.Hour, cfg.ManyJobs
@@ -134,7 +138,7 @@ func (n *Node) Tick(now time.Duration) {
 	if n.exit.done {
 		return
 	}
-	if len(n.jobs.primaries) > 0 {
+	if n.jobs.leads() {
 		n.overlay.ExtendLease(now)
 	}
 	free := 0
@@ -201,6 +205,8 @@ func (n *Node) Receive(now time.Duration, from wire.NodeID, m wire.Message) {
 			j.Excuse(now)
 		}
 		j.Heard(now, from)
+	}
+	if n.jobs.leads() {
 		n.overlay.ExtendLease(now)
 	}
 	taken := n.overlay.Receive(now, l, m)
@@ -219,7 +225,8 @@ func (n *Node) Submit(now time.Duration, spec job.Spec) error {
 	if n.exit.reason != "" {
 		return fmt.Errorf("submit job %s: the node is leaving: %s", spec.ID.Short(), n.exit.reason)
 	}
-	if n.jobs.primary(spec.ID) != nil || n.overlay.Board.Closed(spec.ID, n.overlay.Config.ID) || n.overlay.Board.Advert(spec.ID) != nil {
+	old := n.overlay.Board.Advert(spec.ID)
+	if n.jobs.primary(spec.ID) != nil || n.overlay.Board.Closed(spec.ID, n.overlay.Config.ID) || old != nil && old.Epoch >= spec.Epoch {
 		return fmt.Errorf("submit job %s: there is a job of that name", spec.ID.Short())
 	}
 	if len(n.jobs.primaries) >= MaxJobs {
@@ -228,15 +235,28 @@ func (n *Node) Submit(now time.Duration, spec job.Spec) error {
 	if n.overlay.Config.Role != wire.RoleLauncher && !n.slots.hasMandate(now, n.overlay.Config.ID, spec.ID, spec.Mandate) {
 		return fmt.Errorf("submit job %s: no launcher has given this node a mandate for it", spec.ID.Short())
 	}
-	p, err := job.NewPrimary(now, spec, n.overlay.Config.ID, n.overlay.Board.NextOrder())
-	if err != nil {
-		return fmt.Errorf("submit job %s: %w", spec.ID.Short(), err)
+	if err := n.jobs.lead(now, spec); err != nil {
+		return err
 	}
-	p.Weigh(func(pilot wire.NodeID) int { return n.jobs.coresOf(pilot, &spec.Needs) })
-	p.Hosts(n.jobs.hostOf)
-	n.jobs.primaries = append(n.jobs.primaries, &primary{Primary: p, id: spec.ID, mandate: spec.Mandate})
 	n.jobs.next = now
 	n.jobs.tickJobs(now)
 	n.settle(now)
 	return nil
+}
+
+// lead makes this node the primary of a job.
+func (js *jobs) lead(now time.Duration, spec job.Spec) error {
+	p, err := job.NewPrimary(now, spec, js.overlay.Config.ID, js.overlay.Board.NextOrder())
+	if err != nil {
+		return fmt.Errorf("submit job %s: %w", spec.ID.Short(), err)
+	}
+	p.Weigh(func(pilot wire.NodeID) int { return js.coresOf(pilot, &spec.Needs) })
+	p.Hosts(js.hostOf)
+	js.primaries = append(js.primaries, &primary{Primary: p, id: spec.ID, mandate: spec.Mandate, appointer: newAppointer(now, &spec, p.Beat())})
+	return nil
+}
+
+// leads reports whether this node is the primary of a job in its own right, which extends its lease.
+func (js *jobs) leads() bool {
+	return slices.ContainsFunc(js.primaries, func(p *primary) bool { return !p.IsManager() })
 }

@@ -25,6 +25,10 @@ func (n *Node) connect(now time.Duration, p wire.Peer, routed bool) {
 	for _, j := range n.jobs.primaries {
 		j.Heard(now, p.ID)
 		j.PilotUp(now, p.ID, n.jobs.jobEffects())
+		if j.appointer != nil && p.Role == wire.RoleHub { // a manager may be at work there
+			j.appointer.postpone(now, j.Beat())
+			j.Advertise(now, n.jobs.jobEffects())
+		}
 		n.jobs.absorbJob(now, j)
 	}
 	for _, c := range n.jobs.hosted {

@@ -19,7 +19,14 @@ func (js *jobs) advertise(now time.Duration, p *primary, ad *wire.Advert) {
 	p.Locate(js.slots.placeOf)
 	hub := js.slots.freeHub()
 	ad.Mandate = p.mandate
+	if p.IsManager() {
+		ad.Lease = advertBeats * ad.Beat
+	}
 	js.overlay.Sign(ad, &ad.Author)
+	if p.IsManager() {
+		js.postAtSite(now, js.overlay.Config.ID, ad)
+		return
+	}
 	step := p.search.Next(now, int(ad.Open), flood.View{Tables: &js.slots.tables.known, Blind: js.blind, Needs: &ad.Needs,
 		Links: js.overlay.HubLinks, There: p.Places(), From: js.slots.ownPlace(hub), Asks: !js.overlay.Relaying() && hub != nil})
 	for _, id := range step.Liars {
@@ -50,7 +57,7 @@ func (js *jobs) advertise(now time.Duration, p *primary, ad *wire.Advert) {
 	}
 	// Everybody is told now and then of a job that does not look for them, too:
 	// who has worked for a job waits for what else it may have.
-	if step.Flood || ad.Open == 0 && now >= p.floodAt {
+	if step.Flood || ad.Open == 0 && (now >= p.floodAt || ad.Beat > 0) {
 		p.floodAt = now + ad.Lease/4
 		p.Open()
 		js.overlay.Flood(js.overlay.Config.ID, ad)

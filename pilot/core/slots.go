@@ -13,6 +13,7 @@ import (
 // and knows which other nodes have free ones.
 type slots struct {
 	overlay *member.Node
+	jobs    *jobs
 
 	own       *flood.Slots  // nil without slots
 	leaving   bool          // there are none for anybody

@@ -30,13 +30,14 @@ func (js *jobs) mayGrant(now time.Duration, from wire.NodeID, g *wire.Grant, m *
 
 // Shares reports whether a node may fetch files of a job from this one: its
 // inputs from the primary, when the node was granted workers of it, and what
-// workers here have left, when the node is the primary.
+// workers here have left, when the node is the primary. The hub that will manage a sweep
+// gets its inputs from the launcher, or from the pilots of its site.
 func (n *Node) Shares(id wire.JobID, with wire.NodeID) bool {
-	if p := n.jobs.primary(id); p != nil && p.Granted(with) {
+	if p := n.jobs.primary(id); p != nil && (p.Granted(with) || p.appointer.appointed(n.overlay.Describe(with))) {
 		return true
 	}
 	c := n.jobs.hostedJob(id)
-	return c != nil && c.Shares(with)
+	return c != nil && (c.Shares(with) || c.Sweeps() && with == n.jobs.resultsHub())
 }
 
 // Runs reports whether this node is the primary of a job, and another runs an attempt that counts.

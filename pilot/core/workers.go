@@ -46,7 +46,7 @@ func (js *jobs) receiveWork(now time.Duration, from wire.NodeID, m wire.Message)
 	case *wire.Refuse:
 		js.slots.refuse(now, from, m)
 	case *wire.Stop:
-		if c := js.hostedJob(m.Job); c != nil && c.Primary() == from && !c.Closing() {
+		if c := js.hostedJob(m.Job); c != nil && c.Listens(from) {
 			c.Heard(now)
 			hub := wire.NodeID{}
 			if js.overlay.Config.Job != "" {
@@ -54,6 +54,9 @@ func (js *jobs) receiveWork(now time.Duration, from wire.NodeID, m wire.Message)
 			}
 			c.Stop(now, m, hub, js.jobEffects())
 			js.absorb(now)
+			break
+		}
+		if js.ignores(m.Job, from) {
 			break
 		}
 		for part := range slices.Chunk(m.Workers, wire.MaxWorkers) {
@@ -66,9 +69,14 @@ func (js *jobs) receiveWork(now time.Duration, from wire.NodeID, m wire.Message)
 	case *wire.Renew:
 		js.renew(now, from, m)
 	case *wire.Tasks:
-		if c := js.hostedJob(m.Job); c != nil && c.Primary() == from && !c.Closing() {
+		if c := js.hostedJob(m.Job); c != nil && c.Listens(from) {
 			c.Heard(now)
 			c.Tasks(now, m, js.jobEffects())
+			js.absorb(now)
+		}
+	case *wire.Rejoined:
+		if c := js.hostedJob(m.Job); c != nil && c.Primary() == from {
+			c.Rejoined(now, m, js.jobEffects())
 			js.absorb(now)
 		}
 	case *wire.Ack:
@@ -84,6 +92,13 @@ func (js *jobs) receiveWork(now time.Duration, from wire.NodeID, m wire.Message)
 		return false
 	}
 	return true
+}
+
+// ignores reports whether a sweep goes on here under another primary than a node. That node must not
+// be told that nothing of the job is here: it would run the tasks again.
+func (js *jobs) ignores(id wire.JobID, node wire.NodeID) bool {
+	c := js.hostedJob(id)
+	return c != nil && c.Sweeps() && !c.Listens(node)
 }
 
 func (js *jobs) hold(now time.Duration, from wire.NodeID, m *wire.Hold) {
@@ -102,7 +117,7 @@ func (js *jobs) hold(now time.Duration, from wire.NodeID, m *wire.Hold) {
 
 func (js *jobs) grant(now time.Duration, from wire.NodeID, m *wire.Grant) {
 	w := js.hostedJob(m.Job)
-	if w != nil && !w.Closing() && w.Primary() == from && w.Granted(now, m, js.jobEffects()) {
+	if w != nil && w.Listens(from) && w.Granted(now, m, js.jobEffects()) {
 		js.absorb(now)
 		return
 	}
@@ -116,7 +131,7 @@ func (js *jobs) grant(now time.Duration, from wire.NodeID, m *wire.Grant) {
 			return
 		}
 	}
-	if c == nil || js.overlay.Board.Closed(m.Job, from) || c.Workers() < len(m.Workers) || w != nil && (w.Closing() || w.Primary() != from) {
+	if c == nil || js.overlay.Board.Closed(m.Job, from) || c.Workers() < len(m.Workers) || w != nil && !w.Listens(from) {
 		if c != nil {
 			js.slots.own.Drop(c)
 			js.slots.closeOffer(m.Job, m.Seq)
@@ -131,10 +146,15 @@ func (js *jobs) grant(now time.Duration, from wire.NodeID, m *wire.Grant) {
 	if w == nil {
 		w = &hostedJob{Pilot: job.NewPilot(now, from, m), id: m.Job}
 		w.GoOn(js.alone(m.Lease))
+		if c.Mandate.ForSite() {
+			w.Under(js.leader(from, c.Order, c.Mandate), js.jobEffects())
+		}
 		js.hosted = append(js.hosted, w)
 	}
 	js.hadJob = true
-	js.overlay.ExtendLease(now)
+	if !w.Managed() {
+		js.overlay.ExtendLease(now)
+	}
 	w.Grant(now, m, slots, js.jobEffects())
 	js.absorb(now)
 	js.slots.retry(m.Job)
@@ -148,6 +168,9 @@ func (js *jobs) alone(lease time.Duration) time.Duration {
 
 // renew takes a primary's sign of life, and says what of its job is not here.
 func (js *jobs) renew(now time.Duration, from wire.NodeID, m *wire.Renew) {
+	if js.ignores(m.Job, from) {
+		return
+	}
 	var last, before uint64
 	here := false
 	first := func(seq uint64) {
@@ -174,23 +197,29 @@ func (js *jobs) renew(now time.Duration, from wire.NodeID, m *wire.Renew) {
 		js.overlay.Send(from, &wire.Release{Job: m.Job, Epoch: m.Epoch, Seq: last, All: true, Reason: "nothing of the job is here"})
 		return
 	}
-	js.overlay.ExtendLease(now)
+	if c := js.hostedJob(m.Job); c == nil || !c.Managed() {
+		js.overlay.ExtendLease(now)
+	}
 	js.overlay.Send(from, &wire.Ack{Job: m.Job, Epoch: m.Epoch, Of: wire.KindRenew, Seq: m.Seq, Before: before})
 }
 
 // closeJob ends the workers of a job that is over, and gives up the claims for it.
 func (js *jobs) closeJob(now time.Duration, id wire.JobID, primary wire.NodeID) {
+	js.endOffice(id)
+	if ad := js.overlay.Board.Advert(id); ad != nil && ad.Mandate.ForSite() {
+		js.overlay.Board.Withdraw(id, ad.Primary)
+	}
 	js.slots.interests = slices.DeleteFunc(js.slots.interests, func(s *interest) bool { return s.job == id })
 	if js.slots.own != nil {
 		for _, c := range slices.Clone(js.slots.own.Claims()) {
-			if c.Job == id && c.Primary == primary {
+			if c.Job == id && (c.Primary == primary || c.Mandate.ForSite()) {
 				js.slots.own.Drop(c)
 				js.slots.retry(id)
 			}
 		}
 	}
 	js.hadJob = true
-	if c := js.hostedJob(id); c != nil && c.Primary() == primary {
+	if c := js.hostedJob(id); c != nil && c.Launcher() == primary {
 		c.Close(now, wire.ExitKilled, js.jobEffects())
 		js.absorb(now)
 	}
@@ -278,6 +307,9 @@ func (js *jobs) tickHosted(now time.Duration) {
 	}
 	for _, c := range slices.Clone(js.hosted) {
 		c.Tick(now, js.jobEffects())
+		if js.overlay.Config.Job != "" {
+			c.Rest(now, js.resultsHub(), js.jobEffects())
+		}
 		js.absorb(now)
 	}
 }

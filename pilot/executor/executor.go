@@ -146,6 +146,9 @@ func (x *Executor) begin(ctx context.Context, fx core.Effects) {
 		fetch := x.files.expect(ctx, f)
 		x.Agent.Go(func() { x.fetch(f, fetch) })
 	}
+	for _, l := range fx.Leads {
+		x.tasksOf(ctx, l.Job).lead.Store(&l)
+	}
 	for _, h := range fx.Hands {
 		x.tasksOf(ctx, h.Job).hand(h, x.files.holders(h.Job))
 	}

@@ -19,7 +19,7 @@ func (t *attempt) follow(rank, attempt uint32) (*replica.Follower, error) {
 		return nil, nil
 	}
 	return t.x.Replicas.Follow(replica.Program{
-		Job: t.start.Key.Job, Of: wire.Attempt{Rank: rank, Attempt: attempt}, Primary: t.start.Primary, Workers: t.atOnce(),
+		Job: t.start.Key.Job, Of: wire.Attempt{Rank: rank, Attempt: attempt}, Primary: t.lead().Launcher, Workers: t.atOnce(),
 		Dir: t.sandbox.Path(), Live: p.Live, Checkpoint: p.Checkpoint, Processes: t.processes,
 		Task: t.tasks != nil, Resume: rank < p.ResumeBelow,
 	})
@@ -63,6 +63,9 @@ func (t *attempt) completeCheckpoint(result *wire.Result) error {
 
 // runFollowed runs a task whose own files are there, from its checkpoint if it has one.
 func (r *taskRunner) runFollowed(k task) (wire.Exit, error) {
+	if l := r.lead(); l.Primary != l.Launcher && (k.attempt > 1 || k.index < r.start.Program.ResumeBelow) {
+		return r.runProgram(k) // only the launcher knows where its checkpoint is
+	}
 	f, err := r.follow(k.index, k.attempt)
 	if f == nil && err == nil {
 		return r.runProgram(k)

@@ -56,6 +56,11 @@ func (s *bundles) handSome() {
 		err := s.x.handOver(s.ctx, h.Hub, m, func(io.Writer) error { return nil })
 		if err == nil {
 			s.log.Info("the hub has results of tasks", "bundle", b.Seq, "tasks", len(b.Ended))
+			s.x.Agent.Do(func(now time.Duration, n *core.Node) {
+				if s.ctx.Err() == nil {
+					n.TasksHanded(now, s.job, b.Seq)
+				}
+			})
 			wait = handoverFirst
 			continue
 		}

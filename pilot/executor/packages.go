@@ -37,7 +37,8 @@ type installs struct {
 type install struct {
 	turn  chan struct{} // holds one while an attempt installs
 	place *packages.Place
-	err   error // why they cannot be had here
+	err   error       // why they cannot be had here
+	asked wire.NodeID // the primary that err is of; another one may have them
 }
 
 func (s *installs) of(job wire.JobID) *install {
@@ -89,9 +90,10 @@ func (t *attempt) packages() (*packages.Place, error) {
 	case <-t.starting.Done():
 		return nil, context.Cause(t.starting)
 	}
-	if i.place != nil || i.err != nil {
+	if i.place != nil || i.err != nil && i.asked == t.lead().Primary {
 		return i.place, i.err
 	}
+	i.asked, i.err = t.lead().Primary, nil
 	place, err := t.install(name)
 	if err != nil {
 		err = fmt.Errorf("packages: %w", err)
@@ -152,7 +154,11 @@ func (t *attempt) installSet(ctx context.Context, place *packages.Place, want *w
 	if err != nil {
 		return err
 	}
-	fetch := t.x.files.expect(t.agent, core.Fetch{Job: want.Job, Root: set.Root, Times: set.Times, From: []wire.NodeID{t.start.Primary}, Swarm: t.start.Program.Swarm})
+	lead, swarm := t.lead(), t.start.Program.Swarm
+	if lead.Primary != lead.Launcher { // only a launcher leads a swarm
+		swarm = 0
+	}
+	fetch := t.x.files.expect(t.agent, core.Fetch{Job: want.Job, Root: set.Root, Times: set.Times, From: []wire.NodeID{lead.Primary}, Swarm: swarm})
 	if err := fetch(); err != nil {
 		return err
 	}
@@ -190,7 +196,7 @@ const homePatience = time.Minute
 // askForPackages asks the job's primary for the packages of this host's platform.
 func (t *attempt) askForPackages(ctx context.Context, want *wire.PackagesWanted) (staging.Name, error) {
 	var none staging.Name
-	s, err := t.x.Agent.OpenStream(ctx, t.start.Primary, wire.StreamPackages)
+	s, err := t.x.Agent.OpenStream(ctx, t.lead().Primary, wire.StreamPackages)
 	if err != nil {
 		return none, err
 	}

@@ -47,8 +47,8 @@ func (in *taskInputs) fetch(ctx context.Context, s *bundles, b *wire.Batch, hold
 	if err := s.ready(); err != nil {
 		return err
 	}
-	at := filepath.Join(s.dir, "inputs-"+strconv.FormatUint(b.Seq, 10))
-	if err := os.Mkdir(at, 0o700); err != nil {
+	at, err := os.MkdirTemp(s.dir, "inputs-") // each primary numbers its batches anew
+	if err != nil {
 		return err
 	}
 	root, err := os.OpenRoot(at)

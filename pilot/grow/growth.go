@@ -43,6 +43,9 @@ type View struct {
 	Pilots int             // that are there
 	Joined map[string]bool // names of the jobs that they run in
 	Work   bool            // there is a job that may want them
+
+	Manages  bool // the hub manages a sweep in the place of the launcher
+	Mandated int  // then it submits so many pilots at most, whatever the order says
 }
 
 // A growStep is a command to run: at most one of its fields is set.
@@ -112,7 +115,11 @@ func (g *Growth) Next(v View) growStep {
 		g.pollAt = v.Now + g.Order.Every
 		return growStep{Status: open}
 	case have < wanted && v.Now >= g.submitAt && v.Now < g.given+g.Order.TTL && g.failed < growTries && g.polled():
-		n := min(wanted-have, int(g.Order.Most-g.Done.Submitted), MaxBatch, wire.MaxGrowJobs-len(g.jobs))
+		most := int(g.Order.Most)
+		if v.Manages {
+			most = v.Mandated
+		}
+		n := min(wanted-have, most-int(g.Done.Submitted), MaxBatch, wire.MaxGrowJobs-len(g.jobs))
 		if n > 0 {
 			g.submitAt = v.Now + g.Order.Every
 			return growStep{Submit: n}

@@ -208,3 +208,14 @@ func TestGrowthBounds(t *testing.T) {
 		t.Errorf("without work it cancels %d jobs first, want the last %d", len(s.Cancel), MaxBatch)
 	}
 }
+
+// TestMandatedPilots: a hub that manages submits as many pilots as its mandate says, and no more.
+func TestMandatedPilots(t *testing.T) {
+	for _, most := range []uint32{0, 9} {
+		g, v := New(0, order(3, most)), view(1)
+		v.Manages, v.Mandated = true, 2
+		if step := g.Next(v); step.Submit != 2 {
+			t.Errorf("under an order for %d it does %+v, want 2 pilots", most, step)
+		}
+	}
+}

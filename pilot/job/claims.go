@@ -134,6 +134,9 @@ func (p *Primary) At(site string) (n int) {
 // room returns for how many workers claims are taken: a gang that has invited
 // more than it needs takes them, to choose among them.
 func (p *Primary) room(now time.Duration) int {
+	if p.Calling() { // workers that run already get their ranks first
+		return 0
+	}
 	if p.started || p.spec.Min < p.spec.Want || p.stopping != nil || p.end != nil || now < p.pausedTo {
 		return p.wanted(now)
 	}

@@ -51,6 +51,9 @@ func (p *Primary) flood(now time.Duration, fx *Effects) {
 	}
 	w := p.wanted(now)
 	every := p.spec.Lease / 3
+	if p.spec.Beat > 0 {
+		every = p.spec.Beat
+	}
 	if w > 0 {
 		every = min(every, repeatMax, 2*time.Second<<min(p.refloods, 8))
 		p.refloods++
@@ -61,7 +64,7 @@ func (p *Primary) flood(now time.Duration, fx *Effects) {
 		p.floodAt = min(p.floodAt, p.pausedTo)
 	}
 	fx.Adverts = append(fx.Adverts, &wire.Advert{Job: p.spec.ID, Epoch: p.epoch, Seq: p.seq, Primary: p.self,
-		Order: p.order, Open: uint32(w), Needs: p.spec.Needs, Lease: p.spec.Lease})
+		Order: p.order, Open: uint32(w), Needs: p.spec.Needs, Lease: p.spec.Lease, Beat: p.spec.Beat})
 }
 
 // Excuse tells that this node itself is cut off: nobody's silence counts until now.
@@ -72,6 +75,10 @@ func (p *Primary) patience(m *member) time.Duration { return max(m.heard, p.excu
 
 // Tick lets time pass. It is wanted at [Primary.Next].
 func (p *Primary) Tick(now time.Duration, fx *Effects) {
+	if p.spec.Beat > 0 && p.ticked != 0 && now > p.ticked+2*p.spec.Beat {
+		p.woke = now
+	}
+	p.ticked = now
 	for _, m := range slices.Clone(p.list) {
 		switch {
 		case p.end != nil && now >= p.endedAt+p.spec.Lease:
@@ -191,7 +198,7 @@ func (p *Primary) disperse(now time.Duration, fx *Effects) {
 
 // unstick ends a job for which every pilot that ever claimed is shunned.
 func (p *Primary) unstick(now time.Duration, fx *Effects) {
-	stuck := p.stopping == nil && p.end == nil && p.live == 0 && p.held == 0 && len(p.list) > 0 &&
+	stuck := !p.IsManager() && p.stopping == nil && p.end == nil && p.live == 0 && p.held == 0 && len(p.list) > 0 &&
 		!slices.ContainsFunc(p.list, func(m *member) bool { return !m.shunned && m.claim > 0 }) &&
 		(p.sweep == nil || !p.sweep.Well())
 	switch {

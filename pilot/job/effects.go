@@ -28,7 +28,7 @@ type Fetch struct {
 // once more when it has ended; a start that fails is answered with its end alone.
 type Start struct {
 	Key     wire.Key
-	Primary wire.NodeID   // where its output goes
+	Primary wire.NodeID   // where its output goes; never a manager, see [Lead]
 	Slots   []int         // numbers of the slots it takes, ascending
 	Size    int           // workers the job wants in all
 	Program *wire.Program // not to be changed
@@ -121,6 +121,7 @@ type Effects struct {
 	Handovers []Handover
 
 	// Of sweeps.
+	Leads      []Lead
 	Hands      []sweep.Hand
 	Forgets    []sweep.Forget
 	Prepares   []sweep.Prepare

@@ -15,6 +15,10 @@ func (p *Primary) Cancel(now time.Duration, outcome Outcome, graceful bool, fx *
 		return
 	}
 	end := End{Outcome: outcome, Exit: exitOf(outcome)}
+	if outcome == Sites && p.awaitsResults(now) {
+		p.starved = true
+		return
+	}
 	if !graceful {
 		p.stopping = &end
 		p.close(now, fx)

@@ -54,10 +54,14 @@ func (c *Pilot) HandOver(now, pause time.Duration, hub wire.NodeID, fx *Effects)
 			next = c.tasksAt
 		}
 	case c.queue.Waits():
-		c.handed, c.hub = true, hub
-		fx.Handovers = append(fx.Handovers, Handover{Key: wire.Key{Job: c.job}, Tasks: true, Hub: hub, Epoch: c.epoch, Primary: c.primary, Lease: c.lease})
+		c.handOverTasks(hub, fx)
 	}
 	return next
+}
+
+func (c *Pilot) handOverTasks(hub wire.NodeID, fx *Effects) {
+	c.handed, c.hub = true, hub
+	fx.Handovers = append(fx.Handovers, Handover{Key: wire.Key{Job: c.job}, Tasks: true, Hub: hub, Epoch: c.epoch, Primary: c.launcher, Lease: c.lease})
 }
 
 func (c *Pilot) handOver(w *worker, hub wire.NodeID, stays bool, fx *Effects) {
@@ -77,14 +81,16 @@ func collected(r *wire.Result) bool {
 }
 
 // Shares reports whether a node may have what workers left.
-func (c *Pilot) Shares(with wire.NodeID) bool { return with == c.primary || with == c.hub }
+func (c *Pilot) Shares(with wire.NodeID) bool { return with == c.launcher || with == c.hub }
 
 // ShareWith lets a hub have what workers left.
 func (c *Pilot) ShareWith(hub wire.NodeID) { c.hub = hub }
 
 // NewKeeper returns the Pilot with which a hub keeps what workers of a job left.
 func NewKeeper(now time.Duration, m *wire.Handover) *Pilot {
-	return NewPilot(now, m.Primary, &wire.Grant{Job: m.Job, Epoch: m.Epoch, Lease: m.Lease})
+	c := NewPilot(now, m.Primary, &wire.Grant{Job: m.Job, Epoch: m.Epoch, Lease: m.Lease})
+	c.ledAt -= wire.MaxTime // it has not heard the launcher
+	return c
 }
 
 // Keep takes a worker that a pilot has handed over.
@@ -98,7 +104,7 @@ func (c *Pilot) Keep(now time.Duration, pilot wire.NodeID, m *wire.Handover, fx 
 	case found:
 		return nil
 	}
-	w := &worker{Attempt: m.Worker, state: wire.WorkerExited, started: true, result: &m.Result, of: pilot}
+	w := &worker{Attempt: m.Worker, local: m.Worker, state: wire.WorkerExited, started: true, result: &m.Result, of: pilot}
 	c.workers = slices.Insert(c.workers, i, w)
 	c.touch(w)
 	c.report(now, fx)
@@ -108,7 +114,7 @@ func (c *Pilot) Keep(now time.Duration, pilot wire.NodeID, m *wire.Handover, fx 
 // KeepTasks takes a bundle of a sweep's tasks that a pilot has handed over, and returns the number under
 // which it will be forgotten.
 func (c *Pilot) KeepTasks(now time.Duration, pilot wire.NodeID, m *wire.Handover, fx *Effects) (seq uint64, err error) {
-	if c.closing || c.primary != m.Primary {
+	if c.closing {
 		return 0, errors.New("the job has ended, or is another node's")
 	}
 	if c.queue == nil {

@@ -30,6 +30,8 @@ type Pilot struct {
 	share   int           // 1 + the bound on a sweep's workers; 0: none
 	closing bool          // nothing more is reported; the Pilot goes when its processes have ended
 
+	following
+
 	seq     uint64 // of the latest change
 	acked   uint64 // changes up to this one are known to the primary
 	flying  uint64 // Seq of the report on its way; 0 means none
@@ -47,6 +49,7 @@ const (
 
 type worker struct {
 	wire.Attempt
+	local   wire.Attempt // its name for the shell, which stays when a new primary gives it another rank
 	claim   uint64
 	from    wire.From
 	ends    time.Duration // when its wall time is over; 0: never, or it does not run
@@ -71,6 +74,8 @@ type worker struct {
 // NewPilot returns the Pilot for a job's first grant.
 func NewPilot(now time.Duration, primary wire.NodeID, g *wire.Grant) *Pilot {
 	c := &Pilot{job: g.Job, epoch: g.Epoch, primary: primary, lease: g.Lease, heard: now, first: g.Seq, backoff: repeatFirst, program: &g.Program}
+	c.leader, c.launcher = Leader{Node: primary, By: primary}, primary
+	c.ledAt = now
 	if c.program.Table != "" {
 		c.queue = sweep.NewQueue(c.job, uint64(max(now, 1)))
 	}
@@ -86,8 +91,12 @@ func (c *Pilot) First() uint64 { return c.first }
 // Closing reports whether the pilot takes no more workers.
 func (c *Pilot) Closing() bool { return c.closing }
 
-// Heard tells that something came from the primary.
-func (c *Pilot) Heard(now time.Duration) { c.heard, c.ended = now, false }
+// Heard tells that something came from the primary. A manager does not extend the lease.
+func (c *Pilot) Heard(now time.Duration) {
+	if c.ledAt = now; !c.Managed() {
+		c.heard, c.ended = now, false
+	}
+}
 
 // expires returns when the primary has been silent for too long: for workers, and once these
 // were ended for what others have left.
@@ -107,7 +116,7 @@ func (c *Pilot) alone(now time.Duration, fx *Effects) {
 		return
 	}
 	c.ended = true
-	c.Recall(fx)
+	c.queueing(fx, func(sx *sweep.Effects) { c.queue.Recall(sx) })
 	for _, w := range slices.Clone(c.workers) {
 		if w.state < wire.WorkerExited {
 			c.end(now, w, true, wire.ExitLease, 0, wire.ExitLease.String(), fx)
@@ -117,7 +126,9 @@ func (c *Pilot) alone(now time.Duration, fx *Effects) {
 
 // Renew sets the job's lease.
 func (c *Pilot) Renew(now time.Duration, lease time.Duration, fx *Effects) {
-	c.lease = lease
+	if !c.Managed() {
+		c.lease = lease
+	}
 	c.Heard(now)
 	c.queueing(fx, func(sx *sweep.Effects) { c.queue.Renewed(now, sx) })
 }
@@ -141,7 +152,10 @@ func (c *Pilot) Granted(now time.Duration, g *wire.Grant, fx *Effects) bool {
 
 // Grant takes a grant; slots are those of each of its workers.
 func (c *Pilot) Grant(now time.Duration, g *wire.Grant, slots [][]int, fx *Effects) {
-	c.size, c.program, c.first = int(g.Size), &g.Program, min(c.first, g.Seq)
+	c.size, c.first = int(g.Size), min(c.first, g.Seq)
+	if c.changes == 0 || c.files == filesNone { // else it keeps the files of the earlier launcher
+		c.program = &g.Program
+	}
 	if c.program.Network != "" {
 		fx.Follows = append(fx.Follows, Follow{c.job, c.primary})
 	}
@@ -150,7 +164,8 @@ func (c *Pilot) Grant(now time.Duration, g *wire.Grant, slots [][]int, fx *Effec
 			break
 		}
 		c.supersede(now, a, fx)
-		w := &worker{Attempt: a, claim: g.Seq, slots: slots[i], state: wire.WorkerStaging}
+		w := &worker{Attempt: a, local: a, claim: g.Seq, slots: slots[i], state: wire.WorkerStaging}
+		w.local.Attempt += c.changes << 16 // each primary counts attempts anew
 		if i < len(g.From) {
 			w.from = g.From[i]
 		}
@@ -168,6 +183,9 @@ func (c *Pilot) Grant(now time.Duration, g *wire.Grant, slots [][]int, fx *Effec
 	case c.files == filesNone:
 		c.files = filesComing
 		fx.Fetches = append(fx.Fetches, Fetch{c.job, c.program.Root, slices.Clone(c.program.Holders), c.program.Times, c.program.Swarm})
+		if c.Managed() { // only a launcher leads a swarm
+			fx.Fetches[len(fx.Fetches)-1].Swarm = 0
+		}
 	}
 	c.report(now, fx)
 }
@@ -185,13 +203,13 @@ func (c *Pilot) startAll(fx *Effects) {
 	for _, w := range c.workers {
 		if w.state < wire.WorkerRunning && !w.started {
 			w.started = true
-			fx.Starts = append(fx.Starts, Start{Key: c.key(w), Primary: c.primary, Slots: slices.Clone(w.slots), Size: c.size, Program: c.program, From: w.from})
+			fx.Starts = append(fx.Starts, Start{Key: c.key(w), Primary: c.launcher, Slots: slices.Clone(w.slots), Size: c.size, Program: c.program, From: w.from})
 		}
 	}
 }
 
 func (c *Pilot) key(w *worker) wire.Key {
-	return wire.Key{Job: c.job, Rank: w.Rank, Attempt: w.Attempt.Attempt}
+	return wire.Key{Job: c.job, Rank: w.local.Rank, Attempt: w.local.Attempt}
 }
 
 func (c *Pilot) find(a wire.Attempt) (int, bool) {
@@ -199,7 +217,7 @@ func (c *Pilot) find(a wire.Attempt) (int, bool) {
 }
 
 func (c *Pilot) worker(key wire.Key) *worker {
-	if i, ok := c.find(wire.Attempt{Rank: key.Rank, Attempt: key.Attempt}); ok {
+	if i := slices.IndexFunc(c.workers, func(w *worker) bool { return c.key(w) == key }); i >= 0 {
 		return c.workers[i]
 	}
 	return nil
@@ -272,7 +290,7 @@ func (c *Pilot) Needed() bool {
 	if c.closing || c.queue == nil {
 		return !c.closing && len(c.workers) > 0
 	}
-	return !c.queue.Empty() // its workers stay, and may have nothing to do
+	return !c.queue.Empty() || c.Managed() && len(c.workers) > 0 // its workers stay, and may have nothing to do
 }
 
 // Empty reports whether there is no worker, ended or not, and nothing of a sweep's tasks.
@@ -299,6 +317,10 @@ func (c *Pilot) Tick(now time.Duration, fx *Effects) {
 		}
 	}
 	c.queueing(fx, func(sx *sweep.Effects) { c.queue.Tick(now, sx) })
+	if c.joining() && now >= c.due {
+		c.backoff = min(2*c.backoff, repeatMax)
+		c.rejoin(now, fx)
+	}
 	if c.flying != 0 && now >= c.due {
 		c.backoff = min(2*c.backoff, repeatMax, max(repeatFirst, c.lease/4))
 		c.send(now, fx)
@@ -311,7 +333,7 @@ func (c *Pilot) Next() (time.Duration, bool) {
 		return 0, false
 	}
 	next := c.expires()
-	if c.flying != 0 {
+	if c.flying != 0 || c.joining() {
 		next = min(next, c.due)
 	}
 	for _, w := range c.workers {

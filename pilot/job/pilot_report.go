@@ -17,7 +17,7 @@ func (c *Pilot) touch(w *worker) {
 
 // report tells the primary what it does not know, one report at a time.
 func (c *Pilot) report(now time.Duration, fx *Effects) {
-	if c.flying == 0 && !c.closing && c.acked < c.seq {
+	if c.flying == 0 && !c.closing && !c.joining() && c.acked < c.seq {
 		c.backoff = repeatFirst
 		c.send(now, fx)
 	}
@@ -26,7 +26,7 @@ func (c *Pilot) report(now time.Duration, fx *Effects) {
 func (c *Pilot) send(now time.Duration, fx *Effects) {
 	var news []*worker
 	for _, w := range c.workers {
-		if w.changed > c.acked {
+		if w.changed > c.acked && w.Rank != noRank {
 			news = append(news, w)
 		}
 	}
@@ -65,6 +65,9 @@ func (c *Pilot) Ack(now time.Duration, seq uint64, fx *Effects) {
 
 // Up tells that the primary can be reached (again).
 func (c *Pilot) Up(now time.Duration, fx *Effects) {
+	if c.joining() {
+		c.rejoin(now, fx)
+	}
 	c.flying = 0
 	c.report(now, fx)
 	c.queueing(fx, func(sx *sweep.Effects) { c.queue.Up(now, sx) })

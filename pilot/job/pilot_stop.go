@@ -98,7 +98,7 @@ func (c *Pilot) remove(w *worker, fx *Effects) {
 		fx.Discards = append(fx.Discards, Discard{Key: c.key(w)})
 	}
 	c.workers = slices.DeleteFunc(c.workers, func(x *worker) bool { return x == w })
-	if !c.closing {
+	if !c.closing && w.Rank != noRank {
 		fx.send(c.primary, c.gone(w.Attempt, ""))
 	}
 	c.drop(fx)

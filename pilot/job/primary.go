@@ -40,10 +40,11 @@ type Primary struct {
 	self wire.NodeID
 
 	excused time.Duration // see Excuse
+	ticked  time.Duration // the last Tick
+	woke    time.Duration // the first Tick after a sleep; 0: there was none
 	order   uint64
 	epoch   uint32
-	sweep   *sweep.Dispatcher      // nil: the job is none
-	sites   map[wire.NodeID]string // of the pilots that had tasks
+	sweep   *sweep.Dispatcher // nil: the job is none
 
 	ranks  []rank
 	open   []uint32 // ranks that want an attempt, ascending
@@ -83,6 +84,7 @@ type Primary struct {
 	unfit  map[string]string // sites that get no workers, and why
 	haltAt time.Duration     // see [Primary.onceLost]; 0: never
 
+	starved  bool // no more pilots come: the sweep ends when the results that there are have come
 	stopping *End
 	deadline time.Duration
 	end      *End
@@ -134,9 +136,10 @@ type member struct {
 	granted  time.Duration // when it was granted something, or told of some of that
 	claim    uint64        // the highest claim number seen
 	claims   []held
-	live     []uint32 // its ranks, ascending
-	stops    []stop   // by attempt
-	involved bool     // it has, or had, something of the job
+	live     []uint32       // its ranks, ascending
+	stops    []stop         // by attempt
+	adopted  []wire.Attempt // the ranks that it got when it rejoined
+	involved bool           // it has, or had, something of the job
 	fails    int
 	silent   bool // see [sweep.Dispatcher.Silent]
 	shunned  bool
@@ -174,7 +177,7 @@ func NewPrimary(now time.Duration, spec Spec, self wire.NodeID, order uint64) (*
 	if err != nil {
 		return nil, err
 	}
-	p := &Primary{spec: spec, self: self, order: order, epoch: 1,
+	p := &Primary{spec: spec, self: self, order: order, epoch: max(1, spec.Epoch),
 		ranks: make([]rank, spec.Want), open: make([]uint32, spec.Want), left: spec.Want,
 		pilots: make(map[wire.NodeID]*member), floodAt: now}
 	for i := range p.open {
@@ -183,6 +186,9 @@ func NewPrimary(now time.Duration, spec Spec, self wire.NodeID, order uint64) (*
 	if spec.Sweep != nil {
 		if p.sweep, err = sweep.New(spec.ID, *spec.Sweep, spec.Lease); err != nil {
 			return nil, err
+		}
+		if p.IsManager() || p.epoch > 1 {
+			p.sweep.TakeOver(now)
 		}
 	}
 	return p, nil

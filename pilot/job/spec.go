@@ -58,6 +58,14 @@ type Spec struct {
 	// Mandate lets a node that is no launcher manage the job.
 	Mandate *wire.Mandate
 
+	// Managers lets a launcher's sweep go on without it: it returns the terms of a site. The node calls
+	// it now and then. Nil means that the job has no managers.
+	Managers func(site string) Terms
+	// Beat is the longest time between two adverts of such a sweep; 0 means one that suits the leases.
+	Beat time.Duration
+	// Epoch is over 1 when this launcher takes over the sweep of one that died.
+	Epoch uint32
+
 	// Lease is how long the primary waits for a node that is cut off before its workers are
 	// lost. 0 means [DefaultLease].
 	Lease time.Duration
@@ -72,6 +80,9 @@ type Spec struct {
 	// 0 means [DefaultGangWait].
 	GangWait time.Duration
 }
+
+// maxBeat is the usual time between two adverts of a sweep that has managers.
+const maxBeat = 10 * time.Second
 
 // stay is how long results wait for home.
 const stay = 3 * 24 * time.Hour
@@ -110,6 +121,11 @@ func (s Spec) Complete() (Spec, error) {
 		s.Shortest = s.Alone
 	}
 	s.Shortest = min(s.Shortest, s.Alone, s.Lease)
+	if s.Sweep == nil {
+		s.Beat = 0
+	} else if s.Managers != nil && s.Beat == 0 {
+		s.Beat = max(wire.MinBeat, min(maxBeat, s.Shortest/10))
+	}
 	if s.GangWait == 0 {
 		s.GangWait = DefaultGangWait
 	}

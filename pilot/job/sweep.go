@@ -17,6 +17,13 @@ import (
 // Hosts says how the primary finds out on which host a pilot is.
 func (p *Primary) Hosts(name func(pilot wire.NodeID) string) { p.host = name }
 
+func (p *Primary) hostOf(pilot wire.NodeID) string {
+	if p.host == nil {
+		return pilot.String()
+	}
+	return cmp.Or(p.host(pilot), pilot.String())
+}
+
 // sweeping does something with the tasks of a sweep, and what follows from it.
 func (p *Primary) sweeping(now time.Duration, fx *Effects, do func(d *sweep.Dispatcher, sx *sweep.Effects)) {
 	if p.sweep == nil || p.end != nil {
@@ -29,8 +36,10 @@ func (p *Primary) sweeping(now time.Duration, fx *Effects, do func(d *sweep.Disp
 	}
 	fx.Prepares = append(fx.Prepares, sx.Prepares...)
 	fx.Gathers = append(fx.Gathers, sx.Gathers...)
-	fx.TasksAgain = append(fx.TasksAgain, sx.Again...)
-	fx.TasksDone = append(fx.TasksDone, sx.Done...)
+	if !p.IsManager() { // the launcher alone counts results
+		fx.TasksAgain = append(fx.TasksAgain, sx.Again...)
+		fx.TasksDone = append(fx.TasksDone, sx.Done...)
+	}
 	for _, b := range sx.Broken {
 		if m := p.pilots[b.Node]; m != nil {
 			p.shun(now, m, b.Reason, fx)
@@ -50,15 +59,8 @@ func (p *Primary) offerWorkers(now time.Duration, m *member, fx *Effects) {
 			n++
 		}
 	}
-	if p.sites == nil {
-		p.sites = make(map[wire.NodeID]string)
-	}
-	p.sites[m.id] = m.site
-	host := m.id.String()
-	if p.host != nil {
-		host = cmp.Or(p.host(m.id), host)
-	}
-	p.sweeping(now, fx, func(d *sweep.Dispatcher, sx *sweep.Effects) { d.Slots(now, m.id, host, n, sx) })
+	p.sweep.Locate(m.id, m.site)
+	p.sweeping(now, fx, func(d *sweep.Dispatcher, sx *sweep.Effects) { d.Slots(now, m.id, p.hostOf(m.id), n, sx) })
 }
 
 // dismiss ends the workers of a pilot, for which there are no tasks.
@@ -74,10 +76,15 @@ func (p *Primary) dismiss(now time.Duration, m *member, why string, fx *Effects)
 // Keeps is that site; it is empty when a pilot reports.
 func (p *Primary) TaskReport(now time.Duration, from wire.NodeID, keeps string, rep *wire.TaskReport, fx *Effects) {
 	p.sweeping(now, fx, func(d *sweep.Dispatcher, sx *sweep.Effects) {
+		managers := p.spec.Beat > 0
+		if managers && keeps != "" {
+			d.Locate(from, keeps)
+			d.Keeper(from, true)
+		}
 		for i := range rep.Bundles {
 			b := &rep.Bundles[i]
-			if site, ok := p.sites[b.Of]; ok && keeps != "" && site == keeps {
-				d.Keeper(from)
+			if keeps != "" && d.Site(b.Of) == keeps {
+				d.Keeper(from, managers)
 			} else {
 				b.Of = wire.NodeID{} // nobody else's word counts for a pilot's tasks
 			}
@@ -142,10 +149,13 @@ func (p *Primary) busy(m *member) bool {
 // finishSweep ends a sweep when nothing is left to be done.
 func (p *Primary) finishSweep(now time.Duration, fx *Effects) {
 	switch {
+	case p.IsManager():
 	case p.stopping == nil && p.sweep.Stopped() != "":
 		p.halt(now, *p.sweepVerdict(), fx)
 	case p.sweep.Ended() && (p.stopping == nil || p.left == 0):
 		p.close(now, fx)
+	case p.starved && p.stopping == nil:
+		p.Cancel(now, Sites, false, fx)
 	}
 }
 

@@ -50,6 +50,12 @@ func (w *world) checkStart(n *node, s core.Start) {
 		w.violate("start for an unknown job")
 		return
 	}
+	if n.sandboxes[key] {
+		w.violate("%s has two workers %d.%d", n.spot.name(), key.Rank, key.Attempt)
+	}
+	if j.spec.Managers != nil { // each primary has ranks of its own
+		return
+	}
 	a := wire.Attempt{Rank: key.Rank, Attempt: key.Attempt}
 	if at, ok := j.started[a]; ok {
 		w.violate("job %s: worker %d.%d is started on %s and on %s", key.Job.Short(), a.Rank, a.Attempt, at.Short(), n.id.Short())
@@ -62,7 +68,7 @@ func (w *world) checkStart(n *node, s core.Start) {
 
 // checkGranted: attempts of a rank only grow.
 func (w *world) checkGranted(j *jobState, key wire.Key) {
-	if key.Attempt != j.newest[key.Rank]+1 {
+	if key.Attempt != j.newest[key.Rank]+1 && j.spec.Managers == nil {
 		w.violate("job %s: rank %d goes from attempt %d to %d", key.Job.Short(), key.Rank, j.newest[key.Rank], key.Attempt)
 	}
 	if j.done[key.Rank] {

@@ -16,6 +16,8 @@ type pilotTasks struct {
 	ended   []wire.TaskEnd // for the next bundle
 	seq     uint64         // of the latest bundle
 	forgot  uint64         // bundles up to this one are not there any more
+	bundles []wire.Bundle  // all, in a world with queues
+	handed  uint64         // the hub has those up to this one
 	first   time.Duration  // when the first task ended here
 	closing bool           // a bundle will be closed soon
 }
@@ -46,6 +48,11 @@ type taskRun struct {
 func (w *world) applyTasks(n *node, fx core.Effects) {
 	for _, h := range fx.Hands {
 		w.hand(n, h)
+	}
+	for _, h := range fx.Handovers {
+		if h.Tasks && w.cfg.Alone > 0 {
+			w.k.After(0, func() { w.handOver(n, h) })
+		}
 	}
 	for _, f := range fx.Forgets {
 		t := n.tasksOf(f.Job)
@@ -181,6 +188,9 @@ func (w *world) closeBundle(n *node, id wire.JobID, t *pilotTasks) {
 		t.seq++
 		b := wire.Bundle{Seq: t.seq, Ended: t.ended[:min(len(t.ended), wire.MaxEnded)], Root: wire.Digest{1}}
 		t.ended = append([]wire.TaskEnd(nil), t.ended[len(b.Ended):]...)
+		if w.cfg.Alone > 0 {
+			t.bundles = append(t.bundles, b)
+		}
 		w.input(n, func(n *node) { n.core.TasksEnded(w.local(n), id, b) })
 	}
 }
@@ -218,7 +228,7 @@ func (w *world) gather(n *node, g core.Gather, until time.Duration) {
 func (w *world) checkTaskStart(n *node, id wire.JobID, e wire.TaskEnd) {
 	t := &w.jobOf[id].sweep.tasks[e.Index]
 	for _, r := range t.ran {
-		if r.attempt == e.Attempt {
+		if r.attempt == e.Attempt && w.jobOf[id].spec.Managers == nil { // each primary counts attempts anew
 			w.violate("attempt %d of task %d runs on %s and on %s", e.Attempt, e.Index, r.at.Short(), n.id.Short())
 		}
 	}
@@ -233,7 +243,11 @@ func (w *world) tasksDone(e core.TasksDone) {
 		if t.done != 0 {
 			w.violate("task %d is done by attempt %d and by %d", x.Index, t.done, x.Attempt)
 		}
-		if !slices.Contains(t.ran, taskRun{x.Attempt, e.Peer.ID}) {
+		holder := w.byID[e.Peer.ID]
+		ranThere := func(r taskRun) bool {
+			return r.attempt == x.Attempt && (r.at == holder.id || holder.spot.role == wire.RoleHub && w.byID[r.at].spot.name() == e.Bundle.Host)
+		}
+		if !slices.ContainsFunc(t.ran, ranThere) {
 			w.violate("task %d is done by attempt %d on %s, which has not run there", x.Index, x.Attempt, e.Peer.ID.Short())
 		}
 		t.done = x.Attempt

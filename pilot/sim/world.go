@@ -22,6 +22,7 @@ type worldConfig struct {
 	Blind  bool          // jobs are searched for in rings, without tables of free slots
 	Calm   bool          // nothing goes wrong, which checkers rely on
 	Lease  time.Duration // of every node; 0 means nodeLease
+	Alone  time.Duration // how long workers go on without their launcher; set for a night only
 	Log    func(now time.Duration, text string)
 	Trace  func(Message)
 }
@@ -221,7 +222,7 @@ func (w *world) boot(s *spot) {
 
 func (w *world) coreConfig(n *node) core.Config {
 	s := n.spot
-	return core.Config{Config: member.Config{ID: n.id, Role: s.role, Site: s.site.name, Name: s.name(), Offer: s.offer, Platform: "linux/amd64", Lease: cmp.Or(w.cfg.Lease, nodeLease), Sign: n.sign, Verify: verifier{w}, Epoch: -int64(s.origin / time.Second), Seed: w.k.Rand().Uint64()}, Idle: core.Forever, Blind: w.cfg.Blind}
+	return core.Config{Config: member.Config{ID: n.id, Role: s.role, Site: s.site.name, Name: s.name(), Offer: s.offer, Platform: "linux/amd64", Lease: cmp.Or(w.cfg.Lease, nodeLease), Alone: w.cfg.Alone, Job: w.queueJob(s), Sign: n.sign, Verify: verifier{w}, Epoch: -int64(s.origin / time.Second), Seed: w.k.Rand().Uint64()}, Idle: core.Forever, Blind: w.cfg.Blind}
 }
 
 func (n *node) peer() wire.Peer {

@@ -38,6 +38,12 @@ type Dispatcher struct {
 	asks   []Gather // that wait for others to be answered
 	coming int      // that are not answered
 
+	sites     map[wire.NodeID]string
+	siteBits  map[string]uint32
+	successor bool // it has taken over from another primary
+	roll      rollCall
+	moved     int // tasks that were given since the shares were made
+
 	stopped string // why no more tasks are given; empty: they are
 }
 
@@ -65,7 +71,11 @@ type task struct {
 	reason   wire.ExitReason // of its end
 	losses   uint8
 	retries  uint16
-	status   int32 // of its program
+	status   int32  // of its program
+	retried  uint16 // the attempts that retries counts, see attemptBit
+	share    uint16 // 1 + the site in whose share it is; 0: none
+	sites    uint32 // that have had it, see siteBit
+	holder   int32  // for a manager, 1 + the node that has its result; 0: home
 }
 
 // pilot is a node as the dispatcher knows it.
@@ -73,10 +83,15 @@ type pilot struct {
 	id    wire.NodeID
 	index int32
 	host  *host
-	slots int // workers that run tasks
+	site  uint32 // see siteBit
+	slots int    // workers that run tasks
 
 	silent bool // it is cut off, it seems
 	spared bool // it is to leave when its tasks have ended
+
+	rejoined bool   // it may have results of tasks that another primary gave
+	replay   uint64 // its bundles up to this one are from before it rejoined
+	holds    bool   // for a manager: it has results
 
 	life    uint64 // 0: it was not heard of
 	term    uint32
@@ -119,9 +134,9 @@ func New(job wire.JobID, spec Spec, lease time.Duration) (*Dispatcher, error) {
 		return nil, err
 	}
 	d := &Dispatcher{job: job, spec: spec, lease: lease, tasks: make([]task, spec.Tasks), wait: newPending(spec.Tasks),
-		index: make(map[wire.NodeID]*pilot), hosts: make(map[string]*host)}
+		index: make(map[wire.NodeID]*pilot), hosts: make(map[string]*host), sites: make(map[wire.NodeID]string), siteBits: make(map[string]uint32)}
 	run := spec.Run
-	if run == nil {
+	if run == nil && !spec.Manager {
 		run = []wire.Range{{Count: uint32(spec.Tasks)}}
 	}
 	for _, r := range run {
@@ -163,7 +178,7 @@ func (d *Dispatcher) Slots(now time.Duration, id wire.NodeID, host string, slots
 }
 
 func (d *Dispatcher) add(id wire.NodeID, h *host) *pilot {
-	p := &pilot{id: id, index: int32(len(d.pilots)), term: 1, host: h}
+	p := &pilot{id: id, index: int32(len(d.pilots)), term: 1, host: h, site: d.siteBit(d.sites[id])}
 	d.pilots = append(d.pilots, p)
 	d.index[id] = p
 	return p
@@ -172,7 +187,7 @@ func (d *Dispatcher) add(id wire.NodeID, h *host) *pilot {
 // Busy reports whether a pilot has tasks, or results that are on their way.
 func (d *Dispatcher) Busy(id wire.NodeID) bool {
 	p := d.index[id]
-	return p != nil && (p.given > 0 || len(p.gathers) > 0)
+	return p != nil && (p.given > 0 || len(p.gathers) > 0 || p.holds)
 }
 
 // Well reports whether a task has ended well anywhere.
@@ -190,6 +205,7 @@ func (d *Dispatcher) Well() bool {
 func (d *Dispatcher) Lost(id wire.NodeID) {
 	if p := d.index[id]; p != nil {
 		d.lose(p)
+		d.loseResults(p)
 	}
 }
 
@@ -218,6 +234,9 @@ func (d *Dispatcher) Runs(node wire.NodeID, index, attempt uint32) bool {
 // Tick lets time pass, gives tasks to pilots that have room, and repeats what they have not seen. It is
 // wanted at [Dispatcher.Next] and soon after every change.
 func (d *Dispatcher) Tick(now time.Duration, fx *Effects) {
+	if d.Calling() && now >= d.roll.until {
+		d.roll.until = 0
+	}
 	d.judge(fx)
 	d.look(now)
 	for _, p := range d.pilots {
@@ -245,6 +264,9 @@ func (d *Dispatcher) Next() (next time.Duration, some bool) {
 		if !some || t < next {
 			next, some = t, true
 		}
+	}
+	if d.Calling() {
+		at(d.roll.until)
 	}
 	for _, p := range d.pilots {
 		if p.sendable() > 0 {
@@ -299,7 +321,7 @@ func (d *Dispatcher) Wanted(most int) int {
 func (d *Dispatcher) Unused(now time.Duration) (list []wire.NodeID) {
 	for _, p := range d.pilots {
 		switch {
-		case p.slots == 0 || p.given > 0 || d.wait.n > 0 || p.host.suspect():
+		case p.slots == 0 || p.given > 0 || d.stopped == "" && (d.wait.n > 0 || p.host.suspect()):
 			p.idleAt = 0
 		case p.idleAt == 0:
 			p.idleAt = now + unusedPause
@@ -326,5 +348,5 @@ func (d *Dispatcher) Ended() bool {
 			return false
 		}
 	}
-	return true
+	return !d.Calling()
 }

@@ -19,6 +19,11 @@
 // A pilot that must leave at a known time gives the hub of its site the bundles that are not at home. The hub
 // has a Queue as well, in which they are numbered anew, and stands in the pilot's place from then on.
 //
+// The primary may change (see package core). A pilot keeps the record of its tasks with their results: it tells the
+// new primary which tasks it holds, and reports again all bundles that are not at home. The first result of a
+// task counts, whoever has started it. A manager's Dispatcher gathers nothing; it notes where each result lies,
+// and runs the task again if that node dies.
+//
 // For the executor: a [Hand] is a batch of tasks to run, in order, by the job's workers that are
 // there; with Recall set it takes back those of them that have not begun. Every task that was
 // handed over is answered once, with a [wire.TaskEnd] in some bundle. One that was taken back, or

@@ -81,7 +81,7 @@ func (d *Dispatcher) share(now time.Duration, p *pilot) (most, least int) {
 
 // feed gives a pilot the tasks that it should have.
 func (d *Dispatcher) feed(now time.Duration, p *pilot, fx *Effects) {
-	if d.wait.n == 0 || d.stopped != "" || len(p.gathers) >= maxGathers || !d.open(p) {
+	if d.wait.n == 0 || d.Calling() || d.stopped != "" || len(p.gathers) >= maxGathers || !d.open(p) {
 		return
 	}
 	most, least := d.share(now, p)
@@ -138,6 +138,8 @@ func (d *Dispatcher) next(p *pilot, n int) wire.Batch {
 		t.state, t.pilot, t.attempt, t.newest, t.recalled, t.lost, t.kept = taskGiven, p.index, b.Attempt, b.Attempt, false, false, false
 		p.order = append(p.order, i)
 		p.given++
+		d.moved++
+		t.sites |= p.site
 		n--
 	}
 	return b
@@ -161,11 +163,15 @@ func (d *Dispatcher) recall(now time.Duration) {
 			continue
 		}
 		if len(p.void) > 0 {
-			d.callBack(p, p.void)
-			p.void = nil
+			slices.Sort(p.void)
+			p.void = slices.DeleteFunc(slices.Compact(p.void), func(i uint32) bool { return d.has(p, i) })
+			p.void = p.void[:len(p.void)-len(d.callBack(p, p.void))]
 		}
 		if d.stopped != "" || !d.open(p) {
 			d.takeBack(now, p, p.given-p.back)
+			continue
+		}
+		if d.Calling() {
 			continue
 		}
 		most, least := d.share(now, p)

@@ -54,7 +54,7 @@ func (h *host) wellAt() { h.well, h.failed = true, nil }
 
 // judge decides on hosts that are suspect.
 func (d *Dispatcher) judge(fx *Effects) {
-	if !d.doubts || d.stopped != "" {
+	if !d.doubts || d.Calling() || d.stopped != "" {
 		return
 	}
 	well, suspects, slots := false, 0, 0

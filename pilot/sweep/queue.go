@@ -30,8 +30,15 @@ type Queue struct {
 	running int           // tasks that the executor has not answered
 	leaving bool
 
-	bundles []wire.Bundle // that the primary may not know of
-	last    uint64        // the newest of all
+	record
+	joining  bool // see [Queue.Joining]
+	followed bool // it has had another primary
+	managed  bool // the primary is a manager, which cannot have results removed
+
+	bundles []wire.Bundle   // that are not at home
+	handed  map[uint64]bool // of them, those that the hub has
+	known   uint64          // the newest that the primary knows of
+	last    uint64          // the newest of all
 	home    uint64
 	flying  uint64 // the newest in the report on its way; 0: there is none
 	due     time.Duration
@@ -49,14 +56,14 @@ func (q *Queue) Tasks(now time.Duration, m *wire.Tasks, fx *Effects) {
 		seen = 0
 	}
 	switch {
-	case m.Term < q.term:
+	case q.joining, m.Term < q.term:
 		return
-	case m.Life != 0 && m.Life != q.life, m.After > seen, m.Known > q.last:
+	case (m.Life != 0 || q.followed) && m.Life != q.life, m.After > seen, m.Known > q.last:
 		// It is for what this pilot was before. The primary sees that when it is told of this life.
 		fx.Reports = append(fx.Reports, &wire.TaskReport{Job: q.job, Term: m.Term, Life: q.life})
 		return
 	case m.Term > q.term && q.term != 0:
-		q.take(wire.Batch{Ranges: everything, Recall: true}, fx)
+		q.Recall(fx)
 		q.flying = 0
 	}
 	q.greeted = q.greeted || m.Life == q.life
@@ -67,7 +74,7 @@ func (q *Queue) Tasks(now time.Duration, m *wire.Tasks, fx *Effects) {
 			q.seen, q.seenAt = b.Seq, now
 			q.take(b, fx)
 			if q.leaving {
-				q.take(wire.Batch{Ranges: everything, Recall: true}, fx)
+				q.Recall(fx)
 			}
 		}
 	}
@@ -78,12 +85,16 @@ func (q *Queue) Tasks(now time.Duration, m *wire.Tasks, fx *Effects) {
 	case q.tellAt == 0:
 		q.tellAt = now + quietPause
 	}
-	q.bundles = slices.DeleteFunc(q.bundles, func(b wire.Bundle) bool { return b.Seq <= m.Known })
+	q.known = max(q.known, m.Known)
 	if m.Known >= q.flying {
 		q.flying = 0
 	}
-	if m.Home > q.home {
-		q.home = m.Home
+	if m.Home > q.home && !q.managed {
+		for ; q.home < m.Home; q.home++ {
+			q.wentHome(&q.bundles[0])
+			delete(q.handed, q.home+1)
+			q.bundles[0], q.bundles = wire.Bundle{}, q.bundles[1:]
+		}
 		fx.Forgets = append(fx.Forgets, Forget{q.job, q.home})
 	}
 	q.Tick(now, fx)
@@ -93,6 +104,7 @@ func (q *Queue) take(b wire.Batch, fx *Effects) {
 	if !b.Recall {
 		for _, r := range b.Ranges {
 			q.running += int(r.Count)
+			q.held = append(q.held, wire.HeldTasks{Tasks: r, Attempt: b.Attempt})
 		}
 	}
 	fx.Hands = append(fx.Hands, Hand{q.job, b})
@@ -106,6 +118,9 @@ func (q *Queue) Ended(now time.Duration, b wire.Bundle, fx *Effects) {
 	b.Clip()
 	q.last = b.Seq
 	q.running -= len(b.Ended)
+	for _, e := range b.Ended {
+		q.answered(e)
+	}
 	q.bundles = append(q.bundles, b)
 	q.Tick(now, fx)
 }
@@ -123,12 +138,15 @@ func (q *Queue) Keep(now time.Duration, pilot wire.NodeID, b wire.Bundle, fx *Ef
 func (q *Queue) Drain(fx *Effects) {
 	if !q.leaving {
 		q.leaving = true
-		q.take(wire.Batch{Ranges: everything, Recall: true}, fx)
+		q.Recall(fx)
 	}
 }
 
 // Len returns how many tasks have not ended.
 func (q *Queue) Len() int { return max(0, q.running) }
+
+// Recall takes back all tasks that have not begun. The pilot may get others later.
+func (q *Queue) Recall(fx *Effects) { q.take(wire.Batch{Ranges: everything, Recall: true}, fx) }
 
 // Idle reports whether every task has ended.
 func (q *Queue) Idle() bool { return q.running <= 0 }
@@ -155,9 +173,9 @@ func (q *Queue) Up(now time.Duration, fx *Effects) {
 // Tick lets time pass. It is wanted at [Queue.Next].
 func (q *Queue) Tick(now time.Duration, fx *Effects) {
 	switch {
-	case q.term == 0:
+	case q.term == 0, q.joining:
 		return
-	case q.flying == 0 && len(q.bundles) > 0:
+	case q.flying == 0 && q.known < q.last:
 		q.backoff = repeatFirst
 	case q.flying != 0 && now >= q.due:
 		q.backoff = min(2*q.backoff, repeatMax)
@@ -169,7 +187,8 @@ func (q *Queue) Tick(now time.Duration, fx *Effects) {
 		rep.Delay = min(now-q.seenAt, wire.MaxTime)
 	}
 	if q.flying == 0 || now >= q.due {
-		rep.Bundles = slices.Clone(q.bundles[:rep.Fits(q.bundles)])
+		news := q.bundles[q.known-q.home:]
+		rep.Bundles = slices.Clone(news[:rep.Fits(news)])
 	}
 	if n := len(rep.Bundles); n > 0 {
 		q.flying, q.due = rep.Bundles[n-1].Seq, now+q.backoff

@@ -54,9 +54,9 @@ func (d *Dispatcher) Report(now time.Duration, from wire.NodeID, rep *wire.TaskR
 			return // what is on its way from its former life fails first
 		}
 		if p.life != 0 {
-			d.lose(p)
+			d.Lost(from)
 		}
-		p.life, p.known, p.home, p.told = rep.Life, 0, 0, 0
+		p.life, p.known, p.home, p.told, p.replay = rep.Life, 0, 0, 0, 0
 	}
 	if rep.Term < p.term {
 		d.send(now, p, fx)
@@ -74,6 +74,9 @@ func (d *Dispatcher) Report(now time.Duration, from wire.NodeID, rep *wire.TaskR
 		if b := &rep.Bundles[i]; b.Seq == p.known+1 {
 			p.known = b.Seq
 			d.take(p, b, fx)
+			if b.Seq <= p.replay {
+				d.answering(now)
+			}
 		}
 	}
 	p.settle(now)
@@ -116,13 +119,18 @@ func (d *Dispatcher) take(p *pilot, b *wire.Bundle, fx *Effects) {
 			want = append(want, e)
 			continue
 		}
+		if d.spec.Manager && t.state == taskDone && t.holder != 0 && at != p && t.pilot == p.index && t.attempt == e.Attempt {
+			t.liesAt(at) // the hub outlives the pilot
+		}
 		if t.state != taskGiven && t.state != taskWaits {
 			continue
 		}
-		if t.earlier == e.Attempt && t.owner == p.index && e.Exit.Reason == wire.ExitProgram {
-			d.returned(e.Index)
-		}
-		if t.pilot != p.index || t.attempt != e.Attempt {
+		switch old := b.Seq <= at.replay; {
+		case !old && t.earlier == e.Attempt && t.owner == p.index && e.Exit.Reason == wire.ExitProgram:
+			d.release(e.Index, nil) // its pilot was lost, and is back with the result first
+			t.pilot, t.attempt = p.index, e.Attempt
+		case !old && t.pilot == p.index && t.attempt == e.Attempt:
+		case !at.rejoined || !d.mayHave(at, t) || !d.adopt(p, e):
 			continue // it was not given this task, or another attempt counts
 		}
 		if t.state == taskGiven {
@@ -141,6 +149,7 @@ func (d *Dispatcher) take(p *pilot, b *wire.Bundle, fx *Effects) {
 		} else {
 			d.failedAt(p.host, e.Index)
 			if d.retry(t, e.Exit.Reason) {
+				t.retried |= attemptBit(e.Attempt)
 				d.queue(e.Index)
 				again = append(again, e)
 				continue
@@ -149,6 +158,9 @@ func (d *Dispatcher) take(p *pilot, b *wire.Bundle, fx *Effects) {
 		}
 		d.wait.remove(e.Index)
 		t.state, t.reason, t.status = taskComing, e.Exit.Reason, statusOf(e.Exit)
+		if d.spec.Manager {
+			t.liesAt(at)
+		}
 		want = append(want, e)
 	}
 	if len(again) > 0 {
@@ -159,29 +171,13 @@ func (d *Dispatcher) take(p *pilot, b *wire.Bundle, fx *Effects) {
 	}
 	g := gather{bundle: *b}
 	g.bundle.Ended = want
-	if b.Root.IsZero() && b.Place == "" {
+	if d.spec.Manager || b.Root.IsZero() && b.Place == "" {
 		d.gathered(at, &g, "", fx)
 		return
 	}
 	at.gathers = append(at.gathers, g)
 	d.asks = append(d.asks, Gather{d.job, at.id, g.bundle})
 	d.ask(fx)
-}
-
-// returned lets an earlier attempt of a task count, whose pilot was lost and is back with its result, before
-// the later one has any.
-func (d *Dispatcher) returned(i uint32) {
-	t := &d.tasks[i]
-	if t.state == taskGiven {
-		p := d.pilots[t.pilot]
-		p.given--
-		if t.recalled && p.back > 0 {
-			p.back--
-		}
-		p.void = append(p.void, i)
-	}
-	t.state, t.recalled = taskWaits, false
-	t.attempt, t.pilot, t.earlier = t.earlier, t.owner, 0
 }
 
 // ask has results fetched, not too many bundles at once: after a night there are thousands.
@@ -256,7 +252,9 @@ func (d *Dispatcher) giveUp(p *pilot, b wire.Batch, why string, fx *Effects) {
 				t.state, t.reason = taskGivenUp, wire.ExitStagingFailed
 				p.given--
 				d.left--
-				d.fails++
+				if !d.spec.Manager { // else the launcher runs it later
+					d.fails++
+				}
 				ended = append(ended, wire.TaskEnd{Index: i, Attempt: t.attempt, Exit: wire.Exit{Reason: t.reason, Text: why}})
 			}
 		}

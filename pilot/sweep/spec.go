@@ -13,6 +13,10 @@ type Spec struct {
 	Inputs   bool         // tasks have files of their own: see [Prepare]
 	Retries  int          // how often a task whose program failed is started again
 	MaxFails int          // failed tasks after which no more are started; 0: never
+
+	// Manager is set where the primary stands in for a launcher. It runs no tasks but those in Run and those
+	// that its pilots have, and leaves the results where they are.
+	Manager bool
 }
 
 // MaxRetries bounds how often a task is started again because its program failed.

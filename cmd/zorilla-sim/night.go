@@ -1,0 +1,55 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"runtime/debug"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/zorilla-grid/zorilla/pilot/sim"
+)
+
+func nightCommand(stdout, stderr io.Writer) *cli.Command {
+	return &cli.Command{
+		Name:  "night",
+		Usage: "run sweeps whose launchers and managers come and go",
+		Description: "Runs whole nodes. Launchers sleep and are killed, managers and pilots die, wall times end, sites split\n" +
+			"and heal, and messages are lost. When the faults have ended every task must come home exactly once.",
+		Flags: []cli.Flag{
+			&cli.Uint64Flag{Name: "seed", Value: 1, Usage: "of everything that is left to chance"},
+			&cli.Uint64Flag{Name: "seeds", Value: 10_000, Usage: "run this many seeds, from `seed` on"},
+			&cli.BoolFlag{Name: "log", Usage: "tell what happens, on standard error"},
+		},
+		Action: func(c *cli.Context) error { return runNights(c, stdout, stderr) },
+	}
+}
+
+func runNights(c *cli.Context, stdout, stderr io.Writer) error {
+	if c.Args().Present() {
+		return fmt.Errorf("night takes no argument, not %q", c.Args().First())
+	}
+	defer debug.SetGCPercent(debug.SetGCPercent(1000)) // its worlds are small
+	var sum sim.Night
+	rivals, failed := 0, 0
+	for i := range c.Uint64("seeds") {
+		seed := c.Uint64("seed") + i
+		r := sim.RunNight(seed, logTo(c, stderr))
+		sum.Tasks, sum.Runs, sum.Faults = sum.Tasks+r.Tasks, sum.Runs+r.Runs, sum.Faults+r.Faults
+		sum.Launchers, sum.Managers, sum.Successors = sum.Launchers+r.Launchers, sum.Managers+r.Managers, sum.Successors+r.Successors
+		if r.Rivals {
+			rivals++
+		}
+		if len(r.Violations) > 0 {
+			failed++
+			fmt.Fprintf(stderr, "seed %d: %s\n", seed, r.Violations[0])
+		}
+	}
+	_, err := fmt.Fprintf(stdout, "%d runs with %d faults: %d launchers killed, %d managers, %d of them pilots, two at once in %d runs\n"+
+		"%d tasks were started %d times; %d runs lost a task, counted one twice or broke another rule\n",
+		c.Uint64("seeds"), sum.Faults, sum.Launchers, sum.Managers, sum.Successors, rivals, sum.Tasks, sum.Runs, failed)
+	if failed > 0 {
+		return errViolated
+	}
+	return err
+}

@@ -1,0 +1,149 @@
+package wire
+
+import (
+	"encoding/binary"
+	"slices"
+	"time"
+)
+
+// Kinds of the messages by which a sweep changes its primary.
+const (
+	KindAppointment Kind = 0x68
+	KindRejoin      Kind = 0x69
+	KindRejoined    Kind = 0x6a
+)
+
+// StreamStock asks a launcher for the files that a manager will need; see package pilot/stock.
+const StreamStock StreamKind = 45
+
+// Limits of these messages.
+const (
+	MaxManagers = 3        // of one site
+	MaxTaskSet  = 48 << 10 // bytes
+	MinBeat     = 100 * time.Millisecond
+)
+
+// Appointment gives a node its mandate, and all that it needs to manage its site's share of a
+// sweep. A launcher repeats it, with the share as it is then.
+type Appointment struct {
+	Mandate  Mandate       `cbor:"1,keyasint"`
+	Program  Program       `cbor:"2,keyasint"`
+	Needs    Requirements  `cbor:"3,keyasint"`
+	Lease    time.Duration `cbor:"4,keyasint"` // as in [Advert]
+	Alone    time.Duration `cbor:"5,keyasint"` // the lease of the site's workers
+	Beat     time.Duration `cbor:"6,keyasint"` // as in [Advert]
+	Tasks    uint32        `cbor:"7,keyasint"` // in the table
+	Share    TaskSet       `cbor:"8,keyasint,omitempty"`
+	Inputs   bool          `cbor:"9,keyasint,omitempty"` // tasks have files of their own
+	Retries  uint32        `cbor:"10,keyasint,omitempty"`
+	MaxFails uint32        `cbor:"11,keyasint,omitempty"`
+	Queue    bool          `cbor:"12,keyasint,omitempty"` // pilots may come later, and need the job's files
+}
+
+// Kind implements [Message].
+func (*Appointment) Kind() Kind { return KindAppointment }
+
+// Validate implements [Message].
+func (m *Appointment) Validate() error {
+	if m.Mandate.Site == "" || m.Beat < MinBeat || m.Tasks == 0 || m.Tasks > MaxTasks {
+		return invalidf("appointment for %d tasks, with a beat of %v", m.Tasks, m.Beat)
+	}
+	return firstError(m.Mandate.validate(), m.Program.Validate(), m.Needs.Validate(), m.Share.validate(),
+		checkTime("lease", m.Lease), checkTime("lease", m.Alone), checkTime("beat", m.Beat))
+}
+
+// Rejoin tells the new primary of a sweep what a node has of it. It is repeated until [Rejoined] comes.
+// Then the node reports all bundles again that are not at home.
+type Rejoin struct {
+	Job     JobID       `cbor:"1,keyasint"`
+	Life    uint64      `cbor:"2,keyasint"`           // a new one, see [TaskReport]; the bundles keep their numbers
+	Claim   uint64      `cbor:"3,keyasint,omitempty"` // the lowest that was granted
+	Workers uint32      `cbor:"4,keyasint,omitempty"`
+	Home    uint64      `cbor:"5,keyasint,omitempty"` // bundles up to this one are at home
+	Last    uint64      `cbor:"6,keyasint,omitempty"` // the newest bundle
+	Held    []HeldTasks `cbor:"7,keyasint,omitempty"` // tasks that run or wait, in that order
+	Done    TaskSet     `cbor:"8,keyasint,omitempty"` // the last tasks whose results went home
+}
+
+// HeldTasks are tasks that a pilot has not answered.
+type HeldTasks struct {
+	Tasks   Range  `cbor:"1,keyasint"`
+	Attempt uint32 `cbor:"2,keyasint"`
+}
+
+// Kind implements [Message].
+func (*Rejoin) Kind() Kind { return KindRejoin }
+
+// Validate implements [Message].
+func (m *Rejoin) Validate() error {
+	if m.Life == 0 || m.Workers > MaxSlots || m.Home > m.Last || len(m.Held) > MaxTaskRanges {
+		return invalidf("life %d, %d workers, %d of %d bundles at home, %d ranges", m.Life, m.Workers, m.Home, m.Last, len(m.Held))
+	}
+	tasks := 0
+	for _, h := range m.Held {
+		if err := CheckRanges([]Range{h.Tasks}); err != nil {
+			return err
+		}
+		if tasks += int(h.Tasks.Count); tasks > 2*MaxTasks || h.Attempt == 0 {
+			return invalidf("attempt %d of %d held tasks", h.Attempt, tasks)
+		}
+	}
+	return m.Done.validate()
+}
+
+// Rejoined answers a [Rejoin] with new ranks for the pilot's workers. Those that get none end.
+type Rejoined struct {
+	Job     JobID     `cbor:"1,keyasint"`
+	Life    uint64    `cbor:"2,keyasint"`
+	Term    uint32    `cbor:"3,keyasint"` // as in [Tasks]
+	Workers []Attempt `cbor:"4,keyasint,omitempty"`
+}
+
+// Kind implements [Message].
+func (*Rejoined) Kind() Kind { return KindRejoined }
+
+// Validate implements [Message].
+func (m *Rejoined) Validate() error {
+	if m.Life == 0 || m.Term == 0 {
+		return invalidf("life %d, term %d", m.Life, m.Term)
+	}
+	return checkAttempts(m.Workers)
+}
+
+// A TaskSet holds ascending ranges of tasks in few bytes: for each the gap before it and its
+// length, as varints.
+type TaskSet []byte
+
+// TaskSetOf packs ranges. It leaves out the last ones if they exceed [MaxTaskSet].
+func TaskSetOf(list []Range) (s TaskSet) {
+	next := uint32(0)
+	for _, r := range list {
+		more := binary.AppendUvarint(binary.AppendUvarint(s, uint64(r.First-next)), uint64(r.Count))
+		if len(more) > MaxTaskSet {
+			break
+		}
+		s, next = more, r.First+r.Count
+	}
+	return s
+}
+
+// Ranges unpacks the set, up to the first range that is not valid.
+func (s TaskSet) Ranges() (list []Range) {
+	for next := uint64(0); len(s) > 0; {
+		gap, n := binary.Uvarint(s)
+		count, k := binary.Uvarint(s[max(n, 0):])
+		if n <= 0 || k <= 0 || count == 0 || max(gap, count, next+gap+count) > MaxTasks {
+			break
+		}
+		list = append(list, Range{uint32(next + gap), uint32(count)})
+		s, next = s[n+k:], next+gap+count
+	}
+	return list
+}
+
+func (s TaskSet) validate() error {
+	if len(s) > MaxTaskSet || !slices.Equal(s, TaskSetOf(s.Ranges())) {
+		return invalidf("set of tasks of %d bytes", len(s))
+	}
+	return nil
+}

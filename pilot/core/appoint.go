@@ -1,0 +1,95 @@
+package core
+
+import (
+	"slices"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/job"
+)
+
+// appointer is a launcher's choice of the managers of one sweep.
+type appointer struct {
+	terms    func(site string) job.Terms
+	hubsOnly bool // tasks have files of their own, of which only hubs get a copy
+	sites    []job.Site
+	managers map[string][]wire.NodeID // by site, in the order of succession
+	last     time.Duration            // when they got their shares
+	next     time.Duration
+}
+
+// newAppointer returns nil for a job without managers.
+func newAppointer(now time.Duration, spec *job.Spec, beat time.Duration) *appointer {
+	if spec.Managers == nil || beat == 0 {
+		return nil
+	}
+	a := &appointer{terms: spec.Managers, hubsOnly: spec.Sweep.Inputs, managers: make(map[string][]wire.NodeID)}
+	a.postpone(now, beat)
+	return a
+}
+
+// postpone makes no shares for a while: the sweep may be a short one, or news may be on their way.
+func (a *appointer) postpone(now, beat time.Duration) { a.last, a.next = now+beat/2, now+beat/2 }
+
+// choose brings the managers up to date. A site has its hub, and then pilots that work for the job.
+// Those stay as long as they live, so that no other node is left with an old share.
+func (a *appointer) choose(peers []wire.Peer, works, reached func(wire.NodeID) bool) {
+	hubs, pilots := make(map[string][]wire.NodeID), make(map[string][]wire.NodeID)
+	for _, p := range peers {
+		if p.Role == wire.RoleHub {
+			hubs[p.Site] = append(hubs[p.Site], p.ID)
+		} else if p.Role == wire.RolePilot && !a.hubsOnly {
+			pilots[p.Site] = append(pilots[p.Site], p.ID)
+		}
+	}
+	for _, p := range peers {
+		// Several pilots without a hub do not meet: each would do the whole share.
+		if _, known := a.managers[p.Site]; !known && (len(hubs[p.Site]) > 0 || len(pilots[p.Site]) == 1) && a.terms(p.Site).Lease > 0 {
+			a.sites, a.managers[p.Site] = append(a.sites, job.Site{Name: p.Site}), nil
+		}
+	}
+	for i := range a.sites {
+		s := &a.sites[i]
+		list := hubs[s.Name]
+		for _, id := range a.managers[s.Name] {
+			if slices.Contains(pilots[s.Name], id) {
+				list = append(list, id)
+			}
+		}
+		for _, id := range pilots[s.Name] {
+			if len(list) < wire.MaxManagers && !slices.Contains(list, id) && works(id) && (len(hubs[s.Name]) > 0 || len(list) == 0) {
+				list = append(list, id)
+			}
+		}
+		list = list[:min(len(list), wire.MaxManagers)]
+		a.managers[s.Name], s.Terms, s.Reached = list, a.terms(s.Name), slices.ContainsFunc(list, reached)
+	}
+}
+
+// appoint sends the managers of a sweep their mandates and shares, when it is time.
+func (js *jobs) appoint(now time.Duration, p *primary) {
+	a := p.appointer
+	if a == nil || now < a.next && (now < a.last+p.Beat()/10 || !p.SharesStale()) {
+		return
+	}
+	if p.Ended() != nil || p.Calling() || js.overlay.Away(now) {
+		a.postpone(now, p.Beat())
+		return
+	}
+	a.last, a.next = now, now+p.Beat()/2
+	a.choose(js.overlay.Peers(), p.Granted, func(id wire.NodeID) bool { return js.overlay.Link(id) != nil })
+	for i, share := range p.Appointments(a.sites, js.overlay.Config.Near) {
+		for place, id := range a.managers[a.sites[i].Name] {
+			one := share
+			m := &one.Mandate
+			m.Node, m.Place, m.Until = id, uint8(place+1), js.overlay.Date(now+share.Alone)
+			js.overlay.Sign(m, &m.Author)
+			js.overlay.Send(id, &one)
+		}
+	}
+}
+
+// appointed reports whether a node is one of the managers.
+func (a *appointer) appointed(p wire.Peer) bool {
+	return a != nil && slices.Contains(a.managers[p.Site], p.ID)
+}

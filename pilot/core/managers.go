@@ -1,0 +1,221 @@
+package core
+
+import (
+	"slices"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/member"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/job"
+)
+
+// Lead tells a pilot's executor who manages a sweep from now on.
+type Lead = job.Lead
+
+// Office tells the shell of an appointed node what it needs to manage a sweep.
+type Office struct {
+	Job         wire.JobID
+	Appointment *wire.Appointment // the newest; nil: the office has ended
+}
+
+const (
+	staleBeats  = 20 // that a launcher is heard without a new appointment, before the old one is void
+	advertBeats = 8  // that a manager's advert lasts: until its last successor has taken over
+	managerHops = 2  // relays that a manager's advert passes: pilots that stand in for a dead hub
+)
+
+// office is this node's appointment as a manager of one sweep.
+type office struct {
+	*wire.Appointment
+	latest job.Latest
+	heard  time.Duration // when a leader that goes before this node was
+	age    time.Duration // for how long a launcher was heard since the appointment
+}
+
+// takeOverAt is when this node begins to manage. Each waits longer than the one before it.
+func (o *office) takeOverAt() time.Duration {
+	return o.heard + time.Duration(1+2*o.Mandate.Place)*o.Beat
+}
+
+func (js *jobs) office(id wire.JobID) *office {
+	for _, o := range js.offices {
+		if o.Mandate.Job == id {
+			return o
+		}
+	}
+	return nil
+}
+
+// leader describes the primary that an advert or a claim names.
+func (js *jobs) leader(node wire.NodeID, order uint64, m *wire.Mandate) job.Leader {
+	if !m.ForSite() {
+		return job.Leader{Node: node, Order: order, By: node}
+	}
+	return job.Leader{Node: node, Order: order, Place: m.Place, By: m.By, Until: js.endOf(m)}
+}
+
+// endOf returns when a mandate ends, on this node's clock.
+func (js *jobs) endOf(m *wire.Mandate) time.Duration {
+	return time.Duration(m.Until-js.overlay.Date(0)) * time.Second
+}
+
+func (js *jobs) receiveAppointment(now time.Duration, from wire.NodeID, a *wire.Appointment) {
+	m, self := &a.Mandate, &js.overlay.Config
+	if js.overlay.RoleOf(from) != wire.RoleLauncher || m.By != from || m.Node != self.ID || m.Site != self.Site ||
+		js.slots.leaving || js.overlay.Board.Closed(m.Job, from) {
+		return
+	}
+	o := js.office(m.Job)
+	if o == nil {
+		if len(js.offices) >= MaxJobs {
+			return
+		}
+		o = new(office)
+		js.offices = append(js.offices, o)
+	}
+	o.Appointment, o.heard, o.age = a, now, 0
+	js.resign(m.Job)
+	fx := js.effects()
+	fx.Offices = append(fx.Offices, Office{m.Job, a})
+	js.tickSoon(now)
+}
+
+// resign stops managing a sweep. Its pilots go on, and follow the next leader that they hear.
+func (js *jobs) resign(id wire.JobID) {
+	js.primaries = slices.DeleteFunc(js.primaries, func(p *primary) bool { return p.id == id && p.IsManager() })
+	js.overlay.Board.Withdraw(id, js.overlay.Config.ID)
+}
+
+func (js *jobs) endOffice(id wire.JobID) {
+	if js.office(id) == nil {
+		return
+	}
+	js.resign(id)
+	js.offices = slices.DeleteFunc(js.offices, func(o *office) bool { return o.Mandate.Job == id })
+	fx := js.effects()
+	fx.Offices = append(fx.Offices, Office{Job: id})
+}
+
+// tickOffices takes over the sweeps whose leaders are silent, and returns when to look again.
+func (js *jobs) tickOffices(now time.Duration) time.Duration {
+	next := now + time.Hour
+	for _, o := range slices.Clone(js.offices) {
+		id, end := o.Mandate.Job, js.endOf(&o.Mandate)
+		switch {
+		case now >= end:
+			js.endOffice(id)
+			continue
+		case js.primary(id) != nil:
+		case now < o.takeOverAt():
+			next = min(next, o.takeOverAt())
+		case js.lead(now, job.ManagerSpec(o.Appointment)) != nil:
+			js.endOffice(id)
+		}
+		next = min(next, end)
+	}
+	return next
+}
+
+// heed takes a verified advert. In a sweep that has managers it is a sign of life of its primary.
+func (js *jobs) heed(now time.Duration, ad *wire.Advert) {
+	if ad.Beat == 0 {
+		return
+	}
+	l := js.leader(ad.Primary, ad.Order, ad.Mandate)
+	if o := js.office(ad.Job); o != nil && l.Before(js.leader(o.Mandate.Node, 0, &o.Mandate)) && (l.Place > 0 || o.latest.News(ad)) {
+		if l.Place == 0 {
+			o.age += min(now-o.heard, o.Beat)
+		}
+		o.heard = now
+		js.resign(ad.Job)
+		js.tickSoon(now)
+		if o.age > staleBeats*o.Beat {
+			js.endOffice(ad.Job)
+		}
+	}
+	if c := js.hostedJob(ad.Job); c != nil {
+		c.Follow(now, l, ad, js.jobEffects())
+		js.absorb(now)
+	}
+	if old := js.overlay.Board.Advert(ad.Job); old == nil || old.Primary != ad.Primary || old.Order != ad.Order {
+		for _, s := range js.slots.interests {
+			if s.job == ad.Job {
+				s.tried, s.settled = 0, 0 // its adverts have other numbers
+			}
+		}
+	}
+}
+
+// receiveManagerAdvert handles the advert of a manager, which counts at its own site only.
+func (js *jobs) receiveManagerAdvert(now time.Duration, l *member.Link, ad *wire.Advert) {
+	m, self, ss := ad.Mandate, &js.overlay.Config, js.slots
+	switch {
+	case m.Site != self.Site && m.By != self.ID, ad.Primary == self.ID, ad.Beat == 0, now >= js.endOf(m):
+	case !ss.underLimit(now, ad.Primary) || !ss.mayManage(now, l, ad.Primary, ad.Job, ad.Author, m, ad) || !ss.countAdvert(now, ad.Primary):
+	case m.By == self.ID:
+		if p := js.primary(ad.Job); p == nil || p.Ended() != nil { // the site was cut off at the job's end
+			end := &wire.Closed{Job: ad.Job, Epoch: ad.Epoch, Primary: self.ID}
+			js.overlay.Sign(end, &end.Author)
+			js.overlay.Send(l.Peer.ID, end)
+		}
+	case !js.overlay.Board.Closed(ad.Job, m.By):
+		js.overlay.AddLocation(wire.Address{ID: ad.Primary, Hubs: ad.Hubs})
+		js.postAtSite(now, l.Peer.ID, ad)
+	}
+}
+
+// postAtSite heeds a manager's advert, and passes it on within the site and to the launcher.
+func (js *jobs) postAtSite(now time.Duration, from wire.NodeID, ad *wire.Advert) {
+	js.heed(now, ad)
+	js.hadJob = true
+	if c := js.hostedJob(ad.Job); c == nil || c.Primary() == ad.Primary || from == js.overlay.Config.ID {
+		js.overlay.Board.Post(now, ad)
+	}
+	on := *ad
+	if on.Hops = managerHops; from != js.overlay.Config.ID {
+		if !js.overlay.Relaying() || ad.Hops == 0 {
+			return
+		}
+		on.Hops = min(ad.Hops, managerHops) - 1
+	}
+	for _, l := range js.overlay.Links() {
+		if id := l.Peer.ID; id != from && id != ad.Primary && (l.Peer.Site == ad.Mandate.Site || id == ad.Mandate.By) {
+			js.overlay.Send(id, &on)
+		}
+	}
+}
+
+// receiveRejoin takes over a node that has worked for another primary.
+func (js *jobs) receiveRejoin(now time.Duration, from wire.NodeID, site string, m *wire.Rejoin) {
+	if p := js.openPrimary(from, m.Job, 0); p != nil {
+		room := func() int { return int(js.limitClaim(from, site, p, &wire.Claim{Workers: m.Workers}).Workers) }
+		p.Rejoin(now, from, site, m, room, js.jobEffects())
+		js.absorbJob(now, p)
+	}
+}
+
+// ofSite reports whether a node is this one, or linked to it and of the same site.
+func (js *jobs) ofSite(id wire.NodeID) bool {
+	l := js.overlay.Link(id)
+	return id == js.overlay.Config.ID || l != nil && l.Peer.Site == js.overlay.Config.Site
+}
+
+// work counts the jobs that may want this node's site: all open ones, but for those whose manager
+// has workers enough. Managed says that a manager wants more.
+func (js *jobs) work() (jobs int, managed bool) {
+	for _, ad := range js.overlay.Board.All() {
+		if !ad.Mandate.ForSite() || ad.Open > 0 {
+			jobs++
+			managed = managed || ad.Mandate.ForSite()
+		}
+	}
+	return jobs, managed
+}
+
+// TasksHanded tells that the hub has taken a bundle after a [Handover].
+func (n *Node) TasksHanded(now time.Duration, id wire.JobID, bundle uint64) {
+	if c := n.jobs.hostedJob(id); c != nil {
+		c.TasksHanded(bundle)
+	}
+	n.settle(now)
+}

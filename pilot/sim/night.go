@@ -1,0 +1,223 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/job"
+	"github.com/zorilla-grid/zorilla/pilot/sweep"
+)
+
+// Night is what came of a sweep whose launcher went away.
+type Night struct {
+	Tasks      int
+	Runs       int // of tasks; more than there are when some ran again
+	Faults     int
+	Launchers  int  // that took over from one that was killed
+	Managers   int  // nodes that have managed
+	Successors int  // pilots among them
+	Rivals     bool // a site had two managers at the same time
+	Violations []string
+}
+
+// A night is short, so that there can be many: its beat is a fifth of the real one.
+const (
+	nightBeat  = 2 * time.Second
+	nightTask  = 3 * time.Second
+	nightLease = time.Hour
+)
+
+// night is one sweep with managers, at sites whose pilots come from queues.
+type night struct {
+	*world
+	job      *jobState
+	managers map[*node]bool
+	result   Night
+}
+
+// RunNight runs a sweep while launchers sleep and are killed, managers and pilots come and go, and sites
+// split and heal. Then the faults end, and every task must come home exactly once.
+func RunNight(seed uint64, log func(now time.Duration, text string)) Night {
+	sites := 1 + int(seed%2)
+	x := newNight(seed, sites, 4-sites, 100, nightLease, log)
+	x.noise = 0.01
+	end := x.k.Now() + time.Minute
+	at := x.k.Now() + x.k.Between(time.Second, 8*time.Second)
+	for x.k.At(at, x.launcherGoes); at < end; at += x.k.Between(time.Second, 10*time.Second) {
+		x.k.At(at, x.fault)
+	}
+	x.until(end)
+	x.resume()
+	x.calmDown()
+	return x.finish()
+}
+
+func newNight(seed uint64, sites, pilotsEach, tasks int, lease time.Duration, log func(time.Duration, string)) *night {
+	cfg := SweepConfig{Sites: sites, Slots: 2 * sites * pilotsEach, Cores: 2, RTT: 100 * time.Millisecond}
+	l := cfg.layout()
+	for i := range l.Sites {
+		if seed%8 != 7 { // most sites meet only through the launcher
+			l.Sites[i].Reach = closed
+		}
+	}
+	x := &night{world: newWorld(worldConfig{Seed: seed, Layout: l, Skew: true, Alone: lease, Log: log}), managers: make(map[*node]bool)}
+	x.build(time.Second)
+	x.k.Run(5 * time.Second)
+	spec := job.Spec{ID: x.jobID(), Want: tasks, Lease: nodeLease, Alone: lease, Beat: nightBeat, Epoch: 1, Sweep: &sweep.Spec{Tasks: tasks},
+		Program:  wire.Program{Argv: []string{"app"}, Table: "tasks", KillGrace: time.Second},
+		Managers: func(string) job.Terms { return job.Terms{Lease: lease, Queue: true} }}
+	x.job = x.submit(x.home(), spec, nightTask)
+	x.job.steady = false
+	return x
+}
+
+// until lets time pass, or the job end, and notes who manages.
+func (x *night) until(end time.Duration) {
+	for x.k.Now() < end && !x.job.ended && len(x.violations) == 0 {
+		x.k.Run(min(end, x.k.Now()+time.Second))
+		var managed []*siteState
+		for _, n := range x.managing() {
+			if !x.managers[n] {
+				x.logf("%s manages", n.spot.name())
+			}
+			x.managers[n] = true
+			x.result.Rivals = x.result.Rivals || slices.Contains(managed, n.spot.site)
+			managed = append(managed, n.spot.site)
+		}
+	}
+}
+
+func (x *night) managing() []*node {
+	return slices.DeleteFunc(live(x.spots), func(n *node) bool { return n.core.Stats(x.local(n)).Manages == 0 })
+}
+
+func (x *night) fault() {
+	k := x.k
+	x.result.Faults++
+	pilot := x.anyPilot()
+	switch managers := x.managing(); k.Rand().IntN(8) {
+	case 0:
+		x.launcherGoes()
+	case 1, 2:
+		if len(managers) > 0 {
+			x.replace(managers[k.Rand().IntN(len(managers))])
+		}
+	case 3: // a site splits
+		x.cutSpot(x.spots[1+k.Rand().IntN(len(x.spots)-1)], k.Between(time.Second, 30*time.Second))
+	case 4:
+		x.cutSite(x.sites[k.Rand().IntN(len(x.sites)-1)], k.Between(time.Second, 30*time.Second))
+	case 5:
+		if pilot != nil {
+			x.replace(pilot.node)
+		}
+	case 6:
+		if pilot != nil {
+			x.wallTime(pilot)
+		}
+	case 7:
+		if pilot != nil && len(pilot.node.order) > 0 {
+			x.breakLink(pilot.node.order[0])
+		}
+	}
+}
+
+// replace kills a node or its host. Another one comes later.
+func (x *night) replace(n *node) {
+	x.crash(n, x.k.Chance(0.5))
+	x.k.After(x.k.Between(2*time.Second, 30*time.Second), func() { x.boot(n.spot) })
+}
+
+// wallTime ends a pilot as its queue does, which then starts the next one.
+func (x *night) wallTime(s *spot) {
+	x.logf("the wall time of %s ends", s.name())
+	x.input(s.node, func(n *node) { n.core.DrainBy(x.local(n), "walltime", time.Second, 5*time.Second) })
+	x.k.After(8*time.Second, func() { x.boot(s) })
+}
+
+// launcherGoes lets the launcher sleep, or kills it, for a while.
+func (x *night) launcherGoes() {
+	switch d := x.k.Between(3*time.Second, 45*time.Second); {
+	case !x.home().alive || x.spots[0].cut:
+	case x.k.Chance(0.5):
+		x.sleep(d)
+	default:
+		x.crash(x.home(), x.k.Chance(0.5))
+		x.k.After(d, x.resume)
+	}
+}
+
+func (x *night) sleep(d time.Duration) {
+	x.cutSpot(x.spots[0], d)
+	x.spots[0].paused = x.k.Now() + d
+}
+
+// resume starts a launcher in the place of a dead one. It knows only which results are at home.
+func (x *night) resume() {
+	j := x.job
+	if x.home().alive || j.ended {
+		return
+	}
+	x.result.Launchers++
+	x.boot(x.spots[0])
+	rest := sweep.Spec{Tasks: len(j.sweep.tasks)}
+	for i, t := range j.sweep.tasks {
+		if t.done == 0 {
+			rest.Run = append(rest.Run, wire.Range{First: uint32(i), Count: 1})
+		}
+	}
+	j.spec.Sweep, j.orphaned = &rest, 0
+	j.spec.Epoch++
+	x.lead(x.home(), j)
+}
+
+// finish waits for the end of the job, and checks it.
+func (x *night) finish() Night {
+	x.until(x.k.Now() + endBound)
+	x.checkEnded()
+	if x.job.ended && x.job.end.Outcome != job.OK {
+		x.violate("the job ends with %s: %s", x.job.end.Outcome, x.job.end.Reason)
+	}
+	r := x.result
+	r.Tasks, r.Runs, r.Managers, r.Violations = len(x.job.sweep.tasks), x.job.sweep.runs, len(x.managers), x.violations
+	for n := range x.managers {
+		if n.spot.role == wire.RolePilot {
+			r.Successors++
+		}
+	}
+	return r
+}
+
+// queueJob names the job of a queue that a pilot runs in. Only a night has queues.
+func (w *world) queueJob(s *spot) string {
+	if w.cfg.Alone == 0 || s.role != wire.RolePilot {
+		return ""
+	}
+	return fmt.Sprint(w.ids)
+}
+
+// handOver gives a hub a pilot's bundles, and those that follow.
+func (w *world) handOver(n *node, h core.Handover) {
+	id, hub := h.Key.Job, w.byID[h.Hub]
+	t := n.tasks[id]
+	if !n.alive || !hub.alive || t == nil {
+		return
+	}
+	for t.handed = max(t.handed, t.forgot); n.alive && t.handed < t.seq && !blocked(n.spot, hub.spot); t.handed++ {
+		b := t.bundles[t.handed]
+		seq, err := hub.core.KeepTasks(w.local(hub), n.id, &wire.Handover{Job: id, Primary: h.Primary, Lease: h.Lease, Bundle: &b})
+		if err != nil {
+			break
+		}
+		hub.tasksOf(id).seq = seq
+		w.settle(hub)
+		w.input(n, func(n *node) { n.core.TasksHanded(w.local(n), id, b.Seq) })
+	}
+	w.k.After(500*time.Millisecond, func() {
+		if n.tasks[id] == t {
+			w.handOver(n, h)
+		}
+	})
+}

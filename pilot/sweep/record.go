@@ -1,0 +1,97 @@
+package sweep
+
+import (
+	"slices"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// maxRecent is how many tasks a pilot remembers at least after their results went home. A manager's
+// share is some seconds old, and may still list them.
+const maxRecent = 4096
+
+// record is what a pilot tells a new primary, beside its bundles.
+type record struct {
+	held   []wire.HeldTasks // in the order in which they run
+	recent []uint32
+}
+
+// answered removes a task from those that are held. It is one of the first, as a rule.
+func (r *record) answered(e wire.TaskEnd) {
+	for i := range r.held {
+		h := &r.held[i].Tasks
+		if r.held[i].Attempt != e.Attempt || e.Index < h.First || e.Index-h.First >= h.Count {
+			continue
+		}
+		rest := wire.Range{First: e.Index + 1, Count: h.First + h.Count - e.Index - 1}
+		switch h.Count = e.Index - h.First; {
+		case h.Count == 0 && rest.Count == 0:
+			r.held = slices.Delete(r.held, i, i+1)
+		case h.Count == 0:
+			*h = rest
+		case rest.Count > 0:
+			r.held = slices.Insert(r.held, i+1, wire.HeldTasks{Tasks: rest, Attempt: e.Attempt})
+		}
+		return
+	}
+}
+
+func (r *record) wentHome(b *wire.Bundle) {
+	for _, e := range b.Ended {
+		if e.Exit.OK() {
+			r.recent = append(r.recent, e.Index)
+		}
+	}
+	if len(r.recent) > 2*maxRecent {
+		r.recent = slices.Delete(r.recent, 0, len(r.recent)-maxRecent)
+	}
+}
+
+// Follow begins a new life under another primary. The tasks go on. The queue is silent until
+// [Queue.Rejoined].
+func (q *Queue) Follow(now time.Duration, manager bool) {
+	q.life = max(q.life+1, uint64(now))
+	q.joining, q.followed, q.managed = true, true, manager
+	q.seen, q.tellAt, q.flying, q.known = 0, 0, 0, q.home
+}
+
+// UnderManager tells a new queue that its first primary is a manager.
+func (q *Queue) UnderManager() { q.managed = true }
+
+// Joining reports whether the new primary has not answered yet.
+func (q *Queue) Joining() bool { return q.joining }
+
+// Rejoin returns the queue's part of the message to the new primary.
+func (q *Queue) Rejoin() *wire.Rejoin {
+	var done []wire.Range
+	for _, i := range slices.Compact(slices.Sorted(slices.Values(q.recent))) {
+		done = appendIndex(done, i)
+	}
+	return &wire.Rejoin{Job: q.job, Life: q.life, Home: q.home, Last: q.last,
+		Held: slices.Clone(q.held[:min(len(q.held), wire.MaxTaskRanges)]), Done: wire.TaskSetOf(done)}
+}
+
+// Rejoined takes the new primary's answer, and reports whether the queue has waited for it.
+func (q *Queue) Rejoined(now time.Duration, m *wire.Rejoined, fx *Effects) bool {
+	if !q.joining || m.Life != q.life {
+		return false
+	}
+	q.joining, q.greeted, q.term = false, true, m.Term
+	q.Tick(now, fx)
+	return true
+}
+
+// Handed notes that the hub has a copy of a bundle.
+func (q *Queue) Handed(seq uint64) {
+	if seq <= q.home || seq > q.last {
+		return
+	}
+	if q.handed == nil {
+		q.handed = make(map[uint64]bool)
+	}
+	q.handed[seq] = true
+}
+
+// Safe reports whether every task has ended, and its result is at home or with the hub.
+func (q *Queue) Safe() bool { return q.Idle() && len(q.handed) == len(q.bundles) }

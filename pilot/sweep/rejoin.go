@@ -1,0 +1,167 @@
+package sweep
+
+import (
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// A primary that takes over gives no tasks while nodes tell it what they have: the roll call.
+// Otherwise it would start tasks that are done.
+const (
+	rollQuiet = 2 * time.Second // it ends when nobody has told anything for so long
+	rollMost  = time.Minute     // and after this time in any case
+	rollRest  = 5 * time.Minute // before nodes can cause another one
+)
+
+// maxAttempt bounds the attempts that nodes tell of, so that the next one does not overflow.
+const maxAttempt = 1 << 30
+
+type rollCall struct {
+	until time.Duration // 0: there is none
+	limit time.Duration
+}
+
+// TakeOver tells a new dispatcher that another primary has managed the sweep until now.
+func (d *Dispatcher) TakeOver(now time.Duration) {
+	d.successor = true
+	d.answering(now)
+}
+
+// Calling reports whether a roll call is under way.
+func (d *Dispatcher) Calling() bool { return d.roll.until != 0 }
+
+// Gathering reports whether results are on their way home, or are being told of.
+func (d *Dispatcher) Gathering() bool { return d.coming > 0 || d.Calling() }
+
+// answering extends the roll call, or begins one.
+func (d *Dispatcher) answering(now time.Duration) {
+	if now < d.roll.limit {
+		d.roll.until = min(now+rollQuiet, d.roll.limit)
+	} else if d.roll.limit == 0 || now >= d.roll.limit+rollRest {
+		d.roll = rollCall{now + rollQuiet, now + rollMost}
+	}
+}
+
+// Rejoin takes over the tasks of a node that has worked for another primary. It returns the node's
+// term, which is 0 if the node gets no answer now, and whether the message was new.
+func (d *Dispatcher) Rejoin(now time.Duration, id wire.NodeID, host string, m *wire.Rejoin) (term uint32, news bool) {
+	p := d.index[id]
+	if p == nil {
+		p = d.add(id, d.hostOf(host))
+	}
+	if m.Life == p.life {
+		return p.term, false
+	}
+	if m.Life < p.life {
+		return 0, false
+	}
+	d.answering(now)
+	if len(p.gathers) > 0 { // those bundles come first, or fail
+		return 0, false
+	}
+	d.Lost(id)
+	p.life, p.known, p.home, p.told, p.replay = m.Life, m.Home, m.Home, m.Home, m.Last
+	p.rejoined, p.void = true, nil
+	if d.spec.Manager {
+		for _, r := range m.Done.Ranges() {
+			d.each(r, d.atHome)
+		}
+	}
+	for _, h := range m.Held {
+		d.each(h.Tasks, func(i uint32) { d.hold(p, i, h.Attempt) })
+	}
+	return p.term, true
+}
+
+// each calls f for the tasks of a range that the table has.
+func (d *Dispatcher) each(r wire.Range, f func(i uint32)) {
+	for i := r.First; i < min(r.First+r.Count, uint32(len(d.tasks))); i++ {
+		f(i)
+	}
+}
+
+// atHome tells a manager that the launcher has the result of a task.
+func (d *Dispatcher) atHome(i uint32) {
+	if t := &d.tasks[i]; t.state == taskWaits || t.state == taskGiven {
+		d.release(i, nil)
+		t.state, t.reason, t.status, t.holder = taskDone, wire.ExitProgram, 0, 0
+		d.left--
+	}
+}
+
+// hold leaves a task with the pilot that has it, unless it is done.
+func (d *Dispatcher) hold(p *pilot, i, attempt uint32) {
+	t := &d.tasks[i]
+	if t.state == taskOut && d.spec.Manager { // the launcher gave it after it had made the share
+		d.queue(i)
+		d.left++
+	}
+	if t.state != taskWaits && t.state != taskGiven || !d.mayHave(p, t) {
+		p.void = append(p.void, i)
+		return
+	}
+	d.release(i, p)
+	t.state, t.pilot, t.attempt, t.newest = taskGiven, p.index, attempt, max(t.newest, min(attempt, maxAttempt))
+	p.order = append(p.order, i)
+	p.given++
+}
+
+// release takes an open task from where it is; the caller gives it its next state. Its pilot gets a
+// recall, unless that is the one to keep it.
+func (d *Dispatcher) release(i uint32, keeps *pilot) {
+	t := &d.tasks[i]
+	if t.state == taskGiven {
+		p := d.pilots[t.pilot]
+		p.given--
+		if t.recalled && p.back > 0 {
+			p.back--
+		}
+		if p != keeps {
+			p.void = append(p.void, i)
+		}
+	}
+	d.wait.remove(i)
+	t.state, t.earlier, t.recalled, t.lost, t.kept = taskWaits, 0, false, false, false
+}
+
+// adopt takes the end of an attempt that another primary has started. It reports whether that is the
+// result of the open task; then this attempt counts.
+func (d *Dispatcher) adopt(p *pilot, e wire.TaskEnd) bool {
+	t := &d.tasks[e.Index]
+	t.newest = max(t.newest, min(e.Attempt, maxAttempt))
+	switch {
+	case e.Exit.OK(), e.Exit.Reason == wire.ExitLimit:
+	case e.Exit.Reason != wire.ExitProgram:
+		return false
+	case t.retried&attemptBit(e.Attempt) != 0: // it is told again, or by the hub too
+		return false
+	case int(t.retries) < d.spec.Retries:
+		t.retries++
+		t.retried |= attemptBit(e.Attempt)
+		return false
+	}
+	d.release(e.Index, nil)
+	t.pilot, t.attempt = p.index, e.Attempt
+	return true
+}
+
+func attemptBit(attempt uint32) uint16 { return 1 << (attempt % 16) }
+
+// liesAt tells a manager which node has the result of a task.
+func (t *task) liesAt(p *pilot) { t.holder, p.holds = p.index+1, true }
+
+// loseResults lets a manager run again the tasks whose results lay at a node.
+func (d *Dispatcher) loseResults(p *pilot) {
+	if !p.holds {
+		return
+	}
+	p.holds = false
+	for i := range uint32(len(d.tasks)) {
+		if t := &d.tasks[i]; t.state == taskDone && t.holder == p.index+1 {
+			d.forgive(i)
+			d.queue(i)
+			d.left++
+		}
+	}
+}
