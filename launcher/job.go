@@ -31,6 +31,9 @@ type Job struct {
 	Record SweepRecord // how it was typed, for who does its rest
 	Again  string      // the run of whose sweep this one does the rest, in the same output directory
 	Same   bool        // with the files that this run had, in place of those that are here now
+	// Resume takes over that run, whose launcher was killed, in place of starting another: see package resume.
+	// When the context of [Run] ends, the sites go on.
+	Resume bool
 
 	Workers int // wanted number of workers, at least 1; of a sweep: 0 means as many as there are slots
 	Min     int // workers without which nothing starts; 0 means Workers

@@ -67,12 +67,14 @@ type jobRun struct {
 	followed
 	gateway *gateway.Gateway
 
-	ended   chan core.JobEnded // takes one value
-	isOver  atomic.Bool        // the job has ended
-	wishes  *wishes
-	packed  packageSets
-	sent    spread.Watch
-	exports spread.Exports
+	ended    chan core.JobEnded // takes one value
+	isOver   atomic.Bool        // the job has ended
+	wishes   *wishes
+	packed   packageSets
+	managers managers
+	left     bool // to the next launcher
+	sent     spread.Watch
+	exports  spread.Exports
 
 	// The loop's own.
 	warnings map[string]int             // how often each warning about a worker came
@@ -194,7 +196,9 @@ func (j *jobRun) release() {
 	if j.control != nil {
 		j.control.Close()
 	}
-	os.Remove(j.stdinCopy())
+	if !j.left {
+		os.Remove(j.stdinCopy())
+	}
 	os.Remove(j.scriptCopy())
 	j.out.Close()
 	j.record.Close()
@@ -249,6 +253,9 @@ func (j *jobRun) submit(ctx context.Context) error {
 	spec := j.spec(set)
 	if j.sweep != nil {
 		spec.Sweep, spec.Program.Table, spec.Retries = j.sweep.spec(), tableName, 0
+		if err := j.sweep.manage(&spec); err != nil {
+			return err
+		}
 	}
 	answer := make(chan error, 1)
 	if err := j.session.Agent.Call(ctx, func(now time.Duration, n *core.Node) { answer <- errors.Join(j.follow(), n.Submit(now, spec)) }); err != nil {

@@ -18,6 +18,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/stock"
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
@@ -143,6 +144,8 @@ func (s *Session) servePackages(ctx context.Context, st *transport.Stream) {
 		a := &wire.Packages{Root: name.Root, Times: name.Times}
 		if err != nil {
 			a = &wire.Packages{Error: wire.Reason(cmp.Or(context.Cause(j.work), err).Error())}
+		} else {
+			j.managers.served(st.Peer().Site, stock.Packages{Wanted: *want, Set: name})
 		}
 		answer <- a
 	}()

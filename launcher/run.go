@@ -6,8 +6,10 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/zorilla-grid/zorilla/launcher/resume"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
@@ -20,7 +22,10 @@ type Result struct {
 	Err     error // what went wrong, for people; nil when all went well
 	Report  runs.Report
 	Status  runs.Status // at its end
-	State   string      // its state directory; empty: it was refused before it began
+	State   string      // its state directory; empty: it was refused before it began, or left to its sites
+
+	// Resumable says that a site which was not reached may have results of the sweep: see [Job].Resume.
+	Resumable bool
 }
 
 // Stopper lets the caller end a run early.
@@ -36,6 +41,9 @@ type Stopper struct {
 func Run(ctx context.Context, job Job, opts Options, stop Stopper) Result {
 	s := newSession(opts)
 	s.OneJob, opts.Unlisted = true, false
+	if job.Resume {
+		s.ID, s.Resumed = wire.SessionID(job.Again), true
+	}
 	j := s.newJob(job, opts)
 	if err := j.check(); err != nil {
 		return j.refuse(runs.OutcomeUsage, runs.ExitUsage, err)
@@ -43,6 +51,9 @@ func Run(ctx context.Context, job Job, opts Options, stop Stopper) Result {
 	s.Programs, s.Survey = j.programs(), j.pathSurvey()
 	s.JobNetwork = j.job.mayHaveNetwork(len(s.Sites))
 	s.Cloud = j.account()
+	if j.sweep != nil && j.sweep.managed() {
+		s.Keys = &resume.Keys{Epoch: 1, Job: j.jobID}
+	}
 	notes := s.Size(j.job.size())
 	if err := sites.CapacityOf(j.job.wanted(), s.Sites, nil).Err(); err != nil {
 		return j.refuse(runs.OutcomeSites, runs.ExitSites, err)
@@ -50,6 +61,9 @@ func Run(ctx context.Context, job Job, opts Options, stop Stopper) Result {
 	err := j.open(func() error { // the job and its session have one record
 		err := s.Open(ctx, j.out.Path)
 		j.record, j.events = s.Run, s.Events
+		if err == nil && job.Resume {
+			err = j.sweep.resume()
+		}
 		return err
 	})
 	if err != nil {
@@ -59,9 +73,18 @@ func Run(ctx context.Context, job Job, opts Options, stop Stopper) Result {
 	j.announce(notes)
 	j.enter()
 	end, err := j.execute(s.Work, stop, s.start)
+	if job.Resume && (ctx.Err() != nil && !j.isOver.Load() || end.Outcome == "") {
+		return j.sweep.leave(err)
+	}
 	s.close()
+	resumable := s.Keys != nil && end.Outcome == runs.OutcomeSites && s.AgentsLeft()
+	if !resumable {
+		s.Keys.Remove()
+	}
 	j.close()
-	return j.conclude(end, err)
+	r := j.conclude(end, err)
+	r.Resumable = resumable
+	return r
 }
 
 // announce tells the first events of a job.

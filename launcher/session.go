@@ -44,6 +44,7 @@ func (s *Session) start() error {
 			wire.StreamOutput:   s.output,
 			wire.StreamPackages: s.servePackages,
 			wire.StreamAccess:   s.serveShared,
+			wire.StreamStock:    s.serveStock,
 		},
 	})
 	if _, ok := errors.AsType[*session.SiteError](err); ok {

@@ -96,6 +96,9 @@ func (s *sweepRun) open() (err error) {
 		return err
 	}
 	s.before, s.run = s.dir.Count(tasks.Done), s.dir.Missing()
+	if len(s.run) == 0 && s.j.job.Resume {
+		return fmt.Errorf("the results of all %d tasks are here; \"zorilla gc %s\" cleans the sites", s.tasks.Count(), s.j.name)
+	}
 	if len(s.run) == 0 {
 		return fmt.Errorf("all %d tasks are done; there is nothing to run again", s.tasks.Count())
 	}
@@ -113,7 +116,7 @@ func (s *sweepRun) first(index int) string {
 
 // started says what the user is told at the beginning.
 func (s *sweepRun) started() *runs.SweepStarted {
-	return &runs.SweepStarted{Tasks: s.tasks.Count(), First: s.first(int(s.run[0].First)), Done: s.before, Again: s.j.job.Again}
+	return &runs.SweepStarted{Tasks: s.tasks.Count(), First: s.first(int(s.run[0].First)), Done: s.before, Again: s.j.job.Again, Resumed: s.j.job.Resume}
 }
 
 // tablePath is where the arguments of the tasks are on this machine while the job runs.
@@ -121,7 +124,7 @@ func (s *sweepRun) tablePath() string { return filepath.Join(s.j.dir, "tasks") }
 
 // writeTable writes the arguments of all tasks for the pilots.
 func (s *sweepRun) writeTable() (err error) {
-	f, err := os.OpenFile(s.tablePath(), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	f, err := os.OpenFile(s.tablePath(), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return err
 	}
@@ -231,8 +234,8 @@ func (s *sweepRun) ended(e core.TasksDone) {
 		return
 	}
 	last, host := s.place(e), e.Peer.Name
-	if of := e.Bundle.Of; !of.IsZero() { // the hub had them, where they did not run
-		host = s.j.session.Supply.Peer(of).Name
+	if e.Peer.Role == wire.RoleHub { // it had them, and they did not run there
+		host = e.Bundle.Host
 	}
 	rows := make(map[int]tasks.Row, len(e.Bundle.Ended))
 	told := runs.TasksEnded{Site: e.Peer.Site, Host: host}

@@ -52,16 +52,10 @@ func contents(set *staging.Set) map[string]string {
 func (s *sweepRun) compare(set *staging.Set) error {
 	s.set = set
 	now := contents(set)
-	f, err := os.OpenFile(filepath.Join(s.j.dir, listName), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	w := bufio.NewWriter(f)
-	for path, digest := range now {
-		fmt.Fprintf(w, "%s %s\n", digest, strconv.Quote(path))
-	}
-	if err := errors.Join(w.Flush(), f.Close()); err != nil || s.j.job.Again == "" {
-		return err
+	if !s.j.job.Resume { // else the list is there, from the start
+		if err := s.writeContents(now); err != nil || s.j.job.Again == "" {
+			return err
+		}
 	}
 	before, err := readContents(filepath.Join(filepath.Dir(s.j.dir), s.j.job.Again, listName))
 	if errors.Is(err, fs.ErrNotExist) { // it ended before it had looked at its files
@@ -80,8 +74,22 @@ func (s *sweepRun) compare(set *staging.Set) error {
 	told.Files = slices.Sorted(slices.Values(slices.AppendSeq(told.Files, maps.Keys(before))))
 	told.Count = len(told.Files)
 	told.Files = told.Files[:min(maxChanged, told.Count)]
-	s.j.events.Emit(told)
+	if told.Count > 0 || !s.j.job.Resume {
+		s.j.events.Emit(told)
+	}
 	return nil
+}
+
+func (s *sweepRun) writeContents(now map[string]string) error {
+	f, err := os.OpenFile(filepath.Join(s.j.dir, listName), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	w := bufio.NewWriter(f)
+	for path, digest := range now {
+		fmt.Fprintf(w, "%s %s\n", digest, strconv.Quote(path))
+	}
+	return errors.Join(w.Flush(), f.Close())
 }
 
 func readContents(path string) (map[string]string, error) {

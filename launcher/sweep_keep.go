@@ -2,6 +2,7 @@ package launcher
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -32,7 +33,7 @@ func (s *sweepRun) keep(ctx context.Context) {
 
 func (s *sweepRun) copyFiles(ctx context.Context, path string) error {
 	part := path + ".part"
-	if err := os.Mkdir(part, 0o700); err != nil {
+	if err := errors.Join(scratch.Remove(part), os.Mkdir(part, 0o700)); err != nil { // a launcher that was killed may have begun
 		return err
 	}
 	root, err := os.OpenRoot(part)
@@ -64,5 +65,9 @@ func (s *sweepRun) sameFiles() ([]staging.Input, error) {
 	if _, err := os.Stat(path); err != nil {
 		return nil, &usageError{fmt.Errorf("--same: run %s has kept no copy of its files; without --same the tasks get them as they are now", s.j.job.Again)}
 	}
-	return []staging.Input{{Src: path, Dst: "."}}, nil
+	inputs := []staging.Input{{Src: path, Dst: "."}}
+	if stdin := s.j.job.Stdin; stdin != "" {
+		inputs = append(inputs, staging.Input{Src: stdin, Dst: stdinName})
+	}
+	return inputs, nil
 }

@@ -27,6 +27,9 @@
 //	bundle        what some tasks left that ended at about the same time
 //	attempt       one start of a rank, or of a task; only the newest counts
 //	primary       the node that manages a job
+//	manager       a node that is the primary of a sweep at its own site, while the launcher is silent
+//	mandate       a launcher's signed word that a node may manage a job
+//	share         the tasks that a site's manager hands out
 //	advert        a primary's message that it looks for slots
 //	claim, grant  a pilot's answer to an advert; the primary's answer to a claim
 //	roster        the table of where each worker of a job is
@@ -96,13 +99,24 @@
 //
 // A pilot runs programs for a launcher, or for the node that a launcher's signed
 // mandate names: with that command, environment and files, for that job, up to
-// that many workers and until that time. No other member can have anything run. The
-// command zorilla manages its jobs itself and gives no mandates so far; in the simulation
-// any node manages jobs.
+// that many workers and until that time. No other member can have anything run.
 //
 //	pilot/core TestOnlyLaunchersLead
 //	pilot/core TestGrantsAreBound
 //	pilot TestRogueMember
+//
+// A manager has no key, agent or proxy of the user, and nothing that a cloud would take. Its mandate
+// counts at its own site only. It can have tasks of the job's table run there, and stop them, until the
+// lease ends; a hub submits pilots by the launcher's own script, up to the number in the mandate. It cannot end
+// the job, extend the lease or have results removed. Its hub gets the job's inputs before the site has
+// workers. Afterwards a site can answer for the tasks that it was given or had in its share. A launcher that
+// takes over from a dead one does not know these, and takes any site's result for an open task.
+//
+//	pilot/core TestWhoAppoints
+//	pilot/core TestWhomPilotsFollow
+//	pilot/core TestPowersOfAManager
+//	pilot/sweep TestResultsOutsideTheShare
+//	pilot/grow TestMandatedPilots
 //
 // Only who may start workers can stop them, renew their lease and end their job.
 // That a node is gone is its own word, its hub's, its site's or a launcher's; a
@@ -195,5 +209,6 @@
 // can have, it gets as many workers as it says to have slots for.
 //
 // Nothing protects a session from its launcher, or from who can read the files of
-// the user on the machine that it runs on.
+// the user on the machine that it runs on. While a sweep runs elsewhere these include the key of
+// the session's CA, so that another launcher can take over.
 package overlay

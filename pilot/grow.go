@@ -65,6 +65,7 @@ func (r *daemon) serveGrow(ctx context.Context, s *transport.Stream) {
 
 // followOrders runs the commands of orders until the agent leaves.
 func (r *daemon) followOrders(ctx context.Context) {
+	r.stocks.Ordered()
 	for ctx.Err() == nil {
 		every := r.growStep(ctx)
 		if !pause(ctx, min(max(every/8, 50*time.Millisecond), growTick)) {

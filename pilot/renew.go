@@ -17,6 +17,7 @@ const (
 	renewNear  = 24 * time.Hour   // before its end, a certificate is near it
 	renewLeast = time.Minute      // between tries
 	renewRetry = 10 * time.Minute // between tries that failed, at most
+	renewEnded = 15 * time.Second // between tries once it has ended: a launcher that returns waits for the results here
 	renewNap   = 5 * time.Minute  // between looks at the clock, which runs through suspend
 )
 
@@ -45,6 +46,9 @@ func (r *renewal) run(ctx context.Context, id *ca.Identity) {
 		if err != nil {
 			r.log.Warn("certificate not renewed", "left", left.Round(time.Second), "error", err)
 			wait, retry = retry, min(2*retry, renewRetry)
+			if left <= 0 {
+				wait = renewEnded
+			}
 			continue
 		}
 		id, retry = newer, renewLeast

@@ -82,6 +82,7 @@ func TestRenewal(t *testing.T) {
 
 		var mu sync.Mutex // for the race detector: the bubble's clock orders everything
 		current, away, renewals, tries := first, false, 0, 0
+		var lastTry time.Time
 		r := &renewal{
 			log: slog.New(slog.DiscardHandler),
 			join: func(ctx context.Context, id *ca.Identity) (*ca.Identity, error) {
@@ -90,7 +91,10 @@ func TestRenewal(t *testing.T) {
 				if id != current {
 					t.Errorf("renews %p, the identity is %p", id, current)
 				}
-				if tries++; away {
+				if lastTry = time.Now(); id.Now().Before(id.Expires()) {
+					tries++
+				}
+				if away {
 					return nil, errors.New("the hub is away")
 				}
 				again, _, err := join(ctx, hub, ca.JoinRequest{Token: "pilot", Renew: id})
@@ -125,7 +129,10 @@ func TestRenewal(t *testing.T) {
 				}
 				tries = 0
 			}
-			if hour == 96 && (tries < 24*60/15 || tries > 24*60/7) {
+			if hour == 96 && (left > 0 || time.Since(lastTry) > 2*renewEnded) {
+				t.Errorf("with %v left the last try was %v ago", left, time.Since(lastTry))
+			}
+			if hour == 96 && (tries < 4*60/15 || tries > 24*60/7) {
 				t.Errorf("%d tries in a day without a hub", tries)
 			}
 			mu.Unlock()

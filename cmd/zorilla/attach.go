@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"os"
 	"strings"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
+	"github.com/zorilla-grid/zorilla/launcher/resume"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 )
 
@@ -23,12 +25,16 @@ on, and ends with the run's exit status. Sites whose login broke are logged in
 to again; questions, such as for a code, are asked here. Ctrl-C ends only
 the following: the run goes on. Without RUN it is the newest.
 
+When the launcher of a sweep was killed, its sites have gone on. Then attach becomes the
+launcher: it logs in, brings home what was done, runs what is missing or had failed, and
+cleans up. It rents nothing at clouds.
+
 Examples:
    zorilla attach ab12cd34
    zorilla attach --json ab12cd34 | jq .
 
 Exit status: that of the run; 2 when there is no such run, 3 when its launcher is
-dead, 130 for Ctrl-C.`,
+dead and none can take over, 130 for Ctrl-C.`,
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "json", DisableDefaultText: true, Usage: "write events to standard output, one JSON object per line"},
 			&cli.BoolFlag{Name: "prefix", DisableDefaultText: true, Usage: "write [RANK] before the workers' lines even if nobody watches"},
@@ -38,6 +44,9 @@ dead, 130 for Ctrl-C.`,
 		Action: func(c *cli.Context) error { return attach(c, stdout, stderr) },
 	}
 }
+
+// launcherStart is how long a launcher may take from locking its run to answering.
+const launcherStart = 10 * time.Second
 
 func attach(c *cli.Context, stdout, stderr *os.File) error {
 	if c.NArg() > 1 {
@@ -51,6 +60,12 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 	if err != nil {
 		return err
 	}
+	taken := resume.Possible(info)
+	if taken {
+		if err := takeOver(c, info, stdout, stderr); !errors.Is(err, errTaken) {
+			return err
+		}
+	}
 	control, err := state.Control(info.Begun.Run)
 	if err != nil {
 		return err
@@ -60,6 +75,13 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 	ctx, stop := interruptible(c.Context, screen, asker, fmt.Sprintf("run %s goes on", info.Begun.Run))
 	defer stop()
 	st, err := control.Status(ctx)
+	// A launcher that has just taken the run over may not answer yet.
+	for end := time.Now().Add(launcherStart); errors.Is(err, runs.ErrNotRunning) && (info.Running || taken && !info.Ended) && !info.Elsewhere() && time.Now().Before(end); {
+		time.Sleep(50 * time.Millisecond)
+		if info, err = state.Run(info.Begun.Run); err == nil {
+			st, err = control.Status(ctx)
+		}
+	}
 	if errors.Is(err, runs.ErrNotRunning) {
 		return tellEnded(stderr, info, true)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/zorilla-grid/zorilla/launcher/resume"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/words"
 )
@@ -90,7 +91,9 @@ func tellEnded(stderr *os.File, info runs.RunInfo, own bool) error {
 	default:
 		fmt.Fprintf(stderr, "zorilla: the launcher of run %s is dead\n", name)
 	}
-	if n := len(info.Leftovers); n > 0 {
+	if resume.Possible(info) {
+		fmt.Fprintf(stderr, "zorilla: %s\n", goesOnAlone(name))
+	} else if n := len(info.Leftovers); n > 0 {
 		fmt.Fprintf(stderr, "zorilla: it may have left %d %s behind; remove with: zorilla gc %s\n", n, words.Plural(n, "thing"), name)
 	}
 	return statusOf(status)

@@ -5,9 +5,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
 
@@ -38,11 +41,23 @@ func TestJobScriptsWithPrograms(t *testing.T) {
 		"LIGHTNING="+testbed.Conda(t, "lightning", "pytorch-cpu", "pytorch-lightning"))
 }
 
+// TestNight runs sweeps without their launcher, at the real pace.
+func TestNight(t *testing.T) {
+	if !launchertest.Long() {
+		t.Skip("takes minutes: set ZORILLA_LONG=1")
+	}
+	env := slices.DeleteFunc(os.Environ(), func(kv string) bool { return !strings.HasPrefix(kv, "PIP_") && !strings.HasPrefix(kv, "SSL_") })
+	atCluster(t, testbed.Slurm, "night", append(env, "LOCKED="+launchertest.Locked(t))...)
+}
+
 // atCluster runs the scripts of a directory, one at a time, with two sites in their sites file: lab,
 // a host, and das, a cluster. They have these commands:
 //
 //	client PROGRAM...   a program that runs another where the sites can be reached
 //	everywhere LINE     runs a line of sh as the user on all hosts
+//	head LINE           the same on the head node
+//	until LINE          waits until a line of sh succeeds here
+//	untilAll N LINE     waits until it prints N different lines on all hosts together
 //	sbatch SCRIPT ARG   runs a script by Slurm itself, and prints its output
 func atCluster(t *testing.T, system testbed.System, dir string, env ...string) {
 	atNodes(t, system, 1, dir, env...)
@@ -67,6 +82,23 @@ func atNodes(t *testing.T, system testbed.System, nodes int, dir string, env ...
 	p.Cmds["sbatch"] = func(ts *testscript.TestScript, _ bool, args []string) {
 		const submit = `cd "$(mktemp -d -p /shared)"; printf %s "$0" >job; sbatch -Q -W -o out job "$@" >&2; status=$?; cat out; rm -r "$PWD"; exit $status`
 		on(ts, cluster.Head, append([]string{submit, ts.ReadFile(args[0])}, args[1:]...)...)
+	}
+	p.Cmds["head"] = func(ts *testscript.TestScript, _ bool, args []string) { on(ts, cluster.Head, args...) }
+	p.Cmds["until"] = func(ts *testscript.TestScript, _ bool, args []string) {
+		poll(ts, func() bool { return ts.Exec("sh", "-c", args[0]) == nil })
+	}
+	p.Cmds["untilAll"] = func(ts *testscript.TestScript, _ bool, args []string) {
+		want, err := strconv.Atoi(args[0])
+		ts.Check(err)
+		poll(ts, func() bool {
+			var lines []string
+			for _, h := range grid.Hosts() {
+				out, _ := h.ExecAs(t.Context(), h.User, "sh", "-c", "exec 2>/dev/null; "+args[1])
+				lines = slices.AppendSeq(lines, strings.Lines(string(out)))
+			}
+			slices.Sort(lines)
+			return len(slices.Compact(lines)) >= want
+		})
 	}
 	sites := fmt.Sprintf("[site.lab]\nurl = 'ssh://%s@%s'\nuse = 'all'\ncores = 2\n[site.das]\nurl = %q\n", grid.Plain.User, grid.Plain.Addr, launchertest.QueueURL(cluster))
 	runIn(t, grid.Net, p, sites, env)
@@ -95,4 +127,16 @@ func runIn(t *testing.T, net *testbed.Net, p testscript.Params, sites string, en
 		return errors.Join(os.Symlink(filepath.Join(bench.Home, ".ssh"), filepath.Join(e.WorkDir, ".ssh")), setup(e))
 	}
 	testscript.Run(t, p)
+}
+
+// poll waits for a condition, for ten minutes at most.
+func poll(ts *testscript.TestScript, met func() bool) {
+	tick, late := time.Tick(time.Second), time.After(10*time.Minute)
+	for !met() {
+		select {
+		case <-tick:
+		case <-late:
+			ts.Fatalf("not within ten minutes")
+		}
+	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/cleanup"
 	"github.com/zorilla-grid/zorilla/launcher/packages"
+	"github.com/zorilla-grid/zorilla/launcher/resume"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/words"
@@ -34,6 +35,8 @@ are not touched, nor those that another machine with the same home directory has
 started, until nothing was heard of them for as long as their lease. If a run that was
 killed has a command of --on-end, that runs now. Without RUN, and when no run goes on,
 it also empties what hosts keep because of "cache" in the sites file.
+
+A sweep whose sites may have results for "zorilla attach" is cleaned only when it is named.
 
 Without RUN it also asks each cloud of the sites file for what any run has there, also one
 of another machine. It removes what is past its lifetime, and lists the rest with its owner.
@@ -85,7 +88,7 @@ func gc(c *cli.Context, stderr *os.File) error {
 	if state, err := openState(); err == nil { // else cleaning up tells why
 		all, _ := state.Runs()
 		for _, run := range all {
-			if len(opts.Runs) == 0 || slices.Contains(opts.Runs, run.Begun.Run) {
+			if len(opts.Runs) == 0 && !resume.Possible(run) || slices.Contains(opts.Runs, run.Begun.Run) {
 				runMissedOnEnd(ctx, run, stderr)
 			}
 		}
@@ -109,6 +112,9 @@ func gc(c *cli.Context, stderr *os.File) error {
 			screen.Say("  %s", leftText(l, last))
 			last = l.Reason
 		}
+	}
+	for _, r := range report.Alone {
+		screen.Say("run %s is left alone: %s", r.Begun.Run, goesOnAlone(r.Begun.Run))
 	}
 	for _, r := range report.Elsewhere {
 		screen.Say("run %s is left alone: %s", r.Begun.Run, elsewhere(r))
@@ -143,7 +149,7 @@ func gc(c *cli.Context, stderr *os.File) error {
 		return exitStatus(runs.ExitInterrupted)
 	case left > 0:
 		return exitStatus(runs.ExitSites)
-	case len(report.Runs)+len(report.Elsewhere)+len(rented) == 0:
+	case len(report.Runs)+len(report.Alone)+len(report.Elsewhere)+len(rented) == 0:
 		if len(report.Kept) > 0 {
 			screen.Say("nothing else is left behind")
 		} else {

@@ -11,6 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/daemon"
+	"github.com/zorilla-grid/zorilla/launcher/resume"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 )
 
@@ -63,6 +64,9 @@ Exit status: 0; 2 when there is no such run; 3 when its launcher does not answer
 			for _, r := range runs {
 				st := r.Status
 				left := len(r.Leftovers)
+				if resume.Possible(r) {
+					notes = append(notes, r.Begun.Run+": "+goesOnAlone(r.Begun.Run))
+				}
 				if r.Running {
 					left = 0 // in use
 					if now, err := statusNow(c.Context, state, r.Begun.Run); err == nil {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/inplace"
+	"github.com/zorilla-grid/zorilla/launcher/resume"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 )
 
@@ -26,7 +27,8 @@ values, and the directory of the results with its table. A task's results are
 replaced when the new ones are whole. With --checkpoint it goes on from what it has left
 in checkpoints/ of that directory; remove that to begin anew.
 
-It goes on where a run was interrupted or killed, too. Without RUN it is the newest
+It goes on where a run was interrupted or killed, too; but where other machines went on
+meanwhile, "zorilla attach" does that. Without RUN it is the newest
 sweep. Flags of run that are given here are added to those given then. Of any run with
 --out . it puts in place what a full disk or a crash has left in the output directory.
 Only --max-cost is not taken over: give it again to spend more.
@@ -69,6 +71,9 @@ func rerun(c *cli.Context, stdout, stderr *os.File) error {
 	if info.Running {
 		return &usageError{fmt.Errorf("run %s goes on; \"zorilla attach %s\" follows it", info.Begun.Run, info.Begun.Run), ""}
 	}
+	if resume.Possible(info) {
+		return &usageError{fmt.Errorf("run %s: %s", info.Begun.Run, goesOnAlone(info.Begun.Run)), ""}
+	}
 	if put, err := putRest(c, info, stderr); put || err != nil {
 		return err
 	}
@@ -85,16 +90,17 @@ func rerun(c *cli.Context, stdout, stderr *os.File) error {
 	})
 	record.Flags = append(record.Flags, added...)
 	args := slices.Concat([]string{"zorilla"}, record.Flags, []string{"--"}, record.Command)
-	return newApp(stdout, stderr).RunContext(context.WithValue(c.Context, againKey{}, &again{info.Begun.Run, record, c.Bool(sameFlag), onEnd, c.IsSet("max-cost")}), args)
+	return newApp(stdout, stderr).RunContext(context.WithValue(c.Context, againKey{}, &again{info.Begun.Run, record, c.Bool(sameFlag), onEnd, c.IsSet("max-cost"), nil}), args)
 }
 
 // again is the sweep of which a run does the rest.
 type again struct {
 	run    string
 	record *launcher.SweepRecord
-	same   bool   // with the files that it had
-	onEnd  string // empty: the one that it had
-	paid   bool   // --max-cost was given again
+	same   bool         // with the files that it had
+	onEnd  string       // empty: the one that it had
+	paid   bool         // --max-cost was given again
+	attach *cli.Context // the command that takes that run over; nil: this is another run
 }
 
 // againKey is that of an [again] in a command's context.

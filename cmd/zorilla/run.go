@@ -126,7 +126,8 @@ three days, if it gets there in time: "stop_before" of a site gives more time. W
 "zorilla plan" tells what run would do; "zorilla sites check" what works where.
 
 Ctrl-C stops the workers, collects their files and cleans up; a second one only
-cleans up. A closed terminal stops nothing: "zorilla attach" follows the run.
+cleans up. A closed terminal stops nothing: "zorilla attach" follows the run. A sweep
+goes on at its sites while this machine sleeps, and attach takes it over if run was killed.
 
 Examples:
    zorilla run python3 sim.py --seed 1                        here
@@ -208,13 +209,14 @@ func run(c *cli.Context, stdout, stderr *os.File) error {
 	if c.Bool("dry-run") {
 		return showPlan(c, stdout)
 	}
+	view := viewOf(c)
 	var job launcher.Job
 	var opts launcher.Options
 	in, err := chosenSession(c)
 	if err == nil {
 		job, opts, err = wanted(c, in)
 	}
-	if err == nil {
+	if err == nil && !job.Resume {
 		var stdin io.Closer
 		if stdin, err = setStdin(&job, c.String("stdin")); err != nil {
 			err = &usageError{err, ""}
@@ -222,23 +224,23 @@ func run(c *cli.Context, stdout, stderr *os.File) error {
 		defer stdin.Close()
 	}
 	if err != nil {
-		if c.Bool("json") {
+		if view.Bool("json") {
 			// Scripts get the reason where they look for it.
 			terminal.PrintEvent(stdout, runs.Event{Time: time.Now(), Data: runs.RunEnded{
 				Outcome: runs.OutcomeUsage, Exit: runs.ExitUsage, Error: err.Error()}})
 		}
 		return err
 	}
-	screen := terminal.NewScreen(stdout, stderr, !c.Bool("quiet"))
+	screen := terminal.NewScreen(stdout, stderr, !view.Bool("quiet"))
 	asker := terminal.NewAsker(screen)
 	stop := interrupts(screen, asker)
 	defer stop.Close()
 	printer := terminal.NewPrinter(screen, terminal.PrinterOptions{
 		Workers: job.Workers,
-		JSON:    c.Bool("json"),
-		Prefix:  c.Bool("prefix"),
-		Quiet:   c.Bool("quiet"),
-		Verbose: c.Bool("verbose"),
+		JSON:    view.Bool("json"),
+		Prefix:  view.Bool("prefix"),
+		Quiet:   view.Bool("quiet"),
+		Verbose: view.Bool("verbose"),
 		Gone:    stop.Gone,
 	})
 	opts.Ask = asker.Ask
@@ -265,12 +267,22 @@ func run(c *cli.Context, stdout, stderr *os.File) error {
 		launch = in.Run
 		defer in.redial(asker.Ask, screen.Say)()
 	}
-	result := launch(context.Background(), job, opts, stop.Stopper())
+	ctx := context.Background()
+	if job.Resume {
+		ctx = stop.Detaches(ctx)
+	}
+	result := launch(ctx, job, opts, stop.Stopper())
+	if job.Resume && result.State == "" {
+		asker.Close()
+		printer.Close()
+		screen.Close()
+		return notFinished(result, screen.Say)
+	}
 	tellOnEnd := runOnEnd(result)
 	defer tellOnEnd(stderr)
 
 	asker.Close()
-	if c.Bool("json") && !printer.Ended() {
+	if view.Bool("json") && !printer.Ended() {
 		// It was refused before it began.
 		end := runs.RunEnded{Outcome: result.Outcome, Exit: result.Exit}
 		if result.Err != nil {
@@ -289,7 +301,11 @@ func run(c *cli.Context, stdout, stderr *os.File) error {
 			screen.Say("the program named what stayed here; to take it along write: %s", strings.Join(flags, " "))
 		}
 	}
-	tellLeftovers(screen, result)
+	if result.Resumable {
+		screen.Say("run %s: %s", result.Run, goesOnAlone(result.Run))
+	} else {
+		tellLeftovers(screen, result)
+	}
 	if unwritten != nil && result.Exit == 0 {
 		screen.Say("standard output is not complete: %v; see %s", unwritten, terminal.ShortPath(result.Out))
 		return statusOf(runs.ExitSites)

@@ -117,6 +117,7 @@ type stopper struct {
 	last   time.Time // of the last interrupt that counted
 	run    string    // its name, once it has one
 	closed bool      // the terminal was
+	detach func()    // see Detaches
 
 	terminal bool // there was one at the start
 }
@@ -173,6 +174,14 @@ func (st *stopper) Stopper() launcher.Stopper {
 	return launcher.Stopper{Graceful: st.graceful, Now: st.now}
 }
 
+// Detaches has signals end the context that it returns, and leave the run alone.
+func (st *stopper) Detaches(ctx context.Context) context.Context {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	ctx, st.detach = context.WithCancel(ctx)
+	return ctx
+}
+
 // Began says which run it is that may be stopped.
 func (st *stopper) Began(run string) {
 	st.mu.Lock()
@@ -195,6 +204,10 @@ func (st *stopper) interrupt(now time.Time) {
 		return
 	}
 	st.last = now
+	if st.detach != nil {
+		st.detach()
+		return
+	}
 	st.count++
 	switch st.count {
 	case 1:
@@ -220,6 +233,9 @@ func (st *stopper) leftLocked() string {
 	if st.run == "" {
 		return "left at once; nothing was made yet"
 	}
+	if st.detach != nil {
+		return "left at once; " + goesOnAlone(st.run)
+	}
 	return fmt.Sprintf("left at once, without cleaning up; remove what is left with: zorilla gc %s", st.run)
 }
 
@@ -242,6 +258,10 @@ func (st *stopper) Gone() {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	if st.count > 0 || st.closed || st.terminal && !terminal.HaveTerminal() {
+		return
+	}
+	if st.detach != nil {
+		st.detach()
 		return
 	}
 	st.count++

@@ -57,6 +57,7 @@ func setSweep(c *cli.Context, j *launcher.Job, command *command.Command) error {
 func readSweep(c *cli.Context, j *launcher.Job, script *scriptFile) error {
 	if a, ok := c.Context.Value(againKey{}).(*again); ok {
 		j.Sweep, j.Record, j.Again, j.Same = a.record.Sweep, *a.record, a.run, a.same
+		j.Resume = a.attach != nil
 		if j.Sweep.MaxFails = c.Int("max-fails"); c.IsSet("jobs") {
 			j.Sweep.Most = c.Int("jobs")
 		}

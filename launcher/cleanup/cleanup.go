@@ -17,6 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/dequeue"
 	"github.com/zorilla-grid/zorilla/launcher/host"
 	"github.com/zorilla-grid/zorilla/launcher/machine"
+	"github.com/zorilla-grid/zorilla/launcher/resume"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/words"
@@ -45,6 +46,7 @@ type Options struct {
 type Report struct {
 	Runs      []RunReport
 	Elsewhere []runs.RunInfo // passed over: they may go on, on another machine
+	Alone     []runs.RunInfo // passed over: sweeps whose sites may have results for the next launcher
 	Kept      []runs.Made    // pilots, files and packages that sites keep for later runs, each once
 	Emptied   []runs.Made    // the same of sites with a cache, which are gone now
 }
@@ -84,6 +86,8 @@ func Run(ctx context.Context, o Options) (Report, error) {
 			}
 			switch {
 			case len(r.Leftovers) == 0:
+			case resume.Possible(r):
+				report.Alone = append(report.Alone, r)
 			case !r.Running:
 				names = append(names, r.Begun.Run)
 			case r.Elsewhere():

@@ -2,6 +2,7 @@ package host
 
 import (
 	"io"
+	"net"
 	"sync/atomic"
 	"time"
 
@@ -77,3 +78,23 @@ var _ io.ReadWriteCloser = (*BridgeConn)(nil)
 
 // exitNotFound is the exit status of shells that do not find a command.
 const exitNotFound = 127
+
+// Counted returns a connection that counts what passes through it.
+func Counted(conn net.Conn, moved func(sent, got int)) net.Conn { return countedConn{conn, moved} }
+
+type countedConn struct {
+	net.Conn
+	moved func(sent, got int)
+}
+
+func (c countedConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	c.moved(0, n)
+	return n, err
+}
+
+func (c countedConn) Write(p []byte) (int, error) {
+	n, err := c.Conn.Write(p)
+	c.moved(n, 0)
+	return n, err
+}

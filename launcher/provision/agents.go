@@ -26,17 +26,13 @@ const HubNice = 19
 // returns when the hub is part of the session.
 func (h *siteHost) startHub(ctx context.Context, wait bool) error {
 	r := h.r
-	t := newToken(wire.RoleHub, maxRestarts+1)
-	if err := r.admit(t); err != nil {
-		return err
+	var err error
+	if r.earlier != nil && !h.hubSought.Swap(true) {
+		err = h.findHub()
+	} else {
+		err = h.newHub(ctx)
 	}
-	boot := r.bootRecord("hub")
-	boot.Socket, boot.Nice, boot.Publish = r.hubSocket(), HubNice, h.publish
-	boot.HubCPU, boot.HubBandwidth = uint32(r.site.HubCPU), uint64(r.site.HubBandwidth)
-	if r.site.PublicPort() != 0 {
-		boot.Program = r.s.Program
-	}
-	if err := h.startAgent(ctx, runs.KindHub, boot, t); err != nil {
+	if err != nil {
 		return err
 	}
 	up := make(chan error, 1)
@@ -52,8 +48,26 @@ func (h *siteHost) startHub(ctx context.Context, wait bool) error {
 	}
 }
 
+func (h *siteHost) newHub(ctx context.Context) error {
+	r := h.r
+	t := newToken(wire.RoleHub, maxRestarts+1)
+	if err := r.admit(t); err != nil {
+		return err
+	}
+	boot := r.bootRecord("hub")
+	boot.Socket, boot.Nice, boot.Publish = r.hubSocket(), HubNice, h.publish
+	boot.HubCPU, boot.HubBandwidth = uint32(r.site.HubCPU), uint64(r.site.HubBandwidth)
+	if r.site.PublicPort() != 0 {
+		boot.Program = r.s.Program
+	}
+	return h.startAgent(ctx, runs.KindHub, boot, t)
+}
+
 // startPilots starts the pilots of the host.
 func (h *siteHost) startPilots(ctx context.Context, count int) error {
+	if h.r.earlier != nil {
+		count = h.findPilots(ctx, count)
+	}
 	for range count {
 		if err := h.startPilot(ctx); err != nil {
 			return err
@@ -144,7 +158,10 @@ func (r *Site) bootRecord(role string) bootrecord.Record {
 }
 
 // encodeBoot encodes a boot record with the token that its agent joins by.
-func encodeBoot(boot bootrecord.Record, t wire.Token) ([]byte, error) {
+func (s *Shared) encodeBoot(boot bootrecord.Record, t wire.Token) ([]byte, error) {
+	if err := s.Keys.AddToken(boot.Site, t); err != nil {
+		s.Log.Warn("token not saved", "error", err)
+	}
 	boot.Token, boot.Secret = t.Name, hex.EncodeToString(t.Secret)
 	return boot.Encode()
 }
@@ -153,7 +170,7 @@ func encodeBoot(boot bootrecord.Record, t wire.Token) ([]byte, error) {
 func (h *siteHost) startAgent(ctx context.Context, kind runs.Kind, boot bootrecord.Record, t wire.Token) error {
 	r := h.r
 	boot.Base, boot.Name = h.Base, h.Hostname
-	data, err := encodeBoot(boot, t)
+	data, err := r.s.encodeBoot(boot, t)
 	if err != nil {
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/host"
+	"github.com/zorilla-grid/zorilla/launcher/hubcall"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/words"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
@@ -70,7 +71,7 @@ func (h *siteHost) stayAttached(ctx context.Context, socket string, up chan<- er
 		} else {
 			r.s.Log.Info("not attached", "site", r.site.Name, "host", h.Hostname, "error", err)
 		}
-		if r.ending() || ctx.Err() != nil {
+		if r.ending() || ctx.Err() != nil || r.earlier != nil && !r.needed() {
 			return
 		}
 		dead := socket == r.hubSocket() && h.hubEnded.Load() == h.hubStarted.Load()
@@ -82,6 +83,9 @@ func (h *siteHost) stayAttached(ctx context.Context, socket string, up chan<- er
 			case <-ctx.Done():
 				return
 			}
+		}
+		if !last.IsZero() && socket == r.hubSocket() {
+			r.awayAt.Store(time.Now().Unix())
 		}
 		tell := func(err error) {
 			select {
@@ -302,20 +306,7 @@ func (r *Site) ending() bool {
 // dialThrough opens connections from the host of a hub.
 func (h *siteHost) dialThrough() gat.DialFunc {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
-		s, err := h.r.s.Endpoint.OpenStream(ctx, h.hubID(), wire.StreamDial)
-		if err != nil {
-			return nil, err
-		}
-		answer := new(wire.Accepted)
-		if err := ask(ctx, s, &wire.Dial{Address: address}, answer); err != nil {
-			s.Reset()
-			return nil, err
-		}
-		if answer.Error != "" {
-			s.Close()
-			return nil, errors.New(answer.Error)
-		}
-		return s, nil
+		return hubcall.Dial(ctx, h.r.s.Endpoint, h.hubID(), address)
 	}
 }
 
@@ -326,40 +317,9 @@ func (h *siteHost) listenAt(ctx context.Context, address string) (string, error)
 
 // listenOn has a hub listen where the site's pilots can reach it, and returns where.
 func (h *siteHost) listenOn(ctx context.Context, want wire.Listen) (string, error) {
-	s, err := h.r.s.Endpoint.OpenStream(ctx, h.hubID(), wire.StreamListen)
-	if err != nil {
-		return "", err
+	address, err := hubcall.Listen(ctx, h.r.s.Endpoint, h.hubID(), want)
+	if err == nil {
+		h.r.s.Run.Operations.Listen(h.r.site.Name, h.Behind, address)
 	}
-	defer s.Close()
-	answer := new(wire.Listening)
-	if err := ask(ctx, s, &want, answer); err != nil {
-		return "", err
-	}
-	if answer.Error != "" {
-		return "", errors.New(answer.Error)
-	}
-	h.r.s.Run.Operations.Listen(h.r.site.Name, h.Behind, answer.Address)
-	return answer.Address, nil
-}
-
-// ask sends a message on a stream and reads the answer into one of its kind.
-func ask[M interface {
-	*T
-	wire.Message
-}, T any](ctx context.Context, s *transport.Stream, question wire.Message, answer M) error {
-	stop := context.AfterFunc(ctx, func() { s.SetDeadline(time.Unix(1, 0)) })
-	defer stop()
-	if err := wire.WriteFrame(s, question); err != nil {
-		return err
-	}
-	m, err := wire.ReadFrame(s, 0)
-	if err != nil {
-		return err
-	}
-	a, ok := m.(M)
-	if !ok {
-		return fmt.Errorf("unexpected answer %T", m)
-	}
-	*answer = *a
-	return nil
+	return address, err
 }

@@ -3,7 +3,6 @@ package provision
 import (
 	"context"
 	"io"
-	"net"
 	"path"
 	"sync"
 
@@ -66,7 +65,7 @@ func (h *siteHost) connectBulk(ctx, tctx context.Context, socket string, closed 
 		r.s.Log.Debug("not forwarded to a socket", "site", r.site.Name, "error", err)
 		return h.bridge(ctx, tctx, socket, o)
 	}
-	peer, err := r.s.Endpoint.Connect(tctx, countedConn{conn, r.moved}, transport.Local, o)
+	peer, err := r.s.Endpoint.Connect(tctx, host.Counted(conn, r.moved), transport.Local, o)
 	if err != nil {
 		conn.Close()
 	}
@@ -85,7 +84,7 @@ func (h *siteHost) dialBulk(socket string) func(context.Context) (io.ReadWriteCl
 		address := path.Join(h.SessionDir(r.s.ID), socket)
 		conn, err := h.Gat.Forward(ctx, "unix", address)
 		if err == nil {
-			return countedConn{conn, r.moved}, nil
+			return host.Counted(conn, r.moved), nil
 		}
 		if h.bridges.Add(1) > maxBridges {
 			h.bridges.Add(-1)
@@ -118,22 +117,4 @@ type extraBridge struct {
 func (b *extraBridge) Close() error {
 	defer b.done()
 	return b.BridgeConn.Close()
-}
-
-// countedConn counts what passes through a connection.
-type countedConn struct {
-	net.Conn
-	moved func(sent, got int)
-}
-
-func (c countedConn) Read(p []byte) (int, error) {
-	n, err := c.Conn.Read(p)
-	c.moved(0, n)
-	return n, err
-}
-
-func (c countedConn) Write(p []byte) (int, error) {
-	n, err := c.Conn.Write(p)
-	c.moved(n, 0)
-	return n, err
 }

@@ -44,6 +44,7 @@ type siteHost struct {
 	restoring sync.Mutex // held while it is prepared again
 	restored  int        // how many pilots of the site had joined by the last time
 
+	hubSought            atomic.Bool  // that of an earlier launcher
 	hubStarted, hubEnded atomic.Int32 // numbers of the newest hub here, and of one whose process has ended
 
 	direct  map[string]bool // sockets of pilots that this node is connected to past the hub

@@ -69,7 +69,7 @@ func (s hostsSite) deploy(ctx context.Context) error {
 	// The pilots wait for the hub by themselves: start both at once.
 	head.hubs = []string{"unix:" + path.Join(head.SessionDir(r.s.ID), r.hubSocket())}
 	head.bulk = true
-	if r.gat.Attended() {
+	if r.gat.Attended() && r.earlier == nil {
 		// There is one connection, on which the server may allow one session only: that
 		// to the hub, which stays.
 		if err := head.startPilots(ctx, r.site.PilotCount()); err != nil {
@@ -160,8 +160,9 @@ func (h *siteHost) deployInner(ctx context.Context) error {
 	for _, name := range r.site.Hosts {
 		wg.Go(func() {
 			semaphore <- struct{}{}
-			defer func() { <-semaphore }()
-			if err := h.deployBehind(ctx, name, per); err != nil && ctx.Err() == nil {
+			release := sync.OnceFunc(func() { <-semaphore })
+			defer release()
+			if err := h.deployBehind(ctx, name, per, release); err != nil && ctx.Err() == nil {
 				r.warn(words.OneLine(err))
 				mu.Lock()
 				errs = append(errs, err)
@@ -177,7 +178,7 @@ func (h *siteHost) deployInner(ctx context.Context) error {
 }
 
 // deployBehind brings up the pilots of one host behind the site's own.
-func (h *siteHost) deployBehind(ctx context.Context, name string, pilots int) error {
+func (h *siteHost) deployBehind(ctx context.Context, name string, pilots int, release func()) error {
 	r := h.r
 	inner, err := h.loginBehind(ctx, name)
 	if err != nil && broken(h.Host) && ctx.Err() == nil {
@@ -203,6 +204,9 @@ func (h *siteHost) deployBehind(ctx context.Context, name string, pilots int) er
 			behind.token = h.token
 			h.noteListening(address)
 		}
+	}
+	if r.earlier != nil {
+		release() // other hosts need not wait for its pilots to return
 	}
 	return behind.startPilots(ctx, pilots)
 }
@@ -245,6 +249,9 @@ func (r *Site) add(h *siteHost) {
 func (h *siteHost) useTokens(ctx context.Context) error {
 	r := h.r
 	t := r.pilotToken()
+	if r.earlier != nil && len(r.earlier.PilotTokens) > 0 {
+		t = r.earlier.PilotTokens[0] // its pilots renew their certificates by it
+	}
 	h.token = &t
 	if err := r.admitAnywhere(t); err != nil {
 		return err

@@ -2,23 +2,19 @@ package provision
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/launcher/hubcall"
 	"github.com/zorilla-grid/zorilla/launcher/words"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Bounds on fetching an agent's log.
-const (
-	maxAgentLog = 64 << 10 // bytes of its newest part
-	logPatience = 3 * time.Second
-)
+// logPatience bounds the fetching of an agent's log.
+const logPatience = 3 * time.Second
 
 // A logFetcher brings the logs of a site's agents home.
 type logFetcher struct {
@@ -41,7 +37,7 @@ func (f *logFetcher) keep(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, logPatience)
 	defer cancel()
 	path := filepath.Join(r.s.Run.Path, "log-"+r.site.Name)
-	data, err := f.fetch(ctx, w.node)
+	data, err := hubcall.Log(ctx, r.s.Endpoint, w.node)
 	if err == nil {
 		err = os.WriteFile(path, data, 0o600)
 	}
@@ -50,22 +46,6 @@ func (f *logFetcher) keep(ctx context.Context) {
 		return
 	}
 	r.warn(fmt.Sprintf("the log of the %s on %s is in %s", w.role, w.host, path))
-}
-
-// fetch fetches the newest part of an agent's log.
-func (f *logFetcher) fetch(ctx context.Context, node wire.NodeID) ([]byte, error) {
-	st, err := f.r.s.Endpoint.OpenStream(ctx, node, wire.StreamLog)
-	if err != nil {
-		return nil, err
-	}
-	defer st.Close()
-	stop := context.AfterFunc(ctx, func() { st.SetDeadline(time.Unix(1, 0)) })
-	defer stop()
-	data, err := io.ReadAll(io.LimitReader(st, maxAgentLog))
-	if err == nil && len(data) == 0 {
-		err = errors.New("it is empty")
-	}
-	return data, err
 }
 
 // A logSource is an agent that may have seen what went wrong at a site.

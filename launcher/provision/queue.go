@@ -78,6 +78,9 @@ func (b *queueSite) deploy(ctx context.Context) error {
 	b.maxWalltime = b.chosenQueue(info()).MaxWalltime
 	b.fitNodes(info())
 	r.TellBound()
+	if r.earlier != nil && !b.findJobs(ctx) {
+		return ctx.Err()
+	}
 	b.call(func(l *queueLoop) { l.phase = active })
 	// The session waits for Deploys before it cleans up. No submission may begin after that.
 	r.s.Deploys.Go(func() {

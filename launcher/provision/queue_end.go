@@ -18,7 +18,7 @@ func (b *queueSite) drain(ctx context.Context) error {
 	var waiting []gat.JobID
 	deployed, left := false, make(chan struct{})
 	b.call(func(l *queueLoop) { waiting, deployed, l.left = l.queue.Idle(), l.phase != preparing, left })
-	if !deployed {
+	if !deployed && r.earlier == nil {
 		return nil
 	}
 	cancelled := make(chan error, 1)

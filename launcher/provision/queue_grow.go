@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/launcher/hubcall"
 	"github.com/zorilla-grid/zorilla/launcher/words"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -147,19 +148,11 @@ func (b *queueSite) sendOrder(ctx context.Context, hub wire.NodeID, o *wire.Grow
 func (b *queueSite) askHub(ctx context.Context, hub wire.NodeID, o *wire.GrowOrder) (*wire.Grown, error) {
 	ctx, cancel := context.WithTimeout(ctx, growTimeout)
 	defer cancel()
-	s, err := b.r.s.Endpoint.OpenStream(ctx, hub, wire.StreamGrow)
-	if err != nil {
-		return nil, err
-	}
-	defer s.Close()
-	told := new(wire.Grown)
-	if err := ask(ctx, s, o, told); err != nil {
-		return nil, err
-	}
-	if told.Error != "" {
+	told, err := hubcall.Grow(ctx, b.r.s.Endpoint, hub, o)
+	if err == nil && told.Error != "" {
 		b.r.s.Log.Info("a command of the hub's failed", "site", b.r.site.Name, "error", told.Error)
 	}
-	return told, nil
+	return told, err
 }
 
 // takeOver makes the jobs that the hub has submitted ours, and notes those it has
@@ -213,7 +206,7 @@ func (b *queueSite) growTexts(ctx context.Context) (*gat.SubmitScripts, error) {
 	if _, err := r.gat.Grow(ctx, probe, script); err != nil {
 		return nil, err
 	}
-	if err := b.equip(ctx, &spec, newToken(wire.RolePilot, joinsPerPilot*most)); err != nil {
+	if err := b.equip(ctx, &spec, newToken(wire.RolePilot, joinsPerPilot*(most+r.site.PilotsAlone(r.lease())))); err != nil {
 		return nil, err
 	}
 	g, err := r.gat.Grow(ctx, spec, script)

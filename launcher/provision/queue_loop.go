@@ -184,7 +184,10 @@ func (l *queueLoop) do(d queue.Do) {
 	case len(d.Late) > 0:
 		l.spawn(func(ctx context.Context) { b.late(ctx, d.Late, reached) })
 	}
-	if len(d.Ended) > 0 {
+	if len(d.Ended) > 0 && l.wasAway() {
+		l.queue.Drop(d.Ended)
+		b.nudge()
+	} else if len(d.Ended) > 0 {
 		l.spawn(func(ctx context.Context) {
 			b.failed(ctx, d.Ended, func(id gat.JobID) error { return fmt.Errorf("job %s ended before its pilot called", id) })
 		})
@@ -211,6 +214,9 @@ func (l *queueLoop) pilotUp(p wire.Peer) {
 
 func (l *queueLoop) pilotDown(p wire.Peer, reason string) {
 	why := queue.Lost
+	if l.wasAway() {
+		why = queue.Expired
+	}
 	if l.r.unneeded(reason) {
 		why = queue.Unneeded
 		l.r.s.Signer.Revoke(l.ownTokens[gat.JobID(p.Job)])

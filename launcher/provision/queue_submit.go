@@ -155,7 +155,7 @@ func (b *queueSite) equip(ctx context.Context, spec *gat.JobSpec, t wire.Token) 
 					Hint: "write public at a site of that platform; a cloud with public_hub needs --max-cost, and a type of that platform"}
 			}
 		}
-		data, err := encodeBoot(boot, t)
+		data, err := b.r.s.encodeBoot(boot, t)
 		if err != nil {
 			return err
 		}
@@ -169,7 +169,7 @@ func (b *queueSite) equip(ctx context.Context, spec *gat.JobSpec, t wire.Token) 
 	if b.shared == b.head.Host {
 		boot.Scratch = "" // that directory is shared; what a pilot makes is its node's alone
 	}
-	data, err := encodeBoot(boot, t)
+	data, err := b.r.s.encodeBoot(boot, t)
 	if err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/host"
+	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/words"
 )
 
@@ -156,4 +157,59 @@ func (s hostsSite) restore(ctx context.Context, h *siteHost) error {
 		return fmt.Errorf("site %s: the pilot was at %s and is now at %s: not going on there", h.Name, h.Binary, again.Binary)
 	}
 	return nil
+}
+
+// findHub prepares the connection to an earlier launcher's hub. If that is dead, another takes its place.
+func (h *siteHost) findHub() (err error) {
+	h.noteListening(h.r.earlier.Addresses...)
+	for _, t := range h.r.earlier.HubTokens {
+		err = errors.Join(err, h.r.admit(t))
+	}
+	return err
+}
+
+// findPilots waits for the host's pilots of an earlier launcher, and returns how many of count are missing.
+func (h *siteHost) findPilots(ctx context.Context, count int) int {
+	r, started := h.r, h.r.earlier.Pilots[h.Behind]
+	r.update(func() { h.pilots = started })
+	for i := 0; i < started && len(h.hubs) == 0; i++ {
+		r.wg.Go(func() { h.stayAttached(r.s.Life, r.pilotSocket(i), make(chan error, 1)) })
+	}
+	if !r.earlier.Wanted(ctx) {
+		return 0
+	}
+	h.allot()
+	alive := r.earlier.Alive(ctx, h.Hostname)
+	r.change(func(c *runs.SiteChanged) { c.Submitted += alive })
+	return count - alive
+}
+
+// findJobs takes over the jobs that are in the queue, and reports whether pilots are still wanted.
+func (b *queueSite) findJobs(ctx context.Context) bool {
+	if !b.r.earlier.Wanted(ctx) {
+		return false
+	}
+	ids, err := b.findLost(ctx, doubt{since: time.Now().Add(-doubtTime)})
+	if err != nil { // their pilots count when they call
+		b.r.s.Log.Info("jobs of the earlier launcher not found", "site", b.r.site.Name, "error", err)
+	}
+	each := 1
+	if b.r.site.Shape == gat.Multi {
+		each = b.r.site.PilotCount()
+	}
+	b.call(func(l *queueLoop) {
+		l.tokens, l.growth.jobs = b.r.earlier.PilotTokens, ids
+		l.submissions = int(b.r.s.Keys.Epoch) << 16 // boot files get new names
+		l.submitted(ids, each, nil)
+		if b.r.site.MaxCoreHours > 0 {
+			l.queue.GiveUp(errors.New("how much of max_core_hours is left is not known, so no more pilots are submitted"))
+		}
+	})
+	return true
+}
+
+// wasAway reports whether the connection to the hub broke in the last minutes. Then a pilot that has left,
+// or was never seen, may have done its work under a manager.
+func (l *queueLoop) wasAway() bool {
+	return time.Since(time.Unix(l.r.awayAt.Load(), 0)) < 3*time.Minute
 }

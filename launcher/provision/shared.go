@@ -10,6 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/bundle"
 	"github.com/zorilla-grid/zorilla/launcher/burst"
 	"github.com/zorilla-grid/zorilla/launcher/cloud"
+	"github.com/zorilla-grid/zorilla/launcher/resume"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/survey"
@@ -60,6 +61,9 @@ type Shared struct {
 	Program  string // the name by which hubs give theirs to compute nodes
 
 	Installed string // where packages of jobs stay on this machine; empty: nowhere
+
+	Keys    *resume.Keys            // takes the tokens; may be nil
+	Earlier map[string]*resume.Site // by name; nil unless this launcher has taken over
 
 	made []*Site // the sites, in the order of their numbers; complete before the first is brought up
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/denial"
+	"github.com/zorilla-grid/zorilla/launcher/resume"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/words"
@@ -38,6 +39,9 @@ type Site struct {
 	number int // of the site in the session, from 0
 	gat    *gat.Site
 	wg     sync.WaitGroup // what was started for the site beside Run
+
+	earlier *resume.Site // nil: no earlier launcher has made anything here
+	awayAt  atomic.Int64 // see wasAway; seconds since 1970
 
 	installer installer
 	logs      logFetcher
@@ -76,7 +80,7 @@ func New(s *Shared, site *sites.Site) (*Site, error) {
 		return nil, err
 	}
 	r := &Site{
-		s: s, site: site, number: len(s.made), gat: g, deploying: 1, again: make(chan struct{}),
+		s: s, site: site, earlier: s.Earlier[site.Name], number: len(s.made), gat: g, deploying: 1, again: make(chan struct{}),
 		status: runs.SiteChanged{Site: site.Name, Wanted: site.PilotCount()},
 	}
 	r.installer, r.logs.r = installer{r, make(chan struct{}, maxUploads)}, r
@@ -151,7 +155,10 @@ func (r *Site) deploy(ctx context.Context) error {
 	if r.looked != nil {
 		return r.looked
 	}
-	if r.site.After > 0 && !r.site.Kind.MakesHosts { // a cloud asks its questions first, and waits by itself
+	if r.s.Earlier != nil && r.Paid() {
+		return fmt.Errorf("site %s: its cap was for the launcher that died, so nothing more is rented", r.site.Name)
+	}
+	if r.site.After > 0 && r.earlier == nil && !r.site.Kind.MakesHosts { // a cloud asks its questions first, and waits by itself
 		select {
 		case <-time.After(r.site.After):
 		case <-ctx.Done():

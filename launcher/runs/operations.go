@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"net/netip"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -99,6 +100,16 @@ func (o *operations) Observe(op gat.Operation) {
 // Listen takes down a port that a hub opened.
 func (o *operations) Listen(site, host, address string) {
 	o.take(operationKey{site: site, host: host, op: "listen", detail: address}, gat.Operation{At: time.Now()})
+}
+
+// Listening returns the addresses that hubs of a site have listened on for its own pilots.
+func (o *operations) Listening(site string) (list []string) {
+	for _, c := range o.all() {
+		if at, err := netip.ParseAddrPort(c.Detail); err == nil && c.Site == site && c.Op == "listen" && !at.Addr().IsUnspecified() {
+			list = append(list, c.Detail)
+		}
+	}
+	return list
 }
 
 func (o *operations) take(key operationKey, op gat.Operation) {

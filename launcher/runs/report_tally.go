@@ -85,7 +85,9 @@ func (t *Tally) Add(e Event) {
 	}
 	switch d := e.Data.(type) {
 	case RunStarted:
-		t.run, t.started = d, e.Time
+		// There is a second one when another launcher takes the run over.
+		t.run, t.started, t.end, t.ended = d, cmp.Or(t.started, e.Time), nil, time.Time{}
+		clear(t.workers)
 		if d.Sweep != nil {
 			t.tasks = &tasksTally{SweepStarted: *d.Sweep}
 		}

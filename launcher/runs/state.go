@@ -21,6 +21,8 @@ var (
 	ErrRunning = errors.New("its launcher is running")
 	// ErrNotRunning matches errors that say that a run has no launcher any more.
 	ErrNotRunning = errors.New("its launcher is not running")
+	// ErrOutInUse matches errors that say that a launcher holds an output directory.
+	ErrOutInUse = errors.New("another run brings its results there; give another --out")
 	// ErrNoRun matches errors that say that no such run is known.
 	ErrNoRun = errors.New("no such run")
 )
@@ -199,6 +201,24 @@ func (s *State) Adopt(name string) (*Dir, error) {
 		return nil, fmt.Errorf("run %s: %w", name, err)
 	}
 	return r, nil
+}
+
+// TakeOver is Adopt for the run's next launcher.
+func (s *State) TakeOver(name string) (*Dir, error) {
+	r, err := s.Adopt(name)
+	if err == nil {
+		r.live()
+	}
+	return r, err
+}
+
+// LastAlive returns when the run's launcher gave its last sign of life; zero when that is not known.
+func (r RunInfo) LastAlive() time.Time {
+	info, err := os.Stat(filepath.Join(r.Path, lockName))
+	if err != nil {
+		return time.Time{}
+	}
+	return info.ModTime()
 }
 
 // Close ends the use of the run's state and gives up its lock.

@@ -82,7 +82,7 @@ func holdDir(path string) (*os.File, error) {
 	}
 	d.Close()
 	if errors.Is(err, syscall.EWOULDBLOCK) {
-		return nil, errors.New("another run brings its results there; give another --out")
+		return nil, ErrOutInUse
 	}
 	return nil, nil
 }

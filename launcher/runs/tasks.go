@@ -8,6 +8,8 @@ type SweepStarted struct {
 	First string `json:"first"`           // the command of the first task that runs, for people
 	Done  int    `json:"done,omitempty"`  // done by the run before, when this one does the rest
 	Again string `json:"again,omitempty"` // that run
+
+	Resumed bool `json:"resumed,omitempty"` // it is that run itself, under a new launcher
 }
 
 // TasksEnded tells of tasks of a sweep whose results are home: all that came together from

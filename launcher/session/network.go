@@ -8,7 +8,6 @@ import (
 
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/spread"
-	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/transport/hostnet"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -21,7 +20,7 @@ const launcherSite = "launcher"
 
 // network makes the session's CA and this machine's node.
 func (s *Session) network(ctx context.Context) (err error) {
-	if s.authority, err = ca.NewAuthority(s.ID, 0); err != nil {
+	if err := s.makeAuthority(); err != nil {
 		return err
 	}
 	identity, err := s.authority.Identity(wire.RoleLauncher, launcherSite)

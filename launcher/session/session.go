@@ -16,6 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/cloud"
 	"github.com/zorilla-grid/zorilla/launcher/machine"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
+	"github.com/zorilla-grid/zorilla/launcher/resume"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/supply"
@@ -77,7 +78,9 @@ type Session struct {
 	Installed string         // where packages of jobs stay on this machine; empty: they go
 	Cloud     *cloud.Account
 
-	JobNetwork bool // its only job may need a network of its own
+	JobNetwork bool         // its only job may need a network of its own
+	Keys       *resume.Keys // are saved, so that another launcher can take over; nil: none can
+	Resumed    bool         // this one does: Open finds the record and the keys by ID
 
 	// Open sets these.
 	State  *runs.State
@@ -103,6 +106,7 @@ type Session struct {
 	program   string // the name by which hubs give theirs to compute nodes
 
 	deploys   sync.WaitGroup     // bringing up sites
+	finding   sync.WaitGroup     // of them, those where an earlier launcher has made something
 	wg        sync.WaitGroup     // the agent and the listener
 	die, halt context.CancelFunc // end Life and Work
 	closing   atomic.Bool
@@ -166,7 +170,7 @@ func (s *Session) Open(ctx context.Context, out string) error {
 		lease = max(lease, s.LeaseOf(site))
 	}
 	s.State = state
-	s.Run, err = state.Create(runs.Begun{
+	begun := runs.Begun{
 		Name:    s.Name,
 		Run:     string(s.ID),
 		Time:    s.began,
@@ -179,7 +183,12 @@ func (s *Session) Open(ctx context.Context, out string) error {
 		Machine: on.Name,
 		On:      &on,
 		Lease:   lease.Seconds(),
-	})
+	}
+	if s.Resumed {
+		err = s.reopen()
+	} else {
+		s.Run, err = state.Create(begun)
+	}
 	if err != nil {
 		return err
 	}
@@ -278,6 +287,9 @@ func (s *Session) Start(jobs Jobs) error {
 	}
 	s.pilots = bundle.New(bundle.Options{Pilot: s.opts.Pilot, Log: func(text string) { s.Events.Emit(runs.Warned{Text: text}) }})
 	common := s.shared()
+	if common.Keys = s.Keys; s.Resumed {
+		common.Earlier = s.Keys.Earlier(s.Run, s.Agent, s.over)
+	}
 	var begin []func()
 	for _, site := range s.Sites {
 		r, err := provision.New(common, site)
@@ -292,8 +304,13 @@ func (s *Session) Start(jobs Jobs) error {
 		s.add(r)
 		begin = append(begin, func() { r.Run(s.Work) })
 	}
-	for _, f := range begin {
-		s.deploys.Go(f)
+	for i, f := range begin {
+		if common.Earlier[s.Sites[i].Name] == nil {
+			s.deploys.Go(f)
+			continue
+		}
+		s.finding.Add(1)
+		s.deploys.Go(func() { defer s.finding.Done(); f() })
 	}
 	s.wg.Go(func() { s.tellTransfers(s.Life) })
 	return nil
@@ -337,6 +354,9 @@ func (s *Session) LeaseOf(site *sites.Site) time.Duration { return cmp.Or(site.L
 // Close cancels the given jobs and takes everything down, at every site at once, within bounds.
 func (s *Session) Close(jobs []wire.JobID) {
 	s.closing.Store(true)
+	if s.Resumed {
+		s.awaitEarlier()
+	}
 	s.halt()
 	ctx, done := context.WithTimeout(context.Background(), cleanTimeout)
 	defer done()
@@ -357,6 +377,11 @@ func (s *Session) Close(jobs []wire.JobID) {
 		wg.Go(func() { r.Finish(ctx) })
 	}
 	wg.Wait()
+	s.disconnect()
+}
+
+// disconnect ends this machine's node and the logins.
+func (s *Session) disconnect() {
 	s.die()
 	if s.Endpoint != nil {
 		s.Endpoint.Close()

@@ -88,3 +88,12 @@ func (s *Site) Polling(queue time.Duration) (every time.Duration, grace int) {
 	}
 	return 5 * time.Second, 1
 }
+
+// PilotsAlone returns how many pilots the hub of a queue may submit while it manages a sweep for a lease:
+// for each pilot its successors, and three that are lost. A wall time that is not known counts as an hour.
+func (s *Site) PilotsAlone(lease time.Duration) int {
+	if s.MaxCoreHours > 0 || s.Shape == gat.Multi {
+		return 0 // a hub counts neither core hours nor the pilots of a job
+	}
+	return min(wire.MaxGrowJobs, s.PilotCount()*(3+int(lease/cmp.Or(s.Walltime, time.Hour))))
+}

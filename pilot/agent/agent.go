@@ -256,6 +256,9 @@ func (a *Agent) apply(ctx context.Context, fx core.Effects) (leave bool) {
 	for _, f := range a.others {
 		f(ctx, fx)
 	}
+	for _, id := range fx.Takeovers {
+		a.log.Info("this node manages a sweep in the place of its launcher", "job", id.Short())
+	}
 	for _, c := range fx.Collects {
 		a.tasks.Go(func() { a.collect(ctx, c) })
 	}

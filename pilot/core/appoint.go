@@ -43,8 +43,10 @@ func (a *appointer) choose(peers []wire.Peer, works, reached func(wire.NodeID) b
 		}
 	}
 	for _, p := range peers {
-		// Several pilots without a hub do not meet: each would do the whole share.
-		if _, known := a.managers[p.Site]; !known && (len(hubs[p.Site]) > 0 || len(pilots[p.Site]) == 1) && a.terms(p.Site).Lease > 0 {
+		if _, known := a.managers[p.Site]; known {
+			continue
+		}
+		if t := a.terms(p.Site); t.Lease > 0 && (t.Queue || works(p.ID)) {
 			a.sites, a.managers[p.Site] = append(a.sites, job.Site{Name: p.Site}), nil
 		}
 	}
@@ -57,7 +59,7 @@ func (a *appointer) choose(peers []wire.Peer, works, reached func(wire.NodeID) b
 			}
 		}
 		for _, id := range pilots[s.Name] {
-			if len(list) < wire.MaxManagers && !slices.Contains(list, id) && works(id) && (len(hubs[s.Name]) > 0 || len(list) == 0) {
+			if len(list) < wire.MaxManagers && !slices.Contains(list, id) && works(id) {
 				list = append(list, id)
 			}
 		}
@@ -77,7 +79,7 @@ func (js *jobs) appoint(now time.Duration, p *primary) {
 		return
 	}
 	a.last, a.next = now, now+p.Beat()/2
-	a.choose(js.overlay.Peers(), p.Granted, func(id wire.NodeID) bool { return js.overlay.Link(id) != nil })
+	a.choose(js.overlay.Peers(), p.Works, func(id wire.NodeID) bool { return js.overlay.Link(id) != nil })
 	for i, share := range p.Appointments(a.sites, js.overlay.Config.Near) {
 		for place, id := range a.managers[a.sites[i].Name] {
 			one := share

@@ -110,6 +110,9 @@ func (js *jobs) tickOffices(now time.Duration) time.Duration {
 			next = min(next, o.takeOverAt())
 		case js.lead(now, job.ManagerSpec(o.Appointment)) != nil:
 			js.endOffice(id)
+		default:
+			fx := js.effects()
+			fx.Takeovers = append(fx.Takeovers, id)
 		}
 		next = min(next, end)
 	}

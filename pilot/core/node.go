@@ -76,7 +76,8 @@ type Effects struct {
 	Handovers []Handover
 	Leads     []Lead
 	Offices   []Office
-	Hands     []Hand // in order
+	Takeovers []wire.JobID // sweeps that this node manages from now on; for the log
+	Hands     []Hand       // in order
 	Shares    []Share
 	Forgets   []Forget
 	Prepares  []Prepare

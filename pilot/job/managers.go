@@ -141,3 +141,9 @@ func (p *Primary) adoptWorkers(m *member, claim uint64, n int, fx *Effects) {
 func (p *Primary) awaitsResults(now time.Duration) bool {
 	return p.spec.Beat > 0 && (p.sweep.Gathering() || p.woke != 0 && now < p.woke+3*p.spec.Beat)
 }
+
+// Works reports whether a worker runs on a pilot, which then has the job's files and packages.
+func (p *Primary) Works(pilot wire.NodeID) bool {
+	m := p.pilots[pilot]
+	return m != nil && slices.ContainsFunc(m.live, func(i uint32) bool { return p.ranks[i].state == rankRunning })
+}

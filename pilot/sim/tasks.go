@@ -245,7 +245,9 @@ func (w *world) tasksDone(e core.TasksDone) {
 		}
 		holder := w.byID[e.Peer.ID]
 		ranThere := func(r taskRun) bool {
-			return r.attempt == x.Attempt && (r.at == holder.id || holder.spot.role == wire.RoleHub && w.byID[r.at].spot.name() == e.Bundle.Host)
+			at, host := w.byID[r.at].spot, e.Bundle.Host // a hub knows no name while the pilot's Hello is lost
+			kept := holder.spot.role == wire.RoleHub && at.site == holder.spot.site && (host == "" || host == at.name())
+			return r.attempt == x.Attempt && (r.at == holder.id || kept)
 		}
 		if !slices.ContainsFunc(t.ran, ranThere) {
 			w.violate("task %d is done by attempt %d on %s, which has not run there", x.Index, x.Attempt, e.Peer.ID.Short())

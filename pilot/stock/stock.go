@@ -23,6 +23,7 @@ import (
 
 const (
 	troublePause = time.Minute // before the hub tries again
+	orderWait    = time.Minute // for a grow order, before the hub says that it is ready: some queues give none
 	nearHolders  = 2           // pilots that are asked before the launcher
 )
 
@@ -57,7 +58,8 @@ func (s *stock) run(ctx context.Context) {
 		trouble  string
 	}
 	var told state
-	for again := time.Now(); ; {
+	began := time.Now()
+	for again := began; ; {
 		select {
 		case <-s.news:
 		case <-ctx.Done():
@@ -70,6 +72,9 @@ func (s *stock) run(ctx context.Context) {
 		if err := s.fill(ctx); err != nil {
 			s.hub.log.Info("files for managing are missing", "job", s.job.Short(), "error", err)
 			now.trouble, again = wire.Reason(err.Error()), time.Now().Add(troublePause)
+		}
+		if s.appointment.Load().Mandate.Pilots > 0 && !s.hub.ordered.Load() && time.Since(began) < orderWait {
+			continue
 		}
 		if now != told {
 			if _, err := s.ask(ctx, Question{Trouble: now.trouble}); err == nil {

@@ -11,6 +11,7 @@ import (
 	"errors"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/transport"
@@ -26,6 +27,8 @@ type Stocks struct {
 	dir   string // in which each has a directory
 	log   *slog.Logger
 
+	ordered atomic.Bool
+
 	mu   sync.Mutex
 	jobs map[wire.JobID]*stock
 }
@@ -40,6 +43,9 @@ func (m *Stocks) of(job wire.JobID) *stock {
 	defer m.mu.Unlock()
 	return m.jobs[job]
 }
+
+// Ordered tells that the hub has a grow order, and so can replace pilots.
+func (m *Stocks) Ordered() { m.ordered.Store(true) }
 
 // Complete reports whether a pilot that comes now would find the files of a sweep here.
 func (m *Stocks) Complete() bool {

@@ -126,6 +126,9 @@ func changed(d runs.FilesChanged) string {
 
 // begin returns the line about the tasks.
 func (s *sweepPrinter) begin(d *runs.SweepStarted) string {
+	if d.Resumed {
+		return fmt.Sprintf("taking over from a launcher that is gone; %d of %d results are here", d.Done, d.Tasks)
+	}
 	if left := d.Tasks - d.Done; d.Again != "" {
 		return fmt.Sprintf("%d of %d tasks, the first: %s", left, d.Tasks, d.First)
 	}

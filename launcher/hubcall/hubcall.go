@@ -1,0 +1,98 @@
+// Package hubcall makes the requests that a hub takes from a launcher only. Each ends with its context.
+package hubcall
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/transport"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// maxAgentLog is how many bytes of a log are taken.
+const maxAgentLog = 64 << 10
+
+// Dial opens a connection from the host of a hub.
+func Dial(ctx context.Context, ep *transport.Endpoint, hub wire.NodeID, address string) (net.Conn, error) {
+	s, err := ep.OpenStream(ctx, hub, wire.StreamDial)
+	if err != nil {
+		return nil, err
+	}
+	answer := new(wire.Accepted)
+	if err := ask(ctx, s, &wire.Dial{Address: address}, answer); err != nil {
+		s.Reset()
+		return nil, err
+	}
+	if answer.Error != "" {
+		s.Close()
+		return nil, errors.New(answer.Error)
+	}
+	return s, nil
+}
+
+// Listen has a hub listen for pilots, and returns where.
+func Listen(ctx context.Context, ep *transport.Endpoint, hub wire.NodeID, want wire.Listen) (string, error) {
+	s, err := ep.OpenStream(ctx, hub, wire.StreamListen)
+	if err != nil {
+		return "", err
+	}
+	defer s.Close()
+	answer := new(wire.Listening)
+	if err := ask(ctx, s, &want, answer); err != nil || answer.Error == "" {
+		return answer.Address, err
+	}
+	return "", errors.New(answer.Error)
+}
+
+// Grow gives a hub a grow order, or asks what it has done under the last one.
+func Grow(ctx context.Context, ep *transport.Endpoint, hub wire.NodeID, o *wire.GrowOrder) (*wire.Grown, error) {
+	s, err := ep.OpenStream(ctx, hub, wire.StreamGrow)
+	if err != nil {
+		return nil, err
+	}
+	defer s.Close()
+	told := new(wire.Grown)
+	return told, ask(ctx, s, o, told)
+}
+
+// Log fetches the newest part of the log of a hub or a pilot.
+func Log(ctx context.Context, ep *transport.Endpoint, node wire.NodeID) ([]byte, error) {
+	st, err := ep.OpenStream(ctx, node, wire.StreamLog)
+	if err != nil {
+		return nil, err
+	}
+	defer st.Close()
+	stop := context.AfterFunc(ctx, func() { st.SetDeadline(time.Unix(1, 0)) })
+	defer stop()
+	data, err := io.ReadAll(io.LimitReader(st, maxAgentLog))
+	if err == nil && len(data) == 0 {
+		err = errors.New("it is empty")
+	}
+	return data, err
+}
+
+// ask sends a message on a stream and reads the answer into one of its kind.
+func ask[M interface {
+	*T
+	wire.Message
+}, T any](ctx context.Context, s *transport.Stream, question wire.Message, answer M) error {
+	stop := context.AfterFunc(ctx, func() { s.SetDeadline(time.Unix(1, 0)) })
+	defer stop()
+	if err := wire.WriteFrame(s, question); err != nil {
+		return err
+	}
+	m, err := wire.ReadFrame(s, 0)
+	if err != nil {
+		return err
+	}
+	a, ok := m.(M)
+	if !ok {
+		return fmt.Errorf("unexpected answer %T", m)
+	}
+	*answer = *a
+	return nil
+}

@@ -1,0 +1,95 @@
+package session
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/resume"
+	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/overlay/ca"
+	"github.com/zorilla-grid/zorilla/pilot/job"
+)
+
+// findPatience is for the hosts of an earlier launcher to be found, so that they are cleaned.
+const findPatience = 30 * time.Second
+
+// Managed reports whether a sweep gets managers at a site. This machine needs none, and instances
+// of a cloud end by their own clocks.
+func Managed(site *sites.Site) bool { return !site.Local() && !site.Kind.MakesHosts }
+
+// Terms returns what the managers of a site may do.
+func (s *Session) Terms(name string) job.Terms {
+	r := s.Site(name)
+	if r == nil || !Managed(r.Spec()) {
+		return job.Terms{}
+	}
+	noHub := r.Spec().NoHub || r.Spec().Kind.NoShell
+	if noHub && r.Spec().PilotCount() > 1 {
+		return job.Terms{} // its pilots do not meet
+	}
+	lease := s.LeaseOf(r.Spec())
+	terms := job.Terms{Lease: lease, Queue: r.Spec().Batch() && !noHub && r.Failure() == nil}
+	if terms.Queue {
+		terms.Pilots = r.Spec().PilotsAlone(lease)
+	}
+	return terms
+}
+
+// reopen opens the record of a session whose launcher is dead.
+func (s *Session) reopen() error {
+	run, err := s.State.TakeOver(string(s.ID))
+	if err != nil {
+		return err
+	}
+	keys, err := resume.Read(run.Path)
+	if err == nil && !slices.Equal(keys.Sites, sites.Names(s.Sites)) {
+		err = fmt.Errorf("run %s had the sites %q, its command now gives %q: restore the sites file", s.ID, keys.Sites, sites.Names(s.Sites))
+	}
+	if err != nil {
+		run.Close()
+		return err
+	}
+	s.Run, s.Keys, s.program = run, keys, keys.Program
+	return nil
+}
+
+// makeAuthority makes the session's CA, or reads that of the earlier launcher, and saves the keys.
+func (s *Session) makeAuthority() (err error) {
+	if s.Resumed {
+		s.authority, err = ca.ParseAuthority(s.Keys.Authority)
+	} else {
+		s.authority, err = ca.NewAuthority(s.ID, 0)
+	}
+	if err != nil || s.Keys == nil {
+		return err
+	}
+	s.Keys.Program, s.Keys.Sites = s.program, sites.Names(s.Sites)
+	if s.Keys.Authority, err = s.authority.MarshalPEM(); err != nil {
+		return err
+	}
+	return s.Keys.Save(s.Run.Path)
+}
+
+// awaitEarlier lets a resumed session whose job has ended at once find all that it has to clean.
+func (s *Session) awaitEarlier() {
+	found := make(chan struct{})
+	go func() { s.finding.Wait(); close(found) }()
+	select {
+	case <-found:
+	case <-time.After(findPatience):
+	}
+}
+
+// Leave ends this launcher's part in the session. All else goes on as if it had been killed.
+func (s *Session) Leave() {
+	s.closing.Store(true)
+	s.halt()
+	s.disconnect()
+}
+
+// AgentsLeft reports whether hubs or pilots may have outlived the clean-up.
+func (s *Session) AgentsLeft() bool {
+	return slices.ContainsFunc(s.Run.Ledger.Open(), func(m runs.Made) bool { return m.Kind == runs.KindHub || m.Kind == runs.KindPilot })
+}
