@@ -240,7 +240,7 @@ func TestOddHosts(t *testing.T) {
 				for _, s := range r.Report.Sites {
 					sent = s.Sent
 				}
-				if raw := sent > 5<<20; raw != c.raw {
+				if raw := sent > 8<<20; raw != c.raw { // the pilot has up to 12 MiB, and shrinks to under half
 					t.Errorf("%d bytes were sent; uncompressed %v, want %v", sent, raw, c.raw)
 				}
 			}
