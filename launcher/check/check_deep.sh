@@ -7,6 +7,7 @@ echo "cores $(nproc 2>/dev/null || getconf _NPROCESSORS_ONLN 2>/dev/null || echo
 awk '/^MemTotal:/ {print "memory", $2}' /proc/meminfo 2>/dev/null
 echo "free $(df -Pk . 2>/dev/null | awk 'NR==2 {print $4}')"
 echo "scratch $(pwd)"
-sleep 1 # so that how the pilot is connected can be asked for while it is there
+# The launcher stops this worker when it also knows how the pilot is connected.
+trap 'echo end; exec sleep 60' 0
 set -- ""
 

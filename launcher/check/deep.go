@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	_ "embed"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -108,7 +109,7 @@ func probed(site *sites.Site) *sites.Site {
 type probe struct {
 	ctx     context.Context
 	began   time.Time
-	stop    chan struct{} // closed when it takes too long
+	stop    chan struct{} // closed when all is known, or when it takes too long
 	late    *time.Timer
 	overlay func(run string) (runs.Overlay, error)
 	asking  sync.WaitGroup
@@ -118,14 +119,24 @@ type probe struct {
 	out   bytes.Buffer
 	site  runs.SiteChanged // as it was when it was given up
 	gave  bool             // it was stopped because it took too long
+	asked bool             // the questions about the link are over
+	done  bool             // it was stopped because all is known
 }
 
 // give ends a probe that takes too long.
 func (p *probe) give() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.gave {
+	if !p.gave && !p.done {
 		p.gave = true
+		close(p.stop)
+	}
+}
+
+// finish ends a probe whose worker has said all and whose link is known. The mutex is held.
+func (p *probe) finish() {
+	if p.asked && bytes.HasSuffix(p.out.Bytes(), []byte("\nend\n")) && !p.gave && !p.done {
+		p.done = true
 		close(p.stop)
 	}
 }
@@ -148,18 +159,25 @@ func (p *probe) event(e runs.Event) {
 	case runs.OutputWritten:
 		if p.out.Len() < maxProbeOut && d.Stream == "stdout" {
 			p.out.Write(d.Data)
+			p.finish()
 		}
 	}
 }
 
-// ask asks how a pilot is connected, for as long as its worker sleeps: at first
+// ask asks how a pilot is connected, several times: at first
 // its hub knows no more than that it came.
 func (p *probe) ask(ctx context.Context, run, node string) {
+	defer func() {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.asked = true
+		p.finish()
+	}()
 	tick := time.NewTicker(probeAsk)
 	defer tick.Stop()
 	for range probeAsks {
 		o, err := p.overlay(run)
-		if err != nil {
+		if err != nil && !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, os.ErrDeadlineExceeded) {
 			return // it is over
 		}
 		link, hub := linkOf(o, node)
@@ -228,9 +246,9 @@ func (p *probe) conclude(r launcher.Result, wait time.Duration) ProbeCheck {
 		}
 	case p.gave:
 		c.Error = fmt.Sprintf("the worker took more than %v", probeRun)
-	case r.Err != nil:
+	case !p.done && r.Err != nil:
 		c.Error = words.OneLine(r.Err)
-	case r.Outcome != runs.OutcomeOK:
+	case !p.done && r.Outcome != runs.OutcomeOK:
 		c.Error = fmt.Sprintf("the worker ended with status %d", r.Exit)
 	case len(r.Report.Leftovers) > 0:
 		c.Error = fmt.Sprintf("%d %s may be left behind; remove with: zorilla gc %s", len(r.Report.Leftovers), words.Plural(len(r.Report.Leftovers), "thing"), r.Run)
