@@ -29,9 +29,9 @@ type jobs struct {
 	primaries []*primary   // in the order of their submission
 	next      time.Duration
 	hosted    []*hostedJob  // in the order in which they came
-	many      bool          // see Config.ManyJobs
 	turnAt    time.Duration // when takeTurns is due; 0: never
 	offices   []*office
+	many      bool // see Config.ManyJobs
 	hadJob    bool
 	blind     bool           // see Config.Blind
 	allotted  map[string]int // workers of one job, by site, see [Node.Allot]

@@ -25,20 +25,25 @@ const NoWork = "there is no work"
 // leaving is how far a node is with leaving.
 type leaving struct {
 	overlay *member.Node
-	slots   *slots
 	jobs    *jobs
 
-	reason string        // empty: it stays
-	killAt time.Duration // when the workers are ended; 0: they are
-	until  time.Duration // when what they left is given up
-	grace  time.Duration // of the workers, from being told to end to being killed; 0: their own
-	waitTo time.Duration // a hub lets the nodes of its site go first, until then
-	by     wire.NodeID   // who asked for it; not waited for
+	reason string // empty: it stays
 	done   bool
 	idle   time.Duration // see Config.Idle
 	idleAt time.Duration // when a pilot without work leaves; 0: it has some
 
 	neededUntil time.Duration // see [Node.NeededUntil]
+
+	*departure // nil while it stays
+}
+
+// departure is what only a node that leaves has to remember.
+type departure struct {
+	killAt time.Duration // when the workers are ended; 0: they are
+	until  time.Duration // when what they left is given up
+	grace  time.Duration // of the workers, from being told to end to being killed; 0: their own
+	waitTo time.Duration // a hub lets the nodes of its site go first, until then
+	by     wire.NodeID   // who asked for it; not waited for
 
 	cleanBy time.Duration // when its shell is not waited for any more; 0: it was not asked
 	cleaned bool
@@ -65,7 +70,15 @@ func (n *Node) DrainBy(now time.Duration, reason string, grace, until time.Durat
 	n.settle(now)
 }
 
+// begin makes room for the departure.
+func (x *leaving) begin() {
+	if x.departure == nil {
+		x.departure = new(departure)
+	}
+}
+
 func (x *leaving) drainBy(now time.Duration, reason string, grace, until time.Duration) {
+	x.begin()
 	if x.reason == "" || x.killAt > now+until { // or it was waiting for its workers
 		x.grace = grace
 		x.pause = max((until-grace)/4, 1)
@@ -85,15 +98,16 @@ func (x *leaving) drain(now time.Duration, reason string, grace, patience time.D
 		return
 	}
 	if x.reason == "" {
+		x.begin()
 		x.reason = clip(reason)
 		if x.reason == "" {
 			x.reason = "drained"
 		}
-		x.slots.leaving = true
+		x.jobs.slots.leaving = true
 		x.killAt, x.until = now+grace+1, now+grace+patience
-		if x.slots.own != nil {
-			for _, c := range slices.Clone(x.slots.own.Claims()) {
-				x.slots.release(c, x.reason)
+		if x.jobs.slots.own != nil {
+			for _, c := range slices.Clone(x.jobs.slots.own.Claims()) {
+				x.jobs.slots.release(c, x.reason)
 			}
 		}
 		for _, o := range slices.Clone(x.jobs.offices) {
@@ -184,7 +198,7 @@ func (x *leaving) tick(now time.Duration) {
 	if now < x.waitTo && slices.ContainsFunc(x.overlay.Links(), x.waitsFor) {
 		return
 	}
-	if x.slots.own != nil && !x.clean(now) {
+	if x.jobs.slots.own != nil && !x.clean(now) {
 		return
 	}
 	for _, l := range x.overlay.Links() {
@@ -209,6 +223,7 @@ func (x *leaving) clean(now time.Duration) bool {
 // Cleaned answers [Effects.Clean]: all is removed but what remains in a directory, for
 // the reasons that are given; they are empty when nothing does.
 func (n *Node) Cleaned(now time.Duration, dir, remains string) {
+	n.exit.begin()
 	n.exit.cleaned = true
 	if remains != "" {
 		n.exit.remains = &wire.Remains{Node: n.overlay.Config.ID, Dir: clip(dir), What: clip(remains)}
@@ -248,7 +263,7 @@ func (x *leaving) retire(now time.Duration, from wire.NodeID, reason string, sav
 				x.overlay.Send(l.Peer.ID, &wire.Retire{Reason: reason})
 			}
 		}
-		if x.waitTo == 0 {
+		if x.begin(); x.waitTo == 0 {
 			x.waitTo, x.by = now+retirePatience, from
 		}
 	}

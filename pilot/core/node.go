@@ -104,7 +104,7 @@ type Node struct {
 func New(cfg Config, now time.Duration) *Node {
 	n := &Node{overlay: member.New(cfg.Config, now)}
 	n.slots.overlay, n.jobs.overlay, n.jobs.slots = n.overlay, n.overlay, &n.slots
-	n.exit.overlay, n.exit.slots, n.exit.jobs = n.overlay, &n.slots, &n.jobs
+	n.exit.overlay, n.exit.jobs = n.overlay, &n.jobs
 	n.slots.jobs = &n.jobs
 	n.slots.until, n.slots.runtimes, n.jobs.blind, n.exit.idle = cfg.Until, cfg.Runtimes, cfg.Blind, cfg.Idle
 	n.slots.noNetwork = clip(cfg.NoNetwork)
