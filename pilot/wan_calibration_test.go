@@ -181,9 +181,8 @@ func (s *scenario) condemn(place string) error {
 
 // TestWANCalibration lets one scenario happen to forty simulated nodes and to
 // forty real ones, at four sites, and compares what they send and how soon they
-// recover.
+// recover. It is not parallel: other tests would change the distances that nodes measure.
 func TestWANCalibration(t *testing.T) {
-	t.Parallel()
 	testbed.Require(t)
 	text, ok := sim.BuiltIn("calibration")
 	if !ok {
