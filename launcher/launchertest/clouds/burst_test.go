@@ -151,3 +151,15 @@ func TestFiftyInstances(t *testing.T) {
 		t.Error("want under 60 calls")
 	}
 }
+
+// A session rents when there is work, and its runs share one instance and one cap.
+func TestSession(t *testing.T) {
+	u := newUser(t, ec2test.Ways{})
+	u.start("up --max-cost 5").end(0, "is up, with 0 slots")
+	u.start("run true").end(0, "1 instance of")
+	u.start("run true").end(0)
+	u.start("run --max-cost 9 true").end(2, "has its own --max-cost")
+	u.start("ps").end(0, `session default: .*at most \$1\.4`) // what is reserved for the instance
+	u.start("down").end(0, `after 2 jobs.*at most \$0\.0`)
+	u.clean(1)
+}
