@@ -22,6 +22,7 @@ const MaxCache = 20e9
 // Parts of the cache.
 const (
 	filesName = "files" // artefacts, by their SHA-256
+	usedName  = "used"  // an empty file for each, with the time of its last use
 	setsName  = "sets"  // what a platform needs of them
 	toolsName = "tools" // uv, where the user has none
 	treesName = "installed"
@@ -42,7 +43,7 @@ func OpenCache(dir string) (*Cache, error) {
 	if err := os.MkdirAll(filepath.Dir(dir), 0o700); err != nil {
 		return nil, fmt.Errorf("place for packages: %w", err)
 	}
-	for _, path := range []string{dir, c.at(filesName), c.at(setsName), c.at(toolsName)} {
+	for _, path := range []string{dir, c.at(filesName), c.at(usedName), c.at(setsName), c.at(toolsName)} {
 		if err := scratch.SafeDir(path); err != nil {
 			return nil, fmt.Errorf("place for packages: %w", err)
 		}
@@ -71,15 +72,35 @@ func (c *Cache) lock(ctx context.Context) (io.Closer, error) {
 	return packages.Lock(ctx, c.at("lock"))
 }
 
-// touch notes that files are in use, at most once a day: other jobs may be sending them, and take a new
-// time for a change.
-func touch(paths ...string) {
-	now := time.Now()
-	for _, path := range paths {
-		if info, err := os.Stat(path); err == nil && now.Sub(info.ModTime()) > 24*time.Hour {
-			os.Chtimes(path, now, now) //nolint:errcheck // it may go sooner
+// touch notes that a file is in use, if it is an artefact. The file itself stays as it is: another job
+// may be sending it, and would take a new time for a change.
+func (c *Cache) touch(path string) {
+	if filepath.Dir(path) != c.at(filesName) {
+		return
+	}
+	mark, now := c.at(usedName, filepath.Base(path)), time.Now()
+	if os.Chtimes(mark, now, now) != nil {
+		os.WriteFile(mark, nil, 0o600) //nolint:errcheck // the artefact may go sooner
+	}
+}
+
+// lastUse returns when an artefact was fetched or last used.
+func (c *Cache) lastUse(artefact fs.FileInfo) time.Time {
+	if mark, err := os.Stat(c.at(usedName, artefact.Name())); err == nil && mark.ModTime().After(artefact.ModTime()) {
+		return mark.ModTime()
+	}
+	return artefact.ModTime()
+}
+
+// useSet is readSet for a job that is going to use the set.
+func (c *Cache) useSet(dir string) *Set {
+	s := readSet(dir)
+	if s != nil {
+		for _, f := range s.Files {
+			c.touch(f.Src)
 		}
 	}
+	return s
 }
 
 // prune removes the artefacts that nobody has used for longest, until the others are within the
@@ -90,17 +111,18 @@ func (c *Cache) prune(most int64) error {
 		return err
 	}
 	var infos []fs.FileInfo
+	used := make(map[string]time.Time)
 	for _, e := range entries {
 		if info, err := e.Info(); err == nil {
-			infos = append(infos, info)
+			infos, used[e.Name()] = append(infos, info), c.lastUse(info)
 		}
 	}
-	slices.SortFunc(infos, func(a, b fs.FileInfo) int { return b.ModTime().Compare(a.ModTime()) })
+	slices.SortFunc(infos, func(a, b fs.FileInfo) int { return used[b.Name()].Compare(used[a.Name()]) })
 	var total int64
 	var errs []error
 	for _, info := range infos {
 		if total += info.Size(); total > most {
-			errs = append(errs, os.Remove(c.at(filesName, info.Name())))
+			errs = append(errs, os.Remove(c.at(filesName, info.Name())), scratch.Remove(c.at(usedName, info.Name())))
 		}
 	}
 	sets, err := os.ReadDir(c.at(setsName))
@@ -164,7 +186,7 @@ func Clear(dir string) error {
 	installed := packages.Store{Dir: c.Installed()}
 	_, err = installed.Clear()
 	errs := []error{err}
-	for _, name := range []string{setsName, filesName, toolsName} {
+	for _, name := range []string{setsName, filesName, usedName, toolsName} {
 		errs = append(errs, scratch.Remove(c.at(name)))
 	}
 	return errors.Join(errs...)

@@ -52,7 +52,7 @@ func (c *Cache) fetchOne(ctx context.Context, d *downloader, a artefact) error {
 		return errors.New("the lock file has no hash of it, SHA-256 or SHA-512")
 	}
 	if isFile(to) {
-		touch(to)
+		c.touch(to)
 		return nil
 	}
 	from, err := d.open(ctx, a)

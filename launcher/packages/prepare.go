@@ -55,7 +55,7 @@ func (p *Packages) Prepare(ctx context.Context, on string, lacks []string, tell 
 	}
 	lacks = slices.Sorted(slices.Values(lacks))
 	dir := p.setDir(made, lacks)
-	if s := readSet(dir); s != nil {
+	if s := p.cache.useSet(dir); s != nil {
 		return s, nil
 	}
 	if p.delegate != nil {
@@ -68,7 +68,7 @@ func (p *Packages) Prepare(ctx context.Context, on string, lacks []string, tell 
 		return nil, err
 	}
 	defer lock.Close()
-	if s := readSet(dir); s != nil {
+	if s := p.cache.useSet(dir); s != nil {
 		return s, nil
 	}
 	temp, err := os.MkdirTemp(p.cache.at(setsName), "new-")
@@ -172,7 +172,6 @@ func readSet(dir string) *Set {
 		if _, err := os.Stat(f.Src); errors.Is(err, os.ErrNotExist) {
 			return nil
 		}
-		touch(f.Src)
 	}
 	return s
 }
