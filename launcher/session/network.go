@@ -53,6 +53,7 @@ func (s *Session) network(ctx context.Context) (err error) {
 	})
 	node := agent.Member(identity)
 	node.Lease, node.Alone = s.Patience(), s.Lease()
+	node.ManyJobs = !s.OneJob
 	node.Name, _ = os.Hostname()
 	for _, site := range s.Sites {
 		if site.Local() {

@@ -10,7 +10,8 @@ import (
 
 // Rhythms and sizes of a Search.
 const (
-	RingFirst = 8 // hubs of the first ring; a session of no more is searched at once
+	RingFirst = 8  // hubs of the first ring; a session of no more is searched at once
+	fewPilots = 64 // can all be asked for each job
 
 	maxRounds = 3                       // of asking where slots are known, before the search opens
 	askTime   = 1500 * time.Millisecond // of a round, beside the longest round trip
@@ -51,11 +52,19 @@ type asked struct {
 type View struct {
 	Tables *Tables
 	Blind  bool // do not look at free slots: search in rings
+	Stale  bool // other jobs take and free slots faster than the tables follow
 	Needs  *wire.Requirements
 	There  []Place                              // where the job has workers or claims already
 	Links  func(hub wire.NodeID) []wire.HubLink // measured links of a hub, by identity; nil: none are known
 	From   Place                                // the primary
 	Asks   bool                                 // the tables are at its hub, which is asked: Step.Find
+}
+
+// asksAll reports whether the advert should go to everybody at once. To ask where a stale table shows
+// free slots costs a whole round, and gains nothing when there are no places to choose among.
+func (v *View) asksAll(want int) bool {
+	choice := v.Tables.Len() > 1 && (want > 1 || len(v.There) > 0)
+	return v.Stale && !choice && v.Tables.pilots() <= fewPilots
 }
 
 // Step is what to do next.
@@ -103,7 +112,7 @@ func (s *Search) Next(now time.Duration, want int, v View) Step {
 		return s.ring(now, want, v)
 	}
 	step.Liars = s.judge(now, v)
-	if !v.Blind && s.rounds < maxRounds {
+	if !v.Blind && !v.asksAll(want) && s.rounds < maxRounds {
 		if s.ask(now, want, v, &step) {
 			return step
 		}

@@ -82,6 +82,14 @@ func (t *Tables) Get(hub wire.NodeID) *wire.Table {
 // Len returns how many hubs are known.
 func (t *Tables) Len() int { return len(t.rows) }
 
+// pilots counts the pilots of all hubs.
+func (t *Tables) pilots() (n int) {
+	for _, r := range t.rows {
+		n += int(r.table.Pilots)
+	}
+	return n
+}
+
 // Rows returns the tables of some hubs as they travel, nil meaning all, by hub.
 func (t *Tables) Rows(now time.Duration, hubs []wire.NodeID) []wire.Row {
 	var list []wire.Row

@@ -32,7 +32,7 @@ type Config struct {
 	// means that it leaves with its last job, [Forever] that it stays.
 	Idle time.Duration
 	// ManyJobs is for a session that stays: jobs get slots in turn, see [Share], and Idle counts
-	// whenever this pilot has no work, whatever others have.
+	// whenever this pilot has no work, whatever others have. A launcher relies less on tables of free slots.
 	ManyJobs bool
 	// Runtimes are the kinds of runtimes that this pilot can serve; nil means
 	// that it takes jobs of any kind and sees.

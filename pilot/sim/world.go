@@ -15,6 +15,8 @@ import (
 
 // worldConfig describes a world.
 type worldConfig struct {
+	ManyJobs bool // see [core.Config]
+
 	Seed   uint64
 	Layout layout
 	Noise  float64       // probability that a message is lost; as many come twice, three times as many late
@@ -222,7 +224,7 @@ func (w *world) boot(s *spot) {
 
 func (w *world) coreConfig(n *node) core.Config {
 	s := n.spot
-	return core.Config{Config: member.Config{ID: n.id, Role: s.role, Site: s.site.name, Name: s.name(), Offer: s.offer, Platform: "linux/amd64", Lease: cmp.Or(w.cfg.Lease, nodeLease), Alone: w.cfg.Alone, Job: w.queueJob(s), Sign: n.sign, Verify: verifier{w}, Epoch: -int64(s.origin / time.Second), Seed: w.k.Rand().Uint64()}, Idle: core.Forever, Blind: w.cfg.Blind}
+	return core.Config{Config: member.Config{ID: n.id, Role: s.role, Site: s.site.name, Name: s.name(), Offer: s.offer, Platform: "linux/amd64", Lease: cmp.Or(w.cfg.Lease, nodeLease), Alone: w.cfg.Alone, Job: w.queueJob(s), Sign: n.sign, Verify: verifier{w}, Epoch: -int64(s.origin / time.Second), Seed: w.k.Rand().Uint64()}, Idle: core.Forever, Blind: w.cfg.Blind, ManyJobs: w.cfg.ManyJobs}
 }
 
 func (n *node) peer() wire.Peer {
