@@ -210,6 +210,7 @@ func (s *sweepRun) tell() {
 			switch e := e.(type) {
 			case core.TasksDone:
 				s.ended(e)
+				s.recorded(e)
 			case core.TasksAgain:
 				s.again(e)
 			}

@@ -46,7 +46,7 @@ func (s *sweepRun) manage(spec *job.Spec) error {
 	if keys == nil {
 		return nil
 	}
-	spec.Epoch = keys.Epoch
+	spec.Epoch, spec.Sweep.Resumable, spec.Sweep.Earlier = keys.Epoch, true, j.session.EarlierSites()
 	if keys.Given == nil {
 		return keys.SetGiven(resume.Given{Env: j.job.Env, Stdin: j.job.Stdin, Packages: spec.Program.Packages})
 	}
@@ -54,6 +54,13 @@ func (s *sweepRun) manage(spec *job.Spec) error {
 		j.events.Emit(runs.Warned{Text: "the packages have changed since the run began: pilots that start from now on get the new ones"})
 	}
 	return nil
+}
+
+// recorded lets a node remove results that are in the table now.
+func (s *sweepRun) recorded(e core.TasksDone) {
+	if s.j.session.Keys != nil {
+		s.j.session.Agent.Do(func(now time.Duration, n *core.Node) { n.Recorded(now, e) })
+	}
 }
 
 // resume makes the job the one that the session's earlier launcher had.

@@ -72,6 +72,11 @@ func (s *Session) makeAuthority() (err error) {
 	return s.Keys.Save(s.Run.Path)
 }
 
+// EarlierSites returns the sites that may have gone on since the earlier launcher died.
+func (s *Session) EarlierSites() []string {
+	return s.SitesThat(func(site *sites.Site) bool { return Managed(site) && s.earlier[site.Name] != nil })
+}
+
 // awaitEarlier lets a resumed session whose job has ended at once find all that it has to clean.
 func (s *Session) awaitEarlier() {
 	found := make(chan struct{})

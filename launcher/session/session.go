@@ -104,6 +104,7 @@ type Session struct {
 	socket    string // of this node, for the pilots on this machine
 	pilots    *bundle.Finder
 	program   string // the name by which hubs give theirs to compute nodes
+	earlier   map[string]*resume.Site
 
 	deploys   sync.WaitGroup     // bringing up sites
 	finding   sync.WaitGroup     // of them, those where an earlier launcher has made something
@@ -288,7 +289,8 @@ func (s *Session) Start(jobs Jobs) error {
 	s.pilots = bundle.New(bundle.Options{Pilot: s.opts.Pilot, Log: func(text string) { s.Events.Emit(runs.Warned{Text: text}) }})
 	common := s.shared()
 	if common.Keys = s.Keys; s.Resumed {
-		common.Earlier = s.Keys.Earlier(s.Run, s.Agent, s.over)
+		s.earlier = s.Keys.Earlier(s.Run, s.Agent, s.over)
+		common.Earlier = s.earlier
 	}
 	var begin []func()
 	for _, site := range s.Sites {

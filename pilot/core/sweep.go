@@ -44,6 +44,15 @@ func (n *Node) Gathered(now time.Duration, id wire.JobID, node wire.NodeID, bund
 	n.settle(now)
 }
 
+// Recorded answers a [TasksDone] of a resumable sweep: the next launcher would find these results.
+func (n *Node) Recorded(now time.Duration, e TasksDone) {
+	if p := n.jobs.primary(e.Job); p != nil {
+		p.Recorded(now, e.Peer.ID, e.Bundle.Seq, n.jobs.jobEffects())
+		n.jobs.absorbJob(now, p)
+	}
+	n.settle(now)
+}
+
 // Sweep says where the tasks of a sweep are of which this node is the primary.
 func (n *Node) Sweep(id wire.JobID) (sweep.Summary, bool) {
 	if p := n.jobs.primary(id); p != nil {

@@ -17,6 +17,7 @@ func (p *Primary) Cancel(now time.Duration, outcome Outcome, graceful bool, fx *
 	end := End{Outcome: outcome, Exit: exitOf(outcome)}
 	if outcome == Sites && p.awaitsResults(now) {
 		p.starved = true
+		p.sweep.AwaitNoSites()
 		return
 	}
 	if !graceful {

@@ -111,6 +111,12 @@ func (p *Primary) Gathered(now time.Duration, node wire.NodeID, bundle uint64, e
 	p.finish(now, fx)
 }
 
+// Recorded answers a [sweep.Done].
+func (p *Primary) Recorded(now time.Duration, node wire.NodeID, bundle uint64, fx *Effects) {
+	p.sweeping(now, fx, func(d *sweep.Dispatcher, _ *sweep.Effects) { d.Recorded(now, node, bundle) })
+	p.finish(now, fx)
+}
+
 // Tasks says how many tasks of a sweep are where; false means that the job is none.
 func (p *Primary) Tasks() (sweep.Summary, bool) {
 	if p.sweep == nil {

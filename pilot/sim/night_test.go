@@ -98,6 +98,22 @@ func TestWakingAtAnyTime(t *testing.T) {
 	}
 }
 
+// TestKilledAtAnyTime: results that the launcher has fetched and not yet recorded are still at the sites.
+// The next launcher waits for a site that it reaches later than the other, so nothing runs in the morning.
+func TestKilledAtAnyTime(t *testing.T) {
+	for _, d := range []time.Duration{10, 21, 45} {
+		t.Run((d * time.Second).String(), func(t *testing.T) {
+			x := evening(t, nightLease)
+			x.pass(d * time.Second)
+			x.crash(x.home(), true)
+			x.pass(2 * time.Minute)
+			x.cutSite(x.sites[0], 20*time.Second)
+			x.mend()
+			x.morning(t, 0)
+		})
+	}
+}
+
 // TestManagersHostKilled: a pilot takes over, and also runs the tasks of a pilot that dies later.
 func TestManagersHostKilled(t *testing.T) {
 	x := evening(t, nightLease)

@@ -253,7 +253,7 @@ func (w *world) event(n *node, e core.Event) {
 			w.logf("job %s: worker %d.%d on %s lost: %s", e.Key.Job.Short(), e.Key.Rank, e.Key.Attempt, e.Peer.ID.Short(), e.Reason)
 		}
 	case core.TasksDone:
-		w.tasksDone(e)
+		w.record(n, e)
 	case core.TasksAgain:
 		w.tasksAgain(e)
 	case core.JobEnded:

@@ -235,6 +235,20 @@ func (w *world) checkTaskStart(n *node, id wire.JobID, e wire.TaskEnd) {
 	t.ran = append(t.ran, taskRun{e.Attempt, n.id})
 }
 
+// record puts results into the launcher's table. That takes a while, in which the launcher may be killed.
+func (w *world) record(n *node, e core.TasksDone) {
+	if !w.jobOf[e.Job].spec.Sweep.Resumable {
+		w.tasksDone(e)
+		return
+	}
+	w.k.After(w.k.Between(time.Millisecond, 3*time.Second), func() {
+		w.input(n, func(n *node) {
+			w.tasksDone(e)
+			n.core.Recorded(w.local(n), e)
+		})
+	})
+}
+
 // tasksDone: of each task one result counts, of an attempt that has run.
 func (w *world) tasksDone(e core.TasksDone) {
 	s := w.jobOf[e.Job].sweep

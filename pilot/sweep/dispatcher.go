@@ -38,6 +38,8 @@ type Dispatcher struct {
 	asks   []Gather // that wait for others to be answered
 	coming int      // that are not answered
 
+	unrecorded int // bundles of all pilots
+
 	sites     map[wire.NodeID]string
 	siteBits  map[string]uint32
 	successor bool // it has taken over from another primary
@@ -105,6 +107,7 @@ type pilot struct {
 
 	known, home, told uint64 // bundles: heard of, at home, and what it knows of that
 	gathers           []gather
+	unrecorded        []uint64 // bundles that are gathered, and wait for [Dispatcher.Recorded]
 
 	rtt     time.Duration
 	took    time.Duration // by a task here, on average; 0: none has ended
@@ -187,7 +190,7 @@ func (d *Dispatcher) add(id wire.NodeID, h *host) *pilot {
 // Busy reports whether a pilot has tasks, or results that are on their way.
 func (d *Dispatcher) Busy(id wire.NodeID) bool {
 	p := d.index[id]
-	return p != nil && (p.given > 0 || len(p.gathers) > 0 || p.holds)
+	return p != nil && (p.given > 0 || len(p.gathers) > 0 || len(p.unrecorded) > 0 || p.holds)
 }
 
 // Well reports whether a task has ended well anywhere.
@@ -234,8 +237,8 @@ func (d *Dispatcher) Runs(node wire.NodeID, index, attempt uint32) bool {
 // Tick lets time pass, gives tasks to pilots that have room, and repeats what they have not seen. It is
 // wanted at [Dispatcher.Next] and soon after every change.
 func (d *Dispatcher) Tick(now time.Duration, fx *Effects) {
-	if d.Calling() && now >= d.roll.until {
-		d.roll.until = 0
+	if d.Calling() && now >= d.roll.end() {
+		d.roll.until, d.roll.absent = 0, nil
 	}
 	d.judge(fx)
 	d.look(now)
@@ -266,7 +269,7 @@ func (d *Dispatcher) Next() (next time.Duration, some bool) {
 		}
 	}
 	if d.Calling() {
-		at(d.roll.until)
+		at(d.roll.end())
 	}
 	for _, p := range d.pilots {
 		if p.sendable() > 0 {
@@ -333,13 +336,19 @@ func (d *Dispatcher) Unused(now time.Duration) (list []wire.NodeID) {
 }
 
 // Stop gives no more tasks, and takes those back that have not begun.
-func (d *Dispatcher) Stop(reason string) { d.stopped = cmp.Or(d.stopped, reason) }
+func (d *Dispatcher) Stop(reason string) {
+	d.stopped = cmp.Or(d.stopped, reason)
+	d.AwaitNoSites()
+}
 
 // Stopped returns why no more tasks are given; empty when they are.
 func (d *Dispatcher) Stopped() string { return d.stopped }
 
 // Ended reports whether nothing is left to be done, or to come home.
 func (d *Dispatcher) Ended() bool {
+	if d.unrecorded > 0 {
+		return false
+	}
 	if d.stopped == "" {
 		return d.left == 0
 	}

@@ -1,6 +1,7 @@
 package sweep
 
 import (
+	"slices"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -18,28 +19,40 @@ const (
 const maxAttempt = 1 << 30
 
 type rollCall struct {
-	until time.Duration // 0: there is none
-	limit time.Duration
+	until  time.Duration // 0: there is none
+	limit  time.Duration
+	absent []string // sites that have not answered; logins take different times
+}
+
+func (r *rollCall) end() time.Duration {
+	if len(r.absent) > 0 {
+		return r.limit
+	}
+	return r.until
 }
 
 // TakeOver tells a new dispatcher that another primary has managed the sweep until now.
 func (d *Dispatcher) TakeOver(now time.Duration) {
 	d.successor = true
 	d.answering(now)
+	d.roll.absent = slices.Clone(d.spec.Earlier)
 }
+
+// AwaitNoSites lets the roll call end without the sites that have not answered.
+func (d *Dispatcher) AwaitNoSites() { d.roll.absent = nil }
 
 // Calling reports whether a roll call is under way.
 func (d *Dispatcher) Calling() bool { return d.roll.until != 0 }
 
 // Gathering reports whether results are on their way home, or are being told of.
-func (d *Dispatcher) Gathering() bool { return d.coming > 0 || d.Calling() }
+func (d *Dispatcher) Gathering() bool { return d.coming > 0 || d.unrecorded > 0 || d.Calling() }
 
 // answering extends the roll call, or begins one.
 func (d *Dispatcher) answering(now time.Duration) {
 	if now < d.roll.limit {
 		d.roll.until = min(now+rollQuiet, d.roll.limit)
 	} else if d.roll.limit == 0 || now >= d.roll.limit+rollRest {
-		d.roll = rollCall{now + rollQuiet, now + rollMost}
+		d.roll = rollCall{until: now + rollQuiet, limit: now + rollMost}
 	}
 }
 
@@ -57,6 +70,7 @@ func (d *Dispatcher) Rejoin(now time.Duration, id wire.NodeID, host string, m *w
 		return 0, false
 	}
 	d.answering(now)
+	d.roll.absent = slices.DeleteFunc(d.roll.absent, func(site string) bool { return site == d.sites[id] })
 	if len(p.gathers) > 0 { // those bundles come first, or fail
 		return 0, false
 	}

@@ -216,6 +216,9 @@ func (p *pilot) settle(now time.Duration) {
 	if p.home = p.known; len(p.gathers) > 0 {
 		p.home = p.gathers[0].bundle.Seq - 1
 	}
+	if len(p.unrecorded) > 0 {
+		p.home = min(p.home, slices.Min(p.unrecorded)-1)
+	}
 	switch {
 	case p.home <= p.told:
 	case p.slots == 0: // it may want to leave
@@ -314,5 +317,23 @@ func (d *Dispatcher) gathered(p *pilot, g *gather, err string, fx *Effects) {
 		b := g.bundle
 		b.Ended = done
 		fx.Done = append(fx.Done, Done{p.id, b})
+		if d.spec.Resumable {
+			p.unrecorded = append(p.unrecorded, b.Seq)
+			d.unrecorded++
+		}
+	}
+}
+
+// Recorded answers a [Done]: the results are in their place and in the table, where the next launcher
+// would find them. The node may remove its copy.
+func (d *Dispatcher) Recorded(now time.Duration, node wire.NodeID, seq uint64) {
+	p := d.index[node]
+	if p == nil {
+		return
+	}
+	if i := slices.Index(p.unrecorded, seq); i >= 0 {
+		p.unrecorded = slices.Delete(p.unrecorded, i, i+1)
+		d.unrecorded--
+		p.settle(now)
 	}
 }

@@ -14,6 +14,12 @@ type Spec struct {
 	Retries  int          // how often a task whose program failed is started again
 	MaxFails int          // failed tasks after which no more are started; 0: never
 
+	// Resumable is set where another launcher may take over. Then nodes keep results until the launcher
+	// has recorded them: see [Dispatcher.Recorded].
+	Resumable bool
+	// Earlier names the sites that have worked for the launcher before this one. The roll call waits for them.
+	Earlier []string
+
 	// Manager is set where the primary stands in for a launcher. It runs no tasks but those in Run and those
 	// that its pilots have, and leaves the results where they are.
 	Manager bool
