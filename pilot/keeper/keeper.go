@@ -307,11 +307,14 @@ func (k *Keeper) remove(key wire.Key) {
 	if err := scratch.Remove(w.dir); err != nil {
 		k.log.Warn("results not removed", "error", err)
 	}
-	os.Remove(k.dir) // only when it is empty
 	k.mu.Lock()
+	defer k.mu.Unlock()
 	delete(k.kept, key)
-	k.mu.Unlock()
+	k.tidy()
 }
+
+// tidy removes the directory if it is empty. The mutex is held, so nobody is about to put something there.
+func (k *Keeper) tidy() { os.Remove(k.dir) }
 
 // Close removes everything. The agent's loop has ended.
 func (k *Keeper) Close() {

@@ -121,5 +121,7 @@ func (k *Keeper) removeTasks(t *keptTasks) {
 	if err := scratch.Remove(t.dir); err != nil {
 		k.log.Warn("results not removed", "error", err)
 	}
-	os.Remove(k.dir) // only when it is empty
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.tidy()
 }

@@ -24,6 +24,9 @@ const resultsPrefix = "results-"
 // maxStay is the longest time for which results stay.
 const maxStay = 30 * 24 * time.Hour
 
+// reserveLease is how long the directory for results stays when their agent dies before they are in it.
+const reserveLease = time.Minute
+
 // Results keeps, on this host, results of one session that could not be brought home, each until
 // its lease ends. They outlive the agent: a process of its own removes them.
 //
@@ -69,32 +72,60 @@ func (s *Results) Take(box movable, key wire.Key, lease time.Duration) (string, 
 }
 
 func (s *Results) take(box movable, name string, lease time.Duration) (string, error) {
-	if err := scratch.SafeDir(s.dir); err != nil {
+	path := filepath.Join(s.dir, name)
+	release, err := s.reserve(name)
+	if err != nil {
 		return "", err
 	}
-	path := filepath.Join(s.dir, name)
+	defer release()
 	// The process that removes the results starts before they are there.
 	cmd := exec.Command(s.program, "results", path, min(lease, maxStay).String())
 	cmd.Args[0], cmd.Dir, cmd.Env = s.name, "/", []string{"GOMAXPROCS=1"}
 	apart(cmd)
 	if err := cmd.Start(); err != nil {
-		os.Remove(s.dir) // only when it is empty
 		return "", err
 	}
 	// Its time of change says when it may be removed: that process may be killed.
 	end := time.Now().Add(min(lease, maxStay))
-	err := os.Chtimes(box.Path(), end, end)
+	err = os.Chtimes(box.Path(), end, end)
 	if err == nil {
 		err = box.MoveTo(path)
 	}
 	if err != nil {
 		cmd.Process.Kill() //nolint:errcheck // there is nothing for it to remove
 		cmd.Wait()         //nolint:errcheck // as above
-		os.Remove(s.dir)   // as above
 		return "", err
 	}
 	go cmd.Wait() //nolint:errcheck // it outlives us, as a rule
 	return path, nil
+}
+
+// reserve makes the directory, and puts a mark with a short lease into it until release is called. Other
+// sessions on this host remove the directory whenever they find it empty.
+func (s *Results) reserve(name string) (release func(), err error) {
+	own, end := s.own("for-"+name), time.Now().Add(reserveLease)
+	mark := filepath.Join(s.dir, filepath.Base(own))
+	if err := errors.Join(os.WriteFile(own, nil, 0o600), os.Chtimes(own, end, end)); err != nil {
+		return nil, err
+	}
+	release = func() {
+		os.Remove(own)
+		os.Remove(mark)
+		os.Remove(s.dir) // only when it is empty
+	}
+	for deadline := time.Now().Add(enterPatience); ; {
+		if err = scratch.SafeDir(s.dir); err == nil {
+			err = os.Rename(own, mark)
+		}
+		if err == nil {
+			return release, nil
+		}
+		if !errors.Is(err, os.ErrNotExist) || time.Now().After(deadline) {
+			release()
+			return nil, err
+		}
+		time.Sleep(enterPause)
+	}
 }
 
 // sweepResults removes results below a directory whose lease is over.

@@ -2,6 +2,7 @@ package sessiondir
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
 	"testing"
 	"time"
@@ -34,5 +35,35 @@ func TestSweepStays(t *testing.T) {
 	}
 	if _, err := os.Stat(filepath.Join(dir, "worker-1-1", "result")); err != nil {
 		t.Error(err)
+	}
+}
+
+// swept is a directory of results beside which another session sweeps at the worst moment.
+type swept struct{ Folder }
+
+func (s swept) MoveTo(path string) error {
+	if _, err := sweepResults(filepath.Dir(path)); err != nil {
+		return err
+	}
+	return s.Folder.MoveTo(path)
+}
+
+func TestTakeBesideASweep(t *testing.T) {
+	t.Parallel()
+	program, err := exec.LookPath("true")
+	if err != nil {
+		t.Skip(err)
+	}
+	dir, err := Enter(filepath.Join(t.TempDir(), "base"), "abcdefgh")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer dir.Leave() //nolint:errcheck // the test's directory is removed
+	place, err := NewResults(dir, program, "true").take(swept{Folder(t.TempDir())}, "worker-0-1", time.Hour)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if list, err := os.ReadDir(filepath.Dir(place)); len(list) != 1 || list[0].Name() != "worker-0-1" {
+		t.Errorf("there is %v, error %v; want the results alone", list, err)
 	}
 }
