@@ -34,6 +34,9 @@ type said struct {
 // gather brings what tasks left into a directory of its own beside their places. Which of it counts
 // is known when the tasks are done. Once the run has given up on that, results stay on their hosts.
 func (s *sweepRun) gather(ctx context.Context, g core.Gather) error {
+	if !g.Bundle.Of.IsZero() {
+		s.j.session.Log.Info("results of tasks come from a hub", "first", s.tasks.Number(int(g.Bundle.Ended[0].Index)), "tasks", len(g.Bundle.Ended))
+	}
 	if s.taking.Err() == nil {
 		if err := s.bring(ctx, g); err == nil || s.taking.Err() == nil {
 			return err

@@ -5,6 +5,7 @@ package launcher_test
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -84,14 +85,20 @@ func TestTasksStay(t *testing.T) {
 			if where == "host" {
 				site = b.Sites(siteHere)[0]
 			}
+			log, err := os.Create(filepath.Join(b.Dir, "log"))
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer log.Close()
+			b.Log = slog.New(slog.NewTextHandler(log, nil))
 			x, _ := refusedTasks(b, q, site)
 			numbers, listed := []int{7, 8, 12}, "7-8,12"
 			if where == "queue taken back" {
 				numbers, listed = []int{7}, "7" // one that ends just before the signal counts as stopped by it
 				q.do(func() { q.arrive = nil; q.job(0).kill(syscall.SIGTERM) })
-				launchertest.Eventually(t, "the hub has the first bundle", time.Minute, func() bool {
-					logs, _ := filepath.Glob(filepath.Join(q.temp, "zorilla-*", "s-"+x.Name, "log-*"))
-					return len(logs) > 0 && exec.Command("grep", append([]string{"-q", "the hub has results of tasks.*bundle=1 "}, logs...)...).Run() == nil
+				launchertest.Eventually(t, "home knows that the hub has the first task", time.Minute, func() bool {
+					text, _ := os.ReadFile(log.Name())
+					return strings.Contains(string(text), `"results of tasks come from a hub" first=7 `)
 				})
 				q.do(func() { q.job(0).kill(syscall.SIGKILL) })
 				q.await("the pilot is gone", func() bool { return q.job(0).State.Final() })

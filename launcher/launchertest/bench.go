@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"log/slog"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -48,6 +49,7 @@ func Main(m *testing.M) {
 // results, and the events of a run.
 type Bench struct {
 	T    testing.TB
+	Log  *slog.Logger  // of the runs; nil is silent
 	Net  *testbed.Net  // nil for runs on this machine alone
 	Farm *testbed.Farm // if it is one
 	Home string
@@ -125,7 +127,7 @@ func takeAll(list []*sites.Site, text string) []*sites.Site {
 
 // Access is how the bench's user logs in.
 func (b *Bench) Access() sites.Access {
-	a := sites.Access{Backends: all.Registry(), Home: b.Home}
+	a := sites.Access{Log: b.Log, Backends: all.Registry(), Home: b.Home}
 	if b.Net != nil {
 		a.Dial = b.Net.Dial
 	}
