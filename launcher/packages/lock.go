@@ -37,10 +37,7 @@ func (s *pythonSource) lock(w *preparation, version string) ([]lockedPackage, er
 		return w.compile(version, dir, append(s.selection(), s.path)...)
 	case environment:
 		w.tell("locks what is installed in " + s.label())
-		if data, err = w.uv.run(w.ctx, w.dir, "pip", "freeze", "--python", s.path); err != nil {
-			return nil, err
-		}
-		return w.compileList(version, foreign(data))
+		return w.lockEnvironment(s.path, version)
 	case commandLine:
 		return nil, nil
 	}

@@ -158,7 +158,6 @@ func (p *ownPackage) wheelOf(files map[string]string) (name string, data []byte,
 	stem := strings.ToLower(notInNames.ReplaceAllString(p.Name, "_")) + "-" + notInNames.ReplaceAllString(p.Version, "_")
 	info := stem + ".dist-info/"
 	files[info+"METADATA"] = fmt.Sprintf("Metadata-Version: 2.1\nName: %s\nVersion: %s\n", p.Name, p.Version)
-	files[info+"WHEEL"] = "Wheel-Version: 1.0\nGenerator: zorilla\nRoot-Is-Purelib: true\nTag: py3-none-any\n"
 	var entries strings.Builder
 	groups := map[string]map[string]string{"console_scripts": p.Scripts}
 	maps.Copy(groups, p.Entries)
@@ -169,6 +168,13 @@ func (p *ownPackage) wheelOf(files map[string]string) (name string, data []byte,
 		}
 	}
 	files[info+"entry_points.txt"] = entries.String()
+	return packWheel(stem, files)
+}
+
+// packWheel makes a wheel for all platforms of files that include its metadata. Stem is NAME-VERSION.
+func packWheel(stem string, files map[string]string) (name string, data []byte, err error) {
+	info := stem + ".dist-info/"
+	files[info+"WHEEL"] = "Wheel-Version: 1.0\nGenerator: zorilla\nRoot-Is-Purelib: true\nTag: py3-none-any\n"
 	var record strings.Builder
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		sum := sha256.Sum256([]byte(files[name]))

@@ -50,9 +50,7 @@ func (s *pythonSource) text() ([]byte, error) {
 		return nil, nil
 	}
 	if s.kind == environment {
-		found, _ := filepath.Glob(filepath.Join(s.path, "lib", "python3*", "site-packages", "*.dist-info"))
-		onWindows, _ := filepath.Glob(filepath.Join(s.path, "Lib", "site-packages", "*.dist-info"))
-		return []byte(strings.Join(append(found, onWindows...), "\n")), nil
+		return []byte(strings.Join(distInfos(s.path), "\n")), nil
 	}
 	text, err := readSmall(s.path)
 	if s.kind == scriptList {

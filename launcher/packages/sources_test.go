@@ -224,3 +224,28 @@ func TestPixiPack(t *testing.T) {
 	refused(t, p, "manylinux_2_28_aarch64", "pixi-pack --platform linux-aarch64")
 	refused(t, find(t, dir, "mytool", func(o *Options) { o.Choice = "other.tar" }), Here(), "no archive of pixi-pack")
 }
+
+// What an environment has without a wheel, and our own package, go along as they are installed.
+func TestInstalledWithoutWheel(t *testing.T) {
+	needUV(t)
+	served, host := private(t)
+	lay(t, served, map[string]string{"simple/old-one/index.html": `<a href="/old_one-1.0.tar.gz">old_one-1.0.tar.gz</a>`})
+	t.Setenv("UV_DEFAULT_INDEX", "http://me:s3cret@"+host+"/simple")
+	dir := t.TempDir()
+	small(t, dir, ownDistribution, "ours")
+	name, data, err := (&ownPackage{Name: "old-one", Version: "1.0", Scripts: map[string]string{"entry": "old:main"}}).wheelOf(map[string]string{
+		"old.py":                           "import sys\ndef main(): print(open(sys.prefix + '/share/word').read())",
+		"old_one-1.0.data/data/share/word": "a word",
+		"old_one-1.0.data/scripts/script":  "#!python\nimport os, sys; print(sys.prefix, flush=True); os.system('entry; zorilla_grid')",
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	lay(t, dir, map[string]string{name: string(data)})
+	sh(t, dir, "uv venv -q; uv pip install -q --python .venv --no-cache --no-index -f . old-one zorilla_grid-*.whl; rm *.whl")
+	prefix := func(o *Options) { o.Prefix = filepath.Join(dir, ".venv") }
+	says(t, find(t, dir, "script", prefix), "TREE/venv\na word\nours")
+
+	sh(t, dir, "cd .venv/lib/*/site-packages/old_one-*; echo 'Tag: cp311-abi3-linux_x86_64' >WHEEL")
+	refused(t, find(t, dir, "script", prefix), Here(), "--build")
+}
