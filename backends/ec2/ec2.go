@@ -16,13 +16,13 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
-	"regexp"
 	"strings"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/program"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/iaas"
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
 const scheme = "ec2"
@@ -68,8 +68,8 @@ type Address struct {
 }
 
 var (
-	anyRegion    = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_-]{0,62}$`)
-	amazonRegion = regexp.MustCompile(`^[a-z]{2,4}(-gov|-de)?-(central|(north|south)(east|west)?|east|west)-[1-9]$`)
+	anyRegion    = lazyregexp.New(`^[A-Za-z0-9][A-Za-z0-9_-]{0,62}$`)
+	amazonRegion = lazyregexp.New(`^[a-z]{2,4}(-gov|-de)?-(central|(north|south)(east|west)?|east|west)-[1-9]$`)
 )
 
 // Parse reads a URL.

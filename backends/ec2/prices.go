@@ -9,12 +9,12 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/iaas"
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
 // table has the prices for accounts that may not read Amazon's list. The command pricetable
@@ -166,7 +166,7 @@ func Dearest(list []iaas.Type) []iaas.Type {
 // Arch turns Amazon's name of a processor into Go's. It is empty where no pilot runs.
 func Arch(name string) string { return map[string]string{"x86_64": "amd64", "arm64": "arm64"}[name] }
 
-var usualType = regexp.MustCompile(`^([cmr]([5-9]|[1-9][0-9])[agi]?|g4dn|[gp][5-9]e?|p4d)\.(medium|[0-9]*x?large)$`)
+var usualType = lazyregexp.New(`^([cmr]([5-9]|[1-9][0-9])[agi]?|g4dn|[gp][5-9]e?|p4d)\.(medium|[0-9]*x?large)$`)
 
 // Special reports whether a type is used only when the user names it: one that is old,
 // slows down under load, or has hardware that few need.
