@@ -69,9 +69,10 @@ func (p *Pool) relay(w *worker, ended <-chan struct{}) {
 	for in := bufio.NewReaderSize(w.conn, 32<<10); ; {
 		var length int64
 		var data bytes.Buffer // grows with what comes, whatever the length says
-		if binary.Read(in, binary.LittleEndian, &length) != nil {
+		if binary.Read(in, binary.LittleEndian, &length) != nil || length < 0 {
 			break
 		}
+		data.Grow(int(min(length, 4<<20)) + bytes.MinRead)
 		if _, err := io.CopyN(&data, in, length); err != nil {
 			break
 		}

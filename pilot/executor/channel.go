@@ -4,11 +4,27 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"sync"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/channel"
 	"github.com/zorilla-grid/zorilla/pilot/scratch"
 )
+
+// channels counts those that are open.
+type channels struct {
+	mu   sync.Mutex
+	open int
+}
+
+// add changes the count. At zero it removes the workers' directory, before the next one can use it.
+func (c *channels) add(n int, dir string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.open += n; c.open == 0 {
+		scratch.Remove(dir) //nolint:errcheck // it goes with the session's directory
+	}
+}
 
 func (x *Executor) channelDir() string { return filepath.Join(x.Dir.Path, "channels") }
 
@@ -31,11 +47,10 @@ func (t *attempt) openChannel() (*os.File, error) {
 		stream.Reset()
 		return nil, err
 	}
-	x.channels.Add(1)
+	x.channels.add(1, x.channelDir())
 	x.Agent.Go(func() {
-		if channel.Join(t.agent, ours, stream); x.channels.Add(-1) == 0 {
-			scratch.Remove(x.channelDir()) //nolint:errcheck // it goes with the session's directory
-		}
+		channel.Join(t.agent, ours, stream)
+		x.channels.add(-1, x.channelDir())
 	})
 	return theirs, nil
 }

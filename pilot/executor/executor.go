@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -73,7 +72,7 @@ type Executor struct {
 
 	siteInputs map[wire.JobID][]*siteInput
 
-	channels atomic.Int32 // that are open
+	channels channels
 	attempts map[wire.Key]*attempt
 	tasks    map[wire.JobID]*tasks
 	diskFree func(path string) (int64, error)

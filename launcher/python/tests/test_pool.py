@@ -63,6 +63,13 @@ class Calls(unittest.TestCase):
         self.assertRaisesRegex(WorkerDied, "SIGKILL", self.call, lambda: os.kill(os.getpid(), 9))
         self.assertRaises(SystemExit, self.call, sys.exit)
 
+    def test_nonsense_costs_its_own_call_only(self):
+        def spoil():
+            sys.stdout._channel._socket.sendall((4).to_bytes(8, "little") + b"\xff" * 4)
+
+        self.assertRaisesRegex(WorkerDied, "cannot be read", self.call, spoil)
+        self.assertEqual(self.call(abs, -1), 1)
+
     def test_prints(self):
         with contextlib.redirect_stdout(io.StringIO()) as out, contextlib.redirect_stderr(io.StringIO()) as errors:
             self.call(lambda: print("hello", end=""))

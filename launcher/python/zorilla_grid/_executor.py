@@ -3,6 +3,7 @@
 import atexit
 import collections
 import concurrent.futures
+import contextlib
 import itertools
 import os
 import sys
@@ -47,6 +48,14 @@ def _flags(options):
             yield from (f"{flag}={one}" for one in (value if isinstance(value, (list, tuple)) else [value]))
 
 
+def _await(future, deadline):
+    """Waits in steps. A wait does not see a Ctrl-C that came just before it, and on Windows sees none."""
+    while deadline - time.monotonic() > 1:
+        with contextlib.suppress(concurrent.futures.TimeoutError):
+            return future.exception(1)
+    return future.exception(deadline - time.monotonic())
+
+
 class Executor(concurrent.futures.Executor):
     """Runs calls in one Python process for each slot of your machines.
 
@@ -85,7 +94,7 @@ class Executor(concurrent.futures.Executor):
         """As that of any executor. Short calls need no chunksize. Ctrl-C also ends the calls that run."""
         if chunksize < 1 or buffersize is not None and buffersize < 1:
             raise ValueError("chunksize and buffersize must be >= 1")
-        deadline = None if timeout is None else time.monotonic() + timeout
+        deadline = float("inf") if timeout is None else time.monotonic() + timeout
         memo = None if buffersize else {}  # the caller may change an argument between two results
         calls = (Call(fn, args, {}, memo) for args in zip(*iterables))
         return self._results(collections.deque(self._submit(list(itertools.islice(calls, buffersize)))), calls, deadline)
@@ -122,7 +131,7 @@ class Executor(concurrent.futures.Executor):
     def _results(self, futures, more, deadline):
         try:
             while futures:
-                futures[0].exception(None if deadline is None else deadline - time.monotonic())
+                _await(futures[0], deadline)
                 for call in itertools.islice(more, 1):
                     futures.extend(self._submit([call]))
                 yield futures.popleft().result()

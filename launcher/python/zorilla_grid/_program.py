@@ -100,7 +100,12 @@ class Program:
         self._deliver("failure", f"zorilla has ended with status {status}: {self._last_words.strip()}")
 
     def _take(self, worker, data):
-        name, *arguments = pickle.loads(data) if worker else json.loads(data)
+        try:
+            name, *arguments = pickle.loads(data) if worker else json.loads(data)
+        except Exception:
+            if not worker:
+                raise
+            name, arguments = "nonsense", []
         if name == "print":
             show(*arguments)
         elif worker:

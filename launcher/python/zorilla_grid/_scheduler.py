@@ -225,6 +225,10 @@ class Scheduler:
 
     # From workers.
 
+    def said_nonsense(self, w):
+        self._program.ask("close", number=w.number)
+        self.on_closed(w.number, "a message that cannot be read")
+
     def said_hello(self, w, version, files):
         here = "%d.%d" % sys.version_info[:2]
         if version != here:

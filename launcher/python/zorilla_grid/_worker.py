@@ -153,6 +153,7 @@ class Worker:
         self._blobs = Blobs()
         self._printers = sys.stdout, sys.stderr = Printer(channel, "stdout"), Printer(channel, "stderr")
         self._began = None  # the call that runs
+        self._giving = threading.Lock()  # no call begins meanwhile: the pool blames a death on the first that it knows here
         for target in self._read, self._give_back:
             threading.Thread(target=target, daemon=True).start()
 
@@ -171,12 +172,12 @@ class Worker:
     def _give_back(self):
         while True:
             time.sleep(SLOW)
-            began, numbers = self._began, []
-            with contextlib.suppress(queue.Empty):
-                while began and time.monotonic() - began > SLOW:
-                    numbers.append(self._calls.get_nowait()[0])
-            if numbers:
-                self._channel.send("back", numbers)
+            with self._giving:
+                numbers = []
+                while self._began and time.monotonic() - self._began > SLOW and not self._calls.empty():
+                    numbers.append(self._calls.get()[0])
+                if numbers:
+                    self._channel.send("back", numbers)
 
     def _unpack(self, number, value):
         def fetch(name):
@@ -224,9 +225,10 @@ class Worker:
             call = self._calls.get()
             self._began = began = time.monotonic()
             data, failure = self._call(*call)
-            self._began = None
             if os.getpid() != pid:  # the call has forked, and returned twice
                 os._exit(0)
+            with self._giving:
+                self._began = None
             for printer in self._printers:
                 printer.end_call()
             self._channel.send("result", call[0], data, failure, time.monotonic() - began)

@@ -1,0 +1,46 @@
+package python
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/binary"
+	"net"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/channel"
+)
+
+// Whatever lengths a pilot sends, Python gets whole frames under that worker's number only, and an
+// attempt has one channel.
+func TestHostileFrames(t *testing.T) {
+	frame := func(length uint64, data string) string {
+		return string(binary.LittleEndian.AppendUint64(nil, length)) + data
+	}
+	from := func(worker uint32, data string) string {
+		return string(binary.LittleEndian.AppendUint32(nil, worker)) + frame(uint64(len(data)), data)
+	}
+	forged := from(0, `["ended",0,""]`)
+	for _, length := range []uint64{uint64(len(forged)) + 1, 1 << 62, 1 << 63} {
+		var got bytes.Buffer
+		p := &Pool{out: bufio.NewWriter(&got), workers: make(map[int]*worker)}
+		j := &job{pool: p, attempts: make(map[[2]int]*attempt)}
+		j.ended(runs.WorkerChanged{})
+		for range 2 {
+			ours, theirs := net.Pipe()
+			p.wg.Go(func() {
+				defer theirs.Close()
+				wire.WriteValue(theirs, &channel.Worker{Site: "s", Host: `"]`})
+				theirs.Write([]byte(frame(4, "good") + frame(length, forged)))
+			})
+			j.serve(t.Context(), ours)
+		}
+		p.wg.Wait()
+		if diff := cmp.Diff(from(0, `["opened",1,0,"s","\"]"]`)+from(1, "good")+from(0, `["closed",1,""]`), got.String()); diff != "" {
+			t.Errorf("length %d (-want +got):\n%s", length, diff)
+		}
+	}
+}
