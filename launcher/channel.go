@@ -11,22 +11,31 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
+// attemptOf reads the key with which a stream begins. It returns no job unless the stream comes from
+// the pilot that runs this attempt.
+func (s *Session) attemptOf(ctx context.Context, st *transport.Stream) (j *jobRun, key wire.Key) {
+	late := time.AfterFunc(channel.Patience, func() { st.Reset() })
+	if err := wire.ReadValue(st, channel.MaxFrame, &key); !late.Stop() || err != nil {
+		return nil, key
+	}
+	granted := func(n *core.Node) bool {
+		return n.Runs(key.Job, st.Peer().ID, wire.Attempt{Rank: key.Rank, Attempt: key.Attempt})
+	}
+	if !askNode(ctx, s, granted) {
+		s.Log.Warn("stream of an attempt refused", "peer", st.Peer().ID.Short())
+		return nil, key
+	}
+	return s.jobOf(key.Job), key
+}
+
 // serveChannel connects a worker to the program that its job names, see package channel.
 func (s *Session) serveChannel(ctx context.Context, st *transport.Stream) {
 	defer st.Close()
-	var key wire.Key
-	late := time.AfterFunc(channel.Patience, func() { st.Reset() })
-	if err := wire.ReadValue(st, channel.MaxFrame, &key); !late.Stop() || err != nil {
+	j, key := s.attemptOf(ctx, st)
+	if j == nil || j.job.Channel == "" {
 		return
 	}
-	j, from := s.jobOf(key.Job), st.Peer()
-	granted := func(n *core.Node) bool {
-		return n.Runs(key.Job, from.ID, wire.Attempt{Rank: key.Rank, Attempt: key.Attempt})
-	}
-	if j == nil || j.job.Channel == "" || !askNode(ctx, s, granted) {
-		s.Log.Warn("channel refused", "peer", from.ID.Short())
-		return
-	}
+	from := st.Peer()
 	program, err := agent.DialUnix(ctx, j.job.Channel)
 	if err != nil {
 		return // it has ended

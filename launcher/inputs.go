@@ -20,9 +20,31 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/digests"
 )
 
-// buildInputs reads what every worker finds in its directory, and copies it, so that the run
-// has what it began with, whatever is done to the files later.
-func (j *jobRun) buildInputs(ctx context.Context) (*staging.Built, error) {
+// offerInputs reads the inputs and copies them, so that the run has what it began with, whatever is
+// done to the files later. A submitted job has none yet, see [lateInputs].
+func (j *jobRun) offerInputs(ctx context.Context) (none staging.Name, err error) {
+	if j.job.submitted() {
+		j.late.failed = make(chan error, 1)
+		return none, nil
+	}
+	set, err := j.readInputs(ctx)
+	if err != nil {
+		return none, err
+	}
+	rest, err := set.KeepRest(ctx)
+	if err != nil {
+		return none, err
+	}
+	if rest.Files > 0 {
+		j.events.Emit(runs.Warned{Text: fmt.Sprintf("%s (%s, %d %s in all) is read in place and must stay as it is while the run goes on: a worker that starts after a change is lost",
+			rest.First, words.FormatSize(rest.Bytes), rest.Files, words.Plural(rest.Files, "file"))})
+	}
+	j.session.Agent.Offer(j.jobID, set.Set)
+	return set.Name(), nil
+}
+
+// readInputs reads what every worker finds in its directory, and copies the small files.
+func (j *jobRun) readInputs(ctx context.Context) (*staging.Built, error) {
 	var err error
 	if j.kept, err = staging.NewKeep(j.dir); err != nil {
 		return nil, err
@@ -62,7 +84,7 @@ func (j *jobRun) buildInputs(ctx context.Context) (*staging.Built, error) {
 			j.session.Log.Warn("which files have changed is not known", "error", err)
 		}
 	}
-	return set, j.keepRest(ctx, set)
+	return set, nil
 }
 
 // digests returns what earlier runs know of the files here, for one set.
@@ -111,7 +133,7 @@ func (j *jobRun) leaveOut() func(dir string) bool {
 
 // takes says in a phrase what goes along with the program; empty: nothing.
 func (j *jobRun) takes() string {
-	if j.job.Project == nil {
+	if j.job.Project == nil || j.job.submitted() {
 		return ""
 	}
 	text := j.job.Project.String()
@@ -151,19 +173,6 @@ func some(list []string) string {
 		return fmt.Sprintf("%s and %d more", strings.Join(list[:3], ", "), n)
 	}
 	return strings.Join(list, ", ")
-}
-
-// keepRest copies larger inputs, and tells of those that are read in place.
-func (j *jobRun) keepRest(ctx context.Context, set *staging.Built) error {
-	rest, err := set.KeepRest(ctx)
-	if err != nil {
-		return err
-	}
-	if rest.Files > 0 {
-		j.events.Emit(runs.Warned{Text: fmt.Sprintf("%s (%s, %d %s in all) is read in place and must stay as it is while the run goes on: a worker that starts after a change is lost",
-			rest.First, words.FormatSize(rest.Bytes), rest.Files, words.Plural(rest.Files, "file"))})
-	}
-	return nil
 }
 
 // maxStdin is how much of the workers' standard input is copied, where it is not a whole

@@ -71,6 +71,7 @@ type jobRun struct {
 	isOver   atomic.Bool        // the job has ended
 	wishes   *wishes
 	packed   packageSets
+	late     lateInputs
 	managers managers
 	left     bool // to the next launcher
 	sent     spread.Watch
@@ -142,7 +143,7 @@ func (j *jobRun) check() (err error) {
 	if j.words, err = want.words(); err != nil {
 		return err
 	}
-	if want.Project != nil {
+	if want.Project != nil && !want.submitted() {
 		if err := want.Project.Scan(); err != nil {
 			return err
 		}
@@ -245,11 +246,10 @@ func (j *jobRun) submit(ctx context.Context) error {
 	if err := j.prepareAway(ctx); err != nil {
 		return err
 	}
-	set, err := j.buildInputs(ctx)
+	set, err := j.offerInputs(ctx)
 	if err != nil {
 		return err
 	}
-	j.session.Agent.Offer(j.jobID, set.Set)
 	spec := j.spec(set)
 	if j.sweep != nil {
 		spec.Sweep, spec.Program.Table, spec.Retries = j.sweep.spec(), tableName, 0

@@ -138,14 +138,24 @@ func (s *Session) servePackages(ctx context.Context, st *transport.Stream) {
 		wire.WriteFrame(st, &wire.Packages{Error: "the job has no packages for this node"}) //nolint:errcheck // it asks again
 		return
 	}
+	s.answerWithSet(ctx, st, func() (staging.Name, error) {
+		name, err := j.packageSet(j.work, want)
+		if err != nil {
+			return name, cmp.Or(context.Cause(j.work), err)
+		}
+		j.managers.served(st.Peer().Site, stock.Packages{Wanted: *want, Set: name})
+		return name, nil
+	})
+}
+
+// answerWithSet tells a pilot to wait while a file set is made, and then its name.
+func (s *Session) answerWithSet(ctx context.Context, st *transport.Stream, build func() (staging.Name, error)) {
 	answer := make(chan *wire.Packages, 1)
 	go func() {
-		name, err := j.packageSet(j.work, want)
+		name, err := build()
 		a := &wire.Packages{Root: name.Root, Times: name.Times}
 		if err != nil {
-			a = &wire.Packages{Error: wire.Reason(cmp.Or(context.Cause(j.work), err).Error())}
-		} else {
-			j.managers.served(st.Peer().Site, stock.Packages{Wanted: *want, Set: name})
+			a = &wire.Packages{Error: wire.Reason(err.Error())}
 		}
 		answer <- a
 	}()
@@ -162,7 +172,7 @@ func (s *Session) servePackages(ctx context.Context, st *transport.Stream) {
 		}
 		if err := wire.WriteFrame(st, a); err != nil || !a.Wait {
 			if err != nil && !errors.Is(err, context.Canceled) {
-				s.Log.Debug("packages not told", "peer", st.Peer().ID.Short(), "error", err)
+				s.Log.Debug("file set not told", "peer", st.Peer().ID.Short(), "error", err)
 			}
 			return
 		}

@@ -124,7 +124,9 @@ func (j *jobRun) execute(ctx context.Context, stop Stopper, start func() error) 
 	})
 	switch {
 	case err == nil:
-		end, err = j.wait(ctx, stop)
+		if end, err = j.wait(ctx, stop); len(j.late.failed) > 0 {
+			err = <-j.late.failed
+		}
 		j.exports.End(ctx) // while the hubs are there
 	case errors.Is(err, errInterrupted):
 		end, err = interrupted, nil

@@ -41,6 +41,7 @@ func (s *Session) start() error {
 		Home: s, Effects: s.effects, Versions: s.answerVersions, Moved: s.moved, Tick: s.tick,
 		Streams: map[wire.StreamKind]transport.Handler{
 			wire.StreamChannel:  s.serveChannel,
+			wire.StreamInputs:   s.serveInputs,
 			wire.StreamOutput:   s.output,
 			wire.StreamPackages: s.servePackages,
 			wire.StreamAccess:   s.serveShared,

@@ -38,10 +38,8 @@ func servePool(c *cli.Context, stdout, stderr *os.File) error {
 	signal.Notify(make(chan os.Signal, 1), os.Interrupt, syscall.SIGHUP, syscall.SIGPIPE) // Python decides what they mean
 	ctx, stop := signal.NotifyContext(c.Context, syscall.SIGTERM)
 	defer stop()
-	if list, _, err := chosenSites(c.String("sites"), c.StringSlice("site")); err == nil && !list[0].Unnamed && !c.IsSet("workers") {
-		if err := c.Set("workers", strconv.Itoa(max(1, sites.MostCores/max(1, c.Int("cores"))))); err != nil { // as for a sweep
-			return err
-		}
+	if err := askAsForSweep(c); err != nil {
+		return err
 	}
 	session, err := sessionFor(c, stderr)
 	if err != nil {
@@ -60,6 +58,15 @@ func servePool(c *cli.Context, stdout, stderr *os.File) error {
 	pool := &python.Pool{Run: session.Run, Info: session.Info, Events: poolPrinter(c, stderr, info.Name == info.Run),
 		Job: func() (launcher.Job, error) { return poolJob(c, info) }}
 	return pool.Serve(ctx, os.Stdin, stdout)
+}
+
+// askAsForSweep has a session of the command's own ask queues for as many workers as a sweep does,
+// unless the user has given a number.
+func askAsForSweep(c *cli.Context) error {
+	if list, _, err := chosenSites(c.String("sites"), c.StringSlice("site")); err == nil && !list[0].Unnamed && !c.IsSet("workers") {
+		return c.Set("workers", strconv.Itoa(max(1, sites.MostCores/max(1, c.Int("cores")))))
+	}
+	return nil
 }
 
 func poolJob(c *cli.Context, info launcher.Info) (launcher.Job, error) {

@@ -31,7 +31,8 @@ import (
 
 const slurmHelp = `COMMAND runs here, and finds our sbatch, squeue, sacct, scancel, srun, scontrol, sinfo,
 sacctmgr and sshare first on its PATH. Its jobs run in the session that is up, or on
-sites that are taken as for "zorilla up". When it has ended, its jobs are waited for.
+sites that are taken as for "zorilla up"; without -n a queue is asked for 64 cores, for a
+single sbatch or srun for one worker. When COMMAND has ended, its jobs are waited for.
 This machine must stay on meanwhile. Without COMMAND a line is printed that gives a shell
 these commands for as long as the session is up.
 
@@ -48,7 +49,7 @@ What a job removes stays here. A job whose dependency has failed is cancelled.
 Partitions, accounts and --exclusive are ignored. sacct knows the jobs of a week.
 
 Examples:
-   zorilla slurm --build snakemake --executor slurm -j 200
+   zorilla slurm snakemake --executor slurm -j 200
    zorilla slurm --site lab python app.py -m hydra/launcher=submitit_slurm
    zorilla slurm --share 54321 python parsl_app.py
    zorilla slurm sacct
@@ -95,6 +96,11 @@ func runSlurm(c *cli.Context, stdout, stderr *os.File) error {
 	defer signal.Stop(signals)
 	if signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE); !signal.Ignored(syscall.SIGHUP) { // else COMMAND is to ignore it too
 		signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
+	}
+	if !slices.Contains(cfg.Commands, c.Args().First()) { // a program submits many jobs
+		if err := askAsForSweep(c); err != nil {
+			return err
+		}
 	}
 	session, err := sessionFor(c, stderr)
 	if err != nil {

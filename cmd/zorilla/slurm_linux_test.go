@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/rogpeppe/go-internal/testscript"
@@ -15,10 +16,19 @@ func TestSubmittedOverSites(t *testing.T) {
 	submitOverSites(t, "submitted", func() []string { return nil })
 }
 
+func TestSubmittedAtSlurm(t *testing.T) {
+	if !launchertest.Long() {
+		t.Skip("starts a cluster: set ZORILLA_LONG=1")
+	}
+	atCluster(t, testbed.Slurm, "submitted_queue")
+}
+
 // TestSubmitters runs the real programs.
 func TestSubmitters(t *testing.T) {
 	submitOverSites(t, "submitters", func() []string {
+		busy, _ := filepath.Abs("testdata/submitters/busy.sh")
 		return []string{
+			"BUSY=" + busy,
 			"SNAKEMAKE=" + testbed.Venv(t, "snakemake", "snakemake", "snakemake-executor-plugin-slurm"),
 			"SUBMITIT=" + testbed.Venv(t, "submitit", "submitit", "hydra-submitit-launcher"),
 			"PARSL=" + testbed.Venv(t, "parsl", "parsl"),

@@ -66,6 +66,18 @@ func Begin(r Run, state, earlier string) (*Run, error) {
 	return &r, r.save()
 }
 
+// StartsNow moves the start of a run that has waited, before its inputs are read.
+func (r *Run) StartsNow() error {
+	if err := os.Chtimes(r.Out, time.Time{}, time.Now()); err != nil {
+		return err
+	}
+	info, err := os.Stat(r.Out)
+	if err == nil {
+		r.Since, r.SinceHere = changeTime(info), time.Now()
+	}
+	return err
+}
+
 // Open reads what a state directory has. The error matches [fs.ErrNotExist] when the run has
 // nothing to put in place.
 func Open(state string) (*Run, error) {

@@ -10,9 +10,8 @@
 // These programs expect a shared file system. Three rules stand in for it:
 //
 //   - The project and the Python environment have the same absolute paths at the worker as here.
-//   - A job's files are taken when the session has room for it, and never within [Settle] of sbatch:
-//     submitit writes a job's input after it has got the job's number. So jobs wait here, not in the
-//     session. Only those that make the session ask for pilots wait there, with their files taken.
+//   - A job's files are taken when it has got its slots, and never within [Settle] of sbatch: submitit
+//     writes a job's input after it has got the job's number.
 //   - A job is RUNNING until the files that it made or changed are in their places: package inplace.
 //
 // Jobs that run at the same time do not see each other's files, and what a job removes stays here.

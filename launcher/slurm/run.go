@@ -142,6 +142,7 @@ func (r *run) workerChanged(name string, w runs.WorkerChanged) {
 			q.set(j, record.Running, noReason)
 		case "exited":
 			j.exited = w.Exit != nil
+			q.nudge()
 		case "lost":
 			if j.granted, j.exited = false, false; j.unwanted {
 				j.stopAs(record.Cancelled)

@@ -60,7 +60,9 @@ func (q *Queue) schedule(now time.Time, free room) {
 		}
 	}
 	for j := range q.active {
-		note(j)
+		if note(j); j.exited {
+			continue // its slots are free while its files come home
+		}
 		if free.use(&j.batch.script); !j.granted {
 			free.requests--
 		}

@@ -39,6 +39,7 @@ const (
 	StreamNetwork StreamKind = 31 // a connection, or datagrams, between workers in a job's own network
 
 	StreamChannel StreamKind = 50 // between a worker and a program at home, from the worker's pilot
+	StreamInputs  StreamKind = 51 // asks home for the files of a [Submitted] job: a [Key], answered as for packages
 
 	maxStreamKind StreamKind = 63 // hubs relay all kinds; the destination refuses those that it does not serve
 )

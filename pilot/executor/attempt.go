@@ -135,8 +135,11 @@ func (t *attempt) live() (wire.Result, error) {
 		return none, err
 	}
 	t.sandbox = sandbox
-	if p.Root != (wire.Digest{}) {
-		set := staging.Name{Root: p.Root, Times: p.Times}
+	set, err := t.inputs()
+	if err != nil {
+		return none, err
+	}
+	if !set.Root.IsZero() {
 		if !t.x.files.has(key.Job, set) {
 			return none, errors.New("the job's files are not here")
 		}

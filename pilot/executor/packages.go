@@ -195,14 +195,19 @@ const homePatience = time.Minute
 
 // askForPackages asks the job's primary for the packages of this host's platform.
 func (t *attempt) askForPackages(ctx context.Context, want *wire.PackagesWanted) (staging.Name, error) {
+	return t.askForSet(ctx, wire.StreamPackages, func(w io.Writer) error { return wire.WriteFrame(w, want) })
+}
+
+// askForSet asks the job's primary for a file set, and waits while that is made.
+func (t *attempt) askForSet(ctx context.Context, kind wire.StreamKind, ask func(io.Writer) error) (staging.Name, error) {
 	var none staging.Name
-	s, err := t.x.Agent.OpenStream(ctx, t.lead().Primary, wire.StreamPackages)
+	s, err := t.x.Agent.OpenStream(ctx, t.lead().Primary, kind)
 	if err != nil {
 		return none, err
 	}
 	defer s.Close()
 	defer context.AfterFunc(ctx, func() { s.Close() })()
-	if err := wire.WriteFrame(s, want); err != nil {
+	if err := ask(s); err != nil {
 		return none, err
 	}
 	for {
@@ -218,7 +223,7 @@ func (t *attempt) askForPackages(ctx context.Context, want *wire.PackagesWanted)
 		answer, ok := m.(*wire.Packages)
 		switch {
 		case !ok:
-			return none, fmt.Errorf("%w: %T on a packages stream", wire.ErrInvalid, m)
+			return none, fmt.Errorf("%w: %T instead of a file set", wire.ErrInvalid, m)
 		case answer.Error != "":
 			return none, errors.New(answer.Error)
 		case !answer.Wait:

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -11,7 +12,9 @@ import (
 	"sync"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/samepath"
+	"github.com/zorilla-grid/zorilla/staging"
 )
 
 // samePaths is what a pilot keeps for submitted jobs, which see the paths of home.
@@ -26,6 +29,27 @@ func (t *attempt) submitted() *wire.Submitted {
 		return s.Submitted
 	}
 	return nil
+}
+
+// inputs returns the attempt's file set. That of a submitted job is fetched here: home reads it only now.
+func (t *attempt) inputs() (staging.Name, error) {
+	p := t.start.Program
+	if t.submitted() == nil {
+		return staging.Name{Root: p.Root, Times: p.Times}, nil
+	}
+	set, err := t.askForSet(t.starting, wire.StreamInputs, func(w io.Writer) error { return wire.WriteValue(w, &t.start.Key) })
+	if err != nil {
+		return set, fmt.Errorf("the job's files: %w", err)
+	}
+	fetch := t.x.files.expect(t.agent, core.Fetch{Job: t.start.Key.Job, Root: set.Root, Times: set.Times, From: p.Holders, Swarm: p.Swarm})
+	done := make(chan error, 1)
+	t.x.Agent.Go(func() { done <- fetch() }) // it ends with the job
+	select {
+	case err = <-done:
+	case <-t.starting.Done():
+		err = t.starting.Err()
+	}
+	return set, err
 }
 
 // showPaths finds a way for a submitted job to see its files at the paths that they have at home. It

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher/slurm"
 	"github.com/zorilla-grid/zorilla/launcher/slurm/record"
 )
@@ -113,6 +114,10 @@ func (c *call) squeue(args []string) error {
 	return nil
 }
 
+// laterStep matches the ID of a step other than the first, which stands for its job here. Snakemake asks
+// for ten steps of a job that has failed, and shows each answer.
+var laterStep = lazyregexp.New(`^[\d_]+\.[1-9]\d*$`)
+
 func (c *call) sacct(args []string) error {
 	o, _, err := readOptions(`noheader|n parsable|p parsable2|P delimiter= format|fields|o= brief|b helpformat|e jobs|j= name= states|state|s=
 		starttime|S= endtime|E= partition|r= nodelist|N= allocations|X user|uid|u= allusers|a allclusters|L duplicates|D clusters|M= accounts|A= units=`, args)
@@ -134,6 +139,9 @@ func (c *call) sacct(args []string) error {
 		return err
 	}
 	jobs = slices.DeleteFunc(jobs, func(j job) bool { return !until.IsZero() && int64(j.Submit) > until.Unix() })
+	if laterStep.MatchString(strings.Join(o["jobs"], ",")) {
+		jobs = nil
+	}
 	columns := c.sacctColumns(o)
 	if !o.has("noheader") {
 		if printTitles(c.stdout, columns); columns[0].width > 0 {
