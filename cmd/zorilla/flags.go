@@ -8,13 +8,13 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"time"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/zorilla-grid/zorilla/gat/iaas"
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/command"
 	"github.com/zorilla-grid/zorilla/launcher/inplace"
@@ -269,7 +269,7 @@ func inputOf(s string) (launcher.Input, error) {
 	return in, nil
 }
 
-var urlInput = regexp.MustCompile(`^(https?://[^#]+)#sha256=([0-9a-fA-F]{64})(?::(.+))?$`)
+var urlInput = lazyregexp.New(`^(https?://[^#]+)#sha256=([0-9a-fA-F]{64})(?::(.+))?$`)
 
 // awayInputOf reads SITE:/PATH[:DST] or URL#sha256=DIGEST[:DST].
 func awayInputOf(s string) (in launcher.Input, err error) {

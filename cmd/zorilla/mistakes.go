@@ -4,21 +4,21 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher/words"
 )
 
 // badValue is what the library says of a value that is no number.
-var badValue = regexp.MustCompile(`^invalid value (".*") for flag -(\S+): (parse error|value out of range)$`)
+var badValue = lazyregexp.New(`^invalid value (".*") for flag -(\S+): (parse error|value out of range)$`)
 
 // joined is a flag of one letter with its number behind it.
-var joined = regexp.MustCompile(`^([a-z])([0-9]+)$`)
+var joined = lazyregexp.New(`^([a-z])([0-9]+)$`)
 
 // flagMistake says what is wrong with the flags of a command, and what to write.
 func flagMistake(c *cli.Context, err error) string {

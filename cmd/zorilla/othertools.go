@@ -2,9 +2,10 @@ package main
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
 // otherTools has the flags of sbatch, qsub, GNU parallel, xargs, hq, docker and mpirun that
@@ -72,4 +73,4 @@ func checkOthers(words, outputs []string) error {
 }
 
 // ofScheduler matches the name of a file for what a job prints, as sbatch has it.
-var ofScheduler = regexp.MustCompile(`%[0-9]*[jJAaxNnut]`)
+var ofScheduler = lazyregexp.New(`%[0-9]*[jJAaxNnut]`)

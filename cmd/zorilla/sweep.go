@@ -6,13 +6,13 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/bmatcuk/doublestar/v4"
 	"github.com/urfave/cli/v2"
 
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/command"
 	"github.com/zorilla-grid/zorilla/launcher/tasks"
@@ -29,7 +29,7 @@ func sweepFlags() []cli.Flag {
 	}
 }
 
-var parallelPlace = regexp.MustCompile(`\{(\.|/|//|/\.)\}`)
+var parallelPlace = lazyregexp.New(`\{(\.|/|//|/\.)\}`)
 
 // setSweep gives a sweep its command, with places for the values.
 func setSweep(c *cli.Context, j *launcher.Job, command *command.Command) error {

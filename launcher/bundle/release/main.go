@@ -152,7 +152,8 @@ func compress(to, from string) error {
 
 func build(ctx context.Context, overlay, platform, program string) error {
 	goos, goarch, _ := strings.Cut(platform, "/")
-	cmd := exec.CommandContext(ctx, "go", "build", "-buildvcs=true", "-trimpath", "-ldflags=-s -w", "-overlay", overlay, "-o", program, "./cmd/zorilla")
+	// The tag leaves out a Markdown parser that we do not use, and that slows each start.
+	cmd := exec.CommandContext(ctx, "go", "build", "-buildvcs=true", "-trimpath", "-tags=urfave_cli_no_docs", "-ldflags=-s -w", "-overlay", overlay, "-o", program, "./cmd/zorilla")
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS="+goos, "GOARCH="+goarch)
 	if said, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("building zorilla for %s: %w\n%s", platform, err, said)
