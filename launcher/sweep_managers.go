@@ -40,7 +40,7 @@ func (s *sweepRun) managed() bool {
 func (s *sweepRun) manage(spec *job.Spec) error {
 	j := s.j
 	if s.managed() {
-		spec.Managers = j.session.Terms
+		spec.Managers = func(site string) job.Terms { return j.session.Terms(site, j.demand) }
 	}
 	keys := j.session.Keys
 	if keys == nil {
@@ -163,7 +163,7 @@ func (s *sweepRun) tellOfManager(site, trouble string) {
 		m.ready = make(map[string]bool)
 	}
 	if m.ready[site] = trouble == ""; m.ready[site] {
-		j.events.Emit(runs.Noted{Site: site, Text: fmt.Sprintf("it can now go on for %s without this machine", words.FormatDuration(j.session.Terms(site).Lease))})
+		j.events.Emit(runs.Noted{Site: site, Text: fmt.Sprintf("it can now go on for %s without this machine", words.FormatDuration(j.session.Terms(site, j.demand).Lease))})
 	} else {
 		j.events.Emit(runs.Warned{Site: site, Text: "without this machine it cannot do all of its share, for its hub lacks files: " + trouble})
 	}

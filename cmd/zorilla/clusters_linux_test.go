@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -113,6 +114,7 @@ func runIn(t *testing.T, net *testbed.Net, p testscript.Params, sites string, en
 		one.Lock()
 		e.Defer(one.Unlock)
 		e.Defer(func() { net.NoLeftovers(t) })
+		e.Defer(func() { killLeft(e.WorkDir) })
 		e.Vars = append(e.Vars, env...)
 		e.Setenv("PATH", filepath.Join(e.WorkDir, ".bin")+":"+e.Getenv("PATH"))
 		for name, text := range map[string]string{
@@ -127,6 +129,15 @@ func runIn(t *testing.T, net *testbed.Net, p testscript.Params, sites string, en
 		return errors.Join(os.Symlink(filepath.Join(bench.Home, ".ssh"), filepath.Join(e.WorkDir, ".ssh")), setup(e))
 	}
 	testscript.Run(t, p)
+}
+
+// killLeft ends what a script that failed has left running here, such as a session.
+func killLeft(work string) {
+	for _, line := range leftProcesses(work) {
+		if pid, err := strconv.Atoi(strings.Fields(line)[0]); err == nil {
+			syscall.Kill(pid, syscall.SIGKILL)
+		}
+	}
 }
 
 // poll waits for a condition, for ten minutes at most.

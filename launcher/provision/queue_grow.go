@@ -23,6 +23,7 @@ const (
 	growEvery   = time.Minute      // between two commands of the hub's of a kind
 	growAway    = 30 * time.Second // the launcher is silent before the hub acts for it
 	growLife    = 24 * time.Hour   // of an order, as long as a hub may admit pilots
+	growRenew   = 4 * time.Hour    // after which an order is given anew, so that it lasts for a night
 )
 
 // growName is the name of the script that a hub submits.
@@ -31,9 +32,9 @@ const growName = "grow"
 // growth is what the loop knows of the hub's order. The order tells the hub what to do while
 // the launcher is away: replace lost pilots, and cancel waiting ones that nobody wants.
 type growth struct {
-	texts *gat.SubmitScripts // nil before they were rendered
-	never bool               // nothing can be rendered for this queueing system
-	jobs  []gat.JobID        // that the hub has submitted
+	script *growScript // nil before it was made
+	never  bool        // nothing can be rendered for this queueing system
+	jobs   []gat.JobID // that the hub has submitted
 
 	order wire.GrowOrder // the last one that was accepted
 	hub   wire.NodeID    // that accepted it
@@ -44,12 +45,45 @@ type growth struct {
 	again   time.Time   // that hub gets no other order before
 }
 
+// A growScript is what a hub needs to submit a pilot. It does not change.
+type growScript struct {
+	spec  gat.JobSpec
+	texts gat.SubmitScripts
+	token string // the name of the one that its pilots join by
+	hub   wire.NodeID
+	made  time.Time
+}
+
+// usableScript returns the script, or nil if its pilots may not be able to join any more. A hub that left
+// has removed the files, and tokens give way to newer ones.
+func (l *queueLoop) usableScript(hub wire.NodeID) *growScript {
+	s := l.growth.script
+	if s == nil || s.hub != hub || time.Since(s.made) > growRenew || !slices.ContainsFunc(l.tokens, func(t wire.Token) bool { return t.Name == s.token }) {
+		return nil
+	}
+	return s
+}
+
+// current reports whether the script asks for the wall time that the jobs need now.
+func (b *queueSite) current(s *growScript) bool {
+	return s != nil && s.spec.Resources.Walltime == b.job(1).Resources.Walltime
+}
+
+// PilotsAlone returns how many pilots the site's hub may submit while it manages a sweep.
+func (r *Site) PilotsAlone() int {
+	b, ok := r.kind.(*queueSite)
+	if !ok {
+		return 0
+	}
+	return r.site.PilotsAlone(r.lease(), time.Duration(b.asked.Load()))
+}
+
 // updateOrder sends the hub a new order if it needs one. If it is too early for that, it
 // returns when to try again.
 func (l *queueLoop) updateOrder(now time.Time) (again time.Time) {
 	b, g := l.b, &l.growth
 	hub := l.r.hubLinked(b.head)
-	if g.never || g.sending || l.inside || hub.IsZero() || l.submissions == 0 {
+	if g.never || g.sending || l.r.s.Jobs.Over() || l.inside || hub.IsZero() || l.submissions == 0 {
 		return time.Time{}
 	}
 	if l.submitting {
@@ -65,8 +99,8 @@ func (l *queueLoop) updateOrder(now time.Time) (again time.Time) {
 		return g.first
 	}
 	o := l.orderNow()
-	if o == nil || g.hub == hub && same(o, &g.order) {
-		return time.Time{}
+	if o == nil || g.hub == hub && same(o, &g.order) && b.current(l.usableScript(hub)) {
+		return now.Add(growRenew / 4)
 	}
 	if g.to == hub && now.Before(g.again) {
 		return g.again
@@ -109,7 +143,7 @@ func same(a, b *wire.GrowOrder) bool {
 func (l *queueLoop) orderSent(o *wire.GrowOrder, accepted bool, err error) {
 	g := &l.growth
 	g.sending, g.never = false, errors.Is(err, gat.ErrCannot)
-	if accepted {
+	if g.hub = (wire.NodeID{}); accepted {
 		g.order, g.hub = *o, g.to
 	}
 	if err != nil && l.r.s.Work.Err() == nil {
@@ -128,7 +162,7 @@ func (b *queueSite) sendOrder(ctx context.Context, hub wire.NodeID, o *wire.Grow
 	if news, err := b.takeOver(told); err != nil || news {
 		return false, err
 	}
-	texts, err := b.growTexts(ctx)
+	texts, err := b.growTexts(ctx, hub)
 	if err != nil {
 		return false, err
 	}
@@ -187,36 +221,42 @@ func (b *queueSite) takeOver(told *wire.Grown) (news bool, err error) {
 	return true, nil
 }
 
-// growTexts renders, once, what the hub needs to submit a pilot, and puts the script at the
-// head node.
-func (b *queueSite) growTexts(ctx context.Context) (*gat.SubmitScripts, error) {
-	var texts *gat.SubmitScripts
+// growTexts renders what the hub needs to submit a pilot and puts the script at the head node, unless
+// that is up to date.
+func (b *queueSite) growTexts(ctx context.Context, hub wire.NodeID) (*gat.SubmitScripts, error) {
+	var old *growScript
 	var most int
-	b.call(func(l *queueLoop) { texts, most = l.growth.texts, l.queue.Limit() })
-	if texts != nil {
-		return texts, nil
+	b.call(func(l *queueLoop) { old, most = l.usableScript(hub), l.queue.Limit() })
+	if b.current(old) {
+		return &old.texts, nil
 	}
 	r := b.r
-	spec := b.job(1)
-	spec.Resources.Shape, spec.Resources.Nodes = gat.Single, 0
-	script := path.Join(b.head.SessionDir(r.s.ID), r.fileName(growName))
-	// Find out whether the backend can render a script before a token is made for it.
-	probe := spec
-	probe.Argv = []string{"/bin/true"}
-	if _, err := r.gat.Grow(ctx, probe, script); err != nil {
+	s := growScript{spec: b.job(1), hub: hub, made: time.Now().Round(0)}
+	s.spec.Resources.Shape, s.spec.Resources.Nodes = gat.Single, 0
+	file := path.Join(b.head.SessionDir(r.s.ID), r.fileName(growName))
+	var err error
+	if walltime := s.spec.Resources.Walltime; old != nil {
+		s = *old
+		s.spec.Resources.Walltime = walltime
+	} else {
+		// Find out whether the backend can render a script before a token is made for it.
+		probe := s.spec
+		probe.Argv = []string{"/bin/true"}
+		if _, err := r.gat.Grow(ctx, probe, file); err != nil {
+			return nil, err
+		}
+		token := newToken(wire.RolePilot, joinsPerPilot*(most+r.PilotsAlone()))
+		if err := b.equip(ctx, &s.spec, token); err != nil {
+			return nil, err
+		}
+		s.token = token.Name
+	}
+	if s.texts, err = r.gat.Grow(ctx, s.spec, file); err != nil {
 		return nil, err
 	}
-	if err := b.equip(ctx, &spec, newToken(wire.RolePilot, joinsPerPilot*(most+r.site.PilotsAlone(r.lease())))); err != nil {
-		return nil, err
-	}
-	g, err := r.gat.Grow(ctx, spec, script)
-	if err != nil {
-		return nil, err
-	}
-	if err := b.head.Gat.Put(ctx, script, 0o600, bytes.NewReader(g.Script)); err != nil {
+	if err := b.head.Gat.Put(ctx, file, 0o600, bytes.NewReader(s.texts.Script)); err != nil {
 		return nil, fmt.Errorf("site %s: %w", r.site.Name, err)
 	}
-	g.Script = nil
-	b.call(func(l *queueLoop) { l.growth.texts = &g })
-	return &g, nil
+	b.call(func(l *queueLoop) { l.growth.script = &s })
+	return &s.texts, nil
 }

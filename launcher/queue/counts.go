@@ -28,7 +28,7 @@ func (q *Queue) Limit() int { return q.lim.Lost }
 func (q *Queue) Wanted() (pilots, most int) {
 	switch {
 	case q.closed != nil, q.full:
-		return q.live(), 0
+		return min(q.live(), q.lim.Pilots), 0 // a pilot and its successor may both be there
 	case q.worn():
 		return q.lim.Pilots, 0
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/resume"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/supply"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/pilot/job"
 )
@@ -19,8 +20,8 @@ const findPatience = 30 * time.Second
 // of a cloud end by their own clocks.
 func Managed(site *sites.Site) bool { return !site.Local() && !site.Kind.MakesHosts }
 
-// Terms returns what the managers of a site may do.
-func (s *Session) Terms(name string) job.Terms {
+// Terms returns what the managers of a site may do for a sweep.
+func (s *Session) Terms(name string, sweep *supply.Demand) job.Terms {
 	r := s.Site(name)
 	if r == nil || !Managed(r.Spec()) {
 		return job.Terms{}
@@ -29,10 +30,13 @@ func (s *Session) Terms(name string) job.Terms {
 	if noHub && r.Spec().PilotCount() > 1 {
 		return job.Terms{} // its pilots do not meet
 	}
-	lease := s.LeaseOf(r.Spec())
-	terms := job.Terms{Lease: lease, Queue: r.Spec().Batch() && !noHub && r.Failure() == nil}
+	terms := job.Terms{Lease: s.LeaseOf(r.Spec()), Queue: r.Spec().Batch() && !noHub && r.Failure() == nil}
+	if !s.OneJob && !noHub {
+		now, later := sweep.FitsAt(name)
+		terms.Shared, terms.Queue = now, terms.Queue && later
+	}
 	if terms.Queue {
-		terms.Pilots = r.Spec().PilotsAlone(lease)
+		terms.Pilots = r.PilotsAlone()
 	}
 	return terms
 }

@@ -90,10 +90,11 @@ func (s *Site) Polling(queue time.Duration) (every time.Duration, grace int) {
 }
 
 // PilotsAlone returns how many pilots the hub of a queue may submit while it manages a sweep for a lease:
-// for each pilot its successors, and three that are lost. A wall time that is not known counts as an hour.
-func (s *Site) PilotsAlone(lease time.Duration) int {
+// for each pilot its successors, and three that are lost. Walltime is what pilots have asked for; unless the
+// site fixes it, it may change, and counts as an hour at most.
+func (s *Site) PilotsAlone(lease, walltime time.Duration) int {
 	if s.MaxCoreHours > 0 || s.Shape == gat.Multi {
 		return 0 // a hub counts neither core hours nor the pilots of a job
 	}
-	return min(wire.MaxGrowJobs, s.PilotCount()*(3+int(lease/cmp.Or(s.Walltime, time.Hour))))
+	return min(wire.MaxGrowJobs, s.PilotCount()*(3+int(lease/cmp.Or(s.Walltime, min(walltime, time.Hour), time.Hour))))
 }

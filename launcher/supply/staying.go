@@ -151,6 +151,16 @@ func (d *Demand) work() int {
 	return d.job.Workers - d.count(job.Exited, job.Done)
 }
 
+// FitsAt reports whether a worker fits on a pilot of a site that is up, and whether it may on those to come.
+func (d *Demand) FitsAt(site string) (now, later bool) {
+	d.u.mu.Lock()
+	defer d.u.mu.Unlock()
+	for id, p := range d.u.peers {
+		now = now || p.Site == site && d.shunned[id] == "" && d.fit(p) > 0
+	}
+	return now, d.mayFit(site)
+}
+
 // mayFit reports whether the next pilots of a site may have room for a worker.
 func (d *Demand) mayFit(site string) bool {
 	h := d.u.seen[site]

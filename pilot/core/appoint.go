@@ -46,7 +46,7 @@ func (a *appointer) choose(peers []wire.Peer, works, reached func(wire.NodeID) b
 		if _, known := a.managers[p.Site]; known {
 			continue
 		}
-		if t := a.terms(p.Site); t.Lease > 0 && (t.Queue || works(p.ID)) {
+		if t := a.terms(p.Site); t.Lease > 0 && (t.Later() || works(p.ID)) {
 			a.sites, a.managers[p.Site] = append(a.sites, job.Site{Name: p.Site}), nil
 		}
 	}

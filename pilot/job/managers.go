@@ -14,7 +14,11 @@ type Terms struct {
 	Lease  time.Duration // how long they go on without the launcher
 	Queue  bool          // the site's pilots come from a queueing system
 	Pilots int           // that its hub may submit meanwhile
+	Shared bool          // its pilots could run the sweep, and may be busy with other jobs of the session
 }
+
+// Later reports whether a site that has no worker of the sweep may get some without the launcher.
+func (t Terms) Later() bool { return t.Queue || t.Shared }
 
 // A Site is one that has managers.
 type Site struct {
@@ -51,7 +55,7 @@ func (p *Primary) Appointments(sites []Site, near []string) []wire.Appointment {
 			spare -= len(m.live)
 		}
 	}
-	weights := weigh(sites, workers)
+	weights, working := weigh(sites, workers), slices.Clone(workers)
 	for i, more := range sweep.Divide(spare, weights) {
 		if workers[i] += more; workers[i] == 0 {
 			weights[i] = 0
@@ -60,16 +64,17 @@ func (p *Primary) Appointments(sites []Site, near []string) []wire.Appointment {
 	s, sum := &p.spec, p.spec.Program.Sum()
 	var list []wire.Appointment
 	for i, share := range p.sweep.Shares(names, weights, near) {
+		stock := sites[i].Queue || working[i] == 0 && weights[i] > 0
 		list = append(list, wire.Appointment{
 			Mandate: wire.Mandate{Job: s.ID, Program: sum, Size: uint32(max(1, workers[i])), By: p.self, Site: sites[i].Name, Pilots: uint32(sites[i].Pilots)},
-			Program: s.Program, Needs: s.Needs, Lease: s.Lease, Alone: sites[i].Lease, Beat: s.Beat, Queue: sites[i].Queue,
+			Program: s.Program, Needs: s.Needs, Lease: s.Lease, Alone: sites[i].Lease, Beat: s.Beat, Queue: stock,
 			Tasks: uint32(s.Sweep.Tasks), Share: wire.TaskSetOf(share), Inputs: s.Sweep.Inputs, Retries: uint32(s.Sweep.Retries), MaxFails: uint32(p.sweep.FailsLeft()),
 		})
 	}
 	return list
 }
 
-// weigh weighs sites by their workers. One whose pilots all wait in the queue counts as an average one.
+// weigh weighs sites by their workers. One whose pilots all wait in the queue, or are busy, counts as an average one.
 func weigh(sites []Site, workers []int) []int {
 	sum, working := 0, 0
 	for i, n := range workers {
@@ -79,7 +84,7 @@ func weigh(sites []Site, workers []int) []int {
 	}
 	weights := make([]int, len(sites))
 	for i, s := range sites {
-		if s.Reached && (workers[i] > 0 || s.Queue) {
+		if s.Reached && (workers[i] > 0 || s.Later()) {
 			weights[i] = cmp.Or(workers[i], sum/max(1, working), 1)
 		}
 	}
