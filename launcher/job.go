@@ -125,6 +125,9 @@ type Options struct {
 	Idle     time.Duration // for which a pilot waits for work; 0 means [DefaultIdle]
 	Unlisted bool          // the job is no run of its own: ps and logs do not know it, and it has no report.json
 
+	// Killed is the session of a sweep that is taken over; nil: the sweep had machines of its own.
+	Killed *KilledSession
+
 	// MaxCost caps what all clouds together may cost, and is the user's yes to spending that.
 	// 0 means that the user is asked about the cap of each site.
 	MaxCost iaas.Money

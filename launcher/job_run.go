@@ -74,6 +74,7 @@ type jobRun struct {
 	late     lateInputs
 	managers managers
 	left     bool // to the next launcher
+	last     bool // its session has ended with it
 	sent     spread.Watch
 	exports  spread.Exports
 
@@ -290,10 +291,14 @@ func (j *jobRun) lookAtOut() {
 	j.cancel(false)
 }
 
+// atNode reports whether this machine's node has the job. It does until all pilots know of its end.
+func (j *jobRun) atNode() bool {
+	return askNode(j.session.Life, j.session, func(n *core.Node) bool { _, ok := n.Job(j.jobID); return ok })
+}
+
 // close ends what this machine does for the job.
 func (j *jobRun) close() {
-	known := func(n *core.Node) bool { _, ok := n.Job(j.jobID); return ok }
-	if !j.over() && askNode(j.session.Life, j.session, known) { // the session goes on without it
+	if !j.over() && j.atNode() { // the session goes on without it
 		j.stop(job.Interrupted, false)
 		select {
 		case <-j.ended:
@@ -340,7 +345,7 @@ func (e *usageError) Unwrap() error { return e.err }
 
 // conclude writes the report and says how the run ended.
 func (j *jobRun) conclude(end core.JobEnded, err error) Result {
-	r := Result{Run: j.name, Out: j.out.Path, Outcome: end.Outcome, Exit: end.Exit, Err: err}
+	r := Result{Run: j.name, Session: string(j.session.ID), Resumable: j.left, Out: j.out.Path, Outcome: end.Outcome, Exit: end.Exit, Err: err}
 	if _, ok := errors.AsType[*usageError](err); ok {
 		r.Outcome, r.Exit = runs.OutcomeUsage, runs.ExitUsage
 	} else if end.Outcome == "" {
@@ -379,7 +384,7 @@ func (j *jobRun) conclude(end core.JobEnded, err error) Result {
 	j.events.Close()
 	r.Report, r.Status, r.State = j.journal.Report(), j.journal.Status(), j.dir
 	r.Report.Command, r.Report.Version = j.opts.Command, j.opts.Version
-	if j.session.OneJob { // else the session's end tells what is left
+	if j.last { // else the session's end tells what is left
 		r.Report.Leftovers = runs.LeftoversOf(j.session.Run.Ledger.All(), j.session.ReasonOf)
 		j.session.Run.Operations.Flush()
 	}
@@ -400,7 +405,7 @@ func (j *jobRun) conclude(end core.JobEnded, err error) Result {
 		r.Err = errors.Join(r.Err, err)
 		return r
 	}
-	if !j.session.OneJob || j.out.Removed() {
+	if j.record != j.session.Run || j.out.Removed() {
 		return r
 	}
 	if err := receipt.Write(j.out, j.session.Run); err != nil {
@@ -430,5 +435,5 @@ func (j *jobRun) writeReport(report runs.Report) error {
 
 // refuse ends a run before it began.
 func (j *jobRun) refuse(outcome runs.Outcome, exit int, err error) Result {
-	return Result{Run: j.name, Outcome: outcome, Exit: exit, Err: err}
+	return Result{Run: j.name, Session: string(j.session.ID), Outcome: outcome, Exit: exit, Err: err}
 }

@@ -9,13 +9,13 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/resume"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
-	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
 // Result is how a run ended.
 type Result struct {
-	Run     string // the session's name
+	Run     string // its name
+	Session string // the run whose ledger has what was made at the sites; it may be the same
 	Out     string // the output directory
 	Outcome runs.Outcome
 	Exit    int   // the exit status the command should end with
@@ -39,31 +39,25 @@ type Stopper struct {
 // Run runs one job in a session of its own and leaves nothing behind. When ctx
 // ends everything is cleaned up as if Stopper.Now were closed.
 func Run(ctx context.Context, job Job, opts Options, stop Stopper) Result {
-	s := newSession(opts)
-	s.OneJob, opts.Unlisted = true, false
-	if job.Resume {
-		s.ID, s.Resumed = wire.SessionID(job.Again), true
+	if opts.Unlisted = false; job.Resume {
+		return takeOver(ctx, job, opts, stop)
 	}
+	s := newSession(opts)
+	s.OneJob = true
 	j := s.newJob(job, opts)
 	if err := j.check(); err != nil {
 		return j.refuse(runs.OutcomeUsage, runs.ExitUsage, err)
 	}
-	s.Programs, s.Survey = j.programs(), j.pathSurvey()
-	s.JobNetwork = j.job.mayHaveNetwork(len(s.Sites))
-	s.Cloud = j.account()
 	if j.sweep != nil && j.sweep.managed() {
-		s.Keys = &resume.Keys{Epoch: 1, Job: j.jobID}
+		s.Keys = &resume.Keys{Epoch: 1}
 	}
-	notes := s.Size(j.job.size())
+	notes := s.dedicate(j, j.job.size())
 	if err := sites.CapacityOf(j.job.wanted(), s.Sites, nil).Err(); err != nil {
 		return j.refuse(runs.OutcomeSites, runs.ExitSites, err)
 	}
 	err := j.open(func() error { // the job and its session have one record
 		err := s.Open(ctx, j.out.Path)
 		j.record, j.events = s.Run, s.Events
-		if err == nil && job.Resume {
-			err = j.sweep.resume()
-		}
 		return err
 	})
 	if err != nil {
@@ -72,19 +66,27 @@ func Run(ctx context.Context, job Job, opts Options, stop Stopper) Result {
 	defer j.release()
 	j.announce(notes)
 	j.enter()
-	end, err := j.execute(s.Work, stop, s.start)
-	if job.Resume && (ctx.Err() != nil && !j.isOver.Load() || end.Outcome == "") {
-		return j.sweep.leave(err)
-	}
+	return j.endWithSession(j.execute(s.Work, stop, s.start))
+}
+
+// dedicate fits a session to its only job, and returns what is to be told of that.
+func (s *Session) dedicate(j *jobRun, size sites.Needs) []runs.Noted {
+	s.Programs, s.Survey = j.programs(), j.pathSurvey()
+	s.JobNetwork = j.job.mayHaveNetwork(len(s.Sites))
+	s.Cloud = j.account()
+	return s.Size(size)
+}
+
+// endWithSession cleans the sites after their last job, and says how that ended.
+func (j *jobRun) endWithSession(end core.JobEnded, err error) Result {
+	s := j.session
 	s.close()
-	resumable := s.Keys != nil && end.Outcome == runs.OutcomeSites && s.AgentsLeft()
-	if !resumable {
-		s.Keys.Remove()
+	j.last = true
+	if j.left = s.Keys != nil && end.Outcome == runs.OutcomeSites && s.AgentsLeft(); !j.left {
+		j.forgetKeys()
 	}
 	j.close()
-	r := j.conclude(end, err)
-	r.Resumable = resumable
-	return r
+	return j.conclude(end, err)
 }
 
 // announce tells the first events of a job.

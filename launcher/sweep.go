@@ -97,7 +97,7 @@ func (s *sweepRun) open() (err error) {
 	}
 	s.before, s.run = s.dir.Count(tasks.Done), s.dir.Missing()
 	if len(s.run) == 0 && s.j.job.Resume {
-		return fmt.Errorf("the results of all %d tasks are here; \"zorilla gc %s\" cleans the sites", s.tasks.Count(), s.j.name)
+		return fmt.Errorf("the results of all %d tasks are here; \"zorilla gc %s\" cleans the sites", s.tasks.Count(), s.j.session.ID)
 	}
 	if len(s.run) == 0 {
 		return fmt.Errorf("all %d tasks are done; there is nothing to run again", s.tasks.Count())

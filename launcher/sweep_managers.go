@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"sync"
 	"time"
@@ -42,54 +40,35 @@ func (s *sweepRun) manage(spec *job.Spec) error {
 	if s.managed() {
 		spec.Managers = func(site string) job.Terms { return j.session.Terms(site, j.demand) }
 	}
-	keys := j.session.Keys
-	if keys == nil {
+	if !s.resumable() {
 		return nil
 	}
+	keys := j.session.Keys
 	spec.Epoch, spec.Sweep.Resumable, spec.Sweep.Earlier = keys.Epoch, true, j.session.EarlierSites()
-	if keys.Given == nil {
-		return keys.SetGiven(resume.Given{Env: j.job.Env, Stdin: j.job.Stdin, Packages: spec.Program.Packages})
+	if !j.job.Resume {
+		return keys.Add(j.name, resume.Sweep{Job: j.jobID, Env: j.job.Env, Stdin: j.job.Stdin, Packages: spec.Program.Packages})
 	}
-	if keys.Given.Packages != spec.Program.Packages {
+	if keys.Sweeps[j.name].Packages != spec.Program.Packages {
 		j.events.Emit(runs.Warned{Text: "the packages have changed since the run began: pilots that start from now on get the new ones"})
 	}
 	return nil
 }
 
+// resumable reports whether another launcher could take the sweep over.
+func (s *sweepRun) resumable() bool { return s.j.session.Keys != nil && !s.j.opts.Unlisted }
+
 // recorded lets a node remove results that are in the table now.
 func (s *sweepRun) recorded(e core.TasksDone) {
-	if s.j.session.Keys != nil {
+	if s.resumable() {
 		s.j.session.Agent.Do(func(now time.Duration, n *core.Node) { n.Recorded(now, e) })
 	}
 }
 
-// resume makes the job the one that the session's earlier launcher had.
-func (s *sweepRun) resume() (err error) {
-	j := s.j
-	keys, dir := j.session.Keys, j.record.Path
-	j.jobID = keys.Job
-	if given := keys.Given; given != nil {
-		j.job.Env, j.job.Stdin, j.job.StdinFrom = given.Env, given.Stdin, nil
+// forgetKeys says that no other launcher is to take the job over.
+func (j *jobRun) forgetKeys() {
+	if err := j.session.Keys.Forget(j.name); err != nil {
+		j.session.Log.Warn("keys not removed", "error", err)
 	}
-	_, err = os.Stat(filepath.Join(dir, keptName))
-	j.job.Same = err == nil
-	s.kept.Store(j.job.Same)
-	j.words, err = j.job.words()
-	return err
-}
-
-// leave ends a launcher that has taken a run over and cannot, or is not to, finish it. The sites keep
-// their results.
-func (s *sweepRun) leave(err error) Result {
-	j := s.j
-	j.left = true
-	j.session.Leave()
-	j.close()
-	j.events.Close()
-	if err == nil {
-		return j.refuse(runs.OutcomeInterrupted, runs.ExitInterrupted, nil)
-	}
-	return j.refuse(runs.OutcomeSites, runs.ExitSites, err)
 }
 
 // served notes which packages a pilot of a site got.

@@ -10,7 +10,9 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/packages"
+	"github.com/zorilla-grid/zorilla/launcher/resume"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/session"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -63,6 +65,9 @@ func Up(ctx context.Context, size Job, opts Options) (*Session, error) {
 	s.Cloud = s.newJob(size, opts).account()
 	if cache, err := packages.OpenCache(""); err == nil { // else the first job with packages tells it
 		s.Installed = cache.Installed()
+	}
+	if opts.Name != "" && slices.ContainsFunc(s.Sites, session.Managed) {
+		s.Keys = &resume.Keys{Epoch: 1, Command: opts.Command}
 	}
 	notes := s.Size(size.size())
 	if err := sites.CapacityOf(size.wanted(), s.Sites, nil).Err(); err != nil {
@@ -126,23 +131,33 @@ func (s *Session) Down(now bool) Result {
 func (s *Session) finish(err error) {
 	defer close(s.done)
 	s.close()
-	record := s.Run
-	end := runs.RunEnded{Outcome: runs.OutcomeOK, Wall: time.Since(record.Ledger.Begun().Time).Seconds()}
+	end, record := s.tellEnd(err), s.Run
+	if s.Replicas != nil {
+		s.Replicas.Store.Close() // what cannot be removed goes with the run's directory
+	}
+	s.closeRecord()
+	s.result = Result{Run: record.Name, Session: record.Name, Outcome: end.Outcome, Exit: end.Exit, Err: err, State: record.Path, Report: record.Journal.Report(), Status: record.Journal.Status()}
+	s.result.Report.Leftovers = runs.LeftoversOf(record.Ledger.All(), s.ReasonOf)
+}
+
+// tellEnd tells the session's last event.
+func (s *Session) tellEnd(err error) runs.RunEnded {
+	end := runs.RunEnded{Outcome: runs.OutcomeOK, Wall: time.Since(s.Run.Ledger.Begun().Time).Seconds()}
 	if err != nil {
 		end.Outcome, end.Exit, end.Error = runs.OutcomeSites, runs.ExitSites, err.Error()
 	}
 	s.Events.Emit(end)
+	return end
+}
+
+// closeRecord closes a record that the session shares with no job.
+func (s *Session) closeRecord() {
 	s.Events.Close()
-	s.result = Result{Run: record.Name, Outcome: end.Outcome, Exit: end.Exit, Err: err, State: record.Path, Report: record.Journal.Report(), Status: record.Journal.Status()}
-	s.result.Report.Leftovers = runs.LeftoversOf(record.Ledger.All(), s.ReasonOf)
-	if s.Replicas != nil {
-		s.Replicas.Store.Close() // what cannot be removed goes with the run's directory
-	}
 	if s.control != nil {
 		s.control.Close()
 	}
-	record.Operations.Flush()
-	record.Close()
+	s.Run.Operations.Flush()
+	s.Run.Close()
 }
 
 // stopUnused ends a session that its user has forgotten, or can no longer reach.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"time"
@@ -46,14 +47,25 @@ func (s *Session) RunJob(ctx context.Context, job Job, opts Options, stop Stoppe
 	for _, r := range s.Provisioned() {
 		r.TellBound()
 	}
-	end, err := j.execute(ctx, stop, func() error { return nil })
+	end, err := j.execute(ctx, stop, j.ownStdin)
 	if err != nil && end.Outcome == runs.OutcomeSites {
 		err = s.explain(err)
 	}
 	j.close()
+	j.forgetKeys()
 	_, used := j.meter.Read(time.Now())
 	s.Events.Emit(runs.JobCounted{Job: j.name, Used: used})
 	return j.conclude(end, err)
+}
+
+// ownStdin takes the copy of the standard input that the job's command has made. The job may outlive that command.
+func (j *jobRun) ownStdin() error {
+	from := j.job.Stdin
+	if dir, _ := j.session.State.SessionPath(j.session.Name); filepath.Dir(from) != dir {
+		return nil
+	}
+	j.job.Stdin = j.stdinCopy()
+	return os.Rename(from, j.job.Stdin)
 }
 
 // explain adds what to type to the reason why a job has no room.

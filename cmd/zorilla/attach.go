@@ -27,7 +27,8 @@ the following: the run goes on. Without RUN it is the newest.
 
 When the launcher of a sweep was killed, its sites have gone on. Then attach becomes the
 launcher: it logs in, brings home what was done, runs what is missing or had failed, and
-cleans up. It rents nothing at clouds.
+cleans up. It rents nothing at clouds. The sweeps of a session that was killed are taken
+over one at a time, and the session ends with the last one.
 
 Examples:
    zorilla attach ab12cd34
@@ -57,12 +58,22 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 		return err
 	}
 	info, err := chosenRun(c, state, anyRun)
+	if err == nil && !c.Args().Present() && !info.Running && !resume.Possible(info) {
+		if of, err := state.Run(info.Session); err == nil && resume.Possible(of) { // the newest has ended before its session was killed
+			info = of
+		}
+	}
 	if err != nil {
 		return err
 	}
+	if sweeps := resume.Waiting(info); info.Name != "" && len(sweeps) > 0 { // a session that was killed
+		if info, err = state.Run(sweeps[0]); err != nil {
+			return err
+		}
+	}
 	taken := resume.Possible(info)
 	if taken {
-		if err := takeOver(c, info, stdout, stderr); !errors.Is(err, errTaken) {
+		if err := takeOverInTurn(c, state, info, stdout, stderr); !errors.Is(err, errTaken) {
 			return err
 		}
 	}

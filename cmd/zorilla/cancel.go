@@ -92,7 +92,9 @@ func tellEnded(stderr *os.File, info runs.RunInfo, own bool) error {
 		fmt.Fprintf(stderr, "zorilla: the launcher of run %s is dead\n", name)
 	}
 	if resume.Possible(info) {
-		fmt.Fprintf(stderr, "zorilla: %s\n", goesOnAlone(name))
+		for _, text := range sweepsAlone(info) {
+			fmt.Fprintf(stderr, "zorilla: %s\n", text)
+		}
 	} else if n := len(info.Leftovers); n > 0 {
 		fmt.Fprintf(stderr, "zorilla: it may have left %d %s behind; remove with: zorilla gc %s\n", n, words.Plural(n, "thing"), name)
 	}

@@ -51,6 +51,7 @@ func down(c *cli.Context, stdout, stderr *os.File) error {
 	switch {
 	case errors.Is(err, daemon.ErrDead):
 		screen.Say("the process of session %s was killed; what it left ends by itself, or now with: zorilla gc", client.Name)
+		tellSweepsAlone(screen, client.Name)
 		return cmp.Or(client.Forget(), statusOf(exitLeft))
 	case errors.Is(err, daemon.ErrNone) && c.NArg() == 0:
 		screen.Say("%v", err)
@@ -89,6 +90,22 @@ func down(c *cli.Context, stdout, stderr *os.File) error {
 		return exitStatus(exitLeft)
 	}
 	return nil
+}
+
+// tellSweepsAlone names the sweeps that have outlived sessions of a name.
+func tellSweepsAlone(screen *terminal.Screen, name string) {
+	state, err := openState()
+	if err != nil {
+		return
+	}
+	all, _ := state.Runs() // ps tells why there are none
+	for _, r := range all {
+		if r.Name == name {
+			for _, text := range sweepsAlone(r) {
+				screen.Say("it had a sweep: %s", text)
+			}
+		}
+	}
 }
 
 // costText tells, after a comma, what a session has cost so far.

@@ -59,7 +59,9 @@ func wanted(c *cli.Context, in *runningSession) (launcher.Job, launcher.Options,
 	if job.Again != "" {
 		opts.Out = job.Record.Out
 	}
-	if err == nil && in == nil {
+	if a, ok := c.Context.Value(againKey{}).(*again); ok && a.session != nil {
+		inKilledSession(c, a.session, &job, &opts)
+	} else if err == nil && in == nil {
 		opts.Sites, opts.Backends, err = list, backends, cmp.Or(sitesErr, checkHere(job, list))
 	}
 	if err != nil {

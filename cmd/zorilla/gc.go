@@ -78,6 +78,9 @@ func gc(c *cli.Context, stderr *os.File) error {
 			if err != nil {
 				return err
 			}
+			if info.Session != "" && resume.Possible(info) {
+				return usage("", "run %s shares its sites with the other jobs of its session; \"zorilla gc %s\" discards the results of all", info.Begun.Run, info.Session)
+			}
 			opts.Runs = append(opts.Runs, info.Begun.Run)
 		}
 	}
@@ -114,7 +117,9 @@ func gc(c *cli.Context, stderr *os.File) error {
 		}
 	}
 	for _, r := range report.Alone {
-		screen.Say("run %s is left alone: %s", r.Begun.Run, goesOnAlone(r.Begun.Run))
+		for _, text := range sweepsAlone(r) {
+			screen.Say("run %s is left alone: %s", r.Begun.Run, text)
+		}
 	}
 	for _, r := range report.Elsewhere {
 		screen.Say("run %s is left alone: %s", r.Begun.Run, elsewhere(r))

@@ -64,8 +64,8 @@ Exit status: 0; 2 when there is no such run; 3 when its launcher does not answer
 			for _, r := range runs {
 				st := r.Status
 				left := len(r.Leftovers)
-				if resume.Possible(r) {
-					notes = append(notes, r.Begun.Run+": "+goesOnAlone(r.Begun.Run))
+				if r.Name == "" && resume.Possible(r) {
+					notes = append(notes, r.Begun.Run+": "+goesOnAlone(r.Begun.Run, r.Owner()))
 				}
 				if r.Running {
 					left = 0 // in use
@@ -126,7 +126,7 @@ func sessionNow(ctx context.Context, r runs.RunInfo) (info launcher.Info, ok boo
 	if err == nil {
 		info, err = client.Info(ctx)
 	}
-	return info, err == nil
+	return info, err == nil && info.Run == r.Begun.Run
 }
 
 // statusNow asks a launcher, who may be busy, how its run does.

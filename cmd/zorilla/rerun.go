@@ -72,7 +72,7 @@ func rerun(c *cli.Context, stdout, stderr *os.File) error {
 		return &usageError{fmt.Errorf("run %s goes on; \"zorilla attach %s\" follows it", info.Begun.Run, info.Begun.Run), ""}
 	}
 	if resume.Possible(info) {
-		return &usageError{fmt.Errorf("run %s: %s", info.Begun.Run, goesOnAlone(info.Begun.Run)), ""}
+		return &usageError{fmt.Errorf("run %s: %s", info.Begun.Run, strings.Join(sweepsAlone(info), "\n")), ""}
 	}
 	if put, err := putRest(c, info, stderr); put || err != nil {
 		return err
@@ -90,7 +90,7 @@ func rerun(c *cli.Context, stdout, stderr *os.File) error {
 	})
 	record.Flags = append(record.Flags, added...)
 	args := slices.Concat([]string{"zorilla"}, record.Flags, []string{"--"}, record.Command)
-	return newApp(stdout, stderr).RunContext(context.WithValue(c.Context, againKey{}, &again{info.Begun.Run, record, c.Bool(sameFlag), onEnd, c.IsSet("max-cost"), nil}), args)
+	return newApp(stdout, stderr).RunContext(context.WithValue(c.Context, againKey{}, &again{info.Begun.Run, record, c.Bool(sameFlag), onEnd, c.IsSet("max-cost"), nil, nil}), args)
 }
 
 // again is the sweep of which a run does the rest.
@@ -101,6 +101,8 @@ type again struct {
 	onEnd  string       // empty: the one that it had
 	paid   bool         // --max-cost was given again
 	attach *cli.Context // the command that takes that run over; nil: this is another run
+
+	session *launcher.Options // of the killed session in which it is taken over
 }
 
 // againKey is that of an [again] in a command's context.

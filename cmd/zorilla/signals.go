@@ -234,7 +234,7 @@ func (st *stopper) leftLocked() string {
 		return "left at once; nothing was made yet"
 	}
 	if st.detach != nil {
-		return "left at once; " + goesOnAlone(st.run)
+		return fmt.Sprintf("left at once; the sites go on, and \"zorilla attach %s\" brings the results", st.run)
 	}
 	return fmt.Sprintf("left at once, without cleaning up; remove what is left with: zorilla gc %s", st.run)
 }

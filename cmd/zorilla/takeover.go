@@ -5,12 +5,17 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/zorilla-grid/zorilla/launcher"
+	"github.com/zorilla-grid/zorilla/launcher/daemon"
+	"github.com/zorilla-grid/zorilla/launcher/resume"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/session"
 )
 
 // errTaken says that another terminal was quicker to take a run over.
@@ -18,16 +23,100 @@ var errTaken = errors.New("another launcher has taken the run over")
 
 // takeOver makes this process the launcher of a sweep whose launcher was killed. It reads the sweep's
 // command again, as rerun does.
-func takeOver(c *cli.Context, info runs.RunInfo, stdout, stderr *os.File) error {
+func takeOver(c *cli.Context, state *runs.State, info runs.RunInfo, stdout, stderr *os.File) error {
 	record, err := launcher.ReadSweep(info)
 	if err != nil {
 		return &usageError{err, ""}
 	}
+	a := &again{run: info.Begun.Run, record: record, attach: c}
+	if info.Session != "" {
+		if a.session, err = killedSession(state, info.Session); err != nil {
+			return usage("", "the session of run %s: %w", a.run, err)
+		}
+	}
 	if err := os.Chdir(record.Dir); err != nil {
 		return &usageError{fmt.Errorf("the directory that the sweep was started in: %w", err), ""}
 	}
-	ctx := context.WithValue(c.Context, againKey{}, &again{run: info.Begun.Run, record: record, attach: c})
-	return newApp(stdout, stderr).RunContext(ctx, slices.Concat([]string{"zorilla"}, record.Flags, []string{"--new", "--"}, record.Command))
+	ctx := context.WithValue(c.Context, againKey{}, a)
+	err = newApp(stdout, stderr).RunContext(ctx, slices.Concat([]string{"zorilla"}, record.Flags, []string{"--new", "--"}, record.Command))
+	if a.session != nil && !errors.Is(err, errTaken) {
+		afterKilledSession(state, info, stderr)
+	}
+	return err
+}
+
+// takeOverInTurn is takeOver that waits while another sweep of the same session has a launcher.
+func takeOverInTurn(c *cli.Context, state *runs.State, info runs.RunInfo, stdout, stderr *os.File) error {
+	held := func() bool {
+		of, err := state.Run(info.Session)
+		return err == nil && of.Running
+	}
+	for waits := 0; resume.Possible(info); waits++ {
+		if !held() {
+			if err := takeOver(c, state, info, stdout, stderr); !errors.Is(err, errTaken) || !held() {
+				return err
+			}
+		}
+		if waits == 1 { // until then the other terminal may have been after the same sweep
+			fmt.Fprintf(stderr, "zorilla: another sweep of the same session is being brought home; run %s goes on, and follows then\n", info.Begun.Run)
+		}
+		time.Sleep(time.Second)
+		var err error
+		if info, err = state.Run(info.Begun.Run); err != nil {
+			return err
+		}
+	}
+	return errTaken
+}
+
+// killedSession reads the command of a session again, in the directory where it was typed.
+func killedSession(state *runs.State, run string) (*launcher.Options, error) {
+	info, err := state.Run(run)
+	if err != nil {
+		return nil, err
+	}
+	keys, err := resume.Read(info.Path)
+	if err == nil {
+		err = os.Chdir(info.Dir)
+	}
+	if err != nil {
+		return nil, err
+	}
+	var opts launcher.Options
+	killed := &launcher.KilledSession{Run: run}
+	app := newApp(os.Stderr, os.Stderr)
+	app.Command("up").Action = func(c *cli.Context) (err error) {
+		if killed.Size, opts, err = machinesWanted(c); err == nil && opts.Pilot != "" {
+			opts.Pilot, err = filepath.Abs(opts.Pilot)
+		}
+		return err
+	}
+	err = app.Run(keys.Command)
+	opts.Killed = killed
+	return &opts, err
+}
+
+// inKilledSession gives a sweep that is taken over the sites and sizes of its session.
+func inKilledSession(c *cli.Context, of *launcher.Options, job *launcher.Job, opts *launcher.Options) {
+	opts.Killed, opts.Sites, opts.Backends = of.Killed, of.Sites, of.Backends
+	opts.Lease, opts.Pilot, opts.UploadLimit = of.Lease, of.Pilot, of.UploadLimit
+	adoptSizes(c, launcher.Info{Cores: of.Killed.Size.Cores, GPUs: of.Killed.Size.GPUs}, job)
+}
+
+// afterKilledSession tells of the other sweeps of a sweep's session, or frees its name after the last one.
+func afterKilledSession(state *runs.State, sweep runs.RunInfo, stderr *os.File) {
+	of, err := state.Run(sweep.Session)
+	if err != nil {
+		return
+	}
+	for _, other := range resume.Waiting(of) {
+		if other != sweep.Begun.Run {
+			fmt.Fprintf(stderr, "zorilla: run %s of the same session: %s\n", other, goesOnAlone(other, sweep.Session))
+		}
+	}
+	if client, err := daemon.Find("", of.Name); of.Ended && errors.Is(err, daemon.ErrDead) && client.Forget() == nil {
+		fmt.Fprintf(stderr, "zorilla: session %s has ended\n", of.Name)
+	}
 }
 
 // viewOf returns the command whose flags say what is told of a run: attach, if that has taken it over.
@@ -39,18 +128,26 @@ func viewOf(c *cli.Context) *cli.Context {
 }
 
 // goesOnAlone says what can be done with a sweep that has no launcher.
-func goesOnAlone(run string) string {
-	return fmt.Sprintf(`its sites go on without a launcher; "zorilla attach %s" brings the results, "zorilla gc %[1]s" discards them`, run)
+func goesOnAlone(run, session string) string {
+	return fmt.Sprintf(`its sites go on without a launcher; "zorilla attach %s" brings the results, "zorilla gc %s" discards them`, run, session)
+}
+
+// sweepsAlone says the same of each sweep of a run, which may be a session.
+func sweepsAlone(run runs.RunInfo) (lines []string) {
+	for _, sweep := range resume.Waiting(run) {
+		lines = append(lines, goesOnAlone(sweep, run.Owner()))
+	}
+	return lines
 }
 
 // notFinished tells why a run that was to be taken over is left to its sites.
 func notFinished(r launcher.Result, say func(string, ...any)) error {
-	if errors.Is(r.Err, runs.ErrRunning) || errors.Is(r.Err, runs.ErrOutInUse) {
+	if errors.Is(r.Err, runs.ErrRunning) || errors.Is(r.Err, runs.ErrOutInUse) || errors.Is(r.Err, session.ErrFinished) {
 		return errTaken
 	}
 	if r.Err != nil {
 		say("%v", r.Err)
 	}
-	say("run %s: %s", r.Run, goesOnAlone(r.Run))
+	say("run %s: %s", r.Run, goesOnAlone(r.Run, r.Session))
 	return statusOf(r.Exit)
 }

@@ -5,13 +5,17 @@
 // and pilots that are still there. They follow it because its epoch is higher (see package core), and
 // tell it what they have done.
 //
-// The keys are the whole session. Their file has mode 0600, and goes when the sites are clean.
+// A session that stays may have had several sweeps. They are taken over one at a time, while the others
+// go on under their managers. The launcher of the last one cleans the sites.
+//
+// The keys are the whole session. Their file has mode 0600, and exists only while there is such a sweep.
 package resume
 
 import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -27,45 +31,74 @@ import (
 const fileName = runs.SavedPrefix + "keys"
 
 // maxTokens is how many of a site's newest tokens are kept, for each role.
-const maxTokens = 32
+const maxTokens = 64
 
-// Keys are what the next launcher needs of a session. AddToken and Remove do nothing on nil Keys.
+// Keys are what the next launcher needs of a session. AddToken and Forget do nothing on nil Keys.
 type Keys struct {
-	Epoch     uint32 // 1 for the first launcher
-	Job       wire.JobID
+	Epoch     uint32   // 1 for the first launcher
 	Authority []byte   // the CA, as PEM
 	Program   string   // the name by which hubs give theirs to compute nodes
 	Sites     []string // in their order, which the names of their sockets depend on
+	Command   []string // that started a session that stays
 	Tokens    map[string][]wire.Token
-	Given     *Given // nil until the job is submitted
+	Sweeps    map[string]Sweep // by the names of their runs
 
 	mu   sync.Mutex
 	path string
 }
 
-// Given is what a job took from the terminal that it was started in.
-type Given struct {
+// A Sweep is what cannot be read from its command again.
+type Sweep struct {
+	Job      wire.JobID
 	Env      []string
 	Stdin    string // a path
 	Packages wire.Digest
 }
 
-// SetGiven saves it.
-func (k *Keys) SetGiven(g Given) error {
+// Add saves a sweep before it is submitted.
+func (k *Keys) Add(run string, s Sweep) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.Given = &g
+	if k.Sweeps == nil {
+		k.Sweeps = make(map[string]Sweep)
+	}
+	k.Sweeps[run] = s
+	return k.write()
+}
+
+// Forget removes a sweep that has ended: nobody can take it over any more.
+func (k *Keys) Forget(run string) error {
+	if k == nil {
+		return nil
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if _, ok := k.Sweeps[run]; !ok {
+		return nil
+	}
+	if delete(k.Sweeps, run); len(k.Sweeps) == 0 {
+		return os.Remove(k.path)
+	}
 	return k.write()
 }
 
 // Possible reports whether a run has no launcher, and its sites may still work or hold results.
-func Possible(run runs.RunInfo) bool {
-	_, err := os.Stat(filepath.Join(run.Path, fileName))
+func Possible(run runs.RunInfo) bool { return len(Waiting(run)) > 0 }
+
+// Waiting returns the sweeps that wait for a launcher: the run itself, or those of a session.
+func Waiting(run runs.RunInfo) []string {
+	if run.Running {
+		return nil
+	}
+	k, err := Read(filepath.Join(filepath.Dir(run.Path), run.Owner()))
 	lease := time.Duration(run.Lease * float64(time.Second))
-	return err == nil && !run.Running && time.Since(run.LastAlive()) < lease+job.Stay(lease)
+	if err != nil || time.Since(run.LastAlive()) >= lease+job.Stay(lease) {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(k.Sweeps)), func(name string) bool { return run.Session != "" && name != run.Begun.Run })
 }
 
-// Read returns the keys in a run's state directory, for its next launcher.
+// Read returns the keys in a session's state directory, for its next launcher.
 func Read(dir string) (*Keys, error) {
 	k := new(Keys)
 	data, err := os.ReadFile(filepath.Join(dir, fileName))
@@ -79,13 +112,16 @@ func Read(dir string) (*Keys, error) {
 	return k, nil
 }
 
-// Save writes the keys to a run's state directory.
+// Save keeps the keys in a session's state directory from now on.
 func (k *Keys) Save(dir string) error {
 	k.path = filepath.Join(dir, fileName)
 	return k.write()
 }
 
 func (k *Keys) write() error {
+	if len(k.Sweeps) == 0 {
+		return nil
+	}
 	data, err := json.Marshal(k)
 	if err == nil {
 		err = os.WriteFile(k.path+".part", data, 0o600)
@@ -109,7 +145,7 @@ func (k *Keys) AddToken(site string, t wire.Token) error {
 	defer k.mu.Unlock()
 	key := tokensKey(site, t.Role)
 	list := k.Tokens[key]
-	if k.path == "" || slices.ContainsFunc(list, func(old wire.Token) bool { return old.Name == t.Name }) {
+	if slices.ContainsFunc(list, func(old wire.Token) bool { return old.Name == t.Name }) {
 		return nil
 	}
 	if k.Tokens == nil {
@@ -120,14 +156,3 @@ func (k *Keys) AddToken(site string, t wire.Token) error {
 }
 
 func tokensKey(site string, role wire.Role) string { return site + " " + role.String() }
-
-// Remove removes the keys: nobody can take the run over any more.
-func (k *Keys) Remove() {
-	if k == nil {
-		return
-	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	os.Remove(k.path)
-	k.path = ""
-}

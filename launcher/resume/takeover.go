@@ -28,8 +28,9 @@ type Site struct {
 	over  func() bool
 }
 
-// Earlier returns the sites at which earlier launchers have made something. Over reports whether the job has ended.
-func (k *Keys) Earlier(run *runs.Dir, a *agent.Agent, over func() bool) map[string]*Site {
+// Earlier returns the sites at which earlier launchers have made something. Sweep names the run that is
+// taken over, and over reports whether it has ended.
+func (k *Keys) Earlier(run *runs.Dir, sweep string, a *agent.Agent, over func() bool) map[string]*Site {
 	sites := make(map[string]*Site)
 	for _, m := range run.Ledger.Open() {
 		if !m.Leftover() {
@@ -37,7 +38,7 @@ func (k *Keys) Earlier(run *runs.Dir, a *agent.Agent, over func() bool) map[stri
 		}
 		s := sites[m.Site]
 		if s == nil {
-			s = &Site{name: m.Site, job: k.Job, agent: a, over: over, Pilots: make(map[string]int), Addresses: run.Operations.Listening(m.Site),
+			s = &Site{name: m.Site, job: k.Sweeps[sweep].Job, agent: a, over: over, Pilots: make(map[string]int), Addresses: run.Operations.Listening(m.Site),
 				HubTokens: slices.Clone(k.Tokens[tokensKey(m.Site, wire.RoleHub)]), PilotTokens: slices.Clone(k.Tokens[tokensKey(m.Site, wire.RolePilot)])}
 			sites[m.Site] = s
 		}

@@ -97,6 +97,14 @@ type Begun struct {
 	Lease float64     `json:"lease_s,omitempty"`
 }
 
+// Owner returns the run whose ledger has what is made for this one: its session, or itself.
+func (b Begun) Owner() string {
+	if b.Session != "" {
+		return b.Session
+	}
+	return b.Run
+}
+
 // entry is one line of a ledger.
 type entry struct {
 	V     int       `json:"v"`

@@ -1,7 +1,9 @@
 package session
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
 	"time"
 
@@ -10,6 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/supply"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/job"
 )
 
@@ -41,6 +44,9 @@ func (s *Session) Terms(name string, sweep *supply.Demand) job.Terms {
 	return terms
 }
 
+// ErrFinished says that there is nothing to take over any more.
+var ErrFinished = errors.New("another launcher has finished it")
+
 // reopen opens the record of a session whose launcher is dead.
 func (s *Session) reopen() error {
 	run, err := s.State.TakeOver(string(s.ID))
@@ -48,6 +54,9 @@ func (s *Session) reopen() error {
 		return err
 	}
 	keys, err := resume.Read(run.Path)
+	if errors.Is(err, fs.ErrNotExist) || err == nil && keys.Sweeps[s.Resumed].Job == (wire.JobID{}) {
+		err = fmt.Errorf("run %s: %w", s.Resumed, ErrFinished)
+	}
 	if err == nil && !slices.Equal(keys.Sites, sites.Names(s.Sites)) {
 		err = fmt.Errorf("run %s had the sites %q, its command now gives %q: restore the sites file", s.ID, keys.Sites, sites.Names(s.Sites))
 	}
@@ -61,7 +70,7 @@ func (s *Session) reopen() error {
 
 // makeAuthority makes the session's CA, or reads that of the earlier launcher, and saves the keys.
 func (s *Session) makeAuthority() (err error) {
-	if s.Resumed {
+	if s.Resumed != "" {
 		s.authority, err = ca.ParseAuthority(s.Keys.Authority)
 	} else {
 		s.authority, err = ca.NewAuthority(s.ID, 0)

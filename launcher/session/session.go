@@ -70,7 +70,7 @@ type Session struct {
 	Supply *supply.Supply
 
 	// The caller may set these before Start.
-	OneJob    bool           // it ends with its job, and their records are one
+	OneJob    bool           // it ends with its job
 	Name      string         // of one that stays
 	Idle      time.Duration  // for which its pilots wait for work
 	Programs  []string       // that pilots must have on their PATH: those of its only job
@@ -80,7 +80,7 @@ type Session struct {
 
 	JobNetwork bool         // its only job may need a network of its own
 	Keys       *resume.Keys // are saved, so that another launcher can take over; nil: none can
-	Resumed    bool         // this one does: Open finds the record and the keys by ID
+	Resumed    string       // the run of the sweep that this one takes over: Open finds the record and the keys by ID
 
 	// Open sets these.
 	State  *runs.State
@@ -185,7 +185,7 @@ func (s *Session) Open(ctx context.Context, out string) error {
 		On:      &on,
 		Lease:   lease.Seconds(),
 	}
-	if s.Resumed {
+	if s.Resumed != "" {
 		err = s.reopen()
 	} else {
 		s.Run, err = state.Create(begun)
@@ -205,7 +205,7 @@ func (s *Session) shared() *provision.Shared {
 	cfg := s.opts.Config()
 	cfg.Ask, cfg.Polls, cfg.Observe = s.ask, s.polls, s.Run.Operations.Observe
 	return &provision.Shared{
-		ID: s.ID, Sites: s.Sites, Lease: s.Lease(), Patience: s.Patience(), Poll: s.opts.Poll, Verbose: s.opts.Verbose, OneJob: s.OneJob, Idle: s.Idle, Sweep: s.needs.Elastic, Programs: s.Programs, Survey: s.Survey,
+		ID: s.ID, Sites: s.Sites, Lease: s.Lease(), Patience: s.Patience(), Poll: s.opts.Poll, Verbose: s.opts.Verbose, OneJob: s.OneJob, Idle: s.Idle, Sweep: s.needs.Elastic || s.Resumed != "", Programs: s.Programs, Survey: s.Survey,
 		JobNetwork: s.JobNetwork || !s.OneJob,
 		Jobs:       s.Supply, Cloud: s.Cloud, Life: s.Life, Work: s.Work, Deploys: &s.deploys,
 		Gat: cfg, Log: s.Log, Events: s.Events, Run: s.Run, Polls: s.polls,
@@ -288,8 +288,8 @@ func (s *Session) Start(jobs Jobs) error {
 	}
 	s.pilots = bundle.New(bundle.Options{Pilot: s.opts.Pilot, Log: func(text string) { s.Events.Emit(runs.Warned{Text: text}) }})
 	common := s.shared()
-	if common.Keys = s.Keys; s.Resumed {
-		s.earlier = s.Keys.Earlier(s.Run, s.Agent, s.over)
+	if common.Keys = s.Keys; s.Resumed != "" {
+		s.earlier = s.Keys.Earlier(s.Run, s.Resumed, s.Agent, s.over)
 		common.Earlier = s.earlier
 	}
 	var begin []func()
@@ -356,7 +356,7 @@ func (s *Session) LeaseOf(site *sites.Site) time.Duration { return cmp.Or(site.L
 // Close cancels the given jobs and takes everything down, at every site at once, within bounds.
 func (s *Session) Close(jobs []wire.JobID) {
 	s.closing.Store(true)
-	if s.Resumed {
+	if s.Resumed != "" {
 		s.awaitEarlier()
 	}
 	s.halt()

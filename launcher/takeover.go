@@ -1,0 +1,128 @@
+package launcher
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+)
+
+// A KilledSession is a session that stayed, and whose process is dead.
+type KilledSession struct {
+	Run  string
+	Size Job // as for [Up]
+}
+
+// takeOver is [Run] for a sweep whose launcher was killed: see package resume.
+func takeOver(ctx context.Context, job Job, opts Options, stop Stopper) Result {
+	var j *jobRun
+	of, id := opts, job.Again
+	if opts.Killed != nil { // the session has a record of its own
+		id, of.Events = opts.Killed.Run, func(e runs.Event) {
+			if _, end := e.Data.(runs.RunEnded); !end {
+				j.events.Emit(e.Data)
+			}
+		}
+	}
+	s := newSession(of)
+	s.OneJob, s.ID, s.Resumed = true, wire.SessionID(id), job.Again
+	j = s.newJob(job, opts)
+	j.name = job.Again
+	if err := j.check(); err != nil {
+		return j.refuse(runs.OutcomeUsage, runs.ExitUsage, err)
+	}
+	notes := s.dedicate(j, j.earlierSize())
+	if err := j.open(func() error { return j.reopen(ctx) }); err != nil {
+		return j.refuse(runs.OutcomeUsage, runs.ExitUsage, err)
+	}
+	defer j.release()
+	if opts.Killed != nil {
+		defer s.closeRecord()
+	}
+	j.announce(notes)
+	j.enter()
+	end, err := j.execute(s.Work, stop, func() (err error) {
+		if err = s.start(); err == nil && opts.Killed != nil { // sites that need the user name the session's run
+			s.control, err = runs.ServeControl(s.Run, runs.Controls{Cancel: j.cancel, Redial: s.Redial, Overlay: s.Overlay})
+		}
+		return err
+	})
+	switch {
+	case ctx.Err() != nil && !j.isOver.Load(), end.Outcome == "":
+		return j.leave(err)
+	case len(s.Keys.Sweeps) > 1:
+		return j.endBeforeOthers(end, err)
+	}
+	r := j.endWithSession(end, err)
+	if opts.Killed != nil && !r.Resumable {
+		s.tellEnd(nil)
+	}
+	return r
+}
+
+// earlierSize is what the earlier launcher has asked of queues.
+func (j *jobRun) earlierSize() sites.Needs {
+	if k := j.opts.Killed; k != nil {
+		return k.Size.size()
+	}
+	return j.job.size()
+}
+
+// reopen opens the records of the earlier launcher, and makes the job the one that it had.
+func (j *jobRun) reopen(ctx context.Context) (err error) {
+	s := j.session
+	if err := s.Open(ctx, j.out.Path); err != nil {
+		return err
+	}
+	saved := s.Keys.Sweeps[j.name]
+	j.jobID, j.job.Env, j.job.Stdin, j.job.StdinFrom = saved.Job, saved.Env, saved.Stdin, nil
+	j.record, j.events = s.Run, s.Events
+	if j.words, err = j.job.words(); err == nil && j.opts.Killed != nil {
+		if j.record, err = s.State.TakeOver(j.name); err == nil {
+			j.events = runs.NewEmitter(j.name, j.record.Journal, j.opts.Events)
+		}
+	}
+	if err != nil {
+		s.closeRecord()
+		return err
+	}
+	_, err = os.Stat(filepath.Join(j.record.Path, keptName))
+	j.job.Same = err == nil
+	j.sweep.kept.Store(j.job.Same)
+	return nil
+}
+
+// leave ends a launcher that has taken a run over and cannot, or is not to, finish it. The sites keep
+// their results.
+func (j *jobRun) leave(err error) Result {
+	j.left = true
+	j.session.Leave()
+	j.close()
+	j.events.Close()
+	if err == nil {
+		return j.refuse(runs.OutcomeInterrupted, runs.ExitInterrupted, nil)
+	}
+	return j.refuse(runs.OutcomeSites, runs.ExitSites, err)
+}
+
+// endBeforeOthers ends a sweep of a killed session, and leaves the sites to its other sweeps.
+func (j *jobRun) endBeforeOthers(end core.JobEnded, err error) Result {
+	s := j.session
+	j.stop(runs.OutcomeInterrupted, false) // unless it has ended
+	tick := time.NewTicker(20 * time.Millisecond)
+	defer tick.Stop()
+	for late := time.Now().Add(haltPatience); j.atNode() && time.Now().Before(late); {
+		<-tick.C
+	}
+	s.Leave()
+	if j.left = end.Outcome == runs.OutcomeSites; !j.left {
+		j.forgetKeys()
+	}
+	j.close()
+	return j.conclude(end, err)
+}
