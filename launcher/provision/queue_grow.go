@@ -38,6 +38,7 @@ type growth struct {
 
 	order wire.GrowOrder // the last one that was accepted
 	hub   wire.NodeID    // that accepted it
+	away  int64          // the site's awayAt at the last look
 
 	first   time.Time   // no order is sent before
 	sending bool        // an order is under way
@@ -99,6 +100,9 @@ func (l *queueLoop) updateOrder(now time.Time) (again time.Time) {
 		return g.first
 	}
 	o := l.orderNow()
+	if away := l.r.awayAt.Load(); away != g.away { // the hub may have something to tell
+		g.away, g.hub = away, wire.NodeID{}
+	}
 	if o == nil || g.hub == hub && same(o, &g.order) && b.current(l.usableScript(hub)) {
 		return now.Add(growRenew / 4)
 	}
@@ -199,6 +203,8 @@ func (b *queueSite) takeOver(told *wire.Grown) (news bool, err error) {
 			switch {
 			case j.Cancelled && !l.queue.Dropped(id):
 				cancelled = append(cancelled, id)
+			case j.State == wire.GrowDone && l.queue.Unseen(id) && l.wasAway():
+				l.queue.Drop([]gat.JobID{id})
 			case j.Ours && !j.Cancelled && j.State != wire.GrowDone && !slices.Contains(l.growth.jobs, id):
 				grown = append(grown, id)
 			}

@@ -9,6 +9,12 @@ import (
 // Dropped reports whether a job was cancelled, as far as we know.
 func (q *Queue) Dropped(id gat.JobID) bool { return q.jobs[id] != nil && q.jobs[id].cancelled }
 
+// Unseen reports whether the first pilot of a job is still awaited.
+func (q *Queue) Unseen(id gat.JobID) bool {
+	j := q.jobs[id]
+	return j != nil && j.joined == 0 && j.pending() > 0
+}
+
 // Knows reports whether the scheduler has told of a job.
 func (q *Queue) Knows(id gat.JobID) bool { return q.jobs[id] != nil && q.jobs[id].ours }
 

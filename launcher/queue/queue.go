@@ -293,8 +293,11 @@ func (q *Queue) Down(now time.Time, node wire.NodeID, why Loss) {
 		}
 		delete(j.up, node)
 		switch {
-		case j.cancelled || q.drained || why == Unneeded:
-		case why == Expired && now.Sub(p.since) >= fullLife:
+		case j.cancelled || q.drained:
+		case why == Unneeded, why == Expired && now.Sub(p.since) >= fullLife:
+			if !q.worn() { // it makes up for a lost one, so that losses do not add up over days
+				q.lost = max(0, q.lost-1)
+			}
 		case why == Restarted && len(j.up) == j.pilots: // the other one has come
 		case why == Restarted:
 			j.joined--

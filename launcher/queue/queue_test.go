@@ -494,3 +494,17 @@ func TestPilotsOfASession(t *testing.T) {
 	x.Up(x.now, x.submit(1)[0], wire.NodeID{3}, 1)
 	x.pass(51 * time.Minute).want(queue.Do{Drain: true})
 }
+
+// TestManyMornings: the pilots that a hub has submitted at night do not wear the site out.
+func TestManyMornings(t *testing.T) {
+	q, now := queue.New(queue.Limits{Pilots: 1, Lost: 3}), time.Unix(1, 0)
+	for day := range byte(7) {
+		id, pilot := gat.JobID([]byte{'a' + day}), wire.NodeID{day}
+		q.Adopt(now, []gat.JobID{id})
+		q.Up(now, id, pilot, 1)
+		q.Down(now, pilot, queue.Unneeded)
+	}
+	if err := q.Err(); err != nil {
+		t.Error(err)
+	}
+}

@@ -37,7 +37,7 @@ type Appointment struct {
 	Inputs   bool          `cbor:"9,keyasint,omitempty"` // tasks have files of their own
 	Retries  uint32        `cbor:"10,keyasint,omitempty"`
 	MaxFails uint32        `cbor:"11,keyasint,omitempty"`
-	Queue    bool          `cbor:"12,keyasint,omitempty"` // pilots may come later, and need the job's files
+	Queue    bool          `cbor:"12,keyasint,omitempty"` // pilots may join the job later, and need the job's files
 }
 
 // Kind implements [Message].

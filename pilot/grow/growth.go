@@ -33,6 +33,7 @@ type Growth struct {
 type growJob struct {
 	wire.GrowJob
 	joined bool // its pilot was seen
+	here   bool // at the last look
 	misses int
 }
 
@@ -79,7 +80,8 @@ func (j *growJob) waits() bool { return !j.joined && !j.Cancelled && j.State != 
 func (g *Growth) Next(v View) growStep {
 	for i := range g.jobs {
 		j := &g.jobs[i]
-		j.joined = j.joined || v.Joined[j.ID]
+		j.here = v.Joined[j.ID]
+		j.joined = j.joined || j.here
 	}
 	if v.Quiet < g.Order.Away {
 		return growStep{}
@@ -194,14 +196,18 @@ func (g *Growth) listed(asked []string, out string) {
 	}
 }
 
-// Report is what a launcher is told.
+// Report is what a launcher is told. A job whose pilot has come and gone counts as done: the scheduler
+// may take minutes to say so, and the launcher would wait for that pilot meanwhile.
 func (g *Growth) Report() *wire.Grown {
 	if g == nil {
 		return new(wire.Grown)
 	}
 	r := g.Done
-	for i := range g.jobs {
-		r.Jobs = append(r.Jobs, g.jobs[i].GrowJob)
+	for _, j := range g.jobs {
+		if j.joined && !j.here {
+			j.State = wire.GrowDone
+		}
+		r.Jobs = append(r.Jobs, j.GrowJob)
 	}
 	return &r
 }

@@ -219,3 +219,16 @@ func TestMandatedPilots(t *testing.T) {
 		}
 	}
 }
+
+// TestPilotThatCameAndWent: the launcher is not to wait for it.
+func TestPilotThatCameAndWent(t *testing.T) {
+	t.Parallel()
+	g := New(0, order(3, 0, "went", "stays", "waits"))
+	g.Next(view(1, "went", "stays"))
+	g.Next(view(2, "stays"))
+	for _, j := range g.Report().Jobs {
+		if (j.State == wire.GrowDone) != (j.ID == "went") {
+			t.Errorf("job %q is %v", j.ID, j.State)
+		}
+	}
+}
