@@ -58,6 +58,9 @@ func (r *daemon) serveGrow(ctx context.Context, s *transport.Stream) {
 		}
 		r.log.Info("grow order", "seq", o.Seq, "pilots", o.Pilots, "most", o.Most, "jobs", len(o.Jobs))
 	}
+	if v, err := r.siteView(ctx); err == nil && g.now != nil {
+		g.now.See(*v)
+	}
 	report := g.now.Report()
 	g.mu.Unlock()
 	wire.WriteFrame(s, report) // a lost answer is asked for again
@@ -74,9 +77,9 @@ func (r *daemon) followOrders(ctx context.Context) {
 	}
 }
 
-// growStep runs the next command, if there is one. It returns how often the order wants a look.
-func (r *daemon) growStep(ctx context.Context) time.Duration {
-	v := grow.View{Joined: make(map[string]bool)}
+// siteView returns what the hub knows of its site now.
+func (r *daemon) siteView(ctx context.Context) (*grow.View, error) {
+	v := &grow.View{Joined: make(map[string]bool)}
 	err := r.agent.Call(ctx, func(now time.Duration, n *core.Node) {
 		s := n.Stats(now)
 		v.Now, v.Quiet, v.Work, v.Manages = now, n.LauncherQuiet(now), s.Jobs > 0, s.Manages > 0
@@ -90,6 +93,12 @@ func (r *daemon) growStep(ctx context.Context) time.Duration {
 			}
 		}
 	})
+	return v, err
+}
+
+// growStep runs the next command, if there is one. It returns how often the order wants a look.
+func (r *daemon) growStep(ctx context.Context) time.Duration {
+	v, err := r.siteView(ctx)
 	g := &r.grow
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -104,7 +113,7 @@ func (r *daemon) growStep(ctx context.Context) time.Duration {
 		v.Work = false // the mandate has ended
 	}
 	g.managed = v.Manages || g.managed && v.Quiet >= g.now.Order.Away
-	step := g.now.Next(v)
+	step := g.now.Next(*v)
 	text, args := "", []string(nil)
 	switch {
 	case step.Submit > 0:

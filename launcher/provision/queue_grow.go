@@ -124,7 +124,7 @@ func (l *queueLoop) orderNow() *wire.GrowOrder {
 	if l.r.s.Poll > 0 {
 		o.Every, o.Away = l.r.s.Poll, growAway/2
 	}
-	for _, id := range l.queue.Unfinished() {
+	for _, id := range l.queue.Useful() {
 		if !wire.IsGrowJob(string(id)) || len(o.Jobs) == wire.MaxGrowJobs {
 			return nil
 		}

@@ -113,6 +113,13 @@ func (q *Queue) Unfinished() []gat.JobID {
 	return q.ids(func(j *job) bool { return len(j.up) > 0 || !j.state.Final() || j.gone })
 }
 
+// Useful lists those of the unfinished jobs that have a pilot, or may still bring one.
+func (q *Queue) Useful() []gat.JobID {
+	return q.ids(func(j *job) bool {
+		return len(j.up) > 0 || !j.cancelled && (!j.state.Final() || j.gone && j.pending() > 0)
+	})
+}
+
 // Idle lists those of the unfinished jobs from which no pilot is up.
 func (q *Queue) Idle() []gat.JobID {
 	return q.ids(func(j *job) bool { return len(j.up) == 0 && (!j.state.Final() || j.gone) })

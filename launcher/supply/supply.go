@@ -205,12 +205,14 @@ func (u *Supply) PeerDown(p wire.Peer, reason string) {
 	if p.Role != wire.RolePilot {
 		return
 	}
+	u.mu.Lock()
+	delete(u.lives, p.ID) // else its site would ask for one more successor
+	u.mu.Unlock()
 	if r := u.site(p.Site); r != nil {
 		r.PilotDown(p, reason)
 	}
 	u.update(func() {
 		delete(u.peers, p.ID)
-		delete(u.lives, p.ID)
 		u.remember(p, reason == core.NoWork)
 	})
 }

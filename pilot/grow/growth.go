@@ -76,13 +76,18 @@ func (g *Growth) add(id string, ours bool) {
 // pilot yet to come.
 func (j *growJob) waits() bool { return !j.joined && !j.Cancelled && j.State != wire.GrowDone }
 
-// Next says what to do now.
-func (g *Growth) Next(v View) growStep {
+// See notes which pilots are there.
+func (g *Growth) See(v View) {
 	for i := range g.jobs {
 		j := &g.jobs[i]
 		j.here = v.Joined[j.ID]
 		j.joined = j.joined || j.here
 	}
+}
+
+// Next says what to do now.
+func (g *Growth) Next(v View) growStep {
+	g.See(v)
 	if v.Quiet < g.Order.Away {
 		return growStep{}
 	}
