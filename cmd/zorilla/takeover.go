@@ -15,7 +15,6 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/daemon"
 	"github.com/zorilla-grid/zorilla/launcher/resume"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
-	"github.com/zorilla-grid/zorilla/launcher/session"
 )
 
 // errTaken says that another terminal was quicker to take a run over.
@@ -31,6 +30,9 @@ func takeOver(c *cli.Context, state *runs.State, info runs.RunInfo, stdout, stde
 	a := &again{run: info.Begun.Run, record: record, attach: c}
 	if info.Session != "" {
 		if a.session, err = killedSession(state, info.Session); err != nil {
+			if finishedMeanwhile(a.run) {
+				return errTaken
+			}
 			return usage("", "the session of run %s: %w", a.run, err)
 		}
 	}
@@ -140,9 +142,19 @@ func sweepsAlone(run runs.RunInfo) (lines []string) {
 	return lines
 }
 
+// finishedMeanwhile reports whether a run that this command set out to take over needs no launcher any more.
+func finishedMeanwhile(run string) bool {
+	state, err := openState()
+	if err != nil {
+		return false
+	}
+	info, err := state.Run(run)
+	return err == nil && !resume.Possible(info)
+}
+
 // notFinished tells why a run that was to be taken over is left to its sites.
 func notFinished(r launcher.Result, say func(string, ...any)) error {
-	if errors.Is(r.Err, runs.ErrRunning) || errors.Is(r.Err, runs.ErrOutInUse) || errors.Is(r.Err, session.ErrFinished) {
+	if errors.Is(r.Err, runs.ErrRunning) || errors.Is(r.Err, runs.ErrOutInUse) || r.Err != nil && finishedMeanwhile(r.Run) {
 		return errTaken
 	}
 	if r.Err != nil {

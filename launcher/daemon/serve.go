@@ -9,6 +9,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher"
@@ -33,8 +34,12 @@ func Serve(ctx context.Context, size launcher.Job, opts launcher.Options, in io.
 		return
 	}
 	changed := make(chan struct{}, 1)
+	var hadSlot atomic.Bool // its pilot may have left again while another login took long
 	opts.Ask = up.ask
 	opts.Events = func(e runs.Event) {
+		if c, ok := e.Data.(runs.SiteChanged); ok && c.Slots > 0 {
+			hadSlot.Store(true)
+		}
 		up.event(e)
 		select {
 		case changed <- struct{}{}:
@@ -52,7 +57,7 @@ func Serve(ctx context.Context, size launcher.Job, opts launcher.Options, in io.
 	v.wg.Go(func() { v.accept(l) })
 	defer v.wg.Wait()
 
-	if err = awaitSlot(s, up, changed); err == nil {
+	if err = awaitSlot(s, up, changed, hadSlot.Load); err == nil {
 		up.tell(message{Info: new(s.Info())})
 	} else {
 		s.Stop(true)
@@ -81,13 +86,13 @@ func claim(stateDir, name string) (net.Listener, error) {
 }
 
 // awaitSlot returns when the session can take jobs, or why it never will.
-func awaitSlot(s *launcher.Session, up *command, changed <-chan struct{}) error {
+func awaitSlot(s *launcher.Session, up *command, changed <-chan struct{}, hadSlot func() bool) error {
 	for {
 		_, supplied := s.Supply.Short()
 		if err := s.Supply.Exhausted(); err != nil {
 			return err
 		}
-		if ready(s.Sites, s.Info()) {
+		if ready(s.Sites, s.Info(), hadSlot()) {
 			return nil
 		}
 		select {
@@ -105,15 +110,15 @@ func awaitSlot(s *launcher.Session, up *command, changed <-chan struct{}) error 
 }
 
 // ready reports whether the user has nothing to wait for: no login may still ask something, and
-// there is a slot, or the sites that are left bring pilots only when there is work.
-func ready(list []*sites.Site, info launcher.Info) bool {
-	slots, coming, standby := 0, false, false
+// a slot has come, or the sites that are left bring pilots only when there is work.
+func ready(list []*sites.Site, info launcher.Info, hadSlot bool) bool {
+	coming, standby := false, false
 	for _, site := range list {
 		var state runs.SiteChanged
 		if i := slices.IndexFunc(info.Sites, func(c runs.SiteChanged) bool { return c.Site == site.Name }); i >= 0 {
 			state = info.Sites[i]
 		}
-		switch slots += state.Slots; {
+		switch {
 		case state.State == "standby", state.State == "" && site.After > 0 && !site.Kind.MakesHosts:
 			standby = true
 		case state.State == "", state.State == "connecting":
@@ -122,7 +127,7 @@ func ready(list []*sites.Site, info launcher.Info) bool {
 			coming = true
 		}
 	}
-	return slots > 0 || standby && !coming
+	return hadSlot || standby && !coming
 }
 
 type server struct {

@@ -1,9 +1,7 @@
 package session
 
 import (
-	"errors"
 	"fmt"
-	"io/fs"
 	"slices"
 	"time"
 
@@ -44,9 +42,6 @@ func (s *Session) Terms(name string, sweep *supply.Demand) job.Terms {
 	return terms
 }
 
-// ErrFinished says that there is nothing to take over any more.
-var ErrFinished = errors.New("another launcher has finished it")
-
 // reopen opens the record of a session whose launcher is dead.
 func (s *Session) reopen() error {
 	run, err := s.State.TakeOver(string(s.ID))
@@ -54,8 +49,8 @@ func (s *Session) reopen() error {
 		return err
 	}
 	keys, err := resume.Read(run.Path)
-	if errors.Is(err, fs.ErrNotExist) || err == nil && keys.Sweeps[s.Resumed].Job == (wire.JobID{}) {
-		err = fmt.Errorf("run %s: %w", s.Resumed, ErrFinished)
+	if err == nil && keys.Sweeps[s.Resumed].Job == (wire.JobID{}) {
+		err = fmt.Errorf("another launcher has finished run %s", s.Resumed)
 	}
 	if err == nil && !slices.Equal(keys.Sites, sites.Names(s.Sites)) {
 		err = fmt.Errorf("run %s had the sites %q, its command now gives %q: restore the sites file", s.ID, keys.Sites, sites.Names(s.Sites))
