@@ -291,14 +291,9 @@ func (j *jobRun) lookAtOut() {
 	j.cancel(false)
 }
 
-// atNode reports whether this machine's node has the job. It does until all pilots know of its end.
-func (j *jobRun) atNode() bool {
-	return askNode(j.session.Life, j.session, func(n *core.Node) bool { _, ok := n.Job(j.jobID); return ok })
-}
-
 // close ends what this machine does for the job.
 func (j *jobRun) close() {
-	if !j.over() && j.atNode() { // the session goes on without it
+	if !j.over() && j.session.leads(j.jobID) { // the session goes on without it
 		j.stop(job.Interrupted, false)
 		select {
 		case <-j.ended:

@@ -66,7 +66,8 @@ func Run(ctx context.Context, job Job, opts Options, stop Stopper) Result {
 	defer j.release()
 	j.announce(notes)
 	j.enter()
-	return j.endWithSession(j.execute(s.Work, stop, s.start))
+	end, err := j.execute(s.Work, stop, s.start)
+	return s.endWith(j, end, err)
 }
 
 // dedicate fits a session to its only job, and returns what is to be told of that.
@@ -77,13 +78,12 @@ func (s *Session) dedicate(j *jobRun, size sites.Needs) []runs.Noted {
 	return s.Size(size)
 }
 
-// endWithSession cleans the sites after their last job, and says how that ended.
-func (j *jobRun) endWithSession(end core.JobEnded, err error) Result {
-	s := j.session
+// endWith cleans the sites after their last job, and says how that ended.
+func (s *Session) endWith(j *jobRun, end core.JobEnded, err error) Result {
 	s.close()
 	j.last = true
 	if j.left = s.Keys != nil && end.Outcome == runs.OutcomeSites && s.AgentsLeft(); !j.left {
-		j.forgetKeys()
+		s.ForgetSweep(j.name)
 	}
 	j.close()
 	return j.conclude(end, err)

@@ -165,6 +165,11 @@ func (s *Session) jobOf(id wire.JobID) *jobRun {
 	return s.jobs[id]
 }
 
+// leads reports whether this machine's node has a job. It does until all pilots know of the job's end.
+func (s *Session) leads(id wire.JobID) bool {
+	return askNode(s.Life, s, func(n *core.Node) bool { _, ok := n.Job(id); return ok })
+}
+
 // with runs f for a job, and reports whether there is one. Closing the job ends f's context and
 // waits for f, so that nothing writes to its results afterwards.
 func (s *Session) with(ctx context.Context, id wire.JobID, f func(context.Context, *jobRun)) bool {

@@ -64,13 +64,6 @@ func (s *sweepRun) recorded(e core.TasksDone) {
 	}
 }
 
-// forgetKeys says that no other launcher is to take the job over.
-func (j *jobRun) forgetKeys() {
-	if err := j.session.Keys.Forget(j.name); err != nil {
-		j.session.Log.Warn("keys not removed", "error", err)
-	}
-}
-
 // served notes which packages a pilot of a site got.
 func (m *managers) served(site string, p stock.Packages) {
 	m.mu.Lock()

@@ -18,9 +18,12 @@ type KilledSession struct {
 	Size Job // as for [Up]
 }
 
+// A takenRun is a sweep that an earlier launcher has begun.
+type takenRun struct{ *jobRun }
+
 // takeOver is [Run] for a sweep whose launcher was killed: see package resume.
 func takeOver(ctx context.Context, job Job, opts Options, stop Stopper) Result {
-	var j *jobRun
+	var j takenRun
 	of, id := opts, job.Again
 	if opts.Killed != nil { // the session has a record of its own
 		id, of.Events = opts.Killed.Run, func(e runs.Event) {
@@ -31,12 +34,12 @@ func takeOver(ctx context.Context, job Job, opts Options, stop Stopper) Result {
 	}
 	s := newSession(of)
 	s.OneJob, s.ID, s.Resumed = true, wire.SessionID(id), job.Again
-	j = s.newJob(job, opts)
+	j.jobRun = s.newJob(job, opts)
 	j.name = job.Again
 	if err := j.check(); err != nil {
 		return j.refuse(runs.OutcomeUsage, runs.ExitUsage, err)
 	}
-	notes := s.dedicate(j, j.earlierSize())
+	notes := s.dedicate(j.jobRun, j.earlierSize())
 	if err := j.open(func() error { return j.reopen(ctx) }); err != nil {
 		return j.refuse(runs.OutcomeUsage, runs.ExitUsage, err)
 	}
@@ -58,7 +61,7 @@ func takeOver(ctx context.Context, job Job, opts Options, stop Stopper) Result {
 	case len(s.Keys.Sweeps) > 1:
 		return j.endBeforeOthers(end, err)
 	}
-	r := j.endWithSession(end, err)
+	r := s.endWith(j.jobRun, end, err)
 	if opts.Killed != nil && !r.Resumable {
 		s.tellEnd(nil)
 	}
@@ -66,7 +69,7 @@ func takeOver(ctx context.Context, job Job, opts Options, stop Stopper) Result {
 }
 
 // earlierSize is what the earlier launcher has asked of queues.
-func (j *jobRun) earlierSize() sites.Needs {
+func (j takenRun) earlierSize() sites.Needs {
 	if k := j.opts.Killed; k != nil {
 		return k.Size.size()
 	}
@@ -74,7 +77,7 @@ func (j *jobRun) earlierSize() sites.Needs {
 }
 
 // reopen opens the records of the earlier launcher, and makes the job the one that it had.
-func (j *jobRun) reopen(ctx context.Context) (err error) {
+func (j takenRun) reopen(ctx context.Context) (err error) {
 	s := j.session
 	if err := s.Open(ctx, j.out.Path); err != nil {
 		return err
@@ -99,7 +102,7 @@ func (j *jobRun) reopen(ctx context.Context) (err error) {
 
 // leave ends a launcher that has taken a run over and cannot, or is not to, finish it. The sites keep
 // their results.
-func (j *jobRun) leave(err error) Result {
+func (j takenRun) leave(err error) Result {
 	j.left = true
 	j.session.Leave()
 	j.close()
@@ -111,17 +114,17 @@ func (j *jobRun) leave(err error) Result {
 }
 
 // endBeforeOthers ends a sweep of a killed session, and leaves the sites to its other sweeps.
-func (j *jobRun) endBeforeOthers(end core.JobEnded, err error) Result {
+func (j takenRun) endBeforeOthers(end core.JobEnded, err error) Result {
 	s := j.session
 	j.stop(runs.OutcomeInterrupted, false) // unless it has ended
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
-	for late := time.Now().Add(haltPatience); j.atNode() && time.Now().Before(late); {
+	for late := time.Now().Add(haltPatience); s.leads(j.jobID) && time.Now().Before(late); {
 		<-tick.C
 	}
 	s.Leave()
 	if j.left = end.Outcome == runs.OutcomeSites; !j.left {
-		j.forgetKeys()
+		s.ForgetSweep(j.name)
 	}
 	j.close()
 	return j.conclude(end, err)

@@ -47,21 +47,21 @@ func (s *Session) RunJob(ctx context.Context, job Job, opts Options, stop Stoppe
 	for _, r := range s.Provisioned() {
 		r.TellBound()
 	}
-	end, err := j.execute(ctx, stop, j.ownStdin)
+	end, err := j.execute(ctx, stop, func() error { return s.moveStdin(j) })
 	if err != nil && end.Outcome == runs.OutcomeSites {
 		err = s.explain(err)
 	}
 	j.close()
-	j.forgetKeys()
+	s.ForgetSweep(j.name)
 	_, used := j.meter.Read(time.Now())
 	s.Events.Emit(runs.JobCounted{Job: j.name, Used: used})
 	return j.conclude(end, err)
 }
 
-// ownStdin takes the copy of the standard input that the job's command has made. The job may outlive that command.
-func (j *jobRun) ownStdin() error {
+// moveStdin gives a job the copy of the standard input that its command has made. The job may outlive that command.
+func (s *Session) moveStdin(j *jobRun) error {
 	from := j.job.Stdin
-	if dir, _ := j.session.State.SessionPath(j.session.Name); filepath.Dir(from) != dir {
+	if dir, _ := s.State.SessionPath(s.Name); filepath.Dir(from) != dir {
 		return nil
 	}
 	j.job.Stdin = j.stdinCopy()

@@ -70,8 +70,8 @@ func (b *queueSite) current(s *growScript) bool {
 	return s != nil && s.spec.Resources.Walltime == b.job(1).Resources.Walltime
 }
 
-// PilotsAlone returns how many pilots the site's hub may submit while it manages a sweep.
-func (r *Site) PilotsAlone() int {
+// PilotsAlone returns how many pilots a site's hub may submit while it manages a sweep.
+func PilotsAlone(r *Site) int {
 	b, ok := r.kind.(*queueSite)
 	if !ok {
 		return 0
@@ -251,7 +251,7 @@ func (b *queueSite) growTexts(ctx context.Context, hub wire.NodeID) (*gat.Submit
 		if _, err := r.gat.Grow(ctx, probe, file); err != nil {
 			return nil, err
 		}
-		token := newToken(wire.RolePilot, joinsPerPilot*(most+r.PilotsAlone()))
+		token := newToken(wire.RolePilot, joinsPerPilot*(most+PilotsAlone(r)))
 		if err := b.equip(ctx, &s.spec, token); err != nil {
 			return nil, err
 		}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/resume"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -37,7 +38,7 @@ func (s *Session) Terms(name string, sweep *supply.Demand) job.Terms {
 		terms.Shared, terms.Queue = now, terms.Queue && later
 	}
 	if terms.Queue {
-		terms.Pilots = r.PilotsAlone()
+		terms.Pilots = provision.PilotsAlone(r)
 	}
 	return terms
 }
@@ -78,6 +79,13 @@ func (s *Session) makeAuthority() (err error) {
 		return err
 	}
 	return s.Keys.Save(s.Run.Path)
+}
+
+// ForgetSweep says that no other launcher is to take a run over.
+func (s *Session) ForgetSweep(run string) {
+	if err := s.Keys.Forget(run); err != nil {
+		s.Log.Warn("keys not removed", "error", err)
+	}
 }
 
 // EarlierSites returns the sites that may have gone on since the earlier launcher died.
