@@ -95,6 +95,9 @@ func (u *sessionUser) awaitPs(text string) {
 	u.does("until zorilla ps | grep '"+text+"'; do sleep 0.5; done", "")
 }
 
+// sessionPID is a word of sh for the process of the default session.
+const sessionPID = `$(sed -n 's/.*"pid":\([0-9]*\).*"name":"default".*/\1/p' ~/zorilla/runs/*/ledger.jsonl)`
+
 func hostSite(h *testbed.Host, slots int) string {
 	return fmt.Sprintf("[site.%s]\nurl = \"ssh://%s@%s\"\nslots = %d\nuse = \"all\"\n", h.Name, h.User, h.Addr, slots)
 }
@@ -134,16 +137,15 @@ func TestSessionOnAHost(t *testing.T) {
 	u.does(`cat ~/zorilla/runs/*/events.jsonl | grep '"transfer"' | tail -1`, `"up":[23]\d{7},`)
 
 	// This machine sleeps, twice, until all is gone from the host.
-	const pid = `$(sed -n 's/.*"pid":\([0-9]*\).*"name":"default".*/\1/p' ~/zorilla/runs/*/ledger.jsonl)`
-	defer u.command("kill -CONT " + pid).Run()
+	defer u.command("kill -CONT " + sessionPID).Run()
 	for range 2 {
-		u.does("kill -STOP "+pid, "")
+		u.does("kill -STOP "+sessionPID, "")
 		u.Exec(lab, "sh", "-c", "while ls -d /tmp/zorilla-*/s-*; do sleep 0.5; done")
-		u.does("kill -CONT "+pid+"; zorilla run hostname", "(?m)^lab$")
+		u.does("kill -CONT "+sessionPID+"; zorilla run hostname", "(?m)^lab$")
 	}
 
 	// Its process is killed.
-	u.does("kill -KILL "+pid, "")
+	u.does("kill -KILL "+sessionPID, "")
 	u.awaitPs("dead")
 	u.does("zorilla run hostname; test $? = 2", "its process was killed")
 	u.does("zorilla down; test $? = 1 && zorilla down", "(?s)zorilla gc.*no session is up")
@@ -187,4 +189,29 @@ func TestSessionInAQueue(t *testing.T) {
 	u.does("while zorilla run -q sleep 2; do echo ran; done", "(?s)ran.*core hours are used up")
 	u.does("zorilla down", "is down")
 	das.NoLeftovers(t)
+}
+
+// TestSessionSleepsInAQueue: this machine sleeps until hub and pilot have left the cluster. Later the session
+// is killed in the middle of a sweep, whose rest needs a new pilot.
+func TestSessionSleepsInAQueue(t *testing.T) {
+	longTest(t)
+	for name, scratch := range map[string]string{"pilot from the hub": "", "shared scratch": "scratch = '/shared'\n"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			grid := testbed.Clusters(t, testbed.Spec{Name: "das", System: testbed.Slurm, Nodes: 1, Shared: "/shared"})
+			das := grid.Clusters[0]
+			u := newSessionUser(t, grid.Net, fmt.Sprintf("[site.das]\nurl = %q\n%s", launchertest.QueueURL(das), scratch))
+			u.does("zorilla up --cores 2 --lease 30s", "is up")
+			defer u.command("kill -CONT " + sessionPID).Run()
+			u.does("kill -STOP "+sessionPID, "")
+			u.Exec(das.Head, "sh", "-c", "while pgrep -f '[a]gent [a-z0-9]* -$'; do sleep 0.5; done")
+			u.does("kill -CONT "+sessionPID+"; zorilla run hostname", "(?ms)with its --cores 2.*^das1$")
+
+			u.does("zorilla run --out out --array 1-15 sleep 1 & until grep -qs ,done, out/tasks.csv; do sleep 0.2; done; kill -KILL "+sessionPID+"; wait", "has gone away")
+			u.Exec(das.Head, "scancel", "--user", das.Head.User)
+			u.does("zorilla down; test $? = 1", "it had a sweep.*zorilla attach")
+			u.does("zorilla attach", "15 of 15 tasks done")
+			das.NoLeftovers(t)
+		})
+	}
 }
