@@ -121,6 +121,10 @@ func (js *jobs) tickOffices(now time.Duration) time.Duration {
 
 // heed takes a verified advert. In a sweep that has managers it is a sign of life of its primary.
 func (js *jobs) heed(now time.Duration, ad *wire.Advert) {
+	if c := js.hostedJob(ad.Job); c != nil {
+		c.Remind(now, ad, js.jobEffects())
+		js.absorb(now)
+	}
 	if ad.Beat == 0 {
 		return
 	}

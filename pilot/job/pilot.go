@@ -16,6 +16,7 @@ type Pilot struct {
 	primary wire.NodeID
 	lease   time.Duration
 	heard   time.Duration // when something last came from the primary
+	renewed time.Duration // when it last showed that it counts on this pilot
 	ended   bool          // its workers were, because that is long ago
 	first   uint64        // the lowest claim that it was granted
 	size    int
@@ -73,7 +74,7 @@ type worker struct {
 
 // NewPilot returns the Pilot for a job's first grant.
 func NewPilot(now time.Duration, primary wire.NodeID, g *wire.Grant) *Pilot {
-	c := &Pilot{job: g.Job, epoch: g.Epoch, primary: primary, lease: g.Lease, heard: now, first: g.Seq, backoff: repeatFirst, program: &g.Program}
+	c := &Pilot{job: g.Job, epoch: g.Epoch, primary: primary, lease: g.Lease, heard: now, renewed: now, first: g.Seq, backoff: repeatFirst, program: &g.Program}
 	c.leader, c.launcher = Leader{Node: primary, By: primary}, primary
 	c.ledAt = now
 	if c.program.Table != "" {
@@ -130,6 +131,7 @@ func (c *Pilot) Renew(now time.Duration, lease time.Duration, fx *Effects) {
 		c.lease = lease
 	}
 	c.Heard(now)
+	c.renewed = now
 	c.queueing(fx, func(sx *sweep.Effects) { c.queue.Renewed(now, sx) })
 }
 

@@ -114,6 +114,16 @@ func TestKilledAtAnyTime(t *testing.T) {
 	}
 }
 
+// TestPilotsTakenForDead: the launcher drops all pilots, which live. They work for it again.
+func TestPilotsTakenForDead(t *testing.T) {
+	x := evening(t, nightLease)
+	for _, p := range x.pilots() {
+		p.spot.trouble = x.k.Now()
+		x.input(x.home(), func(n *node) { n.core.Gone(x.local(n), p.id, "it was silent") })
+	}
+	x.morning(t, eveningTasks)
+}
+
 // TestManagersHostKilled: a pilot takes over, and also runs the tasks of a pilot that dies later.
 func TestManagersHostKilled(t *testing.T) {
 	x := evening(t, nightLease)
