@@ -29,29 +29,49 @@ func (p *programs) command(h *launchertest.Bench, args ...string) *exec.Cmd {
 func (p *programs) sessions(b *testing.B) {
 	b.Run("first-output", p.sessionFirstOutput)
 	b.Run("python-pool", p.pythonPool)
+	b.Run("slurm-commands", p.slurmCommands)
+}
+
+// reportSeconds runs a command that prints lines of a number and its unit.
+func reportSeconds(b *testing.B, cmd *exec.Cmd) {
+	out, err := cmd.Output()
+	if err != nil {
+		b.Fatal(err)
+	}
+	for line := range strings.Lines(string(out)) {
+		seconds, unit := 0.0, ""
+		if _, err := fmt.Sscan(line, &seconds, &unit); err != nil {
+			b.Fatalf("%q: %v", line, err)
+		}
+		b.ReportMetric(seconds, unit)
+	}
+}
+
+// slurmCommands times 1,000 sbatch, which may take 10 s, and squeue with 10,000 jobs, which may take 0.1 s.
+func (p *programs) slurmCommands(b *testing.B) {
+	const script = `exec 2>&1
+		TIMEFORMAT='%R s-1000-sbatch'
+		time for _ in {1..1000}; do sbatch -Q --hold --wrap true; done
+		sbatch -Q --hold -a 1-9000 --wrap true
+		TIMEFORMAT='%R s-squeue'
+		time [ $(squeue -h | wc -l) = 10000 ]
+		scancel --me`
+	h := launchertest.NewBench(b, nil)
+	for b.Loop() {
+		cmd := p.command(h, p.zorilla, "slurm", "-q", "bash", "-ec", script)
+		cmd.Dir, cmd.Stderr = b.TempDir(), os.Stderr
+		reportSeconds(b, cmd)
+	}
 }
 
 // pythonPool compares calls that do nothing with those of dask.distributed.
 func (p *programs) pythonPool(b *testing.B) {
-	env, h := b.TempDir(), launchertest.NewBench(b, nil)
-	if out, err := exec.Command("sh", "-c", `python3 -m venv "$0" && "$0"/bin/pip -q install distributed`, env).CombinedOutput(); err != nil {
-		b.Fatalf("%v: %s", err, out)
-	}
+	env, h := testbed.Venv(b, "dask", "distributed"), launchertest.NewBench(b, nil)
 	source, _ := filepath.Abs("../../python")
 	for b.Loop() {
 		cmd := p.command(h, filepath.Join(env, "bin", "python"), "-B", filepath.Join(source, "tests", "beside_dask.py"))
 		cmd.Env, cmd.Stderr = append(cmd.Env, "PYTHONPATH="+source, "PATH="+p.dir+":"+os.Getenv("PATH")), os.Stderr
-		out, err := cmd.Output()
-		if err != nil {
-			b.Fatal(err)
-		}
-		for line := range strings.Lines(string(out)) {
-			seconds, unit := 0.0, ""
-			if _, err := fmt.Sscan(line, &seconds, &unit); err != nil {
-				b.Fatalf("%q: %v", line, err)
-			}
-			b.ReportMetric(seconds, unit)
-		}
+		reportSeconds(b, cmd)
 	}
 }
 
