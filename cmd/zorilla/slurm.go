@@ -47,6 +47,7 @@ those that they replace go to .zorilla-jobs. Jobs that run at the same time do n
 each other's files: if two change one, the second lies beside it as NAME.zorilla-JOB.
 What a job removes stays here. A job whose dependency has failed is cancelled.
 Partitions, accounts and --exclusive are ignored. sacct knows the jobs of a week.
+srun passes no standard input on; -i FILE gives it one.
 
 Examples:
    zorilla slurm snakemake --executor slurm -j 200
