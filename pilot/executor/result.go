@@ -1,0 +1,116 @@
+package executor
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/worker"
+	"github.com/zorilla-grid/zorilla/staging"
+)
+
+// gather finds the files to bring home and offers them to the primary. With all it takes
+// everything that the attempt has changed, for the next attempt; if a part of that cannot be
+// had it takes nothing.
+func (t *attempt) gather(before *staging.Snapshot, all bool, result *wire.Result) {
+	if t.ctx.Err() != nil {
+		return
+	}
+	globs := t.start.Program.Outputs
+	err := t.sandbox.Renew()
+	if all && err == nil {
+		globs = nil
+		// In this order: an input that was half overwritten comes back as it was.
+		err = errors.Join(noteRemoved(t.sandbox.Root(), before), t.completeCheckpoint(result))
+	}
+	var found *staging.Collected
+	if err == nil {
+		found, err = staging.Collect(t.ctx, t.sandbox.Root(), globs, before)
+	}
+	if err != nil {
+		t.log.Warn("outputs not collected", "error", err)
+		result.Warnings = append(result.Warnings, "outputs not collected: "+err.Error())
+		result.Missing = 1
+		return
+	}
+	for _, glob := range found.Unmatched {
+		result.Warnings = append(result.Warnings, fmt.Sprintf("--output %s matches no file", glob))
+	}
+	result.Missing = uint32(min(found.Lost, math.MaxInt32))
+	for _, s := range found.Skipped {
+		if s.Reason.Lost() && len(result.Warnings) < wire.MaxWarnings {
+			name := s.Name
+			if len(name) > 200 {
+				name = name[:100] + "..." + name[len(name)-80:]
+			}
+			result.Warnings = append(result.Warnings, fmt.Sprintf("%q cannot be sent: %s %s", name, s.Reason, s.Detail))
+		}
+	}
+	if found.Set.Len() > 0 && !(all && result.Missing > 0) {
+		t.outputs = found.Set
+		t.x.Agent.Library().Add(t.start.Key.Job, found.Set)
+		set := found.Set.Name()
+		result.Root, result.Times = set.Root, set.Times
+	}
+}
+
+// leftShared tells of what came into the host's shared memory while a worker ran, and stays.
+// It may be of another program of the user's: so we do not remove it.
+func leftShared(commands []string) string {
+	slices.Sort(commands)
+	host, _ := os.Hostname()
+	text := strings.Join(commands[:min(len(commands), 3)], "; ")
+	if more := len(commands) - 3; more > 0 {
+		text += fmt.Sprintf("; and %d more", more)
+	}
+	return fmt.Sprintf("while it ran something was left in the memory of %s that programs share; if no other one of yours needs that, type there: %s", host, text)
+}
+
+// inGB writes a number of bytes for people, with two decimals.
+func inGB(n int64) string {
+	for _, u := range []struct {
+		size int64
+		name string
+	}{{1e9, "GB"}, {1e6, "MB"}} {
+		if n >= u.size {
+			return strconv.FormatFloat(math.Round(float64(n)/float64(u.size)*100)/100, 'f', -1, 64) + " " + u.name
+		}
+	}
+	return strconv.FormatInt(n, 10) + " bytes"
+}
+
+const memoryNotWatched = "--memory chose its place only: on this system nothing holds a worker to it"
+
+// exitWithin is exitOf for a program that may have a limit of memory.
+func exitWithin(p *wire.Program, e worker.Exit) wire.Exit {
+	if p.Memory > 0 && e.OverMemory {
+		return wire.Exit{Reason: wire.ExitProgram, Signal: uint8(syscall.SIGKILL), Text: fmt.Sprintf("used %s of --memory %s", inGB(e.Memory), strings.ReplaceAll(inGB(p.Memory), " ", ""))}
+	}
+	return exitOf(e)
+}
+
+// exitOf returns the end of a process as messages tell it.
+func exitOf(e worker.Exit) wire.Exit {
+	switch {
+	case e.Err != nil:
+		return wire.Exit{Reason: wire.ExitLost, Text: wire.Reason(e.Err.Error())}
+	case e.Killed:
+		return wire.Exit{Reason: wire.ExitKilled, Code: int32(e.Code), Signal: signalNumber(e.Signal)}
+	case e.Signal != 0:
+		return wire.Exit{Reason: wire.ExitProgram, Signal: signalNumber(e.Signal)}
+	}
+	return wire.Exit{Reason: wire.ExitProgram, Code: int32(e.Code)}
+}
+
+func signalNumber(s syscall.Signal) uint8 {
+	if s < 0 || s > 64 {
+		return 0
+	}
+	return uint8(s)
+}
