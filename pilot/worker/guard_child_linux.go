@@ -208,6 +208,9 @@ func children() (pids []int) {
 }
 
 func (g *guardian) descendants() ([]proc, error) {
+	if !g.reap() { // without children there is no need to read all of /proc
+		return nil, nil
+	}
 	all, err := processes()
 	if err != nil {
 		return nil, err
