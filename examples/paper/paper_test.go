@@ -3,6 +3,7 @@ package paper
 import (
 	"encoding/xml"
 	"os"
+	"slices"
 	"testing"
 	"time"
 
@@ -31,6 +32,9 @@ func TestExperiments(t *testing.T) {
 		before, after, again, _ := f.Recovery()
 		if f.Efficiency < x.Goal || f.Efficiency >= 1 || f.Lost+f.Duplicated > 0 || before != x.Workers || number == 2 && (after != 29 || again != 40) {
 			t.Error(f)
+		}
+		if far := func(s SiteFigures) bool { return s.Name == "chicago" || s.Name == "amazon" }; number == 2 && slices.ContainsFunc(f.Sites, far) {
+			t.Errorf("the run takes far nodes while near ones are free:\n%v", f)
 		}
 		overlay, nodes, err := f.Draw(t.TempDir())
 		check(t, err)

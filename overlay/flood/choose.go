@@ -36,23 +36,47 @@ func Between(a, b *Place) time.Duration {
 	case a.Hub == b.Hub || a.Site != "" && a.Site == b.Site:
 		return vivaldi.SiteDistance
 	}
-	if d := a.measured(b); d > 0 {
-		return d
+	d := a.measured(b.Hub)
+	if d == 0 {
+		d = relayed(a, b)
 	}
-	switch {
-	case a.Coordinate == nil || b.Coordinate == nil:
+	if d > 0 {
+		return d + vivaldi.SiteDistance // the way to the hubs: two sites are never closer than one
+	}
+	if a.Coordinate == nil || b.Coordinate == nil {
 		return Unknown
 	}
 	return max(vivaldi.Distance(*a.Coordinate, *b.Coordinate), vivaldi.SiteDistance)
 }
 
-// measured returns the round-trip time over a link between two places, 0 when
-// there is none.
-func (p *Place) measured(o *Place) time.Duration {
+// fewLinks is the most links of a hub that counts as being behind a firewall. Others soon have more.
+const fewLinks = 4
+
+// relayed returns the round-trip time over the best common neighbour of two places, one of which is
+// behind a firewall; else 0. Their traffic takes that way. Their coordinates tell little, for these
+// come of too few links: two sites that are equally far from home may look close to each other.
+func relayed(a, b *Place) (best time.Duration) {
+	if len(b.Links) < len(a.Links) {
+		a, b = b, a
+	}
+	if len(a.Links) > fewLinks {
+		return 0
+	}
+	for _, l := range a.Links {
+		rest := b.measured(l.ID)
+		if d := time.Duration(l.RTT)*time.Microsecond + rest; rest > 0 && (best == 0 || d < best) {
+			best = d
+		}
+	}
+	return best
+}
+
+// measured returns the round-trip time over the link to a hub, 0 when there is none.
+func (p *Place) measured(hub wire.NodeID) time.Duration {
 	if len(p.Links) == 0 {
 		return 0
 	}
-	i, found := slices.BinarySearchFunc(p.Links, o.Hub, func(l wire.HubLink, id wire.NodeID) int { return l.ID.Compare(id) })
+	i, found := slices.BinarySearchFunc(p.Links, hub, func(l wire.HubLink, id wire.NodeID) int { return l.ID.Compare(id) })
 	if !found {
 		return 0
 	}

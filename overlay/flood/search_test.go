@@ -398,3 +398,14 @@ func TestMeasured(t *testing.T) {
 		t.Errorf("chosen %v, want the place that is 0.9 ms away", got)
 	}
 }
+
+// Hubs behind firewalls talk through home, wherever they seem to be.
+func TestRelayed(t *testing.T) {
+	places := line(5, 5, 5).Places(0, &wire.Requirements{})
+	for i, micros := range []uint32{1000, 90_000, 2000} {
+		places[i].Links = []wire.HubLink{{ID: hubID(7), RTT: micros}}
+	}
+	if got := flood.Choose(places, nil, 10); !slices.Equal(got, []int{5, 0, 5}) {
+		t.Errorf("chosen %v, want the two places near home", got)
+	}
+}
