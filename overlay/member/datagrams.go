@@ -1,6 +1,7 @@
 package member
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -18,7 +19,7 @@ func (r *routing) updateHubs() {
 				near = append(near, l)
 			}
 		}
-		slices.SortStableFunc(near, func(a, b *Link) int { return r.rank(a) - r.rank(b) })
+		slices.SortStableFunc(near, func(a, b *Link) int { return cmp.Or(r.rank(a)-r.rank(b), cmp.Compare(r.distance(a), r.distance(b))) })
 		for _, l := range near[:min(len(near), wire.MaxHubs)] {
 			hubs = append(hubs, l.Peer.ID)
 		}
@@ -55,6 +56,18 @@ func (r *routing) rank(l *Link) int {
 		return 2
 	}
 	return 3
+}
+
+// distance sorts the hubs of other sites, for a pilot whose site has none. The one in use stays first
+// unless another is known to be much nearer: a second hub is for emergencies, and may be overseas.
+func (r *routing) distance(l *Link) time.Duration {
+	switch {
+	case l.Peer.Site == r.Config.Site:
+		return 0
+	case l.Peer.ID == r.defaultRoute:
+		return l.rtt() / 2
+	}
+	return cmp.Or(l.rtt(), time.Hour)
 }
 
 // sendDatagram sends a message that may get lost: over a link if there is one, else as a

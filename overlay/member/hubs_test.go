@@ -217,3 +217,18 @@ func TestRemembersTheLiving(t *testing.T) {
 		}
 	}
 }
+
+func TestFarHubStaysSecond(t *testing.T) {
+	t.Parallel()
+	for near, far := range map[string]string{"hub-a": "hub-b", "hub-b": "hub-a"} {
+		w := clusters(t, 0, map[string]string{"a": "L", "b": "L"})
+		w.add("p", wire.RolePilot, "without a hub", nil)
+		w.link("p", near, time.Millisecond)
+		w.run(time.Second)
+		w.link("p", far, 50*time.Millisecond)
+		w.run(30 * time.Second)
+		if hubs := w.node("p").Hubs(); len(hubs) != 2 || w.names[hubs[0]] != near {
+			t.Errorf("the pilot has the hubs %v, want %s first", hubs, near)
+		}
+	}
+}
