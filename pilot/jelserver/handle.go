@@ -16,9 +16,8 @@ import (
 )
 
 const (
-	ioTime     = 30 * time.Second // to send a request, and to read its response
-	lingerTime = 2 * time.Second  // to send the rest of a request that was refused
-	maxLinger  = 16 << 20         // bytes of that
+	ioTime    = 30 * time.Second // to send a request, and to read its response
+	maxLinger = 16 << 20         // bytes that are read of a request that was refused
 )
 
 // serve answers the one request of a connection. Errors of the connection concern only the client.
@@ -30,7 +29,9 @@ func (w *Worker) serve(c net.Conn) {
 	if refused != nil {
 		// Closing with unread bytes would reset the connection before the client has read why.
 		refused.write(c)
-		c.SetDeadline(time.Now().Add(lingerTime))
+		if tcp, ok := c.(*net.TCPConn); ok {
+			tcp.CloseWrite()
+		}
 		io.CopyN(io.Discard, c, maxLinger)
 		return
 	}
@@ -103,6 +104,9 @@ func (w *Worker) ask(kind wire.PoolKind, body []byte) *response {
 		w.joined.Store(true)
 	}
 	entries, _ := w.server.read(w.history)
+	if a.Event > uint64(len(entries)) { // the pilot has dropped the job, and taken it up again
+		return refusal(statusConflict, pool.Ended)
+	}
 	return &response{statusOK, entries[a.Event-1].line}
 }
 

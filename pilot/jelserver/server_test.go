@@ -177,7 +177,8 @@ func TestMemberThatDoesNotRead(t *testing.T) {
 	const signals = 100
 	j := newJob(t)
 	deaf, other := j.worker("0.1"), j.worker("1.1").join(t)
-	deaf.join(t)
+	_, joined := deaf.send(t, "POST /join HTTP/1.1\r\nTOKEN\r\n")
+	io.Copy(io.Discard, joined)          // until then that request counts as open
 	_, unread := deaf.send(t, getEvents) // a pipe buffers nothing
 	for range 63 {
 		deaf.send(t, getEvents)
@@ -194,6 +195,16 @@ func TestMemberThatDoesNotRead(t *testing.T) {
 	late, err := io.ReadAll(unread)
 	if n := strings.Count(string(late), `"signal"`); n != signals {
 		t.Errorf("the late reader gets %d of %d signals (%v)", n, signals, err)
+	}
+}
+
+func TestWorkerOutlivesItsJob(t *testing.T) {
+	j := newJob(t)
+	old := j.worker("0.1").client(t)
+	j.server.Drop(wire.JobID{})
+	j.worker("1.1").join(t)
+	if e, err := old.Join(t.Context(), ""); err == nil {
+		t.Errorf("it joins: %+v", e)
 	}
 }
 
