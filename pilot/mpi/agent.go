@@ -39,9 +39,7 @@ func runAgent(args []string) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	i := slices.IndexFunc(p.Workers, func(w Worker) bool {
-		return host == w.Name || host == roster.Name(w.Rank) || strings.HasPrefix(w.Host+".", host+".")
-	})
+	i := p.find(host)
 	if i < 0 {
 		return 0, fmt.Errorf("the job has no worker on %s; leave out the hosts that the command names", host)
 	}
@@ -64,6 +62,15 @@ func runAgent(args []string) (int, error) {
 		err = fmt.Errorf("worker %d on %s: %w", p.Workers[i].Rank, p.Workers[i].Host, err)
 	}
 	return status, err
+}
+
+// find returns the index of the worker that a name means, or -1. The names in the files of hosts come
+// first: a real host may be called worker-1 too.
+func (p *Plan) find(name string) int {
+	if i := slices.IndexFunc(p.Workers, func(w Worker) bool { return name == w.Name || name == roster.Name(w.Rank) }); i >= 0 {
+		return i
+	}
+	return slices.IndexFunc(p.Workers, func(w Worker) bool { return strings.HasPrefix(w.Host+".", name+".") })
 }
 
 // readArguments skips the options of ssh and rsh, before the host and after it.

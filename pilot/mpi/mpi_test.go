@@ -56,3 +56,12 @@ func TestInstallation(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestFind(t *testing.T) {
+	p := Plan{Workers: []Worker{{Rank: 0, Name: "10.0.0.1", Host: "worker-1"}, {Rank: 1, Name: "10.0.0.2", Host: "node7.lab"}}}
+	for name, want := range map[string]int{"worker-0": 0, "worker-1": 1, "10.0.0.2": 1, "node7": 1, "node": -1} {
+		if got := p.find(name); got != want {
+			t.Errorf("%s means worker %d, want %d", name, got, want)
+		}
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"io"
 	"net"
+	"os"
 	"slices"
 	"strings"
 	"syscall"
@@ -32,6 +33,16 @@ func TestBytes(t *testing.T) {
 	status, err := run(t, "sh", "-c", `cat; printf %s "$0" >&2; exit 3`, "\xff").Wait(bytes.NewReader(input), &stdout, &stderr)
 	if status != 3 || err != nil || !bytes.Equal(stdout.Bytes(), input) || stderr.String() != "\xff" {
 		t.Errorf("status %d, %v, %d of %d bytes, %q", status, err, stdout.Len(), len(input), &stderr)
+	}
+}
+
+func TestPathWithEqualsSign(t *testing.T) {
+	program := t.TempDir() + "/rate=0.1"
+	if err := os.Symlink("/bin/sh", program); err != nil {
+		t.Fatal(err)
+	}
+	if status, err := run(t, program, "-c", "exit 3").Wait(strings.NewReader(""), io.Discard, io.Discard); status != 3 {
+		t.Errorf("status %d, %v", status, err)
 	}
 }
 

@@ -83,6 +83,9 @@ func (s *server) start(l *link, first *start) (*process, error) {
 	if len(words.Args) == 0 {
 		words.Args = []string{cmp.Or(os.Getenv("SHELL"), "sh")}
 	}
+	if before, _, ok := strings.Cut(words.Args[0], "="); ok && strings.Contains(before, "/") { // env would take that path for a variable
+		words.Args = append([]string{"/bin/sh", "-c", `exec "$0" "$@"`}, words.Args...)
+	}
 	// env looks for the program with the command's own PATH, directory and namespace.
 	cmd := exec.Command("/usr/bin/env", words.Args...)
 	cmd.Dir = s.directory(string(first.Dir))
