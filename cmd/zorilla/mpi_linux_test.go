@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
 
@@ -34,6 +35,7 @@ func TestMPIAtSlurm(t *testing.T) { atNodes(t, testbed.Slurm, 2, "hosts", withMP
 // The scripts have these commands:
 //
 //	on HOST USER LINE   runs a line of sh
+//	outage              cuts host c off for 25 s, in which its links end
 //	traffic             prints the bytes and packets that have reached host c from outside, and left it
 func TestMPIOverSites(t *testing.T) {
 	env := withMPIs(t)
@@ -51,6 +53,11 @@ func TestMPIOverSites(t *testing.T) {
 		if ts.Stdout().Write(out); (err != nil) != neg {
 			ts.Fatalf("the line has ended with %v", err)
 		}
+	}
+	p.Cmds["outage"] = func(*testscript.TestScript, bool, []string) {
+		wan.Sites[1].Cut()
+		time.Sleep(25 * time.Second)
+		wan.Sites[1].Restore()
 	}
 	p.Cmds["traffic"] = func(ts *testscript.TestScript, _ bool, _ []string) {
 		c, sum := wan.Sites[1], testbed.Traffic{}

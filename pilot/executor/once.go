@@ -142,11 +142,17 @@ func (o *once) reach(ctx context.Context, rank int) (net.Conn, error) {
 func (o *once) ask(ctx context.Context, rank int, op access.Op) (c net.Conn, err error) {
 	t, key := o.t, o.t.start.Key
 	key.Rank = uint32(rank)
-	if node := t.table.Member(rank).Node; node == t.roster.Self() {
+	switch node := t.table.Member(rank).Node; {
+	case node == t.roster.Self():
 		var other net.Conn
 		c, other = net.Pipe()
 		go t.x.Access(t.agent, other, transport.Peer{ID: node})
-	} else if c, err = t.roster.Open(ctx, node, wire.StreamAccess); err != nil {
+	case op == access.Command && t.net != nil: // the command ends with this connection, so that must outlast an outage
+		c, err = t.net.DialPilot(ctx, rank)
+	default:
+		c, err = t.roster.Open(ctx, node, wire.StreamAccess)
+	}
+	if err != nil {
 		return nil, err
 	}
 	return c, access.Ask(ctx, c, access.Request{Op: op, Worker: key})
@@ -199,6 +205,9 @@ const releaseGrace = 5 * time.Second
 func (o *once) attend(spec *worker.Spec, offer mpi.Offer) error {
 	defer close(o.met)
 	t := o.t
+	if t.net != nil {
+		t.net.ServePilots(func(c net.Conn, from transport.Peer) { t.x.Access(t.agent, c, from) })
+	}
 	var c net.Conn
 	select {
 	case c = <-o.meetings:

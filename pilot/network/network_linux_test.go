@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	jobs "github.com/zorilla-grid/zorilla/pilot/job"
@@ -22,7 +23,9 @@ func TestSockets(t *testing.T) {
 		defer host.Close()
 		go func() {
 			for c, err := host.Accept(); err == nil; c, err = host.Accept() {
-				io.WriteString(c, "host")
+				if from, to := c.RemoteAddr().(*net.TCPAddr), c.LocalAddr().(*net.TCPAddr); to.IP.IsLoopback() || !from.IP.IsLoopback() {
+					io.WriteString(c, "host") // from loopback no other host would be reached
+				}
 				c.Close()
 			}
 		}()
@@ -71,6 +74,28 @@ except ConnectionResetError: print("reset")`)
 		w.tell(0, core.WorkerChanged{Change: jobs.Lost})
 		client.want("reset")
 	})
+}
+
+func TestDialPilot(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, ways()[0])
+	a, b := w.pilot(), w.pilot()
+	server, client := w.worker(a, 0), w.worker(b, 1)
+	if _, err := client.DialPilot(t.Context(), 0); !errors.Is(err, errRefused) {
+		t.Errorf("where nobody serves: %v", err)
+	}
+	server.ServePilots(func(c net.Conn, from transport.Peer) {
+		defer c.Close()
+		c.Read(make([]byte, 1))
+		c.Write(from.ID[:])
+	})
+	c := must(client.DialPilot(t.Context(), 0))
+	b.ep.HangUp(w.primary.ep.ID())
+	must(c.Write([]byte{1}))
+	w.link(b, w.primary)
+	if got, want := must(io.ReadAll(c)), b.ep.ID(); !slices.Equal(got, want[:]) {
+		t.Errorf("after a broken link it answers %x, want %x", got, want[:])
+	}
 }
 
 func TestOnlyWithGrant(t *testing.T) {

@@ -143,6 +143,7 @@ type request struct {
 	ToPort   uint16        `cbor:"6,keyasint,omitempty"`
 	ID       uint64        `cbor:"7,keyasint,omitempty"` // of the connection, at the pilot that asks
 	Setup    time.Duration `cbor:"8,keyasint,omitempty"` // how long it took to open the stream
+	ToPilot  bool          `cbor:"9,keyasint,omitempty"` // see [Worker.DialPilot]
 }
 
 const (

@@ -90,21 +90,30 @@ func BenchmarkNear(b *testing.B) {
 			b.ReportMetric(loopback/ours, "x-loopback")
 			b.ReportMetric(seconds(nil, w.relays(host))/ours, "x-TLS-relays")
 			b.ReportMetric(loopback/seconds(w.worker(p, 2), server), "x-loopback-on-one-host")
+		})
+	}
+}
 
+// BenchmarkStart measures what the network adds to the start of a worker. This binary stands for the
+// pilot's, which is built with CGO_ENABLED=0.
+func BenchmarkStart(b *testing.B) {
+	for _, way := range ways() {
+		b.Run(way.name, func(b *testing.B) {
+			w := newWorld(b, way)
+			p := w.pilot()
+			self := w.worker(p, 0).self
 			start := func(join bool) float64 {
-				return median(15, func() float64 {
-					began := time.Now()
-					var in *Worker
-					if join {
-						in = must(p.Join(p.rosters.Job(testJob), wire.Attempt{Rank: 2, Attempt: 1}))
-						defer in.Close()
-					}
-					argv := in.Wrap([]string{"true"})
-					must(0, exec.Command(argv[0], argv[1:]...).Run())
-					return time.Since(began).Seconds() * 1000
-				})
+				began := time.Now()
+				var in *Worker
+				if join {
+					in = must(p.Join(p.rosters.Job(testJob), self))
+					b.Cleanup(in.Close)
+				}
+				argv := in.Wrap([]string{"true"})
+				must(0, exec.Command(argv[0], argv[1:]...).Run())
+				return time.Since(began).Seconds() * 1000
 			}
-			b.ReportMetric(start(true)-start(false), "ms-more-to-start")
+			b.ReportMetric(median(31, func() float64 { return start(true) - start(false) }), "ms-more-to-start")
 		})
 	}
 }

@@ -71,7 +71,9 @@ func (w *Worker) connect(port uint16, to netip.AddrPort, accept func() (net.Conn
 	default:
 		neighbour := w.job.worker(rank)
 		if neighbour == nil {
-			return w.connectFar(port, rank, to.Port(), accept)
+			r := w.request(kindConnect, rank)
+			r.FromPort, r.ToPort = port, to.Port()
+			return w.connectFar(w.life, r, accept)
 		}
 		far, err = neighbour.way.Dial(w.life, at(w.self, port), to.Port())
 	}
@@ -116,11 +118,11 @@ func (w *Worker) request(kind uint8, rank int) request {
 	return request{Job: w.job.roster.ID(), Kind: kind, From: w.self, To: wire.Attempt{Rank: uint32(rank), Attempt: table.Member(rank).Attempt}}
 }
 
-// connectFar is connect for a worker of another pilot.
-func (w *Worker) connectFar(port uint16, rank int, toPort uint16, accept func() (net.Conn, error)) error {
-	j, r := w.job, w.request(kindConnect, rank)
-	r.FromPort, r.ToPort, r.ID = port, toPort, j.node.lastID.Add(1)
-	s, err := j.ask(w.life, &r, connectTimeout)
+// connectFar is connect for a worker of another pilot. The context bounds only the wait for its answer.
+func (w *Worker) connectFar(ctx context.Context, r request, accept func() (net.Conn, error)) error {
+	j := w.job
+	r.ID = j.node.lastID.Add(1)
+	s, err := j.ask(ctx, &r, connectTimeout)
 	if err != nil {
 		return err
 	}
@@ -204,7 +206,7 @@ func (w *Worker) accept(s *transport.Stream, r request) bool {
 	if !n.reserve() {
 		return false
 	}
-	near, err := w.way.Dial(w.life, at(r.From, r.FromPort), r.ToPort)
+	near, err := w.dialFor(s.Peer(), r)
 	if err != nil {
 		n.release()
 		return false
@@ -218,6 +220,21 @@ func (w *Worker) accept(s *transport.Stream, r request) bool {
 		n.release()
 	}()
 	return true
+}
+
+// dialFor connects to what a request names: a port of the worker, or its pilot.
+func (w *Worker) dialFor(from transport.Peer, r request) (net.Conn, error) {
+	if !r.ToPilot {
+		return w.way.Dial(w.life, at(r.From, r.FromPort), r.ToPort)
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.servePilot == nil {
+		return nil, errRefused
+	}
+	ours, theirs := net.Pipe()
+	go w.servePilot(theirs, from)
+	return ours, nil
 }
 
 // resume carries a connection on over a new stream, and reports whether there is such a connection.

@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/network/sock"
 	"github.com/zorilla-grid/zorilla/pilot/roster"
@@ -22,7 +23,7 @@ import (
 const flushPatience = 10 * time.Second
 
 // A Worker is one attempt's place in its job's network. A nil Worker is one on the host's network:
-// all methods but Serve work on it.
+// all methods but Serve, DialPilot and ServePilots work on it.
 type Worker struct {
 	job       *job
 	self      wire.Attempt
@@ -36,6 +37,8 @@ type Worker struct {
 	services map[netip.AddrPort]Service
 	outboxes map[int]chan []byte     // of datagrams, by rank
 	outside  map[uint16]*net.UDPConn // the host's sockets, by the worker's port
+
+	servePilot func(net.Conn, transport.Peer)
 }
 
 // A Service returns what a worker's connection is joined to. An error refuses the connection.
@@ -168,6 +171,32 @@ func (w *Worker) Serve(host string, port uint16, s Service) error {
 	defer w.mu.Unlock()
 	w.services[at] = s
 	return nil
+}
+
+// DialPilot connects to the pilot of a worker elsewhere. Unlike a stream, and like the connections
+// of programs, this outlasts a link that breaks.
+func (w *Worker) DialPilot(ctx context.Context, rank int) (net.Conn, error) {
+	r := w.request(kindConnect, rank)
+	r.ToPilot = true
+	ours, theirs := net.Pipe()
+	answered := make(chan error, 2)
+	go func() {
+		answered <- w.connectFar(ctx, r, func() (net.Conn, error) {
+			answered <- nil
+			return theirs, nil
+		})
+	}()
+	if err := <-answered; err != nil {
+		return nil, err
+	}
+	return ours, nil
+}
+
+// ServePilots takes the connections of [Worker.DialPilot], which any pilot of the job may make. Serve closes them.
+func (w *Worker) ServePilots(serve func(c net.Conn, from transport.Peer)) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.servePilot = serve
 }
 
 // at returns a port of an attempt.

@@ -81,6 +81,9 @@ func (w *Worker) connect(c *call) error {
 		return s.connect(at)
 	}
 	at := w.target(to)
+	if !at.IsValid() && to.Addr().Is4() && to.Addr().IsGlobalUnicast() && w.net.has(s.local().Addr()) {
+		at = w.net.hold.Addr // it is bound to loopback, and reaches no other host by itself
+	}
 	if !s.tcp || !at.IsValid() {
 		return errPass
 	}

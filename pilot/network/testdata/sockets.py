@@ -92,6 +92,8 @@ same(ask("zorilla", 80), b"host")
 same(ask("localhost", 5432), b"host")
 for host in sys.argv[2:]:  # an address of the host
     same(ask(host, taken), b"host")
+    with socket.create_connection((host, taken), source_address=(me, 0)) as c:
+        same(c.recv(9), b"host")
 
 for host in (server, "127.0.0.1"):
     with socket.socket(type=SOCK_DGRAM) as s:
@@ -107,8 +109,9 @@ with socket.socket(type=SOCK_DGRAM) as s:
 
 # A signal and a timeout end a call that blocks.
 quiet = socket.create_server(("", 0))
-signal.signal(signal.SIGALRM, lambda *_: 1 / 0)
-fails(ZeroDivisionError, lambda: (signal.setitimer(signal.ITIMER_REAL, 0.02), quiet.accept()))
+signal.signal(signal.SIGALRM, lambda *_: (signal.signal(signal.SIGALRM, lambda *_: None), 1 / 0))
+fails(ZeroDivisionError, lambda: (signal.setitimer(signal.ITIMER_REAL, 0.02, 1), quiet.accept()))  # the first may come too early
+signal.setitimer(signal.ITIMER_REAL, 0)
 quiet.setsockopt(SOL_SOCKET, socket.SO_RCVTIMEO, struct.pack("ll", 0, 1000))
 fails(BlockingIOError, quiet.accept)
 print("ok")
