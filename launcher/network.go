@@ -6,11 +6,9 @@ import (
 	"fmt"
 
 	"github.com/zorilla-grid/zorilla/launcher/runs"
-	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/job"
-	"github.com/zorilla-grid/zorilla/pilot/network"
 )
 
 func (job *Job) checkNetwork() error {
@@ -50,14 +48,6 @@ func (job *Job) describeNetwork(n wire.Network) string {
 		return fmt.Sprintf("network: job; the workers reach each other as worker-0 to worker-%d", job.Workers-1)
 	}
 	return "network: host if all workers get their slots at one site, else job"
-}
-
-// planNetwork tells what is known, without a login, of a job's network at a site.
-func planNetwork(site *sites.Site) string {
-	if site.Local() && !site.Batch() {
-		return "the job's own network on this machine: " + network.Allowed()
-	}
-	return "each host is tried for the job's own network; zorilla sites check tells what the login node allows, and compute nodes may differ"
 }
 
 // tellNetwork tells which network the workers have got, and where that keeps their replacements.

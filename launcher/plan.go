@@ -103,7 +103,7 @@ func PlanRun(ctx context.Context, job Job, opts Options) (*plan.Plan, error) {
 			sp.Step("a pilot without %s on its PATH leaves, and says so", strings.Join(list, ", "))
 		}
 		if j.job.mayHaveNetwork(len(opts.Sites)) {
-			sp.Step("%s", planNetwork(site))
+			sp.Step("%s", plan.Network(site))
 		}
 		sp.PublicHubs(site, opts.Sites)
 		p.Sites = append(p.Sites, sp)

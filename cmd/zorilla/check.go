@@ -18,6 +18,7 @@ import (
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/check"
+	"github.com/zorilla-grid/zorilla/launcher/plan"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/words"
@@ -115,6 +116,9 @@ func checkSites(c *cli.Context, stdout, stderr *os.File) error {
 		}
 	}
 	checks := check.Sites(ctx, chosen, o)
+	for i, s := range checks {
+		plan.NoteNetwork(chosen[i], s.Network)
+	}
 	for _, s := range found {
 		printCheck(terminal.PlainFile{File: stdout}, s)
 	}
