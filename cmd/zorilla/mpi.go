@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strings"
 
 	"github.com/urfave/cli/v2"
 
@@ -19,6 +20,8 @@ import (
 func setOnce(c *cli.Context, j *launcher.Job, cmd *command.Command, script *scriptFile) error {
 	hosts := script != nil && script.Hosts > 1
 	switch {
+	case j.Sweep != nil && hosts && script.Scheduler == wire.Slurm && !c.IsSet("each") && !c.IsSet("grid"):
+		return fmt.Errorf("%s asks for %d hosts, but each task of a sweep has one; to make a job of each task, write: %s", script.file, script.Hosts, asSubmission(c))
 	case j.Sweep != nil && hosts:
 		return fmt.Errorf("%s asks for %d hosts, but each task of a sweep has one; ask for one node, or run the tasks one by one", script.file, script.Hosts)
 	case j.Sweep != nil && c.Bool("once"):
@@ -42,6 +45,21 @@ func setOnce(c *cli.Context, j *launcher.Job, cmd *command.Command, script *scri
 		j.Once.Threads = uint32(max(j.Cores, 1))
 	}
 	return nil
+}
+
+// asSubmission returns the command line that submits a job script to our own sbatch, at the same sites.
+func asSubmission(c *cli.Context) string {
+	line := []string{"zorilla", "slurm"}
+	if c.IsSet("sites") {
+		line = append(line, "--sites", c.String("sites"))
+	}
+	for _, site := range c.StringSlice("site") {
+		line = append(line, "--site", site)
+	}
+	if line = append(line, "sbatch", "--wait"); c.IsSet("array") {
+		line = append(line, "--array", strings.Join(c.StringSlice("array"), ","))
+	}
+	return terminal.ShellWords(append(line, c.Args().Slice()...))
 }
 
 // checkMPI refuses a command of which each worker would start all processes, or be alone. Before are
