@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"runtime/debug"
 
 	"github.com/urfave/cli/v2"
 
@@ -40,6 +41,7 @@ func runPaper(c *cli.Context, stdout, stderr io.Writer) error {
 	if err != nil {
 		return err
 	}
+	defer debug.SetGCPercent(debug.SetGCPercent(300)) // see run
 	f, err := x.Simulate(c.Int("scale"), c.Uint64("seed"), logTo(c, stderr))
 	if err != nil {
 		return err

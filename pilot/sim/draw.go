@@ -45,8 +45,8 @@ func (o *Overlay) Dot() string {
 func (o *Overlay) SVG() string {
 	var b strings.Builder
 	at, lo, hi := o.arrange()
-	const margin, legend = 60, 30
-	width, height := hi[0]-lo[0]+2*margin, hi[1]-lo[1]+2*margin+legend
+	const margin, legend, legendWidth = 60, 45, 520
+	width, height := max(hi[0]-lo[0]+2*margin, legendWidth), hi[1]-lo[1]+2*margin+legend
 	fmt.Fprintf(&b, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="%.0f %.0f %.0f %.0f" font-family="sans-serif" font-size="11">`+"\n",
 		lo[0]-margin, lo[1]-margin, width, height)
 	fmt.Fprintf(&b, `<rect x="%.0f" y="%.0f" width="%.0f" height="%.0f" fill="white"/>`+"\n", lo[0]-margin, lo[1]-margin, width, height)
@@ -71,22 +71,35 @@ func (o *Overlay) SVG() string {
 			}
 		}
 	}
+	var labels strings.Builder  // they lie above all nodes
+	named := make(map[int]bool) // sites; one without a hub gets the name of a pilot
+	for _, n := range o.Nodes {
+		named[n.Site] = named[n.Site] || n.Role != wire.RolePilot
+	}
 	for i, n := range o.Nodes {
 		p := at[i]
 		title := fmt.Sprintf(`<title>%s, %.1f %.1f ms</title>`, text(n.Name), n.X, n.Y)
 		switch n.Role {
 		case wire.RolePilot:
 			fmt.Fprintf(&b, `<circle cx="%.1f" cy="%.1f" r="3" fill="%s" stroke="white" stroke-width="0.5">%s</circle>`+"\n", p[0], p[1], colour(n.Site), title)
-			continue
+			if named[n.Site] {
+				continue
+			}
+			named[n.Site] = true
 		case wire.RoleHub:
 			fmt.Fprintf(&b, `<rect x="%.1f" y="%.1f" width="12" height="12" fill="%s" stroke="black">%s</rect>`+"\n", p[0]-6, p[1]-6, colour(n.Site), title)
 		default:
 			fmt.Fprintf(&b, `<path d="M%.1f %.1fl9 9 -9 9 -9 -9z" fill="%s" stroke="black">%s</path>`+"\n", p[0], p[1]-9, colour(n.Site), title)
 		}
-		fmt.Fprintf(&b, `<text x="%.1f" y="%.1f" text-anchor="middle" stroke="white" stroke-width="3" paint-order="stroke">%s</text>`+"\n", p[0], p[1]-11, text(n.Name))
+		fmt.Fprintf(&labels, `<text x="%.1f" y="%.1f" text-anchor="middle" stroke="white" stroke-width="3" paint-order="stroke">%s</text>`+"\n", p[0], p[1]-11, text(n.Name))
 	}
-	fmt.Fprintf(&b, `<text x="%.0f" y="%.0f" fill="#333">%d nodes, %d links. Diamond: launcher; square: hub; dot: pilot. Lines: connections, with the round trip between hubs; dotted: links through hubs.</text>`+"\n",
-		lo[0]-margin+10, hi[1]+margin+legend-12, len(o.Nodes), len(o.Links))
+	b.WriteString(labels.String())
+	for i, line := range []string{
+		fmt.Sprintf("%d nodes, %d links. Diamond: launcher; square: hub; dot: pilot.", len(o.Nodes), len(o.Links)),
+		"Lines: connections, with the round trip between hubs; dotted: links through hubs.",
+	} {
+		fmt.Fprintf(&b, `<text x="%.0f" y="%.0f" fill="#333">%s</text>`+"\n", lo[0]-margin+10, hi[1]+margin+18+15*float64(i), line)
+	}
 	b.WriteString("</svg>\n")
 	return b.String()
 }

@@ -1,6 +1,7 @@
 package steal
 
 import (
+	"math/bits"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -39,7 +40,7 @@ type Worker struct {
 	loans   []loan // the oldest first
 
 	results []Result // one for each task in done; only grows
-	done    map[int]bool
+	done    taskSet
 
 	reportTo ID
 	reported int // results that reportTo has
@@ -61,10 +62,25 @@ type loan struct {
 	until time.Duration
 }
 
+// taskSet has a bit for each task. It is sparse: only the leader has most of them.
+type taskSet map[int]uint64
+
+func (s taskSet) add(task int)      { s[task/64] |= 1 << (task % 64) }
+func (s taskSet) has(task int) bool { return s[task/64]>>(task%64)&1 != 0 }
+
+// firstMissing returns the first task from one on that is not in the set.
+func (s taskSet) firstMissing(task int) int {
+	for ; ; task += 64 - task%64 {
+		if missing := ^s[task/64] >> (task % 64); missing != 0 {
+			return task + bits.TrailingZeros64(missing)
+		}
+	}
+}
+
 // New returns a worker that knows nobody.
 func New(me ID, tasks, cores int, seed uint64) *Worker {
 	return &Worker{me: me, tasks: tasks, cores: cores, rand: rand.New(rand.NewPCG(seed, uint64(me))),
-		near: thief{most: nearPause}, far: thief{most: farPause}, done: make(map[int]bool), held: make(map[ID][]Range)}
+		near: thief{most: nearPause}, far: thief{most: farPause}, done: make(taskSet), held: make(map[ID][]Range)}
 }
 
 // Add tells of a member that has joined, or is alive again; near means at this site.
@@ -114,8 +130,9 @@ func (w *Worker) Finished(r Result) {
 }
 
 func (w *Worker) record(r Result) {
-	if !w.done[r.Task] {
-		w.done[r.Task], w.results = true, append(w.results, r)
+	if !w.done.has(r.Task) {
+		w.done.add(r.Task)
+		w.results = append(w.results, r)
 	}
 }
 
@@ -188,7 +205,7 @@ func (w *Worker) Step(now time.Duration) (start []int, calls []*Call, next time.
 		if w.queue[0].First++; task+1 == w.queue[0].End {
 			w.queue = w.queue[1:]
 		}
-		if !w.done[task] && !slices.Contains(w.running, task) {
+		if !w.done.has(task) && !slices.Contains(w.running, task) {
 			start, w.running = append(start, task), append(w.running, task)
 		}
 	}
@@ -272,12 +289,10 @@ func (w *Worker) audit(now time.Duration) {
 	slices.SortFunc(held, func(a, b Range) int { return a.First - b.First })
 	task := 0
 	for _, r := range held {
-		for ; task < r.First; task++ {
-			switch n := len(w.queue); {
-			case w.done[task]:
-			case n > 0 && w.queue[n-1].End == task:
+		for task = w.done.firstMissing(task); task < r.First; task = w.done.firstMissing(task + 1) {
+			if n := len(w.queue); n > 0 && w.queue[n-1].End == task {
 				w.queue[n-1].End++
-			default:
+			} else {
 				w.queue = append(w.queue, Range{task, task + 1})
 			}
 		}

@@ -3,7 +3,8 @@
 //
 //	replay STRETCH SITE=CORES...
 //
-// It prints when it joins and when it ends. The leader writes the results that count to results.json.
+// It prints when it joins and when it ends, and how much too long it has slept.
+// The leader writes the results that count to results.json.
 package main
 
 import (
@@ -15,6 +16,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/examples/firstcapture/steal"
@@ -52,6 +54,7 @@ func run(tasks []trace.Task, cores map[string]int) error {
 		return err
 	}
 	began := time.Now()
+	var overslept atomic.Int64
 	results, err := steal.Run(context.Background(), pool, steal.Program{
 		Tasks: len(tasks),
 		Joined: func(e jel.Event) int {
@@ -59,11 +62,13 @@ func run(tasks []trace.Task, cores map[string]int) error {
 			return max(1, cores[e.Site])
 		},
 		Solve: func(task int) (int64, time.Duration) {
+			due := time.Now().Add(tasks[task].Took)
 			time.Sleep(tasks[task].Took)
+			overslept.Add(int64(time.Since(due)))
 			return tasks[task].Value, tasks[task].Took
 		},
 	})
-	fmt.Println("ended", time.Now().UnixNano())
+	fmt.Println("ended", time.Now().UnixNano(), overslept.Load())
 	if err != nil {
 		return err
 	}

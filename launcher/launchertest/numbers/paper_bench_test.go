@@ -1,6 +1,7 @@
 package numbers_test
 
 import (
+	"cmp"
 	"encoding/json"
 	"flag"
 	"fmt"
@@ -208,9 +209,12 @@ func (w *paperWorld) run(replay string) *paper.Figures {
 	case <-time.After(paperPatience):
 		w.T.Fatal("not all workers have joined")
 	}
+	// The picture shows the run at work. At its start and end this machine is too busy for true round trips.
+	<-time.After(cmp.Or(x.KillAt, x.Work()/400))
+	overlay, err := s.Overlay(ctx)
+	fatalIf(w.T, err)
 	var killed time.Time
 	if x.KillAt > 0 {
-		<-time.After(x.KillAt)
 		var g errgroup.Group
 		for _, h := range w.places[paper.Nearest].Inner {
 			g.Go(h.Kill)
@@ -221,8 +225,7 @@ func (w *paperWorld) run(replay string) *paper.Figures {
 	r := <-ended
 	launchertest.WantOK(w.T, r)
 	f := x.Measure(1, log.lives(killed), w.results(r.Out))
-	overlay, err := s.Overlay(ctx)
-	fatalIf(w.T, err)
+	fmt.Printf("this machine has woken tasks late by %.1f %% of their time, which counts as lost\n", 100*log.overslept.Seconds()/x.Work().Seconds())
 	f.Overlay = w.picture(overlay)
 	return f
 }
@@ -245,6 +248,8 @@ type lifeLog struct {
 	all     chan struct{} // closed when so many have joined
 	printed map[[2]int]string
 	lost    map[[2]int]time.Time
+
+	overslept time.Duration // by all tasks; lives adds it up
 }
 
 func (l *lifeLog) hear(e runs.Event) {
@@ -272,10 +277,12 @@ func (l *lifeLog) lives(killed time.Time) map[steal.ID]*paper.Life {
 	for key, text := range l.printed {
 		var id steal.ID
 		var life paper.Life
-		switch n, _ := fmt.Sscanf(text, "joined %d %d %s\nended %d", &life.Joined, &id, &life.Site, &life.Ended); {
+		var overslept time.Duration
+		switch n, _ := fmt.Sscanf(text, "joined %d %d %s\nended %d %d", &life.Joined, &id, &life.Site, &life.Ended, &overslept); {
 		case n < 3: // it came when all was done
 			continue
-		case n == 4:
+		case n == 5:
+			l.overslept += overslept
 		case life.Site == paper.Nearest && !killed.IsZero() && l.lost[key].After(killed):
 			life.Ended, life.Killed = time.Duration(killed.UnixNano()), true
 		default:
@@ -291,12 +298,9 @@ func (w *paperWorld) picture(o runs.Overlay) *sim.Overlay {
 	p, index := new(sim.Overlay), make(map[string]int)
 	roles := map[string]wire.Role{"launcher": wire.RoleLauncher, "hub": wire.RoleHub, "pilot": wire.RolePilot}
 	for i, n := range o.Nodes {
-		node := sim.OverlayNode{Name: n.Host, Role: roles[n.Role], Site: 1 + slices.IndexFunc(w.x.Sites, func(s paper.Site) bool { return s.Name == n.Site })}
-		switch node.Role {
-		case wire.RoleLauncher:
+		node := sim.OverlayNode{Name: n.Site, Role: roles[n.Role], Site: 1 + slices.IndexFunc(w.x.Sites, func(s paper.Site) bool { return s.Name == n.Site })}
+		if node.Role == wire.RoleLauncher {
 			node.Name = "launcher"
-		case wire.RoleHub:
-			node.Name = n.Site
 		}
 		if c := n.Coordinate; c != nil {
 			node.X, node.Y = c.PositionMS[0], c.PositionMS[1]

@@ -69,8 +69,10 @@ func poolJoins(b *testing.B) {
 	fatalIf(b, g.Wait())
 	b.ReportMetric(time.Since(began).Seconds(), "s-joined")
 	b.ReportMetric(0, "ns/op")
+	began = time.Now()
 	close(x.Now)
 	x.End(5 * time.Minute)
+	b.ReportMetric(time.Since(began).Seconds(), "s-ended")
 }
 
 func meetAll(ctx context.Context, p *jel.Pool) error {
