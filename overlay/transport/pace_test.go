@@ -4,12 +4,14 @@ import (
 	"context"
 	"io"
 	"net"
+	"net/netip"
 	"slices"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/transport"
+	"github.com/zorilla-grid/zorilla/overlay/transport/memnet"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -95,10 +97,29 @@ func (s *slowConn) Close() error {
 	return s.Conn.Close()
 }
 
+// dialInMemory returns a connection to an endpoint on which a bubble's clock goes on. Rates are measured on that
+// clock: on the real one a process that waits for a processor looks like a full queue, and gets less credit.
+func dialInMemory(t *testing.T, to *testNode, kind transport.CarrierKind) net.Conn {
+	inet := memnet.New(time.Microsecond)
+	at := netip.MustParseAddrPort("198.51.100.1:4000")
+	l, err := inet.Host(at.Addr(), memnet.Rules{}).Listen(at.Port())
+	if err != nil {
+		t.Fatal(err)
+	}
+	go to.Serve(t.Context(), l, kind)
+	conn, err := inet.Host(at.Addr().Next(), memnet.Rules{}).Dial(t.Context(), 0, at)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return conn
+}
+
 // TestControlBesideBulk fills a path of 1 MB/s, with four megabytes of queue in
 // it, with bulk streams, and measures control messages there and back on the
 // same carrier.
-func TestControlBesideBulk(t *testing.T) {
+func TestControlBesideBulk(t *testing.T) { bubble(t, controlBesideBulk) }
+
+func controlBesideBulk(t *testing.T) {
 	const rate = 1e6
 	var got sync.WaitGroup
 	var mu sync.Mutex
@@ -117,7 +138,7 @@ func TestControlBesideBulk(t *testing.T) {
 			}
 		}),
 	})
-	connect(t, x, newSlowConn(listen(t, y, transport.Local)(), rate, 20*time.Millisecond), transport.Local, transport.Options{})
+	connect(t, x, newSlowConn(dialInMemory(t, y, transport.Local), rate, 20*time.Millisecond), transport.Local, transport.Options{})
 	const streams = 4
 	ctx, cancel := context.WithCancel(t.Context())
 	for range streams {
@@ -153,7 +174,7 @@ func TestControlBesideBulk(t *testing.T) {
 	if worst > 500*time.Millisecond {
 		t.Errorf("control took %v beside bulk, want less than 500ms", worst)
 	}
-	if used < 0.4 { // yamux's own window would use 13 %; a busy machine takes its share
+	if used < 0.8 {
 		t.Errorf("bulk used only %.0f %% of the path", 100*used)
 	}
 }
@@ -229,7 +250,9 @@ func (c *countConn) Write(p []byte) (int, error) {
 
 // TestLongPath sends bulk over a TCP carrier of 100 ms and 20 MB/s: the window
 // and the credit must open far enough.
-func TestLongPath(t *testing.T) {
+func TestLongPath(t *testing.T) { bubble(t, longPath) }
+
+func longPath(t *testing.T) {
 	const rate, total = 20e6, 80 << 20
 	done := make(chan struct{})
 	x, y := pair(t, transport.Config{}, transport.Config{
@@ -238,9 +261,8 @@ func TestLongPath(t *testing.T) {
 			close(done)
 		}),
 	})
-	dial := listen(t, y, transport.TCP)
 	// The delay of the way back is put on the way out: the ends cannot tell.
-	connect(t, x, newSlowConn(dial(), rate, 100*time.Millisecond), transport.TCP, transport.Options{})
+	connect(t, x, newSlowConn(dialInMemory(t, y, transport.TCP), rate, 100*time.Millisecond), transport.TCP, transport.Options{})
 	s := open(t, x, y.ID(), wire.StreamOutput)
 	begin := time.Now()
 	_, err := io.CopyN(s, zeros{}, total)
@@ -249,7 +271,7 @@ func TestLongPath(t *testing.T) {
 	<-done
 	used := total / time.Since(begin).Seconds() / rate
 	t.Logf("used %.0f %% of the path", 100*used)
-	if used < 0.4 { // yamux's own window would use 13 %; a busy machine takes its share
+	if used < 0.8 {
 		t.Errorf("used only %.0f %% of a path of 100 ms", 100*used)
 	}
 }
