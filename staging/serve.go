@@ -27,10 +27,7 @@ const (
 
 // pieceSize is how much of a blob is written at once, so that an idle timer
 // sees slow links move.
-const pieceSize = 64 << 10
-
-// answerBuffer is how much of small blobs is written at once.
-const answerBuffer = 32 << 10
+const pieceSize = 128 << 10
 
 // Counted is a source that [Serve] tells of each blob that it sends.
 type Counted interface {
@@ -84,17 +81,17 @@ func Serve(ctx context.Context, s Stream, lookup func(wire.JobID) (Source, error
 	})
 	var sourceErr error
 	g.Go(func() error { // answers
-		out := bufio.NewWriterSize(s, answerBuffer)
 		var (
+			out compress.Buffer // nil until the first want
 			buf []byte
 			job wire.JobID
 			src Source
 			no  error = ErrNotHeld
 		)
-		for first := true; ; first = false {
+		for {
 			var q want
 			var ok bool
-			if len(wants) == 0 {
+			if out != nil && len(wants) == 0 {
 				if err := out.Flush(); err != nil {
 					return w.Cause(fmt.Errorf("send chunk: %w", err))
 				}
@@ -107,8 +104,8 @@ func Serve(ctx context.Context, s Stream, lookup func(wire.JobID) (Source, error
 			if !ok {
 				return s.CloseWrite()
 			}
-			if first && q.compress {
-				out.Reset(compress.NewWriter(s))
+			if out == nil {
+				out = compress.NewBuffer(s, q.compress)
 			}
 			if src == nil || q.job != job {
 				job = q.job
@@ -146,14 +143,9 @@ func Serve(ctx context.Context, s Stream, lookup func(wire.JobID) (Source, error
 	return errors.Join(g.Wait(), sourceErr)
 }
 
-func writeBlob(out *bufio.Writer, w *Watchdog, d wire.Digest, blob []byte) error {
+func writeBlob(out io.Writer, w *Watchdog, d wire.Digest, blob []byte) error {
 	if err := wire.WriteFrame(out, &wire.BlobHeader{Digest: d, Size: uint32(len(blob))}); err != nil {
 		return err
-	}
-	if len(blob) > answerBuffer { // its pieces then need not be copied
-		if err := out.Flush(); err != nil {
-			return err
-		}
 	}
 	for len(blob) > 0 {
 		n := min(len(blob), pieceSize)

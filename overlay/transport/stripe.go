@@ -26,6 +26,8 @@ const (
 	maxPiece    = 256 << 10 // bytes in a data frame
 	spreadPiece = 32 << 10  // of them where frames are spread
 	laneBuffer  = 64 << 10  // read at once from a lane without TLS
+	tlsRecord   = 16 << 10
+	sshPacket   = 32 << 10
 )
 
 // frame is the header of one.
@@ -126,7 +128,8 @@ func (s *stripe) next() (frame, error) {
 
 // send writes a frame.
 func (s *stripe) send(h frame, data []byte) error {
-	if _, own := s.pipe.(*lane); !own {
+	l, own := s.pipe.(*lane)
+	if !own {
 		if s.buf == nil {
 			s.buf = make([]byte, 0, flowHeader+min(s.piece, max(len(data), 1<<10)))
 		}
@@ -136,7 +139,7 @@ func (s *stripe) send(h frame, data []byte) error {
 		return err
 	}
 	h.put(s.whead[:])
-	if s.record == nil {
+	if s.record == nil && !l.foreign {
 		frame := net.Buffers{s.whead[:], data}
 		if len(data) == 0 {
 			frame = frame[:1]
@@ -144,13 +147,23 @@ func (s *stripe) send(h frame, data []byte) error {
 		_, err := frame.WriteTo(s.w)
 		return err
 	}
-	if _, err := s.w.Write(s.whead[:]); err != nil {
+	// A header by itself would be a record of TLS, or a packet of SSH.
+	first := tlsRecord
+	if s.record == nil {
+		first = sshPacket
+	}
+	first = min(first-flowHeader, len(data))
+	s.buf, data = append(append(s.buf[:0], s.whead[:]...), data[:first]...), data[first:]
+	if _, err := s.w.Write(s.buf); err != nil {
 		return err
 	}
 	if len(data) > 0 {
 		if _, err := s.w.Write(data); err != nil {
 			return err
 		}
+	}
+	if s.record == nil {
+		return nil
 	}
 	return s.record.flush()
 }

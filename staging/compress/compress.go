@@ -6,6 +6,7 @@
 package compress
 
 import (
+	"bufio"
 	"encoding/binary"
 	"fmt"
 	"io"
@@ -18,10 +19,14 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
+// BlockSize is the size of a full block. With its header and that of the transport it fills whole records of TLS
+// and whole packets of SSH.
+const BlockSize = window - 16
+
 const (
+	window     = 64 << 10
 	headerSize = 4
 	compressed = 1 << 31
-	maxBlock   = 64 << 10
 	leastBlock = 4 << 10 // smaller ones are not worth the time
 	maxSkipped = 64      // blocks between two samples of what does not shrink
 	coders     = 2       // at work at once
@@ -34,21 +39,22 @@ const (
 // The options are constant and valid, so there are no errors.
 var (
 	encoder = sync.OnceValue(func() *zstd.Encoder {
-		e, _ := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithWindowSize(maxBlock), zstd.WithEncoderCRC(false),
+		e, _ := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithWindowSize(window), zstd.WithEncoderCRC(false),
 			zstd.WithAllLitEntropyCompression(true), zstd.WithEncoderConcurrency(coders), zstd.WithLowerEncoderMem(true))
 		return e
 	})
 	decoder = sync.OnceValue(func() *zstd.Decoder {
-		d, _ := zstd.NewReader(nil, zstd.WithDecoderConcurrency(coders), zstd.WithDecoderMaxMemory(2*maxBlock))
+		d, _ := zstd.NewReader(nil, zstd.WithDecoderConcurrency(coders), zstd.WithDecoderMaxMemory(2*window))
 		return d
 	})
 )
 
-// A Writer writes blocks. It holds nothing back.
+// A Writer writes blocks. It holds bytes back until their block is full, or until Flush.
 type Writer struct {
 	w   io.Writer
 	now func() time.Time
-	buf []byte
+	raw []byte // room for a header, and what is held back
+	buf []byte // the same, compressed
 
 	skip, skipped int           // blocks until the next sample; before the last one
 	sampled       time.Time     // when that was
@@ -57,26 +63,52 @@ type Writer struct {
 }
 
 // NewWriter returns a writer of blocks to w.
-func NewWriter(w io.Writer) *Writer { return &Writer{w: w, now: time.Now} }
+func NewWriter(w io.Writer) *Writer {
+	return &Writer{w: w, now: time.Now, raw: make([]byte, headerSize)}
+}
 
 // Write implements [io.Writer].
 func (w *Writer) Write(p []byte) (n int, err error) {
-	for block := range slices.Chunk(p, maxBlock) {
-		w.buf = append(w.buf[:0], make([]byte, headerSize)...)
-		flag := uint32(compressed)
-		if !w.encode(block) {
-			w.buf, flag = append(w.buf[:headerSize], block...), 0
+	for n < len(p) && err == nil {
+		part := min(len(p)-n, headerSize+BlockSize-len(w.raw))
+		w.raw, n = append(w.raw, p[n:n+part]...), n+part
+		if len(w.raw) == headerSize+BlockSize {
+			err = w.Flush()
 		}
-		binary.BigEndian.PutUint32(w.buf, flag|uint32(len(w.buf)-headerSize))
-		if _, err := w.w.Write(w.buf); err != nil {
-			return n, err
-		}
-		n += len(block)
 	}
-	return n, nil
+	return n, err
 }
 
-// encode appends a compressed block to the buffer, and reports whether that pays.
+// Flush writes what is held back.
+func (w *Writer) Flush() error {
+	block, flag := w.raw, uint32(0)
+	if len(block) == headerSize {
+		return nil
+	}
+	if w.encode(block[headerSize:]) {
+		block, flag = w.buf, compressed
+	}
+	binary.BigEndian.PutUint32(block, flag|uint32(len(block)-headerSize))
+	_, err := w.w.Write(block)
+	w.raw = w.raw[:headerSize]
+	return err
+}
+
+// A Buffer gathers small writes.
+type Buffer interface {
+	io.Writer
+	Flush() error
+}
+
+// NewBuffer returns a [Writer] if compression is wanted, or else a plain buffer of one block.
+func NewBuffer(w io.Writer, wanted bool) Buffer {
+	if wanted {
+		return NewWriter(w)
+	}
+	return bufio.NewWriterSize(w, BlockSize)
+}
+
+// encode compresses a block into the buffer, and reports whether that pays.
 func (w *Writer) encode(block []byte) bool {
 	before := w.now()
 	if len(block) < leastBlock || before.Before(w.began) {
@@ -86,7 +118,7 @@ func (w *Writer) encode(block []byte) bool {
 		w.skip--
 		return false
 	}
-	w.buf = encoder().EncodeAll(block, w.buf)
+	w.buf = encoder().EncodeAll(block, append(w.buf[:0], w.raw[:headerSize]...))
 	after := w.now()
 	w.skip, w.sampled = 0, after
 	w.spent += min(after.Sub(before), period/10) // in a longer time the process did not run
@@ -143,7 +175,7 @@ func (r *Reader) next() (err error) {
 	}
 	header := binary.BigEndian.Uint32(b[:])
 	size := int(header &^ compressed)
-	if size == 0 || size > maxBlock {
+	if size == 0 || size > BlockSize {
 		return fmt.Errorf("%w: block of %d bytes", wire.ErrInvalid, size)
 	}
 	if header&compressed == 0 {

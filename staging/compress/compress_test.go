@@ -43,7 +43,7 @@ func TestWhenItPays(t *testing.T) {
 		l := &link{now: time.Unix(0, 0), each: c.each}
 		w := NewWriter(l)
 		w.now = func() time.Time { l.now = l.now.Add(time.Millisecond); return l.now }
-		if _, err := w.Write(c.data); err != nil {
+		if _, err := w.Write(c.data); err != nil || w.Flush() != nil {
 			t.Fatal(err)
 		}
 		if got := float64(l.Len()) / float64(len(c.data)); got < c.least || got > c.most {
@@ -81,12 +81,12 @@ func TestSlowLinkSamplesEachBlock(t *testing.T) {
 	var now time.Time
 	w := NewWriter(&out)
 	w.now = func() time.Time { return now }
-	random := make([]byte, 20*maxBlock)
+	random := make([]byte, 20*BlockSize)
 	rand.NewChaCha8([32]byte{}).Read(random)
 	w.Write(random)
 	out.Reset()
 	now = now.Add(resample)
-	if w.Write(make([]byte, 4*maxBlock)); out.Len() > maxBlock/2 {
+	if w.Write(make([]byte, 4*BlockSize)); out.Len() > BlockSize/2 {
 		t.Errorf("zeros behind noise took %d bytes", out.Len())
 	}
 }

@@ -1,6 +1,7 @@
 package peers
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,7 +27,7 @@ type upload struct {
 	theirs  func() swarm.Bits // what the client is known to have; nil for a source whose pieces never change
 	allowed func() bool       // the client may still have pieces
 
-	out     io.Writer
+	out     compress.Buffer
 	told    swarm.Bits
 	changed <-chan struct{} // since the last look
 }
@@ -36,9 +37,7 @@ func (u *upload) run(ctx context.Context, s staging.Stream, compressed bool) err
 	g, ctx := errgroup.WithContext(ctx)
 	w := staging.Watch(ctx, s, staging.ServeIdle)
 	defer w.Stop()
-	if u.out = (&meter{Stream: s, wrote: func(int) error { w.Touch(); return nil }}); compressed {
-		u.out = compress.NewWriter(u.out)
-	}
+	u.out = compress.NewBuffer(&meter{Stream: s, wrote: func(int) error { w.Touch(); return nil }}, compressed)
 	asks := make(chan wire.PieceWanted, swarm.MaxAsks)
 	g.Go(func() error { return u.listen(s, asks) })
 	g.Go(func() error { return u.answer(ctx, asks) })
@@ -70,6 +69,9 @@ func (u *upload) answer(ctx context.Context, asks <-chan wire.PieceWanted) error
 		case <-u.changed: // news go before the next piece
 			err = u.tellNews()
 		default:
+		}
+		if err == nil {
+			err = u.out.Flush()
 		}
 		if err != nil {
 			break
@@ -145,7 +147,7 @@ func (u *upload) buffer(ctx context.Context, size int64) (*[]byte, error) {
 		if err == nil || ctx.Err() != nil {
 			return buf, err
 		}
-		if err := u.tell(); err != nil {
+		if err := cmp.Or(u.tell(), u.out.Flush()); err != nil {
 			return nil, err
 		}
 	}

@@ -24,7 +24,7 @@ import (
 func TestMain(m *testing.M) {
 	// The shared coders have channels, which must not belong to one test's bubble.
 	var b bytes.Buffer
-	compress.NewWriter(&b).Write(make([]byte, 32<<10))
+	compress.NewWriter(&b).Write(make([]byte, compress.BlockSize))
 	io.Copy(io.Discard, compress.NewReader(&b))
 	m.Run()
 }
