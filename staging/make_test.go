@@ -11,7 +11,7 @@ import (
 func TestChunkSize(t *testing.T) {
 	const mib, gib = int64(1 << 20), int64(1 << 30)
 	for _, tt := range []struct{ size, want int64 }{
-		{1, mib / 4}, {32 * mib, mib / 16}, {512 * mib, mib / 4}, {gib + 1, mib}, {16 * gib, mib}, {32*gib + 1, 4 * mib}, {1024 * gib, 4 * mib}, {1024*gib + 1, 8 * mib}, {wire.MaxFileSize, 16 * mib},
+		{1, mib / 4}, {32 * mib, mib / 16}, {128 * mib, mib / 8}, {128*mib + 1, mib / 4}, {8 * gib, mib}, {512 * gib, 8 * mib}, {wire.MaxFileSize, 16 * mib},
 	} {
 		if got := wire.ChunkSize(tt.size); got != tt.want {
 			t.Errorf("%d bytes: chunks of %d, want %d", tt.size, got, tt.want)

@@ -97,24 +97,21 @@ type Chunk struct {
 	Size   uint32 `cbor:"2,keyasint"`
 }
 
-// ChunkSize returns the size of a file's chunks. A node passes a chunk on only when it has all of it, so
-// chunks are small: 256 KiB, and 1 MiB from 1 GiB on. They grow further where a file would have more than
-// 16 Ki of them. The size depends on nothing but the file's, so equal files have equal chunks in every set.
+// ChunkSize returns the size of a file's chunks. A node passes a chunk on only when it has all of it, so large
+// chunks cost time, and many cost memory. Their size and their number therefore grow alike, with the square root
+// of the file's size: 64 KiB at 32 MiB, 1 MiB at 8 GiB, 8 MiB at 512 GiB. The size depends on nothing else,
+// so equal files have equal chunks in every set.
 //
-// A file of 16 to 64 MiB is worth a swarm by itself, and would have too few chunks to keep all links busy.
+// Small files come by the thousand, and a swarm moves many at once: they have few chunks, of 256 KiB.
 func ChunkSize(size int64) int64 {
-	switch {
-	case size <= 16<<20:
-	case size <= 32<<20:
-		return 64 << 10
-	case size <= 64<<20:
-		return 128 << 10
+	if size <= 16<<20 {
+		return 256 << 10
 	}
-	c := int64(256 << 10)
-	for c < 1<<20 && size > 2048*c || c < 4<<20 && size > 16<<10*c || c < MaxChunk && size > 256<<10*c {
-		c *= 2
+	chunk := int64(64 << 10)
+	for count := int64(512); chunk < MaxChunk && chunk*count < size; count *= 2 {
+		chunk *= 2
 	}
-	return c
+	return chunk
 }
 
 // IsHole reports whether the chunk is a hole.

@@ -15,7 +15,7 @@
 //
 // The one rule: a member relies on its seniors, the neighbours that joined before it. While a senior of its
 // site works, it takes only its own quarters from outside, so a piece enters a site once. While a senior of another site
-// works, it leaves the origin to the first few sites. Whoever has no working senior imports all
+// works, it leaves the origin to those that the tracker names. Whoever has no working senior imports all
 // that no working neighbour does. So a dead importer is replaced without an election, and a site that reaches no other site
 // needs no special case.
 //

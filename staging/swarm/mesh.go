@@ -8,7 +8,7 @@ import (
 
 const (
 	leastSeniors = 2   // of a vertex
-	mostEdges    = 12  // of a vertex that others choose as their senior
+	spareEdges   = 4   // above its degree, of a vertex that others choose as their senior
 	draws        = 128 // tries to find neighbours for a vertex
 )
 
@@ -75,7 +75,7 @@ func (g *mesh[T]) connect(v *vertex[T]) {
 		}
 	}
 	for try := 0; try < draws && v.seniors() < min(leastSeniors, len(older)); try++ {
-		if a := older[g.rand.IntN(len(older))]; !slices.Contains(v.edges, a) && max(len(a.edges), len(v.edges)) < mostEdges {
+		if a := older[g.rand.IntN(len(older))]; !slices.Contains(v.edges, a) && max(len(a.edges), len(v.edges)) < g.degree+spareEdges {
 			g.link(v, a)
 		}
 	}

@@ -9,9 +9,10 @@ import (
 
 // The shape of a swarm.
 const (
-	siteDegree     = 8 // neighbours of a member at its site
-	importerDegree = 8 // neighbours of a site among the sites
-	feeders        = 8 // sites that fetch from the origin in any case
+	siteDegree     = 12 // neighbours of a member at its site
+	importerDegree = 8  // neighbours of a site among the sites
+	feeders        = 8  // sites that fetch from the origin in any case
+	quarterFeeders = 64 // sites that do so for one quarter: the first few alone could not pass all on fast enough
 	// From so many pieces on a site has several importers. Their streams share its line, so each piece takes longer,
 	// which would show in a small set.
 	manyPieces = 1024
@@ -85,7 +86,7 @@ func (t *Tracker) Leave(id wire.NodeID) {
 	}
 	if delete(t.sites, m.Site); s.vertex != nil {
 		t.wide.remove(s.vertex)
-		for _, v := range t.wide.oldest(feeders) {
+		for _, v := range t.wide.oldest(quarterFeeders) {
 			t.changeImporters(v.of)
 		}
 	}
@@ -166,7 +167,8 @@ func (t *Tracker) Roster(id wire.NodeID) *wire.Roster {
 			}
 		}
 	}
-	r.Feeds = slices.Contains(t.wide.oldest(feeders), s.vertex)
+	age := t.wide.index(s.vertex)
+	r.Feeds = age < feeders || age < quarterFeeders && m.Imports == 1<<(age%quarters)
 	return r
 }
 

@@ -176,7 +176,7 @@ func (f *fanOut) copyTo(h *testbed.Host, from, to string) {
 func (f *fanOut) scp() time.Duration {
 	began := f.begin()
 	for _, h := range f.hosts {
-		must(f.b, f.atHome(f.b.Context(), "scp", "-o", "HostKeyAlias="+h.Name, "-F", f.wan.SSHConfig, f.file, h.Name+":/tmp/data"))
+		must(f.b, f.atHome(f.b.Context(), "scp", "-o", "ConnectTimeout=300", "-o", "HostKeyAlias="+h.Name, "-F", f.wan.SSHConfig, f.file, h.Name+":/tmp/data"))
 	}
 	return time.Since(began)
 }

@@ -30,6 +30,7 @@ type Config struct {
 	Size         int64   // of the one file, in bytes
 	WAN          float64 // the speed of a site's line over that of a card
 	Apart        bool    // sites meet only through home
+	Isolated     int     // so many sites do, while the others reach each other
 	Faults       bool    // one node in twenty each joins late, dies, lies or stalls
 	OriginLeaves bool    // with the tracker, as soon as the members together have everything
 	Seed         uint64
@@ -51,13 +52,13 @@ type Result struct {
 }
 
 // bound returns max(F/up, F/down, NF/sum of up) over the links that exist. All cards are alike, and so are all
-// lines, so the last term counts only where home alone can send to the sites.
+// lines, so the last term counts only where home alone can send to a site.
 func (c Config) bound() float64 {
 	once := float64(c.Size) / (cardRate * min(c.WAN, 1))
 	if c.Apart {
 		return once * float64(c.Sites)
 	}
-	return once
+	return once * float64(min(c.Isolated+1, c.Sites))
 }
 
 // Run brings one file from home to all nodes.

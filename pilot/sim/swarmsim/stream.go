@@ -38,7 +38,7 @@ func (w *world) open(source, client *node) {
 	}
 	client.sources = append(client.sources, s)
 	w.after(openTrips*2*s.delay, func() {
-		if s.closed || source.dead || w.Apart && far && source != w.origin {
+		if s.closed || source.dead || (source.site.isolated || client.site.isolated) && far && source != w.origin {
 			w.fail(s)
 			return
 		}

@@ -37,6 +37,7 @@ type world struct {
 type site struct {
 	name     string
 	up, down link
+	isolated bool // it reaches home only
 }
 
 type node struct {
@@ -55,10 +56,10 @@ func newWorld(c Config) *world {
 	w := &world{Config: c, rand: rand.New(rand.NewPCG(c.Seed, 0)), pieces: int((c.Size + chunk - 1) / chunk), plans: make(map[int][]func()), waiting: c.Nodes}
 	w.tracker, w.seeder, w.out = swarm.NewTracker(w.rand, w.pieces), swarm.NewSeeder(w.pieces), swarm.None(w.pieces)
 	line := link{capacity: c.WAN * cardRate * stepTime.Seconds()}
-	w.origin = w.addNode(&site{"home", line, line})
+	w.origin = w.addNode(&site{"home", line, line, false})
 	w.origin.have = swarm.All(w.pieces)
 	for i := range c.Sites {
-		w.sites = append(w.sites, &site{strconv.Itoa(i), line, line})
+		w.sites = append(w.sites, &site{strconv.Itoa(i), line, line, c.Apart || i < c.Isolated})
 	}
 	for i := range c.Nodes {
 		n := w.addNode(w.sites[i%c.Sites])
