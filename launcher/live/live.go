@@ -24,8 +24,11 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/versions"
 )
 
-// maxFetching is how many workers have their live files fetched at once. The others ask again.
-const maxFetching = 32
+// How many workers have their live files taken at once. The others ask again.
+const (
+	maxFetching = 32
+	maxInline   = 512 // whose files came with their call: these do not wait behind large ones
+)
 
 // Config says where the live files of a job go.
 type Config struct {
@@ -44,7 +47,7 @@ type Config struct {
 // Receive do nothing.
 type Home struct {
 	Config
-	fetching chan struct{} // a semaphore
+	fetching, inline chan struct{} // semaphores
 
 	mu     sync.Mutex
 	copies map[uint32]*workerCopy
@@ -61,15 +64,19 @@ type workerCopy struct {
 
 // New returns the home of a job's live files.
 func New(cfg Config) *Home {
-	return &Home{Config: cfg, fetching: make(chan struct{}, maxFetching), copies: make(map[uint32]*workerCopy)}
+	return &Home{Config: cfg, fetching: make(chan struct{}, maxFetching), inline: make(chan struct{}, maxInline), copies: make(map[uint32]*workerCopy)}
 }
 
 // Receive brings a version from a node that runs its attempt; runs reports whether it still does.
 // Wait says that the node is to ask again.
 func (h *Home) Receive(ctx context.Context, from wire.NodeID, m *wire.NewVersion, runs func() bool) (wait bool, err error) {
+	semaphore := h.fetching
+	if len(m.Blobs) > 0 {
+		semaphore = h.inline
+	}
 	select {
-	case h.fetching <- struct{}{}:
-		defer func() { <-h.fetching }()
+	case semaphore <- struct{}{}:
+		defer func() { <-semaphore }()
 	default:
 		return true, nil
 	}
@@ -89,7 +96,7 @@ func (h *Home) Receive(ctx context.Context, from wire.NodeID, m *wire.NewVersion
 		h.Changed(c.dir, before)
 	}
 	here := c.index()
-	v, err := h.Node.Fetch(ctx, m.Version, []wire.Address{{ID: from}}, versions.Filter{Allows: h.Globs.Match, Has: here.has})
+	v, err := h.version(ctx, from, m, versions.Filter{Allows: h.Globs.Match, Has: here.has})
 	if err != nil {
 		return false, cmp.Or(ctx.Err(), err)
 	}
@@ -97,6 +104,14 @@ func (h *Home) Receive(ctx context.Context, from wire.NodeID, m *wire.NewVersion
 	changed, err := c.update(ctx, v, here, h.Room())
 	h.Changed(c.dir, changed)
 	return false, err
+}
+
+// version returns the one that a message names. The caller releases it.
+func (h *Home) version(ctx context.Context, from wire.NodeID, m *wire.NewVersion, filter versions.Filter) (*versions.Version, error) {
+	if len(m.Blobs) > 0 {
+		return h.Node.Store.FromBlobs(m.Blobs, filter)
+	}
+	return h.Node.Fetch(ctx, m.Version, []wire.Address{{ID: from}}, filter)
 }
 
 // earlierSuffix ends the name of a task's directory from an earlier run, until the new result is whole.

@@ -46,6 +46,9 @@ type NewVersion struct {
 	Checkpoint uint32 `cbor:"5,keyasint,omitempty"` // counts those of the attempt; 0 for live files
 	Step       int64  `cbor:"6,keyasint,omitempty"`
 	Last       bool   `cbor:"7,keyasint,omitempty"` // the program has ended: the pilot waits until this is safe
+
+	// Blobs are the lists and the new chunks of live files, if they are small: then nothing has to be fetched.
+	Blobs [][]byte `cbor:"8,keyasint,omitempty"`
 }
 
 // Kind implements [Message].

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"sync"
@@ -19,6 +20,7 @@ import (
 
 const (
 	liveEvery   = time.Second           // at most
+	liveRate    = 1250                  // versions a second from all workers together: each of 10,000 has its turn after 8 s
 	takePause   = 20 * time.Millisecond // between two looks for a checkpoint, at least
 	retryFirst  = 100 * time.Millisecond
 	retryMost   = 3 * time.Second
@@ -206,7 +208,7 @@ func (f *Follower) ask(ctx context.Context, m wire.Message, within time.Duration
 	}
 }
 
-// share is the pause that keeps all workers together at some hundred calls a second.
+// share is the pause that keeps the repeated calls of all workers together at some hundred a second.
 func (f *Follower) share() time.Duration { return time.Duration(f.Workers) * 3 * time.Millisecond }
 
 func (f *Follower) restore(ctx context.Context) (err error) {
@@ -249,7 +251,7 @@ func (f *Follower) fetch(ctx context.Context, at *wire.VersionReply) (*versions.
 // sendLive sends one version after the other. A slow link gets fewer versions, and holds up nothing.
 func (f *Follower) sendLive(ctx context.Context) {
 	send := func(v *versions.Version) error {
-		m := &wire.NewVersion{Job: f.Job, Of: f.Of, Version: f.node.Hold(v)}
+		m := &wire.NewVersion{Job: f.Job, Of: f.Of, Version: f.node.Hold(v), Blobs: v.Blobs(maxInline)}
 		defer f.node.Drop(m.Version.Ticket)
 		_, err := f.ask(ctx, m, TransferTimeout)
 		return err
@@ -257,7 +259,9 @@ func (f *Follower) sendLive(ctx context.Context) {
 	if none := f.node.Store.New(); f.Of.Attempt > 1 && none.Seal() == nil {
 		send(none) //nolint:errcheck // any later version removes the files of the last attempt, too
 	}
-	for pause, failures := liveEvery, 0; watch.Sleep(ctx, max(pause, f.share())); {
+	turn := time.Duration(f.Workers) * time.Second / liveRate
+	// Workers that start together must not call together.
+	for pause, failures := liveEvery+rand.N(turn+1), 0; watch.Sleep(ctx, pause); {
 		began := time.Now()
 		v, err := f.live.Take(ctx, began)
 		pause = max(liveEvery, 2*time.Since(began))
@@ -267,6 +271,7 @@ func (f *Follower) sendLive(ctx context.Context) {
 			if err = send(v); err != nil {
 				f.live.Forget()
 			}
+			pause = max(pause, turn)
 		}
 		if err != nil {
 			pause, failures = pause<<failures, min(failures+1, 6)

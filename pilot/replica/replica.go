@@ -30,6 +30,8 @@ import (
 )
 
 const (
+	maxCall        = 64 << 10         // bytes
+	maxInline      = maxCall - 1<<10  // of them, for live files
 	requestTimeout = 30 * time.Second // for the message that opens a stream
 	fetchPatience  = 20 * time.Second // without a single chunk
 	// TransferTimeout bounds a call that waits while a version is fetched.
@@ -202,7 +204,7 @@ func serve(ctx context.Context, s *transport.Stream, answer AnswerFunc) {
 	defer reader.Wait()
 	w := staging.Watch(ctx, s, requestTimeout)
 	defer w.Stop()
-	m, err := wire.ReadFrame(s, 64<<10)
+	m, err := wire.ReadFrame(s, maxCall)
 	if err != nil || !w.Pause() {
 		return
 	}

@@ -176,6 +176,9 @@ func (v *Version) Blob(_ context.Context, d wire.Digest, buf []byte) ([]byte, er
 	case v.Name.Times:
 		return v.times, nil
 	}
+	if data := v.inMemory[d]; data != nil {
+		return data, nil
+	}
 	if v.encryption != nil {
 		return v.encrypted(v.encryption.plain[d], buf)
 	}

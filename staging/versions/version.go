@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"iter"
+	"maps"
 	"os"
 	"path"
 	"slices"
@@ -31,6 +32,7 @@ type Version struct {
 	manifest, times []byte
 	store           *Store
 	chunks          map[wire.Digest]*chunk // guarded by the store's mutex
+	inMemory        map[wire.Digest][]byte // see [Store.FromBlobs]
 	encryption      *encryption            // nil: the chunks are served as they are
 }
 
@@ -140,6 +142,54 @@ func (s *Store) Fetch(ctx context.Context, r staging.Request, filter Filter) (*V
 	if err := blobs.Chunks(ctx, v.Missing(filter), v.Put); err != nil {
 		v.Release()
 		return nil, err
+	}
+	return v, nil
+}
+
+// Blobs returns the lists of a sealed version and the chunks that it has, if all fit into so many bytes of a
+// message; else nil.
+func (v *Version) Blobs(room int) [][]byte {
+	const header = 5 // of each blob
+	blobs := [][]byte{v.manifest, v.times}
+	room -= len(v.manifest) + len(v.times) + 2*header
+	v.store.mu.Lock()
+	chunks := maps.Clone(v.chunks)
+	v.store.mu.Unlock()
+	for _, c := range chunks {
+		room -= int(c.size) + header
+	}
+	if room < 0 {
+		return nil
+	}
+	for d, c := range chunks {
+		data, err := v.store.read(d, c, nil)
+		if err != nil {
+			return nil
+		}
+		blobs = append(blobs, data)
+	}
+	return blobs
+}
+
+// FromBlobs is Fetch for what [Version.Blobs] has returned elsewhere. The chunks stay in memory.
+func (s *Store) FromBlobs(blobs [][]byte, filter Filter) (*Version, error) {
+	if len(blobs) < 2 {
+		return nil, fmt.Errorf("%w: a version without lists", wire.ErrInvalid)
+	}
+	v := s.New()
+	v.manifest, v.times, v.inMemory = blobs[0], blobs[1], make(map[wire.Digest][]byte)
+	v.Name = staging.Name{Root: blake3.Sum256(v.manifest), Times: blake3.Sum256(v.times)}
+	if err := v.decode(filter); err != nil {
+		return nil, err
+	}
+	for _, data := range blobs[2:] {
+		v.inMemory[blake3.Sum256(data)] = data
+	}
+	for _, c := range v.Missing(filter) {
+		if v.inMemory[c.Digest] == nil {
+			v.Release()
+			return nil, fmt.Errorf("chunk %s: %w", c.Digest, staging.ErrNotHeld)
+		}
 	}
 	return v, nil
 }
