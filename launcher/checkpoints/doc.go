@@ -12,5 +12,5 @@
 // and ranks without steps, are on their own.
 //
 // book.go decides, without I/O; keeper.go answers pilots; copies.go moves and drops; depots.go asks hubs;
-// output.go leaves checkpoints in the output directory, and reads them for a rerun.
+// output.go keeps checkpoints in the output directory, where a rerun finds them even if this process is killed.
 package checkpoints

@@ -74,20 +74,22 @@ type Keeper struct {
 	runners  map[uint32]runner
 	sites    map[wire.NodeID]string // of the runners
 	earlier  map[uint32]*earlier
-	reading  int // of those
+	reading  int               // of those
+	exported map[uint32]*point // what the output directory has; nil: of an earlier run, and not read
 }
 
 // New returns a keeper that works until Close.
 func New(ctx context.Context, cfg Config) *Keeper {
 	k := &Keeper{Config: cfg, wake: make(chan struct{}, 1), tickets: make(map[wire.Ticket]*point),
 		unwanted: make(map[wire.NodeID][]wire.Ticket), dropping: make(map[wire.NodeID]bool), depots: make(map[wire.NodeID]*depot),
-		runners: make(map[uint32]runner), sites: make(map[wire.NodeID]string), earlier: make(map[uint32]*earlier)}
+		runners: make(map[uint32]runner), sites: make(map[wire.NodeID]string), earlier: make(map[uint32]*earlier), exported: make(map[uint32]*point)}
 	rand.Read(k.key[:])
 	rand.Read(k.notesKey[:])
 	rand.Read(k.depotTicket[:])
 	k.book = book{ranks: cfg.Ranks, units: make(map[uint32]*unit), dropped: k.forget}
 	ctx, k.stop = context.WithCancel(ctx)
 	k.running.Go(func() { k.run(ctx) })
+	k.running.Go(func() { k.keepExported(ctx) })
 	return k
 }
 
@@ -327,26 +329,18 @@ func (k *Keeper) Close(ctx context.Context) {
 	}
 	k.stop()
 	k.running.Wait()
+	k.exportAll(ctx, false)
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	best, written := k.best((*point).atHome), false
+	written := false
 	for rank, u := range k.units {
 		last := k.status(rank, nil)
-		if p, dir := best(u), k.dirOf(rank); p != nil {
-			if err := k.export(ctx, p, dir); err != nil {
-				k.Warn(rank, fmt.Sprintf("%s cannot be written to %s: %v", describe(p), dir, err))
-			} else {
-				last, written = k.status(rank, p), true
-				last.Site, last.Path = "", dir
-			}
+		if p := k.exported[rank]; p != nil {
+			last, written = k.status(rank, p), true
+			last.Site, last.Path = "", k.dirOf(rank)
 		}
 		k.Emit(last)
 		k.drop(u, func(*point) bool { return true })
-	}
-	for rank := range k.earlier {
-		if k.runners[rank].attempt == math.MaxUint32 && k.remove(k.dirOf(rank)) == nil { // it is done
-			k.Out.Remove(DirName) //nolint:errcheck // only when it is empty
-		}
 	}
 	if k.added == 0 {
 		k.Emit(runs.Noted{Text: "--checkpoint: none was taken; no file that matches was complete while its program went on"})

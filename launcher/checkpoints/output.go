@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"os"
 	"path"
 	"path/filepath"
@@ -26,6 +27,9 @@ const (
 	DirName = "checkpoints"
 	// siteName is a file beside a checkpoint there. It names the site that made it, if that keeps its data.
 	siteName = ".zorilla-site"
+
+	partSuffix = ".part" // of a directory that is being written
+	oldSuffix  = ".old"  // or removed
 )
 
 func (k *Keeper) dirOf(rank uint32) string { return path.Join(DirName, k.Name(rank)) }
@@ -33,12 +37,8 @@ func (k *Keeper) dirOf(rank uint32) string { return path.Join(DirName, k.Name(ra
 func (k *Keeper) remove(name string) error { return scratch.Remove(filepath.Join(k.Out.Name(), name)) }
 
 // export writes a checkpoint into a directory, which appears whole. Links that may lead outside are not made.
-func (k *Keeper) export(ctx context.Context, p *point, dir string) error {
-	v := k.Node.Held(p.name.Ticket)
-	if free, err := worker.DiskFree(k.Out.Name()); err == nil && versions.Stored(v.Files...) > free {
-		return staging.ErrFull
-	}
-	part := dir + ".part"
+func (k *Keeper) export(ctx context.Context, v *versions.Version, site, dir string) error {
+	part := dir + partSuffix
 	if err := cmp.Or(k.Out.MkdirAll(DirName, 0o777), k.remove(part), k.Out.Mkdir(part, 0o777)); err != nil {
 		return err
 	}
@@ -46,8 +46,8 @@ func (k *Keeper) export(ctx context.Context, p *point, dir string) error {
 	if err != nil {
 		return err
 	}
-	if slices.Contains(k.KeepData, p.site) {
-		err = root.WriteFile(siteName, []byte(p.site), 0o666)
+	if slices.Contains(k.KeepData, site) {
+		err = root.WriteFile(siteName, []byte(site), 0o666)
 	}
 	for _, f := range v.Files {
 		if err == nil && (f.Link == "" || filepath.IsLocal(f.Link) && !strings.Contains(f.Link, "..")) {
@@ -57,7 +57,83 @@ func (k *Keeper) export(ctx context.Context, p *point, dir string) error {
 	if root.Close(); err != nil {
 		return errors.Join(err, k.remove(part))
 	}
-	return cmp.Or(k.remove(dir), k.Out.Rename(part, dir))
+	return cmp.Or(k.retire(dir), k.Out.Rename(part, dir), k.remove(dir+oldSuffix))
+}
+
+// retire renames a checkpoint's directory before it is removed: a launcher that is killed must not leave half of it.
+func (k *Keeper) retire(dir string) error {
+	err := cmp.Or(k.remove(dir+oldSuffix), k.Out.Rename(dir, dir+oldSuffix))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}
+
+// keepExported has the output directory follow the checkpoints at home, so that they outlive this process. It
+// works a tenth of the time at most.
+func (k *Keeper) keepExported(ctx context.Context) {
+	for pause := lookEvery; watch.Sleep(ctx, pause); {
+		began := time.Now()
+		k.exportAll(ctx, true)
+		pause = max(lookEvery, 9*time.Since(began))
+	}
+}
+
+// exportAll writes the checkpoints that are new, and removes those of what is done. One call at a time. While the
+// job runs it leaves half of the free space to results.
+func (k *Keeper) exportAll(ctx context.Context, running bool) {
+	type change struct {
+		point   *point // nil: the unit is done
+		version *versions.Version
+	}
+	changes := make(map[uint32]change)
+	k.mu.Lock()
+	best := k.best((*point).atHome)
+	for rank, u := range k.units {
+		if p := best(u); p != nil && p != k.exported[rank] {
+			changes[rank] = change{p, k.Node.Held(p.name.Ticket).Clone()}
+		}
+	}
+	for rank := range k.exported {
+		if k.runners[rank].attempt == math.MaxUint32 {
+			changes[rank].version.Release()
+			changes[rank] = change{}
+		}
+	}
+	k.mu.Unlock()
+	for rank, c := range changes {
+		var err error
+		switch dir := k.dirOf(rank); {
+		case c.point == nil:
+			err = cmp.Or(k.retire(dir), k.remove(dir+oldSuffix), k.remove(dir+partSuffix))
+		case k.hasRoom(versions.Stored(c.version.Files...), running):
+			err = k.export(ctx, c.version, c.point.site, dir)
+		default:
+			err = staging.ErrFull
+		}
+		c.version.Release()
+		k.mu.Lock()
+		switch {
+		case c.point == nil:
+			delete(k.exported, rank)
+		case err == nil:
+			k.exported[rank] = c.point
+		case !running:
+			k.Warn(rank, fmt.Sprintf("%s cannot be written to %s: %v", describe(c.point), k.dirOf(rank), err))
+		}
+		k.mu.Unlock()
+	}
+	if len(changes) > 0 {
+		k.Out.Remove(DirName) //nolint:errcheck // only when it is empty
+	}
+}
+
+func (k *Keeper) hasRoom(size int64, running bool) bool {
+	free, err := worker.DiskFree(k.Out.Name())
+	if running {
+		free /= 2
+	}
+	return err != nil || size <= free
 }
 
 // ResumeBelow returns [wire.Program.ResumeBelow] for a sweep whose output directory may have checkpoints of an
@@ -87,7 +163,7 @@ func (k *Keeper) wantEarlier(rank uint32) (wait bool, err error) {
 			return false, nil
 		}
 		e = new(earlier)
-		k.earlier[rank] = e
+		k.earlier[rank], k.exported[rank] = e, nil
 	}
 	return !e.read, e.err
 }
@@ -109,7 +185,7 @@ func (k *Keeper) readEarlier(ctx context.Context) {
 				e.err = fmt.Errorf("%w; remove %s to begin anew", err, dir)
 			} else if v != nil {
 				p := &point{name: k.Node.Hold(v), order: orderOf(0, 1), step: watch.StepOf(ctx, v), site: string(site), heard: time.Now()}
-				p.copies[home], k.tickets[p.name.Ticket] = k.self(), p
+				p.copies[home], k.tickets[p.name.Ticket], k.exported[rank] = k.self(), p, p
 				k.add(rank, p)
 			}
 		})
