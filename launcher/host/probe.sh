@@ -40,6 +40,12 @@ private() {
 	case "$1 $3" in "drwx------"*" $uid") ;; *) return 1 ;; esac
 }
 
+# intact FILE: has it the pilot's digest? OpenSSL is several times as fast as most builds of sha256sum.
+intact() {
+	sum=$(openssl dgst -sha256 -r <"$1" || sha256sum <"$1")
+	[ "${sum%% *}" = "$digest" ]
+} 2>/dev/null
+
 # own PARENT: prints "base " and the user's own directory below it, which it makes, or why
 # there can be none. Where somebody else has taken the name, it has a longer one.
 own() {
@@ -113,7 +119,7 @@ for parent in "$@"; do
 	mkdir "$dir" 2>/dev/null || [ -O "$dir" ] || { echo "refused $dir: cannot make it"; continue; }
 	guard "$dir" "$lease" "$beside"
 	room "$base"
-	if [ -n "$digest" ] && [ -f "$base/pilot-$digest" ] && [ -x "$base/pilot-$digest" ] && [ "$(sha256sum <"$base/pilot-$digest" 2>/dev/null)" = "$digest  -" ]; then
+	if [ -n "$digest" ] && [ -f "$base/pilot-$digest" ] && [ -x "$base/pilot-$digest" ] && intact "$base/pilot-$digest"; then
 		touch "$base/pilot-$digest" # it is kept for as long as it is used
 		echo "pilot $base/pilot-$digest"
 	fi
