@@ -9,7 +9,7 @@ import (
 
 // The shape of a swarm.
 const (
-	siteDegree     = 12 // neighbours of a member at its site
+	siteDegree     = 10 // neighbours of a member at its site
 	importerDegree = 8  // neighbours of a site among the sites
 	feeders        = 8  // sites that fetch from the origin in any case
 	quarterFeeders = 64 // sites that do so for one quarter: the first few alone could not pass all on fast enough
