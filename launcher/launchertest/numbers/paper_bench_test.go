@@ -193,6 +193,9 @@ func (w *paperWorld) hear(e runs.Event) {
 func (w *paperWorld) run(replay string) *paper.Figures {
 	x, ctx, opts := w.x, w.T.Context(), w.Options(w.sites)
 	s := w.up(opts)
+	if x.KillAt > 0 { // The job chooses near nodes. Round trips that were measured while all pilots started tell only of this machine's load.
+		<-time.After(40 * time.Second)
+	}
 	job := launcher.Job{App: replay, Args: []string{fmt.Sprint(x.Stretch)}, Workers: x.Workers}
 	for _, site := range x.Sites {
 		job.Args = append(job.Args, fmt.Sprint(site.Name, "=", site.Cores))
