@@ -53,6 +53,7 @@ func (x *Executor) tasksOf(ctx context.Context, job wire.JobID) *tasks {
 		s.ctx, s.cancel = context.WithCancel(ctx)
 		s.results = newBundles(s.ctx, x, job)
 		x.tasks[job] = s
+		x.supervisor.SetBatch(true)
 	}
 	return s
 }
@@ -231,6 +232,7 @@ func (x *Executor) dropTasks(job wire.JobID) {
 		return
 	}
 	delete(x.tasks, job)
+	x.supervisor.SetBatch(len(x.tasks) > 0)
 	x.running.Go(func() {
 		if err := s.close(); err != nil {
 			x.Log.Warn("results of tasks not removed", "job", job.Short(), "error", err)

@@ -30,6 +30,7 @@ type spawner struct {
 	mu     sync.Mutex
 	guards map[int]*guard // by pid
 	closed bool
+	batch  bool // see [Supervisor.SetBatch]
 }
 
 type guardSlot struct {

@@ -38,6 +38,8 @@ func newSpawner(sup *Supervisor) (*spawner, error) { return &spawner{sup: sup}, 
 
 func (k *spawner) ready(int) error { return nil }
 
+func (k *spawner) setBatch(bool) {}
+
 func (k *spawner) launch(_ context.Context, p *Process, program, dir string) error {
 	outputs := []*os.File{p.spec.Stdout, p.spec.Stderr}
 	for i, ours := range []**os.File{&p.Stdout, &p.Stderr} {
