@@ -3,6 +3,7 @@ package command
 import (
 	"fmt"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -297,8 +298,8 @@ func Text(argv []string) string {
 }
 
 var (
-	begins = lazyregexp.New(`^` + variable + `1=\$\{1\} .*?&& shift (\d+); (?:case .*? esac; )*`)
-	reads  = lazyregexp.New(strings.ReplaceAll(`''"V"\$?''|'"V"\$?'|"V"|V`, "V", `\$\{`+variable+`(\d+)\}`))
+	begins = regexp.MustCompile(`^` + variable + `1=\$\{1\} .*?&& shift (\d+); (?:case .*? esac; )*`)
+	reads  = regexp.MustCompile(strings.ReplaceAll(`''"V"\$?''|'"V"\$?'|"V"|V`, "V", `\$\{`+variable+`(\d+)\}`))
 )
 
 // word quotes a text for a shell where it has to be.
