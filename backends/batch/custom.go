@@ -254,7 +254,7 @@ func (c *custom) submit(j *Job) ([]string, error) {
 	return []string{"/bin/sh", "-c", `umask 077
 gat_script=$(mktemp "${TMPDIR:-/tmp}/gat-job-XXXXXX") || exit
 trap 'rm -f "$gat_script"' 0
-trap 'exit 1' HUP INT TERM
+trap 'exit 1' HUP INT PIPE TERM
 cat >"$gat_script" && chmod 700 "$gat_script" || exit
 ` + text + "\n"}, nil
 }

@@ -1,6 +1,6 @@
 # Prints the directories that hold a session's directory, one a line after
 # "base ", wherever the session may have been put. It makes nothing, and removes the
-# user's own directories in scratch where they are empty.
+# file of a probe that was killed, and the user's own directories in scratch where they are empty.
 # Arguments: name of the session's directory, the sites file's scratch directory
 # (may be empty).
 dir=$1 wanted=$2
@@ -12,6 +12,7 @@ fi
 for parent in "$@"; do
 	for base in "$parent/zorilla-$(id -u)" "$parent/zorilla-$(id -u)".????????; do
 		[ ! -L "$base" ] && [ -O "$base" ] || continue
+		rm -f "$base/.probe.${dir#s-}".*
 		set -- "$base/$dir"*
 		if [ -d "$1" ]; then
 			echo "base $base"

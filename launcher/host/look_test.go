@@ -3,7 +3,6 @@
 package host
 
 import (
-	"bytes"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,6 +15,11 @@ import (
 // Who ends a look at a host in the middle of its try of a directory finds nothing there.
 func TestLookEnded(t *testing.T) {
 	t.Parallel()
+	t.Run("terminated", func(t *testing.T) { endLook(t, syscall.SIGTERM) })
+	t.Run("killed", func(t *testing.T) { endLook(t, syscall.SIGKILL) })
+}
+
+func endLook(t *testing.T, sig syscall.Signal) {
 	scratch, tools := t.TempDir(), t.TempDir()
 	began := filepath.Join(tools, "began")
 	if err := syscall.Mkfifo(began, 0o600); err != nil {
@@ -26,7 +30,10 @@ func TestLookEnded(t *testing.T) {
 	}
 	look := exec.Command("/bin/sh", "-c", ProbeScript, "sh", "abcdefgh", scratch, "60", "")
 	look.Env = append(os.Environ(), "PATH="+tools+":"+os.Getenv("PATH"))
-	look.Stderr = new(bytes.Buffer) // Wait waits for all processes that have it
+	unread, stderr := pipe(t)
+	unread.Close() // as when the connection has ended
+	ended, alive := pipe(t)
+	look.Stderr, look.ExtraFiles = stderr, []*os.File{alive}
 	look.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if err := look.Start(); err != nil {
 		t.Fatal(err)
@@ -37,9 +44,26 @@ func TestLookEnded(t *testing.T) {
 	if made, _ := filepath.Glob(filepath.Join(scratch, "*", ".probe.*")); len(made) != 1 {
 		t.Errorf("%d files are being tried, want 1", len(made))
 	}
-	syscall.Kill(-look.Process.Pid, syscall.SIGTERM)
+	syscall.Kill(-look.Process.Pid, sig)
 	look.Wait()
+	alive.Close()
+	ended.Read(make([]byte, 1)) // waits for all processes of the script
+	if sig == syscall.SIGKILL {
+		if out, err := exec.Command("/bin/sh", "-c", FindScript, "sh", "s-abcdefgh", scratch).CombinedOutput(); err != nil {
+			t.Errorf("%v: %s", err, out)
+		}
+	}
 	if left, _ := filepath.Glob(filepath.Join(scratch, "*")); len(left) > 0 {
 		t.Errorf("left: %q", left)
 	}
+}
+
+func pipe(t *testing.T) (r, w *os.File) {
+	t.Helper()
+	r, w, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { r.Close(); w.Close() })
+	return r, w
 }

@@ -53,7 +53,8 @@ own() {
 	why=$(gat_open "$1")
 	[ -z "$why" ] || { echo "$why"; return; }
 	base=${1%/}/zorilla-$uid probe=
-	# Who ends us in the middle finds nothing.
+	# A signal leaves nothing behind. The shell first reports its killed child, to a reader that has gone.
+	trap '' PIPE
 	trap 'rm -f "$probe"; rmdir "$base" 2>/dev/null; exit 1' HUP INT TERM
 	if [ "$session" = - ] && [ ! -e "$base" ]; then
 		base=$base.$$ # gone again at once: nobody else may rely on it
@@ -67,7 +68,7 @@ own() {
 		base=${new:-$(mktemp -d "${1%/}/zorilla-$uid.XXXXXXXX" 2>/dev/null)}
 		[ -n "$base" ] || { echo "$1: cannot make a directory"; return; }
 	fi
-	probe=$base/.probe.$$
+	probe=$base/.probe.$session.$$ # find.sh removes it after a SIGKILL
 	if ! printf '#!/bin/sh\nexit 7\n' >"$probe" 2>/dev/null; then
 		why="cannot write (disk full?)"
 	else
