@@ -207,11 +207,13 @@ func (g *guardian) loop() error {
 		if !g.killAt.IsZero() && !time.Now().Before(g.killAt) {
 			g.killAt = time.Time{}
 			(&killer{list: g.descendants}).pass() //nolint:errcheck // the end of the worker sweeps again
-			unix.Kill(g.pid, unix.SIGKILL)        //nolint:errcheck // dead is as good
+			if !g.over {                          // else its id may be another's by now
+				unix.Kill(g.pid, unix.SIGKILL) //nolint:errcheck // dead is as good
+			}
 		}
 		ready := len(fds) > 1 && fds[1].Revents != 0
 		more := false
-		if ready || n <= 0 {
+		if ready || n <= 0 || g.over {
 			more = g.reap()
 		}
 		if g.over {
