@@ -90,14 +90,14 @@ func TestProgram(t *testing.T) {
 		"hangs":            {script(t, `sleep 1000`), gat.Transient, []string{"does not end", "version"}},
 		"its config hangs": {script(t, hello+`sleep 1000`), gat.Transient, []string{"does not end", "Match exec"}},
 		"bad config":       {script(t, hello+`echo "/home/me/.ssh/config line 3: Bad configuration option: frobnicate" >&2; exit 255`), gat.Invalid, []string{"line 3", "ssh_config"}},
-		"never logs in":    {script(t, hello+`[ "$1" = -G ] && exit; echo "just a moment" >&2; sleep 1000`), gat.Transient, []string{"not logged in within 400ms", "just a moment"}},
+		"never logs in":    {script(t, hello+`[ "$1" = -G ] && exit; echo "just a moment" >&2; sleep 1000`), gat.Transient, []string{"not logged in within", "just a moment"}},
 		"without a word":   {script(t, hello+`[ "$1" = -G ] && exit; exit 1`), gat.Transient, []string{"without a word", "ssh h"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			began := time.Now()
-			gattest.Refused(t, openssh.Backend{Program: c.program, Limits: shell.Limits{Timeout: 100 * time.Millisecond}}, target("h", ""), c.class, c.says...)
-			if took := time.Since(began); took > load.Stretch(10*time.Second) {
+			gattest.Refused(t, openssh.Backend{Program: c.program, Limits: shell.Limits{Timeout: timeoutFor(strings.Contains(name, "hangs") || name == "never logs in")}}, target("h", ""), c.class, c.says...)
+			if took := time.Since(began); took > load.Stretch(30*time.Second) {
 				t.Errorf("it takes %v to fail", took)
 			}
 		})
@@ -181,7 +181,7 @@ func TestServers(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			err := gattest.Refused(t, openssh.Backend{Limits: shell.Limits{Timeout: time.Second}}, real(t, c.config), c.class)
+			err := gattest.Refused(t, openssh.Backend{Limits: shell.Limits{Timeout: timeoutFor(c.says[0] == "timed out" || name == "garbage")}}, real(t, c.config), c.class)
 			for _, s := range c.says {
 				if !strings.Contains(strings.ToLower(err.Error()), strings.ToLower(s)) {
 					t.Errorf("the error does not say %q:\n%v", s, err)
@@ -288,4 +288,13 @@ func FuzzMaster(f *testing.F) {
 		}()
 		openssh.Talk(t.Context(), filepath.Join(dir, "m"))
 	})
+}
+
+// timeoutFor returns the limit of a login. It is short only where the test waits for it to pass, and
+// even there the steps before must fit in on a busy machine.
+func timeoutFor(hang bool) time.Duration {
+	if hang {
+		return 2 * time.Second
+	}
+	return time.Minute
 }

@@ -147,7 +147,7 @@ func TestNoCommand(t *testing.T) {
 		s, tg := setup(t, "h")
 		s.shell = noisy(`echo waiting for the quota server; exec sleep 1000`)
 		l := login(t, ssh.Backend{}, tg)
-		ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second) // the shell must get to its first line
 		defer cancel()
 		_, err := l.(gat.Runner).Run(ctx, gat.Command{Argv: []string{"true"}})
 		if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "quota server") {

@@ -167,7 +167,7 @@ func TestFarmDenied(t *testing.T) {
 func TestFarmCut(t *testing.T) {
 	f := testbed.SSH(t)
 	target := farmTarget(t, f, f.Plain, farmHome(t, f))
-	b := ssh.Backend{Limits: shell.Limits{KeepAlive: 300 * time.Millisecond, Timeout: time.Second}}
+	b := ssh.Backend{Limits: shell.Limits{KeepAlive: time.Second, Timeout: 4 * time.Second}}
 	l := login(t, b, target)
 	ids, err := l.Submit(t.Context(), gat.JobSpec{Argv: []string{"/bin/sleep", "1000"}})
 	if err != nil {

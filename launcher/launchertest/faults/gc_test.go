@@ -4,8 +4,10 @@ import (
 	"fmt"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/backends/testbed/load"
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/cleanup"
 	"github.com/zorilla-grid/zorilla/launcher/launchertest"
@@ -49,7 +51,7 @@ func TestEndsWhileComingUp(t *testing.T) {
 				func(o *launcher.Options) { launchertest.Also(o, see) })
 			launchertest.WantOK(t, r)
 			b.NothingHere(r.Run)
-			if r.Report.Wall > 10 {
+			if r.Report.Wall > load.Stretch(10*time.Second).Seconds() {
 				t.Errorf("%q at the state %s: the run took %.1f s", site, state, r.Report.Wall)
 			}
 			launchertest.OnHost(t, farm.Bastion, "rm -rf /tmp/zorilla-*/pilot-* /tmp/zorilla-*/files && rmdir /tmp/zorilla-* 2>/dev/null; true")

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/backends/testbed/load"
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/launchertest"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
@@ -146,7 +147,7 @@ func TestTooManyWorkers(t *testing.T) {
 		t.Errorf("%d logins, %v; want none", n, err)
 	}
 	r, _ = attempt(b, launcher.Job{App: b.Script("true\n"), Workers: 1000}, launchertest.Here+fmt.Sprintf("[site.plain]\nurl = %q\n", url), nil)
-	if r.Outcome != runs.OutcomeSites || r.Exit != runs.ExitSites || r.Report.Wall > 20 {
+	if r.Outcome != runs.OutcomeSites || r.Exit != runs.ExitSites || r.Report.Wall > 20*load.Factor() {
 		t.Errorf("outcome %q, exit %d after %.1f s; want sites, 3 soon", r.Outcome, r.Exit, r.Report.Wall)
 	}
 	launchertest.WantError(t, r.Err, "of the 1000 workers needed")

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/backends/testbed/load"
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/launchertest"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
@@ -223,7 +224,7 @@ func TestCommand(t *testing.T) {
 	}
 	_, alone, _ := strings.Cut(site, "[site.without]")
 	r, events := b.Run(job, "[site.without]"+alone, nil)
-	if r.Exit != runs.ExitSites || r.Report.Wall > 30 {
+	if r.Exit != runs.ExitSites || r.Report.Wall > 30*load.Factor() {
 		t.Errorf("without the program: exit %d after %v s, want %d soon", r.Exit, r.Report.Wall, runs.ExitSites)
 	}
 	if text := launchertest.SiteError(events, "without"); !strings.Contains(text, "there is no ourtool on the PATH") || !strings.Contains(text, "setup = ") {

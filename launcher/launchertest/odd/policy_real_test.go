@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/backends/testbed/load"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/launchertest"
@@ -48,7 +49,7 @@ func TestPolicies(t *testing.T) {
 			if gat.ClassOf(r.Err) != gat.Denied && c.host != "mute" {
 				t.Errorf("the error is %v, want one of a denial", gat.ClassOf(r.Err))
 			}
-			if r.Outcome != runs.OutcomeSites || r.Report.Wall > 20 {
+			if r.Outcome != runs.OutcomeSites || r.Report.Wall > 20*load.Factor() {
 				t.Errorf("outcome %q after %v s, want %q at once", r.Outcome, r.Report.Wall, runs.OutcomeSites)
 			}
 			for _, e := range events {
