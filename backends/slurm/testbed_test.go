@@ -114,3 +114,29 @@ func TestRealPartLimits(t *testing.T) {
 		}
 	}
 }
+
+// TestRealCancelledAtTheStart cancels a job when its process is there and its script has
+// not begun. Slurm then sends no SIGTERM to the script, and kills it later.
+func TestRealCancelledAtTheStart(t *testing.T) {
+	h := real(t)
+	const prolog = "/etc/slurm/cancel.sh"
+	for _, node := range h.Cluster.Nodes {
+		if err := node.WriteFile(prolog, []byte("#!/bin/sh\ntrap 'kill $!; exit 0' TERM\nsleep 60 >&- &\nscancel $SLURM_JOB_ID\nwait\n"), 0o755); err != nil {
+			t.Fatal(err)
+		}
+	}
+	h.Cluster.Configure(t, "TaskProlog="+prolog)
+	l, err := h.Backend.Open(t.Context(), h.Cluster.Target(t, h.Scheme, h.Cluster.Head))
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = l.Submit(t.Context(), gat.JobSpec{
+		Argv:  []string{"/bin/sleep", "5"},
+		Files: []gat.JobFile{{Name: "secret", Mode: 0o600, Data: []byte("x")}},
+	})
+	l.Close()
+	if err != nil {
+		t.Fatal(err)
+	}
+	h.Cluster.NoLeftovers(t)
+}
