@@ -77,15 +77,17 @@ func (c *Pilot) Up(now time.Duration, fx *Effects) {
 const remindAfter = 70 * time.Second
 
 // Remind takes an advert. A primary that advertises, and does not renew this pilot, has taken it for dead.
-// The workers of a sweep would then hold their slots for ever, so they are reported again: the primary
+// The workers would then hold their slots for the whole lease, so they are reported again: the primary
 // stops them, and the slots can be claimed anew.
 func (c *Pilot) Remind(now time.Duration, ad *wire.Advert, fx *Effects) {
-	if c.queue == nil || !c.Listens(ad.Primary) || now < c.renewed+remindAfter {
+	if !c.Listens(ad.Primary) || now < c.renewed+remindAfter {
 		return
 	}
 	c.renewed = now
 	for _, w := range c.workers {
-		c.touch(w)
+		if w.state < wire.WorkerExited || c.queue != nil {
+			c.touch(w)
+		}
 	}
 	c.report(now, fx)
 }
