@@ -14,10 +14,10 @@ const maxScript = 2 << 20
 
 // Exec returns the text that a server is asked to execute, for a script of n
 // bytes that follows on standard input. Only digits vary, and it means the same to sh,
-// bash, zsh, csh, tcsh and fish. The script is read byte by byte, so that what
-// follows it on standard input is the command's own.
+// bash, zsh, csh, tcsh and fish. No byte beyond the script is read: what follows it is the
+// command's own input. A dd that lacks fullblock must read byte by byte for that.
 func Exec(n int) string {
-	return fmt.Sprintf(`exec /bin/sh -c 'eval "$(dd bs=1 count=%d 2>/dev/null)"'`, n)
+	return fmt.Sprintf(`exec /bin/sh -c 'eval "$(dd iflag=fullblock bs=%[1]d count=1 2>/dev/null || dd bs=1 count=%[1]d 2>/dev/null)"'`, n)
 }
 
 // Quote makes s one word for a POSIX shell.

@@ -28,13 +28,13 @@ import (
 func TestExec(t *testing.T) {
 	t.Parallel()
 	// Every shell must read it the same way: no change here without the test below.
-	want := `exec /bin/sh -c 'eval "$(dd bs=1 count=1234 2>/dev/null)"'`
+	want := `exec /bin/sh -c 'eval "$(dd iflag=fullblock bs=1234 count=1 2>/dev/null || dd bs=1 count=1234 2>/dev/null)"'`
 	if got := shell.Exec(1234); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
 }
 
-var execForm = regexp.MustCompile(`^exec /bin/sh -c 'eval "\$\(dd bs=1 count=[0-9]+ 2>/dev/null\)"'$`)
+var execForm = regexp.MustCompile(`^exec /bin/sh -c 'eval "\$\(dd iflag=fullblock bs=[0-9]+ count=1 2>/dev/null \|\| dd bs=1 count=[0-9]+ 2>/dev/null\)"'$`)
 
 // TestLoginShells runs a command through each login shell there is.
 func TestLoginShells(t *testing.T) {
