@@ -18,6 +18,7 @@ final class Worker {
 
     private Peer me, leader;
     private boolean terminated;
+    private int told, caller; // the newest member that the pool has told of, and the newest that has called
     private final List<Peer> near = new ArrayList<>(), far = new ArrayList<>();
     private final BitSet queue = new BitSet(), running = new BitSet(), done = new BitSet();
     private final Map<BitSet, Long> loans = new IdentityHashMap<>(); // stolen tasks, and when
@@ -90,6 +91,7 @@ final class Worker {
     }
 
     private synchronized void hear(String event, Peer peer) {
+        told = Math.max(told, peer.id);
         List<Peer> group = peer.site.equals(me.site) ? near : far;
         if (event.matches("joined|alive") && peer.id != me.id) group.add(peer);
         if (event.matches("left|died|maybe-dead")) group.remove(peer);
@@ -169,6 +171,7 @@ final class Worker {
     }
 
     private synchronized Message answer(Message m) {
+        caller = Math.max(caller, m.from);
         m.results.forEach(this::record);
         if (m.kind == Message.REPORT) held.put(m.from, m.tasks);
         Message reply = new Message(Message.REPLY, me.id);
@@ -220,8 +223,9 @@ final class Worker {
         return all;
     }
 
-    /** Takes the tasks that are neither done nor held, when all members have reported anew. */
+    /** Takes the tasks that are neither done nor held, when it knows all members and they have reported anew. */
     private void audit() {
+        if (caller > told) return;
         BitSet known = holds();
         for (Peer peer : others()) {
             if (!held.containsKey(peer.id)) return;

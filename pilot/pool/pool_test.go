@@ -221,3 +221,25 @@ func TestFullPoolTellsOfDeaths(t *testing.T) {
 		t.Errorf("signals refused: %v; the last event is %q", refused, last)
 	}
 }
+
+type everybody struct{}
+
+func (everybody) Granted(wire.NodeID) bool            { return true }
+func (everybody) Runs(wire.NodeID, wire.Attempt) bool { return true }
+
+// TestAnswersGoFirst has more events for a site than its window takes, and one pilot whose worker waits.
+func TestAnswersGoFirst(t *testing.T) {
+	const pilots = 100
+	s := pool.NewSequencer(0, wire.JobID{}, 1000, everybody{})
+	for i := range byte(pilots) {
+		s.Receive(wire.NodeID{i}, "a", &wire.PoolRequests{Life: 1})
+	}
+	last := wire.NodeID{pilots - 1}
+	for rank := range 1000 {
+		join := wire.PoolEvent{Kind: wire.PoolJoined, Member: member(rank), Data: strings.Repeat("x", 100)}
+		s.Receive(last, "a", &wire.PoolRequests{Life: 1, Batch: uint64(rank + 1), Requests: []wire.PoolEvent{join}})
+	}
+	if sends := s.Tick(0); len(sends) == pilots || sends[0].To != last {
+		t.Errorf("%d pilots get events, pilot %d first", len(sends), sends[0].To[0])
+	}
+}

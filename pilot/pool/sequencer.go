@@ -43,6 +43,7 @@ type Sequencer struct {
 
 	pilots map[wire.NodeID]*follower
 	queue  []*follower    // the same; those that were served last come last
+	asking []*follower    // those whose answers wait for events, in the order in which they asked
 	flying map[string]int // bytes, by site
 
 	flushed uint64 // the newest event at the last flush
@@ -60,6 +61,7 @@ type follower struct {
 	have    uint64
 	batch   uint64            // the last one that was handled
 	answers []wire.PoolAnswer // to it
+	awaits  uint64            // the newest event that they name; 0: it is not among those that ask
 	silence int               // in rounds
 
 	flying   int // bytes of the one message with events that it has not acknowledged
@@ -119,6 +121,12 @@ func (s *Sequencer) answer(f *follower, q wire.PoolEvent) (a wire.PoolAnswer) {
 	a.Event, a.Refusal = s.reg.request(f.node, &q)
 	if m := s.reg.members[q.Member]; stranger && m != nil {
 		f.members = append(f.members, m)
+	}
+	if a.Event > max(f.have, f.awaits) {
+		if f.awaits == 0 {
+			s.asking = append(s.asking, f)
+		}
+		f.awaits = a.Event
 	}
 	return a
 }
@@ -188,24 +196,44 @@ func (s *Sequencer) countRound() {
 	}
 }
 
-// flush sends events to the pilots that lack some, as far as the windows of their sites allow.
+// flush sends events to the pilots that lack some, as far as the windows of their sites allow. Pilots
+// whose workers wait for an answer go first.
 func (s *Sequencer) flush() (sends []Send) {
 	s.flushed, s.ready = s.reg.last(), false
+	s.asking = slices.DeleteFunc(s.asking, func(f *follower) bool {
+		if f.have >= f.awaits {
+			f.awaits = 0
+		}
+		return f.awaits == 0
+	})
+	for _, f := range s.asking {
+		if s.takesMore(f) {
+			sends = append(sends, s.nextBatch(f))
+		}
+	}
 	var served []*follower
 	waiting := s.queue[:0]
 	for _, f := range s.queue {
-		if f.have == s.flushed || f.flying > 0 || f.silence >= suspectRounds || s.flying[f.site] >= siteWindow || !s.job.Granted(f.node) {
+		if s.takesMore(f) {
+			sends, served = append(sends, s.nextBatch(f)), append(served, f)
+		} else {
 			waiting = append(waiting, f)
-			continue
 		}
-		end := f.have
-		for f.flying = messageBytes; end < s.flushed && f.flying < batchBytes; end++ {
-			f.flying += sizeOf(&s.reg.log[end])
-		}
-		s.flying[f.site] += f.flying
-		sends = append(sends, Send{f.node, &wire.PoolEvents{Job: s.id, Life: f.life, After: f.have, Events: s.reg.log[f.have:end:end]}})
-		served = append(served, f)
 	}
 	s.queue = append(waiting, served...)
 	return sends
+}
+
+func (s *Sequencer) takesMore(f *follower) bool {
+	return f.have < s.flushed && f.flying == 0 && f.silence < suspectRounds && s.flying[f.site] < siteWindow && s.job.Granted(f.node)
+}
+
+// nextBatch returns the next events for a pilot, which are then on their way.
+func (s *Sequencer) nextBatch(f *follower) Send {
+	end := f.have
+	for f.flying = messageBytes; end < s.flushed && f.flying < batchBytes; end++ {
+		f.flying += sizeOf(&s.reg.log[end])
+	}
+	s.flying[f.site] += f.flying
+	return Send{f.node, &wire.PoolEvents{Job: s.id, Life: f.life, After: f.have, Events: s.reg.log[f.have:end:end]}}
 }

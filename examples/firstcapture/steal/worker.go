@@ -48,6 +48,8 @@ type Worker struct {
 	reportAt time.Duration
 
 	held map[ID][]Range // by the reports since the last audit
+	// The newest member that the pool has told of, and the newest that has called.
+	told, caller ID
 }
 
 // thief steals from a group of members, one at a time.
@@ -85,6 +87,7 @@ func New(me ID, tasks, cores int, seed uint64) *Worker {
 
 // Add tells of a member that has joined, or is alive again; near means at this site.
 func (w *Worker) Add(id ID, near bool) {
+	w.told = max(w.told, id)
 	t := &w.far
 	if near {
 		t = &w.near
@@ -138,6 +141,7 @@ func (w *Worker) record(r Result) {
 
 // Answer returns the reply to another member's request.
 func (w *Worker) Answer(now time.Duration, m Message) Message {
+	w.caller = max(w.caller, m.From)
 	for _, r := range m.Results {
 		w.record(r)
 	}
@@ -271,10 +275,10 @@ func (w *Worker) holds(now time.Duration) []Range {
 	return held
 }
 
-// audit takes the tasks that are neither done nor held, when all members have reported anew.
+// audit takes the tasks that are neither done nor held, when it knows all members and they have reported anew.
 func (w *Worker) audit(now time.Duration) {
 	others := len(w.near.victims) + len(w.far.victims)
-	if len(w.held) < others || others == 0 && len(w.queue) > 0 {
+	if w.caller > w.told || len(w.held) < others || others == 0 && len(w.queue) > 0 {
 		return
 	}
 	held := append(w.holds(now), Range{w.tasks, w.tasks})
