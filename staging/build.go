@@ -86,11 +86,11 @@ func Build(ctx context.Context, inputs []Input, o BuildOptions) (*Built, error) 
 	}
 	m := newMaker(ctx, b, dir)
 	m.set.keep = o.Keep
-	m.failed = b.failed
+	m.failed, m.local = b.failed, b.local
 	if m.set.digests = o.Digests; o.Digests != nil {
 		m.known = func(input uint32) *digests.List { return o.Digests.Of(b.inputs[input].src) }
 	}
-	if err := b.merge(m.add); err != nil {
+	if err := b.mergeAhead(m.add); err != nil {
 		return nil, err
 	}
 	var err error

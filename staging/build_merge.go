@@ -4,11 +4,14 @@ import (
 	"bytes"
 	"cmp"
 	"container/heap"
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"iter"
 	"os"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -33,6 +36,47 @@ func (s *streams) Pop() any {
 	last := old[len(old)-1]
 	*s = old[:len(old)-1]
 	return last
+}
+
+// mergeAhead is merge on a goroutine of its own, which goes on to the next directories while add reads files.
+func (b *builder) mergeAhead(add func(entry) error) error {
+	const batchSize = 256
+	batches := make(chan []entry, leafLeast/batchSize)
+	g, ctx := errgroup.WithContext(b.ctx)
+	g.Go(func() error {
+		defer close(batches)
+		var batch []entry
+		send := func() error {
+			select {
+			case batches <- batch:
+				batch = make([]entry, 0, batchSize)
+				return nil
+			case <-ctx.Done():
+				return context.Cause(ctx)
+			}
+		}
+		err := b.merge(func(e entry) error {
+			if batch = append(batch, e); len(batch) < batchSize {
+				return nil
+			}
+			return send()
+		})
+		if err != nil {
+			return err
+		}
+		return send()
+	})
+	g.Go(func() error {
+		for batch := range batches {
+			for _, e := range batch {
+				if err := add(e); err != nil {
+					return err
+				}
+			}
+		}
+		return nil
+	})
+	return g.Wait()
 }
 
 // merge gives the entries of all inputs to add, in order, each place once.

@@ -285,8 +285,9 @@ func (s *Set) isKept(n, i int, f *wire.File) bool {
 
 // chunkIn returns the reference to a chunk in one file.
 func (s *Set) chunkIn(d wire.Digest, leaf, entry, chunk int) *chunkRef {
-	for p := range s.refs(d) {
-		if int(p.leaf) == leaf && int(p.entry) == entry && int(p.chunk) == chunk {
+	refs := s.refs(d)
+	for i := range refs {
+		if p := &refs[i]; int(p.leaf) == leaf && int(p.entry) == entry && int(p.chunk) == chunk {
 			return p
 		}
 	}

@@ -56,7 +56,8 @@ type maker struct {
 	// again, or else to take it as it now is; an error ends all. Without a path it
 	// is left out.
 	failed func(e *entry, tries int) (again bool, err error)
-	known  func(input uint32) *digests.List // nil: all files are read
+	known  func(input uint32) *digests.List       // nil: all files are read
+	local  func(input uint32, path string) string // where a file is; nil: only the origin may open it
 }
 
 // newMaker makes a set of an origin's files. Lists that are long are written to
@@ -324,6 +325,15 @@ func (m *maker) pieces(e *entry) ([]int64, error) {
 // hashRange fills in the chunks of one entry from an offset on, hashBatch
 // bytes at most. It returns its buffer for the next call.
 func (m *maker) hashRange(ctx context.Context, e *entry, first int64, buf []byte) ([]byte, error) {
+	if m.local != nil && len(e.file.Chunks) == 1 {
+		buf = slices.Grow(buf[:0], int(e.file.Size))[:e.file.Size]
+		if disk.ReadSmall(m.local(e.input, e.file.Path), buf, e.mtime) && !isZero(buf) {
+			if e.file.Chunks[0].Digest = blake3.Sum256(buf); m.set.keep != nil {
+				e.kept = []int64{m.set.keep.add(buf)}
+			}
+			return buf, nil
+		}
+	}
 	name := func() string { return m.set.from.name(e.input, e.file.Path) }
 	f, err := m.set.from.open(e.input, e.file.Path)
 	if err != nil {

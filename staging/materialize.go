@@ -183,6 +183,8 @@ func (t *tree) batch(ctx context.Context, l *leaf, b fileBatch, buf []byte) erro
 		return err
 	}
 	defer dir.Close()
+	small := disk.NewSmallWriter(dir)
+	defer small.Close()
 	for _, i := range b.entries {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
@@ -193,6 +195,7 @@ func (t *tree) batch(ctx context.Context, l *leaf, b fileBatch, buf []byte) erro
 		case err != nil:
 		case f.Mode&wire.ModeLink != 0:
 			err = replacing(dir, base, func() error { return dir.Symlink(filepath.FromSlash(f.Link), base) })
+		case t.smallFile(ctx, small, base, f, l.time(i), buf):
 		case t.shared && t.store.LinkTo(filepath.Join(t.top.Name(), name, base), f):
 			when := time.Unix(0, cmp.Or(l.time(i), t.past.UnixNano()))
 			err = cmp.Or(dir.Chmod(base, fs.FileMode(f.Mode&0o555)), dir.Chtimes(base, when, when))
@@ -250,6 +253,15 @@ func replacing(dir *os.Root, base string, make func() error) error {
 		}
 	}
 	return err
+}
+
+// smallFile is a short cut for file, and reports whether it has written the file.
+func (t *tree) smallFile(ctx context.Context, w *disk.SmallWriter, base string, f *wire.File, mtime int64, buf []byte) bool {
+	if w == nil || f.Size > store.SmallFile || len(f.Chunks) != 1 {
+		return false
+	}
+	data, err := t.store.Blob(ctx, f.Chunks[0].Digest, buf)
+	return err == nil && int64(len(data)) == f.Size && w.Write(base, data, fs.FileMode(f.Mode&0o777), cmp.Or(mtime, t.past.UnixNano()))
 }
 
 // file writes one file from the store.

@@ -10,6 +10,7 @@ import (
 	"iter"
 	"os"
 	"slices"
+	"sort"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -166,25 +167,23 @@ func (s *Set) leaf(n int) (*leaf, error) {
 	return l, nil
 }
 
-// refs yields the references to chunks that may have a digest.
-func (s *Set) refs(d wire.Digest) iter.Seq[*chunkRef] {
+// refs returns the references to chunks that may have a digest.
+func (s *Set) refs(d wire.Digest) []chunkRef {
 	key := keyOf(d)
-	first, _ := slices.BinarySearchFunc(s.chunks, key, func(p chunkRef, key uint64) int { return cmp.Compare(p.key, key) })
-	return func(yield func(*chunkRef) bool) {
-		for i := first; i < len(s.chunks) && s.chunks[i].key == key; i++ {
-			if !yield(&s.chunks[i]) {
-				return
-			}
-		}
+	rest := s.chunks[sort.Search(len(s.chunks), func(i int) bool { return s.chunks[i].key >= key }):]
+	if len(rest) > 1 && rest[1].key != key { // as mostly
+		rest = rest[:1]
 	}
+	return rest[:sort.Search(len(rest), func(i int) bool { return rest[i].key > key })]
 }
 
 // Blob implements [Source]. The error matches [ErrChanged], and names the
 // file, when it is not what it was when the set was made.
 func (s *Set) Blob(_ context.Context, d wire.Digest, buf []byte) ([]byte, error) {
 	var failed error
-	for p := range s.refs(d) {
-		b, err := s.read(p, d, buf)
+	refs := s.refs(d)
+	for i := range refs {
+		b, err := s.read(&refs[i], d, len(refs) == 1, buf)
 		if err == nil {
 			return b, nil
 		}
@@ -197,15 +196,16 @@ func (s *Set) Blob(_ context.Context, d wire.Digest, buf []byte) ([]byte, error)
 	return s.lists.get(d)
 }
 
-// read reads the chunk that a reference names.
-func (s *Set) read(p *chunkRef, d wire.Digest, buf []byte) ([]byte, error) {
+// read reads the chunk that a reference names. The copy of the only chunk with its key is not hashed again:
+// nobody else can write to it, and the receiver verifies it.
+func (s *Set) read(p *chunkRef, d wire.Digest, only bool, buf []byte) ([]byte, error) {
 	if cap(buf) < int(p.size) {
 		buf = make([]byte, p.size)
 	}
 	buf = buf[:p.size]
 	if kept := atomic.LoadInt64(&p.kept); kept >= 0 {
 		err := s.keep.read(buf, kept)
-		if err == nil && wire.Digest(blake3.Sum256(buf)) != d {
+		if err == nil && !only && wire.Digest(blake3.Sum256(buf)) != d {
 			err = fmt.Errorf("copy of the inputs: %w", ErrWrongBytes)
 		}
 		return buf, err

@@ -75,6 +75,18 @@ func (d Digest) String() string { return hex.EncodeToString(d[:]) }
 // IsZero reports whether the digest is unset.
 func (d Digest) IsZero() bool { return d == Digest{} }
 
+// MarshalBinary returns the digest's bytes.
+func (d Digest) MarshalBinary() ([]byte, error) { return d[:], nil }
+
+// UnmarshalBinary spares the decoder a reflective call for each byte: manifests are mostly digests.
+func (d *Digest) UnmarshalBinary(b []byte) error {
+	if len(b) != len(d) {
+		return invalidf("digest of %d bytes", len(b))
+	}
+	*d = Digest(b)
+	return nil
+}
+
 // SessionID names a session: eight characters of [a-z2-7], usable as a host
 // label, a file name and a run's name.
 type SessionID string

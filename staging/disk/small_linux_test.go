@@ -1,0 +1,38 @@
+package disk_test
+
+import (
+	"io/fs"
+	"os"
+	"path/filepath"
+	"syscall"
+	"testing"
+
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+func TestSmallFiles(t *testing.T) {
+	defer syscall.Umask(syscall.Umask(0o027))
+	const mtime = 1_700_000_000_123_456_789
+	dir, err := os.OpenRoot(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer dir.Close()
+	w := disk.NewSmallWriter(dir)
+	defer w.Close()
+	for _, perm := range []fs.FileMode{0o644, 0o640, 0o400, 0o777} {
+		path, buf := filepath.Join(dir.Name(), perm.String()), make([]byte, 4)
+		if !w.Write(perm.String(), []byte("abc"), perm, mtime) || !disk.ReadSmall(path, buf[:3], mtime) || string(buf[:3]) != "abc" {
+			t.Fatalf("%v: it is not written, or read as %q", perm, buf)
+		}
+		if info, _ := os.Stat(path); info.Mode() != perm {
+			t.Errorf("mode %v, want %v", info.Mode(), perm)
+		}
+		if disk.ReadSmall(path, buf[:2], mtime) || disk.ReadSmall(path, buf, mtime) || disk.ReadSmall(path, buf[:3], mtime+1) {
+			t.Error("a file of another size or time is taken")
+		}
+	}
+	if dir.Symlink("target", "link") != nil || w.Write("link", nil, 0o600, mtime) {
+		t.Error("a file is written through a link")
+	}
+}
