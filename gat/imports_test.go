@@ -36,6 +36,7 @@ var house = []struct{ pkg, imports string }{
 	{"backends/batch/batchtest", "gat gat/gattest backends/batch"},
 	{"backends/testbed/queuetest", "gat gat/gattest backends/testbed"},
 	{"backends/testbed/gatekeeper", "backends/testbed"},
+	{"backends/testbed", "gat backends/testbed/router"},
 	{"backends/testbed/...", "gat"},
 	{"backends/ec2", "gat gat/iaas backends/program"},
 	{"backends/ec2/pricetable", "gat/iaas backends/ec2"},
@@ -163,7 +164,8 @@ var house = []struct{ pkg, imports string }{
 
 	{"cmd/zorilla/terminal/terminaltest", ""},
 	{"cmd/zorilla/terminal", "launcher/runs launcher/tasks launcher/words staging/spool"},
-	{"cmd/zorilla", "cmd/zorilla/terminal gat backends/all backends/program launcher/... pilot/... staging/... overlay/... gat/iaas"},
+	{"cmd/zorilla/help", "cmd/zorilla/terminal launcher/words"},
+	{"cmd/zorilla", "cmd/zorilla/help cmd/zorilla/terminal gat backends/all backends/program launcher/... pilot/... staging/... overlay/... gat/iaas"},
 	{"cmd/zorilla-backend-ec2", "gat/iaas backends/ec2/... backends/program"},
 	{"cmd/zorilla-pilot", "pilot"},
 	{"cmd/zorilla-sim", "examples/paper overlay/sim overlay/vivaldi/trial overlay/gossip/gossipsim pilot/sim pilot/sim/swarmsim launcher/words launcher/burst/burstsim"},

@@ -23,6 +23,7 @@ const (
 	maxMethods = 60 // of one type
 )
 
+// limited are the packages for which all limits hold. That of files holds for every package.
 var limited = []string{"launcher/...", "pilot", "pilot/core"}
 
 func TestSizes(t *testing.T) {
@@ -50,11 +51,11 @@ func oversized(t *testing.T, root fs.FS) (wrong []string) {
 	t.Helper()
 	lines, files, methods := map[string]int{}, map[string]int{}, map[string]int{}
 	eachFile(t, root, func(pkg string, src []byte, f *ast.File) {
+		files[pkg]++
 		if !slices.ContainsFunc(limited, func(p string) bool { return within(pkg, p) }) {
 			return
 		}
 		lines[pkg] += bytes.Count(src, []byte("\n"))
-		files[pkg]++
 		for _, d := range f.Decls {
 			if fn, ok := d.(*ast.FuncDecl); ok && fn.Recv != nil {
 				methods[pkg+"."+strings.TrimPrefix(types.ExprString(fn.Recv.List[0].Type), "*")]++

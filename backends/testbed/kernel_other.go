@@ -39,3 +39,5 @@ func AArch64(t testing.TB, _ string) Oddity {
 	Require(t)
 	return Oddity{}
 }
+
+func tune(*os.File, map[string]string) error { return errLinuxOnly }

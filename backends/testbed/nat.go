@@ -5,10 +5,9 @@ import (
 	"fmt"
 	"os"
 	"strings"
-)
 
-// wanDevice is the name of a border's card to the WAN.
-const wanDevice = "wan0"
+	"github.com/zorilla-grid/zorilla/backends/testbed/router"
+)
 
 // Way is how the inner hosts of a site get out of it.
 type Way int
@@ -79,7 +78,7 @@ func (p Place) rules() string {
 	line("table inet border {")
 	line("chain input {\ntype filter hook input priority filter; policy drop;")
 	line("ct state established,related accept")
-	line("iifname != %s accept", wanDevice)
+	line("iifname != %s accept", router.Device)
 	line("}")
 	line("chain forward {\ntype filter hook forward priority filter; policy drop;")
 	if p.NoUDP {
@@ -87,12 +86,12 @@ func (p Place) rules() string {
 	}
 	line("ct state established,related accept")
 	line("iifname br0 oifname br1 drop") // a head has a way of its own to the inner hosts, or none
-	line("iifname != %s accept", wanDevice)
+	line("iifname != %s accept", router.Device)
 	switch p.Inbound {
 	case OnlySSH:
 		line("ip daddr %s tcp dport %d accept", publicAddr(p.number, headNumber), sshdPort)
 	case Anything:
-		line("iifname %s oifname br0 accept", wanDevice)
+		line("iifname %s oifname br0 accept", router.Device)
 	case Nothing:
 	}
 	line("}\n}")

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"runtime"
 	"strings"
 	"syscall"
 	"testing"
@@ -134,3 +135,5 @@ echo 22 >/proc/sys/net/ipv4/ip_unprivileged_port_start`,
 		start: []string{"/bin/sh", "-c", emulate, formatAArch64},
 	}
 }
+
+var auditArch = map[string]uint32{"amd64": unix.AUDIT_ARCH_X86_64, "arm64": unix.AUDIT_ARCH_AARCH64}[runtime.GOARCH]

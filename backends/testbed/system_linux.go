@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"os"
 	"os/exec"
+	"strings"
 	"syscall"
 )
 
@@ -43,4 +44,18 @@ func ownerOf(info fs.FileInfo) uint32 {
 		return 0
 	}
 	return stat.Uid
+}
+
+// tune writes settings below /proc/sys of a network namespace. One for a part
+// of the kernel that is not there is left out.
+func tune(ns *os.File, settings map[string]string) error {
+	return inNetwork(ns, func() error {
+		for name, value := range settings {
+			err := os.WriteFile("/proc/sys/"+name, []byte(value), 0)
+			if err != nil && !(errors.Is(err, os.ErrNotExist) && strings.HasPrefix(name, "net/bridge/")) {
+				return err
+			}
+		}
+		return nil
+	})
 }

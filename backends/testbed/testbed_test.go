@@ -12,9 +12,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"golang.org/x/crypto/ssh"
 	"golang.org/x/crypto/ssh/knownhosts"
+
+	"github.com/zorilla-grid/zorilla/backends/testbed"
 )
 
 func TestMain(m *testing.M) { os.Exit(testbed.Main(m)) }

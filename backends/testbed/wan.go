@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/zorilla-grid/zorilla/backends/testbed/router"
 )
 
 // Place is what a site of a [WAN] is to be. The zero value, given a name, is
@@ -70,8 +72,8 @@ type WAN struct {
 
 	clientPort port
 	clusters   *Grid // has no hosts of its own
-	router     *router
-	tuns       *tuns
+	router     *router.Router
+	cards      *router.Cards
 }
 
 // Site is one of the sites of a [WAN].
@@ -125,7 +127,7 @@ func (w *WAN) start(ctx context.Context) (_ *WAN, err error) {
 	if err := w.clusters.prepare(); err != nil {
 		return nil, err
 	}
-	if w.tuns, err = openTUNs(w.routers); err != nil {
+	if w.cards, err = router.OpenCards(w.routers, inNetwork); err != nil {
 		return nil, err
 	}
 	if err := w.connect(ctx); err != nil {
@@ -133,11 +135,11 @@ func (w *WAN) start(ctx context.Context) (_ *WAN, err error) {
 	}
 	var seed [8]byte
 	rand.Read(seed[:])
-	w.router = newRouter(len(w.routers), binary.LittleEndian.Uint64(seed[:]))
+	w.router = router.New(len(w.routers), binary.LittleEndian.Uint64(seed[:]))
 	for _, s := range w.all() {
 		s.SetLines(s.place.Up, s.place.Down)
 	}
-	if err := w.tuns.start(w.router); err != nil {
+	if err := w.cards.Start(w.router); err != nil {
 		return nil, err
 	}
 	if err := w.boot(ctx, machine); err != nil {
@@ -149,8 +151,8 @@ func (w *WAN) start(ctx context.Context) (_ *WAN, err error) {
 // Close is [Net.Close], and ends the router.
 func (w *WAN) Close() error {
 	err := w.Net.Close()
-	if w.tuns != nil {
-		w.tuns.close()
+	if w.cards != nil {
+		w.cards.Close()
 	}
 	return err
 }
@@ -178,14 +180,6 @@ func privateAddr(number byte) netip.Addr {
 	a := lan.Addr().As4()
 	a[3] = number
 	return netip.AddrFrom4(a)
-}
-
-// siteOf is the inverse of publicAddr; -1 for other addresses.
-func siteOf(a netip.Addr) int {
-	if b := a.As4(); b[0] == 198 && b[1] == 18 {
-		return int(b[2])
-	}
-	return -1
 }
 
 // layOut names the hosts and gives them their places.
@@ -301,8 +295,8 @@ func (s *Site) connect(ctx context.Context, number int) error {
 	if p.Way == Masquerade || p.Way == RandomPorts {
 		at(privateAddr(borderNumber), 24, "br1")
 	}
-	at(publicAddr(number, outerNumber), 32, wanDevice)
-	fmt.Fprintf(&wires.lines, "link set %s up mtu %d txqueuelen 10000\nroute add default dev %s\n", wanDevice, wanMTU, wanDevice)
+	at(publicAddr(number, outerNumber), 32, router.Device)
+	fmt.Fprintf(&wires.lines, "link set %s up mtu %d txqueuelen 10000\nroute add default dev %s\n", router.Device, router.MTU, router.Device)
 	hosts := s.Inner
 	if s.Head != nil {
 		hosts = append([]*Host{s.Head}, hosts...)
@@ -345,54 +339,34 @@ func endHost() map[string]string {
 	}
 }
 
+// Line is one direction of a link over a distance.
+type Line = router.Line
+
 // SetPath sets one direction of the path between two sites.
 func (w *WAN) SetPath(from, to *Site, l Line) {
-	w.router.change(func() { w.router.path[from.place.number][to.place.number].Line = l })
+	w.router.SetPath(from.place.number, to.place.number, l)
 }
 
 // SetRTT sets the delays of the path between two sites, half each way, and
 // leaves everything else about it.
 func (w *WAN) SetRTT(a, b *Site, rtt time.Duration) {
-	w.router.change(func() {
-		w.router.path[a.place.number][b.place.number].Delay = rtt / 2
-		w.router.path[b.place.number][a.place.number].Delay = rtt / 2
-	})
-}
-
-// Traffic tells what went over one direction of the path between two sites, or
-// did not.
-type Traffic struct {
-	Packets, Bytes int64 // IP packets that came through, and their bytes
-	Lost           int64 // packets, by chance or a cut
-	Overflowed     int64 // packets, because the queue was full
+	w.router.SetRTT(a.place.number, b.place.number, rtt)
 }
 
 // Traffic returns what there has been on the path so far. What the sites' own
 // lines lose does not count.
-func (w *WAN) Traffic(from, to *Site) Traffic {
-	var t Traffic
-	w.router.change(func() { t = w.router.path[from.place.number][to.place.number].traffic() })
-	return t
-}
-
-func (l *lineState) traffic() Traffic {
-	return Traffic{Packets: l.passed, Bytes: l.bytes, Lost: l.lost, Overflowed: l.overflowed}
+func (w *WAN) Traffic(from, to *Site) router.Traffic {
+	return w.router.Traffic(from.place.number, to.place.number)
 }
 
 // SetLines sets the site's own lines.
 func (s *Site) SetLines(up, down Line) {
-	r, n := s.wan.router, s.place.number
-	r.change(func() { r.up[n].Line, r.down[n].Line = up, down })
+	s.wan.router.SetLines(s.place.number, up, down)
 }
 
 // Cut makes the site's own lines lose everything, silently. Packets that are
 // under way to it on a path are lost too.
-func (s *Site) Cut() { s.setCut(true) }
+func (s *Site) Cut() { s.wan.router.SetCut(s.place.number, true) }
 
 // Restore undoes [Site.Cut].
-func (s *Site) Restore() { s.setCut(false) }
-
-func (s *Site) setCut(cut bool) {
-	r, n := s.wan.router, s.place.number
-	r.change(func() { r.up[n].cut, r.down[n].cut = cut, cut })
-}
+func (s *Site) Restore() { s.wan.router.SetCut(s.place.number, false) }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/zorilla-grid/zorilla/cmd/zorilla/help"
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/check"
@@ -335,7 +336,7 @@ func say(out io.Writer, text string) {
 		return
 	}
 	var b strings.Builder
-	wrapTo(&b, text, "  ", "    ", width)
+	help.Wrap(&b, text, "  ", "    ", width)
 	io.WriteString(out, b.String())
 }
 

@@ -1,13 +1,24 @@
 package main
 
 import (
+	"errors"
 	"fmt"
+	"io"
+	"io/fs"
+	"os"
 	"os/exec"
 	"slices"
+	"strings"
 
+	"github.com/urfave/cli/v2"
+	"golang.org/x/term"
+
+	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/command"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/job"
 )
 
 // setCommand gives a job its program: what the words of COMMAND mean.
@@ -50,4 +61,105 @@ func checkHere(j launcher.Job, list []*sites.Site) error {
 		return fmt.Errorf("%s: no such file here, and no program of that name on the PATH", j.App)
 	}
 	return nil
+}
+
+// setOnce decides whether the command runs in worker 0 alone, and starts processes in the others.
+func setOnce(c *cli.Context, j *launcher.Job, cmd *command.Command, script *scriptFile) error {
+	hosts := script != nil && script.Hosts > 1
+	switch {
+	case j.Sweep != nil && hosts && script.Scheduler == wire.Slurm && !c.IsSet("each") && !c.IsSet("grid"):
+		return fmt.Errorf("%s asks for %d hosts, but each task of a sweep has one; to make a job of each task, write: %s", script.file, script.Hosts, asSubmission(c))
+	case j.Sweep != nil && hosts:
+		return fmt.Errorf("%s asks for %d hosts, but each task of a sweep has one; ask for one node, or run the tasks one by one", script.file, script.Hosts)
+	case j.Sweep != nil && c.Bool("once"):
+		return errors.New("--once is for -n N; each task of a sweep runs the command by itself")
+	case hosts && c.IsSet("workers") && j.Workers != script.Hosts:
+		return fmt.Errorf("%s asks for %d hosts, each of which is a worker; leave -n out, or change the script", script.file, script.Hosts)
+	case hosts:
+		j.Workers = script.Hosts
+	case j.Sweep != nil || j.Workers < 2:
+		return nil
+	case script != nil && (c.Bool("once") || cmd.Starter() != ""):
+		return fmt.Errorf("%s asks for one host; leave -n out, and ask for %d nodes in its directives", script.file, j.Workers)
+	case !c.Bool("once") && !cmd.IsMPIRun():
+		return checkMPI(cmd, j.Workers, os.Args[1:len(os.Args)-c.NArg()], c.Args().Slice())
+	}
+	if j.Min != 0 && j.Min < j.Workers || c.String("on-failure") == string(job.Ignore) {
+		return errors.New("a command that runs once needs all its workers: leave out --min and --on-failure ignore")
+	}
+	j.Once = &wire.Once{MPI: cmd.MPIRun()}
+	if script == nil {
+		j.Once.Threads = uint32(max(j.Cores, 1))
+	}
+	return nil
+}
+
+// asSubmission returns the command line that submits a job script to our own sbatch, at the same sites.
+func asSubmission(c *cli.Context) string {
+	line := []string{"zorilla", "slurm"}
+	if c.IsSet("sites") {
+		line = append(line, "--sites", c.String("sites"))
+	}
+	for _, site := range c.StringSlice("site") {
+		line = append(line, "--site", site)
+	}
+	if line = append(line, "sbatch", "--wait"); c.IsSet("array") {
+		line = append(line, "--array", strings.Join(c.StringSlice("array"), ","))
+	}
+	return terminal.ShellWords(append(line, c.Args().Slice()...))
+}
+
+// checkMPI refuses a command of which each worker would start all processes, or be alone. Before are
+// the words before the command, typed its own.
+func checkMPI(c *command.Command, workers int, before, typed []string) error {
+	line := func(word string, rest []string) string {
+		return terminal.ShellWords(slices.Concat([]string{"zorilla"}, before, []string{word}, rest))
+	}
+	switch starter, user := c.Starter(), c.MPIUser(); {
+	case starter == "srun":
+		return fmt.Errorf("each of %d workers would start all processes of srun; leave srun out: -n %[1]d starts %[1]d processes itself, and for MPI write -n %[1]d mpirun PROGRAM", workers)
+	case starter != "":
+		return fmt.Errorf("each of %d workers would start all processes of %s; to run it once, with a rank in each worker, write: %s", workers, starter, line("--once", typed))
+	case user != "":
+		return fmt.Errorf("%s uses MPI: its processes find each other only when mpirun starts them; write: %s", user, line("mpirun", append([]string{c.App}, c.Args...)))
+	}
+	return nil
+}
+
+// setStdin says what the workers read as standard input: the file that the user names, "-"
+// for our own, else a regular file that our own comes from. What closes a file that was
+// opened for it is returned. A pipe has to be named: a program started from a script has
+// some pipe or other, which may never end.
+func setStdin(j *launcher.Job, name string) (io.Closer, error) {
+	nothing := io.NopCloser(nil)
+	if name != "" && name != "-" {
+		if info, err := os.Stat(name); err != nil || info.Mode().IsRegular() {
+			return nothing, err // it is in the job already
+		}
+		f, err := os.Open(name) // such as a pipe of a shell's <(...)
+		if err != nil {
+			return nothing, fmt.Errorf("--stdin: %w", err)
+		}
+		j.Stdin, j.StdinFrom = "", f
+		return f, nil
+	}
+	j.Stdin = ""
+	info, err := os.Stdin.Stat()
+	switch {
+	case name == "-" && (err != nil || term.IsTerminal(int(os.Stdin.Fd()))):
+		return nothing, fmt.Errorf("--stdin -: there is nothing to read; write COMMAND | zorilla run --stdin - ..., or zorilla run ... < FILE")
+	case name == "-", err == nil && info.Mode().IsRegular() && info.Size() > 0:
+		j.StdinFrom = os.Stdin
+	}
+	return nothing, nil
+}
+
+// stdinIgnored reports whether somebody pipes something into this program that the workers
+// are not given.
+func stdinIgnored(j launcher.Job) bool {
+	if j.Stdin != "" || j.StdinFrom != nil {
+		return false
+	}
+	info, err := os.Stdin.Stat()
+	return err == nil && info.Mode()&(fs.ModeNamedPipe|fs.ModeSocket) != 0 && terminal.Unread(os.Stdin)
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"embed"
 	"fmt"
 	"io"
 	"os"
@@ -265,4 +266,22 @@ Exit status: 0; 2 when there is no completion for SHELL.`,
 			return err
 		},
 	}
+}
+
+// completionScripts teach shells to ask "zorilla __complete WORD..." for what
+// may stand in the place of the last word.
+//
+//go:embed completion
+var completionScripts embed.FS
+
+// shells returns the shells for which there is a script.
+func shells() (list []string) {
+	entries, err := completionScripts.ReadDir("completion")
+	if err != nil {
+		return nil // it was built in
+	}
+	for _, e := range entries {
+		list = append(list, strings.TrimPrefix(e.Name(), "zorilla."))
+	}
+	return list
 }

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/zorilla-grid/zorilla/cmd/zorilla/help"
 )
 
 // TestShells lets the shells that are installed here complete command lines.
@@ -80,7 +82,7 @@ func TestManual(t *testing.T) {
 	}
 	var page bytes.Buffer
 	app := newApp(os.Stdout, os.Stderr)
-	if err := writeMan(&page, app); err != nil {
+	if err := help.WriteMan(&page, app, version()); err != nil {
 		t.Fatal(err)
 	}
 	var stdout, stderr bytes.Buffer

@@ -13,6 +13,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/zorilla-grid/zorilla/cmd/zorilla/help"
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher"
@@ -130,7 +131,7 @@ func readSize(c *cli.Context, j *launcher.Job) (err error) {
 
 // jobOf reads what is to be run. Script is nil unless that is a job script.
 func jobOf(c *cli.Context, script *scriptFile) (launcher.Job, *command.Command, error) {
-	help := c.Command.HelpName
+	helpName := c.Command.HelpName
 	j := launcher.Job{
 		Workers: c.Int("workers"),
 		Min:     c.Int("min"),
@@ -156,9 +157,9 @@ func jobOf(c *cli.Context, script *scriptFile) (launcher.Job, *command.Command, 
 		return j, nil, err
 	}
 	if !c.Args().Present() {
-		return j, nil, usage(help, "no COMMAND: write what is to run, as you would without zorilla")
+		return j, nil, usage(helpName, "no COMMAND: write what is to run, as you would without zorilla")
 	}
-	if err := checkOthers(c.Args().Slice(), j.Outputs); err != nil {
+	if err := help.CheckOthers(c.Args().Slice(), j.Outputs); err != nil {
 		return j, nil, err
 	}
 	cmd, err := setCommand(&j, locateProgram(&j, c.Args().Slice(), c.String("dir")), script)

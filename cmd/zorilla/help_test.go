@@ -7,6 +7,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/urfave/cli/v2"
+
+	"github.com/zorilla-grid/zorilla/cmd/zorilla/help"
 )
 
 // TestHelp holds the help of every command to what users count on: what it does, how
@@ -21,7 +23,7 @@ func TestHelp(t *testing.T) {
 			return
 		}
 		for _, width := range []int{40, 80} {
-			for line := range strings.Lines(helpOf(name, c, width)) {
+			for line := range strings.Lines(help.Of(name, c, width)) {
 				line = strings.TrimSuffix(line, "\n")
 				verbatim := strings.HasPrefix(line, "   ")
 				if n := utf8.RuneCountInString(line); n > width && (width == 80 || !verbatim && strings.Contains(line, " ")) {
@@ -29,7 +31,7 @@ func TestHelp(t *testing.T) {
 				}
 			}
 		}
-		help := helpOf(name, c, 80)
+		help := help.Of(name, c, 80)
 		if !strings.Contains(help, "Exit status:") {
 			t.Errorf("%s --help does not tell its exit status", name)
 		}

@@ -18,6 +18,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/zorilla-grid/zorilla/backends/all"
+	"github.com/zorilla-grid/zorilla/cmd/zorilla/help"
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/slurm"
@@ -107,11 +108,11 @@ func usage(help, format string, args ...any) error {
 
 func newApp(stdout, stderr *os.File) *cli.App {
 	onUsage := func(c *cli.Context, err error, _ bool) error {
-		help := "zorilla"
+		name := "zorilla"
 		if c.Command != nil && c.Command.Name != "" && c.Command.Name != "zorilla" {
-			help = c.Command.HelpName
+			name = c.Command.HelpName
 		}
-		return usage(help, "%s", flagMistake(c, err))
+		return usage(name, "%s", help.FlagMistake(c, err))
 	}
 	commands := []*cli.Command{
 		runCommand(stdout, stderr),
@@ -140,7 +141,7 @@ func newApp(stdout, stderr *os.File) *cli.App {
 			c.OnUsageError = onUsage
 			c.HideHelpCommand = true
 		}
-		setHelp(c, "zorilla", stdout)
+		help.Set(c, "zorilla", stdout)
 	}
 	return &cli.App{
 		Name:                      "zorilla",
@@ -165,7 +166,7 @@ func newApp(stdout, stderr *os.File) *cli.App {
 			case word == "help":
 				return cli.ShowAppHelp(c)
 			case word != "":
-				return usage("zorilla", "unknown command %q%s", word, unknownCommand(word, commands))
+				return usage("zorilla", "unknown command %q%s", word, help.UnknownCommand(word, commands))
 			}
 			cli.ShowAppHelp(c)
 			return exitStatus(runs.ExitUsage)

@@ -9,6 +9,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/backends/testbed/router"
 	"github.com/zorilla-grid/zorilla/launcher/launchertest"
 )
 
@@ -60,7 +61,7 @@ func TestMPIOverSites(t *testing.T) {
 		wan.Sites[1].Restore()
 	}
 	p.Cmds["traffic"] = func(ts *testscript.TestScript, _ bool, _ []string) {
-		c, sum := wan.Sites[1], testbed.Traffic{}
+		c, sum := wan.Sites[1], router.Traffic{}
 		for _, other := range []*testbed.Site{wan.Home, wan.Sites[0]} {
 			out, in := wan.Traffic(c, other), wan.Traffic(other, c)
 			sum.Bytes += out.Bytes + in.Bytes

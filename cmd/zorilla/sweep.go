@@ -12,6 +12,7 @@ import (
 	"github.com/bmatcuk/doublestar/v4"
 	"github.com/urfave/cli/v2"
 
+	"github.com/zorilla-grid/zorilla/cmd/zorilla/help"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/command"
@@ -74,7 +75,7 @@ func readSweep(c *cli.Context, j *launcher.Job, script *scriptFile) error {
 	if !wanted.Any() {
 		for _, name := range []string{"jobs", "max-fails"} {
 			if c.IsSet(name) {
-				return fmt.Errorf("%s is for tasks; say which with --array, --each or --grid", dashed(name))
+				return fmt.Errorf("%s is for tasks; say which with --array, --each or --grid", help.Dashed(name))
 			}
 		}
 		return nil

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
+	"unicode/utf8"
 
 	"github.com/fxamacker/cbor/v2"
 )
@@ -176,4 +178,28 @@ func readFrame(r io.Reader, limit int) ([]byte, error) {
 		return nil, err
 	}
 	return b, nil
+}
+
+// Clip returns a text that may hold anything as one that fits into a message: valid
+// UTF-8 of at most the given number of bytes.
+func Clip(s string, most int) string {
+	s = strings.ToValidUTF8(s, "?")
+	if len(s) <= most {
+		return s
+	}
+	return strings.ToValidUTF8(s[:most-3], "") + "..."
+}
+
+// Reason makes a text that fits in a message of anything: valid UTF-8 of at most
+// [MaxReason] bytes.
+func Reason(s string) string {
+	s = strings.ToValidUTF8(s, "?")
+	if len(s) <= MaxReason {
+		return s
+	}
+	cut := MaxReason - len("...")
+	for !utf8.RuneStart(s[cut]) {
+		cut--
+	}
+	return s[:cut] + "..."
 }

@@ -7,6 +7,8 @@ import (
 	"runtime/debug"
 
 	"github.com/urfave/cli/v2"
+
+	"github.com/zorilla-grid/zorilla/cmd/zorilla/help"
 )
 
 func versionCommand(stdout *os.File) *cli.Command {
@@ -56,4 +58,24 @@ func version() string {
 		return "devel"
 	}
 	return "devel-" + revision + modified
+}
+
+// manCommand prints the manual page: what --help of all commands tells.
+func manCommand(stdout *os.File) *cli.Command {
+	return &cli.Command{
+		Name:  "man",
+		Usage: "print the manual page",
+		Description: `It holds what --help of all commands tells, for man(1):
+
+   zorilla man | man -l -
+   zorilla man > ~/.local/share/man/man1/zorilla.1
+
+Exit status: 0.`,
+		Action: func(c *cli.Context) error {
+			if err := noArguments(c); err != nil {
+				return err
+			}
+			return help.WriteMan(stdout, c.App, version())
+		},
+	}
 }

@@ -1,39 +1,18 @@
-package main
+package help
 
 import (
 	"fmt"
 	"io"
-	"os"
 	"strings"
 
 	"github.com/urfave/cli/v2"
 )
 
-// manCommand prints the manual page: what --help of all commands tells.
-func manCommand(stdout *os.File) *cli.Command {
-	return &cli.Command{
-		Name:  "man",
-		Usage: "print the manual page",
-		Description: `It holds what --help of all commands tells, for man(1):
-
-   zorilla man | man -l -
-   zorilla man > ~/.local/share/man/man1/zorilla.1
-
-Exit status: 0.`,
-		Action: func(c *cli.Context) error {
-			if err := noArguments(c); err != nil {
-				return err
-			}
-			return writeMan(stdout, c.App)
-		},
-	}
-}
-
-// writeMan writes the manual page of the program, see man(7).
-func writeMan(out io.Writer, app *cli.App) error {
+// WriteMan writes the manual page of the program, see man(7).
+func WriteMan(out io.Writer, app *cli.App, version string) error {
 	var b strings.Builder
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
-	line(`.TH ZORILLA 1 "" "zorilla %s"`, roff(version()))
+	line(`.TH ZORILLA 1 "" "zorilla %s"`, roff(version))
 	line(".SH NAME\n%s \\- %s", app.Name, roff(app.Usage))
 	line(".SH SYNOPSIS\n.B zorilla\n.I COMMAND\n[\\fIflags\\fR] [\\fIarguments\\fR]")
 	line(".SH DESCRIPTION")
@@ -101,7 +80,7 @@ func manOf(b *strings.Builder, name string, c *cli.Command) {
 		var heads []string
 		value, _ := flagWords(d)
 		for _, n := range f.Names() {
-			heads = append(heads, `\fB`+roff(dashed(n))+`\fR`)
+			heads = append(heads, `\fB`+roff(Dashed(n))+`\fR`)
 		}
 		head := strings.Join(heads, ", ")
 		if value != "" {

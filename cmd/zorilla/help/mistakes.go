@@ -1,4 +1,4 @@
-package main
+package help
 
 import (
 	"fmt"
@@ -20,11 +20,11 @@ var badValue = lazyregexp.New(`^invalid value (".*") for flag -(\S+): (parse err
 // joined is a flag of one letter with its number behind it.
 var joined = lazyregexp.New(`^([a-z])([0-9]+)$`)
 
-// flagMistake says what is wrong with the flags of a command, and what to write.
-func flagMistake(c *cli.Context, err error) string {
+// FlagMistake says what is wrong with the flags of a command, and what to write.
+func FlagMistake(c *cli.Context, err error) string {
 	text := err.Error()
 	if name, ok := strings.CutPrefix(text, "flag provided but not defined: -"); ok {
-		text = "unknown flag " + dashed(name)
+		text = "unknown flag " + Dashed(name)
 		var known []string
 		for _, f := range c.Command.Flags {
 			known = append(known, f.Names()...)
@@ -35,21 +35,21 @@ func flagMistake(c *cli.Context, err error) string {
 		if instead := insteadOf(name); instead != "" && (c.Command.Name == "run" || c.Command.Name == "plan") {
 			text += "; " + instead
 		} else if n := words.Nearest(name, known); n != "" {
-			text += "; did you mean " + dashed(n) + "?"
+			text += "; did you mean " + Dashed(n) + "?"
 		}
 		return text
 	}
 	if name, ok := strings.CutPrefix(text, "flag needs an argument: -"); ok {
-		return dashed(name) + " needs a value"
+		return Dashed(name) + " needs a value"
 	}
 	if m := badValue.FindStringSubmatch(text); m != nil {
-		return dashed(m[2]) + " " + m[1] + ": want a whole number"
+		return Dashed(m[2]) + " " + m[1] + ": want a whole number"
 	}
 	return text
 }
 
-// unknownCommand says what to write in place of a command that is none.
-func unknownCommand(word string, commands []*cli.Command) string {
+// UnknownCommand says what to write in place of a command that is none.
+func UnknownCommand(word string, commands []*cli.Command) string {
 	var known []string
 	for _, c := range commands {
 		if !c.Hidden {

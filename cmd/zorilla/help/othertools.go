@@ -1,4 +1,4 @@
-package main
+package help
 
 import (
 	"fmt"
@@ -57,8 +57,8 @@ func insteadOf(name string) string {
 	return ""
 }
 
-// checkOthers finds what another tool understands by the words and flags of a command.
-func checkOthers(words, outputs []string) error {
+// CheckOthers finds what another tool understands by the words and flags of a command.
+func CheckOthers(words, outputs []string) error {
 	for i, w := range words {
 		if (w == ":::" || w == "::::") && i > 0 {
 			return fmt.Errorf("%s is GNU parallel's; write the values before the command: --each 'GLOB', --each @FILE, --array 1-100 or --grid NAME=VALUES", w)

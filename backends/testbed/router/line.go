@@ -1,4 +1,4 @@
-package testbed
+package router
 
 import (
 	"math/rand/v2"
@@ -78,4 +78,16 @@ func (l *lineState) pass(at time.Duration, n int, chance *rand.Rand) (time.Durat
 	l.passed++
 	l.bytes += int64(n)
 	return l.last, true
+}
+
+// Traffic tells what went over one direction of the path between two sites, or
+// did not.
+type Traffic struct {
+	Packets, Bytes int64 // IP packets that came through, and their bytes
+	Lost           int64 // packets, by chance or a cut
+	Overflowed     int64 // packets, because the queue was full
+}
+
+func (l *lineState) traffic() Traffic {
+	return Traffic{Packets: l.passed, Bytes: l.bytes, Lost: l.lost, Overflowed: l.overflowed}
 }

@@ -1,4 +1,5 @@
-package main
+// Package help tells users what to type: --help, the manual page, and the answers to a mistaken command or flag.
+package help
 
 import (
 	"os"
@@ -16,27 +17,27 @@ const (
 	flagWidth = 24 // of a flag and its value, when they are no longer
 )
 
-// setHelp gives a command and those below it their help, for an output.
-func setHelp(c *cli.Command, above string, stdout *os.File) {
+// Set gives a command and those below it their help, for an output.
+func Set(c *cli.Command, above string, stdout *os.File) {
 	name := above + " " + c.Name
 	width := helpWidth
 	if w := terminal.WidthOf(stdout); w > 0 {
 		width = max(min(w, helpWidth), 20)
 	}
 	// The library takes a template; this one is a constant.
-	c.CustomHelpTemplate = "{{" + strconv.Quote(helpOf(name, c, width)) + "}}"
+	c.CustomHelpTemplate = "{{" + strconv.Quote(Of(name, c, width)) + "}}"
 	for _, s := range c.Subcommands {
-		setHelp(s, name, stdout)
+		Set(s, name, stdout)
 	}
 }
 
-// helpOf returns what --help of a command tells, in lines of at most width
+// Of returns what --help of a command tells, in lines of at most width
 // columns where they can be broken.
-func helpOf(name string, c *cli.Command, width int) string {
+func Of(name string, c *cli.Command, width int) string {
 	var b strings.Builder
-	wrapTo(&b, name+" - "+c.Usage, "", "   ", width)
+	Wrap(&b, name+" - "+c.Usage, "", "   ", width)
 	b.WriteString("\nUsage:\n")
-	wrapTo(&b, strings.TrimSpace(name+" "+c.UsageText), "   ", "      ", width)
+	Wrap(&b, strings.TrimSpace(name+" "+c.UsageText), "   ", "      ", width)
 	b.WriteString("\nFlags:\n")
 	for _, f := range c.VisibleFlags() {
 		if d, ok := f.(cli.DocGenerationFlag); ok && f.Names()[0] != "help" {
@@ -55,7 +56,7 @@ func helpOf(name string, c *cli.Command, width int) string {
 func flagHead(names []string, d cli.DocGenerationFlag) string {
 	var heads []string
 	for _, n := range names {
-		heads = append(heads, dashed(n))
+		heads = append(heads, Dashed(n))
 	}
 	head := strings.Join(heads, ", ")
 	if value, _ := flagWords(d); value != "" {
@@ -64,7 +65,8 @@ func flagHead(names []string, d cli.DocGenerationFlag) string {
 	return head
 }
 
-func dashed(name string) string {
+// Dashed returns the name of a flag as it is typed.
+func Dashed(name string) string {
 	if len(name) == 1 {
 		return "-" + name
 	}
@@ -101,13 +103,13 @@ func writeFlag(b *strings.Builder, head, text string, width int) {
 	column := margin + strings.Repeat(" ", flagWidth)
 	switch {
 	case width < helpWidth*3/4:
-		wrapTo(b, head, margin, margin, width)
-		wrapTo(b, text, margin+margin, margin+margin, width)
+		Wrap(b, head, margin, margin, width)
+		Wrap(b, text, margin+margin, margin+margin, width)
 	case len(head)+2 > flagWidth:
 		b.WriteString(margin + head + "\n")
-		wrapTo(b, text, column, column, width)
+		Wrap(b, text, column, column, width)
 	default:
-		wrapTo(b, text, margin+head+strings.Repeat(" ", flagWidth-len(head)), column, width)
+		Wrap(b, text, margin+head+strings.Repeat(" ", flagWidth-len(head)), column, width)
 	}
 }
 
@@ -117,7 +119,7 @@ func writeText(b *strings.Builder, text string, width int) {
 	var paragraph []string
 	end := func() {
 		if len(paragraph) > 0 {
-			wrapTo(b, strings.Join(paragraph, " "), "", "", width)
+			Wrap(b, strings.Join(paragraph, " "), "", "", width)
 			paragraph = nil
 		}
 	}
@@ -132,9 +134,9 @@ func writeText(b *strings.Builder, text string, width int) {
 	end()
 }
 
-// wrapTo writes words in lines of at most width columns, with one text before
+// Wrap writes words in lines of at most width columns, with one text before
 // the first line and another before the others.
-func wrapTo(b *strings.Builder, text, first, others string, width int) {
+func Wrap(b *strings.Builder, text, first, others string, width int) {
 	line, n := first, utf8.RuneCountInString(first)
 	fresh := true
 	for _, w := range strings.Fields(text) {

@@ -1,4 +1,4 @@
-package testbed
+package router
 
 import (
 	"math/rand/v2"
@@ -64,10 +64,10 @@ func TestLineLoss(t *testing.T) {
 }
 
 // packetOf makes an IPv4 packet of n bytes.
-func packetOf(r *router, from, to int, n int) *packet {
+func packetOf(r *Router, from, to int, n int) *packet {
 	p := r.get()
 	p.data[0], p.size = 4<<4|5, n
-	src, dst := publicAddr(from, 2).As4(), publicAddr(to, 2).As4()
+	src, dst := [4]byte{198, 18, byte(from), 2}, [4]byte{198, 18, byte(to), 2}
 	copy(p.data[sourceAt:], src[:])
 	copy(p.data[destinationAt:], dst[:])
 	return p
@@ -75,7 +75,7 @@ func packetOf(r *router, from, to int, n int) *packet {
 
 // Packets of two sites share the line of a third.
 func TestRouterSharesLine(t *testing.T) {
-	r := newRouter(3, 1)
+	r := New(3, 1)
 	r.down[2].Line = Line{Rate: 8e6, Queue: 1 << 20}
 	r.path[0][2].Delay, r.path[1][2].Delay = 50*time.Millisecond, 20*time.Millisecond
 	for i := range 10 {
@@ -106,7 +106,7 @@ func TestRouterSharesLine(t *testing.T) {
 }
 
 func TestRouterDrops(t *testing.T) {
-	r := newRouter(2, 1)
+	r := New(2, 1)
 	for what, p := range map[string]*packet{
 		"of another site":    packetOf(r, 1, 0, 100),
 		"for its own site":   packetOf(r, 0, 0, 100),

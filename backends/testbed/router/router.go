@@ -1,4 +1,6 @@
-package testbed
+// Package router emulates the lines of a wide-area network in user space: delay, jitter, rate, loss and cuts.
+// Site N has a TUN device, and the addresses 198.18.N.0/24. A [Router] is safe for concurrent use.
+package router
 
 import (
 	"container/heap"
@@ -9,8 +11,10 @@ import (
 )
 
 const (
-	// wanMTU is the size of the largest packet between sites.
-	wanMTU = 1500
+	// Device is the name of a site's card.
+	Device = "wan0"
+	// MTU is the size of the largest packet between sites.
+	MTU = 1500
 	// maxUnderWay bounds the packets that are on lines; what comes on top of
 	// that is dropped.
 	maxUnderWay = 1 << 17
@@ -19,10 +23,10 @@ const (
 	sourceAt, destinationAt = 12, 16
 )
 
-// router carries packets between the sites of a WAN: from the site's own line
+// Router carries packets between the sites of a WAN: from the site's own line
 // upwards over the path of the two sites to the other one's line downwards. It
-// is the part without sockets; [router.run] is the other.
-type router struct {
+// is the part without sockets; [Router.run] is the other.
+type Router struct {
 	mu      sync.Mutex
 	chance  *rand.Rand
 	up      []lineState
@@ -41,11 +45,12 @@ type packet struct {
 	from, to int
 	down     bool // it is on the last line
 	size     int
-	data     [wanMTU]byte
+	data     [MTU]byte
 }
 
-func newRouter(sites int, seed uint64) *router {
-	r := &router{
+// New returns a router whose lines carry everything at once.
+func New(sites int, seed uint64) *Router {
+	r := &Router{
 		chance: rand.New(rand.NewPCG(seed, 0)),
 		up:     make([]lineState, sites), down: make([]lineState, sites), path: make([][]lineState, sites),
 	}
@@ -55,8 +60,43 @@ func newRouter(sites int, seed uint64) *router {
 	return r
 }
 
+// SetPath sets one direction of the path between two sites.
+func (r *Router) SetPath(from, to int, l Line) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.path[from][to].Line = l
+}
+
+// SetRTT sets the delays between two sites, half each way.
+func (r *Router) SetRTT(a, b int, rtt time.Duration) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.path[a][b].Delay, r.path[b][a].Delay = rtt/2, rtt/2
+}
+
+// SetLines sets a site's own lines.
+func (r *Router) SetLines(site int, up, down Line) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.up[site].Line, r.down[site].Line = up, down
+}
+
+// SetCut says whether a site's own lines lose everything.
+func (r *Router) SetCut(site int, cut bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.up[site].cut, r.down[site].cut = cut, cut
+}
+
+// Traffic returns what there has been on a path so far.
+func (r *Router) Traffic(from, to int) Traffic {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.path[from][to].traffic()
+}
+
 // get returns a packet to be filled and given to send.
-func (r *router) get() *packet {
+func (r *Router) get() *packet {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if n := len(r.free); n > 0 {
@@ -68,17 +108,17 @@ func (r *router) get() *packet {
 }
 
 // put gives a packet back.
-func (r *router) put(p *packet) {
+func (r *Router) put(p *packet) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.recycle(p)
 }
 
-func (r *router) recycle(p *packet) { r.free = append(r.free, p) }
+func (r *Router) recycle(p *packet) { r.free = append(r.free, p) }
 
 // send takes a packet that has come from a site. Packets that claim to be of
 // another site, or are for none, are dropped, as providers do.
-func (r *router) send(now time.Duration, from int, p *packet) {
+func (r *Router) send(now time.Duration, from int, p *packet) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	p.from, p.down = from, false
@@ -103,7 +143,7 @@ func then(at *time.Duration, size int, l *lineState, chance *rand.Rand) (ok bool
 }
 
 // addressed returns the site that a packet is for.
-func (r *router) addressed(p *packet) (to int, ok bool) {
+func (r *Router) addressed(p *packet) (to int, ok bool) {
 	if p.size < headerSize || p.data[0]>>4 != 4 {
 		return 0, false
 	}
@@ -112,7 +152,15 @@ func (r *router) addressed(p *packet) (to int, ok bool) {
 	return dst, src == p.from && dst != src && dst >= 0 && dst < len(r.up)
 }
 
-func (r *router) push(at time.Duration, p *packet) {
+// siteOf returns the site that an address is at; -1 for other addresses.
+func siteOf(a netip.Addr) int {
+	if b := a.As4(); b[0] == 198 && b[1] == 18 {
+		return int(b[2])
+	}
+	return -1
+}
+
+func (r *Router) push(at time.Duration, p *packet) {
 	p.at, p.seq = at, r.seq
 	r.seq++
 	heap.Push(&r.heap, p)
@@ -120,7 +168,7 @@ func (r *router) push(at time.Duration, p *packet) {
 
 // due returns the next packet that arrives at its site by now, or nil and when
 // there may be one; a negative time is never. The caller puts it back.
-func (r *router) due(now time.Duration) (*packet, time.Duration) {
+func (r *Router) due(now time.Duration) (*packet, time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for len(r.heap) > 0 && r.heap[0].at <= now {
@@ -141,13 +189,6 @@ func (r *router) due(now time.Duration) (*packet, time.Duration) {
 		return nil, -1
 	}
 	return nil, r.heap[0].at
-}
-
-// change calls fn, which may change lines, while no packet moves.
-func (r *router) change(fn func()) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	fn()
 }
 
 // inFlight is a heap of packets by time.

@@ -1,11 +1,10 @@
-package testbed
+package router
 
 import (
 	"errors"
 	"fmt"
 	"os"
 	"runtime"
-	"strings"
 	"sync"
 	"time"
 
@@ -19,13 +18,13 @@ const batch = 64
 // openTUN makes the card in a network namespace. What the namespace sends
 // there is read from the descriptor, what is written arrives. The card goes
 // when the descriptor is closed.
-func openTUN(ns *os.File) (int, error) {
+func openTUN(ns *os.File, inNetwork func(*os.File, func() error) error) (int, error) {
 	fd := -1
 	err := inNetwork(ns, func() (err error) {
 		if fd, err = unix.Open("/dev/net/tun", unix.O_RDWR|unix.O_CLOEXEC|unix.O_NONBLOCK, 0); err != nil {
 			return fmt.Errorf("open /dev/net/tun: %w", err)
 		}
-		req, err := unix.NewIfreq(wanDevice)
+		req, err := unix.NewIfreq(Device)
 		if err != nil {
 			return err
 		}
@@ -39,22 +38,22 @@ func openTUN(ns *os.File) (int, error) {
 	return fd, err
 }
 
-// tuns are the descriptors of all sites' cards, and the one that ends the loop.
-type tuns struct {
+// Cards are the descriptors of all sites' cards, and the one that ends the loop.
+type Cards struct {
 	fds   []int
 	stop  *os.File
 	done  chan struct{}
-	close func() // ends the loop, if it was started, and removes the cards
+	Close func() // ends the loop, if it was started, and removes the cards
 }
 
-// openTUNs makes the cards of all borders.
-func openTUNs(borders []*os.File) (*tuns, error) {
-	t := &tuns{done: make(chan struct{})}
-	t.close = sync.OnceFunc(t.end)
+// OpenCards makes the cards in the network namespaces of all sites. InNetwork runs a function in one.
+func OpenCards(borders []*os.File, inNetwork func(*os.File, func() error) error) (*Cards, error) {
+	t := &Cards{done: make(chan struct{})}
+	t.Close = sync.OnceFunc(t.end)
 	for _, ns := range borders {
-		fd, err := openTUN(ns)
+		fd, err := openTUN(ns, inNetwork)
 		if err != nil {
-			t.close()
+			t.Close()
 			return nil, err
 		}
 		t.fds = append(t.fds, fd)
@@ -62,8 +61,8 @@ func openTUNs(borders []*os.File) (*tuns, error) {
 	return t, nil
 }
 
-// start runs r until close.
-func (t *tuns) start(r *router) error {
+// Start runs r until Close.
+func (t *Cards) Start(r *Router) error {
 	end, stop, err := os.Pipe()
 	if err != nil {
 		return err
@@ -77,7 +76,7 @@ func (t *tuns) start(r *router) error {
 	return nil
 }
 
-func (t *tuns) end() {
+func (t *Cards) end() {
 	if t.stop != nil {
 		t.stop.Close()
 		<-t.done
@@ -90,7 +89,7 @@ func (t *tuns) end() {
 // run moves packets between the descriptors until stop is closed at its other
 // end. It has a thread of its own that sleeps to the point: one goroutine woken
 // by another comes up to a millisecond late.
-func (r *router) run(fds []int, stop int) {
+func (r *Router) run(fds []int, stop int) {
 	runtime.LockOSThread() // and never unlocked: the thread ends with the loop
 	unix.Prctl(unix.PR_SET_TIMERSLACK, 1, 0, 0, 0)
 	started := time.Now()
@@ -129,7 +128,7 @@ func (r *router) run(fds []int, stop int) {
 }
 
 // take reads what one site sends.
-func (r *router) take(started time.Time, site, fd int) {
+func (r *Router) take(started time.Time, site, fd int) {
 	for range batch {
 		p := r.get()
 		n, err := unix.Read(fd, p.data[:])
@@ -140,18 +139,4 @@ func (r *router) take(started time.Time, site, fd int) {
 		p.size = n
 		r.send(time.Since(started), site, p)
 	}
-}
-
-// tune writes settings below /proc/sys of a network namespace. One for a part
-// of the kernel that is not there is left out.
-func tune(ns *os.File, settings map[string]string) error {
-	return inNetwork(ns, func() error {
-		for name, value := range settings {
-			err := os.WriteFile("/proc/sys/"+name, []byte(value), 0)
-			if err != nil && !(errors.Is(err, os.ErrNotExist) && strings.HasPrefix(name, "net/bridge/")) {
-				return err
-			}
-		}
-		return nil
-	})
 }

@@ -1,5 +1,0 @@
-package testbed
-
-import "golang.org/x/sys/unix"
-
-const auditArch = unix.AUDIT_ARCH_AARCH64
