@@ -211,10 +211,20 @@ func (g *guardian) descendants() ([]proc, error) {
 	if !g.reap() { // without children there is no need to read all of /proc
 		return nil, nil
 	}
+	// A thousand guards that each read all of /proc keep their workers from the processor that these need to die.
+	self, buf := os.Getpid(), make([]byte, 1024)
+	var living []proc
+	for _, pid := range childrenBelow(self) {
+		if p, ok := readProc(pid, buf); ok && !p.zombie {
+			living = append(living, p)
+		}
+	}
+	if len(living) > 0 || !g.reap() {
+		return living, nil
+	}
 	all, err := processes()
 	if err != nil {
 		return nil, err
 	}
-	self := os.Getpid()
 	return below(all, func(p proc) bool { return p.pid == self }, false), nil
 }
