@@ -83,26 +83,30 @@ func (t *tree) write(ctx context.Context, set Name) error {
 	if err != nil {
 		return err
 	}
-	for {
-		next, err := l.next(ctx)
-		if err != nil {
-			return err
-		}
-		if next == nil {
-			t.leave("")
-			return t.setTimes()
-		}
-		batches, err := t.makeDirs(ctx, next)
-		if err == nil {
-			err = t.fill(ctx, next, batches)
-		}
-		if err == nil {
-			err = t.setTimes()
-		}
-		if err != nil {
-			return disk.Error(err)
-		}
+	next, err := l.next(ctx)
+	for next != nil && err == nil {
+		var ahead errgroup.Group // decodes the next manifest meanwhile
+		this := next
+		ahead.Go(func() (err error) { next, err = l.next(ctx); return err })
+		err = cmp.Or(disk.Error(t.writeLeaf(ctx, this)), ahead.Wait())
 	}
+	if err != nil {
+		return err
+	}
+	t.leave("")
+	return t.setTimes()
+}
+
+// writeLeaf writes the entries of one manifest.
+func (t *tree) writeLeaf(ctx context.Context, l *leaf) error {
+	batches, err := t.makeDirs(ctx, l)
+	if err == nil {
+		err = t.fill(ctx, l, batches)
+	}
+	if err == nil {
+		err = t.setTimes()
+	}
+	return err
 }
 
 // makeDirs makes the directories of a manifest, and returns its other entries.

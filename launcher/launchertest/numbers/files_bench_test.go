@@ -39,7 +39,7 @@ func BenchmarkFiles(b *testing.B) {
 	b.Run("one-gigabyte", p.oneGigabyte)
 	b.Run("100000-small-files", func(b *testing.B) {
 		farm := testbed.SSH(b)
-		p.smallFiles(b, launchertest.NewBench(b, farm), farm.Bastion, 100_000, 1)
+		p.smallFiles(b, launchertest.NewBench(b, farm), farm.Bastion, 100_000, 3)
 	})
 	b.Run("twenty-hosts", twentyHosts)
 	b.Run("simulated", swarmSimulated)

@@ -27,10 +27,14 @@ import (
 )
 
 var (
-	paperStretch = flag.Int("paper.stretch", paper.DefaultStretch, "the factor for the times of the trace")
+	paperStretch = flag.Int("paper.stretch", 0, "the factor for the times of the trace; 0: see paperStretches")
 	paperPlain   = flag.String("paper.plain", "", "sites, with commas between them, at which plain pilots stand for the middleware")
 	paperSVG     = flag.String("paper.svg", "../../..", "the directory for the drawings")
 )
+
+// paperStretches are the factors of the two experiments. Two cores need some 20 s for the start and end of 83
+// nodes, which counts as lost; so the first experiment lasts nine minutes, and the second five.
+var paperStretches = map[int]int{1: 3 * paper.DefaultStretch, 2: paper.DefaultStretch}
 
 // paperPatience bounds each wait for 83 nodes on one machine.
 const paperPatience = 10 * time.Minute
@@ -46,7 +50,7 @@ func BenchmarkPaper(b *testing.B) {
 	}
 	for number := 1; number <= 2; number++ {
 		b.Run(fmt.Sprint(number), func(b *testing.B) {
-			x, err := paper.New(number, *paperStretch)
+			x, err := paper.New(number, cmp.Or(*paperStretch, paperStretches[number]))
 			fatalIf(b, err)
 			f := newPaperWorld(b, x).run(replay)
 			overlay, nodes, err := f.Draw(*paperSVG)
@@ -172,21 +176,22 @@ func (w *paperWorld) up(opts launcher.Options) *launcher.Session {
 	return s
 }
 
-// usualPriority gives the processes of the user $0, and their sessions, the priority 0.
-const usualPriority = `for p in $(pgrep -u "$0"); do echo 0 >/proc/$p/autogroup; done; renice 0 -u "$0"`
+// usualPriority gives a hub that has come up the priority of other processes. A hub yields to the users of its
+// head node. Here all hosts share the processors, so it would yield to all nodes of all sites.
+func usualPriority(t testing.TB, sites map[string]*testbed.Site, e runs.Event) {
+	const script = `for p in $(pgrep -u "$0"); do echo 0 >/proc/$p/autogroup; done; renice 0 -u "$0"`
+	if d, ok := e.Data.(runs.PilotChanged); ok && sites[d.Site] != nil && d.Role == "hub" && d.State == "up" {
+		head := sites[d.Site].Head
+		if _, err := head.Exec(t.Context(), "sh", "-c", script, head.User); err != nil {
+			t.Error(err)
+		}
+	}
+}
 
 func (w *paperWorld) hear(e runs.Event) {
-	switch d := e.Data.(type) {
-	case runs.Warned:
+	usualPriority(w.T, w.places, e)
+	if d, ok := e.Data.(runs.Warned); ok {
 		fmt.Printf("%s: %s\n", d.Site, d.Text)
-	case runs.PilotChanged:
-		// A hub yields to the users of its head node. Here all hosts share the processors, so it
-		// would yield to all nodes of all sites.
-		if at := w.places[d.Site]; at != nil && d.Role == "hub" && d.State == "up" {
-			if _, err := at.Head.Exec(w.T.Context(), "sh", "-c", usualPriority, at.Head.User); err != nil {
-				w.T.Error(err)
-			}
-		}
 	}
 }
 
