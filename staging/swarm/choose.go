@@ -45,6 +45,12 @@ func (p *Picker) awaitsStreams(now time.Duration) bool {
 	})
 }
 
+// opensLater reports whether the stream to a source can wait until the first piece has come: a junior at this site
+// gets its own from members such as this one. So the streams that bring the first pieces open sooner.
+func (p *Picker) opensLater(now time.Duration, s *source) bool {
+	return s.near && !s.senior && s.imports == 0 && p.near == 0 && p.far == 0 && now-p.began < lateLeast
+}
+
 // fill asks a source for as many pieces as its window has room for.
 func (p *Picker) fill(now time.Duration, s *source) {
 	if s.state != open || s.use == 0 || !s.near && p.awaitsStreams(now) {

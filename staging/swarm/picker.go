@@ -188,7 +188,7 @@ func (p *Picker) Tick(now time.Duration) {
 	}
 	p.assign(now)
 	for s := range p.sources {
-		if s.state == closed && now >= s.retry && s.use != 0 {
+		if s.state == closed && now >= s.retry && s.use != 0 && !p.opensLater(now, s) {
 			s.state, s.since = opening, now
 			p.fx.Opens = append(p.fx.Opens, s.id)
 		}

@@ -13,15 +13,30 @@ import (
 
 var origin, senior, junior = wire.NodeID{1}, wire.NodeID{2}, wire.NodeID{3}
 
-// picker returns one with a senior and a junior at its site.
-func picker(pieces int) *swarm.Picker {
-	p := swarm.NewPicker(0, swarm.Config{Site: "a", Origin: origin, Pieces: pieces, Rand: rand.New(rand.NewPCG(1, 1))})
+// picker returns one with a senior and a junior at its site, which opens streams to both.
+func picker(pieces int) *swarm.Picker { return pickerSince(-2*time.Second, pieces) }
+
+func pickerSince(joined time.Duration, pieces int) *swarm.Picker {
+	p := swarm.NewPicker(joined, swarm.Config{Site: "a", Origin: origin, Pieces: pieces, Rand: rand.New(rand.NewPCG(1, 1))})
 	p.SetRoster(0, &wire.Roster{Neighbours: []wire.Neighbour{{ID: senior, Site: "a", Senior: true}, {ID: junior, Site: "a"}}})
 	return p
 }
 
 func ask(source wire.NodeID, piece int) swarm.Ask {
 	return swarm.Ask{Source: source, PieceWanted: wire.PieceWanted{Piece: piece}}
+}
+
+func TestSeniorsAreCalledFirst(t *testing.T) {
+	p := pickerSince(0, 8)
+	if got := p.Ready().Opens; !slices.Equal(got, []wire.NodeID{senior}) {
+		t.Errorf("at first it opens %v", got)
+	}
+	p.Opened(0, senior, 0, swarm.All(8))
+	p.Got(time.Millisecond, senior, p.Ready().Asks[0].Piece)
+	p.Tick(swarm.TickEvery)
+	if got := p.Ready().Opens; !slices.Equal(got, []wire.NodeID{junior}) {
+		t.Errorf("after a piece it opens %v", got)
+	}
 }
 
 func TestRarestFirst(t *testing.T) {

@@ -132,15 +132,19 @@ func (f *fanOut) yardstick() (seconds, bytes float64) {
 	return seconds, seconds * swarmWAN / 8
 }
 
-// zorilla is timed from the first grant, when all pilots are up, until the last worker runs.
+// zorilla is timed from the first grant, when all pilots are up, until the last worker runs. Like the others it makes one
+// copy on each host: twenty more, for workers to change, take the two cores that all hosts share half a second.
 func (f *fanOut) zorilla() time.Duration {
 	var sites strings.Builder
+	byName := make(map[string]*testbed.Site)
 	for _, s := range f.sites {
 		sites.WriteString(f.Cluster(s, ""))
+		byName[s.Name] = s
 	}
 	var first, last time.Time
-	r, _ := f.Run(launcher.Job{App: f.Script("test -s data\n"), Workers: len(f.hosts), Network: wire.NetworkHost, Inputs: []launcher.Input{{Src: f.file}}}, sites.String(), func(o *launcher.Options) {
+	r, _ := f.Run(launcher.Job{App: f.Script("test -s data\n"), Workers: len(f.hosts), Network: wire.NetworkHost, Inputs: []launcher.Input{{Src: f.file, Dst: "data", Shared: true}}}, sites.String(), func(o *launcher.Options) {
 		launchertest.Also(o, func(e runs.Event) {
+			usualPriority(f.b, byName, e)
 			if w, ok := e.Data.(runs.WorkerChanged); ok && first.IsZero() {
 				first = f.begin()
 			} else if ok && w.State == "running" {
