@@ -7,7 +7,7 @@ import java.util.function.IntToLongFunction;
 
 /** A member that shares numbered tasks with the others. steal/doc.go tells how. Its monitor guards all that changes. */
 final class Worker {
-    private static final int MAX_RESULTS = 10_000;
+    private static final int MAX_RESULTS = 10_000, FEW_TASKS = 32, MAX_DOUBTS = 30;
     private static final long LOAN_NANOS = 5_000_000_000L;
 
     private final Pool pool;
@@ -19,6 +19,7 @@ final class Worker {
     private Peer me, leader;
     private boolean terminated;
     private int told, caller; // the newest member that the pool has told of, and the newest that has called
+    private int doubts; // audits in a row that have found tasks missing
     private final List<Peer> near = new ArrayList<>(), far = new ArrayList<>();
     private final BitSet queue = new BitSet(), running = new BitSet(), done = new BitSet();
     private final Map<BitSet, Long> loans = new IdentityHashMap<>(); // stolen tasks, and when
@@ -232,8 +233,11 @@ final class Worker {
             known.or(held.get(peer.id));
         }
         held.clear();
+        boolean plenty = known.cardinality() > FEW_TASKS * (others().size() + 1);
         known.or(done);
         known.flip(0, tasks);
+        if (plenty && !known.isEmpty() && ++doubts < MAX_DOUBTS) return; // their holder may only be late
+        doubts = 0;
         enqueue(known);
     }
 }

@@ -60,7 +60,7 @@ func TestFaults(t *testing.T) {
 	}{
 		{"a site dies", 0.9, func(s *simulation, site, _ string) { s.kill(site) }},
 		{"two sites die", 0.5, func(s *simulation, site, other string) { s.kill(site); s.kill(other) }},
-		{"a partition heals", 0.5, func(s *simulation, site, _ string) { s.session.Cut(site, 20*time.Second) }},
+		{"a partition heals", 0.9, func(s *simulation, site, _ string) { s.session.Cut(site, 20*time.Second) }},
 		{"a partition lasts", 0.3, func(s *simulation, site, _ string) { s.session.Cut(site, time.Hour) }},
 	} {
 		for i, site := range x.Sites {

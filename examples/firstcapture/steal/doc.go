@@ -8,8 +8,8 @@
 //	worker ── report ──> leader ── report ──> deputy
 //
 // The one rule to know: each second every worker reports its new results and the tasks that it
-// holds, and the leader takes all tasks that are neither done nor held. That mends every loss: of a
-// worker, of a message, of the leader itself. Only the first result of a task counts.
+// holds. The leader takes all tasks that are neither done nor held: after half a minute, or when work runs short.
+// That mends every loss: of a worker, of a message, of the leader itself. Only the first result of a task counts.
 //
 // A new leader gets all results that the living have. So that those of the dead are among them,
 // the leader reports to a deputy at another site.

@@ -15,6 +15,10 @@ const (
 	maxResults  = 10_000 // in one report
 	// loanTime is how long a victim still reports stolen tasks as its own: the thief's report may be late.
 	loanTime = 5 * time.Second
+	// The holder of missing tasks may only be late, and would search them a second time. So the leader takes them
+	// after maxDoubts audits, or when the members hold no more than fewTasks each.
+	maxDoubts = 30
+	fewTasks  = 32
 
 	// The pause after a steal that got nothing doubles between these bounds.
 	firstPause = 10 * time.Millisecond
@@ -47,7 +51,8 @@ type Worker struct {
 	report   *Call
 	reportAt time.Duration
 
-	held map[ID][]Range // by the reports since the last audit
+	held   map[ID][]Range // by the reports since the last audit
+	doubts int            // audits in a row that have found tasks missing
 	// The newest member that the pool has told of, and the newest that has called.
 	told, caller ID
 }
@@ -145,11 +150,7 @@ func (w *Worker) Answer(now time.Duration, m Message) Message {
 	for _, r := range m.Results {
 		w.record(r)
 	}
-	waiting := 0
-	for _, r := range w.queue {
-		waiting += r.End - r.First
-	}
-	reply := Message{From: w.me}
+	waiting, reply := count(w.queue), Message{From: w.me}
 	switch m.Kind {
 	case StealAhead:
 		reply.Ranges = w.give(now, waiting/2)
@@ -159,6 +160,13 @@ func (w *Worker) Answer(now time.Duration, m Message) Message {
 		w.held[m.From] = m.Ranges
 	}
 	return reply
+}
+
+func count(ranges []Range) (tasks int) {
+	for _, r := range ranges {
+		tasks += r.End - r.First
+	}
+	return tasks
 }
 
 // give takes n tasks from the end of the queue.
@@ -290,16 +298,25 @@ func (w *Worker) audit(now time.Duration) {
 		held = append(held, ranges...)
 	}
 	clear(w.held)
+	missing := w.missing(held)
+	if w.doubts++; len(missing) == 0 || w.doubts >= maxDoubts || count(held) <= fewTasks*(others+1) {
+		w.queue, w.doubts = append(w.queue, missing...), 0
+	}
+}
+
+// missing returns the tasks before the last of some ranges that are in none, and not done.
+func (w *Worker) missing(held []Range) (missing []Range) {
 	slices.SortFunc(held, func(a, b Range) int { return a.First - b.First })
 	task := 0
 	for _, r := range held {
 		for task = w.done.firstMissing(task); task < r.First; task = w.done.firstMissing(task + 1) {
-			if n := len(w.queue); n > 0 && w.queue[n-1].End == task {
-				w.queue[n-1].End++
+			if n := len(missing); n > 0 && missing[n-1].End == task {
+				missing[n-1].End++
 			} else {
-				w.queue = append(w.queue, Range{task, task + 1})
+				missing = append(missing, Range{task, task + 1})
 			}
 		}
 		task = max(task, r.End)
 	}
+	return missing
 }

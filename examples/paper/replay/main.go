@@ -3,7 +3,7 @@
 //
 //	replay STRETCH SITE=CORES...
 //
-// It prints when it joins and when it ends, and how much too long it has slept.
+// It prints when it joins and when it ends, how much too long it has slept, and the time of its tasks.
 // The leader writes the results that count to results.json.
 package main
 
@@ -54,7 +54,7 @@ func run(tasks []trace.Task, cores map[string]int) error {
 		return err
 	}
 	began := time.Now()
-	var overslept atomic.Int64
+	var overslept, worked atomic.Int64
 	results, err := steal.Run(context.Background(), pool, steal.Program{
 		Tasks: len(tasks),
 		Joined: func(e jel.Event) int {
@@ -65,10 +65,11 @@ func run(tasks []trace.Task, cores map[string]int) error {
 			due := time.Now().Add(tasks[task].Took)
 			time.Sleep(tasks[task].Took)
 			overslept.Add(int64(time.Since(due)))
+			worked.Add(int64(tasks[task].Took))
 			return tasks[task].Value, tasks[task].Took
 		},
 	})
-	fmt.Println("ended", time.Now().UnixNano(), overslept.Load())
+	fmt.Println("ended", time.Now().UnixNano(), overslept.Load(), worked.Load())
 	if err != nil {
 		return err
 	}

@@ -32,9 +32,9 @@ var (
 	paperSVG     = flag.String("paper.svg", "../../..", "the directory for the drawings")
 )
 
-// paperStretches are the factors of the two experiments. Two cores need some 20 s for the start and end of 83
-// nodes, which counts as lost; so the first experiment lasts nine minutes, and the second five.
-var paperStretches = map[int]int{1: 3 * paper.DefaultStretch, 2: paper.DefaultStretch}
+// paperStretches are the factors of the two experiments. Two cores need some 30 s for the start and end of 83
+// nodes, which counts as lost; so the first experiment lasts 16 minutes, and the second five.
+var paperStretches = map[int]int{1: 5 * paper.DefaultStretch, 2: paper.DefaultStretch}
 
 // paperPatience bounds each wait for 83 nodes on one machine.
 const paperPatience = 10 * time.Minute
@@ -234,6 +234,9 @@ func (w *paperWorld) run(replay string) *paper.Figures {
 	launchertest.WantOK(w.T, r)
 	f := x.Measure(1, log.lives(killed), w.results(r.Out))
 	fmt.Printf("this machine has woken tasks late by %.1f %% of their time, which counts as lost\n", 100*log.overslept.Seconds()/x.Work().Seconds())
+	if f.Killed == 0 {
+		fmt.Printf("the workers have searched %.1f %% more than once\n", 100*(log.worked.Seconds()/x.Work().Seconds()-1))
+	}
 	f.Overlay = w.picture(overlay)
 	return f
 }
@@ -257,7 +260,7 @@ type lifeLog struct {
 	printed map[[2]int]string
 	lost    map[[2]int]time.Time
 
-	overslept time.Duration // by all tasks; lives adds it up
+	overslept, worked time.Duration // by all workers that have told their end; lives adds them up
 }
 
 func (l *lifeLog) hear(e runs.Event) {
@@ -285,12 +288,12 @@ func (l *lifeLog) lives(killed time.Time) map[steal.ID]*paper.Life {
 	for key, text := range l.printed {
 		var id steal.ID
 		var life paper.Life
-		var overslept time.Duration
-		switch n, _ := fmt.Sscanf(text, "joined %d %d %s\nended %d %d", &life.Joined, &id, &life.Site, &life.Ended, &overslept); {
+		var overslept, worked time.Duration
+		switch n, _ := fmt.Sscanf(text, "joined %d %d %s\nended %d %d %d", &life.Joined, &id, &life.Site, &life.Ended, &overslept, &worked); {
 		case n < 3: // it came when all was done
 			continue
-		case n == 5:
-			l.overslept += overslept
+		case n == 6:
+			l.overslept, l.worked = l.overslept+overslept, l.worked+worked
 		case life.Site == paper.Nearest && !killed.IsZero() && l.lost[key].After(killed):
 			life.Ended, life.Killed = time.Duration(killed.UnixNano()), true
 		default:
