@@ -50,12 +50,13 @@ func New(number, stretch int) (*Experiment, error) {
 	if stretch < 1 || stretch > 10_000_000 {
 		return nil, fmt.Errorf("stretch %d: want 1 to 10000000", stretch)
 	}
+	// A busy testbed adds some milliseconds to each round trip. VU must be the nearest all the same.
 	const ms = time.Millisecond
 	x := &Experiment{Number: number, Stretch: stretch, Tasks: trace.Tasks(stretch), Workers: 83, Paper: 0.87, Goal: 0.95, Sites: []Site{
 		{Nearest, "sge", 16, 4, ms / 2},
-		{"uva", "gram", 16, 4, 2 * ms},
-		{"leiden", "prun", 8, 2, 4 * ms},
-		{"multimedian", "prun", 16, 2, 3 * ms},
+		{"uva", "gram", 16, 4, 8 * ms},
+		{"leiden", "prun", 8, 2, 18 * ms},
+		{"multimedian", "prun", 16, 2, 14 * ms},
 		{"chicago", "ssh", 16, 1, 100 * ms},
 		{"grid", "ssh", 2, 2, ms / 2},
 		{"amazon", "ec2", 8, 1, 90 * ms},
