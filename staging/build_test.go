@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -327,6 +328,32 @@ func TestBuildInstead(t *testing.T) {
 		}
 		if !slices.Contains(list(got), list(want)[1]) {
 			t.Errorf("%s: got %q, want it to have %q", in.Src, list(got), list(want)[1])
+		}
+	}
+}
+
+// TestLateCopyIsVerified changes a large file, but not its size and time, between hashing and copying.
+func TestLateCopyIsVerified(t *testing.T) {
+	t.Parallel()
+	file := filepath.Join(t.TempDir(), "data")
+	write := func(text string) error {
+		return errors.Join(os.WriteFile(file, []byte(text), 0o600), os.Truncate(file, 20<<20), os.Chtimes(file, time.Time{}, time.Unix(1e9, 0)))
+	}
+	keep, err := staging.NewKeep(t.TempDir())
+	if err := errors.Join(err, write("old")); err != nil {
+		t.Fatal(err)
+	}
+	defer keep.Close()
+	set, err := staging.Build(t.Context(), []staging.Input{{Src: file}}, staging.BuildOptions{Keep: keep})
+	if err := errors.Join(err, write("new")); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := set.KeepRest(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	for f := range set.All() {
+		if _, err := set.Blob(t.Context(), f.Chunks[0].Digest, nil); err == nil {
+			t.Error("the new bytes are served under the old digest")
 		}
 	}
 }

@@ -124,6 +124,7 @@ func (m *maker) flush() error {
 			p := chunkRef{key: keyOf(chunk.Digest), leaf: uint32(len(s.leaves)), entry: uint32(i), chunk: uint32(c), size: chunk.Size, kept: -1}
 			if e.kept != nil {
 				p.kept = e.kept[c]
+				s.hashed = max(s.hashed, p.kept+1)
 			}
 			s.chunks = append(s.chunks, p)
 		}

@@ -33,6 +33,7 @@ type Set struct {
 	leaves  []setLeaf
 	chunks  []chunkRef     // sorted by key
 	keep    *Keep          // copies of the files; nil: there are none
+	hashed  int64          // what is in keep before this offset was hashed as it was copied
 	digests *digests.Cache // that its chunks may be from
 	served  atomic.Int64   // when a file was read last, in nanoseconds since 1970
 
@@ -196,8 +197,8 @@ func (s *Set) Blob(_ context.Context, d wire.Digest, buf []byte) ([]byte, error)
 	return s.lists.get(d)
 }
 
-// read reads the chunk that a reference names. The copy of the only chunk with its key is not hashed again:
-// nobody else can write to it, and the receiver verifies it.
+// read reads the chunk that a reference names. If it is the only one with its key, and was hashed as it was
+// copied, it is not hashed again: nobody else can write to the copy, and the receiver verifies it.
 func (s *Set) read(p *chunkRef, d wire.Digest, only bool, buf []byte) ([]byte, error) {
 	if cap(buf) < int(p.size) {
 		buf = make([]byte, p.size)
@@ -205,7 +206,7 @@ func (s *Set) read(p *chunkRef, d wire.Digest, only bool, buf []byte) ([]byte, e
 	buf = buf[:p.size]
 	if kept := atomic.LoadInt64(&p.kept); kept >= 0 {
 		err := s.keep.read(buf, kept)
-		if err == nil && !only && wire.Digest(blake3.Sum256(buf)) != d {
+		if err == nil && (!only || kept >= s.hashed) && wire.Digest(blake3.Sum256(buf)) != d {
 			err = fmt.Errorf("copy of the inputs: %w", ErrWrongBytes)
 		}
 		return buf, err
