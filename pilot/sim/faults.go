@@ -231,11 +231,7 @@ func (w *world) mend() {
 	}
 	for _, s := range w.spots {
 		if s.node == nil || !s.node.alive {
-			w.k.After(w.k.Between(0, 4*time.Second), func() {
-				if !w.over {
-					w.boot(s)
-				}
-			})
+			w.k.After(w.k.Between(0, 4*time.Second), func() { w.boot(s) })
 		}
 	}
 	w.k.After(5*time.Second, w.mend)

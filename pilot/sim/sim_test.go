@@ -47,6 +47,12 @@ func TestSeeds(t *testing.T) {
 	}
 }
 
+// TestNoBootAfterTheEnd has a fault whose new pilot is due a minute after the session's end.
+func TestNoBootAfterTheEnd(t *testing.T) {
+	long(t)
+	run(t, sim.Config{Nodes: 200, Seconds: 60, Seed: 267164423})
+}
+
 func TestSameDigestTwice(t *testing.T) {
 	cfg := sim.Config{Nodes: 100, Seconds: 60, Seed: 7}
 	a, b := run(t, cfg), run(t, cfg)

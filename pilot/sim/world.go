@@ -203,9 +203,9 @@ func (w *world) build(within time.Duration) {
 	}
 }
 
-// boot starts a process on a spot, unless there is one.
+// boot starts a process on a spot, unless there is one or the session has ended.
 func (w *world) boot(s *spot) {
-	if s.node != nil && s.node.alive {
+	if w.over || s.node != nil && s.node.alive {
 		return
 	}
 	w.ids++
