@@ -118,12 +118,12 @@ func (r *rogue) steal(from wire.NodeID, id wire.JobID, d wire.Digest) string {
 	if err := wire.WriteFrame(s, &wire.Want{Job: id, Digests: []wire.Digest{d}}); err != nil {
 		r.w.t.Fatal(err)
 	}
-	m, err := wire.ReadFrame(s, 0)
+	_, missing, err := wire.ReadAnswer(s)
 	if err != nil {
 		r.w.t.Fatal(err)
 	}
-	if x, ok := m.(*wire.Missing); ok {
-		return x.Reason
+	if missing != nil {
+		return missing.Reason
 	}
 	return "the file"
 }

@@ -384,37 +384,27 @@ func (s *fetchStream) want(job wire.JobID, items []*item, most uint32) error {
 // next reads the answer to the oldest want. The data are valid until the next
 // call, and not verified.
 func (s *fetchStream) next(it *item) (data []byte, missing *wire.Missing, err error) {
-	m, err := wire.ReadFrame(s.r, 8<<10)
-	if err != nil {
+	size, missing, err := wire.ReadAnswer(s.r)
+	switch {
+	case err != nil:
 		return nil, nil, s.Cause(err)
+	case missing != nil && missing.Digest != it.Digest:
+		return nil, nil, fmt.Errorf("%w: an answer that was not asked for", wire.ErrInvalid)
+	case missing == nil && it.Size != 0 && size != it.Size:
+		return nil, nil, fmt.Errorf("chunk %s of %d bytes, not %d: %w", it.Digest, size, it.Size, ErrWrongBytes)
 	}
-	s.Touch()
-	switch m := m.(type) {
-	case *wire.Missing:
-		if m.Digest != it.Digest {
-			break
-		}
-		return nil, m, nil
-	case *wire.BlobHeader:
-		if m.Digest != it.Digest {
-			break
-		}
-		if it.Size != 0 && m.Size != it.Size {
-			return nil, nil, fmt.Errorf("chunk %s of %d bytes, not %d: %w", m.Digest, m.Size, it.Size, ErrWrongBytes)
-		}
-		if cap(s.buf) < int(m.Size) {
-			s.buf = make([]byte, m.Size)
-		}
-		data = s.buf[:m.Size]
-		for off := 0; off < len(data); {
-			n, err := io.ReadFull(s.r, data[off:min(off+pieceSize, len(data))])
-			if err != nil {
-				return nil, nil, s.Cause(err)
-			}
-			s.Touch()
-			off += n
-		}
-		return data, nil, nil
+	if cap(s.buf) < int(size) {
+		s.buf = make([]byte, size)
 	}
-	return nil, nil, fmt.Errorf("%w: %T that was not asked for", wire.ErrInvalid, m)
+	data = s.buf[:size]
+	for part := range slices.Chunk(data, pieceSize) {
+		if _, err := io.ReadFull(s.r, part); err != nil {
+			return nil, nil, s.Cause(err)
+		}
+		s.Touch()
+	}
+	if missing != nil {
+		s.Touch()
+	}
+	return data, missing, nil
 }

@@ -131,7 +131,7 @@ func Serve(ctx context.Context, s Stream, lookup func(wire.JobID) (Source, error
 				if counted, ok := src.(Counted); ok {
 					counted.Sends(q.digest, len(blob))
 				}
-				err = writeBlob(out, w, q.digest, blob)
+				err = writeBlob(out, w, blob)
 			}
 			if err != nil {
 				return w.Cause(fmt.Errorf("send chunk: %w", err))
@@ -143,8 +143,8 @@ func Serve(ctx context.Context, s Stream, lookup func(wire.JobID) (Source, error
 	return errors.Join(g.Wait(), sourceErr)
 }
 
-func writeBlob(out io.Writer, w *Watchdog, d wire.Digest, blob []byte) error {
-	if err := wire.WriteFrame(out, &wire.BlobHeader{Digest: d, Size: uint32(len(blob))}); err != nil {
+func writeBlob(out io.Writer, w *Watchdog, blob []byte) error {
+	if err := wire.WriteBlobHeader(out, len(blob)); err != nil {
 		return err
 	}
 	for len(blob) > 0 {

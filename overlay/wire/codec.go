@@ -73,9 +73,12 @@ func newCodec(maxItems int, text bool) codec {
 	return codec{enc, dec}
 }
 
+// maxListItems bounds each array of a manifest, or of its times.
+const maxListItems = 512 << 10
+
 var (
 	messages = newCodec(16<<10, true)
-	lists    = newCodec(512<<10, false) // of files and their times
+	lists    = newCodec(maxListItems, false) // of files and their times
 )
 
 // Encode returns the message's kind byte and body, without the length field.

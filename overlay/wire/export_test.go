@@ -10,3 +10,6 @@ func DecodeCoordinate(b []byte) (c Coordinate, err error) {
 	}
 	return c, c.Validate()
 }
+
+// DecodeFiles is the short cut of DecodeManifest, and DecodeList the general way.
+var DecodeFiles, DecodeList = decodeFiles, decodeList

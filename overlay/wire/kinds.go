@@ -121,8 +121,6 @@ func newMessage(k Kind) Message {
 		return new(Admitted)
 	case KindWant:
 		return new(Want)
-	case KindChunk:
-		return new(BlobHeader)
 	case KindMissing:
 		return new(Missing)
 	case KindSwarmJoin:

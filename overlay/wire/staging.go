@@ -1,271 +1,20 @@
 package wire
 
 import (
-	"cmp"
-	"strings"
+	"bytes"
+	"encoding/binary"
+	"io"
+	"path"
 )
 
-// Kinds of the staging protocol.
+// Kinds of the staging protocol. 0x41 is retired.
 const (
 	KindWant     Kind = 0x40
-	KindChunk    Kind = 0x41
 	KindMissing  Kind = 0x42
 	KindOutput   Kind = 0x43
 	KindResume   Kind = 0x44
 	KindReceived Kind = 0x45
 )
-
-// Limits of file sets.
-const (
-	MaxChunk    = 16 << 20  // bytes in a chunk
-	MaxHole     = 1 << 30   // bytes in one hole of a file
-	MaxPath     = 4096      // bytes in a path
-	MaxFileSize = 1 << 42   // bytes in a file
-	MaxParts    = 128 << 10 // manifests below a root
-)
-
-// Manifest lists the files of a set: all of them, or a part. The root manifest
-// of a set that is too long for one lists the others, in order, and no files;
-// those list no others, so that a tree has two levels at most. The digest of the
-// root's encoding, see [EncodeManifest], names the set's content.
-//
-// Files are in the order of [ComparePaths], no path twice, through all
-// manifests of the set.
-type Manifest struct {
-	Files []File `cbor:"1,keyasint,omitempty"`
-	Parts []Part `cbor:"2,keyasint,omitempty"`
-}
-
-// Part is a manifest below the root.
-type Part struct {
-	Digest Digest `cbor:"1,keyasint"`
-	Files  uint32 `cbor:"2,keyasint"` // entries in it
-	Bytes  int64  `cbor:"3,keyasint"` // sizes of its files, added up
-}
-
-// File is one entry of a manifest: a regular file, a directory, a symbolic
-// link, or something that is absent from the set and only listed.
-type File struct {
-	Path   string  `cbor:"1,keyasint"`           // any bytes but zero; slash-separated, relative, clean
-	Mode   uint32  `cbor:"2,keyasint"`           // permission bits; [ModeDir] or [ModeLink] for the others
-	Size   int64   `cbor:"3,keyasint,omitempty"` // bytes
-	Link   string  `cbor:"4,keyasint,omitempty"` // a symbolic link's target: any bytes but zero
-	Chunks []Chunk `cbor:"5,keyasint,omitempty"` // in order; their sizes add up to Size
-	Absent Absence `cbor:"6,keyasint,omitempty"` // why there is no more than this; Link has details
-}
-
-// Type bits of a file's mode.
-const (
-	ModeDir  uint32 = 1 << 16
-	ModeLink uint32 = 1 << 17
-)
-
-// Absence says why something that a program left cannot be sent.
-type Absence uint8
-
-// Absences.
-const (
-	AbsentLink    Absence = 1 // a link that leads outside
-	AbsentSocket  Absence = 2
-	AbsentPipe    Absence = 3
-	AbsentDevice  Absence = 4
-	AbsentMount   Absence = 5 // another file system, mounted there
-	AbsentRefused Absence = 6 // the system does not let us read it
-	AbsentName    Absence = 7 // its path is longer than [MaxPath]
-	AbsentChanged Absence = 8 // it was still being written
-)
-
-var absences = [...]string{AbsentLink: "link that leads outside", AbsentSocket: "socket", AbsentPipe: "named pipe", AbsentDevice: "device",
-	AbsentMount: "mounted file system", AbsentRefused: "not readable", AbsentName: "path too long", AbsentChanged: "still being written"}
-
-// String implements [fmt.Stringer].
-func (a Absence) String() string {
-	if a == 0 || int(a) >= len(absences) {
-		return "unknown"
-	}
-	return absences[a]
-}
-
-// Lost reports whether content that the program made is missing. The others
-// have no content of their own: no file that is brought home could stand for them.
-func (a Absence) Lost() bool { return a >= AbsentRefused }
-
-// Chunk is a piece of a file. Without a digest it is a hole: zeros that take no
-// room on a disk.
-type Chunk struct {
-	Digest Digest `cbor:"1,keyasint,omitzero"`
-	Size   uint32 `cbor:"2,keyasint"`
-}
-
-// ChunkSize returns the size of a file's chunks. A node passes a chunk on only when it has all of it, so large
-// chunks cost time, and many cost memory. Their size and their number therefore grow alike, with the square root
-// of the file's size: 64 KiB at 32 MiB, 1 MiB at 8 GiB, 8 MiB at 512 GiB. The size depends on nothing else,
-// so equal files have equal chunks in every set.
-//
-// Small files come by the thousand, and a swarm moves many at once: they have few chunks, of 256 KiB.
-func ChunkSize(size int64) int64 {
-	if size <= 16<<20 {
-		return 256 << 10
-	}
-	chunk := int64(64 << 10)
-	for count := int64(512); chunk < MaxChunk && chunk*count < size; count *= 2 {
-		chunk *= 2
-	}
-	return chunk
-}
-
-// IsHole reports whether the chunk is a hole.
-func (c Chunk) IsHole() bool { return c.Digest == Digest{} }
-
-// Times are the modification times of a set's files. They are a blob of their
-// own, beside the manifest, so that equal files have one name whatever their times are.
-type Times struct {
-	Of    []int64  `cbor:"1,keyasint,omitempty"` // nanoseconds since 1970 of each entry of a manifest
-	Parts []Digest `cbor:"2,keyasint,omitempty"` // or the times of each part of a root
-}
-
-// ComparePaths orders the entries of a set: a directory comes before what is
-// in it, and that before whatever follows the directory. It is the order in which
-// a tree is walked.
-func ComparePaths(a, b string) int {
-	n := min(len(a), len(b))
-	for i := range n {
-		if a[i] == b[i] {
-			continue
-		}
-		switch {
-		case a[i] == '/':
-			return -1
-		case b[i] == '/':
-			return 1
-		}
-		return cmp.Compare(a[i], b[i])
-	}
-	return cmp.Compare(len(a), len(b))
-}
-
-// Validate reports the first entry that is out of its limits. What concerns a
-// whole set, such as that directories are listed, its reader checks.
-func (m *Manifest) Validate() error {
-	if len(m.Parts) > MaxParts || len(m.Parts) > 0 && len(m.Files) > 0 {
-		return invalidf("manifest of %d parts and %d files", len(m.Parts), len(m.Files))
-	}
-	for _, p := range m.Parts {
-		if p.Files == 0 || p.Bytes < 0 {
-			return invalidf("part of %d files and %d bytes", p.Files, p.Bytes)
-		}
-	}
-	for i := range m.Files {
-		f := &m.Files[i]
-		if err := f.validate(); err != nil {
-			return err
-		}
-		if i > 0 && ComparePaths(m.Files[i-1].Path, f.Path) >= 0 {
-			return invalidf("manifest not in order at %q", f.Path)
-		}
-	}
-	return nil
-}
-
-func (f *File) validate() error {
-	if !ValidPath(f.Path) {
-		return invalidf("path %q", f.Path)
-	}
-	if f.Mode&^(ModeDir|ModeLink|0o777) != 0 || f.Mode&ModeDir != 0 && f.Mode&ModeLink != 0 {
-		return invalidf("mode %o of %q", f.Mode, f.Path)
-	}
-	if len(f.Link) > MaxPath || strings.IndexByte(f.Link, 0) >= 0 {
-		return invalidf("link %q", f.Path)
-	}
-	if f.Absent != 0 || f.Mode&(ModeDir|ModeLink) != 0 {
-		if len(f.Chunks) != 0 || f.Size != 0 || f.Absent != 0 && f.Mode != 0 {
-			return invalidf("entry %q", f.Path)
-		}
-	}
-	if isLink := f.Mode&ModeLink != 0; isLink != (f.Link != "") && f.Absent == 0 {
-		return invalidf("link %q", f.Path)
-	}
-	if f.Size < 0 || f.Size > MaxFileSize {
-		return invalidf("size %d of %q", f.Size, f.Path)
-	}
-	var sum int64
-	for _, c := range f.Chunks {
-		if c.Size == 0 || c.Size > MaxHole || c.Size > MaxChunk && !c.IsHole() {
-			return invalidf("chunk of %d bytes in %q", c.Size, f.Path)
-		}
-		sum += int64(c.Size)
-	}
-	if sum != f.Size {
-		return invalidf("chunks of %q add up to %d, not %d", f.Path, sum, f.Size)
-	}
-	return nil
-}
-
-// ValidPath reports whether a path may be in a manifest: it has elements that
-// are not empty, "." or "..", and any bytes in them but zero.
-func ValidPath(p string) bool {
-	if p == "" || len(p) > MaxPath || strings.IndexByte(p, 0) >= 0 {
-		return false
-	}
-	for elem := range strings.SplitSeq(p, "/") {
-		if elem == "" || elem == "." || elem == ".." {
-			return false
-		}
-	}
-	return true
-}
-
-// EncodeManifest returns the one encoding of a manifest. Like [Encode] it
-// panics when the manifest is over its limits; callers validate first. Only its
-// length may be more than [MaxManifest].
-func EncodeManifest(m *Manifest) []byte {
-	if err := m.Validate(); err != nil {
-		panic("wire: encode manifest: " + err.Error())
-	}
-	return encodeList(m)
-}
-
-// DecodeManifest is the inverse of EncodeManifest for bytes from anywhere.
-func DecodeManifest(b []byte) (*Manifest, error) {
-	m := new(Manifest)
-	if err := decodeList(b, m); err != nil {
-		return nil, err
-	}
-	return m, m.Validate()
-}
-
-// EncodeTimes returns the one encoding of a manifest's times.
-func EncodeTimes(t *Times) []byte { return encodeList(t) }
-
-// DecodeTimes is the inverse of EncodeTimes for bytes from anywhere.
-func DecodeTimes(b []byte) (*Times, error) {
-	t := new(Times)
-	if err := decodeList(b, t); err != nil {
-		return nil, err
-	}
-	if len(t.Parts) > MaxParts || len(t.Parts) > 0 && len(t.Of) > 0 {
-		return nil, invalidf("times of %d parts and %d files", len(t.Parts), len(t.Of))
-	}
-	return t, nil
-}
-
-func encodeList(v any) []byte {
-	b, err := lists.enc.Marshal(v)
-	if err != nil {
-		panic("wire: encode list of files: " + err.Error())
-	}
-	return b
-}
-
-func decodeList(b []byte, v any) error {
-	if len(b) > MaxManifest {
-		return invalidf("list of files of %d bytes", len(b))
-	}
-	if err := lists.dec.Unmarshal(b, v); err != nil {
-		return invalidf("list of files: %v", err)
-	}
-	return nil
-}
 
 // MaxWanted is how many blobs one [Want] can ask for.
 const MaxWanted = 1024
@@ -291,22 +40,33 @@ func (m *Want) Validate() error {
 	return nil
 }
 
-// BlobHeader announces the blob whose Size raw bytes follow the frame. Blobs
-// come in the order in which they were wanted.
-type BlobHeader struct {
-	Digest Digest `cbor:"1,keyasint"`
-	Size   uint32 `cbor:"2,keyasint"`
+// Wants are answered in their order, each by a [Missing] or by its blob. A blob is no frame, because a set may have
+// millions: its bytes follow a big-endian uint32, which is their number with blobFlag set. No frame is that long.
+const blobFlag = 1 << 31
+
+// WriteBlobHeader announces a blob of at most [MaxManifest] bytes.
+func WriteBlobHeader(w io.Writer, size int) error {
+	return binary.Write(w, binary.BigEndian, blobFlag|uint32(size))
 }
 
-// Kind implements [Message].
-func (*BlobHeader) Kind() Kind { return KindChunk }
-
-// Validate implements [Message].
-func (m *BlobHeader) Validate() error {
-	if m.Size > MaxManifest {
-		return invalidf("blob of %d bytes", m.Size)
+// ReadAnswer reads the answer to one wanted blob: the number of bytes that follow, or else why none do.
+func ReadAnswer(r io.Reader) (size uint32, missing *Missing, err error) {
+	var head [4]byte
+	if _, err := io.ReadFull(r, head[:]); err != nil {
+		return 0, nil, err
 	}
-	return nil
+	if n := binary.BigEndian.Uint32(head[:]); n&blobFlag != 0 {
+		if size = n &^ blobFlag; size > MaxManifest {
+			return 0, nil, invalidf("blob of %d bytes", size)
+		}
+		return size, nil, nil
+	}
+	m, err := ReadFrame(io.MultiReader(bytes.NewReader(head[:]), r), 8<<10)
+	missing, ok := m.(*Missing)
+	if err == nil && !ok {
+		err = invalidf("%T in place of a blob", m)
+	}
+	return 0, missing, err
 }
 
 // Missing says that the holder cannot serve a wanted blob.
@@ -374,6 +134,93 @@ func (*Received) Kind() Kind { return KindReceived }
 func (m *Received) Validate() error {
 	if m.Offset < 0 {
 		return invalidf("offset %d", m.Offset)
+	}
+	return nil
+}
+
+// Kinds of the messages on a [StreamExport].
+const (
+	KindExport   Kind = 0x76
+	KindExported Kind = 0x77
+)
+
+// Limits of the inputs that lie at sites.
+const (
+	MaxSiteInputs = 16   // of a job
+	MaxSiteLinks  = 1024 // sites in an Export, links in its answer
+)
+
+// Export asks a hub to serve a file or directory of its host. It is repeated to hear how far that is.
+type Export struct {
+	// Key stands for the job in all that concerns this input. It is a secret: the hub serves whoever knows it.
+	Key   JobID      `cbor:"1,keyasint"`
+	Src   string     `cbor:"2,keyasint"`           // absolute path on the host
+	Dst   string     `cbor:"3,keyasint"`           // path in the set
+	Sites []SiteRate `cbor:"4,keyasint,omitempty"` // whose pilots may form a swarm
+	Rate  int64      `cbor:"5,keyasint,omitempty"` // bytes per second to all of them; 0: no limit
+	End   bool       `cbor:"6,keyasint,omitempty"` // the job has ended: the hub forgets the input
+}
+
+// SiteRate is a site with its bandwidth in bytes per second; 0: no limit.
+type SiteRate struct {
+	Site    string `cbor:"1,keyasint"`
+	Rate    int64  `cbor:"2,keyasint,omitempty"`
+	Metered bool   `cbor:"3,keyasint,omitempty"` // it pays for what it sends
+}
+
+// Kind implements [Message].
+func (*Export) Kind() Kind { return KindExport }
+
+// Validate implements [Message].
+func (m *Export) Validate() error {
+	if !path.IsAbs(m.Src) || !ValidPath(m.Dst) || len(m.Sites) > MaxSiteLinks {
+		return invalidf("export of %.64q as %.64q to %d sites", m.Src, m.Dst, len(m.Sites))
+	}
+	return firstError(checkText("path", m.Src, MaxPath), checkText("path", m.Dst, MaxPath))
+}
+
+// Exported answers an [Export]. Without Root and Error the hub still reads the files.
+type Exported struct {
+	Root    Digest     `cbor:"1,keyasint,omitzero"`
+	Times   Digest     `cbor:"2,keyasint,omitzero"`
+	Error   string     `cbor:"3,keyasint,omitempty"`
+	Size    int64      `cbor:"4,keyasint,omitempty"` // of one copy
+	Waiting int        `cbor:"5,keyasint,omitempty"` // pilots that lack pieces
+	Missing int64      `cbor:"6,keyasint,omitempty"` // bytes that the last of them lacks
+	Links   []SiteLink `cbor:"7,keyasint,omitempty"`
+}
+
+// SiteLink is what a site has got from another. Traffic from the hub itself names no site.
+type SiteLink struct {
+	To   string  `cbor:"1,keyasint"`
+	From Traffic `cbor:"2,keyasint"`
+}
+
+// Kind implements [Message].
+func (*Exported) Kind() Kind { return KindExported }
+
+// Validate implements [Message].
+func (m *Exported) Validate() error {
+	if min(m.Size, m.Missing) < 0 || m.Size > MaxBytes || m.Waiting < 0 || len(m.Links) > MaxSiteLinks {
+		return invalidf("export of %d bytes over %d links", m.Size, len(m.Links))
+	}
+	return checkText("error", m.Error, MaxReason)
+}
+
+// A SiteInput is an input of a job that a hub has exported.
+type SiteInput struct {
+	Hub   NodeID `cbor:"1,keyasint"`
+	Key   JobID  `cbor:"2,keyasint"`
+	Root  Digest `cbor:"3,keyasint"`
+	Times Digest `cbor:"4,keyasint,omitzero"`
+	Path  string `cbor:"5,keyasint"` // in the set, and in a worker's directory
+}
+
+func checkSiteInputs(list []SiteInput) error {
+	for i, in := range list {
+		if i == MaxSiteInputs || !ValidPath(in.Path) {
+			return invalidf("input %d from a site, %.64q", i+1, in.Path)
+		}
 	}
 	return nil
 }

@@ -142,7 +142,6 @@ var samples = []wire.Message{
 	&wire.Join{Token: "t1", Proof: bytes.Repeat([]byte{6}, 32), CSR: []byte{1}, HubCSR: []byte{2}},
 	&wire.Admitted{Error: "late", Chain: [][]byte{{1}, {2}}, Hub: []byte{3}, Time: 1234567890, Proof: []byte{4}, Warrant: []byte{5}},
 	&wire.Want{Job: jobID, Digests: []wire.Digest{digest}},
-	&wire.BlobHeader{Digest: digest, Size: 1 << 20},
 	&wire.Missing{Digest: digest, Reason: "not here"},
 	&wire.Output{Job: jobID, Rank: 7, Attempt: 2, FD: 1},
 	&wire.Resume{Offset: 77, Refused: true},
@@ -571,6 +570,7 @@ func FuzzDecodeManifest(f *testing.F) {
 				t.Fatalf("%x: encoding of times is not stable: %v", b, err)
 			}
 		}
+		sameAsLibrary(t, b)
 		m, err := wire.DecodeManifest(b)
 		if err != nil {
 			return

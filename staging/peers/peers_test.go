@@ -249,8 +249,8 @@ func TestPiecesOnlyWithGrant(t *testing.T) {
 				if join.Fetch {
 					wire.WriteFrame(s, &wire.Want{Job: job, Digests: []wire.Digest{join.Root}})
 				}
-				if m, err := wire.ReadFrame(s, 0); err == nil {
-					w.Errorf("node %d answers a stranger with %T", to.ID[0], m)
+				if n, _ := s.Read(make([]byte, 1)); n > 0 {
+					w.Errorf("node %d answers a stranger", to.ID[0])
 				}
 				s.Close()
 			}

@@ -184,11 +184,12 @@ func (s *Store) takeBlobs(ctx context.Context, h *holding, pack *segment, next [
 			return
 		}
 		s.mu.Lock()
-		at := extent{pack, pack.size, int64(c.Size)}
+		at := extent{segment: pack, off: pack.size, size: int64(c.Size)}
 		pack.chunks, pack.size = append(pack.chunks, c), pack.size+at.size
 		_, held := h.blobs[c.Digest]
 		s.mu.Unlock()
 		if !held && at.has(c.Digest, &buf) {
+			at.sum = checksum(buf)
 			s.mu.Lock()
 			h.add(c.Digest, at)
 			s.mu.Unlock()

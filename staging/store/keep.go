@@ -166,11 +166,12 @@ func (s *Store) takeCachedBlob(h *holding, d wire.Digest) bool {
 	if seg == nil {
 		return false
 	}
-	at := extent{seg, b.off, b.size}
+	at := extent{segment: seg, off: b.off, size: b.size}
 	if !at.has(d, &v.buf) {
 		s.Cache.remove(b.segment) //nolint:errcheck // then the next one finds it damaged, too
 		return false
 	}
+	at.sum = checksum(v.buf)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	h.add(d, at)

@@ -3,6 +3,7 @@ package store
 import (
 	"errors"
 	"fmt"
+	"hash/maphash"
 	"io"
 	"io/fs"
 	"iter"
@@ -53,14 +54,21 @@ func stampOf(path string) stamp {
 type extent struct {
 	segment   *segment
 	off, size int64
+	sum       uint64 // the blob's checksum, once its digest was verified; 0: there is none
 }
+
+// checksum tells whether the disk still has what was verified, ten times as fast as a digest does. Its key is random
+// and never leaves the process, so whoever alters a file cannot aim at it.
+func checksum(data []byte) uint64 { return maphash.Bytes(checksumKey, data) }
+
+var checksumKey = maphash.MakeSeed()
 
 // extents yields the segment's chunks but for holes.
 func (seg *segment) extents() iter.Seq2[wire.Digest, extent] {
 	return func(yield func(wire.Digest, extent) bool) {
 		off := int64(0)
 		for _, c := range seg.chunks {
-			if !c.IsHole() && !yield(c.Digest, extent{seg, off, int64(c.Size)}) {
+			if !c.IsHole() && !yield(c.Digest, extent{segment: seg, off: off, size: int64(c.Size)}) {
 				return
 			}
 			off += int64(c.Size)
@@ -70,7 +78,7 @@ func (seg *segment) extents() iter.Seq2[wire.Digest, extent] {
 
 // append adds a blob to a pack.
 func (seg *segment) append(d wire.Digest, data []byte) extent {
-	at := extent{seg, seg.size, int64(len(data))}
+	at := extent{seg, seg.size, int64(len(data)), checksum(data)}
 	seg.chunks = append(seg.chunks, wire.Chunk{Digest: d, Size: uint32(len(data))})
 	seg.unwritten = append(seg.unwritten, data...)
 	seg.size += at.size
@@ -126,10 +134,17 @@ func (at extent) read(buf []byte) (_ []byte, err error) {
 // verified is read for a blob that must have a digest.
 func (at extent) verified(d wire.Digest, buf []byte) ([]byte, error) {
 	buf, err := at.read(buf)
-	if errors.Is(err, io.EOF) || errors.Is(err, fs.ErrNotExist) || err == nil && wire.Digest(blake3.Sum256(buf)) != d {
+	if errors.Is(err, io.EOF) || errors.Is(err, fs.ErrNotExist) || err == nil && !at.matches(d, buf) {
 		err = fmt.Errorf("%s: %w", d, ErrWrongBytes)
 	}
 	return buf, err
+}
+
+func (at extent) matches(d wire.Digest, data []byte) bool {
+	if at.sum != 0 {
+		return checksum(data) == at.sum
+	}
+	return blake3.Sum256(data) == d
 }
 
 // has reports whether the disk has a blob here. It reads through *buf.
