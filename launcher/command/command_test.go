@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/launcher/command"
 )
 
@@ -103,13 +104,10 @@ func TestRead(t *testing.T) {
 
 // A program that is linked to MPI is known by its libraries.
 func TestLinkedToMPI(t *testing.T) {
-	mpicc, err := exec.LookPath("mpicc")
-	if err != nil || runtime.GOOS != "linux" {
-		t.Skip("there is no mpicc to link a program with")
-	}
+	testbed.Require(t, "gcc", "openmpi-bin")
 	t.Chdir(t.TempDir())
-	cc := exec.CommandContext(t.Context(), mpicc, "-o", "sim", "-x", "c", "-")
-	cc.Stdin = strings.NewReader("#include <mpi.h>\nint main(void){return MPI_Init(0, 0);}\n")
+	cc := exec.CommandContext(t.Context(), "gcc", "-o", "sim", "-x", "c", "-", "-l:libmpi.so.40") // mpicc needs many more packages
+	cc.Stdin = strings.NewReader("int MPI_Init(int *, char ***);\nint main(void){return MPI_Init(0, 0);}\n")
 	if out, err := cc.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
