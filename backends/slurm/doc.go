@@ -13,5 +13,5 @@
 // is newer than 2014 is used only where it is there: srun --overlap is looked for
 // by the job's script, --gpus-per-node takes the place of --gres by version.
 //
-// A job that carries files asks squeue once, when it starts, whether it is cancelled already.
+// Each job asks squeue once, when it starts, whether it is cancelled already.
 package slurm

@@ -171,9 +171,7 @@ func env(j *batch.Job) string {
 	if j.Count > 1 { // a job that is none may have inherited such variables
 		text += "GAT_JOB=${SLURM_ARRAY_JOB_ID}_$SLURM_ARRAY_TASK_ID\n"
 	}
-	if len(j.Spec.Files) > 0 {
-		text += cancelledText
-	}
+	text += cancelledText
 	if slices.ContainsFunc(j.Spec.Resources.Native, namesCluster) {
 		text += "[ -z \"$SLURM_CLUSTER_NAME\" ] || GAT_JOB=\"$GAT_JOB;$SLURM_CLUSTER_NAME\"\n"
 	}

@@ -130,13 +130,14 @@ func TestRealCancelledAtTheStart(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, err = l.Submit(t.Context(), gat.JobSpec{
-		Argv:  []string{"/bin/sleep", "5"},
-		Files: []gat.JobFile{{Name: "secret", Mode: 0o600, Data: []byte("x")}},
-	})
-	l.Close()
-	if err != nil {
-		t.Fatal(err)
+	for _, spec := range []gat.JobSpec{
+		{Argv: []string{"/bin/sleep", "9"}, Files: []gat.JobFile{{Name: "secret", Mode: 0o600, Data: []byte("x")}}},
+		{Argv: []string{"/bin/sh", "-c", `trap 'rmdir "$0"' TERM; mkdir "$0"; sleep 9`, "/tmp/zorilla-made"}},
+	} {
+		if _, err := l.Submit(t.Context(), spec); err != nil {
+			t.Error(err)
+		}
 	}
+	l.Close()
 	h.Cluster.NoLeftovers(t)
 }
