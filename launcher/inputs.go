@@ -22,25 +22,25 @@ import (
 
 // offerInputs reads the inputs and copies them, so that the run has what it began with, whatever is
 // done to the files later. A submitted job has none yet, see [lateInputs].
-func (j *jobRun) offerInputs(ctx context.Context) (none staging.Name, err error) {
+func (j *jobRun) offerInputs(ctx context.Context) (*staging.Set, error) {
 	if j.job.submitted() {
 		j.late.failed = make(chan error, 1)
-		return none, nil
+		return new(staging.Set), nil
 	}
 	set, err := j.readInputs(ctx)
 	if err != nil {
-		return none, err
+		return nil, err
 	}
 	rest, err := set.KeepRest(ctx)
 	if err != nil {
-		return none, err
+		return nil, err
 	}
 	if rest.Files > 0 {
 		j.events.Emit(runs.Warned{Text: fmt.Sprintf("%s (%s, %d %s in all) is read in place and must stay as it is while the run goes on: a worker that starts after a change is lost",
 			rest.First, words.FormatSize(rest.Bytes), rest.Files, words.Plural(rest.Files, "file"))})
 	}
 	j.session.Agent.Offer(j.jobID, set.Set)
-	return set.Name(), nil
+	return set.Set, nil
 }
 
 // readInputs reads what every worker finds in its directory, and copies the small files.

@@ -99,7 +99,7 @@ const wordsName = ".zorilla-words"
 const stdinName = ".zorilla-stdin"
 
 // spec is the job as its primary sees it.
-func (j *jobRun) spec(set staging.Name) job.Spec {
+func (j *jobRun) spec(set *staging.Set) job.Spec {
 	want := &j.job
 	p := wire.Program{
 		Argv:    append([]string{filepath.Base(want.App)}, want.Args...),
@@ -107,8 +107,9 @@ func (j *jobRun) spec(set staging.Name) job.Spec {
 		Runtime: j.app.Kind.String(),
 		Java:    uint32(j.app.Java),
 		JVM:     want.JVMOpts,
-		Root:    set.Root,
-		Times:   set.Times,
+		Root:    set.Root(),
+		Times:   set.Name().Times,
+		Size:    set.Size(),
 		Holders: []wire.NodeID{j.session.Endpoint.ID()},
 		Swarm:   spread.SwarmFrom(j.session.Sites, want.Workers),
 		Outputs: want.Outputs,

@@ -29,6 +29,7 @@ type Request struct {
 	// Swarm, if it is not nil, is asked before the holders when a store lacks Large bytes of a set or more.
 	Swarm Swarm
 	Large int64
+	Size  int64 // of the set's files, if that is known beforehand
 	// Wanted, for results, are the globs that a worker's files were asked for by;
 	// without any, all may come. Whoever sends another file is refused.
 	Wanted []string
@@ -50,6 +51,8 @@ type Request struct {
 // A Swarm is the other nodes that fetch the same set. It puts what it can get from them into the store. One
 // goroutine calls its methods.
 type Swarm interface {
+	// Enter begins to look for the others, and does not wait. The next methods do that too, if it was not called.
+	Enter()
 	// Lists gets manifests and times.
 	Lists(ctx context.Context, digests []wire.Digest)
 	// Listed says that the store has these manifests and times.
@@ -177,6 +180,9 @@ const ownPrefix = ".zorilla-"
 func (s *Store) fetch(ctx context.Context, r Request, report func(done, total int64)) error {
 	f := newFetcher(&r)
 	defer f.close()
+	if r.Swarm != nil && r.Size >= r.Large {
+		r.Swarm.Enter() // while the manifests come
+	}
 	l, err := openListing(ctx, r.Set, func(ctx context.Context, digests ...wire.Digest) ([][]byte, error) {
 		return s.fetchLists(ctx, f, digests)
 	})

@@ -59,6 +59,7 @@ type Program struct {
 
 	// Swarm is from how many bytes on pilots fetch the job's files and packages from each other; 0 means never.
 	Swarm int64 `cbor:"30,keyasint,omitempty"`
+	Size  int64 `cbor:"32,keyasint,omitempty"` // bytes of the files in Root
 
 	// SiteInputs are further inputs, which lie at sites. Workers have them as they have Shared.
 	SiteInputs []SiteInput `cbor:"31,keyasint,omitempty"`

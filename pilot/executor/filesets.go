@@ -76,7 +76,7 @@ func (s *fileSets) fetch(j *jobFiles, f core.Fetch, open opener) error {
 		}
 	}
 	set := staging.Name{Root: f.Root, Times: f.Times}
-	request := staging.Request{Job: f.Job, Set: set, Holders: f.From, Open: open, Log: s.log, Large: f.Swarm}
+	request := staging.Request{Job: f.Job, Set: set, Holders: f.From, Open: open, Log: s.log, Large: f.Swarm, Size: f.Size}
 	if f.Swarm > 0 && len(f.From) > 0 {
 		// The pilot serves the others in turn, until the job is dropped.
 		request.Swarm = s.join(j.ctx, peers.Config{Job: f.Job, Root: f.Root, Store: s.store, Origin: f.From[len(f.From)-1], Site: s.site, Go: j.fetching.Go})

@@ -22,6 +22,7 @@ type Fetch struct {
 	From  []wire.NodeID // holders, the origin last
 	Times wire.Digest   // of the files' modification times
 	Swarm int64         // as in [wire.Program]
+	Size  int64         // of the files, in bytes; 0: not known
 }
 
 // Start asks for a worker's process. It is answered when the process runs, and

@@ -184,7 +184,7 @@ func (c *Pilot) Grant(now time.Duration, g *wire.Grant, slots [][]int, fx *Effec
 		c.startAll(fx)
 	case c.files == filesNone:
 		c.files = filesComing
-		fx.Fetches = append(fx.Fetches, Fetch{c.job, c.program.Root, slices.Clone(c.program.Holders), c.program.Times, c.program.Swarm})
+		fx.Fetches = append(fx.Fetches, Fetch{c.job, c.program.Root, slices.Clone(c.program.Holders), c.program.Times, c.program.Swarm, c.program.Size})
 		if c.Managed() { // only a launcher leads a swarm
 			fx.Fetches[len(fx.Fetches)-1].Swarm = 0
 		}

@@ -18,7 +18,7 @@ const (
 
 // Lists implements [staging.Swarm].
 func (m *Member) Lists(ctx context.Context, digests []wire.Digest) {
-	m.enter()
+	m.Enter()
 	if !m.await(ctx, silence, func() bool { return m.roster != nil }) {
 		return
 	}

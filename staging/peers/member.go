@@ -63,8 +63,8 @@ func (n *Node) Join(ctx context.Context, c Config) *Member {
 	return m
 }
 
-// enter goes to the tracker. If an earlier fetch of the set has a member there, this one leaves.
-func (m *Member) enter() {
+// Enter implements [staging.Swarm]: it goes to the tracker. If an earlier fetch of the set has a member there, this one leaves.
+func (m *Member) Enter() {
 	m.entered.Do(func() {
 		n, k := m.node, key{m.Job, m.Root}
 		n.mu.Lock()
@@ -111,7 +111,7 @@ func (m *Member) Chunks(ctx context.Context, files iter.Seq[*wire.File], size in
 		}
 	}
 	m.update(func() { m.pieces, m.have, m.missing = pieces, have, missing })
-	m.enter()
+	m.Enter()
 	if err := m.fetch(m.life); err != nil {
 		if m.leave(err); ctx.Err() == nil {
 			m.Log.Info("the rest of the files comes from their origin", "job", m.Job.Short(), "reason", err)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -13,22 +12,13 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/swarm"
 )
 
-// The first rosters wait until no pilot has joined for gatherPause, and for gatherMost at most. Pilots of one
-// grant then open their streams together, on idle lines: that takes many times as long behind the pieces of the first.
-const (
-	gatherPause = 100 * time.Millisecond
-	gatherMost  = time.Second
-)
-
 // An origin is home's part in the swarm of one set.
 type origin struct {
 	job    *homeJob
 	set    *staging.Set
 	pieces []piece
-	made   time.Time
 
 	mu      sync.Mutex
-	joined  time.Time                // when a member did last
 	seeders map[string]*swarm.Seeder // of each metered site, which passes nothing on; "" for all others
 	tracker *swarm.Tracker
 	members map[wire.NodeID]*tracked
@@ -47,7 +37,7 @@ func newOrigin(j *homeJob, set *staging.Set) *origin {
 	for _, l := range j.sites {
 		sites = append(sites, l.SiteRate)
 	}
-	return &origin{job: j, set: set, pieces: pieces, made: time.Now(), seeders: make(map[string]*swarm.Seeder), tracker: swarm.NewTracker(newRand(), len(pieces), sites...), members: make(map[wire.NodeID]*tracked)}
+	return &origin{job: j, set: set, pieces: pieces, seeders: make(map[string]*swarm.Seeder), tracker: swarm.NewTracker(newRand(), len(pieces), sites...), members: make(map[wire.NodeID]*tracked)}
 }
 
 func (o *origin) have() (swarm.Bits, <-chan struct{}) { return swarm.All(len(o.pieces)), nil }
@@ -92,7 +82,6 @@ func (o *origin) track(ctx context.Context, s staging.Stream, who wire.Neighbour
 		}
 	})
 	g.Go(func() error {
-		o.gather(ctx)
 		for {
 			select {
 			case <-t.changed:
@@ -112,23 +101,6 @@ func (o *origin) track(ctx context.Context, s staging.Stream, who wire.Neighbour
 	return g.Wait()
 }
 
-// gather waits until the first rosters are due.
-func (o *origin) gather(ctx context.Context) {
-	for {
-		o.mu.Lock()
-		left := min(gatherPause-time.Since(o.joined), gatherMost-time.Since(o.made))
-		o.mu.Unlock()
-		if left <= 0 {
-			return
-		}
-		select {
-		case <-time.After(left):
-		case <-ctx.Done():
-			return
-		}
-	}
-}
-
 func (o *origin) count(to string, from []wire.Traffic) {
 	for _, t := range from {
 		if _, known := o.job.sites[t.Site]; known {
@@ -145,7 +117,7 @@ func (o *origin) join(who wire.Neighbour, t *tracked) {
 	if old := o.members[who.ID]; old != nil {
 		old.stream.Close()
 	}
-	o.members[who.ID], o.joined = t, time.Now()
+	o.members[who.ID] = t
 	o.tracker.Join(who)
 	o.notify()
 }

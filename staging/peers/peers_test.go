@@ -14,6 +14,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/swarm"
 )
 
 func TestOnceIntoEachSite(t *testing.T) {
@@ -64,7 +65,7 @@ func TestWarmStoreSeeds(t *testing.T) {
 		for _, p := range cut(w.set.All(), w.set.Size()) {
 			w.give(warm, p)
 		}
-		if w.swarm(warm); time.Since(began) >= gatherPause {
+		if w.swarm(warm); time.Since(began) >= swarm.TickEvery {
 			w.Errorf("a pilot that has all has waited for %v", time.Since(began))
 		}
 		if w.swarm(w.node("a"), w.node("a")); w.copies(fromHome) > 0.01 {

@@ -132,7 +132,7 @@ func (w *world) open(from *node, id wire.NodeID) (staging.Stream, error) {
 
 // fetch gets the set as a pilot does.
 func (w *world) fetch(n *node) error {
-	r := staging.Request{Job: job, Set: w.set.Name(), Holders: []wire.NodeID{w.home.ID}, Large: w.large}
+	r := staging.Request{Job: job, Set: w.set.Name(), Holders: []wire.NodeID{w.home.ID}, Large: w.large, Size: w.set.Size()}
 	r.Open = func(context.Context, wire.NodeID) (staging.Stream, error) {
 		here, there := net.Pipe()
 		w.wg.Go(func() {

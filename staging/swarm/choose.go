@@ -34,15 +34,9 @@ func (p *Picker) assign(now time.Duration) {
 	}
 }
 
-// awaitsStreams reports whether it is too early for the first piece from outside. A senior at this site may have all
-// pieces. Streams to other sites take many times as long to open once the lines are full.
-func (p *Picker) awaitsStreams(now time.Duration) bool {
-	return p.far == 0 && slices.ContainsFunc(p.peers, func(s *source) bool {
-		if s.near {
-			return s.state == opening && s.senior && s.works(now)
-		}
-		return s.state == opening && s.fails == 0 && now-s.since < openTime
-	})
+// awaitsSenior reports whether it is too early for the first piece from outside: a senior at this site may have all.
+func (p *Picker) awaitsSenior(now time.Duration) bool {
+	return p.far == 0 && slices.ContainsFunc(p.peers, func(s *source) bool { return s.near && s.senior && s.state == opening && s.works(now) })
 }
 
 // opensLater reports whether the stream to a source can wait until the first piece has come: a junior at this site
@@ -53,7 +47,7 @@ func (p *Picker) opensLater(now time.Duration, s *source) bool {
 
 // fill asks a source for as many pieces as its window has room for.
 func (p *Picker) fill(now time.Duration, s *source) {
-	if s.state != open || s.use == 0 || !s.near && p.awaitsStreams(now) {
+	if s.state != open || s.use == 0 || !s.near && p.awaitsSenior(now) {
 		return
 	}
 	for window := s.window(now); len(s.asks) < window; {

@@ -16,7 +16,6 @@ const (
 	lateLeast  = 2 * time.Second        // and at least this long
 	stallTime  = 15 * time.Second       // a senior that is late for so long is not relied on
 	firstRetry = 250 * time.Millisecond // after a stream has failed; it doubles
-	openTime   = 500 * time.Millisecond // for streams to other sites, before the first piece is asked for
 	lastRetry  = 8 * time.Second
 	leastRTT   = 2 * time.Millisecond // a busy host takes this long to answer
 )

@@ -99,13 +99,12 @@ func TestFirstImportsForAFailedImporter(t *testing.T) {
 	}
 }
 
-func TestFirstPieceWaitsBrieflyForOtherSites(t *testing.T) {
+func TestOriginIsAskedWhileOtherStreamsOpen(t *testing.T) {
 	p := picker(8)
 	p.SetRoster(0, &wire.Roster{Neighbours: []wire.Neighbour{{ID: wire.NodeID{4}, Site: "b"}}})
 	p.Opened(0, origin, 0, swarm.All(8))
-	early := len(p.Ready().Asks)
-	if p.Tick(time.Second); early > 0 || len(p.Ready().Asks) == 0 {
-		t.Errorf("asked for %d pieces at once, want none, and some a second later", early)
+	if len(p.Ready().Asks) == 0 {
+		t.Error("the origin's line is left idle")
 	}
 }
 
