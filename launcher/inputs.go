@@ -74,7 +74,8 @@ func (j *jobRun) readInputs(ctx context.Context) (*staging.Built, error) {
 	if err != nil {
 		return nil, err
 	}
-	set, err := staging.Build(ctx, inputs, staging.BuildOptions{Keep: j.kept, LeaveOut: j.leaveOut(), Instead: mended, Digests: j.digests()})
+	// A sweep names the files that have changed since its last run, and so needs a digest of each.
+	set, err := staging.Build(ctx, inputs, staging.BuildOptions{Keep: j.kept, Group: j.sweep == nil, LeaveOut: j.leaveOut(), Instead: mended, Digests: j.digests()})
 	if err != nil {
 		return nil, &usageError{err}
 	}

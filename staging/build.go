@@ -45,6 +45,10 @@ type BuildOptions struct {
 	// Keep holds the content of small files from the moment they are read; nil
 	// reads all from where they are. See [Set.KeepRest].
 	Keep *Keep
+	// Group lets small files share chunks where there are many, as far as Keep has room for them. Such a set is
+	// quicker to make and to move. It is good for [Store.Fetch] and [Materialize] only, and does not tell
+	// which of two neighbours has changed.
+	Group bool
 	// LeaveOut says which directories and links do not go along, by their path here; nil: none.
 	LeaveOut func(dir string) bool
 	// Instead has, by the absolute path of a file here without links, the file that is read
@@ -86,7 +90,7 @@ func Build(ctx context.Context, inputs []Input, o BuildOptions) (*Built, error) 
 	}
 	m := newMaker(ctx, b, dir)
 	m.set.keep = o.Keep
-	m.failed, m.local = b.failed, b.local
+	m.failed, m.local, m.groups = b.failed, b.local, o.Group
 	if m.set.digests = o.Digests; o.Digests != nil {
 		m.known = func(input uint32) *digests.List { return o.Digests.Of(b.inputs[input].src) }
 	}

@@ -25,6 +25,7 @@ type cachedProject struct {
 	dir   string
 	files map[string][]byte
 	cache *store.Cache
+	how   staging.BuildOptions
 }
 
 const (
@@ -60,11 +61,26 @@ func (m *metered) Blob(ctx context.Context, d wire.Digest, buf []byte) ([]byte, 
 	return b, err
 }
 
-// run is the life of one pilot, whose worker gets the right files and spoils them. It checks how much content was sent.
+// run is live, and checks how much content was sent.
 func (p *cachedProject) run(content int64, meanwhile ...func()) {
+	p.t.Helper()
+	if sent := p.live(meanwhile...); sent < content || sent > content+listBytes {
+		p.t.Errorf("%d bytes were sent, want %d and the lists", sent, content)
+	}
+}
+
+func (p *cachedProject) build() *staging.Built {
+	p.t.Helper()
+	set, err := staging.Build(p.t.Context(), []staging.Input{{Src: p.dir, Dst: "."}}, p.how)
+	must(p.t, err)
+	return set
+}
+
+// live is the life of one pilot, whose worker gets the right files and spoils them.
+func (p *cachedProject) live(meanwhile ...func()) (sent int64) {
 	t := p.t
 	t.Helper()
-	set := build(t, staging.Input{Src: p.dir, Dst: "."})
+	set := p.build()
 	s, src, sandbox := openStore(t, 0), &metered{Source: set}, t.TempDir()
 	s.Cache = p.cache
 	if err := s.Fetch(t.Context(), request(serving(t, src), set.Name())); err != nil {
@@ -85,9 +101,7 @@ func (p *cachedProject) run(content int64, meanwhile ...func()) {
 		}
 		write(t, filepath.Join(sandbox, name), []byte("spoilt"), 0o644)
 	}
-	if sent := src.bytes.Load(); sent < content || sent > content+listBytes {
-		t.Errorf("%d bytes were sent, want %d and the lists", sent, content)
-	}
+	return src.bytes.Load()
 }
 
 // each does something to every file of the cache.

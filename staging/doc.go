@@ -31,6 +31,7 @@
 //   - A file is a list of chunks of 64 KiB to 16 MiB, each with its digest. Zeros are
 //     holes: they are not sent, and take no room where they arrive. Where the file
 //     system tells of holes they are not read either.
+//   - Among many inputs, small neighbours share a chunk of some 32 KiB: see [BuildOptions].Group.
 //   - A link that stays in the set is relative. Among inputs, others lead to the
 //     absolute place that they lead to here. Among results they are not made, but
 //     listed.

@@ -176,6 +176,8 @@ func (s *Store) Fetch(ctx context.Context, r Request) error {
 // They may hold secrets, and never outlive their job.
 const ownPrefix = ".zorilla-"
 
+func isOwn(path string) bool { return strings.HasPrefix(path, ownPrefix) }
+
 // fetch gets one manifest after the other, each with its files.
 func (s *Store) fetch(ctx context.Context, r Request, report func(done, total int64)) error {
 	f := newFetcher(&r)
@@ -183,7 +185,7 @@ func (s *Store) fetch(ctx context.Context, r Request, report func(done, total in
 	if r.Swarm != nil && r.Size >= r.Large {
 		r.Swarm.Enter() // while the manifests come
 	}
-	l, err := openListing(ctx, r.Set, func(ctx context.Context, digests ...wire.Digest) ([][]byte, error) {
+	l, err := openInputs(ctx, r.Set, func(ctx context.Context, digests ...wire.Digest) ([][]byte, error) {
 		return s.fetchLists(ctx, f, digests)
 	})
 	if err != nil {
@@ -227,7 +229,7 @@ func (s *Store) fetchFiles(ctx context.Context, f *fetcher, l *listing, report f
 		var missing []wire.Chunk
 		for i := range next.files {
 			file := &next.files[i]
-			lacks, err := s.Expect(ctx, r.Job, file, strings.HasPrefix(file.Path, ownPrefix))
+			lacks, err := s.Expect(ctx, r.Job, file, isOwn(file.Path))
 			if err != nil {
 				return err
 			}
@@ -236,8 +238,9 @@ func (s *Store) fetchFiles(ctx context.Context, f *fetcher, l *listing, report f
 				if _, wanted := bytes[c.Digest]; !wanted {
 					missing = append(missing, c)
 				}
-				bytes[c.Digest] += int64(c.Size)
-				done -= int64(c.Size)
+				n := min(int64(c.Size), file.Size) // it may be grouped
+				bytes[c.Digest] += n
+				done -= n
 			}
 		}
 		report(done, total)
@@ -265,12 +268,12 @@ func (s *Store) expectAll(ctx context.Context, job wire.JobID, l listing) (missi
 			return missing, err
 		}
 		for i := range next.files {
-			lacks, err := s.Expect(ctx, job, &next.files[i], strings.HasPrefix(next.files[i].Path, ownPrefix))
+			lacks, err := s.Expect(ctx, job, &next.files[i], isOwn(next.files[i].Path))
 			if err != nil {
 				return 0, err
 			}
 			for _, c := range lacks {
-				missing += int64(c.Size)
+				missing += min(int64(c.Size), next.files[i].Size)
 			}
 		}
 	}

@@ -43,13 +43,14 @@ type getBlobs func(ctx context.Context, digests ...wire.Digest) ([][]byte, error
 // what no manifest alone can say: the order, and that whatever has something
 // below it is a directory.
 type listing struct {
-	get   getBlobs
-	first *leaf // of a set with one manifest
-	parts []wire.Part
-	times []wire.Digest // beside parts, or nil
-	at    int           // leaves that were read
-	last  string        // path of the last entry
-	dirs  []string      // directories that the last entry is in, and itself if it is one
+	get     getBlobs
+	grouped bool  // its reader knows of files that share a chunk
+	first   *leaf // of a set with one manifest
+	parts   []wire.Part
+	times   []wire.Digest // beside parts, or nil
+	at      int           // leaves that were read
+	last    string        // path of the last entry
+	dirs    []string      // directories that the last entry is in, and itself if it is one
 }
 
 // openListing reads the root of a set.
@@ -72,6 +73,15 @@ func openListing(ctx context.Context, n Name, get getBlobs) (*listing, error) {
 		return nil, fmt.Errorf("%w: times of %d parts for %d", wire.ErrInvalid, len(t.Parts), len(m.Parts))
 	case len(m.Parts) == 0:
 		l.first, err = newLeaf(m, t)
+	}
+	return l, err
+}
+
+// openInputs is openListing for a reader that knows of grouped files.
+func openInputs(ctx context.Context, n Name, get getBlobs) (*listing, error) {
+	l, err := openListing(ctx, n, get)
+	if err == nil {
+		l.grouped = true
 	}
 	return l, err
 }
@@ -146,7 +156,9 @@ func (l *listing) check(next *leaf) error {
 		if l.last != "" && wire.ComparePaths(l.last, f.Path) >= 0 {
 			return fmt.Errorf("%w: manifests not in order at %q", wire.ErrInvalid, f.Path)
 		}
-		l.last = f.Path
+		if l.last = f.Path; f.Grouped() && !l.grouped {
+			return fmt.Errorf("%w: %q shares a chunk, as inputs alone may", wire.ErrInvalid, f.Path)
+		}
 		if f.Absent != 0 {
 			continue
 		}
@@ -170,7 +182,7 @@ func (l *listing) check(next *leaf) error {
 // Files lists the entries of a set whose manifests a store holds, in their order.
 func (s *Store) Files(ctx context.Context, set Name) iter.Seq2[*wire.File, error] {
 	return func(yield func(*wire.File, error) bool) {
-		l, err := openListing(ctx, set, s.lists)
+		l, err := openInputs(ctx, set, s.lists)
 		for err == nil {
 			var next *leaf
 			if next, err = l.next(ctx); next == nil {

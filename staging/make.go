@@ -1,24 +1,15 @@
 package staging
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"hash/fnv"
-	"io"
 	"os"
 	"slices"
-	"sync"
-	"sync/atomic"
-
-	"github.com/zeebo/blake3"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging/digests"
-	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // How the entries of a set are shared out among manifests. A manifest ends when
@@ -58,6 +49,7 @@ type maker struct {
 	failed func(e *entry, tries int) (again bool, err error)
 	known  func(input uint32) *digests.List       // nil: all files are read
 	local  func(input uint32, path string) string // where a file is; nil: only the origin may open it
+	groups bool                                   // small files may share chunks
 }
 
 // newMaker makes a set of an origin's files. Lists that are long are written to
@@ -86,10 +78,12 @@ func (m *maker) add(e entry) error {
 }
 
 // ends reports whether a manifest may end before a path.
-func ends(path string) bool {
+func ends(path string) bool { return hashOf(path)%leafEvery == 0 }
+
+func hashOf(path string) uint32 {
 	h := fnv.New32a()
-	io.WriteString(h, path)
-	return h.Sum32()%leafEvery == 0
+	h.Write([]byte(path))
+	return h.Sum32()
 }
 
 // flush hashes the files of the batch and makes a manifest of it.
@@ -118,7 +112,7 @@ func (m *maker) flush() error {
 			at.inputs[i] = e.input
 		}
 		for c, chunk := range e.file.Chunks {
-			if chunk.IsHole() {
+			if chunk.IsHole() || e.file.Offset > 0 { // the first file of a group stands for all
 				continue
 			}
 			p := chunkRef{key: keyOf(chunk.Digest), leaf: uint32(len(s.leaves)), entry: uint32(i), chunk: uint32(c), size: chunk.Size, kept: -1}
@@ -177,225 +171,4 @@ func (m *maker) finish() (*Set, error) {
 	}
 	s.name.Times, err = s.lists.put(wire.EncodeTimes(&m.times))
 	return s, err
-}
-
-// hashBatch is how many bytes of a file are hashed as one piece of work.
-const hashBatch = 16 << 20
-
-// hashers is how many files are read at once.
-const hashers = 2
-
-// hash fills in the chunks of the batch's files.
-func (m *maker) hash() error {
-	type job struct {
-		entry int
-		first int64 // offset
-	}
-	var jobs []job
-	room := m.set.keep.room()
-	for i := range m.batch {
-		e := &m.batch[i]
-		if e.file.Size <= min(hashBatch, room) { // it is read for its copy
-			room -= e.file.Size
-		} else if m.known != nil {
-			e.known = m.known(e.input)
-			if e.file.Chunks = e.known.Find(e.file.Path, e.stamp); e.file.Chunks != nil {
-				continue
-			}
-		}
-		var pieces []int64
-		pieces, e.err = m.pieces(e)
-		for _, first := range pieces {
-			jobs = append(jobs, job{i, first})
-		}
-	}
-	var next atomic.Int64
-	var mu sync.Mutex // of the entries' errors
-	g, ctx := errgroup.WithContext(m.ctx)
-	for range min(hashers, len(jobs)) {
-		g.Go(func() error {
-			var buf []byte
-			for {
-				n := int(next.Add(1)) - 1
-				if n >= len(jobs) {
-					return nil
-				}
-				if ctx.Err() != nil {
-					return context.Cause(ctx)
-				}
-				e := &m.batch[jobs[n].entry]
-				var err error
-				if buf, err = m.hashRange(ctx, e, jobs[n].first, buf); err != nil {
-					mu.Lock()
-					e.err = cmp.Or(e.err, err)
-					mu.Unlock()
-				}
-			}
-		})
-	}
-	if err := g.Wait(); err != nil {
-		return err
-	}
-	for i := range m.batch {
-		if err := m.settle(&m.batch[i]); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// settle looks again at a file that could not be read, and joins the holes of a
-// file to as few as possible.
-func (m *maker) settle(e *entry) error {
-	for tries := 1; e.err != nil; tries++ {
-		if errors.Is(e.err, m.ctx.Err()) && m.ctx.Err() != nil {
-			return e.err
-		}
-		again, err := m.failed(e, tries)
-		if err != nil {
-			return err
-		}
-		if e.err = nil; !again {
-			break
-		}
-		var pieces []int64
-		pieces, e.err = m.pieces(e)
-		var buf []byte
-		for _, first := range pieces {
-			if e.err == nil {
-				buf, e.err = m.hashRange(m.ctx, e, first, buf)
-			}
-		}
-	}
-	n := 0
-	for i, c := range e.file.Chunks {
-		if n > 0 && c.IsHole() && e.file.Chunks[n-1].IsHole() && e.file.Chunks[n-1].Size+c.Size <= wire.MaxHole {
-			e.file.Chunks[n-1].Size += c.Size
-			continue
-		}
-		e.file.Chunks[n] = c
-		if e.kept != nil {
-			e.kept[n] = e.kept[i]
-		}
-		n++
-	}
-	if e.file.Chunks = e.file.Chunks[:n]; e.known != nil {
-		e.known.Add(e.file.Path, e.stamp, e.file.Chunks)
-	}
-	return nil
-}
-
-// pieces lists the chunks of a file, as holes, and returns where those pieces of
-// hashBatch bytes begin that may hold something else.
-func (m *maker) pieces(e *entry) ([]int64, error) {
-	total := e.file.Size
-	e.kept = nil
-	if total == 0 {
-		e.file.Chunks = nil
-		return nil, nil
-	}
-	size := wire.ChunkSize(total)
-	e.file.Chunks = make([]wire.Chunk, (total+size-1)/size)
-	for i := range e.file.Chunks {
-		e.file.Chunks[i].Size = uint32(min(size, total-int64(i)*size))
-	}
-	if total <= hashBatch {
-		return []int64{0}, nil
-	}
-	name := func() string { return m.set.from.name(e.input, e.file.Path) }
-	f, err := m.set.from.open(e.input, e.file.Path)
-	if err != nil {
-		return nil, openError(name, err)
-	}
-	defer f.Close()
-	var pieces []int64
-	tells := disk.TellsHoles(f)
-	for first := int64(0); first < total; first += hashBatch {
-		if tells {
-			data := disk.NextData(f, first, total)
-			if data == total {
-				break
-			}
-			first = data - data%hashBatch
-		}
-		pieces = append(pieces, first)
-	}
-	return pieces, e.unchanged(f, name)
-}
-
-// hashRange fills in the chunks of one entry from an offset on, hashBatch
-// bytes at most. It returns its buffer for the next call.
-func (m *maker) hashRange(ctx context.Context, e *entry, first int64, buf []byte) ([]byte, error) {
-	if m.local != nil && len(e.file.Chunks) == 1 {
-		buf = slices.Grow(buf[:0], int(e.file.Size))[:e.file.Size]
-		if disk.ReadSmall(m.local(e.input, e.file.Path), buf, e.mtime) && !isZero(buf) {
-			if e.file.Chunks[0].Digest = blake3.Sum256(buf); m.set.keep != nil {
-				e.kept = []int64{m.set.keep.add(buf)}
-			}
-			return buf, nil
-		}
-	}
-	name := func() string { return m.set.from.name(e.input, e.file.Path) }
-	f, err := m.set.from.open(e.input, e.file.Path)
-	if err != nil {
-		return buf, openError(name, err)
-	}
-	defer f.Close()
-	size := wire.ChunkSize(e.file.Size)
-	var kept []int64
-	if e.file.Size <= hashBatch && m.set.keep != nil { // it is read in one piece, here
-		kept = make([]int64, len(e.file.Chunks))
-	}
-	tells := e.file.Size > size && disk.TellsHoles(f)
-	for off := first; off < min(first+hashBatch, e.file.Size); off += size {
-		if ctx.Err() != nil {
-			return buf, context.Cause(ctx)
-		}
-		chunk := &e.file.Chunks[off/size]
-		n := int64(chunk.Size)
-		if tells && disk.NextData(f, off, e.file.Size) >= off+n {
-			continue
-		}
-		if int64(cap(buf)) < n {
-			buf = make([]byte, n)
-		}
-		b := buf[:n]
-		if err := readFull(f, b, off); err != nil {
-			return buf, readError(name, err)
-		}
-		// The same content has the same name, however it is stored.
-		if isZero(b) {
-			continue
-		}
-		chunk.Digest = blake3.Sum256(b)
-		if kept != nil {
-			kept[off/size] = m.set.keep.add(b)
-		}
-	}
-	if kept != nil {
-		e.kept = kept
-	}
-	return buf, e.unchanged(f, name)
-}
-
-// unchanged compares an open file with what the entry was made of.
-func (e *entry) unchanged(f *os.File, name func() string) error {
-	if e.grows {
-		return nil
-	}
-	return unchanged(f, e.file.Size, e.mtime, name)
-}
-
-var zeros [64 << 10]byte
-
-// isZero reports whether there is nothing but zeros.
-func isZero(b []byte) bool {
-	for len(b) > 0 {
-		n := min(len(b), len(zeros))
-		if !bytes.Equal(b[:n], zeros[:n]) {
-			return false
-		}
-		b = b[n:]
-	}
-	return true
 }

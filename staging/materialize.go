@@ -79,7 +79,7 @@ type fileBatch struct {
 }
 
 func (t *tree) write(ctx context.Context, set Name) error {
-	l, err := openListing(ctx, set, t.store.lists)
+	l, err := openInputs(ctx, set, t.store.lists)
 	if err != nil {
 		return err
 	}
@@ -165,9 +165,9 @@ func (t *tree) fill(ctx context.Context, l *leaf, batches []fileBatch) error {
 	g, ctx := errgroup.WithContext(ctx)
 	for range min(maxWriters, runtime.GOMAXPROCS(0), len(batches)) {
 		g.Go(func() error {
-			buf := make([]byte, store.SmallFile)
+			buf, small := make([]byte, store.SmallFile), t.store.NewSmallReader()
 			for n := taken.Add(1); n <= int64(len(batches)); n = taken.Add(1) {
-				if err := t.batch(ctx, l, batches[n-1], buf); err != nil {
+				if err := t.batch(ctx, l, batches[n-1], small, buf); err != nil {
 					return err
 				}
 			}
@@ -177,7 +177,7 @@ func (t *tree) fill(ctx context.Context, l *leaf, batches []fileBatch) error {
 	return g.Wait()
 }
 
-func (t *tree) batch(ctx context.Context, l *leaf, b fileBatch, buf []byte) error {
+func (t *tree) batch(ctx context.Context, l *leaf, b fileBatch, from *store.SmallReader, buf []byte) error {
 	name, err := localPath(cmp.Or(b.dir, "."))
 	if err != nil {
 		return fmt.Errorf("%s: %w", b.dir, err)
@@ -199,10 +199,10 @@ func (t *tree) batch(ctx context.Context, l *leaf, b fileBatch, buf []byte) erro
 		case err != nil:
 		case f.Mode&wire.ModeLink != 0:
 			err = replacing(dir, base, func() error { return dir.Symlink(filepath.FromSlash(f.Link), base) })
-		case t.smallFile(ctx, small, base, f, l.time(i), buf):
+		case t.smallFile(small, from, base, f, l.time(i)):
 		case t.shared && t.store.LinkTo(filepath.Join(t.top.Name(), name, base), f):
 			when := time.Unix(0, cmp.Or(l.time(i), t.past.UnixNano()))
-			err = cmp.Or(dir.Chmod(base, fs.FileMode(f.Mode&0o555)), dir.Chtimes(base, when, when))
+			err = cmp.Or(dir.Chmod(base, t.mode(f)), dir.Chtimes(base, when, when))
 		default:
 			err = t.file(dir, base, f, l.time(i), buf)
 		}
@@ -260,12 +260,20 @@ func replacing(dir *os.Root, base string, make func() error) error {
 }
 
 // smallFile is a short cut for file, and reports whether it has written the file.
-func (t *tree) smallFile(ctx context.Context, w *disk.SmallWriter, base string, f *wire.File, mtime int64, buf []byte) bool {
+func (t *tree) smallFile(w *disk.SmallWriter, from *store.SmallReader, base string, f *wire.File, mtime int64) bool {
 	if w == nil || f.Size > store.SmallFile || len(f.Chunks) != 1 {
 		return false
 	}
-	data, err := t.store.Blob(ctx, f.Chunks[0].Digest, buf)
-	return err == nil && int64(len(data)) == f.Size && w.Write(base, data, fs.FileMode(f.Mode&0o777), cmp.Or(mtime, t.past.UnixNano()))
+	data, err := from.Read(f)
+	return err == nil && w.Write(base, data, t.mode(f), cmp.Or(mtime, t.past.UnixNano()))
+}
+
+// mode returns the permission bits that a file gets.
+func (t *tree) mode(f *wire.File) fs.FileMode {
+	if t.shared {
+		return fs.FileMode(f.Mode & 0o555)
+	}
+	return fs.FileMode(f.Mode & 0o777)
 }
 
 // file writes one file from the store.
@@ -282,7 +290,7 @@ func (t *tree) file(dir *os.Root, base string, f *wire.File, mtime int64, buf []
 	if mtime != 0 {
 		when = time.Unix(0, mtime)
 	}
-	err = cmp.Or(t.store.CopyTo(out, f, buf), out.Chmod(fs.FileMode(f.Mode&0o777)), out.Close(), dir.Chtimes(base, when, when))
+	err = cmp.Or(t.store.CopyTo(out, f, buf), out.Chmod(t.mode(f)), out.Close(), dir.Chtimes(base, when, when))
 	if err != nil {
 		dir.Remove(base) // best effort: no half a file
 	}

@@ -26,19 +26,21 @@ func (s *Store) fillShared(ctx context.Context, set Name, dir string, paths []st
 		return err
 	}
 	defer root.Close()
-	err = tree{top: root, store: s, shared: true, wanted: func(f *wire.File) bool {
+	wanted := func(f *wire.File) bool {
 		return isShared(f.Path, paths) || slices.ContainsFunc(paths, func(p string) bool { return isBelow(p, f.Path) })
-	}}.materialize(ctx, set)
-	if err != nil {
+	}
+	if err := (tree{top: root, store: s, shared: true, wanted: wanted}).materialize(ctx, set); err != nil {
 		return err
 	}
-	w := walker{visit: func(f *found) error {
-		if f.err != nil || f.info.Mode()&fs.ModeSymlink != 0 {
-			return f.err
+	for f, err := range s.Files(ctx, set) { // files have their modes already
+		if err == nil && f.Mode&wire.ModeDir != 0 && wanted(f) {
+			err = root.Chmod(filepath.FromSlash(f.Path), fs.FileMode(f.Mode&0o555|0o500))
 		}
-		return f.dir.Chmod(f.base, f.info.Mode().Perm()&^0o222)
-	}}
-	return w.walk(ctx, root, "")
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // MaterializeShared is [Materialize] where what is at some paths has been shared in the directory

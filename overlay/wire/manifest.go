@@ -9,6 +9,7 @@ import (
 // Limits of file sets.
 const (
 	MaxChunk    = 16 << 20  // bytes in a chunk
+	MaxGroup    = 64 << 10  // bytes in a chunk that several files share
 	MaxHole     = 1 << 30   // bytes in one hole of a file
 	MaxPath     = 4096      // bytes in a path
 	MaxFileSize = 1 << 42   // bytes in a file
@@ -41,9 +42,14 @@ type File struct {
 	Mode   uint32  `cbor:"2,keyasint"`           // permission bits; [ModeDir] or [ModeLink] for the others
 	Size   int64   `cbor:"3,keyasint,omitempty"` // bytes
 	Link   string  `cbor:"4,keyasint,omitempty"` // a symbolic link's target: any bytes but zero
-	Chunks []Chunk `cbor:"5,keyasint,omitempty"` // in order; their sizes add up to Size
+	Chunks []Chunk `cbor:"5,keyasint,omitempty"` // in order; their sizes add up to Size, unless the file is grouped
 	Absent Absence `cbor:"6,keyasint,omitempty"` // why there is no more than this; Link has details
+	Offset uint32  `cbor:"7,keyasint,omitempty"` // of a grouped file in its chunk
 }
+
+// Grouped reports whether the file is a part of one chunk, which it shares with its neighbours. Only
+// inputs have such files.
+func (f *File) Grouped() bool { return len(f.Chunks) == 1 && int64(f.Chunks[0].Size) > f.Size }
 
 // Type bits of a file's mode.
 const (
@@ -179,6 +185,12 @@ func (f *File) validate() error {
 	if f.Size < 0 || f.Size > MaxFileSize {
 		return invalidf("size %d of %q", f.Size, f.Path)
 	}
+	if f.Grouped() || f.Offset != 0 {
+		if !f.Grouped() || f.Size == 0 || f.Chunks[0].IsHole() || f.Chunks[0].Size > MaxGroup || int64(f.Offset)+f.Size > int64(f.Chunks[0].Size) {
+			return invalidf("%q is no part of its chunk", f.Path)
+		}
+		return nil
+	}
 	var sum int64
 	for _, c := range f.Chunks {
 		if c.Size == 0 || c.Size > MaxHole || c.Size > MaxChunk && !c.IsHole() {
@@ -198,8 +210,9 @@ func ValidPath(p string) bool {
 	if p == "" || len(p) > MaxPath || strings.IndexByte(p, 0) >= 0 {
 		return false
 	}
-	for elem := range strings.SplitSeq(p, "/") {
-		if elem == "" || elem == "." || elem == ".." {
+	for more := true; more; {
+		var elem string
+		if elem, p, more = strings.Cut(p, "/"); elem == "" || elem == "." || elem == ".." {
 			return false
 		}
 	}
@@ -270,8 +283,8 @@ func decodeFiles(b []byte) []File {
 	files := make([]File, r.length())
 	for i := range files {
 		f := &files[i]
-		for left, key := r.head(majorMap, 6), uint64(0); left > 0; left-- {
-			switch key = r.key(key, 6); key {
+		for left, key := r.head(majorMap, 7), uint64(0); left > 0; left-- {
+			switch key = r.key(key, 7); key {
 			case 1:
 				f.Path = string(r.bytes())
 			case 2:
@@ -284,6 +297,8 @@ func decodeFiles(b []byte) []File {
 				f.Chunks = r.chunks()
 			case 6:
 				f.Absent = Absence(r.head(majorUint, math.MaxUint8))
+			case 7:
+				f.Offset = uint32(r.head(majorUint, math.MaxUint32))
 			}
 		}
 	}

@@ -180,6 +180,7 @@ var manifest = wire.Manifest{Files: []wire.File{
 	{Path: "lib/r\xe9sultat", Mode: 0o600, Size: 1<<30 + 7, Chunks: []wire.Chunk{{Size: 1 << 30}, {Digest: digest, Size: 7}}},
 	{Path: "lib/sock", Absent: wire.AbsentSocket},
 	{Path: "lib.txt"},
+	{Path: "m", Mode: 0o644, Size: 2, Chunks: []wire.Chunk{{Digest: digest, Size: 5}}, Offset: 3},
 }}
 
 // root is the manifest of a set that is too long for one, times are those of one.
@@ -486,6 +487,9 @@ func TestRefusedManifest(t *testing.T) {
 		"chunks too short":    {{Path: "a", Mode: 0o644, Size: 9, Chunks: []wire.Chunk{{Size: 5}}}},
 		"chunk too large":     {{Path: "a", Mode: 0o644, Size: wire.MaxChunk + 1, Chunks: []wire.Chunk{{Digest: digest, Size: wire.MaxChunk + 1}}}},
 		"hole too large":      {{Path: "a", Mode: 0o644, Size: wire.MaxHole + 1, Chunks: []wire.Chunk{{Size: wire.MaxHole + 1}}}},
+		"beyond its group":    {{Path: "a", Size: 3, Offset: 3, Chunks: []wire.Chunk{{Digest: digest, Size: 5}}}},
+		"group too large":     {{Path: "a", Size: 3, Chunks: []wire.Chunk{{Digest: digest, Size: wire.MaxGroup + 1}}}},
+		"offset alone":        {{Path: "a", Size: 5, Offset: 1, Chunks: []wire.Chunk{{Digest: digest, Size: 5}}}},
 		"directory with size": {{Path: "a", Mode: wire.ModeDir, Size: 1}},
 	} {
 		m := &wire.Manifest{Files: f}

@@ -1,8 +1,10 @@
 package disk
 
 import (
+	"cmp"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -11,10 +13,33 @@ import (
 // Package os takes twice as many system calls for a small file as it needs. The functions here are short cuts
 // for the usual case. When one returns false its caller goes the general way, which also names the error.
 
-// ReadSmall fills buf with a file, and reports whether that is a regular file of just this size and
+// A SmallReader reads small files, for one goroutine. It keeps the last directory open, and is to be closed.
+type SmallReader struct {
+	dir string // empty: none is open
+	fd  int
+}
+
+// Close closes the directory.
+func (r *SmallReader) Close() {
+	if r.dir != "" {
+		unix.Close(r.fd)
+		r.dir = ""
+	}
+}
+
+// Read fills buf with a file, and reports whether that is a regular file of just this size and
 // modification time, in nanoseconds since 1970.
-func ReadSmall(path string, buf []byte, mtime int64) bool {
-	fd, err := unix.Open(path, ReadFlags|unix.O_CLOEXEC, 0)
+func (r *SmallReader) Read(path string, buf []byte, mtime int64) bool {
+	dir, base := filepath.Split(path)
+	if dir = cmp.Or(dir, "."); dir != r.dir {
+		r.Close()
+		fd, err := unix.Open(dir, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+		if err != nil {
+			return false
+		}
+		r.dir, r.fd = dir, fd
+	}
+	fd, err := unix.Openat(r.fd, base, ReadFlags|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return false
 	}

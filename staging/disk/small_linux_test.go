@@ -20,15 +20,17 @@ func TestSmallFiles(t *testing.T) {
 	defer dir.Close()
 	w := disk.NewSmallWriter(dir)
 	defer w.Close()
+	var r disk.SmallReader
+	defer r.Close()
 	for _, perm := range []fs.FileMode{0o644, 0o640, 0o400, 0o777} {
 		path, buf := filepath.Join(dir.Name(), perm.String()), make([]byte, 4)
-		if !w.Write(perm.String(), []byte("abc"), perm, mtime) || !disk.ReadSmall(path, buf[:3], mtime) || string(buf[:3]) != "abc" {
+		if !w.Write(perm.String(), []byte("abc"), perm, mtime) || !r.Read(path, buf[:3], mtime) || string(buf[:3]) != "abc" {
 			t.Fatalf("%v: it is not written, or read as %q", perm, buf)
 		}
 		if info, _ := os.Stat(path); info.Mode() != perm {
 			t.Errorf("mode %v, want %v", info.Mode(), perm)
 		}
-		if disk.ReadSmall(path, buf[:2], mtime) || disk.ReadSmall(path, buf, mtime) || disk.ReadSmall(path, buf[:3], mtime+1) {
+		if r.Read(path, buf[:2], mtime) || r.Read(path, buf, mtime) || r.Read(path, buf[:3], mtime+1) {
 			t.Error("a file of another size or time is taken")
 		}
 	}

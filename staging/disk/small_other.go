@@ -7,8 +7,14 @@ import (
 	"os"
 )
 
-// ReadSmall returns false: small files go the general way here.
-func ReadSmall(path string, buf []byte, mtime int64) bool { return false }
+// A SmallReader reads no files here.
+type SmallReader struct{}
+
+// Close does nothing.
+func (*SmallReader) Close() {}
+
+// Read returns false: small files go the general way here.
+func (*SmallReader) Read(path string, buf []byte, mtime int64) bool { return false }
 
 // A SmallWriter makes no files here.
 type SmallWriter struct{}

@@ -30,7 +30,7 @@ func (s *Store) Verify(ctx context.Context, job wire.JobID) {
 // Expect has a job refer to the content of a file, and returns the chunks that are still to be given to
 // [Store.Put]. A private file never leaves this store.
 func (s *Store) Expect(ctx context.Context, job wire.JobID, f *wire.File, private bool) (missing []wire.Chunk, err error) {
-	if f.Size > SmallFile || private {
+	if f.Size > SmallFile || private && !f.Grouped() {
 		return s.expectWhole(ctx, job, f, private)
 	}
 	for _, c := range f.Chunks {
@@ -248,7 +248,39 @@ func (seg *segment) copyTo(out *os.File) error {
 	return nil
 }
 
+// A SmallReader reads files of one chunk from a store, for one goroutine. It reads a chunk that neighbours share once.
+type SmallReader struct {
+	store *Store
+	last  wire.Chunk
+	data  []byte // of last
+}
+
+// NewSmallReader returns a reader that holds no content yet.
+func (s *Store) NewSmallReader() *SmallReader { return &SmallReader{store: s} }
+
+// Read returns a file's content, which is valid until the next call. Its errors are those of [Store.CopyTo].
+func (r *SmallReader) Read(f *wire.File) (_ []byte, err error) {
+	if c := f.Chunks[0]; c != r.last {
+		r.last = wire.Chunk{}
+		if r.data, err = r.store.read(c.Digest, r.data); err == nil && len(r.data) != int(c.Size) {
+			err = ErrNotHeld
+		}
+		if err != nil {
+			return nil, fmt.Errorf("chunk %s: %w", c.Digest, err)
+		}
+		r.last = c
+	}
+	return r.data[f.Offset:][:f.Size], nil
+}
+
 func (s *Store) copyChunks(out *os.File, f *wire.File, buf []byte) error {
+	if f.Grouped() {
+		data, err := (&SmallReader{store: s, data: buf}).Read(f)
+		if err == nil {
+			_, err = out.WriteAt(data, 0)
+		}
+		return err
+	}
 	for d, at := range (&segment{chunks: f.Chunks}).extents() {
 		data, err := s.read(d, buf)
 		if err == nil && int64(len(data)) != at.size {

@@ -210,6 +210,9 @@ func (v *Version) decode(filter Filter) error {
 		if filter.Allows != nil && !filter.Allows(f.Path) {
 			return fmt.Errorf("%w: nobody asked for %q", wire.ErrInvalid, f.Path)
 		}
+		if f.Grouped() {
+			return fmt.Errorf("%w: %q shares a chunk, as inputs alone may", wire.ErrInvalid, f.Path)
+		}
 		v.Files = append(v.Files, File{f, t.Of[i]})
 	}
 	return v.check()

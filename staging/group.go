@@ -1,0 +1,67 @@
+package staging
+
+import (
+	"github.com/zeebo/blake3"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// A chunk costs much the same to hash, find, send and store, whether it has 3 KB or 30. So where a manifest lists
+// many small files, neighbours share a chunk: see [wire.File.Grouped]. Groups end at names that say so, and a file
+// that is changed, added or removed leaves the other groups as they were.
+const (
+	groupFrom  = 1000     // entries of a manifest
+	groupFile  = 16 << 10 // bytes of a file, at most
+	groupEvery = 32 << 10 // bytes of a group, on average
+)
+
+// A grouper divides the small files of a batch into groups.
+type grouper struct {
+	groups [][]*entry
+	room   int64 // in the last one
+}
+
+// add puts an entry into a group, and reports whether it is one for that. The launcher's own files are not: they
+// must stay out of caches.
+func (g *grouper) add(e *entry) bool {
+	size := e.file.Size
+	if size == 0 || size > groupFile || isOwn(e.file.Path) {
+		return false
+	}
+	if size > g.room {
+		g.groups, g.room = append(g.groups, nil), wire.MaxGroup
+	}
+	last := &g.groups[len(g.groups)-1]
+	*last, g.room = append(*last, e), g.room-size
+	const mixer = 0x9e3779b1 // names that differ in their last letter have similar hashes
+	if int64(hashOf(e.file.Path)*mixer>>16%groupEvery) < size {
+		g.room = 0
+	}
+	return true
+}
+
+// hashGroup makes one chunk of the files of a group, and keeps it. It returns the files that are not in that
+// chunk, because they have changed or there is no room for a copy. They go the general way.
+func (m *maker) hashGroup(group []*entry, h *hasher) (rest []*entry) {
+	data, read := h.buffer(wire.MaxGroup)[:0], make([]*entry, 0, len(group))
+	for _, e := range group {
+		if end := len(data) + int(e.file.Size); h.small.Read(m.local(e.input, e.file.Path), data[len(data):end], e.mtime) {
+			data, read = data[:end], append(read, e)
+		} else {
+			rest = append(rest, e)
+		}
+	}
+	if len(read) == 0 || isZero(data) {
+		return group
+	}
+	kept := []int64{m.set.keep.add(data)}
+	if kept[0] < 0 {
+		return group
+	}
+	chunks, offset := []wire.Chunk{{Digest: blake3.Sum256(data), Size: uint32(len(data))}}, uint32(0)
+	for _, e := range read {
+		e.file.Chunks, e.file.Offset, e.kept = chunks, offset, kept
+		offset += uint32(e.file.Size)
+	}
+	return rest
+}

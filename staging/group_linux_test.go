@@ -1,0 +1,112 @@
+package staging_test
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging"
+)
+
+const groupedFiles = 1200
+
+// newGroupedProject has enough small files for groups, with others between them.
+func newGroupedProject(t *testing.T) *cachedProject {
+	p := newCachedProject(t)
+	for i := range groupedFiles {
+		p.put(fmt.Sprintf("g/%d/%d", i%7, i), random(1+i*37%5000))
+	}
+	p.put("g/3/empty", nil)
+	p.put("g/3/zeros", make([]byte, 100))
+	p.put("g/3/middle", random(40<<10))
+	p.put(".zorilla-words", []byte("a secret"))
+	keep, err := staging.NewKeep(t.TempDir())
+	must(t, err)
+	t.Cleanup(func() { keep.Close() })
+	p.how = staging.BuildOptions{Keep: keep, Group: true}
+	return p
+}
+
+func TestGroupsSendWhatChanged(t *testing.T) {
+	p := newGroupedProject(t)
+	set, chunks := p.build(), make(map[wire.Digest]bool)
+	for f := range set.All() {
+		if f.Grouped() {
+			chunks[f.Chunks[0].Digest] = true
+		}
+	}
+	if n := len(chunks); n < groupedFiles/30 || n > groupedFiles/5 {
+		t.Errorf("%d groups for %d files", n, groupedFiles)
+	}
+	if sent := p.live(); sent != set.Payload() {
+		t.Errorf("%d bytes were sent of %d", sent, set.Payload())
+	}
+	p.each(func(path string, data []byte) error {
+		if bytes.Contains(data, p.files[".zorilla-words"]) {
+			return errors.New("the cache has the job's arguments")
+		}
+		return nil
+	})
+	for what, name := range map[string]string{"changed": "g/0/7", "added": "g/0/14a"} {
+		p.put(name, random(4000))
+		if sent, lists := p.live(), set.Payload()-set.Stored(); sent > lists+3*wire.MaxGroup {
+			t.Errorf("a file is %s: %d bytes were sent, beside %d of lists", what, sent-lists, lists)
+		}
+	}
+}
+
+func TestGroupAlteredOnDisk(t *testing.T) {
+	p := newGroupedProject(t)
+	p.live(func() {
+		p.each(func(path string, data []byte) error { // the cache has the store's own files
+			if i := bytes.Index(data, p.files["g/1/8"]); i >= 0 {
+				data[i]++
+				return os.WriteFile(path, data, 0o600)
+			}
+			return nil
+		})
+	})
+}
+
+// A file that changes between the walk and its group is read again, by itself.
+func TestGroupedFileChanges(t *testing.T) {
+	p := newGroupedProject(t)
+	p.how.LeaveOut = func(dir string) bool {
+		if filepath.Base(dir) == "6" {
+			p.put("g/0/7", random(10))
+			delete(p.files, "g/0/14")
+			must(t, os.Remove(p.dir+"/g/0/14"))
+		}
+		return false
+	}
+	p.live()
+}
+
+func TestGroupsAreShared(t *testing.T) {
+	p := newGroupedProject(t)
+	set, s := p.build(), openStore(t, 0)
+	must(t, s.Fetch(t.Context(), request(serving(t, set), set.Name())))
+	dir, err := s.Share(t.Context(), testJob, set.Name(), []string{"g/3"})
+	must(t, err)
+	for _, name := range []string{"g", "g/3", "g/3/10", "g/3/empty", "g/3/middle"} {
+		info, err := os.Stat(filepath.Join(dir, name))
+		must(t, err)
+		if got, _ := os.ReadFile(filepath.Join(dir, name)); info.Mode()&0o222 != 0 || !slices.Equal(got, p.files[name]) {
+			t.Errorf("%s has mode %v and %d bytes", name, info.Mode(), len(got))
+		}
+	}
+}
+
+// Home would write a whole chunk for each file, more than it has counted.
+func TestResultsHaveNoGroups(t *testing.T) {
+	set := newGroupedProject(t).build()
+	_, err := staging.NewResults(openRoot(t, t.TempDir())).Fetch(t.Context(), request(serving(t, set), set.Name()), 0, 1)
+	if !errors.Is(err, wire.ErrInvalid) {
+		t.Errorf("got %v", err)
+	}
+}

@@ -1,0 +1,262 @@
+package staging
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"os"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/zeebo/blake3"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+// hashBatch is how many bytes of a file are hashed as one piece of work.
+const hashBatch = 16 << 20
+
+// hashers is how many files are read at once.
+const hashers = 2
+
+// A hasher is what one goroutine reads files with.
+type hasher struct {
+	buf   []byte
+	small disk.SmallReader
+}
+
+func (h *hasher) buffer(size int64) []byte {
+	h.buf = slices.Grow(h.buf[:0], int(size))[:size]
+	return h.buf
+}
+
+// A hashJob is one piece of work: a part of a file, or a group of files.
+type hashJob struct {
+	entry *entry
+	first int64 // offset
+	group []*entry
+}
+
+// hashJobs lists what is to be read of the batch's files.
+func (m *maker) hashJobs() (jobs []hashJob) {
+	var small grouper
+	room := m.set.keep.room()
+	for i := range m.batch {
+		e := &m.batch[i]
+		if e.file.Size <= min(hashBatch, room) { // it is read for its copy
+			if room -= e.file.Size; m.groups && len(m.batch) >= groupFrom && small.add(e) {
+				continue
+			}
+		} else if m.known != nil {
+			e.known = m.known(e.input)
+			if e.file.Chunks = e.known.Find(e.file.Path, e.stamp); e.file.Chunks != nil {
+				continue
+			}
+		}
+		var pieces []int64
+		pieces, e.err = m.pieces(e)
+		for _, first := range pieces {
+			jobs = append(jobs, hashJob{entry: e, first: first})
+		}
+	}
+	for _, group := range small.groups {
+		jobs = append(jobs, hashJob{group: group})
+	}
+	return jobs
+}
+
+// hash fills in the chunks of the batch's files.
+func (m *maker) hash() error {
+	jobs := m.hashJobs()
+	var next atomic.Int64
+	var mu sync.Mutex // of the entries' errors
+	g, ctx := errgroup.WithContext(m.ctx)
+	for range min(hashers, len(jobs)) {
+		g.Go(func() error {
+			var h hasher
+			defer h.small.Close()
+			for n := next.Add(1); n <= int64(len(jobs)) && ctx.Err() == nil; n = next.Add(1) {
+				if job := jobs[n-1]; job.group != nil {
+					for _, e := range m.hashGroup(job.group, &h) {
+						e.err = m.hashFile(e, &h)
+					}
+				} else if err := m.hashRange(ctx, job.entry, job.first, &h); err != nil {
+					mu.Lock()
+					job.entry.err = cmp.Or(job.entry.err, err)
+					mu.Unlock()
+				}
+			}
+			return context.Cause(ctx)
+		})
+	}
+	if err := g.Wait(); err != nil {
+		return err
+	}
+	for i := range m.batch {
+		if err := m.settle(&m.batch[i]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// settle looks again at a file that could not be read, and joins the holes of a
+// file to as few as possible.
+func (m *maker) settle(e *entry) error {
+	for tries := 1; e.err != nil; tries++ {
+		if errors.Is(e.err, m.ctx.Err()) && m.ctx.Err() != nil {
+			return e.err
+		}
+		again, err := m.failed(e, tries)
+		if err != nil {
+			return err
+		}
+		if e.err = nil; !again {
+			break
+		}
+		var h hasher
+		e.err = m.hashFile(e, &h)
+		h.small.Close()
+	}
+	n := 0
+	for i, c := range e.file.Chunks {
+		if n > 0 && c.IsHole() && e.file.Chunks[n-1].IsHole() && e.file.Chunks[n-1].Size+c.Size <= wire.MaxHole {
+			e.file.Chunks[n-1].Size += c.Size
+			continue
+		}
+		e.file.Chunks[n] = c
+		if e.kept != nil {
+			e.kept[n] = e.kept[i]
+		}
+		n++
+	}
+	if e.file.Chunks = e.file.Chunks[:n]; e.known != nil {
+		e.known.Add(e.file.Path, e.stamp, e.file.Chunks)
+	}
+	return nil
+}
+
+// hashFile fills in all chunks of one entry.
+func (m *maker) hashFile(e *entry, h *hasher) error {
+	pieces, err := m.pieces(e)
+	for i := 0; i < len(pieces) && err == nil; i++ {
+		err = m.hashRange(m.ctx, e, pieces[i], h)
+	}
+	return err
+}
+
+// pieces lists the chunks of a file, as holes, and returns where those pieces of
+// hashBatch bytes begin that may hold something else.
+func (m *maker) pieces(e *entry) ([]int64, error) {
+	total := e.file.Size
+	e.kept = nil
+	if total == 0 {
+		e.file.Chunks = nil
+		return nil, nil
+	}
+	size := wire.ChunkSize(total)
+	e.file.Chunks = make([]wire.Chunk, (total+size-1)/size)
+	for i := range e.file.Chunks {
+		e.file.Chunks[i].Size = uint32(min(size, total-int64(i)*size))
+	}
+	if total <= hashBatch {
+		return []int64{0}, nil
+	}
+	name := func() string { return m.set.from.name(e.input, e.file.Path) }
+	f, err := m.set.from.open(e.input, e.file.Path)
+	if err != nil {
+		return nil, openError(name, err)
+	}
+	defer f.Close()
+	var pieces []int64
+	tells := disk.TellsHoles(f)
+	for first := int64(0); first < total; first += hashBatch {
+		if tells {
+			data := disk.NextData(f, first, total)
+			if data == total {
+				break
+			}
+			first = data - data%hashBatch
+		}
+		pieces = append(pieces, first)
+	}
+	return pieces, e.unchanged(f, name)
+}
+
+// hashRange fills in the chunks of one entry from an offset on, hashBatch
+// bytes at most.
+func (m *maker) hashRange(ctx context.Context, e *entry, first int64, h *hasher) error {
+	if m.local != nil && len(e.file.Chunks) == 1 {
+		buf := h.buffer(e.file.Size)
+		if h.small.Read(m.local(e.input, e.file.Path), buf, e.mtime) && !isZero(buf) {
+			if e.file.Chunks[0].Digest = blake3.Sum256(buf); m.set.keep != nil {
+				e.kept = []int64{m.set.keep.add(buf)}
+			}
+			return nil
+		}
+	}
+	name := func() string { return m.set.from.name(e.input, e.file.Path) }
+	f, err := m.set.from.open(e.input, e.file.Path)
+	if err != nil {
+		return openError(name, err)
+	}
+	defer f.Close()
+	size := wire.ChunkSize(e.file.Size)
+	var kept []int64
+	if e.file.Size <= hashBatch && m.set.keep != nil { // it is read in one piece, here
+		kept = make([]int64, len(e.file.Chunks))
+	}
+	tells := e.file.Size > size && disk.TellsHoles(f)
+	for off := first; off < min(first+hashBatch, e.file.Size); off += size {
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		chunk := &e.file.Chunks[off/size]
+		n := int64(chunk.Size)
+		if tells && disk.NextData(f, off, e.file.Size) >= off+n {
+			continue
+		}
+		b := h.buffer(n)
+		if err := readFull(f, b, off); err != nil {
+			return readError(name, err)
+		}
+		// The same content has the same name, however it is stored.
+		if isZero(b) {
+			continue
+		}
+		chunk.Digest = blake3.Sum256(b)
+		if kept != nil {
+			kept[off/size] = m.set.keep.add(b)
+		}
+	}
+	if kept != nil {
+		e.kept = kept
+	}
+	return e.unchanged(f, name)
+}
+
+// unchanged compares an open file with what the entry was made of.
+func (e *entry) unchanged(f *os.File, name func() string) error {
+	if e.grows {
+		return nil
+	}
+	return unchanged(f, e.file.Size, e.mtime, name)
+}
+
+var zeros [64 << 10]byte
+
+// isZero reports whether there is nothing but zeros.
+func isZero(b []byte) bool {
+	for len(b) > 0 {
+		n := min(len(b), len(zeros))
+		if !bytes.Equal(b[:n], zeros[:n]) {
+			return false
+		}
+		b = b[n:]
+	}
+	return true
+}
