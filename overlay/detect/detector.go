@@ -170,6 +170,7 @@ type member struct {
 	beatenAt time.Duration // to a pilot: when this hub's own last Beat came; 0: never
 	downAt   time.Duration // when its link ended; 0: it has not
 	orphan   time.Duration // when it counts as dead for want of a hub; 0: it has one
+	patience time.Duration // of an orphan: its lease, or less if it is expected
 	gap      *gap          // nil: it was never silent for long
 	suspect  *suspicion
 }

@@ -73,7 +73,7 @@ func (d *Detector) join(x Member) {
 	m.Member, m.orphan = x, 0
 	if x.Role == wire.RolePilot && x.Home != d.cfg.ID && !x.Home.IsZero() {
 		if home := d.member(x.Home); home == nil && d.gone.has(x.Home) || home != nil && home.unheard {
-			d.orphaned(m, d.time+d.cfg.Lease)
+			d.await(m, d.cfg.Lease)
 		}
 	}
 	if d.hubs.join(x.ID, x.Role) {
@@ -131,9 +131,15 @@ func (d *Detector) bereave(hub wire.NodeID, lost bool) {
 		case !lost:
 			m.orphan = 0
 		case m.orphan == 0:
-			d.orphaned(m, d.time+d.cfg.Lease)
+			d.await(m, d.cfg.Lease)
 		}
 	}
+}
+
+// await gives a pilot so much time from now on.
+func (d *Detector) await(m *member, patience time.Duration) {
+	m.patience = patience
+	d.orphaned(m, d.time+patience)
 }
 
 // orphaned gives a pilot until a time.
@@ -144,13 +150,13 @@ func (d *Detector) orphaned(m *member, until time.Duration) {
 	}
 }
 
-// Excuse tells that this node itself is cut off: pilots whose hub is gone have their whole lease
-// from now on to come back.
+// Excuse tells that this node itself is cut off: pilots whose hub is gone have their whole time
+// to come back from now on. That is their lease, or what [Detector.Expect] has said.
 func (d *Detector) Excuse(now time.Duration) {
 	d.enter(now)
 	for _, m := range d.members {
 		if m.orphan != 0 {
-			d.orphaned(m, max(m.orphan, d.time+d.cfg.Lease))
+			d.orphaned(m, max(m.orphan, d.time+m.patience))
 		}
 	}
 	d.settle()
@@ -162,7 +168,8 @@ func (d *Detector) Expect(now time.Duration, site string, within time.Duration) 
 	d.enter(now)
 	for _, m := range d.members {
 		if m.Site == site && m.orphan != 0 {
-			d.orphaned(m, min(m.orphan, d.time+max(within, 0)))
+			m.patience = min(m.patience, max(within, 0))
+			d.orphaned(m, min(m.orphan, d.time+m.patience))
 		}
 	}
 	d.settle()
