@@ -81,6 +81,7 @@ type jobRun struct {
 	// The loop's own.
 	warnings map[string]int             // how often each warning about a worker came
 	lost     map[uint32]wire.ExitReason // why the last attempt of a rank was lost
+	pilots   map[wire.NodeID]wire.Peer  // that have had workers
 
 	placement job.Placement // of the newest grant
 }
@@ -92,7 +93,8 @@ func (s *Session) newJob(want Job, opts Options) *jobRun {
 		s.Installed = want.Packages.Installed()
 	}
 	opts.Command = opts.command()
-	j := &jobRun{session: s, name: string(s.ID), opts: opts, job: want, began: time.Now(), ended: make(chan core.JobEnded, 1), wishes: newWishes(), lost: make(map[uint32]wire.ExitReason)}
+	j := &jobRun{session: s, name: string(s.ID), opts: opts, job: want, began: time.Now(), ended: make(chan core.JobEnded, 1), wishes: newWishes(),
+		lost: make(map[uint32]wire.ExitReason), pilots: make(map[wire.NodeID]wire.Peer)}
 	rand.Read(j.jobID[:])
 	return j
 }

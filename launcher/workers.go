@@ -50,6 +50,11 @@ func (j *jobRun) dispersed(e core.GangDispersed) {
 
 // worker takes what happened to a worker of the job, and tells it.
 func (j *jobRun) worker(e core.WorkerChanged) {
+	if e.Peer.Site != "" {
+		j.pilots[e.Peer.ID] = e.Peer
+	} else if known, ok := j.pilots[e.Peer.ID]; ok { // the overlay has forgotten it: it is gone
+		e.Peer = known
+	}
 	tellNetwork(j, e)
 	j.meter.Worker(time.Now(), e, j.job.Cores)
 	j.gateway.Changed(e)

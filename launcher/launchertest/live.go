@@ -132,7 +132,11 @@ func (x *Live) Worker(rank, attempt int, state string, within time.Duration) (ru
 		w, ok := e.Data.(runs.WorkerChanged)
 		return ok && w.Rank == rank && w.Attempt == attempt && w.State == state
 	})
-	return e.Data.(runs.WorkerChanged), e.Time
+	w := e.Data.(runs.WorkerChanged)
+	if state == "lost" && w.Site == "" {
+		x.B.T.Errorf("worker %d is lost, and its site is not told", rank)
+	}
+	return w, e.Time
 }
 
 // Running waits until the first attempts of all of n workers have printed something.
