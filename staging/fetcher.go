@@ -393,7 +393,7 @@ func (s *fetchStream) next(it *item) (data []byte, missing *wire.Missing, err er
 	case missing == nil && it.Size != 0 && size != it.Size:
 		return nil, nil, fmt.Errorf("chunk %s of %d bytes, not %d: %w", it.Digest, size, it.Size, ErrWrongBytes)
 	}
-	if cap(s.buf) < int(size) {
+	if s.Touch(); cap(s.buf) < int(size) {
 		s.buf = make([]byte, size)
 	}
 	data = s.buf[:size]
@@ -401,9 +401,6 @@ func (s *fetchStream) next(it *item) (data []byte, missing *wire.Missing, err er
 		if _, err := io.ReadFull(s.r, part); err != nil {
 			return nil, nil, s.Cause(err)
 		}
-		s.Touch()
-	}
-	if missing != nil {
 		s.Touch()
 	}
 	return data, missing, nil

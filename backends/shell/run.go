@@ -103,12 +103,13 @@ func (l *Login) begin(ctx context.Context, s Session, release func(), n nonce, d
 	}
 	var out frame
 	out.word, p.stdout, out.noise, out.err = awaitFrame(s, n)
+	cut := out.err == errNoFrame && p.cutOff()
 	if out.err != nil {
 		p.end(out.err)
 	}
 	errs := <-stderr
 	if out.err != nil || errs.err != nil {
-		return fail(l.unframed(ctx, s.Why(), out.err, errs.err, append(out.noise, errs.noise...)))
+		return fail(l.unframed(ctx, cut, s.Why(), out.err, errs.err, append(out.noise, errs.noise...)))
 	}
 	if out.word == "-" {
 		text, _ := io.ReadAll(io.LimitReader(p.stderr, 4096))
@@ -124,8 +125,20 @@ func (l *Login) begin(ctx context.Context, s Session, release func(), n nonce, d
 	return p, nil
 }
 
+// cutOff reports whether a session whose output has ended is over without an exit status. A shell that refuses has
+// one. A connection that breaks ends its sessions before the login knows of that.
+func (p *process) cutOff() bool {
+	select {
+	case <-p.ended:
+		_, told := p.s.Status()
+		return !told
+	case <-time.After(killTime):
+		return false
+	}
+}
+
 // unframed says why a command did not begin.
-func (l *Login) unframed(ctx context.Context, why, out, errs error, noise []byte) error {
+func (l *Login) unframed(ctx context.Context, cut bool, why, out, errs error, noise []byte) error {
 	err := out
 	if err == nil || err == errNoFrame && errs != nil {
 		err = errs
@@ -150,6 +163,9 @@ func (l *Login) unframed(ctx context.Context, why, out, errs error, noise []byte
 		if Expired(string(noise)) { // a login by key comes this far
 			return Problem(gat.Denied, "log in with ssh in a terminal and choose a new one",
 				errors.New("the account runs no commands until its password, which has expired, is changed"))
+		}
+		if cut {
+			return Problem(gat.Transient, "", fmt.Errorf("%w%s", err, said))
 		}
 		return Problem(gat.Denied, "does the account have a login shell, and /bin/sh and dd?", fmt.Errorf("%w%s", err, said))
 	}

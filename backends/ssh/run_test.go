@@ -163,6 +163,15 @@ func TestNoCommand(t *testing.T) {
 			t.Errorf("%v", err)
 		}
 	})
+	t.Run("cut off", func(t *testing.T) { // as by a connection that breaks, before the login knows
+		t.Parallel()
+		s, tg := setup(t, "h")
+		s.drops = true
+		l := login(t, ssh.Backend{}, tg)
+		if _, err := l.(gat.Runner).Run(t.Context(), gat.Command{Argv: []string{"true"}}); gat.ClassOf(err) != gat.Transient {
+			t.Errorf("%v", err)
+		}
+	})
 	t.Run("no directory", func(t *testing.T) {
 		t.Parallel()
 		_, tg := setup(t, "h")

@@ -46,6 +46,7 @@ type server struct {
 	deaf     bool                                        // passes no signals on
 	noExec   bool                                        // refuses to execute anything
 	stuck    bool                                        // takes what it is to execute, begins nothing and ends no session
+	drops    bool                                        // ends a session without a word when it has got its script
 	sftp     string                                      // "", "none" or noise before it
 	tries    int                                         // of a login; 0 means 6
 	old      bool                                        // knows only what was common in 2010
@@ -209,6 +210,11 @@ func (s *server) session(ch gossh.Channel, reqs <-chan *gossh.Request) {
 				if s.noExec {
 					r.Reply(false, nil)
 					continue
+				}
+				if s.drops {
+					r.Reply(true, nil)
+					ch.Read(make([]byte, 1))
+					return
 				}
 				argv := []string{"/bin/sh", "-c", m.Line}
 				if s.shell != nil {
