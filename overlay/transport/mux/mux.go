@@ -94,6 +94,7 @@ func (m *Mux) AcceptStream() (*Stream, error) {
 
 // Close ends all streams and waits for the mux's goroutines.
 func (m *Mux) Close() error {
+	m.Pipe.calls.end()
 	err := m.Session.Close()
 	m.pace.wait()
 	return err
@@ -107,6 +108,21 @@ type Stream struct {
 	*yamux.Stream
 	mux  *Mux
 	Bulk bool // takes credit before it sends
+}
+
+// Read implements [io.Reader]. When the connection has ended it gives what has come, and then [io.EOF].
+func (s *Stream) Read(p []byte) (int, error) {
+	s.mux.Pipe.calls.enter(s)
+	n, err := s.Stream.Read(p)
+	if !s.mux.Pipe.calls.leave(s) || err != yamux.ErrTimeout {
+		return n, err
+	}
+	<-s.mux.Session.CloseChan() // the last frames are delivered by then
+	s.expire()
+	if n, err = s.Stream.Read(p); err == yamux.ErrTimeout {
+		err = io.EOF
+	}
+	return n, err
 }
 
 // Write sends in frames that leave room for other streams between them.
@@ -123,8 +139,11 @@ func (s *Stream) Write(p []byte) (int, error) {
 				return done, err
 			}
 		}
+		s.mux.Pipe.calls.enter(s)
 		n, err := s.Stream.Write(piece)
-		done += n
+		if done += n; s.mux.Pipe.calls.leave(s) && err == yamux.ErrTimeout {
+			err = ErrCarrierClosed
+		}
 		if err != nil {
 			return done, err
 		}
@@ -179,6 +198,7 @@ type framePipe struct {
 	pipe  io.ReadWriteCloser
 	start time.Time
 	last  atomic.Int64 // of the last byte read, since start
+	calls calls
 
 	// Of the mux's only writing goroutine.
 	header  [muxHeader]byte
@@ -191,7 +211,15 @@ func (p *framePipe) Read(b []byte) (int, error) {
 	if n > 0 {
 		p.last.Store(int64(time.Since(p.start)))
 	}
-	return n, err
+	return n, p.note(err)
+}
+
+// note takes an error of the pipe, which will end the session.
+func (p *framePipe) note(err error) error {
+	if err != nil {
+		p.calls.end()
+	}
+	return err
 }
 
 // Silence returns how long nothing has come.
@@ -207,17 +235,21 @@ func (p *framePipe) Write(b []byte) (int, error) {
 		p.pending = false
 		p.buf = append(append(p.buf[:0], p.header[:]...), b...)
 		n, err := p.pipe.Write(p.buf)
-		return max(n-muxHeader, 0), err
+		return max(n-muxHeader, 0), p.note(err)
 	}
 	if len(b) == muxHeader && b[1] == typeData && binary.BigEndian.Uint32(b[8:]) > 0 {
 		copy(p.header[:], b)
 		p.pending = true
 		return len(b), nil
 	}
-	return p.pipe.Write(b)
+	n, err := p.pipe.Write(b)
+	return n, p.note(err)
 }
 
-func (p *framePipe) Close() error { return p.pipe.Close() }
+func (p *framePipe) Close() error {
+	p.calls.end()
+	return p.pipe.Close()
+}
 
 // LocalAddr and RemoteAddr are what yamux logs.
 func (p *framePipe) LocalAddr() net.Addr  { return Conn(p.pipe).LocalAddr() }

@@ -1,0 +1,51 @@
+package mux
+
+import (
+	"sync"
+	"time"
+)
+
+// calls knows the streams in which a read or a write is under way, to end these with the connection.
+//
+// When a session of yamux 0.1.2 ends, each blocked call spins until the session has closed its stream. Thousands of them
+// keep the session from doing that, for hours. A call whose deadline has passed does not spin.
+type calls struct {
+	mu      sync.Mutex
+	streams map[*Stream]int
+	ended   bool
+}
+
+func (c *calls) enter(s *Stream) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.streams == nil {
+		c.streams = make(map[*Stream]int)
+	}
+	if c.streams[s]++; c.ended {
+		s.expire()
+	}
+}
+
+// leave reports whether the connection has ended.
+func (c *calls) leave(s *Stream) (ended bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.streams[s]--; c.streams[s] == 0 {
+		delete(c.streams, s)
+	}
+	return c.ended
+}
+
+// end says that the session ends, or is about to.
+func (c *calls) end() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.ended {
+		for s := range c.streams {
+			s.expire()
+		}
+	}
+	c.ended = true
+}
+
+func (s *Stream) expire() { _ = s.SetDeadline(time.Unix(1, 0)) }
