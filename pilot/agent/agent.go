@@ -126,7 +126,7 @@ func (a *Agent) Run(ctx context.Context, ep *transport.Endpoint, cfg core.Config
 	defer close(a.done) // before the wait: tasks that answer must not wait for the loop
 	defer cancel()
 
-	a.ep = ep
+	a.ep, a.rosters.Host = ep, cfg.Name
 	a.node = core.New(cfg, clock.Now())
 	timer := time.NewTimer(0)
 	defer timer.Stop()

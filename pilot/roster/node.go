@@ -14,6 +14,8 @@ import (
 
 // A Node has the rosters of the jobs that one node manages or works for. The zero value is ready.
 type Node struct {
+	Host string // the name of this one; it is set before the first Apply
+
 	mu        sync.Mutex
 	jobs      map[wire.JobID]*Job
 	following sync.WaitGroup
@@ -51,7 +53,7 @@ func (n *Node) Apply(ctx context.Context, ep *transport.Endpoint, fx *core.Effec
 		j.change(func() { j.primary = f.Primary })
 		ctx, cancel := context.WithCancel(j.life)
 		j.unfollow = cancel
-		n.following.Go(func() { j.follow(ctx, f.Primary) })
+		n.following.Go(func() { j.follow(ctx, f.Primary, n.Host) })
 	}
 	for _, id := range fx.Drops {
 		if j := n.Job(id); j != nil && j.Primary() != ep.ID() {

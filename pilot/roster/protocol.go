@@ -1,6 +1,7 @@
 package roster
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"net/netip"
@@ -13,7 +14,7 @@ import (
 
 const (
 	helloTimeout = 20 * time.Second
-	maxHello     = 256 // bytes
+	maxHello     = 512 // bytes
 	maxEntries   = 256 // in an update
 
 	// Updates are apart by some multiple of what it costs to make one for each pilot, so that in a large job
@@ -30,6 +31,7 @@ type hello struct {
 	Job     wire.JobID `cbor:"1,keyasint"`
 	Address string     `cbor:"2,keyasint"`
 	Port    uint16     `cbor:"3,keyasint"`
+	Host    string     `cbor:"4,keyasint"` // a claim may reach the primary before the pilot's name does
 }
 
 type update struct {
@@ -83,7 +85,7 @@ func (j *Job) greet(node wire.NodeID, h hello) (known bool) {
 			return
 		}
 		p := *old
-		p.Address, p.Port = h.Address, h.Port
+		p.Address, p.Port, p.Host = h.Address, h.Port, cmp.Or(p.Host, hostName(wire.Clip(h.Host, wire.MaxName)))
 		j.pilots[node] = &p
 		for i := range j.members {
 			if j.members[i].Pilot == old {
@@ -138,8 +140,8 @@ func difference(from, to *Table) (list []entry) {
 }
 
 // follow keeps the table the same as the primary's, until ctx ends.
-func (j *Job) follow(ctx context.Context, primary wire.NodeID) {
-	h := hello{j.id, ownAddress(j.ep).String(), freePort()}
+func (j *Job) follow(ctx context.Context, primary wire.NodeID, host string) {
+	h := hello{j.id, ownAddress(j.ep).String(), freePort(), wire.Clip(host, wire.MaxName)}
 	if primary == j.Self() {
 		j.greet(primary, h)
 		return
