@@ -1,5 +1,8 @@
 # Slurm, as far as its commands are used.
 name=${0##*/}
+case "$name $*" in
+squeue*' -o %T') echo RUNNING; exit ;; # a job asks about itself, which is no listing
+esac
 count "$name $*"
 fault "$name"
 
