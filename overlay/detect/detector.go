@@ -164,13 +164,13 @@ type member struct {
 	inc      uint32
 	linked   bool          // there is a link to it
 	unheard  bool          // a hub to which there is no route
+	expected uint16        // of an orphan: the seconds that it has in place of its lease; 0: it has that
 	heard    time.Duration // by this node, or when it joined
 	spoken   time.Duration // the last word over a link, not others' words
 	beatAt   time.Duration
 	beatenAt time.Duration // to a pilot: when this hub's own last Beat came; 0: never
 	downAt   time.Duration // when its link ended; 0: it has not
 	orphan   time.Duration // when it counts as dead for want of a hub; 0: it has one
-	patience time.Duration // of an orphan: its lease, or less if it is expected
 	gap      *gap          // nil: it was never silent for long
 	suspect  *suspicion
 }

@@ -1,6 +1,8 @@
 package detect
 
 import (
+	"cmp"
+	"math"
 	"slices"
 	"time"
 
@@ -73,7 +75,7 @@ func (d *Detector) join(x Member) {
 	m.Member, m.orphan = x, 0
 	if x.Role == wire.RolePilot && x.Home != d.cfg.ID && !x.Home.IsZero() {
 		if home := d.member(x.Home); home == nil && d.gone.has(x.Home) || home != nil && home.unheard {
-			d.await(m, d.cfg.Lease)
+			d.await(m)
 		}
 	}
 	if d.hubs.join(x.ID, x.Role) {
@@ -131,15 +133,15 @@ func (d *Detector) bereave(hub wire.NodeID, lost bool) {
 		case !lost:
 			m.orphan = 0
 		case m.orphan == 0:
-			d.await(m, d.cfg.Lease)
+			d.await(m)
 		}
 	}
 }
 
-// await gives a pilot so much time from now on.
-func (d *Detector) await(m *member, patience time.Duration) {
-	m.patience = patience
-	d.orphaned(m, d.time+patience)
+// await gives a pilot its lease from now on.
+func (d *Detector) await(m *member) {
+	m.expected = 0
+	d.orphaned(m, d.time+d.cfg.Lease)
 }
 
 // orphaned gives a pilot until a time.
@@ -156,7 +158,8 @@ func (d *Detector) Excuse(now time.Duration) {
 	d.enter(now)
 	for _, m := range d.members {
 		if m.orphan != 0 {
-			d.orphaned(m, max(m.orphan, d.time+m.patience))
+			patience := cmp.Or(time.Duration(m.expected)*time.Second, d.cfg.Lease)
+			d.orphaned(m, max(m.orphan, d.time+min(patience, d.cfg.Lease)))
 		}
 	}
 	d.settle()
@@ -168,8 +171,8 @@ func (d *Detector) Expect(now time.Duration, site string, within time.Duration) 
 	d.enter(now)
 	for _, m := range d.members {
 		if m.Site == site && m.orphan != 0 {
-			m.patience = min(m.patience, max(within, 0))
-			d.orphaned(m, min(m.orphan, d.time+m.patience))
+			m.expected = uint16(min(max(within/time.Second, 1), math.MaxUint16))
+			d.orphaned(m, min(m.orphan, d.time+max(within, 0)))
 		}
 	}
 	d.settle()
