@@ -359,6 +359,10 @@ func (w *WAN) Traffic(from, to *Site) router.Traffic {
 	return w.router.Traffic(from.place.number, to.place.number)
 }
 
+// RealTime has the router run before all hosts. Otherwise lines stand idle while it waits for a processor, which real
+// ones never do. It is for slow lines: fast ones would take a whole processor from the hosts.
+func (w *WAN) RealTime() error { return w.cards.RealTime() }
+
 // SetLines sets the site's own lines.
 func (s *Site) SetLines(up, down Line) {
 	s.wan.router.SetLines(s.place.number, up, down)

@@ -40,10 +40,11 @@ func openTUN(ns *os.File, inNetwork func(*os.File, func() error) error) (int, er
 
 // Cards are the descriptors of all sites' cards, and the one that ends the loop.
 type Cards struct {
-	fds   []int
-	stop  *os.File
-	done  chan struct{}
-	Close func() // ends the loop, if it was started, and removes the cards
+	fds    []int
+	stop   *os.File
+	done   chan struct{}
+	thread int    // of the loop
+	Close  func() // ends the loop, if it was started, and removes the cards
 }
 
 // OpenCards makes the cards in the network namespaces of all sites. InNetwork runs a function in one.
@@ -68,12 +69,21 @@ func (t *Cards) Start(r *Router) error {
 		return err
 	}
 	t.stop = stop
+	thread := make(chan int)
 	go func() {
 		defer close(t.done)
 		defer end.Close()
+		runtime.LockOSThread() // and never unlocked: the thread ends with the loop
+		thread <- unix.Gettid()
 		r.run(t.fds, int(end.Fd()))
 	}()
+	t.thread = <-thread
 	return nil
+}
+
+// RealTime has the loop run before all other work of this machine, after Start.
+func (t *Cards) RealTime() error {
+	return unix.SchedSetAttr(t.thread, &unix.SchedAttr{Policy: unix.SCHED_FIFO, Priority: 1, Flags: unix.SCHED_FLAG_RESET_ON_FORK}, 0)
 }
 
 func (t *Cards) end() {
@@ -90,7 +100,6 @@ func (t *Cards) end() {
 // end. It has a thread of its own that sleeps to the point: one goroutine woken
 // by another comes up to a millisecond late.
 func (r *Router) run(fds []int, stop int) {
-	runtime.LockOSThread() // and never unlocked: the thread ends with the loop
 	unix.Prctl(unix.PR_SET_TIMERSLACK, 1, 0, 0, 0)
 	started := time.Now()
 	polls := make([]unix.PollFd, 0, len(fds)+1)

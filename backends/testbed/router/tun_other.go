@@ -17,3 +17,6 @@ func OpenCards([]*os.File, func(*os.File, func() error) error) (*Cards, error) {
 
 // Start fails.
 func (*Cards) Start(*Router) error { return errors.ErrUnsupported }
+
+// RealTime fails.
+func (*Cards) RealTime() error { return errors.ErrUnsupported }

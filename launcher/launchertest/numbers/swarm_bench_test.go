@@ -76,6 +76,9 @@ func newFanOut(b *testing.B, like testbed.Place) *fanOut {
 		places = append(places, like)
 	}
 	w := testbed.WideArea(b, places...)
+	if err := w.RealTime(); err != nil {
+		b.Logf("the lines will be slower while the hosts are busy: %v", err)
+	}
 	f := &fanOut{Bench: launchertest.NewBenchIn(b, w.Net), b: b, wan: w, sites: w.Sites[1:], all: append([]*testbed.Site{w.Home}, w.Sites...)}
 	f.file = f.File("data", swarmSize)
 	for i, s := range f.all {
