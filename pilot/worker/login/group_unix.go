@@ -8,16 +8,21 @@ import (
 	"os/exec"
 	"strconv"
 	"syscall"
+	"time"
 )
 
 // alone gives a shell a session, so that it does not take a terminal of another and stop.
 func alone(cmd *exec.Cmd) { cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} }
 
 // watch has the group of a shell end with this process, should that be killed meanwhile. A shell
-// that hangs in a start file would stay for good.
+// that hangs in a start file would stay for good. It gets the same time as from [Shells.run].
 func watch(shell *exec.Cmd) (unwatch func()) {
-	const script = `read -r over || { kill -s HUP -- "-$1"; sleep 1; kill -s KILL -- "-$1"; } 2>/dev/null`
-	cmd := exec.Command("/bin/sh", "-c", script, "sh", strconv.Itoa(shell.Process.Pid))
+	const script = `read -r over && exit
+group=-$1
+await() { n=$1; while kill -s 0 -- "$group"; do [ $((n -= 1)) -ge 0 ] || return; sleep 1; done; }
+await "$2" || { kill -s HUP -- "$group"; await "$3"; } || kill -s KILL -- "$group"`
+	seconds := func(d time.Duration) string { return strconv.Itoa(int(d / time.Second)) }
+	cmd := exec.Command("/bin/sh", "-c", script, "sh", strconv.Itoa(shell.Process.Pid), seconds(patience), seconds(endTime))
 	alone(cmd)
 	pipe, err := cmd.StdinPipe()
 	if err != nil || cmd.Start() != nil {

@@ -129,16 +129,18 @@ func printer() string {
 }
 
 // run runs a shell in a session of its own, without input, until it ends, until its answer
-// is whole, or until ctx ends. It does not wait for a shell that goes on then: that is told to
-// end as when its terminal closes, and has some time for it. To kill it at once could be in
-// the middle of something: pyenv, for one, leaves a lock then which holds up every later login.
+// is whole, or until ctx ends. It does not wait for a shell that goes on then.
+//
+// A signal can come in the middle of something: pyenv, for one, leaves a lock then which holds
+// up every later login. So a shell that has not answered gets none in its first seconds, even
+// if nobody wants the answer any more. Then it is told to end as when its terminal closes.
 func (s *Shells) run(ctx context.Context, cmd *exec.Cmd, a *answer) error {
 	alone(cmd)
 	cmd.WaitDelay = drainTime
 	if err := cmd.Start(); err != nil {
 		return err
 	}
-	unwatch := watch(cmd)
+	began, unwatch := time.Now(), watch(cmd)
 	ended := make(chan struct{})
 	var err error // once it has ended
 	s.running.Go(func() { err = cmd.Wait(); close(ended) })
@@ -161,6 +163,11 @@ func (s *Shells) run(ctx context.Context, cmd *exec.Cmd, a *answer) error {
 	case <-ctx.Done():
 	}
 	s.running.Go(func() {
+		select {
+		case <-ended:
+		case <-a.whole:
+		case <-time.After(patience - time.Since(began)):
+		}
 		select {
 		case <-ended: // by itself
 		case <-time.After(drainTime):

@@ -9,6 +9,7 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -181,25 +182,42 @@ func TestStartFilesEndInOrder(t *testing.T) {
 	})
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	go func() {
-		for ctx.Err() == nil {
-			if _, err := os.Stat(filepath.Join(dir, "begun")); err == nil {
-				cancel()
-			}
-			runtime.Gosched()
-		}
-	}()
 	asked := new(login.Shells)
-	if _, err := asked.Environment(ctx, base); err == nil {
-		t.Error("there is an answer")
-	}
+	var asking sync.WaitGroup
+	asking.Go(func() {
+		if _, err := asked.Environment(ctx, base); err == nil {
+			t.Error("there is an answer")
+		}
+	})
+	until(t, "the start file has begun", func() bool { return exists(dir, "begun") })
+	cancel()
+	asking.Wait()
 	asked.Wait()
 	if _, err := os.Stat(filepath.Join(dir, "lock")); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("the lock is left: %v", err)
 	}
 }
 
-// A shell that hangs does not outlive a program that is killed while it asks.
+// delicate are start files that leave a lock if any signal comes while they wait for the file go.
+var delicate = map[string]string{".bash_profile": ": >~/lock; : >~/asked; until [ -e ~/go ]; do sleep 0.05; done; sleep 0.5; rm ~/lock\n"}
+
+// Start files run to their end, also when nobody wants the answer any more.
+func TestStartFilesAreNotInterrupted(t *testing.T) {
+	t.Parallel()
+	dir, base := home(t, delicate)
+	ctx, cancel := context.WithCancel(t.Context())
+	asked, given := new(login.Shells), make(chan struct{})
+	go func() { asked.Environment(ctx, base); close(given) }()
+	until(t, "the shell reads its start file", func() bool { return exists(dir, "asked") })
+	cancel()
+	<-given
+	goOn(t, dir)
+	if asked.Wait(); exists(dir, "lock") {
+		t.Error("the lock is left")
+	}
+}
+
+// No shell outlives a program that is killed while it asks, and only one that hangs gets a signal.
 func TestKilledWhileAsking(t *testing.T) {
 	const variable = "ZORILLA_TEST_HOME"
 	if dir := os.Getenv(variable); dir != "" {
@@ -207,27 +225,53 @@ func TestKilledWhileAsking(t *testing.T) {
 		return
 	}
 	t.Parallel()
-	dir, _ := home(t, map[string]string{".bash_profile": "touch ~/asked; trap '' TERM HUP; while :; do sleep 1000; done\n"})
-	cmd := exec.Command(os.Args[0], "-test.run=^TestKilledWhileAsking$")
-	cmd.Env = append(os.Environ(), variable+"="+dir)
-	if err := cmd.Start(); err != nil {
+	for name, files := range map[string]map[string]string{
+		"hangs":    {".bash_profile": "touch ~/asked; trap '' TERM HUP; while :; do sleep 1000; done\n"},
+		"delicate": delicate,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			dir, _ := home(t, files)
+			cmd := exec.Command(os.Args[0], "-test.run=^TestKilledWhileAsking$")
+			cmd.Env = append(os.Environ(), variable+"="+dir)
+			if err := cmd.Start(); err != nil {
+				t.Fatal(err)
+			}
+			until(t, "the shell reads its start file", func() bool { return exists(dir, "asked") })
+			cmd.Process.Kill()
+			cmd.Wait()
+			goOn(t, dir)
+			until(t, "no process is left", func() bool {
+				all, _ := filepath.Glob("/proc/[0-9]*/environ")
+				return !slices.ContainsFunc(all, func(path string) bool {
+					env, _ := os.ReadFile(path)
+					return strings.Contains(string(env), dir)
+				})
+			})
+			if exists(dir, "lock") {
+				t.Error("the lock is left")
+			}
+		})
+	}
+}
+
+func exists(dir, name string) bool {
+	_, err := os.Stat(filepath.Join(dir, name))
+	return err == nil
+}
+
+func goOn(t *testing.T, dir string) {
+	t.Helper()
+	if err := os.WriteFile(filepath.Join(dir, "go"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	until(t, "the shell reads its start file", func() bool { _, err := os.Stat(filepath.Join(dir, "asked")); return err == nil })
-	cmd.Process.Kill()
-	cmd.Wait()
-	until(t, "no process is left", func() bool {
-		all, _ := filepath.Glob("/proc/[0-9]*/environ")
-		return !slices.ContainsFunc(all, func(path string) bool {
-			env, _ := os.ReadFile(path)
-			return strings.Contains(string(env), dir)
-		})
-	})
 }
 
 func until(t *testing.T, what string, holds func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(time.Minute); !holds(); {
+	tick := time.NewTicker(10 * time.Millisecond)
+	defer tick.Stop()
+	for deadline := time.Now().Add(time.Minute); !holds(); <-tick.C {
 		if time.Now().After(deadline) {
 			t.Fatalf("%s: not so after a minute", what)
 		}
