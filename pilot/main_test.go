@@ -29,6 +29,10 @@ func TestMain(m *testing.M) {
 	os.Exit(testbed.Main(m))
 }
 
+// noHome is in the environment of a test's agents. They ask the login shell, which is not to
+// read the start files of whoever runs the tests.
+const noHome = "HOME=/nonexistent"
+
 // testPolicy is the variable that names a policy for the agents of a test.
 const testPolicy = "TEST_POLICY"
 

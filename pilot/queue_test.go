@@ -75,9 +75,9 @@ func (w *world) carry(b bootrecord.Record, env ...string) *submission {
 	}
 	s := &submission{dir: dir, cmd: exec.Command("./pilot", "agent", string(b.Session), "boot")}
 	s.cmd.Dir = dir
-	s.cmd.Env = append(slices.DeleteFunc(os.Environ(), func(kv string) bool {
-		return strings.HasPrefix(kv, "HOME=") || strings.HasPrefix(kv, "TMPDIR=") || strings.HasPrefix(kv, "GAT_")
-	}), env...)
+	s.cmd.Env = slices.Concat(slices.DeleteFunc(os.Environ(), func(kv string) bool {
+		return strings.HasPrefix(kv, "TMPDIR=") || strings.HasPrefix(kv, "GAT_")
+	}), []string{noHome}, env)
 	s.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	return s
 }
@@ -244,6 +244,7 @@ func TestShared(t *testing.T) {
 	var ps []*process
 	for range 2 {
 		cmd := exec.Command(os.Args[0], "agent", string(b.Session), boot)
+		cmd.Env = append(os.Environ(), noHome)
 		cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 		ps = append(ps, w.run(&submission{cmd: cmd}))
 		wait(w, func(e core.PeerUp) bool { return e.Peer.Role == wire.RolePilot })

@@ -260,8 +260,9 @@ func (w *world) start(b bootrecord.Record) *process {
 	}
 	p := &process{t: w.t, ended: make(chan struct{}), cmd: exec.Command(os.Args[0], "agent", string(b.Session), "-")}
 	p.cmd.Stdin, p.cmd.Stderr = bytes.NewReader(data), &p.stderr
+	p.cmd.Env = append(os.Environ(), noHome)
 	if w.policy != "" || b.Nice != 0 {
-		p.cmd.Env = append(append(os.Environ(), testPolicy+"="+w.policy), w.env...)
+		p.cmd.Env = append(append(p.cmd.Env, testPolicy+"="+w.policy), w.env...)
 		p.cmd.SysProcAttr = alone() // its session's priority is not to be ours
 	}
 	if err := p.cmd.Start(); err != nil {

@@ -56,7 +56,7 @@ func Shell(tool string, args ...string) []string {
 }
 
 // Processes returns a description of each live process on this machine whose
-// argument list or environment contains text, for Harness.Find. It reads /proc,
+// argument list or environment contains text, as "PID: ARGUMENTS", for Harness.Find. It reads /proc,
 // so it works on Linux only and sees processes of other users only as root;
 // processes in inner pid namespaces are seen too.
 func Processes(text string) []string {

@@ -93,6 +93,31 @@ func Install(system, bin, queue string) error {
 	return nil
 }
 
+// stop kills what a queue has started. Jobs would else write into its directory while that is removed.
+func stop(t testing.TB, queue string) {
+	tick := time.NewTicker(10 * time.Millisecond)
+	defer tick.Stop()
+	for deadline := time.Now().Add(time.Minute); ; <-tick.C {
+		left := gattest.Processes(queue)
+		if len(left) == 0 {
+			return
+		}
+		if time.Now().After(deadline) {
+			t.Errorf("the queue's processes do not end: %q", left)
+			return
+		}
+		for _, process := range left {
+			var pid int
+			if _, err := fmt.Sscanf(process, "%d:", &pid); err != nil {
+				t.Fatal(err)
+			}
+			if p, err := os.FindProcess(pid); err == nil {
+				p.Kill() //nolint:errcheck // gone is as good
+			}
+		}
+	}
+}
+
 func fake(t testing.TB, d *batch.Dialect, shell gat.Backend, system string) *Fake {
 	t.Helper()
 	if runtime.GOOS != "linux" {
@@ -108,6 +133,7 @@ func fake(t testing.TB, d *batch.Dialect, shell gat.Backend, system string) *Fak
 	if err := Install(system, bin, f.Dir); err != nil {
 		t.Fatal(err)
 	}
+	t.Cleanup(func() { stop(t, f.Dir) })
 	f.Backend = batch.New(d, pathed{shell, f, []string{"PATH=" + bin + ":" + os.Getenv("PATH"), "GAT_QUEUE=" + f.Dir, "HOME=" + home}})
 	return f
 }
