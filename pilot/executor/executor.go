@@ -108,7 +108,7 @@ func New(cfg Config) (*Executor, error) {
 		supervisor: supervisor,
 		gpus:       newGPUPool(cfg.GPUs),
 		files:      fileSets{store: files, library: cfg.Agent.Library(), open: open, site: cfg.Site, join: cfg.Agent.JoinSwarm, log: cfg.Log},
-		finder:     &runtimes.Finder{Getenv: cfg.Environment.getenv, NoShell: true},
+		finder:     &runtimes.Finder{Getenv: cfg.Environment.getenv},
 		installs:   installs{store: &cfg.Packages, most: packages.MaxTime, room: packages.LeastFree, ask: (*attempt).askForPackages},
 		siteInputs: make(map[wire.JobID][]*siteInput),
 		attempts:   make(map[wire.Key]*attempt),

@@ -1,10 +1,8 @@
 package runtimes
 
 import (
-	"bufio"
 	"bytes"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -29,9 +27,8 @@ const javaHint = `; if the site has another, setup = ["module load java"] in the
 
 // Bounds of what is asked of other programs while looking for Java.
 const (
-	shellLimit  = 5 * time.Second  // a login shell, whose profile may do anything
 	javaLimit   = 10 * time.Second // java -version, on a slow shared file system
-	outputLimit = 64 << 10         // bytes of the answer of either
+	outputLimit = 64 << 10         // bytes of the answer of that
 	releaseSize = 64 << 10         // bytes of a release file
 	jvmDirs     = 256              // entries of /usr/lib/jvm
 )
@@ -40,7 +37,7 @@ const (
 type Java struct {
 	Path    string // of the java program, symbolic links resolved
 	Version int    // 8, 11, 17...
-	From    string // where it was found: JAVA_HOME, PATH, a directory, or login shell
+	From    string // where it was found: JAVA_HOME, PATH, or a directory
 }
 
 func (j Java) String() string { return fmt.Sprintf("java %d at %s", j.Version, j.Path) }
@@ -49,46 +46,30 @@ func (j Java) String() string { return fmt.Sprintf("java %d at %s", j.Version, j
 // The zero value looks where a user would expect. It may be used from any
 // goroutine; the fields must not change after its first use.
 type Finder struct {
-	// Getenv replaces os.Getenv for JAVA_HOME, PATH and SHELL.
+	// Getenv replaces os.Getenv for JAVA_HOME and PATH.
 	Getenv func(string) string
 	// Dirs are searched for one JVM in each subdirectory; nil stands for the
 	// usual ones of the system, such as /usr/lib/jvm.
 	Dirs []string
-	// NoShell leaves out the login shell, which is asked only when all else
-	// has not given a java that is new enough.
-	NoShell bool
 
 	mu     sync.Mutex
-	near   []Java // by JAVA_HOME, PATH and Dirs
+	found  []Java
 	looked bool
-	shell  []Java // by the login shell
-	asked  bool
 }
 
 // Java returns the oldest Java runtime that is at least of the version needed:
-// what an application was built for is what it was tested on. It asks for a
-// login shell only if nothing near is new enough.
+// what an application was built for is what it was tested on.
 func (f *Finder) Java(ctx context.Context, needed int) (Java, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if !f.looked {
-		near := f.look(ctx)
+		found := f.look(ctx)
 		if err := ctx.Err(); err != nil {
 			return Java{}, err // incomplete: not to be remembered
 		}
-		f.near, f.looked = near, true
+		f.found, f.looked = found, true
 	}
-	if j, ok := choose(f.near, needed); ok {
-		return j, nil
-	}
-	if !f.NoShell && !f.asked {
-		shell := f.ask(ctx)
-		if err := ctx.Err(); err != nil {
-			return Java{}, err
-		}
-		f.shell, f.asked = shell, true
-	}
-	if j, ok := choose(f.shell, needed); ok {
+	if j, ok := choose(f.found, needed); ok {
 		return j, nil
 	}
 	return Java{}, f.none(needed)
@@ -105,12 +86,8 @@ func choose(all []Java, needed int) (Java, bool) {
 }
 
 func (f *Finder) none(needed int) error {
-	places := append([]string{"JAVA_HOME", "PATH"}, f.dirs()...)
-	if !f.NoShell {
-		places = append(places, "login shell")
-	}
-	where := strings.Join(places, ", ")
-	all := slices.Concat(f.near, f.shell)
+	where := strings.Join(append([]string{"JAVA_HOME", "PATH"}, f.dirs()...), ", ")
+	all := slices.Clone(f.found)
 	if len(all) == 0 {
 		return fmt.Errorf("%w: java %d needed; found no java in %s%s", ErrNoJava, needed, where, javaHint)
 	}
@@ -238,7 +215,7 @@ func askVersion(ctx context.Context, java string) int {
 	ctx, cancel := context.WithTimeout(ctx, javaLimit)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, java, "-XX:-UsePerfData", "-version")
-	out, err := output(cmd, true)
+	out, err := output(cmd)
 	if err != nil {
 		return 0
 	}
@@ -250,65 +227,11 @@ func askVersion(ctx context.Context, java string) int {
 	return 0
 }
 
-// ask lets a login shell look, whose profile may know of modules or of a Java
-// in somebody's home. Profiles talk: the answer stands between two marks that
-// they cannot know.
-func (f *Finder) ask(ctx context.Context) []Java {
-	if runtime.GOOS == "windows" {
-		return nil
-	}
-	mark := rand.Text()
-	script := `printf '\n%s\n' ` + mark + `; command -v java; printf '%s\n' "$JAVA_HOME"; printf '%s\n' ` + mark
-	s := search{seen: make(map[string]bool)}
-	for _, j := range f.near {
-		s.seen[j.Path] = true
-	}
-	shells := []string{"/bin/sh"}
-	switch user := f.getenv("SHELL"); filepath.Base(user) {
-	case "bash", "zsh", "ksh", "mksh", "dash": // those that understand the script
-		if filepath.IsAbs(user) {
-			shells = []string{user, "/bin/sh"}
-		}
-	}
-	for _, shell := range shells {
-		answer := func() []byte {
-			ctx, cancel := context.WithTimeout(ctx, shellLimit)
-			defer cancel()
-			out, _ := output(exec.CommandContext(ctx, shell, "-lc", script), false) // the marks tell whether it worked
-			return out
-		}()
-		_, rest, ok := bytes.Cut(answer, []byte("\n"+mark+"\n"))
-		if !ok {
-			continue
-		}
-		inner, _, ok := bytes.Cut(rest, []byte(mark+"\n"))
-		if !ok {
-			continue
-		}
-		for sc := bufio.NewScanner(bytes.NewReader(inner)); sc.Scan(); {
-			p := sc.Text()
-			if !filepath.IsAbs(p) {
-				continue
-			}
-			if filepath.Base(p) != "java" {
-				p = filepath.Join(p, "bin", "java")
-			}
-			s.add(ctx, p, "login shell")
-		}
-		if len(s.found) > 0 {
-			break
-		}
-	}
-	return s.found
-}
-
 // output runs a program without input and returns the beginning of what it
 // prints. A process that it leaves behind with the pipe open does not keep us.
-func output(cmd *exec.Cmd, stderr bool) ([]byte, error) {
+func output(cmd *exec.Cmd) ([]byte, error) {
 	var buf capped
-	if cmd.Stdout = &buf; stderr {
-		cmd.Stderr = &buf
-	}
+	cmd.Stdout, cmd.Stderr = &buf, &buf
 	cmd.WaitDelay = 100 * time.Millisecond
 	killGroup(cmd)
 	err := cmd.Run()

@@ -10,7 +10,6 @@ import (
 	"runtime"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -71,9 +70,8 @@ func TestFindJava(t *testing.T) {
 		t.Fatal(err)
 	}
 	f := runtimes.Finder{
-		Getenv:  env("JAVA_HOME", filepath.Join(dir, "home8"), "PATH", "relative:"+links+":/nowhere"),
-		Dirs:    []string{filepath.Join(dir, "jvm")},
-		NoShell: true,
+		Getenv: env("JAVA_HOME", filepath.Join(dir, "home8"), "PATH", "relative:"+links+":/nowhere"),
+		Dirs:   []string{filepath.Join(dir, "jvm")},
 	}
 	for _, tt := range []struct {
 		needed int
@@ -102,30 +100,19 @@ func TestFindJava(t *testing.T) {
 		t.Errorf("second search: %v, %v", j, err)
 	}
 
-	none := runtimes.Finder{Getenv: env(), Dirs: []string{}, NoShell: true}
+	none := runtimes.Finder{Getenv: env(), Dirs: []string{}}
 	if _, err := none.Java(t.Context(), 17); !errors.Is(err, runtimes.ErrNoJava) || !strings.Contains(err.Error(), "found no java in JAVA_HOME, PATH") {
 		t.Errorf("without java: %v", err)
 	}
 }
 
-// A login shell talks before and after, and may put Java on the PATH.
-func TestLoginShell(t *testing.T) {
+// A search that was cancelled is not remembered.
+func TestSearchCancelled(t *testing.T) {
 	dir := t.TempDir()
-	java := fakeJava(t, filepath.Join(dir, "module"), "21.0.1", true)
-	shell := filepath.Join(dir, "bash")
-	script := fmt.Sprintf("#!/bin/sh\necho Welcome to the cluster; echo /etc/motd\nPATH=%s:$PATH; shift\neval \"$1\"\nprintf bye\n", filepath.Dir(java))
-	if err := gattest.WriteProgram(shell, []byte(script), 0o755); err != nil {
-		t.Fatal(err)
-	}
-	f := runtimes.Finder{Getenv: env("SHELL", shell), Dirs: []string{}}
-	got, err := f.Java(t.Context(), 17)
-	if want := (runtimes.Java{Path: java, Version: 21, From: "login shell"}); err != nil || got != want {
-		t.Errorf("Java = %+v, %v; want %+v", got, err, want)
-	}
-
+	fakeJava(t, dir, "21.0.1", true)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	f = runtimes.Finder{Getenv: env("SHELL", shell), Dirs: []string{}}
+	f := runtimes.Finder{Getenv: env("JAVA_HOME", dir), Dirs: []string{}}
 	if _, err := f.Java(ctx, 17); !errors.Is(err, context.Canceled) {
 		t.Errorf("cancelled: %v", err)
 	}
@@ -134,27 +121,10 @@ func TestLoginShell(t *testing.T) {
 	}
 }
 
-// A profile that hangs costs its time limit, no more.
-func TestShellHangs(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes the five seconds of the time limit")
-	}
-	dir := t.TempDir()
-	fakeJava(t, dir, "17", true)
-	shell := filepath.Join(dir, "bash")
-	gattest.WriteProgram(shell, []byte("#!/bin/sh\nsleep 1000\n"), 0o755)
-	f := runtimes.Finder{Getenv: env("SHELL", shell), Dirs: []string{}}
-	begin := time.Now()
-	f.Java(t.Context(), 999)
-	if d := time.Since(begin); d > 30*time.Second {
-		t.Errorf("took %v", d)
-	}
-}
-
 func TestPrepare(t *testing.T) {
 	dir := t.TempDir()
 	java := fakeJava(t, dir, "17", true)
-	f := runtimes.Finder{Getenv: env("JAVA_HOME", dir), Dirs: []string{}, NoShell: true}
+	f := runtimes.Finder{Getenv: env("JAVA_HOME", dir), Dirs: []string{}}
 	got, err := f.Prepare(t.Context(), runtimes.App{Kind: runtimes.JVM, Java: 11, MainClass: "M"}, runtimes.Options{
 		Dir: "/sandbox", Temp: "/tmp/0", App: "app.jar", Args: []string{"-x", "y"}, Memory: 2 << 30, Cores: 2, JVMOpts: []string{"-Xmx1g"},
 	})
