@@ -71,7 +71,7 @@ func TestGRAMWithOtherSites(t *testing.T) {
 		t.Errorf("the check of the site alone finds %+v, want only that a public hub is missing", c)
 	}
 	here, _ := os.Hostname()
-	sites := g.sites("slurm") + fmt.Sprintf("pilots = 2\n[site.das]\nurl = %q\nslots = 1\n[site.here]\nurl = \"local:\"\nslots = 1\n",
+	sites := g.sites("slurm") + fmt.Sprintf("pilots = 2\n[site.das]\nurl = %q\nslots = 1\npilots = 1\n[site.here]\nurl = \"local:\"\nslots = 1\n",
 		launchertest.QueueURL(g.cluster.Grid().Clusters[1]))
 	r := g.runOn(sites, "aster1", "aster1", "plain", "poppy1", here)
 
