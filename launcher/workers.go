@@ -68,7 +68,7 @@ func (j *jobRun) worker(e core.WorkerChanged) {
 			j.layout.Runs()
 		}
 	case job.Granted:
-		if j.job.Once != nil && len(j.job.Checkpoint) > 0 && j.layout.Granted(e.Key.Rank, e.Peer.Site+" "+e.Peer.Name) {
+		if j.job.Once != nil && len(j.job.Checkpoint) > 0 && j.layout.Granted(e.Key.Rank, e.Peer.Site, e.Peer.Name) {
 			j.warnOfFiles(e.Key.Rank, checkpoints.LayoutChanged)
 		}
 		if !e.From.Root.IsZero() {

@@ -7,17 +7,23 @@ import "slices"
 type Layout struct {
 	lowest       map[string]uint32 // by host
 	now, earlier []uint32          // by rank
+	unknown      bool              // a host of this start has no name yet
 }
 
 // LayoutChanged is what the user is told then.
 const LayoutChanged = "it shares its host with other workers than before, so its rank does not find what it had saved; let rank 0 write the checkpoint, or give all sites the same cores"
 
 // Granted takes the host of each rank of a start, in the order of ranks. It reports whether this one
-// has another lowest worker than in the last start that ran.
-func (l *Layout) Granted(rank uint32, host string) (changed bool) {
+// has another lowest worker than in the last start that ran. A pilot's claim can come before the name of
+// its host, which is empty then: from that rank on nothing is known of this start.
+func (l *Layout) Granted(rank uint32, site, name string) (changed bool) {
 	if rank == 0 || l.lowest == nil {
-		l.lowest, l.now = make(map[string]uint32), nil
+		l.lowest, l.now, l.unknown = make(map[string]uint32), nil, false
 	}
+	if l.unknown = l.unknown || name == ""; l.unknown {
+		return false
+	}
+	host := site + " " + name
 	if _, known := l.lowest[host]; !known {
 		l.lowest[host] = rank
 	}

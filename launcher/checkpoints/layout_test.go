@@ -1,12 +1,15 @@
 package checkpoints
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 func TestLayout(t *testing.T) {
 	var l Layout
-	for _, start := range [][2]string{{"aabb", "...."}, {"ccaa", "...."}, {"aaab", "..!!"}} {
+	for _, start := range [][2]string{{"aabb", "...."}, {"ccaa", "...."}, {"aaab", "..!!"}, {"a ab", "...."}, {"aaab", "...."}, {"abbb", ".!!!"}} {
 		for rank, host := range start[0] {
-			if changed := l.Granted(uint32(rank), string(host)); changed != (start[1][rank] == '!') {
+			if changed := l.Granted(uint32(rank), "site", strings.TrimSpace(string(host))); changed != (start[1][rank] == '!') {
 				t.Errorf("on %s rank %d has changed: %v", start[0], rank, changed)
 			}
 		}
