@@ -20,7 +20,7 @@ const (
 
 // ProtocolVersion is the version of the messages on links. Nodes of different
 // versions do not form a link.
-const ProtocolVersion = 1
+const ProtocolVersion = 2
 
 // Limits of the overlay protocol.
 const (
