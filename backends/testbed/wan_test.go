@@ -218,12 +218,12 @@ func TestWANLines(t *testing.T) {
 					got++
 				}
 				lost = w.Traffic(east, west).Lost - before.Lost
-				return got+int(lost) == sent+window
+				return got+int(lost) >= sent+window // the last packets of earlier connections may be lost, too
 			})
 		}
 		t.Logf("%d of %d lost", lost, n)
-		if lost < n*8/100 || lost > n*12/100 {
-			t.Errorf("%d of %d packets lost, want about 10%%", lost, n)
+		if lost < n*8/100 || lost > n*12/100 || got > n*92/100 {
+			t.Errorf("of %d packets %d came and %d were lost, want about 10%% lost", n, got, lost)
 		}
 	})
 
