@@ -17,6 +17,7 @@ const (
 	tellAfter   = 3 * time.Millisecond // a worker that ends sooner is told of once only
 	lastThreads = 100                  // ms to wait for the last threads of what was killed
 	idleRounds  = 50                   // 200 µs apart, in which no more children could be killed
+	reapBatch   = 256                  // processes that are collected between two looks at other things
 	busyText    = 20                   // tries of a program that is being written (ETXTBSY), 5 ms apart
 )
 
@@ -108,10 +109,11 @@ func (g *guardian) kill(seq uint64, grace time.Duration) {
 	}
 }
 
-// reap collects everything that has died, without waiting. It returns whether
-// children remain.
+// reap collects what has died, without waiting. It returns whether children may remain.
+// It stops after [reapBatch]: daemons can die quicker than a guard collects them.
 func (g *guardian) reap() bool {
-	for {
+	g.behind = false
+	for range reapBatch {
 		var ws unix.WaitStatus
 		var ru unix.Rusage
 		pid, err := unix.Wait4(-1, &ws, unix.WNOHANG, &ru)
@@ -131,6 +133,8 @@ func (g *guardian) reap() bool {
 			g.over = true
 		}
 	}
+	g.behind = true
+	return true
 }
 
 // report kills what the worker has left, if there is more, and tells the pilot
@@ -166,25 +170,33 @@ func (g *guardian) killAll() (killed, left uint64) {
 
 // killChildren kills our children, and then those that become ours because their parents are
 // dead, until there are none. That is quick enough for daemons that go on as another process
-// every few milliseconds: by the time that all processes are listed these are others. It
-// returns how many it killed. It does nothing where the kernel does not list children.
+// every few milliseconds: by the time that all processes are listed these are others. The
+// process group of each child is stopped first, in one step, so that it takes no processor from us.
+// It returns how many it killed. It does nothing where the kernel does not list children.
 func (g *guardian) killChildren() int {
 	killed := make(map[procKey]bool)
 	buf := make([]byte, 1024)
 	idle := 0
 	for end := time.Now().Add(sweepLimit); idle < idleRounds && time.Now().Before(end); {
-		g.reap()
 		pids := children()
 		if len(pids) == 0 {
 			break
 		}
 		before := len(killed)
+		// We lead our session, so nothing but the worker's is in the groups of our children.
+		stopped := map[int]bool{unix.Getpgrp(): true}
 		for _, pid := range pids {
-			if p, ok := readProc(pid, buf); ok && !p.zombie && unix.Kill(pid, unix.SIGKILL) == nil {
+			p, ok := readProc(pid, buf)
+			if ok && p.group > 1 && !stopped[p.group] {
+				stopped[p.group] = true
+				unix.Kill(-p.group, unix.SIGSTOP) //nolint:errcheck // gone is as good
+			}
+			if ok && !p.zombie && unix.Kill(pid, unix.SIGKILL) == nil {
 				killed[p.key()] = true
 			}
 		}
-		if idle++; len(killed) > before {
+		g.reap()
+		if idle++; len(killed) > before || g.behind {
 			idle = 0
 			continue
 		}

@@ -166,6 +166,7 @@ type guardian struct {
 	killAt time.Time // when SIGKILL follows; zero: never
 	exit   exited
 	over   bool      // the worker has been reaped
+	behind bool      // more has died than was reaped
 	tellAt time.Time // when the pilot is to hear of the start, from out; zero: it has
 }
 
@@ -179,7 +180,9 @@ func (g *guardian) loop() error {
 		if g.pid == 0 {
 			fds = fds[:1]
 		} else {
-			timeout = orphanTick
+			if timeout = orphanTick; g.behind {
+				timeout = 0
+			}
 			for _, at := range []time.Time{g.killAt, g.tellAt} {
 				if !at.IsZero() {
 					timeout = max(0, min(timeout, time.Until(at)))

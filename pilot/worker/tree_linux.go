@@ -11,9 +11,9 @@ import (
 
 // proc is one process as /proc shows it.
 type proc struct {
-	pid, ppid, session int
-	zombie             bool
-	start              uint64 // ticks after boot: with pid it names the process
+	pid, ppid, group, session int
+	zombie                    bool
+	start                     uint64 // ticks after boot: with pid it names the process
 }
 
 type procKey struct {
@@ -74,11 +74,12 @@ func parseStat(pid int, b []byte) (proc, bool) {
 		return proc{}, false
 	}
 	p := proc{pid: pid, zombie: f[0][0] == 'Z' || f[0][0] == 'X'}
-	var e1, e2, e3 error
+	var e1, e2, e3, e4 error
 	p.ppid, e1 = strconv.Atoi(string(f[1]))
-	p.session, e2 = strconv.Atoi(string(f[3]))
-	p.start, e3 = strconv.ParseUint(string(f[19]), 10, 64)
-	return p, e1 == nil && e2 == nil && e3 == nil
+	p.group, e2 = strconv.Atoi(string(f[2]))
+	p.session, e3 = strconv.Atoi(string(f[3]))
+	p.start, e4 = strconv.ParseUint(string(f[19]), 10, 64)
+	return p, e1 == nil && e2 == nil && e3 == nil && e4 == nil
 }
 
 // below returns the living processes that descend from those for which root

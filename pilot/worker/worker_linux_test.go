@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -200,6 +201,21 @@ func TestFleeingSwept(t *testing.T) {
 	drain(p)
 	if e := exit(t, p); e.Code != 0 || e.Swept < 30 || e.Left != 0 {
 		t.Errorf("exit %#v", e)
+	}
+}
+
+// More orphans have died than a guard collects in one step: none stays a zombie.
+func TestManyOrphansReaped(t *testing.T) {
+	sup := open(t, 1)
+	p := start(t, sup, sh("w", `n=0; while [ $n -lt 600 ]; do (: &); n=$((n + 1)); done`))
+	drain(p)
+	if e := exit(t, p); e.Code != 0 || e.Left != 0 {
+		t.Errorf("exit %#v", e)
+	}
+	p = start(t, sup, sh("next", `echo $$; cat /proc/$PPID/task/*/children 2>/dev/null`))
+	out, _ := drain(p)
+	if exit(t, p); len(slices.Compact(strings.Fields(out))) != 1 {
+		t.Errorf("the next worker and the children of its guard are %q", out)
 	}
 }
 
