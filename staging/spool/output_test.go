@@ -385,11 +385,14 @@ func TestOutputCannotBeWritten(t *testing.T) {
 
 // A display that blocks holds the worker, not memory.
 func TestOutputBackPressure(t *testing.T) {
-	gate := make(chan struct{})
-	h := newHome(t, spool.SinkOptions{Tee: func(wire.Output, []byte) { <-gate }})
+	gate, open := make(chan struct{}), make(chan struct{})
+	opened := sync.OnceFunc(func() { close(open) })
+	h := newHome(t, spool.SinkOptions{Tee: func(wire.Output, []byte) { opened(); <-gate }})
 	w, s, done := start(t, stdout, spool.Options{Memory: 512 << 10, Dir: t.TempDir()}, h.open)
 	data := random(8 << 20)
-	go func() { w.Write(data); w.Close() }()
+	w.Write(data[:1])
+	<-open // until then home counts as away, and the output goes to the disk
+	go func() { w.Write(data[1:]); w.Close() }()
 	waitFor(t, func() bool { n, _ := s.Size(); return n >= 512<<10 })
 	if n, ended := s.Size(); n != 512<<10 || ended {
 		t.Errorf("%d bytes taken", n)
