@@ -50,6 +50,27 @@ func TestSockets(t *testing.T) {
 	})
 }
 
+// Workers of one host that start together all bind a port of IPv6 before any of them listens.
+func TestSamePortAtOnce(t *testing.T) {
+	eachWay(t, func(t *testing.T, w *world) {
+		var servers []process
+		for rank := range uint32(2) {
+			p := w.python(w.worker(w.pilot(), rank), `
+v6 = has_dualstack_ipv6()
+s = socket(AF_INET6 if v6 else AF_INET); s.setsockopt(SOL_SOCKET, SO_REUSEADDR, 1)
+if v6: s.setsockopt(IPPROTO_IPV6, IPV6_V6ONLY, 1)
+s.bind(("", 4714)); print("bound")
+input(); s.listen(); print("listens", s.getsockname()[1]); input()`)
+			p.want("bound")
+			servers = append(servers, p)
+		}
+		for _, p := range servers {
+			p.goOn()
+			p.want("listens 4714")
+		}
+	})
+}
+
 const echoServer = `
 l = create_server(("", 7)); print("listens")
 c, _ = l.accept()

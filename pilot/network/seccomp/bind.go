@@ -4,7 +4,9 @@ package seccomp
 
 import (
 	"errors"
+	"net"
 	"net/netip"
+	"strconv"
 
 	"golang.org/x/sys/unix"
 
@@ -84,7 +86,7 @@ func (w *Worker) bind(c *call) error {
 	case everywhere && a.Port() == 0: // it may be about to connect to anywhere
 		err = s.bind(a.Addr(), 0)
 	case everywhere && s.onlyV6(): // no worker connects to it, so any port does if another worker has this one
-		if err = s.bind(a.Addr(), a.Port()); err != nil {
+		if s.tcp && !w.reserve(a.Port()) || s.bind(a.Addr(), a.Port()) != nil {
 			err = s.bind(a.Addr(), 0)
 		}
 	case everywhere || a.Addr() == w.addr:
@@ -98,6 +100,24 @@ func (w *Worker) bind(c *call) error {
 		w.note(s, a)
 	}
 	return err
+}
+
+// maxReserved bounds the ports that a worker reserves.
+const maxReserved = 64
+
+// reserve reports whether no other worker of the host has a TCP port of IPv6, and keeps it for
+// this one. The kernel does not tell: with SO_REUSEADDR two may bind it, and the second listen fails.
+func (w *Worker) reserve(port uint16) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.reserved[port] != nil || len(w.reserved) == maxReserved {
+		return true
+	}
+	lock, err := net.Listen("unix", "@zorilla-port-"+strconv.Itoa(int(port)))
+	if err == nil {
+		w.reserved[port] = lock
+	}
+	return err == nil
 }
 
 // bindOwn binds a socket to the worker's address. In place of a port that needs root, or that a

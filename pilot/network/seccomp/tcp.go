@@ -98,11 +98,12 @@ func (w *Worker) connect(c *call) error {
 		defer w.connecting.Unlock()
 		return s.connect(at)
 	}
+	blocks := s.blocks() // before a refusal changes that for a moment
 	err := connect()
 	if errors.Is(err, unix.EINPROGRESS) && at == w.net.hold.Addr {
 		w.route(c, to)
 	}
-	if !sock.InProgress(err) || !s.blocks() {
+	if !sock.InProgress(err) || !blocks {
 		return err
 	}
 	return &blocked{unix.EPOLLOUT, unix.SO_SNDTIMEO, unix.EINPROGRESS, func() error {

@@ -44,6 +44,7 @@ type Worker struct {
 	peers    map[uint64]*netip.AddrPort         // what sockets that the router has connected believe to be connected to
 	waiting  map[netip.AddrPort]*netip.AddrPort // the same by their own address, while the connect is in progress
 	diverted map[uint16]bool                    // ports of localhost that go to the router
+	reserved map[uint16]net.Listener            // locks on ports of the host, see [Worker.reserve]
 	netlink  map[uint64]int                     // the sockets that stand for netlink ones, and their port ids
 	proxies  map[netip.AddrPort]*proxy          // by the address that they stand for
 	proxyAt  map[netip.AddrPort]*proxy
@@ -59,7 +60,7 @@ func (n *Network) Add(ctx context.Context, rank int, router sock.Router) (*Worke
 		net: n, name: roster.Name(rank), addr: roster.Addr(rank), router: router, entry: entry,
 		unclaimed: make(map[uint64]accepted), waiting: make(map[netip.AddrPort]*netip.AddrPort),
 		peers: make(map[uint64]*netip.AddrPort), diverted: make(map[uint16]bool), netlink: make(map[uint64]int),
-		proxies: make(map[netip.AddrPort]*proxy), proxyAt: make(map[netip.AddrPort]*proxy),
+		proxies: make(map[netip.AddrPort]*proxy), proxyAt: make(map[netip.AddrPort]*proxy), reserved: make(map[uint16]net.Listener),
 	}
 	w.life, w.cancel = context.WithCancel(ctx)
 	n.mu.Lock()
@@ -80,6 +81,9 @@ func (w *Worker) Close() {
 	w.running.Wait()
 	for _, a := range w.unclaimed {
 		unix.Close(a.fd)
+	}
+	for _, lock := range w.reserved {
+		lock.Close()
 	}
 	n := w.net
 	n.mu.Lock()

@@ -1,5 +1,5 @@
 """What programs expect of a network. Worker 0 serves; each other worker checks, and prints ok."""
-import fcntl, os, signal, socket, struct, sys, threading
+import faulthandler, fcntl, os, signal, socket, struct, sys, threading
 from socket import AF_INET6, SOCK_DGRAM, SOL_SOCKET
 
 name, server = socket.gethostname(), "198.18.0.1"
@@ -69,6 +69,7 @@ if name == "worker-0":
     print("ok", flush=True)
     sys.exit(len(sys.stdin.read()))
 
+faulthandler.dump_traceback_later(20, exit=True)  # a call that hangs is named
 same(socket.gethostbyaddr(server)[0], "worker-0")
 fails(OSError, socket.create_server, (server, 0))
 _, device = max(socket.if_nameindex())
