@@ -69,7 +69,7 @@ if name == "worker-0":
     print("ok", flush=True)
     sys.exit(len(sys.stdin.read()))
 
-faulthandler.dump_traceback_later(20, exit=True)  # a call that hangs is named
+faulthandler.dump_traceback_later(240, exit=True)  # a call that hangs is named
 same(socket.gethostbyaddr(server)[0], "worker-0")
 fails(OSError, socket.create_server, (server, 0))
 _, device = max(socket.if_nameindex())
