@@ -1,6 +1,7 @@
 package mux
 
 import (
+	"bufio"
 	"encoding/binary"
 	"io"
 	"net"
@@ -55,6 +56,7 @@ func New(conn io.ReadWriteCloser, client bool, window uint32) (*Mux, error) {
 	config.StreamCloseTimeout = closeWait
 	config.LogOutput = io.Discard // it logs what it also returns
 	m := &Mux{config: config, Pipe: &framePipe{pipe: conn, start: time.Now()}}
+	m.Pipe.frames.r = bufio.NewReader(readerFunc(m.Pipe.read))
 	start := yamux.Server
 	if client {
 		start = yamux.Client
@@ -106,8 +108,9 @@ func (m *Mux) Close() error {
 // are two things on all hops.
 type Stream struct {
 	*yamux.Stream
-	mux  *Mux
-	Bulk bool // takes credit before it sends
+	mux    *Mux
+	Bulk   bool // takes credit before it sends
+	closed bool // the mux's closing guards it
 }
 
 // Read implements [io.Reader]. When the connection has ended it gives what has come, and then [io.EOF].
@@ -155,6 +158,7 @@ func (s *Stream) Write(p []byte) (int, error) {
 func (s *Stream) Close() error {
 	s.mux.closing.Lock()
 	defer s.mux.closing.Unlock()
+	s.closed = true
 	return s.Stream.Close()
 }
 
@@ -164,7 +168,10 @@ func (s *Stream) Close() error {
 func (s *Stream) Reset() {
 	s.mux.closing.Lock()
 	defer s.mux.closing.Unlock()
-	s.mux.config.StreamCloseTimeout = time.Millisecond
+	if !s.closed && s.mux.Pipe.frames.mayReset(s.StreamID()) {
+		s.mux.config.StreamCloseTimeout = time.Millisecond
+	}
+	s.closed = true
 	_ = s.Stream.Close()
 	s.mux.config.StreamCloseTimeout = closeWait
 }
@@ -195,10 +202,11 @@ func (s *Stream) Whole() bool {
 // call, a TLS record or an SSH packet per frame, and remembers when it last
 // read anything.
 type framePipe struct {
-	pipe  io.ReadWriteCloser
-	start time.Time
-	last  atomic.Int64 // of the last byte read, since start
-	calls calls
+	pipe   io.ReadWriteCloser
+	start  time.Time
+	last   atomic.Int64 // of the last byte read, since start
+	calls  calls
+	frames frames
 
 	// Of the mux's only writing goroutine.
 	header  [muxHeader]byte
@@ -206,7 +214,14 @@ type framePipe struct {
 	buf     []byte
 }
 
-func (p *framePipe) Read(b []byte) (int, error) {
+func (p *framePipe) Read(b []byte) (int, error) { return p.frames.Read(b) }
+
+type readerFunc func([]byte) (int, error)
+
+func (f readerFunc) Read(b []byte) (int, error) { return f(b) }
+
+// read reads the connection itself.
+func (p *framePipe) read(b []byte) (int, error) {
 	n, err := p.pipe.Read(b)
 	if n > 0 {
 		p.last.Store(int64(time.Since(p.start)))
@@ -230,14 +245,13 @@ func (p *framePipe) Silence() time.Duration {
 // Write holds the header of a frame back until its body comes, which the mux
 // writes next.
 func (p *framePipe) Write(b []byte) (int, error) {
-	const typeData = 0
 	if p.pending {
 		p.pending = false
 		p.buf = append(append(p.buf[:0], p.header[:]...), b...)
 		n, err := p.pipe.Write(p.buf)
 		return max(n-muxHeader, 0), p.note(err)
 	}
-	if len(b) == muxHeader && b[1] == typeData && binary.BigEndian.Uint32(b[8:]) > 0 {
+	if len(b) == muxHeader && b[typeAt] == typeData && binary.BigEndian.Uint32(b[lengthAt:]) > 0 {
 		copy(p.header[:], b)
 		p.pending = true
 		return len(b), nil
