@@ -468,14 +468,14 @@ func refused(b *launchertest.Bench, q *fakeQueue) (x *launchertest.Live, dir str
 	x.Running(1)
 	out := x.Await("the run's directory", time.Second, func(e runs.Event) bool { return e.Data.EventType() == "run" }).Data.(runs.RunStarted).Out
 	dir, aside := filepath.Join(out, "worker-0"), filepath.Join(out, "aside")
-	if err := errors.Join(os.Rename(dir, aside), os.Symlink("/nowhere", dir)); err != nil {
+	if err := errors.Join(os.Symlink("/nowhere", aside), launchertest.Exchange(dir, aside)); err != nil {
 		b.T.Fatal(err)
 	}
 	open()
 	awaitWarning(x, "results cannot be written to")
 	return x, dir, func() {
 		b.T.Helper()
-		if err := errors.Join(os.Remove(dir), os.Rename(aside, dir)); err != nil {
+		if err := errors.Join(launchertest.Exchange(dir, aside), os.Remove(aside)); err != nil {
 			b.T.Fatal(err)
 		}
 	}

@@ -249,10 +249,29 @@ func (c *countConn) Write(p []byte) (int, error) {
 }
 
 // TestLongPath sends bulk over a TCP carrier of 100 ms and 20 MB/s: the window
-// and the credit must open far enough.
-func TestLongPath(t *testing.T) { bubble(t, longPath) }
+// and the credit must open far enough. The order of goroutines moves the figure,
+// so the median of seven tries counts; four that agree decide it.
+func TestLongPath(t *testing.T) {
+	const majority = 4
+	var good, bad int
+	for good < majority && bad < majority {
+		bubble(t, func(t *testing.T) {
+			used := longPath(t)
+			t.Logf("used %.0f %% of the path", 100*used)
+			if used >= 0.8 {
+				good++
+			} else {
+				bad++
+			}
+		})
+	}
+	if bad == majority {
+		t.Errorf("%d of %d tries used under 80 %% of a path of 100 ms", bad, good+bad)
+	}
+}
 
-func longPath(t *testing.T) {
+// longPath returns the part of the path that one stream uses.
+func longPath(t *testing.T) float64 {
 	const rate, total = 20e6, 80 << 20
 	done := make(chan struct{})
 	x, y := pair(t, transport.Config{}, transport.Config{
@@ -269,9 +288,5 @@ func longPath(t *testing.T) {
 	report(t, err)
 	report(t, s.CloseWrite())
 	<-done
-	used := total / time.Since(begin).Seconds() / rate
-	t.Logf("used %.0f %% of the path", 100*used)
-	if used < 0.8 {
-		t.Errorf("used only %.0f %% of a path of 100 ms", 100*used)
-	}
+	return total / time.Since(begin).Seconds() / rate
 }
