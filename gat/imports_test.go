@@ -147,7 +147,8 @@ var house = []struct{ pkg, imports string }{
 	{"launcher/dequeue", "gat launcher/runs launcher/words"},
 	{"launcher/hubcall", "overlay/transport overlay/wire"},
 	{"launcher/resume", "overlay/wire pilot/agent pilot/core pilot/job launcher/runs"},
-	{"launcher/provision", "launcher/dequeue launcher/hubcall launcher/resume launcher/denial gat overlay/... pilot/... launcher/bundle launcher/command launcher/host launcher/queue launcher/runs launcher/sites launcher/start launcher/survey launcher/words launcher/burst launcher/cloud/..."},
+	{"launcher/install", "overlay/wire launcher/bundle launcher/denial launcher/host launcher/runs launcher/sites launcher/survey"},
+	{"launcher/provision", "launcher/install launcher/dequeue launcher/hubcall launcher/resume launcher/denial gat overlay/... pilot/... launcher/bundle launcher/command launcher/host launcher/queue launcher/runs launcher/sites launcher/start launcher/survey launcher/words launcher/burst launcher/cloud/..."},
 	{"launcher/supply", "overlay/flood overlay/wire pilot/core pilot/job launcher/sites launcher/words launcher/burst"},
 	{"launcher/plan", "gat overlay/wire pilot/... launcher/host launcher/provision launcher/sites launcher/start launcher/survey launcher/words launcher/jobscript launcher/cloud/..."},
 	{"launcher/cleanup", "launcher/dequeue launcher/resume gat overlay/wire pilot/scratch launcher/host launcher/machine launcher/runs launcher/sites launcher/words gat/iaas launcher/cloud"},
@@ -160,7 +161,7 @@ var house = []struct{ pkg, imports string }{
 	{"launcher/python", "overlay/wire pilot/agent pilot/channel pilot/scratch launcher launcher/runs"},
 	{"launcher/daemon", "launcher launcher/packages launcher/runs launcher/sites"},
 	{"launcher/home", "overlay/... staging/... pilot/... launcher/checkpoints launcher/host launcher/live launcher/runs launcher/session launcher/sites launcher/tasks launcher/words"},
-	{"launcher", "launcher/resume launcher/gateway gat launcher/home launcher/session launcher/spread overlay/... staging/... pilot/... launcher/bundle launcher/command launcher/checkpoints launcher/host launcher/live launcher/inplace launcher/machine launcher/onend launcher/packages launcher/plan launcher/project launcher/provision launcher/receipt launcher/results launcher/runs launcher/sites launcher/supply launcher/tasks launcher/survey launcher/words launcher/jobscript gat/iaas launcher/cloud"},
+	{"launcher", "launcher/install launcher/resume launcher/gateway gat launcher/home launcher/session launcher/spread overlay/... staging/... pilot/... launcher/bundle launcher/command launcher/checkpoints launcher/host launcher/live launcher/inplace launcher/machine launcher/onend launcher/packages launcher/plan launcher/project launcher/provision launcher/receipt launcher/results launcher/runs launcher/sites launcher/supply launcher/tasks launcher/survey launcher/words launcher/jobscript gat/iaas launcher/cloud"},
 
 	{"cmd/zorilla/terminal/terminaltest", ""},
 	{"cmd/zorilla/terminal", "launcher/runs launcher/tasks launcher/words staging/spool"},

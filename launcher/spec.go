@@ -9,7 +9,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/checkpoints"
 	"github.com/zorilla-grid/zorilla/launcher/cloud"
 	"github.com/zorilla-grid/zorilla/launcher/command"
-	"github.com/zorilla-grid/zorilla/launcher/provision"
+	"github.com/zorilla-grid/zorilla/launcher/install"
 	"github.com/zorilla-grid/zorilla/launcher/spread"
 	"github.com/zorilla-grid/zorilla/launcher/supply"
 	"github.com/zorilla-grid/zorilla/launcher/survey"
@@ -79,7 +79,7 @@ func (j *jobRun) pathSurvey() *survey.Survey {
 	if j.job.Project == nil {
 		return nil
 	}
-	return provision.NewSurvey(j.job.Project.Elsewhere(), j.session.Sites)
+	return install.NewSurvey(j.job.Project.Elsewhere(), j.session.Sites)
 }
 
 // sharedInputs are the paths of those of which a host has one copy.

@@ -449,7 +449,7 @@ func (r *daemon) config(id *ca.Identity) core.Config {
 		r.gpus, _ = r.given.gpus(r.ctx, b) // check tells when there are none
 		cfg.Offer = r.permit.fit(r.given.offer(b, capacity, len(r.gpus)))
 		r.share(&cfg, capacity.Cores, capacity.MemoryFree)
-		cfg.Job, cfg.Part = r.given.job, r.given.part
+		cfg.Job, cfg.Part, cfg.Start = r.given.job, r.given.part, b.Start
 		if limit, _ := r.limit(); limit > 0 {
 			cfg.Until = clock.Now() + limit - time.Since(r.began)
 		}

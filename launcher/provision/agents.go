@@ -60,7 +60,11 @@ func (h *siteHost) newHub(ctx context.Context) error {
 	if r.site.PublicPort() != 0 {
 		boot.Program = r.s.Program
 	}
-	return h.startAgent(ctx, runs.KindHub, boot, t)
+	p, err := h.startAgent(ctx, runs.KindHub, boot, t)
+	if err == nil {
+		r.wg.Go(func() { h.watchHub(h.life(), p) })
+	}
+	return err
 }
 
 // startPilots starts the pilots of the host.
@@ -107,10 +111,16 @@ func (h *siteHost) startPilot(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := h.startAgent(ctx, runs.KindPilot, boot, *token); err != nil {
+	s := h.newStart()
+	boot.Start = s.number
+	p, err := h.startAgent(ctx, runs.KindPilot, boot, *token)
+	if err != nil {
 		return err
 	}
 	r.change(func(c *runs.SiteChanged) { c.Submitted++ })
+	if h.rental == nil { // an instance whose pilot does not join is replaced
+		r.wg.Go(func() { s.watch(h.life(), p) })
+	}
 	if len(h.hubs) == 0 {
 		r.wg.Go(func() { h.stayAttached(r.s.Life, boot.Socket, make(chan error, 1)) })
 	}
@@ -166,126 +176,78 @@ func (s *Shared) encodeBoot(boot bootrecord.Record, t wire.Token) ([]byte, error
 	return boot.Encode()
 }
 
-// startAgent starts a hub or a pilot on the host and watches over it.
-func (h *siteHost) startAgent(ctx context.Context, kind runs.Kind, boot bootrecord.Record, t wire.Token) error {
+// A process is that of an agent on a host.
+type process struct {
+	id     gat.JobID // empty when the answer that named it was lost
+	number int       // among the agents of its host, from 1
+	stderr string    // path of the file
+}
+
+// startAgent starts a hub or a pilot on the host.
+func (h *siteHost) startAgent(ctx context.Context, kind runs.Kind, boot bootrecord.Record, t wire.Token) (process, error) {
 	r := h.r
 	boot.Base, boot.Name = h.Base, h.Hostname
 	data, err := r.s.encodeBoot(boot, t)
 	if err != nil {
-		return err
+		return process{}, err
 	}
 	r.mu.Lock()
 	h.agents++
-	number := h.agents
-	stderrFile := path.Join(h.SessionDir(r.s.ID), r.fileName("stderr-%d", number))
+	p := process{number: h.agents, stderr: path.Join(h.SessionDir(r.s.ID), r.fileName("stderr-%d", h.agents))}
 	r.mu.Unlock()
 	seq, err := r.Record(kind, h.Behind, runs.What{Path: h.SessionDir(r.s.ID)})
 	if err != nil {
-		return err
+		return process{}, err
 	}
 	if kind == runs.KindHub {
-		h.hubStarted.Store(int32(number))
+		h.hubStarted.Store(int32(p.number))
 	}
-	var id gat.JobID
 	err = r.retry(ctx, h.Host, fmt.Sprintf("the start of a %s on %s", kind, h.Hostname), func() error {
 		ids, err := h.Gat.Submit(ctx, gat.JobSpec{
 			Name:   "zorilla-" + string(r.s.ID),
 			Argv:   []string{h.Binary, "agent", string(r.s.ID), "-"},
 			Stdin:  data,
-			Stderr: stderrFile,
+			Stderr: p.stderr,
 		})
 		if err == nil {
-			id = ids[0]
-		} else if errors.Is(err, gat.ErrUnsure) && ctx.Err() == nil && h.Has(ctx, stderrFile) {
+			p.id = ids[0]
+		} else if errors.Is(err, gat.ErrUnsure) && ctx.Err() == nil && h.Has(ctx, p.stderr) {
 			err = nil // it began: it joins, or is found to be late
 		}
 		return err
 	})
 	if err != nil {
-		return err
+		return process{}, err
 	}
-	if err := r.s.Run.Ledger.Confirm(seq, func(w *runs.What) { w.Job = string(id) }); err != nil {
-		return err
-	}
-	if h.rental == nil || kind == runs.KindHub { // an instance whose pilot does not join is replaced
-		r.wg.Go(func() { h.watch(h.life(), kind, id, number, stderrFile) })
-	}
-	return nil
+	return p, r.s.Run.Ledger.Confirm(seq, func(w *runs.What) { w.Job = string(p.id) })
 }
 
-// watch reports an agent that ends too early or never joins.
-func (h *siteHost) watch(ctx context.Context, kind runs.Kind, id gat.JobID, number int, stderrFile string) {
+// watchHub reports a hub that ends before the session does.
+func (h *siteHost) watchHub(ctx context.Context, p process) {
 	r := h.r
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	began, late := time.Now(), make(chan struct{})
-	timer := time.AfterFunc(joinPatience, func() { close(late) })
-	defer timer.Stop()
-	if kind == runs.KindPilot {
-		r.wg.Go(func() {
-			select {
-			case <-late:
-				if r.outstanding(began) {
-					h.neverJoined(fmt.Sprintf("was started and did not join within %v", joinPatience), h.lastOutput(ctx, stderrFile))
-				}
-			case <-ctx.Done():
-			}
-		})
-	}
-	if id == "" { // the answer that named it was lost
-		select {
-		case <-late:
-		case <-ctx.Done():
-		}
+	status, ok := h.awaitEnd(ctx, p)
+	if !ok || r.ending() {
 		return
 	}
-	for status, err := range h.Gat.Watch(ctx, id) {
-		if err != nil || !status.State.Final() {
-			continue
-		}
-		if kind == runs.KindHub && !r.ending() {
-			h.hubEnded.Store(int32(number))
-			text := h.lastOutput(ctx, stderrFile)
-			if err := denial.In(r.site.Name, h.Hostname, text, status.Exit); err != nil {
-				r.giveUp(err)
-			} else if text != "" {
-				r.warn(fmt.Sprintf("the hub on %s ended%s", h.Hostname, text))
-			}
-		}
-		if kind == runs.KindPilot && r.outstanding(began) && timer.Stop() {
-			text := h.lastOutput(ctx, stderrFile)
-			if err := denial.In(r.site.Name, h.Hostname, text, status.Exit); err != nil {
-				r.pilotFailed(err)
-			} else {
-				h.neverJoined("ended before it joined", text)
-			}
-		}
+	h.hubEnded.Store(int32(p.number))
+	text := h.lastOutput(ctx, p.stderr)
+	if err := denial.In(r.site.Name, h.Hostname, text, status.Exit); err != nil {
+		r.giveUp(err)
+	} else if text != "" {
+		r.warn(fmt.Sprintf("the hub on %s ended%s", h.Hostname, text))
 	}
 }
 
-// neverJoined handles a pilot that did not join. It replaces one that was killed or stopped
-// for too long. It does not replace one that printed an error, since the next would fail too.
-func (h *siteHost) neverJoined(what, output string) {
-	r := h.r
-	if output == "" || strings.Contains(output, bootrecord.LeaseEnded) {
-		r.mu.Lock()
-		again := r.replacePilot(h, fmt.Sprintf("a pilot on %s %s", h.Hostname, what))
-		if again {
-			r.gaveUp++
-		}
-		r.mu.Unlock()
-		if again {
-			return
+// awaitEnd waits for the end of an agent's process, and reports whether it saw it.
+func (h *siteHost) awaitEnd(ctx context.Context, p process) (gat.JobStatus, bool) {
+	if p.id != "" {
+		for status, err := range h.Gat.Watch(ctx, p.id) {
+			if err == nil && status.State.Final() {
+				return status, true
+			}
 		}
 	}
-	r.pilotFailed(fmt.Errorf("site %s: a pilot on %s %s%s", r.site.Name, h.Hostname, what, output))
-}
-
-// outstanding reports whether a pilot that was started at a time may not have joined yet.
-func (r *Site) outstanding(started time.Time) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return !r.finishing && started.After(r.allJoined) && r.status.Submitted > r.joined+r.gaveUp
+	return gat.JobStatus{}, false
 }
 
 // lastOutput returns an agent's error output, or a note that the disk is full, after a colon.

@@ -95,16 +95,16 @@ func (s *cloudSite) Build(ctx context.Context, platform string) error {
 func (s *cloudSite) Equip(ctx context.Context, id string, login *gat.Site) (cloud.Host, error) {
 	r := s.r
 	h := &siteHost{Host: &host.Host{Name: login.Name(), Behind: id, Gat: login}, r: r, upkeep: s, token: &s.token, bulk: true, rental: ctx}
-	err := r.installer.lookAt(ctx, h.Host, guest.Scratch)
+	err := r.installer.LookAt(ctx, h.Host, guest.Scratch)
 	if err == nil {
-		err = r.installer.bring(ctx, h.Host, false)
+		err = r.installer.Bring(ctx, h.Host, false)
 	}
 	if err != nil {
 		return nil, err
 	}
 	h.Hostname = id
 	r.add(h)
-	return rentedHost{h}, r.installer.hasPaths(ctx, h.Host)
+	return rentedHost{h}, r.installer.HasPaths(ctx, h.Host)
 }
 
 // A rentedHost is a [cloud.Host].

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/host"
+	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -65,4 +66,20 @@ type upkeep interface {
 	// halt ends processes that would not leave by themselves. It reports whether the host
 	// is known to be clean, so that no script has to look.
 	halt(ctx context.Context, h *siteHost) (clean bool, err error)
+}
+
+// An installSite is a site as its installer sees it.
+type installSite struct{ *Site }
+
+func (s installSite) Patience() time.Duration { return s.patience() }
+func (s installSite) State(name string)       { s.state(name) }
+func (s installSite) Sent(bytes int)          { s.moved(bytes, 0) }
+
+func (s installSite) Answered(platform string) {
+	s.heard()
+	s.change(func(c *runs.SiteChanged) { c.Platform = platform })
+}
+
+func (s installSite) Retry(ctx context.Context, h *host.Host, what string, do func() error) error {
+	return s.retry(ctx, h, what, do)
 }

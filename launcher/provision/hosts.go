@@ -11,6 +11,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/host"
+	"github.com/zorilla-grid/zorilla/launcher/install"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/words"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
@@ -41,7 +42,7 @@ type hostsSite struct{ r *Site }
 // deploy logs in, brings the pilot binary, starts the hub and the pilots.
 func (s hostsSite) deploy(ctx context.Context) error {
 	r := s.r
-	r.s.Pilots.Prefetch(usualPlatform)
+	r.s.Pilots.Prefetch(install.UsualPlatform)
 	r.state("connecting")
 	if err := r.gat.Login(ctx); err != nil {
 		return err
@@ -90,7 +91,7 @@ func (s hostsSite) configure(boot *bootrecord.Record) {
 func (s hostsSite) hostOf(p wire.Peer) (name string, cleaned bool) {
 	s.r.mu.Lock()
 	defer s.r.mu.Unlock()
-	if h := s.r.hostNamed(p.Name); h != nil {
+	if h := s.r.hostOf(p); h != nil {
 		name = h.Behind
 	}
 	return name, true
@@ -107,18 +108,30 @@ func (s hostsSite) pilotDown(p wire.Peer, reason string) {
 	unneeded := s.r.unneeded(reason)
 	s.r.mu.Lock()
 	defer s.r.mu.Unlock()
-	if h := s.r.hostNamed(p.Name); h != nil && unneeded && s.r.status.State != "failed" {
+	if started := s.r.starts[p.Start]; started != nil && started.replaced {
+		return
+	}
+	if h := s.r.hostOf(p); h != nil && unneeded && s.r.status.State != "failed" {
 		s.r.resting = append(s.r.resting, h)
 	} else {
 		s.r.replacePilot(h, goneText(p, reason))
 	}
 }
 
-func (s hostsSite) pilotDenied(err error) { s.r.pilotFailed(err) }
+func (s hostsSite) pilotDenied(err error) {
+	r := s.r
+	r.update(func() { r.gaveUp, r.err = r.gaveUp+1, err })
+	r.showFailure(err)
+}
 
 func (s hostsSite) giveUp(error) {
 	r := s.r
-	r.update(func() { r.gaveUp, r.resting = max(r.gaveUp, r.status.Submitted-r.joined), nil })
+	r.update(func() {
+		r.gaveUp, r.resting = max(r.gaveUp, r.status.Submitted-r.joined), nil
+		for _, started := range r.starts {
+			started.missed = !started.joined
+		}
+	})
 }
 
 // drain does nothing: pilots end when their hosts are cleaned.
@@ -156,7 +169,7 @@ func (h *siteHost) deployInner(ctx context.Context) error {
 	var wg sync.WaitGroup
 	var mu sync.Mutex
 	var errs []error
-	semaphore := make(chan struct{}, maxParallel)
+	semaphore := make(chan struct{}, install.MaxHosts)
 	for _, name := range r.site.Hosts {
 		wg.Go(func() {
 			semaphore <- struct{}{}
@@ -228,11 +241,11 @@ func (h *siteHost) loginBehind(ctx context.Context, name string) (*gat.Site, err
 func (h *siteHost) prepare(ctx context.Context) error {
 	r := h.r
 	r.add(h)
-	if err := r.installer.equip(ctx, h.Host, r.site.Keep); err != nil {
+	if err := r.installer.Equip(ctx, h.Host, r.site.Keep); err != nil {
 		r.s.Survey.Failed(r.site.Name)
 		return err
 	}
-	return r.installer.hasPaths(ctx, h.Host)
+	return r.installer.HasPaths(ctx, h.Host)
 }
 
 // add makes a host known to the final clean-up.

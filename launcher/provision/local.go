@@ -25,7 +25,7 @@ func (l localSite) deploy(ctx context.Context) error {
 	h := &siteHost{r: r, Host: &host.Host{Name: r.site.Name, Gat: r.gat}, upkeep: l}
 	r.heard()
 	h.Hostname, _ = os.Hostname()
-	if err := r.installer.hasPaths(ctx, h.Host); err != nil {
+	if err := r.installer.HasPaths(ctx, h.Host); err != nil {
 		return err
 	}
 	err := h.localScratch(ctx)

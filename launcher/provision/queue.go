@@ -10,6 +10,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/host"
+	"github.com/zorilla-grid/zorilla/launcher/install"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/bootrecord"
@@ -44,7 +45,7 @@ type queueSite struct {
 
 // newQueueSite starts the site's loop, which ends with the session's network.
 func newQueueSite(r *Site) *queueSite {
-	b := &queueSite{r: r, platform: usualPlatform, calls: make(chan loopCall), wake: make(chan struct{}, 1)}
+	b := &queueSite{r: r, platform: install.UsualPlatform, calls: make(chan loopCall), wake: make(chan struct{}, 1)}
 	r.wg.Go(newQueueLoop(b).run)
 	return b
 }
@@ -53,7 +54,7 @@ func newQueueSite(r *Site) *queueSite {
 // until ctx ends.
 func (b *queueSite) deploy(ctx context.Context) error {
 	r := b.r
-	r.s.Pilots.Prefetch(usualPlatform)
+	r.s.Pilots.Prefetch(install.UsualPlatform)
 	if err := CheckPublicHub(r.s.Sites, r.site); err != nil {
 		return fmt.Errorf("site %s: %w", r.site.Name, err)
 	}

@@ -60,16 +60,16 @@ func (b *queueSite) prepare(ctx context.Context) error {
 	r, head := b.r, b.head
 	r.add(head)
 	r.state("probing")
-	if err := r.installer.lookAt(ctx, head.Host, r.site.Scratch); err != nil {
+	if err := r.installer.LookAt(ctx, head.Host, r.site.Scratch); err != nil {
 		// Scratch of the compute nodes need not be there on the head node.
 		if r.site.Scratch == "" || ctx.Err() != nil || gat.ClassOf(err) != gat.Permanent {
 			return err
 		}
-		if err := r.installer.lookAt(ctx, head.Host, ""); err != nil {
+		if err := r.installer.LookAt(ctx, head.Host, ""); err != nil {
 			return err
 		}
 	}
-	if err := r.installer.hasPaths(ctx, head.Host); err != nil {
+	if err := r.installer.HasPaths(ctx, head.Host); err != nil {
 		return err
 	}
 	store := head.Host
@@ -77,7 +77,7 @@ func (b *queueSite) prepare(ctx context.Context) error {
 	case shared == "none":
 	case shared != "":
 		store = &host.Host{Name: head.Name, Gat: head.Gat, Beside: head.SessionDir(r.s.ID)}
-		if err := r.installer.lookAt(ctx, store, shared); err != nil {
+		if err := r.installer.LookAt(ctx, store, shared); err != nil {
 			return err
 		}
 		b.shared = store
@@ -90,7 +90,7 @@ func (b *queueSite) prepare(ctx context.Context) error {
 	if b.shared != nil && !r.site.NoHub {
 		head.publish = []string{b.hubsFile()}
 	}
-	if err := r.installer.bring(ctx, store, r.site.Keep); err != nil {
+	if err := r.installer.Bring(ctx, store, r.site.Keep); err != nil {
 		return err
 	}
 	head.Binary = store.Binary

@@ -13,6 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/worker/login"
 )
 
 //go:embed inside.sh
@@ -30,27 +31,40 @@ const callSoon = time.Second
 // scheduler.
 const bringTimeout = 2 * time.Minute
 
-// late handles jobs that run while their pilots do not call. If no pilot has ever reached the
-// hub, a firewall may be in the way: then it tries to call pilots through the scheduler.
-func (b *queueSite) late(ctx context.Context, ids []gat.JobID, reached bool) {
-	if !reached && b.head != nil {
-		err := b.looksInside(ctx, ids[0])
-		if err == nil {
-			b.call(func(l *queueLoop) { l.callInside(ids) })
-			return
-		}
-		b.r.s.Log.Info("no way through the scheduler", "site", b.r.site.Name, "error", err)
+// slow handles jobs that run while their pilots do not call, and whose lines of setup may be the reason.
+func (b *queueSite) slow(ctx context.Context, ids []gat.JobID, reached bool) {
+	if reached || !b.tryInside(ctx, ids, "! "+login.SetupRuns) {
+		b.r.noteSlowSetup()
 	}
-	b.failed(ctx, ids, func(id gat.JobID) error {
-		return fmt.Errorf("job %s runs, and its pilot did not call the hub (%s) within %v", id, b.hubText(), joinPatience)
-	})
 }
 
-// looksInside runs a command that does nothing where a job runs.
-func (b *queueSite) looksInside(ctx context.Context, id gat.JobID) error {
+// late handles jobs that run while their pilots do not call.
+func (b *queueSite) late(ctx context.Context, ids []gat.JobID, reached bool) {
+	if reached || !b.tryInside(ctx, ids, "exit 0") {
+		b.failed(ctx, ids, func(id gat.JobID) error {
+			return fmt.Errorf("job %s runs, and its pilot did not call the hub (%s) within %v", id, b.hubText(), joinPatience+setupPatience(b.r.site))
+		})
+	}
+}
+
+// tryInside is for when no pilot has ever reached the hub: a firewall may be in the way. If a
+// script succeeds where a job runs, pilots are called through the scheduler from then on.
+func (b *queueSite) tryInside(ctx context.Context, ids []gat.JobID, script string) (switched bool) {
+	if b.head == nil {
+		return false
+	}
 	ctx, cancel := context.WithTimeout(ctx, attachTimeout)
 	defer cancel()
-	return b.runInside(ctx, id, 0, gat.Command{Argv: []string{"/bin/sh", "-c", "exit 0"}})
+	if err := b.runInside(ctx, ids[0], 0, gat.Command{Argv: []string{"/bin/sh", "-c", script}}); err != nil {
+		b.r.s.Log.Info("pilots are not called through the scheduler", "site", b.r.site.Name, "error", err)
+		return false
+	}
+	b.call(func(l *queueLoop) {
+		if switched = !l.reached; switched {
+			l.callInside(ids)
+		}
+	})
+	return switched
 }
 
 // bringInside hands the pilot's program, from the head node, to the start of a pilot that
@@ -119,7 +133,7 @@ func (b *queueSite) stayInside(ctx context.Context, id gat.JobID, node int) {
 		switch {
 		case b.r.ending():
 			return
-		case errors.Is(err, gat.ErrCannot) || linked.IsZero() && time.Since(began) > joinPatience:
+		case errors.Is(err, gat.ErrCannot) || linked.IsZero() && time.Since(began) > joinPatience+setupPatience(b.r.site):
 			b.failed(ctx, []gat.JobID{id}, func(id gat.JobID) error {
 				return fmt.Errorf("the pilot of job %s cannot be called through the scheduler: %w", id, err)
 			})
@@ -127,7 +141,7 @@ func (b *queueSite) stayInside(ctx context.Context, id gat.JobID, node int) {
 		case errors.Is(err, errNoAgent) && !linked.IsZero():
 			b.r.s.Agent.Do(func(now time.Duration, n *core.Node) { n.Gone(now, linked, "it was killed") })
 			return
-		case time.Since(began) > b.r.lease():
+		case !linked.IsZero() && time.Since(began) > b.r.lease():
 			return
 		}
 		select {

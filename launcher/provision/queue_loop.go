@@ -69,12 +69,13 @@ func newQueueLoop(b *queueSite) *queueLoop {
 		Lost:     maxRestarts * site.PilotCount(),
 		Patience: cmp.Or(site.Patience, sites.DefaultPatience),
 		Join:     joinPatience,
+		Setup:    setupPatience(b.r.site),
 		Settle:   b.r.s.Idle,
 		Cores:    site.Resources().Cores,
 		CoreTime: time.Duration(site.MaxCoreHours * float64(time.Hour)),
 	}
 	if site.NoHub {
-		limits.Join = callSoon
+		limits.Join, limits.Setup = callSoon, 0
 	}
 	return &queueLoop{b: b, r: b.r, queue: queue.New(limits), inside: site.NoHub, ownTokens: make(map[gat.JobID]string)}
 }
@@ -183,6 +184,8 @@ func (l *queueLoop) do(d queue.Do) {
 		}
 	case len(d.Late) > 0:
 		l.spawn(func(ctx context.Context) { b.late(ctx, d.Late, reached) })
+	case len(d.Slow) > 0:
+		l.spawn(func(ctx context.Context) { b.slow(ctx, d.Slow, reached) })
 	}
 	if len(d.Ended) > 0 && l.wasAway() {
 		l.queue.Drop(d.Ended)

@@ -9,8 +9,10 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/host"
+	"github.com/zorilla-grid/zorilla/launcher/install"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/words"
+	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
 // retry repeats a step of preparing a host after transient errors: until the lease ends while
@@ -93,6 +95,43 @@ func (r *Site) restartPilot(h *siteHost) {
 	})
 }
 
+// sessionJoins is how often each pilot of a host may come again in a session that stays.
+const sessionJoins = 1000
+
+// unneeded reports whether a pilot that is gone is no loss: it comes again when there is work.
+func (r *Site) unneeded(reason string) bool {
+	return !r.s.OneJob && (reason == core.NoWork || reason == core.LeaseOver || r.s.Jobs.Unused())
+}
+
+// nudge starts the pilots again that were not needed, when there is work for them.
+func (s hostsSite) nudge() {
+	r := s.r
+	r.mu.Lock()
+	some := r.mayWake() && !r.needsUser
+	r.mu.Unlock()
+	if some {
+		some, _ = r.s.Jobs.Wants(time.Now(), r.site.Name)
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for ; some && len(r.resting) > 0 && r.deploying < install.MaxHosts && !r.s.Jobs.Over(); r.resting = r.resting[1:] {
+		r.restartPilot(r.resting[0])
+	}
+}
+
+// mayWake reports whether pilots rest at a site that is not known to be out of reach. The lock is held.
+func (r *Site) mayWake() bool {
+	return len(r.resting) > 0 && (r.status.State != "detached" || r.err == nil)
+}
+
+// forgive forgets a host's losses of long ago: a session that stays loses its agents whenever this
+// machine sleeps. The site's lock is held.
+func (h *siteHost) forgive() {
+	if !h.r.s.OneJob && time.Since(h.forgiven) > h.r.patience() {
+		h.restarts, h.hubRestarts, h.restores, h.forgiven = 0, 0, 0, time.Now().Round(0)
+	}
+}
+
 // revive starts an agent in the place of one that is gone. An agent that is leaving may remove
 // the session's directory meanwhile; then revive prepares the host and tries again.
 func (h *siteHost) revive(ctx context.Context, start func() error) error {
@@ -139,17 +178,17 @@ func (s hostsSite) restore(ctx context.Context, h *siteHost) error {
 	}
 	// Others read what is known of h: it must stay as it is.
 	again := &host.Host{Name: h.Name, Behind: h.Behind, Gat: h.Gat}
-	if err := r.installer.lookAt(ctx, again, h.Scratch); err != nil {
+	if err := r.installer.LookAt(ctx, again, h.Scratch); err != nil {
 		return err
 	}
 	store := again
 	if h.store != nil {
 		store = &host.Host{Name: h.Name, Gat: h.Gat, Beside: again.SessionDir(r.s.ID)}
-		if err := r.installer.lookAt(ctx, store, h.store.Scratch); err != nil {
+		if err := r.installer.LookAt(ctx, store, h.store.Scratch); err != nil {
 			return err
 		}
 	}
-	if err := r.installer.bring(ctx, store, path.Dir(h.Binary) == store.Base); err != nil {
+	if err := r.installer.Bring(ctx, store, path.Dir(h.Binary) == store.Base); err != nil {
 		return err
 	}
 	again.Binary = store.Binary

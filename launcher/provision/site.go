@@ -13,6 +13,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/denial"
+	"github.com/zorilla-grid/zorilla/launcher/install"
 	"github.com/zorilla-grid/zorilla/launcher/resume"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -23,11 +24,8 @@ import (
 
 // Bounds on what is done for one site.
 const (
-	maxReason    = 600              // bytes of why something is left, which each host may add to
-	maxRestarts  = 3                // of pilots and hubs that died, for each host
-	joinPatience = 60 * time.Second // from the start of a pilot to its joining, where there is no queue
-	maxParallel  = 10               // hosts behind a site's own that are brought up at once
-	maxUploads   = 2                // of them that are sent the pilot at once: all goes over one login, and what pilots that are up say waits behind it
+	maxReason   = 600 // bytes of why something is left, which each host may add to
+	maxRestarts = 3   // of pilots and hubs that died, for each host
 )
 
 // A Site is one site's part in a session: its login, the hosts used there, and
@@ -43,28 +41,30 @@ type Site struct {
 	earlier *resume.Site // nil: no earlier launcher has made anything here
 	awayAt  atomic.Int64 // see wasAway; seconds since 1970
 
-	installer installer
+	installer *install.Installer
 	logs      logFetcher
 
 	most       atomic.Int64 // workers that its pilots may have, see TellBound; 0: no bound is known
+	slowSetup  atomic.Bool  // see noteSlowSetup
 	gpusChosen atomic.Bool  // the scheduler gives pilots GPUs of the wanted model
 
 	// mu guards what follows. Its holder waits for nothing: see the package comment.
 	mu        sync.Mutex
 	status    runs.SiteChanged
 	sent, got int64
-	hosts     []*siteHost // where something was or may have been made
-	resting   []*siteHost // one for each pilot that is to come again when there is work
-	needsUser bool        // they cannot before somebody logs in again
-	looked    error       // why the first look at a host of unknown kind failed
-	asked     time.Time   // when the first of them was told to do something
-	answered  bool        // one of them has done something
-	deploying int         // things under way that may bring pilots
-	joined    int         // pilots that have ever been up
-	allJoined time.Time   // no pilot that was started before is still to join
-	gaveUp    int         // pilots that never came up
-	err       error       // why the site failed
-	unclean   error       // why something may have stayed behind
+	hosts     []*siteHost            // where something was or may have been made
+	starts    map[uint32]*pilotStart // of pilots, by their numbers
+	resting   []*siteHost            // one for each pilot that is to come again when there is work
+	needsUser bool                   // they cannot before somebody logs in again
+	looked    error                  // why the first look at a host of unknown kind failed
+	asked     time.Time              // when the first of them was told to do something
+	answered  bool                   // one of them has done something
+	deploying int                    // things under way that may bring pilots
+	joined    int                    // pilots that have ever been up
+	lastJoin  time.Time              // of the newest of them
+	gaveUp    int                    // pilots that never came up
+	err       error                  // why the site failed
+	unclean   error                  // why something may have stayed behind
 	finishing bool
 	remains   []core.Remains // on nodes of a cluster
 	again     chan struct{}  // closed, and replaced, when somebody logged in again
@@ -81,9 +81,11 @@ func New(s *Shared, site *sites.Site) (*Site, error) {
 	}
 	r := &Site{
 		s: s, site: site, earlier: s.Earlier[site.Name], number: len(s.made), gat: g, deploying: 1, again: make(chan struct{}),
+		starts: make(map[uint32]*pilotStart),
 		status: runs.SiteChanged{Site: site.Name, Wanted: site.PilotCount()},
 	}
-	r.installer, r.logs.r = installer{r, make(chan struct{}, maxUploads)}, r
+	r.installer = install.New(install.Session{ID: s.ID, Ledger: s.Run.Ledger, Pilots: s.Pilots, Survey: s.Survey, Log: s.Log}, installSite{r})
+	r.logs.r = r
 	r.kind = kindOf(r)
 	s.made = append(s.made, r)
 	return r, nil
@@ -228,8 +230,11 @@ func (r *Site) PilotUp(p wire.Peer) {
 		return // it only came to say why there is no pilot
 	}
 	r.mu.Lock()
-	r.joined++
-	if h := r.hostNamed(p.Name); h != nil && !r.finishing {
+	r.joined, r.lastJoin = r.joined+1, time.Now()
+	if s := r.starts[p.Start]; s != nil {
+		s.join()
+	}
+	if h := r.hostOf(p); h != nil && !r.finishing {
 		r.wg.Go(func() { h.bypassHub(h.life()) })
 	}
 	r.mu.Unlock()
@@ -256,9 +261,6 @@ func (r *Site) PilotDown(p wire.Peer, reason string) {
 		return
 	}
 	r.change(func(c *runs.SiteChanged) {
-		if r.deploying == 0 && c.Submitted <= r.joined+r.gaveUp {
-			r.allJoined = time.Now()
-		}
 		c.Up = max(0, c.Up-1)
 		c.Slots = max(0, c.Slots-int(p.Offer.Slots))
 	})
@@ -272,10 +274,13 @@ func goneText(p wire.Peer, reason string) string {
 	return fmt.Sprintf("a pilot on %s is gone (%s)", p.Name, cmp.Or(reason, "no reason known"))
 }
 
-// hostNamed returns the host with pilots that has this host name. The lock is held.
-func (r *Site) hostNamed(name string) *siteHost {
-	for _, h := range r.hosts {
-		if h.Hostname == name && h.pilots > 0 {
+// hostOf returns the host on which a pilot was started, or nil. The lock is held.
+func (r *Site) hostOf(p wire.Peer) *siteHost {
+	if s := r.starts[p.Start]; s != nil {
+		return s.h
+	}
+	for _, h := range r.hosts { // an earlier launcher has started it
+		if h.Hostname == p.Name && h.pilots > 0 {
 			return h
 		}
 	}
@@ -291,12 +296,8 @@ func (r *Site) Behind(p wire.Peer) string {
 	return name
 }
 
-// pilotFailed counts a pilot that was submitted and never joined.
-func (r *Site) pilotFailed(err error) {
-	r.update(func() {
-		r.gaveUp++
-		r.err = err
-	})
+// showFailure tells why a pilot has not joined.
+func (r *Site) showFailure(err error) {
 	r.change(func(c *runs.SiteChanged) {
 		if c.Up == 0 {
 			c.State = "failed"

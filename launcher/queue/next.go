@@ -21,6 +21,10 @@ type Do struct {
 	// when nothing else can be done.
 	Late, Ended []gat.JobID
 
+	// Slow are jobs that would be late but for [Limits.Setup]. Each is told of again after
+	// every [Limits.Join].
+	Slow []gat.JobID
+
 	// Drain tells, once, that pilots that are up are to leave.
 	Drain bool
 
@@ -50,9 +54,13 @@ func (q *Queue) Next(now time.Time) (d Do) {
 		case j.pending() == 0 || j.late || len(j.up) > 0:
 		case j.state == gat.Held && due(j.since.Add(q.lim.Patience)):
 			q.close(fmt.Errorf("job %s was held for %v: %s", j.id, q.lim.Patience, orUnknown(j.reason)))
-		case j.state == gat.Running && j.reason == "" && due(j.since.Add(q.lim.Join)):
+		case j.state == gat.Running && j.reason == "" && due(j.since.Add(q.lim.Join+q.lim.Setup)):
 			j.late = true
 			d.Late = append(d.Late, j.id)
+		case j.state == gat.Running && j.reason == "" && due(j.since.Add(q.lim.Join)) && due(j.slow.Add(q.lim.Join)):
+			j.slow = now
+			d.Slow = append(d.Slow, j.id)
+			due(now.Add(q.lim.Join))
 		case j.state.Final() && due(j.since.Add(q.grace(j))):
 			j.late = true
 			d.Ended = append(d.Ended, j.id)

@@ -34,6 +34,7 @@ type Limits struct {
 	Lost     int           // how many lost pilots are replaced
 	Patience time.Duration // with jobs that are held, and with submissions that are refused
 	Join     time.Duration // from the start of a job to the call of its pilot
+	Setup    time.Duration // more than Join, for lines of setup
 	Settle   time.Duration // without work for them, before queued jobs are cancelled; 0 means a moment
 
 	Cores    int           // a pilot counts for so many; 0 means what it offers
@@ -81,6 +82,7 @@ type job struct {
 	start  time.Time // when the scheduler expects it to start; zero when it does not tell
 	gone   bool      // the queue has no record of it any more
 	late   bool      // it was told of that its pilot does not call
+	slow   time.Time // when it was last told of as slow
 
 	up     map[wire.NodeID]pilot
 	joined int // pilots that have called, at most pilots
@@ -363,8 +365,8 @@ func (q *Queue) Resize(pilots, cores int) {
 	q.lim.Pilots, q.lim.Cores = pilots, cores
 }
 
-// SetJoin changes how long after the start of a job its pilot is late.
-func (q *Queue) SetJoin(d time.Duration) { q.lim.Join = d }
+// SetJoin changes how long after the start of a job its pilot is late, its lines of setup included.
+func (q *Queue) SetJoin(d time.Duration) { q.lim.Join, q.lim.Setup = d, 0 }
 
 // GiveUp submits nothing more and cancels what is queued. The first error that is
 // given stays.

@@ -177,6 +177,19 @@ func TestJoin(t *testing.T) {
 	x.pass(2 * time.Second).submit(1)
 }
 
+// With lines of setup the job is told of as slow each minute, until their time is over too.
+func TestJoinAfterSetup(t *testing.T) {
+	x := begin(t, queue.Limits{Pilots: 2, Lost: 9, Setup: 2 * time.Minute})
+	ids := x.submit(2)
+	x.told(gat.Running, "", ids...)
+	x.pass(59 * time.Second).want(queue.Do{})
+	x.pass(2 * time.Second).want(queue.Do{Slow: ids})
+	x.pass(59 * time.Second).want(queue.Do{})
+	x.Up(x.now, ids[0], node(1), 1)
+	x.pass(2 * time.Second).want(queue.Do{Slow: ids[1:]})
+	x.pass(time.Minute).want(queue.Do{Late: ids[1:]})
+}
+
 // Three jobs in a row without a pilot are the end of it, unless others are there.
 func TestFailedStarts(t *testing.T) {
 	x := begin(t, queue.Limits{Pilots: 4, Lost: 9})

@@ -201,7 +201,7 @@ func (n *Node) deliver(now time.Duration, l *Link, from wire.Address, m wire.Mes
 }
 
 func (r *routing) hello() *wire.Hello {
-	return &wire.Hello{Version: wire.ProtocolVersion, Offer: r.Config.Offer, Platform: r.Config.Platform, Name: r.Config.Name, Hubs: r.locality.Hubs, Job: r.Config.Job, Part: r.Config.Part}
+	return &wire.Hello{Version: wire.ProtocolVersion, Offer: r.Config.Offer, Platform: r.Config.Platform, Name: r.Config.Name, Hubs: r.locality.Hubs, Job: r.Config.Job, Part: r.Config.Part, Start: r.Config.Start}
 }
 
 // NextHop returns the neighbour that is next on the way to a hub. The node must be a

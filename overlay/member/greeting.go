@@ -22,7 +22,7 @@ func (n *Node) receiveGreeting(now time.Duration, l *Link, m wire.Message) bool 
 			return true
 		}
 		p := *l.Peer
-		p.Offer, p.Platform, p.Name, p.Job, p.Part = m.Offer, m.Platform, m.Name, m.Job, m.Part
+		p.Offer, p.Platform, p.Name, p.Job, p.Part, p.Start = m.Offer, m.Platform, m.Name, m.Job, m.Part, m.Start
 		if p != *l.Peer {
 			l.Peer = &p
 		}

@@ -36,8 +36,9 @@ type Config struct {
 	Name     string     // the host's, for people
 	Offer    wire.Offer // without slots no workers
 	Platform string     // such as "linux/amd64"
-	Job      string     // the scheduler's job that the node runs in, and Part as in [wire.Peer]
+	Job      string     // the scheduler's job that the node runs in; Part and Start as in [wire.Peer]
 	Part     uint32
+	Start    uint32
 	Role     wire.Role
 
 	// Lease is how long a pilot or hub lives without a sign of life from those

@@ -49,7 +49,7 @@ func (ps *peers) addPath(from wire.NodeID, p wire.Peer) {
 // launcher all of it, where links of pilots are those to their hubs.
 func (n *Node) Overview() Overview {
 	o := overviewer{n: n, seen: make(map[wire.NodeID]bool), at: make(map[[2]wire.NodeID]int)}
-	o.node(wire.Peer{ID: n.Config.ID, Role: n.Config.Role, Site: n.Config.Site, Name: n.Config.Name, Offer: n.Config.Offer, Platform: n.Config.Platform, Job: n.Config.Job, Part: n.Config.Part}, n.routing.locality.Hubs, false)
+	o.node(wire.Peer{ID: n.Config.ID, Role: n.Config.Role, Site: n.Config.Site, Name: n.Config.Name, Offer: n.Config.Offer, Platform: n.Config.Platform, Job: n.Config.Job, Part: n.Config.Part, Start: n.Config.Start}, n.routing.locality.Hubs, false)
 	for _, l := range n.list {
 		path := l.Peer.Path
 		if l.Routed {

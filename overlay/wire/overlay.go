@@ -75,6 +75,9 @@ type Peer struct {
 	Path Path   `cbor:"7,keyasint,omitempty"`
 	RTT  uint32 `cbor:"8,keyasint,omitempty"`  // microseconds; 0 is unknown
 	Part uint32 `cbor:"10,keyasint,omitempty"` // which of Job's hosts the node is on, if it has several
+	// Start is the number that the launcher gave a pilot that it started itself, else 0.
+	// Names do not tell pilots apart: a host may have several, and hosts may have one name.
+	Start uint32 `cbor:"11,keyasint,omitempty"`
 	// Job is the scheduler's name of the job that the node runs in, if any. A
 	// job that a scheduler runs again has a new node under the same name.
 	Job string `cbor:"9,keyasint,omitempty"`
@@ -107,9 +110,10 @@ type Hello struct {
 	Name     string `cbor:"4,keyasint,omitempty"`
 	// Hubs are those that relay to the sender, best first, as far as it knows:
 	// the first one speaks for it. Said again when they change.
-	Hubs []NodeID `cbor:"5,keyasint,omitempty"`
-	Job  string   `cbor:"6,keyasint,omitempty"` // as in [Peer], and so is Part
-	Part uint32   `cbor:"7,keyasint,omitempty"`
+	Hubs  []NodeID `cbor:"5,keyasint,omitempty"`
+	Job   string   `cbor:"6,keyasint,omitempty"` // as in [Peer], and so are Part and Start
+	Part  uint32   `cbor:"7,keyasint,omitempty"`
+	Start uint32   `cbor:"8,keyasint,omitempty"`
 }
 
 // Kind implements [Message].

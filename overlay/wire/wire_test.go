@@ -40,7 +40,7 @@ var (
 	jobID  = wire.JobID{0xaa, 0xbb, 15: 0xcc}
 	digest = wire.Digest{1, 2, 3, 31: 0xff}
 	peer   = wire.Peer{ID: id(7), Role: wire.RolePilot, Site: "das5", Name: "node001",
-		Offer: wire.Offer{Slots: 16, Cores: 32, Memory: 64 << 30, Disk: 1 << 40, GPUs: 2}, Platform: "linux/amd64", Path: wire.PathSSH, RTT: 1500, Job: "4711_3", Part: 5}
+		Offer: wire.Offer{Slots: 16, Cores: 32, Memory: 64 << 30, Disk: 1 << 40, GPUs: 2}, Platform: "linux/amd64", Path: wire.PathSSH, RTT: 1500, Job: "4711_3", Part: 5, Start: 9}
 	advert = wire.Advert{Job: jobID, Epoch: 1, Seq: 3, Primary: id(1), Order: 9, Open: 40,
 		Needs: wire.Requirements{Cores: 2, Memory: 4 << 30, Disk: 1 << 30, GPUs: 1, Platforms: []string{"linux/amd64", "linux/arm64"}, Runtime: "jvm", Walltime: 2 * time.Hour, Exclusive: true},
 		Lease: 10 * time.Minute, Hubs: []wire.NodeID{id(2)}, To: []wire.Ask{{Node: id(4), Workers: 12}, {Node: id(5)}}, Hops: 3, Author: &author, Mandate: &mandate}
@@ -72,7 +72,7 @@ var flooded = func() wire.Advert {
 
 // samples holds every message with every field set.
 var samples = []wire.Message{
-	&wire.Hello{Version: 1, Offer: peer.Offer, Platform: "linux/amd64", Name: "node001", Hubs: []wire.NodeID{id(2), id(3)}, Job: "4711_3", Part: 5},
+	&wire.Hello{Version: 1, Offer: peer.Offer, Platform: "linux/amd64", Name: "node001", Hubs: []wire.NodeID{id(2), id(3)}, Job: "4711_3", Part: 5, Start: 9},
 	&wire.Welcome{Peers: []wire.Peer{peer}, Down: []wire.NodeID{id(9)}, Adverts: []*wire.Advert{&flooded}, Quiet: time.Second, Place: &coordinate},
 	&wire.PeersChanged{Up: []wire.Peer{peer}, Down: []wire.NodeID{id(9)}, Why: []string{"walltime"}},
 	&wire.Ping{Seq: 5, Quiet: 2 * time.Second},

@@ -100,6 +100,7 @@ type Record struct {
 	Cache int64 `json:"cache,omitempty"`
 
 	Name   string `json:"name,omitempty"`   // the host's name; empty asks the system
+	Start  uint32 `json:"start,omitempty"`  // see [wire.Peer]
 	Slots  int    `json:"slots,omitempty"`  // 0 means one per core
 	Cores  int    `json:"cores,omitempty"`  // cores offered; 0 means all usable ones
 	Memory int64  `json:"memory,omitempty"` // bytes offered; 0 means nine tenths of the machine's

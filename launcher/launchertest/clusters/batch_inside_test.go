@@ -2,6 +2,7 @@ package clusters_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -43,6 +44,32 @@ func TestThroughTheScheduler(t *testing.T) {
 			t.Logf("the run took %v", time.Since(began))
 			launchertest.WantOK(t, r)
 			onNodes(b, c, r, 2)
+			c.NoLeftovers(t)
+		})
+	}
+}
+
+// A pilot that has not called after a minute may be behind a firewall, or in its lines of setup.
+func TestSilentPilot(t *testing.T) {
+	t.Parallel()
+	const inside, slow = "called through the scheduler", "its lines of setup run first"
+	for name, test := range map[string]struct {
+		spec             testbed.Spec
+		setup, says, not string
+	}{
+		"firewall":   {testbed.Spec{Name: "aster", System: testbed.Slurm, Nodes: 2, Walled: true}, "true", inside, slow},
+		"slow setup": {testbed.Spec{Name: "lotus", System: testbed.Slurm, Nodes: 2}, "sleep 75", slow, inside},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c, b := launchertest.Cluster(t, test.spec)
+			x := b.Start(launcher.Job{App: b.Script("hostname\n"), Workers: 2}, launchertest.SiteOf(c, fmt.Sprintf("setup = [%q]", test.setup)), launchertest.Often)
+			launchertest.WantOK(t, x.End(3*time.Minute))
+			told := func(text string) int {
+				return x.Count(func(e runs.Event) bool { return strings.Contains(fmt.Sprint(e.Data), text) })
+			}
+			if told(test.says) != 1 || told(test.not) != 0 {
+				t.Errorf("want to be told %q once, and never %q", test.says, test.not)
+			}
 			c.NoLeftovers(t)
 		})
 	}

@@ -13,8 +13,11 @@ import (
 	"time"
 )
 
-// setupPatience bounds the lines of a site's setup, all together.
-const setupPatience = 10 * time.Minute
+// SetupPatience bounds the lines of a site's setup, all together. A pilot joins after them.
+const SetupPatience = 10 * time.Minute
+
+// SetupRuns is a command for sh that succeeds while lines of setup run on its host, if that has /proc.
+const SetupRuns = `grep -qs 'gat_mar[k]=' /proc/[0-9]*/cmdline`
 
 // Functions that start files define for people, and do not hand on to programs: lines
 // that call them get them first.
@@ -56,7 +59,7 @@ func (e *SetupError) Error() string {
 // the end. They have no input, and what they print is kept only as long as it takes to
 // say why one failed.
 func (s *Shells) Setup(ctx context.Context, env, lines []string) ([]string, error) {
-	ctx, cancel := context.WithTimeout(ctx, setupPatience)
+	ctx, cancel := context.WithTimeout(ctx, SetupPatience)
 	defer cancel()
 	shell, how := "/bin/sh", "set -e"
 	for _, dir := range append(strings.Split(lookup(env, "PATH"), ":"), "/bin", "/usr/bin", "/usr/local/bin") {
@@ -86,7 +89,7 @@ func (s *Shells) Setup(ctx context.Context, env, lines []string) ([]string, erro
 		return settle(list, env), nil
 	}
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		return nil, fmt.Errorf("the lines of setup did not end within %v", setupPatience)
+		return nil, fmt.Errorf("the lines of setup did not end within %v", SetupPatience)
 	}
 	failed := &SetupError{}
 	if e, ok := errors.AsType[*exec.ExitError](err); ok {

@@ -1,4 +1,4 @@
-package provision
+package install
 
 import (
 	"context"
@@ -20,25 +20,24 @@ func NewSurvey(paths []string, list []*sites.Site) *survey.Survey {
 	hosts := make(map[string]int)
 	for _, site := range list {
 		if site.After == 0 {
-			hosts[site.Name] = min(max(1, len(site.Hosts)), maxParallel)
+			hosts[site.Name] = min(max(1, len(site.Hosts)), MaxHosts)
 		}
 	}
 	return survey.New(paths, hosts)
 }
 
-// hasPaths returns an error for a host that lacks paths of the command which another one has. A
+// HasPaths returns an error for a host that lacks paths of the command which another one has. A
 // head node answers for the nodes of its queue.
-func (in *installer) hasPaths(ctx context.Context, h *host.Host) error {
-	r := in.r
-	paths := r.s.Survey.Paths()
-	if len(paths) == 0 || h.Behind == "" && len(r.site.Hosts) > 0 {
+func (in *Installer) HasPaths(ctx context.Context, h *host.Host) error {
+	paths := in.session.Survey.Paths()
+	if len(paths) == 0 || h.Behind == "" && len(in.site.Spec().Hosts) > 0 {
 		return nil
 	}
 	look, cancel := context.WithTimeout(ctx, pathsTimeout)
 	defer cancel()
 	digits, err := h.Script(look, survey.Script, nil, paths...)
 	if err != nil {
-		r.s.Log.Info("paths not looked for", "host", h.Name, "error", err)
+		in.session.Log.Info("paths not looked for", "host", h.Name, "error", err)
 	}
-	return r.s.Survey.Answer(ctx, r.site.Name, h.Name, string(digits))
+	return in.session.Survey.Answer(ctx, in.site.Spec().Name, h.Name, string(digits))
 }
