@@ -13,6 +13,10 @@ import (
 // stayTimeout bounds one request that results stay: a hub may have to fetch them first.
 const stayTimeout = 5 * time.Minute
 
+// stayRedial is how long such a request waits for a way to its node: a login that broke is
+// back within seconds.
+const stayRedial = 10 * time.Second
+
 // A StayFunc does what a node asks for with a [wire.Stay].
 type StayFunc func(ctx context.Context, from wire.NodeID, m *wire.Stay) (wire.Stayed, error)
 
@@ -45,7 +49,7 @@ func (a *Agent) AskToStay(ctx context.Context, node wire.NodeID, m *wire.Stay) (
 	var none wire.Stayed
 	ctx, cancel := context.WithTimeout(ctx, stayTimeout)
 	defer cancel()
-	s, err := a.OpenStream(ctx, node, wire.StreamStay)
+	s, err := a.openStay(ctx, node)
 	if err != nil {
 		return none, err
 	}
@@ -66,4 +70,20 @@ func (a *Agent) AskToStay(ctx context.Context, node wire.NodeID, m *wire.Stay) (
 		return none, fmt.Errorf("node %s does not keep them: %s", node.Short(), answer.Error)
 	}
 	return *answer, nil
+}
+
+// openStay opens the stream of a request, and tries again while there is no way. The request
+// itself is never repeated: it moves files.
+func (a *Agent) openStay(ctx context.Context, node wire.NodeID) (*transport.Stream, error) {
+	for began := time.Now(); ; {
+		s, err := a.OpenStream(ctx, node, wire.StreamStay)
+		if err == nil || time.Since(began) >= stayRedial {
+			return s, err
+		}
+		select {
+		case <-time.After(time.Second / 2):
+		case <-ctx.Done():
+			return nil, err
+		}
+	}
 }

@@ -1,0 +1,71 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"runtime"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/ca"
+	"github.com/zorilla-grid/zorilla/overlay/transport"
+	"github.com/zorilla-grid/zorilla/overlay/transport/memnet"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// A request that results stay waits for a link that is down at that moment, but not for ever.
+func TestStayWaitsForLink(t *testing.T) {
+	// The multiplexer's pool must hold no timers from outside the bubble, nor keep those from inside.
+	emptyPools := func() { runtime.GC(); runtime.GC() }
+	emptyPools()
+	defer emptyPools()
+	synctest.Test(t, func(t *testing.T) {
+		authority, err := ca.NewAuthority("abcdefgh", 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		node := func(role wire.Role) *Agent {
+			id, err := authority.Identity(role, "lab")
+			if err != nil {
+				t.Fatal(err)
+			}
+			a := New(nil, nil)
+			if a.ep, err = transport.New(transport.Config{Identity: id, Handlers: a.Handlers()}); err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(func() { a.ep.Close() })
+			return a
+		}
+		home, hub := node(wire.RoleLauncher), node(wire.RoleHub)
+		hub.HandleStay(func(context.Context, wire.NodeID, *wire.Stay) (wire.Stayed, error) {
+			return wire.Stayed{Place: "/tmp/results"}, nil
+		})
+		request := &wire.Stay{Job: wire.JobID{1}, Primary: home.ep.ID(), Lease: time.Hour, Bundle: 1, Tasks: []wire.TaskNumber{{Number: 7}}}
+
+		began := time.Now()
+		if _, err := home.AskToStay(t.Context(), hub.ep.ID(), request); !errors.Is(err, transport.ErrNoRoute) || time.Since(began) != stayRedial {
+			t.Errorf("without a link: %v after %v", err, time.Since(began))
+		}
+
+		lan, at := memnet.New(time.Millisecond), netip.MustParseAddrPort("198.51.100.1:4000")
+		l, err := lan.Host(at.Addr(), memnet.Rules{}).Listen(at.Port())
+		if err != nil {
+			t.Fatal(err)
+		}
+		go hub.ep.Serve(t.Context(), l, transport.TCP)
+		time.AfterFunc(stayRedial/2, func() {
+			conn, err := lan.Host(at.Addr().Next(), memnet.Rules{}).Dial(t.Context(), 0, at)
+			if err == nil {
+				_, err = home.ep.Connect(t.Context(), conn, transport.TCP, transport.Options{})
+			}
+			if err != nil {
+				t.Error(err)
+			}
+		})
+		if answer, err := home.AskToStay(t.Context(), hub.ep.ID(), request); err != nil || answer.Place != "/tmp/results" {
+			t.Errorf("with a link that comes late: %+v, %v", answer, err)
+		}
+	})
+}
