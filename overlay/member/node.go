@@ -89,10 +89,9 @@ type Node struct {
 	Board       flood.Board // the adverts that are open
 
 	pingAt   time.Duration
-	helloAt  time.Duration           // 0: every Hello was answered
-	retireAt time.Duration           // 0: no node is asked to leave
-	retired  map[string]string       // the reason, by site; "" is all sites
-	tokens   map[string][]wire.Token // by site
+	helloAt  time.Duration         // 0: every Hello was answered
+	retireAt time.Duration         // 0: no node is asked to leave
+	orders   map[string]siteOrders // by site; "" is all sites
 }
 
 // New returns a node that has just started.

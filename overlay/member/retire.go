@@ -7,12 +7,27 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
+// siteOrders is what a launcher tells a site's nodes whenever they connect.
+type siteOrders struct {
+	tokens   []wire.Token
+	admitted bool // tokens were set, perhaps to none
+	retired  bool
+	reason   string // why they are to leave
+}
+
+// order changes the orders of a site.
+func (n *Node) order(site string, change func(*siteOrders)) {
+	if n.orders == nil {
+		n.orders = make(map[string]siteOrders)
+	}
+	o := n.orders[site]
+	change(&o)
+	n.orders[site] = o
+}
+
 // Admit sets the join tokens of a site, and sends them to its hubs.
 func (n *Node) Admit(site string, tokens []wire.Token) {
-	if n.tokens == nil {
-		n.tokens = make(map[string][]wire.Token)
-	}
-	n.tokens[site] = slices.Clone(tokens)
+	n.order(site, func(o *siteOrders) { o.tokens, o.admitted = slices.Clone(tokens), true })
 	for _, l := range n.list {
 		if l.Peer.Role == wire.RoleHub && l.Peer.Site == site {
 			n.sendTokens(l.Peer.ID, site)
@@ -21,8 +36,8 @@ func (n *Node) Admit(site string, tokens []wire.Token) {
 }
 
 func (n *Node) sendTokens(hub wire.NodeID, site string) {
-	if t, ok := n.tokens[site]; ok && n.Config.Role == wire.RoleLauncher {
-		n.Send(hub, &wire.Tokens{Tokens: t})
+	if o := n.orders[site]; o.admitted && n.Config.Role == wire.RoleLauncher {
+		n.Send(hub, &wire.Tokens{Tokens: o.tokens})
 	}
 }
 
@@ -32,17 +47,12 @@ func (n *Node) Retire(now time.Duration, site, reason string) {
 	if n.Config.Role != wire.RoleLauncher {
 		return
 	}
-	if n.retired == nil {
-		n.retired = make(map[string]string)
-	}
-	n.retired[site] = wire.Clip(reason, wire.MaxReason)
+	n.order(site, func(o *siteOrders) { o.retired, o.reason = true, wire.Clip(reason, wire.MaxReason) })
 	n.sendRetire(now)
 }
 
 func (n *Node) toRetire(site string) bool {
-	_, one := n.retired[site]
-	_, all := n.retired[""]
-	return one || all
+	return n.orders[site].retired || n.orders[""].retired
 }
 
 // sendRetire asks the hubs of the sites to leave, which pass it on, and the pilots that
@@ -53,14 +63,14 @@ func (n *Node) sendRetire(now time.Duration) {
 		if !n.toRetire(p.Site) || p.Role == wire.RoleLauncher || p.Role == wire.RolePilot && n.servedAtHome(p) {
 			continue
 		}
-		reason, ok := n.retired[p.Site]
-		if !ok {
-			reason = n.retired[""]
+		o := n.orders[p.Site]
+		if !o.retired {
+			o = n.orders[""]
 		}
 		if l := n.Link(p.ID); l != nil && l.Routed {
 			n.test(now, l)
 		}
-		n.Send(p.ID, &wire.Retire{Reason: reason})
+		n.Send(p.ID, &wire.Retire{Reason: o.reason})
 		n.retireAt = now + retireEvery
 	}
 }
