@@ -38,29 +38,32 @@ new() {
 	done
 }
 
+# change FROM TO: gives the task in t a new state, if its state is one of the words of FROM.
+# Readers see the old state or the new one, and of two writers one comes first.
+change='change() (
+	flock 9 && read -r state code <"$t/state" || exit
+	case " $1 " in *" $state "*) ;; *) exit 1 ;; esac
+	echo "$2" >"$t/state.new" && mv "$t/state.new" "$t/state"
+) 9<"$t"
+'
+eval "$change"
+
 # enqueue TASK NAME=VALUE...: starts a task with its own variables, when it is its turn.
 enqueue() {
 	t=$jobs/$id/$1
 	mkdir "$t" || exit
 	echo "PENDING 0" >"$t/state"
 	shift
-	setsid env "$@" /bin/sh -c '
+	setsid env "$@" /bin/sh -c "$change"'
 		t=$1 hold=$2 script=$3
 		while [ -e "$hold" ]; do sleep 0.2; done
 		trap : TERM
-		read -r state code <"$t/state"
-		[ "$state" = PENDING ] || exit
 		echo $$ >"$t/pid"
-		read -r state code <"$t/state"
-		[ "$state" = PENDING ] || exit
-		echo "RUNNING 0" >"$t/state"
+		change PENDING "RUNNING 0" || exit
 		(cd / && exec /bin/sh "$script") </dev/null >/dev/null 2>&1
 		code=$?
-		read -r state rest <"$t/state"
-		[ "$state" = RUNNING ] || exit
 		[ $code -eq 0 ] && state=DONE || state=FAILED
-		echo "$state $code" >"$t/state.new"
-		mv "$t/state.new" "$t/state"
+		change RUNNING "$state $code"
 	' run "$t" "$GAT_QUEUE/hold" "$jobs/$id/script" </dev/null >/dev/null 2>&1 &
 }
 
@@ -68,12 +71,7 @@ enqueue() {
 each() {
 	for t in "$jobs"/*/*/; do
 		t=${t%/}
-		[ -f "$t/state" ] || continue
-		n=0
-		until read -r state code <"$t/state"; do # it is being written
-			n=$((n + 1))
-			[ "$n" -lt 1000 ] || continue 2
-		done
+		[ -f "$t/state" ] && read -r state code <"$t/state" || continue # it is being submitted
 		i=${t#"$jobs/"}
 		"$1" "${i%/*}" "${i#*/}" "$state" "$code"
 	done
@@ -87,14 +85,8 @@ known() {
 # kill_task ID TASK: 1 if it has ended already.
 kill_task() {
 	t=$jobs/$1/$2
-	read -r state code <"$t/state"
-	case $state in
-	PENDING | RUNNING) ;;
-	*) return 1 ;;
-	esac
-	echo "CANCELLED 143" >"$t/state"
-	[ -f "$t/pid" ] || return 0
-	read -r pid <"$t/pid"
+	change "PENDING RUNNING" "CANCELLED 143" || return 1
+	[ -f "$t/pid" ] && read -r pid <"$t/pid" || return 0
 	kill -TERM -"$pid" 2>/dev/null
 	setsid /bin/sh -c 'sleep 0.3; kill -KILL -"$1" 2>/dev/null' kill "$pid" </dev/null >/dev/null 2>&1 &
 	return 0
