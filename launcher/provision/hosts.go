@@ -118,11 +118,8 @@ func (s hostsSite) pilotDown(p wire.Peer, reason string) {
 	}
 }
 
-func (s hostsSite) pilotDenied(err error) {
-	r := s.r
-	r.update(func() { r.gaveUp, r.err = r.gaveUp+1, err })
-	r.showFailure(err)
-}
+// pilotDenied does nothing: the pilot ends, and [pilotStart.watch] reads the reason in its output.
+func (hostsSite) pilotDenied(error) {}
 
 func (s hostsSite) giveUp(error) {
 	r := s.r
