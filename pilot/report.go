@@ -52,7 +52,7 @@ func reportDenial(ctx context.Context, boot *bootrecord.Record, given allocation
 	if host == "" {
 		node.Name, _ = os.Hostname()
 	}
-	node.Job, node.Part = given.job, given.part
+	node.Job, node.Part, node.Start = given.job, given.part, boot.Start
 	node.Lease = time.Duration(boot.Lease)
 	var running sync.WaitGroup
 	defer running.Wait()

@@ -54,11 +54,11 @@ func (s *cloudSite) finish(ctx context.Context) {
 	}
 }
 
-func (s *cloudSite) configure(boot *bootrecord.Record) { cloud.Configure(boot, s.r.site) }
-func (s *cloudSite) mayGrow() bool                     { return s.rented.MayGrow() }
-func (s *cloudSite) giveUp(err error)                  { s.rented.Stop(err) }
-func (s *cloudSite) pilotDenied(err error)             { s.rented.Abandon(err) }
-func (s *cloudSite) pilotDown(p wire.Peer, why string) { s.rented.PilotDown(p.Name, why) }
+func (s *cloudSite) configure(boot *bootrecord.Record)  { cloud.Configure(boot, s.r.site) }
+func (s *cloudSite) mayGrow() bool                      { return s.rented.MayGrow() }
+func (s *cloudSite) giveUp(err error)                   { s.rented.Stop(err) }
+func (s *cloudSite) pilotDenied(_ wire.Peer, err error) { s.rented.Abandon(err) }
+func (s *cloudSite) pilotDown(p wire.Peer, why string)  { s.rented.PilotDown(p.Name, why) }
 
 func (s *cloudSite) pilotUp(p wire.Peer) {
 	s.rented.PilotUp(p.Name)

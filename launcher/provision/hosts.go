@@ -118,8 +118,17 @@ func (s hostsSite) pilotDown(p wire.Peer, reason string) {
 	}
 }
 
-// pilotDenied does nothing: the pilot ends, and [pilotStart.watch] reads the reason in its output.
-func (hostsSite) pilotDenied(error) {}
+func (s hostsSite) pilotDenied(p wire.Peer, err error) {
+	r := s.r
+	r.update(func() {
+		r.err = err
+		if started := r.starts[p.Start]; started != nil && started.awaited() {
+			started.missed = true // so its end is no news
+			r.gaveUp++
+		}
+	})
+	r.showFailure(err)
+}
 
 func (s hostsSite) giveUp(error) {
 	r := s.r

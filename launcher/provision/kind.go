@@ -36,7 +36,7 @@ type kind interface {
 	// These take what happened to pilots. MayGrow is up to date when they return.
 	pilotUp(p wire.Peer)
 	pilotDown(p wire.Peer, reason string) // the kind replaces it while there is work
-	pilotDenied(err error)                // its host does not allow it, or cannot run the job
+	pilotDenied(p wire.Peer, err error)   // its host does not allow it, or cannot run the job
 	giveUp(err error)                     // no more pilots will come
 }
 

@@ -165,9 +165,10 @@ func (b *queueSite) pilotDown(p wire.Peer, reason string) {
 	b.call(func(l *queueLoop) { l.pilotDown(p, reason) })
 }
 
-// pilotDenied gives the site up unless other nodes run pilots: the next job would be
-// denied too.
-func (b *queueSite) pilotDenied(err error) {
+func (b *queueSite) pilotDenied(_ wire.Peer, err error) { b.denied(err) }
+
+// denied gives the site up unless other nodes run pilots: the next job would be denied too.
+func (b *queueSite) denied(err error) {
 	alone := false
 	b.call(func(l *queueLoop) { alone = l.queue.Counts().Up == 0 })
 	if alone {

@@ -92,7 +92,7 @@ func (b *queueSite) failed(ctx context.Context, ids []gat.JobID, symptom func(ga
 		}
 	})
 	if denied != nil {
-		b.pilotDenied(denied)
+		b.denied(denied)
 	}
 }
 

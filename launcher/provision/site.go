@@ -256,7 +256,7 @@ func countUp(c *runs.SiteChanged, p wire.Peer) {
 func (r *Site) PilotDown(p wire.Peer, reason string) {
 	if p.Offer.Slots == 0 {
 		if err := denial.In(r.site.Name, p.Name, reason, 0); err != nil {
-			r.kind.pilotDenied(err)
+			r.kind.pilotDenied(p, err)
 		}
 		return
 	}
