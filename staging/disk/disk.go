@@ -1,5 +1,5 @@
 // Package disk has the operations on files that differ between systems: holes, shared blocks,
-// stamps of change, and the meaning of errors.
+// stamps of change, durable writes, and the meaning of errors.
 package disk
 
 import (
