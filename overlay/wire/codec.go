@@ -161,6 +161,17 @@ func ReadFrame(r io.Reader, limit int) (Message, error) {
 	return Decode(b)
 }
 
+// ReadAs reads one message of type M, as [ReadFrame] does. A valid message of another
+// type is an error that matches [ErrInvalid]. The result is nil if and only if there is an error.
+func ReadAs[M Message](r io.Reader, limit int) (M, error) {
+	frame, err := ReadFrame(r, limit)
+	m, ok := frame.(M)
+	if err == nil && !ok {
+		err = invalidf("got %T, want %T", frame, m)
+	}
+	return m, err
+}
+
 func readFrame(r io.Reader, limit int) ([]byte, error) {
 	if limit <= 0 || limit > MaxFrame {
 		limit = MaxFrame

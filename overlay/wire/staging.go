@@ -61,11 +61,7 @@ func ReadAnswer(r io.Reader) (size uint32, missing *Missing, err error) {
 		}
 		return size, nil, nil
 	}
-	m, err := ReadFrame(io.MultiReader(bytes.NewReader(head[:]), r), 8<<10)
-	missing, ok := m.(*Missing)
-	if err == nil && !ok {
-		err = invalidf("%T in place of a blob", m)
-	}
+	missing, err = ReadAs[*Missing](io.MultiReader(bytes.NewReader(head[:]), r), 8<<10)
 	return 0, missing, err
 }
 

@@ -82,12 +82,12 @@ func (x *Executor) handOver(ctx context.Context, hub wire.NodeID, m *wire.Handov
 	if err := more(s); err != nil {
 		return err
 	}
-	answer, err := wire.ReadFrame(s, 0)
+	answer, err := wire.ReadAs[*wire.Accepted](s, 0)
 	if err != nil {
 		return err
 	}
-	if a, ok := answer.(*wire.Accepted); !ok || a.Error != "" {
-		return errors.New("the hub does not take it: " + a.Error)
+	if answer.Error != "" {
+		return errors.New("the hub does not take it: " + answer.Error)
 	}
 	return nil
 }

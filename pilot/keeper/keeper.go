@@ -75,9 +75,8 @@ func New(ctx context.Context, a *agent.Agent, dir *sessiondir.Dir, program, name
 // Serve takes what a pilot hands over.
 func (k *Keeper) Serve(ctx context.Context, s *transport.Stream) {
 	s.SetReadDeadline(time.Now().Add(frameDeadline))
-	m, err := wire.ReadFrame(s, 0)
-	h, ok := m.(*wire.Handover)
-	if err != nil || !ok {
+	h, err := wire.ReadAs[*wire.Handover](s, 0)
+	if err != nil {
 		s.Reset()
 		return
 	}
