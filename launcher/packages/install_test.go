@@ -60,7 +60,14 @@ type host struct {
 }
 
 func newHost(t *testing.T) *host {
-	return &host{t, packages.Store{Dir: filepath.Join(t.TempDir(), "packages")}, os.Environ()}
+	h := &host{t, packages.Store{Dir: filepath.Join(t.TempDir(), "packages")}, os.Environ()}
+	// Installed trees are read-only, so only root could remove them with the temporary directory.
+	t.Cleanup(func() {
+		if _, err := h.store.Clear(); err != nil {
+			t.Error(err)
+		}
+	})
+	return h
 }
 
 // install brings packages to the host, and returns the place that they are at.

@@ -26,6 +26,18 @@ func run(dir string) packages.Run {
 	}
 }
 
+// newStore returns an empty store that is cleared when the test ends. Installed trees
+// are read-only, so only root could remove them with the temporary directory.
+func newStore(t *testing.T) *packages.Store {
+	s := &packages.Store{Dir: filepath.Join(t.TempDir(), "packages")}
+	t.Cleanup(func() {
+		if _, err := s.Clear(); err != nil {
+			t.Error(err)
+		}
+	})
+	return s
+}
+
 func open(t *testing.T, s *packages.Store, name string) *packages.Place {
 	t.Helper()
 	p, err := s.Open(t.Context(), name)
@@ -44,7 +56,7 @@ func script(line string) *packages.Recipe {
 // Many want the same packages at once: one installs them, all use them.
 func TestInstalledOnce(t *testing.T) {
 	t.Parallel()
-	s := &packages.Store{Dir: filepath.Join(t.TempDir(), "packages")}
+	s := newStore(t)
 	files := t.TempDir()
 	if err := os.WriteFile(filepath.Join(files, "tool"), []byte("#!/bin/sh\n"), 0o755); err != nil {
 		t.Fatal(err)
@@ -91,7 +103,7 @@ func TestInstalledOnce(t *testing.T) {
 // What was not finished goes, and the next one begins anew.
 func TestInstallFails(t *testing.T) {
 	t.Parallel()
-	s := &packages.Store{Dir: filepath.Join(t.TempDir(), "packages")}
+	s := newStore(t)
 	files := t.TempDir()
 	p := open(t, s, "a")
 	r := script(`echo half > "$1/file"; chmod -w "$1"; exit 3`)
@@ -121,7 +133,8 @@ func TestInstallFails(t *testing.T) {
 // The trees that were used last stay, and those that somebody uses.
 func TestBound(t *testing.T) {
 	t.Parallel()
-	s := &packages.Store{Dir: filepath.Join(t.TempDir(), "packages"), Most: 250}
+	s := newStore(t)
+	s.Most = 250
 	files := t.TempDir()
 	install := func(name string) *packages.Place {
 		p := open(t, s, name)

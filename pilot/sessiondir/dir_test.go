@@ -242,14 +242,14 @@ func TestHostileBase(t *testing.T) {
 		"others look":  {func(base string) error { os.Mkdir(base, 0o700); return os.Chmod(base, 0o701) }, "open to others"},
 		"other user": {func(base string) error {
 			os.Mkdir(base, 0o700)
-			if os.Getuid() != 0 {
-				t.Skip("only root can give a directory away")
-			}
 			return os.Chown(base, 12345, -1)
 		}, "another user"},
 		"no parent": {func(base string) error { return os.Remove(filepath.Dir(base)) }, "no such file"},
 	} {
 		t.Run(name, func(t *testing.T) {
+			if name == "other user" && os.Getuid() != 0 {
+				t.Skip("only root can give a directory away")
+			}
 			base := filepath.Join(t.TempDir(), "parent", "base")
 			if err := os.Mkdir(filepath.Dir(base), 0o700); err != nil {
 				t.Fatal(err)
