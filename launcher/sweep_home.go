@@ -119,7 +119,7 @@ func (s *sweepRun) move(ctx context.Context, g core.Gather, into string) error {
 	if err := os.Mkdir(into, 0o700); err != nil {
 		return staging.AtHome(err)
 	}
-	set, err := staging.Build(ctx, []staging.Input{{Src: g.Bundle.Place, Dst: "."}}, staging.BuildOptions{})
+	set, err := staging.Build(ctx, []staging.Input{{Src: g.Bundle.Place, Dst: "."}}, staging.BuildOptions{HardLinks: true})
 	if err != nil {
 		return err
 	}

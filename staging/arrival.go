@@ -34,6 +34,7 @@ type arrival struct {
 	globs   []*glob.Glob // one of which a file must match, if there are any
 	room    int64        // bytes that home can take beside those that were prepared; negative: not known
 	recent  recentDirs
+	inodes  map[uint32]string // the first path here of each [wire.File.Inode]
 
 	mu          sync.Mutex // of out, leaf.targets and leaf.left while chunks arrive
 	done, total int64
@@ -130,6 +131,9 @@ func (a *arrival) bring(ctx context.Context, r *Request, root *os.Root) error {
 		if err != nil {
 			return err
 		}
+		if err := a.link(root); err != nil {
+			return AtHome(err)
+		}
 		if err := a.close(root, a.leaf.closed); err != nil {
 			return err
 		}
@@ -190,6 +194,27 @@ func (l *homeLeaf) missing() []wire.Chunk {
 	return chunks
 }
 
+// link joins the files of the current manifest that are hard links to each other. Their content
+// was fetched once and written for each name, so that a file system without hard links has copies.
+func (a *arrival) link(root *os.Root) error {
+	for i := range a.leaf.files {
+		inode, home := a.leaf.files[i].Inode, a.leaf.home[i]
+		if inode == 0 {
+			continue
+		}
+		if a.inodes == nil {
+			a.inodes = make(map[uint32]string)
+		}
+		first, ok := a.inodes[inode]
+		if !ok {
+			a.inodes[inode] = home
+		} else if err := relink(root, first, home); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // close sets the times of directories in which all is there.
 func (a *arrival) close(root *os.Root, dirs []homeDir) error {
 	for _, d := range slices.Backward(dirs) {
@@ -218,7 +243,7 @@ func (a *arrival) prepare(root *os.Root, i int) error {
 		l.in[i] = a.dirs[n-1].home
 	}
 	isDir := f.Mode&wire.ModeDir != 0
-	if !isDir && len(a.globs) > 0 && !slices.ContainsFunc(a.globs, func(g *glob.Glob) bool { return g.Match(f.Path) }) {
+	if !isDir && len(a.globs) > 0 && !isChanges(f.Path) && !slices.ContainsFunc(a.globs, func(g *glob.Glob) bool { return g.Match(f.Path) }) {
 		return errUnasked
 	}
 	switch {

@@ -49,6 +49,8 @@ type BuildOptions struct {
 	// quicker to make and to move. It is good for [Store.Fetch] and [Materialize] only, and does not tell
 	// which of two neighbours has changed.
 	Group bool
+	// HardLinks keeps files that are hard links to each other linked where they arrive. Otherwise they are copies.
+	HardLinks bool
 	// LeaveOut says which directories and links do not go along, by their path here; nil: none.
 	LeaveOut func(dir string) bool
 	// Instead has, by the absolute path of a file here without links, the file that is read
@@ -94,7 +96,14 @@ func Build(ctx context.Context, inputs []Input, o BuildOptions) (*Built, error) 
 	if m.set.digests = o.Digests; o.Digests != nil {
 		m.known = func(input uint32) *digests.List { return o.Digests.Of(b.inputs[input].src) }
 	}
-	if err := b.mergeAhead(m.add); err != nil {
+	var inodes inodeNumbers
+	add := func(e entry) error {
+		if o.HardLinks && e.linked != nil {
+			e.file.Inode = inodes.number(e.linked)
+		}
+		return m.add(e)
+	}
+	if err := b.mergeAhead(add); err != nil {
 		return nil, err
 	}
 	var err error
@@ -258,7 +267,11 @@ func (b *builder) entries(n int) iter.Seq2[*given, error] {
 }
 
 func regular(at string, fi fs.FileInfo, input uint32) *given {
-	return &given{entry: entry{file: wire.File{Path: at, Mode: uint32(fi.Mode().Perm()), Size: fi.Size()}, mtime: nanos(fi.ModTime()), input: input, stamp: digests.StampOf(fi)}, info: fi}
+	g := &given{entry: entry{file: wire.File{Path: at, Mode: uint32(fi.Mode().Perm()), Size: fi.Size()}, mtime: nanos(fi.ModTime()), input: input, stamp: digests.StampOf(fi)}, info: fi}
+	if _, names := disk.HardLinks(fi); names > 1 {
+		g.linked = fi
+	}
+	return g
 }
 
 func directory(at string, fi fs.FileInfo, input uint32) *given {

@@ -45,8 +45,8 @@ const MaxSkipped = 10_000
 // (see [CheckGlob]). Without before, all there is counts as new.
 //
 // A file or directory of ours that its mode does not let us read gets another
-// mode there and is taken; the set has the mode it had. Links that stay inside
-// are kept, absolute ones made relative. What cannot travel is listed in the
+// mode there and is taken; the set has the mode it had. Hard links are kept. Symbolic
+// links that stay inside are kept, absolute ones made relative. What cannot travel is listed in the
 // result, and is no error: links that lead outside, sockets, devices, named
 // pipes, mounted file systems, and what the system does not let us read. A
 // mounted file system is never entered.
@@ -99,6 +99,7 @@ type collector struct {
 	make    *maker
 	dirs    []inDir // that the walk is in
 	skipped skippedList
+	inodes  inodeNumbers
 }
 
 // inDir is a directory on the way to where a walk is.
@@ -138,16 +139,23 @@ func (c *collector) open(_ uint32, path string) (*os.File, error) {
 
 func (c *collector) name(_ uint32, path string) string { return "output " + path }
 
+// openTop makes sure that a sandbox can be listed, and returns its file info.
+func openTop(root *os.Root) (fs.FileInfo, error) {
+	top, err := root.Stat(".")
+	if err == nil && top.Mode().Perm()&0o500 == 0o500 {
+		return top, nil
+	}
+	// The open root cannot change itself when it may not be searched.
+	if cerr := os.Chmod(root.Name(), 0o700); cerr != nil {
+		return nil, errors.Join(err, cerr)
+	}
+	return root.Stat(".")
+}
+
 func (c *collector) walk(ctx context.Context) error {
-	top, err := c.root.Stat(".")
-	if err != nil || top.Mode().Perm()&0o500 != 0o500 {
-		// The open root cannot change itself when it may not be searched.
-		if cerr := os.Chmod(c.root.Name(), 0o700); cerr != nil {
-			return errors.Join(err, cerr)
-		}
-		if top, err = c.root.Stat("."); err != nil {
-			return err
-		}
+	top, err := openTop(c.root)
+	if err != nil {
+		return err
 	}
 	c.device = disk.DeviceOf(top)
 	c.names = []string{c.root.Name()}
@@ -166,6 +174,9 @@ func (c *collector) walk(ctx context.Context) error {
 
 // wanted reports whether a name is asked for.
 func (c *collector) wanted(name string, matched func(glob int)) bool {
+	if name == ChangesName {
+		return true
+	}
 	hit := len(c.globs) == 0
 	for i, g := range c.globs {
 		if g.Match(name) {
@@ -216,7 +227,7 @@ func (c *collector) visit(f *found) error {
 		}
 		e.file.Mode, e.file.Link, e.mtime = wire.ModeLink|0o777, to, 0
 	case f.info.Mode().IsRegular():
-		e.file.Size = f.info.Size()
+		e.file.Size, e.file.Inode = f.info.Size(), c.inodes.number(f.info)
 		c.openUp(f, 0o400)
 	default:
 		return c.absent(f, absenceOf(f.info.Mode()), "")

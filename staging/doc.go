@@ -35,6 +35,8 @@
 //   - A link that stays in the set is relative. Among inputs, others lead to the
 //     absolute place that they lead to here. Among results they are not made, but
 //     listed.
+//   - Files that are hard links to each other arrive as hard links.
+//   - The inputs that a program removed are listed in a result file, see [ChangesName].
 //   - What a worker left and cannot travel is listed in the set, with a
 //     [wire.Absence], so that home knows of it.
 //

@@ -1,10 +1,31 @@
 package staging
 
 import (
+	"io/fs"
 	"path"
 	"path/filepath"
 	"strings"
+
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
+
+// inodeNumbers numbers the files of a set that have several names. The zero value is ready.
+type inodeNumbers map[disk.FileID]uint32
+
+// number returns the value of [wire.File.Inode] for a regular file.
+func (n *inodeNumbers) number(info fs.FileInfo) uint32 {
+	id, names := disk.HardLinks(info)
+	if names < 2 {
+		return 0
+	}
+	if *n == nil {
+		*n = make(inodeNumbers)
+	}
+	if (*n)[id] == 0 {
+		(*n)[id] = uint32(len(*n) + 1)
+	}
+	return (*n)[id]
+}
 
 // target returns where a link leads in the set, relative, or else the absolute
 // place here that it leads to.

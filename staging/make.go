@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"hash/fnv"
+	"io/fs"
 	"os"
 	"slices"
 
@@ -32,6 +33,8 @@ type entry struct {
 	err   error
 	stamp digests.Stamp
 	known *digests.List // that is to remember its chunks; nil: none
+
+	linked fs.FileInfo // set for an input that has several names
 }
 
 // maker makes a set of entries that come in the order of [wire.ComparePaths].

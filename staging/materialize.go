@@ -21,7 +21,7 @@ import (
 )
 
 // Materialize writes a set, whose blobs a store holds, into a worker's sandbox.
-// Every file is a copy of its own, because workers may change what they are
+// Every file is a copy of its own, with the hard links that the set lists, because workers may change what they are
 // given; where the file system can, the copy shares its blocks. Permission bits
 // and times are kept, except that a directory's owner may always use it. What is
 // there already under a name of the set is replaced. Nothing is written outside
@@ -64,6 +64,8 @@ type tree struct {
 
 	dirs   []treeDir // that the next entry may be in
 	closed []treeDir // that no later entry is in
+
+	inodes map[uint32]string // the first path that was written for each [wire.File.Inode]
 }
 
 // treeDir is a directory whose time is set when all is in it.
@@ -104,9 +106,49 @@ func (t *tree) writeLeaf(ctx context.Context, l *leaf) error {
 		err = t.fill(ctx, l, batches)
 	}
 	if err == nil {
+		err = t.link(l)
+	}
+	if err == nil {
 		err = t.setTimes()
 	}
 	return err
+}
+
+// link replaces the copies of a file that has several names by hard links. On a file system
+// without hard links they remain copies.
+func (t *tree) link(l *leaf) error {
+	for i := range l.files {
+		f := &l.files[i]
+		if f.Inode == 0 || t.shared || !t.wanted(f) {
+			continue
+		}
+		if t.inodes == nil {
+			t.inodes = make(map[uint32]string)
+		}
+		first, ok := t.inodes[f.Inode]
+		if !ok {
+			t.inodes[f.Inode] = f.Path
+			continue
+		}
+		if err := relink(t.top, first, f.Path); err != nil {
+			return fmt.Errorf("%s: %w", f.Path, err)
+		}
+	}
+	return nil
+}
+
+// relink replaces the file at path by a hard link to the file first. If the link cannot be
+// made, the file stays as it is and relink returns nil.
+func relink(root *os.Root, first, path string) error {
+	temp := join(parent(path), ".zorilla-link")
+	if root.Link(first, temp) != nil {
+		return nil
+	}
+	if err := root.Rename(temp, path); err != nil {
+		return errors.Join(err, root.Remove(temp))
+	}
+	root.Remove(temp) //nolint:errcheck // it exists only if both were the same file already
+	return nil
 }
 
 // makeDirs makes the directories of a manifest, and returns its other entries.

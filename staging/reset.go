@@ -29,8 +29,9 @@ type reset struct {
 	take   []string        // goes to the other directory
 	remove []string        // in the order of the walk
 	back   map[string]bool // originals that are missing
-	seen   int             // of before
 	lost   int
+
+	changes changeList
 }
 
 func (r *reset) run(ctx context.Context) error {
@@ -42,21 +43,24 @@ func (r *reset) run(ctx context.Context) error {
 		return err
 	}
 	r.device = disk.DeviceOf(top)
+	r.changes = changeList{before: r.before, lent: r.lent}
 	w := walker{visit: r.visit, enter: r.enter}
 	if err := w.walk(ctx, r.root, ""); err != nil {
 		return err
 	}
-	if r.seen < len(r.before.files) {
-		for name := range r.before.files {
-			if _, err := r.root.Lstat(name); err != nil { // gone, or what it was in is no directory
-				r.back[name] = true
-			}
+	r.changes.findRemoved(r.root)
+	for _, c := range r.changes.list {
+		if _, known := r.before.files[c.Path]; known && c.Removed {
+			r.back[c.Path] = true
 		}
 	}
 	for _, name := range r.take {
 		if err := r.move(name); err != nil {
 			return err
 		}
+	}
+	if err := r.changes.write(r.to); err != nil {
+		return err
 	}
 	for name := range r.lent {
 		r.remove = append(r.remove, name)
@@ -65,10 +69,24 @@ func (r *reset) run(ctx context.Context) error {
 		return err
 	}
 	clear(r.lent)
-	if len(r.back) == 0 {
-		return nil
+	if len(r.back) > 0 {
+		if err := r.restore(ctx); err != nil {
+			return err
+		}
 	}
-	return r.restore(ctx)
+	return r.restoreModes()
+}
+
+// restoreModes gives input directories their original modes.
+func (r *reset) restoreModes() error {
+	for _, c := range r.changes.list {
+		if mode, ok := r.before.dirModes[c.Path]; ok {
+			if err := r.root.Chmod(c.Path, mode); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // enter makes sure that we can see what is in a directory and move it.
@@ -85,9 +103,7 @@ func (r *reset) enter(f *found) bool {
 func (r *reset) visit(f *found) error {
 	old, known := r.before.files[f.path]
 	now := stampOf(f.info)
-	if known {
-		r.seen++
-	}
+	r.changes.visit(f)
 	lent, isLent := r.lent[f.path]
 	same := known && old == now
 	if isLent {

@@ -111,7 +111,9 @@ func TestWorkspaceReset(t *testing.T) {
 				c.want = map[string]string{}
 			}
 			c.want["stdout"] = ""
-			if d := cmp.Diff(c.want, listing(t, to)); d != "" {
+			taken := listing(t, to)
+			delete(taken, staging.ChangesName) // see TestChanges
+			if d := cmp.Diff(c.want, taken); d != "" {
 				t.Errorf("taken away (-want +got):\n%s", d)
 			}
 		})

@@ -21,6 +21,8 @@ type Snapshot struct {
 
 	files map[string]stamp
 	links map[string]string // where those of files that are links lead
+	// dirModes holds the permission bits of the directories among files.
+	dirModes map[string]fs.FileMode
 	// opened holds the modes of what [Collect] had to change to read it.
 	opened map[string]fs.FileMode
 }
@@ -32,6 +34,7 @@ type stamp struct {
 	mtime int64
 	inode uint64
 	ctime int64
+	names uint64 // hard links; ctime may miss a link that is made within one tick of its clock
 }
 
 func stampOf(fi fs.FileInfo) stamp {
@@ -40,6 +43,7 @@ func stampOf(fi fs.FileInfo) stamp {
 	}
 	s := stamp{mode: fi.Mode(), size: fi.Size(), mtime: nanos(fi.ModTime())}
 	s.inode, s.ctime = disk.ChangeStamp(fi)
+	_, s.names = disk.HardLinks(fi)
 	return s
 }
 
@@ -66,12 +70,15 @@ const RemovedName = ".zorilla-removed"
 // program starts. A change is later seen by type, mode, size and times; on Linux
 // also by what a program cannot set as it likes.
 func TakeSnapshot(ctx context.Context, root *os.Root) (*Snapshot, error) {
-	s := &Snapshot{files: make(map[string]stamp), links: make(map[string]string)}
+	s := &Snapshot{files: make(map[string]stamp), links: make(map[string]string), dirModes: make(map[string]fs.FileMode)}
 	var mu sync.Mutex
 	err := walkAtOnce(ctx, root, func(f *found) error {
 		mu.Lock()
 		defer mu.Unlock()
 		s.files[f.path] = stampOf(f.info)
+		if f.info.IsDir() {
+			s.dirModes[f.path] = f.info.Mode().Perm()
+		}
 		if f.info.Mode()&fs.ModeSymlink != 0 {
 			s.links[f.path], f.err = f.dir.Readlink(f.base)
 		}

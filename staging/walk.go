@@ -38,7 +38,12 @@ type walker struct {
 
 // walkAtOnce visits what is below a directory from several goroutines.
 func walkAtOnce(ctx context.Context, dir *os.Root, visit func(*found) error) error {
-	w := walker{visit: visit, helpers: new(errgroup.Group)}
+	w := walker{visit: visit}
+	return w.walkAtOnce(ctx, dir)
+}
+
+func (w *walker) walkAtOnce(ctx context.Context, dir *os.Root) error {
+	w.helpers = new(errgroup.Group)
 	w.helpers.SetLimit(maxWriters)
 	return cmp.Or(w.walk(ctx, dir, ""), w.helpers.Wait())
 }

@@ -109,7 +109,9 @@ func TestWorkspace(t *testing.T) {
 		if d := cmp.Diff(want, contents(t, dir)); d != "" {
 			t.Fatalf("after a program that %s (-want +got):\n%s", tt.name, d)
 		}
-		if d := cmp.Diff(tt.left, contents(t, to)); d != "" {
+		left := contents(t, to)
+		delete(left, staging.ChangesName) // see TestChanges
+		if d := cmp.Diff(tt.left, left); d != "" {
 			t.Errorf("%s: what it left (-want +got):\n%s", tt.name, d)
 		}
 	}

@@ -45,6 +45,9 @@ type File struct {
 	Chunks []Chunk `cbor:"5,keyasint,omitempty"` // in order; their sizes add up to Size, unless the file is grouped
 	Absent Absence `cbor:"6,keyasint,omitempty"` // why there is no more than this; Link has details
 	Offset uint32  `cbor:"7,keyasint,omitempty"` // of a grouped file in its chunk
+	// Inode is the same for regular files of a set that are hard links to each other, and 0 for a
+	// file with one name. Each entry is complete, so a reader that ignores Inode gets copies.
+	Inode uint32 `cbor:"8,keyasint,omitempty"`
 }
 
 // Grouped reports whether the file is a part of one chunk, which it shares with its neighbours. Only
@@ -175,7 +178,7 @@ func (f *File) validate() error {
 		return invalidf("link %q", f.Path)
 	}
 	if f.Absent != 0 || f.Mode&(ModeDir|ModeLink) != 0 {
-		if len(f.Chunks) != 0 || f.Size != 0 || f.Absent != 0 && f.Mode != 0 {
+		if len(f.Chunks) != 0 || f.Size != 0 || f.Inode != 0 || f.Absent != 0 && f.Mode != 0 {
 			return invalidf("entry %q", f.Path)
 		}
 	}
@@ -283,8 +286,8 @@ func decodeFiles(b []byte) []File {
 	files := make([]File, r.length())
 	for i := range files {
 		f := &files[i]
-		for left, key := r.head(majorMap, 7), uint64(0); left > 0; left-- {
-			switch key = r.key(key, 7); key {
+		for left, key := r.head(majorMap, 8), uint64(0); left > 0; left-- {
+			switch key = r.key(key, 8); key {
 			case 1:
 				f.Path = string(r.bytes())
 			case 2:
@@ -299,6 +302,8 @@ func decodeFiles(b []byte) []File {
 				f.Absent = Absence(r.head(majorUint, math.MaxUint8))
 			case 7:
 				f.Offset = uint32(r.head(majorUint, math.MaxUint32))
+			case 8:
+				f.Inode = uint32(r.head(majorUint, math.MaxUint32))
 			}
 		}
 	}

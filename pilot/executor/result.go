@@ -28,6 +28,8 @@ func (t *attempt) gather(before *staging.Snapshot, all bool, result *wire.Result
 		globs = nil
 		// In this order: an input that was half overwritten comes back as it was.
 		err = errors.Join(noteRemoved(t.sandbox.Root(), before), t.completeCheckpoint(result))
+	} else if err == nil {
+		err = before.WriteChanges(t.ctx, t.sandbox.Root())
 	}
 	var found *staging.Collected
 	if err == nil {

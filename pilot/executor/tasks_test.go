@@ -338,7 +338,7 @@ func TestTasksFiles(t *testing.T) {
 	}
 	for i, want := range []map[string]string{
 		{"stdout": "all\nfirst\na", "stderr": "", "log": "first\nin/a\n"},
-		{"stdout": "all\nown\nfirst\nb", "stderr": "", "log": "first\nin/b\n"},
+		{"stdout": "all\nown\nfirst\nb", "stderr": "", "log": "first\nin/b\n", ".zorilla-changes": "removed \"data/own\"\n"},
 		{"stdout": "all\nfirst\n", "stderr": "cat: in/b: No such file or directory\n", "log": "first\nin/b\n"},
 	} {
 		if d := gocmp.Diff(want, tree(t, places[uint32(i)])); d != "" {

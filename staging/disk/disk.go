@@ -12,6 +12,9 @@ import (
 // ErrFull says that a disk, a quota or a store is full.
 var ErrFull = errors.New("no space left")
 
+// A FileID is the same for all hard links to a file.
+type FileID struct{ device, inode uint64 }
+
 // Error makes an error match [ErrFull] when it says so in the system's way.
 func Error(err error) error {
 	if noSpace(err) && !errors.Is(err, ErrFull) {

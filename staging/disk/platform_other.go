@@ -4,6 +4,7 @@ package disk
 
 import (
 	"errors"
+	"io/fs"
 	"os"
 	"syscall"
 )
@@ -25,3 +26,6 @@ func IsBadName(err error) bool {
 	const invalidName, pathTooLong = syscall.Errno(123), syscall.Errno(206) // ERROR_INVALID_NAME, ERROR_FILENAME_EXCED_RANGE
 	return errors.Is(err, invalidName) || errors.Is(err, pathTooLong)
 }
+
+// HardLinks reports that every file has one name: this system does not tell.
+func HardLinks(fs.FileInfo) (id FileID, names uint64) { return FileID{}, 1 }

@@ -4,6 +4,7 @@ package disk
 
 import (
 	"errors"
+	"io/fs"
 	"os"
 	"syscall"
 )
@@ -23,4 +24,13 @@ func noSpace(err error) bool {
 // IsBadName reports whether an error says that a file system cannot hold a name.
 func IsBadName(err error) bool {
 	return errors.Is(err, syscall.EILSEQ) || errors.Is(err, syscall.EINVAL) || errors.Is(err, syscall.ENAMETOOLONG)
+}
+
+// HardLinks returns the identity of a file and the number of its names.
+func HardLinks(fi fs.FileInfo) (id FileID, names uint64) {
+	st, ok := fi.Sys().(*syscall.Stat_t)
+	if !ok {
+		return FileID{}, 1
+	}
+	return FileID{uint64(st.Dev), st.Ino}, uint64(st.Nlink) //nolint:unconvert // the types depend on the system
 }

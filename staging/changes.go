@@ -1,0 +1,211 @@
+package staging
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"iter"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+// ChangesName is the name of a text file at the top of the results of a worker or task. It lists
+// the changes that the result files cannot express, one on each line:
+//
+//	removed "data/old.csv"
+//	mode 0555 "data"
+//
+// The file exists only if there are such changes. It is an ordinary result file, so it takes every
+// route that results take. It is part of the results whatever the output globs are.
+const ChangesName = ".zorilla-changes"
+
+// A Change is one line of the file [ChangesName].
+type Change struct {
+	Path string // relative to the worker's directory, with slashes
+	// Removed says that the program removed an input, or replaced a directory by something else or
+	// the reverse. Everything below a removed directory has its own Change.
+	Removed bool
+	// Mode is the new mode if Removed is false. It is listed for an input directory whose mode has
+	// changed, and for results that their owner cannot read or, for a directory, write.
+	Mode fs.FileMode
+}
+
+// String returns the line, without a newline.
+func (c Change) String() string {
+	if c.Removed {
+		return "removed " + strconv.Quote(c.Path)
+	}
+	return fmt.Sprintf("mode %04o %s", uint32(c.Mode), strconv.Quote(c.Path))
+}
+
+// ReadChanges parses a file [ChangesName] from any source. Every path is valid by
+// [wire.ValidPath]. The sequence ends with the first error.
+func ReadChanges(r io.Reader) iter.Seq2[Change, error] {
+	return func(yield func(Change, error) bool) {
+		lines := bufio.NewScanner(r) // its limit of 64 KiB holds any quoted path
+		for n := 1; lines.Scan(); n++ {
+			c, ok := parseChange(lines.Text())
+			if !ok {
+				yield(Change{}, fmt.Errorf("%w: line %d", wire.ErrInvalid, n))
+				return
+			}
+			if !yield(c, nil) {
+				return
+			}
+		}
+		if err := lines.Err(); err != nil {
+			yield(Change{}, err)
+		}
+	}
+}
+
+func parseChange(line string) (c Change, ok bool) {
+	verb, quoted, _ := strings.Cut(line, " ")
+	switch verb {
+	case "removed":
+		c.Removed = true
+	case "mode":
+		var digits string
+		digits, quoted, _ = strings.Cut(quoted, " ")
+		mode, err := strconv.ParseUint(digits, 8, 9)
+		if err != nil {
+			return c, false
+		}
+		c.Mode = fs.FileMode(mode)
+	default:
+		return c, false
+	}
+	var err error
+	c.Path, err = strconv.Unquote(quoted)
+	return c, err == nil && wire.ValidPath(c.Path)
+}
+
+// WriteChanges compares a sandbox with the snapshot, and writes the file [ChangesName] into it if
+// there is anything to list. Call it after the program has ended and before [Collect].
+func (s *Snapshot) WriteChanges(ctx context.Context, root *os.Root) error {
+	top, err := openTop(root)
+	if err != nil {
+		return err
+	}
+	changes := changeList{before: s}
+	var mu sync.Mutex
+	w := walker{
+		enter: func(f *found) bool {
+			return disk.DeviceOf(f.info) == disk.DeviceOf(top) && f.info.Mode()&0o500 == 0o500
+		},
+		visit: func(f *found) error {
+			mu.Lock()
+			defer mu.Unlock()
+			changes.visit(f)
+			return nil
+		},
+	}
+	if err := w.walkAtOnce(ctx, root); err != nil {
+		return err
+	}
+	changes.findRemoved(root)
+	return changes.write(root.Name())
+}
+
+// A changeList collects the changes in a sandbox during a walk.
+type changeList struct {
+	before  *Snapshot
+	lent    map[string]stamp // inputs of one task, in addition to those in before
+	present int              // inputs that the walk has found
+	list    []Change
+}
+
+// input returns the stamp that a path had when the program started.
+func (c *changeList) input(path string) (stamp, bool) {
+	if s, ok := c.lent[path]; ok {
+		return s, true
+	}
+	s, ok := c.before.files[path]
+	return s, ok
+}
+
+// visit must be called for each entry of the sandbox.
+func (c *changeList) visit(f *found) {
+	old, known := c.input(f.path)
+	if known && old.mode.IsDir() == f.info.IsDir() {
+		c.present++
+	}
+	mode := f.info.Mode().Perm()
+	changed := false
+	if oldMode, ok := c.before.dirModes[f.path]; ok && f.info.IsDir() {
+		changed = mode != oldMode
+	} else if f.info.IsDir() {
+		changed = mode&0o700 != 0o700
+	} else if f.info.Mode().IsRegular() {
+		changed = mode&0o400 == 0 && old != stampOf(f.info)
+	}
+	if changed && len(f.path) <= wire.MaxPath {
+		c.list = append(c.list, Change{Path: f.path, Mode: mode})
+	}
+}
+
+// findRemoved adds the inputs that are gone. It costs nothing if the walk has found all of them.
+func (c *changeList) findRemoved(root *os.Root) {
+	var onlyLent []string
+	for name := range c.lent {
+		if _, ok := c.before.files[name]; !ok {
+			onlyLent = append(onlyLent, name)
+		}
+	}
+	if c.present == len(c.before.files)+len(onlyLent) {
+		return
+	}
+	names := slices.AppendSeq(onlyLent, maps.Keys(c.before.files))
+	slices.Sort(names) // a directory comes before its contents
+	removed := make(map[string]bool)
+	for _, name := range names {
+		if !removed[parent(name)] {
+			old, _ := c.input(name)
+			info, err := root.Lstat(name)
+			missing := errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR)
+			if !missing && (err != nil || info.IsDir() == old.mode.IsDir()) {
+				continue
+			}
+		}
+		removed[name] = true
+		c.list = append(c.list, Change{Path: name, Removed: true})
+	}
+}
+
+// write writes the file [ChangesName] into dir, unless the list is empty.
+func (c *changeList) write(dir string) error {
+	if len(c.list) == 0 {
+		return nil
+	}
+	slices.SortStableFunc(c.list, func(a, b Change) int { return wire.ComparePaths(a.Path, b.Path) })
+	var text []byte
+	for _, change := range c.list {
+		text = fmt.Appendln(text, change)
+	}
+	path := filepath.Join(dir, ChangesName)
+	os.Remove(path) // the program may have put a link there
+	err := os.WriteFile(path, text, 0o644)
+	if errors.Is(err, fs.ErrPermission) && os.Chmod(dir, 0o700) == nil {
+		err = os.WriteFile(path, text, 0o644)
+	}
+	return err
+}
+
+// isChanges reports whether a path in a set of results names a file [ChangesName]. In a set with
+// the results of several tasks the file is in the directory of its task.
+func isChanges(path string) bool {
+	_, rest, _ := strings.Cut(path, "/")
+	return path == ChangesName || rest == ChangesName
+}

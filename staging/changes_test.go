@@ -1,0 +1,144 @@
+//go:build unix
+
+package staging_test
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging"
+)
+
+func shell(t *testing.T, dir, script string) {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), "sh", "-ec", script)
+	cmd.Dir = dir
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%s: %v\n%s", script, err, out)
+	}
+}
+
+// changesIn returns the parsed lines of the list in a directory.
+func changesIn(t *testing.T, dir string) (lines []string) {
+	t.Helper()
+	f, err := os.Open(filepath.Join(dir, staging.ChangesName))
+	if os.IsNotExist(err) {
+		return nil
+	}
+	defer f.Close()
+	for c, err := range staging.ReadChanges(f) {
+		if err != nil {
+			t.Fatal(err)
+		}
+		lines = append(lines, c.String())
+	}
+	return lines
+}
+
+// Workers and tasks list the same changes, and a task does not inherit those of the task before it.
+func TestChanges(t *testing.T) {
+	const inputs = `umask 022; mkdir -p d/e other/e; touch a d/b d/e/c other/b "$(printf 'odd\n\351')"; ln -s a link`
+	src := t.TempDir()
+	shell(t, src, inputs)
+	space, slot := workspace(t, src)
+	wholeDir := []string{`removed "d"`, `removed "d/b"`, `removed "d/e"`, `removed "d/e/c"`}
+	for _, tt := range []struct {
+		program string
+		want    []string
+	}{
+		{"rm a link odd*", []string{`removed "a"`, `removed "link"`, `removed "odd\n\xe9"`}},
+		{"mv d moved", wholeDir},
+		{"rm -r d; ln -s other d", wholeDir},
+		{"rm a; mkdir a", []string{`removed "a"`}},
+		{"rm -r d; mkdir -m 755 d; touch d/b", []string{`removed "d/e"`, `removed "d/e/c"`}},
+		{"chmod 750 d; mkdir -m 500 new; chmod 200 a", []string{`mode 0200 "a"`, `mode 0750 "d"`, `mode 0500 "new"`}},
+		{"touch new; rm new; echo x >a; rm link; touch link", nil},
+	} {
+		to := t.TempDir()
+		shell(t, slot, tt.program)
+		if _, err := space.Reset(t.Context(), to); err != nil {
+			t.Fatal(err)
+		}
+		if diff := cmp.Diff(tt.want, changesIn(t, to)); diff != "" {
+			t.Errorf("task %q (-want +got):\n%s", tt.program, diff)
+		}
+
+		dir := t.TempDir()
+		shell(t, dir, inputs)
+		root := openRoot(t, dir)
+		before, err := staging.TakeSnapshot(t.Context(), root)
+		if err != nil {
+			t.Fatal(err)
+		}
+		shell(t, dir, tt.program)
+		if err := before.WriteChanges(t.Context(), root); err != nil {
+			t.Fatal(err)
+		}
+		if diff := cmp.Diff(tt.want, changesIn(t, dir)); diff != "" {
+			t.Errorf("worker %q (-want +got):\n%s", tt.program, diff)
+		}
+	}
+}
+
+func TestTaskRemovesItsOwnInput(t *testing.T) {
+	space, slot := workspace(t, t.TempDir())
+	own, to := t.TempDir(), t.TempDir()
+	shell(t, own, "mkdir in; touch in/1")
+	if err := space.Lend(t.Context(), own); err != nil {
+		t.Fatal(err)
+	}
+	shell(t, slot, "rm in/1")
+	if _, err := space.Reset(t.Context(), to); err != nil {
+		t.Fatal(err)
+	}
+	if diff := cmp.Diff([]string{`removed "in/1"`}, changesIn(t, to)); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
+	}
+}
+
+// Hard links survive both ways in which a set is written to a directory.
+func TestHardLinks(t *testing.T) {
+	src := t.TempDir()
+	shell(t, src, "mkdir d; echo x >a; ln a d/b; ln a z; cp a copy; touch empty; ln empty empty2")
+	found, err := staging.Collect(t.Context(), openRoot(t, src), nil, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := request(serving(t, found.Set), found.Set.Name())
+	arrived, materialized := t.TempDir(), t.TempDir()
+	if _, err := new(staging.Gathered).Fetch(t.Context(), r, openRoot(t, arrived)); err != nil {
+		t.Fatal(err)
+	}
+	store := openStore(t, 0)
+	if err := store.Fetch(t.Context(), r); err != nil {
+		t.Fatal(err)
+	}
+	if err := staging.Materialize(t.Context(), r.Set, store, openRoot(t, materialized)); err != nil {
+		t.Fatal(err)
+	}
+	for _, dir := range []string{arrived, materialized} {
+		shell(t, dir, "test a -ef d/b; test a -ef z; test empty -ef empty2; test ! a -ef copy; cmp a copy")
+		if diff := cmp.Diff(contents(t, src), contents(t, dir)); diff != "" {
+			t.Errorf("(-want +got):\n%s", diff)
+		}
+	}
+}
+
+func FuzzReadChanges(f *testing.F) {
+	f.Add("removed \"a/b\"\nmode 0555 \"a\"\n")
+	f.Add(`removed "../a"`)
+	f.Add(`mode 4755 "a"`)
+	f.Fuzz(func(t *testing.T, text string) {
+		for c, err := range staging.ReadChanges(strings.NewReader(text)) {
+			if err == nil && (!wire.ValidPath(c.Path) || c.Mode != c.Mode.Perm()) {
+				t.Errorf("%q has the change %v", text, c)
+			}
+		}
+	})
+}
