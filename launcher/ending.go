@@ -28,7 +28,7 @@ func (j *jobRun) prepareEnd() (err error) {
 	if err != nil || !j.opts.InPlace {
 		return err
 	}
-	r := inplace.Run{Out: j.out.Path, Watched: j.job.submitted(), Layout: project.Layout{Root: project.Real(filepath.Dir(j.out.Path))}}
+	r := inplace.Run{Out: j.out.Path, Umask: j.job.Umask, Watched: j.job.submitted(), Layout: project.Layout{Root: project.Real(filepath.Dir(j.out.Path))}}
 	if j.job.Project != nil {
 		r.Layout = j.job.Project.Layout()
 	}
@@ -92,12 +92,12 @@ func PutRest(run runs.RunInfo, tell func(inplace.Line)) (bool, error) {
 		return false, err
 	}
 	if record, err := ReadSweep(run); err == nil {
-		out, err := runs.OpenOut(r.Out) // no other run uses it meanwhile
+		out, err := runs.OpenOut(r.Out, r.Umask) // no other run uses it meanwhile
 		if err != nil {
 			return false, err
 		}
 		defer out.Close()
-		dir, err := results.Open(r.Out, record.Sweep)
+		dir, err := results.Open(r.Out, record.Sweep, r.Umask)
 		if err != nil {
 			return false, err
 		}

@@ -52,7 +52,7 @@ func (j *jobRun) follow() error {
 	liveGlobs, err := glob.ParseList(j.job.Live)
 	if len(liveGlobs) > 0 {
 		j.preview = j.inPlace.Preview()
-		j.home.Live = live.New(live.Config{Out: j.out.Root, Name: j.dirOf, Tasks: j.sweep != nil, Globs: liveGlobs,
+		j.home.Live = live.New(live.Config{Out: j.out.Root, Umask: j.job.Umask, Name: j.dirOf, Tasks: j.sweep != nil, Globs: liveGlobs,
 			Node: j.session.Replicas, Seen: &j.sink.Seen, Room: j.sink.Room, Changed: j.preview.Show})
 	}
 	if err != nil || len(j.job.Checkpoint) == 0 {
@@ -61,6 +61,7 @@ func (j *jobRun) follow() error {
 	cfg := checkpoints.Config{Name: j.dirOf, Node: j.session.Replicas, Local: j.session.SitesThat((*sites.Site).Local), KeepData: j.session.KeepData(), Emit: j.events.Emit, Warn: j.warnOfFiles}
 	cfg.Peers = func(ctx context.Context) []wire.Peer { return askNode(ctx, j.session, (*core.Node).Peers) }
 	cfg.Out, cfg.Again, cfg.Lease = j.out.Root, j.job.Again != "", j.session.depotLease
+	cfg.Umask = j.job.Umask
 	if j.sweep == nil {
 		cfg.Ranks = j.job.Workers
 	} else {

@@ -14,6 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/tasks"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/job"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // Job is what the user wants run. It is plain data, which encoding/gob takes to a session in
@@ -52,6 +53,10 @@ type Job struct {
 	Outputs []string // globs of files to bring home from each worker; none means all that it made or changed
 	Stdin   string   // file given to every worker as standard input; empty means none
 	Env     []string // K=V
+
+	// Umask is the umask of the command that asks for the job. Workers run with it, and it limits the
+	// modes of all results. Zero means that of this process.
+	Umask disk.Umask
 
 	Share []uint16   // ports of this machine that workers find at their localhost
 	Once  *wire.Once // set: only worker 0 runs the program, which starts processes in the others

@@ -1,6 +1,7 @@
 package launcher
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -27,6 +28,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/worker"
 	"github.com/zorilla-grid/zorilla/pilot/worker/runtimes"
 	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/glob"
 )
 
@@ -89,6 +91,10 @@ type jobRun struct {
 // newJob is a job that is to run in the session.
 func (s *Session) newJob(want Job, opts Options) *jobRun {
 	want.locate()
+	want.Umask = cmp.Or(want.Umask, disk.ProcessUmask())
+	if want.Resume { // the results belong to the killed command as well
+		want.Umask |= want.Record.Umask
+	}
 	if want.Packages != nil && s.OneJob {
 		s.Installed = want.Packages.Installed()
 	}
@@ -165,9 +171,9 @@ func (j *jobRun) check() (err error) {
 // open makes the job's places on this machine. Record sets j.record and j.events.
 func (j *jobRun) open(record func() error) (err error) {
 	if j.job.Again != "" {
-		j.out, err = runs.OpenOut(j.opts.Out)
+		j.out, err = runs.OpenOut(j.opts.Out, j.job.Umask)
 	} else {
-		j.out, err = runs.CreateOutIn(j.job.Dir, j.job.path(j.opts.Out), j.name)
+		j.out, err = runs.CreateOutIn(j.job.Dir, j.job.path(j.opts.Out), j.name, j.job.Umask)
 	}
 	if err != nil {
 		return err

@@ -114,6 +114,7 @@ func (j *jobRun) spec(set *staging.Set) job.Spec {
 		Swarm:   spread.SwarmFrom(j.session.Sites, want.Workers),
 		Outputs: want.Outputs,
 		Memory:  want.Memory,
+		Umask:   uint16(want.Umask),
 
 		Channel:    want.Channel != "",
 		Walltime:   want.Walltime,

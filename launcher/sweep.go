@@ -92,7 +92,7 @@ func (j *jobRun) checkSweep() (err error) {
 
 // open opens the directory of the results, in which an earlier run may have left some.
 func (s *sweepRun) open() (err error) {
-	if s.dir, err = results.Open(s.j.out.Path, s.tasks); err != nil {
+	if s.dir, err = results.Open(s.j.out.Path, s.tasks, s.j.job.Umask); err != nil {
 		return err
 	}
 	s.before, s.run = s.dir.Count(tasks.Done), s.dir.Missing()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/tasks"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // A SweepRecord is what a run keeps of its sweep, in its state directory, so that another can do
@@ -21,6 +22,7 @@ type SweepRecord struct {
 	Dir     string       `json:"dir"` // where it was typed
 	Out     string       `json:"out"` // the directory of the results
 	Sweep   *tasks.Sweep `json:"sweep"`
+	Umask   disk.Umask   `json:"umask"`
 }
 
 // recordName is its file, which nobody else can read: arguments may hold secrets.
@@ -32,7 +34,7 @@ const maxRecord = 1 << 30
 // record writes it.
 func (s *sweepRun) record() error {
 	r := s.j.job.Record
-	r.Out, r.Sweep = s.j.out.Path, s.tasks
+	r.Out, r.Sweep, r.Umask = s.j.out.Path, s.tasks, s.j.job.Umask
 	data, err := json.Marshal(r)
 	if err != nil {
 		return err

@@ -112,6 +112,9 @@ func (s *sweepRun) move(ctx context.Context, g core.Gather, into string) error {
 	if err := scratch.Remove(into); err != nil {
 		return staging.AtHome(err)
 	}
+	if err := s.j.job.Umask.LimitTree(g.Bundle.Place, s.j.sink.Limited); err != nil {
+		return err
+	}
 	if os.Rename(g.Bundle.Place, into) == nil {
 		return nil
 	}
@@ -128,7 +131,7 @@ func (s *sweepRun) move(ctx context.Context, g core.Gather, into string) error {
 		return err
 	}
 	defer root.Close()
-	return home.Copy(ctx, set.Set, root)
+	return home.Copy(ctx, set.Set, root, s.j.job.Umask)
 }
 
 // fetch brings the file set of a bundle.
@@ -147,6 +150,8 @@ func (s *sweepRun) fetch(ctx context.Context, in *incoming) error {
 		},
 		Progress: func(done, total int64) { in.missing = total - done },
 		Wanted:   s.wanted(),
+		Umask:    s.j.job.Umask,
+		Limited:  s.j.sink.Limited,
 		Seen:     &s.j.sink.Seen,
 		Place:    s.placeOf,
 		Room:     s.j.sink.Room(),

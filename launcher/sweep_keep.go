@@ -41,7 +41,7 @@ func (s *sweepRun) copyFiles(ctx context.Context, path string) error {
 		return err
 	}
 	defer root.Close()
-	if err := home.Copy(ctx, s.set, root); err != nil {
+	if err := home.Copy(ctx, s.set, root, 0); err != nil {
 		return err
 	}
 	for _, name := range ours {

@@ -33,6 +33,8 @@ type arrival struct {
 	whole   bool         // no names are taken at the top
 	globs   []*glob.Glob // one of which a file must match, if there are any
 	room    int64        // bytes that home can take beside those that were prepared; negative: not known
+	umask   disk.Umask
+	limited func(string, fs.FileMode) // see [Request.Limited]; may be nil
 	recent  recentDirs
 	inodes  map[uint32]string // the first path here of each [wire.File.Inode]
 
@@ -143,7 +145,7 @@ func (a *arrival) bring(ctx context.Context, r *Request, root *os.Root) error {
 
 // bound takes what a request allows.
 func (a *arrival) bound(r *Request) error {
-	a.globs = nil
+	a.umask, a.limited, a.globs = r.Umask, r.Limited, nil
 	for _, pattern := range r.Wanted {
 		g, err := glob.Parse(pattern)
 		if err != nil {
@@ -249,7 +251,7 @@ func (a *arrival) prepare(root *os.Root, i int) error {
 	switch {
 	case isDir:
 		mode := fs.FileMode(f.Mode&0o777) | 0o700
-		home, err := a.name(f, l.in[i], mode, func(home string) error { return root.Mkdir(home, mode) })
+		home, err := a.name(f, l.in[i], mode, func(home string) error { return a.umask.Mkdir(root, home, mode) })
 		if err != nil {
 			return err
 		}
@@ -270,6 +272,9 @@ func (a *arrival) prepare(root *os.Root, i int) error {
 		if err := a.create(root, i, nil); err != nil {
 			return err
 		}
+	}
+	if mode := fs.FileMode(f.Mode).Perm(); a.limited != nil && a.umask.Limit(mode) != mode {
+		a.limited(f.Path, mode)
 	}
 	a.out.Files++
 	a.out.Bytes += f.Size
@@ -296,7 +301,7 @@ func (a *arrival) create(root *os.Root, i int, data []byte) error {
 	}
 	defer a.recent.put(dir)
 	var out *os.File
-	home, err := a.name(f, a.leaf.in[i], fileMode(f), func(home string) (err error) {
+	home, err := a.name(f, a.leaf.in[i], a.fileMode(f), func(home string) (err error) {
 		out, err = dir.OpenFile(filepath.Base(home), disk.CreateFlags, 0o600)
 		return err
 	})
@@ -309,7 +314,7 @@ func (a *arrival) create(root *os.Root, i int, data []byte) error {
 		err = out.Truncate(f.Size)
 	}
 	if err == nil && len(f.Chunks) <= 1 { // it is not opened again
-		err = out.Chmod(fileMode(f))
+		err = out.Chmod(a.fileMode(f))
 	}
 	if cerr := out.Close(); err == nil {
 		err = cerr // a full quota may show here only
@@ -341,7 +346,7 @@ func (a *arrival) finish(root *os.Root, i int) error {
 	defer a.recent.put(dir)
 	base := filepath.Base(a.leaf.home[i])
 	if len(f.Chunks) > 1 {
-		if err := dir.Chmod(base, fileMode(f)); err != nil {
+		if err := dir.Chmod(base, a.fileMode(f)); err != nil {
 			return err
 		}
 	}
@@ -351,8 +356,10 @@ func (a *arrival) finish(root *os.Root, i int) error {
 	return nil
 }
 
-// fileMode is a file's mode at home, where its owner can read it.
-func fileMode(f *wire.File) fs.FileMode { return fs.FileMode(f.Mode&0o777) | 0o400 }
+// fileMode returns the mode that a file gets here. The umask limits it, and the owner can always read the file.
+func (a *arrival) fileMode(f *wire.File) fs.FileMode {
+	return a.umask.Limit(fs.FileMode(f.Mode)) | 0o400
+}
 
 // take writes a verified chunk to all its targets. Chunks come from several
 // goroutines, each once.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"iter"
 	"log/slog"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // Request says what to fetch for whom, and from whom.
@@ -39,6 +41,10 @@ type Request struct {
 	Place func(name string) string
 	// Whole, if it is set, is called when all files of a worker have come, before they get their places.
 	Whole func() error
+	// Umask, for results, limits the modes of files and directories. Limited, if it is set, is called with
+	// the path and the original mode of each regular file that loses a permission.
+	Umask   disk.Umask
+	Limited func(name string, mode fs.FileMode)
 	// Room, for results, is how many bytes of them home can take from now on; 0 is
 	// not known. More are not begun, however small the worker's chunks are.
 	Room     int64

@@ -118,7 +118,7 @@ func (h *Results) fetch(ctx context.Context, r Request, rank, attempt uint32) (*
 			return nil, AtHome(err)
 		}
 	}
-	worker, err := WorkerDir(h.dir, rank)
+	worker, err := WorkerDir(h.dir, rank, r.Umask)
 	if err != nil {
 		return nil, AtHome(err)
 	}
@@ -253,9 +253,9 @@ func removeIn(dir *os.Root, name string) error {
 func workerName(rank uint32) string { return "worker-" + strconv.FormatUint(uint64(rank), 10) }
 
 // WorkerDir opens dir/worker-RANK, making it when absent.
-func WorkerDir(dir *os.Root, rank uint32) (*os.Root, error) {
+func WorkerDir(dir *os.Root, rank uint32, umask disk.Umask) (*os.Root, error) {
 	name := workerName(rank)
-	if err := dir.Mkdir(name, 0o777); err != nil && !errors.Is(err, fs.ErrExist) {
+	if err := umask.Mkdir(dir, name, 0o777); err != nil && !errors.Is(err, fs.ErrExist) {
 		return nil, err
 	}
 	if fi, err := dir.Lstat(name); err != nil {

@@ -17,6 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/replica"
 	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/glob"
 	"github.com/zorilla-grid/zorilla/staging/versions"
 	"github.com/zorilla-grid/zorilla/staging/watch"
@@ -39,6 +40,7 @@ type Config struct {
 	Tasks    int  // of a sweep
 	Again    bool // it does the rest of an earlier run
 	Out      *os.Root
+	Umask    disk.Umask               // limits the modes of what is written to Out
 	Name     func(rank uint32) string // such as "worker-0"; in a sweep of a task, by its index
 	Globs    glob.List
 	Node     *replica.Node

@@ -39,7 +39,7 @@ func (k *Keeper) remove(name string) error { return scratch.Remove(filepath.Join
 // export writes a checkpoint into a directory, which appears whole. Links that may lead outside are not made.
 func (k *Keeper) export(ctx context.Context, v *versions.Version, site, dir string) error {
 	part := dir + partSuffix
-	if err := cmp.Or(k.Out.MkdirAll(DirName, 0o777), k.remove(part), k.Out.Mkdir(part, 0o777)); err != nil {
+	if err := cmp.Or(k.remove(part), k.Umask.MkdirAll(k.Out, part, 0o777)); err != nil {
 		return err
 	}
 	root, err := k.Out.OpenRoot(part)
@@ -47,11 +47,11 @@ func (k *Keeper) export(ctx context.Context, v *versions.Version, site, dir stri
 		return err
 	}
 	if slices.Contains(k.KeepData, site) {
-		err = root.WriteFile(siteName, []byte(site), 0o666)
+		err = k.Umask.WriteFile(root, siteName, []byte(site))
 	}
 	for _, f := range v.Files {
 		if err == nil && (f.Link == "" || filepath.IsLocal(f.Link) && !strings.Contains(f.Link, "..")) {
-			err = f.Write(ctx, v, root, f.Path)
+			err = f.Write(ctx, v, root, f.Path, k.Umask)
 		}
 	}
 	if root.Close(); err != nil {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // DefaultName is the name of a session that the user has not named.
@@ -103,6 +104,7 @@ func (c *Client) run(ctx context.Context, job launcher.Job, opts launcher.Option
 	if job.Dir, err = filepath.Abs(job.Dir); err != nil {
 		return r, err
 	}
+	job.Umask = cmp.Or(job.Umask, disk.ProcessUmask())
 	if job.StdinFrom != nil {
 		dir, _ := c.state.SessionPath(c.Name) // it was found
 		copied := filepath.Join(dir, "stdin-"+rand.Text())

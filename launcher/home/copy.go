@@ -8,13 +8,14 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// Copy writes a set of this machine into a directory.
-func Copy(ctx context.Context, set *staging.Set, into *os.Root) error {
+// Copy writes a set of this machine into a directory. The umask limits the modes of the copies.
+func Copy(ctx context.Context, set *staging.Set, into *os.Root, umask disk.Umask) error {
 	var g staging.Gathered
 	_, err := g.Fetch(ctx, staging.Request{
-		Set: set.Name(), Holders: []wire.NodeID{{1}},
+		Set: set.Name(), Holders: []wire.NodeID{{1}}, Umask: umask,
 		Open: func(context.Context, wire.NodeID) (staging.Stream, error) {
 			here, there := newPipe()
 			go staging.Serve(ctx, there, func(wire.JobID) (staging.Source, error) { return set, nil }) //nolint:errcheck // the other end knows

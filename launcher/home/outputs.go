@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
+	"path"
 	"path/filepath"
 	"sync"
 
@@ -48,6 +50,7 @@ type Outputs struct {
 	sets *staging.Results
 	// fetching has a semaphore for each site, by its name: one that is cut off holds up no other.
 	fetching sync.Map
+	limited  sync.Once // warns that the umask has changed a mode
 
 	mu      sync.Mutex
 	granted map[uint32]grantee             // by rank
@@ -94,7 +97,8 @@ func New(j *Job) *Outputs {
 				j.Events.Emit(runs.Warned{Text: fmt.Sprintf("the %s of worker %d cannot be written: %s; it waits where it is, as that of others will", streamName(fd), rank, why)})
 			}
 		},
-		Log: j.Session.Log,
+		Umask: j.Out.Umask,
+		Log:   j.Session.Log,
 	})
 	return o
 }
@@ -279,11 +283,13 @@ func (o *Outputs) files(ctx context.Context, c core.Collect, w *collection) erro
 			}
 			missing = total - done
 		},
-		Whole:  func() error { return o.j.Live.Clear(c.Key.Rank) },
-		Wanted: o.j.Wanted,
-		Seen:   &o.Seen,
-		Place:  func(name string) string { return filepath.Join(o.j.Out.Path, runs.WorkerName(int(c.Key.Rank)), name) },
-		Log:    o.j.Session.Log,
+		Whole:   func() error { return o.j.Live.Clear(c.Key.Rank) },
+		Wanted:  o.j.Wanted,
+		Umask:   o.j.Out.Umask,
+		Limited: o.Limited,
+		Seen:    &o.Seen,
+		Place:   func(name string) string { return filepath.Join(o.j.Out.Path, runs.WorkerName(int(c.Key.Rank)), name) },
+		Log:     o.j.Session.Log,
 	}
 	for pause := FirstPause; ; pause = min(2*pause, LongestPause) {
 		request.Room = o.Room()
@@ -314,6 +320,15 @@ func (o *Outputs) files(ctx context.Context, c core.Collect, w *collection) erro
 			return o.willStay(c, fmt.Errorf("it could not be written here: %s", DiskReason(err)))
 		}
 	}
+}
+
+// Limited warns, once for a job, that the umask has removed permissions from a result file.
+func (o *Outputs) Limited(name string, mode fs.FileMode) {
+	o.limited.Do(func() {
+		umask := o.j.Out.Umask
+		o.j.Events.Emit(runs.Warned{Text: fmt.Sprintf("the umask %v limits the permissions of results: %q has %v here, and had %v at its worker",
+			umask, path.Base(name), umask.Limit(mode), mode)})
+	})
 }
 
 // Room returns how many bytes this machine can take; 0 when it does not say.

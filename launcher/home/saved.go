@@ -120,6 +120,7 @@ func (v *Saves) Close() {
 		last := sets[len(sets)-1]
 		_, err := v.outputs.sets.Fetch(ctx, staging.Request{
 			Job: v.j.ID, Set: last.set, Holders: []wire.NodeID{v.j.Session.Endpoint.ID()}, Log: v.j.Session.Log,
+			Umask: v.j.Out.Umask,
 			Whole: func() error { return v.j.Live.Clear(rank) },
 			Open: func(context.Context, wire.NodeID) (staging.Stream, error) {
 				here, there := newPipe()

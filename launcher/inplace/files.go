@@ -9,6 +9,8 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // create makes a file appear whole under a new name, and replaces nothing. Part is a free name
@@ -52,7 +54,7 @@ func duplicate(from, to string) error {
 		return err
 	}
 	defer in.Close()
-	out, err := os.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_EXCL, info.Mode().Perm())
+	out, err := disk.NewUmask(0).OpenFile(disk.Paths{}, to, os.O_WRONLY|os.O_EXCL, info.Mode().Perm())
 	if err != nil {
 		return err
 	}

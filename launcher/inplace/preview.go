@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/zorilla-grid/zorilla/launcher/project"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // A Preview shows live files in their places while the run goes on, by the rules of [Run.Put]. It
@@ -89,7 +90,7 @@ func (v *Preview) show(p *putter, f *result, s *shown, name string) error {
 		for dir := filepath.Dir(f.path); !exists(dir); dir = filepath.Dir(dir) {
 			v.dirs = append(v.dirs, dir)
 		}
-		return cmp.Or(os.MkdirAll(filepath.Dir(f.path), 0o777), create(from, f.path, part))
+		return cmp.Or(p.Umask.MkdirAll(disk.Paths{}, filepath.Dir(f.path), 0o777), create(from, f.path, part))
 	case os.SameFile(f.old, f.info): // it has grown
 		return nil
 	case s.info != nil && unchanged(f.path, s.info):

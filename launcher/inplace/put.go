@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strconv"
 	"time"
+
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // replacedName is the directory in the output directory that has the files which were replaced.
@@ -100,7 +102,7 @@ func (p *putter) put(f *result) error {
 		return errors.New("its directory has become a link")
 	}
 	if f.info.IsDir() {
-		return os.MkdirAll(f.path, f.info.Mode().Perm()|0o700)
+		return p.Umask.MkdirAll(disk.Paths{}, f.path, f.info.Mode().Perm()|0o700)
 	}
 	part := filepath.Join(dir, "."+filepath.Base(p.Out)+".part")
 	if exists(part) { // a Put was killed: it is half a copy, or the file that this one has replaced

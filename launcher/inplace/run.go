@@ -11,12 +11,14 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/project"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // A Run is what must be known to put the results of a run in place. It is kept in the run's state
 // directory for as long as there may be something left to do.
 type Run struct {
-	Out    string // the output directory
+	Out    string     // the output directory
+	Umask  disk.Umask // of the command that asked for the results
 	Layout project.Layout
 	Own    map[string]project.Place // the file of --each from outside the project, by the directory of its task
 

@@ -20,6 +20,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/replica"
 	"github.com/zorilla-grid/zorilla/pilot/scratch"
 	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/glob"
 	"github.com/zorilla-grid/zorilla/staging/versions"
 )
@@ -33,6 +34,7 @@ const (
 // Config says where the live files of a job go.
 type Config struct {
 	Out   *os.Root
+	Umask disk.Umask
 	Name  func(rank uint32) string // of the directory in Out of a worker, or of a task by its index
 	Tasks bool
 	Globs glob.List
@@ -142,7 +144,7 @@ func (h *Home) takeOver(rank uint32, cancel context.CancelFunc) *workerCopy {
 	if c != nil {
 		c.cancel()
 	} else if cancel != nil {
-		c = &workerCopy{mirror: newMirror(h.Out, h.Name(rank))}
+		c = &workerCopy{mirror: newMirror(h.Out, h.Umask, h.Name(rank))}
 		h.copies[rank] = c
 	}
 	if cancel != nil {

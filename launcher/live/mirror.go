@@ -28,6 +28,7 @@ import (
 // stays the same file, so that tail -f follows it; any other is replaced in one step.
 type mirror struct {
 	out     *os.Root
+	umask   disk.Umask
 	dir     string
 	files   map[string]mirrored // by their paths in dir
 	tops    map[string]bool     // the directories in dir that it has made
@@ -39,8 +40,8 @@ type mirrored struct {
 	info fs.FileInfo // when it was written; nil: it is to be written anew
 }
 
-func newMirror(out *os.Root, dir string) mirror {
-	return mirror{out: out, dir: dir, files: make(map[string]mirrored), tops: make(map[string]bool)}
+func newMirror(out *os.Root, umask disk.Umask, dir string) mirror {
+	return mirror{out: out, umask: umask, dir: dir, files: make(map[string]mirrored), tops: make(map[string]bool)}
 }
 
 func (m *mirror) names() []string { return slices.Collect(maps.Keys(m.files)) }
@@ -137,7 +138,7 @@ func (m *mirror) update(ctx context.Context, v *versions.Version, here index, ro
 		case grows:
 			changed, err = append(changed, name), from.append(ctx, f, old.Size)
 		default:
-			err = f.Write(ctx, from, m.out, path.Join(part, strconv.Itoa(len(written))))
+			err = f.Write(ctx, from, m.out, path.Join(part, strconv.Itoa(len(written))), m.umask)
 			written = append(written, f)
 		}
 		if err != nil {
@@ -198,7 +199,7 @@ func (m *mirror) install(f *versions.File, part string) error {
 	}
 	at := m.dir
 	for elem := range strings.SplitSeq(name, "/") {
-		if err := m.out.Mkdir(at, 0o777); err != nil {
+		if err := m.umask.Mkdir(m.out, at, 0o777); err != nil {
 			if info, _ := m.out.Lstat(at); info == nil || !info.IsDir() { // nothing is written through a link
 				return err
 			}

@@ -33,7 +33,7 @@ func newBench(t *testing.T) *bench {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { out.Close() })
-	return &bench{T: t, mirror: newMirror(out, "w"), store: versions.NewStore(filepath.Join(t.TempDir(), "chunks"), worker.DiskFree)}
+	return &bench{T: t, mirror: newMirror(out, 0, "w"), store: versions.NewStore(filepath.Join(t.TempDir(), "chunks"), worker.DiskFree)}
 }
 
 // send sends files in chunks of four bytes: those that the mirror lacks.

@@ -17,6 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/scratch"
 	"github.com/zorilla-grid/zorilla/pilot/sweep"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 const (
@@ -31,6 +32,7 @@ const (
 type Dir struct {
 	path  string
 	sweep *tasks.Sweep
+	umask disk.Umask
 
 	mu      sync.Mutex
 	table   *tasks.Table
@@ -41,8 +43,8 @@ type Dir struct {
 }
 
 // Open opens the results of a sweep. What an earlier run of it has left there counts.
-func Open(path string, s *tasks.Sweep) (*Dir, error) {
-	d := &Dir{path: path, sweep: s, table: tasks.NewTable(s)}
+func Open(path string, s *tasks.Sweep, umask disk.Umask) (*Dir, error) {
+	d := &Dir{path: path, sweep: s, umask: umask, table: tasks.NewTable(s)}
 	for _, name := range []string{tasks.TableName, logName} {
 		data, err := os.ReadFile(filepath.Join(path, name))
 		if err == nil {
@@ -58,7 +60,7 @@ func Open(path string, s *tasks.Sweep) (*Dir, error) {
 		err = os.MkdirAll(filepath.Join(path, partName), 0o700)
 	}
 	if err == nil {
-		d.log, err = os.OpenFile(filepath.Join(path, logName), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o666)
+		d.log, err = umask.OpenFile(disk.Paths{}, filepath.Join(path, logName), os.O_WRONLY|os.O_APPEND, 0o666)
 	}
 	if err == nil {
 		err = d.save()
@@ -164,7 +166,7 @@ func (d *Dir) AddOutputs(packed []byte) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.outputs == nil {
-		f, err := os.OpenFile(filepath.Join(d.path, outputsName), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o666)
+		f, err := d.umask.OpenFile(disk.Paths{}, filepath.Join(d.path, outputsName), os.O_WRONLY|os.O_APPEND, 0o666)
 		if err != nil {
 			return err
 		}
@@ -214,7 +216,7 @@ func (d *Dir) SaveDue() error {
 // save writes the table in one step. Then the log has nothing to add.
 func (d *Dir) save() error {
 	part := filepath.Join(d.path, partName, tasks.TableName)
-	f, err := os.Create(part)
+	f, err := d.umask.OpenFile(disk.Paths{}, part, os.O_WRONLY|os.O_TRUNC, 0o666)
 	if err != nil {
 		return err
 	}

@@ -62,7 +62,7 @@ func must(t *testing.T, err error) {
 // Whoever is killed leaves what was whole, and the next run goes on from there.
 func TestKilled(t *testing.T) {
 	path, s := t.TempDir(), sweepOf(t, "5-8")
-	d, err := results.Open(path, s)
+	d, err := results.Open(path, s, 0)
 	must(t, err)
 	must(t, d.Place(1, write(t, d, "six\n")))
 	must(t, d.Set(map[int]tasks.Row{1: {State: tasks.Done, Result: "six"}}))
@@ -75,7 +75,7 @@ func TestKilled(t *testing.T) {
 	_, err = log.WriteString("8,done,0,1.0")
 	must(t, errors.Join(err, log.Close()))
 
-	d, err = results.Open(path, s)
+	d, err = results.Open(path, s, 0)
 	must(t, err)
 	if diff := cmp.Diff([]wire.Range{{First: 0, Count: 1}, {First: 2, Count: 2}}, d.Missing()); diff != "" {
 		t.Errorf("not done: %s", diff)
@@ -105,7 +105,7 @@ func TestKilled(t *testing.T) {
 // Short outputs of many tasks are in one file, in which the later one counts.
 func TestPacked(t *testing.T) {
 	path, s := t.TempDir(), sweepOf(t, "1-3")
-	d, err := results.Open(path, s)
+	d, err := results.Open(path, s, 0)
 	must(t, err)
 	pack := func(index uint32, out, errs string) []byte {
 		return (&sweep.Output{Index: index, Attempt: 1, Stdout: []byte(out), Stderr: []byte(errs)}).Append(nil)
@@ -118,7 +118,7 @@ func TestPacked(t *testing.T) {
 	_, err = f.Write(pack(2, "half", "")[:18])
 	must(t, errors.Join(err, f.Close()))
 
-	d, err = results.Open(path, s)
+	d, err = results.Open(path, s, 0)
 	must(t, err)
 	must(t, d.AddOutputs(pack(1, "", "x")))
 	must(t, d.Close())

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/launcher/tasks"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // Out is the output directory of a run:
@@ -25,9 +26,10 @@ import (
 type Out struct {
 	Path   string // absolute
 	Root   *os.Root
-	made   bool     // by us
-	held   *os.File // keeps other runs out; may be nil
-	before string   // what lastOut led to; empty: nothing
+	Umask  disk.Umask // of the command that asked for the results; everything in the directory obeys it
+	made   bool       // by us
+	held   *os.File   // keeps other runs out; may be nil
+	before string     // what lastOut led to; empty: nothing
 }
 
 // LastOut is the link to the newest output directory that got its name from its run.
@@ -36,10 +38,10 @@ const LastOut = "zorilla-last"
 // CreateOut makes the output directory at path, or ./zorilla-RUN if path is
 // empty. A directory that exists must be empty, or have nothing but the report of a run in
 // which no worker ran: results of two runs are never mixed.
-func CreateOut(path, run string) (*Out, error) { return CreateOutIn("", path, run) }
+func CreateOut(path, run string) (*Out, error) { return CreateOutIn("", path, run, 0) }
 
-// CreateOutIn is [CreateOut] with zorilla-RUN in the given directory.
-func CreateOutIn(dir, path, run string) (*Out, error) {
+// CreateOutIn is [CreateOut] with zorilla-RUN in the given directory, for a command with the given umask.
+func CreateOutIn(dir, path, run string, umask disk.Umask) (*Out, error) {
 	named := path != ""
 	if !named {
 		path = filepath.Join(dir, "zorilla-"+run)
@@ -48,11 +50,11 @@ func CreateOutIn(dir, path, run string) (*Out, error) {
 	if err != nil {
 		return nil, fmt.Errorf("output directory: %w", err)
 	}
-	o := &Out{Path: path}
+	o := &Out{Path: path, Umask: umask}
 	info, err := os.Stat(path)
 	switch {
 	case errors.Is(err, os.ErrNotExist):
-		if err := os.MkdirAll(path, 0o777); err != nil {
+		if err := umask.MkdirAll(disk.Paths{}, path, 0o777); err != nil {
 			return nil, fmt.Errorf("output directory: %w; give another with --out DIR", err)
 		}
 		o.made = true
@@ -73,7 +75,7 @@ func CreateOutIn(dir, path, run string) (*Out, error) {
 		o.held.Close()
 		return nil, fmt.Errorf("output directory: %w", err)
 	}
-	if err := o.Root.WriteFile(ignoreName, []byte(ignoreAll), 0o666); err != nil {
+	if err := umask.WriteFile(o.Root, ignoreName, []byte(ignoreAll)); err != nil {
 		o.Discard()
 		o.Close()
 		return nil, fmt.Errorf("output directory: %w", err)
@@ -86,11 +88,11 @@ func CreateOutIn(dir, path, run string) (*Out, error) {
 }
 
 // OpenOut opens the output directory of a sweep, for a run that does its rest.
-func OpenOut(path string) (*Out, error) {
+func OpenOut(path string, umask disk.Umask) (*Out, error) {
 	if _, err := os.Stat(filepath.Join(path, tasks.TableName)); err != nil {
 		return nil, fmt.Errorf("the results of the sweep are not there any more: %w", err)
 	}
-	o := &Out{Path: path}
+	o := &Out{Path: path, Umask: umask}
 	var err error
 	if o.held, err = holdDir(path); err != nil {
 		return nil, fmt.Errorf("output directory %s: %w", path, err)
@@ -185,7 +187,7 @@ func WorkerName(rank int) string { return "worker-" + strconv.Itoa(rank) }
 // The caller closes it.
 func (o *Out) Worker(rank int) (*os.Root, error) {
 	name := WorkerName(rank)
-	if err := o.Root.Mkdir(name, 0o777); err != nil && !errors.Is(err, os.ErrExist) {
+	if err := o.Umask.Mkdir(o.Root, name, 0o777); err != nil && !errors.Is(err, os.ErrExist) {
 		return nil, fmt.Errorf("output directory: %w", err)
 	}
 	r, err := o.Root.OpenRoot(name)
@@ -203,7 +205,7 @@ func (o *Out) Create(rank int, stream string) (*os.File, error) {
 		return nil, err
 	}
 	defer r.Close()
-	f, err := r.OpenFile(stream, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o666)
+	f, err := o.Umask.OpenFile(r, stream, os.O_RDWR|os.O_TRUNC, 0o666)
 	if err != nil {
 		return nil, fmt.Errorf("output directory: %w", err)
 	}
@@ -225,7 +227,7 @@ func (o *Out) WriteReport(r Report) error {
 // WriteFile writes a file in one step.
 func (o *Out) WriteFile(name string, data []byte) error {
 	part := "." + name + ".part"
-	if err := o.Root.WriteFile(part, data, 0o666); err != nil {
+	if err := o.Umask.WriteFile(o.Root, part, data); err != nil {
 		o.Root.Remove(part)
 		return err
 	}

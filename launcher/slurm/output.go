@@ -13,6 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/slurm/record"
 	"github.com/zorilla-grid/zorilla/pilot/batchjob"
 	"github.com/zorilla-grid/zorilla/pilot/scratch"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // outputPaths returns the files for what a job prints; empty for what goes to the caller of srun. They
@@ -61,11 +62,12 @@ func User() string { return cmp.Or(os.Getenv("USER"), os.Getenv("LOGNAME"), fmt.
 type output struct {
 	path     string
 	atWorker string // the path in the project; empty: it lies elsewhere
+	umask    disk.Umask
 	file     *os.File
 }
 
-func newOutput(root, path string) *output {
-	o := &output{path: path}
+func newOutput(root, path string, umask disk.Umask) *output {
+	o := &output{path: path, umask: umask}
 	if path == "" {
 		return o
 	}
@@ -85,14 +87,14 @@ func (o *output) open(site string, truncate bool) (err error) {
 	if o.file != nil || o.path == "" {
 		return nil
 	}
-	flags := os.O_WRONLY | os.O_CREATE | os.O_APPEND
+	flags := os.O_WRONLY | os.O_APPEND
 	if truncate {
 		flags |= os.O_TRUNC
 	}
 	// A host chooses its own name, and must not choose a path here.
 	path := strings.ReplaceAll(o.path, "%N", filepath.Base(cmp.Or(site, "none")))
-	if err = os.MkdirAll(filepath.Dir(path), 0o777); err == nil {
-		o.file, err = os.OpenFile(path, flags, 0o666)
+	if err = o.umask.MkdirAll(disk.Paths{}, filepath.Dir(path), 0o777); err == nil {
+		o.file, err = o.umask.OpenFile(disk.Paths{}, path, flags, 0o666)
 	}
 	return err
 }

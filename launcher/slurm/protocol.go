@@ -15,6 +15,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/launcher/jobscript"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // Variable names the directory of the queue that the commands use.
@@ -48,10 +49,11 @@ func LeavePath() {
 // A Submission is one call of sbatch or srun.
 type Submission struct {
 	Script jobscript.Script
-	Text   string   // of the script
-	Args   []string // for the script
-	Dir    string   // of the call; absolute
-	Env    []string // of the call
+	Text   string     // of the script
+	Args   []string   // for the script
+	Dir    string     // of the call; absolute
+	Env    []string   // of the call
+	Umask  disk.Umask // of the call
 
 	Dependency, Partition, Comment string
 	Hold                           bool

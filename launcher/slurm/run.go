@@ -41,7 +41,7 @@ func (q *Queue) start(j *job) {
 	q.set(j, record.Pending, forResources)
 	r := &run{template: j.batch.template, q: q, job: j}
 	q.wg.Go(func() {
-		r.stdout, r.stderr = newOutput(r.submitted.Root, j.Stdout), newOutput(r.submitted.Root, j.Stderr)
+		r.stdout, r.stderr = newOutput(r.submitted.Root, j.Stdout, r.umask), newOutput(r.submitted.Root, j.Stderr, r.umask)
 		state, reason, exit := r.conclude(r.execute())
 		q.change(func() {
 			delete(q.active, j)
@@ -78,7 +78,7 @@ func (r *run) describe() (job launcher.Job, err error) {
 		Dir: r.dir, App: r.command.App, Args: r.command.Args, Name: script.Name, Runtime: "command", Script: &script,
 		Workers: max(script.Hosts, 1), Cores: script.Cores, Memory: script.Memory, GPUs: script.GPUs, Disk: script.Disk, Walltime: script.Walltime,
 		Project: project.Whole(submitted.Root, r.dir, r.q.Own), Inputs: []launcher.Input{{Src: r.file, Dst: scriptName}},
-		Stdin: script.Stdin, Env: r.env, Share: r.q.Share,
+		Stdin: script.Stdin, Env: r.env, Umask: r.umask, Share: r.q.Share,
 	}
 	if job.Workers > 1 {
 		job.Once = new(wire.Once)

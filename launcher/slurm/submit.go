@@ -19,6 +19,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/tasks"
 	"github.com/zorilla-grid/zorilla/launcher/words"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // Partition is the one that sinfo lists. A job may name any.
@@ -35,6 +36,7 @@ type template struct {
 	dir       string // where it starts
 	command   *command.Command
 	env       []string
+	umask     disk.Umask
 	task      []string    // see nextflowTask
 	caller    func(Reply) // takes its output; mostly nil
 }
@@ -106,7 +108,7 @@ func (q *Queue) add(b *batch, s *Submission, indexes []int) (err error) {
 }
 
 func (q *Queue) templateOf(s *Submission) (t *template, err error) {
-	t = &template{script: s.Script, dir: project.Real(absolute(s.Dir, s.Script.Dir)), file: filepath.Join(q.Dir(), scriptsName, rand.Text())}
+	t = &template{script: s.Script, umask: s.Umask, dir: project.Real(absolute(s.Dir, s.Script.Dir)), file: filepath.Join(q.Dir(), scriptsName, rand.Text())}
 	if info, err := os.Stat(t.dir); err != nil || !info.IsDir() {
 		return nil, fmt.Errorf("--chdir %s: there is no such directory", t.dir)
 	}

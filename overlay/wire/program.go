@@ -64,6 +64,9 @@ type Program struct {
 	// SiteInputs are further inputs, which lie at sites. Workers have them as they have Shared.
 	SiteInputs []SiteInput `cbor:"31,keyasint,omitempty"`
 
+	// Umask is the umask of the user's command, as a value of disk.Umask. Zero means the pilot's own.
+	Umask uint16 `cbor:"80,keyasint,omitempty"`
+
 	// Script is set when the program is a job script.
 	Script *Script `cbor:"21,keyasint,omitempty"`
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/roster"
 	"github.com/zorilla-grid/zorilla/pilot/samepath"
 	"github.com/zorilla-grid/zorilla/pilot/worker"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // maxShells is how many shells a pilot has at a time. Each has a slot of the supervisor, after those
@@ -117,7 +118,7 @@ func (t *attempt) admit(env []string) {
 
 // shell runs a command beside the worker. It returns an error only before it has answered.
 func (t *attempt) shell(c net.Conn) error {
-	spec := worker.Spec{ID: "shell-" + rand.Text()[:8], Env: t.env}
+	spec := worker.Spec{ID: "shell-" + rand.Text()[:8], Env: t.env, Umask: disk.Umask(t.start.Program.Umask)}
 	select {
 	case spec.Slot = <-t.x.shells:
 		defer func() { t.x.shells <- spec.Slot }()

@@ -13,6 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/packages"
 	"github.com/zorilla-grid/zorilla/pilot/worker"
 	"github.com/zorilla-grid/zorilla/pilot/worker/runtimes"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // readWords reads the arguments and variables that came as a file.
@@ -97,6 +98,7 @@ func (t *attempt) spec(slot int, id string) (worker.Spec, error) {
 		Argv:      launch.Argv,
 		Env:       t.x.gpus.environ(append(env, launch.Env...), t.gpus),
 		Dir:       p.Dir,
+		Umask:     disk.Umask(p.Umask),
 		KillGrace: p.KillGrace,
 		Memory:    p.Memory,
 	})

@@ -19,6 +19,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/sweep"
 	"github.com/zorilla-grid/zorilla/pilot/worker"
 	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // taskVariables are those that tell a program its task.
@@ -120,7 +121,7 @@ func (r *taskRunner) prepareSlot(id string) (err error) {
 		return err
 	}
 	own := filepath.Join(t.tasks.results.dir, "of-"+id)
-	r.outputs = &taskOutputs{own: own, dir: own, pack: r.table.Len() > sweep.PackOver}
+	r.outputs = &taskOutputs{own: own, dir: own, umask: disk.Umask(t.start.Program.Umask), pack: r.table.Len() > sweep.PackOver}
 	if r.base, err = t.spec(t.start.Slots[0], id); err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/pilot/scratch"
 	"github.com/zorilla-grid/zorilla/pilot/sweep"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // taskOutputs are the files that take what the task of a slot prints, in the directory for all that it
@@ -19,6 +20,7 @@ import (
 type taskOutputs struct {
 	own   string      // a path for the directory while it is in no bundle
 	pack  bool        // short ones go into a file with those of other tasks
+	umask disk.Umask  // of the job; the directory and the files become results
 	files [2]*os.File // nil: there is no directory
 
 	mu  sync.Mutex // held while dir is used; taken before that of the bundles
@@ -38,10 +40,9 @@ func (o *taskOutputs) open(results *bundles, index uint32) error {
 	if !o.pack && runtime.GOOS != "windows" { // which does not move directories with open files
 		dir = results.placeFor(o, index)
 	}
-	const mode = 0o777 // as at home, where it goes; nobody else gets here
-	if dir != "" && os.Mkdir(dir, mode) == nil {
+	if dir != "" && o.umask.Mkdir(disk.Paths{}, dir, 0o777) == nil {
 		o.dir = dir
-	} else if err := os.Mkdir(o.own, mode); err != nil {
+	} else if err := o.umask.Mkdir(disk.Paths{}, o.own, 0o777); err != nil {
 		return err
 	}
 	for i, name := range outputNames {
@@ -52,6 +53,9 @@ func (o *taskOutputs) open(results *bundles, index uint32) error {
 			return &os.PathError{Op: "open", Path: path, Err: err}
 		}
 		o.files[i] = os.NewFile(uintptr(fd), path)
+		if o.umask != disk.ProcessUmask() {
+			o.files[i].Chmod(o.umask.Limit(0o666)) //nolint:errcheck // some file systems have no modes
+		}
 	}
 	return nil
 }

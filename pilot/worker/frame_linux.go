@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // Pilot and guard talk in frames, orders over a stream socket and replies over a
@@ -24,7 +26,7 @@ import (
 type frameKind byte
 
 const (
-	frameLaunch  frameKind = iota + 1 // seq, flags, program, dir, group, argv, common unless kept, env
+	frameLaunch  frameKind = iota + 1 // seq, flags, umask, program, dir, group, argv, common unless kept, env
 	frameKill                         // seq, grace in ns
 	frameLeave                        // nothing: the pilot will clean up itself
 	frameStarted                      // seq, pid
@@ -43,6 +45,7 @@ var errFrame = errors.New("malformed frame")
 type launch struct {
 	seq          uint64
 	stdin        bool
+	umask        disk.Umask
 	program, dir string
 	group        string // directory of its control group, "" for none
 	argv, env    []string
@@ -98,6 +101,7 @@ func (l launch) append(b []byte) []byte {
 		flags |= keepCommon
 	}
 	b = binary.AppendUvarint(b, flags)
+	b = binary.AppendUvarint(b, uint64(l.umask))
 	b = appendString(b, l.program)
 	b = appendString(b, l.dir)
 	b = appendString(b, l.group)
@@ -174,6 +178,7 @@ func (f *fields) launch() launch {
 	l := launch{seq: f.number()}
 	flags := f.number()
 	l.stdin, l.keep = flags&withStdin != 0, flags&keepCommon != 0
+	l.umask = disk.Umask(f.number())
 	l.program, l.dir, l.group = f.string(), f.string(), f.string()
 	l.argv = f.strings()
 	if !l.keep {

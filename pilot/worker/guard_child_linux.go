@@ -50,7 +50,8 @@ func (g *guardian) launch(l launch) error {
 	for range busyText {
 		// Another process of ours may have been forked while the program was
 		// being written and hold it open until its own exec.
-		if pid, err = forkIn(l.group, l.program, l.argv, attr); !errors.Is(err, syscall.ETXTBSY) {
+		l.umask.During(func() { pid, err = forkIn(l.group, l.program, l.argv, attr) })
+		if !errors.Is(err, syscall.ETXTBSY) {
 			break
 		}
 		time.Sleep(5 * time.Millisecond)

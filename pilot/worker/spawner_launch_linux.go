@@ -72,6 +72,7 @@ func (k *spawner) launch(ctx context.Context, p *Process, program, dir string) e
 	}
 	g, err := k.order(ctx, p, launch{
 		stdin:   p.spec.Stdin != nil,
+		umask:   p.spec.Umask,
 		program: program,
 		dir:     dir,
 		group:   groupDir,

@@ -59,7 +59,9 @@ func (k *spawner) launch(_ context.Context, p *Process, program, dir string) err
 	l := &p.link
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if err := l.tree.start(cmd); err != nil {
+	var err error
+	p.spec.Umask.During(func() { err = l.tree.start(cmd) })
+	if err != nil {
 		return err
 	}
 	l.cmd, p.pid = cmd, cmd.Process.Pid

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 var (
@@ -100,6 +102,8 @@ type Spec struct {
 	// Dir is the working directory, relative to the sandbox and inside it; "."
 	// if empty.
 	Dir string
+	// Umask is the worker's umask. Zero means that of this process.
+	Umask disk.Umask
 	// Stdin is the standard input, /dev/null if nil. It stays the caller's,
 	// who may close it once Start has returned; a pipe is made to block.
 	Stdin *os.File

@@ -32,6 +32,7 @@ type SinkOptions struct {
 	// Failed says that an output could not be written at home. Nothing is
 	// lost: it is tried again when the pilot opens its next stream.
 	Failed func(rank uint32, fd uint8, err error)
+	Umask  disk.Umask   // for the files and their directories
 	Log    *slog.Logger // nil discards
 }
 
@@ -351,7 +352,7 @@ func (k *Sink) begin(out wire.Output, o *sinkOutput) (*os.File, error) {
 	if stale {
 		return nil, staging.ErrSuperseded
 	}
-	dir, err := staging.WorkerDir(k.dir, out.Rank)
+	dir, err := staging.WorkerDir(k.dir, out.Rank, k.o.Umask)
 	if err != nil {
 		return nil, err
 	}
@@ -365,11 +366,11 @@ func (k *Sink) begin(out wire.Output, o *sinkOutput) (*os.File, error) {
 	} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	flags := os.O_WRONLY | os.O_CREATE
+	flags := os.O_WRONLY
 	if !o.begun {
 		flags |= os.O_TRUNC
 	}
-	f, err := dir.OpenFile(name, flags, 0o666)
+	f, err := k.o.Umask.OpenFile(dir, name, flags, 0o666)
 	if err != nil {
 		return nil, disk.Error(err)
 	}

@@ -233,17 +233,17 @@ func (v *Version) Missing(filter Filter) (missing []wire.Chunk) {
 }
 
 // Write makes the entry below root, under a name that is free, and the directories on the way.
-func (f *File) Write(ctx context.Context, from staging.Source, root *os.Root, name string) error {
+func (f *File) Write(ctx context.Context, from staging.Source, root *os.Root, name string, umask disk.Umask) error {
 	mode := fs.FileMode(f.Mode & 0o777)
-	switch err := root.MkdirAll(path.Dir(name), 0o777); {
+	switch err := umask.MkdirAll(root, path.Dir(name), 0o777); {
 	case err != nil:
 		return err
 	case f.Mode&wire.ModeDir != 0:
-		return root.MkdirAll(name, mode|0o700)
+		return umask.MkdirAll(root, name, mode|0o700)
 	case f.Mode&wire.ModeLink != 0:
 		return root.Symlink(f.Link, name)
 	}
-	out, err := root.OpenFile(name, disk.CreateFlags, mode|0o600)
+	out, err := umask.OpenFile(root, name, disk.CreateFlags, mode|0o600)
 	if err != nil {
 		return err
 	}

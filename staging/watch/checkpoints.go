@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/glob"
 	"github.com/zorilla-grid/zorilla/staging/versions"
 )
@@ -315,7 +316,7 @@ func (c *Checkpoints) Restore(ctx context.Context, v *versions.Version) (removed
 			continue
 		}
 		root.Remove(f.Path) //nolint:errcheck // an input may have the name; Write tells if it stays
-		if err := f.Write(ctx, v, root, f.Path); err != nil {
+		if err := f.Write(ctx, v, root, f.Path, disk.NewUmask(0)); err != nil {
 			return removed, err
 		}
 	}

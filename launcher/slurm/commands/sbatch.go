@@ -14,6 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/jobscript"
 	"github.com/zorilla-grid/zorilla/launcher/slurm"
 	"github.com/zorilla-grid/zorilla/pilot/batchjob/getopt"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // maxScript is Slurm's own limit.
@@ -102,7 +103,7 @@ func (c *call) submission(name, text string, list []getopt.Option) (*slurm.Submi
 		queue[name] = []string{value}
 	}
 	script.Name = cmp.Or(script.Name, name)
-	s := &slurm.Submission{Script: *script, Text: text, Env: os.Environ(), Hold: queue.has("hold"),
+	s := &slurm.Submission{Script: *script, Text: text, Env: os.Environ(), Umask: disk.ProcessUmask(), Hold: queue.has("hold"),
 		Dependency: values["dependency"], Partition: values["partition"], Comment: values["comment"]}
 	errs := make([]error, 2)
 	s.Dir, errs[0] = os.Getwd()

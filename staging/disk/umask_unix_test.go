@@ -1,0 +1,44 @@
+//go:build unix
+
+package disk_test
+
+import (
+	"io/fs"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+func TestUmask(t *testing.T) {
+	t.Parallel()
+	for _, bits := range []fs.FileMode{0, 0o002, 0o027, 0o077} {
+		u, top := disk.NewUmask(bits), t.TempDir()
+		dir := filepath.Join(top, "a", "b")
+		old := filepath.Join(top, "old")
+		for _, err := range []error{
+			u.MkdirAll(disk.Paths{}, dir, 0o777),
+			u.MkdirAll(disk.Paths{}, dir, 0o777),
+			u.WriteFile(disk.Paths{}, filepath.Join(dir, "new"), nil),
+			os.WriteFile(old, nil, 0o600),
+			u.WriteFile(disk.Paths{}, old, nil),
+		} {
+			if err != nil {
+				t.Fatalf("umask %v: %v", u, err)
+			}
+		}
+		for name, want := range map[string]fs.FileMode{"a": 0o777 &^ bits, "a/b": 0o777 &^ bits, "a/b/new": 0o666 &^ bits, "old": 0o600} {
+			info, err := os.Stat(filepath.Join(top, name))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if got := info.Mode().Perm(); got != want {
+				t.Errorf("umask %v: %s has mode %v, want %v", u, name, got, want)
+			}
+		}
+		if u.MkdirAll(disk.Paths{}, old, 0o777) == nil {
+			t.Errorf("umask %v: MkdirAll accepts a file as a directory", u)
+		}
+	}
+}
