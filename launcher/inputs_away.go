@@ -55,7 +55,10 @@ func (j *jobRun) prepareAway(ctx context.Context) error {
 
 func (j *jobRun) export(ctx context.Context, in Input) error {
 	j.events.Emit(runs.Noted{Site: in.Site, Text: "reading " + in.Src})
-	err := j.exports.Add(ctx, j.hubs(), in.Site, in.Src, path.Clean(in.Dst))
+	outside, err := j.exports.Add(ctx, j.hubs(), in.Site, in.Src, path.Clean(in.Dst))
+	if outside != "" && len(j.session.Sites) > 1 {
+		j.events.Emit(runs.Warned{Site: in.Site, Text: fmt.Sprintf("workers at other sites do not get the links that lead out of %s: %s; name their targets with --input", in.Src, outside)})
+	}
 	if _, ok := errors.AsType[*spread.Refusal](err); ok {
 		return &usageError{err}
 	}

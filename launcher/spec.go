@@ -161,7 +161,6 @@ func (j *jobRun) spec(set *staging.Set) job.Spec {
 		Alone:     j.session.Lease(),
 		Shortest:  shortest,
 		GangWait:  want.GangWait,
-		KeepData:  j.session.KeepData(),
 	}
 }
 

@@ -152,14 +152,20 @@ func (j *jobRun) again(e core.WorkerChanged) {
 	case wire.ExitLost:
 		why = "the start before was lost with all that it had changed"
 	default:
-		return
+		if savedAt == "" || savedAt == e.Peer.Site {
+			return
+		}
 	}
 	delete(j.lost, e.Key.Rank)
 	if j.home.Checkpoints.Has(e.Key.Rank) {
 		return // it is told when its pilot asks for one
 	}
-	if savedAt != e.Peer.Site && slices.Contains(j.session.KeepData(), savedAt) {
+	switch {
+	case savedAt == "" || savedAt == e.Peer.Site:
+	case slices.Contains(j.session.KeepData(), savedAt):
 		why = fmt.Sprintf(`what it had saved must not go from site %s to %s (keep_data = "here")`, savedAt, e.Peer.Site)
+	default:
+		why = fmt.Sprintf("the files that it saved at site %s are not restored at site %s; name its state files with --checkpoint to let them move", savedAt, e.Peer.Site)
 	}
 	text := fmt.Sprintf("start %d: it begins anew, for %s", e.Key.Attempt, why)
 	if files > 0 {

@@ -166,6 +166,15 @@
 //	pilot/replica TestStrangers
 //	staging/versions TestHostileVersions
 //
+// Files that a stopped attempt saved are restored only at the site that wrote them, as the
+// certificates of the two pilots name it. A checkpoint from another site does not replace the
+// job's inputs. No restored entry is a link that leads out of the worker's directory, or is
+// written through a link. Links that lead out of an input from a site are made at that site only.
+//
+//	pilot/job TestSavedFilesStayAtTheirSite
+//	staging/watch TestRestoreHostileCheckpoint
+//	staging TestShareConfined
+//
 // A pilot that must leave can give what its workers left to the hub of its site, and to no
 // other; a primary takes the word of a hub of the pilot's site for that.
 //
@@ -198,6 +207,11 @@
 // workers there; to say that nodes of its site are dead, or have free slots; to
 // hold back what only its hub can relay; to keep pilots that its hub serves from
 // ending with their lease.
+//
+// The flag --checkpoint trusts the sites with the files that it names: each site of the job can
+// choose their content for a later start at any other, the user's machine included. A program
+// that runs those files, as with a pickle or a pattern that matches modules, gives each of
+// its sites the powers of the others. The same holds for --input SITE:PATH and that site.
 //
 // Workers of one job reach each other's ports. A program that runs what its peers send, as Dask and
 // Ray do, gives each of its sites the powers of the others.

@@ -14,19 +14,32 @@ import (
 // Share returns a directory with those entries of a job's set that are at some paths, or below them, for all
 // workers of a host: nobody has the right to write there.
 func (s *Store) Share(ctx context.Context, job wire.JobID, set Name, paths []string) (string, error) {
+	return s.share(ctx, job, set, paths, false)
+}
+
+// ShareConfined is [Store.Share] for a set that another site has made. It leaves out
+// the links that lead out of the set.
+func (s *Store) ShareConfined(ctx context.Context, job wire.JobID, set Name, paths []string) (string, error) {
+	return s.share(ctx, job, set, paths, true)
+}
+
+func (s *Store) share(ctx context.Context, job wire.JobID, set Name, paths []string, confined bool) (string, error) {
 	if !s.Holds(job, set.Root) {
 		return "", errors.New("the job's files are not here")
 	}
-	return s.Tree(ctx, job, func(dir string) error { return s.fillShared(ctx, set, dir, paths) })
+	return s.Tree(ctx, job, func(dir string) error { return s.fillShared(ctx, set, dir, paths, confined) })
 }
 
-func (s *Store) fillShared(ctx context.Context, set Name, dir string, paths []string) error {
+func (s *Store) fillShared(ctx context.Context, set Name, dir string, paths []string, confined bool) error {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return err
 	}
 	defer root.Close()
 	wanted := func(f *wire.File) bool {
+		if confined && f.Mode&wire.ModeLink != 0 && !staysInside(f.Path, f.Link) {
+			return false
+		}
 		return isShared(f.Path, paths) || slices.ContainsFunc(paths, func(p string) bool { return isBelow(p, f.Path) })
 	}
 	if err := (tree{top: root, store: s, shared: true, wanted: wanted}).materialize(ctx, set); err != nil {

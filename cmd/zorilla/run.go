@@ -79,7 +79,8 @@ closed by a program that goes on or was told to stop. For files that belong toge
 the number of the step to a file and rename that to $ZORILLA_CHECKPOINT: then all ranks go
 on from the newest step that each of them has, and find it there. Copies are made while this
 machine is reachable; "zorilla ps" tells which step is safe. What is not done at the end
-has its last one in checkpoints/ of the output directory.
+has its last one in checkpoints/ of the output directory. The flag trusts the sites with
+these files: they are restored at any site, though they replace inputs only at their own.
 
 --on-end runs once, for at most 10 minutes, also when the terminal was closed; after a
 crash "zorilla gc" runs it. It finds ZORILLA_RUN, ZORILLA_OUTCOME, ZORILLA_EXIT,

@@ -216,6 +216,7 @@ func (k *Keeper) Wanted(ctx context.Context, from wire.Peer, m *wire.CheckpointW
 	}
 	if p := u.start.point; p != nil {
 		reply.Version, reply.From, reply.Copy = p.name, k.addresses(p.copies[home]), k.encryptedCopy(p)
+		reply.SameSite = p.site == from.Site
 	}
 	return reply, nil
 }

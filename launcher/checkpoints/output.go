@@ -10,11 +10,11 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/launcher/words"
 	"github.com/zorilla-grid/zorilla/pilot/scratch"
 	"github.com/zorilla-grid/zorilla/pilot/worker"
 	"github.com/zorilla-grid/zorilla/staging"
@@ -25,7 +25,7 @@ import (
 const (
 	// DirName is the directory in the output that gets the checkpoints of those that are not done.
 	DirName = "checkpoints"
-	// siteName is a file beside a checkpoint there. It names the site that made it, if that keeps its data.
+	// siteName is a file beside a checkpoint there. It names the site that made it.
 	siteName = ".zorilla-site"
 
 	partSuffix = ".part" // of a directory that is being written
@@ -37,7 +37,8 @@ func (k *Keeper) dirOf(rank uint32) string { return path.Join(DirName, k.Name(ra
 func (k *Keeper) remove(name string) error { return scratch.Remove(filepath.Join(k.Out.Name(), name)) }
 
 // export writes a checkpoint into a directory, which appears whole. Links that may lead outside are not made.
-func (k *Keeper) export(ctx context.Context, v *versions.Version, site, dir string) error {
+func (k *Keeper) export(ctx context.Context, v *versions.Version, site string, rank uint32) error {
+	dir := k.dirOf(rank)
 	part := dir + partSuffix
 	if err := cmp.Or(k.remove(part), k.Umask.MkdirAll(k.Out, part, 0o777)); err != nil {
 		return err
@@ -46,13 +47,13 @@ func (k *Keeper) export(ctx context.Context, v *versions.Version, site, dir stri
 	if err != nil {
 		return err
 	}
-	if slices.Contains(k.KeepData, site) {
-		err = k.Umask.WriteFile(root, siteName, []byte(site))
+	err = k.Umask.WriteFile(root, siteName, []byte(site))
+	var skipped []string
+	if err == nil {
+		skipped, err = watch.WriteFiles(ctx, v, v.Files, root, k.Umask)
 	}
-	for _, f := range v.Files {
-		if err == nil && (f.Link == "" || filepath.IsLocal(f.Link) && !strings.Contains(f.Link, "..")) {
-			err = f.Write(ctx, v, root, f.Path, k.Umask)
-		}
+	if len(skipped) > 0 {
+		k.Warn(rank, fmt.Sprintf("links that lead out of its directory are not kept in %s, so a rerun will not find them: %s", DirName, words.Shortened(strconv.Quote(skipped[0]), 200)))
 	}
 	if root.Close(); err != nil {
 		return errors.Join(err, k.remove(part))
@@ -107,7 +108,7 @@ func (k *Keeper) exportAll(ctx context.Context, running bool) {
 		case c.point == nil:
 			err = cmp.Or(k.retire(dir), k.remove(dir+oldSuffix), k.remove(dir+partSuffix))
 		case k.hasRoom(versions.Stored(c.version.Files...), running):
-			err = k.export(ctx, c.version, c.point.site, dir)
+			err = k.export(ctx, c.version, c.point.site, rank)
 		default:
 			err = staging.ErrFull
 		}

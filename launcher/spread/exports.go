@@ -50,8 +50,9 @@ type export struct {
 	last    *wire.Exported // guarded by Exports.mu
 }
 
-// Add has the hub of a site export a path, and waits until it has read the files.
-func (x *Exports) Add(ctx context.Context, h Hubs, site, src, dst string) (err error) {
+// Add has the hub of a site export a path, and waits until it has read the files. It returns a
+// description of the symbolic links that lead out of them, which other sites do not get.
+func (x *Exports) Add(ctx context.Context, h Hubs, site, src, dst string) (outside string, err error) {
 	e := &export{agent: h.Agent, site: site, request: wire.Export{Src: src, Dst: dst, Sites: Bandwidths(h.Sites)}}
 	rand.Read(e.request.Key[:])
 	for _, s := range e.request.Sites {
@@ -60,7 +61,7 @@ func (x *Exports) Add(ctx context.Context, h Hubs, site, src, dst string) (err e
 		}
 	}
 	if err := e.request.Validate(); err != nil {
-		return &Refusal{site, err.Error()}
+		return "", &Refusal{site, err.Error()}
 	}
 	defer func() {
 		if err != nil && !e.hub.IsZero() {
@@ -74,20 +75,21 @@ func (x *Exports) Add(ctx context.Context, h Hubs, site, src, dst string) (err e
 		switch {
 		case err != nil:
 			if failed := h.Failure(site); failed != nil || time.Since(heard) > hubPatience {
-				return fmt.Errorf("input %s:%s: %w", site, src, cmp.Or(failed, err))
+				return "", fmt.Errorf("input %s:%s: %w", site, src, cmp.Or(failed, err))
 			}
 		case e.last.Error != "":
-			return &Refusal{site, e.last.Error}
+			return "", &Refusal{site, e.last.Error}
 		case e.last.Root.IsZero():
 			heard = time.Now()
 		default:
+			outside = e.last.Outside
 			x.add(ctx, e)
-			return nil
+			return outside, nil
 		}
 		select {
 		case <-time.After(retryEvery):
 		case <-ctx.Done():
-			return ctx.Err()
+			return "", ctx.Err()
 		}
 	}
 }
@@ -139,7 +141,7 @@ func (x *Exports) Inputs() (list []wire.SiteInput) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for _, e := range x.list {
-		list = append(list, wire.SiteInput{Hub: e.hub, Key: e.request.Key, Root: e.last.Root, Times: e.last.Times, Path: e.request.Dst})
+		list = append(list, wire.SiteInput{Hub: e.hub, Key: e.request.Key, Root: e.last.Root, Times: e.last.Times, Path: e.request.Dst, Site: e.site})
 	}
 	return list
 }

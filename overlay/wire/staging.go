@@ -184,6 +184,7 @@ type Exported struct {
 	Waiting int        `cbor:"5,keyasint,omitempty"` // pilots that lack pieces
 	Missing int64      `cbor:"6,keyasint,omitempty"` // bytes that the last of them lacks
 	Links   []SiteLink `cbor:"7,keyasint,omitempty"`
+	Outside string     `cbor:"8,keyasint,omitempty"` // the symbolic links that lead out of the input, for people
 }
 
 // SiteLink is what a site has got from another. Traffic from the hub itself names no site.
@@ -200,6 +201,9 @@ func (m *Exported) Validate() error {
 	if min(m.Size, m.Missing) < 0 || m.Size > MaxBytes || m.Waiting < 0 || len(m.Links) > MaxSiteLinks {
 		return invalidf("export of %d bytes over %d links", m.Size, len(m.Links))
 	}
+	if err := checkText("links", m.Outside, MaxReason); err != nil {
+		return err
+	}
 	return checkText("error", m.Error, MaxReason)
 }
 
@@ -209,7 +213,8 @@ type SiteInput struct {
 	Key   JobID  `cbor:"2,keyasint"`
 	Root  Digest `cbor:"3,keyasint"`
 	Times Digest `cbor:"4,keyasint,omitzero"`
-	Path  string `cbor:"5,keyasint"` // in the set, and in a worker's directory
+	Path  string `cbor:"5,keyasint"`           // in the set, and in a worker's directory
+	Site  string `cbor:"6,keyasint,omitempty"` // of the hub; only there may links lead out of the input
 }
 
 func checkSiteInputs(list []SiteInput) error {

@@ -175,6 +175,9 @@ type VersionReply struct {
 	Version FileVersion    `cbor:"3,keyasint,omitzero"`
 	From    []Address      `cbor:"4,keyasint,omitempty"`
 	Copy    *EncryptedCopy `cbor:"5,keyasint,omitempty"`
+	// SameSite means that the checkpoint was written at the site of the attempt. Only then
+	// may it replace the job's inputs.
+	SameSite bool `cbor:"8,keyasint,omitempty"`
 
 	Depots   *Depots     `cbor:"6,keyasint,omitempty"`
 	Deposits []Deposited `cbor:"7,keyasint,omitempty"`

@@ -62,6 +62,7 @@ type attempt struct {
 	pool       *jelserver.Worker // nil: the job has none
 	outputs    *staging.Set
 	printed    []*output
+	warnings   []string      // about the files that it started with
 	over       chan struct{} // closed when run has returned
 }
 
@@ -207,7 +208,7 @@ func (t *attempt) live() (wire.Result, error) {
 	exit := process.Exit()
 	t.die()
 	ended := time.Now()
-	result := wire.Result{Exit: exitWithin(p, exit), Memory: exit.Memory}
+	result := wire.Result{Exit: exitWithin(p, exit), Memory: exit.Memory, Warnings: t.warnings}
 	t.pool.Close(result.Exit)
 	if p.Memory > 0 && !worker.HasMemoryWatch {
 		result.Warnings = append(result.Warnings, memoryNotWatched)

@@ -15,7 +15,8 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// resume writes what an earlier attempt had changed over the job's files.
+// resume writes the files that an earlier attempt at this site saved over the job's
+// files. It leaves out links that lead out of the worker's directory.
 func (t *attempt) resume() error {
 	p := t.start.Program
 	set := staging.Name{Root: t.start.From.Root, Times: t.start.From.Times}
@@ -37,15 +38,21 @@ func (t *attempt) resume() error {
 	if err := removeListed(root); err != nil {
 		return err
 	}
+	var dropped []string
 	for f, err := range t.x.files.store.Files(t.starting, set) {
 		if err != nil {
 			return err
 		}
-		if f.Absent == wire.AbsentLink { // results have none, but a program needs its own
-			if err := root.Symlink(f.Link, f.Path); err != nil {
-				return err
-			}
+		if f.Mode&wire.ModeLink == 0 || !staging.LinkEscapes(root, f.Path) {
+			continue
 		}
+		if err := root.Remove(f.Path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		dropped = append(dropped, f.Path)
+	}
+	if len(dropped) > 0 {
+		t.warnings = append(t.warnings, wire.Reason("saved links that lead out of its directory were not restored: "+strings.Join(dropped, ", ")))
 	}
 	return nil
 }

@@ -6,6 +6,7 @@ package export
 
 import (
 	"context"
+	"strings"
 	"sync"
 	"time"
 
@@ -69,6 +70,7 @@ func (x *Exports) Answer(ctx context.Context, m *wire.Export) *wire.Exported {
 	}
 	p := x.node.Progress(m.Key)
 	a := &wire.Exported{Root: e.set.Root(), Times: e.set.Name().Times, Size: p.Size, Waiting: p.Waiting, Missing: p.Missing}
+	a.Outside = wire.Reason(strings.Join(e.set.Outside, ", "))
 	for _, l := range p.Links[:min(len(p.Links), wire.MaxSiteLinks)] {
 		a.Links = append(a.Links, wire.SiteLink{To: l.To, From: wire.Traffic{Site: l.From, Content: l.Content, Bytes: l.Bytes}})
 	}

@@ -121,6 +121,7 @@ type rank struct {
 	saving bool          // it was told to stop: what it changed is on its way here
 	from   wire.From     // what the next attempt goes on from
 	wholes int           // attempts that a pilot's wall time ended
+	moves  int           // attempts that began anew because the saved files were from another site
 
 	fruitless int    // of them, the last ones in a row, of which the next had no use
 	limit     string // why it is not started again, by a limit

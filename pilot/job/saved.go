@@ -2,7 +2,6 @@ package job
 
 import (
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -10,7 +9,11 @@ import (
 
 // An attempt that was told to stop is never done, whatever its exit status: its pilot
 // had to leave. What it had changed by then comes home as one set, and the rank's next
-// attempt starts with it. What an attempt changed whose pilot died is never used.
+// attempt starts with it if that runs at the same site. What an attempt changed whose pilot died is never used.
+
+// maxMoves is how often a rank may lose its saved files by a move to another site
+// before the end of a pilot's wall time ends the rank too.
+const maxMoves = 3
 
 // saved takes the news that what an attempt had changed is here or, when err is not
 // empty, is lost. Either way the rank wants another attempt.
@@ -44,6 +47,9 @@ func (p *Primary) vain(i uint32, res *wire.Result, got bool) bool {
 		return false
 	}
 	r.wholes++
+	if r.moves >= maxMoves {
+		return true
+	}
 	got = got && res.Missing == 0
 	idle := got && (res.Root == r.from.Root || res.Root.IsZero())
 	if got && !idle {
@@ -59,6 +65,10 @@ func (p *Primary) giveUpRank(now time.Duration, i uint32, fx *Effects) {
 	r := &p.ranks[i]
 	r.limit = fmt.Sprintf("worker %d is not started again: %d times the wall time of its pilot ended it, the last time without a changed or new file that its next start could use; "+
 		"give its site a longer walltime, or have the program save its state when it gets SIGTERM", i, r.wholes)
+	if r.moves >= maxMoves {
+		r.limit = fmt.Sprintf("worker %d is not started again: it moved to another site %d times, and began anew each time; "+
+			"name its state files with --checkpoint, or run it at one site", i, r.moves)
+	}
 	p.leave(now, i, true, fx)
 	r.state = rankStopped
 	p.left--
@@ -78,11 +88,17 @@ func (p *Primary) Runs(node wire.NodeID, a wire.Attempt) bool {
 	return r.node == node && r.attempt == a.Attempt && r.state >= rankGranted && r.state <= rankRunning
 }
 
-// moveTo notes the site of a rank's next attempt. What was saved at a site that keeps its data
-// does not go along to another.
+// moveTo records the site of a rank's next attempt. Saved files are restored only
+// at the site that wrote them, because any of them could be run as a program.
+// A job with checkpoints continues from those, and so keeps its used wall time.
 func (p *Primary) moveTo(r *rank, site string) {
-	if r.site != site && slices.Contains(p.spec.KeepData, r.site) {
+	switch {
+	case r.site == site:
+	case len(p.spec.Program.Checkpoint) > 0:
+		r.from = wire.From{Used: r.from.Used}
+	case !r.from.Root.IsZero():
 		r.from = wire.From{}
+		r.moves++
 	}
 	r.site = site
 }

@@ -69,3 +69,49 @@ func TestEndlessWalltimes(t *testing.T) {
 		})
 	}
 }
+
+// TestSavedFilesStayAtTheirSite stops a worker again and again. Only an attempt at the site of
+// the one before gets its saved files.
+func TestSavedFilesStayAtTheirSite(t *testing.T) {
+	for name, tt := range map[string]struct {
+		sites      []string // of the attempts after the first, which is at "site"
+		checkpoint []string
+		ends       bool
+	}{
+		"same site":            {sites: []string{"site", "site", "site", "site"}},
+		"there and back":       {sites: []string{"other", "other", "site", "site"}},
+		"always moving":        {sites: []string{"other", "site", "other"}, ends: true},
+		"moving, checkpointed": {sites: []string{"other", "site", "other", "site"}, checkpoint: []string{"**"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := spec(1)
+			s.Program.Checkpoint = tt.checkpoint
+			p, fx := start(t, s)
+			stop := func(attempt uint32) {
+				now := time.Duration(attempt) * time.Second
+				r := wire.Result{Root: wire.Digest{byte(attempt)}, Whole: true, Exit: wire.Exit{Reason: wire.ExitDrained}}
+				status := wire.Status{Attempt: wire.Attempt{Attempt: attempt}, State: wire.WorkerExited, Result: &r}
+				p.Report(now, lastGranted(t, fx), &wire.Report{Job: id, Seq: 1, Workers: []wire.Status{status}}, fx)
+				p.Collected(now, wire.Key{Job: id, Attempt: attempt}, "", fx)
+			}
+			stop(1)
+			before := "site"
+			for i, site := range tt.sites {
+				attempt := uint32(i + 2)
+				p.Claim(time.Duration(attempt)*time.Second, wire.NodeID{2, byte(attempt)}, site, &wire.Claim{Job: id, Seq: 1, Workers: 1}, fx)
+				var want wire.Digest
+				if site == before {
+					want = wire.Digest{byte(attempt - 1)}
+				}
+				if u := fx.Updates[len(fx.Updates)-1]; u.Change != job.Granted || u.From.Root != want {
+					t.Fatalf("attempt %d at %s after %s: %v from %v, want a grant from %v", attempt, site, before, u.Change, u.From.Root, want)
+				}
+				before = site
+				stop(attempt)
+			}
+			if end := p.Ended(); (end != nil) != tt.ends {
+				t.Errorf("the job's end is %+v; want an end: %v", end, tt.ends)
+			}
+		})
+	}
+}

@@ -52,9 +52,6 @@ type Spec struct {
 	// slots, up to Want. Its own Retries count.
 	Sweep *sweep.Spec
 
-	// KeepData names the sites whose workers' files go to no other site.
-	KeepData []string
-
 	// Mandate lets a node that is no launcher manage the job.
 	Mandate *wire.Mandate
 

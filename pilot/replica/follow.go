@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -225,8 +226,10 @@ func (f *Follower) restore(ctx context.Context) (err error) {
 			v, err = f.fetch(ctx, reply)
 		}
 		if err == nil {
-			_, err = f.points.Restore(ctx, v)
+			r, err := f.points.Restore(ctx, v, reply.SameSite)
 			v.Release()
+			f.warnOfSkipped(ctx, r.Inputs, "a checkpoint from another site does not replace the job's inputs, so the program starts with the original")
+			f.warnOfSkipped(ctx, r.Links, "links that lead out of the directory, and files below links, are not restored, so the program starts without")
 			return err
 		}
 		if errors.Is(err, versions.ErrStore) {
@@ -235,6 +238,13 @@ func (f *Follower) restore(ctx context.Context) (err error) {
 		wanted.Failed = reply.Version.Ticket
 	}
 	return err
+}
+
+// warnOfSkipped tells the user about entries of a checkpoint that were not restored, if there are any.
+func (f *Follower) warnOfSkipped(ctx context.Context, names []string, why string) {
+	if len(names) > 0 {
+		f.tell(ctx, f.warning("--checkpoint", fmt.Errorf("%s %s", why, strings.Join(names, ", "))), lastCall)
+	}
 }
 
 // fetch tries a peer before home, whose link is the slowest.

@@ -124,6 +124,7 @@ type jobState struct {
 	grants    []time.Duration
 	done      map[uint32]bool
 	saved     map[uint32]wire.Digest // what attempts that were told to stop had changed
+	sites     map[uint32]string      // of the newest attempts
 	lost      int
 	ended     bool
 	endedAt   time.Duration
@@ -138,7 +139,7 @@ func newJobState(spec job.Spec, runs time.Duration) *jobState {
 		s = &sweepState{tasks: make([]taskState, spec.Sweep.Tasks), took: runs}
 	}
 	return &jobState{spec: spec, last: runs, sweep: s, started: make(map[wire.Attempt]wire.NodeID),
-		newest: make(map[uint32]uint32), granted: make(map[uint32]wire.NodeID), done: make(map[uint32]bool), saved: make(map[uint32]wire.Digest)}
+		newest: make(map[uint32]uint32), granted: make(map[uint32]wire.NodeID), done: make(map[uint32]bool), saved: make(map[uint32]wire.Digest), sites: make(map[uint32]string)}
 }
 
 // newWorld makes the places of a world; nobody is there yet. The layout must

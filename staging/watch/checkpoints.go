@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/glob"
 	"github.com/zorilla-grid/zorilla/staging/versions"
@@ -285,20 +286,29 @@ func (c *Checkpoints) commit(next state) *versions.Version {
 // RollBack puts the last complete checkpoint into the directory of a program that has ended. It
 // reports whether the program had written more.
 func (c *Checkpoints) RollBack(ctx context.Context) (bool, error) {
-	return c.Restore(ctx, c.last.version)
+	r, err := c.Restore(ctx, c.last.version, true)
+	return r.Removed, err
 }
 
-// Restore puts a checkpoint in the place of the files that match and are no unchanged inputs. No
-// program may run. It reports whether it has removed any.
-func (c *Checkpoints) Restore(ctx context.Context, v *versions.Version) (removed bool, err error) {
+// Restored describes the effect of [Checkpoints.Restore].
+type Restored struct {
+	Removed bool     // files that the checkpoint does not have were removed
+	Inputs  []string // entries that were left out because they would replace an input
+	Links   []string // entries that were left out by [WriteFiles]
+}
+
+// Restore puts a checkpoint in the place of the files that match and are no unchanged inputs.
+// It replaces inputs of the job only if replaceInputs is set, which is for checkpoints that
+// were written at this site. No program may run.
+func (c *Checkpoints) Restore(ctx context.Context, v *versions.Version, replaceInputs bool) (r Restored, err error) {
 	root, err := os.OpenRoot(c.Dir)
 	if err != nil {
-		return false, err
+		return r, err
 	}
 	defer root.Close()
 	found, err := c.scan()
 	if err != nil {
-		return false, err
+		return r, err
 	}
 	there := make(map[string]bool)
 	for _, name := range slices.Backward(slices.Sorted(maps.Keys(found))) {
@@ -306,28 +316,87 @@ func (c *Checkpoints) Restore(ctx context.Context, v *versions.Version) (removed
 		if f := v.Find(name); f != nil && old.stamp == found[name] && f.Equal(&old.File) {
 			there[name] = true
 		} else if err := root.Remove(name); err != nil && !isDir {
-			return removed, err
+			return r, err
 		} else {
-			removed = removed || !isDir
+			r.Removed = r.Removed || !isDir
 		}
 	}
+	var missing []versions.File
 	for _, f := range v.Files {
-		if there[f.Path] {
-			continue
-		}
-		root.Remove(f.Path) //nolint:errcheck // an input may have the name; Write tells if it stays
-		if err := f.Write(ctx, v, root, f.Path, disk.NewUmask(0)); err != nil {
-			return removed, err
+		switch {
+		case there[f.Path]:
+		case staging.IsBelowLink(root, f.Path):
+			r.Links = append(r.Links, f.Path)
+		case !replaceInputs && c.replacesInput(root, &f):
+			r.Inputs = append(r.Inputs, f.Path)
+		default:
+			root.Remove(f.Path) //nolint:errcheck // an input may have the name; Write tells if it stays
+			missing = append(missing, f)
 		}
 	}
+	links, err := WriteFiles(ctx, v, missing, root, disk.NewUmask(0))
+	if err != nil {
+		return r, err
+	}
+	r.Links = append(r.Links, links...)
 	if found, err = c.scan(); err != nil {
-		return removed, err
+		return r, err
 	}
+	// What was left out must not return with a roll-back, nor become part of this site's checkpoints.
 	next := state{v.Clone(), make(map[string]taken)}
+	next.version.Files = nil
 	for _, f := range v.Files {
-		next.files[f.Path] = taken{f, found[f.Path], true}
+		if s, ok := found[f.Path]; ok {
+			next.files[f.Path] = taken{f, s, true}
+			next.version.Files = append(next.version.Files, f)
+		}
 	}
 	c.last.version.Release()
 	c.last, c.marker = next, found[MarkerName]
-	return removed, nil
+	return r, nil
+}
+
+// replacesInput reports whether an entry of a checkpoint has the place of one of the job's inputs.
+// It also asks the file system, which may ignore the case of letters.
+func (c *Checkpoints) replacesInput(root *os.Root, f *versions.File) bool {
+	s, ok := c.inputs[f.Path]
+	if info, err := root.Lstat(f.Path); err == nil {
+		s, ok = stampOf(info), true
+	}
+	return ok && !(s.mode.IsDir() && f.Mode&wire.ModeDir != 0)
+}
+
+// WriteFiles writes some entries of a version below root, where their names must be free. It
+// returns the names of the links that it left out: those that lead out of root, by themselves
+// or through other links, and those below another link.
+func WriteFiles(ctx context.Context, v *versions.Version, files []versions.File, root *os.Root, umask disk.Umask) (skipped []string, err error) {
+	var links []versions.File // made last, so that no file is written through one
+	for _, f := range files {
+		if f.Mode&wire.ModeLink != 0 {
+			links = append(links, f)
+		} else if err := f.Write(ctx, v, root, f.Path, umask); err != nil {
+			return nil, err
+		}
+	}
+	var made []string
+	for _, f := range links {
+		if !staging.IsInnerLink(f.Path, f.Link) || staging.IsBelowLink(root, f.Path) {
+			skipped = append(skipped, f.Path)
+			continue
+		}
+		if err := f.Write(ctx, v, root, f.Path, umask); err != nil {
+			return nil, err
+		}
+		made = append(made, f.Path)
+	}
+	for _, name := range made {
+		if !staging.LinkEscapes(root, name) {
+			continue
+		}
+		if err := root.Remove(name); err != nil {
+			return nil, err
+		}
+		skipped = append(skipped, name)
+	}
+	return skipped, nil
 }

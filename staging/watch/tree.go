@@ -170,10 +170,8 @@ func openEntry(root *os.Root, name string) (e *entry, err error) {
 		e.Mode |= wire.ModeDir
 	case !e.info.Mode().IsRegular():
 		e.Mode |= wire.ModeLink
-		// The next start has another directory.
-		if e.Link, err = root.Readlink(name); strings.HasPrefix(e.Link, root.Name()+"/") {
-			e.Link = strings.Repeat("../", strings.Count(name, "/")) + e.Link[len(root.Name())+1:]
-		}
+		e.Link, err = root.Readlink(name)
+		e.Link = portableTarget(root.Name(), name, e.Link)
 	default:
 		if e.file, err = root.OpenFile(name, disk.ReadFlags, 0); err != nil {
 			return nil, err
@@ -186,6 +184,31 @@ func openEntry(root *os.Root, name string) (e *entry, err error) {
 	}
 	e.stamp = stampOf(e.info)
 	return e, err
+}
+
+// portableTarget rewrites the target of a link that stays in dir so that it also works in
+// the directory of the next start, and passes [staging.IsInnerLink]. Dir is a path without links.
+func portableTarget(dir, name, target string) string {
+	if staging.IsInnerLink(name, target) {
+		return target
+	}
+	abs := target
+	if !filepath.IsAbs(target) {
+		abs = filepath.Dir(filepath.Join(dir, name)) + "/" + target // Join would remove ".." without regard to links
+	}
+	if !strings.HasPrefix(abs, dir+"/") || strings.Contains(abs, "/..") {
+		parent, base := filepath.Split(abs)
+		real, err := filepath.EvalSymlinks(parent)
+		if err != nil {
+			return target
+		}
+		abs = filepath.Join(real, base)
+	}
+	rel, err := filepath.Rel(dir, abs)
+	if err != nil || !filepath.IsLocal(rel) {
+		return target
+	}
+	return strings.Repeat("../", strings.Count(name, "/")) + filepath.ToSlash(rel)
 }
 
 // clockTick is how long the clock that stamps files stands still.
