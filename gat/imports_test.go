@@ -94,7 +94,7 @@ var house = []struct{ pkg, imports string }{
 	{"pilot/sim", "overlay/sim overlay/wire overlay/member overlay/vivaldi overlay/gossip overlay/hub overlay/detect overlay/flood pilot/core pilot/job pilot/pool pilot/sweep staging/swarm"},
 	{"pilot/packages", "pilot/scratch"},
 	{"pilot/access", "overlay/wire"},
-	{"pilot/samepath", ""},
+	{"pilot/samepath", "pilot/scratch"},
 	{"pilot/share", "overlay/wire pilot/access"},
 	{"pilot/rsh", "overlay/wire pilot/access pilot/samepath"},
 	{"pilot/mpi", "overlay/wire pilot/access pilot/agent pilot/roster pilot/rsh pilot/worker"},

@@ -2,8 +2,14 @@ package gat
 
 import _ "embed"
 
-// ScratchScript defines the function gat_open for scripts that look for a directory for
-// temporary files at sites. What holds for [RemoveScript] holds for it.
+// ScratchScript defines two functions for scripts that need a directory for temporary
+// files at a site. The notes on [RemoveScript] apply to it too.
+//
+// "gat_open DIR" prints why another user could replace files that are created in DIR,
+// and nothing if nobody can. It checks every directory and link on the way to DIR, by the
+// rules of scratch.CheckParent in package pilot/scratch. It needs readlink for links.
+//
+// "gat_temp" prints $TMPDIR if gat_open accepts it, and otherwise /tmp.
 //
 //go:embed scratch.sh
 var ScratchScript string

@@ -251,8 +251,8 @@ func (c *custom) submit(j *Job) ([]string, error) {
 	if !strings.Contains(c.Submit, "{script") {
 		return []string{"/bin/sh", "-c", text}, nil
 	}
-	return []string{"/bin/sh", "-c", `umask 077
-gat_script=$(mktemp "${TMPDIR:-/tmp}/gat-job-XXXXXX") || exit
+	return []string{"/bin/sh", "-c", gat.ScratchScript + `umask 077
+gat_script=$(mktemp "$(gat_temp)/gat-job-XXXXXX") || exit
 trap 'rm -f "$gat_script"' 0
 trap 'exit 1' HUP INT PIPE TERM
 cat >"$gat_script" && chmod 700 "$gat_script" || exit

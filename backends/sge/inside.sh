@@ -38,7 +38,7 @@ gat_tidy() {
 # qrsh hangs for ever when much is sent to it before the other side listens, so
 # the other side speaks first, and says when the command begins.
 gat_enter() {
-	gat_d=$(umask 077; mktemp -d "${TMPDIR:-/tmp}/gat-inside-XXXXXX") || exit
+	gat_d=$(umask 077; mktemp -d "$(gat_temp)/gat-inside-XXXXXX") || exit
 	mkfifo "$gat_d/go" "$gat_d/in" "$gat_d/out" || exit
 	{
 		echo 'echo gat-ready'

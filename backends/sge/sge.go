@@ -194,7 +194,7 @@ func ids(out string, j *batch.Job) []gat.JobID {
 // The node connects to this host, to any port; where that is barred there is no way in.
 func inside(id gat.JobID, node int) string {
 	m := idForm.FindStringSubmatch(string(id))
-	return fmt.Sprintf("gat_job=%s gat_task=%s gat_node=%d\n", m[1], m[2], node) + insideText
+	return fmt.Sprintf("gat_job=%s gat_task=%s gat_node=%d\n", m[1], m[2], node) + gat.ScratchScript + insideText
 }
 
 // cancel names tasks in ranges: one command for the jobs that are none, and one for

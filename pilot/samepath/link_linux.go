@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/zorilla-grid/zorilla/pilot/scratch"
 )
 
 // Link makes the path a symbolic link, with the directories above it that are missing. It refuses
@@ -26,7 +28,7 @@ func Link(b Bind) (remove func(), err error) {
 				break
 			}
 			made = append(made, dir)
-		} else if !trusted(dir, unix.Lstat) || !trusted(dir, unix.Stat) {
+		} else if !trusted(dir, unix.Lstat) || !trusted(dir, unix.Stat) || scratch.CheckParent(dir) != nil {
 			err = fmt.Errorf("other users can change %s", dir)
 			break
 		}

@@ -81,29 +81,78 @@ func CheckDir(path string) error {
 	return nil
 }
 
-// CheckParent refuses a directory in which others may rename what is ours, and put
-// something of theirs in its place: one that they may write to and that has no
-// sticky bit, as /tmp has. The same holds for those above it. Members of a group that
-// we are in are not others: on many clusters all disks belong to groups.
+// maxLinks is how many symbolic links Linux follows in one path.
+const maxLinks = 40
+
+// CheckParent refuses a directory in which another user could replace our files. It checks
+// every directory and every symbolic link on the way there:
+//
+//   - The owner must be this user, root, or the owner of the root directory. (In a user
+//     namespace root appears under another number.) The sticky bit does not restrict the owner.
+//   - A directory that others may write to must have the sticky bit, as /tmp has. Members of
+//     our own groups do not count as others, because on many clusters all disks belong to groups.
+//
+// The shell function gat_open of package gat has the same rules.
 func CheckParent(dir string) error {
-	path, err := filepath.Abs(dir)
-	if err == nil {
-		path, err = filepath.EvalSymlinks(path)
+	if !hasModeBits {
+		_, err := os.Stat(dir)
+		return err
 	}
-	for err == nil {
-		info, e := os.Stat(path)
-		if e != nil {
-			return e
+	if !filepath.IsAbs(dir) { // filepath.Abs would remove ".." before links are resolved
+		wd, err := os.Getwd()
+		if err != nil {
+			return err
 		}
-		if _, gid, ok := ownersOf(info); ok && info.Mode()&fs.ModeSticky == 0 &&
-			(info.Mode()&0o002 != 0 || info.Mode()&0o020 != 0 && !inGroup(gid)) {
-			return fmt.Errorf("%s: others may rename what is in it, for it has no sticky bit (mode %04o)", path, info.Mode().Perm())
-		}
-		up := filepath.Dir(path)
-		if up == path {
-			return nil
-		}
-		path = up
+		dir = wd + "/" + dir
 	}
-	return err
+	root, err := os.Lstat("/")
+	if err != nil {
+		return err
+	}
+	admin, _, _ := ownersOf(root)
+	at, links := "/", 0
+	for rest := "./" + dir; rest != ""; {
+		var name string
+		name, rest, _ = strings.Cut(rest, "/")
+		path := filepath.Join(at, name)
+		info, err := os.Lstat(path)
+		if err != nil {
+			return err
+		}
+		if err := checkStep(path, info, admin); err != nil {
+			return err
+		}
+		if info.Mode()&fs.ModeSymlink == 0 {
+			at = path
+			continue
+		}
+		target, err := os.Readlink(path)
+		if err != nil {
+			return err
+		}
+		links++
+		if links > maxLinks {
+			return fmt.Errorf("%s: too many links", dir)
+		}
+		if filepath.IsAbs(target) {
+			at = "/"
+		}
+		rest = target + "/" + rest
+	}
+	return nil
+}
+
+// checkStep applies the rules of [CheckParent] to one directory or link.
+func checkStep(path string, info fs.FileInfo, admin int) error {
+	uid, gid, _ := ownersOf(info)
+	mode := info.Mode()
+	switch {
+	case uid != 0 && uid != admin && uid != os.Getuid():
+		return fmt.Errorf("%s: belongs to another user (uid %d), who may replace what is in it", path, uid)
+	case mode&(fs.ModeSymlink|fs.ModeSticky) != 0:
+		return nil
+	case mode&0o002 != 0, mode&0o020 != 0 && !inGroup(gid):
+		return fmt.Errorf("%s: others may rename what is in it, for it has no sticky bit (mode %04o)", path, mode.Perm())
+	}
+	return nil
 }
