@@ -31,13 +31,12 @@ func Forward(ctx context.Context, run *runs.Control, rank uint32, port uint16, o
 	}
 	defer watch.Close()
 	defer context.AfterFunc(ctx, func() { watch.Close() })()
-	l, err := listenFrom(ctx, int(port))
+	listeners, err := listenFrom(ctx, int(port))
 	if err != nil {
 		return err
 	}
-	defer l.Close()
-	opened(l.Addr().(*net.TCPAddr).Port)
-	go access.Serve(l, maxClients/2, func(c net.Conn) {
+	opened(listeners[0].Addr().(*net.TCPAddr).Port)
+	handle := func(c net.Conn) {
 		if !share.FromOwnUser(c) {
 			access.Reset(c)
 		} else if to, err := Dial(ctx, run, access.Dial, rank, port); err != nil {
@@ -46,20 +45,43 @@ func Forward(ctx context.Context, run *runs.Control, rank uint32, port uint16, o
 		} else {
 			access.Join(ctx, c, to)
 		}
-	})
+	}
+	for _, l := range listeners {
+		defer l.Close()
+		go access.Serve(l, maxClients/2, handle)
+	}
 	watch.Read(make([]byte, 1)) //nolint:errcheck // it waits for either end
 	return nil
 }
 
-// listenFrom listens at the first free port from one on.
-func listenFrom(ctx context.Context, first int) (l net.Listener, err error) {
+// listenFrom listens at the first port, from the given one on, that is free on all loopback
+// addresses. Clients resolve localhost to either address, so another user must not get one of them.
+func listenFrom(ctx context.Context, first int) ([]net.Listener, error) {
+	hosts := []string{"127.0.0.1"}
+	if l, err := listenAt(ctx, []string{"::1"}, 0); err == nil { // many hosts have no IPv6
+		l[0].Close()
+		hosts = append(hosts, "::1")
+	}
 	for port := first; port <= math.MaxUint16; port++ {
-		// A listener for IPv6 alone would get the browser's connections.
-		if !share.SeenListening(uint16(port)) {
-			if l, err = new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:"+strconv.Itoa(port)); err == nil {
-				return l, nil
-			}
+		if listeners, err := listenAt(ctx, hosts, port); err == nil {
+			return listeners, nil
 		}
 	}
 	return nil, fmt.Errorf("no port from %d on is free here", first)
+}
+
+// listenAt listens at a port on all the hosts, or on none.
+func listenAt(ctx context.Context, hosts []string, port int) ([]net.Listener, error) {
+	var listeners []net.Listener
+	for _, host := range hosts {
+		l, err := new(net.ListenConfig).Listen(ctx, "tcp", net.JoinHostPort(host, strconv.Itoa(port)))
+		if err != nil {
+			for _, l := range listeners {
+				l.Close()
+			}
+			return nil, err
+		}
+		listeners = append(listeners, l)
+	}
+	return listeners, nil
 }
