@@ -111,7 +111,8 @@ func (e *Endpoint) sortOut(conn net.Conn, kind CarrierKind) (net.Conn, error) {
 // firstConn gives the first byte of a connection once more.
 type firstConn struct {
 	net.Conn
-	first []byte
+	first  []byte
+	proven func() // protects the connection from eviction; set for [Config].Request
 }
 
 func (c *firstConn) Read(p []byte) (int, error) {

@@ -85,9 +85,10 @@ func copyGrowing(to io.Writer, from io.Reader) error {
 }
 
 // SendFile writes a file to a connection within the endpoint's limits, as fast as may
-// be. The connection is one of [Config].Request.
+// be. The connection is one of [Config].Request, which has checked that the request is legitimate.
 func (e *Endpoint) SendFile(conn net.Conn, file *os.File) error {
 	if first, ok := conn.(*firstConn); ok {
+		first.proven()
 		conn = first.Conn // which the kernel can copy to
 	}
 	if e.throttle != nil {

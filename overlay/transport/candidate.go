@@ -126,8 +126,8 @@ func (r *puncher) observe(ctx context.Context, port uint16, by netip.AddrPort) (
 }
 
 // serveObserve tells a member of the session as what it is seen, and keeps the
-// connection for as long as a punch may take.
-func (r *puncher) serveObserve(conn net.Conn, id *ca.Identity, kind CarrierKind) error {
+// connection for as long as a punch may take. It calls proven once the member has authenticated.
+func (r *puncher) serveObserve(conn net.Conn, id *ca.Identity, kind CarrierKind, proven func()) error {
 	defer conn.Close()
 	defer context.AfterFunc(r.e.life, func() { conn.Close() })()
 	c := tls.Server(conn, id.TLSConfig(alpnObserve))
@@ -141,6 +141,7 @@ func (r *puncher) serveObserve(conn net.Conn, id *ca.Identity, kind CarrierKind)
 	if err != nil {
 		return err
 	}
+	proven()
 	seen := endpointOf(conn)
 	if !seen.IsValid() || seen.Port() == 0 || seen.Addr().Zone() != "" {
 		return errors.New("observe: seen as no endpoint")

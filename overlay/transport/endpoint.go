@@ -56,7 +56,8 @@ type Config struct {
 	Handlers map[wire.StreamKind]Handler
 	// Request serves a TCP connection that begins as a request of HTTP does, with
 	// the letter G, from whoever calls: nobody has proven anything. The
-	// connection is closed when it returns. Nil: such connections are refused.
+	// connection is closed when it returns, and may be closed earlier to make room for
+	// others, unless [Endpoint.SendFile] is sending to it. Nil: such connections are refused.
 	Request func(conn net.Conn) error
 	// Logger gets what is worth a line; nil discards.
 	Logger *slog.Logger
@@ -86,9 +87,9 @@ type Config struct {
 // Limits of an endpoint.
 const (
 	maxEvents   = 256  // events that wait to be taken; then links are not read
-	maxPending  = 1000 // connections that have not proven themselves
-	acceptRate  = 500  // of them per second, in the long run
-	maxPublic   = 64   // of both, from anywhere
+	maxPending  = 1000 // unauthenticated connections in each phase, see [callers]
+	acceptRate  = 500  // handshakes per second, in the long run
+	maxPublic   = 64   // the same two limits, for a public listener
 	publicRate  = 50
 	publicJoins = 16  // passed on to the launcher at a time
 	maxSetups   = 128 // streams of one carrier that are being set up
@@ -109,12 +110,13 @@ type Endpoint struct {
 	end  context.CancelFunc
 	wg   sync.WaitGroup // everything that emits events or works for a stream
 
-	callers   callers // of the session's own networks
-	public    callers // from anywhere
+	callers   *callers // of the session's own networks
+	public    *callers // from anywhere
 	streams   chan struct{}
 	programs  chan struct{} // as streams, see quota
 	joins     chan struct{}
-	strangers chan struct{} // joins from anywhere
+	siteJoins *room // joins that a signer of the site serves
+	farJoins  *room // joins that the launcher serves
 	admitting chan struct{}
 	puncher   *puncher
 	bulk      bulk
@@ -156,12 +158,13 @@ func New(c Config) (*Endpoint, error) {
 		log:       c.Logger,
 		once:      newOnceLog(c.Logger),
 		events:    make(chan Event, maxEvents),
-		callers:   callers{make(chan struct{}, maxPending), rateLimit{per: acceptRate, burst: maxPending}},
-		public:    callers{make(chan struct{}, maxPublic), rateLimit{per: publicRate, burst: maxPublic}},
+		callers:   newCallers(maxPending, acceptRate),
+		public:    newCallers(maxPublic, publicRate),
 		streams:   make(chan struct{}, c.MaxStreams),
 		programs:  make(chan struct{}, 4*c.MaxStreams),
 		joins:     make(chan struct{}, ca.MaxJoins),
-		strangers: make(chan struct{}, publicJoins),
+		siteJoins: newRoom(ca.MaxJoins-publicJoins, handshakeGrace),
+		farJoins:  newRoom(publicJoins, handshakeGrace),
 		admitting: make(chan struct{}, 1),
 		identity:  c.Identity,
 		signer:    c.Signer,

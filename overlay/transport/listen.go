@@ -20,18 +20,16 @@ import (
 
 // Serve accepts connections until the listener fails, ctx ends or the endpoint
 // is closed, closes the listener, and returns why; nil for the last two. A
-// connection that does not prove itself within 5 seconds is closed; at most
-// 1,000 such wait at a time, and no more than 500 a second are looked at; of
-// those that come to [Public] listeners 64 and 50. Connections outlive Serve, not
-// the endpoint.
+// connection that does not authenticate within 5 seconds is closed; see [callers] for how
+// many there may be. Connections outlive Serve, not the endpoint.
 func (e *Endpoint) Serve(ctx context.Context, l net.Listener, kind CarrierKind) error {
 	defer l.Close()
 	defer context.AfterFunc(ctx, func() { l.Close() })()
 	defer context.AfterFunc(e.life, func() { l.Close() })()
 	usual := unpaceListener(l)
-	from := &e.callers
+	from := e.callers
 	if kind == Public {
-		from = &e.public
+		from = e.public
 	}
 	for {
 		conn, err := l.Accept()
@@ -47,25 +45,20 @@ func (e *Endpoint) Serve(ctx context.Context, l net.Listener, kind CarrierKind) 
 			}
 			return fmt.Errorf("accept on %s: %w", l.Addr(), err)
 		}
-		if wait := from.rate.take(time.Now()); wait > 0 && !pause(ctx, e.life, wait) {
+		v := newVisit(e.life, conn)
+		if v.move(e.life, from.silent) != nil {
 			conn.Close()
-			return nil
-		}
-		select {
-		case from.pending <- struct{}{}:
-		default:
-			conn.Close()
-			e.once.warn("connection refused", conn, fmt.Errorf("%d unproven connections", cap(from.pending)))
 			continue
 		}
 		if !e.spawn(func() {
-			defer func() { <-from.pending }()
+			defer func() { v.leave() }()
 			settle(bare(conn), usual)
-			if err := e.welcome(conn, kind); err != nil {
+			if err := e.serveVisit(v, kind, from); err != nil {
 				conn.Close()
-				e.once.warn("connection refused", conn, err)
+				e.once.warn("connection refused", conn, v.explain(err))
 			}
 		}) {
+			v.leave()
 			conn.Close()
 			return nil
 		}
@@ -95,13 +88,66 @@ func isTemporary(err error) bool {
 	return ok && t.Temporary()
 }
 
-// callers are connections that have not proven themselves.
+// callers bounds the connections of one kind of listener that have not authenticated.
+// Each passes through up to three rooms: one until its TLS hello has arrived, one for the
+// handshake, and one for a join. So silent connections, which are cheap to make, never
+// compete with a handshake. The rate limit bounds the processor time that strangers cost.
 type callers struct {
-	pending chan struct{} // a semaphore
-	rate    rateLimit
+	silent, handshakes *room
+	rate               rateLimit
 }
 
-// rateLimit is a token bucket; it is for one goroutine per listener and locks.
+const (
+	// evictionRate is how many silent connections a full room closes per second. The kernel's
+	// queue of a listener has 4,096 places, so a member waits there for 2 seconds at most.
+	evictionRate = 2000
+	// handshakeGrace is how long a handshake or a join is safe from eviction.
+	handshakeGrace = 3 * time.Second
+)
+
+func newCallers(size int, rate float64) *callers {
+	return &callers{
+		silent:     newRoom(size, time.Duration(size)*time.Second/evictionRate),
+		handshakes: newRoom(size, handshakeGrace),
+		rate:       rateLimit{per: rate, burst: float64(size)},
+	}
+}
+
+// A visit is the way of an accepted connection through the rooms.
+type visit struct {
+	conn  net.Conn
+	life  context.Context // the endpoint's
+	stay  context.Context // ends when the connection is evicted from its room, or leaves it
+	leave func()          // leaves that room
+}
+
+func newVisit(life context.Context, conn net.Conn) *visit {
+	return &visit{conn: conn, life: life, stay: life, leave: func() {}}
+}
+
+// move waits for a place in the next room, until ctx ends, and then leaves the current one.
+func (v *visit) move(ctx context.Context, to *room) error {
+	ctx, cancel := context.WithTimeout(ctx, openTimeout)
+	defer cancel()
+	stay, leave, err := to.enter(ctx, v.life, v.conn)
+	if err != nil {
+		return err
+	}
+	v.leave()
+	v.stay, v.leave = stay, leave
+	return nil
+}
+
+// explain returns the reason for the eviction, if that has caused an error.
+func (v *visit) explain(err error) error {
+	cause := context.Cause(v.stay)
+	if cause == nil || errors.Is(cause, context.Canceled) {
+		return err
+	}
+	return cause
+}
+
+// rateLimit is a token bucket. It is safe for concurrent use.
 type rateLimit struct {
 	per, burst float64
 	mu         sync.Mutex
@@ -126,8 +172,23 @@ func (r *rateLimit) take(now time.Time) time.Duration {
 	return time.Duration(-r.left / r.per * float64(time.Second))
 }
 
-// welcome makes a carrier of an accepted connection, or serves a join.
+// refund returns a token that was not used.
+func (r *rateLimit) refund() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.left++
+}
+
+// welcome serves a connection that did not come from a listener of [Endpoint.Serve].
 func (e *Endpoint) welcome(conn net.Conn, kind CarrierKind) error {
+	v := newVisit(e.life, conn)
+	defer func() { v.leave() }()
+	return e.serveVisit(v, kind, e.callers)
+}
+
+// serveVisit makes a carrier of an accepted connection, or serves a join.
+func (e *Endpoint) serveVisit(v *visit, kind CarrierKind, from *callers) error {
+	conn := v.conn
 	if kind == Local {
 		if err := checkOwner(conn); err != nil {
 			return err
@@ -136,6 +197,7 @@ func (e *Endpoint) welcome(conn net.Conn, kind CarrierKind) error {
 		if conn == nil {
 			return err
 		}
+		v.leave()
 		_, err = e.startCarrier(conn, Local, false, mux.LocalWindow, nil)
 		return err
 	}
@@ -147,6 +209,7 @@ func (e *Endpoint) welcome(conn net.Conn, kind CarrierKind) error {
 	tuneTCP(raw)
 	if first, ok := conn.(*firstConn); ok && first.first[0] == 'G' && e.config.Request != nil {
 		defer conn.Close()
+		first.proven = v.leave
 		return e.config.Request(conn)
 	}
 	_ = conn.SetDeadline(time.Now().Add(openTimeout))
@@ -158,28 +221,35 @@ func (e *Endpoint) welcome(conn net.Conn, kind CarrierKind) error {
 	if id == nil {
 		return ErrNotAdmitted
 	}
+	if err := v.move(v.stay, from.handshakes); err != nil {
+		return err
+	}
+	if wait := from.rate.take(time.Now()); wait > 0 && !pause(v.stay, e.life, wait) {
+		from.rate.refund()
+		return context.Cause(v.stay)
+	}
+	_ = conn.SetDeadline(time.Now().Add(openTimeout))
 	if slices.Contains(protocols, alpnObserve) {
-		return e.puncher.serveObserve(conn, id, kind)
+		return e.puncher.serveObserve(conn, id, kind, v.leave)
 	}
 	byLauncher := slices.Contains(protocols, ca.LauncherProtocol)
 	if byLauncher || slices.Contains(protocols, ca.JoinProtocol) {
-		switch {
-		case byLauncher:
-			select {
-			case e.strangers <- struct{}{}:
-				defer func() { <-e.strangers }()
-			default:
-				return fmt.Errorf("%w: %d joins at once from anywhere", ca.ErrRefused, publicJoins)
-			}
-		case kind == Public:
+		joins := e.farJoins
+		if !byLauncher {
+			joins = e.siteJoins
+		}
+		if !byLauncher && kind == Public {
 			return fmt.Errorf("%w: this hub admits nobody on its public address; the launcher does", ca.ErrRefused)
+		}
+		if err := v.move(v.stay, joins); err != nil {
+			return fmt.Errorf("%d joins at once: %w", joins.size, err)
 		}
 		_ = conn.SetDeadline(time.Time{})
 		if signer != nil && (!byLauncher || signer.Launcher()) {
-			return e.admit(e.life, signer, conn)
+			return e.admit(v.stay, signer, conn)
 		}
 		defer conn.Close()
-		return e.pipeJoin(e.life, conn, wire.NodeID{}, wire.MaxHops, func(error) {})
+		return e.pipeJoin(v.stay, conn, wire.NodeID{}, wire.MaxHops, func(error) {})
 	}
 	start := time.Now()
 	c := tls.Server(conn, carrierConfig(id))
@@ -197,6 +267,7 @@ func (e *Endpoint) welcome(conn net.Conn, kind CarrierKind) error {
 	if err != nil {
 		return err
 	}
+	v.leave()
 	_ = conn.SetDeadline(time.Time{})
 	_, err = e.startCarrier(c, TCP, false, mux.WindowFor(time.Since(start)), &p)
 	return err

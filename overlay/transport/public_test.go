@@ -1,10 +1,10 @@
 package transport_test
 
 import (
+	"crypto/tls"
 	"io"
 	"net"
 	"testing"
-	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
@@ -80,31 +80,47 @@ func signerOf(t *testing.T, by *ca.Signer, a *ca.Authority, site string) (*ca.Si
 	return s, err
 }
 
-// TestPublicHubCrowded has strangers hold as many connections to a public hub as it
-// takes: they get not a byte, one more is hung up on, and the site's own pilots join
-// as ever.
+// TestPublicHubCrowded has strangers fill a public hub with connections that never
+// finish their setup. A pilot of another site, with the same address, joins and connects.
 func TestPublicHubCrowded(t *testing.T) {
 	t.Parallel()
+	for name, begin := range map[string]func(net.Conn){
+		"silent":       func(net.Conn) {},
+		"half a hello": func(c net.Conn) { _, _ = c.Write([]byte{22, 3, 1}) },
+		"half a lane":  func(c net.Conn) { _, _ = c.Write([]byte("Z")) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			crowded(t, 200, begin)
+		})
+	}
+	t.Run("stalled joins", func(t *testing.T) {
+		t.Parallel()
+		crowded(t, 20, func(c net.Conn) {
+			config := &tls.Config{InsecureSkipVerify: true, NextProtos: []string{ca.LauncherProtocol}}
+			_ = tls.Client(deaf{c}, config).Handshake() // it ends after the hello
+		})
+	})
+}
+
+// deaf is a connection that cannot be read.
+type deaf struct{ net.Conn }
+
+func (deaf) Read([]byte) (int, error) { return 0, io.EOF }
+
+func crowded(t *testing.T, strangers int, begin func(net.Conn)) {
 	w := newNetwork(t, transport.Config{}, transport.Config{}, nil)
 	dial := listen(t, w.hub, transport.Public)
-	var crowd []net.Conn
-	for range 64 {
+	addToken(t, w.admits, ca.Token{Name: "das6", Role: wire.RolePilot, Site: "das6"})
+	for range strangers {
 		c := dial()
 		defer c.Close()
-		crowd = append(crowd, c)
+		begin(c)
 	}
-	late := dial()
-	defer late.Close()
-	if n, err := io.Copy(io.Discard, late); n > 0 {
-		t.Errorf("one too many got %d bytes, %v", n, err)
+	id, _, err := transport.Join(t.Context(), dial(), transport.TCP,
+		ca.JoinRequest{Pin: w.authority.Pin(), Token: "das6", Secret: secret, ByLauncher: true})
+	if err != nil {
+		t.Fatal(err)
 	}
-	w.hub.log.wait(t, "64 unproven connections")
-	w.pilot(t, transport.Config{})
-	for _, c := range crowd {
-		_ = c.SetReadDeadline(time.Now().Add(patience))
-		if n, err := io.Copy(io.Discard, c); n > 0 || err != nil {
-			t.Fatalf("a caller that says nothing got %d bytes, %v; want to be hung up on", n, err)
-		}
-	}
-	dial().Close() // there is room again
+	connect(t, start(t, transport.Config{Identity: id}), dial(), transport.TCP, transport.Options{})
 }

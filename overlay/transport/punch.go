@@ -189,7 +189,7 @@ func (a *punch) call(ctx context.Context, c hub.Call) net.Conn {
 func (a *punch) take(ctx context.Context, by hub.Method, hand func(net.Conn, hub.Method)) {
 	var busy sync.WaitGroup
 	defer busy.Wait()
-	semaphore := make(chan struct{}, maxCallers)
+	callers := newRoom(maxCallers, maxCallers*time.Second/evictionRate)
 	for {
 		conn, err := a.listener.Accept()
 		if err != nil {
@@ -198,17 +198,17 @@ func (a *punch) take(ctx context.Context, by hub.Method, hand func(net.Conn, hub
 			}
 			return
 		}
-		select {
-		case semaphore <- struct{}{}:
-		default:
+		_, leave, err := callers.enter(ctx, a.e.life, conn)
+		if err != nil {
 			conn.Close()
 			continue
 		}
 		busy.Go(func() {
-			defer func() { <-semaphore }()
+			defer leave()
 			stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Now()) })
 			_ = conn.SetDeadline(time.Now().Add(showBound))
 			method, err := a.see(conn)
+			leave()
 			if err == nil && method != by && method != hub.Simultaneous {
 				err = fmt.Errorf("%w: called by method %d", ErrRefused, method)
 			}
