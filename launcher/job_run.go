@@ -80,10 +80,13 @@ type jobRun struct {
 	sent     spread.Watch
 	exports  spread.Exports
 
+	warningsMu   sync.Mutex
+	warnings     map[warning]int // how often each one came
+	warningsOver int             // how many came after the map was full
+
 	// The loop's own.
-	warnings map[string]int             // how often each warning about a worker came
-	lost     map[uint32]wire.ExitReason // why the last attempt of a rank was lost
-	pilots   map[wire.NodeID]wire.Peer  // that have had workers
+	lost   map[uint32]wire.ExitReason // why the last attempt of a rank was lost
+	pilots map[wire.NodeID]wire.Peer  // that have had workers
 
 	placement job.Placement // of the newest grant
 }
@@ -229,7 +232,6 @@ func (j *jobRun) enter() {
 		}
 	}
 	if j.sweep != nil {
-		j.sweep.stays = home.NewTaskStays(j.home, j.job.Sweep)
 		j.sweep.wg.Go(j.sweep.tell)
 	}
 	j.demand = j.session.Supply.Demand(j.jobID, j.job.wanted(), j.needs())
@@ -369,6 +371,10 @@ func (j *jobRun) conclude(end core.JobEnded, err error) Result {
 			r.Outcome, r.Exit, r.Err = runs.OutcomeSites, runs.ExitSites, fmt.Errorf("the results of %d %s are not here", n, words.Plural(n, "task"))
 		}
 	}
+	if j.sweep != nil && j.sweep.tableErr != nil && !j.out.Removed() {
+		r.fail(fmt.Errorf("%s cannot be written: %s; make room, then: zorilla rerun %s",
+			filepath.Join(j.out.Path, tasks.TableName), home.DiskReason(j.sweep.tableErr), j.name))
+	}
 	if err := j.putInPlace(); err != nil && r.Exit == 0 {
 		r.Outcome, r.Exit, r.Err = runs.OutcomeSites, runs.ExitSites, err
 	} else if err != nil {
@@ -380,7 +386,7 @@ func (j *jobRun) conclude(end core.JobEnded, err error) Result {
 	}
 	var away []runs.Away
 	if j.sweep != nil {
-		away = j.sweep.stays.Tell()
+		away = j.sweep.reportParked()
 	}
 	j.countWarnings()
 	j.events.Emit(over)
@@ -405,16 +411,24 @@ func (j *jobRun) conclude(end core.JobEnded, err error) Result {
 		return r
 	}
 	if err := j.writeReport(r.Report); err != nil {
-		r.Err = errors.Join(r.Err, err)
+		r.fail(err)
 		return r
 	}
 	if j.record != j.session.Run || j.out.Removed() {
 		return r
 	}
 	if err := receipt.Write(j.out, j.session.Run); err != nil {
-		r.Err = errors.Join(r.Err, err)
+		r.fail(err)
 	}
 	return r
+}
+
+// fail records that a file of the output directory is missing. The run cannot be a success then.
+func (r *Result) fail(err error) {
+	r.Err = errors.Join(r.Err, err)
+	if r.Exit == 0 {
+		r.Outcome, r.Exit = runs.OutcomeSites, runs.ExitSites
+	}
 }
 
 // writeReport writes report.json. When the output directory does not take it, it goes beside the

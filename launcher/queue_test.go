@@ -545,5 +545,5 @@ func queueRefused(t *testing.T, back bool) {
 		t.Fatalf("exit %d, away %+v; want a directory of the head node that has the results", r.Exit, away)
 	}
 	wantResult(t, away.Path)
-	collect(b, x, q, away.Path)
+	collect(b, x, q, filepath.Dir(filepath.Dir(away.Path)))
 }

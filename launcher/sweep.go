@@ -39,16 +39,14 @@ type sweepRun struct {
 	set   *staging.Set       // what all tasks have
 	kept  atomic.Bool        // a copy of that was begun
 
-	taking     context.Context // ends, with the reason, when results are to stay on their hosts
-	stopTaking context.CancelCauseFunc
-	stays      *home.TaskStays
-
-	told bool // that the table cannot be written; the teller's own
+	// These belong to the goroutine that runs [sweepRun.tell].
+	parked   []*parkedTasks
+	tableErr error // why the table on the disk is incomplete at the end
 
 	mu    sync.Mutex
-	parts map[home.BundleKey]string // directories of results that came, until it is known which count
-	queue []core.Event              // to be told and put into the table
-	wake  chan struct{}             // takes one value
+	parts map[bundleKey]*receivedBundle // until it is known which of their tasks count
+	queue []core.Event                  // to be told and put into the table
+	wake  chan struct{}                 // takes one value
 	over  chan struct{}
 	wg    sync.WaitGroup // who tells
 }
@@ -62,8 +60,7 @@ const maxSweepWorkers = 65_536
 // checkSweep finds what is wrong with the job's sweep before anything is made.
 func (j *jobRun) checkSweep() (err error) {
 	want := &j.job
-	s := &sweepRun{j: j, tasks: want.Sweep, parts: make(map[home.BundleKey]string), wake: make(chan struct{}, 1), over: make(chan struct{})}
-	s.taking, s.stopTaking = context.WithCancelCause(context.Background())
+	s := &sweepRun{j: j, tasks: want.Sweep, parts: make(map[bundleKey]*receivedBundle), wake: make(chan struct{}, 1), over: make(chan struct{})}
 	if err := s.tasks.Check(); err != nil {
 		return err
 	}
@@ -141,7 +138,7 @@ func (s *sweepRun) writeTable() (err error) {
 
 // spec is the sweep as the job's primary sees it.
 func (s *sweepRun) spec() *sweep.Spec {
-	return &sweep.Spec{Tasks: s.tasks.Count(), Inputs: len(s.files) > 0, Run: s.run, MaxFails: s.tasks.MaxFails, Retries: s.j.job.Retries}
+	return &sweep.Spec{Tasks: s.tasks.Count(), Inputs: len(s.files) > 0, Run: s.run, MaxFails: s.tasks.MaxFails, Retries: s.j.job.Retries, AwaitRecord: true}
 }
 
 // effects does what the core of this machine's node wants done for sweeps.
@@ -195,7 +192,7 @@ func (s *sweepRun) tell() {
 		select {
 		case <-s.wake:
 		case <-tick.C:
-			s.check(s.dir.SaveDue())
+			s.logTable(s.dir.SaveDue())
 			if time.Since(s.j.began) > keepAfter && !s.j.over() {
 				s.j.wg.Go(func() { s.keep(s.j.session.Life) })
 			}
@@ -206,13 +203,19 @@ func (s *sweepRun) tell() {
 		list := s.queue
 		s.queue = nil
 		s.mu.Unlock()
-		for _, e := range list {
-			switch e := e.(type) {
-			case core.TasksDone:
-				s.ended(e)
-				s.recorded(e)
-			case core.TasksAgain:
-				s.again(e)
+		for len(list) > 0 {
+			var done []core.TasksDone
+			for ; len(list) > 0; list = list[1:] {
+				e, ok := list[0].(core.TasksDone)
+				if !ok {
+					break
+				}
+				done = append(done, e)
+			}
+			s.commit(done)
+			if len(list) > 0 {
+				s.again(list[0].(core.TasksAgain))
+				list = list[1:]
 			}
 		}
 		if over {
@@ -221,31 +224,80 @@ func (s *sweepRun) tell() {
 	}
 }
 
-// check tells once that the table cannot be written.
-func (s *sweepRun) check(err error) {
-	if err != nil && !s.told && !s.j.out.Removed() {
-		s.told = true
-		s.j.events.Emit(runs.Warned{Text: fmt.Sprintf("%s cannot be written: %s", filepath.Join(s.j.out.Path, tasks.TableName), home.DiskReason(err))})
+// logTable logs an error of writing the table. The next write repeats it, and the last one counts.
+func (s *sweepRun) logTable(err error) {
+	if err != nil {
+		s.j.session.Log.Warn("table of tasks not written", "error", err)
 	}
 }
 
-func (s *sweepRun) ended(e core.TasksDone) {
-	if s.stays.Done(e) { // in the table they go on waiting
-		s.j.events.Emit(runs.TasksEnded{Site: e.Peer.Site, Host: e.Peer.Name, Tasks: []runs.TaskEnded{}, Away: len(e.Bundle.Ended)})
+// commit stores the results of several bundles with one sync. The order protects them against a
+// power cut: first the files are on the disk, then the rows that call the tasks done, and only then
+// may the holders drop their copies.
+func (s *sweepRun) commit(list []core.TasksDone) {
+	if len(list) == 0 {
 		return
 	}
-	last, host := s.place(e), e.Peer.Name
-	if e.Peer.Role == wire.RoleHub { // it had them, and they did not run there
-		host = e.Bundle.Host
+	bundles := make([]*receivedBundle, len(list))
+	var names []string
+	for i, e := range list {
+		bundles[i] = s.place(e)
+		names = append(names, bundles[i].placed...)
 	}
-	rows := make(map[int]tasks.Row, len(e.Bundle.Ended))
-	told := runs.TasksEnded{Site: e.Peer.Site, Host: host}
+	syncErr := s.j.sink.Sync(names...)
+	rows := make(map[int]tasks.Row)
+	events := make([]runs.TasksEnded, len(list))
+	for i, b := range bundles {
+		if syncErr != nil {
+			s.park(b, home.NotWritten(syncErr))
+		}
+		events[i] = s.ended(list[i], b, rows)
+	}
+	s.setRows(rows)
+	for i, e := range list {
+		s.j.session.Agent.Do(func(now time.Duration, n *core.Node) { n.Recorded(now, e) })
+		for _, t := range e.Bundle.Ended {
+			if rows[int(t.Index)].State == tasks.Done {
+				s.j.home.Checkpoints.Done(t.Index)
+			}
+		}
+		s.j.events.Emit(events[i])
+		if !s.j.opts.Unseen && bundles[i].away == nil {
+			s.print(e.Bundle.Ended, bundles[i])
+		}
+	}
+}
+
+// setRows writes rows to the table. While the disk cannot take them it waits, as results do.
+func (s *sweepRun) setRows(rows map[int]tasks.Row) {
+	if len(rows) == 0 {
+		return
+	}
+	s.logTable(s.j.sink.Fault.Retry(s.j.work, func() (int64, error) { return 0, atHome(s.dir.Set(rows)) }))
+}
+
+// ended adds the rows of a bundle's tasks to rows, and returns the event that reports them. Tasks
+// whose results are not here keep their rows.
+func (s *sweepRun) ended(e core.TasksDone, b *receivedBundle, rows map[int]tasks.Row) runs.TasksEnded {
+	told := runs.TasksEnded{Site: e.Peer.Site, Host: e.Peer.Name, Tasks: []runs.TaskEnded{}}
+	if e.Peer.Role == wire.RoleHub { // it had them, and they did not run there
+		told.Host = e.Bundle.Host
+	}
+	if b.away != nil {
+		s.noteParked(e.Peer.Site, *b.away, s.numbers(e.Bundle.Ended))
+		told.Away = len(e.Bundle.Ended)
+		return told
+	}
 	for i := range e.Bundle.Ended {
 		t := &e.Bundle.Ended[i]
-		index, text := int(t.Index), last[t.Index]
-		row := tasks.Row{State: tasks.Done, Exit: exitOf(t.Exit), Seconds: t.Took.Seconds(), Site: e.Peer.Site, Host: host, Result: text.result}
+		index, text := int(t.Index), b.said[t.Index]
+		row := tasks.Row{State: tasks.Done, Exit: exitOf(t.Exit), Seconds: t.Took.Seconds(), Site: told.Site, Host: told.Host, Result: text.result}
 		one := runs.TaskEnded{Task: s.tasks.Number(index), Exit: row.Exit, Seconds: row.Seconds, Result: words.Shortened(text.result, maxTold)}
-		if !t.Exit.OK() {
+		for _, text := range t.Warnings {
+			s.j.warnOnce(warning{"task", text}, one.Task, e.Peer.Site)
+		}
+		switch {
+		case !t.Exit.OK():
 			row.State = tasks.Failed
 			if script := s.j.job.Script; script != nil && script.Join {
 				text.complaint = cmp.Or(text.complaint, text.result)
@@ -254,22 +306,17 @@ func (s *sweepRun) ended(e core.TasksDone) {
 			if one.Reason == "" && t.Exit.Signal != 0 {
 				one.Reason = "killed by " + signalName(int(t.Exit.Signal))
 			}
+		case t.Missing > 0:
+			row.State, row.Exit = tasks.Failed, runs.ExitSites
+			one.Exit, one.Reason = runs.ExitSites, home.NotSent(t.Missing).Error()
 		}
-		if text.lost != nil { // it counts as one that has not run
-			row = tasks.Row{}
-			one.Exit, one.Reason = runs.ExitSites, "its results cannot be written here: "+home.DiskReason(text.lost)
-		}
-		if row.State == tasks.Done {
-			s.j.home.Checkpoints.Done(t.Index)
+		if t.Missing > 0 && b.incomplete != nil {
+			s.noteParked(e.Peer.Site, *b.incomplete, s.numbers(e.Bundle.Ended[i:i+1]))
 		}
 		rows[index] = row
 		told.Tasks = append(told.Tasks, one)
 	}
-	s.check(s.dir.Set(rows))
-	s.j.events.Emit(told)
-	if !s.j.opts.Unseen {
-		s.print(e.Bundle.Ended, last)
-	}
+	return told
 }
 
 // maxTold is how much of what a task said last is in an event.
@@ -288,7 +335,7 @@ func (s *sweepRun) again(e core.TasksAgain) {
 		}
 		rows[index] = tasks.Row{State: tasks.Waiting}
 	}
-	s.check(s.dir.Set(rows))
+	s.setRows(rows)
 	s.j.events.Emit(told)
 }
 
@@ -318,6 +365,6 @@ func (s *sweepRun) close() {
 	} else {
 		s.unkeep()
 	}
-	s.check(s.dir.Close())
+	s.tableErr = s.dir.Close()
 	os.Remove(s.tablePath())
 }

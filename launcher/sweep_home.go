@@ -2,162 +2,255 @@ package launcher
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/launcher/home"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/tasks"
+	"github.com/zorilla-grid/zorilla/launcher/words"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/scratch"
 	"github.com/zorilla-grid/zorilla/pilot/sweep"
 	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// said is what a task said.
+// bundleKey names a bundle of results.
+type bundleKey struct {
+	node wire.NodeID
+	seq  uint64
+}
+
+// A receivedBundle is a bundle between its arrival and its rows in the table.
+type receivedBundle struct {
+	set     home.ResultSet
+	part    string // its directory; empty if there is none
+	fetched staging.Gathered
+	said    map[uint32]said // by the index of the task; nil until all files are here
+	placed  []string        // its files and directories in the output directory
+
+	away       *runs.Away // where it is parked instead; nil if it is here
+	incomplete *runs.Away // where its tasks with files that cannot be sent are parked
+}
+
+// said describes the stdout and stderr of a task.
 type said struct {
 	result       string // the last line of its standard output
 	complaint    string // and of its standard error
 	printed      bool   // anything at all
-	lost         error  // why what it left is not here
-	sweep.Output        // what is packed
+	hasDir       bool   // the task has a directory in the bundle
+	sweep.Output        // its packed outputs; Attempt is 0 if the bundle has none
 }
 
-// gather brings what tasks left into a directory of its own beside their places. Which of it counts
-// is known when the tasks are done. Once the run has given up on that, results stay on their hosts.
+// atHome makes an error of this machine's disk match [staging.ErrHome]. Nil stays nil.
+func atHome(err error) error {
+	if err == nil {
+		return nil
+	}
+	return staging.AtHome(err)
+}
+
+// numbers returns the indices and the numbers of tasks.
+func (s *sweepRun) numbers(ended []wire.TaskEnd) []wire.TaskNumber {
+	list := make([]wire.TaskNumber, len(ended))
+	for i, t := range ended {
+		list[i] = wire.TaskNumber{Index: t.Index, Number: uint32(s.tasks.Number(int(t.Index)))}
+	}
+	return list
+}
+
+// gather receives a bundle into a directory of its own. Its tasks are moved to their places later,
+// when it is known which of them count. After an error the tasks run again.
 func (s *sweepRun) gather(ctx context.Context, g core.Gather) error {
 	if !g.Bundle.Of.IsZero() {
 		s.j.session.Log.Info("results of tasks come from a hub", "first", s.tasks.Number(int(g.Bundle.Ended[0].Index)), "tasks", len(g.Bundle.Ended))
 	}
-	if s.taking.Err() == nil {
-		if err := s.bring(ctx, g); err == nil || s.taking.Err() == nil {
-			return err
-		}
-	}
-	return s.stays.Leave(ctx, g, context.Cause(s.taking))
-}
-
-// incoming is a bundle on its way here.
-type incoming struct {
-	core.Gather
-	part    string // its directory; empty: there is none yet
-	set     staging.Gathered
-	missing int64 // bytes
-}
-
-// bring brings a bundle here. While this machine cannot take it, it waits at its pilot.
-func (s *sweepRun) bring(ctx context.Context, g core.Gather) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	defer context.AfterFunc(s.taking, cancel)()
 	for _, t := range g.Bundle.Ended {
 		s.j.home.Live.Ended(t.Index)
 	}
-	in := &incoming{Gather: g}
-	err := s.try(ctx, in)
-	for pause := home.FirstPause; errors.Is(err, staging.ErrHome); pause = min(2*pause, home.LongestPause) {
-		if !s.j.sink.Fault.Wait(ctx, err, in.missing, pause) {
-			s.stopTaking(fmt.Errorf("it could not be written here: %s", home.DiskReason(err)))
-			break
-		}
-		err = s.try(ctx, in)
-	}
+	b := &receivedBundle{set: home.ResultSet{
+		Holder: g.Node,
+		Files:  staging.Name{Root: g.Bundle.Root, Times: g.Bundle.Times},
+		Bundle: g.Bundle.Seq,
+		Tasks:  s.numbers(g.Bundle.Ended),
+	}}
+	b.fetched.Nested = true
+	err := s.j.sink.Receive(ctx, &b.set, func(ctx context.Context, request staging.Request) error { return s.fetch(ctx, b, request) })
 	if err != nil {
-		if in.part != "" {
-			err = errors.Join(err, scratch.Remove(in.part))
+		s.removePart(b)
+		parked, ok := errors.AsType[*home.ParkedError](err)
+		if !ok || parked.Away.Path == "" {
+			return err
 		}
-		return err
+		b.away = &parked.Away
 	}
-	s.j.sink.Fault.Over()
+	incomplete := slices.DeleteFunc(slices.Clone(g.Bundle.Ended), func(t wire.TaskEnd) bool { return t.Missing == 0 })
+	if err == nil && len(incomplete) > 0 {
+		set := b.set
+		set.Tasks = s.numbers(incomplete)
+		set.Incomplete = true
+		away := s.j.sink.Park(ctx, &set, errors.New("some files cannot be sent"))
+		b.incomplete = &away
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.parts[home.BundleKey{Node: g.Node, Seq: g.Bundle.Seq}] = in.part
+	s.parts[bundleKey{g.Node, g.Bundle.Seq}] = b
 	return nil
 }
 
-// try brings what is missing of a bundle. Its error matches [staging.ErrHome] when the fault is here.
-func (s *sweepRun) try(ctx context.Context, in *incoming) (err error) {
-	if err = s.dir.Writable(); err == nil && in.part == "" {
-		in.part, err = s.dir.Part()
+// fetch brings the missing part of a bundle. Its error matches [staging.ErrHome] if the fault is here.
+func (s *sweepRun) fetch(ctx context.Context, b *receivedBundle, request staging.Request) (err error) {
+	if b.part == "" {
+		if b.part, err = s.dir.Part(); err != nil {
+			return staging.AtHome(err)
+		}
 	}
-	if err != nil {
-		return staging.AtHome(err)
+	if b.said == nil {
+		root, err := os.OpenRoot(b.part)
+		if err != nil {
+			return staging.AtHome(err)
+		}
+		defer root.Close()
+		request.Wanted = s.wanted()
+		request.Place = s.placeOf
+		if _, err := b.fetched.Fetch(ctx, request, root); err != nil {
+			return err
+		}
+		if b.said, err = readOutputs(b); err != nil {
+			return err
+		}
 	}
-	if in.Bundle.Place != "" {
-		return s.move(ctx, in.Gather, in.part)
-	}
-	if err := s.fetch(ctx, in); err != nil {
-		return err
-	}
-	if err := s.dir.Writable(); err != nil { // its pilot is about to forget it
-		return staging.AtHome(err)
-	}
-	return nil
-}
-
-// move takes a bundle that lies on this machine, at a pilot of its own.
-func (s *sweepRun) move(ctx context.Context, g core.Gather, into string) error {
-	peer := s.j.session.Supply.Peer(g.Node)
-	if r := s.j.session.Site(peer.Site); r == nil || !r.Spec().Local() || !filepath.IsAbs(g.Bundle.Place) {
-		return fmt.Errorf("%s says that its results are here", peer.Name)
-	}
-	if err := scratch.Remove(into); err != nil {
-		return staging.AtHome(err)
-	}
-	if err := s.j.job.Umask.LimitTree(g.Bundle.Place, s.j.sink.Limited); err != nil {
-		return err
-	}
-	if os.Rename(g.Bundle.Place, into) == nil {
+	if s.packs() {
 		return nil
 	}
-	// It is on another file system.
-	if err := os.Mkdir(into, 0o700); err != nil {
-		return staging.AtHome(err)
-	}
-	set, err := staging.Build(ctx, []staging.Input{{Src: g.Bundle.Place, Dst: "."}}, staging.BuildOptions{HardLinks: true})
-	if err != nil {
-		return err
-	}
-	root, err := os.OpenRoot(into)
-	if err != nil {
-		return err
-	}
-	defer root.Close()
-	return home.Copy(ctx, set.Set, root, s.j.job.Umask)
+	return atHome(unpackOutputs(b, s.j.job.Umask))
 }
 
-// fetch brings the file set of a bundle.
-func (s *sweepRun) fetch(ctx context.Context, in *incoming) error {
-	root, err := os.OpenRoot(in.part)
+// packs reports whether short outputs stay in one file in the output directory.
+func (s *sweepRun) packs() bool { return s.tasks.Count() > sweep.PackOver }
+
+func (b *receivedBundle) taskDir(index uint32) string {
+	return filepath.Join(b.part, strconv.FormatUint(uint64(index), 10))
+}
+
+// readOutputs reads the packed outputs of a bundle's tasks, and the last lines of all outputs.
+func readOutputs(b *receivedBundle) (map[uint32]said, error) {
+	all := make(map[uint32]said, len(b.set.Tasks))
+	for _, t := range b.set.Tasks {
+		all[t.Index] = said{}
+	}
+	entries, err := os.ReadDir(b.part)
+	if err != nil {
+		return nil, staging.AtHome(err)
+	}
+	var dirs []uint32
+	for _, e := range entries {
+		index, err := strconv.ParseUint(e.Name(), 10, 32)
+		switch {
+		case err == nil && e.IsDir():
+			dirs = append(dirs, uint32(index))
+		case e.Name() == sweep.PackName && e.Type().IsRegular():
+			if err := readPack(filepath.Join(b.part, sweep.PackName), all); err != nil {
+				return nil, err
+			}
+		default:
+			return nil, fmt.Errorf("%w: %q in a bundle of results", wire.ErrInvalid, e.Name())
+		}
+	}
+	for _, index := range dirs {
+		one, ok := all[index]
+		if !ok {
+			continue
+		}
+		one.hasDir = true
+		if line, ok := lastLine(filepath.Join(b.taskDir(index), "stdout")); ok {
+			one.result, one.printed = line, true
+		}
+		if line, ok := lastLine(filepath.Join(b.taskDir(index), "stderr")); ok {
+			one.complaint, one.printed = line, true
+		}
+		all[index] = one
+	}
+	return all, nil
+}
+
+// readPack reads the packed outputs of the tasks that are keys of all, and removes their file.
+func readPack(path string, all map[uint32]said) error {
+	f, err := os.Open(path)
 	if err != nil {
 		return staging.AtHome(err)
 	}
-	defer root.Close()
-	_, err = in.set.Fetch(ctx, staging.Request{
-		Job:     in.Job,
-		Set:     staging.Name{Root: in.Bundle.Root, Times: in.Bundle.Times},
-		Holders: []wire.NodeID{in.Node},
-		Open: func(ctx context.Context, id wire.NodeID) (staging.Stream, error) {
-			return s.j.session.Endpoint.OpenStream(ctx, id, wire.StreamFetch)
-		},
-		Progress: func(done, total int64) { in.missing = total - done },
-		Wanted:   s.wanted(),
-		Umask:    s.j.job.Umask,
-		Limited:  s.j.sink.Limited,
-		Seen:     &s.j.sink.Seen,
-		Place:    s.placeOf,
-		Room:     s.j.sink.Room(),
-		Log:      s.j.session.Log,
-	}, root)
-	return err
+	defer os.Remove(path) // a nearly full disk needs its room
+	defer f.Close()
+	size := int64(0)
+	for o, err := range sweep.Outputs(f) {
+		if err != nil {
+			return err
+		}
+		if size += o.Size(); size > sweep.MaxPackSize {
+			return fmt.Errorf("%w: more than %d bytes of packed outputs", wire.ErrInvalid, sweep.MaxPackSize)
+		}
+		if _, ok := all[o.Index]; ok {
+			all[o.Index] = said{
+				result:    tasks.LastLine(o.Stdout),
+				complaint: tasks.LastLine(o.Stderr),
+				printed:   len(o.Stdout)+len(o.Stderr) > 0,
+				Output:    sweep.Output{Index: o.Index, Attempt: o.Attempt, Stdout: bytes.Clone(o.Stdout), Stderr: bytes.Clone(o.Stderr)},
+			}
+		}
+	}
+	return nil
+}
+
+// unpackOutputs writes the packed outputs to the directories of their tasks. After an error,
+// another call writes the rest.
+func unpackOutputs(b *receivedBundle, umask disk.Umask) error {
+	for index, one := range b.said {
+		if one.Attempt == 0 {
+			continue // the task was not started, or its output was lost
+		}
+		dir := b.taskDir(index)
+		if !one.hasDir {
+			if err := umask.Mkdir(disk.Paths{}, dir, 0o777); err != nil {
+				return err
+			}
+			one.hasDir = true
+			b.said[index] = one
+		}
+		if err := errors.Join(createOutput(dir+"/stdout", one.Stdout, umask), createOutput(dir+"/stderr", one.Stderr, umask)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// createOutput writes an output to a new file. If the file exists, the output was too long to be
+// packed, or has been written already.
+func createOutput(path string, data []byte, umask disk.Umask) error {
+	f, err := umask.OpenFile(disk.Paths{}, path, disk.CreateFlags, 0o666)
+	if errors.Is(err, fs.ErrExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if len(data) > 0 {
+		_, err = f.Write(data)
+	}
+	if err := errors.Join(err, f.Close()); err != nil {
+		return errors.Join(err, os.Remove(path))
+	}
+	return nil
 }
 
 // placeOf returns the path that a file of a bundle has here in the end; empty: it has none.
@@ -182,58 +275,97 @@ func (s *sweepRun) wanted() []string {
 	return list
 }
 
-// place moves what tasks left to where the user finds it, and returns what they said last.
-func (s *sweepRun) place(e core.TasksDone) map[uint32]said {
-	key := home.BundleKey{Node: e.Peer.ID, Seq: e.Bundle.Seq}
+// place moves the results of the tasks that count to their places in the output directory. While
+// that is impossible it waits. If the run ends first, the bundle is parked.
+func (s *sweepRun) place(e core.TasksDone) *receivedBundle {
+	key := bundleKey{e.Peer.ID, e.Bundle.Seq}
 	s.mu.Lock()
-	part := s.parts[key]
+	b := s.parts[key]
 	delete(s.parts, key)
 	s.mu.Unlock()
-	last := make(map[uint32]said, len(e.Bundle.Ended))
-	if part == "" {
-		return last // they have left nothing
+	if b == nil {
+		return new(receivedBundle) // the tasks have no results
 	}
-	packed, err := os.ReadFile(filepath.Join(part, sweep.PackName))
-	isPacked := err == nil
-	if isPacked {
-		os.Remove(filepath.Join(part, sweep.PackName)) // on a full disk its room is needed below
+	if b.away != nil {
+		return b
 	}
-	for o, err := range sweep.Outputs(bytes.NewReader(packed)) {
-		if err != nil {
-			s.check(err)
-			break
-		}
-		last[o.Index] = said{result: tasks.LastLine(o.Stdout), complaint: tasks.LastLine(o.Stderr), printed: len(o.Stdout)+len(o.Stderr) > 0,
-			Output: sweep.Output{Stdout: bytes.Clone(o.Stdout), Stderr: bytes.Clone(o.Stderr)}}
-	}
-	var outputs []byte
-	for i := range e.Bundle.Ended {
-		t := &e.Bundle.Ended[i]
-		dir := filepath.Join(part, strconv.FormatUint(uint64(t.Index), 10))
-		one := last[t.Index]
-		result, out := lastLine(filepath.Join(dir, "stdout"))
-		complaint, errs := lastLine(filepath.Join(dir, "stderr"))
-		one.result, one.complaint, one.printed = cmp.Or(result, one.result), cmp.Or(complaint, one.complaint), one.printed || out || errs
-		s.j.home.Live.Clear(t.Index) //nolint:errcheck // the whole directory is replaced
-		if one.lost = s.dir.Place(int(t.Index), dir); one.lost == nil {
+	defer s.removePart(b)
+	b.set.Tasks = s.numbers(e.Bundle.Ended)
+	rest := b.set.Tasks
+	err := s.j.sink.Fault.Retry(s.j.work, func() (int64, error) {
+		for ; len(rest) > 0; rest = rest[1:] {
+			t := rest[0]
+			s.j.home.Live.Clear(t.Index) //nolint:errcheck // the whole directory is replaced
+			if err := s.dir.Place(int(t.Index), b.taskDir(t.Index)); err != nil {
+				return 0, staging.AtHome(err)
+			}
 			s.j.home.Live.Placed(t.Index)
-		}
-		last[t.Index] = one
-		if isPacked { // also without any output: what an earlier run has packed does not count any more
-			one.Index, one.Attempt = t.Index, t.Attempt
-			outputs = one.Append(outputs)
-		}
-	}
-	if isPacked {
-		if err := s.dir.AddOutputs(outputs); err != nil {
-			for index, one := range last {
-				one.lost = cmp.Or(one.lost, err)
-				last[index] = one
+			if b.said[t.Index].hasDir {
+				b.placed = append(b.placed, tasks.Name(int(t.Number)))
 			}
 		}
+		if !s.packs() {
+			return 0, nil
+		}
+		var packed []byte
+		for _, t := range e.Bundle.Ended { // empty outputs too: they replace those of an earlier run
+			one := b.said[t.Index].Output
+			one.Index, one.Attempt = t.Index, t.Attempt
+			packed = one.Append(packed)
+		}
+		b.placed = append(b.placed, sweep.PackName)
+		return int64(len(packed)), atHome(s.dir.AddOutputs(packed))
+	})
+	if err != nil {
+		s.park(b, home.NotWritten(err))
 	}
-	s.check(scratch.Remove(part))
-	return last
+	return b
+}
+
+func (s *sweepRun) removePart(b *receivedBundle) {
+	if b.part == "" {
+		return
+	}
+	if err := scratch.Remove(b.part); err != nil {
+		s.j.session.Log.Warn("directory of a bundle not removed", "error", err)
+	}
+}
+
+// park parks a bundle that has arrived and cannot be stored. Its holder still has it.
+func (s *sweepRun) park(b *receivedBundle, why error) {
+	if b.away == nil && len(b.set.Tasks) > 0 {
+		away := s.j.sink.Park(s.j.work, &b.set, why)
+		b.away = &away
+	}
+}
+
+// parkedTasks are the tasks whose results are parked in one place for one reason.
+type parkedTasks struct {
+	runs.Away
+	site    string
+	numbers []int
+}
+
+func (s *sweepRun) noteParked(site string, away runs.Away, list []wire.TaskNumber) {
+	i := slices.IndexFunc(s.parked, func(p *parkedTasks) bool { return p.site == site && p.Away == away })
+	if i < 0 {
+		i = len(s.parked)
+		s.parked = append(s.parked, &parkedTasks{Away: away, site: site})
+	}
+	for _, t := range list {
+		s.parked[i].numbers = append(s.parked[i].numbers, int(t.Number))
+	}
+}
+
+// reportParked warns of each place with results of tasks, and returns the places for the report.
+func (s *sweepRun) reportParked() (list []runs.Away) {
+	for _, p := range s.parked {
+		n := len(p.numbers)
+		p.Tasks = tasks.Ranges(p.numbers)
+		list = append(list, p.Away)
+		s.j.events.Emit(runs.Warned{Site: p.site, Text: fmt.Sprintf("the results of %d %s are not all here: %v", n, words.Plural(n, "task"), &p.Away)})
+	}
+	return list
 }
 
 // endSize is how much of the end of an output is looked at for its last line.
@@ -256,9 +388,9 @@ func lastLine(path string) (line string, any bool) {
 }
 
 // print tells what tasks have printed, all of one before another's.
-func (s *sweepRun) print(ended []wire.TaskEnd, last map[uint32]said) {
+func (s *sweepRun) print(ended []wire.TaskEnd, b *receivedBundle) {
 	for i := range ended {
-		one := last[ended[i].Index]
+		one := b.said[ended[i].Index]
 		if !one.printed {
 			continue
 		}

@@ -44,7 +44,7 @@ func (s *sweepRun) manage(spec *job.Spec) error {
 		return nil
 	}
 	keys := j.session.Keys
-	spec.Epoch, spec.Sweep.Resumable, spec.Sweep.Earlier = keys.Epoch, true, j.session.EarlierSites()
+	spec.Epoch, spec.Sweep.Earlier = keys.Epoch, j.session.EarlierSites()
 	if !j.job.Resume {
 		return keys.Add(j.name, resume.Sweep{Job: j.jobID, Env: j.job.Env, Stdin: j.job.Stdin, Packages: spec.Program.Packages})
 	}
@@ -56,13 +56,6 @@ func (s *sweepRun) manage(spec *job.Spec) error {
 
 // resumable reports whether another launcher could take the sweep over.
 func (s *sweepRun) resumable() bool { return s.j.session.Keys != nil && !s.j.opts.Unlisted }
-
-// recorded lets a node remove results that are in the table now.
-func (s *sweepRun) recorded(e core.TasksDone) {
-	if s.resumable() {
-		s.j.session.Agent.Do(func(now time.Duration, n *core.Node) { n.Recorded(now, e) })
-	}
-}
 
 // served notes which packages a pilot of a site got.
 func (m *managers) served(site string, p stock.Packages) {

@@ -113,7 +113,7 @@ func TestTasksStay(t *testing.T) {
 			if out, err := exec.Command("sh", "-c", away.Fetch).CombinedOutput(); err != nil {
 				t.Errorf("%s: %v: %s", away.Fetch, err, out)
 			}
-			wantTasks(t, filepath.Join(r.Out, "tasks-"+r.Run), numbers...)
+			wantTasks(t, filepath.Join(r.Out, "parked-"+r.Run), numbers...)
 			if info, err := os.Stat(filepath.Dir(away.Path)); err != nil || info.ModTime().Before(away.Until) || info.Mode().Perm() != 0o700 {
 				t.Errorf("the directory is %+v, error %v; want a private one with a lease until %v", info, err, away.Until)
 			}

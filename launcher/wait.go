@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/launcher/home"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/job"
@@ -45,11 +44,8 @@ func (j *jobRun) wait(ctx context.Context, stop Stopper) (core.JobEnded, error) 
 			asked = nil
 			end()
 		case <-patience:
-			if !late || j.sweep != nil && j.sweep.stays.Moved() {
+			if !late || j.sink.Parking() {
 				late = true
-				if j.sweep != nil {
-					j.sweep.stopTaking(home.ErrOver)
-				}
 				j.sink.Stay()
 				patience = time.After(stayPatience)
 				continue

@@ -1,6 +1,7 @@
 package launcher
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -15,24 +16,49 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/job"
 )
 
-// warned tells a warning about a worker: the first of its text at once, how
-// many others there were at the end. It is the loop's own.
+// warned shows a warning about a worker.
 func (j *jobRun) warned(rank uint32, site, text string) {
+	j.warnOnce(warning{"worker", text}, int(rank), site)
+}
+
+// A warning is a text about a worker or a task.
+type warning struct {
+	subject string // "worker" or "task"
+	text    string
+}
+
+// maxWarnings is how many different warnings about workers and tasks are shown. Sites choose their texts.
+const maxWarnings = 200
+
+// warnOnce shows the first warning with a text at once. Repeats are counted, and reported at the end.
+func (j *jobRun) warnOnce(w warning, number int, site string) {
+	j.warningsMu.Lock()
+	defer j.warningsMu.Unlock()
 	if j.warnings == nil {
-		j.warnings = make(map[string]int)
+		j.warnings = make(map[warning]int)
 	}
-	j.warnings[text]++
-	if j.warnings[text] == 1 {
-		j.events.Emit(runs.Warned{Site: site, Text: fmt.Sprintf("worker %d: %s", rank, text)})
+	if j.warnings[w] == 0 && len(j.warnings) >= maxWarnings {
+		j.warningsOver++
+		return
+	}
+	j.warnings[w]++
+	if j.warnings[w] == 1 {
+		j.events.Emit(runs.Warned{Site: site, Text: fmt.Sprintf("%s %d: %s", w.subject, number, w.text)})
 	}
 }
 
-// countWarnings tells of the warnings that were held back. The loop has ended.
+// countWarnings reports how many warnings were not shown.
 func (j *jobRun) countWarnings() {
-	for _, text := range slices.Sorted(maps.Keys(j.warnings)) {
-		if n := j.warnings[text] - 1; n > 0 {
-			j.events.Emit(runs.Warned{Text: fmt.Sprintf("%d more %s: %s", n, words.Plural(n, "worker"), text)})
+	j.warningsMu.Lock()
+	defer j.warningsMu.Unlock()
+	byText := func(a, b warning) int { return cmp.Or(cmp.Compare(a.text, b.text), cmp.Compare(a.subject, b.subject)) }
+	for _, w := range slices.SortedFunc(maps.Keys(j.warnings), byText) {
+		if n := j.warnings[w] - 1; n > 0 {
+			j.events.Emit(runs.Warned{Text: fmt.Sprintf("%d more %s: %s", n, words.Plural(n, w.subject), w.text)})
 		}
+	}
+	if n := j.warningsOver; n > 0 {
+		j.events.Emit(runs.Warned{Text: fmt.Sprintf("%d more %s not shown", n, words.Plural(n, "warning"))})
 	}
 }
 
@@ -94,12 +120,11 @@ func (j *jobRun) worker(e core.WorkerChanged) {
 		}
 	}
 	j.demand.Worker(e.Key.Rank, e.Change)
-	if e.Change.Final() {
-		j.sink.Stayed(e)
-	}
 	var away *runs.Away
-	if e.Reason != "" && (e.Change == job.Done || e.Place != "") {
-		away = j.sink.Away(e)
+	if e.Change.Final() {
+		away = j.sink.Away(e.Key)
+	}
+	if away != nil {
 		j.events.Emit(runs.Warned{Site: e.Peer.Site, Text: fmt.Sprintf("worker %d: not all that it left is here: %v", e.Key.Rank, away)})
 	}
 	w := runs.WorkerChanged{

@@ -235,9 +235,18 @@ func (w *away) gather(ctx context.Context, g core.Gather) error {
 		}}, root); err != nil {
 		return err
 	}
-	for _, e := range g.Bundle.Ended {
-		task := strconv.Itoa(int(e.Index))
-		err = errors.Join(err, w.out.Rename(name+"/"+task, task))
+	pack, err := root.ReadFile(sweep.PackName)
+	if err != nil {
+		return err
 	}
-	return err
+	for o, err := range sweep.Outputs(bytes.NewReader(pack)) {
+		if err != nil {
+			return err
+		}
+		task := strconv.Itoa(int(o.Index))
+		if err := errors.Join(root.WriteFile(task+"/stdout", o.Stdout, 0o600), w.out.Rename(name+"/"+task, task)); err != nil {
+			return err
+		}
+	}
+	return nil
 }

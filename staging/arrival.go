@@ -31,6 +31,7 @@ type arrival struct {
 	leaf    *homeLeaf // whose files are coming; nil: the next is to be read
 	out     Arrived
 	whole   bool         // no names are taken at the top
+	nested  bool         // see [Gathered.Nested]
 	globs   []*glob.Glob // one of which a file must match, if there are any
 	room    int64        // bytes that home can take beside those that were prepared; negative: not known
 	umask   disk.Umask
@@ -248,6 +249,10 @@ func (a *arrival) prepare(root *os.Root, i int) error {
 	if !isDir && len(a.globs) > 0 && !isChanges(f.Path) && !slices.ContainsFunc(a.globs, func(g *glob.Glob) bool { return g.Match(f.Path) }) {
 		return errUnasked
 	}
+	inside := f.Path // the path in the directory that links must not leave
+	if a.nested {
+		_, inside, _ = strings.Cut(f.Path, "/")
+	}
 	switch {
 	case isDir:
 		mode := fs.FileMode(f.Mode&0o777) | 0o700
@@ -258,7 +263,7 @@ func (a *arrival) prepare(root *os.Root, i int) error {
 		a.dirs = append(a.dirs, homeDir{f.Path, home, l.time(i)})
 		return nil
 	case f.Mode&wire.ModeLink != 0:
-		if !staysInside(f.Path, f.Link) {
+		if inside == "" || !staysInside(inside, f.Link) {
 			a.out.skip(f, wire.AbsentLink)
 			return nil
 		}

@@ -1,6 +1,7 @@
 package staging
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io/fs"
@@ -13,11 +14,11 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/scratch"
 	"github.com/zorilla-grid/zorilla/staging/disk"
-	"github.com/zorilla-grid/zorilla/staging/glob"
 )
 
-// cacheName is what Python keeps beside the modules that it has compiled. It is no result, and
-// makes the next start quicker.
+// cacheName is the directory in which Python stores compiled modules. It is not a result. It must not
+// stay for the next program either: Python trusts a compiled module if the size of its source and the
+// second of its last change are the same.
 const cacheName = "__pycache__"
 
 // A reset puts a workspace in order once.
@@ -26,10 +27,11 @@ type reset struct {
 	to     string
 	device uint64
 
-	take   []string        // goes to the other directory
-	remove []string        // in the order of the walk
-	back   map[string]bool // originals that are missing
-	lost   int
+	take    []string        // goes to the other directory
+	remove  []string        // in the order of the walk
+	back    map[string]bool // originals that are missing
+	made    map[string]bool // directories that exist in the other directory
+	matched []bool          // beside globs
 
 	changes changeList
 }
@@ -112,25 +114,20 @@ func (r *reset) visit(f *found) error {
 			r.back[f.path] = true
 		}
 	}
-	inCache := strings.Contains("/"+f.path+"/", "/"+cacheName+"/")
-	switch {
-	case same || inCache && !r.taken(f.path):
+	if same {
 		return nil
-	case known:
+	}
+	if known {
 		r.back[f.path] = true
 	}
-	mode := f.info.Mode()
-	why := wire.Absence(0)
-	switch {
-	case mode.IsDir() && disk.DeviceOf(f.info) != r.device:
-		why = wire.AbsentMount
-	case mode&(fs.ModeSocket|fs.ModeNamedPipe|fs.ModeDevice) != 0:
-		why = absenceOf(mode)
-	}
-	if why != 0 || inCache {
-		if why.Lost() {
-			r.lost++
+	wanted := len(r.globs) == 0 && !(f.base == cacheName && f.info.IsDir())
+	for i, g := range r.globs {
+		if g.Match(f.path) {
+			wanted, r.matched[i] = true, true
 		}
+	}
+	isMount := f.info.IsDir() && disk.DeviceOf(f.info) != r.device
+	if isMount || len(r.globs) == 0 && !wanted {
 		if err := scratch.Remove(r.path(f.path)); err != nil {
 			return err
 		}
@@ -138,12 +135,15 @@ func (r *reset) visit(f *found) error {
 	}
 	switch {
 	case r.taken(f.path): // with the directory that it is in
-	case len(r.globs) == 0, !f.info.IsDir() && slices.ContainsFunc(r.globs, func(g *glob.Glob) bool { return g.Match(f.path) }):
+	case wanted && (len(r.globs) == 0 || !f.info.IsDir()):
 		r.take = append(r.take, f.path)
+	case wanted: // the globs decide about its contents
+		r.remove = append(r.remove, f.path)
+		return r.makeDirs(f.path)
 	default:
 		r.remove = append(r.remove, f.path)
 	}
-	if mode&fs.ModeSymlink != 0 {
+	if f.info.Mode()&fs.ModeSymlink != 0 {
 		return r.relink(f)
 	}
 	return nil
@@ -172,15 +172,42 @@ func (r *reset) relink(f *found) error {
 }
 
 func (r *reset) move(name string) error {
-	to := filepath.Join(r.to, filepath.FromSlash(name))
-	if parent(name) != "" {
-		if err := os.MkdirAll(filepath.Dir(to), 0o700); err != nil {
-			return err
-		}
-	} else if _, err := os.Lstat(to); err == nil {
-		to += ".file"
+	if err := r.makeDirs(parent(name)); err != nil {
+		return err
 	}
-	return os.Rename(r.path(name), to)
+	return os.Rename(r.path(name), r.target(name))
+}
+
+// makeDirs makes a directory of the workspace and its parents in the other directory, with their modes.
+func (r *reset) makeDirs(name string) error {
+	if name == "" || r.made[name] {
+		return nil
+	}
+	if err := r.makeDirs(parent(name)); err != nil {
+		return err
+	}
+	info, err := r.root.Lstat(name)
+	if err != nil {
+		return err
+	}
+	if r.made == nil {
+		r.made = make(map[string]bool)
+	}
+	r.made[name] = true
+	return cmp.Or(os.Mkdir(r.target(name), 0o700), os.Chmod(r.target(name), info.Mode().Perm()|0o700))
+}
+
+// target returns the path that a name of the workspace gets in the other directory.
+func (r *reset) target(name string) string {
+	top, rest, _ := strings.Cut(name, "/")
+	if isReserved(top) {
+		top += ".file"
+	} else if stem, _, ok := strings.Cut(top, ".file"); ok && isReserved(stem) {
+		if r.made[stem] || slices.ContainsFunc(r.take, func(s string) bool { return s == stem || isBelow(s, stem) }) {
+			top += "~2" // the name may be that of the renamed stdout or stderr
+		}
+	}
+	return filepath.Join(r.to, top, filepath.FromSlash(rest))
 }
 
 // removeAll removes what is neither wanted nor the job's, the inner things first.

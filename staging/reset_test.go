@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -26,6 +27,8 @@ func listing(t *testing.T, dir string) map[string]string {
 		case d.Type()&fs.ModeSymlink != 0:
 			to, e := os.Readlink(path)
 			list[name], err = "-> "+to, e
+		case d.Type()&fs.ModeNamedPipe != 0:
+			list[name] = "|"
 		default:
 			text, e := os.ReadFile(path)
 			list[name], err = string(text), e
@@ -56,11 +59,11 @@ func TestWorkspaceReset(t *testing.T) {
 	symlink(t, "/usr/lib", dir+"/packages") // of no set
 	original := listing(t, dir)
 	for name, c := range map[string]struct {
-		script string
-		globs  []string
-		lend   map[string]string
-		want   map[string]string
-		lost   int
+		script    string
+		globs     []string
+		lend      map[string]string
+		want      map[string]string
+		unmatched []string
 	}{
 		"nothing": {},
 		"new": {script: `echo 1 > a; mkdir -p new/x; echo 2 > new/x/b; echo 3 > sub/c; echo 4 > stdout; ln -s "$PWD/sub/old" new/link`,
@@ -73,7 +76,12 @@ func TestWorkspaceReset(t *testing.T) {
 		"closed":         {script: `mkdir new; echo 1 > new/a; chmod 0 new sub`, want: map[string]string{"new": "/", "new/a": "1\n"}},
 		"globs": {script: `mkdir new; echo 1 > new/a; echo 2 > new/b; echo 3 > c; echo more >> input.txt`, globs: []string{"new/a", "*.txt"},
 			want: map[string]string{"new": "/", "new/a": "1\n", "input.txt": "inputmore\n"}},
-		"pipe":                  {script: `mkdir new; mkfifo pipe new/pipe; echo 1 > a`, want: map[string]string{"a": "1\n", "new": "/"}},
+		"pipe":                  {script: `mkdir new; mkfifo pipe new/pipe; echo 1 > a`, want: map[string]string{"a": "1\n", "new": "/", "pipe": "|", "new/pipe": "|"}},
+		"cache":                 {script: `mkdir __pycache__ sub/__pycache__; echo 1 > __pycache__/a.pyc`},
+		"cache by name":         {script: `mkdir __pycache__; echo 1 > __pycache__/a.pyc`, globs: []string{"**/*.pyc"}, want: map[string]string{"__pycache__": "/", "__pycache__/a.pyc": "1\n"}},
+		"reserved names":        {script: `echo 1 > stdout; echo 2 > stdout.file; mkdir stderr`, want: map[string]string{"stdout.file": "1\n", "stdout.file~2": "2\n", "stderr.file": "/"}},
+		"unmatched":             {script: `mkdir empty`, globs: []string{"empty", "*.csv"}, unmatched: []string{"*.csv"}, want: map[string]string{"empty": "/"}},
+		"read-only top":         {script: `echo 1 > a; chmod 500 .`, want: map[string]string{"a": "1\n"}},
 		"cache of a new module": {script: `mkdir -p new/__pycache__; echo 1 > new/__pycache__/a`, want: map[string]string{"new": "/"}},
 		"own inputs": {script: `cat data/x data/y input.txt > out; cat out > data/out; echo new > data/y`, lend: map[string]string{"data/x": "x ", "data/y": "y ", "input.txt": "other"},
 			want: map[string]string{"out": "x y other", "data": "/", "data/out": "x y other", "data/y": "new\n"}},
@@ -100,12 +108,15 @@ func TestWorkspaceReset(t *testing.T) {
 			if out, err := cmd.CombinedOutput(); err != nil || len(out) > 0 {
 				t.Fatalf("%v: %s", err, out)
 			}
-			lost, err := w.Reset(t.Context(), to)
-			if err != nil || lost != c.lost {
-				t.Errorf("%d things lost, want %d: %v", lost, c.lost, err)
+			unmatched, err := w.Reset(t.Context(), to)
+			if err != nil || !slices.Equal(unmatched, c.unmatched) {
+				t.Errorf("unmatched globs %q, want %q: %v", unmatched, c.unmatched, err)
 			}
 			if d := cmp.Diff(original, listing(t, dir)); d != "" {
 				t.Errorf("the next program finds (-want +got):\n%s", d)
+			}
+			if info, err := os.Stat(dir); err != nil || info.Mode()&0o700 != 0o700 {
+				t.Errorf("the next program's directory is %v, %v", info, err)
 			}
 			if c.want == nil {
 				c.want = map[string]string{}
@@ -117,26 +128,5 @@ func TestWorkspaceReset(t *testing.T) {
 				t.Errorf("taken away (-want +got):\n%s", d)
 			}
 		})
-	}
-}
-
-// What Python has compiled stays for the next program.
-func TestWorkspaceKeepsCache(t *testing.T) {
-	dir := t.TempDir()
-	w, err := staging.NewWorkspace(t.Context(), dir, nil, staging.Name{}, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer w.Close()
-	write(t, dir+"/__pycache__/a.pyc", []byte("1"), 0o600)
-	to := t.TempDir()
-	if _, err := w.Reset(t.Context(), to); err != nil {
-		t.Fatal(err)
-	}
-	if d := cmp.Diff(map[string]string{"__pycache__": "/", "__pycache__/a.pyc": "1"}, listing(t, dir)); d != "" {
-		t.Errorf("the next program finds (-want +got):\n%s", d)
-	}
-	if left := listing(t, to); len(left) > 0 {
-		t.Errorf("taken away: %v", left)
 	}
 }

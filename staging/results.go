@@ -271,7 +271,13 @@ func AtHome(err error) error { return fmt.Errorf("%w: %w", ErrHome, disk.Error(e
 
 // A Gathered is a whole set on its way home, into a directory of its own, such as the results of
 // many tasks.
-type Gathered struct{ arrival arrival }
+type Gathered struct {
+	// Nested means that each directory at the top of the set belongs to another program. A link
+	// that leaves such a directory is not made, but listed.
+	Nested bool
+
+	arrival arrival
+}
 
 // Fetch brings what is missing of the set into an empty directory, with the same care as
 // [Results.Fetch]. After an error, which matches [ErrHome] when the fault is at home, another call
@@ -279,7 +285,7 @@ type Gathered struct{ arrival arrival }
 func (g *Gathered) Fetch(ctx context.Context, r Request, into *os.Root) (*Arrived, error) {
 	err := r.validate()
 	if err == nil {
-		g.arrival.set, g.arrival.whole = r.Set, true
+		g.arrival.set, g.arrival.whole, g.arrival.nested = r.Set, true, g.Nested
 		err = g.arrival.bring(ctx, &r, into)
 	}
 	if err != nil {

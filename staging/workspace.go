@@ -17,7 +17,8 @@ import (
 // finds it as the first one did: what a program has made or changed is taken away, and what it
 // has changed or removed is put back. Nothing else is copied again.
 type Workspace struct {
-	dir    string // absolute
+	dir    string      // absolute
+	mode   fs.FileMode // of dir, at the start
 	is     fs.FileInfo
 	root   *os.Root
 	top    *os.File // the same, to be listed
@@ -42,6 +43,7 @@ func NewWorkspace(ctx context.Context, dir string, globs []string, set Name, sto
 	}
 	err := w.open()
 	if err == nil {
+		w.mode = w.is.Mode()
 		w.before, err = TakeSnapshot(ctx, w.root)
 	}
 	if err != nil {
@@ -109,17 +111,23 @@ func (w *Workspace) Lend(ctx context.Context, from string) error {
 // path returns the absolute path of a name in the workspace.
 func (w *Workspace) path(name string) string { return filepath.Join(w.dir, filepath.FromSlash(name)) }
 
-// Reset moves what was made or changed since the last call, or since the beginning, to another
-// directory on the same file system, below which it has the same paths, and puts back what was
-// changed or removed. No program may run in the workspace. At the top of the other
-// directory a name that is taken gets ".file" at its end. It returns how many things have content
-// that cannot be moved, see [wire.Absence.Lost]. After an error the workspace is of no use.
-func (w *Workspace) Reset(ctx context.Context, to string) (lost int, err error) {
-	r := &reset{Workspace: w, to: to, back: make(map[string]bool)}
+// Reset moves the files that were made or changed since the last call to another directory on the
+// same file system, and restores the workspace. No program may run in it. The files keep their paths,
+// but stdout and stderr at the top are renamed as [Results.Fetch] renames them. Python's __pycache__
+// directories are removed, unless a glob names them.
+//
+// Reset returns the globs that matched nothing. After an error the workspace cannot be used.
+func (w *Workspace) Reset(ctx context.Context, to string) (unmatched []string, err error) {
+	r := &reset{Workspace: w, to: to, back: make(map[string]bool), matched: make([]bool, len(w.globs))}
 	if err := r.run(ctx); err != nil {
-		return r.lost, fmt.Errorf("put %s in order: %w", w.dir, disk.Error(err))
+		return nil, fmt.Errorf("put %s in order: %w", w.dir, disk.Error(err))
 	}
-	return r.lost, nil
+	for i, g := range w.globs {
+		if !r.matched[i] {
+			unmatched = append(unmatched, g.Pattern)
+		}
+	}
+	return unmatched, nil
 }
 
 // isClean looks whether there is nothing in a workspace that had nothing. That is all that there is to
@@ -128,6 +136,11 @@ func (w *Workspace) isClean() (bool, error) {
 	now, err := os.Lstat(w.dir)
 	if err != nil || !now.IsDir() {
 		return false, errors.Join(err, errors.New("a program has removed its directory"))
+	}
+	if now.Mode() != w.mode {
+		if err := os.Chmod(w.dir, w.mode); err != nil {
+			return false, err
+		}
 	}
 	if !os.SameFile(w.is, now) { // it was made anew
 		w.Close()

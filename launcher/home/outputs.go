@@ -7,7 +7,9 @@ import (
 	"io/fs"
 	"path"
 	"path/filepath"
+	"strings"
 	"sync"
+	"time"
 
 	"golang.org/x/sync/semaphore"
 
@@ -15,9 +17,9 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/live"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/session"
-	"github.com/zorilla-grid/zorilla/launcher/words"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/worker"
 	"github.com/zorilla-grid/zorilla/staging"
@@ -52,16 +54,18 @@ type Outputs struct {
 	fetching sync.Map
 	limited  sync.Once // warns that the umask has changed a mode
 
-	mu      sync.Mutex
-	granted map[uint32]grantee             // by rank
-	waiting map[*collection]struct{}       // collections under way
-	streams map[*transport.Stream]struct{} // outputs coming in
-	bytes   int64                          // of the files that came, or are coming
-	senders int                            // workers that they are of
-	arrived map[uint32]*staging.Arrived    // what is said of the files of each rank's newest attempt
-	told    map[string]bool                // why output cannot be written here
-	stays   map[wire.Key]staying           // what the ledger has of results that are to stay
-	hubs    map[wire.NodeID]wire.Peer      // that have what workers left
+	syncer  syncer
+	parking parking
+
+	mu        sync.Mutex
+	granted   map[uint32]grantee // by rank
+	receiving map[*ResultSet]context.CancelCauseFunc
+	stopped   bool                           // see [Outputs.Stay]
+	streams   map[*transport.Stream]struct{} // outputs coming in
+	bytes     int64                          // of the files that came, or are coming
+	arrived   map[uint32]*staging.Arrived    // what is said of the files of each rank's newest attempt
+	told      map[string]bool                // why output cannot be written here
+	away      map[wire.Key]*runs.Away        // workers whose results are not all here
 }
 
 type grantee struct {
@@ -70,15 +74,18 @@ type grantee struct {
 	site    string
 }
 
-type collection struct {
-	key    wire.Key
-	node   wire.NodeID // that has what is to come; under Outputs.mu
-	cancel context.CancelCauseFunc
-}
-
 // New returns the outputs of a job. The caller closes them.
 func New(j *Job) *Outputs {
-	o := &Outputs{j: j, arrived: make(map[uint32]*staging.Arrived), told: make(map[string]bool), stays: make(map[wire.Key]staying), hubs: make(map[wire.NodeID]wire.Peer), granted: make(map[uint32]grantee), waiting: make(map[*collection]struct{}), streams: make(map[*transport.Stream]struct{})}
+	o := &Outputs{
+		j:         j,
+		parking:   parking{asked: make(map[wire.NodeID]int), places: make(map[place]time.Time)},
+		granted:   make(map[uint32]grantee),
+		receiving: make(map[*ResultSet]context.CancelCauseFunc),
+		streams:   make(map[*transport.Stream]struct{}),
+		arrived:   make(map[uint32]*staging.Arrived),
+		told:      make(map[string]bool),
+		away:      make(map[wire.Key]*runs.Away),
+	}
 	o.Fault = &Fault{events: j.Events, dir: j.Out.Path, gone: j.Out.Removed, leave: make(chan struct{})}
 	o.Saves = &Saves{j: j, outputs: o, sets: make(map[uint32][]savedSet)}
 	o.sets = staging.NewResults(j.Out.Root)
@@ -125,13 +132,12 @@ func (o *Outputs) Grant(key wire.Key, pilot wire.Peer) {
 func (o *Outputs) Kept(key wire.Key, hub wire.Peer) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.hubs[hub.ID] = hub
 	if g := o.granted[key.Rank]; g.attempt == key.Attempt {
 		o.granted[key.Rank] = grantee{key.Attempt, hub.ID, g.site}
 	}
-	for w := range o.waiting {
-		if w.key == key {
-			w.node = hub.ID
+	for set := range o.receiving {
+		if set.Worker != nil && *set.Worker == (wire.Attempt{Rank: key.Rank, Attempt: key.Attempt}) {
+			set.Holder = hub.ID
 		}
 	}
 }
@@ -141,25 +147,6 @@ func (o *Outputs) siteOf(rank uint32) string {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.granted[rank].site
-}
-
-// holder returns who has what a collection is for.
-func (o *Outputs) holder(w *collection) wire.NodeID {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return w.node
-}
-
-// has returns the pilot, or the hub, that has what a rank's newest attempt left.
-func (o *Outputs) has(key wire.Key) wire.Peer {
-	o.mu.Lock()
-	id := o.granted[key.Rank].node
-	hub, ok := o.hubs[id]
-	o.mu.Unlock()
-	if ok {
-		return hub
-	}
-	return o.j.Session.Supply.Peer(id)
 }
 
 // Serve takes one output stream.
@@ -184,142 +171,86 @@ func (o *Outputs) Serve(ctx context.Context, st *transport.Stream, out wire.Outp
 	}
 }
 
-// Why a collection is given up.
-var (
-	errNodeGone = errors.New("its node is gone")
-	ErrOver     = errors.New("the run was ended before all had come")
-)
-
-// Collect waits for the bytes of both streams and fetches the files.
-func (o *Outputs) Collect(ctx context.Context, c core.Collect) (err error) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	w := &collection{c.Key, c.Node, cancel}
-	defer func() {
-		if err != nil && context.Cause(ctx) == ErrOver {
-			err = o.willStay(c, ErrOver)
-		}
-	}()
-	o.mu.Lock()
-	o.waiting[w] = struct{}{}
-	o.mu.Unlock()
-	defer func() {
-		o.mu.Lock()
-		delete(o.waiting, w)
-		o.mu.Unlock()
-	}()
-
-	key := wire.Output{Job: c.Key.Job, Rank: c.Key.Rank, Attempt: c.Key.Attempt}
-	for fd, size := range map[uint8]int64{1: c.Result.Stdout, 2: c.Result.Stderr} {
-		key.FD = fd
-		if err := o.printed(ctx, c, key, size); err != nil {
+// Collect waits for a worker's stdout and stderr, fetches its files, and writes all to the disk. If
+// the results are not all here afterwards the error is an [*agent.StayError], see [Outputs.Away].
+func (o *Outputs) Collect(ctx context.Context, c core.Collect) error {
+	set := &ResultSet{
+		Holder: c.Node,
+		Files:  staging.Name{Root: c.Result.Root, Times: c.Result.Times},
+		Worker: &wire.Attempt{Rank: c.Key.Rank, Attempt: c.Key.Attempt},
+	}
+	err := o.Receive(ctx, set, func(ctx context.Context, request staging.Request) error {
+		if err := o.printed(ctx, c); err != nil {
 			return err
 		}
-	}
-	if err := o.files(ctx, c, w); err != nil {
-		return err
-	}
-	if n := c.Result.Missing; n > 0 {
-		return o.willStay(c, fmt.Errorf("%d of its files cannot be sent", n))
-	}
-	return nil
-}
-
-// printed waits until what a worker printed is in its file. While this machine cannot
-// make that, the rest waits at the pilot.
-func (o *Outputs) printed(ctx context.Context, c core.Collect, key wire.Output, size int64) error {
-	for pause := FirstPause; ; pause = min(2*pause, LongestPause) {
-		err := o.sink.Wait(ctx, key, size)
-		switch {
-		case err == nil:
-			return nil
-		case ctx.Err() != nil || !errors.Is(err, staging.ErrHome):
-			return fmt.Errorf("%s: %w", streamName(key.FD), errors.Join(err, context.Cause(ctx)))
-		case !o.Fault.Wait(ctx, err, 0, pause) && ctx.Err() == nil:
-			return o.willStay(c, fmt.Errorf("it could not be written here: %s", DiskReason(err)))
+		return o.files(ctx, c, request)
+	})
+	var away runs.Away
+	if parked, ok := errors.AsType[*ParkedError](err); ok {
+		away = parked.Away
+	} else if err != nil {
+		if ctx.Err() == nil && !errors.Is(err, errNodeGone) && !errors.Is(err, staging.ErrSuperseded) {
+			o.j.Events.Emit(runs.Warned{Text: fmt.Sprintf("output files of worker %d: %v", c.Key.Rank, err)})
 		}
+		return err
+	} else if err := o.Sync(runs.WorkerName(int(c.Key.Rank))); err != nil {
+		away = o.Park(ctx, set, NotWritten(err))
+	} else if c.Result.Missing > 0 {
+		set.Incomplete = true
+		away = o.Park(ctx, set, NotSent(c.Result.Missing))
+	} else {
+		return nil
 	}
-}
-
-// muchOutput is how many bytes of files come home before the user is told.
-const muchOutput = 10e9
-
-// announce tells once that much is about to come home.
-func (o *Outputs) announce(size int64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	before := o.bytes
-	o.bytes += size
-	o.senders++
-	if before <= muchOutput && o.bytes > muchOutput {
-		o.j.Events.Emit(runs.Warned{Text: fmt.Sprintf("%s of files come home now, of %d %s; --output GLOB brings fewer",
-			words.FormatSize(o.bytes), o.senders, words.Plural(o.senders, "worker"))})
+	o.away[c.Key] = &away
+	return &agent.StayError{Reason: away.Why}
+}
+
+// Away returns where the results of an attempt are if they are not all here, or nil.
+func (o *Outputs) Away(key wire.Key) *runs.Away {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.away[key]
+}
+
+// printed waits until a worker's stdout and stderr are in their files.
+func (o *Outputs) printed(ctx context.Context, c core.Collect) error {
+	for i, size := range []int64{c.Result.Stdout, c.Result.Stderr} {
+		key := wire.Output{Job: c.Key.Job, Rank: c.Key.Rank, Attempt: c.Key.Attempt, FD: uint8(i + 1)}
+		if err := o.sink.Wait(ctx, key, size); err != nil {
+			return fmt.Errorf("%s: %w", streamName(key.FD), err)
+		}
 	}
+	return nil
 }
 
 // maxFetching is how many workers of a site have their files fetched at once.
 const maxFetching = 64
 
-// files fetches the files that a worker left. While this machine cannot take them
-// they wait at the pilot.
-func (o *Outputs) files(ctx context.Context, c core.Collect, w *collection) error {
+// files fetches a worker's output files.
+func (o *Outputs) files(ctx context.Context, c core.Collect, request staging.Request) error {
 	site, _ := o.fetching.LoadOrStore(o.siteOf(c.Key.Rank), semaphore.NewWeighted(maxFetching))
 	if err := site.(*semaphore.Weighted).Acquire(ctx, 1); err != nil {
-		return fmt.Errorf("output files: %w", context.Cause(ctx))
+		return err
 	}
 	defer site.(*semaphore.Weighted).Release(1)
 	o.j.Live.Ended(c.Key.Rank)
-	missing := int64(-1)
-	request := staging.Request{
-		Job:     c.Key.Job,
-		Set:     staging.Name{Root: c.Result.Root, Times: c.Result.Times},
-		Holders: []wire.NodeID{c.Node},
-		Open: func(ctx context.Context, _ wire.NodeID) (staging.Stream, error) {
-			return o.j.Session.Endpoint.OpenStream(ctx, o.holder(w), wire.StreamFetch)
-		},
-		Progress: func(done, total int64) {
-			if missing < 0 {
-				o.announce(total)
-			}
-			missing = total - done
-		},
-		Whole:   func() error { return o.j.Live.Clear(c.Key.Rank) },
-		Wanted:  o.j.Wanted,
-		Umask:   o.j.Out.Umask,
-		Limited: o.Limited,
-		Seen:    &o.Seen,
-		Place:   func(name string) string { return filepath.Join(o.j.Out.Path, runs.WorkerName(int(c.Key.Rank)), name) },
-		Log:     o.j.Session.Log,
+	request.Whole = func() error { return o.j.Live.Clear(c.Key.Rank) }
+	request.Wanted = o.j.Wanted
+	request.Place = func(name string) string { return filepath.Join(o.j.Out.Path, runs.WorkerName(int(c.Key.Rank)), name) }
+	if c.Save {
+		return o.Saves.fetch(ctx, c, request)
 	}
-	for pause := FirstPause; ; pause = min(2*pause, LongestPause) {
-		request.Room = o.Room()
-		from := o.holder(w)
-		var err error
-		if c.Save {
-			err = o.Saves.fetch(ctx, c, request)
-		} else {
-			var files *staging.Arrived
-			if files, err = o.sets.Fetch(ctx, request, c.Key.Rank, c.Key.Attempt); err == nil {
-				o.mu.Lock()
-				o.arrived[c.Key.Rank] = files
-				o.mu.Unlock()
-				o.j.Live.Placed(c.Key.Rank)
-			}
-		}
-		switch {
-		case err == nil:
-			o.Fault.Over()
-			return nil
-		case ctx.Err() != nil:
-			return fmt.Errorf("output files: %w", errors.Join(err, context.Cause(ctx)))
-		case from != o.holder(w): // meanwhile its pilot has left
-		case !errors.Is(err, staging.ErrHome):
-			o.j.Events.Emit(runs.Warned{Text: fmt.Sprintf("output files of worker %d: %v", c.Key.Rank, err)})
-			return fmt.Errorf("output files: %w", err)
-		case !o.Fault.Wait(ctx, err, missing, pause) && ctx.Err() == nil:
-			return o.willStay(c, fmt.Errorf("it could not be written here: %s", DiskReason(err)))
-		}
+	files, err := o.sets.Fetch(ctx, request, c.Key.Rank, c.Key.Attempt)
+	if err != nil {
+		return err
 	}
+	o.mu.Lock()
+	o.arrived[c.Key.Rank] = files
+	o.mu.Unlock()
+	o.j.Live.Placed(c.Key.Rank)
+	return nil
 }
 
 // Limited warns, once for a job, that the umask has removed permissions from a result file.
@@ -352,22 +283,14 @@ func (o *Outputs) Moved(node wire.NodeID) {
 	}
 }
 
-// Stay leaves where it is what has not come yet.
-func (o *Outputs) Stay() {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	for w := range o.waiting {
-		w.cancel(ErrOver)
-	}
-}
-
-// Lost gives up what was to be collected from a node.
+// Lost stops receiving the results of workers from a node. Bundles are not given up: their tasks
+// count if the node comes back before the fetch times out.
 func (o *Outputs) Lost(node wire.NodeID) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	for w := range o.waiting {
-		if w.node == node {
-			w.cancel(errNodeGone)
+	for set, cancel := range o.receiving {
+		if set.Holder == node && set.Worker != nil {
+			cancel(errNodeGone)
 		}
 	}
 }
@@ -378,4 +301,35 @@ func (o *Outputs) Close() {
 	if err := o.sets.Close(); err != nil {
 		o.j.Session.Log.Warn("half a result is left", "error", err)
 	}
+}
+
+// TellFiles adds to a report what of the workers' files is not here as they left it.
+func (o *Outputs) TellFiles(r *runs.Report) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for i := range r.Workers {
+		a := o.arrived[uint32(r.Workers[i].Rank)]
+		if a == nil || a.ChangedCount+a.SkippedCount == 0 {
+			continue
+		}
+		f := &runs.FilesReport{More: a.ChangedCount - len(a.Changed) + a.SkippedCount - len(a.Skipped)}
+		for _, c := range a.Changed {
+			f.Changed = append(f.Changed, fileNamed(c.Name, runs.FileReport{Home: c.Home, Mode: fmt.Sprintf("%04o", c.Mode)}))
+		}
+		for _, s := range a.Skipped {
+			one := runs.FileReport{Why: s.Reason.String()}
+			if s.Reason == wire.AbsentLink {
+				one.Link = s.Detail
+			}
+			f.NotMade = append(f.NotMade, fileNamed(s.Name, one))
+		}
+		r.Workers[i].Files = f
+	}
+}
+
+func fileNamed(name string, f runs.FileReport) runs.FileReport {
+	if f.Name = strings.ToValidUTF8(name, "\uFFFD"); f.Name != name {
+		f.Bytes = []byte(name)
+	}
+	return f
 }

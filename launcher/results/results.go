@@ -24,7 +24,6 @@ const (
 	outputsName = sweep.PackName
 	logName     = ".tasks.log" // lines of the table that are newer than it
 	partName    = ".part"      // what is on its way, and what is being replaced
-	probeName   = ".probe"     // is there for a moment, see [Dir.Writable]
 	oldPrefix   = "old-"
 )
 
@@ -120,17 +119,6 @@ func mendOutputs(path string) error {
 	return nil
 }
 
-// Writable says why a task's directory cannot be put into its place now.
-func (d *Dir) Writable() error {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	probe := filepath.Join(d.path, probeName)
-	if err := os.Mkdir(probe, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
-		return err
-	}
-	return os.Remove(probe)
-}
-
 // Part returns a fresh directory for something on its way here.
 func (d *Dir) Part() (string, error) {
 	return os.MkdirTemp(filepath.Join(d.path, partName), "")
@@ -182,7 +170,9 @@ func (d *Dir) AddOutputs(packed []byte) error {
 	return nil
 }
 
-// Set notes what became of tasks, by their index. Their results are here.
+// Set records what became of tasks, by their index. The rows are on the disk when it returns nil.
+// The caller has synced the results of the tasks, so that no row promises more than a power cut
+// would leave. After an error the call may be repeated.
 func (d *Dir) Set(rows map[int]tasks.Row) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -192,8 +182,17 @@ func (d *Dir) Set(rows map[int]tasks.Row) error {
 		lines = d.table.AppendRow(lines, index)
 	}
 	d.unsaved = true
-	_, err := d.log.Write(lines)
-	return err
+	if d.table.Count(tasks.Waiting) == 0 {
+		return d.save() // these are the last rows, so the caller can still wait for room for the table
+	}
+	end, err := d.log.Seek(0, io.SeekEnd)
+	if err != nil {
+		return err
+	}
+	if _, err := d.log.Write(lines); err != nil {
+		return errors.Join(err, d.log.Truncate(end))
+	}
+	return disk.Sync(d.log.Name())
 }
 
 // saveShare is the part of its time, one in so many, that a run may take to write the table
@@ -213,7 +212,7 @@ func (d *Dir) SaveDue() error {
 	return err
 }
 
-// save writes the table in one step. Then the log has nothing to add.
+// save replaces the table atomically and durably, and empties the log.
 func (d *Dir) save() error {
 	part := filepath.Join(d.path, partName, tasks.TableName)
 	f, err := d.umask.OpenFile(disk.Paths{}, part, os.O_WRONLY|os.O_TRUNC, 0o666)
@@ -221,16 +220,20 @@ func (d *Dir) save() error {
 		return err
 	}
 	w := bufio.NewWriter(f)
-	// Nothing waits for the disk: after a power cut the table must not say more than there is.
-	err = errors.Join(d.table.Write(w), w.Flush(), f.Close())
-	if err == nil {
-		err = os.Rename(part, filepath.Join(d.path, tasks.TableName))
+	if err := errors.Join(d.table.Write(w), w.Flush(), f.Close(), disk.Sync(part)); err != nil {
+		return errors.Join(err, os.Remove(part))
 	}
-	if err == nil {
-		err = d.log.Truncate(0)
-		d.unsaved = false
+	if err := os.Rename(part, filepath.Join(d.path, tasks.TableName)); err != nil {
+		return err
 	}
-	return err
+	if err := disk.Sync(d.path); err != nil {
+		return err
+	}
+	if err := d.log.Truncate(0); err != nil {
+		return err
+	}
+	d.unsaved = false
+	return nil
 }
 
 // Row returns what became of the task with an index.

@@ -49,6 +49,9 @@ type What struct {
 	Keep   bool     `json:"keep,omitempty"`   // stays on purpose: not a leftover
 	Cache  bool     `json:"cache,omitempty"`  // with Keep: until zorilla gc
 
+	Out   string    `json:"out,omitempty"`  // the output directory that parked results belong in
+	Until time.Time `json:"until,omitzero"` // the end of their lease
+
 	Account string  `json:"account,omitempty"` // at a cloud
 	ID      string  `json:"id,omitempty"`      // that a cloud gave
 	Type    string  `json:"type,omitempty"`    // of an instance

@@ -40,17 +40,22 @@ const (
 	KindStayed Kind = 0x1e
 )
 
-// Stay asks the node that has a [Bundle] to keep its results on a host for a lease, because home
-// cannot take them. A pilot in a queue passes it on to its hub, which fetches them.
+// Stay asks the node that holds a result set to park it: to move it to a directory that
+// outlives the node until a lease ends. The launcher sends it when it cannot store the set, or
+// when some files cannot be sent. A pilot in a queue forwards it to its hub, which fetches the set.
+//
+// The set is either that of one worker, or a [Bundle] of tasks.
 type Stay struct {
 	Job     JobID         `cbor:"1,keyasint"`
 	Primary NodeID        `cbor:"2,keyasint"`
 	Lease   time.Duration `cbor:"3,keyasint"`
-	Bundle  uint64        `cbor:"4,keyasint"`
-	Root    Digest        `cbor:"5,keyasint,omitzero"`  // of the bundle
-	Times   Digest        `cbor:"6,keyasint,omitzero"`  // of the bundle
-	Tasks   []TaskNumber  `cbor:"7,keyasint"`           // those of the bundle that count
-	Room    int64         `cbor:"8,keyasint,omitempty"` // bytes that the files take; a pilot tells its hub
+	Root    Digest        `cbor:"5,keyasint,omitzero"`  // of the set's manifest
+	Times   Digest        `cbor:"6,keyasint,omitzero"`  // of the set's modification times
+	Room    int64         `cbor:"8,keyasint,omitempty"` // size of the set in bytes; set by a pilot for its hub
+
+	Worker *Attempt     `cbor:"9,keyasint,omitempty"` // nil for a bundle
+	Bundle uint64       `cbor:"4,keyasint,omitempty"`
+	Tasks  []TaskNumber `cbor:"7,keyasint,omitempty"` // the tasks of the bundle to park
 }
 
 // TaskNumber gives the number by which the user knows a task.
@@ -64,7 +69,7 @@ func (*Stay) Kind() Kind { return KindStay }
 
 // Validate implements [Message].
 func (m *Stay) Validate() error {
-	if m.Primary.IsZero() || m.Lease <= 0 || m.Room < 0 || len(m.Tasks) == 0 || len(m.Tasks) > MaxEnded {
+	if m.Primary.IsZero() || m.Lease <= 0 || m.Room < 0 || (len(m.Tasks) == 0) == (m.Worker == nil) || len(m.Tasks) > MaxEnded {
 		return invalidf("%d tasks of %d bytes are to stay for %v", len(m.Tasks), m.Room, m.Lease)
 	}
 	return checkTime("lease", m.Lease)
@@ -72,7 +77,7 @@ func (m *Stay) Validate() error {
 
 // Stayed answers a [Stay].
 type Stayed struct {
-	Place string `cbor:"1,keyasint,omitempty"` // has a directory for each task
+	Place string `cbor:"1,keyasint,omitempty"` // contains a directory for each worker or task
 	AtHub bool   `cbor:"2,keyasint,omitempty"` // it is on the host of the site's hub
 	Host  string `cbor:"3,keyasint,omitempty"` // the name of its host
 	Error string `cbor:"4,keyasint,omitempty"` // why there is no place

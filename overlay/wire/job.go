@@ -297,9 +297,6 @@ type Stop struct {
 	Keep   bool   `cbor:"4,keyasint,omitempty"`
 	Now    bool   `cbor:"5,keyasint,omitempty"` // without grace
 	Reason string `cbor:"6,keyasint,omitempty"`
-	// Stay leaves the files of attempts that have exited where they are, for the
-	// job's lease: not all of them could be brought home.
-	Stay bool `cbor:"7,keyasint,omitempty"`
 }
 
 // Kind implements [Message].

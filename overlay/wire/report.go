@@ -143,7 +143,6 @@ type Status struct {
 	State   WorkerState `cbor:"2,keyasint"`
 	PID     int32       `cbor:"3,keyasint,omitempty"` // while it runs
 	Result  *Result     `cbor:"4,keyasint,omitempty"` // present when it has exited
-	Place   string      `cbor:"5,keyasint,omitempty"` // of one that is gone: the directory in which its files stay, see [Stop]
 
 	// Of is the pilot that had the attempt, when a hub of its site reports it: the hub has
 	// what it left, see [Handover].
@@ -178,14 +177,8 @@ func (m *Report) Validate() error {
 		if (s.State == WorkerExited) != (s.Result != nil) {
 			return invalidf("worker %v with and without result", s.State)
 		}
-		if s.Place != "" && s.State != WorkerGone {
-			return invalidf("worker %v whose files stay", s.State)
-		}
 		if !s.Of.IsZero() && s.State != WorkerExited {
 			return invalidf("worker %v that was handed over", s.State)
-		}
-		if err := checkText("place", s.Place, MaxReason); err != nil {
-			return err
 		}
 		if s.Result != nil {
 			if err := s.Result.Validate(); err != nil {

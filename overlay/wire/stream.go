@@ -28,7 +28,7 @@ const (
 
 	StreamHandover StreamKind = 13 // gives a hub what a worker left; pilots of its site only
 	StreamPackages StreamKind = 14 // asks home for a job's packages, for a platform
-	StreamStay     StreamKind = 15 // has results of tasks stay on a host; from the primary, or from a pilot to its hub
+	StreamStay     StreamKind = 15 // parks a result set on a host; from the primary, or from a pilot to its hub
 	StreamSwarm    StreamKind = 16 // pieces of a file set, or who has them; a launcher does not relay it
 	StreamExport   StreamKind = 17 // has a hub serve files of its host; launchers only
 

@@ -98,18 +98,20 @@ type TaskEnd struct {
 	Attempt uint32        `cbor:"2,keyasint"` // of its batch
 	Exit    Exit          `cbor:"3,keyasint"`
 	Took    time.Duration `cbor:"4,keyasint,omitempty"` // from its start to its end
+
+	// Missing and Warnings have the same meaning as in a worker's [Result].
+	Missing  uint32   `cbor:"5,keyasint,omitempty"`
+	Warnings []string `cbor:"6,keyasint,omitempty"`
 }
 
 // Bundle is what some tasks left that ended at about the same time.
 type Bundle struct {
-	Seq     uint64    `cbor:"1,keyasint"` // from 1 on, without a gap, in one job at one pilot
-	Ended   []TaskEnd `cbor:"2,keyasint"`
-	Root    Digest    `cbor:"3,keyasint,omitzero"`   // of the manifest of their files and outputs; zero: there are none
-	Times   Digest    `cbor:"4,keyasint,omitzero"`   // of the modification times of these
-	Missing uint32    `cbor:"5,keyasint,omitempty"`  // what should come home and is not in the set
-	Place   string    `cbor:"6,keyasint,omitempty"`  // a directory on the pilot's host with the same, for a home on the same host
-	Of      NodeID    `cbor:"7,keyasint,omitzero"`   // on a hub: the pilot whose tasks these are, see [Handover]
-	Host    string    `cbor:"20,keyasint,omitempty"` // and the name of its host
+	Seq   uint64    `cbor:"1,keyasint"` // from 1 on, without a gap, in one job at one pilot
+	Ended []TaskEnd `cbor:"2,keyasint"`
+	Root  Digest    `cbor:"3,keyasint,omitzero"`   // of the manifest of their files and outputs; zero: there are none
+	Times Digest    `cbor:"4,keyasint,omitzero"`   // of the modification times of these
+	Of    NodeID    `cbor:"7,keyasint,omitzero"`   // on a hub: the pilot whose tasks these are, see [Handover]
+	Host  string    `cbor:"20,keyasint,omitempty"` // and the name of its host
 }
 
 // Validate reports the first field that is out of its limits.
@@ -125,30 +127,52 @@ func (b *Bundle) Validate() error {
 		if err := firstError(checkTime("time of a task", e.Took), e.Exit.Validate()); err != nil {
 			return err
 		}
+		for _, text := range e.Warnings {
+			if err := checkText("warning", text, MaxReason); err != nil {
+				return err
+			}
+		}
 	}
 	if n := b.texts(); n > MaxEndedText {
 		return invalidf("texts of %d bytes in a bundle", n)
 	}
-	return firstError(checkText("place", b.Place, MaxReason), checkText("host", b.Host, MaxName))
+	return checkText("host", b.Host, MaxName)
 }
 
+// warningOverhead is added to the length of each warning, so that [MaxEndedText] also limits their number.
+const warningOverhead = 8
+
 func (b *Bundle) texts() int {
-	n := len(b.Place) + len(b.Host)
+	n := len(b.Host)
 	for i := range b.Ended {
 		n += len(b.Ended[i].Exit.Text)
+		for _, text := range b.Ended[i].Warnings {
+			n += len(text) + warningOverhead
+		}
 	}
 	return n
 }
 
-// Clip shortens the texts of a bundle that the shell made from anything, so that all fit into it.
+// Clip shortens or drops texts until the bundle is within its limits. Warnings are dropped first.
 func (b *Bundle) Clip() {
-	left := MaxEndedText - len(b.Place) - len(b.Host)
+	left := MaxEndedText - len(b.Host)
 	for i := range b.Ended {
 		t := Clip(b.Ended[i].Exit.Text, MaxReason)
 		if left -= len(t); left < 0 {
 			t, left = "", left+len(t)
 		}
 		b.Ended[i].Exit.Text = t
+	}
+	for i := range b.Ended {
+		var warnings []string
+		for _, text := range b.Ended[i].Warnings {
+			text = Clip(text, MaxReason)
+			if size := len(text) + warningOverhead; size <= left {
+				left -= size
+				warnings = append(warnings, text)
+			}
+		}
+		b.Ended[i].Warnings = warnings
 	}
 }
 

@@ -10,11 +10,12 @@ import (
 
 // largest is a report that is as long as one may be.
 func largest() *wire.TaskReport {
-	end := wire.TaskEnd{Index: wire.MaxTasks - 1, Attempt: 1 << 31, Exit: wire.Exit{Reason: wire.ExitLost, Code: -1 << 31, Signal: 64}, Took: wire.MaxTime}
+	end := wire.TaskEnd{Index: wire.MaxTasks - 1, Attempt: 1 << 31, Exit: wire.Exit{Reason: wire.ExitLost, Code: -1 << 31, Signal: 64}, Took: wire.MaxTime, Missing: 1 << 31}
 	m := &wire.TaskReport{Job: jobID, Term: 1 << 31, Life: 1 << 63, Seen: 1 << 63, Delay: wire.MaxTime}
 	for i := range wire.MaxBundles {
-		b := wire.Bundle{Seq: 1<<63 + uint64(i), Ended: repeat(end, wire.MaxEndedAll/wire.MaxBundles), Root: digest, Times: digest, Missing: 1 << 31}
-		b.Ended[0].Exit.Text, b.Place = strings.Repeat("t", wire.MaxReason), strings.Repeat("p", wire.MaxReason)
+		b := wire.Bundle{Seq: 1<<63 + uint64(i), Ended: repeat(end, wire.MaxEndedAll/wire.MaxBundles), Root: digest, Times: digest}
+		b.Ended[0].Exit.Text = strings.Repeat("t", wire.MaxReason)
+		b.Ended[0].Warnings = []string{strings.Repeat("w", wire.MaxReason-8)}
 		m.Bundles = append(m.Bundles, b)
 	}
 	return m
@@ -70,6 +71,7 @@ func TestRefusedTasks(t *testing.T) {
 		"end for no reason":          bundles(func(m *wire.TaskReport) { m.Bundles[0].Ended[0].Exit.Reason = 0 }),
 		"task that took less than 0": bundles(func(m *wire.TaskReport) { m.Bundles[0].Ended[0].Took = -1 }),
 		"one task too many":          bundles(func(m *wire.TaskReport) { m.Bundles[0].Ended = append(m.Bundles[0].Ended, m.Bundles[1].Ended[0]) }),
+		"empty warnings":             bundles(func(m *wire.TaskReport) { m.Bundles[0].Ended[1].Warnings = []string{""} }),
 		"one byte too many":          bundles(func(m *wire.TaskReport) { m.Bundles[0].Ended[1].Exit.Text = "x" }),
 	} {
 		if err := m.Validate(); !errors.Is(err, wire.ErrInvalid) {
@@ -80,7 +82,7 @@ func TestRefusedTasks(t *testing.T) {
 
 // TestClippedBundles holds that whatever texts a pilot has, a bundle of them can be sent.
 func TestClippedBundles(t *testing.T) {
-	b := wire.Bundle{Seq: 1, Ended: repeat(wire.TaskEnd{Attempt: 1, Exit: wire.Exit{Reason: wire.ExitStartFailed, Text: strings.Repeat("x\xff", 1000)}}, wire.MaxEnded)}
+	b := wire.Bundle{Seq: 1, Ended: repeat(wire.TaskEnd{Attempt: 1, Exit: wire.Exit{Reason: wire.ExitStartFailed, Text: strings.Repeat("x\xff", 1000)}, Warnings: []string{"\x00\xff", "w"}}, wire.MaxEnded)}
 	b.Clip()
 	if err := b.Validate(); err != nil || b.Ended[0].Exit.Text == "" {
 		t.Errorf("clipped: %v, text %q", err, b.Ended[0].Exit.Text)

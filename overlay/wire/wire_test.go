@@ -90,16 +90,16 @@ var samples = []wire.Message{
 	&wire.Report{Job: jobID, Epoch: 1, Seq: 6, Workers: []wire.Status{
 		{Attempt: wire.Attempt{Rank: 0, Attempt: 1}, State: wire.WorkerRunning, PID: 4711},
 		{Attempt: wire.Attempt{Rank: 7, Attempt: 2}, State: wire.WorkerExited, Result: &exited, Of: id(9)},
-		{Attempt: wire.Attempt{Rank: 8, Attempt: 1}, State: wire.WorkerGone, Place: "/tmp/zorilla-1000/results"}}},
+		{Attempt: wire.Attempt{Rank: 8, Attempt: 1}, State: wire.WorkerGone}}},
 	&wire.Ack{Job: jobID, Epoch: 1, Of: wire.KindRenew, Seq: 6, Before: 4},
-	&wire.Stop{Job: jobID, Epoch: 1, Workers: []wire.Attempt{{Rank: 7, Attempt: 2}}, Keep: true, Now: true, Reason: "superseded", Stay: true},
+	&wire.Stop{Job: jobID, Epoch: 1, Workers: []wire.Attempt{{Rank: 7, Attempt: 2}}, Keep: true, Now: true, Reason: "superseded"},
 	&closed,
 	&wire.Renew{Job: jobID, Epoch: 1, Seq: 2, Lease: time.Minute},
 	&wire.Tasks{Job: jobID, Term: 2, After: 6, Batches: []wire.Batch{
 		{Seq: 7, Attempt: 1, Ranges: []wire.Range{{Count: 16}, {First: 40, Count: 1}}, Root: digest, Times: wire.Digest{4, 5}},
 		{Seq: 9, Ranges: []wire.Range{{First: 8, Count: 8}}, Recall: true}}, Known: 5, Home: 4, Life: 3},
 	&wire.TaskReport{Job: jobID, Term: 2, Life: 3, Seen: 9, Delay: time.Second, Bundles: []wire.Bundle{
-		{Seq: 6, Ended: []wire.TaskEnd{{Index: 3, Attempt: 1, Exit: exited.Exit, Took: time.Minute}}, Root: digest, Times: wire.Digest{4, 5}, Missing: 1, Place: "/tmp/zorilla-1000/results"},
+		{Seq: 6, Ended: []wire.TaskEnd{{Index: 3, Attempt: 1, Exit: exited.Exit, Took: time.Minute, Missing: 1, Warnings: []string{"unreadable"}}}, Root: digest, Times: wire.Digest{4, 5}},
 		{Seq: 7, Ended: []wire.TaskEnd{{Attempt: 1, Exit: wire.Exit{Reason: wire.ExitDrained}}}}}},
 	&wire.Appointment{Mandate: wire.Mandate{Node: id(3), Job: jobID, Size: 4, Until: 99, By: id(4), Site: "das", Place: 2, Pilots: 8}, Program: wire.Program{Argv: []string{"app"}},
 		Lease: time.Minute, Alone: time.Hour, Beat: time.Second, Tasks: 50, Share: wire.TaskSet{8, 40}, Inputs: true, Retries: 1, MaxFails: 2, Queue: true},

@@ -31,8 +31,8 @@ var ErrStopped = errors.New("the agent has stopped")
 // implements it.
 type Home interface {
 	// Collect brings the results of a worker home. It is called on a goroutine of its
-	// own and returns when all of them are there. After a [StayError] the rest stays where
-	// it is; after any other error the worker counts as lost.
+	// own and returns when all of them are there. After a [StayError] the worker does not
+	// run again; after any other error the worker counts as lost.
 	Collect(ctx context.Context, c core.Collect) error
 	// Event is called on the agent's loop, in order; it must not block.
 	Event(e core.Event)

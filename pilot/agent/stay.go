@@ -20,7 +20,7 @@ const stayRedial = 10 * time.Second
 // A StayFunc does what a node asks for with a [wire.Stay].
 type StayFunc func(ctx context.Context, from wire.NodeID, m *wire.Stay) (wire.Stayed, error)
 
-// HandleStay says who answers requests that results of tasks stay. Until then they are refused.
+// HandleStay says who answers requests to park a result set. Until then they are refused.
 func (a *Agent) HandleStay(f StayFunc) { a.stay.Store(&f) }
 
 func (a *Agent) serveStay(ctx context.Context, s *transport.Stream) {
@@ -36,7 +36,7 @@ func (a *Agent) serveStay(ctx context.Context, s *transport.Stream) {
 	}
 	answer, err := (*handle)(ctx, s.Peer().ID, request)
 	if err != nil {
-		a.log.Warn("results of tasks do not stay", "job", request.Job.Short(), "bundle", request.Bundle, "error", err)
+		a.log.Warn("results not parked", "job", request.Job.Short(), "error", err)
 		answer = wire.Stayed{Error: wire.Reason(err.Error())}
 	} else if answer.Host == "" {
 		answer.Host, _ = os.Hostname()
@@ -44,7 +44,7 @@ func (a *Agent) serveStay(ctx context.Context, s *transport.Stream) {
 	wire.WriteFrame(s, &answer) //nolint:errcheck // the results go with their lease
 }
 
-// AskToStay asks a node to keep results of tasks, and returns where they are.
+// AskToStay asks a node to park a result set, and returns where it is.
 func (a *Agent) AskToStay(ctx context.Context, node wire.NodeID, m *wire.Stay) (wire.Stayed, error) {
 	var none wire.Stayed
 	ctx, cancel := context.WithTimeout(ctx, stayTimeout)

@@ -34,7 +34,6 @@ type WorkerChanged struct {
 	Result wire.Result // from Exited on
 	From   wire.From   // when Granted: what it goes on from
 	Reason string      // of a loss, or why not everything came home, for people
-	Place  string      // where on the pilot's host the rest stays
 
 	Placement job.Placement // when Granted
 }

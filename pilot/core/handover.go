@@ -41,8 +41,8 @@ func (n *Node) MayKeep(pilot wire.NodeID, m *wire.Handover) error {
 	return nil
 }
 
-// MayStay says why a node may not have results of tasks stay here. On a pilot in a queue it returns the hub
-// that is to keep them, which may fetch them from now on.
+// MayStay returns an error if a node may not park a result set here. On a pilot in a queue it
+// returns the hub that is to park the set, and permits that hub to fetch it.
 func (n *Node) MayStay(from wire.NodeID, m *wire.Stay) (hub wire.NodeID, err error) {
 	if from != m.Primary {
 		return hub, n.MayKeep(from, &wire.Handover{Job: m.Job, Primary: m.Primary})

@@ -287,7 +287,7 @@ func (js *jobs) absorbJob(now time.Duration, p *primary) {
 	adverts := jx.Adverts
 	for _, u := range jx.Updates {
 		js.tell(WorkerChanged{Key: u.Key, Change: u.Change,
-			Peer: js.overlay.Describe(u.Node), PID: u.PID, Result: u.Result, From: u.From, Reason: u.Reason, Place: u.Place, Placement: u.Placement})
+			Peer: js.overlay.Describe(u.Node), PID: u.PID, Result: u.Result, From: u.From, Reason: u.Reason, Placement: u.Placement})
 	}
 	p.tellPool(jx.Updates)
 	for _, s := range jx.Shunned {
@@ -401,8 +401,8 @@ func (n *Node) Collected(now time.Duration, key wire.Key, err string) {
 	n.settle(now)
 }
 
-// Stay answers a [Collect] as well: why says what keeps a part of what the worker
-// left from coming home. It stays where it is for a while.
+// Stay answers a [Collect] whose results the launcher could not store completely, and has asked
+// their holder to park. The worker does not run again.
 func (n *Node) Stay(now time.Duration, key wire.Key, why string) {
 	if p := n.jobs.primary(key.Job); p != nil {
 		p.Stay(now, key, clip(why), n.jobs.jobEffects())

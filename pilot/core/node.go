@@ -52,7 +52,7 @@ type (
 	Start   = job.Start   // answered with [Node.Started] and, at the end, [Node.Exited]
 	Kill    = job.Kill    // ends in [Node.Exited]
 	Collect = job.Collect // answered with [Node.Collected] or [Node.Stay]
-	Discard = job.Discard // with a lease it is answered with [Node.Stayed]
+	Discard = job.Discard
 
 	Handover = job.Handover // goes on until it is done, or the worker discarded
 )

@@ -196,8 +196,6 @@ func (s *stage) command(line string) {
 		}
 	case "stay": // NAME JOB RANK.ATTEMPT REASON
 		n.Stay(s.now, key(arg(1), arg(2)), arg(3))
-	case "stayed": // NAME JOB RANK.ATTEMPT PLACE
-		n.Stayed(s.now, key(arg(1), arg(2)), arg(3))
 	case "keep": // HUB PILOT JOB RANK.ATTEMPT [root=NUMBER] [saved=yes]: the hub has what the pilot hands over
 		k := key(arg(2), arg(3))
 		m := &wire.Handover{Job: k.Job, Epoch: 1, Primary: nodeID("L"), Lease: time.Minute, Worker: wire.Attempt{Rank: k.Rank, Attempt: k.Attempt},
@@ -354,11 +352,7 @@ func (s *stage) apply(name string, fx core.Effects) {
 		s.printf("%s: %s %s from %s", name, what, keyName(x.Key), nodeName(x.Node))
 	}
 	for _, x := range fx.Discards {
-		if x.Lease > 0 {
-			s.printf("%s: keep %s for %v", name, keyName(x.Key), x.Lease)
-		} else {
-			s.printf("%s: discard %s", name, keyName(x.Key))
-		}
+		s.printf("%s: discard %s", name, keyName(x.Key))
 	}
 	for _, x := range fx.Hands {
 		s.printf("%s: batch of %s: %v, recall=%v", name, jobName(x.Job), x.Batch.Ranges, x.Batch.Recall)
@@ -385,9 +379,6 @@ func (s *stage) apply(name string, fx core.Effects) {
 			why := ""
 			if e.Reason != "" {
 				why = ": " + e.Reason
-			}
-			if e.Place != "" {
-				why += ", the rest stays in " + e.Place
 			}
 			s.printf("%s! %s %v on %s%s", name, keyName(e.Key), e.Change, nodeName(e.Peer.ID), why)
 		case core.TasksDone:
@@ -468,9 +459,6 @@ func describe(m wire.Message) string {
 		}
 		return fmt.Sprintf("%s: %s", jobName(m.Job), strings.Join(s, ", "))
 	case *wire.Stop:
-		if m.Stay {
-			return fmt.Sprintf("%s: %s stays", jobName(m.Job), attempts(m.Workers))
-		}
 		return fmt.Sprintf("%s: %s keep=%v", jobName(m.Job), attempts(m.Workers), m.Keep)
 	case *wire.Closed:
 		return jobName(m.Job)

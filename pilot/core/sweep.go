@@ -44,7 +44,7 @@ func (n *Node) Gathered(now time.Duration, id wire.JobID, node wire.NodeID, bund
 	n.settle(now)
 }
 
-// Recorded answers a [TasksDone] of a resumable sweep: the next launcher would find these results.
+// Recorded answers a [TasksDone]: the results are on the launcher's disk.
 func (n *Node) Recorded(now time.Duration, e TasksDone) {
 	if p := n.jobs.primary(e.Job); p != nil {
 		p.Recorded(now, e.Peer.ID, e.Bundle.Seq, n.jobs.jobEffects())

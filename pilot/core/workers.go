@@ -48,11 +48,7 @@ func (js *jobs) receiveWork(now time.Duration, from wire.NodeID, m wire.Message)
 	case *wire.Stop:
 		if c := js.hostedJob(m.Job); c != nil && c.Listens(from) {
 			c.Heard(now)
-			hub := wire.NodeID{}
-			if js.overlay.Config.Job != "" {
-				hub = js.resultsHub()
-			}
-			c.Stop(now, m, hub, js.jobEffects())
+			c.Stop(now, m, js.jobEffects())
 			js.absorb(now)
 			break
 		}
@@ -249,16 +245,6 @@ func (n *Node) Exited(now time.Duration, key wire.Key, r wire.Result) {
 	r.Exit.Text, r.Warnings = clip(r.Exit.Text), clipAll(r.Warnings)
 	if c := n.jobs.hostedJob(key.Job); c != nil {
 		c.Exited(now, key, r, n.jobs.jobEffects())
-		n.jobs.absorb(now)
-	}
-	n.settle(now)
-}
-
-// Stayed answers a [Discard] with a lease, or a [Handover] of what is to stay that no hub takes: what the worker left is in the directory place now, or
-// could not be kept when that is empty.
-func (n *Node) Stayed(now time.Duration, key wire.Key, place string) {
-	if c := n.jobs.hostedJob(key.Job); c != nil {
-		c.Stayed(key, clip(place), n.jobs.jobEffects())
 		n.jobs.absorb(now)
 	}
 	n.settle(now)

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -60,7 +61,8 @@ type attempt struct {
 	binds      []samepath.Bind   // of a submitted job
 	follower   *replica.Follower // nil: no files are sent while it runs
 	pool       *jelserver.Worker // nil: the job has none
-	outputs    *staging.Set
+	results    *resultSet
+	collected  atomic.Bool // results is complete
 	printed    []*output
 	warnings   []string      // about the files that it started with
 	over       chan struct{} // closed when run has returned
@@ -78,6 +80,7 @@ func newAttempt(ctx context.Context, x *Executor, s core.Start) *attempt {
 	t.starting, t.cancelStart = context.WithCancel(t.ctx)
 	t.alive, t.die = context.WithCancel(t.ctx)
 	t.started = make(chan struct{})
+	t.results = x.newResultSet(t.ctx, s.Key.Job, t.log)
 	if s.Program.Once != nil {
 		t.once = &once{t: t, meetings: make(chan net.Conn), met: make(chan struct{})}
 	}
@@ -110,6 +113,7 @@ func (t *attempt) run() {
 			result.Unfit = u.where
 		}
 	}
+	t.collected.Store(true)
 	t.x.Agent.Do(func(now time.Duration, n *core.Node) { n.Exited(now, t.start.Key, result) })
 }
 
@@ -126,6 +130,7 @@ func (t *attempt) live() (wire.Result, error) {
 		return none, err
 	}
 	t.sandbox = sandbox
+	t.results.dir = sandbox
 	set, err := t.inputs()
 	if err != nil {
 		return none, err
@@ -281,9 +286,7 @@ func (t *attempt) discard() {
 	t.kill(0, false)
 	t.cancel()
 	<-t.over
-	if t.outputs != nil {
-		t.x.Agent.Library().Remove(t.start.Key.Job, t.outputs)
-	}
+	t.results.withdraw()
 	if t.sandbox != nil {
 		if err := t.sandbox.Remove(); err != nil {
 			t.log.Warn("sandbox not removed", "error", err)
@@ -291,21 +294,15 @@ func (t *attempt) discard() {
 	}
 }
 
-// stay moves the attempt's directory to where it outlives this agent, until a lease ends, and
-// returns its new path; empty when that failed.
-func (t *attempt) stay(lease time.Duration) string {
-	<-t.over
-	if t.sandbox == nil {
-		return ""
+// handOver gives the attempt's results to a hub.
+func (t *attempt) handOver(h core.Handover) {
+	select {
+	case <-t.over:
+	case <-t.ctx.Done():
+		return
 	}
-	if t.outputs != nil {
-		t.x.Agent.Library().Remove(t.start.Key.Job, t.outputs)
-		t.outputs = nil
+	m := &wire.Handover{Worker: wire.Attempt{Rank: h.Key.Rank, Attempt: h.Key.Attempt}, Result: h.Result}
+	if t.results.handOver(h, m, t.printed) {
+		t.log.Info("the hub has the results")
 	}
-	place, err := t.x.results.Take(t.sandbox, t.start.Key, lease)
-	if err != nil {
-		t.log.Warn("results do not stay on this host", "error", err)
-		return ""
-	}
-	return place
 }

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -15,12 +16,14 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/scratch"
+	"github.com/zorilla-grid/zorilla/pilot/sessiondir"
 	"github.com/zorilla-grid/zorilla/pilot/sweep"
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// bundles hold what the ended tasks of a job have left, until it is at home. Each is a directory
-// with one for each of its tasks.
+// bundles holds the results of a sweep's tasks until the launcher has stored them. The results of
+// tasks that end at about the same time form one bundle, which is one [resultSet]. The directory of
+// a bundle has the packed outputs, and a directory for each task that has files.
 type bundles struct {
 	x   *Executor
 	job wire.JobID
@@ -46,16 +49,14 @@ type bundles struct {
 // bundle is one of them.
 type bundle struct {
 	wire.Bundle
+	set    *resultSet
 	dir    string
-	made   bool        // the directory
+	made   bool        // dir exists
+	root   *os.Root    // dir, while the set is offered
 	times  []time.Time // at which the tasks ended
-	bytes  int64
-	packed []byte // short outputs of its tasks
+	packed []byte      // short outputs of its tasks
 	due    *time.Timer
-	begun  []*taskOutputs     // of slots that have begun a task in its directory
-	set    *staging.Collected // for a home elsewhere; nil: none
-	root   *os.Root           // that it reads
-	handed bool               // the hub has it, or will soon
+	handed bool // the handover to the hub has begun
 }
 
 func newBundles(ctx context.Context, x *Executor, job wire.JobID) *bundles {
@@ -109,16 +110,15 @@ func (s *bundles) awaitRoom(ctx context.Context) {
 	}
 }
 
-// left is what a task has left.
-type left struct {
-	dir    string // with files; "" if there are none
-	bytes  int64  // in its outputs there
-	packed []byte // short outputs, as [sweep.Output] has them
-	lost   int    // things that cannot come home
+// taskResult is the output of one task.
+type taskResult struct {
+	dir      string // has its files and long outputs; "" if there are none
+	packed   []byte // its short outputs, in the format of [sweep.Output]
+	warnings []string
 }
 
-// add puts the end of a task into a bundle, with what the task has left.
-func (s *bundles) add(end wire.TaskEnd, what left) {
+// add puts the end of a task and its output into the bundle that is being filled.
+func (s *bundles) add(end wire.TaskEnd, what taskResult) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := time.Now()
@@ -129,12 +129,12 @@ func (s *bundles) add(end wire.TaskEnd, what left) {
 	if b == nil {
 		s.last++
 		b = &bundle{Bundle: wire.Bundle{Seq: s.last}, dir: filepath.Join(s.dir, strconv.FormatUint(s.last, 10))}
+		b.set = s.x.newResultSet(s.ctx, s.job, s.log.With("bundle", b.Seq))
 		b.due = time.AfterFunc(sweep.BundleWait(now.Sub(s.first)), func() { s.finish(b) })
 		s.filled = b
 	}
-	b.bytes += what.bytes + int64(len(what.packed))
 	b.packed = append(b.packed, what.packed...)
-	b.Missing += uint32(what.lost)
+	end.Warnings = what.warnings
 	if what.dir != "" {
 		if err := b.take(what.dir, end.Index); err != nil {
 			s.log.Warn("results of a task lost", "task", end.Index, "error", err)
@@ -143,7 +143,7 @@ func (s *bundles) add(end wire.TaskEnd, what left) {
 		}
 	}
 	b.Ended, b.times = append(b.Ended, end), append(b.times, now)
-	if len(b.Ended) == wire.MaxEnded || b.bytes >= sweep.BundleBytes {
+	if len(b.Ended) == wire.MaxEnded || len(b.packed) >= sweep.BundleBytes {
 		s.finishLocked(b)
 	}
 }
@@ -162,29 +162,7 @@ func (b *bundle) take(dir string, index uint32) error {
 	if err := b.make(); err != nil {
 		return err
 	}
-	if to := b.taskDir(index); to != dir {
-		return syscall.Rename(dir, to)
-	}
-	return nil
-}
-
-func (b *bundle) taskDir(index uint32) string {
-	return filepath.Join(b.dir, strconv.FormatUint(uint64(index), 10))
-}
-
-// placeFor returns the directory that a task will have if it ends before the bundle that is being filled is
-// closed; "" if there is no such bundle.
-func (s *bundles) placeFor(o *taskOutputs, index uint32) string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	b := s.filled
-	if b == nil || !b.made {
-		return ""
-	}
-	if !slices.Contains(b.begun, o) {
-		b.begun = append(b.begun, o)
-	}
-	return b.taskDir(index)
+	return syscall.Rename(dir, filepath.Join(b.dir, strconv.FormatUint(uint64(index), 10)))
 }
 
 // idle tells that a worker has nothing to do: no more results will follow soon.
@@ -227,17 +205,13 @@ func (s *bundles) tell() {
 		b := s.closed[0]
 		s.closed = s.closed[1:]
 		s.mu.Unlock()
-		for _, o := range b.begun {
-			if err := o.moveOut(b); err != nil {
-				s.log.Warn("outputs of a task lost", "error", err)
-			}
-		}
 		if p := s.x.Preemption; p != nil {
 			for i := range b.Ended {
 				b.Ended[i].Exit = p.explain(s.ctx, b.Ended[i].Exit, b.times[i], b.Ended[i].Took)
 			}
 		}
 		s.offer(b)
+		b.Clip()
 		s.mu.Lock()
 		s.told = append(s.told, b) // from now on it may be handed over
 		s.mu.Unlock()
@@ -249,8 +223,7 @@ func (s *bundles) tell() {
 	}
 }
 
-// offer makes what is in a bundle's directory a file set, or says where it lies when home is on
-// this machine.
+// offer makes what is in a bundle's directory a file set.
 func (s *bundles) offer(b *bundle) {
 	var err error
 	if len(b.packed) > 0 {
@@ -259,13 +232,8 @@ func (s *bundles) offer(b *bundle) {
 		}
 		b.packed = nil
 	}
-	switch {
-	case err != nil:
-	case !b.made:
-	case s.x.Environment.desktop:
-		b.Place = b.dir
-	default:
-		err = s.collect(b)
+	if err == nil && b.made {
+		err = b.collect()
 	}
 	if err == nil {
 		return
@@ -278,22 +246,110 @@ func (s *bundles) offer(b *bundle) {
 	}
 }
 
-func (s *bundles) collect(b *bundle) (err error) {
+func (b *bundle) collect() (err error) {
 	if b.root, err = os.OpenRoot(b.dir); err != nil {
 		return err
 	}
-	found, err := staging.Collect(s.ctx, b.root, nil, nil)
+	found, err := staging.Collect(b.set.ctx, b.root, nil, nil)
 	if err != nil {
 		return err
 	}
-	s.mu.Lock()
-	b.set = found
-	s.mu.Unlock()
-	s.x.Agent.Library().Add(s.job, found.Set)
-	name := found.Set.Name()
+	b.set.dir = sessiondir.Folder(b.dir)
+	name := b.set.offer(found)
 	b.Root, b.Times = name.Root, name.Times
-	b.Missing += uint32(found.Lost)
+	if found.Lost > 0 {
+		b.noteMissing(found)
+	}
 	return nil
+}
+
+// noteMissing records the files that cannot be sent with the tasks that made them.
+func (b *bundle) noteMissing(found *staging.Collected) {
+	ends := make(map[string]*wire.TaskEnd, len(b.Ended))
+	for i := range b.Ended {
+		ends[strconv.FormatUint(uint64(b.Ended[i].Index), 10)] = &b.Ended[i]
+	}
+	unlisted := found.Lost
+	for _, s := range found.Skipped {
+		dir, name, _ := strings.Cut(s.Name, "/")
+		end := ends[dir]
+		if end == nil || !s.Reason.Lost() {
+			continue
+		}
+		unlisted--
+		end.Missing++
+		if len(end.Warnings) < wire.MaxWarnings {
+			s.Name = name
+			end.Warnings = append(end.Warnings, unsentWarning(s))
+		}
+	}
+	if unlisted > 0 { // the list was cut off, so any task may be incomplete
+		for _, end := range ends {
+			end.Missing = max(end.Missing, 1)
+		}
+	}
+}
+
+// find returns the result set of a bundle that the launcher has not stored yet, or nil.
+func (s *bundles) find(seq uint64) *resultSet {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	i := slices.IndexFunc(s.told, func(b *bundle) bool { return b.Seq == seq })
+	if i < 0 {
+		return nil
+	}
+	return s.told[i].set
+}
+
+// maxHanding is how many bundles are on their way to the hub at once: there is little time, and after a
+// night without the launcher there may be thousands.
+const maxHanding = 8
+
+// handOver gives a hub the bundles that the launcher has not stored yet, and all later ones.
+func (s *bundles) handOver(h core.Handover) {
+	s.mu.Lock()
+	s.hub = &h
+	s.mu.Unlock()
+	s.handMore()
+}
+
+// handMore starts goroutines that hand over bundles, if a hub is to get them.
+func (s *bundles) handMore() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.hub == nil {
+		return
+	}
+	for ; s.handing < maxHanding && slices.ContainsFunc(s.told, (*bundle).waits); s.handing++ {
+		s.x.running.Go(s.handSome)
+	}
+}
+
+func (b *bundle) waits() bool { return !b.handed }
+
+// handSome hands over one bundle after the other.
+func (s *bundles) handSome() {
+	for {
+		s.mu.Lock()
+		i := slices.IndexFunc(s.told, (*bundle).waits)
+		if i < 0 || s.ctx.Err() != nil {
+			s.handing--
+			s.mu.Unlock()
+			return
+		}
+		b, h := s.told[i], *s.hub
+		b.handed = true
+		s.mu.Unlock()
+		if !b.set.handOver(h, &wire.Handover{Bundle: &b.Bundle}, nil) {
+			continue
+		}
+		s.log.Info("the hub has results of tasks", "bundle", b.Seq, "tasks", len(b.Ended))
+		s.x.Agent.Do(func(now time.Duration, n *core.Node) {
+			if s.ctx.Err() == nil {
+				n.TasksHanded(now, s.job, b.Seq)
+			}
+		})
+	}
 }
 
 // forget removes the bundles up to one that is at home.
@@ -314,9 +370,7 @@ func (s *bundles) forget(seq uint64) {
 }
 
 func (s *bundles) remove(b *bundle) (err error) {
-	if b.set != nil {
-		s.x.Agent.Library().Remove(s.job, b.set.Set)
-	}
+	b.set.withdraw()
 	if b.root != nil {
 		err = b.root.Close()
 	}

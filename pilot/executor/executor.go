@@ -174,17 +174,7 @@ func (x *Executor) begin(ctx context.Context, fx core.Effects) {
 		}
 	}
 	for _, d := range fx.Discards {
-		t := x.attempts[d.Key]
-		switch {
-		case d.Lease > 0:
-			x.running.Go(func() {
-				place := ""
-				if t != nil {
-					place = t.stay(d.Lease)
-				}
-				x.Agent.Do(func(now time.Duration, n *core.Node) { n.Stayed(now, d.Key, place) })
-			})
-		case t != nil:
+		if t := x.attempts[d.Key]; t != nil {
 			delete(x.attempts, d.Key)
 			x.running.Go(t.discard)
 		}

@@ -42,22 +42,16 @@ func (t *attempt) gather(before *staging.Snapshot, all bool, result *wire.Result
 		return
 	}
 	for _, glob := range found.Unmatched {
-		result.Warnings = append(result.Warnings, fmt.Sprintf("--output %s matches no file", glob))
+		result.Warnings = append(result.Warnings, unmatchedWarning(glob))
 	}
 	result.Missing = uint32(min(found.Lost, math.MaxInt32))
 	for _, s := range found.Skipped {
 		if s.Reason.Lost() && len(result.Warnings) < wire.MaxWarnings {
-			name := s.Name
-			if len(name) > 200 {
-				name = name[:100] + "..." + name[len(name)-80:]
-			}
-			result.Warnings = append(result.Warnings, fmt.Sprintf("%q cannot be sent: %s %s", name, s.Reason, s.Detail))
+			result.Warnings = append(result.Warnings, unsentWarning(s))
 		}
 	}
 	if found.Set.Len() > 0 && !(all && result.Missing > 0) {
-		t.outputs = found.Set
-		t.x.Agent.Library().Add(t.start.Key.Job, found.Set)
-		set := found.Set.Name()
+		set := t.results.offer(found)
 		result.Root, result.Times = set.Root, set.Times
 	}
 }

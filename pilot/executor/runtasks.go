@@ -47,8 +47,6 @@ func (t *attempt) runTasks(id string) (wire.Result, error) {
 		if err := r.sandbox.Renew(); err != nil {
 			t.log.Warn("the worker's directory", "error", err)
 		}
-		r.outputs.mu.Lock()
-		defer r.outputs.mu.Unlock()
 		r.dropOutputs()
 	}()
 	t.admit(r.base.Common)
@@ -81,14 +79,17 @@ func (t *attempt) runTasks(id string) (wire.Result, error) {
 // end puts the slot in order after a task, and tells of the task and what it has left. Err is that of
 // running it; an error that is returned means that the worker cannot go on.
 func (r *taskRunner) end(k task, exit wire.Exit, took time.Duration, err error) error {
-	r.outputs.mu.Lock()
-	defer r.outputs.mu.Unlock()
-	lost, resetErr := r.reset()
+	unmatched, resetErr := r.reset()
 	killed := r.wasKilled()
 	if err = errors.Join(err, resetErr); err == nil && !killed {
-		var what left
+		var what taskResult
 		if what, err = r.outputs.take(k); err == nil {
-			what.lost = lost
+			for _, pattern := range unmatched {
+				what.warnings = append(what.warnings, unmatchedWarning(pattern))
+			}
+			if doubt := r.x.Environment.doubt; doubt != "" {
+				what.warnings = append(what.warnings, doubt)
+			}
 			r.tasks.ended(k, exit, took, what)
 			return nil
 		}
@@ -97,11 +98,11 @@ func (r *taskRunner) end(k task, exit wire.Exit, took time.Duration, err error) 
 		exit = wire.Exit{Reason: wire.ExitLost, Text: wire.Reason(err.Error())}
 	}
 	r.dropOutputs()
-	r.tasks.ended(k, exit, took, left{})
+	r.tasks.ended(k, exit, took, taskResult{})
 	return err
 }
 
-// dropOutputs removes outputs that nobody wants. Their mutex is held.
+// dropOutputs removes outputs that nobody wants.
 func (r *taskRunner) dropOutputs() {
 	if err := r.outputs.discard(); err != nil {
 		r.log.Warn("outputs of a task not removed", "error", err)
@@ -120,8 +121,7 @@ func (r *taskRunner) prepareSlot(id string) (err error) {
 	if err := t.tasks.results.ready(); err != nil {
 		return err
 	}
-	own := filepath.Join(t.tasks.results.dir, "of-"+id)
-	r.outputs = &taskOutputs{own: own, dir: own, umask: disk.Umask(t.start.Program.Umask), pack: r.table.Len() > sweep.PackOver}
+	r.outputs = newTaskOutputs(filepath.Join(t.tasks.results.dir, "of-"+id), disk.Umask(t.start.Program.Umask))
 	if r.base, err = t.spec(t.start.Slots[0], id); err != nil {
 		return err
 	}
@@ -140,7 +140,7 @@ func (r *taskRunner) prepareSlot(id string) (err error) {
 
 // run runs a task. An error means that the worker cannot go on.
 func (r *taskRunner) run(k task) (wire.Exit, error) {
-	if err := r.outputs.open(r.tasks.results, k.index); err != nil {
+	if err := r.outputs.open(); err != nil {
 		return wire.Exit{}, err
 	}
 	if k.inputs != nil {
@@ -192,7 +192,7 @@ func (r *taskRunner) runOnce(spec worker.Spec) (wire.Exit, error) {
 // specOf returns what is to be started for a task.
 func (r *taskRunner) specOf(k task) (worker.Spec, error) {
 	spec := r.base
-	spec.Stdout, spec.Stderr = r.outputs.files[0], r.outputs.files[1]
+	spec.Stdout, spec.Stderr = &r.outputs.stdout, &r.outputs.stderr
 	task, err := r.table.Task(int(k.index))
 	if err != nil {
 		return spec, err
@@ -224,14 +224,14 @@ func (r *taskRunner) specOf(k task) (worker.Spec, error) {
 }
 
 // reset puts the slot in order for the next task: what the last one has left in its directory goes
-// to its results. It returns how many things cannot.
-func (r *taskRunner) reset() (lost int, err error) {
+// to its results. It returns the patterns of --output that matched nothing.
+func (r *taskRunner) reset() (unmatched []string, err error) {
 	if err := r.tmp.clear(); err != nil {
-		return 0, fmt.Errorf("directory for temporary files: %w", err)
+		return nil, fmt.Errorf("directory for temporary files: %w", err)
 	}
 	if r.start.Program.Stdin != "" {
 		if err := r.sandbox.Renew(); err != nil {
-			return 0, err
+			return nil, err
 		}
 	}
 	return r.space.Reset(context.WithoutCancel(r.starting), r.outputs.dir)

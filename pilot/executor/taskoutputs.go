@@ -1,136 +1,119 @@
 package executor
 
 import (
+	"errors"
+	"fmt"
+	"io"
 	"os"
 	"path/filepath"
-	"runtime"
-	"sync"
-	"syscall"
 
 	"github.com/zorilla-grid/zorilla/pilot/scratch"
 	"github.com/zorilla-grid/zorilla/pilot/sweep"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// taskOutputs are the files that take what the task of a slot prints, in the directory for all that it
-// leaves.
-//
-// That directory is made in the bundle that is being filled, if there is one: a short task ends before
-// the bundle is closed, and its directory need not be moved. Otherwise it moves out then.
+// taskOutputs receives the output of the task that runs in a slot. The task writes to pipes, as a
+// worker does. Its files and long outputs are put into a directory, which is reused while it is empty.
 type taskOutputs struct {
-	own   string      // a path for the directory while it is in no bundle
-	pack  bool        // short ones go into a file with those of other tasks
-	umask disk.Umask  // of the job; the directory and the files become results
-	files [2]*os.File // nil: there is no directory
-
-	mu  sync.Mutex // held while dir is used; taken before that of the bundles
-	dir string
+	dir            string
+	umask          disk.Umask // of the job
+	listing        *os.File   // dir; nil if it does not exist
+	stdout, stderr taskStream
 }
 
-var outputNames = [2]string{"stdout", "stderr"}
+func newTaskOutputs(dir string, umask disk.Umask) *taskOutputs {
+	return &taskOutputs{
+		dir:    dir,
+		umask:  umask,
+		stdout: taskStream{path: filepath.Join(dir, "stdout"), umask: umask},
+		stderr: taskStream{path: filepath.Join(dir, "stderr"), umask: umask},
+	}
+}
 
-// open makes them for the next task, unless those of the last one can serve again.
-func (o *taskOutputs) open(results *bundles, index uint32) error {
-	if o.files[0] != nil {
+// A taskStream stores a task's stdout or stderr: in memory up to [sweep.MaxPacked] bytes, and in a
+// file if it is longer.
+type taskStream struct {
+	path  string
+	umask disk.Umask
+	short []byte
+	file  *os.File
+	err   error // of the first write that failed
+}
+
+func (s *taskStream) Write(p []byte) (int, error) {
+	if s.err == nil && s.file == nil {
+		if len(s.short)+len(p) <= sweep.MaxPacked {
+			s.short = append(s.short, p...)
+			return len(p), nil
+		}
+		s.file, s.err = s.umask.OpenFile(disk.Paths{}, s.path, os.O_WRONLY|os.O_EXCL, 0o666)
+		if s.err == nil {
+			_, s.err = s.file.Write(s.short)
+		}
+		s.short = s.short[:0]
+	}
+	if s.err != nil {
+		return 0, s.err
+	}
+	var n int
+	n, s.err = s.file.Write(p)
+	return n, s.err
+}
+
+// finish returns the output if it is short, and prepares the stream for the next task. The
+// returned slice is valid until the next write.
+func (s *taskStream) finish() ([]byte, error) {
+	short, err := s.short, s.err
+	if s.file != nil {
+		err = errors.Join(err, s.file.Close())
+	}
+	s.short, s.file, s.err = short[:0], nil, nil
+	if err != nil {
+		return nil, fmt.Errorf("store the task's %s on its host: %w", filepath.Base(s.path), err)
+	}
+	return short, nil
+}
+
+// open makes the directory for the next task, if it does not exist.
+func (o *taskOutputs) open() (err error) {
+	if o.listing != nil {
 		return nil
 	}
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	dir := ""
-	if !o.pack && runtime.GOOS != "windows" { // which does not move directories with open files
-		dir = results.placeFor(o, index)
-	}
-	if dir != "" && o.umask.Mkdir(disk.Paths{}, dir, 0o777) == nil {
-		o.dir = dir
-	} else if err := o.umask.Mkdir(disk.Paths{}, o.own, 0o777); err != nil {
+	const mode = 0o777 // it becomes task-N at the launcher; its parent is private
+	if err := o.umask.Mkdir(disk.Paths{}, o.dir, mode); err != nil {
 		return err
 	}
-	for i, name := range outputNames {
-		// os.OpenFile would make five more system calls, to find that the file cannot be polled.
-		path := filepath.Join(o.dir, name)
-		fd, err := syscall.Open(path, os.O_CREATE|os.O_EXCL|os.O_RDWR|os.O_APPEND|syscall.O_CLOEXEC, 0o666)
-		if err != nil {
-			return &os.PathError{Op: "open", Path: path, Err: err}
-		}
-		o.files[i] = os.NewFile(uintptr(fd), path)
-		if o.umask != disk.ProcessUmask() {
-			o.files[i].Chmod(o.umask.Limit(0o666)) //nolint:errcheck // some file systems have no modes
-		}
-	}
-	return nil
+	o.listing, err = os.Open(o.dir)
+	return err
 }
 
-// moveOut takes the directory of a task that has not ended out of a bundle.
-func (o *taskOutputs) moveOut(b *bundle) error {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if filepath.Dir(o.dir) != b.dir {
-		return nil
+// take returns the output of a task that has ended. The caller moves the directory of the result away.
+func (o *taskOutputs) take(k task) (taskResult, error) {
+	stdout, stdoutErr := o.stdout.finish()
+	stderr, stderrErr := o.stderr.finish()
+	if err := errors.Join(stdoutErr, stderrErr); err != nil {
+		return taskResult{}, err
 	}
-	from := o.dir
-	o.dir = o.own // after an error its task is lost, for nothing is there
-	return os.Rename(from, o.own)
+	packed := sweep.Output{Index: k.index, Attempt: k.attempt, Stdout: stdout, Stderr: stderr}
+	result := taskResult{packed: packed.Append(nil)}
+	if _, err := o.listing.Seek(0, io.SeekStart); err != nil {
+		return result, err
+	}
+	_, err := o.listing.Readdirnames(1)
+	if errors.Is(err, io.EOF) {
+		return result, nil
+	}
+	result.dir = o.dir
+	o.listing.Close()
+	o.listing = nil
+	return result, err
 }
 
-// take returns what a task has left. The mutex is held.
-func (o *taskOutputs) take(k task) (what left, err error) {
-	what.dir = o.dir
-	if !o.pack {
-		o.close()
-		return what, nil
-	}
-	out := sweep.Output{Index: k.index, Attempt: k.attempt}
-	short := 0
-	for i, to := range []*[]byte{&out.Stdout, &out.Stderr} {
-		info, err := o.files[i].Stat()
-		if err != nil {
-			return what, err
-		}
-		if info.Size() > sweep.MaxPacked {
-			continue
-		}
-		short++
-		*to = make([]byte, info.Size())
-		if len(*to) == 0 {
-			continue
-		}
-		if _, err := o.files[i].ReadAt(*to, 0); err != nil {
-			return what, err
-		}
-		if err := o.files[i].Truncate(0); err != nil {
-			return what, err
-		}
-	}
-	what.packed = out.Append(nil)
-	names, err := os.ReadDir(o.dir)
-	if err != nil {
-		return what, err
-	}
-	if short == 2 && len(names) == 2 { // all goes on in the same files
-		what.dir = ""
-		return what, nil
-	}
-	for i, name := range outputNames {
-		if info, err := o.files[i].Stat(); err == nil && info.Size() == 0 {
-			os.Remove(filepath.Join(o.dir, name)) // it is packed
-		}
-	}
-	o.close()
-	return what, nil
-}
-
-func (o *taskOutputs) close() {
-	for _, f := range o.files {
-		if f != nil {
-			f.Close()
-		}
-	}
-	o.files, o.dir = [2]*os.File{}, o.own
-}
-
-// discard removes them with all that the task has left.
+// discard removes the output of a task, with the directory.
 func (o *taskOutputs) discard() error {
-	dir := o.dir
-	o.close()
-	return scratch.Remove(dir)
+	o.stdout.finish() //nolint:errcheck // the output is not wanted
+	o.stderr.finish() //nolint:errcheck // as above
+	o.listing.Close() // nil is fine
+	o.listing = nil
+	return scratch.Remove(o.dir)
 }

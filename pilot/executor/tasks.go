@@ -81,7 +81,7 @@ func (s *tasks) hand(h core.Hand, holders []wire.NodeID) {
 	defer s.mu.Unlock()
 	if h.Batch.Recall {
 		for _, t := range s.recall(h.Batch.Ranges) {
-			s.ended(t, wire.Exit{Reason: wire.ExitDrained}, 0, left{})
+			s.ended(t, wire.Exit{Reason: wire.ExitDrained}, 0, taskResult{})
 		}
 		if len(s.waiting) == 0 {
 			s.results.idle()
@@ -176,7 +176,7 @@ func (s *tasks) next(ctx context.Context, worker wire.Key) (task, error) {
 }
 
 // ended tells how a task ended, and what it has left.
-func (s *tasks) ended(t task, exit wire.Exit, took time.Duration, what left) {
+func (s *tasks) ended(t task, exit wire.Exit, took time.Duration, what taskResult) {
 	if t.inputs != nil {
 		if err := t.inputs.ended(); err != nil {
 			s.results.log.Warn("tasks' own files not removed", "error", err)

@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"net"
 	"os"
 	"path/filepath"
@@ -52,7 +51,7 @@ type sweepTest struct {
 
 // newSweep starts workers for a job with files and tasks. There is one at a time in a process, as there is
 // one supervisor: so these tests are not parallel.
-func newSweep(t testing.TB, slots int, atHome bool, files map[string]string, program wire.Program, tasks ...*sweep.Task) *sweepTest {
+func newSweep(t testing.TB, slots int, files map[string]string, program wire.Program, tasks ...*sweep.Task) *sweepTest {
 	t.Helper()
 	src := t.TempDir()
 	var table bytes.Buffer
@@ -101,7 +100,7 @@ func newSweep(t testing.TB, slots int, atHome bool, files map[string]string, pro
 	close(known)
 	s := &sweepTest{TB: t, home: home, job: job, program: program, bundles: make(chan wire.Bundle, 100)}
 	s.x, err = New(Config{Agent: agent.New(nil, nil), Dir: dir, Program: exe, Name: exe, Offer: wire.Offer{Slots: uint32(slots), Memory: 1 << 30},
-		Environment: &Environment{stop: func() {}, known: known, env: []string{"PATH=/usr/bin:/bin", "ZORILLA_TASK=wrong"}, desktop: atHome}, Log: slog.New(slog.DiscardHandler)})
+		Environment: &Environment{stop: func() {}, known: known, env: []string{"PATH=/usr/bin:/bin", "ZORILLA_TASK=wrong"}}, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -150,8 +149,9 @@ func (s *sweepTest) ends(n int) (ends []wire.TaskEnd, places map[uint32]string) 
 				s.Errorf("bundle %d after %d: %v", b.Seq, seq, err)
 			}
 			seq = b.Seq
+			dir := s.fetch(b)
 			for _, e := range b.Ended {
-				places[e.Index] = filepath.Join(b.Place, strconv.Itoa(int(e.Index)))
+				places[e.Index] = filepath.Join(dir, strconv.Itoa(int(e.Index)))
 				ends = append(ends, e)
 			}
 		case <-time.After(20 * time.Second):
@@ -160,6 +160,48 @@ func (s *sweepTest) ends(n int) (ends []wire.TaskEnd, places map[uint32]string) 
 	}
 	slices.SortFunc(ends, func(a, b wire.TaskEnd) int { return cmp.Compare(a.Index, b.Index) })
 	return ends, places
+}
+
+// fetch copies a bundle to a new directory, and unpacks its outputs there.
+func (s *sweepTest) fetch(b wire.Bundle) string {
+	s.Helper()
+	dir := s.TempDir()
+	if b.Root.IsZero() {
+		return dir
+	}
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		s.Fatal(err)
+	}
+	defer root.Close()
+	request := staging.Request{Job: s.job, Set: staging.Name{Root: b.Root, Times: b.Times}, Holders: []wire.NodeID{{1}}}
+	request.Open = func(context.Context, wire.NodeID) (staging.Stream, error) {
+		ours, theirs := net.Pipe()
+		go staging.Serve(s.Context(), pipeStream{theirs}, s.x.Agent.Library().Lookup)
+		return pipeStream{ours}, nil
+	}
+	if _, err := new(staging.Gathered).Fetch(s.Context(), request, root); err != nil {
+		s.Fatal(err)
+	}
+	pack, err := root.ReadFile(sweep.PackName)
+	if err != nil {
+		s.Fatal(err)
+	}
+	for o, err := range sweep.Outputs(bytes.NewReader(pack)) {
+		if err != nil {
+			s.Fatal(err)
+		}
+		task := strconv.Itoa(int(o.Index))
+		for name, text := range map[string][]byte{task + "/stdout": o.Stdout, task + "/stderr": o.Stderr} {
+			if _, err := root.Stat(name); err == nil {
+				continue
+			}
+			if err := errors.Join(root.MkdirAll(task, 0o700), root.WriteFile(name, text, 0o600)); err != nil {
+				s.Fatal(err)
+			}
+		}
+	}
+	return dir
 }
 
 // exits returns how tasks ended, a word each.
@@ -203,7 +245,7 @@ func TestTasks(t *testing.T) {
 	vars := `echo "$ZORILLA_TASK $SLURM_ARRAY_TASK_ID $SGE_TASK_ID $PBS_ARRAY_INDEX $ZORILLA_RANK $ZORILLA_SIZE $A"`
 	one, two := words(vars), words("ls -A; ls -A $TMPDIR; echo oops >&2; touch $TMPDIR/x; mkdir new; echo data > new/file; echo mine > stdout; exit 3")
 	one.Env = []string{"A=b c"}
-	s := newSweep(t, 1, true, nil, wire.Program{Argv: []string{"/bin/sh", "-c", "?"}}, one, two, two, words("sleep 1000 & echo left"))
+	s := newSweep(t, 1, nil, wire.Program{Argv: []string{"/bin/sh", "-c", "?"}}, one, two, two, words("sleep 1000 & echo left"))
 	s.give(false, 0, 3)
 	s.give(false, 3, 1)
 	ends, places := s.ends(4)
@@ -224,7 +266,7 @@ func TestTasks(t *testing.T) {
 func TestTasksRecalled(t *testing.T) {
 	flag := filepath.Join(t.TempDir(), "flag")
 	long := words("echo > " + flag + "; sleep 1000")
-	s := newSweep(t, 1, true, nil, wire.Program{Argv: []string{"/bin/sh", "-c", "?"}}, long, long, long, long)
+	s := newSweep(t, 1, nil, wire.Program{Argv: []string{"/bin/sh", "-c", "?"}}, long, long, long, long)
 	s.give(false, 0, 4)
 	for deadline := time.Now().Add(20 * time.Second); ; time.Sleep(time.Millisecond) {
 		if _, err := os.Stat(flag); err == nil {
@@ -252,46 +294,12 @@ func TestTasksRecalled(t *testing.T) {
 	}
 }
 
-// Where home is on another machine what tasks leave is a file set, until it is there.
-func TestTasksElsewhere(t *testing.T) {
-	s := newSweep(t, 2, false, nil, wire.Program{Argv: []string{"/bin/sh", "-c", "?"}}, words("echo one"), words("echo two > file"))
+// A pilot removes a bundle when the launcher has stored it.
+func TestTasksForgotten(t *testing.T) {
+	s := newSweep(t, 2, nil, wire.Program{Argv: []string{"/bin/sh", "-c", "?"}}, words("echo one"), words("echo two > file"))
 	s.give(false, 0, 2)
-	store, err := staging.OpenStore(filepath.Join(t.TempDir(), "store"), 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer store.Close()
-	open := func(context.Context, wire.NodeID) (staging.Stream, error) {
-		ours, theirs := net.Pipe()
-		go staging.Serve(t.Context(), pipeStream{theirs}, s.x.Agent.Library().Lookup)
-		return pipeStream{ours}, nil
-	}
-	got := make(map[string]string)
-	last := uint64(0)
-	for n := 0; n < 2; {
-		b := <-s.bundles
-		n += len(b.Ended)
-		last = b.Seq
-		set := staging.Name{Root: b.Root, Times: b.Times}
-		if err := store.Fetch(t.Context(), staging.Request{Job: s.job, Set: set, Holders: []wire.NodeID{{1}}, Open: open}); err != nil {
-			t.Fatal(err)
-		}
-		at := t.TempDir()
-		root, err := os.OpenRoot(at)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := staging.Materialize(t.Context(), set, store, root); err != nil {
-			t.Fatal(err)
-		}
-		root.Close()
-		maps.Copy(got, tree(t, at))
-	}
-	want := map[string]string{"0/stdout": "one\n", "0/stderr": "", "1/stdout": "", "1/stderr": "", "1/file": "two\n"}
-	if d := gocmp.Diff(want, got); d != "" {
-		t.Errorf("at home (-want +got):\n%s", d)
-	}
-	s.x.tasks[s.job].results.forget(last)
+	s.ends(2)
+	s.x.tasks[s.job].results.forget(2)
 	left, err := os.ReadDir(s.x.tasks[s.job].results.dir)
 	left = slices.DeleteFunc(left, func(e os.DirEntry) bool { return strings.HasPrefix(e.Name(), "of-") }) // for the next tasks
 	if err != nil || len(left) > 0 {
@@ -301,7 +309,7 @@ func TestTasksElsewhere(t *testing.T) {
 
 // A command that is not there fails its tasks, not the worker.
 func TestTasksWithoutProgram(t *testing.T) {
-	s := newSweep(t, 1, true, nil, wire.Program{Argv: []string{"/bin/true"}}, &sweep.Task{Words: []sweep.Word{{At: 0, Text: "/no/such/program"}}}, &sweep.Task{})
+	s := newSweep(t, 1, nil, wire.Program{Argv: []string{"/bin/true"}}, &sweep.Task{Words: []sweep.Word{{At: 0, Text: "/no/such/program"}}}, &sweep.Task{})
 	s.give(false, 0, 2)
 	ends, places := s.ends(2)
 	if got, want := exits(ends), "0:start-failed:0 1:exited:0"; got != want || !strings.Contains(ends[0].Exit.Text, "/no/such/program") {
@@ -315,7 +323,7 @@ func TestTasksWithoutProgram(t *testing.T) {
 // Every task finds the project as it was sent, and the files that it alone gets.
 func TestTasksFiles(t *testing.T) {
 	script := "cat data/* log $1; echo $1 >> log; rm -f data/own"
-	s := newSweep(t, 1, true, map[string]string{"log": "first\n", "data/all": "all\n", "run.sh": script}, wire.Program{Argv: []string{"/bin/sh", "run.sh"}},
+	s := newSweep(t, 1, map[string]string{"log": "first\n", "data/all": "all\n", "run.sh": script}, wire.Program{Argv: []string{"/bin/sh", "run.sh"}},
 		words("in/a"), words("in/b"), words("in/b"))
 	src := t.TempDir()
 	for name, text := range map[string]string{"0/in/a": "a", "1/in/b": "b", "1/data/own": "own\n"} {
@@ -350,45 +358,55 @@ func TestTasksFiles(t *testing.T) {
 	}
 }
 
-// In a large sweep short outputs are in one file, and only tasks that left more have a directory.
-func TestTasksPacked(t *testing.T) {
-	list := make([]*sweep.Task, sweep.PackOver+1)
-	for i := range list {
-		list[i] = words("echo $ZORILLA_RANK")
+// A task writes to pipes as a worker does, whatever the length of its output.
+func TestTaskStreams(t *testing.T) {
+	long := strings.Repeat("\x00", 3<<20)
+	scripts := []struct{ script, stdout, stderr string }{
+		{"echo one; echo two >/dev/stdout; echo three >&2; echo four >/dev/stderr", "one\ntwo\n", "three\nfour\n"},
+		{"[ -p /dev/stdout ] && [ -p /dev/stderr ] && echo pipes", "pipes\n", ""},
+		{"echo first; head -c 3145728 /dev/zero; echo last >/dev/stdout; echo short >&2", "first\n" + long + "last\n", "short\n"},
+		{"head -c 65536 /dev/zero; head -c 65537 /dev/zero >&2", long[:sweep.MaxPacked], long[:sweep.MaxPacked+1]},
+		{"echo before; sleep 0.05; echo after", "before\nafter\n", ""},
+		{"true", "", ""},
 	}
-	list[1], list[2] = words("head -c 100000 /dev/zero; echo error >&2"), words("echo two; echo > file")
-	s := newSweep(t, 1, true, nil, wire.Program{Argv: []string{"/bin/sh", "-c", "?"}}, list...)
-	s.give(false, 0, 4)
-	_, places := s.ends(4)
-	got := make(map[string]string)
-	for _, dir := range slices.Compact(slices.Sorted(maps.Values(places))) {
-		f, err := os.Open(filepath.Join(filepath.Dir(dir), sweep.PackName))
-		if err != nil {
-			t.Fatal(err)
-		}
-		for o, err := range sweep.Outputs(f) {
-			if err != nil {
-				t.Fatal(err)
-			}
-			got[fmt.Sprint(o.Index)] = fmt.Sprintf("%s|%s", o.Stdout, o.Stderr)
-		}
-		f.Close()
-		if _, err := os.Stat(dir); err == nil {
-			for name, text := range tree(t, dir) {
-				got[filepath.Base(dir)+"/"+name] = fmt.Sprint(len(text))
-			}
+	var list []*sweep.Task
+	for _, c := range scripts {
+		list = append(list, words(c.script))
+	}
+	s := newSweep(t, 1, nil, wire.Program{Argv: []string{"/bin/sh", "-c", "?"}}, list...)
+	s.give(false, 0, len(list))
+	_, places := s.ends(len(list))
+	for i, c := range scripts {
+		if got := tree(t, places[uint32(i)]); len(got) != 2 || got["stdout"] != c.stdout || got["stderr"] != c.stderr {
+			t.Errorf("%s: got %.40q, with %d and %d bytes", c.script, got, len(got["stdout"]), len(got["stderr"]))
 		}
 	}
-	want := map[string]string{"0": "0\n|", "1": "|error\n", "1/stdout": "100000", "2": "two\n|", "2/file": "1", "3": "3\n|"}
-	if d := gocmp.Diff(want, got); d != "" {
-		t.Errorf("tasks left (-want +got):\n%s", d)
+}
+
+// A task whose output cannot be stored on its host is lost, even if the program ignores the error.
+func TestTaskOutputNotStored(t *testing.T) {
+	s := newSweep(t, 1, nil, wire.Program{Argv: []string{"/bin/sh", "-c", "?"}}, words(`for d in "$ZORILLA_SCRATCH"/../../../tasks-*/of-*; do mkdir "$d/stdout"; done; head -c 100000 /dev/zero; exit 0`))
+	s.give(false, 0, 1)
+	if ends, _ := s.ends(1); ends[0].Exit.Reason != wire.ExitLost {
+		t.Errorf("the task ended as %+v", ends[0].Exit)
+	}
+}
+
+// The files that cannot be sent are reported with their task.
+func TestTaskWarnings(t *testing.T) {
+	deep := "mkdir -p " + strings.Repeat("d/", 205) + " && touch a.out " + strings.Repeat("d/", 205) + "a.out"
+	s := newSweep(t, 1, nil, wire.Program{Argv: []string{"/bin/sh", "-c", "?"}}, words("touch a.out"), words(deep))
+	s.give(false, 0, 2)
+	ends, _ := s.ends(2)
+	if ends[0].Missing != 0 || len(ends[0].Warnings) != 0 || ends[1].Missing != 1 || len(ends[1].Warnings) != 1 {
+		t.Errorf("the tasks ended as %+v, want one missing file of the second", ends)
 	}
 }
 
 // Home gets what a task has left while the next one in its slot still runs.
 func TestTasksToldWhileNextRuns(t *testing.T) {
 	flag := filepath.Join(t.TempDir(), "flag")
-	s := newSweep(t, 1, true, nil, wire.Program{Argv: []string{"/bin/sh", "-c", "?"}}, words("echo one"), words("until [ -e "+flag+" ]; do sleep 0.01; done; echo two"))
+	s := newSweep(t, 1, nil, wire.Program{Argv: []string{"/bin/sh", "-c", "?"}}, words("echo one"), words("until [ -e "+flag+" ]; do sleep 0.01; done; echo two"))
 	s.give(false, 0, 2)
 	for i, want := range []string{"one\n", "two\n"} {
 		_, places := s.ends(1)
@@ -403,7 +421,7 @@ func TestTasksToldWhileNextRuns(t *testing.T) {
 
 // A task that runs for too long is ended; the next one runs.
 func TestTasksWalltime(t *testing.T) {
-	s := newSweep(t, 1, true, nil, wire.Program{Argv: []string{"/bin/sh", "-c", "?"}, Walltime: 300 * time.Millisecond}, words("echo on; exec sleep 1000"), words("echo two"))
+	s := newSweep(t, 1, nil, wire.Program{Argv: []string{"/bin/sh", "-c", "?"}, Walltime: 300 * time.Millisecond}, words("echo on; exec sleep 1000"), words("echo two"))
 	s.give(false, 0, 2)
 	ends, places := s.ends(2)
 	if got, want := exits(ends), "0:limit:-1 1:exited:0"; got != want || ends[0].Took < 300*time.Millisecond {
@@ -416,7 +434,7 @@ func TestTasksWalltime(t *testing.T) {
 
 // While results fill the disk no task begins; it does when they are at home.
 func TestTasksWaitForRoom(t *testing.T) {
-	s := newSweep(t, 1, true, nil, wire.Program{Argv: []string{"/bin/true"}}, &sweep.Task{}, &sweep.Task{})
+	s := newSweep(t, 1, nil, wire.Program{Argv: []string{"/bin/true"}}, &sweep.Task{}, &sweep.Task{})
 	s.x.diskFree = func(string) (int64, error) { return leastRoom - 1, nil }
 	s.give(false, 0, 1)
 	s.ends(1)
@@ -436,30 +454,10 @@ func BenchmarkTasks(b *testing.B) {
 	for i := range list {
 		list[i] = &sweep.Task{Number: uint64(i + 1)}
 	}
-	s := newSweep(b, 2, true, nil, wire.Program{Argv: []string{"/bin/true"}}, list...)
+	s := newSweep(b, 2, nil, wire.Program{Argv: []string{"/bin/true"}}, list...)
 	b.ResetTimer()
 	s.give(false, 0, b.N)
 	for n := 0; n < b.N; {
 		n += len((<-s.bundles).Ended)
-	}
-}
-
-// A task that begins while a bundle is being filled, and ends after that is at home, loses nothing.
-func TestTaskOutlastsBundle(t *testing.T) {
-	gate := filepath.Join(t.TempDir(), "gate")
-	s := newSweep(t, 1, true, nil, wire.Program{Argv: []string{"/bin/sh", "-c", "?"}},
-		words("true"), words("echo before; until [ -e "+gate+" ]; do sleep 0.02; done; echo after; echo made >file"))
-	s.give(false, 0, 2)
-	_, places := s.ends(1)
-	first := filepath.Dir(places[0])
-	if d := gocmp.Diff(map[string]string{"0/stdout": "", "0/stderr": ""}, tree(t, first)); d != "" {
-		t.Errorf("the first bundle: %s", d)
-	}
-	if err := cmp.Or(os.RemoveAll(first), os.WriteFile(gate, nil, 0o600)); err != nil {
-		t.Fatal(err)
-	}
-	_, places = s.ends(1)
-	if d := gocmp.Diff(map[string]string{"stdout": "before\nafter\n", "stderr": "", "file": "made\n"}, tree(t, places[1])); d != "" {
-		t.Errorf("the second task: %s", d)
 	}
 }

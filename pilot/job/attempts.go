@@ -34,14 +34,8 @@ func (p *Primary) status(now time.Duration, m *member, s *wire.Status, fx *Effec
 	if s.State == wire.WorkerGone {
 		m.stops = slices.DeleteFunc(m.stops, func(x stop) bool { return x.Attempt == a })
 	}
-	current := r.attempt == a.Attempt && r.node == m.id && r.state >= rankGranted && r.state <= rankStaying
-	switch {
-	case current && r.state == rankStaying:
-		if s.State == wire.WorkerGone {
-			p.stayed(now, a.Rank, s.Place, fx)
-		}
-		return
-	case !current:
+	current := r.attempt == a.Attempt && r.node == m.id && r.state >= rankGranted && r.state <= rankExited
+	if !current {
 		if s.State != wire.WorkerGone {
 			p.stop(now, m, stop{Attempt: a, now: true, reason: "superseded"}, fx)
 		}
@@ -80,7 +74,7 @@ func (p *Primary) exited(now time.Duration, m *member, i uint32, res *wire.Resul
 	switch {
 	case p.sweep != nil && p.stopping != nil:
 		p.leave(now, i, true, fx)
-		p.settle(i, false, "", "", fx)
+		p.settle(i, false, "", fx)
 	case r.saving || res.Exit.Reason == wire.ExitLimit || p.stopping != nil || own && (res.Exit.OK() || int(r.retries) >= p.spec.Retries):
 		r.state = rankExited
 		p.update(fx, i, Exited, "")
@@ -192,5 +186,5 @@ func (p *Primary) stop(now time.Duration, m *member, s stop, fx *Effects) {
 }
 
 func (p *Primary) stopMessage(s stop) *wire.Stop {
-	return &wire.Stop{Job: p.spec.ID, Epoch: p.epoch, Workers: []wire.Attempt{s.Attempt}, Keep: s.keep, Now: s.now, Stay: s.stay, Reason: s.reason}
+	return &wire.Stop{Job: p.spec.ID, Epoch: p.epoch, Workers: []wire.Attempt{s.Attempt}, Keep: s.keep, Now: s.now, Reason: s.reason}
 }

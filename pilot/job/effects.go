@@ -46,11 +46,8 @@ type Kill struct {
 }
 
 // Discard asks for the sandbox and the outputs of a worker that has ended to be removed.
-// With a lease what it left is moved to where it outlives this node, for that time: that is
-// answered once, and then the rest is discarded.
 type Discard struct {
-	Key   wire.Key
-	Lease time.Duration
+	Key wire.Key
 }
 
 // Collect asks the primary's shell to bring home what a worker left: its
@@ -75,7 +72,6 @@ type Update struct {
 	Result wire.Result // from Exited on
 	From   wire.From   // when Granted: what it goes on from, see [Start]
 	Reason string      // of a loss, or why not everything came home, for people
-	Place  string      // where on its pilot's host the rest stays, if it does
 
 	Placement Placement // when Granted
 }

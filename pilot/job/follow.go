@@ -139,7 +139,7 @@ func (c *Pilot) Rejoined(now time.Duration, m *wire.Rejoined, fx *Effects) {
 			w.Attempt = m.Workers[i]
 			c.touch(w)
 		case i < len(m.Workers):
-			fx.send(c.primary, c.gone(m.Workers[i], ""))
+			fx.send(c.primary, c.gone(m.Workers[i]))
 		case here:
 			c.end(now, w, true, wire.ExitKilled, c.grace(), "the job has enough workers", fx)
 		}

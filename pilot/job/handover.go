@@ -10,8 +10,7 @@ import (
 )
 
 // What a worker left waits at its pilot until it is home. A pilot that must leave at a known
-// time hands it over to the hub of its site, which outlives it; so does a pilot in a queue when
-// home cannot take it at all, for nobody gets to its host when its job is over. The hub has a [Pilot] of such
+// time hands it over to the hub of its site, which outlives it. The hub has a [Pilot] of such
 // workers, and stands in the pilot's place for the primary: it reports them, what they left is
 // collected from it, and it forgets them when it is told to, or when the job's lease ends.
 
@@ -24,24 +23,20 @@ type Handover struct {
 	Primary wire.NodeID
 	Lease   time.Duration // the job's
 	Result  wire.Result
-	Stays   bool // home cannot take it: when the hub does not, either, it stays on the pilot's host
 }
-
-// Stay returns for how long what is to stay does.
-func (h *Handover) Stay() time.Duration { return Stay(h.Lease) }
 
 // HandOver hands over what workers left that ended a pause ago, or longer: home has had the time
 // to collect what does not take long. It returns when to look again; 0 is never.
 func (c *Pilot) HandOver(now, pause time.Duration, hub wire.NodeID, fx *Effects) (next time.Duration) {
 	for _, w := range c.workers {
 		switch {
-		case w.state != wire.WorkerExited || w.handed || w.staying || !collected(w.result):
+		case w.state != wire.WorkerExited || w.handed || !collected(w.result):
 		case now < w.ended+pause:
 			if next == 0 || w.ended+pause < next {
 				next = w.ended + pause
 			}
 		default:
-			c.handOver(w, hub, false, fx)
+			c.handOver(w, hub, fx)
 		}
 	}
 	switch {
@@ -64,9 +59,9 @@ func (c *Pilot) handOverTasks(hub wire.NodeID, fx *Effects) {
 	fx.Handovers = append(fx.Handovers, Handover{Key: wire.Key{Job: c.job}, Tasks: true, Hub: hub, Epoch: c.epoch, Primary: c.launcher, Lease: c.lease})
 }
 
-func (c *Pilot) handOver(w *worker, hub wire.NodeID, stays bool, fx *Effects) {
+func (c *Pilot) handOver(w *worker, hub wire.NodeID, fx *Effects) {
 	w.handed, c.hub = true, hub
-	fx.Handovers = append(fx.Handovers, Handover{Key: c.key(w), Hub: hub, Epoch: c.epoch, Primary: c.primary, Lease: c.lease, Result: *w.result, Stays: stays})
+	fx.Handovers = append(fx.Handovers, Handover{Key: c.key(w), Hub: hub, Epoch: c.epoch, Primary: c.primary, Lease: c.lease, Result: *w.result})
 }
 
 // collected reports whether a primary collects what an attempt left.
@@ -147,18 +142,12 @@ func (p *Primary) move(now time.Duration, m *member, s *wire.Status, fx *Effects
 		return
 	}
 	r, old := &p.ranks[s.Attempt.Rank], p.pilots[s.Of]
-	if r.attempt != s.Attempt.Attempt || r.node != s.Of || r.state < rankGranted || r.state > rankStaying || old == nil || old.site != m.site {
+	if r.attempt != s.Attempt.Attempt || r.node != s.Of || r.state < rankGranted || r.state > rankExited || old == nil || old.site != m.site {
 		return
 	}
 	old.live = slices.DeleteFunc(old.live, func(i uint32) bool { return i == s.Attempt.Rank })
 	m.live = insert(m.live, s.Attempt.Rank)
 	m.renewAt = now
 	r.node, r.claim, r.confirmed = m.id, 0, true // it has no claim there
-	if r.state == rankStaying {
-		old.stops = slices.DeleteFunc(old.stops, func(x stop) bool { return x.Attempt == s.Attempt })
-		p.stop(now, old, stop{Attempt: s.Attempt, now: true}, fx)
-		p.stop(now, m, stop{Attempt: s.Attempt, stay: true, reason: r.away}, fx)
-		return
-	}
 	p.update(fx, s.Attempt.Rank, Kept, "")
 }

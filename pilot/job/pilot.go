@@ -23,7 +23,6 @@ type Pilot struct {
 	program *wire.Program // of the latest grant, never changed
 	files   fileState
 	workers []*worker     // by attempt
-	places  []stayed      // of what could not come home
 	hub     wire.NodeID   // that gets what workers left; zero: none
 	queue   *sweep.Queue  // of a sweep's tasks; nil: the job is none
 	tasksAt time.Duration // when a pilot that leaves hands over what tasks left; 0: it stays
@@ -65,7 +64,6 @@ type worker struct {
 	why     string          // the same for people
 	grace   time.Duration
 	discard bool // goes with its end
-	staying bool // what it left is being moved
 
 	ended  time.Duration // when it had exited
 	handed bool          // what it left is given to the hub

@@ -47,8 +47,8 @@ func (c *Pilot) send(now time.Duration, fx *Effects) {
 	fx.send(c.primary, m)
 }
 
-func (c *Pilot) gone(a wire.Attempt, place string) *wire.Report {
-	return &wire.Report{Job: c.job, Epoch: c.epoch, Workers: []wire.Status{{Attempt: a, State: wire.WorkerGone, Place: place}}}
+func (c *Pilot) gone(a wire.Attempt) *wire.Report {
+	return &wire.Report{Job: c.job, Epoch: c.epoch, Workers: []wire.Status{{Attempt: a, State: wire.WorkerGone}}}
 }
 
 // Ack takes the acknowledgement of a report.

@@ -8,26 +8,15 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Stop takes a primary's Stop. What is to stay goes to a hub, if one is given.
-func (c *Pilot) Stop(now time.Duration, m *wire.Stop, hub wire.NodeID, fx *Effects) {
+// Stop takes a primary's Stop.
+func (c *Pilot) Stop(now time.Duration, m *wire.Stop, fx *Effects) {
 	for _, a := range m.Workers {
 		i, ok := c.find(a)
 		if !ok {
-			fx.send(c.primary, c.gone(a, c.placeOf(a)))
+			fx.send(c.primary, c.gone(a))
 			continue
 		}
 		w := c.workers[i]
-		if m.Stay && w.state == wire.WorkerExited && w.started {
-			switch {
-			case w.staying || w.handed:
-			case !hub.IsZero():
-				c.handOver(w, hub, true, fx)
-			default:
-				w.staying = true
-				fx.Discards = append(fx.Discards, Discard{c.key(w), Stay(c.lease)})
-			}
-			continue
-		}
 		if w.state == wire.WorkerExited && m.Keep && w.changed <= c.acked {
 			c.touch(w) // the primary should know by now, and does not
 		}
@@ -91,15 +80,12 @@ func (c *Pilot) grace() time.Duration { return cmp.Or(c.program.KillGrace, Defau
 
 // remove forgets a worker that has ended, and tells the primary.
 func (c *Pilot) remove(w *worker, fx *Effects) {
-	if w.staying {
-		return // it goes when that is done
-	}
 	if w.started {
 		fx.Discards = append(fx.Discards, Discard{Key: c.key(w)})
 	}
 	c.workers = slices.DeleteFunc(c.workers, func(x *worker) bool { return x == w })
 	if !c.closing && w.Rank != noRank {
-		fx.send(c.primary, c.gone(w.Attempt, ""))
+		fx.send(c.primary, c.gone(w.Attempt))
 	}
 	c.drop(fx)
 }
@@ -109,36 +95,4 @@ func (c *Pilot) drop(fx *Effects) {
 	if c.closing && len(c.workers) == 0 {
 		fx.Drops = append(fx.Drops, c.job)
 	}
-}
-
-// stayed says where what an attempt left stays.
-type stayed struct {
-	wire.Attempt
-	place string
-}
-
-// Stayed answers a [Discard] with a lease, or a [Handover] of what is to stay that no hub takes: what a worker left is in a directory that outlives this
-// node, or, when place is empty, could not be kept.
-func (c *Pilot) Stayed(key wire.Key, place string, fx *Effects) {
-	w := c.worker(key)
-	if w == nil || !w.staying && !w.handed {
-		return
-	}
-	fx.Discards = append(fx.Discards, Discard{Key: key})
-	c.workers = slices.DeleteFunc(c.workers, func(x *worker) bool { return x == w })
-	c.places = append(c.places, stayed{w.Attempt, place})
-	if !c.closing {
-		fx.send(c.primary, c.gone(w.Attempt, place))
-	}
-	c.drop(fx)
-}
-
-// placeOf returns where what an attempt left stays.
-func (c *Pilot) placeOf(a wire.Attempt) string {
-	for _, s := range c.places {
-		if s.Attempt == a {
-			return s.place
-		}
-	}
-	return ""
 }

@@ -99,7 +99,6 @@ const (
 	rankStaging           = rankState(wire.WorkerStaging)
 	rankRunning           = rankState(wire.WorkerRunning)
 	rankExited            = rankState(wire.WorkerExited)
-	rankStaying rankState = 5  // what is not home of it is being left where it is
 	rankDone    rankState = 10 // collected, counts
 	rankIgnored rankState = 11 // lost, and nobody minds
 	rankStopped rankState = 12
@@ -166,8 +165,8 @@ type held struct {
 
 type stop struct {
 	wire.Attempt
-	keep, now, stay bool
-	reason          string
+	keep, now bool
+	reason    string
 }
 
 // NewPrimary returns the primary of a new job. Order is the job's age, see

@@ -25,39 +25,32 @@ func (p *Primary) Collected(now time.Duration, key wire.Key, err string, fx *Eff
 		p.lost(now, key.Rank, wire.Exit{Reason: wire.ExitLost, Text: "collect outputs: " + err}, true, fx)
 	} else {
 		p.leave(now, key.Rank, true, fx)
-		p.settle(key.Rank, err == "", err, "", fx)
+		p.settle(key.Rank, err == "", err, fx)
 	}
 	p.changed(now)
 	p.finish(now, fx)
 }
 
-// Stay tells that not everything an attempt left can come home, and why. That is no
-// fault of its pilot, and the program is not run again for it: what is there stays
-// there for the job's lease.
+// Stay reports that the launcher could not store all results of an attempt, and why. The shell
+// has already asked the holder to park them, see [wire.Stay]. The program does not run again.
 func (p *Primary) Stay(now time.Duration, key wire.Key, why string, fx *Effects) {
 	if int(key.Rank) >= len(p.ranks) {
 		return
 	}
 	r := &p.ranks[key.Rank]
-	m := p.pilots[r.node]
-	if r.attempt != key.Attempt || r.state != rankExited || m == nil {
+	if r.attempt != key.Attempt || r.state != rankExited {
 		return
 	}
-	r.state, r.away = rankStaying, why
-	p.stop(now, m, stop{Attempt: wire.Attempt{Rank: key.Rank, Attempt: key.Attempt}, stay: true, reason: why}, fx)
+	r.away = why
+	p.leave(now, key.Rank, true, fx)
+	p.settle(key.Rank, true, why, fx)
 	p.changed(now)
-}
-
-// stayed takes the news that what an attempt left stays in a directory of its
-// host; an empty one means that it could not be kept.
-func (p *Primary) stayed(now time.Duration, i uint32, place string, fx *Effects) {
-	p.leave(now, i, false, fx)
-	p.settle(i, true, p.ranks[i].away, place, fx)
+	p.finish(now, fx)
 }
 
 // settle ends a rank whose program has ended by itself or, when it was stopped or
 // its files were lost, by our doing.
-func (p *Primary) settle(i uint32, known bool, reason, place string, fx *Effects) {
+func (p *Primary) settle(i uint32, known bool, reason string, fx *Effects) {
 	r := &p.ranks[i]
 	change := Stopped
 	r.state = rankStopped
@@ -69,5 +62,4 @@ func (p *Primary) settle(i uint32, known bool, reason, place string, fx *Effects
 	}
 	p.left--
 	p.update(fx, i, change, reason)
-	fx.Updates[len(fx.Updates)-1].Place = place
 }

@@ -24,7 +24,7 @@ import (
 
 // Limits of what a hub keeps for pilots that had to leave.
 const (
-	maxKeeps  = 512 // workers; each takes up to three open files
+	maxKeeps  = 512 // workers; each takes up to two open files
 	maxTaking = 16  // at once
 	keepShare = 2   // all together take no more than one part in so many of the space that is free
 )
@@ -44,32 +44,43 @@ type Keeper struct {
 	log    *slog.Logger
 	taking chan struct{} // holds one for each that is on its way here
 
-	mu   sync.Mutex
-	kept map[wire.Key]*keptWorker
-	left map[wire.JobID]*keptTasks
-	room int64 // bytes that those on their way here will take
-	busy sync.WaitGroup
+	mu      sync.Mutex
+	jobs    map[wire.JobID]*keptJob
+	workers int   // in all jobs
+	room    int64 // bytes reserved for the sets that are arriving
+	limit   int64 // bytes that a new store may take
+	busy    sync.WaitGroup
 }
 
-// A keptWorker is the results of one worker.
+// A keptJob has the result sets of one job, from all pilots that had to leave. Their files are
+// in one store, which is removed when all sets have been delivered.
+type keptJob struct {
+	id    wire.JobID
+	dir   string
+	store *staging.Store
+
+	// These are guarded by Keeper.mu.
+	users     int // requests in progress
+	workers   map[wire.Attempt]*keptWorker
+	last      uint64 // the newest bundle, as the core numbers them
+	delivered uint64 // the newest bundle that the launcher has stored
+}
+
+// A keptWorker has the part of a worker's stdout and stderr that the launcher has not acknowledged.
 type keptWorker struct {
 	pilot   wire.NodeID
-	job     wire.JobID
-	set     staging.Name
-	dir     string
-	store   *staging.Store // nil: it left no files
 	printed []*spool.Spool
-	ctx     context.Context // of bringing home what it printed
+	ctx     context.Context // of sending the output
 	cancel  context.CancelFunc
 	sending sync.WaitGroup
-	here    bool // complete, and the primary knows
+	here    bool // the handover is complete; guarded by Keeper.mu
 }
 
 // New returns the keeper of a hub. Program and name start the reaper of results that outlive the hub.
 func New(ctx context.Context, a *agent.Agent, dir *sessiondir.Dir, program, name string, log *slog.Logger) *Keeper {
 	ctx, stop := context.WithCancel(ctx)
 	return &Keeper{agent: a, ctx: ctx, stop: stop, dir: dir.Own("kept"), stays: sessiondir.NewResults(dir, program, name), log: log,
-		taking: make(chan struct{}, maxTaking), kept: make(map[wire.Key]*keptWorker), left: make(map[wire.JobID]*keptTasks)}
+		taking: make(chan struct{}, maxTaking), jobs: make(map[wire.JobID]*keptJob)}
 }
 
 // Serve takes what a pilot hands over.
@@ -101,32 +112,81 @@ func (k *Keeper) take(ctx context.Context, s *transport.Stream, h *wire.Handover
 	}
 	defer done()
 	defer context.AfterFunc(ctx, func() { s.Close() })()
-	if h.Bundle != nil {
-		return k.takeTasks(ctx, pilot, h)
+	j, release, err := k.reserve(h.Job, h.Room)
+	if err != nil {
+		return err
 	}
-	key := wire.Key{Job: h.Job, Rank: h.Worker.Rank, Attempt: h.Worker.Attempt}
-	w, again, err := k.enter(key, pilot, h.Room)
+	defer release()
+	if h.Bundle != nil {
+		return k.takeBundle(ctx, j, pilot, h)
+	}
+	w, again, err := k.addWorker(j, h.Worker, pilot)
 	if err != nil || again {
 		return err
 	}
-	defer k.arrived(h.Room)
-	err = w.bring(ctx, k, s, h)
-	if err == nil {
-		w.send(k, h.Primary) // home takes it from now on, or as soon as it is told
-		// The pilot may be killed now: what the primary is told of must stay.
-		err = k.agent.Call(k.ctx, func(now time.Duration, n *core.Node) {
-			if may = n.Keep(now, pilot, h); may == nil {
-				k.mu.Lock()
-				w.here = true
-				k.mu.Unlock()
-			}
-		})
-		err = errors.Join(err, may)
+	if err := k.takeWorker(ctx, j, w, s, h); err != nil {
+		k.removeWorker(j, h.Worker)
+		return err
 	}
+	return nil
+}
+
+// takeBundle fetches the results of tasks, and passes them to the core.
+func (k *Keeper) takeBundle(ctx context.Context, j *keptJob, pilot wire.NodeID, h *wire.Handover) error {
+	if err := k.fetch(ctx, j, staging.Name{Root: h.Bundle.Root, Times: h.Bundle.Times}, pilot); err != nil {
+		return err
+	}
+	return k.announce(func(now time.Duration, n *core.Node) error {
+		seq, err := n.KeepTasks(now, pilot, h)
+		if err == nil {
+			j.last = seq
+		}
+		return err
+	})
+}
+
+// takeWorker reads a worker's output from the stream, fetches its files, and passes it to the core.
+func (k *Keeper) takeWorker(ctx context.Context, j *keptJob, w *keptWorker, s *transport.Stream, h *wire.Handover) error {
+	for i, size := range []int64{h.Result.Stdout, h.Result.Stderr} {
+		key := wire.Output{Job: h.Job, Rank: h.Worker.Rank, Attempt: h.Worker.Attempt, FD: uint8(i + 1)}
+		o, err := spool.TakeOver(s, key, size, j.dir, k.log)
+		if err != nil {
+			return err
+		}
+		w.printed = append(w.printed, o)
+	}
+	if err := k.fetch(ctx, j, staging.Name{Root: h.Result.Root, Times: h.Result.Times}, w.pilot); err != nil {
+		return err
+	}
+	w.send(k, h.Primary) // the launcher accepts it as soon as it knows of the handover
+	return k.announce(func(now time.Duration, n *core.Node) error {
+		err := n.Keep(now, w.pilot, h)
+		w.here = err == nil
+		return err
+	})
+}
+
+// fetch copies a result set from a pilot to the job's store.
+func (k *Keeper) fetch(ctx context.Context, j *keptJob, set staging.Name, pilot wire.NodeID) error {
+	if set.Root.IsZero() {
+		return nil
+	}
+	return j.store.Fetch(ctx, k.request(j.id, set, pilot))
+}
+
+// announce calls f on the agent's loop with the mutex held. It does not use the context of the
+// request: the pilot may be killed now, and a set that the core has accepted must stay.
+func (k *Keeper) announce(f func(time.Duration, *core.Node) error) error {
+	result := make(chan error, 1)
+	err := k.agent.Call(k.ctx, func(now time.Duration, n *core.Node) {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		result <- f(now, n)
+	})
 	if err != nil {
-		k.remove(key)
+		return err
 	}
-	return err
+	return <-result
 }
 
 // admit waits until fewer than maxTaking results are on their way here. The context that it returns
@@ -151,37 +211,54 @@ func (k *Keeper) request(job wire.JobID, set staging.Name, pilot wire.NodeID) st
 		}}
 }
 
-// arrived frees the room that was reserved for results on their way: they are on the disk
-// now, or do not come.
-func (k *Keeper) arrived(room int64) {
+// reserve reserves room for a result set of a job. The job's store exists until release is called.
+func (k *Keeper) reserve(id wire.JobID, room int64) (j *keptJob, release func(), err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.room -= room
+	if err := k.fits(room); err != nil {
+		return nil, nil, err
+	}
+	if j = k.jobs[id]; j == nil {
+		dir, err := os.MkdirTemp(k.dir, id.Short()+"-")
+		if err != nil {
+			return nil, nil, err
+		}
+		j = &keptJob{id: id, dir: dir, workers: make(map[wire.Attempt]*keptWorker)}
+		if j.store, err = staging.OpenStore(filepath.Join(dir, "files"), k.limit); err != nil {
+			os.Remove(dir)
+			return nil, nil, err
+		}
+		k.agent.Library().Add(id, j.store)
+		k.jobs[id] = j
+	}
+	j.users++
+	k.room += room
+	return j, func() {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		j.users--
+		k.room -= room
+		k.removeIfUnused(j)
+	}, nil
 }
 
-// enter reserves room for the results of a worker. Again says that they are here already.
-func (k *Keeper) enter(key wire.Key, pilot wire.NodeID, room int64) (w *keptWorker, again bool, err error) {
+// addWorker registers a worker whose handover begins. Again reports that it is here already.
+func (k *Keeper) addWorker(j *keptJob, a wire.Attempt, pilot wire.NodeID) (w *keptWorker, again bool, err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if old := k.kept[key]; old != nil {
+	if old := j.workers[a]; old != nil {
 		if old.here && old.pilot == pilot {
 			return nil, true, nil
 		}
-		return nil, false, errors.New("they are on their way here already")
+		return nil, false, errors.New("another handover of the worker is in progress")
 	}
-	if len(k.kept) >= maxKeeps {
+	if k.workers >= maxKeeps {
 		return nil, false, fmt.Errorf("this hub keeps results of no more than %d workers", maxKeeps)
 	}
-	if err := k.fits(room); err != nil {
-		return nil, false, err
-	}
-	w = &keptWorker{pilot: pilot, job: key.Job, dir: filepath.Join(k.dir, fmt.Sprintf("%s-%d-%d", key.Job.Short(), key.Rank, key.Attempt))}
-	if err := os.Mkdir(w.dir, 0o700); err != nil {
-		return nil, false, err
-	}
+	w = &keptWorker{pilot: pilot}
 	w.ctx, w.cancel = context.WithCancel(k.ctx)
-	k.kept[key] = w
-	k.room += room
+	j.workers[a] = w
+	k.workers++
 	return w, false, nil
 }
 
@@ -194,36 +271,11 @@ func (k *Keeper) fits(room int64) error {
 	if err != nil {
 		return err
 	}
-	if room > free/keepShare-k.room {
+	k.limit = free / keepShare
+	if room > k.limit-k.room {
 		return fmt.Errorf("they need %d MB, and %d MB are free on the hub's host", room/1e6+1, free/1e6)
 	}
 	return nil
-}
-
-// bring reads what the worker printed from the stream, and fetches its files.
-func (w *keptWorker) bring(ctx context.Context, k *Keeper, s *transport.Stream, h *wire.Handover) error {
-	for i, size := range []int64{h.Result.Stdout, h.Result.Stderr} {
-		key := wire.Output{Job: h.Job, Rank: h.Worker.Rank, Attempt: h.Worker.Attempt, FD: uint8(i + 1)}
-		o, err := spool.TakeOver(s, key, size, w.dir, k.log)
-		if err != nil {
-			return err
-		}
-		w.printed = append(w.printed, o)
-	}
-	w.set = staging.Name{Root: h.Result.Root, Times: h.Result.Times}
-	if w.set.Root.IsZero() {
-		return nil
-	}
-	store, err := staging.OpenStore(filepath.Join(w.dir, "files"), max(h.Room, 1))
-	if err != nil {
-		return err
-	}
-	w.store = store
-	err = store.Fetch(ctx, k.request(h.Job, w.set, w.pilot))
-	if err == nil {
-		k.agent.Library().Add(h.Job, store)
-	}
-	return err
 }
 
 // send sends home what the worker printed.
@@ -240,56 +292,33 @@ func (w *keptWorker) send(k *Keeper, home wire.NodeID) {
 	}
 }
 
-// Apply removes results when the core says so, or leaves them on the host for a lease.
+// Apply removes the results that the core no longer needs.
 func (k *Keeper) Apply(_ context.Context, fx core.Effects) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
 	for _, f := range fx.Forgets {
-		k.forgetTasks(f.Job, f.Bundle)
+		if j := k.jobs[f.Job]; j != nil {
+			j.delivered = min(f.Bundle, j.last)
+			k.removeIfUnused(j)
+		}
 	}
 	for _, id := range fx.Drops {
-		k.dropTasks(id)
+		if j := k.jobs[id]; j != nil {
+			j.last, j.delivered = 0, 0 // later bundles are numbered from 1 again
+			k.removeIfUnused(j)
+		}
 	}
 	for _, d := range fx.Discards {
-		k.busy.Go(func() {
-			if d.Lease == 0 {
-				k.remove(d.Key)
-				return
-			}
-			place, err := k.leave(d)
-			if err != nil {
-				k.log.Warn("results do not stay on this host", "error", err)
-			}
-			k.agent.Do(func(now time.Duration, n *core.Node) { n.Stayed(now, d.Key, place) })
-		})
+		if j := k.jobs[d.Key.Job]; j != nil {
+			k.busy.Go(func() { k.removeWorker(j, wire.Attempt{Rank: d.Key.Rank, Attempt: d.Key.Attempt}) })
+		}
 	}
 }
 
-// leave writes a worker's files to a directory that outlives this hub, and returns it.
-func (k *Keeper) leave(d core.Discard) (place string, err error) {
+// removeWorker removes a worker's output. Its files are removed with the job's store.
+func (k *Keeper) removeWorker(j *keptJob, a wire.Attempt) {
 	k.mu.Lock()
-	w := k.kept[d.Key]
-	k.mu.Unlock()
-	if w == nil || w.store == nil {
-		return "", errors.New("there are no files")
-	}
-	dir := sessiondir.Folder(filepath.Join(w.dir, "worker"))
-	if err := os.Mkdir(string(dir), 0o700); err != nil {
-		return "", err
-	}
-	root, err := os.OpenRoot(string(dir))
-	if err != nil {
-		return "", err
-	}
-	defer root.Close()
-	if err := staging.Materialize(w.ctx, w.set, w.store, root); err != nil {
-		return "", err
-	}
-	return k.stays.Take(dir, d.Key, d.Lease)
-}
-
-// remove removes the results of a worker.
-func (k *Keeper) remove(key wire.Key) {
-	k.mu.Lock()
-	w := k.kept[key]
+	w := j.workers[a]
 	k.mu.Unlock()
 	if w == nil {
 		return
@@ -299,21 +328,32 @@ func (k *Keeper) remove(key wire.Key) {
 	for _, o := range w.printed {
 		o.Drop()
 	}
-	if w.store != nil {
-		k.agent.Library().Remove(w.job, w.store)
-		w.store.Close() //nolint:errcheck // the directory is removed
-	}
-	if err := scratch.Remove(w.dir); err != nil {
-		k.log.Warn("results not removed", "error", err)
-	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	delete(k.kept, key)
-	k.tidy()
+	if j.workers[a] == w {
+		delete(j.workers, a)
+		k.workers--
+		k.removeIfUnused(j)
+	}
 }
 
-// tidy removes the directory if it is empty. The mutex is held, so nobody is about to put something there.
-func (k *Keeper) tidy() { os.Remove(k.dir) }
+// removeIfUnused removes a job's store if all its sets have been delivered. The mutex is held.
+func (k *Keeper) removeIfUnused(j *keptJob) {
+	if j.users > 0 || len(j.workers) > 0 || j.delivered != j.last || k.jobs[j.id] != j {
+		return
+	}
+	delete(k.jobs, j.id)
+	k.busy.Go(func() {
+		k.agent.Library().Remove(j.id, j.store)
+		j.store.Close() //nolint:errcheck // the directory is removed
+		if err := scratch.Remove(j.dir); err != nil {
+			k.log.Warn("results not removed", "error", err)
+		}
+		k.mu.Lock() // nobody is about to put something into the directory
+		defer k.mu.Unlock()
+		os.Remove(k.dir) // only if it is empty
+	})
+}
 
 // Close removes everything. The agent's loop has ended.
 func (k *Keeper) Close() {
@@ -322,16 +362,13 @@ func (k *Keeper) Close() {
 		k.taking <- struct{}{} // those on their way end, and no others begin
 	}
 	k.busy.Wait()
-	k.mu.Lock()
-	var keys []wire.Key
-	for key := range k.kept {
-		keys = append(keys, key)
+	var all core.Effects
+	for id, j := range k.jobs {
+		all.Drops = append(all.Drops, id)
+		for a := range j.workers {
+			all.Discards = append(all.Discards, core.Discard{Key: wire.Key{Job: id, Rank: a.Rank, Attempt: a.Attempt}})
+		}
 	}
-	k.mu.Unlock()
-	for _, key := range keys {
-		k.remove(key)
-	}
-	for _, t := range k.left {
-		k.removeTasks(t)
-	}
+	k.Apply(k.ctx, all)
+	k.busy.Wait()
 }

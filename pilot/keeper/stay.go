@@ -9,11 +9,12 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/scratch"
+	"github.com/zorilla-grid/zorilla/pilot/sessiondir"
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// Stay keeps results of tasks that home cannot take in a directory that outlives this hub. The
-// primary asks that for a bundle which was handed over, a pilot of the site for one of its own.
+// Stay parks a result set in a directory that outlives this hub. The launcher asks this for a set
+// that was handed over, and a pilot of the site for a set of its own.
 func (k *Keeper) Stay(ctx context.Context, from wire.NodeID, m *wire.Stay) (wire.Stayed, error) {
 	var none wire.Stayed
 	var refused error
@@ -23,17 +24,20 @@ func (k *Keeper) Stay(ctx context.Context, from wire.NodeID, m *wire.Stay) (wire
 	if refused != nil {
 		return none, refused
 	}
+	if m.Root.IsZero() {
+		return none, errors.New("the result set has no files")
+	}
 	ctx, done, err := k.admit(ctx)
 	if err != nil {
 		return none, err
 	}
 	defer done()
-	t, err := k.expectTasks(m.Job, m.Room)
+	j, release, err := k.reserve(m.Job, m.Room)
 	if err != nil {
 		return none, err
 	}
-	defer k.tasksCame(t, m.Room)
-	dir, err := os.MkdirTemp(t.dir, "stay-")
+	defer release()
+	dir, err := os.MkdirTemp(j.dir, "stay-")
 	if err != nil {
 		return none, err
 	}
@@ -44,7 +48,7 @@ func (k *Keeper) Stay(ctx context.Context, from wire.NodeID, m *wire.Stay) (wire
 	}
 	set := staging.Name{Root: m.Root, Times: m.Times}
 	if from == m.Primary {
-		err = staging.Materialize(ctx, set, t.store, root)
+		err = staging.Materialize(ctx, set, j.store, root)
 	} else {
 		request := k.request(m.Job, set, from)
 		request.Room = max(m.Room, 1)
@@ -53,6 +57,6 @@ func (k *Keeper) Stay(ctx context.Context, from wire.NodeID, m *wire.Stay) (wire
 	if err := errors.Join(err, root.Close()); err != nil {
 		return none, err
 	}
-	place, err := k.stays.TakeTasks(dir, m)
+	place, err := k.stays.Park(sessiondir.Folder(dir), m)
 	return wire.Stayed{Place: place, AtHub: true}, err
 }

@@ -2,7 +2,6 @@ package sessiondir
 
 import (
 	"errors"
-	"fmt"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -40,7 +39,7 @@ type Results struct {
 	own     func(what string) string // see [Dir.Own]
 
 	mu     sync.Mutex
-	places map[wire.JobID]string // of the tasks of sweeps
+	places map[wire.JobID]string // see [Results.Park]
 }
 
 // NewResults returns those of a session. Program is a path that this program can be started by,
@@ -51,8 +50,8 @@ func NewResults(dir *Dir, program, name string) *Results {
 		session: session, own: dir.Own, places: make(map[wire.JobID]string)}
 }
 
-// A movable directory holds results of a worker.
-type movable interface {
+// A Movable is a directory that contains a result set.
+type Movable interface {
 	Path() string
 	MoveTo(path string) error // on the same file system
 }
@@ -66,12 +65,8 @@ func (f Folder) Path() string { return string(f) }
 // MoveTo renames it.
 func (f Folder) MoveTo(path string) error { return os.Rename(string(f), path) }
 
-// Take moves a worker's directory to where it stays, and returns that.
-func (s *Results) Take(box movable, key wire.Key, lease time.Duration) (string, error) {
-	return s.take(box, fmt.Sprintf("worker-%d-%d", key.Rank, key.Attempt), lease)
-}
-
-func (s *Results) take(box movable, name string, lease time.Duration) (string, error) {
+// take moves a directory to a name in the results directory, under a lease.
+func (s *Results) take(box Movable, name string, lease time.Duration) (string, error) {
 	path := filepath.Join(s.dir, name)
 	release, err := s.reserve(name)
 	if err != nil {

@@ -66,7 +66,7 @@ func newNight(seed uint64, sites, pilotsEach, tasks int, lease time.Duration, lo
 	x := &night{world: newWorld(worldConfig{Seed: seed, Layout: l, Skew: true, Alone: lease, Log: log}), managers: make(map[*node]bool)}
 	x.build(time.Second)
 	x.k.Run(5 * time.Second)
-	spec := job.Spec{ID: x.jobID(), Want: tasks, Lease: nodeLease, Alone: lease, Beat: nightBeat, Epoch: 1, Sweep: &sweep.Spec{Tasks: tasks, Resumable: true},
+	spec := job.Spec{ID: x.jobID(), Want: tasks, Lease: nodeLease, Alone: lease, Beat: nightBeat, Epoch: 1, Sweep: &sweep.Spec{Tasks: tasks, AwaitRecord: true},
 		Program:  wire.Program{Argv: []string{"app"}, Table: "tasks", KillGrace: time.Second},
 		Managers: func(string) job.Terms { return job.Terms{Lease: lease, Queue: true} }}
 	x.job = x.submit(x.home(), spec, nightTask)
@@ -162,7 +162,7 @@ func (x *night) resume() {
 	}
 	x.result.Launchers++
 	x.boot(x.spots[0])
-	rest := sweep.Spec{Tasks: len(j.sweep.tasks), Resumable: true}
+	rest := sweep.Spec{Tasks: len(j.sweep.tasks), AwaitRecord: true}
 	for _, s := range x.sites[:len(x.sites)-1] {
 		rest.Earlier = append(rest.Earlier, s.name)
 	}

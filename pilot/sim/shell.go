@@ -75,16 +75,7 @@ func (w *world) apply(n *node, fx core.Effects) {
 		if n.processes[d.Key] != nil {
 			w.violate("node %s discards a worker that runs", n.id.Short())
 		}
-		if d.Lease == 0 {
-			delete(n.sandboxes, d.Key)
-			continue
-		}
-		if !n.sandboxes[d.Key] {
-			w.violate("node %s is to keep what worker %d.%d left, which is not there", n.id.Short(), d.Key.Rank, d.Key.Attempt)
-		}
-		w.k.After(w.late(n, time.Millisecond, 100*time.Millisecond), func() {
-			w.input(n, func(n *node) { n.core.Stayed(w.local(n), d.Key, "/results") })
-		})
+		delete(n.sandboxes, d.Key)
 	}
 	w.applyTasks(n, fx)
 	for _, news := range fx.Pool {

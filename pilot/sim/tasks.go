@@ -237,7 +237,7 @@ func (w *world) checkTaskStart(n *node, id wire.JobID, e wire.TaskEnd) {
 
 // record puts results into the launcher's table. That takes a while, in which the launcher may be killed.
 func (w *world) record(n *node, e core.TasksDone) {
-	if !w.jobOf[e.Job].spec.Sweep.Resumable {
+	if !w.jobOf[e.Job].spec.Sweep.AwaitRecord {
 		w.tasksDone(e)
 		return
 	}

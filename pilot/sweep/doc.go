@@ -37,6 +37,6 @@
 // have come to count. A task that is done can run again, when its host turns out to be broken; the
 // event TasksAgain tells of that, and what the later attempt leaves replaces what is there. Results that home
 // cannot take count as gathered once the launcher has had them stay on their host, see [wire.Stay].
-// In a resumable sweep the launcher answers each TasksDone with Recorded. Only then is the bundle at home,
-// so a launcher that is killed takes no result with it.
+// The launcher answers each TasksDone with Recorded when the results and their rows in the table are on its
+// disk. Only then is the bundle at home, so neither a killed launcher nor a power cut loses a result.
 package sweep

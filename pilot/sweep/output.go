@@ -12,10 +12,10 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Where a sweep has more than PackOver tasks, the outputs of a bundle's tasks are in one file,
-// PackName at the top of its file set, as far as stdout and stderr have at most MaxPacked bytes
-// each. A task that printed more, or left files, has a directory as well, with its outputs in files
-// as in small sweeps where they are longer.
+// Outputs (stdout or stderr) of at most MaxPacked bytes travel in one file, PackName at the top of
+// their bundle's file set. Longer outputs are files in the task's directory. The launcher writes
+// each packed output to a file of its own, unless the sweep has more than PackOver tasks: then it
+// appends them to a file of the same name and format in the output directory.
 //
 // The file is a list: of each task its index, its attempt, and the lengths of both outputs
 // (uint32, little-endian), then the outputs. So two such files, one behind the other, are one; of
@@ -25,6 +25,9 @@ const (
 	PackName  = "outputs"
 	MaxPacked = 64 << 10
 )
+
+// MaxPackSize is the largest size in bytes of a bundle's packed outputs.
+const MaxPackSize = BundleBytes + outputHead + 2*MaxPacked
 
 // Output is what a task printed.
 type Output struct {

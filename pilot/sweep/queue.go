@@ -115,6 +115,7 @@ func (q *Queue) Ended(now time.Duration, b wire.Bundle, fx *Effects) {
 	if b.Seq != q.last+1 {
 		return
 	}
+	b.Ended = slices.Clone(b.Ended) // the executor may still read its own
 	b.Clip()
 	q.last = b.Seq
 	q.running -= len(b.Ended)
@@ -127,7 +128,7 @@ func (q *Queue) Ended(now time.Duration, b wire.Bundle, fx *Effects) {
 
 // Keep takes a bundle of another pilot, for a hub. It returns its number here.
 func (q *Queue) Keep(now time.Duration, pilot wire.NodeID, b wire.Bundle, fx *Effects) (seq uint64) {
-	b.Seq, b.Of, b.Place = q.last+1, pilot, ""
+	b.Seq, b.Of = q.last+1, pilot
 	q.term = max(q.term, 1) // nobody gives it tasks
 	q.running += len(b.Ended)
 	q.Ended(now, b, fx)

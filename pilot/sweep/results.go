@@ -171,7 +171,7 @@ func (d *Dispatcher) take(p *pilot, b *wire.Bundle, fx *Effects) {
 	}
 	g := gather{bundle: *b}
 	g.bundle.Ended = want
-	if d.spec.Manager || b.Root.IsZero() && b.Place == "" {
+	if d.spec.Manager || b.Root.IsZero() {
 		d.gathered(at, &g, "", fx)
 		return
 	}
@@ -317,7 +317,7 @@ func (d *Dispatcher) gathered(p *pilot, g *gather, err string, fx *Effects) {
 		b := g.bundle
 		b.Ended = done
 		fx.Done = append(fx.Done, Done{p.id, b})
-		if d.spec.Resumable {
+		if d.spec.AwaitRecord {
 			p.unrecorded = append(p.unrecorded, b.Seq)
 			d.unrecorded++
 		}

@@ -14,9 +14,9 @@ type Spec struct {
 	Retries  int          // how often a task whose program failed is started again
 	MaxFails int          // failed tasks after which no more are started; 0: never
 
-	// Resumable is set where another launcher may take over. Then nodes keep results until the launcher
-	// has recorded them: see [Dispatcher.Recorded].
-	Resumable bool
+	// AwaitRecord makes nodes keep their copy of a result until the launcher has it on its disk,
+	// see [Dispatcher.Recorded].
+	AwaitRecord bool
 	// Earlier names the sites that have worked for the launcher before this one. The roll call waits for them.
 	Earlier []string
 

@@ -61,7 +61,7 @@ func newGuard(limit time.Duration) (_ *guard, theirs []*os.File, err error) {
 		if err != nil {
 			return nil, theirs, err
 		}
-		*p.f = r
+		*p.f = os.NewFile(uintptr(r), p.name)
 		theirs = append(theirs, os.NewFile(uintptr(w), p.name))
 	}
 	return g, theirs, nil

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"sync"
 	"time"
@@ -39,22 +40,29 @@ type link struct {
 // ends at once has ended by then.
 func (k *spawner) launch(ctx context.Context, p *Process, program, dir string) error {
 	var fds []int
+	var copied []outputPipe
+	defer func() { // unless the process runs on, and has taken them
+		for _, out := range copied {
+			out.drain()
+			unix.Close(out.fd)
+		}
+	}()
 	for _, out := range []struct {
 		name string
-		file *os.File
+		to   io.Writer
 		ours **os.File
 	}{{"stdout", p.spec.Stdout, &p.Stdout}, {"stderr", p.spec.Stderr, &p.Stderr}} {
-		if out.file != nil {
-			fds = append(fds, int(out.file.Fd()))
-			continue
-		}
 		r, w, err := pipe(out.name)
 		if err != nil {
 			return err
 		}
 		defer unix.Close(w)
-		*out.ours = r
 		fds = append(fds, w)
+		if out.to == nil {
+			*out.ours = os.NewFile(uintptr(r), out.name)
+		} else {
+			copied = append(copied, outputPipe{r, out.to})
+		}
 	}
 	if p.spec.Stdin != nil {
 		in, err := duplicate(p.spec.Stdin)
@@ -102,9 +110,12 @@ func (k *spawner) launch(ctx context.Context, p *Process, program, dir string) e
 		g.reading.Unlock()
 		return p.link.refusal
 	}
-	if p.Stdout != nil || p.Stderr != nil {
-		p.link.grow = time.AfterFunc(pipeAge, func() { k.grow(p) })
+	pipes := []*os.File{p.Stdout, p.Stderr}
+	for _, out := range copied {
+		pipes = append(pipes, out.copyUntilDone(p))
 	}
+	copied = nil
+	p.link.grow = time.AfterFunc(pipeAge, func() { k.grow(p, pipes) })
 	k.wg.Go(func() { k.follow(g, p) })
 	if p.spec.Memory > 0 {
 		k.wg.Go(func() { k.watch(p, g.cmd.Process.Pid, group) })
@@ -176,13 +187,13 @@ func (k *spawner) kill(p *Process, grace time.Duration) {
 }
 
 // grow gives a worker that still runs bigger pipes.
-func (k *spawner) grow(p *Process) {
+func (k *spawner) grow(p *Process, pipes []*os.File) {
 	select {
 	case <-p.done:
 		return
 	default:
 	}
-	for _, f := range []*os.File{p.Stdout, p.Stderr} {
+	for _, f := range pipes {
 		if f == nil {
 			continue
 		}
@@ -193,15 +204,56 @@ func (k *spawner) grow(p *Process) {
 	}
 }
 
-// pipe makes a pipe with a pollable read end for us and a blocking write end
+// pipe makes a pipe with a non-blocking read end for us and a blocking write end
 // for a child.
-func pipe(name string) (*os.File, int, error) {
+func pipe(name string) (r, w int, err error) {
 	var fd [2]int
 	if err := unix.Pipe2(fd[:], unix.O_CLOEXEC|unix.O_NONBLOCK); err != nil {
-		return nil, -1, fmt.Errorf("make %s pipe: %w", name, err)
+		return -1, -1, fmt.Errorf("make %s pipe: %w", name, err)
 	}
 	unix.FcntlInt(uintptr(fd[1]), unix.F_SETFL, 0) //nolint:errcheck // cannot fail on a descriptor of ours
-	return os.NewFile(uintptr(fd[0]), name), fd[1], nil
+	return fd[0], fd[1], nil
+}
+
+// An outputPipe is the read end of a pipe, and the writer that its data is copied to. A process
+// that ends before its start is reported needs only drain, without a goroutine or the poller.
+type outputPipe struct {
+	fd int
+	to io.Writer
+}
+
+var drainBuffers = sync.Pool{New: func() any { return new([pipeMin]byte) }}
+
+// drain copies the data that is in the pipe after the process has ended. It does not wait for the
+// end of the file, because an unrelated process may have received the write end.
+func (o outputPipe) drain() {
+	buf := drainBuffers.Get().(*[pipeMin]byte)
+	defer drainBuffers.Put(buf)
+	left, err := unix.IoctlGetInt(o.fd, unix.TIOCINQ)
+	for err == nil && left > 0 {
+		var n int
+		if n, err = unix.Read(o.fd, buf[:]); n <= 0 {
+			return
+		}
+		left -= n
+		_, err = o.to.Write(buf[:n])
+	}
+}
+
+// copyUntilDone copies the output of a running process, and closes the returned file afterwards.
+func (o outputPipe) copyUntilDone(p *Process) *os.File {
+	f := os.NewFile(uintptr(o.fd), "output")
+	p.copying.Go(func() {
+		<-p.done
+		f.SetReadDeadline(time.Now()) //nolint:errcheck // it is closed if the copy has ended
+	})
+	p.copying.Go(func() {
+		defer f.Close()
+		if _, err := io.Copy(o.to, f); errors.Is(err, os.ErrDeadlineExceeded) {
+			o.drain()
+		}
+	})
+	return f
 }
 
 // duplicate makes a descriptor for a child, which expects that it blocks.

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"slices"
@@ -41,7 +42,7 @@ func (k *spawner) ready(int) error { return nil }
 func (k *spawner) setBatch(bool) {}
 
 func (k *spawner) launch(_ context.Context, p *Process, program, dir string) error {
-	outputs := []*os.File{p.spec.Stdout, p.spec.Stderr}
+	outputs := []io.Writer{p.spec.Stdout, p.spec.Stderr}
 	for i, ours := range []**os.File{&p.Stdout, &p.Stderr} {
 		if outputs[i] == nil {
 			r, w, err := os.Pipe()
@@ -53,6 +54,7 @@ func (k *spawner) launch(_ context.Context, p *Process, program, dir string) err
 		}
 	}
 	cmd := &exec.Cmd{Path: program, Args: p.spec.Argv, Env: slices.Concat(p.spec.Common, p.spec.Env), Dir: dir, Stdout: outputs[0], Stderr: outputs[1]}
+	cmd.WaitDelay = time.Second // for descendants that hold an output pipe open
 	if p.spec.Stdin != nil {
 		cmd.Stdin = p.spec.Stdin
 	}
@@ -83,7 +85,7 @@ func (k *spawner) wait(p *Process) {
 	l.mu.Unlock()
 	var ee *exec.ExitError
 	switch {
-	case err == nil:
+	case err == nil, errors.Is(err, exec.ErrWaitDelay):
 	case errors.As(err, &ee):
 		e.Code = ee.ExitCode()
 		if ws, ok := ee.Sys().(syscall.WaitStatus); ok && ws.Signaled() {

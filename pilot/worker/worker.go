@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"os"
 	"sync"
@@ -107,9 +108,10 @@ type Spec struct {
 	// Stdin is the standard input, /dev/null if nil. It stays the caller's,
 	// who may close it once Start has returned; a pipe is made to block.
 	Stdin *os.File
-	// Stdout and Stderr are files that take what the worker prints; each stays the caller's, as
-	// Stdin does. Nil makes a pipe, which the [Process] has the other end of.
-	Stdout, Stderr *os.File
+	// Stdout and Stderr receive the worker's output. The worker always writes to pipes. If a
+	// writer is nil, the caller reads the pipe itself, see [Process]. Otherwise all output has been
+	// written when [Process.Exit] returns. A failed write closes the pipe.
+	Stdout, Stderr io.Writer
 	// Memory is how many bytes all processes of the worker may have together. One that has
 	// more is ended; see Exit.OverMemory. 0 is no limit. Where we may make control groups the
 	// kernel holds it; files that the worker makes in memory (tmpfs) count there too.
@@ -165,7 +167,7 @@ func (e Exit) String() string {
 // Process is a worker that was started. Its methods may be called from any
 // goroutine.
 type Process struct {
-	// Stdout and Stderr are the read ends of the worker's output; nil where that goes into a file.
+	// Stdout and Stderr are the read ends of the worker's output; nil where the [Spec] has a writer.
 	// They accept deadlines. The caller must read them, or the worker will block, and must
 	// close them. After Done both are at end of file as soon as what is in the
 	// pipe has been read, unless Exit.Left is not zero or the worker handed
@@ -173,6 +175,8 @@ type Process struct {
 	Stdout, Stderr *os.File
 	// Sandbox is where the worker runs. It stays until the caller removes it.
 	Sandbox *Sandbox
+
+	copying sync.WaitGroup // goroutines that copy output to the writers of spec
 
 	spec Spec
 	pid  int
@@ -200,6 +204,7 @@ func (p *Process) Done() <-chan struct{} { return p.done }
 // Exit waits for Done and says how the worker ended.
 func (p *Process) Exit() Exit {
 	<-p.done
+	p.copying.Wait()
 	return p.exit
 }
 

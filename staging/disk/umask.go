@@ -130,30 +130,3 @@ func (u Umask) MkdirAll(dir Dir, name string, perm fs.FileMode) error {
 	}
 	return nil
 }
-
-// LimitTree applies [Umask.Limit] to everything below the directory at path. It
-// follows no link. It calls limited with the relative path and the old mode of
-// each regular file that it changes.
-func (u Umask) LimitTree(path string, limited func(name string, mode fs.FileMode)) error {
-	return filepath.WalkDir(path, func(name string, e fs.DirEntry, err error) error {
-		if err != nil || name == path || !e.IsDir() && !e.Type().IsRegular() {
-			return err
-		}
-		info, err := e.Info()
-		if err != nil {
-			return err
-		}
-		old := info.Mode() &^ fs.ModeType
-		mode := u.Limit(old)
-		if e.IsDir() {
-			mode |= 0o700 | old&fs.ModeSetgid
-		}
-		if mode == old {
-			return nil
-		}
-		if !e.IsDir() {
-			limited(name[len(path)+1:], old)
-		}
-		return os.Chmod(name, mode)
-	})
-}

@@ -15,9 +15,9 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/sweep"
 )
 
-// TestTakeTasks: tasks of several bundles get one place, with their packed outputs, and no
+// TestPark: workers and tasks of a job get one place, with their packed outputs, and no
 // later agent removes it before the lease is over.
-func TestTakeTasks(t *testing.T) {
+func TestPark(t *testing.T) {
 	const session = "abcd2345"
 	base := filepath.Join(t.TempDir(), "base")
 	dir, err := sessiondir.Enter(base, session)
@@ -32,9 +32,16 @@ func TestTakeTasks(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(bundle, sweep.PackName), packed, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if place, err = results.TakeTasks(bundle, &wire.Stay{Lease: time.Hour, Tasks: []wire.TaskNumber{{Index: index, Number: 10 + index}}}); err != nil {
+		if place, err = results.Park(sessiondir.Folder(bundle), &wire.Stay{Lease: time.Hour, Tasks: []wire.TaskNumber{{Index: index, Number: 10 + index}}}); err != nil {
 			t.Fatal(err)
 		}
+	}
+	worker := t.TempDir()
+	if err := os.WriteFile(filepath.Join(worker, "result"), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := results.Park(sessiondir.Folder(worker), &wire.Stay{Lease: time.Hour, Worker: &wire.Attempt{Rank: 3, Attempt: 1}}); err != nil {
+		t.Fatal(err)
 	}
 	if err := dir.Leave(); err != nil {
 		t.Fatal(err)
@@ -43,12 +50,12 @@ func TestTakeTasks(t *testing.T) {
 		t.Errorf("the next agent removed %q: %v", removed, err)
 	}
 	got, _ := fs.Glob(os.DirFS(place), "*/*")
-	if want := []string{"task-10/stdout", "task-11/stdout"}; !slices.Equal(got, want) {
+	if want := []string{"task-10/stdout", "task-11/stdout", "worker-3-1/result"}; !slices.Equal(got, want) {
 		t.Errorf("%s has %q, want %q", place, got, want)
 	}
-	for path, want := range map[string]bool{place: true, "/home/me/x": false, "/results-abcd2345/../tasks-abcd2345": false} {
-		if got := sessiondir.IsTasksPlace(path, session); got != want {
-			t.Errorf("IsTasksPlace(%q) = %v", path, got)
+	for path, want := range map[string]bool{place: true, "/home/me/x": false, "/results-abcd2345/../parked-abcd2345": false} {
+		if got := sessiondir.IsPlace(path, session); got != want {
+			t.Errorf("IsPlace(%q) = %v", path, got)
 		}
 	}
 }

@@ -14,25 +14,32 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/sweep"
 )
 
-// IsTasksPlace reports whether [Results.TakeTasks] can have returned a path in a session. The
-// directory above such a path has the lease, and holds nothing else.
-func IsTasksPlace(place string, session wire.SessionID) bool {
+// IsPlace reports whether [Results.Park] can have returned a path in a session. The parent
+// directory of such a path has the lease, and contains nothing else.
+func IsPlace(place string, session wire.SessionID) bool {
 	place = filepath.ToSlash(place)
-	return place == path.Clean(place) && path.Base(place) == tasksPrefix+string(session) &&
+	return place == path.Clean(place) && path.Base(place) == placePrefix+string(session) &&
 		path.Base(path.Dir(path.Dir(place))) == resultsPrefix+string(session)
 }
 
-const tasksPrefix = "tasks-"
+const placePrefix = "parked-"
 
-// TakeTasks moves results of tasks from the directory of their bundle to where they stay, and
-// returns that place. There each task has a directory "task-NUMBER", as it would at home. All
-// bundles of a job have the place and the lease of the first one.
-func (s *Results) TakeTasks(bundle string, m *wire.Stay) (place string, err error) {
+// WorkerName returns the name of a worker's directory in the place that [Results.Park] returns.
+func WorkerName(a wire.Attempt) string { return fmt.Sprintf("worker-%d-%d", a.Rank, a.Attempt) }
+
+// Park moves a result set from the directory of a worker or of a bundle to the place of its job,
+// and returns that place. There a worker has the directory [WorkerName], and a task the directory
+// "task-NUMBER". All sets of a job share the place and the lease of the first set.
+func (s *Results) Park(from Movable, m *wire.Stay) (place string, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if place, err = s.tasksPlace(m); err != nil {
+	if place, err = s.place(m); err != nil {
 		return "", err
 	}
+	if m.Worker != nil {
+		return place, from.MoveTo(filepath.Join(place, WorkerName(*m.Worker)))
+	}
+	bundle := from.Path()
 	if err := unpackOutputs(bundle); err != nil {
 		return "", err
 	}
@@ -51,13 +58,13 @@ func (s *Results) TakeTasks(bundle string, m *wire.Stay) (place string, err erro
 
 func indexName(index uint32) string { return strconv.FormatUint(uint64(index), 10) }
 
-// tasksPlace makes the place of a job's tasks, once. It lies inside the directory that has the
-// lease, whose modification time must not change when tasks are added.
-func (s *Results) tasksPlace(m *wire.Stay) (string, error) {
+// place makes the place of a job's results, once. It lies inside the directory that has the
+// lease, because the modification time of that directory must not change when results are added.
+func (s *Results) place(m *wire.Stay) (string, error) {
 	if place, ok := s.places[m.Job]; ok {
 		return place, scratch.CheckDir(place)
 	}
-	outer, inner := s.own("sweep-"+m.Job.Short()), tasksPrefix+s.session
+	outer, inner := s.own("job-"+m.Job.Short()), placePrefix+s.session
 	if err := os.MkdirAll(filepath.Join(outer, inner), 0o700); err != nil {
 		return "", err
 	}

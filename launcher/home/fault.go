@@ -1,0 +1,119 @@
+package home
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/words"
+	"github.com/zorilla-grid/zorilla/pilot/worker"
+	"github.com/zorilla-grid/zorilla/staging"
+)
+
+// Times of waiting for home.
+const (
+	firstPause   = time.Second // before the second try to write results; it doubles
+	longestPause = 30 * time.Second
+)
+
+// A Fault is what keeps this machine from taking results. It is told once for all
+// workers; their results wait where they are.
+type Fault struct {
+	events *runs.Emitter
+	dir    string
+	gone   func() bool // the directory was removed, which is told elsewhere
+
+	mu      sync.Mutex
+	told    bool
+	waiting int           // workers
+	leave   chan struct{} // closed when nobody is to wait any more
+}
+
+// DiskReason is what the system said when something could not be written here.
+func DiskReason(err error) string {
+	if e, ok := errors.AsType[*fs.PathError](err); ok {
+		return e.Err.Error()
+	}
+	if e, ok := errors.AsType[*os.LinkError](err); ok {
+		return e.Err.Error()
+	}
+	return words.OneLine(err)
+}
+
+// Retry calls write until it returns an error that does not match [staging.ErrHome], or nil. After
+// a failure it warns the user, and waits until the disk has room for the number of bytes that write
+// returned. It gives up, and returns the last error, if the run is interrupted or ctx ends.
+func (h *Fault) Retry(ctx context.Context, write func() (need int64, err error)) error {
+	for pause := firstPause; ; pause = min(2*pause, longestPause) {
+		need, err := write()
+		if err == nil {
+			h.over()
+		}
+		if !errors.Is(err, staging.ErrHome) || ctx.Err() != nil || !h.wait(ctx, err, need, pause) {
+			return err
+		}
+	}
+}
+
+// wait tells of a fault and waits before another try, until there is room for need bytes.
+// It reports whether another try is wanted.
+func (h *Fault) wait(ctx context.Context, err error, need int64, pause time.Duration) bool {
+	if h.gone() {
+		return false
+	}
+	h.mu.Lock()
+	h.waiting++
+	if !h.told {
+		h.told = true
+		h.events.Emit(runs.Warned{Text: fmt.Sprintf("results cannot be written to %s: %s; they wait where they are, the program is not run again; "+
+			"make room, or interrupt the run to leave them there", h.dir, DiskReason(err))})
+	}
+	h.mu.Unlock()
+	defer func() {
+		h.mu.Lock()
+		h.waiting--
+		h.mu.Unlock()
+	}()
+	timer := time.NewTimer(pause)
+	defer timer.Stop()
+	for {
+		select {
+		case <-timer.C:
+			free, err := worker.DiskFree(h.dir)
+			if err != nil || free >= need {
+				return true
+			}
+			timer.Reset(firstPause)
+		case <-h.leave:
+			return false
+		case <-ctx.Done():
+			return false
+		}
+	}
+}
+
+// over tells that results can be written again, once nobody waits.
+func (h *Fault) over() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.told && h.waiting == 0 {
+		h.told = false
+		h.events.Emit(runs.Warned{Text: "results can be written again"})
+	}
+}
+
+// StayNow has results that wait for home stay where they are, from now on.
+func (h *Fault) StayNow() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	select {
+	case <-h.leave:
+	default:
+		close(h.leave)
+	}
+}

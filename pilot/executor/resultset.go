@@ -1,0 +1,174 @@
+package executor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/sessiondir"
+	"github.com/zorilla-grid/zorilla/staging"
+)
+
+// A resultSet holds the output files of one worker, or of the tasks in one bundle. Both have the
+// same life: the pilot offers the set, and withdraws it when the launcher has it on its disk. Before
+// that, the set may be handed over to a hub, or parked on a host.
+type resultSet struct {
+	x      *Executor
+	job    wire.JobID
+	log    *slog.Logger
+	ctx    context.Context // ends when the set is withdrawn
+	cancel context.CancelFunc
+
+	// These are set before the core learns of the set, and do not change afterwards.
+	dir   sessiondir.Movable // contains the files; nil if there is no directory
+	files *staging.Collected // nil if there are no files
+}
+
+func (x *Executor) newResultSet(ctx context.Context, job wire.JobID, log *slog.Logger) *resultSet {
+	r := &resultSet{x: x, job: job, log: log}
+	r.ctx, r.cancel = context.WithCancel(ctx)
+	return r
+}
+
+// offer lets the launcher and the site's hub fetch the files, and returns the name of their set.
+func (r *resultSet) offer(files *staging.Collected) staging.Name {
+	r.files = files
+	r.x.Agent.Library().Add(r.job, files.Set)
+	return files.Set.Name()
+}
+
+// withdraw ends the offer and any handover. The caller removes the files.
+func (r *resultSet) withdraw() {
+	r.cancel()
+	if r.files != nil {
+		r.x.Agent.Library().Remove(r.job, r.files.Set)
+	}
+}
+
+// room returns how many bytes the set takes on a hub, with its manifests.
+func (r *resultSet) room() int64 {
+	if r.files == nil {
+		return 0
+	}
+	set := r.files.Set
+	return set.Stored() + set.Stored()/64 + int64(set.Len())*512 + 1<<20
+}
+
+// unsentWarning returns the warning about an output file that cannot be sent.
+func unsentWarning(s staging.Skipped) string {
+	name := s.Name
+	if len(name) > 200 {
+		name = name[:100] + "..." + name[len(name)-80:]
+	}
+	return fmt.Sprintf("%q cannot be sent: %s %s", name, s.Reason, s.Detail)
+}
+
+// unmatchedWarning returns the warning about a pattern of --output that matches no output file.
+func unmatchedWarning(pattern string) string {
+	return fmt.Sprintf("--output %s matches no file", pattern)
+}
+
+// Pauses between tries to hand over a result set.
+const (
+	handoverFirst = time.Second // doubles after each try
+	handoverMost  = 10 * time.Second
+)
+
+// handOver gives the set to a hub, and reports whether the hub has it. It retries until the set is
+// withdrawn. The caller sets the worker or the bundle of m. The outputs follow m on the stream.
+func (r *resultSet) handOver(h core.Handover, m *wire.Handover, outputs []*output) bool {
+	m.Job = r.job
+	m.Epoch = h.Epoch
+	m.Primary = h.Primary
+	m.Lease = h.Lease
+	m.Room = r.room()
+	for wait := handoverFirst; r.ctx.Err() == nil; wait = min(2*wait, handoverMost) {
+		err := r.tryHandOver(h.Hub, m, outputs)
+		if err == nil {
+			return true
+		}
+		r.log.Warn("the hub does not have the results yet", "error", err)
+		select {
+		case <-time.After(wait):
+		case <-r.ctx.Done():
+		}
+	}
+	return false
+}
+
+func (r *resultSet) tryHandOver(hub wire.NodeID, m *wire.Handover, outputs []*output) error {
+	s, err := r.x.Agent.OpenStream(r.ctx, hub, wire.StreamHandover)
+	if err != nil {
+		return err
+	}
+	defer s.Close()
+	defer context.AfterFunc(r.ctx, func() { s.Close() })()
+	if err := wire.WriteFrame(s, m); err != nil {
+		return err
+	}
+	for _, o := range outputs {
+		if err := o.spool.HandOver(s); err != nil {
+			return err
+		}
+	}
+	answer, err := wire.ReadAs[*wire.Accepted](s, 0)
+	if err != nil {
+		return err
+	}
+	if answer.Error != "" {
+		return errors.New("the hub does not take it: " + answer.Error)
+	}
+	return nil
+}
+
+// Stay parks a result set that the launcher cannot store. A pilot in a queue gives the set to its
+// hub, because the user cannot log in to a compute node after the job has ended. The set is parked
+// on this host if the hub refuses it, or if it has files that cannot be sent.
+func (x *Executor) Stay(ctx context.Context, from wire.NodeID, m *wire.Stay) (wire.Stayed, error) {
+	var (
+		set     *resultSet
+		hub     wire.NodeID
+		refused error
+	)
+	err := x.Agent.Call(ctx, func(_ time.Duration, n *core.Node) {
+		hub, refused = n.MayStay(from, m)
+		set = x.findResultSet(m)
+	})
+	switch {
+	case err != nil:
+		return wire.Stayed{}, err
+	case refused != nil:
+		return wire.Stayed{}, refused
+	case set == nil || set.dir == nil:
+		return wire.Stayed{}, errors.New("result files not found on this host")
+	}
+	if !hub.IsZero() && set.files != nil && set.files.Lost == 0 {
+		m.Room = set.room()
+		answer, err := x.Agent.AskToStay(ctx, hub, m)
+		if err == nil {
+			return answer, nil
+		}
+		set.log.Warn("the hub does not park the results", "error", err)
+	}
+	place, err := x.results.Park(set.dir, m)
+	return wire.Stayed{Place: place}, err
+}
+
+// findResultSet returns the set that a request names, or nil. It is called on the agent's loop.
+func (x *Executor) findResultSet(m *wire.Stay) *resultSet {
+	if m.Worker == nil {
+		if s := x.tasks[m.Job]; s != nil {
+			return s.results.find(m.Bundle)
+		}
+		return nil
+	}
+	t := x.attempts[wire.Key{Job: m.Job, Rank: m.Worker.Rank, Attempt: m.Worker.Attempt}]
+	if t == nil || !t.collected.Load() {
+		return nil
+	}
+	return t.results
+}
