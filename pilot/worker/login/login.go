@@ -40,7 +40,10 @@ const (
 )
 
 // Shells are the shells of a process that asks. The zero value is good.
-type Shells struct{ running sync.WaitGroup }
+type Shells struct {
+	running sync.WaitGroup
+	shell   string // replaces the user's login shell in tests
+}
 
 // Wait waits until all of them have ended, those too whose answer was there or nobody waits
 // for any more. It takes some seconds at most when the contexts that they were given are over.
@@ -54,7 +57,10 @@ func (s *Shells) Environment(ctx context.Context, base []string) ([]string, erro
 	if runtime.GOOS == "windows" {
 		return base, nil
 	}
-	shell := userShell(ctx)
+	shell := s.shell
+	if shell == "" {
+		shell = userShell(ctx)
+	}
 	start := append(slices.Clone(base), Variable+"=1", "SHELL="+shell)
 	if lookup(base, "TERM") == "" {
 		start = append(start, "TERM=dumb")

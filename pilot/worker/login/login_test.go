@@ -69,7 +69,7 @@ trap 'echo bye; sleep 1000' EXIT
 
 // shells are those of a test, which ends when they have.
 func shells(t *testing.T) *login.Shells {
-	s := new(login.Shells)
+	s := login.Bash()
 	t.Cleanup(s.Wait)
 	return s
 }
@@ -182,7 +182,7 @@ func TestStartFilesEndInOrder(t *testing.T) {
 	})
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	asked := new(login.Shells)
+	asked := login.Bash()
 	var asking sync.WaitGroup
 	asking.Go(func() {
 		if _, err := asked.Environment(ctx, base); err == nil {
@@ -206,7 +206,7 @@ func TestStartFilesAreNotInterrupted(t *testing.T) {
 	t.Parallel()
 	dir, base := home(t, delicate)
 	ctx, cancel := context.WithCancel(t.Context())
-	asked, given := new(login.Shells), make(chan struct{})
+	asked, given := login.Bash(), make(chan struct{})
 	go func() { asked.Environment(ctx, base); close(given) }()
 	until(t, "the shell reads its start file", func() bool { return exists(dir, "asked") })
 	cancel()
@@ -221,7 +221,7 @@ func TestStartFilesAreNotInterrupted(t *testing.T) {
 func TestKilledWhileAsking(t *testing.T) {
 	const variable = "ZORILLA_TEST_HOME"
 	if dir := os.Getenv(variable); dir != "" {
-		new(login.Shells).Environment(t.Context(), []string{"HOME=" + dir, "PATH=/usr/bin:/bin"})
+		login.Bash().Environment(t.Context(), []string{"HOME=" + dir, "PATH=/usr/bin:/bin"})
 		return
 	}
 	t.Parallel()
