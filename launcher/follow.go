@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/checkpoints"
@@ -18,7 +19,9 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/replica"
 	"github.com/zorilla-grid/zorilla/staging/glob"
+	"github.com/zorilla-grid/zorilla/staging/watch"
 )
 
 // followed is what a job has here of files that are sent while its programs run.
@@ -26,6 +29,11 @@ type followed struct {
 	preview     *inplace.Preview // nil without --live and --out .
 	layout      checkpoints.Layout
 	toldOfFiles words.Once
+	secret      wire.Secret // see [checkpoints.Config]
+
+	// carried has each [wire.Attempt] whose predecessor's files are taken care of: they were
+	// handed over as a whole, or moved aside.
+	carried sync.Map
 }
 
 // checkFollowed checks the globs of these files, and has them count from where the program starts, too.
@@ -49,23 +57,47 @@ func (job *Job) checkFollowed() error {
 
 // follow prepares for these files. It is the loop's own.
 func (j *jobRun) follow() error {
-	liveGlobs, err := glob.ParseList(j.job.Live)
+	if len(j.job.Live)+len(j.job.Checkpoint) == 0 {
+		return nil
+	}
+	allows, err := watch.Previewed(j.job.Live, j.job.Outputs, j.job.Checkpoint)
+	if err != nil {
+		return err
+	}
+	liveGlobs, _ := glob.ParseList(j.job.Live) // Previewed has parsed them
 	if len(liveGlobs) > 0 {
 		j.preview = j.inPlace.Preview()
-		j.home.Live = live.New(live.Config{Out: j.out.Root, Umask: j.job.Umask, Name: j.dirOf, Tasks: j.sweep != nil, Globs: liveGlobs,
-			Node: j.session.Replicas, Seen: &j.sink.Seen, Room: j.sink.Room, Changed: j.preview.Show})
 	}
-	if err != nil || len(j.job.Checkpoint) == 0 {
-		return err
+	j.home.Live = live.New(live.Config{
+		Out:    j.out.Root,
+		Umask:  j.job.Umask,
+		Name:   j.dirOf,
+		Tasks:  j.sweep != nil,
+		Allows: allows,
+		Node:   j.session.Replicas,
+		Seen:   &j.sink.Seen,
+		Room:   j.sink.Room,
+		Changed: func(dir string, names []string) {
+			j.preview.Show(dir, slices.DeleteFunc(slices.Clone(names), func(name string) bool {
+				return !liveGlobs.Match(name) && !liveGlobs.Match(strings.TrimSuffix(name, ".file")) // "stdout" has that suffix here
+			}))
+		},
+	})
+	if len(j.job.Checkpoint) == 0 {
+		return nil
 	}
 	cfg := checkpoints.Config{Name: j.dirOf, Node: j.session.Replicas, Local: j.session.SitesThat((*sites.Site).Local), KeepData: j.session.KeepData(), Emit: j.events.Emit, Warn: j.warnOfFiles}
 	cfg.Peers = func(ctx context.Context) []wire.Peer { return askNode(ctx, j.session, (*core.Node).Peers) }
-	cfg.Out, cfg.Again, cfg.Lease = j.out.Root, j.job.Again != "", j.session.depotLease
+	cfg.Out, cfg.Lease = j.out.Root, j.session.depotLease
 	cfg.Umask = j.job.Umask
 	if j.sweep == nil {
 		cfg.Ranks = j.job.Workers
 	} else {
 		cfg.Tasks = j.job.Sweep.Count()
+	}
+	cfg.Secret, cfg.Sites = j.secret, sites.Names(j.session.Sites)
+	if j.job.Again != "" {
+		cfg.Earlier = &checkpoints.Earlier{TakenOver: j.job.Resume, Index: j.job.Sweep.Index, Done: j.sweep.isDone}
 	}
 	if cfg.Globs, err = glob.ParseList(j.job.Checkpoint); err == nil {
 		j.home.Checkpoints = checkpoints.New(j.work, cfg)
@@ -116,7 +148,11 @@ func (s *Session) answerVersions(ctx context.Context, from transport.Peer, m wir
 	switch m := m.(type) {
 	case *wire.CheckpointWanted:
 		if j := s.jobOf(m.Job); j != nil && running(m.Job, m.Of) && j.home.Checkpoints != nil {
-			return j.home.Checkpoints.Wanted(ctx, pilot, m)
+			reply, err = j.home.Checkpoints.Wanted(ctx, pilot, m)
+			if !reply.Version.Root.IsZero() {
+				j.keepEarlierStart(m.Of)
+			}
+			return reply, err
 		}
 	case *wire.DepotsWanted:
 		if j := s.jobOf(m.Job); j != nil && running(m.Job, m.Of) && j.home.Checkpoints != nil {
@@ -142,7 +178,7 @@ func (s *Session) answerVersions(ctx context.Context, from transport.Peer, m wir
 		}
 		return reply, err
 	}
-	return reply, errors.New("this node runs no such attempt")
+	return reply, replica.ErrUnknownAttempt
 }
 
 // endFollowing leaves in the output directory what is here of programs that have no result.
@@ -154,6 +190,11 @@ func (j *jobRun) endFollowing() {
 	}
 	if dirs := j.home.Live.Close(); len(dirs) > 0 {
 		j.events.Emit(runs.Warned{Text: "these have live files only, and no result: " + words.Shortened(strings.Join(dirs, ", "), maxTold)})
+	}
+	if j.job.Again != "" {
+		if err := live.Tidy(j.out.Root, j.sweep.isDoneDir); err != nil {
+			j.session.Log.Warn("live files of an earlier launcher not removed", "error", err)
+		}
 	}
 	if err := j.preview.Close(); err != nil {
 		j.session.Log.Warn("state of the run", "error", err)

@@ -105,6 +105,7 @@ func (s *Session) newJob(want Job, opts Options) *jobRun {
 	j := &jobRun{session: s, name: string(s.ID), opts: opts, job: want, began: time.Now(), ended: make(chan core.JobEnded, 1), wishes: newWishes(),
 		lost: make(map[uint32]wire.ExitReason), pilots: make(map[wire.NodeID]wire.Peer)}
 	rand.Read(j.jobID[:])
+	rand.Read(j.secret[:])
 	return j
 }
 

@@ -122,7 +122,9 @@ func (j *jobRun) spec(set *staging.Set) job.Spec {
 		Checkpoint: want.Checkpoint,
 	}
 	p.Network = want.network(len(j.session.Sites))
-	if want.Again != "" {
+	if want.Resume && len(want.Checkpoint) > 0 { // hubs may have some, too
+		p.ResumeBelow = uint32(want.Sweep.Count())
+	} else if want.Again != "" {
 		p.ResumeBelow = checkpoints.ResumeBelow(j.out.Root, want.Sweep.Index)
 	}
 	if want.Packages != nil {

@@ -84,6 +84,7 @@ func (j takenRun) reopen(ctx context.Context) (err error) {
 	}
 	saved := s.Keys.Sweeps[j.name]
 	j.jobID, j.job.Env, j.job.Stdin, j.job.StdinFrom = saved.Job, saved.Env, saved.Stdin, nil
+	j.secret = saved.Secret
 	j.record, j.events = s.Run, s.Events
 	if j.words, err = j.job.words(); err == nil && j.opts.Killed != nil {
 		if j.record, err = s.State.TakeOver(j.name); err == nil {

@@ -97,7 +97,7 @@ func (j *jobRun) worker(e core.WorkerChanged) {
 		if j.job.Once != nil && len(j.job.Checkpoint) > 0 && j.layout.Granted(e.Key.Rank, e.Peer.Site, e.Peer.Name) {
 			j.warnOfFiles(e.Key.Rank, checkpoints.LayoutChanged)
 		}
-		if !e.From.Root.IsZero() {
+		if !e.From.Root.IsZero() || e.Key.Attempt > 1 && j.sweep == nil && j.home.Checkpoints.Has(e.Key.Rank) {
 			if err := j.out.SetAside(int(e.Key.Rank), e.Key.Attempt-1); err != nil {
 				j.session.Log.Warn("output of an earlier start", "rank", e.Key.Rank, "error", err)
 			}
@@ -169,6 +169,12 @@ func (j *jobRun) again(e core.WorkerChanged) {
 		return // its workers have nothing of their own: tasks that were lost run again
 	}
 	savedAt := j.sink.Saves.Site(e.Key.Rank)
+	if j.sink.Saves.Attempt(e.Key.Rank) == e.Key.Attempt-1 {
+		j.carried.Store(wire.Attempt{Rank: e.Key.Rank, Attempt: e.Key.Attempt}, true)
+	}
+	if savedAt != "" && e.From.Root.IsZero() && j.home.Checkpoints.Has(e.Key.Rank) {
+		j.keepSavedFiles(e.Key.Rank)
+	}
 	files, first := j.sink.Saves.Keep(e.Key.Rank, e.From.Root)
 	why := ""
 	switch j.lost[e.Key.Rank] {

@@ -70,8 +70,8 @@ that changes is named.
 
 --live brings files to where the end would put them, within seconds: whole when the program
 has closed or renamed them, and as they are once they have been open for 5 seconds, as logs
-are. They go when another attempt starts. With --out . scripts, programs and names that
-several workers have wait for the end.
+are. They go when another attempt begins anew. With --out . scripts, programs and names
+that several workers have wait for the end.
 
 --checkpoint names the files in which the program saves its state. A worker or task that
 starts again finds the newest complete set. A file counts once it was renamed into place, or
@@ -81,6 +81,7 @@ on from the newest step that each of them has, and find it there. Copies are mad
 machine is reachable; "zorilla ps" tells which step is safe. What is not done at the end
 has its last one in checkpoints/ of the output directory. The flag trusts the sites with
 these files: they are restored at any site, though they replace inputs only at their own.
+The logs and other files of the start before are kept in replaced/worker-0.start-1.
 
 --on-end runs once, for at most 10 minutes, also when the terminal was closed; after a
 crash "zorilla gc" runs it. It finds ZORILLA_RUN, ZORILLA_OUTCOME, ZORILLA_EXIT,

@@ -41,11 +41,17 @@ type point struct {
 	copies    [places]wire.Peer // zero: there is none
 	copying   [places]func()    // cancels; nil: nothing is being copied
 	failures  [places]int
+
+	// volatile is set while the copy at home is only in the store of this process: it is not
+	// yet in the output directory, and would not survive a crash.
+	volatile  bool
+	unwritten bool // writing it to the output directory has failed
 }
 
 func (p *point) at(where place) bool { return !p.copies[where].ID.IsZero() }
 func (p *point) atHome() bool        { return p.at(home) }
 func (p *point) safe() bool          { return p.at(home) || p.at(peer) }
+func (p *point) durable() bool       { return p.at(peer) || p.at(home) && !p.volatile }
 func (p *point) exists() bool        { return p.safe() || !p.origin.ID.IsZero() }
 
 // A unit is a rank or a task.
@@ -177,6 +183,12 @@ func (b *book) decide(u *unit) *point {
 	}
 	u.bound, u.start.decided, u.start.point = 0, true, p
 	b.drop(u, func(q *point) bool { return p == nil || q.order > p.order })
+	if first := orderOf(u.start.attempt, 0); u.start.attempt > 0 { // a launcher that takes over counts attempts anew
+		u.order = min(u.order, first)
+		for _, q := range u.points {
+			q.order = min(q.order, first)
+		}
+	}
 	return p
 }
 
@@ -215,8 +227,9 @@ func (b *book) prune(now time.Time) {
 		}
 	}
 	known, safe, atHome := b.best((*point).exists), b.best((*point).safe), b.best((*point).atHome)
+	durable := b.best((*point).durable)
 	for _, u := range b.units {
-		keep := []*point{known(u), safe(u), atHome(u), u.newest((*point).exists)}
+		keep := []*point{known(u), safe(u), atHome(u), durable(u), u.newest((*point).exists)}
 		if u.inGang {
 			ahead := slices.DeleteFunc(slices.Clone(u.points), func(p *point) bool {
 				return p.step <= slowest && (gang+b.done >= b.ranks || now.Sub(p.heard) > firstSave)

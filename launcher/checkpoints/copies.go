@@ -55,6 +55,7 @@ func (k *Keeper) run(ctx context.Context) {
 			k.mu.Lock()
 			k.peers = slices.DeleteFunc(peers, func(p wire.Peer) bool { return p.Role == wire.RoleLauncher || slices.Contains(k.Local, p.Site) })
 			slices.SortFunc(k.peers, func(a, b wire.Peer) int { return a.ID.Compare(b.ID) })
+			k.findDepots()
 			k.tell()
 			k.sendDrops(ctx)
 			k.mu.Unlock()
@@ -194,8 +195,11 @@ func (k *Keeper) copied(rank uint32, u *unit, p *point, to place, name wire.File
 			k.Warn(rank, fmt.Sprintf("checkpoints cannot be copied to %s: %s", cmp.Or(s.node.Site, "this machine"), words.OneLine(err)))
 		}
 	default:
-		if p.copies[to], s.failures = s.node, 0; to == peer {
+		p.copies[to], s.failures = s.node, 0
+		if to == peer {
 			p.encrypted = name
+		} else {
+			p.volatile = true
 		}
 		if to == home && p.at(peer) && u.order > p.order { // the link is too slow for every one: leave most of it free
 			s.notBefore = time.Now().Add(3 * took)
@@ -282,9 +286,9 @@ func (k *Keeper) Release(ctx context.Context) {
 	}
 }
 
-// tell tells what each unit would start with now, where that has changed.
+// tell reports the checkpoint of each unit that would survive a crash of this machine, where that has changed.
 func (k *Keeper) tell() {
-	best := k.best((*point).safe)
+	best := k.best((*point).durable)
 	for rank, u := range k.units {
 		if now := k.status(rank, best(u)); !now.Time.Equal(u.told.Time) || now.Home != u.told.Home || now.Site != u.told.Site {
 			u.told = now
@@ -296,7 +300,7 @@ func (k *Keeper) tell() {
 func (k *Keeper) status(rank uint32, p *point) runs.Checkpoint {
 	c := runs.Checkpoint{Of: k.Name(rank)}
 	if p != nil {
-		c.Time, c.Home, c.Site = p.heard, p.atHome(), p.copies[peer].Site
+		c.Time, c.Home, c.Site = p.heard, p.atHome() && !p.volatile, p.copies[peer].Site
 		if p.step != wire.NoStep {
 			c.Step = new(p.step)
 		}

@@ -38,11 +38,36 @@ type runner struct {
 // wallTime goes on while this machine sleeps.
 func wallTime() time.Time { return time.Now().Round(0) }
 
-// noteKey is known to one pilot only.
-func (k *Keeper) noteKey(pilot wire.NodeID) wire.Secret {
-	mac := hmac.New(sha256.New, k.notesKey[:])
-	mac.Write(pilot[:])
+// derive returns the key for a purpose.
+func derive(secret wire.Secret, purpose string) wire.Secret {
+	mac := hmac.New(sha256.New, secret[:])
+	mac.Write([]byte(purpose))
 	return wire.Secret(mac.Sum(nil))
+}
+
+// noteKey is known to one pilot only. It depends on the pilot's site, so a note proves where
+// its checkpoint was written, also to a keeper that has never met the pilot.
+func (k *Keeper) noteKey(pilot wire.NodeID, site string) wire.Secret {
+	return derive(k.notesKey, string(pilot[:])+site)
+}
+
+// openNote returns the note of a deposit, and the site of its author.
+func (k *Keeper) openNote(x wire.Deposited) (note replica.Note, site string, ok bool) {
+	for _, site := range k.Sites {
+		if note, err := replica.OpenNote(k.noteKey(x.From, site), x.Note); err == nil {
+			return note, site, true
+		}
+	}
+	return note, "", false
+}
+
+// findDepots adds the hubs that the launcher before this one may have used.
+func (k *Keeper) findDepots() {
+	for _, p := range k.peers {
+		if k.takenOver() && p.Role == wire.RoleHub && k.Lease(p.Site) > 0 && k.depots[p.ID] == nil {
+			k.depots[p.ID] = &depot{hub: p}
+		}
+	}
 }
 
 // Depots tells the pilot that runs an attempt where its checkpoints go while this machine is away: to a hub
@@ -69,11 +94,11 @@ func (k *Keeper) Depots(from wire.Peer, of wire.Attempt) *wire.Depots {
 			k.depots[p.ID] = &depot{hub: p}
 		}
 	}
-	return &wire.Depots{Ticket: k.depotTicket, Key: k.key, NoteKey: k.noteKey(from.ID), Hubs: k.addresses(hubs...), Own: k.Node.Endpoint.HubsOf(from.ID)}
+	return &wire.Depots{Ticket: k.depotTicket, Key: k.key, NoteKey: k.noteKey(from.ID, from.Site), Hubs: k.addresses(hubs...), Own: k.Node.Endpoint.HubsOf(from.ID)}
 }
 
 func (k *Keeper) runs(pilot wire.Peer, of wire.Attempt) {
-	if k.sites[pilot.ID] = pilot.Site; of.Attempt > k.runners[of.Rank].attempt {
+	if of.Attempt > k.runners[of.Rank].attempt {
 		k.runners[of.Rank] = runner{of.Attempt, pilot.ID}
 	}
 }
@@ -120,10 +145,13 @@ func (k *Keeper) watchDepot(ctx context.Context, d *depot) {
 // takeDeposit reports whether a deposit is of use. Tasks start while this machine is away, so of them it
 // believes a pilot of the job unless it knows better.
 func (k *Keeper) takeDeposit(hub wire.Peer, x wire.Deposited) bool {
-	note, err := replica.OpenNote(k.noteKey(x.From), x.Note)
+	note, site, ok := k.openNote(x)
 	m := &note.Checkpoint
 	last := k.runners[m.Of.Rank]
-	if err != nil || last != (runner{m.Of.Attempt, x.From}) && (int(m.Of.Rank) >= k.Tasks || m.Of.Attempt <= last.attempt) {
+	if !ok || last != (runner{m.Of.Attempt, x.From}) && (int(m.Of.Rank) >= k.Tasks || m.Of.Attempt <= last.attempt) {
+		return false
+	}
+	if k.Earlier != nil && k.Earlier.Done(m.Of.Rank) {
 		return false
 	}
 	u, p := k.unit(m.Of.Rank), k.tickets[m.Version.Ticket]
@@ -131,7 +159,7 @@ func (k *Keeper) takeDeposit(hub wire.Peer, x wire.Deposited) bool {
 	case u.start.decided && u.start.attempt > m.Of.Attempt, p == nil && len(u.points) >= maxPoints:
 		return false
 	case p == nil:
-		p = &point{name: m.Version, order: orderOf(m.Of.Attempt, m.Checkpoint), step: m.Step, site: k.sites[x.From], heard: time.Now()}
+		p = &point{name: m.Version, order: orderOf(m.Of.Attempt, m.Checkpoint), step: m.Step, site: site, heard: time.Now()}
 		k.tickets[p.name.Ticket] = p
 		k.add(m.Of.Rank, p)
 	case p.at(peer) && p.copies[peer].Role == wire.RoleHub && hub.Site == p.site:

@@ -13,4 +13,5 @@
 //
 // book.go decides, without I/O; keeper.go answers pilots; copies.go moves and drops; depots.go asks hubs;
 // output.go keeps checkpoints in the output directory, where a rerun finds them even if this process is killed.
+// A checkpoint counts as safe on this machine once it is on the disk there.
 package checkpoints

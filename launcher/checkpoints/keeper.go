@@ -3,7 +3,6 @@ package checkpoints
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"math"
@@ -36,9 +35,14 @@ const (
 
 // Config says of which job a [Keeper] has the checkpoints.
 type Config struct {
-	Ranks    int  // 0 for a sweep
-	Tasks    int  // of a sweep
-	Again    bool // it does the rest of an earlier run
+	Ranks int // 0 for a sweep
+	Tasks int // of a sweep
+	// Earlier is set for a sweep that does the rest of an earlier run, or takes it over.
+	Earlier *Earlier
+	// Secret is the source of all keys. A keeper that takes over needs that of the one before, to
+	// read what was deposited in between.
+	Secret   wire.Secret
+	Sites    []string // the names of all sites
 	Out      *os.Root
 	Umask    disk.Umask               // limits the modes of what is written to Out
 	Name     func(rank uint32) string // such as "worker-0"; in a sweep of a task, by its index
@@ -52,6 +56,13 @@ type Config struct {
 	Warn     func(rank uint32, text string)
 }
 
+// Earlier describes the run whose checkpoints a sweep continues from.
+type Earlier struct {
+	TakenOver bool                   // its pilots and hubs may still be there
+	Index     func(number int) int   // of the task with a number; -1 if there is none
+	Done      func(rank uint32) bool // the task's result is here
+}
+
 // A Keeper has the checkpoints of one job. It is safe for concurrent use. On nil the methods that
 // tell it of events do nothing.
 type Keeper struct {
@@ -59,6 +70,7 @@ type Keeper struct {
 	stop    context.CancelFunc
 	running sync.WaitGroup
 	wake    chan struct{} // holds one
+	urgent  chan struct{} // holds one: a pilot waits until its checkpoint is on the disk
 
 	key         wire.Secret // of the copies at peers
 	notesKey    wire.Secret // that those of the pilots' notes are made from
@@ -74,7 +86,6 @@ type Keeper struct {
 	dropping map[wire.NodeID]bool
 	depots   map[wire.NodeID]*depot
 	runners  map[uint32]runner
-	sites    map[wire.NodeID]string // of the runners
 	earlier  map[uint32]*earlier
 	reading  int               // of those
 	exported map[uint32]*point // what the output directory has; nil: of an earlier run, and not read
@@ -82,18 +93,21 @@ type Keeper struct {
 
 // New returns a keeper that works until Close.
 func New(ctx context.Context, cfg Config) *Keeper {
-	k := &Keeper{Config: cfg, wake: make(chan struct{}, 1), tickets: make(map[wire.Ticket]*point),
+	k := &Keeper{Config: cfg, wake: make(chan struct{}, 1), urgent: make(chan struct{}, 1), tickets: make(map[wire.Ticket]*point),
 		unwanted: make(map[wire.NodeID][]wire.Ticket), dropping: make(map[wire.NodeID]bool), depots: make(map[wire.NodeID]*depot),
-		runners: make(map[uint32]runner), sites: make(map[wire.NodeID]string), earlier: make(map[uint32]*earlier), exported: make(map[uint32]*point)}
-	rand.Read(k.key[:])
-	rand.Read(k.notesKey[:])
-	rand.Read(k.depotTicket[:])
+		runners: make(map[uint32]runner), earlier: make(map[uint32]*earlier), exported: make(map[uint32]*point)}
+	k.key, k.notesKey = derive(cfg.Secret, "copies"), derive(cfg.Secret, "notes")
+	ticket := derive(cfg.Secret, "depots")
+	copy(k.depotTicket[:], ticket[:])
 	k.book = book{ranks: cfg.Ranks, units: make(map[uint32]*unit), dropped: k.forget}
+	k.findEarlier()
 	ctx, k.stop = context.WithCancel(ctx)
 	k.running.Go(func() { k.run(ctx) })
 	k.running.Go(func() { k.keepExported(ctx) })
 	return k
 }
+
+func (k *Keeper) takenOver() bool { return k.Earlier != nil && k.Earlier.TakenOver }
 
 // change locks the keeper. The function that it returns unlocks it, and has copies follow the change.
 func (k *Keeper) change() (done func()) {
@@ -131,6 +145,13 @@ func (k *Keeper) Announced(from wire.Peer, m *wire.NewVersion) (wait bool) {
 		p = &point{name: m.Version, order: order, step: m.Step, site: from.Site, origin: from, heard: time.Now()}
 		k.tickets[p.name.Ticket] = p
 		k.add(m.Of.Rank, p)
+	}
+	if m.Last && p.atHome() && !p.durable() && !p.unwritten && !u.inGang { // of a gang only a common step is written
+		select {
+		case k.urgent <- struct{}{}:
+		default:
+		}
+		return true
 	}
 	return m.Last && !p.atHome() && p.failures[home] < maxTries && (!p.safe() || time.Since(p.heard) < homePatience)
 }
@@ -171,7 +192,7 @@ func (k *Keeper) Saved(ctx context.Context, key wire.Key, site string, store *st
 			return staging.AtHome(err)
 		}
 	}
-	p := &point{order: orderOf(key.Attempt, math.MaxUint32), step: watch.StepOf(ctx, v), site: site, heard: time.Now(), atStop: true}
+	p := &point{order: orderOf(key.Attempt, math.MaxUint32), step: watch.StepOf(ctx, v), site: site, heard: time.Now(), atStop: true, volatile: true}
 	defer k.change()()
 	if u := k.unit(key.Rank); p.order > u.order && u.start.attempt <= key.Attempt {
 		p.name, p.copies[home] = k.Node.Hold(v.Clone()), k.self()
@@ -186,17 +207,21 @@ func (k *Keeper) Wanted(ctx context.Context, from wire.Peer, m *wire.CheckpointW
 	if v := k.Node.Held(m.Failed); v != nil && v.Intact(ctx, versions.Filter{}) {
 		return reply, errors.New("it is whole at home, and cannot be fetched from there")
 	}
-	if m.Of.Attempt > 1 {
+	if m.Of.Attempt > 1 || k.takenOver() {
 		k.awaitDepots(ctx)
 	}
 	defer k.change()()
 	rank, u := m.Of.Rank, k.units[m.Of.Rank]
+	if u == nil || u.newest((*point).safe) == nil {
+		if reply.Wait, err = k.wantEarlier(rank); reply.Wait || err != nil {
+			return reply, err
+		}
+	}
 	if u == nil {
 		if k.Ranks > 0 && len(k.depots) > 0 {
 			k.Warn(rank, fmt.Sprintf("start %d: it has no checkpoint", m.Of.Attempt))
 		}
-		reply.Wait, err = k.wantEarlier(rank)
-		return reply, err
+		return reply, nil
 	}
 	if u.start.attempt != m.Of.Attempt {
 		u.start = start{attempt: m.Of.Attempt, asked: time.Now()}
@@ -253,7 +278,7 @@ func (k *Keeper) choose(rank uint32, u *unit, site string) error {
 	text := "it begins anew, for " + why
 	if p := k.decide(u); p != nil {
 		text = "it goes on from " + describe(p)
-		if p.order < orderOf(1, 0) {
+		if p.order < orderOf(1, 0) && !k.takenOver() {
 			text += " of an earlier run; to begin anew, remove " + filepath.Join(k.Out.Name(), DirName) + " first"
 		}
 	}
@@ -345,7 +370,7 @@ func (k *Keeper) Close(ctx context.Context) {
 		k.Emit(last)
 		k.drop(u, func(*point) bool { return true })
 	}
-	if k.added == 0 {
+	if k.added == 0 && !k.takenOver() {
 		k.Emit(runs.Noted{Text: "--checkpoint: none was taken; no file that matches was complete while its program went on"})
 	}
 	if written {

@@ -84,6 +84,67 @@ func (v *Saves) Site(rank uint32) string {
 	return ""
 }
 
+// Attempt returns the attempt of a rank that has saved last; 0 if none has.
+func (v *Saves) Attempt(rank uint32) uint32 {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if sets := v.sets[rank]; len(sets) > 0 {
+		return sets[len(sets)-1].attempt
+	}
+	return 0
+}
+
+// Export writes the newest saved files of a rank, which must have some, into a new directory of the
+// output, and forgets them. It returns at once, and calls done from another goroutine before Close returns.
+func (v *Saves) Export(rank uint32, dir string, done func(error)) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	n := len(v.sets[rank]) - 1
+	saved := v.sets[rank][n]
+	v.sets[rank] = v.sets[rank][:n]
+	if n == 0 {
+		delete(v.sets, rank)
+	}
+	v.j.Session.Agent.Library().Remove(v.j.ID, saved.store)
+	v.wg.Go(func() {
+		defer saved.store.Close()
+		done(v.export(saved, dir))
+	})
+}
+
+func (v *Saves) export(saved savedSet, dir string) error {
+	ctx, cancel := context.WithTimeout(context.Background(), SaveTime)
+	defer cancel()
+	if err := v.j.Out.Umask.MkdirAll(v.j.Out.Root, dir, 0o777); err != nil {
+		return err
+	}
+	root, err := v.j.Out.Root.OpenRoot(dir)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	request := v.request(ctx, saved)
+	request.Room = v.outputs.Room()
+	_, err = new(staging.Gathered).Fetch(ctx, request, root)
+	return err
+}
+
+// request returns a request that reads a saved set from its store.
+func (v *Saves) request(ctx context.Context, saved savedSet) staging.Request {
+	return staging.Request{
+		Job:     v.j.ID,
+		Set:     saved.set,
+		Holders: []wire.NodeID{v.j.Session.Endpoint.ID()},
+		Log:     v.j.Session.Log,
+		Umask:   v.j.Out.Umask,
+		Open: func(context.Context, wire.NodeID) (staging.Stream, error) {
+			here, there := newPipe()
+			go staging.Serve(ctx, there, func(wire.JobID) (staging.Source, error) { return saved.store, nil }) //nolint:errcheck // the other end knows
+			return here, nil
+		},
+	}
+}
+
 // maxNamed is how many files are named of what a worker goes on from.
 const maxNamed = 3
 
@@ -118,16 +179,9 @@ func (v *Saves) Close() {
 	defer v.mu.Unlock()
 	for rank, sets := range v.sets {
 		last := sets[len(sets)-1]
-		_, err := v.outputs.sets.Fetch(ctx, staging.Request{
-			Job: v.j.ID, Set: last.set, Holders: []wire.NodeID{v.j.Session.Endpoint.ID()}, Log: v.j.Session.Log,
-			Umask: v.j.Out.Umask,
-			Whole: func() error { return v.j.Live.Clear(rank) },
-			Open: func(context.Context, wire.NodeID) (staging.Stream, error) {
-				here, there := newPipe()
-				go staging.Serve(ctx, there, func(wire.JobID) (staging.Source, error) { return last.store, nil }) //nolint:errcheck // the other end knows
-				return here, nil
-			},
-		}, rank, last.attempt)
+		request := v.request(ctx, last)
+		request.Whole = func() error { return v.j.Live.Clear(rank) }
+		_, err := v.outputs.sets.Fetch(ctx, request, rank, last.attempt)
 		switch {
 		case errors.Is(err, staging.ErrSuperseded): // what a later start left is there
 		case err != nil:

@@ -2,7 +2,8 @@
 //
 // The one rule: a live file is a preview, never a result. It lies where the result will be, and goes
 // when the result is whole, or when the next attempt starts. The result then takes from it what has
-// not changed.
+// not changed. Only an attempt that continues from a checkpoint will not write the files again, so
+// they are moved aside before it starts: see [Home.MoveAside].
 package live
 
 import (
@@ -12,8 +13,10 @@ import (
 	"io/fs"
 	"maps"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -21,7 +24,6 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/scratch"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
-	"github.com/zorilla-grid/zorilla/staging/glob"
 	"github.com/zorilla-grid/zorilla/staging/versions"
 )
 
@@ -37,10 +39,11 @@ type Config struct {
 	Umask disk.Umask
 	Name  func(rank uint32) string // of the directory in Out of a worker, or of a task by its index
 	Tasks bool
-	Globs glob.List
-	Node  *replica.Node
-	Seen  *staging.Seen
-	Room  func() int64 // bytes that Out can take; 0: not known
+	// Allows reports whether a pilot may send a path.
+	Allows func(name string) bool
+	Node   *replica.Node
+	Seen   *staging.Seen
+	Room   func() int64 // bytes that Out can take; 0: not known
 	// Changed is told of files in a directory that were written or removed.
 	Changed func(dir string, names []string)
 }
@@ -98,7 +101,7 @@ func (h *Home) Receive(ctx context.Context, from wire.NodeID, m *wire.NewVersion
 		h.Changed(c.dir, before)
 	}
 	here := c.index()
-	v, err := h.version(ctx, from, m, versions.Filter{Allows: h.Globs.Match, Has: here.has})
+	v, err := h.version(ctx, from, m, versions.Filter{Allows: h.Allows, Has: here.has})
 	if err != nil {
 		return false, cmp.Or(ctx.Err(), err)
 	}
@@ -175,6 +178,50 @@ func (h *Home) Clear(rank uint32) error {
 	}
 	defer c.Unlock()
 	return c.clear()
+}
+
+// MoveAside moves the files in the directory of a rank to a new directory in the output, which is
+// only made if there are any. It leaves the entries for which stays reports true. On nil it must not be called.
+func (h *Home) MoveAside(rank uint32, to string, stays func(name string) bool) (moved bool, err error) {
+	c := h.takeOver(rank, func() {})
+	defer c.Unlock()
+	entries, err := fs.ReadDir(h.Out.FS(), c.dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	}
+	entries = slices.DeleteFunc(entries, func(e fs.DirEntry) bool { return stays(e.Name()) })
+	if err != nil || len(entries) == 0 {
+		return false, err
+	}
+	if err := h.Umask.MkdirAll(h.Out, to, 0o777); err != nil {
+		return false, err
+	}
+	for _, e := range entries {
+		if err := h.Out.Rename(path.Join(c.dir, e.Name()), path.Join(to, e.Name())); err != nil {
+			return true, err
+		}
+	}
+	if h.Tasks {
+		h.Out.Remove(c.dir) //nolint:errcheck // the result replaces it anyway
+	}
+	names := c.names()
+	c.mirror = newMirror(h.Out, h.Umask, c.dir)
+	h.Changed(c.dir, names)
+	return true, nil
+}
+
+// Tidy removes the temporary directories of a launcher that was killed. An earlier result that
+// had made room for live files is removed if the task is done by now, as done reports for the
+// name of its directory. No version may be arriving.
+func Tidy(out *os.Root, done func(dir string) bool) error {
+	entries, err := fs.ReadDir(out.FS(), ".")
+	for _, e := range entries {
+		dir, isEarlier := strings.CutSuffix(e.Name(), earlierSuffix)
+		if isEarlier && done(dir) || strings.HasPrefix(e.Name(), partPrefix) {
+			err = errors.Join(err, scratch.Remove(filepath.Join(out.Name(), e.Name())))
+		}
+	}
+	return err
 }
 
 // Placed is called when the result of a rank is in its place.

@@ -24,6 +24,9 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/versions"
 )
 
+// partPrefix begins the name of the directory in which the new files of a version are written.
+const partPrefix = ".part-live-"
+
 // A mirror makes the files in a directory those of a version. It makes no links. A file that grows
 // stays the same file, so that tail -f follows it; any other is replaced in one step.
 type mirror struct {
@@ -117,7 +120,7 @@ func (m *mirror) read(name string, off, size int64) []byte {
 // update writes a version, if it takes no more than room bytes, and returns the names that it has
 // changed. All is written before any file is replaced: a log that was rotated is made of the old one.
 func (m *mirror) update(ctx context.Context, v *versions.Version, here index, room int64) (changed []string, err error) {
-	from, part := source{m, v, here}, ".part-live-"+m.dir
+	from, part := source{m, v, here}, partPrefix+m.dir
 	defer scratch.Remove(filepath.Join(m.out.Name(), part)) //nolint:errcheck // the next update tells
 	gone, left := maps.Clone(m.files), room
 	var written []*versions.File

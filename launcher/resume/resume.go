@@ -53,6 +53,7 @@ type Sweep struct {
 	Env      []string
 	Stdin    string // a path
 	Packages wire.Digest
+	Secret   wire.Secret // that its checkpoints are encrypted with at other sites
 }
 
 // Add saves a sweep before it is submitted.

@@ -13,6 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/replica"
+	"github.com/zorilla-grid/zorilla/pilot/scratch"
 )
 
 // launcherSite is the site of the launcher itself.
@@ -33,7 +34,13 @@ func (s *Session) network(ctx context.Context) (err error) {
 	s.Agent.Swarms().SetSites(ctx, spread.Bandwidths(s.Sites), s.opts.UploadLimit, "")
 	cfg := transport.Config{Identity: identity, Signer: s.signer, Logger: s.Log, Handlers: s.Agent.Handlers(), Network: hostnet.New(), NoListen: true}
 	maps.Copy(cfg.Handlers, s.jobs.Streams)
-	s.Replicas = replica.New(filepath.Join(s.Run.Path, runs.SavedPrefix+"versions"))
+	versions := filepath.Join(s.Run.Path, runs.SavedPrefix+"versions")
+	if s.Resumed != "" { // only the killed launcher knew what its chunks were part of
+		if err := scratch.Remove(versions); err != nil {
+			return err
+		}
+	}
+	s.Replicas = replica.New(versions)
 	s.Replicas.Handle(cfg.Handlers, s.jobs.Versions)
 	if s.Endpoint, err = transport.New(cfg); err != nil {
 		return err

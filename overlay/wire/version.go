@@ -170,6 +170,9 @@ type EncryptedCopy struct {
 type VersionReply struct {
 	Error string `cbor:"1,keyasint,omitempty"`
 	Wait  bool   `cbor:"2,keyasint,omitempty"` // ask again in a moment
+	// Unknown accompanies the error that the sender is not known to run the attempt. A launcher
+	// that has just taken over may know it a moment later.
+	Unknown bool `cbor:"9,keyasint,omitempty"`
 
 	// For a [CheckpointWanted]. Without a version the attempt starts with no checkpoint.
 	Version FileVersion    `cbor:"3,keyasint,omitzero"`

@@ -46,6 +46,14 @@ func (n *Node) Runs(id wire.JobID, node wire.NodeID, a wire.Attempt) bool {
 	return p != nil && p.Runs(node, a)
 }
 
+// LocalKey is [job.Pilot.LocalKey] for the job of the key.
+func (n *Node) LocalKey(key wire.Key) wire.Key {
+	if c := n.jobs.hostedJob(key.Job); c != nil {
+		return c.LocalKey(key)
+	}
+	return key
+}
+
 // Mandate lets another node manage a job for this launcher, for as long as given
 // and no longer than [wire.MaxTime]: the node submits it with the mandate in the
 // job's Spec.

@@ -90,7 +90,7 @@ const errStaging = access.Refusal("the worker has not started yet")
 // attemptOf returns an attempt that has not ended. It may wait some time for that to have started.
 func (x *Executor) attemptOf(ctx context.Context, key wire.Key, started bool) (*attempt, error) {
 	var t *attempt
-	if err := x.Agent.Call(ctx, func(time.Duration, *core.Node) { t = x.attempts[key] }); err != nil {
+	if err := x.Agent.Call(ctx, func(_ time.Duration, n *core.Node) { t = x.attempts[n.LocalKey(key)] }); err != nil {
 		return nil, err
 	}
 	if t == nil {
@@ -208,15 +208,25 @@ func (t *attempt) sharePorts() error {
 		var errs []error
 		for _, port := range s.Ports {
 			errs = append(errs, t.net.Serve("localhost", port, func(ctx context.Context) (net.Conn, error) {
-				return t.x.shared.Ask(ctx, s.Home, access.DialHome, t.start.Key.Job, port)
+				return t.x.shared.Ask(ctx, t.shareHome(), access.DialHome, t.start.Key.Job, port)
 			}))
 		}
 		return errors.Join(errs...)
 	}
-	if err := t.x.shared.Add(t.agent, t.start.Key.Job, s); err != nil {
+	present := *s
+	present.Home = t.shareHome()
+	if err := t.x.shared.Add(t.agent, t.start.Key.Job, &present); err != nil {
 		return unfit(err)
 	}
 	return nil
+}
+
+// shareHome returns the node whose ports are shared. In a sweep that is the present launcher.
+func (t *attempt) shareHome() wire.NodeID {
+	if t.tasks != nil {
+		return t.lead().Launcher
+	}
+	return t.start.Program.Share.Home
 }
 
 // An unfitError is the reason why no worker of a job can start here.

@@ -147,6 +147,7 @@ func (x *Executor) begin(ctx context.Context, fx core.Effects) {
 	}
 	for _, l := range fx.Leads {
 		x.tasksOf(ctx, l.Job).lead.Store(&l)
+		x.shared.Move(l.Job, l.Launcher)
 	}
 	for _, h := range fx.Hands {
 		x.tasksOf(ctx, h.Job).hand(h, x.files.holders(h.Job))

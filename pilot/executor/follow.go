@@ -18,11 +18,33 @@ func (t *attempt) follow(rank, attempt uint32) (*replica.Follower, error) {
 	if len(p.Live)+len(p.Checkpoint) == 0 {
 		return nil, nil
 	}
+	// A pilot that has outlived the first launcher has that one's program, which knows nothing of the checkpoints since.
+	takenOver := t.lead().Launcher != t.firstLauncher()
 	return t.x.Replicas.Follow(replica.Program{
-		Job: t.start.Key.Job, Of: wire.Attempt{Rank: rank, Attempt: attempt}, Primary: t.lead().Launcher, Workers: t.atOnce(),
-		Dir: t.sandbox.Path(), Live: p.Live, Checkpoint: p.Checkpoint, Processes: t.processes,
-		Task: t.tasks != nil, Resume: rank < p.ResumeBelow,
+		Job:        t.start.Key.Job,
+		Of:         wire.Attempt{Rank: rank, Attempt: attempt},
+		Workers:    t.atOnce(),
+		Task:       t.tasks != nil,
+		Resume:     rank < p.ResumeBelow || takenOver,
+		Dir:        t.sandbox.Path(),
+		Live:       p.Live,
+		Checkpoint: p.Checkpoint,
+		Outputs:    p.Outputs,
+		Processes:  t.processes,
+		Launcher: func() (wire.NodeID, bool) {
+			l := t.lead()
+			return l.Launcher, l.Primary != l.Launcher
+		},
 	})
+}
+
+// firstLauncher returns the launcher that has made the attempt's program, unless a manager has
+// granted it: then it returns that manager.
+func (t *attempt) firstLauncher() wire.NodeID {
+	if holders := t.start.Program.Holders; t.tasks != nil && len(holders) > 0 {
+		return holders[len(holders)-1]
+	}
+	return t.start.Primary
 }
 
 // atOnce returns how many workers share home's time with one. The size of a sweep is only a bound.
@@ -63,9 +85,6 @@ func (t *attempt) completeCheckpoint(result *wire.Result) error {
 
 // runFollowed runs a task whose own files are there, from its checkpoint if it has one.
 func (r *taskRunner) runFollowed(k task) (wire.Exit, error) {
-	if l := r.lead(); l.Primary != l.Launcher && (k.attempt > 1 || k.index < r.start.Program.ResumeBelow) {
-		return r.runProgram(k) // only the launcher knows where its checkpoint is
-	}
 	f, err := r.follow(k.index, k.attempt)
 	if f == nil && err == nil {
 		return r.runProgram(k)

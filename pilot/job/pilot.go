@@ -212,6 +212,15 @@ func (c *Pilot) key(w *worker) wire.Key {
 	return wire.Key{Job: c.job, Rank: w.local.Rank, Attempt: w.local.Attempt}
 }
 
+// LocalKey returns the key under which the executor knows an attempt of the present primary. The
+// two differ after a change of the primary. It returns an unknown attempt's key as it is.
+func (c *Pilot) LocalKey(key wire.Key) wire.Key {
+	if i, ok := c.find(wire.Attempt{Rank: key.Rank, Attempt: key.Attempt}); ok {
+		return c.key(c.workers[i])
+	}
+	return key
+}
+
 func (c *Pilot) find(a wire.Attempt) (int, bool) {
 	return slices.BinarySearchFunc(c.workers, a, func(w *worker, a wire.Attempt) int { return w.Attempt.Compare(a) })
 }

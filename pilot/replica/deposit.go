@@ -84,7 +84,7 @@ func (f *Follower) watchHome(ctx context.Context) {
 			}
 		})
 		if due {
-			reply, err := f.node.Call(ctx, f.Primary, &wire.DepotsWanted{Job: f.Job, Of: f.Of}, probeTimeout)
+			reply, err := f.call(ctx, &wire.DepotsWanted{Job: f.Job, Of: f.Of}, probeTimeout)
 			if ctx.Err() != nil {
 				return
 			}

@@ -28,6 +28,7 @@ const (
 	callTimeout = 30 * time.Second // of a call that moves no files
 	lastCall    = 5 * time.Second  // the same when the program has ended
 	lastTimeout = 5 * time.Minute  // for the last checkpoint to become safe
+	rejoinTime  = 15 * time.Second // for a new launcher to learn which tasks run here
 	maxWaiting  = 2                // checkpoints that home has not heard of
 	maxRestores = 4                // checkpoints that a start tries
 )
@@ -36,13 +37,16 @@ const (
 type Program struct {
 	Job        wire.JobID
 	Of         wire.Attempt
-	Primary    wire.NodeID
 	Workers    int  // of the job
 	Task       bool // of a sweep
 	Resume     bool // also its first attempt may have a checkpoint
 	Dir        string
 	Live       []string // globs
 	Checkpoint []string
+	Outputs    []string // globs of its result files; none means all
+	// Launcher returns the job's launcher, which changes when another one takes a sweep over.
+	// Away means that a manager stands in for it. It is called from several goroutines.
+	Launcher func() (id wire.NodeID, away bool)
 	// Processes is [watch.Config.Processes].
 	Processes func() []int
 }
@@ -54,6 +58,7 @@ type Follower struct {
 	node   *Node
 	live   *watch.Live        // nil: there are no such files
 	points *watch.Checkpoints // likewise
+	rest   *watch.Live        // the files that a restart from a checkpoint would lose; nil without points
 
 	stop    context.CancelFunc
 	running sync.WaitGroup
@@ -61,6 +66,7 @@ type Follower struct {
 	newest  *wire.NewVersion      // checkpoint
 	unsure  wire.Ticket           // of one that home may not have heard of
 	count   uint32
+	resumed bool // it has started from a checkpoint
 	killed  bool // the directory may have half a checkpoint
 	well    bool // the program has ended by itself, with status 0
 
@@ -83,10 +89,23 @@ func (n *Node) Follow(p Program) (f *Follower, err error) {
 	if cfg.Globs, err = glob.ParseList(p.Checkpoint); len(cfg.Globs) > 0 {
 		f.points, err = watch.NewCheckpoints(cfg)
 	}
+	if err == nil && f.points != nil {
+		f.rest, err = newRest(cfg, p)
+	}
 	if err != nil {
+		f.Close()
 		return nil, fmt.Errorf("--checkpoint: %w", err)
 	}
 	return f, nil
+}
+
+// newRest watches the live files, and the result files that are not part of the checkpoint.
+func newRest(cfg watch.Config, p Program) (*watch.Live, error) {
+	matches, err := watch.Previewed(p.Live, p.Outputs, p.Checkpoint)
+	if err != nil {
+		return nil, err
+	}
+	return watch.NewRest(cfg, matches)
 }
 
 // Start puts the checkpoint that home names into the directory, if there can be one,
@@ -136,7 +155,8 @@ func (f *Follower) Complete(ctx context.Context) (removed bool, err error) {
 }
 
 // Finish takes the marker out of a directory that has results. If the program may start again, it
-// first waits until the last checkpoint is safe, as long as home or a depot answers.
+// first waits until the last checkpoint is safe, as long as home or a depot answers, and then
+// sends the other files, which a start from that checkpoint will not write again.
 func (f *Follower) Finish(ctx context.Context, again bool) {
 	if f == nil || f.points == nil {
 		return
@@ -170,7 +190,29 @@ func (f *Follower) Finish(ctx context.Context, again bool) {
 		f.newest.Last = true
 		if !f.tell(ctx, f.newest, lastCall) {
 			f.deposit(ctx)
+			return
 		}
+	}
+	if f.newest != nil || f.resumed {
+		f.sendRest(ctx)
+	}
+}
+
+// sendRest sends the files of a program that has ended as its last live files. It does not wait for a
+// launcher that is away.
+func (f *Follower) sendRest(ctx context.Context) {
+	if _, away := f.Launcher(); away || f.home().away {
+		return
+	}
+	v, err := f.rest.TakeAll(ctx)
+	if v != nil {
+		m := &wire.NewVersion{Job: f.Job, Of: f.Of, Version: f.node.Hold(v), Blobs: v.Blobs(maxInline)}
+		defer f.node.Drop(m.Version.Ticket)
+		_, err = f.ask(ctx, m, lastTimeout)
+	}
+	if err != nil {
+		err = fmt.Errorf("the other files of start %d are not kept: %w", f.Of.Attempt, err)
+		f.tell(context.WithoutCancel(ctx), f.warning("--checkpoint", err), lastCall)
 	}
 }
 
@@ -193,20 +235,52 @@ func (f *Follower) Close() {
 	}
 }
 
-// ask repeats a message until home has an answer, or ctx ends: at the latest with the job's lease.
-// When the program has ended, a home that is away is not waited for.
+// errAway means that a manager stands in for the launcher.
+var errAway = errors.New("the launcher is away")
+
+// ask repeats a message until the launcher has an answer, or ctx ends: at the latest with the job's
+// lease. A launcher that is away is not waited for when the program has ended, nor when a task
+// wants its checkpoint: the site goes on without the launcher.
 func (f *Follower) ask(ctx context.Context, m wire.Message, within time.Duration) (*wire.VersionReply, error) {
+	_, wanted := m.(*wire.CheckpointWanted)
+	last := within == lastCall || within == lastTimeout
+	var refused time.Time // when the launcher first did not know the attempt
 	for pause := retryFirst; ; pause = min(2*pause, retryMost) {
-		reply, err := f.node.Call(ctx, f.Primary, m, within)
+		if _, away := f.Launcher(); away && wanted {
+			return nil, errAway
+		}
+		reply, err := f.call(ctx, m, within)
+		if err == nil && reply.Unknown && refused.IsZero() {
+			refused = time.Now()
+		}
 		switch {
+		case err == nil && reply.Unknown && f.Task && !last && time.Since(refused) < rejoinTime:
 		case err == nil && reply.Error != "":
 			return reply, errors.New(reply.Error)
-		case err == nil && !reply.Wait, err != nil && within == lastCall:
+		case err == nil && !reply.Wait, err != nil && last:
 			return reply, err
-		case !watch.Sleep(ctx, pause+f.share()):
+		}
+		if !watch.Sleep(ctx, pause+f.share()) {
 			return nil, context.Cause(ctx)
 		}
 	}
+}
+
+// call sends a message to the present launcher. It gives up when another node takes its place.
+func (f *Follower) call(ctx context.Context, m wire.Message, within time.Duration) (*wire.VersionReply, error) {
+	to, wasAway := f.Launcher()
+	ctx, cancel := context.WithCancel(ctx)
+	var watcher sync.WaitGroup
+	defer watcher.Wait()
+	defer cancel()
+	watcher.Go(func() {
+		for watch.Sleep(ctx, time.Second) {
+			if now, away := f.Launcher(); now != to || away && !wasAway {
+				cancel()
+			}
+		}
+	})
+	return f.node.Call(ctx, to, m, within)
 }
 
 // share is the pause that keeps the repeated calls of all workers together at some hundred a second.
@@ -218,6 +292,9 @@ func (f *Follower) restore(ctx context.Context) (err error) {
 	wanted := &wire.CheckpointWanted{Job: f.Job, Of: f.Of}
 	for range maxRestores {
 		reply, refused := f.ask(ctx, wanted, callTimeout)
+		if errors.Is(refused, errAway) { // only the launcher knows where the checkpoint is
+			return nil
+		}
 		if refused != nil {
 			return errors.Join(refused, err)
 		}
@@ -227,6 +304,7 @@ func (f *Follower) restore(ctx context.Context) (err error) {
 		}
 		if err == nil {
 			r, err := f.points.Restore(ctx, v, reply.SameSite)
+			f.resumed = len(v.Files) > 0
 			v.Release()
 			f.warnOfSkipped(ctx, r.Inputs, "a checkpoint from another site does not replace the job's inputs, so the program starts with the original")
 			f.warnOfSkipped(ctx, r.Links, "links that lead out of the directory, and files below links, are not restored, so the program starts without")
@@ -270,8 +348,13 @@ func (f *Follower) sendLive(ctx context.Context) {
 		send(none) //nolint:errcheck // any later version removes the files of the last attempt, too
 	}
 	turn := time.Duration(f.Workers) * time.Second / liveRate
+	launcher, _ := f.Launcher()
 	// Workers that start together must not call together.
 	for pause, failures := liveEvery+rand.N(turn+1), 0; watch.Sleep(ctx, pause); {
+		if now, _ := f.Launcher(); now != launcher { // the new one has none of the files
+			launcher = now
+			f.live.Forget()
+		}
 		began := time.Now()
 		v, err := f.live.Take(ctx, began)
 		pause = max(liveEvery, 2*time.Since(began))
@@ -334,13 +417,23 @@ func (f *Follower) queue(ctx context.Context, v *versions.Version, err error) {
 	f.waiting <- f.newest // nobody else sends
 }
 
+// tellCheckpoints announces each checkpoint, and the newest one again to a launcher that takes over.
 func (f *Follower) tellCheckpoints(ctx context.Context) {
+	tick := time.NewTicker(askEvery)
+	defer tick.Stop()
+	launcher, _ := f.Launcher()
 	for ctx.Err() == nil {
 		select {
 		case m := <-f.waiting:
 			if !f.tell(ctx, m, callTimeout) {
 				f.unsure = m.Version.Ticket
 			}
+		case <-tick.C:
+			now, _ := f.Launcher()
+			if m := f.latest.Load(); m != nil && now != launcher {
+				f.tell(ctx, m, callTimeout)
+			}
+			launcher = now
 		case <-ctx.Done():
 		}
 	}

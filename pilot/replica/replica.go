@@ -164,6 +164,9 @@ func (n *Node) Obey(ctx context.Context, m *wire.Replicate) (reply wire.VersionR
 	return reply, err
 }
 
+// ErrUnknownAttempt is the error of a launcher's [AnswerFunc] for a peer that is not known to run an attempt.
+var ErrUnknownAttempt = errors.New("this node runs no such attempt")
+
 // An AnswerFunc answers one message of a peer.
 type AnswerFunc func(ctx context.Context, from transport.Peer, m wire.Message) (wire.VersionReply, error)
 
@@ -214,7 +217,7 @@ func serve(ctx context.Context, s *transport.Stream, answer AnswerFunc) {
 	})
 	reply, err := answer(ctx, s.Peer(), m)
 	if err != nil {
-		reply = wire.VersionReply{Error: wire.Reason(err.Error())}
+		reply = wire.VersionReply{Error: wire.Reason(err.Error()), Unknown: errors.Is(err, ErrUnknownAttempt)}
 	}
 	wire.WriteFrame(s, &reply) //nolint:errcheck // the caller asks again
 }

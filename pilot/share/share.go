@@ -99,6 +99,17 @@ func (ps *Ports) port(ctx context.Context, job wire.JobID, home wire.NodeID, num
 	return p
 }
 
+// Move sends new connections to the ports of a job to another node, which has taken the job over.
+func (ps *Ports) Move(job wire.JobID, home wire.NodeID) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	for _, p := range ps.ports {
+		if slices.Contains(p.jobs, job) {
+			p.home = home
+		}
+	}
+}
+
 // Drop closes the ports that no other job shares.
 func (ps *Ports) Drop(job wire.JobID) {
 	ps.mu.Lock()
@@ -126,8 +137,9 @@ func (p *port) ask(ctx context.Context, op access.Op) (net.Conn, error) {
 	if n := len(p.jobs); n > 0 {
 		job = p.jobs[n-1]
 	}
+	home := p.home
 	p.ports.mu.Unlock()
-	return p.ports.Ask(ctx, p.home, op, job, p.number)
+	return p.ports.Ask(ctx, home, op, job, p.number)
 }
 
 func (p *port) listensAtHome(ctx context.Context, op access.Op) bool {

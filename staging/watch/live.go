@@ -2,12 +2,14 @@ package watch
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/glob"
 	"github.com/zorilla-grid/zorilla/staging/versions"
 )
 
@@ -25,6 +27,7 @@ const (
 type Live struct {
 	*tree
 	listening bool
+	ended     bool // the program has ended, so no file is waited for
 	sent      map[string]taken
 	open      map[string]time.Time // since when files are seen unfinished
 }
@@ -33,6 +36,35 @@ type Live struct {
 func NewLive(cfg Config) (*Live, error) {
 	t, err := newTree(cfg, func(name string) bool { return cfg.Globs.Match(name) && !isOurs(name) })
 	return &Live{tree: t, open: make(map[string]time.Time)}, err
+}
+
+// NewRest is [NewLive] for the files that match anywhere in the directory, and are taken once by
+// [Live.TakeAll]. It ignores the globs of cfg.
+func NewRest(cfg Config, matches func(name string) bool) (l *Live, err error) {
+	if cfg.Globs, err = glob.ParseList([]string{"**"}); err != nil {
+		return nil, err
+	}
+	cfg.Poll = true
+	t, err := newTree(cfg, func(name string) bool { return matches(name) && !isOurs(name) })
+	return &Live{tree: t, open: make(map[string]time.Time)}, err
+}
+
+// Previewed returns which paths a pilot may send before an attempt has a result: the live files and,
+// in a job with checkpoints, the result files that are not part of these. No outputs means all files.
+func Previewed(live, outputs, checkpoint []string) (func(name string) bool, error) {
+	liveGlobs, err1 := glob.ParseList(live)
+	outputGlobs, err2 := glob.ParseList(outputs)
+	stateGlobs, err3 := glob.ParseList(checkpoint)
+	return func(name string) bool {
+		isResult := len(outputGlobs) == 0 || outputGlobs.Match(name)
+		return liveGlobs.Match(name) || len(stateGlobs) > 0 && isResult && !stateGlobs.Match(name)
+	}, errors.Join(err1, err2, err3)
+}
+
+// TakeAll is [Live.Take] for a program that has ended: it takes each file as it is.
+func (l *Live) TakeAll(ctx context.Context) (*versions.Version, error) {
+	l.ended = true
+	return l.Take(ctx, time.Now())
 }
 
 // Wait returns when there may be something to take.
@@ -96,7 +128,9 @@ func (l *Live) update(ctx context.Context, now time.Time, v *versions.Version, f
 		}
 	}
 	return l.each(changed, func(list []*entry) error {
-		l.findWriters(ctx, list)
+		if !l.ended {
+			l.findWriters(ctx, list)
+		}
 		for _, e := range list {
 			old := l.sent[e.Path]
 			if l.open[e.Path].IsZero() {
