@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/command"
-	"github.com/zorilla-grid/zorilla/launcher/project"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/words"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/digests"
@@ -79,7 +79,9 @@ func (j *jobRun) readInputs(ctx context.Context) (*staging.Built, error) {
 	if err != nil {
 		return nil, &usageError{err}
 	}
-	j.tellOfInputs(set)
+	for _, text := range j.inputWarnings(set) {
+		j.events.Emit(runs.Warned{Text: text})
+	}
 	if j.sweep != nil {
 		if err := j.sweep.compare(set.Set); err != nil {
 			j.session.Log.Warn("which files have changed is not known", "error", err)
@@ -128,7 +130,7 @@ func (j *jobRun) leaveOut() func(dir string) bool {
 	}
 	return func(dir string) bool {
 		fi, err := os.Lstat(dir)
-		return project.IsResults(dir) || err == nil && slices.ContainsFunc(ours, func(o os.FileInfo) bool { return os.SameFile(o, fi) })
+		return j.job.Project.LeavesOut(dir) || err == nil && slices.ContainsFunc(ours, func(o os.FileInfo) bool { return os.SameFile(o, fi) })
 	}
 }
 
@@ -141,24 +143,71 @@ func (j *jobRun) takes() string {
 	if packages := j.takesPackages(); text != "" && packages != "" {
 		text += "; " + packages
 	}
-	if left := j.job.Project.Left(); text != "" && left != "" {
-		text += "; " + left
+	if text != "" && j.leftOut != "" {
+		text += "; " + j.leftOut
 	}
 	return text
 }
 
-// tellOfInputs tells what the workers do not get as it is here.
-func (j *jobRun) tellOfInputs(set *staging.Built) {
-	if n := len(set.Skipped); n > 0 {
-		j.events.Emit(runs.Warned{Text: fmt.Sprintf("inputs that cannot be sent are left out: %s", some(set.Skipped))})
+// scanProject finds the files of the project that are sent, and warns of the files and variables
+// that are not sent though the program probably reads them.
+func (j *jobRun) scanProject() error {
+	p := j.job.Project
+	if err := p.Scan(); err != nil {
+		return err
 	}
-	away := false
-	for _, site := range j.session.Sites {
-		away = away || !site.Local()
+	j.job.Outputs = slices.Clone(j.job.Outputs)
+	for i, pattern := range j.job.Outputs {
+		j.job.Outputs[i] = p.ThroughLinks(pattern)
 	}
-	if away && len(set.Outside) > 0 {
-		j.events.Emit(runs.Warned{Text: fmt.Sprintf("inputs are links to places that are not sent, and must be there at each site: %s; to send what a link leads to, name that with --input", some(set.Outside))})
+	if j.sweep != nil {
+		j.sweep.dropShared()
 	}
+	j.opts.Warnings = slices.Clip(j.opts.Warnings)
+	line, likely := p.Left()
+	if likely {
+		j.opts.Warnings = append(j.opts.Warnings, line)
+	} else {
+		j.leftOut = line
+	}
+	if names := j.missingVariables(); len(names) > 0 {
+		j.opts.Warnings = append(j.opts.Warnings, fmt.Sprintf("the program may read %s, which is set here but not sent to the workers; --env %s sends it",
+			strings.Join(names, ", "), strings.Join(names, " --env ")))
+	}
+	return nil
+}
+
+// missingVariables returns the variables of the user's terminal that the program probably reads and
+// that some workers do not get. Workers on this machine inherit the environment of this process,
+// which in a session is that of another terminal.
+func (j *jobRun) missingVariables() []string {
+	remote := j.hasRemoteSite()
+	var names []string
+	for _, kv := range j.job.Unsent {
+		name, value, _ := strings.Cut(kv, "=")
+		if remote || os.Getenv(name) != value {
+			names = append(names, name)
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	return j.job.Project.Variables(names)
+}
+
+func (j *jobRun) hasRemoteSite() bool {
+	return slices.ContainsFunc(j.session.Sites, func(s *sites.Site) bool { return !s.Local() })
+}
+
+// inputWarnings describes the entries of a file set that the workers do not get as they are here.
+func (j *jobRun) inputWarnings(set *staging.Built) (list []string) {
+	if len(set.Skipped) > 0 {
+		list = append(list, fmt.Sprintf("inputs that cannot be sent are left out: %s", some(set.Skipped)))
+	}
+	if j.hasRemoteSite() && len(set.Outside) > 0 {
+		list = append(list, fmt.Sprintf("inputs are links to places that are not sent, and must be there at each site: %s; to send what a link leads to, name that with --input", some(set.Outside)))
+	}
+	return list
 }
 
 // tellSent tells how far the job's files have come, if that is due.

@@ -53,6 +53,7 @@ type Job struct {
 	Outputs []string // globs of files to bring home from each worker; none means all that it made or changed
 	Stdin   string   // file given to every worker as standard input; empty means none
 	Env     []string // K=V
+	Unsent  []string // K=V of the user's terminal that are not in Env; a warning names those that the program reads
 
 	// Umask is the umask of the command that asks for the job. Workers run with it, and it limits the
 	// modes of all results. Zero means that of this process.

@@ -44,6 +44,8 @@ type jobRun struct {
 	began time.Time
 	app   runtimes.App
 
+	leftOut string // the files that are not sent, unless a warning names them
+
 	dir     string // for what the job keeps while it runs
 	out     *runs.Out
 	outGone bool         // it was removed, and that was told
@@ -157,7 +159,7 @@ func (j *jobRun) check() (err error) {
 		return err
 	}
 	if want.Project != nil && !want.submitted() {
-		if err := want.Project.Scan(); err != nil {
+		if err := j.scanProject(); err != nil {
 			return err
 		}
 	}

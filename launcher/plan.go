@@ -10,7 +10,6 @@ import (
 
 	"github.com/zorilla-grid/zorilla/launcher/bundle"
 	"github.com/zorilla-grid/zorilla/launcher/plan"
-	"github.com/zorilla-grid/zorilla/launcher/project"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/staging"
@@ -38,7 +37,7 @@ func PlanRun(ctx context.Context, job Job, opts Options) (*plan.Plan, error) {
 	}
 	notes := j.session.Size(j.job.size())
 	opts.Sites = j.session.Sites
-	set, err := staging.Build(ctx, j.inputs(), staging.BuildOptions{LeaveOut: project.IsResults})
+	set, err := staging.Build(ctx, j.inputs(), staging.BuildOptions{LeaveOut: job.Project.LeavesOut})
 	if err != nil {
 		return nil, err
 	}
@@ -70,7 +69,7 @@ func PlanRun(ctx context.Context, job Job, opts Options) (*plan.Plan, error) {
 	if n := j.job.network(len(opts.Sites)); n != "" {
 		p.Notes = append(p.Notes, j.job.describeNetwork(n))
 	}
-	for _, text := range opts.Warnings {
+	for _, text := range append(j.opts.Warnings, j.inputWarnings(set)...) {
 		p.Notes = append(p.Notes, "warning: "+text)
 	}
 	p.Room, p.AllKnown = p.Capacity.Workers()

@@ -35,9 +35,10 @@ type sweepRun struct {
 	run     []wire.Range // the tasks to run, by index
 	before  int          // tasks that an earlier run has done
 
-	files map[string]ownFile // of the values that name one
-	set   *staging.Set       // what all tasks have
-	kept  atomic.Bool        // a copy of that was begun
+	files  map[string]ownFile // of the values that name one
+	shared map[string]string  // the words for the values whose file every task gets
+	set    *staging.Set       // what all tasks have
+	kept   atomic.Bool        // a copy of that was begun
 
 	// These belong to the goroutine that runs [sweepRun.tell].
 	parked   []*parkedTasks
@@ -72,14 +73,14 @@ func (j *jobRun) checkSweep() (err error) {
 	}
 	want.Min = 1
 	s.command = s.tasks.Command(append([]string{want.App}, want.Args...))
-	s.command.Own = func(value string) (word, at string) { return s.files[value].word, s.files[value].at }
+	s.command.Own = s.own
 	j.sweep = s
 	if err := s.findFiles(); err != nil || want.Project == nil {
 		return err
 	}
 	// What the words of the tasks name goes along, before the project is looked at.
-	s.command.Path = want.Project.Word
-	if s.command.MakesPaths() {
+	s.command.Path, s.command.Existing = want.Project.Word, want.Project.Existing
+	if s.command.Varies() {
 		for i := range s.tasks.Count() {
 			s.command.Task(i)
 		}

@@ -55,6 +55,36 @@ func (s *sweepRun) ownFile(value string) ownFile {
 	return f
 }
 
+// dropShared removes the files that every task gets with the project from those of single tasks.
+func (s *sweepRun) dropShared() {
+	s.shared = make(map[string]string)
+	for value, f := range s.files {
+		if s.j.job.Project.Shared(f.at) {
+			s.shared[value] = f.word
+			delete(s.files, value)
+		}
+	}
+}
+
+// own implements [tasks.Command.Own].
+func (s *sweepRun) own(value string) (word, at string) {
+	if f, ok := s.files[value]; ok {
+		return f.word, f.at
+	}
+	return s.shared[value], ""
+}
+
+// inputsOf returns the inputs that put a task's own file, and its index files, below a directory.
+func (s *sweepRun) inputsOf(f ownFile, dir string) []staging.Input {
+	list := []staging.Input{{Src: f.src, Dst: path.Join(dir, f.at)}}
+	if p := s.j.job.Project; p != nil {
+		for _, name := range p.Companions(f.at) {
+			list = append(list, staging.Input{Src: filepath.Join(filepath.Dir(f.src), name), Dst: path.Join(dir, path.Dir(f.at), name)})
+		}
+	}
+	return list
+}
+
 // prepare makes the file set with the own files of a batch's tasks.
 func (s *sweepRun) prepare(ctx context.Context, p core.Prepare) (staging.Name, error) {
 	each := s.tasks.Each()
@@ -62,7 +92,7 @@ func (s *sweepRun) prepare(ctx context.Context, p core.Prepare) (staging.Name, e
 	for _, r := range p.Batch.Ranges {
 		for index := r.First; index < r.First+r.Count; index++ {
 			if f, ok := s.files[s.tasks.Values(int(index))[each]]; ok {
-				inputs = append(inputs, staging.Input{Src: f.src, Dst: fmt.Sprintf("%d/%s", index, f.at)})
+				inputs = append(inputs, s.inputsOf(f, fmt.Sprint(index))...)
 			}
 		}
 	}

@@ -121,6 +121,7 @@ type builder struct {
 	leaveOut func(string) bool
 	keeps    bool // a copy of what is read
 	instead  map[string]string
+	bySource map[string][]*top // the inputs by their local paths without links; see placeOf
 	out      *Built
 }
 

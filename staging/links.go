@@ -1,6 +1,7 @@
 package staging
 
 import (
+	"cmp"
 	"io/fs"
 	"path"
 	"path/filepath"
@@ -27,26 +28,76 @@ func (n *inodeNumbers) number(info fs.FileInfo) uint32 {
 	return (*n)[id]
 }
 
-// target returns where a link leads in the set, relative, or else the absolute
-// place here that it leads to.
+// target returns the relative target that a link has in the set. If the file that it leads to is
+// not in the set, target returns the absolute path of that file here, and false.
 func (b *builder) target(n uint32, at, target string) (to string, inside bool) {
-	if slashed := filepath.ToSlash(target); !filepath.IsAbs(target) && staysInside(at, slashed) && b.isSent(path.Join(parent(at), slashed)) {
-		return slashed, true
+	local := b.local(n, at)
+	real, err := filepath.EvalSymlinks(local)
+	if slashed := filepath.ToSlash(target); !filepath.IsAbs(target) && staysInside(at, slashed) {
+		place := path.Join(parent(at), slashed)
+		if err != nil && b.isSent(place) || b.hasPlace(n, place) {
+			return slashed, true
+		}
 	}
 	abs := target
 	if !filepath.IsAbs(target) {
-		abs = filepath.Join(filepath.Dir(b.local(n, at)), target)
-		if real, err := filepath.EvalSymlinks(b.local(n, at)); err == nil {
-			abs = real
-		}
+		abs = cmp.Or(real, filepath.Join(filepath.Dir(local), target))
 	}
-	for i := range b.inputs {
-		t := &b.inputs[i]
-		if rel, ok := below(t.src, abs); t.info.IsDir() && ok {
-			return relative(at, path.Join(t.dst, filepath.ToSlash(rel))), true
+	for _, file := range []string{filepath.Clean(abs), real} {
+		if place, ok := b.placeOf(file); ok {
+			return relative(at, place), true
 		}
 	}
 	return filepath.ToSlash(abs), false
+}
+
+// hasPlace reports whether an input sends something to a place of the set. An input at the top
+// covers every place, so it counts only if it is input n.
+func (b *builder) hasPlace(n uint32, at string) bool {
+	for i := range b.inputs {
+		t := &b.inputs[i]
+		covers := t.dst == at || t.dst != "" && isBelow(at, t.dst) || t.dst == "" && i == int(n)
+		if covers && b.sends(t, strings.TrimPrefix(at[len(t.dst):], "/")) {
+			return true
+		}
+	}
+	return false
+}
+
+// placeOf returns the place in the set of a local file.
+func (b *builder) placeOf(file string) (at string, ok bool) {
+	if b.bySource == nil {
+		b.bySource = make(map[string][]*top)
+		for i := range b.inputs {
+			t := &b.inputs[i]
+			if src, err := Real(t.name); err == nil {
+				b.bySource[src] = append(b.bySource[src], t)
+			}
+		}
+	}
+	for dir := file; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		for _, t := range b.bySource[dir] {
+			rel, _ := below(dir, file)
+			rel = filepath.ToSlash(rel)
+			if b.sends(t, rel) {
+				return path.Join(t.dst, rel), true
+			}
+		}
+	}
+	return "", false
+}
+
+// sends reports whether a path below an input is sent.
+func (b *builder) sends(t *top, rel string) bool {
+	for ; rel != "" && rel != "."; rel = parent(rel) {
+		if t.part != nil && t.part(rel) != Whole {
+			return false
+		}
+		if b.leaveOut != nil && b.leaveOut(filepath.Join(t.src, filepath.FromSlash(rel))) {
+			return false
+		}
+	}
+	return true
 }
 
 // isSent reports whether a place of the set is that of an input, or in it.

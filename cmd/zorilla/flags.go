@@ -214,6 +214,7 @@ func jobOf(c *cli.Context, script *scriptFile) (launcher.Job, *command.Command, 
 			return j, nil, err
 		}
 	}
+	j.Unsent = unsentVariables(&j)
 	if j.Stdin != "" && j.Stdin != "-" {
 		if info, err := os.Stat(j.Stdin); err != nil {
 			return j, nil, fmt.Errorf("--stdin: %w", err)

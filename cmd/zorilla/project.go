@@ -10,6 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/command"
+	"github.com/zorilla-grid/zorilla/launcher/jobscript"
 	"github.com/zorilla-grid/zorilla/launcher/project"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 )
@@ -21,7 +22,7 @@ func takeProject(j *launcher.Job, c *command.Command, script *scriptFile, dir st
 		takeScript(j, c)
 		return nil
 	}
-	p, err := project.New(project.Options{Dir: dir, Script: c.Reads, Own: ownDirs()})
+	p, err := project.New(project.Options{Dir: dir, Script: c.Reads, Command: slices.Clone(c.Args), Own: ownDirs()})
 	if err != nil {
 		return err
 	}
@@ -59,6 +60,24 @@ func takeProject(j *launcher.Job, c *command.Command, script *scriptFile, dir st
 	}
 	j.Project = p
 	return nil
+}
+
+// unsentVariables returns the variables of this process, as K=V, that a job neither sends nor
+// withholds on purpose. It omits those that describe this machine.
+func unsentVariables(j *launcher.Job) []string {
+	settled := j.Env
+	if j.Script != nil {
+		settled = slices.Concat(j.Env, j.Script.Defaults, j.Script.Withheld)
+	}
+	isSettled := make(map[string]bool)
+	for _, kv := range settled {
+		name, _, _ := strings.Cut(kv, "=")
+		isSettled[name] = true
+	}
+	return slices.DeleteFunc(slices.Sorted(slices.Values(os.Environ())), func(kv string) bool {
+		name, _, _ := strings.Cut(kv, "=")
+		return isSettled[name] || jobscript.OfHost(name)
+	})
 }
 
 // locateProgram returns the words of a command so that its program is found: that may be in the

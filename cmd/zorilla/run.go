@@ -23,10 +23,12 @@ jar), or a program that each site has on its PATH, such as python3. Flags come b
 it: all that follows belongs to it. One word with spaces that names no file is a line
 for the shell, such as 'sort in.txt | ./count > out.txt'.
 
-The directory that you are in goes along when a script or an interpreter runs, or when
-a word of COMMAND names something in it, and workers start in their own copy. So do
-other files that words name. What git ignores stays here unless it is named; the file
-.zorillaignore has more such rules, and with ! takes back.
+The directory that you are in goes along when a program of yours or an interpreter runs,
+or when a word of COMMAND names something in it, and workers start in their own copy.
+Other files that words name are sent too, with their index files, and so are the targets
+of links. Files that git ignores, and .env, stay here unless they are named; the run lists
+them. The file .zorillaignore has more such rules, and with ! takes back. Variables of
+your terminal reach other sites only with --env.
 
 Packages go along too: those of uv.lock, pylock.toml, requirements.txt or
 package-lock.json, else of the script's own list or the active environment. Each host

@@ -24,7 +24,7 @@ func sweepFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.StringSliceFlag{Name: "array", Usage: "run a task for each of `NUMBERS`, such as 1-1000 or 0-99:3,200%50; {} in COMMAND is its number"},
 		&cli.StringSliceFlag{Name: "each", Usage: "run a task for each file of 'GLOB', or line of @FILE or - : {} in COMMAND is `IT`, which comes last without"},
-		&cli.StringSliceFlag{Name: "grid", Usage: "run a task for each value of `NAME=VALUES`, such as lr=1e-3,1e-4 or seed=1-10 or x=@FILE, with each of others; {NAME} in COMMAND is the value; may be repeated"},
+		&cli.StringSliceFlag{Name: "grid", Usage: "run a task for each value of `NAME=VALUES`, such as lr=1e-3,1e-4 or seed=1-10 or x=@FILE, with each of others; {NAME} in COMMAND is the value; a comma in brackets or quotes is a part of a value; may be repeated"},
 		&cli.IntFlag{Name: "jobs", Aliases: []string{"j"}, Usage: "run at most `N` tasks at once", DefaultText: "as many as there is room for"},
 		&cli.IntFlag{Name: "max-fails", Usage: "start no more tasks once `N` have failed", DefaultText: "go on"},
 	}

@@ -21,7 +21,7 @@ func TestRead(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for name, text := range map[string]string{
 		"sim.py": "print()", "fit.R": "1", "exec.py": "#!/usr/bin/env -S python3 -u\n", "marked.py": "\xef\xbb\xbf#!/usr/bin/python3\n", "job.sh": "echo\r\n",
-		"data.csv": "1", "sim.jar": "PK\x03\x04", "my prog": "#!/bin/sh\n", "old": "echo\n", "venv/bin/python": "", "sh": "a note",
+		"wide.sh": "\xff\xfe#\x00!\x00/\x00s\x00h\x00\n\x00", "data.csv": "1", "sim.jar": "PK\x03\x04", "my prog": "#!/bin/sh\n", "old": "echo\n", "venv/bin/python": "", "sh": "a note",
 	} {
 		mode := os.FileMode(0o644)
 		if name == "exec.py" || name == "my prog" || name == "old" || name == "marked.py" {
@@ -55,6 +55,7 @@ func TestRead(t *testing.T) {
 		{[]string{"bash", "job.sh"}, "bash job.sh", "rmn"},
 		{[]string{"exec.py"}, "./exec.py", "r"},
 		{[]string{"marked.py", "1"}, "python3 marked.py 1", "rmn"},
+		{[]string{"wide.sh"}, "sh wide.sh", "rmn"},
 		{[]string{"old", "1"}, "sh old 1", "rn"},
 		{[]string{"my prog", "1"}, "./my prog 1", "r"},
 		{[]string{"my prog"}, "./my prog", "r"},

@@ -8,6 +8,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+
+	"github.com/zorilla-grid/zorilla/launcher/words"
 )
 
 // file finds out how a file here is started.
@@ -16,7 +18,7 @@ func (c *Command) file(info fs.FileInfo) error {
 	if err != nil {
 		return err
 	}
-	if first, ok := bytes.CutPrefix(bytes.TrimPrefix(head, mark), []byte("#!")); ok {
+	if first, ok := bytes.CutPrefix(head, []byte("#!")); ok {
 		c.Script, c.Reads = c.App, true
 		c.look()
 		line, _, _ := bytes.Cut(first, []byte("\n"))
@@ -63,7 +65,7 @@ func isData(name string, info fs.FileInfo) bool {
 		return false
 	}
 	head, err := beginning(name)
-	return err == nil && !isProgram(head) && !bytes.HasPrefix(bytes.TrimPrefix(head, mark), []byte("#!"))
+	return err == nil && !isProgram(head) && !bytes.HasPrefix(head, []byte("#!"))
 }
 
 // through starts the script by its interpreter.
@@ -98,7 +100,7 @@ func isProgram(head []byte) bool {
 	return false
 }
 
-// beginning reads the beginning of a file.
+// beginning reads the beginning of a file. A text with a byte order mark is returned as plain UTF-8.
 func beginning(path string) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -107,5 +109,5 @@ func beginning(path string) ([]byte, error) {
 	defer f.Close()
 	head := make([]byte, 512)
 	n, _ := f.Read(head)
-	return head[:n], nil
+	return words.UTF8(head[:n]), nil
 }

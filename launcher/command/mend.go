@@ -4,10 +4,9 @@ import (
 	"bytes"
 	"fmt"
 	"os"
-)
 
-// mark is the byte order mark that some editors put before a text.
-var mark = []byte("\xef\xbb\xbf")
+	"github.com/zorilla-grid/zorilla/launcher/words"
+)
 
 // maxScript is how long a script may be that is looked at, and mended.
 const maxScript = 16 << 20
@@ -23,7 +22,11 @@ func (c *Command) look() {
 	if err != nil || isProgram(data) {
 		return
 	}
-	switch marked, crlf := bytes.HasPrefix(data, mark), bytes.Contains(data, []byte("\r\n")); {
+	text := words.UTF8(data)
+	marked, crlf := !bytes.Equal(text, data), bytes.Contains(text, []byte("\r\n"))
+	switch {
+	case marked && !bytes.HasSuffix(data, text):
+		c.note("%s is UTF-16 with a byte order mark: workers get a copy in UTF-8", c.Script)
 	case marked && crlf:
 		c.note("%s begins with a byte order mark and its lines end as on Windows: workers get a copy without", c.Script)
 	case marked:
@@ -40,7 +43,7 @@ func (c *Command) note(format string, args ...any) {
 	c.Notes = append(c.Notes, fmt.Sprintf(format, args...))
 }
 
-// Mend returns the text of a script without a byte order mark and line ends of Windows.
+// Mend returns the text of a script as UTF-8, without a byte order mark and line ends of Windows.
 func Mend(data []byte) []byte {
-	return bytes.ReplaceAll(bytes.TrimPrefix(data, mark), []byte("\r\n"), []byte("\n"))
+	return bytes.ReplaceAll(words.UTF8(data), []byte("\r\n"), []byte("\n"))
 }

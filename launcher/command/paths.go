@@ -106,7 +106,7 @@ func wholePaths(f *syntax.File, line string, names []string) (string, []string) 
 	unmark := strings.NewReplacer(pairs...)
 	for _, w := range lastFirst(f) {
 		text, ok := pathOf(w)
-		if !ok || !isPathWithPlace(text) || strings.ContainsAny(line[w.Pos().Offset():w.End().Offset()], `\*?[{`) || len(names) >= maxPlaces {
+		if !ok || !isPathWithPlace(w, text) || strings.ContainsAny(line[w.Pos().Offset():w.End().Offset()], `\*?[{`) || len(names) >= maxPlaces {
 			continue
 		}
 		line = line[:w.Pos().Offset()] + string(firstMark+rune(len(names))) + line[w.End().Offset():]
@@ -115,10 +115,14 @@ func wholePaths(f *syntax.File, line string, names []string) (string, []string) 
 	return line, names
 }
 
-// isPathWithPlace reports whether a text has a mark and a directory or an ending, and needs no shell.
-func isPathWithPlace(text string) bool {
+// plainName matches a file name of letters, digits and marks.
+var plainName = lazyregexp.New(`^[\w\x{E000}-\x{E3E7}-]{2,}$`)
+
+// isPathWithPlace reports whether a word, whose text is given, may be a path with a mark in it
+// and needs no shell.
+func isPathWithPlace(w *syntax.Word, text string) bool {
 	slash := strings.LastIndex(text, "/")
-	if !strings.ContainsAny(text, "/.") || !strings.ContainsFunc(text, isMark) {
+	if !strings.ContainsAny(text, "/.") && !plainName.MatchString(w.Lit()) || !strings.ContainsFunc(text, isMark) {
 		return false
 	}
 	if strings.HasPrefix(text, "~/") { // what is not here is below the site's home directory

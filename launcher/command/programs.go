@@ -17,7 +17,7 @@ func scriptText(path string) string {
 		return ""
 	}
 	text, _ := os.ReadFile(path)
-	return string(text)
+	return string(Mend(text))
 }
 
 // Programs returns the words that may be programs or scripts which the command starts.

@@ -55,3 +55,7 @@ var (
 	secretName  = lazyregexp.New(`(?i)SECRET|PASSW|PASSPHRASE|CREDENTIAL|APIKEY|WEBHOOK|TOKEN(_|$)|(^|_)(KEY|PASS|PWD|PW|PAT|AUTH|COOKIE|JWT)(_|$)`)
 	secretValue = lazyregexp.New(`://[^/@\s]*:[^/@\s]*@|PRIVATE KEY|^(hf_|gh[opsu]_|github_pat_|glpat-|sk-|xox[abp]-|AKIA|eyJ)[\w.-]{16}`)
 )
+
+// OfHost reports whether an environment variable describes one machine, login or job, so that its
+// value here means nothing at a site.
+func OfHost(name string) bool { return ofHost.MatchString(name) }

@@ -11,6 +11,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"github.com/zorilla-grid/zorilla/launcher/words"
 )
 
 // Choices of [Options.Choice] that are no files.
@@ -256,7 +258,7 @@ func isFile(path string) bool {
 	return err == nil && info.Mode().IsRegular()
 }
 
-// readSmall reads a file that people or their tools write.
+// readSmall reads a text file that people or their tools write, and returns it as UTF-8.
 func readSmall(path string) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -271,7 +273,7 @@ func readSmall(path string) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	return data, nil
+	return words.UTF8(data), nil
 }
 
 // readIfThere is readSmall, and nothing for a file that is not there.

@@ -132,7 +132,7 @@ func (o *Options) pythonVersion() string {
 		return v
 	}
 	for dir := o.Dir; ; dir = filepath.Dir(dir) {
-		if text, err := os.ReadFile(filepath.Join(dir, ".python-version")); err == nil {
+		if text, err := readSmall(filepath.Join(dir, ".python-version")); err == nil {
 			if v := minorVersion.FindString(string(text)); v != "" {
 				return v
 			}

@@ -8,8 +8,8 @@ import (
 
 // fields lists what is known of a project before [Project.Scan].
 func (p *Project) fields() []any {
-	return []any{&p.Root, &p.Dir, &p.App, &p.start, &p.typedIn, &p.script, &p.own, &p.few, &p.note,
-		&p.named, &p.wants, &p.holds, &p.given, &p.places, &p.placeOf, &p.names, &p.far, &p.alone, &p.all, &p.thin}
+	return []any{&p.Root, &p.Dir, &p.App, &p.start, &p.typedIn, &p.command, &p.script, &p.own, &p.few, &p.note,
+		&p.named, &p.wants, &p.holds, &p.given, &p.places, &p.placeOf, &p.far, &p.apart, &p.common, &p.via, &p.all, &p.thin}
 }
 
 // GobEncode describes the project to another process of this machine, which scans it again.
@@ -37,10 +37,10 @@ func (p *Project) GobDecode(data []byte) error {
 }
 
 func (o place) GobEncode() ([]byte, error) {
-	return fmt.Appendf(nil, "%q %q %t", o.src, o.at, o.out), nil
+	return fmt.Appendf(nil, "%q %q %d", o.src, o.at, o.kind), nil
 }
 
 func (o *place) GobDecode(data []byte) error {
-	_, err := fmt.Sscanf(string(data), "%q %q %t", &o.src, &o.at, &o.out)
+	_, err := fmt.Sscanf(string(data), "%q %q %d", &o.src, &o.at, &o.kind)
 	return err
 }

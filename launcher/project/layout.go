@@ -19,15 +19,22 @@ type Place struct{ At, Path string }
 // Layout is to be called when all words are known.
 func (p *Project) Layout() Layout {
 	l := Layout{Root: p.Root, Places: make(map[string]string)}
-	if len(p.places) > 0 {
-		l.Outside = p.outside()
+	for _, file := range p.apart {
+		if !in(p.Root, file) {
+			l.Outside = p.outside()
+		}
 	}
 	for _, o := range p.places {
-		l.Places[o.at] = Real(o.src)
+		l.Outside = p.outside()
+		// A link alone does not allow a site to write outside the project.
+		if o.kind == named || o.kind == created {
+			l.Places[o.at] = Real(o.src)
+		}
 	}
 	for at := range p.named {
-		if to := Real(filepath.Join(p.Root, filepath.FromSlash(at))); !in(p.Root, to) && !isShared(to) {
-			l.Places[at] = to // by a link
+		to := Real(filepath.Join(p.Root, filepath.FromSlash(at)))
+		if !in(p.Root, to) && !isShared(to) && !p.onlyPassed(at) { // the command names a link to it
+			l.Places[at], l.Places[p.at(to)] = to, to
 		}
 	}
 	return l

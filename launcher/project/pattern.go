@@ -3,7 +3,6 @@ package project
 import (
 	"io/fs"
 	"os"
-	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -11,48 +10,37 @@ import (
 	"github.com/bmatcuk/doublestar/v4"
 )
 
-// pattern takes along the files that a word matches, for a shell or the program to find them, and
-// returns the word as the worker gets it. File is the word as an absolute path, which it was itself
-// if it is fixed.
-func (p *Project) pattern(word, file string, fixed bool) (to string, ok bool) {
+// pattern sends the files that a word matches, for a shell or the program to find them, and returns
+// the word as the worker gets it. File and portable are the results of [Project.absolute].
+func (p *Project) pattern(word, file string, portable bool) (to string, ok bool) {
 	if !strings.ContainsAny(word, "*?[{") {
 		return "", false
 	}
 	dir, rest := doublestar.SplitPattern(filepath.ToSlash(file))
-	dir = Real(filepath.FromSlash(dir))
-	inside := in(p.Root, dir)
-	if !inside && (isSystem(dir) || dir == filepath.Dir(dir)) { // such as /a*/ for awk
+	dir = filepath.FromSlash(dir)
+	if real := Real(dir); !in(p.Root, real) && (isSystem(real) || real == filepath.Dir(real)) { // such as /a*/ for awk
 		return word, true
 	}
 	found := matches(dir, rest)
 	if len(found) == 0 {
 		return "", false
 	}
+	child, direct := p.route(filepath.Join(dir, "*"))
+	dir = filepath.Dir(child)
+	for _, name := range found {
+		match, _ := p.route(filepath.Join(dir, filepath.FromSlash(name)))
+		p.send(match)
+		for _, other := range p.companions(match) {
+			p.send(other)
+		}
+	}
+	if direct && portable {
+		return word, true
+	}
 	if strings.HasSuffix(word, "/") {
 		rest += "/"
 	}
-	if inside {
-		for _, name := range found {
-			p.name(join(slashed(p.Root, dir), name))
-		}
-		if !fixed {
-			return word, true
-		}
-		return mark(join(slashed(p.Root, dir), rest)), true
-	}
-	at, ok := p.placed(filepath.Join(dir, rest))
-	if ok { // the whole directory goes, or the pattern came before
-		return mark(at) + rest[len(path.Clean(rest)):], true
-	}
-	at = p.free(dir)
-	p.placeOf[filepath.Join(dir, rest)] = path.Join(at, rest)
-	for _, name := range found {
-		o := place{src: filepath.Join(dir, filepath.FromSlash(name)), at: join(at, name)}
-		if with, _ := p.placed(o.src); with != o.at {
-			p.addPlace(o)
-		}
-	}
-	return mark(join(at, rest)), true
+	return mark(join(p.at(dir), rest)), true
 }
 
 // matches returns what a pattern matches below a directory. A pattern names nothing private: it

@@ -86,11 +86,14 @@ func has(list []fs.DirEntry, name string) bool {
 	return slices.ContainsFunc(list, func(d fs.DirEntry) bool { return d.Name() == name })
 }
 
+// lastResults is the name of the link to the results of the newest run.
+const lastResults = "zorilla-last"
+
 // IsResults reports whether a directory holds the results of a run, or is our link to them: they
 // lie where runs are started, and go along only when they are named.
 func IsResults(dir string) bool {
 	name := filepath.Base(dir)
-	if name == "zorilla-last" {
+	if name == lastResults {
 		return true
 	}
 	run, ours := strings.CutPrefix(name, "zorilla-")

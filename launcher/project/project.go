@@ -14,8 +14,11 @@ import (
 type Options struct {
 	Dir string // the directory that goes along; empty: the current one
 	// Script says that the command is a script or an interpreter, which may need any file
-	// of its directory.
+	// of its directory. [Project.Program] implies it for a program that is a file here.
 	Script bool
+	// Command is the command as it was typed. It is searched for the names of files and
+	// variables that are not sent.
+	Command []string
 	// Own are directories of zorilla itself, such as that of its state. They stay, also
 	// where they lie in the project or will be made there.
 	Own []string
@@ -29,31 +32,32 @@ type Project struct {
 
 	start   string // where the command is run
 	typedIn string // where the user is
+	command []string
 	script  bool
 	own     []string
-	few     bool              // only what the command names goes: Root holds more than one project
-	note    string            // why Root is not what one would expect
-	named   map[string]bool   // paths below Root that the command names
-	wants   map[string]bool   // these, and others that go though they are ignored
-	holds   map[string]bool   // the directories that these are in
-	given   map[string]bool   // paths below Root that travel by themselves
-	places  []place           // of what lies elsewhere
-	placeOf map[string]string // where these are at a worker, by their paths here
-	names   map[string]int    // how many of them have each name
-	far     []string          // what may lie at a site
-	alone   place             // of a program that goes without its directory
+	few     bool            // only what the command names goes: Root holds more than one project
+	note    string          // why Root is not what one would expect
+	named   map[string]bool // paths below Root that the command names
+	wants   map[string]bool // these, and others that go though they are ignored
+	holds   map[string]bool // the directories that these are in
+	given   map[string]bool // paths below Root that --input sends
+	places  []place         // files and directories outside Root
+	placeOf map[string]int  // a bit for each kind of place that a local path has
+	far     []string        // what may lie at a site
+
+	// The keys of these maps are paths in a worker's directory, so they cover places too.
+	apart  map[string]string // files of single tasks, with their local paths
+	common map[string]bool   // files and directories that every task needs
+	via    map[string]bool   // links that a path in the command passes through
+
+	followed amount // total size of the link targets that are sent only because of a link
 
 	all  bool   // see [Whole]
 	thin string // see [Project.Thin]
 
-	contents // set by Scan
-}
-
-// place is where something that lies outside of Root is in a worker's directory.
-type place struct {
-	src string
-	at  string
-	out bool // it is to be made there
+	listings  map[string][]string  // cache of [Project.listing]
+	gitOutput map[[2]string]string // cache of [Project.git]
+	contents                       // set by Scan
 }
 
 // New finds the directory of a command.
@@ -70,7 +74,7 @@ func New(o Options) (*Project, error) {
 	}
 	o.Script = o.Script || o.Dir != "" // who names it wants it
 	p := newProject(start, o.Script)
-	p.own = o.Own
+	p.own, p.command = o.Own, o.Command
 	if p.few = isShared(start); p.few {
 		return p, nil
 	}
@@ -83,9 +87,9 @@ func New(o Options) (*Project, error) {
 		return p, nil
 	}
 	whole := newProject(start, true)
-	whole.own = o.Own
+	whole.own, whole.command = o.Own, o.Command
 	whole.Root, whole.Dir = root, slashed(root, start)
-	if err := whole.Scan(); err != nil {
+	if err := whole.scanOnce(); err != nil {
 		p.note = fmt.Sprintf("the directory alone, for %s, which it is a part of, is too large: %s", Shown(start, root), whole.tally.amount)
 		return p, nil
 	}
@@ -95,37 +99,43 @@ func New(o Options) (*Project, error) {
 
 func newProject(dir string, script bool) *Project {
 	here, _ := os.Getwd()
-	return &Project{Root: dir, typedIn: Real(here), start: dir, script: script, placeOf: make(map[string]string), names: make(map[string]int),
-		named: make(map[string]bool), wants: make(map[string]bool), holds: make(map[string]bool), given: make(map[string]bool)}
+	return &Project{
+		Root:      dir,
+		typedIn:   Real(here),
+		start:     dir,
+		script:    script,
+		named:     make(map[string]bool),
+		wants:     make(map[string]bool),
+		holds:     make(map[string]bool),
+		given:     make(map[string]bool),
+		placeOf:   make(map[string]int),
+		apart:     make(map[string]string),
+		common:    make(map[string]bool),
+		via:       make(map[string]bool),
+		listings:  make(map[string][]string),
+		gitOutput: make(map[[2]string]string),
+	}
 }
 
 // goes reports whether the directory goes along.
 func (p *Project) goes() bool { return p.script && !p.few || len(p.named) > 0 }
 
-// Program notes the program of the command: a file here, or empty for one of the sites'. It is
-// to be called when all words are known.
+// Program sets the program of the command: a local file, or empty for a program that the sites
+// have. A local program may read any file of the directory, so the directory is sent with it.
+// Call Program after the last call of [Project.Word] for the arguments.
 func (p *Project) Program(file string) error {
-	alone := !p.script && !p.goes()
-	if alone {
-		p.Root, p.Dir, p.note = p.start, "", ""
-	}
 	if file == "" {
+		if !p.script && !p.goes() {
+			p.Root, p.Dir, p.note = p.start, "", ""
+		}
 		return nil
 	}
+	p.script = true
 	abs, err := located(file)
 	if err != nil {
 		return err
 	}
-	switch {
-	case alone:
-		p.App = filepath.Base(abs)
-		p.alone = place{src: abs, at: p.App}
-	case in(p.Root, abs):
-		p.App = slashed(p.Root, abs)
-		p.name(p.App)
-	default:
-		p.App = p.place(abs, false)
-	}
+	p.App = p.send(abs)
 	return nil
 }
 
@@ -169,19 +179,5 @@ func (p *Project) Inputs() []staging.Input {
 	if p.goes() {
 		list = append(list, staging.Input{Src: p.Root, Dst: ".", Part: p.part})
 	}
-	if p.alone.src != "" {
-		list = append(list, staging.Input{Src: p.alone.src, Dst: p.alone.at})
-	}
-	made := make(map[string]bool)
-	for _, o := range p.places {
-		switch {
-		case o.out && made[path.Dir(o.at)]:
-		case o.out: // the directory that it is to be in
-			made[path.Dir(o.at)] = true
-			list = append(list, staging.Input{Src: filepath.Dir(o.src), Dst: path.Dir(o.at), Part: func(string) staging.Part { return staging.None }})
-		default:
-			list = append(list, staging.Input{Src: o.src, Dst: o.at})
-		}
-	}
-	return list
+	return append(list, p.placeInputs()...)
 }

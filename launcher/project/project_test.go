@@ -74,6 +74,19 @@ func goes(t *testing.T, p *project.Project) []string {
 	return list
 }
 
+// short writes OUT for the place that the top of a test's tree has outside a project.
+func short(top, text string) string {
+	return strings.ReplaceAll(text, "outside"+filepath.ToSlash(top), "OUT")
+}
+
+func left(p *project.Project) string {
+	line, likely := p.Left()
+	if likely {
+		return "warning: " + line
+	}
+	return line
+}
+
 func begin(t *testing.T, o project.Options, program string, words ...string) (*project.Project, []string) {
 	t.Helper()
 	p, err := project.New(o)
@@ -105,9 +118,9 @@ func TestWhichDirectory(t *testing.T) {
 		{"interpreter", "plain", true, "", "a.py", "plain  : a.py b.txt", "a.py"},
 		{"repository", "repo/sub", true, "a.py", "../c.txt", "repo sub sub/a.py: c.txt sub/a.py sub/b.txt", "../c.txt"},
 		{"project", "js/src", true, "", "x.js", "js src : package.json src/x.js", "x.js"},
-		{"program alone", "repo/sub", false, "../../other/app", "x", "repo/sub  app: app", "x"},
-		{"program here alone", "repo/sub", false, "a.py", "x", "repo/sub  a.py: a.py", "x"},
-		{"program with a file", "repo/sub", false, "../../other/app", "-i b.txt", "repo sub outside/app: c.txt outside/app sub/a.py sub/b.txt", "-i b.txt"},
+		{"program elsewhere", "repo/sub", false, "../../other/app", "x", "repo sub OUT/other/app: c.txt OUT/other/app sub/a.py sub/b.txt", "x"},
+		{"program here", "repo/sub", false, "a.py", "x", "repo sub sub/a.py: c.txt sub/a.py sub/b.txt", "x"},
+		{"out of the project and back", "repo", false, "", "../repo/c.txt", "repo  : c.txt sub/a.py sub/b.txt", "@/c.txt"},
 		{"program with an output", "repo", false, "", "sub/new", "repo  : c.txt sub/a.py sub/b.txt", "sub/new"},
 		{"command of the sites", "plain", false, "", "", "plain  :", ""},
 		{"pattern", "repo/sub", false, "", "*.txt", "repo sub : c.txt sub/a.py sub/b.txt", "*.txt"},
@@ -120,7 +133,7 @@ func TestWhichDirectory(t *testing.T) {
 			list := goes(t, p)
 			root, _ := filepath.Rel(top, p.Root)
 			got := strings.TrimSpace(root + " " + p.Dir + " " + p.App + ": " + strings.Join(list, " "))
-			if got != tt.want {
+			if got = short(top, got); got != tt.want {
 				t.Errorf("got  %s\nwant %s", got, tt.want)
 			}
 			if got := strings.Join(args, " "); got != tt.args {
@@ -135,13 +148,13 @@ func TestPaths(t *testing.T) {
 	top := tree(t, "p/sub", "p/.git/HEAD", "p/data/in", "p/sub/x", "models/a.pt", "more/a.pt", "set/one", "set/two", "results/")
 	in := []string{"--in=" + top + "/p/data/in", top + "/models/a.pt", "../../more/a.pt", top + "/set", top + "/set/two", "--out", top + "/results/new",
 		"/usr/bin/env", "/etc/hosts", "/dev/null", "/", "/new", top, "s/a/b/", "https://x.org/a", "x", "--lr=0.1", "=", "", top + "/nowhere/x", "a=~/.hidden"}
-	want := []string{"--in=@/data/in", "@/outside/a.pt", "@/outside/2/a.pt", "@/outside/set", "@/outside/set/two", "--out", "@/outside/new",
-		"/usr/bin/env", "/etc/hosts", "/dev/null", "/", "/new", top, "s/a/b/", "https://x.org/a", "x", "--lr=0.1", "=", "", top + "/nowhere/x", "a=@/outside/.hidden"}
+	want := []string{"--in=@/data/in", "@/OUT/models/a.pt", "@/OUT/more/a.pt", "@/OUT/set", "@/OUT/set/two", "--out", "@/OUT/results/new",
+		"/usr/bin/env", "/etc/hosts", "/dev/null", "/", "/new", top, "s/a/b/", "https://x.org/a", "x", "--lr=0.1", "=", "", top + "/nowhere/x", "a=@/OUT/home/.hidden"}
 	p, got := begin(t, project.Options{}, "", in...)
-	if d := cmp.Diff(want, got); d != "" {
+	if d := cmp.Diff(strings.Join(want, "\n"), short(top, strings.Join(got, "\n"))); d != "" {
 		t.Errorf("(-want +got):\n%s", d)
 	}
-	if d := cmp.Diff([]string{"data/in", "outside/.hidden", "outside/2/a.pt", "outside/a.pt", "outside/set/one", "outside/set/two", "sub/x"}, goes(t, p)); d != "" {
+	if d := cmp.Diff("data/in OUT/home/.hidden OUT/models/a.pt OUT/more/a.pt OUT/results/ OUT/set/one OUT/set/two sub/x", short(top, strings.Join(goes(t, p), " "))); d != "" {
 		t.Errorf("files (-want +got):\n%s", d)
 	}
 }
@@ -205,8 +218,8 @@ func TestOddFiles(t *testing.T) {
 	want := []string{"a.py", "dangling", "locked/", "loop", "up", "\xff\xfe"}
 	if os.Getuid() == 0 { // who may read everything
 		want = []string{"a.py", "dangling", "locked/x", "loop", "secret", "up", "\xff\xfe"}
-	} else if !strings.Contains(p.Left(), "2 files cannot be read, such as locked") {
-		t.Errorf("it is not told: %s", p.Left())
+	} else if !strings.Contains(left(p), "2 files cannot be read, such as locked") {
+		t.Errorf("it is not told: %s", left(p))
 	}
 	if d := cmp.Diff(want, got); d != "" {
 		t.Errorf("(-want +got):\n%s", d)
@@ -229,8 +242,8 @@ func TestLimits(t *testing.T) {
 	}
 	t.Chdir("..")
 	p, _ = begin(t, project.Options{Script: true}, "", "image.sif")
-	if err := p.Scan(); err != nil || !strings.HasPrefix(p.String(), "takes . along: ") || p.Left() != "left out: big/x (2.1 GB); --input big/x takes it" {
-		t.Errorf("%s; %s; %v", p, p.Left(), err)
+	if err := p.Scan(); err != nil || !strings.HasPrefix(p.String(), "takes . along: ") || left(p) != "left out: big/x (2.1 GB); --input big/x takes it" {
+		t.Errorf("%s; %s; %v", p, left(p), err)
 	}
 	grow("data/raw/x", 2<<30)
 	p, _ = begin(t, project.Options{Script: true}, "", "image.sif")

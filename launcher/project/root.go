@@ -1,6 +1,7 @@
 package project
 
 import (
+	"cmp"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,13 +16,14 @@ var marks = []string{"pyproject.toml", "Project.toml", "package.json"}
 // rootOf returns the directory that goes along with a command run from dir: the root of
 // the git repository, else that of the nearest project, else dir itself.
 func rootOf(dir string) string {
-	if at := above(dir, ".git"); at != "" {
-		return at
+	top := above(dir, ".git")
+	if top != "" && !isShared(top) {
+		return top
 	}
 	if at := above(dir, marks...); at != "" {
 		return workspaceOf(at)
 	}
-	return dir
+	return cmp.Or(top, dir)
 }
 
 // workspace matches the files of uv and npm that make one project of several.

@@ -21,16 +21,39 @@ const (
 // contents is what is known of the files that go along.
 type contents struct {
 	*tally
-	rules  *rules
-	stays  map[string]staging.Part // what does not go, or not whole
-	sparse map[string]bool         // directories of which only what is named goes
-	left   []string                // what stays that a program may want
-	unread []string                // what the system does not let us read
+	stays   map[string]staging.Part // what does not go, or not whole
+	sparse  map[string]bool         // directories of which only what is named goes
+	left    []leftOut               // what stays that a program may want
+	unread  []string                // what the system does not let us read
+	links   []link                  // symbolic links that are sent
+	sources []string                // local paths of the source files that are sent
+	shared  map[string]bool         // see [Project.Shared]
+	beside  map[string][]string     // see [Project.Companions]
+	notes   []string                // other differences from a local run
 }
 
 // Scan looks at what goes along, when all words are known.
 func (p *Project) Scan() error {
-	p.contents = contents{tally: newTally(), stays: make(map[string]staging.Part), sparse: make(map[string]bool)}
+	// The target of a link may be anywhere, and may contain more links.
+	tried := make(map[string]bool)
+	err := p.scanOnce()
+	for err == nil && !p.all && p.followLinks(tried) {
+		err = p.scanOnce()
+	}
+	if err == nil {
+		p.findCompanions()
+	}
+	return err
+}
+
+// scanOnce looks at what goes along, without following links.
+func (p *Project) scanOnce() error {
+	p.contents = contents{
+		tally:  newTally(),
+		stays:  make(map[string]staging.Part),
+		sparse: make(map[string]bool),
+		shared: make(map[string]bool),
+	}
 	err := p.scan()
 	if !p.all && (err == nil || errors.Is(err, errMany)) {
 		err = p.tally.check(p)
@@ -39,39 +62,52 @@ func (p *Project) Scan() error {
 }
 
 func (p *Project) scan() error {
+	p.share()
 	if p.goes() {
 		in := ruled
 		if p.few {
 			in = few
 		} else if !p.all {
-			for _, name := range tracked(p.Root) {
-				p.want(name)
-			}
+			p.wantTracked(p.Root, "")
+			p.hold(p.Dir)
 		}
 		p.leaveOwn()
-		p.rules = rulesFor(p.Root, p.all)
 		list, err := os.ReadDir(p.Root)
 		if err != nil {
 			return err
 		}
-		if err := p.walk(p.Root, "", list, in); err != nil {
+		if err := p.walk(p.Root, "", list, in, p.rootRules()); err != nil {
 			return err
 		}
 	}
-	for _, o := range p.places {
-		if !o.out {
-			if err := p.tally.place(o.src, Shown(p.start, o.src)); err != nil {
-				return err
-			}
+	for _, o := range p.distinctPlaces() {
+		if err := p.scanPlace(o); err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
 // walk looks at what is in a directory, whose path below Root is at.
-func (p *Project) walk(dir, at string, list []fs.DirEntry, in rule) error {
-	if at != "" && in == ruled && (has(list, gitRules) || has(list, ownRules)) {
-		p.rules.enter(dir, at)
+func (p *Project) walk(dir, at string, list []fs.DirEntry, in rule, r *rules) error {
+	// A directory of which only some files are sent may be on the way to one that is sent whole.
+	sendsAll := in != few
+	switch {
+	case p.all:
+	case at != "" && has(list, ".git"):
+		r = r.restart(at, p.excludes(dir))
+		if sendsAll {
+			in = ruled
+			p.wantTracked(dir, at)
+		}
+	case (sendsAll || !p.few) && p.isUnversioned(dir, at, r):
+		r, in = r.restart(at, nil), ruled
+		if at == "" {
+			r.enter(dir, at)
+		}
+	}
+	if at != "" && in != free && (has(list, gitRules) || has(list, ownRules)) {
+		r.enter(dir, at)
 	}
 	if has(list, ownRules) {
 		for _, name := range takenBack(dir, at) {
@@ -80,7 +116,7 @@ func (p *Project) walk(dir, at string, list []fs.DirEntry, in rule) error {
 	}
 	p.sparse[at] = in == few
 	for _, d := range list {
-		if err := p.entry(dir, join(at, d.Name()), d, in); err != nil {
+		if err := p.entry(dir, join(at, d.Name()), d, in, r); err != nil {
 			return err
 		}
 	}
@@ -88,11 +124,11 @@ func (p *Project) walk(dir, at string, list []fs.DirEntry, in rule) error {
 }
 
 // entry decides how much of an entry goes, and looks at what is in it.
-func (p *Project) entry(dir, at string, d fs.DirEntry, in rule) error {
+func (p *Project) entry(dir, at string, d fs.DirEntry, in rule, r *rules) error {
 	if _, own := p.stays[at]; own {
 		return nil
 	}
-	if p.given[at] { // it comes by itself
+	if p.given[at] || p.apart[at] != "" && !p.shared[at] { // it comes by itself
 		p.stays[at] = staging.Empty
 		return nil
 	}
@@ -107,47 +143,43 @@ func (p *Project) entry(dir, at string, d fs.DirEntry, in rule) error {
 			return nil
 		}
 	}
-	stays := p.judge(dir, at, d, list, in)
+	stays := p.judge(dir, at, d, list, in, r)
+	if d.Type()&fs.ModeSymlink != 0 && (stays == staging.Whole || p.wants[at]) {
+		p.links = append(p.links, link{path: path, at: at, partial: stays != staging.Whole && p.onlyPassed(at)})
+	}
 	switch {
 	case p.wants[at]:
 		if in == few {
 			in = ruled
 		}
-		if stays != staging.Whole && in == ruled && p.rules.ignored(at, d.IsDir()) {
+		if stays != staging.Whole && in == ruled && r.ignored(at, d.IsDir()) {
 			in = free
 		}
 	case stays == staging.Whole:
 	case d.IsDir() && p.holds[at]: // something that goes
 		in = few
 	default:
-		p.leave(at, d, stays)
+		p.stays[at] = stays
+		p.leave(dir, at, d, list, r)
 		return nil
 	}
 	if d.IsDir() {
-		return p.walk(path, at, list, in)
+		return p.walk(path, at, list, in, r)
 	}
 	return p.file(path, at, d)
 }
 
 // judge says how much of an entry goes when nobody names it.
-func (p *Project) judge(dir, at string, d fs.DirEntry, list []fs.DirEntry, in rule) staging.Part {
+func (p *Project) judge(dir, at string, d fs.DirEntry, list []fs.DirEntry, in rule, r *rules) staging.Part {
 	switch {
 	case in == few, at == p.thin, p.all && isOurs(at), isPrivate(dir, d), isEnvironment(list), d.Name() == "__pycache__":
 		return staging.None
 	case (d.IsDir() || d.Type()&fs.ModeSymlink != 0) && IsResults(filepath.Join(dir, d.Name())):
 		return staging.None
-	case in == ruled && p.rules.ignored(at, d.IsDir()):
+	case in == ruled && r.ignored(at, d.IsDir()):
 		return staging.Empty
 	}
 	return staging.Whole
-}
-
-// leave notes what stays.
-func (p *Project) leave(at string, d fs.DirEntry, part staging.Part) {
-	p.stays[at] = part
-	if part == staging.Empty || d.Name() == ".env" {
-		p.left = append(p.left, at)
-	}
 }
 
 // cannot notes what the system does not let us read.
@@ -174,6 +206,9 @@ func (p *Project) file(path, at string, d fs.DirEntry) error {
 		}
 		f.Close()
 	}
+	if info.Mode().IsRegular() {
+		p.noteSource(path, at)
+	}
 	return p.tally.file(at, info, p.named[at] || p.all)
 }
 
@@ -186,6 +221,34 @@ func (p *Project) part(at string) staging.Part {
 		return staging.None
 	}
 	return staging.Whole
+}
+
+// sent reports whether a local file is sent to every worker, as far as the last walk knows.
+func (p *Project) sent(file string) bool {
+	if !in(p.Root, file) {
+		return p.placed(file) != ""
+	}
+	sent := p.goes()
+	for at := slashed(p.Root, file); at != ""; at = parent(at) {
+		if p.given[at] {
+			return true
+		}
+		sent = sent && p.part(at) == staging.Whole
+	}
+	return sent
+}
+
+// LeavesOut reports whether a directory holds the results of a run of which the command names
+// nothing. It may be called on a nil Project.
+func (p *Project) LeavesOut(dir string) bool {
+	if !IsResults(dir) {
+		return false
+	}
+	if p == nil || !in(p.Root, dir) {
+		return true
+	}
+	at := slashed(p.Root, dir)
+	return !p.wants[at] && !p.holds[at]
 }
 
 // want notes a path below Root that goes whatever the rules say.

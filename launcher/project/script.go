@@ -14,10 +14,14 @@ import (
 // what is named goes. It is to be called before any word is known.
 func (p *Project) Script(reads, writes []string) {
 	var files, dirs []string
+	exact := make(map[string]bool)
 	for _, pattern := range reads {
 		found := p.matches(pattern)
-		if files = append(files, found...); len(found) == 0 {
+		files = append(files, found...)
+		if len(found) == 0 {
 			writes = append(writes, pattern)
+		} else if !strings.Contains(pattern, "*") { // a * may stand for the value of a task
+			exact[found[0]] = true
 		}
 	}
 	for _, pattern := range writes {
@@ -36,7 +40,14 @@ func (p *Project) Script(reads, writes []string) {
 		case file == p.Root:
 			p.few = false
 		default:
-			p.name(slashed(p.Root, file))
+			to, _ := p.route(file)
+			switch {
+			case !in(p.Root, to) && (isSystem(to) || isShared(to)):
+			case exact[file] || !in(p.Root, to):
+				p.send(to)
+			default:
+				p.name(p.at(to))
+			}
 		}
 	}
 	for _, dir := range dirs {
@@ -84,12 +95,11 @@ func (p *Project) raise(root string) {
 	}
 	wider := newProject(p.start, p.script)
 	wider.Root, wider.Dir, wider.few = root, slashed(root, p.start), true
+	wider.own, wider.command = p.own, p.command
 	wider.hold(wider.Dir)
 	if old := slashed(root, p.Root); !p.few {
 		wider.name(old)
-		for _, name := range tracked(p.Root) {
-			wider.want(join(old, name))
-		}
+		wider.wantTracked(p.Root, old)
 	}
 	*p = *wider
 }

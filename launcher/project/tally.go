@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -80,30 +78,9 @@ func (t *tally) file(at string, info fs.FileInfo, named bool) error {
 	return nil
 }
 
-// place counts something outside of the project, which has a name.
-func (t *tally) place(src, name string) error {
-	info, err := os.Stat(src)
-	if err != nil {
-		return err
-	}
-	if !info.IsDir() {
-		return t.file(name, info, true)
-	}
-	return filepath.WalkDir(src, func(path string, d fs.DirEntry, err error) error {
-		if err != nil || d.IsDir() {
-			return err
-		}
-		info, err := d.Info()
-		if err != nil {
-			return nil // it is gone
-		}
-		return t.file(join(name, slashed(src, path)), info, false)
-	})
-}
-
 // check refuses what is too much, with the largest entries and the cure.
 func (t *tally) check(p *Project) error {
-	counted := amount{t.files - t.named.files, t.bytes - t.named.bytes}
+	counted := amount{t.files - t.named.files - p.followed.files, t.bytes - t.named.bytes - p.followed.bytes}
 	if counted.files <= MaxFiles && counted.bytes <= MaxBytes {
 		return nil
 	}

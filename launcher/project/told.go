@@ -1,16 +1,13 @@
 package project
 
 import (
-	"cmp"
 	"fmt"
-	"io/fs"
 	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/launcher/words"
-	"github.com/zorilla-grid/zorilla/staging"
 )
 
 // String says what goes along with the program, and why not more; empty: nothing.
@@ -27,8 +24,8 @@ func (p *Project) String() string {
 	default:
 		what = append(what, Shown(p.typedIn, p.Root))
 	}
-	for _, o := range p.places {
-		if !o.out && o.at != p.App {
+	for _, o := range p.distinctPlaces() {
+		if (o.kind == named || o.kind == linked) && o.at != p.App {
 			what = append(what, Shown(p.typedIn, o.src))
 		}
 	}
@@ -45,57 +42,6 @@ func (p *Project) String() string {
 	return text
 }
 
-// A program seldom misses less than this, or what is kept to save time.
-const (
-	leastLeft = 1_000_000
-	maxLooked = 20_000 // files that are looked at, to say how large something is
-)
-
-var caches = []string{"node_modules", ".mypy_cache", ".pytest_cache", ".ruff_cache", ".ipynb_checkpoints", ".tox", ".nox", ".cache", "build", "dist", "target"}
-
-// Left says what stays that a program may want, with the flag that takes it; empty: nothing.
-func (p *Project) Left() string {
-	type entry struct {
-		at string
-		amount
-	}
-	var list []entry
-	looked := 0
-	for _, at := range p.left {
-		e := entry{at: at}
-		filepath.WalkDir(filepath.Join(p.Root, filepath.FromSlash(at)), func(_ string, d fs.DirEntry, err error) error { //nolint:errcheck // what cannot be read is not counted
-			if looked++; looked > maxLooked {
-				return fs.SkipAll
-			}
-			if err == nil && !d.IsDir() {
-				if info, err := d.Info(); err == nil {
-					e.add(info.Size())
-				}
-			}
-			return nil
-		})
-		if e.bytes >= leastLeft && !slices.Contains(caches, filepath.Base(at)) {
-			list = append(list, e)
-		}
-	}
-	slices.SortFunc(list, func(a, b entry) int { return cmp.Or(cmp.Compare(b.bytes, a.bytes), cmp.Compare(a.at, b.at)) })
-	var text []string
-	for _, e := range list[:min(2, len(list))] {
-		text = append(text, fmt.Sprintf("%s (%s)", p.shown(e.at), size(e.bytes)))
-	}
-	if n := len(list) - len(text); n > 0 {
-		text = append(text, fmt.Sprintf("%d more", n))
-	}
-	var out []string
-	if len(text) > 0 {
-		out = append(out, fmt.Sprintf("left out: %s; --input %s takes it", strings.Join(text, ", "), p.shown(list[0].at)))
-	}
-	if n := len(p.unread); n > 0 {
-		out = append(out, fmt.Sprintf("%d %s cannot be read, such as %s", n, words.Plural(n, "file"), p.shown(p.unread[0])))
-	}
-	return strings.Join(out, "; ")
-}
-
 // Stayed reports whether a file that is here did not go along, though its directory did; name is
 // seen from where the command is run.
 func (p *Project) Stayed(name string) bool {
@@ -104,18 +50,12 @@ func (p *Project) Stayed(name string) bool {
 		return false
 	}
 	at := slashed(p.Root, file)
-	if at == p.App || at == "" {
-		return false
-	}
 	for up := at; up != ""; up = parent(up) {
-		if p.given[up] {
+		if p.apart[up] != "" {
 			return false
 		}
-		if p.goes() && p.part(up) != staging.Whole {
-			return true
-		}
 	}
-	return !p.goes()
+	return at != "" && !p.sent(file)
 }
 
 // shown is a path below Root as the user would type it.

@@ -4,26 +4,80 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"strconv"
+	"slices"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// outside is the directory of a worker's that holds what lies elsewhere here.
-const outside = "outside"
+// Word sends the files that a word of the command names, and returns the word as the worker gets it.
+// The path may be the whole word, or follow "KEY=", "@" or a short option as in "-I../include". It may
+// also be one of several existing paths separated by commas.
+func (p *Project) Word(word string) string { return p.word(word, p.path) }
 
-// Word notes what a word of the command names, and returns it as the worker gets it.
-func (p *Project) Word(word string) string {
-	if to, ok := p.path(word); ok {
+// Existing is like [Project.Word], but it only recognizes the paths of existing files. For a word
+// without a directory it makes no system call, so it can be called for each of many tasks.
+func (p *Project) Existing(word string) string { return p.word(word, p.existing) }
+
+// pathPrefix matches what a program may expect directly before a path.
+var pathPrefix = lazyregexp.New(`^(@|-[A-Za-z])[^/.]*[/.]`)
+
+func (p *Project) word(word string, path func(string) (string, bool)) string {
+	if to, ok := path(word); ok {
 		return to
 	}
-	if key, value, ok := strings.Cut(word, "="); ok {
-		if to, ok := p.path(value); ok {
-			return key + "=" + to
+	key, value, ok := strings.Cut(word, "=")
+	if ok {
+		key += "="
+		if to, ok := path(value); ok {
+			return key + to
+		}
+	} else {
+		key, value = "", word
+	}
+	if m := pathPrefix.FindStringSubmatch(value); m != nil {
+		key, value = key+m[1], value[len(m[1]):]
+	}
+	list := strings.Split(value, ",")
+	if slices.ContainsFunc(list, func(name string) bool { return !p.isHere(name) }) {
+		return word
+	}
+	for i, name := range list {
+		if to, ok := p.path(name); ok {
+			list[i] = to
 		}
 	}
-	return word
+	return key + strings.Join(list, ",")
+}
+
+// existing is path for a file that exists.
+func (p *Project) existing(word string) (to string, ok bool) {
+	if !p.isHere(word) {
+		return "", false
+	}
+	return p.path(word)
+}
+
+// isHere reports whether a word is the path of an existing file.
+func (p *Project) isHere(word string) bool {
+	if !strings.Contains(filepath.ToSlash(word), "/") {
+		return p.hasEntry(p.start, word)
+	}
+	file, _ := p.absolute(word)
+	return exists(file)
+}
+
+// absolute returns the absolute path that a word stands for. Portable reports whether the word
+// leads to the same place from a worker's directory: it is relative and never leaves Root.
+func (p *Project) absolute(word string) (file string, portable bool) {
+	if rest, ok := strings.CutPrefix(word, "~/"); ok && home() != "" {
+		return filepath.Join(home(), rest), false
+	}
+	if filepath.IsAbs(word) {
+		return filepath.Clean(word), false
+	}
+	return filepath.Join(p.start, word), filepath.IsLocal(filepath.Join(p.Dir, word))
 }
 
 // path is Word for what may be a path; ok tells that it is one.
@@ -31,52 +85,61 @@ func (p *Project) path(word string) (to string, ok bool) {
 	if word == "" || len(word) > wire.MaxPath || strings.ContainsAny(word, "\x00\n") || strings.Contains(word, "://") {
 		return "", false
 	}
-	file := word
-	if rest, ok := strings.CutPrefix(word, "~/"); ok && home() != "" {
-		file = filepath.Join(home(), rest)
-	}
-	fixed := filepath.IsAbs(file)
-	if !fixed {
-		file = filepath.Join(p.start, file)
-	}
-	file = filepath.Clean(file)
-	_, err := os.Stat(file)
+	typed, portable := p.absolute(word)
+	_, err := os.Stat(typed)
 	isHere := err == nil
 	if !isHere {
-		if to, ok := p.pattern(word, file, fixed); ok {
+		if to, ok := p.pattern(word, typed, portable); ok {
 			return to, true
 		}
 		if p.elsewhere(word) {
 			return word, true
 		}
 		// What is to be made has a directory already; a plain word is no path.
-		info, err := os.Stat(filepath.Dir(file))
+		info, err := os.Stat(filepath.Dir(typed))
 		if err != nil || !info.IsDir() || !strings.ContainsRune(filepath.ToSlash(word), '/') {
 			return "", false
 		}
 	}
-	file = filepath.Join(Real(filepath.Dir(file)), filepath.Base(file))
+	file, direct := p.route(typed)
+	real, _ := located(file) // it is absolute
+	inside := in(p.Root, file)
+	if inside && p.few && file == p.Root { // a home directory does not go, whoever names it
+		return word, true
+	}
+	if !inside && (isSystem(real) || isShared(real) || !isHere && filepath.Dir(file) == "/") {
+		return word, true
+	}
+	at := p.at(file)
+	switch {
+	case isHere:
+		p.send(file)
+	case !inside:
+		p.place(file, created)
+	case parent(at) != p.Dir:
+		p.name(parent(at))
+	}
+	for _, other := range p.companions(file) {
+		p.send(other)
+	}
+	if direct && portable {
+		return word, true
+	}
 	slash := word[len(strings.TrimSuffix(word, "/")):] // programs put names right behind it
+	return mark(at) + slash, true
+}
+
+// send sends a file or directory that the command names to every worker and task, and returns its
+// path in a worker's directory.
+func (p *Project) send(file string) string {
+	at := p.at(file)
+	p.common[at] = true
 	if in(p.Root, file) {
-		at := slashed(p.Root, file)
-		switch {
-		case p.few && at == "": // a home directory does not go, whoever names it
-			return word, true
-		case p.given[at]:
-		case isHere:
-			p.name(at)
-		case parent(at) != p.Dir:
-			p.name(parent(at))
-		}
-		if fixed {
-			return mark(at) + slash, true
-		}
-		return word, true
+		p.name(at)
+	} else {
+		p.place(file, named)
 	}
-	if isSystem(file) || isShared(file) || !isHere && filepath.Dir(file) == "/" {
-		return word, true
-	}
-	return mark(p.place(file, !isHere)) + slash, true
+	return at
 }
 
 // name notes a path below Root that the command names.
@@ -87,50 +150,6 @@ func (p *Project) name(at string) {
 
 // mark is a path in the worker's directory as an argument has it.
 func mark(at string) string { return wire.DirMark + "/" + at }
-
-// place finds a place for something from outside.
-func (p *Project) place(file string, out bool) string {
-	at, ok := p.placed(file)
-	if !ok {
-		at = p.free(file)
-		p.addPlace(place{src: file, at: at, out: out})
-	}
-	return at
-}
-
-// placed returns where a file is that goes along already, by itself or with a directory.
-func (p *Project) placed(file string) (at string, ok bool) {
-	for dir := file; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
-		if at, ok := p.placeOf[dir]; ok {
-			return path.Join(at, slashed(dir, file)), true
-		}
-	}
-	return "", false
-}
-
-func (p *Project) addPlace(o place) {
-	p.places = append(p.places, o)
-	p.placeOf[o.src] = o.at
-}
-
-// outside returns the directory for what lies elsewhere: one that the project does not have.
-func (p *Project) outside() string {
-	top := outside
-	for n := 2; exists(filepath.Join(p.Root, top)); n++ {
-		top = outside + "-" + strconv.Itoa(n)
-	}
-	return top
-}
-
-// free takes a place that nothing else has: outside/NAME, or else outside/2/NAME and so on.
-func (p *Project) free(file string) string {
-	name := filepath.Base(file)
-	p.names[name]++
-	if n := p.names[name]; n > 1 || strings.Trim(name, "0123456789") == "" {
-		return path.Join(p.outside(), strconv.Itoa(n), name)
-	}
-	return path.Join(p.outside(), name)
-}
 
 // parent is the path of the directory that a path is in; empty for the top.
 func parent(at string) string {

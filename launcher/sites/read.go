@@ -132,6 +132,7 @@ type Rules struct {
 // Parse is [Read] for a file that was read already; name is used in
 // errors.
 func Parse(name string, data []byte, rules Rules) (*File, error) {
+	data = words.UTF8(data)
 	var tree map[string]any
 	if err := toml.Unmarshal(data, &tree); err != nil {
 		e := &FileError{File: name, Text: "not TOML: " + strings.TrimPrefix(err.Error(), "toml: ")}

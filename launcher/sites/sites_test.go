@@ -6,6 +6,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"reflect"
 	"regexp"
 	"runtime"
 	"slices"
@@ -447,5 +448,20 @@ func TestSelectSites(t *testing.T) {
 	}
 	if _, err := sites.Select(list, []string{"bea"}); err == nil || err.Error() != `no site "bea"; did you mean "bee"?; there is a, bee, c` {
 		t.Errorf("unknown site: %v", err)
+	}
+}
+
+func TestByteOrderMark(t *testing.T) {
+	const text = "[site.here]\nurl = \"local:\"\n"
+	want, err := sites.Parse("sites.toml", []byte(text), sites.Rules{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	wide := strings.Join(strings.Split(text, ""), "\x00")
+	for _, data := range []string{"\uFEFF" + text, "\xff\xfe" + wide + "\x00", "\xfe\xff\x00" + wide} {
+		got, err := sites.Parse("sites.toml", []byte(data), sites.Rules{})
+		if err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("Parse(%q) = %+v, %v; want %+v", data, got, err, want)
+		}
 	}
 }

@@ -14,11 +14,14 @@ import (
 // A Command is the words of a command with places for the values of a sweep.
 type Command struct {
 	// Own says of a value of --each whether it names a file that its task alone gets: what
-	// stands for it at the worker, and where the file is in the worker's directory. It may be
-	// nil, for none.
+	// stands for it at the worker, and where the file is in the worker's directory. At is
+	// empty for a file that every task gets, and both are for any other value. Own may be nil.
 	Own func(value string) (word, at string)
 	// Path returns a word that may be a path as it is at the worker; nil: as it is.
 	Path func(word string) string
+	// Existing is like Path, but only for the path of an existing file. It is called for the words
+	// that need not be paths, so it must be fast. It is nil if Path is.
+	Existing func(word string) string
 
 	sweep *Sweep
 	words [][]part
@@ -36,6 +39,7 @@ type place int
 const (
 	noPlace     place = -1 - iota
 	numberPlace       // the task's number
+	arrayPlace        // the same with the leading zeros of --array
 )
 
 // Command finds the places in a command. Where --each has none its value comes last, as for
@@ -84,8 +88,11 @@ func (s *Sweep) parts(word string) (list []part) {
 
 // place returns what goes into the place of a name.
 func (s *Sweep) place(name string) place {
-	if name == "#" || name == "" && len(s.Params) == 0 {
+	if name == "#" {
 		return numberPlace
+	}
+	if name == "" && len(s.Params) == 0 {
+		return arrayPlace
 	}
 	if i := slices.IndexFunc(s.Params, func(p Param) bool { return p.Name == name }); i >= 0 {
 		return place(i)
@@ -133,17 +140,9 @@ func (s *Sweep) CheckPlaces(typed []string) error {
 	return nil
 }
 
-// MakesPaths reports whether words that differ from task to task may be paths: they have a
-// directory or an ending.
-func (c *Command) MakesPaths() bool {
-	each := c.sweep.Each()
-	return slices.ContainsFunc(c.words, func(w []part) bool {
-		differs := len(w) > 1 || w[0].place != noPlace
-		return differs && slices.ContainsFunc(w, func(p part) bool {
-			return mayBePath(p.text) || p.place >= 0 && int(p.place) != each &&
-				slices.ContainsFunc(c.sweep.Params[p.place].Values, mayBePath)
-		})
-	})
+// Varies reports whether some word differs from task to task.
+func (c *Command) Varies() bool {
+	return slices.ContainsFunc(c.words, func(w []part) bool { return len(w) > 1 || w[0].place != noPlace })
 }
 
 var pathLike = lazyregexp.New(`/|\.[A-Za-z]`)
@@ -178,6 +177,8 @@ func (c *Command) word(i, index int, values []string) string {
 			b.WriteString(p.text)
 		case numberPlace:
 			b.WriteString(strconv.Itoa(c.sweep.Number(index)))
+		case arrayPlace:
+			b.WriteString(c.sweep.written(index))
 		default:
 			b.WriteString(values[p.place])
 		}
@@ -188,10 +189,17 @@ func (c *Command) word(i, index int, values []string) string {
 // Task returns what the task with an index has of its own, for the pilots.
 func (c *Command) Task(index int) *sweep.Task {
 	t := &sweep.Task{Number: uint64(c.sweep.Number(index))}
-	values := c.sweep.Values(index)
-	if i := c.sweep.Each(); i >= 0 && c.Own != nil {
-		if word, at := c.Own(values[i]); at != "" {
-			values[i], t.Inputs = word, []string{at}
+	typed := c.sweep.Values(index)
+	values, each, hasFile := typed, c.sweep.Each(), false
+	if each >= 0 && c.Own != nil {
+		word, at := c.Own(typed[each])
+		if at != "" {
+			t.Inputs = []string{at}
+		}
+		hasFile = word != ""
+		if hasFile {
+			values = slices.Clone(typed)
+			values[each] = word
 		}
 	}
 	for i, w := range c.words {
@@ -199,11 +207,41 @@ func (c *Command) Task(index int) *sweep.Task {
 			continue
 		}
 		text := c.word(i, index, values)
-		own := t.Inputs != nil && slices.ContainsFunc(w, func(p part) bool { return p.place == place(c.sweep.Each()) })
-		if c.Path != nil && !own && mayBePath(text) {
+		switch {
+		case c.Path == nil:
+		case hasFile && slices.ContainsFunc(w, func(p part) bool { return p.place == place(each) }):
+			// A word such as {}.idx or labels/{} names another file than the task's own.
+			if namesOwn(w, place(each)) {
+				break
+			}
+			other := c.word(i, index, typed)
+			if to := c.Existing(other); to != other {
+				text = to
+			}
+		case mayBePath(text):
 			text = c.Path(text)
+		default:
+			text = c.Existing(text)
 		}
 		t.Words = append(t.Words, sweep.Word{At: i, Text: text})
 	}
 	return t
+}
+
+// ownPrefix matches the text before a path in a word: an option, or the end of a list.
+var ownPrefix = lazyregexp.New(`([=,@]|^-[A-Za-z]|(^|=)\./)$`)
+
+// namesOwn reports whether a word has the value of --each as a whole path, or as the directory of one.
+func namesOwn(w []part, each place) bool {
+	for i, p := range w {
+		if p.place != each {
+			continue
+		}
+		begins := i == 0 || w[i-1].place == noPlace && ownPrefix.MatchString(w[i-1].text)
+		ends := i == len(w)-1 || strings.IndexAny(w[i+1].text, "/,") == 0
+		if begins && ends {
+			return true
+		}
+	}
+	return false
 }

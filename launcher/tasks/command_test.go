@@ -17,6 +17,9 @@ func TestCommand(t *testing.T) {
 	}{
 		{tasks.Wanted{Array: []string{"5-7"}}, "sim|--seed|{}|out-{#}.txt", "sim|--seed|6|out-6.txt"},
 		{tasks.Wanted{Array: []string{"5-7"}}, "sim", "sim"},
+		{tasks.Wanted{Array: []string{"008-010"}}, "sim|{}|{#}", "sim|009|9"},
+		{tasks.Wanted{Array: []string{"1,02"}}, "sim|{}", "sim|02"},
+		{tasks.Wanted{Array: []string{"01,2"}}, "sim|{}", "sim|2"},
 		{tasks.Wanted{Array: []string{"5-7"}}, "awk|{print}|f{}", "awk|{print}|f6"},
 		{tasks.Wanted{Array: []string{"5-7"}}, "sh|-c|awk '{print}' ${HOME}/{}", "sh|-c|awk '{print}' ${HOME}/6"},
 		{tasks.Wanted{Array: []string{"5-7"}}, "x|${A}|{{b}}|{1}|{a b}|HEAD@{u}", "x|${A}|{{b}}|{1}|{a b}|HEAD@{u}"},

@@ -60,6 +60,9 @@ func Parse(w Wanted, files Files) (*Sweep, error) {
 		if err != nil {
 			return nil, fmt.Errorf("--grid %w", err)
 		}
+		if name == eachColumn && len(w.Each) > 0 {
+			return nil, fmt.Errorf("--grid %s: tasks.csv has a column of that name for --each; take another name", name)
+		}
 		if slices.Contains(names, name) {
 			return nil, fmt.Errorf("--grid %s is there twice; write all its values after one: %s=1,2,3", name, name)
 		}
@@ -73,6 +76,9 @@ func Parse(w Wanted, files Files) (*Sweep, error) {
 		return nil, err
 	}
 	for i, l := range lists {
+		if err := l.checkOverlap(); err != nil {
+			return nil, fmt.Errorf("--grid %s: %w", names[i], err)
+		}
 		s.Params = append(s.Params, Param{names[i], l.values()})
 	}
 	return s, nil
@@ -108,7 +114,7 @@ func (s *Sweep) array(text string) error {
 			if bad != nil {
 				return fmt.Errorf("%q: want numbers and ranges, such as 1-1000, 0-99:3,200 or 1-100%%10%s", text, emptyHint(text))
 			}
-			one = span{first: number, last: number, step: 1}
+			one = span{first: number, last: number, step: 1, width: paddedWidth(part)}
 		}
 		switch {
 		case err != nil:
@@ -131,10 +137,19 @@ func (s *Sweep) array(text string) error {
 			if !seen[n] { // as for queueing systems, a number is one task
 				seen[n] = true
 				s.Numbers = append(s.Numbers, n)
+				s.pad(one.width)
 			}
 		}
 	}
 	return nil
+}
+
+// pad records how many digits the newest number was written with; 0 means no leading zeros.
+func (s *Sweep) pad(width int) {
+	last := len(s.Widths) - 1
+	if last < 0 && width > 0 || last >= 0 && s.Widths[last].Digits != width {
+		s.Widths = append(s.Widths, Width{From: len(s.Numbers) - 1, Digits: width})
+	}
 }
 
 // each reads a glob, a list in a file, or one from standard input.

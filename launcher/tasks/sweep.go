@@ -3,6 +3,7 @@ package tasks
 import (
 	"fmt"
 	"slices"
+	"sort"
 	"strconv"
 	"strings"
 )
@@ -18,12 +19,20 @@ const MaxNumber = 1<<31 - 1
 type Sweep struct {
 	// Numbers are the numbers given to --array, in order; nil: they count from 1.
 	Numbers []int `json:"numbers,omitempty"`
+	// Widths says which numbers were written with leading zeros, which {} keeps. It is sorted.
+	Widths []Width `json:"widths,omitempty"`
 
 	// Params differ from task to task, the last one fastest. Without any there is --array.
 	Params []Param `json:"params,omitempty"`
 
 	Most     int `json:"most,omitempty"`      // tasks that run at once; 0: as many as there are slots
 	MaxFails int `json:"max_fails,omitempty"` // the sweep ends when more tasks have failed; 0: it goes on
+}
+
+// A Width is the least number of digits in the numbers of the tasks from one index up to that of the next Width.
+type Width struct {
+	From   int `json:"from"`
+	Digits int `json:"digits"`
 }
 
 // A Param is something that differs from task to task.
@@ -50,6 +59,15 @@ func (s *Sweep) Number(index int) int {
 		return s.Numbers[index]
 	}
 	return index + 1
+}
+
+// written returns the number of the task with an index as the user wrote it.
+func (s *Sweep) written(index int) string {
+	next := sort.Search(len(s.Widths), func(i int) bool { return s.Widths[i].From > index })
+	if next == 0 {
+		return strconv.Itoa(s.Number(index))
+	}
+	return fmt.Sprintf("%0*d", s.Widths[next-1].Digits, s.Number(index))
 }
 
 // Index returns the index of the task with a number; -1: there is none.

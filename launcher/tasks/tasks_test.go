@@ -33,7 +33,7 @@ func (f files) files() tasks.Files {
 }
 
 func TestParse(t *testing.T) {
-	here := files{"*.fq": "a.fq b.fq", "-": "x\n", "list": "\uFEFFone, two\r\n\r\n  \nthree\n", "empty": "\n \n", "binary": "a\x00b", "alphas": "0.1\n0.2\n"}
+	here := files{"*.fq": "a.fq b.fq", "-": "x\n", "list": "\uFEFFone, two\r\n\r\n  \nthree\n", "empty": "\n \n", "binary": "a\x00b", "wide": "\xff\xfe\xe9\x00\r\x00\n\x00b\x00", "alphas": "0.1\n0.2\n"}
 	array := func(text ...string) tasks.Wanted { return tasks.Wanted{Array: text} }
 	each := func(text ...string) tasks.Wanted { return tasks.Wanted{Each: text} }
 	grid := func(text ...string) tasks.Wanted { return tasks.Wanted{Grid: text} }
@@ -55,6 +55,12 @@ func TestParse(t *testing.T) {
 		{grid("a=0.1-0.5:0.2,x"), "1:0.1 2:0.3 3:0.5 4:x", 0},
 		{grid("a=008-010"), "1:008 2:009 3:010", 0},
 		{grid("a=-2-2:2"), "1:-2 2:0 3:2", 0},
+		{grid("a=[64,64],[128,(1,2)]"), "1:[64,64] 2:[128,(1,2)]", 0},
+		{grid(`a={"x":"},","y":2},{}`), `1:{"x":"},","y":2} 2:{}`, 0},
+		{grid(`a="a,b",'c,\'d',e\,f,k="1,2",it's,C:\x,""`), `1:a,b 2:c,'d 3:e,f 4:k="1,2" 5:it's 6:C:\x 7`, 0},
+		{grid(`a="2019-2020",1-2,1`), "1:2019-2020 2:1 3:2 4:1", 0},
+		{grid("a=:)"), "1::)", 0},
+		{grid("a=@wide"), "1:é 2:b", 0},
 		{grid("a=@alphas"), "1:0.1 2:0.2", 0},
 		{tasks.Wanted{Each: []string{"*.fq"}, Grid: []string{"k=1,2"}}, "1:a.fq/1 2:a.fq/2 3:b.fq/1 4:b.fq/2", 0},
 	} {
@@ -102,6 +108,11 @@ func TestParse(t *testing.T) {
 		{grid("./sim"), "want NAME=VALUES"},
 		{grid("a="), "a= has no values"},
 		{grid("a=1,,2"), "a value is missing beside a comma"},
+		{grid("a=[1,2"), "unmatched [; put each value in quotes, or take the values from a file: @FILE"},
+		{grid("a=[0,1),[1,2)"), "unmatched )"},
+		{grid(`a="x,y`), `unmatched "`},
+		{grid("season=2019-2020,2020-2021"), "both have the value 2020"},
+		{tasks.Wanted{Each: []string{"*.fq"}, Grid: []string{"value=1"}}, "a column of that name for --each"},
 		{grid("a=9-1"), "runs backwards; write 1-9"},
 		{grid("a=0.1-0.9"), "the step is missing"},
 		{grid("state=1,2"), "tasks.csv has a column of that name"},

@@ -8,9 +8,9 @@ import (
 	"math/big"
 	"strconv"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/launcher/words"
 )
 
 // A span is a range of numbers: first, first+step, ... up to last. Numbers with decimals are
@@ -50,8 +50,8 @@ func parseSpan(text string) (s span, is bool, err error) {
 		}
 		*to = n
 	}
-	if lead := strings.TrimPrefix(numbers[0], "-"); len(lead) > 1 && lead[0] == '0' && s.decimals == 0 {
-		s.width = len(lead)
+	if s.decimals == 0 {
+		s.width = paddedWidth(numbers[0])
 	}
 	switch {
 	case s.step <= 0:
@@ -60,6 +60,15 @@ func parseSpan(text string) (s span, is bool, err error) {
 		return s, true, fmt.Errorf("%s runs backwards; write %s-%s", text, m[2], m[1])
 	}
 	return s, true, nil
+}
+
+// paddedWidth returns the number of digits of a whole number with leading zeros, and 0 for any other.
+func paddedWidth(number string) int {
+	digits := strings.TrimPrefix(number, "-")
+	if len(digits) > 1 && digits[0] == '0' {
+		return len(digits)
+	}
+	return 0
 }
 
 func (s span) count() uint64 { return uint64((s.last-s.first)/s.step) + 1 }
@@ -90,7 +99,7 @@ func (s span) widthOf(n int64) int {
 type list []item
 
 type item struct {
-	text string // where it is no range
+	text string // as it was written
 	span span
 	is   bool // it is a range
 }
@@ -121,27 +130,120 @@ func (l list) values() []string {
 	return values
 }
 
-// parseList reads values and ranges between commas.
+// fromFile is the hint for a value that cannot be written in a list.
+const fromFile = "or take the values from a file: @FILE, a value a line"
+
+// parseList reads values and ranges between commas. Quotes around a whole value are removed, and such
+// a value is never a range.
 func parseList(text string) (list, error) {
+	parts, err := splitList(text)
+	if err != nil {
+		return nil, err
+	}
 	var l list
-	for part := range strings.SplitSeq(text, ",") {
+	for _, part := range parts {
 		part = strings.TrimSpace(part)
 		if part == "" {
 			return nil, errors.New("a value is missing beside a comma")
 		}
+		if quote := part[:1]; (quote == `"` || quote == "'") && closingQuote(part, 0) == len(part)-1 {
+			l = append(l, item{text: strings.ReplaceAll(part[1:len(part)-1], `\`+quote, quote)})
+			continue
+		}
 		s, is, err := parseSpan(part)
 		if err != nil {
-			return nil, fmt.Errorf("%w; a text that only looks like a range comes from a file: @FILE, a value a line", err)
+			return nil, fmt.Errorf("%w; put a text that only looks like a range in quotes, %s", err, fromFile)
 		}
 		l = append(l, item{text: part, span: s, is: is})
 	}
 	return l, nil
 }
 
+// splitList splits a text at the commas that are neither in brackets or quotes nor escaped with a
+// backslash. It removes the backslash of an escaped comma. A text with a comma must close all its
+// brackets and quotes, because it is ambiguous otherwise.
+func splitList(text string) ([]string, error) {
+	if !strings.Contains(text, ",") {
+		return []string{text}, nil
+	}
+	const openers, closers = "([{", ")]}"
+	unmatched := func(c byte) error {
+		return fmt.Errorf("%s has an unmatched %c; put each value in quotes, %s", text, c, fromFile)
+	}
+	var parts []string
+	var part strings.Builder
+	var open []byte
+	for i := 0; i < len(text); i++ {
+		from := i
+		switch c := text[i]; {
+		case c == '\\' && i+1 < len(text):
+			i++
+			if text[i] == ',' && len(open) == 0 {
+				from = i
+			}
+		case (c == '"' || c == '\'') && (i == 0 || strings.IndexByte(" ,=:"+openers, text[i-1]) >= 0): // not as in it's
+			i = closingQuote(text, i)
+			if i < 0 {
+				return nil, unmatched(c)
+			}
+		case strings.IndexByte(openers, c) >= 0:
+			open = append(open, c)
+		case strings.IndexByte(closers, c) >= 0:
+			last := len(open) - 1
+			if last < 0 || open[last] != openers[strings.IndexByte(closers, c)] {
+				return nil, unmatched(c)
+			}
+			open = open[:last]
+		case c == ',' && len(open) == 0:
+			parts = append(parts, part.String())
+			part.Reset()
+			continue
+		}
+		part.WriteString(text[from : i+1])
+	}
+	if len(open) > 0 {
+		return nil, unmatched(open[0])
+	}
+	return append(parts, part.String()), nil
+}
+
+// closingQuote returns the index of the quote that closes the one at index start, or -1.
+func closingQuote(text string, start int) int {
+	for i := start + 1; i < len(text); i++ {
+		switch text[i] {
+		case '\\':
+			i++
+		case text[start]:
+			return i
+		}
+	}
+	return -1
+}
+
+// checkOverlap refuses ranges that share a value. They are probably texts, such as 2019-2020,2020-2021.
+func (l list) checkOverlap() error {
+	if len(l) < 2 {
+		return nil
+	}
+	seen := make(map[string]string)
+	for _, one := range l {
+		if !one.is {
+			continue
+		}
+		for _, value := range (list{one}).values() {
+			if other, ok := seen[value]; ok {
+				return fmt.Errorf("the ranges %s and %s both have the value %s; put a text that only looks like a range in quotes, %s", other, one.text, value, fromFile)
+			}
+			seen[value] = one.text
+		}
+	}
+	return nil
+}
+
 // lines returns the values of a file: one a line, blank lines left out. Commas belong to the
 // value, as does all else but the line's end.
 func lines(name string, data []byte) (list, error) {
-	data = bytes.TrimPrefix(data, []byte("\uFEFF"))
+	data = words.UTF8(data)
 	if i := bytes.IndexByte(data, 0); i >= 0 {
 		return nil, fmt.Errorf("%s is no list: it has a NUL byte at %d", name, i)
 	}
@@ -154,9 +256,6 @@ func lines(name string, data []byte) (list, error) {
 	}
 	if len(l) == 0 {
 		return nil, fmt.Errorf("%s has no lines", name)
-	}
-	if !utf8.Valid(data) && bytes.HasPrefix(data, []byte("\xff\xfe")) {
-		return nil, fmt.Errorf("%s is UTF-16; save it as UTF-8", name)
 	}
 	return l, nil
 }

@@ -22,7 +22,7 @@ func Parse(data []byte) (Policy, error) {
 	}
 	seen := make(map[string]bool)
 	number := 0
-	for line := range strings.Lines(string(data)) {
+	for line := range strings.Lines(strings.TrimPrefix(string(data), "\uFEFF")) {
 		number++
 		line = strings.TrimSuffix(strings.TrimSuffix(line, "\r\n"), "\n")
 		key, value, ok, err := split(line)

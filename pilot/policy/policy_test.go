@@ -19,6 +19,7 @@ func TestParse(t *testing.T) {
 		"":                         {},
 		"# nothing\n\n  \t\r\n":    {},
 		"deny = true":              {Deny: true},
+		"\ufeffdeny = true":        {Deny: true},
 		"deny=false# open":         {},
 		"\tdeny = true \t # shut ": {Deny: true},
 		"deny = true\r\nmessage = \"ask # root\" # why\r\n": {Deny: true, Message: "ask # root"},
@@ -112,7 +113,6 @@ func TestWrong(t *testing.T) {
 		"message = \"a\x00b\"":            "control characters",
 		"message = \"a\rb\"":              "control characters",
 		"\xff":                            "not UTF-8",
-		"\ufeffdeny = true":               "is not KEY = VALUE",
 		strings.Repeat("#\n", 10_000):     "more than 16 KiB",
 		"deny = true\n" + "\x01":          "line 2: it holds control characters",
 		"deny.all = true":                 "is not KEY = VALUE",
@@ -198,7 +198,7 @@ func FuzzParse(f *testing.F) {
 			Pilots    *int   `toml:"max_pilots"`
 			Lifetime  string `toml:"max_lifetime"`
 		}
-		if err := toml.Unmarshal(data, &same); err != nil {
+		if err := toml.Unmarshal([]byte(strings.TrimPrefix(string(data), "\ufeff")), &same); err != nil {
 			t.Fatalf("%q: taken for %+v, but a library says: %v", data, p, err)
 		}
 		if same.Deny != p.Deny || (same.CPU != "") != (p.CPU > 0) || (same.Bandwidth != "") != (p.Bandwidth > 0) || (same.Lifetime != "") != (p.Lifetime > 0) ||

@@ -46,12 +46,20 @@ func AlsoIn(dir, pattern string) string {
 	if dir == "" {
 		return pattern
 	}
+	return "{," + quote(dir) + "/}" + pattern
+}
+
+// Either returns a pattern that matches exactly two paths.
+func Either(a, b string) string { return "{" + quote(a) + "," + quote(b) + "}" }
+
+// quote returns a pattern that matches exactly the given path.
+func quote(path string) string {
 	var quoted strings.Builder
-	for _, r := range dir {
+	for _, r := range path {
 		if strings.ContainsRune(`\*?[]{},`, r) {
 			quoted.WriteByte('\\')
 		}
 		quoted.WriteRune(r)
 	}
-	return "{," + quoted.String() + "/}" + pattern
+	return quoted.String()
 }

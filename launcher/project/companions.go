@@ -1,0 +1,73 @@
+package project
+
+import (
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// indexEndings are the endings of files that programs open next to a file that they were given.
+// The ending follows the name of that file (x.bam.bai), or replaces its ending (x.bai).
+var indexEndings = []string{
+	".fai", ".gzi", ".dict", ".bai", ".crai", ".csi", ".tbi", ".idx", ".index", // sequences and tables
+	".amb", ".ann", ".bwt", ".pac", ".sa", ".alt", ".0123", ".64", ".bt2", ".bt2l", ".ht2", // aligners
+	".nhr", ".nin", ".nsq", ".phr", ".pin", ".psq", ".h3f", ".h3i", ".h3m", ".h3p", ".bim", ".fam", // BLAST, HMMER, PLINK
+	".shx", ".dbf", ".prj", ".cpg", ".ovr", ".tfw", ".hdr", ".bval", ".bvec", // maps and images
+}
+
+// databaseSuffixes are added to the name of an SQLite database for its uncommitted and newest data.
+var databaseSuffixes = []string{"-wal", "-shm", "-journal"}
+
+// maxCompanion is the size in bytes up to which a file counts as a companion merely because its name
+// extends that of another. A larger one may well be an unrelated copy, such as x.tar.gz for x.tar.
+const maxCompanion = 64 << 20
+
+// companions returns the files that a program is likely to derive from a path in its command. For
+// an existing file these are its index files. Any other path may be a common prefix, such as ref/g
+// for ref/g.fa and ref/g.1.bt2. Private files are never companions.
+func (p *Project) companions(file string) (list []string) {
+	info, err := os.Stat(file)
+	isPrefix := err != nil
+	if !isPrefix && info.IsDir() {
+		return nil
+	}
+	dir, base := filepath.Dir(file), filepath.Base(file)
+	stem := base // how the names of all companions begin
+	if dot := strings.LastIndexByte(base, '.'); !isPrefix && dot > 0 {
+		stem = base[:dot+1]
+	}
+	names := p.listing(dir)
+	first, _ := slices.BinarySearch(names, stem)
+	for _, name := range names[first:] {
+		if !strings.HasPrefix(name, stem) {
+			break
+		}
+		suffix, extends := strings.CutPrefix(name, base)
+		ext := filepath.Ext(name)
+		isIndex := slices.Contains(indexEndings, ext)
+		limited := false
+		switch {
+		case name == base:
+			continue
+		case isPrefix && strings.ContainsAny(name[len(base)-1:len(base)+1], "._-"):
+		case isPrefix:
+			continue
+		case extends && slices.Contains(databaseSuffixes, suffix):
+		case extends && suffix[0] == '.':
+			limited = !isIndex
+		case !isIndex || name != stem+ext[1:]:
+			continue
+		}
+		other := filepath.Join(dir, name)
+		info, err := os.Stat(other)
+		if err != nil || !info.Mode().IsRegular() || limited && info.Size() > maxCompanion {
+			continue
+		}
+		if !isPrivate(dir, fs.FileInfoToDirEntry(info)) && canRead(other) {
+			list = append(list, other)
+		}
+	}
+	return list
+}

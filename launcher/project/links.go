@@ -1,0 +1,235 @@
+package project
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/staging/glob"
+)
+
+// A link is a symbolic link that is sent.
+type link struct {
+	path string // the local path
+	at   string // the path below Root; empty for a link outside it
+	// partial is set for a link that would stay here, had not a path in the command passed through it.
+	// Only the named files of its target are sent.
+	partial bool
+}
+
+// route returns the file that has to be sent for an absolute path in the command. It also sends the
+// links of the project that the path passes through. Direct reports whether the path as it was typed
+// then leads to the file at a worker too.
+//
+// Links outside the project are not resolved, so that the path keeps the names that the user typed.
+func (p *Project) route(typed string) (file string, direct bool) {
+	file, direct = typed, in(p.Root, typed)
+	if real, _ := located(typed); !direct && in(p.Root, real) {
+		file = real
+	}
+	for in(p.Root, file) {
+		at := p.firstLink(file)
+		if at == "" {
+			break
+		}
+		from := filepath.Join(p.Root, filepath.FromSlash(at))
+		target, err := filepath.EvalSymlinks(from)
+		if err != nil {
+			break
+		}
+		file = filepath.Join(target, slashed(from, file))
+		if filepath.Base(from) == lastResults { // it will lead to the results of the new run
+			direct = false
+			continue
+		}
+		p.via[at] = true
+		p.name(at)
+		switch {
+		case in(p.Root, target):
+			p.hold(slashed(p.Root, target))
+		case !isSystem(target) && target != filepath.Dir(target):
+			p.place(target, passed)
+		}
+	}
+	return file, direct
+}
+
+// firstLink returns the first link among the directories of a file below Root, or "".
+func (p *Project) firstLink(file string) string {
+	elems := strings.Split(slashed(p.Root, file), "/")
+	at := ""
+	for i, elem := range elems {
+		if i == len(elems)-1 && elem != lastResults {
+			break
+		}
+		at = join(at, elem)
+		info, err := os.Lstat(filepath.Join(p.Root, filepath.FromSlash(at)))
+		if err == nil && info.Mode()&fs.ModeSymlink != 0 {
+			return at
+		}
+	}
+	return ""
+}
+
+// onlyPassed reports whether a path in the command passes through a link that no word names itself.
+func (p *Project) onlyPassed(at string) bool { return p.via[at] && !p.common[at] }
+
+// followLinks sends the targets of the links that the last walk found. It reports whether another
+// walk is needed. Tried holds the targets that earlier calls have measured.
+func (p *Project) followLinks(tried map[string]bool) (again bool) {
+	for _, l := range p.links {
+		target, err := filepath.EvalSymlinks(l.path)
+		if err != nil {
+			again = p.holdDangling(l) || again
+			continue
+		}
+		at := p.at(target)
+		// Of a directory that holds named files, only these may have been sent so far.
+		isSent := p.sent(target) && !p.sparse[at]
+		if isSent || p.apart[at] != "" && !l.partial {
+			if len(p.apart) > 0 && !p.common[at] && !l.partial {
+				p.common[at], again = true, true // it may hold files of single tasks
+			}
+			continue
+		}
+		if !l.partial && p.follow(l, target, tried) {
+			again = true
+			continue
+		}
+		// Package staging reports a link that leads nowhere at a worker. This one leads to a
+		// directory that lacks most of its files.
+		if l.at != "" && (p.holds[at] || p.placeOf[target] != 0 || p.holdsCreated(target)) {
+			p.left = append(p.left, leftOut{at: l.at, likely: !l.partial})
+		}
+	}
+	return again
+}
+
+// holdsCreated reports whether the command names a new file in a directory outside Root.
+func (p *Project) holdsCreated(dir string) bool {
+	return slices.ContainsFunc(p.places, func(o place) bool { return o.kind == created && filepath.Dir(o.src) == dir })
+}
+
+// follow sends the target of a link, unless it is private, too large or a part of the system. It
+// reports whether it does.
+func (p *Project) follow(l link, target string, tried map[string]bool) bool {
+	info, err := os.Stat(target)
+	inside := in(p.Root, target)
+	if err != nil || in(target, p.Root) || !inside && (isSystem(target) || isShared(target)) {
+		return false
+	}
+	// To name a link is to name the file behind it, which then has no limit.
+	if l.at != "" && p.named[l.at] && info.Mode().IsRegular() && !p.common[p.at(target)] {
+		p.send(target)
+		return true
+	}
+	if tried[target] {
+		return false
+	}
+	tried[target] = true
+	total := p.followed
+	if p.isClosed(target) || !measure(target, &total) {
+		return false
+	}
+	p.followed = total
+	p.common[p.at(target)] = true
+	if inside {
+		p.want(slashed(p.Root, target))
+	} else {
+		p.place(target, linked)
+	}
+	return true
+}
+
+// holdDangling sends the directory of a link's missing target, which a program creates by writing
+// to the link. It reports whether that directory is new.
+func (p *Project) holdDangling(l link) bool {
+	target, err := os.Readlink(l.path)
+	if err != nil {
+		return false
+	}
+	dir, err := filepath.EvalSymlinks(filepath.Dir(relativeTo(filepath.Dir(l.path), target)))
+	if err != nil || !in(p.Root, dir) || p.sent(dir) || p.holds[slashed(p.Root, dir)] || p.isClosed(dir) {
+		return false
+	}
+	p.hold(slashed(p.Root, dir))
+	return true
+}
+
+// isClosed reports whether a file is sent only when the command names it: it is, or is in, something
+// private, a virtual environment, zorilla's own state, or a hidden entry of the home directory.
+func (p *Project) isClosed(file string) bool {
+	if slices.ContainsFunc(p.own, func(dir string) bool { return in(Real(dir), file) || in(file, Real(dir)) }) {
+		return true
+	}
+	homeDir := Real(home())
+	for ; !in(file, p.Root) && file != filepath.Dir(file); file = filepath.Dir(file) {
+		if filepath.Dir(file) == homeDir && strings.HasPrefix(filepath.Base(file), ".") || !isSendable(file) {
+			return true
+		}
+	}
+	return false
+}
+
+// isSendable reports whether an entry of a linked directory is sent: it is readable, it is not
+// private, and it is neither a virtual environment nor a special file.
+func isSendable(file string) bool {
+	info, err := os.Lstat(file)
+	switch {
+	case err != nil, isPrivate(filepath.Dir(file), fs.FileInfoToDirEntry(info)):
+		return false
+	case info.IsDir():
+		return canRead(file) && !exists(filepath.Join(file, "pyvenv.cfg")) && !exists(filepath.Join(file, "conda-meta"))
+	case info.Mode().IsRegular():
+		return info.Mode().Perm()&0o444 == 0o444 || canRead(file)
+	}
+	return info.Mode()&fs.ModeSymlink != 0
+}
+
+func canRead(file string) bool {
+	f, err := os.Open(file)
+	if err != nil {
+		return false
+	}
+	f.Close()
+	return true
+}
+
+// measure adds the size of a file or directory to total. It stops and returns false when total
+// exceeds [MaxFiles] or [MaxBytes].
+func measure(file string, total *amount) bool {
+	err := filepath.WalkDir(Real(file), func(_ string, d fs.DirEntry, err error) error {
+		if err != nil || d.IsDir() {
+			return nil // what cannot be read is not sent
+		}
+		info, err := d.Info()
+		if err == nil {
+			total.add(info.Size())
+		}
+		if total.files > MaxFiles || total.bytes > MaxBytes {
+			return errMany
+		}
+		return nil
+	})
+	return !errors.Is(err, errMany)
+}
+
+// ThroughLinks returns a pattern of output files that also matches where they really are, if the
+// pattern begins with a link: results are collected without following links. Call it after [Project.Scan].
+func (p *Project) ThroughLinks(pattern string) string {
+	for _, l := range p.links {
+		if l.at == "" {
+			continue
+		}
+		for _, name := range []string{l.at, strings.TrimPrefix(l.at, p.Dir+"/")} {
+			rest, ok := strings.CutPrefix(pattern, name)
+			if ok && (rest == "" || rest[0] == '/') && Real(l.path) != p.Root {
+				return glob.Either(name, p.at(Real(l.path))) + rest
+			}
+		}
+	}
+	return pattern
+}

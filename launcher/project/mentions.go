@@ -1,0 +1,134 @@
+package project
+
+import (
+	"bytes"
+	"io"
+	"iter"
+	"os"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+)
+
+// Limits of the search for names in the program.
+const (
+	maxSources     = 500
+	maxSourceBytes = 4 << 20
+)
+
+// sourceName matches the names of source files.
+var sourceName = lazyregexp.New(`(?i)\.(py|ipynb|r|rmd|qmd|jl|m?js|ts|sh|bash|zsh|pl|pm|rb|lua|php|tcl|m|c|cc|cpp|cu|f|f90|java|scala|go|rs|smk|nf|slurm|sbatch|pbs)$|^(Makefile|Snakefile)$`)
+
+// noteSource records a file that is sent, if it may be a part of the program. The program itself
+// and the files that the command names come first.
+func (p *Project) noteSource(file, at string) {
+	switch {
+	case at != p.App && (len(p.sources) >= maxSources && !p.named[at] || !sourceName.MatchString(path.Base(at))):
+	case at == p.App || p.named[at] && len(p.sources) < 2*maxSources:
+		p.sources = slices.Insert(p.sources, 0, file)
+	default:
+		p.sources = append(p.sources, file)
+	}
+}
+
+// texts yields the command and the content of the source files, at most maxSourceBytes in all.
+func (p *Project) texts() iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		if !yield([]byte(strings.Join(p.command, " "))) {
+			return
+		}
+		room := int64(maxSourceBytes)
+		for _, file := range p.sources {
+			f, err := os.Open(file)
+			if err != nil {
+				continue
+			}
+			text, _ := io.ReadAll(io.LimitReader(f, room)) // a part is as good
+			f.Close()
+			room -= int64(len(text))
+			if !yield(text) || room == 0 {
+				return
+			}
+		}
+	}
+}
+
+// tokens yields the runs of letters, digits, underscores and the characters of extra in a text.
+func tokens(text []byte, extra string) iter.Seq[[]byte] {
+	var isPart [256]bool
+	for c := range isPart {
+		isPart[c] = 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || c == '_'
+	}
+	for _, c := range []byte(extra) {
+		isPart[c] = true
+	}
+	return func(yield func([]byte) bool) {
+		start := 0
+		for i := 0; i <= len(text); i++ {
+			if i < len(text) && isPart[text[i]] {
+				continue
+			}
+			if i > start && !yield(text[start:i]) {
+				return
+			}
+			start = i + 1
+		}
+	}
+}
+
+// mentionedNames returns a function that reports whether the program mentions the name of an entry
+// that stays. If loosely is set, the name without its ending counts too (a module, or a prefix), and
+// so does the ending alone (a pattern).
+func (p *Project) mentionedNames() func(name string, loosely bool) bool {
+	forms := func(name string) []string {
+		ext := path.Ext(name)
+		return []string{name, strings.TrimSuffix(name, ext), ext}
+	}
+	found := make(map[string]bool)
+	for _, e := range p.left {
+		for _, form := range forms(path.Base(e.at)) {
+			found[form] = false
+		}
+	}
+	for text := range p.texts() {
+		for token := range tokens(text, ".-") {
+			if seen, wanted := found[string(token)]; wanted && !seen {
+				found[string(token)] = true
+			}
+		}
+	}
+	return func(name string, loosely bool) bool {
+		return found[name] || loosely && slices.ContainsFunc(forms(name), func(form string) bool { return found[form] })
+	}
+}
+
+// Variables returns those of the given names of environment variables that the program probably
+// reads, in the same order. It searches the command, the program and the source files that are sent.
+// Call it after [Project.Scan].
+func (p *Project) Variables(names []string) []string {
+	found := make(map[string]bool)
+	for _, name := range names {
+		found[name] = strings.Contains(name, "SEED") // interpreters and libraries read these
+	}
+	search := func(text []byte) {
+		for token := range tokens(text, "") {
+			if seen, wanted := found[string(token)]; wanted && !seen {
+				found[string(token)] = true
+			}
+		}
+	}
+	for text := range p.texts() {
+		if bytes.IndexByte(text, 0) >= 0 { // a compiled program
+			search(text)
+			continue
+		}
+		for line := range bytes.Lines(text) {
+			if bytes.IndexByte(line, '$') >= 0 || bytes.Contains(bytes.ToLower(line), []byte("env")) {
+				search(line)
+			}
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !found[name] })
+}
