@@ -131,7 +131,7 @@ var house = []struct{ pkg, imports string }{
 	{"launcher/jobscript", "gat overlay/wire pilot/batchjob/getopt launcher/words"},
 	{"launcher/command", "launcher/words"},
 	{"launcher/results", "staging/disk overlay/wire pilot/scratch pilot/sweep launcher/tasks"},
-	{"launcher/inplace", "staging/disk launcher/project launcher/words"},
+	{"launcher/inplace", "staging staging/disk staging/glob launcher/project launcher/words"},
 	{"launcher/live", "overlay/wire staging/... pilot/replica pilot/scratch"},
 	{"launcher/checkpoints", "overlay/wire staging/... pilot/replica pilot/scratch pilot/worker launcher/runs launcher/words"},
 	{"launcher/gateway", "overlay/wire pilot/access pilot/core pilot/job pilot/share launcher/runs"},

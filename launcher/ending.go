@@ -6,12 +6,14 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/zorilla-grid/zorilla/launcher/inplace"
 	"github.com/zorilla-grid/zorilla/launcher/onend"
 	"github.com/zorilla-grid/zorilla/launcher/project"
 	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/tasks"
 )
 
@@ -35,6 +37,11 @@ func (j *jobRun) prepareEnd() (err error) {
 	if j.job.Project != nil && j.sweep != nil {
 		r.Own = j.sweep.ownPlaces(r.Layout.Root)
 	}
+	if j.sweep != nil {
+		r.Each = j.sweep.ownSources()
+	}
+	r.Outputs = j.job.Outputs[:max(0, len(j.job.Outputs)-len(j.job.Live))] // without the globs of --live, see checkFollowed
+	r.AllLocal = len(j.session.SitesThat((*sites.Site).Local)) == len(j.session.Sites)
 	j.inPlace, err = inplace.Begin(r, j.dir, earlier)
 	return err
 }
@@ -50,6 +57,42 @@ func (s *sweepRun) ownPlaces(root string) map[string]project.Place {
 		}
 	}
 	return places
+}
+
+// ownSources returns the paths here of the files of --each, by the directory of their task.
+func (s *sweepRun) ownSources() map[string]string {
+	sources := make(map[string]string)
+	for i := 0; len(s.files) > 0 && i < s.tasks.Count(); i++ {
+		if f, ok := s.files[s.tasks.Values(i)[s.tasks.Each()]]; ok {
+			abs, _ := filepath.Abs(f.src)
+			sources[tasks.Name(s.tasks.Number(i))] = project.Real(abs)
+		}
+	}
+	return sources
+}
+
+// localDirs returns the directories of the tasks that this run has run on this machine. The workers
+// of a parallel job can send each other files, so they count only if all of them ran here.
+func (j *jobRun) localDirs() map[string]bool {
+	local := j.session.SitesThat((*sites.Site).Local)
+	dirs := make(map[string]bool)
+	if s := j.sweep; s != nil {
+		for _, r := range s.run {
+			for i := r.First; i < r.First+r.Count; i++ {
+				dirs[j.dirOf(i)] = slices.Contains(local, s.dir.Row(int(i)).Site)
+			}
+		}
+		return dirs
+	}
+	for _, pilot := range j.pilots {
+		if !slices.Contains(local, pilot.Site) {
+			return nil
+		}
+	}
+	for rank := range j.job.Workers {
+		dirs[runs.WorkerName(rank)] = true
+	}
+	return dirs
 }
 
 // putInPlace moves the results to where the program would have put them here, if that is wanted.
@@ -69,6 +112,7 @@ func (j *jobRun) putInPlace() error {
 			}
 		}
 	}
+	j.inPlace.Local = j.localDirs()
 	err := j.inPlace.Put(failed, func(l inplace.Line) {
 		if l.Warning {
 			j.events.Emit(runs.Warned{Text: l.Text})

@@ -75,12 +75,15 @@ func (j *jobRun) readInputs(ctx context.Context) (*staging.Built, error) {
 		return nil, err
 	}
 	// A sweep names the files that have changed since its last run, and so needs a digest of each.
-	set, err := staging.Build(ctx, inputs, staging.BuildOptions{Keep: j.kept, Group: j.sweep == nil, LeaveOut: j.leaveOut(), Instead: mended, Digests: j.digests()})
+	set, err := staging.Build(ctx, inputs, staging.BuildOptions{Keep: j.kept, Group: j.sweep == nil, HardLinks: true, LeaveOut: j.leaveOut(), Instead: mended, Digests: j.digests()})
 	if err != nil {
 		return nil, &usageError{err}
 	}
 	for _, text := range j.inputWarnings(set) {
 		j.events.Emit(runs.Warned{Text: text})
+	}
+	if err := j.inPlace.NoteInputs(set.Sources()); err != nil {
+		return nil, fmt.Errorf("state of the run: %w", err)
 	}
 	if j.sweep != nil {
 		if err := j.sweep.compare(set.Set); err != nil {

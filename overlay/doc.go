@@ -216,6 +216,11 @@
 // Workers of one job reach each other's ports. A program that runs what its peers send, as Dask and
 // Ray do, gives each of its sites the powers of the others.
 //
+// With "--out ." (launcher/inplace) results are put into the user's project. Code from another machine
+// is held back unless --output names it, but no list of file types is complete: any file is code to a
+// program that evaluates it. "--out ." therefore trusts the sites with the files that it puts in place.
+// "zorilla slurm" puts code in place too, and so trusts the sites with the user's machine.
+//
 // A pool in Python (launcher/python) is the exception to all of this: results are pickles, which run
 // code where they are read. Who opens a pool trusts each of its sites with home, and so with all others.
 //

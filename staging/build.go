@@ -73,6 +73,46 @@ type Built struct {
 	Skipped []string
 }
 
+// Sources returns the absolute path on this machine of each entry of the set, with the type bits
+// of its mode. No directory on the way is a symbolic link. A path may be repeated.
+func (b *Built) Sources() iter.Seq2[string, fs.FileMode] {
+	return func(yield func(string, fs.FileMode) bool) {
+		from := b.from.(*builder)
+		for n := range b.leaves {
+			l, err := b.leaf(n)
+			if err != nil {
+				return
+			}
+			for i := range l.files {
+				var input uint32
+				if inputs := b.leaves[n].inputs; inputs != nil {
+					input = inputs[i]
+				}
+				if !yield(from.source(input, &l.files[i])) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// source returns the path and the type bits of the file that an entry stands for.
+func (b *builder) source(input uint32, f *wire.File) (string, fs.FileMode) {
+	t := &b.inputs[input]
+	if !t.info.IsDir() {
+		file, _ := Real(t.name) // empty if it is gone
+		return file, 0
+	}
+	file := filepath.Join(t.src, filepath.FromSlash(f.Path[min(len(t.dst), len(f.Path)):]))
+	switch {
+	case f.Mode&wire.ModeDir != 0:
+		return file, fs.ModeDir
+	case f.Mode&wire.ModeLink != 0:
+		return file, fs.ModeSymlink
+	}
+	return file, 0
+}
+
 // Build makes a set of files and directories. Permission bits and times are
 // kept, and so are symbolic links below a directory. Inputs may overlap: the same
 // file, or the same content, in one place is one file, and directories are

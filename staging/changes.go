@@ -37,7 +37,7 @@ type Change struct {
 	// Removed says that the program removed an input, or replaced a directory by something else or
 	// the reverse. Everything below a removed directory has its own Change.
 	Removed bool
-	// Mode is the new mode if Removed is false. It is listed for an input directory whose mode has
+	// Mode is the new mode if Removed is false. It is listed for an input whose mode has
 	// changed, and for results that their owner cannot read or, for a directory, write.
 	Mode fs.FileMode
 }
@@ -148,8 +148,10 @@ func (c *changeList) visit(f *found) {
 		changed = mode != oldMode
 	} else if f.info.IsDir() {
 		changed = mode&0o700 != 0o700
+	} else if f.info.Mode().IsRegular() && known && old.mode.IsRegular() {
+		changed = mode != old.mode.Perm()
 	} else if f.info.Mode().IsRegular() {
-		changed = mode&0o400 == 0 && old != stampOf(f.info)
+		changed = mode&0o400 == 0
 	}
 	if changed && len(f.path) <= wire.MaxPath {
 		c.list = append(c.list, Change{Path: f.path, Mode: mode})

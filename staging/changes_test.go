@@ -58,6 +58,7 @@ func TestChanges(t *testing.T) {
 		{"rm a; mkdir a", []string{`removed "a"`}},
 		{"rm -r d; mkdir -m 755 d; touch d/b", []string{`removed "d/e"`, `removed "d/e/c"`}},
 		{"chmod 750 d; mkdir -m 500 new; chmod 200 a", []string{`mode 0200 "a"`, `mode 0750 "d"`, `mode 0500 "new"`}},
+		{"chmod 755 a", []string{`mode 0755 "a"`}},
 		{"touch new; rm new; echo x >a; rm link; touch link", nil},
 	} {
 		to := t.TempDir()

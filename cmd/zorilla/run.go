@@ -63,12 +63,15 @@ that the worker made or changed in its directory, and report.json. What cannot
 come home stays where it is for three days; report.json has the command that
 fetches it, and the exit status is not 0.
 
+Inputs that the program removed are listed in .zorilla-changes beside its stdout.
+
 With --out . these files go where the program would have put them had it run here, when
-all workers or tasks have ended. Files of one name that differ between them stay in the
-output directory, and those that are replaced go to replaced/ there. A file that you have
-edited since the start stays: the new one lies beside it, as NAME.zorilla-RUN. Nothing is
-removed, nothing is written below .git or to your settings, and each script or program
-that changes is named.
+all workers or tasks have ended. Files that are replaced or removed go to replaced/ in the
+output directory. A path about which tasks disagree is not changed. A file that you have
+edited since the start, or that was not sent along, stays: the new one lies beside it, as
+NAME.zorilla-RUN. Nothing is written below .git or to your settings. Scripts and programs
+from another machine stay in the output directory unless --output names them. No list of
+file types is complete, so --out . trusts the sites with the files that it puts in place.
 
 --live brings files to where the end would put them, within seconds: whole when the program
 has closed or renamed them, and as they are once they have been open for 5 seconds, as logs

@@ -43,9 +43,10 @@ user namespaces, or --link. Variables go along if the script reads them or COMMA
 set them.
 
 A job is RUNNING until the files that it made or changed are here, as with "run --out .";
-those that they replace go to .zorilla-jobs. Jobs that run at the same time do not see
-each other's files: if two change one, the second lies beside it as NAME.zorilla-JOB.
-What a job removes stays here. A job whose dependency has failed is cancelled.
+those that it replaced or removed go to .zorilla-jobs. Scripts and programs are put in
+place too, so this command trusts the sites with this machine. Jobs that run at the same
+time do not see each other's files: if two change one, the second lies beside it as
+NAME.zorilla-JOB. A job whose dependency has failed is cancelled.
 Partitions, accounts and --exclusive are ignored. sacct knows the jobs of a week.
 srun passes no standard input on; -i FILE gives it one.
 

@@ -1,17 +1,29 @@
-// Package inplace moves the results of a run to where the program would have put them had it
-// run on this machine: it is "--out .".
+// Package inplace applies the results of a run to the user's directory, as if the program had run
+// there. It implements "--out ." and the end of each job of "zorilla slurm".
 //
-// Results come home to zorilla-RUN/task-N or worker-N as in any run. [Begin] notes when the run
-// started; [Run.Put] moves the files from there when it has ended. Until then a [Preview] shows
-// those of --live.
+// Results arrive in zorilla-RUN/task-N or worker-N as in any run. [Begin] notes when the run
+// started, and [Run.NoteInputs] which files were sent. [Run.Put] moves the results to their places
+// when the run has ended. Until then a [Preview] shows the files of --live.
 //
-// The one rule: nothing is lost. A file that was edited since the start stays, and the new one
-// lies beside it. Any other file that is replaced goes to zorilla-RUN/replaced. Files of one name
-// that differ between tasks stay in their directories. Each file appears whole, in one step, and
-// leaves its task's directory after that, so a Put that was killed, or found the disk full, can
-// be repeated.
+// # No data is lost
 //
-// Results come from sites, and a site must not get to run code here. So nothing is written where
-// other programs take commands from by themselves (guard.go), nothing outside the project and the
-// paths that the command names, and each script or program that changes is named (code.go).
+// A file that is replaced or removed goes to zorilla-RUN/replaced. A file stays as it is if it was
+// edited since the start, or if the worker did not have it; the worker's version is put beside it.
+// A path about which tasks disagree is not changed. Tasks disagree if they wrote different content,
+// or if one removed what another wrote. A task that left a file alone disagrees with nobody, so
+// each task of a sweep can remove its own input.
+//
+// Each file appears whole, in one step. It leaves its task's directory only after its new name is
+// on the disk. A Put that was killed, lost power or found the disk full can therefore be repeated.
+//
+// # Trust
+//
+// Nothing is written or removed outside the project and the paths that the command names, or where
+// version control and similar programs take commands from (guard.go). New or changed code from
+// another machine stays in the output directory unless --output names it (code.go).
+//
+// No list of file types is complete: any data file is code to a program that evaluates it, as with
+// a pickle. "--out ." therefore trusts the sites with the files that it puts in place.
+// "zorilla slurm" trusts them with code too, because one job often builds what the next one runs.
+// Code that is put in place is named in a warning.
 package inplace

@@ -65,6 +65,20 @@ func duplicate(from, to string) error {
 	return err
 }
 
+// move renames a file or link to a free name. Between file systems it makes a durable copy first.
+func move(from, to string) error {
+	if os.Rename(from, to) == nil {
+		return nil
+	}
+	if err := duplicate(from, to); err != nil {
+		return err
+	}
+	if err := disk.SyncTrees(to); err != nil {
+		return err
+	}
+	return os.Remove(from)
+}
+
 // exchangeInSteps is exchange where the file system cannot do it in one step.
 func exchangeInSteps(part, path string) error {
 	aside := part + "." + rand.Text()
@@ -100,6 +114,17 @@ func equal(a, b string) bool {
 	return x.Size() == y.Size() && x.Mode()&0o100 == y.Mode()&0o100 && sameBytes(a, b, x.Size())
 }
 
+// extends reports whether the regular file a consists of the content of b, which is not empty, and more.
+func extends(a, b string) bool {
+	x, errA := os.Lstat(a)
+	y, errB := os.Lstat(b)
+	if errA != nil || errB != nil || !x.Mode().IsRegular() || !y.Mode().IsRegular() {
+		return false
+	}
+	return y.Size() > 0 && x.Size() > y.Size() && sameBytes(a, b, y.Size())
+}
+
+// sameBytes reports whether two files begin with the same size bytes.
 func sameBytes(a, b string, size int64) bool {
 	var files [2]*os.File
 	var blocks [2][]byte
@@ -148,6 +173,12 @@ func head(path string) []byte {
 }
 
 func isLink(info fs.FileInfo) bool { return info.Mode()&fs.ModeSymlink != 0 }
+
+// isDir reports whether a path is a directory, and no link to one.
+func isDir(path string) bool {
+	info, err := os.Lstat(path)
+	return err == nil && info.IsDir()
+}
 
 func exists(path string) bool {
 	_, err := os.Lstat(path)

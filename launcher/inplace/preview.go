@@ -7,20 +7,18 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"sync"
 
-	"github.com/zorilla-grid/zorilla/launcher/project"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // A Preview shows live files in their places while the run goes on, by the rules of [Run.Put]. It
-// leaves to Put what the user must be told of: scripts and programs, files that were edited here,
+// leaves to Put what the user must be told of: scripts and programs, files that were edited here or not sent,
 // and names that several tasks have. Close takes all back, so that Put decides as without it.
 // A Preview is safe for concurrent use, and does nothing when it is nil.
 type Preview struct {
 	run *Run
 
-	mu    sync.Mutex
+	// These need run.mu.
 	shown map[string]*shown // by the path here; nil after Close
 	dirs  []string          // that were made for them
 }
@@ -45,20 +43,21 @@ func (v *Preview) Show(dir string, names []string) {
 	if v == nil || len(names) == 0 {
 		return
 	}
-	v.mu.Lock()
-	defer v.mu.Unlock()
+	v.run.mu.Lock()
+	defer v.run.mu.Unlock()
 	out, err := os.Stat(v.run.Out)
 	if err != nil || v.shown == nil {
 		return
 	}
 	p := &putter{Run: v.run, guard: newGuard(v.run), mask: out.Mode().Perm()}
 	for _, name := range names {
-		base, named := p.Layout.Here(cmp.Or(renamed[name], name), p.Own[dir])
-		if named == "" {
+		f := p.locate(dir, originalName(name))
+		if f == nil {
 			continue
 		}
 		from := filepath.Join(p.Out, dir, name)
-		f := &result{base: base, path: filepath.Join(project.Real(filepath.Dir(named)), filepath.Base(named)), copies: []source{{dir, from}}}
+		f.copies = []source{{dir, from}}
+		f.old, _ = os.Lstat(f.path)
 		s := v.shown[f.path]
 		if s == nil {
 			s = &shown{dir: dir}
@@ -68,7 +67,7 @@ func (v *Preview) Show(dir string, names []string) {
 			s.dir = ""
 		}
 		f.info, err = os.Lstat(from)
-		if err != nil || s.dir == "" || !f.info.Mode().IsRegular() || p.guard.refuses(f, named, from) != "" || isCode(f, p.Layout.Root) {
+		if err != nil || s.dir == "" || !f.info.Mode().IsRegular() || p.guard.refuses(f, f.named, from) != "" || p.isCode(f) || isHidden(f.path, p.Layout.Root) {
 			v.hide(f.path, s)
 		} else if v.show(p, f, s, name) == nil {
 			s.info, _ = os.Lstat(f.path)
@@ -83,8 +82,8 @@ func (v *Preview) part(path string) string {
 // show gives a live file a second name in its place.
 func (v *Preview) show(p *putter, f *result, s *shown, name string) error {
 	from, part := f.copies[0].path, v.part(f.path)
-	f.old, _ = os.Lstat(f.path)
-	os.Chmod(from, p.mode(f)) //nolint:errcheck // some file systems have no modes
+	p.chooseMode(f)
+	os.Chmod(from, f.mode) //nolint:errcheck // some file systems have no modes
 	switch {
 	case f.old == nil:
 		for dir := filepath.Dir(f.path); !exists(dir); dir = filepath.Dir(dir) {
@@ -94,7 +93,7 @@ func (v *Preview) show(p *putter, f *result, s *shown, name string) error {
 	case os.SameFile(f.old, f.info): // it has grown
 		return nil
 	case s.info != nil && unchanged(f.path, s.info):
-	case s.info != nil || s.replaced != "" || !f.old.Mode().IsRegular() || p.edited(f.path, f.old):
+	case s.info != nil || s.replaced != "" || !f.old.Mode().IsRegular() || p.edited(f.path, f.old) || !p.mayReplace(f):
 		return errEdited
 	default:
 		to, there := nameFor(f.path, filepath.Join(p.Out, replacedName, name))
@@ -153,8 +152,8 @@ func (v *Preview) Close() error {
 	if v == nil {
 		return nil
 	}
-	v.mu.Lock()
-	defer v.mu.Unlock()
+	v.run.mu.Lock()
+	defer v.run.mu.Unlock()
 	for path, s := range v.shown {
 		v.hide(path, s)
 	}

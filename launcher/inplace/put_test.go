@@ -5,6 +5,7 @@ package inplace_test
 import (
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -76,16 +77,30 @@ type run struct {
 	told        string
 }
 
-// begin starts a run in a project with some files, and has its tasks leave others.
+// begin starts a run on this machine in a project with some files, and has its tasks leave others.
 func begin(t *testing.T, here, results files) *run {
+	return beginAs(t, inplace.Run{AllLocal: true}, here, results)
+}
+
+// beginAs is begin for any run. Files whose names contain "ignored" are not sent.
+func beginAs(t *testing.T, as inplace.Run, here, results files) *run {
 	r := &run{root: filepath.Join(project.Real(t.TempDir()), "project"), state: filepath.Join(t.TempDir(), "run")}
 	out := filepath.Join(r.root, outName)
 	here.write(t, r.root)
 	must(t, os.MkdirAll(out, 0o755))
 	must(t, os.Mkdir(r.state, 0o700))
 	var err error
-	r.Run, err = inplace.Begin(inplace.Run{Out: out, Layout: project.Layout{Root: r.root}}, r.state, "")
+	as.Out, as.Layout = out, project.Layout{Root: r.root}
+	r.Run, err = inplace.Begin(as, r.state, "")
 	must(t, err)
+	sent := make(map[string]fs.FileMode)
+	must(t, filepath.WalkDir(r.root, func(path string, d fs.DirEntry, err error) error {
+		if err == nil && !strings.Contains(path[len(r.root):], "ignored") {
+			sent[path] = d.Type()
+		}
+		return err
+	}))
+	must(t, r.NoteInputs(maps.All(sent)))
 	for { // the clock of a file system moves in steps
 		files{"clock": "x"}.write(t, r.state)
 		info, err := os.Stat(filepath.Join(r.state, "clock"))
@@ -208,7 +223,7 @@ func TestRerunReplacesOnlyWhatFailedTasksMade(t *testing.T) {
 	r := begin(t, nil, files{"task-1/best": "1", "task-2/log": "failed", "task-2/notes": "failed"})
 	must(t, r.Put(map[string]bool{"task-2": true}, r.tell))
 	files{"notes": "own"}.write(t, r.root)
-	again, err := inplace.Begin(inplace.Run{Out: r.Out, Layout: r.Layout}, r.state, r.state)
+	again, err := inplace.Begin(inplace.Run{Out: r.Out, Layout: r.Layout, AllLocal: true}, r.state, r.state)
 	must(t, err)
 	files{"task-2/best": "2", "task-2/log": "done", "task-2/notes": "done"}.write(t, r.Out)
 	must(t, again.Put(nil, r.tell))

@@ -6,8 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
+	"sync"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/project"
@@ -21,9 +23,19 @@ type Run struct {
 	Umask  disk.Umask // of the command that asked for the results
 	Layout project.Layout
 	Own    map[string]project.Place // the file of --each from outside the project, by the directory of its task
+	Each   map[string]string        // the path here of each task's file of --each, by the directory of the task
+
+	Outputs  []string        // the globs of --output
+	AllLocal bool            // no program of the run, or of earlier runs of its sweep, runs on another machine
+	Local    map[string]bool // otherwise: the directories of the tasks and workers that ran on this machine
+
+	// [Run.NoteInputs] sets these.
+	Sent   []uint64 // sorted hashes of the inputs' paths
+	Loaded Loaded
 
 	// Watched says that a program here waits for the files, and may take the last one that the job
 	// wrote for its end. So they appear in the order in which they were written.
+	// It is set for the jobs of "zorilla slurm", which trusts the sites with code.
 	Watched bool
 
 	// The start, of a sweep that of its first run: by the clock of the project's file system,
@@ -33,6 +45,7 @@ type Run struct {
 	Placed map[string]Placed // what earlier runs of the sweep have put in place, by its path here
 
 	state string
+	mu    *sync.Mutex // held by NoteInputs and by a Preview
 }
 
 // Placed is a file that was put in place while some tasks had failed.
@@ -55,18 +68,31 @@ func Begin(r Run, state, earlier string) (*Run, error) {
 	if err != nil {
 		return nil, err
 	}
-	r.Out = project.Real(r.Out)
+	r.Out, r.mu = project.Real(r.Out), new(sync.Mutex)
 	r.state, r.Since, r.SinceHere = state, changeTime(info), time.Now()
 	if earlier != "" {
 		switch old, err := Open(earlier); {
 		case err == nil:
 			r.Since, r.SinceHere, r.Placed = old.Since, old.SinceHere, old.Placed
+			r.Sent, r.Loaded, r.AllLocal = old.Sent, old.Loaded, r.AllLocal && old.AllLocal
+			r.Each, r.Own = merged(old.Each, r.Each), merged(old.Own, r.Own)
 		case !errors.Is(err, fs.ErrNotExist):
 			return nil, err
 		}
 	}
 	return &r, r.save()
 }
+
+// merged returns the entries of two maps; those of b take precedence.
+func merged[V any](a, b map[string]V) map[string]V {
+	all := make(map[string]V)
+	maps.Copy(all, a)
+	maps.Copy(all, b)
+	return all
+}
+
+// trustsAll reports whether all code in the results is put in place.
+func (r *Run) trustsAll() bool { return r.AllLocal || r.Watched }
 
 // StartsNow moves the start of a run that has waited, before its inputs are read.
 func (r *Run) StartsNow() error {
@@ -88,23 +114,23 @@ func Open(state string) (*Run, error) {
 		return nil, err
 	}
 	defer f.Close()
-	r := &Run{state: state}
+	r := &Run{state: state, mu: new(sync.Mutex)}
 	if err := gob.NewDecoder(f).Decode(r); err != nil {
 		return nil, fmt.Errorf("read %s: %w", f.Name(), err)
 	}
 	return r, nil
 }
 
+// save writes the record durably. A job of "zorilla slurm" has none, because nothing continues it.
 func (r *Run) save() error {
+	if r.Watched {
+		return nil
+	}
 	var b bytes.Buffer
 	if err := gob.NewEncoder(&b).Encode(r); err != nil {
 		return err
 	}
-	file := filepath.Join(r.state, recordName)
-	if err := os.WriteFile(file+".part", b.Bytes(), 0o600); err != nil {
-		return err
-	}
-	return os.Rename(file+".part", file)
+	return disk.WriteFile(filepath.Join(r.state, recordName), b.Bytes(), 0o600)
 }
 
 // remember notes the files that are about to be put in place, for the run that repeats the tasks
@@ -114,7 +140,7 @@ func (r *Run) remember(list []*result, failed map[string]bool) error {
 		r.Placed = make(map[string]Placed)
 	}
 	for _, f := range list {
-		if f.info.IsDir() || f.edited {
+		if !f.isFile() || f.edited || f.unseen {
 			continue
 		}
 		p := Placed{Done: r.Placed[f.path].Done, Size: f.info.Size(), Modified: f.info.ModTime()}

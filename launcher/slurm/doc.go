@@ -12,7 +12,9 @@
 //   - The project and the Python environment have the same absolute paths at the worker as here.
 //   - A job's files are taken when it has got its slots, and never within [Settle] of sbatch: submitit
 //     writes a job's input after it has got the job's number.
-//   - A job is RUNNING until the files that it made or changed are in their places: package inplace.
+//   - A job is RUNNING until the files that it made or changed are in their places, and those that it
+//     removed are gone: package inplace.
 //
-// Jobs that run at the same time do not see each other's files, and what a job removes stays here.
+// Jobs that run at the same time do not see each other's files. Jobs may return code, and later
+// jobs run it, so the queue trusts the sites with this machine.
 package slurm
