@@ -31,8 +31,12 @@ var commands = map[string]command{
 	"bsub":      refuseSubmit,
 }
 
-func refuseSubmit(*Job, []string) (int, error) {
-	return 1, errors.New("a job script that zorilla runs cannot submit jobs; run the next script after this one: zorilla run --out . FIRST && zorilla run NEXT")
+func refuseSubmit(j *Job, _ []string) (int, error) {
+	hint := "run the next script after this one: zorilla run --out . FIRST && zorilla run NEXT"
+	if j.Submitted != nil {
+		hint = "submit the next job from your machine, with sbatch --dependency=afterok:JOB"
+	}
+	return 1, refusal{errors.New("a job script that zorilla runs cannot submit jobs; " + hint)}
 }
 
 func (j *Job) scontrol(args []string) (int, error) {
@@ -62,7 +66,7 @@ func (j *Job) scontrol(args []string) (int, error) {
 	case verb == "requeue":
 		return 0, j.requeue(cmp.Or(words[2], words[1]))
 	}
-	return 1, errors.New(`under zorilla it knows "show hostnames", "show job", "show config" and "requeue"`)
+	return 1, refusal{errors.New(`under zorilla it knows "show hostnames", "show job", "show config" and "requeue"`)}
 }
 
 func (j *Job) showJob(id string) error {
@@ -95,7 +99,7 @@ func (j *Job) requeue(id string) error {
 		return err
 	}
 	if restarts() >= maxRestarts {
-		return fmt.Errorf("the job was started again %d times, which is the limit", maxRestarts)
+		return refusal{fmt.Errorf("the job was started again %d times, which is the limit", maxRestarts)}
 	}
 	if err := os.WriteFile(j.file(requeueName), nil, 0o600); err != nil {
 		return err
@@ -166,7 +170,7 @@ func (j *Job) checkOwn(ids ...string) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("under zorilla a script can name only its own job, %s, not %q", own, strings.Join(ids, " "))
+	return refusal{fmt.Errorf("under zorilla a script can name only its own job, %s, not %q", own, strings.Join(ids, " "))}
 }
 
 // end has the job ended, and waits for that: the script must not go on meanwhile.

@@ -57,6 +57,7 @@ const (
 	gpusName    = "gpus"
 	controlName = "control"  // a named pipe
 	requeueName = "requeued" // is there when the script has asked for that
+	refusedName = "refused"  // has a line for each command that was refused
 	profileName = "profile"  // is not empty while start.bash reads the user's profile
 	tasksName   = "tasks"    // has a locked file for each process of srun
 )
@@ -103,6 +104,48 @@ func (j *Job) Install(dir, program string) (starter, variable string, err error)
 // "scontrol requeue". It reports that once. A nil job never does.
 func (j *Job) Requeued() bool { return j != nil && os.Remove(j.file(requeueName)) == nil }
 
+// Limits of the list of refused commands.
+const (
+	maxRefusals    = 3
+	maxRefusedSize = 4 << 10 // bytes
+)
+
+// A refusal is the error of a command that a real scheduler would have carried out. A script rarely
+// checks for it, and its output goes to a file, so the user gets a warning too: see [Job.Refusals].
+type refusal struct{ error }
+
+// noteRefusal appends a line to the list of refused commands, unless that is full.
+func (j *Job) noteRefusal(line string) {
+	f, err := os.OpenFile(j.file(refusedName), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
+	if err != nil {
+		return
+	}
+	defer f.Close()
+	if info, err := f.Stat(); err == nil && info.Size() < maxRefusedSize {
+		fmt.Fprintln(f, line)
+	}
+}
+
+// Refusals returns warnings about the commands that the script which has just ended was refused.
+// It returns them once. A nil job has none.
+func (j *Job) Refusals() (warnings []string) {
+	if j == nil {
+		return nil
+	}
+	text, err := os.ReadFile(j.file(refusedName))
+	if err != nil {
+		return nil
+	}
+	os.Remove(j.file(refusedName))
+	for line := range strings.Lines(string(text)) {
+		line = wire.Reason("refused: " + strings.TrimSpace(line))
+		if len(warnings) < maxRefusals && !slices.Contains(warnings, line) {
+			warnings = append(warnings, line)
+		}
+	}
+	return warnings
+}
+
 func (j *Job) file(name string) string { return filepath.Join(j.dir, name) }
 
 func (j *Job) command(name string) string { return filepath.Join(j.dir, binName, name) }
@@ -138,6 +181,9 @@ func Main(args []string) int {
 	status := 0
 	if err == nil {
 		status, err = commands[name](j, args[1:])
+	}
+	if _, ok := errors.AsType[refusal](err); ok {
+		j.noteRefusal(name + ": " + err.Error())
 	}
 	if err != nil {
 		fmt.Fprintf(os.Stderr, "%s: %v\n", name, err)

@@ -64,7 +64,7 @@ func (j *Job) srun(args []string) (int, error) {
 	}
 	for _, name := range []string{"multi-prog", "container", "container-image"} {
 		if options[name] != "" {
-			return 1, fmt.Errorf("under zorilla there is no --%s", name)
+			return 1, refusal{fmt.Errorf("under zorilla there is no --%s", name)}
 		}
 	}
 	switch {

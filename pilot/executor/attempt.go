@@ -228,6 +228,7 @@ func (t *attempt) live() (wire.Result, error) {
 	if t.x.Preemption != nil {
 		result.Exit = t.x.Preemption.explain(t.ctx, result.Exit, ended, ran)
 	}
+	result.Warnings = append(result.Warnings, t.script.Refusals()...)
 	t.requeue(&result)
 	t.once.ended(&result)
 	save := result.Exit.Reason == wire.ExitDrained || result.Exit.Reason == wire.ExitKilled && t.isSaved()

@@ -84,6 +84,7 @@ func (r *taskRunner) end(k task, exit wire.Exit, took time.Duration, err error) 
 	if err = errors.Join(err, resetErr); err == nil && !killed {
 		var what taskResult
 		if what, err = r.outputs.take(k); err == nil {
+			what.warnings = r.script.Refusals()
 			for _, pattern := range unmatched {
 				what.warnings = append(what.warnings, unmatchedWarning(pattern))
 			}
