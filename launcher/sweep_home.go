@@ -123,9 +123,13 @@ func (s *sweepRun) fetch(ctx context.Context, b *receivedBundle, request staging
 		defer root.Close()
 		request.Wanted = s.wanted()
 		request.Place = s.placeOf
-		if _, err := b.fetched.Fetch(ctx, request, root); err != nil {
+		files, err := b.fetched.Fetch(ctx, request, root)
+		if err != nil {
 			return err
 		}
+		s.j.sink.WarnSkipped(files, func(name string) string {
+			return strings.TrimPrefix(s.placeOf(name), s.j.out.Path+string(filepath.Separator))
+		})
 		if b.said, err = readOutputs(b); err != nil {
 			return err
 		}

@@ -10,6 +10,7 @@ import (
 	"iter"
 	"maps"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -117,6 +118,54 @@ func (s *Snapshot) WriteChanges(ctx context.Context, root *os.Root) error {
 	}
 	changes.findRemoved(root)
 	return changes.write(root.Name())
+}
+
+// MaterializeChanges is [Materialize] for a set that [Collect] made after [Snapshot.WriteChanges].
+// Root has the inputs of that snapshot. The inputs that the set lists as removed are removed first.
+func MaterializeChanges(ctx context.Context, set Name, store *Store, root *os.Root) error {
+	isList := func(f *wire.File) bool { return f.Path == ChangesName }
+	if err := materialize(ctx, set, store, root, isList); err != nil {
+		return err
+	}
+	list, err := root.OpenFile(ChangesName, disk.ReadFlags, 0)
+	if errors.Is(err, fs.ErrNotExist) {
+		return Materialize(ctx, set, store, root)
+	}
+	if err != nil {
+		return err
+	}
+	defer list.Close()
+	var modes []Change
+	for c, err := range ReadChanges(list) {
+		if err == nil && c.Removed {
+			err = removeBelow(root, c.Path)
+		} else if err == nil {
+			modes = append(modes, c)
+		}
+		if err != nil {
+			return fmt.Errorf("%s: %w", ChangesName, err)
+		}
+	}
+	if err := materialize(ctx, set, store, root, func(f *wire.File) bool { return !isList(f) }); err != nil {
+		return err
+	}
+	for _, c := range slices.Backward(modes) {
+		root.Chmod(c.Path, c.Mode) //nolint:errcheck // the set may lack the file
+	}
+	return root.Remove(ChangesName)
+}
+
+// removeBelow removes a path and everything below it, without leaving the root on the way.
+func removeBelow(root *os.Root, name string) error {
+	dir, err := root.OpenRoot(path.Dir(name))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	return removeIn(dir, path.Base(name))
 }
 
 // A changeList collects the changes in a sandbox during a walk.

@@ -84,7 +84,39 @@ func TestChanges(t *testing.T) {
 		if diff := cmp.Diff(tt.want, changesIn(t, dir)); diff != "" {
 			t.Errorf("worker %q (-want +got):\n%s", tt.program, diff)
 		}
+
+		found, err := staging.Collect(t.Context(), root, nil, before)
+		if err != nil {
+			t.Fatal(err)
+		}
+		store, next := openStore(t, 0), t.TempDir()
+		if err := store.Fetch(t.Context(), request(serving(t, found.Set), found.Set.Name())); err != nil {
+			t.Fatal(err)
+		}
+		shell(t, next, inputs)
+		if err := staging.MaterializeChanges(t.Context(), found.Set.Name(), store, openRoot(t, next)); err != nil {
+			t.Fatal(err)
+		}
+		shell(t, next, "chmod u+r * || true")
+		want := contents(t, dir)
+		delete(want, staging.ChangesName)
+		if diff := cmp.Diff(want, contents(t, next)); diff != "" {
+			t.Errorf("the attempt after %q (-want +got):\n%s", tt.program, diff)
+		}
 	}
+}
+
+// An input that leaves with a renamed directory must not stay linked to one that the next task can change.
+func TestLinkedInputsOfTasks(t *testing.T) {
+	src, to := t.TempDir(), t.TempDir()
+	shell(t, src, "mkdir d; echo old >a; ln a d/b")
+	space, slot := workspace(t, src)
+	shell(t, slot, "test a -ef d/b; mv d moved")
+	if _, err := space.Reset(t.Context(), to); err != nil {
+		t.Fatal(err)
+	}
+	shell(t, slot, "test a -ef d/b; echo new >a")
+	shell(t, to, "grep old moved/b; test a -ef moved/b")
 }
 
 func TestTaskRemovesItsOwnInput(t *testing.T) {

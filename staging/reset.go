@@ -56,6 +56,7 @@ func (r *reset) run(ctx context.Context) error {
 			r.back[c.Path] = true
 		}
 	}
+	r.takeLinked()
 	for _, name := range r.take {
 		if err := r.move(name); err != nil {
 			return err
@@ -77,6 +78,28 @@ func (r *reset) run(ctx context.Context) error {
 		}
 	}
 	return r.restoreModes()
+}
+
+// takeLinked treats all names of an input as changed if one of them is. Renaming a directory does
+// not change the stamp of a file in it, and the next program must not share a file with these results.
+func (r *reset) takeLinked() {
+	linked := make(map[uint64]bool) // by inode
+	for name := range r.back {
+		if old := r.before.files[name]; old.names > 1 {
+			linked[old.inode] = true
+		}
+	}
+	if len(linked) == 0 {
+		return
+	}
+	for name, old := range r.before.files {
+		if old.names > 1 && linked[old.inode] && !r.back[name] {
+			r.back[name] = true
+			if len(r.globs) == 0 {
+				r.take = append(r.take, name)
+			}
+		}
+	}
 }
 
 // restoreModes gives input directories their original modes.

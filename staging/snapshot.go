@@ -2,13 +2,9 @@ package staging
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"os"
-	"slices"
-	"strings"
 	"sync"
 
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -46,25 +42,6 @@ func stampOf(fi fs.FileInfo) stamp {
 	_, s.names = disk.HardLinks(fi)
 	return s
 }
-
-// Gone lists what was there and is not any more, in order: of a directory that is gone
-// only its own name.
-func (s *Snapshot) Gone(root *os.Root) []string {
-	var gone []string
-	for _, name := range slices.Sorted(maps.Keys(s.files)) {
-		if n := len(gone); n > 0 && strings.HasPrefix(name, gone[n-1]+"/") {
-			continue
-		}
-		if _, err := root.Lstat(name); errors.Is(err, fs.ErrNotExist) {
-			gone = append(gone, name)
-		}
-	}
-	return gone
-}
-
-// RemovedName is a file in a set of what an attempt had changed: it lists, each ended by a
-// NUL, what the attempt had removed of the job's files.
-const RemovedName = ".zorilla-removed"
 
 // TakeSnapshot records what is in a sandbox, after [Materialize] and before its
 // program starts. A change is later seen by type, mode, size and times; on Linux

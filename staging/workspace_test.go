@@ -14,7 +14,10 @@ import (
 // workspace makes one of a directory's files.
 func workspace(t testing.TB, src string) (*staging.Workspace, string) {
 	t.Helper()
-	set := build(t, staging.Input{Src: src, Dst: "."})
+	set, err := staging.Build(t.Context(), []staging.Input{{Src: src, Dst: "."}}, staging.BuildOptions{HardLinks: true})
+	if err != nil {
+		t.Fatal(err)
+	}
 	store := openStore(t, 0)
 	if err := store.Fetch(t.Context(), request(serving(t, set), set.Name())); err != nil {
 		t.Fatal(err)

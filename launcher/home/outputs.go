@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -17,6 +18,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/live"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/session"
+	"github.com/zorilla-grid/zorilla/launcher/words"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
@@ -52,7 +54,8 @@ type Outputs struct {
 	sets *staging.Results
 	// fetching has a semaphore for each site, by its name: one that is cut off holds up no other.
 	fetching sync.Map
-	limited  sync.Once // warns that the umask has changed a mode
+	skipped  atomic.Int64 // files that WarnSkipped has counted
+	limited  sync.Once    // warns that the umask has changed a mode
 
 	syncer  syncer
 	parking parking
@@ -250,7 +253,31 @@ func (o *Outputs) files(ctx context.Context, c core.Collect, request staging.Req
 	o.arrived[c.Key.Rank] = files
 	o.mu.Unlock()
 	o.j.Live.Placed(c.Key.Rank)
+	o.WarnSkipped(files, func(name string) string { return runs.WorkerName(int(c.Key.Rank)) + "/" + name })
 	return nil
+}
+
+// maxSkippedWarnings is how many files of a job [Outputs.WarnSkipped] names.
+const maxSkippedWarnings = 20
+
+// WarnSkipped warns of the symbolic links, sockets and other special files of a result set that are
+// not made here. Place returns the path in the output directory for a name in the set.
+func (o *Outputs) WarnSkipped(files *staging.Arrived, place func(name string) string) {
+	for _, s := range files.Skipped {
+		if s.Reason.Lost() {
+			continue // its pilot has warned
+		}
+		what := s.Reason.String()
+		if s.Reason == wire.AbsentLink {
+			what += ", to " + words.Shown(words.Shortened(s.Detail, 200))
+		}
+		switch n := o.skipped.Add(1); {
+		case n <= maxSkippedWarnings:
+			o.j.Events.Emit(runs.Warned{Text: fmt.Sprintf("%s is left out of the results: %s", words.Shown(words.Shortened(place(s.Name), 200)), what)})
+		case n == maxSkippedWarnings+1:
+			o.j.Events.Emit(runs.Warned{Text: "more links and special files are left out of the results"})
+		}
+	}
 }
 
 // Limited warns, once for a job, that the umask has removed permissions from a result file.

@@ -53,7 +53,7 @@ func (v *Saves) fetch(ctx context.Context, c core.Collect, request staging.Reque
 		if err = errors.Join(err, e); err != nil {
 			break
 		}
-		if f.Mode&wire.ModeDir != 0 || f.Path == staging.RemovedName {
+		if f.Mode&wire.ModeDir != 0 || f.Path == staging.ChangesName {
 			continue
 		}
 		if saved.files++; saved.files <= maxNamed {
@@ -188,9 +188,7 @@ func (v *Saves) Close() {
 			v.j.Events.Emit(runs.Warned{Text: fmt.Sprintf("what worker %d had saved when it was told to stop is lost: %v", rank, err)})
 		default:
 			v.j.Events.Emit(runs.Warned{Text: fmt.Sprintf("worker %d is not done; what it had saved when it was told to stop is in %s", rank, filepath.Join(v.j.Out.Path, runs.WorkerName(int(rank))))})
-			for _, name := range []string{staging.RemovedName, watch.MarkerName} {
-				v.j.Out.Root.Remove(filepath.Join(runs.WorkerName(int(rank)), name)) //nolint:errcheck // most have none
-			}
+			v.j.Out.Root.Remove(filepath.Join(runs.WorkerName(int(rank)), watch.MarkerName)) //nolint:errcheck // most have none
 		}
 		for _, set := range sets {
 			set.store.Close()

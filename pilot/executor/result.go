@@ -1,7 +1,6 @@
 package executor
 
 import (
-	"errors"
 	"fmt"
 	"math"
 	"os"
@@ -24,12 +23,13 @@ func (t *attempt) gather(before *staging.Snapshot, all bool, result *wire.Result
 	}
 	globs := t.start.Program.Outputs
 	err := t.sandbox.Renew()
+	if err == nil {
+		err = before.WriteChanges(t.ctx, t.sandbox.Root())
+	}
 	if all && err == nil {
 		globs = nil
-		// In this order: an input that was half overwritten comes back as it was.
-		err = errors.Join(noteRemoved(t.sandbox.Root(), before), t.completeCheckpoint(result))
-	} else if err == nil {
-		err = before.WriteChanges(t.ctx, t.sandbox.Root())
+		// This may remove an input that was half overwritten. It is not listed as removed, so it comes back as it was.
+		err = t.completeCheckpoint(result)
 	}
 	var found *staging.Collected
 	if err == nil {

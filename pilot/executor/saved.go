@@ -5,13 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
-	"path"
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
-	"github.com/zorilla-grid/zorilla/pilot/scratch"
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
@@ -32,10 +29,7 @@ func (t *attempt) resume() error {
 		return context.Cause(t.starting)
 	}
 	root := t.sandbox.Root()
-	if err := staging.Materialize(t.starting, set, t.x.files.store, root); err != nil {
-		return err
-	}
-	if err := removeListed(root); err != nil {
+	if err := staging.MaterializeChanges(t.starting, set, t.x.files.store, root); err != nil {
 		return err
 	}
 	var dropped []string
@@ -55,38 +49,4 @@ func (t *attempt) resume() error {
 		t.warnings = append(t.warnings, wire.Reason("saved links that lead out of its directory were not restored: "+strings.Join(dropped, ", ")))
 	}
 	return nil
-}
-
-// removeListed removes what an earlier attempt had removed.
-func removeListed(root *os.Root) error {
-	list, err := root.ReadFile(staging.RemovedName)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	for name := range strings.SplitSeq(strings.TrimSuffix(string(list), "\x00"), "\x00") {
-		err = errors.Join(err, removeBelow(root, name))
-	}
-	return errors.Join(err, root.Remove(staging.RemovedName))
-}
-
-// removeBelow removes a path without leaving the root on the way.
-func removeBelow(root *os.Root, name string) error {
-	dir, err := root.Open(path.Dir(name))
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	defer dir.Close()
-	return scratch.RemoveIn(dir, path.Base(name))
-}
-
-// noteRemoved lists, for the next attempt, the files that this one has removed.
-func noteRemoved(root *os.Root, before *staging.Snapshot) error {
-	gone := before.Gone(root)
-	if len(gone) == 0 {
-		return nil
-	}
-	return root.WriteFile(staging.RemovedName, []byte(strings.Join(gone, "\x00")+"\x00"), 0o600)
 }
