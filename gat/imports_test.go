@@ -146,7 +146,7 @@ var house = []struct{ pkg, imports string }{
 	{"launcher/denial", "gat pilot/bootrecord pilot/policy launcher/command"},
 	{"launcher/dequeue", "gat launcher/runs launcher/words"},
 	{"launcher/hubcall", "overlay/transport overlay/wire"},
-	{"launcher/resume", "overlay/wire pilot/agent pilot/core pilot/job launcher/runs"},
+	{"launcher/resume", "staging/disk overlay/wire pilot/agent pilot/core pilot/job launcher/runs"},
 	{"launcher/install", "overlay/wire launcher/bundle launcher/denial launcher/host launcher/runs launcher/sites launcher/survey"},
 	{"launcher/provision", "launcher/install launcher/dequeue launcher/hubcall launcher/resume launcher/denial gat overlay/... pilot/... launcher/bundle launcher/command launcher/host launcher/queue launcher/runs launcher/sites launcher/start launcher/survey launcher/words launcher/burst launcher/cloud/..."},
 	{"launcher/supply", "overlay/flood overlay/wire pilot/core pilot/job launcher/sites launcher/words launcher/burst"},

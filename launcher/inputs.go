@@ -27,6 +27,34 @@ func (j *jobRun) offerInputs(ctx context.Context) (*staging.Set, error) {
 		j.late.failed = make(chan error, 1)
 		return new(staging.Set), nil
 	}
+	var err error
+	if j.sweep != nil {
+		j.kept, err = j.sweep.openKeep()
+	} else {
+		j.kept, err = staging.NewKeep(j.dir)
+	}
+	if err != nil {
+		return nil, err
+	}
+	var built *staging.Built
+	var set *staging.Set
+	if !j.job.Resume || j.sweep.earlier == nil {
+		if built, err = j.copyInputs(ctx); err != nil {
+			return nil, err
+		}
+		set = built.Set
+	}
+	if j.sweep != nil {
+		if set, err = j.sweep.freeze(ctx, built); err != nil {
+			return nil, err
+		}
+	}
+	j.session.Agent.Offer(j.jobID, set)
+	return set, nil
+}
+
+// copyInputs is readInputs, and also copies the large files that there is room for.
+func (j *jobRun) copyInputs(ctx context.Context) (*staging.Built, error) {
 	set, err := j.readInputs(ctx)
 	if err != nil {
 		return nil, err
@@ -39,21 +67,14 @@ func (j *jobRun) offerInputs(ctx context.Context) (*staging.Set, error) {
 		j.events.Emit(runs.Warned{Text: fmt.Sprintf("%s (%s, %d %s in all) is read in place and must stay as it is while the run goes on: a worker that starts after a change is lost",
 			rest.First, words.FormatSize(rest.Bytes), rest.Files, words.Plural(rest.Files, "file"))})
 	}
-	j.session.Agent.Offer(j.jobID, set.Set)
-	return set.Set, nil
+	return set, nil
 }
 
 // readInputs reads what every worker finds in its directory, and copies the small files.
 func (j *jobRun) readInputs(ctx context.Context) (*staging.Built, error) {
-	var err error
-	if j.kept, err = staging.NewKeep(j.dir); err != nil {
-		return nil, err
-	}
 	inputs := j.inputs()
-	if j.job.Same {
-		if inputs, err = j.sweep.sameFiles(); err != nil {
-			return nil, err
-		}
+	if j.job.Same { // the others come from the earlier run
+		inputs = slices.DeleteFunc(inputs, func(in staging.Input) bool { return in.Dst != stdinName })
 	}
 	if j.words.Size() > 0 {
 		// The set has a copy of its own as soon as it is made.
@@ -84,11 +105,6 @@ func (j *jobRun) readInputs(ctx context.Context) (*staging.Built, error) {
 	}
 	if err := j.inPlace.NoteInputs(set.Sources()); err != nil {
 		return nil, fmt.Errorf("state of the run: %w", err)
-	}
-	if j.sweep != nil {
-		if err := j.sweep.compare(set.Set); err != nil {
-			j.session.Log.Warn("which files have changed is not known", "error", err)
-		}
 	}
 	return set, nil
 }

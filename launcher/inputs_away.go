@@ -32,22 +32,30 @@ func (j *jobRun) checkAway() error {
 	return nil
 }
 
-// prepareAway downloads the inputs that are URLs, which are files here from then on, and has hubs read those
-// that lie at their sites.
-func (j *jobRun) prepareAway(ctx context.Context) error {
+// download downloads the inputs that are URLs, which are files here from then on.
+func (j *jobRun) download(ctx context.Context) error {
 	j.job.Inputs = slices.Clone(j.job.Inputs)
 	for i, in := range j.job.Inputs {
-		switch {
-		case in.SHA256 != "":
-			file, err := j.hubs().Download(ctx, in.Src, in.SHA256, func(site string) { j.events.Emit(runs.Noted{Site: site, Text: "downloading " + path.Base(in.Dst)}) })
-			if err != nil {
-				return &usageError{fmt.Errorf("input %s: %w", in.Src, err)}
-			}
-			j.job.Inputs[i].Src, j.job.Inputs[i].SHA256 = file, ""
-		case in.Site != "":
-			if err := j.export(ctx, in); err != nil {
-				return err
-			}
+		if in.SHA256 == "" {
+			continue
+		}
+		file, err := j.hubs().Download(ctx, in.Src, in.SHA256, func(site string) { j.events.Emit(runs.Noted{Site: site, Text: "downloading " + path.Base(in.Dst)}) })
+		if err != nil {
+			return &usageError{fmt.Errorf("input %s: %w", in.Src, err)}
+		}
+		j.job.Inputs[i].Src, j.job.Inputs[i].SHA256 = file, ""
+	}
+	return nil
+}
+
+// exportAll has hubs read the inputs that lie at their sites.
+func (j *jobRun) exportAll(ctx context.Context) error {
+	for _, in := range j.job.Inputs {
+		if in.Site == "" {
+			continue
+		}
+		if err := j.export(ctx, in); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -62,6 +62,10 @@ func (l *lateInputs) read(ctx context.Context, j *jobRun) error {
 	if err := j.job.Project.Scan(); err != nil {
 		return err
 	}
+	var err error
+	if j.kept, err = staging.NewKeep(j.dir); err != nil {
+		return err
+	}
 	built, err := j.readInputs(ctx)
 	// The pilot fetches at once, and hundreds of jobs have the same large files. So these are copied
 	// only after a start has failed, for which one that keeps changing may be the reason.

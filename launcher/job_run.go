@@ -254,18 +254,23 @@ func (j *jobRun) submit(ctx context.Context) error {
 	if err := j.job.ReadStdin(ctx, j.stdinCopy()); err != nil {
 		return &usageError{err}
 	}
-	if err := j.preparePackages(ctx); err != nil {
+	if err := j.download(ctx); err != nil {
 		return err
 	}
-	if err := j.prepareAway(ctx); err != nil {
-		return err
-	}
+	// Before all else that takes long: the user may go on editing.
 	set, err := j.offerInputs(ctx)
 	if err != nil {
 		return err
 	}
+	if err := j.preparePackages(ctx); err != nil {
+		return err
+	}
+	if err := j.exportAll(ctx); err != nil {
+		return err
+	}
 	spec := j.spec(set)
 	if j.sweep != nil {
+		j.sweep.freezeProgram(&spec.Program)
 		spec.Sweep, spec.Program.Table, spec.Retries = j.sweep.spec(), tableName, 0
 		if err := j.sweep.manage(&spec); err != nil {
 			return err
@@ -335,6 +340,9 @@ func (j *jobRun) close() {
 	if j.kept != nil {
 		if err := j.kept.Close(); err != nil {
 			j.session.Log.Warn("copy of the inputs not removed", "error", err)
+		}
+		if j.sweep != nil {
+			j.sweep.unkeep()
 		}
 	}
 	if j.session.Endpoint != nil {

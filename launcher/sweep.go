@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/command"
@@ -37,19 +36,23 @@ type sweepRun struct {
 
 	files  map[string]ownFile // of the values that name one
 	shared map[string]string  // the words for the values whose file every task gets
-	set    *staging.Set       // what all tasks have
-	kept   atomic.Bool        // a copy of that was begun
+
+	// These are set before the job is submitted.
+	earlier *keptInputs // of the run that this one takes over, or whose files it wants; else nil
+	kept    *keptInputs
+	stale   string // why no task can run with the inputs that the sweep began with
 
 	// These belong to the goroutine that runs [sweepRun.tell].
 	parked   []*parkedTasks
 	tableErr error // why the table on the disk is incomplete at the end
 
-	mu    sync.Mutex
-	parts map[bundleKey]*receivedBundle // until it is known which of their tasks count
-	queue []core.Event                  // to be told and put into the table
-	wake  chan struct{}                 // takes one value
-	over  chan struct{}
-	wg    sync.WaitGroup // who tells
+	mu     sync.Mutex
+	parts  map[bundleKey]*receivedBundle // until it is known which of their tasks count
+	queue  []core.Event                  // to be told and put into the table
+	wake   chan struct{}                 // takes one value
+	over   chan struct{}
+	closed chan struct{}  // closed after over, when the table has every task that has ended
+	wg     sync.WaitGroup // who tells
 }
 
 // tableName is the path of the tasks' arguments in the job's files.
@@ -61,7 +64,7 @@ const maxSweepWorkers = 65_536
 // checkSweep finds what is wrong with the job's sweep before anything is made.
 func (j *jobRun) checkSweep() (err error) {
 	want := &j.job
-	s := &sweepRun{j: j, tasks: want.Sweep, parts: make(map[bundleKey]*receivedBundle), wake: make(chan struct{}, 1), over: make(chan struct{})}
+	s := &sweepRun{j: j, tasks: want.Sweep, parts: make(map[bundleKey]*receivedBundle), wake: make(chan struct{}, 1), over: make(chan struct{}), closed: make(chan struct{})}
 	if err := s.tasks.Check(); err != nil {
 		return err
 	}
@@ -139,7 +142,7 @@ func (s *sweepRun) writeTable() (err error) {
 
 // spec is the sweep as the job's primary sees it.
 func (s *sweepRun) spec() *sweep.Spec {
-	return &sweep.Spec{Tasks: s.tasks.Count(), Inputs: len(s.files) > 0, Run: s.run, MaxFails: s.tasks.MaxFails, Retries: s.j.job.Retries, AwaitRecord: true}
+	return &sweep.Spec{Tasks: s.tasks.Count(), Inputs: s.hasOwnInputs(), Run: s.run, MaxFails: s.tasks.MaxFails, Retries: s.j.job.Retries, AwaitRecord: true}
 }
 
 // effects does what the core of this machine's node wants done for sweeps.
@@ -194,9 +197,6 @@ func (s *sweepRun) tell() {
 		case <-s.wake:
 		case <-tick.C:
 			s.logTable(s.dir.SaveDue())
-			if time.Since(s.j.began) > keepAfter && !s.j.over() {
-				s.j.wg.Go(func() { s.keep(s.j.session.Life) })
-			}
 		case <-s.over:
 			over = true
 		}
@@ -359,13 +359,7 @@ func exitOf(e wire.Exit) int {
 func (s *sweepRun) close() {
 	close(s.over)
 	s.wg.Wait()
-	if s.dir.Count(tasks.Done) < s.tasks.Count() {
-		ctx, cancel := context.WithTimeout(context.Background(), keepTimeout)
-		s.keep(ctx)
-		cancel()
-	} else {
-		s.unkeep()
-	}
+	close(s.closed)
 	s.tableErr = s.dir.Close()
 	os.Remove(s.tablePath())
 }

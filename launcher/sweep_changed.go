@@ -50,7 +50,6 @@ func contents(set *staging.Set) map[string]string {
 // compare notes which files the tasks have, and tells which of them are others than those that
 // the run had whose rest this one does.
 func (s *sweepRun) compare(set *staging.Set) error {
-	s.set = set
 	now := contents(set)
 	if !s.j.job.Resume { // else the list is there, from the start
 		if err := s.writeContents(now); err != nil || s.j.job.Again == "" {

@@ -1,7 +1,6 @@
 package launcher
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -9,7 +8,6 @@ import (
 	"path"
 	"path/filepath"
 
-	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
@@ -83,26 +81,4 @@ func (s *sweepRun) inputsOf(f ownFile, dir string) []staging.Input {
 		}
 	}
 	return list
-}
-
-// prepare makes the file set with the own files of a batch's tasks.
-func (s *sweepRun) prepare(ctx context.Context, p core.Prepare) (staging.Name, error) {
-	each := s.tasks.Each()
-	var inputs []staging.Input
-	for _, r := range p.Batch.Ranges {
-		for index := r.First; index < r.First+r.Count; index++ {
-			if f, ok := s.files[s.tasks.Values(int(index))[each]]; ok {
-				inputs = append(inputs, s.inputsOf(f, fmt.Sprint(index))...)
-			}
-		}
-	}
-	if len(inputs) == 0 {
-		return staging.Name{}, nil
-	}
-	set, err := staging.Build(ctx, inputs, staging.BuildOptions{LeaveOut: s.j.leaveOut(), Digests: s.j.digests()})
-	if err != nil {
-		return staging.Name{}, err
-	}
-	s.j.session.Agent.Offer(s.j.jobID, set.Set)
-	return set.Name(), nil
 }

@@ -1,73 +1,187 @@
 package launcher
 
 import (
+	"bytes"
 	"context"
+	"encoding/gob"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/launcher/home"
-	"github.com/zorilla-grid/zorilla/pilot/scratch"
+	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/tasks"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// keptName is the directory in a run's state with the files that all its tasks had, for who does
-// the rest with the same ones.
-const keptName = "files"
+// The copy of a sweep's inputs outlives its launcher, for attach and for rerun --same. It is two
+// files in the run's state directory, which are removed when all tasks are done.
+const (
+	keptDataName  = "inputs.data" // a [staging.Keep]
+	keptIndexName = "inputs.gob"  // a [keptInputs]; it is no JSON, since names of files are any bytes
+)
 
-// keepAfter is when that copy is made, for the launcher may be killed; a sweep that ends sooner
-// makes it only if not all tasks are done.
-const keepAfter = 10 * time.Second
+// saveAfter is how long a sweep that nobody can take over runs before its state is written to the
+// disk. Short sweeps that succeed never wait for the disk for that.
+const saveAfter = time.Second
 
-// keep copies the files that all tasks have, once.
-func (s *sweepRun) keep(ctx context.Context) {
-	if s.set == nil || s.set.Stored() > staging.KeepBytes || s.kept.Swap(true) {
-		return
-	}
-	if err := s.copyFiles(ctx, filepath.Join(s.j.dir, keptName)); err != nil {
-		s.j.session.Log.Warn("no copy of the files is kept", "error", err)
-	}
+// keptInputs are the inputs of a sweep as they were when it began.
+type keptInputs struct {
+	Common []staging.Entry     // that all tasks get
+	Own    map[string]*ownCopy // by the value of --each
+
+	// These parts of the program depend on the files, too.
+	Argv       []string
+	Dir        string
+	Script     *wire.Script
+	SiteInputs []wire.SiteInput
 }
 
-func (s *sweepRun) copyFiles(ctx context.Context, path string) error {
-	part := path + ".part"
-	if err := errors.Join(scratch.Remove(part), os.Mkdir(part, 0o700)); err != nil { // a launcher that was killed may have begun
-		return err
-	}
-	root, err := os.OpenRoot(part)
-	if err != nil {
-		return err
-	}
-	defer root.Close()
-	if err := home.Copy(ctx, s.set, root, 0); err != nil {
-		return err
-	}
-	for _, name := range ours {
-		root.Remove(name) //nolint:errcheck // most have none
-	}
-	return os.Rename(part, path)
-}
-
-// unkeep removes the copy: nothing is left to be run.
-func (s *sweepRun) unkeep() {
-	for _, name := range []string{keptName, keptName + ".part"} {
-		if err := scratch.Remove(filepath.Join(s.j.dir, name)); err != nil {
-			s.j.session.Log.Warn("copy of the files not removed", "error", err)
+// openKeep opens the copy of the inputs. A sweep that takes over, or wants the same files, continues
+// with the copy of the earlier run.
+func (s *sweepRun) openKeep() (*staging.Keep, error) {
+	j := s.j
+	data := filepath.Join(j.dir, keptDataName)
+	if j.job.Resume || j.job.Same {
+		earlier := filepath.Join(filepath.Dir(j.dir), j.job.Again)
+		var err error
+		s.earlier, err = readKeptInputs(filepath.Join(earlier, keptIndexName))
+		if err == nil && !j.job.Resume {
+			err = linkOrMove(filepath.Join(earlier, keptDataName), data)
+		}
+		switch {
+		case err == nil:
+		case !j.job.Resume:
+			return nil, &usageError{fmt.Errorf("--same: run %s has kept no copy of its files; without --same the tasks get them as they are now", j.job.Again)}
+		default: // the launcher was killed at once, or its disk was full
+			s.earlier = nil
+			j.events.Emit(runs.Warned{Text: fmt.Sprintf("the run has no copy of its inputs, so tasks that start from now on get the files as they are now: %v", err)})
+			os.Remove(data)
 		}
 	}
+	return staging.OpenKeep(data)
 }
 
-// sameFiles are the files that the run had whose rest this one does.
-func (s *sweepRun) sameFiles() ([]staging.Input, error) {
-	path := filepath.Join(filepath.Dir(s.j.dir), s.j.job.Again, keptName)
-	if _, err := os.Stat(path); err != nil {
-		return nil, &usageError{fmt.Errorf("--same: run %s has kept no copy of its files; without --same the tasks get them as they are now", s.j.job.Again)}
+func linkOrMove(from, to string) error {
+	if os.Link(from, to) == nil {
+		return nil
 	}
-	inputs := []staging.Input{{Src: path, Dst: "."}}
-	if stdin := s.j.job.Stdin; stdin != "" {
-		inputs = append(inputs, staging.Input{Src: stdin, Dst: stdinName})
+	return os.Rename(from, to) // the file system has no hard links
+}
+
+func readKeptInputs(path string) (*keptInputs, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
 	}
-	return inputs, nil
+	defer f.Close()
+	kept := new(keptInputs)
+	if err := gob.NewDecoder(f).Decode(kept); err != nil {
+		return nil, fmt.Errorf("read %s: %w", path, err)
+	}
+	return kept, nil
+}
+
+// freeze fixes the inputs of all tasks, and returns the set that each of them gets. Built has the
+// files that were read now: all of them, or with --same only ours, or when taking over none.
+func (s *sweepRun) freeze(ctx context.Context, built *staging.Built) (set *staging.Set, err error) {
+	kept := new(keptInputs)
+	if built != nil {
+		set = built.Set
+		if kept.Common, err = built.Entries(); err != nil {
+			return nil, err
+		}
+	}
+	if s.earlier == nil {
+		kept.Own, err = s.copyOwnFiles(ctx)
+	} else {
+		for _, e := range s.earlier.Common {
+			if built == nil || !slices.Contains(ours, e.File.Path) {
+				kept.Common = append(kept.Common, e)
+			}
+		}
+		kept.Own = s.earlier.Own
+		set, err = staging.Assemble(ctx, s.j.kept, kept.Common)
+	}
+	if err != nil {
+		return nil, err
+	}
+	s.kept = kept
+	if err := s.compare(set); err != nil {
+		s.j.session.Log.Warn("which files have changed is not known", "error", err)
+	}
+	return set, nil
+}
+
+// freezeProgram records the parts of the program that depend on the files, or restores those of the
+// earlier run. Then it begins to save the state of the sweep.
+func (s *sweepRun) freezeProgram(p *wire.Program) {
+	if s.kept == nil { // a submitted job reads its files later
+		return
+	}
+	s.kept.SiteInputs = p.SiteInputs
+	if old := s.earlier; old != nil {
+		s.kept.SiteInputs = old.SiteInputs
+		for _, in := range p.SiteInputs {
+			changed := func(was wire.SiteInput) bool { return was.Path == in.Path && was.Root != in.Root }
+			if slices.ContainsFunc(old.SiteInputs, changed) {
+				s.stale = fmt.Sprintf("input %s has changed at site %s since the run began", in.Path, in.Site)
+			}
+		}
+		if s.j.job.Resume {
+			p.Argv, p.Dir, p.Script = old.Argv, old.Dir, old.Script
+		}
+	}
+	s.kept.Argv, s.kept.Dir, s.kept.Script = p.Argv, p.Dir, p.Script
+	if !s.j.opts.Unlisted {
+		s.j.wg.Go(s.saveState)
+	}
+}
+
+// saveState writes to the disk all that attach and rerun need of the state directory. It runs beside
+// the start of the tasks.
+func (s *sweepRun) saveState() {
+	if !s.resumable() {
+		select {
+		case <-time.After(saveAfter):
+		case <-s.closed:
+		}
+	}
+	if s.allDone() {
+		return
+	}
+	var index bytes.Buffer
+	err := errors.Join(s.j.kept.Flush(), gob.NewEncoder(&index).Encode(s.kept))
+	if err == nil {
+		err = disk.WriteFile(filepath.Join(s.j.dir, keptIndexName), index.Bytes(), 0o600)
+	}
+	if err := errors.Join(err, disk.SyncTrees(s.j.dir)); err != nil {
+		s.j.session.Log.Warn("state of the sweep not saved", "error", err)
+	}
+}
+
+func (s *sweepRun) allDone() bool { return s.dir.Count(tasks.Done) == s.tasks.Count() }
+
+// unkeep removes the copy of the inputs, and that of the earlier run, if no later run can use them.
+// The copy is closed.
+func (s *sweepRun) unkeep() {
+	var dirs []string
+	if _, err := os.Stat(filepath.Join(s.j.dir, keptIndexName)); err != nil || s.allDone() {
+		dirs = append(dirs, s.j.dir)
+	}
+	if s.j.job.Again != "" && s.allDone() {
+		dirs = append(dirs, filepath.Join(filepath.Dir(s.j.dir), s.j.job.Again))
+	}
+	for _, dir := range dirs {
+		for _, name := range []string{keptIndexName, keptDataName} {
+			if err := os.Remove(filepath.Join(dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+				s.j.session.Log.Warn("copy of the files not removed", "error", err)
+			}
+		}
+	}
 }

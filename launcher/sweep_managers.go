@@ -94,7 +94,7 @@ func (s *sweepRun) answerHub(ctx context.Context, site string, q *stock.Question
 	case len(q.Tasks) > 0:
 		var p core.Prepare
 		for _, i := range q.Tasks {
-			if int(i) >= s.tasks.Count() || len(s.files) == 0 {
+			if int(i) >= s.tasks.Count() || !s.hasOwnInputs() {
 				return a, fmt.Errorf("task %d has no files", i)
 			}
 			p.Batch.Ranges = append(p.Batch.Ranges, wire.Range{First: i, Count: 1})

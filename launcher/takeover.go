@@ -2,8 +2,6 @@ package launcher
 
 import (
 	"context"
-	"os"
-	"path/filepath"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/runs"
@@ -95,9 +93,6 @@ func (j takenRun) reopen(ctx context.Context) (err error) {
 		s.closeRecord()
 		return err
 	}
-	_, err = os.Stat(filepath.Join(j.record.Path, keptName))
-	j.job.Same = err == nil
-	j.sweep.kept.Store(j.job.Same)
 	return nil
 }
 

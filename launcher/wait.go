@@ -15,7 +15,6 @@ const (
 	haltPatience = 4 * time.Second  // for a job that was cancelled at once to end
 	stopPatience = 30 * time.Second // for a job that was cancelled gracefully to end
 	stayPatience = 5 * time.Second  // after it, for results that are not home to be left where they are
-	keepTimeout  = time.Minute      // for the copy of a sweep's files
 )
 
 // interrupted is the end of a job that the user wanted ended at once.

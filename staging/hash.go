@@ -44,7 +44,7 @@ type hashJob struct {
 // hashJobs lists what is to be read of the batch's files.
 func (m *maker) hashJobs() (jobs []hashJob) {
 	var small grouper
-	room := m.set.keep.room()
+	room := m.set.keep.Room()
 	for i := range m.batch {
 		e := &m.batch[i]
 		if e.file.Size <= min(hashBatch, room) { // it is read for its copy

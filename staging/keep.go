@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -25,17 +26,18 @@ const KeepBytes = 1 << 30
 // Keep holds the content of inputs as it was when their set was made, so that
 // later edits change nothing. Small files are copied while they are hashed, the
 // others by [Set.KeepRest]. It is one file, which loses its name as soon as it
-// is open where the system allows that, and so goes with this process.
+// is open where the system allows that, and so goes with this process, unless it
+// was opened by [OpenKeep].
 type Keep struct {
 	dir  *os.Root
 	file *os.File
 
-	mu      sync.Mutex
-	buf     []byte // not written yet: what comes before end
-	end     int64
-	left    int64 // bytes that may still be copied
-	unnamed bool
-	failed  bool
+	mu     sync.Mutex
+	buf    []byte // not written yet: what comes before end
+	end    int64
+	left   int64 // bytes that may still be copied
+	remove bool  // Close has to remove the file
+	failed bool
 }
 
 const (
@@ -55,20 +57,64 @@ func NewKeep(path string) (*Keep, error) {
 		dir.Close()
 		return nil, fmt.Errorf("copy of the inputs: %w", err)
 	}
-	return &Keep{dir: dir, file: f, left: KeepBytes, unnamed: dir.Remove(keepName) == nil}, nil
+	return &Keep{dir: dir, file: f, left: KeepBytes, remove: dir.Remove(keepName) != nil}, nil
 }
 
-// Close removes the copies. No set may use them any more.
+// OpenKeep opens or creates a Keep whose file stays when it is closed. The offsets
+// in an [Entry] stay valid for it in a later process, once [Keep.Flush] has succeeded.
+func OpenKeep(path string) (*Keep, error) {
+	dir, err := os.OpenRoot(filepath.Dir(path))
+	if err != nil {
+		return nil, fmt.Errorf("copy of the inputs: %w", err)
+	}
+	k := &Keep{dir: dir}
+	if k.file, err = dir.OpenFile(filepath.Base(path), os.O_RDWR|os.O_CREATE, 0o600); err == nil {
+		k.end, err = k.file.Seek(0, io.SeekEnd)
+	}
+	if err != nil {
+		k.Close()
+		return nil, fmt.Errorf("copy of the inputs: %w", err)
+	}
+	k.left = KeepBytes
+	return k, nil
+}
+
+// Flush writes the buffered content to the file.
+func (k *Keep) Flush() error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if !k.flush() {
+		return fmt.Errorf("copy of the inputs: %w", ErrFull)
+	}
+	return nil
+}
+
+// Add stores a short, non-empty text whether or not there is room, and returns
+// the entry of a file with that content.
+func (k *Keep) Add(name string, text []byte) Entry {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if len(k.buf) > keepBuffer {
+		k.flush()
+	}
+	file := wire.File{Path: name, Mode: 0o600, Size: int64(len(text)), Chunks: []wire.Chunk{ChunkOf(text)}}
+	e := Entry{File: file, Kept: []int64{k.end}}
+	k.buf = append(k.buf, text...)
+	k.end += file.Size
+	return e
+}
+
+// Close ends the use of the copies, and removes those of [NewKeep]. No set may use them any more.
 func (k *Keep) Close() error {
 	err := k.file.Close()
-	if !k.unnamed {
+	if k.remove {
 		err = errors.Join(err, k.dir.Remove(keepName))
 	}
 	return errors.Join(err, k.dir.Close())
 }
 
-// room returns how many bytes may still be copied; none by nil.
-func (k *Keep) room() int64 {
+// Room returns how many bytes may still be copied; none by nil.
+func (k *Keep) Room() int64 {
 	if k == nil {
 		return 0
 	}
@@ -205,7 +251,7 @@ func (s *Set) KeepRest(ctx context.Context) (InPlace, error) {
 	slices.SortStableFunc(files, func(a, b file) int { return cmp.Compare(a.size, b.size) })
 	// Few manifests are in memory at a time: go through them twice, not once for each file.
 	fit := 0
-	for room := s.keep.room(); fit < len(files) && files[fit].size <= room; fit++ {
+	for room := s.keep.Room(); fit < len(files) && files[fit].size <= room; fit++ {
 		room -= files[fit].size
 	}
 	for _, part := range [][]file{files[:fit], files[fit:]} {

@@ -53,6 +53,7 @@ type maker struct {
 	known  func(input uint32) *digests.List       // nil: all files are read
 	local  func(input uint32, path string) string // where a file is; nil: only the origin may open it
 	groups bool                                   // small files may share chunks
+	hashed bool                                   // the entries come with their chunks
 }
 
 // newMaker makes a set of an origin's files. Lists that are long are written to
@@ -91,8 +92,10 @@ func hashOf(path string) uint32 {
 
 // flush hashes the files of the batch and makes a manifest of it.
 func (m *maker) flush() error {
-	if err := m.hash(); err != nil {
-		return err
+	if !m.hashed {
+		if err := m.hash(); err != nil {
+			return err
+		}
 	}
 	m.batch = slices.DeleteFunc(m.batch, func(e entry) bool { return e.file.Path == "" })
 	if len(m.batch) == 0 {

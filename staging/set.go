@@ -209,7 +209,10 @@ func (s *Set) read(p *chunkRef, d wire.Digest, only bool, buf []byte) ([]byte, e
 		if err == nil && (!only || kept >= s.hashed) && wire.Digest(blake3.Sum256(buf)) != d {
 			err = fmt.Errorf("copy of the inputs: %w", ErrWrongBytes)
 		}
-		return buf, err
+		if _, assembled := s.from.(sourceFiles); err == nil || !assembled {
+			return buf, err
+		}
+		// The copy was damaged by a power cut. The file may still be what it was.
 	}
 	l, err := s.leaf(int(p.leaf))
 	if err != nil {

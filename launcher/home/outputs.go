@@ -152,6 +152,14 @@ func (o *Outputs) siteOf(rank uint32) string {
 	return o.granted[rank].site
 }
 
+// siteOfAttempt returns the site of an attempt, if that is its rank's newest.
+func (o *Outputs) siteOfAttempt(key wire.Key) (site string, ok bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	g := o.granted[key.Rank]
+	return g.site, g.attempt == key.Attempt
+}
+
 // Serve takes one output stream.
 func (o *Outputs) Serve(ctx context.Context, st *transport.Stream, out wire.Output) {
 	o.mu.Lock()

@@ -41,7 +41,10 @@ type savedSet struct {
 // fetch brings home what a worker had changed.
 func (v *Saves) fetch(ctx context.Context, c core.Collect, request staging.Request) error {
 	defer v.j.Checkpoints.Saving()()
-	site := v.outputs.siteOf(c.Key.Rank)
+	site, ok := v.outputs.siteOfAttempt(c.Key)
+	if !ok {
+		return staging.ErrSuperseded
+	}
 	dir := filepath.Join(v.j.Dir, fmt.Sprintf("%s%d-%d", runs.SavedPrefix, c.Key.Rank, c.Key.Attempt))
 	store, err := staging.OpenStore(dir, 0)
 	if err != nil {

@@ -13,7 +13,6 @@ package resume
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -25,6 +24,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/job"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // fileName begins as those do that package cleanup removes.
@@ -125,13 +125,10 @@ func (k *Keys) write() error {
 	}
 	data, err := json.Marshal(k)
 	if err == nil {
-		err = os.WriteFile(k.path+".part", data, 0o600)
-	}
-	if err == nil {
-		err = os.Rename(k.path+".part", k.path)
+		err = disk.WriteFile(k.path, data, 0o600)
 	}
 	if err != nil {
-		return fmt.Errorf("keys of the run: %w", errors.Join(err, os.Remove(k.path+".part")))
+		return fmt.Errorf("keys of the run: %w", err)
 	}
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/launcher/machine"
 	"github.com/zorilla-grid/zorilla/launcher/words"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // Kind says what kind of thing an entry of the ledger is about, and so how to
@@ -136,6 +137,9 @@ type Ledger struct {
 	begun  Begun
 	made   []Made // by Seq-1
 	unread int    // lines that may have been about something made
+
+	// newDirs are the directories that lead to a new ledger. They are synced with its first synced entry.
+	newDirs []string
 }
 
 // OpenLedger opens the ledger at path for more entries; it is made, with mode
@@ -240,6 +244,12 @@ func (l *Ledger) append(e entry, sync bool) error {
 		return fmt.Errorf("write ledger: %w", err)
 	}
 	l.apply(e)
+	for sync && len(l.newDirs) > 0 {
+		if err := disk.Sync(l.newDirs[0]); err != nil {
+			return fmt.Errorf("write ledger: %w", err)
+		}
+		l.newDirs = l.newDirs[1:]
+	}
 	return nil
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/machine"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/scratch"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 var (
@@ -123,6 +124,7 @@ func (r *Dir) live() {
 			if _, err := lock.WriteAt([]byte("alive\n"), 0); err == nil {
 				lock.Sync()
 			}
+			disk.Sync(filepath.Join(r.Path, operationsName)) //nolint:errcheck // attach finds the addresses of hubs in it, and can do without
 		}
 	}()
 	r.beat = func() { close(stop); <-over }
@@ -160,7 +162,8 @@ func (s *State) Create(b Begun) (*Dir, error) {
 		scratch.Remove(hidden)
 		return nil, fmt.Errorf("state of run %s: %w", b.Run, err)
 	}
-	r.Path = path
+	r.Path, r.Ledger.newDirs = path, []string{path, s.dir}
+	r.Operations.file.path = filepath.Join(path, operationsName)
 	r.live()
 	return r, nil
 }

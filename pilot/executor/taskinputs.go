@@ -12,6 +12,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/scratch"
+	"github.com/zorilla-grid/zorilla/pilot/sweep"
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
@@ -64,6 +65,11 @@ func (in *taskInputs) fetch(ctx context.Context, s *bundles, b *wire.Batch, hold
 	return err
 }
 
+// A refusal is the launcher's reason why a task must not run. No other host would do better.
+type refusal string
+
+func (r refusal) Error() string { return string(r) }
+
 // lend puts a task's own files into its directory.
 func (in *taskInputs) lend(ctx context.Context, index uint32, space *staging.Workspace) error {
 	select {
@@ -74,7 +80,11 @@ func (in *taskInputs) lend(ctx context.Context, index uint32, space *staging.Wor
 	if in.err != nil {
 		return fmt.Errorf("own files of the task: %w", in.err)
 	}
-	err := space.Lend(ctx, filepath.Join(in.dir, strconv.FormatUint(uint64(index), 10)))
+	dir := filepath.Join(in.dir, strconv.FormatUint(uint64(index), 10))
+	if reason, err := os.ReadFile(filepath.Join(dir, sweep.RefusalName)); err == nil {
+		return refusal(reason)
+	}
+	err := space.Lend(ctx, dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil // it has none
 	}

@@ -6,6 +6,10 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
+// RefusalName is a file among the own inputs of a task that must not run, because its inputs cannot
+// be had as they were. It has the reason, and the task fails with that.
+const RefusalName = ".zorilla-refusal"
+
 // Spec describes a sweep to the primary of its job.
 type Spec struct {
 	Tasks    int          // in the table

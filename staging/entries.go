@@ -1,0 +1,93 @@
+package staging
+
+import (
+	"context"
+	"os"
+	"slices"
+	"sync/atomic"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+// An Entry describes one entry of an input set, and where its content is on this
+// machine. It is plain data. [Assemble] makes a set of entries again, in this
+// process or another, without reading any file.
+type Entry struct {
+	File     wire.File
+	Modified int64   // nanoseconds since 1970
+	Kept     []int64 // for each of File.Chunks its offset in the [Keep], or -1
+	Source   string  // the file that chunks are read from if they are not kept
+}
+
+// IsKept reports whether the Keep has the entry's whole content.
+func (e *Entry) IsKept() bool {
+	for i, c := range e.File.Chunks {
+		if !c.IsHole() && e.Kept[i] < 0 {
+			return false
+		}
+	}
+	return true
+}
+
+// Entries returns the entries of a set that [Build] made without [BuildOptions.Group].
+func (b *Built) Entries() ([]Entry, error) {
+	from := b.from.(*builder)
+	entries := make([]Entry, 0, b.Len())
+	first := make([]int, len(b.leaves)) // the index of each manifest's first entry
+	for n := range b.leaves {
+		l, err := b.leaf(n)
+		if err != nil {
+			return nil, err
+		}
+		first[n] = len(entries)
+		for i, f := range l.files {
+			e := Entry{File: f, Modified: l.time(i)}
+			if len(f.Chunks) > 0 {
+				var input uint32
+				if inputs := b.leaves[n].inputs; inputs != nil {
+					input = inputs[i]
+				}
+				e.Kept, e.Source = slices.Repeat([]int64{-1}, len(f.Chunks)), from.local(input, f.Path)
+			}
+			entries = append(entries, e)
+		}
+	}
+	for i := range b.chunks {
+		c := &b.chunks[i]
+		entries[first[c.leaf]+int(c.entry)].Kept[c.chunk] = atomic.LoadInt64(&c.kept)
+	}
+	return entries, nil
+}
+
+// Assemble makes a set of entries, which may come in any order and must include
+// all their parent directories. The set verifies each chunk that it serves. Its
+// error matches [ErrChanged] for a file that is not kept and has changed.
+func Assemble(ctx context.Context, keep *Keep, entries []Entry) (*Set, error) {
+	entries = slices.Clone(entries)
+	slices.SortFunc(entries, func(a, b Entry) int { return wire.ComparePaths(a.File.Path, b.File.Path) })
+	from := make(sourceFiles, len(entries))
+	m := newMaker(ctx, from, keep.dir)
+	m.set.keep, m.hashed = keep, true
+	for i, e := range entries {
+		from[i] = e.Source
+		if err := m.add(entry{file: e.File, mtime: e.Modified, input: uint32(i), kept: e.Kept}); err != nil {
+			return nil, err
+		}
+	}
+	set, err := m.finish()
+	if err != nil {
+		return nil, err
+	}
+	set.hashed = 0 // the copy may have been on a disk that lost power
+	return set, nil
+}
+
+// sourceFiles is the origin of an assembled set: each entry is an input of its own.
+type sourceFiles []string
+
+func (s sourceFiles) open(input uint32, _ string) (*os.File, error) {
+	return os.OpenFile(s[input], disk.ReadFlags, 0)
+}
+
+func (s sourceFiles) name(input uint32, _ string) string { return "input " + s[input] }

@@ -1,0 +1,53 @@
+package staging_test
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/zorilla-grid/zorilla/staging"
+)
+
+// Another process makes the same set of its entries and the kept file, whatever has become of the inputs.
+func TestAssemble(t *testing.T) {
+	for name, tt := range map[string]struct {
+		edit, damage bool
+		want         error
+	}{
+		"edited":             {edit: true},
+		"copy damaged":       {damage: true},
+		"edited and damaged": {edit: true, damage: true, want: staging.ErrChanged},
+	} {
+		t.Run(name, func(t *testing.T) {
+			src, data := t.TempDir(), filepath.Join(t.TempDir(), "data")
+			file := filepath.Join(src, "file")
+			must(t, os.WriteFile(file, []byte("first"), 0o600))
+			keep, err := staging.OpenKeep(data)
+			must(t, err)
+			built, err := staging.Build(t.Context(), []staging.Input{{Src: src, Dst: "in"}}, staging.BuildOptions{Keep: keep})
+			must(t, err)
+			entries, err := built.Entries()
+			must(t, err, keep.Flush(), keep.Close())
+			if tt.edit {
+				must(t, os.WriteFile(file, []byte("edited"), 0o600))
+			}
+			if tt.damage {
+				must(t, os.WriteFile(data, make([]byte, 5), 0o600))
+			}
+
+			keep, err = staging.OpenKeep(data)
+			must(t, err)
+			defer keep.Close()
+			set, err := staging.Assemble(t.Context(), keep, entries)
+			must(t, err)
+			if set.Name() != built.Name() {
+				t.Errorf("the set is %v, want %v", set.Name(), built.Name())
+			}
+			got, err := set.Blob(t.Context(), staging.ChunkOf([]byte("first")).Digest, nil)
+			if !errors.Is(err, tt.want) || err == nil && string(got) != "first" {
+				t.Errorf("got %q, %v; want the first content or %v", got, err, tt.want)
+			}
+		})
+	}
+}
