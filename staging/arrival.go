@@ -37,7 +37,7 @@ type arrival struct {
 	umask   disk.Umask
 	limited func(string, fs.FileMode) // see [Request.Limited]; may be nil
 	recent  recentDirs
-	inodes  map[uint32]string // the first path here of each [wire.File.Inode]
+	linked  map[linkedFile]string // the first path here of each; empty until its manifest is complete
 
 	mu          sync.Mutex // of out, leaf.targets and leaf.left while chunks arrive
 	done, total int64
@@ -197,23 +197,64 @@ func (l *homeLeaf) missing() []wire.Chunk {
 	return chunks
 }
 
-// link joins the files of the current manifest that are hard links to each other. Their content
-// was fetched once and written for each name, so that a file system without hard links has copies.
+// A linkedFile identifies the entries of a set that are hard links to each other. With the size in
+// it, a holder cannot make a large file appear under a name that it has listed as small.
+type linkedFile struct {
+	inode uint32
+	size  int64
+}
+
+// link makes the second and further names of the files in the current manifest. The content
+// has arrived under the first name.
 func (a *arrival) link(root *os.Root) error {
-	for i := range a.leaf.files {
-		inode, home := a.leaf.files[i].Inode, a.leaf.home[i]
-		if inode == 0 {
+	l := a.leaf
+	for i := range l.files {
+		f := &l.files[i]
+		if f.Inode == 0 {
 			continue
 		}
-		if a.inodes == nil {
-			a.inodes = make(map[uint32]string)
+		key := linkedFile{f.Inode, f.Size}
+		if l.home[i] != "" {
+			a.linked[key] = cmp.Or(a.linked[key], l.home[i])
+			continue
 		}
-		first, ok := a.inodes[inode]
-		if !ok {
-			a.inodes[inode] = home
-		} else if err := relink(root, first, home); err != nil {
+		home, err := a.name(f, l.in[i], a.fileMode(f), func(home string) error {
+			err := root.Link(a.linked[key], home)
+			if err == nil || errors.Is(err, fs.ErrExist) {
+				return err
+			}
+			return a.copyLinked(root, i, home) // the file system has no hard links, or limits their number
+		})
+		if err != nil {
 			return err
 		}
+		l.home[i] = home
+	}
+	return nil
+}
+
+// copyLinked makes entry i as a copy of the file that it is a hard link to.
+func (a *arrival) copyLinked(root *os.Root, i int, home string) error {
+	f := &a.leaf.files[i]
+	if err := a.reserve(f.Size); err != nil {
+		return err
+	}
+	in, err := root.Open(a.linked[linkedFile{f.Inode, f.Size}])
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+	out, err := root.OpenFile(home, disk.CreateFlags, 0o600)
+	if err != nil {
+		return err
+	}
+	err = cmp.Or(disk.CopyRange(out, 0, in, 0, f.Size), out.Chmod(a.fileMode(f)), out.Close())
+	if err != nil {
+		root.Remove(home) //nolint:errcheck // best effort: it is made anew
+		return err
+	}
+	if t := a.leaf.time(i); t != 0 {
+		return root.Chtimes(home, time.Time{}, time.Unix(0, t))
 	}
 	return nil
 }
@@ -270,6 +311,11 @@ func (a *arrival) prepare(root *os.Root, i int) error {
 		_, err := a.name(f, l.in[i], 0, func(home string) error { return root.Symlink(f.Link, home) })
 		return err
 	}
+	if _, ok := a.linked[linkedFile{f.Inode, f.Size}]; ok { // see link
+		a.total -= storedBytes(f)
+		a.out.Files++
+		return nil
+	}
 	if err := a.reserve(storedBytes(f)); err != nil {
 		return err
 	}
@@ -292,7 +338,15 @@ func (a *arrival) prepare(root *os.Root, i int) error {
 		off += int64(c.Size)
 	}
 	if l.left[i] == 0 {
-		return a.finish(root, i)
+		if err := a.finish(root, i); err != nil {
+			return err
+		}
+	}
+	if f.Inode != 0 {
+		if a.linked == nil {
+			a.linked = make(map[linkedFile]string)
+		}
+		a.linked[linkedFile{f.Inode, f.Size}] = ""
 	}
 	return nil
 }

@@ -144,10 +144,12 @@ func TestHardLinks(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := request(serving(t, found.Set), found.Set.Name())
+	r.Room = 4 // the content of a and copy, and nothing for the other names
 	arrived, materialized := t.TempDir(), t.TempDir()
 	if _, err := new(staging.Gathered).Fetch(t.Context(), r, openRoot(t, arrived)); err != nil {
 		t.Fatal(err)
 	}
+	r.Room = 0
 	store := openStore(t, 0)
 	if err := store.Fetch(t.Context(), r); err != nil {
 		t.Fatal(err)
