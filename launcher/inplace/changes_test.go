@@ -147,14 +147,14 @@ func TestPutChanges(t *testing.T) {
 
 func TestCodeOfAnotherMachineStays(t *testing.T) {
 	here := files{
-		"was": "#!/bin/sh", "lib/__init__.py": "", "config.py": "-> data/config.txt", "plain": "p", "listed": "l",
+		"was": "#!/bin/sh", "lib/__init__.py": "", "config.py": "-> data/config.txt", "plain": "p", "listed": "l", "via.py": "-> way/model",
 		"Makefile": "-include $(wildcard deps/*.rules) $(MORE)\n", "run.sh": "cd /; . ./params.txt\n",
 	}
 	code := files{
 		"csv.py": "", "build/sim.d": "x", "pytest.ini": "x", "test_a:b.py": "x", "x.py:stream": "x", "was": "text", "tool": "#!/bin/sh",
 		"elf": "\x7fELF", ".vscode/tasks.json": "x", "evil.pth": "import os", "x.dist-info/METADATA": "x", "requirements-dev.txt": "x",
 		"data/config.txt": "x", "deps/a.rules": "x", "params.txt": "x", "json": "-> lib", "out.csv": "-> run.sh", "mod.py": "-> result.csv",
-		"runnable": "x", "plain": "p", "listed": "l", "linked.py": "x",
+		"runnable": "x", "plain": "p", "listed": "l", "linked.py": "x", "way": "-> runs/v1",
 	}
 	data := files{"result.csv": "1", "metrics.json": "{}", "model.pth": "PK\x03\x04", "runs/v1/model": "m", "latest": "-> runs/v1", ".done": ""}
 	r := beginAs(t, inplace.Run{}, here, files{changes1: `mode 0755 "listed"`})

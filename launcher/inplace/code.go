@@ -16,18 +16,18 @@ import (
 // These lists recognize code. Names are in lower case. No such list is complete; see the package comment.
 var (
 	// programEndings are the extensions of scripts, programs and their sources.
-	programEndings = strings.Fields(`.sh .bash .zsh .csh .tcsh .ksh .fish .ps1 .psm1 .bat .cmd .vbs .command .desktop .lnk .service
+	programEndings = strings.Fields(`.sh .bash .zsh .csh .tcsh .ksh .fish .ps1 .psm1 .bat .cmd .vbs .command .desktop .lnk .url .scpt .msi .scr .reg .service
 		.slurm .sbatch .pbs .sge .qsub .lsf .job .py .pyc .pyo .pyw .pyx .pxd .pyd .pyz .ipy .ipynb .r .rmd .rnw .qmd .jl
-		.m .mlx .mex .mexa64 .oct .do .ado .sas .gp .gnuplot .js .mjs .cjs .jsx .ts .mts .cts .tsx
+		.m .mlx .mex .mexa64 .oct .do .ado .sas .sage .gp .gnuplot .js .mjs .cjs .jsx .ts .mts .cts .tsx
 		.pl .pm .rb .rake .gemspec .lua .php .tcl .awk .el .vim .nf .smk .wdl .cwl .groovy .sbt .kts
 		.c .h .cc .hh .cpp .cxx .hpp .hxx .cu .cuh .s .asm .f .for .f77 .f90 .f95 .f03 .f08
 		.go .rs .java .scala .kt .hs .ml .clj .scm .lisp .ex .exs .erl .swift .cs .zig
 		.jar .class .o .a .so .dylib .dll .exe .whl .egg .egg-link .wasm .node .sif`)
 	// settingEndings and settingNames match the files that build tools, test runners and package
 	// managers read without being told to.
-	settingEndings = strings.Fields(`.mk .mak .make .d .dep .deps .inc .am .ac .m4 .cmake .ninja .gradle .bazel .bzl .nix
+	settingEndings = strings.Fields(`.mk .mak .make .d .dep .deps .inc .am .ac .m4 .cmake .ninja .gradle .bazel .bzl .nix .tf .dockerfile
 		.ini .cfg .conf .toml .rproj .code-workspace`)
-	settingNames = lazyregexp.New(`^((gnu|bsd)?makefile(\..*)?|makevars.*|(snake|just|rake|gem|pip|docker|container|vagrant|jenkins|proc)file(\.lock)?|` +
+	settingNames = lazyregexp.New(`^((gnu|bsd)?makefile(\..*)?|makevars.*|(snake|just|rake|gem|pip|docker|container|vagrant|jenkins|proc)file(\..*)?|` +
 		`cmake(lists|cache)\.txt|cmake(user)?presets\.json|configure|meson\.build|scon(struct|script)|(build|pom)\.xml|go\.(mod|sum|work)|` +
 		`(.*requirements|constraints).*\.(txt|in)|entry_points\.txt|(uv|pixi|poetry|pdm|renv|yarn|cargo|flake|composer|deno|bun)\.lock|` +
 		`(package(-lock)?|npm-shrinkwrap|[tj]sconfig|composer|deno|pyrightconfig)\.json|nextflow\.config|latexmkrc|matplotlibrc|r(profile|environ)\.site|` +
@@ -102,6 +102,9 @@ func (r *Run) isCode(f *result) bool {
 		}
 	}
 	if target, err := os.Readlink(from); err == nil {
+		if slices.ContainsFunc(r.Loaded.Targets, func(loaded string) bool { return within(f.path, loaded) }) {
+			return true // it takes the place of a directory on the way to code
+		}
 		// A link gives code another name. Through a link to code, the next program that writes data would change code.
 		target = project.Real(filepath.Join(filepath.Dir(f.path), target))
 		if isCodePath(target, root) || isHidden(target, root) || r.Loaded.has(target) || hasCode(target) || holdsCode(target) {
@@ -153,7 +156,7 @@ const maxScript = 256 << 10
 func (l *Loaded) note(file string, kind fs.FileMode, root string) {
 	name := strings.ToLower(filepath.Base(file))
 	if kind == fs.ModeSymlink && (isCodePath(file, root) || isHidden(file, root)) {
-		l.Targets = append(l.Targets, project.Real(linkTarget(file)))
+		l.Targets = append(l.Targets, linkTarget(file), project.Real(linkTarget(file)))
 	}
 	isScript := strings.HasSuffix(name, "makefile") || slices.Contains([]string{".mk", ".sh", ".bash", ".slurm", ".sbatch", ".pbs"}, filepath.Ext(name))
 	if !kind.IsRegular() || !isScript {

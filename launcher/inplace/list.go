@@ -28,13 +28,14 @@ type result struct {
 	removers []string      // directories of the tasks that removed what is there
 	modes    []fs.FileMode // that tasks have set explicitly
 
-	old    fs.FileInfo // what has its place now; nil: nothing
-	equal  bool        // old has the same content
-	edited bool        // old was changed since the start, and must stay
-	unseen bool        // old was not sent to the worker, and must stay
-	mode   fs.FileMode // the permissions that it gets
-	code   bool        // it changes code here
-	stays  bool        // it is not applied, and the summary has the reason
+	old       fs.FileInfo // what has its place now; nil: nothing
+	equal     bool        // old has the same content
+	edited    bool        // old was changed since the start, and must stay
+	unseen    bool        // old was not sent to the worker, and must stay
+	mode      fs.FileMode // the permissions that it gets
+	code      bool        // it changes code here
+	isJournal bool        // of a database that is replaced; a new database must never lie beside it
+	stays     bool        // it is not applied, and the summary has the reason
 }
 
 // A source is a result as one task left it.
@@ -222,10 +223,13 @@ func (p *putter) readChanges(dir string) (removed map[string]bool, err error) {
 		if f == nil || isIgnored(c.Path) {
 			continue
 		}
+		isResult := exists(filepath.Join(p.Out, dir, filepath.FromSlash(c.Path)))
+		if !isResult && !exists(f.path) {
+			continue
+		}
 		why := p.guard.path(f.base, f.path)
 		switch {
 		case !c.Removed:
-			isResult := exists(filepath.Join(p.Out, dir, filepath.FromSlash(c.Path)))
 			isInput := isDir(f.path) && p.had(dir, f.path) && p.isWanted(f)
 			if why == "" && !hasMode[f.path] && (isResult || isInput) {
 				hasMode[f.path] = true
@@ -430,12 +434,12 @@ func (p *putter) checkDatabases(list []*result) {
 				p.told.fail(db.path, errors.New("its old journal "+p.told.name(db.path+ending)+" would damage it"))
 			}
 		}
-		if !db.stays && !db.conflicts() {
-			continue
-		}
 		for _, j := range changed {
-			j.stays = true
-			p.told.keep(j.path, "its database is not replaced")
+			j.isJournal = true
+			if db.stays || db.conflicts() {
+				j.stays = true
+				p.told.keep(j.path, "its database is not replaced")
+			}
 		}
 	}
 }

@@ -75,13 +75,9 @@ func (v *Preview) Show(dir string, names []string) {
 	}
 }
 
-func (v *Preview) part(path string) string {
-	return filepath.Join(filepath.Dir(path), "."+filepath.Base(v.run.Out)+".part")
-}
-
 // show gives a live file a second name in its place.
 func (v *Preview) show(p *putter, f *result, s *shown, name string) error {
-	from, part := f.copies[0].path, v.part(f.path)
+	from, part := f.copies[0].path, v.run.partOf(f.path)
 	p.chooseMode(f)
 	os.Chmod(from, f.mode) //nolint:errcheck // some file systems have no modes
 	switch {
@@ -137,7 +133,7 @@ func (v *Preview) hide(path string, s *shown) {
 		return
 	case s.replaced == "":
 		os.Remove(path)
-	case swap(s.replaced, path, v.part(path), s.info) != nil:
+	case swap(s.replaced, path, v.run.partOf(path), s.info) != nil:
 		return
 	default:
 		for at := s.replaced; at != v.run.Out && os.Remove(at) == nil; {

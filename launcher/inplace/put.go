@@ -106,12 +106,13 @@ func (p *putter) prepare(failed map[string]bool) (list []*result, err error) {
 	return list, disk.SyncTrees(files...)
 }
 
-// makeRoom removes what a task has replaced by something of another type, and reports whether it tried to.
+// makeRoom removes what a task has replaced by something of another type, and the old journals of
+// databases. It reports whether there was anything to remove.
 func (p *putter) makeRoom(list []*result) bool {
 	var inTheWay []*result
 	p.cleared = make(map[string]bool)
 	for _, f := range list {
-		if f.removes() && (f.info != nil || p.cleared[filepath.Dir(f.path)]) {
+		if f.removes() && (f.info != nil || f.isJournal || p.cleared[filepath.Dir(f.path)]) {
 			p.cleared[f.path] = true
 			inTheWay = append(inTheWay, f)
 		}
@@ -354,9 +355,11 @@ func (p *putter) put(f *result) error {
 		}
 		return p.Umask.MkdirAll(disk.Paths{}, f.path, f.info.Mode().Perm()|0o700)
 	}
-	part := filepath.Join(filepath.Dir(f.path), "."+filepath.Base(p.Out)+".part")
-	if exists(part) { // a Put was killed: it is half a copy, or the file that this one has replaced
-		if f.equal {
+	part := p.partOf(f.path)
+	if exists(part) { // a Put was killed: it is a copy of the result, or the file that the result has replaced
+		from := f.copies[0].path
+		isCopy := !f.equal && (equal(from, part) || extends(from, part))
+		if !isCopy {
 			if err := p.keep(f, part); err != nil {
 				return err
 			}
@@ -364,6 +367,11 @@ func (p *putter) put(f *result) error {
 		os.Remove(part)
 	}
 	return p.write(f, part)
+}
+
+// partOf returns the temporary name, in the same directory, that a path's new and old versions pass through.
+func (r *Run) partOf(path string) string {
+	return filepath.Join(filepath.Dir(path), fmt.Sprintf(".%s.%016x.part", filepath.Base(r.Out), hashPath(path)))
 }
 
 // write gives a file its place, or one beside it. Part is a free name in that directory.

@@ -274,9 +274,9 @@ func TestKilledInTheMiddle(t *testing.T) {
 	must(t, r.Put(nil, r.tell))
 	holds(t, r.root, want)
 	holds(t, filepath.Join(r.Out, "task-2"), files{})
-	if n := len(read(t, filepath.Join(r.Out, "replaced"))); n != 298 {
-		t.Errorf("%d older files are kept, want 298", n)
-	}
+	delete(here, "100")
+	delete(here, "250")
+	holds(t, filepath.Join(r.Out, "replaced"), here)
 }
 
 // Nextflow takes .exitcode for the end of a task, and then looks for its outputs.
