@@ -81,6 +81,10 @@ func rerun(c *cli.Context, stdout, stderr *os.File) error {
 	if err != nil {
 		return &usageError{err, ""}
 	}
+	machines, err := machinesOfKilledSession(c, state, info)
+	if err != nil {
+		return usage("", "the session of run %s: %w; --new takes other machines", info.Begun.Run, err)
+	}
 	// Paths of the command are seen from where it was typed.
 	if err := os.Chdir(record.Dir); err != nil {
 		return &usageError{fmt.Errorf("the directory that the sweep was started in: %w", err), ""}
@@ -88,7 +92,7 @@ func rerun(c *cli.Context, stdout, stderr *os.File) error {
 	added := slices.DeleteFunc(slices.Clone(os.Args[2:len(os.Args)-c.NArg()]), func(w string) bool {
 		return strings.TrimLeft(w, "-") == sameFlag || w == "--"
 	})
-	record.Flags = append(record.Flags, added...)
+	record.Flags = slices.Concat(record.Flags, machines, added)
 	args := slices.Concat([]string{"zorilla"}, record.Flags, []string{"--"}, record.Command)
 	return newApp(stdout, stderr).RunContext(context.WithValue(c.Context, againKey{}, &again{info.Begun.Run, record, c.Bool(sameFlag), onEnd, c.IsSet("max-cost"), nil, nil}), args)
 }

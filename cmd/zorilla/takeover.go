@@ -71,31 +71,64 @@ func takeOverInTurn(c *cli.Context, state *runs.State, info runs.RunInfo, stdout
 	return errTaken
 }
 
-// killedSession reads the command of a session again, in the directory where it was typed.
-func killedSession(state *runs.State, run string) (*launcher.Options, error) {
+// readSessionCommand parses the command of a killed session again, in the directory where it was
+// typed, and calls read with its flags.
+func readSessionCommand(state *runs.State, run string, read cli.ActionFunc) error {
 	info, err := state.Run(run)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	keys, err := resume.Read(info.Path)
 	if err == nil {
 		err = os.Chdir(info.Dir)
 	}
 	if err != nil {
-		return nil, err
+		return err
 	}
+	app := newApp(os.Stderr, os.Stderr)
+	app.Command("up").Action = read
+	return app.Run(keys.Command)
+}
+
+// killedSession returns the options of a killed session.
+func killedSession(state *runs.State, run string) (*launcher.Options, error) {
 	var opts launcher.Options
 	killed := &launcher.KilledSession{Run: run}
-	app := newApp(os.Stderr, os.Stderr)
-	app.Command("up").Action = func(c *cli.Context) (err error) {
+	err := readSessionCommand(state, run, func(c *cli.Context) (err error) {
 		if killed.Size, opts, err = machinesWanted(c); err == nil && opts.Pilot != "" {
 			opts.Pilot, err = filepath.Abs(opts.Pilot)
 		}
 		return err
-	}
-	err = app.Run(keys.Command)
+	})
 	opts.Killed = killed
 	return &opts, err
+}
+
+// machinesOfKilledSession returns the flags that give the rerun of a sweep machines of its own, at
+// the sites of its killed session. There are none unless that session still has sweeps to take
+// over, and the command names no machines.
+func machinesOfKilledSession(c *cli.Context, state *runs.State, sweep runs.RunInfo) (flags []string, err error) {
+	of, err := state.Run(sweep.Session)
+	if err != nil || !resume.Possible(of) || slices.ContainsFunc([]string{"in", "new", "site", "sites"}, c.IsSet) {
+		return nil, nil
+	}
+	flags = []string{"--new"}
+	err = readSessionCommand(state, sweep.Session, func(up *cli.Context) error {
+		for _, site := range up.StringSlice("site") {
+			flags = append(flags, "--site="+site)
+		}
+		for _, name := range []string{"sites", "pilot", "lease", "upload-limit"} {
+			value := up.String(name)
+			if value != "" && (name == "sites" || name == "pilot") && !filepath.IsAbs(value) {
+				value = filepath.Join(of.Dir, value)
+			}
+			if value != "" {
+				flags = append(flags, "--"+name+"="+value)
+			}
+		}
+		return nil
+	})
+	return flags, err
 }
 
 // inKilledSession gives a sweep that is taken over the sites and sizes of its session.

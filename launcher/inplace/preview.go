@@ -19,8 +19,9 @@ type Preview struct {
 	run *Run
 
 	// These need run.mu.
-	shown map[string]*shown // by the path here; nil after Close
-	dirs  []string          // that were made for them
+	shown   map[string]*shown // by the path here; nil after Close
+	dirs    []string          // that were made for them
+	written previewLog
 }
 
 type shown struct {
@@ -72,6 +73,7 @@ func (v *Preview) Show(dir string, names []string) {
 		} else if v.show(p, f, s, name) == nil {
 			s.info, _ = os.Lstat(f.path)
 		}
+		v.log(f.path)
 	}
 }
 
@@ -161,5 +163,7 @@ func (v *Preview) Close() error {
 		os.Remove(dir) // if it is empty
 	}
 	v.shown = nil
+	v.written.file.Close() // nil is fine
+	os.Remove(filepath.Join(v.run.state, previewLogName))
 	return v.run.save()
 }

@@ -33,3 +33,17 @@ func TestPreview(t *testing.T) {
 	must(t, r.Put(nil, r.tell))
 	holds(t, filepath.Join(r.Out, "replaced"), files{"old": "old"})
 }
+
+// A launcher is killed while it shows files. The results take their places all the same.
+func TestPreviewOfKilledLauncher(t *testing.T) {
+	r := begin(t, files{"old": "old"}, files{"task-1/log": "1", "task-1/old": "new", "task-1/edited": "new"})
+	r.Preview().Show("task-1", strings.Fields("log old edited"))
+	for _, name := range []string{"log", "old", "edited"} {
+		must(t, os.Remove(filepath.Join(r.Out, "task-1", name)))
+	}
+	files{"edited": "my own"}.write(t, r.root)
+	files{"task-1/log": "1 2", "task-1/old": "newer"}.write(t, r.Out)
+	must(t, r.Put(nil, r.tell))
+	holds(t, r.root, files{"log": "1 2", "old": "newer", "edited": "my own"})
+	holds(t, filepath.Join(r.Out, "replaced"), files{"old": "old"})
+}

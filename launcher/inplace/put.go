@@ -45,6 +45,7 @@ type putter struct {
 // directories of the tasks that may run again. When Put returns, its changes are on the disk.
 // After an error the files that are not in place are where they were, and Put can be called again.
 func (r *Run) Put(failed map[string]bool, tell func(Line)) error {
+	r.takeBackPreview(r.state)
 	out, err := os.Stat(r.Out)
 	if err != nil {
 		return err

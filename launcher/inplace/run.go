@@ -76,6 +76,7 @@ func Begin(r Run, state, earlier string) (*Run, error) {
 			r.Since, r.SinceHere, r.Placed = old.Since, old.SinceHere, old.Placed
 			r.Sent, r.Loaded, r.AllLocal = old.Sent, old.Loaded, r.AllLocal && old.AllLocal
 			r.Each, r.Own = merged(old.Each, r.Each), merged(old.Own, r.Own)
+			r.takeBackPreview(earlier)
 		case !errors.Is(err, fs.ErrNotExist):
 			return nil, err
 		}

@@ -16,7 +16,6 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/batchjob"
 	"github.com/zorilla-grid/zorilla/pilot/core"
-	"github.com/zorilla-grid/zorilla/pilot/job"
 	"github.com/zorilla-grid/zorilla/pilot/sweep"
 	"github.com/zorilla-grid/zorilla/pilot/worker"
 	"github.com/zorilla-grid/zorilla/staging"
@@ -148,7 +147,7 @@ func (r *taskRunner) run(k task) (wire.Exit, error) {
 	if k.inputs != nil {
 		err := k.inputs.lend(r.starting, k.index, r.space)
 		if _, ok := errors.AsType[refusal](err); ok {
-			return wire.Exit{Reason: wire.ExitProgram, Code: job.ExitSites, Text: wire.Reason(err.Error())}, nil
+			return wire.Exit{Reason: wire.ExitProgram, Code: sweep.RefusalStatus, Text: wire.Reason(err.Error())}, nil
 		}
 		if err != nil {
 			return wire.Exit{Reason: wire.ExitStagingFailed, Text: wire.Reason(err.Error())}, nil

@@ -10,6 +10,9 @@ import (
 // be had as they were. It has the reason, and the task fails with that.
 const RefusalName = ".zorilla-refusal"
 
+// RefusalStatus is the exit status of such a task. It is that of a run with missing results.
+const RefusalStatus = 3
+
 // Spec describes a sweep to the primary of its job.
 type Spec struct {
 	Tasks    int          // in the table
