@@ -196,6 +196,38 @@
 //	launcher/gateway TestServePilot
 //	pilot/share TestWhoConnects
 //
+// # Limits
+//
+// A site chooses the sizes and counts of what it sends. The launcher bounds each of them:
+//
+//	message            256 KiB; a text for people in it 1 KiB
+//	compressed block   64 KiB before and 128 KiB after decompression
+//	manifest           16 MiB, and 2^20 files and chunks
+//	set of results     5 million entries, 256 levels, 512 MiB of paths, 4 TiB of holes
+//	disk               free blocks and inodes; directories and empty files count too
+//	live files         100,000 files in 100,000 directories, 256 levels, 4 TiB of holes
+//	checkpoint         the same; all stored versions take at most half of the free disk
+//	warnings, notes    500 for each site, then one a minute; 8 KiB each
+//	changes of pilots  50,000 for each site, then one a second
+//	events file        256 MiB, beside the start, the end and the results of tasks
+//	log of a hub       64 KiB
+//
+// The launcher never reads or copies the holes of a sparse result, where the file system
+// reports them. What a program prints is bounded by the disk only, as it is in a local run.
+// Results have no permission that the umask of the user's command removes, and no setuid
+// or setgid bit.
+//
+//	overlay/wire TestManifestBomb
+//	staging TestHostileSizes
+//	staging/disk TestSparse
+//	launcher/runs TestEventsOfASiteAreBounded
+//
+// Connections that have not authenticated are bounded too. A full listener closes the oldest
+// connection of the address that has the most, so strangers cannot keep members out. The
+// exception is a stranger who shares a member's address and floods the hub with TLS handshakes.
+//
+//	overlay/transport TestRoomPrefersTheRareSource
+//
 // # What is not protected
 //
 // The sites of one MPI job must trust each other: mpirun and its daemons start what they are told to.

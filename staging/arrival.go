@@ -33,7 +33,7 @@ type arrival struct {
 	whole   bool         // no names are taken at the top
 	nested  bool         // see [Gathered.Nested]
 	globs   []*glob.Glob // one of which a file must match, if there are any
-	room    int64        // bytes that home can take beside those that were prepared; negative: not known
+	budget  budget
 	umask   disk.Umask
 	limited func(string, fs.FileMode) // see [Request.Limited]; may be nil
 	recent  recentDirs
@@ -88,6 +88,9 @@ func (a *arrival) bring(ctx context.Context, r *Request, root *os.Root) error {
 		a.list, a.total = l, l.bytes()
 	}
 	a.list.get = f.lists
+	if err := a.reserveRest(root, r.Room); err != nil {
+		return err
+	}
 	progress := func() {
 		if r.Progress != nil {
 			r.Progress(a.done, a.total)
@@ -112,10 +115,15 @@ func (a *arrival) bring(ctx context.Context, r *Request, root *os.Root) error {
 		}
 		progress()
 		for a.leaf.next < len(a.leaf.files) {
+			file, before := &a.leaf.files[a.leaf.next], a.budget
+			if err := a.budget.take(file); err != nil {
+				return fmt.Errorf("%.200q: %w", file.Path, err)
+			}
 			if err := a.prepare(root, a.leaf.next); errors.Is(err, errUnasked) {
-				return fmt.Errorf("%q: %w", a.leaf.files[a.leaf.next].Path, err)
+				return fmt.Errorf("%q: %w", file.Path, err)
 			} else if err != nil {
-				return fmt.Errorf("%q: %w", a.leaf.files[a.leaf.next].Path, AtHome(err))
+				a.budget = before // the next try counts the entry again
+				return fmt.Errorf("%q: %w", file.Path, AtHome(err))
 			}
 			a.leaf.next++
 		}
@@ -154,32 +162,21 @@ func (a *arrival) bound(r *Request) error {
 		}
 		a.globs = append(a.globs, g)
 	}
-	if a.room = r.Room; r.Room <= 0 {
-		a.room = -1
-		return nil
-	}
-	if a.leaf == nil {
-		return nil
-	}
-	for _, targets := range a.leaf.targets {
-		for _, at := range targets {
-			if err := a.reserve(int64(at.size)); err != nil {
-				return AtHome(err)
-			}
-		}
-	}
 	return nil
 }
 
-// reserve takes room for bytes that are to come.
-func (a *arrival) reserve(bytes int64) error {
-	switch {
-	case a.room < 0:
-		return nil
-	case bytes > a.room:
-		return fmt.Errorf("%w for %d bytes of files", ErrFull, bytes)
+// reserveRest opens the budget, and takes room for the chunks that an earlier try still lacked.
+func (a *arrival) reserveRest(root *os.Root, room int64) error {
+	if err := a.budget.open(a.list, root.Name(), room); err != nil || a.leaf == nil {
+		return err
 	}
-	a.room -= bytes
+	for _, targets := range a.leaf.targets {
+		for _, at := range targets {
+			if err := a.budget.reserve(int64(at.size)); err != nil {
+				return err
+			}
+		}
+	}
 	return nil
 }
 
@@ -236,7 +233,7 @@ func (a *arrival) link(root *os.Root) error {
 // copyLinked makes entry i as a copy of the file that it is a hard link to.
 func (a *arrival) copyLinked(root *os.Root, i int, home string) error {
 	f := &a.leaf.files[i]
-	if err := a.reserve(f.Size); err != nil {
+	if err := a.budget.reserve(f.Size); err != nil {
 		return err
 	}
 	in, err := root.Open(a.linked[linkedFile{f.Inode, f.Size}])
@@ -315,9 +312,6 @@ func (a *arrival) prepare(root *os.Root, i int) error {
 		a.total -= storedBytes(f)
 		a.out.Files++
 		return nil
-	}
-	if err := a.reserve(storedBytes(f)); err != nil {
-		return err
 	}
 	if len(f.Chunks) != 1 || f.Chunks[0].IsHole() {
 		if err := a.create(root, i, nil); err != nil {

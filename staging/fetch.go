@@ -46,7 +46,8 @@ type Request struct {
 	Umask   disk.Umask
 	Limited func(name string, mode fs.FileMode)
 	// Room, for results, is how many bytes of them home can take from now on; 0 is
-	// not known. More are not begun, however small the worker's chunks are.
+	// not known. More are not begun, however small the worker's chunks are. Directories
+	// and partly used blocks count, holes do not. [MaxEntries] and its neighbours apply as well.
 	Room     int64
 	Streams  int           // open at once; 0 means 2
 	Stall    time.Duration // silence after which a stream is given up; 0 means 30 s
@@ -226,6 +227,13 @@ func (s *Store) fetchFiles(ctx context.Context, f *fetcher, l *listing, report f
 	r, total := f.r, l.bytes()
 	var mu sync.Mutex
 	var done int64
+	var limits *budget // for results only
+	if r.Room > 0 {
+		limits = new(budget)
+		if err := limits.open(l, "", r.Room); err != nil { // a store does not need an inode for each entry
+			return err
+		}
+	}
 	for {
 		next, err := l.next(ctx)
 		if err != nil || next == nil {
@@ -235,6 +243,11 @@ func (s *Store) fetchFiles(ctx context.Context, f *fetcher, l *listing, report f
 		var missing []wire.Chunk
 		for i := range next.files {
 			file := &next.files[i]
+			if limits != nil {
+				if err := limits.take(file); err != nil {
+					return fmt.Errorf("%.200q: %w", file.Path, err)
+				}
+			}
 			lacks, err := s.Expect(ctx, r.Job, file, isOwn(file.Path))
 			if err != nil {
 				return err

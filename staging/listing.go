@@ -113,6 +113,17 @@ func (l *listing) bytes() (n int64) {
 	return n
 }
 
+// entries returns the number of all entries.
+func (l *listing) entries() (n int64) {
+	if l.first != nil {
+		return int64(len(l.first.files))
+	}
+	for _, p := range l.parts {
+		n += int64(p.Files)
+	}
+	return n
+}
+
 // next returns the next leaf; nil at the end. After an error of getting it, it can
 // be called again.
 func (l *listing) next(ctx context.Context) (*leaf, error) {

@@ -1,7 +1,6 @@
 package inplace
 
 import (
-	"bytes"
 	"crypto/rand"
 	"errors"
 	"io"
@@ -58,7 +57,7 @@ func duplicate(from, to string) error {
 	if err != nil {
 		return err
 	}
-	_, err = io.Copy(out, in)
+	err = disk.CopySparse(out, in, info.Size())
 	if err = errors.Join(err, out.Sync(), out.Close(), os.Chtimes(to, time.Time{}, info.ModTime())); err != nil {
 		os.Remove(to)
 	}
@@ -127,28 +126,15 @@ func extends(a, b string) bool {
 // sameBytes reports whether two files begin with the same size bytes.
 func sameBytes(a, b string, size int64) bool {
 	var files [2]*os.File
-	var blocks [2][]byte
 	for i, path := range []string{a, b} {
 		f, err := os.Open(path)
 		if err != nil {
 			return false
 		}
 		defer f.Close()
-		files[i], blocks[i] = f, make([]byte, min(size, 256<<10))
+		files[i] = f
 	}
-	for size > 0 {
-		n := min(size, int64(len(blocks[0])))
-		for i, f := range files {
-			if _, err := io.ReadFull(f, blocks[i][:n]); err != nil {
-				return false
-			}
-		}
-		if !bytes.Equal(blocks[0][:n], blocks[1][:n]) {
-			return false
-		}
-		size -= n
-	}
-	return true
+	return disk.Equal(files[0], files[1], size)
 }
 
 // unchanged reports whether a path has the file that was seen before, as it was then.

@@ -108,10 +108,15 @@ func (r *Site) Finish(ctx context.Context) {
 func (r *Site) NoteRemains(e core.Remains) {
 	if _, cleaned := r.kind.hostOf(e.Peer); !cleaned {
 		r.mu.Lock()
-		r.remains = append(r.remains, e)
+		if len(r.remains) < maxRemains {
+			r.remains = append(r.remains, e)
+		}
 		r.mu.Unlock()
 	}
 }
+
+// maxRemains bounds how many reports of directories that pilots could not remove are kept for a site.
+const maxRemains = 1000
 
 // recordRemains writes down what pilots could not remove, and returns it for people.
 func (r *Site) recordRemains() (left []string, err error) {

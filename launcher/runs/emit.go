@@ -12,11 +12,12 @@ type Emitter struct {
 	journal *Journal
 	user    func(Event)
 
-	mu    sync.Mutex
-	queue []told
-	wake  chan struct{} // takes one value
-	over  chan struct{} // closed by close
-	done  chan struct{} // closed when everything was told
+	mu     sync.Mutex
+	queue  []told
+	quotas quotas
+	wake   chan struct{} // takes one value
+	over   chan struct{} // closed by close
+	done   chan struct{} // closed when everything was told
 }
 
 type told struct {
@@ -28,14 +29,22 @@ func NewEmitter(run string, journal *Journal, user func(Event)) *Emitter {
 	if user == nil {
 		user = func(Event) {}
 	}
-	e := &Emitter{run: run, journal: journal, user: user,
+	e := &Emitter{run: run, journal: journal, user: user, quotas: make(quotas),
 		wake: make(chan struct{}, 1), over: make(chan struct{}), done: make(chan struct{})}
 	go e.tell()
 	return e
 }
 
-// Emit queues an event.
-func (e *Emitter) Emit(d EventData) { e.put(told{event: Event{Time: time.Now(), Run: e.run, Data: d}}) }
+// Emit queues an event. It drops warnings, notes and changes of a site that has caused too many.
+func (e *Emitter) Emit(d EventData) {
+	now := time.Now()
+	e.mu.Lock()
+	d = e.quotas.admit(now, d)
+	e.mu.Unlock()
+	if d != nil {
+		e.put(told{event: Event{Time: now, Run: e.run, Data: d}})
+	}
+}
 
 // Output tells a piece of output and waits until it was heard.
 func (e *Emitter) Output(d OutputWritten) {

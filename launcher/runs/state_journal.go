@@ -13,6 +13,9 @@ const (
 	followQueue = 4 << 20
 	// transferEvery is how often the bytes moved are written to the file.
 	transferEvery = 10 * time.Second
+	// maxOptional is how many bytes the file takes of events that sites can repeat without end.
+	// The start, the end and the results of tasks are always written.
+	maxOptional = 256 << 20
 )
 
 // Journal takes the events of a run. It writes them to the run's
@@ -24,6 +27,7 @@ type Journal struct {
 	tally     Tally
 	followers map[*follower]bool
 	transfers map[string]time.Time // when last written, by site
+	optional  int                  // bytes written that count towards maxOptional
 	closed    bool
 }
 
@@ -66,6 +70,14 @@ func (j *Journal) Write(e Event) error {
 			return nil
 		}
 		j.transfers[t.Site] = e.Time
+	}
+	switch e.Data.(type) {
+	case RunStarted, RunEnded, TasksEnded, TasksAgain:
+	default:
+		if j.optional > maxOptional {
+			return nil
+		}
+		j.optional += len(line)
 	}
 	if err := j.file.write(line, false); err != nil {
 		return fmt.Errorf("write events: %w", err)

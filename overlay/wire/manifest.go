@@ -16,6 +16,11 @@ const (
 	MaxParts    = 128 << 10 // manifests below a root
 )
 
+const (
+	maxPartBytes = 1 << 45 // so that the sum of all parts cannot overflow
+	maxElements  = 1 << 20 // files and chunks in one manifest; each takes memory, however short its encoding is
+)
+
 // Manifest lists the files of a set: all of them, or a part. The root manifest
 // of a set that is too long for one lists the others, in order, and no files;
 // those list no others, so that a tree has two levels at most. The digest of the
@@ -151,7 +156,7 @@ func (m *Manifest) Validate() error {
 		return invalidf("manifest of %d parts and %d files", len(m.Parts), len(m.Files))
 	}
 	for _, p := range m.Parts {
-		if p.Files == 0 || p.Bytes < 0 {
+		if p.Files == 0 || p.Bytes < 0 || p.Bytes > maxPartBytes {
 			return invalidf("part of %d files and %d bytes", p.Files, p.Bytes)
 		}
 	}
@@ -234,6 +239,9 @@ func EncodeManifest(m *Manifest) []byte {
 
 // DecodeManifest is the inverse of EncodeManifest for bytes from anywhere.
 func DecodeManifest(b []byte) (*Manifest, error) {
+	if len(b) > maxElements && elements(b) > maxElements {
+		return nil, invalidf("manifest of more than %d files and chunks", maxElements)
+	}
 	m := new(Manifest)
 	if m.Files = decodeFiles(b); m.Files == nil {
 		if err := decodeList(b, m); err != nil {
@@ -313,10 +321,27 @@ func decodeFiles(b []byte) []File {
 	return files
 }
 
+// elements adds up the lengths of all arrays in b, without decoding them. It stops at bytes that
+// are not well-formed, which the decoder then refuses.
+func elements(b []byte) (n uint64) {
+	for r := (&itemReader{rest: b}); len(r.rest) > 0; {
+		major := r.rest[0] >> 5
+		length := min(r.head(major, math.MaxUint64), uint64(len(r.rest)))
+		switch major {
+		case majorBytes, majorText:
+			r.rest = r.rest[length:]
+		case majorArray:
+			n += length
+		}
+	}
+	return n
+}
+
 // Major types of CBOR (RFC 8949, section 3.1).
 const (
 	majorUint  = 0
 	majorBytes = 2
+	majorText  = 3
 	majorArray = 4
 	majorMap   = 5
 )

@@ -55,7 +55,7 @@ func (r *resultSet) room() int64 {
 		return 0
 	}
 	set := r.files.Set
-	return set.Stored() + set.Stored()/64 + int64(set.Len())*512 + 1<<20
+	return set.Stored() + set.Stored()/64 + int64(set.Len())*(staging.BlockSize+512) + 1<<20
 }
 
 // unsentWarning returns the warning about an output file that cannot be sent.

@@ -95,12 +95,29 @@ func (v *Version) Seal() error {
 	return nil
 }
 
-// check refuses an entry below a file or a link: it would be written somewhere else.
+// check refuses an entry below a file or a link: it would be written somewhere else. It also
+// bounds the directories and the holes, which take no room in a store.
 func (v *Version) check() error {
 	if len(v.Files) > MaxFiles {
 		return fmt.Errorf("%w: %d files", wire.ErrInvalid, len(v.Files))
 	}
+	var holes int64
+	dirs := make(map[string]bool) // they need not be listed
 	for i, f := range v.Files {
+		holes += f.Size - Stored(f)
+		if strings.Count(f.Path, "/") > staging.MaxDepth || holes > staging.MaxHoles {
+			return fmt.Errorf("%w: %.200q is too deep, or too large", staging.ErrTooLarge, f.Path)
+		}
+		for dir := f.Path; strings.Contains(dir, "/"); {
+			dir = dir[:strings.LastIndexByte(dir, '/')]
+			if dirs[dir] {
+				break
+			}
+			dirs[dir] = true
+		}
+		if len(dirs) > MaxFiles {
+			return fmt.Errorf("%w: more than %d directories", staging.ErrTooLarge, MaxFiles)
+		}
 		if f.Absent != 0 || i > 0 && v.Files[i-1].Mode&wire.ModeDir == 0 && strings.HasPrefix(f.Path, v.Files[i-1].Path+"/") {
 			return fmt.Errorf("%w: entry %q", wire.ErrInvalid, f.Path)
 		}

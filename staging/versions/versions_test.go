@@ -8,6 +8,8 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -101,6 +103,11 @@ func TestVersionsShareChunks(t *testing.T) {
 
 func TestHostileVersions(t *testing.T) {
 	var h holder
+	var trees []wire.File // a few names that need many directories
+	for i := range 1000 {
+		trees = append(trees, wire.File{Path: fmt.Sprintf("%03d", i) + strings.Repeat("/d", 200)})
+	}
+	holes := slices.Repeat([]wire.Chunk{{Size: wire.MaxHole}}, 3<<10)
 	altered := h.file("x")
 	h.blobs[altered.Chunks[0].Digest][0]++
 	for name, c := range map[string]struct {
@@ -109,6 +116,9 @@ func TestHostileVersions(t *testing.T) {
 	}{
 		"not asked for":     {[]wire.File{h.file("run.sh")}, wire.ErrInvalid},
 		"through a link":    {[]wire.File{{Path: "d", Mode: wire.ModeLink, Link: "."}, h.file("d/run.sh")}, wire.ErrInvalid},
+		"directories":       {trees, staging.ErrTooLarge},
+		"depth":             {[]wire.File{{Path: strings.Repeat("d/", 1000) + "f"}}, staging.ErrTooLarge},
+		"holes":             {[]wire.File{{Path: "a", Size: 3 << 40, Chunks: holes}, {Path: "b", Size: 3 << 40, Chunks: holes}}, staging.ErrTooLarge},
 		"altered in flight": {[]wire.File{h.file("a"), altered}, staging.ErrWrongBytes},
 		"full at 60 %":      {[]wire.File{h.file("a"), h.file("b"), h.file("c"), h.file("d"), h.file("e")}, staging.ErrFull},
 	} {

@@ -1,0 +1,102 @@
+package staging
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+// Limits of one set of results. The sender chooses these numbers, and they cost the receiver
+// memory or time even if the disk has room.
+const (
+	MaxEntries = 5_000_000        // files, directories and links
+	MaxDepth   = 256              // directories above an entry
+	MaxHoles   = wire.MaxFileSize // bytes in the holes of all sparse files
+	maxChunks  = 2 * MaxEntries
+	maxNames   = 512 << 20 // bytes in all paths
+)
+
+// What an entry takes on a typical disk, in bytes.
+const (
+	BlockSize = 4096 // each directory, and the unit of file content
+	entrySize = 256  // an empty file or a link
+)
+
+// ErrTooLarge matches the error for results that exceed a limit such as [MaxEntries].
+var ErrTooLarge = fmt.Errorf("%w: results over the limit", wire.ErrInvalid)
+
+// A budget counts what a set of results takes of the limits and of the disk.
+type budget struct {
+	room                          int64 // bytes left on the disk; negative if not known
+	entries, chunks, holes, names int64
+}
+
+// open begins or resumes the arrival of a set in a directory, with so many bytes of room (0 if
+// not known). It refuses a set that has too many entries before any of them is created.
+func (b *budget) open(l *listing, dir string, room int64) error {
+	b.room = -1
+	if room > 0 {
+		b.room = room
+	}
+	entries := l.entries()
+	if entries > MaxEntries {
+		return tooLarge("%d files and directories, more than %d; put them into an archive", entries, MaxEntries)
+	}
+	if free, ok := disk.FreeInodes(dir); ok && entries-b.entries > free {
+		return AtHome(fmt.Errorf("%w for %d files and directories", ErrFull, entries-b.entries))
+	}
+	return nil
+}
+
+// take counts one entry. After an error, nothing was counted. The error matches [ErrTooLarge],
+// or [ErrHome] if the disk lacks room.
+func (b *budget) take(f *wire.File) error {
+	next := *b
+	next.entries++
+	next.chunks += int64(len(f.Chunks))
+	next.names += int64(len(f.Path))
+	var size int64
+	for _, c := range f.Chunks {
+		if c.IsHole() {
+			next.holes += int64(c.Size)
+		} else {
+			size += inBlocks(min(int64(c.Size), f.Size))
+		}
+	}
+	if f.Mode&wire.ModeDir != 0 || len(f.Link) > entrySize/8 {
+		size = BlockSize
+	}
+	switch {
+	case strings.Count(f.Path, "/") > MaxDepth:
+		return tooLarge("more than %d directories deep", MaxDepth)
+	case next.holes > MaxHoles:
+		return tooLarge("sparse files with more than %d TiB of holes", MaxHoles>>40)
+	case next.chunks > maxChunks || next.names > maxNames:
+		return tooLarge("the list of files is too long; put them into an archive")
+	}
+	if err := next.reserve(max(size, entrySize)); err != nil {
+		return err
+	}
+	*b = next
+	return nil
+}
+
+// reserve takes room for bytes that are to come.
+func (b *budget) reserve(bytes int64) error {
+	switch {
+	case b.room < 0:
+		return nil
+	case bytes > b.room:
+		return AtHome(fmt.Errorf("%w for %d bytes of files", ErrFull, bytes))
+	}
+	b.room -= bytes
+	return nil
+}
+
+func inBlocks(bytes int64) int64 { return (bytes + BlockSize - 1) / BlockSize * BlockSize }
+
+func tooLarge(format string, args ...any) error {
+	return fmt.Errorf("%w: %s", ErrTooLarge, fmt.Sprintf(format, args...))
+}

@@ -1,0 +1,55 @@
+package disk
+
+import (
+	"bytes"
+	"io"
+	"os"
+)
+
+// sparseStep is how many bytes are read before the next search for a hole.
+const sparseStep = 256 << 10
+
+// dataFinder returns a function that gives the offset of a file's next data, from an offset on.
+func dataFinder(f *os.File, size int64) func(off int64) int64 {
+	if size <= sparseStep || !TellsHoles(f) {
+		return func(off int64) int64 { return off }
+	}
+	return func(off int64) int64 { return NextData(f, off, size) }
+}
+
+// Equal reports whether the first size bytes of two files can be read and are equal. It skips
+// the holes that both have, where the file system reports them.
+func Equal(a, b *os.File, size int64) bool {
+	nextA, nextB := dataFinder(a, size), dataFinder(b, size)
+	bufA, bufB := make([]byte, min(size, sparseStep)), make([]byte, min(size, sparseStep))
+	for off := int64(0); ; off += sparseStep {
+		off = min(nextA(off), nextB(off))
+		if off >= size {
+			return true
+		}
+		n := min(size-off, sparseStep)
+		_, errA := a.ReadAt(bufA[:n], off)
+		_, errB := b.ReadAt(bufB[:n], off)
+		if errA != nil || errB != nil || !bytes.Equal(bufA[:n], bufB[:n]) {
+			return false
+		}
+	}
+}
+
+// CopySparse copies the first size bytes of a file into an empty one. Long runs of zeros become
+// holes, so the copy of a sparse file does not fill the disk.
+func CopySparse(out, in *os.File, size int64) error {
+	next := dataFinder(in, size)
+	buf := make([]byte, min(size, sparseStep))
+	for off := next(0); off < size; off = next(off + sparseStep) {
+		data := buf[:min(size-off, sparseStep)]
+		if _, err := io.ReadFull(io.NewSectionReader(in, off, size-off), data); err != nil {
+			return err
+		}
+		end := len(bytes.TrimRight(data, "\x00"))
+		if _, err := out.WriteAt(data[:end], off); err != nil {
+			return err
+		}
+	}
+	return out.Truncate(size)
+}
