@@ -62,6 +62,7 @@ var house = []struct{ pkg, imports string }{
 	{"overlay/flood", "overlay/wire overlay/vivaldi"},
 	{"overlay/member", "overlay/wire overlay/gossip overlay/vivaldi overlay/hub overlay/detect overlay/flood"},
 	{"overlay/sim", ""},
+	{"overlay/hostile", "overlay/wire overlay/ca overlay/transport"},
 	{"overlay/ca", "overlay/wire"},
 	{"overlay/transport/memnet", ""},
 	{"overlay/transport/mux", ""},

@@ -121,12 +121,8 @@ const waitEvery = 10 * time.Second
 // servePackages tells a pilot which file set has the packages of a job for its platform.
 func (s *Session) servePackages(ctx context.Context, st *transport.Stream) {
 	defer st.Close()
-	m, err := wire.ReadFrame(st, 0)
+	want, err := wire.ReadAs[*wire.PackagesWanted](st, 0)
 	if err != nil {
-		return
-	}
-	want, ok := m.(*wire.PackagesWanted)
-	if !ok {
 		return
 	}
 	shared := false

@@ -55,9 +55,8 @@ func requestedUpTo[M any, P interface {
 		return nil
 	}
 	s.SetReadDeadline(time.Now().Add(frameDeadline))
-	m, err := wire.ReadFrame(s, most)
-	want, ok := m.(P)
-	if err != nil || !ok {
+	want, err := wire.ReadAs[P](s, most)
+	if err != nil {
 		s.Reset()
 		return nil
 	}

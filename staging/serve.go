@@ -59,7 +59,7 @@ func Serve(ctx context.Context, s Stream, lookup func(wire.JobID) (Source, error
 		defer close(wants)
 		r := bufio.NewReader(s)
 		for {
-			m, err := wire.ReadFrame(r, 64<<10)
+			m, err := wire.ReadAs[*wire.Want](r, 64<<10)
 			if errors.Is(err, io.EOF) {
 				return nil
 			}
@@ -67,15 +67,11 @@ func Serve(ctx context.Context, s Stream, lookup func(wire.JobID) (Source, error
 				return w.Cause(fmt.Errorf("read wants: %w", err))
 			}
 			w.Touch()
-			m2, ok := m.(*wire.Want)
-			if !ok {
-				return fmt.Errorf("read wants: %w: %T on a fetch stream", wire.ErrInvalid, m)
-			}
-			if n := outstanding.Add(int64(len(m2.Digests))); n > MaxOutstanding {
+			if n := outstanding.Add(int64(len(m.Digests))); n > MaxOutstanding {
 				return fmt.Errorf("read wants: %w: %d at once", wire.ErrInvalid, n)
 			}
-			for _, d := range m2.Digests {
-				wants <- want{m2.Job, d, m2.Compress, m2.Most} // has room: outstanding counts
+			for _, d := range m.Digests {
+				wants <- want{m.Job, d, m.Compress, m.Most} // has room: outstanding counts
 			}
 		}
 	})

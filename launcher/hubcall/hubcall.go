@@ -4,7 +4,6 @@ package hubcall
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"net"
 	"time"
@@ -22,8 +21,8 @@ func Dial(ctx context.Context, ep *transport.Endpoint, hub wire.NodeID, address 
 	if err != nil {
 		return nil, err
 	}
-	answer := new(wire.Accepted)
-	if err := ask(ctx, s, &wire.Dial{Address: address}, answer); err != nil {
+	answer, err := ask[*wire.Accepted](ctx, s, &wire.Dial{Address: address})
+	if err != nil {
 		s.Reset()
 		return nil, err
 	}
@@ -41,11 +40,14 @@ func Listen(ctx context.Context, ep *transport.Endpoint, hub wire.NodeID, want w
 		return "", err
 	}
 	defer s.Close()
-	answer := new(wire.Listening)
-	if err := ask(ctx, s, &want, answer); err != nil || answer.Error == "" {
-		return answer.Address, err
+	answer, err := ask[*wire.Listening](ctx, s, &want)
+	if err != nil {
+		return "", err
 	}
-	return "", errors.New(answer.Error)
+	if answer.Error != "" {
+		return "", errors.New(answer.Error)
+	}
+	return answer.Address, nil
 }
 
 // Grow gives a hub a grow order, or asks what it has done under the last one.
@@ -55,8 +57,7 @@ func Grow(ctx context.Context, ep *transport.Endpoint, hub wire.NodeID, o *wire.
 		return nil, err
 	}
 	defer s.Close()
-	told := new(wire.Grown)
-	return told, ask(ctx, s, o, told)
+	return ask[*wire.Grown](ctx, s, o)
 }
 
 // Log fetches the newest part of the log of a hub or a pilot.
@@ -75,24 +76,12 @@ func Log(ctx context.Context, ep *transport.Endpoint, node wire.NodeID) ([]byte,
 	return data, err
 }
 
-// ask sends a message on a stream and reads the answer into one of its kind.
-func ask[M interface {
-	*T
-	wire.Message
-}, T any](ctx context.Context, s *transport.Stream, question wire.Message, answer M) error {
+// ask sends a message on a stream and reads an answer of type M.
+func ask[M wire.Message](ctx context.Context, s *transport.Stream, question wire.Message) (answer M, err error) {
 	stop := context.AfterFunc(ctx, func() { s.SetDeadline(time.Unix(1, 0)) })
 	defer stop()
 	if err := wire.WriteFrame(s, question); err != nil {
-		return err
+		return answer, err
 	}
-	m, err := wire.ReadFrame(s, 0)
-	if err != nil {
-		return err
-	}
-	a, ok := m.(M)
-	if !ok {
-		return fmt.Errorf("unexpected answer %T", m)
-	}
-	*answer = *a
-	return nil
+	return wire.ReadAs[M](s, 0)
 }

@@ -58,13 +58,8 @@ func call[M wire.Message](ctx context.Context, a *agent.Agent, hub wire.NodeID, 
 		return answer, nil, err
 	}
 	defer context.AfterFunc(ctx, s.Reset)()
-	var m wire.Message
 	if err = wire.WriteFrame(s, request); err == nil {
-		m, err = wire.ReadFrame(s, 0)
-	}
-	answer, ok := m.(M)
-	if err == nil && !ok {
-		err = fmt.Errorf("%w: %T answers %T", wire.ErrInvalid, m, request)
+		answer, err = wire.ReadAs[M](s, 0)
 	}
 	if err != nil {
 		s.Reset()

@@ -95,16 +95,12 @@ func request(ctx context.Context, raw net.Conn, req JoinRequest) (*Identity, *Si
 	if err := wire.WriteFrame(c, m); err != nil {
 		return nil, nil, err
 	}
-	got, err := wire.ReadFrame(c, wire.MaxJoin)
+	a, err := wire.ReadAs[*wire.Admitted](c, wire.MaxJoin)
 	if err != nil {
 		return nil, nil, fmt.Errorf("read the answer: %w", err)
 	}
 	_, _ = io.Copy(io.Discard, c) // the signer ends first
 	_ = c.CloseWrite()
-	a, ok := got.(*wire.Admitted)
-	if !ok {
-		return nil, nil, fmt.Errorf("%w: a %T instead of an answer", wire.ErrInvalid, got)
-	}
 	if a.Error != "" {
 		return nil, nil, fmt.Errorf("%w by the signer: %s", ErrRefused, a.Error)
 	}

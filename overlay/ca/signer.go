@@ -108,13 +108,9 @@ func (s *Signer) serveJoin(ctx context.Context, raw net.Conn) (Member, error) {
 	if p := c.ConnectionState().NegotiatedProtocol; !slices.Contains(protocols, p) {
 		return Member{}, fmt.Errorf("protocol %q", p)
 	}
-	got, err := wire.ReadFrame(c, wire.MaxJoin)
+	req, err := wire.ReadAs[*wire.Join](c, wire.MaxJoin)
 	if err != nil {
 		return Member{}, fmt.Errorf("read the request: %w", err)
-	}
-	req, ok := got.(*wire.Join)
-	if !ok {
-		return Member{}, fmt.Errorf("%w: a %T instead of a join", wire.ErrInvalid, got)
 	}
 	m, answer, err := s.admit(req, c.ConnectionState())
 	if err != nil {

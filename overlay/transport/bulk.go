@@ -255,7 +255,7 @@ func present(conn net.Conn, t ticket) error {
 	return nil
 }
 
-func readLane(st *mux.Stream) error {
+func readLane(st io.Reader) error {
 	m, err := wire.ReadFrame(st, maxAccepted)
 	if err != nil {
 		return err

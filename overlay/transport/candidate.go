@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"fmt"
 	"net"
 	"net/netip"
 	"slices"
@@ -110,13 +109,9 @@ func (r *puncher) observe(ctx context.Context, port uint16, by netip.AddrPort) (
 	}
 	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Now()) })()
 	c := tls.Client(conn, id.TLSConfig(alpnObserve))
-	var m wire.Message
+	var seen *wire.Observed
 	if err = c.HandshakeContext(ctx); err == nil {
-		m, err = wire.ReadFrame(c, maxAccepted)
-	}
-	seen, ok := m.(*wire.Observed)
-	if err == nil && !ok {
-		err = fmt.Errorf("%w: a %T instead of an address", wire.ErrInvalid, m)
+		seen, err = wire.ReadAs[*wire.Observed](c, maxAccepted)
 	}
 	if err != nil {
 		conn.Close()

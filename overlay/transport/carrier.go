@@ -326,18 +326,13 @@ func (c *carrier) serve(st *mux.Stream) (err error) {
 	release := func() { once.Do(func() { <-c.setups }) }
 	defer release()
 	_ = st.SetDeadline(time.Now().Add(openTimeout))
-	m, err := wire.ReadFrame(st, maxOpen)
+	o, err := wire.ReadAs[*wire.Open](st, maxOpen)
 	if err != nil {
 		st.Reset()
 		if c.mux.Session.IsClosed() {
 			return nil
 		}
 		return fmt.Errorf("first frame of a stream: %w", err)
-	}
-	o, ok := m.(*wire.Open)
-	if !ok {
-		st.Reset()
-		return fmt.Errorf("first frame of a stream: %w: a %T", wire.ErrInvalid, m)
 	}
 	st.Bulk = isBulk(o.Stream)
 	id, signer := c.e.self()

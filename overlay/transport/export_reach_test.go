@@ -14,3 +14,14 @@ func (e *Endpoint) OpenReach(ctx context.Context, id wire.NodeID) (*Stream, erro
 
 // Welcome serves one connection that a test has accepted.
 func (e *Endpoint) Welcome(conn net.Conn) error { return e.welcome(conn, TCP) }
+
+// Readers are the readers of replies, with the kinds of message that each takes.
+var Readers = map[string]struct {
+	Read  func(net.Conn) error
+	Takes []wire.Kind
+}{
+	"open":  {func(c net.Conn) error { return readAccepted(c) }, []wire.Kind{wire.KindAccepted}},
+	"lane":  {func(c net.Conn) error { return readLane(c) }, []wire.Kind{wire.KindLane, wire.KindAccepted}},
+	"punch": {func(c net.Conn) error { _, err := readPunch(c); return err }, []wire.Kind{wire.KindPunch}},
+	"reach": {func(c net.Conn) error { return (&punch{shows: make([]byte, wire.ReachSecret)}).exchange(c) }, []wire.Kind{wire.KindReach}},
+}

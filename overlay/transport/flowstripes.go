@@ -111,13 +111,9 @@ func (c *carrier) serveStripe(p pipe, o *wire.Open, id *ca.Identity, release fun
 		return err
 	}
 	s := newStripe(ch, 0)
-	m, err := wire.ReadFrame(s.r, maxAccepted)
+	hello, err := wire.ReadAs[*wire.Stripe](s.r, maxAccepted)
 	if err != nil {
 		return fmt.Errorf("first frame of a stripe: %w", err)
-	}
-	hello, ok := m.(*wire.Stripe)
-	if !ok {
-		return fmt.Errorf("first frame of a stripe: %w: a %T", wire.ErrInvalid, m)
 	}
 	c.e.bulk.mu.Lock()
 	f := c.e.bulk.flows[flowKey{ch.peer.ID, flowName(hello.Flow)}]

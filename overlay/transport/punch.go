@@ -73,19 +73,15 @@ func (a *punch) listen() error {
 }
 
 // exchange tells the other end about this one.
-func (a *punch) exchange(s *Stream) error {
+func (a *punch) exchange(s io.ReadWriter) error {
 	if err := wire.WriteFrame(s, &wire.Reach{Secret: a.shows, Port: a.port, Listens: a.own.Listens, Local: a.own.Local, Observed: a.own.Observed}); err != nil {
 		return err
 	}
-	m, err := wire.ReadFrame(s, maxAccepted)
+	r, err := wire.ReadAs[*wire.Reach](s, maxAccepted)
 	if err != nil {
 		return err
 	}
-	r, ok := m.(*wire.Reach)
-	switch {
-	case !ok:
-		return fmt.Errorf("%w: a %T in a punch", wire.ErrInvalid, m)
-	case r.Error != "":
+	if r.Error != "" {
 		return fmt.Errorf("%w: %s", ErrRefused, r.Error)
 	}
 	a.other, a.expects = endOf(r), r.Secret

@@ -313,17 +313,7 @@ func measure(s *Stream) (time.Duration, error) {
 	return time.Since(begin), nil
 }
 
-func readPunch(s *Stream) (*wire.Punch, error) {
-	m, err := wire.ReadFrame(s, maxAccepted)
-	if err != nil {
-		return nil, err
-	}
-	p, ok := m.(*wire.Punch)
-	if !ok {
-		return nil, fmt.Errorf("%w: a %T in a punch", wire.ErrInvalid, m)
-	}
-	return p, nil
-}
+func readPunch(r io.Reader) (*wire.Punch, error) { return wire.ReadAs[*wire.Punch](r, maxAccepted) }
 
 // maxPunches bounds what the end that asks may measure.
 const maxPunches = 4

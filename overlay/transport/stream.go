@@ -266,13 +266,9 @@ func offerStream(st *mux.Stream, o *wire.Open) error {
 }
 
 func readAccepted(r io.Reader) error {
-	m, err := wire.ReadFrame(r, maxAccepted)
+	a, err := wire.ReadAs[*wire.Accepted](r, maxAccepted)
 	if err != nil {
 		return fmt.Errorf("open a stream: %w", err)
-	}
-	a, ok := m.(*wire.Accepted)
-	if !ok {
-		return fmt.Errorf("open a stream: %w: a %T instead of an answer", wire.ErrInvalid, m)
 	}
 	if a.Error != "" {
 		return fmt.Errorf("open a stream: %w: %s", ErrRefused, a.Error)

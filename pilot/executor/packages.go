@@ -212,7 +212,7 @@ func (t *attempt) askForSet(ctx context.Context, kind wire.StreamKind, ask func(
 	}
 	for {
 		silent := time.AfterFunc(homePatience, func() { s.Close() })
-		m, err := wire.ReadFrame(s, 0)
+		answer, err := wire.ReadAs[*wire.Packages](s, 0)
 		silent.Stop()
 		if ctx.Err() != nil {
 			return none, context.Cause(ctx)
@@ -220,10 +220,7 @@ func (t *attempt) askForSet(ctx context.Context, kind wire.StreamKind, ask func(
 		if err != nil {
 			return none, fmt.Errorf("home does not answer: %w", err)
 		}
-		answer, ok := m.(*wire.Packages)
 		switch {
-		case !ok:
-			return none, fmt.Errorf("%w: %T instead of a file set", wire.ErrInvalid, m)
 		case answer.Error != "":
 			return none, errors.New(answer.Error)
 		case !answer.Wait:

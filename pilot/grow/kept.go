@@ -28,17 +28,15 @@ func Read(r io.Reader, now time.Duration, wall time.Time) (*Growth, error) {
 	if err := binary.Read(r, binary.BigEndian, &given); err != nil {
 		return nil, fmt.Errorf("time of the grow order: %w", err)
 	}
-	first, err := wire.ReadFrame(r, 0)
+	order, err := wire.ReadAs[*wire.GrowOrder](r, 0)
 	if err != nil {
 		return nil, err
 	}
-	second, err := wire.ReadFrame(r, 0)
+	done, err := wire.ReadAs[*wire.Grown](r, 0)
 	if err != nil {
 		return nil, err
 	}
-	order, ok1 := first.(*wire.GrowOrder)
-	done, ok2 := second.(*wire.Grown)
-	if !ok1 || !ok2 || order.Seq == 0 || order.Seq != done.Seq {
+	if order.Seq == 0 || order.Seq != done.Seq {
 		return nil, errors.New("not a grow order and what was done")
 	}
 	g := New(now-max(0, wall.Sub(time.Unix(0, given))), *order)

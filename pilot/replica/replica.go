@@ -18,7 +18,6 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"fmt"
 	"sync"
 	"time"
 
@@ -235,12 +234,7 @@ func (n *Node) Call(ctx context.Context, to wire.NodeID, m wire.Message, within 
 	if err := wire.WriteFrame(s, m); err != nil {
 		return nil, err
 	}
-	frame, err := wire.ReadFrame(s, 0)
-	reply, ok := frame.(*wire.VersionReply)
-	if err == nil && !ok {
-		err = fmt.Errorf("%w: %T instead of a reply", wire.ErrInvalid, frame)
-	}
-	return reply, err
+	return wire.ReadAs[*wire.VersionReply](s, 0)
 }
 
 // Order is Call for which a refusal is an error, too.

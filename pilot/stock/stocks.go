@@ -107,9 +107,8 @@ func (m *Stocks) appoint(ctx context.Context, o core.Office) {
 // ServePackages tells a pilot which set has a job's packages, as the launcher would.
 func (m *Stocks) ServePackages(ctx context.Context, st *transport.Stream) {
 	st.SetDeadline(time.Now().Add(frameTimeout))
-	frame, err := wire.ReadFrame(st, 0)
-	want, ok := frame.(*wire.PackagesWanted)
-	if err != nil || !ok {
+	want, err := wire.ReadAs[*wire.PackagesWanted](st, 0)
+	if err != nil {
 		st.Reset()
 		return
 	}

@@ -2,7 +2,6 @@ package peers
 
 import (
 	"context"
-	"fmt"
 	"io"
 	"math/rand/v2"
 	"sync"
@@ -93,13 +92,6 @@ func (n *Node) Serve(ctx context.Context, s staging.Stream, from Peer, granted f
 }
 
 // read reads a message of one type.
-func read[M wire.Message](r io.Reader) (M, error) {
-	frame, err := wire.ReadFrame(r, maxFrame)
-	m, ok := frame.(M)
-	if err == nil && !ok {
-		err = fmt.Errorf("%w: %T in place of %T", wire.ErrInvalid, frame, m)
-	}
-	return m, err
-}
+func read[M wire.Message](r io.Reader) (M, error) { return wire.ReadAs[M](r, maxFrame) }
 
 func newRand() *rand.Rand { return rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())) }

@@ -100,13 +100,9 @@ func ReadOutput(ctx context.Context, s staging.Stream) (wire.Output, error) {
 	t := time.AfterFunc(greetingLimit, func() { s.Close() })
 	defer t.Stop()
 	defer context.AfterFunc(ctx, func() { s.Close() })()
-	m, err := wire.ReadFrame(s, 1<<10)
+	out, err := wire.ReadAs[*wire.Output](s, 1<<10)
 	if err != nil {
 		return wire.Output{}, fmt.Errorf("read whose output it is: %w", err)
-	}
-	out, ok := m.(*wire.Output)
-	if !ok {
-		return wire.Output{}, fmt.Errorf("read whose output it is: %w: %T", wire.ErrInvalid, m)
 	}
 	return *out, nil
 }

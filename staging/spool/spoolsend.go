@@ -89,13 +89,9 @@ func (s *Spool) send(ctx context.Context, stream staging.Stream) error {
 	if err := wire.WriteFrame(stream, &s.key); err != nil {
 		return w.Cause(err)
 	}
-	m, err := wire.ReadFrame(stream, 1<<10)
+	resume, err := wire.ReadAs[*wire.Resume](stream, 1<<10)
 	if err != nil {
 		return w.Cause(err)
-	}
-	resume, ok := m.(*wire.Resume)
-	if !ok {
-		return fmt.Errorf("%w: %T instead of an offset", wire.ErrInvalid, m)
 	}
 	if resume.Refused {
 		return fmt.Errorf("output of worker %d, attempt %d: %w", s.key.Rank, s.key.Attempt, staging.ErrSuperseded)
@@ -130,13 +126,9 @@ func (s *Spool) send(ctx context.Context, stream staging.Stream) error {
 	g.Go(func() error {
 		size := int64(-1)
 		for {
-			m, err := wire.ReadFrame(stream, 1<<10)
+			received, err := wire.ReadAs[*wire.Received](stream, 1<<10)
 			if err != nil {
 				return err
-			}
-			received, ok := m.(*wire.Received)
-			if !ok {
-				return fmt.Errorf("%w: %T instead of an acknowledgement", wire.ErrInvalid, m)
 			}
 			if err := s.ack(received.Offset); err != nil {
 				return err

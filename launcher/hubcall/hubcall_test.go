@@ -1,0 +1,25 @@
+package hubcall_test
+
+import (
+	"testing"
+
+	"github.com/zorilla-grid/zorilla/launcher/hubcall"
+	"github.com/zorilla-grid/zorilla/overlay/hostile"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+func TestHostileHub(t *testing.T) {
+	ctx, hub := t.Context(), hostile.NewPeer(t)
+	hub.Refuses(t, func() error {
+		_, err := hubcall.Dial(ctx, hub.Victim, hub.ID, "node:22")
+		return err
+	}, wire.KindAccepted)
+	hub.Refuses(t, func() error {
+		_, err := hubcall.Listen(ctx, hub.Victim, hub.ID, wire.Listen{Host: "127.0.0.1"})
+		return err
+	}, wire.KindListening)
+	hub.Refuses(t, func() error {
+		_, err := hubcall.Grow(ctx, hub.Victim, hub.ID, new(wire.GrowOrder))
+		return err
+	}, wire.KindGrown)
+}

@@ -1,0 +1,216 @@
+// Package hostile is for tests. It plays a member of a session that sends valid messages of the
+// wrong kind: every kind of message, to a stream handler or to a reader of replies.
+//
+// The test of this package fails if another package reads from the wire and is not tested this way.
+package hostile
+
+import (
+	"bytes"
+	"context"
+	"encoding/hex"
+	"errors"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/ca"
+	"github.com/zorilla-grid/zorilla/overlay/transport"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+const (
+	timeout        = 30 * time.Second // for a handler to end its stream
+	lastStreamKind = 63               // that a valid [wire.Open] can name
+)
+
+// Messages returns one valid message of each kind, except the given kinds. They are the
+// golden messages of package wire, which has one for every kind.
+func Messages(t testing.TB, except ...wire.Kind) []wire.Message {
+	t.Helper()
+	_, source, _, _ := runtime.Caller(0)
+	text, err := os.ReadFile(filepath.Join(filepath.Dir(source), "..", "wire", "testdata", "golden.txt"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var list []wire.Message
+	skip := slices.Clone(except)
+	for line := range strings.Lines(string(text)) {
+		name, digits, _ := strings.Cut(strings.TrimSpace(line), " ")
+		if strings.HasSuffix(name, "Manifest") || strings.HasSuffix(name, "Times") { // these are blobs
+			continue
+		}
+		encoded, err := hex.DecodeString(digits)
+		if err != nil {
+			t.Fatalf("golden %s: %v", name, err)
+		}
+		m, err := wire.Decode(encoded)
+		if err != nil {
+			t.Fatalf("golden %s: %v", name, err)
+		}
+		if !slices.Contains(skip, m.Kind()) {
+			list, skip = append(list, m), append(skip, m.Kind())
+		}
+	}
+	return list
+}
+
+// A Conn is a connection whose other end has sent some messages and closed it. It discards writes.
+type Conn struct {
+	net.Conn
+	sent bytes.Buffer
+}
+
+// NewConn returns a connection from which the messages can be read.
+func NewConn(messages ...wire.Message) *Conn {
+	c := new(Conn)
+	c.Conn, _ = net.Pipe() // for the addresses and deadlines
+	for _, m := range messages {
+		wire.WriteFrame(&c.sent, m) //nolint:errcheck // a buffer takes everything
+	}
+	return c
+}
+
+// Read implements [io.Reader].
+func (c *Conn) Read(p []byte) (int, error) { return c.sent.Read(p) }
+
+// Write implements [io.Writer].
+func (*Conn) Write(p []byte) (int, error) { return len(p), nil }
+
+// CloseWrite does nothing.
+func (*Conn) CloseWrite() error { return nil }
+
+// Refuses calls read with each message that is not of the right kinds. The test fails unless
+// each call returns an error that matches [wire.ErrInvalid].
+func Refuses(t testing.TB, read func(wrong wire.Message) error, right ...wire.Kind) {
+	t.Helper()
+	for _, m := range Messages(t, right...) {
+		if err := read(m); !errors.Is(err, wire.ErrInvalid) {
+			t.Errorf("a %T gives the error %v, want wire.ErrInvalid", m, err)
+		}
+	}
+}
+
+// A Peer is a hostile hub that serves all kinds of stream, and a launcher that is connected to it.
+type Peer struct {
+	ID       wire.NodeID         // of the hostile hub
+	Victim   *transport.Endpoint // the launcher
+	Identity *ca.Identity        // of the launcher
+
+	reply atomic.Pointer[wire.Message]
+}
+
+// NewPeer returns a Peer that ends with the test.
+func NewPeer(t testing.TB) *Peer {
+	t.Helper()
+	authority, err := ca.NewAuthority("abcdefgh", 0)
+	must(t, err)
+	p := new(Peer)
+	p.Identity, err = authority.Identity(wire.RoleLauncher, "home")
+	must(t, err)
+	p.Victim, err = transport.New(transport.Config{Identity: p.Identity})
+	must(t, err)
+	t.Cleanup(func() { p.Victim.Close() })
+	handlers := make(map[wire.StreamKind]transport.Handler)
+	for kind := wire.StreamKind(1); kind <= lastStreamKind; kind++ {
+		handlers[kind] = func(_ context.Context, s *transport.Stream) {
+			wire.WriteFrame(s, *p.reply.Load()) //nolint:errcheck // the reader's error shows it
+			s.CloseWrite()                      //nolint:errcheck // as above
+			io.Copy(io.Discard, s)              //nolint:errcheck // until the reader closes
+		}
+	}
+	p.ID = Connect(t, authority, p.Victim, handlers).ID()
+	return p
+}
+
+// Refuses is the function [Refuses] for a call that opens a stream to the peer.
+func (p *Peer) Refuses(t testing.TB, call func() error, right ...wire.Kind) {
+	t.Helper()
+	Refuses(t, func(wrong wire.Message) error {
+		p.reply.Store(&wrong)
+		return call()
+	}, right...)
+}
+
+// Connect returns a new hub of a session, which has a link to the victim and ends with the test.
+func Connect(t testing.TB, authority *ca.Authority, victim *transport.Endpoint, handlers map[wire.StreamKind]transport.Handler) *transport.Endpoint {
+	t.Helper()
+	id, err := authority.Identity(wire.RoleHub, "hostile")
+	must(t, err)
+	ep, err := transport.New(transport.Config{Identity: id, Handlers: handlers})
+	must(t, err)
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	must(t, err)
+	var wg sync.WaitGroup
+	wg.Go(func() { ep.Serve(context.Background(), l, transport.TCP) }) //nolint:errcheck // Connect fails then
+	wg.Go(func() {
+		for range ep.Events() {
+		}
+	})
+	t.Cleanup(func() {
+		ep.Close()
+		wg.Wait()
+	})
+	conn, err := net.Dial("tcp", l.Addr().String())
+	must(t, err)
+	_, err = victim.Connect(t.Context(), conn, transport.TCP, transport.Options{})
+	must(t, err)
+	return ep
+}
+
+// Requests sends each message on each kind of stream that a node serves, so a new kind of stream
+// is tested without further work. It leaves out the message that obeyed has for a kind of stream.
+// The test fails if a handler does not end its stream. Requests returns the kinds that are
+// served; the caller checks that the node still works.
+func Requests(t testing.TB, from *transport.Endpoint, to wire.NodeID, obeyed map[wire.StreamKind]wire.Kind) (served []wire.StreamKind) {
+	t.Helper()
+	messages := Messages(t)
+	for kind := wire.StreamKind(1); kind <= lastStreamKind; kind++ {
+		probe, err := from.OpenStream(t.Context(), to, kind)
+		if err != nil {
+			continue
+		}
+		probe.Reset()
+		served = append(served, kind)
+		for _, m := range messages {
+			if m.Kind() == obeyed[kind] {
+				continue
+			}
+			s, err := from.OpenStream(t.Context(), to, kind)
+			if err == nil {
+				err = Send(s, m)
+			}
+			if err != nil {
+				t.Fatalf("a %T on a stream of kind %d: %v", m, kind, err)
+			}
+		}
+	}
+	return served
+}
+
+// Send writes a message, waits until the other end has ended the stream, and closes it. It returns
+// an error only if that takes too long.
+func Send(s *transport.Stream, m wire.Message) error {
+	defer s.Close()
+	s.SetDeadline(time.Now().Add(timeout)) //nolint:errcheck // the handler may have reset the stream already
+	wire.WriteFrame(s, m)                  //nolint:errcheck // as above
+	s.CloseWrite()                         //nolint:errcheck // as above
+	if _, err := io.Copy(io.Discard, s); os.IsTimeout(err) {
+		return err
+	}
+	return nil
+}
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

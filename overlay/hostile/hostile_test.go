@@ -1,0 +1,60 @@
+package hostile_test
+
+import (
+	"bytes"
+	"io/fs"
+	"os"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/zorilla-grid/zorilla/overlay/hostile"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+func TestMessagesHasEveryKind(t *testing.T) {
+	messages := hostile.Messages(t)
+	for n := range 256 {
+		kind := wire.Kind(n)
+		defined := !strings.HasPrefix(kind.String(), "kind")
+		if defined && !slices.ContainsFunc(messages, func(m wire.Message) bool { return m.Kind() == kind }) {
+			t.Errorf("package wire has no golden message of kind %v", kind)
+		}
+	}
+}
+
+// Every package that reads from the wire has a test with a hostile peer.
+func TestEveryReaderIsTested(t *testing.T) {
+	elsewhere := map[string]string{
+		"pilot/keeper":    "TestWrongKinds of package pilot reaches its handler",
+		"pilot/network":   "TestWrongKinds of package pilot reaches its handler",
+		"pilot/grow":      "it reads its own file",
+		"launcher/python": "it reads what the launcher has written to its socket",
+	}
+	reads := regexp.MustCompile(`wire\.Read(Frame|As|Value|Answer)\b`)
+	root := os.DirFS("../..")
+	readers, tested := make(map[string]bool), make(map[string]bool)
+	err := fs.WalkDir(root, ".", func(name string, _ fs.DirEntry, err error) error {
+		if err != nil || path.Ext(name) != ".go" {
+			return err
+		}
+		text, err := fs.ReadFile(root, name)
+		dir := path.Dir(name)
+		if strings.HasSuffix(name, "_test.go") {
+			tested[dir] = tested[dir] || bytes.Contains(text, []byte(`/overlay/hostile"`))
+		} else if reads.Match(text) {
+			readers[dir] = true
+		}
+		return err
+	})
+	if err != nil || len(readers) == 0 {
+		t.Fatalf("found %d readers, error %v", len(readers), err)
+	}
+	for dir := range readers {
+		if !tested[dir] && elsewhere[dir] == "" {
+			t.Errorf("%s reads from the wire, and has no test that uses package hostile", dir)
+		}
+	}
+}

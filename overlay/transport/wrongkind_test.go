@@ -1,0 +1,47 @@
+package transport_test
+
+import (
+	"io"
+	"testing"
+
+	"github.com/zorilla-grid/zorilla/overlay/hostile"
+	"github.com/zorilla-grid/zorilla/overlay/transport"
+	"github.com/zorilla-grid/zorilla/overlay/transport/mux"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+func TestHostileReplies(t *testing.T) {
+	t.Parallel()
+	for name, r := range transport.Readers {
+		t.Run(name, func(t *testing.T) {
+			hostile.Refuses(t, func(m wire.Message) error { return r.Read(hostile.NewConn(m)) }, r.Takes...)
+		})
+	}
+}
+
+// A hub ends a stream that begins with a message of the wrong kind, and goes on working.
+func TestHostileRequests(t *testing.T) {
+	t.Parallel()
+	w := newNetwork(t, transport.Config{}, transport.Config{Handlers: handle(wire.StreamFetch, echo)}, nil)
+	session, err := mux.New(listen(t, w.hub, transport.Local)(), true, mux.SmallWindow)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer session.Close()
+	for _, m := range hostile.Messages(t, wire.KindOpen, wire.KindReach) {
+		st, err := session.OpenStream()
+		if err != nil {
+			t.Fatal(err)
+		}
+		report(t, wire.WriteFrame(st, m))
+		if n, _ := io.Copy(io.Discard, st); n > 0 {
+			t.Errorf("a %T opens a stream", m)
+		}
+		s, err := w.launcher.OpenReach(t.Context(), w.hub.ID())
+		if err != nil {
+			t.Fatal(err)
+		}
+		report(t, hostile.Send(s, m))
+	}
+	w.pilot(t, transport.Config{})
+}

@@ -1,0 +1,18 @@
+package replica
+
+import (
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/hostile"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+func TestHostileReplies(t *testing.T) {
+	peer, n := hostile.NewPeer(t), New(t.TempDir())
+	n.Endpoint = peer.Victim
+	peer.Refuses(t, func() error {
+		_, err := n.Order(t.Context(), peer.ID, new(wire.Replicate), time.Minute)
+		return err
+	}, wire.KindVersionReply)
+}
