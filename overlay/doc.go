@@ -196,6 +196,12 @@
 //	launcher/gateway TestServePilot
 //	pilot/share TestWhoConnects
 //
+// A valid message of the wrong kind ends its stream, and has no other effect.
+//
+//	pilot TestWrongKinds
+//	launcher TestWrongKinds
+//	overlay/hostile TestEveryReaderIsTested
+//
 // # Limits
 //
 // A site chooses the sizes and counts of what it sends. The launcher bounds each of them:

@@ -116,7 +116,7 @@ func (a *arrival) bring(ctx context.Context, r *Request, root *os.Root) error {
 		progress()
 		for a.leaf.next < len(a.leaf.files) {
 			file, before := &a.leaf.files[a.leaf.next], a.budget
-			if err := a.budget.take(file); err != nil {
+			if err := a.budget.take(file, a.isOutput(file)); err != nil {
 				return fmt.Errorf("%.200q: %w", file.Path, err)
 			}
 			if err := a.prepare(root, a.leaf.next); errors.Is(err, errUnasked) {
@@ -301,7 +301,7 @@ func (a *arrival) prepare(root *os.Root, i int) error {
 		a.dirs = append(a.dirs, homeDir{f.Path, home, l.time(i)})
 		return nil
 	case f.Mode&wire.ModeLink != 0:
-		if inside == "" || !staysInside(inside, f.Link) {
+		if inside == "" || a.isOutput(f) || !staysInside(inside, f.Link) {
 			a.out.skip(f, wire.AbsentLink)
 			return nil
 		}
@@ -343,6 +343,13 @@ func (a *arrival) prepare(root *os.Root, i int) error {
 		a.linked[linkedFile{f.Inode, f.Size}] = ""
 	}
 	return nil
+}
+
+// isOutput reports whether an entry is the stdout or stderr of a task. The launcher prints these
+// files, so their holes count as content, and they must not be links to other files.
+func (a *arrival) isOutput(f *wire.File) bool {
+	_, name, _ := strings.Cut(f.Path, "/")
+	return a.nested && (name == "stdout" || name == "stderr")
 }
 
 // create makes a file with its content, or of its size.

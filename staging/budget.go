@@ -1,6 +1,7 @@
 package staging
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 
@@ -25,7 +26,7 @@ const (
 )
 
 // ErrTooLarge matches the error for results that exceed a limit such as [MaxEntries].
-var ErrTooLarge = fmt.Errorf("%w: results over the limit", wire.ErrInvalid)
+var ErrTooLarge = errors.New("the results exceed a limit")
 
 // A budget counts what a set of results takes of the limits and of the disk.
 type budget struct {
@@ -50,16 +51,16 @@ func (b *budget) open(l *listing, dir string, room int64) error {
 	return nil
 }
 
-// take counts one entry. After an error, nothing was counted. The error matches [ErrTooLarge],
-// or [ErrHome] if the disk lacks room.
-func (b *budget) take(f *wire.File) error {
+// take counts one entry. If dense is true, its holes need room too. After an error, nothing was
+// counted. The error matches [ErrTooLarge], or [ErrHome] if the disk lacks room.
+func (b *budget) take(f *wire.File, dense bool) error {
 	next := *b
 	next.entries++
 	next.chunks += int64(len(f.Chunks))
 	next.names += int64(len(f.Path))
 	var size int64
 	for _, c := range f.Chunks {
-		if c.IsHole() {
+		if c.IsHole() && !dense {
 			next.holes += int64(c.Size)
 		} else {
 			size += inBlocks(min(int64(c.Size), f.Size))

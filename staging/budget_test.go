@@ -69,3 +69,27 @@ func TestHostileSizes(t *testing.T) {
 		})
 	}
 }
+
+// The launcher prints the stdout of a task, so a few bytes must not stand for terabytes of it.
+func TestSparseOutputOfATask(t *testing.T) {
+	t.Parallel()
+	dir := wire.File{Path: "0", Mode: wire.ModeDir | 0o755}
+	sparse := wire.File{Path: "0/big", Mode: 0o644, Size: wire.MaxHole, Chunks: []wire.Chunk{{Size: wire.MaxHole}}}
+	fetch := func(files ...wire.File) (string, error) {
+		_, src := manifestOf("")
+		set := src.set(&wire.Manifest{Files: files})
+		r := request(serving(t, src), set)
+		r.Room = 1 << 20
+		home := t.TempDir()
+		_, err := (&staging.Gathered{Nested: true}).Fetch(t.Context(), r, openRoot(t, home))
+		return home, err
+	}
+	home, err := fetch(dir, sparse, wire.File{Path: "0/stdout", Mode: wire.ModeLink | 0o777, Link: "big"})
+	if _, statErr := os.Lstat(home + "/0/stdout"); err != nil || statErr == nil {
+		t.Errorf("stdout as a link: error %v, and the link exists: %v", err, statErr == nil)
+	}
+	sparse.Path = "0/stdout"
+	if _, err := fetch(dir, sparse); !errors.Is(err, staging.ErrFull) {
+		t.Errorf("stdout as a sparse file: got %v, want ErrFull", err)
+	}
+}

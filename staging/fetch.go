@@ -244,7 +244,7 @@ func (s *Store) fetchFiles(ctx context.Context, f *fetcher, l *listing, report f
 		for i := range next.files {
 			file := &next.files[i]
 			if limits != nil {
-				if err := limits.take(file); err != nil {
+				if err := limits.take(file, false); err != nil {
 					return fmt.Errorf("%.200q: %w", file.Path, err)
 				}
 			}

@@ -91,6 +91,8 @@ func (o *Outputs) Receive(ctx context.Context, set *ResultSet, store func(contex
 		return errors.Join(err, context.Cause(receiving))
 	case errors.Is(err, staging.ErrHome):
 		return &ParkedError{o.Park(ctx, set, NotWritten(err))}
+	case errors.Is(err, staging.ErrTooLarge):
+		return &ParkedError{o.Park(ctx, set, err)}
 	}
 	return err
 }

@@ -62,6 +62,14 @@ func Messages(t testing.TB, except ...wire.Kind) []wire.Message {
 	return list
 }
 
+// Message returns a valid message of type M.
+func Message[M wire.Message](t testing.TB) M {
+	t.Helper()
+	list := Messages(t)
+	var zero M
+	return list[slices.IndexFunc(list, func(m wire.Message) bool { return m.Kind() == zero.Kind() })].(M)
+}
+
 // A Conn is a connection whose other end has sent some messages and closed it. It discards writes.
 type Conn struct {
 	net.Conn
@@ -172,6 +180,8 @@ func Connect(t testing.TB, authority *ca.Authority, victim *transport.Endpoint, 
 func Requests(t testing.TB, from *transport.Endpoint, to wire.NodeID, obeyed map[wire.StreamKind]wire.Kind) (served []wire.StreamKind) {
 	t.Helper()
 	messages := Messages(t)
+	var wg sync.WaitGroup
+	defer wg.Wait()
 	for kind := wire.StreamKind(1); kind <= lastStreamKind; kind++ {
 		probe, err := from.OpenStream(t.Context(), to, kind)
 		if err != nil {
@@ -179,18 +189,21 @@ func Requests(t testing.TB, from *transport.Endpoint, to wire.NodeID, obeyed map
 		}
 		probe.Reset()
 		served = append(served, kind)
-		for _, m := range messages {
-			if m.Kind() == obeyed[kind] {
-				continue
+		wg.Go(func() {
+			for _, m := range messages {
+				if m.Kind() == obeyed[kind] {
+					continue
+				}
+				s, err := from.OpenStream(t.Context(), to, kind)
+				if err == nil {
+					err = Send(s, m)
+				}
+				if err != nil {
+					t.Errorf("a %T on a stream of kind %d: %v", m, kind, err)
+					return
+				}
 			}
-			s, err := from.OpenStream(t.Context(), to, kind)
-			if err == nil {
-				err = Send(s, m)
-			}
-			if err != nil {
-				t.Fatalf("a %T on a stream of kind %d: %v", m, kind, err)
-			}
-		}
+		})
 	}
 	return served
 }

@@ -23,5 +23,5 @@ var Readers = map[string]struct {
 	"open":  {func(c net.Conn) error { return readAccepted(c) }, []wire.Kind{wire.KindAccepted}},
 	"lane":  {func(c net.Conn) error { return readLane(c) }, []wire.Kind{wire.KindLane, wire.KindAccepted}},
 	"punch": {func(c net.Conn) error { _, err := readPunch(c); return err }, []wire.Kind{wire.KindPunch}},
-	"reach": {func(c net.Conn) error { return (&punch{shows: make([]byte, wire.ReachSecret)}).exchange(c) }, []wire.Kind{wire.KindReach}},
+	"reach": {func(c net.Conn) error { return (&punch{port: 1, shows: make([]byte, wire.ReachSecret)}).exchange(c) }, []wire.Kind{wire.KindReach}},
 }

@@ -27,10 +27,9 @@ func (a *Agent) serveStay(ctx context.Context, s *transport.Stream) {
 	ctx, cancel := context.WithTimeout(ctx, stayTimeout)
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { s.Close() })()
-	m, err := wire.ReadFrame(s, 0)
-	request, ok := m.(*wire.Stay)
+	request, err := wire.ReadAs[*wire.Stay](s, 0)
 	handle := a.stay.Load()
-	if err != nil || !ok || handle == nil {
+	if err != nil || handle == nil {
 		s.Reset()
 		return
 	}
@@ -58,15 +57,11 @@ func (a *Agent) AskToStay(ctx context.Context, node wire.NodeID, m *wire.Stay) (
 	if err := wire.WriteFrame(s, m); err != nil {
 		return none, err
 	}
-	frame, err := wire.ReadFrame(s, 0)
+	answer, err := wire.ReadAs[*wire.Stayed](s, 0)
 	if err != nil {
 		return none, err
 	}
-	answer, ok := frame.(*wire.Stayed)
-	switch {
-	case !ok:
-		return none, fmt.Errorf("%w: %T answers a request to keep results", wire.ErrInvalid, frame)
-	case answer.Error != "":
+	if answer.Error != "" {
 		return none, fmt.Errorf("node %s does not keep them: %s", node.Short(), answer.Error)
 	}
 	return *answer, nil

@@ -106,7 +106,7 @@ func (v *Version) check() error {
 	for i, f := range v.Files {
 		holes += f.Size - Stored(f)
 		if strings.Count(f.Path, "/") > staging.MaxDepth || holes > staging.MaxHoles {
-			return fmt.Errorf("%w: %.200q is too deep, or too large", staging.ErrTooLarge, f.Path)
+			return fmt.Errorf("%w: %w: %.200q is too deep, or too large", wire.ErrInvalid, staging.ErrTooLarge, f.Path)
 		}
 		for dir := f.Path; strings.Contains(dir, "/"); {
 			dir = dir[:strings.LastIndexByte(dir, '/')]
@@ -116,7 +116,7 @@ func (v *Version) check() error {
 			dirs[dir] = true
 		}
 		if len(dirs) > MaxFiles {
-			return fmt.Errorf("%w: more than %d directories", staging.ErrTooLarge, MaxFiles)
+			return fmt.Errorf("%w: %w: more than %d directories", wire.ErrInvalid, staging.ErrTooLarge, MaxFiles)
 		}
 		if f.Absent != 0 || i > 0 && v.Files[i-1].Mode&wire.ModeDir == 0 && strings.HasPrefix(f.Path, v.Files[i-1].Path+"/") {
 			return fmt.Errorf("%w: entry %q", wire.ErrInvalid, f.Path)

@@ -1,0 +1,18 @@
+package agent
+
+import (
+	"testing"
+
+	"github.com/zorilla-grid/zorilla/overlay/hostile"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+func TestHostileReplyToStay(t *testing.T) {
+	peer, a := hostile.NewPeer(t), New(nil, nil)
+	a.ep = peer.Victim
+	request := hostile.Message[*wire.Stay](t)
+	peer.Refuses(t, func() error {
+		_, err := a.AskToStay(t.Context(), peer.ID, request)
+		return err
+	}, wire.KindStayed)
+}

@@ -1,0 +1,38 @@
+package executor
+
+import (
+	"context"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/hostile"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/agent"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+)
+
+func TestHostileReplies(t *testing.T) {
+	peer := hostile.NewPeer(t)
+	x := new(Executor)
+	x.Agent = agent.New(nil, nil)
+	ctx, cancel := context.WithCancel(t.Context())
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer cancel()
+	wg.Go(func() { x.Agent.Run(ctx, peer.Victim, agent.Member(peer.Identity)) })
+	if err := x.Agent.Call(ctx, func(time.Duration, *core.Node) {}); err != nil { // the agent runs
+		t.Fatal(err)
+	}
+
+	set := &resultSet{x: x, ctx: ctx}
+	handover := hostile.Message[*wire.Handover](t)
+	peer.Refuses(t, func() error { return set.tryHandOver(peer.ID, handover, nil) }, wire.KindAccepted)
+
+	worker := &attempt{x: x}
+	worker.start.Primary = peer.ID
+	peer.Refuses(t, func() error {
+		_, err := worker.askForPackages(ctx, new(wire.PackagesWanted))
+		return err
+	}, wire.KindPackages)
+}
