@@ -36,8 +36,8 @@ func Equal(a, b *os.File, size int64) bool {
 	}
 }
 
-// CopySparse copies the first size bytes of a file into an empty one. Long runs of zeros become
-// holes, so the copy of a sparse file does not fill the disk.
+// CopySparse copies the first size bytes of a file into an empty one. In a large file, long
+// runs of zeros become holes, so the copy of a sparse file does not fill the disk.
 func CopySparse(out, in *os.File, size int64) error {
 	next := dataFinder(in, size)
 	buf := make([]byte, min(size, sparseStep))
@@ -46,8 +46,10 @@ func CopySparse(out, in *os.File, size int64) error {
 		if _, err := io.ReadFull(io.NewSectionReader(in, off, size-off), data); err != nil {
 			return err
 		}
-		end := len(bytes.TrimRight(data, "\x00"))
-		if _, err := out.WriteAt(data[:end], off); err != nil {
+		if size > sparseStep {
+			data = bytes.TrimRight(data, "\x00")
+		}
+		if _, err := out.WriteAt(data, off); err != nil {
 			return err
 		}
 	}
