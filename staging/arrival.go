@@ -116,7 +116,7 @@ func (a *arrival) bring(ctx context.Context, r *Request, root *os.Root) error {
 		progress()
 		for a.leaf.next < len(a.leaf.files) {
 			file, before := &a.leaf.files[a.leaf.next], a.budget
-			if err := a.budget.take(file, a.isOutput(file)); err != nil {
+			if err := a.charge(file); err != nil {
 				return fmt.Errorf("%.200q: %w", file.Path, err)
 			}
 			if err := a.prepare(root, a.leaf.next); errors.Is(err, errUnasked) {
@@ -343,6 +343,15 @@ func (a *arrival) prepare(root *os.Root, i int) error {
 		a.linked[linkedFile{f.Inode, f.Size}] = ""
 	}
 	return nil
+}
+
+// charge counts an entry against the budget. A further name of a file takes no room for content.
+func (a *arrival) charge(f *wire.File) error {
+	_, isLinked := a.linked[linkedFile{f.Inode, f.Size}]
+	if isLinked && !a.isOutput(f) {
+		f = &wire.File{Path: f.Path}
+	}
+	return a.budget.take(f, a.isOutput(f))
 }
 
 // isOutput reports whether an entry is the stdout or stderr of a task. The launcher prints these
