@@ -98,6 +98,12 @@ func TestPutChanges(t *testing.T) {
 		want:    files{"a.db": database, "a.db-wal": "log"},
 		says:    []string{"its database is not replaced: a.db-wal\n"},
 	}, {
+		name:    "a database that stays gets no new journal",
+		here:    files{"ignored.db": database},
+		results: files{"task-1/ignored.db": database + "1", "task-1/ignored.db-wal": "log"},
+		want:    files{"ignored.db": database, "ignored.db." + outName: database + "1"},
+		says:    []string{"its database is not replaced: " + outName + "/task-1/ignored.db-wal\n"},
+	}, {
 		name:    "files that were not sent",
 		here:    files{"ignored.csv": "first", "ignored/v0/model": "first", "ignored.log": "line"},
 		results: files{"task-1/ignored.csv": "second", "task-1/ignored/v0/model": "second", "task-1/ignored.log": "line"},

@@ -74,7 +74,7 @@ func isHidden(file, root string) bool {
 }
 
 // hasCode reports whether a path leads to a regular file that is executable or begins like a program.
-func hasCode(file string) bool {
+func (r *Run) hasCode(file string) bool {
 	info, err := os.Stat(file)
 	if err != nil || !info.Mode().IsRegular() {
 		return false
@@ -82,9 +82,11 @@ func hasCode(file string) bool {
 	start := head(file)
 	// Python runs the lines of a text file *.pth. PyTorch gives that extension to zip files and pickles.
 	isPathFile := filepath.Ext(file) == ".pth" && !bytes.HasPrefix(start, []byte("PK\x03\x04")) && !bytes.HasPrefix(start, []byte{0x80})
-	return info.Mode()&0o111 != 0 || isPathFile ||
+	return r.isExecutable(info.Mode()) || isPathFile ||
 		slices.ContainsFunc(codeStarts, func(s string) bool { return bytes.HasPrefix(start, []byte(s)) })
 }
+
+func (r *Run) isExecutable(mode fs.FileMode) bool { return mode&0o111 != 0 && !r.NoModes }
 
 // holdsCode reports whether a directory has code directly in it, so that it may be imported as a package.
 func holdsCode(dir string) bool {
@@ -107,13 +109,13 @@ func (r *Run) isCode(f *result) bool {
 		}
 		// A link gives code another name. Through a link to code, the next program that writes data would change code.
 		target = project.Real(filepath.Join(filepath.Dir(f.path), target))
-		if isCodePath(target, root) || isHidden(target, root) || r.Loaded.has(target) || hasCode(target) || holdsCode(target) {
+		if isCodePath(target, root) || isHidden(target, root) || r.Loaded.has(target) || r.hasCode(target) || holdsCode(target) {
 			return true
 		}
-	} else if f.mode&0o111 != 0 {
+	} else if r.isExecutable(f.mode) {
 		return true
 	}
-	return hasCode(from) || hasCode(f.path)
+	return r.hasCode(from) || r.hasCode(f.path)
 }
 
 // steersTools reports whether removing a file changes what other files do. That is so for

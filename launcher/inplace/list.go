@@ -34,7 +34,7 @@ type result struct {
 	unseen    bool        // old was not sent to the worker, and must stay
 	mode      fs.FileMode // the permissions that it gets
 	code      bool        // it changes code here
-	isJournal bool        // of a database that is replaced; a new database must never lie beside it
+	isJournal bool        // it belongs to a database, and is removed before that is replaced
 	stays     bool        // it is not applied, and the summary has the reason
 }
 
@@ -410,36 +410,52 @@ func (p *putter) checkCode(list []*result) {
 // journalEndings are added to the name of an SQLite or DuckDB database for its journal.
 var journalEndings = []string{"-wal", "-shm", "-journal", ".wal"}
 
-// checkDatabases makes sure that a database and its journals change together or not at all. An old
-// journal would be replayed over a new database, and would undo the program's work.
+func isDatabase(file string) bool {
+	start := string(head(file))
+	return strings.HasPrefix(start, "SQLite format 3") || strings.Contains(start, "DUCK")
+}
+
+// checkDatabases makes sure that a database and its journals change together or not at all. A
+// journal that is replayed over another version of its database undoes changes, or damages it.
 func (p *putter) checkDatabases(list []*result) {
 	for _, db := range list {
-		if !db.isFile() || db.equal || !slices.ContainsFunc(journalEndings, func(e string) bool { return exists(db.path + e) }) {
+		if !db.isFile() || db.equal || db.stays || db.conflicts() {
 			continue
 		}
-		start := string(head(db.copies[0].path))
-		if !strings.HasPrefix(start, "SQLite format 3") && !strings.Contains(start, "DUCK") {
-			continue
-		}
-		var changed []*result
 		for _, ending := range journalEndings {
-			j := p.found[db.path+ending]
-			if j != nil && !j.stays && !j.conflicts() {
-				changed = append(changed, j)
+			journal := db.path + ending
+			j := p.found[journal]
+			if ending == "-shm" || j != nil && !j.stays && !j.conflicts() {
 				continue
 			}
-			info, err := os.Lstat(db.path + ending)
-			if err == nil && info.Size() > 0 && ending != "-shm" && !db.stays && !db.conflicts() {
+			info, err := os.Lstat(journal)
+			if err == nil && info.Size() > 0 && isDatabase(db.copies[0].path) {
 				db.stays = true
-				p.told.fail(db.path, errors.New("its old journal "+p.told.name(db.path+ending)+" would damage it"))
+				p.told.fail(db.path, errors.New("its old journal "+p.told.name(journal)+" would damage it"))
+				break
 			}
 		}
-		for _, j := range changed {
-			j.isJournal = true
-			if db.stays || db.conflicts() {
-				j.stays = true
-				p.told.keep(j.path, "its database is not replaced")
-			}
+	}
+	for _, j := range list {
+		i := slices.IndexFunc(journalEndings, func(ending string) bool { return strings.HasSuffix(j.path, ending) })
+		if i < 0 || j.stays || !j.isFile() && !j.removes() {
+			continue
+		}
+		path := strings.TrimSuffix(j.path, journalEndings[i])
+		info, err := os.Lstat(path)
+		if err != nil || !isDatabase(path) {
+			continue
+		}
+		j.isJournal = true
+		if db := p.found[path]; db != nil {
+			j.stays = db.stays || db.conflicts()
+		} else {
+			j.stays = p.edited(path, info) || !p.had(j.dirs()[0], path)
+		}
+		if j.stays && j.isFile() {
+			p.told.refuse(j.copies[0].path, "its database is not replaced")
+		} else if j.stays {
+			p.told.keep(j.path, "its database is not replaced")
 		}
 	}
 }

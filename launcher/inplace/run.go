@@ -29,6 +29,9 @@ type Run struct {
 	AllLocal bool            // no program of the run, or of earlier runs of its sweep, runs on another machine
 	Local    map[string]bool // otherwise: the directories of the tasks and workers that ran on this machine
 
+	// NoModes says that the file system shows every file as executable, as FAT and Windows shares do. [Begin] sets it.
+	NoModes bool
+
 	// [Run.NoteInputs] sets these.
 	Sent   []uint64 // sorted hashes of the inputs' paths
 	Loaded Loaded
@@ -70,6 +73,9 @@ func Begin(r Run, state, earlier string) (*Run, error) {
 	}
 	r.Out, r.mu = project.Real(r.Out), new(sync.Mutex)
 	r.state, r.Since, r.SinceHere = state, changeTime(info), time.Now()
+	if own, err := os.Stat(filepath.Join(r.Out, ".gitignore")); err == nil { // every output directory has it
+		r.NoModes = own.Mode()&0o100 != 0
+	}
 	if earlier != "" {
 		switch old, err := Open(earlier); {
 		case err == nil:
