@@ -30,6 +30,10 @@ func (j *jobRun) prepareEnd() (err error) {
 	if err != nil || !j.opts.InPlace {
 		return err
 	}
+	if j.job.saved != nil {
+		j.inPlace, err = inplace.Resume(j.dir)
+		return err
+	}
 	r := inplace.Run{Out: j.out.Path, Umask: j.job.Umask, Watched: j.job.submitted(), Layout: project.Layout{Root: project.Real(filepath.Dir(j.out.Path))}}
 	if j.job.Project != nil {
 		r.Layout = j.job.Project.Layout()

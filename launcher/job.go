@@ -35,6 +35,7 @@ type Job struct {
 	// Resume takes over that run, whose launcher was killed, in place of starting another: see package resume.
 	// When the context of [Run] ends, the sites go on.
 	Resume bool
+	saved  *savedJob // set by [SavedJob]
 
 	Workers int // wanted number of workers, at least 1; of a sweep: 0 means as many as there are slots
 	Min     int // workers without which nothing starts; 0 means Workers
@@ -90,6 +91,8 @@ type Job struct {
 	GangWait time.Duration
 
 	Packages *packages.Packages // that the program needs; nil: none but what sites have
+	// PackagesFrom is what Packages were found by. A launcher that takes over finds them again.
+	PackagesFrom packages.Options
 
 	Runtime string   // "auto", or a runtime's name
 	JVMOpts []string // options for the java command

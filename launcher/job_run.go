@@ -148,6 +148,10 @@ func (j *jobRun) check() (err error) {
 	if err := want.checkNetwork(); err != nil {
 		return err
 	}
+	if want.saved != nil { // its files may be gone, and the rest was checked when it began
+		j.app = want.saved.App
+		return nil
+	}
 	kind, err := runtimes.ParseKind(want.Runtime)
 	if err != nil {
 		return err
@@ -270,7 +274,7 @@ func (j *jobRun) submit(ctx context.Context) error {
 	}
 	spec := j.spec(set)
 	if j.sweep != nil {
-		j.sweep.freezeProgram(&spec.Program)
+		j.sweep.freezeSiteInputs(spec.Program.SiteInputs)
 		spec.Sweep, spec.Program.Table, spec.Retries = j.sweep.spec(), tableName, 0
 		if err := j.sweep.manage(&spec); err != nil {
 			return err

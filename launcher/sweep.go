@@ -78,6 +78,9 @@ func (j *jobRun) checkSweep() (err error) {
 	s.command = s.tasks.Command(append([]string{want.App}, want.Args...))
 	s.command.Own = s.own
 	j.sweep = s
+	if want.saved != nil {
+		return nil
+	}
 	if err := s.findFiles(); err != nil || want.Project == nil {
 		return err
 	}

@@ -35,11 +35,7 @@ type keptInputs struct {
 	Common []staging.Entry     // that all tasks get
 	Own    map[string]*ownCopy // by the value of --each
 
-	// These parts of the program depend on the files, too.
-	Argv       []string
-	Dir        string
-	Script     *wire.Script
-	SiteInputs []wire.SiteInput
+	SiteInputs []wire.SiteInput // are not copied: their digests show a change
 }
 
 // openKeep opens the copy of the inputs. A sweep that takes over, or wants the same files, continues
@@ -47,21 +43,20 @@ type keptInputs struct {
 func (s *sweepRun) openKeep() (*staging.Keep, error) {
 	j := s.j
 	data := filepath.Join(j.dir, keptDataName)
-	if j.job.Resume || j.job.Same {
+	switch {
+	case j.job.saved != nil:
+		s.earlier = j.job.saved.inputs
+	case j.job.Resume: // the launcher was killed at once, or its disk was full
+		j.events.Emit(runs.Warned{Text: "the run has no copy of its inputs, so tasks that start from now on get the files as they are now"})
+		os.Remove(data)
+	case j.job.Same:
 		earlier := filepath.Join(filepath.Dir(j.dir), j.job.Again)
 		var err error
-		s.earlier, err = readKeptInputs(filepath.Join(earlier, keptIndexName))
-		if err == nil && !j.job.Resume {
+		if s.earlier, err = readKeptInputs(filepath.Join(earlier, keptIndexName)); err == nil {
 			err = linkOrMove(filepath.Join(earlier, keptDataName), data)
 		}
-		switch {
-		case err == nil:
-		case !j.job.Resume:
+		if err != nil {
 			return nil, &usageError{fmt.Errorf("--same: run %s has kept no copy of its files; without --same the tasks get them as they are now", j.job.Again)}
-		default: // the launcher was killed at once, or its disk was full
-			s.earlier = nil
-			j.events.Emit(runs.Warned{Text: fmt.Sprintf("the run has no copy of its inputs, so tasks that start from now on get the files as they are now: %v", err)})
-			os.Remove(data)
 		}
 	}
 	return staging.OpenKeep(data)
@@ -118,26 +113,22 @@ func (s *sweepRun) freeze(ctx context.Context, built *staging.Built) (set *stagi
 	return set, nil
 }
 
-// freezeProgram records the parts of the program that depend on the files, or restores those of the
-// earlier run. Then it begins to save the state of the sweep.
-func (s *sweepRun) freezeProgram(p *wire.Program) {
+// freezeSiteInputs records the inputs that lie at sites, or compares them with those of the earlier
+// run. Then it begins to save the state of the sweep.
+func (s *sweepRun) freezeSiteInputs(inputs []wire.SiteInput) {
 	if s.kept == nil { // a submitted job reads its files later
 		return
 	}
-	s.kept.SiteInputs = p.SiteInputs
+	s.kept.SiteInputs = inputs
 	if old := s.earlier; old != nil {
 		s.kept.SiteInputs = old.SiteInputs
-		for _, in := range p.SiteInputs {
+		for _, in := range inputs {
 			changed := func(was wire.SiteInput) bool { return was.Path == in.Path && was.Root != in.Root }
 			if slices.ContainsFunc(old.SiteInputs, changed) {
 				s.stale = fmt.Sprintf("input %s has changed at site %s since the run began", in.Path, in.Site)
 			}
 		}
-		if s.j.job.Resume {
-			p.Argv, p.Dir, p.Script = old.Argv, old.Dir, old.Script
-		}
 	}
-	s.kept.Argv, s.kept.Dir, s.kept.Script = p.Argv, p.Dir, p.Script
 	if !s.j.opts.Unlisted {
 		s.j.wg.Go(s.saveState)
 	}

@@ -46,7 +46,18 @@ func (s *sweepRun) manage(spec *job.Spec) error {
 	keys := j.session.Keys
 	spec.Epoch, spec.Sweep.Earlier = keys.Epoch, j.session.EarlierSites()
 	if !j.job.Resume {
-		return keys.Add(j.name, resume.Sweep{Job: j.jobID, Env: j.job.Env, Stdin: j.job.Stdin, Packages: spec.Program.Packages, Secret: j.secret})
+		command, err := j.encodeSaved()
+		if err != nil {
+			return err
+		}
+		return keys.Add(j.name, resume.Sweep{
+			Job:      j.jobID,
+			Env:      j.job.Env,
+			Stdin:    j.job.Stdin,
+			Packages: spec.Program.Packages,
+			Command:  command,
+			Secret:   j.secret,
+		})
 	}
 	if keys.Sweeps[j.name].Packages != spec.Program.Packages {
 		j.events.Emit(runs.Warned{Text: "the packages have changed since the run began: pilots that start from now on get the new ones"})

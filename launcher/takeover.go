@@ -1,19 +1,76 @@
 package launcher
 
 import (
+	"bytes"
 	"context"
+	"encoding/gob"
+	"fmt"
+	"path/filepath"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/launcher/packages"
+	"github.com/zorilla-grid/zorilla/launcher/resume"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/worker/runtimes"
 )
 
 // A KilledSession is a session that stayed, and whose process is dead.
 type KilledSession struct {
 	Run  string
 	Size Job // as for [Up]
+}
+
+// A savedJob is a sweep as its first launcher understood it. Reading the command again could give
+// another job, or none, when the user has edited or removed files.
+type savedJob struct {
+	Job Job
+	App runtimes.App
+
+	inputs *keptInputs
+}
+
+// encodeSaved returns the job for [SavedJob].
+func (j *jobRun) encodeSaved() ([]byte, error) {
+	saved := savedJob{Job: j.job, App: j.app}
+	saved.Job.Sweep, saved.Job.Record = nil, SweepRecord{} // they have a file of their own
+	saved.Job.Unsent = nil
+	var b bytes.Buffer
+	if err := gob.NewEncoder(&b).Encode(saved); err != nil {
+		return nil, fmt.Errorf("state of the run: %w", err)
+	}
+	return b.Bytes(), nil
+}
+
+// SavedJob returns the job of a sweep that can be taken over, without its Sweep and Record. That job
+// gets the inputs that the sweep began with. The result is nil if the run has not saved them.
+func SavedJob(run runs.RunInfo) *Job {
+	keys, err := resume.Read(filepath.Join(filepath.Dir(run.Path), run.Owner()))
+	if err != nil {
+		return nil
+	}
+	saved := new(savedJob)
+	if gob.NewDecoder(bytes.NewReader(keys.Sweeps[run.Begun.Run].Command)).Decode(saved) != nil {
+		return nil
+	}
+	if saved.inputs, err = readKeptInputs(filepath.Join(run.Path, keptIndexName)); err != nil {
+		return nil
+	}
+	job := saved.Job
+	job.saved = saved
+	if job.Packages == nil {
+		return &job
+	}
+	if now, err := packages.Find(job.PackagesFrom); err == nil && now != nil && now.Name() == job.Packages.Name() {
+		job.Packages = now
+		return &job
+	}
+	job.Packages.Delegate(func(_ context.Context, platform string, _ []string) error { // the cache has those of the platforms so far
+		return fmt.Errorf("the packages have changed since the run began, and the earlier ones are not here for %s; restore the file that names them", platform)
+	})
+	return &job
 }
 
 // A takenRun is a sweep that an earlier launcher has begun.

@@ -41,11 +41,7 @@ func wanted(c *cli.Context, in *runningSession) (launcher.Job, launcher.Options,
 		return launcher.Job{}, launcher.Options{}, err
 	}
 	list, backends, sitesErr := chosenSites(c.String("sites"), c.StringSlice("site")) // mistakes in the command are told first
-	script, err := readScript(c, list)
-	if err != nil {
-		return launcher.Job{}, launcher.Options{}, &usageError{err, ""}
-	}
-	job, command, err := jobOf(c, script)
+	job, script, notes, err := readJob(c, list)
 	if err != nil {
 		if _, ok := errors.AsType[*usageError](err); !ok {
 			err = &usageError{err, ""}
@@ -68,7 +64,7 @@ func wanted(c *cli.Context, in *runningSession) (launcher.Job, launcher.Options,
 	if err != nil {
 		return launcher.Job{}, launcher.Options{}, &usageError{err, ""}
 	}
-	opts.Warnings = command.Notes
+	opts.Warnings = notes
 	if script != nil {
 		opts.Remarks, opts.Warnings = script.notes, append(opts.Warnings, script.warnings...)
 	}
@@ -76,6 +72,24 @@ func wanted(c *cli.Context, in *runningSession) (launcher.Job, launcher.Options,
 		opts.Remarks = append(opts.Remarks, adoptSizes(c, in.info, &job))
 	}
 	return job, opts, nil
+}
+
+// readJob reads what is to be run, and returns warnings about it. The script is nil unless the
+// command is a job script. A sweep that is taken over is the job that its first launcher has read.
+func readJob(c *cli.Context, list []*sites.Site) (job launcher.Job, script *scriptFile, warnings []string, err error) {
+	if a, ok := c.Context.Value(againKey{}).(*again); ok && a.saved != nil {
+		job = *a.saved
+		err = readSweep(c, &job, nil)
+		return job, nil, nil, err
+	}
+	if script, err = readScript(c, list); err != nil {
+		return job, nil, nil, &usageError{err, ""}
+	}
+	job, command, err := jobOf(c, script)
+	if err != nil {
+		return job, nil, nil, err
+	}
+	return job, script, command.Notes, nil
 }
 
 // optionsOf reads the options that runs and sessions have in common, but for the sites.
@@ -230,6 +244,7 @@ func jobOf(c *cli.Context, script *scriptFile) (launcher.Job, *command.Command, 
 	if j.Project != nil {
 		wanted.Root, wanted.Dir = j.Project.Root, filepath.Join(j.Project.Root, filepath.FromSlash(j.Project.Dir))
 	}
+	j.PackagesFrom = wanted
 	if j.Packages, err = packages.Find(wanted); err != nil {
 		return j, nil, fmt.Errorf("packages: %w", err)
 	}

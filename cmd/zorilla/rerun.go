@@ -94,7 +94,8 @@ func rerun(c *cli.Context, stdout, stderr *os.File) error {
 	})
 	record.Flags = slices.Concat(record.Flags, machines, added)
 	args := slices.Concat([]string{"zorilla"}, record.Flags, []string{"--"}, record.Command)
-	return newApp(stdout, stderr).RunContext(context.WithValue(c.Context, againKey{}, &again{info.Begun.Run, record, c.Bool(sameFlag), onEnd, c.IsSet("max-cost"), nil, nil}), args)
+	a := &again{run: info.Begun.Run, record: record, same: c.Bool(sameFlag), onEnd: onEnd, paid: c.IsSet("max-cost")}
+	return newApp(stdout, stderr).RunContext(context.WithValue(c.Context, againKey{}, a), args)
 }
 
 // again is the sweep of which a run does the rest.
@@ -107,6 +108,7 @@ type again struct {
 	attach *cli.Context // the command that takes that run over; nil: this is another run
 
 	session *launcher.Options // of the killed session in which it is taken over
+	saved   *launcher.Job     // see [launcher.SavedJob]; nil: the command is read again
 }
 
 // againKey is that of an [again] in a command's context.

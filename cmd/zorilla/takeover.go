@@ -20,8 +20,8 @@ import (
 // errTaken says that another terminal was quicker to take a run over.
 var errTaken = errors.New("another launcher has taken the run over")
 
-// takeOver makes this process the launcher of a sweep whose launcher was killed. It reads the sweep's
-// command again, as rerun does.
+// takeOver makes this process the launcher of a sweep whose launcher was killed. It reads the
+// sites from the sweep's command again, as rerun does.
 func takeOver(c *cli.Context, state *runs.State, info runs.RunInfo, stdout, stderr *os.File) error {
 	record, err := launcher.ReadSweep(info)
 	if err != nil {
@@ -39,6 +39,7 @@ func takeOver(c *cli.Context, state *runs.State, info runs.RunInfo, stdout, stde
 	if err := os.Chdir(record.Dir); err != nil {
 		return &usageError{fmt.Errorf("the directory that the sweep was started in: %w", err), ""}
 	}
+	a.saved = launcher.SavedJob(info)
 	ctx := context.WithValue(c.Context, againKey{}, a)
 	err = newApp(stdout, stderr).RunContext(ctx, slices.Concat([]string{"zorilla"}, record.Flags, []string{"--new", "--"}, record.Command))
 	if a.session != nil && !errors.Is(err, errTaken) {

@@ -90,6 +90,16 @@ func Begin(r Run, state, earlier string) (*Run, error) {
 	return &r, r.save()
 }
 
+// Resume is [Open] for a launcher that takes the run over.
+func Resume(state string) (*Run, error) {
+	r, err := Open(state)
+	if err != nil {
+		return nil, err
+	}
+	r.takeBackPreview(state)
+	return r, r.save()
+}
+
 // merged returns the entries of two maps; those of b take precedence.
 func merged[V any](a, b map[string]V) map[string]V {
 	all := make(map[string]V)

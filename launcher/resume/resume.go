@@ -47,12 +47,13 @@ type Keys struct {
 	path string
 }
 
-// A Sweep is what cannot be read from its command again.
+// A Sweep is what cannot be read from its command again, or not with the same result.
 type Sweep struct {
 	Job      wire.JobID
 	Env      []string
 	Stdin    string // a path
 	Packages wire.Digest
+	Command  []byte      // the job as the first launcher understood it, in that launcher's encoding
 	Secret   wire.Secret // that its checkpoints are encrypted with at other sites
 }
 
