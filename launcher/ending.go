@@ -30,7 +30,7 @@ func (j *jobRun) prepareEnd() (err error) {
 	if err != nil || !j.opts.InPlace {
 		return err
 	}
-	if j.job.saved != nil {
+	if j.opts.Saved != nil {
 		j.inPlace, err = inplace.Resume(j.dir)
 		return err
 	}

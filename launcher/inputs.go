@@ -38,7 +38,7 @@ func (j *jobRun) offerInputs(ctx context.Context) (*staging.Set, error) {
 	}
 	var built *staging.Built
 	var set *staging.Set
-	if j.job.saved == nil {
+	if j.opts.Saved == nil {
 		if built, err = j.copyInputs(ctx); err != nil {
 			return nil, err
 		}
@@ -155,7 +155,7 @@ func (j *jobRun) leaveOut() func(dir string) bool {
 
 // takes says in a phrase what goes along with the program; empty: nothing.
 func (j *jobRun) takes() string {
-	if j.job.Project == nil || j.job.submitted() || j.job.saved != nil {
+	if j.job.Project == nil || j.job.submitted() || j.opts.Saved != nil {
 		return ""
 	}
 	text := j.job.Project.String()

@@ -35,7 +35,6 @@ type Job struct {
 	// Resume takes over that run, whose launcher was killed, in place of starting another: see package resume.
 	// When the context of [Run] ends, the sites go on.
 	Resume bool
-	saved  *savedJob // set by [SavedJob]
 
 	Workers int // wanted number of workers, at least 1; of a sweep: 0 means as many as there are slots
 	Min     int // workers without which nothing starts; 0 means Workers
@@ -92,7 +91,7 @@ type Job struct {
 
 	Packages *packages.Packages // that the program needs; nil: none but what sites have
 	// PackagesFrom is what Packages were found by. A launcher that takes over finds them again.
-	PackagesFrom packages.Options
+	PackagesFrom PackageQuery
 
 	Runtime string   // "auto", or a runtime's name
 	JVMOpts []string // options for the java command
@@ -136,6 +135,8 @@ type Options struct {
 
 	// Killed is the session of a sweep that is taken over; nil: the sweep had machines of its own.
 	Killed *KilledSession
+	// Saved is the source of a job that is taken over, if it comes from [ReadSavedJob].
+	Saved *SavedJob
 
 	// MaxCost caps what all clouds together may cost, and is the user's yes to spending that.
 	// 0 means that the user is asked about the cap of each site.

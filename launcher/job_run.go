@@ -148,8 +148,8 @@ func (j *jobRun) check() (err error) {
 	if err := want.checkNetwork(); err != nil {
 		return err
 	}
-	if want.saved != nil { // its files may be gone, and the rest was checked when it began
-		j.app = want.saved.App
+	if j.opts.Saved != nil { // its files may be gone, and the rest was checked when it began
+		j.app = j.opts.Saved.App
 		return nil
 	}
 	kind, err := runtimes.ParseKind(want.Runtime)

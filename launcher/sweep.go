@@ -78,7 +78,7 @@ func (j *jobRun) checkSweep() (err error) {
 	s.command = s.tasks.Command(append([]string{want.App}, want.Args...))
 	s.command.Own = s.own
 	j.sweep = s
-	if want.saved != nil {
+	if j.opts.Saved != nil {
 		return nil
 	}
 	if err := s.findFiles(); err != nil || want.Project == nil {

@@ -44,8 +44,8 @@ func (s *sweepRun) openKeep() (*staging.Keep, error) {
 	j := s.j
 	data := filepath.Join(j.dir, keptDataName)
 	switch {
-	case j.job.saved != nil:
-		s.earlier = j.job.saved.inputs
+	case j.opts.Saved != nil:
+		s.earlier = j.opts.Saved.inputs
 	case j.job.Resume: // the launcher was killed at once, or its disk was full
 		j.events.Emit(runs.Warned{Text: "the run has no copy of its inputs, so tasks that start from now on get the files as they are now"})
 		os.Remove(data)

@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/launcher/packages"
 	"github.com/zorilla-grid/zorilla/launcher/resume"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -23,18 +22,18 @@ type KilledSession struct {
 	Size Job // as for [Up]
 }
 
-// A savedJob is a sweep as its first launcher understood it. Reading the command again could give
+// A SavedJob is a sweep as its first launcher understood it. Reading the command again could give
 // another job, or none, when the user has edited or removed files.
-type savedJob struct {
-	Job Job
+type SavedJob struct {
+	Job Job // without its Sweep and Record
 	App runtimes.App
 
 	inputs *keptInputs
 }
 
-// encodeSaved returns the job for [SavedJob].
+// encodeSaved returns the job for [ReadSavedJob].
 func (j *jobRun) encodeSaved() ([]byte, error) {
-	saved := savedJob{Job: j.job, App: j.app}
+	saved := SavedJob{Job: j.job, App: j.app}
 	saved.Job.Sweep, saved.Job.Record = nil, SweepRecord{} // they have a file of their own
 	saved.Job.Unsent = nil
 	var b bytes.Buffer
@@ -44,33 +43,32 @@ func (j *jobRun) encodeSaved() ([]byte, error) {
 	return b.Bytes(), nil
 }
 
-// SavedJob returns the job of a sweep that can be taken over, without its Sweep and Record. That job
-// gets the inputs that the sweep began with. The result is nil if the run has not saved them.
-func SavedJob(run runs.RunInfo) *Job {
+// ReadSavedJob returns the job of a sweep that can be taken over, with the inputs that it began
+// with. The result is nil if the run has not saved them.
+func ReadSavedJob(run runs.RunInfo) *SavedJob {
 	keys, err := resume.Read(filepath.Join(filepath.Dir(run.Path), run.Owner()))
 	if err != nil {
 		return nil
 	}
-	saved := new(savedJob)
+	saved := new(SavedJob)
 	if gob.NewDecoder(bytes.NewReader(keys.Sweeps[run.Begun.Run].Command)).Decode(saved) != nil {
 		return nil
 	}
 	if saved.inputs, err = readKeptInputs(filepath.Join(run.Path, keptIndexName)); err != nil {
 		return nil
 	}
-	job := saved.Job
-	job.saved = saved
+	job := &saved.Job
 	if job.Packages == nil {
-		return &job
+		return saved
 	}
-	if now, err := packages.Find(job.PackagesFrom); err == nil && now != nil && now.Name() == job.Packages.Name() {
+	if now, err := job.PackagesFrom.Find(); err == nil && now != nil && now.Name() == job.Packages.Name() {
 		job.Packages = now
-		return &job
+		return saved
 	}
 	job.Packages.Delegate(func(_ context.Context, platform string, _ []string) error { // the cache has those of the platforms so far
 		return fmt.Errorf("the packages have changed since the run began, and the earlier ones are not here for %s; restore the file that names them", platform)
 	})
-	return &job
+	return saved
 }
 
 // A takenRun is a sweep that an earlier launcher has begun.

@@ -19,7 +19,6 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/command"
 	"github.com/zorilla-grid/zorilla/launcher/inplace"
-	"github.com/zorilla-grid/zorilla/launcher/packages"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/words"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -53,8 +52,8 @@ func wanted(c *cli.Context, in *runningSession) (launcher.Job, launcher.Options,
 	if opts.InPlace {
 		opts.Out = ""
 	}
-	if job.Again != "" {
-		opts.Out = job.Record.Out
+	if a, ok := c.Context.Value(againKey{}).(*again); ok {
+		opts.Out, opts.Saved = job.Record.Out, a.saved
 	}
 	if a, ok := c.Context.Value(againKey{}).(*again); ok && a.session != nil {
 		inKilledSession(c, a.session, &job, &opts)
@@ -78,7 +77,7 @@ func wanted(c *cli.Context, in *runningSession) (launcher.Job, launcher.Options,
 // command is a job script. A sweep that is taken over is the job that its first launcher has read.
 func readJob(c *cli.Context, list []*sites.Site) (job launcher.Job, script *scriptFile, warnings []string, err error) {
 	if a, ok := c.Context.Value(againKey{}).(*again); ok && a.saved != nil {
-		job = *a.saved
+		job = a.saved.Job
 		err = readSweep(c, &job, nil)
 		return job, nil, nil, err
 	}
@@ -240,12 +239,12 @@ func jobOf(c *cli.Context, script *scriptFile) (launcher.Job, *command.Command, 
 	} else {
 		j.Stdin = ""
 	}
-	wanted := packages.Options{Command: append([]string{j.App}, j.Args...), Calls: cmd.Calls(), Starts: append(cmd.Programs(), j.Name), Choice: c.String("packages"), Build: c.Bool("build")}
+	wanted := launcher.PackageQuery{Command: append([]string{j.App}, j.Args...), Calls: cmd.Calls(), Starts: append(cmd.Programs(), j.Name), Choice: c.String("packages"), Build: c.Bool("build")}
 	if j.Project != nil {
 		wanted.Root, wanted.Dir = j.Project.Root, filepath.Join(j.Project.Root, filepath.FromSlash(j.Project.Dir))
 	}
 	j.PackagesFrom = wanted
-	if j.Packages, err = packages.Find(wanted); err != nil {
+	if j.Packages, err = wanted.Find(); err != nil {
 		return j, nil, fmt.Errorf("packages: %w", err)
 	}
 	if j.Packages != nil && j.Project != nil && j.Packages.Archive() != "" {

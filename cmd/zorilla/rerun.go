@@ -107,8 +107,8 @@ type again struct {
 	paid   bool         // --max-cost was given again
 	attach *cli.Context // the command that takes that run over; nil: this is another run
 
-	session *launcher.Options // of the killed session in which it is taken over
-	saved   *launcher.Job     // see [launcher.SavedJob]; nil: the command is read again
+	session *launcher.Options  // of the killed session in which it is taken over
+	saved   *launcher.SavedJob // nil: the command is read again
 }
 
 // againKey is that of an [again] in a command's context.

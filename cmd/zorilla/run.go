@@ -125,10 +125,11 @@ this machine. A file:
    url = "local:"
 
 A worker that its site's wall time ends, or whose machine is taken back, gets SIGTERM
-first. What it has changed by then comes home, and its next start has its directory as
-it was. What is not home by then waits with the hub on the site's head node for
-three days, if it gets there in time: "stop_before" of a site gives more time. Without a hub
-(hub = "none") it is lost.
+first. What it has changed by then comes home, and its next start at the same site has
+its directory as it was, but for links that lead out of it. At another site it has only
+what --checkpoint names. What is not home by then waits with the hub on the site's head
+node for three days, if it gets there in time: "stop_before" of a site gives more time.
+Without a hub (hub = "none") it is lost.
 
 "zorilla plan" tells what run would do; "zorilla sites check" what works where.
 

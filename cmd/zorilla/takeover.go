@@ -39,7 +39,7 @@ func takeOver(c *cli.Context, state *runs.State, info runs.RunInfo, stdout, stde
 	if err := os.Chdir(record.Dir); err != nil {
 		return &usageError{fmt.Errorf("the directory that the sweep was started in: %w", err), ""}
 	}
-	a.saved = launcher.SavedJob(info)
+	a.saved = launcher.ReadSavedJob(info)
 	ctx := context.WithValue(c.Context, againKey{}, a)
 	err = newApp(stdout, stderr).RunContext(ctx, slices.Concat([]string{"zorilla"}, record.Flags, []string{"--new", "--"}, record.Command))
 	if a.session != nil && !errors.Is(err, errTaken) {
