@@ -144,7 +144,7 @@ func TestHardLinks(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := request(serving(t, found.Set), found.Set.Name())
-	r.Room = 4 // the content of a and copy, and nothing for the other names
+	r.Room = 3*staging.BlockSize + 1024 // a block each for a, copy and d, and none for the other names
 	arrived, materialized := t.TempDir(), t.TempDir()
 	if _, err := new(staging.Gathered).Fetch(t.Context(), r, openRoot(t, arrived)); err != nil {
 		t.Fatal(err)
