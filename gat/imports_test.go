@@ -152,7 +152,7 @@ var house = []struct{ pkg, imports string }{
 	{"launcher/provision", "launcher/install launcher/dequeue launcher/hubcall launcher/resume launcher/denial gat overlay/... pilot/... launcher/bundle launcher/command launcher/host launcher/queue launcher/runs launcher/sites launcher/start launcher/survey launcher/words launcher/burst launcher/cloud/..."},
 	{"launcher/supply", "overlay/flood overlay/wire pilot/core pilot/job launcher/sites launcher/words launcher/burst"},
 	{"launcher/plan", "gat overlay/wire pilot/... launcher/host launcher/provision launcher/sites launcher/start launcher/survey launcher/words launcher/jobscript launcher/cloud/..."},
-	{"launcher/cleanup", "launcher/dequeue launcher/resume gat overlay/wire pilot/scratch launcher/host launcher/machine launcher/runs launcher/sites launcher/words gat/iaas launcher/cloud"},
+	{"launcher/cleanup", "staging staging/disk pilot/sessiondir pilot/worker launcher/dequeue launcher/resume gat overlay/wire pilot/scratch launcher/host launcher/machine launcher/runs launcher/sites launcher/words gat/iaas launcher/cloud"},
 	{"launcher/check", "gat overlay/wire pilot/scratch launcher launcher/plan launcher/provision launcher/host launcher/runs launcher/sites launcher/words launcher/cloud"},
 	{"launcher/spread", "overlay/wire overlay/transport pilot/agent pilot/core launcher/packages launcher/runs launcher/sites staging/peers"},
 	{"launcher/session", "launcher/resume gat overlay/... pilot/... launcher/bundle launcher/cloud launcher/machine launcher/provision launcher/runs launcher/sites launcher/spread launcher/supply launcher/survey"},

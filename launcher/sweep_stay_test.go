@@ -3,6 +3,7 @@
 package launcher_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -126,7 +127,8 @@ func TestTasksStay(t *testing.T) {
 func collect(b *launchertest.Bench, x *launchertest.Live, q *fakeQueue, dir string) {
 	t := b.T
 	t.Helper()
-	if _, err := cleanup.Run(t.Context(), cleanup.Options{Runs: []string{x.Name}, State: filepath.Join(b.Dir, "state"), Access: sites.Access{Backends: []gat.Backend{local.Backend{}, q}}}); err != nil {
+	discard := func(context.Context, cleanup.Results) cleanup.Action { return cleanup.Discard }
+	if _, err := cleanup.Run(t.Context(), cleanup.Options{Decide: discard, Runs: []string{x.Name}, State: filepath.Join(b.Dir, "state"), Access: sites.Access{Backends: []gat.Backend{local.Backend{}, q}}}); err != nil {
 		t.Error(err)
 	}
 	if _, err := os.Lstat(dir); !errors.Is(err, os.ErrNotExist) {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -27,6 +28,8 @@ func gcCommand(stderr *os.File) *cli.Command {
 		UsageText: "[flags] [RUN...]",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "sites", Usage: "sites `FILE` that describes queueing systems of its own", DefaultText: "as for run"},
+			&cli.BoolFlag{Name: "fetch", DisableDefaultText: true, Usage: "copy results that wait at a site to the run's output directory, then remove them there"},
+			&cli.BoolFlag{Name: "yes", Aliases: []string{"y"}, DisableDefaultText: true, Usage: "discard the results of RUN that wait at a site, without asking"},
 			&cli.BoolFlag{Name: "packages", DisableDefaultText: true, Usage: "remove the packages, too, that this machine keeps for later runs"},
 		},
 		Description: `It logs in again wherever runs without a launcher made something, ends what lives
@@ -36,16 +39,19 @@ started, until nothing was heard of them for as long as their lease. If a run th
 killed has a command of --on-end, that runs now. Without RUN, and when no run goes on,
 it also empties what hosts keep because of "cache" in the sites file.
 
-A sweep whose sites may have results for "zorilla attach" is cleaned only when it is named.
+Results of which a site has the only copy are listed and kept. --fetch brings them here;
+"zorilla attach" does that for a sweep whose launcher was killed. They are discarded only
+if you name their run and confirm.
 
 Without RUN it also asks each cloud of the sites file for what any run has there, also one
 of another machine. It removes what is past its lifetime, and lists the rest with its owner.
 
 Examples:
    zorilla gc
-   zorilla gc ab12cd34
+   zorilla gc --fetch ab12cd34
 
-Exit status: 0 when nothing is left, 3 when something could not be reached.`,
+Exit status: 0 when nothing is left, 2 when results of a named run were kept, 3 when
+something could not be reached.`,
 		Action: func(c *cli.Context) error { return gc(c, stderr) },
 	}
 }
@@ -68,6 +74,15 @@ func gc(c *cli.Context, stderr *os.File) error {
 	case err != nil:
 		screen.Say("warning: %v", err)
 	}
+	if c.Bool("yes") && (c.Bool("fetch") || !c.Args().Present()) {
+		return usage(c.Command.HelpName, "--yes discards results: name their run, and do not combine it with --fetch")
+	}
+	asker := terminal.NewAsker(screen)
+	defer asker.Close()
+	opts.Ask, opts.Say = asker.Ask, func(text string) { screen.Say("%s", text) }
+	opts.Decide = decideOnResults(c, asker)
+	ctx, stop := interruptible(c.Context, screen, asker, `left at once; "zorilla gc" goes on with the rest`)
+	defer stop()
 	if c.Args().Present() {
 		state, err := openState()
 		if err != nil {
@@ -81,13 +96,12 @@ func gc(c *cli.Context, stderr *os.File) error {
 			if info.Session != "" && resume.Possible(info) {
 				return usage("", "run %s shares its sites with the other jobs of its session; \"zorilla gc %s\" discards the results of all", info.Begun.Run, info.Session)
 			}
+			if err := confirmDiscardOfSweeps(ctx, c, asker, info); err != nil {
+				return err
+			}
 			opts.Runs = append(opts.Runs, info.Begun.Run)
 		}
 	}
-	asker := terminal.NewAsker(screen)
-	opts.Ask, opts.Say = asker.Ask, func(text string) { screen.Say("%s", text) }
-	ctx, stop := interruptible(c.Context, screen, asker, `left at once; "zorilla gc" goes on with the rest`)
-	defer stop()
 	if state, err := openState(); err == nil { // else cleaning up tells why
 		all, _ := state.Runs()
 		for _, run := range all {
@@ -107,9 +121,15 @@ func gc(c *cli.Context, stderr *os.File) error {
 	for _, text := range rented {
 		screen.Say("%s", text)
 	}
-	left, last := 0, ""
+	left, last, kept := 0, "", false
 	for _, r := range report.Runs {
-		screen.Say("run %s: removed %d %s, %d left", r.Run, len(r.Removed), words.Plural(len(r.Removed), "thing"), len(r.Left))
+		for _, results := range r.Results {
+			kept = kept || results.Action == cleanup.Keep
+			screen.Say("run %s: %s", r.Run, resultsText(results))
+		}
+		if len(r.Results) == 0 || len(r.Removed)+len(r.Left) > 0 {
+			screen.Say("run %s: removed %d %s, %d left", r.Run, len(r.Removed), words.Plural(len(r.Removed), "thing"), len(r.Left))
+		}
 		for _, l := range r.Left {
 			left++
 			screen.Say("  %s", leftText(l, last))
@@ -154,6 +174,8 @@ func gc(c *cli.Context, stderr *os.File) error {
 		return exitStatus(runs.ExitInterrupted)
 	case left > 0:
 		return exitStatus(runs.ExitSites)
+	case kept && len(opts.Runs) > 0:
+		return exitStatus(runs.ExitUsage)
 	case len(report.Runs)+len(report.Alone)+len(report.Elsewhere)+len(rented) == 0:
 		if len(report.Kept) > 0 {
 			screen.Say("nothing else is left behind")
@@ -162,6 +184,66 @@ func gc(c *cli.Context, stderr *os.File) error {
 		}
 	}
 	return nil
+}
+
+// decideOnResults returns the function that decides about results of which a site has the only copy.
+func decideOnResults(c *cli.Context, asker *terminal.Asker) func(context.Context, cleanup.Results) cleanup.Action {
+	return func(ctx context.Context, r cleanup.Results) cleanup.Action {
+		switch {
+		case c.Bool("fetch"):
+			return cleanup.Fetch
+		case c.Bool("yes"):
+			return cleanup.Discard
+		case !c.Args().Present():
+			return cleanup.Keep
+		}
+		question := fmt.Sprintf("%s has the only copy of results of run %s. Fetch, discard or keep them? [f/d/K]", r.Host, r.Run)
+		answer, _ := asker.Ask(ctx, "", question, false) // without an answer they are kept
+		switch strings.ToLower(strings.TrimSpace(answer)) {
+		case "f", "fetch":
+			return cleanup.Fetch
+		case "d", "discard":
+			return cleanup.Discard
+		}
+		return cleanup.Keep
+	}
+}
+
+// confirmDiscardOfSweeps returns an error if the sites of a run may have results for "zorilla attach",
+// unless the user agrees to discard them.
+func confirmDiscardOfSweeps(ctx context.Context, c *cli.Context, asker *terminal.Asker, run runs.RunInfo) error {
+	sweeps := resume.Waiting(run)
+	if len(sweeps) == 0 || c.Bool("yes") {
+		return nil
+	}
+	risk := fmt.Sprintf("the sites of run %s may have the only copy of results; \"zorilla attach %s\" fetches them", run.Begun.Run, sweeps[0])
+	if !c.Bool("fetch") {
+		answer, _ := asker.Ask(ctx, "", risk+". Discard them? [y/N]", false) // no answer is no
+		answer = strings.ToLower(strings.TrimSpace(answer))
+		if answer == "y" || answer == "yes" {
+			return nil
+		}
+	}
+	return usage("", "%s, \"zorilla gc --yes %s\" discards them", risk, run.Begun.Run)
+}
+
+// resultsText says what was done with results of which a site had the only copy.
+func resultsText(r cleanup.Results) string {
+	switch r.Action {
+	case cleanup.Discard:
+		return "discarded the results at " + r.Host
+	case cleanup.Fetch:
+		text := fmt.Sprintf("fetched the results from %s to %s", r.Host, terminal.ShortPath(r.Fetched))
+		if r.Skipped > 0 {
+			text += fmt.Sprintf(", without special files and links that lead outside (%d)", r.Skipped)
+		}
+		return text
+	}
+	until := ""
+	if !r.Until.IsZero() {
+		until = " until " + r.Until.Local().Format("Jan 2 15:04")
+	}
+	return fmt.Sprintf(`%s keeps the only copy of results in %s%s; "zorilla gc --fetch %s" fetches them, "zorilla gc --yes %[4]s" discards them`, r.Host, r.Path, until, r.Run)
 }
 
 // leftText tells of one thing that is left, and why, unless that was the last reason told.

@@ -323,7 +323,7 @@ func run(c *cli.Context, stdout, stderr *os.File) error {
 
 func tellLeftovers(screen *terminal.Screen, result launcher.Result) {
 	if slices.ContainsFunc(result.Report.Leftovers, func(l runs.Leftover) bool { return l.Kind == runs.KindResults }) {
-		screen.Say("fetch the results that stay first; then this removes them, and all else that is left: zorilla gc %s", result.Session)
+		screen.Say("to fetch the results that wait at a site, and to clean up there: zorilla gc --fetch %s", result.Session)
 	} else if n := len(result.Report.Leftovers); n > 0 {
 		screen.Say("%d %s may be left behind; remove with: zorilla gc %s", n, words.Plural(n, "thing"), result.Session)
 	}

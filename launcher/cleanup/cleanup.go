@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -38,6 +39,10 @@ type Options struct {
 	Runs  []string // names of runs; none means all that are over
 	State string   // state directory; empty means the default
 
+	// Decide chooses what happens to results of which a host has the only copy. It may be called
+	// concurrently. Nil keeps all of them.
+	Decide func(context.Context, Results) Action
+
 	polls  *runs.PollStore
 	config gat.SiteConfig // that all sites share
 }
@@ -56,6 +61,7 @@ type RunReport struct {
 	Run     string
 	Removed []runs.Made     // what is now surely gone
 	Left    []runs.Leftover // what may still be there, with the reason
+	Results []Results       // of which a host had the only copy; those that are kept are not in Left
 }
 
 // Run finishes what runs could not: it logs in again wherever the ledgers of
@@ -161,10 +167,15 @@ func cleanRun(ctx context.Context, o Options, state *runs.State, name string) (R
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	reasons := make(map[siteHost]string)
+	kept := make(map[int]bool) // entries that stay for the sake of results
 	done := func(p siteHost, err error) {
 		mu.Lock()
 		defer mu.Unlock()
 		for _, m := range made[p] {
+			if kept[m.Seq] || errors.Is(err, errKept) {
+				kept[m.Seq] = true
+				continue
+			}
 			if err != nil {
 				reasons[p] = words.OneLine(err)
 			} else if err := run.Ledger.Remove(m.Seq, "gc"); err != nil {
@@ -191,7 +202,15 @@ func cleanRun(ctx context.Context, o Options, state *runs.State, name string) (R
 					done(p, err)
 					continue
 				}
-				cleaned.Go(func() { done(p, cleanHost(ctx, o, run, site, p, logins[name], made[p])) })
+				cleaned.Go(func() {
+					r := &rescue{Options: o, run: run, kept: make(map[int]bool)}
+					err := cleanHost(ctx, r, site, p, logins[name], made[p])
+					mu.Lock()
+					report.Results = append(report.Results, r.done...)
+					maps.Copy(kept, r.kept)
+					mu.Unlock()
+					done(p, err)
+				})
 			}
 			cleaned.Wait()
 			if err == nil {
@@ -206,7 +225,8 @@ func cleanRun(ctx context.Context, o Options, state *runs.State, name string) (R
 	os.Remove(filepath.Join(run.Path, runs.ControlName))
 	os.Remove(filepath.Join(run.Path, runs.NodeSocket))
 	os.Remove(filepath.Join(run.Path, runs.AccessSocket))
-	report.Left = runs.LeftoversOf(run.Ledger.All(), func(m runs.Made) string { return reasons[siteHost{m.Site, m.Host, m.Local}] })
+	left := slices.DeleteFunc(run.Ledger.All(), func(m runs.Made) bool { return kept[m.Seq] })
+	report.Left = runs.LeftoversOf(left, func(m runs.Made) string { return reasons[siteHost{m.Site, m.Host, m.Local}] })
 	slices.SortFunc(report.Removed, func(a, b runs.Made) int { return a.Seq - b.Seq })
 	return report, nil
 }
@@ -244,38 +264,52 @@ func logIn(ctx context.Context, o Options, run *runs.Dir, name string, login run
 }
 
 // cleanHost cleans one host of a site.
-func cleanHost(ctx context.Context, o Options, run *runs.Dir, site *gat.Site, p siteHost, login runs.What, made []runs.Made) error {
+func cleanHost(ctx context.Context, r *rescue, site *gat.Site, p siteHost, login runs.What, made []runs.Made) error {
 	h := &host.Host{Name: p.site, Behind: p.host, Gat: site, Scratch: login.Path}
 	if site.Kind().Queue == "" {
-		return cleanFiles(ctx, run, site, h, p, made)
+		return cleanFiles(ctx, r, site, h, p, made)
 	}
 	// A scheduler that does not answer must not use up the time for removing files.
 	queue, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	err := dequeue.All(queue, site, o.polls, made, nil)
+	err := dequeue.All(queue, site, r.polls, made, nil)
 	if site.Kind().NoShell && p.host == "" {
 		return err // only jobs were made
 	}
 	h.Gat = site.Head()
 	defer h.Gat.Close()
-	return errors.Join(err, cleanFiles(ctx, run, site, h, p, made))
+	filesErr := cleanFiles(ctx, r, site, h, p, made)
+	if err != nil && errors.Is(filesErr, errKept) {
+		return err
+	}
+	return errors.Join(err, filesErr)
 }
 
 // cleanFiles ends what lives on a host, and removes what was put there.
-func cleanFiles(ctx context.Context, run *runs.Dir, site *gat.Site, h *host.Host, p siteHost, made []runs.Made) error {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
+func cleanFiles(ctx context.Context, r *rescue, site *gat.Site, h *host.Host, p siteHost, made []runs.Made) error {
+	run := r.run
 	if begun := run.Ledger.Begun(); site.Kind().Here && begun.On != nil && !begun.On.MayBe(machine.Here()) {
 		return fmt.Errorf("it is on %s: type \"zorilla gc %s\" there", begun.On.Name, run.Name)
 	}
 	if p.host != "" {
-		inner, err := innerHost(ctx, site, p.host)
+		login, cancel := context.WithTimeout(ctx, timeout)
+		defer cancel()
+		inner, err := innerHost(login, site, p.host)
 		if err != nil {
 			return err
 		}
 		defer inner.Close()
 		h.Name, h.Gat = inner.Name(), inner
 	}
+	dirs := dirsOf(made, p.local)
+	if err := r.removeParked(ctx, h, made); err != nil {
+		return err
+	}
+	if err := r.saveFinished(ctx, h, dirs); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
 	var jobs []gat.JobID
 	for _, m := range made {
 		if m.What.Job != "" {
@@ -287,13 +321,9 @@ func cleanFiles(ctx context.Context, run *runs.Dir, site *gat.Site, h *host.Host
 			return err
 		}
 	}
-	if err := removeResults(ctx, h, made); err != nil {
-		return err
-	}
 	if !slices.ContainsFunc(made, func(m runs.Made) bool { return m.Kind != runs.KindResults }) {
 		return nil
 	}
-	dirs := dirsOf(made, p.local)
 	if p.local && !slices.ContainsFunc(dirs, func(d dirMade) bool { return d.base != "" }) {
 		return removeLocal(made)
 	}
@@ -361,18 +391,4 @@ func removeLocal(made []runs.Made) error {
 		os.Remove(filepath.Dir(m.What.Path)) // only when it is empty
 	}
 	return errors.Join(errs...)
-}
-
-// removeResults removes results that could not come home before their lease does.
-func removeResults(ctx context.Context, h *host.Host, made []runs.Made) error {
-	for _, m := range made {
-		if m.Kind != runs.KindResults || m.What.Path == "" {
-			continue
-		}
-		const script = `gat_remove "$1" >&2; { rmdir "${1%/*}" && rmdir "${1%/*/*}"; } 2>/dev/null; [ ! -e "$1" ]`
-		if _, err := h.Script(ctx, gat.RemoveScript+script, nil, m.What.Path); err != nil {
-			return fmt.Errorf("site %s: remove %s: %w", h.Name, m.What.Path, err)
-		}
-	}
-	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"os"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -114,6 +115,9 @@ func (t *attempt) run() {
 		}
 	}
 	t.collected.Store(true)
+	if result.Exit.Reason == wire.ExitProgram && !result.Root.IsZero() {
+		os.Symlink(t.sandbox.Path(), t.x.Dir.Finished(t.start.Key)) //nolint:errcheck // not every file system has links
+	}
 	t.x.Agent.Do(func(now time.Duration, n *core.Node) { n.Exited(now, t.start.Key, result) })
 }
 
@@ -288,6 +292,7 @@ func (t *attempt) discard() {
 	t.cancel()
 	<-t.over
 	t.results.withdraw()
+	os.Remove(t.x.Dir.Finished(t.start.Key))
 	if t.sandbox != nil {
 		if err := t.sandbox.Remove(); err != nil {
 			t.log.Warn("sandbox not removed", "error", err)

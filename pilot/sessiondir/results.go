@@ -20,6 +20,16 @@ import (
 // They lie beside the session directories; the session's name follows.
 const resultsPrefix = "results-"
 
+// FinishedPrefix begins the names of the links in a session's directory that [Dir.Finished] returns.
+const FinishedPrefix = "finished-"
+
+// Finished returns the path for a symbolic link to the directory of a worker that has ended, and
+// whose output files the launcher has not stored yet. If the launcher dies, "zorilla gc" finds the
+// only copy of these files by the link.
+func (d *Dir) Finished(key wire.Key) string {
+	return d.Own(FinishedPrefix + WorkerName(wire.Attempt{Rank: key.Rank, Attempt: key.Attempt}) + "-" + key.Job.Short())
+}
+
 // maxStay is the longest time for which results stay.
 const maxStay = 30 * 24 * time.Hour
 
