@@ -1,10 +1,13 @@
 package faults_test
 
 import (
+	"context"
 	"fmt"
+	"path/filepath"
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/launcher/cleanup"
 	"github.com/zorilla-grid/zorilla/launcher/launchertest"
 )
 
@@ -63,5 +66,31 @@ func TestLauncherKilledThenGC(t *testing.T) {
 	launchertest.NothingHere(t, session)
 	restore(b, farm.Plain)
 	gcFinishes(b, session)
+	b.Clean(session)
+}
+
+// The files of a worker that ends after its launcher was killed are the only copy. They survive gc
+// until they are fetched.
+func TestGCKeepsFinishedWorker(t *testing.T) {
+	farm, b := ownFarm(t)
+	sites := fmt.Sprintf("[site.plain]\nurl = %q\nslots = 1\n", b.URL(farm.Plain))
+	session, _ := orphan(b, launchertest.Child{App: b.Script(launchertest.Waiting + "echo trained >model\n"), Workers: 1, Sites: sites, Lease: 10 * time.Minute})
+	b.OpenGates(farm.Plain)
+	launchertest.Eventually(t, "the worker has ended", time.Minute, func() bool {
+		return launchertest.OnHost(t, farm.Plain, "ls -d /tmp/zorilla-*/s-*/finished-* 2>/dev/null; true") != ""
+	})
+	if report := gc(b, session); len(report.Results) != 1 || report.Results[0].Action != cleanup.Keep || len(report.Removed)+len(report.Left) > 0 {
+		t.Fatalf("gc: %+v; want it to keep the results", report)
+	}
+	o := b.Options(sites)
+	fetch := func(context.Context, cleanup.Results) cleanup.Action { return cleanup.Fetch }
+	report, err := cleanup.Run(t.Context(), cleanup.Options{State: o.State, Access: o.Access, Decide: fetch})
+	if err != nil || len(report.Runs) != 1 || len(report.Runs[0].Results) != 1 || len(report.Runs[0].Left) > 0 {
+		t.Fatalf("gc --fetch: %+v, error %v", report, err)
+	}
+	dir := report.Runs[0].Results[0].Fetched
+	if models, _ := filepath.Glob(filepath.Join(dir, "*", "model")); len(models) != 1 {
+		t.Errorf("%s has the models %q, want one", dir, models)
+	}
 	b.Clean(session)
 }
