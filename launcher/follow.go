@@ -20,6 +20,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/replica"
+	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/glob"
 	"github.com/zorilla-grid/zorilla/staging/watch"
 )
@@ -79,7 +80,7 @@ func (j *jobRun) follow() error {
 		Room:   j.sink.Room,
 		Changed: func(dir string, names []string) {
 			j.preview.Show(dir, slices.DeleteFunc(slices.Clone(names), func(name string) bool {
-				return !liveGlobs.Match(name) && !liveGlobs.Match(strings.TrimSuffix(name, ".file")) // "stdout" has that suffix here
+				return !liveGlobs.Match(staging.OriginalName(name))
 			}))
 		},
 	})

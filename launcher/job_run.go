@@ -230,7 +230,7 @@ func (j *jobRun) release() {
 // enter makes the job one of the session's.
 func (j *jobRun) enter() {
 	j.work, j.halt = context.WithCancel(j.session.Work)
-	j.home = &home.Job{Session: j.session.Session, ID: j.jobID, Dir: j.dir, Out: j.out, Events: j.events, Wanted: j.job.Outputs}
+	j.home = &home.Job{Session: j.session.Session, ID: j.jobID, Dir: j.dir, Out: j.out, Events: j.events, Wanted: j.job.Outputs, InPlace: j.opts.InPlace}
 	j.sink = home.New(j.home)
 	j.gateway = gateway.New(j.job.Workers, j.job.Share)
 	if !j.opts.Unlisted || j.job.submitted() { // scancel sends signals this way

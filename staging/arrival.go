@@ -522,8 +522,8 @@ func (a *arrival) name(f *wire.File, in string, mode fs.FileMode, make func(home
 	base := f.Path[len(parent(f.Path)):]
 	base = strings.TrimPrefix(base, "/")
 	name, plain := base, base
-	if in == "" && !a.whole && isReserved(base) {
-		plain = base + ".file"
+	if in == "" && !a.whole {
+		plain = ResultName(base)
 		name = plain
 	}
 	escaped := false
@@ -553,10 +553,37 @@ func (a *arrival) name(f *wire.File, in string, mode fs.FileMode, make func(home
 	}
 }
 
-// isReserved reports whether a name at the top would hide a worker's output
-// streams, in any case of letters, because of file systems that ignore it.
+// escapeSuffix is added to a name that would collide with a worker's output streams.
+const escapeSuffix = ".file"
+
+// isReserved reports whether a name at the top is that of a worker's output streams, such as
+// stdout or stderr.start-1, followed by any number of [escapeSuffix]. It ignores case, as some file systems do.
 func isReserved(top string) bool {
-	return strings.EqualFold(top, "stdout") || strings.EqualFold(top, "stderr")
+	top = strings.ToLower(top)
+	for strings.HasSuffix(top, escapeSuffix) {
+		top = strings.TrimSuffix(top, escapeSuffix)
+	}
+	stream, _, _ := strings.Cut(top, ".start-")
+	return stream == "stdout" || stream == "stderr"
+}
+
+// ResultName returns the path that a program's file has among the results, where it lies beside
+// the output streams: stdout becomes stdout.file, and stdout.file becomes stdout.file.file.
+func ResultName(name string) string {
+	top, _, _ := strings.Cut(name, "/")
+	if !isReserved(top) {
+		return name
+	}
+	return top + escapeSuffix + name[len(top):]
+}
+
+// OriginalName is the inverse of [ResultName].
+func OriginalName(name string) string {
+	top, _, _ := strings.Cut(name, "/")
+	if !isReserved(top) {
+		return name
+	}
+	return strings.TrimSuffix(top, escapeSuffix) + name[len(top):]
 }
 
 // plainName writes a name so that any file system can hold it: what is not UTF-8,

@@ -38,17 +38,28 @@ type Change struct {
 	// Removed says that the program removed an input, or replaced a directory by something else or
 	// the reverse. Everything below a removed directory has its own Change.
 	Removed bool
-	// Mode is the new mode if Removed is false. It is listed for an input whose mode has
-	// changed, and for results that their owner cannot read or, for a directory, write.
+	// Mode is the new mode if Removed is false. It is listed for an input whose mode has changed.
+	// It is also listed for a result that cannot arrive with its mode: one with special bits, one
+	// that exceeds the umask, and one that its owner cannot read or, for a directory, write.
+	// Special bits are only for messages: never give them to a file.
 	Mode fs.FileMode
 }
+
+// specialBits are the bits of a mode beside the permissions, in the order of their octal values 1000, 2000 and 4000.
+var specialBits = [...]fs.FileMode{fs.ModeSticky, fs.ModeSetgid, fs.ModeSetuid}
 
 // String returns the line, without a newline.
 func (c Change) String() string {
 	if c.Removed {
 		return "removed " + strconv.Quote(c.Path)
 	}
-	return fmt.Sprintf("mode %04o %s", uint32(c.Mode), strconv.Quote(c.Path))
+	octal := uint32(c.Mode.Perm())
+	for i, bit := range specialBits {
+		if c.Mode&bit != 0 {
+			octal |= 0o1000 << i
+		}
+	}
+	return fmt.Sprintf("mode %04o %s", octal, strconv.Quote(c.Path))
 }
 
 // ReadChanges parses a file [ChangesName] from any source. Every path is valid by
@@ -80,11 +91,16 @@ func parseChange(line string) (c Change, ok bool) {
 	case "mode":
 		var digits string
 		digits, quoted, _ = strings.Cut(quoted, " ")
-		mode, err := strconv.ParseUint(digits, 8, 9)
+		mode, err := strconv.ParseUint(digits, 8, 12)
 		if err != nil {
 			return c, false
 		}
-		c.Mode = fs.FileMode(mode)
+		c.Mode = fs.FileMode(mode).Perm()
+		for i, bit := range specialBits {
+			if mode&(0o1000<<i) != 0 {
+				c.Mode |= bit
+			}
+		}
 	default:
 		return c, false
 	}
@@ -191,16 +207,20 @@ func (c *changeList) visit(f *found) {
 	if known && old.mode.IsDir() == f.info.IsDir() {
 		c.present++
 	}
-	mode := f.info.Mode().Perm()
+	mode := f.info.Mode() &^ fs.ModeType
+	if f.info.IsDir() {
+		mode &^= c.before.inherited
+	}
+	limited := c.before.Umask.Limit(mode) != mode
 	changed := false
 	if oldMode, ok := c.before.dirModes[f.path]; ok && f.info.IsDir() {
 		changed = mode != oldMode
 	} else if f.info.IsDir() {
-		changed = mode&0o700 != 0o700
+		changed = mode&0o700 != 0o700 || limited
 	} else if f.info.Mode().IsRegular() && known && old.mode.IsRegular() {
 		changed = mode != old.mode.Perm()
 	} else if f.info.Mode().IsRegular() {
-		changed = mode&0o400 == 0
+		changed = mode&0o400 == 0 || limited
 	}
 	if changed && len(f.path) <= wire.MaxPath {
 		c.list = append(c.list, Change{Path: f.path, Mode: mode})

@@ -3,6 +3,7 @@
 package staging_test
 
 import (
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -171,7 +172,7 @@ func FuzzReadChanges(f *testing.F) {
 	f.Add(`mode 4755 "a"`)
 	f.Fuzz(func(t *testing.T, text string) {
 		for c, err := range staging.ReadChanges(strings.NewReader(text)) {
-			if err == nil && (!wire.ValidPath(c.Path) || c.Mode != c.Mode.Perm()) {
+			if err == nil && (!wire.ValidPath(c.Path) || c.Mode&^(fs.ModePerm|fs.ModeSetuid|fs.ModeSetgid|fs.ModeSticky) != 0) {
 				t.Errorf("%q has the change %v", text, c)
 			}
 		}

@@ -222,15 +222,7 @@ func (r *reset) makeDirs(name string) error {
 
 // target returns the path that a name of the workspace gets in the other directory.
 func (r *reset) target(name string) string {
-	top, rest, _ := strings.Cut(name, "/")
-	if isReserved(top) {
-		top += ".file"
-	} else if stem, _, ok := strings.Cut(top, ".file"); ok && isReserved(stem) {
-		if r.made[stem] || slices.ContainsFunc(r.take, func(s string) bool { return s == stem || isBelow(s, stem) }) {
-			top += "~2" // the name may be that of the renamed stdout or stderr
-		}
-	}
-	return filepath.Join(r.to, top, filepath.FromSlash(rest))
+	return filepath.Join(r.to, filepath.FromSlash(ResultName(name)))
 }
 
 // removeAll removes what is neither wanted nor the job's, the inner things first.

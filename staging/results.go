@@ -91,7 +91,7 @@ func (a *Arrived) skip(f *wire.File, why wire.Absence) {
 // Nothing is written anywhere else, whatever the set says, and nothing through
 // a link. Links that lead outside are not made, but listed. A name that home
 // cannot hold gets another one, as does what would hide the worker's output
-// streams: stdout and stderr at the top become stdout.file and stderr.file.
+// streams: see [ResultName].
 func (h *Results) Fetch(ctx context.Context, r Request, rank, attempt uint32) (*Arrived, error) {
 	out, err := h.fetch(ctx, r, rank, attempt)
 	if err != nil {

@@ -14,11 +14,15 @@ import (
 type Snapshot struct {
 	// Alias is another path under which the program sees the sandbox; mostly empty.
 	Alias string
+	// Umask is that of the program. [ChangesName] lists the new files whose modes exceed it.
+	Umask disk.Umask
 
 	files map[string]stamp
 	links map[string]string // where those of files that are links lead
 	// dirModes holds the permission bits of the directories among files.
 	dirModes map[string]fs.FileMode
+	// inherited is [fs.ModeSetgid] if the sandbox passes that bit on to new directories.
+	inherited fs.FileMode
 	// opened holds the modes of what [Collect] had to change to read it.
 	opened map[string]fs.FileMode
 }
@@ -48,8 +52,13 @@ func stampOf(fi fs.FileInfo) stamp {
 // also by what a program cannot set as it likes.
 func TakeSnapshot(ctx context.Context, root *os.Root) (*Snapshot, error) {
 	s := &Snapshot{files: make(map[string]stamp), links: make(map[string]string), dirModes: make(map[string]fs.FileMode)}
+	top, err := root.Stat(".")
+	if err != nil {
+		return nil, fmt.Errorf("look at the sandbox: %w", err)
+	}
+	s.inherited = top.Mode() & fs.ModeSetgid
 	var mu sync.Mutex
-	err := walkAtOnce(ctx, root, func(f *found) error {
+	err = walkAtOnce(ctx, root, func(f *found) error {
 		mu.Lock()
 		defer mu.Unlock()
 		s.files[f.path] = stampOf(f.info)

@@ -53,6 +53,9 @@ func NewWorkspace(ctx context.Context, dir string, globs []string, set Name, sto
 	return w, nil
 }
 
+// SetUmask records the umask of the programs; see [Snapshot.Umask].
+func (w *Workspace) SetUmask(umask disk.Umask) { w.before.Umask = umask }
+
 func (w *Workspace) open() (err error) {
 	if w.root, err = os.OpenRoot(w.dir); err == nil {
 		w.top, err = w.root.Open(".")

@@ -36,6 +36,7 @@ type Job struct {
 	Out     *runs.Out
 	Events  *runs.Emitter
 	Wanted  []string // globs of the files to bring; none means all
+	InPlace bool     // the results go to the user's directory, by --out .
 
 	// These are set, if at all, before the first worker starts.
 	Live        *live.Home
@@ -289,7 +290,11 @@ func (o *Outputs) WarnSkipped(files *staging.Arrived, place func(name string) st
 }
 
 // Limited warns, once for a job, that the umask has removed permissions from a result file.
+// With --out . the modes are decided and reported when the files are put in place.
 func (o *Outputs) Limited(name string, mode fs.FileMode) {
+	if o.j.InPlace {
+		return
+	}
 	o.limited.Do(func() {
 		umask := o.j.Out.Umask
 		o.j.Events.Emit(runs.Warned{Text: fmt.Sprintf("the umask %v limits the permissions of results: %q has %v here, and had %v at its worker",

@@ -75,16 +75,6 @@ var (
 	streamName = lazyregexp.New(`^std(out|err)(\.start-\d+)?$`)
 )
 
-// originalName returns the name that a program gave a result. A file or directory called stdout or
-// stderr arrives under another name, beside the program's output.
-func originalName(name string) string {
-	top, _, _ := strings.Cut(name, "/")
-	if top == "stdout.file" || top == "stderr.file" {
-		return strings.TrimSuffix(top, ".file") + name[len(top):]
-	}
-	return name
-}
-
 // isIgnored reports whether a name in a worker's directory is a cache, or a file of Zorilla's own.
 func isIgnored(name string) bool {
 	return strings.Contains("/"+name+"/", "/__pycache__/") || name == staging.ChangesName
@@ -166,7 +156,7 @@ func (p *putter) walk(dir string) error {
 		if streamName.MatchString(name) || isIgnored(name) || plainName(d.Name()) == "__pycache__" {
 			return skip
 		}
-		f := p.locate(dir, originalName(name))
+		f := p.locate(dir, staging.OriginalName(name))
 		if f == nil {
 			if !d.IsDir() {
 				p.told.refuse(file, "the command names no place for it")
@@ -223,7 +213,7 @@ func (p *putter) readChanges(dir string) (removed map[string]bool, err error) {
 		if f == nil || isIgnored(c.Path) {
 			continue
 		}
-		isResult := exists(filepath.Join(p.Out, dir, filepath.FromSlash(c.Path)))
+		isResult := exists(filepath.Join(p.Out, dir, filepath.FromSlash(staging.ResultName(c.Path))))
 		if !isResult && !exists(f.path) {
 			continue
 		}
@@ -259,7 +249,7 @@ func (p *putter) readChanges(dir string) (removed map[string]bool, err error) {
 // isBelowFile reports whether a task has put a file or link in the place of a directory above name.
 func (p *putter) isBelowFile(dir, name string) bool {
 	for name = path.Dir(name); name != "."; name = path.Dir(name) {
-		info, err := os.Lstat(filepath.Join(p.Out, dir, filepath.FromSlash(name)))
+		info, err := os.Lstat(filepath.Join(p.Out, dir, filepath.FromSlash(staging.ResultName(name))))
 		if err == nil && !info.IsDir() {
 			return true
 		}
@@ -286,7 +276,8 @@ func (p *putter) compare(f *result) bool {
 	}
 	f.old, _ = os.Lstat(f.path) // writing reports what else may be wrong
 	if f.old != nil && !f.old.IsDir() {
-		f.edited = p.edited(f.path, f.old)
+		was := p.unedited[f.path]
+		f.edited = p.edited(f.path, f.old) && (was == nil || !unchanged(f.path, was))
 	}
 	done := p.Placed[f.path].Done
 	isOthers := done != "" && !slices.Contains(f.dirs(), done) // an earlier run has put it there for a task that is done

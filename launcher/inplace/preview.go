@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -52,7 +53,7 @@ func (v *Preview) Show(dir string, names []string) {
 	}
 	p := &putter{Run: v.run, guard: newGuard(v.run), mask: out.Mode().Perm()}
 	for _, name := range names {
-		f := p.locate(dir, originalName(name))
+		f := p.locate(dir, staging.OriginalName(name))
 		if f == nil {
 			continue
 		}

@@ -35,10 +35,13 @@ type putter struct {
 	walked      []string                  // the directories in those of the tasks
 	changeLists map[string][]listedChange // by the path of a task's file [staging.ChangesName]
 
-	cleared map[string]bool        // paths that makeRoom has removed
-	anchors map[disk.FileID]string // for a result file with several names: one that is in place
-	dirty   []string               // paths that were changed and not synced
-	applied []*result              // whose copies are not needed any more
+	cleared map[string]bool // paths that makeRoom has removed
+	// unedited has the files that had no edits before makeRoom ran. Removing one name of a file
+	// updates the change time of its other names.
+	unedited map[string]fs.FileInfo
+	anchors  map[disk.FileID]string // for a result file with several names: one that is in place
+	dirty    []string               // paths that were changed and not synced
+	applied  []*result              // whose copies are not needed any more
 }
 
 // Put applies the results, and tells what it did in lines for the user. Failed has the
@@ -112,7 +115,11 @@ func (p *putter) prepare(failed map[string]bool) (list []*result, err error) {
 func (p *putter) makeRoom(list []*result) bool {
 	var inTheWay []*result
 	p.cleared = make(map[string]bool)
+	p.unedited = make(map[string]fs.FileInfo)
 	for _, f := range list {
+		if f.old != nil && !f.edited {
+			p.unedited[f.path] = f.old
+		}
 		if f.removes() && (f.info != nil || f.isJournal || p.cleared[filepath.Dir(f.path)]) {
 			p.cleared[f.path] = true
 			inTheWay = append(inTheWay, f)
@@ -131,6 +138,13 @@ func (p *putter) linkAnchors(list []*result) {
 	p.anchors = make(map[disk.FileID]string)
 	becomes := make(map[disk.FileID]disk.FileID) // the result that each file here stands for
 	changedNames := make(map[disk.FileID]uint64)
+	splits := make(map[disk.FileID]bool) // files here of which one name is removed or gets other content
+	for _, f := range list {
+		if f.old != nil && !f.equal {
+			id, names := disk.HardLinks(f.old)
+			splits[id] = names > 1
+		}
+	}
 	for _, f := range list {
 		if f.old == nil || !f.old.Mode().IsRegular() {
 			continue
@@ -143,7 +157,7 @@ func (p *putter) linkAnchors(list []*result) {
 		id, names := disk.HardLinks(f.info)
 		other, isTaken := becomes[oldID]
 		anchor := p.anchors[id]
-		if isTaken && other != id || anchor != "" && !sameFile(anchor, f.path) {
+		if splits[oldID] || isTaken && other != id || anchor != "" && !sameFile(anchor, f.path) {
 			f.equal = false
 			continue
 		}
@@ -219,16 +233,33 @@ func (p *putter) putAll(list []*result) {
 
 // applyMode gives a directory the mode that a task has set, and reports any mode that was limited.
 func (p *putter) applyMode(f *result) {
-	if len(f.modes) == 0 || f.removes() || f.isFile() && (f.edited || f.unseen) {
+	if f.removes() || f.isFile() && (f.edited || f.unseen) {
 		return
 	}
-	if f.mode != f.modes[0] {
-		p.told.limited.add(f.path)
+	if len(f.modes) == 0 {
+		if f.isFile() && p.lostModeByLink(f) {
+			p.told.limited.add(f.path)
+		}
+		return
 	}
+	mode := f.mode
 	info, err := os.Lstat(f.path)
 	if err == nil && info.IsDir() && project.Real(f.path) == f.path {
-		os.Chmod(f.path, f.mode|info.Mode()&(fs.ModeSetgid|fs.ModeSticky)) //nolint:errcheck // some file systems have no modes
+		mode |= info.Mode() & (fs.ModeSetgid | fs.ModeSticky)
+		os.Chmod(f.path, mode) //nolint:errcheck // some file systems have no modes
 	}
+	if f.modes[0]&^mode != 0 {
+		p.told.limited.add(f.path)
+	}
+}
+
+// lostModeByLink reports whether a file shares a mode with fewer permissions with another of its names.
+func (p *putter) lostModeByLink(f *result) bool {
+	if _, names := disk.HardLinks(f.info); names < 2 || isLink(f.info) {
+		return false
+	}
+	info, err := os.Lstat(f.path)
+	return err == nil && f.mode&^info.Mode() != 0
 }
 
 // cleanUp syncs the changes in one batch, and then removes the applied results from the tasks' directories.

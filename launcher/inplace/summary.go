@@ -171,7 +171,7 @@ func (s *summary) end() error {
 	s.warnOf("the run wrote the content that these files had already; if the program reads them or appends to them, send them with --input", s.unseenEqual)
 	s.warnOf("these were removed here since the start, and the run has written them again", s.revived)
 	s.warnOf("these were replaced, and their other hard links here keep the old content", s.unlinked)
-	s.warnOf("these have fewer permissions than the program gave them, as results cannot open files to other users", s.limited)
+	s.warnOf("these have fewer permissions than the program gave them, as results obey the umask, get no special bits and cannot open files to other users", s.limited)
 	if n := s.placed.count; n > 0 {
 		text := fmt.Sprintf("%d %s put in place: %s", n, words.Plural(n, "file"), s.names(s.placed, namesInNote))
 		if s.replaced > 0 {

@@ -49,15 +49,6 @@ func newMirror(out *os.Root, umask disk.Umask, dir string) mirror {
 
 func (m *mirror) names() []string { return slices.Collect(maps.Keys(m.files)) }
 
-// nameHere returns the path of a worker's file in its directory here, beside what it prints.
-func nameHere(name string) string {
-	top, _, _ := strings.Cut(name, "/")
-	if stream, _, _ := strings.Cut(strings.ToLower(top), ".start-"); stream == "stdout" || stream == "stderr" {
-		return top + ".file" + name[len(top):]
-	}
-	return name
-}
-
 // index says where chunks lie in a mirror's files.
 type index map[wire.Digest]chunkAt
 
@@ -126,7 +117,7 @@ func (m *mirror) update(ctx context.Context, v *versions.Version, here index, ro
 	var written []*versions.File
 	for i := range v.Files {
 		f := &v.Files[i]
-		name := nameHere(f.Path)
+		name := staging.ResultName(f.Path)
 		old := m.files[name]
 		if delete(gone, name); !f.IsRegular() || old.info != nil && f.Equal(&old.File) {
 			continue
@@ -152,7 +143,7 @@ func (m *mirror) update(ctx context.Context, v *versions.Version, here index, ro
 		changed, err = append(changed, name), cmp.Or(err, m.remove(name))
 	}
 	for i, f := range written { // a name that this machine cannot hold keeps no other away
-		changed, err = append(changed, nameHere(f.Path)), cmp.Or(err, m.install(f, path.Join(part, strconv.Itoa(i))))
+		changed, err = append(changed, staging.ResultName(f.Path)), cmp.Or(err, m.install(f, path.Join(part, strconv.Itoa(i))))
 	}
 	if err != nil {
 		err = staging.AtHome(err)
@@ -172,7 +163,7 @@ func (s source) extends(ctx context.Context, f *versions.File, old *mirrored) bo
 		if common = common && c == old.Chunks[i]; !common {
 			data, err := versions.Read(ctx, s, c)
 			n := min(int64(c.Size), old.Size-off)
-			if err != nil || !bytes.Equal(data[:n], s.read(path.Join(s.dir, nameHere(f.Path)), off, n)) {
+			if err != nil || !bytes.Equal(data[:n], s.read(path.Join(s.dir, staging.ResultName(f.Path)), off, n)) {
 				return false
 			}
 		}
@@ -182,10 +173,10 @@ func (s source) extends(ctx context.Context, f *versions.File, old *mirrored) bo
 }
 
 func (s source) append(ctx context.Context, f *versions.File, start int64) error {
-	name := path.Join(s.dir, nameHere(f.Path))
+	name := path.Join(s.dir, staging.ResultName(f.Path))
 	out, err := s.out.OpenFile(name, os.O_WRONLY, 0)
 	if err != nil {
-		s.files[nameHere(f.Path)] = mirrored{}
+		s.files[staging.ResultName(f.Path)] = mirrored{}
 		return err
 	}
 	if err := cmp.Or(f.Fill(ctx, s, out, start), out.Close(), s.out.Chtimes(name, time.Time{}, time.Unix(0, f.Modified))); err != nil {
@@ -196,7 +187,7 @@ func (s source) append(ctx context.Context, f *versions.File, start int64) error
 
 // install moves a file that is whole to its place.
 func (m *mirror) install(f *versions.File, part string) error {
-	name := nameHere(f.Path)
+	name := staging.ResultName(f.Path)
 	if runtime.GOOS == "windows" && strings.ContainsAny(name, `\:`) {
 		return nil // it gets another name at the end
 	}
@@ -223,8 +214,8 @@ func (m *mirror) install(f *versions.File, part string) error {
 }
 
 func (m *mirror) note(f *versions.File) error {
-	info, err := m.out.Lstat(path.Join(m.dir, nameHere(f.Path)))
-	m.files[nameHere(f.Path)] = mirrored{*f, info}
+	info, err := m.out.Lstat(path.Join(m.dir, staging.ResultName(f.Path)))
+	m.files[staging.ResultName(f.Path)] = mirrored{*f, info}
 	return err
 }
 

@@ -22,6 +22,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/samepath"
 	"github.com/zorilla-grid/zorilla/pilot/worker"
 	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // An attempt is one start of one worker, from its directory to its results.
@@ -180,6 +181,7 @@ func (t *attempt) live() (wire.Result, error) {
 	if err != nil {
 		return none, err
 	}
+	before.Umask = disk.Umask(t.start.Program.Umask)
 	if s := t.submitted(); s != nil {
 		before.Alias = s.Root
 	}

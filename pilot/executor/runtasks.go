@@ -136,7 +136,11 @@ func (r *taskRunner) prepareSlot(id string) (err error) {
 	r.base.Program, _ = worker.Find(r.base.Argv[0], filepath.Join(t.sandbox.Path(), filepath.FromSlash(r.base.Dir)), r.base.Common)
 	p := t.start.Program
 	r.space, err = staging.NewWorkspace(t.starting, t.sandbox.Path(), p.Outputs, staging.Name{Root: p.Root, Times: p.Times}, t.x.files.store)
-	return err
+	if err != nil {
+		return err
+	}
+	r.space.SetUmask(disk.Umask(p.Umask))
+	return nil
 }
 
 // run runs a task. An error means that the worker cannot go on.
