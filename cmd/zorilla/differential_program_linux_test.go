@@ -1,0 +1,284 @@
+package main_test
+
+import (
+	"fmt"
+	"io/fs"
+	"math/rand/v2"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// A program is a shell script with the project that it runs in. Both are generated from a seed.
+type program struct {
+	seed    uint64
+	umask   fs.FileMode
+	project []projectFile
+	ignored []string // the files of the project that git ignores
+	body    string   // the script without its first lines
+}
+
+// A projectFile is a file, directory or link that exists before the program starts.
+type projectFile struct {
+	name string
+	mode fs.FileMode // has fs.ModeDir for a directory, fs.ModeSymlink for a symbolic link
+	text string      // the content, or the target of a symbolic link
+	same string      // for a hard link, the earlier file that it shares its content with
+}
+
+// The program is in the project twice: as a plain script, and as a job script
+// whose scheduler would write its output to two files.
+const (
+	plainScript = "program.sh"
+	jobScript   = "program.slurm"
+	jobStdout   = "job.out"
+	jobStderr   = "job.err"
+)
+
+var (
+	longName   = strings.Repeat("long", 63) // too long for a suffix
+	plainNames = []string{"a", "b", "c.txt", "result.csv", "model.bin", "log", "out", "tmp"}
+	oddNames   = []string{
+		"with space", "-dash", "ünï 結果", "a:b", "new\nline", "star*", "it's", `back\slash`, "bad\xffbyte", "dot.", "{}", "A",
+		longName,
+		// Names that Zorilla uses in its output directory.
+		"stdout", "stderr", "stdout.file", "Stdout", "stderr.start-1", "report.json", "tasks.csv", "worker-0", "task-1", "replaced",
+		// Names of code and settings.
+		"tool.sh", "module.py", "Makefile", ".hidden", ".envrc", ".git",
+	}
+	fileModes = []string{"600", "640", "644", "664", "666", "444", "400", "200", "755", "700", "+x", "-x", "-w"}
+	dirModes  = []string{"700", "750", "755", "775", "555", "500", "1755", "2755"}
+	endings   = []string{
+		"exit 1", "exit 2", "exit 3", "exit 4", "exit 42", "exit 130", "exit 255", "exec false", "no-such-command 2>/dev/null",
+		"kill -TERM $$", "kill -KILL $$", "kill -USR1 $$", "kill -PIPE $$", "ulimit -c 0; kill -SEGV $$", "exec >&- 2>&-; exit 0",
+	}
+)
+
+// A generator writes a program. It remembers which names probably exist, so that most steps
+// succeed. A step that fails is part of the test too: it must fail in every run.
+type generator struct {
+	*rand.Rand
+	files []string
+	dirs  []string
+	lines []string
+}
+
+// generate returns the program of a seed.
+func generate(seed uint64) *program {
+	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0))}
+	p := &program{seed: seed, umask: pick(g, 0o022, 0o022, 0o002, 0o027, fs.FileMode(0o077))}
+	g.project(p)
+	for range 3 + g.IntN(10) {
+		g.step(p)
+	}
+	// A link with ".." comes last. After a rename, a write through it could leave the project.
+	// The dots are hidden, because a job script that names them takes the parent directory along.
+	if g.oneIn(5) {
+		g.try("ln -s %s %s", "$(echo ..)/"+pick(g, "notes.txt", "missing", "data/../notes.txt", "../outside"), quote("data/"+g.baseName()))
+	}
+	if g.oneIn(3) {
+		g.lines = append(g.lines, pick(g, endings...))
+	}
+	p.body = strings.Join(g.lines, "\n") + "\n"
+	p.project = append(p.project,
+		projectFile{name: plainScript, mode: 0o644, text: "#!/bin/sh\n" + p.body},
+		projectFile{name: jobScript, mode: 0o644, text: fmt.Sprintf("#!/bin/sh\n#SBATCH -o %s -e %s\n%s", jobStdout, jobStderr, p.body)})
+	return p
+}
+
+func pick[T any](g *generator, from ...T) T { return from[g.IntN(len(from))] }
+
+func (g *generator) oneIn(n int) bool { return g.IntN(n) == 0 }
+
+// project chooses the files that exist at the start.
+func (g *generator) project(p *program) {
+	p.project = []projectFile{
+		{name: ".gitignore", mode: 0o644, text: "*.conf\n"},
+		{name: "notes.txt", mode: 0o644, text: "notes\n"},
+		{name: "data", mode: fs.ModeDir | 0o755},
+		{name: "data/input.csv", mode: 0o644, text: "1,2\n3,4\n"},
+	}
+	for _, f := range []projectFile{
+		{name: "private", mode: 0o600, text: "private\n"},
+		{name: "shared", mode: 0o664, text: "shared\n"},
+		{name: "frozen", mode: 0o444, text: "frozen\n"},
+		{name: "helper", mode: 0o755, text: "#!/bin/sh\n"},
+		{name: "nothing", mode: 0o644},
+		{name: "empty", mode: fs.ModeDir | 0o750},
+		{name: "data/deep", mode: fs.ModeDir | 0o755},
+		{name: "latest", mode: fs.ModeSymlink, text: "data/input.csv"},
+		{name: "dangling", mode: fs.ModeSymlink, text: "later"},
+		{name: "twin.txt", same: "notes.txt"},
+		{name: "local.conf", mode: 0o644, text: "speed = 2\n"},
+		{name: "data/extra.conf", mode: 0o644, text: "size = 3\n"},
+	} {
+		if g.oneIn(3) {
+			p.project = append(p.project, f)
+		}
+	}
+	for _, f := range p.project[1:] {
+		if f.mode.IsDir() {
+			g.dirs = append(g.dirs, f.name)
+			continue
+		}
+		g.files = append(g.files, f.name)
+		if path.Ext(f.name) == ".conf" {
+			p.ignored = append(p.ignored, f.name)
+		}
+	}
+}
+
+func (g *generator) baseName() string {
+	if g.oneIn(4) {
+		return pick(g, oddNames...)
+	}
+	return pick(g, plainNames...)
+}
+
+// newName returns a path that probably does not exist, and adds it to a list.
+func (g *generator) newName(list *[]string) string {
+	name := g.baseName()
+	if len(g.dirs) > 0 && g.oneIn(3) {
+		name = pick(g, g.dirs...) + "/" + name
+	}
+	*list = append(*list, name)
+	return name
+}
+
+// oldName returns a path from a list.
+func (g *generator) oldName(list []string) string {
+	if len(list) == 0 {
+		return g.baseName()
+	}
+	return pick(g, list...)
+}
+
+// take returns a path from a list, and forgets it with everything below it.
+func (g *generator) take(list []string) string {
+	name := g.oldName(list)
+	gone := func(s string) bool { return within(name, s) }
+	g.files = slices.DeleteFunc(g.files, gone)
+	g.dirs = slices.DeleteFunc(g.dirs, gone)
+	return name
+}
+
+// try adds a step that may fail. The message of the failed command is discarded, because it
+// depends on the locale and on the name of the script.
+func (g *generator) try(format string, args ...any) {
+	command := fmt.Sprintf(format, args...)
+	g.lines = append(g.lines, fmt.Sprintf("{ %s; } 2>/dev/null || echo step %d failed >&2", command, len(g.lines)+1))
+}
+
+// step adds one random step to the program.
+func (g *generator) step(p *program) {
+	text := fmt.Sprintf("text%d", len(g.lines)+1)
+	file := func() string { return local(g.oldName(g.files)) }
+	newFile := func() string { return local(g.newName(&g.files)) }
+	switch g.IntN(26) {
+	case 0, 1, 2:
+		g.try("echo %s >%s", text, newFile())
+	case 3:
+		g.try("%s >%s", pick(g, "true", "seq 30000", "head -c 70000 /dev/zero", `printf 'no newline\0\377'`), newFile())
+	case 4, 5:
+		g.try("echo %s >>%s", text, file())
+	case 6:
+		g.try("%s >%s", pick(g, "true", "echo "+text, "echo NOTES"), file()) // NOTES keeps the size of notes.txt
+	case 7:
+		g.try("cp %s %s %s", pick(g, "-p", "-f"), file(), newFile())
+	case 8:
+		g.try("mv -fT %s %s", local(g.take(g.files)), newFile())
+	case 9:
+		g.try("mv -fT %s %s", local(g.take(g.files)), file())
+	case 10:
+		g.try("mv -fT %s %s", local(g.take(g.dirs)), local(g.newName(&g.dirs)))
+	case 11, 12:
+		g.try("rm -f %s", local(g.take(g.files)))
+	case 13:
+		g.try("%s %s", pick(g, "rm -rf", "rmdir"), local(g.take(g.dirs)))
+	case 14:
+		g.try("mkdir %s", local(g.newName(&g.dirs)))
+	case 15:
+		name := g.take(g.files)
+		g.dirs = append(g.dirs, name)
+		g.files = append(g.files, name+"/inner")
+		g.try("rm -f %[1]s && mkdir %[1]s && echo %s >%[1]s/inner", local(name), text)
+	case 16:
+		name := g.take(g.dirs)
+		g.files = append(g.files, name)
+		g.try("rm -rf %[1]s && %s %[1]s", local(name), pick(g, "echo "+text+" >", "ln -s notes.txt"))
+	case 17:
+		g.try("ln -fT %s %s", file(), newFile())
+	case 18:
+		target := pick(g, quote(g.oldName(g.files)), file(), local(g.oldName(g.dirs)), `"$PWD"/`+quote(g.oldName(g.files)), "/no/such/file")
+		g.try("ln -sfT -- %s %s", target, pick(g, newFile, newFile, file)())
+	case 19:
+		g.try("chmod -- %s %s", pick(g, fileModes...), file())
+	case 20:
+		g.try("chmod %s %s", pick(g, dirModes...), local(g.oldName(g.dirs)))
+	case 21:
+		g.try("%s %s", pick(g, "cat", "cksum <", "stat -c '%a %F'"), file())
+	case 22:
+		name := local(g.oldName(p.ignored))
+		g.try(pick(g, "cat %s", "cat %s >>c.txt", "if [ -e %s ]; then echo found; else echo default; fi"), name)
+	case 23:
+		g.lines = append(g.lines, fmt.Sprintf("echo %s %s", text, pick(g, ">/dev/stdout", ">/dev/stderr", ">>/dev/stdout", "| tee /dev/stderr")))
+	case 24:
+		g.lines = append(g.lines, pick(g, "echo "+text, "printf "+text, `printf '\r\0\377\n'`, "seq 20000")+pick(g, "", " >&2"))
+	case 25:
+		g.try("%s", pick(g, "umask", "cat", "mkfifo fifo", "touch notes.txt", "test -t 1", "test -p /dev/stdout"))
+	}
+}
+
+// quote returns a word for sh.
+func quote(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }
+
+// local returns a word for sh that no command takes for a flag.
+func local(name string) string { return quote("./" + name) }
+
+// within reports whether name is dir or a path below it.
+func within(dir, name string) bool { return name == dir || strings.HasPrefix(name, dir+"/") }
+
+// create makes the project in a new directory, without the files that are named in omit.
+func (p *program) create(dir string, omit []string) error {
+	if err := os.Mkdir(dir, 0o755); err != nil {
+		return err
+	}
+	for _, f := range p.project {
+		if slices.Contains(omit, f.name) {
+			continue
+		}
+		if err := f.create(dir); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (f projectFile) create(dir string) (err error) {
+	name := filepath.Join(dir, f.name)
+	switch {
+	case f.same != "":
+		return os.Link(filepath.Join(dir, f.same), name)
+	case f.mode&fs.ModeSymlink != 0:
+		return os.Symlink(f.text, name)
+	case f.mode.IsDir():
+		err = os.Mkdir(name, 0o700)
+	default:
+		err = os.WriteFile(name, []byte(f.text), 0o600)
+	}
+	if err != nil {
+		return err
+	}
+	return os.Chmod(name, f.mode.Perm())
+}
+
+// String lists the project and the program.
+func (p *program) String() string {
+	var names []string
+	for _, f := range p.project {
+		names = append(names, f.name)
+	}
+	return fmt.Sprintf("# project: %s\numask %03o\n%s", strings.Join(names, " "), uint32(p.umask), p.body)
+}
