@@ -159,7 +159,7 @@ var house = []struct{ pkg, imports string }{
 	{"launcher/slurm/record", "pilot/scratch launcher/runs"},
 	{"launcher/slurm/commands", "staging/disk launcher/command launcher/jobscript launcher/runs launcher/slurm/... pilot/batchjob/..."},
 	{"launcher/slurm", "staging/disk pilot/scratch gat launcher/... overlay/wire pilot/access pilot/batchjob pilot/rsh"},
-	{"launcher/python", "overlay/wire pilot/agent pilot/channel pilot/scratch launcher launcher/runs"},
+	{"launcher/python", "overlay/wire pilot/agent pilot/channel pilot/scratch staging launcher launcher/project launcher/runs"},
 	{"launcher/daemon", "staging/disk launcher launcher/packages launcher/runs launcher/sites"},
 	{"launcher/home", "overlay/... staging/... pilot/... launcher/checkpoints launcher/host launcher/live launcher/runs launcher/session launcher/sites launcher/tasks launcher/words"},
 	{"launcher", "launcher/install launcher/resume launcher/gateway gat launcher/home launcher/session launcher/spread overlay/... staging/... pilot/... launcher/bundle launcher/command launcher/checkpoints launcher/host launcher/live launcher/inplace launcher/machine launcher/onend launcher/packages launcher/plan launcher/project launcher/provision launcher/receipt launcher/results launcher/runs launcher/sites launcher/supply launcher/tasks launcher/survey launcher/words launcher/jobscript gat/iaas launcher/cloud"},

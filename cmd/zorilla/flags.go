@@ -227,7 +227,7 @@ func jobOf(c *cli.Context, script *scriptFile) (launcher.Job, *command.Command, 
 			return j, nil, err
 		}
 	}
-	j.Unsent = unsentVariables(&j)
+	j.Unsent = unsentVariables(&j, os.Environ())
 	if j.Stdin != "" && j.Stdin != "-" {
 		if info, err := os.Stat(j.Stdin); err != nil {
 			return j, nil, fmt.Errorf("--stdin: %w", err)

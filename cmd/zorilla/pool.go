@@ -15,6 +15,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/launcher"
+	"github.com/zorilla-grid/zorilla/launcher/jobscript"
 	"github.com/zorilla-grid/zorilla/launcher/packages"
 	"github.com/zorilla-grid/zorilla/launcher/python"
 	"github.com/zorilla-grid/zorilla/launcher/runs"
@@ -56,7 +57,7 @@ func servePool(c *cli.Context, stdout, stderr *os.File) error {
 		}
 	}
 	pool := &python.Pool{Run: session.Run, Info: session.Info, Events: poolPrinter(c, stderr, info.Name == info.Run),
-		Job: func() (launcher.Job, error) { return poolJob(c, info) }}
+		Job: func(env []string) (launcher.Job, error) { return poolJob(c, info, env) }}
 	return pool.Serve(ctx, os.Stdin, stdout)
 }
 
@@ -69,7 +70,8 @@ func askAsForSweep(c *cli.Context) error {
 	return nil
 }
 
-func poolJob(c *cli.Context, info launcher.Info) (launcher.Job, error) {
+// poolJob returns the job of a pool's workers. Set are the variables that the Python program has set.
+func poolJob(c *cli.Context, info launcher.Info, set []string) (launcher.Job, error) {
 	job, _, err := jobOf(c, nil)
 	if err != nil {
 		return job, err
@@ -80,7 +82,15 @@ func poolJob(c *cli.Context, info launcher.Info) (launcher.Job, error) {
 	if dir, name := filepath.Split(c.String("python")); !info.Remote && job.Packages == nil {
 		job.App, env = name, append(env, "PATH="+dir+string(os.PathListSeparator)+os.Getenv("PATH"))
 	}
+	for _, kv := range set {
+		name, value, _ := strings.Cut(kv, "=")
+		// Libraries set variables to their own files, which other sites do not have there.
+		if !jobscript.OfHost(name) && (!info.Remote || !jobscript.IsSecret(name, value) && !filepath.IsAbs(value)) {
+			env = append(env, kv)
+		}
+	}
 	job.Env = append(env, job.Env...)
+	job.Unsent = unsentVariables(&job, append(os.Environ(), set...))
 	return job, nil
 }
 

@@ -62,9 +62,9 @@ func takeProject(j *launcher.Job, c *command.Command, script *scriptFile, dir st
 	return nil
 }
 
-// unsentVariables returns the variables of this process, as K=V, that a job neither sends nor
+// unsentVariables returns the variables of environ, as K=V, that a job neither sends nor
 // withholds on purpose. It omits those that describe this machine.
-func unsentVariables(j *launcher.Job) []string {
+func unsentVariables(j *launcher.Job, environ []string) []string {
 	settled := j.Env
 	if j.Script != nil {
 		settled = slices.Concat(j.Env, j.Script.Defaults, j.Script.Withheld)
@@ -74,7 +74,7 @@ func unsentVariables(j *launcher.Job) []string {
 		name, _, _ := strings.Cut(kv, "=")
 		isSettled[name] = true
 	}
-	return slices.DeleteFunc(slices.Sorted(slices.Values(os.Environ())), func(kv string) bool {
+	return slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(environ))), func(kv string) bool {
 		name, _, _ := strings.Cut(kv, "=")
 		return isSettled[name] || jobscript.OfHost(name)
 	})

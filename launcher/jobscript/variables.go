@@ -35,7 +35,7 @@ func (s *Script) Choose(read []string, lookup func(string) (string, bool)) (v Va
 		case !ok || ofHost.MatchString(name) || slices.ContainsFunc(v.Set, func(kv string) bool { return strings.HasPrefix(kv, name+"=") }):
 		case s.OnlyExport && !slices.Contains(exported, name):
 			v.Withheld = append(v.Withheld, name)
-		case secretName.MatchString(name) || secretValue.MatchString(value) || len(kv) > room || !utf8.ValidString(value):
+		case IsSecret(name, value) || len(kv) > room || !utf8.ValidString(value):
 			v.NeedFlag, v.Withheld = append(v.NeedFlag, name), append(v.Withheld, name)
 		case slices.Contains(exported, name):
 			v.Set = append(v.Set, kv)
@@ -59,3 +59,8 @@ var (
 // OfHost reports whether an environment variable describes one machine, login or job, so that its
 // value here means nothing at a site.
 func OfHost(name string) bool { return ofHost.MatchString(name) }
+
+// IsSecret reports whether an environment variable looks like a password or a token.
+func IsSecret(name, value string) bool {
+	return secretName.MatchString(name) || secretValue.MatchString(value)
+}

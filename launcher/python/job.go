@@ -5,11 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
 	"net"
 	"os"
-	"path"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -49,9 +47,9 @@ type attempt struct {
 }
 
 // run returns when the workers have ended. When ctx ends they are stopped.
-func (j *job) run(ctx context.Context, workers int) error {
+func (j *job) run(ctx context.Context, workers int, env []string) error {
 	p := j.pool
-	want, err := p.Job()
+	want, err := p.Job(env)
 	root := ""
 	if want.Project != nil {
 		root = want.Project.Root
@@ -61,6 +59,10 @@ func (j *job) run(ctx context.Context, workers int) error {
 	}
 	out := filepath.Join(p.dir, strconv.Itoa(j.number))
 	want.Workers, want.Min, want.Channel = workers, 1, out+".sock"
+	// The files that calls write return over the channel. Without a pattern they would return again
+	// at the end, so the pattern matches only an empty file that each worker creates.
+	want.Outputs = []string{ownDir + "/started"}
+	defer scratch.Remove(out) //nolint:errcheck // it is among the temporary files
 	l, err := agent.ListenUnix(want.Channel)
 	if err != nil {
 		return err
@@ -76,9 +78,6 @@ func (j *job) run(ctx context.Context, workers int) error {
 		}
 	})
 	r := p.Run(context.WithoutCancel(ctx), want, launcher.Options{Out: out, Unlisted: true, Command: command(), Events: j.event}, launcher.Stopper{Graceful: ctx.Done()})
-	if kept := keepFiles(out, "zorilla-"+r.Run); kept != "" {
-		p.Events(runs.Event{Data: runs.Noted{Text: "the files that calls have written are in " + kept}})
-	}
 	switch r.Outcome {
 	case runs.OutcomeOK, runs.OutcomeApp: // Python was told of each worker
 		if j.neverConnected() {
@@ -164,20 +163,4 @@ func (j *job) serve(ctx context.Context, c net.Conn) {
 	case <-ctx.Done():
 	}
 	j.pool.tell("closed", w.number, death)
-}
-
-// keepFiles moves an output directory to where the user finds it, if workers have left more than what
-// they printed, and returns where it is then. Otherwise it removes it.
-func keepFiles(out, to string) string {
-	files, _ := fs.Glob(os.DirFS(out), "worker-*/*")
-	if !slices.ContainsFunc(files, func(file string) bool {
-		name, _, _ := strings.Cut(path.Base(file), ".start-")
-		return name != "stdout" && name != "stderr"
-	}) {
-		to = ""
-	} else if os.Rename(out, to) != nil && os.CopyFS(to, os.DirFS(out)) != nil {
-		return out
-	}
-	scratch.Remove(out) //nolint:errcheck // it is among the temporary files
-	return to
 }

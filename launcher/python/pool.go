@@ -22,7 +22,9 @@ const mostYieldPause = time.Minute
 
 // A Pool serves one Executor.
 type Pool struct {
-	Job    func() (launcher.Job, error) // returns the job of workers, with the files as they are now
+	// Job returns the job of workers, with the files as they are now. Env are the variables, as K=V,
+	// that the Python program has set.
+	Job    func(env []string) (launcher.Job, error)
 	Run    func(context.Context, launcher.Job, launcher.Options, launcher.Stopper) launcher.Result
 	Info   func(context.Context) (launcher.Info, error)
 	Events func(runs.Event) // takes those of all jobs but output, on several goroutines
@@ -44,7 +46,7 @@ func (p *Pool) Serve(ctx context.Context, in io.Reader, out io.Writer) (err erro
 	if p.dir, err = os.MkdirTemp("", "zorilla-pool-"); err != nil {
 		return err
 	}
-	defer os.Remove(p.dir) // unless results had to stay there
+	defer os.Remove(p.dir)
 	p.out, p.stops, p.workers = bufio.NewWriterSize(out, 64<<10), make(map[int]context.CancelFunc), make(map[int]*worker)
 	ctx, cancel := context.WithCancel(ctx)
 	defer p.wg.Wait()
@@ -72,6 +74,7 @@ func (p *Pool) Serve(ctx context.Context, in io.Reader, out io.Writer) (err erro
 type request struct {
 	Do              string
 	Number, Workers int
+	Env             []string
 }
 
 // read takes Python's frames. It never waits for a worker.
@@ -118,12 +121,14 @@ func (p *Pool) do(ctx context.Context, q request) {
 		p.stops[q.Number] = stop
 		p.wg.Go(func() {
 			text := ""
-			if err := (&job{pool: p, number: q.Number}).run(ctx, q.Workers); err != nil && ctx.Err() == nil {
+			if err := (&job{pool: p, number: q.Number}).run(ctx, q.Workers, q.Env); err != nil && ctx.Err() == nil {
 				text = err.Error()
 			}
 			p.tell("ended", q.Number, text)
 			p.do(ctx, request{Do: "stop", Number: q.Number})
 		})
+	case q.Do == "list":
+		p.wg.Go(p.tellFiles)
 	case q.Do == "stop" && p.stops[q.Number] != nil:
 		p.stops[q.Number]()
 		delete(p.stops, q.Number)

@@ -15,7 +15,7 @@ import traceback
 import unittest
 from unittest import mock
 
-from zorilla_grid import BrokenPool, Executor, WorkerDied, _program
+from zorilla_grid import BrokenPool, Executor, WorkerDied, WriteError, _files, _program
 
 LONG = bool(os.environ.get("ZORILLA_LONG"))
 
@@ -104,13 +104,70 @@ class Calls(unittest.TestCase):
         pathlib.Path("model.py").write_text("def value(): return 2\n")
         self.assertEqual(self.call(model.value), 2)
 
+    def test_calls_see_current_files(self):
+        def read(_):
+            return {str(p): p.read_text() for p in pathlib.Path("data").rglob("*.txt")}
+
+        os.makedirs("data/deep")
+        for name, text in ("a", "1"), ("a", "2"), ("deep/b", "3"), ("a", None), ("a", "4"):
+            path = pathlib.Path(f"data/{name}.txt")
+            path.write_text(text) if text else path.unlink()
+            self.assertEqual(list(self.pool.map(read, range(4))), [read(0)] * 4)
+        with mock.patch.object(_files, "MOST_SENT", 0):  # new workers bring it
+            path.write_text("5")
+            self.assertEqual(self.call(read, 0), read(0))
+
+    def test_writes_are_here_with_the_result(self):
+        def write(i):
+            os.makedirs("out", exist_ok=True)
+            pathlib.Path(f"out/{i}").write_text(str(i))
+            with open("out/log", "a") as f:
+                print(i, file=f)
+
+        list(self.pool.map(write, range(20)))
+        self.assertEqual(sorted(map(int, pathlib.Path("out/log").read_text().split())), list(range(20)))
+        self.assertEqual(set(self.pool.map(lambda _: len(os.listdir("out")), range(8))), {21})
+        self.call(os.system, "mv out/1 moved; ln -s moved link; chmod 700 out/2")
+        self.assertEqual((os.path.exists("out/1"), pathlib.Path("link").read_text(), os.stat("out/2").st_mode & 0o777), (False, "1", 0o700))
+
+    def test_writes_that_cannot_be_made_here(self):
+        pathlib.Path(".gitignore").write_text("ignored\n")
+        pathlib.Path("ignored").write_text("mine")
+        self.assertRaisesRegex(WriteError, "did not get", self.call, pathlib.Path("ignored").write_text, "theirs")
+        self.assertEqual([pathlib.Path(name).read_text() for name in ("ignored", "ignored.zorilla-1")], ["mine", "theirs"])
+
+        pathlib.Path("both").write_text("old")
+        self.assertRaisesRegex(WriteError, "same time", self.call, os.system, f"echo theirs >>both; echo mine >>{os.path.abspath('both')}")
+
+        # A worker on this machine shares the file system. One elsewhere would report a file that is not here.
+        self.call(pathlib.Path("absolute").absolute().touch)
+        with mock.patch("zorilla_grid._scheduler.is_lost", lambda path, modified: _files.is_lost(path + "-there", modified)):
+            self.assertRaisesRegex(WriteError, "relative path", self.call, pathlib.Path("absolute").absolute().write_text, "x")
+        self.assertFalse(_files.is_lost("/only-at-the-site/file", 0))
+
 
 class Ends(unittest.TestCase):
     def test_threads_and_files_that_calls_leave(self):
         with Executor(1, quiet=True) as pool:
             pool.submit(lambda: threading.Thread(target=threading.Event().wait).start()).result()
-            pool.submit(pathlib.Path("made").touch).result()
-        self.assertEqual(len(list(pathlib.Path().glob("zorilla-*/worker-0/made"))), 1)
+            gate, done = os.path.abspath("may-write"), os.path.abspath("has-written")
+
+            def write_later():
+                await_file(gate)
+                pathlib.Path("late").touch()
+                pathlib.Path(done).touch()
+
+            pool.submit(lambda: threading.Thread(target=write_later).start()).result()
+            pathlib.Path(gate).touch()
+            await_file(done)
+        self.assertTrue(os.path.exists("late"))
+
+    def test_variables_that_the_program_has_set(self):
+        with mock.patch.dict(os.environ, STEPS="5"), Executor(1, quiet=True) as pool:
+            self.assertEqual(pool.submit(lambda: os.environ["STEPS"]).result(), "5")
+            os.environ["STEPS"] = "6"
+            pool._renew_environment()  # as each Parallel of joblib does
+            self.assertEqual(pool.submit(lambda: os.environ["STEPS"]).result(), "6")
 
     def test_interrupt(self):
         script = """if True:

@@ -13,10 +13,10 @@ with this machine.
 
 import importlib.util
 
-from ._calls import BrokenPool, WorkerDied
+from ._calls import BrokenPool, WorkerDied, WriteError
 from ._executor import Executor
 
-__all__ = ["BrokenPool", "Executor", "WorkerDied"]
+__all__ = ["BrokenPool", "Executor", "WorkerDied", "WriteError"]
 
 if importlib.util.find_spec("joblib"):
     from . import _joblib

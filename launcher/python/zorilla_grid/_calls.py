@@ -16,6 +16,10 @@ class WorkerDied(RuntimeError):
     """The process of a call ended during it. The pool goes on."""
 
 
+class WriteError(OSError):
+    """A call has changed a file, and the change cannot be made on this machine."""
+
+
 class RemoteTraceback(Exception):
     """The cause of an exception from a worker: its traceback there."""
 
@@ -46,7 +50,7 @@ def _pack(value):
 class Call:
     """One call of a function. It is pickled when a worker has room for it."""
 
-    __slots__ = ("future", "values", "keywords", "memo", "packed", "blobs", "losses")
+    __slots__ = ("future", "values", "keywords", "memo", "packed", "blobs", "losses", "version")
 
     def __init__(self, fn, args, kwargs, memo=None):
         """The calls of one map share a memo, so that what they have in common is pickled once."""
@@ -55,6 +59,7 @@ class Call:
         self.memo = memo
         self.packed = self.blobs = None
         self.losses = 0
+        self.version = None  # of the files that it needs; None until they were checked
 
     def start(self):
         """Reports whether the call is to be sent."""

@@ -11,7 +11,7 @@ import threading
 import time
 import weakref
 
-from ._calls import BrokenPool, Call
+from ._calls import BrokenPool, Call, WriteError
 from ._scheduler import FIRST_WORKERS, Scheduler
 
 # Flags of "zorilla run" and "zorilla up" that are keywords here.
@@ -48,6 +48,25 @@ def _flags(options):
             yield from (f"{flag}={one}" for one in (value if isinstance(value, (list, tuple)) else [value]))
 
 
+def _first_environment():
+    """Returns the variables that this process started with; without /proc, those that it has now."""
+    try:
+        with open("/proc/self/environ", "rb") as f:
+            return {os.fsdecode(entry) for entry in f.read().split(b"\0")}
+    except OSError:
+        return {f"{name}={value}" for name, value in os.environ.items()}
+
+
+_FIRST_ENVIRONMENT = _first_environment()
+_OF_NOTEBOOK = ("MPLBACKEND=module:", "JPY_", "PAGER=", "GIT_PAGER=", "CLICOLOR", "FORCE_COLOR=")  # set by its kernel
+
+
+def _set_variables():
+    """Returns the variables, as K=V, that this program has set."""
+    entries = {f"{name}={value}" for name, value in list(os.environ.items())} - _FIRST_ENVIRONMENT
+    return sorted(entry for entry in entries if not entry.startswith(_OF_NOTEBOOK))
+
+
 def _await(future, deadline):
     """Waits in steps. A wait does not see a Ctrl-C that came just before it, and on Windows sees none."""
     while deadline - time.monotonic() > 1:
@@ -68,6 +87,13 @@ class Executor(concurrent.futures.Executor):
 
     A call whose host dies runs again. One that ends its process raises WorkerDied. When a module of the
     project was edited, the next call runs in new processes with the new files.
+
+    A call sees the project's files as they were when it was submitted, or newer. Its changes to files are
+    made here before its result is returned. If that is impossible the call raises WriteError: the file
+    was changed meanwhile, or it was written by an absolute path on another machine.
+
+    Workers get the variables that this program has set in os.environ before it opened the pool. Other
+    sites get secrets and absolute paths only if env names them.
     """
 
     def __init__(self, max_workers=None, *, initializer=None, initargs=(), **options):
@@ -83,7 +109,7 @@ class Executor(concurrent.futures.Executor):
         self._max_workers = max_workers
         self._lock = threading.Lock()
         self._closed = False
-        self._scheduler = Scheduler(flags, max_workers, initializer and cloudpickle.dumps((initializer, initargs)))
+        self._scheduler = Scheduler(flags, max_workers, initializer and cloudpickle.dumps((initializer, initargs)), _set_variables())
         _schedulers.add(self._scheduler)
         weakref.finalize(self, self._scheduler.post, "shutdown", False).atexit = False
 
@@ -109,6 +135,9 @@ class Executor(concurrent.futures.Executor):
             except KeyboardInterrupt:
                 self._abort(None)
                 raise
+            lost, self._scheduler.lost = self._scheduler.lost, []
+            if lost:
+                raise WriteError("\n".join(lost))
 
     def __exit__(self, kind, value, traceback):
         if isinstance(value, KeyboardInterrupt):
@@ -119,13 +148,13 @@ class Executor(concurrent.futures.Executor):
     def _broken(self):
         return self._scheduler.broken
 
-    def _submit(self, calls):
+    def _submit(self, calls, dependent=True):
         with self._lock:
             if self._closed or _exiting:
                 raise RuntimeError("cannot schedule new futures after shutdown")
             if self._broken:
                 raise BrokenPool(self._broken)
-            self._scheduler.post("calls", calls)
+            self._scheduler.post("calls", calls, dependent)
         return [call.future for call in calls]
 
     def _results(self, futures, more, deadline):
@@ -141,6 +170,9 @@ class Executor(concurrent.futures.Executor):
         finally:
             for future in futures:
                 future.cancel()
+
+    def _renew_environment(self):
+        self._scheduler.post("environment", _set_variables())
 
     def _abort(self, futures):
         self._scheduler.post("abort", futures)

@@ -5,6 +5,7 @@ import threading
 import joblib
 from joblib.parallel import AutoBatchingMixin, ParallelBackendBase
 
+from ._calls import Call
 from ._executor import Executor
 
 _pools = {}  # by their options; they stay, so that the next search finds its machines
@@ -26,6 +27,7 @@ class Backend(AutoBatchingMixin, ParallelBackendBase):
         super().__init__(nesting_level=nesting_level)
         self._executor, self._options = executor, options
         self._futures = set()
+        self._first = True  # the next call is the first of a Parallel
 
     def _pool(self):
         with _lock:
@@ -43,8 +45,15 @@ class Backend(AutoBatchingMixin, ParallelBackendBase):
             return max(2, self._pool()._width() + 1 + (n_jobs or -1))  # with 1 joblib would compute here
         return n_jobs
 
+    def start_call(self):
+        self._first = True
+
     def submit(self, func, callback=None):
-        future = self._pool().submit(func)
+        pool, first, self._first = self._pool(), self._first, False
+        if first:
+            pool._renew_environment()  # the pool may be that of an earlier block
+        # The calls of one Parallel do not depend on each other, so their files need not go to the other workers yet.
+        future = pool._submit([Call(func, (), {})], dependent=first)[0]
         self._futures.add(future)
         future.add_done_callback(self._futures.discard)
         if callback:

@@ -7,9 +7,13 @@ It runs as a script, and up to its first message in any Python 3, so that anothe
                                          <--   setup PATH INITIALIZER
     ready TRACEBACK                      -->
                                          <--   call NUMBER VALUES KEYWORDS
+                                         <--   update VERSION ENTRIES
     need NUMBER NAME                     -->
                                          <--   blob, and a frame with its bytes
     print STREAM TEXT                    -->
+    data BYTES, of the next file         -->
+    wrote NAME HOW DETAIL VERSION        -->
+    elsewhere PATH MODIFIED              -->
     back NUMBERS                         -->
     result NUMBER DATA TRACEBACK SECONDS -->
 """
@@ -147,8 +151,9 @@ class Blobs:
 
 
 class Worker:
-    def __init__(self, channel):
-        self._channel = channel
+    def __init__(self, channel, directory):
+        self._channel, self._directory = channel, directory
+        self._updates = collections.deque()
         self._calls, self._arrived = queue.SimpleQueue(), queue.SimpleQueue()
         self._blobs = Blobs()
         self._printers = sys.stdout, sys.stderr = Printer(channel, "stdout"), Printer(channel, "stderr")
@@ -163,6 +168,8 @@ class Worker:
                 name, *call = pickle.loads(self._channel.receive())
                 if name == "blob":
                     self._arrived.put(self._channel.receive())
+                elif name == "update":
+                    self._updates.append(call)
                 else:
                     self._calls.put(call)
         finally:  # out of memory
@@ -223,6 +230,8 @@ class Worker:
         self._channel.send("ready", failure)
         while True:
             call = self._calls.get()
+            while self._updates:
+                self._directory.update(*self._updates.popleft())
             self._began = began = time.monotonic()
             data, failure = self._call(*call)
             if os.getpid() != pid:  # the call has forked, and returned twice
@@ -231,6 +240,7 @@ class Worker:
                 self._began = None
             for printer in self._printers:
                 printer.end_call()
+            self._directory.report(force=self._calls.empty())
             self._channel.send("result", call[0], data, failure, time.monotonic() - began)
 
 
@@ -245,11 +255,15 @@ def main():
     if sys.argv[1:] and sys.argv[1] != "python" + version and shutil.which(sys.argv[1]):
         os.execlp(sys.argv[1], sys.argv[1], "-B", sys.argv[0])
     root, channel = os.environ["ZORILLA_SCRATCH"], Channel()
+    os.makedirs(os.path.join(root, ".zorilla-pool"), exist_ok=True)
+    open(os.path.join(root, ".zorilla-pool", "started"), "w").close()  # the only output file of the job
     channel.send("hello", version, list(itertools.islice(python_files(root), MOST_FILES)))
     _, path, initializer = pickle.loads(channel.receive())
+    from _directory import Directory  # not at the top: it needs the pool's version of Python
+
     own = os.path.dirname(os.path.realpath(__file__))
     sys.path[:] = [os.path.dirname(own)] + [os.path.join(root, p) for p in path] + [p for p in sys.path if p != own]
-    Worker(channel).serve(initializer)
+    Worker(channel, Directory(root, channel.send)).serve(initializer)
 
 
 if __name__ == "__main__":

@@ -1,0 +1,186 @@
+"""The worker's side of keeping its directory and the user's project the same. _files.py is the other side."""
+
+import contextlib
+import importlib
+import os
+import shutil
+import stat
+import sys
+import tempfile
+import time
+
+from _stamps import Stamps, checksum  # a worker imports this module from the directory of its script
+
+CHUNK = 4 << 20  # bytes of a file in one message
+TAIL = 4096  # bytes at the end of a file that must be unchanged if it was only appended to
+SCAN_SHARE = 10  # between short calls, scans take at most one part in so many of the time
+CHANGING_EVENTS = frozenset(
+    "open os.rename os.remove os.rmdir os.mkdir os.link os.symlink os.chmod os.truncate "
+    "os.system os.posix_spawn os.fork subprocess.Popen sqlite3.connect".split()
+)
+
+
+def _inside(directory, path):
+    return path.startswith(os.path.join(directory, ""))
+
+
+def _remove(path):
+    if os.path.isdir(path) and not os.path.islink(path):
+        shutil.rmtree(path)
+    elif os.path.lexists(path):
+        os.remove(path)
+
+
+class Directory:
+    """Sends the pool the changes that calls make to files, and applies those that the pool sends.
+
+    A scan of the directory finds the changes. An audit hook adds how Python opened each file, so that
+    the pool can merge the lines that several workers append, and notices writes outside the directory.
+    """
+
+    def __init__(self, root, send):
+        self._root, self._send = os.path.realpath(root), send
+        self._stamps = Stamps()
+        self._version = 0  # of the last update
+        self._appended = {}  # the checksum of the tail, by the path of a file that was opened for appending
+        self._replaced = set()  # files that were truncated or renamed to since the last scan
+        self._elsewhere = set()  # files outside the directory that were written since the last scan
+        self._dirty = False  # a call may have changed something
+        self._updating = False
+        self._due = 0
+        private = tempfile.gettempdir(), os.environ["ZORILLA_CHANNEL_DIR"], sys.prefix, "/dev", "/proc", "/sys"
+        self._private = [os.path.realpath(directory) for directory in private]
+        for path in self._walk(self._root):
+            self._stamps.changed(path)
+        sys.addaudithook(self._audit)
+
+    def _walk(self, directory):
+        try:
+            entries = list(os.scandir(directory))
+        except OSError:
+            return
+        for entry in entries:
+            if entry.name != "__pycache__" and not entry.name.startswith(".zorilla-"):
+                yield entry.path
+                if entry.is_dir(follow_symlinks=False):
+                    yield from self._walk(entry.path)
+
+    def _audit(self, event, args):
+        if event not in CHANGING_EVENTS or self._updating:
+            return
+        if event == "open":
+            if args[2] & (os.O_WRONLY | os.O_RDWR):
+                self._opened(args[0], args[2])
+        elif event == "os.rename":
+            self._opened(args[1], os.O_TRUNC)
+        else:
+            self._dirty = True
+
+    def _opened(self, path, flags):
+        if isinstance(path, int):
+            return
+        try:
+            path = os.path.realpath(os.fsdecode(path))
+        except (OSError, ValueError):  # the call gets the error of its own operation
+            return
+        self._dirty = True
+        if not _inside(self._root, path):
+            self._elsewhere.add(path)
+        elif flags & os.O_APPEND and not flags & os.O_TRUNC:
+            if path not in self._appended:
+                self._appended[path] = self._tail(path)
+        else:
+            self._appended.pop(path, None)
+            if flags & os.O_TRUNC:
+                self._replaced.add(path)
+
+    def _tail(self, path):
+        size = self._stamps.get(path)[1]
+        return checksum(path, max(0, size - TAIL), min(size, TAIL)) if size else 0
+
+    def report(self, force):
+        """Sends the changes since the last report. Unless forced, it may leave them to a later one."""
+        began = time.monotonic()
+        if not force and not self._dirty and began < self._due:
+            return
+        self._dirty = False
+        replaced, self._replaced = self._replaced, set()
+        found = list(self._walk(self._root))
+        for path in sorted(self._stamps.paths() - set(found), reverse=True):
+            if not os.path.lexists(path) and self._stamps.changed(path):
+                self._wrote(path, "removed")
+        for path in found:
+            start = None  # of the appended part
+            if path in self._appended and path not in replaced and self._appended[path] == self._tail(path):
+                start = self._stamps.get(path)[1]
+            if self._stamps.changed(path):
+                self._report_file(path, start, path in replaced)
+        while self._elsewhere:
+            self._report_elsewhere(self._elsewhere.pop())
+        self._due = began + SCAN_SHARE * (time.monotonic() - began)
+
+    def _wrote(self, path, how, detail=None):
+        self._send("wrote", os.path.relpath(path, self._root), how, detail, self._version)
+
+    def _report_file(self, path, start, replaced):
+        mode, size = self._stamps.get(path)
+        try:
+            if not mode:
+                self._wrote(path, "removed")
+            elif stat.S_ISDIR(mode):
+                self._wrote(path, "directory")
+            elif stat.S_ISLNK(mode):
+                target = os.readlink(path)
+                self._wrote(path, "link", os.path.relpath(target, os.path.dirname(path)) if _inside(self._root, target) else target)
+            elif stat.S_ISREG(mode):
+                with open(path, "rb") as f:
+                    f.seek(start or 0)
+                    while data := f.read(min(CHUNK, size - f.tell())):
+                        self._send("data", data)
+                how = "appended" if start is not None else "replaced" if replaced else "changed"
+                self._wrote(path, how, stat.S_IMODE(mode))
+        except FileNotFoundError:  # a thread of the call has removed it; the next scan finds that
+            pass
+        except OSError as e:
+            self._wrote(path, "unreadable", e.strerror)
+        if path in self._appended:
+            self._appended[path] = self._tail(path)
+
+    def _report_elsewhere(self, path):
+        """Reports a file outside the directory, unless it is temporary or a cache."""
+        is_cache = path.startswith(os.path.join(os.path.realpath(os.path.expanduser("~")), ".")) or "/__pycache__/" in path
+        if not is_cache and not any(_inside(directory, path) for directory in self._private):
+            with contextlib.suppress(OSError):
+                info = os.stat(path)
+                if stat.S_ISREG(info.st_mode):
+                    self._send("elsewhere", path, info.st_mtime_ns)
+
+    def update(self, version, entries):
+        """Applies changes from the pool. An entry is a name, a mode and the content; mode 0 means removed."""
+        self.report(force=True)
+        self._updating = True
+        try:
+            for name, mode, data in entries:
+                self._apply(os.path.join(self._root, name), mode, data)
+        finally:
+            self._updating = False
+        self._version = version
+        importlib.invalidate_caches()
+
+    def _apply(self, path, mode, data):
+        if not mode and path in self._appended:  # a call may still have it open, as a log
+            return
+        if stat.S_IFMT(mode) != stat.S_IFMT(self._stamps.get(path)[0]) or not os.access(path, os.W_OK):
+            below = [path, *self._walk(path)] if not os.path.islink(path) else [path]
+            _remove(path)
+            for gone in below:
+                self._stamps.changed(gone)
+        if mode:
+            os.makedirs(path if stat.S_ISDIR(mode) else os.path.dirname(path), exist_ok=True)
+        if stat.S_ISREG(mode):
+            with open(path, "wb") as f:  # in place, for a call may still have it open
+                f.write(data)
+            os.chmod(path, stat.S_IMODE(mode))
+        self._stamps.changed(path)
+        if path in self._appended:
+            self._appended[path] = self._tail(path)

@@ -1,0 +1,222 @@
+"""The pool's side of keeping the user's project and the workers' directories the same. _directory.py is the other side."""
+
+import base64
+import itertools
+import os
+import posixpath
+import shutil
+import stat
+import tempfile
+import time
+
+from ._stamps import COARSE_RESOLUTION, RESOLUTION, Stamps
+
+MOST_SENT = 64 << 20  # bytes of one update; for more, new workers are started, which share the transfer
+MOST_IN_MEMORY = 16 << 20  # bytes of a file that arrives from a worker
+
+
+def _names(directory):
+    try:
+        return set(os.listdir(directory)) - {"__pycache__"}
+    except OSError:
+        return set()
+
+
+def _has_content(path, content):
+    content.seek(0)
+    with open(path, "rb") as f:
+        while data := content.read(1 << 20):
+            if f.read(len(data)) != data:
+                return False
+        return not f.read(1)
+
+
+def new_content():
+    """Returns a buffer for a file that arrives from a worker."""
+    return tempfile.SpooledTemporaryFile(MOST_IN_MEMORY)
+
+
+class Conflict(Exception):
+    """A worker's change cannot be made here. The message says why."""
+
+
+class Files:
+    """The files that workers have, and a log of their changes.
+
+    A name is a path in a worker's directory. Each change has a version, which counts from 1. A worker
+    that has a version has all changes up to that one.
+    """
+
+    def __init__(self):
+        self.version = 0  # of the newest change
+        self.edited = 0  # the version of the newest change that no call has made
+        self.listed = False  # the zorilla process has listed the files at least once
+        self._paths = {}  # the local path of each name; None for a directory that has no place here
+        self._sent = set()  # the names that new workers get; calls may have written others
+        self._read_only = set()  # the names of which the workers of a host share one copy
+        self._directories = {}  # the entries of each directory by its path; None if they are not certain
+        self._stamps = Stamps()
+        self._changes = {}  # the version of a name's last change and the worker that has it, oldest first
+        self._created = False  # calls have created files, of which it is not known yet if they are sent
+        self._asked = 0  # when the list was asked for
+
+    def _log(self, name, worker=None, by_call=False):
+        self.version += 1
+        self._changes.pop(name, None)
+        self._changes[name] = self.version, worker
+        if not by_call:
+            self.edited = self.version
+
+    def check(self, with_created):
+        """Looks for changes, and reports whether the files have to be listed again.
+
+        With with_created, files that calls have created count too.
+        """
+        self._asked = time.time_ns()
+        stale = not self.listed or with_created and self._created
+        for name, path in self._paths.items():
+            if path and self._stamps.changed(path):
+                self._log(name)
+                stale |= name.endswith((".gitignore", ".zorillaignore")) or stat.S_ISLNK(self._stamps.get(path)[0])
+        for path, old in self._directories.items():
+            self._directories[path] = _names(path)
+            stale |= self._directories[path] != old
+        self._created &= not stale
+        return stale
+
+    def set_list(self, encoded):
+        """Takes the list of the zorilla process. See the Go function listFiles for its format."""
+        fields = [os.fsdecode(field) for field in base64.b64decode(encoded).split(b"\0")]
+        before, self._sent = self._sent, set()
+        for kind, name, path in zip(fields[0::3], fields[1::3], fields[2::3]):
+            self._sent.add(name)
+            self._paths[name] = path or None
+            if kind == "r":
+                self._read_only.add(name)
+            if path and name not in before:
+                self._add(name, path)
+        for name in before - self._sent:
+            self._log(name)
+        self.listed = True
+
+    def _add(self, name, path):
+        changed = self._stamps.changed(path)
+        if self.listed and not changed and name in self._changes:
+            self._log(name, self._changes[name][1], by_call=True)
+        elif self.listed:
+            self._log(name)
+        if stat.S_ISDIR(self._stamps.get(path)[0]) and path not in self._directories:
+            names = _names(path)
+            try:
+                modified = os.stat(path).st_mtime_ns
+            except OSError:
+                modified = self._asked
+            resolution = RESOLUTION if modified % 1_000_000_000 else COARSE_RESOLUTION
+            self._directories[path] = names if modified < self._asked - resolution else None  # else the list may lack an entry
+
+    def update(self, worker, version):
+        """Returns the entries for Directory.update of a worker that has a version, or None if it has to be replaced."""
+        newer = itertools.takewhile(lambda name: self._changes[name][0] > version, reversed(self._changes))
+        entries, room = [], MOST_SENT
+        for name in sorted(name for name in newer if self._changes[name][1] != worker):
+            path = self._paths[name]
+            mode, size = self._stamps.get(path) if path else (stat.S_IFDIR, 0)
+            if name not in self._sent and not stat.S_ISDIR(mode):
+                mode = size = 0
+            room -= size
+            if room < 0 or stat.S_ISLNK(mode) or name in self._read_only:
+                return None
+            data = None
+            if stat.S_ISREG(mode):
+                try:
+                    with open(path, "rb") as f:
+                        data = f.read()
+                except OSError:
+                    mode = 0
+            entries.append((name, mode, data))
+        return entries
+
+    def _path(self, name):
+        """Returns the local path of a name."""
+        directory = name
+        while directory and directory not in self._paths:
+            directory = posixpath.dirname(directory)
+        rest = name[len(directory) :].lstrip("/").split("/")
+        if not self._paths.get(directory) or ".." in rest or name.startswith("/"):
+            raise Conflict("it is outside the project")
+        return os.path.normpath(os.path.join(self._paths[directory], *rest))
+
+    def write(self, worker, name, how, detail, version, content):
+        """Makes a change here that a worker has reported. Raises Conflict or OSError if that is impossible."""
+        if how == "unreadable":
+            raise Conflict(detail)
+        path = self._path(name)
+        known = name in self._paths
+        if known and self._stamps.changed(path):
+            self._log(name)
+        last, holder = self._changes.get(name, (0, None))
+        exists = os.path.lexists(path)
+        # Had the worker the file as it is here when the call changed it?
+        current = holder == worker or last <= version and (name in self._sent or not exists)
+        if how == "directory":
+            os.makedirs(path, exist_ok=True)
+        elif how == "appended":
+            self._copy(content, path, "ab")
+        elif how == "removed" and not exists:
+            pass
+        elif how == "removed" and os.path.isdir(path) and not os.path.islink(path):
+            os.rmdir(path)
+        elif how == "link" and os.path.islink(path) and os.readlink(path) == detail:
+            pass
+        elif how in ("changed", "replaced") and os.path.isfile(path) and _has_content(path, content):
+            os.chmod(path, detail)
+        elif exists and not known:
+            self._refuse(content, path, how, "a file of that name is here, which the call did not get")
+        elif exists and not current and how != "replaced":
+            self._refuse(content, path, how, "it was changed here or by another call at the same time")
+        else:
+            if exists and (how in ("removed", "link") or os.path.islink(path) or not os.access(path, os.W_OK)):
+                os.remove(path)
+            if how == "link":
+                os.symlink(detail, path)
+            elif how != "removed":
+                self._copy(content, path, "wb")
+                os.chmod(path, detail)
+        self._paths[name] = path
+        self._stamps.changed(path)
+        self._log(name, worker if current else None, by_call=True)
+        self._created |= name not in self._sent
+        siblings = self._directories.get(os.path.dirname(path))
+        if siblings is not None:
+            (siblings.discard if how == "removed" else siblings.add)(os.path.basename(path))
+
+    @staticmethod
+    def _copy(content, path, mode):
+        os.makedirs(os.path.dirname(path), exist_ok=True)
+        content.seek(0)
+        with open(path, mode) as f:
+            shutil.copyfileobj(content, f)
+
+    def _refuse(self, content, path, how, why):
+        """Saves the worker's version of a file next to the one here, and raises Conflict."""
+        if how in ("changed", "replaced"):
+            beside = next(p for n in itertools.count(1) if not os.path.lexists(p := f"{path}.zorilla-{n}"))
+            self._copy(content, beside, "xb")
+            why += f"; the call's version is {beside}"
+        raise Conflict(why)
+
+
+def is_lost(path, modified):
+    """Reports whether a file that a call wrote by an absolute path was meant for this machine, but is not here.
+
+    It is here if the worker shares this file system. It was not meant for it if it could not have been written here.
+    """
+    directory = os.path.dirname(path)
+    _names(directory)  # an NFS client then notices new files
+    try:
+        with open(path, "rb") as f:
+            return os.fstat(f.fileno()).st_mtime_ns < modified
+    except OSError:
+        while not os.path.exists(directory) and directory != os.path.dirname(directory):
+            directory = os.path.dirname(directory)
+        return directory != os.path.dirname(directory) and os.access(directory, os.W_OK)
