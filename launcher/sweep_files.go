@@ -72,12 +72,12 @@ func (s *sweepRun) own(value string) (word, at string) {
 	return s.shared[value], ""
 }
 
-// inputsOf returns the inputs that put a task's own file, and its index files, below a directory.
+// inputsOf returns the inputs that put a task's own file, and its companions, below a directory.
 func (s *sweepRun) inputsOf(f ownFile, dir string) []staging.Input {
 	list := []staging.Input{{Src: f.src, Dst: path.Join(dir, f.at)}}
 	if p := s.j.job.Project; p != nil {
 		for _, name := range p.Companions(f.at) {
-			list = append(list, staging.Input{Src: filepath.Join(filepath.Dir(f.src), name), Dst: path.Join(dir, path.Dir(f.at), name)})
+			list = append(list, staging.Input{Src: filepath.Join(f.src, "..", name), Dst: path.Join(dir, path.Dir(f.at), name)})
 		}
 	}
 	return list

@@ -2,12 +2,15 @@ package project
 
 import (
 	"fmt"
+	"io/fs"
 	"maps"
 	"os"
 	"path"
+	"path/filepath"
 	"slices"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/launcher/words"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -35,9 +38,10 @@ func (p *Project) Apart(value string) (word, at string) {
 	return mark(at), at
 }
 
-// Companions returns the names of the index files and the like that a task needs in the directory of
-// its own file, whose path is a result of [Project.Apart]. It omits those that every task gets
-// anyway. It may be called concurrently after [Project.Scan].
+// Companions returns the files that a task needs besides its own, whose path is a result of
+// [Project.Apart]. These are index files that not every task gets anyway, and the links that lead out
+// of a task's own directory, which are sent as copies. Their paths have slashes and are relative to
+// the parent of the task's own file. It may be called concurrently after [Project.Scan].
 func (p *Project) Companions(at string) []string { return p.beside[at] }
 
 // Shared reports whether a file that was given to [Project.Apart] is sent to every task nevertheless,
@@ -92,7 +96,18 @@ func (p *Project) commonAbove(at string) string {
 // findCompanions computes the results of [Project.Companions] after the walk.
 func (p *Project) findCompanions() {
 	p.beside = make(map[string][]string)
+	var broken []string
 	for at, file := range p.apart {
+		if p.shared[at] {
+			continue
+		}
+		copied, others := p.linksOutOf(file)
+		for _, name := range copied {
+			p.beside[at] = append(p.beside[at], path.Join(path.Base(at), name))
+		}
+		for _, name := range others {
+			broken = append(broken, Shown(p.typedIn, filepath.Join(file, name)))
+		}
 		for _, other := range p.companions(file) {
 			to := p.at(other)
 			if !p.sent(other) && p.apart[to] == "" {
@@ -100,4 +115,34 @@ func (p *Project) findCompanions() {
 			}
 		}
 	}
+	if n := len(broken); n > 0 {
+		p.notes = append(p.notes, fmt.Sprintf("%d %s in the directories of --each, such as %s, will work only at sites that have the target at the same path",
+			n, words.Plural(n, "link"), slices.Min(broken)))
+	}
+}
+
+// linksOutOf returns the links below a directory that lead out of it, relative to it. The targets of
+// the first list are files that may be sent.
+func (p *Project) linksOutOf(dir string) (files, others []string) {
+	info, err := os.Stat(dir)
+	if err != nil || !info.IsDir() {
+		return nil, nil
+	}
+	dir = Real(dir)
+	filepath.WalkDir(dir, func(file string, d fs.DirEntry, err error) error { //nolint:errcheck // the task reports unreadable files
+		if err != nil || d.Type()&fs.ModeSymlink == 0 {
+			return nil
+		}
+		target := Real(file)
+		info, err := os.Stat(target)
+		switch {
+		case err != nil || in(dir, target):
+		case info.Mode().IsRegular() && !isSystem(target) && !p.isClosed(target):
+			files = append(files, slashed(dir, file))
+		default:
+			others = append(others, slashed(dir, file))
+		}
+		return nil
+	})
+	return files, others
 }

@@ -165,6 +165,7 @@ func TestLeft(t *testing.T) {
 		{"not mentioned", "p", "p/.gitignore=n p/n", "left out: n; --input n takes it"},
 		{"many in a directory", "p", "p/.gitignore=d/* p/d/1 p/d/2 p/d/3 p/d/4", "left out: d; --input d takes it"},
 		{"byproducts", "p", "p/.gitignore=*.o\nempty p/a.o p/empty/ p/__pycache__/x p/.netrc", ""},
+		{"above the project", "p", "params p/main.py=open('../params')", "warning: main.py mentions ../params, which is outside the project and which workers do not find there; pass the path as an argument"},
 		{"on purpose", "p", "p/.zorillaignore=.env p/.env", ""},
 		{"home directory", "home", "home/a.conf home/params home/main.py=open('params')", "warning: left out: params; --input params takes it"},
 	} {

@@ -83,7 +83,11 @@ func (p *Project) Left() (line string, likely bool) {
 	if n := len(p.unread); n > 0 {
 		parts = append(parts, fmt.Sprintf("%d %s cannot be read, such as %s", n, words.Plural(n, "file"), p.shown(p.unread[0])))
 	}
-	return strings.Join(append(parts, p.notes...), "; "), likely || len(p.notes) > 0
+	warnings := slices.Clip(p.notes)
+	if text := p.mentionedOutside(); text != "" {
+		warnings = append(warnings, text)
+	}
+	return strings.Join(append(parts, warnings...), "; "), likely || len(warnings) > 0
 }
 
 // shellWord quotes a name for a shell if it needs that and has no quotes yet.

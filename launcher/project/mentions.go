@@ -2,10 +2,12 @@ package project
 
 import (
 	"bytes"
+	"fmt"
 	"io"
 	"iter"
 	"os"
 	"path"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -131,4 +133,34 @@ func (p *Project) Variables(names []string) []string {
 		}
 	}
 	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !found[name] })
+}
+
+// upwardPath matches a relative path that begins above the current directory.
+var upwardPath = lazyregexp.New(`(?:^|[^\w./])(\.\./[\w./-]*\w)`)
+
+// mentionedOutside returns a note about the first file above Root that the program mentions, or "".
+// Only the paths in the command are rewritten, so such a path leads nowhere at a worker.
+func (p *Project) mentionedOutside() string {
+	for _, source := range p.sources {
+		at := p.at(source)
+		if at != p.App && !p.named[at] {
+			break
+		}
+		info, err := os.Stat(source)
+		if err != nil || info.Size() > maxSourceBytes {
+			continue
+		}
+		text, _ := os.ReadFile(source) // an unreadable program is reported when it is sent
+		if !bytes.Contains(text, []byte("../")) {
+			continue
+		}
+		for _, m := range upwardPath.FindAllStringSubmatch(string(text), 100) {
+			file := filepath.Join(p.start, m[1])
+			if !in(p.Root, file) && exists(file) {
+				return fmt.Sprintf("%s mentions %s, which is outside the project and which workers do not find there; pass the path as an argument",
+					Shown(p.typedIn, source), m[1])
+			}
+		}
+	}
+	return ""
 }

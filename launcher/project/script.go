@@ -20,8 +20,16 @@ func (p *Project) Script(reads, writes []string) {
 		files = append(files, found...)
 		if len(found) == 0 {
 			writes = append(writes, pattern)
-		} else if !strings.Contains(pattern, "*") { // a * may stand for the value of a task
-			exact[found[0]] = true
+		}
+		file := filepath.Join(p.start, pattern)
+		// A * may stand for the value of a task, and a plain word that names nothing is no prefix.
+		if strings.Contains(pattern, "*") || len(found) == 0 && (!strings.Contains(pattern, "/") || isSystem(file)) {
+			continue
+		}
+		exact[file] = true
+		for _, other := range p.companions(file) {
+			files = append(files, other)
+			exact[other] = true
 		}
 	}
 	for _, pattern := range writes {
