@@ -152,6 +152,7 @@ func PutRest(run runs.RunInfo, tell func(inplace.Line)) (bool, error) {
 		if err := dir.Close(); err != nil || len(dir.Missing()) > 0 {
 			return false, err
 		}
+		tidyFinished(out)
 	} else if !errors.Is(err, ErrNoSweep) {
 		return false, err
 	}

@@ -3,6 +3,7 @@ package launcher
 import (
 	"context"
 	"errors"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -20,6 +21,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/replica"
+	"github.com/zorilla-grid/zorilla/pilot/scratch"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/glob"
 	"github.com/zorilla-grid/zorilla/staging/watch"
@@ -203,4 +205,11 @@ func (j *jobRun) endFollowing() {
 	if j.session.OneJob && j.session.Replicas != nil {
 		j.session.Replicas.Store.Close() // what cannot be removed goes with the run's directory
 	}
+}
+
+// tidyFinished removes the checkpoints and temporary directories that a killed launcher has left
+// in the output directory of a sweep whose tasks are all done.
+func tidyFinished(out *runs.Out) {
+	scratch.Remove(filepath.Join(out.Path, checkpoints.DirName)) //nolint:errcheck // it only takes room
+	live.Tidy(out.Root, func(string) bool { return true })       //nolint:errcheck // likewise
 }

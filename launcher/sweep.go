@@ -100,6 +100,9 @@ func (s *sweepRun) open() (err error) {
 		return err
 	}
 	s.before, s.run = s.dir.Count(tasks.Done), s.dir.Missing()
+	if len(s.run) == 0 && s.j.job.Again != "" {
+		tidyFinished(s.j.out)
+	}
 	if len(s.run) == 0 && s.j.job.Resume {
 		return fmt.Errorf("the results of all %d tasks are here; \"zorilla gc %s\" cleans the sites", s.tasks.Count(), s.j.session.ID)
 	}

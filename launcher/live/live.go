@@ -217,7 +217,7 @@ func Tidy(out *os.Root, done func(dir string) bool) error {
 	entries, err := fs.ReadDir(out.FS(), ".")
 	for _, e := range entries {
 		dir, isEarlier := strings.CutSuffix(e.Name(), earlierSuffix)
-		if isEarlier && done(dir) || strings.HasPrefix(e.Name(), partPrefix) {
+		if isEarlier && strings.HasPrefix(dir, "task-") && done(dir) || strings.HasPrefix(e.Name(), partPrefix) {
 			err = errors.Join(err, scratch.Remove(filepath.Join(out.Name(), e.Name())))
 		}
 	}

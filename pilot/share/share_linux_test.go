@@ -156,3 +156,26 @@ func TestWhoConnects(t *testing.T) {
 		cmd.Wait()
 	}
 }
+
+// After a take-over, connections go to the new launcher.
+func TestMove(t *testing.T) {
+	h, other := newHome(t)
+	other.Close()
+	h.listens.Store(true)
+	successor, job := wire.NodeID{7}, wire.JobID{1}
+	ports := &Ports{Open: func(ctx context.Context, home wire.NodeID) (net.Conn, error) {
+		if home == successor {
+			return h.pilot("b").Open(ctx, home)
+		}
+		return h.pilot("a").Open(ctx, home)
+	}}
+	if err := ports.Add(t.Context(), job, &h.share); err != nil {
+		t.Fatal(err)
+	}
+	defer ports.Drop(job)
+	await(t, func() bool { return h.greeting() == "a" })
+	ports.Move(job, successor)
+	if got := h.greeting(); got != "b" {
+		t.Errorf("the connection went to %q, want b", got)
+	}
+}
