@@ -36,7 +36,7 @@ type receivedBundle struct {
 	set     home.ResultSet
 	part    string // its directory; empty if there is none
 	fetched staging.Gathered
-	said    map[uint32]said // by the index of the task; nil until all files are here
+	said    map[uint32]said // by the index of the task
 	placed  []string        // its files and directories in the output directory
 
 	away       *runs.Away // where it is parked instead; nil if it is here
@@ -115,29 +115,22 @@ func (s *sweepRun) fetch(ctx context.Context, b *receivedBundle, request staging
 			return staging.AtHome(err)
 		}
 	}
-	if b.said == nil {
-		root, err := os.OpenRoot(b.part)
-		if err != nil {
-			return staging.AtHome(err)
-		}
-		defer root.Close()
-		request.Wanted = s.wanted()
-		request.Place = s.placeOf
-		files, err := b.fetched.Fetch(ctx, request, root)
-		if err != nil {
-			return err
-		}
-		s.j.sink.WarnSkipped(files, func(name string) string {
-			return strings.TrimPrefix(s.placeOf(name), s.j.out.Path+string(filepath.Separator))
-		})
-		if b.said, err = readOutputs(b); err != nil {
-			return err
-		}
+	root, err := os.OpenRoot(b.part)
+	if err != nil {
+		return staging.AtHome(err)
 	}
-	if s.packs() {
-		return nil
+	defer root.Close()
+	request.Wanted = s.wanted()
+	request.Place = s.placeOf
+	files, err := b.fetched.Fetch(ctx, request, root)
+	if err != nil {
+		return err
 	}
-	return atHome(unpackOutputs(b, s.j.job.Umask))
+	s.j.sink.WarnSkipped(files, func(name string) string {
+		return strings.TrimPrefix(s.placeOf(name), s.j.out.Path+string(filepath.Separator))
+	})
+	b.said, err = readOutputs(b)
+	return err
 }
 
 // packs reports whether short outputs stay in one file in the output directory.
@@ -216,26 +209,26 @@ func readPack(path string, all map[uint32]said) error {
 	return nil
 }
 
-// unpackOutputs writes the packed outputs to the directories of their tasks. After an error,
-// another call writes the rest.
-func unpackOutputs(b *receivedBundle, umask disk.Umask) error {
-	for index, one := range b.said {
-		if one.Attempt == 0 {
-			continue // the task was not started, or its output was lost
-		}
-		dir := b.taskDir(index)
-		if !one.hasDir {
-			if err := umask.Mkdir(disk.Paths{}, dir, 0o777); err != nil {
-				return err
-			}
-			one.hasDir = true
-			b.said[index] = one
-		}
-		if err := errors.Join(createOutput(dir+"/stdout", one.Stdout, umask), createOutput(dir+"/stderr", one.Stderr, umask)); err != nil {
-			return err
-		}
+// placeTask gives a task its directory in the output directory, and reports whether it has one.
+// After an error it may be called again.
+func (s *sweepRun) placeTask(b *receivedBundle, t wire.TaskNumber) (bool, error) {
+	one, dir, umask := b.said[t.Index], b.taskDir(t.Index), s.j.job.Umask
+	if s.packs() || one.Attempt == 0 { // the bundle has no packed outputs of a task that was not started
+		return one.hasDir, s.dir.Place(int(t.Index), dir)
 	}
-	return nil
+	// Most short tasks have neither files nor older results. Their directory is made in its
+	// place, which saves a rename. It counts only when the task's row is in the table.
+	final := filepath.Join(s.j.out.Path, tasks.Name(int(t.Number)))
+	if !one.hasDir && umask.Mkdir(disk.Paths{}, final, 0o777) == nil {
+		dir = final
+	} else if err := umask.MkdirAll(disk.Paths{}, dir, 0o777); err != nil {
+		return false, err
+	}
+	err := errors.Join(createOutput(dir+"/stdout", one.Stdout, umask), createOutput(dir+"/stderr", one.Stderr, umask))
+	if err == nil && dir != final {
+		err = s.dir.Place(int(t.Index), dir)
+	}
+	return true, err
 }
 
 // createOutput writes an output to a new file. If the file exists, the output was too long to be
@@ -300,11 +293,12 @@ func (s *sweepRun) place(e core.TasksDone) *receivedBundle {
 		for ; len(rest) > 0; rest = rest[1:] {
 			t := rest[0]
 			s.j.home.Live.Clear(t.Index) //nolint:errcheck // the whole directory is replaced
-			if err := s.dir.Place(int(t.Index), b.taskDir(t.Index)); err != nil {
+			hasDir, err := s.placeTask(b, t)
+			if err != nil {
 				return 0, staging.AtHome(err)
 			}
 			s.j.home.Live.Placed(t.Index)
-			if b.said[t.Index].hasDir {
+			if hasDir {
 				b.placed = append(b.placed, tasks.Name(int(t.Number)))
 			}
 		}

@@ -108,9 +108,9 @@ func TestWorkspaceReset(t *testing.T) {
 			if out, err := cmd.CombinedOutput(); err != nil || len(out) > 0 {
 				t.Fatalf("%v: %s", err, out)
 			}
-			unmatched, err := w.Reset(t.Context(), to)
-			if err != nil || !slices.Equal(unmatched, c.unmatched) {
-				t.Errorf("unmatched globs %q, want %q: %v", unmatched, c.unmatched, err)
+			taken, err := w.Reset(t.Context(), to)
+			if err != nil || !slices.Equal(taken.Unmatched, c.unmatched) {
+				t.Errorf("unmatched globs %q, want %q: %v", taken.Unmatched, c.unmatched, err)
 			}
 			if d := cmp.Diff(original, listing(t, dir)); d != "" {
 				t.Errorf("the next program finds (-want +got):\n%s", d)
@@ -118,13 +118,16 @@ func TestWorkspaceReset(t *testing.T) {
 			if info, err := os.Stat(dir); err != nil || info.Mode()&0o700 != 0o700 {
 				t.Errorf("the next program's directory is %v, %v", info, err)
 			}
+			if entries, _ := os.ReadDir(to); taken.Any != (len(entries) > 1) {
+				t.Errorf("Any is %t, and the other directory has %v", taken.Any, entries)
+			}
 			if c.want == nil {
 				c.want = map[string]string{}
 			}
 			c.want["stdout"] = ""
-			taken := listing(t, to)
-			delete(taken, staging.ChangesName) // see TestChanges
-			if d := cmp.Diff(c.want, taken); d != "" {
+			moved := listing(t, to)
+			delete(moved, staging.ChangesName) // see TestChanges
+			if d := cmp.Diff(c.want, moved); d != "" {
 				t.Errorf("taken away (-want +got):\n%s", d)
 			}
 		})

@@ -119,18 +119,25 @@ func (w *Workspace) path(name string) string { return filepath.Join(w.dir, filep
 // but stdout and stderr at the top are renamed as [Results.Fetch] renames them. Python's __pycache__
 // directories are removed, unless a glob names them.
 //
-// Reset returns the globs that matched nothing. After an error the workspace cannot be used.
-func (w *Workspace) Reset(ctx context.Context, to string) (unmatched []string, err error) {
+// After an error the workspace cannot be used.
+func (w *Workspace) Reset(ctx context.Context, to string) (Taken, error) {
 	r := &reset{Workspace: w, to: to, back: make(map[string]bool), matched: make([]bool, len(w.globs))}
 	if err := r.run(ctx); err != nil {
-		return nil, fmt.Errorf("put %s in order: %w", w.dir, disk.Error(err))
+		return Taken{}, fmt.Errorf("put %s in order: %w", w.dir, disk.Error(err))
 	}
+	taken := Taken{Any: len(r.take)+len(r.made)+len(r.changes.list) > 0}
 	for i, g := range w.globs {
 		if !r.matched[i] {
-			unmatched = append(unmatched, g.Pattern)
+			taken.Unmatched = append(taken.Unmatched, g.Pattern)
 		}
 	}
-	return unmatched, nil
+	return taken, nil
+}
+
+// Taken describes what [Workspace.Reset] has moved.
+type Taken struct {
+	Any       bool     // the other directory has got something
+	Unmatched []string // the globs that matched nothing
 }
 
 // isClean looks whether there is nothing in a workspace that had nothing. That is all that there is to

@@ -79,15 +79,12 @@ func (t *attempt) runTasks(id string) (wire.Result, error) {
 // end puts the slot in order after a task, and tells of the task and what it has left. Err is that of
 // running it; an error that is returned means that the worker cannot go on.
 func (r *taskRunner) end(k task, exit wire.Exit, took time.Duration, err error) error {
-	unmatched, resetErr := r.reset()
+	files, resetErr := r.reset()
 	killed := r.wasKilled()
 	if err = errors.Join(err, resetErr); err == nil && !killed {
 		var what taskResult
-		if what, err = r.outputs.take(k); err == nil {
+		if what, err = r.outputs.take(k, files); err == nil {
 			what.warnings = r.script.Refusals()
-			for _, pattern := range unmatched {
-				what.warnings = append(what.warnings, unmatchedWarning(pattern))
-			}
 			if doubt := r.x.Environment.doubt; doubt != "" {
 				what.warnings = append(what.warnings, doubt)
 			}
@@ -233,14 +230,14 @@ func (r *taskRunner) specOf(k task) (worker.Spec, error) {
 }
 
 // reset puts the slot in order for the next task: what the last one has left in its directory goes
-// to its results. It returns the patterns of --output that matched nothing.
-func (r *taskRunner) reset() (unmatched []string, err error) {
+// to its results.
+func (r *taskRunner) reset() (staging.Taken, error) {
 	if err := r.tmp.clear(); err != nil {
-		return nil, fmt.Errorf("directory for temporary files: %w", err)
+		return staging.Taken{}, fmt.Errorf("directory for temporary files: %w", err)
 	}
 	if r.start.Program.Stdin != "" {
 		if err := r.sandbox.Renew(); err != nil {
-			return nil, err
+			return staging.Taken{}, err
 		}
 	}
 	return r.space.Reset(context.WithoutCancel(r.starting), r.outputs.dir)

@@ -3,12 +3,12 @@ package executor
 import (
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 
 	"github.com/zorilla-grid/zorilla/pilot/scratch"
 	"github.com/zorilla-grid/zorilla/pilot/sweep"
+	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -17,7 +17,7 @@ import (
 type taskOutputs struct {
 	dir            string
 	umask          disk.Umask // of the job
-	listing        *os.File   // dir; nil if it does not exist
+	made           bool       // dir exists
 	stdout, stderr taskStream
 }
 
@@ -75,45 +75,38 @@ func (s *taskStream) finish() ([]byte, error) {
 }
 
 // open makes the directory for the next task, if it does not exist.
-func (o *taskOutputs) open() (err error) {
-	if o.listing != nil {
+func (o *taskOutputs) open() error {
+	if o.made {
 		return nil
 	}
 	const mode = 0o777 // it becomes task-N at the launcher; its parent is private
-	if err := o.umask.Mkdir(disk.Paths{}, o.dir, mode); err != nil {
-		return err
-	}
-	o.listing, err = os.Open(o.dir)
+	err := o.umask.Mkdir(disk.Paths{}, o.dir, mode)
+	o.made = err == nil
 	return err
 }
 
-// take returns the output of a task that has ended. The caller moves the directory of the result away.
-func (o *taskOutputs) take(k task) (taskResult, error) {
+// take returns the output of a task that has ended, whose files are in the directory. The caller
+// moves the directory of the result away.
+func (o *taskOutputs) take(k task, files staging.Taken) (taskResult, error) {
+	var result taskResult
+	if files.Any || o.stdout.file != nil || o.stderr.file != nil {
+		result.dir = o.dir
+		o.made = false
+	}
+	for _, pattern := range files.Unmatched {
+		result.warnings = append(result.warnings, unmatchedWarning(pattern))
+	}
 	stdout, stdoutErr := o.stdout.finish()
 	stderr, stderrErr := o.stderr.finish()
-	if err := errors.Join(stdoutErr, stderrErr); err != nil {
-		return taskResult{}, err
-	}
 	packed := sweep.Output{Index: k.index, Attempt: k.attempt, Stdout: stdout, Stderr: stderr}
-	result := taskResult{packed: packed.Append(nil)}
-	if _, err := o.listing.Seek(0, io.SeekStart); err != nil {
-		return result, err
-	}
-	_, err := o.listing.Readdirnames(1)
-	if errors.Is(err, io.EOF) {
-		return result, nil
-	}
-	result.dir = o.dir
-	o.listing.Close()
-	o.listing = nil
-	return result, err
+	result.packed = packed.Append(nil)
+	return result, errors.Join(stdoutErr, stderrErr)
 }
 
 // discard removes the output of a task, with the directory.
 func (o *taskOutputs) discard() error {
 	o.stdout.finish() //nolint:errcheck // the output is not wanted
 	o.stderr.finish() //nolint:errcheck // as above
-	o.listing.Close() // nil is fine
-	o.listing = nil
+	o.made = false
 	return scratch.Remove(o.dir)
 }
