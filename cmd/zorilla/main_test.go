@@ -68,6 +68,9 @@ func params(t *testing.T, dir string) testscript.Params {
 				return os.Getuid() == 0, nil
 			case "mount": // in a namespace of its own
 				return exec.CommandContext(t.Context(), "unshare", "-rm", "mount", "-t", "tmpfs", "none", os.TempDir()).Run() == nil, nil
+			case "loop": // a file can be mounted as an ext4 file system
+				probe := `truncate -s 8M "$1/disk" && mkfs.ext4 -q "$1/disk" && mount -o loop "$1/disk" "$1" && command -v perl`
+				return os.Getenv("ZORILLA_TESTBED") != "" && exec.CommandContext(t.Context(), "unshare", "-m", "sh", "-c", probe, "sh", t.TempDir()).Run() == nil, nil
 			case "registry": // packages may be fetched
 				return os.Getenv("ZORILLA_TESTBED") == "install", nil
 			}

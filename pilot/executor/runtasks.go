@@ -84,7 +84,7 @@ func (r *taskRunner) end(k task, exit wire.Exit, took time.Duration, err error) 
 	if err = errors.Join(err, resetErr); err == nil && !killed {
 		var what taskResult
 		if what, err = r.outputs.take(k, files); err == nil {
-			what.warnings = r.script.Refusals()
+			what.warnings = append(what.warnings, r.script.Refusals()...)
 			if doubt := r.x.Environment.doubt; doubt != "" {
 				what.warnings = append(what.warnings, doubt)
 			}
