@@ -235,10 +235,11 @@ func (w *world) event(n *node, e core.Event) {
 		case job.Granted:
 			w.checkGranted(j, e.Key)
 			j.granted[e.Key.Rank] = e.Peer.ID
-			if j.sites[e.Key.Rank] != e.Peer.Site { // saved files stay at their site
+			site := w.byID[e.Peer.ID].spot.site.name // the event has none if the overlay has lost the pilot meanwhile
+			if j.sites[e.Key.Rank] != site {         // saved files stay at their site
 				delete(j.saved, e.Key.Rank)
 			}
-			j.sites[e.Key.Rank] = e.Peer.Site
+			j.sites[e.Key.Rank] = site
 			j.grants = append(j.grants, w.k.Now())
 		case job.Done:
 			w.checkDone(j, e.Key)
