@@ -65,7 +65,7 @@ func (p *Project) companions(file string) (list []string) {
 		if err != nil || !info.Mode().IsRegular() || limited && info.Size() > maxCompanion {
 			continue
 		}
-		if !isPrivate(dir, fs.FileInfoToDirEntry(info)) && canRead(other) {
+		if !isPrivate(dir, fs.FileInfoToDirEntry(info)) && !p.hidesClosed(other) && canRead(other) {
 			list = append(list, other)
 		}
 	}

@@ -84,7 +84,7 @@ func TestLinks(t *testing.T) {
 	symlinks(t, "ignored -> raw/a", "hop -> raw/d", "chain -> hop/c", "relative -> ../far/f", "absolute -> "+top+"/far/f", "dir -> ../dir",
 		"../dir/next -> ../far/g", "../dir/back -> ../p/raw/a", "loop -> loop", "dangling -> none",
 		"secret -> .env", "keys -> ../home/.aws", "huge -> ../huge", "system -> /dev/null", "up -> ..")
-	p, _ := begin(t, project.Options{Script: true}, "")
+	p, _ := begin(t, project.Options{Script: true}, "", "sec*") // a wildcard does not name a secret
 	if err := p.Scan(); err != nil {
 		t.Fatal(err)
 	}

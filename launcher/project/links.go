@@ -174,6 +174,12 @@ func (p *Project) isClosed(file string) bool {
 	return false
 }
 
+// hidesClosed reports whether a file is a link to a closed one. A wildcard does not name such a link.
+func (p *Project) hidesClosed(file string) bool {
+	_, err := os.Readlink(file)
+	return err == nil && p.isClosed(Real(file))
+}
+
 // isSendable reports whether an entry of a linked directory is sent: it is readable, it is not
 // private, and it is neither a virtual environment nor a special file.
 func isSendable(file string) bool {

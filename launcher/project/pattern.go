@@ -29,6 +29,9 @@ func (p *Project) pattern(word, file string, portable bool) (to string, ok bool)
 	dir = filepath.Dir(child)
 	for _, name := range found {
 		match, _ := p.route(filepath.Join(dir, filepath.FromSlash(name)))
+		if p.hidesClosed(match) {
+			continue
+		}
 		p.send(match)
 		for _, other := range p.companions(match) {
 			p.send(other)

@@ -44,7 +44,7 @@ func (p *Project) Script(reads, writes []string) {
 	p.raise(root)
 	for _, file := range files {
 		switch {
-		case isShared(file):
+		case isShared(file), !exact[file] && p.hidesClosed(file):
 		case file == p.Root:
 			p.few = false
 		default:
