@@ -125,22 +125,28 @@ func (c *comparison) faultf(format string, args ...any) {
 }
 
 // reported reports whether a message of the class names the path or a directory that contains it.
+// The message may name the copy in the output directory.
 func (c *comparison) reported(cl class, name string) bool {
 	for line := range strings.Lines(c.report) {
 		if !strings.Contains(line, cl.message) {
 			continue
 		}
 		for p := name; p != "."; p = path.Dir(p) {
-			shown, end := strings.Trim(words.Shown(p), `"`), `/?[ ",;:\n]`
-			if i := strings.Index(shown, longName); i >= 0 { // a message may shorten it
-				shown, end = shown[:i+len(longName)/4], ""
-			}
-			if regexp.MustCompile(`([ "]|(task|worker)-\w+/)` + regexp.QuoteMeta(shown) + end).MatchString(line) {
+			if mentions(line, p) || mentions(line, staging.ResultName(p)) {
 				return true
 			}
 		}
 	}
 	return false
+}
+
+// mentions reports whether a line has a whole path, alone or below the directory of a worker or task.
+func mentions(line, name string) bool {
+	shown, end := strings.Trim(words.Shown(name), `"`), `/?[ ",;:\n]`
+	if i := strings.Index(shown, longName); i >= 0 { // a message may shorten it
+		shown, end = shown[:i+len(longName)/4], ""
+	}
+	return regexp.MustCompile(`([ "]|(task|worker)-\w+/)` + regexp.QuoteMeta(shown) + end).MatchString(line)
 }
 
 // check compares the run with want, a direct run without the ignored files in omit.
@@ -159,6 +165,10 @@ func (c *comparison) check(want, complete *result, omit []string) {
 	if want.outcome != complete.outcome || slices.ContainsFunc(union(files, complete.after), differs) {
 		c.classes[ignoredFile.name] = true
 	}
+	if c.mode.script {
+		files[jobStdout] = &entry{mode: 0o666 &^ c.umask, text: want.stdout}
+		files[jobStderr] = &entry{mode: 0o666 &^ c.umask, text: want.stderr}
+	}
 	equal := c.checkFiles(files)
 	c.checkHardLinks(equal, want.after)
 }
@@ -170,21 +180,15 @@ func (c *comparison) checkOutput(want outcome) {
 	if c.mode.dirs[0] == "worker-0" && c.got.stdout != want.stdout {
 		c.faultf("standard output is %s, want %s", excerpt(c.got.stdout), excerpt(want.stdout))
 	}
-	checkFile := func(t tree, name, want string) {
-		got := t[name]
+	checkFile := func(name, want string) {
+		got := c.got.out[name]
 		if got == nil && want != "" || got != nil && got.text != want {
 			c.faultf("%s is %v, want %s", name, got, excerpt(want))
 		}
 	}
 	for _, dir := range c.mode.dirs {
-		checkFile(c.got.out, dir+"/stdout", want.stdout)
-		checkFile(c.got.out, dir+"/stderr", want.stderr)
-	}
-	if c.mode.script {
-		checkFile(c.got.after, jobStdout, want.stdout)
-		checkFile(c.got.after, jobStderr, want.stderr)
-		delete(c.got.after, jobStdout)
-		delete(c.got.after, jobStderr)
+		checkFile(dir+"/stdout", want.stdout)
+		checkFile(dir+"/stderr", want.stderr)
 	}
 }
 

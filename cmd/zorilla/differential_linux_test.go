@@ -84,10 +84,16 @@ func modes(seed uint64) []mode {
 		task.dirs = append(task.dirs, "task-2")
 	}
 	script := mode{name: "job script", args: []string{jobScript}, dirs: worker.dirs, script: true}
-	inSession := []mode{worker, task, script}[seed%3]
-	inSession.name += " in a session"
-	inSession.session = true
-	return []mode{worker, task, script, inSession}
+	if seed%4 != 1 { // this halves the time of a run
+		script = script.inSession()
+	}
+	return []mode{worker, task, script, []mode{worker, worker, task}[seed%3].inSession()}
+}
+
+func (m mode) inSession() mode {
+	m.name += " in a session"
+	m.session = true
+	return m
 }
 
 // A lab is a user with one site, and a session on that site.

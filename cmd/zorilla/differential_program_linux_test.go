@@ -76,7 +76,7 @@ func generate(seed uint64) *program {
 	// A link with ".." comes last. After a rename, a write through it could leave the project.
 	// The dots are hidden, because a job script that names them takes the parent directory along.
 	if g.oneIn(5) {
-		g.try("ln -s %s %s", "$(echo ..)/"+pick(g, "notes.txt", "missing", "data/../notes.txt", "../outside"), quote("data/"+g.baseName()))
+		g.try("ln -s %s %s", `$(printf "\56\56")/`+pick(g, "notes.txt", "missing", "data/../notes.txt", "../outside"), quote("data/"+g.baseName()))
 	}
 	if g.oneIn(3) {
 		g.lines = append(g.lines, pick(g, endings...))
