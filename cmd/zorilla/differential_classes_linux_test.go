@@ -66,6 +66,9 @@ var permitted = []class{
 			return false
 		}
 		mayLose := d.umask | fs.ModeSetgid | fs.ModeSticky
+		if d.want.names > 1 && !d.want.mode.IsDir() { // it shares the limits of its other names
+			mayLose |= 0o077
+		}
 		if d.before != nil {
 			mayLose |= 0o077 &^ d.before.mode
 		}

@@ -338,6 +338,7 @@ type entry struct {
 	mode  fs.FileMode
 	text  string // the content of a regular file, or the target of a link
 	inode uint64
+	names int // the number of hard links
 }
 
 // readTree reads everything below dir. It gives the owner access to entries that deny it.
@@ -353,7 +354,8 @@ func readTree(dir string) (tree, error) {
 		if err != nil {
 			return err
 		}
-		e := &entry{inode: info.Sys().(*syscall.Stat_t).Ino}
+		stat := info.Sys().(*syscall.Stat_t)
+		e := &entry{inode: stat.Ino, names: int(stat.Nlink)}
 		e.mode = cmp.Or(modes[e.inode], info.Mode())
 		modes[e.inode] = e.mode
 		t[file[len(dir)+1:]] = e
