@@ -101,7 +101,7 @@ var house = []struct{ pkg, imports string }{
 	{"pilot/mpi", "overlay/wire pilot/access pilot/agent pilot/roster pilot/rsh pilot/worker"},
 	{"pilot/batchjob/getopt", ""},
 	{"pilot/batchjob", "pilot/samepath pilot/mpi pilot/roster overlay/wire pilot/batchjob/getopt pilot/worker/login"},
-	{"pilot/replica", "overlay/wire overlay/transport staging staging/glob staging/versions staging/watch pilot/worker"},
+	{"pilot/replica", "staging/disk overlay/wire overlay/transport staging staging/glob staging/versions staging/watch pilot/worker"},
 	{"pilot/clock", ""},
 	{"pilot/others", "pilot/clock pilot/worker"},
 	{"pilot/grow", "overlay/wire"},

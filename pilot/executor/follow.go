@@ -8,6 +8,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/replica"
 	"github.com/zorilla-grid/zorilla/pilot/worker"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/watch"
 )
 
@@ -27,6 +28,7 @@ func (t *attempt) follow(rank, attempt uint32) (*replica.Follower, error) {
 		Task:       t.tasks != nil,
 		Resume:     rank < p.ResumeBelow || takenOver,
 		Dir:        t.sandbox.Path(),
+		Umask:      disk.Umask(p.Umask),
 		Live:       p.Live,
 		Checkpoint: p.Checkpoint,
 		Outputs:    p.Outputs,

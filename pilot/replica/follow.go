@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/glob"
 	"github.com/zorilla-grid/zorilla/staging/versions"
 	"github.com/zorilla-grid/zorilla/staging/watch"
@@ -41,6 +42,7 @@ type Program struct {
 	Task       bool // of a sweep
 	Resume     bool // also its first attempt may have a checkpoint
 	Dir        string
+	Umask      disk.Umask
 	Live       []string // globs
 	Checkpoint []string
 	Outputs    []string // globs of its result files; none means all
@@ -79,7 +81,7 @@ type Follower struct {
 func (n *Node) Follow(p Program) (f *Follower, err error) {
 	f = &Follower{Program: p, node: n, stop: func() {}, waiting: make(chan *wire.NewVersion, maxWaiting),
 		changed: make(chan struct{}, 1), deposited: make(map[wire.NodeID]depotUse)}
-	cfg := watch.Config{Dir: p.Dir, Store: n.Store, Processes: p.Processes}
+	cfg := watch.Config{Umask: p.Umask, Dir: p.Dir, Store: n.Store, Processes: p.Processes}
 	if cfg.Globs, err = glob.ParseList(p.Live); len(cfg.Globs) > 0 {
 		f.live, err = watch.NewLive(cfg)
 	}

@@ -334,7 +334,7 @@ func (c *Checkpoints) Restore(ctx context.Context, v *versions.Version, replaceI
 			missing = append(missing, f)
 		}
 	}
-	links, err := WriteFiles(ctx, v, missing, root, disk.NewUmask(0))
+	links, err := WriteFiles(ctx, v, missing, root, c.Umask)
 	if err != nil {
 		return r, err
 	}

@@ -29,6 +29,8 @@ type Config struct {
 	Processes func() []int
 	// Poll does without inotify.
 	Poll bool
+	// Umask is that of the program. Restored files and their directories are created under it.
+	Umask disk.Umask
 }
 
 // tree finds and reads the files that a program has made or changed.
