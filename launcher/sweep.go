@@ -104,7 +104,9 @@ func (s *sweepRun) open() (err error) {
 		tidyFinished(s.j.out)
 	}
 	if len(s.run) == 0 && s.j.job.Resume {
-		return fmt.Errorf("the results of all %d tasks are here; \"zorilla gc %s\" cleans the sites", s.tasks.Count(), s.j.session.ID)
+		// The earlier launcher was killed after the last result. This one cleans the sites and ends the run.
+		s.run = []wire.Range{}
+		return nil
 	}
 	if len(s.run) == 0 {
 		return fmt.Errorf("all %d tasks are done; there is nothing to run again", s.tasks.Count())
@@ -123,7 +125,11 @@ func (s *sweepRun) first(index int) string {
 
 // started says what the user is told at the beginning.
 func (s *sweepRun) started() *runs.SweepStarted {
-	return &runs.SweepStarted{Tasks: s.tasks.Count(), First: s.first(int(s.run[0].First)), Done: s.before, Again: s.j.job.Again, Resumed: s.j.job.Resume}
+	started := &runs.SweepStarted{Tasks: s.tasks.Count(), Done: s.before, Again: s.j.job.Again, Resumed: s.j.job.Resume}
+	if len(s.run) > 0 {
+		started.First = s.first(int(s.run[0].First))
+	}
+	return started
 }
 
 // tablePath is where the arguments of the tasks are on this machine while the job runs.

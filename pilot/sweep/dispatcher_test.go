@@ -123,7 +123,7 @@ func TestSubset(t *testing.T) {
 	if _, ok := w.done[3]; !ok || w.runs != 101 {
 		t.Errorf("%d tasks ran", w.runs)
 	}
-	for _, bad := range []sweep.Spec{{}, {Tasks: 2, Run: []wire.Range{{First: 2, Count: 1}}}, {Tasks: 2, Run: []wire.Range{}}, {Tasks: 1, Retries: -1}} {
+	for _, bad := range []sweep.Spec{{}, {Tasks: 2, Run: []wire.Range{{First: 2, Count: 1}}}, {Tasks: 1, Retries: -1}} {
 		if _, err := sweep.New(job, bad, time.Hour); err == nil {
 			t.Errorf("%+v: taken", bad)
 		}
@@ -370,5 +370,16 @@ func TestGivenUp(t *testing.T) {
 	w.run(time.Hour)
 	if s := w.d.Summary(); s.GivenUp != 10 || s.Failed != 10 || !strings.Contains(w.done[1].Exit.Text, "no room") {
 		t.Errorf("%+v, %+v", s, w.done[1])
+	}
+}
+
+// A launcher that takes over after the last result has no task to run, and only ends the sweep.
+func TestNothingLeftToRun(t *testing.T) {
+	d, err := sweep.New(job, sweep.Spec{Tasks: 2, Run: []wire.Range{}}, time.Hour)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !d.Ended() || d.Wanted(10) != 0 {
+		t.Errorf("ended: %t, workers wanted: %d", d.Ended(), d.Wanted(10))
 	}
 }

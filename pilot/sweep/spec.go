@@ -16,7 +16,7 @@ const RefusalStatus = 3
 // Spec describes a sweep to the primary of its job.
 type Spec struct {
 	Tasks    int          // in the table
-	Run      []wire.Range // those to be run, ascending; nil: all
+	Run      []wire.Range // those to be run, ascending; nil: all; empty: none
 	Inputs   bool         // tasks have files of their own: see [Prepare]
 	Retries  int          // how often a task whose program failed is started again
 	MaxFails int          // failed tasks after which no more are started; 0: never
@@ -43,7 +43,7 @@ func (s *Spec) Validate() error {
 	if s.Retries < 0 || s.Retries > MaxRetries || s.MaxFails < 0 {
 		return fmt.Errorf("sweep with %d retries, at most %d failures", s.Retries, s.MaxFails)
 	}
-	if s.Run == nil {
+	if len(s.Run) == 0 {
 		return nil
 	}
 	if err := wire.CheckRanges(s.Run); err != nil {
