@@ -102,6 +102,7 @@ func (p *putter) prepare(failed map[string]bool) (list []*result, err error) {
 		}
 	}
 	p.linkAnchors(list)
+	shareModes(list)
 	if len(failed) > 0 {
 		if err := p.remember(list, failed); err != nil {
 			return nil, err
@@ -178,6 +179,37 @@ func (p *putter) linkAnchors(list []*result) {
 	}
 }
 
+// shareModes gives results that are hard links to each other one mode: the permissions that all of
+// their names may have. A name that loses a permission by this is reported, see [putter.applyMode].
+func shareModes(list []*result) {
+	names := make(map[disk.FileID][]*result)
+	for _, f := range list {
+		if !f.isFile() || isLink(f.info) {
+			continue
+		}
+		if id, n := disk.HardLinks(f.info); n > 1 {
+			names[id] = append(names[id], f)
+		}
+	}
+	for _, group := range names {
+		// A name that is put beside the user's file takes the mode of the others.
+		placed := slices.DeleteFunc(slices.Clone(group), (*result).conflicts)
+		if len(placed) == 0 {
+			continue
+		}
+		mode := fs.ModePerm
+		for _, f := range placed {
+			mode &= f.mode
+		}
+		for _, f := range group {
+			if f.mode != mode && len(f.modes) == 0 {
+				f.modes = []fs.FileMode{f.mode}
+			}
+			f.mode = mode
+		}
+	}
+}
+
 // putAll applies a list of results. It names scripts and programs before it changes them, for it
 // may be killed. Removals come after the files: a program here may wait for a marker to disappear.
 func (p *putter) putAll(list []*result) {
@@ -237,9 +269,6 @@ func (p *putter) applyMode(f *result) {
 		return
 	}
 	if len(f.modes) == 0 {
-		if f.isFile() && p.lostModeByLink(f) {
-			p.told.limited.add(f.path)
-		}
 		return
 	}
 	mode := f.mode
@@ -251,15 +280,6 @@ func (p *putter) applyMode(f *result) {
 	if f.modes[0]&^mode != 0 {
 		p.told.limited.add(f.path)
 	}
-}
-
-// lostModeByLink reports whether a file shares a mode with fewer permissions with another of its names.
-func (p *putter) lostModeByLink(f *result) bool {
-	if _, names := disk.HardLinks(f.info); names < 2 || isLink(f.info) {
-		return false
-	}
-	info, err := os.Lstat(f.path)
-	return err == nil && f.mode&^info.Mode() != 0
 }
 
 // cleanUp syncs the changes in one batch, and then removes the applied results from the tasks' directories.
