@@ -15,26 +15,26 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// Times of waiting for home.
+// Pauses between tries to write results.
 const (
 	firstPause   = time.Second // before the second try to write results; it doubles
 	longestPause = 30 * time.Second
 )
 
-// A Fault is what keeps this machine from taking results. It is told once for all
-// workers; their results wait where they are.
+// A Fault makes results wait at their holders while this machine cannot write them. It warns the
+// user once for all results that wait. It is safe for concurrent use.
 type Fault struct {
 	events *runs.Emitter
 	dir    string
-	gone   func() bool // the directory was removed, which is told elsewhere
+	gone   func() bool // reports whether the output directory was removed, which has its own warning
 
 	mu      sync.Mutex
 	told    bool
-	waiting int           // workers
-	leave   chan struct{} // closed when nobody is to wait any more
+	waiting int           // calls of wait
+	leave   chan struct{} // closed by [Fault.StayNow]
 }
 
-// DiskReason is what the system said when something could not be written here.
+// DiskReason returns the system's message of an error from writing a file, without the path.
 func DiskReason(err error) string {
 	if e, ok := errors.AsType[*fs.PathError](err); ok {
 		return e.Err.Error()
@@ -60,8 +60,8 @@ func (h *Fault) Retry(ctx context.Context, write func() (need int64, err error))
 	}
 }
 
-// wait tells of a fault and waits before another try, until there is room for need bytes.
-// It reports whether another try is wanted.
+// wait warns of an error, pauses, and then waits until the disk has room for need bytes.
+// It reports whether the caller should try again.
 func (h *Fault) wait(ctx context.Context, err error, need int64, pause time.Duration) bool {
 	if h.gone() {
 		return false
@@ -97,7 +97,7 @@ func (h *Fault) wait(ctx context.Context, err error, need int64, pause time.Dura
 	}
 }
 
-// over tells that results can be written again, once nobody waits.
+// over reports that results can be written again, once no call is waiting.
 func (h *Fault) over() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -107,7 +107,7 @@ func (h *Fault) over() {
 	}
 }
 
-// StayNow has results that wait for home stay where they are, from now on.
+// StayNow ends all waiting. From now on, results that cannot be written are parked.
 func (h *Fault) StayNow() {
 	h.mu.Lock()
 	defer h.mu.Unlock()

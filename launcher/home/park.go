@@ -133,8 +133,8 @@ func (o *Outputs) logLedger(err error) {
 	}
 }
 
-// fetchCommand returns what a user types to copy a directory of a site's host, or of
-// one behind it, to one here.
+// fetchCommand returns the shell command that copies a directory from a site's host, or from
+// a host behind it, to this machine.
 func fetchCommand(site *sites.Site, behind, from, to string) string {
 	u := site.URLs[0]
 	if site.Local() || u.Hostname() == "" && behind == "" { // a queue's head node may be this machine
