@@ -1,6 +1,8 @@
 package pilot
 
 import (
+	"errors"
+	"math/rand/v2"
 	"net"
 	"os"
 	"strconv"
@@ -47,8 +49,31 @@ const sessionNice = 10
 // the processes of one session: then the session gets a low one, too.
 func renice(nice int) error {
 	err := eachThread(func(tid int) error { return unix.Setpriority(unix.PRIO_PROCESS, tid, nice) })
-	os.WriteFile("/proc/self/autogroup", []byte(strconv.Itoa(min(nice, sessionNice))), 0) //nolint:errcheck // not there where there are no such groups
+	if !reniceSession(nice) {
+		go func() { // ends with the process at the latest, and must not delay its start
+			for range sessionTries {
+				time.Sleep(sessionPause + rand.N(sessionPause))
+				if reniceSession(nice) {
+					return
+				}
+			}
+		}()
+	}
 	return err
+}
+
+// Linux lets users without privileges change the priority of a session only if no process on the
+// host has done so in the last 100 ms.
+const (
+	sessionPause = 100 * time.Millisecond
+	sessionTries = 300
+)
+
+// reniceSession lowers the priority of this process's session. It returns false if it should be
+// tried again. Other errors are ignored, because not every kernel has autogroups.
+func reniceSession(nice int) bool {
+	err := os.WriteFile("/proc/self/autogroup", []byte(strconv.Itoa(min(nice, sessionNice))), 0)
+	return !errors.Is(err, unix.EAGAIN)
 }
 
 // niceAs takes the priority of the process at the other end of a connection, if

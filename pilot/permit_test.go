@@ -282,9 +282,10 @@ func TestNice(t *testing.T) {
 	if got := nices(t, p.cmd.Process.Pid); len(got) != 1 || got[leastPriority] == 0 {
 		t.Errorf("the threads of a hub by priority: %v", got)
 	}
-	if group, err := os.ReadFile(fmt.Sprintf("/proc/%d/autogroup", p.cmd.Process.Pid)); err == nil && len(group) > 0 && !strings.HasSuffix(strings.TrimSpace(string(group)), "nice 10") {
-		t.Errorf("the session of a hub is %s", group)
-	}
+	until(t, "the session of the hub has a low priority", func() bool {
+		group, err := os.ReadFile(fmt.Sprintf("/proc/%d/autogroup", p.cmd.Process.Pid))
+		return err != nil || len(group) == 0 || strings.HasSuffix(strings.TrimSpace(string(group)), "nice 10")
+	})
 	bridge := exec.Command(os.Args[0], "attach", filepath.Join(w.base, sessiondir.Name(session), "hub.sock"))
 	bridge.SysProcAttr = alone()
 	in, err := bridge.StdinPipe()
