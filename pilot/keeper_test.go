@@ -10,6 +10,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -138,6 +139,14 @@ func TestAwayFromHome(t *testing.T) {
 	}
 	until(t, "the worker has ended", func() bool { return syscall.Kill(pid, 0) != nil })
 	w.leave("the hub has the results", func(logs string) bool { return strings.Contains(logs, "the hub has the results") })
+	until(t, "gc would find the worker's files at the hub", func() bool {
+		links, _ := filepath.Glob(filepath.Join(w.base, sessiondir.Name(session), sessiondir.FinishedPrefix+"*"))
+		return slices.ContainsFunc(links, func(link string) bool {
+			target, _ := os.Readlink(link)
+			_, err := os.Stat(filepath.Join(link, "result"))
+			return err == nil && strings.HasPrefix(filepath.Base(filepath.Dir(filepath.Dir(target))), "kept-")
+		})
+	})
 	w.connect()
 	if e := wait(w.world, func(core.JobEnded) bool { return true }); e.Outcome != job.OK {
 		t.Errorf("the job ended with %+v", e)

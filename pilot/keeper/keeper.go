@@ -40,6 +40,7 @@ type Keeper struct {
 	ctx    context.Context // ends when the hub leaves
 	stop   context.CancelFunc
 	dir    string
+	link   func(wire.Key) string // see [sessiondir.Dir.Finished]
 	stays  *sessiondir.Results
 	log    *slog.Logger
 	taking chan struct{} // holds one for each that is on its way here
@@ -79,7 +80,7 @@ type keptWorker struct {
 // New returns the keeper of a hub. Program and name start the reaper of results that outlive the hub.
 func New(ctx context.Context, a *agent.Agent, dir *sessiondir.Dir, program, name string, log *slog.Logger) *Keeper {
 	ctx, stop := context.WithCancel(ctx)
-	return &Keeper{agent: a, ctx: ctx, stop: stop, dir: dir.Own("kept"), stays: sessiondir.NewResults(dir, program, name), log: log,
+	return &Keeper{agent: a, ctx: ctx, stop: stop, dir: dir.Own("kept"), link: dir.Finished, stays: sessiondir.NewResults(dir, program, name), log: log,
 		taking: make(chan struct{}, maxTaking), jobs: make(map[wire.JobID]*keptJob)}
 }
 
@@ -128,6 +129,9 @@ func (k *Keeper) take(ctx context.Context, s *transport.Stream, h *wire.Handover
 		k.removeWorker(j, h.Worker)
 		return err
 	}
+	if h.Result.Exit.Reason == wire.ExitProgram && !h.Result.Root.IsZero() {
+		k.expose(j, w, h)
+	}
 	return nil
 }
 
@@ -164,6 +168,45 @@ func (k *Keeper) takeWorker(ctx context.Context, j *keptJob, w *keptWorker, s *t
 		w.here = err == nil
 		return err
 	})
+}
+
+// expose writes a worker's output files to a directory in the background, and links to that as a
+// pilot does. If the launcher is dead, "zorilla gc" finds and fetches the files by the link.
+func (k *Keeper) expose(j *keptJob, w *keptWorker, h *wire.Handover) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	j.users++
+	k.busy.Go(func() {
+		dir := filepath.Join(j.dir, sessiondir.WorkerName(h.Worker))
+		err := materialize(w.ctx, staging.Name{Root: h.Result.Root, Times: h.Result.Times}, j.store, dir)
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		if j.workers[h.Worker] == w { // else the launcher has the files
+			if err == nil {
+				err = os.Symlink(dir, k.link(wire.Key{Job: j.id, Rank: h.Worker.Rank, Attempt: h.Worker.Attempt}))
+			}
+			if err != nil {
+				k.log.Warn("gc will not find the results of a worker", "rank", h.Worker.Rank, "error", err)
+			}
+		}
+		j.users--
+		k.removeIfUnused(j)
+	})
+}
+
+// materialize writes a set to a new directory. After an error the directory is removed.
+func materialize(ctx context.Context, set staging.Name, store *staging.Store, dir string) error {
+	if err := os.Mkdir(dir, 0o700); err != nil {
+		return err
+	}
+	root, err := os.OpenRoot(dir)
+	if err == nil {
+		err = errors.Join(staging.Materialize(ctx, set, store, root), root.Close())
+	}
+	if err != nil {
+		return errors.Join(err, scratch.Remove(dir))
+	}
+	return nil
 }
 
 // fetch copies a result set from a pilot to the job's store.
@@ -332,6 +375,7 @@ func (k *Keeper) removeWorker(j *keptJob, a wire.Attempt) {
 	defer k.mu.Unlock()
 	if j.workers[a] == w {
 		delete(j.workers, a)
+		os.Remove(k.link(wire.Key{Job: j.id, Rank: a.Rank, Attempt: a.Attempt}))
 		k.workers--
 		k.removeIfUnused(j)
 	}
