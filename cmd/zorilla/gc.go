@@ -227,7 +227,7 @@ func confirmDiscardOfSweeps(ctx context.Context, c *cli.Context, asker *terminal
 	return usage("", "%s, \"zorilla gc --yes %s\" discards them", risk, run.Begun.Run)
 }
 
-// resultsText says what was done with results of which a site had the only copy.
+// resultsText describes the action taken on results of which a site had the only copy.
 func resultsText(r cleanup.Results) string {
 	switch r.Action {
 	case cleanup.Discard:

@@ -32,7 +32,7 @@ type Results struct {
 	Path  string    // the directory at the host
 	Until time.Time // when the host removes them; zero if that is not known
 
-	Action  Action // what was done
+	Action  Action // the action that [Run] took
 	Fetched string // the directory on this machine, after [Fetch]
 	Skipped int    // links that lead outside and special files, which are not fetched
 }
@@ -50,7 +50,7 @@ const (
 // errKept reports that a host is not cleaned, because its results are to be kept.
 var errKept = errors.New("it has results that were not fetched")
 
-// A rescue decides about the results on one host, and records what was done.
+// A rescue decides about the results on one host, and records each action.
 type rescue struct {
 	Options
 	run  *runs.Dir

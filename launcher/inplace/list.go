@@ -50,7 +50,7 @@ type listedChange struct {
 	result *result
 }
 
-// removes reports whether what is at the path is to be removed.
+// removes reports whether the existing file or directory is to be removed.
 func (f *result) removes() bool {
 	return len(f.removers) > 0 && f.old != nil && (f.info == nil || f.info.IsDir() != f.old.IsDir())
 }

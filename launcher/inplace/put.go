@@ -44,7 +44,7 @@ type putter struct {
 	applied  []*result              // whose copies are not needed any more
 }
 
-// Put applies the results, and tells what it did in lines for the user. Failed has the
+// Put applies the results, and reports its changes in lines for the user. Failed has the
 // directories of the tasks that may run again. When Put returns, its changes are on the disk.
 // After an error the files that are not in place are where they were, and Put can be called again.
 func (r *Run) Put(failed map[string]bool, tell func(Line)) error {
@@ -111,7 +111,7 @@ func (p *putter) prepare(failed map[string]bool) (list []*result, err error) {
 	return list, disk.SyncTrees(files...)
 }
 
-// makeRoom removes what a task has replaced by something of another type, and the old journals of
+// makeRoom removes the paths whose type a task has changed, and the old journals of
 // databases. It reports whether there was anything to remove.
 func (p *putter) makeRoom(list []*result) bool {
 	var inTheWay []*result

@@ -8,7 +8,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// Copying and comparing cost what a file holds. Reading its 1 TiB would take many minutes.
+// Copying and comparing skip the holes of a file. Reading all of its 1 TiB would take many minutes.
 func TestSparse(t *testing.T) {
 	t.Parallel()
 	var files [2]*os.File
