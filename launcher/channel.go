@@ -14,8 +14,8 @@ import (
 // attemptOf reads the key with which a stream begins. It returns no job unless the stream comes from
 // the pilot that runs this attempt.
 func (s *Session) attemptOf(ctx context.Context, st *transport.Stream) (j *jobRun, key wire.Key) {
-	late := time.AfterFunc(channel.Patience, func() { st.Reset() })
-	if err := wire.ReadValue(st, channel.MaxFrame, &key); !late.Stop() || err != nil {
+	late := time.AfterFunc(channel.ChannelTimeout, func() { st.Reset() })
+	if err := wire.ReadValue(st, channel.MaxChannelFrame, &key); !late.Stop() || err != nil {
 		return nil, key
 	}
 	granted := func(n *core.Node) bool {
@@ -41,7 +41,7 @@ func (s *Session) serveChannel(ctx context.Context, st *transport.Stream) {
 		return // it has ended
 	}
 	defer program.Close()
-	if wire.WriteValue(program, &channel.Worker{Rank: int(key.Rank), Attempt: int(key.Attempt), Site: from.Site, Host: s.Supply.Peer(from.ID).Name}) == nil {
-		channel.Join(ctx, st, program)
+	if wire.WriteValue(program, &channel.ChannelWorker{Rank: int(key.Rank), Attempt: int(key.Attempt), Site: from.Site, Host: s.Supply.Peer(from.ID).Name}) == nil {
+		channel.JoinChannel(ctx, st, program)
 	}
 }

@@ -47,8 +47,8 @@ func TestHostilePilotGetsNoChannel(t *testing.T) {
 		t.Fatal(err, (<-result).Err)
 	}
 	defer honest.Close()
-	var who channel.Worker
-	check(wire.ReadValue(honest, channel.MaxFrame, &who))
+	var who channel.ChannelWorker
+	check(wire.ReadValue(honest, channel.MaxChannelFrame, &who))
 	go func() {
 		for c, err := program.Accept(); err == nil; c, err = program.Accept() {
 			io.WriteString(c, "a call")
@@ -89,7 +89,7 @@ func TestHostilePilotGetsNoChannel(t *testing.T) {
 		"no such rank":     wire.Key{Job: id, Rank: 1 << 30, Attempt: attempt},
 		"no such job":      wire.Key{Attempt: attempt},
 		"no key":           "pickle",
-		"too much":         make([]byte, 2*channel.MaxFrame),
+		"too much":         make([]byte, 2*channel.MaxChannelFrame),
 	} {
 		st, err := hostile.OpenStream(ctx, home.ID(), wire.StreamChannel)
 		check(err)

@@ -22,10 +22,10 @@ func (j *jobRun) prepareEnd() (err error) {
 	earlier := ""
 	if j.job.Again != "" {
 		earlier = filepath.Join(filepath.Dir(j.dir), j.job.Again)
-		err = onend.Inherit(j.dir, earlier)
+		err = onend.InheritOnEnd(j.dir, earlier)
 	}
 	if err == nil && j.opts.OnEnd != "" {
-		err = onend.Keep(j.dir, j.opts.OnEnd)
+		err = onend.SaveOnEnd(j.dir, j.opts.OnEnd)
 	}
 	if err != nil || !j.opts.InPlace {
 		return err
@@ -139,13 +139,13 @@ func PutRest(run runs.RunInfo, tell func(inplace.Line)) (bool, error) {
 	} else if err != nil {
 		return false, err
 	}
-	if record, err := ReadSweep(run); err == nil {
+	if sweepRecord, err := ReadSweep(run); err == nil {
 		out, err := runs.OpenOut(r.Out, r.Umask) // no other run uses it meanwhile
 		if err != nil {
 			return false, err
 		}
 		defer out.Close()
-		dir, err := results.Open(r.Out, record.Sweep, r.Umask)
+		dir, err := results.Open(r.Out, sweepRecord.Sweep, r.Umask)
 		if err != nil {
 			return false, err
 		}

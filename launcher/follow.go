@@ -71,7 +71,7 @@ func (j *jobRun) follow() error {
 	if len(liveGlobs) > 0 {
 		j.preview = j.inPlace.Preview()
 	}
-	j.home.Live = live.New(live.Config{
+	j.home.Live = live.NewMirrors(live.MirrorConfig{
 		Out:    j.out.Root,
 		Umask:  j.job.Umask,
 		Name:   j.dirOf,
@@ -175,7 +175,7 @@ func (s *Session) answerVersions(ctx context.Context, from transport.Peer, m wir
 			reply.Wait = j.home.Checkpoints.Announced(pilot, m)
 		case m.Checkpoint == 0 && j.home.Live != nil:
 			reply.Wait, err = j.home.Live.Receive(ctx, from.ID, m, func() bool { return running(m.Job, m.Of) })
-			if live.IsFault(err) {
+			if live.IsMirrorFault(err) {
 				j.warnOfFiles(m.Of.Rank, "--live: files cannot be written here: "+home.DiskReason(err))
 			}
 		}
@@ -195,7 +195,7 @@ func (j *jobRun) endFollowing() {
 		j.events.Emit(runs.Warned{Text: "these have live files only, and no result: " + words.Shortened(strings.Join(dirs, ", "), maxTold)})
 	}
 	if j.job.Again != "" {
-		if err := live.Tidy(j.out.Root, j.sweep.isDoneDir); err != nil {
+		if err := live.TidyMirrors(j.out.Root, j.sweep.isDoneDir); err != nil {
 			j.session.Log.Warn("live files of an earlier launcher not removed", "error", err)
 		}
 	}
@@ -210,6 +210,6 @@ func (j *jobRun) endFollowing() {
 // tidyFinished removes the checkpoints and temporary directories that a killed launcher has left
 // in the output directory of a sweep whose tasks are all done.
 func tidyFinished(out *runs.Out) {
-	scratch.Remove(filepath.Join(out.Path, checkpoints.DirName)) //nolint:errcheck // it only takes room
-	live.Tidy(out.Root, func(string) bool { return true })       //nolint:errcheck // likewise
+	scratch.Remove(filepath.Join(out.Path, checkpoints.DirName))  //nolint:errcheck // it only takes room
+	live.TidyMirrors(out.Root, func(string) bool { return true }) //nolint:errcheck // likewise
 }

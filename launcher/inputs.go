@@ -110,8 +110,8 @@ func (j *jobRun) readInputs(ctx context.Context) (*staging.Built, error) {
 }
 
 // digests returns what earlier runs know of the files here, for one set.
-func (j *jobRun) digests() *digests.Cache {
-	return digests.Open(filepath.Join(j.session.Run.Path, "..", "..", "digests"), time.Now())
+func (j *jobRun) digests() *digests.DigestCache {
+	return digests.OpenDigestCache(filepath.Join(j.session.Run.Path, "..", "..", "digests"), time.Now())
 }
 
 // mended makes the mended copy of a script, and says which file it is to replace. The set is

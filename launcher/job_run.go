@@ -179,7 +179,7 @@ func (j *jobRun) check() (err error) {
 }
 
 // open makes the job's places on this machine. Record sets j.record and j.events.
-func (j *jobRun) open(record func() error) (err error) {
+func (j *jobRun) open(writeRecord func() error) (err error) {
 	if j.job.Again != "" {
 		j.out, err = runs.OpenOut(j.opts.Out, j.job.Umask)
 	} else {
@@ -192,7 +192,7 @@ func (j *jobRun) open(record func() error) (err error) {
 		err = j.sweep.open()
 	}
 	if err == nil {
-		err = record()
+		err = writeRecord()
 	}
 	if err != nil {
 		if j.sweep != nil && j.sweep.dir != nil {
@@ -231,8 +231,8 @@ func (j *jobRun) release() {
 func (j *jobRun) enter() {
 	j.work, j.halt = context.WithCancel(j.session.Work)
 	j.home = &home.Job{Session: j.session.Session, ID: j.jobID, Dir: j.dir, Out: j.out, Events: j.events, Wanted: j.job.Outputs, InPlace: j.opts.InPlace}
-	j.sink = home.New(j.home)
-	j.gateway = gateway.New(j.job.Workers, j.job.Share)
+	j.sink = home.NewOutputs(j.home)
+	j.gateway = gateway.NewGateway(j.job.Workers, j.job.Share)
 	if !j.opts.Unlisted || j.job.submitted() { // scancel sends signals this way
 		if err := j.gateway.Listen(j.dir, j.session.openAccess); err != nil {
 			j.events.Emit(runs.Warned{Text: err.Error()})

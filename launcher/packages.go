@@ -191,8 +191,8 @@ func (s *Session) answerWithSet(ctx context.Context, st *transport.Stream, build
 }
 
 // planPackages finds out what a site would get.
-func planPackages(ctx context.Context, p *packages.Packages, site *sites.Site) *plan.Packages {
-	plan := &plan.Packages{From: p.From()}
+func planPackages(ctx context.Context, p *packages.Packages, site *sites.Site) *plan.PackagesPlan {
+	plan := &plan.PackagesPlan{From: p.From()}
 	var err error
 	if plan.Bytes, err = p.Plan(ctx, platformOf(site)); err != nil {
 		plan.Error = words.OneLine(err)

@@ -75,14 +75,14 @@ func PlanRun(ctx context.Context, job Job, opts Options) (*plan.Plan, error) {
 	p.Room, p.AllKnown = p.Capacity.Workers()
 	finder := bundle.New(bundle.Options{Pilot: opts.Pilot, Go: "none"})
 	defer finder.Close()
-	binary, err := finder.Find(ctx, "linux/amd64")
+	pilotBinary, err := finder.Find(ctx, "linux/amd64")
 	if err == nil {
-		p.Pilot = binary.Size
+		p.Pilot = pilotBinary.Size
 	} else if _, ok := errors.AsType[*bundle.NotFoundError](err); !ok {
 		return nil, err
 	}
 	for _, site := range opts.Sites {
-		sp, err := plan.At(site, plan.Run{Session: j.session.ID, Backends: opts.Backends, Cloud: j.account(), Pilot: p.Pilot, Walltime: j.job.Walltime, Lease: j.session.LeaseOf(site), Patience: j.session.Patience()})
+		sp, err := plan.PlanSite(site, plan.PlanRequest{Session: j.session.ID, Backends: opts.Backends, Cloud: j.account(), Pilot: p.Pilot, Walltime: j.job.Walltime, Lease: j.session.LeaseOf(site), Patience: j.session.Patience()})
 		if err = cmp.Or(err, provision.CheckPublicHub(opts.Sites, site)); err != nil {
 			return nil, fmt.Errorf("site %s: %w", site.Name, err)
 		}
@@ -102,11 +102,11 @@ func PlanRun(ctx context.Context, job Job, opts Options) (*plan.Plan, error) {
 			sp.Step("a pilot without %s on its PATH leaves, and says so", strings.Join(list, ", "))
 		}
 		if j.job.mayHaveNetwork(len(opts.Sites)) {
-			sp.Step("%s", plan.Network(site))
+			sp.Step("%s", plan.NotedNetwork(site))
 		}
 		sp.PublicHubs(site, opts.Sites)
 		p.Sites = append(p.Sites, sp)
 	}
-	p.Scripts = plan.Scripts(opts.Sites, j.pathSurvey().Paths())
+	p.Scripts = plan.PlanScripts(opts.Sites, j.pathSurvey().Paths())
 	return p, nil
 }

@@ -79,7 +79,7 @@ func (j *jobRun) pathSurvey() *survey.Survey {
 	if j.job.Project == nil {
 		return nil
 	}
-	return install.NewSurvey(j.job.Project.Elsewhere(), j.session.Sites)
+	return install.SurveyFor(j.job.Project.Elsewhere(), j.session.Sites)
 }
 
 // sharedInputs are the paths of those of which a host has one copy.

@@ -50,7 +50,7 @@ func (s *sweepRun) manage(spec *job.Spec) error {
 		if err != nil {
 			return err
 		}
-		return keys.Add(j.name, resume.Sweep{
+		return keys.Add(j.name, resume.SavedSweep{
 			Job:      j.jobID,
 			Env:      j.job.Env,
 			Stdin:    j.job.Stdin,
@@ -85,7 +85,7 @@ func (m *managers) served(site string, p stock.Packages) {
 
 // serveStock answers a hub that fetches what it needs to manage a sweep.
 func (s *Session) serveStock(ctx context.Context, st *transport.Stream) {
-	stock.Serve(st, func(q *stock.Question) (a stock.Answer, err error) {
+	stock.ServeQuery(st, func(q *stock.Query) (a stock.Answer, err error) {
 		err = errors.New("this node is no manager of the job")
 		appointed := false
 		if s.Agent.Call(ctx, func(_ time.Duration, n *core.Node) { appointed = n.Shares(q.Job, st.Peer().ID) }) == nil && appointed {
@@ -99,7 +99,7 @@ func (s *Session) serveStock(ctx context.Context, st *transport.Stream) {
 	})
 }
 
-func (s *sweepRun) answerHub(ctx context.Context, site string, q *stock.Question) (a stock.Answer, err error) {
+func (s *sweepRun) answerHub(ctx context.Context, site string, q *stock.Query) (a stock.Answer, err error) {
 	j := s.j
 	switch {
 	case len(q.Tasks) > 0:

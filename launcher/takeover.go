@@ -46,7 +46,7 @@ func (j *jobRun) encodeSaved() ([]byte, error) {
 // ReadSavedJob returns the job of a sweep that can be taken over, with the inputs that it began
 // with. The result is nil if the run has not saved them.
 func ReadSavedJob(run runs.RunInfo) *SavedJob {
-	keys, err := resume.Read(filepath.Join(filepath.Dir(run.Path), run.Owner()))
+	keys, err := resume.ReadKeys(filepath.Join(filepath.Dir(run.Path), run.Owner()))
 	if err != nil {
 		return nil
 	}

@@ -131,13 +131,13 @@ func (s *Session) Down(now bool) Result {
 func (s *Session) finish(err error) {
 	defer close(s.done)
 	s.close()
-	end, record := s.tellEnd(err), s.Run
+	end, dir := s.tellEnd(err), s.Run
 	if s.Replicas != nil {
 		s.Replicas.Store.Close() // what cannot be removed goes with the run's directory
 	}
 	s.closeRecord()
-	s.result = Result{Run: record.Name, Session: record.Name, Outcome: end.Outcome, Exit: end.Exit, Err: err, State: record.Path, Report: record.Journal.Report(), Status: record.Journal.Status()}
-	s.result.Report.Leftovers = runs.LeftoversOf(record.Ledger.All(), s.ReasonOf)
+	s.result = Result{Run: dir.Name, Session: dir.Name, Outcome: end.Outcome, Exit: end.Exit, Err: err, State: dir.Path, Report: dir.Journal.Report(), Status: dir.Journal.Status()}
+	s.result.Report.Leftovers = runs.LeftoversOf(dir.Ledger.All(), s.ReasonOf)
 }
 
 // tellEnd tells the session's last event.

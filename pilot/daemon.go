@@ -73,7 +73,7 @@ type daemon struct {
 	giving chan struct{} // holds one for each node that is getting this program
 
 	grow       grower
-	stocks     *stock.Stocks // of a hub
+	stocks     *stock.Caches // of a hub
 	hubs       hubList
 	publishing sync.Mutex // held while files are written
 	mu         sync.Mutex
@@ -215,9 +215,9 @@ func (r *daemon) live(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	hub := r.boot.Role == wire.RoleHub.String()
+	isHub := r.boot.Role == wire.RoleHub.String()
 	// A hub's host is a login node: no port of it is opened for a direct link.
-	cfg := transport.Config{Logger: r.log, Handlers: r.agent.Handlers(), Network: hostnet.New(), NoListen: hub, Limits: r.permit.limits(r.boot)}
+	cfg := transport.Config{Logger: r.log, Handlers: r.agent.Handlers(), Network: hostnet.NewHostNetwork(), NoListen: isHub, Limits: r.permit.limits(r.boot)}
 	cfg.Handlers[wire.StreamLog] = r.serveLog
 	networks := network.New(r.agent.Rosters(), r.given.notify, r.log)
 	cfg.Handlers[wire.StreamNetwork] = networks.Serve
@@ -235,11 +235,11 @@ func (r *daemon) live(ctx context.Context) error {
 	if called {
 		cfg.Join = &request
 	}
-	if hub {
+	if isHub {
 		cfg.Handlers[wire.StreamDial] = r.serveDial
 		cfg.Handlers[wire.StreamListen] = r.serveListen
 		cfg.Handlers[wire.StreamGrow] = r.serveGrow
-		exports := export.New(ctx, r.agent.Swarms(), r.boot.Site)
+		exports := export.NewExports(ctx, r.agent.Swarms(), r.boot.Site)
 		defer exports.Close()
 		cfg.Handlers[wire.StreamExport] = func(ctx context.Context, s *transport.Stream) {
 			if m := requestedUpTo[wire.Export](r, s, wire.MaxFrame); m != nil {
@@ -247,12 +247,12 @@ func (r *daemon) live(ctx context.Context) error {
 			}
 		}
 		cfg.Request = r.serveProgram
-		kept := keeper.New(ctx, r.agent, r.dir, r.program, r.self, r.log)
+		kept := keeper.NewHolder(ctx, r.agent, r.dir, r.program, r.self, r.log)
 		defer kept.Close()
 		r.agent.Handle(kept.Apply)
 		r.agent.HandleStay(kept.Stay)
 		cfg.Handlers[wire.StreamHandover] = kept.Serve
-		r.stocks = stock.New(r.agent, r.dir.Path, r.log)
+		r.stocks = stock.NewCaches(r.agent, r.dir.Path, r.log)
 		r.agent.Handle(r.stocks.Apply)
 		cfg.Handlers[wire.StreamPackages] = r.stocks.ServePackages
 	}
@@ -312,7 +312,7 @@ func (r *daemon) live(ctx context.Context) error {
 	late.Stop()
 	node := r.config(identity)
 	node.NoNetwork = noNetwork()
-	if hub {
+	if isHub {
 		r.listenAsBefore(ctx)
 		r.resumeGrowth()
 		r.agent.Handle(func(_ context.Context, fx core.Effects) {
@@ -370,7 +370,7 @@ func (r *daemon) live(ctx context.Context) error {
 		defer wg.Wait()
 		defer cancel()
 	}
-	if !hub && !r.given.inJob() {
+	if !isHub && !r.given.inJob() {
 		if err := r.given.check(ctx, r.boot, r.env); err != nil {
 			node.Offer = wire.Offer{} // it stays to say why
 			r.agent.Go(func() { r.leaveWith(ctx, err) })

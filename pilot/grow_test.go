@@ -127,10 +127,10 @@ func TestGrowAfterKill(t *testing.T) {
 		t.Fatalf("an order was answered %+v", got)
 	}
 	until(t, "the hub has cancelled what nobody wants", func() bool { return w.grow(hub, &wire.GrowOrder{}).Cancelled == 2 })
-	replace := func(old *process) (*process, *wire.Grown) {
+	replace := func(old *pilotProcess) (*pilotProcess, *wire.Grown) {
 		old.cmd.Process.Kill()
 		<-old.ended
-		var next *process
+		var next *pilotProcess
 		next, hub = w.publisher(8*time.Second, shared)
 		return next, w.grow(hub, &wire.GrowOrder{})
 	}

@@ -23,7 +23,7 @@ import (
 )
 
 // hub starts a hub and admits it; it returns the hub and who it is.
-func (w *world) hub() (*process, wire.NodeID) {
+func (w *world) hub() (*pilotProcess, wire.NodeID) {
 	w.t.Helper()
 	b := w.boot(wire.RoleHub)
 	b.Socket = "hub.sock"

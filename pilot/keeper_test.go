@@ -59,7 +59,7 @@ func TestKeepsForItsSite(t *testing.T) {
 // away is a site with a hub and a pilot, from which home can be cut off.
 type away struct {
 	*world
-	head, pilot *process
+	head, pilot *pilotProcess
 	socket      string // of the hub
 	link        net.Conn
 }

@@ -80,7 +80,7 @@ func mainUnder(path string, args []string) int {
 		err = agentMain(path, args[0], rest[0], rest[1])
 	case command == "commands" && len(rest) >= 2:
 		binds := samepath.Pairs(rest)
-		err = rsh.Main(binds[0], binds[1:]...)
+		err = rsh.ShellMain(binds[0], binds[1:]...)
 	case command == "attach" && len(rest) == 1:
 		err = attach(context.Background(), rest[0], os.Stdin, os.Stdout)
 	case command == "version" && len(rest) == 0:

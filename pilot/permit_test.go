@@ -141,8 +141,8 @@ func TestFewPilots(t *testing.T) {
 	w := newWorld(t)
 	w.under("max_pilots = 2\n")
 	const many = 4
-	ends := make(chan *process, many)
-	live := make(map[*process]bool)
+	ends := make(chan *pilotProcess, many)
+	live := make(map[*pilotProcess]bool)
 	for range many {
 		p := w.start(w.boot(wire.RolePilot))
 		live[p] = true

@@ -23,7 +23,7 @@ import (
 )
 
 // publisher starts and admits a hub that publishes its addresses.
-func (w *world) publisher(lease time.Duration, files ...string) (*process, wire.NodeID) {
+func (w *world) publisher(lease time.Duration, files ...string) (*pilotProcess, wire.NodeID) {
 	w.t.Helper()
 	b := w.boot(wire.RoleHub)
 	b.Socket, b.Publish, b.Lease = "hub.sock", files, bootrecord.Duration(lease)
@@ -110,7 +110,7 @@ func TestPublish(t *testing.T) {
 		t.Errorf("the job ended with %+v", e)
 	}
 	w.call(func(now time.Duration, n *core.Node) error { n.Retire(now, "", "all is done"); return nil })
-	for _, p := range []*process{pilot, second} {
+	for _, p := range []*pilotProcess{pilot, second} {
 		if said := p.end(patience); p.err != nil {
 			t.Errorf("an agent ended with %v: %s", p.err, said)
 		}

@@ -82,9 +82,9 @@ func (w *world) carry(b bootrecord.Record, env ...string) *submission {
 	return s
 }
 
-func (w *world) run(s *submission) *process {
+func (w *world) run(s *submission) *pilotProcess {
 	w.t.Helper()
-	p := &process{t: w.t, ended: make(chan struct{}), cmd: s.cmd}
+	p := &pilotProcess{t: w.t, ended: make(chan struct{}), cmd: s.cmd}
 	p.cmd.Stderr = &p.stderr
 	p.cmd.WaitDelay = patience // whoever keeps the pipe open has not ended
 	for try := 0; ; try++ {
@@ -241,7 +241,7 @@ func TestShared(t *testing.T) {
 	if err := os.WriteFile(boot, data, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	var ps []*process
+	var ps []*pilotProcess
 	for range 2 {
 		cmd := exec.Command(os.Args[0], "agent", string(b.Session), boot)
 		cmd.Env = append(os.Environ(), noHome)
@@ -429,7 +429,7 @@ func TestCalledThere(t *testing.T) {
 	w := newWorld(t)
 	b, place := w.queued()
 	b.Hubs, b.Socket, b.Slots = nil, "pilot.sock", 1
-	var ps []*process
+	var ps []*pilotProcess
 	for i := range 2 {
 		b.Token, b.Secret = w.token(wire.RolePilot, 1)
 		p := w.run(w.carry(b, fmt.Sprintf("GAT_JOB=%d", i)))

@@ -243,8 +243,8 @@ func (w *world) boot(role wire.Role) bootrecord.Record {
 	return b
 }
 
-// A process is an agent that was started.
-type process struct {
+// A pilotProcess is an agent that was started.
+type pilotProcess struct {
 	t      *testing.T
 	cmd    *exec.Cmd
 	ended  chan struct{}
@@ -252,13 +252,13 @@ type process struct {
 	stderr bytes.Buffer
 }
 
-func (w *world) start(b bootrecord.Record) *process {
+func (w *world) start(b bootrecord.Record) *pilotProcess {
 	w.t.Helper()
 	data, err := b.Encode()
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	p := &process{t: w.t, ended: make(chan struct{}), cmd: exec.Command(os.Args[0], "agent", string(b.Session), "-")}
+	p := &pilotProcess{t: w.t, ended: make(chan struct{}), cmd: exec.Command(os.Args[0], "agent", string(b.Session), "-")}
 	p.cmd.Stdin, p.cmd.Stderr = bytes.NewReader(data), &p.stderr
 	p.cmd.Env = append(os.Environ(), noHome)
 	if w.policy != "" || b.Nice != 0 {
@@ -280,7 +280,7 @@ func (w *world) start(b bootrecord.Record) *process {
 }
 
 // end waits for the end of an agent, within a time, and for what it says.
-func (p *process) end(within time.Duration) string {
+func (p *pilotProcess) end(within time.Duration) string {
 	p.t.Helper()
 	select {
 	case <-p.ended:
@@ -291,7 +291,7 @@ func (p *process) end(within time.Duration) string {
 }
 
 // clean checks that an agent ended well and that nothing is left of it.
-func (w *world) clean(p *process) {
+func (w *world) clean(p *pilotProcess) {
 	w.t.Helper()
 	said := p.end(patience)
 	if p.err != nil {
@@ -479,7 +479,7 @@ func TestLease(t *testing.T) {
 	b.Lease = bootrecord.Duration(time.Second)
 	b.Hubs = []string{"tcp:127.0.0.1:1"}
 	calling := w.start(b)
-	for p, want := range map[*process]string{called: "no launcher came", calling: "connection refused"} {
+	for p, want := range map[*pilotProcess]string{called: "no launcher came", calling: "connection refused"} {
 		if said := p.end(20 * time.Second); !strings.Contains(said, want) || !strings.Contains(said, "the lease ended") {
 			t.Errorf("got %q, want %q", said, want)
 		}

@@ -325,7 +325,7 @@ func reality(t *testing.T, story *scenario) outcome {
 	}
 	began := time.Now()
 	var mu sync.Mutex
-	var agents, victims []*process
+	var agents, victims []*pilotProcess
 	condemned := make(map[string]bool) // by the names that pilots give themselves
 	g, ctx := errgroup.WithContext(t.Context())
 	for i, at := range w.net.Sites {

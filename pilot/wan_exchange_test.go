@@ -79,7 +79,7 @@ func (w *wide) member(s *site, h *testbed.Host) *world {
 	})
 	log := slog.New(slog.NewTextHandler(said, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	m.agent = agent.New(m, log)
-	network := onHost{h, hostnet.New()}
+	network := onHost{h, hostnet.NewHostNetwork()}
 	cfg := transport.Config{Identity: identity, Handlers: m.agent.Handlers(), Network: network, Logger: log}
 	cfg.Handlers[wire.StreamOutput] = m.output
 	if m.ep, err = transport.New(cfg); err != nil {
@@ -201,7 +201,7 @@ func TestWANTwoHubs(t *testing.T) {
 
 // startSites starts a hub at each site, and a pilot with one slot on each of
 // the inner hosts of the sites from a number on.
-func (w *wide) startSites(from int) (sites []*site, agents []*process) {
+func (w *wide) startSites(from int) (sites []*site, agents []*pilotProcess) {
 	w.t.Helper()
 	ctx, cancel := context.WithTimeout(w.t.Context(), patience)
 	defer cancel()

@@ -89,7 +89,7 @@ func TestWANHubKilled(t *testing.T) {
 		t.Error("what was under way never came")
 	}
 	m.hangUp()
-	w.retire(slices.DeleteFunc(agents, func(p *process) bool { return p == sites[2].hub })...)
+	w.retire(slices.DeleteFunc(agents, func(p *pilotProcess) bool { return p == sites[2].hub })...)
 	// The launcher cleans up after a hub that was killed; here it is the test.
 	if _, err := middle.Head.Exec(t.Context(), "rm", "-r", w.base); err != nil {
 		t.Error(err)

@@ -86,7 +86,7 @@ func (w *wide) showLogs() {
 // site is a part of the session: a hub on a head, and who may join there.
 type site struct {
 	*testbed.Site
-	hub     *process
+	hub     *pilotProcess
 	id      wire.NodeID // the hub's
 	address string      // that it listens on for the site's pilots
 	token   wire.Token
@@ -148,7 +148,7 @@ func (w *wide) listenAt(ctx context.Context, hub wire.NodeID, host string) (stri
 }
 
 // startPilot starts a pilot of a site on a host that reaches the site's hub.
-func (w *wide) startPilot(s *site, h *testbed.Host, name string, slots int) (*process, error) {
+func (w *wide) startPilot(s *site, h *testbed.Host, name string, slots int) (*pilotProcess, error) {
 	b := w.bootOn(h, s.Name, wire.RolePilot, s.token.Name, s.token.Secret)
 	b.Hubs, b.Name, b.Slots = []string{"tcp:" + s.address}, name, slots
 	return w.startOn(h, b)
@@ -166,12 +166,12 @@ func (w *wide) bootOn(h *testbed.Host, site string, role wire.Role, token string
 }
 
 // startOn starts an agent on a host.
-func (w *wide) startOn(h *testbed.Host, b bootrecord.Record) (*process, error) {
+func (w *wide) startOn(h *testbed.Host, b bootrecord.Record) (*pilotProcess, error) {
 	data, err := b.Encode()
 	if err != nil {
 		return nil, err
 	}
-	p := &process{t: w.t, ended: make(chan struct{}), cmd: exec.Command(hostProgram, "agent", string(b.Session), "-")}
+	p := &pilotProcess{t: w.t, ended: make(chan struct{}), cmd: exec.Command(hostProgram, "agent", string(b.Session), "-")}
 	p.cmd.Stdin, p.cmd.Stderr = bytes.NewReader(data), &p.stderr
 	if err := h.Start(hostUser, p.cmd); err != nil {
 		return nil, err
@@ -205,7 +205,7 @@ func (w *wide) await(what string, within time.Duration, ok func(core.Event) bool
 }
 
 // retire asks all agents to leave, waits until they have, and ends the primary.
-func (w *wide) retire(agents ...*process) {
+func (w *wide) retire(agents ...*pilotProcess) {
 	w.t.Helper()
 	w.call(func(now time.Duration, n *core.Node) error { n.Retire(now, "", "all is done"); return nil })
 	for _, p := range agents {

@@ -58,7 +58,7 @@ type BuildOptions struct {
 	Instead map[string]string
 	// Digests remembers files for later builds, which do not read them while they are unchanged; nil:
 	// nothing does. It serves this one build. What Keep copies is read all the same.
-	Digests *digests.Cache
+	Digests *digests.DigestCache
 }
 
 // Built is what [Build] made.
@@ -134,7 +134,7 @@ func Build(ctx context.Context, inputs []Input, o BuildOptions) (*Built, error) 
 	m.set.keep = o.Keep
 	m.failed, m.local, m.groups = b.failed, b.local, o.Group
 	if m.set.digests = o.Digests; o.Digests != nil {
-		m.known = func(input uint32) *digests.List { return o.Digests.Of(b.inputs[input].src) }
+		m.known = func(input uint32) *digests.DigestList { return o.Digests.Of(b.inputs[input].src) }
 	}
 	var inodes inodeNumbers
 	add := func(e entry) error {

@@ -32,7 +32,7 @@ type entry struct {
 	grows bool    // somebody writes it all the time: what is read of it counts
 	err   error
 	stamp digests.Stamp
-	known *digests.List // that is to remember its chunks; nil: none
+	known *digests.DigestList // that is to remember its chunks; nil: none
 
 	linked fs.FileInfo // set for an input that has several names
 }
@@ -50,7 +50,7 @@ type maker struct {
 	// again, or else to take it as it now is; an error ends all. Without a path it
 	// is left out.
 	failed func(e *entry, tries int) (again bool, err error)
-	known  func(input uint32) *digests.List       // nil: all files are read
+	known  func(input uint32) *digests.DigestList // nil: all files are read
 	local  func(input uint32, path string) string // where a file is; nil: only the origin may open it
 	groups bool                                   // small files may share chunks
 	hashed bool                                   // the entries come with their chunks

@@ -31,11 +31,11 @@ type Set struct {
 	from    origin
 	lists   lists // the manifests and times that it serves
 	leaves  []setLeaf
-	chunks  []chunkRef     // sorted by key
-	keep    *Keep          // copies of the files; nil: there are none
-	hashed  int64          // what is in keep before this offset was hashed as it was copied
-	digests *digests.Cache // that its chunks may be from
-	served  atomic.Int64   // when a file was read last, in nanoseconds since 1970
+	chunks  []chunkRef           // sorted by key
+	keep    *Keep                // copies of the files; nil: there are none
+	hashed  int64                // what is in keep before this offset was hashed as it was copied
+	digests *digests.DigestCache // that its chunks may be from
+	served  atomic.Int64         // when a file was read last, in nanoseconds since 1970
 
 	mu     sync.Mutex
 	recent []recentLeaf // the newest last

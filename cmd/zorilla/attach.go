@@ -58,20 +58,20 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 		return err
 	}
 	info, err := chosenRun(c, state, anyRun)
-	if err == nil && !c.Args().Present() && !info.Running && !resume.Possible(info) {
-		if of, err := state.Run(info.Session); err == nil && resume.Possible(of) { // the newest has ended before its session was killed
+	if err == nil && !c.Args().Present() && !info.Running && !resume.Resumable(info) {
+		if of, err := state.Run(info.Session); err == nil && resume.Resumable(of) { // the newest has ended before its session was killed
 			info = of
 		}
 	}
 	if err != nil {
 		return err
 	}
-	if sweeps := resume.Waiting(info); info.Name != "" && len(sweeps) > 0 { // a session that was killed
+	if sweeps := resume.WaitingSites(info); info.Name != "" && len(sweeps) > 0 { // a session that was killed
 		if info, err = state.Run(sweeps[0]); err != nil {
 			return err
 		}
 	}
-	taken := resume.Possible(info)
+	taken := resume.Resumable(info)
 	if taken {
 		if err := takeOverInTurn(c, state, info, stdout, stderr); !errors.Is(err, errTaken) {
 			return err

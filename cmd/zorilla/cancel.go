@@ -91,7 +91,7 @@ func tellEnded(stderr *os.File, info runs.RunInfo, own bool) error {
 	default:
 		fmt.Fprintf(stderr, "zorilla: the launcher of run %s is dead\n", name)
 	}
-	if resume.Possible(info) {
+	if resume.Resumable(info) {
 		for _, text := range sweepsAlone(info) {
 			fmt.Fprintf(stderr, "zorilla: %s\n", text)
 		}

@@ -93,7 +93,7 @@ func gc(c *cli.Context, stderr *os.File) error {
 			if err != nil {
 				return err
 			}
-			if info.Session != "" && resume.Possible(info) {
+			if info.Session != "" && resume.Resumable(info) {
 				return usage("", "run %s shares its sites with the other jobs of its session; \"zorilla gc %s\" discards the results of all", info.Begun.Run, info.Session)
 			}
 			if err := confirmDiscardOfSweeps(ctx, c, asker, info); err != nil {
@@ -105,7 +105,7 @@ func gc(c *cli.Context, stderr *os.File) error {
 	if state, err := openState(); err == nil { // else cleaning up tells why
 		all, _ := state.Runs()
 		for _, run := range all {
-			if len(opts.Runs) == 0 && !resume.Possible(run) || slices.Contains(opts.Runs, run.Begun.Run) {
+			if len(opts.Runs) == 0 && !resume.Resumable(run) || slices.Contains(opts.Runs, run.Begun.Run) {
 				runMissedOnEnd(ctx, run, stderr)
 			}
 		}
@@ -212,7 +212,7 @@ func decideOnResults(c *cli.Context, asker *terminal.Asker) func(context.Context
 // confirmDiscardOfSweeps returns an error if the sites of a run may have results for "zorilla attach",
 // unless the user agrees to discard them.
 func confirmDiscardOfSweeps(ctx context.Context, c *cli.Context, asker *terminal.Asker, run runs.RunInfo) error {
-	sweeps := resume.Waiting(run)
+	sweeps := resume.WaitingSites(run)
 	if len(sweeps) == 0 || c.Bool("yes") {
 		return nil
 	}

@@ -24,11 +24,11 @@ func takeOnEnd(c *cli.Context) (string, error) {
 	if a, ok := c.Context.Value(againKey{}).(*again); ok {
 		return a.onEnd, nil
 	}
-	if !c.IsSet(onend.Flag) {
+	if !c.IsSet(onend.OnEndFlag) {
 		return "", nil
 	}
-	command := strings.Clone(c.String(onend.Flag))
-	onend.Hide(len(os.Args) - c.NArg())
+	command := strings.Clone(c.String(onend.OnEndFlag))
+	onend.HideOnEnd(len(os.Args) - c.NArg())
 	if strings.TrimSpace(command) == "" {
 		return "", &usageError{errors.New("--on-end: the command is empty"), ""}
 	}
@@ -46,7 +46,7 @@ func runOnEnd(r launcher.Result) (tell func(io.Writer)) {
 
 // runMissedOnEnd does it for a run of this machine whose launcher was killed.
 func runMissedOnEnd(ctx context.Context, run runs.RunInfo, stderr io.Writer) {
-	if run.Running || run.On == nil || !run.On.MayBe(machine.Here()) {
+	if run.Running || run.On == nil || !run.On.MayBe(machine.OnThisMachine()) {
 		return
 	}
 	if !run.Ended {
@@ -65,7 +65,7 @@ func onEnd(ctx context.Context, run runs.RunInfo) (tell func(io.Writer)) {
 	if s := st.Sweep; s != nil {
 		end.Sweep, end.Total, end.Done, end.Failed = true, s.Tasks, s.Done, s.Failed
 	}
-	output, err := onend.Run(ctx, run.Path, end)
+	output, err := onend.RunOnEnd(ctx, run.Path, end)
 	if err != nil {
 		output = fmt.Appendf(output, "zorilla: warning: the command of --on-end of run %s failed: %v\n", end.Run, err)
 	}

@@ -172,7 +172,7 @@ func printDirectives(out io.Writer, directives []jobscript.Directive) {
 }
 
 // printScripts lists our scripts, and writes them whole if that is wanted.
-func printScripts(out io.Writer, scripts []plan.Script, whole bool) {
+func printScripts(out io.Writer, scripts []plan.ScriptPlan, whole bool) {
 	if len(scripts) == 0 {
 		return
 	}

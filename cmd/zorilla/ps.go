@@ -64,7 +64,7 @@ Exit status: 0; 2 when there is no such run; 3 when its launcher does not answer
 			for _, r := range runs {
 				st := r.Status
 				left := len(r.Leftovers)
-				if r.Name == "" && resume.Possible(r) {
+				if r.Name == "" && resume.Resumable(r) {
 					notes = append(notes, r.Begun.Run+": "+goesOnAlone(r.Begun.Run, r.Owner()))
 				}
 				if r.Running {

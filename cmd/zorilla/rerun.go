@@ -71,7 +71,7 @@ func rerun(c *cli.Context, stdout, stderr *os.File) error {
 	if info.Running {
 		return &usageError{fmt.Errorf("run %s goes on; \"zorilla attach %s\" follows it", info.Begun.Run, info.Begun.Run), ""}
 	}
-	if resume.Possible(info) {
+	if resume.Resumable(info) {
 		return &usageError{fmt.Errorf("run %s: %s", info.Begun.Run, strings.Join(sweepsAlone(info), "\n")), ""}
 	}
 	if put, err := putRest(c, info, stderr); put || err != nil {

@@ -190,7 +190,7 @@ func jobFlags() []cli.Flag {
 		&cli.StringSliceFlag{Name: "live", Usage: "bring files that match `GLOB` home while they are written; may be repeated"},
 		&cli.StringSliceFlag{Name: "checkpoint", Usage: "keep files that match `GLOB` safe at another site and here, and start again with them; may be repeated"},
 		&cli.StringFlag{Name: "out", Usage: "output `DIR`, new or empty; with . files go where the program would have put them here", DefaultText: "./zorilla-RUN, to which zorilla-last leads"},
-		&cli.StringFlag{Name: onend.Flag, Usage: "run `COMMAND`, a line for the shell, on this machine when the run has ended"},
+		&cli.StringFlag{Name: onend.OnEndFlag, Usage: "run `COMMAND`, a line for the shell, on this machine when the run has ended"},
 		&cli.StringSliceFlag{Name: "env", Usage: "set `K=V` for the workers, or K to its value here; may be repeated"},
 		&cli.StringFlag{Name: "stdin", Usage: "give `FILE`, or with - what is piped in, to each worker as standard input"},
 		&cli.IntFlag{Name: "cores", Usage: "`CORES` for each worker", DefaultText: "those of a slot"},

@@ -49,7 +49,7 @@ func openShell(c *cli.Context, stdout, stderr *os.File) error {
 	if err != nil {
 		return err
 	}
-	conn, err := gateway.Dial(c.Context, control, access.Shell, rank, 0)
+	conn, err := gateway.DialWorker(c.Context, control, access.Shell, rank, 0)
 	if err != nil {
 		return notReached(stderr, info, err)
 	}
@@ -57,7 +57,7 @@ func openShell(c *cli.Context, stdout, stderr *os.File) error {
 	defer stop()
 	context.AfterFunc(ctx, func() { conn.Close() })
 
-	command := rsh.Command{Argv: c.Args().Slice()[min(2, c.NArg()):]}
+	command := rsh.ShellCommand{Argv: c.Args().Slice()[min(2, c.NArg()):]}
 	if len(command.Argv) == 1 && strings.Contains(command.Argv[0], " ") { // a line, as for run
 		command.Argv = []string{"sh", "-c", command.Argv[0]}
 	}
@@ -69,7 +69,7 @@ func openShell(c *cli.Context, stdout, stderr *os.File) error {
 		defer term.Restore(in, before) //nolint:errcheck // the terminal has gone
 		command.Terminal, command.Env = new(terminalSize(stdout)), []string{"TERM=" + cmp.Or(os.Getenv("TERM"), "xterm")}
 	}
-	client, err := rsh.Start(conn, command)
+	client, err := rsh.StartShell(conn, command)
 	if err != nil {
 		return err
 	}
@@ -83,13 +83,13 @@ func openShell(c *cli.Context, stdout, stderr *os.File) error {
 	return cmp.Or(err, statusOf(status))
 }
 
-func terminalSize(f *os.File) rsh.Size {
+func terminalSize(f *os.File) rsh.TerminalSize {
 	columns, rows, _ := term.GetSize(int(f.Fd()))
-	return rsh.Size{Rows: uint16(rows), Columns: uint16(columns)}
+	return rsh.TerminalSize{Rows: uint16(rows), Columns: uint16(columns)}
 }
 
 // followSize tells of changes of the window. It looks for them, as Windows has no signal for that.
-func followSize(ctx context.Context, f *os.File, size rsh.Size, client *rsh.Client) {
+func followSize(ctx context.Context, f *os.File, size rsh.TerminalSize, client *rsh.ShellClient) {
 	for tick := time.Tick(200 * time.Millisecond); ctx.Err() == nil; <-tick {
 		if now := terminalSize(f); now != size {
 			size = now

@@ -54,7 +54,7 @@ func takeOverInTurn(c *cli.Context, state *runs.State, info runs.RunInfo, stdout
 		of, err := state.Run(info.Session)
 		return err == nil && of.Running
 	}
-	for waits := 0; resume.Possible(info); waits++ {
+	for waits := 0; resume.Resumable(info); waits++ {
 		if !held() {
 			if err := takeOver(c, state, info, stdout, stderr); !errors.Is(err, errTaken) || !held() {
 				return err
@@ -79,7 +79,7 @@ func readSessionCommand(state *runs.State, run string, read cli.ActionFunc) erro
 	if err != nil {
 		return err
 	}
-	keys, err := resume.Read(info.Path)
+	keys, err := resume.ReadKeys(info.Path)
 	if err == nil {
 		err = os.Chdir(info.Dir)
 	}
@@ -110,7 +110,7 @@ func killedSession(state *runs.State, run string) (*launcher.Options, error) {
 // over, and the command names no machines.
 func machinesOfKilledSession(c *cli.Context, state *runs.State, sweep runs.RunInfo) (flags []string, err error) {
 	of, err := state.Run(sweep.Session)
-	if err != nil || !resume.Possible(of) || slices.ContainsFunc([]string{"in", "new", "site", "sites"}, c.IsSet) {
+	if err != nil || !resume.Resumable(of) || slices.ContainsFunc([]string{"in", "new", "site", "sites"}, c.IsSet) {
 		return nil, nil
 	}
 	flags = []string{"--new"}
@@ -145,7 +145,7 @@ func afterKilledSession(state *runs.State, sweep runs.RunInfo, stderr *os.File) 
 	if err != nil {
 		return
 	}
-	for _, other := range resume.Waiting(of) {
+	for _, other := range resume.WaitingSites(of) {
 		if other != sweep.Begun.Run {
 			fmt.Fprintf(stderr, "zorilla: run %s of the same session: %s\n", other, goesOnAlone(other, sweep.Session))
 		}
@@ -170,7 +170,7 @@ func goesOnAlone(run, session string) string {
 
 // sweepsAlone says the same of each sweep of a run, which may be a session.
 func sweepsAlone(run runs.RunInfo) (lines []string) {
-	for _, sweep := range resume.Waiting(run) {
+	for _, sweep := range resume.WaitingSites(run) {
 		lines = append(lines, goesOnAlone(sweep, run.Owner()))
 	}
 	return lines
@@ -183,7 +183,7 @@ func finishedMeanwhile(run string) bool {
 		return false
 	}
 	info, err := state.Run(run)
-	return err == nil && !resume.Possible(info)
+	return err == nil && !resume.Resumable(info)
 }
 
 // notFinished tells why a run that was to be taken over is left to its sites.

@@ -159,7 +159,7 @@ func (f *Finder) source(ctx context.Context, gocmd string) (string, error) {
 	// Where this file was when it was compiled, unless that was trimmed.
 	if _, file, _, ok := runtime.Caller(0); ok && filepath.IsAbs(file) {
 		if dir := filepath.Join(filepath.Dir(file), "..", ".."); isModule(dir) {
-			if err := ownership.Check(file); err != nil {
+			if err := ownership.CheckOwnership(file); err != nil {
 				return "", notTrusted(err)
 			}
 			return dir, nil
@@ -193,7 +193,7 @@ func sourceHere(ctx context.Context, gocmd string) (string, error) {
 	if mod == "" {
 		return "", nil
 	}
-	if err := ownership.Check(mod); err != nil {
+	if err := ownership.CheckOwnership(mod); err != nil {
 		return "", notTrusted(err)
 	}
 	out, err := run(ctx, "", []string{"GOWORK=off"}, gocmd, "list", "-m", "-f", "{{.Dir}}", modulePath)
@@ -201,7 +201,7 @@ func sourceHere(ctx context.Context, gocmd string) (string, error) {
 	if err != nil || !isModule(dir) {
 		return "", nil
 	}
-	if err := ownership.Check(filepath.Join(dir, "go.mod")); err != nil {
+	if err := ownership.CheckOwnership(filepath.Join(dir, "go.mod")); err != nil {
 		return "", notTrusted(err)
 	}
 	return dir, nil

@@ -33,8 +33,8 @@ type bench struct {
 	finished []string
 }
 
-func newBench(budget *burst.Budget, cfg burst.Config, want int) *bench {
-	return &bench{Site: budget.Add(cfg), now: time.Unix(1e9, 0), demand: burst.Demand{Want: want, Least: 1, Busy: map[string]bool{}},
+func newBench(spending *burst.Budget, cfg burst.Config, want int) *bench {
+	return &bench{Site: spending.Add(cfg), now: time.Unix(1e9, 0), demand: burst.Demand{Want: want, Least: 1, Busy: map[string]bool{}},
 		refuse: func(*burst.Order) iaas.Cause { return "" }}
 }
 
@@ -111,9 +111,9 @@ func TestWhatACapBuys(t *testing.T) {
 		{3, 1, 0, 0},
 		{0, 1, 0, 0}, // no cap
 	} {
-		budget := &burst.Budget{Cap: iaas.Money(c.cents) * iaas.Cent}
-		q := budget.Add(config()).Quote(8, c.least)
-		if q.Count != c.count || q.Lifetime != c.life || q.Each*iaas.Money(q.Count) > budget.Cap {
+		spending := &burst.Budget{Cap: iaas.Money(c.cents) * iaas.Cent}
+		q := spending.Add(config()).Quote(8, c.least)
+		if q.Count != c.count || q.Lifetime != c.life || q.Each*iaas.Money(q.Count) > spending.Cap {
 			t.Errorf("%+v: got %+v", c, q)
 		}
 	}
@@ -237,9 +237,9 @@ func TestNoMoneyForPartOfAGang(t *testing.T) {
 }
 
 func TestCheapestSiteFirst(t *testing.T) {
-	budget, small, other := five(), config(), config()
+	spending, small, other := five(), config(), config()
 	small.Instances, other.Types = 3, other.Types[:1]
-	dear, cheap := newBench(budget, other, 8), newBench(budget, small, 8)
+	dear, cheap := newBench(spending, other, 8), newBench(spending, small, 8)
 	for range 20 {
 		dear.pass(time.Second)
 		cheap.pass(time.Second)

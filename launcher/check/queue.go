@@ -108,9 +108,9 @@ func (c *SiteCheck) shared(site *sites.Site, f host.Facts, about surroundings) {
 		c.note("pilots are started from %s, %s", dir, why)
 	case site.Shared == "" && (&host.Facts{FS: about.homeFS}).Networked():
 		c.note("%s; %s is on a network file system (%s): shared = %q starts pilots from there, if the compute nodes see it",
-			plan.Travels(site, "the pilot"), about.home, about.homeFS, about.home)
+			plan.DescribeUpload(site, "the pilot"), about.home, about.homeFS, about.home)
 	default:
-		c.note("%s: no directory is known that the compute nodes share", plan.Travels(site, "the pilot"))
+		c.note("%s: no directory is known that the compute nodes share", plan.DescribeUpload(site, "the pilot"))
 	}
 }
 

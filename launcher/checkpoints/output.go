@@ -16,7 +16,6 @@ import (
 
 	"github.com/zorilla-grid/zorilla/launcher/words"
 	"github.com/zorilla-grid/zorilla/pilot/scratch"
-	"github.com/zorilla-grid/zorilla/pilot/worker"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/versions"
@@ -192,7 +191,7 @@ func (k *Keeper) exportAll(ctx context.Context, running bool) {
 }
 
 func (k *Keeper) hasRoom(size int64, running bool) bool {
-	free, err := worker.DiskFree(k.Out.Name())
+	free, err := disk.Free(k.Out.Name())
 	if running {
 		free /= 2
 	}

@@ -92,7 +92,7 @@ func Run(ctx context.Context, o Options) (Report, error) {
 			}
 			switch {
 			case len(r.Leftovers) == 0:
-			case resume.Possible(r):
+			case resume.Resumable(r):
 				report.Alone = append(report.Alone, r)
 			case !r.Running:
 				names = append(names, r.Begun.Run)
@@ -272,7 +272,7 @@ func cleanHost(ctx context.Context, r *rescue, site *gat.Site, p siteHost, login
 	// A scheduler that does not answer must not use up the time for removing files.
 	queue, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	err := dequeue.All(queue, site, r.polls, made, nil)
+	err := dequeue.CancelQueued(queue, site, r.polls, made, nil)
 	if site.Kind().NoShell && p.host == "" {
 		return err // only jobs were made
 	}
@@ -288,7 +288,7 @@ func cleanHost(ctx context.Context, r *rescue, site *gat.Site, p siteHost, login
 // cleanFiles ends what lives on a host, and removes what was put there.
 func cleanFiles(ctx context.Context, r *rescue, site *gat.Site, h *host.Host, p siteHost, made []runs.Made) error {
 	run := r.run
-	if begun := run.Ledger.Begun(); site.Kind().Here && begun.On != nil && !begun.On.MayBe(machine.Here()) {
+	if begun := run.Ledger.Begun(); site.Kind().Here && begun.On != nil && !begun.On.MayBe(machine.OnThisMachine()) {
 		return fmt.Errorf("it is on %s: type \"zorilla gc %s\" there", begun.On.Name, run.Name)
 	}
 	if p.host != "" {

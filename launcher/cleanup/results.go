@@ -19,7 +19,6 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/scratch"
 	"github.com/zorilla-grid/zorilla/pilot/sessiondir"
-	"github.com/zorilla-grid/zorilla/pilot/worker"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
@@ -197,7 +196,7 @@ func extract(archive io.Reader, dir string) (skipped int, err error) {
 		return 0, err
 	}
 	defer root.Close()
-	room, err := worker.DiskFree(dir)
+	room, err := disk.Free(dir)
 	if err != nil {
 		return 0, err
 	}

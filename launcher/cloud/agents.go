@@ -14,14 +14,14 @@ import (
 // Configure adds to a boot record what an agent on an instance needs. Its lease is the idle
 // clock for a launcher that is away: an agent without work or results leaves then, and the
 // instance follows.
-func Configure(boot *bootrecord.Record, site *sites.Site) {
-	boot.Lease = min(boot.Lease, bootrecord.Duration(cmp.Or(site.Cloud.Idle, defaultIdle)))
-	if boot.ManyJobs {
-		boot.Idle = bootrecord.Duration(core.Forever) // its instance has an idle clock
+func Configure(rec *bootrecord.Record, site *sites.Site) {
+	rec.Lease = min(rec.Lease, bootrecord.Duration(cmp.Or(site.Cloud.Idle, defaultIdle)))
+	if rec.ManyJobs {
+		rec.Idle = bootrecord.Duration(core.Forever) // its instance has an idle clock
 	}
-	if boot.Role == "pilot" {
-		boot.HubsFile, boot.StopFile, boot.FinishFile = guest.HubsFile, guest.StopFile, guest.FinishFile
-		boot.StopBefore = cmp.Or(boot.StopBefore, bootrecord.Duration(defaultStopBefore))
+	if rec.Role == "pilot" {
+		rec.HubsFile, rec.StopFile, rec.FinishFile = guest.HubsFile, guest.StopFile, guest.FinishFile
+		rec.StopBefore = cmp.Or(rec.StopBefore, bootrecord.Duration(defaultStopBefore))
 	}
 }
 

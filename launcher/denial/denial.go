@@ -12,23 +12,23 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/policy"
 )
 
-// An Error says that the administrator of a site's host does not want us
+// An DeniedError says that the administrator of a site's host does not want us
 // there. Its class is [gat.Denied]: trying again is no use.
-type Error struct {
+type DeniedError struct {
 	Site   string
 	Denial *policy.Denial
 }
 
-func (e *Error) Error() string { return fmt.Sprintf("site %s: %v", e.Site, e.Denial) }
+func (e *DeniedError) Error() string { return fmt.Sprintf("site %s: %v", e.Site, e.Denial) }
 
 // Unwrap returns the error with its class.
-func (e *Error) Unwrap() error {
+func (e *DeniedError) Unwrap() error {
 	return &gat.Error{Class: gat.Denied, Op: "start", Site: e.Site, Err: e.Denial}
 }
 
-// In reads from an agent's output and exit status whether the host's policy forbade it, a
+// Denied reads from an agent's output and exit status whether the host's policy forbade it, a
 // setup line failed, or a program is missing. It returns nil for any other end.
-func In(site, host, output string, exit int) error {
+func Denied(site, host, output string, exit int) error {
 	if e, ok := bootrecord.SetupErrorIn(strings.TrimPrefix(output, ": ")); ok {
 		return &gat.Error{Class: gat.Permanent, Op: "prepare " + host, Site: site, Err: e, Hint: "mend setup in the sites file"}
 	}
@@ -47,5 +47,5 @@ func In(site, host, output string, exit int) error {
 	default:
 		return nil
 	}
-	return &Error{site, d}
+	return &DeniedError{site, d}
 }

@@ -20,10 +20,10 @@ const (
 	emptyLookTo = 4 * time.Second
 )
 
-// All cancels the jobs of the ledger's entries until the queue holds none of them.
+// CancelQueued cancels the jobs of the ledger's entries until the queue holds none of them.
 // Going, if not nil, names jobs that are about to end by themselves; the first round spares
 // them.
-func All(ctx context.Context, site *gat.Site, polls *runs.PollStore, made []runs.Made, going func(gat.JobID) bool) error {
+func CancelQueued(ctx context.Context, site *gat.Site, polls *runs.PollStore, made []runs.Made, going func(gat.JobID) bool) error {
 	var ids []gat.JobID
 	var names []string
 	for _, m := range made {

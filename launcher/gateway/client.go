@@ -13,8 +13,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/share"
 )
 
-// Dial asks the gateway of a run for something of a worker.
-func Dial(ctx context.Context, run *runs.Control, op access.Op, rank uint32, port uint16) (net.Conn, error) {
+// DialWorker asks the gateway of a run for something of a worker.
+func DialWorker(ctx context.Context, run *runs.Control, op access.Op, rank uint32, port uint16) (net.Conn, error) {
 	c, err := run.Dial(ctx, runs.AccessSocket)
 	if err != nil {
 		return nil, err
@@ -25,7 +25,7 @@ func Dial(ctx context.Context, run *runs.Control, op access.Op, rank uint32, por
 // Forward makes a port of a worker one of localhost, for this user, until the context or the run ends.
 // It calls opened with the port here, and failed for each connection that does not reach the worker.
 func Forward(ctx context.Context, run *runs.Control, rank uint32, port uint16, opened func(here int), failed func(error)) error {
-	watch, err := Dial(ctx, run, access.Watch, rank, port)
+	watch, err := DialWorker(ctx, run, access.Watch, rank, port)
 	if err != nil {
 		return err
 	}
@@ -39,7 +39,7 @@ func Forward(ctx context.Context, run *runs.Control, rank uint32, port uint16, o
 	handle := func(c net.Conn) {
 		if !share.FromOwnUser(c) {
 			access.Reset(c)
-		} else if to, err := Dial(ctx, run, access.Dial, rank, port); err != nil {
+		} else if to, err := DialWorker(ctx, run, access.Dial, rank, port); err != nil {
 			failed(err)
 			access.Reset(c)
 		} else {

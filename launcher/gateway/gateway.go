@@ -55,8 +55,8 @@ type worker struct {
 	state job.Change
 }
 
-// New returns the gateway of a job with so many workers, which shares some ports.
-func New(size int, shared []uint16) *Gateway {
+// NewGateway returns the gateway of a job with so many workers, which shares some ports.
+func NewGateway(size int, shared []uint16) *Gateway {
 	g := &Gateway{size: size, shared: shared, semaphore: make(chan struct{}, maxShared),
 		workers: make(map[uint32]worker), pilots: make(map[wire.NodeID]bool), closed: make(map[uint16]time.Time)}
 	g.life, g.end = context.WithCancel(context.Background())
@@ -193,7 +193,7 @@ func (g *Gateway) listens(port uint16, while time.Duration) error {
 }
 
 func (g *Gateway) await(ctx context.Context, port uint16) error {
-	ctx, cancel := context.WithTimeout(ctx, access.Patience/2)
+	ctx, cancel := context.WithTimeout(ctx, access.RequestTimeout/2)
 	defer cancel()
 	for g.listens(port, lookEvery) != nil {
 		select {

@@ -11,8 +11,8 @@ import (
 
 	"github.com/zorilla-grid/zorilla/launcher/runs"
 	"github.com/zorilla-grid/zorilla/launcher/words"
-	"github.com/zorilla-grid/zorilla/pilot/worker"
 	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // Pauses between tries to write results.
@@ -84,7 +84,7 @@ func (h *Fault) wait(ctx context.Context, err error, need int64, pause time.Dura
 	for {
 		select {
 		case <-timer.C:
-			free, err := worker.DiskFree(h.dir)
+			free, err := disk.Free(h.dir)
 			if err != nil || free >= need {
 				return true
 			}

@@ -23,8 +23,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/core"
-	"github.com/zorilla-grid/zorilla/pilot/worker"
 	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/spool"
 )
 
@@ -39,7 +39,7 @@ type Job struct {
 	InPlace bool     // the results go to the user's directory, by --out .
 
 	// These are set, if at all, before the first worker starts.
-	Live        *live.Home
+	Live        *live.Mirrors
 	Checkpoints *checkpoints.Keeper
 }
 
@@ -78,8 +78,8 @@ type grantee struct {
 	site    string
 }
 
-// New returns the outputs of a job. The caller closes them.
-func New(j *Job) *Outputs {
+// NewOutputs returns the outputs of a job. The caller closes them.
+func NewOutputs(j *Job) *Outputs {
 	o := &Outputs{
 		j:         j,
 		parking:   parking{asked: make(map[wire.NodeID]int), places: make(map[place]time.Time)},
@@ -304,7 +304,7 @@ func (o *Outputs) Limited(name string, mode fs.FileMode) {
 
 // Room returns how many bytes this machine can take; 0 when it does not say.
 func (o *Outputs) Room() int64 {
-	free, err := worker.DiskFree(o.j.Out.Path)
+	free, err := disk.Free(o.j.Out.Path)
 	if err != nil {
 		return 0
 	}

@@ -15,8 +15,8 @@ import (
 // maxAgentLog is how many bytes of a log are taken.
 const maxAgentLog = 64 << 10
 
-// Dial opens a connection from the host of a hub.
-func Dial(ctx context.Context, ep *transport.Endpoint, hub wire.NodeID, address string) (net.Conn, error) {
+// DialThroughHub opens a connection from the host of a hub.
+func DialThroughHub(ctx context.Context, ep *transport.Endpoint, hub wire.NodeID, address string) (net.Conn, error) {
 	s, err := ep.OpenStream(ctx, hub, wire.StreamDial)
 	if err != nil {
 		return nil, err
@@ -33,8 +33,8 @@ func Dial(ctx context.Context, ep *transport.Endpoint, hub wire.NodeID, address 
 	return s, nil
 }
 
-// Listen has a hub listen for pilots, and returns where.
-func Listen(ctx context.Context, ep *transport.Endpoint, hub wire.NodeID, want wire.Listen) (string, error) {
+// CallListen has a hub listen for pilots, and returns where.
+func CallListen(ctx context.Context, ep *transport.Endpoint, hub wire.NodeID, want wire.Listen) (string, error) {
 	s, err := ep.OpenStream(ctx, hub, wire.StreamListen)
 	if err != nil {
 		return "", err
@@ -50,8 +50,8 @@ func Listen(ctx context.Context, ep *transport.Endpoint, hub wire.NodeID, want w
 	return answer.Address, nil
 }
 
-// Grow gives a hub a grow order, or asks what it has done under the last one.
-func Grow(ctx context.Context, ep *transport.Endpoint, hub wire.NodeID, o *wire.GrowOrder) (*wire.Grown, error) {
+// CallGrow gives a hub a grow order, or asks what it has done under the last one.
+func CallGrow(ctx context.Context, ep *transport.Endpoint, hub wire.NodeID, o *wire.GrowOrder) (*wire.Grown, error) {
 	s, err := ep.OpenStream(ctx, hub, wire.StreamGrow)
 	if err != nil {
 		return nil, err
@@ -60,8 +60,8 @@ func Grow(ctx context.Context, ep *transport.Endpoint, hub wire.NodeID, o *wire.
 	return ask[*wire.Grown](ctx, s, o)
 }
 
-// Log fetches the newest part of the log of a hub or a pilot.
-func Log(ctx context.Context, ep *transport.Endpoint, node wire.NodeID) ([]byte, error) {
+// FetchLog fetches the newest part of the log of a hub or a pilot.
+func FetchLog(ctx context.Context, ep *transport.Endpoint, node wire.NodeID) ([]byte, error) {
 	st, err := ep.OpenStream(ctx, node, wire.StreamLog)
 	if err != nil {
 		return nil, err

@@ -11,15 +11,15 @@ import (
 func TestHostileHub(t *testing.T) {
 	ctx, hub := t.Context(), hostile.NewPeer(t)
 	hub.Refuses(t, func() error {
-		_, err := hubcall.Dial(ctx, hub.Victim, hub.ID, "node:22")
+		_, err := hubcall.DialThroughHub(ctx, hub.Victim, hub.ID, "node:22")
 		return err
 	}, wire.KindAccepted)
 	hub.Refuses(t, func() error {
-		_, err := hubcall.Listen(ctx, hub.Victim, hub.ID, wire.Listen{Host: "127.0.0.1"})
+		_, err := hubcall.CallListen(ctx, hub.Victim, hub.ID, wire.Listen{Host: "127.0.0.1"})
 		return err
 	}, wire.KindListening)
 	hub.Refuses(t, func() error {
-		_, err := hubcall.Grow(ctx, hub.Victim, hub.ID, new(wire.GrowOrder))
+		_, err := hubcall.CallGrow(ctx, hub.Victim, hub.ID, new(wire.GrowOrder))
 		return err
 	}, wire.KindGrown)
 }

@@ -28,8 +28,8 @@ const MaxHosts = 10
 // pilots that are up say waits behind it.
 const maxUploads = 2
 
-// Session is what the installers of all sites share.
-type Session struct {
+// InstallConfig is what the installers of all sites share.
+type InstallConfig struct {
 	ID     wire.SessionID
 	Ledger *runs.Ledger
 	Pilots *bundle.Finder
@@ -56,13 +56,13 @@ type Site interface {
 
 // An Installer works on the hosts of one site. It is safe for concurrent use on different hosts.
 type Installer struct {
-	session Session
+	session InstallConfig
 	site    Site
 	uploads chan struct{} // a semaphore
 }
 
-// New makes the installer of a site.
-func New(session Session, site Site) *Installer {
+// NewInstaller makes the installer of a site.
+func NewInstaller(session InstallConfig, site Site) *Installer {
 	return &Installer{session, site, make(chan struct{}, maxUploads)}
 }
 
@@ -180,5 +180,5 @@ func (in *Installer) permitted(h *host.Host) error {
 	if d == nil {
 		return nil
 	}
-	return &denial.Error{Site: in.site.Spec().Name, Denial: d}
+	return &denial.DeniedError{Site: in.site.Spec().Name, Denial: d}
 }

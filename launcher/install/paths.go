@@ -12,8 +12,8 @@ import (
 // pathsTimeout bounds the look for paths: a file server may hang.
 const pathsTimeout = 30 * time.Second
 
-// NewSurvey prepares the look for paths at the sites; nil when there is no choice to make.
-func NewSurvey(paths []string, list []*sites.Site) *survey.Survey {
+// SurveyFor prepares the look for paths at the sites; nil when there is no choice to make.
+func SurveyFor(paths []string, list []*sites.Site) *survey.Survey {
 	if len(paths) == 0 || len(list) == 1 && len(list[0].Hosts) < 2 {
 		return nil
 	}
@@ -23,7 +23,7 @@ func NewSurvey(paths []string, list []*sites.Site) *survey.Survey {
 			hosts[site.Name] = min(max(1, len(site.Hosts)), MaxHosts)
 		}
 	}
-	return survey.New(paths, hosts)
+	return survey.NewSurvey(paths, hosts)
 }
 
 // HasPaths returns an error for a host that lacks paths of the command which another one has. A
@@ -35,7 +35,7 @@ func (in *Installer) HasPaths(ctx context.Context, h *host.Host) error {
 	}
 	look, cancel := context.WithTimeout(ctx, pathsTimeout)
 	defer cancel()
-	digits, err := h.Script(look, survey.Script, nil, paths...)
+	digits, err := h.Script(look, survey.SurveyScript, nil, paths...)
 	if err != nil {
 		in.session.Log.Info("paths not looked for", "host", h.Name, "error", err)
 	}

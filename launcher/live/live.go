@@ -3,7 +3,7 @@
 // The one rule: a live file is a preview, never a result. It lies where the result will be, and goes
 // when the result is whole, or when the next attempt starts. The result then takes from it what has
 // not changed. Only an attempt that continues from a checkpoint will not write the files again, so
-// they are moved aside before it starts: see [Home.MoveAside].
+// they are moved aside before it starts: see [Mirrors.MoveAside].
 package live
 
 import (
@@ -29,12 +29,12 @@ import (
 
 // How many workers have their live files taken at once. The others ask again.
 const (
-	maxFetching = 32
-	maxInline   = 512 // whose files came with their call: these do not wait behind large ones
+	maxMirrorFetches = 32
+	maxInline        = 512 // whose files came with their call: these do not wait behind large ones
 )
 
-// Config says where the live files of a job go.
-type Config struct {
+// MirrorConfig says where the live files of a job go.
+type MirrorConfig struct {
 	Out   *os.Root
 	Umask disk.Umask
 	Name  func(rank uint32) string // of the directory in Out of a worker, or of a task by its index
@@ -48,10 +48,10 @@ type Config struct {
 	Changed func(dir string, names []string)
 }
 
-// Home has the live files of one job. It is safe for concurrent use. On nil its methods but
+// Mirrors has the live files of one job. It is safe for concurrent use. On nil its methods but
 // Receive do nothing.
-type Home struct {
-	Config
+type Mirrors struct {
+	MirrorConfig
 	fetching, inline chan struct{} // semaphores
 
 	mu     sync.Mutex
@@ -67,14 +67,14 @@ type workerCopy struct {
 	attempt uint32
 }
 
-// New returns the home of a job's live files.
-func New(cfg Config) *Home {
-	return &Home{Config: cfg, fetching: make(chan struct{}, maxFetching), inline: make(chan struct{}, maxInline), copies: make(map[uint32]*workerCopy)}
+// NewMirrors returns the home of a job's live files.
+func NewMirrors(cfg MirrorConfig) *Mirrors {
+	return &Mirrors{MirrorConfig: cfg, fetching: make(chan struct{}, maxMirrorFetches), inline: make(chan struct{}, maxInline), copies: make(map[uint32]*workerCopy)}
 }
 
 // Receive brings a version from a node that runs its attempt; runs reports whether it still does.
 // Wait says that the node is to ask again.
-func (h *Home) Receive(ctx context.Context, from wire.NodeID, m *wire.NewVersion, runs func() bool) (wait bool, err error) {
+func (h *Mirrors) Receive(ctx context.Context, from wire.NodeID, m *wire.NewVersion, runs func() bool) (wait bool, err error) {
 	semaphore := h.fetching
 	if len(m.Blobs) > 0 {
 		semaphore = h.inline
@@ -112,7 +112,7 @@ func (h *Home) Receive(ctx context.Context, from wire.NodeID, m *wire.NewVersion
 }
 
 // version returns the one that a message names. The caller releases it.
-func (h *Home) version(ctx context.Context, from wire.NodeID, m *wire.NewVersion, filter versions.Filter) (*versions.Version, error) {
+func (h *Mirrors) version(ctx context.Context, from wire.NodeID, m *wire.NewVersion, filter versions.Filter) (*versions.Version, error) {
 	if len(m.Blobs) > 0 {
 		return h.Node.Store.FromBlobs(m.Blobs, filter)
 	}
@@ -123,7 +123,7 @@ func (h *Home) version(ctx context.Context, from wire.NodeID, m *wire.NewVersion
 const earlierSuffix = ".before"
 
 // begin removes what other attempts have left.
-func (h *Home) begin(c *workerCopy) error {
+func (h *Mirrors) begin(c *workerCopy) error {
 	if c.attempt > 0 || !h.Tasks {
 		return c.clear()
 	}
@@ -138,7 +138,7 @@ func (h *Home) begin(c *workerCopy) error {
 
 // takeOver ends what is being received for a rank, and returns its copy, locked. Without a
 // function that ends the next reception it makes no new copy, and may return nil.
-func (h *Home) takeOver(rank uint32, cancel context.CancelFunc) *workerCopy {
+func (h *Mirrors) takeOver(rank uint32, cancel context.CancelFunc) *workerCopy {
 	if h == nil {
 		return nil
 	}
@@ -161,7 +161,7 @@ func (h *Home) takeOver(rank uint32, cancel context.CancelFunc) *workerCopy {
 }
 
 // Ended is called before a result is fetched: what is here of it need not be sent.
-func (h *Home) Ended(rank uint32) {
+func (h *Mirrors) Ended(rank uint32) {
 	if c := h.takeOver(rank, nil); c != nil {
 		defer c.Unlock()
 		for _, at := range c.index() {
@@ -171,7 +171,7 @@ func (h *Home) Ended(rank uint32) {
 }
 
 // Clear removes the live files of a rank whose result is whole.
-func (h *Home) Clear(rank uint32) error {
+func (h *Mirrors) Clear(rank uint32) error {
 	c := h.takeOver(rank, nil)
 	if c == nil {
 		return nil
@@ -182,7 +182,7 @@ func (h *Home) Clear(rank uint32) error {
 
 // MoveAside moves the files in the directory of a rank to a new directory in the output, which is
 // only made if there are any. It leaves the entries for which stays reports true. On nil it must not be called.
-func (h *Home) MoveAside(rank uint32, to string, stays func(name string) bool) (moved bool, err error) {
+func (h *Mirrors) MoveAside(rank uint32, to string, stays func(name string) bool) (moved bool, err error) {
 	c := h.takeOver(rank, func() {})
 	defer c.Unlock()
 	entries, err := fs.ReadDir(h.Out.FS(), c.dir)
@@ -210,10 +210,10 @@ func (h *Home) MoveAside(rank uint32, to string, stays func(name string) bool) (
 	return true, nil
 }
 
-// Tidy removes the temporary directories of a launcher that was killed. An earlier result that
+// TidyMirrors removes the temporary directories of a launcher that was killed. An earlier result that
 // had made room for live files is removed if the task is done by now, as done reports for the
 // name of its directory. No version may be arriving.
-func Tidy(out *os.Root, done func(dir string) bool) error {
+func TidyMirrors(out *os.Root, done func(dir string) bool) error {
 	entries, err := fs.ReadDir(out.FS(), ".")
 	for _, e := range entries {
 		dir, isEarlier := strings.CutSuffix(e.Name(), earlierSuffix)
@@ -225,7 +225,7 @@ func Tidy(out *os.Root, done func(dir string) bool) error {
 }
 
 // Placed is called when the result of a rank is in its place.
-func (h *Home) Placed(rank uint32) {
+func (h *Mirrors) Placed(rank uint32) {
 	c := h.takeOver(rank, nil)
 	if c == nil {
 		return
@@ -241,7 +241,7 @@ func (h *Home) Placed(rank uint32) {
 }
 
 // Close waits for what is being written. It returns the directories that have live files, and no result.
-func (h *Home) Close() (dirs []string) {
+func (h *Mirrors) Close() (dirs []string) {
 	if h == nil {
 		return nil
 	}
@@ -259,7 +259,7 @@ func (h *Home) Close() (dirs []string) {
 	return dirs
 }
 
-// IsFault reports whether the user is to hear of an error of Receive. Broken links mend by themselves.
-func IsFault(err error) bool {
+// IsMirrorFault reports whether the user is to hear of an error of Receive. Broken links mend by themselves.
+func IsMirrorFault(err error) bool {
 	return !errors.Is(err, context.Canceled) && (errors.Is(err, staging.ErrHome) || errors.Is(err, versions.ErrStore) || errors.Is(err, wire.ErrInvalid))
 }

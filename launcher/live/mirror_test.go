@@ -13,8 +13,8 @@ import (
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/worker"
 	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/versions"
 )
 
@@ -33,7 +33,7 @@ func newBench(t *testing.T) *bench {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { out.Close() })
-	return &bench{T: t, mirror: newMirror(out, 0, "w"), store: versions.NewStore(filepath.Join(t.TempDir(), "chunks"), worker.DiskFree)}
+	return &bench{T: t, mirror: newMirror(out, 0, "w"), store: versions.NewStore(filepath.Join(t.TempDir(), "chunks"), disk.Free)}
 }
 
 // send sends files in chunks of four bytes: those that the mirror lacks.
@@ -104,7 +104,7 @@ func TestMirrorIsCareful(t *testing.T) {
 		b.out.WriteFile(name, []byte("user"), 0o644)
 	}
 	b.out.Symlink("..", "w/up")
-	if _, err := b.send(files{"d/log": "abcde", "stdout": "file", "mine": "site", "up/report.json": "site"}); !IsFault(err) {
+	if _, err := b.send(files{"d/log": "abcde", "stdout": "file", "mine": "site", "up/report.json": "site"}); !IsMirrorFault(err) {
 		t.Errorf("a file behind a link: %v", err)
 	}
 	want := files{"d/log": "abcde", "d/synced": "user", "mine": "user", "stdout.file": "file"}

@@ -7,21 +7,21 @@ package machine
 
 import "os"
 
-// An ID is a machine between two starts.
-type ID struct {
+// An MachineID is a machine between two starts.
+type MachineID struct {
 	Name string `json:"name"`           // for people
 	Key  string `json:"key,omitempty"`  // what the system knows itself by; copies of a system may have the same
 	Boot string `json:"boot,omitempty"` // its last start, which no other machine has
 }
 
-// Here returns the machine that this program runs on.
-func Here() ID {
+// OnThisMachine returns the machine that this program runs on.
+func OnThisMachine() MachineID {
 	name, _ := os.Hostname()
-	return ID{Name: name, Key: key(), Boot: boot()}
+	return MachineID{Name: name, Key: key(), Boot: boot()}
 }
 
 // Same reports whether both are one machine that has not been started anew in between.
-func (m ID) Same(o ID) bool { return m == o }
+func (m MachineID) Same(o MachineID) bool { return m == o }
 
 // MayBe reports whether both may be one machine, started anew or not.
-func (m ID) MayBe(o ID) bool { return m.Name == o.Name && m.Key == o.Key }
+func (m MachineID) MayBe(o MachineID) bool { return m.Name == o.Name && m.Key == o.Key }

@@ -5,26 +5,26 @@ import (
 	"strings"
 )
 
-// Flag is the name of the flag.
-const Flag = "on-end"
+// OnEndFlag is the name of the flag.
+const OnEndFlag = "on-end"
 
-// Hidden stands for the command wherever a command line is shown or kept.
-const Hidden = "..."
+// OnEndHidden stands for the command wherever a command line is shown or kept.
+const OnEndHidden = "..."
 
-// Hide replaces the command by [Hidden] in the first n of [os.Args], and wipes it from what other
+// HideOnEnd replaces the command by [OnEndHidden] in the first n of [os.Args], and wipes it from what other
 // users see of this process. Strings that share its memory are wiped too: clone them first.
-func Hide(n int) {
+func HideOnEnd(n int) {
 	for i := 1; i < n; i++ {
 		name, value, joined := strings.Cut(os.Args[i], "=")
 		switch {
-		case name != "-"+Flag && name != "--"+Flag:
+		case name != "-"+OnEndFlag && name != "--"+OnEndFlag:
 		case joined:
-			os.Args[i] = name + "=" + Hidden
+			os.Args[i] = name + "=" + OnEndHidden
 			wipe(value)
-		case i+1 < n && os.Args[i+1] != Hidden:
+		case i+1 < n && os.Args[i+1] != OnEndHidden:
 			i++
 			wipe(os.Args[i])
-			os.Args[i] = Hidden
+			os.Args[i] = OnEndHidden
 		}
 	}
 }

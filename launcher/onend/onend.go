@@ -24,19 +24,19 @@ const (
 	takenName = "on-end-taken" + scriptEnding
 )
 
-// Timeout is how long the command may take.
-const Timeout = 10 * time.Minute
+// onEndTimeout is how long the command may take.
+const onEndTimeout = 10 * time.Minute
 
 // maxOutput is how much of what the command prints is shown.
 const maxOutput = 64 << 10
 
-// Keep writes the command into the state directory of a run.
-func Keep(state, command string) error {
+// SaveOnEnd writes the command into the state directory of a run.
+func SaveOnEnd(state, command string) error {
 	return os.WriteFile(filepath.Join(state, dueName), []byte(command+"\n"), 0o600)
 }
 
-// Inherit moves the command of an earlier run, if it has one, to the run that does its rest.
-func Inherit(state, earlier string) error {
+// InheritOnEnd moves the command of an earlier run, if it has one, to the run that does its rest.
+func InheritOnEnd(state, earlier string) error {
 	for _, name := range []string{dueName, takenName} {
 		if err := os.Rename(filepath.Join(earlier, name), filepath.Join(state, dueName)); !errors.Is(err, fs.ErrNotExist) {
 			return err
@@ -71,10 +71,10 @@ func (e End) environ() []string {
 	}
 }
 
-// Run runs the command that a state directory has, unless somebody has done that, and returns what
+// RunOnEnd runs the command that a state directory has, unless somebody has done that, and returns what
 // it printed. The command does not depend on the terminal, which may be closed or stopped. Its file
 // is removed, unless the run is a sweep with tasks to run again.
-func Run(ctx context.Context, state string, e End) (output []byte, err error) {
+func RunOnEnd(ctx context.Context, state string, e End) (output []byte, err error) {
 	file := filepath.Join(state, takenName)
 	if err := os.Rename(filepath.Join(state, dueName), file); errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -84,7 +84,7 @@ func Run(ctx context.Context, state string, e End) (output []byte, err error) {
 	if !e.Sweep || e.Done == e.Total {
 		defer os.Remove(file)
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, Timeout, fmt.Errorf("it took over %.0f minutes", Timeout.Minutes()))
+	ctx, cancel := context.WithTimeoutCause(ctx, onEndTimeout, fmt.Errorf("it took over %.0f minutes", onEndTimeout.Minutes()))
 	defer cancel()
 	cmd := shell(ctx, file)
 	if _, err := os.Stat(e.Dir); err == nil {

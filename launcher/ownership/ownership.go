@@ -13,9 +13,9 @@ import (
 	"path/filepath"
 )
 
-// Check returns why a file may have been put there, or changed, by somebody else; nil when
+// CheckOwnership returns why a file may have been put there, or changed, by somebody else; nil when
 // it was not. Symbolic links are followed, and what they lead to is held to the same rule.
-func Check(path string) error {
+func CheckOwnership(path string) error {
 	path, err := filepath.Abs(path)
 	if err != nil {
 		return err

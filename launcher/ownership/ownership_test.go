@@ -62,13 +62,13 @@ func TestCheck(t *testing.T) {
 				}
 				path = link
 			}
-			err := ownership.Check(path)
+			err := ownership.CheckOwnership(path)
 			if (err == nil) != (tt.want == "") || err != nil && !strings.Contains(err.Error(), tt.want) {
 				t.Errorf("got %v, want %q", err, tt.want)
 			}
 		})
 	}
-	if err := ownership.Check(filepath.Join(t.TempDir(), "none")); !os.IsNotExist(err) {
+	if err := ownership.CheckOwnership(filepath.Join(t.TempDir(), "none")); !os.IsNotExist(err) {
 		t.Errorf("a file that is not there: %v", err)
 	}
 }

@@ -184,14 +184,14 @@ func (s *nodeSource) prepare(w *preparation) error {
 	if err != nil {
 		return err
 	}
-	install := []string{"npm", "ci", "--offline", "--include=dev", "--no-audit", "--no-fund", "--cache", packages.Files + "/cache"}
+	installArgs := []string{"npm", "ci", "--offline", "--include=dev", "--no-audit", "--no-fund", "--cache", packages.Files + "/cache"}
 	if !s.o.Build {
-		install = append(install, "--ignore-scripts")
+		installArgs = append(installArgs, "--ignore-scripts")
 	}
 	const modules = packages.Tree + "/node_modules"
 	w.recipe.Steps = append(w.recipe.Steps,
 		packages.Step{Argv: []string{"node", "--version"}, Lacks: lacksNode},
-		packages.Step{Argv: install, Env: []string{"NODE_ENV=", "npm_config_update_notifier=false"}},
+		packages.Step{Argv: installArgs, Env: []string{"NODE_ENV=", "npm_config_update_notifier=false"}},
 		packages.Step{Argv: append([]string{"sh", "-ec", `for d; do mkdir -p "./$d/node_modules" "$0/$d"; mv "./$d/node_modules" "$0/$d"; done`, packages.Tree, "."}, members...)})
 	w.recipe.Env = append(w.recipe.Env, "PATH="+modules+"/.bin:{PATH}", "NODE_PATH="+modules)
 	w.recipe.Links = map[string]string{path.Join(filepath.ToSlash(below), "node_modules"): modules}

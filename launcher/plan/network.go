@@ -11,9 +11,9 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/network"
 )
 
-// Network tells whether a job can have a network of its own at a site. A plan logs in nowhere, so of
+// NotedNetwork tells whether a job can have a network of its own at a site. A plan logs in nowhere, so of
 // another machine it knows what [NoteNetwork] has kept.
-func Network(site *sites.Site) string {
+func NotedNetwork(site *sites.Site) string {
 	const tried = "compute nodes may differ, and each host is tried"
 	if site.Local() {
 		text := "the job's own network on this machine: " + network.Allowed()

@@ -21,34 +21,34 @@ import (
 
 // Plan is what a run would do, as far as can be told without logging in anywhere.
 type Plan struct {
-	App      string `json:"app"`
-	Kind     string `json:"kind"` // what the application is, such as "jar"
-	Workers  int    `json:"workers"`
-	Min      int    `json:"min"`
-	Tasks    int    `json:"tasks,omitempty"`      // of a sweep
-	First    string `json:"first_task,omitempty"` // its command
-	Inputs   int64  `json:"inputs"`               // bytes that go to each host that runs workers
-	Copies   int64  `json:"copies"`               // bytes of each worker's own copy; they take no room where the file system shares blocks
-	Takes    string `json:"takes,omitempty"`      // what goes along, in a phrase
-	InPlace  bool   `json:"in_place,omitempty"`   // results go where the program would have put them here
-	OnEnd    bool   `json:"on_end,omitempty"`     // a command runs here at the end
-	Pilot    int64  `json:"pilot,omitempty"`      // bytes of the pilot binary; 0 when it has to be built first
-	Room     int    `json:"room"`                 // workers that fit on the sites whose capacity is known
-	AllKnown bool   `json:"all_known"`            // that is all of them
-	Sites    []Site `json:"sites"`
+	App      string     `json:"app"`
+	Kind     string     `json:"kind"` // what the application is, such as "jar"
+	Workers  int        `json:"workers"`
+	Min      int        `json:"min"`
+	Tasks    int        `json:"tasks,omitempty"`      // of a sweep
+	First    string     `json:"first_task,omitempty"` // its command
+	Inputs   int64      `json:"inputs"`               // bytes that go to each host that runs workers
+	Copies   int64      `json:"copies"`               // bytes of each worker's own copy; they take no room where the file system shares blocks
+	Takes    string     `json:"takes,omitempty"`      // what goes along, in a phrase
+	InPlace  bool       `json:"in_place,omitempty"`   // results go where the program would have put them here
+	OnEnd    bool       `json:"on_end,omitempty"`     // a command runs here at the end
+	Pilot    int64      `json:"pilot,omitempty"`      // bytes of the pilot binary; 0 when it has to be built first
+	Room     int        `json:"room"`                 // workers that fit on the sites whose capacity is known
+	AllKnown bool       `json:"all_known"`            // that is all of them
+	Sites    []SitePlan `json:"sites"`
 
 	Notes      []string              `json:"notes,omitempty"`      // what a run would say at its start
 	Directives []jobscript.Directive `json:"directives,omitempty"` // of a job script
 
 	// Scripts are those of ours that are run at the sites, exactly; what goes to a queueing
 	// system is in Queue.
-	Scripts []Script `json:"scripts"`
+	Scripts []ScriptPlan `json:"scripts"`
 
 	Capacity sites.Capacity `json:"-"`
 }
 
-// Site is what a run would do at one site.
-type Site struct {
+// SitePlan is what a run would do at one site.
+type SitePlan struct {
 	Site   string   `json:"site"`
 	URLs   []string `json:"urls"` // tried in order; without secrets
 	Hosts  []string `json:"hosts,omitempty"`
@@ -62,18 +62,18 @@ type Site struct {
 	// Ports says which ports are opened by us, and for whom.
 	Ports []string `json:"ports"`
 
-	Packages *Packages `json:"packages,omitempty"` // that go there; nil: none
+	Packages *PackagesPlan `json:"packages,omitempty"` // that go there; nil: none
 
-	Hub    *Hub   `json:"hub,omitempty"`    // that would run there; nil: none
-	Policy string `json:"policy,omitempty"` // what the administrator allows, where that is known; empty: everything
+	Hub    *HubPlan `json:"hub,omitempty"`    // that would run there; nil: none
+	Policy string   `json:"policy,omitempty"` // what the administrator allows, where that is known; empty: everything
 
-	Queue *Queue      `json:"queue,omitempty"` // of a site with a queueing system
+	Queue *QueuePlan  `json:"queue,omitempty"` // of a site with a queueing system
 	Cloud *cloud.Plan `json:"cloud,omitempty"`
 }
 
-// Hub is what a hub would be on the host that is logged in to. What its
+// HubPlan is what a hub would be on the host that is logged in to. What its
 // administrator's policy takes away from that is known only there.
-type Hub struct {
+type HubPlan struct {
 	Nice      int     `json:"nice"`                      // its scheduling priority: 19 is the lowest
 	CPU       float64 `json:"cpu_percent,omitempty"`     // of one core, at most; 0: no bound
 	Bandwidth int64   `json:"bandwidth_bytes,omitempty"` // per second, both ways together, at most; 0: no bound
@@ -83,7 +83,7 @@ type Hub struct {
 
 // String says it in a phrase, such as "nice 19, at most 10% of a core and 10
 // MB/s, one inner port".
-func (h *Hub) String() string {
+func (h *HubPlan) String() string {
 	text := fmt.Sprintf("nice %d", h.Nice)
 	var caps []string
 	if h.CPU > 0 {
@@ -110,12 +110,12 @@ func (h *Hub) String() string {
 }
 
 // hubPlan is the hub of a site that has one.
-func hubPlan(site *sites.Site, ports int) *Hub {
-	return &Hub{Nice: provision.HubNice, CPU: float64(site.HubCPU) / 10, Bandwidth: site.HubBandwidth, Ports: ports, Public: site.Public}
+func hubPlan(site *sites.Site, ports int) *HubPlan {
+	return &HubPlan{Nice: provision.HubNice, CPU: float64(site.HubCPU) / 10, Bandwidth: site.HubBandwidth, Ports: ports, Public: site.Public}
 }
 
-// Run is what the plan of a site depends on.
-type Run struct {
+// PlanRequest is what the plan of a site depends on.
+type PlanRequest struct {
 	Session  wire.SessionID
 	Backends []gat.Backend
 	Cloud    *cloud.Account
@@ -125,9 +125,9 @@ type Run struct {
 	Patience time.Duration // how long everything else there does
 }
 
-// At says what a run would do at a site.
-func At(site *sites.Site, run Run) (Site, error) {
-	p := Site{Site: site.Name, Hosts: site.Hosts, Pilots: site.PilotCount(), After: site.After.Seconds()}
+// PlanSite says what a run would do at a site.
+func PlanSite(site *sites.Site, run PlanRequest) (SitePlan, error) {
+	p := SitePlan{Site: site.Name, Hosts: site.Hosts, Pilots: site.PilotCount(), After: site.After.Seconds()}
 	for _, u := range site.URLs {
 		p.URLs = append(p.URLs, u.Redacted())
 	}
@@ -189,16 +189,16 @@ func At(site *sites.Site, run Run) (Site, error) {
 const briefly = "a TCP port of a pilot, for seconds, whenever another node is to connect to it directly; it takes members of the session only"
 
 // Step adds a sentence to Steps.
-func (p *Site) Step(format string, args ...any) {
+func (p *SitePlan) Step(format string, args ...any) {
 	p.Steps = append(p.Steps, fmt.Sprintf(format, args...))
 }
 
-func (p *Site) port(format string, args ...any) {
+func (p *SitePlan) port(format string, args ...any) {
 	p.Ports = append(p.Ports, fmt.Sprintf(format, args...))
 }
 
 // ownPolicy tells of the policy of this machine.
-func (p *Site) ownPolicy() {
+func (p *SitePlan) ownPolicy() {
 	allowed, err := policy.Read(policy.Path)
 	name, _ := os.Hostname()
 	f := host.Facts{Hostname: name, Policy: allowed, PolicyErr: err}
@@ -239,15 +239,15 @@ func hostsText(hosts []string) string {
 	return fmt.Sprintf("%s, %s ... %s (%d hosts)", hosts[0], hosts[1], hosts[len(hosts)-1], len(hosts))
 }
 
-// Packages is what a site would get of the job's packages.
-type Packages struct {
+// PackagesPlan is what a site would get of the job's packages.
+type PackagesPlan struct {
 	From  string `json:"from"`            // what names them, such as "uv.lock"
 	Bytes int64  `json:"bytes,omitempty"` // for each host, as far as that is known; 0: it is not
 	Error string `json:"error,omitempty"` // why they cannot be had there
 }
 
 // String says it in a sentence.
-func (p *Packages) String() string {
+func (p *PackagesPlan) String() string {
 	switch {
 	case p.Error != "":
 		return "its hosts cannot have the packages: " + p.Error
@@ -258,7 +258,7 @@ func (p *Packages) String() string {
 }
 
 // PublicHubs adds what the site does with the public hubs of all sites.
-func (p *Site) PublicHubs(site *sites.Site, all []*sites.Site) {
+func (p *SitePlan) PublicHubs(site *sites.Site, all []*sites.Site) {
 	if port := site.PublicPort(); port != 0 {
 		p.port("TCP port %d of the hub, on all addresses of its host, for pilots of other sites that this machine admits", port)
 	}

@@ -16,8 +16,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/sessiondir"
 )
 
-// Queue is what a run would ask of a queueing system.
-type Queue struct {
+// QueuePlan is what a run would ask of a queueing system.
+type QueuePlan struct {
 	Jobs   int    `json:"jobs"`             // submitted at first
 	Nodes  int    `json:"nodes"`            // of each
 	Shared string `json:"shared,omitempty"` // directory that pilots are started from; empty: see Steps
@@ -33,17 +33,17 @@ type Queue struct {
 
 // planQueue says what is done at a site with a queueing system, and renders what
 // would be submitted.
-func (run Run) planQueue(site *sites.Site, p *Site) error {
+func (run PlanRequest) planQueue(site *sites.Site, p *SitePlan) error {
 	spec := site.PilotJob("SESSION", p.Pilots)
 	spec.Resources.Walltime = site.PilotTime(run.Walltime, 0, false)
 	each := p.Pilots / max(1, spec.Count)
-	q := &Queue{Jobs: spec.Count, Nodes: each, Cores: p.Pilots * max(1, spec.Resources.Cores)}
+	q := &QueuePlan{Jobs: spec.Count, Nodes: each, Cores: p.Pilots * max(1, spec.Resources.Cores)}
 	p.Queue = q
 	polls := ", for all runs of yours together"
 	if site.Kind.NoShell {
 		polls = ""
 		p.Step("connect to the scheduler by %s; there is no head node", strings.Join(p.URLs, ", else "))
-		p.Step("%s", Travels(site, "the pilot ("+pilotText(run.Pilot)+")"))
+		p.Step("%s", DescribeUpload(site, "the pilot ("+pilotText(run.Pilot)+")"))
 		p.Step("%s", provision.NotKept)
 		p.port("%s", briefly)
 	} else {
@@ -61,7 +61,7 @@ func (run Run) planQueue(site *sites.Site, p *Site) error {
 }
 
 // planHead says what is done on a head node.
-func (run Run) planHead(site *sites.Site, p *Site) {
+func (run PlanRequest) planHead(site *sites.Site, p *SitePlan) {
 	p.Step("log in to the head node by %s", strings.Join(p.URLs, ", else "))
 	if site.NoHub {
 		p.Step("bring the pilot to %s on the head node, removed at the end%s", scratchOf(site, "$TMPDIR, /tmp or another scratch directory"), keptText(site))
@@ -79,13 +79,13 @@ func (run Run) planHead(site *sites.Site, p *Site) {
 		p.Queue.Shared = site.Shared
 		p.Step("bring the pilot (%s) to %s, from where the compute nodes start it, removed at the end%s", pilotText(run.Pilot), site.Shared, keptText(site))
 	} else {
-		p.Step("%s%s", Travels(site, "the pilot ("+pilotText(run.Pilot)+")"), unlessShared(site))
+		p.Step("%s%s", DescribeUpload(site, "the pilot ("+pilotText(run.Pilot)+")"), unlessShared(site))
 	}
 }
 
-// Travels says how the pilot gets to compute nodes that share no directory with the head
+// DescribeUpload says how the pilot gets to compute nodes that share no directory with the head
 // node. pilot is a phrase for it.
-func Travels(site *sites.Site, pilot string) string {
+func DescribeUpload(site *sites.Site, pilot string) string {
 	token, from := "the token travels in the script body", "fetches "+pilot+" from the hub"
 	if site.Kind.NoShell {
 		token, from = "a token that is good once travels in the job's description", "fetches "+pilot+" from a public hub"
@@ -135,7 +135,7 @@ func askedText(site *sites.Site, spec gat.JobSpec, each int) string {
 }
 
 // price bounds what the pilots of a site may use.
-func (run Run) price(site *sites.Site, p *Site) {
+func (run PlanRequest) price(site *sites.Site, p *SitePlan) {
 	q := p.Queue
 	note := ""
 	if site.Exclusive || site.Cores == 0 && site.Slots == 0 {
@@ -158,7 +158,7 @@ func (run Run) price(site *sites.Site, p *Site) {
 }
 
 // carry gives a submission what travels with it; secrets are made up.
-func (run Run) carry(site *sites.Site, spec *gat.JobSpec) error {
+func (run PlanRequest) carry(site *sites.Site, spec *gat.JobSpec) error {
 	if shared := site.Shared; shared != "" && shared != "none" {
 		dir := path.Join(shared, "zorilla-UID", sessiondir.Name("SESSION"))
 		spec.Argv = []string{path.Join(dir, "zorilla-pilot"), "agent", "SESSION", path.Join(dir, fmt.Sprintf(provision.BootName, 1))}
@@ -176,12 +176,12 @@ func (run Run) carry(site *sites.Site, spec *gat.JobSpec) error {
 		program.Hubs, program.Name = []string{"192.0.2.255:65535"}, strings.Repeat("A", 26)
 	}
 	spec.Files = []gat.JobFile{program.File(), {Name: "boot", Mode: 0o600, Data: data}}
-	spec.Argv = []string{"./" + start.Name, "agent", "SESSION", "boot"}
+	spec.Argv = []string{"./" + start.StartName, "agent", "SESSION", "boot"}
 	return nil
 }
 
 // render has the backend say what it would run.
-func (run Run) render(site *sites.Site, spec gat.JobSpec, q *Queue) error {
+func (run PlanRequest) render(site *sites.Site, spec gat.JobSpec, q *QueuePlan) error {
 	out, err := Rendered(run.Backends, site, spec)
 	q.Script, q.Submit, q.Status, q.Cancel = out.Script, out.Submit, out.Status, out.Cancel
 	return err

@@ -14,9 +14,9 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/survey"
 )
 
-// Script is one of our scripts that a run has /bin/sh run at hosts. What differs
+// ScriptPlan is one of our scripts that a run has /bin/sh run at hosts. What differs
 // from run to run are its arguments, which are data.
-type Script struct {
+type ScriptPlan struct {
 	Name  string   `json:"name"`
 	What  string   `json:"what"`  // it does, a phrase
 	Sites []string `json:"sites"` // where
@@ -27,9 +27,9 @@ type Script struct {
 	Text   string `json:"text"`
 }
 
-// Scripts lists the scripts that a run has run at the sites, in the order of their
+// PlanScripts lists the scripts that a run has run at the sites, in the order of their
 // use. Paths are those that are looked for there.
-func Scripts(list []*sites.Site, paths []string) []Script {
+func PlanScripts(list []*sites.Site, paths []string) []ScriptPlan {
 	shell := func(s *sites.Site) bool { return !s.Kind.NoShell }
 	remote := func(s *sites.Site) bool { return shell(s) && !s.Local() }
 	scripts := []struct {
@@ -39,14 +39,14 @@ func Scripts(list []*sites.Site, paths []string) []Script {
 		{"boot.sh", "sets an instance's clocks and traffic quota, as root", guest.Script, func(s *sites.Site) bool { return s.Kind.MakesHosts }},
 		{"probe.sh", "looks at a host and makes the run's directory", host.ProbeScript, remote},
 		{"upload.sh", "takes the pilot", host.UploadScript, remote},
-		{"paths.sh", "looks for " + strings.Join(paths, ", ") + ": the run keeps to hosts that have what others lack", survey.Script, func(s *sites.Site) bool { return len(paths) > 0 && shell(s) }},
-		{"start.sh", "begins a pilot in a job: gets its program, checks it and becomes it", start.Text(), func(s *sites.Site) bool { return s.Batch() && (s.Shared == "" || s.Shared == "none") }},
+		{"paths.sh", "looks for " + strings.Join(paths, ", ") + ": the run keeps to hosts that have what others lack", survey.SurveyScript, func(s *sites.Site) bool { return len(paths) > 0 && shell(s) }},
+		{"start.sh", "begins a pilot in a job: gets its program, checks it and becomes it", start.StartScript(), func(s *sites.Site) bool { return s.Batch() && (s.Shared == "" || s.Shared == "none") }},
 		{"inside.sh", "finds the pilot of a job on its node, where the hub is not reached from there", provision.InsideScript, func(s *sites.Site) bool { return s.Batch() && shell(s) }},
 		{"relay.sh", "opens a connection to a host behind, where the server forwards none", host.RelayScript, func(s *sites.Site) bool { return len(s.Hosts) > 0 }},
 		{"find.sh", "finds the run's directory, where the launcher did not hear of it", host.FindScript, remote},
 		{"clean.sh", "sees to it that nothing is left, and says what is", host.CleanScript, shell},
 	}
-	var plans []Script
+	var plans []ScriptPlan
 	for _, x := range scripts {
 		var at []string
 		for _, s := range list {
@@ -55,7 +55,7 @@ func Scripts(list []*sites.Site, paths []string) []Script {
 			}
 		}
 		if len(at) > 0 {
-			plans = append(plans, Script{x.name, x.what, at, len(x.text), fmt.Sprintf("%.6x", sha256.Sum256([]byte(x.text))), strings.TrimSuffix(x.text, "\n") + "\n"})
+			plans = append(plans, ScriptPlan{x.name, x.what, at, len(x.text), fmt.Sprintf("%.6x", sha256.Sum256([]byte(x.text))), strings.TrimSuffix(x.text, "\n") + "\n"})
 		}
 	}
 	return plans

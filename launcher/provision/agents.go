@@ -54,13 +54,13 @@ func (h *siteHost) newHub(ctx context.Context) error {
 	if err := r.admit(t); err != nil {
 		return err
 	}
-	boot := r.bootRecord("hub")
-	boot.Socket, boot.Nice, boot.Publish = r.hubSocket(), HubNice, h.publish
-	boot.HubCPU, boot.HubBandwidth = uint32(r.site.HubCPU), uint64(r.site.HubBandwidth)
+	rec := r.bootRecord("hub")
+	rec.Socket, rec.Nice, rec.Publish = r.hubSocket(), HubNice, h.publish
+	rec.HubCPU, rec.HubBandwidth = uint32(r.site.HubCPU), uint64(r.site.HubBandwidth)
 	if r.site.PublicPort() != 0 {
-		boot.Program = r.s.Program
+		rec.Program = r.s.Program
 	}
-	p, err := h.startAgent(ctx, runs.KindHub, boot, t)
+	p, err := h.startAgent(ctx, runs.KindHub, rec, t)
 	if err == nil {
 		r.wg.Go(func() { h.watchHub(h.life(), p) })
 	}
@@ -85,11 +85,11 @@ func (h *siteHost) startPilots(ctx context.Context, count int) error {
 func (h *siteHost) startPilot(ctx context.Context) error {
 	r := h.r
 	h.allot()
-	boot := r.bootRecord("pilot")
-	boot.Hubs, boot.Walltime = h.hubs, max(boot.Walltime, bootrecord.Duration(h.walltime))
+	rec := r.bootRecord("pilot")
+	rec.Hubs, rec.Walltime = h.hubs, max(rec.Walltime, bootrecord.Duration(h.walltime))
 	if h.Behind != "" && len(h.hubs) > 0 {
 		r.s.Cloud.AwaitPublicHub(ctx, r.site, r.s.Sites)
-		boot.Hubs = r.withPublicHubs(h.hubs)
+		rec.Hubs = r.withPublicHubs(h.hubs)
 	}
 	r.mu.Lock()
 	number := h.pilots
@@ -104,16 +104,16 @@ func (h *siteHost) startPilot(ctx context.Context) error {
 		}
 	}
 	if h.bulk || len(h.hubs) == 0 {
-		boot.Socket = r.pilotSocket(number)
+		rec.Socket = r.pilotSocket(number)
 	}
 	if number == 0 {
-		if err := h.recordKept(boot); err != nil {
+		if err := h.recordKept(rec); err != nil {
 			return err
 		}
 	}
 	s := h.newStart()
-	boot.Start = s.number
-	p, err := h.startAgent(ctx, runs.KindPilot, boot, *token)
+	rec.Start = s.number
+	p, err := h.startAgent(ctx, runs.KindPilot, rec, *token)
 	if err != nil {
 		return err
 	}
@@ -122,82 +122,82 @@ func (h *siteHost) startPilot(ctx context.Context) error {
 		r.wg.Go(func() { s.watch(h.life(), p) })
 	}
 	if len(h.hubs) == 0 {
-		r.wg.Go(func() { h.stayAttached(r.s.Life, boot.Socket, make(chan error, 1)) })
+		r.wg.Go(func() { h.stayAttached(r.s.Life, rec.Socket, make(chan error, 1)) })
 	}
 	return nil
 }
 
 // recordKept writes into the ledger what pilots leave in the host's scratch for later runs.
-func (h *siteHost) recordKept(boot bootrecord.Record) (err error) {
-	if boot.KeepFiles {
-		_, err = h.r.Record(runs.KindFiles, h.Behind, runs.What{Path: path.Join(h.Base, sessiondir.FilesName), Keep: true, Cache: boot.Cache > 0})
+func (h *siteHost) recordKept(rec bootrecord.Record) (err error) {
+	if rec.KeepFiles {
+		_, err = h.r.Record(runs.KindFiles, h.Behind, runs.What{Path: path.Join(h.Base, sessiondir.FilesName), Keep: true, Cache: rec.Cache > 0})
 	}
-	if boot.KeepPackages && err == nil {
-		_, err = h.r.Record(runs.KindPackages, h.Behind, runs.What{Path: path.Join(h.Base, "packages"), Keep: true, Cache: boot.Cache > 0})
+	if rec.KeepPackages && err == nil {
+		_, err = h.r.Record(runs.KindPackages, h.Behind, runs.What{Path: path.Join(h.Base, "packages"), Keep: true, Cache: rec.Cache > 0})
 	}
 	return err
 }
 
 // bootRecord returns the settings that all hubs, or all pilots, of the site start with.
 func (r *Site) bootRecord(role string) bootrecord.Record {
-	boot := bootrecord.Record{Role: role}
+	rec := bootrecord.Record{Role: role}
 	site := r.site
-	boot.Session, boot.Site = r.s.ID, site.Name
-	boot.Pin = r.s.Pin
-	boot.Slots, boot.Cores, boot.Memory, boot.Disk, boot.GPUs = site.Slots, site.Cores, site.Memory, site.Disk, site.GPUs
+	rec.Session, rec.Site = r.s.ID, site.Name
+	rec.Pin = r.s.Pin
+	rec.Slots, rec.Cores, rec.Memory, rec.Disk, rec.GPUs = site.Slots, site.Cores, site.Memory, site.Disk, site.GPUs
 	if site.Chosen {
-		boot.Cores = 0 // all that the scheduler grants
+		rec.Cores = 0 // all that the scheduler grants
 	}
-	boot.Lease, boot.Alone = bootrecord.Duration(r.patience()), bootrecord.Duration(r.lease())
-	boot.Verbose = r.s.Verbose
-	if boot.Role == "pilot" {
-		boot.Setup, boot.SetupAt, boot.Programs = site.Setup, site.SetupAt, r.s.Programs
-		boot.JobNetwork = r.s.JobNetwork
-		boot.Cache, boot.KeepFiles, boot.KeepPackages = site.Cache, site.KeepsFiles(), site.KeepsFiles() && r.s.Installed != ""
+	rec.Lease, rec.Alone = bootrecord.Duration(r.patience()), bootrecord.Duration(r.lease())
+	rec.Verbose = r.s.Verbose
+	if rec.Role == "pilot" {
+		rec.Setup, rec.SetupAt, rec.Programs = site.Setup, site.SetupAt, r.s.Programs
+		rec.JobNetwork = r.s.JobNetwork
+		rec.Cache, rec.KeepFiles, rec.KeepPackages = site.Cache, site.KeepsFiles(), site.KeepsFiles() && r.s.Installed != ""
 		if !r.gpusChosen.Load() {
-			boot.GPUModel = site.GPUModel
+			rec.GPUModel = site.GPUModel
 		}
 	}
-	boot.StopBefore = bootrecord.Duration(site.StopBefore)
-	boot.Walltime = bootrecord.Duration(site.Walltime)
+	rec.StopBefore = bootrecord.Duration(site.StopBefore)
+	rec.Walltime = bootrecord.Duration(site.Walltime)
 	if !r.s.OneJob { // else the pilots leave with the job
-		boot.ManyJobs, boot.Idle = true, bootrecord.Duration(r.s.Idle)
+		rec.ManyJobs, rec.Idle = true, bootrecord.Duration(r.s.Idle)
 	}
-	r.kind.configure(&boot)
-	return boot
+	r.kind.configure(&rec)
+	return rec
 }
 
 // encodeBoot encodes a boot record with the token that its agent joins by.
-func (s *Shared) encodeBoot(boot bootrecord.Record, t wire.Token) ([]byte, error) {
-	if err := s.Keys.AddToken(boot.Site, t); err != nil {
+func (s *Shared) encodeBoot(rec bootrecord.Record, t wire.Token) ([]byte, error) {
+	if err := s.Keys.AddToken(rec.Site, t); err != nil {
 		s.Log.Warn("token not saved", "error", err)
 	}
-	boot.Token, boot.Secret = t.Name, hex.EncodeToString(t.Secret)
-	return boot.Encode()
+	rec.Token, rec.Secret = t.Name, hex.EncodeToString(t.Secret)
+	return rec.Encode()
 }
 
-// A process is that of an agent on a host.
-type process struct {
+// A hostProcess is that of an agent on a host.
+type hostProcess struct {
 	id     gat.JobID // empty when the answer that named it was lost
 	number int       // among the agents of its host, from 1
 	stderr string    // path of the file
 }
 
 // startAgent starts a hub or a pilot on the host.
-func (h *siteHost) startAgent(ctx context.Context, kind runs.Kind, boot bootrecord.Record, t wire.Token) (process, error) {
+func (h *siteHost) startAgent(ctx context.Context, kind runs.Kind, rec bootrecord.Record, t wire.Token) (hostProcess, error) {
 	r := h.r
-	boot.Base, boot.Name = h.Base, h.Hostname
-	data, err := r.s.encodeBoot(boot, t)
+	rec.Base, rec.Name = h.Base, h.Hostname
+	data, err := r.s.encodeBoot(rec, t)
 	if err != nil {
-		return process{}, err
+		return hostProcess{}, err
 	}
 	r.mu.Lock()
 	h.agents++
-	p := process{number: h.agents, stderr: path.Join(h.SessionDir(r.s.ID), r.fileName("stderr-%d", h.agents))}
+	p := hostProcess{number: h.agents, stderr: path.Join(h.SessionDir(r.s.ID), r.fileName("stderr-%d", h.agents))}
 	r.mu.Unlock()
 	seq, err := r.Record(kind, h.Behind, runs.What{Path: h.SessionDir(r.s.ID)})
 	if err != nil {
-		return process{}, err
+		return hostProcess{}, err
 	}
 	if kind == runs.KindHub {
 		h.hubStarted.Store(int32(p.number))
@@ -217,13 +217,13 @@ func (h *siteHost) startAgent(ctx context.Context, kind runs.Kind, boot bootreco
 		return err
 	})
 	if err != nil {
-		return process{}, err
+		return hostProcess{}, err
 	}
 	return p, r.s.Run.Ledger.Confirm(seq, func(w *runs.What) { w.Job = string(p.id) })
 }
 
 // watchHub reports a hub that ends before the session does.
-func (h *siteHost) watchHub(ctx context.Context, p process) {
+func (h *siteHost) watchHub(ctx context.Context, p hostProcess) {
 	r := h.r
 	status, ok := h.awaitEnd(ctx, p)
 	if !ok || r.ending() {
@@ -231,7 +231,7 @@ func (h *siteHost) watchHub(ctx context.Context, p process) {
 	}
 	h.hubEnded.Store(int32(p.number))
 	text := h.lastOutput(ctx, p.stderr)
-	if err := denial.In(r.site.Name, h.Hostname, text, status.Exit); err != nil {
+	if err := denial.Denied(r.site.Name, h.Hostname, text, status.Exit); err != nil {
 		r.giveUp(err)
 	} else if text != "" {
 		r.warn(fmt.Sprintf("the hub on %s ended%s", h.Hostname, text))
@@ -239,7 +239,7 @@ func (h *siteHost) watchHub(ctx context.Context, p process) {
 }
 
 // awaitEnd waits for the end of an agent's process, and reports whether it saw it.
-func (h *siteHost) awaitEnd(ctx context.Context, p process) (gat.JobStatus, bool) {
+func (h *siteHost) awaitEnd(ctx context.Context, p hostProcess) (gat.JobStatus, bool) {
 	if p.id != "" {
 		for status, err := range h.Gat.Watch(ctx, p.id) {
 			if err == nil && status.State.Final() {

@@ -306,7 +306,7 @@ func (r *Site) ending() bool {
 // dialThrough opens connections from the host of a hub.
 func (h *siteHost) dialThrough() gat.DialFunc {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
-		return hubcall.Dial(ctx, h.r.s.Endpoint, h.hubID(), address)
+		return hubcall.DialThroughHub(ctx, h.r.s.Endpoint, h.hubID(), address)
 	}
 }
 
@@ -317,7 +317,7 @@ func (h *siteHost) listenAt(ctx context.Context, address string) (string, error)
 
 // listenOn has a hub listen where the site's pilots can reach it, and returns where.
 func (h *siteHost) listenOn(ctx context.Context, want wire.Listen) (string, error) {
-	address, err := hubcall.Listen(ctx, h.r.s.Endpoint, h.hubID(), want)
+	address, err := hubcall.CallListen(ctx, h.r.s.Endpoint, h.hubID(), want)
 	if err == nil {
 		h.r.s.Run.Operations.Listen(h.r.site.Name, h.Behind, address)
 	}

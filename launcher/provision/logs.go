@@ -37,7 +37,7 @@ func (f *logFetcher) keep(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, logPatience)
 	defer cancel()
 	path := filepath.Join(r.s.Run.Path, "log-"+r.site.Name)
-	data, err := hubcall.Log(ctx, r.s.Endpoint, w.node)
+	data, err := hubcall.FetchLog(ctx, r.s.Endpoint, w.node)
 	if err == nil {
 		err = os.WriteFile(path, data, 0o600)
 	}

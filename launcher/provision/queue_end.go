@@ -49,7 +49,7 @@ func (b *queueSite) drain(ctx context.Context) error {
 	var up, idle []gat.JobID
 	b.call(func(l *queueLoop) { up, idle = l.queue.Unfinished(), l.queue.Idle() })
 	up = slices.DeleteFunc(up, func(id gat.JobID) bool { return slices.Contains(idle, id) })
-	if err := dequeue.All(ctx, r.gat, r.s.Polls, open, func(id gat.JobID) bool { return !slices.Contains(up, id) }); err != nil {
+	if err := dequeue.CancelQueued(ctx, r.gat, r.s.Polls, open, func(id gat.JobID) bool { return !slices.Contains(up, id) }); err != nil {
 		return err
 	}
 	for _, m := range open {

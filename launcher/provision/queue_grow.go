@@ -186,7 +186,7 @@ func (b *queueSite) sendOrder(ctx context.Context, hub wire.NodeID, o *wire.Grow
 func (b *queueSite) askHub(ctx context.Context, hub wire.NodeID, o *wire.GrowOrder) (*wire.Grown, error) {
 	ctx, cancel := context.WithTimeout(ctx, growTimeout)
 	defer cancel()
-	told, err := hubcall.Grow(ctx, b.r.s.Endpoint, hub, o)
+	told, err := hubcall.CallGrow(ctx, b.r.s.Endpoint, hub, o)
 	if err == nil && told.Error != "" {
 		b.r.s.Log.Info("a command of the hub's failed", "site", b.r.site.Name, "error", told.Error)
 	}

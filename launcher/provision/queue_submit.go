@@ -160,7 +160,7 @@ func (b *queueSite) equip(ctx context.Context, spec *gat.JobSpec, t wire.Token) 
 			return err
 		}
 		spec.Files = []gat.JobFile{program.File(), {Name: "boot", Mode: 0o600, Data: data}}
-		spec.Argv = []string{"./" + start.Name, "agent", session, "boot"}
+		spec.Argv = []string{"./" + start.StartName, "agent", session, "boot"}
 		return nil
 	}
 	if boot.Keep = true; boot.Socket == "" {

@@ -84,7 +84,7 @@ func (b *queueSite) failed(ctx context.Context, ids []gat.JobID, symptom func(ga
 			st := l.queue.Status(id)
 			err := b.explain(symptom(id), st, output)
 			l.r.s.Log.Info("no pilot", "site", l.r.site.Name, "error", err)
-			denied = cmp.Or(denied, denial.In(l.r.site.Name, "the node of job "+string(id), output, st.Exit))
+			denied = cmp.Or(denied, denial.Denied(l.r.site.Name, "the node of job "+string(id), output, st.Exit))
 			if denied != nil && l.queue.Counts().Up == 0 {
 				l.queue.GiveUp(denied) // it explains more than a count of failed jobs
 			}

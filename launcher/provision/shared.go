@@ -62,8 +62,8 @@ type Shared struct {
 
 	Installed string // where packages of jobs stay on this machine; empty: nowhere
 
-	Keys    *resume.Keys            // takes the tokens; may be nil
-	Earlier map[string]*resume.Site // by name; nil unless this launcher has taken over
+	Keys    *resume.Keys                 // takes the tokens; may be nil
+	Earlier map[string]*resume.SavedSite // by name; nil unless this launcher has taken over
 
 	made []*Site // the sites, in the order of their numbers; complete before the first is brought up
 }

@@ -38,8 +38,8 @@ type Site struct {
 	gat    *gat.Site
 	wg     sync.WaitGroup // what was started for the site beside Run
 
-	earlier *resume.Site // nil: no earlier launcher has made anything here
-	awayAt  atomic.Int64 // see wasAway; seconds since 1970
+	earlier *resume.SavedSite // nil: no earlier launcher has made anything here
+	awayAt  atomic.Int64      // see wasAway; seconds since 1970
 
 	installer *install.Installer
 	logs      logFetcher
@@ -84,7 +84,7 @@ func New(s *Shared, site *sites.Site) (*Site, error) {
 		starts: make(map[uint32]*pilotStart),
 		status: runs.SiteChanged{Site: site.Name, Wanted: site.PilotCount()},
 	}
-	r.installer = install.New(install.Session{ID: s.ID, Ledger: s.Run.Ledger, Pilots: s.Pilots, Survey: s.Survey, Log: s.Log}, installSite{r})
+	r.installer = install.NewInstaller(install.InstallConfig{ID: s.ID, Ledger: s.Run.Ledger, Pilots: s.Pilots, Survey: s.Survey, Log: s.Log}, installSite{r})
 	r.logs.r = r
 	r.kind = kindOf(r)
 	s.made = append(s.made, r)
@@ -255,7 +255,7 @@ func countUp(c *runs.SiteChanged, p wire.Peer) {
 // place while the job goes on.
 func (r *Site) PilotDown(p wire.Peer, reason string) {
 	if p.Offer.Slots == 0 {
-		if err := denial.In(r.site.Name, p.Name, reason, 0); err != nil {
+		if err := denial.Denied(r.site.Name, p.Name, reason, 0); err != nil {
 			r.kind.pilotDenied(p, err)
 		}
 		return

@@ -81,7 +81,7 @@ func (s *pilotStart) lateAt(began time.Time) (time.Time, bool) {
 }
 
 // watch handles a pilot that ends before it joins, or never joins.
-func (s *pilotStart) watch(ctx context.Context, p process) {
+func (s *pilotStart) watch(ctx context.Context, p hostProcess) {
 	h, r := s.h, s.h.r
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -120,7 +120,7 @@ func (s *pilotStart) watch(ctx context.Context, p process) {
 
 // endLate ends a pilot that is late. If it joined beside the next one, the two would offer
 // the host's slots twice.
-func (h *siteHost) endLate(ctx context.Context, p process) {
+func (h *siteHost) endLate(ctx context.Context, p hostProcess) {
 	if p.id == "" || broken(h.Host) {
 		return
 	}
@@ -136,7 +136,7 @@ func (h *siteHost) endLate(ctx context.Context, p process) {
 func (s *pilotStart) neverJoined(what, output string, exit int) {
 	h, r := s.h, s.h.r
 	what = fmt.Sprintf("a pilot on %s %s", h.Hostname, what)
-	err := denial.In(r.site.Name, h.Hostname, output, exit)
+	err := denial.Denied(r.site.Name, h.Hostname, output, exit)
 	again := err == nil && (output == "" || strings.Contains(output, bootrecord.LeaseEnded))
 	if err == nil {
 		err = fmt.Errorf("site %s: %s%s", r.site.Name, what, output)

@@ -140,8 +140,8 @@ func (j *job) ended(w runs.WorkerChanged) {
 func (j *job) serve(ctx context.Context, c net.Conn) {
 	defer c.Close()
 	defer context.AfterFunc(ctx, func() { c.Close() })()
-	var who channel.Worker
-	if wire.ReadValue(c, channel.MaxFrame, &who) != nil {
+	var who channel.ChannelWorker
+	if wire.ReadValue(c, channel.MaxChannelFrame, &who) != nil {
 		return
 	}
 	j.mu.Lock()

@@ -33,7 +33,7 @@ func TestHostileFrames(t *testing.T) {
 			ours, theirs := net.Pipe()
 			p.wg.Go(func() {
 				defer theirs.Close()
-				wire.WriteValue(theirs, &channel.Worker{Site: "s", Host: `"]`})
+				wire.WriteValue(theirs, &channel.ChannelWorker{Site: "s", Host: `"]`})
 				theirs.Write([]byte(frame(4, "good") + frame(length, forged)))
 			})
 			j.serve(t.Context(), ours)

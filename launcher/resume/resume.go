@@ -41,14 +41,14 @@ type Keys struct {
 	Sites     []string // in their order, which the names of their sockets depend on
 	Command   []string // that started a session that stays
 	Tokens    map[string][]wire.Token
-	Sweeps    map[string]Sweep // by the names of their runs
+	Sweeps    map[string]SavedSweep // by the names of their runs
 
 	mu   sync.Mutex
 	path string
 }
 
-// A Sweep is what cannot be read from its command again, or not with the same result.
-type Sweep struct {
+// A SavedSweep is what cannot be read from its command again, or not with the same result.
+type SavedSweep struct {
 	Job      wire.JobID
 	Env      []string
 	Stdin    string // a path
@@ -58,11 +58,11 @@ type Sweep struct {
 }
 
 // Add saves a sweep before it is submitted.
-func (k *Keys) Add(run string, s Sweep) error {
+func (k *Keys) Add(run string, s SavedSweep) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.Sweeps == nil {
-		k.Sweeps = make(map[string]Sweep)
+		k.Sweeps = make(map[string]SavedSweep)
 	}
 	k.Sweeps[run] = s
 	return k.write()
@@ -84,15 +84,15 @@ func (k *Keys) Forget(run string) error {
 	return k.write()
 }
 
-// Possible reports whether a run has no launcher, and its sites may still work or hold results.
-func Possible(run runs.RunInfo) bool { return len(Waiting(run)) > 0 }
+// Resumable reports whether a run has no launcher, and its sites may still work or hold results.
+func Resumable(run runs.RunInfo) bool { return len(WaitingSites(run)) > 0 }
 
-// Waiting returns the sweeps that wait for a launcher: the run itself, or those of a session.
-func Waiting(run runs.RunInfo) []string {
+// WaitingSites returns the sweeps that wait for a launcher: the run itself, or those of a session.
+func WaitingSites(run runs.RunInfo) []string {
 	if run.Running {
 		return nil
 	}
-	k, err := Read(filepath.Join(filepath.Dir(run.Path), run.Owner()))
+	k, err := ReadKeys(filepath.Join(filepath.Dir(run.Path), run.Owner()))
 	lease := time.Duration(run.Lease * float64(time.Second))
 	if err != nil || time.Since(run.LastAlive()) >= lease+job.Stay(lease) {
 		return nil
@@ -100,8 +100,8 @@ func Waiting(run runs.RunInfo) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(k.Sweeps)), func(name string) bool { return run.Session != "" && name != run.Begun.Run })
 }
 
-// Read returns the keys in a session's state directory, for its next launcher.
-func Read(dir string) (*Keys, error) {
+// ReadKeys returns the keys in a session's state directory, for its next launcher.
+func ReadKeys(dir string) (*Keys, error) {
 	k := new(Keys)
 	data, err := os.ReadFile(filepath.Join(dir, fileName))
 	if err == nil {

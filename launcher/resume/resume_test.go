@@ -32,7 +32,7 @@ func TestSweepsOfASession(t *testing.T) {
 	waiting := func(run string, want ...string) {
 		t.Helper()
 		info, err := state.Run(run)
-		if got := resume.Waiting(info); err != nil || !slices.Equal(got, want) {
+		if got := resume.WaitingSites(info); err != nil || !slices.Equal(got, want) {
 			t.Errorf("of run %s wait %q, want %q: %v", run, got, want, err)
 		}
 	}
@@ -47,12 +47,12 @@ func TestSweepsOfASession(t *testing.T) {
 	must(keys.Save(dir.Path))
 	must(keys.AddToken("lab", wire.Token{Name: "t", Role: wire.RoleHub}))
 	noKeys()
-	must(keys.Add(first, resume.Sweep{Job: wire.JobID{1}}))
-	must(keys.Add(second, resume.Sweep{Job: wire.JobID{2}}))
+	must(keys.Add(first, resume.SavedSweep{Job: wire.JobID{1}}))
+	must(keys.Add(second, resume.SavedSweep{Job: wire.JobID{2}}))
 	waiting(session, first, second)
 	waiting(first, first)
 
-	next, err := resume.Read(dir.Path)
+	next, err := resume.ReadKeys(dir.Path)
 	if must(err); next.Epoch != 2 || len(next.Tokens) != 1 {
 		t.Errorf("epoch %d, tokens %v", next.Epoch, next.Tokens)
 	}

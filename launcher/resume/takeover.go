@@ -16,8 +16,8 @@ const (
 	lookEvery  = 100 * time.Millisecond
 )
 
-// A Site is what earlier launchers have made at a site.
-type Site struct {
+// A SavedSite is what earlier launchers have made at a site.
+type SavedSite struct {
 	HubTokens, PilotTokens []wire.Token
 	Addresses              []string       // at which pilots call the hub
 	Pilots                 map[string]int // that were started, by the host as the ledger names it
@@ -30,15 +30,15 @@ type Site struct {
 
 // Earlier returns the sites at which earlier launchers have made something. Sweep names the run that is
 // taken over, and over reports whether it has ended.
-func (k *Keys) Earlier(run *runs.Dir, sweep string, a *agent.Agent, over func() bool) map[string]*Site {
-	sites := make(map[string]*Site)
+func (k *Keys) Earlier(run *runs.Dir, sweep string, a *agent.Agent, over func() bool) map[string]*SavedSite {
+	sites := make(map[string]*SavedSite)
 	for _, m := range run.Ledger.Open() {
 		if !m.Leftover() {
 			continue
 		}
 		s := sites[m.Site]
 		if s == nil {
-			s = &Site{name: m.Site, job: k.Sweeps[sweep].Job, agent: a, over: over, Pilots: make(map[string]int), Addresses: run.Operations.Listening(m.Site),
+			s = &SavedSite{name: m.Site, job: k.Sweeps[sweep].Job, agent: a, over: over, Pilots: make(map[string]int), Addresses: run.Operations.Listening(m.Site),
 				HubTokens: slices.Clone(k.Tokens[tokensKey(m.Site, wire.RoleHub)]), PilotTokens: slices.Clone(k.Tokens[tokensKey(m.Site, wire.RolePilot)])}
 			sites[m.Site] = s
 		}
@@ -51,7 +51,7 @@ func (k *Keys) Earlier(run *runs.Dir, sweep string, a *agent.Agent, over func() 
 
 // Wanted waits until the site's pilots have had time to return, and tasks are left to be run. It reports
 // false if the job ends first: then no pilot was started in vain.
-func (s *Site) Wanted(ctx context.Context) bool {
+func (s *SavedSite) Wanted(ctx context.Context) bool {
 	tick := time.NewTicker(lookEvery)
 	defer tick.Stop()
 	for next := time.Now().Add(returnTime); !s.over(); {
@@ -77,7 +77,7 @@ func (s *Site) Wanted(ctx context.Context) bool {
 }
 
 // Alive counts the site's pilots on the host with a name.
-func (s *Site) Alive(ctx context.Context, host string) int {
+func (s *SavedSite) Alive(ctx context.Context, host string) int {
 	var peers []wire.Peer
 	if s.agent.Call(ctx, func(_ time.Duration, n *core.Node) { peers = n.Peers() }) != nil {
 		return 0

@@ -97,8 +97,8 @@ type Begun struct {
 
 	// On is the machine that the launcher runs on; nil in old ledgers: this one. Lease is how many
 	// seconds what it made elsewhere lives without it, the longest of all sites.
-	On    *machine.ID `json:"on,omitempty"`
-	Lease float64     `json:"lease_s,omitempty"`
+	On    *machine.MachineID `json:"on,omitempty"`
+	Lease float64            `json:"lease_s,omitempty"`
 }
 
 // Owner returns the run whose ledger has what is made for this one: its session, or itself.

@@ -296,7 +296,7 @@ const beatSlack = beatEvery + time.Minute
 // mayLive returns until when a launcher is taken for alive whose lock is free: zero when that
 // proves its death. The lock's file has its last sign of life.
 func mayLive(b Begun, path string) time.Time {
-	here := machine.Here()
+	here := machine.OnThisMachine()
 	if b.On == nil || b.On.Same(here) || b.On.MayBe(here) && !machine.Networked(path) {
 		return time.Time{}
 	}

@@ -212,8 +212,8 @@ func TestStateDir(t *testing.T) {
 // no death. The run is left alone until nothing was heard of it for as long as its lease. It does not
 // run beside others, whose new processes hold open files, and so locks, for a moment.
 func TestRunOfAnotherMachine(t *testing.T) {
-	here := machine.Here()
-	for name, on := range map[string]machine.ID{
+	here := machine.OnThisMachine()
+	for name, on := range map[string]machine.MachineID{
 		"another login node":            {Name: "login2", Key: here.Key, Boot: here.Boot},
 		"a container of the same name":  {Name: here.Name, Key: "other", Boot: here.Boot},
 		"another machine of that image": {Name: "login2", Key: here.Key, Boot: "other"},

@@ -32,7 +32,7 @@ func (s *Session) network(ctx context.Context) (err error) {
 	s.Agent = agent.New(s.jobs.Home, s.Log)
 	s.Agent.Handle(s.jobs.Effects)
 	s.Agent.Swarms().SetSites(ctx, spread.Bandwidths(s.Sites), s.opts.UploadLimit, "")
-	cfg := transport.Config{Identity: identity, Signer: s.signer, Logger: s.Log, Handlers: s.Agent.Handlers(), Network: hostnet.New(), NoListen: true}
+	cfg := transport.Config{Identity: identity, Signer: s.signer, Logger: s.Log, Handlers: s.Agent.Handlers(), Network: hostnet.NewHostNetwork(), NoListen: true}
 	maps.Copy(cfg.Handlers, s.jobs.Streams)
 	versions := filepath.Join(s.Run.Path, runs.SavedPrefix+"versions")
 	if s.Resumed != "" { // only the killed launcher knew what its chunks were part of

@@ -49,7 +49,7 @@ func (s *Session) reopen() error {
 	if err != nil {
 		return err
 	}
-	keys, err := resume.Read(run.Path)
+	keys, err := resume.ReadKeys(run.Path)
 	if err == nil && keys.Sweeps[s.Resumed].Job == (wire.JobID{}) {
 		err = fmt.Errorf("another launcher has finished run %s", s.Resumed)
 	}

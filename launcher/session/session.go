@@ -104,7 +104,7 @@ type Session struct {
 	socket    string // of this node, for the pilots on this machine
 	pilots    *bundle.Finder
 	program   string // the name by which hubs give theirs to compute nodes
-	earlier   map[string]*resume.Site
+	earlier   map[string]*resume.SavedSite
 
 	deploys   sync.WaitGroup     // bringing up sites
 	finding   sync.WaitGroup     // of them, those where an earlier launcher has made something
@@ -126,7 +126,7 @@ func New(opts Config) *Session {
 	}
 	s.ID = NewID()
 	s.Cloud = new(cloud.Account)
-	s.Supply = supply.New(s.over, s.giveUp)
+	s.Supply = supply.NewSupply(s.over, s.giveUp)
 	return s
 }
 
@@ -165,7 +165,7 @@ func (s *Session) Open(ctx context.Context, out string) error {
 		return err
 	}
 	dir, _ := os.Getwd()
-	on := machine.Here()
+	on := machine.OnThisMachine()
 	lease := s.Lease()
 	for _, site := range s.Sites {
 		lease = max(lease, s.LeaseOf(site))

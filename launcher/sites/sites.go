@@ -239,7 +239,7 @@ func Find(flag string) (path string, err error) {
 	}
 	const here = "sites.toml"
 	if _, err := os.Lstat(here); err == nil {
-		if err := ownership.Check(here); err != nil {
+		if err := ownership.CheckOwnership(here); err != nil {
 			return "", fmt.Errorf("%s was not read, because it has commands that would run as you: %w; if you trust it, write --sites %s", here, err, here)
 		}
 		return here, nil

@@ -153,12 +153,12 @@ func (q *Queue) conditionOn(id string) (c condition, err error) {
 
 // recall takes a job or an array of another queue from the record, if it is there.
 func (q *Queue) recall(number int) error {
-	all, err := record.Read(filepath.Dir(q.Dir()), time.Time{}, nil)
+	all, err := record.ReadLogs(filepath.Dir(q.Dir()), time.Time{}, nil)
 	b := new(batch)
 	for _, old := range all {
 		if old.Array == number {
 			b.count.add(old.State, 1)
-			b.jobs = append(b.jobs, &job{Job: *old, batch: b})
+			b.jobs = append(b.jobs, &job{LoggedJob: *old, batch: b})
 		}
 	}
 	if b.count.open > 0 {

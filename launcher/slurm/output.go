@@ -18,7 +18,7 @@ import (
 
 // outputPaths returns the files for what a job prints; empty for what goes to the caller of srun. They
 // have %N where the name of the host is to be.
-func (t *template) outputPaths(j *record.Job) (stdout, stderr string) {
+func (t *template) outputPaths(j *record.LoggedJob) (stdout, stderr string) {
 	expand := func(pattern string) string {
 		if pattern == "" {
 			return ""
@@ -104,7 +104,7 @@ func (o *output) open(site string, truncate bool) (err error) {
 const arrivalsName = ".zorilla-jobs"
 
 // makeArrivals returns the output directory for a job.
-func makeArrivals(root string, j *record.Job) (string, error) {
+func makeArrivals(root string, j *record.LoggedJob) (string, error) {
 	dir := filepath.Join(root, arrivalsName)
 	if !exists(dir, ".gitignore") {
 		if err := errors.Join(os.MkdirAll(dir, 0o777), os.WriteFile(filepath.Join(dir, ".gitignore"), []byte("*\n"), 0o666)); err != nil {

@@ -91,7 +91,7 @@ type batch struct {
 
 // A job is a job or a task. The queue's lock guards it.
 type job struct {
-	record.Job
+	record.LoggedJob
 	batch *batch
 	held  bool
 
@@ -112,7 +112,7 @@ func Open(ctx context.Context, cfg Config) (_ *Queue, err error) {
 	}
 	all, err := Records()
 	if err == nil {
-		q.log, err = record.Create(all)
+		q.log, err = record.CreateLog(all)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("record of jobs: %w", err)
@@ -259,7 +259,7 @@ func (q *Queue) set(j *job, state record.State, reason string) {
 	j.batch.count.add(j.State, -1)
 	j.batch.count.add(state, 1)
 	j.State, j.Reason = state, reason
-	q.log.Add(&j.Job)
+	q.log.Add(&j.LoggedJob)
 }
 
 // end gives a job its last state.

@@ -90,7 +90,7 @@ func TestRoom(t *testing.T) {
 func TestDependencies(t *testing.T) {
 	q, b := &Queue{jobs: make(map[int]*job)}, new(batch)
 	for task, state := range []record.State{record.Completed, record.Failed, record.Running} {
-		j := &job{Job: record.Job{Number: 1 + task, Array: 1, Task: task, State: state}, batch: b}
+		j := &job{LoggedJob: record.LoggedJob{Number: 1 + task, Array: 1, Task: task, State: state}, batch: b}
 		q.jobs[j.Number], b.jobs = j, append(b.jobs, j)
 		b.count.add(state, 1)
 	}

@@ -57,7 +57,7 @@ func (r *run) execute() launcher.Result {
 	opts := launcher.Options{InPlace: true, Unlisted: true, Version: r.q.Version, Command: []string{"sbatch", r.job.ID(), r.script.Name}, Events: r.event}
 	job, err := r.describe()
 	if err == nil {
-		opts.Out, err = makeArrivals(r.submitted.Root, &r.job.Job)
+		opts.Out, err = makeArrivals(r.submitted.Root, &r.job.LoggedJob)
 	}
 	if err != nil {
 		return launcher.Result{Outcome: runs.OutcomeUsage, Err: err}
@@ -233,13 +233,13 @@ func (q *Queue) signal(numbers []int, options []string) error {
 }
 
 func atWorker(ctx context.Context, job *runs.Control, argv []string) error {
-	conn, err := gateway.Dial(ctx, job, access.Shell, 0, 0)
+	conn, err := gateway.DialWorker(ctx, job, access.Shell, 0, 0)
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	client, err := rsh.Start(conn, rsh.Command{Argv: argv})
+	client, err := rsh.StartShell(conn, rsh.ShellCommand{Argv: argv})
 	if err != nil {
 		return err
 	}

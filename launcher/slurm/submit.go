@@ -90,12 +90,12 @@ func (q *Queue) add(b *batch, s *Submission, indexes []int) (err error) {
 	}
 	hosts := max(b.script.Hosts, 1)
 	for i, index := range indexes {
-		j := &job{batch: b, held: s.Hold, Job: record.Job{
+		j := &job{batch: b, held: s.Hold, LoggedJob: record.LoggedJob{
 			Number: first + i, Array: first, Task: index, Submit: int(time.Now().Unix()),
 			Nodes: hosts, Cores: hosts * b.script.Cores, Megabytes: int(b.script.Memory >> 20), Limit: int(b.script.Walltime.Seconds()),
 			Name: b.script.Name, Partition: cmp.Or(s.Partition, Partition), Comment: s.Comment, Dir: b.dir,
 		}}
-		j.Stdout, j.Stderr = b.outputPaths(&j.Job)
+		j.Stdout, j.Stderr = b.outputPaths(&j.LoggedJob)
 		q.set(j, record.Pending, noReason)
 		q.jobs[j.Number], b.jobs = j, append(b.jobs, j)
 	}

@@ -24,13 +24,13 @@ import (
 //go:embed start.sh
 var text string
 
-// Text returns the script, without the few lines before it that differ from run to run.
-func Text() string { return strings.TrimPrefix(text, "\n") }
+// StartScript returns the script, without the few lines before it that differ from run to run.
+func StartScript() string { return strings.TrimPrefix(text, "\n") }
 
 // Files in the directory of a start.
 const (
-	Name    = "start" // itself, which the job runs as "./start"; gone when the program runs
-	Brought = "pilot" // the program, whole from its first moment
+	StartName = "start" // itself, which the job runs as "./start"; gone when the program runs
+	Brought   = "pilot" // the program, whole from its first moment
 )
 
 // ExitNoProgram is the exit status of a start that did not get the program from any hub
@@ -49,5 +49,5 @@ type Program struct {
 func (p Program) File() gat.JobFile {
 	head := fmt.Sprintf("#!/bin/sh\nzorilla_hubs='%s' zorilla_name='%s' zorilla_lease=%d\nzorilla_digest=%s\n",
 		strings.Join(p.Hubs, " "), p.Name, int(p.Wait.Seconds()), p.Digest)
-	return gat.JobFile{Name: Name, Mode: 0o700, Data: []byte(head + text)}
+	return gat.JobFile{Name: StartName, Mode: 0o700, Data: []byte(head + text)}
 }

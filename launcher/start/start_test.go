@@ -104,7 +104,7 @@ func TestBrought(t *testing.T) {
 	defer others.Wait()
 	others.Go(func() {
 		for t.Context().Err() == nil {
-			if _, err := os.Stat(filepath.Join(dir, start.Name)); err == nil {
+			if _, err := os.Stat(filepath.Join(dir, start.StartName)); err == nil {
 				break
 			}
 		}

@@ -34,7 +34,7 @@ func TestWants(t *testing.T) {
 		{name: "it would not end in time", workers: 1, needs: wire.Requirements{Walltime: 2 * time.Hour}, want: "true 1"},
 		{name: "no pilot has that time", workers: 1, needs: wire.Requirements{Walltime: 5 * time.Hour}, want: "false 0"},
 	} {
-		u := New(func() bool { return false }, func(wire.JobID) {})
+		u := NewSupply(func() bool { return false }, func(wire.JobID) {})
 		u.Stay(time.Hour)
 		now, p := time.Now(), wire.Peer{ID: wire.NodeID{1}, Role: wire.RolePilot, Site: "das", Offer: wire.Offer{Slots: 2}}
 		u.PeerUp(p)

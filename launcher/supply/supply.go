@@ -48,9 +48,9 @@ type Source interface {
 	Nudge()         // has it look soon whether more pilots are wanted
 }
 
-// New returns the supply of a session. Over reports whether the session wants nothing
+// NewSupply returns the supply of a session. Over reports whether the session wants nothing
 // more of its sites. GiveUp ends a job for want of pilots, on a goroutine of its own.
-func New(over func() bool, giveUp func(wire.JobID)) *Supply {
+func NewSupply(over func() bool, giveUp func(wire.JobID)) *Supply {
 	return &Supply{over: over, giveUp: giveUp, peers: make(map[wire.NodeID]wire.Peer), changed: make(chan struct{})}
 }
 

@@ -12,7 +12,7 @@ import (
 // last pilot comes up: at no time there is neither a pilot nor one to come.
 func TestPilotComes(t *testing.T) {
 	t.Parallel()
-	u := New(func() bool { return false }, func(wire.JobID) {})
+	u := NewSupply(func() bool { return false }, func(wire.JobID) {})
 	r := &slowSource{counting: make(chan struct{}), more: true}
 	u.Add(r)
 	want := u.Demand(wire.JobID{1}, sites.Wanted{Workers: 1, Min: 1}, wire.Requirements{})

@@ -15,9 +15,9 @@ import (
 	"time"
 )
 
-// Script prints a digit for each of its arguments: 2 if the path exists, 1 if its directory does,
+// SurveyScript prints a digit for each of its arguments: 2 if the path exists, 1 if its directory does,
 // so that it can be an output, else 0.
-const Script = `for p; do
+const SurveyScript = `for p; do
 	if [ -e "$p" ]; then printf 2; elif [ -d "${p%/*}" ]; then printf 1; else printf 0; fi
 done
 `
@@ -28,8 +28,8 @@ const (
 	hasPath      = '2'
 )
 
-// Patience is how long a host that lacks a path waits for the answers of the others.
-const Patience = 2 * time.Minute
+// SurveyTimeout is how long a host that lacks a path waits for the answers of the others.
+const SurveyTimeout = 2 * time.Minute
 
 // A Survey collects the answers of a run's hosts. It is safe for concurrent use; a nil one asks
 // for nothing.
@@ -44,12 +44,12 @@ type Survey struct {
 
 type answer struct{ host, digits string }
 
-// New begins a survey, which waits for so many hosts of each site.
-func New(paths []string, hosts map[string]int) *Survey {
+// NewSurvey begins a survey, which waits for so many hosts of each site.
+func NewSurvey(paths []string, hosts map[string]int) *Survey {
 	return &Survey{paths: paths, awaited: maps.Clone(hosts), changed: make(chan struct{})}
 }
 
-// Paths are the arguments of [Script].
+// Paths are the arguments of [SurveyScript].
 func (s *Survey) Paths() []string {
 	if s == nil {
 		return nil
@@ -79,7 +79,7 @@ func (s *Survey) change(f func()) {
 	s.changed = make(chan struct{})
 }
 
-// Answer takes what [Script] printed at a host, and returns an error if the host is left out.
+// Answer takes what [SurveyScript] printed at a host, and returns an error if the host is left out.
 // Unless it has all paths that waits for the other hosts.
 func (s *Survey) Answer(ctx context.Context, site, host, digits string) error {
 	if len(digits) != len(s.paths) || strings.Trim(digits, "012") != "" {
@@ -93,7 +93,7 @@ func (s *Survey) Answer(ctx context.Context, site, host, digits string) error {
 	if strings.Trim(digits, string(hasPath)) == "" {
 		return nil
 	}
-	late := time.After(Patience)
+	late := time.After(SurveyTimeout)
 	for {
 		s.mu.Lock()
 		err, all, changed := s.lacks(digits), len(s.awaited) == 0, s.changed

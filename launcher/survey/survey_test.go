@@ -21,11 +21,11 @@ func TestWhoIsLeftOut(t *testing.T) {
 		"each has another":             {"20", "02", "", 0},
 		"one talks nonsense":           {"00", "999", "", 0},
 		"one cannot be reached":        {"00", "fails", "", 0},
-		"one is silent":                {"00", "silent", "", survey.Patience},
+		"one is silent":                {"00", "silent", "", survey.SurveyTimeout},
 		"who has all waits for no one": {"22", "silent", "", 0},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			s := survey.New([]string{"/a/x", "/b/y"}, map[string]int{"a": 1, "b": 1})
+			s := survey.NewSurvey([]string{"/a/x", "/b/y"}, map[string]int{"a": 1, "b": 1})
 			began, out := time.Now(), ""
 			var wg sync.WaitGroup
 			for site, digits := range map[string]string{"a": c.a, "b": c.b} {

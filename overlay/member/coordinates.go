@@ -15,7 +15,7 @@ import (
 // that messages really take, even when there is a shorter one that nobody can use.
 type coordinates struct {
 	*linkTable
-	routing *routing
+	routing *router
 	cards   *cards
 
 	own       *vivaldi.Node // nil before there is a start, and without gossip

@@ -10,7 +10,7 @@ import (
 
 // updateHubs chooses the hubs that relay to this node, after its links have changed, and
 // the default route.
-func (r *routing) updateHubs() {
+func (r *router) updateHubs() {
 	var hubs []wire.NodeID
 	if r.Config.Role == wire.RolePilot {
 		var near []*Link
@@ -44,7 +44,7 @@ func (r *routing) updateHubs() {
 }
 
 // rank sorts the hubs that a pilot can use, the best one first.
-func (r *routing) rank(l *Link) int {
+func (r *router) rank(l *Link) int {
 	switch {
 	case r.suspected[l.Peer.ID]:
 		return 4
@@ -60,7 +60,7 @@ func (r *routing) rank(l *Link) int {
 
 // distance sorts the hubs of other sites, for a pilot whose site has none. The one in use stays first
 // unless another is known to be much nearer: a second hub is for emergencies, and may be overseas.
-func (r *routing) distance(l *Link) time.Duration {
+func (r *router) distance(l *Link) time.Duration {
 	switch {
 	case l.Peer.Site == r.Config.Site:
 		return 0
@@ -72,7 +72,7 @@ func (r *routing) distance(l *Link) time.Duration {
 
 // sendDatagram sends a message that may get lost: over a link if there is one, else as a
 // datagram through hubs, if [wire.Carried] allows it for the kind of message.
-func (r *routing) sendDatagram(to wire.Address, m wire.Message) {
+func (r *router) sendDatagram(to wire.Address, m wire.Message) {
 	if to.ID == r.Config.ID || r.Link(to.ID) != nil {
 		r.Send(to.ID, m)
 		return
@@ -81,20 +81,20 @@ func (r *routing) sendDatagram(to wire.Address, m wire.Message) {
 }
 
 // wrap returns a message as a datagram.
-func (r *routing) wrap(to wire.Address, m wire.Message) *wire.Datagram {
+func (r *router) wrap(to wire.Address, m wire.Message) *wire.Datagram {
 	return &wire.Datagram{Src: r.Config.ID, SrcHubs: r.locality.Hubs, Dst: to.ID, Hubs: to.Hubs, Hops: wire.MaxHops, Body: wire.BodyOf(m)}
 }
 
 // addLocation tells the transport which hubs relay to a node, for links and streams to
 // it.
-func (r *routing) addLocation(at wire.Address) {
+func (r *router) addLocation(at wire.Address) {
 	if at.ID != r.Config.ID && len(at.Hubs) > 0 {
 		r.fx.Locations = append(r.fx.Locations, at)
 	}
 }
 
 // hasRoute reports whether a datagram to a node would have a next hop.
-func (r *routing) hasRoute(to wire.Address) bool {
+func (r *router) hasRoute(to wire.Address) bool {
 	if to.ID == r.Config.ID {
 		return false
 	}
@@ -109,7 +109,7 @@ func (r *routing) hasRoute(to wire.Address) bool {
 }
 
 // forward sends a datagram to its next hop.
-func (r *routing) forward(d *wire.Datagram, from wire.NodeID) {
+func (r *router) forward(d *wire.Datagram, from wire.NodeID) {
 	next, route, ok := r.nextHop(d, from)
 	if !ok || d.Hops == 0 {
 		r.lost++
@@ -124,7 +124,7 @@ func (r *routing) forward(d *wire.Datagram, from wire.NodeID) {
 // nextHop returns the neighbour that gets a datagram next, and the route from there. A
 // relay sends it to the destination, else along the datagram's own route, else along its
 // own route to a hub of the destination. A pilot leaves the choice to its hub.
-func (r *routing) nextHop(d *wire.Datagram, from wire.NodeID) (next wire.NodeID, route []wire.NodeID, ok bool) {
+func (r *router) nextHop(d *wire.Datagram, from wire.NodeID) (next wire.NodeID, route []wire.NodeID, ok bool) {
 	usable := func(id wire.NodeID) bool { return id != from && r.Link(id) != nil }
 	if usable(d.Dst) {
 		return d.Dst, nil, true
@@ -200,7 +200,7 @@ func (n *Node) deliver(now time.Duration, l *Link, from wire.Address, m wire.Mes
 	}
 }
 
-func (r *routing) hello() *wire.Hello {
+func (r *router) hello() *wire.Hello {
 	return &wire.Hello{Version: wire.ProtocolVersion, Offer: r.Config.Offer, Platform: r.Config.Platform, Name: r.Config.Name, Hubs: r.locality.Hubs, Job: r.Config.Job, Part: r.Config.Part, Start: r.Config.Start}
 }
 

@@ -12,7 +12,7 @@ import (
 // cards is a node's part in gossip: the cards of other nodes, and its own.
 type cards struct {
 	*linkTable
-	routing *routing
+	routing *router
 
 	sampler  *gossip.Sampler // nil: it takes no part
 	updateAt time.Duration   // when a coordinate alone is worth another card

@@ -17,10 +17,10 @@ const (
 	hubLinks    = 4                // direct links to other hubs that a hub wants
 )
 
-// routing has the hubs that relay to this node, and the routes over hubs. A hub or
+// router has the hubs that relay to this node, and the routes over hubs. A hub or
 // launcher has the graph of all hubs; a pilot has a substitute, which relays for its
 // site when the hub is gone, and then has a graph, too.
-type routing struct {
+type router struct {
 	*linkTable
 	graph *hub.Graph
 	sub   *hub.Substitute
@@ -50,7 +50,7 @@ type relayState struct {
 	requeued recent                       // pilots that were replaced because their jobs were started again
 }
 
-func (r *routing) init(now time.Duration) {
+func (r *router) init(now time.Duration) {
 	r.lookAt = now + lookEvery + time.Duration(r.Config.Seed%uint64(lookEvery))
 	if r.Config.Role != wire.RolePilot {
 		r.relayFrom(now)
@@ -60,14 +60,14 @@ func (r *routing) init(now time.Duration) {
 }
 
 // relayFrom lets the node relay from now on.
-func (r *routing) relayFrom(now time.Duration) {
+func (r *router) relayFrom(now time.Duration) {
 	r.graph = hub.New(r.graphConfig(), now)
 	if r.relayState == nil {
 		r.relayState = new(relayState)
 	}
 }
 
-func (r *routing) graphConfig() hub.Config {
+func (r *router) graphConfig() hub.Config {
 	cfg := hub.Config{Peer: hub.Peer{ID: r.Config.ID, Role: r.Config.Role, Site: r.Config.Site}}
 	if r.Config.Sign == nil {
 		return cfg
@@ -84,10 +84,10 @@ func (r *routing) graphConfig() hub.Config {
 }
 
 // relaying reports whether this node relays for others.
-func (r *routing) relaying() bool { return r.graph != nil }
+func (r *router) relaying() bool { return r.graph != nil }
 
 // isRelay implements [Node.IsRelay].
-func (r *routing) isRelay(l *Link) bool {
+func (r *router) isRelay(l *Link) bool {
 	if l.Peer.Role != wire.RolePilot {
 		return true
 	}
@@ -103,12 +103,12 @@ func (r *routing) isRelay(l *Link) bool {
 
 // serves reports whether a link leads to a pilot whose first hub is this node, by the
 // pilot's own word.
-func (r *routing) serves(l *Link) bool {
+func (r *router) serves(l *Link) bool {
 	return l.Peer.Role == wire.RolePilot && !l.Routed && len(l.hubs) > 0 && l.hubs[0] == r.Config.ID
 }
 
 // linkUp handles a new link.
-func (r *routing) linkUp(now time.Duration, l *Link) {
+func (r *router) linkUp(now time.Duration, l *Link) {
 	if l.Routed {
 		return
 	}
@@ -122,7 +122,7 @@ func (r *routing) linkUp(now time.Duration, l *Link) {
 }
 
 // linkDown handles the end of a link.
-func (r *routing) linkDown(now time.Duration, l *Link) {
+func (r *router) linkDown(now time.Duration, l *Link) {
 	if l.Routed {
 		return
 	}
@@ -141,7 +141,7 @@ func (r *routing) linkDown(now time.Duration, l *Link) {
 }
 
 // hasHub reports whether there is a link to a hub of the pilot's own site.
-func (r *routing) hasHub() bool {
+func (r *router) hasHub() bool {
 	return slices.ContainsFunc(r.list, func(l *Link) bool {
 		return !l.Routed && l.Peer.Role == wire.RoleHub && l.Peer.Site == r.Config.Site
 	})
@@ -149,7 +149,7 @@ func (r *routing) hasHub() bool {
 
 // hubsChanged tells a pilot's substitute whether there is a hub, and a link that leaves
 // the site.
-func (r *routing) hubsChanged(now time.Duration) {
+func (r *router) hubsChanged(now time.Duration) {
 	if r.sub == nil {
 		return
 	}
@@ -160,7 +160,7 @@ func (r *routing) hubsChanged(now time.Duration) {
 }
 
 // receive handles the messages about hubs. It returns false for all others.
-func (r *routing) receive(now time.Duration, l *Link, m wire.Message) bool {
+func (r *router) receive(now time.Duration, l *Link, m wire.Message) bool {
 	switch m := m.(type) {
 	case *wire.LinkStates, *wire.LinksHeld:
 		if r.graph != nil && !l.Routed {
@@ -182,7 +182,7 @@ func (r *routing) receive(now time.Duration, l *Link, m wire.Message) bool {
 }
 
 // tick lets time pass.
-func (r *routing) tick(now time.Duration, cards *gossip.Sampler) {
+func (r *router) tick(now time.Duration, cards *gossip.Sampler) {
 	if r.graph != nil && now >= r.graph.Next() {
 		r.graph.Tick(now)
 	}
@@ -199,7 +199,7 @@ func (r *routing) tick(now time.Duration, cards *gossip.Sampler) {
 	}
 }
 
-func (r *routing) next(now time.Duration) time.Duration {
+func (r *router) next(now time.Duration) time.Duration {
 	next := r.lookAt
 	if r.graph != nil {
 		next = min(next, r.graph.Next(), r.adviseAt)
@@ -249,14 +249,14 @@ func (n *Node) absorbHubs(now time.Duration) {
 
 // greet lets a hub send a Hello to a launcher without a link, so that one is opened:
 // launchers are told of all peers.
-func (r *routing) greet(id wire.NodeID, role wire.Role) {
+func (r *router) greet(id wire.NodeID, role wire.Role) {
 	if r.Config.Role == wire.RoleHub && role == wire.RoleLauncher && r.Link(id) == nil {
 		r.Send(id, r.hello())
 	}
 }
 
 // setServing starts or ends relaying in place of the site's hub.
-func (r *routing) setServing(now time.Duration, serves bool) {
+func (r *router) setServing(now time.Duration, serves bool) {
 	switch {
 	case serves && r.graph == nil:
 		r.relayFrom(now)
@@ -298,7 +298,7 @@ func (d *dialled) has(now time.Duration, id wire.NodeID) bool {
 }
 
 // dial asks for a direct link, seldom for the same one.
-func (r *routing) dial(now time.Duration, to wire.Address) {
+func (r *router) dial(now time.Duration, to wire.Address) {
 	l := r.Link(to.ID)
 	if to.ID == r.Config.ID || l != nil && !l.Routed {
 		return
@@ -313,7 +313,7 @@ func (r *routing) dial(now time.Duration, to wire.Address) {
 // lookForLinks asks for direct links that make the overlay robust. A hub wants links to
 // some other hubs, so that no single node is needed. A pilot wants a second hub, and
 // links to the pilots that could replace its hub.
-func (r *routing) lookForLinks(now time.Duration, cards *gossip.Sampler) {
+func (r *router) lookForLinks(now time.Duration, cards *gossip.Sampler) {
 	r.dialled.forget(now)
 	switch r.Config.Role {
 	case wire.RoleHub:
@@ -363,7 +363,7 @@ func (r *routing) lookForLinks(now time.Duration, cards *gossip.Sampler) {
 
 // advise tells the pilots of this hub which nodes to turn to when the hub is gone, if
 // that has changed.
-func (r *routing) advise() {
+func (r *router) advise() {
 	if r.Config.Role != wire.RoleHub {
 		return
 	}
@@ -404,7 +404,7 @@ func sameAdvice(a, b *wire.Advice) bool {
 }
 
 // hubLinks implements [Node.HubLinks].
-func (r *routing) hubLinks(hub wire.NodeID) []wire.HubLink {
+func (r *router) hubLinks(hub wire.NodeID) []wire.HubLink {
 	if r.graph == nil {
 		return nil
 	}

@@ -81,7 +81,7 @@ type Send struct {
 // must be called by one goroutine at a time, with a now that never decreases.
 type Node struct {
 	linkTable
-	routing     routing
+	routing     router
 	cards       cards
 	coordinates coordinates
 	watch       watch

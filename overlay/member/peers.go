@@ -14,7 +14,7 @@ const forever = 2 * wire.MaxTime
 // peers has the nodes of the session that this node knows, and those that are gone.
 type peers struct {
 	*linkTable
-	routing     *routing
+	routing     *router
 	cards       *cards
 	coordinates *coordinates
 	watch       *watch

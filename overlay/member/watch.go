@@ -14,7 +14,7 @@ import (
 // only after its lease, unless it is known to have ended.
 type watch struct {
 	*linkTable
-	routing *routing
+	routing *router
 
 	detector *detect.Detector
 	redialAt time.Duration // of a pilot: when its hub may be called again
@@ -138,7 +138,7 @@ func (n *Node) absorbWatch(now time.Duration) {
 }
 
 // sendDetector sends a message of the failure detector.
-func (r *routing) sendDetector(s detect.Send) {
+func (r *router) sendDetector(s detect.Send) {
 	switch l := r.Link(s.To); {
 	case s.Relay.IsZero() && l != nil && !l.Routed:
 		r.Send(s.To, s.Msg)
@@ -152,7 +152,7 @@ func (r *routing) sendDetector(s detect.Send) {
 
 // setSuspected notes whether a hub or launcher is silent on its link. Routes over a
 // suspected hub are not used.
-func (r *routing) setSuspected(now time.Duration, id wire.NodeID, yes bool) {
+func (r *router) setSuspected(now time.Duration, id wire.NodeID, yes bool) {
 	l := r.Link(id)
 	if l == nil || l.Routed || l.Peer.Role == wire.RolePilot || r.suspected[id] == yes {
 		return

@@ -54,14 +54,14 @@ type Refusal string
 
 func (r Refusal) Error() string { return string(r) }
 
-// Patience bounds the wait for a request, and for its answer.
-const Patience = time.Minute
+// RequestTimeout bounds the wait for a request, and for its answer.
+const RequestTimeout = time.Minute
 
 const maxFrame = 4 * wire.MaxReason
 
 // Ask sends a request and waits for the answer. After an error the connection is closed.
 func Ask(ctx context.Context, c net.Conn, r Request) error {
-	ctx, cancel := context.WithTimeout(ctx, Patience)
+	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { Reset(c) })()
 	var no string
@@ -80,7 +80,7 @@ func Ask(ctx context.Context, c net.Conn, r Request) error {
 
 // Read reads the request of a connection.
 func Read(c net.Conn) (r Request, err error) {
-	defer time.AfterFunc(Patience, func() { Reset(c) }).Stop()
+	defer time.AfterFunc(RequestTimeout, func() { Reset(c) }).Stop()
 	err = wire.ReadValue(c, maxFrame, &r)
 	return r, err
 }
@@ -176,7 +176,7 @@ func Serve(l net.Listener, most int, handle func(net.Conn)) {
 
 // DialLocal connects to a port of this host, by IPv4 or IPv6.
 func DialLocal(ctx context.Context, port uint16) (net.Conn, error) {
-	d, number := net.Dialer{Timeout: Patience / 2}, strconv.Itoa(int(port))
+	d, number := net.Dialer{Timeout: RequestTimeout / 2}, strconv.Itoa(int(port))
 	c, err := d.DialContext(ctx, "tcp", "127.0.0.1:"+number)
 	if err != nil {
 		if c, err := d.DialContext(ctx, "tcp", "[::1]:"+number); err == nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/bootrecord"
 )
 
-func boot() *bootrecord.Record {
+func validRecord() *bootrecord.Record {
 	return &bootrecord.Record{
 		Version:  1,
 		Session:  "abcdefgh",
@@ -40,7 +40,7 @@ func boot() *bootrecord.Record {
 
 // queued is the boot record of pilots that a queueing system starts.
 func queued() *bootrecord.Record {
-	b := boot()
+	b := validRecord()
 	b.Hubs, b.Base, b.HangUp, b.Socket = nil, "", false, ""
 	b.HubsFile, b.Scratch, b.Keep, b.GPUs = "/shared/boot.hubs", "/local", true, 4
 	return b
@@ -48,14 +48,14 @@ func queued() *bootrecord.Record {
 
 // hubBoot is the boot record of a hub.
 func hubBoot() *bootrecord.Record {
-	b := boot()
+	b := validRecord()
 	b.Role, b.Hubs, b.HangUp, b.Publish = "hub", nil, false, []string{"/shared/boot-1.hubs", "/shared/boot-2.hubs"}
 	b.HubCPU, b.HubBandwidth = 100, 10e6
 	return b
 }
 
 func TestBootRoundTrip(t *testing.T) {
-	for _, want := range []*bootrecord.Record{boot(), queued(), hubBoot()} {
+	for _, want := range []*bootrecord.Record{validRecord(), queued(), hubBoot()} {
 		data, err := want.Encode()
 		if err != nil {
 			t.Fatal(err)
@@ -87,7 +87,7 @@ func TestBootBytes(t *testing.T) {
 }
 
 func TestBootRefused(t *testing.T) {
-	good, err := boot().Encode()
+	good, err := validRecord().Encode()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -167,7 +167,7 @@ func TestBootRefused(t *testing.T) {
 			if err == nil || !strings.Contains(err.Error(), c.text) {
 				t.Errorf("got %+v and error %v, want one that says %q, for %s", got, err, c.text, c.record)
 			}
-			if err != nil && strings.Contains(err.Error(), boot().Secret) {
+			if err != nil && strings.Contains(err.Error(), validRecord().Secret) {
 				t.Errorf("the error tells the secret: %v", err)
 			}
 		})
@@ -175,7 +175,7 @@ func TestBootRefused(t *testing.T) {
 }
 
 func FuzzReadBoot(f *testing.F) {
-	for _, b := range []*bootrecord.Record{boot(), queued(), hubBoot()} {
+	for _, b := range []*bootrecord.Record{validRecord(), queued(), hubBoot()} {
 		good, err := b.Encode()
 		if err != nil {
 			f.Fatal(err)

@@ -3,7 +3,7 @@
 //	worker ── socket pair ── pilot ── stream ──> launcher ── Unix socket ──> the program
 //
 // Bytes flow both ways. The stream begins with the worker's key. The launcher takes it only from the
-// pilot that runs this attempt, and begins the program's connection with a [Worker]. A broken channel
+// pilot that runs this attempt, and begins the program's connection with a [ChannelWorker]. A broken channel
 // is not mended: both ends read its end.
 package channel
 
@@ -13,35 +13,35 @@ import (
 	"time"
 )
 
-// DirVariable names a directory that the workers of a host with a channel may make and share. It
+// ChannelDirVariable names a directory that the workers of a host with a channel may make and share. It
 // is removed when a pilot's last such worker has ended.
-const DirVariable = "ZORILLA_CHANNEL_DIR"
+const ChannelDirVariable = "ZORILLA_CHANNEL_DIR"
 
-// Patience bounds the wait for the first frame, and for one direction to end after the other.
-const Patience = time.Minute
+// ChannelTimeout bounds the wait for the first frame, and for one direction to end after the other.
+const ChannelTimeout = time.Minute
 
-// MaxFrame bounds the first frame.
-const MaxFrame = 4 << 10
+// MaxChannelFrame bounds the first frame.
+const MaxChannelFrame = 4 << 10
 
-// Worker tells the program whose channel a connection is.
-type Worker struct {
+// ChannelWorker tells the program whose channel a connection is.
+type ChannelWorker struct {
 	Rank, Attempt int
 	Site, Host    string
 }
 
-// A Conn is a connection whose directions end apart.
-type Conn interface {
+// A ChannelConn is a connection whose directions end apart.
+type ChannelConn interface {
 	io.ReadWriteCloser
 	CloseWrite() error
 }
 
-// Join copies between two connections and closes them. What one end wrote before it died still arrives.
-func Join(ctx context.Context, a, b Conn) {
+// JoinChannel copies between two connections and closes them. What one end wrote before it died still arrives.
+func JoinChannel(ctx context.Context, a, b ChannelConn) {
 	closeBoth := func() { a.Close(); b.Close() }
 	defer closeBoth()
 	defer context.AfterFunc(ctx, closeBoth)()
 	ended := make(chan struct{}, 2)
-	pass := func(to, from Conn) {
+	pass := func(to, from ChannelConn) {
 		if _, err := io.CopyBuffer(struct{ io.Writer }{to}, struct{ io.Reader }{from}, make([]byte, 64<<10)); err != nil {
 			defer io.Copy(io.Discard, from) //nolint:errcheck // its writer must not wait
 		}
@@ -51,6 +51,6 @@ func Join(ctx context.Context, a, b Conn) {
 	go pass(a, b)
 	go pass(b, a)
 	<-ended
-	defer time.AfterFunc(Patience, closeBoth).Stop()
+	defer time.AfterFunc(ChannelTimeout, closeBoth).Stop()
 	<-ended
 }

@@ -8,8 +8,8 @@ import (
 	"syscall"
 )
 
-// Pair returns two connected sockets, one of them as a file for another process.
-func Pair() (Conn, *os.File, error) {
+// ChannelPair returns two connected sockets, one of them as a file for another process.
+func ChannelPair() (ChannelConn, *os.File, error) {
 	syscall.ForkLock.RLock()
 	fds, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM, 0)
 	if err == nil {

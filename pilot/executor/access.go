@@ -100,7 +100,7 @@ func (x *Executor) attemptOf(ctx context.Context, key wire.Key, started bool) (*
 		select {
 		case <-t.started:
 		case <-t.alive.Done():
-		case <-time.After(access.Patience / 2):
+		case <-time.After(access.RequestTimeout / 2):
 			return nil, errStaging
 		}
 	}

@@ -208,15 +208,15 @@ func (t *attempt) live() (wire.Result, error) {
 	defer t.net.Close()
 	shared := worker.SeeSharedMemory()
 	began := time.Now()
-	process, err := t.launch(slot, id)
+	proc, err := t.launch(slot, id)
 	if err != nil {
 		return none, err
 	}
-	t.x.Agent.Do(func(now time.Duration, n *core.Node) { n.Started(now, key, process.PID()) })
+	t.x.Agent.Do(func(now time.Duration, n *core.Node) { n.Started(now, key, proc.PID()) })
 
-	stdout := t.output(1, process.Stdout)
-	stderr := t.output(2, process.Stderr)
-	exit := process.Exit()
+	stdout := t.output(1, proc.Stdout)
+	stderr := t.output(2, proc.Stderr)
+	exit := proc.Exit()
 	t.die()
 	ended := time.Now()
 	result := wire.Result{Exit: exitWithin(p, exit), Memory: exit.Memory, Warnings: t.warnings}

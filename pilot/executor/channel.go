@@ -31,7 +31,7 @@ func (x *Executor) channelDir() string { return filepath.Join(x.Dir.Path, "chann
 // openChannel returns the worker's end of its channel to home. The channel outlives the attempt, so
 // that the last bytes arrive.
 func (t *attempt) openChannel() (*os.File, error) {
-	ctx, cancel := context.WithTimeout(t.starting, channel.Patience)
+	ctx, cancel := context.WithTimeout(t.starting, channel.ChannelTimeout)
 	defer cancel()
 	x := t.x
 	stream, err := x.Agent.OpenStream(ctx, t.start.Primary, wire.StreamChannel)
@@ -42,14 +42,14 @@ func (t *attempt) openChannel() (*os.File, error) {
 		stream.Reset()
 		return nil, err
 	}
-	ours, theirs, err := channel.Pair()
+	ours, theirs, err := channel.ChannelPair()
 	if err != nil {
 		stream.Reset()
 		return nil, err
 	}
 	x.channels.add(1, x.channelDir())
 	x.Agent.Go(func() {
-		channel.Join(t.agent, ours, stream)
+		channel.JoinChannel(t.agent, ours, stream)
 		x.channels.add(-1, x.channelDir())
 	})
 	return theirs, nil

@@ -34,13 +34,13 @@ type Environment struct {
 // FindEnvironment begins to find the environment, which a worker waits for. InJob says that
 // a scheduler has started this pilot. Without lines of setup for the shell it returns at
 // once. A line that fails is an error.
-func FindEnvironment(ctx context.Context, boot *bootrecord.Record, inJob bool) (*Environment, error) {
+func FindEnvironment(ctx context.Context, rec *bootrecord.Record, inJob bool) (*Environment, error) {
 	ctx, stop := context.WithCancel(ctx)
 	s := &Environment{stop: stop, known: make(chan struct{})}
 	typed := os.Getenv(terminal) != ""
 	base := environ()
 	s.typed, s.desktop = typed, typed && !inJob
-	if s.desktop && len(boot.Setup) == 0 {
+	if s.desktop && len(rec.Setup) == 0 {
 		s.env = base
 		close(s.known)
 		return s, nil
@@ -64,15 +64,15 @@ func FindEnvironment(ctx context.Context, boot *bootrecord.Record, inJob bool) (
 			s.env = append(slices.Clone(base), slices.DeleteFunc(env, func(kv string) bool { return !strings.HasPrefix(kv, "BASH_FUNC_") })...)
 		}
 	}
-	if len(boot.Setup) == 0 {
+	if len(rec.Setup) == 0 {
 		go find() // it ends within some seconds
 		return s, nil
 	}
 	find()
-	env, err := s.shells.Setup(ctx, s.env, boot.Setup)
+	env, err := s.shells.Setup(ctx, s.env, rec.Setup)
 	if err != nil {
 		s.End()
-		return nil, &bootrecord.SetupError{At: boot.SetupAt, Err: err}
+		return nil, &bootrecord.SetupError{At: rec.SetupAt, Err: err}
 	}
 	s.env = env
 	return s, nil

@@ -22,6 +22,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/worker"
 	"github.com/zorilla-grid/zorilla/pilot/worker/runtimes"
 	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/store"
 )
 
@@ -65,7 +66,7 @@ type Executor struct {
 	installs   installs
 	pools      *jelserver.Server
 
-	shared      share.Ports
+	shared      share.ReversePorts
 	shells      chan int               // free slots for them
 	programFile func() (string, error) // see keepProgram
 	paths       samePaths
@@ -114,7 +115,7 @@ func New(cfg Config) (*Executor, error) {
 		attempts:   make(map[wire.Key]*attempt),
 		tasks:      make(map[wire.JobID]*tasks),
 		pools:      newPools(cfg.Agent),
-		diskFree:   worker.DiskFree,
+		diskFree:   disk.Free,
 		tasksEnded: func(job wire.JobID, b wire.Bundle) {
 			cfg.Agent.Do(func(now time.Duration, n *core.Node) { n.TasksEnded(now, job, b) })
 		},

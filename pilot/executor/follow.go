@@ -60,12 +60,12 @@ func (t *attempt) atOnce() int {
 // processes returns those of a program that runs and was not told to stop.
 func (t *attempt) processes() []int {
 	t.mu.Lock()
-	process, killed := t.process, t.killed
+	proc, killed := t.process, t.killed
 	t.mu.Unlock()
-	if process == nil || killed {
+	if proc == nil || killed {
 		return nil
 	}
-	return worker.Family(process.PID())
+	return worker.Family(proc.PID())
 }
 
 // markerVariable names the file by which a program says that its checkpoint is complete.

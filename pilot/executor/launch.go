@@ -119,7 +119,7 @@ func (t *attempt) begin(spec worker.Spec) (*worker.Process, error) {
 			return nil, fmt.Errorf("channel to home: %w", err)
 		}
 		defer stdin.Close()
-		spec.Stdin, spec.Env = stdin, append(spec.Env, channel.DirVariable+"="+t.x.channelDir())
+		spec.Stdin, spec.Env = stdin, append(spec.Env, channel.ChannelDirVariable+"="+t.x.channelDir())
 	}
 	process, err := t.x.supervisor.Start(t.starting, spec)
 	if err != nil {

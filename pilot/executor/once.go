@@ -127,7 +127,7 @@ func (o *once) reach(ctx context.Context, rank int) (net.Conn, error) {
 		if errors.Is(err, errStaging) {
 			heard = time.Now()
 		}
-		if err == nil || time.Since(heard) > access.Patience {
+		if err == nil || time.Since(heard) > access.RequestTimeout {
 			return c, err
 		}
 		select {

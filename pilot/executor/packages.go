@@ -18,6 +18,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/packages"
 	"github.com/zorilla-grid/zorilla/pilot/worker"
 	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // installs are the packages of a pilot's jobs. The first worker of a job has them installed,
@@ -30,26 +31,26 @@ type installs struct {
 	ask func(t *attempt, ctx context.Context, want *wire.PackagesWanted) (staging.Name, error)
 
 	mu   sync.Mutex
-	jobs map[wire.JobID]*install
+	jobs map[wire.JobID]*installation
 }
 
-// install is what one job has.
-type install struct {
+// installation is what one job has.
+type installation struct {
 	turn  chan struct{} // holds one while an attempt installs
 	place *packages.Place
 	err   error       // why they cannot be had here
 	asked wire.NodeID // the primary that err is of; another one may have them
 }
 
-func (s *installs) of(job wire.JobID) *install {
+func (s *installs) of(job wire.JobID) *installation {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.jobs == nil {
-		s.jobs = make(map[wire.JobID]*install)
+		s.jobs = make(map[wire.JobID]*installation)
 	}
 	i := s.jobs[job]
 	if i == nil {
-		i = &install{turn: make(chan struct{}, 1)}
+		i = &installation{turn: make(chan struct{}, 1)}
 		s.jobs[job] = i
 	}
 	return i
@@ -260,7 +261,7 @@ func (t *attempt) runStep(ctx context.Context, spec worker.Spec, tree string) er
 			<-p.Done()
 			ended = true
 		case <-look.C:
-			if free, err := worker.DiskFree(tree); err == nil && free < t.x.installs.room && why == nil {
+			if free, err := disk.Free(tree); err == nil && free < t.x.installs.room && why == nil {
 				why = fmt.Errorf("the disk of %s is full", tree)
 				p.Kill(0)
 			}

@@ -38,8 +38,8 @@ type export struct {
 	err  error
 }
 
-// New returns exports that a node at a site serves.
-func New(ctx context.Context, node *peers.Node, site string) *Exports {
+// NewExports returns exports that a node at a site serves.
+func NewExports(ctx context.Context, node *peers.Node, site string) *Exports {
 	x := &Exports{node: node, site: site, all: make(map[wire.JobID]*export)}
 	x.life, x.end = context.WithCancel(ctx)
 	return x

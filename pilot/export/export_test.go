@@ -10,7 +10,7 @@ import (
 
 func TestEndsWithItsJob(t *testing.T) {
 	node := peers.New()
-	x := export.New(t.Context(), node, "das")
+	x := export.NewExports(t.Context(), node, "das")
 	defer x.Close()
 	m := &wire.Export{Key: wire.JobID{1}, Src: t.TempDir(), Dst: "data"}
 	for a := new(wire.Exported); a.Size == 0; {

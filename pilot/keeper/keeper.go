@@ -17,8 +17,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/scratch"
 	"github.com/zorilla-grid/zorilla/pilot/sessiondir"
-	"github.com/zorilla-grid/zorilla/pilot/worker"
 	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/spool"
 )
 
@@ -32,10 +32,10 @@ const (
 // frameDeadline bounds the wait for a request.
 const frameDeadline = 10 * time.Second
 
-// A Keeper is the service of a hub that takes results from pilots that must leave before the
+// A Holder is the service of a hub that takes results from pilots that must leave before the
 // results are home. It keeps them in the hub's session directory, which is removed with
 // all that is in it when the hub leaves.
-type Keeper struct {
+type Holder struct {
 	agent  *agent.Agent
 	ctx    context.Context // ends when the hub leaves
 	stop   context.CancelFunc
@@ -77,15 +77,15 @@ type keptWorker struct {
 	here    bool // the handover is complete; guarded by Keeper.mu
 }
 
-// New returns the keeper of a hub. Program and name start the reaper of results that outlive the hub.
-func New(ctx context.Context, a *agent.Agent, dir *sessiondir.Dir, program, name string, log *slog.Logger) *Keeper {
+// NewHolder returns the keeper of a hub. Program and name start the reaper of results that outlive the hub.
+func NewHolder(ctx context.Context, a *agent.Agent, dir *sessiondir.Dir, program, name string, log *slog.Logger) *Holder {
 	ctx, stop := context.WithCancel(ctx)
-	return &Keeper{agent: a, ctx: ctx, stop: stop, dir: dir.Own("kept"), link: dir.Finished, stays: sessiondir.NewResults(dir, program, name), log: log,
+	return &Holder{agent: a, ctx: ctx, stop: stop, dir: dir.Own("kept"), link: dir.Finished, stays: sessiondir.NewResults(dir, program, name), log: log,
 		taking: make(chan struct{}, maxTaking), jobs: make(map[wire.JobID]*keptJob)}
 }
 
 // Serve takes what a pilot hands over.
-func (k *Keeper) Serve(ctx context.Context, s *transport.Stream) {
+func (k *Holder) Serve(ctx context.Context, s *transport.Stream) {
 	s.SetReadDeadline(time.Now().Add(frameDeadline))
 	h, err := wire.ReadAs[*wire.Handover](s, 0)
 	if err != nil {
@@ -101,7 +101,7 @@ func (k *Keeper) Serve(ctx context.Context, s *transport.Stream) {
 	wire.WriteFrame(s, answer) // a lost answer is asked for again
 }
 
-func (k *Keeper) take(ctx context.Context, s *transport.Stream, h *wire.Handover) error {
+func (k *Holder) take(ctx context.Context, s *transport.Stream, h *wire.Handover) error {
 	pilot := s.Peer().ID
 	may := errors.New("this hub leaves")
 	if err := k.agent.Call(ctx, func(_ time.Duration, n *core.Node) { may = n.MayKeep(pilot, h) }); err != nil || may != nil {
@@ -136,7 +136,7 @@ func (k *Keeper) take(ctx context.Context, s *transport.Stream, h *wire.Handover
 }
 
 // takeBundle fetches the results of tasks, and passes them to the core.
-func (k *Keeper) takeBundle(ctx context.Context, j *keptJob, pilot wire.NodeID, h *wire.Handover) error {
+func (k *Holder) takeBundle(ctx context.Context, j *keptJob, pilot wire.NodeID, h *wire.Handover) error {
 	if err := k.fetch(ctx, j, staging.Name{Root: h.Bundle.Root, Times: h.Bundle.Times}, pilot); err != nil {
 		return err
 	}
@@ -150,7 +150,7 @@ func (k *Keeper) takeBundle(ctx context.Context, j *keptJob, pilot wire.NodeID, 
 }
 
 // takeWorker reads a worker's output from the stream, fetches its files, and passes it to the core.
-func (k *Keeper) takeWorker(ctx context.Context, j *keptJob, w *keptWorker, s *transport.Stream, h *wire.Handover) error {
+func (k *Holder) takeWorker(ctx context.Context, j *keptJob, w *keptWorker, s *transport.Stream, h *wire.Handover) error {
 	for i, size := range []int64{h.Result.Stdout, h.Result.Stderr} {
 		key := wire.Output{Job: h.Job, Rank: h.Worker.Rank, Attempt: h.Worker.Attempt, FD: uint8(i + 1)}
 		o, err := spool.TakeOver(s, key, size, j.dir, k.log)
@@ -172,7 +172,7 @@ func (k *Keeper) takeWorker(ctx context.Context, j *keptJob, w *keptWorker, s *t
 
 // expose writes a worker's output files to a directory in the background, and links to that as a
 // pilot does. If the launcher is dead, "zorilla gc" finds and fetches the files by the link.
-func (k *Keeper) expose(j *keptJob, w *keptWorker, h *wire.Handover) {
+func (k *Holder) expose(j *keptJob, w *keptWorker, h *wire.Handover) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	j.users++
@@ -210,7 +210,7 @@ func materialize(ctx context.Context, set staging.Name, store *staging.Store, di
 }
 
 // fetch copies a result set from a pilot to the job's store.
-func (k *Keeper) fetch(ctx context.Context, j *keptJob, set staging.Name, pilot wire.NodeID) error {
+func (k *Holder) fetch(ctx context.Context, j *keptJob, set staging.Name, pilot wire.NodeID) error {
 	if set.Root.IsZero() {
 		return nil
 	}
@@ -219,7 +219,7 @@ func (k *Keeper) fetch(ctx context.Context, j *keptJob, set staging.Name, pilot 
 
 // announce calls f on the agent's loop with the mutex held. It does not use the context of the
 // request: the pilot may be killed now, and a set that the core has accepted must stay.
-func (k *Keeper) announce(f func(time.Duration, *core.Node) error) error {
+func (k *Holder) announce(f func(time.Duration, *core.Node) error) error {
 	result := make(chan error, 1)
 	err := k.agent.Call(k.ctx, func(now time.Duration, n *core.Node) {
 		k.mu.Lock()
@@ -234,7 +234,7 @@ func (k *Keeper) announce(f func(time.Duration, *core.Node) error) error {
 
 // admit waits until fewer than maxTaking results are on their way here. The context that it returns
 // also ends when the hub leaves.
-func (k *Keeper) admit(ctx context.Context) (_ context.Context, done func(), err error) {
+func (k *Holder) admit(ctx context.Context) (_ context.Context, done func(), err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	stop := context.AfterFunc(k.ctx, cancel)
 	select {
@@ -247,7 +247,7 @@ func (k *Keeper) admit(ctx context.Context) (_ context.Context, done func(), err
 }
 
 // request asks a pilot for a set of files.
-func (k *Keeper) request(job wire.JobID, set staging.Name, pilot wire.NodeID) staging.Request {
+func (k *Holder) request(job wire.JobID, set staging.Name, pilot wire.NodeID) staging.Request {
 	return staging.Request{Job: job, Set: set, Holders: []wire.NodeID{pilot}, Log: k.log,
 		Open: func(ctx context.Context, holder wire.NodeID) (staging.Stream, error) {
 			return k.agent.OpenStream(ctx, holder, wire.StreamFetch)
@@ -255,7 +255,7 @@ func (k *Keeper) request(job wire.JobID, set staging.Name, pilot wire.NodeID) st
 }
 
 // reserve reserves room for a result set of a job. The job's store exists until release is called.
-func (k *Keeper) reserve(id wire.JobID, room int64) (j *keptJob, release func(), err error) {
+func (k *Holder) reserve(id wire.JobID, room int64) (j *keptJob, release func(), err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if err := k.fits(room); err != nil {
@@ -286,7 +286,7 @@ func (k *Keeper) reserve(id wire.JobID, room int64) (j *keptJob, release func(),
 }
 
 // addWorker registers a worker whose handover begins. Again reports that it is here already.
-func (k *Keeper) addWorker(j *keptJob, a wire.Attempt, pilot wire.NodeID) (w *keptWorker, again bool, err error) {
+func (k *Holder) addWorker(j *keptJob, a wire.Attempt, pilot wire.NodeID) (w *keptWorker, again bool, err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if old := j.workers[a]; old != nil {
@@ -306,11 +306,11 @@ func (k *Keeper) addWorker(j *keptJob, a wire.Attempt, pilot wire.NodeID) (w *ke
 }
 
 // fits says why there is no room for results. It makes the directory.
-func (k *Keeper) fits(room int64) error {
+func (k *Holder) fits(room int64) error {
 	if err := os.Mkdir(k.dir, 0o700); err != nil && !errors.Is(err, os.ErrExist) {
 		return err
 	}
-	free, err := worker.DiskFree(k.dir)
+	free, err := disk.Free(k.dir)
 	if err != nil {
 		return err
 	}
@@ -322,7 +322,7 @@ func (k *Keeper) fits(room int64) error {
 }
 
 // send sends home what the worker printed.
-func (w *keptWorker) send(k *Keeper, home wire.NodeID) {
+func (w *keptWorker) send(k *Holder, home wire.NodeID) {
 	for _, o := range w.printed {
 		w.sending.Go(func() {
 			err := o.Deliver(w.ctx, func(ctx context.Context) (staging.Stream, error) {
@@ -336,7 +336,7 @@ func (w *keptWorker) send(k *Keeper, home wire.NodeID) {
 }
 
 // Apply removes the results that the core no longer needs.
-func (k *Keeper) Apply(_ context.Context, fx core.Effects) {
+func (k *Holder) Apply(_ context.Context, fx core.Effects) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for _, f := range fx.Forgets {
@@ -359,7 +359,7 @@ func (k *Keeper) Apply(_ context.Context, fx core.Effects) {
 }
 
 // removeWorker removes a worker's output. Its files are removed with the job's store.
-func (k *Keeper) removeWorker(j *keptJob, a wire.Attempt) {
+func (k *Holder) removeWorker(j *keptJob, a wire.Attempt) {
 	k.mu.Lock()
 	w := j.workers[a]
 	k.mu.Unlock()
@@ -382,7 +382,7 @@ func (k *Keeper) removeWorker(j *keptJob, a wire.Attempt) {
 }
 
 // removeIfUnused removes a job's store if all its sets have been delivered. The mutex is held.
-func (k *Keeper) removeIfUnused(j *keptJob) {
+func (k *Holder) removeIfUnused(j *keptJob) {
 	if j.users > 0 || len(j.workers) > 0 || j.delivered != j.last || k.jobs[j.id] != j {
 		return
 	}
@@ -400,7 +400,7 @@ func (k *Keeper) removeIfUnused(j *keptJob) {
 }
 
 // Close removes everything. The agent's loop has ended.
-func (k *Keeper) Close() {
+func (k *Holder) Close() {
 	k.stop()
 	for range maxTaking {
 		k.taking <- struct{}{} // those on their way end, and no others begin

@@ -7,13 +7,13 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
-	"github.com/zorilla-grid/zorilla/pilot/worker"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // TestKeepsWithinRoom: results on their way to a hub take half of its free space at most, all together.
 func TestKeepsWithinRoom(t *testing.T) {
-	k := &Keeper{ctx: t.Context(), dir: t.TempDir(), agent: agent.New(nil, nil), jobs: make(map[wire.JobID]*keptJob)}
-	free, err := worker.DiskFree(k.dir)
+	k := &Holder{ctx: t.Context(), dir: t.TempDir(), agent: agent.New(nil, nil), jobs: make(map[wire.JobID]*keptJob)}
+	free, err := disk.Free(k.dir)
 	if err != nil {
 		t.Fatal(err)
 	}

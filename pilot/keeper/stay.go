@@ -15,7 +15,7 @@ import (
 
 // Stay parks a result set in a directory that outlives this hub. The launcher asks this for a set
 // that was handed over, and a pilot of the site for a set of its own.
-func (k *Keeper) Stay(ctx context.Context, from wire.NodeID, m *wire.Stay) (wire.Stayed, error) {
+func (k *Holder) Stay(ctx context.Context, from wire.NodeID, m *wire.Stay) (wire.Stayed, error) {
 	var none wire.Stayed
 	var refused error
 	if err := k.agent.Call(ctx, func(_ time.Duration, n *core.Node) { _, refused = n.MayStay(from, m) }); err != nil {

@@ -109,8 +109,8 @@ func runIn(rank int, argv []string) (int, error) {
 		return 0, err
 	}
 	cwd, _ := syscall.Getwd()
-	changes := rsh.Changes(strings.Split(string(before), "\x00"), os.Environ(), "ZORILLA_BATCH", "TMPDIR")
-	client, err := rsh.Start(conn, rsh.Command{Argv: argv, Env: changes, Dir: cwd})
+	changes := rsh.SizeChanges(strings.Split(string(before), "\x00"), os.Environ(), "ZORILLA_BATCH", "TMPDIR")
+	client, err := rsh.StartShell(conn, rsh.ShellCommand{Argv: argv, Env: changes, Dir: cwd})
 	if err != nil {
 		return 0, err
 	}

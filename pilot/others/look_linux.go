@@ -43,8 +43,8 @@ func look(proc string, uid int) (s Sample, ok bool) {
 	return s, true
 }
 
-// A process is one line of /proc.
-type process struct {
+// A procEntry is one line of /proc.
+type procEntry struct {
 	parent int
 	used   time.Duration // by it, and by its children that have ended
 	ours   bool
@@ -52,8 +52,8 @@ type process struct {
 }
 
 // ours returns the processes that pilots of a user have started, and the pilots.
-func ours(proc string, uid int) map[int]*process {
-	all := make(map[int]*process)
+func ours(proc string, uid int) map[int]*procEntry {
+	all := make(map[int]*procEntry)
 	d, err := os.Open(proc)
 	if err != nil {
 		return nil
@@ -74,7 +74,7 @@ func ours(proc string, uid int) map[int]*process {
 		if len(f) < 15 {
 			continue
 		}
-		p := &process{used: ticks(f[11]) + ticks(f[12]) + ticks(f[13]) + ticks(f[14])}
+		p := &procEntry{used: ticks(f[11]) + ticks(f[12]) + ticks(f[13]) + ticks(f[14])}
 		p.parent, _ = strconv.Atoi(f[1])
 		all[pid] = p
 		if info, err := os.Stat(filepath.Join(proc, name)); err == nil {
@@ -92,7 +92,7 @@ func ours(proc string, uid int) map[int]*process {
 }
 
 // decide finds out whether a process descends from one of ours.
-func decide(all map[int]*process, pid, depth int) bool {
+func decide(all map[int]*procEntry, pid, depth int) bool {
 	p := all[pid]
 	if p == nil || depth > 1000 {
 		return false

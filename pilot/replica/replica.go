@@ -23,8 +23,8 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/worker"
 	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/versions"
 )
 
@@ -55,7 +55,7 @@ type Node struct {
 
 // New returns a node that has its chunks in a directory, which it makes when it needs it.
 func New(dir string) *Node {
-	return &Node{Store: versions.NewStore(dir, worker.DiskFree), held: make(map[wire.Ticket]*versions.Version),
+	return &Node{Store: versions.NewStore(dir, disk.Free), held: make(map[wire.Ticket]*versions.Version),
 		Needed: func(time.Duration) {}, depositing: make(chan struct{}, maxDepositing), depots: make(map[wire.Ticket]*depot), homes: make(map[wire.JobID]home)}
 }
 

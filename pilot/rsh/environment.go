@@ -9,10 +9,10 @@ import (
 // mark encloses the name of a variable whose value the server puts in. No value has a NUL.
 const mark = "\x00"
 
-// Changes returns what a script has done to its environment, for [Command.Env] on a host whose own is
+// SizeChanges returns what a script has done to its environment, for [ShellCommand.Env] on a host whose own is
 // another. What was added to a list such as PATH is added to that host's list. Dirs name variables that
 // hold a directory which each host has for itself: paths below it become that host's.
-func Changes(before, now []string, dirs ...string) (changes []string) {
+func SizeChanges(before, now []string, dirs ...string) (changes []string) {
 	old := make(map[string]string)
 	for _, kv := range before {
 		name, value, _ := strings.Cut(kv, "=")

@@ -10,7 +10,7 @@ import (
 
 func TestHostileServer(t *testing.T) {
 	for _, m := range hostile.Messages(t) {
-		client, err := Start(hostile.NewConn(m), Command{Argv: []string{"true"}})
+		client, err := StartShell(hostile.NewConn(m), ShellCommand{Argv: []string{"true"}})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -1,7 +1,7 @@
 // Package rsh runs a command at the other end of a connection, with its input, output, signals and
 // exit status, on a terminal or without one. It serves "zorilla shell", and mpirun in place of ssh.
 //
-// The server ([Main]) is a process that a pilot starts as it starts a worker. So its commands have that
+// The server ([ShellMain]) is a process that a pilot starts as it starts a worker. So its commands have that
 // worker's environment and network, and the guard ends whatever they leave. It trusts all that reaches
 // its socket: the pilot decides who does.
 package rsh
@@ -17,30 +17,30 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// A Command is what a client wants run.
-type Command struct {
-	Argv     []string // none means the user's shell
-	Env      []string // changes to the server's environment: K=V, K to remove it, or those of [Changes]
-	Dir      string   // absolute; where there is no such directory it is the server's
-	Terminal *Size    // nil: the command has pipes
+// A ShellCommand is what a client wants run.
+type ShellCommand struct {
+	Argv     []string      // none means the user's shell
+	Env      []string      // changes to the server's environment: K=V, K to remove it, or those of [SizeChanges]
+	Dir      string        // absolute; where there is no such directory it is the server's
+	Terminal *TerminalSize // nil: the command has pipes
 }
 
-// Size is that of a terminal.
-type Size struct{ Rows, Columns uint16 }
+// TerminalSize is that of a terminal.
+type TerminalSize struct{ Rows, Columns uint16 }
 
 // start is a client's first frame. Words and paths are any bytes, not text.
 type start struct {
 	Words, Dir []byte
-	Terminal   *Size
+	Terminal   *TerminalSize
 }
 
 // A frame is each later message.
 type frame struct {
 	// From the client.
-	Stdin  []byte `cbor:"1,keyasint,omitempty"`
-	EOF    bool   `cbor:"2,keyasint,omitempty"`
-	Signal int    `cbor:"3,keyasint,omitempty"`
-	Resize *Size  `cbor:"4,keyasint,omitempty"`
+	Stdin  []byte        `cbor:"1,keyasint,omitempty"`
+	EOF    bool          `cbor:"2,keyasint,omitempty"`
+	Signal int           `cbor:"3,keyasint,omitempty"`
+	Resize *TerminalSize `cbor:"4,keyasint,omitempty"`
 
 	// From the server.
 	Stdout []byte `cbor:"5,keyasint,omitempty"`
@@ -76,24 +76,24 @@ func (l *link) receive() (f frame, err error) {
 // ErrBroken says that the connection has ended before the command.
 var ErrBroken = errors.New("the worker has ended, or the connection to it has broken")
 
-// A Client is a command that was sent.
-type Client struct{ link }
+// A ShellClient is a command that was sent.
+type ShellClient struct{ link }
 
-// Start sends a command. It is killed when the connection ends.
-func Start(conn net.Conn, c Command) (*Client, error) {
+// StartShell sends a command. It is killed when the connection ends.
+func StartShell(conn net.Conn, c ShellCommand) (*ShellClient, error) {
 	words := wire.Words{Args: c.Argv, Env: c.Env}
-	return &Client{link{conn: conn}}, wire.WriteValue(conn, &start{words.Encode(), []byte(c.Dir), c.Terminal})
+	return &ShellClient{link{conn: conn}}, wire.WriteValue(conn, &start{words.Encode(), []byte(c.Dir), c.Terminal})
 }
 
 // Signal sends a signal to the command.
-func (c *Client) Signal(s syscall.Signal) { c.send(frame{Signal: int(s)}) } //nolint:errcheck // Wait tells
+func (c *ShellClient) Signal(s syscall.Signal) { c.send(frame{Signal: int(s)}) } //nolint:errcheck // Wait tells
 
 // Resize changes the size of its terminal.
-func (c *Client) Resize(s Size) { c.send(frame{Resize: &s}) } //nolint:errcheck // Wait tells
+func (c *ShellClient) Resize(s TerminalSize) { c.send(frame{Resize: &s}) } //nolint:errcheck // Wait tells
 
 // Wait copies input and output until the command has ended, and returns its exit status as a shell
 // would. A read of stdin may still be waiting then.
-func (c *Client) Wait(stdin io.Reader, stdout, stderr io.Writer) (int, error) {
+func (c *ShellClient) Wait(stdin io.Reader, stdout, stderr io.Writer) (int, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	sent := make(chan struct{}, window)
@@ -118,7 +118,7 @@ func (c *Client) Wait(stdin io.Reader, stdout, stderr io.Writer) (int, error) {
 	}
 }
 
-func (c *Client) feed(ctx context.Context, stdin io.Reader, sent chan<- struct{}) {
+func (c *ShellClient) feed(ctx context.Context, stdin io.Reader, sent chan<- struct{}) {
 	for buf := make([]byte, maxData); ; {
 		n, err := stdin.Read(buf)
 		select {

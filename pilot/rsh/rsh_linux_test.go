@@ -14,12 +14,12 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/samepath"
 )
 
-func run(t *testing.T, argv ...string) *Client {
+func run(t *testing.T, argv ...string) *ShellClient {
 	c, other := net.Pipe()
 	served := make(chan struct{})
 	go func() { defer close(served); (&server{root: samepath.Bind{Path: "/", Real: "/"}}).serve(other) }()
 	t.Cleanup(func() { c.Close(); <-served })
-	client, err := Start(c, Command{Argv: argv, Dir: "/"})
+	client, err := StartShell(c, ShellCommand{Argv: argv, Dir: "/"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -68,7 +68,7 @@ func TestCommandThatDoesNotRead(t *testing.T) {
 }
 
 func TestChanges(t *testing.T) {
-	changes := Changes(strings.Fields("Z_SAME=a Z_LIST=/a:/b Z_ONLY=/a Z_DIR=/tmp/a Z_GONE=a"),
+	changes := SizeChanges(strings.Fields("Z_SAME=a Z_LIST=/a:/b Z_ONLY=/a Z_DIR=/tmp/a Z_GONE=a"),
 		strings.Fields("Z_SAME=a Z_LIST=/new:/a:/b Z_ONLY=/new:/a Z_DIR=/tmp/a Z_FILE=/tmp/a/f"), "Z_DIR")
 	for name, value := range map[string]string{"Z_SAME": "b", "Z_LIST": "/c", "Z_DIR": "/b", "Z_GONE": "b"} {
 		t.Setenv(name, value)

@@ -27,10 +27,10 @@ type server struct {
 	running  sync.RWMutex // held for reading by each command
 }
 
-// Main is the server. Its standard input is a listening socket, and PWD its directory. Commands see
+// ShellMain is the server. Its standard input is a listening socket, and PWD its directory. Commands see
 // root.Real at root.Path, in a namespace if they do not anyway. SIGTERM goes to the commands, and the
 // server ends when they have. The namespace also has the further binds.
-func Main(root samepath.Bind, more ...samepath.Bind) error {
+func ShellMain(root samepath.Bind, more ...samepath.Bind) error {
 	stop := make(chan os.Signal, 1)
 	signal.Notify(stop, syscall.SIGTERM)
 	l, err := net.FileListener(os.Stdin)
@@ -65,7 +65,7 @@ func (s *server) serve(conn net.Conn) {
 	// Closing with unread input would reset the connection, and could lose the last frames.
 	select {
 	case <-gone:
-	case <-time.After(access.Patience):
+	case <-time.After(access.RequestTimeout):
 	}
 }
 

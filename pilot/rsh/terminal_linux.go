@@ -25,7 +25,7 @@ type terminal struct {
 }
 
 // openTerminal gives a command a terminal, and copies what that shows to out.
-func openTerminal(cmd *exec.Cmd, size Size, out io.Writer) (*terminal, error) {
+func openTerminal(cmd *exec.Cmd, size TerminalSize, out io.Writer) (*terminal, error) {
 	fd, err := unix.Open("/dev/ptmx", unix.O_RDWR|unix.O_NOCTTY|unix.O_CLOEXEC|unix.O_NONBLOCK, 0)
 	if err != nil {
 		return nil, fmt.Errorf("open /dev/ptmx: %w", err)
@@ -53,7 +53,7 @@ func (t *terminal) Write(p []byte) (int, error) { return t.master.Write(p) }
 // Close hangs up.
 func (t *terminal) Close() error { return t.master.Close() }
 
-func (t *terminal) resize(s Size) {
+func (t *terminal) resize(s TerminalSize) {
 	if t == nil {
 		return
 	}

@@ -18,9 +18,9 @@ func signalGroup(cmd *exec.Cmd, s syscall.Signal) {
 
 type terminal struct{ io.WriteCloser }
 
-func openTerminal(*exec.Cmd, Size, io.Writer) (*terminal, error) {
+func openTerminal(*exec.Cmd, TerminalSize, io.Writer) (*terminal, error) {
 	return nil, errors.New("only workers on Linux have terminals; this one runs on your machine: zorilla shell RUN RANK pwd | cat")
 }
 
-func (*terminal) resize(Size) {}
-func (*terminal) finish()     {}
+func (*terminal) resize(TerminalSize) {}
+func (*terminal) finish()             {}

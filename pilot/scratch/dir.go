@@ -22,9 +22,9 @@ func IsBase(path string) bool {
 	return ok && (rest == "" || len(rest) == 9 && rest[0] == '.')
 }
 
-// Own returns the user's own directory below a parent, which others may write to
+// OwnDir returns the user's own directory below a parent, which others may write to
 // as they write to /tmp. It is made if it is not there.
-func Own(parent string) (string, error) {
+func OwnDir(parent string) (string, error) {
 	if err := CheckParent(parent); err != nil {
 		return "", err
 	}

@@ -35,14 +35,14 @@ func TestOwnTaken(t *testing.T) {
 		if err := take(usual); err != nil {
 			t.Fatal(err)
 		}
-		first, err := scratch.Own(dir)
+		first, err := scratch.OwnDir(dir)
 		if err != nil || scratch.CheckDir(first) != nil || !scratch.IsBase(first) {
 			t.Errorf("%s: got %q, %v", name, first, err)
 		}
 		if (first == usual) != (name == "free") {
 			t.Errorf("%s: got %q", name, first)
 		}
-		if again, err := scratch.Own(dir); err != nil || again != first {
+		if again, err := scratch.OwnDir(dir); err != nil || again != first {
 			t.Errorf("%s: got %q and then %q, %v", name, first, again, err)
 		}
 	}

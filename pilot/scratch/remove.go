@@ -13,13 +13,13 @@ var ErrMounted = errors.New("something is mounted there, and we may not unmount 
 // maxTold is how many of the paths that could not be removed an error names.
 const maxTold = 8
 
-// A Left is the error that says what a removal has left.
-type Left struct {
+// A Leftover is the error that says what a removal has left.
+type Leftover struct {
 	Errs []error // each names a path and a reason; at most 8
 	More int     // how many other paths there are
 }
 
-func (l *Left) Error() string {
+func (l *Leftover) Error() string {
 	var b strings.Builder
 	for i, err := range l.Errs {
 		if i > 0 {
@@ -34,9 +34,9 @@ func (l *Left) Error() string {
 }
 
 // Unwrap gives the errors to errors.Is.
-func (l *Left) Unwrap() []error { return l.Errs }
+func (l *Leftover) Unwrap() []error { return l.Errs }
 
-func (l *Left) add(err error) {
+func (l *Leftover) add(err error) {
 	if len(l.Errs) == maxTold {
 		l.More++
 		return
@@ -44,7 +44,7 @@ func (l *Left) add(err error) {
 	l.Errs = append(l.Errs, err)
 }
 
-func (l *Left) err() error {
+func (l *Leftover) err() error {
 	if len(l.Errs) == 0 {
 		return nil
 	}

@@ -26,7 +26,7 @@ var errCrossing = errors.New("it is a mount point")
 // Remove removes a file, or a directory with all that is in it, but nothing of
 // what is mounted there: that is unmounted, or stays as it is. It is no error
 // when nothing is there. Directories that their owner has made unreadable are
-// opened up. It goes on after errors; then it returns a [*Left].
+// opened up. It goes on after errors; then it returns a [*Leftover].
 func Remove(path string) error {
 	path = filepath.Clean(path)
 	dir, err := os.Open(filepath.Dir(path))
@@ -56,7 +56,7 @@ func removeIn(dir *os.File, name string, v view) error {
 // nobody can lead it elsewhere by exchanging what a path leads to.
 type remover struct {
 	view view
-	left Left
+	left Leftover
 	top  int      // the directory that the tree begins with
 	deep []string // what was moved into it from below maxDepth
 }

@@ -4,7 +4,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/pilot/worker"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/store"
 )
 
@@ -22,7 +22,7 @@ const (
 // Files returns the cache of files below a base directory: of so many bytes at most, and no more than half of what
 // is free on the disk.
 func Files(base string, most int64) *store.Cache {
-	if free, err := worker.DiskFree(base); err == nil {
+	if free, err := disk.Free(base); err == nil {
 		most = min(most, free/2)
 	}
 	return &store.Cache{Dir: filepath.Join(base, FilesName), Most: most, Lease: FilesLease}

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/pilot/scratch"
-	"github.com/zorilla-grid/zorilla/pilot/worker"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // minScratch is the free space, in bytes, without which a directory is no scratch.
@@ -84,7 +84,7 @@ func TryScratch(ctx context.Context, dir string) (base string, err error) {
 	} else if !info.IsDir() {
 		return "", fmt.Errorf("%s: not a directory", dir)
 	}
-	made, err := scratch.Own(dir)
+	made, err := scratch.OwnDir(dir)
 	if errors.Is(err, os.ErrPermission) {
 		return "", fmt.Errorf("%s: not writable", dir)
 	}
@@ -100,7 +100,7 @@ func TryScratch(ctx context.Context, dir string) (base string, err error) {
 
 // fits checks that a directory has room and that programs can run there.
 func fits(ctx context.Context, base string) error {
-	free, err := worker.DiskFree(base)
+	free, err := disk.Free(base)
 	switch {
 	case err != nil:
 		return fmt.Errorf("%s: free space not known: %w", base, err)

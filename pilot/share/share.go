@@ -28,8 +28,8 @@ const (
 	retryPause  = time.Second
 )
 
-// Ports are the shared ports of one pilot.
-type Ports struct {
+// ReversePorts are the shared ports of one pilot.
+type ReversePorts struct {
 	// Open opens a stream of [wire.StreamAccess].
 	Open func(ctx context.Context, home wire.NodeID) (net.Conn, error)
 
@@ -38,7 +38,7 @@ type Ports struct {
 }
 
 type port struct {
-	ports  *Ports
+	ports  *ReversePorts
 	home   wire.NodeID
 	number uint16
 	jobs   []wire.JobID // that share it; guarded by ports.mu
@@ -49,7 +49,7 @@ type port struct {
 }
 
 // Ask puts a request to home.
-func (ps *Ports) Ask(ctx context.Context, home wire.NodeID, op access.Op, job wire.JobID, port uint16) (net.Conn, error) {
+func (ps *ReversePorts) Ask(ctx context.Context, home wire.NodeID, op access.Op, job wire.JobID, port uint16) (net.Conn, error) {
 	c, err := ps.Open(ctx, home)
 	if err == nil {
 		err = access.Ask(ctx, c, access.Request{Op: op, Worker: wire.Key{Job: job}, Port: port})
@@ -58,8 +58,8 @@ func (ps *Ports) Ask(ctx context.Context, home wire.NodeID, op access.Op, job wi
 }
 
 // Add opens the ports of a job, unless they are open or this is the home machine. They stay until
-// [Ports.Drop]; their connections, until the context ends.
-func (ps *Ports) Add(ctx context.Context, job wire.JobID, s *wire.Share) error {
+// [ReversePorts.Drop]; their connections, until the context ends.
+func (ps *ReversePorts) Add(ctx context.Context, job wire.JobID, s *wire.Share) error {
 	if s.Localhost == Localhost() {
 		return nil
 	}
@@ -72,7 +72,7 @@ func (ps *Ports) Add(ctx context.Context, job wire.JobID, s *wire.Share) error {
 	return nil
 }
 
-func (ps *Ports) port(ctx context.Context, job wire.JobID, home wire.NodeID, number uint16) *port {
+func (ps *ReversePorts) port(ctx context.Context, job wire.JobID, home wire.NodeID, number uint16) *port {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	old := ps.ports[number]
@@ -100,7 +100,7 @@ func (ps *Ports) port(ctx context.Context, job wire.JobID, home wire.NodeID, num
 }
 
 // Move sends new connections to the ports of a job to another node, which has taken the job over.
-func (ps *Ports) Move(job wire.JobID, home wire.NodeID) {
+func (ps *ReversePorts) Move(job wire.JobID, home wire.NodeID) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	for _, p := range ps.ports {
@@ -111,7 +111,7 @@ func (ps *Ports) Move(job wire.JobID, home wire.NodeID) {
 }
 
 // Drop closes the ports that no other job shares.
-func (ps *Ports) Drop(job wire.JobID) {
+func (ps *ReversePorts) Drop(job wire.JobID) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	for _, p := range ps.ports {

@@ -38,8 +38,8 @@ func newHome(t *testing.T) (*home, net.Listener) {
 	}
 }
 
-func (h *home) pilot(name string) *Ports {
-	return &Ports{Open: func(context.Context, wire.NodeID) (net.Conn, error) {
+func (h *home) pilot(name string) *ReversePorts {
+	return &ReversePorts{Open: func(context.Context, wire.NodeID) (net.Conn, error) {
 		pilot, c := net.Pipe()
 		go func() {
 			defer c.Close()
@@ -163,7 +163,7 @@ func TestMove(t *testing.T) {
 	other.Close()
 	h.listens.Store(true)
 	successor, job := wire.NodeID{7}, wire.JobID{1}
-	ports := &Ports{Open: func(ctx context.Context, home wire.NodeID) (net.Conn, error) {
+	ports := &ReversePorts{Open: func(ctx context.Context, home wire.NodeID) (net.Conn, error) {
 		if home == successor {
 			return h.pilot("b").Open(ctx, home)
 		}

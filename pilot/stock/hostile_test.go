@@ -23,10 +23,10 @@ func TestHostileLauncher(t *testing.T) {
 	if err := a.Call(ctx, func(time.Duration, *core.Node) {}); err != nil { // the agent runs
 		t.Fatal(err)
 	}
-	s := &stock{hub: &Stocks{agent: a}}
+	s := &stock{hub: &Caches{agent: a}}
 	s.appointment.Store(&wire.Appointment{Mandate: wire.Mandate{By: peer.ID}})
 	peer.Refuses(t, func() error {
-		_, err := s.ask(ctx, Question{})
+		_, err := s.ask(ctx, Query{})
 		return err
 	})
 }

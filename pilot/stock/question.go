@@ -18,9 +18,9 @@ const (
 	maxTasks      = 64               // in one question
 )
 
-// A Question asks a launcher for packages or for files of tasks. With neither it tells that the hub
+// A Query asks a launcher for packages or for files of tasks. With neither it tells that the hub
 // has all that it can get.
-type Question struct {
+type Query struct {
 	Job      wire.JobID
 	Platform string   // the hub's: it asks for the packages that its site needs
 	Tasks    []uint32 // it asks for their own files
@@ -40,9 +40,9 @@ type Packages struct {
 	Set    staging.Name
 }
 
-// Serve answers a hub's question, on a launcher.
-func Serve(st *transport.Stream, answer func(*Question) (Answer, error)) {
-	var q Question
+// ServeQuery answers a hub's question, on a launcher.
+func ServeQuery(st *transport.Stream, answer func(*Query) (Answer, error)) {
+	var q Query
 	st.SetReadDeadline(time.Now().Add(frameTimeout))
 	err := wire.ReadValue(st, maxQuestion, &q)
 	if err != nil || st.Peer().Role != wire.RoleHub || len(q.Tasks) > maxTasks || (&wire.PackagesWanted{Platform: q.Platform}).Validate() != nil {
@@ -57,7 +57,7 @@ func Serve(st *transport.Stream, answer func(*Question) (Answer, error)) {
 	wire.WriteValue(st, &a) //nolint:errcheck // the hub asks again
 }
 
-func (s *stock) ask(ctx context.Context, q Question) (a Answer, err error) {
+func (s *stock) ask(ctx context.Context, q Query) (a Answer, err error) {
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
 	st, err := s.hub.agent.OpenStream(ctx, s.launcher(), wire.StreamStock)

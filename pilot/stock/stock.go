@@ -17,8 +17,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/packages"
 	"github.com/zorilla-grid/zorilla/pilot/scratch"
-	"github.com/zorilla-grid/zorilla/pilot/worker"
 	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 const (
@@ -29,7 +29,7 @@ const (
 
 // A stock is the files of one sweep.
 type stock struct {
-	hub         *Stocks
+	hub         *Caches
 	job         wire.JobID
 	end         context.CancelFunc
 	appointment atomic.Pointer[wire.Appointment]
@@ -77,7 +77,7 @@ func (s *stock) run(ctx context.Context) {
 			continue
 		}
 		if now != told {
-			if _, err := s.ask(ctx, Question{Trouble: now.trouble}); err == nil {
+			if _, err := s.ask(ctx, Query{Trouble: now.trouble}); err == nil {
 				told = now
 			}
 		}
@@ -121,7 +121,7 @@ func (s *stock) open() (err error) {
 	if s.store != nil {
 		return nil
 	}
-	free, err := worker.DiskFree(s.hub.dir)
+	free, err := disk.Free(s.hub.dir)
 	if err == nil && s.dir == "" {
 		s.dir, err = os.MkdirTemp(s.hub.dir, "stock-")
 	}
@@ -154,7 +154,7 @@ func (s *stock) fetchProgram(ctx context.Context, p *wire.Program) error {
 	if err := s.fetch(ctx, staging.Name{Root: p.Root, Times: p.Times}); err != nil || p.Packages.IsZero() {
 		return err
 	}
-	answer, err := s.ask(ctx, Question{Platform: packages.Platform()})
+	answer, err := s.ask(ctx, Query{Platform: packages.Platform()})
 	if err != nil {
 		return err
 	}
@@ -227,11 +227,11 @@ func (s *stock) missing(share []wire.Range) (list []uint32, err error) {
 
 // fetchTasks fetches the own files of some tasks.
 func (s *stock) fetchTasks(ctx context.Context, tasks []uint32) error {
-	free, err := worker.DiskFree(s.dir)
+	free, err := disk.Free(s.dir)
 	if err != nil {
 		return err
 	}
-	answer, err := s.ask(ctx, Question{Tasks: tasks})
+	answer, err := s.ask(ctx, Query{Tasks: tasks})
 	if err != nil {
 		return err
 	}

@@ -21,8 +21,8 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// Stocks are the files of all sweeps that a hub is appointed for.
-type Stocks struct {
+// Caches are the files of all sweeps that a hub is appointed for.
+type Caches struct {
 	agent *agent.Agent
 	dir   string // in which each has a directory
 	log   *slog.Logger
@@ -33,22 +33,22 @@ type Stocks struct {
 	jobs map[wire.JobID]*stock
 }
 
-// New returns the stocks of a hub. They end with its agent.
-func New(a *agent.Agent, dir string, log *slog.Logger) *Stocks {
-	return &Stocks{agent: a, dir: dir, log: log, jobs: make(map[wire.JobID]*stock)}
+// NewCaches returns the stocks of a hub. They end with its agent.
+func NewCaches(a *agent.Agent, dir string, log *slog.Logger) *Caches {
+	return &Caches{agent: a, dir: dir, log: log, jobs: make(map[wire.JobID]*stock)}
 }
 
-func (m *Stocks) of(job wire.JobID) *stock {
+func (m *Caches) of(job wire.JobID) *stock {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.jobs[job]
 }
 
 // Ordered tells that the hub has a grow order, and so can replace pilots.
-func (m *Stocks) Ordered() { m.ordered.Store(true) }
+func (m *Caches) Ordered() { m.ordered.Store(true) }
 
 // Complete reports whether a pilot that comes now would find the files of a sweep here.
-func (m *Stocks) Complete() bool {
+func (m *Caches) Complete() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, s := range m.jobs {
@@ -60,7 +60,7 @@ func (m *Stocks) Complete() bool {
 }
 
 // Apply does the part of the core's effects that concerns managers.
-func (m *Stocks) Apply(ctx context.Context, fx core.Effects) {
+func (m *Caches) Apply(ctx context.Context, fx core.Effects) {
 	for _, o := range fx.Offices {
 		m.appoint(ctx, o)
 	}
@@ -80,7 +80,7 @@ func (m *Stocks) Apply(ctx context.Context, fx core.Effects) {
 
 var errMissing = errors.New("the launcher went away before the hub had them")
 
-func (m *Stocks) appoint(ctx context.Context, o core.Office) {
+func (m *Caches) appoint(ctx context.Context, o core.Office) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	s := m.jobs[o.Job]
@@ -105,7 +105,7 @@ func (m *Stocks) appoint(ctx context.Context, o core.Office) {
 }
 
 // ServePackages tells a pilot which set has a job's packages, as the launcher would.
-func (m *Stocks) ServePackages(ctx context.Context, st *transport.Stream) {
+func (m *Caches) ServePackages(ctx context.Context, st *transport.Stream) {
 	st.SetDeadline(time.Now().Add(frameTimeout))
 	want, err := wire.ReadAs[*wire.PackagesWanted](st, 0)
 	if err != nil {

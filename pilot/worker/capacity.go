@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // Capacity is what a machine lets this process use. Unknown values are zero.
@@ -24,9 +26,9 @@ type Capacity struct {
 // must exist.
 func MeasureCapacity(path string) (Capacity, error) {
 	c := measure()
-	free, err := diskFree(path)
+	free, err := disk.Free(path)
 	if err != nil {
-		free, err = diskFree(filepath.Dir(path))
+		free, err = disk.Free(filepath.Dir(path))
 	}
 	if err != nil {
 		return c, fmt.Errorf("free disk space at %s: %w", path, err)
@@ -34,9 +36,6 @@ func MeasureCapacity(path string) (Capacity, error) {
 	c.Disk = free
 	return c, nil
 }
-
-// DiskFree returns how many bytes are free to us where a file or directory is.
-func DiskFree(path string) (int64, error) { return diskFree(path) }
 
 // GPU is a device that can be given to a worker, by the names that programs
 // know it under; an empty one means that such programs cannot use it.

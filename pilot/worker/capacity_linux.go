@@ -150,11 +150,3 @@ func has(list, controller string) bool {
 	}
 	return false
 }
-
-func diskFree(path string) (int64, error) {
-	var st unix.Statfs_t
-	if err := unix.Statfs(path, &st); err != nil {
-		return 0, err
-	}
-	return int64(st.Bavail) * int64(st.Bsize), nil
-}

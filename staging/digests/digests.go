@@ -56,25 +56,25 @@ func StampOf(info fs.FileInfo) Stamp {
 
 type key [16]byte
 
-func keyOf(name string, s Stamp) key {
+func cacheKey(name string, s Stamp) key {
 	sum := blake3.Sum256(fmt.Append(nil, s.size, s.modified, s.changed, s.inode, wire.ChunkSize(s.size), " ", name))
 	return key(sum[:])
 }
 
-// A Cache is a directory of lists, as one goroutine uses it for one set of files.
-type Cache struct {
+// A DigestCache is a directory of lists, as one goroutine uses it for one set of files.
+type DigestCache struct {
 	dir   string
 	began time.Time
-	lists map[string]*List
+	lists map[string]*DigestList
 }
 
-// Open is called before the files are looked at. It makes the directory when it needs it.
-func Open(dir string, now time.Time) *Cache {
-	return &Cache{dir: dir, began: now, lists: make(map[string]*List)}
+// OpenDigestCache is called before the files are looked at. It makes the directory when it needs it.
+func OpenDigestCache(dir string, now time.Time) *DigestCache {
+	return &DigestCache{dir: dir, began: now, lists: make(map[string]*DigestList)}
 }
 
-// A List has the files of one input.
-type List struct {
+// A DigestList has the files of one input.
+type DigestList struct {
 	path    string
 	settled int64          // files that have changed since are not added
 	old     map[key][]byte // their chunks
@@ -83,18 +83,18 @@ type List struct {
 }
 
 // Of returns the list of a file or directory.
-func (c *Cache) Of(input string) *List {
+func (c *DigestCache) Of(input string) *DigestList {
 	l := c.lists[input]
 	if l == nil {
 		abs, _ := filepath.Abs(input)
-		l = &List{path: filepath.Join(c.dir, fmt.Sprintf("%x", blake3.Sum256([]byte(abs)))), settled: c.began.Add(-settleTime).UnixNano()}
+		l = &DigestList{path: filepath.Join(c.dir, fmt.Sprintf("%x", blake3.Sum256([]byte(abs)))), settled: c.began.Add(-settleTime).UnixNano()}
 		l.load()
 		c.lists[input] = l
 	}
 	return l
 }
 
-func (l *List) load() {
+func (l *DigestList) load() {
 	b, _ := os.ReadFile(l.path)
 	end := len(b) - digestSize
 	if end < 0 || blake3.Sum256(b[:end]) != [digestSize]byte(b[end:]) {
@@ -110,19 +110,19 @@ func (l *List) load() {
 }
 
 // Find returns the chunks that a file had when it had this stamp, or nil.
-func (l *List) Find(name string, s Stamp) (chunks []wire.Chunk) {
-	for r := range slices.Chunk(l.old[keyOf(name, s)], chunkSize) {
+func (l *DigestList) Find(name string, s Stamp) (chunks []wire.Chunk) {
+	for r := range slices.Chunk(l.old[cacheKey(name, s)], chunkSize) {
 		chunks = append(chunks, wire.Chunk{Digest: wire.Digest(r), Size: binary.LittleEndian.Uint32(r[digestSize:])})
 	}
 	return chunks
 }
 
 // Add remembers a file. Those that are not added again are forgotten.
-func (l *List) Add(name string, s Stamp, chunks []wire.Chunk) {
+func (l *DigestList) Add(name string, s Stamp, chunks []wire.Chunk) {
 	if max(s.modified, s.changed) > l.settled || len(l.next) > maxList {
 		return
 	}
-	k := keyOf(name, s)
+	k := cacheKey(name, s)
 	if l.old[k] == nil {
 		l.read += s.size
 	}
@@ -133,7 +133,7 @@ func (l *List) Add(name string, s Stamp, chunks []wire.Chunk) {
 }
 
 // Save writes the lists that have changed. It does nothing on nil.
-func (c *Cache) Save() {
+func (c *DigestCache) Save() {
 	if c == nil {
 		return
 	}
@@ -151,13 +151,13 @@ func (c *Cache) Save() {
 	}
 }
 
-func (c *Cache) write(l *List) error {
+func (c *DigestCache) write(l *DigestList) error {
 	sum := blake3.Sum256(l.next)
 	return errors.Join(os.MkdirAll(c.dir, 0o700), os.WriteFile(l.path, append(l.next, sum[:]...), 0o600))
 }
 
 // prune removes the lists that were not used for longest.
-func (c *Cache) prune() {
+func (c *DigestCache) prune() {
 	entries, _ := os.ReadDir(c.dir)
 	var all []fs.FileInfo
 	for _, e := range entries {
@@ -176,7 +176,7 @@ func (c *Cache) prune() {
 
 // Forget removes the lists that were used, because a file was not what they say. After Save it is safe for
 // concurrent use. It does nothing on nil.
-func (c *Cache) Forget() {
+func (c *DigestCache) Forget() {
 	if c == nil {
 		return
 	}

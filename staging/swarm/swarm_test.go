@@ -13,8 +13,8 @@ import (
 
 var origin, senior, junior = wire.NodeID{1}, wire.NodeID{2}, wire.NodeID{3}
 
-// picker returns one with a senior and a junior at its site, which opens streams to both.
-func picker(pieces int) *swarm.Picker { return pickerSince(-2*time.Second, pieces) }
+// newPicker returns one with a senior and a junior at its site, which opens streams to both.
+func newPicker(pieces int) *swarm.Picker { return pickerSince(-2*time.Second, pieces) }
 
 func pickerSince(joined time.Duration, pieces int) *swarm.Picker {
 	p := swarm.NewPicker(joined, swarm.Config{Site: "a", Origin: origin, Pieces: pieces, Rand: rand.New(rand.NewPCG(1, 1))})
@@ -40,7 +40,7 @@ func TestSeniorsAreCalledFirst(t *testing.T) {
 }
 
 func TestRarestFirst(t *testing.T) {
-	p := picker(64)
+	p := newPicker(64)
 	p.Opened(0, junior, 0, swarm.Bits{^uint64(1 << 17)})
 	p.Ready()
 	p.Opened(0, senior, 0, swarm.All(64))
@@ -50,7 +50,7 @@ func TestRarestFirst(t *testing.T) {
 }
 
 func TestLatePieceIsAskedForOnceMore(t *testing.T) {
-	p := picker(2)
+	p := newPicker(2)
 	p.Opened(0, senior, 0, swarm.All(2))
 	p.Opened(0, junior, 0, swarm.All(2))
 	asks := slices.Clone(p.Ready().Asks)
@@ -75,7 +75,7 @@ func TestOriginWithoutSenior(t *testing.T) {
 		"leaves":           func(p *swarm.Picker) { p.SetRoster(0, new(wire.Roster)) },
 		"fails repeatedly": func(p *swarm.Picker) { p.Failed(0, senior); p.Tick(time.Second); p.Failed(time.Second, senior) },
 	} {
-		p := picker(8)
+		p := newPicker(8)
 		if slices.Contains(p.Ready().Opens, origin) {
 			t.Fatal("a member with a senior turns to the origin")
 		}
@@ -87,7 +87,7 @@ func TestOriginWithoutSenior(t *testing.T) {
 
 func TestFirstImportsForAFailedImporter(t *testing.T) {
 	for lies, want := range map[bool]wire.Quarters{false: 0b1110, true: wire.AllQuarters} {
-		p := picker(8)
+		p := newPicker(8)
 		p.SetRoster(0, &wire.Roster{Imports: 0b1110, Neighbours: []wire.Neighbour{{ID: junior, Site: "a", Imports: 0b0001}}})
 		if lies {
 			p.Lied(0, junior)
@@ -100,7 +100,7 @@ func TestFirstImportsForAFailedImporter(t *testing.T) {
 }
 
 func TestOriginIsAskedWhileOtherStreamsOpen(t *testing.T) {
-	p := picker(8)
+	p := newPicker(8)
 	p.SetRoster(0, &wire.Roster{Neighbours: []wire.Neighbour{{ID: wire.NodeID{4}, Site: "b"}}})
 	p.Opened(0, origin, 0, swarm.All(8))
 	if len(p.Ready().Asks) == 0 {

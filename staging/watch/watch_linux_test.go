@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/pilot/worker"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/glob"
 	"github.com/zorilla-grid/zorilla/staging/versions"
 	"github.com/zorilla-grid/zorilla/staging/watch"
@@ -32,7 +32,7 @@ func bothWays(t *testing.T, test func(*program)) {
 			p := &program{T: t, now: time.Now()}
 			p.Dir, p.Poll = t.TempDir(), poll
 			p.Globs, _ = glob.ParseList([]string{"d/**"})
-			p.Store = versions.NewStore(filepath.Join(t.TempDir(), "chunks"), worker.DiskFree)
+			p.Store = versions.NewStore(filepath.Join(t.TempDir(), "chunks"), disk.Free)
 			p.Processes = func() []int {
 				if p.dead {
 					return nil

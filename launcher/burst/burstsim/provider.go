@@ -43,20 +43,20 @@ func (g *guest) endBy(t time.Time) {
 	}
 }
 
-func newProvider(w *world, budget *burst.Budget) *provider {
+func newProvider(w *world, ledger *burst.Budget) *provider {
 	cfg := burst.Config{
 		Fees: iaas.Fees{Out: 9 * iaas.Cent, Inner: 2 * iaas.Cent}, Instances: 1 + w.rand.IntN(12),
 		Lifetime: 20*time.Minute + w.upTo(4*time.Hour), Least: 15 * time.Minute, After: w.upTo(3 * time.Minute), Idle: 3 * time.Minute,
 		Spot: w.rand.IntN(2) == 0, Fleets: w.rand.IntN(5) > 0, PublicHub: w.rand.IntN(5) == 0,
 	}
 	if w.rand.IntN(3) == 0 {
-		cfg.Cap = budget.Cap / 2
+		cfg.Cap = ledger.Cap / 2
 	}
 	for i := range 1 + w.rand.IntN(4) {
 		workers := 2 << w.rand.IntN(2)
 		cfg.Types = append(cfg.Types, burst.Type{Name: fmt.Sprint("t", i), Workers: workers, Hourly: iaas.Money(workers * (30_000 + w.rand.IntN(30_000)))})
 	}
-	return &provider{world: w, cfg: cfg, site: budget.Add(cfg), byID: make(map[string]*guest), fleets: make(map[*burst.Order]bool)}
+	return &provider{world: w, cfg: cfg, site: ledger.Add(cfg), byID: make(map[string]*guest), fleets: make(map[*burst.Order]bool)}
 }
 
 // launch takes an order. Without fleets it takes it as often as it comes.

@@ -57,9 +57,9 @@ func (w *world) upTo(d time.Duration) time.Duration { return time.Duration(w.ran
 func Run(seed uint64, o Options) (r Result) {
 	w := &world{Options: o, rand: rand.New(rand.NewPCG(seed, 16)), now: time.Unix(1_800_000_000, 0)}
 	w.risk = 0.3 * w.rand.Float64()
-	budget := &burst.Budget{Cap: iaas.Cent * iaas.Money(5+w.rand.IntN(20<<w.rand.IntN(8)))}
+	ledger := &burst.Budget{Cap: iaas.Cent * iaas.Money(5+w.rand.IntN(20<<w.rand.IntN(8)))}
 	for range 1 + w.rand.IntN(2) {
-		w.clouds = append(w.clouds, newProvider(w, budget))
+		w.clouds = append(w.clouds, newProvider(w, ledger))
 	}
 	d := burst.Demand{Want: 1 + w.rand.IntN(24), Least: 1, More: true, Busy: make(map[string]bool)}
 	if w.rand.IntN(4) == 0 {
@@ -84,7 +84,7 @@ func Run(seed uint64, o Options) (r Result) {
 		}
 		w.dead = w.dead || w.fault(0.01)
 	}
-	r.Done, r.Cap = work <= 0, budget.Cap
+	r.Done, r.Cap = work <= 0, ledger.Cap
 	for _, p := range w.clouds {
 		p.shut()
 		bill, leaked := p.bill(w.now.Add(24 * time.Hour))

@@ -11,7 +11,7 @@ import (
 
 // Most lines are those that some program types.
 func TestAnswers(t *testing.T) {
-	log, err := record.Create(t.TempDir())
+	log, err := record.CreateLog(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -19,7 +19,7 @@ func TestAnswers(t *testing.T) {
 	t.Setenv(slurm.Variable, log.Dir)
 	t.Setenv("USER", "me")
 	now := int(time.Now().Unix())
-	for _, j := range []record.Job{
+	for _, j := range []record.LoggedJob{
 		{Number: 1, Array: 1, Task: -1, Name: "o\nld", State: record.Failed, Exit: 3, Start: now - 200062, End: now - 200000, Limit: 90000},
 		{Number: 2, Array: 2, Task: 0, Name: "long-name", State: record.Cancelled, Reason: "None", End: now},
 		{Number: 3, Array: 2, Task: 1, Name: "long-name", State: record.Running, Reason: "None", Host: "lab"},

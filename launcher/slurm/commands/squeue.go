@@ -17,7 +17,7 @@ import (
 // minJobAge is how long squeue knows a job that has ended, as [batchjob.Config] says.
 const minJobAge = 5 * time.Minute
 
-type job = *record.Job
+type job = *record.LoggedJob
 
 // jobFields are those of squeue, or with long those of sacct and scontrol, which write times in another way.
 func (c *call) jobFields(long bool) fields[job] {

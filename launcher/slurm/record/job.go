@@ -36,8 +36,8 @@ func (s State) Short() string { return shortStates[s] }
 // Final reports whether a job in this state has ended.
 func (s State) Final() bool { return s != Pending && s != Running }
 
-// A Job is a job, or one task of an array.
-type Job struct {
+// A LoggedJob is a job, or one task of an array.
+type LoggedJob struct {
 	Number int
 	Array  int // the number that sbatch has printed
 	Task   int // -1: it is no task of an array
@@ -55,11 +55,11 @@ type Job struct {
 	Name, Partition, Comment, Dir string
 	Stdout, Stderr                string // absolute paths
 
-	Queue string // the directory of its queue; set by [Read]
+	Queue string // the directory of its queue; set by [ReadLogs]
 }
 
 // ID is the job's name for people and programs, such as 4101 or 4102_0.
-func (j *Job) ID() string {
+func (j *LoggedJob) ID() string {
 	if j.Task < 0 {
 		return strconv.Itoa(j.Number)
 	}
@@ -67,7 +67,7 @@ func (j *Job) ID() string {
 }
 
 // Elapsed is for how many seconds the job has run.
-func (j *Job) Elapsed(now time.Time) int {
+func (j *LoggedJob) Elapsed(now time.Time) int {
 	switch {
 	case j.Start == 0:
 		return 0
@@ -78,12 +78,12 @@ func (j *Job) Elapsed(now time.Time) int {
 }
 
 // fields lists the columns of a line. Lines are no JSON, which takes ten times as long to read.
-func (j *Job) fields() ([11]*int, [9]*string) {
+func (j *LoggedJob) fields() ([11]*int, [9]*string) {
 	return [...]*int{&j.Number, &j.Array, &j.Task, &j.Submit, &j.Start, &j.End, &j.Exit, &j.Nodes, &j.Cores, &j.Megabytes, &j.Limit},
 		[...]*string{(*string)(&j.State), &j.Reason, &j.Host, &j.Name, &j.Partition, &j.Comment, &j.Dir, &j.Stdout, &j.Stderr}
 }
 
-func (j *Job) appendLine(b []byte) []byte {
+func (j *LoggedJob) appendLine(b []byte) []byte {
 	numbers, texts := j.fields()
 	for _, n := range numbers {
 		b = append(strconv.AppendInt(b, int64(*n), 10), '\t')
@@ -94,7 +94,7 @@ func (j *Job) appendLine(b []byte) []byte {
 	return append(b, '\n')
 }
 
-func (j *Job) parse(line string) (err error) {
+func (j *LoggedJob) parse(line string) (err error) {
 	numbers, texts := j.fields()
 	var word string
 	for _, n := range numbers {

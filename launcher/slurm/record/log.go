@@ -39,8 +39,8 @@ type Log struct {
 	unwritten  []byte
 }
 
-// Create begins the record of a new queue in the directory of all, and removes old ones.
-func Create(all string) (_ *Log, err error) {
+// CreateLog begins the record of a new queue in the directory of all, and removes old ones.
+func CreateLog(all string) (_ *Log, err error) {
 	if err := os.MkdirAll(all, 0o700); err != nil {
 		return nil, err
 	}
@@ -80,7 +80,7 @@ func (l *Log) Numbers(n int) (first int, err error) {
 }
 
 // Add notes the state of a job, for the next Flush.
-func (l *Log) Add(j *Job) { l.unwritten = j.appendLine(l.unwritten) }
+func (l *Log) Add(j *LoggedJob) { l.unwritten = j.appendLine(l.unwritten) }
 
 // Flush writes what was added. What a full disk does not take stays for the next call.
 func (l *Log) Flush() error {
@@ -91,7 +91,7 @@ func (l *Log) Flush() error {
 	return err
 }
 
-// Unwritten returns what Flush could not write, for [Read].
+// Unwritten returns what Flush could not write, for [ReadLogs].
 func (l *Log) Unwritten() string { return string(l.unwritten) }
 
 // Close tells readers that the queue has ended.
@@ -126,9 +126,9 @@ func queues(all string) (list []queue, err error) {
 	return list, err
 }
 
-// Read returns the jobs of all queues that had not ended before a time, by their numbers. Unwritten
+// ReadLogs returns the jobs of all queues that had not ended before a time, by their numbers. Unwritten
 // has [Log.Unwritten] of some queues, by their directories.
-func Read(all string, since time.Time, unwritten map[string]string) (jobs []*Job, err error) {
+func ReadLogs(all string, since time.Time, unwritten map[string]string) (jobs []*LoggedJob, err error) {
 	list, err := queues(all)
 	if err != nil {
 		return nil, err
@@ -144,20 +144,20 @@ func Read(all string, since time.Time, unwritten map[string]string) (jobs []*Job
 		text := string(data)
 		jobs = q.appendJobs(jobs, text[:strings.LastIndexByte(text, '\n')+1]+unwritten[q.dir])
 	}
-	jobs = slices.DeleteFunc(jobs, func(j *Job) bool { return j.State.Final() && int64(j.End) < since.Unix() })
-	slices.SortFunc(jobs, func(a, b *Job) int { return a.Number - b.Number })
+	jobs = slices.DeleteFunc(jobs, func(j *LoggedJob) bool { return j.State.Final() && int64(j.End) < since.Unix() })
+	slices.SortFunc(jobs, func(a, b *LoggedJob) int { return a.Number - b.Number })
 	return jobs, nil
 }
 
 // appendJobs parses the last good line of each job. A crash of the machine may leave bad ones.
-func (q queue) appendJobs(jobs []*Job, text string) []*Job {
+func (q queue) appendJobs(jobs []*LoggedJob, text string) []*LoggedJob {
 	seen := make(map[int]bool)
 	for _, line := range slices.Backward(strings.Split(text, "\n")) {
 		first, _, _ := strings.Cut(line, "\t")
 		if number, err := strconv.Atoi(first); err != nil || seen[number] {
 			continue
 		}
-		j := &Job{Queue: q.dir}
+		j := &LoggedJob{Queue: q.dir}
 		if j.parse(line) != nil {
 			continue
 		}

@@ -10,7 +10,7 @@ import (
 func TestLog(t *testing.T) {
 	all := t.TempDir()
 	create := func() *Log {
-		l, err := Create(all)
+		l, err := CreateLog(all)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -22,10 +22,10 @@ func TestLog(t *testing.T) {
 	if next, err := create().Numbers(1); next != first+3 {
 		t.Errorf("after 3 numbers from %d another queue gets %d, %v", first, next, err)
 	}
-	j := Job{Number: first, State: Pending, Name: "a\tb\n\xff"}
+	j := LoggedJob{Number: first, State: Pending, Name: "a\tb\n\xff"}
 	want := func(when string, state State, unwritten string) {
 		t.Helper()
-		jobs, err := Read(all, time.Time{}, map[string]string{l.Dir: unwritten})
+		jobs, err := ReadLogs(all, time.Time{}, map[string]string{l.Dir: unwritten})
 		if err != nil || len(jobs) != 1 || jobs[0].State != state || jobs[0].Name != j.Name {
 			t.Fatalf("%s: %+v, %v; want one job that is %s", when, jobs, err, state)
 		}

@@ -10,10 +10,10 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 )
 
-// New returns the network of the host. Dialling from a given port
+// NewHostNetwork returns the network of the host. Dialling from a given port
 // works on Linux only, so elsewhere two nodes behind translators or firewalls
 // stay connected through hubs.
-func New() transport.Network { return systemNetwork{} }
+func NewHostNetwork() transport.Network { return systemNetwork{} }
 
 type systemNetwork struct{}
 

@@ -15,7 +15,7 @@ import (
 // TestSystemNetwork dials from a port that is listened on, to two places.
 func TestSystemNetwork(t *testing.T) {
 	t.Parallel()
-	system := hostnet.New()
+	system := hostnet.NewHostNetwork()
 	all, err := system.Addresses()
 	if err != nil || len(all) == 0 {
 		t.Errorf("addresses %v, %v", all, err)
