@@ -7,7 +7,7 @@ import _ "embed"
 //
 // "gat_open DIR" prints why another user could replace files that are created in DIR,
 // and nothing if nobody can. It checks every directory and link on the way to DIR, by the
-// rules of scratch.CheckParent in package pilot/scratch. It needs readlink for links.
+// rules of disk.CheckParent in package staging/disk. It needs readlink for links.
 //
 // "gat_temp" prints $TMPDIR if gat_open accepts it, and otherwise /tmp.
 //

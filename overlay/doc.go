@@ -83,7 +83,7 @@
 //	overlay/transport TestForgedCertificates
 //	overlay/transport TestPublicHub
 //	overlay/transport TestPublicHubCrowded
-//	launcher/launchertest/hosts TestStrangers
+//	launcher/e2e/hosts TestStrangers
 //
 // Streams through hubs are encrypted from end to end. What floods, or is passed on
 // otherwise, carries its author's signature: adverts, ends of jobs, tables of
@@ -115,8 +115,8 @@
 //	pilot/core TestWhoAppoints
 //	pilot/core TestWhomPilotsFollow
 //	pilot/core TestPowersOfAManager
-//	pilot/sweep TestResultsOutsideTheShare
-//	pilot/grow TestMandatedPilots
+//	pilot/core/sweep TestResultsOutsideTheShare
+//	pilot/hub/grow TestMandatedPilots
 //
 // Only who may start workers can stop them, renew their lease and end their job.
 // That a node is gone is its own word, its hub's, its site's or a launcher's; a
@@ -125,7 +125,7 @@
 //	pilot/core TestOnlyThePrimaryEnds
 //	pilot/core TestEndBeforeTheJob
 //	pilot/core TestWhoTellsOfDeaths
-//	overlay/detect TestForeignDeaths
+//	overlay/liveness TestForeignDeaths
 //
 // A site gets slots' worth of workers for what the launcher has asked for there,
 // else for the cores that its first look has seen, or that the largest node has by its
@@ -133,12 +133,12 @@
 //
 //	pilot/core TestAllotted
 //	pilot/core TestLyingPilot
-//	launcher TestQueueClaims
+//	launcher/runner TestQueueClaims
 //
 // A pilot can end those tasks of a sweep that it was given, and no others; it takes tasks
 // from the primary of a job that it has workers of.
 //
-//	pilot/sweep TestClaimedResults
+//	pilot/core/sweep TestClaimedResults
 //	pilot/core TestTasksOfStrangers
 //
 // Inputs of a job go to pilots that were granted workers of it, and what workers
@@ -147,7 +147,7 @@
 // is written outside the worker's directory or through a link.
 //
 //	pilot TestRogueMember
-//	staging/peers TestPiecesOnlyWithGrant
+//	staging/swarm TestPiecesOnlyWithGrant
 //	staging TestResultsAreBounded
 //	staging TestResults
 //
@@ -161,25 +161,25 @@
 // globs name them. Only a launcher has a node hold a checkpoint, or take deposits from the pilots of a job.
 // Such a node gets them encrypted; the key goes to pilots with a grant.
 //
-//	staging/versions TestEncrypted
-//	launcher/checkpoints TestWhoseDepositsCount
-//	pilot/replica TestStrangers
-//	staging/versions TestHostileVersions
+//	staging/snapshot TestEncrypted
+//	launcher/results/checkpoints TestWhoseDepositsCount
+//	staging/replica TestStrangers
+//	staging/snapshot TestHostileVersions
 //
 // Files that a stopped attempt saved are restored only at the site that wrote them, as the
 // certificates of the two pilots name it. A checkpoint from another site does not replace the
 // job's inputs. No restored entry is a link that leads out of the worker's directory, or is
 // written through a link. Links that lead out of an input from a site are made at that site only.
 //
-//	pilot/job TestSavedFilesStayAtTheirSite
-//	staging/watch TestRestoreHostileCheckpoint
+//	pilot/core/job TestSavedFilesStayAtTheirSite
+//	staging/snapshot TestRestoreHostileCheckpoint
 //	staging TestShareConfined
 //
 // A pilot that must leave can give what its workers left to the hub of its site, and to no
 // other; a primary takes the word of a hub of the pilot's site for that.
 //
 //	pilot TestKeepsForItsSite
-//	pilot/job TestKept
+//	pilot/core/job TestKept
 //
 // Only a launcher can have a hub listen, connect to other hosts, submit jobs to
 // the site's scheduler, show its log, or serve files of its host. These go to whoever knows a
@@ -193,13 +193,13 @@
 //
 //	pilot TestRogueMember
 //	pilot TestOnlyWorkerZeroCommands
-//	launcher/gateway TestServePilot
-//	pilot/share TestWhoConnects
+//	launcher/runner TestServePilot
+//	pilot/access TestWhoConnects
 //
 // A valid message of the wrong kind ends its stream, and has no other effect.
 //
 //	pilot TestWrongKinds
-//	launcher TestWrongKinds
+//	launcher/runner TestWrongKinds
 //	overlay/hostile TestEveryReaderIsTested
 //
 // # Limits
@@ -226,7 +226,7 @@
 //	overlay/wire TestManifestBomb
 //	staging TestHostileSizes
 //	staging/disk TestSparse
-//	launcher/runs TestEventsOfASiteAreBounded
+//	launcher/record TestEventsOfASiteAreBounded
 //
 // Connections that have not authenticated are bounded too. A full listener closes the oldest
 // connection of the address that has the most, so strangers cannot keep members out. The
@@ -254,7 +254,7 @@
 // Workers of one job reach each other's ports. A program that runs what its peers send, as Dask and
 // Ray do, gives each of its sites the powers of the others.
 //
-// With "--out ." (launcher/inplace) results are put into the user's project. Code from another machine
+// With "--out ." (launcher/results/inplace) results are put into the user's project. Code from another machine
 // is held back unless --output names it, but no list of file types is complete: any file is code to a
 // program that evaluates it. "--out ." therefore trusts the sites with the files that it puts in place.
 // "zorilla slurm" puts code in place too, and so trusts the sites with the user's machine.

@@ -9,10 +9,10 @@ import (
 	"unicode/utf8"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/bootrecord"
+	"github.com/zorilla-grid/zorilla/pilot/boot"
 	"github.com/zorilla-grid/zorilla/pilot/executor"
-	"github.com/zorilla-grid/zorilla/pilot/others"
-	"github.com/zorilla-grid/zorilla/pilot/worker"
+	"github.com/zorilla-grid/zorilla/pilot/host/load"
+	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
 // An allocation is what a scheduler gave to the job that this agent runs in. The job's script
@@ -60,7 +60,7 @@ func allocationOf(getenv func(string) string) allocation {
 func (a allocation) inJob() bool { return a.job != "" }
 
 // limit returns the wall time that the agent has, 0 without an end.
-func (a allocation) limit(b *bootrecord.Record) time.Duration {
+func (a allocation) limit(b *boot.Record) time.Duration {
 	limit := time.Duration(b.Walltime)
 	if a.left > 0 && (limit == 0 || a.left < limit) {
 		limit = a.left
@@ -71,7 +71,7 @@ func (a allocation) limit(b *bootrecord.Record) time.Duration {
 // offer returns what the pilot offers: what the boot record says, within what the host lets this
 // process use and what was allocated. A scheduler that tells no number of cores, and does not
 // bind the process to some, has allocated one.
-func (a allocation) offer(b *bootrecord.Record, c worker.Capacity, gpus int) wire.Offer {
+func (a allocation) offer(b *boot.Record, c process.Capacity, gpus int) wire.Offer {
 	cores, memory := max(c.Cores, 1), c.Memory/10*9
 	if a.inJob() {
 		switch {
@@ -112,7 +112,7 @@ func (a allocation) offer(b *bootrecord.Record, c worker.Capacity, gpus int) wir
 }
 
 // check finds out whether the host has the GPUs and programs that workers need.
-func (a allocation) check(ctx context.Context, b *bootrecord.Record, env *executor.Environment) error {
+func (a allocation) check(ctx context.Context, b *boot.Record, env *executor.Environment) error {
 	if _, err := a.gpus(ctx, b); err != nil {
 		return err
 	}
@@ -120,14 +120,14 @@ func (a allocation) check(ctx context.Context, b *bootrecord.Record, env *execut
 }
 
 // gpus returns the devices that the pilot offers. It is an error when none is of a model that is wanted.
-func (a allocation) gpus(ctx context.Context, b *bootrecord.Record) ([]worker.GPU, error) {
+func (a allocation) gpus(ctx context.Context, b *boot.Record) ([]process.GPU, error) {
 	all := a.devices("/", os.LookupEnv, b.GPUs)
 	if b.GPUModel == "" {
 		return all, nil
 	}
-	found, rest := others.Named(ctx, all, b.GPUModel)
+	found, rest := load.Named(ctx, all, b.GPUModel)
 	if len(found) == 0 {
-		return nil, bootrecord.MissingGPU(b.GPUModel, rest)
+		return nil, boot.MissingGPU(b.GPUModel, rest)
 	}
 	return found, nil
 }
@@ -135,8 +135,8 @@ func (a allocation) gpus(ctx context.Context, b *bootrecord.Record) ([]worker.GP
 // devices returns the GPUs that the pilot may use: those that the scheduler named; or else all
 // GPUs of the host, unless a scheduler has started the agent and the site asked for none. Limit
 // bounds their number; 0 means no limit.
-func (a allocation) devices(root string, lookup func(string) (string, bool), limit int) []worker.GPU {
-	var found []worker.GPU
+func (a allocation) devices(root string, lookup func(string) (string, bool), limit int) []process.GPU {
+	var found []process.GPU
 	named := false
 	for _, name := range []string{"GAT_GPUS", "CUDA_VISIBLE_DEVICES", "ROCR_VISIBLE_DEVICES"} {
 		if list, ok := lookup(name); ok {
@@ -145,29 +145,29 @@ func (a allocation) devices(root string, lookup func(string) (string, bool), lim
 		}
 	}
 	if !named && (!a.inJob() || limit > 0) {
-		found = worker.HostGPUs(root)
+		found = process.HostGPUs(root)
 	}
 	if limit > 0 && len(found) > limit {
 		found = found[:limit]
 	}
-	return found[:min(len(found), bootrecord.MaxGPUs)]
+	return found[:min(len(found), boot.MaxGPUs)]
 }
 
 // parseGPUs reads a list of devices as CUDA_VISIBLE_DEVICES has it: what
 // follows an invalid one does not count.
-func parseGPUs(list string) []worker.GPU {
-	var found []worker.GPU
+func parseGPUs(list string) []process.GPU {
+	var found []process.GPU
 	for id := range strings.SplitSeq(list, ",") {
 		id = strings.TrimSpace(id)
 		if !isGPU(id) {
 			break
 		}
-		gpu := worker.GPU{CUDA: id, ROCR: id}
+		gpu := process.GPU{CUDA: id, ROCR: id}
 		twice := false
 		for _, f := range found {
 			twice = twice || f == gpu
 		}
-		if !twice && len(found) < bootrecord.MaxGPUs {
+		if !twice && len(found) < boot.MaxGPUs {
 			found = append(found, gpu)
 		}
 	}

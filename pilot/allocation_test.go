@@ -11,8 +11,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/bootrecord"
-	"github.com/zorilla-grid/zorilla/pilot/worker"
+	"github.com/zorilla-grid/zorilla/pilot/boot"
+	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
 func envOf(kv ...string) func(string) string {
@@ -48,7 +48,7 @@ func TestGranted(t *testing.T) {
 func TestLimit(t *testing.T) {
 	t.Parallel()
 	for _, c := range [][3]time.Duration{{0, 0, 0}, {time.Hour, 0, time.Hour}, {0, time.Minute, time.Minute}, {time.Hour, time.Minute, time.Minute}, {time.Minute, time.Hour, time.Minute}} {
-		if got := (allocation{left: c[1]}).limit(&bootrecord.Record{Walltime: bootrecord.Duration(c[0])}); got != c[2] {
+		if got := (allocation{left: c[1]}).limit(&boot.Record{Walltime: boot.Duration(c[0])}); got != c[2] {
 			t.Errorf("a wall time of %v with %v left is %v, want %v", c[0], c[1], got, c[2])
 		}
 	}
@@ -57,28 +57,28 @@ func TestLimit(t *testing.T) {
 func TestOffer(t *testing.T) {
 	t.Parallel()
 	const gb = 1 << 30
-	whole := worker.Capacity{Cores: 32, Machine: 32, Memory: 320 * gb, Disk: 7}
-	bound := worker.Capacity{Cores: 4, Machine: 32, Memory: 320 * gb, Disk: 7}
-	capped := worker.Capacity{Cores: 4, Machine: 32, Memory: 10 * gb, MemoryLimited: true}
+	whole := process.Capacity{Cores: 32, Machine: 32, Memory: 320 * gb, Disk: 7}
+	bound := process.Capacity{Cores: 4, Machine: 32, Memory: 320 * gb, Disk: 7}
+	capped := process.Capacity{Cores: 4, Machine: 32, Memory: 10 * gb, MemoryLimited: true}
 	in := func(cores int, memory int64) allocation { return allocation{job: "1", cores: cores, memory: memory} }
 	for name, c := range map[string]struct {
 		given    allocation
-		boot     bootrecord.Record
-		capacity worker.Capacity
+		boot     boot.Record
+		capacity process.Capacity
 		gpus     int
 		want     wire.Offer
 	}{
-		"a host of our own":               {allocation{}, bootrecord.Record{}, whole, 2, wire.Offer{Slots: 32, Cores: 32, Memory: 288 * gb, Disk: 7, GPUs: 2}},
-		"as told":                         {allocation{}, bootrecord.Record{Slots: 64, Cores: 48, Memory: 500 * gb, Disk: 9}, whole, 0, wire.Offer{Slots: 64, Cores: 48, Memory: 500 * gb, Disk: 9}},
-		"nothing known":                   {allocation{}, bootrecord.Record{}, worker.Capacity{}, 0, wire.Offer{Slots: 1, Cores: 1}},
-		"granted":                         {in(8, 16*gb), bootrecord.Record{}, whole, 1, wire.Offer{Slots: 8, Cores: 8, Memory: 16 * gb, Disk: 7, GPUs: 1}},
-		"granted more than we are let":    {in(8, 999*gb), bootrecord.Record{}, bound, 0, wire.Offer{Slots: 4, Cores: 4, Memory: 288 * gb, Disk: 7}},
-		"granted, and told less":          {in(8, 16*gb), bootrecord.Record{Cores: 4, Memory: 2 * gb, Slots: 2}, whole, 0, wire.Offer{Slots: 2, Cores: 4, Memory: 2 * gb, Disk: 7}},
-		"granted, and told more":          {in(8, 16*gb), bootrecord.Record{Cores: 16, Memory: 99 * gb}, whole, 0, wire.Offer{Slots: 8, Cores: 8, Memory: 16 * gb, Disk: 7}},
-		"in a job of which nothing is":    {in(0, 0), bootrecord.Record{}, whole, 0, wire.Offer{Slots: 1, Cores: 1, Memory: 9 * gb, Disk: 7}},
-		"the same, asked for some":        {in(0, 0), bootrecord.Record{Cores: 4}, whole, 0, wire.Offer{Slots: 4, Cores: 4, Memory: 36 * gb, Disk: 7}},
-		"in a job that is bound":          {in(0, 0), bootrecord.Record{}, bound, 0, wire.Offer{Slots: 4, Cores: 4, Memory: 36 * gb, Disk: 7}},
-		"in a job whose memory is capped": {in(0, 0), bootrecord.Record{}, capped, 0, wire.Offer{Slots: 4, Cores: 4, Memory: 9 * gb}},
+		"a host of our own":               {allocation{}, boot.Record{}, whole, 2, wire.Offer{Slots: 32, Cores: 32, Memory: 288 * gb, Disk: 7, GPUs: 2}},
+		"as told":                         {allocation{}, boot.Record{Slots: 64, Cores: 48, Memory: 500 * gb, Disk: 9}, whole, 0, wire.Offer{Slots: 64, Cores: 48, Memory: 500 * gb, Disk: 9}},
+		"nothing known":                   {allocation{}, boot.Record{}, process.Capacity{}, 0, wire.Offer{Slots: 1, Cores: 1}},
+		"granted":                         {in(8, 16*gb), boot.Record{}, whole, 1, wire.Offer{Slots: 8, Cores: 8, Memory: 16 * gb, Disk: 7, GPUs: 1}},
+		"granted more than we are let":    {in(8, 999*gb), boot.Record{}, bound, 0, wire.Offer{Slots: 4, Cores: 4, Memory: 288 * gb, Disk: 7}},
+		"granted, and told less":          {in(8, 16*gb), boot.Record{Cores: 4, Memory: 2 * gb, Slots: 2}, whole, 0, wire.Offer{Slots: 2, Cores: 4, Memory: 2 * gb, Disk: 7}},
+		"granted, and told more":          {in(8, 16*gb), boot.Record{Cores: 16, Memory: 99 * gb}, whole, 0, wire.Offer{Slots: 8, Cores: 8, Memory: 16 * gb, Disk: 7}},
+		"in a job of which nothing is":    {in(0, 0), boot.Record{}, whole, 0, wire.Offer{Slots: 1, Cores: 1, Memory: 9 * gb, Disk: 7}},
+		"the same, asked for some":        {in(0, 0), boot.Record{Cores: 4}, whole, 0, wire.Offer{Slots: 4, Cores: 4, Memory: 36 * gb, Disk: 7}},
+		"in a job that is bound":          {in(0, 0), boot.Record{}, bound, 0, wire.Offer{Slots: 4, Cores: 4, Memory: 36 * gb, Disk: 7}},
+		"in a job whose memory is capped": {in(0, 0), boot.Record{}, capped, 0, wire.Offer{Slots: 4, Cores: 4, Memory: 9 * gb}},
 	} {
 		got := c.given.offer(&c.boot, c.capacity, c.gpus)
 		got.Memory = got.Memory / (gb / 8) * (gb / 8) // tenths are no whole numbers

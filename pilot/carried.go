@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"runtime"
 
-	"github.com/zorilla-grid/zorilla/pilot/scratch"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // selfLink is a link to the program of the process that follows it, also when the
@@ -41,7 +41,7 @@ func removeCarried(bootFile string) error {
 		return nil // it is gone
 	}
 	program, err := os.Readlink(selfLink)
-	if err != nil || filepath.Dir(program) != dir || scratch.CheckDir(dir) != nil {
+	if err != nil || filepath.Dir(program) != dir || disk.CheckDir(dir) != nil {
 		return nil // the program was not carried, or can be started by its name only
 	}
 	if err := os.Chdir("/"); err != nil {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
-	"github.com/zorilla-grid/zorilla/pilot/bootrecord"
+	"github.com/zorilla-grid/zorilla/pilot/boot"
 )
 
 // Times of connections to hubs.
@@ -111,11 +111,11 @@ func (r *daemon) connectAny(ctx context.Context, hubs []string, patience time.Du
 }
 
 func dialAddress(ctx context.Context, s string) (net.Conn, transport.CarrierKind, error) {
-	network, address, err := bootrecord.SplitAddress(s)
+	network, address, err := boot.SplitAddress(s)
 	if err != nil {
 		return nil, 0, err
 	}
-	if network == bootrecord.Public {
+	if network == boot.Public {
 		network = "tcp"
 	}
 	if network == "unix" {

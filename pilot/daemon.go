@@ -15,23 +15,20 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
-	"github.com/zorilla-grid/zorilla/overlay/transport/hostnet"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
-	"github.com/zorilla-grid/zorilla/pilot/bootrecord"
-	"github.com/zorilla-grid/zorilla/pilot/clock"
+	"github.com/zorilla-grid/zorilla/pilot/boot"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/executor"
-	"github.com/zorilla-grid/zorilla/pilot/export"
-	"github.com/zorilla-grid/zorilla/pilot/keeper"
+	"github.com/zorilla-grid/zorilla/pilot/executor/install"
+	"github.com/zorilla-grid/zorilla/pilot/host/clock"
+	"github.com/zorilla-grid/zorilla/pilot/host/policy"
+	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
+	"github.com/zorilla-grid/zorilla/pilot/hub"
 	"github.com/zorilla-grid/zorilla/pilot/network"
-	"github.com/zorilla-grid/zorilla/pilot/packages"
-	"github.com/zorilla-grid/zorilla/pilot/policy"
-	"github.com/zorilla-grid/zorilla/pilot/replica"
-	"github.com/zorilla-grid/zorilla/pilot/scratch"
-	"github.com/zorilla-grid/zorilla/pilot/sessiondir"
-	"github.com/zorilla-grid/zorilla/pilot/stock"
-	"github.com/zorilla-grid/zorilla/pilot/worker"
+	"github.com/zorilla-grid/zorilla/pilot/process"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+	"github.com/zorilla-grid/zorilla/staging/replica"
 )
 
 // Times in the life of an agent on a resource.
@@ -49,13 +46,13 @@ const (
 // the session and stays until it has no more work, is asked to leave, or its
 // lease ends.
 type daemon struct {
-	boot    *bootrecord.Record
+	boot    *boot.Record
 	self    string // this program's name
 	program string // a path that it can be started by
 	given   allocation
 	permit  *permit
 	env     *executor.Environment // of a pilot's workers
-	gpus    []worker.GPU
+	gpus    []process.GPU
 	sharing *sharing // with others that use the host; nil: what is offered is all ours
 
 	gpusInUse []bool // by others, when the agent began; as gpus
@@ -73,7 +70,7 @@ type daemon struct {
 	giving chan struct{} // holds one for each node that is getting this program
 
 	grow       grower
-	stocks     *stock.Caches // of a hub
+	stocks     *hub.Caches // of a hub
 	hubs       hubList
 	publishing sync.Mutex // held while files are written
 	mu         sync.Mutex
@@ -82,7 +79,7 @@ type daemon struct {
 }
 
 // runDaemon is the whole life of an agent. Its error says why it could not.
-func runDaemon(ctx context.Context, boot *bootrecord.Record, policyFile, self, program string) (err error) {
+func runDaemon(ctx context.Context, boot *boot.Record, policyFile, self, program string) (err error) {
 	began := time.Now()
 	told := catchSignals()
 	defer told.release()
@@ -96,7 +93,7 @@ func runDaemon(ctx context.Context, boot *bootrecord.Record, policyFile, self, p
 		return err
 	}
 	defer permit.release()
-	if err := worker.RoomForProcesses(leastThreads); err != nil {
+	if err := process.RoomForProcesses(leastThreads); err != nil {
 		return err
 	}
 	var env *executor.Environment
@@ -186,7 +183,7 @@ func runDaemon(ctx context.Context, boot *bootrecord.Record, policyFile, self, p
 
 // sweep removes what killed agents left on this host.
 func (r *daemon) sweep(ctx context.Context) {
-	mates, err := worker.Sweep(filepath.Join(r.dir.Path, sessiondir.LockName))
+	mates, err := process.Sweep(filepath.Join(r.dir.Path, sessiondir.LockName))
 	removed, e := sessiondir.Sweep(ctx, r.boot.Base)
 	if removed, err = append(removed, mates...), errors.Join(err, e); err != nil || len(removed) > 0 {
 		r.log.Info("swept", "removed", removed, "error", err)
@@ -198,7 +195,7 @@ func (r *daemon) stayFresh(ctx context.Context) {
 	for {
 		select {
 		case <-time.After(freshEvery):
-			scratch.Freshen(ctx, r.dir.Path)
+			disk.Freshen(ctx, r.dir.Path)
 		case <-ctx.Done():
 			return
 		}
@@ -217,7 +214,7 @@ func (r *daemon) live(ctx context.Context) error {
 	}
 	isHub := r.boot.Role == wire.RoleHub.String()
 	// A hub's host is a login node: no port of it is opened for a direct link.
-	cfg := transport.Config{Logger: r.log, Handlers: r.agent.Handlers(), Network: hostnet.NewHostNetwork(), NoListen: isHub, Limits: r.permit.limits(r.boot)}
+	cfg := transport.Config{Logger: r.log, Handlers: r.agent.Handlers(), Network: transport.NewHostNetwork(), NoListen: isHub, Limits: r.permit.limits(r.boot)}
 	cfg.Handlers[wire.StreamLog] = r.serveLog
 	networks := network.New(r.agent.Rosters(), r.given.notify, r.log)
 	cfg.Handlers[wire.StreamNetwork] = networks.Serve
@@ -239,7 +236,7 @@ func (r *daemon) live(ctx context.Context) error {
 		cfg.Handlers[wire.StreamDial] = r.serveDial
 		cfg.Handlers[wire.StreamListen] = r.serveListen
 		cfg.Handlers[wire.StreamGrow] = r.serveGrow
-		exports := export.NewExports(ctx, r.agent.Swarms(), r.boot.Site)
+		exports := hub.NewExports(ctx, r.agent.Swarms(), r.boot.Site)
 		defer exports.Close()
 		cfg.Handlers[wire.StreamExport] = func(ctx context.Context, s *transport.Stream) {
 			if m := requestedUpTo[wire.Export](r, s, wire.MaxFrame); m != nil {
@@ -247,12 +244,12 @@ func (r *daemon) live(ctx context.Context) error {
 			}
 		}
 		cfg.Request = r.serveProgram
-		kept := keeper.NewHolder(ctx, r.agent, r.dir, r.program, r.self, r.log)
+		kept := hub.NewHolder(ctx, r.agent, r.dir, r.program, r.self, r.log)
 		defer kept.Close()
 		r.agent.Handle(kept.Apply)
 		r.agent.HandleStay(kept.Stay)
 		cfg.Handlers[wire.StreamHandover] = kept.Serve
-		r.stocks = stock.NewCaches(r.agent, r.dir.Path, r.log)
+		r.stocks = hub.NewCaches(r.agent, r.dir.Path, r.log)
 		r.agent.Handle(r.stocks.Apply)
 		cfg.Handlers[wire.StreamPackages] = r.stocks.ServePackages
 	}
@@ -295,7 +292,7 @@ func (r *daemon) live(ctx context.Context) error {
 		r.vacate(walltime, left)
 	})
 	defer stop()
-	late := time.AfterFunc(time.Duration(r.boot.Lease), func() { stopJoin(errors.New(bootrecord.LeaseEnded)) })
+	late := time.AfterFunc(time.Duration(r.boot.Lease), func() { stopJoin(errors.New(boot.LeaseEnded)) })
 	defer late.Stop()
 	if d, why := r.limit(); d > 0 {
 		tell, left := stopTime(d-time.Since(r.began), time.Duration(r.boot.StopBefore))
@@ -442,7 +439,7 @@ func (r *daemon) config(id *ca.Identity) core.Config {
 		cfg.Name, _ = os.Hostname()
 	}
 	if id.Role == wire.RolePilot {
-		capacity, err := worker.MeasureCapacity(r.dir.Path)
+		capacity, err := process.MeasureCapacity(r.dir.Path)
 		if err != nil {
 			r.log.Warn("capacity not known", "error", err)
 		}
@@ -462,12 +459,12 @@ func (r *daemon) config(id *ca.Identity) core.Config {
 const packagesAge = 7 * 24 * time.Hour
 
 // packages is where this pilot has the packages of jobs installed.
-func (r *daemon) packages() packages.Store {
+func (r *daemon) packages() install.Store {
 	switch {
 	case r.boot.Packages != "":
-		return packages.Store{Dir: r.boot.Packages, Most: packages.MaxKept}
+		return install.Store{Dir: r.boot.Packages, Most: install.MaxKept}
 	case r.boot.KeepPackages:
-		return packages.Store{Dir: filepath.Join(r.boot.Base, "packages"), Most: cmp.Or(r.boot.Cache, packages.MaxKept), Age: packagesAge}
+		return install.Store{Dir: filepath.Join(r.boot.Base, "packages"), Most: cmp.Or(r.boot.Cache, install.MaxKept), Age: packagesAge}
 	}
-	return packages.Store{Dir: filepath.Join(r.dir.Path, "packages")}
+	return install.Store{Dir: filepath.Join(r.dir.Path, "packages")}
 }

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/bootrecord"
+	"github.com/zorilla-grid/zorilla/pilot/boot"
 	"github.com/zorilla-grid/zorilla/pilot/core"
-	"github.com/zorilla-grid/zorilla/pilot/job"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
 // A fakeQueue is a queueing system made of files: jobs are files that hold
@@ -98,7 +98,7 @@ func TestGrow(t *testing.T) {
 	b := w.boot(wire.RolePilot)
 	b.Hubs, b.Slots = []string{"tcp:" + w.listen(hub, "127.0.0.1").Address}, 1
 	b.Token, b.Secret = token.Name, fmt.Sprintf("%x", token.Secret)
-	b.Lease, b.Alone = bootrecord.Duration(8*time.Second), bootrecord.Duration(8*time.Second)
+	b.Lease, b.Alone = boot.Duration(8*time.Second), boot.Duration(8*time.Second)
 	w.start(b)
 	w.submitSpec(job.Spec{Want: 2, Min: 1, Program: wire.Program{Argv: []string{"/bin/sh", "-c", "sleep 1000"}}})
 	wait(w, func(e core.WorkerChanged) bool { return e.Change == job.Running })
@@ -164,7 +164,7 @@ func TestGrowRefused(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	b := w.boot(wire.RolePilot)
-	b.Idle = bootrecord.Duration(core.Forever)
+	b.Idle = boot.Duration(core.Forever)
 	w.start(b)
 	up := wait(w, func(e core.PeerUp) bool { return e.Peer.Role == wire.RolePilot })
 	if _, m, err := ask(t.Context(), w.ep, up.Peer.ID, wire.StreamGrow, &wire.GrowOrder{}); err == nil {

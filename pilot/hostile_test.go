@@ -15,9 +15,9 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/access"
-	"github.com/zorilla-grid/zorilla/pilot/bootrecord"
+	"github.com/zorilla-grid/zorilla/pilot/boot"
 	"github.com/zorilla-grid/zorilla/pilot/core"
-	"github.com/zorilla-grid/zorilla/pilot/job"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
@@ -135,7 +135,7 @@ func TestRogueMember(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	b := w.boot(wire.RolePilot)
-	b.Idle = bootrecord.Duration(core.Forever)
+	b.Idle = boot.Duration(core.Forever)
 	p := w.start(b)
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "secret"), []byte("42\n"), 0o600); err != nil {
@@ -220,7 +220,7 @@ func TestOnlyWorkerZeroCommands(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	b := w.boot(wire.RolePilot)
-	b.Idle, b.Slots = bootrecord.Duration(core.Forever), 2
+	b.Idle, b.Slots = boot.Duration(core.Forever), 2
 	p := w.start(b)
 	id := wire.JobID{1}
 	w.submitSpec(job.Spec{ID: id, Want: 2, Program: wire.Program{Argv: []string{"/bin/sleep", "600"}, Once: new(wire.Once), Network: wire.NetworkHost}})

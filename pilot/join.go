@@ -12,7 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/bootrecord"
+	"github.com/zorilla-grid/zorilla/pilot/boot"
 )
 
 // join gets an identity. An agent that is called waits for a launcher to come, others ask
@@ -65,7 +65,7 @@ func (r *daemon) joinAny(ctx context.Context, request ca.JoinRequest) (*ca.Ident
 			errs = append(errs, err)
 			break
 		}
-		request.ByLauncher = strings.HasPrefix(c.address, bootrecord.Public+":")
+		request.ByLauncher = strings.HasPrefix(c.address, boot.Public+":")
 		identity, _, err := transport.Join(ctx, c.conn, c.kind, request)
 		if err == nil {
 			r.hubs.prefer(c.address)
@@ -91,7 +91,7 @@ func (r *daemon) stayAdmitted(ctx context.Context, request ca.JoinRequest, id *c
 }
 
 // requestOf is what a boot record has to show to be admitted.
-func requestOf(b *bootrecord.Record) (ca.JoinRequest, error) {
+func requestOf(b *boot.Record) (ca.JoinRequest, error) {
 	pin, err := ca.ParsePin(b.Pin)
 	if err != nil {
 		return ca.JoinRequest{}, err

@@ -15,9 +15,9 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/bootrecord"
+	"github.com/zorilla-grid/zorilla/pilot/boot"
 	"github.com/zorilla-grid/zorilla/pilot/core"
-	"github.com/zorilla-grid/zorilla/pilot/sessiondir"
+	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 )
 
 // member joins a hub in this process, and counts what it gets in bulk.
@@ -116,7 +116,7 @@ func TestHubKeepsToLimits(t *testing.T) {
 				c.bandwidth /= 5 // what a busy machine can do, too
 			}
 			w := newWorld(t)
-			w.brief = func(b *bootrecord.Record) { b.HubCPU, b.HubBandwidth = c.cpu, c.bandwidth }
+			w.brief = func(b *boot.Record) { b.HubCPU, b.HubBandwidth = c.cpu, c.bandwidth }
 			p, hub := w.hub()
 			got := []*atomic.Int64{new(atomic.Int64), new(atomic.Int64), new(atomic.Int64)}
 			all := w.members(hub, got)
@@ -176,7 +176,7 @@ func TestHubKeepsToLimits(t *testing.T) {
 func TestControlBesideBulk(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	w.brief = func(b *bootrecord.Record) { b.HubCPU, b.HubBandwidth = 10, 64<<10 }
+	w.brief = func(b *boot.Record) { b.HubCPU, b.HubBandwidth = 10, 64<<10 }
 	_, hub := w.hub()
 	got := []*atomic.Int64{new(atomic.Int64), new(atomic.Int64), new(atomic.Int64)}
 	all := w.members(hub, got)
@@ -209,7 +209,7 @@ func TestIdleHub(t *testing.T) {
 	}
 	const nodes, span = 50, 20 * time.Second
 	w := newWorld(t)
-	w.brief = func(b *bootrecord.Record) { b.HubCPU, b.HubBandwidth = 100, 10e6 }
+	w.brief = func(b *boot.Record) { b.HubCPU, b.HubBandwidth = 100, 10e6 }
 	p, hub := w.hub()
 	var got []*atomic.Int64
 	for range nodes {

@@ -7,7 +7,7 @@ import (
 	"os"
 	"sync"
 
-	"github.com/zorilla-grid/zorilla/pilot/sessiondir"
+	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 )
 
 // Limits of an agent's log file, in bytes.

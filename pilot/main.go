@@ -12,15 +12,15 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/batchjob"
-	"github.com/zorilla-grid/zorilla/pilot/bootrecord"
-	"github.com/zorilla-grid/zorilla/pilot/mpi"
+	"github.com/zorilla-grid/zorilla/pilot/access"
+	"github.com/zorilla-grid/zorilla/pilot/boot"
+	"github.com/zorilla-grid/zorilla/pilot/compat/batchjob"
+	"github.com/zorilla-grid/zorilla/pilot/compat/mpi"
+	"github.com/zorilla-grid/zorilla/pilot/host/policy"
+	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 	"github.com/zorilla-grid/zorilla/pilot/network"
-	"github.com/zorilla-grid/zorilla/pilot/policy"
-	"github.com/zorilla-grid/zorilla/pilot/rsh"
-	"github.com/zorilla-grid/zorilla/pilot/samepath"
-	"github.com/zorilla-grid/zorilla/pilot/sessiondir"
-	"github.com/zorilla-grid/zorilla/pilot/worker"
+	"github.com/zorilla-grid/zorilla/pilot/process"
+	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
 )
 
 const usage = `zorilla-pilot is started by zorilla on the machines it uses.
@@ -48,8 +48,8 @@ func commandNamed(argv0 string) func([]string) int {
 	switch name := filepath.Base(argv0); {
 	case name == mpi.AgentName:
 		return mpi.AgentMain
-	case name == samepath.Name:
-		return samepath.Main
+	case name == mountns.Name:
+		return mountns.Main
 	case batchjob.IsCommand(name):
 		return batchjob.Main
 	}
@@ -68,7 +68,7 @@ func mainUnder(path string, args []string) int {
 	var err error
 	switch command, rest := args[1], args[2:]; {
 	case command == "guard":
-		return worker.GuardMain(rest)
+		return process.GuardMain(rest)
 	case command == network.Command:
 		return network.Main(rest)
 	case command == "reaper" && len(rest) == 2:
@@ -79,8 +79,8 @@ func mainUnder(path string, args []string) int {
 	case command == "agent" && len(rest) == 2:
 		err = agentMain(path, args[0], rest[0], rest[1])
 	case command == "commands" && len(rest) >= 2:
-		binds := samepath.Pairs(rest)
-		err = rsh.ShellMain(binds[0], binds[1:]...)
+		binds := mountns.Pairs(rest)
+		err = access.ShellMain(binds[0], binds[1:]...)
 	case command == "attach" && len(rest) == 1:
 		err = attach(context.Background(), rest[0], os.Stdin, os.Stdout)
 	case command == "version" && len(rest) == 0:
@@ -92,7 +92,7 @@ func mainUnder(path string, args []string) int {
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "zorilla-pilot:", err)
 		if errors.Is(err, errNoAgent) {
-			return bootrecord.ExitNoAgent
+			return boot.ExitNoAgent
 		}
 		if _, ok := errors.AsType[*policy.Denial](err); ok {
 			return policy.ExitDenied
@@ -128,7 +128,7 @@ func agentMain(policy, self, session, bootFile string) error {
 
 // readBootFrom reads the boot record from standard input ("-") or a file, which must
 // be ours alone and is removed unless others are to read it, too.
-func readBootFrom(name string) (*bootrecord.Record, error) {
+func readBootFrom(name string) (*boot.Record, error) {
 	if name == "-" {
 		return readBootSoon(os.Stdin)
 	}
@@ -144,7 +144,7 @@ func readBootFrom(name string) (*bootrecord.Record, error) {
 	if uid, ok := ownerOf(info); !info.Mode().IsRegular() || ok && uid != os.Getuid() || canCheckMode && info.Mode().Perm()&0o077 != 0 {
 		return nil, fmt.Errorf("boot file %s is not a file of ours alone (mode %04o)", name, info.Mode().Perm())
 	}
-	boot, err := bootrecord.Read(f)
+	boot, err := boot.Read(f)
 	if err == nil && boot.Keep {
 		return boot, nil
 	}
@@ -159,15 +159,15 @@ const bootPatience = time.Minute
 
 // readBootSoon reads the boot record from a pipe and closes it. After an error the
 // program is expected to end: a read may still be waiting.
-func readBootSoon(pipe io.ReadCloser) (*bootrecord.Record, error) {
+func readBootSoon(pipe io.ReadCloser) (*boot.Record, error) {
 	type result struct {
-		boot *bootrecord.Record
+		boot *boot.Record
 		err  error
 	}
 	read := make(chan result, 1)
 	go func() {
 		defer pipe.Close()
-		boot, err := bootrecord.Read(pipe)
+		boot, err := boot.Read(pipe)
 		read <- result{boot, err}
 	}()
 	select {

@@ -14,7 +14,7 @@ import (
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
-	"github.com/zorilla-grid/zorilla/pilot/policy"
+	"github.com/zorilla-grid/zorilla/pilot/host/policy"
 )
 
 // TestMain lets the test's program be an agent, its guards and a bridge, as the

@@ -8,8 +8,8 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/transport/throttle"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/bootrecord"
-	"github.com/zorilla-grid/zorilla/pilot/policy"
+	"github.com/zorilla-grid/zorilla/pilot/boot"
+	"github.com/zorilla-grid/zorilla/pilot/host/policy"
 )
 
 // policyEvery is how often an agent reads the host's policy again.
@@ -26,7 +26,7 @@ type permit struct {
 
 // permission reads a host's policy and reserves what the agent needs of what the policy
 // allows. The error is a [policy.Denial], or says that other pilots use all of it.
-func permission(boot *bootrecord.Record, path string) (*permit, error) {
+func permission(boot *boot.Record, path string) (*permit, error) {
 	host := boot.Name
 	if host == "" {
 		host, _ = os.Hostname()
@@ -98,7 +98,7 @@ func (m *permit) fit(o wire.Offer) wire.Offer {
 
 // limits returns how much bulk data an agent may move: by the policy and, for a hub, by
 // its boot record.
-func (m *permit) limits(b *bootrecord.Record) throttle.Limits {
+func (m *permit) limits(b *boot.Record) throttle.Limits {
 	l := throttle.Limits{Bandwidth: lesser(m.Bandwidth, int64(b.HubBandwidth))}
 	if b.Role == wire.RoleHub.String() {
 		l.CPU, l.CPUTime = lesser(m.CPU, int(b.HubCPU)), cpuTime

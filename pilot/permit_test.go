@@ -19,10 +19,10 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
-	"github.com/zorilla-grid/zorilla/pilot/bootrecord"
+	"github.com/zorilla-grid/zorilla/pilot/boot"
 	"github.com/zorilla-grid/zorilla/pilot/core"
-	"github.com/zorilla-grid/zorilla/pilot/policy"
-	"github.com/zorilla-grid/zorilla/pilot/sessiondir"
+	"github.com/zorilla-grid/zorilla/pilot/host/policy"
+	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 )
 
 // under has the agents of a world obey a policy.
@@ -209,7 +209,7 @@ func TestShortLife(t *testing.T) {
 		{time.Hour, time.Minute, time.Minute, policy.Ended},
 		{time.Minute, time.Hour, time.Minute, walltime},
 	} {
-		r := &daemon{boot: &bootrecord.Record{Walltime: bootrecord.Duration(c.walltime)}, permit: &permit{Policy: policy.Policy{Lifetime: c.lifetime}}}
+		r := &daemon{boot: &boot.Record{Walltime: boot.Duration(c.walltime)}, permit: &permit{Policy: policy.Policy{Lifetime: c.lifetime}}}
 		if d, why := r.limit(); d != c.want || d > 0 && why != c.why {
 			t.Errorf("wall time %v and a policy of %v: it lives %v and says %q, want %v and %q", c.walltime, c.lifetime, d, why, c.want, c.why)
 		}
@@ -227,7 +227,7 @@ func TestStayPermitted(t *testing.T) {
 		}
 	}
 	synctest.Test(t, func(t *testing.T) {
-		r := &daemon{boot: new(bootrecord.Record), permit: &permit{host: "there"}, agent: agent.New(nil, nil), log: slog.New(slog.DiscardHandler)}
+		r := &daemon{boot: new(boot.Record), permit: &permit{host: "there"}, agent: agent.New(nil, nil), log: slog.New(slog.DiscardHandler)}
 		left := make(chan struct{})
 		go func() { defer close(left); r.stayPermitted(t.Context(), path) }()
 		for _, text := range []string{"", "max_pilots = 0", "deny = perhaps"} {
@@ -277,7 +277,7 @@ func nices(t *testing.T, pid int) map[int]int {
 func TestNice(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	w.brief = func(b *bootrecord.Record) { b.Nice = leastPriority }
+	w.brief = func(b *boot.Record) { b.Nice = leastPriority }
 	p, _ := w.hub()
 	if got := nices(t, p.cmd.Process.Pid); len(got) != 1 || got[leastPriority] == 0 {
 		t.Errorf("the threads of a hub by priority: %v", got)

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/bootrecord"
+	"github.com/zorilla-grid/zorilla/pilot/boot"
 )
 
 // TestProgramGiven has a hub give its own program to whoever names it, on the address for
@@ -21,7 +21,7 @@ func TestProgramGiven(t *testing.T) {
 	t.Parallel()
 	const name = "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
 	w := newWorld(t)
-	w.brief = func(b *bootrecord.Record) { b.Program = name }
+	w.brief = func(b *boot.Record) { b.Program = name }
 	_, hub := w.hub()
 	address := w.listen(hub, "127.0.0.1").Address
 	ask := func(request string) []byte {

@@ -17,9 +17,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/pilot/bootrecord"
-	"github.com/zorilla-grid/zorilla/pilot/scratch"
-	"github.com/zorilla-grid/zorilla/pilot/sessiondir"
+	"github.com/zorilla-grid/zorilla/pilot/boot"
+	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // Limits of a file of hubs.
@@ -103,7 +103,7 @@ func readHubs(path string) ([]string, error) {
 	var hubs []string
 	for lines := bufio.NewScanner(bytes.NewReader(data)); lines.Scan() && len(hubs) < maxHubs; {
 		line := strings.TrimSpace(lines.Text())
-		if network, _, err := bootrecord.SplitAddress(line); err == nil && network == "tcp" && !slices.Contains(hubs, line) {
+		if network, _, err := boot.SplitAddress(line); err == nil && network == "tcp" && !slices.Contains(hubs, line) {
 			hubs = append(hubs, line)
 		}
 	}
@@ -221,13 +221,13 @@ func (r *daemon) listenAsBefore(ctx context.Context) {
 func (r *daemon) removeShared() {
 	for _, path := range r.boot.Publish {
 		dir := filepath.Dir(path)
-		if filepath.Base(dir) != sessiondir.Name(r.boot.Session) || scratch.CheckDir(dir) != nil {
+		if filepath.Base(dir) != sessiondir.Name(r.boot.Session) || disk.CheckDir(dir) != nil {
 			continue
 		}
-		if err := scratch.Remove(dir); err != nil {
+		if err := disk.Remove(dir); err != nil {
 			r.log.Warn("shared files not removed", "error", err)
 		}
-		if base := filepath.Dir(dir); scratch.IsBase(base) {
+		if base := filepath.Dir(dir); disk.IsBase(base) {
 			os.Remove(base) // only when it is empty
 		}
 	}

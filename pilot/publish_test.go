@@ -15,18 +15,18 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/bootrecord"
+	"github.com/zorilla-grid/zorilla/pilot/boot"
 	"github.com/zorilla-grid/zorilla/pilot/core"
-	"github.com/zorilla-grid/zorilla/pilot/job"
-	"github.com/zorilla-grid/zorilla/pilot/scratch"
-	"github.com/zorilla-grid/zorilla/pilot/sessiondir"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
+	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // publisher starts and admits a hub that publishes its addresses.
 func (w *world) publisher(lease time.Duration, files ...string) (*pilotProcess, wire.NodeID) {
 	w.t.Helper()
 	b := w.boot(wire.RoleHub)
-	b.Socket, b.Publish, b.Lease = "hub.sock", files, bootrecord.Duration(lease)
+	b.Socket, b.Publish, b.Lease = "hub.sock", files, boot.Duration(lease)
 	os.Remove(filepath.Join(w.base, sessiondir.Name(session), b.Socket)) // of one that was killed
 	p := w.start(b)
 	conn, err := dialPatiently(w.t.Context(), filepath.Join(w.base, sessiondir.Name(session), b.Socket))
@@ -77,7 +77,7 @@ func TestPublish(t *testing.T) {
 	b := w.boot(wire.RolePilot)
 	token := wire.Token{Name: "pilots", Secret: []byte("0123456789abcdef"), Role: wire.RolePilot, Joins: 2, TTL: time.Hour}
 	b.Token, b.Secret = token.Name, fmt.Sprintf("%x", token.Secret)
-	b.Hubs, b.HubsFile, b.Idle = nil, file, bootrecord.Duration(core.Forever)
+	b.Hubs, b.HubsFile, b.Idle = nil, file, boot.Duration(core.Forever)
 	b.Base, b.Scratch = "", t.TempDir()
 	pilot := w.start(b) // before there is any hub
 
@@ -124,7 +124,7 @@ func TestPublish(t *testing.T) {
 func TestAbolish(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	base := filepath.Join(t.TempDir(), scratch.BaseName(os.Getuid()))
+	base := filepath.Join(t.TempDir(), disk.BaseName(os.Getuid()))
 	shared, other := filepath.Join(base, sessiondir.Name(session)), t.TempDir()
 	for _, dir := range []string{base, shared} {
 		if err := os.Mkdir(dir, 0o700); err != nil {

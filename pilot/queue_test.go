@@ -19,16 +19,16 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/testbed/load"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/bootrecord"
+	"github.com/zorilla-grid/zorilla/pilot/boot"
 	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
 	"github.com/zorilla-grid/zorilla/pilot/executor"
-	"github.com/zorilla-grid/zorilla/pilot/job"
-	"github.com/zorilla-grid/zorilla/pilot/scratch"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // queued is the boot record of a pilot that a scheduler starts on a host of
 // which nobody knows anything, with the directory that it will find.
-func (w *world) queued() (b bootrecord.Record, place string) {
+func (w *world) queued() (b boot.Record, place string) {
 	w.t.Helper()
 	b = w.boot(wire.RolePilot)
 	place = w.t.TempDir()
@@ -45,7 +45,7 @@ type submission struct {
 
 // carry puts this program and a boot record into a directory, as a job's script
 // unpacks them.
-func (w *world) carry(b bootrecord.Record, env ...string) *submission {
+func (w *world) carry(b boot.Record, env ...string) *submission {
 	w.t.Helper()
 	dir := filepath.Join(w.t.TempDir(), "job")
 	if err := os.Mkdir(dir, 0o700); err != nil {
@@ -145,7 +145,7 @@ func TestCarried(t *testing.T) {
 	if e := wait(w, func(core.JobEnded) bool { return true }); e.Outcome != job.OK {
 		t.Errorf("the job ended with %+v", e)
 	}
-	if got := w.read("worker-0/stdout"); strings.Contains(got, "GAT_") || !strings.HasPrefix(got, filepath.Join(place, scratch.BaseName(os.Getuid()))+"/") {
+	if got := w.read("worker-0/stdout"); strings.Contains(got, "GAT_") || !strings.HasPrefix(got, filepath.Join(place, disk.BaseName(os.Getuid()))+"/") {
 		t.Errorf("the worker ran in %q, want a directory in %s and nothing of what its pilot was told", got, place)
 	}
 	if said := p.end(patience); p.err != nil {
@@ -231,7 +231,7 @@ func TestShared(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	b, place := w.queued()
-	b.Keep, b.Slots, b.Idle = true, 1, bootrecord.Duration(core.Forever)
+	b.Keep, b.Slots, b.Idle = true, 1, boot.Duration(core.Forever)
 	b.Token, b.Secret = w.token(wire.RolePilot, 2)
 	data, err := b.Encode()
 	if err != nil {
@@ -275,7 +275,7 @@ func TestTimeLeft(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	b, place := w.queued()
-	b.Walltime = bootrecord.Duration(time.Hour)
+	b.Walltime = boot.Duration(time.Hour)
 	p := w.run(w.carry(b, "GAT_JOB=1", "GAT_LEFT=20"))
 	began := time.Now()
 	w.submit(1, `trap '' TERM; while :; do sleep 1; done`)
@@ -394,7 +394,7 @@ func TestOwnDevices(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	b, _ := w.queued()
-	b.Slots, b.Idle = 4, bootrecord.Duration(core.Forever)
+	b.Slots, b.Idle = 4, boot.Duration(core.Forever)
 	w.run(w.carry(b, "GAT_JOB=1", "GAT_GPUS=GPU-a,GPU-b,GPU-c,GPU-d", "HIP_VISIBLE_DEVICES=0"))
 	// The second attempts of both wait for each other: they run at the same time.
 	met := t.TempDir()

@@ -12,7 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
-	"github.com/zorilla-grid/zorilla/pilot/bootrecord"
+	"github.com/zorilla-grid/zorilla/pilot/boot"
 )
 
 // Times of a report.
@@ -26,7 +26,7 @@ const (
 // a job of a queueing system prints, and the scheduler reports its end only minutes later.
 // So a node that offers no slots joins the session and leaves it again with the reason. It
 // makes no file and starts no process.
-func reportDenial(ctx context.Context, boot *bootrecord.Record, given allocation, host string, reason error) error {
+func reportDenial(ctx context.Context, boot *boot.Record, given allocation, host string, reason error) error {
 	if len(boot.Hubs) == 0 && boot.HubsFile == "" {
 		return errors.New("no hub to tell")
 	}

@@ -23,10 +23,10 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
-	"github.com/zorilla-grid/zorilla/pilot/bootrecord"
+	"github.com/zorilla-grid/zorilla/pilot/boot"
 	"github.com/zorilla-grid/zorilla/pilot/core"
-	"github.com/zorilla-grid/zorilla/pilot/job"
-	"github.com/zorilla-grid/zorilla/pilot/sessiondir"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
+	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/spool"
 )
@@ -43,11 +43,11 @@ type world struct {
 	signer    *ca.Signer
 	ep        *transport.Endpoint
 	agent     *agent.Agent
-	socket    string                   // that the primary listens on
-	base      string                   // of the agents
-	policy    string                   // file that they obey; empty means the host's
-	env       []string                 // of agents that obey a policy, beside ours
-	brief     func(*bootrecord.Record) // what hubs are told beside the usual; may be nil
+	socket    string             // that the primary listens on
+	base      string             // of the agents
+	policy    string             // file that they obey; empty means the host's
+	env       []string           // of agents that obey a policy, beside ours
+	brief     func(*boot.Record) // what hubs are told beside the usual; may be nil
 	out       *os.Root
 	events    chan core.Event
 	hangUp    func() // ends the primary without a word
@@ -232,10 +232,10 @@ func (w *world) token(role wire.Role, joins int) (name, secret string) {
 }
 
 // boot makes the boot record of an agent with a token of its own.
-func (w *world) boot(role wire.Role) bootrecord.Record {
+func (w *world) boot(role wire.Role) boot.Record {
 	w.t.Helper()
-	b := bootrecord.Record{Session: session, Site: "site", Role: role.String(), Pin: w.authority.Pin().String(),
-		Base: w.base, Name: "there", Lease: bootrecord.Duration(patience)}
+	b := boot.Record{Session: session, Site: "site", Role: role.String(), Pin: w.authority.Pin().String(),
+		Base: w.base, Name: "there", Lease: boot.Duration(patience)}
 	b.Token, b.Secret = w.token(role, 1)
 	if role == wire.RolePilot {
 		b.Hubs, b.Slots = []string{"unix:" + w.socket}, 2
@@ -252,7 +252,7 @@ type pilotProcess struct {
 	stderr bytes.Buffer
 }
 
-func (w *world) start(b bootrecord.Record) *pilotProcess {
+func (w *world) start(b boot.Record) *pilotProcess {
 	w.t.Helper()
 	data, err := b.Encode()
 	if err != nil {
@@ -339,7 +339,7 @@ func TestExitStatus(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	b := w.boot(wire.RolePilot)
-	b.Idle = bootrecord.Duration(core.Forever)
+	b.Idle = boot.Duration(core.Forever)
 	p := w.start(b)
 	for script, want := range map[string]int{"exit 3": 3, "kill -TERM $$": 128 + 15, "exec /no/such/program": 127} {
 		w.submit(1, script)
@@ -366,7 +366,7 @@ func TestKill(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	b := w.boot(wire.RolePilot)
-	b.Idle = bootrecord.Duration(core.Forever)
+	b.Idle = boot.Duration(core.Forever)
 	p := w.start(b)
 	for _, script := range []string{"echo ready; exec sleep 1000", "trap '' TERM; echo ready; while :; do sleep 1; done"} {
 		id := w.submit(1, script)
@@ -403,7 +403,7 @@ func TestLauncherGone(t *testing.T) {
 	p.end(20 * time.Second)
 	w.empty()
 
-	b.Lease = bootrecord.Duration(time.Hour)
+	b.Lease = boot.Duration(time.Hour)
 	said := w.start(b).end(20 * time.Second) // its socket refuses
 	if !strings.Contains(said, "the launcher is gone") {
 		t.Errorf("a pilot that was never admitted said %q", said)
@@ -449,7 +449,7 @@ func TestWalltime(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	b := w.boot(wire.RolePilot)
-	b.Walltime = bootrecord.Duration(16 * time.Second)
+	b.Walltime = boot.Duration(16 * time.Second)
 	began := time.Now()
 	p := w.start(b)
 	w.submit(1, `trap '' TERM; while :; do sleep 1; done`)
@@ -460,7 +460,7 @@ func TestWalltime(t *testing.T) {
 	}
 
 	b = w.boot(wire.RolePilot)
-	b.Hubs, b.Walltime = []string{"unix:" + filepath.Join(t.TempDir(), "nobody")}, bootrecord.Duration(time.Second)
+	b.Hubs, b.Walltime = []string{"unix:" + filepath.Join(t.TempDir(), "nobody")}, boot.Duration(time.Second)
 	if said := w.start(b).end(20 * time.Second); !strings.Contains(said, "the wall time ended") {
 		t.Errorf("a pilot whose wall time ended before it joined said %q", said)
 	}
@@ -472,11 +472,11 @@ func TestLease(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	b := w.boot(wire.RolePilot)
-	b.Lease = bootrecord.Duration(time.Second)
+	b.Lease = boot.Duration(time.Second)
 	b.Hubs, b.Socket = nil, "p.sock"
 	called := w.start(b)
 	b = w.boot(wire.RolePilot)
-	b.Lease = bootrecord.Duration(time.Second)
+	b.Lease = boot.Duration(time.Second)
 	b.Hubs = []string{"tcp:127.0.0.1:1"}
 	calling := w.start(b)
 	for p, want := range map[*pilotProcess]string{called: "no launcher came", calling: "connection refused"} {

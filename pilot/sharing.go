@@ -5,29 +5,29 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/bootrecord"
-	"github.com/zorilla-grid/zorilla/pilot/clock"
+	"github.com/zorilla-grid/zorilla/pilot/boot"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/executor"
-	"github.com/zorilla-grid/zorilla/pilot/others"
+	"github.com/zorilla-grid/zorilla/pilot/host/clock"
+	"github.com/zorilla-grid/zorilla/pilot/host/load"
 )
 
 // A sharing pilot is on a host that others use too, and takes what they leave. Its workers
 // finish when others come; new ones wait.
 type sharing struct {
-	first others.Sample
-	meter others.Meter
+	first load.Sample
+	meter load.Meter
 	cores int // of the host
 	offer wire.Offer
 }
 
 // startSharing begins to watch others, where the boot record wants it and the host tells. A
 // scheduler that started the pilot has seen to it that its cores are nobody else's.
-func startSharing(boot *bootrecord.Record, given allocation) *sharing {
+func startSharing(boot *boot.Record, given allocation) *sharing {
 	if boot.Role != wire.RolePilot.String() || !boot.Free || given.inJob() {
 		return nil
 	}
-	if s, ok := others.Look(); ok {
+	if s, ok := load.Look(); ok {
 		return &sharing{first: s}
 	}
 	return nil
@@ -46,13 +46,13 @@ func (r *daemon) share(cfg *core.Config, cores int, free int64) {
 		pause(r.ctx, wait)
 	}
 	s.cores, s.offer = cores, cfg.Offer
-	if now, ok := others.Look(); ok {
-		cfg.Offer.Busy = s.slots(s.meter.Start(s.first, now, others.Load()))
+	if now, ok := load.Look(); ok {
+		cfg.Offer.Busy = s.slots(s.meter.Start(s.first, now, load.Load()))
 	}
 	if free > 0 && r.boot.Memory == 0 {
 		cfg.Offer.Memory = min(cfg.Offer.Memory, free)
 	}
-	r.gpusInUse = others.GPUs(r.ctx, r.gpus)
+	r.gpusInUse = load.GPUs(r.ctx, r.gpus)
 	cfg.GPUsInUse = count(r.gpusInUse)
 }
 
@@ -74,13 +74,13 @@ func count(set []bool) (n int) {
 // staySharing gives cores and GPUs to others that come, and takes those that are free again,
 // until ctx ends.
 func (r *daemon) staySharing(ctx context.Context, x *executor.Executor) {
-	for r.sharing != nil && pause(ctx, others.Every) {
-		sample, ok := others.Look()
+	for r.sharing != nil && pause(ctx, load.Every) {
+		sample, ok := load.Look()
 		if !ok {
 			continue
 		}
 		slots := r.sharing.slots(r.sharing.meter.Add(sample))
-		gpus := others.GPUs(ctx, r.gpus)
+		gpus := load.GPUs(ctx, r.gpus)
 		inUse := x.ShareGPUs(gpus)
 		r.agent.Do(func(now time.Duration, n *core.Node) { n.Occupy(now, int(slots), inUse) })
 	}

@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
 	"github.com/zorilla-grid/zorilla/pilot/executor"
-	"github.com/zorilla-grid/zorilla/pilot/job"
 )
 
 // Temporary files of workers lie where they are removed, also those of a worker that is

@@ -20,11 +20,10 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
-	"github.com/zorilla-grid/zorilla/overlay/transport/hostnet"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/core"
-	"github.com/zorilla-grid/zorilla/pilot/job"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/spool"
 )
@@ -79,7 +78,7 @@ func (w *wide) member(s *site, h *testbed.Host) *world {
 	})
 	log := slog.New(slog.NewTextHandler(said, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	m.agent = agent.New(m, log)
-	network := onHost{h, hostnet.NewHostNetwork()}
+	network := onHost{h, transport.NewHostNetwork()}
 	cfg := transport.Config{Identity: identity, Handlers: m.agent.Handlers(), Network: network, Logger: log}
 	cfg.Handlers[wire.StreamOutput] = m.output
 	if m.ep, err = transport.New(cfg); err != nil {

@@ -20,14 +20,14 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
-	"github.com/zorilla-grid/zorilla/launcher/bundle"
+	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/bootrecord"
+	"github.com/zorilla-grid/zorilla/pilot/boot"
 	"github.com/zorilla-grid/zorilla/pilot/core"
-	"github.com/zorilla-grid/zorilla/pilot/scratch"
-	"github.com/zorilla-grid/zorilla/pilot/sessiondir"
+	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // wide is a world on a WAN: its hubs and pilots are the real program on the
@@ -49,8 +49,8 @@ const hostUser, hostUID = "alice", 20001
 func newWide(t *testing.T, log *slog.Logger, places ...testbed.Place) *wide {
 	t.Helper()
 	net := testbed.WideArea(t, places...) // first of all: it may skip the test
-	w := &wide{world: newLoggedWorld(t, log), net: net, base: filepath.Join("/tmp", scratch.BaseName(hostUID))}
-	pilots := bundle.New(bundle.Options{})
+	w := &wide{world: newLoggedWorld(t, log), net: net, base: filepath.Join("/tmp", disk.BaseName(hostUID))}
+	pilots := binary.New(binary.Options{})
 	defer pilots.Close()
 	binary, err := pilots.Find(t.Context(), "linux/"+runtime.GOARCH)
 	if err != nil {
@@ -160,13 +160,13 @@ func secret() []byte {
 	return b
 }
 
-func (w *wide) bootOn(h *testbed.Host, site string, role wire.Role, token string, secret []byte) bootrecord.Record {
-	return bootrecord.Record{Session: session, Site: site, Role: role.String(), Pin: w.authority.Pin().String(), Token: token,
-		Secret: hex.EncodeToString(secret), Base: w.base, Name: h.Name, Lease: bootrecord.Duration(time.Minute), Idle: bootrecord.Duration(core.Forever), Verbose: true}
+func (w *wide) bootOn(h *testbed.Host, site string, role wire.Role, token string, secret []byte) boot.Record {
+	return boot.Record{Session: session, Site: site, Role: role.String(), Pin: w.authority.Pin().String(), Token: token,
+		Secret: hex.EncodeToString(secret), Base: w.base, Name: h.Name, Lease: boot.Duration(time.Minute), Idle: boot.Duration(core.Forever), Verbose: true}
 }
 
 // startOn starts an agent on a host.
-func (w *wide) startOn(h *testbed.Host, b bootrecord.Record) (*pilotProcess, error) {
+func (w *wide) startOn(h *testbed.Host, b boot.Record) (*pilotProcess, error) {
 	data, err := b.Encode()
 	if err != nil {
 		return nil, err

@@ -9,7 +9,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/hostile"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/bootrecord"
+	"github.com/zorilla-grid/zorilla/pilot/boot"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
@@ -29,7 +29,7 @@ func TestWrongKinds(t *testing.T) {
 		t.Errorf("the hub serves only the streams %v", served)
 	}
 	b := w.boot(wire.RolePilot)
-	b.Idle = bootrecord.Duration(core.Forever)
+	b.Idle = boot.Duration(core.Forever)
 	p := w.start(b)
 	pilot := wait(w, func(e core.PeerUp) bool { return e.Peer.Role == wire.RolePilot }).Peer.ID
 	if served := hostile.Requests(t, w.ep, pilot, nil); !slices.Contains(served, wire.StreamAccess) {

@@ -13,7 +13,6 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/staging/digests"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -58,7 +57,7 @@ type BuildOptions struct {
 	Instead map[string]string
 	// Digests remembers files for later builds, which do not read them while they are unchanged; nil:
 	// nothing does. It serves this one build. What Keep copies is read all the same.
-	Digests *digests.DigestCache
+	Digests *DigestCache
 }
 
 // Built is what [Build] made.
@@ -134,7 +133,7 @@ func Build(ctx context.Context, inputs []Input, o BuildOptions) (*Built, error) 
 	m.set.keep = o.Keep
 	m.failed, m.local, m.groups = b.failed, b.local, o.Group
 	if m.set.digests = o.Digests; o.Digests != nil {
-		m.known = func(input uint32) *digests.DigestList { return o.Digests.Of(b.inputs[input].src) }
+		m.known = func(input uint32) *DigestList { return o.Digests.Of(b.inputs[input].src) }
 	}
 	var inodes inodeNumbers
 	add := func(e entry) error {
@@ -308,7 +307,7 @@ func (b *builder) entries(n int) iter.Seq2[*given, error] {
 }
 
 func regular(at string, fi fs.FileInfo, input uint32) *given {
-	g := &given{entry: entry{file: wire.File{Path: at, Mode: uint32(fi.Mode().Perm()), Size: fi.Size()}, mtime: nanos(fi.ModTime()), input: input, stamp: digests.StampOf(fi)}, info: fi}
+	g := &given{entry: entry{file: wire.File{Path: at, Mode: uint32(fi.Mode().Perm()), Size: fi.Size()}, mtime: nanos(fi.ModTime()), input: input, stamp: StampOf(fi)}, info: fi}
 	if _, names := disk.HardLinks(fi); names > 1 {
 		g.linked = fi
 	}

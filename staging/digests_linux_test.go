@@ -9,7 +9,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/zorilla-grid/zorilla/staging"
-	"github.com/zorilla-grid/zorilla/staging/digests"
 )
 
 func TestUnchangedFilesAreNotRead(t *testing.T) {
@@ -26,7 +25,7 @@ func TestUnchangedFilesAreNotRead(t *testing.T) {
 		defer unix.Close(events)
 		_, err = unix.InotifyAddWatch(events, file, unix.IN_OPEN)
 		must(t, err)
-		set, err := staging.Build(t.Context(), []staging.Input{{Src: dir}}, staging.BuildOptions{Digests: digests.OpenDigestCache(lists, now)})
+		set, err := staging.Build(t.Context(), []staging.Input{{Src: dir}}, staging.BuildOptions{Digests: staging.OpenDigestCache(lists, now)})
 		must(t, err)
 		n, _ := unix.Read(events, make([]byte, 4096))
 		if right := set.Name() == build(t, staging.Input{Src: dir}).Name(); n > 0 != wantRead || !right {

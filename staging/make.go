@@ -10,7 +10,6 @@ import (
 	"slices"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/staging/digests"
 )
 
 // How the entries of a set are shared out among manifests. A manifest ends when
@@ -31,8 +30,8 @@ type entry struct {
 	kept  []int64 // beside file.Chunks: where each is kept, or -1; nil: nowhere
 	grows bool    // somebody writes it all the time: what is read of it counts
 	err   error
-	stamp digests.Stamp
-	known *digests.DigestList // that is to remember its chunks; nil: none
+	stamp Stamp
+	known *DigestList // that is to remember its chunks; nil: none
 
 	linked fs.FileInfo // set for an input that has several names
 }
@@ -50,7 +49,7 @@ type maker struct {
 	// again, or else to take it as it now is; an error ends all. Without a path it
 	// is left out.
 	failed func(e *entry, tries int) (again bool, err error)
-	known  func(input uint32) *digests.DigestList // nil: all files are read
+	known  func(input uint32) *DigestList         // nil: all files are read
 	local  func(input uint32, path string) string // where a file is; nil: only the origin may open it
 	groups bool                                   // small files may share chunks
 	hashed bool                                   // the entries come with their chunks

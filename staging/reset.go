@@ -12,7 +12,6 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/scratch"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -151,7 +150,7 @@ func (r *reset) visit(f *found) error {
 	}
 	isMount := f.info.IsDir() && disk.DeviceOf(f.info) != r.device
 	if isMount || len(r.globs) == 0 && !wanted {
-		if err := scratch.Remove(r.path(f.path)); err != nil {
+		if err := disk.Remove(r.path(f.path)); err != nil {
 			return err
 		}
 		return fs.SkipDir
@@ -229,7 +228,7 @@ func (r *reset) target(name string) string {
 func (r *reset) removeAll() error {
 	slices.SortFunc(r.remove, func(a, b string) int { return strings.Compare(b, a) })
 	for _, name := range r.remove {
-		if err := scratch.Remove(r.path(name)); err != nil {
+		if err := disk.Remove(r.path(name)); err != nil {
 			return err
 		}
 	}

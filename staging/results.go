@@ -11,7 +11,6 @@ import (
 	"syscall"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/scratch"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -247,7 +246,7 @@ func removeIn(dir *os.Root, name string) error {
 		return err
 	}
 	defer d.Close()
-	return scratch.RemoveIn(d, name)
+	return disk.RemoveIn(d, name)
 }
 
 func workerName(rank uint32) string { return "worker-" + strconv.FormatUint(uint64(rank), 10) }

@@ -18,7 +18,6 @@ import (
 	"github.com/zeebo/blake3"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/staging/digests"
 )
 
 // Set is a file set and the files behind it. It holds no file content but what
@@ -31,11 +30,11 @@ type Set struct {
 	from    origin
 	lists   lists // the manifests and times that it serves
 	leaves  []setLeaf
-	chunks  []chunkRef           // sorted by key
-	keep    *Keep                // copies of the files; nil: there are none
-	hashed  int64                // what is in keep before this offset was hashed as it was copied
-	digests *digests.DigestCache // that its chunks may be from
-	served  atomic.Int64         // when a file was read last, in nanoseconds since 1970
+	chunks  []chunkRef   // sorted by key
+	keep    *Keep        // copies of the files; nil: there are none
+	hashed  int64        // what is in keep before this offset was hashed as it was copied
+	digests *DigestCache // that its chunks may be from
+	served  atomic.Int64 // when a file was read last, in nanoseconds since 1970
 
 	mu     sync.Mutex
 	recent []recentLeaf // the newest last

@@ -17,7 +17,7 @@ jobs:
       - uses: actions/setup-go@v5
         with: {go-version: "1.26.x"}
       - run: go test ./...
-      - run: go run ./launcher/bundle/release --out "$RUNNER_TEMP/dist"
+      - run: go run ./cmd/zorilla-release --out "$RUNNER_TEMP/dist"
       - run: gh release create "$GITHUB_REF_NAME" --verify-tag --generate-notes "$RUNNER_TEMP"/dist/*
         env: {GH_TOKEN: "${{ github.token }}"}
       - uses: actions/upload-artifact@v4

@@ -9,15 +9,15 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/backends/batch"
+	"github.com/zorilla-grid/zorilla/backends/batch/pbs"
+	"github.com/zorilla-grid/zorilla/backends/batch/prun"
+	"github.com/zorilla-grid/zorilla/backends/batch/sge"
+	"github.com/zorilla-grid/zorilla/backends/batch/slurm"
 	"github.com/zorilla-grid/zorilla/backends/ec2"
 	"github.com/zorilla-grid/zorilla/backends/gram"
 	"github.com/zorilla-grid/zorilla/backends/local"
 	"github.com/zorilla-grid/zorilla/backends/openssh"
-	"github.com/zorilla-grid/zorilla/backends/pbs"
-	"github.com/zorilla-grid/zorilla/backends/program"
-	"github.com/zorilla-grid/zorilla/backends/prun"
-	"github.com/zorilla-grid/zorilla/backends/sge"
-	"github.com/zorilla-grid/zorilla/backends/slurm"
+	"github.com/zorilla-grid/zorilla/backends/plugin"
 	"github.com/zorilla-grid/zorilla/backends/ssh"
 	"github.com/zorilla-grid/zorilla/backends/ssh/sshconfig"
 	"github.com/zorilla-grid/zorilla/gat"
@@ -53,7 +53,7 @@ func Program(registry []gat.Backend, scheme string) (gat.Backend, bool) {
 	if !queue {
 		name = scheme
 	}
-	own, ok := program.Find(name)
+	own, ok := plugin.Find(name)
 	if !ok || !queue {
 		return own, ok
 	}

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/batch/batchtest"
+	"github.com/zorilla-grid/zorilla/backends/batch/slurm"
 	"github.com/zorilla-grid/zorilla/backends/local"
-	"github.com/zorilla-grid/zorilla/backends/slurm"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/gattest"
 )

@@ -12,11 +12,11 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/batch"
 	"github.com/zorilla-grid/zorilla/backends/batch/batchtest"
+	"github.com/zorilla-grid/zorilla/backends/batch/pbs"
+	"github.com/zorilla-grid/zorilla/backends/batch/prun"
+	"github.com/zorilla-grid/zorilla/backends/batch/sge"
+	"github.com/zorilla-grid/zorilla/backends/batch/slurm"
 	"github.com/zorilla-grid/zorilla/backends/local"
-	"github.com/zorilla-grid/zorilla/backends/pbs"
-	"github.com/zorilla-grid/zorilla/backends/prun"
-	"github.com/zorilla-grid/zorilla/backends/sge"
-	"github.com/zorilla-grid/zorilla/backends/slurm"
 	"github.com/zorilla-grid/zorilla/gat"
 )
 

@@ -19,7 +19,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/backends/program"
+	"github.com/zorilla-grid/zorilla/backends/plugin"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
@@ -45,7 +45,7 @@ func (Backend) Check(u *url.URL) error {
 }
 
 // Installed reports whether the program is at hand.
-func (b Backend) Installed() bool { return b.Path != "" || program.Locate(scheme) != "" }
+func (b Backend) Installed() bool { return b.Path != "" || plugin.Locate(scheme) != "" }
 
 // At returns the backend for a program that the caller has built.
 func (Backend) At(path string) gat.Backend { return Backend{Path: path} }
@@ -53,11 +53,11 @@ func (Backend) At(path string) gat.Backend { return Backend{Path: path} }
 // Open starts the program, which looks for the user's credentials.
 func (b Backend) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 	if b.Path == "" {
-		if b.Path = program.Locate(scheme); b.Path == "" {
-			return nil, fmt.Errorf("%s%s is neither on PATH nor beside this program", program.Prefix, scheme)
+		if b.Path = plugin.Locate(scheme); b.Path == "" {
+			return nil, fmt.Errorf("%s%s is neither on PATH nor beside this program", plugin.Prefix, scheme)
 		}
 	}
-	return program.Backend{Scheme: scheme, Path: b.Path}.Open(ctx, t)
+	return plugin.Backend{Scheme: scheme, Path: b.Path}.Open(ctx, t)
 }
 
 // Address is what a URL says.

@@ -8,7 +8,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/backends/testbed/gatekeeper"
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/launcher/start"
+	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 )
 
 // BenchmarkGRAMSubmit compares submissions to Slurm with those of globusrun, and times 40 at once.
@@ -29,7 +29,7 @@ func BenchmarkGRAMSubmit(b *testing.B) {
 	globus("rm", "/etc/grid-security/hostcert.pem", "/etc/grid-security/hostkey.pem") // root would use these
 	connections := s.countConnections()
 	l := s.open()
-	spec := gat.JobSpec{Argv: []string{"/bin/true"}, Files: []gat.JobFile{start.Program{}.File()}, Resources: gat.Resources{Queue: "down"}}
+	spec := gat.JobSpec{Argv: []string{"/bin/true"}, Files: []gat.JobFile{host.Program{}.File()}, Resources: gat.Resources{Queue: "down"}}
 	s.submit(l, spec) // starts the job manager
 	timed := func(f func()) float64 {
 		began := time.Now()

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/batch"
-	"github.com/zorilla-grid/zorilla/backends/sge"
-	"github.com/zorilla-grid/zorilla/backends/slurm"
+	"github.com/zorilla-grid/zorilla/backends/batch/sge"
+	"github.com/zorilla-grid/zorilla/backends/batch/slurm"
 	"github.com/zorilla-grid/zorilla/gat"
 )
 

@@ -20,7 +20,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/ec2"
 	"github.com/zorilla-grid/zorilla/backends/ec2/sdk"
-	"github.com/zorilla-grid/zorilla/backends/program"
+	"github.com/zorilla-grid/zorilla/backends/plugin"
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 )
 
@@ -39,7 +39,7 @@ func run(ctx context.Context, args []string) error {
 		return errors.New("zorilla starts this program; by hand there is only: prices REGION [REGION ...]")
 	}
 	signal.Ignore(os.Interrupt, syscall.SIGHUP) // the clean-up after Ctrl-C needs it
-	return program.ServeCloud(ctx, os.Stdin, os.Stdout, func(ctx context.Context, u *url.URL) (iaas.Cloud, error) {
+	return plugin.ServeCloud(ctx, os.Stdin, os.Stdout, func(ctx context.Context, u *url.URL) (iaas.Cloud, error) {
 		c, err := sdk.Open(ctx, u)
 		if err != nil {
 			return nil, err

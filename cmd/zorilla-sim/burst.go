@@ -9,7 +9,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/zorilla-grid/zorilla/launcher/burst/burstsim"
+	"github.com/zorilla-grid/zorilla/launcher/provision/budget/budgetsim"
 )
 
 // burstCommand runs bursts to the cloud under faults.
@@ -52,7 +52,7 @@ func runBurst(c *cli.Context, stdout io.Writer) (err error) {
 	}
 	for i := range t.Runs {
 		seed := c.Uint64("seed") + i
-		r := burstsim.Run(seed, burstsim.Options{})
+		r := budgetsim.Run(seed, budgetsim.Options{})
 		count(&t.Done, r.Done)
 		count(&t.OverCap, r.OverCap)
 		count(&t.Understated, r.Understated)

@@ -9,7 +9,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/zorilla-grid/zorilla/overlay/vivaldi/trial"
+	"github.com/zorilla-grid/zorilla/overlay/sim/vivaldisim"
 )
 
 func coordinatesCommand(stdout io.Writer) *cli.Command {
@@ -44,7 +44,7 @@ func coordinates(c *cli.Context, stdout io.Writer) error {
 	if err != nil {
 		return err
 	}
-	t := trial.New(m, trial.Options{Seed: c.Uint64("seed"), AskerOnly: c.Bool("asker-only")})
+	t := vivaldisim.New(m, vivaldisim.Options{Seed: c.Uint64("seed"), AskerOnly: c.Bool("asker-only")})
 	for round := 1; round <= rounds; round++ {
 		t.Round()
 		if round != 30 && round != 100 && round != rounds {
@@ -64,7 +64,7 @@ func coordinates(c *cli.Context, stdout io.Writer) error {
 	return nil
 }
 
-func matrix(c *cli.Context) (trial.Matrix, error) {
+func matrix(c *cli.Context) (vivaldisim.Matrix, error) {
 	unit := time.Millisecond
 	switch c.String("unit") {
 	case "ms":
@@ -75,17 +75,17 @@ func matrix(c *cli.Context) (trial.Matrix, error) {
 	}
 	if c.String("rtt") == "" {
 		n := c.Int("nodes")
-		if n < 2 || n > trial.MaxNodes {
-			return nil, fmt.Errorf("%d nodes: want 2 to %d", n, trial.MaxNodes)
+		if n < 2 || n > vivaldisim.MaxNodes {
+			return nil, fmt.Errorf("%d nodes: want 2 to %d", n, vivaldisim.MaxNodes)
 		}
-		return trial.Synthetic(n, c.Uint64("seed")), nil
+		return vivaldisim.Synthetic(n, c.Uint64("seed")), nil
 	}
 	f, err := os.Open(c.String("rtt"))
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close()
-	m, err := trial.Read(f, unit)
+	m, err := vivaldisim.Read(f, unit)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", c.String("rtt"), err)
 	}

@@ -13,7 +13,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/zorilla-grid/zorilla/overlay/vivaldi/trial"
+	"github.com/zorilla-grid/zorilla/overlay/sim/vivaldisim"
 	"github.com/zorilla-grid/zorilla/pilot/sim"
 )
 
@@ -134,7 +134,7 @@ func realMatrix(c *cli.Context) ([][]time.Duration, error) {
 		return nil, err
 	}
 	defer f.Close()
-	m, err := trial.Read(f, unit)
+	m, err := vivaldisim.Read(f, unit)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", c.String("rtt"), err)
 	}

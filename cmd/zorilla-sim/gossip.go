@@ -7,7 +7,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/zorilla-grid/zorilla/overlay/gossip/gossipsim"
+	"github.com/zorilla-grid/zorilla/overlay/sim/gossipsim"
 )
 
 // gossipCommand simulates peer sampling alone.

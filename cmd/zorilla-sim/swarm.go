@@ -8,8 +8,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/zorilla-grid/zorilla/launcher/words"
-	"github.com/zorilla-grid/zorilla/pilot/sim/swarmsim"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/staging/swarm/swarmsim"
 )
 
 // swarmCommand brings one file to many nodes.
@@ -38,7 +38,7 @@ func runSwarm(c *cli.Context, stdout io.Writer) error {
 	if c.Args().Present() {
 		return fmt.Errorf("swarm takes no argument, not %q", c.Args().First())
 	}
-	size, err := words.ParseSize(c.String("size"))
+	size, err := format.ParseSize(c.String("size"))
 	if err != nil {
 		return fmt.Errorf("--size: %w", err)
 	}

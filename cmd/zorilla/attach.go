@@ -11,8 +11,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
-	"github.com/zorilla-grid/zorilla/launcher/resume"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
 func attachCommand(stdout, stderr *os.File) *cli.Command {
@@ -58,20 +57,20 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 		return err
 	}
 	info, err := chosenRun(c, state, anyRun)
-	if err == nil && !c.Args().Present() && !info.Running && !resume.Resumable(info) {
-		if of, err := state.Run(info.Session); err == nil && resume.Resumable(of) { // the newest has ended before its session was killed
+	if err == nil && !c.Args().Present() && !info.Running && !record.Resumable(info) {
+		if of, err := state.Run(info.Session); err == nil && record.Resumable(of) { // the newest has ended before its session was killed
 			info = of
 		}
 	}
 	if err != nil {
 		return err
 	}
-	if sweeps := resume.WaitingSites(info); info.Name != "" && len(sweeps) > 0 { // a session that was killed
+	if sweeps := record.WaitingSites(info); info.Name != "" && len(sweeps) > 0 { // a session that was killed
 		if info, err = state.Run(sweeps[0]); err != nil {
 			return err
 		}
 	}
-	taken := resume.Resumable(info)
+	taken := record.Resumable(info)
 	if taken {
 		if err := takeOverInTurn(c, state, info, stdout, stderr); !errors.Is(err, errTaken) {
 			return err
@@ -87,13 +86,13 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 	defer stop()
 	st, err := control.Status(ctx)
 	// A launcher that has just taken the run over may not answer yet.
-	for end := time.Now().Add(launcherStart); errors.Is(err, runs.ErrNotRunning) && (info.Running || taken && !info.Ended) && !info.Elsewhere() && time.Now().Before(end); {
+	for end := time.Now().Add(launcherStart); errors.Is(err, record.ErrNotRunning) && (info.Running || taken && !info.Ended) && !info.Elsewhere() && time.Now().Before(end); {
 		time.Sleep(50 * time.Millisecond)
 		if info, err = state.Run(info.Begun.Run); err == nil {
 			st, err = control.Status(ctx)
 		}
 	}
-	if errors.Is(err, runs.ErrNotRunning) {
+	if errors.Is(err, record.ErrNotRunning) {
 		return tellEnded(stderr, info, true)
 	}
 	if err != nil {
@@ -126,9 +125,9 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 			screen.Say("the run goes on; \"zorilla attach %s\" tries again", info.Begun.Run)
 		}
 	}()
-	var end *runs.RunEnded
-	err = control.Events(ctx, true, func(e runs.Event) {
-		if d, ok := e.Data.(runs.RunEnded); ok {
+	var end *record.RunEnded
+	err = control.Events(ctx, true, func(e record.Event) {
+		if d, ok := e.Data.(record.RunEnded); ok {
 			end = &d
 		}
 		printer.Event(e)
@@ -146,8 +145,8 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 		return statusOf(end.Exit)
 	case interrupted:
 		screen.Say("run %s goes on", info.Begun.Run)
-		return exitStatus(runs.ExitInterrupted)
-	case errors.Is(err, runs.ErrNotRunning):
+		return exitStatus(record.ExitInterrupted)
+	case errors.Is(err, record.ErrNotRunning):
 		// It died, or ended just now.
 		if state, serr := openState(); serr == nil {
 			if now, rerr := state.Run(info.Begun.Run); rerr == nil {

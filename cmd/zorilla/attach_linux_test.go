@@ -17,32 +17,32 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal/terminaltest"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
 // detachedRun is a run that goes on in this process, with a site whose login needs the
 // user. Redial is what attaching does.
-func detachedRun(t *testing.T, redial func(context.Context, runs.AskFunc) error) (stateHome string, run *runs.Dir) {
+func detachedRun(t *testing.T, redial func(context.Context, record.AskFunc) error) (stateHome string, run *record.Dir) {
 	t.Helper()
 	stateHome = t.TempDir()
-	state, err := runs.OpenState(filepath.Join(stateHome, "zorilla"))
+	state, err := record.OpenState(filepath.Join(stateHome, "zorilla"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if run, err = state.Create(runs.Begun{Run: "abcdefgh", Out: t.TempDir()}); err != nil {
+	if run, err = state.Create(record.Begun{Run: "abcdefgh", Out: t.TempDir()}); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { run.Close() })
-	control, err := runs.ServeControl(run, runs.Controls{Cancel: func(bool) {}, Redial: redial})
+	control, err := record.ServeControl(run, record.Controls{Cancel: func(bool) {}, Redial: redial})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { control.Close() })
-	for _, d := range []runs.EventData{
-		runs.RunStarted{App: "app", Workers: 1, Min: 1, Sites: []string{"das"}},
-		runs.SiteChanged{Site: "das", State: "detached", Wanted: 1, Error: `"zorilla attach abcdefgh" brings it back`},
+	for _, d := range []record.EventData{
+		record.RunStarted{App: "app", Workers: 1, Min: 1, Sites: []string{"das"}},
+		record.SiteChanged{Site: "das", State: "detached", Wanted: 1, Error: `"zorilla attach abcdefgh" brings it back`},
 	} {
-		run.Journal.Write(runs.Event{Time: time.Now(), Run: "abcdefgh", Data: d})
+		run.Journal.Write(record.Event{Time: time.Now(), Run: "abcdefgh", Data: d})
 	}
 	return stateHome, run
 }
@@ -61,7 +61,7 @@ func zorilla(stateHome string, args ...string) *exec.Cmd {
 func TestAttachAsks(t *testing.T) {
 	t.Parallel()
 	got := make(chan string, 1)
-	stateHome, run := detachedRun(t, func(ctx context.Context, ask runs.AskFunc) error {
+	stateHome, run := detachedRun(t, func(ctx context.Context, ask record.AskFunc) error {
 		code, err := ask(ctx, "das", "(me@das) Verification code:", true)
 		got <- code
 		return err
@@ -91,7 +91,7 @@ func TestAttachAsks(t *testing.T) {
 		t.Errorf("the launcher got %q", code)
 	}
 	terminaltest.WaitEcho(t, user, true)
-	run.Journal.Write(runs.Event{Time: time.Now(), Run: "abcdefgh", Data: runs.RunEnded{Outcome: runs.OutcomeOK}})
+	run.Journal.Write(record.Event{Time: time.Now(), Run: "abcdefgh", Data: record.RunEnded{Outcome: record.OutcomeOK}})
 	run.Journal.Close()
 	if err := cmd.Wait(); err != nil {
 		t.Errorf("attach: %v\n%s", err, &stderr)
@@ -117,7 +117,7 @@ func TestAttachAsks(t *testing.T) {
 func TestAttachInterrupted(t *testing.T) {
 	t.Parallel()
 	refused := make(chan error, 1)
-	stateHome, _ := detachedRun(t, func(ctx context.Context, ask runs.AskFunc) error {
+	stateHome, _ := detachedRun(t, func(ctx context.Context, ask record.AskFunc) error {
 		_, err := ask(ctx, "das", "(me@das) Verification code:", true)
 		refused <- err
 		return err
@@ -142,7 +142,7 @@ func TestAttachInterrupted(t *testing.T) {
 		t.Error("the launcher got an answer")
 	}
 	err = cmd.Wait()
-	if exit, ok := errors.AsType[*exec.ExitError](err); !ok || exit.ExitCode() != runs.ExitInterrupted || !strings.Contains(stderr.String(), "goes on") {
+	if exit, ok := errors.AsType[*exec.ExitError](err); !ok || exit.ExitCode() != record.ExitInterrupted || !strings.Contains(stderr.String(), "goes on") {
 		t.Errorf("attach: %v, %q; want it interrupted, and the run to go on", err, &stderr)
 	}
 	terminaltest.WaitEcho(t, user, true)
@@ -151,7 +151,7 @@ func TestAttachInterrupted(t *testing.T) {
 // TestAttachNoTerminal: without a terminal the launcher is told so at once.
 func TestAttachNoTerminal(t *testing.T) {
 	t.Parallel()
-	stateHome, run := detachedRun(t, func(ctx context.Context, ask runs.AskFunc) error {
+	stateHome, run := detachedRun(t, func(ctx context.Context, ask record.AskFunc) error {
 		_, err := ask(ctx, "das", "(me@das) Verification code:", true)
 		return err
 	})
@@ -169,7 +169,7 @@ func TestAttachNoTerminal(t *testing.T) {
 	for lines.Scan() {
 		stderr.WriteString(lines.Text() + "\n")
 		if strings.Contains(lines.Text(), "tries again") {
-			run.Journal.Write(runs.Event{Time: time.Now(), Run: "abcdefgh", Data: runs.RunEnded{Outcome: runs.OutcomeOK}})
+			run.Journal.Write(record.Event{Time: time.Now(), Run: "abcdefgh", Data: record.RunEnded{Outcome: record.OutcomeOK}})
 			run.Journal.Close()
 		}
 	}

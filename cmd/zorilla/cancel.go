@@ -9,9 +9,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/zorilla-grid/zorilla/launcher/resume"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
-	"github.com/zorilla-grid/zorilla/launcher/words"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
 func cancelCommand(stderr *os.File) *cli.Command {
@@ -39,7 +38,7 @@ run; 3 when its launcher is dead: "zorilla gc" removes what it left.`,
 			ctx, cancel := context.WithTimeout(c.Context, 10*time.Second)
 			defer cancel()
 			err = control.Cancel(ctx, c.Bool("now"))
-			if errors.Is(err, runs.ErrNotRunning) {
+			if errors.Is(err, record.ErrNotRunning) {
 				return tellEnded(stderr, info, false)
 			}
 			if err == nil {
@@ -52,16 +51,16 @@ run; 3 when its launcher is dead: "zorilla gc" removes what it left.`,
 
 // controlOf returns the one run that the arguments name, and the means to
 // speak to its launcher.
-func controlOf(c *cli.Context) (runs.RunInfo, *runs.Control, error) {
+func controlOf(c *cli.Context) (record.RunInfo, *record.Control, error) {
 	if c.NArg() != 1 {
-		return runs.RunInfo{}, nil, usage(c.Command.HelpName, "want one RUN; zorilla ps lists them")
+		return record.RunInfo{}, nil, usage(c.Command.HelpName, "want one RUN; zorilla ps lists them")
 	}
 	return namedControl(c)
 }
 
 // namedControl is controlOf for a command that has more arguments.
-func namedControl(c *cli.Context) (runs.RunInfo, *runs.Control, error) {
-	var info runs.RunInfo
+func namedControl(c *cli.Context) (record.RunInfo, *record.Control, error) {
+	var info record.RunInfo
 	state, err := openState()
 	if err != nil {
 		return info, nil, err
@@ -75,9 +74,9 @@ func namedControl(c *cli.Context) (runs.RunInfo, *runs.Control, error) {
 
 // tellEnded tells that a run has no launcher any more. It returns the error
 // that the command should end with: the run's own status if own is set.
-func tellEnded(stderr *os.File, info runs.RunInfo, own bool) error {
+func tellEnded(stderr *os.File, info record.RunInfo, own bool) error {
 	name := info.Begun.Run
-	status := runs.ExitSites
+	status := record.ExitSites
 	switch {
 	case info.Ended:
 		fmt.Fprintf(stderr, "zorilla: run %s has ended: %s, exit %d\n", name, info.Status.Outcome, info.Status.Exit)
@@ -91,18 +90,18 @@ func tellEnded(stderr *os.File, info runs.RunInfo, own bool) error {
 	default:
 		fmt.Fprintf(stderr, "zorilla: the launcher of run %s is dead\n", name)
 	}
-	if resume.Resumable(info) {
+	if record.Resumable(info) {
 		for _, text := range sweepsAlone(info) {
 			fmt.Fprintf(stderr, "zorilla: %s\n", text)
 		}
 	} else if n := len(info.Leftovers); n > 0 {
-		fmt.Fprintf(stderr, "zorilla: it may have left %d %s behind; remove with: zorilla gc %s\n", n, words.Plural(n, "thing"), name)
+		fmt.Fprintf(stderr, "zorilla: it may have left %d %s behind; remove with: zorilla gc %s\n", n, format.Plural(n, "thing"), name)
 	}
 	return statusOf(status)
 }
 
 // elsewhere says what is known of a run that another machine has started.
-func elsewhere(r runs.RunInfo) string {
+func elsewhere(r record.RunInfo) string {
 	return fmt.Sprintf("it was started on %s and may go on there, where \"zorilla ps\", cancel and attach reach it; if not, all that it made elsewhere has ended at %s",
 		r.Begun.Machine, r.Until.Local().Format("15:04"))
 }

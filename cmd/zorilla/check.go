@@ -17,12 +17,12 @@ import (
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/help"
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
-	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/check"
-	"github.com/zorilla-grid/zorilla/launcher/plan"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/provision"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
-	"github.com/zorilla-grid/zorilla/launcher/words"
 )
 
 const checkHelp = `It logs in everywhere at once and tells of each site, as soon as it answers: by which URL and key, the
@@ -100,7 +100,7 @@ func checkSites(c *cli.Context, stdout, stderr *os.File) error {
 		return &usageError{err, ""}
 	}
 	if c.Bool("deep") {
-		opts := launcher.Options{Access: o.Access, Pilot: c.String("pilot"), Version: version(),
+		opts := runner.Options{Access: o.Access, Pilot: c.String("pilot"), Version: version(),
 			Command: append([]string{"zorilla"}, os.Args[1:]...)}
 		o.Probe = func(ctx context.Context, site *sites.Site) check.ProbeCheck {
 			return check.ProbeSite(ctx, site, cmp.Or(wait, defaultProbeWait), opts)
@@ -118,7 +118,7 @@ func checkSites(c *cli.Context, stdout, stderr *os.File) error {
 	}
 	checks := check.Sites(ctx, chosen, o)
 	for i, s := range checks {
-		plan.NoteNetwork(chosen[i], s.Network)
+		provision.NoteNetwork(chosen[i], s.Network)
 	}
 	for _, s := range found {
 		printCheck(terminal.PlainFile{File: stdout}, s)
@@ -129,7 +129,7 @@ func checkSites(c *cli.Context, stdout, stderr *os.File) error {
 				fmt.Fprintf(stderr, "zorilla: site %s has not answered\n", s.Name)
 			}
 		}
-		return exitStatus(runs.ExitInterrupted)
+		return exitStatus(record.ExitInterrupted)
 	}
 	if c.Bool("json") {
 		line, err := json.Marshal(struct {
@@ -206,7 +206,7 @@ func printCheck(out io.Writer, s check.SiteCheck) {
 		printQueues(out, s.Queue.Queues)
 	}
 	if n := len(s.Behind); n > 0 {
-		fmt.Fprintf(out, "  %d of %d %s can be used\n", usable(s.Behind), n, words.Plural(n, "host"))
+		fmt.Fprintf(out, "  %d of %d %s can be used\n", usable(s.Behind), n, format.Plural(n, "host"))
 	}
 	for _, text := range s.Notes {
 		say(out, text)
@@ -222,7 +222,7 @@ func printCheck(out io.Writer, s check.SiteCheck) {
 // printProbe writes what a worker saw where it ran.
 func printProbe(out io.Writer, p *check.ProbeCheck) {
 	fmt.Fprintf(out, "  a worker ran on %s after %s: %d %s offered, %d %s to use, %s of scratch in %s, java %s", p.Host, terminal.Seconds(p.Waited),
-		p.Slots, words.Plural(p.Slots, "slot"), p.Cores, words.Plural(p.Cores, "core"), size(p.Free), p.Scratch, javaVersions(p.Java))
+		p.Slots, format.Plural(p.Slots, "slot"), p.Cores, format.Plural(p.Cores, "core"), size(p.Free), p.Scratch, javaVersions(p.Java))
 	if p.Network != "" {
 		fmt.Fprintf(out, ", network %s", p.Network)
 	}
@@ -244,7 +244,7 @@ func printQueues(out io.Writer, queues []check.QueueLimit) {
 			name += " (default)"
 		}
 		if q.Walltime > 0 {
-			limit = words.FormatDuration(time.Duration(q.Walltime * float64(time.Second)))
+			limit = format.FormatDuration(time.Duration(q.Walltime * float64(time.Second)))
 		}
 		if !q.Usable {
 			why = "no"
@@ -275,7 +275,7 @@ func size(n int64) string {
 	if n == 0 {
 		return "-"
 	}
-	return words.FormatSize(n)
+	return format.FormatSize(n)
 }
 
 func loginCell(s check.SiteCheck) string {
@@ -289,7 +289,7 @@ func scratchCell(s check.SiteCheck) string {
 	if s.Scratch == "" {
 		return "-"
 	}
-	text := fmt.Sprintf("%s, %s free", path.Dir(s.Scratch), words.FormatSize(s.Free))
+	text := fmt.Sprintf("%s, %s free", path.Dir(s.Scratch), format.FormatSize(s.Free))
 	if s.Kind != "" {
 		text += ", " + s.Kind
 	}

@@ -17,7 +17,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/gat/gattest"
-	"github.com/zorilla-grid/zorilla/launcher/launchertest"
+	"github.com/zorilla-grid/zorilla/launcher/e2e"
 )
 
 func TestJobScriptsAtSlurm(t *testing.T) {
@@ -31,7 +31,7 @@ func TestJobScriptsAtPBS(t *testing.T) { atCluster(t, testbed.PBS, "pbs") }
 
 // TestJobScriptsWithPrograms brings some 3 GB of packages.
 func TestJobScriptsWithPrograms(t *testing.T) {
-	if !launchertest.Long() {
+	if !e2e.Long() {
 		t.Skip("takes minutes: set ZORILLA_LONG=1")
 	}
 	atCluster(t, testbed.Slurm, "long",
@@ -44,11 +44,11 @@ func TestJobScriptsWithPrograms(t *testing.T) {
 
 // TestNight runs sweeps without their launcher, at the real pace.
 func TestNight(t *testing.T) {
-	if !launchertest.Long() {
+	if !e2e.Long() {
 		t.Skip("takes minutes: set ZORILLA_LONG=1")
 	}
 	env := slices.DeleteFunc(os.Environ(), func(kv string) bool { return !strings.HasPrefix(kv, "PIP_") && !strings.HasPrefix(kv, "SSL_") })
-	atCluster(t, testbed.Slurm, "night", append(env, "LOCKED="+launchertest.Locked(t))...)
+	atCluster(t, testbed.Slurm, "night", append(env, "LOCKED="+e2e.Locked(t))...)
 }
 
 // atCluster runs the scripts of a directory, one at a time, with two sites in their sites file: lab,
@@ -101,13 +101,13 @@ func atNodes(t *testing.T, system testbed.System, nodes int, dir string, env ...
 			return len(slices.Compact(lines)) >= want
 		})
 	}
-	sites := fmt.Sprintf("[site.lab]\nurl = 'ssh://%s@%s'\nuse = 'all'\ncores = 2\n[site.das]\nurl = %q\n", grid.Plain.User, grid.Plain.Addr, launchertest.QueueURL(cluster))
+	sites := fmt.Sprintf("[site.lab]\nurl = 'ssh://%s@%s'\nuse = 'all'\ncores = 2\n[site.das]\nurl = %q\n", grid.Plain.User, grid.Plain.Addr, e2e.QueueURL(cluster))
 	runIn(t, grid.Net, p, sites, env)
 }
 
 // runIn runs scripts one at a time, with the program client, a sites file and the keys of a network.
 func runIn(t *testing.T, net *testbed.Net, p testscript.Params, sites string, env []string) {
-	bench := launchertest.NewBenchIn(t, net)
+	bench := e2e.NewBenchIn(t, net)
 	var one sync.Mutex
 	setup := p.Setup
 	p.Setup = func(e *testscript.Env) error {

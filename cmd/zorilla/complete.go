@@ -13,8 +13,8 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/all"
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
-	"github.com/zorilla-grid/zorilla/pilot/job"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
 // A candidate is a word that may stand where the user is typing.
@@ -216,7 +216,7 @@ func argumentsOf(c *cli.Command, number int) (found candidates) {
 		if number > 0 && c.Name != "gc" {
 			return found
 		}
-		state, err := runs.OpenState("")
+		state, err := record.OpenState("")
 		if err != nil {
 			return found
 		}

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/zorilla-grid/zorilla/launcher/words"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
@@ -145,7 +145,7 @@ func (c *comparison) reported(cl class, name string) bool {
 
 // mentions reports whether a line has a whole path, alone or below the directory of a worker or task.
 func mentions(line, name string) bool {
-	shown, end := strings.Trim(words.Shown(name), `"`), `/?[ ",;:\n]`
+	shown, end := strings.Trim(format.Shown(name), `"`), `/?[ ",;:\n]`
 	if i := strings.Index(shown, longName); i >= 0 { // a message may shorten it
 		shown, end = shown[:i+len(longName)/4], ""
 	}

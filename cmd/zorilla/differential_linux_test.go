@@ -20,7 +20,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
-	"github.com/zorilla-grid/zorilla/launcher/bundle"
+	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
 )
 
 // seedsVariable selects the seeds of TestDifferential: one, such as 17, or a range, such as 1-2000.
@@ -127,7 +127,7 @@ func newLab(t *testing.T, net *testbed.Net, site string) *lab {
 	}
 	if net != nil {
 		net.InstallKeys(t, home)
-		finder := bundle.New(bundle.Options{})
+		finder := binary.New(binary.Options{})
 		t.Cleanup(func() { finder.Close() })
 		pilot, err := finder.Find(t.Context(), "linux/"+runtime.GOARCH)
 		if err != nil {

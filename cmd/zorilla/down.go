@@ -10,11 +10,11 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
-	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/daemon"
-	"github.com/zorilla-grid/zorilla/launcher/receipt"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
-	"github.com/zorilla-grid/zorilla/launcher/words"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/record/receipt"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
 )
 
 func downCommand(stdout, stderr *os.File) *cli.Command {
@@ -71,7 +71,7 @@ func down(c *cli.Context, stdout, stderr *os.File) error {
 		for _, line := range jobLines(info) {
 			screen.Say("%s", line)
 		}
-		jobs := fmt.Sprintf("%d running %s", n, words.Plural(n, "job"))
+		jobs := fmt.Sprintf("%d running %s", n, format.Plural(n, "job"))
 		answer, _ := asker.Ask(ctx, "", fmt.Sprintf("End session %s with its %s? [y/N]", info.Name, jobs), false) // no answer is no
 		if answer = strings.ToLower(strings.TrimSpace(answer)); answer != "y" && answer != "yes" {
 			return usage("", "session %s stays up for its %s; --yes ends it all the same", info.Name, jobs)
@@ -80,12 +80,12 @@ func down(c *cli.Context, stdout, stderr *os.File) error {
 	end, err := client.Down(ctx, c.Bool("now"))
 	if ctx.Err() != nil {
 		screen.Say("session %s goes on cleaning up", info.Name)
-		return exitStatus(runs.ExitInterrupted)
+		return exitStatus(record.ExitInterrupted)
 	} else if err != nil {
 		return err
 	}
 	jobs := info.Ended + len(info.Jobs)
-	screen.Say("session %s is down after %d %s%s; zorilla receipt %s tells what it did", info.Name, jobs, words.Plural(jobs, "job"), costText(info.Run), info.Run)
+	screen.Say("session %s is down after %d %s%s; zorilla receipt %s tells what it did", info.Name, jobs, format.Plural(jobs, "job"), costText(info.Run), info.Run)
 	if tellLeftovers(screen, end); len(end.Report.Leftovers) > 0 {
 		return exitStatus(exitLeft)
 	}
@@ -133,10 +133,10 @@ func coreTime(seconds float64) string {
 }
 
 // jobLines describes the first running jobs of a session.
-func jobLines(info launcher.Info) (lines []string) {
+func jobLines(info runner.Info) (lines []string) {
 	const most = 10
 	for _, j := range info.Jobs[:min(most, len(info.Jobs))] {
-		lines = append(lines, fmt.Sprintf("%s: in session %s, %d %s, %s: %s", j.Run, info.Name, j.Workers, words.Plural(j.Workers, "worker"),
+		lines = append(lines, fmt.Sprintf("%s: in session %s, %d %s, %s: %s", j.Run, info.Name, j.Workers, format.Plural(j.Workers, "worker"),
 			coreTime(j.CoreSeconds), terminal.CutTo(terminal.ShellWords(j.Command), 60)))
 	}
 	if n := len(info.Jobs) - most; n > 0 {

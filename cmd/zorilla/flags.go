@@ -16,14 +16,14 @@ import (
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/help"
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
-	"github.com/zorilla-grid/zorilla/launcher"
-	"github.com/zorilla-grid/zorilla/launcher/command"
-	"github.com/zorilla-grid/zorilla/launcher/inplace"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
-	"github.com/zorilla-grid/zorilla/launcher/words"
+	"github.com/zorilla-grid/zorilla/launcher/workload/command"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/job"
-	"github.com/zorilla-grid/zorilla/pilot/policy"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
+	"github.com/zorilla-grid/zorilla/pilot/host/policy"
 )
 
 // maxWorkers is the largest number of workers of a job.
@@ -34,10 +34,10 @@ const maxCores = 1 << 16
 
 // wanted turns the command line into a job and its options. All its errors are
 // the user's. In is the session that the job runs in, if any.
-func wanted(c *cli.Context, in *runningSession) (launcher.Job, launcher.Options, error) {
+func wanted(c *cli.Context, in *runningSession) (runner.Job, runner.Options, error) {
 	onEnd, err := takeOnEnd(c)
 	if err != nil {
-		return launcher.Job{}, launcher.Options{}, err
+		return runner.Job{}, runner.Options{}, err
 	}
 	list, backends, sitesErr := chosenSites(c.String("sites"), c.StringSlice("site")) // mistakes in the command are told first
 	job, script, notes, err := readJob(c, list)
@@ -45,7 +45,7 @@ func wanted(c *cli.Context, in *runningSession) (launcher.Job, launcher.Options,
 		if _, ok := errors.AsType[*usageError](err); !ok {
 			err = &usageError{err, ""}
 		}
-		return launcher.Job{}, launcher.Options{}, err
+		return runner.Job{}, runner.Options{}, err
 	}
 	opts, err := optionsOf(c)
 	opts.Out, opts.InPlace, opts.OnEnd = c.String("out"), inplace.Asked(c.String("out")), onEnd
@@ -61,7 +61,7 @@ func wanted(c *cli.Context, in *runningSession) (launcher.Job, launcher.Options,
 		opts.Sites, opts.Backends, err = list, backends, cmp.Or(sitesErr, checkHere(job, list))
 	}
 	if err != nil {
-		return launcher.Job{}, launcher.Options{}, &usageError{err, ""}
+		return runner.Job{}, runner.Options{}, &usageError{err, ""}
 	}
 	opts.Warnings = notes
 	if script != nil {
@@ -75,7 +75,7 @@ func wanted(c *cli.Context, in *runningSession) (launcher.Job, launcher.Options,
 
 // readJob reads what is to be run, and returns warnings about it. The script is nil unless the
 // command is a job script. A sweep that is taken over is the job that its first launcher has read.
-func readJob(c *cli.Context, list []*sites.Site) (job launcher.Job, script *scriptFile, warnings []string, err error) {
+func readJob(c *cli.Context, list []*sites.Site) (job runner.Job, script *scriptFile, warnings []string, err error) {
 	if a, ok := c.Context.Value(againKey{}).(*again); ok && a.saved != nil {
 		job = a.saved.Job
 		err = readSweep(c, &job, nil)
@@ -92,8 +92,8 @@ func readJob(c *cli.Context, list []*sites.Site) (job launcher.Job, script *scri
 }
 
 // optionsOf reads the options that runs and sessions have in common, but for the sites.
-func optionsOf(c *cli.Context) (opts launcher.Options, err error) {
-	opts = launcher.Options{Pilot: c.String("pilot"), Version: version(), Command: append([]string{"zorilla"}, os.Args[1:]...), Verbose: c.Bool("verbose")}
+func optionsOf(c *cli.Context) (opts runner.Options, err error) {
+	opts = runner.Options{Pilot: c.String("pilot"), Version: version(), Command: append([]string{"zorilla"}, os.Args[1:]...), Verbose: c.Bool("verbose")}
 	if c.IsSet("max-cost") {
 		if opts.MaxCost, err = iaas.ParseMoney(c.String("max-cost")); err != nil {
 			return opts, fmt.Errorf("--max-cost: %w", err)
@@ -121,7 +121,7 @@ func noEmptyFlags(c *cli.Context) error {
 }
 
 // readSize checks the numbers that a job has, and reads the rest of what a worker needs.
-func readSize(c *cli.Context, j *launcher.Job) (err error) {
+func readSize(c *cli.Context, j *runner.Job) (err error) {
 	switch {
 	case j.Sweep == nil && (j.Workers < 1 || j.Workers > maxWorkers):
 		return fmt.Errorf("-n %d: want 1 to %d workers", j.Workers, maxWorkers)
@@ -143,9 +143,9 @@ func readSize(c *cli.Context, j *launcher.Job) (err error) {
 }
 
 // jobOf reads what is to be run. Script is nil unless that is a job script.
-func jobOf(c *cli.Context, script *scriptFile) (launcher.Job, *command.Command, error) {
+func jobOf(c *cli.Context, script *scriptFile) (runner.Job, *command.Command, error) {
 	helpName := c.Command.HelpName
-	j := launcher.Job{
+	j := runner.Job{
 		Workers: c.Int("workers"),
 		Min:     c.Int("min"),
 		Outputs: c.StringSlice("output"),
@@ -239,7 +239,7 @@ func jobOf(c *cli.Context, script *scriptFile) (launcher.Job, *command.Command, 
 	} else {
 		j.Stdin = ""
 	}
-	wanted := launcher.PackageQuery{Command: append([]string{j.App}, j.Args...), Calls: cmd.Calls(), Starts: append(cmd.Programs(), j.Name), Choice: c.String("packages"), Build: c.Bool("build")}
+	wanted := runner.PackageQuery{Command: append([]string{j.App}, j.Args...), Calls: cmd.Calls(), Starts: append(cmd.Programs(), j.Name), Choice: c.String("packages"), Build: c.Bool("build")}
 	if j.Project != nil {
 		wanted.Root, wanted.Dir = j.Project.Root, filepath.Join(j.Project.Root, filepath.FromSlash(j.Project.Dir))
 	}
@@ -254,7 +254,7 @@ func jobOf(c *cli.Context, script *scriptFile) (launcher.Job, *command.Command, 
 }
 
 // inputOf reads SRC[:DST[:ro]].
-func inputOf(s string) (launcher.Input, error) {
+func inputOf(s string) (runner.Input, error) {
 	if rest, ok := strings.CutSuffix(s, ":ro"); ok && !exists(s) && !exists(rest) {
 		in, err := inputOf(rest)
 		if in.Shared = true; err == nil && (strings.HasSuffix(in.Dst, "/") || filepath.Clean(in.Dst) == ".") {
@@ -265,7 +265,7 @@ func inputOf(s string) (launcher.Input, error) {
 	if name, _, ok := strings.Cut(s, ":/"); ok && name != "" && !strings.ContainsAny(name, "/:") && filepath.VolumeName(s) == "" && !exists(s) && !exists(name) {
 		return awayInputOf(s)
 	}
-	in := launcher.Input{Src: s}
+	in := runner.Input{Src: s}
 	if _, err := os.Lstat(s); err != nil {
 		// A colon may be part of the file's name, so that goes first.
 		if i := strings.LastIndexByte(s, ':'); i > 0 {
@@ -290,7 +290,7 @@ func inputOf(s string) (launcher.Input, error) {
 var urlInput = lazyregexp.New(`^(https?://[^#]+)#sha256=([0-9a-fA-F]{64})(?::(.+))?$`)
 
 // awayInputOf reads SITE:/PATH[:DST] or URL#sha256=DIGEST[:DST].
-func awayInputOf(s string) (in launcher.Input, err error) {
+func awayInputOf(s string) (in runner.Input, err error) {
 	site, rest, _ := strings.Cut(s, ":")
 	var name string
 	switch m := urlInput.FindStringSubmatch(s); {
@@ -347,7 +347,7 @@ func sizeFlag(c *cli.Context, name string) (int64, error) {
 	if !c.IsSet(name) {
 		return 0, nil
 	}
-	n, err := words.ParseSize(c.String(name))
+	n, err := format.ParseSize(c.String(name))
 	if err == nil && n <= 0 {
 		err = errors.New("want more than nothing")
 	}
@@ -361,7 +361,7 @@ func timeFlag(c *cli.Context, name string, least time.Duration) (time.Duration, 
 	if !c.IsSet(name) {
 		return 0, nil
 	}
-	d, err := words.ParseDuration(c.String(name))
+	d, err := format.ParseDuration(c.String(name))
 	if err == nil && d < least {
 		err = fmt.Errorf("%q is too short; want at least %v", c.String(name), least)
 	}

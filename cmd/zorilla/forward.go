@@ -13,9 +13,9 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
-	"github.com/zorilla-grid/zorilla/launcher/gateway"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
-	"github.com/zorilla-grid/zorilla/launcher/words"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -57,8 +57,8 @@ func forward(c *cli.Context, stdout, stderr *os.File) error {
 	}
 	ctx, stop := signal.NotifyContext(c.Context, os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	var told words.Once
-	err = gateway.Forward(ctx, control, rank, port, func(here int) {
+	var told format.Once
+	err = runner.Forward(ctx, control, rank, port, func(here int) {
 		fmt.Fprintf(stderr, "zorilla: until Ctrl-C, port %d of worker %d of run %s is at\n", port, rank, info.Begun.Run)
 		fmt.Fprintf(stdout, "http://localhost:%d\n", here)
 	}, func(err error) {
@@ -73,12 +73,12 @@ func forward(c *cli.Context, stdout, stderr *os.File) error {
 }
 
 // notReached returns the error of a command that needs a running worker.
-func notReached(stderr *os.File, info runs.RunInfo, err error) error {
-	if !errors.Is(err, runs.ErrNotRunning) {
+func notReached(stderr *os.File, info record.RunInfo, err error) error {
+	if !errors.Is(err, record.ErrNotRunning) {
 		return err
 	}
 	tellEnded(stderr, info, false) //nolint:errcheck // it is a failure however the run has ended
-	return exitStatus(runs.ExitSites)
+	return exitStatus(record.ExitSites)
 }
 
 func rankOf(s string) (uint32, error) {

@@ -13,12 +13,11 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/all"
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/launcher/cleanup"
-	"github.com/zorilla-grid/zorilla/launcher/packages"
-	"github.com/zorilla-grid/zorilla/launcher/resume"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
-	"github.com/zorilla-grid/zorilla/launcher/words"
+	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
 )
 
 func gcCommand(stderr *os.File) *cli.Command {
@@ -93,7 +92,7 @@ func gc(c *cli.Context, stderr *os.File) error {
 			if err != nil {
 				return err
 			}
-			if info.Session != "" && resume.Resumable(info) {
+			if info.Session != "" && record.Resumable(info) {
 				return usage("", "run %s shares its sites with the other jobs of its session; \"zorilla gc %s\" discards the results of all", info.Begun.Run, info.Session)
 			}
 			if err := confirmDiscardOfSweeps(ctx, c, asker, info); err != nil {
@@ -105,7 +104,7 @@ func gc(c *cli.Context, stderr *os.File) error {
 	if state, err := openState(); err == nil { // else cleaning up tells why
 		all, _ := state.Runs()
 		for _, run := range all {
-			if len(opts.Runs) == 0 && !resume.Resumable(run) || slices.Contains(opts.Runs, run.Begun.Run) {
+			if len(opts.Runs) == 0 && !record.Resumable(run) || slices.Contains(opts.Runs, run.Begun.Run) {
 				runMissedOnEnd(ctx, run, stderr)
 			}
 		}
@@ -128,7 +127,7 @@ func gc(c *cli.Context, stderr *os.File) error {
 			screen.Say("run %s: %s", r.Run, resultsText(results))
 		}
 		if len(r.Results) == 0 || len(r.Removed)+len(r.Left) > 0 {
-			screen.Say("run %s: removed %d %s, %d left", r.Run, len(r.Removed), words.Plural(len(r.Removed), "thing"), len(r.Left))
+			screen.Say("run %s: removed %d %s, %d left", r.Run, len(r.Removed), format.Plural(len(r.Removed), "thing"), len(r.Left))
 		}
 		for _, l := range r.Left {
 			left++
@@ -150,9 +149,9 @@ func gc(c *cli.Context, stderr *os.File) error {
 	for _, k := range report.Kept {
 		goes := "when it was not used for 30 days"
 		switch k.Kind {
-		case runs.KindPackages:
+		case record.KindPackages:
 			goes = "with the first run there after a week"
-		case runs.KindFiles:
+		case record.KindFiles:
 			goes = "with the first run there after a week without use, and you may remove it at any time"
 		}
 		screen.Say("site %s keeps %s for later runs; it goes %s", k.Site, k.What.Path, goes)
@@ -163,19 +162,19 @@ func gc(c *cli.Context, stderr *os.File) error {
 		}
 	}
 	if dir, size := packages.Kept(""); size > 0 {
-		screen.Say("packages of earlier runs are in %s: %s, at most %s; zorilla gc --packages removes them", terminal.ShortPath(dir), words.FormatSize(size), words.FormatSize(packages.MaxCache+packages.MaxInstalled))
+		screen.Say("packages of earlier runs are in %s: %s, at most %s; zorilla gc --packages removes them", terminal.ShortPath(dir), format.FormatSize(size), format.FormatSize(packages.MaxCache+packages.MaxInstalled))
 	}
 	switch {
-	case errors.Is(err, runs.ErrRunning):
+	case errors.Is(err, record.ErrRunning):
 		return usage("", "%w", err)
 	case err != nil:
 		return fmt.Errorf("clean up: %w", err)
 	case ctx.Err() != nil:
-		return exitStatus(runs.ExitInterrupted)
+		return exitStatus(record.ExitInterrupted)
 	case left > 0:
-		return exitStatus(runs.ExitSites)
+		return exitStatus(record.ExitSites)
 	case kept && len(opts.Runs) > 0:
-		return exitStatus(runs.ExitUsage)
+		return exitStatus(record.ExitUsage)
 	case len(report.Runs)+len(report.Alone)+len(report.Elsewhere)+len(rented) == 0:
 		if len(report.Kept) > 0 {
 			screen.Say("nothing else is left behind")
@@ -211,8 +210,8 @@ func decideOnResults(c *cli.Context, asker *terminal.Asker) func(context.Context
 
 // confirmDiscardOfSweeps returns an error if the sites of a run may have results for "zorilla attach",
 // unless the user agrees to discard them.
-func confirmDiscardOfSweeps(ctx context.Context, c *cli.Context, asker *terminal.Asker, run runs.RunInfo) error {
-	sweeps := resume.WaitingSites(run)
+func confirmDiscardOfSweeps(ctx context.Context, c *cli.Context, asker *terminal.Asker, run record.RunInfo) error {
+	sweeps := record.WaitingSites(run)
 	if len(sweeps) == 0 || c.Bool("yes") {
 		return nil
 	}
@@ -247,7 +246,7 @@ func resultsText(r cleanup.Results) string {
 }
 
 // leftText tells of one thing that is left, and why, unless that was the last reason told.
-func leftText(l runs.Leftover, last string) string {
+func leftText(l record.Leftover, last string) string {
 	text := "left at site " + l.Site + ": " + l.Name
 	if l.Reason != "" && l.Reason == last {
 		return text + ", for the same reason"

@@ -3,12 +3,12 @@ package main
 import (
 	"testing"
 
-	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
 // A site that cannot be reached keeps many things for one reason, which is told once.
 func TestLeftText(t *testing.T) {
-	l := runs.Leftover{Site: "lab", Name: "dir /tmp/x", Reason: "site lab: connection refused"}
+	l := record.Leftover{Site: "lab", Name: "dir /tmp/x", Reason: "site lab: connection refused"}
 	if got, want := leftText(l, ""), "left at site lab: dir /tmp/x: connection refused"; got != want {
 		t.Errorf("first: got %q, want %q", got, want)
 	}

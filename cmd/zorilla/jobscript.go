@@ -11,16 +11,16 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/zorilla-grid/zorilla/launcher"
-	"github.com/zorilla-grid/zorilla/launcher/command"
-	"github.com/zorilla-grid/zorilla/launcher/jobscript"
-	"github.com/zorilla-grid/zorilla/launcher/project"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
-	"github.com/zorilla-grid/zorilla/launcher/tasks"
-	"github.com/zorilla-grid/zorilla/launcher/words"
+	"github.com/zorilla-grid/zorilla/launcher/workload/command"
+	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/batchjob"
-	"github.com/zorilla-grid/zorilla/pilot/job"
+	"github.com/zorilla-grid/zorilla/pilot/compat/batchjob"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
 // A scriptFile is the job script that a command begins with. Its directives stand in for the flags
@@ -43,7 +43,7 @@ func readScript(c *cli.Context, list []*sites.Site) (*scriptFile, error) {
 	if wantedTasks(c).Any() {
 		flags.Set = append(flags.Set, jobscript.FlagArray)
 	}
-	text := command.ScriptText(locateProgram(&launcher.Job{}, []string{file}, c.String("dir"))[0])
+	text := command.ScriptText(locateProgram(&runner.Job{}, []string{file}, c.String("dir"))[0])
 	kinds := jobscript.Read(text, flags)
 	if len(kinds) == 0 || c.String("runtime") != "auto" {
 		return nil, nil
@@ -67,7 +67,7 @@ type refusedScript struct {
 }
 
 // setCommand gives a job the script as its program.
-func (s *scriptFile) setCommand(j *launcher.Job, argv []string) *command.Command {
+func (s *scriptFile) setCommand(j *runner.Job, argv []string) *command.Command {
 	c := command.JobScript(argv, s.text, s.Shell)
 	useCommand(j, c, s.file)
 	dir := s.Dir
@@ -84,7 +84,7 @@ func (s *scriptFile) tasksError(err error) error {
 }
 
 // apply gives a job, which has all that the command line says, what the script asks for.
-func (s *scriptFile) apply(c *cli.Context, j *launcher.Job) error {
+func (s *scriptFile) apply(c *cli.Context, j *runner.Job) error {
 	j.Script = s.Script
 	j.Cores, j.GPUs = s.Cores, s.GPUs
 	s.Memory, s.Walltime = cmp.Or(j.Memory, s.Memory), cmp.Or(j.Walltime, s.Walltime)
@@ -96,7 +96,7 @@ func (s *scriptFile) apply(c *cli.Context, j *launcher.Job) error {
 	if s.NoRequeue && !c.IsSet("on-failure") {
 		j.OnFailure = job.Cancel
 	}
-	s.Name = strings.ToValidUTF8(words.Shortened(cmp.Or(s.Name, filepath.Base(s.file)), wire.MaxName/2), "_")
+	s.Name = strings.ToValidUTF8(format.Shortened(cmp.Or(s.Name, filepath.Base(s.file)), wire.MaxName/2), "_")
 	s.SubmitHost, _ = os.Hostname()
 	s.Array = arrayOf(j.Sweep)
 	s.Path = j.Args[len(j.Args)-c.NArg()] // after the interpreter's own arguments
@@ -127,7 +127,7 @@ func arrayOf(sweep *tasks.Sweep) wire.Array {
 
 // placeFiles decides where the script starts and where its output files are. These are always in
 // the worker's directory, from which they come home.
-func (s *scriptFile) placeFiles(j *launcher.Job) {
+func (s *scriptFile) placeFiles(j *runner.Job) {
 	start := "." // in the worker's directory
 	inside := func(file string) (string, bool) { return path.Clean(file), filepath.IsLocal(file) && file[0] != '~' }
 	if j.Project != nil {
@@ -172,7 +172,7 @@ func (s *scriptFile) warn(format string, args ...any) {
 }
 
 // sendVariables has the variables go along that the script reads.
-func (s *scriptFile) sendVariables(j *launcher.Job) {
+func (s *scriptFile) sendVariables(j *runner.Job) {
 	v := s.Choose(s.used.Variables, func(name string) (string, bool) {
 		if slices.ContainsFunc(j.Env, func(kv string) bool { return strings.HasPrefix(kv, name+"=") }) {
 			return "", false
@@ -187,7 +187,7 @@ func (s *scriptFile) sendVariables(j *launcher.Job) {
 		names = append(names, name)
 	}
 	if len(names) > 0 {
-		s.notes = append(s.notes, fmt.Sprintf("takes the %s %s along, which %s reads", words.Plural(len(names), "variable"), strings.Join(names, ", "), s.file))
+		s.notes = append(s.notes, fmt.Sprintf("takes the %s %s along, which %s reads", format.Plural(len(names), "variable"), strings.Join(names, ", "), s.file))
 	}
 	if len(v.NeedFlag) > 0 {
 		s.warn("it reads %s, which may be secret and stays here; to send it write --env %s", strings.Join(v.NeedFlag, ", "), strings.Join(v.NeedFlag, " --env "))

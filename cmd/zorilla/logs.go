@@ -13,9 +13,9 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
-	"github.com/zorilla-grid/zorilla/launcher/tasks"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/staging/spool"
 )
 
@@ -70,7 +70,7 @@ Exit status: 0; 2 when there is no such run, or no such worker.`,
 						}
 						w = spool.NewLines(out.w, opts)
 					}
-					if err := show(filepath.Join(info.Begun.Out, runs.WorkerName(rank), out.name), w); err != nil {
+					if err := show(filepath.Join(info.Begun.Out, record.WorkerName(rank), out.name), w); err != nil {
 						return err
 					}
 				}
@@ -81,7 +81,7 @@ Exit status: 0; 2 when there is no such run, or no such worker.`,
 }
 
 // ranksOf returns the ranks whose output is asked for and there, in order.
-func ranksOf(info runs.RunInfo, arg string) ([]int, error) {
+func ranksOf(info record.RunInfo, arg string) ([]int, error) {
 	list, err := os.ReadDir(info.Begun.Out)
 	if err != nil {
 		return nil, fmt.Errorf("the output of run %s is not there any more: %w", info.Begun.Run, err)
@@ -89,7 +89,7 @@ func ranksOf(info runs.RunInfo, arg string) ([]int, error) {
 	var ranks []int
 	for _, d := range list {
 		digits, ok := strings.CutPrefix(d.Name(), "worker-")
-		if rank, err := strconv.Atoi(digits); ok && err == nil && d.IsDir() && runs.WorkerName(rank) == d.Name() {
+		if rank, err := strconv.Atoi(digits); ok && err == nil && d.IsDir() && record.WorkerName(rank) == d.Name() {
 			ranks = append(ranks, rank)
 		}
 	}
@@ -127,7 +127,7 @@ func show(path string, w io.Writer) error {
 }
 
 // taskLogs shows what the tasks of a sweep have printed.
-func taskLogs(c *cli.Context, info runs.RunInfo, s *terminal.Screen) error {
+func taskLogs(c *cli.Context, info record.RunInfo, s *terminal.Screen) error {
 	r, err := results.Read(info.Begun.Out)
 	if err != nil {
 		return fmt.Errorf("the output of run %s is not there any more: %w", info.Begun.Run, err)

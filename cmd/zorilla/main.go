@@ -1,7 +1,7 @@
 // Command zorilla makes one computer of the machines you can log in to, for as
 // long as an experiment lasts.
 //
-// It turns flags into a [launcher.Job], prints the events of the run, and ends
+// It turns flags into a [runner.Job], prints the events of the run, and ends
 // with the exit status that the run deserves; everything else is done by
 // package launcher. Under the name zorilla-pilot it is the agent that runs on
 // the machines, so that the local site needs no other program.
@@ -20,11 +20,11 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/all"
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/help"
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/slurm"
 	"github.com/zorilla-grid/zorilla/launcher/slurm/commands"
 	"github.com/zorilla-grid/zorilla/pilot"
-	"github.com/zorilla-grid/zorilla/pilot/worker"
+	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
 func main() { os.Exit(Main(os.Args, os.Stdout, os.Stderr)) }
@@ -37,7 +37,7 @@ func Main(args []string, stdout, stderr *os.File) int {
 	if pilot.Answers(args[0]) {
 		return pilot.Main(args)
 	}
-	if err := worker.RoomToBegin(); err != nil {
+	if err := process.RoomToBegin(); err != nil {
 		return tell(&usageError{err: err}, stderr)
 	}
 	if status, played := all.Role(); played {
@@ -60,12 +60,12 @@ func tell(err error, stderr io.Writer) int {
 		if u.help != "" {
 			fmt.Fprintf(stderr, "Try: %s --help\n", u.help)
 		}
-		return runs.ExitUsage
+		return record.ExitUsage
 	}
 	if f, ok := errors.AsType[*failure](err); ok {
 		return f.status
 	}
-	return runs.ExitSites
+	return record.ExitSites
 }
 
 // exitStatus is an error that was told already: the program only has to end
@@ -169,7 +169,7 @@ func newApp(stdout, stderr *os.File) *cli.App {
 				return usage("zorilla", "unknown command %q%s", word, help.UnknownCommand(word, commands))
 			}
 			cli.ShowAppHelp(c)
-			return exitStatus(runs.ExitUsage)
+			return exitStatus(record.ExitUsage)
 		},
 	}
 }
@@ -194,18 +194,18 @@ func noArguments(c *cli.Context) error {
 }
 
 // openState opens the user's state directory.
-func openState() (*runs.State, error) {
-	s, err := runs.OpenState("")
+func openState() (*record.State, error) {
+	s, err := record.OpenState("")
 	if err != nil {
-		return nil, &failure{err, runs.ExitUsage}
+		return nil, &failure{err, record.ExitUsage}
 	}
 	return s, nil
 }
 
 // findRun returns the run that an argument names: by its whole name, or by
 // a beginning that no other run has. The newest is also called zorilla-last.
-func findRun(c *cli.Context, s *runs.State, arg string) (runs.RunInfo, error) {
-	if filepath.Clean(arg) == runs.LastOut {
+func findRun(c *cli.Context, s *record.State, arg string) (record.RunInfo, error) {
+	if filepath.Clean(arg) == record.LastOut {
 		return newestRun(s, anyRun)
 	}
 	if info, err := s.Run(arg); err == nil {
@@ -213,9 +213,9 @@ func findRun(c *cli.Context, s *runs.State, arg string) (runs.RunInfo, error) {
 	}
 	all, err := s.Runs()
 	if err != nil {
-		return runs.RunInfo{}, err
+		return record.RunInfo{}, err
 	}
-	var found []runs.RunInfo
+	var found []record.RunInfo
 	for _, r := range all {
 		if arg != "" && strings.HasPrefix(r.Begun.Run, arg) {
 			found = append(found, r)
@@ -225,7 +225,7 @@ func findRun(c *cli.Context, s *runs.State, arg string) (runs.RunInfo, error) {
 	case 1:
 		return found[0], nil
 	case 0:
-		return runs.RunInfo{}, usage("", "no run %q; zorilla ps lists them", arg)
+		return record.RunInfo{}, usage("", "no run %q; zorilla ps lists them", arg)
 	}
-	return runs.RunInfo{}, usage("", "%d runs begin with %q; write more of the name", len(found), arg)
+	return record.RunInfo{}, usage("", "%d runs begin with %q; write more of the name", len(found), arg)
 }

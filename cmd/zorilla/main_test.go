@@ -22,8 +22,8 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/zorilla-grid/zorilla/backends/batch/batchtest"
-	"github.com/zorilla-grid/zorilla/launcher"
-	"github.com/zorilla-grid/zorilla/launcher/bundle"
+	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/slurm/commands"
 	"github.com/zorilla-grid/zorilla/pilot"
@@ -153,7 +153,7 @@ func cmdQueue(ts *testscript.TestScript, neg bool, args []string) {
 // once, in a directory of the test's.
 func cmdPilot(t *testing.T) func(*testscript.TestScript, bool, []string) {
 	path := sync.OnceValues(func() (string, error) {
-		f := bundle.New(bundle.Options{Cache: t.TempDir()})
+		f := binary.New(binary.Options{Cache: t.TempDir()})
 		defer f.Close()
 		b, err := f.Find(context.Background(), "linux/amd64")
 		if err != nil {
@@ -238,7 +238,7 @@ func TestExampleDialects(t *testing.T) {
 				t.Fatalf("%d dialects and %d sites, want one of each", len(file.Dialects), len(file.List))
 			}
 			app := filepath.Join("..", "..", "examples", "hello", "hello.sh")
-			p, err := launcher.PlanRun(t.Context(), launcher.Job{App: app, Workers: 1}, launcher.Options{Sites: file.List, Access: sites.Access{Backends: backends}})
+			p, err := runner.PlanRun(t.Context(), runner.Job{App: app, Workers: 1}, runner.Options{Sites: file.List, Access: sites.Access{Backends: backends}})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -10,12 +10,12 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/backends/testbed/router"
-	"github.com/zorilla-grid/zorilla/launcher/launchertest"
+	"github.com/zorilla-grid/zorilla/launcher/e2e"
 )
 
 // withMPIs returns the variables by which scripts find four kinds of MPI, and a program for them.
 func withMPIs(t *testing.T) []string {
-	if !launchertest.Long() {
+	if !e2e.Long() {
 		t.Skip("takes minutes: set ZORILLA_LONG=1")
 	}
 	testbed.Require(t, "openmpi-bin", "libopenmpi-dev", "gcc", "python3-mpi4py", "postgresql", "curl")
@@ -41,7 +41,7 @@ func TestMPIAtSlurm(t *testing.T) { atNodes(t, testbed.Slurm, 2, "hosts", withMP
 func TestMPIOverSites(t *testing.T) {
 	env := withMPIs(t)
 	wan := testbed.WideArea(t, testbed.Place{Name: "b"}, testbed.Place{Name: "c"}, testbed.Place{Name: "old"})
-	launchertest.WithoutSeccomp(t, wan.Host("old"))
+	e2e.WithoutSeccomp(t, wan.Host("old"))
 	site := func(name, user, host string, slots int) string {
 		return fmt.Sprintf("[site.%s]\nurl = 'ssh://%s@%s'\nuse = 'all'\ncores = %d\nslots = %[4]d\n", name, user, wan.Host(host).Addr, slots)
 	}

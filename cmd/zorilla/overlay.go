@@ -16,7 +16,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
 // psOverlay shows the network of one run.
@@ -46,21 +46,21 @@ func psOverlay(c *cli.Context, stdout *os.File) error {
 		return json.NewEncoder(stdout).Encode(struct {
 			V   int    `json:"v"`
 			Run string `json:"run"`
-			runs.Overlay
+			record.Overlay
 		}{1, name, o})
 	}
 	return writeOverlay(terminal.PlainFile{File: stdout}, o)
 }
 
 // liveRun returns the run that is named, or the only one that goes on.
-func liveRun(c *cli.Context, state *runs.State) (string, error) {
+func liveRun(c *cli.Context, state *record.State) (string, error) {
 	if c.NArg() == 1 {
 		info, err := findRun(c, state, c.Args().First())
 		if err != nil {
 			return "", err
 		}
 		if !info.Running {
-			return "", fmt.Errorf("run %s: %w", info.Begun.Run, runs.ErrNotRunning)
+			return "", fmt.Errorf("run %s: %w", info.Begun.Run, record.ErrNotRunning)
 		}
 		return info.Begun.Run, nil
 	}
@@ -68,7 +68,7 @@ func liveRun(c *cli.Context, state *runs.State) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	going = slices.DeleteFunc(going, func(r runs.RunInfo) bool { return !r.Running })
+	going = slices.DeleteFunc(going, func(r record.RunInfo) bool { return !r.Running })
 	switch len(going) {
 	case 0:
 		return "", errors.New("no run goes on")
@@ -80,9 +80,9 @@ func liveRun(c *cli.Context, state *runs.State) (string, error) {
 
 // writeOverlay writes an overlay as two tables: nodes, by site and role, and
 // links.
-func writeOverlay(out io.Writer, o runs.Overlay) error {
+func writeOverlay(out io.Writer, o record.Overlay) error {
 	order := make(map[string]int)
-	slices.SortStableFunc(o.Nodes, func(a, b runs.OverlayNode) int {
+	slices.SortStableFunc(o.Nodes, func(a, b record.OverlayNode) int {
 		return cmp.Or(cmp.Compare(rank(a.Role), rank(b.Role)), cmp.Compare(a.Site, b.Site), cmp.Compare(a.Host, b.Host), cmp.Compare(a.ID, b.ID))
 	})
 	for i, n := range o.Nodes {
@@ -112,7 +112,7 @@ func writeOverlay(out io.Writer, o runs.Overlay) error {
 			o.Links[i].A, o.Links[i].B = l.B, l.A
 		}
 	}
-	slices.SortStableFunc(o.Links, func(a, b runs.OverlayLink) int {
+	slices.SortStableFunc(o.Links, func(a, b record.OverlayLink) int {
 		return cmp.Or(cmp.Compare(order[a.A], order[b.A]), cmp.Compare(order[a.B], order[b.B]))
 	})
 	fmt.Fprintln(w, "\nLINK\t\tPATH\tRTT")
@@ -132,7 +132,7 @@ func rank(role string) int { return slices.Index([]string{"launcher", "hub", "pi
 // short is the beginning of an identity, enough to tell nodes apart.
 func short(id string) string { return id[:min(len(id), 8)] }
 
-func place(c *runs.OverlayCoordinate) string {
+func place(c *record.OverlayCoordinate) string {
 	if c == nil {
 		return "-"
 	}

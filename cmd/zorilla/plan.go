@@ -12,10 +12,10 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
-	"github.com/zorilla-grid/zorilla/launcher"
-	"github.com/zorilla-grid/zorilla/launcher/jobscript"
-	"github.com/zorilla-grid/zorilla/launcher/plan"
-	"github.com/zorilla-grid/zorilla/launcher/words"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/provision"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 )
 
 const planHelp = `It takes the flags of run and tells what run would do: how many workers fit where,
@@ -60,14 +60,14 @@ func showPlan(c *cli.Context, stdout *os.File) error {
 	} else if in != nil {
 		opts.Remarks = append(opts.Remarks, fmt.Sprintf("it would run in session %s, which has %s; the sites here are those of --new", in.Name, slotsText(in.info)))
 	}
-	p, err := launcher.PlanRun(c.Context, job, opts)
+	p, err := runner.PlanRun(c.Context, job, opts)
 	if err != nil {
 		return &usageError{err, ""}
 	}
 	if c.Bool("json") {
 		line, err := json.Marshal(struct {
 			V int `json:"v"`
-			*plan.Plan
+			*provision.Plan
 		}{1, p})
 		if err != nil {
 			return err
@@ -88,17 +88,17 @@ const leastRoom = 1_000_000
 
 // printPlan writes a plan for people: what happens in sentences, then, if that is wanted,
 // the scripts of jobs, which are hundreds of lines.
-func printPlan(out io.Writer, p *plan.Plan, scripts bool) {
+func printPlan(out io.Writer, p *provision.Plan, scripts bool) {
 	fmt.Fprintf(out, "%s: %s, ", p.App, p.Kind)
 	if p.Tasks > 0 {
-		fmt.Fprintf(out, "%d %s, the first: %s; at most %d at once", p.Tasks, words.Plural(p.Tasks, "task"), p.First, p.Workers)
+		fmt.Fprintf(out, "%d %s, the first: %s; at most %d at once", p.Tasks, format.Plural(p.Tasks, "task"), p.First, p.Workers)
 	} else {
-		fmt.Fprintf(out, "%d %s", p.Workers, words.Plural(p.Workers, "worker"))
+		fmt.Fprintf(out, "%d %s", p.Workers, format.Plural(p.Workers, "worker"))
 	}
 	if p.Tasks == 0 && p.Min < p.Workers {
 		fmt.Fprintf(out, ", from %d on", p.Min)
 	}
-	fmt.Fprintf(out, "; %s of files for each host that runs some\n", words.FormatSize(p.Inputs))
+	fmt.Fprintf(out, "; %s of files for each host that runs some\n", format.FormatSize(p.Inputs))
 	if p.Takes != "" {
 		fmt.Fprintf(out, "%s\n", p.Takes)
 	}
@@ -109,7 +109,7 @@ func printPlan(out io.Writer, p *plan.Plan, scripts bool) {
 		fmt.Fprintln(out, "the command of --on-end runs here when the run has ended")
 	}
 	if p.Copies > leastRoom {
-		fmt.Fprintf(out, "room at a host: %s, and as much as %s for each worker there, unless its file system shares blocks\n", words.FormatSize(p.Inputs), words.FormatSize(p.Copies))
+		fmt.Fprintf(out, "room at a host: %s, and as much as %s for each worker there, unless its file system shares blocks\n", format.FormatSize(p.Inputs), format.FormatSize(p.Copies))
 	}
 	for _, text := range p.Notes {
 		fmt.Fprintln(out, text)
@@ -166,13 +166,13 @@ func printDirectives(out io.Writer, directives []jobscript.Directive) {
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "LINE\tDIRECTIVE\tEFFECT\tWHAT OR WHY")
 	for _, d := range directives {
-		fmt.Fprintf(table, "%d\t%s\t%s\t%s\n", d.Line, words.Shortened(strings.ReplaceAll(d.Text, "\t", " "), 48), d.Effect, d.Meaning)
+		fmt.Fprintf(table, "%d\t%s\t%s\t%s\n", d.Line, format.Shortened(strings.ReplaceAll(d.Text, "\t", " "), 48), d.Effect, d.Meaning)
 	}
 	table.Flush()
 }
 
 // printScripts lists our scripts, and writes them whole if that is wanted.
-func printScripts(out io.Writer, scripts []plan.ScriptPlan, whole bool) {
+func printScripts(out io.Writer, scripts []provision.ScriptPlan, whole bool) {
 	if len(scripts) == 0 {
 		return
 	}

@@ -14,13 +14,13 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
-	"github.com/zorilla-grid/zorilla/launcher"
-	"github.com/zorilla-grid/zorilla/launcher/jobscript"
-	"github.com/zorilla-grid/zorilla/launcher/packages"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/python"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
-	"github.com/zorilla-grid/zorilla/launcher/words"
+	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
+	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
 )
 
 // poolCommand is the process behind an Executor of the Python package. Its arguments are the command
@@ -57,7 +57,7 @@ func servePool(c *cli.Context, stdout, stderr *os.File) error {
 		}
 	}
 	pool := &python.Pool{Run: session.Run, Info: session.Info, Events: poolPrinter(c, stderr, info.Name == info.Run),
-		Job: func(env []string) (launcher.Job, error) { return poolJob(c, info, env) }}
+		Job: func(env []string) (runner.Job, error) { return poolJob(c, info, env) }}
 	return pool.Serve(ctx, os.Stdin, stdout)
 }
 
@@ -71,7 +71,7 @@ func askAsForSweep(c *cli.Context) error {
 }
 
 // poolJob returns the job of a pool's workers. Set are the variables that the Python program has set.
-func poolJob(c *cli.Context, info launcher.Info, set []string) (launcher.Job, error) {
+func poolJob(c *cli.Context, info runner.Info, set []string) (runner.Job, error) {
 	job, _, err := jobOf(c, nil)
 	if err != nil {
 		return job, err
@@ -96,24 +96,24 @@ func poolJob(c *cli.Context, info launcher.Info, set []string) (launcher.Job, er
 
 // poolPrinter shows what the user of a pool wants to know of its jobs, each thing once. A session of
 // the pool's own tells of its sites itself.
-func poolPrinter(c *cli.Context, stderr *os.File, ownSession bool) func(runs.Event) {
+func poolPrinter(c *cli.Context, stderr *os.File, ownSession bool) func(record.Event) {
 	printer := terminal.NewPrinter(terminal.NewScreen(stderr, stderr, false), terminal.PrinterOptions{Quiet: c.Bool("quiet")})
 	var mu sync.Mutex
-	var told words.Once
-	return func(e runs.Event) {
+	var told format.Once
+	return func(e record.Event) {
 		mu.Lock()
 		defer mu.Unlock()
 		show := false
 		switch d := e.Data.(type) {
-		case runs.RunStarted:
-			e.Data, show = runs.Noted{Text: "the pool " + d.Takes}, d.Takes != "" && told.First("takes")
-		case runs.SiteChanged:
+		case record.RunStarted:
+			e.Data, show = record.Noted{Text: "the pool " + d.Takes}, d.Takes != "" && told.First("takes")
+		case record.SiteChanged:
 			show = !ownSession
-		case runs.Noted:
+		case record.Noted:
 			show = d.Site == "" && told.First(d.Text)
-		case runs.Warned:
+		case record.Warned:
 			show = (!ownSession || d.Site == "" || strings.Contains(d.Text, "gets no more workers")) && told.First(d.Text)
-		case runs.PackagesFound:
+		case record.PackagesFound:
 			show = told.First(fmt.Sprint(d))
 		}
 		if show {

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
-	"github.com/zorilla-grid/zorilla/launcher/launchertest"
+	"github.com/zorilla-grid/zorilla/launcher/e2e"
 )
 
 // pythonPath returns a path below the directory of the Python package.
@@ -34,7 +34,7 @@ func pythonTests(t *testing.T, file string, debs ...string) {
 	if t.Logf("%s", out); err != nil {
 		t.Fatal(err)
 	}
-	launchertest.Eventually(t, "no temporary file is left", patience, func() bool { return len(leftFiles(tmp)) == 0 })
+	e2e.Eventually(t, "no temporary file is left", patience, func() bool { return len(leftFiles(tmp)) == 0 })
 }
 
 func TestPythonPool(t *testing.T) {

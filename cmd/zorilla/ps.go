@@ -9,10 +9,9 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
-	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/daemon"
-	"github.com/zorilla-grid/zorilla/launcher/resume"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
 )
 
 func psCommand(stdout, stderr *os.File) *cli.Command {
@@ -64,7 +63,7 @@ Exit status: 0; 2 when there is no such run; 3 when its launcher does not answer
 			for _, r := range runs {
 				st := r.Status
 				left := len(r.Leftovers)
-				if r.Name == "" && resume.Resumable(r) {
+				if r.Name == "" && record.Resumable(r) {
 					notes = append(notes, r.Begun.Run+": "+goesOnAlone(r.Begun.Run, r.Owner()))
 				}
 				if r.Running {
@@ -118,7 +117,7 @@ Exit status: 0; 2 when there is no such run; 3 when its launcher does not answer
 }
 
 // sessionNow asks a run that is a session in the background for its state.
-func sessionNow(ctx context.Context, r runs.RunInfo) (info launcher.Info, ok bool) {
+func sessionNow(ctx context.Context, r record.RunInfo) (info runner.Info, ok bool) {
 	if !r.Running || r.Name == "" {
 		return info, false
 	}
@@ -130,18 +129,18 @@ func sessionNow(ctx context.Context, r runs.RunInfo) (info launcher.Info, ok boo
 }
 
 // statusNow asks a launcher, who may be busy, how its run does.
-func statusNow(ctx context.Context, s *runs.State, run string) (runs.Status, error) {
+func statusNow(ctx context.Context, s *record.State, run string) (record.Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	control, err := s.Control(run)
 	if err != nil {
-		return runs.Status{}, err
+		return record.Status{}, err
 	}
 	return control.Status(ctx)
 }
 
 // stateOf names the state of a run.
-func stateOf(r runs.RunInfo) string {
+func stateOf(r record.RunInfo) string {
 	switch {
 	case r.Running && r.Elsewhere():
 		return "on " + r.Begun.Machine
@@ -156,7 +155,7 @@ func stateOf(r runs.RunInfo) string {
 }
 
 // runningOf returns the number of workers of a run that are running.
-func runningOf(r runs.RunInfo, st runs.Status) int {
+func runningOf(r record.RunInfo, st record.Status) int {
 	if !r.Running {
 		return 0
 	}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/zorilla-grid/zorilla/launcher/receipt"
+	"github.com/zorilla-grid/zorilla/launcher/record/receipt"
 )
 
 const receiptHelp = `It tells what a run did at its sites: logins and by what right, every command,

@@ -10,10 +10,9 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/zorilla-grid/zorilla/launcher"
-	"github.com/zorilla-grid/zorilla/launcher/inplace"
-	"github.com/zorilla-grid/zorilla/launcher/resume"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
 )
 
 func rerunCommand(stdout, stderr *os.File) *cli.Command {
@@ -71,13 +70,13 @@ func rerun(c *cli.Context, stdout, stderr *os.File) error {
 	if info.Running {
 		return &usageError{fmt.Errorf("run %s goes on; \"zorilla attach %s\" follows it", info.Begun.Run, info.Begun.Run), ""}
 	}
-	if resume.Resumable(info) {
+	if record.Resumable(info) {
 		return &usageError{fmt.Errorf("run %s: %s", info.Begun.Run, strings.Join(sweepsAlone(info), "\n")), ""}
 	}
 	if put, err := putRest(c, info, stderr); put || err != nil {
 		return err
 	}
-	record, err := launcher.ReadSweep(info)
+	record, err := runner.ReadSweep(info)
 	if err != nil {
 		return &usageError{err, ""}
 	}
@@ -101,25 +100,25 @@ func rerun(c *cli.Context, stdout, stderr *os.File) error {
 // again is the sweep of which a run does the rest.
 type again struct {
 	run    string
-	record *launcher.SweepRecord
+	record *runner.SweepRecord
 	same   bool         // with the files that it had
 	onEnd  string       // empty: the one that it had
 	paid   bool         // --max-cost was given again
 	attach *cli.Context // the command that takes that run over; nil: this is another run
 
-	session *launcher.Options  // of the killed session in which it is taken over
-	saved   *launcher.SavedJob // nil: the command is read again
+	session *runner.Options  // of the killed session in which it is taken over
+	saved   *runner.SavedJob // nil: the command is read again
 }
 
 // againKey is that of an [again] in a command's context.
 type againKey struct{}
 
-func anyRun(runs.RunInfo) bool { return true }
+func anyRun(record.RunInfo) bool { return true }
 
-func isSweep(r runs.RunInfo) bool { return r.Status.Sweep != nil }
+func isSweep(r record.RunInfo) bool { return r.Status.Sweep != nil }
 
 // hasRest reports whether a run is of a kind that may leave something to do.
-func hasRest(r runs.RunInfo) bool {
+func hasRest(r record.RunInfo) bool {
 	if isSweep(r) {
 		return true
 	}
@@ -128,8 +127,8 @@ func hasRest(r runs.RunInfo) bool {
 }
 
 // putRest finishes a run with --out . of which nothing has to run again.
-func putRest(c *cli.Context, info runs.RunInfo, stderr *os.File) (bool, error) {
-	put, err := launcher.PutRest(info, func(l inplace.Line) {
+func putRest(c *cli.Context, info record.RunInfo, stderr *os.File) (bool, error) {
+	put, err := runner.PutRest(info, func(l inplace.Line) {
 		if l.Warning {
 			fmt.Fprintf(stderr, "zorilla: warning: %s\n", l.Text)
 		} else if !c.Bool("quiet") {
@@ -148,19 +147,19 @@ func putRest(c *cli.Context, info runs.RunInfo, stderr *os.File) (bool, error) {
 
 // chosenRun returns the run that the first argument names, or the newest one of a kind: that of
 // this directory, where it has results, for the user may work in several.
-func chosenRun(c *cli.Context, s *runs.State, is func(runs.RunInfo) bool) (runs.RunInfo, error) {
+func chosenRun(c *cli.Context, s *record.State, is func(record.RunInfo) bool) (record.RunInfo, error) {
 	if c.Args().Present() {
 		return findRun(c, s, c.Args().First())
 	}
 	return newestRun(s, is)
 }
 
-func newestRun(s *runs.State, is func(runs.RunInfo) bool) (runs.RunInfo, error) {
+func newestRun(s *record.State, is func(record.RunInfo) bool) (record.RunInfo, error) {
 	all, err := s.Runs()
 	if err != nil {
-		return runs.RunInfo{}, err
+		return record.RunInfo{}, err
 	}
-	if last, err := os.Stat(runs.LastOut); err == nil {
+	if last, err := os.Stat(record.LastOut); err == nil {
 		dir, _ := os.Getwd()
 		for _, r := range slices.Backward(all) {
 			if out, err := os.Stat(r.Begun.Out); is(r) && (r.Dir == dir || err == nil && os.SameFile(out, last)) {
@@ -173,5 +172,5 @@ func newestRun(s *runs.State, is func(runs.RunInfo) bool) (runs.RunInfo, error) 
 			return r, nil
 		}
 	}
-	return runs.RunInfo{}, &usageError{errors.New("there is no such run yet; zorilla ps lists all"), ""}
+	return record.RunInfo{}, &usageError{errors.New("there is no such run yet; zorilla ps lists all"), ""}
 }

@@ -11,11 +11,10 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
-	"github.com/zorilla-grid/zorilla/launcher"
-	"github.com/zorilla-grid/zorilla/launcher/onend"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
-	"github.com/zorilla-grid/zorilla/launcher/words"
-	"github.com/zorilla-grid/zorilla/pilot/job"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
 const runHelp = `COMMAND is what you would type without zorilla: a file here (a program, a script, a
@@ -190,7 +189,7 @@ func jobFlags() []cli.Flag {
 		&cli.StringSliceFlag{Name: "live", Usage: "bring files that match `GLOB` home while they are written; may be repeated"},
 		&cli.StringSliceFlag{Name: "checkpoint", Usage: "keep files that match `GLOB` safe at another site and here, and start again with them; may be repeated"},
 		&cli.StringFlag{Name: "out", Usage: "output `DIR`, new or empty; with . files go where the program would have put them here", DefaultText: "./zorilla-RUN, to which zorilla-last leads"},
-		&cli.StringFlag{Name: onend.OnEndFlag, Usage: "run `COMMAND`, a line for the shell, on this machine when the run has ended"},
+		&cli.StringFlag{Name: runner.OnEndFlag, Usage: "run `COMMAND`, a line for the shell, on this machine when the run has ended"},
 		&cli.StringSliceFlag{Name: "env", Usage: "set `K=V` for the workers, or K to its value here; may be repeated"},
 		&cli.StringFlag{Name: "stdin", Usage: "give `FILE`, or with - what is piped in, to each worker as standard input"},
 		&cli.IntFlag{Name: "cores", Usage: "`CORES` for each worker", DefaultText: "those of a slot"},
@@ -218,8 +217,8 @@ func run(c *cli.Context, stdout, stderr *os.File) error {
 		return showPlan(c, stdout)
 	}
 	view := viewOf(c)
-	var job launcher.Job
-	var opts launcher.Options
+	var job runner.Job
+	var opts runner.Options
 	in, err := chosenSession(c)
 	if err == nil {
 		job, opts, err = wanted(c, in)
@@ -234,8 +233,8 @@ func run(c *cli.Context, stdout, stderr *os.File) error {
 	if err != nil {
 		if view.Bool("json") {
 			// Scripts get the reason where they look for it.
-			terminal.PrintEvent(stdout, runs.Event{Time: time.Now(), Data: runs.RunEnded{
-				Outcome: runs.OutcomeUsage, Exit: runs.ExitUsage, Error: err.Error()}})
+			terminal.PrintEvent(stdout, record.Event{Time: time.Now(), Data: record.RunEnded{
+				Outcome: record.OutcomeUsage, Exit: record.ExitUsage, Error: err.Error()}})
 		}
 		return err
 	}
@@ -261,8 +260,8 @@ func run(c *cli.Context, stdout, stderr *os.File) error {
 			screen.Say("warning: what is piped into this command is not read; --stdin - gives it to the workers")
 		}
 	}
-	opts.Events = func(e runs.Event) {
-		if _, ok := e.Data.(runs.RunStarted); ok {
+	opts.Events = func(e record.Event) {
+		if _, ok := e.Data.(record.RunStarted); ok {
 			stop.Began(e.Run)
 			tellIgnored()
 		}
@@ -270,7 +269,7 @@ func run(c *cli.Context, stdout, stderr *os.File) error {
 	}
 	screen.Start()
 
-	launch := launcher.Run
+	launch := runner.Run
 	if in != nil {
 		launch = in.Run
 		defer in.redial(asker.Ask, screen.Say)()
@@ -292,19 +291,19 @@ func run(c *cli.Context, stdout, stderr *os.File) error {
 	asker.Close()
 	if view.Bool("json") && !printer.Ended() {
 		// It was refused before it began.
-		end := runs.RunEnded{Outcome: result.Outcome, Exit: result.Exit}
+		end := record.RunEnded{Outcome: result.Outcome, Exit: result.Exit}
 		if result.Err != nil {
 			end.Error = result.Err.Error()
 		}
-		terminal.PrintEvent(stdout, runs.Event{Time: time.Now(), Run: result.Run, Data: end})
+		terminal.PrintEvent(stdout, record.Event{Time: time.Now(), Run: result.Run, Data: end})
 	}
 	tellIgnored() // who writes may have been slow
 	unwritten := printer.Close()
 	screen.Close()
-	if result.Err != nil && (job.Sweep == nil || result.Outcome != runs.OutcomeApp) { // each failure was told
+	if result.Err != nil && (job.Sweep == nil || result.Outcome != record.OutcomeApp) { // each failure was told
 		printer.Failed(result.Err)
 	}
-	if result.Outcome == runs.OutcomeApp {
+	if result.Outcome == record.OutcomeApp {
 		if flags := notSent(job, printer.Complaints()); len(flags) > 0 {
 			screen.Say("the program named what stayed here; to take it along write: %s", strings.Join(flags, " "))
 		}
@@ -316,15 +315,15 @@ func run(c *cli.Context, stdout, stderr *os.File) error {
 	}
 	if unwritten != nil && result.Exit == 0 {
 		screen.Say("standard output is not complete: %v; see %s", unwritten, terminal.ShortPath(result.Out))
-		return statusOf(runs.ExitSites)
+		return statusOf(record.ExitSites)
 	}
 	return statusOf(result.Exit)
 }
 
-func tellLeftovers(screen *terminal.Screen, result launcher.Result) {
-	if slices.ContainsFunc(result.Report.Leftovers, func(l runs.Leftover) bool { return l.Kind == runs.KindResults }) {
+func tellLeftovers(screen *terminal.Screen, result runner.Result) {
+	if slices.ContainsFunc(result.Report.Leftovers, func(l record.Leftover) bool { return l.Kind == record.KindResults }) {
 		screen.Say("to fetch the results that wait at a site, and to clean up there: zorilla gc --fetch %s", result.Session)
 	} else if n := len(result.Report.Leftovers); n > 0 {
-		screen.Say("%d %s may be left behind; remove with: zorilla gc %s", n, words.Plural(n, "thing"), result.Session)
+		screen.Say("%d %s may be left behind; remove with: zorilla gc %s", n, format.Plural(n, "thing"), result.Session)
 	}
 }

@@ -13,9 +13,9 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
-	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/daemon"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
 )
 
 // ofTheSession are the flags of run that describe machines. A session that is up has its own.
@@ -42,8 +42,8 @@ func flagsNamed(flags []cli.Flag, names ...string) []cli.Flag {
 }
 
 // machinesWanted reads [machineFlags]. All its errors are the user's.
-func machinesWanted(c *cli.Context) (size launcher.Job, opts launcher.Options, err error) {
-	size = launcher.Job{Workers: c.Int("workers"), Cores: c.Int("cores"), GPUs: c.Int("gpus")}
+func machinesWanted(c *cli.Context) (size runner.Job, opts runner.Options, err error) {
+	size = runner.Job{Workers: c.Int("workers"), Cores: c.Int("cores"), GPUs: c.Int("gpus")}
 	if err = cmp.Or(noEmptyFlags(c), readSize(c, &size)); err == nil {
 		opts, err = optionsOf(c)
 	}
@@ -62,7 +62,7 @@ func machinesWanted(c *cli.Context) (size launcher.Job, opts launcher.Options, e
 // A runningSession is one in the background, with its state at the start of this command.
 type runningSession struct {
 	*daemon.Client
-	info launcher.Info
+	info runner.Info
 }
 
 // chosenSession returns the session that a command line means; nil when it takes machines of its own.
@@ -90,7 +90,7 @@ func chosenSession(c *cli.Context) (*runningSession, error) {
 }
 
 // adoptSizes gives a job the sizes of the session that it does not name itself, and returns what to tell of it.
-func adoptSizes(c *cli.Context, info launcher.Info, job *launcher.Job) string {
+func adoptSizes(c *cli.Context, info runner.Info, job *runner.Job) string {
 	text := fmt.Sprintf("in session %s", info.Name)
 	if job.Script == nil && !c.IsSet("cores") && info.Cores > 0 {
 		job.Cores = info.Cores
@@ -104,10 +104,10 @@ func adoptSizes(c *cli.Context, info launcher.Info, job *launcher.Job) string {
 }
 
 // redial logs in again, beside the command's work, to the sites that need the user for it.
-func (s *runningSession) redial(ask runs.AskFunc, say func(string, ...any)) (stop func()) {
+func (s *runningSession) redial(ask record.AskFunc, say func(string, ...any)) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
-	if slices.ContainsFunc(s.info.Sites, func(c runs.SiteChanged) bool { return c.State == "detached" }) && terminal.HaveTerminal() {
+	if slices.ContainsFunc(s.info.Sites, func(c record.SiteChanged) bool { return c.State == "detached" }) && terminal.HaveTerminal() {
 		wg.Go(func() {
 			state, err := openState()
 			if err != nil {
@@ -127,8 +127,8 @@ func (s *runningSession) redial(ask runs.AskFunc, say func(string, ...any)) (sto
 
 // A jobSession runs the jobs of one command.
 type jobSession struct {
-	Run   func(context.Context, launcher.Job, launcher.Options, launcher.Stopper) launcher.Result
-	Info  func(context.Context) (launcher.Info, error)
+	Run   func(context.Context, runner.Job, runner.Options, runner.Stopper) runner.Result
+	Info  func(context.Context) (runner.Info, error)
 	Close func() // ends a session of the command's own
 }
 
@@ -153,13 +153,13 @@ func sessionFor(c *cli.Context, stderr *os.File) (*jobSession, error) {
 	}
 	opts.Ask = asker.Ask
 	opts.Events = terminal.NewPrinter(screen, terminal.PrinterOptions{Quiet: c.Bool("quiet"), Verbose: c.Bool("verbose")}).Event
-	s, err := launcher.Up(context.WithoutCancel(c.Context), size, opts)
+	s, err := runner.Up(context.WithoutCancel(c.Context), size, opts)
 	if err != nil {
 		return nil, err
 	}
 	return &jobSession{
 		Run:  s.RunJob,
-		Info: func(context.Context) (launcher.Info, error) { return s.Info(), nil },
+		Info: func(context.Context) (runner.Info, error) { return s.Info(), nil },
 		Close: func() {
 			asker.Close()
 			tellLeftovers(screen, s.Down(false))

@@ -16,18 +16,18 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal/terminaltest"
-	"github.com/zorilla-grid/zorilla/launcher/bundle"
-	"github.com/zorilla-grid/zorilla/launcher/launchertest"
+	"github.com/zorilla-grid/zorilla/launcher/e2e"
+	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
 )
 
 // A sessionUser types commands at the client of a testbed.
 type sessionUser struct {
-	*launchertest.Bench
+	*e2e.Bench
 	env []string
 }
 
 func longTest(t *testing.T) {
-	if !launchertest.Long() {
+	if !e2e.Long() {
 		t.Skip("takes a minute or more: set ZORILLA_LONG=1")
 	}
 	testbed.Require(t)
@@ -35,13 +35,13 @@ func longTest(t *testing.T) {
 }
 
 func newSessionUser(t *testing.T, net *testbed.Net, sites string) *sessionUser {
-	finder := bundle.New(bundle.Options{})
+	finder := binary.New(binary.Options{})
 	t.Cleanup(func() { finder.Close() })
 	pilot, err := finder.Find(t.Context(), "linux/"+runtime.GOARCH)
 	if err != nil {
 		t.Fatal(err)
 	}
-	u := &sessionUser{Bench: launchertest.NewBenchIn(t, net)}
+	u := &sessionUser{Bench: e2e.NewBenchIn(t, net)}
 	u.env = append(os.Environ(), "HOME="+u.Home, "XDG_STATE_HOME="+u.Home, "ZORILLA_PILOT="+pilot.Path, "SSH_AUTH_SOCK=")
 	if err := os.WriteFile(filepath.Join(u.Dir, "sites.toml"), []byte(sites), 0o600); err != nil {
 		t.Fatal(err)
@@ -172,7 +172,7 @@ func TestSessionInAQueue(t *testing.T) {
 	longTest(t)
 	grid := testbed.Clusters(t, testbed.Spec{Name: "das", System: testbed.Slurm, Nodes: 2, Shared: "/shared"})
 	das := grid.Clusters[0]
-	u := newSessionUser(t, grid.Net, fmt.Sprintf("[site.das]\nurl = %q\nslots = 1\ncores = 1\nstop_before = \"10s\"\n", launchertest.QueueURL(das)))
+	u := newSessionUser(t, grid.Net, fmt.Sprintf("[site.das]\nurl = %q\nslots = 1\ncores = 1\nstop_before = \"10s\"\n", e2e.QueueURL(das)))
 	const submitted = `cat ~/zorilla/runs/*/ledger.jsonl | grep -c '"op":"made".*"kind":"job"'`
 	u.does("zorilla up --idle 10s --walltime 1m", "is up, with 1 slot")
 	u.does("zorilla run -q true && zorilla run -q true && "+submitted, "^1\n")
@@ -200,7 +200,7 @@ func TestSessionSleepsInAQueue(t *testing.T) {
 			t.Parallel()
 			grid := testbed.Clusters(t, testbed.Spec{Name: "das", System: testbed.Slurm, Nodes: 1, Shared: "/shared"})
 			das := grid.Clusters[0]
-			u := newSessionUser(t, grid.Net, fmt.Sprintf("[site.das]\nurl = %q\n%s", launchertest.QueueURL(das), scratch))
+			u := newSessionUser(t, grid.Net, fmt.Sprintf("[site.das]\nurl = %q\n%s", e2e.QueueURL(das), scratch))
 			u.does("zorilla up --cores 2 --lease 30s", "is up")
 			defer u.command("kill -CONT " + sessionPID).Run()
 			u.does("kill -STOP "+sessionPID, "")

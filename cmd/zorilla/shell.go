@@ -12,10 +12,9 @@ import (
 	"github.com/urfave/cli/v2"
 	"golang.org/x/term"
 
-	"github.com/zorilla-grid/zorilla/launcher/gateway"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/pilot/access"
-	"github.com/zorilla-grid/zorilla/pilot/rsh"
 )
 
 func shellCommand(stdout, stderr *os.File) *cli.Command {
@@ -49,7 +48,7 @@ func openShell(c *cli.Context, stdout, stderr *os.File) error {
 	if err != nil {
 		return err
 	}
-	conn, err := gateway.DialWorker(c.Context, control, access.Shell, rank, 0)
+	conn, err := runner.DialWorker(c.Context, control, access.Shell, rank, 0)
 	if err != nil {
 		return notReached(stderr, info, err)
 	}
@@ -57,7 +56,7 @@ func openShell(c *cli.Context, stdout, stderr *os.File) error {
 	defer stop()
 	context.AfterFunc(ctx, func() { conn.Close() })
 
-	command := rsh.ShellCommand{Argv: c.Args().Slice()[min(2, c.NArg()):]}
+	command := access.ShellCommand{Argv: c.Args().Slice()[min(2, c.NArg()):]}
 	if len(command.Argv) == 1 && strings.Contains(command.Argv[0], " ") { // a line, as for run
 		command.Argv = []string{"sh", "-c", command.Argv[0]}
 	}
@@ -69,7 +68,7 @@ func openShell(c *cli.Context, stdout, stderr *os.File) error {
 		defer term.Restore(in, before) //nolint:errcheck // the terminal has gone
 		command.Terminal, command.Env = new(terminalSize(stdout)), []string{"TERM=" + cmp.Or(os.Getenv("TERM"), "xterm")}
 	}
-	client, err := rsh.StartShell(conn, command)
+	client, err := access.StartShell(conn, command)
 	if err != nil {
 		return err
 	}
@@ -78,18 +77,18 @@ func openShell(c *cli.Context, stdout, stderr *os.File) error {
 	}
 	status, err := client.Wait(os.Stdin, stdout, stderr)
 	if ctx.Err() != nil {
-		return exitStatus(runs.ExitInterrupted)
+		return exitStatus(record.ExitInterrupted)
 	}
 	return cmp.Or(err, statusOf(status))
 }
 
-func terminalSize(f *os.File) rsh.TerminalSize {
+func terminalSize(f *os.File) access.TerminalSize {
 	columns, rows, _ := term.GetSize(int(f.Fd()))
-	return rsh.TerminalSize{Rows: uint16(rows), Columns: uint16(columns)}
+	return access.TerminalSize{Rows: uint16(rows), Columns: uint16(columns)}
 }
 
 // followSize tells of changes of the window. It looks for them, as Windows has no signal for that.
-func followSize(ctx context.Context, f *os.File, size rsh.TerminalSize, client *rsh.ShellClient) {
+func followSize(ctx context.Context, f *os.File, size access.TerminalSize, client *access.ShellClient) {
 	for tick := time.Tick(200 * time.Millisecond); ctx.Err() == nil; <-tick {
 		if now := terminalSize(f); now != size {
 			size = now

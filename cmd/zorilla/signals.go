@@ -12,8 +12,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
-	"github.com/zorilla-grid/zorilla/launcher"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
 )
 
 // What signals mean, in every command that does something elsewhere:
@@ -78,7 +78,7 @@ func quits(c *cli.Command) *cli.Command {
 		signal.Notify(quit, syscall.SIGQUIT)
 		go func() {
 			<-quit
-			os.Exit(runs.ExitInterrupted)
+			os.Exit(record.ExitInterrupted)
 		}()
 		return nil
 	}
@@ -98,7 +98,7 @@ func leave(s *terminal.Screen, a *terminal.Asker, text string) {
 	case <-said:
 	case <-time.After(leavePatience):
 	}
-	os.Exit(runs.ExitInterrupted)
+	os.Exit(record.ExitInterrupted)
 }
 
 // stopper turns signals into an early end of the run: the first one stops it
@@ -169,9 +169,9 @@ func interrupts(s *terminal.Screen, a *terminal.Asker) *stopper {
 	return st
 }
 
-// Stopper returns what launcher.Run wants.
-func (st *stopper) Stopper() launcher.Stopper {
-	return launcher.Stopper{Graceful: st.graceful, Now: st.now}
+// Stopper returns what runner.Run wants.
+func (st *stopper) Stopper() runner.Stopper {
+	return runner.Stopper{Graceful: st.graceful, Now: st.now}
 }
 
 // Detaches has signals end the context that it returns, and leave the run alone.

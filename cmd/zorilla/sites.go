@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/backends/all"
-	"github.com/zorilla-grid/zorilla/backends/program"
+	"github.com/zorilla-grid/zorilla/backends/plugin"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
@@ -153,5 +153,5 @@ func checkURL(backends []gat.Backend, u *url.URL) error {
 	}
 	slices.Sort(known)
 	name := u.Scheme[strings.LastIndex(u.Scheme, "+")+1:]
-	return fmt.Errorf("%q has the unknown scheme %q; known are %s; another one needs a program %s%s on PATH", u.Redacted(), u.Scheme, strings.Join(known, ", "), program.Prefix, name)
+	return fmt.Errorf("%q has the unknown scheme %q; known are %s; another one needs a program %s%s on PATH", u.Redacted(), u.Scheme, strings.Join(known, ", "), plugin.Prefix, name)
 }

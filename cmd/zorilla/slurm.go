@@ -22,11 +22,11 @@ import (
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/launcher/daemon"
-	"github.com/zorilla-grid/zorilla/launcher/project"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/slurm"
 	"github.com/zorilla-grid/zorilla/launcher/slurm/commands"
-	"github.com/zorilla-grid/zorilla/launcher/words"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 )
 
 const slurmHelp = `COMMAND runs here, and finds our sbatch, squeue, sacct, scancel, srun, scontrol, sinfo,
@@ -194,7 +194,7 @@ func runWithQueue(q *slurm.Queue, cmd *exec.Cmd, signals <-chan os.Signal, quiet
 	if cancelled {
 		q.CancelAll()
 	} else if left > 0 && !quiet {
-		q.Tell("waits for %d %s; Ctrl-C cancels", left, words.Plural(left, "job"))
+		q.Tell("waits for %d %s; Ctrl-C cancels", left, format.Plural(left, "job"))
 	}
 	for waiting := true; waiting; {
 		select {
@@ -206,7 +206,7 @@ func runWithQueue(q *slurm.Queue, cmd *exec.Cmd, signals <-chan os.Signal, quiet
 		}
 	}
 	if cancelled {
-		status = runs.ExitInterrupted
+		status = record.ExitInterrupted
 	}
 	return statusOf(status)
 }

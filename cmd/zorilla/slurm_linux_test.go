@@ -9,7 +9,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
-	"github.com/zorilla-grid/zorilla/launcher/launchertest"
+	"github.com/zorilla-grid/zorilla/launcher/e2e"
 )
 
 func TestSubmittedOverSites(t *testing.T) {
@@ -17,7 +17,7 @@ func TestSubmittedOverSites(t *testing.T) {
 }
 
 func TestSubmittedAtSlurm(t *testing.T) {
-	if !launchertest.Long() {
+	if !e2e.Long() {
 		t.Skip("starts a cluster: set ZORILLA_LONG=1")
 	}
 	atCluster(t, testbed.Slurm, "submitted_queue")
@@ -42,7 +42,7 @@ func TestSubmitters(t *testing.T) {
 //
 //	on HOST LINE [FILE]   runs a line of sh as root, with the text of FILE in $0
 func submitOverSites(t *testing.T, dir string, install func() []string) {
-	if !launchertest.Long() {
+	if !e2e.Long() {
 		t.Skip("takes minutes: set ZORILLA_LONG=1")
 	}
 	env := install()

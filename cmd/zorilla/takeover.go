@@ -11,10 +11,9 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/daemon"
-	"github.com/zorilla-grid/zorilla/launcher/resume"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
 )
 
 // errTaken says that another terminal was quicker to take a run over.
@@ -22,8 +21,8 @@ var errTaken = errors.New("another launcher has taken the run over")
 
 // takeOver makes this process the launcher of a sweep whose launcher was killed. It reads the
 // sites from the sweep's command again, as rerun does.
-func takeOver(c *cli.Context, state *runs.State, info runs.RunInfo, stdout, stderr *os.File) error {
-	record, err := launcher.ReadSweep(info)
+func takeOver(c *cli.Context, state *record.State, info record.RunInfo, stdout, stderr *os.File) error {
+	record, err := runner.ReadSweep(info)
 	if err != nil {
 		return &usageError{err, ""}
 	}
@@ -39,7 +38,7 @@ func takeOver(c *cli.Context, state *runs.State, info runs.RunInfo, stdout, stde
 	if err := os.Chdir(record.Dir); err != nil {
 		return &usageError{fmt.Errorf("the directory that the sweep was started in: %w", err), ""}
 	}
-	a.saved = launcher.ReadSavedJob(info)
+	a.saved = runner.ReadSavedJob(info)
 	ctx := context.WithValue(c.Context, againKey{}, a)
 	err = newApp(stdout, stderr).RunContext(ctx, slices.Concat([]string{"zorilla"}, record.Flags, []string{"--new", "--"}, record.Command))
 	if a.session != nil && !errors.Is(err, errTaken) {
@@ -49,12 +48,12 @@ func takeOver(c *cli.Context, state *runs.State, info runs.RunInfo, stdout, stde
 }
 
 // takeOverInTurn is takeOver that waits while another sweep of the same session has a launcher.
-func takeOverInTurn(c *cli.Context, state *runs.State, info runs.RunInfo, stdout, stderr *os.File) error {
+func takeOverInTurn(c *cli.Context, state *record.State, info record.RunInfo, stdout, stderr *os.File) error {
 	held := func() bool {
 		of, err := state.Run(info.Session)
 		return err == nil && of.Running
 	}
-	for waits := 0; resume.Resumable(info); waits++ {
+	for waits := 0; record.Resumable(info); waits++ {
 		if !held() {
 			if err := takeOver(c, state, info, stdout, stderr); !errors.Is(err, errTaken) || !held() {
 				return err
@@ -74,12 +73,12 @@ func takeOverInTurn(c *cli.Context, state *runs.State, info runs.RunInfo, stdout
 
 // readSessionCommand parses the command of a killed session again, in the directory where it was
 // typed, and calls read with its flags.
-func readSessionCommand(state *runs.State, run string, read cli.ActionFunc) error {
+func readSessionCommand(state *record.State, run string, read cli.ActionFunc) error {
 	info, err := state.Run(run)
 	if err != nil {
 		return err
 	}
-	keys, err := resume.ReadKeys(info.Path)
+	keys, err := record.ReadKeys(info.Path)
 	if err == nil {
 		err = os.Chdir(info.Dir)
 	}
@@ -92,9 +91,9 @@ func readSessionCommand(state *runs.State, run string, read cli.ActionFunc) erro
 }
 
 // killedSession returns the options of a killed session.
-func killedSession(state *runs.State, run string) (*launcher.Options, error) {
-	var opts launcher.Options
-	killed := &launcher.KilledSession{Run: run}
+func killedSession(state *record.State, run string) (*runner.Options, error) {
+	var opts runner.Options
+	killed := &runner.KilledSession{Run: run}
 	err := readSessionCommand(state, run, func(c *cli.Context) (err error) {
 		if killed.Size, opts, err = machinesWanted(c); err == nil && opts.Pilot != "" {
 			opts.Pilot, err = filepath.Abs(opts.Pilot)
@@ -108,9 +107,9 @@ func killedSession(state *runs.State, run string) (*launcher.Options, error) {
 // machinesOfKilledSession returns the flags that give the rerun of a sweep machines of its own, at
 // the sites of its killed session. There are none unless that session still has sweeps to take
 // over, and the command names no machines.
-func machinesOfKilledSession(c *cli.Context, state *runs.State, sweep runs.RunInfo) (flags []string, err error) {
+func machinesOfKilledSession(c *cli.Context, state *record.State, sweep record.RunInfo) (flags []string, err error) {
 	of, err := state.Run(sweep.Session)
-	if err != nil || !resume.Resumable(of) || slices.ContainsFunc([]string{"in", "new", "site", "sites"}, c.IsSet) {
+	if err != nil || !record.Resumable(of) || slices.ContainsFunc([]string{"in", "new", "site", "sites"}, c.IsSet) {
 		return nil, nil
 	}
 	flags = []string{"--new"}
@@ -133,19 +132,19 @@ func machinesOfKilledSession(c *cli.Context, state *runs.State, sweep runs.RunIn
 }
 
 // inKilledSession gives a sweep that is taken over the sites and sizes of its session.
-func inKilledSession(c *cli.Context, of *launcher.Options, job *launcher.Job, opts *launcher.Options) {
+func inKilledSession(c *cli.Context, of *runner.Options, job *runner.Job, opts *runner.Options) {
 	opts.Killed, opts.Sites, opts.Backends = of.Killed, of.Sites, of.Backends
 	opts.Lease, opts.Pilot, opts.UploadLimit = of.Lease, of.Pilot, of.UploadLimit
-	adoptSizes(c, launcher.Info{Cores: of.Killed.Size.Cores, GPUs: of.Killed.Size.GPUs}, job)
+	adoptSizes(c, runner.Info{Cores: of.Killed.Size.Cores, GPUs: of.Killed.Size.GPUs}, job)
 }
 
 // afterKilledSession tells of the other sweeps of a sweep's session, or frees its name after the last one.
-func afterKilledSession(state *runs.State, sweep runs.RunInfo, stderr *os.File) {
+func afterKilledSession(state *record.State, sweep record.RunInfo, stderr *os.File) {
 	of, err := state.Run(sweep.Session)
 	if err != nil {
 		return
 	}
-	for _, other := range resume.WaitingSites(of) {
+	for _, other := range record.WaitingSites(of) {
 		if other != sweep.Begun.Run {
 			fmt.Fprintf(stderr, "zorilla: run %s of the same session: %s\n", other, goesOnAlone(other, sweep.Session))
 		}
@@ -169,8 +168,8 @@ func goesOnAlone(run, session string) string {
 }
 
 // sweepsAlone says the same of each sweep of a run, which may be a session.
-func sweepsAlone(run runs.RunInfo) (lines []string) {
-	for _, sweep := range resume.WaitingSites(run) {
+func sweepsAlone(run record.RunInfo) (lines []string) {
+	for _, sweep := range record.WaitingSites(run) {
 		lines = append(lines, goesOnAlone(sweep, run.Owner()))
 	}
 	return lines
@@ -183,12 +182,12 @@ func finishedMeanwhile(run string) bool {
 		return false
 	}
 	info, err := state.Run(run)
-	return err == nil && !resume.Resumable(info)
+	return err == nil && !record.Resumable(info)
 }
 
 // notFinished tells why a run that was to be taken over is left to its sites.
-func notFinished(r launcher.Result, say func(string, ...any)) error {
-	if errors.Is(r.Err, runs.ErrRunning) || errors.Is(r.Err, runs.ErrOutInUse) || r.Err != nil && finishedMeanwhile(r.Run) {
+func notFinished(r runner.Result, say func(string, ...any)) error {
+	if errors.Is(r.Err, record.ErrRunning) || errors.Is(r.Err, record.ErrOutInUse) || r.Err != nil && finishedMeanwhile(r.Run) {
 		return errTaken
 	}
 	if r.Err != nil {

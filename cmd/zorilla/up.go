@@ -11,10 +11,10 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
-	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/daemon"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
-	"github.com/zorilla-grid/zorilla/launcher/words"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
 )
 
 const upHelp = `It takes sites and sizes as run does, returns when the first slot is there, and stays
@@ -85,7 +85,7 @@ func up(c *cli.Context, stdout, stderr *os.File) error {
 }
 
 // startSession runs this command again in the background, and shows what happens until a slot is there.
-func startSession(c *cli.Context, opts launcher.Options, stdout, stderr *os.File) error {
+func startSession(c *cli.Context, opts runner.Options, stdout, stderr *os.File) error {
 	self, err := os.Executable()
 	if err != nil {
 		return err
@@ -98,7 +98,7 @@ func startSession(c *cli.Context, opts launcher.Options, stdout, stderr *os.File
 	defer stop.Close()
 	printer := terminal.NewPrinter(screen, terminal.PrinterOptions{JSON: c.Bool("json"), Quiet: c.Bool("quiet"), Verbose: c.Bool("verbose"), Gone: stop.Gone})
 	opts.Ask = asker.Ask
-	opts.Events = func(e runs.Event) {
+	opts.Events = func(e record.Event) {
 		stop.Began(e.Run)
 		printer.Event(e)
 	}
@@ -116,10 +116,10 @@ func startSession(c *cli.Context, opts launcher.Options, stdout, stderr *os.File
 	return statusOf(end.Exit)
 }
 
-func slotsText(info launcher.Info) string {
+func slotsText(info runner.Info) string {
 	slots := 0
 	for _, p := range info.Pilots {
 		slots += int(p.Offer.Slots)
 	}
-	return fmt.Sprintf("%d %s", slots, words.Plural(slots, "slot"))
+	return fmt.Sprintf("%d %s", slots, format.Plural(slots, "slot"))
 }

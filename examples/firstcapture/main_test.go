@@ -14,9 +14,9 @@ import (
 
 	"github.com/zorilla-grid/zorilla/examples/firstcapture/game"
 	"github.com/zorilla-grid/zorilla/examples/firstcapture/steal"
-	"github.com/zorilla-grid/zorilla/launcher"
-	"github.com/zorilla-grid/zorilla/launcher/launchertest"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/e2e"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/pilot/jel"
 )
 
@@ -25,7 +25,7 @@ func TestMain(m *testing.M) {
 		main()
 		return
 	}
-	launchertest.Main(m)
+	e2e.Main(m)
 }
 
 func check(t *testing.T, err error) {
@@ -73,18 +73,18 @@ func TestMixedRunSurvivesItsLeader(t *testing.T) {
 	for successor, order := range map[string][]int{"java": {1, 2, 0}, "go": {2, 1, 0}} {
 		t.Run(successor, func(t *testing.T) {
 			t.Parallel()
-			b, gates := launchertest.NewBench(t, nil), t.TempDir()
-			x := b.Start(launcher.Job{App: b.Script(mixedJob), Args: boards, Workers: 3, Retries: 1,
+			b, gates := e2e.NewBench(t, nil), t.TempDir()
+			x := b.Start(runner.Job{App: b.Script(mixedJob), Args: boards, Workers: 3, Retries: 1,
 				Env: []string{"GATES=" + gates, "CLASSES=" + classes, "FIRSTCAPTURE=" + self}}, "[site.here]\nurl = \"local:\"\nslots = 3\n", nil)
-			said := x.Await("rank 0's pool", time.Minute, func(e runs.Event) bool { _, ok := e.Data.(runs.OutputWritten); return ok })
-			url, tokenFile, _ := strings.Cut(strings.TrimSpace(string(said.Data.(runs.OutputWritten).Data)), " ")
+			said := x.Await("rank 0's pool", time.Minute, func(e record.Event) bool { _, ok := e.Data.(record.OutputWritten); return ok })
+			url, tokenFile, _ := strings.Cut(strings.TrimSpace(string(said.Data.(record.OutputWritten).Data)), " ")
 			pool, err := jel.OpenAt(url, tokenFile)
 			check(t, err)
 			lead(t, pool, tasks, func(joined int) {
 				check(t, os.WriteFile(filepath.Join(gates, fmt.Sprint(order[joined])), nil, 0o600))
 			})
 			r := x.End(2 * time.Minute)
-			launchertest.WantOK(t, r)
+			e2e.WantOK(t, r)
 			if got := b.Stdout(r, 1) + b.Stdout(r, 2); got != want {
 				t.Errorf("got\n%.500s\nwant\n%.500s", got, want)
 			}

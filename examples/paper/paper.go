@@ -5,7 +5,7 @@
 // stretched by one factor. Scheduling, pool and work stealing are the real code.
 //
 // [Experiment.Simulate] runs one in the simulation. BenchmarkPaper of
-// launcher/launchertest/numbers runs it on the testbed.
+// launcher/e2e/numbers runs it on the testbed.
 package paper
 
 import (

@@ -14,9 +14,8 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/launcher/host"
-	"github.com/zorilla-grid/zorilla/launcher/plan"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
+	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
 
@@ -306,7 +305,7 @@ func checkSite(ctx context.Context, site *sites.Site, o Options) (c SiteCheck) {
 		c.queue(site, info, queueErr, saw.facts, saw.around)
 		spec := site.PilotJob("SESSION", site.PilotCount())
 		spec.Argv = []string{"/bin/true"}
-		if _, err := plan.Rendered(o.Backends, site, spec); err != nil {
+		if _, err := provision.Rendered(o.Backends, site, spec); err != nil {
 			c.wrong("%v", err)
 		}
 	}

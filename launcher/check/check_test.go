@@ -16,11 +16,11 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/zorilla-grid/zorilla/backends/batch"
+	"github.com/zorilla-grid/zorilla/backends/batch/pbs"
 	"github.com/zorilla-grid/zorilla/backends/local"
-	"github.com/zorilla-grid/zorilla/backends/pbs"
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/check"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
 
@@ -207,7 +207,7 @@ func TestCannotBeAsked(t *testing.T) {
 	}
 	app := filepath.Join(t.TempDir(), "app")
 	writeFile(t, app, "#!/bin/sh\n", 0o700)
-	if _, err := launcher.PlanRun(t.Context(), launcher.Job{App: app, Workers: 1}, launcher.Options{Sites: []*sites.Site{site}, Access: sites.Access{Backends: backends}}); err == nil || !strings.Contains(err.Error(), want) {
+	if _, err := runner.PlanRun(t.Context(), runner.Job{App: app, Workers: 1}, runner.Options{Sites: []*sites.Site{site}, Access: sites.Access{Backends: backends}}); err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("the plan: %v; want %q", err, want)
 	}
 }

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/launcher/cloud"
+	"github.com/zorilla-grid/zorilla/launcher/provision/cloud"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
 

@@ -14,12 +14,12 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/launcher"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
-	"github.com/zorilla-grid/zorilla/launcher/words"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/scratch"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 //go:embed check_deep.sh
@@ -53,15 +53,15 @@ const (
 
 // ProbeSite runs a job of one worker on one pilot of a site and returns what the
 // worker saw. It waits at most that long for a pilot to join. Opts are those of
-// [launcher.Run]; Sites, Out and Events are not used. It is a run like others: "zorilla
+// [runner.Run]; Sites, Out and Events are not used. It is a run like others: "zorilla
 // gc" knows of it, should anything stay behind.
-func ProbeSite(ctx context.Context, site *sites.Site, wait time.Duration, opts launcher.Options) ProbeCheck {
+func ProbeSite(ctx context.Context, site *sites.Site, wait time.Duration, opts runner.Options) ProbeCheck {
 	p := &probe{ctx: ctx, stop: make(chan struct{}), began: time.Now()}
 	dir, err := os.MkdirTemp("", "zorilla-probe-")
 	if err != nil {
 		return ProbeCheck{Error: err.Error()}
 	}
-	defer scratch.Remove(dir)
+	defer disk.Remove(dir)
 	app := filepath.Join(dir, "probe.sh")
 	if err := os.WriteFile(app, []byte(checkDeepScript+checkNetworkScript+checkJavaScript), 0o700); err != nil {
 		return ProbeCheck{Error: err.Error()}
@@ -70,20 +70,20 @@ func ProbeSite(ctx context.Context, site *sites.Site, wait time.Duration, opts l
 	opts.Out = filepath.Join(dir, "out")
 	opts.Events = p.event
 	p.late = time.AfterFunc(wait, p.give)
-	p.overlay = func(run string) (runs.Overlay, error) {
-		state, err := runs.OpenState(opts.State)
+	p.overlay = func(run string) (record.Overlay, error) {
+		state, err := record.OpenState(opts.State)
 		if err != nil {
-			return runs.Overlay{}, err
+			return record.Overlay{}, err
 		}
 		control, err := state.Control(run)
 		if err != nil {
-			return runs.Overlay{}, err
+			return record.Overlay{}, err
 		}
-		ctx, cancel := context.WithTimeout(ctx, runs.ControlPatience)
+		ctx, cancel := context.WithTimeout(ctx, record.ControlPatience)
 		defer cancel()
 		return control.Overlay(ctx)
 	}
-	result := launcher.Run(ctx, launcher.Job{App: app, Workers: 1}, opts, launcher.Stopper{Graceful: p.stop, Now: p.stop})
+	result := runner.Run(ctx, runner.Job{App: app, Workers: 1}, opts, runner.Stopper{Graceful: p.stop, Now: p.stop})
 	p.late.Stop()
 	p.asking.Wait()
 	return p.conclude(result, wait)
@@ -111,16 +111,16 @@ type probe struct {
 	began   time.Time
 	stop    chan struct{} // closed when all is known, or when it takes too long
 	late    *time.Timer
-	overlay func(run string) (runs.Overlay, error)
+	overlay func(run string) (record.Overlay, error)
 	asking  sync.WaitGroup
 
 	mu    sync.Mutex
 	check ProbeCheck
 	out   bytes.Buffer
-	site  runs.SiteChanged // as it was when it was given up
-	gave  bool             // it was stopped because it took too long
-	asked bool             // the questions about the link are over
-	done  bool             // it was stopped because all is known
+	site  record.SiteChanged // as it was when it was given up
+	gave  bool               // it was stopped because it took too long
+	asked bool               // the questions about the link are over
+	done  bool               // it was stopped because all is known
 }
 
 // give ends a probe that takes too long.
@@ -141,22 +141,22 @@ func (p *probe) finish() {
 	}
 }
 
-func (p *probe) event(e runs.Event) {
+func (p *probe) event(e record.Event) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch d := e.Data.(type) {
-	case runs.SiteChanged:
+	case record.SiteChanged:
 		if !p.gave {
 			p.site = d
 		}
-	case runs.PilotChanged:
+	case record.PilotChanged:
 		if d.Role == "pilot" && d.State == "up" && p.check.Waited == 0 {
 			p.check.Waited = e.Time.Sub(p.began).Seconds()
 			p.check.Slots = d.Slots
 			p.late.Reset(probeRun)
 			p.asking.Go(func() { p.ask(p.ctx, e.Run, d.Node) })
 		}
-	case runs.OutputWritten:
+	case record.OutputWritten:
 		if p.out.Len() < maxProbeOut && d.Stream == "stdout" {
 			p.out.Write(d.Data)
 			p.finish()
@@ -196,7 +196,7 @@ func (p *probe) ask(ctx context.Context, run, node string) {
 }
 
 // linkOf returns the path of a node's link, to a hub if it has one.
-func linkOf(o runs.Overlay, node string) (path string, toHub bool) {
+func linkOf(o record.Overlay, node string) (path string, toHub bool) {
 	hubs := make(map[string]bool)
 	for _, n := range o.Nodes {
 		hubs[n.ID] = n.Role == wire.RoleHub.String()
@@ -210,7 +210,7 @@ func linkOf(o runs.Overlay, node string) (path string, toHub bool) {
 }
 
 // conclude reads what the worker wrote.
-func (p *probe) conclude(r launcher.Result, wait time.Duration) ProbeCheck {
+func (p *probe) conclude(r runner.Result, wait time.Duration) ProbeCheck {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	c := p.check
@@ -247,11 +247,11 @@ func (p *probe) conclude(r launcher.Result, wait time.Duration) ProbeCheck {
 	case p.gave:
 		c.Error = fmt.Sprintf("the worker took more than %v", probeRun)
 	case !p.done && r.Err != nil:
-		c.Error = words.OneLine(r.Err)
-	case !p.done && r.Outcome != runs.OutcomeOK:
+		c.Error = format.OneLine(r.Err)
+	case !p.done && r.Outcome != record.OutcomeOK:
 		c.Error = fmt.Sprintf("the worker ended with status %d", r.Exit)
 	case len(r.Report.Leftovers) > 0:
-		c.Error = fmt.Sprintf("%d %s may be left behind; remove with: zorilla gc %s", len(r.Report.Leftovers), words.Plural(len(r.Report.Leftovers), "thing"), r.Run)
+		c.Error = fmt.Sprintf("%d %s may be left behind; remove with: zorilla gc %s", len(r.Report.Leftovers), format.Plural(len(r.Report.Leftovers), "thing"), r.Run)
 	}
 	return c
 }

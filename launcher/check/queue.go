@@ -8,10 +8,10 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/launcher/host"
-	"github.com/zorilla-grid/zorilla/launcher/plan"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/provision"
+	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
-	"github.com/zorilla-grid/zorilla/launcher/words"
 )
 
 // queue says what follows from what a queueing system told.
@@ -64,16 +64,16 @@ func (c *SiteCheck) choice(site *sites.Site, info gat.QueueInfo) {
 	case !ok && strings.ContainsAny(site.Queue, ",@"):
 		return // several, or a part of one: only the scheduler knows
 	case !ok:
-		c.wrong("there is no queue %q%s; there is %s", site.Queue, words.DidYouMean(site.Queue, queueNames(info)), strings.Join(queueNames(info), ", "))
+		c.wrong("there is no queue %q%s; there is %s", site.Queue, format.DidYouMean(site.Queue, queueNames(info)), strings.Join(queueNames(info), ", "))
 	case !q.Usable:
 		c.wrong("the queue %s cannot be used: %s", q.Name, cmp.Or(q.Why, q.State, "the scheduler says so"))
 	case q.MaxWalltime > 0 && site.Walltime > q.MaxWalltime:
-		c.wrong("walltime is %s, the queue %s ends jobs after %s", words.FormatDuration(site.Walltime), q.Name, words.FormatDuration(q.MaxWalltime))
+		c.wrong("walltime is %s, the queue %s ends jobs after %s", format.FormatDuration(site.Walltime), q.Name, format.FormatDuration(q.MaxWalltime))
 	case q.Nodes > 0 && site.Shape == gat.Multi && site.PilotCount() > q.Nodes:
 		c.wrong("a job of %d nodes is asked for, the queue %s has %d", site.PilotCount(), q.Name, q.Nodes)
 	}
 	if ok && q.MaxWalltime > 0 && site.Walltime == 0 {
-		c.note("walltime is not set: the queue's default counts; %s ends jobs after %s", q.Name, words.FormatDuration(q.MaxWalltime))
+		c.note("walltime is not set: the queue's default counts; %s ends jobs after %s", q.Name, format.FormatDuration(q.MaxWalltime))
 	}
 }
 
@@ -108,9 +108,9 @@ func (c *SiteCheck) shared(site *sites.Site, f host.Facts, about surroundings) {
 		c.note("pilots are started from %s, %s", dir, why)
 	case site.Shared == "" && (&host.Facts{FS: about.homeFS}).Networked():
 		c.note("%s; %s is on a network file system (%s): shared = %q starts pilots from there, if the compute nodes see it",
-			plan.DescribeUpload(site, "the pilot"), about.home, about.homeFS, about.home)
+			provision.DescribeUpload(site, "the pilot"), about.home, about.homeFS, about.home)
 	default:
-		c.note("%s: no directory is known that the compute nodes share", plan.DescribeUpload(site, "the pilot"))
+		c.note("%s: no directory is known that the compute nodes share", provision.DescribeUpload(site, "the pilot"))
 	}
 }
 

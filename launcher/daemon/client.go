@@ -11,8 +11,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/zorilla-grid/zorilla/launcher"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -28,14 +28,14 @@ var (
 // A Client speaks to a session in the background. It is safe for concurrent use.
 type Client struct {
 	Name  string
-	state *runs.State
+	state *record.State
 }
 
 // Find returns the session of a name. Without a name that is the only one, or of several the one
 // with the [DefaultName]. An empty stateDir is the user's own. With [ErrDead] there is a client too,
 // for [Client.Forget].
 func Find(stateDir, name string) (*Client, error) {
-	state, err := runs.OpenState(stateDir)
+	state, err := record.OpenState(stateDir)
 	if err != nil {
 		return nil, err
 	}
@@ -70,37 +70,37 @@ func (c *Client) Forget() error {
 }
 
 // Info returns the session's state.
-func (c *Client) Info(ctx context.Context) (launcher.Info, error) {
+func (c *Client) Info(ctx context.Context) (runner.Info, error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	m, err := c.request(ctx, message{Status: true}, &follower{})
 	if m.Info == nil {
-		return launcher.Info{}, cmp.Or(err, errors.New("the session tells no state"))
+		return runner.Info{}, cmp.Or(err, errors.New("the session tells no state"))
 	}
 	return *m.Info, nil
 }
 
-// Down ends the session, as [launcher.Session.Down] does. When ctx ends only the waiting does.
-func (c *Client) Down(ctx context.Context, now bool) (launcher.Result, error) {
+// Down ends the session, as [runner.Session.Down] does. When ctx ends only the waiting does.
+func (c *Client) Down(ctx context.Context, now bool) (runner.Result, error) {
 	m, err := c.request(ctx, message{Down: true, Now: now}, &follower{})
 	if err != nil {
-		return launcher.Result{}, err
+		return runner.Result{}, err
 	}
 	return m.Result.decode()
 }
 
-// Run is [launcher.Session.RunJob] in the background session. An empty job.Dir is the current directory.
-func (c *Client) Run(ctx context.Context, job launcher.Job, opts launcher.Options, stop launcher.Stopper) launcher.Result {
+// Run is [runner.Session.RunJob] in the background session. An empty job.Dir is the current directory.
+func (c *Client) Run(ctx context.Context, job runner.Job, opts runner.Options, stop runner.Stopper) runner.Result {
 	r, err := c.run(ctx, job, opts, stop)
 	if errors.Is(err, context.Canceled) {
-		return launcher.Result{Outcome: runs.OutcomeInterrupted, Exit: runs.ExitInterrupted}
+		return runner.Result{Outcome: record.OutcomeInterrupted, Exit: record.ExitInterrupted}
 	} else if err != nil {
-		return launcher.Result{Outcome: runs.OutcomeSites, Exit: runs.ExitSites, Err: err}
+		return runner.Result{Outcome: record.OutcomeSites, Exit: record.ExitSites, Err: err}
 	}
 	return r
 }
 
-func (c *Client) run(ctx context.Context, job launcher.Job, opts launcher.Options, stop launcher.Stopper) (r launcher.Result, err error) {
+func (c *Client) run(ctx context.Context, job runner.Job, opts runner.Options, stop runner.Stopper) (r runner.Result, err error) {
 	if job.Dir, err = filepath.Abs(job.Dir); err != nil {
 		return r, err
 	}

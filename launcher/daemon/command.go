@@ -5,7 +5,7 @@ import (
 	"errors"
 	"sync"
 
-	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
 // A command is the session's view of the process at the other end of a connection.
@@ -50,10 +50,10 @@ func (c *command) listen() {
 }
 
 // event returns when the command has room for an event, or is gone.
-func (c *command) event(e runs.Event) {
-	if o, ok := e.Data.(runs.OutputWritten); ok {
+func (c *command) event(e record.Event) {
+	if o, ok := e.Data.(record.OutputWritten); ok {
 		c.tell(message{Output: &output{e.Time, e.Run, o}})
-	} else if line, err := runs.EncodeEvent(e); err == nil {
+	} else if line, err := record.EncodeEvent(e); err == nil {
 		c.tell(message{Event: line})
 	}
 }

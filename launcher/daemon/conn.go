@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/launcher"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
 )
 
 // patience bounds the wait for a request, for the answer to a simple one, and for a command to take
@@ -35,21 +35,21 @@ type message struct {
 	Withdraw int // a call
 
 	// Its last message.
-	Info   *launcher.Info
+	Info   *runner.Info
 	Result *result
 }
 
 type runRequest struct {
 	Version string
-	Job     launcher.Job
-	Options launcher.JobOptions
+	Job     runner.Job
+	Options runner.JobOptions
 }
 
 // output is an event that is too frequent and too large for JSON.
 type output struct {
 	Time time.Time
 	Run  string
-	Data runs.OutputWritten
+	Data record.OutputWritten
 }
 
 // A call is a question for the user, or else asks for a set of packages.
@@ -66,20 +66,20 @@ type answer struct {
 	Text, Error string
 }
 
-// result is a [launcher.Result]. JSON keeps its pointers to zero, which gob would drop.
+// result is a [runner.Result]. JSON keeps its pointers to zero, which gob would drop.
 type result struct {
 	JSON       []byte
 	Out, Error string
 }
 
-func resultOf(r launcher.Result) message {
+func resultOf(r runner.Result) message {
 	out := &result{Out: r.Out, Error: textOf(r.Err)}
 	r.Err = nil
 	out.JSON, _ = json.Marshal(r) // without it the command tells an error
 	return message{Result: out}
 }
 
-func (r *result) decode() (out launcher.Result, err error) {
+func (r *result) decode() (out runner.Result, err error) {
 	if r == nil {
 		return out, errors.New("its answer has no result")
 	}

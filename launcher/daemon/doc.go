@@ -2,7 +2,7 @@
 // jobs there.
 //
 //	zorilla up      [Start] ── pipes ──> [Serve], until the first slot is there
-//	zorilla run     [Client.Run] ── socket ──> [launcher.Session.RunJob]
+//	zorilla run     [Client.Run] ── socket ──> [runner.Session.RunJob]
 //	ps, down        [Client.Info], [Client.Down]
 //
 // The socket lies in the user's private state directory. A connection carries one request. While the
@@ -10,5 +10,5 @@
 // fetch packages with the registries and logins of its environment.
 //
 // The one rule: the background process has the directory and environment of "zorilla up". All that a job
-// needs of its own command is in the [launcher.Job], which travels by encoding/gob.
+// needs of its own command is in the [runner.Job], which travels by encoding/gob.
 package daemon

@@ -7,17 +7,17 @@ import (
 	"sync"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/launcher"
-	"github.com/zorilla-grid/zorilla/launcher/packages"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
 )
 
 // A follower is a command's side of one request. Any of its first fields may be zero.
 type follower struct {
-	events    func(runs.Event)
-	ask       runs.AskFunc
+	events    func(record.Event)
+	ask       record.AskFunc
 	packages  *packages.Packages
-	stop      launcher.Stopper
+	stop      runner.Stopper
 	cancelled <-chan struct{} // means the same as stop.Now
 
 	*conn
@@ -39,9 +39,9 @@ func (f *follower) follow() (message, error) {
 		case err != nil, m.Info != nil, m.Result != nil:
 			return m, err
 		case m.Output != nil:
-			f.event(runs.Event{Time: m.Output.Time, Run: m.Output.Run, Data: m.Output.Data})
+			f.event(record.Event{Time: m.Output.Time, Run: m.Output.Run, Data: m.Output.Data})
 		case m.Event != nil:
-			if e, err := runs.DecodeEvent(m.Event); err == nil {
+			if e, err := record.DecodeEvent(m.Event); err == nil {
 				f.event(e)
 			}
 		case m.Call != nil:
@@ -73,7 +73,7 @@ func (f *follower) passStop(ctx context.Context) {
 	}
 }
 
-func (f *follower) event(e runs.Event) {
+func (f *follower) event(e record.Event) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.run = cmp.Or(f.run, e.Run)
@@ -86,7 +86,7 @@ func (f *follower) answer(ctx context.Context, q *call) (string, error) {
 	switch {
 	case q.Platform != "" && f.packages != nil:
 		_, err := f.packages.Prepare(ctx, q.Platform, q.Lacks, func(doing string) {
-			f.event(runs.Event{Time: time.Now(), Data: runs.PackagesFound{From: f.packages.From(), Doing: doing}})
+			f.event(record.Event{Time: time.Now(), Data: record.PackagesFound{From: f.packages.From(), Doing: doing}})
 		})
 		return "", err
 	case f.ask != nil:

@@ -12,8 +12,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/launcher"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
 
@@ -22,22 +22,22 @@ const maxConnections = 16 << 10
 
 // Serve is the background process. It starts the session that opts.Name names, and takes requests until
 // that has ended. In and out lead to [Start]. When ctx ends the session goes down gracefully.
-func Serve(ctx context.Context, size launcher.Job, opts launcher.Options, in io.Reader, out io.Writer) {
+func Serve(ctx context.Context, size runner.Job, opts runner.Options, in io.Reader, out io.Writer) {
 	up := newCommand(newConn(in, out))
 	go up.listen() // a read of standard input cannot be broken off; it ends with the process
-	fail := func(outcome runs.Outcome, exit int, err error) {
-		up.tell(resultOf(launcher.Result{Outcome: outcome, Exit: exit, Err: err}))
+	fail := func(outcome record.Outcome, exit int, err error) {
+		up.tell(resultOf(runner.Result{Outcome: outcome, Exit: exit, Err: err}))
 	}
 	l, err := claim(opts.State, opts.Name)
 	if err != nil {
-		fail(runs.OutcomeUsage, runs.ExitUsage, err)
+		fail(record.OutcomeUsage, record.ExitUsage, err)
 		return
 	}
 	changed := make(chan struct{}, 1)
 	var hadSlot atomic.Bool // its pilot may have left again while another login took long
 	opts.Ask = up.ask
-	opts.Events = func(e runs.Event) {
-		if c, ok := e.Data.(runs.SiteChanged); ok && c.Slots > 0 {
+	opts.Events = func(e record.Event) {
+		if c, ok := e.Data.(record.SiteChanged); ok && c.Slots > 0 {
 			hadSlot.Store(true)
 		}
 		up.event(e)
@@ -46,10 +46,10 @@ func Serve(ctx context.Context, size launcher.Job, opts launcher.Options, in io.
 		default:
 		}
 	}
-	s, err := launcher.Up(context.WithoutCancel(ctx), size, opts)
+	s, err := runner.Up(context.WithoutCancel(ctx), size, opts)
 	if err != nil {
 		l.Close()
-		fail(runs.OutcomeSites, runs.ExitSites, err)
+		fail(record.OutcomeSites, record.ExitSites, err)
 		return
 	}
 	defer context.AfterFunc(ctx, func() { s.Stop(false) })()
@@ -66,27 +66,27 @@ func Serve(ctx context.Context, size launcher.Job, opts launcher.Options, in io.
 	l.Close()
 	close(v.closed)
 	if errors.Is(err, context.Canceled) {
-		end.Outcome, end.Exit = runs.OutcomeInterrupted, runs.ExitInterrupted
+		end.Outcome, end.Exit = record.OutcomeInterrupted, record.ExitInterrupted
 	} else if err != nil {
-		end.Outcome, end.Exit, end.Err = runs.OutcomeSites, runs.ExitSites, err
+		end.Outcome, end.Exit, end.Err = record.OutcomeSites, record.ExitSites, err
 	}
 	up.tell(resultOf(end))
 }
 
 func claim(stateDir, name string) (net.Listener, error) {
-	state, err := runs.OpenState(stateDir)
+	state, err := record.OpenState(stateDir)
 	if err != nil {
 		return nil, err
 	}
 	l, err := state.ClaimSession(name)
-	if errors.Is(err, runs.ErrRunning) {
+	if errors.Is(err, record.ErrRunning) {
 		err = fmt.Errorf("session %s is up already; \"zorilla down %[1]s\" ends it, --name starts another beside it", name)
 	}
 	return l, err
 }
 
 // awaitSlot returns when the session can take jobs, or why it never will.
-func awaitSlot(s *launcher.Session, up *command, changed <-chan struct{}, hadSlot func() bool) error {
+func awaitSlot(s *runner.Session, up *command, changed <-chan struct{}, hadSlot func() bool) error {
 	for {
 		_, supplied := s.Supply.Short()
 		if err := s.Supply.Exhausted(); err != nil {
@@ -111,11 +111,11 @@ func awaitSlot(s *launcher.Session, up *command, changed <-chan struct{}, hadSlo
 
 // ready reports whether the user has nothing to wait for: no login may still ask something, and
 // a slot has come, or the sites that are left bring pilots only when there is work.
-func ready(list []*sites.Site, info launcher.Info, hadSlot bool) bool {
+func ready(list []*sites.Site, info runner.Info, hadSlot bool) bool {
 	coming, standby := false, false
 	for _, site := range list {
-		var state runs.SiteChanged
-		if i := slices.IndexFunc(info.Sites, func(c runs.SiteChanged) bool { return c.Site == site.Name }); i >= 0 {
+		var state record.SiteChanged
+		if i := slices.IndexFunc(info.Sites, func(c record.SiteChanged) bool { return c.Site == site.Name }); i >= 0 {
 			state = info.Sites[i]
 		}
 		switch {
@@ -131,7 +131,7 @@ func ready(list []*sites.Site, info launcher.Info, hadSlot bool) bool {
 }
 
 type server struct {
-	session *launcher.Session
+	session *runner.Session
 	version string
 	closed  chan struct{} // the session has ended, and its name is free
 	wg      sync.WaitGroup
@@ -177,9 +177,9 @@ func (v *server) serve(socket net.Conn) {
 }
 
 // run runs a job. It goes on when its command dies, unless it is unlisted: then nobody could find it.
-func (v *server) run(c *command, q *runRequest) launcher.Result {
+func (v *server) run(c *command, q *runRequest) runner.Result {
 	if q.Version != "" && q.Version != v.version {
-		return launcher.Result{Outcome: runs.OutcomeUsage, Exit: runs.ExitUsage,
+		return runner.Result{Outcome: record.OutcomeUsage, Exit: record.ExitUsage,
 			Err: fmt.Errorf("session %s is of zorilla %s, and this is %s; end it with \"zorilla down %[1]s\", or write --new", v.session.Name, v.version, q.Version)}
 	}
 	ctx, cancel := context.WithCancel(context.Background())
@@ -192,7 +192,7 @@ func (v *server) run(c *command, q *runRequest) launcher.Result {
 	}
 	opts := q.Options.Options()
 	opts.Events = c.event
-	return v.session.RunJob(ctx, q.Job, opts, launcher.Stopper{Graceful: c.graceful, Now: c.now})
+	return v.session.RunJob(ctx, q.Job, opts, runner.Stopper{Graceful: c.graceful, Now: c.now})
 }
 
 // impatient writes to a command. One that does not read, for it is suspended, holds back its own

@@ -7,8 +7,8 @@ import (
 	"os/exec"
 	"path/filepath"
 
-	"github.com/zorilla-grid/zorilla/launcher"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
 )
 
 // logName is the file in a session's directory that gets what its process says when it crashes.
@@ -17,7 +17,7 @@ const logName = "stderr"
 // Start runs a command that calls [Serve] with its standard input and output, apart from this terminal.
 // It passes events and questions on to opts, and returns when the session can take jobs. When the
 // session has ended instead, it returns how.
-func Start(cmd *exec.Cmd, opts launcher.Options, stop launcher.Stopper) (info *launcher.Info, end launcher.Result, err error) {
+func Start(cmd *exec.Cmd, opts runner.Options, stop runner.Stopper) (info *runner.Info, end runner.Result, err error) {
 	log, err := openLog(opts.State, opts.Name)
 	if err != nil {
 		return nil, end, err
@@ -51,7 +51,7 @@ func Start(cmd *exec.Cmd, opts launcher.Options, stop launcher.Stopper) (info *l
 }
 
 func openLog(stateDir, name string) (*os.File, error) {
-	state, err := runs.OpenState(stateDir)
+	state, err := record.OpenState(stateDir)
 	if err != nil {
 		return nil, err
 	}

@@ -10,13 +10,12 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/launcher/denial"
-	"github.com/zorilla-grid/zorilla/launcher/host"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/provision/host"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/bootrecord"
-	"github.com/zorilla-grid/zorilla/pilot/sessiondir"
-	"github.com/zorilla-grid/zorilla/pilot/worker"
+	"github.com/zorilla-grid/zorilla/pilot/boot"
+	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
+	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
 // HubNice is the priority that hubs take: the lowest.
@@ -60,7 +59,7 @@ func (h *siteHost) newHub(ctx context.Context) error {
 	if r.site.PublicPort() != 0 {
 		rec.Program = r.s.Program
 	}
-	p, err := h.startAgent(ctx, runs.KindHub, rec, t)
+	p, err := h.startAgent(ctx, record.KindHub, rec, t)
 	if err == nil {
 		r.wg.Go(func() { h.watchHub(h.life(), p) })
 	}
@@ -86,7 +85,7 @@ func (h *siteHost) startPilot(ctx context.Context) error {
 	r := h.r
 	h.allot()
 	rec := r.bootRecord("pilot")
-	rec.Hubs, rec.Walltime = h.hubs, max(rec.Walltime, bootrecord.Duration(h.walltime))
+	rec.Hubs, rec.Walltime = h.hubs, max(rec.Walltime, boot.Duration(h.walltime))
 	if h.Behind != "" && len(h.hubs) > 0 {
 		r.s.Cloud.AwaitPublicHub(ctx, r.site, r.s.Sites)
 		rec.Hubs = r.withPublicHubs(h.hubs)
@@ -113,11 +112,11 @@ func (h *siteHost) startPilot(ctx context.Context) error {
 	}
 	s := h.newStart()
 	rec.Start = s.number
-	p, err := h.startAgent(ctx, runs.KindPilot, rec, *token)
+	p, err := h.startAgent(ctx, record.KindPilot, rec, *token)
 	if err != nil {
 		return err
 	}
-	r.change(func(c *runs.SiteChanged) { c.Submitted++ })
+	r.change(func(c *record.SiteChanged) { c.Submitted++ })
 	if h.rental == nil { // an instance whose pilot does not join is replaced
 		r.wg.Go(func() { s.watch(h.life(), p) })
 	}
@@ -128,19 +127,19 @@ func (h *siteHost) startPilot(ctx context.Context) error {
 }
 
 // recordKept writes into the ledger what pilots leave in the host's scratch for later runs.
-func (h *siteHost) recordKept(rec bootrecord.Record) (err error) {
+func (h *siteHost) recordKept(rec boot.Record) (err error) {
 	if rec.KeepFiles {
-		_, err = h.r.Record(runs.KindFiles, h.Behind, runs.What{Path: path.Join(h.Base, sessiondir.FilesName), Keep: true, Cache: rec.Cache > 0})
+		_, err = h.r.Record(record.KindFiles, h.Behind, record.What{Path: path.Join(h.Base, sessiondir.FilesName), Keep: true, Cache: rec.Cache > 0})
 	}
 	if rec.KeepPackages && err == nil {
-		_, err = h.r.Record(runs.KindPackages, h.Behind, runs.What{Path: path.Join(h.Base, "packages"), Keep: true, Cache: rec.Cache > 0})
+		_, err = h.r.Record(record.KindPackages, h.Behind, record.What{Path: path.Join(h.Base, "packages"), Keep: true, Cache: rec.Cache > 0})
 	}
 	return err
 }
 
 // bootRecord returns the settings that all hubs, or all pilots, of the site start with.
-func (r *Site) bootRecord(role string) bootrecord.Record {
-	rec := bootrecord.Record{Role: role}
+func (r *Site) bootRecord(role string) boot.Record {
+	rec := boot.Record{Role: role}
 	site := r.site
 	rec.Session, rec.Site = r.s.ID, site.Name
 	rec.Pin = r.s.Pin
@@ -148,7 +147,7 @@ func (r *Site) bootRecord(role string) bootrecord.Record {
 	if site.Chosen {
 		rec.Cores = 0 // all that the scheduler grants
 	}
-	rec.Lease, rec.Alone = bootrecord.Duration(r.patience()), bootrecord.Duration(r.lease())
+	rec.Lease, rec.Alone = boot.Duration(r.patience()), boot.Duration(r.lease())
 	rec.Verbose = r.s.Verbose
 	if rec.Role == "pilot" {
 		rec.Setup, rec.SetupAt, rec.Programs = site.Setup, site.SetupAt, r.s.Programs
@@ -158,17 +157,17 @@ func (r *Site) bootRecord(role string) bootrecord.Record {
 			rec.GPUModel = site.GPUModel
 		}
 	}
-	rec.StopBefore = bootrecord.Duration(site.StopBefore)
-	rec.Walltime = bootrecord.Duration(site.Walltime)
+	rec.StopBefore = boot.Duration(site.StopBefore)
+	rec.Walltime = boot.Duration(site.Walltime)
 	if !r.s.OneJob { // else the pilots leave with the job
-		rec.ManyJobs, rec.Idle = true, bootrecord.Duration(r.s.Idle)
+		rec.ManyJobs, rec.Idle = true, boot.Duration(r.s.Idle)
 	}
 	r.kind.configure(&rec)
 	return rec
 }
 
 // encodeBoot encodes a boot record with the token that its agent joins by.
-func (s *Shared) encodeBoot(rec bootrecord.Record, t wire.Token) ([]byte, error) {
+func (s *Shared) encodeBoot(rec boot.Record, t wire.Token) ([]byte, error) {
 	if err := s.Keys.AddToken(rec.Site, t); err != nil {
 		s.Log.Warn("token not saved", "error", err)
 	}
@@ -184,7 +183,7 @@ type hostProcess struct {
 }
 
 // startAgent starts a hub or a pilot on the host.
-func (h *siteHost) startAgent(ctx context.Context, kind runs.Kind, rec bootrecord.Record, t wire.Token) (hostProcess, error) {
+func (h *siteHost) startAgent(ctx context.Context, kind record.Kind, rec boot.Record, t wire.Token) (hostProcess, error) {
 	r := h.r
 	rec.Base, rec.Name = h.Base, h.Hostname
 	data, err := r.s.encodeBoot(rec, t)
@@ -195,11 +194,11 @@ func (h *siteHost) startAgent(ctx context.Context, kind runs.Kind, rec bootrecor
 	h.agents++
 	p := hostProcess{number: h.agents, stderr: path.Join(h.SessionDir(r.s.ID), r.fileName("stderr-%d", h.agents))}
 	r.mu.Unlock()
-	seq, err := r.Record(kind, h.Behind, runs.What{Path: h.SessionDir(r.s.ID)})
+	seq, err := r.Record(kind, h.Behind, record.What{Path: h.SessionDir(r.s.ID)})
 	if err != nil {
 		return hostProcess{}, err
 	}
-	if kind == runs.KindHub {
+	if kind == record.KindHub {
 		h.hubStarted.Store(int32(p.number))
 	}
 	err = r.retry(ctx, h.Host, fmt.Sprintf("the start of a %s on %s", kind, h.Hostname), func() error {
@@ -219,7 +218,7 @@ func (h *siteHost) startAgent(ctx context.Context, kind runs.Kind, rec bootrecor
 	if err != nil {
 		return hostProcess{}, err
 	}
-	return p, r.s.Run.Ledger.Confirm(seq, func(w *runs.What) { w.Job = string(p.id) })
+	return p, r.s.Run.Ledger.Confirm(seq, func(w *record.What) { w.Job = string(p.id) })
 }
 
 // watchHub reports a hub that ends before the session does.
@@ -231,7 +230,7 @@ func (h *siteHost) watchHub(ctx context.Context, p hostProcess) {
 	}
 	h.hubEnded.Store(int32(p.number))
 	text := h.lastOutput(ctx, p.stderr)
-	if err := denial.Denied(r.site.Name, h.Hostname, text, status.Exit); err != nil {
+	if err := host.Denied(r.site.Name, h.Hostname, text, status.Exit); err != nil {
 		r.giveUp(err)
 	} else if text != "" {
 		r.warn(fmt.Sprintf("the hub on %s ended%s", h.Hostname, text))
@@ -256,7 +255,7 @@ func (h *siteHost) lastOutput(ctx context.Context, file string) string {
 	defer cancel()
 	var b strings.Builder
 	if err := h.Gat.Get(ctx, file, &b, 4096); err == nil && strings.TrimSpace(b.String()) != "" {
-		if why, ok := worker.Crashed(b.String()); ok {
+		if why, ok := process.Crashed(b.String()); ok {
 			return fmt.Sprintf(": %v", why)
 		}
 		return ": " + strings.TrimSpace(b.String())

@@ -10,10 +10,9 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/launcher/host"
-	"github.com/zorilla-grid/zorilla/launcher/hubcall"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
-	"github.com/zorilla-grid/zorilla/launcher/words"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/provision/host"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -52,7 +51,7 @@ func (h *siteHost) stayAttached(ctx context.Context, socket string, up chan<- er
 					r.wg.Go(func() { h.openToAll(ctx) })
 				}
 			}
-			r.change(func(c *runs.SiteChanged) {
+			r.change(func(c *record.SiteChanged) {
 				if c.State == "detached" || c.State == "starting" && socket == r.hubSocket() && c.Submitted == 0 && h.upWithHub {
 					c.State, c.Error = "up", ""
 				}
@@ -228,7 +227,7 @@ func (h *siteHost) agentDied(ctx context.Context, socket string, dead wire.NodeI
 		r.giveUp(err)
 		return err
 	}
-	r.change(func(c *runs.SiteChanged) {
+	r.change(func(c *record.SiteChanged) {
 		if c.State == "detached" || c.State == "probing" || c.State == "uploading" {
 			c.State, c.Error = "up", ""
 		}
@@ -292,7 +291,7 @@ func (h *siteHost) hubAddresses() []string {
 // giveUp gives the site up.
 func (r *Site) giveUp(err error) {
 	r.update(func() { r.err = err })
-	r.change(func(c *runs.SiteChanged) { c.State, c.Error = "failed", words.OneLine(err) })
+	r.change(func(c *record.SiteChanged) { c.State, c.Error = "failed", format.OneLine(err) })
 	r.kind.giveUp(err)
 	r.expect(0)
 }
@@ -306,7 +305,7 @@ func (r *Site) ending() bool {
 // dialThrough opens connections from the host of a hub.
 func (h *siteHost) dialThrough() gat.DialFunc {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
-		return hubcall.DialThroughHub(ctx, h.r.s.Endpoint, h.hubID(), address)
+		return DialThroughHub(ctx, h.r.s.Endpoint, h.hubID(), address)
 	}
 }
 
@@ -317,7 +316,7 @@ func (h *siteHost) listenAt(ctx context.Context, address string) (string, error)
 
 // listenOn has a hub listen where the site's pilots can reach it, and returns where.
 func (h *siteHost) listenOn(ctx context.Context, want wire.Listen) (string, error) {
-	address, err := hubcall.CallListen(ctx, h.r.s.Endpoint, h.hubID(), want)
+	address, err := CallListen(ctx, h.r.s.Endpoint, h.hubID(), want)
 	if err == nil {
 		h.r.s.Run.Operations.Listen(h.r.site.Name, h.Behind, address)
 	}

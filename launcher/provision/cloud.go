@@ -8,14 +8,14 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/launcher/burst"
-	"github.com/zorilla-grid/zorilla/launcher/cloud"
-	"github.com/zorilla-grid/zorilla/launcher/cloud/guest"
-	"github.com/zorilla-grid/zorilla/launcher/host"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
-	"github.com/zorilla-grid/zorilla/launcher/words"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
+	"github.com/zorilla-grid/zorilla/launcher/provision/cloud"
+	"github.com/zorilla-grid/zorilla/launcher/provision/cloud/guest"
+	"github.com/zorilla-grid/zorilla/launcher/provision/host"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/bootrecord"
+	"github.com/zorilla-grid/zorilla/pilot/boot"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
@@ -27,7 +27,7 @@ type cloudSite struct {
 }
 
 func newCloudSite(r *Site) *cloudSite {
-	s := &cloudSite{hostsSite: hostsSite{r}, token: newToken(wire.RolePilot, burst.MaxOrders*r.site.PilotCount())}
+	s := &cloudSite{hostsSite: hostsSite{r}, token: newToken(wire.RolePilot, budget.MaxOrders*r.site.PilotCount())}
 	s.rented = r.s.Cloud.Site(cloud.Options{Spec: r.site, Gat: r.s.Gat, Run: r.s.Run, Events: r.s.Events, Hosts: s})
 	return s
 }
@@ -47,14 +47,14 @@ func (s *cloudSite) finish(ctx context.Context) {
 	r := s.r
 	if made, err := s.rented.Finish(ctx, func() { r.state("cleaning") }); err != nil {
 		r.update(func() { r.unclean = err })
-		r.change(func(c *runs.SiteChanged) { c.State, c.Leftovers, c.Error = "unclean", 1, words.OneLine(err) })
+		r.change(func(c *record.SiteChanged) { c.State, c.Leftovers, c.Error = "unclean", 1, format.OneLine(err) })
 	} else if made {
 		r.s.Events.Emit(r.Transferred())
 		r.state("clean")
 	}
 }
 
-func (s *cloudSite) configure(boot *bootrecord.Record)  { cloud.Configure(boot, s.r.site) }
+func (s *cloudSite) configure(boot *boot.Record)        { cloud.Configure(boot, s.r.site) }
 func (s *cloudSite) mayGrow() bool                      { return s.rented.MayGrow() }
 func (s *cloudSite) giveUp(err error)                   { s.rented.Stop(err) }
 func (s *cloudSite) pilotDenied(_ wire.Peer, err error) { s.rented.Abandon(err) }
@@ -70,17 +70,17 @@ func (s *cloudSite) room(fit func(cores int) int) (workers int, known bool) {
 	return workers / s.r.site.PilotCount(), known // each host has one pilot
 }
 
-func (s *cloudSite) Demand(ctx context.Context) (burst.Demand, error) {
+func (s *cloudSite) Demand(ctx context.Context) (budget.Demand, error) {
 	d := s.r.s.Jobs.Unpaid()
 	if err := s.r.s.Agent.Call(ctx, func(_ time.Duration, n *core.Node) { d.Want, d.Busy = core.HostsOf(n, s.r.site.Name).Load() }); err != nil {
-		return burst.Demand{}, err
+		return budget.Demand{}, err
 	}
 	return d, nil
 }
 
 func (s *cloudSite) Report(instances int, err error) {
 	r := s.r
-	r.changeIfNew(func(c *runs.SiteChanged) { cloud.Show(c, instances, err) })
+	r.changeIfNew(func(c *record.SiteChanged) { cloud.Show(c, instances, err) })
 	r.update(func() { r.err = err })
 }
 

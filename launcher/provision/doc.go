@@ -21,4 +21,10 @@
 //
 // One goroutine owns the state of each queue (see queueLoop). The two locks guard counters
 // and lists; nobody holds them during I/O.
+//
+// # Plans
+//
+// [PlanSite] describes what a run would do at each site: logins, files, ports,
+// submissions and scripts. It logs in nowhere. Package provision does what is described
+// here, so the two change together.
 package provision

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/launcher/host"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
-	"github.com/zorilla-grid/zorilla/launcher/words"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/provision/host"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
@@ -92,15 +92,15 @@ func (r *Site) Finish(ctx context.Context) {
 		r.state("clean")
 		return
 	}
-	r.change(func(c *runs.SiteChanged) {
-		c.State, c.Leftovers, c.Error = "unclean", max(1, len(left)), words.Shortened(words.OneLine(err), maxReason)
+	r.change(func(c *record.SiteChanged) {
+		c.State, c.Leftovers, c.Error = "unclean", max(1, len(left)), format.Shortened(format.OneLine(err), maxReason)
 	})
 	if len(left) > 0 && errors.Join(errs[:len(errs)-len(left)]...) == nil {
 		r.warn(fmt.Sprintf("what is named there stays until somebody removes it who may; then \"zorilla gc %s\" looks again", r.s.ID))
 		return
 	}
 	r.warn(fmt.Sprintf("what may be left there ends by itself within %s, its lease; \"zorilla gc %s\" removes it sooner",
-		words.FormatDuration(r.lease()), r.s.ID))
+		format.FormatDuration(r.lease()), r.s.ID))
 }
 
 // NoteRemains takes what a pilot could not remove. On a cluster's node nobody looks after it; at
@@ -125,7 +125,7 @@ func (r *Site) recordRemains() (left []string, err error) {
 	r.mu.Unlock()
 	for _, m := range remains {
 		left = append(left, m.Peer.Name+": "+m.What)
-		seq, e := r.Record(runs.KindDir, m.Peer.Name, runs.What{Path: m.Dir})
+		seq, e := r.Record(record.KindDir, m.Peer.Name, record.What{Path: m.Dir})
 		if e == nil {
 			e = r.s.Run.Ledger.Confirm(seq, nil)
 		}
@@ -194,7 +194,7 @@ func (h *siteHost) finish(ctx context.Context) (left []string, err error) {
 		}
 	}
 	for _, m := range r.s.Run.Ledger.Open() {
-		if m.Site == r.site.Name && m.Host == h.Behind && m.Leftover() && m.Kind != runs.KindJob && m.Kind != runs.KindResults {
+		if m.Site == r.site.Name && m.Host == h.Behind && m.Leftover() && m.Kind != record.KindJob && m.Kind != record.KindResults {
 			if err := r.s.Run.Ledger.Remove(m.Seq, "clean at the end"); err != nil {
 				return nil, err
 			}

@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/launcher/host"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/provision/host"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -77,7 +77,7 @@ func (s installSite) Sent(bytes int)          { s.moved(bytes, 0) }
 
 func (s installSite) Answered(platform string) {
 	s.heard()
-	s.change(func(c *runs.SiteChanged) { c.Platform = platform })
+	s.change(func(c *record.SiteChanged) { c.Platform = platform })
 }
 
 func (s installSite) Retry(ctx context.Context, h *host.Host, what string, do func() error) error {

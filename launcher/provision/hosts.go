@@ -10,13 +10,12 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/launcher/host"
-	"github.com/zorilla-grid/zorilla/launcher/install"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
-	"github.com/zorilla-grid/zorilla/launcher/words"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/provision/host"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/bootrecord"
+	"github.com/zorilla-grid/zorilla/pilot/boot"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
@@ -42,7 +41,7 @@ type hostsSite struct{ r *Site }
 // deploy logs in, brings the pilot binary, starts the hub and the pilots.
 func (s hostsSite) deploy(ctx context.Context) error {
 	r := s.r
-	r.s.Pilots.Prefetch(install.UsualPlatform)
+	r.s.Pilots.Prefetch(host.UsualPlatform)
 	r.state("connecting")
 	if err := r.gat.Login(ctx); err != nil {
 		return err
@@ -84,7 +83,7 @@ func (s hostsSite) deploy(ctx context.Context) error {
 	return errors.Join(<-hub, err)
 }
 
-func (s hostsSite) configure(boot *bootrecord.Record) {
+func (s hostsSite) configure(boot *boot.Record) {
 	boot.Free = boot.Role == "pilot" && !s.r.site.UseAll
 }
 
@@ -102,7 +101,7 @@ func (s hostsSite) mayGrow() bool {
 	return r.status.Submitted > r.joined+r.gaveUp || r.mayWake()
 }
 
-func (s hostsSite) pilotUp(p wire.Peer) { s.r.change(func(c *runs.SiteChanged) { countUp(c, p) }) }
+func (s hostsSite) pilotUp(p wire.Peer) { s.r.change(func(c *record.SiteChanged) { countUp(c, p) }) }
 
 func (s hostsSite) pilotDown(p wire.Peer, reason string) {
 	unneeded := s.r.unneeded(reason)
@@ -175,14 +174,14 @@ func (h *siteHost) deployInner(ctx context.Context) error {
 	var wg sync.WaitGroup
 	var mu sync.Mutex
 	var errs []error
-	semaphore := make(chan struct{}, install.MaxHosts)
+	semaphore := make(chan struct{}, host.MaxHosts)
 	for _, name := range r.site.Hosts {
 		wg.Go(func() {
 			semaphore <- struct{}{}
 			release := sync.OnceFunc(func() { <-semaphore })
 			defer release()
 			if err := h.deployBehind(ctx, name, per, release); err != nil && ctx.Err() == nil {
-				r.warn(words.OneLine(err))
+				r.warn(format.OneLine(err))
 				mu.Lock()
 				errs = append(errs, err)
 				mu.Unlock()

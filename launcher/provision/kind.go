@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/bootrecord"
+	"github.com/zorilla-grid/zorilla/pilot/boot"
 )
 
 // A kind is what differs between sites: how pilots get there, and how they go. A new kind of
@@ -17,7 +17,7 @@ type kind interface {
 	drain(ctx context.Context) error
 
 	// configure adds the kind's own settings to the boot record of a hub or pilot.
-	configure(boot *bootrecord.Record)
+	configure(boot *boot.Record)
 
 	// mayGrow reports whether more pilots may still come up. The site's lock is held.
 	mayGrow() bool

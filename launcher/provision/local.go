@@ -8,11 +8,11 @@ import (
 	"slices"
 
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/launcher/host"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
-	"github.com/zorilla-grid/zorilla/pilot/bootrecord"
-	"github.com/zorilla-grid/zorilla/pilot/scratch"
-	"github.com/zorilla-grid/zorilla/pilot/sessiondir"
+	"github.com/zorilla-grid/zorilla/launcher/provision/host"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/pilot/boot"
+	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // A localSite is this machine. Its pilots dial this node's own socket; nothing is copied
@@ -43,7 +43,7 @@ func (l localSite) deploy(ctx context.Context) error {
 	return h.startPilots(ctx, r.site.PilotCount())
 }
 
-func (l localSite) configure(boot *bootrecord.Record) {
+func (l localSite) configure(boot *boot.Record) {
 	boot.HangUp, boot.Packages = true, l.r.s.Installed
 }
 
@@ -53,7 +53,7 @@ func (l localSite) room(func(int) int) (int, bool) { return 0, false }
 // restore makes the session's directory again, which the last agent to leave removes with
 // the pilot in it.
 func (l localSite) restore(_ context.Context, h *siteHost) error {
-	err := errors.Join(scratch.SafeDir(h.Base), scratch.SafeDir(h.SessionDir(l.r.s.ID)))
+	err := errors.Join(disk.SafeDir(h.Base), disk.SafeDir(h.SessionDir(l.r.s.ID)))
 	if err == nil {
 		_, err = l.r.s.Pilots.Local(h.SessionDir(l.r.s.ID))
 	}
@@ -84,19 +84,19 @@ func (h *siteHost) localScratch(ctx context.Context) error {
 		if slices.Contains(candidates[:i], parent) {
 			continue
 		}
-		h.Base = filepath.Join(parent, scratch.BaseName(os.Getuid()))
-		seq, err := r.Record(runs.KindDir, "", runs.What{Path: h.SessionDir(r.s.ID)})
+		h.Base = filepath.Join(parent, disk.BaseName(os.Getuid()))
+		seq, err := r.Record(record.KindDir, "", record.What{Path: h.SessionDir(r.s.ID)})
 		if err != nil {
 			return err
 		}
 		base, err := sessiondir.TryScratch(ctx, parent)
 		if err == nil {
 			h.Base = base
-			err = scratch.SafeDir(h.SessionDir(r.s.ID))
+			err = disk.SafeDir(h.SessionDir(r.s.ID))
 		}
 		if err == nil {
 			r.add(h)
-			return r.s.Run.Ledger.Confirm(seq, func(w *runs.What) { w.Path = h.SessionDir(r.s.ID) })
+			return r.s.Run.Ledger.Confirm(seq, func(w *record.What) { w.Path = h.SessionDir(r.s.ID) })
 		}
 		errs = append(errs, err)
 		if err := r.s.Run.Ledger.Remove(seq, "could not be made"); err != nil {

@@ -8,8 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/launcher/hubcall"
-	"github.com/zorilla-grid/zorilla/launcher/words"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -37,12 +36,12 @@ func (f *logFetcher) keep(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, logPatience)
 	defer cancel()
 	path := filepath.Join(r.s.Run.Path, "log-"+r.site.Name)
-	data, err := hubcall.FetchLog(ctx, r.s.Endpoint, w.node)
+	data, err := FetchLog(ctx, r.s.Endpoint, w.node)
 	if err == nil {
 		err = os.WriteFile(path, data, 0o600)
 	}
 	if err != nil {
-		r.warn(fmt.Sprintf("the log of the %s on %s was not to be had: %s", w.role, w.host, words.OneLine(err)))
+		r.warn(fmt.Sprintf("the log of the %s on %s was not to be had: %s", w.role, w.host, format.OneLine(err)))
 		return
 	}
 	r.warn(fmt.Sprintf("the log of the %s on %s is in %s", w.role, w.host, path))

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"syscall"
 
-	"github.com/zorilla-grid/zorilla/launcher/host"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
-	"github.com/zorilla-grid/zorilla/launcher/words"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -66,6 +66,6 @@ func (h *siteHost) openToAll(ctx context.Context) {
 		err = fmt.Errorf("%s refuses connections, though the hub on %s listens on port %d: a firewall rejects them, or the name leads to another host", r.site.Public, h.Hostname, port)
 	}
 	if err != nil && ctx.Err() == nil && !r.ending() {
-		r.warn(words.OneLine(r.site.Located(err)))
+		r.warn(format.OneLine(r.site.Located(err)))
 	}
 }

@@ -9,11 +9,10 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/launcher/host"
-	"github.com/zorilla-grid/zorilla/launcher/install"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/provision/host"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/bootrecord"
+	"github.com/zorilla-grid/zorilla/pilot/boot"
 )
 
 // describeTimeout is how long a queueing system may take to describe itself; one that does not is
@@ -45,7 +44,7 @@ type queueSite struct {
 
 // newQueueSite starts the site's loop, which ends with the session's network.
 func newQueueSite(r *Site) *queueSite {
-	b := &queueSite{r: r, platform: install.UsualPlatform, calls: make(chan loopCall), wake: make(chan struct{}, 1)}
+	b := &queueSite{r: r, platform: host.UsualPlatform, calls: make(chan loopCall), wake: make(chan struct{}, 1)}
 	r.wg.Go(newQueueLoop(b).run)
 	return b
 }
@@ -54,7 +53,7 @@ func newQueueSite(r *Site) *queueSite {
 // until ctx ends.
 func (b *queueSite) deploy(ctx context.Context) error {
 	r := b.r
-	r.s.Pilots.Prefetch(install.UsualPlatform)
+	r.s.Pilots.Prefetch(host.UsualPlatform)
 	if err := CheckPublicHub(r.s.Sites, r.site); err != nil {
 		return fmt.Errorf("site %s: %w", r.site.Name, err)
 	}
@@ -130,11 +129,11 @@ func (b *queueSite) fitNodes(info gat.QueueInfo) {
 	}
 	b.resources.Cores = cores
 	b.call(func(l *queueLoop) { l.queue.Resize(pilots, cores) })
-	b.r.change(func(c *runs.SiteChanged) { c.Wanted = pilots })
+	b.r.change(func(c *record.SiteChanged) { c.Wanted = pilots })
 }
 
 // configure lets the hub serve the pilot's program, and live longer than a pilot's wall time.
-func (b *queueSite) configure(boot *bootrecord.Record) {
+func (b *queueSite) configure(boot *boot.Record) {
 	if boot.Role == "hub" {
 		boot.Program, boot.StopBefore, boot.Walltime = b.r.s.Program, 0, 0
 	}

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/launcher/dequeue"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
@@ -38,7 +38,7 @@ func (b *queueSite) drain(ctx context.Context) error {
 	}
 	var hours float64
 	b.call(func(l *queueLoop) { hours = l.queue.Spent(time.Now()).Hours() })
-	r.change(func(c *runs.SiteChanged) { c.Queued, c.Held, c.CoreHours = 0, 0, rounded3(hours) })
+	r.change(func(c *record.SiteChanged) { c.Queued, c.Held, c.CoreHours = 0, 0, rounded3(hours) })
 	if err := <-cancelled; err != nil {
 		return err
 	}
@@ -49,7 +49,7 @@ func (b *queueSite) drain(ctx context.Context) error {
 	var up, idle []gat.JobID
 	b.call(func(l *queueLoop) { up, idle = l.queue.Unfinished(), l.queue.Idle() })
 	up = slices.DeleteFunc(up, func(id gat.JobID) bool { return slices.Contains(idle, id) })
-	if err := dequeue.CancelQueued(ctx, r.gat, r.s.Polls, open, func(id gat.JobID) bool { return !slices.Contains(up, id) }); err != nil {
+	if err := cleanup.CancelQueued(ctx, r.gat, r.s.Polls, open, func(id gat.JobID) bool { return !slices.Contains(up, id) }); err != nil {
 		return err
 	}
 	for _, m := range open {
@@ -61,9 +61,9 @@ func (b *queueSite) drain(ctx context.Context) error {
 }
 
 // openJobs returns the ledger's entries for jobs that may be in the site's queue.
-func (r *Site) openJobs() (open []runs.Made) {
+func (r *Site) openJobs() (open []record.Made) {
 	for _, m := range r.s.Run.Ledger.Open() {
-		if m.Site == r.site.Name && m.Kind == runs.KindJob {
+		if m.Site == r.site.Name && m.Kind == record.KindJob {
 			open = append(open, m)
 		}
 	}

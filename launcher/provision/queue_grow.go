@@ -10,8 +10,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/launcher/hubcall"
-	"github.com/zorilla-grid/zorilla/launcher/words"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -186,7 +185,7 @@ func (b *queueSite) sendOrder(ctx context.Context, hub wire.NodeID, o *wire.Grow
 func (b *queueSite) askHub(ctx context.Context, hub wire.NodeID, o *wire.GrowOrder) (*wire.Grown, error) {
 	ctx, cancel := context.WithTimeout(ctx, growTimeout)
 	defer cancel()
-	told, err := hubcall.CallGrow(ctx, b.r.s.Endpoint, hub, o)
+	told, err := CallGrow(ctx, b.r.s.Endpoint, hub, o)
 	if err == nil && told.Error != "" {
 		b.r.s.Log.Info("a command of the hub's failed", "site", b.r.site.Name, "error", told.Error)
 	}
@@ -217,7 +216,7 @@ func (b *queueSite) takeOver(told *wire.Grown) (news bool, err error) {
 		return false, err
 	}
 	b.r.warn(fmt.Sprintf("while the connection was away the hub submitted %d %s and cancelled %d",
-		len(grown), words.Plural(len(grown), "pilot"), len(cancelled)))
+		len(grown), format.Plural(len(grown), "pilot"), len(cancelled)))
 	b.call(func(l *queueLoop) {
 		l.growth.jobs = append(l.growth.jobs, grown...)
 		l.queue.Adopt(time.Now(), grown)

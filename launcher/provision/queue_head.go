@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/launcher/host"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/provision/host"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -94,7 +94,7 @@ func (b *queueSite) prepare(ctx context.Context) error {
 		return err
 	}
 	head.Binary = store.Binary
-	r.change(func(c *runs.SiteChanged) {
+	r.change(func(c *record.SiteChanged) {
 		switch {
 		case b.shared != nil:
 			c.Files = path.Dir(b.shared.Base)

@@ -9,11 +9,11 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/launcher/host"
+	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
-	"github.com/zorilla-grid/zorilla/pilot/worker/login"
+	"github.com/zorilla-grid/zorilla/pilot/host/loginenv"
 )
 
 //go:embed inside.sh
@@ -33,7 +33,7 @@ const bringTimeout = 2 * time.Minute
 
 // slow handles jobs that run while their pilots do not call, and whose lines of setup may be the reason.
 func (b *queueSite) slow(ctx context.Context, ids []gat.JobID, reached bool) {
-	if reached || !b.tryInside(ctx, ids, "! "+login.SetupRuns) {
+	if reached || !b.tryInside(ctx, ids, "! "+loginenv.SetupRuns) {
 		b.r.noteSlowSetup()
 	}
 }

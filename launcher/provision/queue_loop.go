@@ -10,13 +10,13 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/launcher/queue"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/provision/queue"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
-	"github.com/zorilla-grid/zorilla/launcher/words"
 	"github.com/zorilla-grid/zorilla/overlay/member"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/policy"
+	"github.com/zorilla-grid/zorilla/pilot/host/policy"
 )
 
 // A queueLoop owns the changing state of a site with a queueing system. One goroutine
@@ -209,7 +209,7 @@ func (l *queueLoop) pilotUp(p wire.Peer) {
 	longest := cmp.Or(l.r.site.Walltime, l.b.maxWalltime)
 	l.r.s.Jobs.Lasts(time.Now(), p, cmp.Or(time.Duration(l.b.asked.Load()), longest), longest)
 	counts := l.queue.Counts()
-	l.r.change(func(c *runs.SiteChanged) {
+	l.r.change(func(c *record.SiteChanged) {
 		countUp(c, p)
 		c.Queued, c.Held = counts.Queued, counts.Held
 	})
@@ -248,7 +248,7 @@ func (l *queueLoop) publish(now time.Time) {
 		}
 		r.update(func() { r.err = err })
 	}
-	r.changeIfNew(func(s *runs.SiteChanged) {
+	r.changeIfNew(func(s *record.SiteChanged) {
 		s.Queued, s.Held = c.Queued, c.Held
 		s.Since, s.Start = c.Since.Round(0), c.Start.Round(0)
 		s.Reason = strings.TrimPrefix(strings.Join(strings.Fields(c.Reason), " "), "site "+r.site.Name+": ")
@@ -257,9 +257,9 @@ func (l *queueLoop) publish(now time.Time) {
 		}
 		switch {
 		case failed && c.Up == 0 && !growing:
-			s.State, s.Error = "failed", words.OneLine(err)
+			s.State, s.Error = "failed", format.OneLine(err)
 		case failed:
-			s.Error = words.OneLine(err)
+			s.Error = format.OneLine(err)
 		case c.Up == 0 && (c.Queued+c.Starting > 0 || c.Reason != "") && (s.State == "starting" || s.State == "up"):
 			s.State = "queued"
 		}

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
 
@@ -34,7 +34,7 @@ func (b *queueSite) addNames(ctx context.Context) error {
 	}
 	b.r.gpusChosen.Store(slices.ContainsFunc(known, func(n gat.Name) bool { return n.Kind == gat.GPUName }))
 	if text := sites.NamesText(site.Names, known); text != "" {
-		b.r.s.Events.Emit(runs.Noted{Site: site.Name, Text: text})
+		b.r.s.Events.Emit(record.Noted{Site: site.Name, Text: text})
 	}
 	return nil
 }

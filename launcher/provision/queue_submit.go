@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
-	"github.com/zorilla-grid/zorilla/launcher/start"
+	"github.com/zorilla-grid/zorilla/launcher/provision/host"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
@@ -80,7 +80,7 @@ func (b *queueSite) trySubmit(ctx, sctx context.Context, n int, t wire.Token) (i
 	if err := b.equip(ctx, &spec, t); err != nil {
 		return nil, each, err
 	}
-	seq, err := r.Record(runs.KindJob, "", runs.What{Name: spec.Name})
+	seq, err := r.Record(record.KindJob, "", record.What{Name: spec.Name})
 	if err != nil {
 		return nil, each, err
 	}
@@ -89,7 +89,7 @@ func (b *queueSite) trySubmit(ctx, sctx context.Context, n int, t wire.Token) (i
 	answered()
 	switch {
 	case len(ids) > 0:
-		err = errors.Join(err, r.s.Run.Ledger.Confirm(seq, func(w *runs.What) { w.Jobs = jobTexts(ids) }))
+		err = errors.Join(err, r.s.Run.Ledger.Confirm(seq, func(w *record.What) { w.Jobs = jobTexts(ids) }))
 	case err != nil && gat.ClassOf(err) != gat.Transient && sctx.Err() == nil:
 		err = errors.Join(err, r.s.Run.Ledger.Remove(seq, "refused by the scheduler"))
 	}
@@ -147,7 +147,7 @@ func (b *queueSite) equip(ctx context.Context, spec *gat.JobSpec, t wire.Token) 
 		if err != nil {
 			return fmt.Errorf("site %s: %w", b.r.site.Name, err)
 		}
-		program := start.Program{Digest: binary.Digest, Wait: b.r.patience()}
+		program := host.Program{Digest: binary.Digest, Wait: b.r.patience()}
 		if !inside {
 			program.Hubs, program.Name = slices.Concat(b.addresses, b.r.programHubs(b.platform)), b.r.s.Program
 			if len(program.Hubs) == 0 {
@@ -160,7 +160,7 @@ func (b *queueSite) equip(ctx context.Context, spec *gat.JobSpec, t wire.Token) 
 			return err
 		}
 		spec.Files = []gat.JobFile{program.File(), {Name: "boot", Mode: 0o600, Data: data}}
-		spec.Argv = []string{"./" + start.StartName, "agent", session, "boot"}
+		spec.Argv = []string{"./" + host.StartName, "agent", session, "boot"}
 		return nil
 	}
 	if boot.Keep = true; boot.Socket == "" {
@@ -225,7 +225,7 @@ func (b *queueSite) recordFound(ids []gat.JobID) error {
 	if len(ids) == 0 {
 		return nil
 	}
-	seq, err := b.r.Record(runs.KindJob, "", runs.What{Name: b.jobName(), Jobs: jobTexts(ids)})
+	seq, err := b.r.Record(record.KindJob, "", record.What{Name: b.jobName(), Jobs: jobTexts(ids)})
 	if err != nil {
 		return err
 	}

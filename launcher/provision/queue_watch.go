@@ -7,10 +7,9 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/launcher/denial"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
-	"github.com/zorilla-grid/zorilla/launcher/start"
-	"github.com/zorilla-grid/zorilla/launcher/words"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/provision/host"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
 // Bounds on following jobs.
@@ -27,7 +26,7 @@ func (l *queueLoop) follow(ids []gat.JobID, each int) {
 		return
 	}
 	b, r := l.b, l.r
-	r.change(func(c *runs.SiteChanged) { c.Submitted += each * len(ids) })
+	r.change(func(c *record.SiteChanged) { c.Submitted += each * len(ids) })
 	r.wg.Go(func() { b.watch(r.s.Life, ids) })
 }
 
@@ -50,7 +49,7 @@ func (b *queueSite) watch(ctx context.Context, ids []gat.JobID) {
 			b.call(func(l *queueLoop) { l.queue.Told(time.Now(), st) })
 		case !silent:
 			b.r.s.Log.Info("the queue does not answer", "site", b.r.site.Name, "error", err)
-			b.unanswered("the scheduler does not answer, and is asked again: " + words.Shortened(words.OneLine(err), maxReason))
+			b.unanswered("the scheduler does not answer, and is asked again: " + format.Shortened(format.OneLine(err), maxReason))
 		}
 		silent = err != nil
 	}
@@ -84,7 +83,7 @@ func (b *queueSite) failed(ctx context.Context, ids []gat.JobID, symptom func(ga
 			st := l.queue.Status(id)
 			err := b.explain(symptom(id), st, output)
 			l.r.s.Log.Info("no pilot", "site", l.r.site.Name, "error", err)
-			denied = cmp.Or(denied, denial.Denied(l.r.site.Name, "the node of job "+string(id), output, st.Exit))
+			denied = cmp.Or(denied, host.Denied(l.r.site.Name, "the node of job "+string(id), output, st.Exit))
 			if denied != nil && l.queue.Counts().Up == 0 {
 				l.queue.GiveUp(denied) // it explains more than a count of failed jobs
 			}
@@ -98,7 +97,7 @@ func (b *queueSite) failed(ctx context.Context, ids []gat.JobID, symptom func(ga
 
 // explain adds a job's exit status, the scheduler's reason and the pilot's last output to err.
 func (b *queueSite) explain(err error, st gat.JobStatus, output string) error {
-	if st.Exit == start.ExitNoProgram && b.shared == nil {
+	if st.Exit == host.ExitNoProgram && b.shared == nil {
 		err = fmt.Errorf("%w: it could not fetch the pilot from the hub (%s)", err, b.hubText())
 	} else if st.Exit > 0 {
 		err = fmt.Errorf("%w, with exit status %d", err, st.Exit)

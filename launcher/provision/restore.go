@@ -8,10 +8,9 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/launcher/host"
-	"github.com/zorilla-grid/zorilla/launcher/install"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
-	"github.com/zorilla-grid/zorilla/launcher/words"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/provision/host"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
@@ -42,7 +41,7 @@ func (r *Site) retry(ctx context.Context, h *host.Host, what string, do func() e
 			return err
 		}
 		if lost == now {
-			r.warn(fmt.Sprintf("%s did not succeed and is tried again: %s", what, words.Shortened(words.OneLine(err), maxReason)))
+			r.warn(fmt.Sprintf("%s did not succeed and is tried again: %s", what, format.Shortened(format.OneLine(err), maxReason)))
 		}
 		if detached {
 			r.detached(err, lost)
@@ -80,7 +79,7 @@ func (r *Site) restartPilot(h *siteHost) {
 	r.s.Deploys.Go(func() {
 		err := h.revive(r.s.Work, func() error { return h.startPilot(r.s.Work) })
 		if err != nil && r.s.Work.Err() == nil {
-			r.warn(words.OneLine(err))
+			r.warn(format.OneLine(err))
 		}
 		stays, needsUser := err != nil && !r.s.OneJob, errors.Is(err, gat.ErrDetached)
 		r.update(func() {
@@ -114,7 +113,7 @@ func (s hostsSite) nudge() {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for ; some && len(r.resting) > 0 && r.deploying < install.MaxHosts && !r.s.Jobs.Over(); r.resting = r.resting[1:] {
+	for ; some && len(r.resting) > 0 && r.deploying < host.MaxHosts && !r.s.Jobs.Over(); r.resting = r.resting[1:] {
 		r.restartPilot(r.resting[0])
 	}
 }
@@ -219,7 +218,7 @@ func (h *siteHost) findPilots(ctx context.Context, count int) int {
 	}
 	h.allot()
 	alive := r.earlier.Alive(ctx, h.Hostname)
-	r.change(func(c *runs.SiteChanged) { c.Submitted += alive })
+	r.change(func(c *record.SiteChanged) { c.Submitted += alive })
 	return count - alive
 }
 

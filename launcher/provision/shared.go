@@ -7,13 +7,12 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/launcher/bundle"
-	"github.com/zorilla-grid/zorilla/launcher/burst"
-	"github.com/zorilla-grid/zorilla/launcher/cloud"
-	"github.com/zorilla-grid/zorilla/launcher/resume"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
+	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
+	"github.com/zorilla-grid/zorilla/launcher/provision/cloud"
+	"github.com/zorilla-grid/zorilla/launcher/provision/host"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
-	"github.com/zorilla-grid/zorilla/launcher/survey"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -34,8 +33,8 @@ type Shared struct {
 
 	// Programs are what workers need on their PATH: a pilot without one of them is none.
 	Programs   []string
-	JobNetwork bool           // a job may need a network of its own
-	Survey     *survey.Survey // of paths that only some sites may have
+	JobNetwork bool         // a job may need a network of its own
+	Survey     *host.Survey // of paths that only some sites may have
 
 	Sweep bool // the workers run tasks
 
@@ -47,9 +46,9 @@ type Shared struct {
 
 	Gat    gat.SiteConfig // of every site, but for what is its own
 	Log    *slog.Logger
-	Events *runs.Emitter
-	Run    *runs.Dir
-	Polls  *runs.PollStore
+	Events *record.Emitter
+	Run    *record.Dir
+	Polls  *record.PollStore
 
 	Pin      string // of the session's CA
 	Signer   *ca.Signer
@@ -57,13 +56,13 @@ type Shared struct {
 	Endpoint *transport.Endpoint
 	Socket   string            // of this node, for the pilots on this machine
 	Moved    func(wire.NodeID) // told of nodes that have a better path to this one now
-	Pilots   *bundle.Finder
+	Pilots   *binary.Finder
 	Program  string // the name by which hubs give theirs to compute nodes
 
 	Installed string // where packages of jobs stay on this machine; empty: nowhere
 
-	Keys    *resume.Keys                 // takes the tokens; may be nil
-	Earlier map[string]*resume.SavedSite // by name; nil unless this launcher has taken over
+	Keys    *record.Keys                 // takes the tokens; may be nil
+	Earlier map[string]*record.SavedSite // by name; nil unless this launcher has taken over
 
 	made []*Site // the sites, in the order of their numbers; complete before the first is brought up
 }
@@ -77,7 +76,7 @@ type wanted interface {
 	// closed when that may have changed.
 	Short() (bool, <-chan struct{})
 
-	Unpaid() burst.Demand                       // what sites give that cost nothing
+	Unpaid() budget.Demand                      // what sites give that cost nothing
 	Over() bool                                 // nobody wants anything any more; takes no lock
 	Full() bool                                 // the jobs have all workers that they want
 	GaveUp() bool                               // a job was ended because it could not be had

@@ -12,12 +12,10 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/launcher/denial"
-	"github.com/zorilla-grid/zorilla/launcher/install"
-	"github.com/zorilla-grid/zorilla/launcher/resume"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/provision/host"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
-	"github.com/zorilla-grid/zorilla/launcher/words"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
@@ -38,10 +36,10 @@ type Site struct {
 	gat    *gat.Site
 	wg     sync.WaitGroup // what was started for the site beside Run
 
-	earlier *resume.SavedSite // nil: no earlier launcher has made anything here
+	earlier *record.SavedSite // nil: no earlier launcher has made anything here
 	awayAt  atomic.Int64      // see wasAway; seconds since 1970
 
-	installer *install.Installer
+	installer *host.Installer
 	logs      logFetcher
 
 	most       atomic.Int64 // workers that its pilots may have, see TellBound; 0: no bound is known
@@ -50,7 +48,7 @@ type Site struct {
 
 	// mu guards what follows. Its holder waits for nothing: see the package comment.
 	mu        sync.Mutex
-	status    runs.SiteChanged
+	status    record.SiteChanged
 	sent, got int64
 	hosts     []*siteHost            // where something was or may have been made
 	starts    map[uint32]*pilotStart // of pilots, by their numbers
@@ -82,9 +80,9 @@ func New(s *Shared, site *sites.Site) (*Site, error) {
 	r := &Site{
 		s: s, site: site, earlier: s.Earlier[site.Name], number: len(s.made), gat: g, deploying: 1, again: make(chan struct{}),
 		starts: make(map[uint32]*pilotStart),
-		status: runs.SiteChanged{Site: site.Name, Wanted: site.PilotCount()},
+		status: record.SiteChanged{Site: site.Name, Wanted: site.PilotCount()},
 	}
-	r.installer = install.NewInstaller(install.InstallConfig{ID: s.ID, Ledger: s.Run.Ledger, Pilots: s.Pilots, Survey: s.Survey, Log: s.Log}, installSite{r})
+	r.installer = host.NewInstaller(host.InstallConfig{ID: s.ID, Ledger: s.Run.Ledger, Pilots: s.Pilots, Survey: s.Survey, Log: s.Log}, installSite{r})
 	r.logs.r = r
 	r.kind = kindOf(r)
 	s.made = append(s.made, r)
@@ -95,7 +93,7 @@ func New(s *Shared, site *sites.Site) (*Site, error) {
 // other method is called. Sized gets the site as it was found, and decides what to ask of it.
 func (r *Site) Look(ctx context.Context, sized func(*sites.Site) *sites.Site) {
 	r.state("connecting")
-	_, err := r.Record(runs.KindLogin, "", runs.What{URLs: urlTexts(r.site.URLs)})
+	_, err := r.Record(record.KindLogin, "", record.What{URLs: urlTexts(r.site.URLs)})
 	if err == nil {
 		err = r.gat.Login(ctx)
 	}
@@ -148,7 +146,7 @@ func (r *Site) Run(ctx context.Context) {
 		}
 	})
 	if err != nil && ctx.Err() == nil {
-		r.change(func(c *runs.SiteChanged) { c.State, c.Error = "failed", err.Error() })
+		r.change(func(c *record.SiteChanged) { c.State, c.Error = "failed", err.Error() })
 	}
 }
 
@@ -179,14 +177,14 @@ func (r *Site) deploy(ctx context.Context) error {
 		}
 	}
 	r.TellBound()
-	if _, err := r.Record(runs.KindLogin, "", runs.What{URLs: urlTexts(r.site.URLs), Hosts: r.site.Hosts, Path: r.site.Scratch}); err != nil {
+	if _, err := r.Record(record.KindLogin, "", record.What{URLs: urlTexts(r.site.URLs), Hosts: r.site.Hosts, Path: r.site.Scratch}); err != nil {
 		return err
 	}
 	return r.kind.deploy(ctx)
 }
 
 // change changes the site's status and emits it.
-func (r *Site) change(f func(*runs.SiteChanged)) {
+func (r *Site) change(f func(*record.SiteChanged)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	f(&r.status)
@@ -194,7 +192,7 @@ func (r *Site) change(f func(*runs.SiteChanged)) {
 }
 
 // changeIfNew is like change, but emits nothing if the status stays the same.
-func (r *Site) changeIfNew(f func(*runs.SiteChanged)) {
+func (r *Site) changeIfNew(f func(*record.SiteChanged)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	old := r.status
@@ -212,16 +210,16 @@ func (r *Site) update(f func()) {
 	r.s.Jobs.Changed()
 }
 
-func (r *Site) warn(text string) { r.s.Events.Emit(runs.Warned{Site: r.site.Name, Text: text}) }
+func (r *Site) warn(text string) { r.s.Events.Emit(record.Warned{Site: r.site.Name, Text: text}) }
 
 // needed reports whether the session still has use for the site's pilots.
 func (r *Site) needed() bool { return !r.ending() && !r.s.Jobs.Over() }
 
-func (r *Site) state(name string) { r.change(func(c *runs.SiteChanged) { c.State = name }) }
+func (r *Site) state(name string) { r.change(func(c *record.SiteChanged) { c.State = name }) }
 
 // Record writes down what is about to be made.
-func (r *Site) Record(kind runs.Kind, host string, what runs.What) (int, error) {
-	return r.s.Run.Ledger.Make(runs.Made{Site: r.site.Name, Host: host, Kind: kind, Local: r.site.Local(), What: what})
+func (r *Site) Record(kind record.Kind, host string, what record.What) (int, error) {
+	return r.s.Run.Ledger.Make(record.Made{Site: r.site.Name, Host: host, Kind: kind, Local: r.site.Local(), What: what})
 }
 
 // PilotUp counts a pilot that joined.
@@ -239,13 +237,13 @@ func (r *Site) PilotUp(p wire.Peer) {
 	}
 	r.mu.Unlock()
 	if text := r.s.Jobs.FreeText(p.Offer, r.s.Sweep); text != "" {
-		r.s.Events.Emit(runs.Noted{Site: r.site.Name, Text: text})
+		r.s.Events.Emit(record.Noted{Site: r.site.Name, Text: text})
 	}
 	r.kind.pilotUp(p)
 }
 
 // countUp adds a pilot to the status of a site.
-func countUp(c *runs.SiteChanged, p wire.Peer) {
+func countUp(c *record.SiteChanged, p wire.Peer) {
 	c.State = "up"
 	c.Up++
 	c.Slots += int(p.Offer.Slots)
@@ -255,12 +253,12 @@ func countUp(c *runs.SiteChanged, p wire.Peer) {
 // place while the job goes on.
 func (r *Site) PilotDown(p wire.Peer, reason string) {
 	if p.Offer.Slots == 0 {
-		if err := denial.Denied(r.site.Name, p.Name, reason, 0); err != nil {
+		if err := host.Denied(r.site.Name, p.Name, reason, 0); err != nil {
 			r.kind.pilotDenied(p, err)
 		}
 		return
 	}
-	r.change(func(c *runs.SiteChanged) {
+	r.change(func(c *record.SiteChanged) {
 		c.Up = max(0, c.Up-1)
 		c.Slots = max(0, c.Slots-int(p.Offer.Slots))
 	})
@@ -298,7 +296,7 @@ func (r *Site) Behind(p wire.Peer) string {
 
 // showFailure tells why a pilot has not joined.
 func (r *Site) showFailure(err error) {
-	r.change(func(c *runs.SiteChanged) {
+	r.change(func(c *record.SiteChanged) {
 		if c.Up == 0 {
 			c.State = "failed"
 		}
@@ -327,7 +325,7 @@ func (r *Site) UncleanReason() string {
 	if r.unclean == nil {
 		return ""
 	}
-	return words.Shortened(words.OneLine(r.unclean), maxReason)
+	return format.Shortened(format.OneLine(r.unclean), maxReason)
 }
 
 // moved counts bytes to and from the site.
@@ -339,10 +337,10 @@ func (r *Site) moved(sent, got int) {
 }
 
 // Transferred is how much has moved to and from the site.
-func (r *Site) Transferred() runs.Transferred {
+func (r *Site) Transferred() record.Transferred {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return runs.Transferred{Site: r.site.Name, Up: r.sent, Down: r.got}
+	return record.Transferred{Site: r.site.Name, Up: r.sent, Down: r.got}
 }
 
 // Redial logs in again to a site that was lost, and to hosts behind it that need
@@ -387,12 +385,12 @@ func (r *Site) loggedIn() <-chan struct{} {
 
 // detached tells the user that the connection to the site is lost, and how to bring it back.
 func (r *Site) detached(err error, lost time.Time) {
-	text := words.OneLine(err)
+	text := format.OneLine(err)
 	if errors.Is(err, gat.ErrDetached) || r.gat.Detached() {
 		text = fmt.Sprintf("\"zorilla attach %s\" brings it back, its login needs you; what runs there goes on until %s",
 			r.s.ID, lost.Add(r.lease()).Format("15:04"))
 	}
-	r.changeIfNew(func(c *runs.SiteChanged) { c.State, c.Error = "detached", text })
+	r.changeIfNew(func(c *record.SiteChanged) { c.State, c.Error = "detached", text })
 }
 
 func urlTexts(urls []*url.URL) []string {

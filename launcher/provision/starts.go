@@ -7,11 +7,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/launcher/denial"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/provision/host"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
-	"github.com/zorilla-grid/zorilla/pilot/bootrecord"
-	"github.com/zorilla-grid/zorilla/pilot/worker/login"
+	"github.com/zorilla-grid/zorilla/pilot/boot"
+	"github.com/zorilla-grid/zorilla/pilot/host/loginenv"
 )
 
 // joinPatience is how long a pilot may take from its start to its joining, without its lines of setup.
@@ -22,14 +22,14 @@ func setupPatience(site *sites.Site) time.Duration {
 	if len(site.Setup) == 0 {
 		return 0
 	}
-	return login.SetupPatience
+	return loginenv.SetupPatience
 }
 
 // noteSlowSetup tells, once, why the site's pilots may not have joined yet.
 func (r *Site) noteSlowSetup() {
 	if !r.slowSetup.Swap(true) {
 		text := fmt.Sprintf("a pilot has not joined after %v; its lines of setup run first, and may take %v", joinPatience, setupPatience(r.site))
-		r.s.Events.Emit(runs.Noted{Site: r.site.Name, Text: text})
+		r.s.Events.Emit(record.Noted{Site: r.site.Name, Text: text})
 	}
 }
 
@@ -136,8 +136,8 @@ func (h *siteHost) endLate(ctx context.Context, p hostProcess) {
 func (s *pilotStart) neverJoined(what, output string, exit int) {
 	h, r := s.h, s.h.r
 	what = fmt.Sprintf("a pilot on %s %s", h.Hostname, what)
-	err := denial.Denied(r.site.Name, h.Hostname, output, exit)
-	again := err == nil && (output == "" || strings.Contains(output, bootrecord.LeaseEnded))
+	err := host.Denied(r.site.Name, h.Hostname, output, exit)
+	again := err == nil && (output == "" || strings.Contains(output, boot.LeaseEnded))
 	if err == nil {
 		err = fmt.Errorf("site %s: %s%s", r.site.Name, what, output)
 	}

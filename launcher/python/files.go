@@ -7,9 +7,9 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/zorilla-grid/zorilla/launcher"
-	"github.com/zorilla-grid/zorilla/launcher/project"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
@@ -31,12 +31,12 @@ func (p *Pool) tellFiles() {
 		job.Project.Scan() //nolint:errcheck // the next job reports it; the running workers can go on
 		inputs = job.Project.Inputs()
 		if line, likely := job.Project.Left(); likely {
-			p.Events(runs.Event{Data: runs.Warned{Text: line}})
+			p.Events(record.Event{Data: record.Warned{Text: line}})
 		}
 	}
 	list, complete := listFiles(inputs, job.Inputs)
 	if !complete {
-		p.Events(runs.Event{Data: runs.Warned{Text: fmt.Sprintf("the pool watches only %d of its files; calls do not see changes to the others", maxWatched)}})
+		p.Events(record.Event{Data: record.Warned{Text: fmt.Sprintf("the pool watches only %d of its files; calls do not see changes to the others", maxWatched)}})
 	}
 	p.tell("listed", list)
 }
@@ -48,7 +48,7 @@ func (p *Pool) tellFiles() {
 //   - the absolute local path, which is empty for a directory that only holds other inputs
 //
 // Complete is false if the list was cut off at maxWatched entries.
-func listFiles(ofProject []staging.Input, given []launcher.Input) (list []byte, complete bool) {
+func listFiles(ofProject []staging.Input, given []runner.Input) (list []byte, complete bool) {
 	seen := make(map[string]bool)
 	add := func(kind, at, local string) {
 		if at == "." {

@@ -15,12 +15,12 @@ import (
 	"sync"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/launcher"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/access"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
-	"github.com/zorilla-grid/zorilla/pilot/channel"
-	"github.com/zorilla-grid/zorilla/pilot/scratch"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 const (
@@ -62,7 +62,7 @@ func (j *job) run(ctx context.Context, workers int, env []string) error {
 	// The files that calls write return over the channel. Without a pattern they would return again
 	// at the end, so the pattern matches only an empty file that each worker creates.
 	want.Outputs = []string{ownDir + "/started"}
-	defer scratch.Remove(out) //nolint:errcheck // it is among the temporary files
+	defer disk.Remove(out) //nolint:errcheck // it is among the temporary files
 	l, err := agent.ListenUnix(want.Channel)
 	if err != nil {
 		return err
@@ -77,14 +77,14 @@ func (j *job) run(ctx context.Context, workers int, env []string) error {
 			wg.Go(func() { j.serve(ctx, c) })
 		}
 	})
-	r := p.Run(context.WithoutCancel(ctx), want, launcher.Options{Out: out, Unlisted: true, Command: command(), Events: j.event}, launcher.Stopper{Graceful: ctx.Done()})
+	r := p.Run(context.WithoutCancel(ctx), want, runner.Options{Out: out, Unlisted: true, Command: command(), Events: j.event}, runner.Stopper{Graceful: ctx.Done()})
 	switch r.Outcome {
-	case runs.OutcomeOK, runs.OutcomeApp: // Python was told of each worker
+	case record.OutcomeOK, record.OutcomeApp: // Python was told of each worker
 		if j.neverConnected() {
 			return r.Err
 		}
 		return nil
-	case runs.OutcomeInterrupted:
+	case record.OutcomeInterrupted:
 		return errors.New("its session has gone down")
 	}
 	return r.Err
@@ -105,11 +105,11 @@ func (j *job) attempt(rank, number int) *attempt {
 	return j.attempts[key]
 }
 
-func (j *job) event(e runs.Event) {
+func (j *job) event(e record.Event) {
 	switch d := e.Data.(type) {
-	case runs.OutputWritten:
+	case record.OutputWritten:
 		j.pool.tell("print", d.Stream, string(d.Data))
-	case runs.WorkerChanged:
+	case record.WorkerChanged:
 		if d.State == "exited" || d.State == "lost" || d.State == "stopped" {
 			j.ended(d)
 		}
@@ -121,7 +121,7 @@ func (j *job) event(e runs.Event) {
 	}
 }
 
-func (j *job) ended(w runs.WorkerChanged) {
+func (j *job) ended(w record.WorkerChanged) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	a := j.attempt(w.Rank, w.Attempt)
@@ -140,8 +140,8 @@ func (j *job) ended(w runs.WorkerChanged) {
 func (j *job) serve(ctx context.Context, c net.Conn) {
 	defer c.Close()
 	defer context.AfterFunc(ctx, func() { c.Close() })()
-	var who channel.ChannelWorker
-	if wire.ReadValue(c, channel.MaxChannelFrame, &who) != nil {
+	var who access.ChannelWorker
+	if wire.ReadValue(c, access.MaxChannelFrame, &who) != nil {
 		return
 	}
 	j.mu.Lock()

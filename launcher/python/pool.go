@@ -13,8 +13,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/launcher"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
 )
 
 // mostYieldPause bounds the time between two workers that a pool gives up for a job that still waits.
@@ -24,10 +24,10 @@ const mostYieldPause = time.Minute
 type Pool struct {
 	// Job returns the job of workers, with the files as they are now. Env are the variables, as K=V,
 	// that the Python program has set.
-	Job    func(env []string) (launcher.Job, error)
-	Run    func(context.Context, launcher.Job, launcher.Options, launcher.Stopper) launcher.Result
-	Info   func(context.Context) (launcher.Info, error)
-	Events func(runs.Event) // takes those of all jobs but output, on several goroutines
+	Job    func(env []string) (runner.Job, error)
+	Run    func(context.Context, runner.Job, runner.Options, runner.Stopper) runner.Result
+	Info   func(context.Context) (runner.Info, error)
+	Events func(record.Event) // takes those of all jobs but output, on several goroutines
 
 	dir string // for sockets and output
 	wg  sync.WaitGroup
@@ -177,7 +177,7 @@ type yielder struct {
 	next   time.Time
 }
 
-func (y *yielder) due(now time.Time, jobs []launcher.JobInfo) bool {
+func (y *yielder) due(now time.Time, jobs []runner.JobInfo) bool {
 	own := 0
 	workers, waiting := make(map[string]int), make(map[string]bool) // by command: another pool has many jobs
 	for _, j := range jobs {

@@ -4,24 +4,24 @@ import (
 	"testing"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/launcher"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
 )
 
 func TestYielder(t *testing.T) {
-	own := launcher.JobInfo{Command: command(), Workers: 4, Waits: true}
+	own := runner.JobInfo{Command: command(), Workers: 4, Waits: true}
 	for _, c := range []struct {
 		name  string
-		other launcher.JobInfo
+		other runner.JobInfo
 		want  int // workers given up in a minute
 	}{
-		{"nobody else waits", launcher.JobInfo{Workers: 1}, 0},
-		{"the other has its share", launcher.JobInfo{Workers: 3, Waits: true}, 0},
-		{"the slots are of no use to the other", launcher.JobInfo{Waits: true}, 11},
+		{"nobody else waits", runner.JobInfo{Workers: 1}, 0},
+		{"the other has its share", runner.JobInfo{Workers: 3, Waits: true}, 0},
+		{"the slots are of no use to the other", runner.JobInfo{Waits: true}, 11},
 	} {
 		var y yielder
 		got := 0
 		for second := range int64(60) {
-			if y.due(time.Unix(second, 0), []launcher.JobInfo{own, c.other}) {
+			if y.due(time.Unix(second, 0), []runner.JobInfo{own, c.other}) {
 				got++
 			}
 		}

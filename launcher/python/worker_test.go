@@ -9,9 +9,9 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/channel"
+	"github.com/zorilla-grid/zorilla/pilot/access"
 )
 
 // Whatever lengths a pilot sends, Python gets whole frames under that worker's number only, and an
@@ -28,12 +28,12 @@ func TestHostileFrames(t *testing.T) {
 		var got bytes.Buffer
 		p := &Pool{out: bufio.NewWriter(&got), workers: make(map[int]*worker)}
 		j := &job{pool: p, attempts: make(map[[2]int]*attempt)}
-		j.ended(runs.WorkerChanged{})
+		j.ended(record.WorkerChanged{})
 		for range 2 {
 			ours, theirs := net.Pipe()
 			p.wg.Go(func() {
 				defer theirs.Close()
-				wire.WriteValue(theirs, &channel.ChannelWorker{Site: "s", Host: `"]`})
+				wire.WriteValue(theirs, &access.ChannelWorker{Site: "s", Host: `"]`})
 				theirs.Write([]byte(frame(4, "good") + frame(length, forged)))
 			})
 			j.serve(t.Context(), ours)

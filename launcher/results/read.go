@@ -10,8 +10,8 @@ import (
 	"path/filepath"
 	"strconv"
 
-	"github.com/zorilla-grid/zorilla/launcher/tasks"
-	"github.com/zorilla-grid/zorilla/pilot/sweep"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
+	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
 
 // A Reader shows what the tasks of a sweep printed.

@@ -13,10 +13,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/launcher/tasks"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/scratch"
-	"github.com/zorilla-grid/zorilla/pilot/sweep"
+	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -93,7 +92,7 @@ func (d *Dir) recover() error {
 	if err != nil {
 		return err
 	}
-	if err := scratch.Remove(part); err != nil {
+	if err := disk.Remove(part); err != nil {
 		return err
 	}
 	return mendOutputs(filepath.Join(d.path, outputsName))
@@ -140,13 +139,13 @@ func (d *Dir) Place(index int, from string) error {
 		return err
 	}
 	old := filepath.Join(d.path, partName, oldPrefix+name)
-	if err := errors.Join(scratch.Remove(old), os.Rename(to, old)); err != nil {
+	if err := errors.Join(disk.Remove(old), os.Rename(to, old)); err != nil {
 		return err
 	}
 	if err := os.Rename(from, to); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return errors.Join(err, os.Rename(old, to))
 	}
-	return scratch.Remove(old)
+	return disk.Remove(old)
 }
 
 // AddOutputs adds what tasks printed who have no directory. It is good when all of it is there.
@@ -274,7 +273,7 @@ func (d *Dir) Close() error {
 	if d.unsaved {
 		err = d.save()
 	}
-	err = errors.Join(err, d.log.Close(), scratch.Remove(filepath.Join(d.path, partName)))
+	err = errors.Join(err, d.log.Close(), disk.Remove(filepath.Join(d.path, partName)))
 	if d.outputs != nil {
 		err = errors.Join(err, d.outputs.Close())
 	}

@@ -6,14 +6,12 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/zorilla-grid/zorilla/launcher/runs"
-	"github.com/zorilla-grid/zorilla/launcher/spread"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
-	"github.com/zorilla-grid/zorilla/overlay/transport/hostnet"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
-	"github.com/zorilla-grid/zorilla/pilot/replica"
-	"github.com/zorilla-grid/zorilla/pilot/scratch"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+	"github.com/zorilla-grid/zorilla/staging/replica"
 )
 
 // launcherSite is the site of the launcher itself.
@@ -31,12 +29,12 @@ func (s *Session) network(ctx context.Context) (err error) {
 	s.signer = s.authority.Signer(identity)
 	s.Agent = agent.New(s.jobs.Home, s.Log)
 	s.Agent.Handle(s.jobs.Effects)
-	s.Agent.Swarms().SetSites(ctx, spread.Bandwidths(s.Sites), s.opts.UploadLimit, "")
-	cfg := transport.Config{Identity: identity, Signer: s.signer, Logger: s.Log, Handlers: s.Agent.Handlers(), Network: hostnet.NewHostNetwork(), NoListen: true}
+	s.Agent.Swarms().SetSites(ctx, Bandwidths(s.Sites), s.opts.UploadLimit, "")
+	cfg := transport.Config{Identity: identity, Signer: s.signer, Logger: s.Log, Handlers: s.Agent.Handlers(), Network: transport.NewHostNetwork(), NoListen: true}
 	maps.Copy(cfg.Handlers, s.jobs.Streams)
-	versions := filepath.Join(s.Run.Path, runs.SavedPrefix+"versions")
+	versions := filepath.Join(s.Run.Path, record.SavedPrefix+"versions")
 	if s.Resumed != "" { // only the killed launcher knew what its chunks were part of
-		if err := scratch.Remove(versions); err != nil {
+		if err := disk.Remove(versions); err != nil {
 			return err
 		}
 	}
@@ -46,7 +44,7 @@ func (s *Session) network(ctx context.Context) (err error) {
 		return err
 	}
 	s.Replicas.Endpoint = s.Endpoint
-	s.socket = filepath.Join(s.Run.Path, runs.NodeSocket)
+	s.socket = filepath.Join(s.Run.Path, record.NodeSocket)
 	l, err := agent.ListenUnix(s.socket)
 	if err != nil {
 		return err

@@ -6,13 +6,11 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/provision"
-	"github.com/zorilla-grid/zorilla/launcher/resume"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
-	"github.com/zorilla-grid/zorilla/launcher/supply"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/job"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
 // findPatience is for the hosts of an earlier launcher to be found, so that they are cleaned.
@@ -23,7 +21,7 @@ const findPatience = 30 * time.Second
 func Managed(site *sites.Site) bool { return !site.Local() && !site.Kind.MakesHosts }
 
 // Terms returns what the managers of a site may do for a sweep.
-func (s *Session) Terms(name string, sweep *supply.Demand) job.Terms {
+func (s *Session) Terms(name string, sweep *Demand) job.Terms {
 	r := s.Site(name)
 	if r == nil || !Managed(r.Spec()) {
 		return job.Terms{}
@@ -49,7 +47,7 @@ func (s *Session) reopen() error {
 	if err != nil {
 		return err
 	}
-	keys, err := resume.ReadKeys(run.Path)
+	keys, err := record.ReadKeys(run.Path)
 	if err == nil && keys.Sweeps[s.Resumed].Job == (wire.JobID{}) {
 		err = fmt.Errorf("another launcher has finished run %s", s.Resumed)
 	}
@@ -112,5 +110,5 @@ func (s *Session) Leave() {
 
 // AgentsLeft reports whether hubs or pilots may have outlived the clean-up.
 func (s *Session) AgentsLeft() bool {
-	return slices.ContainsFunc(s.Run.Ledger.Open(), func(m runs.Made) bool { return m.Kind == runs.KindHub || m.Kind == runs.KindPilot })
+	return slices.ContainsFunc(s.Run.Ledger.Open(), func(m record.Made) bool { return m.Kind == record.KindHub || m.Kind == record.KindPilot })
 }

@@ -12,22 +12,19 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/launcher/bundle"
-	"github.com/zorilla-grid/zorilla/launcher/cloud"
-	"github.com/zorilla-grid/zorilla/launcher/machine"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
-	"github.com/zorilla-grid/zorilla/launcher/resume"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
+	"github.com/zorilla-grid/zorilla/launcher/provision/cloud"
+	"github.com/zorilla-grid/zorilla/launcher/provision/host"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
-	"github.com/zorilla-grid/zorilla/launcher/supply"
-	"github.com/zorilla-grid/zorilla/launcher/survey"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/core"
-	"github.com/zorilla-grid/zorilla/pilot/job"
-	"github.com/zorilla-grid/zorilla/pilot/replica"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
+	"github.com/zorilla-grid/zorilla/staging/replica"
 )
 
 // Bounds on the end of a session.
@@ -48,7 +45,7 @@ type Config struct {
 	Pilot, Version  string
 	Command         []string
 	Verbose         bool
-	Events          func(runs.Event)
+	Events          func(record.Event)
 }
 
 // Jobs are the functions by which a session passes on what concerns its jobs.
@@ -67,25 +64,25 @@ type Session struct {
 	ID     wire.SessionID
 	Log    *slog.Logger
 	Sites  []*sites.Site
-	Supply *supply.Supply
+	Supply *Supply
 
 	// The caller may set these before Start.
-	OneJob    bool           // it ends with its job
-	Name      string         // of one that stays
-	Idle      time.Duration  // for which its pilots wait for work
-	Programs  []string       // that pilots must have on their PATH: those of its only job
-	Survey    *survey.Survey // of the paths that this job names
-	Installed string         // where packages of jobs stay on this machine; empty: they go
+	OneJob    bool          // it ends with its job
+	Name      string        // of one that stays
+	Idle      time.Duration // for which its pilots wait for work
+	Programs  []string      // that pilots must have on their PATH: those of its only job
+	Survey    *host.Survey  // of the paths that this job names
+	Installed string        // where packages of jobs stay on this machine; empty: they go
 	Cloud     *cloud.Account
 
 	JobNetwork bool         // its only job may need a network of its own
-	Keys       *resume.Keys // are saved, so that another launcher can take over; nil: none can
+	Keys       *record.Keys // are saved, so that another launcher can take over; nil: none can
 	Resumed    string       // the run of the sweep that this one takes over: Open finds the record and the keys by ID
 
 	// Open sets these.
-	State  *runs.State
-	Run    *runs.Dir
-	Events *runs.Emitter
+	State  *record.State
+	Run    *record.Dir
+	Events *record.Emitter
 	Life   context.Context // of the network: ends last
 	Work   context.Context // of bringing things up: ends with Close
 
@@ -97,14 +94,14 @@ type Session struct {
 	opts      Config
 	jobs      Jobs
 	began     time.Time
-	needs     sites.Needs     // by which queues are asked for pilots
-	polls     *runs.PollStore // what queueing systems answered
+	needs     sites.Needs       // by which queues are asked for pilots
+	polls     *record.PollStore // what queueing systems answered
 	authority *ca.Authority
 	signer    *ca.Signer
 	socket    string // of this node, for the pilots on this machine
-	pilots    *bundle.Finder
+	pilots    *binary.Finder
 	program   string // the name by which hubs give theirs to compute nodes
-	earlier   map[string]*resume.SavedSite
+	earlier   map[string]*record.SavedSite
 
 	deploys   sync.WaitGroup     // bringing up sites
 	finding   sync.WaitGroup     // of them, those where an earlier launcher has made something
@@ -115,7 +112,7 @@ type Session struct {
 
 	mu       sync.Mutex
 	sites    []*provision.Site
-	redialer runs.AskFunc // who logs in again, while somebody does
+	redialer record.AskFunc // who logs in again, while somebody does
 }
 
 // New returns a session that has made nothing yet.
@@ -126,7 +123,7 @@ func New(opts Config) *Session {
 	}
 	s.ID = NewID()
 	s.Cloud = new(cloud.Account)
-	s.Supply = supply.NewSupply(s.over, s.giveUp)
+	s.Supply = NewSupply(s.over, s.giveUp)
 	return s
 }
 
@@ -157,7 +154,7 @@ func (s *Session) giveUp(id wire.JobID) {
 // Open makes the session's record. Out is the directory in which the user finds the
 // results, where there is one for all.
 func (s *Session) Open(ctx context.Context, out string) error {
-	state, err := runs.OpenState(s.opts.State)
+	state, err := record.OpenState(s.opts.State)
 	if err != nil {
 		return err
 	}
@@ -165,13 +162,13 @@ func (s *Session) Open(ctx context.Context, out string) error {
 		return err
 	}
 	dir, _ := os.Getwd()
-	on := machine.OnThisMachine()
+	on := record.OnThisMachine()
 	lease := s.Lease()
 	for _, site := range s.Sites {
 		lease = max(lease, s.LeaseOf(site))
 	}
 	s.State = state
-	begun := runs.Begun{
+	begun := record.Begun{
 		Name:    s.Name,
 		Run:     string(s.ID),
 		Time:    s.began,
@@ -180,7 +177,7 @@ func (s *Session) Open(ctx context.Context, out string) error {
 		Out:     out,
 		PID:     os.Getpid(),
 		Version: s.opts.Version,
-		User:    runs.UserName(),
+		User:    record.UserName(),
 		Machine: on.Name,
 		On:      &on,
 		Lease:   lease.Seconds(),
@@ -193,7 +190,7 @@ func (s *Session) Open(ctx context.Context, out string) error {
 	if err != nil {
 		return err
 	}
-	s.Events = runs.NewEmitter(string(s.ID), s.Run.Journal, s.opts.Events)
+	s.Events = record.NewEmitter(string(s.ID), s.Run.Journal, s.opts.Events)
 	// The network outlives the user's patience: clean-up needs it.
 	s.Life, s.die = context.WithCancel(context.WithoutCancel(ctx))
 	s.Work, s.halt = context.WithCancel(ctx)
@@ -243,11 +240,11 @@ func (s *Session) add(r *provision.Site) {
 func (s *Session) look(r *provision.Site, added func()) {
 	r.Look(s.Work, func(site *sites.Site) *sites.Site {
 		if site.Batch() {
-			s.Events.Emit(runs.Noted{Site: site.Name, Text: fmt.Sprintf("it has %s, so pilots go through its queue; --site ssh://... means the host itself", site.Kind.Queue)})
+			s.Events.Emit(record.Noted{Site: site.Name, Text: fmt.Sprintf("it has %s, so pilots go through its queue; --site ssh://... means the host itself", site.Kind.Queue)})
 		}
 		site, text := site.Sized(s.needs)
 		if text != "" {
-			s.Events.Emit(runs.Noted{Site: site.Name, Text: text})
+			s.Events.Emit(record.Noted{Site: site.Name, Text: text})
 		}
 		return site
 	})
@@ -258,10 +255,10 @@ func (s *Session) look(r *provision.Site, added func()) {
 
 // Size decides what queueing systems are to be asked for by a job, where the sites do not say
 // it, and returns what is to be told of that.
-func (s *Session) Size(needs sites.Needs) (notes []runs.Noted) {
+func (s *Session) Size(needs sites.Needs) (notes []record.Noted) {
 	s.needs = needs
 	if text := sites.UnknownEverywhere(needs.Script, s.Sites); text != "" {
-		notes = append(notes, runs.Noted{Text: text})
+		notes = append(notes, record.Noted{Text: text})
 	}
 	s.needs.Unpaid = slices.ContainsFunc(s.Sites, func(site *sites.Site) bool { return !site.Kind.MakesHosts })
 	s.Sites = slices.Clone(s.Sites)
@@ -269,7 +266,7 @@ func (s *Session) Size(needs sites.Needs) (notes []runs.Noted) {
 		sized, text := site.Sized(s.needs)
 		s.Sites[i] = sized
 		if text != "" {
-			notes = append(notes, runs.Noted{Site: site.Name, Text: text})
+			notes = append(notes, record.Noted{Site: site.Name, Text: text})
 		}
 	}
 	return notes
@@ -286,7 +283,7 @@ func (s *Session) Start(jobs Jobs) error {
 	if err := s.network(s.Life); err != nil {
 		return err
 	}
-	s.pilots = bundle.New(bundle.Options{Pilot: s.opts.Pilot, Log: func(text string) { s.Events.Emit(runs.Warned{Text: text}) }})
+	s.pilots = binary.New(binary.Options{Pilot: s.opts.Pilot, Log: func(text string) { s.Events.Emit(record.Warned{Text: text}) }})
 	common := s.shared()
 	if common.Keys = s.Keys; s.Resumed != "" {
 		s.earlier = s.Keys.Earlier(s.Run, s.Resumed, s.Agent, s.over)
@@ -322,7 +319,7 @@ func (s *Session) Start(jobs Jobs) error {
 func (s *Session) tellTransfers(ctx context.Context) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
-	told := make(map[string]runs.Transferred)
+	told := make(map[string]record.Transferred)
 	for {
 		select {
 		case <-tick.C:
@@ -398,7 +395,7 @@ func (s *Session) disconnect() {
 }
 
 // ReasonOf says why a thing was not removed.
-func (s *Session) ReasonOf(m runs.Made) string {
+func (s *Session) ReasonOf(m record.Made) string {
 	if r := s.Site(m.Site); r != nil {
 		return r.UncleanReason()
 	}

@@ -7,13 +7,13 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
 // Redial logs in again to the sites that were lost. Questions go to whoever
 // wanted it.
-func (s *Session) Redial(ctx context.Context, ask runs.AskFunc) error {
+func (s *Session) Redial(ctx context.Context, ask record.AskFunc) error {
 	s.mu.Lock()
 	if s.redialer != nil {
 		s.mu.Unlock()
@@ -54,13 +54,13 @@ func (s *Session) ask(ctx context.Context, site, question string, secret bool) (
 var _ gat.Asker = (*Session)(nil).ask
 
 // Overlay asks the node of this launcher.
-func (s *Session) Overlay(ctx context.Context) (runs.Overlay, error) {
+func (s *Session) Overlay(ctx context.Context) (record.Overlay, error) {
 	var o core.Overview
 	if s.Agent == nil {
-		return runs.Overlay{}, errors.New("the session has no network yet")
+		return record.Overlay{}, errors.New("the session has no network yet")
 	}
 	if err := s.Agent.Call(ctx, func(_ time.Duration, n *core.Node) { o = n.Overview() }); err != nil {
-		return runs.Overlay{}, err
+		return record.Overlay{}, err
 	}
-	return runs.OverlayOf(o), nil
+	return record.OverlayOf(o), nil
 }

@@ -7,7 +7,7 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/launcher/words"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/overlay/flood"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -72,15 +72,15 @@ func siteCapacity(job Wanted, s *Site, found int) SiteCapacity {
 	// What cannot be whatever the slots are.
 	switch {
 	case s.Cores > 0 && job.Cores > s.Cores:
-		c.Known, c.Why = true, fmt.Sprintf("a worker needs %d %s, a pilot has %d; --cores %[3]d asks for that", job.Cores, words.Plural(job.Cores, "core"), s.Cores)
+		c.Known, c.Why = true, fmt.Sprintf("a worker needs %d %s, a pilot has %d; --cores %[3]d asks for that", job.Cores, format.Plural(job.Cores, "core"), s.Cores)
 	case s.Memory > 0 && job.Memory > s.Memory:
-		c.Known, c.Why = true, fmt.Sprintf("a worker needs %s of memory, a pilot has %s; --memory asks for less", words.FormatSize(job.Memory), words.FormatSize(s.Memory))
+		c.Known, c.Why = true, fmt.Sprintf("a worker needs %s of memory, a pilot has %s; --memory asks for less", format.FormatSize(job.Memory), format.FormatSize(s.Memory))
 	case s.Disk > 0 && job.Disk > s.Disk:
-		c.Known, c.Why = true, fmt.Sprintf("a worker needs %s of scratch, a pilot has %s", words.FormatSize(job.Disk), words.FormatSize(s.Disk))
+		c.Known, c.Why = true, fmt.Sprintf("a worker needs %s of scratch, a pilot has %s", format.FormatSize(job.Disk), format.FormatSize(s.Disk))
 	case s.Walltime > 0 && job.Walltime > s.Walltime:
 		c.Known, c.Why = true, fmt.Sprintf("the job may take %v, a pilot leaves after %v; --walltime asks for less", job.Walltime, s.Walltime)
 	case s.GPUs > 0 && job.GPUs > s.GPUs:
-		c.Known, c.Why = true, fmt.Sprintf("a worker needs %d %s, a pilot has %d; --gpus %[3]d asks for that", job.GPUs, words.Plural(job.GPUs, "GPU"), s.GPUs)
+		c.Known, c.Why = true, fmt.Sprintf("a worker needs %d %s, a pilot has %d; --gpus %[3]d asks for that", job.GPUs, format.Plural(job.GPUs, "GPU"), s.GPUs)
 	case job.GPUs > 0 && s.GPUs == 0 && s.Batch() && !s.Exclusive && len(s.Native) == 0:
 		c.Known, c.Why = true, fmt.Sprintf("no GPUs are asked of the queueing system; write gpus = %d under [site.%s]", job.GPUs, s.Name)
 	}
@@ -129,7 +129,7 @@ func (c Capacity) Err() error {
 	if !all || n >= c.Min {
 		return nil
 	}
-	text := fmt.Sprintf("the sites have room for %d %s, the job needs %d:\n%s", n, words.Plural(n, "worker"), c.Min, c.Table())
+	text := fmt.Sprintf("the sites have room for %d %s, the job needs %d:\n%s", n, format.Plural(n, "worker"), c.Min, c.Table())
 	if n > 0 {
 		text = strings.TrimRight(text, "\n") + "\n" + Fewer(n, c.whole)
 	}

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/launcher/words"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 )
 
 // dialectKeys are the keys of a [dialect.NAME] table, with what reads them.
@@ -66,7 +66,7 @@ func (r *sitesReader) dialect(path []string, name string, t map[string]any) gat.
 		f := &siteField{r: r, path: append(slices.Clone(path), key), key: key, value: t[key]}
 		read, ok := dialectKeys[key]
 		if !ok {
-			hint := words.DidYouMean(key, known)
+			hint := format.DidYouMean(key, known)
 			if hint == "" {
 				hint = "; known are " + strings.Join(known, ", ")
 			}

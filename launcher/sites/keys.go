@@ -16,8 +16,8 @@ import (
 	"unicode"
 
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/launcher/words"
-	"github.com/zorilla-grid/zorilla/pilot/policy"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/pilot/host/policy"
 )
 
 // siteKeys are the keys of a site, with what reads them.
@@ -122,7 +122,7 @@ func (r *sitesReader) table(at []string, site string, t map[string]any, s *Site,
 			cloudKeys[key](f, &s.Cloud)
 			lines[key] = r.lines[keyPath(f.path...)]
 		default:
-			hint := words.DidYouMean(key, known)
+			hint := format.DidYouMean(key, known)
 			if hint == "" {
 				hint = "; known are " + strings.Join(known, ", ")
 			}
@@ -176,7 +176,7 @@ func (f *siteField) size() int64 {
 	if !ok {
 		return 0
 	}
-	n, err := words.ParseSize(s)
+	n, err := format.ParseSize(s)
 	switch {
 	case err != nil:
 		f.wrong("%v", err)
@@ -191,7 +191,7 @@ func (f *siteField) time(least time.Duration) time.Duration {
 	if !ok {
 		return 0
 	}
-	d, err := words.ParseDuration(s)
+	d, err := format.ParseDuration(s)
 	switch {
 	case err != nil:
 		f.wrong("%v", err)

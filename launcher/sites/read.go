@@ -16,7 +16,7 @@ import (
 	"github.com/pelletier/go-toml/v2/unstable"
 
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/launcher/words"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 )
 
 // A FileError is one thing wrong with a sites file.
@@ -132,7 +132,7 @@ type Rules struct {
 // Parse is [Read] for a file that was read already; name is used in
 // errors.
 func Parse(name string, data []byte, rules Rules) (*File, error) {
-	data = words.UTF8(data)
+	data = format.UTF8(data)
 	var tree map[string]any
 	if err := toml.Unmarshal(data, &tree); err != nil {
 		e := &FileError{File: name, Text: "not TOML: " + strings.TrimPrefix(err.Error(), "toml: ")}
@@ -220,7 +220,7 @@ func (r *sitesReader) read(tree map[string]any) (*File, error) {
 	top := []string{"site", "defaults", "dialect"}
 	for _, key := range slices.Sorted(maps.Keys(tree)) {
 		if !slices.Contains(top, key) {
-			hint := words.DidYouMean(key, top)
+			hint := format.DidYouMean(key, top)
 			if hint == "" {
 				hint = "; want [defaults], [site.NAME] and [dialect.NAME] tables"
 			}
@@ -347,7 +347,7 @@ func (r *sitesReader) whole(path []string, t map[string]any, s *Site) {
 		r.errorf(append(path, "hosts"), s.Name, `"hosts" are reached through a site's host; a "local:" site has none, give those hosts sites of their own`)
 	}
 	if len(s.Hosts) > 0 && s.Pilots > 0 && s.Pilots < len(s.Hosts) {
-		r.errorf(append(path, "pilots"), s.Name, "%d %s for %d hosts; leave out \"pilots\" for one on each host", s.Pilots, words.Plural(s.Pilots, "pilot"), len(s.Hosts))
+		r.errorf(append(path, "pilots"), s.Name, "%d %s for %d hosts; leave out \"pilots\" for one on each host", s.Pilots, format.Plural(s.Pilots, "pilot"), len(s.Hosts))
 	}
 	if s.Slots > 0 && s.Cores > 0 && s.Slots > s.Cores {
 		r.errorf(append(path, "slots"), s.Name, "%d slots on %d cores; want at most a slot per core", s.Slots, s.Cores)

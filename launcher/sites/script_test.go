@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/launcher/jobscript"
+	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 )
 
 func TestPilotTime(t *testing.T) {

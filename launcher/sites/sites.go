@@ -12,8 +12,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
-	"github.com/zorilla-grid/zorilla/launcher/ownership"
-	"github.com/zorilla-grid/zorilla/launcher/words"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 )
 
 // File is what a sites file holds.
@@ -239,7 +238,7 @@ func Find(flag string) (path string, err error) {
 	}
 	const here = "sites.toml"
 	if _, err := os.Lstat(here); err == nil {
-		if err := ownership.CheckOwnership(here); err != nil {
+		if err := CheckOwnership(here); err != nil {
 			return "", fmt.Errorf("%s was not read, because it has commands that would run as you: %w; if you trust it, write --sites %s", here, err, here)
 		}
 		return here, nil
@@ -265,7 +264,7 @@ func Select(sites []*Site, names []string) ([]*Site, error) {
 	}
 	for _, n := range names {
 		if !slices.Contains(known, n) {
-			return nil, fmt.Errorf("no site %q%s; there is %s", n, words.DidYouMean(n, known), strings.Join(known, ", "))
+			return nil, fmt.Errorf("no site %q%s; there is %s", n, format.DidYouMean(n, known), strings.Join(known, ", "))
 		}
 	}
 	return slices.DeleteFunc(slices.Clone(sites), func(s *Site) bool { return !slices.Contains(names, s.Name) }), nil

@@ -3,8 +3,8 @@ package sites
 import (
 	"fmt"
 
-	"github.com/zorilla-grid/zorilla/launcher/jobscript"
-	"github.com/zorilla-grid/zorilla/launcher/words"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 )
 
 // What a queue is asked for where the sites file does not say it.
@@ -79,7 +79,7 @@ func (s *Site) Sized(n Needs) (*Site, string) {
 	}
 	cores = sized.Pilots * each
 	return &sized, fmt.Sprintf("asks %s for %d %s; pilots = ..., cores = ... and walltime = ... %s change that",
-		s.Kind.Queue, cores, words.Plural(cores, "core"), where)
+		s.Kind.Queue, cores, format.Plural(cores, "core"), where)
 }
 
 // OnNodes returns the pilots of a Chosen site, and the cores of each, where a node has so many cores
@@ -114,7 +114,7 @@ func (s *Site) shared(n Needs) (*Site, string) {
 	sized := *s
 	sized.Slots = slots
 	if n.Cores == 0 {
-		return &sized, fmt.Sprintf("%d workers share the %d %s of this machine", slots, s.Cores, words.Plural(s.Cores, "core"))
+		return &sized, fmt.Sprintf("%d workers share the %d %s of this machine", slots, s.Cores, format.Plural(s.Cores, "core"))
 	}
 	sized.Cores = slots
 	return &sized, fmt.Sprintf("%d cores are asked of this machine, which has %d", slots, s.Cores)

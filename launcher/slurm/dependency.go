@@ -7,8 +7,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-
-	"github.com/zorilla-grid/zorilla/launcher/slurm/record"
 )
 
 // A verdict says whether a dependency is satisfied.
@@ -23,13 +21,13 @@ const (
 // A tally counts jobs by their states.
 type tally struct{ pending, open, bad int }
 
-func (t *tally) add(s record.State, n int) {
+func (t *tally) add(s State, n int) {
 	switch s {
-	case "", record.Completed:
-	case record.Pending:
+	case "", Completed:
+	case Pending:
 		t.pending += n
 		t.open += n
-	case record.Running:
+	case Running:
 		t.open += n
 	default:
 		t.bad += n
@@ -153,7 +151,7 @@ func (q *Queue) conditionOn(id string) (c condition, err error) {
 
 // recall takes a job or an array of another queue from the record, if it is there.
 func (q *Queue) recall(number int) error {
-	all, err := record.ReadLogs(filepath.Dir(q.Dir()), time.Time{}, nil)
+	all, err := ReadLogs(filepath.Dir(q.Dir()), time.Time{}, nil)
 	b := new(batch)
 	for _, old := range all {
 		if old.Array == number {

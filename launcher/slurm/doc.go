@@ -5,7 +5,7 @@
 //	squeue, sacct ◄─────── record ◄───────┘
 //
 // The commands are in package commands, the record in package record. What a job finds at its worker
-// is in pilot/batchjob.
+// is in pilot/compat/batchjob.
 //
 // These programs expect a shared file system. Three rules stand in for it:
 //

@@ -8,17 +8,15 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/zorilla-grid/zorilla/launcher/project"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
-	"github.com/zorilla-grid/zorilla/launcher/slurm/record"
-	"github.com/zorilla-grid/zorilla/pilot/batchjob"
-	"github.com/zorilla-grid/zorilla/pilot/scratch"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+	"github.com/zorilla-grid/zorilla/pilot/compat/batchjob"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // outputPaths returns the files for what a job prints; empty for what goes to the caller of srun. They
 // have %N where the name of the host is to be.
-func (t *template) outputPaths(j *record.LoggedJob) (stdout, stderr string) {
+func (t *template) outputPaths(j *LoggedJob) (stdout, stderr string) {
 	expand := func(pattern string) string {
 		if pattern == "" {
 			return ""
@@ -104,7 +102,7 @@ func (o *output) open(site string, truncate bool) (err error) {
 const arrivalsName = ".zorilla-jobs"
 
 // makeArrivals returns the output directory for a job.
-func makeArrivals(root string, j *record.LoggedJob) (string, error) {
+func makeArrivals(root string, j *LoggedJob) (string, error) {
 	dir := filepath.Join(root, arrivalsName)
 	if !exists(dir, ".gitignore") {
 		if err := errors.Join(os.MkdirAll(dir, 0o777), os.WriteFile(filepath.Join(dir, ".gitignore"), []byte("*\n"), 0o666)); err != nil {
@@ -122,7 +120,7 @@ func makeArrivals(root string, j *record.LoggedJob) (string, error) {
 // Python's caches, and directories that are empty then.
 func tidy(out string, workers int) {
 	for rank := range workers {
-		dir := filepath.Join(out, runs.WorkerName(rank))
+		dir := filepath.Join(out, record.WorkerName(rank))
 		list, _ := os.ReadDir(dir) // it may never have started
 		for _, e := range list {
 			if name, _, _ := strings.Cut(e.Name(), ".start-"); name == "stdout" || name == "stderr" {
@@ -138,7 +136,7 @@ func removeEmpty(dir string) {
 	list, _ := os.ReadDir(dir) // then it stays
 	for _, e := range list {
 		if e.Name() == "__pycache__" {
-			scratch.Remove(filepath.Join(dir, e.Name()))
+			disk.Remove(filepath.Join(dir, e.Name()))
 		} else if e.IsDir() {
 			removeEmpty(filepath.Join(dir, e.Name()))
 		}

@@ -13,8 +13,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/launcher/jobscript"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -33,7 +33,7 @@ const patience = time.Minute
 
 // Records returns the directory of the records of all queues.
 func Records() (string, error) {
-	state, err := runs.StateDir()
+	state, err := record.StateDir()
 	return filepath.Join(state, "slurm"), err
 }
 
@@ -108,7 +108,7 @@ var ErrEnded = errors.New(`the "zorilla slurm" that this command belongs to has 
 
 // Ask sends a request to the queue in a directory, and returns its last reply. Each gets the others.
 func Ask(dir string, request Request, each func(Reply)) (Reply, error) {
-	conn, err := runs.DialIn(context.Background(), dir, socketName)
+	conn, err := record.DialIn(context.Background(), dir, socketName)
 	if err != nil {
 		return Reply{}, fmt.Errorf("%w (%w)", ErrEnded, err)
 	}

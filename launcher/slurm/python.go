@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
-	"github.com/zorilla-grid/zorilla/launcher/packages"
+	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 

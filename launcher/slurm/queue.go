@@ -10,12 +10,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/launcher"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
-	"github.com/zorilla-grid/zorilla/launcher/slurm/record"
-	"github.com/zorilla-grid/zorilla/launcher/words"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/pilot/access"
-	"github.com/zorilla-grid/zorilla/pilot/scratch"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // Settle is how long after sbatch a job's files are taken at the earliest.
@@ -30,8 +29,8 @@ const (
 // Config says where the jobs of a queue run, and what all of them get.
 type Config struct {
 	// Of the session.
-	Run  func(context.Context, launcher.Job, launcher.Options, launcher.Stopper) launcher.Result
-	Info func(context.Context) (launcher.Info, error)
+	Run  func(context.Context, runner.Job, runner.Options, runner.Stopper) runner.Result
+	Info func(context.Context) (runner.Info, error)
 
 	Commands []string // names under which this program is to be found
 	Version  string   // of this program
@@ -42,7 +41,7 @@ type Config struct {
 	Inputs   []string // directories that jobs only read, by absolute paths
 	Env      []string // K=V
 	Share    []uint16
-	Packages string // see [packages.Options]
+	Packages string // see [install.Options]
 	Build    bool
 	Link     bool // see [wire.Submitted]
 }
@@ -51,7 +50,7 @@ type Config struct {
 type Queue struct {
 	Config
 
-	session  launcher.Info // as it was at the start
+	session  runner.Info // as it was at the start
 	listener net.Listener
 	wake     chan struct{}
 	life     context.Context // its end stops all jobs at once
@@ -66,7 +65,7 @@ type Queue struct {
 	told   map[string]bool
 
 	mu       sync.Mutex
-	log      *record.Log
+	log      *Log
 	jobs     map[int]*job
 	pending  []*job          // oldest first; some may have been cancelled
 	active   map[*job]bool   // those that the session has
@@ -91,13 +90,13 @@ type batch struct {
 
 // A job is a job or a task. The queue's lock guards it.
 type job struct {
-	record.LoggedJob
+	LoggedJob
 	batch *batch
 	held  bool
 
 	run       string        // its name in the session
 	stop      chan struct{} // closed to stop it; nil until the session has it
-	stoppedAs record.State  // how it ends, once stop is closed
+	stoppedAs State         // how it ends, once stop is closed
 	granted   bool          // it has slots
 	exited    bool          // its files are on their way home
 	unwanted  bool          // it was cancelled meanwhile, and must not start again
@@ -112,13 +111,13 @@ func Open(ctx context.Context, cfg Config) (_ *Queue, err error) {
 	}
 	all, err := Records()
 	if err == nil {
-		q.log, err = record.CreateLog(all)
+		q.log, err = CreateLog(all)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("record of jobs: %w", err)
 	}
 	if err = q.install(); err == nil {
-		q.listener, err = runs.ListenIn(q.Dir(), socketName)
+		q.listener, err = record.ListenIn(q.Dir(), socketName)
 	}
 	if err != nil {
 		return nil, errors.Join(err, q.log.Close())
@@ -179,7 +178,7 @@ func (q *Queue) Close() error {
 	for root := range q.roots {
 		removeArrivals(root)
 	}
-	return errors.Join(os.Remove(filepath.Join(q.Dir(), socketName)), scratch.Remove(filepath.Join(q.Dir(), scriptsName)), q.log.Close())
+	return errors.Join(os.Remove(filepath.Join(q.Dir(), socketName)), disk.Remove(filepath.Join(q.Dir(), scriptsName)), q.log.Close())
 }
 
 // change calls f with the lock, and writes the record.
@@ -228,7 +227,7 @@ func (q *Queue) warn(id, text string) {
 	if q.told[text] = true; id != "" {
 		text = "job " + id + ": " + text
 	}
-	q.Tell("%s", words.Shortened(text, 4000))
+	q.Tell("%s", format.Shortened(text, 4000))
 }
 
 // cancel has a job end. One whose files are coming home has done its work, and ends as it would have.
@@ -238,13 +237,13 @@ func (q *Queue) cancel(j *job) {
 	case j.exited:
 		j.unwanted = true
 	case j.stop == nil:
-		q.end(j, record.Cancelled, noReason, 0)
+		q.end(j, Cancelled, noReason, 0)
 	default:
-		j.stopAs(record.Cancelled)
+		j.stopAs(Cancelled)
 	}
 }
 
-func (j *job) stopAs(state record.State) {
+func (j *job) stopAs(state State) {
 	if j.stoppedAs == "" {
 		j.stoppedAs = state
 		close(j.stop)
@@ -252,7 +251,7 @@ func (j *job) stopAs(state record.State) {
 }
 
 // set gives a job a state.
-func (q *Queue) set(j *job, state record.State, reason string) {
+func (q *Queue) set(j *job, state State, reason string) {
 	if j.State == state && j.Reason == reason {
 		return
 	}
@@ -263,12 +262,12 @@ func (q *Queue) set(j *job, state record.State, reason string) {
 }
 
 // end gives a job its last state.
-func (q *Queue) end(j *job, state record.State, reason string, exit int) {
+func (q *Queue) end(j *job, state State, reason string, exit int) {
 	j.End, j.Exit = int(time.Now().Unix()), exit
 	q.set(j, state, reason)
 	q.left--
 	b := j.batch
-	if state != record.Completed {
+	if state != Completed {
 		b.exit = max(b.exit, exit, 1)
 	}
 	if b.count.open == 0 {

@@ -8,10 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/launcher"
-	"github.com/zorilla-grid/zorilla/launcher/jobscript"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
-	"github.com/zorilla-grid/zorilla/launcher/slurm/record"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -19,18 +18,18 @@ import (
 // home, and scancel does not stop them.
 func TestTimes(t *testing.T) {
 	t.Setenv("XDG_STATE_HOME", t.TempDir())
-	exited := make(chan launcher.Stopper)
+	exited := make(chan runner.Stopper)
 	home, arrive := context.WithCancel(t.Context())
 	q, err := Open(t.Context(), Config{
 		Tell: t.Errorf,
-		Info: func(context.Context) (launcher.Info, error) { return launcher.Info{}, nil },
-		Run: func(_ context.Context, _ launcher.Job, opts launcher.Options, stop launcher.Stopper) launcher.Result {
-			for _, w := range []runs.WorkerChanged{{State: "granted"}, {State: "running"}, {State: "exited", Exit: new(0)}} {
-				opts.Events(runs.Event{Data: w})
+		Info: func(context.Context) (runner.Info, error) { return runner.Info{}, nil },
+		Run: func(_ context.Context, _ runner.Job, opts runner.Options, stop runner.Stopper) runner.Result {
+			for _, w := range []record.WorkerChanged{{State: "granted"}, {State: "running"}, {State: "exited", Exit: new(0)}} {
+				opts.Events(record.Event{Data: w})
 			}
 			exited <- stop
 			<-home.Done()
-			return launcher.Result{Outcome: runs.OutcomeOK}
+			return runner.Result{Outcome: record.OutcomeOK}
 		},
 	})
 	if err != nil {
@@ -47,7 +46,7 @@ func TestTimes(t *testing.T) {
 	if after := time.Since(began); after < Settle {
 		t.Errorf("the files are taken %v after sbatch", after)
 	}
-	if _, err := Ask(q.Dir(), Request{Action: Cancel, Jobs: []int{j.Number}}, nil); err != nil || j.State != record.Running {
+	if _, err := Ask(q.Dir(), Request{Action: Cancel, Jobs: []int{j.Number}}, nil); err != nil || j.State != Running {
 		t.Errorf("the job is %s after scancel: %v", j.State, err)
 	}
 	select {
@@ -56,7 +55,7 @@ func TestTimes(t *testing.T) {
 	default:
 	}
 	arrive()
-	if <-b.done; j.State != record.Completed {
+	if <-b.done; j.State != Completed {
 		t.Errorf("the job ends as %s", j.State)
 	}
 }
@@ -65,14 +64,14 @@ func TestRoom(t *testing.T) {
 	pilot := []wire.Peer{{Offer: wire.Offer{Slots: 4, Cores: 4, GPUs: 1}}}
 	for _, c := range []struct {
 		name string
-		info launcher.Info
+		info runner.Info
 		jobs [][2]int // cores and GPUs
 		want string
 	}{
-		{"small jobs do not overtake", launcher.Info{Pilots: pilot}, [][2]int{{2}, {4}, {1}}, "[0]"},
-		{"but for those that wait for a GPU", launcher.Info{Pilots: pilot}, [][2]int{{1, 1}, {1, 1}, {3}, {1}}, "[0 2]"},
-		{"the session judges what is too large", launcher.Info{Pilots: pilot}, [][2]int{{8}, {8}, {4}}, "[0 2]"},
-		{"pilots are asked for", launcher.Info{Sites: []runs.SiteChanged{{Wanted: 2}}}, [][2]int{{1}, {1}, {1}, {1}}, "[0 1 2]"},
+		{"small jobs do not overtake", runner.Info{Pilots: pilot}, [][2]int{{2}, {4}, {1}}, "[0]"},
+		{"but for those that wait for a GPU", runner.Info{Pilots: pilot}, [][2]int{{1, 1}, {1, 1}, {3}, {1}}, "[0 2]"},
+		{"the session judges what is too large", runner.Info{Pilots: pilot}, [][2]int{{8}, {8}, {4}}, "[0 2]"},
+		{"pilots are asked for", runner.Info{Sites: []record.SiteChanged{{Wanted: 2}}}, [][2]int{{1}, {1}, {1}, {1}}, "[0 1 2]"},
 	} {
 		r := roomOf(c.info)
 		var got []int
@@ -89,8 +88,8 @@ func TestRoom(t *testing.T) {
 
 func TestDependencies(t *testing.T) {
 	q, b := &Queue{jobs: make(map[int]*job)}, new(batch)
-	for task, state := range []record.State{record.Completed, record.Failed, record.Running} {
-		j := &job{LoggedJob: record.LoggedJob{Number: 1 + task, Array: 1, Task: task, State: state}, batch: b}
+	for task, state := range []State{Completed, Failed, Running} {
+		j := &job{LoggedJob: LoggedJob{Number: 1 + task, Array: 1, Task: task, State: state}, batch: b}
 		q.jobs[j.Number], b.jobs = j, append(b.jobs, j)
 		b.count.add(state, 1)
 	}

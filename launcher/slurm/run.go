@@ -12,14 +12,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/launcher"
-	"github.com/zorilla-grid/zorilla/launcher/gateway"
-	"github.com/zorilla-grid/zorilla/launcher/project"
-	"github.com/zorilla-grid/zorilla/launcher/runs"
-	"github.com/zorilla-grid/zorilla/launcher/slurm/record"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/access"
-	"github.com/zorilla-grid/zorilla/pilot/rsh"
 )
 
 // A run is a job while the session has it.
@@ -38,7 +35,7 @@ type run struct {
 func (q *Queue) start(j *job) {
 	j.stop, q.active[j] = make(chan struct{}), true
 	j.batch.active++
-	q.set(j, record.Pending, forResources)
+	q.set(j, Pending, forResources)
 	r := &run{template: j.batch.template, q: q, job: j}
 	q.wg.Go(func() {
 		r.stdout, r.stderr = newOutput(r.submitted.Root, j.Stdout, r.umask), newOutput(r.submitted.Root, j.Stderr, r.umask)
@@ -53,31 +50,31 @@ func (q *Queue) start(j *job) {
 }
 
 // execute returns when the job's files are in their places.
-func (r *run) execute() launcher.Result {
-	opts := launcher.Options{InPlace: true, Unlisted: true, Version: r.q.Version, Command: []string{"sbatch", r.job.ID(), r.script.Name}, Events: r.event}
+func (r *run) execute() runner.Result {
+	opts := runner.Options{InPlace: true, Unlisted: true, Version: r.q.Version, Command: []string{"sbatch", r.job.ID(), r.script.Name}, Events: r.event}
 	job, err := r.describe()
 	if err == nil {
 		opts.Out, err = makeArrivals(r.submitted.Root, &r.job.LoggedJob)
 	}
 	if err != nil {
-		return launcher.Result{Outcome: runs.OutcomeUsage, Err: err}
+		return runner.Result{Outcome: record.OutcomeUsage, Err: err}
 	}
 	defer tidy(opts.Out, job.Workers)
-	return r.q.Run(r.q.life, job, opts, launcher.Stopper{Graceful: r.job.stop})
+	return r.q.Run(r.q.life, job, opts, runner.Stopper{Graceful: r.job.stop})
 }
 
 // describe returns the job as a session takes it.
-func (r *run) describe() (job launcher.Job, err error) {
+func (r *run) describe() (job runner.Job, err error) {
 	script, submitted := r.script, r.submitted
 	submitted.Number, submitted.ArrayNumber = r.job.Number, r.job.Array
 	script.Submitted, script.Stdout, script.Stderr = &submitted, r.stdout.pattern(), r.stderr.pattern()
 	if script.Join = r.stdout.path != "" && r.stdout.path == r.stderr.path; script.Join {
 		script.Stderr = ""
 	}
-	job = launcher.Job{
+	job = runner.Job{
 		Dir: r.dir, App: r.command.App, Args: r.command.Args, Name: script.Name, Runtime: "command", Script: &script,
 		Workers: max(script.Hosts, 1), Cores: script.Cores, Memory: script.Memory, GPUs: script.GPUs, Disk: script.Disk, Walltime: script.Walltime,
-		Project: project.Whole(submitted.Root, r.dir, r.q.Own), Inputs: []launcher.Input{{Src: r.file, Dst: scriptName}},
+		Project: project.Whole(submitted.Root, r.dir, r.q.Own), Inputs: []runner.Input{{Src: r.file, Dst: scriptName}},
 		Stdin: script.Stdin, Env: r.env, Umask: r.umask, Share: r.q.Share,
 	}
 	if job.Workers > 1 {
@@ -90,7 +87,7 @@ func (r *run) describe() (job launcher.Job, err error) {
 		job.Project.Thin(filepath.Dir(filepath.Dir(r.dir)), slices.Clone(r.task))
 	}
 	for _, dir := range r.q.Inputs {
-		in := launcher.Input{Src: dir, Dst: wire.InputName(len(submitted.Inputs)), Shared: true}
+		in := runner.Input{Src: dir, Dst: wire.InputName(len(submitted.Inputs)), Shared: true}
 		if _, inside := below(submitted.Root, dir); inside {
 			in.Dst = job.Project.Input(dir, "")
 		} else {
@@ -107,22 +104,22 @@ func (r *run) describe() (job launcher.Job, err error) {
 	return job, err
 }
 
-func (r *run) event(e runs.Event) {
+func (r *run) event(e record.Event) {
 	switch d := e.Data.(type) {
-	case runs.WorkerChanged:
+	case record.WorkerChanged:
 		if d.Rank == 0 {
 			r.workerChanged(e.Run, d)
 		}
-	case runs.OutputWritten:
+	case record.OutputWritten:
 		r.write(d.Stream, d.Data)
-	case runs.Warned:
+	case record.Warned:
 		r.q.warn(r.job.ID(), strings.TrimPrefix(d.Text, "worker 0: "))
-	case runs.PackagesFound:
+	case record.PackagesFound:
 		r.q.warn("", fmt.Sprintf("packages of %s: %s", d.From, cmp.Or(d.Doing, "they go along")))
 	}
 }
 
-func (r *run) workerChanged(name string, w runs.WorkerChanged) {
+func (r *run) workerChanged(name string, w record.WorkerChanged) {
 	if w.State == "running" {
 		r.site = w.Site
 		for _, o := range []*output{r.stdout, r.stderr} {
@@ -139,17 +136,17 @@ func (r *run) workerChanged(name string, w runs.WorkerChanged) {
 			j.run, j.granted, j.exited = name, true, false
 		case "running":
 			j.Host, j.Start = hostName(cmp.Or(w.Host, w.Site)), int(time.Now().Unix())
-			q.set(j, record.Running, noReason)
+			q.set(j, Running, noReason)
 		case "exited":
 			j.exited = w.Exit != nil
 			q.nudge()
 		case "lost":
 			if j.granted, j.exited = false, false; j.unwanted {
-				j.stopAs(record.Cancelled)
-			} else if j.State == record.Running && r.script.NoRequeue {
-				j.stopAs(record.NodeFail)
+				j.stopAs(Cancelled)
+			} else if j.State == Running && r.script.NoRequeue {
+				j.stopAs(NodeFail)
 			} else {
-				q.set(j, record.Pending, forResources)
+				q.set(j, Pending, forResources)
 			}
 		}
 	})
@@ -173,23 +170,23 @@ func (r *run) write(stream string, data []byte) {
 
 // conclude returns how the job has ended. What went wrong outside of its script is told, and is added
 // to its output, where programs look for it.
-func (r *run) conclude(result launcher.Result) (state record.State, reason string, exit int) {
-	var stoppedAs record.State
+func (r *run) conclude(result runner.Result) (state State, reason string, exit int) {
+	var stoppedAs State
 	r.q.change(func() { stoppedAs = r.job.stoppedAs })
 	err := cmp.Or(result.Err, r.err)
-	switch state, reason, exit = record.Failed, badLaunch, 1; {
-	case result.Outcome == runs.OutcomeOK && err == nil:
-		state, reason, exit = record.Completed, noReason, 0
-	case stoppedAs == record.NodeFail:
+	switch state, reason, exit = Failed, badLaunch, 1; {
+	case result.Outcome == record.OutcomeOK && err == nil:
+		state, reason, exit = Completed, noReason, 0
+	case stoppedAs == NodeFail:
 		state, reason, err = stoppedAs, noReason, errors.New("its host was lost, and --no-requeue forbids another start")
-	case result.Outcome == runs.OutcomeInterrupted || stoppedAs != "":
-		state, reason, exit, err = record.Cancelled, noReason, 0, nil
-	case result.Outcome == runs.OutcomeApp:
+	case result.Outcome == record.OutcomeInterrupted || stoppedAs != "":
+		state, reason, exit, err = Cancelled, noReason, 0, nil
+	case result.Outcome == record.OutcomeApp:
 		if reason, exit = badExit, result.Exit; r.why == "" {
 			err = r.err
 		}
-	case result.Outcome == runs.OutcomeLimit && r.site != "":
-		state, reason = record.Timeout, timeLimit
+	case result.Outcome == record.OutcomeLimit && r.site != "":
+		state, reason = Timeout, timeLimit
 	case r.site != "":
 		reason = noReason
 	}
@@ -208,11 +205,11 @@ func (r *run) conclude(result launcher.Result) (state record.State, reason strin
 func (q *Queue) signal(numbers []int, options []string) error {
 	names := make(map[int]string)
 	q.each(numbers, func(j *job) {
-		if j.State == record.Running && !j.exited {
+		if j.State == Running && !j.exited {
 			names[j.Number] = j.run
 		}
 	})
-	state, err := runs.OpenState("")
+	state, err := record.OpenState("")
 	if err != nil {
 		return err
 	}
@@ -232,14 +229,14 @@ func (q *Queue) signal(numbers []int, options []string) error {
 	return errors.Join(errs...)
 }
 
-func atWorker(ctx context.Context, job *runs.Control, argv []string) error {
-	conn, err := gateway.DialWorker(ctx, job, access.Shell, 0, 0)
+func atWorker(ctx context.Context, job *record.Control, argv []string) error {
+	conn, err := runner.DialWorker(ctx, job, access.Shell, 0, 0)
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	client, err := rsh.StartShell(conn, rsh.ShellCommand{Argv: argv})
+	client, err := access.StartShell(conn, access.ShellCommand{Argv: argv})
 	if err != nil {
 		return err
 	}

@@ -4,9 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/launcher"
-	"github.com/zorilla-grid/zorilla/launcher/jobscript"
-	"github.com/zorilla-grid/zorilla/launcher/slurm/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 )
 
 // Why a job waits or has ended, in Slurm's words: some programs know no others.
@@ -28,7 +27,7 @@ const lookEvery = 250 * time.Millisecond
 
 // loop gives jobs to the session.
 func (q *Queue) loop() {
-	var info launcher.Info
+	var info runner.Info
 	var asked time.Time
 	var timer <-chan time.Time
 	for {
@@ -75,13 +74,13 @@ func (q *Queue) schedule(now time.Time, free room) {
 		b, reason := j.batch, forResources
 		switch verdict := b.after.check(j, oldest[j.Name] == j.Array); {
 		case verdict == never:
-			if q.end(j, record.Cancelled, neverSatisfied, 0); b.count.open == 0 {
+			if q.end(j, Cancelled, neverSatisfied, 0); b.count.open == 0 {
 				q.Tell("job %d is cancelled: its dependency %s can never be satisfied", j.Array, b.after.text)
 			}
 			return true
 		case j.held && q.draining != nil:
 			q.warn(j.ID(), "it is cancelled, as are all jobs that are still held")
-			q.end(j, record.Cancelled, forUser, 0)
+			q.end(j, Cancelled, forUser, 0)
 			return true
 		case j.held:
 			reason = forUser
@@ -93,11 +92,11 @@ func (q *Queue) schedule(now time.Time, free room) {
 			return false
 		case b.most > 0 && b.active >= b.most:
 			reason = forTaskLimit
-		case len(q.active) < launcher.MaxJobs && free.admit(&b.script):
+		case len(q.active) < runner.MaxJobs && free.admit(&b.script):
 			q.start(j)
 			return true
 		}
-		q.set(j, record.Pending, reason)
+		q.set(j, Pending, reason)
 		return false
 	})
 }
@@ -117,7 +116,7 @@ type room struct {
 	reserved  bool // the next slots are for an older job
 }
 
-func roomOf(info launcher.Info) room {
+func roomOf(info runner.Info) room {
 	var r room
 	for _, p := range info.Pilots {
 		r.all.slots += int64(p.Offer.Slots)

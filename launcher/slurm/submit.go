@@ -12,12 +12,11 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/launcher/command"
-	"github.com/zorilla-grid/zorilla/launcher/jobscript"
-	"github.com/zorilla-grid/zorilla/launcher/project"
-	"github.com/zorilla-grid/zorilla/launcher/slurm/record"
-	"github.com/zorilla-grid/zorilla/launcher/tasks"
-	"github.com/zorilla-grid/zorilla/launcher/words"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/workload/command"
+	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
@@ -90,13 +89,13 @@ func (q *Queue) add(b *batch, s *Submission, indexes []int) (err error) {
 	}
 	hosts := max(b.script.Hosts, 1)
 	for i, index := range indexes {
-		j := &job{batch: b, held: s.Hold, LoggedJob: record.LoggedJob{
+		j := &job{batch: b, held: s.Hold, LoggedJob: LoggedJob{
 			Number: first + i, Array: first, Task: index, Submit: int(time.Now().Unix()),
 			Nodes: hosts, Cores: hosts * b.script.Cores, Megabytes: int(b.script.Memory >> 20), Limit: int(b.script.Walltime.Seconds()),
 			Name: b.script.Name, Partition: cmp.Or(s.Partition, Partition), Comment: s.Comment, Dir: b.dir,
 		}}
 		j.Stdout, j.Stderr = b.outputPaths(&j.LoggedJob)
-		q.set(j, record.Pending, noReason)
+		q.set(j, Pending, noReason)
 		q.jobs[j.Number], b.jobs = j, append(b.jobs, j)
 	}
 	if len(q.pending) == 0 || s.Attached { // else the loop looks soon
@@ -130,7 +129,7 @@ func (q *Queue) templateOf(s *Submission) (t *template, err error) {
 	}
 	script := &t.script
 	script.Path, script.Dir = filepath.Join(root, scriptName), ""
-	script.Name = strings.ToValidUTF8(words.Shortened(script.Name, wire.MaxName/2), "_")
+	script.Name = strings.ToValidUTF8(format.Shortened(script.Name, wire.MaxName/2), "_")
 	script.SubmitHost, _ = os.Hostname()
 	t.command = command.JobScript(append([]string{script.Path}, s.Args...), s.Text, "")
 	t.task = nextflowTask(s, t.dir)

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/overlay/gossip"
-	"github.com/zorilla-grid/zorilla/overlay/gossip/gossipsim"
+	"github.com/zorilla-grid/zorilla/overlay/sim/gossipsim"
 )
 
 // The tests here hold what gossip does for a session of 1,000 nodes or so. Their

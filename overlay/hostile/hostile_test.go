@@ -28,9 +28,8 @@ func TestMessagesHasEveryKind(t *testing.T) {
 // Every package that reads from the wire has a test with a hostile peer.
 func TestEveryReaderIsTested(t *testing.T) {
 	elsewhere := map[string]string{
-		"pilot/keeper":    "TestWrongKinds of package pilot reaches its handler",
 		"pilot/network":   "TestWrongKinds of package pilot reaches its handler",
-		"pilot/grow":      "it reads its own file",
+		"pilot/hub/grow":  "it reads its own file",
 		"launcher/python": "it reads what the launcher has written to its socket",
 	}
 	reads := regexp.MustCompile(`wire\.Read(Frame|As|Value|Answer)\b`)

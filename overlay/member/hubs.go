@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/gossip"
-	"github.com/zorilla-grid/zorilla/overlay/hub"
+	"github.com/zorilla-grid/zorilla/overlay/routing"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -22,8 +22,8 @@ const (
 // site when the hub is gone, and then has a graph, too.
 type router struct {
 	*linkTable
-	graph *hub.Graph
-	sub   *hub.Substitute
+	graph *routing.Graph
+	sub   *routing.Substitute
 
 	locality     *wire.Locality // where this node is found; replaced, never changed
 	defaultRoute wire.NodeID    // where streams go that no other route is known for
@@ -56,19 +56,19 @@ func (r *router) init(now time.Duration) {
 		r.relayFrom(now)
 		return
 	}
-	r.sub = hub.NewSubstitute(r.Config.ID, r.Config.Site)
+	r.sub = routing.NewSubstitute(r.Config.ID, r.Config.Site)
 }
 
 // relayFrom lets the node relay from now on.
 func (r *router) relayFrom(now time.Duration) {
-	r.graph = hub.New(r.graphConfig(), now)
+	r.graph = routing.New(r.graphConfig(), now)
 	if r.relayState == nil {
 		r.relayState = new(relayState)
 	}
 }
 
-func (r *router) graphConfig() hub.Config {
-	cfg := hub.Config{Peer: hub.Peer{ID: r.Config.ID, Role: r.Config.Role, Site: r.Config.Site}}
+func (r *router) graphConfig() routing.Config {
+	cfg := routing.Config{Peer: routing.Peer{ID: r.Config.ID, Role: r.Config.Role, Site: r.Config.Site}}
 	if r.Config.Sign == nil {
 		return cfg
 	}
@@ -113,7 +113,7 @@ func (r *router) linkUp(now time.Duration, l *Link) {
 		return
 	}
 	if r.graph != nil {
-		r.graph.LinkUp(now, hub.Peer{ID: l.Peer.ID, Role: l.Peer.Role, Site: l.Peer.Site})
+		r.graph.LinkUp(now, routing.Peer{ID: l.Peer.ID, Role: l.Peer.Role, Site: l.Peer.Site})
 	}
 	r.hubsChanged(now)
 	if r.sub != nil && l.Peer.Role == wire.RolePilot {
@@ -262,7 +262,7 @@ func (r *router) setServing(now time.Duration, serves bool) {
 		r.relayFrom(now)
 		for _, l := range r.list {
 			if !l.Routed {
-				r.graph.LinkUp(now, hub.Peer{ID: l.Peer.ID, Role: l.Peer.Role, Site: l.Peer.Site})
+				r.graph.LinkUp(now, routing.Peer{ID: l.Peer.ID, Role: l.Peer.Role, Site: l.Peer.Site})
 			}
 		}
 	case !serves && r.graph != nil:
@@ -317,31 +317,31 @@ func (r *router) lookForLinks(now time.Duration, cards *gossip.Sampler) {
 	r.dialled.forget(now)
 	switch r.Config.Role {
 	case wire.RoleHub:
-		var list []hub.Candidate
+		var list []routing.Candidate
 		for _, p := range r.graph.Hubs() {
 			if p.Role == wire.RoleHub {
 				rtt, _ := r.graph.RTT(p.ID)
-				list = append(list, hub.Candidate{ID: p.ID, Site: p.Site, RTT: rtt})
+				list = append(list, routing.Candidate{ID: p.ID, Site: p.Site, RTT: rtt})
 			}
 			r.greet(p.ID, p.Role)
 		}
-		for _, id := range hub.Choose(r.Config.Site, list, hubLinks) {
+		for _, id := range routing.Choose(r.Config.Site, list, hubLinks) {
 			r.dial(now, wire.Address{ID: id})
 		}
 	case wire.RolePilot:
 		if len(r.locality.Hubs) == 0 {
 			return
 		}
-		var list []hub.Candidate
+		var list []routing.Candidate
 		for _, h := range r.otherHubs {
-			list = append(list, hub.Candidate{ID: h.ID, Site: h.Site, RTT: h.RTT, Cuts: h.Cuts})
+			list = append(list, routing.Candidate{ID: h.ID, Site: h.Site, RTT: h.RTT, Cuts: h.Cuts})
 		}
-		if i := slices.IndexFunc(list, func(c hub.Candidate) bool { return c.ID == r.locality.Hubs[0] }); i < 0 {
+		if i := slices.IndexFunc(list, func(c routing.Candidate) bool { return c.ID == r.locality.Hubs[0] }); i < 0 {
 			if l := r.Link(r.locality.Hubs[0]); l.Peer.Role == wire.RoleHub {
-				list = append(list, hub.Candidate{ID: l.Peer.ID, Site: l.Peer.Site, RTT: 1})
+				list = append(list, routing.Candidate{ID: l.Peer.ID, Site: l.Peer.Site, RTT: 1})
 			}
 		}
-		for _, id := range hub.Choose(r.Config.Site, list, wire.MaxHubs) {
+		for _, id := range routing.Choose(r.Config.Site, list, wire.MaxHubs) {
 			if len(r.locality.Hubs) < wire.MaxHubs {
 				r.dial(now, wire.Address{ID: id})
 			}
@@ -375,7 +375,7 @@ func (r *router) advise() {
 			out[l.Peer.ID] = len(l.hubs) > 1
 		}
 	}
-	deputies := hub.Deputies(r.Config.Site, r.Config.ID, pilots, func(id wire.NodeID) bool { return out[id] })
+	deputies := routing.Deputies(r.Config.Site, r.Config.ID, pilots, func(id wire.NodeID) bool { return out[id] })
 	deputies = deputies[:min(len(deputies), wire.MaxDeputies)]
 	if r.advice == nil || r.stale || !slices.Equal(deputies, r.advised) {
 		m := r.graph.Advice(deputies)

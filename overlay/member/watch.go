@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/overlay/detect"
-	"github.com/zorilla-grid/zorilla/overlay/hub"
+	"github.com/zorilla-grid/zorilla/overlay/liveness"
+	"github.com/zorilla-grid/zorilla/overlay/routing"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -16,22 +16,22 @@ type watch struct {
 	*linkTable
 	routing *router
 
-	detector *detect.Detector
+	detector *liveness.Detector
 	redialAt time.Duration // of a pilot: when its hub may be called again
 }
 
 func (w *watch) init(now time.Duration) {
-	w.detector = detect.New(detect.Config{ID: w.Config.ID, Role: w.Config.Role, Site: w.Config.Site, Lease: w.Config.Lease, Seed: w.Config.Seed}, now)
+	w.detector = liveness.New(liveness.Config{ID: w.Config.ID, Role: w.Config.Role, Site: w.Config.Site, Lease: w.Config.Lease, Seed: w.Config.Seed}, now)
 	w.detector.Trust((*notary)(w.linkTable))
 }
 
 // notary signs and verifies notices of deaths.
 type notary linkTable
 
-// Sign implements [detect.Notary].
+// Sign implements [liveness.Notary].
 func (x *notary) Sign(m *wire.Notice) { (*linkTable)(x).Sign(m, &m.Author) }
 
-// Verify implements [detect.Notary].
+// Verify implements [liveness.Notary].
 func (x *notary) Verify(from wire.NodeID, m *wire.Notice) bool {
 	l := (*linkTable)(x).Link(from)
 	return l != nil && (*linkTable)(x).SignedBy(l.heard, l, m.Origin, m.Author, m)
@@ -51,7 +51,7 @@ func (w *watch) linkUp(now time.Duration, l *Link) {
 		return
 	}
 	if l.Peer.Role != wire.RolePilot {
-		w.detector.Join(now, detect.Member{ID: l.Peer.ID, Role: l.Peer.Role, Site: l.Peer.Site})
+		w.detector.Join(now, liveness.Member{ID: l.Peer.ID, Role: l.Peer.Role, Site: l.Peer.Site})
 	}
 	w.detector.LinkUp(now, l.Peer.ID, l.Peer.Role)
 }
@@ -72,7 +72,7 @@ func (w *watch) pilot(now time.Duration, l *Link) {
 	if w.Config.Role == wire.RolePilot || l.Peer.Role != wire.RolePilot || len(l.hubs) == 0 {
 		return
 	}
-	x := detect.Member{ID: l.Peer.ID, Role: wire.RolePilot, Site: l.Peer.Site, Home: l.hubs[0]}
+	x := liveness.Member{ID: l.Peer.ID, Role: wire.RolePilot, Site: l.Peer.Site, Home: l.hubs[0]}
 	if w.routing.serves(l) && !w.watched(l) {
 		x.Home = wire.NodeID{} // nobody's
 	}
@@ -80,9 +80,9 @@ func (w *watch) pilot(now time.Duration, l *Link) {
 }
 
 // hub notes whether a hub can be reached.
-func (w *watch) hub(now time.Duration, p hub.Peer, reached bool) {
+func (w *watch) hub(now time.Duration, p routing.Peer, reached bool) {
 	if reached {
-		w.detector.Join(now, detect.Member{ID: p.ID, Role: p.Role, Site: p.Site})
+		w.detector.Join(now, liveness.Member{ID: p.ID, Role: p.Role, Site: p.Site})
 	}
 	w.detector.Reachable(now, p.ID, reached)
 }
@@ -138,7 +138,7 @@ func (n *Node) absorbWatch(now time.Duration) {
 }
 
 // sendDetector sends a message of the failure detector.
-func (r *router) sendDetector(s detect.Send) {
+func (r *router) sendDetector(s liveness.Send) {
 	switch l := r.Link(s.To); {
 	case s.Relay.IsZero() && l != nil && !l.Routed:
 		r.Send(s.To, s.Msg)
@@ -169,7 +169,7 @@ func (r *router) setSuspected(now time.Duration, id wire.NodeID, yes bool) {
 		if yes {
 			r.graph.LinkDown(now, id)
 		} else {
-			r.graph.LinkUp(now, hub.Peer{ID: id, Role: l.Peer.Role, Site: l.Peer.Site})
+			r.graph.LinkUp(now, routing.Peer{ID: id, Role: l.Peer.Role, Site: l.Peer.Site})
 		}
 	}
 	r.updateHubs()
@@ -177,7 +177,7 @@ func (r *router) setSuspected(now time.Duration, id wire.NodeID, yes bool) {
 
 // died handles deaths, which are one event. Every hub learns of them in the same way, so
 // that nobody needs to pass them on.
-func (ps *peers) died(now time.Duration, b detect.Batch) {
+func (ps *peers) died(now time.Duration, b liveness.Batch) {
 	var pilots []wire.NodeID
 	for _, id := range b.Nodes {
 		p := ps.known[id]

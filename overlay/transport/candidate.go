@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/ca"
-	"github.com/zorilla-grid/zorilla/overlay/hub"
+	"github.com/zorilla-grid/zorilla/overlay/routing"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -32,8 +32,8 @@ const alpnObserve = "zorilla-observe/1"
 // describe returns what this end tells of itself in a punch, others being
 // asked about it or not, and closes the connections to them with the function
 // it returns: until then translators remember the port.
-func (r *puncher) describe(ctx context.Context, port uint16, listens, ask bool) (hub.End, func()) {
-	end := hub.End{Port: port, Listens: listens}
+func (r *puncher) describe(ctx context.Context, port uint16, listens, ask bool) (routing.End, func()) {
+	end := routing.End{Port: port, Listens: listens}
 	local, err := r.e.config.Network.Addresses()
 	if err != nil {
 		r.e.log.Warn("own addresses", "err", err)
@@ -162,8 +162,8 @@ func callable(a netip.Addr) bool {
 }
 
 // endOf returns a peer's description without what must not be called.
-func endOf(m *wire.Reach) hub.End {
-	end := hub.End{Port: m.Port, Listens: m.Listens && m.Port >= firstPort}
+func endOf(m *wire.Reach) routing.End {
+	end := routing.End{Port: m.Port, Listens: m.Listens && m.Port >= firstPort}
 	for _, p := range m.Local {
 		if callable(p.Addr()) && m.Port >= firstPort {
 			end.Local = append(end.Local, p)

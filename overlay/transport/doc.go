@@ -59,11 +59,16 @@
 //	Punch                           ->            acceptors they know as what
 //	                                <-  Punch     they are seen (Observed)
 //	Punch{go}                       ->
-//	calls, as hub.Calls says       <->  calls     for 5 seconds
+//	calls, as routing.Calls says       <->  calls     for 5 seconds
 //	secret, method                 <->  secret, method
 //	TLS, and a carrier like any other
 //
 // The package is not a router: which hub leads where is decided elsewhere and
 // told by [Endpoint.SetRoutes], [Endpoint.SetHubs] and
 // [Endpoint.SetDefaultRoute].
+//
+// # The host's network
+//
+// [NewHostNetwork] is the network of this host, as package transport needs it to connect two
+// nodes directly: package memnet has one in memory.
 package transport

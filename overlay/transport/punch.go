@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/overlay/hub"
+	"github.com/zorilla-grid/zorilla/overlay/routing"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -32,8 +32,8 @@ type punch struct {
 	port     uint16
 	listener net.Listener // nil where this end does not listen
 	forget   func()
-	own      hub.End
-	other    hub.End
+	own      routing.End
+	other    routing.End
 	sameSite bool
 	shows    []byte // by this end
 	expects  []byte // of the other
@@ -98,14 +98,14 @@ func (a *punch) close() {
 // found is a connection whose other end knows the punch's secret.
 type found struct {
 	conn net.Conn
-	by   hub.Method
+	by   routing.Method
 }
 
 func (f found) path() wire.Path {
 	switch f.by {
-	case hub.Reverse:
+	case routing.Reverse:
 		return wire.PathReverse
-	case hub.Simultaneous:
+	case routing.Simultaneous:
 		return wire.PathSimultaneous
 	}
 	return wire.PathDirect
@@ -114,7 +114,7 @@ func (f found) path() wire.Path {
 // run makes an end's calls and takes the other end's, which may come by the
 // given method or both at once. It yields the connections that come about until
 // ctx ends; those that it does not yield are closed.
-func (a *punch) run(ctx context.Context, calls []hub.Call, takes hub.Method) iter.Seq[found] {
+func (a *punch) run(ctx context.Context, calls []routing.Call, takes routing.Method) iter.Seq[found] {
 	return func(yield func(found) bool) {
 		ctx, cancel := context.WithCancel(ctx)
 		var busy sync.WaitGroup
@@ -124,7 +124,7 @@ func (a *punch) run(ctx context.Context, calls []hub.Call, takes hub.Method) ite
 			a.close()
 			busy.Wait()
 		}()
-		hand := func(conn net.Conn, by hub.Method) {
+		hand := func(conn net.Conn, by routing.Method) {
 			select {
 			case all <- found{conn, by}:
 			case <-ctx.Done():
@@ -157,7 +157,7 @@ func (a *punch) run(ctx context.Context, calls []hub.Call, takes hub.Method) ite
 }
 
 // call makes one call, when its time has come, and shows the secret.
-func (a *punch) call(ctx context.Context, c hub.Call) net.Conn {
+func (a *punch) call(ctx context.Context, c routing.Call) net.Conn {
 	if !pause(ctx, a.e.life, c.After) {
 		return nil
 	}
@@ -182,7 +182,7 @@ func (a *punch) call(ctx context.Context, c hub.Call) net.Conn {
 }
 
 // take accepts the other end's calls.
-func (a *punch) take(ctx context.Context, by hub.Method, hand func(net.Conn, hub.Method)) {
+func (a *punch) take(ctx context.Context, by routing.Method, hand func(net.Conn, routing.Method)) {
 	var busy sync.WaitGroup
 	defer busy.Wait()
 	callers := newRoom(maxCallers, maxCallers*time.Second/evictionRate)
@@ -205,7 +205,7 @@ func (a *punch) take(ctx context.Context, by hub.Method, hand func(net.Conn, hub
 			_ = conn.SetDeadline(time.Now().Add(showBound))
 			method, err := a.see(conn)
 			leave()
-			if err == nil && method != by && method != hub.Simultaneous {
+			if err == nil && method != by && method != routing.Simultaneous {
 				err = fmt.Errorf("%w: called by method %d", ErrRefused, method)
 			}
 			if err == nil {
@@ -222,7 +222,7 @@ func (a *punch) take(ctx context.Context, by hub.Method, hand func(net.Conn, hub
 }
 
 // show begins a connection that this end has dialled.
-func (a *punch) show(ctx context.Context, conn net.Conn, by hub.Method) error {
+func (a *punch) show(ctx context.Context, conn net.Conn, by routing.Method) error {
 	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Now()) })
 	_, err := conn.Write(append(a.shows[:len(a.shows):len(a.shows)], byte(by)))
 	if err == nil {
@@ -236,7 +236,7 @@ func (a *punch) show(ctx context.Context, conn net.Conn, by hub.Method) error {
 }
 
 // see reads the other end's secret and method.
-func (a *punch) see(conn net.Conn) (hub.Method, error) {
+func (a *punch) see(conn net.Conn) (routing.Method, error) {
 	var b [wire.ReachSecret + 1]byte
 	if _, err := io.ReadFull(conn, b[:]); err != nil {
 		return 0, err
@@ -244,5 +244,5 @@ func (a *punch) see(conn net.Conn) (hub.Method, error) {
 	if subtle.ConstantTimeCompare(b[:wire.ReachSecret], a.expects) != 1 {
 		return 0, fmt.Errorf("%w: a connection without the punch's secret", ErrRefused)
 	}
-	return hub.Method(b[wire.ReachSecret]), nil
+	return routing.Method(b[wire.ReachSecret]), nil
 }

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/overlay/hub"
+	"github.com/zorilla-grid/zorilla/overlay/routing"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -263,7 +263,7 @@ func (r *puncher) punch(ctx context.Context, id wire.NodeID, o Options) error {
 		return err
 	}
 	defer a.close()
-	asks, answers := hub.Calls(a.own, a.other, a.sameSite)
+	asks, answers := routing.Calls(a.own, a.other, a.sameSite)
 	if len(asks) == 0 && len(answers) == 0 {
 		return errors.New("neither end can call the other")
 	}
@@ -280,7 +280,7 @@ func (r *puncher) punch(ctx context.Context, id wire.NodeID, o Options) error {
 	calling, cancel := context.WithTimeout(ctx, callBound)
 	defer cancel()
 	tried := errors.New("no call came through")
-	for f := range a.run(calling, asks, hub.Reverse) {
+	for f := range a.run(calling, asks, routing.Reverse) {
 		o.Path, o.want = f.path(), id
 		o.More = func(ctx context.Context) (io.ReadWriteCloser, error) { return r.dialAgain(ctx, id) }
 		p, err := r.secureFound(ctx, f, o)
@@ -347,7 +347,7 @@ func (r *puncher) answer(ctx context.Context, s *Stream) error {
 		return err
 	}
 	defer a.close()
-	_, answers := hub.Calls(a.other, a.own, a.sameSite)
+	_, answers := routing.Calls(a.other, a.own, a.sameSite)
 	bound := callBound
 	for n := 0; ; n++ {
 		p, err := readPunch(s)
@@ -374,7 +374,7 @@ func (r *puncher) answer(ctx context.Context, s *Stream) error {
 		_, _ = readPunch(s)
 	})
 	defer s.Reset()
-	for f := range a.run(ctx, answers, hub.Direct) {
+	for f := range a.run(ctx, answers, routing.Direct) {
 		conn := &madeConn{Conn: f.conn, want: s.Peer().ID, path: f.path()}
 		if !r.e.spawn(func() {
 			if err := r.e.welcome(conn, TCP); err != nil {

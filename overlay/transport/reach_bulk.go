@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/overlay/hub"
+	"github.com/zorilla-grid/zorilla/overlay/routing"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -35,7 +35,7 @@ func (r *puncher) dialAgain(ctx context.Context, id wire.NodeID) (net.Conn, erro
 		return nil, err
 	}
 	defer a.close()
-	asks, answers := hub.Calls(a.own, a.other, a.sameSite)
+	asks, answers := routing.Calls(a.own, a.other, a.sameSite)
 	if len(asks) == 0 && len(answers) == 0 {
 		return nil, errors.New("neither end can call the other")
 	}
@@ -44,7 +44,7 @@ func (r *puncher) dialAgain(ctx context.Context, id wire.NodeID) (net.Conn, erro
 	}
 	ctx, cancel := context.WithTimeout(ctx, againBound)
 	defer cancel()
-	for f := range a.run(ctx, asks, hub.Reverse) {
+	for f := range a.run(ctx, asks, routing.Reverse) {
 		return f.conn, nil
 	}
 	return nil, errors.New("no call came through")

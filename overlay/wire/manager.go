@@ -13,7 +13,7 @@ const (
 	KindRejoined    Kind = 0x6a
 )
 
-// StreamStock asks a launcher for the files that a manager will need; see package pilot/stock.
+// StreamStock asks a launcher for the files that a manager will need; see package pilot/hub.
 const StreamStock StreamKind = 45
 
 // Limits of these messages.

@@ -48,7 +48,7 @@ type Program struct {
 	Share *Share `cbor:"60,keyasint,omitempty"` // nil: no port of home is shared
 	Once  *Once  `cbor:"61,keyasint,omitempty"` // nil: every worker runs the program
 
-	// Channel connects the standard input of each worker to home, see package pilot/channel.
+	// Channel connects the standard input of each worker to home, see package pilot/access.
 	Channel bool `cbor:"70,keyasint,omitempty"`
 
 	// Dir is where the program starts: a path below the worker's directory; empty means that itself.

@@ -10,11 +10,11 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/clock"
+	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
 	"github.com/zorilla-grid/zorilla/pilot/core"
-	"github.com/zorilla-grid/zorilla/pilot/roster"
+	"github.com/zorilla-grid/zorilla/pilot/host/clock"
 	"github.com/zorilla-grid/zorilla/staging"
-	"github.com/zorilla-grid/zorilla/staging/peers"
+	"github.com/zorilla-grid/zorilla/staging/swarm"
 )
 
 // maxNap is the longest time that an agent sleeps: timers stand still while a machine is
@@ -50,7 +50,7 @@ type Agent struct {
 	home    Home // nil: never a primary
 	others  []func(context.Context, core.Effects)
 	library staging.Library
-	swarms  *peers.Node
+	swarms  *swarm.Node
 	rosters roster.Node
 	stay    atomic.Pointer[StayFunc]
 	access  atomic.Pointer[AccessFunc]
@@ -78,7 +78,7 @@ func New(home Home, log *slog.Logger) *Agent {
 	return &Agent{
 		log:    log,
 		home:   home,
-		swarms: peers.New(),
+		swarms: swarm.New(),
 		calls:  make(chan func(time.Duration, *core.Node), 64),
 		done:   make(chan struct{}),
 		paths:  make(map[wire.NodeID]wire.Path),
@@ -302,7 +302,7 @@ func (a *Agent) serveFetch(ctx context.Context, s *transport.Stream) {
 		}
 		return a.library.Lookup(id)
 	}
-	if err := a.swarms.ServeFetch(ctx, s, peers.Peer{ID: peer, Site: s.Peer().Site}, lookup); err != nil && ctx.Err() == nil {
+	if err := a.swarms.ServeFetch(ctx, s, swarm.Peer{ID: peer, Site: s.Peer().Site}, lookup); err != nil && ctx.Err() == nil {
 		a.log.Debug("serving files", "peer", s.Peer().ID.Short(), "error", err)
 		s.Reset()
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/staging"
-	"github.com/zorilla-grid/zorilla/staging/peers"
+	"github.com/zorilla-grid/zorilla/staging/swarm"
 )
 
 // directWait is how long a pilot waits for a direct connection to a neighbour at its site, before it goes
@@ -16,7 +16,7 @@ import (
 const directWait = time.Second
 
 // Swarms returns the agent's part in the swarms of files.
-func (a *Agent) Swarms() *peers.Node { return a.swarms }
+func (a *Agent) Swarms() *swarm.Node { return a.swarms }
 
 // Offer serves a set to the pilots of a job that the agent manages, each by itself or as a swarm.
 func (a *Agent) Offer(job wire.JobID, set *staging.Set) {
@@ -24,8 +24,8 @@ func (a *Agent) Offer(job wire.JobID, set *staging.Set) {
 	a.swarms.Offer(job, set)
 }
 
-// JoinSwarm is [peers.Node.Join] over the agent's network.
-func (a *Agent) JoinSwarm(ctx context.Context, c peers.Config) *peers.Member {
+// JoinSwarm is [swarm.Node.Join] over the agent's network.
+func (a *Agent) JoinSwarm(ctx context.Context, c swarm.Config) *swarm.Member {
 	c.Log = a.log
 	c.Hub = func(ctx context.Context) wire.NodeID {
 		var hub wire.NodeID
@@ -56,7 +56,7 @@ func (a *Agent) serveSwarm(ctx context.Context, s *transport.Stream) {
 		shared := false
 		return a.Call(ctx, func(_ time.Duration, n *core.Node) { shared = n.Shares(job, from.ID) }) == nil && shared
 	}
-	if err := a.swarms.Serve(ctx, s, peers.Peer{ID: from.ID, Site: from.Site}, granted); err != nil && ctx.Err() == nil {
+	if err := a.swarms.Serve(ctx, s, swarm.Peer{ID: from.ID, Site: from.Site}, granted); err != nil && ctx.Err() == nil {
 		a.log.Debug("serving a swarm", "peer", from.ID.Short(), "error", err)
 	}
 }

@@ -5,7 +5,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/member"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/job"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
 // Event is something a user of a node wants to know: [PeerUp], [PeersDown],

@@ -8,8 +8,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/flood"
 	"github.com/zorilla-grid/zorilla/overlay/member"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/job"
-	"github.com/zorilla-grid/zorilla/pilot/pool"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
+	"github.com/zorilla-grid/zorilla/pilot/core/membership"
 )
 
 // MaxJobs is how many jobs one node can be the primary of at a time.
@@ -47,8 +47,8 @@ type primary struct {
 	mandate  *wire.Mandate // nil on a launcher
 	closed   *wire.Closed  // signed; nil before the job has ended
 
-	appointer *appointer      // nil: this node appoints no managers for it
-	pool      *pool.Sequencer // nil until a worker uses it
+	appointer *appointer            // nil: this node appoints no managers for it
+	pool      *membership.Sequencer // nil until a worker uses it
 }
 
 func (js *jobs) primary(id wire.JobID) *primary {

@@ -8,8 +8,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/flood"
 	"github.com/zorilla-grid/zorilla/overlay/member"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/job"
-	"github.com/zorilla-grid/zorilla/pilot/pool"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
+	"github.com/zorilla-grid/zorilla/pilot/core/membership"
 )
 
 // Defaults of a Config.
@@ -82,10 +82,10 @@ type Effects struct {
 	Forgets   []Forget
 	Prepares  []Prepare
 	Gathers   []Gather
-	Pool      []pool.News  // for the workers here, in order
-	Drops     []wire.JobID // forget these jobs' files
-	Clean     bool         // remove what was made for jobs; answered with [Node.Cleaned]
-	Events    []Event      // for the user of this node
+	Pool      []membership.News // for the workers here, in order
+	Drops     []wire.JobID      // forget these jobs' files
+	Clean     bool              // remove what was made for jobs; answered with [Node.Cleaned]
+	Events    []Event           // for the user of this node
 	Leave     *Leave
 }
 

@@ -10,7 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/member"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
-	"github.com/zorilla-grid/zorilla/pilot/job"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
 // original is what went wrong in the first Zorilla (Drost et al., "Zorilla: a
@@ -28,38 +28,38 @@ var original = []struct {
 	{"an advert is handled, and passed on, each time that it comes", []string{"overlay/flood TestSeen", "pilot/core TestAdvertFlood"}},
 	{"the messages of a search are a power of its radius", []string{"pilot/sim TestGang", "pilot/sim TestGangNumbers"}},
 	{"adverts wait for one another, and for nodes that are gone", []string{"overlay/transport TestQueueOverflow", "overlay/transport TestStalledReader"}},
-	{"any number of nodes may register for a job", []string{"pilot/job TestSurplus", "overlay/flood TestBoardBounds"}},
+	{"any number of nodes may register for a job", []string{"pilot/core/job TestSurplus", "overlay/flood TestBoardBounds"}},
 	{"a node that has done its part ignores the job's later adverts", []string{"pilot/core TestWorksAgain"}},
 	{"a job that has ended is remembered for ever", []string{"pilot/core TestWorksAgain", "overlay/flood TestBoardBounds"}},
 	{"workers go to whoever comes first, whatever else waits", []string{"overlay/flood TestWounded", "pilot/sim TestGangs"}},
-	{"a gang is taken in the order of a hash, not by distance", []string{"pilot/job TestSurplus", "overlay/flood TestChoose"}},
-	{"slots are reserved without end", []string{"overlay/flood TestClaim", "pilot/job TestGangWait"}},
-	{"slots that were reserved in vain stay taken", []string{"overlay/flood TestSlotsAddUp", "pilot/job TestGangWait"}},
-	{"gangs that want the same slots keep each other from all of them", []string{"pilot/sim TestGangs", "pilot/job TestWound"}},
-	{"anybody can end the whole network", []string{"pilot/core TestNobodyEndsIt", "overlay/detect TestForeignDeaths"}},
+	{"a gang is taken in the order of a hash, not by distance", []string{"pilot/core/job TestSurplus", "overlay/flood TestChoose"}},
+	{"slots are reserved without end", []string{"overlay/flood TestClaim", "pilot/core/job TestGangWait"}},
+	{"slots that were reserved in vain stay taken", []string{"overlay/flood TestSlotsAddUp", "pilot/core/job TestGangWait"}},
+	{"gangs that want the same slots keep each other from all of them", []string{"pilot/sim TestGangs", "pilot/core/job TestWound"}},
+	{"anybody can end the whole network", []string{"pilot/core TestNobodyEndsIt", "overlay/liveness TestForeignDeaths"}},
 	{"anybody can cancel a job", []string{"pilot/core TestNobodyEndsIt"}},
 	{"a dead peer stops the gossip for half a minute", []string{"overlay/gossip TestFallback", "overlay/gossip TestHalfDies"}},
 
 	// The rest.
-	{"nobody is asked who he is", []string{"overlay/transport TestHostileConnections", "overlay/transport TestForgedCertificates", "overlay/ca TestJoinRefused", "launcher/launchertest/hosts TestStrangers"}},
+	{"nobody is asked who he is", []string{"overlay/transport TestHostileConnections", "overlay/transport TestForgedCertificates", "overlay/ca TestJoinRefused", "launcher/e2e/hosts TestStrangers"}},
 	{"host keys are not looked at", []string{"backends/ssh TestKnownHosts"}},
 	{"whatever a peer sends becomes an object", []string{"overlay/wire FuzzDecode", "overlay/wire TestRefused"}},
-	{"when the node that submitted is gone, so is everything, at once", []string{"pilot TestLauncherGone", "launcher/launchertest/faults TestCutWithinLease"}},
+	{"when the node that submitted is gone, so is everything, at once", []string{"pilot TestLauncherGone", "launcher/e2e/faults TestCutWithinLease"}},
 	{"jobs never leave the list of the node that submitted them", []string{"pilot/core TestWorksAgain"}},
 	{"inputs are fetched before there is a slot", []string{"pilot/core TestFetchesWhenGranted"}},
 	{"a transfer that broke begins anew", []string{"staging TestFetchResumes"}},
-	{"the exit status of a job is always 0", []string{"pilot/job TestVerdict", "pilot TestExitStatus"}},
-	{"a node that was given up and calls again breaks its own workers, or the job", []string{"pilot/job TestDeadCalls", "pilot/job TestOldAttempt"}},
-	{"a killed worker counts as the program's failure, and ends the job", []string{"pilot/job TestVerdict", "pilot/job TestEndless", "launcher/launchertest/faults TestWorkerKilled"}},
+	{"the exit status of a job is always 0", []string{"pilot/core/job TestVerdict", "pilot TestExitStatus"}},
+	{"a node that was given up and calls again breaks its own workers, or the job", []string{"pilot/core/job TestDeadCalls", "pilot/core/job TestOldAttempt"}},
+	{"a killed worker counts as the program's failure, and ends the job", []string{"pilot/core/job TestVerdict", "pilot/core/job TestEndless", "launcher/e2e/faults TestWorkerKilled"}},
 	{"one worker per machine, and what workers take is not added up", []string{"overlay/flood TestPerWorker", "overlay/flood TestSlotsAddUp"}},
-	{"the dead are noticed after minutes, and replaced after minutes more", []string{"overlay/detect TestOneDies", "pilot/job TestManyDeaths", "launcher/launchertest/faults TestPilotKilledSpareSlots"}},
-	{"all workers write to one file", []string{"launcher/runs TestOut", "staging/spool TestOutput"}},
-	{"there is no standard input", []string{"pilot/worker TestStdin"}},
+	{"the dead are noticed after minutes, and replaced after minutes more", []string{"overlay/liveness TestOneDies", "pilot/core/job TestManyDeaths", "launcher/e2e/faults TestPilotKilledSpareSlots"}},
+	{"all workers write to one file", []string{"launcher/record TestOut", "staging/spool TestOutput"}},
+	{"there is no standard input", []string{"pilot/process TestStdin"}},
 	{"the name of the network is not looked at", []string{"overlay/transport TestHostileConnections"}},
 	{"a limit of the run time is not held", []string{"pilot TestWalltime"}},
-	{"nodes are started by hand, and stay when the job has ended", []string{"launcher/launchertest/hosts TestOneSSHHost", "pilot TestToldToEnd", "pilot TestLease"}},
+	{"nodes are started by hand, and stay when the job has ended", []string{"launcher/e2e/hosts TestOneSSHHost", "pilot TestToldToEnd", "pilot TestLease"}},
 	{"nodes of another build must not be there at all", []string{"pilot/core TestOtherVersion"}},
-	{"Java is where it is on the head node", []string{"launcher/launchertest/hosts TestJar"}},
+	{"Java is where it is on the head node", []string{"launcher/e2e/hosts TestJar"}},
 }
 
 // TestOriginal holds that every test which original names is there.

@@ -4,16 +4,16 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/job"
-	"github.com/zorilla-grid/zorilla/pilot/pool"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
+	"github.com/zorilla-grid/zorilla/pilot/core/membership"
 )
 
 // AskPool passes the request of a worker here to the pool of its job. The answer comes in
 // [Effects].Pool, unless the job ends first.
-func (n *Node) AskPool(now time.Duration, id wire.JobID, q pool.Request) {
+func (n *Node) AskPool(now time.Duration, id wire.JobID, q membership.Request) {
 	if c := n.jobs.hostedJob(id); c != nil && !c.Closing() {
 		if c.pool == nil {
-			c.pool = pool.NewReplica(id, c.First())
+			c.pool = membership.NewReplica(id, c.First())
 		}
 		if m := c.pool.Ask(now, q); m != nil {
 			n.overlay.Send(c.Primary(), m)
@@ -28,7 +28,7 @@ func (js *jobs) receivePoolRequests(now time.Duration, from wire.NodeID, site st
 		return
 	}
 	if p.pool == nil {
-		p.pool = pool.NewSequencer(now, p.id, p.Counts().Want, p)
+		p.pool = membership.NewSequencer(now, p.id, p.Counts().Want, p)
 	}
 	if reply := p.pool.Receive(from, site, m); reply != nil {
 		js.overlay.Send(from, reply)
@@ -56,7 +56,7 @@ func (p *primary) tellPool(updates []job.Update) {
 	var exits []wire.PoolEvent
 	for _, u := range updates {
 		if u.Change >= job.Exited {
-			exits = append(exits, pool.Exit(u.Key, u.Result.Exit))
+			exits = append(exits, membership.Exit(u.Key, u.Result.Exit))
 		}
 	}
 	p.pool.End(exits)

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/sweep"
+	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
 
 // The effects that belong to the tasks of sweeps; package sweep tells how they go together.

@@ -9,8 +9,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/flood"
 	"github.com/zorilla-grid/zorilla/overlay/member"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/job"
-	"github.com/zorilla-grid/zorilla/pilot/pool"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
+	"github.com/zorilla-grid/zorilla/pilot/core/membership"
 )
 
 const (
@@ -23,7 +23,7 @@ type hostedJob struct {
 	*job.Pilot
 	id wire.JobID
 
-	pool *pool.Replica // nil until a worker here uses it
+	pool *membership.Replica // nil until a worker here uses it
 }
 
 func (js *jobs) hostedJob(id wire.JobID) *hostedJob {

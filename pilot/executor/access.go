@@ -15,10 +15,10 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/access"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
+	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
 	"github.com/zorilla-grid/zorilla/pilot/core"
-	"github.com/zorilla-grid/zorilla/pilot/roster"
-	"github.com/zorilla-grid/zorilla/pilot/samepath"
-	"github.com/zorilla-grid/zorilla/pilot/worker"
+	"github.com/zorilla-grid/zorilla/pilot/process"
+	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -28,7 +28,7 @@ const maxShells = 16
 
 func shellSlots(first int) chan int {
 	free := make(chan int, maxShells)
-	for slot := first; slot < min(first+maxShells, worker.MaxSlots); slot++ {
+	for slot := first; slot < min(first+maxShells, process.MaxSlots); slot++ {
 		free <- slot
 	}
 	return free
@@ -118,7 +118,7 @@ func (t *attempt) admit(env []string) {
 
 // shell runs a command beside the worker. It returns an error only before it has answered.
 func (t *attempt) shell(c net.Conn) error {
-	spec := worker.Spec{ID: "shell-" + rand.Text()[:8], Env: t.env, Umask: disk.Umask(t.start.Program.Umask)}
+	spec := process.Spec{ID: "shell-" + rand.Text()[:8], Env: t.env, Umask: disk.Umask(t.start.Program.Umask)}
 	select {
 	case spec.Slot = <-t.x.shells:
 		defer func() { t.x.shells <- spec.Slot }()
@@ -130,7 +130,7 @@ func (t *attempt) shell(c net.Conn) error {
 		return err
 	}
 	defer sandbox.Remove()
-	root := samepath.Bind{Path: t.sandbox.Path(), Real: t.sandbox.Path()}
+	root := mountns.Bind{Path: t.sandbox.Path(), Real: t.sandbox.Path()}
 	if t.once != nil {
 		root = t.once.root
 	}
@@ -155,7 +155,7 @@ func (t *attempt) shell(c net.Conn) error {
 }
 
 // asServer makes a spec that of a server for commands at a socket. The caller closes its Stdin.
-func (t *attempt) asServer(spec *worker.Spec, socket string, root samepath.Bind) error {
+func (t *attempt) asServer(spec *process.Spec, socket string, root mountns.Bind) error {
 	program, err := t.x.programFile()
 	if err != nil {
 		return err

@@ -12,17 +12,17 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/batchjob"
+	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
+	"github.com/zorilla-grid/zorilla/pilot/compat/batchjob"
 	"github.com/zorilla-grid/zorilla/pilot/core"
-	"github.com/zorilla-grid/zorilla/pilot/jelserver"
+	"github.com/zorilla-grid/zorilla/pilot/executor/install"
+	"github.com/zorilla-grid/zorilla/pilot/jel/server"
 	"github.com/zorilla-grid/zorilla/pilot/network"
-	"github.com/zorilla-grid/zorilla/pilot/packages"
-	"github.com/zorilla-grid/zorilla/pilot/replica"
-	"github.com/zorilla-grid/zorilla/pilot/roster"
-	"github.com/zorilla-grid/zorilla/pilot/samepath"
-	"github.com/zorilla-grid/zorilla/pilot/worker"
+	"github.com/zorilla-grid/zorilla/pilot/process"
+	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
+	"github.com/zorilla-grid/zorilla/staging/replica"
 )
 
 // An attempt is one start of one worker, from its directory to its results.
@@ -44,7 +44,7 @@ type attempt struct {
 	once    *once         // nil: every worker runs the program
 
 	mu      sync.Mutex
-	process *worker.Process
+	process *process.Process
 	killed  bool
 	save    bool // it is told to stop, and its next attempt wants all that it has changed
 
@@ -56,13 +56,13 @@ type attempt struct {
 	tasks      *tasks // of its job, if that is a sweep
 	gpus       []int  // its devices, by number
 	temp       string // directory for temporary files; "" if it has none
-	sandbox    *worker.Sandbox
-	installed  *packages.Place // nil: no packages
+	sandbox    *process.Sandbox
+	installed  *install.Place // nil: no packages
 	siteInputs []*siteInput
 	script     *batchjob.Job     // nil: the program is no job script
-	binds      []samepath.Bind   // of a submitted job
+	binds      []mountns.Bind    // of a submitted job
 	follower   *replica.Follower // nil: no files are sent while it runs
-	pool       *jelserver.Worker // nil: the job has none
+	pool       *server.Worker    // nil: the job has none
 	results    *resultSet
 	collected  atomic.Bool // results is complete
 	printed    []*output
@@ -206,7 +206,7 @@ func (t *attempt) live() (wire.Result, error) {
 		return none, err
 	}
 	defer t.net.Close()
-	shared := worker.SeeSharedMemory()
+	shared := process.SeeSharedMemory()
 	began := time.Now()
 	proc, err := t.launch(slot, id)
 	if err != nil {
@@ -221,7 +221,7 @@ func (t *attempt) live() (wire.Result, error) {
 	ended := time.Now()
 	result := wire.Result{Exit: exitWithin(p, exit), Memory: exit.Memory, Warnings: t.warnings}
 	t.pool.Close(result.Exit)
-	if p.Memory > 0 && !worker.HasMemoryWatch {
+	if p.Memory > 0 && !process.HasMemoryWatch {
 		result.Warnings = append(result.Warnings, memoryNotWatched)
 	}
 	if err := t.x.temps.clear(slot); err != nil {

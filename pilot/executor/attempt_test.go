@@ -13,8 +13,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/worker"
-	"github.com/zorilla-grid/zorilla/pilot/worker/runtimes"
+	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
+	"github.com/zorilla-grid/zorilla/pilot/process"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/spool"
 )
@@ -22,19 +22,19 @@ import (
 func TestExitOf(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		exit worker.Exit
+		exit process.Exit
 		want wire.Exit
 	}{
-		"success":         {worker.Exit{}, wire.Exit{Reason: wire.ExitProgram}},
-		"status":          {worker.Exit{Code: 3}, wire.Exit{Reason: wire.ExitProgram, Code: 3}},
-		"status 255":      {worker.Exit{Code: 255}, wire.Exit{Reason: wire.ExitProgram, Code: 255}},
-		"signal":          {worker.Exit{Code: -1, Signal: syscall.SIGSEGV}, wire.Exit{Reason: wire.ExitProgram, Signal: 11}},
-		"real-time":       {worker.Exit{Code: -1, Signal: 64}, wire.Exit{Reason: wire.ExitProgram, Signal: 64}},
-		"no such signal":  {worker.Exit{Code: -1, Signal: 300}, wire.Exit{Reason: wire.ExitProgram}},
-		"killed":          {worker.Exit{Code: -1, Signal: syscall.SIGKILL, Killed: true}, wire.Exit{Reason: wire.ExitKilled, Code: -1, Signal: 9}},
-		"killed politely": {worker.Exit{Code: 0, Killed: true}, wire.Exit{Reason: wire.ExitKilled}},
-		"lost":            {worker.Exit{Code: -1, Err: worker.ErrLost}, wire.Exit{Reason: wire.ExitLost, Text: "worker lost"}},
-		"lost and killed": {worker.Exit{Code: -1, Err: worker.ErrLost, Killed: true}, wire.Exit{Reason: wire.ExitLost, Text: "worker lost"}},
+		"success":         {process.Exit{}, wire.Exit{Reason: wire.ExitProgram}},
+		"status":          {process.Exit{Code: 3}, wire.Exit{Reason: wire.ExitProgram, Code: 3}},
+		"status 255":      {process.Exit{Code: 255}, wire.Exit{Reason: wire.ExitProgram, Code: 255}},
+		"signal":          {process.Exit{Code: -1, Signal: syscall.SIGSEGV}, wire.Exit{Reason: wire.ExitProgram, Signal: 11}},
+		"real-time":       {process.Exit{Code: -1, Signal: 64}, wire.Exit{Reason: wire.ExitProgram, Signal: 64}},
+		"no such signal":  {process.Exit{Code: -1, Signal: 300}, wire.Exit{Reason: wire.ExitProgram}},
+		"killed":          {process.Exit{Code: -1, Signal: syscall.SIGKILL, Killed: true}, wire.Exit{Reason: wire.ExitKilled, Code: -1, Signal: 9}},
+		"killed politely": {process.Exit{Code: 0, Killed: true}, wire.Exit{Reason: wire.ExitKilled}},
+		"lost":            {process.Exit{Code: -1, Err: process.ErrLost}, wire.Exit{Reason: wire.ExitLost, Text: "worker lost"}},
+		"lost and killed": {process.Exit{Code: -1, Err: process.ErrLost, Killed: true}, wire.Exit{Reason: wire.ExitLost, Text: "worker lost"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if d := cmp.Diff(c.want, exitOf(c.exit)); d != "" {

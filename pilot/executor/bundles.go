@@ -15,10 +15,10 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
-	"github.com/zorilla-grid/zorilla/pilot/scratch"
-	"github.com/zorilla-grid/zorilla/pilot/sessiondir"
-	"github.com/zorilla-grid/zorilla/pilot/sweep"
+	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
+	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // bundles holds the results of a sweep's tasks until the launcher has stored them. The results of
@@ -139,7 +139,7 @@ func (s *bundles) add(end wire.TaskEnd, what taskResult) {
 		if err := b.take(what.dir, end.Index); err != nil {
 			s.log.Warn("results of a task lost", "task", end.Index, "error", err)
 			end.Exit = wire.Exit{Reason: wire.ExitLost, Text: wire.Reason("its results could not be kept: " + err.Error())}
-			scratch.Remove(what.dir) //nolint:errcheck // the worker will tell, as it wants to make it anew
+			disk.Remove(what.dir) //nolint:errcheck // the worker will tell, as it wants to make it anew
 		}
 	}
 	b.Ended, b.times = append(b.Ended, end), append(b.times, now)
@@ -375,7 +375,7 @@ func (s *bundles) remove(b *bundle) (err error) {
 		err = b.root.Close()
 	}
 	if b.made {
-		err = errors.Join(err, scratch.Remove(b.dir))
+		err = errors.Join(err, disk.Remove(b.dir))
 	}
 	return err
 }
@@ -392,5 +392,5 @@ func (s *bundles) close() error {
 	if !made {
 		return nil
 	}
-	return scratch.Remove(s.dir)
+	return disk.Remove(s.dir)
 }

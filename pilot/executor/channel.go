@@ -7,8 +7,8 @@ import (
 	"sync"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/channel"
-	"github.com/zorilla-grid/zorilla/pilot/scratch"
+	"github.com/zorilla-grid/zorilla/pilot/access"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // channels counts those that are open.
@@ -22,7 +22,7 @@ func (c *channels) add(n int, dir string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.open += n; c.open == 0 {
-		scratch.Remove(dir) //nolint:errcheck // it goes with the session's directory
+		disk.Remove(dir) //nolint:errcheck // it goes with the session's directory
 	}
 }
 
@@ -31,7 +31,7 @@ func (x *Executor) channelDir() string { return filepath.Join(x.Dir.Path, "chann
 // openChannel returns the worker's end of its channel to home. The channel outlives the attempt, so
 // that the last bytes arrive.
 func (t *attempt) openChannel() (*os.File, error) {
-	ctx, cancel := context.WithTimeout(t.starting, channel.ChannelTimeout)
+	ctx, cancel := context.WithTimeout(t.starting, access.ChannelTimeout)
 	defer cancel()
 	x := t.x
 	stream, err := x.Agent.OpenStream(ctx, t.start.Primary, wire.StreamChannel)
@@ -42,14 +42,14 @@ func (t *attempt) openChannel() (*os.File, error) {
 		stream.Reset()
 		return nil, err
 	}
-	ours, theirs, err := channel.ChannelPair()
+	ours, theirs, err := access.ChannelPair()
 	if err != nil {
 		stream.Reset()
 		return nil, err
 	}
 	x.channels.add(1, x.channelDir())
 	x.Agent.Go(func() {
-		channel.JoinChannel(t.agent, ours, stream)
+		access.JoinChannel(t.agent, ours, stream)
 		x.channels.add(-1, x.channelDir())
 	})
 	return theirs, nil

@@ -8,10 +8,10 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/bootrecord"
-	"github.com/zorilla-grid/zorilla/pilot/worker"
-	"github.com/zorilla-grid/zorilla/pilot/worker/login"
-	"github.com/zorilla-grid/zorilla/pilot/worker/runtimes"
+	"github.com/zorilla-grid/zorilla/pilot/boot"
+	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
+	"github.com/zorilla-grid/zorilla/pilot/host/loginenv"
+	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
 // terminal is the variable that says that this program was started from a terminal of this
@@ -22,7 +22,7 @@ const terminal = "GAT_TERMINAL"
 // Environment is what a pilot's workers start from: what a program has that the user
 // types at this host. It never leaves the host.
 type Environment struct {
-	shells  login.Shells
+	shells  loginenv.Shells
 	stop    context.CancelFunc
 	known   chan struct{} // closed when the rest is set
 	env     []string
@@ -34,7 +34,7 @@ type Environment struct {
 // FindEnvironment begins to find the environment, which a worker waits for. InJob says that
 // a scheduler has started this pilot. Without lines of setup for the shell it returns at
 // once. A line that fails is an error.
-func FindEnvironment(ctx context.Context, rec *bootrecord.Record, inJob bool) (*Environment, error) {
+func FindEnvironment(ctx context.Context, rec *boot.Record, inJob bool) (*Environment, error) {
 	ctx, stop := context.WithCancel(ctx)
 	s := &Environment{stop: stop, known: make(chan struct{})}
 	typed := os.Getenv(terminal) != ""
@@ -46,7 +46,7 @@ func FindEnvironment(ctx context.Context, rec *bootrecord.Record, inJob bool) (*
 		return s, nil
 	}
 	// What start files leave running ends with us.
-	if err := worker.AdoptOrphans(); err != nil {
+	if err := process.AdoptOrphans(); err != nil {
 		return nil, err
 	}
 	find := func() {
@@ -72,7 +72,7 @@ func FindEnvironment(ctx context.Context, rec *bootrecord.Record, inJob bool) (*
 	env, err := s.shells.Setup(ctx, s.env, rec.Setup)
 	if err != nil {
 		s.End()
-		return nil, &bootrecord.SetupError{At: rec.SetupAt, Err: err}
+		return nil, &boot.SetupError{At: rec.SetupAt, Err: err}
 	}
 	s.env = env
 	return s, nil
@@ -106,7 +106,7 @@ func (s *Environment) Check(ctx context.Context, programs []string) error {
 	}
 	for _, name := range programs {
 		if _, err := runtimes.FindProgram(name, s.getenv("PATH")); err != nil {
-			return &bootrecord.MissingError{Program: name, Module: s.shells.ModuleWith(ctx, s.env, name)}
+			return &boot.MissingError{Program: name, Module: s.shells.ModuleWith(ctx, s.env, name)}
 		}
 	}
 	return nil

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/zorilla-grid/zorilla/pilot/bootrecord"
+	"github.com/zorilla-grid/zorilla/pilot/boot"
 )
 
 // Workers have the environment of a login at a site, and that of the terminal where
@@ -39,7 +39,7 @@ func TestSurroundings(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Setenv(terminal, tt.typed)
-			s, err := FindEnvironment(t.Context(), &bootrecord.Record{}, tt.inJob)
+			s, err := FindEnvironment(t.Context(), &boot.Record{}, tt.inJob)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -55,12 +55,12 @@ func TestSurroundings(t *testing.T) {
 			}
 		})
 	}
-	_, err := FindEnvironment(t.Context(), &bootrecord.Record{Setup: []string{"true", "no-such-command"}, SetupAt: "sites.toml:7"}, false)
+	_, err := FindEnvironment(t.Context(), &boot.Record{Setup: []string{"true", "no-such-command"}, SetupAt: "sites.toml:7"}, false)
 	if err == nil {
 		t.Fatal("a line of setup that fails is no error")
 	}
 	for _, text := range []string{err.Error(), "zorilla-pilot: " + err.Error() + "\n"} {
-		if e, ok := bootrecord.SetupErrorIn(text); !ok || e.Error() != err.Error() {
+		if e, ok := boot.SetupErrorIn(text); !ok || e.Error() != err.Error() {
 			t.Errorf("%q is read as %v, %v", text, e, ok)
 		}
 	}
@@ -72,7 +72,7 @@ func TestSurroundings(t *testing.T) {
 // A pilot whose workers would not find their program says which it is.
 func TestProgramsMissing(t *testing.T) {
 	t.Setenv(terminal, "1")
-	s, err := FindEnvironment(t.Context(), &bootrecord.Record{}, false)
+	s, err := FindEnvironment(t.Context(), &boot.Record{}, false)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -85,7 +85,7 @@ func TestProgramsMissing(t *testing.T) {
 		t.Fatal("a program that is nowhere was found")
 	}
 	for _, text := range []string{err.Error(), "zorilla-pilot: " + err.Error() + "\n"} {
-		if e, ok := bootrecord.MissingErrorIn(text); !ok || e.Program != "no-such-program" {
+		if e, ok := boot.MissingErrorIn(text); !ok || e.Program != "no-such-program" {
 			t.Errorf("%q is read as %v, %v", text, e, ok)
 		}
 	}

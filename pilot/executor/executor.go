@@ -10,19 +10,18 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/access"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/core"
-	"github.com/zorilla-grid/zorilla/pilot/jelserver"
+	"github.com/zorilla-grid/zorilla/pilot/executor/install"
+	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
+	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
+	"github.com/zorilla-grid/zorilla/pilot/jel/server"
 	"github.com/zorilla-grid/zorilla/pilot/network"
-	"github.com/zorilla-grid/zorilla/pilot/packages"
-	"github.com/zorilla-grid/zorilla/pilot/replica"
-	"github.com/zorilla-grid/zorilla/pilot/scratch"
-	"github.com/zorilla-grid/zorilla/pilot/sessiondir"
-	"github.com/zorilla-grid/zorilla/pilot/share"
-	"github.com/zorilla-grid/zorilla/pilot/worker"
-	"github.com/zorilla-grid/zorilla/pilot/worker/runtimes"
+	"github.com/zorilla-grid/zorilla/pilot/process"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
+	"github.com/zorilla-grid/zorilla/staging/replica"
 	"github.com/zorilla-grid/zorilla/staging/store"
 )
 
@@ -38,13 +37,13 @@ type Config struct {
 	Program     string // a path that this program can be started by
 	Name        string // that its processes are listed under
 	Offer       wire.Offer
-	GPUs        []worker.GPU
+	GPUs        []process.GPU
 	Environment *Environment
-	Preemption  *Preemption    // by the scheduler that started the pilot; nil if none did
-	Shielded    bool           // workers; see [worker.Config]
-	Most        time.Duration  // that a worker can have here; 0: no bound
-	Packages    packages.Store // for what jobs have installed
-	Cache       *store.Cache   // keeps the files of jobs for later pilots; nil: they go with their job
+	Preemption  *Preemption   // by the scheduler that started the pilot; nil if none did
+	Shielded    bool          // workers; see [process.Config]
+	Most        time.Duration // that a worker can have here; 0: no bound
+	Packages    install.Store // for what jobs have installed
+	Cache       *store.Cache  // keeps the files of jobs for later pilots; nil: they go with their job
 	Log         *slog.Logger
 
 	// Job scripts are told these. Queue and Account are those of the pilot's own job, if it has one.
@@ -59,14 +58,14 @@ type Executor struct {
 	results    *sessiondir.Results
 	temps      temporaries
 	memory     int64 // bytes a slot may use
-	supervisor *worker.Supervisor
+	supervisor *process.Supervisor
 	gpus       *gpuPool
 	files      fileSets
 	finder     *runtimes.Finder
 	installs   installs
-	pools      *jelserver.Server
+	pools      *server.Server
 
-	shared      share.ReversePorts
+	shared      access.ReversePorts
 	shells      chan int               // free slots for them
 	programFile func() (string, error) // see keepProgram
 	paths       samePaths
@@ -87,7 +86,7 @@ type Executor struct {
 
 // New makes the directories of a pilot's workers in the session's.
 func New(cfg Config) (*Executor, error) {
-	supervisor, err := worker.Open(worker.Config{Root: cfg.Dir.Own("workers"), Slots: min(int(cfg.Offer.Slots)+maxShells, worker.MaxSlots),
+	supervisor, err := process.Open(process.Config{Root: cfg.Dir.Own("workers"), Slots: min(int(cfg.Offer.Slots)+maxShells, process.MaxSlots),
 		Guard: []string{cfg.Name, "guard"}, Program: cfg.Program, Shielded: cfg.Shielded, Logger: cfg.Log})
 	if err != nil {
 		return nil, fmt.Errorf("workers' directory: %w", err)
@@ -110,7 +109,7 @@ func New(cfg Config) (*Executor, error) {
 		gpus:       newGPUPool(cfg.GPUs),
 		files:      fileSets{store: files, library: cfg.Agent.Library(), open: open, site: cfg.Site, join: cfg.Agent.JoinSwarm, log: cfg.Log},
 		finder:     &runtimes.Finder{Getenv: cfg.Environment.getenv},
-		installs:   installs{store: &cfg.Packages, most: packages.MaxTime, room: packages.LeastFree, ask: (*attempt).askForPackages},
+		installs:   installs{store: &cfg.Packages, most: install.MaxTime, room: install.LeastFree, ask: (*attempt).askForPackages},
 		siteInputs: make(map[wire.JobID][]*siteInput),
 		attempts:   make(map[wire.Key]*attempt),
 		tasks:      make(map[wire.JobID]*tasks),
@@ -254,7 +253,7 @@ func (x *Executor) clean() (remains string) {
 	}
 	x.installs.close()
 	x.Environment.End() // before the supervisor kills what it finds
-	if err := errors.Join(x.supervisor.Close(), x.temps.close(), scratch.Remove(x.scriptsDir()), x.files.store.Close()); err != nil {
+	if err := errors.Join(x.supervisor.Close(), x.temps.close(), disk.Remove(x.scriptsDir()), x.files.store.Close()); err != nil {
 		x.Log.Warn("not everything could be removed", "error", err)
 		return strings.ReplaceAll(err.Error(), "\n", "; ")
 	}

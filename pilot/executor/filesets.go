@@ -8,7 +8,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/staging"
-	"github.com/zorilla-grid/zorilla/staging/peers"
+	"github.com/zorilla-grid/zorilla/staging/swarm"
 )
 
 // fileSets holds the files of a pilot's jobs. It keeps what it has fetched for a job, and
@@ -18,7 +18,7 @@ type fileSets struct {
 	library *staging.Library
 	open    func(ctx context.Context, holder wire.NodeID) (staging.Stream, error)
 	site    string
-	join    func(context.Context, peers.Config) *peers.Member
+	join    func(context.Context, swarm.Config) *swarm.Member
 	log     *slog.Logger
 
 	mu      sync.Mutex
@@ -79,7 +79,7 @@ func (s *fileSets) fetch(j *jobFiles, f core.Fetch, open opener) error {
 	request := staging.Request{Job: f.Job, Set: set, Holders: f.From, Open: open, Log: s.log, Large: f.Swarm, Size: f.Size}
 	if f.Swarm > 0 && len(f.From) > 0 {
 		// The pilot serves the others in turn, until the job is dropped.
-		request.Swarm = s.join(j.ctx, peers.Config{Job: f.Job, Root: f.Root, Store: s.store, Origin: f.From[len(f.From)-1], Site: s.site, Go: j.fetching.Go})
+		request.Swarm = s.join(j.ctx, swarm.Config{Job: f.Job, Root: f.Root, Store: s.store, Origin: f.From[len(f.From)-1], Site: s.site, Go: j.fetching.Go})
 	}
 	if err := s.store.Fetch(j.ctx, request); err != nil {
 		return err

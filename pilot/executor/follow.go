@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/replica"
-	"github.com/zorilla-grid/zorilla/pilot/worker"
+	"github.com/zorilla-grid/zorilla/pilot/process"
 	"github.com/zorilla-grid/zorilla/staging/disk"
-	"github.com/zorilla-grid/zorilla/staging/watch"
+	"github.com/zorilla-grid/zorilla/staging/replica"
+	"github.com/zorilla-grid/zorilla/staging/snapshot"
 )
 
 // follow prepares to send the live files and checkpoints of a worker or a task. It returns nil for
@@ -65,7 +65,7 @@ func (t *attempt) processes() []int {
 	if proc == nil || killed {
 		return nil
 	}
-	return worker.Family(proc.PID())
+	return process.Family(proc.PID())
 }
 
 // markerVariable names the file by which a program says that its checkpoint is complete.
@@ -73,7 +73,7 @@ func (t *attempt) markerVariable() []string {
 	if len(t.start.Program.Checkpoint) == 0 {
 		return nil
 	}
-	return []string{"ZORILLA_CHECKPOINT=" + filepath.Join(t.sandbox.Path(), watch.MarkerName)}
+	return []string{"ZORILLA_CHECKPOINT=" + filepath.Join(t.sandbox.Path(), snapshot.MarkerName)}
 }
 
 // completeCheckpoint sees to it that the next attempt gets no file of a checkpoint half-written.

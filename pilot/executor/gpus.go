@@ -6,20 +6,20 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/zorilla-grid/zorilla/pilot/worker"
+	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
 // A gpuPool holds the GPUs of one pilot. Each GPU belongs to one worker at a time, from
 // before its process starts until all of its processes have ended.
 type gpuPool struct {
-	all []worker.GPU
+	all []process.GPU
 
 	mu   sync.Mutex
 	used []bool // as all
 	lent []bool // those that others use; nil: none
 }
 
-func newGPUPool(all []worker.GPU) *gpuPool { return &gpuPool{all: all, used: make([]bool, len(all))} }
+func newGPUPool(all []process.GPU) *gpuPool { return &gpuPool{all: all, used: make([]bool, len(all))} }
 
 // take reserves n free devices for a worker and returns their numbers. There are enough for
 // all workers whose slots the pilot has promised.

@@ -5,12 +5,12 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/zorilla-grid/zorilla/pilot/worker"
+	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
 func TestGPUPool(t *testing.T) {
 	t.Parallel()
-	r := newGPUPool([]worker.GPU{{CUDA: "0"}, {CUDA: "1"}, {ROCR: "0"}})
+	r := newGPUPool([]process.GPU{{CUDA: "0"}, {CUDA: "1"}, {ROCR: "0"}})
 	a, err := r.take(2)
 	if err != nil {
 		t.Fatal(err)

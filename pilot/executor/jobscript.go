@@ -8,16 +8,16 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/batchjob"
-	"github.com/zorilla-grid/zorilla/pilot/scratch"
-	"github.com/zorilla-grid/zorilla/pilot/worker"
+	"github.com/zorilla-grid/zorilla/pilot/compat/batchjob"
+	"github.com/zorilla-grid/zorilla/pilot/process"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // scriptsDir holds a directory for each slot that runs a job script, and what else our own commands in workers need.
 func (x *Executor) scriptsDir() string { return x.Dir.Own("scripts") }
 
 // asScript changes what is started, so that a job script finds what it expects of its scheduler.
-func (t *attempt) asScript(spec worker.Spec) (worker.Spec, error) {
+func (t *attempt) asScript(spec process.Spec) (process.Spec, error) {
 	p, root := t.start.Program, t.sandbox.Path()
 	if p.Script == nil {
 		return spec, nil
@@ -45,7 +45,7 @@ func (t *attempt) asScript(spec worker.Spec) (worker.Spec, error) {
 		job.Cores = max(job.Cores, int(t.x.Offer.Cores))
 	}
 	dir := filepath.Join(t.x.scriptsDir(), strconv.Itoa(spec.Slot))
-	if err := scratch.Remove(dir); err != nil { // of the worker before
+	if err := disk.Remove(dir); err != nil { // of the worker before
 		return spec, err
 	}
 	// The path by which we start ourselves means another program to another process.

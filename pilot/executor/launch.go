@@ -8,11 +8,11 @@ import (
 	"strconv"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/batchjob"
-	"github.com/zorilla-grid/zorilla/pilot/channel"
-	"github.com/zorilla-grid/zorilla/pilot/packages"
-	"github.com/zorilla-grid/zorilla/pilot/worker"
-	"github.com/zorilla-grid/zorilla/pilot/worker/runtimes"
+	"github.com/zorilla-grid/zorilla/pilot/access"
+	"github.com/zorilla-grid/zorilla/pilot/compat/batchjob"
+	"github.com/zorilla-grid/zorilla/pilot/executor/install"
+	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
+	"github.com/zorilla-grid/zorilla/pilot/process"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -33,7 +33,7 @@ func (t *attempt) readWords() error {
 }
 
 // launch starts the process in its sandbox.
-func (t *attempt) launch(slot int, id string) (*worker.Process, error) {
+func (t *attempt) launch(slot int, id string) (*process.Process, error) {
 	spec, err := t.spec(slot, id)
 	if err == nil && t.once != nil {
 		err = t.once.prepare(&spec)
@@ -53,8 +53,8 @@ func (t *attempt) launch(slot int, id string) (*worker.Process, error) {
 }
 
 // spec returns what is to be started, but for its standard input.
-func (t *attempt) spec(slot int, id string) (worker.Spec, error) {
-	var none worker.Spec
+func (t *attempt) spec(slot int, id string) (process.Spec, error) {
+	var none process.Spec
 	p := t.start.Program
 	env, err := t.x.Environment.get(t.starting)
 	if err != nil {
@@ -85,14 +85,14 @@ func (t *attempt) spec(slot int, id string) (worker.Spec, error) {
 	if t.installed != nil {
 		env = t.installed.Environ(env)
 	} else if s := t.submitted(); s != nil && s.Environment != "" { // the host has it itself
-		env = packages.Environ(env, []string{"PATH=" + s.Environment + "/bin:{PATH}"})
+		env = install.Environ(env, []string{"PATH=" + s.Environment + "/bin:{PATH}"})
 	}
 	if kindOf(p.Runtime) == runtimes.Command {
 		if launch.Argv[0], err = runtimes.FindProgram(launch.Argv[0], valueOf(env, "PATH")); err != nil {
 			return none, err
 		}
 	}
-	return t.asScript(worker.Spec{
+	return t.asScript(process.Spec{
 		Slot:      slot,
 		ID:        id,
 		Argv:      launch.Argv,
@@ -105,7 +105,7 @@ func (t *attempt) spec(slot int, id string) (worker.Spec, error) {
 }
 
 // begin starts a process with the program's standard input.
-func (t *attempt) begin(spec worker.Spec) (*worker.Process, error) {
+func (t *attempt) begin(spec process.Spec) (*process.Process, error) {
 	if in := t.start.Program.Stdin; in != "" && spec.Stdin == nil {
 		stdin, err := t.sandbox.Root().Open(in)
 		if err != nil {
@@ -119,7 +119,7 @@ func (t *attempt) begin(spec worker.Spec) (*worker.Process, error) {
 			return nil, fmt.Errorf("channel to home: %w", err)
 		}
 		defer stdin.Close()
-		spec.Stdin, spec.Env = stdin, append(spec.Env, channel.ChannelDirVariable+"="+t.x.channelDir())
+		spec.Stdin, spec.Env = stdin, append(spec.Env, access.ChannelDirVariable+"="+t.x.channelDir())
 	}
 	process, err := t.x.supervisor.Start(t.starting, spec)
 	if err != nil {

@@ -20,11 +20,11 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/access"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
-	"github.com/zorilla-grid/zorilla/pilot/mpi"
-	"github.com/zorilla-grid/zorilla/pilot/roster"
-	"github.com/zorilla-grid/zorilla/pilot/samepath"
-	"github.com/zorilla-grid/zorilla/pilot/scratch"
-	"github.com/zorilla-grid/zorilla/pilot/worker"
+	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
+	"github.com/zorilla-grid/zorilla/pilot/compat/mpi"
+	"github.com/zorilla-grid/zorilla/pilot/process"
+	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // once is an attempt's part in a job whose command runs in worker 0 alone: see package mpi. The process of
@@ -36,7 +36,7 @@ type once struct {
 	released atomic.Bool   // the command has ended well
 
 	dir      string // for its socket and mpirun's files
-	root     samepath.Bind
+	root     mountns.Bind
 	undo     []func()
 	warnings []string
 }
@@ -45,7 +45,7 @@ type once struct {
 const failPause = 10 * time.Second
 
 // prepare meets the other workers, and changes what is started.
-func (o *once) prepare(spec *worker.Spec) (err error) {
+func (o *once) prepare(spec *process.Spec) (err error) {
 	t, key := o.t, o.t.start.Key
 	if t.roster == nil {
 		return errors.New("the workers of this job do not know of each other")
@@ -57,7 +57,7 @@ func (o *once) prepare(spec *worker.Spec) (err error) {
 		return err
 	}
 	o.dir = filepath.Join(t.x.scriptsDir(), spec.ID)
-	o.undo = append(o.undo, func() { scratch.Remove(o.dir) })
+	o.undo = append(o.undo, func() { disk.Remove(o.dir) })
 	offer := mpi.Offer{CPUs: mpi.AllowedCPUs()}
 	for _, i := range t.gpus {
 		offer.GPUs = append(offer.GPUs, cmp.Or(t.x.GPUs[i].CUDA, t.x.GPUs[i].ROCR))
@@ -84,7 +84,7 @@ func (o *once) prepare(spec *worker.Spec) (err error) {
 }
 
 // lead gives the command its hosts and its agent.
-func (o *once) lead(spec *worker.Spec, offer mpi.Offer) error {
+func (o *once) lead(spec *process.Spec, offer mpi.Offer) error {
 	t, p := o.t, o.t.start.Program
 	program, err := t.x.programFile()
 	if err != nil {
@@ -105,7 +105,7 @@ func (o *once) lead(spec *worker.Spec, offer mpi.Offer) error {
 		fixed[i] = name + "=" + cmp.Or(valueOf(p.Env, name), value)
 	}
 	spec.Env = (&exec.Cmd{Env: slices.Concat(defaults, spec.Env, fixed)}).Environ()
-	if path, err := worker.Find(spec.Argv[0], place.Dir, spec.Env); err == nil {
+	if path, err := process.Find(spec.Argv[0], place.Dir, spec.Env); err == nil {
 		spec.Argv = slices.Insert(spec.Argv, 1, mpi.Options(path)...)
 	}
 	l, err := agent.ListenUnix(o.socket())
@@ -202,7 +202,7 @@ func (o *once) answer(c net.Conn, op access.Op) {
 const releaseGrace = 5 * time.Second
 
 // attend waits for worker 0, and makes this worker's process a server.
-func (o *once) attend(spec *worker.Spec, offer mpi.Offer) error {
+func (o *once) attend(spec *process.Spec, offer mpi.Offer) error {
 	defer close(o.met)
 	t := o.t
 	if t.net != nil {
@@ -238,12 +238,12 @@ func (o *once) otherMPI(own, first string) error {
 }
 
 // take gives the worker's process what its place has.
-func (o *once) take(spec *worker.Spec, place mpi.Place) {
+func (o *once) take(spec *process.Spec, place mpi.Place) {
 	t, p := o.t, o.t.start.Program
 	if s := t.submitted(); s != nil {
 		place.Path = s.Root
 	}
-	o.root = samepath.Bind{Path: place.Path, Real: place.Dir}
+	o.root = mountns.Bind{Path: place.Path, Real: place.Dir}
 	spec.Memory *= int64(place.Workers)
 	env := append(spec.Env, "PWD="+filepath.Join(place.Path, filepath.FromSlash(p.Dir)))
 	for _, name := range []string{"CUDA_VISIBLE_DEVICES", "ROCR_VISIBLE_DEVICES"} {
@@ -264,7 +264,7 @@ func (o *once) take(spec *worker.Spec, place mpi.Place) {
 // in the session's directory, which goes with that; the server makes a namespace where there is no link.
 func (o *once) showDirectory() error {
 	link := func() error {
-		remove, err := samepath.Link(o.root)
+		remove, err := mountns.Link(o.root)
 		if err == nil {
 			o.undo = append(o.undo, remove)
 		}
@@ -274,7 +274,7 @@ func (o *once) showDirectory() error {
 	if o.root.Holds() || err == nil && strings.HasPrefix(o.root.Path, session+"/") && link() == nil {
 		return nil
 	}
-	noNamespace := samepath.Check(o.t.starting, o.root)
+	noNamespace := mountns.Check(o.t.starting, o.root)
 	if noNamespace == nil {
 		return nil
 	}

@@ -15,8 +15,8 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
-	"github.com/zorilla-grid/zorilla/pilot/packages"
-	"github.com/zorilla-grid/zorilla/pilot/worker"
+	"github.com/zorilla-grid/zorilla/pilot/executor/install"
+	"github.com/zorilla-grid/zorilla/pilot/process"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
@@ -24,7 +24,7 @@ import (
 // installs are the packages of a pilot's jobs. The first worker of a job has them installed,
 // in its slot; the others wait.
 type installs struct {
-	store *packages.Store
+	store *install.Store
 	most  time.Duration // for one installation
 	room  int64         // that it leaves on the disk
 	// ask asks the job's primary for a set; it is (*attempt).askForPackages.
@@ -37,7 +37,7 @@ type installs struct {
 // installation is what one job has.
 type installation struct {
 	turn  chan struct{} // holds one while an attempt installs
-	place *packages.Place
+	place *install.Place
 	err   error       // why they cannot be had here
 	asked wire.NodeID // the primary that err is of; another one may have them
 }
@@ -79,7 +79,7 @@ func (s *installs) close() {
 }
 
 // packages returns the installed packages of the attempt's job; nil when it has none.
-func (t *attempt) packages() (*packages.Place, error) {
+func (t *attempt) packages() (*install.Place, error) {
 	name := t.start.Program.Packages
 	if name.IsZero() {
 		return nil, nil
@@ -125,10 +125,10 @@ func (t *attempt) linkPackages(root *os.Root) error {
 }
 
 // install has packages installed, unless they are.
-func (t *attempt) install(name wire.Digest) (_ *packages.Place, err error) {
+func (t *attempt) install(name wire.Digest) (_ *install.Place, err error) {
 	ctx, cancel := context.WithTimeoutCause(t.starting, t.x.installs.most, fmt.Errorf("they were not installed within %v", t.x.installs.most))
 	defer cancel()
-	platform := packages.Platform()
+	platform := install.Platform()
 	place, err := t.x.installs.store.Open(ctx, name.String()[:24]+"-"+platform)
 	if err != nil || place.Ready() {
 		return place, err
@@ -141,7 +141,7 @@ func (t *attempt) install(name wire.Digest) (_ *packages.Place, err error) {
 	want := &wire.PackagesWanted{Job: t.start.Key.Job, Platform: platform}
 	for {
 		err := t.installSet(ctx, place, want)
-		lacking, ok := errors.AsType[*packages.LackingError](err)
+		lacking, ok := errors.AsType[*install.LackingError](err)
 		if !ok || len(want.Lacks) == wire.MaxLacks || slices.Contains(want.Lacks, lacking.What) {
 			return place, err
 		}
@@ -150,7 +150,7 @@ func (t *attempt) install(name wire.Digest) (_ *packages.Place, err error) {
 }
 
 // installSet fetches the artefacts that home has for this host, and installs them.
-func (t *attempt) installSet(ctx context.Context, place *packages.Place, want *wire.PackagesWanted) error {
+func (t *attempt) installSet(ctx context.Context, place *install.Place, want *wire.PackagesWanted) error {
 	set, err := t.x.installs.ask(t, ctx, want)
 	if err != nil {
 		return err
@@ -173,11 +173,11 @@ func (t *attempt) installSet(ctx context.Context, place *packages.Place, want *w
 	if err := staging.Materialize(ctx, set, t.x.files.store, sandbox.Root()); err != nil {
 		return err
 	}
-	data, err := sandbox.Root().ReadFile(packages.RecipeName)
+	data, err := sandbox.Root().ReadFile(install.RecipeName)
 	if err != nil {
 		return err
 	}
-	recipe, err := packages.ReadRecipe(data)
+	recipe, err := install.ReadRecipe(data)
 	if err != nil {
 		return err
 	}
@@ -185,9 +185,9 @@ func (t *attempt) installSet(ctx context.Context, place *packages.Place, want *w
 	if err != nil {
 		return err
 	}
-	env = packages.Environ(env, []string{"TMPDIR=" + sandbox.Path(), "TMP=" + sandbox.Path(), "TEMP=" + sandbox.Path()}) // what installers leave goes
+	env = install.Environ(env, []string{"TMPDIR=" + sandbox.Path(), "TMP=" + sandbox.Path(), "TEMP=" + sandbox.Path()}) // what installers leave goes
 	return place.Install(ctx, recipe, sandbox.Path(), func(ctx context.Context, argv, more []string) error {
-		return t.runStep(ctx, worker.Spec{Slot: slot, ID: id, Argv: argv, Env: packages.Environ(env, more)}, place.Tree())
+		return t.runStep(ctx, process.Spec{Slot: slot, ID: id, Argv: argv, Env: install.Environ(env, more)}, place.Tree())
 	})
 }
 
@@ -235,7 +235,7 @@ const roomEvery = time.Second
 
 // runStep runs one command of a recipe in the attempt's slot. Its error says what the command
 // complained of last.
-func (t *attempt) runStep(ctx context.Context, spec worker.Spec, tree string) error {
+func (t *attempt) runStep(ctx context.Context, spec process.Spec, tree string) error {
 	p, err := t.x.supervisor.Start(ctx, spec)
 	if err != nil {
 		return err

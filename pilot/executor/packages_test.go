@@ -18,8 +18,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/core"
-	"github.com/zorilla-grid/zorilla/pilot/packages"
-	"github.com/zorilla-grid/zorilla/pilot/sessiondir"
+	"github.com/zorilla-grid/zorilla/pilot/executor/install"
+	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
@@ -30,13 +30,13 @@ type packagesTest struct {
 	asked []string // what the host lacked, each time
 }
 
-func newPackagesTest(t *testing.T, steps ...packages.Step) *packagesTest {
+func newPackagesTest(t *testing.T, steps ...install.Step) *packagesTest {
 	t.Helper()
-	recipe, err := json.Marshal(packages.Recipe{Steps: steps, Env: []string{"PATH=" + packages.Tree + ":{PATH}"}})
+	recipe, err := json.Marshal(install.Recipe{Steps: steps, Env: []string{"PATH=" + install.Tree + ":{PATH}"}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	file := filepath.Join(t.TempDir(), packages.RecipeName)
+	file := filepath.Join(t.TempDir(), install.RecipeName)
 	if err := os.WriteFile(file, recipe, 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -59,7 +59,7 @@ func newPackagesTest(t *testing.T, steps ...packages.Step) *packagesTest {
 	close(known)
 	p := &packagesTest{T: t}
 	p.x, err = New(Config{Agent: agent.New(nil, nil), Dir: dir, Program: exe, Name: exe, Offer: wire.Offer{Slots: 2, Memory: 1 << 30},
-		Packages:    packages.Store{Dir: filepath.Join(dir.Path, "packages")},
+		Packages:    install.Store{Dir: filepath.Join(dir.Path, "packages")},
 		Environment: &Environment{stop: func() {}, known: known, env: []string{"PATH=/usr/bin:/bin"}}, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
@@ -82,7 +82,7 @@ func newPackagesTest(t *testing.T, steps ...packages.Step) *packagesTest {
 }
 
 // worker has a worker of the job get its packages, in a slot.
-func (p *packagesTest) worker(slot int) (*packages.Place, error) {
+func (p *packagesTest) worker(slot int) (*install.Place, error) {
 	program := &wire.Program{Argv: []string{"x"}, Packages: wire.Digest{9}}
 	t := newAttempt(p.Context(), p.x, core.Start{Key: wire.Key{Job: wire.JobID{7}, Rank: uint32(slot), Attempt: 1}, Slots: []int{slot}, Program: program, Primary: wire.NodeID{1}})
 	return t.packages()
@@ -96,8 +96,8 @@ func (p *packagesTest) gone() {
 	}
 }
 
-func shell(line string) packages.Step {
-	return packages.Step{Argv: []string{"sh", "-c", line, "sh", packages.Tree}}
+func shell(line string) install.Step {
+	return install.Step{Argv: []string{"sh", "-c", line, "sh", install.Tree}}
 }
 
 // The first worker installs, the next one finds it.

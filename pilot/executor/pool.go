@@ -7,18 +7,18 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
+	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
 	"github.com/zorilla-grid/zorilla/pilot/core"
-	"github.com/zorilla-grid/zorilla/pilot/jelserver"
-	"github.com/zorilla-grid/zorilla/pilot/pool"
-	"github.com/zorilla-grid/zorilla/pilot/roster"
+	"github.com/zorilla-grid/zorilla/pilot/core/membership"
+	"github.com/zorilla-grid/zorilla/pilot/jel/server"
 )
 
 // maxProxyNames bounds the workers that no_proxy names: it has no wildcard for them, and a
 // variable has a limit.
 const maxProxyNames = 1024
 
-func newPools(a *agent.Agent) *jelserver.Server {
-	return jelserver.New(func(job wire.JobID, q pool.Request) {
+func newPools(a *agent.Agent) *server.Server {
+	return server.New(func(job wire.JobID, q membership.Request) {
 		a.Do(func(now time.Duration, n *core.Node) { n.AskPool(now, job, q) })
 	})
 }

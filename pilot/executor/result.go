@@ -10,7 +10,7 @@ import (
 	"syscall"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/worker"
+	"github.com/zorilla-grid/zorilla/pilot/process"
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
@@ -84,7 +84,7 @@ func inGB(n int64) string {
 const memoryNotWatched = "--memory chose its place only: on this system nothing holds a worker to it"
 
 // exitWithin is exitOf for a program that may have a limit of memory.
-func exitWithin(p *wire.Program, e worker.Exit) wire.Exit {
+func exitWithin(p *wire.Program, e process.Exit) wire.Exit {
 	if p.Memory > 0 && e.OverMemory {
 		return wire.Exit{Reason: wire.ExitProgram, Signal: uint8(syscall.SIGKILL), Text: fmt.Sprintf("used %s of --memory %s", inGB(e.Memory), strings.ReplaceAll(inGB(p.Memory), " ", ""))}
 	}
@@ -92,7 +92,7 @@ func exitWithin(p *wire.Program, e worker.Exit) wire.Exit {
 }
 
 // exitOf returns the end of a process as messages tell it.
-func exitOf(e worker.Exit) wire.Exit {
+func exitOf(e process.Exit) wire.Exit {
 	switch {
 	case e.Err != nil:
 		return wire.Exit{Reason: wire.ExitLost, Text: wire.Reason(e.Err.Error())}

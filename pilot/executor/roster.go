@@ -13,8 +13,8 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/roster"
-	"github.com/zorilla-grid/zorilla/pilot/worker"
+	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
+	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
 // meet waits until the job's roster tells of this attempt and the others. The job's lease bounds that.
@@ -80,12 +80,12 @@ func (t *attempt) joinNetwork() (err error) {
 }
 
 // inNetwork changes what is started, so that it runs in the attempt's network.
-func (t *attempt) inNetwork(spec worker.Spec) (worker.Spec, error) {
+func (t *attempt) inNetwork(spec process.Spec) (process.Spec, error) {
 	if t.net == nil {
 		return spec, nil
 	}
 	// Behind the wrapper a start that fails would look like a failure of the program.
-	err := worker.Startable(spec.Argv[0], filepath.Join(t.sandbox.Path(), spec.Dir), spec.Env)
+	err := process.Startable(spec.Argv[0], filepath.Join(t.sandbox.Path(), spec.Dir), spec.Env)
 	spec.Argv = t.net.Wrap(spec.Argv)
 	return spec, err
 }

@@ -14,10 +14,10 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/batchjob"
+	"github.com/zorilla-grid/zorilla/pilot/compat/batchjob"
 	"github.com/zorilla-grid/zorilla/pilot/core"
-	"github.com/zorilla-grid/zorilla/pilot/sweep"
-	"github.com/zorilla-grid/zorilla/pilot/worker"
+	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
+	"github.com/zorilla-grid/zorilla/pilot/process"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
@@ -29,7 +29,7 @@ var taskVariables = []string{"ZORILLA_TASK", "SLURM_ARRAY_TASK_ID", "SGE_TASK_ID
 type taskRunner struct {
 	*attempt
 	table   *sweep.Table
-	base    worker.Spec // of the program, without what a task has of its own
+	base    process.Spec // of the program, without what a task has of its own
 	space   *staging.Workspace
 	tmp     taskTemp
 	outputs *taskOutputs
@@ -50,7 +50,7 @@ func (t *attempt) runTasks(id string) (wire.Result, error) {
 		r.dropOutputs()
 	}()
 	t.admit(r.base.Common)
-	shared := worker.SeeSharedMemory()
+	shared := process.SeeSharedMemory()
 	t.x.Agent.Do(func(now time.Duration, n *core.Node) { n.Started(now, t.start.Key, os.Getpid()) })
 	defer t.tasks.leave(t.start.Key)
 	for {
@@ -60,7 +60,7 @@ func (t *attempt) runTasks(id string) (wire.Result, error) {
 			if err == errShare {
 				result.Exit.Text = err.Error()
 			}
-			if t.start.Program.Memory > 0 && !worker.HasMemoryWatch {
+			if t.start.Program.Memory > 0 && !process.HasMemoryWatch {
 				result.Warnings = append(result.Warnings, memoryNotWatched)
 			}
 			if left := shared.Left(); len(left) > 0 {
@@ -130,7 +130,7 @@ func (r *taskRunner) prepareSlot(id string) (err error) {
 	})
 	r.base.Common, r.base.Env = r.base.Env, nil
 	// Whether it is there is told for each task.
-	r.base.Program, _ = worker.Find(r.base.Argv[0], filepath.Join(t.sandbox.Path(), filepath.FromSlash(r.base.Dir)), r.base.Common)
+	r.base.Program, _ = process.Find(r.base.Argv[0], filepath.Join(t.sandbox.Path(), filepath.FromSlash(r.base.Dir)), r.base.Common)
 	p := t.start.Program
 	r.space, err = staging.NewWorkspace(t.starting, t.sandbox.Path(), p.Outputs, staging.Name{Root: p.Root, Times: p.Times}, t.x.files.store)
 	if err != nil {
@@ -174,7 +174,7 @@ func (r *taskRunner) runProgram(k task) (wire.Exit, error) {
 }
 
 // runOnce starts the process of a task and waits for its end.
-func (r *taskRunner) runOnce(spec worker.Spec) (wire.Exit, error) {
+func (r *taskRunner) runOnce(spec process.Spec) (wire.Exit, error) {
 	process, err := r.begin(spec)
 	if err != nil {
 		return wire.Exit{Reason: wire.ExitStartFailed, Text: wire.Reason(err.Error())}, nil
@@ -196,7 +196,7 @@ func (r *taskRunner) runOnce(spec worker.Spec) (wire.Exit, error) {
 }
 
 // specOf returns what is to be started for a task.
-func (r *taskRunner) specOf(k task) (worker.Spec, error) {
+func (r *taskRunner) specOf(k task) (process.Spec, error) {
 	spec := r.base
 	spec.Stdout, spec.Stderr = &r.outputs.stdout, &r.outputs.stderr
 	task, err := r.table.Task(int(k.index))

@@ -13,7 +13,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
-	"github.com/zorilla-grid/zorilla/pilot/samepath"
+	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
@@ -69,7 +69,7 @@ func (t *attempt) showPaths() (hide func(), err error) {
 		}
 	}
 	if _, ok := t.x.paths.checked.Load(s.Root); !ok {
-		err = samepath.Check(t.starting, binds...)
+		err = mountns.Check(t.starting, binds...)
 	}
 	switch {
 	case err == nil:
@@ -87,9 +87,9 @@ func (t *attempt) showPaths() (hide func(), err error) {
 }
 
 // bindsFor lists what the job is to see. The project is last: it may lie in the environment.
-func (t *attempt) bindsFor(s *wire.Submitted) (binds []samepath.Bind, err error) {
+func (t *attempt) bindsFor(s *wire.Submitted) (binds []mountns.Bind, err error) {
 	for i, path := range s.Inputs {
-		binds = append(binds, samepath.Bind{Path: path, Real: filepath.Join(t.sandbox.Path(), wire.InputName(i))})
+		binds = append(binds, mountns.Bind{Path: path, Real: filepath.Join(t.sandbox.Path(), wire.InputName(i))})
 	}
 	if t.installed != nil && s.Environment != "" {
 		env := t.installed.Environ(nil)
@@ -98,14 +98,14 @@ func (t *attempt) bindsFor(s *wire.Submitted) (binds []samepath.Bind, err error)
 			root := t.sandbox.Root()
 			err = errors.Join(root.MkdirAll(filepath.Dir(at), 0o777), root.Symlink(prefix, at))
 		} else if prefix != "" {
-			binds = append(binds, samepath.Bind{Path: s.Environment, Real: prefix})
+			binds = append(binds, mountns.Bind{Path: s.Environment, Real: prefix})
 		}
 	}
-	return append(binds, samepath.Bind{Path: s.Root, Real: t.sandbox.Path()}), err
+	return append(binds, mountns.Bind{Path: s.Root, Real: t.sandbox.Path()}), err
 }
 
 // linkPaths waits until no other job of this pilot has links, and makes this one's.
-func (t *attempt) linkPaths(binds []samepath.Bind) (hide func(), err error) {
+func (t *attempt) linkPaths(binds []mountns.Bind) (hide func(), err error) {
 	select {
 	case t.x.paths.semaphore <- struct{}{}:
 	case <-t.starting.Done():
@@ -119,7 +119,7 @@ func (t *attempt) linkPaths(binds []samepath.Bind) (hide func(), err error) {
 		<-t.x.paths.semaphore
 	}
 	for _, b := range binds {
-		remove, err := samepath.Link(b)
+		remove, err := mountns.Link(b)
 		if link, ok := errors.AsType[*os.LinkError](err); ok {
 			err = link.Err // the same text for each job
 		}

@@ -11,9 +11,9 @@ import (
 	"sync"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/scratch"
-	"github.com/zorilla-grid/zorilla/pilot/sweep"
+	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // taskInputs are the files that the tasks of one batch have each for itself. They come while the
@@ -98,5 +98,5 @@ func (in *taskInputs) ended() error {
 	if in.tasks--; in.tasks > 0 || in.dir == "" {
 		return nil
 	}
-	return scratch.Remove(filepath.Dir(in.dir))
+	return disk.Remove(filepath.Dir(in.dir))
 }

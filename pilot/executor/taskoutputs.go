@@ -6,8 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/zorilla-grid/zorilla/pilot/scratch"
-	"github.com/zorilla-grid/zorilla/pilot/sweep"
+	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
@@ -108,5 +107,5 @@ func (o *taskOutputs) discard() error {
 	o.stdout.finish() //nolint:errcheck // the output is not wanted
 	o.stderr.finish() //nolint:errcheck // as above
 	o.made = false
-	return scratch.Remove(o.dir)
+	return disk.Remove(o.dir)
 }

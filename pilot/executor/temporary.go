@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/pilot/scratch"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // MaxTemporary is how long the path of a directory for temporary files may be, in bytes.
@@ -31,7 +31,7 @@ func (t temporaries) take(slot int) (path string, err error) {
 	}
 	err = os.Mkdir(path, 0o700)
 	if errors.Is(err, fs.ErrNotExist) {
-		if err = scratch.SafeDir(t.dir); err == nil {
+		if err = disk.SafeDir(t.dir); err == nil {
 			err = os.Mkdir(path, 0o700)
 		}
 	}
@@ -63,11 +63,11 @@ func (t temporaries) clear(slot int) error {
 			return nil
 		}
 	}
-	return scratch.Remove(path)
+	return disk.Remove(path)
 }
 
 // close removes all of them.
-func (t temporaries) close() error { return scratch.Remove(t.dir) }
+func (t temporaries) close() error { return disk.Remove(t.dir) }
 
 // taskTemp is a slot's directory for temporary files, which is empty before each task. Its modification time is
 // set to the past, so that one system call tells that a task has not used it.
@@ -84,7 +84,7 @@ func (t *taskTemp) clear() error {
 	if err == nil && t.empty != nil && os.SameFile(t.empty, now) && now.Mode() == t.empty.Mode() && now.ModTime().Equal(t.empty.ModTime()) {
 		return nil
 	}
-	if err := scratch.Remove(t.path); err != nil {
+	if err := disk.Remove(t.path); err != nil {
 		return err
 	}
 	if err := os.Mkdir(t.path, 0o700); err != nil {

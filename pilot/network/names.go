@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/pilot/roster"
+	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
 )
 
 // Workers resolve names by DNS (RFC 1035). Whichever server they ask, the pilot answers the

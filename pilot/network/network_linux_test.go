@@ -14,7 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
-	jobs "github.com/zorilla-grid/zorilla/pilot/job"
+	jobs "github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
 func TestSockets(t *testing.T) {

@@ -11,8 +11,8 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
 	"github.com/zorilla-grid/zorilla/pilot/network/tunnel"
-	"github.com/zorilla-grid/zorilla/pilot/roster"
 )
 
 // Limits of one pilot.

@@ -13,9 +13,9 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
 	"github.com/zorilla-grid/zorilla/pilot/network/sock"
 	"github.com/zorilla-grid/zorilla/pilot/network/tunnel"
-	"github.com/zorilla-grid/zorilla/pilot/roster"
 )
 
 const (

@@ -16,8 +16,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
 	"github.com/zorilla-grid/zorilla/pilot/network/sock"
-	"github.com/zorilla-grid/zorilla/pilot/roster"
 )
 
 // A way gets the traffic out of a worker's programs.

@@ -15,8 +15,8 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
 	"github.com/zorilla-grid/zorilla/pilot/network/sock"
-	"github.com/zorilla-grid/zorilla/pilot/roster"
 )
 
 // flushPatience is how long the end of a worker waits for what it has sent to arrive.

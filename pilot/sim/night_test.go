@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/pilot/job"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
 // TestNights is the start of what "zorilla-sim night" runs.

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/job"
-	"github.com/zorilla-grid/zorilla/pilot/pool"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
+	"github.com/zorilla-grid/zorilla/pilot/core/membership"
 )
 
 // Site is a site of a [Session]. Its firewall lets nothing through but the launcher's login.
@@ -124,7 +124,7 @@ func (s *Session) begin(n *node, p *process) {
 }
 
 // tell checks that a pilot has got the events that all get, and hands them to its workers.
-func (s *Session) tell(n *node, news pool.News) {
+func (s *Session) tell(n *node, news membership.News) {
 	at := s.pilots[n]
 	known := min(len(news.Events), len(s.events)-at.have)
 	same := func(a, b wire.PoolEvent) bool { return a.Kind == b.Kind && a.Member == b.Member && a.Name == b.Name }
@@ -162,7 +162,7 @@ func (p *Process) After(d time.Duration, do func()) {
 func (p *Process) Ask(e wire.PoolEvent, answered func(wire.PoolAnswer)) {
 	s := p.s
 	e.Member = p.Member
-	q := pool.Request{Ticket: uint64(len(s.answers)), Event: e}
+	q := membership.Request{Ticket: uint64(len(s.answers)), Event: e}
 	s.answers = append(s.answers, func(a wire.PoolAnswer) {
 		if answered != nil && p.Alive() {
 			answered(a)

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/job"
-	"github.com/zorilla-grid/zorilla/pilot/sweep"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
+	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
 
 // Limits of a simulation.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/pilot/job"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
 // Scenario is a simulation that was written down: where the nodes are, which

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/job"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
 // TestShortJobsInASession: each gets its slot at once, though the hub's table lags behind the jobs before it.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
-	"github.com/zorilla-grid/zorilla/pilot/job"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
 // shell is what a simulated node has of the world outside: processes,

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/job"
-	"github.com/zorilla-grid/zorilla/pilot/sweep"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
+	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
 
 // SweepConfig is an experiment: one sweep on pilots that have nothing else to do.

@@ -10,7 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/sim"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
-	"github.com/zorilla-grid/zorilla/pilot/job"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
 // worldConfig describes a world.

@@ -14,7 +14,7 @@ import (
 	"github.com/zeebo/blake3"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/scratch"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // A Cache is a directory of segments that outlive their stores:
@@ -119,7 +119,7 @@ type cached struct {
 // list returns the segments that are within the cache's bounds, the one used last first, and the names
 // of all others.
 func (c *Cache) list() (within []cached, over []string) {
-	if scratch.CheckDir(c.Dir) != nil {
+	if disk.CheckDir(c.Dir) != nil {
 		return nil, nil
 	}
 	entries, _ := os.ReadDir(c.Dir) // what cannot be listed is not there

@@ -15,7 +15,7 @@ import (
 	"github.com/zeebo/blake3"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/scratch"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // A jobDir is what the stores with one [Store.Common] have together for one job:
@@ -64,7 +64,7 @@ func (s *Store) join(ctx context.Context, job wire.JobID) (*holding, *jobDir) {
 			return
 		}
 		sweep(s.Common, d.path)
-		if scratch.SafeDir(d.path) != nil {
+		if disk.SafeDir(d.path) != nil {
 			d.leave() //nolint:errcheck // it goes with the session
 			return
 		}
@@ -89,7 +89,7 @@ func removeUnused(path string) error {
 		return nil // another store uses it
 	}
 	defer unlock(f)
-	return errors.Join(scratch.Remove(path), os.Remove(f.Name()))
+	return errors.Join(disk.Remove(path), os.Remove(f.Name()))
 }
 
 // sweep removes what killed pilots have left of other jobs.
@@ -223,7 +223,7 @@ func makeTree(path string, fill func(dir string) error) error {
 	if err := os.Mkdir(part, 0o700); err != nil {
 		return err
 	}
-	defer scratch.Remove(part) //nolint:errcheck // it goes with its directory
+	defer disk.Remove(part) //nolint:errcheck // it goes with its directory
 	if err := fill(part); err != nil {
 		return err
 	}

@@ -8,7 +8,7 @@ import (
 	"sync"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/scratch"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // Keep puts what has come for a job so far into the store's cache, if it has one.
@@ -20,7 +20,7 @@ func (s *Store) Keep(job wire.JobID) error {
 	if err != nil || len(fresh) == 0 {
 		return s.failed(err)
 	}
-	err = scratch.SafeDir(s.Cache.Dir)
+	err = disk.SafeDir(s.Cache.Dir)
 	for name, seg := range fresh {
 		if err == nil {
 			before := stampOf(seg.path)
@@ -65,7 +65,7 @@ func (s *Store) link(h *holding, name string) *segment {
 	s.mu.Lock()
 	seg := s.newSegment()
 	s.mu.Unlock()
-	if scratch.CheckDir(s.Cache.Dir) != nil || os.Link(s.Cache.path(name), seg.path) != nil {
+	if disk.CheckDir(s.Cache.Dir) != nil || os.Link(s.Cache.path(name), seg.path) != nil {
 		return nil
 	}
 	info, err := os.Lstat(seg.path)

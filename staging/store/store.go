@@ -17,7 +17,6 @@ import (
 	"github.com/zeebo/blake3"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/scratch"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -94,7 +93,7 @@ func (s *Store) removeSegments() error {
 	}
 	for _, e := range entries {
 		if strings.HasPrefix(e.Name(), segmentPrefix) {
-			err = cmp.Or(err, scratch.Remove(filepath.Join(s.dir, e.Name())))
+			err = cmp.Or(err, disk.Remove(filepath.Join(s.dir, e.Name())))
 		}
 	}
 	return err
@@ -303,7 +302,7 @@ func (s *Store) Drop(job wire.JobID) (err error) {
 	delete(s.jobs, job)
 	common := h.common
 	s.mu.Unlock()
-	return s.failed(cmp.Or(err, common.leave(), scratch.Remove(s.ownTree(job))))
+	return s.failed(cmp.Or(err, common.leave(), disk.Remove(s.ownTree(job))))
 }
 
 // Close removes all blobs, and the directory when nothing else is in it.

@@ -1,24 +1,18 @@
-// Package swarm decides who gives which piece of a file set to whom next. A piece is a chunk, or several
-// small ones.
+// Package swarm moves large file sets between the pilots of a job, as package swarm decides.
 //
-//	                 ┌─► importer ◄─► members of its site, among each other
-//	origin (Seeder) ─┤      ▲▼
-//	       (Tracker) └─► importer ◄─► members of its site, among each other
+//	home: Node.Offer ◄── status ─── Node.Join: a pilot ◄── pieces ──► its neighbours
+//	                 ─── roster ──►
+//	                 ─── pieces ──►
 //
-// The [Tracker] gives each member a few neighbours at its own site. The members that came first to a site are
-// its importers, each for a quarter of the pieces, so that no single card limits the site; a small set has one for all.
-// They also have importers of other sites as neighbours. The tracker knows nothing of who has which piece, so
-// its work does not grow with the files, and a swarm goes on without it.
+// Home is tracker and origin. It admits a pilot only while that holds a grant of the job, and a pilot serves
+// only the neighbours that home has named. Home also keeps to the user's limits of bandwidth, and counts what
+// crosses each link between two sites. For an input that lies at a site, the hub there takes the place of home.
 //
-// Each member has a [Picker], which asks every neighbour for the rarest piece that this one has. The
-// [Seeder] has the origin send every piece once before it sends any twice.
+// The one rule: a swarm is a short cut, never a precondition. [Member.Chunks] may end with any part of the set
+// in the store, and package staging fetches the rest from the origin. That also reports a file that has changed, or a
+// disk that is full. A pilot that has the set already, from its cache, joins as a source.
 //
-// The one rule: a member relies on its seniors, the neighbours that joined before it. While a senior of its
-// site works, it takes only its own quarters from outside, so a piece enters a site once. While a senior of another site
-// works, it leaves the origin to those that the tracker names. Whoever has no working senior imports all
-// that no working neighbour does. So a dead importer is replaced without an election, and a site that reaches no other site
-// needs no special case.
+// Pieces are cut by the manifests, so these travel first: short ones from the origin, long ones from a member's seniors.
 //
-// The package is pure: no clock, lock or I/O. Package peers moves the bytes, and package swarmsim runs
-// thousands of pickers over a model of bandwidth.
+// The package opens no connection: it is given streams to peers that its caller has authenticated.
 package swarm

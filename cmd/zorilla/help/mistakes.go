@@ -11,7 +11,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
-	"github.com/zorilla-grid/zorilla/launcher/words"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 )
 
 // badValue is what the library says of a value that is no number.
@@ -34,7 +34,7 @@ func FlagMistake(c *cli.Context, err error) string {
 		}
 		if instead := insteadOf(name); instead != "" && (c.Command.Name == "run" || c.Command.Name == "plan") {
 			text += "; " + instead
-		} else if n := words.Nearest(name, known); n != "" {
+		} else if n := format.Nearest(name, known); n != "" {
 			text += "; did you mean " + Dashed(n) + "?"
 		}
 		return text
@@ -59,7 +59,7 @@ func UnknownCommand(word string, commands []*cli.Command) string {
 	if info, err := os.Stat(word); err == nil && info.Mode().IsRegular() {
 		return "; to run it write zorilla run " + terminal.ShellWords([]string{word})
 	}
-	if n := words.Nearest(word, known); n != "" {
+	if n := format.Nearest(word, known); n != "" {
 		return "; did you mean " + n + "?"
 	}
 	if _, err := exec.LookPath(word); err == nil {

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/staging/spool"
 )
 
@@ -61,7 +61,7 @@ func newOutput(s *Screen, workers int, prefix bool, failed func(error)) *output 
 }
 
 // Write shows a piece of output, unless a newer attempt has taken the place of its own.
-func (o *output) Write(e runs.OutputWritten) {
+func (o *output) Write(e record.OutputWritten) {
 	rank, name, p := e.Rank, e.Stream, e.Data
 	o.mu.Lock()
 	defer o.mu.Unlock()

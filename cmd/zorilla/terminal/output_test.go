@@ -12,17 +12,17 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
 // When the only worker is started again, a file has the last attempt alone if nobody else
 // wrote to it; else it is told that it has more.
 func TestOutputAgain(t *testing.T) {
-	granted := func(attempt int) runs.Event {
-		return runs.Event{Data: runs.WorkerChanged{Attempt: attempt, State: "granted"}}
+	granted := func(attempt int) record.Event {
+		return record.Event{Data: record.WorkerChanged{Attempt: attempt, State: "granted"}}
 	}
-	wrote := func(attempt int, text string) runs.Event {
-		return runs.Event{Data: runs.OutputWritten{Attempt: attempt, Stream: "stdout", Data: []byte(text)}}
+	wrote := func(attempt int, text string) record.Event {
+		return record.Event{Data: record.OutputWritten{Attempt: attempt, Stream: "stdout", Data: []byte(text)}}
 	}
 	for _, tt := range []struct {
 		name   string
@@ -75,7 +75,7 @@ func TestOutputStates(t *testing.T) {
 		var told strings.Builder
 		p := NewPrinter(&Screen{stdout: io.Discard, stderr: &told}, PrinterOptions{Workers: 2})
 		write := func(text string) {
-			p.Event(runs.Event{Data: runs.OutputWritten{Rank: 1, Stream: "stderr", Data: []byte(text)}})
+			p.Event(record.Event{Data: record.OutputWritten{Rank: 1, Stream: "stderr", Data: []byte(text)}})
 		}
 		write("0%")
 		time.Sleep(50 * time.Millisecond) // so that nothing is written just when a state is shown

@@ -12,8 +12,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/launcher/runs"
-	"github.com/zorilla-grid/zorilla/launcher/words"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
 // PrinterOptions say what a printer shows and how.
@@ -36,7 +36,7 @@ type printer struct {
 	sweep  sweepPrinter
 
 	mu         sync.Mutex
-	tally      runs.Tally
+	tally      record.Tally
 	complaints complaints
 	said       map[string]string // last line about each site
 	told       []string          // reasons that were told, each once
@@ -62,8 +62,8 @@ func NewPrinter(s *Screen, o PrinterOptions) *printer {
 }
 
 // PrintEvent writes the JSON form of an event.
-func PrintEvent(w io.Writer, e runs.Event) error {
-	line, err := runs.EncodeEvent(e)
+func PrintEvent(w io.Writer, e record.Event) error {
+	line, err := record.EncodeEvent(e)
 	if err == nil {
 		_, err = w.Write(line)
 	}
@@ -71,11 +71,11 @@ func PrintEvent(w io.Writer, e runs.Event) error {
 }
 
 // Event shows one event.
-func (p *printer) Event(e runs.Event) {
+func (p *printer) Event(e record.Event) {
 	if p.o.JSON {
 		p.check(PrintEvent(p.screen.Stdout(), e))
 	}
-	if o, ok := e.Data.(runs.OutputWritten); ok {
+	if o, ok := e.Data.(record.OutputWritten); ok {
 		if o.Stream == "stderr" {
 			p.mu.Lock()
 			p.complaints.add(o.Data)
@@ -94,10 +94,10 @@ func (p *printer) Event(e runs.Event) {
 	p.tally.Add(e)
 	p.mu.Unlock()
 	p.screen.Changed()
-	if _, ok := e.Data.(runs.RunEnded); ok {
+	if _, ok := e.Data.(record.RunEnded); ok {
 		p.ended = true
 	}
-	if w, ok := e.Data.(runs.WorkerChanged); ok {
+	if w, ok := e.Data.(record.WorkerChanged); ok {
 		switch w.State {
 		case "granted":
 			if w.Attempt > 1 && !w.GoesOn {
@@ -185,16 +185,16 @@ func (p *printer) Close() error {
 // Notes says what is to be known about our own standard output.
 func (p *printer) Notes() []string {
 	if n := p.output.Mixed(); n > 0 {
-		return []string{fmt.Sprintf("standard output has more than one attempt of %d %s; worker-RANK/stdout has the last one alone", n, words.Plural(n, "worker"))}
+		return []string{fmt.Sprintf("standard output has more than one attempt of %d %s; worker-RANK/stdout has the last one alone", n, format.Plural(n, "worker"))}
 	}
 	return nil
 }
 
 // tell returns the line that stays about an event, or nothing.
-func (p *printer) tell(e runs.Event) string {
+func (p *printer) tell(e record.Event) string {
 	live := p.screen.live
 	switch d := e.Data.(type) {
-	case runs.RunStarted:
+	case record.RunStarted:
 		p.sweep.started = d.Sweep
 		if p.session = d.Workers == 0; p.o.Quiet || p.session {
 			return ""
@@ -208,8 +208,8 @@ func (p *printer) tell(e runs.Event) string {
 		case d.Takes != "":
 			return fmt.Sprintf("run %s: %s", e.Run, d.Takes)
 		}
-		return fmt.Sprintf("run %s: %s, %d %s", e.Run, d.App, d.Workers, words.Plural(d.Workers, "worker"))
-	case runs.Noted:
+		return fmt.Sprintf("run %s: %s, %d %s", e.Run, d.App, d.Workers, format.Plural(d.Workers, "worker"))
+	case record.Noted:
 		switch {
 		case p.o.Quiet:
 		case d.Site != "":
@@ -217,7 +217,7 @@ func (p *printer) tell(e runs.Event) string {
 		default:
 			return d.Text
 		}
-	case runs.Warned:
+	case record.Warned:
 		if d.Site != "" {
 			text := strings.TrimPrefix(d.Text, "site "+d.Site+": ")
 			short := p.brief(text)
@@ -225,15 +225,15 @@ func (p *printer) tell(e runs.Event) string {
 			return fmt.Sprintf("warning: site %s: %s", d.Site, short)
 		}
 		return "warning: " + d.Text
-	case runs.SiteChanged:
+	case record.SiteChanged:
 		return p.tellSite(d, live)
-	case runs.PilotChanged:
+	case record.PilotChanged:
 		if p.o.Verbose {
 			return fmt.Sprintf("%s %s on %s: %s%s", d.Role, d.Name, d.Site, d.State, Because(d.Reason))
 		}
-	case runs.WorkerChanged:
+	case record.WorkerChanged:
 		return p.tellWorker(d)
-	case runs.FilesSent:
+	case record.FilesSent:
 		// A long transfer is told each time that a quarter of its rest has gone.
 		if d.Waiting == 0 {
 			p.filesMissing = 0
@@ -241,15 +241,15 @@ func (p *printer) tell(e runs.Event) string {
 			p.filesMissing = d.Missing
 			return d.String()
 		}
-	case runs.PackagesFound:
+	case record.PackagesFound:
 		switch {
 		case p.o.Quiet:
 		case d.Doing != "":
 			return fmt.Sprintf("packages of %s: %s", d.From, d.Doing)
 		default:
-			return fmt.Sprintf("packages of %s: %s", d.From, words.FormatSize(d.Bytes))
+			return fmt.Sprintf("packages of %s: %s", d.From, format.FormatSize(d.Bytes))
 		}
-	case runs.RunEnded:
+	case record.RunEnded:
 		switch {
 		case p.o.Quiet, p.session:
 		case p.sweep.started != nil:
@@ -266,7 +266,7 @@ func (p *printer) tell(e runs.Event) string {
 	return ""
 }
 
-func (p *printer) tellSite(d runs.SiteChanged, live bool) string {
+func (p *printer) tellSite(d record.SiteChanged, live bool) string {
 	var text string
 	switch d.State {
 	case "failed", "unclean", "detached":
@@ -276,7 +276,7 @@ func (p *printer) tellSite(d runs.SiteChanged, live bool) string {
 			text = fmt.Sprintf("site %s: %s, for the same reason", d.Site, d.State)
 		}
 	case "up":
-		text = fmt.Sprintf("site %s: %d of %d %s up, %d %s", d.Site, d.Up, max(d.Up, d.Wanted), words.Plural(max(d.Up, d.Wanted), "pilot"), d.Slots, words.Plural(d.Slots, "slot"))
+		text = fmt.Sprintf("site %s: %d of %d %s up, %d %s", d.Site, d.Up, max(d.Up, d.Wanted), format.Plural(max(d.Up, d.Wanted), "pilot"), d.Slots, format.Plural(d.Slots, "slot"))
 		if d.Queued > 0 && d.Held > 0 {
 			text = Waiting(d)
 		} else if live || p.o.Quiet || d.Up == 0 {
@@ -305,7 +305,7 @@ func (p *printer) tellSite(d runs.SiteChanged, live bool) string {
 	return text
 }
 
-func (p *printer) tellWorker(d runs.WorkerChanged) string {
+func (p *printer) tellWorker(d record.WorkerChanged) string {
 	if p.sweep.started != nil && !p.o.Verbose {
 		return "" // what becomes of its tasks is told
 	}
@@ -335,12 +335,12 @@ func (p *printer) tellWorker(d runs.WorkerChanged) string {
 	return ""
 }
 
-func (p *printer) tellEnd(d runs.RunEnded) string {
+func (p *printer) tellEnd(d record.RunEnded) string {
 	p.mu.Lock()
 	st := p.tally.Status()
 	p.mu.Unlock()
-	text := fmt.Sprintf("%d of %d %s done in %s", st.Done, st.Workers, words.Plural(st.Workers, "worker"), Seconds(d.Wall))
-	if d.Outcome != runs.OutcomeOK {
+	text := fmt.Sprintf("%d of %d %s done in %s", st.Done, st.Workers, format.Plural(st.Workers, "worker"), Seconds(d.Wall))
+	if d.Outcome != record.OutcomeOK {
 		text += fmt.Sprintf(" (%s, exit %d)", d.Outcome, d.Exit)
 	}
 	hours := 0.0

@@ -10,7 +10,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/zorilla-grid/zorilla/launcher/runs"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
 // emulator is what a terminal makes of what is written to it: as many of its
@@ -161,9 +161,9 @@ func TestScreenRedrawsInTime(t *testing.T) {
 }
 
 func TestView(t *testing.T) {
-	st := runs.Status{Workers: 40, Running: 12, Done: 3, Failed: 1, Lost: 2, Started: time.Unix(0, 0)}
+	st := record.Status{Workers: 40, Running: 12, Done: 3, Failed: 1, Lost: 2, Started: time.Unix(0, 0)}
 	for i := range 6 {
-		st.Sites = append(st.Sites, runs.SiteStatus{SiteChanged: runs.SiteChanged{Site: fmt.Sprintf("site%d", i), State: "up", Wanted: 4, Submitted: 3, Up: 2},
+		st.Sites = append(st.Sites, record.SiteStatus{SiteChanged: record.SiteChanged{Site: fmt.Sprintf("site%d", i), State: "up", Wanted: 4, Submitted: 3, Up: 2},
 			Running: 5, Done: 1, Sent: 12e6, Got: 3400})
 	}
 	st.Sites[1].State, st.Sites[1].Error = "failed", "connection refused\nand more"
@@ -203,29 +203,29 @@ func TestView(t *testing.T) {
 func TestQueued(t *testing.T) {
 	at := time.Date(2002, 1, 3, 4, 5, 0, 0, time.Local)
 	steps := []struct {
-		site        runs.SiteChanged
+		site        record.SiteChanged
 		live        string // what the live view has after the name
 		plain       string // the line that stays; empty for none
 		quiet, view bool   // it stays also when only problems are told, or beside a live view
 	}{
-		{runs.SiteChanged{State: "queued", Wanted: 40, Submitted: 40, Queued: 40}, "queued, 0 of 40 pilots up, 40 queued",
+		{record.SiteChanged{State: "queued", Wanted: 40, Submitted: 40, Queued: 40}, "queued, 0 of 40 pilots up, 40 queued",
 			"site big: 0 of 40 pilots up, 40 queued", false, false},
-		{runs.SiteChanged{State: "queued", Wanted: 40, Submitted: 40, Queued: 40, Reason: "Priority"}, "queued, 0 of 40 pilots up, 40 queued: Priority",
+		{record.SiteChanged{State: "queued", Wanted: 40, Submitted: 40, Queued: 40, Reason: "Priority"}, "queued, 0 of 40 pilots up, 40 queued: Priority",
 			"site big: 0 of 40 pilots up, 40 queued: Priority", false, false},
-		{runs.SiteChanged{State: "queued", Wanted: 40, Submitted: 40, Queued: 40, Reason: "Priority"}, "queued, 0 of 40 pilots up, 40 queued: Priority",
+		{record.SiteChanged{State: "queued", Wanted: 40, Submitted: 40, Queued: 40, Reason: "Priority"}, "queued, 0 of 40 pilots up, 40 queued: Priority",
 			"", false, false},
-		{runs.SiteChanged{State: "queued", Wanted: 40, Reason: "submit: an account is needed"}, "queued, 0 of 40 pilots up (0 submitted): submit: an account is needed",
+		{record.SiteChanged{State: "queued", Wanted: 40, Reason: "submit: an account is needed"}, "queued, 0 of 40 pilots up (0 submitted): submit: an account is needed",
 			"site big: 0 of 40 pilots up: submit: an account is needed", true, true},
-		{runs.SiteChanged{State: "queued", Wanted: 40, Submitted: 40, Queued: 40, Held: 40, Reason: "JobHeldUser"},
+		{record.SiteChanged{State: "queued", Wanted: 40, Submitted: 40, Queued: 40, Held: 40, Reason: "JobHeldUser"},
 			"queued, 0 of 40 pilots up, 40 queued, 40 of them held: JobHeldUser", "site big: 0 of 40 pilots up, 40 queued, 40 of them held: JobHeldUser", true, true},
-		{runs.SiteChanged{State: "queued", Wanted: 40, Queued: 40, Since: at, Start: at.Add(time.Hour), Reason: "Resources"},
+		{record.SiteChanged{State: "queued", Wanted: 40, Queued: 40, Since: at, Start: at.Add(time.Hour), Reason: "Resources"},
 			"queued, 0 of 40 pilots up, 40 queued since Thu 3 Jan 04:05, to start at Thu 3 Jan 05:05 as the scheduler expects: Resources",
 			"site big: 0 of 40 pilots up, 40 queued since Thu 3 Jan 04:05, to start at Thu 3 Jan 05:05 as the scheduler expects: Resources", false, false},
-		{runs.SiteChanged{State: "queued", Wanted: 40, Queued: 40, Since: at, Start: at.Add(2 * time.Hour), Reason: "Resources"},
+		{record.SiteChanged{State: "queued", Wanted: 40, Queued: 40, Since: at, Start: at.Add(2 * time.Hour), Reason: "Resources"},
 			"queued, 0 of 40 pilots up, 40 queued since Thu 3 Jan 04:05, to start at Thu 3 Jan 06:05 as the scheduler expects: Resources", "", false, false},
-		{runs.SiteChanged{State: "up", Wanted: 40, Submitted: 40, Queued: 10, Up: 30, Slots: 30}, "up, 30 of 40 pilots up, 10 queued",
+		{record.SiteChanged{State: "up", Wanted: 40, Submitted: 40, Queued: 10, Up: 30, Slots: 30}, "up, 30 of 40 pilots up, 10 queued",
 			"site big: 30 of 40 pilots up, 30 slots", false, false},
-		{runs.SiteChanged{State: "up", Wanted: 40, Submitted: 40, Queued: 10, Held: 2, Up: 30, Slots: 30, Reason: "Eqw"}, "up, 30 of 40 pilots up, 10 queued, 2 of them held: Eqw",
+		{record.SiteChanged{State: "up", Wanted: 40, Submitted: 40, Queued: 10, Held: 2, Up: 30, Slots: 30, Reason: "Eqw"}, "up, 30 of 40 pilots up, 10 queued, 2 of them held: Eqw",
 			"site big: 30 of 40 pilots up, 10 queued, 2 of them held: Eqw", true, true},
 	}
 	plain := NewPrinter(&Screen{stdout: io.Discard, stderr: io.Discard}, PrinterOptions{})
@@ -233,7 +233,7 @@ func TestQueued(t *testing.T) {
 	live := NewPrinter(&Screen{stdout: io.Discard, stderr: io.Discard, live: true}, PrinterOptions{})
 	for _, s := range steps {
 		s.site.Site = "big"
-		if got := siteLine(runs.SiteStatus{SiteChanged: s.site}, 4); got != "  big  "+s.live {
+		if got := siteLine(record.SiteStatus{SiteChanged: s.site}, 4); got != "  big  "+s.live {
 			t.Errorf("the live view has %q, want %q", got, "  big  "+s.live)
 		}
 		for _, p := range []struct {
@@ -245,7 +245,7 @@ func TestQueued(t *testing.T) {
 			if p.stays {
 				want = s.plain
 			}
-			if got := p.printer.tell(runs.Event{Data: s.site}); got != want {
+			if got := p.printer.tell(record.Event{Data: s.site}); got != want {
 				t.Errorf("%s: %q, want %q", p.name, got, want)
 			}
 		}
@@ -263,10 +263,10 @@ func TestText(t *testing.T) {
 		}
 	}
 	end := NewPrinter(&Screen{stdout: io.Discard, stderr: io.Discard}, PrinterOptions{})
-	end.tally.Add(runs.Event{Data: runs.RunStarted{Workers: 1, Sites: []string{"a", "b"}}})
-	end.tally.Add(runs.Event{Data: runs.SiteChanged{Site: "a", CoreHours: 1.25}})
-	end.tally.Add(runs.Event{Data: runs.SiteChanged{Site: "b", CoreHours: 10}})
-	if got, want := end.tell(runs.Event{Data: runs.RunEnded{Outcome: runs.OutcomeOK, Wall: 2}}), "0 of 1 worker done in 2.0 s, 11.2 core hours of queues"; got != want {
+	end.tally.Add(record.Event{Data: record.RunStarted{Workers: 1, Sites: []string{"a", "b"}}})
+	end.tally.Add(record.Event{Data: record.SiteChanged{Site: "a", CoreHours: 1.25}})
+	end.tally.Add(record.Event{Data: record.SiteChanged{Site: "b", CoreHours: 10}})
+	if got, want := end.tell(record.Event{Data: record.RunEnded{Outcome: record.OutcomeOK, Wall: 2}}), "0 of 1 worker done in 2.0 s, 11.2 core hours of queues"; got != want {
 		t.Errorf("the end: %q, want %q", got, want)
 	}
 	if got := Seconds(0.25) + " " + Seconds(3725); got != "0.2 s 1h2m5s" {

@@ -9,9 +9,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/launcher/runs"
-	"github.com/zorilla-grid/zorilla/launcher/tasks"
-	"github.com/zorilla-grid/zorilla/launcher/words"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/staging/spool"
 )
 
@@ -37,7 +37,7 @@ type taskStream struct {
 // unseen reports whether nobody looks at what tasks print.
 func (o *taskOutput) unseen() bool { return o.screen.OutTTY && o.screen.ErrTTY && !o.prefix }
 
-func (o *taskOutput) Write(e runs.OutputWritten) {
+func (o *taskOutput) Write(e record.OutputWritten) {
 	w, tty := o.screen.Stdout(), o.screen.OutTTY
 	if e.Stream == "stderr" {
 		w, tty = o.screen.Stderr(), o.screen.ErrTTY
@@ -91,28 +91,28 @@ const maxFailures = 20
 
 // sweepPrinter has the lines about a sweep.
 type sweepPrinter struct {
-	started  *runs.SweepStarted // nil: the run is none
-	failures int                // that happened
+	started  *record.SweepStarted // nil: the run is none
+	failures int                  // that happened
 }
 
 // tell returns the lines that stay about an event.
-func (s *sweepPrinter) tell(e runs.Event, verbose bool) []string {
+func (s *sweepPrinter) tell(e record.Event, verbose bool) []string {
 	switch d := e.Data.(type) {
-	case runs.TasksEnded:
+	case record.TasksEnded:
 		return s.ended(d, verbose)
-	case runs.FilesChanged:
+	case record.FilesChanged:
 		return []string{changed(d)}
-	case runs.TasksAgain:
+	case record.TasksAgain:
 		if d.Done+d.Failed == 0 && !verbose {
 			return nil // nobody knows that they had ended
 		}
-		return []string{fmt.Sprintf("%d %s of %s run again%s", d.Tasks, words.Plural(d.Tasks, "task"), cmp.Or(d.Host, d.Site), Because(d.Reason))}
+		return []string{fmt.Sprintf("%d %s of %s run again%s", d.Tasks, format.Plural(d.Tasks, "task"), cmp.Or(d.Host, d.Site), Because(d.Reason))}
 	}
 	return nil
 }
 
 // changed says which files a sweep goes on with that it had otherwise before.
-func changed(d runs.FilesChanged) string {
+func changed(d record.FilesChanged) string {
 	if d.Count == 0 {
 		return "no file has changed since run " + d.Since
 	}
@@ -125,18 +125,18 @@ func changed(d runs.FilesChanged) string {
 }
 
 // begin returns the line about the tasks.
-func (s *sweepPrinter) begin(d *runs.SweepStarted) string {
+func (s *sweepPrinter) begin(d *record.SweepStarted) string {
 	if d.Resumed {
 		return fmt.Sprintf("taking over from a launcher that is gone; %d of %d results are here", d.Done, d.Tasks)
 	}
 	if left := d.Tasks - d.Done; d.Again != "" {
 		return fmt.Sprintf("%d of %d tasks, the first: %s", left, d.Tasks, d.First)
 	}
-	return fmt.Sprintf("%d %s, the first: %s", d.Tasks, words.Plural(d.Tasks, "task"), d.First)
+	return fmt.Sprintf("%d %s, the first: %s", d.Tasks, format.Plural(d.Tasks, "task"), d.First)
 }
 
 // ended tells of each task that failed.
-func (s *sweepPrinter) ended(d runs.TasksEnded, verbose bool) (lines []string) {
+func (s *sweepPrinter) ended(d record.TasksEnded, verbose bool) (lines []string) {
 	for _, t := range d.Tasks {
 		if t.Exit == 0 {
 			if verbose {
@@ -156,12 +156,12 @@ func (s *sweepPrinter) ended(d runs.TasksEnded, verbose bool) (lines []string) {
 }
 
 // end returns the last lines about a sweep.
-func (s *sweepPrinter) end(st *runs.TasksStatus, d runs.RunEnded, run string) (lines []string) {
+func (s *sweepPrinter) end(st *record.TasksStatus, d record.RunEnded, run string) (lines []string) {
 	// How many have failed is told below; why no more are started is not.
 	if _, why, ok := strings.Cut(d.Error, " tasks failed, and "); ok {
 		lines = append(lines, why)
 	}
-	text := fmt.Sprintf("%d of %d %s done", st.Done, st.Tasks, words.Plural(st.Tasks, "task"))
+	text := fmt.Sprintf("%d of %d %s done", st.Done, st.Tasks, format.Plural(st.Tasks, "task"))
 	if st.Failed > 0 {
 		text += fmt.Sprintf(", %d failed", st.Failed)
 	}
@@ -187,7 +187,7 @@ func (s *sweepPrinter) end(st *runs.TasksStatus, d runs.RunEnded, run string) (l
 }
 
 // tasksLine shows how a sweep does, in the live view.
-func tasksLine(st runs.Status, now time.Time) string {
+func tasksLine(st record.Status, now time.Time) string {
 	t := st.Sweep
 	text := fmt.Sprintf("%s tasks %d: %d done", clock(now.Sub(st.Started)), t.Tasks, t.Done)
 	if t.Failed > 0 {

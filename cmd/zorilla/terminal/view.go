@@ -6,14 +6,14 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/zorilla-grid/zorilla/launcher/runs"
-	"github.com/zorilla-grid/zorilla/launcher/words"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
 // view renders how a run does in at most height lines of at most width
 // columns: a line about the workers, then one for each site. Sites that do not
 // fit are counted.
-func view(st runs.Status, now time.Time, width, height int, colour bool) []string {
+func view(st record.Status, now time.Time, width, height int, colour bool) []string {
 	width = max(width, 1)
 	first := workersLine(st, now)
 	if st.Sweep != nil {
@@ -39,7 +39,7 @@ func view(st runs.Status, now time.Time, width, height int, colour bool) []strin
 	return lines
 }
 
-func workersLine(st runs.Status, now time.Time) string {
+func workersLine(st record.Status, now time.Time) string {
 	var b strings.Builder
 	if !st.Started.IsZero() {
 		fmt.Fprintf(&b, "%s ", clock(now.Sub(st.Started)))
@@ -56,7 +56,7 @@ func workersLine(st runs.Status, now time.Time) string {
 	return b.String()
 }
 
-func siteLine(s runs.SiteStatus, name int) string {
+func siteLine(s record.SiteStatus, name int) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "  %-*s ", name, s.Site)
 	state := s.State
@@ -67,20 +67,20 @@ func siteLine(s runs.SiteStatus, name int) string {
 	switch {
 	case s.Wanted == 0:
 	case s.Up == s.Wanted:
-		fmt.Fprintf(&b, ", %d %s up", s.Up, words.Plural(s.Up, "pilot"))
+		fmt.Fprintf(&b, ", %d %s up", s.Up, format.Plural(s.Up, "pilot"))
 	case s.Queued > 0:
-		fmt.Fprintf(&b, ", %d of %d %s up, %s", s.Up, s.Wanted, words.Plural(s.Wanted, "pilot"), queued(s.SiteChanged))
+		fmt.Fprintf(&b, ", %d of %d %s up, %s", s.Up, s.Wanted, format.Plural(s.Wanted, "pilot"), queued(s.SiteChanged))
 	default:
-		fmt.Fprintf(&b, ", %d of %d %s up (%d submitted)", s.Up, s.Wanted, words.Plural(s.Wanted, "pilot"), s.Submitted)
+		fmt.Fprintf(&b, ", %d of %d %s up (%d submitted)", s.Up, s.Wanted, format.Plural(s.Wanted, "pilot"), s.Submitted)
 	}
 	switch {
 	case s.Tasks > 0:
-		fmt.Fprintf(&b, ", %d running, %d %s ended", s.Running, s.Tasks, words.Plural(s.Tasks, "task"))
+		fmt.Fprintf(&b, ", %d running, %d %s ended", s.Running, s.Tasks, format.Plural(s.Tasks, "task"))
 	case s.Running+s.Done > 0:
 		fmt.Fprintf(&b, ", %d running, %d done", s.Running, s.Done)
 	}
 	if s.Sent+s.Got > 0 {
-		fmt.Fprintf(&b, ", %s out, %s in", words.FormatSize(s.Sent), words.FormatSize(s.Got))
+		fmt.Fprintf(&b, ", %s out, %s in", format.FormatSize(s.Sent), format.FormatSize(s.Got))
 	}
 	switch {
 	case s.Error != "":
@@ -92,7 +92,7 @@ func siteLine(s runs.SiteStatus, name int) string {
 }
 
 // queued counts the pilots of a site that wait in its queue.
-func queued(s runs.SiteChanged) string {
+func queued(s record.SiteChanged) string {
 	text := fmt.Sprintf("%d queued", s.Queued)
 	if s.Held > 0 {
 		text += fmt.Sprintf(", %d of them held", s.Held)
@@ -117,8 +117,8 @@ func hour(t time.Time) string {
 
 // Waiting says for whom a site waits, in the scheduler's own words; nothing when no pilot
 // is in a queue and nobody has said why.
-func Waiting(s runs.SiteChanged) string {
-	text := fmt.Sprintf("site %s: %d of %d %s up", s.Site, s.Up, s.Wanted, words.Plural(s.Wanted, "pilot"))
+func Waiting(s record.SiteChanged) string {
+	text := fmt.Sprintf("site %s: %d of %d %s up", s.Site, s.Up, s.Wanted, format.Plural(s.Wanted, "pilot"))
 	if s.Queued > 0 {
 		text += ", " + queued(s)
 	} else if s.Reason == "" {

@@ -9,11 +9,10 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/examples/firstcapture/game"
-	"github.com/zorilla-grid/zorilla/examples/paper/trace"
 )
 
 func main() {
-	positions := trace.Board().Split(trace.Depth)
+	positions := Board().Split(Depth)
 	least := make(map[game.Position]time.Duration)
 	for range 3 {
 		for _, p := range positions {

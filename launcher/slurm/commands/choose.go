@@ -12,7 +12,6 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher/slurm"
-	"github.com/zorilla-grid/zorilla/launcher/slurm/record"
 )
 
 // errNoJob has Slurm's own words, which programs look for.
@@ -20,7 +19,7 @@ var errNoJob = errors.New("Invalid job id specified") //nolint:staticcheck // se
 
 // choose returns the jobs that have one of some IDs, or without IDs those that had not ended before a
 // time; of these, the ones that the options name, partition, nodelist and states allow. All are the user's.
-func (c *call) choose(ids []string, since time.Time, o options) ([]*record.LoggedJob, error) {
+func (c *call) choose(ids []string, since time.Time, o options) ([]*slurm.LoggedJob, error) {
 	wanted, err := parseIDs(strings.Join(ids, ","))
 	if err != nil {
 		return nil, err
@@ -33,39 +32,39 @@ func (c *call) choose(ids []string, since time.Time, o options) ([]*record.Logge
 		return nil, err
 	}
 	if len(ids) > 0 {
-		if jobs = slices.DeleteFunc(jobs, func(j *record.LoggedJob) bool { return !wanted.has(j) }); len(jobs) == 0 {
+		if jobs = slices.DeleteFunc(jobs, func(j *slurm.LoggedJob) bool { return !wanted.has(j) }); len(jobs) == 0 {
 			return nil, errNoJob
 		}
 	}
-	keep := func(option string, matches func(j *record.LoggedJob, value string) bool) {
+	keep := func(option string, matches func(j *slurm.LoggedJob, value string) bool) {
 		if values := o.list(option); o.has(option) {
-			jobs = slices.DeleteFunc(jobs, func(j *record.LoggedJob) bool {
+			jobs = slices.DeleteFunc(jobs, func(j *slurm.LoggedJob) bool {
 				return !slices.ContainsFunc(values, func(v string) bool { return matches(j, v) })
 			})
 		}
 	}
-	keep("name", func(j *record.LoggedJob, v string) bool { return j.Name == v })
-	keep("nodelist", func(j *record.LoggedJob, v string) bool { return j.Host == v })
-	keep("partition", func(j *record.LoggedJob, v string) bool { return slices.Contains(strings.Split(j.Partition, ","), v) })
-	keep("states", func(j *record.LoggedJob, v string) bool {
+	keep("name", func(j *slurm.LoggedJob, v string) bool { return j.Name == v })
+	keep("nodelist", func(j *slurm.LoggedJob, v string) bool { return j.Host == v })
+	keep("partition", func(j *slurm.LoggedJob, v string) bool { return slices.Contains(strings.Split(j.Partition, ","), v) })
+	keep("states", func(j *slurm.LoggedJob, v string) bool {
 		return strings.EqualFold(v, "all") || strings.EqualFold(v, string(j.State)) || strings.EqualFold(v, j.State.Short())
 	})
 	return jobs, nil
 }
 
-func (c *call) read(since time.Time) ([]*record.LoggedJob, error) {
+func (c *call) read(since time.Time) ([]*slurm.LoggedJob, error) {
 	if c.queue == "" {
 		all, err := slurm.Records()
 		if err != nil {
 			return nil, err
 		}
-		return record.ReadLogs(all, since, nil)
+		return slurm.ReadLogs(all, since, nil)
 	}
 	r, err := slurm.Ask(c.queue, slurm.Request{Action: slurm.Flush}, nil)
 	if err != nil && !errors.Is(err, slurm.ErrEnded) {
 		return nil, err
 	}
-	return record.ReadLogs(filepath.Dir(c.queue), since, map[string]string{c.queue: r.Unwritten})
+	return slurm.ReadLogs(filepath.Dir(c.queue), since, map[string]string{c.queue: r.Unwritten})
 }
 
 // An idSet has jobs and whole arrays, and ranges of tasks by the numbers of their arrays.
@@ -97,7 +96,7 @@ func parseIDs(list string) (idSet, error) {
 	return s, nil
 }
 
-func (s idSet) has(j *record.LoggedJob) bool {
+func (s idSet) has(j *slurm.LoggedJob) bool {
 	return s.whole[j.Number] || s.whole[j.Array] || slices.ContainsFunc(s.tasks[j.Array], func(r [2]int) bool { return r[0] <= j.Task && j.Task <= r[1] })
 }
 

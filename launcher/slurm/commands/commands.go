@@ -22,8 +22,8 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/slurm"
-	"github.com/zorilla-grid/zorilla/pilot/batchjob"
-	"github.com/zorilla-grid/zorilla/pilot/batchjob/getopt"
+	"github.com/zorilla-grid/zorilla/pilot/compat/batchjob"
+	"github.com/zorilla-grid/zorilla/pilot/compat/getopt"
 )
 
 // A call is one start of a command.

@@ -6,12 +6,11 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/slurm"
-	"github.com/zorilla-grid/zorilla/launcher/slurm/record"
 )
 
 // Most lines are those that some program types.
 func TestAnswers(t *testing.T) {
-	log, err := record.CreateLog(t.TempDir())
+	log, err := slurm.CreateLog(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -19,11 +18,11 @@ func TestAnswers(t *testing.T) {
 	t.Setenv(slurm.Variable, log.Dir)
 	t.Setenv("USER", "me")
 	now := int(time.Now().Unix())
-	for _, j := range []record.LoggedJob{
-		{Number: 1, Array: 1, Task: -1, Name: "o\nld", State: record.Failed, Exit: 3, Start: now - 200062, End: now - 200000, Limit: 90000},
-		{Number: 2, Array: 2, Task: 0, Name: "long-name", State: record.Cancelled, Reason: "None", End: now},
-		{Number: 3, Array: 2, Task: 1, Name: "long-name", State: record.Running, Reason: "None", Host: "lab"},
-		{Number: 4, Array: 4, Task: -1, Name: "n", State: record.Pending, Reason: "Resources", Partition: "gpu"},
+	for _, j := range []slurm.LoggedJob{
+		{Number: 1, Array: 1, Task: -1, Name: "o\nld", State: slurm.Failed, Exit: 3, Start: now - 200062, End: now - 200000, Limit: 90000},
+		{Number: 2, Array: 2, Task: 0, Name: "long-name", State: slurm.Cancelled, Reason: "None", End: now},
+		{Number: 3, Array: 2, Task: 1, Name: "long-name", State: slurm.Running, Reason: "None", Host: "lab"},
+		{Number: 4, Array: 4, Task: -1, Name: "n", State: slurm.Pending, Reason: "Resources", Partition: "gpu"},
 	} {
 		log.Add(&j)
 	}

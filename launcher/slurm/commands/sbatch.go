@@ -10,10 +10,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/zorilla-grid/zorilla/launcher/command"
-	"github.com/zorilla-grid/zorilla/launcher/jobscript"
 	"github.com/zorilla-grid/zorilla/launcher/slurm"
-	"github.com/zorilla-grid/zorilla/pilot/batchjob/getopt"
+	"github.com/zorilla-grid/zorilla/launcher/workload/command"
+	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
+	"github.com/zorilla-grid/zorilla/pilot/compat/getopt"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 

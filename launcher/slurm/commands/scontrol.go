@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/launcher/slurm"
-	"github.com/zorilla-grid/zorilla/pilot/batchjob"
+	"github.com/zorilla-grid/zorilla/pilot/compat/batchjob"
 )
 
 func (c *call) scancel(args []string) error {

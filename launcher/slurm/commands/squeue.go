@@ -11,13 +11,12 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher/slurm"
-	"github.com/zorilla-grid/zorilla/launcher/slurm/record"
 )
 
 // minJobAge is how long squeue knows a job that has ended, as [batchjob.Config] says.
 const minJobAge = 5 * time.Minute
 
-type job = *record.LoggedJob
+type job = *slurm.LoggedJob
 
 // jobFields are those of squeue, or with long those of sacct and scontrol, which write times in another way.
 func (c *call) jobFields(long bool) fields[job] {
@@ -47,7 +46,7 @@ func (c *call) jobFields(long bool) fields[job] {
 		{"t", "StateCompact", "ST", func(j job) string { return j.State.Short() }},
 		{"r", "Reason", "REASON", func(j job) string { return j.Reason }},
 		{"R", "ReasonList", "NODELIST(REASON)", func(j job) string {
-			if j.State == record.Pending || j.Host == "" {
+			if j.State == slurm.Pending || j.Host == "" {
 				return "(" + j.Reason + ")"
 			}
 			return j.Host

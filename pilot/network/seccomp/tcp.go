@@ -11,9 +11,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
 	"github.com/zorilla-grid/zorilla/pilot/network/sock"
 	"github.com/zorilla-grid/zorilla/pilot/network/tunnel"
-	"github.com/zorilla-grid/zorilla/pilot/roster"
 )
 
 // Dial connects to a port of the worker, from the address of another.

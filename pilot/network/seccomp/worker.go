@@ -19,8 +19,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
 	"github.com/zorilla-grid/zorilla/pilot/network/sock"
-	"github.com/zorilla-grid/zorilla/pilot/roster"
 )
 
 const enterTimeout = time.Minute

@@ -1,0 +1,57 @@
+package pbs_test
+
+import (
+	"os"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/backends/batch"
+	"github.com/zorilla-grid/zorilla/backends/batch/pbs"
+	"github.com/zorilla-grid/zorilla/backends/ssh"
+	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/backends/testbed/queuetest"
+	"github.com/zorilla-grid/zorilla/gat"
+)
+
+func TestMain(m *testing.M) { os.Exit(testbed.Main(m)) }
+
+func real(t *testing.T) queuetest.Harness {
+	t.Helper()
+	t.Parallel() // each test has a cluster to itself
+	return queuetest.Harness{
+		Cluster: testbed.SharedCluster(t, testbed.Spec{Name: "pine", System: testbed.PBS, Nodes: 3, Shared: "/shared"}),
+		Backend: batch.New(pbs.Dialect(), ssh.Backend{Agent: "none"}),
+		Scheme:  "pbs+ssh",
+		Submit:  "qsub", Status: "qstat", Cancel: "qdel",
+		Foreign: "400000.pine", NoInside: true,
+		FilesAlone: true, // its nodes have no keys for each other
+	}
+}
+
+func TestRealConformance(t *testing.T) { queuetest.Conformance(t, real(t)) }
+
+func TestRealGrow(t *testing.T) { queuetest.Grow(t, real(t)) }
+
+func TestRealQueue(t *testing.T) {
+	h := real(t)
+	ask := func(r gat.Resources, says string) queuetest.Refusal { return queuetest.Refusal{Ask: r, Says: says} }
+	h.Refused = map[string]queuetest.Refusal{
+		"queue":      ask(gat.Resources{Queue: "nope"}, `the queue "nope" is not there`),
+		"closed":     ask(gat.Resources{Queue: "closed"}, `the queue "closed"`),
+		"group":      ask(gat.Resources{Queue: "members"}, `the queue "members"`),
+		"wall time":  ask(gat.Resources{Queue: "short", Walltime: 10 * time.Minute}, "the wall time 10m is over the queue's limit"),
+		"nodes":      ask(gat.Resources{Shape: gat.Multi, Nodes: 9}, "there are no 9 nodes"),
+		"constraint": ask(gat.Resources{Constraint: "nope=1"}, `no node fulfils the constraint "nope=1"`),
+		"flag":       ask(gat.Resources{Native: []string{"--no-such-flag"}}, "not known to the scheduler"),
+		"resource":   ask(gat.Resources{Native: []string{"-l nope=1"}}, "not known to the scheduler"),
+	}
+	h.Waiting = map[string]queuetest.Refusal{
+		"cores":  ask(gat.Resources{Cores: 64}, "Can Never Run"),
+		"memory": ask(gat.Resources{Memory: 1 << 40}, "Can Never Run"),
+		"GPUs":   ask(gat.Resources{GPUs: 3}, "Can Never Run"),
+		"state":  ask(gat.Resources{Queue: "down"}, "ueue not started"),
+		"held":   ask(gat.Resources{Native: []string{"-h"}}, "held"),
+	}
+	h.SlowDeath = true
+	queuetest.Test(t, h)
+}

@@ -1,0 +1,164 @@
+package plugin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/backends/shell"
+	"github.com/zorilla-grid/zorilla/gat"
+)
+
+// Prefix is what a program's name has before the scheme that it serves.
+const Prefix = "zorilla-backend-"
+
+// The defaults of [Backend].
+const (
+	DefaultStart  = 10 * time.Second
+	DefaultAnswer = time.Minute
+)
+
+// maxQuestions is how much one login may ask the user.
+const maxQuestions = 10
+
+// Backend reaches sites by one program.
+type Backend struct {
+	Scheme string
+	Path   string // of the program
+
+	Start  time.Duration // for its first line; 0 means DefaultStart
+	Answer time.Duration // for any answer but those to open, read, write and wait; 0 means DefaultAnswer
+
+	kind gat.Kind
+}
+
+// Find returns the backend for a scheme, if there is a program for it on PATH or beside
+// the program that runs. It starts that program to learn the kind of its sites; it does not log in.
+func Find(scheme string) (Backend, bool) {
+	b := Backend{Scheme: scheme, Path: Locate(scheme)}
+	if b.Path == "" {
+		return Backend{}, false
+	}
+	b.kind = b.askKind()
+	return b, true
+}
+
+// Locate returns the path of the program that [Find] would take; it is empty if there is none.
+func Locate(scheme string) string {
+	places := []string{Prefix + scheme}
+	if self, err := os.Executable(); err == nil {
+		places = append(places, filepath.Join(filepath.Dir(self), Prefix+scheme))
+	}
+	for _, p := range places {
+		if path, err := exec.LookPath(p); err == nil {
+			return path
+		}
+	}
+	return ""
+}
+
+// askKind reads the program's greeting. A program that fails is taken for a shell; the login
+// will report its error.
+func (b Backend) askKind() gat.Kind {
+	l, err := b.start(context.Background())
+	if err != nil {
+		return gat.Kind{}
+	}
+	defer l.Close()
+	g, err := l.greeting(context.Background(), DefaultStart)
+	if err != nil || slices.Contains(g.Can, canRun) {
+		return gat.Kind{}
+	}
+	if slices.Contains(g.Can, canHosts) {
+		return gat.Kind{MakesHosts: true}
+	}
+	return gat.Kind{Queue: b.Scheme, NoShell: true}
+}
+
+// Kind returns what [Find] has learnt.
+func (b Backend) Kind() gat.Kind { return b.kind }
+
+// Schemes returns the one scheme.
+func (b Backend) Schemes() []string { return []string{b.Scheme} }
+
+// Check accepts every URL: what it means is the program's business, which says so at the login.
+func (b Backend) Check(*url.URL) error { return nil }
+
+// Open starts the program and has it log in.
+func (b Backend) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
+	l, err := b.start(ctx)
+	if err != nil {
+		return nil, shell.Classified("log in", "", err)
+	}
+	g, err := l.greeting(ctx, cmp.Or(b.Start, DefaultStart))
+	if err == nil {
+		err = l.open(ctx, t)
+	}
+	if err != nil {
+		l.Close()
+		return nil, err
+	}
+	run, move := slices.Contains(g.Can, canRun), slices.Contains(g.Can, canFiles)
+	switch {
+	case !run && slices.Contains(g.Can, canHosts):
+		return cloud{l}, nil
+	case run && move:
+		return struct {
+			*login
+			runner
+			files
+		}{l, runner{l}, files{l}}, nil
+	case run:
+		return struct {
+			*login
+			runner
+		}{l, runner{l}}, nil
+	case move:
+		return struct {
+			*login
+			files
+		}{l, files{l}}, nil
+	}
+	return l, nil
+}
+
+// open has the program log in, and puts its questions to the user.
+func (l *login) open(ctx context.Context, t gat.Target) error {
+	const op = "log in"
+	c, err := l.begin(ctx, op)
+	if err != nil {
+		return err
+	}
+	q := request{Do: "open", Site: t.Site, URL: t.URL.String()}
+	for range maxQuestions {
+		a, err := l.exchange(ctx, c, q, 0)
+		if err != nil || a.Ask == "" {
+			return err
+		}
+		question := shell.Printable(a.Ask)
+		if t.Ask == nil {
+			return &gat.Error{Class: gat.Denied, Op: op, Err: fmt.Errorf("it asks %q and nobody can be asked", question)}
+		}
+		if t.Prompted != nil {
+			t.Prompted(ctx)
+		}
+		said, err := t.Ask(ctx, t.Site, question, a.Secret)
+		if _, classified := errors.AsType[*gat.Error](err); classified {
+			return err
+		}
+		if err != nil {
+			return &gat.Error{Class: gat.Denied, Op: op, Err: err}
+		}
+		q = request{Answer: said}
+	}
+	return &gat.Error{Class: gat.Denied, Op: op, Err: fmt.Errorf("%s asked %d questions and has not logged in", l.name, maxQuestions)}
+}
+
+var _ gat.Backend = Backend{}

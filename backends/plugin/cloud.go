@@ -1,0 +1,166 @@
+package plugin
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/url"
+	"sync"
+
+	"github.com/zorilla-grid/zorilla/backends/shell"
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/iaas"
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+)
+
+// cloud is the ability to start instances. Each method of [iaas.Cloud] is a request with its
+// argument under "with", and an answer with its "result".
+type cloud struct{ *login }
+
+func callCloud[Result any](ctx context.Context, c cloud, op string, with any) (r Result, err error) {
+	raw, err := json.Marshal(with)
+	if err != nil {
+		return r, err
+	}
+	a, err := c.call(ctx, op, request{Do: op, With: raw}, c.limit)
+	if err == nil {
+		err = decode(a.Result, &r)
+	}
+	return r, err
+}
+
+func (c cloud) Describe(ctx context.Context, q iaas.Query) (iaas.Catalogue, error) {
+	return callCloud[iaas.Catalogue](ctx, c, "describe", q)
+}
+
+func (c cloud) Admit(ctx context.Context, f iaas.Firewall) (iaas.Firewall, error) {
+	return callCloud[iaas.Firewall](ctx, c, "admit", f)
+}
+
+func (c cloud) Launch(ctx context.Context, o iaas.Order) (iaas.Answer, error) {
+	a, err := callCloud[iaas.Answer](ctx, c, "launch", o)
+	a.Refusal.Text = shell.Printable(a.Refusal.Text)
+	return a, errors.Join(err, checkThings(a.Made))
+}
+
+func (c cloud) Explain(ctx context.Context, fleet string) (iaas.Refusal, error) {
+	r, err := callCloud[iaas.Refusal](ctx, c, "explain", fleet)
+	r.Text = shell.Printable(r.Text)
+	return r, err
+}
+
+func (c cloud) List(ctx context.Context, f iaas.Filter) (iaas.Listing, error) {
+	l, err := callCloud[iaas.Listing](ctx, c, "list", f)
+	if err == nil && l.Now.IsZero() {
+		err = fmt.Errorf("%s does not tell the provider's time", c.name)
+	}
+	l.Account = shell.Printable(l.Account)
+	return l, errors.Join(err, checkThings(l.Things))
+}
+
+func (c cloud) Remove(ctx context.Context, things []iaas.Thing) error {
+	_, err := callCloud[bool](ctx, c, "destroy", things)
+	return err
+}
+
+// thingID matches identifiers that are safe as names of hosts and files.
+var thingID = lazyregexp.New(`^[A-Za-z0-9][A-Za-z0-9_-]{0,62}$`)
+
+// checkThings refuses odd identifiers, and makes tags printable: others in the account can write them.
+func checkThings(things []iaas.Thing) error {
+	for i := range things {
+		t := &things[i]
+		if !thingID.MatchString(t.ID) {
+			return fmt.Errorf("%q is no identifier", shown(t.ID))
+		}
+		for _, text := range []*string{&t.Run, &t.Site, &t.Owner, &t.Type} {
+			*text = shell.Printable(*text)
+		}
+	}
+	return nil
+}
+
+// ServeCloud is the program's side of the protocol, for a cloud. It returns when in ends.
+func ServeCloud(ctx context.Context, in io.Reader, out io.Writer, open func(context.Context, *url.URL) (iaas.Cloud, error)) error {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var writing sync.Mutex
+	write := func(v any) {
+		writing.Lock()
+		defer writing.Unlock()
+		json.NewEncoder(out).Encode(v) //nolint:errcheck // then in ends too
+	}
+	write(greeting{Version: version, Can: []string{canHosts}})
+	var c iaas.Cloud
+	for lines := bufio.NewReader(in); ; {
+		var q request
+		line, err := readLine(lines)
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err = errors.Join(err, json.Unmarshal(line, &q)); err != nil {
+			return err
+		}
+		if c != nil {
+			wg.Go(func() { write(serveCloud(ctx, c, q)) })
+			continue
+		}
+		u, err := url.Parse(q.URL)
+		if err == nil {
+			c, err = open(ctx, u)
+		}
+		write(answer{ID: q.ID, Error: faultOf(err)})
+	}
+}
+
+func serveCloud(ctx context.Context, c iaas.Cloud, q request) answer {
+	switch q.Do {
+	case "describe":
+		return serveCall(ctx, q, c.Describe)
+	case "admit":
+		return serveCall(ctx, q, c.Admit)
+	case "launch":
+		return serveCall(ctx, q, c.Launch)
+	case "explain":
+		return serveCall(ctx, q, c.Explain)
+	case "list":
+		return serveCall(ctx, q, c.List)
+	case "destroy":
+		return serveCall(ctx, q, func(ctx context.Context, things []iaas.Thing) (bool, error) { return true, c.Remove(ctx, things) })
+	}
+	return answer{ID: q.ID, Error: faultOf(fmt.Errorf("a cloud starts instances, it cannot %q", q.Do))}
+}
+
+func serveCall[With, Result any](ctx context.Context, q request, call func(context.Context, With) (Result, error)) answer {
+	ctx, cancel := context.WithTimeout(ctx, DefaultAnswer*9/10) // an error is better than the end of the login
+	defer cancel()
+	var with With
+	var result Result
+	a := answer{ID: q.ID}
+	err := json.Unmarshal(q.With, &with)
+	if err == nil {
+		result, err = call(ctx, with)
+	}
+	if err == nil {
+		a.Result, err = json.Marshal(result)
+	}
+	a.Error = faultOf(err)
+	return a
+}
+
+func faultOf(err error) *fault {
+	if e, ok := errors.AsType[*gat.Error](err); ok {
+		return &fault{Class: e.Class.String(), Text: e.Err.Error(), Hint: e.Hint}
+	}
+	if err != nil {
+		return &fault{Text: err.Error()}
+	}
+	return nil
+}
+
+var _ iaas.Cloud = cloud{}

@@ -1,0 +1,375 @@
+package plugin
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/backends/local"
+	"github.com/zorilla-grid/zorilla/backends/shell"
+	"github.com/zorilla-grid/zorilla/gat"
+)
+
+const (
+	maxCalls = 4096            // requests without an answer
+	leave    = 3 * time.Second // for a program to end when its input has
+	last     = time.Second     // for the last words of one that is over
+	maxWords = 4 << 10         // bytes of standard error that are kept
+)
+
+// login is a program that runs. It has no abilities but jobs: see runner and files.
+type login struct {
+	name    string
+	limit   time.Duration // for an answer
+	host    gat.Login     // what the program runs in
+	process gat.Process
+	words   words
+
+	greeted chan greeting // has the first line
+	lines   chan []byte   // to the program
+	exited  chan struct{} // closed when the program ended
+	status  int           // its exit status then
+	done    chan struct{}
+	wg      sync.WaitGroup // what follow has started
+
+	mu     sync.Mutex
+	closed bool
+	err    error // why the login is over
+	number int64 // of the newest call
+	calls  map[int64]*call
+}
+
+// call is a request that has no answer yet.
+type call struct {
+	id      int64
+	op      string
+	answers chan answer
+	stays   bool // it begins what is to be closed
+	left    bool // nobody waits any more
+}
+
+// start starts the program.
+func (b Backend) start(ctx context.Context) (*login, error) {
+	host, err := local.Backend{Whole: true}.Open(ctx, gat.Target{})
+	if err != nil {
+		return nil, err
+	}
+	// The program lives as long as the login, not as the call that makes it.
+	p, err := host.(gat.Runner).Run(context.WithoutCancel(ctx), gat.Command{Argv: []string{b.Path}})
+	if err != nil {
+		host.Close()
+		return nil, fmt.Errorf("start %s: %w", b.Path, err)
+	}
+	l := &login{
+		name: filepath.Base(b.Path), limit: b.Answer, host: host, process: p,
+		greeted: make(chan greeting, 1), lines: make(chan []byte), exited: make(chan struct{}), done: make(chan struct{}),
+		calls: make(map[int64]*call),
+	}
+	if l.limit == 0 {
+		l.limit = DefaultAnswer
+	}
+	go l.follow()
+	return l, nil
+}
+
+// follow reads what the program writes, until it ends or is wrong, and ends it.
+func (l *login) follow() {
+	defer close(l.done)
+	defer l.wg.Wait()
+	defer l.host.Close() // ends the others, too
+	over := make(chan struct{})
+	defer close(over)
+	heard := make(chan struct{})
+	l.wg.Go(func() { io.Copy(&l.words, l.process.Stderr()); close(heard) })
+	l.wg.Go(func() {
+		l.status, _ = l.process.Wait()
+		close(l.exited)
+		wait(over, last)
+		l.process.Close() // what it has left running may hold its output open
+	})
+	l.wg.Go(func() { l.write(over) })
+
+	greeted, err := l.read()
+	// It ends by itself, and what it runs with it, unless it hangs.
+	l.process.Stdin().Close()
+	l.wg.Go(func() { io.Copy(io.Discard, l.process.Stdout()) })
+	ended := wait(l.exited, leave)
+	wait(heard, last)
+	if errors.Is(err, io.EOF) {
+		err = errors.New("it closed its standard output")
+		if ended {
+			err = fmt.Errorf("it ended with status %d", l.status)
+		}
+		if greeted {
+			err = shell.Problem(gat.Transient, "", err)
+		}
+	}
+	l.fail(err)
+}
+
+// wait reports whether something happened within a limit.
+func wait(what <-chan struct{}, limit time.Duration) bool {
+	select {
+	case <-what:
+		return true
+	case <-time.After(limit):
+		return false
+	}
+}
+
+// write sends lines to the program until it is over.
+func (l *login) write(over <-chan struct{}) {
+	for {
+		select {
+		case line := <-l.lines:
+			if _, err := l.process.Stdin().Write(line); err != nil {
+				if !wait(l.exited, last) {
+					l.fail(errors.New("it closed its standard input"))
+				}
+				return
+			}
+		case <-over:
+			return
+		}
+	}
+}
+
+// read takes the program's lines, and returns what ended that.
+func (l *login) read() (greeted bool, err error) {
+	in := bufio.NewReaderSize(l.process.Stdout(), 64<<10)
+	for {
+		line, err := readLine(in)
+		if err != nil {
+			return greeted, err
+		}
+		if !greeted {
+			g, err := readGreeting(line)
+			if err != nil {
+				return false, err
+			}
+			greeted = true
+			l.greeted <- g
+			continue
+		}
+		a, err := readAnswer(line)
+		if err == nil {
+			err = l.answered(a)
+		}
+		if err != nil {
+			return true, err
+		}
+	}
+}
+
+// readLine reads a line of at most maxLine bytes. A last one without an end is none.
+func readLine(in *bufio.Reader) ([]byte, error) {
+	var line []byte
+	for {
+		part, err := in.ReadSlice('\n')
+		line = append(line, part...)
+		switch {
+		case len(line) > maxLine:
+			return nil, fmt.Errorf("it wrote a line of more than %d bytes, %q", maxLine, shown(string(line)))
+		case errors.Is(err, bufio.ErrBufferFull):
+		case err != nil:
+			return nil, io.EOF
+		default:
+			return line, nil
+		}
+	}
+}
+
+// answered gives an answer to whoever waits for it.
+func (l *login) answered(a answer) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	c := l.calls[a.ID]
+	if c == nil {
+		return fmt.Errorf("it answered request %d, which waits for no answer", a.ID)
+	}
+	if a.Ask == "" {
+		delete(l.calls, a.ID)
+	}
+	if c.left {
+		if c.stays && a.Error == nil {
+			l.wg.Go(func() { l.drop(c.id) })
+		}
+		return nil
+	}
+	select {
+	case c.answers <- a:
+		return nil
+	default:
+		return fmt.Errorf("it asked again in request %d before it had an answer", a.ID)
+	}
+}
+
+// fail notes why the login is over, unless that is known, and ends the program.
+func (l *login) fail(err error) {
+	l.mu.Lock()
+	if !l.closed && l.err == nil {
+		if said := l.words.last(); said != "" {
+			err = fmt.Errorf("%w; its last words: %s", err, said)
+		}
+		l.err = fmt.Errorf("%s: %w", l.name, err)
+	}
+	l.mu.Unlock()
+	l.process.Close()
+}
+
+// greeting waits for the program's first line.
+func (l *login) greeting(ctx context.Context, limit time.Duration) (greeting, error) {
+	late := time.NewTimer(limit)
+	defer late.Stop()
+	for {
+		select {
+		case g := <-l.greeted:
+			return g, nil
+		case <-late.C:
+			l.fail(fmt.Errorf("it wrote no greeting within %v", limit))
+		case <-ctx.Done():
+			return greeting{}, shell.Classified("log in", "", context.Cause(ctx))
+		case <-l.done:
+			return greeting{}, l.endedError("log in")
+		}
+	}
+}
+
+// begin makes a call, which is to be exchanged.
+func (l *login) begin(ctx context.Context, op string) (*call, error) {
+	if err := ctx.Err(); err != nil {
+		return nil, shell.Classified(op, "", err)
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.closed {
+		return nil, &gat.Error{Class: gat.Permanent, Op: op, Err: gat.ErrClosed}
+	}
+	if len(l.calls) == maxCalls {
+		return nil, &gat.Error{Class: gat.Transient, Op: op, Err: fmt.Errorf("%s has not answered %d requests", l.name, maxCalls)}
+	}
+	l.number++
+	c := &call{id: l.number, op: op, answers: make(chan answer, 1)}
+	l.calls[c.id] = c
+	return c, nil
+}
+
+// exchange sends a request of a call and waits for what the program says to it. When
+// there is no word within the limit, the login is over; 0 means no limit.
+func (l *login) exchange(ctx context.Context, c *call, q request, limit time.Duration) (answer, error) {
+	q.ID = c.id
+	line, err := json.Marshal(q)
+	if err != nil {
+		return answer{}, &gat.Error{Class: gat.Invalid, Op: c.op, Err: err}
+	}
+	line = append(line, '\n')
+	var late <-chan time.Time
+	if limit > 0 {
+		t := time.NewTimer(limit)
+		defer t.Stop()
+		late = t.C
+	}
+	lines := l.lines
+	for {
+		select {
+		case lines <- line:
+			lines = nil
+		case a := <-c.answers:
+			return l.result(c, a)
+		case <-late:
+			l.fail(shell.Problem(gat.Transient, "", fmt.Errorf("it did not answer %q within %v", q.Do, limit)))
+		case <-l.done:
+			return answer{}, l.endedError(c.op)
+		case <-ctx.Done():
+			l.mu.Lock()
+			c.left = true
+			l.mu.Unlock()
+			select {
+			case a := <-c.answers: // it came at the same time
+				return l.result(c, a)
+			default:
+			}
+			return answer{}, shell.Classified(c.op, "", context.Cause(ctx))
+		}
+	}
+}
+
+// result makes an error of an answer that is one.
+func (l *login) result(c *call, a answer) (answer, error) {
+	if a.Error == nil {
+		return a, nil
+	}
+	return a, &gat.Error{Class: parseClass(a.Error.Class), Op: c.op, Err: errors.New(shell.Printable(a.Error.Text)), Hint: shell.Printable(a.Error.Hint)}
+}
+
+// call makes a request that has one answer.
+func (l *login) call(ctx context.Context, op string, q request, limit time.Duration) (answer, error) {
+	c, err := l.begin(ctx, op)
+	if err != nil {
+		return answer{}, err
+	}
+	return l.exchange(ctx, c, q, limit)
+}
+
+// endedError is the error of what cannot be done as the login is over.
+func (l *login) endedError(op string) error {
+	if err := l.Err(); err != nil {
+		return shell.Classified(op, "", err)
+	}
+	return &gat.Error{Class: gat.Permanent, Op: op, Err: gat.ErrClosed}
+}
+
+func (l *login) Done() <-chan struct{} { return l.done }
+
+func (l *login) Err() error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.err
+}
+
+// Close ends the program's input, by which it ends, and kills it if it does not.
+func (l *login) Close() error {
+	l.mu.Lock()
+	l.closed = true
+	l.mu.Unlock()
+	l.process.Stdin().Close()
+	wait(l.exited, leave)
+	l.process.Close()
+	<-l.done
+	return nil
+}
+
+// words are the last bytes that a program wrote for people.
+type words struct {
+	mu   sync.Mutex
+	text []byte
+}
+
+func (w *words) Write(b []byte) (int, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.text = append(w.text, b...)
+	w.text = w.text[max(0, len(w.text)-maxWords):]
+	return len(b), nil
+}
+
+// last returns the last lines, as one.
+func (w *words) last() string {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	const most = 3
+	var lines []string
+	for line := range strings.Lines(string(w.text)) {
+		if line = strings.TrimSpace(line); line != "" {
+			lines = append(lines, shell.Printable(line))
+		}
+	}
+	return strings.Join(lines[max(0, len(lines)-most):], "; ")
+}

@@ -1,4 +1,0 @@
-package bundle
-
-// SourceHere is for tests: a test binary finds its source by itself.
-var SourceHere = sourceHere

@@ -1,0 +1,161 @@
+package e2e
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/backends/all"
+	"github.com/zorilla-grid/zorilla/backends/testbed/load"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+)
+
+// childEnv makes this test program a launcher: it holds a [child] as JSON.
+const childEnv = "ZORILLA_TEST_CHILD"
+
+// A Child is what a launcher in a process of its own is to do.
+type Child struct {
+	App      string
+	Workers  int
+	Min      int
+	Sites    string
+	Home     string
+	Out      string
+	State    string
+	Lease    time.Duration
+	Patience time.Duration
+	Poll     time.Duration // of queueing systems; not 0 brings all backends
+	Quiet    bool          // outputs are told without their data
+
+	Checkpoint []string
+}
+
+// childMain runs a job, in the network of a farm's client, and prints its events.
+func childMain(text string) int {
+	var c Child
+	if err := json.Unmarshal([]byte(text), &c); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		return 2
+	}
+	file, err := sites.Parse("sites.toml", []byte(c.Sites), rules)
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		return 2
+	}
+	o := runner.Options{Sites: takeAll(file.List, c.Sites), Access: sites.Access{Home: c.Home}, Out: c.Out, State: c.State}
+	Impatient(c.Lease)(&o)
+	o.Patience = c.Patience
+	if o.Poll = c.Poll; c.Poll > 0 {
+		o.Backends = all.Registry()
+	}
+	o.Events = func(e record.Event) {
+		if o, ok := e.Data.(record.OutputWritten); ok && c.Quiet {
+			o.Data = nil
+			e.Data = o
+		}
+		line, err := record.EncodeEvent(e)
+		if err == nil {
+			os.Stdout.Write(line)
+		}
+	}
+	r := runner.Run(context.Background(), runner.Job{App: c.App, Workers: c.Workers, Min: c.Min, Checkpoint: c.Checkpoint}, o, runner.Stopper{})
+	return r.Exit
+}
+
+// Launcher is a launcher in a process of its own, under way.
+type Launcher struct {
+	b       *Bench
+	Cmd     *exec.Cmd
+	Session string
+	Out     string
+	Began   time.Time
+	read    chan struct{} // closed when its standard output has ended
+	Said    strings.Builder
+}
+
+// StartChild starts a launcher in a process of its own and waits until its first workers have
+// printed something.
+func (b *Bench) StartChild(c Child) *Launcher {
+	b.T.Helper()
+	c.Home, c.Out, c.State = b.Home, filepath.Join(b.Dir, "out"), filepath.Join(b.Dir, "state")
+	text, err := json.Marshal(c)
+	if err != nil {
+		b.T.Fatal(err)
+	}
+	self, err := os.Executable()
+	if err != nil {
+		b.T.Fatal(err)
+	}
+	x := &Launcher{b: b, Out: c.Out, Began: time.Now(), read: make(chan struct{})}
+	ctx, cancel := context.WithCancel(context.Background())
+	x.Cmd = b.Net.Command(ctx, self)
+	x.Cmd.Env = append(os.Environ(), childEnv+"="+string(text))
+	x.Cmd.Stderr = &x.Said
+	out, err := x.Cmd.StdoutPipe()
+	if err != nil {
+		b.T.Fatal(err)
+	}
+	if err := x.Cmd.Start(); err != nil {
+		b.T.Fatal(err)
+	}
+	events := make(chan record.Event)
+	go func() {
+		defer close(x.read)
+		defer close(events)
+		lines := bufio.NewScanner(out)
+		lines.Buffer(nil, 1<<20)
+		for lines.Scan() {
+			if e, err := record.DecodeEvent(lines.Bytes()); err == nil {
+				events <- e
+			}
+		}
+	}()
+	b.T.Cleanup(func() {
+		cancel()
+		for range events { // nobody else reads them after a failure
+		}
+		<-x.read
+	})
+	talked := make(map[int]bool)
+	late := load.After(time.Minute)
+	for len(talked) < cmp.Or(c.Min, c.Workers) {
+		select {
+		case e, ok := <-events:
+			if !ok {
+				b.T.Fatalf("the launcher ended after output of %d workers: %s", len(talked), x.Said.String())
+			}
+			x.Session = e.Run
+			if o, ok := e.Data.(record.OutputWritten); ok {
+				talked[o.Rank] = true
+			}
+		case <-late:
+			b.T.Fatalf("output of %d workers within a minute, want %d", len(talked), c.Workers)
+		}
+	}
+	go func() {
+		for range events {
+		}
+	}()
+	return x
+}
+
+// Wait waits for the launcher's end.
+func (x *Launcher) Wait(within time.Duration) error {
+	x.b.T.Helper()
+	select {
+	case <-x.read:
+		return x.Cmd.Wait()
+	case <-load.After(within):
+		x.b.T.Fatalf("the launcher goes on after %v", within)
+		return nil
+	}
+}

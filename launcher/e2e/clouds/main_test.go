@@ -1,0 +1,224 @@
+// The command zorilla at a cloud: see package ec2test. These tests compile the provider's client
+// library, so they run only with ZORILLA_LONG=1.
+package clouds_test
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/backends/testbed/ec2test"
+	"github.com/zorilla-grid/zorilla/backends/testbed/load"
+	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
+)
+
+var bin string // has the programs
+
+func TestMain(m *testing.M) {
+	m.Run()
+	os.RemoveAll(bin)
+}
+
+// build makes the programs as a user's first run would, and returns the pilot.
+var build = sync.OnceValues(func() (pilot *binary.Binary, err error) {
+	if bin, err = os.MkdirTemp("", "zorilla-clouds-"); err != nil {
+		return nil, err
+	}
+	if said, err := exec.Command("go", "build", "-o", bin, "../../../cmd/zorilla").CombinedOutput(); err != nil {
+		return nil, fmt.Errorf("%w: %s", err, said)
+	}
+	finder := binary.New(binary.Options{Cache: bin})
+	defer finder.Close()
+	backend, err := finder.Backend(context.Background(), "ec2")
+	if err == nil {
+		err = os.Rename(backend, filepath.Join(bin, "zorilla-backend-ec2"))
+	}
+	if err != nil {
+		return nil, err
+	}
+	return finder.Find(context.Background(), "linux/"+runtime.GOARCH)
+})
+
+// A user has a laptop in a grid, and an account at its cloud.
+type user struct {
+	*testing.T
+	cloud *ec2test.Cloud
+	grid  *testbed.Grid
+	dir   string
+	env   []string
+	wrap  []string // runs each command
+}
+
+func long(t *testing.T) {
+	if os.Getenv("ZORILLA_LONG") == "" {
+		t.Skip("compiles for minutes: set ZORILLA_LONG=1")
+	}
+	t.Parallel()
+}
+
+func newUser(t *testing.T, ways ec2test.Ways, clusters ...testbed.Spec) *user {
+	long(t)
+	return userIn(t, testbed.Clusters(t, clusters...), ways)
+}
+
+func userIn(t *testing.T, grid *testbed.Grid, ways ec2test.Ways) *user {
+	return (&user{T: t, grid: grid, cloud: ec2test.Start(t, grid, ways)}).colleague()
+}
+
+// colleague returns a user of the same account on a laptop that knows of nothing.
+func (u *user) colleague() *user {
+	pilot, err := build()
+	if err != nil {
+		u.Fatal(err)
+	}
+	other := &user{T: u.T, cloud: u.cloud, grid: u.grid, dir: u.TempDir()}
+	other.env = []string{"HOME=" + u.grid.Target(u, "ssh", u.grid.Plain).Home, "PATH=/usr/bin:/bin", "ZORILLA_PILOT=" + pilot.Path,
+		"AWS_ENDPOINT_URL=" + u.cloud.URL, "AWS_ACCESS_KEY_ID=test", "AWS_SECRET_ACCESS_KEY=test", "AWS_EC2_METADATA_DISABLED=true"}
+	other.sites("")
+	return other
+}
+
+// sites writes the sites file, with more lines after those of the cloud.
+func (u *user) sites(more string) {
+	text := fmt.Sprintf("[site.sky]\nurl = \"ec2://%s\"\nallow = \"10.0.0.0/8\"\ncores = 2\n%s\n", ec2test.Region, more)
+	if err := os.WriteFile(filepath.Join(u.dir, "sites.toml"), []byte(text), 0o600); err != nil {
+		u.Fatal(err)
+	}
+}
+
+// resolve lets the user's commands find a host by its name.
+func (u *user) resolve(h *testbed.Host) {
+	hosts := filepath.Join(u.TempDir(), "hosts")
+	if err := os.WriteFile(hosts, []byte(h.Addr+" "+h.Name+"\n"), 0o600); err != nil {
+		u.Fatal(err)
+	}
+	u.wrap = []string{"unshare", "--mount", "--propagation=private", "sh", "-c", `mount --bind "$0" /etc/hosts && exec "$@"`, hosts}
+}
+
+// A command is zorilla, under way.
+type command struct {
+	*exec.Cmd
+	u     *user
+	ended chan struct{}
+	mu    sync.Mutex
+	text  bytes.Buffer
+}
+
+func (c *command) Write(b []byte) (int, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.text.Write(b)
+}
+
+func (c *command) said() string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.text.String()
+}
+
+// start starts zorilla without a terminal, with flags and perhaps a line for the shell.
+func (u *user) start(flags string, line ...string) *command {
+	argv := slices.Concat(u.wrap, strings.Fields("setsid "+filepath.Join(bin, "zorilla")+" "+flags), line)
+	c := &command{Cmd: u.grid.Command(u.Context(), argv...), u: u, ended: make(chan struct{})}
+	c.Dir, c.Env, c.Stdout, c.Stderr = u.dir, u.env, c, c
+	if err := c.Start(); err != nil {
+		u.Fatal(err)
+	}
+	go func() { c.Wait(); close(c.ended) }()
+	u.Cleanup(func() { <-c.ended; u.Logf("$ zorilla %s\n%s", flags, c.said()) })
+	return c
+}
+
+// await waits until the command has said something so many times.
+func (c *command) await(times int, pattern string) {
+	c.u.Helper()
+	c.u.await(pattern, func() bool {
+		select {
+		case <-c.ended:
+			c.u.Fatalf("it has ended, and was to say %q", pattern)
+		default:
+		}
+		return len(regexp.MustCompile(pattern).FindAllString(c.said(), -1)) >= times
+	})
+}
+
+// end waits for the command's end, and checks its status and its words.
+func (c *command) end(status int, patterns ...string) {
+	c.u.Helper()
+	select {
+	case <-c.ended:
+	case <-load.After(patience):
+		c.u.Fatal("the command goes on")
+	}
+	if got := c.ProcessState.ExitCode(); got != status {
+		c.u.Errorf("exit status %d, want %d", got, status)
+	}
+	for _, p := range patterns {
+		if !regexp.MustCompile(p).MatchString(strings.Join(strings.Fields(c.said()), " ")) {
+			c.u.Errorf("it does not say %q", p)
+		}
+	}
+}
+
+func (c *command) kill() {
+	c.Process.Kill()
+	<-c.ended
+}
+
+const patience = 3 * time.Minute
+
+func (u *user) await(what string, ok func() bool) {
+	u.Helper()
+	for late, tick := load.After(patience), time.Tick(200*time.Millisecond); !ok(); {
+		select {
+		case <-tick:
+		case <-late:
+			u.Fatalf("%s: not seen", what)
+		}
+	}
+}
+
+// running waits until so many instances run, and returns all that there have been.
+func (u *user) running(want int) (all []ec2test.Instance) {
+	u.Helper()
+	u.await(fmt.Sprint(want, " instances"), func() bool {
+		var n int
+		all, n = u.cloud.Instances()
+		return n == want
+	})
+	return all
+}
+
+// clean checks that there have been so many instances, and that nothing is left.
+func (u *user) clean(instances int) {
+	u.Helper()
+	all, _ := u.cloud.Instances()
+	keys, _ := filepath.Glob(strings.TrimPrefix(u.env[0], "HOME=") + "/.local/state/zorilla/runs/*/keys-*")
+	if left := append(u.cloud.Left(), keys...); len(left) > 0 || len(all) != instances {
+		u.Errorf("%d instances, want %d; left: %v", len(all), instances, left)
+	}
+}
+
+// gated is a program that goes on until its host is opened.
+const gated = "echo working; until test -e $(echo /)run/gate; do sleep 1; done"
+
+func (u *user) open(hosts ...*testbed.Host) {
+	all, _ := u.cloud.Instances()
+	for _, in := range all {
+		hosts = append(hosts, in.Host)
+	}
+	for _, h := range hosts {
+		h.WriteFile("/run/gate", nil, 0o644) // some have ended
+	}
+}

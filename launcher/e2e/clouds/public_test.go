@@ -1,0 +1,44 @@
+package clouds_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/backends/testbed/ec2test"
+	"github.com/zorilla-grid/zorilla/backends/testbed/gatekeeper"
+)
+
+// The pilot of a grid gets its program from an instance and joins there. When that instance
+// dies, another instance and another pilot come.
+func TestPublicHub(t *testing.T) {
+	long(t)
+	grid := gatekeeper.Grid(t, testbed.Spec{Name: "aster", System: testbed.Slurm, Nodes: 1})
+	u, head, ca := userIn(t, grid, ec2test.Ways{}), grid.Clusters[0].Head, gatekeeper.NewCA(t, "testbed")
+	gatekeeper.Start(t, head, ca)
+	ca.Install(t, strings.TrimPrefix(u.env[0], "HOME="), ca.Issue(t, gatekeeper.User))
+	// The node reaches hubs and nothing else, so its pilot gets no direct link.
+	node := grid.Clusters[0].Nodes[0]
+	_, natErr := head.Exec(t.Context(), "sh", "-c", `echo 1 >/proc/sys/net/ipv4/ip_forward && nft add table ip nat &&
+nft 'add chain ip nat out { type nat hook postrouting priority 100; }' && nft add rule ip nat out tcp dport 7420 masquerade`)
+	if _, err := node.Exec(t.Context(), "ip", "route", "add", "default", "via", head.InnerAddr); err != nil || natErr != nil {
+		t.Fatal(err, natErr)
+	}
+	u.resolve(head)
+	u.sites("public_hub = true\nafter = \"1h\"\nslots = 1\n[site.grid]\nurl = \"gram://aster/jobmanager-slurm\"\nslots = 1\npilots = 1")
+	u.start("run true").end(3, "no instance starts without a cap", "no public hub has the pilot")
+
+	run := u.start("run --max-cost 1 -n 2", gated)
+	run.await(2, "working\n")
+	if rules := fmt.Sprint(u.cloud.Calls("AuthorizeSecurityGroupIngress")); strings.Count(rules, "[0.0.0.0/0]") != 1 || strings.Count(rules, "Port:[7420]") != 2 {
+		t.Errorf("want one port open to everybody: %s", rules)
+	}
+	if err := u.running(1)[0].Host.WriteFile("/run/powered-off", nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	run.await(4, "working\n")
+	u.open(node)
+	run.end(0, "has the public hub.*has the public hub")
+	u.clean(2)
+}

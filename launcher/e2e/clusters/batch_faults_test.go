@@ -1,0 +1,170 @@
+package clusters_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/launcher/e2e"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
+)
+
+// onNodes checks that all workers ran on nodes of the cluster.
+func onNodes(b *e2e.Bench, c *testbed.Cluster, r runner.Result, workers int) {
+	b.T.Helper()
+	for rank := range workers {
+		if host := strings.TrimSpace(b.Stdout(r, rank)); !strings.HasPrefix(host, c.Spec.Name) || host == c.Spec.Name {
+			b.T.Errorf("rank %d ran on %q, want a node of %s", rank, host, c.Spec.Name)
+		}
+	}
+}
+
+// TestSharedDirectory starts pilots from a directory that nodes and head share.
+func TestSharedDirectory(t *testing.T) {
+	c, b := e2e.Cluster(t, e2e.Tulip())
+	r, _ := b.Run(runner.Job{App: b.Script("hostname\n"), Workers: 2}, e2e.SiteOf(c, `shared = "/shared"`), nil)
+	e2e.WantOK(t, r)
+	onNodes(b, c, r, 2)
+	c.NoLeftovers(t)
+}
+
+// TestWalledCluster runs a job on nodes that cannot reach their head: the links go
+// through the scheduler.
+func TestWalledCluster(t *testing.T) {
+	c, b := e2e.Cluster(t, testbed.Spec{Name: "iris", System: testbed.Slurm, Nodes: 2, Walled: true})
+	r, _ := b.Run(runner.Job{App: b.Script("hostname\n"), Workers: 2}, e2e.SiteOf(c, `hub = "none"`), e2e.Often)
+	e2e.WantOK(t, r)
+	onNodes(b, c, r, 2)
+	c.NoLeftovers(t)
+}
+
+// TestNodeOfClusterDies has a node die under a worker. Another pilot takes over;
+// what the scheduler would still start of the lost one is taken back.
+func TestNodeOfClusterDies(t *testing.T) {
+	c, b := e2e.Cluster(t, e2e.Tulip())
+	x := b.Start(runner.Job{App: b.Script(e2e.Waiting), Workers: 2}, e2e.SiteOf(c, ""), nil)
+	x.Running(2)
+	first, _ := x.Worker(0, 1, "running", 10*time.Second)
+	victim := b.Host(first.Host)
+	if err := c.Kill(victim); err != nil {
+		t.Fatal(err)
+	}
+	killed := time.Now()
+	_, lost := x.Worker(0, 1, "lost", time.Minute)
+	again, at := x.Worker(0, 2, "running", time.Minute)
+	t.Logf("loss seen after %v, replaced on %s after another %v", lost.Sub(killed), again.Host, at.Sub(lost))
+	e2e.Eventually(t, "the scheduler believes that the node is dead", time.Minute, func() bool {
+		jobs, err := c.Jobs(t.Context())
+		return err == nil && !slices.ContainsFunc(jobs, func(j string) bool { return strings.HasSuffix(j, " on "+victim.Name) })
+	})
+	for _, h := range c.Nodes {
+		if h != victim {
+			b.OpenGates(h)
+		}
+	}
+	r := x.End(time.Minute)
+	if err := c.Start(t.Context(), victim); err != nil {
+		t.Fatal(err)
+	}
+	b.CloseGates()
+	b.WantFinished(r, 2)
+	c.NoLeftovers(t)
+}
+
+// TestNoControllerAtSubmit has a cluster refuse to take jobs for the time being:
+// the job runs elsewhere.
+func TestNoControllerAtSubmit(t *testing.T) {
+	c, b := e2e.Cluster(t, e2e.Tulip())
+	if err := c.StopController(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	r, _ := b.Run(runner.Job{App: b.Script("hostname\n"), Workers: 1},
+		e2e.SiteOf(c, "")+fmt.Sprintf("[site.plain]\nurl = %q\n", b.URL(c.Grid().Plain)), nil)
+	if err := c.StartController(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	e2e.WantOK(t, r)
+	if host := strings.TrimSpace(b.Stdout(r, 0)); host != "plain" {
+		t.Errorf("the worker ran on %q", host)
+	}
+	c.NoLeftovers(t)
+}
+
+// TestControllerGoesMeanwhile has a cluster's controller go while pilots work, and
+// come back: they do not notice.
+func TestControllerGoesMeanwhile(t *testing.T) {
+	c, b := e2e.Cluster(t, e2e.Tulip())
+	x := b.Start(runner.Job{App: b.Script(e2e.Waiting), Workers: 2}, e2e.SiteOf(c, ""), nil)
+	x.Running(2)
+	if err := c.StopController(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	b.OpenGates()
+	x.Await("a worker is done", time.Minute, func(e record.Event) bool {
+		w, ok := e.Data.(record.WorkerChanged)
+		return ok && w.State == "done"
+	})
+	if err := c.StartController(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	r := x.End(2 * time.Minute)
+	b.CloseGates()
+	b.WantFinished(r, 2)
+	c.NoLeftovers(t)
+}
+
+// TestHeadOfClusterReboots has the head, and the hub on it, go and come back while
+// pilots work. They find the new hub, or give up; either way the job is done.
+func TestHeadOfClusterReboots(t *testing.T) {
+	t.Parallel()
+	for name, more := range map[string]string{"carried": "", "shared": `shared = "/shared"`} {
+		t.Run(name, func(t *testing.T) {
+			c, b := e2e.Cluster(t, e2e.Tulip())
+			x := b.Start(runner.Job{App: b.Script(e2e.Waiting), Workers: 2}, e2e.SiteOf(c, more), e2e.Often)
+			x.Running(2)
+			if err := c.Reboot(t.Context(), c.Head); err != nil {
+				t.Fatal(err)
+			}
+			b.OpenGates()
+			r := x.End(2 * time.Minute)
+			b.CloseGates()
+			b.WantFinished(r, 2)
+			c.NoLeftovers(t)
+		})
+	}
+}
+
+// TestFullHomes has users without a byte left at home, on the head and on nodes.
+func TestFullHomes(t *testing.T) {
+	c, b := e2e.Cluster(t, e2e.Tulip())
+	for _, h := range c.Hosts() {
+		c.QuotaFull(t, h)
+	}
+	r, _ := b.Run(runner.Job{App: b.Script("hostname\n"), Workers: 2}, e2e.SiteOf(c, ""), nil)
+	e2e.WantOK(t, r)
+	onNodes(b, c, r, 2)
+	c.NoLeftovers(t)
+}
+
+// TestStatusCommandFails has the scheduler tell nothing while pilots work: that they call
+// is enough.
+func TestStatusCommandFails(t *testing.T) {
+	c, b := e2e.Cluster(t, e2e.Tulip())
+	undo := c.Wrap(t, c.Head, "squeue", `echo "squeue: error: slurm_load_jobs error: Zero Bytes were transmitted or received" >&2; exit 1`)
+	x := b.Start(runner.Job{App: b.Script(e2e.Waiting), Workers: 2}, e2e.SiteOf(c, ""), e2e.Often)
+	x.Running(2)
+	b.OpenGates()
+	x.Await("a worker is done", time.Minute, func(e record.Event) bool {
+		w, ok := e.Data.(record.WorkerChanged)
+		return ok && w.State == "done"
+	})
+	undo()
+	r := x.End(2 * time.Minute)
+	b.CloseGates()
+	b.WantFinished(r, 2)
+	c.NoLeftovers(t)
+}

@@ -1,0 +1,30 @@
+package clusters_test
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/e2e"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
+)
+
+// TestGPUsOfAQueue asks Slurm for a pilot with two GPUs: each of two workers has
+// one of its own.
+func TestGPUsOfAQueue(t *testing.T) {
+	c, b := e2e.Cluster(t, e2e.Tulip())
+	x := b.Start(runner.Job{
+		App:     b.Script("echo \"$CUDA_VISIBLE_DEVICES $ROCR_VISIBLE_DEVICES\"\n"),
+		Workers: 2,
+		GPUs:    1,
+	}, "[site.tulip]\nurl = \""+e2e.QueueURL(c)+"\"\ngpus = 2\ncores = 2\n", nil)
+	r := x.End(2 * time.Minute)
+	e2e.WantOK(t, r)
+	got := []string{b.Stdout(r, 0), b.Stdout(r, 1)}
+	slices.Sort(got)
+	if got[0] != "0 0\n" || got[1] != "1 1\n" {
+		t.Errorf("the workers have the GPUs %q", got)
+	}
+	c.NoLeftovers(t)
+	e2e.NothingHere(t, r.Run)
+}

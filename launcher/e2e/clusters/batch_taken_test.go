@@ -1,0 +1,99 @@
+package clusters_test
+
+import (
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/launcher/e2e"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
+)
+
+// queued returns the numbers of the jobs in a cluster's queue, sorted.
+func queued(b *e2e.Bench, c *testbed.Cluster) (ids []string) {
+	b.T.Helper()
+	list, err := c.Jobs(b.T.Context())
+	if err != nil {
+		b.T.Fatal(err)
+	}
+	for _, line := range list {
+		ids = append(ids, strings.Fields(line)[0])
+	}
+	slices.Sort(ids)
+	return slices.Compact(ids)
+}
+
+// TestJobCancelledByOthers has an administrator cancel the job of a pilot at work. Slurm
+// sends a TERM to each process of it, and the program, which does not expect that, ends
+// before its pilot does: it is not its failure, and another worker takes its place.
+func TestJobCancelledByOthers(t *testing.T) {
+	c, b := e2e.Cluster(t, e2e.Tulip())
+	x := b.Start(runner.Job{App: b.Script(e2e.Waiting), Workers: 2}, e2e.SiteOf(c, `shape = "single"`), e2e.Often)
+	x.Running(2)
+	b.Exec(c.Head, "scancel", queued(b, c)[0])
+	x.Await("a worker is lost", time.Minute, func(e record.Event) bool {
+		w, ok := e.Data.(record.WorkerChanged)
+		return ok && w.State == "lost" && w.Attempt == 1
+	})
+	b.OpenGates()
+	r := x.End(2 * time.Minute)
+	b.CloseGates()
+	b.WantFinished(r, 2)
+	c.NoLeftovers(t)
+}
+
+// TestJobRunAgain has an administrator put the job of a pilot at work back into the
+// queue, at a time when the queue takes no other jobs: the pilot that comes with its
+// second run takes the place of the one of the first.
+func TestJobRunAgain(t *testing.T) {
+	t.Parallel()
+	for _, s := range []struct {
+		spec          testbed.Spec
+		submit, again string
+		more          string // of the site
+	}{
+		{e2e.Tulip(), "sbatch", "scontrol requeue", `shape = "single"`},
+		{e2e.Poppy(), "qsub", "qmod -rj", "shape = \"single\"\nnative = [\"-r\", \"y\"]"},
+	} {
+		t.Run(string(s.spec.System), func(t *testing.T) {
+			c, b := e2e.Cluster(t, s.spec)
+			log, err := os.Create(filepath.Join(b.Dir, "log"))
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer log.Close()
+			x := b.Start(runner.Job{App: b.Script(e2e.Waiting), Workers: 2}, e2e.SiteOf(c, s.more), func(o *runner.Options) {
+				e2e.Often(o)
+				o.Log = slog.New(slog.NewTextHandler(log, nil))
+			})
+			x.Running(2)
+			before := queued(b, c)
+			undo := c.Wrap(t, c.Head, s.submit, `echo "not now, please" >&2; exit 1`)
+			b.Exec(c.Head, append(strings.Fields(s.again), before[0])...)
+			began := time.Now()
+			x.Await("another worker in the place of the lost one", 3*time.Minute, func(e record.Event) bool {
+				w, ok := e.Data.(record.WorkerChanged)
+				return ok && w.State == "running" && w.Attempt == 2
+			})
+			t.Logf("replaced after %v", time.Since(began))
+			if said, _ := os.ReadFile(log.Name()); !strings.Contains(string(said), `"the scheduler runs a job again" site=`+s.spec.Name+" job="+before[0]) {
+				t.Errorf("nothing is said of job %s, which runs again", before[0])
+			}
+			undo()
+			if now := queued(b, c); !slices.Equal(now, before) {
+				t.Errorf("jobs %q in the queue, want %q", now, before)
+			}
+			b.OpenGates()
+			r := x.End(2 * time.Minute)
+			b.CloseGates()
+			b.WantFinished(r, 2)
+			c.NoLeftovers(t)
+		})
+	}
+}

@@ -1,0 +1,131 @@
+package clusters_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/launcher/e2e"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
+)
+
+// training saves step 1 and, when the gate opens, step 2 and half of step 3. A later start tells
+// what it finds. On the spare host the first start ends at once, and leaves its slot free.
+func training(b *e2e.Bench, spare *testbed.Host) runner.Job {
+	return runner.Job{Workers: 2, Checkpoint: []string{"ckpt"}, Live: []string{"progress"}, App: b.Script(`
+save() { seq $1 300000 >ckpt/model; echo $1 >step; mv step "$ZORILLA_CHECKPOINT"; }
+if [ $ZORILLA_ATTEMPT != 1 ]; then
+	[ -e ckpt ] || [ -e progress ] || exec echo "anew on $ZORILLA_HOSTNAME"
+	step=$(cat "$ZORILLA_CHECKPOINT")
+	seq $step 300000 | cmp - ckpt/model && echo "step $step on $ZORILLA_HOSTNAME"
+	exit
+fi
+[ $ZORILLA_HOSTNAME != ` + spare.Name + ` ] || exit 0
+mkdir ckpt
+save 1
+` + e2e.GateScript + `save 2
+while [ -e ` + e2e.Gate + ` ]; do sleep 0.05; done
+exec 3>ckpt/model
+echo half >&3
+echo writing | tee progress
+exec sleep 600
+`)}
+}
+
+// train lets that program go on until it is in the middle of step 3, and returns its rank. Each
+// step has to be safe at home, and at the site if one is named.
+func train(x *e2e.Live, site string) (rank int) {
+	for step, next := range []func(){func() { x.B.OpenGates() }, x.B.CloseGates} {
+		x.Await(fmt.Sprintf("step %d is safe", step+1), 2*time.Minute, func(e record.Event) bool {
+			c, ok := e.Data.(record.Checkpoint)
+			return ok && c.Step != nil && *c.Step == int64(step+1) && c.Home && c.Site == site
+		})
+		next()
+	}
+	return x.Await("half of step 3", time.Minute, func(e record.Event) bool {
+		_, ok := e.Data.(record.OutputWritten)
+		return ok
+	}).Data.(record.OutputWritten).Rank
+}
+
+// TestJobOutlivesItsCluster cancels everything in a queue. Within 20 s the job goes on at another
+// site, from its last step unless the cluster keeps its data.
+func TestJobOutlivesItsCluster(t *testing.T) {
+	t.Parallel()
+	for _, s := range []struct{ keepData, safeAt, want string }{
+		{"anywhere", "lab", "step 2 on plain\n"},
+		{"here", "", "anew on plain\n"},
+	} {
+		t.Run(s.keepData, func(t *testing.T) {
+			c, b := e2e.Cluster(t, e2e.Tulip())
+			lab := c.Grid().Plain
+			x := b.Start(training(b, lab), fmt.Sprintf("[defaults]\nslots = 1\n[site.tulip]\nurl = %q\npilots = 1\nkeep_data = %q\n[site.lab]\nurl = %q\n",
+				e2e.QueueURL(c), s.keepData, b.URL(lab)), e2e.Often)
+			rank := train(x, s.safeAt)
+			x.Worker(1-rank, 1, "done", time.Minute)
+			undo := c.Wrap(t, c.Head, "sbatch", `echo "closed for maintenance" >&2; exit 1`)
+			cancelled := time.Now()
+			b.Exec(c.Head, append([]string{"scancel"}, queued(b, c)...)...)
+			_, at := x.Worker(rank, 2, "exited", 20*time.Second)
+			t.Logf("it went on after %v", at.Sub(cancelled))
+			r := x.End(2 * time.Minute)
+			undo()
+			e2e.WantOK(t, r)
+			if got := b.Stdout(r, rank); got != s.want {
+				t.Errorf("the second start says %q, want %q", got, s.want)
+			}
+			c.NoLeftovers(t)
+		})
+	}
+}
+
+// TestNodeDiesInCheckpoint kills a pilot behind one head node while its worker writes. Home's copy
+// is damaged, so the step before comes from a host behind another head node.
+func TestNodeDiesInCheckpoint(t *testing.T) {
+	testbed.Require(t)
+	t.Parallel()
+	w := testbed.WideArea(t, testbed.Place{Name: "east", Inner: 1}, testbed.Place{Name: "west", Inner: 1})
+	east, west := w.Sites[0], w.Sites[1]
+	b := e2e.NewBenchIn(t, w.Net)
+	x := b.Start(training(b, west.Inner[0]), b.Cluster(east, "")+b.Cluster(west, ""), nil)
+	rank := train(x, "west")
+	find := func(pattern string) []string {
+		names, _ := filepath.Glob(filepath.Join(b.Dir, pattern))
+		return names
+	}
+	e2e.Eventually(t, "the live file is here", 10*time.Second, func() bool { return len(find("out-*/worker-*/progress")) == 1 })
+	e2e.Eventually(t, "step 1 is dropped", time.Minute, func() bool {
+		return markers(b, west.Head)+markers(b, west.Inner[0]) == 1
+	})
+	if plain := b.Exec(west.Inner[0], "sh", "-c", "grep -rlx 299999 /tmp/zorilla-*/s-*/versions-*; :"); plain != "" {
+		t.Errorf("a node without a worker can read the checkpoint: %s", plain)
+	}
+	chunks := find("state/runs/*/saved-versions/*")
+	if len(chunks) == 0 {
+		t.Fatal("no chunks at home")
+	}
+	for _, name := range chunks {
+		os.Truncate(name, 0)
+	}
+	b.Exec(east.Inner[0], append([]string{"kill", "-9"}, b.Agents(east.Inner[0], x.Name, "pilot")...)...)
+	r := x.End(2 * time.Minute)
+	e2e.WantOK(t, r)
+	if got := b.Stdout(r, rank); !strings.HasPrefix(got, "step 2 on ") {
+		t.Errorf("the second start says %q, want step 2", got)
+	}
+	if left := slices.Concat(find("out-*/worker-*/progress"), find("state/runs/*/saved-*")); len(left) > 0 {
+		t.Errorf("left at home: %q", left)
+	}
+	b.Clean(r.Run)
+}
+
+// markers counts the steps from 0 to 9 that a host holds.
+func markers(b *e2e.Bench, h *testbed.Host) int {
+	return len(strings.Fields(b.Exec(h, "sh", "-c", "find /tmp/zorilla-*/s-*/versions-* -size 2c 2>/dev/null; :")))
+}

@@ -1,0 +1,10 @@
+// Jobs on real queueing systems, their faults included.
+package clusters_test
+
+import (
+	"testing"
+
+	"github.com/zorilla-grid/zorilla/launcher/e2e"
+)
+
+func TestMain(m *testing.M) { e2e.Main(m) }

@@ -1,0 +1,51 @@
+package clusters_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/launcher/e2e"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
+)
+
+// TestPublicHub runs a job on a cluster whose head node lets compute nodes to its scheduler
+// only: its pilot fetches its program from the public hub of another site, and joins there.
+func TestPublicHub(t *testing.T) {
+	testbed.Require(t)
+	t.Parallel()
+	c := testbed.Clusters(t, testbed.Spec{Name: "lily", System: testbed.Slurm, Nodes: 1}).Clusters[0]
+	b := e2e.NewBenchIn(t, c.Net)
+	node, other := c.Nodes[0], c.Grid().Plain
+	e2e.OnHost(t, c.Head, `echo 1 >/proc/sys/net/ipv4/ip_forward &&
+nft add table ip door && nft 'add chain ip door in { type filter hook input priority 0; }' &&
+nft 'add chain ip door out { type nat hook postrouting priority 100; }' &&
+nft add rule ip door in ip daddr "$1" tcp dport 10000-65535 ct state new counter drop && nft add rule ip door out ip saddr "$2" masquerade`, c.Head.InnerAddr, node.Addr)
+	e2e.OnHost(t, node, `ip route add default via "$1"`, c.Head.InnerAddr)
+
+	sites := fmt.Sprintf("[site.lily]\nurl = %q\nslots = 1\nshared = \"none\"\n[site.lab]\nurl = %q\nslots = 1\npublic = \"%s:7420\"\n",
+		e2e.QueueURL(c), b.URL(other), other.Addr)
+	run := func(change func(*runner.Options)) {
+		t.Helper()
+		r, _ := b.Run(runner.Job{App: b.Script("echo $ZORILLA_HOSTNAME"), Workers: 2}, sites, change)
+		e2e.WantOK(t, r)
+		if got := b.Stdout(r, 0) + b.Stdout(r, 1); !strings.Contains(got, node.Name) || !strings.Contains(got, other.Name) {
+			t.Errorf("workers ran on %q, want %s and %s", got, node.Name, other.Name)
+		}
+	}
+	run(e2e.Often)
+	if rules := e2e.OnHost(t, c.Head, "nft list chain ip door in"); strings.Contains(rules, "packets 0 ") {
+		t.Errorf("nobody called the hub of the cluster:\n%s", rules)
+	}
+
+	// The same works without any use of the head node.
+	run(func(o *runner.Options) {
+		e2e.Often(o)
+		jobs := e2e.NoShell{Backend: gat.Serving(o.Backends, "slurm+ssh")}
+		o.Backends, o.Sites[0].Kind = []gat.Backend{jobs, gat.Serving(o.Backends, "ssh")}, jobs.Kind()
+	})
+	other.NoLeftovers(t)
+	c.NoLeftovers(t)
+}

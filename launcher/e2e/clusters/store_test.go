@@ -1,0 +1,92 @@
+package clusters_test
+
+import (
+	"fmt"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/launcher/e2e"
+	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
+)
+
+const storedBytes = 12_000_000
+
+// readers is a job whose workers tell which file their input is, and where they are.
+func readers(b *e2e.Bench, workers int) runner.Job {
+	return runner.Job{App: b.Script("echo $(stat -Lc '%i %s' data) $(cksum <data) on ${ZORILLA_HOSTNAME:-$(uname -n)}\n"), Workers: workers,
+		Inputs: []runner.Input{{Src: b.File("data", storedBytes), Dst: "data", Shared: true}}}
+}
+
+// wantOneFile returns the number of hosts that have read it.
+func wantOneFile(b *e2e.Bench, r runner.Result, workers int) int {
+	e2e.WantOK(b.T, r)
+	files, hosts := make(map[string]bool), make(map[string]bool)
+	for rank := range workers {
+		file, host, _ := strings.Cut(b.Stdout(r, rank), " on ")
+		files[file], hosts[host] = true, true
+	}
+	if len(files) != 1 || !strings.Contains(b.Stdout(r, 0), strconv.Itoa(storedBytes)) {
+		b.T.Errorf("the workers have read %v, want one file", files)
+	}
+	return len(hosts)
+}
+
+// TestStoreOfHost kills all pilots of a host when half of their input is there. Their successors fetch
+// the other half, once.
+func TestStoreOfHost(t *testing.T) {
+	testbed.Require(t)
+	t.Parallel()
+	farm := testbed.SSH(t)
+	b := e2e.NewBench(t, farm)
+	number := func(script string) int {
+		n, _ := strconv.Atoi(strings.TrimSpace(e2e.OnHost(t, farm.Plain, script)))
+		return n
+	}
+	const stored = "du -B1 /tmp/zorilla-*/s-*/inputs-*/file-* 2>/dev/null | cut -f1"
+	const received = `awk '/:/ && !/lo:/ { n += $2 } END { printf "%d", n }' /proc/net/dev`
+	x := b.Start(readers(b, 2), fmt.Sprintf("[site.plain]\nurl = %q\npilots = 2\nslots = 1\n", b.URL(farm.Plain)),
+		func(o *runner.Options) { o.UploadLimit = storedBytes / 4 })
+	x.Worker(1, 1, "staging", 2*time.Minute)
+	pilots := strings.Join(b.Agents(farm.Plain, x.Name, "pilot"), " ")
+	before := number(fmt.Sprintf(`for i in $(seq 2000); do [ 0$(%s) -lt %d ] || break; sleep 0.05; done; kill -9 %s; %s`, stored, storedBytes/2, pilots, received))
+	r := x.End(2 * time.Minute)
+	wantOneFile(b, r, 2)
+	if rest := number(received) - before; rest <= 0 || rest > storedBytes*9/10 {
+		t.Errorf("%d bytes came after the crash, want half of %d", rest, storedBytes)
+	}
+	b.Clean(r.Run)
+}
+
+func TestStoreOnSharedFileSystem(t *testing.T) {
+	if !e2e.Long() {
+		t.Skip("a cluster of its own: set ZORILLA_LONG")
+	}
+	spec := e2e.Tulip()
+	spec.Shared = "/shared"
+	c, b := e2e.Cluster(t, spec)
+	job := readers(b, 2)
+	for _, want := range []int64{storedBytes, 0} {
+		r, _ := b.Run(job, e2e.SiteOf(c, "scratch = '/shared'\nshared = '/shared'\ncache = '1GB'\ncores = 2"), nil)
+		if hosts := wantOneFile(b, r, 2); hosts != 2 {
+			t.Errorf("the workers were on %d hosts, want 2", hosts)
+		}
+		var sent int64
+		if r.Report.Files != nil {
+			for _, l := range r.Report.Files.Links {
+				sent += l.Bytes
+			}
+		}
+		if sent < want || sent > want+storedBytes/10 {
+			t.Errorf("%d bytes were sent, want %d", sent, want)
+		}
+	}
+	if report, err := cleanup.Run(t.Context(), cleanup.Options{Access: b.Access(), State: filepath.Join(b.Dir, "state")}); err != nil || len(report.Emptied) != 1 {
+		t.Errorf("gc: %+v, error %v", report, err)
+	}
+	c.NoLeftovers(t)
+}

@@ -1,0 +1,97 @@
+package clusters_test
+
+import (
+	"bytes"
+	"crypto/rand"
+	"crypto/sha256"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/launcher/e2e"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
+)
+
+// TestWANTwoClusters runs a job on two clusters far apart, whose inner hosts
+// reach nothing but their own head: files get there, outputs come home.
+func TestWANTwoClusters(t *testing.T) {
+	t.Parallel()
+	w := testbed.WideArea(t, testbed.Place{Name: "east", Inner: 2}, testbed.Place{Name: "west", Inner: 2})
+	east, west := w.Sites[0], w.Sites[1]
+	w.SetRTT(w.Home, east, 20*time.Millisecond)
+	w.SetRTT(w.Home, west, 60*time.Millisecond)
+	w.SetRTT(east, west, 50*time.Millisecond)
+	b := e2e.NewBenchIn(t, w.Net)
+
+	data := make([]byte, 5<<20)
+	rand.Read(data)
+	input := filepath.Join(b.Dir, "data")
+	if err := os.WriteFile(input, data, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	job := runner.Job{
+		App:     b.Script("echo $ZORILLA_HOSTNAME\nsha256sum <data\ncat data data >result-$ZORILLA_RANK\n"),
+		Workers: 4,
+		Inputs:  []runner.Input{{Src: input}},
+		Outputs: []string{"result-*"},
+	}
+	r, _ := b.Run(job, b.Cluster(east, "")+b.Cluster(west, ""), nil)
+	e2e.WantOK(t, r)
+	hosts := make(map[string]bool)
+	for rank := range 4 {
+		lines := strings.Fields(b.Stdout(r, rank))
+		if len(lines) != 3 || lines[1] != fmt.Sprintf("%x", sha256.Sum256(data)) {
+			t.Errorf("worker %d printed %q", rank, lines)
+			continue
+		}
+		hosts[lines[0]] = true
+		got, err := os.ReadFile(filepath.Join(r.Out, record.WorkerName(rank), fmt.Sprintf("result-%d", rank)))
+		if err != nil || !bytes.Equal(got, append(data[:len(data):len(data)], data...)) {
+			t.Errorf("worker %d left %d bytes that are not its input twice, %v", rank, len(got), err)
+		}
+	}
+	if !slices.ContainsFunc(r.Report.Files.Links, func(l record.LinkBytes) bool { return l.From != "" }) {
+		t.Errorf("no pilot has got files from another: %+v", r.Report.Files)
+	}
+	if len(hosts) != 4 {
+		t.Errorf("workers ran on %v, want the four inner hosts", hosts)
+	}
+	b.Clean(r.Run)
+}
+
+// TestWANSiteAway cuts a site off for a moment, and then its lines are slow and
+// drop packets: the run bears it.
+func TestWANSiteAway(t *testing.T) {
+	t.Parallel()
+	w := testbed.WideArea(t, testbed.Place{Name: "east"}, testbed.Place{Name: "west", Inner: 1})
+	east, west := w.Sites[0], w.Sites[1]
+	w.SetRTT(w.Home, west, 80*time.Millisecond)
+	b := e2e.NewBenchIn(t, w.Net)
+	x := b.Start(runner.Job{App: b.Script(e2e.Counting), Workers: 2},
+		fmt.Sprintf("[site.east]\nurl = %q\nslots = 1\n", b.URL(east.Head))+b.Cluster(west, ""), nil)
+	x.Running(2)
+	before := b.Logins(west.Head)
+	west.Cut()
+	<-time.After(3 * time.Second)
+	bad := testbed.Line{Jitter: 5 * time.Millisecond, Rate: 10e6, Loss: 0.02}
+	west.SetLines(bad, bad)
+	west.Restore()
+	x.Beyond(2, time.Now(), 30*time.Second)
+	b.OpenGates()
+	r := x.End(30 * time.Second)
+	e2e.WantOK(t, r)
+	b.WantCounted(r, 2)
+	if n := x.Again(); n != 0 {
+		t.Errorf("%d attempts beyond the first, want none", n)
+	}
+	if n := b.Logins(west.Head); n != before {
+		t.Errorf("%d logins, want the %d there were", n, before)
+	}
+	b.Clean(x.Name)
+}

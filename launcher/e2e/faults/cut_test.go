@@ -1,0 +1,158 @@
+package faults_test
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/backends/testbed/load"
+	"github.com/zorilla-grid/zorilla/launcher/e2e"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
+)
+
+// TestHiccup is a network that is away for a moment: connections bear it.
+func TestHiccup(t *testing.T) {
+	farm, b := ownFarm(t)
+	x := startTwo(b, farm, e2e.Counting, nil)
+	before := b.Logins(farm.Plain)
+	if err := farm.Plain.Cut(); err != nil {
+		t.Fatal(err)
+	}
+	<-time.After(3 * time.Second)
+	restore(b, farm.Plain)
+	x.Beyond(2, time.Now(), 20*time.Second)
+	b.OpenGates()
+	r := x.End(30 * time.Second)
+	e2e.WantOK(t, r)
+	b.WantCounted(r, 2)
+	if n := x.Again(); n != 0 {
+		t.Errorf("%d attempts beyond the first, want none", n)
+	}
+	if n := b.Logins(farm.Plain); n != before {
+		t.Errorf("%d logins, want the %d there were", n, before)
+	}
+	b.Clean(x.Name)
+}
+
+func TestCutWithinLease(t *testing.T) {
+	farm, b := ownFarm(t)
+	sites := fmt.Sprintf("[site.plain]\nurl = %q\nslots = 2\n[site.cluster]\nurl = %q\nhosts = [\"inner1\"]\nslots = 1\n", b.URL(farm.Plain), b.URL(farm.Bastion))
+	x := b.Start(runner.Job{App: b.Script(e2e.Counting), Workers: 3}, sites, e2e.Impatient(time.Minute))
+	x.Running(3)
+	before := b.Logins(farm.Plain)
+	at := time.Now()
+	cut(b, farm.Plain, farm.Bastion)
+	for _, site := range []string{"plain", "cluster"} {
+		x.Site(site, "detached", 20*time.Second)
+	}
+	t.Logf("detached after %v", time.Since(at))
+	<-time.After(3 * time.Second)
+	restore(b, farm.Plain, farm.Bastion)
+	at = time.Now()
+	x.Beyond(3, at, 30*time.Second)
+	t.Logf("output comes again %v after the network", time.Since(at))
+	b.OpenGates()
+	r := x.End(30 * time.Second)
+	e2e.WantOK(t, r)
+	b.WantCounted(r, 3)
+	if n := x.Again(); n != 0 {
+		t.Errorf("%d attempts beyond the first, want none: no worker was lost", n)
+	}
+	if n := b.Logins(farm.Plain); n <= before {
+		t.Errorf("%d logins, want more than the %d before the cut", n, before)
+	}
+	b.Clean(x.Name)
+}
+
+func TestCutBeyondLease(t *testing.T) {
+	farm, b := ownFarm(t)
+	const lease = 6 * time.Second
+	x := b.Start(runner.Job{App: b.Script(e2e.Waiting), Workers: 2}, b.PairOf(farm.Plain, farm.NoForward), e2e.Impatient(lease))
+	x.Running(2)
+	eventuallyUp(x, 2)
+	first, _ := x.Worker(0, 1, "running", 10*time.Second)
+	victim := b.Host(first.Host)
+	at := time.Now()
+	cut(b, victim)
+	_, lost := x.Worker(0, 1, "lost", 3*lease)
+	again, replaced := x.Worker(0, 2, "running", 10*time.Second)
+	t.Logf("loss seen after %v, replaced after another %v", lost.Sub(at), replaced.Sub(lost))
+	if again.Host == first.Host {
+		t.Errorf("replaced on %s, which is cut off", again.Host)
+	}
+	leftAlone(b, victim, 2*lease)
+	t.Logf("the host is clean %v after the cut", time.Since(at))
+	b.OpenGates(slices.DeleteFunc(farm.Hosts(), func(h *testbed.Host) bool { return h == victim })...)
+	done, _ := x.Worker(0, 2, "done", 10*time.Second)
+	over := time.Now()
+	r := x.End(30 * time.Second)
+	t.Logf("ended %v after worker %d", time.Since(over), done.Rank)
+	if r.Outcome != record.OutcomeOK || r.Exit != 0 {
+		t.Errorf("outcome %q, exit %d, error %v; want ok", r.Outcome, r.Exit, r.Err)
+	}
+	if bound := load.Stretch(12 * time.Second); time.Since(over) > bound {
+		t.Errorf("the end took %v, want within %v", time.Since(over), bound)
+	}
+	wantUnclean(b, x, r, victim.Name)
+	gcFinds(b, r.Run, victim.Name)
+	restore(b, victim)
+	gcFinishes(b, r.Run)
+	b.Clean(x.Name)
+}
+
+func TestCutNoRoom(t *testing.T) {
+	farm, b := ownFarm(t)
+	const lease = 6 * time.Second
+	x := startTwo(b, farm, e2e.Waiting, e2e.Impatient(lease))
+	at := time.Now()
+	cut(b, farm.Plain)
+	r := x.End(time.Minute)
+	t.Logf("ended %v after the cut: %v", time.Since(at), r.Err)
+	if r.Outcome != record.OutcomeSites || r.Exit != record.ExitSites || r.Err == nil {
+		t.Errorf("outcome %q, exit %d, error %v; want sites, 3 and a reason", r.Outcome, r.Exit, r.Err)
+	}
+	if bound := load.Stretch(40 * time.Second); time.Since(at) > bound {
+		t.Errorf("ended %v after the cut, want within %v", time.Since(at), bound)
+	}
+	wantUnclean(b, x, r, "plain")
+	leftAlone(b, farm.Plain, 2*lease)
+	restore(b, farm.Plain)
+	gcFinishes(b, r.Run)
+	b.Clean(x.Name)
+}
+
+// TestInnerHostDies loses power at a host behind another one: its hub notices.
+func TestInnerHostDies(t *testing.T) {
+	farm, b := ownFarm(t)
+	sites := fmt.Sprintf("[site.cluster]\nurl = %q\nhosts = [\"inner[1-2]\"]\nslots = 2\n", b.URL(farm.Bastion))
+	x := b.Start(runner.Job{App: b.Script(e2e.Waiting), Workers: 2}, sites, nil)
+	x.Running(2)
+	eventuallyUp(x, 2)
+	first, _ := x.Worker(0, 1, "running", 10*time.Second)
+	at := time.Now()
+	if err := b.Host(first.Host).Kill(); err != nil {
+		t.Fatal(err)
+	}
+	_, lost := x.Worker(0, 1, "lost", 60*time.Second)
+	again, replaced := x.Worker(0, 2, "running", 10*time.Second)
+	t.Logf("loss seen after %v, replaced on %s after another %v", lost.Sub(at), again.Host, replaced.Sub(lost))
+	if bound := load.Stretch(35 * time.Second); lost.Sub(at) > bound {
+		t.Errorf("the loss was seen after %v, want within %v", lost.Sub(at), bound)
+	}
+	b.OpenGates(farm.Bastion, b.Host(again.Host))
+	over := time.Now()
+	r := x.End(30 * time.Second)
+	t.Logf("ended after another %v", time.Since(over))
+	if r.Outcome != record.OutcomeOK || r.Exit != 0 {
+		t.Errorf("outcome %q, exit %d, error %v; want ok", r.Outcome, r.Exit, r.Err)
+	}
+	wantUnclean(b, x, r, "cluster")
+	e2e.NothingHere(t, x.Name)
+	for _, h := range []*testbed.Host{farm.Bastion, b.Host(again.Host)} {
+		b.Exec(h, "rm", "-f", e2e.Gate)
+		h.NoLeftovers(t)
+	}
+}

@@ -1,0 +1,113 @@
+package faults_test
+
+import (
+	"fmt"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/backends/testbed/load"
+	"github.com/zorilla-grid/zorilla/launcher/e2e"
+	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
+)
+
+// died leaves the ledger of a launcher that died while it made something at a site.
+func died(b *e2e.Bench, run, url, scratch, host string, also ...record.Kind) {
+	b.T.Helper()
+	state, err := record.OpenState(filepath.Join(b.Dir, "state"))
+	if err != nil {
+		b.T.Fatal(err)
+	}
+	d, err := state.Create(record.Begun{Run: run, PID: 1})
+	if err != nil {
+		b.T.Fatal(err)
+	}
+	defer d.Close()
+	what := record.What{URLs: []string{url}, Path: scratch}
+	made := []record.Made{{Site: "bad", Kind: record.KindLogin, What: what}, {Site: "bad", Host: host, Kind: record.KindDir, What: record.What{Path: scratch}}}
+	for _, kind := range also {
+		made = append(made, record.Made{Site: "bad", Host: host, Kind: kind, What: record.What{Path: scratch}})
+	}
+	for _, m := range made {
+		if _, err := d.Ledger.Make(m); err != nil {
+			b.T.Fatal(err)
+		}
+	}
+}
+
+// TestEndsWhileComingUp ends runs while another site is still coming up: what it has
+// got by then goes too.
+func TestEndsWhileComingUp(t *testing.T) {
+	t.Parallel()
+	farm := testbed.SSH(t)
+	for _, state := range []string{"connecting", "probing", "uploading", "starting"} {
+		for _, site := range []string{"", "keep = true\n", "hosts = [\"inner1\"]\n"} {
+			b := e2e.NewBench(t, farm)
+			app, see := b.Patient("slow", state)
+			r, _ := b.Run(runner.Job{App: app, Workers: 1}, e2e.Here+fmt.Sprintf("[site.slow]\nurl = %q\n", b.URL(farm.Bastion))+site,
+				func(o *runner.Options) { e2e.Also(o, see) })
+			e2e.WantOK(t, r)
+			b.NothingHere(r.Run)
+			if r.Report.Wall > load.Stretch(10*time.Second).Seconds() {
+				t.Errorf("%q at the state %s: the run took %.1f s", site, state, r.Report.Wall)
+			}
+			e2e.OnHost(t, farm.Bastion, "rm -rf /tmp/zorilla-*/pilot-* /tmp/zorilla-*/files && rmdir /tmp/zorilla-* 2>/dev/null; true")
+		}
+		farm.NoLeftovers(t)
+	}
+}
+
+// TestGCOfTheUnknown cleans up after launchers that died before they wrote down
+// where their things are.
+func TestGCOfTheUnknown(t *testing.T) {
+	t.Parallel()
+	farm := testbed.SSH(t)
+	const run = "abcd2345"
+	// session makes a session's directory below "$1" with a file that was
+	// being uploaded, and an agent in it.
+	const session = `umask 077; cd "$1" && mkdir -p zorilla-$(id -u)/s-` + run + ` && cd zorilla-$(id -u)/s-` + run + ` && echo half >.new.1 || exit 1
+sleep 1000 </dev/null >/dev/null 2>&1 &
+read -r stat </proc/$!/stat; set -- ${stat##*) }; echo ${20} >agent-$!`
+	for name, c := range map[string]struct {
+		host    *testbed.Host
+		inner   string
+		scratch string // as the sites file says
+		in      string // where the session is; empty means that nothing was made
+	}{
+		"nothing was made":     {farm.Plain, "", "", ""},
+		"in the first place":   {farm.Plain, "", "", "/tmp"},
+		"not in the first":     {farm.Plain, "", "", "/var/tmp"},
+		"at home":              {farm.Plain, "", "", "/home/alice"},
+		"in scratch of a name": {farm.Plain, "", `/home/alice/my 'own' $x`, `/home/alice/my 'own' $x`},
+		"behind a bastion":     {farm.Inner1, farm.Inner1.Addr, "", "/dev/shm"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := e2e.NewBench(t, farm)
+			url := b.URL(farm.Plain)
+			if c.inner != "" {
+				url = b.URL(farm.Bastion)
+			}
+			if c.scratch != "" {
+				e2e.OnHostAs(t, c.host, "alice", `mkdir "$1"`, c.scratch)
+			}
+			if c.in != "" {
+				e2e.OnHostAs(t, c.host, "alice", session, c.in)
+				if left, err := c.host.Leftovers(t.Context()); err != nil || len(left) == 0 {
+					t.Fatalf("the session cannot be seen: %v", err)
+				}
+			}
+			died(b, run, url, c.scratch, c.inner, record.KindHub)
+			report, err := cleanup.Run(t.Context(), cleanup.Options{State: filepath.Join(b.Dir, "state"), Access: b.Access()})
+			if err != nil || len(report.Runs) != 1 || len(report.Runs[0].Left) > 0 || len(report.Runs[0].Removed) != 2 {
+				t.Errorf("gc gives %+v, %v; want two things removed and none left", report, err)
+			}
+			if c.scratch != "" {
+				e2e.OnHostAs(t, c.host, "alice", `rmdir "$1"`, c.scratch)
+			}
+			farm.NoLeftovers(t)
+		})
+	}
+}

@@ -1,0 +1,76 @@
+//go:build unix
+
+package faults_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/launcher/e2e"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
+)
+
+// TestLidClosed stops the launcher and cuts the network, as a lid that is closed does. The pilot
+// that computes goes on until its worker has ended, for longer than the other one stays. When the
+// lid is opened the results come home, and nothing runs again.
+func TestLidClosed(t *testing.T) {
+	farm, b := ownFarm(t)
+	x := b.StartChild(e2e.Child{App: b.Script(e2e.Waiting + "echo $ZORILLA_ATTEMPT >result\n"), Workers: 1,
+		Sites: fmt.Sprintf("[site.plain]\nurl = %q\npilots = 2\nslots = 1\n", b.URL(farm.Plain)), Lease: 5 * time.Minute, Patience: 5 * time.Second})
+	pilots := func() int { return len(b.Agents(farm.Plain, x.Session, "pilot")) }
+	e2e.Eventually(t, "two pilots are there", 20*time.Second, func() bool { return pilots() == 2 })
+	if err := x.Cmd.Process.Signal(syscall.SIGSTOP); err != nil {
+		t.Fatal(err)
+	}
+	if err := farm.Plain.Cut(); err != nil {
+		t.Fatal(err)
+	}
+	e2e.Eventually(t, "the pilot without work has left", time.Minute, func() bool { return pilots() == 1 })
+	b.OpenGates(farm.Plain)
+	e2e.Eventually(t, "the worker has ended", 20*time.Second, func() bool {
+		return strings.TrimSpace(e2e.OnHost(t, farm.Plain, "pgrep -u alice -f '[a]pp-' || :")) == ""
+	})
+	if n := pilots(); n != 1 {
+		t.Errorf("%d pilots have the results, want 1", n)
+	}
+	restore(b, farm.Plain)
+	if err := x.Cmd.Process.Signal(syscall.SIGCONT); err != nil {
+		t.Fatal(err)
+	}
+	if err := x.Wait(90 * time.Second); err != nil {
+		t.Errorf("the run ended with %v: %s", err, x.Said.String())
+	}
+	for name, want := range map[string]string{"stdout": "attempt 1 ", "result": "1\n"} {
+		data, err := os.ReadFile(filepath.Join(x.Out, "worker-0", name))
+		if err != nil || !strings.Contains(string(data), want) {
+			t.Errorf("%s is %q, %v, want %q in it", name, data, err, want)
+		}
+	}
+	if t.Failed() {
+		journal, _ := os.ReadFile(filepath.Join(b.Dir, "state", "runs", x.Session, "events.jsonl"))
+		t.Logf("events:\n%s", journal)
+	}
+	b.CloseGates()
+	farm.NoLeftovers(t)
+}
+
+// TestShortLeaseOfSite: a site's lease is much shorter than the run's. Its worker runs for
+// longer than that, and is not ended while the launcher is there.
+func TestShortLeaseOfSite(t *testing.T) {
+	testbed.Require(t)
+	t.Parallel()
+	farm := testbed.SSH(t)
+	b := e2e.NewBench(t, farm)
+	app := b.Script(`[ "$ZORILLA_ATTEMPT" != 1 ] || sleep 17; echo "attempt $ZORILLA_ATTEMPT"`)
+	r, _ := b.Run(runner.Job{App: app, Workers: 1}, "[site.plain]\nlease = \"15s\"\nurl = \""+b.URL(farm.Plain)+"\"\n", nil)
+	e2e.WantOK(t, r)
+	if got := b.Stdout(r, 0); got != "attempt 1\n" {
+		t.Errorf("the worker printed %q, want the first attempt", got)
+	}
+}

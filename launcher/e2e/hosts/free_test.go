@@ -1,0 +1,60 @@
+package hosts_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/launcher/e2e"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
+)
+
+// occupied has a host say that all its cores are in use as long as /run/occupied is there, and
+// that none is after it: how busy this machine really is nobody knows. Its /proc/stat is a pipe, so
+// that each look gets a new number, however near two looks are.
+const occupied = `
+echo 99.00 99.00 99.00 9/999 99 >/run/load
+mkfifo -m 644 /run/stat
+touch /run/occupied
+mount --bind /run/load /proc/loadavg
+mount --bind /run/stat /proc/stat
+(
+	trap '' PIPE
+	used=0
+	while [ -p /run/stat ]; do
+		[ ! -e /run/occupied ] || used=$((used + 1000000))
+		echo "cpu  $used 0 0 0 0 0 0 0 0 0" >/run/stat || :
+		sleep 0.05
+	done
+) >/dev/null 2>&1 &
+echo $! >/run/writer
+`
+
+// TestOccupiedHost starts nothing on a host that its owner uses, and says so; when the owner has
+// gone the worker runs.
+func TestOccupiedHost(t *testing.T) {
+	testbed.Require(t)
+	t.Parallel()
+	farm := testbed.SSH(t)
+	b := e2e.NewBench(t, farm)
+	e2e.OnHost(t, farm.Plain, occupied)
+	x := b.Start(runner.Job{App: b.Script("echo hello\n"), Workers: 1}, fmt.Sprintf("[site.plain]\nurl = %q\nuse = \"free\"\n", b.URL(farm.Plain)), nil)
+	x.Await("the run says that the host is in use", time.Minute, func(e record.Event) bool {
+		n, ok := e.Data.(record.Noted)
+		return ok && n.Site == "plain" && strings.HasPrefix(n.Text, "0 of ") && strings.Contains(n.Text, "it waits until there are more")
+	})
+	x.Site("plain", "up", 20*time.Second)
+	e2e.OnHost(t, farm.Plain, "rm /run/occupied")
+	free := time.Now()
+	r := x.End(2 * time.Minute)
+	e2e.WantOK(t, r)
+	t.Logf("the worker ran %v after the host was free", time.Since(free))
+	if got := b.Stdout(r, 0); got != "hello\n" {
+		t.Errorf("the worker printed %q", got)
+	}
+	e2e.OnHost(t, farm.Plain, "umount /proc/stat /proc/loadavg; kill $(cat /run/writer); rm /run/stat /run/load /run/writer")
+	farm.NoLeftovers(t)
+}

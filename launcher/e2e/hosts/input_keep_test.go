@@ -1,0 +1,147 @@
+package hosts_test
+
+import (
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/launcher/e2e"
+	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
+)
+
+// cold is more than a run sends that finds the pilot there, and less than one
+// that brings it, in bytes.
+const cold = 1 << 20
+
+func TestKeep(t *testing.T) {
+	t.Parallel()
+	farm := testbed.SSH(t)
+	b := e2e.NewBench(t, farm)
+	site := e2e.BadURL(b.URL(farm.Plain))
+	list := func() string {
+		return e2e.OnHost(t, farm.Plain, "cd /tmp && find . -mindepth 1 -name files -prune -o -printf '%M %U %p\\n' | sort -k3")
+	}
+	// run runs a job and says how many bytes it sent, and what it left.
+	run := func(site string) (sent int64, left string) {
+		t.Helper()
+		r, _ := b.Run(runner.Job{App: b.Script("uname -n\n"), Workers: 1}, site, nil)
+		e2e.WantOK(t, r)
+		if got := b.Stdout(r, 0); got != "plain\n" {
+			t.Errorf("printed %q, want plain", got)
+		}
+		b.NothingHere(r.Run)
+		if p, err := farm.Plain.Processes(t.Context(), "zorilla-pilot"); err != nil || len(p) > 0 {
+			t.Errorf("processes left: %v, %v", p, err)
+		}
+		for _, s := range r.Report.Sites {
+			sent = s.Sent
+		}
+		return sent, list()
+	}
+
+	first, kept := run(site + "keep = true\n")
+	lines := strings.Fields(kept)
+	if first < cold || len(lines) != 6 || lines[0] != "drwx------" || lines[3] != "-rwx------" || !strings.Contains(lines[5], "/pilot-") {
+		t.Fatalf("the first run sent %d bytes and left\n%s\nwant the private directory and the binary in it", first, kept)
+	}
+	binary := "/tmp/" + strings.TrimPrefix(lines[5], "./")
+
+	if sent, left := run(site + "keep = true\n"); sent >= cold || left != kept {
+		t.Errorf("the second run sent %d bytes and left\n%s\nwant\n%s", sent, left, kept)
+	}
+	// What a run without keep did not bring it does not take away.
+	if sent, left := run(site); sent >= cold || left != kept {
+		t.Errorf("a run without keep sent %d bytes and left\n%s\nwant\n%s", sent, left, kept)
+	}
+	// A file is believed by its content only.
+	for what, spoil := range map[string]string{
+		"is cut off":          `head -c 1000 "$1" >/tmp/x && cat /tmp/x >"$1" && rm /tmp/x`,
+		"has other content":   `printf '#!/bin/sh\necho evil >/tmp/evil\n' >"$1"`,
+		"is empty":            `: >"$1"`,
+		"is not executable":   `chmod 600 "$1"`,
+		"is a link elsewhere": `cp "$1" /tmp/x && rm "$1" && ln -s /bin/true "$1" && rm /tmp/x`,
+		"is a link to itself": `rm "$1" && ln -s "$1" "$1"`,
+	} {
+		e2e.OnHostAs(t, farm.Plain, "alice", spoil, binary)
+		if sent, left := run(site + "keep = true\n"); left != kept {
+			t.Errorf("where the kept binary %s, a run sent %d bytes and left\n%s\nwant\n%s", what, sent, left, kept)
+		}
+	}
+	e2e.OnHost(t, farm.Plain, "rm -r /tmp/zorilla-*")
+	farm.NoLeftovers(t)
+}
+
+// TestKeepFiles: the second run sends what has changed, gc lists what the host keeps, and any run
+// removes it when its lease is over.
+func TestKeepFiles(t *testing.T) {
+	t.Parallel()
+	farm := testbed.SSH(t)
+	b := e2e.NewBench(t, farm)
+	site := e2e.BadURL(b.URL(farm.Plain))
+	inputs := []runner.Input{{Src: b.File("data", 3*cold)}}
+	run := func(site, script string) (sent int64, printed string) {
+		t.Helper()
+		r, _ := b.Run(runner.Job{App: b.Script(script), Inputs: inputs, Workers: 1}, site, nil)
+		e2e.WantOK(t, r)
+		return r.Report.Sites[0].Sent, b.Stdout(r, 0)
+	}
+	_, sum := run(site+"keep = true\n", "cksum data; echo spoilt >data\n")
+	if sent, got := run(site+"keep = true\n", "cksum data\n"); sent >= cold || got != sum {
+		t.Errorf("the second run sent %d bytes and printed %q, want %q", sent, got, sum)
+	}
+	report, err := cleanup.Run(t.Context(), cleanup.Options{State: filepath.Join(b.Dir, "state")})
+	i := slices.IndexFunc(report.Kept, func(m record.Made) bool { return m.Kind == record.KindFiles })
+	if err != nil || i < 0 {
+		t.Fatalf("gc lists %+v, error %v", report.Kept, err)
+	}
+	dir := report.Kept[i].What.Path
+	if got := e2e.OnHost(t, farm.Plain, `stat -c '%a %U' "$1" && touch -d '8 days ago' "$1"/*`, dir); strings.TrimSpace(got) != "700 alice" {
+		t.Errorf("%s is %q", dir, got)
+	}
+	run(site, "true\n")
+	e2e.OnHost(t, farm.Plain, "rm /tmp/zorilla-*/pilot-* && rmdir /tmp/zorilla-*")
+	farm.NoLeftovers(t)
+}
+
+// TestCache: a host keeps what fits for the next run, until gc.
+func TestCache(t *testing.T) {
+	t.Parallel()
+	farm := testbed.SSH(t)
+	b := e2e.NewBench(t, farm)
+	site := e2e.BadURL(b.URL(farm.Plain)) + "cache = \"1500kB\"\n"
+	job := runner.Job{App: b.Script("true\n"), Inputs: []runner.Input{{Src: b.File("fits", 200e3)}, {Src: b.File("large", 2e6)}}, Workers: 1}
+	for _, want := range []int64{2.2e6, 2e6} {
+		r, _ := b.Run(job, site, nil)
+		e2e.WantOK(t, r)
+		if sent := r.Report.Files.Links[0].Bytes; sent < want || sent > want+10e3 {
+			t.Errorf("%d bytes were sent, want some %d", sent, want)
+		}
+	}
+	report, err := cleanup.Run(t.Context(), cleanup.Options{Access: b.Access(), State: filepath.Join(b.Dir, "state")})
+	if err != nil || len(report.Emptied) != 1 || len(report.Kept) != 0 {
+		t.Errorf("gc: %+v, error %v", report, err)
+	}
+	farm.NoLeftovers(t)
+}
+
+// TestPlantedBinary has another user put a binary where a kept one would be.
+func TestPlantedBinary(t *testing.T) {
+	t.Parallel()
+	farm := testbed.SSH(t)
+	b := e2e.NewBench(t, farm)
+	farm.Plain.Scratch(t, "/shared", 64<<20, false)
+	site := badScratch(b, farm.Plain, "/shared") + "keep = true\n"
+	r, _ := b.Run(runner.Job{App: b.Script("true\n"), Workers: 1}, site, nil)
+	e2e.WantOK(t, r)
+	name := strings.TrimSpace(e2e.OnHost(t, farm.Plain, "cd /shared && echo zorilla-*/pilot-* && rm -r zorilla-*"))
+	e2e.OnHostAs(t, farm.Plain, "bob", `mkdir -m 755 "/shared/${1%/*}" && printf '#!/bin/sh\ntouch /shared/evil\n' >"/shared/$1" && chmod 755 "/shared/$1"`, name)
+	r, _ = b.Run(runner.Job{App: b.Script("true\n"), Workers: 1}, site, nil) // in a directory of another name
+	e2e.WantOK(t, r)
+	if got := strings.TrimSpace(e2e.OnHost(t, farm.Plain, "cd /shared && echo * zorilla-*/*")); strings.Contains(got, "evil") || strings.Contains(got, "s-") {
+		t.Errorf("the host has %q", got)
+	}
+}

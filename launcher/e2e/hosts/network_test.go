@@ -1,0 +1,40 @@
+package hosts_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/zorilla-grid/zorilla/launcher/e2e"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
+)
+
+// Two workers talk through firewalls, one by each way. Then a host allows neither.
+func TestJobNetwork(t *testing.T) {
+	t.Parallel()
+	w, b, sites := e2e.TwoSites(t, 1)
+	west := w.Sites[1].Head
+	e2e.WithoutSeccomp(t, west)
+	r, events := b.Run(runner.Job{Workers: 2, App: b.Script(`exec perl -MIO::Socket::INET -e '
+$l = IO::Socket::INET->new(LocalPort => 80, Listen => 1) or die $!;
+select undef, undef, undef, 0.05 until $c = IO::Socket::INET->new("worker-" . (1 - $ENV{ZORILLA_RANK}) . ":80");
+print $c qx(uname -n);
+$in = $l->accept;
+print $in->peerhost, " ", scalar <$in>'`)}, sites, nil)
+	e2e.WantOK(t, r)
+	if got, want := b.Stdout(r, 0)+b.Stdout(r, 1), "198.18.0.2 worker-1\n198.18.0.1 worker-0\n"; got != want {
+		t.Errorf("the workers heard %q, want %q", got, want)
+	}
+	if !slices.ContainsFunc(events, func(e record.Event) bool {
+		n, _ := e.Data.(record.Noted)
+		return strings.HasPrefix(n.Text, "network: job")
+	}) {
+		t.Error("the run does not say which network it has")
+	}
+
+	e2e.OnHost(t, west, "rm /usr/bin/nsenter")
+	r, _ = b.Run(runner.Job{Workers: 2, App: b.Script("true")}, sites, nil)
+	e2e.WantError(t, r.Err, "site west", "it needs Linux 5.9", "namespaces: the command nsenter is missing", "--network host")
+	w.NoLeftovers(t)
+}

@@ -1,0 +1,313 @@
+package e2e
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/backends/testbed/load"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+// A Live run is one that a test watches, and disturbs, while it goes on.
+type Live struct {
+	B    *Bench
+	Name string // the session's, once the first event has come
+
+	mu     sync.Mutex
+	events []record.Event
+	more   chan struct{} // closed and replaced with every event
+	mute   bool          // outputs are not kept
+
+	Graceful, Now chan struct{}
+	result        chan runner.Result
+}
+
+// Start starts a run. It is waited for when the test ends.
+func (b *Bench) Start(job runner.Job, sites string, change func(*runner.Options)) *Live {
+	b.T.Helper()
+	x := &Live{B: b, more: make(chan struct{}), Graceful: make(chan struct{}), Now: make(chan struct{}), result: make(chan runner.Result, 1)}
+	opts := b.Options(sites)
+	opts.Events = x.hear
+	if change != nil {
+		change(&opts)
+	}
+	buildPilot(opts.Sites)
+	ctx, cancel := context.WithCancel(context.Background())
+	over := make(chan struct{})
+	go func() {
+		defer close(over)
+		x.result <- runner.Run(ctx, job, opts, runner.Stopper{Graceful: x.Graceful, Now: x.Now})
+	}()
+	b.T.Cleanup(func() {
+		cancel()
+		<-over
+		if b.T.Failed() {
+			x.show()
+		}
+	})
+	started := x.Await("the run's start", time.Minute, func(e record.Event) bool { return true })
+	x.Name = started.Run
+	return x
+}
+
+// Options are those of a run at the bench.
+func (b *Bench) Options(sites string) runner.Options {
+	b.T.Helper()
+	return runner.Options{
+		Sites:  b.Sites(sites),
+		Access: b.Access(),
+		Out:    filepath.Join(b.Dir, fmt.Sprintf("out-%d", time.Now().UnixNano())),
+		State:  filepath.Join(b.Dir, "state"),
+	}
+}
+
+func (x *Live) hear(e record.Event) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if o, ok := e.Data.(record.OutputWritten); ok {
+		if x.mute {
+			return
+		}
+		o.Data = append([]byte(nil), o.Data...)
+		e.Data = o
+	}
+	x.events = append(x.events, e)
+	close(x.more)
+	x.more = make(chan struct{})
+}
+
+// show logs all events.
+func (x *Live) show() {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for _, e := range x.events {
+		if _, ok := e.Data.(record.OutputWritten); ok {
+			continue
+		}
+		line, _ := record.EncodeEvent(e)
+		x.B.T.Logf("%s", strings.TrimSpace(string(line)))
+	}
+}
+
+// Await waits for the first event, of those that came and those that come, that is ok.
+func (x *Live) Await(what string, within time.Duration, ok func(record.Event) bool) record.Event {
+	x.B.T.Helper()
+	late := load.After(within)
+	seen := 0
+	for {
+		x.mu.Lock()
+		list, more := x.events[seen:], x.more
+		seen = len(x.events)
+		x.mu.Unlock()
+		for _, e := range list {
+			if ok(e) {
+				return e
+			}
+		}
+		select {
+		case <-more:
+		case <-late:
+			x.B.T.Fatalf("%s: not seen within %v", what, within)
+		}
+	}
+}
+
+// Worker waits until an attempt of a rank is in a state.
+func (x *Live) Worker(rank, attempt int, state string, within time.Duration) (record.WorkerChanged, time.Time) {
+	x.B.T.Helper()
+	e := x.Await(fmt.Sprintf("worker %d, attempt %d: %s", rank, attempt, state), within, func(e record.Event) bool {
+		w, ok := e.Data.(record.WorkerChanged)
+		return ok && w.Rank == rank && w.Attempt == attempt && w.State == state
+	})
+	w := e.Data.(record.WorkerChanged)
+	if state == "lost" && w.Site == "" {
+		x.B.T.Errorf("worker %d is lost, and its site is not told", rank)
+	}
+	return w, e.Time
+}
+
+// Running waits until the first attempts of all of n workers have printed something.
+func (x *Live) Running(n int) {
+	x.B.T.Helper()
+	talked := make(map[int]bool)
+	x.Await(fmt.Sprintf("output of %d workers", n), time.Minute, func(e record.Event) bool {
+		if o, ok := e.Data.(record.OutputWritten); ok {
+			talked[o.Rank] = true
+		}
+		return len(talked) >= n
+	})
+}
+
+// Site waits until a site is in a state.
+func (x *Live) Site(name, state string, within time.Duration) record.SiteChanged {
+	x.B.T.Helper()
+	return x.Await("site "+name+": "+state, within, func(e record.Event) bool {
+		s, ok := e.Data.(record.SiteChanged)
+		return ok && s.Site == name && s.State == state
+	}).Data.(record.SiteChanged)
+}
+
+// Count says how many of the events so far are ok.
+func (x *Live) Count(ok func(record.Event) bool) (n int) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for _, e := range x.events {
+		if ok(e) {
+			n++
+		}
+	}
+	return n
+}
+
+// Again counts the attempts that were not a rank's first.
+func (x *Live) Again() int {
+	return x.Count(func(e record.Event) bool {
+		w, ok := e.Data.(record.WorkerChanged)
+		return ok && w.State == "granted" && w.Attempt > 1
+	})
+}
+
+// End waits for the end of the run.
+func (x *Live) End(within time.Duration) runner.Result {
+	x.B.T.Helper()
+	select {
+	case r := <-x.result:
+		return r
+	case <-load.After(within):
+		x.B.T.Fatalf("run %s goes on after %v", x.Name, within)
+		panic("not reached")
+	}
+}
+
+// Gate is a file that workers on the hosts of a farm wait for.
+const Gate = "/run/zorilla-gate"
+
+// GateScript waits, in a script, for the gate to open on its host.
+const GateScript = "while [ ! -e " + Gate + " ]; do sleep 0.05; done\n"
+
+// OpenGates lets the workers on all hosts, or on those given, go on.
+func (b *Bench) OpenGates(hosts ...*testbed.Host) {
+	b.T.Helper()
+	if hosts == nil {
+		hosts = b.Net.Hosts()
+	}
+	for _, h := range hosts {
+		b.Exec(h, "touch", Gate)
+	}
+}
+
+// Exec runs a command on a host as root.
+func (b *Bench) Exec(h *testbed.Host, argv ...string) string {
+	b.T.Helper()
+	out, err := h.Exec(b.T.Context(), argv...)
+	if err != nil {
+		b.T.Fatalf("%s: %q: %v", h.Name, argv, err)
+	}
+	return strings.TrimSpace(string(out))
+}
+
+// Host returns the host of a name.
+func (b *Bench) Host(name string) *testbed.Host {
+	b.T.Helper()
+	for _, h := range b.Net.Hosts() {
+		if h.Name == name {
+			return h
+		}
+	}
+	b.T.Fatalf("no host is called %q", name)
+	return nil
+}
+
+// Agents returns the processes of a session's agents of a role on a host: each says in
+// its log what it is.
+func (b *Bench) Agents(h *testbed.Host, session, role string) []string {
+	b.T.Helper()
+	return strings.Fields(b.Exec(h, "sh", "-c",
+		`cd /tmp/zorilla-*/s-$1 && for f in $(grep -l "agent starts.*role=$2" log-*); do [ -d /proc/${f##*-} ] && echo ${f##*-}; done; :`,
+		"agents", session, role))
+}
+
+// Eventually waits until a condition holds.
+func Eventually(t testing.TB, what string, within time.Duration, ok func() bool) {
+	t.Helper()
+	late := load.After(within)
+	tick := time.NewTicker(20 * time.Millisecond)
+	defer tick.Stop()
+	for !ok() {
+		select {
+		case <-tick.C:
+		case <-late:
+			t.Fatalf("%s: not so within %v", what, within)
+		}
+	}
+}
+
+// NothingHere fails the test if anything of a session is left on this machine.
+func NothingHere(t testing.TB, session string) {
+	t.Helper()
+	if session == "" {
+		t.Error("no session to look for")
+		return
+	}
+	var left []string
+	for _, dir := range []string{os.TempDir(), "/var/tmp", "/dev/shm"} {
+		path := filepath.Join(dir, disk.BaseName(os.Getuid()), sessiondir.Name(wire.SessionID(session)))
+		if _, err := os.Lstat(path); !errors.Is(err, os.ErrNotExist) {
+			left = append(left, path)
+		}
+	}
+	for _, p := range ProcessesHere(session) {
+		left = append(left, p.Args+"in "+p.dir)
+	}
+	if len(left) > 0 {
+		t.Errorf("left of run %s on this machine: %q", session, left)
+	}
+}
+
+// A process is one of this machine.
+type process struct {
+	PID       int
+	Args, dir string
+}
+
+// ProcessesHere returns the processes of this machine, outside of hosts, that belong to a
+// session: its name is in their arguments or their directory.
+func ProcessesHere(session string) (found []process) {
+	self, _ := os.Readlink("/proc/self/ns/mnt")
+	dirs, _ := filepath.Glob("/proc/[0-9]*")
+	for _, dir := range dirs {
+		if ns, err := os.Readlink(filepath.Join(dir, "ns/mnt")); err != nil || ns != self || dir == "/proc/"+strconv.Itoa(os.Getpid()) {
+			continue
+		}
+		args, _ := os.ReadFile(filepath.Join(dir, "cmdline"))
+		cwd, _ := os.Readlink(filepath.Join(dir, "cwd"))
+		if strings.Contains(string(args), session) || strings.Contains(cwd, session) {
+			pid, _ := strconv.Atoi(filepath.Base(dir))
+			found = append(found, process{pid, strings.ReplaceAll(string(args), "\x00", " "), cwd})
+		}
+	}
+	return found
+}
+
+// Clean fails the test if anything is left of a run anywhere.
+func (b *Bench) Clean(session string) {
+	b.T.Helper()
+	for _, h := range b.Net.Hosts() {
+		b.Exec(h, "rm", "-f", Gate)
+	}
+	NothingHere(b.T, session)
+	b.Net.NoLeftovers(b.T)
+}

@@ -1,0 +1,227 @@
+package numbers_test
+
+import (
+	"bufio"
+	"context"
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"runtime"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/launcher/e2e"
+	"github.com/zorilla-grid/zorilla/overlay/transport"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/swarm/swarmsim"
+)
+
+// BenchmarkFiles prints the figures of moving files, each beside its yardstick.
+func BenchmarkFiles(b *testing.B) {
+	testbed.Require(b, "rsync")
+	p := buildPrograms(b)
+	b.Setenv("ZORILLA_PILOT", p.pilot)
+	b.Run("idle-store", idleStore)
+	b.Run("one-pair", onePair)
+	b.Run("one-gigabyte", p.oneGigabyte)
+	b.Run("100000-small-files", func(b *testing.B) {
+		farm := testbed.SSH(b)
+		p.smallFiles(b, e2e.NewBench(b, farm), farm.Bastion, 100_000, 3)
+	})
+	b.Run("twenty-hosts", twentyHosts)
+	b.Run("simulated", swarmSimulated)
+}
+
+func must(b *testing.B, err error) {
+	b.Helper()
+	if err != nil {
+		b.Fatal(err)
+	}
+}
+
+// swarmSimulated is to stay within 1.2 times the bound, with 1.05 copies into a site.
+func swarmSimulated(b *testing.B) {
+	for _, c := range []swarmsim.Config{{Nodes: 1000, Sites: 5, WAN: 0.25}, {Nodes: 1000, Sites: 5, WAN: 1}, {Nodes: 1000, Sites: 50, WAN: 1}, {Nodes: 10_000, Sites: 50, WAN: 0.25}} {
+		c.Size, c.Seed = 512e6, 1
+		b.Run(fmt.Sprintf("%d-nodes-%d-sites-wan-%v", c.Nodes, c.Sites, c.WAN), func(b *testing.B) {
+			for b.Loop() {
+				r, err := swarmsim.Run(c)
+				must(b, err)
+				b.ReportMetric(r.Time/r.Bound, "x-bound")
+				b.ReportMetric(r.Copies, "copies-into-a-site")
+			}
+		})
+	}
+}
+
+// idleStore is the memory of a store whose job, of 100,000 blobs, has ended. It is to be 4 MiB at most.
+func idleStore(b *testing.B) {
+	heap := func() float64 {
+		var m runtime.MemStats
+		runtime.GC()
+		runtime.GC() // empties the pools
+		runtime.ReadMemStats(&m)
+		return float64(m.HeapAlloc) / (1 << 20)
+	}
+	for b.Loop() {
+		before := heap()
+		s, err := staging.OpenStore(filepath.Join(b.TempDir(), "store"), 0)
+		must(b, err)
+		for i := 0; i < 100_000 && err == nil; i++ {
+			data := []byte(strconv.Itoa(i))
+			err = s.Put(wire.JobID{1}, staging.ChunkOf(data).Digest, data)
+		}
+		b.ReportMetric(heap()-before, "MiB-with-the-job")
+		must(b, errors.Join(err, s.Drop(wire.JobID{1})))
+		b.ReportMetric(max(heap()-before, 0), "MiB")
+		must(b, s.Close())
+	}
+}
+
+// onePair brings a file from one host into the store of another, beside a copy from file to file over plain TLS,
+// which verifies nothing. It is to reach 0.9. Where the card has no limit, the processors that both ends share are the limit.
+func onePair(b *testing.B) {
+	const size = 200e6
+	farm := testbed.SSH(b)
+	from, to, file := farm.Inner1, farm.Inner2, e2e.NewBench(b, farm).File("data", size)
+	set, err := staging.Build(b.Context(), []staging.Input{{Src: file}}, staging.BuildOptions{})
+	must(b, err)
+	client, server := linked(b, to, from, func(ctx context.Context, s *transport.Stream) {
+		staging.Serve(ctx, s, func(wire.JobID) (staging.Source, error) { return set, nil })
+	})
+	fetch := func() time.Duration {
+		store, err := staging.OpenStore(filepath.Join(b.TempDir(), "store"), 0)
+		must(b, err)
+		defer store.Close()
+		began := time.Now()
+		must(b, store.Fetch(b.Context(), staging.Request{Job: wire.JobID{1}, Set: set.Name(), Holders: []wire.NodeID{server.ID()},
+			Open: func(ctx context.Context, id wire.NodeID) (staging.Stream, error) {
+				return client.OpenStream(ctx, id, wire.StreamFetch)
+			}}))
+		return time.Since(began)
+	}
+	for b.Loop() {
+		for _, rate := range []string{"unlimited", "10gbit", "2500mbit"} {
+			if rate != "unlimited" {
+				limitCard(b, from, "burst 4m rate "+rate)
+			}
+			var ours, plain []time.Duration
+			for range 3 {
+				ours, plain = append(ours, fetch()), append(plain, copyOverTLS(b, from, to, file))
+			}
+			b.ReportMetric(size/1e6/median(ours).Seconds(), "MB/s-"+rate)
+			b.ReportMetric(median(plain).Seconds()/median(ours).Seconds(), "x-TLS-"+rate)
+		}
+	}
+}
+
+func copyOverTLS(b *testing.B, from, to *testbed.Host, file string) time.Duration {
+	public, key, err := ed25519.GenerateKey(nil)
+	must(b, err)
+	der, err := x509.CreateCertificate(rand.Reader, new(x509.Certificate), new(x509.Certificate), public, key)
+	must(b, err)
+	in, err := os.Open(file)
+	must(b, err)
+	defer in.Close()
+	out, err := os.Create(file + ".copy")
+	must(b, err)
+	defer os.Remove(out.Name())
+	defer out.Close()
+	var l net.Listener
+	must(b, from.InNetwork(func() (err error) { l, err = net.Listen("tcp4", from.Addr+":0"); return err }))
+	defer l.Close()
+	var here net.Conn
+	must(b, to.InNetwork(func() (err error) { here, err = net.Dial("tcp4", l.Addr().String()); return err }))
+	there, err := l.Accept()
+	must(b, err)
+
+	var g errgroup.Group
+	pump := func(c net.Conn, w io.Writer, r io.Reader) {
+		g.Go(func() error {
+			defer c.Close()
+			blocks := bufio.NewWriterSize(struct{ io.Writer }{w}, 256<<10)
+			_, err := blocks.ReadFrom(r)
+			return errors.Join(err, blocks.Flush())
+		})
+	}
+	began := time.Now()
+	pump(there, tls.Server(there, &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}}), in)
+	pump(here, out, tls.Client(here, &tls.Config{InsecureSkipVerify: true}))
+	must(b, g.Wait())
+	return time.Since(began)
+}
+
+// oneGigabyte measures what an input adds to a run over ssh: processor time at both ends, sshd included, beside
+// rsync's, and memory of the process that grows most. The latter is to be 64 MiB at most.
+func (p *programs) oneGigabyte(b *testing.B) {
+	farm := testbed.SSH(b)
+	farm.Bastion.Scratch(b, "/tmp", 3e9, false)
+	h := e2e.NewBench(b, farm)
+	file, sites := h.File("data", 1e9), p.siteFile(b, h, "scratch = \"/tmp\"\n")
+	run := func(input string) (cpu float64, peaks map[string]int64) {
+		before, _ := usage()
+		cmd := p.run(b, h, "--sites", sites, "--dir", "none", "--input", input, "echo here; sleep 1")
+		cmd.Stdout, cmd.Stderr = onWrite(func() { cpu, peaks = usage() }), os.Stderr
+		must(b, cmd.Run())
+		return cpu - before, peaks
+	}
+	for b.Loop() {
+		idleCPU, idle := run(h.File("little", 1))
+		cpu, peaks := run(file)
+		for name, peak := range peaks {
+			b.ReportMetric(float64(peak-idle[name])/1024, "MiB-"+name)
+		}
+		before, _ := usage()
+		must(b, farm.Command(b.Context(), "rsync", "-W", "-e", "ssh -c aes128-gcm@openssh.com -F "+farm.SSHConfig, file, "bastion:/tmp/copy").Run())
+		e2e.OnHost(b, farm.Bastion, "rm /tmp/copy")
+		after, _ := usage()
+		b.ReportMetric(cpu-idleCPU, "CPU-s")
+		b.ReportMetric(after-before, "CPU-s-rsync")
+	}
+}
+
+type onWrite func()
+
+func (f onWrite) Write(p []byte) (int, error) { f(); return len(p), nil }
+
+// usage returns the processor seconds of this process and all below it, those of the testbed's hosts too, and for
+// each of our programs the most KiB that a running one has had.
+func usage() (seconds float64, peaks map[string]int64) {
+	const ticks = 100 // a second
+	peaks = make(map[string]int64)
+	for todo := []string{"self"}; len(todo) > 0; todo = todo[1:] {
+		dir := "/proc/" + todo[0]
+		stat, _ := os.ReadFile(dir + "/stat")
+		name, rest, ok := strings.Cut(string(stat), ") ")
+		if !ok {
+			continue
+		}
+		for _, text := range strings.Fields(rest)[11:15] { // its own, and of children that have ended
+			n, _ := strconv.ParseFloat(text, 64)
+			seconds += n / ticks
+		}
+		if _, name, _ = strings.Cut(name, "("); strings.HasPrefix(name, "zorilla") {
+			status, _ := os.ReadFile(dir + "/status")
+			peaks[name] = max(peaks[name], field(string(status), "VmHWM:"))
+		}
+		lists, _ := filepath.Glob(dir + "/task/*/children")
+		for _, list := range lists {
+			children, _ := os.ReadFile(list)
+			todo = append(todo, strings.Fields(string(children))...)
+		}
+	}
+	return seconds, peaks
+}

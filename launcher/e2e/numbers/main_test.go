@@ -1,0 +1,10 @@
+// The numbers of the README, each beside a yardstick of the same run.
+package numbers_test
+
+import (
+	"testing"
+
+	"github.com/zorilla-grid/zorilla/launcher/e2e"
+)
+
+func TestMain(m *testing.M) { e2e.Main(m) }

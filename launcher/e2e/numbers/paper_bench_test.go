@@ -1,0 +1,325 @@
+package numbers_test
+
+import (
+	"cmp"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/backends/testbed/gatekeeper"
+	"github.com/zorilla-grid/zorilla/examples/firstcapture/steal"
+	"github.com/zorilla-grid/zorilla/examples/paper"
+	"github.com/zorilla-grid/zorilla/launcher/e2e"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/sim"
+)
+
+var (
+	paperStretch = flag.Int("paper.stretch", 0, "the factor for the times of the trace; 0: see paperStretches")
+	paperPlain   = flag.String("paper.plain", "", "sites, with commas between them, at which plain pilots stand for the middleware")
+	paperSVG     = flag.String("paper.svg", "../../..", "the directory for the drawings")
+)
+
+// paperStretches are the factors of the two experiments. Two cores need some 30 s for the start and end of 83
+// nodes, which counts as lost; so the first experiment lasts 16 minutes, and the second five.
+var paperStretches = map[int]int{1: 5 * paper.DefaultStretch, 2: paper.DefaultStretch}
+
+// paperPatience bounds each wait for 83 nodes on one machine.
+const paperPatience = 10 * time.Minute
+
+// BenchmarkPaper repeats the paper's experiments on real hosts and daemons: see examples/paper.
+func BenchmarkPaper(b *testing.B) {
+	gatekeeper.Require(b, testbed.Spec{System: testbed.Slurm})
+	replay := filepath.Join(b.TempDir(), "replay")
+	build := exec.Command("go", "build", "-ldflags=-s -w", "-o", replay, "github.com/zorilla-grid/zorilla/examples/paper/replay")
+	build.Env = append(os.Environ(), "CGO_ENABLED=0")
+	if out, err := build.CombinedOutput(); err != nil {
+		b.Fatalf("%v: %s", err, out)
+	}
+	for number := 1; number <= 2; number++ {
+		b.Run(fmt.Sprint(number), func(b *testing.B) {
+			x, err := paper.New(number, cmp.Or(*paperStretch, paperStretches[number]))
+			fatalIf(b, err)
+			f := newPaperWorld(b, x).run(replay)
+			overlay, nodes, err := f.Draw(*paperSVG)
+			fatalIf(b, err)
+			fmt.Printf("%vdrawn: %s, %s\n", f, filepath.Base(overlay), filepath.Base(nodes))
+			b.ReportMetric(100*f.Efficiency, "%-efficiency")
+			b.ReportMetric(100*x.Goal, "%-reach")
+			b.ReportMetric(0, "ns/op")
+			if _, _, again, _ := f.Recovery(); f.Lost+f.Duplicated > 0 || x.KillAt > 0 && (f.Killed != 11 || again != x.Workers) {
+				b.Error("results are lost or count twice, or the run has not lost 11 nodes and grown back")
+			}
+		})
+	}
+}
+
+func fatalIf(b testing.TB, err error) {
+	b.Helper()
+	if err != nil {
+		b.Fatal(err)
+	}
+}
+
+// paperWorld is Table III: a host for each node, behind a head at each site.
+type paperWorld struct {
+	*e2e.Bench
+	x      *paper.Experiment
+	sites  string // the file
+	places map[string]*testbed.Site
+}
+
+// middlewareOf returns how the testbed plays a site.
+func middlewareOf(s paper.Site) string {
+	if s.Middleware == "ec2" || slices.Contains(strings.Split(*paperPlain, ","), s.Name) {
+		return "ssh"
+	}
+	return s.Middleware
+}
+
+// publicSite has the hub at which pilots join that GRAM has started.
+const publicSite = "grid"
+
+func placeOf(s paper.Site) testbed.Place {
+	p := testbed.Place{Name: s.Name[:min(len(s.Name), 8)], Inner: s.Nodes}
+	switch middlewareOf(s) {
+	case "sge":
+		p.Cluster = testbed.Spec{System: testbed.SGE, Shared: "/shared"}
+	case "prun":
+		p.Cluster = testbed.Spec{System: testbed.Slurm, Shared: "/home", Prun: true}
+	case "gram":
+		p.Cluster, p.Way, p.Inbound = testbed.Spec{System: testbed.Slurm}, testbed.Masquerade, testbed.Anything
+	}
+	if s.Name == publicSite {
+		p.Inbound = testbed.Anything
+	}
+	return p
+}
+
+func newPaperWorld(b *testing.B, x *paper.Experiment) *paperWorld {
+	remote, desktop := x.Sites[:len(x.Sites)-1], x.Sites[len(x.Sites)-1]
+	var places []testbed.Place
+	for _, s := range remote {
+		places = append(places, placeOf(s))
+	}
+	wan := testbed.WideArea(b, places...)
+	w := &paperWorld{Bench: e2e.NewBenchIn(b, wan.Net), x: x, places: make(map[string]*testbed.Site),
+		sites: fmt.Sprintf("[site.%s]\nurl = \"local:\"\nslots = 1\n", desktop.Name)}
+	for i, s := range remote {
+		at := wan.Sites[i]
+		wan.SetRTT(wan.Home, at, s.Home)
+		for j, other := range remote[:i] {
+			wan.SetRTT(at, wan.Sites[j], s.Home+other.Home)
+		}
+		w.addSite(s, at)
+	}
+	return w
+}
+
+func (w *paperWorld) addSite(s paper.Site, at *testbed.Site) {
+	url, more := w.URL(at.Head), fmt.Sprintf("pilots = %d\ncores = 2\n", s.Nodes) // all that a queue has on a node
+	how := middlewareOf(s)
+	switch how {
+	case "ssh":
+		more = fmt.Sprintf("hosts = [\"%s[1-%d]\"]\n", at.Name, s.Nodes)
+	case "gram":
+		ca := gatekeeper.NewCA(w.T, "testbed")
+		gatekeeper.Start(w.T, at.Head, ca)
+		ca.Install(w.T, w.Home, ca.Issue(w.T, gatekeeper.User))
+		url = "gram://" + at.Name + "/jobmanager-slurm"
+	case "prun":
+		url, more = "prun+"+url, fmt.Sprintf("pilots = %d\n", s.Nodes)
+	default:
+		url = how + "+" + url
+	}
+	if how != s.Middleware {
+		fmt.Printf("at %s, pilots over ssh stand for %s\n", s.Name, s.Middleware)
+	}
+	if s.Name == publicSite {
+		more += fmt.Sprintf("public = \"%s:7420\"\n", at.Head.Addr)
+	}
+	w.places[s.Name] = at
+	w.sites += fmt.Sprintf("[site.%s]\nurl = %q\nslots = 1\n%s", s.Name, url, more)
+}
+
+// up starts a pilot on every node, as the paper did before it submitted the job.
+func (w *paperWorld) up(opts runner.Options) *runner.Session {
+	nodes, began := 0, time.Now()
+	for _, s := range w.x.Sites {
+		nodes += s.Nodes
+	}
+	opts.Poll, opts.Idle = 10*time.Second, time.Hour
+	opts.Events = w.hear
+	s, err := runner.Up(w.T.Context(), runner.Job{Workers: nodes}, opts)
+	fatalIf(w.T, err)
+	w.T.Cleanup(func() { s.Down(true) })
+	e2e.Eventually(w.T, "all pilots are up", paperPatience, func() bool {
+		info := s.Info()
+		if slices.ContainsFunc(info.Sites, func(site record.SiteChanged) bool { return site.State == "failed" }) {
+			w.T.Fatalf("a site has failed: %+v", info.Sites)
+		}
+		return len(info.Pilots) == nodes
+	})
+	fmt.Printf("%d pilots are up after %.0f s\n", nodes, time.Since(began).Seconds())
+	return s
+}
+
+// usualPriority gives a hub that has come up the priority of other processes. A hub yields to the users of its
+// head node. Here all hosts share the processors, so it would yield to all nodes of all sites.
+func usualPriority(t testing.TB, sites map[string]*testbed.Site, e record.Event) {
+	const script = `for p in $(pgrep -u "$0"); do echo 0 >/proc/$p/autogroup; done; renice 0 -u "$0"`
+	if d, ok := e.Data.(record.PilotChanged); ok && sites[d.Site] != nil && d.Role == "hub" && d.State == "up" {
+		head := sites[d.Site].Head
+		if _, err := head.Exec(t.Context(), "sh", "-c", script, head.User); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+func (w *paperWorld) hear(e record.Event) {
+	usualPriority(w.T, w.places, e)
+	if d, ok := e.Data.(record.Warned); ok {
+		fmt.Printf("%s: %s\n", d.Site, d.Text)
+	}
+}
+
+func (w *paperWorld) run(replay string) *paper.Figures {
+	x, ctx, opts := w.x, w.T.Context(), w.Options(w.sites)
+	s := w.up(opts)
+	if x.KillAt > 0 { // The job chooses near nodes. Round trips that were measured while all pilots started tell only of this machine's load.
+		<-time.After(40 * time.Second)
+	}
+	job := runner.Job{App: replay, Args: []string{fmt.Sprint(x.Stretch)}, Workers: x.Workers}
+	for _, site := range x.Sites {
+		job.Args = append(job.Args, fmt.Sprint(site.Name, "=", site.Cores))
+	}
+	log := &lifeLog{want: x.Workers, all: make(chan struct{}), printed: make(map[[2]int]string), lost: make(map[[2]int]time.Time)}
+	opts.Events = log.hear
+	ended := make(chan runner.Result, 1)
+	go func() { ended <- s.RunJob(ctx, job, opts, runner.Stopper{}) }()
+	select {
+	case <-log.all:
+		fmt.Printf("%d workers have joined\n", x.Workers)
+	case r := <-ended:
+		w.T.Fatalf("the job has ended before all workers joined: %v", r.Err)
+	case <-time.After(paperPatience):
+		w.T.Fatal("not all workers have joined")
+	}
+	// The picture shows the run at work. At its start and end this machine is too busy for true round trips.
+	<-time.After(cmp.Or(x.KillAt, x.Work()/400))
+	overlay, err := s.Overlay(ctx)
+	fatalIf(w.T, err)
+	var killed time.Time
+	if x.KillAt > 0 {
+		var g errgroup.Group
+		for _, h := range w.places[paper.Nearest].Inner {
+			g.Go(h.Kill)
+		}
+		killed = time.Now()
+		fatalIf(w.T, g.Wait())
+	}
+	r := <-ended
+	e2e.WantOK(w.T, r)
+	f := x.Measure(1, log.lives(killed), w.results(r.Out))
+	fmt.Printf("this machine has woken tasks late by %.1f %% of their time, which counts as lost\n", 100*log.overslept.Seconds()/x.Work().Seconds())
+	if f.Killed == 0 {
+		fmt.Printf("the workers have searched %.1f %% more than once\n", 100*(log.worked.Seconds()/x.Work().Seconds()-1))
+	}
+	f.Overlay = w.picture(overlay)
+	return f
+}
+
+// results returns what the leader has counted.
+func (w *paperWorld) results(out string) (results []steal.Result) {
+	files, _ := filepath.Glob(filepath.Join(out, "worker-*", "results.json"))
+	if len(files) != 1 {
+		w.T.Fatalf("want the results of one leader, not %q", files)
+	}
+	text, err := os.ReadFile(files[0])
+	fatalIf(w.T, err)
+	fatalIf(w.T, json.Unmarshal(text, &results))
+	return results
+}
+
+// lifeLog collects what tells the lives of the workers, by rank and attempt.
+type lifeLog struct {
+	want    int
+	all     chan struct{} // closed when so many have joined
+	printed map[[2]int]string
+	lost    map[[2]int]time.Time
+
+	overslept, worked time.Duration // by all workers that have told their end; lives adds them up
+}
+
+func (l *lifeLog) hear(e record.Event) {
+	switch d := e.Data.(type) {
+	case record.WorkerChanged:
+		if d.State == "lost" {
+			l.lost[[2]int{d.Rank, d.Attempt}] = e.Time
+			fmt.Printf("worker %d at %s is lost: %s\n", d.Rank, d.Site, d.Reason)
+		}
+	case record.OutputWritten:
+		if d.Stream != "stdout" {
+			fmt.Printf("worker %d: %s", d.Rank, d.Data)
+			return
+		}
+		before := len(l.printed)
+		if l.printed[[2]int{d.Rank, d.Attempt}] += string(d.Data); before < l.want && len(l.printed) == l.want {
+			close(l.all)
+		}
+	}
+}
+
+// lives returns the lives. One that has not told its end lasted until the kill, or else until it was lost.
+func (l *lifeLog) lives(killed time.Time) map[steal.ID]*paper.Life {
+	lives := make(map[steal.ID]*paper.Life)
+	for key, text := range l.printed {
+		var id steal.ID
+		var life paper.Life
+		var overslept, worked time.Duration
+		switch n, _ := fmt.Sscanf(text, "joined %d %d %s\nended %d %d %d", &life.Joined, &id, &life.Site, &life.Ended, &overslept, &worked); {
+		case n < 3: // it came when all was done
+			continue
+		case n == 6:
+			l.overslept, l.worked = l.overslept+overslept, l.worked+worked
+		case life.Site == paper.Nearest && !killed.IsZero() && l.lost[key].After(killed):
+			life.Ended, life.Killed = time.Duration(killed.UnixNano()), true
+		default:
+			life.Ended = time.Duration(l.lost[key].UnixNano())
+		}
+		lives[id] = &life
+	}
+	return lives
+}
+
+// picture returns the launcher's view of the overlay, to be drawn.
+func (w *paperWorld) picture(o record.Overlay) *sim.Overlay {
+	p, index := new(sim.Overlay), make(map[string]int)
+	roles := map[string]wire.Role{"launcher": wire.RoleLauncher, "hub": wire.RoleHub, "pilot": wire.RolePilot}
+	for i, n := range o.Nodes {
+		node := sim.OverlayNode{Name: n.Site, Role: roles[n.Role], Site: 1 + slices.IndexFunc(w.x.Sites, func(s paper.Site) bool { return s.Name == n.Site })}
+		if node.Role == wire.RoleLauncher {
+			node.Name = "launcher"
+		}
+		if c := n.Coordinate; c != nil {
+			node.X, node.Y = c.PositionMS[0], c.PositionMS[1]
+		}
+		index[n.ID], p.Nodes = i, append(p.Nodes, node)
+	}
+	for _, l := range o.Links {
+		p.Links = append(p.Links, sim.OverlayLink{A: index[l.A], B: index[l.B], RTT: time.Duration(l.RTTMS * 1e6), Routed: l.Path == "routed"})
+	}
+	return p
+}

@@ -1,0 +1,230 @@
+package numbers_test
+
+import (
+	"cmp"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/launcher/e2e"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
+	"github.com/zorilla-grid/zorilla/pilot/sim"
+)
+
+// projects has the figures of projects and sweeps.
+func (p *programs) projects(b *testing.B) {
+	b.Run("sweep-rate", p.sweepRate)
+	b.Run("sweep-simulated", sweepSimulated)
+	b.Run("sweep-100ms-away", sweepFar)
+	b.Run("packages-second-run", p.packages)
+	b.Run("small-files-near", func(b *testing.B) {
+		farm := testbed.SSH(b)
+		p.smallFiles(b, e2e.NewBench(b, farm), farm.Bastion, 5000, longRounds)
+	})
+	b.Run("small-files-100ms-away", func(b *testing.B) {
+		h, host := farAway(b)
+		p.smallFiles(b, h, host, 5000, longRounds)
+	})
+}
+
+// The rounds of figures that take seconds.
+const longRounds = 5
+
+// sweepRate compares a whole run of 2,000 tasks that do nothing with a loop that starts the same on all cores,
+// each with a directory and two files for its outputs. It is to reach 0.8.
+func (p *programs) sweepRate(b *testing.B) {
+	const n = 2000
+	h := e2e.NewBench(b, nil)
+	for b.Loop() {
+		var ours, bare []time.Duration
+		for range longRounds {
+			bare = append(bare, bareLoop(b, n))
+			cmd, start := p.run(b, h, "--array", fmt.Sprintf("1-%d", n), "/bin/true"), time.Now()
+			if out, err := cmd.CombinedOutput(); err != nil {
+				b.Fatalf("%v: %s", err, out)
+			}
+			ours = append(ours, time.Since(start))
+		}
+		b.ReportMetric(n/median(ours).Seconds(), "tasks/s")
+		b.ReportMetric(n/median(bare).Seconds(), "tasks/s-bare")
+		b.ReportMetric(median(bare).Seconds()/median(ours).Seconds(), "x-bare")
+	}
+}
+
+func bareLoop(b *testing.B, n int64) time.Duration {
+	b.Helper()
+	top, start := b.TempDir(), time.Now()
+	var next atomic.Int64
+	var wg sync.WaitGroup
+	for range runtime.GOMAXPROCS(0) {
+		wg.Go(func() {
+			for i := next.Add(1); i <= n; i = next.Add(1) {
+				cmd := exec.Command("/bin/true")
+				cmd.Dir = filepath.Join(top, strconv.FormatInt(i, 10))
+				err := os.Mkdir(cmd.Dir, 0o700)
+				stdout, err1 := os.Create(filepath.Join(cmd.Dir, "stdout"))
+				stderr, err2 := os.Create(filepath.Join(cmd.Dir, "stderr"))
+				cmd.Stdout, cmd.Stderr = stdout, stderr
+				if err := errors.Join(err, err1, err2, cmd.Run(), stdout.Close(), stderr.Close()); err != nil {
+					b.Error(err)
+					return
+				}
+			}
+		})
+	}
+	wg.Wait()
+	return time.Since(start)
+}
+
+// sweepSimulated runs 100,000 tasks on 1,000 slots, on one core. It is to reach 10,000 a second with under 0.2
+// messages a task.
+func sweepSimulated(b *testing.B) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	for b.Loop() {
+		start := time.Now()
+		s, err := sim.RunSweep(sim.SweepConfig{Tasks: 100_000, Slots: 1000, Seed: 1}, func() time.Duration { return time.Since(start) })
+		if err != nil || s.Done != s.Tasks || len(s.Violations) > 0 {
+			b.Fatalf("%+v, error %v", s, err)
+		}
+		b.ReportMetric(s.Rate, "tasks/s")
+		b.ReportMetric(s.Each, "messages/task")
+		b.ReportMetric(100*s.Busy, "%-busy")
+	}
+}
+
+// farAway returns a user, and a host that is 100 ms away.
+func farAway(b *testing.B) (*e2e.Bench, *testbed.Host) {
+	w := testbed.WideArea(b, testbed.Place{Name: "far"})
+	w.SetRTT(w.Home, w.Sites[0], 100*time.Millisecond)
+	return e2e.NewBenchIn(b, w.Net), w.Sites[0].Head
+}
+
+// sweepFar runs tasks of one second for a minute. Slots are to be busy for 95 % of the time from the first
+// grant until the last result is at home. The figure of the whole run includes login, the pilot's upload and clean-up.
+func sweepFar(b *testing.B) {
+	const slots, seconds = 16, 60
+	h, host := farAway(b)
+	sweep := new(tasks.Sweep)
+	for n := range slots * seconds {
+		sweep.Numbers = append(sweep.Numbers, n)
+	}
+	for b.Loop() {
+		r, events := h.Run(runner.Job{App: "sleep", Args: []string{"1"}, Runtime: "command", Sweep: sweep},
+			fmt.Sprintf("[site.far]\nurl = %q\nslots = %d\n", h.URL(host), slots), nil)
+		e2e.WantOK(b, r)
+		var first, last time.Time
+		for _, e := range events {
+			switch e.Data.(type) {
+			case record.WorkerChanged:
+				first = cmp.Or(first, e.Time)
+			case record.TasksEnded:
+				last = e.Time
+			}
+		}
+		b.ReportMetric(100*seconds/last.Sub(first).Seconds(), "%-busy")
+		b.ReportMetric(100*seconds/r.Report.Wall, "%-busy-whole-run")
+	}
+}
+
+// packages is how long a program takes to its first output whose packages are installed already,
+// beside one that has none.
+func (p *programs) packages(b *testing.B) {
+	h := e2e.NewBench(b, nil)
+	dir := e2e.Locked(b)
+	path := "/usr/bin:/bin" // the interpreter itself, not what chooses one
+	if uv, err := exec.LookPath("uv"); err == nil {
+		path = filepath.Dir(uv) + ":" + path
+	}
+	run := func(args ...string) time.Duration {
+		cmd := p.run(b, h, args...)
+		cmd.Dir = dir
+		cmd.Env = append(cmd.Env, "PATH="+path, "XDG_CACHE_HOME="+filepath.Join(h.Dir, "cache"))
+		return firstByte(b, cmd)
+	}
+	with := []string{"python3", "-c", "import small; print(small.word)"}
+	without := []string{"--packages", "none", "python3", "-c", "print('none')"}
+	run(with...) // installs them
+	for b.Loop() {
+		var took, none []time.Duration
+		for range rounds {
+			took, none = append(took, run(with...)), append(none, run(without...))
+		}
+		b.ReportMetric(ms(median(took)), "ms")
+		b.ReportMetric(ms(median(none)), "ms-without")
+		b.ReportMetric(ms(median(took)-median(none)), "ms-more")
+	}
+}
+
+// smallFiles measures the time until a program speaks at a host that has the pilot: without files, with many of 3 kB
+// (cold), and with those when the host has kept them and one has changed (warm). The yardstick is tar | ssh.
+//
+// x-tar is what the files add to a run, over tar | ssh: it is to be 1 at most. x-tar-net leaves out the login of
+// tar | ssh, too; x-tar-whole leaves out nothing on either side.
+func (p *programs) smallFiles(b *testing.B, h *e2e.Bench, host *testbed.Host, files, rounds int) {
+	host.Scratch(b, "/tmp", 3e9, false)
+	project, sites := b.TempDir(), filepath.Join(b.TempDir(), "sites.toml")
+	write := func(path string, data []byte) {
+		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, data, 0o644)); err != nil {
+			b.Fatal(err)
+		}
+	}
+	change := func(i int) {
+		data := make([]byte, 3000)
+		rand.Read(data)
+		write(fmt.Sprintf("%s/d%d/f%d", project, i%(files/100), i), data)
+	}
+	for i := range files {
+		change(i)
+	}
+	write(sites, fmt.Appendf(nil, "[site.a]\nurl = %q\nslots = 1\nuse = \"all\"\nkeep = true\nscratch = \"/tmp\"\n", h.URL(host)))
+	took, sent := make(map[string][]time.Duration), make(map[string]int64)
+	run := func(name, dir string) {
+		cmd := p.run(b, h, "--sites", sites, "--dir", dir, "echo", "here")
+		if dir != "none" && files > 20_000 { // too many for a project
+			cmd = p.run(b, h, "--sites", sites, "--dir", "none", "--input", dir, "echo", "here")
+		}
+		took[name] = append(took[name], firstByte(b, cmd))
+		report, err := record.ReadReport(filepath.Join(cmd.Args[slices.Index(cmd.Args, "--out")+1], "report.json"))
+		if err != nil {
+			b.Fatal(err)
+		}
+		sent[name] = report.Sites[0].Sent
+	}
+	shell := func(name, line string) {
+		took[name] = append(took[name], firstByte(b, h.Net.Command(b.Context(), "sh", "-c", line, "sh", h.Net.SSHConfig, host.Name, project)))
+	}
+	run("the pilot's upload", "none")
+	for b.Loop() {
+		for i := range rounds {
+			shell("ssh", `ssh -F "$1" "$2" echo here`)
+			shell("tar-ssh", `tar -C "$3" -c . | ssh -F "$1" "$2" 'mkdir /tmp/copy && tar -C /tmp/copy -x && echo here'`)
+			e2e.OnHost(b, host, "rm -rf /tmp/copy /tmp/zorilla-*/files")
+			run("without", "none")
+			run("cold", project)
+			change(i)
+			run("warm", project)
+		}
+		of := func(name string) float64 { return ms(median(took[name])) }
+		for _, name := range []string{"ssh", "tar-ssh", "without", "cold", "warm"} {
+			b.ReportMetric(of(name), "ms-"+name)
+		}
+		b.ReportMetric((of("cold")-of("without"))/of("tar-ssh"), "x-tar")
+		b.ReportMetric((of("cold")-of("without"))/(of("tar-ssh")-of("ssh")), "x-tar-net")
+		b.ReportMetric(of("cold")/of("tar-ssh"), "x-tar-whole")
+		b.ReportMetric(float64(sent["cold"])/1e3, "kB-sent-cold")
+		b.ReportMetric(float64(sent["warm"])/1e3, "kB-sent-warm")
+	}
+}

@@ -1,0 +1,259 @@
+package numbers_test
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/launcher/e2e"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// The world of twentyHosts: five sites of four hosts, 20 ms from each other and from home.
+const (
+	swarmSize = 32e6
+	swarmWAN  = 10e6 // bits per second of each site's line, and of home's, each way
+	swarmLAN  = "40mbit"
+)
+
+// twentyHosts brings one file from home to twenty hosts. The bound is the time of one copy at the rate that
+// iperf3 gets on such a line. Copies are what the router has carried, headers and acknowledgements
+// included, over what the line carries in that time.
+func twentyHosts(b *testing.B) {
+	testbed.Require(b, "rsync", "aria2", "mktorrent")
+	for _, c := range []struct {
+		name  string
+		place testbed.Place
+		send  func(*fanOut) time.Duration
+	}{
+		{"zorilla", testbed.Place{}, (*fanOut).zorilla},
+		{"aria2-with-open-ports", testbed.Place{Way: testbed.Routed, Inbound: testbed.Anything}, (*fanOut).aria2},
+		{"rsync-by-the-heads", testbed.Place{}, (*fanOut).rsync},
+		{"scp-in-a-loop", testbed.Place{}, (*fanOut).scp},
+	} {
+		b.Run(c.name, func(b *testing.B) {
+			for b.Loop() {
+				f := newFanOut(b, c.place)
+				bound, once := f.yardstick()
+				took := c.send(f)
+				into, home := f.carried()
+				b.ReportMetric(took.Seconds(), "s")
+				b.ReportMetric(took.Seconds()/bound, "x-bound")
+				b.ReportMetric(into/once, "copies-into-a-site")
+				b.ReportMetric(home/once, "copies-from-home")
+				b.ReportMetric(0, "ns/op")
+			}
+		})
+	}
+}
+
+type fanOut struct {
+	*e2e.Bench
+	b      *testing.B
+	wan    *testbed.WAN
+	sites  []*testbed.Site // that get the file
+	all    []*testbed.Site // with home, and one that only measures
+	hosts  []*testbed.Host
+	file   string
+	before map[[2]*testbed.Site]int64
+}
+
+func newFanOut(b *testing.B, like testbed.Place) *fanOut {
+	places := []testbed.Place{{Name: "meter", Inbound: testbed.Anything}}
+	for _, name := range []string{"alder", "birch", "cedar", "elm", "fir"} {
+		like.Name, like.Inner = name, 4
+		places = append(places, like)
+	}
+	w := testbed.WideArea(b, places...)
+	if err := w.RealTime(); err != nil {
+		b.Logf("the lines will be slower while the hosts are busy: %v", err)
+	}
+	f := &fanOut{Bench: e2e.NewBenchIn(b, w.Net), b: b, wan: w, sites: w.Sites[1:], all: append([]*testbed.Site{w.Home}, w.Sites...)}
+	f.file = f.File("data", swarmSize)
+	for i, s := range f.all {
+		for _, other := range f.all[:i] {
+			w.SetRTT(s, other, 20*time.Millisecond)
+		}
+	}
+	for _, s := range f.sites {
+		f.hosts = append(f.hosts, s.Inner...)
+	}
+	for _, h := range f.hosts {
+		limitCard(b, h, "burst 64k rate "+swarmLAN)
+	}
+	return f
+}
+
+// limitCard bounds what a host with one network card sends, by options of tc-tbf(8).
+func limitCard(b *testing.B, h *testbed.Host, options string) {
+	e2e.OnHostAs(b, h, "root", `tc qdisc replace dev "$(ip -o -4 address show scope global | awk '{print $2}')" root tbf latency 50ms `+options)
+}
+
+// begin slows the lines down, and begins to count.
+func (f *fanOut) begin() time.Time {
+	f.before = make(map[[2]*testbed.Site]int64)
+	for _, s := range f.all {
+		s.SetLines(testbed.Line{Rate: swarmWAN}, testbed.Line{Rate: swarmWAN})
+		for _, to := range f.sites {
+			if s != to {
+				f.before[[2]*testbed.Site{s, to}] = f.wan.Traffic(s, to).Bytes
+			}
+		}
+	}
+	return time.Now()
+}
+
+// carried returns the bytes since begin: to the site that got most, and from home.
+func (f *fanOut) carried() (into, home float64) {
+	got := make(map[*testbed.Site]float64)
+	for ends, before := range f.before {
+		n := float64(f.wan.Traffic(ends[0], ends[1]).Bytes - before)
+		got[ends[1]] += n
+		if into = max(into, got[ends[1]]); ends[0] == f.wan.Home {
+			home += n
+		}
+	}
+	return into, home
+}
+
+// yardstick returns the seconds that one copy takes by plain TCP, and the bytes that a line carries meanwhile.
+func (f *fanOut) yardstick() (seconds, bytes float64) {
+	meter := f.wan.Sites[0]
+	meter.SetLines(testbed.Line{}, testbed.Line{Rate: swarmWAN})
+	seconds = 8 * swarmSize / iperfRate(f.b, f.sites[0].Head, meter.Head, "-P", "4", "-O", "1", "-t", "4")
+	return seconds, seconds * swarmWAN / 8
+}
+
+// zorilla is timed from the first grant, when all pilots are up, until the last worker runs. Like the others it makes one
+// copy on each host: twenty more, for workers to change, take the two cores that all hosts share half a second.
+func (f *fanOut) zorilla() time.Duration {
+	var sites strings.Builder
+	byName := make(map[string]*testbed.Site)
+	for _, s := range f.sites {
+		sites.WriteString(f.Cluster(s, ""))
+		byName[s.Name] = s
+	}
+	var first, last time.Time
+	r, _ := f.Run(runner.Job{App: f.Script("test -s data\n"), Workers: len(f.hosts), Network: wire.NetworkHost, Inputs: []runner.Input{{Src: f.file, Dst: "data", Shared: true}}}, sites.String(), func(o *runner.Options) {
+		e2e.Also(o, func(e record.Event) {
+			usualPriority(f.b, byName, e)
+			if w, ok := e.Data.(record.WorkerChanged); ok && first.IsZero() {
+				first = f.begin()
+			} else if ok && w.State == "running" {
+				last = e.Time
+			}
+		})
+	})
+	e2e.WantOK(f.b, r)
+	into, most := make(map[string]float64), 0.0
+	for _, l := range r.Report.Files.Links {
+		if l.From != l.To {
+			into[l.To] += l.Copies
+			most = max(most, into[l.To])
+		}
+	}
+	f.b.ReportMetric(most, "payloads-into-a-site")
+	return last.Sub(first)
+}
+
+func (f *fanOut) atHome(ctx context.Context, argv ...string) error {
+	if out, err := f.wan.Command(ctx, argv...).CombinedOutput(); err != nil {
+		return fmt.Errorf("%s: %w: %s", argv[0], err, out)
+	}
+	return nil
+}
+
+func (f *fanOut) copyTo(h *testbed.Host, from, to string) {
+	data, err := os.ReadFile(from)
+	must(f.b, err)
+	must(f.b, h.WriteFile(to, data, 0o600))
+}
+
+func (f *fanOut) scp() time.Duration {
+	began := f.begin()
+	for _, h := range f.hosts {
+		must(f.b, f.atHome(f.b.Context(), "scp", "-o", "ConnectTimeout=300", "-o", "HostKeyAlias="+h.Name, "-F", f.wan.SSHConfig, f.file, h.Name+":/tmp/data"))
+	}
+	return time.Since(began)
+}
+
+// rsync copies to one head after the other, each of which passes the file on meanwhile.
+func (f *fanOut) rsync() time.Duration {
+	for _, s := range f.sites {
+		f.copyTo(s.Head, f.wan.Key, "/tmp/key")
+	}
+	began := f.begin()
+	g, ctx := errgroup.WithContext(f.b.Context())
+	for _, s := range f.sites {
+		must(f.b, f.atHome(f.b.Context(), "rsync", "-W", "-e", "ssh -F "+f.wan.SSHConfig, f.file, s.Head.Name+":/tmp/data"))
+		for _, h := range s.Inner {
+			g.Go(func() error {
+				_, err := s.Head.Exec(ctx, "rsync", "-W", "-e", "ssh -i /tmp/key -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null", "/tmp/data", h.User+"@"+h.Addr+":/tmp/data")
+				return err
+			})
+		}
+	}
+	must(f.b, g.Wait())
+	return time.Since(began)
+}
+
+// aria2 uses BitTorrent, with pieces as large as ours and a tracker that names all hosts at once.
+func (f *fanOut) aria2() time.Duration {
+	const port = 6881
+	var peers []byte
+	for _, h := range f.hosts {
+		peers = binary.BigEndian.AppendUint16(append(peers, net.ParseIP(h.Addr).To4()...), port)
+	}
+	head := f.wan.Sites[0].Head
+	var l net.Listener
+	must(f.b, head.InNetwork(func() (err error) { l, err = net.Listen("tcp4", head.Addr+":0"); return err }))
+	events := map[string]chan struct{}{"started": make(chan struct{}, 100), "completed": make(chan struct{}, 100)}
+	tracker := http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		fmt.Fprintf(w, "d8:intervali5e5:peers%d:%se", len(peers), peers)
+		select {
+		case events[r.FormValue("event")] <- struct{}{}:
+		default:
+		}
+	})}
+	go tracker.Serve(l)
+	defer tracker.Close()
+
+	ctx, cancel := context.WithTimeout(f.b.Context(), 10*time.Minute)
+	g, ctx := errgroup.WithContext(ctx)
+	defer g.Wait()
+	defer cancel()
+	await := func(event string) {
+		for range f.hosts {
+			select {
+			case <-events[event]:
+			case <-ctx.Done():
+				f.b.Fatal(context.Cause(ctx))
+			}
+		}
+	}
+	torrent := f.file + ".torrent"
+	must(f.b, f.atHome(ctx, "mktorrent", "-l", "18", "-a", "http://"+l.Addr().String()+"/announce", "-o", torrent, f.file))
+	aria2 := []string{"aria2c", "-q", "--enable-dht=false", "--seed-ratio=0", "--file-allocation=none", "--bt-request-peer-speed-limit=10M", fmt.Sprint("--listen-port=", port)}
+	for _, h := range f.hosts {
+		f.copyTo(h, torrent, "/tmp/torrent")
+		g.Go(func() error { _, err := h.Exec(ctx, append(aria2, "-d", "/tmp", "-T", "/tmp/torrent")...); return err })
+	}
+	await("started")
+	began := f.begin()
+	g.Go(func() error {
+		return f.atHome(ctx, append(aria2, "--bt-seed-unverified", "-d", f.Dir, "-T", torrent)...)
+	})
+	await("completed")
+	return time.Since(began)
+}

@@ -1,0 +1,65 @@
+package odd_test
+
+import (
+	"fmt"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/launcher/e2e"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
+)
+
+// A whole run over a queue, every command and file of which goes through one
+// connection of the system's ssh.
+func TestQueueOverOpenSSH(t *testing.T) {
+	testbed.Require(t)
+	needOpenSSH(t)
+	t.Parallel()
+	// Its own, for logins are counted.
+	c := testbed.Clusters(t, testbed.Spec{Name: "aster", System: testbed.Slurm, Nodes: 2}).Clusters[0]
+	b := e2e.NewBenchIn(t, c.Net)
+	before, err := c.Head.LoginCount(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	r, _ := b.Run(runner.Job{App: b.Script("hostname; echo done >result-$ZORILLA_RANK\n"), Workers: 2, Outputs: []string{"result-*"}},
+		fmt.Sprintf("[site.aster]\nurl = %q\nslots = 1\npilots = 2\n", strings.Replace(e2e.QueueURL(c), "+ssh:", "+openssh:", 1)), nil)
+	e2e.WantOK(t, r)
+	for rank := range 2 {
+		if host := strings.TrimSpace(b.Stdout(r, rank)); host == c.Head.Name || !strings.HasPrefix(host, c.Spec.Name) {
+			t.Errorf("worker %d ran on %q, no node of the queue", rank, host)
+		}
+	}
+	if after, err := c.Head.LoginCount(t.Context()); err != nil || after-before != 1 {
+		t.Errorf("the run made %d logins, want 1 (%v)", after-before, err)
+	}
+	c.NoLeftovers(t)
+	e2e.NothingHere(t, r.Run)
+}
+
+// Hosts that only a head node reaches are logged in to by the system's ssh too.
+func TestInnerHostsOverOpenSSH(t *testing.T) {
+	f := testbed.SSH(t)
+	needOpenSSH(t)
+	b := e2e.NewBench(t, f)
+	r, _ := b.Run(runner.Job{App: b.Script("hostname\n"), Workers: 2},
+		fmt.Sprintf("[site.cluster]\nurl = %q\nhosts = [%q, %q]\nslots = 1\n", "open"+b.URL(f.Bastion), f.Inner1.Addr, f.Inner2.Addr), nil)
+	e2e.WantOK(t, r)
+	hosts := b.Stdout(r, 0) + b.Stdout(r, 1)
+	for _, h := range []*testbed.Host{f.Inner1, f.Inner2} {
+		if !strings.Contains(hosts, h.Name+"\n") {
+			t.Errorf("no worker ran on %s: %q", h.Name, hosts)
+		}
+	}
+	f.NoLeftovers(t)
+	e2e.NothingHere(t, r.Run)
+}
+
+func needOpenSSH(t *testing.T) {
+	t.Helper()
+	if _, err := exec.LookPath("ssh"); err != nil {
+		t.Skip("there is no ssh program")
+	}
+}

@@ -1,0 +1,31 @@
+package odd_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/launcher/e2e"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+)
+
+// A path that only some hosts have keeps the run to these; a word that only looks like one does not.
+func TestPathOfSomeSites(t *testing.T) {
+	t.Parallel()
+	net := testbed.OddHosts(t, testbed.Oddity{Name: "has", Setup: "mkdir /opt/genomes; echo acgt >/opt/genomes/hg"}, testbed.Oddity{Name: "lacks"})
+	b := e2e.NewBenchIn(t, net.Net)
+	p, err := project.New(project.Options{Dir: t.TempDir()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	args := []string{"-c", `cat "$0"`, p.Word("/opt/genomes/hg"), p.Word("/data/api/v1")}
+	r, events := b.Run(runner.Job{App: "sh", Runtime: "command", Args: args, Project: p, Workers: 2},
+		fmt.Sprintf("[defaults]\nslots = 2\n[site.here]\nurl = 'local:'\n[site.lab]\nurl = %q\nhosts = ['lacks', 'has']\n", b.URL(net.Host("lacks"))), nil)
+	e2e.WantOK(t, r)
+	if text := e2e.SiteError(events, "here"); !strings.Contains(text, "there is no /opt/genomes/hg") || !strings.Contains(text, "lab/has") {
+		t.Errorf("this machine says %q", text)
+	}
+	net.NoLeftovers(t)
+}

@@ -1,0 +1,167 @@
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/backends/all"
+	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/backends/testbed/load"
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+)
+
+// Here is a site on this machine.
+const Here = `
+[site.here]
+url = "local:"
+slots = 1
+`
+
+// rules know all backends.
+var rules = sites.Rules{
+	Kind: func(u *url.URL) gat.Kind { return gat.KindOf(gat.Serving(all.Registry(), u.Scheme)) },
+}
+
+// NothingHere is [NothingHere] for a run that may have been refused before it had a name.
+func (b *Bench) NothingHere(run string) {
+	b.T.Helper()
+	if run != "" {
+		NothingHere(b.T, run)
+	}
+}
+
+// Patient is an application that waits until a site is in a state: that it has failed,
+// so that a run that does well without it has heard of it.
+func (b *Bench) Patient(site, state string) (app string, see func(record.Event)) {
+	b.T.Helper()
+	gate := filepath.Join(b.T.TempDir(), "gate")
+	app = b.Script(fmt.Sprintf("i=0; while [ ! -e '%s' ] && [ $i -lt 900 ]; do sleep 0.05; i=$((i+1)); done\necho done\n", gate))
+	return app, func(e record.Event) {
+		if c, ok := e.Data.(record.SiteChanged); ok && c.Site == site && c.State == state {
+			if err := os.WriteFile(gate, nil, 0o600); err != nil {
+				b.T.Error(err)
+			}
+		}
+	}
+}
+
+// Bad is a site that cannot work, and what its error says.
+type Bad struct {
+	Site   string   // its table in the sites file is called "bad"
+	Says   []string // parts of the error
+	Within time.Duration
+	Change func(*runner.Options)
+	Job    runner.Job // what is to run there alone; by default something small
+}
+
+// Fails runs a job on the bad site only, which has to fail in time and in its words, and
+// leave nothing on this machine.
+func (b *Bench) Fails(c Bad) {
+	b.T.Helper()
+	if c.Job.App == "" {
+		c.Job = runner.Job{App: b.Script("echo never\n"), Workers: 1}
+	}
+	buildPilot(b.Sites(c.Site))
+	began := time.Now()
+	r, events := b.Run(c.Job, c.Site, c.Change)
+	took := time.Since(began)
+	b.NothingHere(r.Run)
+	if r.Outcome != record.OutcomeSites || r.Exit != record.ExitSites {
+		b.T.Errorf("outcome %q, exit %d; want sites, 3", r.Outcome, r.Exit)
+	}
+	WantError(b.T, r.Err, append([]string{"site bad"}, c.Says...)...)
+	if !strings.Contains(SiteError(events, "bad"), c.Says[0]) {
+		b.T.Errorf("the site's events say %q; want %q", SiteError(events, "bad"), c.Says[0])
+	}
+	limit := c.Within
+	if limit == 0 {
+		limit = 40 * time.Second // hosts and tests share few cores
+	}
+	if limit = load.Stretch(limit); took > limit {
+		b.T.Errorf("the run took %v to fail, want less than %v", took, limit)
+	}
+}
+
+// Also has the events told to one more.
+func Also(o *runner.Options, see func(record.Event)) {
+	first := o.Events
+	o.Events = func(e record.Event) { first(e); see(e) }
+}
+
+// SiteError is the last error told of a site, its warnings included.
+func SiteError(events []record.Event, site string) string {
+	var texts []string
+	for _, e := range events {
+		switch d := e.Data.(type) {
+		case record.SiteChanged:
+			if d.Site == site && d.Error != "" {
+				texts = append(texts, d.Error)
+			}
+		case record.Warned:
+			if d.Site == site {
+				texts = append(texts, d.Text)
+			}
+		case record.WorkerChanged:
+			if d.Site == site && d.Reason != "" {
+				texts = append(texts, d.Reason)
+			}
+		}
+	}
+	return strings.Join(texts, "\n")
+}
+
+// WantError fails the test unless the error has all the parts.
+func WantError(t testing.TB, err error, parts ...string) {
+	t.Helper()
+	if err == nil {
+		t.Errorf("no error; want one with %q", parts)
+		return
+	}
+	for _, p := range parts {
+		if !strings.Contains(err.Error(), p) {
+			t.Errorf("error %q; want %q in it", err, p)
+		}
+	}
+}
+
+// OnHost runs a shell line as root on a host of the farm.
+func OnHost(t testing.TB, h *testbed.Host, script string, args ...string) string {
+	t.Helper()
+	return OnHostAs(t, h, "root", script, args...)
+}
+
+// OnHostAs runs a shell line as a user on a host of the farm.
+func OnHostAs(t testing.TB, h *testbed.Host, user, script string, args ...string) string {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+	defer cancel()
+	out, err := h.ExecAs(ctx, user, append([]string{"/bin/sh", "-c", script, "sh"}, args...)...)
+	if err != nil {
+		t.Fatalf("%s on %s: %v", script, h.Name, err)
+	}
+	return string(out)
+}
+
+// BadURL is a site with nothing but a URL.
+func BadURL(url string) string { return fmt.Sprintf("[site.bad]\nurl = %q\nslots = 1\n", url) }
+
+// Typed is a site that is typed as a host, without a sites file.
+func (b *Bench) Typed(h *testbed.Host) *sites.Site {
+	b.T.Helper()
+	s, err := sites.FromHost(h.User+"@"+h.Addr, rules)
+	if err != nil {
+		b.T.Fatal(err)
+	}
+	sites.NameTyped([]*sites.Site{s}, nil)
+	s.UseAll = true
+	return s
+}

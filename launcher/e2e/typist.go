@@ -1,0 +1,48 @@
+package e2e
+
+import (
+	"context"
+	"errors"
+	"sync"
+
+	"github.com/zorilla-grid/zorilla/backends/testbed"
+)
+
+// A Typist types codes and counts the questions.
+type Typist struct {
+	Code string
+	Err  error // instead of a code, if set
+
+	mu    sync.Mutex
+	asked []string
+}
+
+// Ask implements [record.AskFunc].
+func (u *Typist) Ask(_ context.Context, site, question string, secret bool) (string, error) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.asked = append(u.asked, site+": "+question)
+	if !secret {
+		return "", errors.New("a code is shown while it is typed")
+	}
+	return u.Code, u.Err
+}
+
+// Questions are those that were asked, each with its site's name.
+func (u *Typist) Questions() []string {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return u.asked
+}
+
+// WantLogins checks how often somebody has logged in to a host, and typed a code there.
+func (b *Bench) WantLogins(h *testbed.Host, logins, codes int) {
+	b.T.Helper()
+	n, err := h.CodeCount(b.T.Context())
+	if err != nil {
+		b.T.Fatal(err)
+	}
+	if l := b.Logins(h); l != logins || n != codes {
+		b.T.Errorf("%d logins and %d codes at %s, want %d and %d", l, n, h.Name, logins, codes)
+	}
+}

@@ -1,0 +1,63 @@
+package e2e
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
+)
+
+// Waiting is a worker that says who it is and waits for the gate.
+const Waiting = "echo rank $ZORILLA_RANK attempt $ZORILLA_ATTEMPT pid $$ on ${ZORILLA_HOSTNAME:-$(uname -n)}\n" + GateScript + "echo done\n"
+
+// PairOf is a sites file with two hosts of two slots each.
+func (b *Bench) PairOf(first, second *testbed.Host) string {
+	return fmt.Sprintf("[defaults]\nslots = 2\n[site.%s]\nurl = %q\n[site.%s]\nurl = %q\n",
+		first.Name, b.URL(first), second.Name, b.URL(second))
+}
+
+// WantFinished checks that all workers said what they had to.
+func (b *Bench) WantFinished(r runner.Result, workers int) {
+	b.T.Helper()
+	WantOK(b.T, r)
+	for rank := range workers {
+		if got := b.Stdout(r, rank); !strings.HasPrefix(got, fmt.Sprintf("rank %d attempt ", rank)) || !strings.HasSuffix(got, "\ndone\n") || strings.Count(got, "\n") != 2 {
+			b.T.Errorf("rank %d printed %q", rank, got)
+		}
+	}
+}
+
+// Counting is a worker that prints a numbered line every 100 ms until the gate opens.
+const Counting = "i=0\nwhile [ ! -e " + Gate + " ]; do i=$((i+1)); echo line $i; sleep 0.1; done\necho end $i\n"
+
+// Beyond waits until each of n workers has had output come home after a time.
+func (x *Live) Beyond(n int, at time.Time, within time.Duration) {
+	x.B.T.Helper()
+	talked := make(map[int]bool)
+	x.Await(fmt.Sprintf("output of %d workers after %v", n, at), within, func(e record.Event) bool {
+		if o, ok := e.Data.(record.OutputWritten); ok && e.Time.After(at) {
+			talked[o.Rank] = true
+		}
+		return len(talked) >= n
+	})
+}
+
+// WantCounted checks that every line of workers that count is there exactly once, in order.
+func (b *Bench) WantCounted(r runner.Result, workers int) {
+	b.T.Helper()
+	for rank := range workers {
+		lines := strings.Split(strings.TrimSuffix(b.Stdout(r, rank), "\n"), "\n")
+		for i, line := range lines[:len(lines)-1] {
+			if line != fmt.Sprintf("line %d", i+1) {
+				b.T.Errorf("rank %d: line %d is %q", rank, i+1, line)
+				break
+			}
+		}
+		if got, want := lines[len(lines)-1], fmt.Sprintf("end %d", len(lines)-1); got != want {
+			b.T.Errorf("rank %d: the last line is %q, want %q", rank, got, want)
+		}
+	}
+}

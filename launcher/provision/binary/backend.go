@@ -1,0 +1,72 @@
+package binary
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"runtime"
+	"strings"
+)
+
+// BackendName returns the file name of the program that serves a URL scheme.
+func BackendName(scheme, platform string) string {
+	if strings.HasPrefix(platform, "windows/") {
+		scheme += ".exe"
+	}
+	return "zorilla-backend-" + scheme
+}
+
+// Backend returns the path of one of our backend programs for this machine. It builds the
+// program unless the cache has it.
+func (f *Finder) Backend(ctx context.Context, scheme string) (string, error) {
+	const platform = runtime.GOOS + "/" + runtime.GOARCH
+	name := BackendName(scheme, platform)
+	path, err := f.cachePath(name)
+	if err != nil {
+		return "", err
+	}
+	unlock, err := lock(ctx, filepath.Join(filepath.Dir(path), ".lock-"+scheme))
+	if err != nil {
+		return "", err
+	}
+	defer unlock()
+	if runnable(path, platform) == nil {
+		touch(path)
+		return path, nil
+	}
+	err = store(path, func(w io.Writer) error {
+		out := filepath.Join(filepath.Dir(path), "."+name)
+		defer os.Remove(out)
+		if err := f.BuildBackend(ctx, scheme, platform, out); err != nil {
+			return fmt.Errorf("%s, which releases have, is neither on PATH nor beside this program, and cannot be built: %w", name, err)
+		}
+		data, err := os.ReadFile(out)
+		if err == nil {
+			_, err = w.Write(data)
+		}
+		return err
+	})
+	return path, err
+}
+
+// BuildBackend builds one of our backend programs. Its build tag is its scheme.
+func (f *Finder) BuildBackend(ctx context.Context, scheme, platform, out string) error {
+	gocmd, err := f.goCommand()
+	if err != nil {
+		return err
+	}
+	dir, err := f.source(ctx, gocmd)
+	if err != nil {
+		return err
+	}
+	if f.opts.Log != nil {
+		f.opts.Log("building " + BackendName(scheme, platform) + "; the first time that takes minutes")
+	}
+	goos, goarch, _ := strings.Cut(platform, "/")
+	// The client library compiles faster without inlining and debugging information.
+	_, err = run(ctx, dir, []string{"CGO_ENABLED=0", "GOOS=" + goos, "GOARCH=" + goarch, "GOFLAGS=-buildvcs=false", "GOWORK=off"},
+		gocmd, "build", "-tags", scheme, "-trimpath", "-ldflags=-s -w", "-gcflags=github.com/aws/...=-l -dwarf=false", "-o", out, "./cmd/"+BackendName(scheme, ""))
+	return err
+}

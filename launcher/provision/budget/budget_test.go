@@ -1,0 +1,305 @@
+package budget_test
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/iaas"
+	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
+)
+
+func config() budget.Config {
+	return budget.Config{
+		Types: []budget.Type{{Name: "dear", Workers: 2, Hourly: 20 * iaas.Cent}, {Name: "cheap", Workers: 2, Hourly: 10 * iaas.Cent}, {Name: "unpriced", Workers: 2}},
+		Fees:  iaas.Fees{Out: 9 * iaas.Cent, Inner: 2 * iaas.Cent}, Instances: 100, Lifetime: 4 * time.Hour, Least: 15 * time.Minute, Idle: 3 * time.Minute, Fleets: true,
+	}
+}
+
+// A bench is a site at a provider that does what it is told, unless a test says otherwise.
+type bench struct {
+	*budget.Site
+	now      time.Time
+	demand   budget.Demand
+	refuse   func(*budget.Order) iaas.Cause
+	hidden   bool // listings are empty
+	noBoot   bool
+	things   []iaas.Thing
+	orders   []*budget.Order
+	finished []string
+}
+
+func newBench(spending *budget.Budget, cfg budget.Config, want int) *bench {
+	return &bench{Site: spending.Add(cfg), now: time.Unix(1e9, 0), demand: budget.Demand{Want: want, Least: 1, Busy: map[string]bool{}},
+		refuse: func(*budget.Order) iaas.Cause { return "" }}
+}
+
+func five() *budget.Budget { return &budget.Budget{Cap: 5 * iaas.Dollar} }
+
+func (b *bench) pass(d time.Duration) {
+	for end := b.now.Add(d); b.now.Before(end); b.now = b.now.Add(time.Second) {
+		fx := b.Tick(b.now, b.demand)
+		for _, in := range fx.Connect {
+			if !b.noBoot && b.Ready(b.now, in.ID) {
+				b.Joined(b.now, in.ID)
+				b.demand.Busy[in.ID] = true
+			}
+		}
+		for _, in := range fx.Finish {
+			b.finished = append(b.finished, in.ID)
+		}
+		for _, in := range fx.Terminate {
+			b.Sealed(in.ID, 0, 0)
+			b.things[slices.IndexFunc(b.things, func(t iaas.Thing) bool { return t.ID == in.ID })].State = iaas.Gone
+		}
+		b.Terminated(fx.Terminate)
+		for _, o := range fx.Close {
+			b.Closed(o)
+		}
+		for _, o := range fx.Launch {
+			cause := b.refuse(o)
+			b.orders = append(b.orders, o)
+			b.Launched(b.now, o, iaas.Refusal{Cause: cause, Text: string(cause)})
+			for i := 0; i < o.Count && cause == ""; i++ {
+				at := netip.IPv6Loopback()
+				b.things = append(b.things, iaas.Thing{Tags: iaas.Tags{Order: o.Number}, Kind: iaas.KindInstance, ID: fmt.Sprint(len(b.things)), Type: o.Types[0].Name, Public: at, Private: at})
+			}
+		}
+		if l := (iaas.Listing{Now: b.now}); fx.List {
+			if !b.hidden {
+				l.Things = b.things
+			}
+			b.Listed(l)
+		}
+	}
+}
+
+func (b *bench) leave(ids ...string) {
+	for _, id := range ids {
+		b.demand.Busy[id] = false
+		b.Left(b.now, id, false)
+	}
+}
+
+// want compares all orders so far, and the number of instances that live.
+func (b *bench) want(t *testing.T, orders string, alive int) {
+	t.Helper()
+	var got []string
+	for _, o := range b.orders {
+		got = append(got, fmt.Sprint(o.Count, " ", o.Types[0].Name, map[bool]string{true: " spot"}[o.Spot]))
+	}
+	n := len(slices.DeleteFunc(slices.Clone(b.things), func(t iaas.Thing) bool { return t.State == iaas.Gone }))
+	if strings.Join(got, ", ") != orders || n != alive {
+		t.Fatalf("orders %q and %d instances, want %q and %d (%v)", got, n, orders, alive, b.Err())
+	}
+}
+
+func TestWhatACapBuys(t *testing.T) {
+	for _, c := range []struct {
+		cents, least, count int
+		life                time.Duration
+	}{
+		{500, 1, 4, 4 * time.Hour},
+		{100, 1, 4, 115 * time.Minute},
+		{30, 1, 2, 67 * time.Minute},
+		{30, 8, 4, 31 * time.Minute}, // a gang
+		{8, 1, 1, 33 * time.Minute},  // less than an instance-hour
+		{3, 1, 0, 0},
+		{0, 1, 0, 0}, // no cap
+	} {
+		spending := &budget.Budget{Cap: iaas.Money(c.cents) * iaas.Cent}
+		q := spending.Add(config()).Quote(8, c.least)
+		if q.Count != c.count || q.Lifetime != c.life || q.Each*iaas.Money(q.Count) > spending.Cap {
+			t.Errorf("%+v: got %+v", c, q)
+		}
+	}
+}
+
+func TestBurstAndGiveBack(t *testing.T) {
+	cfg := config()
+	cfg.After = 2 * time.Minute
+	b := newBench(five(), cfg, 8)
+	b.pass(2 * time.Minute)
+	b.want(t, "", 0)
+	b.pass(3 * time.Second)
+	b.want(t, "4 cheap", 4)
+	reserved := b.Committed()
+
+	b.demand.Others = 4
+	b.pass(30 * time.Minute)
+	b.want(t, "4 cheap", 4) // their tasks go on
+	if len(b.finished) != 2 || slices.Contains(b.finished, b.Head()) {
+		t.Fatalf("%q are to finish, the head is %q", b.finished, b.Head())
+	}
+	b.leave(b.finished...)
+	b.pass(20 * time.Second)
+	b.want(t, "4 cheap", 2)
+	if used := b.Committed() - reserved/2; used < 10*iaas.Cent || used > 11*iaas.Cent {
+		t.Errorf("two half hours at 10 cents cost %v", used)
+	}
+}
+
+func TestIdleAndHead(t *testing.T) {
+	b := newBench(five(), config(), 4)
+	b.pass(time.Minute)
+	b.Stop(errors.New("enough"))
+	b.demand.Busy[b.Head()] = false
+	if b.pass(10 * time.Minute); len(b.finished) > 0 {
+		t.Fatalf("%q are to finish while one works behind the head", b.finished)
+	}
+	b.Failed(b.Head(), "cut off")
+	if b.pass(time.Second); b.Head() != "1" {
+		t.Fatalf("the head is %q", b.Head())
+	}
+	clear(b.demand.Busy)
+	if b.pass(config().Idle + time.Second); len(b.finished) != 1 {
+		t.Fatalf("%q are to finish", b.finished)
+	}
+	b.pass(config().Idle + time.Minute) // its pilot does not even leave
+	b.want(t, "2 cheap", 0)
+}
+
+func TestEmptyPools(t *testing.T) {
+	cfg := config()
+	cfg.Spot = true
+	b := newBench(&budget.Budget{Cap: 50 * iaas.Dollar}, cfg, 6)
+	b.refuse = func(o *budget.Order) iaas.Cause {
+		return map[bool]iaas.Cause{true: iaas.Capacity}[o.Number == 2 || o.Number == 3]
+	}
+	b.pass(9 * time.Minute)
+	const first = "1 cheap, 2 cheap spot, 2 cheap, 2 dear spot"
+	b.want(t, first, 3)
+	b.pass(2 * time.Minute)
+	b.Left(b.now, "2", true)
+	b.pass(2 * time.Minute)
+	b.want(t, first+", 1 cheap spot", 4) // the provider is to end it
+	b.pass(2 * time.Minute)
+	b.want(t, first+", 1 cheap spot", 3)
+	if b.orders[4].Expires.After(b.orders[0].Expires) {
+		t.Error("an instance outlives the head")
+	}
+}
+
+func TestQuotaIsFinalAndThrottlingIsNot(t *testing.T) {
+	b := newBench(five(), config(), 2)
+	b.refuse = func(o *budget.Order) iaas.Cause { return []iaas.Cause{iaas.Busy, iaas.Quota}[o.Number-1] }
+	b.pass(time.Hour)
+	b.want(t, "1 cheap, 1 cheap", 0)
+	if b.MayGrow() || b.Err().Error() != "quota" || b.Committed() != 0 {
+		t.Errorf("may grow %v, %v, %v committed", b.MayGrow(), b.Err(), b.Committed())
+	}
+}
+
+func TestNeverBoots(t *testing.T) {
+	b := newBench(five(), config(), 2)
+	b.noBoot = true
+	b.pass(time.Hour)
+	b.want(t, "1 cheap, 1 cheap, 1 cheap", 0)
+	if b.MayGrow() || !strings.Contains(b.Err().Error(), "cloud-init") {
+		t.Errorf("may grow %v, %v", b.MayGrow(), b.Err())
+	}
+}
+
+func TestUnlistedIsNotGone(t *testing.T) {
+	b := newBench(&budget.Budget{Cap: 10 * iaas.Cent}, config(), 2)
+	b.hidden = true
+	b.pass(iaas.Lag)
+	b.want(t, "1 cheap", 1) // its money is not spent twice
+
+	b = newBench(&budget.Budget{Cap: 10 * iaas.Cent}, config(), 2)
+	b.pass(time.Minute)
+	b.hidden = true
+	b.pass(20 * time.Minute)
+	b.want(t, "1 cheap", 1) // its work goes on
+	b.hidden = false
+	b.pass(time.Hour)
+	if b.want(t, "1 cheap", 0); b.MayGrow() || !errors.Is(b.Err(), budget.ErrCap) {
+		t.Errorf("may grow %v, %v", b.MayGrow(), b.Err())
+	}
+}
+
+func TestNoMoneyForPartOfAGang(t *testing.T) {
+	cfg := config()
+	cfg.Instances = 2
+	b := newBench(five(), cfg, 8)
+	b.demand.Least, b.demand.More = 8, true
+	b.pass(time.Minute)
+	if b.want(t, "", 0); !b.MayGrow() {
+		t.Fatal(b.Err())
+	}
+	b.demand.Others = 4
+	b.pass(time.Minute)
+	b.want(t, "2 cheap", 2)
+}
+
+func TestCheapestSiteFirst(t *testing.T) {
+	spending, small, other := five(), config(), config()
+	small.Instances, other.Types = 3, other.Types[:1]
+	dear, cheap := newBench(spending, other, 8), newBench(spending, small, 8)
+	for range 20 {
+		dear.pass(time.Second)
+		cheap.pass(time.Second)
+	}
+	cheap.want(t, "3 cheap", 3)
+	dear.want(t, "1 dear", 1)
+}
+
+// What fails on every instance must not use up the cap.
+func TestUselessInstances(t *testing.T) {
+	for name, spoil := range map[string]func(*bench){
+		"workers do not start": func(b *bench) { clear(b.demand.Busy) },
+		"it boots and dies":    func(b *bench) { b.things[len(b.things)-1].State = iaas.Gone },
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := newBench(five(), config(), 2)
+			for range 200 {
+				b.pass(20 * time.Second)
+				spoil(b)
+			}
+			b.want(t, "1 cheap, 1 cheap, 1 cheap", 0)
+		})
+	}
+}
+
+func TestPublicHub(t *testing.T) {
+	cfg := config()
+	cfg.PublicHub, cfg.Spot, cfg.After = true, true, 2*time.Minute
+	b := newBench(five(), cfg, 8)
+	b.demand.Least, b.demand.More = 8, true
+	b.pass(10 * time.Second)
+	b.want(t, "1 cheap", 1) // at once, on demand, and not for the whole gang
+
+	b.demand.Least, b.demand.Others = 1, 8
+	b.leave("0")
+	b.pass(time.Hour)
+	b.want(t, "1 cheap", 1) // though it has no work
+	b.pass(3*time.Hour + time.Minute)
+	b.want(t, "1 cheap, 1 cheap", 1) // its lifetime is no longer than others
+
+	b.demand.Want = 0 // results are on their way
+	b.leave("1")
+	b.pass(time.Hour)
+	b.want(t, "1 cheap, 1 cheap", 1)
+	b.demand.Least = 0
+	b.pass(cfg.Idle + time.Minute)
+	b.want(t, "1 cheap, 1 cheap", 0)
+}
+
+func TestSizeOfInstances(t *testing.T) {
+	cfg := config()
+	cfg.Types = []budget.Type{{Name: "small", Workers: 2, Hourly: 11 * iaas.Cent}, {Name: "large", Workers: 8, Hourly: 41 * iaas.Cent}}
+	for _, c := range []struct {
+		least int
+		spot  bool
+		count int
+	}{{8, false, 1}, {1, false, 4}, {8, true, 4}} {
+		cfg.Spot = c.spot
+		if q := five().Add(cfg).Quote(8, c.least); q.Count != c.count {
+			t.Errorf("%+v: got %+v", c, q)
+		}
+	}
+}

@@ -1,0 +1,158 @@
+package budgetsim
+
+import (
+	"fmt"
+	"net/netip"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/iaas"
+	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
+)
+
+// A provider is one cloud, and the launcher's site there.
+type provider struct {
+	*world
+	cfg    budget.Config
+	site   *budget.Site
+	guests []*guest
+	byID   map[string]*guest
+	fleets map[*budget.Order]bool
+	downTo time.Time
+}
+
+// A guest is an instance as it really is.
+type guest struct {
+	iaas.Thing
+	order *budget.Order
+	kind  budget.Type
+
+	start, end time.Time // it is paid for in between
+	shown      time.Time // in listings from then
+	boots      time.Time
+	cut        time.Time // it loses its network
+	leaves     time.Time // its pilot
+	clocks     bool      // it runs its user-data
+	sent       int64
+
+	called, ready, joined bool
+}
+
+func (g *guest) endBy(t time.Time) {
+	if t.Before(g.end) {
+		g.end = t
+	}
+}
+
+func newProvider(w *world, ledger *budget.Budget) *provider {
+	cfg := budget.Config{
+		Fees: iaas.Fees{Out: 9 * iaas.Cent, Inner: 2 * iaas.Cent}, Instances: 1 + w.rand.IntN(12),
+		Lifetime: 20*time.Minute + w.upTo(4*time.Hour), Least: 15 * time.Minute, After: w.upTo(3 * time.Minute), Idle: 3 * time.Minute,
+		Spot: w.rand.IntN(2) == 0, Fleets: w.rand.IntN(5) > 0, PublicHub: w.rand.IntN(5) == 0,
+	}
+	if w.rand.IntN(3) == 0 {
+		cfg.Cap = ledger.Cap / 2
+	}
+	for i := range 1 + w.rand.IntN(4) {
+		workers := 2 << w.rand.IntN(2)
+		cfg.Types = append(cfg.Types, budget.Type{Name: fmt.Sprint("t", i), Workers: workers, Hourly: iaas.Money(workers * (30_000 + w.rand.IntN(30_000)))})
+	}
+	return &provider{world: w, cfg: cfg, site: ledger.Add(cfg), byID: make(map[string]*guest), fleets: make(map[*budget.Order]bool)}
+}
+
+// launch takes an order. Without fleets it takes it as often as it comes.
+func (p *provider) launch(o *budget.Order) iaas.Refusal {
+	if p.fault(1) {
+		return iaas.Refusal{Cause: []iaas.Cause{iaas.Busy, iaas.Busy, iaas.Capacity, iaas.Capacity, iaas.Quota}[p.rand.IntN(5)]}
+	}
+	if p.fleets[o] {
+		return iaas.Refusal{}
+	}
+	p.fleets[o] = p.cfg.Fleets
+	for range o.Count {
+		start := p.now.Add(p.upTo(10 * time.Second))
+		if p.cfg.Fleets && p.fault(1) { // capacity comes late, or never
+			start = start.Add(p.upTo(2 * o.Lifetime))
+		}
+		if start.Before(o.Expires) {
+			p.start(o, start)
+		}
+	}
+	return iaas.Refusal{}
+}
+
+// start decides the fate of an instance that nobody terminates.
+func (p *provider) start(o *budget.Order, at time.Time) {
+	never, address := at.Add(1000*time.Hour), netip.IPv6Loopback()
+	g := &guest{
+		order: o, kind: o.Types[p.rand.IntN(len(o.Types))], start: at, shown: at, end: never, cut: never,
+		boots: at.Add(p.upTo(90 * time.Second)), leaves: o.Expires.Add(-2 * time.Minute), clocks: !p.cfg.Fleets || !p.fault(0.5),
+	}
+	g.Thing = iaas.Thing{Tags: iaas.Tags{Order: o.Number}, Kind: iaas.KindInstance, ID: fmt.Sprintf("i-%x", p.rand.Uint64()), Type: g.kind.Name, Public: address, Private: address}
+	if p.fault(1) {
+		g.shown = at.Add(p.upTo(iaas.Lag))
+	}
+	if p.cfg.Fleets && !p.NoExpiry {
+		g.endBy(o.Expires.Add(p.upTo(budget.Slack)))
+	}
+	if g.clocks {
+		g.endBy(g.boots.Add(o.Lifetime + p.upTo(time.Minute)))
+		if !p.fault(0.5) { // else its date is wrong
+			g.endBy(o.Expires.Add(p.upTo(time.Minute)))
+		}
+	}
+	switch then := at.Add(p.upTo(o.Lifetime)); {
+	case p.fault(0.3):
+		g.endBy(then)
+	case p.fault(0.3):
+		g.cut = then
+	case o.Spot && p.fault(2):
+		g.leaves = then
+		g.endBy(then.Add(2 * time.Minute))
+	}
+	p.guests, p.byID[g.ID] = append(p.guests, g), g
+}
+
+func (p *provider) terminate(g *guest) {
+	if p.now.Before(g.cut) && p.now.Before(g.end) {
+		p.site.Sealed(g.ID, g.sent, budget.InnerTraffic*g.sent)
+	}
+	g.endBy(p.now.Add(p.upTo(2 * time.Minute)))
+}
+
+// close removes the fleet of an order.
+func (p *provider) close(o *budget.Order) {
+	for _, g := range p.guests {
+		if g.order == o && p.cfg.Fleets {
+			g.endBy(p.now)
+		}
+	}
+}
+
+func (p *provider) list() iaas.Listing {
+	l := iaas.Listing{Now: p.now.Truncate(time.Second)}
+	for _, g := range p.guests {
+		stale := p.now.Sub(g.start) < iaas.Lag && p.fault(0.5)
+		if t := g.Thing; g.start.Before(g.end) && !p.now.Before(g.shown) && p.now.Sub(g.end) < time.Hour && !stale {
+			if !p.now.Before(g.end) {
+				t.State = iaas.Gone
+			}
+			l.Things = append(l.Things, t)
+		}
+	}
+	return l
+}
+
+// bill returns what the provider charges by a time, and how many instances lived too long.
+func (p *provider) bill(until time.Time) (sum iaas.Money, leaked int) {
+	for _, g := range p.guests {
+		if g.endBy(until); !g.start.Before(g.end) {
+			continue
+		}
+		hours, gigabytes := max(time.Minute, g.end.Sub(g.start)).Hours(), float64(g.sent)/1e9
+		sum += iaas.Money(hours*float64(g.kind.Hourly) + gigabytes*float64(p.cfg.Fees.Out+budget.InnerTraffic*p.cfg.Fees.Inner))
+		if g.end.After(g.order.Expires.Add(budget.Slack)) {
+			leaked++
+		}
+	}
+	return sum, leaked
+}

@@ -1,0 +1,194 @@
+// Package budgetsim runs package burst against providers, guests and a laptop that fail at every
+// step, in virtual time, from a seed.
+//
+// The decisions are those of the real code. Provider and guest are models, and the provider
+// writes its bill by itself: it never looks at what was reserved. A provider without fleets has
+// no guest that fails to run its user-data, since nothing would end that one.
+package budgetsim
+
+import (
+	"math/rand/v2"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/iaas"
+	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
+)
+
+// Options take safeguards away, to show that the simulation notices.
+type Options struct {
+	NoExpiry bool // fleets do not end their instances
+	NoQuota  bool // guests send what they like
+}
+
+// Result is how one run went.
+type Result struct {
+	Cap, Billed iaas.Money
+	OverCap     bool // the bill is above a cap
+	Understated bool // the bill is above what the launcher reckoned
+	Leaked      int  // instances that lived beyond their lifetime
+	Instances   int
+	Faults      int
+	Done        bool // the job got to its end
+}
+
+type world struct {
+	Options
+	rand   *rand.Rand
+	now    time.Time
+	risk   float64 // of each step to fail
+	faults int
+	dead   bool      // the laptop
+	heard  time.Time // when it was last awake
+	clouds []*provider
+}
+
+// fault reports whether a step fails; weight makes that more or less likely.
+func (w *world) fault(weight float64) bool {
+	if w.rand.Float64() >= w.risk*weight {
+		return false
+	}
+	w.faults++
+	return true
+}
+
+func (w *world) upTo(d time.Duration) time.Duration { return time.Duration(w.rand.Int64N(int64(d))) }
+
+// Run simulates one run, until a day after its launcher has gone.
+func Run(seed uint64, o Options) (r Result) {
+	w := &world{Options: o, rand: rand.New(rand.NewPCG(seed, 16)), now: time.Unix(1_800_000_000, 0)}
+	w.risk = 0.3 * w.rand.Float64()
+	ledger := &budget.Budget{Cap: iaas.Cent * iaas.Money(5+w.rand.IntN(20<<w.rand.IntN(8)))}
+	for range 1 + w.rand.IntN(2) {
+		w.clouds = append(w.clouds, newProvider(w, ledger))
+	}
+	d := budget.Demand{Want: 1 + w.rand.IntN(24), Least: 1, More: true, Busy: make(map[string]bool)}
+	if w.rand.IntN(4) == 0 {
+		d.Least = d.Want
+	}
+	work := time.Duration(d.Want) * w.upTo(3*time.Hour)
+	for end := w.now.Add(8 * time.Hour); !w.dead && work > 0 && w.now.Before(end); {
+		step := time.Second + w.upTo(40*time.Second)
+		w.heard, w.now = w.now, w.now.Add(step)
+		if w.fault(0.03) { // the lid is closed
+			w.now = w.now.Add(w.upTo(3 * time.Hour))
+		}
+		if w.rand.IntN(60) == 0 {
+			d.Others = w.rand.IntN(d.Want + 1)
+		}
+		room := d.Others
+		for _, p := range w.clouds {
+			room += p.step(d)
+		}
+		if room >= d.Least {
+			d.Least, work = 1, work-step*time.Duration(min(room, d.Want))
+		}
+		w.dead = w.dead || w.fault(0.01)
+	}
+	r.Done, r.Cap = work <= 0, ledger.Cap
+	for _, p := range w.clouds {
+		p.shut()
+		bill, leaked := p.bill(w.now.Add(24 * time.Hour))
+		r.Billed, r.Leaked, r.Instances = r.Billed+bill, r.Leaked+leaked, r.Instances+len(p.guests)
+		r.OverCap = r.OverCap || p.cfg.Cap > 0 && bill > p.cfg.Cap
+		r.Understated = r.Understated || bill > p.site.Committed()
+	}
+	r.OverCap, r.Faults = r.OverCap || r.Billed > r.Cap, w.faults
+	return r
+}
+
+// step does what the launcher's loop does, and returns for how many workers pilots are up.
+func (p *provider) step(d budget.Demand) (room int) {
+	now := p.now.Add(-p.upTo(2 * time.Second)) // as the launcher reckons
+	for _, g := range p.guests {
+		p.stepGuest(now, g)
+		if d.Busy[g.ID] = g.joined && d.Least == 1; g.joined {
+			room += g.kind.Workers
+		}
+	}
+	fx := p.site.Tick(now, d)
+	for _, in := range fx.Connect {
+		p.byID[in.ID].called = true
+	}
+	for _, in := range fx.Finish {
+		p.byID[in.ID].leaves = p.now.Add(p.upTo(10 * time.Minute))
+	}
+	if len(fx.Terminate) > 0 && p.call(func() {
+		for _, in := range fx.Terminate {
+			p.terminate(p.byID[in.ID])
+		}
+	}) {
+		p.site.Terminated(fx.Terminate)
+	}
+	for _, o := range fx.Explain {
+		p.site.Explained(now, o, iaas.Refusal{Cause: iaas.Capacity})
+	}
+	for _, o := range fx.Close {
+		if p.call(func() { p.close(o) }) {
+			p.site.Closed(o)
+		}
+	}
+	for _, o := range fx.Launch {
+		var r iaas.Refusal
+		if p.call(func() { r = p.launch(o) }) {
+			p.site.Launched(now, o, r)
+		} else {
+			p.site.Unanswered(o)
+		}
+	}
+	if fx.List && p.call(func() {}) {
+		p.site.Listed(p.list())
+	}
+	return room
+}
+
+// call makes a call that may not arrive, and reports whether its reply does.
+func (p *provider) call(do func()) bool {
+	if p.fault(0.02) { // credentials expire, or the network goes
+		p.downTo = p.now.Add(p.upTo(2 * time.Hour))
+	}
+	if p.dead || p.now.Before(p.downTo) || p.fault(0.5) {
+		return false
+	}
+	do()
+	p.dead = p.fault(0.02)
+	return !p.dead && !p.fault(0.7)
+}
+
+// stepGuest tells the launcher what it would notice of a guest.
+func (p *provider) stepGuest(now time.Time, g *guest) {
+	if p.now.Sub(p.heard) > p.cfg.Idle && g.clocks && !g.joined {
+		g.endBy(p.heard.Add(budget.JoinPatience))
+	}
+	switch up := p.now.Before(g.end) && p.now.Before(g.cut); {
+	case g.joined && !up:
+		g.joined = false
+		p.site.Failed(g.ID, "silent")
+	case g.joined && !p.now.Before(g.leaves):
+		g.joined = false
+		p.site.Left(now, g.ID, g.order.Spot && g.end.Before(g.order.Expires))
+	case g.called && up && g.clocks && p.now.After(g.boots):
+		if g.called = false; p.site.Ready(now, g.ID) {
+			g.ready, g.sent = true, min(g.order.Traffic, p.rand.Int64N(2*g.order.Traffic))
+			if p.NoQuota {
+				g.sent *= 100
+			}
+		}
+	case g.ready && up && p.site.Head() != "":
+		if g.ready = false; !p.fault(0.3) {
+			g.joined = true
+			p.site.Joined(now, g.ID)
+		}
+	}
+}
+
+// shut ends the run in good order, if launcher and provider are there for it.
+func (p *provider) shut() {
+	p.site.Shut()
+	if p.call(func() {
+		for _, g := range p.guests {
+			g.endBy(p.now.Add(p.upTo(time.Minute)))
+		}
+	}) {
+		p.site.Removed(p.now.Add(time.Minute))
+	}
+}

@@ -1,0 +1,242 @@
+package budget
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/iaas"
+)
+
+// An Order is one request for instances. Its exported fields never change.
+type Order struct {
+	Quote
+	Number  int
+	Spot    bool
+	Expires time.Time
+
+	at         time.Time // when its money was reserved
+	tried      time.Time // when a call for it was last asked for
+	instances  []*Instance
+	unseenCost iaas.Money // of each instance that no listing has shown
+
+	waiting  bool      // for its instances
+	unsure   bool      // a call had no answer, and no later one has succeeded
+	blind    bool      // instances may have come and gone between two listings
+	failed   bool      // it counts as a failure
+	closing  bool      // its fleet is being removed
+	closed   bool      // it starts no more instances
+	closedAt time.Time // of the first listing after that
+	settled  bool      // unseenCost is final
+}
+
+func (o *Order) unseen() int   { return max(0, o.Count-len(o.instances)) }
+func (o *Order) awaited() bool { return o.waiting && o.unseen() > 0 }
+
+// Names returns the names of the types.
+func (q Quote) Names() (names []string) {
+	for _, t := range q.Types {
+		names = append(names, t.Name)
+	}
+	return names
+}
+
+// grow orders instances while the job is short of workers, or other sites lack their public hub.
+func (s *Site) grow(now time.Time, d Demand) {
+	s.lacks = nil
+	forHub := s.calledAt.Equal(now) && s.head == nil && s.Count() == 0
+	if d.Want <= d.Others && !forHub {
+		s.shortSince = time.Time{}
+		return
+	}
+	if s.shortSince.IsZero() {
+		s.shortSince = now
+	}
+	if len(s.orders) >= MaxOrders {
+		s.Stop(fmt.Errorf("%d orders are the most for one run", MaxOrders))
+	}
+	room := s.room(d)
+	want, least, after := d.Want-room, d.Least-room, s.cfg.After
+	if forHub {
+		want, least, after = 1, 1, 0
+	}
+	if want <= 0 || s.err != nil {
+		return
+	}
+	cheaper := false
+	for _, other := range s.budget.sites {
+		if other != s && !forHub {
+			least -= other.could
+			cheaper = cheaper || other.could > 0 && other.cfg.workerPrice() < s.cfg.workerPrice()
+		}
+	}
+	// Sites whose waits end at about the same time compete by price.
+	wait := max(after-now.Sub(s.shortSince), s.pausedTo.Sub(now))
+	if s.could = 0; wait > listSoon {
+		return
+	}
+	types := slices.DeleteFunc(slices.Clone(s.cfg.Types), func(t Type) bool { return now.Before(s.empty[pool{t.Name, false}]) })
+	s.could = s.quote(types, want, 1).Workers()
+	switch q := s.quote(types, want, least); {
+	case q.Count == 0:
+		s.lacks = s.whyNot(d, want, least)
+	case now.Sub(s.listed) > 2*listSeldom: // the provider's time is needed first
+		if s.doubt && now.Sub(s.shortSince) > after+listSeldom {
+			s.could = 0 // it does not answer: dearer sites need not wait
+		}
+		s.doubt = true
+	case !cheaper && wait <= 0:
+		s.place(now, q)
+	}
+}
+
+// whyNot explains why nothing can be ordered; it returns nil if waiting may help.
+func (s *Site) whyNot(d Demand, want, least int) error {
+	for _, site := range s.budget.sites {
+		if site.has(func(in *Instance) bool { return in.state == ending }) ||
+			slices.ContainsFunc(site.orders, func(o *Order) bool { return !o.settled && !o.waiting && o.unseen() > 0 && !o.inUse() }) {
+			return nil // money comes back
+		}
+	}
+	instances, workers := s.capacity()
+	switch some := s.Quote(want, 1); {
+	case s.Quote(want, least).Count > 0, some.Count > 0 && d.More:
+		return nil
+	case some.Count > 0:
+		return fmt.Errorf("the job starts only with %d more workers, and pilots = %d and %v do not allow so many", least, s.cfg.Instances, s.free())
+	case instances >= s.cfg.Instances, s.cfg.Workers > 0 && workers >= s.cfg.Workers:
+		return ErrFull
+	}
+	return fmt.Errorf("%w: %v is left, which buys no further instance; a higher --max-cost, or max_cost, does", ErrCap, max(0, s.free()))
+}
+
+// Reasons why a site orders no more.
+var (
+	ErrCap  = errors.New("the cap is reached")
+	ErrFull = errors.New("it has as many instances as it may")
+)
+
+// place reserves the money for a quote and orders it. One instance, which can carry the hub,
+// is on demand and outlives the others.
+func (s *Site) place(now time.Time, q Quote) {
+	var headLeft time.Duration
+	for _, o := range s.orders {
+		if !o.Spot && (o.awaited() || o.inUse()) {
+			headLeft = max(headLeft, o.Expires.Sub(now))
+		}
+	}
+	onDemand := 1
+	if headLeft >= max(s.cfg.Least, q.Lifetime/2) {
+		onDemand, q.Lifetime = 0, min(q.Lifetime, headLeft)
+	}
+	spot := q
+	spot.Types = slices.DeleteFunc(slices.Clone(q.Types), func(t Type) bool { return now.Before(s.empty[pool{t.Name, true}]) })
+	if !s.cfg.Spot || len(spot.Types) == 0 {
+		onDemand = q.Count
+	}
+	spot.Count, q.Count = q.Count-onDemand, onDemand
+	for i, q := range []Quote{q, spot} {
+		if q.Count > 0 {
+			q.Each = s.cfg.ceiling(q.Hourly(), q)
+			o := &Order{Quote: q, Number: len(s.orders) + 1, Spot: i == 1, Expires: now.Add(q.Lifetime), at: now, tried: now, unseenCost: q.Each, waiting: true}
+			s.orders = append(s.orders, o)
+			s.fx.Launch = append(s.fx.Launch, o)
+		}
+	}
+	s.asked = time.Time{}
+}
+
+func (o *Order) inUse() bool {
+	return slices.ContainsFunc(o.instances, func(in *Instance) bool { return in.state < ending })
+}
+
+// Launched takes the provider's answer to an order.
+func (s *Site) Launched(now time.Time, o *Order, r iaas.Refusal) {
+	switch {
+	case r.Cause == "":
+		o.unsure = false
+	case !o.unsure: // else an earlier call may have succeeded
+		o.waiting, o.settled, o.unseenCost = false, true, 0
+		s.Explained(now, o, r)
+	}
+}
+
+// Unanswered says that the provider may or may not have taken an order.
+func (s *Site) Unanswered(o *Order) { o.unsure = true }
+
+// Explained takes the reason why instances of an order do not come.
+func (s *Site) Explained(now time.Time, o *Order, r iaas.Refusal) {
+	switch {
+	case r.Cause == iaas.Busy:
+		s.pausedTo = now.Add(retryPause)
+	case r.Cause == iaas.Capacity:
+		for _, t := range o.Types {
+			s.empty[pool{t.Name, o.Spot}] = now.Add(EmptyPause)
+		}
+		market := "on demand"
+		if o.Spot {
+			market = "on the spot market"
+		}
+		s.warn("too few of %s %s; they are not asked for during %.0f minutes: %s", strings.Join(o.Names(), ", "), market, EmptyPause.Minutes(), r.Text)
+	case o.Spot:
+		s.cfg.Spot = false
+		s.warn("instances on demand take the place of spot instances: %s", r.Text)
+	default:
+		s.Stop(errors.New(r.Text))
+	}
+}
+
+// Closed says that an order's fleet is removed.
+func (s *Site) Closed(o *Order) { o.closed = true }
+
+func (s *Site) tickOrder(now time.Time, o *Order) {
+	due := now.Sub(o.tried) >= retryPause
+	switch {
+	case o.closed:
+	case o.awaited() && s.listed.Sub(o.at) >= fillPatience, o.awaited() && now.Sub(o.at) > iaas.Lag:
+		// The rest may still come, so its money stays reserved.
+		o.waiting, s.pausedTo = false, now.Add(time.Second)
+		if o.unsure {
+			s.fail(o, "the provider did not answer an order")
+		} else {
+			s.fx.Explain = append(s.fx.Explain, o)
+		}
+	case o.awaited():
+		if o.unsure && s.cfg.Fleets && due && len(o.instances) == 0 && now.Sub(o.at) < fillPatience {
+			o.tried = now
+			s.fx.Launch = append(s.fx.Launch, o)
+		}
+	case o.unsure && s.listed.Sub(o.at) < fillPatience+iaas.Lag+time.Minute: // its fleet may not be listed yet
+	case due && !slices.ContainsFunc(o.instances, func(in *Instance) bool { return in.state != gone }):
+		// Not sooner: a fleet that is removed would take its instances along, or no longer end them.
+		o.tried, o.closing = now, true
+		s.fx.Close = append(s.fx.Close, o)
+	}
+}
+
+// settle gives back the money for instances that never came, once a listing would have shown them.
+func (o *Order) settle(listed time.Time) {
+	switch {
+	case o.settled || !o.closed:
+	case o.closedAt.IsZero():
+		o.closedAt = listed
+	case listed.Sub(o.closedAt) >= iaas.Lag:
+		if o.settled = true; !o.blind {
+			o.unseenCost = 0
+		}
+	}
+}
+
+// fail counts an order that was of no use. Failures cost money, so a few in a row stop the site.
+func (s *Site) fail(o *Order, why string) {
+	s.warn("%s", why)
+	if o.failed {
+		return
+	}
+	o.failed = true
+	if s.failures++; s.failures >= maxFailures {
+		s.Stop(fmt.Errorf("instances of %d orders in a row have failed; the last: %s", maxFailures, why))
+	}
+}

@@ -1,0 +1,107 @@
+package cleanup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/launcher/provision/host"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+)
+
+// caches empties what sites keep because of their key cache. Many runs may name one directory: each site is
+// logged in to once, and each directory removed once.
+type caches struct {
+	Options
+	sites   map[string]*gat.Site // by their URLs; nil: the login has failed
+	removed map[[3]string]bool   // by URLs, host and path; false: that has failed
+	emptied []record.Made
+}
+
+func isCache(m record.Made) bool { return m.What.Cache && !m.Removed }
+
+// emptyCaches returns the caches that it has emptied. It empties none while a run goes on that may use one.
+func emptyCaches(ctx context.Context, o Options, state *record.State) ([]record.Made, error) {
+	all, err := state.Runs()
+	if err != nil || slices.ContainsFunc(all, func(r record.RunInfo) bool { return r.Running }) {
+		return nil, err
+	}
+	c := caches{Options: o, sites: make(map[string]*gat.Site), removed: make(map[[3]string]bool)}
+	for _, r := range all {
+		if !slices.ContainsFunc(r.Kept, isCache) {
+			continue
+		}
+		run, e := state.Adopt(r.Begun.Run)
+		if e == nil {
+			defer run.Close() // a login tells its run what is done over it
+			e = c.emptyOf(ctx, run)
+		}
+		err = errors.Join(err, e)
+	}
+	for _, site := range c.sites {
+		if site != nil {
+			site.Close()
+		}
+	}
+	return c.emptied, err
+}
+
+func (c *caches) emptyOf(ctx context.Context, run *record.Dir) (err error) {
+	logins := make(map[string]record.What)
+	for _, m := range run.Ledger.All() {
+		if m.Kind == record.KindLogin {
+			logins[m.Site] = m.What
+		}
+		if !isCache(m) {
+			continue
+		}
+		urls := fmt.Sprint(logins[m.Site].URLs)
+		key := [3]string{urls, m.Host, m.What.Path}
+		var e error
+		if _, tried := c.sites[urls]; !tried {
+			c.sites[urls], e = logIn(ctx, c.Options, run, m.Site, logins[m.Site])
+		}
+		if _, tried := c.removed[key]; !tried && c.sites[urls] != nil {
+			e = removeCache(ctx, c.sites[urls], m)
+			if c.removed[key] = e == nil; e == nil {
+				c.emptied = append(c.emptied, m)
+			}
+		}
+		if c.removed[key] {
+			e = run.Ledger.Remove(m.Seq, "gc")
+		}
+		if e != nil {
+			err = errors.Join(err, fmt.Errorf("empty the cache of site %s: %w", m.Site, e))
+		}
+	}
+	return err
+}
+
+func removeCache(ctx context.Context, site *gat.Site, m record.Made) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	if m.Host != "" {
+		if site, err = innerHost(ctx, site, m.Host); err != nil {
+			return err
+		}
+		defer site.Close()
+	} else if site.Kind().Queue != "" {
+		site = site.Head()
+		defer site.Close()
+	}
+	const script = `gat_remove "$1" >&2; rmdir "${1%/*}" 2>/dev/null; [ ! -e "$1" ]`
+	h := &host.Host{Name: site.Name(), Behind: m.Host, Gat: site}
+	_, err = h.Script(ctx, gat.RemoveScript+script, nil, m.What.Path)
+	return err
+}
+
+// innerHost logs in to a host behind a site's own.
+func innerHost(ctx context.Context, site *gat.Site, name string) (*gat.Site, error) {
+	inner, err := site.Inner(ctx, name, nil)
+	if errors.Is(err, gat.ErrForwarding) {
+		return site.Inner(ctx, name, host.RelayThrough(site))
+	}
+	return inner, err
+}

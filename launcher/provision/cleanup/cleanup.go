@@ -1,0 +1,391 @@
+// Package cleanup finishes what runs could not, from what their ledgers say: [Run] logs in again
+// wherever something was made, ends what lives there and removes the rest.
+package cleanup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/provision/host"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+// Bounds on cleaning up.
+const (
+	timeout = time.Minute // one host, or one queue, after the login
+	atOnce  = 8           // runs at a time
+)
+
+// Options say what to clean up after.
+type Options struct {
+	sites.Access
+
+	Runs  []string // names of runs; none means all that are over
+	State string   // state directory; empty means the default
+
+	// Decide chooses what happens to results of which a host has the only copy. It may be called
+	// concurrently. Nil keeps all of them.
+	Decide func(context.Context, Results) Action
+
+	polls  *record.PollStore
+	config gat.SiteConfig // that all sites share
+}
+
+// Report says what was cleaned up.
+type Report struct {
+	Runs      []RunReport
+	Elsewhere []record.RunInfo // passed over: they may go on, on another machine
+	Alone     []record.RunInfo // passed over: sweeps whose sites may have results for the next launcher
+	Kept      []record.Made    // pilots, files and packages that sites keep for later runs, each once
+	Emptied   []record.Made    // the same of sites with a cache, which are gone now
+}
+
+// RunReport is the clean-up after one run.
+type RunReport struct {
+	Run     string
+	Removed []record.Made     // what is now surely gone
+	Left    []record.Leftover // what may still be there, with the reason
+	Results []Results         // of which a host had the only copy; those that are kept are not in Left
+}
+
+// Run finishes what runs could not: it logs in again wherever the ledgers of
+// runs without a launcher have something made, ends what lives there, removes
+// the rest and says what it could not reach. Its error joins those of runs
+// that could not be looked at.
+func Run(ctx context.Context, o Options) (Report, error) {
+	var report Report
+	state, err := record.OpenState(o.State)
+	if err != nil {
+		return report, err
+	}
+	if o.polls, err = state.Polls(); err != nil {
+		return report, err
+	}
+	o.config = o.Config()
+	names := o.Runs
+	if len(names) == 0 {
+		reports, err := state.Runs()
+		if err != nil {
+			return report, err
+		}
+		for _, r := range reports {
+			for _, m := range r.Kept {
+				if !slices.ContainsFunc(report.Kept, samePlace(m)) {
+					report.Kept = append(report.Kept, m)
+				}
+			}
+			switch {
+			case len(r.Leftovers) == 0:
+			case record.Resumable(r):
+				report.Alone = append(report.Alone, r)
+			case !r.Running:
+				names = append(names, r.Begun.Run)
+			case r.Elsewhere():
+				report.Elsewhere = append(report.Elsewhere, r)
+			}
+		}
+	}
+	// Runs are cleaned up after beside each other: a host that does not answer holds up its own only.
+	reports, errs := make([]RunReport, len(names)), make([]error, len(names))
+	var wg sync.WaitGroup
+	semaphore := make(chan struct{}, atOnce)
+	for i, name := range names {
+		wg.Go(func() {
+			semaphore <- struct{}{}
+			defer func() { <-semaphore }()
+			reports[i], errs[i] = cleanRun(ctx, o, state, name)
+		})
+	}
+	wg.Wait()
+	for i, run := range reports {
+		if errs[i] == nil {
+			report.Runs = append(report.Runs, run)
+		}
+	}
+	if len(report.Kept) > 0 {
+		report.Emptied, err = emptyCaches(ctx, o, state)
+		errs = append(errs, err)
+		for _, m := range report.Emptied {
+			report.Kept = slices.DeleteFunc(report.Kept, samePlace(m))
+		}
+	}
+	if _, err := state.Prune(record.KeepRuns); err != nil {
+		errs = append(errs, err)
+	}
+	return report, errors.Join(errs...)
+}
+
+func samePlace(m record.Made) func(record.Made) bool {
+	return func(k record.Made) bool { return k.Site == m.Site && k.Host == m.Host && k.What.Path == m.What.Path }
+}
+
+// siteHost is where things were made: a host of a site.
+type siteHost struct {
+	site, host string
+	local      bool
+}
+
+func cleanRun(ctx context.Context, o Options, state *record.State, name string) (RunReport, error) {
+	report := RunReport{Run: name}
+	run, err := state.Adopt(name)
+	if err != nil {
+		return report, err
+	}
+	defer run.Close()
+	logins := make(map[string]record.What)
+	made := make(map[siteHost][]record.Made)
+	hosts := make(map[string][]siteHost) // by site
+	for _, m := range run.Ledger.All() {
+		if m.Kind == record.KindLogin {
+			logins[m.Site] = m.What
+		}
+		if !m.Leftover() {
+			continue
+		}
+		p := siteHost{m.Site, m.Host, m.Local}
+		if made[p] == nil {
+			hosts[p.site] = append(hosts[p.site], p)
+		}
+		made[p] = append(made[p], m)
+	}
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	reasons := make(map[siteHost]string)
+	kept := make(map[int]bool) // entries that stay for the sake of results
+	done := func(p siteHost, err error) {
+		mu.Lock()
+		defer mu.Unlock()
+		for _, m := range made[p] {
+			if kept[m.Seq] || errors.Is(err, errKept) {
+				kept[m.Seq] = true
+				continue
+			}
+			if err != nil {
+				reasons[p] = format.OneLine(err)
+			} else if err := run.Ledger.Remove(m.Seq, "gc"); err != nil {
+				reasons[p] = format.OneLine(err)
+			} else {
+				report.Removed = append(report.Removed, m)
+			}
+		}
+	}
+	for name, hosts := range hosts {
+		wg.Go(func() {
+			if rents(run, name) {
+				err := cleanCloud(ctx, o, run, name, logins[name])
+				for _, p := range hosts {
+					done(p, err)
+				}
+				return
+			}
+			// All hosts of a site are reached over one login, which the user may be asked for.
+			site, err := logIn(ctx, o, run, name, logins[name])
+			var cleaned sync.WaitGroup
+			for _, p := range hosts {
+				if err != nil {
+					done(p, err)
+					continue
+				}
+				cleaned.Go(func() {
+					r := &rescue{Options: o, run: run, kept: make(map[int]bool)}
+					err := cleanHost(ctx, r, site, p, logins[name], made[p])
+					mu.Lock()
+					report.Results = append(report.Results, r.done...)
+					maps.Copy(kept, r.kept)
+					mu.Unlock()
+					done(p, err)
+				})
+			}
+			cleaned.Wait()
+			if err == nil {
+				site.Close()
+			}
+		})
+	}
+	wg.Wait()
+	if err := dropSaved(run); err != nil {
+		return report, err
+	}
+	os.Remove(filepath.Join(run.Path, record.ControlName))
+	os.Remove(filepath.Join(run.Path, record.NodeSocket))
+	os.Remove(filepath.Join(run.Path, record.AccessSocket))
+	left := slices.DeleteFunc(run.Ledger.All(), func(m record.Made) bool { return kept[m.Seq] })
+	report.Left = record.LeftoversOf(left, func(m record.Made) string { return reasons[siteHost{m.Site, m.Host, m.Local}] })
+	slices.SortFunc(report.Removed, func(a, b record.Made) int { return a.Seq - b.Seq })
+	return report, nil
+}
+
+// dropSaved removes what workers had saved for their next start.
+func dropSaved(run *record.Dir) error {
+	dirs, err := filepath.Glob(filepath.Join(run.Path, record.SavedPrefix+"*"))
+	for _, dir := range dirs {
+		err = errors.Join(err, disk.Remove(dir))
+	}
+	return err
+}
+
+// logIn logs in to a site.
+func logIn(ctx context.Context, o Options, run *record.Dir, name string, login record.What) (*gat.Site, error) {
+	var urls []*url.URL
+	for _, text := range login.URLs {
+		u, err := url.Parse(text)
+		if err != nil {
+			return nil, fmt.Errorf("the ledger's URL of site %s: %w", name, err)
+		}
+		urls = append(urls, u)
+	}
+	cfg := o.config
+	cfg.Name, cfg.URLs, cfg.Polls, cfg.Observe = name, urls, o.polls, run.Operations.Observe
+	site, err := gat.NewSite(cfg)
+	if err != nil {
+		return nil, err
+	}
+	if err := site.Login(ctx); err != nil {
+		site.Close()
+		return nil, err
+	}
+	return site, nil
+}
+
+// cleanHost cleans one host of a site.
+func cleanHost(ctx context.Context, r *rescue, site *gat.Site, p siteHost, login record.What, made []record.Made) error {
+	h := &host.Host{Name: p.site, Behind: p.host, Gat: site, Scratch: login.Path}
+	if site.Kind().Queue == "" {
+		return cleanFiles(ctx, r, site, h, p, made)
+	}
+	// A scheduler that does not answer must not use up the time for removing files.
+	queue, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	err := CancelQueued(queue, site, r.polls, made, nil)
+	if site.Kind().NoShell && p.host == "" {
+		return err // only jobs were made
+	}
+	h.Gat = site.Head()
+	defer h.Gat.Close()
+	filesErr := cleanFiles(ctx, r, site, h, p, made)
+	if err != nil && errors.Is(filesErr, errKept) {
+		return err
+	}
+	return errors.Join(err, filesErr)
+}
+
+// cleanFiles ends what lives on a host, and removes what was put there.
+func cleanFiles(ctx context.Context, r *rescue, site *gat.Site, h *host.Host, p siteHost, made []record.Made) error {
+	run := r.run
+	if begun := run.Ledger.Begun(); site.Kind().Here && begun.On != nil && !begun.On.MayBe(record.OnThisMachine()) {
+		return fmt.Errorf("it is on %s: type \"zorilla gc %s\" there", begun.On.Name, run.Name)
+	}
+	if p.host != "" {
+		login, cancel := context.WithTimeout(ctx, timeout)
+		defer cancel()
+		inner, err := innerHost(login, site, p.host)
+		if err != nil {
+			return err
+		}
+		defer inner.Close()
+		h.Name, h.Gat = inner.Name(), inner
+	}
+	dirs := dirsOf(made, p.local)
+	if err := r.removeParked(ctx, h, made); err != nil {
+		return err
+	}
+	if err := r.saveFinished(ctx, h, dirs); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	var jobs []gat.JobID
+	for _, m := range made {
+		if m.What.Job != "" {
+			jobs = append(jobs, gat.JobID(m.What.Job))
+		}
+	}
+	if len(jobs) > 0 {
+		if err := h.Gat.Cancel(ctx, jobs...); err != nil {
+			return err
+		}
+	}
+	if !slices.ContainsFunc(made, func(m record.Made) bool { return m.Kind != record.KindResults }) {
+		return nil
+	}
+	if p.local && !slices.ContainsFunc(dirs, func(d dirMade) bool { return d.base != "" }) {
+		return removeLocal(made)
+	}
+	var errs []error
+	for _, d := range dirs {
+		if h.Base = d.base; d.below != "" {
+			h.Scratch = d.below
+		}
+		left, err := h.Clean(ctx, wire.SessionID(run.Name), "", 0)
+		if err == nil && len(left) > 0 {
+			err = fmt.Errorf("left behind: %v", left)
+		}
+		errs = append(errs, err)
+	}
+	return errors.Join(errs...)
+}
+
+// dirMade says where a session's directory is, or where it has to be looked for.
+type dirMade struct {
+	base  string // the directory that holds it; empty when that is not known
+	below string // the scratch directory it may be in then; empty for the usual ones
+}
+
+// dirsOf lists where sessions' directories are by the ledger's entries. Where none was
+// written down there may be one all the same.
+func dirsOf(made []record.Made, local bool) (dirs []dirMade) {
+	for _, m := range made {
+		if m.Kind != record.KindDir {
+			continue
+		}
+		d := dirMade{below: m.What.Path}
+		if m.Confirmed {
+			d = dirMade{base: parentOf(m.What.Path, local)}
+		}
+		if !slices.Contains(dirs, d) {
+			dirs = append(dirs, d)
+		}
+	}
+	if len(dirs) == 0 {
+		dirs = append(dirs, dirMade{})
+	}
+	return dirs
+}
+
+// parentOf is the directory that holds a session's directory.
+func parentOf(dir string, local bool) string {
+	if local {
+		return filepath.Dir(dir)
+	}
+	i := len(dir) - 1
+	for i > 0 && dir[i] != '/' {
+		i--
+	}
+	return dir[:max(i, 1)]
+}
+
+// removeLocal removes directories that may have been made on this machine.
+func removeLocal(made []record.Made) error {
+	var errs []error
+	for _, m := range made {
+		if m.Kind != record.KindDir || m.What.Path == "" {
+			continue
+		}
+		errs = append(errs, disk.Remove(m.What.Path))
+		os.Remove(filepath.Dir(m.What.Path)) // only when it is empty
+	}
+	return errors.Join(errs...)
+}

@@ -1,0 +1,90 @@
+package cleanup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/url"
+	"slices"
+	"sync"
+
+	"github.com/zorilla-grid/zorilla/gat/iaas"
+	"github.com/zorilla-grid/zorilla/launcher/provision/cloud"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+)
+
+// rents reports whether a run has sent orders to a site.
+func rents(run *record.Dir, site string) bool {
+	return slices.ContainsFunc(run.Ledger.All(), func(m record.Made) bool { return m.Site == site && m.Kind == record.KindOrder })
+}
+
+// cleanCloud removes what a run has at a cloud. What it made on instances goes with them.
+func cleanCloud(ctx context.Context, o Options, run *record.Dir, site string, login record.What) error {
+	if len(login.URLs) == 0 {
+		return fmt.Errorf("the ledger has no URL of site %s", site)
+	}
+	u, err := url.Parse(login.URLs[0])
+	if err != nil {
+		return err
+	}
+	c, err := cloud.Open(ctx, o.config, site, u, o.Say)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	return c.Clean(ctx, run)
+}
+
+// Clouds asks each cloud among the sites for what any run has there, and removes what is past its
+// lifetime. It needs no ledger. It returns a sentence for each run that it has found.
+func Clouds(ctx context.Context, o Options, list []*sites.Site) ([]string, error) {
+	found, errs := make([][]string, len(list)), make([]error, len(list))
+	asked := make(map[string]bool)
+	var wg sync.WaitGroup
+	for i, site := range list {
+		if u := site.URLs[0].String(); site.Kind.MakesHosts && !asked[u] {
+			asked[u] = true
+			wg.Go(func() {
+				if found[i], errs[i] = reap(ctx, o, site); errs[i] != nil {
+					errs[i] = fmt.Errorf("site %s: %w", site.Name, errs[i])
+				}
+			})
+		}
+	}
+	wg.Wait()
+	return slices.Concat(found...), errors.Join(errs...)
+}
+
+func reap(ctx context.Context, o Options, site *sites.Site) (texts []string, err error) {
+	c, err := cloud.Open(ctx, o.Config(), site.Name, site.URLs[0], o.Say)
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+	removed, others, err := c.Reap(ctx)
+	for _, things := range byRun(removed) {
+		texts = append(texts, fmt.Sprintf("site %s: run %s of %s was past its lifetime: removed %s", site.Name, things[0].Run, things[0].Owner, cloud.Describe(things)))
+	}
+	for _, things := range byRun(others) {
+		last := slices.MaxFunc(things, func(a, b iaas.Thing) int { return a.Expires.Compare(b.Expires) })
+		until := "with no expiry in their tags"
+		if !last.Expires.IsZero() {
+			until = "until " + last.Expires.Local().Format("Jan 2 15:04")
+		}
+		texts = append(texts, fmt.Sprintf("site %s: run %s of %s is left alone: %s, %s", site.Name, last.Run, last.Owner, cloud.Describe(things), until))
+	}
+	return texts, err
+}
+
+func byRun(things []iaas.Thing) (groups [][]iaas.Thing) {
+	of := make(map[string][]iaas.Thing)
+	for _, t := range things {
+		of[t.Run] = append(of[t.Run], t)
+	}
+	for _, run := range slices.Sorted(maps.Keys(of)) {
+		groups = append(groups, of[run])
+	}
+	return groups
+}

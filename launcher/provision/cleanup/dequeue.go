@@ -1,0 +1,111 @@
+package cleanup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+)
+
+// This file takes a run's jobs out of a queueing system, at its end or in a later clean-up.
+
+// Times of emptying a queue.
+const (
+	emptyLook   = 500 * time.Millisecond // before the second look; it doubles
+	emptyLookTo = 4 * time.Second
+)
+
+// CancelQueued cancels the jobs of the ledger's entries until the queue holds none of them.
+// Going, if not nil, names jobs that are about to end by themselves; the first round spares
+// them.
+func CancelQueued(ctx context.Context, site *gat.Site, polls *record.PollStore, made []record.Made, going func(gat.JobID) bool) error {
+	var ids []gat.JobID
+	var names []string
+	for _, m := range made {
+		if m.Kind != record.KindJob {
+			continue
+		}
+		for _, id := range m.What.Jobs {
+			ids = append(ids, gat.JobID(id))
+		}
+		if m.What.Name != "" && !slices.Contains(names, m.What.Name) {
+			names = append(names, m.What.Name)
+		}
+	}
+	if len(ids) == 0 && len(names) == 0 {
+		return nil
+	}
+	for wait := emptyLook; ; wait = min(2*wait, emptyLookTo) {
+		polls.Refresh()
+		live, err := inQueue(ctx, site, ids, names)
+		if err == nil && len(live) == 0 {
+			return nil
+		}
+		var left []gat.JobID
+		for _, st := range live {
+			if going == nil || !going(st.ID) {
+				left = append(left, st.ID)
+			}
+		}
+		going = nil
+		if err == nil && len(left) > 0 {
+			err = site.Cancel(ctx, left...)
+		}
+		select {
+		case <-time.After(wait):
+			continue
+		case <-ctx.Done():
+		}
+		if err != nil {
+			return err
+		}
+		return fmt.Errorf("site %s: %s still in the queue", site.Name(), jobNames(live))
+	}
+}
+
+// inQueue returns those of the jobs that the queue has, and those that have one of the
+// names: of these the answer to a submission may have been lost.
+func inQueue(ctx context.Context, site *gat.Site, ids []gat.JobID, names []string) ([]gat.JobStatus, error) {
+	var live []gat.JobStatus
+	if len(ids) > 0 {
+		list, err := site.Status(ctx, ids...)
+		if err != nil {
+			return nil, err
+		}
+		live = slices.DeleteFunc(list, func(st gat.JobStatus) bool { return st.State == gat.Unknown || st.State.Final() })
+	}
+	for _, name := range names {
+		found, err := site.Find(ctx, name, time.Time{})
+		if errors.Is(err, gat.ErrCannot) {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		for _, st := range found {
+			if !slices.ContainsFunc(live, func(l gat.JobStatus) bool { return l.ID == st.ID }) {
+				live = append(live, st)
+			}
+		}
+	}
+	return live, nil
+}
+
+// jobNames names a few jobs, for people.
+func jobNames(list []gat.JobStatus) string {
+	var names []string
+	for _, st := range list[:min(len(list), 3)] {
+		names = append(names, fmt.Sprintf("%s (%s)", st.ID, st.State))
+	}
+	text := format.Plural(len(list), "job") + " " + strings.Join(names, ", ")
+	if n := len(list) - len(names); n > 0 {
+		text += fmt.Sprintf(" and %d more", n)
+	}
+	return text
+}

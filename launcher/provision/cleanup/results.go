@@ -1,0 +1,253 @@
+package cleanup
+
+import (
+	"archive/tar"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/launcher/provision/host"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
+	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+// Results describes results of which a host has the only copy: results that were parked, or the
+// output files of workers that ended after their launcher had died.
+type Results struct {
+	Run   string
+	Host  string    // SITE, or SITE/HOST for a host behind the site's own
+	Path  string    // the directory at the host
+	Until time.Time // when the host removes them; zero if that is not known
+
+	Action  Action // the action that [Run] took
+	Fetched string // the directory on this machine, after [Fetch]
+	Skipped int    // links that lead outside and special files, which are not fetched
+}
+
+// An Action is what [Run] does with [Results].
+type Action int
+
+// The actions.
+const (
+	Keep    Action = iota // leave them at the host
+	Fetch                 // copy them to the run's output directory, then remove them at the host
+	Discard               // remove them at the host
+)
+
+// errKept reports that a host is not cleaned, because its results are to be kept.
+var errKept = errors.New("it has results that were not fetched")
+
+// A rescue decides about the results on one host, and records each action.
+type rescue struct {
+	Options
+	run  *record.Dir
+	done []Results
+	kept map[int]bool // entries of the ledger whose results stay
+}
+
+// listScript prints the names that match the pattern "$2*" in the directory $1.
+const listScript = `cd "$1" 2>/dev/null || exit 0; for f in "$2"*; do [ -d "$f" ] && echo "$f"; done; exit 0`
+
+// save handles the results in those subdirectories of r.Path whose names begin with a prefix. It
+// returns [errKept] if they must not be removed. Out is the directory that they belong in.
+func (s *rescue) save(ctx context.Context, h *host.Host, r Results, prefix, out string) error {
+	listing, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	text, err := h.Script(listing, listScript, nil, r.Path, prefix)
+	names := strings.Fields(string(text))
+	if err != nil || len(names) == 0 {
+		return err
+	}
+	r.Run, r.Host = s.run.Name, h.Name
+	if s.Decide != nil {
+		r.Action = s.Decide(ctx, r)
+	}
+	if r.Action == Fetch {
+		if err := fetch(ctx, h, &r, names, cmp.Or(out, s.run.Ledger.Begun().Out, ".")); err != nil {
+			return fmt.Errorf("fetch the results in %s, which stay there: %w", r.Path, err)
+		}
+	}
+	s.done = append(s.done, r)
+	if r.Action == Keep {
+		return errKept
+	}
+	return nil
+}
+
+// saveFinished handles the output files of workers that have ended in a session's directory.
+func (s *rescue) saveFinished(ctx context.Context, h *host.Host, dirs []dirMade) error {
+	for _, d := range dirs {
+		if d.base == "" {
+			continue // no pilot was started there
+		}
+		dir := path.Join(filepath.ToSlash(d.base), sessiondir.Name(wire.SessionID(s.run.Name)))
+		if err := s.save(ctx, h, Results{Path: dir}, sessiondir.FinishedPrefix, ""); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// removeParked removes the parked results of a host, unless they are to be kept.
+func (s *rescue) removeParked(ctx context.Context, h *host.Host, made []record.Made) error {
+	for _, m := range made {
+		if m.Kind != record.KindResults || m.What.Path == "" {
+			continue
+		}
+		err := s.save(ctx, h, Results{Path: m.What.Path, Until: m.What.Until}, "", m.What.Out)
+		if errors.Is(err, errKept) {
+			s.kept[m.Seq] = true
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		removing, cancel := context.WithTimeout(ctx, timeout)
+		const script = `gat_remove "$1" >&2; { rmdir "${1%/*}" && rmdir "${1%/*/*}"; } 2>/dev/null; [ ! -e "$1" ]`
+		_, err = h.Script(removing, gat.RemoveScript+script, nil, m.What.Path)
+		cancel()
+		if err != nil {
+			return fmt.Errorf("site %s: remove %s: %w", h.Name, m.What.Path, err)
+		}
+	}
+	return nil
+}
+
+// fetch copies subdirectories of r.Path, which may be links, to a new directory in out. The copy is
+// on the disk when it returns nil.
+func fetch(ctx context.Context, h *host.Host, r *Results, names []string, out string) (err error) {
+	if err := os.MkdirAll(out, 0o777); err != nil {
+		return err
+	}
+	dir, err := os.MkdirTemp(out, "fetched-")
+	if err != nil {
+		return err
+	}
+	defer func() {
+		if err != nil {
+			disk.Remove(dir) //nolint:errcheck // the host still has the results
+		}
+	}()
+	argv := []string{"/bin/sh", "-c", `cd "$1" && shift && exec tar -cf - "$@" 2>/dev/null`, "zorilla", r.Path}
+	for _, name := range names {
+		argv = append(argv, "./"+name+"/.")
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	stalled := time.AfterFunc(timeout, func() { cancel(fmt.Errorf("the host has sent nothing for %v", timeout)) })
+	defer stalled.Stop()
+	p, err := h.Gat.Run(ctx, gat.Command{Argv: argv})
+	if err != nil {
+		return err
+	}
+	defer p.Close()
+	defer context.AfterFunc(ctx, func() { p.Close() })()
+	p.Stdin().Close()
+	go io.Copy(io.Discard, p.Stderr()) //nolint:errcheck // it ends with the process
+	archive := watchedReader{p.Stdout(), stalled}
+	if r.Skipped, err = extract(archive, dir); err != nil {
+		return cmp.Or(context.Cause(ctx), err)
+	}
+	io.CopyN(io.Discard, archive, 1<<20) //nolint:errcheck // the padding; the status tells whether it is complete
+	status, err := p.Wait()
+	if err != nil {
+		return err
+	}
+	if status != 0 {
+		return fmt.Errorf("tar ended with exit status %d at the host: some files may not be readable", status)
+	}
+	r.Fetched = dir
+	return disk.SyncTrees(dir)
+}
+
+// A watchedReader resets a timer whenever it has read something.
+type watchedReader struct {
+	io.Reader
+	timer *time.Timer
+}
+
+func (r watchedReader) Read(p []byte) (int, error) {
+	n, err := r.Reader.Read(p)
+	r.timer.Reset(timeout)
+	return n, err
+}
+
+// entryCost is the number of bytes that each entry of an archive is assumed to take besides its content.
+const entryCost = 4096
+
+// extract unpacks a tar archive from a host that is not trusted. It writes only below dir, and no
+// more than the disk has room for. It returns how many links that lead outside and special files it
+// has skipped.
+func extract(archive io.Reader, dir string) (skipped int, err error) {
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return 0, err
+	}
+	defer root.Close()
+	room, err := disk.Free(dir)
+	if err != nil {
+		return 0, err
+	}
+	links := make(map[string]bool)
+	for entries := tar.NewReader(archive); ; {
+		h, err := entries.Next()
+		if errors.Is(err, io.EOF) {
+			return skipped, nil
+		}
+		if err != nil {
+			return skipped, err
+		}
+		name := path.Clean(h.Name)
+		if h.Size > room-entryCost {
+			return skipped, disk.ErrFull
+		}
+		room -= entryCost + max(h.Size, 0)
+		for parent := name; parent != "." && parent != "/"; parent = path.Dir(parent) {
+			if links[parent] { // IsInnerLink relies on the parents being directories
+				return skipped, fmt.Errorf("%q is behind a symbolic link", name)
+			}
+		}
+		mode := h.FileInfo().Mode().Perm()
+		switch {
+		case h.Typeflag == tar.TypeDir:
+			err = root.MkdirAll(name, mode|0o700)
+		case h.Typeflag == tar.TypeReg:
+			err = extractFile(root, name, mode|0o400, h.ModTime, entries)
+		case h.Typeflag == tar.TypeLink && isRegular(root, path.Clean(h.Linkname)):
+			err = root.Link(path.Clean(h.Linkname), name)
+		case h.Typeflag == tar.TypeSymlink && staging.IsInnerLink(name, h.Linkname):
+			links[name] = true
+			err = root.Symlink(h.Linkname, name)
+		default:
+			skipped++
+		}
+		if err != nil {
+			return skipped, err
+		}
+	}
+}
+
+func isRegular(root *os.Root, name string) bool {
+	info, err := root.Lstat(name)
+	return err == nil && info.Mode().IsRegular()
+}
+
+func extractFile(root *os.Root, name string, mode os.FileMode, modified time.Time, content io.Reader) error {
+	f, err := root.OpenFile(name, disk.CreateFlags, mode)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(f, content)
+	return errors.Join(err, f.Close(), root.Chtimes(name, time.Time{}, modified))
+}

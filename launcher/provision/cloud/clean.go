@@ -1,0 +1,177 @@
+package cloud
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/iaas"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+const (
+	sweepTimeout  = iaas.Lag + 2*time.Minute // large instances take minutes to terminate
+	sweepFailures = 5                        // rounds in a row without a listing
+)
+
+// A sweep removes things until the provider shows that they are gone.
+type sweep struct {
+	filter iaas.Filter
+	choose func(iaas.Listing) []iaas.Thing // what is to go; nil means all
+
+	// young has the things that are known to exist, and until when a provider that denies
+	// this is not believed.
+	young   map[string]youngThing
+	removed map[string]iaas.Thing
+}
+
+type youngThing struct {
+	iaas.Thing
+	until time.Time // of this machine's clock
+}
+
+func (c *Client) sweep(ctx context.Context, w *sweep) error {
+	ctx, cancel := context.WithTimeout(ctx, sweepTimeout)
+	defer cancel()
+	w.filter.All, w.removed = true, make(map[string]iaas.Thing)
+	for wait, failures := 250*time.Millisecond, 0; ; wait = min(2*wait, 10*time.Second) {
+		l, listErr := call(ctx, c, iaas.Cloud.List, w.filter)
+		if failures++; listErr == nil {
+			failures = 0
+		} else {
+			l = iaas.Listing{} // what is known is removed all the same
+		}
+		left := w.left(l)
+		if len(left) == 0 && listErr == nil {
+			return nil
+		}
+		err := cmp.Or(listErr, c.removeRound(ctx, w, left))
+		if gat.ClassOf(err) == gat.Denied || failures >= sweepFailures || !pause(ctx, wait, nil) {
+			return cmp.Or(err, fmt.Errorf("the provider has not confirmed the end of %s", Describe(left)))
+		}
+	}
+}
+
+// left returns what is still to go.
+func (w *sweep) left(l iaas.Listing) (left []iaas.Thing) {
+	if w.choose != nil && !l.Now.IsZero() {
+		l.Things = w.choose(l)
+	}
+	listed := make(map[string]bool)
+	for _, t := range l.Things {
+		if listed[t.ID] = true; t.State == iaas.Gone || t.Kind != iaas.KindInstance {
+			delete(w.young, t.ID) // an instance must be seen terminated
+		}
+		if t.State != iaas.Gone {
+			left = append(left, t)
+		}
+	}
+	for id, t := range w.young {
+		if !listed[id] && (l.Now.IsZero() || time.Now().Before(t.until)) {
+			left = append(left, t.Thing)
+		}
+	}
+	return left
+}
+
+// removeRound removes what can go now. Disks and firewalls wait for the instances. A provider
+// removes a firewall only when no instance uses it, and starts none without it: that covers
+// instances which no listing shows yet.
+func (c *Client) removeRound(ctx context.Context, w *sweep, left []iaas.Thing) (failed error) {
+	running := slices.ContainsFunc(left, func(t iaas.Thing) bool { return t.Kind == iaas.KindInstance })
+	for _, kind := range []iaas.Kind{iaas.KindFleet, iaas.KindInstance, iaas.KindTemplate, iaas.KindDisk, iaas.KindFirewall} {
+		things := slices.DeleteFunc(slices.Clone(left), func(t iaas.Thing) bool { return t.Kind != kind || t.State == iaas.Ending })
+		if len(things) == 0 || running && (kind == iaas.KindDisk || kind == iaas.KindFirewall) {
+			continue
+		}
+		atOnce := 1 // so that the answer is about this thing
+		if kind == iaas.KindInstance {
+			atOnce = 500
+		}
+		for part := range slices.Chunk(things, atOnce) {
+			if err := c.remove(ctx, part); err != nil {
+				failed = cmp.Or(failed, err)
+				continue
+			}
+			for _, t := range part {
+				if w.removed[t.ID] = t; kind != iaas.KindInstance {
+					delete(w.young, t.ID)
+				}
+			}
+		}
+	}
+	return failed
+}
+
+// Describe counts things by kind.
+func Describe(things []iaas.Thing) string {
+	counts := make(map[iaas.Kind]int)
+	for _, t := range things {
+		counts[t.Kind]++
+	}
+	var texts []string
+	for _, kind := range slices.Sorted(maps.Keys(counts)) {
+		texts = append(texts, fmt.Sprintf("%d %s", counts[kind], format.Plural(counts[kind], string(kind))))
+	}
+	return strings.Join(texts, ", ")
+}
+
+// keysDir is where a run keeps the keys to the instances of a site.
+func keysDir(run *record.Dir, site string) string { return filepath.Join(run.Path, "keys-"+site) }
+
+// Clean removes everything that a run has at the client's site, and verifies that.
+func (c *Client) Clean(ctx context.Context, run *record.Dir) error {
+	c.Close() // the next login checks the account
+	for _, m := range run.Ledger.All() {
+		if m.Site == c.target.Site {
+			c.account = cmp.Or(c.account, m.What.Account)
+		}
+	}
+	return c.clean(ctx, run, nil)
+}
+
+func (c *Client) clean(ctx context.Context, run *record.Dir, see func(iaas.Listing) []iaas.Thing) error {
+	w := &sweep{filter: iaas.Filter{Run: run.Name, Site: c.target.Site}, choose: see, young: make(map[string]youngThing)}
+	for _, m := range run.Ledger.Open() {
+		if m.Site == c.target.Site && m.Kind == record.KindRented {
+			w.young[m.What.ID] = youngThing{iaas.Thing{Kind: iaas.Kind(m.What.Name), ID: m.What.ID}, time.Now().Add(min(iaas.Lag, iaas.Lag-time.Since(m.Time)))}
+		}
+	}
+	err := c.sweep(ctx, w)
+	for _, m := range run.Ledger.Open() { // the next try need not wait for these to be listed
+		if t, ok := w.removed[m.What.ID]; err != nil && ok && t.Kind != iaas.KindInstance {
+			err = errors.Join(err, run.Ledger.Remove(m.Seq, "removed"))
+		}
+	}
+	return errors.Join(err, disk.Remove(keysDir(run, c.target.Site)))
+}
+
+// Reap removes what is past its lifetime, whoever has made it. It returns that, and the rest:
+// a colleague's run may share the account.
+func (c *Client) Reap(ctx context.Context) (removed, others []iaas.Thing, err error) {
+	w := &sweep{choose: func(l iaas.Listing) (expired []iaas.Thing) {
+		things := slices.DeleteFunc(l.Things, func(t iaas.Thing) bool { return t.State == iaas.Gone })
+		over := func(t iaas.Thing) bool { return !t.Expires.IsZero() && l.Now.After(t.Expires) }
+		others = nil
+		for _, t := range things {
+			inUse := t.Kind == iaas.KindFirewall && slices.ContainsFunc(things, func(o iaas.Thing) bool { return o.Run == t.Run && o.Site == t.Site && !over(o) })
+			if over(t) && !inUse {
+				expired = append(expired, t)
+			} else {
+				others = append(others, t)
+			}
+		}
+		return expired
+	}}
+	err = c.sweep(ctx, w)
+	return slices.Collect(maps.Values(w.removed)), others, err
+}

@@ -1,0 +1,123 @@
+package cloud
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/iaas"
+	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
+)
+
+// callTimeout bounds one call to a provider.
+const callTimeout = time.Minute
+
+// A Client calls one provider, from one goroutine at a time. It starts the backend's program
+// again when that has ended.
+type Client struct {
+	backend gat.Backend
+	target  gat.Target
+	login   gat.Login
+	account string // that every login must lead to; empty means any
+}
+
+// buildable is a backend whose program can be built from our sources.
+type buildable interface {
+	Installed() bool
+	At(path string) gat.Backend
+}
+
+// Open returns the client of a site. Say is told if the backend has to be built first; it may be nil.
+func Open(ctx context.Context, cfg gat.SiteConfig, site string, u *url.URL, say func(string)) (*Client, error) {
+	c := &Client{backend: gat.Serving(cfg.Backends, u.Scheme), target: gat.Target{Site: site, URL: u, Ask: cfg.Ask}}
+	if c.backend == nil {
+		return nil, fmt.Errorf("no backend serves %s; name the run's sites file with --sites", u.Redacted())
+	}
+	if b, ok := c.backend.(buildable); ok && !b.Installed() {
+		finder := binary.New(binary.Options{Log: say})
+		defer finder.Close()
+		path, err := finder.Backend(ctx, u.Scheme)
+		if err != nil {
+			return nil, err
+		}
+		c.backend = b.At(path)
+	}
+	return c, nil
+}
+
+// Close ends the backend's program.
+func (c *Client) Close() {
+	if c.login != nil {
+		c.login.Close()
+		c.login = nil
+	}
+}
+
+// logIn reads the credentials anew. It refuses those of another account: the run has nothing
+// there, which would look as if all were gone.
+func (c *Client) logIn(ctx context.Context) error {
+	c.Close()
+	login, err := c.backend.Open(ctx, c.target)
+	if err != nil {
+		return err
+	}
+	c.login = login
+	provider, ok := login.(iaas.Cloud)
+	if !ok {
+		return errors.New("its backend starts no instances")
+	}
+	if c.account == "" {
+		return nil
+	}
+	l, err := provider.List(ctx, iaas.Filter{})
+	if err == nil && l.Account != c.account {
+		err = &gat.Error{Class: gat.Denied, Op: "login", Site: c.target.Site, Hint: "choose the run's credentials, for example with AWS_PROFILE=NAME",
+			Err: fmt.Errorf("the run has used account %s, and these credentials are of account %s", c.account, cmp.Or(l.Account, "unknown"))}
+	}
+	return err
+}
+
+// call calls a method of the provider.
+func call[With, Result any](ctx context.Context, c *Client, method func(iaas.Cloud, context.Context, With) (Result, error), with With) (r Result, err error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	if c.login == nil || c.login.Err() != nil {
+		if err := c.logIn(ctx); err != nil {
+			c.Close()
+			return r, err
+		}
+	}
+	if r, err = method(c.login.(iaas.Cloud), ctx, with); gat.ClassOf(err) == gat.Denied {
+		c.Close() // the next call reads the credentials again, which the user may have renewed
+	}
+	return r, err
+}
+
+func (c *Client) remove(ctx context.Context, things []iaas.Thing) error {
+	_, err := call(ctx, c, func(p iaas.Cloud, ctx context.Context, things []iaas.Thing) (any, error) {
+		return nil, p.Remove(ctx, things)
+	}, things)
+	return err
+}
+
+// pause waits, and reports whether ctx lives on.
+func pause(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {
+	select {
+	case <-time.After(d):
+	case <-wake:
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
+}
+
+// signal wakes a goroutine that pauses on a channel with room for one value.
+func signal(wake chan<- struct{}) {
+	select {
+	case wake <- struct{}{}:
+	default:
+	}
+}

@@ -1,0 +1,129 @@
+package guest
+
+import (
+	"context"
+	"crypto/ed25519"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"net/netip"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"golang.org/x/crypto/ssh"
+
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/launcher/provision/host"
+)
+
+// A Key is an SSH key that lives for one run.
+type Key struct {
+	private []byte
+	public  string
+}
+
+// NewKey makes a key.
+func NewKey() (Key, error) {
+	public, private, err := ed25519.GenerateKey(nil)
+	if err != nil {
+		return Key{}, err
+	}
+	block, err := ssh.MarshalPrivateKey(private, "")
+	if err != nil {
+		return Key{}, err
+	}
+	key, err := ssh.NewPublicKey(public)
+	if err != nil {
+		return Key{}, err
+	}
+	return Key{pem.EncodeToMemory(block), publicText(key)}, nil
+}
+
+func publicText(key ssh.PublicKey) string {
+	return strings.TrimSpace(string(ssh.MarshalAuthorizedKey(key)))
+}
+
+// scriptTimeout bounds each conversation with an instance.
+const scriptTimeout = 20 * time.Second
+
+// A Login is the way to one instance. It uses none of the user's keys or ssh settings.
+type Login struct {
+	Gat   *gat.Site
+	dir   string // its .ssh
+	first Key
+}
+
+// NewLogin prepares a login, and keeps its keys in cfg.Home. It does not connect.
+func NewLogin(cfg gat.SiteConfig, address netip.Addr, b Boot) (l *Login, err error) {
+	l = &Login{dir: filepath.Join(cfg.Home, ".ssh"), first: b.Host}
+	const keyName = "made-for-this-run" // receipts show it
+	const config = "HostKeyAlias instance\nStrictHostKeyChecking yes\nIdentityAgent none\nConnectTimeout 10\nIdentityFile ~/.ssh/" + keyName + "\n"
+	if err := errors.Join(os.MkdirAll(l.dir, 0o700), l.write("config", config), l.write(keyName, string(b.User.private)), l.trust(b.Host.public)); err != nil {
+		return nil, err
+	}
+	cfg.Ask, cfg.Retries = nil, -1
+	cfg.URLs = []*url.URL{{Scheme: "ssh", User: url.User("zorilla"), Host: netip.AddrPortFrom(address, 22).String()}}
+	l.Gat, err = gat.NewSite(cfg)
+	return l, err
+}
+
+func (l *Login) write(name, text string) error {
+	return os.WriteFile(filepath.Join(l.dir, name), []byte(text), 0o600)
+}
+
+func (l *Login) trust(keys ...string) error {
+	return l.write("known_hosts", "instance "+strings.Join(keys, "\ninstance ")+"\n")
+}
+
+func (l *Login) run(ctx context.Context, script string, args ...string) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, scriptTimeout)
+	defer cancel()
+	return (&host.Host{Gat: l.Gat}).Script(ctx, script, nil, args...)
+}
+
+// askRoot asks the boothook for something and returns its answer.
+func (l *Login) askRoot(ctx context.Context, what string) ([]byte, error) {
+	return l.run(ctx, `cd /run/zorilla && : >"ask/$1" && until [ -s "$1" ]; do sleep 0.1; done && cat "$1"`, what)
+}
+
+// Enter logs in and replaces the host key of the user-data. It may be called again after an error.
+func (l *Login) Enter(ctx context.Context) error {
+	if err := l.Gat.Login(ctx); err != nil {
+		return err
+	}
+	text, err := l.run(ctx, "cat /run/zorilla/key")
+	if err != nil {
+		return err
+	}
+	key, _, _, _, err := ssh.ParseAuthorizedKey(text)
+	if err != nil {
+		return fmt.Errorf("its own host key: %w", err)
+	}
+	// If the connection breaks now, the next one may meet either key.
+	if err := l.trust(l.first.public, publicText(key)); err != nil {
+		return err
+	}
+	if _, err := l.askRoot(ctx, "rekey"); err != nil {
+		return err
+	}
+	return l.trust(publicText(key))
+}
+
+// Tell writes a line into one of the files that the pilot reads.
+func (l *Login) Tell(ctx context.Context, file, line string) error {
+	_, err := l.run(ctx, `umask 077; echo "$2" >"$1.new" && mv "$1.new" "$1"`, file, line)
+	return err
+}
+
+// Seal has the instance stop sending and power off. It returns the most that the instance
+// will have sent to the internet, and to other subnets.
+func (l *Login) Seal(ctx context.Context) (out, inner int64, err error) {
+	text, err := l.askRoot(ctx, "seal")
+	if err == nil {
+		_, err = fmt.Sscan(string(text), &out, &inner)
+	}
+	return out + lastBytes, inner + lastBytes, err
+}

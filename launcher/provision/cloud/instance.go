@@ -1,0 +1,204 @@
+package cloud
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/iaas"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
+	"github.com/zorilla-grid/zorilla/launcher/provision/cloud/guest"
+)
+
+const (
+	sealTimeout  = 5 * time.Second
+	headPatience = time.Minute // for a head that does not answer while other instances do
+)
+
+// An instance is one that the launcher logs in to.
+type instance struct {
+	iaas.Thing
+	s      *Site
+	order  *budget.Order
+	login  *guest.Login
+	host   Host // once it is equipped
+	cancel context.CancelFunc
+	wake   chan struct{}
+
+	entered atomic.Bool
+	finish  atomic.Bool // its pilot is to be told to leave
+}
+
+// connect starts the goroutine of an instance.
+func (s *Site) connect(ctx context.Context, in *budget.Instance) {
+	id := in.ID
+	fail := func(err error) { s.tell(func(time.Time) { s.plan.Failed(id, format.OneLine(err)) }) }
+	kept := s.orders[in.Order]
+	if kept == nil {
+		fail(errors.New("it has the tags of an order that was never sent"))
+		return
+	}
+	cfg := s.Gat
+	cfg.Name, cfg.Home = s.Spec.Name+"/"+id, filepath.Join(keysDir(s.Run, s.Spec.Name), id)
+	// Each has a server of its own, and one that still boots must not hold up other logins.
+	cfg.Logins, cfg.PollEvery, cfg.Grace = nil, 30*time.Second, 1
+	login, err := guest.NewLogin(cfg, in.Public, kept.boot)
+	if err != nil {
+		fail(err)
+		return
+	}
+	x := &instance{Thing: in.Thing, s: s, order: in.Order, login: login, wake: make(chan struct{}, 1)}
+	ctx, x.cancel = context.WithCancel(context.WithoutCancel(ctx))
+	s.instances[id] = x
+	s.wg.Go(func() {
+		defer login.Gat.Close()
+		if err := x.serve(ctx); err != nil && ctx.Err() == nil {
+			fail(err)
+		}
+		<-ctx.Done() // it is sealed first
+		if x.host != nil {
+			x.host.Forget()
+		}
+	})
+}
+
+// release has instances power off, which needs no credentials, and takes what they have sent.
+func (s *Site) release(ids []string) {
+	ctx, cancel := context.WithTimeout(context.Background(), sealTimeout)
+	defer cancel()
+	var wg sync.WaitGroup
+	for _, id := range ids {
+		x := s.instances[id]
+		if x == nil {
+			continue
+		}
+		delete(s.instances, id)
+		wg.Go(func() {
+			defer x.cancel()
+			if !x.entered.Load() || x.broken() {
+				return
+			}
+			if out, inner, err := x.login.Seal(ctx); err == nil {
+				s.locked(func(time.Time) { s.plan.Sealed(id, out, inner) })
+			}
+		})
+	}
+	wg.Wait()
+}
+
+func (x *instance) broken() bool {
+	select {
+	case <-x.login.Gat.Broken():
+		return true
+	default:
+		return false
+	}
+}
+
+// enter logs in as soon as the instance has booted. Package burst bounds the wait.
+func (x *instance) enter(ctx context.Context) (wanted bool) {
+	s := x.s
+	for began, told := time.Now(), false; ; {
+		err := x.login.Enter(ctx)
+		if err == nil {
+			break
+		}
+		s.locked(func(time.Time) { s.trouble = true })
+		if !told && time.Since(began) > budget.LoginPatience/2 {
+			told = true
+			s.warn(fmt.Sprintf("%s lets nobody in so far: %s", x.ID, format.OneLine(err)))
+		}
+		// Not too often: a new sshd shuts out addresses whose logins keep failing.
+		if !pause(ctx, min(time.Second/2+time.Since(began)/5, 6*time.Second), nil) {
+			return false
+		}
+	}
+	x.entered.Store(true)
+	s.tell(func(now time.Time) { wanted = s.plan.Ready(now, x.ID) })
+	return wanted
+}
+
+// serve starts the instance's agents, and tells its pilot what changes, until ctx ends.
+func (x *instance) serve(ctx context.Context) error {
+	s := x.s
+	if !x.enter(ctx) {
+		return nil
+	}
+	host, err := s.Hosts.Equip(ctx, x.ID, x.login.Gat)
+	if err != nil {
+		return err
+	}
+	x.host = host
+	told := "" // the hub that the pilot knows
+	var lost time.Time
+	for ok := true; ok; ok = pause(ctx, time.Second, x.wake) {
+		var head, hub string
+		var reached time.Time
+		down := x.broken()
+		s.locked(func(time.Time) {
+			if head, reached = s.plan.Head(), s.reached; head == s.hub.instance {
+				hub = s.hub.address
+			}
+			if s.trouble = s.trouble || down; down && lost.IsZero() {
+				s.plan.Doubt()
+			}
+			if !down && head != x.ID {
+				s.reached = time.Now()
+			}
+		})
+		if !down {
+			lost = time.Time{}
+		} else if time.Since(reached) > headPatience/4 || lost.IsZero() { // it may be this machine that is cut off
+			lost = time.Now()
+		}
+		switch {
+		case down && head == x.ID && time.Since(lost) > headPatience:
+			return errors.New("it has the hub and does not answer, while other instances do")
+		case down:
+			if x.login.Gat.Login(ctx) != nil {
+				pause(ctx, 3*time.Second, nil)
+			}
+		case head == x.ID && hub == "":
+			if told != "" {
+				s.note("%s takes over the hub", x.ID)
+			}
+			if hub, err = host.StartHub(x.Private.String()); err != nil {
+				return err
+			}
+			x.announce(hub)
+		case hub != "" && told == "":
+			if err := host.StartPilot(hub, max(s.left(x.order), time.Second)); err != nil {
+				return err
+			}
+			told = hub
+		case hub != "" && told != hub:
+			if x.login.Tell(ctx, guest.HubsFile, hub) == nil {
+				told = hub
+			}
+		case x.finish.Load():
+			host.Spare()
+			x.finish.Store(x.login.Tell(ctx, guest.FinishFile, guest.NotNeeded) != nil)
+		}
+	}
+	return nil
+}
+
+// announce makes the instance's hub that of the site.
+func (x *instance) announce(address string) {
+	s, h := x.s, hub{instance: x.ID, platform: "linux/" + x.order.Types[0].Arch, address: address}
+	if port := s.Spec.PublicPort(); port != 0 {
+		h.public = netip.AddrPortFrom(x.Public, port).String()
+		s.note("%s has the public hub, at %s, until %s at most", x.ID, h.public, time.Now().Add(s.left(x.order)).Format("Mon 15:04"))
+	}
+	s.tell(func(time.Time) {
+		if s.plan.Head() == x.ID {
+			s.hub, s.account.hubMissed = h, time.Time{}
+		}
+	})
+}

@@ -1,0 +1,309 @@
+package cloud
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/iaas"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
+	"github.com/zorilla-grid/zorilla/launcher/provision/cloud/guest"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/pilot/host/clock"
+)
+
+// admitEvery is how often the firewall is compared with this machine's address while logins fail.
+const admitEvery = 30 * time.Second
+
+// An order is what the site keeps of a [budget.Order].
+type order struct {
+	sent  iaas.Order
+	boot  guest.Boot
+	entry int // of the ledger
+	made  []iaas.Thing
+}
+
+// Loop rents and gives back instances until ctx ends. Start must have succeeded.
+func (s *Site) Loop(ctx context.Context) {
+	s.running.Lock()
+	defer s.running.Unlock()
+	signal(s.wake)
+	for last := time.Now().Round(0); !s.finished && pause(ctx, time.Second, s.wake); {
+		if time.Since(last).Abs() > time.Minute && !s.list(ctx) { // this machine has slept: its times are out of date
+			pause(ctx, 5*time.Second, nil)
+		}
+		last = time.Now().Round(0)
+		d, err := s.Hosts.Demand(ctx)
+		if err != nil {
+			return
+		}
+		var fx budget.Effects
+		var count int
+		var trouble bool
+		s.locked(func(now time.Time) {
+			if !slices.ContainsFunc(s.account.sites, func(o *Site) bool { return !o.started }) { // a cheaper site may still come
+				fx = s.plan.Tick(now, d)
+			}
+			count, err = s.plan.Count(), s.plan.Err()
+			if trouble = s.trouble && time.Since(s.admitted) > admitEvery; trouble {
+				s.trouble = false
+				s.plan.Doubt()
+			}
+		})
+		s.report(count, err)
+		if trouble {
+			s.failed(s.admit(ctx, s.firewall.Expires))
+		}
+		s.do(ctx, fx)
+	}
+}
+
+// report passes on how the site does. A site that still has instances does not count as failed,
+// so a warning tells why no more come.
+func (s *Site) report(count int, err error) {
+	if errors.Is(err, budget.ErrFull) {
+		err = nil
+	}
+	if err != nil {
+		prefix := "site " + s.Spec.Name + ": "
+		text := strings.TrimPrefix(format.OneLine(err), prefix)
+		if count > 0 && text != s.reported {
+			s.warn("no more instances come: " + text)
+		}
+		s.reported, err = text, errors.New(prefix+text)
+	}
+	s.Hosts.Report(count, err)
+}
+
+func (s *Site) do(ctx context.Context, fx budget.Effects) {
+	for _, text := range fx.Warnings {
+		s.warn(text)
+	}
+	for _, in := range fx.Connect {
+		s.connect(ctx, in)
+	}
+	s.bury(fx.Gone)
+	for _, in := range fx.Finish {
+		if x := s.instances[in.ID]; x != nil {
+			x.finish.Store(true)
+		}
+	}
+	s.terminate(ctx, fx.Terminate)
+	for _, x := range s.instances {
+		signal(x.wake) // the head may have changed, too
+	}
+	for _, o := range fx.Explain {
+		s.explain(ctx, o)
+	}
+	for _, o := range fx.Close {
+		if !s.failed(s.close(ctx, o)) {
+			s.tell(func(time.Time) { s.plan.Closed(o) })
+		}
+	}
+	for _, o := range fx.Launch {
+		s.launch(ctx, o)
+	}
+	if fx.List {
+		s.list(ctx)
+	}
+}
+
+func (s *Site) list(ctx context.Context) bool {
+	l, err := call(ctx, s.client, iaas.Cloud.List, iaas.Filter{Run: s.Run.Name, Site: s.Spec.Name})
+	if !s.failed(err) {
+		s.listed(l)
+	}
+	return err == nil
+}
+
+func (s *Site) listed(l iaas.Listing) {
+	s.tell(func(time.Time) {
+		s.epoch = l.Now.Add(-clock.Now())
+		s.plan.Listed(l)
+	})
+	s.record(l.Things...)
+}
+
+// record writes things into the ledger once their identifiers are known. Without that they are
+// still found by their tags.
+func (s *Site) record(things ...iaas.Thing) {
+	for _, t := range things {
+		if s.entries[t.ID] != 0 {
+			continue
+		}
+		entry, err := s.Run.Ledger.Make(record.Made{Site: s.Spec.Name, Kind: record.KindRented, What: record.What{Name: string(t.Kind), ID: t.ID}})
+		if !s.failed(err) {
+			s.entries[t.ID] = entry
+			s.failed(s.Run.Ledger.Confirm(entry, nil))
+		}
+	}
+}
+
+// bury writes down what instances have cost.
+func (s *Site) bury(list []*budget.Instance) {
+	for _, in := range list {
+		if x := s.instances[in.ID]; x != nil {
+			x.cancel()
+			delete(s.instances, in.ID)
+		}
+		s.failed(s.Run.Ledger.Confirm(s.entries[in.ID], func(w *record.What) { w.Type, w.Cost = in.Type, in.Cost.Dollars() }))
+		s.failed(s.strike(func(m record.Made) bool { return m.What.ID == in.ID || m.Host == in.ID }))
+	}
+}
+
+func (s *Site) terminate(ctx context.Context, list []*budget.Instance) {
+	var ids []string
+	var things []iaas.Thing
+	for _, in := range list {
+		ids, things = append(ids, in.ID), append(things, in.Thing)
+	}
+	if s.release(ids); len(list) == 0 {
+		return
+	}
+	if err := s.client.remove(ctx, things); gat.ClassOf(err) == gat.NotFound || !s.failed(err) {
+		s.tell(func(time.Time) { s.plan.Terminated(list) })
+	}
+}
+
+func (s *Site) tags(order int, expires time.Time) iaas.Tags {
+	begun := s.Run.Ledger.Begun()
+	return iaas.Tags{Run: s.Run.Name, Site: s.Spec.Name, Owner: begun.User + "@" + begun.Machine, Order: order, Expires: expires}
+}
+
+// admit sees to it that the firewall exists and lets this machine in.
+func (s *Site) admit(ctx context.Context, expires time.Time) error {
+	want := iaas.Firewall{Tags: s.tags(0, expires), Network: s.offer.Network, Allow: s.Spec.Cloud.Allow, Port: s.Spec.PublicPort()}
+	if s.firewall.Run == "" {
+		entry, err := s.Run.Ledger.Make(record.Made{Site: s.Spec.Name, Kind: record.KindOrder, What: record.What{Name: want.Name(), Account: s.client.account}})
+		if err != nil {
+			return err
+		}
+		s.firewall = want
+		defer s.Run.Ledger.Confirm(entry, nil) //nolint:errcheck // the entry is there
+	}
+	s.admitted = time.Now()
+	got, err := insist(context.WithoutCancel(ctx), s.client, iaas.Cloud.Admit, want)
+	if err != nil {
+		return err
+	}
+	if s.firewall.ID != "" && !slices.Equal(got.Allow, s.firewall.Allow) {
+		s.note("this machine's address has changed: the instances now let in %v", got.Allow)
+	}
+	s.firewall = got
+	s.record(iaas.Thing{Kind: iaas.KindFirewall, ID: got.ID})
+	return nil
+}
+
+// prepare makes all that an order needs, and writes it into the ledger.
+func (s *Site) prepare(ctx context.Context, o *budget.Order) error {
+	arch := o.Types[0].Arch
+	if err := s.Hosts.Build(ctx, "linux/"+arch); err != nil {
+		return err
+	}
+	if s.firewall.ID == "" || time.Since(s.admitted) > admitEvery {
+		if err := s.admit(ctx, o.Expires); err != nil {
+			return err
+		}
+	}
+	key, err := guest.NewKey()
+	if err != nil {
+		return err
+	}
+	kept := &order{boot: guest.Boot{Run: s.Run.Name, Expires: o.Expires, Lifetime: o.Lifetime, Traffic: o.Traffic, Spot: o.Spot,
+		Port: s.Spec.PublicPort(), Allow: s.firewall.Allow, Inner: s.offer.Inner, Host: key, User: s.user}}
+	kept.sent = iaas.Order{Tags: s.tags(o.Number, o.Expires), Count: o.Count, Types: o.Names(), Spot: o.Spot, Fleet: s.offer.Fleets,
+		Image: s.offer.Images[arch], GiB: s.offer.gib, Subnets: s.offer.Subnets, Firewall: s.firewall.ID, UserData: kept.boot.UserData()}
+	if err := errors.Join(kept.sent.Validate(), ctx.Err()); err != nil {
+		return err
+	}
+	what := record.What{Name: kept.sent.Name(), Cost: (o.Each * iaas.Money(o.Count)).Dollars()}
+	if kept.entry, err = s.Run.Ledger.Make(record.Made{Site: s.Spec.Name, Kind: record.KindOrder, What: what}); err != nil {
+		return err
+	}
+	market := "the provider"
+	if o.Spot {
+		market = "the spot market"
+	}
+	s.note("asks %s for %s", market, s.offer.text(o.Quote))
+	if len(s.orders) == 0 {
+		s.note("prices are from %s; results that are not home by %s end with their instance", s.offer.Source, time.Now().Add(s.left(o)).Format("Mon 15:04"))
+	}
+	s.orders[o] = kept
+	return nil
+}
+
+// left returns what is left of the lifetime of an order's instances.
+func (s *Site) left(o *budget.Order) (d time.Duration) {
+	s.locked(func(now time.Time) { d = o.Expires.Sub(now) })
+	return d
+}
+
+func (s *Site) launch(ctx context.Context, o *budget.Order) {
+	if s.orders[o] == nil {
+		if err := s.prepare(ctx, o); err != nil {
+			r := iaas.Refusal{Cause: iaas.Final, Text: format.OneLine(err)}
+			if gat.ClassOf(err) == gat.Transient && s.failed(err) {
+				r.Cause = iaas.Busy
+			}
+			s.tell(func(now time.Time) { s.plan.Launched(now, o, r) })
+			return
+		}
+	}
+	kept := s.orders[o]
+	// Ctrl-C waits for the answer: the clean-up must not overtake the order.
+	a, err := call(context.WithoutCancel(ctx), s.client, iaas.Cloud.Launch, kept.sent)
+	if s.failed(err) {
+		s.tell(func(time.Time) { s.plan.Unanswered(o) })
+		return
+	}
+	kept.made = append(kept.made, a.Made...)
+	s.record(a.Made...)
+	if a.Refusal.Cause == iaas.Busy {
+		s.failed(errors.New(a.Refusal.Text))
+	}
+	s.tell(func(now time.Time) { s.plan.Launched(now, o, a.Refusal) })
+}
+
+func (s *Site) explain(ctx context.Context, o *budget.Order) {
+	why := iaas.Refusal{Cause: iaas.Capacity, Text: "the provider gives no reason"}
+	for _, t := range s.orders[o].made {
+		if t.Kind != iaas.KindFleet {
+			continue
+		}
+		if r, err := call(ctx, s.client, iaas.Cloud.Explain, t.ID); !s.failed(err) {
+			why = r
+		}
+	}
+	s.tell(func(now time.Time) { s.plan.Explained(now, o, why) })
+}
+
+// close removes the fleet and the template of an order.
+func (s *Site) close(ctx context.Context, o *budget.Order) error {
+	kept := s.orders[o]
+	if kept == nil {
+		return nil // it was never sent
+	}
+	l, err := call(ctx, s.client, iaas.Cloud.List, iaas.Filter{Run: s.Run.Name, Site: s.Spec.Name, All: true})
+	if err != nil {
+		return err
+	}
+	old := o.Lifetime-s.left(o) > 2*iaas.Lag
+	done := make(map[string]bool)
+	for _, t := range slices.Concat(l.Things, kept.made) {
+		if t.Order != o.Number || done[t.ID] || t.Kind != iaas.KindFleet && t.Kind != iaas.KindTemplate {
+			continue
+		}
+		if done[t.ID] = true; t.State != iaas.Gone {
+			if err := s.client.remove(ctx, []iaas.Thing{t}); err != nil && (!old || gat.ClassOf(err) != gat.NotFound) {
+				return err
+			}
+		}
+		kept.made = slices.DeleteFunc(kept.made, func(m iaas.Thing) bool { return m.ID == t.ID })
+		s.failed(s.strike(func(m record.Made) bool { return m.What.ID == t.ID }))
+	}
+	return nil
+}

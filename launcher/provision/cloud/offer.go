@@ -1,0 +1,245 @@
+package cloud
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/iaas"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/overlay/flood"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// Defaults of a cloud site.
+const (
+	defaultIdle       = 3 * time.Minute
+	defaultStopBefore = 2 * time.Minute
+
+	defaultLifetime = 4 * time.Hour
+	spareTime       = 15 * time.Minute // added to a job's wall time; also the least lifetime of use
+	bootTime        = 8 * time.Minute  // the least of that: to boot, and to drain at the end
+	systemGiB       = 8
+	defaultScratch  = 20 << 30
+)
+
+// Job is what instances are chosen for.
+type Job struct {
+	sites.Wanted
+	Platforms []string // none means all
+}
+
+var errNoCap = errors.New("no instance starts without a cap on money; --max-cost 5 allows five US dollars")
+
+func queryOf(site *sites.Site) iaas.Query {
+	c := site.Cloud
+	return iaas.Query{Types: c.Types, Image: c.Image, Subnets: c.Subnets, Priced: c.Price > 0}
+}
+
+// An offer is what a provider has for a job.
+type offer struct {
+	iaas.Catalogue
+	config budget.Config
+	gib    int // of each disk
+}
+
+// offerOf chooses the types that suit a job. Images are not looked at if the catalogue has none.
+func offerOf(site *sites.Site, job Job, cat iaas.Catalogue) (offer, error) {
+	c := site.Cloud
+	o := offer{Catalogue: cat, gib: systemGiB, config: budget.Config{
+		Fees: cat.Fees, Cap: c.MaxCost, Instances: site.PilotCount(), Workers: c.Workers, Lifetime: cmp.Or(c.Lifetime, defaultLifetime),
+		Traffic: c.Traffic, After: site.After, Idle: cmp.Or(c.Idle, defaultIdle), Spot: c.Spot, Fleets: cat.Fleets, PublicHub: c.PublicHub,
+	}}
+	cfg := &o.config
+	if cfg.Least = min(cfg.Lifetime, spareTime); job.Walltime > 0 {
+		cfg.Lifetime, cfg.Least = cmp.Or(c.Lifetime, job.Walltime+spareTime), job.Walltime+bootTime
+	}
+	gpus := max(job.GPUs, site.GPUs)
+	switch {
+	case cfg.Least > cfg.Lifetime:
+		return o, fmt.Errorf("a lifetime of %s is too short for the job's wall time; it needs %s", format.FormatDuration(cfg.Lifetime), format.FormatDuration(cfg.Least))
+	case gpus > 0 && c.Image == "":
+		return o, errors.New(`Debian's image has no drivers for GPUs; write image = "ami-..." for one that has`)
+	case c.Price > 0:
+		o.Source = "the sites file"
+	}
+	types, err := candidates(site, job, cat)
+	if err != nil {
+		return o, err
+	}
+	for _, image := range cat.Images {
+		o.gib = max(o.gib, image.GiB)
+	}
+	scratch := cmp.Or(site.Disk, max(defaultScratch, 2*job.Disk))
+	o.gib += int(scratch>>30) + 1
+	needs := wire.Requirements{Cores: uint32(job.Cores), Memory: job.Memory, Disk: job.Disk, GPUs: uint32(job.GPUs)}
+	err = errors.New(`no type with a known price suits the job; write type = "..." and price = its US dollars an hour`)
+	for _, t := range types {
+		// A pilot offers nine tenths of the memory that the kernel leaves.
+		cores := cmp.Or(site.Cores, t.Cores)
+		has := wire.Offer{Slots: uint32(cmp.Or(site.Slots, cores)), Cores: uint32(cores), Memory: cmp.Or(site.Memory, t.Memory/6*5), Disk: scratch, GPUs: uint32(cmp.Or(site.GPUs, t.GPUs))}
+		slots, fits := flood.PerWorker(&has, &needs)
+		why := ""
+		switch t.Price = cmp.Or(c.Price, t.Price); {
+		case cat.Images != nil && cat.Images[t.Arch].ID == "":
+			why = fmt.Sprintf("has an %s processor, and the image %s is for another", t.Arch, cmp.Or(c.Image, "of Debian"))
+		case len(job.Platforms) > 0 && !slices.Contains(job.Platforms, "linux/"+t.Arch):
+			why = fmt.Sprintf("is linux/%s, and the program is for %s", t.Arch, strings.Join(job.Platforms, ", "))
+		case !fits || t.Cores < site.Cores || t.Memory < site.Memory || t.GPUs < gpus:
+			why = fmt.Sprintf("is too small: it has %d cores, %s and %d GPUs", t.Cores, format.FormatSize(t.Memory), t.GPUs)
+		case t.Price <= 0 || t.Price > iaas.MaxMoney:
+			why = "has no known price; write price = its US dollars an hour"
+		default:
+			cfg.Types = append(cfg.Types, budget.Type{Name: t.Name, Arch: t.Arch, Workers: int(has.Slots) / slots, Hourly: t.Price + cat.Fees.Address + cat.Fees.Disk*iaas.Money(o.gib)})
+		}
+		if why != "" && len(c.Types) > 0 {
+			err = fmt.Errorf("the type %s %s", t.Name, why)
+		}
+	}
+	if len(cfg.Types) == 0 {
+		return o, err
+	}
+	return o, nil
+}
+
+// candidates returns the types that the site names. Without names they are the usual ones, with
+// x86-64 unless program or image are for arm64: what a script loads is likelier to exist for that.
+func candidates(site *sites.Site, job Job, cat iaas.Catalogue) (list []iaas.Type, err error) {
+	c, arch := site.Cloud, "amd64"
+	if cat.Images != nil && cat.Images[arch].ID == "" || slices.Equal(job.Platforms, []string{"linux/arm64"}) {
+		arch = "arm64"
+	}
+	if len(c.Types) == 0 {
+		return slices.DeleteFunc(slices.Clone(cat.Types), func(t iaas.Type) bool {
+			return t.Special || t.Arch != arch || t.GPUs > 0 && job.GPUs+site.GPUs == 0
+		}), nil
+	}
+	for _, name := range c.Types {
+		switch i := slices.IndexFunc(cat.Types, func(t iaas.Type) bool { return t.Name == name }); {
+		case i >= 0:
+			list = append(list, cat.Types[i])
+		case c.Price > 0 && site.Cores > 0 && site.Memory > 0:
+			list = append(list, iaas.Type{Name: name, Arch: arch, Cores: site.Cores, Memory: site.Memory, GPUs: site.GPUs})
+		default:
+			return nil, fmt.Errorf("the type %s is not known; if it exists, write its cores, memory and price", name)
+		}
+	}
+	return list, nil
+}
+
+// quote returns what a budget buys for the whole job, or says what the least would cost.
+func (o offer) quote(limit iaas.Money, job Job) (budget.Quote, error) {
+	site := (&budget.Budget{Cap: limit}).Add(o.config)
+	for _, least := range []int{job.Min, 1} {
+		if q := site.Quote(job.Workers, least); q.Count > 0 {
+			return q, nil
+		}
+	}
+	t := slices.MinFunc(o.config.Types, func(a, b budget.Type) int { return cmp.Compare(a.Hourly, b.Hourly) })
+	return budget.Quote{}, fmt.Errorf("a cap of %v does not buy one instance for %s with its traffic; %s costs %v an hour", limit, format.FormatDuration(o.config.Least), t.Name, t.Hourly)
+}
+
+// text describes a quote.
+func (o offer) text(q budget.Quote) string {
+	life := format.FormatDuration(q.Lifetime)
+	if q.Lifetime < o.config.Lifetime*9/10 {
+		life += " (not " + format.FormatDuration(o.config.Lifetime) + ": the cap, or the head's lifetime, allows no more)"
+	}
+	return fmt.Sprintf("%d %s of %s at up to %v an hour each, with a lifetime of %s and %s of outgoing traffic: at most %v",
+		q.Count, format.Plural(q.Count, "instance"), strings.Join(q.Names(), " or "), q.Hourly(), life, format.FormatSize(q.Traffic), q.Each*iaas.Money(q.Count))
+}
+
+const withoutFleets = `the cap rests on the clocks inside the instances: one that hangs, or never runs its user-data, costs money until this run or "zorilla gc" ends it`
+
+// limitOf returns the lower of the caps that are set.
+func limitOf(site *sites.Site, all iaas.Money) iaas.Money {
+	return min(cmp.Or(all, site.Cloud.MaxCost), cmp.Or(site.Cloud.MaxCost, all))
+}
+
+// A Plan is what a site would rent if no other site had room. Amounts are US dollars.
+type Plan struct {
+	Cap      float64  `json:"cap_usd"`
+	Count    int      `json:"instances,omitempty"` // 0: none, or only the provider can tell
+	Types    []string `json:"types,omitempty"`
+	Hourly   float64  `json:"usd_per_hour,omitempty"` // of each
+	Lifetime float64  `json:"lifetime_s,omitempty"`
+	Ceiling  float64  `json:"ceiling_usd,omitempty"` // of these instances together
+
+	Steps []string `json:"-"`
+}
+
+// PlanOf makes the plan of a site from the prices on this machine. All is the run's cap, if any.
+func PlanOf(site *sites.Site, job Job, all iaas.Money, backends []gat.Backend) *Plan {
+	limit := limitOf(site, all)
+	p := &Plan{Cap: limit.Dollars()}
+	step := func(format string, args ...any) { p.Steps = append(p.Steps, fmt.Sprintf(format, args...)) }
+	switch {
+	case limit == 0:
+		step("%v", errNoCap)
+	case all == 0:
+		step("ask you whether it may spend %v; where nobody can answer no instance starts", limit)
+	default:
+		step("spend at most %v, instances that replace others included", limit)
+	}
+	var cat iaas.Catalogue
+	if b, ok := gat.Serving(backends, site.URLs[0].Scheme).(iaas.Priced); ok {
+		cat = b.Prices(site.URLs[0])
+	}
+	o, err := offerOf(site, job, cat)
+	if limit == 0 { // show what the job would need
+		limit, o.config.Traffic = iaas.MaxMoney, cmp.Or(o.config.Traffic, 1e9)
+	}
+	if err != nil {
+		step(`without asking the provider, which "zorilla sites check" does: %v`, err)
+	} else if q, err := o.quote(limit, job); err != nil {
+		step("%v", err)
+	} else {
+		p.Count, p.Types, p.Hourly, p.Lifetime, p.Ceiling = q.Count, q.Names(), q.Hourly().Dollars(), q.Lifetime.Seconds(), (q.Each * iaas.Money(q.Count)).Dollars()
+		step("%s", o.text(q))
+		step("prices are from %s, with %d GiB of disk and a public address", o.Source, o.gib)
+	}
+	if site.Cloud.PublicHub {
+		step("one instance starts at once and stays while the job runs: it has the public hub, and what it relays counts as its traffic")
+	}
+	step("an instance ends when it has had no work for %s, and at the end of its lifetime, with results that are not home by then", format.FormatDuration(o.config.Idle))
+	if cat.Fleets {
+		step("its fleet expires then too, so that the provider ends an instance that hangs")
+	} else {
+		step("if this endpoint has no fleets, %s", withoutFleets)
+	}
+	return p
+}
+
+// Check asks the provider whether a site can be used, and returns notes on it. It creates nothing.
+func (c *Client) Check(ctx context.Context, site *sites.Site) (notes []string, err error) {
+	q := queryOf(site)
+	q.Rights = true
+	cat, err := call(ctx, c, iaas.Cloud.Describe, q)
+	if err != nil {
+		return nil, err
+	}
+	o, err := offerOf(site, Job{}, cat)
+	if err != nil {
+		return nil, err
+	}
+	l, err := call(ctx, c, iaas.Cloud.List, iaas.Filter{All: true})
+	if err != nil {
+		return nil, err
+	}
+	t := slices.MinFunc(o.config.Types, func(a, b budget.Type) int { return cmp.Compare(a.Hourly, b.Hourly) })
+	notes = append(notes, fmt.Sprintf("%s costs %v an hour with disk and address, by %s; it boots %q", t.Name, t.Hourly, o.Source, cat.Images[t.Arch].Name))
+	if !cat.Fleets {
+		notes = append(notes, "it has no fleets, so "+withoutFleets)
+	}
+	if n := len(slices.DeleteFunc(l.Things, func(t iaas.Thing) bool { return t.Kind != iaas.KindInstance || t.State == iaas.Gone })); n > 0 {
+		notes = append(notes, fmt.Sprintf(`runs have %d %s there now; "zorilla gc" tells whose`, n, format.Plural(n, "instance")))
+	}
+	return notes, nil
+}

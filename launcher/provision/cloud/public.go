@@ -1,0 +1,79 @@
+package cloud
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+)
+
+// For how long other sites wait for the public hub of a cloud.
+const (
+	spareHubPatience = 3 * time.Minute // their pilots have another hub too
+	onlyHubPatience  = budget.EmptyPause + budget.LoginPatience + budget.JoinPatience
+)
+
+// A hub is that of a site, on its head.
+type hub struct {
+	instance, platform string
+	address            string // for the site's own pilots
+	public             string // for those of other sites, if they may call
+}
+
+// publicHub returns where pilots of other sites can call now. The account's lock is held.
+func (s *Site) publicHub() string {
+	if s.plan == nil || s.plan.Head() != s.hub.instance {
+		return ""
+	}
+	return s.hub.public
+}
+
+// publicHubComes reports whether waiting for it may help. The account's lock is held.
+func (s *Site) publicHubComes() bool {
+	return s.Spec.Cloud.PublicHub && (!s.started || s.plan != nil && (s.plan.Head() != "" || s.plan.MayGrow()))
+}
+
+// callsOut reports whether the pilots of a site may need the public hub of a cloud. Instances
+// always reach their own.
+func callsOut(site *sites.Site) bool { return !site.Kind.MakesHosts && !site.NoHub }
+
+// PublicHubs returns the addresses, HOST:PORT, of the clouds' hubs that a site's pilots can call
+// now. With a platform it returns those that have the pilot's program for it.
+func (a *Account) PublicHubs(caller *sites.Site, platform string) (list []string) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, s := range a.sites {
+		if at := s.publicHub(); at != "" && callsOut(caller) && (platform == "" || platform == s.hub.platform) {
+			list = append(list, at)
+		}
+	}
+	return list
+}
+
+// AwaitPublicHub waits while no cloud has a public hub and one is about to: a pilot learns the
+// address when it is submitted, and not later.
+func (a *Account) AwaitPublicHub(ctx context.Context, caller *sites.Site, all []*sites.Site) {
+	patience := spareHubPatience
+	if caller.Kind.NoShell && len(caller.PublicHubs(all)) == 0 {
+		patience = onlyHubPatience
+	}
+	for callsOut(caller) && a.worthWaiting(patience) {
+		if !pause(ctx, 250*time.Millisecond, nil) {
+			return
+		}
+	}
+}
+
+func (a *Account) worthWaiting(patience time.Duration) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if slices.ContainsFunc(a.sites, func(s *Site) bool { return s.publicHub() != "" }) {
+		return false
+	}
+	if a.hubMissed.IsZero() {
+		a.hubMissed = time.Now()
+	}
+	return time.Since(a.hubMissed) < patience && slices.ContainsFunc(a.sites, (*Site).publicHubComes)
+}

@@ -1,0 +1,293 @@
+package cloud
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/iaas"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
+	"github.com/zorilla-grid/zorilla/launcher/provision/cloud/guest"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/host/clock"
+)
+
+// An Account is what the cloud sites of a run share.
+type Account struct {
+	Cap iaas.Money // of all together, and the user's yes; 0: each site's own cap is asked about
+	Job Job
+
+	// mu guards the budget and the sites' shared fields. Its holder waits for nothing.
+	mu        sync.Mutex
+	budget    budget.Budget
+	sites     []*Site
+	hubMissed time.Time // since when sites have waited for a public hub
+}
+
+// Renting reports whether the run pays for instances now.
+func (a *Account) Renting() bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return slices.ContainsFunc(a.sites, func(s *Site) bool { return s.plan != nil && s.plan.Count() > 0 })
+}
+
+// Hosts is what a site needs of the session. Its methods may wait.
+type Hosts interface {
+	Demand(ctx context.Context) (budget.Demand, error)
+	Report(instances int, err error) // how many are ordered or in use, and why no more come
+
+	// Build has the pilot for a platform at hand, so that no instance waits for that.
+	Build(ctx context.Context, platform string) error
+
+	// Equip brings the pilot to an instance. The host lives as long as ctx.
+	Equip(ctx context.Context, id string, login *gat.Site) (Host, error)
+}
+
+// Host starts the agents of an instance.
+type Host interface {
+	StartHub(address string) (listening string, err error)
+	StartPilot(hub string, life time.Duration) error
+	Spare()  // its pilot gets no more tasks
+	Forget() // it has ended, with its agents
+}
+
+// Options are what a site is made of.
+type Options struct {
+	Spec   *sites.Site
+	Gat    gat.SiteConfig
+	Run    *record.Dir
+	Events *record.Emitter
+	Hosts  Hosts
+}
+
+// A Site is one cloud's part in a run.
+type Site struct {
+	Options
+	account *Account
+	wake    chan struct{}
+	running sync.Mutex // held by Start, Loop and Finish in turn
+	grows   atomic.Bool
+	wg      sync.WaitGroup
+
+	// The holder of running owns these.
+	client     *Client
+	offer      offer
+	user       guest.Key
+	firewall   iaas.Firewall
+	admitted   time.Time // when the firewall was last compared with this machine's address
+	orders     map[*budget.Order]*order
+	entries    map[string]int // of the ledger, by the identifiers of things
+	instances  map[string]*instance
+	complained string // the last error of the provider that was told
+	reported   string // the last reason why no more instances come
+	finished   bool
+
+	// The account's lock guards these.
+	started bool // Start has returned
+	plan    *budget.Site
+	epoch   time.Time // the provider's time when the core's clock was 0
+	hub     hub
+	trouble bool      // a login has failed
+	reached time.Time // when an instance other than the head last answered
+}
+
+// Site adds a site. All are added before the first one starts.
+func (a *Account) Site(o Options) *Site {
+	s := &Site{Options: o, account: a, wake: make(chan struct{}, 1),
+		orders: make(map[*budget.Order]*order), entries: make(map[string]int), instances: make(map[string]*instance)}
+	a.sites, a.budget.Cap = append(a.sites, s), a.Cap
+	return s
+}
+
+// locked runs f under the account's lock, with the provider's time.
+func (s *Site) locked(f func(now time.Time)) {
+	s.account.mu.Lock()
+	defer s.account.mu.Unlock()
+	f(s.epoch.Add(clock.Now()))
+	s.grows.Store(s.plan != nil && s.plan.MayGrow())
+}
+
+// tell is locked for news that the loop should act on.
+func (s *Site) tell(f func(now time.Time)) {
+	s.locked(f)
+	signal(s.wake)
+}
+
+func (s *Site) note(format string, args ...any) {
+	s.Events.Emit(record.Noted{Site: s.Spec.Name, Text: fmt.Sprintf(format, args...)})
+}
+
+func (s *Site) warn(text string) { s.Events.Emit(record.Warned{Site: s.Spec.Name, Text: text}) }
+
+// Start finds out what the provider has, and gets the user's yes. It creates nothing.
+func (s *Site) Start(ctx context.Context) (err error) {
+	s.running.Lock()
+	defer s.running.Unlock()
+	defer s.locked(func(time.Time) { s.started = true })
+	a := s.account
+	limit := limitOf(s.Spec, a.Cap)
+	if limit == 0 {
+		return errNoCap
+	}
+	if s.client, err = Open(ctx, s.Gat, s.Spec.Name, s.Spec.URLs[0], s.warn); err != nil {
+		return err
+	}
+	cat, err := insist(ctx, s.client, iaas.Cloud.Describe, queryOf(s.Spec))
+	if err != nil {
+		return err
+	}
+	if s.offer, err = offerOf(s.Spec, a.Job, cat); err != nil {
+		return err
+	}
+	q, err := s.offer.quote(limit, a.Job)
+	if err != nil {
+		return err
+	}
+	// Whoever may not list what was made could not clean up.
+	l, err := insist(ctx, s.client, iaas.Cloud.List, iaas.Filter{Run: s.Run.Name, Site: s.Spec.Name, All: true})
+	if err != nil {
+		return err
+	}
+	s.client.account = l.Account
+	epoch := l.Now.Add(-clock.Now())
+	if !cat.Fleets {
+		s.warn("it has no fleets, so " + withoutFleets)
+	}
+	if a.Cap == 0 {
+		if err := s.consent(ctx, limit, q); err != nil {
+			return err
+		}
+	}
+	if err := s.Hosts.Build(ctx, "linux/"+q.Types[0].Arch); err != nil {
+		return err
+	}
+	if s.user, err = guest.NewKey(); err != nil {
+		return err
+	}
+	s.locked(func(time.Time) {
+		s.plan, s.epoch = a.budget.Add(s.offer.config), epoch
+		s.plan.Listed(l)
+	})
+	return nil
+}
+
+// insist repeats a call a few times while its error is transient.
+func insist[With, Result any](ctx context.Context, c *Client, method func(iaas.Cloud, context.Context, With) (Result, error), with With) (Result, error) {
+	for wait := time.Second; ; wait *= 2 {
+		r, err := call(ctx, c, method, with)
+		if gat.ClassOf(err) != gat.Transient || wait > 4*time.Second || !pause(ctx, wait, nil) {
+			return r, err
+		}
+	}
+}
+
+// consent asks the user whether the site's own cap may be spent.
+func (s *Site) consent(ctx context.Context, limit iaas.Money, q budget.Quote) error {
+	ctx, cancel := context.WithTimeout(ctx, gat.DefaultAskTimeout)
+	defer cancel()
+	answer, err := "", errors.New("nobody can be asked")
+	if s.Gat.Ask != nil {
+		answer, err = s.Gat.Ask(ctx, s.Spec.Name, fmt.Sprintf("it may start %s. Spend up to %v there? (yes/no)", s.offer.text(q), limit), false)
+	}
+	if answer = strings.ToLower(strings.TrimSpace(answer)); err != nil || answer != "yes" && answer != "y" {
+		return fmt.Errorf("no instance starts, since nobody has agreed to its max_cost; --max-cost %v agrees", limit.Dollars())
+	}
+	return nil
+}
+
+// MayGrow reports whether more pilots may still come up. It takes no lock.
+func (s *Site) MayGrow() bool { return s.grows.Load() }
+
+// Stop has the site order nothing more.
+func (s *Site) Stop(err error) { s.tell(func(time.Time) { s.plan.Stop(err) }) }
+
+// Abandon is Stop for an error that every new instance would have: those without a pilot end.
+func (s *Site) Abandon(err error) { s.tell(func(time.Time) { s.plan.Abandon(err) }) }
+
+// PilotUp takes the pilot of an instance.
+func (s *Site) PilotUp(id string) { s.tell(func(now time.Time) { s.plan.Joined(now, id) }) }
+
+// PilotDown takes the end of an instance's pilot.
+func (s *Site) PilotDown(id, reason string) {
+	switch reason {
+	case guest.TakenBack:
+		s.note("%s: %s", id, reason)
+	case guest.TrafficUsed:
+		s.warn(fmt.Sprintf(`%s: %s; traffic = "..." of the site sets another`, id, reason))
+	case guest.NotNeeded, "walltime", core.NoWork, core.LeaseOver:
+	default:
+		s.tell(func(time.Time) { s.plan.Failed(id, "its pilot is gone: "+reason) })
+		return
+	}
+	s.tell(func(now time.Time) { s.plan.Left(now, id, reason == guest.TakenBack) })
+}
+
+// Finish terminates all instances, removes everything else, and verifies that. The context of
+// [Site.Loop] must have ended. It reports whether anything had been made.
+func (s *Site) Finish(ctx context.Context, cleaning func()) (made bool, err error) {
+	s.running.Lock()
+	defer s.running.Unlock()
+	if s.finished = true; s.client != nil {
+		defer s.client.Close()
+	}
+	if s.firewall.Run == "" {
+		return false, nil
+	}
+	cleaning()
+	s.locked(func(time.Time) { s.plan.Shut() })
+	s.release(slices.Collect(maps.Keys(s.instances)))
+	s.wg.Wait()
+	err = s.client.clean(context.WithoutCancel(ctx), s.Run, func(l iaas.Listing) []iaas.Thing {
+		s.listed(l)
+		return l.Things
+	})
+	var fx budget.Effects
+	var spent iaas.Money
+	s.locked(func(now time.Time) {
+		if err == nil {
+			s.plan.Removed(now)
+		}
+		fx, spent = s.plan.Flush(), s.plan.Committed()
+	})
+	if s.bury(fx.Gone); err != nil {
+		s.warn(fmt.Sprintf(`the provider has not confirmed that all is gone; instances end by their own clocks, for at most %v in all; "zorilla gc %s" tries again`, spent, s.Run.Name))
+		return true, err
+	}
+	for o, kept := range s.orders {
+		err = errors.Join(err, s.Run.Ledger.Confirm(kept.entry, func(w *record.What) { w.Cost = o.Cost().Dollars() }))
+	}
+	s.note("no instance is left; the run has cost at most %v there", spent)
+	return true, errors.Join(err, s.strike(func(record.Made) bool { return true }))
+}
+
+// strike writes into the ledger that things of the site are gone.
+func (s *Site) strike(which func(record.Made) bool) (err error) {
+	for _, m := range s.Run.Ledger.Open() {
+		if m.Site == s.Spec.Name && m.Leftover() && which(m) {
+			if m.Kind == record.KindResults {
+				s.warn(fmt.Sprintf("the results in %s could not come home, and are gone with their instance", m.What.Path))
+			}
+			err = errors.Join(err, s.Run.Ledger.Remove(m.Seq, "gone, as the provider tells"))
+		}
+	}
+	return err
+}
+
+// failed tells an error, unless it was the last one too, and reports whether there is one.
+func (s *Site) failed(err error) bool {
+	if err != nil && !errors.Is(err, context.Canceled) && format.OneLine(err) != s.complained {
+		s.complained = format.OneLine(err)
+		s.warn(s.complained)
+	}
+	return err != nil
+}

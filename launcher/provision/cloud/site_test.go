@@ -1,0 +1,31 @@
+package cloud
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/zorilla-grid/zorilla/gat/iaas"
+	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+)
+
+func TestOnlyYesIsConsent(t *testing.T) {
+	for _, c := range []struct {
+		answer string
+		err    error
+		agreed bool
+	}{{"yes", nil, true}, {" Y", nil, true}, {"", nil, false}, {"no", nil, false}, {"yes but", nil, false}, {"y", errors.New("withdrawn"), false}} {
+		s := new(Account).Site(Options{Spec: &sites.Site{Name: "sky"}})
+		s.Gat.Ask = func(_ context.Context, _, question string, _ bool) (string, error) {
+			if !strings.Contains(question, "up to $5.00") {
+				t.Errorf("the question lacks the cap: %s", question)
+			}
+			return c.answer, c.err
+		}
+		if err := s.consent(t.Context(), 5*iaas.Dollar, budget.Quote{Types: make([]budget.Type, 1)}); (err == nil) != c.agreed {
+			t.Errorf("%+v: got %v", c, err)
+		}
+	}
+}

@@ -1,0 +1,69 @@
+package host
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
+)
+
+// Clean makes sure that nothing of the session is left at the host, and
+// returns what is, one line each. With patience it first gives the agents
+// there time to leave by themselves.
+func (h *Host) Clean(ctx context.Context, session wire.SessionID, binary string, patience time.Duration) (left []string, err error) {
+	bases := []string{h.Base}
+	if h.Base == "" { // nobody lived or waited to hear where it is
+		if bases, err = h.find(ctx, session); err != nil {
+			return nil, err
+		}
+	}
+	var errs []error
+	for _, base := range bases {
+		l, err := h.cleanBase(ctx, base, session, binary, patience)
+		left, errs = append(left, l...), append(errs, err)
+	}
+	return left, errors.Join(errs...)
+}
+
+func (h *Host) cleanBase(ctx context.Context, base string, session wire.SessionID, binary string, patience time.Duration) ([]string, error) {
+	out, err := h.Script(ctx, CleanScript, nil, base, sessiondir.Name(session), binary,
+		strconv.Itoa(int(patience/(100*time.Millisecond))))
+	if err != nil {
+		return nil, fmt.Errorf("site %s: clean up: %w", h.Name, err)
+	}
+	var left []string
+	for line := range strings.Lines(string(out)) {
+		if text, ok := strings.CutPrefix(strings.TrimSpace(line), "left "); ok {
+			left = append(left, h.Name+": "+text)
+		}
+	}
+	if !strings.Contains(string(out), "end\n") {
+		return left, fmt.Errorf("site %s: clean up: unexpected answer %q", h.Name, firstLine(out))
+	}
+	return left, nil
+}
+
+// find returns the bases that hold the session's directory, for one that did not
+// live to write down where it is.
+func (h *Host) find(ctx context.Context, session wire.SessionID) ([]string, error) {
+	out, err := h.Script(ctx, FindScript, nil, sessiondir.Name(session), h.Scratch)
+	if err != nil {
+		return nil, fmt.Errorf("site %s: look for what was made: %w", h.Name, err)
+	}
+	if !strings.HasSuffix(string(out), "end\n") {
+		return nil, fmt.Errorf("site %s: look for what was made: unexpected answer %q", h.Name, firstLine(out))
+	}
+	var bases []string
+	for line := range strings.Lines(string(out)) {
+		if base, ok := strings.CutPrefix(strings.TrimSuffix(line, "\n"), "base "); ok && path.IsAbs(base) {
+			bases = append(bases, base)
+		}
+	}
+	return bases, nil
+}

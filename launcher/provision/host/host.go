@@ -1,0 +1,141 @@
+package host
+
+import (
+	"context"
+	_ "embed"
+	"errors"
+	"fmt"
+	"io"
+	"path"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
+)
+
+// The scripts run at a host by /bin/sh; their arguments are data.
+var (
+	//go:embed probe.sh
+	probeText string
+	//go:embed upload.sh
+	uploadText string
+	//go:embed guard.sh
+	guardText string
+	//go:embed find.sh
+	FindScript string
+	//go:embed clean.sh
+	cleanText string
+
+	ProbeScript  = gat.ScratchScript + guardScript + probeText
+	UploadScript = guardScript + uploadText
+	CleanScript  = gat.RemoveScript + cleanText
+)
+
+// guardScript defines guard, by which whoever makes a session's directory leaves somebody who
+// removes it, one on each host.
+var guardScript = `# guard DIR SECONDS BESIDE: has a process remove DIR when nobody has used it for so long.
+guard() {
+	[ "$2" -gt 0 ] && (set -C; : >"$1/guard-$(uname -n)") 2>/dev/null || return 0
+	setsid=$(command -v setsid)
+	printf %s "$guard_text" | $setsid /bin/sh -s zorilla-guard "$1/" "$2" "$3" >/dev/null 2>&1 &
+}
+guard_text=` + Quoted(gat.RemoveScript+guardText) + "\n"
+
+// Bounds on conversations with a host.
+const (
+	probeTimeout  = 30 * time.Second
+	uploadTimeout = 10 * time.Minute
+	maxAnswer     = 64 << 10 // bytes of output read from one of our scripts
+)
+
+// A Host is one machine of a site that can be logged in to. A site has one, or
+// one and those behind it.
+type Host struct {
+	Name    string    // of the site, or SITE/HOST for a host behind it
+	Behind  string    // its name in the sites file, for a host behind the site's own
+	Gat     *gat.Site // how to reach it
+	Scratch string    // where the sites file wants things put; may be empty
+
+	Facts
+	Binary string // path of the pilot binary there
+	Beside string // a session's directory that this host's goes with; empty if agents live in it
+}
+
+// SessionDir is the session's directory at the host.
+func (h *Host) SessionDir(session wire.SessionID) string {
+	return path.Join(h.Base, sessiondir.Name(session))
+}
+
+// seconds is a lease as scripts want it.
+func seconds(lease time.Duration) string {
+	return strconv.Itoa(int((lease + time.Second - 1) / time.Second))
+}
+
+// ScratchHint is what to do about scratch that does not do.
+const ScratchHint = `name a directory of your own where programs may run and that has room: scratch = "/path" in the sites file`
+
+// MinFree is the free scratch, in bytes, below which a full disk is to blame for
+// what fails.
+const MinFree = 1 << 20
+
+// FreeNow returns how many bytes of scratch are free at the host now.
+func (h *Host) FreeNow(ctx context.Context) (int64, error) {
+	out, err := h.Script(ctx, `df -Pk "$1" | { read -r _; read -r _ _ _ free _; echo "$free"; }`, nil, h.Base)
+	if err != nil {
+		return 0, err
+	}
+	kib, err := strconv.ParseInt(strings.TrimSpace(string(out)), 10, 64)
+	return kib << 10, err
+}
+
+// Script runs one of our scripts at the host. Its error holds what the script
+// wrote to standard error.
+func (h *Host) Script(ctx context.Context, text string, stdin io.Reader, args ...string) ([]byte, error) {
+	p, err := h.Gat.Run(ctx, gat.Command{Argv: append([]string{"/bin/sh", "-c", text, "zorilla"}, args...)})
+	if err != nil {
+		return nil, err
+	}
+	defer p.Close()
+	begun(ctx)
+	said, err := gat.Collect(ctx, heard{p, &countingReader{p.Stderr(), func(int) { begun(ctx) }}}, stdin, maxAnswer, maxAnswer)
+	switch {
+	case err != nil:
+		return said.Stdout, err
+	case said.Status > 128:
+		return said.Stdout, &gat.Error{Class: gat.Transient, Op: "run", Err: fmt.Errorf("the shell there was killed by signal %d", said.Status-128)}
+	case said.Status != 0:
+		if text := strings.TrimSpace(string(said.Stderr)); text != "" {
+			return said.Stdout, errors.New(text)
+		}
+		return said.Stdout, fmt.Errorf("exit status %d", said.Status)
+	}
+	return said.Stdout, nil
+}
+
+// heard is a process of which it is noticed when it says something. A script that takes long
+// writes ends of lines to its standard error as it gets on.
+type heard struct {
+	gat.Process
+	stderr io.Reader
+}
+
+func (h heard) Stderr() io.Reader { return h.stderr }
+
+func firstLine(b []byte) string {
+	line, _, _ := strings.Cut(strings.TrimSpace(string(b)), "\n")
+	return line[:min(len(line), 200)]
+}
+
+// Has reports whether a file is at the host.
+func (h *Host) Has(ctx context.Context, file string) bool {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	_, err := h.Script(ctx, `[ -e "$1" ]`, nil, file)
+	return err == nil
+}
+
+// Quoted is a text as a shell's word, in quotation marks.
+func Quoted(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }

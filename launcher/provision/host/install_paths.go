@@ -1,0 +1,41 @@
+package host
+
+import (
+	"context"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+)
+
+// pathsTimeout bounds the look for paths: a file server may hang.
+const pathsTimeout = 30 * time.Second
+
+// SurveyFor prepares the look for paths at the sites; nil when there is no choice to make.
+func SurveyFor(paths []string, list []*sites.Site) *Survey {
+	if len(paths) == 0 || len(list) == 1 && len(list[0].Hosts) < 2 {
+		return nil
+	}
+	hosts := make(map[string]int)
+	for _, site := range list {
+		if site.After == 0 {
+			hosts[site.Name] = min(max(1, len(site.Hosts)), MaxHosts)
+		}
+	}
+	return NewSurvey(paths, hosts)
+}
+
+// HasPaths returns an error for a host that lacks paths of the command which another one has. A
+// head node answers for the nodes of its queue.
+func (in *Installer) HasPaths(ctx context.Context, h *Host) error {
+	paths := in.session.Survey.Paths()
+	if len(paths) == 0 || h.Behind == "" && len(in.site.Spec().Hosts) > 0 {
+		return nil
+	}
+	look, cancel := context.WithTimeout(ctx, pathsTimeout)
+	defer cancel()
+	digits, err := h.Script(look, SurveyScript, nil, paths...)
+	if err != nil {
+		in.session.Log.Info("paths not looked for", "host", h.Name, "error", err)
+	}
+	return in.session.Survey.Answer(ctx, in.site.Spec().Name, h.Name, string(digits))
+}

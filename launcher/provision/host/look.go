@@ -1,0 +1,143 @@
+package host
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/host/policy"
+)
+
+// Facts are what a look at a host told.
+type Facts struct {
+	Platform string   // such as "linux/amd64"
+	Hostname string   // the name it gives itself
+	From     string   // the address our login came from, as the host sees it
+	Base     string   // the user's own directory in its scratch
+	Kept     string   // path of a pilot binary with the right digest, or empty
+	Cores    int      // cores of the machine; 0 when it did not say
+	Free     int64    // bytes of scratch
+	Gzip     bool     // gzip is there
+	FS       string   // type of its file system, such as "ext4" or "nfs4"; empty when it did not say
+	AtHome   bool     // scratch is in the home directory
+	Refused  []string // scratch directories that were not usable, with reasons
+
+	Policy    policy.Policy // what the host's administrator allows
+	PolicyErr error         // what is wrong with that
+}
+
+// Look probes the host. Digests are the SHA-256 of the pilot binaries at hand,
+// by platform.
+func (h *Host) Look(ctx context.Context, session wire.SessionID, lease time.Duration, digests map[string]string) error {
+	args := []string{string(session), h.Scratch, seconds(lease), h.Beside}
+	for platform, digest := range digests {
+		args = append(args, platform+"="+digest)
+	}
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	out, err := h.Script(ctx, ProbeScript, nil, args...)
+	if err != nil {
+		return fmt.Errorf("site %s: look at the host: %w", h.Name, err)
+	}
+	f, err := ParseFacts(out)
+	if err != nil {
+		return fmt.Errorf("site %s: look at the host: %w", h.Name, err)
+	}
+	if err := f.ScratchError(h.Name); err != nil {
+		return err
+	}
+	h.Facts = f
+	return nil
+}
+
+// ScratchError says that there is no usable scratch on a host of a site.
+func (f *Facts) ScratchError(name string) error {
+	if f.Base != "" {
+		return nil
+	}
+	return &gat.Error{Class: gat.Permanent, Op: "find scratch", Site: name,
+		Err:  errors.New("no usable directory: " + strings.Join(f.Refused, "; ")),
+		Hint: ScratchHint}
+}
+
+func ParseFacts(out []byte) (Facts, error) {
+	var f Facts
+	var allowed strings.Builder
+	for line := range strings.Lines(string(out)) {
+		key, value, _ := strings.Cut(strings.TrimRight(line, "\n"), " ")
+		switch key {
+		case "platform":
+			f.Platform = value
+		case "host":
+			f.Hostname = value
+		case "from":
+			f.From = value
+		case "base":
+			f.Base = value
+		case "pilot":
+			f.Kept = value
+		case "cores":
+			f.Cores, _ = strconv.Atoi(value)
+		case "free":
+			kib, _ := strconv.ParseInt(value, 10, 64)
+			f.Free = kib << 10
+		case "fs":
+			f.FS = value
+		case "home":
+			f.AtHome = true
+		case "tool":
+			f.Gzip = f.Gzip || value == "gzip"
+		case "policy":
+			allowed.WriteString(value + "\n")
+		case "nopolicy":
+			f.PolicyErr = errors.New(policy.Path + ": cannot be read")
+		case "refused":
+			f.Refused = append(f.Refused, value)
+		}
+	}
+	if f.PolicyErr == nil {
+		if f.Policy, f.PolicyErr = policy.Parse([]byte(allowed.String())); f.PolicyErr != nil {
+			f.PolicyErr = fmt.Errorf("%s: %w", policy.Path, f.PolicyErr)
+		}
+	}
+	if f.Platform == "" {
+		return f, fmt.Errorf("unexpected answer %q", firstLine(out))
+	}
+	if f.Base != "" && !path.IsAbs(f.Base) {
+		return f, fmt.Errorf("scratch directory %q is not an absolute path", f.Base)
+	}
+	return f, nil
+}
+
+// Networked reports whether the host's scratch lies on a file system that other
+// hosts most likely see too. The home directory, of which only a quota is certain, does
+// not count.
+func (f *Facts) Networked() bool {
+	if f.AtHome {
+		return false
+	}
+	switch f.FS {
+	case "nfs", "nfs4", "lustre", "gpfs", "beegfs", "ceph", "panfs", "smb", "smb2", "smb3", "cifs", "afs", "pvfs2", "orangefs", "glusterfs":
+		return true
+	}
+	return strings.HasPrefix(f.FS, "fuse.")
+}
+
+// Denial is why the policy of a host does not let run there what is to: a hub,
+// pilots or both. It is nil when it does.
+func (f *Facts) Denial(hub, pilots bool) *policy.Denial {
+	d := policy.DenialOf(f.Hostname, f.Policy, f.PolicyErr)
+	if d != nil && (hub || pilots) {
+		return d
+	}
+	if d == nil && pilots {
+		return policy.NoPilots(f.Hostname, f.Policy)
+	}
+	return nil
+}

@@ -1,0 +1,142 @@
+//go:build unix
+
+package host_test
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/provision/host"
+)
+
+const (
+	program = "#!/bin/sh\nprintf '%s,' \"$@\"\nls | tr '\\n' ','\n"
+	name    = "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
+)
+
+// hub gives a program by its name, and returns its address.
+func hub(t *testing.T, text string) string {
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method != "GET" || r.URL.Path != "/"+name {
+			http.NotFound(w, r)
+			return
+		}
+		w.Header().Set("Content-Length", fmt.Sprint(len(text)))
+		w.Write([]byte(text))
+	}))
+	t.Cleanup(s.Close)
+	return s.Listener.Addr().String()
+}
+
+// run runs a start where some commands are to be had, and returns what it and its
+// program printed.
+func run(t *testing.T, p host.Program, commands ...string) (out, complaints string, err error) {
+	return runIn(t, t.TempDir(), p, commands...)
+}
+
+func runIn(t *testing.T, dir string, p host.Program, commands ...string) (out, complaints string, err error) {
+	bin := t.TempDir()
+	for _, c := range append(commands, "sh", "date", "sleep", "chmod", "rm", "cat", "ls", "tr") {
+		path := "/usr/bin/" + c // before what a user has put in front of it
+		if _, err := os.Stat(path); err != nil {
+			if path, err = exec.LookPath(c); err != nil {
+				t.Skipf("this machine has no %s", c)
+			}
+		}
+		if err := os.Symlink(path, filepath.Join(bin, c)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	f := p.File()
+	if len(f.Data) > 8<<10 {
+		t.Errorf("the start has %d bytes, want a few KB", len(f.Data))
+	}
+	if err := os.WriteFile(filepath.Join(dir, f.Name), f.Data, f.Mode); err != nil {
+		t.Fatal(err)
+	}
+	cmd := exec.CommandContext(t.Context(), "/bin/sh", "./"+f.Name, "agent", "a b")
+	cmd.Dir = dir
+	// A proxy and the user's own settings are not for this.
+	cmd.Env = []string{"PATH=" + bin, "http_proxy=http://192.0.2.1:1", "HOME=" + dir}
+	var stdout, stderr bytes.Buffer
+	cmd.Stdout, cmd.Stderr = &stdout, &stderr
+	err = cmd.Run()
+	return stdout.String(), stderr.String(), err
+}
+
+func digest(text string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(text))) }
+
+// TestTools has each tool fetch a program where there is no other, and each that knows
+// SHA-256 check it.
+func TestTools(t *testing.T) {
+	t.Parallel()
+	address := hub(t, program)
+	for _, tools := range [][]string{
+		{"curl", "sha256sum"}, {"wget", "shasum"}, {"python3"}, {"perl"}, {"bash", "openssl"}, {"bash", "timeout", "sha256sum"}, {"nc", "sha256sum"},
+	} {
+		t.Run(strings.Join(tools, " "), func(t *testing.T) {
+			t.Parallel()
+			out, complaints, err := run(t, host.Program{Hubs: []string{address}, Name: name, Digest: digest(program), Wait: 5 * time.Second}, tools...)
+			if want := "agent,a b,pilot,"; err != nil || out != want {
+				t.Errorf("the program printed %q, want %q; error %v, complaints %q", out, want, err, complaints)
+			}
+		})
+	}
+}
+
+// TestBrought: without a hub a start waits for the program to be handed to it.
+func TestBrought(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	var others sync.WaitGroup
+	defer others.Wait()
+	others.Go(func() {
+		for t.Context().Err() == nil {
+			if _, err := os.Stat(filepath.Join(dir, host.StartName)); err == nil {
+				break
+			}
+		}
+		part := filepath.Join(dir, "part")
+		if err := errors.Join(os.WriteFile(part, []byte(program), 0o600), os.Rename(part, filepath.Join(dir, host.Brought))); err != nil {
+			t.Error(err)
+		}
+	})
+	out, complaints, err := runIn(t, dir, host.Program{Digest: digest(program), Wait: time.Minute}, "sha256sum")
+	if want := "agent,a b,pilot,"; err != nil || out != want {
+		t.Errorf("the program printed %q, want %q; error %v, complaints %q", out, want, err, complaints)
+	}
+}
+
+// TestAnother: a program that is not the one that was meant never runs, and an address
+// where nobody listens is no obstacle.
+func TestAnother(t *testing.T) {
+	t.Parallel()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	l.Close()
+	nobody, other, right := l.Addr().String(), hub(t, "#!/bin/sh\necho another\n"), hub(t, program)
+	tools := []string{"bash", "sha256sum"}
+	out, complaints, err := run(t, host.Program{Hubs: []string{nobody, other, right}, Name: name, Digest: digest(program), Wait: 5 * time.Second}, tools...)
+	if want := "agent,a b,pilot,"; err != nil || out != want {
+		t.Errorf("the program printed %q, want %q; error %v, complaints %q", out, want, err, complaints)
+	}
+	out, complaints, err = run(t, host.Program{Hubs: []string{nobody, other}, Name: name, Digest: digest(program)}, tools...)
+	exit, _ := err.(*exec.ExitError)
+	if out != "" || exit == nil || exit.ExitCode() != host.ExitNoProgram || !strings.Contains(complaints, other) {
+		t.Errorf("printed %q, error %v, complaints %q; want exit status %d and the addresses", out, err, complaints, host.ExitNoProgram)
+	}
+}

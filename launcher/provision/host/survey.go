@@ -1,0 +1,135 @@
+package host
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"path"
+	"strings"
+	"sync"
+	"time"
+)
+
+// This file finds out which sites have the paths that a command names and this machine lacks.
+//
+// Nobody can tell from a word such as /gpfs/genomes/hg38.fa or /api/v1 whether it is a file. So
+// each host is asked, after the login and before anything is started there. A host is left out
+// when another one has all that it has, and more. A word that no host knows keeps none out.
+
+// SurveyScript prints a digit for each of its arguments: 2 if the path exists, 1 if its directory does,
+// so that it can be an output, else 0.
+const SurveyScript = `for p; do
+	if [ -e "$p" ]; then printf 2; elif [ -d "${p%/*}" ]; then printf 1; else printf 0; fi
+done
+`
+
+// The digits.
+const (
+	hasDirectory = '1'
+	hasPath      = '2'
+)
+
+// SurveyTimeout is how long a host that lacks a path waits for the answers of the others.
+const SurveyTimeout = 2 * time.Minute
+
+// A Survey collects the answers of a run's hosts. It is safe for concurrent use; a nil one asks
+// for nothing.
+type Survey struct {
+	paths []string
+
+	mu      sync.Mutex
+	awaited map[string]int // answers, by site
+	answers []answer
+	changed chan struct{} // closed at the next change
+}
+
+type answer struct{ host, digits string }
+
+// NewSurvey begins a survey, which waits for so many hosts of each site.
+func NewSurvey(paths []string, hosts map[string]int) *Survey {
+	return &Survey{paths: paths, awaited: maps.Clone(hosts), changed: make(chan struct{})}
+}
+
+// Paths are the arguments of [SurveyScript].
+func (s *Survey) Paths() []string {
+	if s == nil {
+		return nil
+	}
+	return s.paths
+}
+
+// Done says that no more hosts of a site will answer.
+func (s *Survey) Done(site string) {
+	s.change(func() { delete(s.awaited, site) })
+}
+
+// Failed says that one host of a site will not answer.
+func (s *Survey) Failed(site string) {
+	s.change(func() { s.awaited[site]-- })
+}
+
+func (s *Survey) change(f func()) {
+	if s == nil {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	f()
+	maps.DeleteFunc(s.awaited, func(_ string, n int) bool { return n <= 0 })
+	close(s.changed)
+	s.changed = make(chan struct{})
+}
+
+// Answer takes what [SurveyScript] printed at a host, and returns an error if the host is left out.
+// Unless it has all paths that waits for the other hosts.
+func (s *Survey) Answer(ctx context.Context, site, host, digits string) error {
+	if len(digits) != len(s.paths) || strings.Trim(digits, "012") != "" {
+		s.Failed(site)
+		return nil // its workers will tell what they miss
+	}
+	s.change(func() {
+		s.awaited[site]--
+		s.answers = append(s.answers, answer{host, digits})
+	})
+	if strings.Trim(digits, string(hasPath)) == "" {
+		return nil
+	}
+	late := time.After(SurveyTimeout)
+	for {
+		s.mu.Lock()
+		err, all, changed := s.lacks(digits), len(s.awaited) == 0, s.changed
+		s.mu.Unlock()
+		if err != nil || all {
+			return err
+		}
+		select {
+		case <-changed:
+		case <-late:
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// lacks names what another host has beyond all that an answer tells.
+func (s *Survey) lacks(digits string) error {
+	for _, other := range s.answers {
+		more, less := -1, false
+		for i := range len(digits) {
+			if other.digits[i] > digits[i] && more < 0 {
+				more = i
+			}
+			less = less || other.digits[i] < digits[i]
+		}
+		if more < 0 || less {
+			continue
+		}
+		missing := s.paths[more]
+		if other.digits[more] == hasDirectory {
+			missing = path.Dir(missing)
+		}
+		return fmt.Errorf("there is no %s, which the command names; the run keeps to hosts that have it, such as %s", missing, other.host)
+	}
+	return nil
+}

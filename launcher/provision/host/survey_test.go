@@ -1,0 +1,46 @@
+package host_test
+
+import (
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/provision/host"
+)
+
+func TestWhoIsLeftOut(t *testing.T) {
+	for name, c := range map[string]struct {
+		a, b  string // their answers
+		out   string
+		waits time.Duration
+	}{
+		"no host knows the words":      {"00", "00", "", 0},
+		"one has a file":               {"10", "20", "a", 0},
+		"one has room for an output":   {"01", "00", "b", 0},
+		"each has another":             {"20", "02", "", 0},
+		"one talks nonsense":           {"00", "999", "", 0},
+		"one cannot be reached":        {"00", "fails", "", 0},
+		"one is silent":                {"00", "silent", "", host.SurveyTimeout},
+		"who has all waits for no one": {"22", "silent", "", 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s := host.NewSurvey([]string{"/a/x", "/b/y"}, map[string]int{"a": 1, "b": 1})
+			began, out := time.Now(), ""
+			var wg sync.WaitGroup
+			for site, digits := range map[string]string{"a": c.a, "b": c.b} {
+				wg.Go(func() {
+					if digits == "fails" {
+						s.Done(site)
+					} else if digits != "silent" && s.Answer(t.Context(), site, site, digits) != nil {
+						out += site
+					}
+				})
+			}
+			wg.Wait()
+			if took := time.Since(began); out != c.out || took != c.waits {
+				t.Errorf("%s: %q left out after %v, want %q after %v", name, out, took, c.out, c.waits)
+			}
+		})
+	}
+}

@@ -1,4 +1,0 @@
-// Package receipt tells the administrator of a machine what a run did there: its
-// logins, commands and jobs, the cores it took, and whether everything that it made
-// is gone. It reads the run's record ([runs.History]) and asks no site.
-package receipt

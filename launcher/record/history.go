@@ -1,0 +1,60 @@
+package record
+
+import (
+	"fmt"
+	"path/filepath"
+
+	"github.com/zorilla-grid/zorilla/launcher/format"
+)
+
+// History is what can still be read of a run's record, even a damaged one.
+type History struct {
+	Run        string
+	Running    bool // its launcher is alive
+	Begun      Begun
+	Made       []Made
+	Operations []OperationCount
+	Unread     []string // the parts that could not be read
+}
+
+// History reads the record of a run and passes its events to take. The error matches
+// [ErrNoRun] when there is no such run.
+func (s *State) History(name string, take func(Event)) (History, error) {
+	path, err := s.path(name)
+	if err != nil {
+		return History{}, err
+	}
+	if err := checkPrivate(path); err != nil {
+		return History{}, fmt.Errorf("run %s: state directory %w", name, err)
+	}
+	// The lock first: a run that ends while we read is then seen as running.
+	held, err := lockHeld(filepath.Join(path, lockName))
+	h := readHistory(name, path, held, take)
+	if err != nil {
+		h.Unread = append(h.Unread, err.Error())
+	}
+	return h, nil
+}
+
+// History reads the record of the run that this process holds.
+func (d *Dir) History(take func(Event)) History { return readHistory(d.Name, d.Path, true, take) }
+
+func readHistory(name, dir string, running bool, take func(Event)) History {
+	h := History{Run: name, Running: running}
+	unread := func(what string, got reading, err error) {
+		if got.damaged > 0 {
+			h.Unread = append(h.Unread, fmt.Sprintf("%d damaged %s of %s", got.damaged, format.Plural(got.damaged, "line"), what))
+		}
+		if err != nil {
+			h.Unread = append(h.Unread, err.Error())
+		}
+	}
+	ledger, got, err := salvageLedger(filepath.Join(dir, ledgerName))
+	unread(ledgerName, got, err)
+	got, err = readEvents(filepath.Join(dir, eventsName), take)
+	unread(eventsName, got, err)
+	done, got, err := readOperations(filepath.Join(dir, operationsName))
+	unread(operationsName, got, err)
+	h.Begun, h.Made, h.Operations = ledger.Begun(), ledger.All(), done
+	return h
+}

@@ -1,0 +1,300 @@
+package record
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+// Out is the output directory of a run:
+//
+//	worker-0/stdout      what rank 0 wrote, byte for byte
+//	worker-0/stderr
+//	worker-0/stdout.start-1   what its first start wrote, when the next went on from its files
+//	worker-0/...         files collected from it
+//	report.json          how the run went
+type Out struct {
+	Path   string // absolute
+	Root   *os.Root
+	Umask  disk.Umask // of the command that asked for the results; everything in the directory obeys it
+	made   bool       // by us
+	held   *os.File   // keeps other runs out; may be nil
+	before string     // what lastOut led to; empty: nothing
+}
+
+// LastOut is the link to the newest output directory that got its name from its run.
+const LastOut = "zorilla-last"
+
+// CreateOut makes the output directory at path, or ./zorilla-RUN if path is
+// empty. A directory that exists must be empty, or have nothing but the report of a run in
+// which no worker ran: results of two runs are never mixed.
+func CreateOut(path, run string) (*Out, error) { return CreateOutIn("", path, run, 0) }
+
+// CreateOutIn is [CreateOut] with zorilla-RUN in the given directory, for a command with the given umask.
+func CreateOutIn(dir, path, run string, umask disk.Umask) (*Out, error) {
+	named := path != ""
+	if !named {
+		path = filepath.Join(dir, "zorilla-"+run)
+	}
+	path, err := filepath.Abs(path)
+	if err != nil {
+		return nil, fmt.Errorf("output directory: %w", err)
+	}
+	o := &Out{Path: path, Umask: umask}
+	info, err := os.Stat(path)
+	switch {
+	case errors.Is(err, os.ErrNotExist):
+		if err := umask.MkdirAll(disk.Paths{}, path, 0o777); err != nil {
+			return nil, fmt.Errorf("output directory: %w; give another with --out DIR", err)
+		}
+		o.made = true
+	case err != nil:
+		return nil, fmt.Errorf("output directory: %w", err)
+	case !info.IsDir():
+		return nil, fmt.Errorf("output directory %s: is not a directory", path)
+	}
+	// Another run may have begun at the same moment, with the same directory.
+	if o.held, err = holdDir(path); err != nil {
+		return nil, fmt.Errorf("output directory %s: %w", path, err)
+	}
+	if err := checkEmpty(path); err != nil {
+		o.held.Close()
+		return nil, fmt.Errorf("output directory %s: %w", path, err)
+	}
+	if o.Root, err = os.OpenRoot(path); err != nil {
+		o.held.Close()
+		return nil, fmt.Errorf("output directory: %w", err)
+	}
+	if err := umask.WriteFile(o.Root, ignoreName, []byte(ignoreAll)); err != nil {
+		o.Discard()
+		o.Close()
+		return nil, fmt.Errorf("output directory: %w", err)
+	}
+	if !named {
+		o.before, _ = os.Readlink(o.last())
+		o.pointLast(filepath.Base(path))
+	}
+	return o, nil
+}
+
+// OpenOut opens the output directory of a sweep, for a run that does its rest.
+func OpenOut(path string, umask disk.Umask) (*Out, error) {
+	if _, err := os.Stat(filepath.Join(path, tasks.TableName)); err != nil {
+		return nil, fmt.Errorf("the results of the sweep are not there any more: %w", err)
+	}
+	o := &Out{Path: path, Umask: umask}
+	var err error
+	if o.held, err = holdDir(path); err != nil {
+		return nil, fmt.Errorf("output directory %s: %w", path, err)
+	}
+	if o.Root, err = os.OpenRoot(path); err != nil {
+		o.held.Close()
+		return nil, fmt.Errorf("output directory: %w", err)
+	}
+	if strings.HasPrefix(filepath.Base(path), "zorilla-") {
+		o.pointLast(filepath.Base(path))
+	}
+	return o, nil
+}
+
+func (o *Out) last() string { return filepath.Join(filepath.Dir(o.Path), LastOut) }
+
+// pointLast has lastOut lead to a directory beside it, in one step. Something else of that
+// name stays, and where links cannot be made there is none.
+func (o *Out) pointLast(to string) {
+	if info, err := os.Lstat(o.last()); err == nil && info.Mode()&os.ModeSymlink == 0 {
+		return
+	}
+	part := o.Path + ".last"
+	if os.Symlink(to, part) == nil && os.Rename(part, o.last()) != nil {
+		os.Remove(part)
+	}
+}
+
+// Results are no part of the project that they lie in: neither git nor the next run takes them.
+const (
+	ignoreName = ".gitignore"
+	ignoreAll  = "*\n"
+)
+
+// removeIgnore removes our own rules from a directory.
+func removeIgnore(dir string) {
+	name := filepath.Join(dir, ignoreName)
+	if text, err := os.ReadFile(name); err == nil && string(text) == ignoreAll {
+		os.Remove(name)
+	}
+}
+
+// reports are the files of a run beside those of its workers.
+var reports = []string{"report.json", "receipt.json", "receipt.txt"}
+
+// checkEmpty says why a directory cannot be taken. It removes the report of a run in which
+// nothing ran.
+func checkEmpty(path string) error {
+	d, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer d.Close()
+	names, err := d.Readdirnames(len(reports) + 2)
+	if i := slices.Index(names, ignoreName); i >= 0 {
+		if names = slices.Delete(names, i, i+1); len(names) == 0 {
+			removeIgnore(path)
+			_, err = d.Seek(0, io.SeekStart)
+			if err == nil {
+				_, err = d.Readdirnames(1) // it may have been another's
+			}
+		}
+	}
+	if err == io.EOF {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	report, err := ReadReport(filepath.Join(path, reports[0]))
+	if err != nil || report.Run == "" { // it may be another program's
+		return errors.New("is not empty; give another --out")
+	}
+	if slices.ContainsFunc(names, func(n string) bool { return !slices.Contains(reports, n) }) ||
+		slices.ContainsFunc(report.Workers, func(w WorkerReport) bool { return !w.Started.IsZero() }) {
+		return errors.New("holds the results of an earlier run; remove it or give another --out")
+	}
+	removeIgnore(path)
+	for _, n := range names {
+		if err := os.Remove(filepath.Join(path, n)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// WorkerName returns the name of a worker's directory within the output
+// directory.
+func WorkerName(rank int) string { return "worker-" + strconv.Itoa(rank) }
+
+// Worker returns the directory of one worker; it is made if it does not exist.
+// The caller closes it.
+func (o *Out) Worker(rank int) (*os.Root, error) {
+	name := WorkerName(rank)
+	if err := o.Umask.Mkdir(o.Root, name, 0o777); err != nil && !errors.Is(err, os.ErrExist) {
+		return nil, fmt.Errorf("output directory: %w", err)
+	}
+	r, err := o.Root.OpenRoot(name)
+	if err != nil {
+		return nil, fmt.Errorf("output directory: %w", err)
+	}
+	return r, nil
+}
+
+// Create opens the file that takes one stream, "stdout" or "stderr", of a
+// worker. What an earlier attempt wrote there is dropped.
+func (o *Out) Create(rank int, stream string) (*os.File, error) {
+	r, err := o.Worker(rank)
+	if err != nil {
+		return nil, err
+	}
+	defer r.Close()
+	f, err := o.Umask.OpenFile(r, stream, os.O_RDWR|os.O_TRUNC, 0o666)
+	if err != nil {
+		return nil, fmt.Errorf("output directory: %w", err)
+	}
+	return f, nil
+}
+
+// WriteReport writes report.json in one step.
+func (o *Out) WriteReport(r Report) error {
+	data, err := json.MarshalIndent(r, "", "  ")
+	if err == nil {
+		err = o.WriteFile("report.json", append(data, '\n'))
+	}
+	if err != nil {
+		return fmt.Errorf("write report: %w", err)
+	}
+	return nil
+}
+
+// WriteFile writes a file in one step.
+func (o *Out) WriteFile(name string, data []byte) error {
+	part := "." + name + ".part"
+	if err := o.Umask.WriteFile(o.Root, part, data); err != nil {
+		o.Root.Remove(part)
+		return err
+	}
+	return o.Root.Rename(part, name)
+}
+
+// Unused reports whether nothing was put into the directory.
+func (o *Out) Unused() bool {
+	d, err := o.Root.Open(".")
+	if err != nil {
+		return false
+	}
+	defer d.Close()
+	names, err := d.Readdirnames(2)
+	return err == io.EOF || len(names) == 1 && names[0] == ignoreName
+}
+
+// Removed reports whether somebody has removed the directory. One that was moved takes
+// what comes as before.
+func (o *Out) Removed() bool {
+	here, err := os.Stat(o.Path)
+	if err == nil {
+		if mine, err := o.Root.Stat("."); err == nil && os.SameFile(here, mine) {
+			return false
+		}
+	}
+	const probe = ".zorilla-probe"
+	err = o.Root.WriteFile(probe, nil, 0o600)
+	if err == nil {
+		err = o.Root.Remove(probe)
+	}
+	return errors.Is(err, os.ErrNotExist)
+}
+
+// Discard removes the directory again if nothing was put there and it was made by CreateOut.
+// It is for runs in which nothing ran because of a mistake.
+func (o *Out) Discard() {
+	if o.Unused() {
+		removeIgnore(o.Path)
+	}
+	if !o.made || os.Remove(o.Path) != nil {
+		return
+	}
+	if to, err := os.Readlink(o.last()); err == nil && to == filepath.Base(o.Path) {
+		if o.before == "" {
+			os.Remove(o.last())
+		} else {
+			o.pointLast(o.before)
+		}
+	}
+}
+
+// Close ends the use of the directory.
+func (o *Out) Close() error {
+	o.held.Close() // nil is fine
+	return o.Root.Close()
+}
+
+// SetAside keeps what a worker printed whose next attempt goes on from its files: that one's
+// output begins anew.
+func (o *Out) SetAside(rank int, attempt uint32) error {
+	for _, name := range []string{"stdout", "stderr"} {
+		path := filepath.Join(WorkerName(rank), name)
+		err := o.Root.Rename(path, fmt.Sprintf("%s.start-%d", path, attempt))
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,21 @@
+package record
+
+import "github.com/zorilla-grid/zorilla/pilot/core/job"
+
+// Outcome says how a run ended, which is how its job ended.
+type Outcome = job.Outcome
+
+// The outcomes and the exit statuses that go with them are those of package job.
+const (
+	OutcomeOK          = job.OK
+	OutcomeApp         = job.App
+	OutcomeUsage       = job.Usage
+	OutcomeSites       = job.Sites
+	OutcomeLimit       = job.Limit
+	OutcomeInterrupted = job.Interrupted
+
+	ExitUsage       = job.ExitUsage
+	ExitSites       = job.ExitSites
+	ExitLimit       = job.ExitLimit
+	ExitInterrupted = job.ExitInterrupted
+)

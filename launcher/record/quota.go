@@ -1,0 +1,89 @@
+package record
+
+import (
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/format"
+)
+
+// Limits of the events that one site can cause. They protect the terminal, the events file and
+// the emitter's queue. Each site has its own quota, so it cannot silence another.
+const (
+	messageBurst = 500         // warnings and notes at once
+	messageEvery = time.Minute // then one in this time
+	maxMessage   = 8 << 10     // bytes in one of them
+
+	changeBurst = 50_000 // changes of pilots, and of the site's numbers
+	changeEvery = time.Second
+)
+
+// A siteQuota is what is left of one site's limits.
+type siteQuota struct {
+	messages, changes bucket
+	state             string // of its last [SiteChanged]
+	warned            bool   // that messages are dropped
+}
+
+// A bucket is a token bucket. The zero value is full.
+type bucket struct {
+	full time.Time // when it is full again
+}
+
+func (b *bucket) take(now time.Time, burst int, every time.Duration) bool {
+	if b.full.Before(now) {
+		b.full = now
+	}
+	if b.full.Sub(now) > time.Duration(burst-1)*every {
+		return false
+	}
+	b.full = b.full.Add(every)
+	return true
+}
+
+// quotas has the quota of each site, by its name.
+type quotas map[string]*siteQuota
+
+func (q quotas) of(site string) *siteQuota {
+	if q[site] == nil {
+		q[site] = new(siteQuota)
+	}
+	return q[site]
+}
+
+// admit returns the event to emit in place of d, or nil if d is dropped.
+func (q quotas) admit(now time.Time, d EventData) EventData {
+	switch d := d.(type) {
+	case Warned:
+		if d.Site != "" {
+			d.Text = format.Shortened(d.Text, maxMessage)
+			return q.of(d.Site).message(now, d.Site, d)
+		}
+	case Noted:
+		if d.Site != "" {
+			d.Text = format.Shortened(d.Text, maxMessage)
+			return q.of(d.Site).message(now, d.Site, d)
+		}
+	case PilotChanged:
+		if !q.of(d.Site).changes.take(now, changeBurst, changeEvery) {
+			return nil
+		}
+	case SiteChanged:
+		s := q.of(d.Site)
+		if !s.changes.take(now, changeBurst, changeEvery) && d.State == s.state {
+			return nil
+		}
+		s.state = d.State
+	}
+	return d
+}
+
+func (s *siteQuota) message(now time.Time, site string, d EventData) EventData {
+	switch {
+	case s.messages.take(now, messageBurst, messageEvery):
+		return d
+	case s.warned:
+		return nil
+	}
+	s.warned = true
+	return Warned{Site: site, Text: "it causes too many warnings; from now on at most one a minute is shown"}
+}

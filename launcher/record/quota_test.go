@@ -1,0 +1,51 @@
+package record_test
+
+import (
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/record"
+)
+
+// A site that floods the launcher with events fills neither the terminal nor the state, and
+// silences nobody else.
+func TestEventsOfASiteAreBounded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		journal, err := record.OpenJournal(filepath.Join(t.TempDir(), "events"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer journal.Close()
+		warnings, pilots := make(map[string][]string), 0
+		e := record.NewEmitter("run", journal, func(e record.Event) {
+			switch d := e.Data.(type) {
+			case record.Warned:
+				warnings[d.Site] = append(warnings[d.Site], d.Text)
+			case record.PilotChanged:
+				pilots++
+			}
+		})
+		e.Emit(record.Warned{Site: "bad", Text: strings.Repeat("x", 1<<20)})
+		for i := range 51_000 {
+			e.Emit(record.Warned{Site: "bad", Text: fmt.Sprint(i)})
+			e.Emit(record.PilotChanged{Site: "bad"})
+		}
+		e.Emit(record.Warned{Site: "good", Text: "of another site"})
+		e.Emit(record.Warned{Text: "of the launcher"})
+		time.Sleep(time.Minute) // of the fake clock
+		e.Emit(record.Warned{Site: "bad", Text: "later"})
+		e.Close()
+
+		bad := warnings["bad"]
+		if len(bad) != 502 || len(bad[0]) > 8<<10 || !strings.Contains(bad[500], "too many warnings") || bad[501] != "later" {
+			t.Errorf("got %d warnings of the site, want 500 short ones, a notice and the later one", len(bad))
+		}
+		if pilots != 50_000 || len(warnings["good"]) != 1 || len(warnings[""]) != 1 {
+			t.Errorf("got %d changes of pilots, want 50000; other warnings: %q, %q", pilots, warnings["good"], warnings[""])
+		}
+	})
+}

@@ -1,0 +1,119 @@
+package receipt
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/record"
+)
+
+// cores follows the events of a run and knows for how long cores were taken and used.
+// The zero value is ready.
+type cores struct {
+	tally   record.Tally
+	each    int // cores of each worker; 0: a slot's
+	pilots  map[string]*pilotSpan
+	workers map[attemptID]*workerSpan
+	ends    map[string]time.Time // of sites
+	jobs    map[string]float64   // core-seconds of a session's jobs, by site
+	last    time.Time            // event
+}
+
+type attemptID struct{ rank, attempt int }
+
+type pilotSpan struct {
+	site         string
+	cores, slots int
+	from, to     time.Time
+}
+
+type workerSpan struct {
+	site, node string
+	from, to   time.Time
+}
+
+func (c *cores) add(e record.Event) {
+	if c.pilots == nil {
+		c.pilots, c.workers, c.ends = make(map[string]*pilotSpan), make(map[attemptID]*workerSpan), make(map[string]time.Time)
+		c.jobs = make(map[string]float64)
+	}
+	c.tally.Add(e)
+	c.last = later(c.last, e.Time)
+	switch d := e.Data.(type) {
+	case record.RunStarted:
+		c.each = d.Cores
+	case record.JobCounted:
+		for site, seconds := range d.Used {
+			c.jobs[site] += seconds
+		}
+	case record.SiteChanged:
+		if d.State == "clean" || d.State == "unclean" || d.State == "failed" {
+			c.ends[d.Site] = e.Time
+		}
+	case record.PilotChanged:
+		p := c.pilots[d.Node]
+		switch {
+		case d.State == "up" && p == nil && d.Role == "pilot":
+			c.pilots[d.Node] = &pilotSpan{site: d.Site, cores: cmp.Or(d.Cores, d.Slots), slots: max(1, d.Slots), from: e.Time}
+		case d.State == "gone" && p != nil && p.to.IsZero():
+			p.to = e.Time
+		}
+	case record.WorkerChanged:
+		id := attemptID{d.Rank, d.Attempt}
+		w := c.workers[id]
+		switch d.State {
+		case "running":
+			if w == nil {
+				c.workers[id] = &workerSpan{site: d.Site, node: d.Node, from: e.Time}
+			}
+		case "exited", "done", "lost", "stopped":
+			if w != nil && w.to.IsZero() {
+				w.to = e.Time
+			}
+		}
+	}
+}
+
+// seconds returns the core-seconds of each site. What goes on is counted up to
+// now, or, when that is zero, up to the site's end or the last that is known.
+func (c *cores) seconds(now time.Time) map[string]Usage {
+	end := func(site string, to time.Time) time.Time {
+		switch {
+		case !to.IsZero():
+			return to
+		case !now.IsZero():
+			return now
+		case !c.ends[site].IsZero():
+			return c.ends[site]
+		}
+		return c.last
+	}
+	used := make(map[string]Usage)
+	add := func(site string, taken, busy float64) {
+		u := used[site]
+		u.Taken, u.Used = u.Taken+max(0, taken), u.Used+max(0, busy)
+		used[site] = u
+	}
+	for _, p := range c.pilots {
+		add(p.site, end(p.site, p.to).Sub(p.from).Seconds()*float64(p.cores), 0)
+	}
+	for site, seconds := range c.jobs {
+		add(site, 0, seconds)
+	}
+	for _, w := range c.workers {
+		cores := float64(max(1, c.each))
+		if p := c.pilots[w.node]; p != nil && c.each == 0 {
+			cores = float64(p.cores) / float64(p.slots)
+		}
+		add(w.site, 0, end(w.site, w.to).Sub(w.from).Seconds()*cores)
+	}
+	for _, site := range slices.Collect(maps.Keys(used)) {
+		u := used[site]
+		u.Taken = max(u.Taken, u.Used) // a worker's end is heard of a moment after its pilot's
+		u.Idle = u.Taken - u.Used
+		used[site] = u
+	}
+	return used
+}

@@ -1,0 +1,303 @@
+package receipt
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+)
+
+// Receipt says what a run did at its sites, for whoever answers for the machines there.
+type Receipt struct {
+	V       int       `json:"v"` // 1
+	Run     string    `json:"run"`
+	State   string    `json:"state"` // "running", "dead" (its launcher ended without recording an end) or the outcome
+	User    string    `json:"user,omitempty"`
+	Machine string    `json:"machine,omitempty"` // from where
+	Command []string  `json:"command,omitempty"`
+	Dir     string    `json:"dir,omitempty"` // working directory of the command
+	Version string    `json:"version,omitempty"`
+	App     string    `json:"app,omitempty"`
+	Workers int       `json:"workers,omitempty"` // wanted
+	Tasks   int       `json:"tasks,omitempty"`   // of a sweep
+	Started time.Time `json:"started,omitzero"`
+	Ended   time.Time `json:"ended,omitzero"`
+	Written time.Time `json:"written"`
+	Exit    int       `json:"exit"`
+	Error   string    `json:"error,omitempty"`
+
+	Sites []Site `json:"sites"`
+	Total Usage  `json:"total"`
+
+	// Files is what each site has got of inputs and packages, and from where.
+	Files *record.FilesSent `json:"files,omitempty"`
+
+	// HeldIdle is for how many core-seconds slots were held for workers that had to
+	// wait for others; known once the run has ended.
+	HeldIdle float64 `json:"held_idle_core_s"`
+
+	// Unread says which parts of the run's state could not be read: what they tell is
+	// missing here.
+	Unread []string `json:"unread,omitempty"`
+}
+
+// Usage is what was used, at one site or at all.
+type Usage struct {
+	Logins   int   `json:"logins"`   // made
+	Refused  int   `json:"refused"`  // logins that failed
+	Commands int   `json:"commands"` // run at hosts, those that ask queueing systems included
+	Jobs     int   `json:"jobs"`     // submitted to queueing systems
+	Up       int64 `json:"up"`       // bytes of content to the sites
+	Down     int64 `json:"down"`     // bytes of content from there
+
+	// Core-seconds: for how long pilots had cores, for how long workers ran on
+	// them, and the rest. Hubs, which have no cores of their own, do not count.
+	Taken float64 `json:"taken_core_s"`
+	Used  float64 `json:"used_core_s"`
+	Idle  float64 `json:"idle_core_s"`
+
+	Cost float64 `json:"usd,omitempty"` // at clouds, at most
+}
+
+// Site is what a run did at one site.
+type Site struct {
+	Site  string   `json:"site"`
+	URLs  []string `json:"urls,omitempty"`
+	State string   `json:"state,omitempty"` // see [record.SiteChanged]
+	Error string   `json:"error,omitempty"`
+	Usage
+
+	// CoreHours is what its pilots took as the queueing system's jobs tell; 0 without one.
+	CoreHours float64 `json:"core_hours,omitempty"`
+
+	Operations []record.OperationCount `json:"operations,omitempty"` // in order
+	Things     []Thing                 `json:"things,omitempty"`     // made there, in order
+
+	// Check is what is known of what stayed behind: "running", "nothing made",
+	// "clean", "left" or "unknown".
+	Check   string    `json:"check"`
+	Checked time.Time `json:"checked,omitzero"` // when the last thing was seen to be gone
+
+	// Unchecked is what that check cannot look at, at a site without a login.
+	Unchecked []string `json:"unchecked,omitempty"`
+}
+
+// Thing is one thing that a run made.
+type Thing struct {
+	Host  string      `json:"host,omitempty"` // behind the site's own
+	Kind  record.Kind `json:"kind"`
+	Path  string      `json:"path,omitempty"`
+	IDs   []string    `json:"ids,omitempty"`  // of jobs; of processes as the login names them
+	Name  string      `json:"name,omitempty"` // of jobs
+	Made  time.Time   `json:"made,omitzero"`
+	Sure  bool        `json:"sure"` // it was made; otherwise it may have been
+	Gone  time.Time   `json:"gone,omitzero"`
+	How   string      `json:"how,omitempty"`  // it was seen to be gone
+	Kept  bool        `json:"kept,omitempty"` // stays on purpose
+	Left  bool        `json:"left,omitempty"` // should be gone and may not be
+	Local bool        `json:"local,omitempty"`
+	Type  string      `json:"type,omitempty"` // of an instance
+	Cost  float64     `json:"usd,omitempty"`  // at most; that of an order includes its instances
+}
+
+// Read returns the receipt of a run as of now, also of one that goes on or that
+// was killed. The error matches [record.ErrNoRun] when there is no such run; parts of its
+// state that cannot be read are no error, see Receipt.Unread.
+func Read(state *record.State, name string) (Receipt, error) {
+	var use cores
+	h, err := state.History(name, use.add)
+	if err != nil {
+		return Receipt{}, err
+	}
+	return newReceipt(h, &use), nil
+}
+
+// Write puts receipt.json and receipt.txt of a run into its output directory.
+func Write(out *record.Out, run *record.Dir) error {
+	var use cores
+	r := newReceipt(run.History(use.add), &use)
+	data, err := json.MarshalIndent(r, "", "  ")
+	if err == nil {
+		err = out.WriteFile("receipt.json", append(data, '\n'))
+	}
+	if err == nil {
+		err = out.WriteFile("receipt.txt", []byte(r.Text()))
+	}
+	if err != nil {
+		return fmt.Errorf("write receipt: %w", err)
+	}
+	return nil
+}
+
+func newReceipt(h record.History, use *cores) Receipt {
+	r := Receipt{V: 1, Run: h.Run, Unread: h.Unread, Written: time.Now().UTC(), Sites: []Site{}}
+
+	begun, st := h.Begun, use.tally.Status()
+	r.User, r.Machine, r.Command, r.Dir, r.Version = begun.User, begun.Machine, record.MaskEnv(begun.Command), begun.Dir, begun.Version
+	r.App, r.Workers, r.Ended, r.Exit, r.Error = st.App, st.Workers, st.Ended.UTC(), st.Exit, st.Error
+	if st.Sweep != nil {
+		r.Tasks = st.Sweep.Tasks
+	}
+	report := use.tally.Report()
+	r.Started, r.HeldIdle, r.Files = begun.Time.UTC(), report.Idle, report.Files
+	switch {
+	case st.Outcome != "":
+		r.State = string(st.Outcome)
+	case h.Running:
+		r.State = "running"
+	default:
+		r.State = "dead"
+	}
+	r.sites(h.Made, st, h.Operations, use.seconds(r.now()))
+	for i := range r.Sites {
+		r.Total.add(r.Sites[i].Usage)
+	}
+	return r
+}
+
+// now is the time up to which what goes on is counted.
+func (r *Receipt) now() time.Time {
+	if r.State == "running" {
+		return r.Written
+	}
+	return time.Time{}
+}
+
+// sites puts together what belongs to each site.
+func (r *Receipt) sites(made []record.Made, st record.Status, done []record.OperationCount, used map[string]Usage) {
+	var order []string
+	byName := make(map[string]*Site)
+	at := func(name string) *Site {
+		s := byName[name]
+		if s == nil {
+			s = &Site{Site: name}
+			byName[name], order = s, append(order, name)
+		}
+		return s
+	}
+	for _, site := range st.Sites {
+		s := at(site.Site)
+		s.State, s.Error, s.CoreHours = site.State, site.Error, site.CoreHours
+	}
+	unknown := 0
+	for _, m := range made {
+		switch {
+		case m.Kind == "":
+			unknown++
+		case m.Kind == record.KindLogin:
+			at(m.Site).URLs = m.What.URLs
+		default:
+			s := at(m.Site)
+			s.Things = append(s.Things, thingOf(m))
+			if m.Kind == record.KindOrder {
+				s.Cost += m.What.Cost
+			}
+			if m.Kind == record.KindJob {
+				s.Jobs += len(m.What.Jobs)
+			}
+		}
+	}
+	if unknown > 0 {
+		r.Unread = append(r.Unread, fmt.Sprintf("what %d lost %s of the ledger told: what was made may be left", unknown, format.Plural(unknown, "line")))
+	}
+	for _, op := range done {
+		s := at(op.Site)
+		s.Operations = append(s.Operations, op)
+		s.count(op)
+	}
+	for _, name := range order {
+		s := byName[name]
+		u := used[name]
+		s.Taken, s.Used, s.Idle = u.Taken, u.Used, u.Idle
+		s.judge(r.State == "running", unknown > 0)
+		r.Sites = append(r.Sites, *s)
+	}
+}
+
+func thingOf(m record.Made) Thing {
+	t := Thing{Host: m.Host, Kind: m.Kind, Path: m.What.Path, Name: m.What.Name, Made: m.Time.UTC(), Sure: m.Confirmed, Gone: m.RemovedAt, How: m.How,
+		Kept: m.What.Keep && !m.Removed, Left: m.Leftover(), Local: m.Local, IDs: m.What.Jobs, Type: m.What.Type, Cost: m.What.Cost}
+	if m.What.ID != "" {
+		t.IDs = []string{m.What.ID}
+	}
+	if m.Kind == record.KindJob && m.What.Name == "" {
+		t.Name = m.Name()
+	}
+	if m.What.Job != "" {
+		t.IDs = append(slices.Clone(t.IDs), m.What.Job)
+	}
+	if m.What.PID != 0 {
+		t.IDs = append(slices.Clone(t.IDs), fmt.Sprint(m.What.PID))
+	}
+	return t
+}
+
+// count adds an operation to what was used.
+func (u *Usage) count(op record.OperationCount) {
+	switch op.Op {
+	case "log in":
+		u.Logins += op.Count - op.Failed
+		u.Refused += op.Failed
+	case "run", "run inside", "command":
+		u.Commands += op.Count
+	}
+	if op.Op != "command" { // its bytes are those of the operation it was run for
+		u.Up, u.Down = u.Up+op.Up, u.Down+op.Down
+	}
+}
+
+func (u *Usage) add(v Usage) {
+	u.Logins, u.Refused, u.Commands, u.Jobs = u.Logins+v.Logins, u.Refused+v.Refused, u.Commands+v.Commands, u.Jobs+v.Jobs
+	u.Up, u.Down, u.Cost = u.Up+v.Up, u.Down+v.Down, u.Cost+v.Cost
+	u.Taken, u.Used, u.Idle = u.Taken+v.Taken, u.Used+v.Used, u.Idle+v.Idle
+}
+
+// judge says what is known of what stayed behind.
+func (s *Site) judge(running, unknown bool) {
+	left := 0
+	for _, t := range s.Things {
+		if t.Left {
+			left++
+		}
+		s.Checked = later(s.Checked, t.Gone)
+	}
+	s.Unchecked = unchecked(s.Things)
+	switch {
+	case running:
+		s.Check = "running"
+	case left > 0:
+		s.Check = "left"
+	case unknown:
+		s.Check = "unknown"
+	case len(s.Things) == 0:
+		s.Check = "nothing made"
+	default:
+		s.Check = "clean"
+	}
+}
+
+// unchecked lists what nobody can look at where a run made only jobs. With a login it makes a
+// directory first.
+func unchecked(things []Thing) []string {
+	if len(things) == 0 || slices.ContainsFunc(things, func(t Thing) bool { return t.Kind != record.KindJob && t.Host == "" }) {
+		return nil
+	}
+	list := []string{
+		"files and processes on its nodes, for the site has no login; each pilot removes its own and reports what it cannot",
+		"what the site's middleware keeps for itself, such as logs and directories in the account's home",
+	}
+	if slices.ContainsFunc(things, func(t Thing) bool { return !t.Sure }) {
+		list = append(list, "jobs without a known identifier, unless the site lists jobs by name; such a pilot cannot join, and ends")
+	}
+	return list
+}
+
+func later(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
+}

@@ -1,0 +1,228 @@
+package receipt_test
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+	"unicode/utf8"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
+
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/record/receipt"
+)
+
+// bookkeeping writes the state of a run as its launcher would.
+func bookkeeping(t *testing.T, dir string) *record.State {
+	t.Helper()
+	state, err := record.OpenState(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return state
+}
+
+var receiptStart = time.Date(2026, 3, 4, 5, 6, 7, 0, time.UTC)
+
+// A run over two sites: one worker was lost with its pilot and started again.
+func TestReceiptCountsCores(t *testing.T) {
+	t.Parallel()
+	state := bookkeeping(t, filepath.Join(t.TempDir(), "state"))
+	run, err := state.Create(record.Begun{Run: "abcdefgh", Time: receiptStart, User: "alice", Machine: "laptop", Command: []string{"zorilla", "run", "app"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	tell := func(second int, d record.EventData) {
+		t.Helper()
+		if err := run.Journal.Write(record.Event{Time: receiptStart.Add(time.Duration(second) * time.Second), Run: "abcdefgh", Data: d}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	pilot := func(second int, site, node, state string) {
+		tell(second, record.PilotChanged{Site: site, Node: node, Role: "pilot", State: state, Slots: 2, Cores: 8})
+	}
+	worker := func(second, rank, attempt int, site, node, state string) {
+		tell(second, record.WorkerChanged{Rank: rank, Attempt: attempt, Site: site, Node: node, State: state})
+	}
+	tell(0, record.RunStarted{App: "/home/alice/app", Workers: 2, Sites: []string{"das", "lisa"}})
+	tell(1, record.PilotChanged{Site: "das", Node: "hub1", Role: "hub", State: "up"})
+	pilot(10, "das", "n1", "up")
+	pilot(10, "lisa", "n2", "up")
+	worker(20, 0, 1, "das", "n1", "running")
+	worker(20, 1, 1, "lisa", "n2", "running")
+	pilot(30, "lisa", "n2", "gone")
+	worker(30, 1, 1, "lisa", "n2", "lost")
+	worker(40, 1, 2, "das", "n1", "running")
+	worker(60, 0, 1, "das", "n1", "exited")
+	worker(61, 0, 1, "das", "n1", "done")
+	worker(60, 1, 2, "das", "n1", "exited")
+	tell(62, record.SiteChanged{Site: "das", State: "clean"})
+	tell(70, record.RunEnded{Outcome: record.OutcomeOK, Wall: 70, Idle: 3})
+	seq, err := run.Ledger.Make(record.Made{Site: "das", Kind: record.KindDir, What: record.What{Path: "/tmp/zorilla-1/s-abcdefgh"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	run.Ledger.Confirm(seq, nil)
+	run.Ledger.Remove(seq, "clean at the end")
+	if err := run.Close(); err != nil {
+		t.Fatal(err)
+	}
+
+	r, err := receipt.Read(state, "abcdefgh")
+	if err != nil {
+		t.Fatal(err)
+	}
+	type cores struct{ Taken, Used, Idle float64 }
+	got := make(map[string]cores)
+	for _, s := range r.Sites {
+		got[s.Site] = cores{s.Taken, s.Used, s.Idle}
+	}
+	got["all"] = cores{r.Total.Taken, r.Total.Used, r.Total.Idle}
+	want := map[string]cores{
+		"das":  {52 * 8, 40*4 + 20*4, 52*8 - 60*4},
+		"lisa": {20 * 8, 10 * 4, 20*8 - 10*4},
+		"all":  {72 * 8, 70 * 4, 72*8 - 70*4},
+	}
+	if diff := cmp.Diff(want, got, cmpopts.EquateApprox(0, 1e-6)); diff != "" {
+		t.Errorf("core-seconds (-want +got):\n%s", diff)
+	}
+	if r.State != "ok" || r.User != "alice" || r.HeldIdle != 3 || len(r.Unread) > 0 {
+		t.Errorf("receipt: %+v", r)
+	}
+	if das, lisa := r.Sites[0], r.Sites[1]; das.Check != "clean" || das.Checked.IsZero() || lisa.Check != "nothing made" {
+		t.Errorf("left: das %q, lisa %q", das.Check, lisa.Check)
+	}
+	text := r.Text()
+	for _, want := range []string{"Who        alice, from the machine laptop\n", "  - the directory /tmp/zorilla-1/s-abcdefgh, from ", "(1m10s)"} {
+		if !strings.Contains(text, want) {
+			t.Errorf("%q is not in:\n%s", want, text)
+		}
+	}
+}
+
+// Whatever names and texts the state holds, the document's lines fit and hold
+// nothing that a terminal obeys.
+func TestReceiptTextIsPlain(t *testing.T) {
+	t.Parallel()
+	evil := "a\x1b[2J\r\nb\u0085" + strings.Repeat(" word", 60)
+	r := receipt.Receipt{Run: "abcdefgh", State: "app", User: evil, Machine: evil, Command: []string{evil}, Dir: evil, App: evil, Error: evil, Unread: []string{evil},
+		Sites: []receipt.Site{{Site: "das", URLs: []string{evil}, Error: evil, Check: "left",
+			Operations: []record.OperationCount{
+				{Op: "log in", URL: evil, Detail: evil, Count: 2, Failed: 1, Error: evil},
+				{Op: "run", Host: evil, Detail: evil, Count: 3, Failed: 2, Error: evil, Open: 1, Jobs: []string{evil}},
+				{Op: "listen", Detail: evil, Count: 1}},
+			Things: []receipt.Thing{{Kind: record.KindDir, Path: evil, Left: true}, {Kind: record.KindJob, Name: evil, IDs: []string{evil}}},
+		}}}
+	for line := range strings.Lines(r.Text()) {
+		line = strings.TrimSuffix(line, "\n")
+		if utf8.RuneCountInString(line) > 80 {
+			t.Errorf("a line of %d characters: %s", utf8.RuneCountInString(line), line)
+		}
+		if strings.ContainsFunc(line, func(c rune) bool { return c < ' ' || c >= 0x7f && c < 0xa0 }) {
+			t.Errorf("a line with control characters: %q", line)
+		}
+	}
+}
+
+// A directory that somebody else may write, and files that are not there or too odd,
+// are told rather than trusted.
+func TestReceiptOfDamage(t *testing.T) {
+	t.Parallel()
+	state := bookkeeping(t, filepath.Join(t.TempDir(), "state"))
+	run, err := state.Create(record.Begun{Run: "abcdefgh", Time: receiptStart})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for range 3 {
+		if _, err := run.Ledger.Make(record.Made{Site: "das", Kind: record.KindDir, What: record.What{Path: "/tmp/x"}}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	run.Ledger.Remove(3, "clean at the end")
+	run.Close()
+	ledger := filepath.Join(run.Path, "ledger.jsonl")
+	data, err := os.ReadFile(ledger)
+	if err != nil {
+		t.Fatal(err)
+	}
+	lines := strings.SplitAfter(string(data), "\n")
+	lines[2] = "\x00\xff\n" // the second thing
+	lines = append(lines, `{"v":1,"op":"made","seq":999999999,"what":{}}`+"\n", `{"v":1,"op":"removed","seq":-1}`+"\n", strings.Repeat("x", 3<<20)+"\n", `{"v":1,"op":"ma`)
+	writeText(t, ledger, strings.Join(lines, ""), 0o600)
+	writeText(t, filepath.Join(run.Path, "events.jsonl"), "[]\n{\"v\":1,\"type\":\"later\"}\n{\"v\":1,\"type\":\"pilot\",\"slots\":\"many\"}\n", 0o600)
+	os.Remove(filepath.Join(run.Path, "operations.jsonl"))
+
+	r, err := receipt.Read(state, "abcdefgh")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if r.State != "dead" || len(r.Sites) != 1 || len(r.Sites[0].Things) != 2 || r.Sites[0].Check != "left" {
+		t.Errorf("receipt: %+v", r)
+	}
+	told := strings.Join(r.Unread, "\n")
+	for _, want := range []string{"2 damaged lines of ledger.jsonl", "2 damaged lines of events.jsonl", "operations.jsonl", "what 1 lost line of the ledger told"} {
+		if !strings.Contains(told, want) {
+			t.Errorf("%q is not told:\n%s", want, told)
+		}
+	}
+	if _, err := receipt.Read(state, "../../etc"); err == nil {
+		t.Error("a path is taken for a run")
+	}
+	if os.Getuid() >= 0 { // not on Windows
+		if err := os.Chmod(run.Path, 0o777); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := receipt.Read(state, "abcdefgh"); err == nil || !strings.Contains(err.Error(), "open to others") {
+			t.Errorf("a directory that all may write: %v", err)
+		}
+	}
+}
+
+// Whatever is in the files of a run, its receipt is a document.
+func FuzzReceipt(f *testing.F) {
+	f.Add([]byte(`{"v":1,"op":"begun","begun":{"run":"abcdefgh"}}`+"\n"), []byte(`{"v":1,"type":"pilot","site":"das","node":"n","role":"pilot","state":"up","slots":0,"cores":-4}`+"\n"),
+		[]byte(`{"v":1,"n":1,"site":"das","op":"log in","count":-1,"failed":7,"took_s":-1e300}`+"\n"))
+	f.Add([]byte(`{"v":1,"op":"made","seq":1,"what":{"jobs":["1"]},"kind":"job"}`+"\n"+`{"v":1,"op":"removed","seq":1}`+"\n"), []byte("{}\n"), []byte("\n\n{\n"))
+	state, err := record.OpenState(filepath.Join(f.TempDir(), "state"))
+	if err != nil {
+		f.Fatal(err)
+	}
+	run, err := state.Create(record.Begun{Run: "abcdefgh"})
+	if err != nil {
+		f.Fatal(err)
+	}
+	run.Close()
+	f.Fuzz(func(t *testing.T, ledger, events, operations []byte) {
+		for name, data := range map[string][]byte{"ledger.jsonl": ledger, "events.jsonl": events, "operations.jsonl": operations} {
+			if err := os.WriteFile(filepath.Join(run.Path, name), data, 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		r, err := receipt.Read(state, "abcdefgh")
+		if err != nil {
+			t.Fatal(err)
+		}
+		text := r.Text()
+		if !strings.HasPrefix(text, "Receipt of the run abcdefgh\n") || !utf8.ValidString(text) {
+			t.Errorf("no document:\n%q", text)
+		}
+		if strings.ContainsFunc(text, func(c rune) bool { return c < ' ' && c != '\n' || c >= 0x7f && c < 0xa0 }) {
+			t.Errorf("control characters:\n%q", text)
+		}
+		for _, s := range r.Sites {
+			if s.Idle < 0 || s.Used < 0 || s.Taken < s.Used {
+				t.Errorf("site %q: %+v", s.Site, s.Usage)
+			}
+		}
+	})
+}
+
+func writeText(t *testing.T, path, text string, mode os.FileMode) {
+	t.Helper()
+	if err := os.WriteFile(path, []byte(text), mode); err != nil {
+		t.Fatal(err)
+	}
+}

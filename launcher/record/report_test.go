@@ -1,0 +1,201 @@
+package record_test
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/zorilla-grid/zorilla/launcher/record"
+)
+
+func TestTally(t *testing.T) {
+	var tally record.Tally
+	at := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+	after := func(s float64, d record.EventData) {
+		tally.Add(record.Event{Time: at.Add(time.Duration(s * float64(time.Second))), Run: "abcdefgh", Data: d})
+	}
+	worker := func(rank, attempt int, site, state string, exit int) record.WorkerChanged {
+		w := record.WorkerChanged{Rank: rank, Attempt: attempt, Site: site, State: state}
+		if exit >= 0 {
+			w.Exit = &exit
+		}
+		return w
+	}
+	after(0, record.RunStarted{App: "x", Workers: 3, Sites: []string{"b", "a"}})
+	after(1, record.SiteChanged{Site: "a", State: "up", Wanted: 1, Submitted: 1, Up: 1})
+	after(1, record.Transferred{Site: "a", Up: 10, Down: 20})
+	after(1, worker(0, 1, "a", "granted", -1))
+	after(2, worker(0, 1, "a", "running", -1))
+	after(2, worker(1, 1, "a", "running", -1))
+	after(2, worker(2, 1, "b", "running", -1))
+	if st := tally.Status(); st.Running != 3 || st.Sites[1].Running != 2 || st.Sites[0].Site != "b" {
+		t.Errorf("three run: %+v", st)
+	}
+	after(3, worker(2, 1, "b", "lost", -1))
+	if st := tally.Status(); st.Lost != 1 || st.Running != 2 {
+		t.Errorf("one lost: %+v", st)
+	}
+	after(4, worker(2, 2, "a", "running", -1))
+	after(5, worker(2, 1, "b", "running", -1)) // an old attempt that comes late
+	after(12, worker(0, 1, "", "exited", 0))
+	after(12, worker(0, 1, "", "done", 0))
+	after(12, worker(1, 1, "a", "done", 3))
+	if st := tally.Status(); st.Done != 1 || st.Failed != 1 || st.Running != 1 || st.Lost != 0 {
+		t.Errorf("one goes on: %+v", st)
+	}
+	after(12, worker(2, 2, "a", "done", 0))
+	after(13, record.RunEnded{Outcome: record.OutcomeApp, Exit: 3, Wall: 13})
+
+	r := tally.Report()
+	if r.V != 1 || r.Outcome != record.OutcomeApp || r.Exit != 3 || r.Wall != 13 || len(r.Workers) != 3 || len(r.Sites) != 2 {
+		t.Errorf("report: %+v", r)
+	}
+	// 10 + 10 + 8 seconds of work in 3 * 10 seconds.
+	if r.Efficiency < 0.933 || r.Efficiency > 0.934 {
+		t.Errorf("efficiency %v, want 28/30", r.Efficiency)
+	}
+	if w := r.Workers[2]; w.Attempt != 2 || w.Site != "a" || w.Wall != 8 || *w.Exit != 0 {
+		t.Errorf("replaced worker: %+v", w)
+	}
+	if s := r.Sites[1]; s.Workers != 3 || s.Sent != 10 || s.Got != 20 {
+		t.Errorf("site a: %+v", s)
+	}
+}
+
+func TestOut(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "a", "out")
+	o, err := record.CreateOut(dir, "abcdefgh")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer o.Close()
+	for range 2 { // the second attempt's output replaces that of the first
+		f, err := o.Create(3, "stdout")
+		if err != nil {
+			t.Fatal(err)
+		}
+		f.WriteString("hi")
+		f.Close()
+	}
+	if data, err := os.ReadFile(filepath.Join(dir, "worker-3", "stdout")); err != nil || string(data) != "hi" {
+		t.Errorf("stdout %q, %v", data, err)
+	}
+	exit := 0
+	want := record.Report{V: 1, Run: "abcdefgh", Outcome: record.OutcomeOK, Workers: []record.WorkerReport{{Exit: &exit}},
+		Sites: []record.SiteReport{}, Leftovers: []record.Leftover{}}
+	if err := o.WriteReport(want); err != nil {
+		t.Fatal(err)
+	}
+	got, err := record.ReadReport(filepath.Join(dir, "report.json"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if d := cmp.Diff(want, got); d != "" {
+		t.Errorf("report (-want +got):\n%s", d)
+	}
+	data, _ := os.ReadFile(filepath.Join(dir, "report.json"))
+	for _, key := range []string{`"v"`, `"run"`, `"outcome"`, `"exit"`, `"wall_s"`, `"efficiency"`, `"workers": [`, `"sites": []`, `"leftovers": []`} {
+		if !strings.Contains(string(data), key) {
+			t.Errorf("report.json has no %s:\n%s", key, data)
+		}
+	}
+}
+
+// A submission that is tried again leaves the same thing, if any.
+func TestLeftoversOf(t *testing.T) {
+	job := record.Made{Site: "q", Kind: record.KindJob, What: record.What{Name: "zorilla-x"}}
+	other := job
+	other.What.Job = "17"
+	gone := other
+	gone.What.Job, gone.Removed = "18", true
+	got := record.LeftoversOf([]record.Made{job, job, other, gone, job}, func(record.Made) string { return "no answer" })
+	want := []record.Leftover{
+		{Site: "q", Kind: record.KindJob, Name: "jobs named zorilla-x", Reason: "no answer"},
+		{Site: "q", Kind: record.KindJob, Name: "job 17", Reason: "no answer"},
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+func TestCreateOut(t *testing.T) {
+	dir := t.TempDir()
+	t.Chdir(dir)
+	for path, content := range map[string]string{"full/notes": "x", "other/report.json": "{}", "file": "x",
+		"old/report.json":   `{"v": 1, "run": "aaaaaaaa", "workers": [{"rank": 0, "started": "2026-01-01T00:00:00Z"}]}`,
+		"again/report.json": `{"v": 1, "run": "aaaaaaaa", "workers": [{"rank": 0}]}`, "again/receipt.txt": "x"} {
+		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(content), 0o644)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for path, want := range map[string]string{
+		"full":  "is not empty; give another --out",
+		"other": "is not empty; give another --out",
+		"old":   "holds the results of an earlier run; remove it or give another --out",
+		"file":  "is not a directory",
+	} {
+		if _, err := record.CreateOut(path, "abcdefgh"); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("CreateOut(%q) = %v, want %q", path, err, want)
+		}
+	}
+	again, err := record.CreateOut("again", "abcdefgh")
+	if err != nil {
+		t.Fatalf("after a run in which nothing ran: %v", err)
+	}
+	again.Close()
+	if err := os.Mkdir("empty", 0o755); err != nil {
+		t.Fatal(err)
+	}
+	o, err := record.CreateOut("empty", "abcdefgh")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := record.CreateOut("empty", "hgfedcba"); runtime.GOOS != "windows" && (err == nil || !strings.Contains(err.Error(), "another run brings its results there")) {
+		t.Errorf("two runs have one directory: %v", err)
+	}
+	o.Discard()
+	o.Close()
+	if _, err := os.Stat("empty"); err != nil {
+		t.Errorf("a directory of the user's was removed: %v", err)
+	}
+	o, err = record.CreateOut("", "abcdefgh")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if filepath.Base(o.Path) != "zorilla-abcdefgh" || !filepath.IsAbs(o.Path) {
+		t.Errorf("default path %q", o.Path)
+	}
+	o.Discard()
+	o.Close()
+	if _, err := os.Stat(o.Path); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("our own empty directory stayed: %v", err)
+	}
+}
+
+// A sweep is counted in tasks, those of the run before included.
+func TestTallyOfSweep(t *testing.T) {
+	var tally record.Tally
+	at := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+	after := func(s float64, d record.EventData) {
+		tally.Add(record.Event{Time: at.Add(time.Duration(s * float64(time.Second))), Run: "abcdefgh", Data: d})
+	}
+	after(0, record.RunStarted{App: "x", Workers: 2, Sites: []string{"a"}, Sweep: &record.SweepStarted{Tasks: 10, Done: 2, Again: "bbbbbbbb"}})
+	after(1, record.WorkerChanged{Rank: 0, Attempt: 1, Site: "a", State: "running"})
+	after(3, record.TasksEnded{Site: "a", Tasks: []record.TaskEnded{{Task: 1, Seconds: 1}, {Task: 2, Seconds: 1, Exit: 1}}})
+	if got, want := *tally.Status().Sweep, (record.TasksStatus{Tasks: 10, Done: 3, Failed: 1, Left: 6}); got != want {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+	after(3, record.TasksAgain{Site: "a", Failed: 1, Reason: "bad host"})
+	after(4, record.TasksEnded{Site: "a", Tasks: []record.TaskEnded{{Task: 2, Seconds: 2}}})
+	r := tally.Report()
+	if got, want := *r.Sweep, (record.SweepReport{Tasks: 10, Done: 4, Busy: 4, Again: "bbbbbbbb"}); !cmp.Equal(got, want) || r.Sites[0].Tasks != 3 {
+		t.Errorf("got %+v, %d tasks at the site, want %+v and 3", got, r.Sites[0].Tasks, want)
+	}
+}

@@ -1,0 +1,157 @@
+package record
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+// This file lets a launcher take over the sweep of one that was killed.
+//
+// While a sweep runs at other machines, its state directory holds the session's [Keys]. The next
+// launcher opens the same record, certifies itself with the same CA, logs in again and finds the hubs
+// and pilots that are still there. They follow it because its epoch is higher (see package core), and
+// tell it what they have done.
+//
+// A session that stays may have had several sweeps. They are taken over one at a time, while the others
+// go on under their managers. The launcher of the last one cleans the sites.
+//
+// The keys are the whole session. Their file has mode 0600, and exists only while there is such a sweep.
+
+// fileName begins as those do that package cleanup removes.
+const fileName = SavedPrefix + "keys"
+
+// maxTokens is how many of a site's newest tokens are kept, for each role.
+const maxTokens = 64
+
+// Keys are what the next launcher needs of a session. AddToken and Forget do nothing on nil Keys.
+type Keys struct {
+	Epoch     uint32   // 1 for the first launcher
+	Authority []byte   // the CA, as PEM
+	Program   string   // the name by which hubs give theirs to compute nodes
+	Sites     []string // in their order, which the names of their sockets depend on
+	Command   []string // that started a session that stays
+	Tokens    map[string][]wire.Token
+	Sweeps    map[string]SavedSweep // by the names of their runs
+
+	mu   sync.Mutex
+	path string
+}
+
+// A SavedSweep is what cannot be read from its command again, or not with the same result.
+type SavedSweep struct {
+	Job      wire.JobID
+	Env      []string
+	Stdin    string // a path
+	Packages wire.Digest
+	Command  []byte      // the job as the first launcher understood it, in that launcher's encoding
+	Secret   wire.Secret // that its checkpoints are encrypted with at other sites
+}
+
+// Add saves a sweep before it is submitted.
+func (k *Keys) Add(run string, s SavedSweep) error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.Sweeps == nil {
+		k.Sweeps = make(map[string]SavedSweep)
+	}
+	k.Sweeps[run] = s
+	return k.write()
+}
+
+// Forget removes a sweep that has ended: nobody can take it over any more.
+func (k *Keys) Forget(run string) error {
+	if k == nil {
+		return nil
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if _, ok := k.Sweeps[run]; !ok {
+		return nil
+	}
+	if delete(k.Sweeps, run); len(k.Sweeps) == 0 {
+		return os.Remove(k.path)
+	}
+	return k.write()
+}
+
+// Resumable reports whether a run has no launcher, and its sites may still work or hold results.
+func Resumable(run RunInfo) bool { return len(WaitingSites(run)) > 0 }
+
+// WaitingSites returns the sweeps that wait for a launcher: the run itself, or those of a session.
+func WaitingSites(run RunInfo) []string {
+	if run.Running {
+		return nil
+	}
+	k, err := ReadKeys(filepath.Join(filepath.Dir(run.Path), run.Owner()))
+	lease := time.Duration(run.Lease * float64(time.Second))
+	if err != nil || time.Since(run.LastAlive()) >= lease+job.Stay(lease) {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(k.Sweeps)), func(name string) bool { return run.Session != "" && name != run.Begun.Run })
+}
+
+// ReadKeys returns the keys in a session's state directory, for its next launcher.
+func ReadKeys(dir string) (*Keys, error) {
+	k := new(Keys)
+	data, err := os.ReadFile(filepath.Join(dir, fileName))
+	if err == nil {
+		err = json.Unmarshal(data, k)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("keys of the run: %w", err)
+	}
+	k.Epoch++
+	return k, nil
+}
+
+// Save keeps the keys in a session's state directory from now on.
+func (k *Keys) Save(dir string) error {
+	k.path = filepath.Join(dir, fileName)
+	return k.write()
+}
+
+func (k *Keys) write() error {
+	if len(k.Sweeps) == 0 {
+		return nil
+	}
+	data, err := json.Marshal(k)
+	if err == nil {
+		err = disk.WriteFile(k.path, data, 0o600)
+	}
+	if err != nil {
+		return fmt.Errorf("keys of the run: %w", err)
+	}
+	return nil
+}
+
+// AddToken saves a token of a site. Pilots in a queue join by theirs much later, and hubs renew their
+// certificates by them.
+func (k *Keys) AddToken(site string, t wire.Token) error {
+	if k == nil {
+		return nil
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	key := tokensKey(site, t.Role)
+	list := k.Tokens[key]
+	if slices.ContainsFunc(list, func(old wire.Token) bool { return old.Name == t.Name }) {
+		return nil
+	}
+	if k.Tokens == nil {
+		k.Tokens = make(map[string][]wire.Token)
+	}
+	k.Tokens[key] = append(list[max(0, len(list)+1-maxTokens):], t)
+	return k.write()
+}
+
+func tokensKey(site string, role wire.Role) string { return site + " " + role.String() }

@@ -1,0 +1,85 @@
+package record
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/agent"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+)
+
+const (
+	returnTime = 15 * time.Second // for pilots to find a new hub, and to tell what they have
+	lookEvery  = 100 * time.Millisecond
+)
+
+// A SavedSite is what earlier launchers have made at a site.
+type SavedSite struct {
+	HubTokens, PilotTokens []wire.Token
+	Addresses              []string       // at which pilots call the hub
+	Pilots                 map[string]int // that were started, by the host as the ledger names it
+
+	name  string
+	job   wire.JobID
+	agent *agent.Agent
+	over  func() bool
+}
+
+// Earlier returns the sites at which earlier launchers have made something. Sweep names the run that is
+// taken over, and over reports whether it has ended.
+func (k *Keys) Earlier(run *Dir, sweep string, a *agent.Agent, over func() bool) map[string]*SavedSite {
+	sites := make(map[string]*SavedSite)
+	for _, m := range run.Ledger.Open() {
+		if !m.Leftover() {
+			continue
+		}
+		s := sites[m.Site]
+		if s == nil {
+			s = &SavedSite{name: m.Site, job: k.Sweeps[sweep].Job, agent: a, over: over, Pilots: make(map[string]int), Addresses: run.Operations.Listening(m.Site),
+				HubTokens: slices.Clone(k.Tokens[tokensKey(m.Site, wire.RoleHub)]), PilotTokens: slices.Clone(k.Tokens[tokensKey(m.Site, wire.RolePilot)])}
+			sites[m.Site] = s
+		}
+		if m.Kind == KindPilot {
+			s.Pilots[m.Host]++
+		}
+	}
+	return sites
+}
+
+// Wanted waits until the site's pilots have had time to return, and tasks are left to be run. It reports
+// false if the job ends first: then no pilot was started in vain.
+func (s *SavedSite) Wanted(ctx context.Context) bool {
+	tick := time.NewTicker(lookEvery)
+	defer tick.Stop()
+	for next := time.Now().Add(returnTime); !s.over(); {
+		select {
+		case now := <-tick.C:
+			if now.Before(next) {
+				continue
+			}
+			next = now.Add(time.Second)
+		case <-ctx.Done():
+			return false
+		}
+		open := 0
+		err := s.agent.Call(ctx, func(_ time.Duration, n *core.Node) {
+			tasks, _ := n.Sweep(s.job)
+			open = tasks.Waiting + tasks.Given
+		})
+		if err != nil || open > 0 {
+			return err == nil
+		}
+	}
+	return false
+}
+
+// Alive counts the site's pilots on the host with a name.
+func (s *SavedSite) Alive(ctx context.Context, host string) int {
+	var peers []wire.Peer
+	if s.agent.Call(ctx, func(_ time.Duration, n *core.Node) { peers = n.Peers() }) != nil {
+		return 0
+	}
+	return len(slices.DeleteFunc(peers, func(p wire.Peer) bool { return p.Role != wire.RolePilot || p.Site != s.name || p.Name != host }))
+}

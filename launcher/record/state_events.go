@@ -1,0 +1,168 @@
+package record
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"time"
+	"unicode/utf8"
+)
+
+// maxEvent is the largest event that is read, in bytes of its JSON form.
+const maxEvent = 4 << 20
+
+// eventHead is what every event begins with in its JSON form.
+type eventHead struct {
+	V    int       `json:"v"`
+	Time time.Time `json:"time"`
+	Run  string    `json:"run"`
+	Type string    `json:"type"`
+}
+
+// outputJSON is the JSON form of [OutputWritten].
+type outputJSON struct {
+	Rank    *int    `json:"rank,omitempty"`
+	Task    *int    `json:"task,omitempty"`
+	Stream  string  `json:"stream"`
+	Data    *string `json:"data,omitempty"`   // when it is UTF-8
+	Base64  []byte  `json:"base64,omitempty"` // when it is not
+	Attempt int     `json:"attempt,omitempty"`
+}
+
+// EncodeEvent returns the JSON form of an event: one line, with its end.
+// {"v":1, "time":..., "run":..., "type":...} comes first, the event's own
+// fields follow. Output is "data" when it is UTF-8, else "base64".
+func EncodeEvent(e Event) ([]byte, error) {
+	head, err := json.Marshal(eventHead{1, e.Time.UTC(), e.Run, e.Data.EventType()})
+	if err != nil {
+		return nil, fmt.Errorf("encode event: %w", err)
+	}
+	var data any = e.Data
+	if o, ok := e.Data.(OutputWritten); ok {
+		j := outputJSON{Rank: &o.Rank, Attempt: o.Attempt, Stream: o.Stream, Base64: o.Data}
+		if utf8.Valid(o.Data) {
+			text := string(o.Data)
+			j.Data, j.Base64 = &text, nil
+		}
+		if o.Task {
+			j.Rank, j.Task = nil, j.Rank
+		}
+		data = j
+	}
+	// Encoder, not Marshal: programs print <, > and & often.
+	var body bytes.Buffer
+	enc := json.NewEncoder(&body)
+	enc.SetEscapeHTML(false)
+	if err := enc.Encode(data); err != nil {
+		return nil, fmt.Errorf("encode event: %w", err)
+	}
+	line := head[:len(head)-1]
+	if rest := body.Bytes(); len(rest) > len("{}\n") {
+		line = append(append(line, ','), rest[1:]...)
+	} else {
+		line = append(line, "}\n"...)
+	}
+	return line, nil
+}
+
+// errUnknownEvent is returned by DecodeEvent for a type of a later version.
+var errUnknownEvent = errors.New("event of an unknown type")
+
+// DecodeEvent is the inverse of [EncodeEvent].
+func DecodeEvent(line []byte) (Event, error) {
+	var h eventHead
+	if err := json.Unmarshal(line, &h); err != nil {
+		return Event{}, fmt.Errorf("decode event: %w", err)
+	}
+	if h.V != 1 {
+		return Event{}, fmt.Errorf("decode event: version %d is not known to this program", h.V)
+	}
+	e := Event{Time: h.Time, Run: h.Run}
+	var err error
+	switch h.Type {
+	case "run":
+		e.Data, err = decodeAs[RunStarted](line)
+	case "site":
+		e.Data, err = decodeAs[SiteChanged](line)
+	case "pilot":
+		e.Data, err = decodeAs[PilotChanged](line)
+	case "worker":
+		e.Data, err = decodeAs[WorkerChanged](line)
+	case "tasks":
+		e.Data, err = decodeAs[TasksEnded](line)
+	case "changed":
+		e.Data, err = decodeAs[FilesChanged](line)
+	case "tasks_again":
+		e.Data, err = decodeAs[TasksAgain](line)
+	case "files":
+		e.Data, err = decodeAs[FilesSent](line)
+	case "transfer":
+		e.Data, err = decodeAs[Transferred](line)
+	case "checkpoint":
+		e.Data, err = decodeAs[Checkpoint](line)
+	case "warning":
+		e.Data, err = decodeAs[Warned](line)
+	case "note":
+		e.Data, err = decodeAs[Noted](line)
+	case "packages":
+		e.Data, err = decodeAs[PackagesFound](line)
+	case "job":
+		e.Data, err = decodeAs[JobCounted](line)
+	case "end":
+		e.Data, err = decodeAs[RunEnded](line)
+	case "output":
+		var o outputJSON
+		if err = json.Unmarshal(line, &o); err == nil {
+			data := o.Base64
+			if o.Data != nil {
+				data = []byte(*o.Data)
+			}
+			w := OutputWritten{Attempt: o.Attempt, Stream: o.Stream, Data: data, Task: o.Task != nil}
+			if n := cmp.Or(o.Task, o.Rank); n != nil {
+				w.Rank = *n
+			}
+			e.Data = w
+		}
+	default:
+		return Event{}, fmt.Errorf("%w: %q", errUnknownEvent, h.Type)
+	}
+	if err != nil {
+		return Event{}, fmt.Errorf("decode event of type %q: %w", h.Type, err)
+	}
+	return e, nil
+}
+
+func decodeAs[T EventData](line []byte) (EventData, error) {
+	var d T
+	err := json.Unmarshal(line, &d)
+	return d, err
+}
+
+// readEvents gives the events of a file to take, in order. Types that a later version may add
+// are passed over. A file that is not there has none.
+func readEvents(path string, take func(Event)) (reading, error) {
+	got, err := readFile(path, maxEvent, takeEvent(take))
+	if errors.Is(err, fs.ErrNotExist) {
+		return got, nil
+	}
+	if err != nil {
+		err = fmt.Errorf("read events: %w", err)
+	}
+	return got, err
+}
+
+// takeEvent decodes lines for take.
+func takeEvent(take func(Event)) func([]byte) error {
+	return func(line []byte) error {
+		e, err := DecodeEvent(line)
+		if err == nil {
+			take(e)
+		} else if errors.Is(err, errUnknownEvent) {
+			err = nil
+		}
+		return err
+	}
+}

@@ -1,0 +1,116 @@
+package record_test
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/zorilla-grid/zorilla/launcher/record"
+)
+
+// The JSON form of events is part of the contract with scripts.
+func TestEventJSON(t *testing.T) {
+	three, nought := 3, 0
+	at := time.Date(2026, 1, 2, 3, 4, 5, 600, time.FixedZone("CET", 3600))
+	const head = `{"v":1,"time":"2026-01-02T02:04:05.0000006Z","run":"abcdefgh","type":`
+	for _, tt := range []struct {
+		data record.EventData
+		want string
+	}{
+		{record.RunStarted{App: "a.jar", Workers: 2, Min: 1, Out: "/o", Sites: []string{"x"}},
+			`"run","app":"a.jar","workers":2,"min":1,"out":"/o","sites":["x"]}`},
+		{record.SiteChanged{Site: "x", State: "up", Wanted: 2, Submitted: 2, Up: 1, Slots: 4},
+			`"site","site":"x","state":"up","wanted":2,"submitted":2,"up":1,"slots":4}`},
+		{record.PilotChanged{Site: "x", Node: "n", Name: "h", Role: "hub", State: "up"},
+			`"pilot","site":"x","node":"n","name":"h","role":"hub","state":"up"}`},
+		{record.WorkerChanged{Rank: 0, Attempt: 1, Site: "x", Node: "n", State: "done", Exit: &nought},
+			`"worker","rank":0,"attempt":1,"site":"x","node":"n","state":"done","exit":0}`},
+		{record.WorkerChanged{Rank: 7, Attempt: 2, State: "done", Exit: &three, Signal: "SIGKILL"},
+			`"worker","rank":7,"attempt":2,"state":"done","exit":3,"signal":"SIGKILL"}`},
+		{record.OutputWritten{Rank: 1, Stream: "stdout", Data: []byte("a <b> & ü\n")},
+			`"output","rank":1,"stream":"stdout","data":"a <b> & ü\n"}`},
+		{record.OutputWritten{Rank: 1, Stream: "stderr", Data: []byte{0xff, 0x00}},
+			`"output","rank":1,"stream":"stderr","base64":"/wA="}`},
+		{record.OutputWritten{Rank: 17, Stream: "stdout", Data: []byte("x"), Task: true},
+			`"output","task":17,"stream":"stdout","data":"x"}`},
+		{record.RunStarted{App: "a", Workers: 2, Min: 1, Out: "/o", Sites: []string{"x"}, Sweep: &record.SweepStarted{Tasks: 3, First: "a 1"}},
+			`"run","app":"a","workers":2,"min":1,"out":"/o","sites":["x"],"sweep":{"tasks":3,"first":"a 1"}}`},
+		{record.TasksEnded{Site: "x", Host: "h", Tasks: []record.TaskEnded{{Task: 1, Seconds: 0.5, Result: "0.7"}, {Task: 2, Exit: 1, Reason: "no"}}},
+			`"tasks","site":"x","host":"h","tasks":[{"task":1,"exit":0,"seconds":0.5,"result":"0.7"},{"task":2,"exit":1,"seconds":0,"reason":"no"}]}`},
+		{record.TasksAgain{Site: "x", Host: "h", Tasks: 5, Failed: 5, Reason: "r"}, `"tasks_again","site":"x","host":"h","tasks":5,"failed":5,"reason":"r"}`},
+		{record.Transferred{Site: "x", Up: 1, Down: 2}, `"transfer","site":"x","up":1,"down":2}`},
+		{record.Warned{Text: "careful"}, `"warning","text":"careful"}`},
+		{record.RunEnded{Outcome: record.OutcomeApp, Exit: 3, Wall: 1.5}, `"end","outcome":"app","exit":3,"wall_s":1.5}`},
+	} {
+		e := record.Event{Time: at, Run: "abcdefgh", Data: tt.data}
+		line, err := record.EncodeEvent(e)
+		if err != nil || string(line) != head+tt.want+"\n" {
+			t.Errorf("encode %+v: %v\n got %s\nwant %s", tt.data, err, line, head+tt.want)
+			continue
+		}
+		got, err := record.DecodeEvent(line)
+		if err != nil {
+			t.Errorf("decode %s: %v", line, err)
+		}
+		e.Time = e.Time.UTC()
+		if d := cmp.Diff(e, got); d != "" {
+			t.Errorf("there and back (-want +got):\n%s", d)
+		}
+	}
+	for _, bad := range []string{"", "x", "{}", `{"v":2,"type":"run"}`, `{"v":1,"type":"unheard"}`, `{"v":1,"type":"end","exit":"x"}`} {
+		if e, err := record.DecodeEvent([]byte(bad)); err == nil {
+			t.Errorf("decode %q = %+v, want an error", bad, e)
+		}
+	}
+}
+
+func FuzzDecodeEvent(f *testing.F) {
+	f.Add([]byte(`{"v":1,"time":"2026-01-02T02:04:05Z","run":"r","type":"output","rank":1,"stream":"stdout","base64":"/wA="}`))
+	f.Fuzz(func(t *testing.T, line []byte) {
+		e, err := record.DecodeEvent(line)
+		if err != nil {
+			return
+		}
+		if _, err := record.EncodeEvent(e); err != nil && e.Time.Year() >= 0 && e.Time.Year() < 10000 {
+			t.Errorf("%+v was decoded but cannot be encoded: %v", e, err)
+		}
+	})
+}
+
+// Output is not kept in the journal, and bytes moved only now and then.
+func TestJournalFile(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "events.jsonl")
+	j, err := record.OpenJournal(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	at := time.Now()
+	for i := range 100 {
+		for _, d := range []record.EventData{
+			record.OutputWritten{Stream: "stdout", Data: []byte("x")},
+			record.Transferred{Site: "a", Up: int64(i)},
+		} {
+			if err := j.Write(record.Event{Time: at.Add(time.Duration(i) * time.Second), Run: "r", Data: d}); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	if got := j.Status().Sites[0].Sent; got != 99 {
+		t.Errorf("bytes sent %d, want 99: every event counts", got)
+	}
+	j.Close()
+	data, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if n := strings.Count(string(data), `"transfer"`); n != 10 || strings.Contains(string(data), `"output"`) {
+		t.Errorf("%d transfer events in 100 s, want 10, and no output:\n%s", n, data)
+	}
+	if err := j.Write(record.Event{Time: at, Data: record.Warned{}}); err == nil {
+		t.Error("a closed journal was written to")
+	}
+}

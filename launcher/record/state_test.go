@@ -1,0 +1,257 @@
+package record_test
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+)
+
+func openState(t *testing.T) *record.State {
+	t.Helper()
+	s, err := record.OpenState(filepath.Join(t.TempDir(), "state"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+func createRun(t *testing.T, s *record.State, b record.Begun) *record.Dir {
+	t.Helper()
+	r, err := s.Create(b)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { r.Close() })
+	return r
+}
+
+func write(t *testing.T, r *record.Dir, data ...record.EventData) {
+	t.Helper()
+	for _, d := range data {
+		if err := r.Journal.Write(record.Event{Time: time.Now(), Run: r.Name, Data: d}); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestStateOfARun(t *testing.T) {
+	s := openState(t)
+	r := createRun(t, s, record.Begun{Run: "abcdefgh", Command: []string{"zorilla", "run", "x"}, Out: "/out"})
+	if _, err := s.Create(record.Begun{Run: "abcdefgh"}); err == nil {
+		t.Error("a second run of the same name was made")
+	}
+	if _, err := s.Create(record.Begun{Run: "../../etc"}); err == nil {
+		t.Error("a run got a name that leads elsewhere")
+	}
+	seq, err := r.Ledger.Make(record.Made{Site: "a", Kind: record.KindDir, What: record.What{Path: "/x"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	write(t, r, record.RunStarted{App: "x", Workers: 2, Sites: []string{"a"}})
+
+	info, err := s.Run("abcdefgh")
+	if err != nil || !info.Running || info.Ended || len(info.Leftovers) != 1 || info.Status.Workers != 2 || info.Begun.Out != "/out" || info.Err != nil {
+		t.Errorf("while it runs: %+v, %v", info, err)
+	}
+	if _, err := s.Adopt("abcdefgh"); !errors.Is(err, record.ErrRunning) {
+		t.Errorf("Adopt of a running run: %v, want ErrRunning", err)
+	}
+
+	// Its launcher dies: the lock goes, the rest stays.
+	r.Close()
+	info, err = s.Run("abcdefgh")
+	if err != nil || info.Running || info.Ended || len(info.Leftovers) != 1 {
+		t.Errorf("after its launcher's death: %+v, %v", info, err)
+	}
+	a, err := s.Adopt("abcdefgh")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := a.Ledger.Remove(seq, "gc"); err != nil {
+		t.Fatal(err)
+	}
+	write(t, a, record.RunEnded{Outcome: record.OutcomeSites, Exit: 3})
+	a.Close()
+	info, err = s.Run("abcdefgh")
+	if err != nil || !info.Ended || info.Status.Exit != 3 || len(info.Leftovers) != 0 {
+		t.Errorf("after clean-up: %+v, %v", info, err)
+	}
+
+	for _, name := range []string{"bbbbbbbb", "..", "", "abcdefgh/../abcdefgh"} {
+		if _, err := s.Run(name); !errors.Is(err, record.ErrNoRun) {
+			t.Errorf("Run(%q) = %v, want ErrNoRun", name, err)
+		}
+		if err := s.Forget(name); !errors.Is(err, record.ErrNoRun) {
+			t.Errorf("Forget(%q) = %v, want ErrNoRun", name, err)
+		}
+	}
+}
+
+func touch(t *testing.T, path string, at time.Time) {
+	t.Helper()
+	if err := os.Chtimes(path, at, at); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestRunsAndPrune(t *testing.T) {
+	s := openState(t)
+	now := time.Now()
+	const month = 31 * 24 * time.Hour
+	running := createRun(t, s, record.Begun{Run: "running2", Time: now.Add(-2 * month)})
+	ages := map[string]time.Duration{running.Path: 2 * month}
+	for name, age := range map[string]time.Duration{"oldclean": 2 * month, "olddirty": 3 * month, "newclean": time.Hour} {
+		r := createRun(t, s, record.Begun{Run: name, Time: now.Add(-age)})
+		if name == "olddirty" {
+			if _, err := r.Ledger.Make(record.Made{Kind: record.KindDir}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		r.Close()
+		ages[r.Path] = age
+	}
+	for path, age := range ages { // now that none is made any more
+		touch(t, path, now.Add(-age))
+	}
+	names := func() (names []string) {
+		all, err := s.Runs()
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, r := range all {
+			names = append(names, r.Begun.Run)
+		}
+		return names
+	}
+	if d := cmp.Diff([]string{"olddirty", "oldclean", "running2", "newclean"}, names()); d != "" {
+		t.Errorf("runs (-want +got):\n%s", d)
+	}
+	if n, err := s.Prune(record.KeepRuns); n != 1 || err != nil {
+		t.Errorf("Prune = %d, %v; want 1", n, err)
+	}
+	if d := cmp.Diff([]string{"olddirty", "running2", "newclean"}, names()); d != "" {
+		t.Errorf("runs after pruning (-want +got):\n%s", d)
+	}
+
+	// A new run prunes by itself.
+	all, err := s.Runs()
+	if err != nil {
+		t.Fatal(err)
+	}
+	touch(t, all[2].Path, now.Add(-2*month))
+	createRun(t, s, record.Begun{Run: "evennewe"})
+	if d := cmp.Diff([]string{"olddirty", "running2", "evennewe"}, names()); d != "" {
+		t.Errorf("runs after a new one (-want +got):\n%s", d)
+	}
+}
+
+func TestOpenStateRefuses(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("directories have no modes on Windows")
+	}
+	dir := t.TempDir()
+	open := filepath.Join(dir, "open")
+	if err := os.MkdirAll(filepath.Join(open, "runs"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Chmod(open, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	link := filepath.Join(dir, "link")
+	private := filepath.Join(dir, "private")
+	if err := errors.Join(os.Mkdir(private, 0o700), os.Symlink(private, link)); err != nil {
+		t.Fatal(err)
+	}
+	file := filepath.Join(dir, "file")
+	if err := os.WriteFile(file, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for path, want := range map[string]string{
+		open: "open to others (mode 0755); chmod 700 it",
+		link: "not a directory",
+		file: "not a directory",
+	} {
+		if _, err := record.OpenState(path); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("OpenState(%s) = %v, want %q", path, err, want)
+		}
+	}
+	if os.Getuid() == 0 {
+		other := filepath.Join(dir, "other")
+		if err := errors.Join(os.Mkdir(other, 0o700), os.Chown(other, 12345, 12345)); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := record.OpenState(other); err == nil || !strings.Contains(err.Error(), "belongs to user 12345") {
+			t.Errorf("somebody else's directory: %v", err)
+		}
+	}
+}
+
+func TestStateDir(t *testing.T) {
+	t.Setenv("XDG_STATE_HOME", "/x/state")
+	if got, err := record.StateDir(); err != nil || got != "/x/state/zorilla" {
+		t.Errorf("StateDir = %q, %v", got, err)
+	}
+	t.Setenv("XDG_STATE_HOME", "relative")
+	t.Setenv("HOME", "/home/me")
+	if got, err := record.StateDir(); err != nil || runtime.GOOS == "linux" && got != "/home/me/.local/state/zorilla" {
+		t.Errorf("StateDir = %q, %v; a relative XDG_STATE_HOME does not count", got, err)
+	}
+}
+
+// TestRunOfAnotherMachine has machines share a home directory, and not its locks: a free one proves
+// no death. The run is left alone until nothing was heard of it for as long as its lease. It does not
+// run beside others, whose new processes hold open files, and so locks, for a moment.
+func TestRunOfAnotherMachine(t *testing.T) {
+	here := record.OnThisMachine()
+	for name, on := range map[string]record.MachineID{
+		"another login node":            {Name: "login2", Key: here.Key, Boot: here.Boot},
+		"a container of the same name":  {Name: here.Name, Key: "other", Boot: here.Boot},
+		"another machine of that image": {Name: "login2", Key: here.Key, Boot: "other"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := openState(t)
+			const run = "abcdefgh"
+			r := createRun(t, s, record.Begun{Run: run, Machine: on.Name, On: &on, Lease: 600})
+			if _, err := r.Ledger.Make(record.Made{Site: "a", Kind: record.KindDir, What: record.What{Path: "/x"}}); err != nil {
+				t.Fatal(err)
+			}
+			path := r.Path
+			r.Close() // now the lock is free
+			info, err := s.Run(run)
+			if err != nil || !info.Running || !info.Elsewhere() || time.Until(info.Until) < 10*time.Minute {
+				t.Errorf("running %v, elsewhere %v until %v, error %v; want a run that may go on for its lease", info.Running, info.Elsewhere(), info.Until, err)
+			}
+			if _, err := s.Adopt(run); !errors.Is(err, record.ErrRunning) || !strings.Contains(err.Error(), on.Name) {
+				t.Errorf("adopted with %v, want an error that names the machine", err)
+			}
+			report, err := cleanup.Run(t.Context(), cleanup.Options{State: filepath.Dir(filepath.Dir(path))})
+			if err != nil || len(report.Runs) != 0 || len(report.Elsewhere) != 1 {
+				t.Errorf("gc: %+v, %v; want the run passed over and told of", report, err)
+			}
+			if n, err := s.Prune(0); n != 0 || err != nil {
+				t.Errorf("%d runs were forgotten, error %v", n, err)
+			}
+			old := time.Now().Add(-20 * time.Minute)
+			if err := os.Chtimes(filepath.Join(path, "lock"), old, old); err != nil {
+				t.Fatal(err)
+			}
+			if info, err := s.Run(run); err != nil || info.Running {
+				t.Errorf("running %v, error %v; want a run that is over by its lease", info.Running, err)
+			}
+			again, err := s.Adopt(run)
+			if err != nil {
+				t.Fatal(err)
+			}
+			again.Close()
+		})
+	}
+}

@@ -1,0 +1,308 @@
+package checkpoints
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/replica"
+	"github.com/zorilla-grid/zorilla/staging/snapshot"
+)
+
+const (
+	lookEvery   = time.Second // at the peers, and at what the user is to be told
+	roundPause  = 10 * time.Millisecond
+	dropTimeout = 30 * time.Second
+	maxDropping = 16   // nodes at once
+	maxUnwanted = 8192 // tickets of one node; the rest goes when the node leaves
+	maxToHome   = 16   // copies at once
+	maxToPeers  = 128
+)
+
+// A slot makes the copies of a unit at one place, one after the other.
+type slot struct {
+	busy      bool
+	node      wire.Peer // that took the last one, and so has most chunks of the next
+	notBefore time.Time
+	failures  int // in a row
+}
+
+func (p *point) cancel() {
+	for _, cancel := range p.copying {
+		if cancel != nil {
+			cancel()
+		}
+	}
+}
+
+// run keeps the copies as the book wants them.
+func (k *Keeper) run(ctx context.Context) {
+	tick := time.NewTicker(lookEvery)
+	defer tick.Stop()
+	for {
+		select {
+		case <-k.wake:
+		case <-tick.C:
+			peers := k.Peers(ctx)
+			k.mu.Lock()
+			k.peers = slices.DeleteFunc(peers, func(p wire.Peer) bool { return p.Role == wire.RoleLauncher || slices.Contains(k.Local, p.Site) })
+			slices.SortFunc(k.peers, func(a, b wire.Peer) int { return a.ID.Compare(b.ID) })
+			k.findDepots()
+			k.tell()
+			k.sendDrops(ctx)
+			k.mu.Unlock()
+		case <-ctx.Done():
+			return
+		}
+		k.mu.Lock()
+		began := time.Now()
+		k.openDepots(ctx)
+		k.readEarlier(ctx)
+		k.startCopies(ctx, home, maxToHome)
+		k.startCopies(ctx, peer, maxToPeers)
+		k.prune(began)
+		k.mu.Unlock()
+		snapshot.Sleep(ctx, roundPause+5*time.Since(began))
+	}
+}
+
+// hosts returns the nodes that may hold the checkpoints of a site. Pilots outside of queues live
+// longest; login nodes come last.
+func (k *Keeper) hosts(site string) (list [3][]wire.Peer) {
+	for _, p := range k.peers {
+		switch {
+		case p.Site == site || slices.Contains(k.KeepData, site):
+		case p.Role == wire.RoleHub:
+			list[2] = append(list[2], p)
+		case p.Job != "":
+			list[1] = append(list[1], p)
+		default:
+			list[0] = append(list[0], p)
+		}
+	}
+	return list
+}
+
+// pick spreads the units over the best kind of hosts. After a failure the next host has its turn.
+func (s *slot) pick(rank uint32, hosts [3][]wire.Peer) wire.Peer {
+	all := slices.Concat(hosts[:]...)
+	best := cmp.Or(len(hosts[0]), len(hosts[1]), len(hosts[2]))
+	switch last := slices.IndexFunc(all, func(p wire.Peer) bool { return p.ID == s.node.ID }); {
+	case last >= 0 && s.failures > 0:
+		return all[(last+1)%len(all)]
+	case last >= 0 && (last < best || s.node.Role != wire.RoleHub):
+		return s.node
+	}
+	return all[int(rank)%best]
+}
+
+func (k *Keeper) startCopies(ctx context.Context, to place, most int) {
+	hosts := make(map[string][3][]wire.Peer)
+	next := k.next(to, func(p *point) bool {
+		list, ok := hosts[p.site]
+		if !ok {
+			list = k.hosts(p.site)
+			hosts[p.site] = list
+		}
+		return to == home || len(list[0])+len(list[1])+len(list[2]) > 0
+	})
+	for rank, u := range k.units {
+		s, p := &u.slots[to], next(u)
+		if p == nil || s.busy || time.Now().Before(s.notBefore) || k.copying[to] == most {
+			continue
+		}
+		node, transfer := k.self(), k.copyHome
+		if to == peer {
+			node, transfer = s.pick(rank, hosts[p.site]), k.copyToPeer
+		}
+		source := *p
+		ctx, cancel := context.WithCancel(ctx)
+		s.busy, s.node, p.copying[to] = true, node, cancel
+		k.copying[to]++
+		k.running.Go(func() {
+			defer cancel()
+			began := time.Now()
+			name, err := transfer(ctx, &source, node.ID)
+			defer k.change()()
+			k.copied(rank, u, p, to, name, time.Since(began), cmp.Or(ctx.Err(), err))
+		})
+	}
+}
+
+// copyHome fetches a point from its origin, or else from its peer.
+func (k *Keeper) copyHome(ctx context.Context, p *point, _ wire.NodeID) (wire.FileVersion, error) {
+	filter := snapshot.Filter{Allows: snapshot.InCheckpoint(k.Globs)}
+	v, err := k.Node.Fetch(ctx, p.name, k.addresses(p.origin), filter)
+	if err != nil && p.at(peer) && !errors.Is(err, snapshot.ErrStore) {
+		v, err = k.Node.Decrypt(ctx, p.name, k.encryptedCopy(p), filter)
+	}
+	if err == nil {
+		k.Node.HoldAs(p.name.Ticket, v)
+	}
+	return p.name, err
+}
+
+// copyToPeer has the origin of a point, or else home, encrypt it, and a node fetch that.
+func (k *Keeper) copyToPeer(ctx context.Context, p *point, to wire.NodeID) (name wire.FileVersion, err error) {
+	from := p.origin
+	if from.ID.IsZero() || p.atHome() && p.failures[peer] > 0 {
+		from = k.self()
+	}
+	rand.Read(name.Ticket[:])
+	defer func() {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		k.dropAt(from.ID, name.Ticket)
+	}()
+	reply, err := k.order(ctx, from.ID, &wire.Replicate{Version: p.name, EncryptAs: name.Ticket, Key: k.key}, replica.TransferTimeout)
+	if err == nil {
+		name.Root, name.Times = reply.Version.Root, reply.Version.Times
+		_, err = k.order(ctx, to, &wire.Replicate{Version: name, From: k.addresses(from)}, replica.TransferTimeout)
+	}
+	return name, err
+}
+
+func (k *Keeper) encryptedCopy(p *point) *wire.EncryptedCopy {
+	if !p.at(peer) {
+		return nil
+	}
+	return &wire.EncryptedCopy{Version: p.encrypted, At: k.addresses(p.copies[peer])[0], Key: k.key}
+}
+
+// copied notes how a copy has ended.
+func (k *Keeper) copied(rank uint32, u *unit, p *point, to place, name wire.FileVersion, took time.Duration, err error) {
+	s := &u.slots[to]
+	s.busy, p.copying[to] = false, nil
+	k.copying[to]--
+	dropped := k.tickets[p.name.Ticket] != p
+	if dropped || err != nil && to == peer {
+		k.dropAt(s.node.ID, name.Ticket)
+	}
+	switch {
+	case dropped, errors.Is(err, context.Canceled):
+	case err != nil:
+		p.failures[to]++
+		s.notBefore = time.Now().Add(time.Second << min(s.failures, 6))
+		if s.failures++; s.failures == maxTries {
+			k.Warn(rank, fmt.Sprintf("checkpoints cannot be copied to %s: %s", cmp.Or(s.node.Site, "this machine"), format.OneLine(err)))
+		}
+	default:
+		p.copies[to], s.failures = s.node, 0
+		if to == peer {
+			p.encrypted = name
+		} else {
+			p.volatile = true
+		}
+		if to == home && p.at(peer) && u.order > p.order { // the link is too slow for every one: leave most of it free
+			s.notBefore = time.Now().Add(3 * took)
+		}
+	}
+}
+
+func (k *Keeper) order(ctx context.Context, node wire.NodeID, m *wire.Replicate, within time.Duration) (*wire.VersionReply, error) {
+	if node == k.self().ID {
+		reply, err := k.Node.Obey(ctx, m)
+		return &reply, err
+	}
+	return k.Node.Order(ctx, node, m, within)
+}
+
+// addresses returns how other nodes reach some holders; those that are zero are left out.
+func (k *Keeper) addresses(holders ...wire.Peer) (list []wire.Address) {
+	for _, p := range holders {
+		if !p.ID.IsZero() {
+			list = append(list, wire.Address{ID: p.ID, Hubs: k.Node.Endpoint.HubsOf(p.ID)})
+		}
+	}
+	return list
+}
+
+// forget has all holders drop a point.
+func (k *Keeper) forget(p *point) {
+	p.cancel()
+	delete(k.tickets, p.name.Ticket)
+	k.Node.Drop(p.name.Ticket)
+	k.dropAt(p.origin.ID, p.name.Ticket)
+	k.dropAt(p.copies[peer].ID, p.encrypted.Ticket)
+}
+
+func (k *Keeper) dropAt(node wire.NodeID, t wire.Ticket) {
+	if node == k.self().ID {
+		k.Node.Drop(t)
+	} else if !node.IsZero() && len(k.unwanted[node]) < maxUnwanted {
+		k.unwanted[node] = append(k.unwanted[node], t)
+	}
+}
+
+// sendDrops tells nodes what they need not hold any more. One that does not answer is told again.
+func (k *Keeper) sendDrops(ctx context.Context) {
+	for node, tickets := range k.unwanted {
+		if k.dropping[node] || len(k.dropping) == maxDropping {
+			continue
+		}
+		k.dropping[node] = true
+		m := &wire.Replicate{Drop: slices.Clone(tickets[:min(len(tickets), wire.MaxDropped)])}
+		k.running.Go(func() {
+			_, err := k.order(ctx, node, m, dropTimeout)
+			k.mu.Lock()
+			defer k.mu.Unlock()
+			if delete(k.dropping, node); err != nil {
+				return
+			}
+			if rest := k.unwanted[node]; len(rest) > len(m.Drop) {
+				k.unwanted[node] = rest[len(m.Drop):]
+			} else {
+				delete(k.unwanted, node)
+			}
+			k.sendDrops(ctx)
+		})
+	}
+}
+
+// Release has other nodes drop all that they hold for a job that was closed. Nodes that leave with the job
+// need not be told; those that do not answer keep it until they leave.
+func (k *Keeper) Release(ctx context.Context) {
+	if k == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, listTimeout)
+	defer cancel()
+	defer k.running.Wait()
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.sendDrops(ctx)
+	for hub := range k.depots {
+		k.running.Go(func() {
+			k.order(ctx, hub, &wire.Replicate{Depot: &wire.DepotOrder{Ticket: k.depotTicket}}, listTimeout) //nolint:errcheck // it has a lease
+		})
+	}
+}
+
+// tell reports the checkpoint of each unit that would survive a crash of this machine, where that has changed.
+func (k *Keeper) tell() {
+	best := k.best((*point).durable)
+	for rank, u := range k.units {
+		if now := k.status(rank, best(u)); !now.Time.Equal(u.told.Time) || now.Home != u.told.Home || now.Site != u.told.Site {
+			u.told = now
+			k.Emit(now)
+		}
+	}
+}
+
+func (k *Keeper) status(rank uint32, p *point) record.Checkpoint {
+	c := record.Checkpoint{Of: k.Name(rank)}
+	if p != nil {
+		c.Time, c.Home, c.Site = p.heard, p.atHome() && !p.volatile, p.copies[peer].Site
+		if p.step != wire.NoStep {
+			c.Step = new(p.step)
+		}
+	}
+	return c
+}

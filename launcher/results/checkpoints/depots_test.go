@@ -1,0 +1,38 @@
+package checkpoints
+
+import (
+	"testing"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/replica"
+)
+
+// Pilot a is known to run attempt 2 of number 0.
+func TestWhoseDepositsCount(t *testing.T) {
+	a, b := wire.NodeID{1}, wire.NodeID{2}
+	for name, c := range map[string]struct {
+		tasks         int
+		author, from  wire.NodeID
+		rank, attempt uint32
+		want          bool
+	}{
+		"its own":                    {0, a, a, 0, 2, true},
+		"an older attempt":           {0, a, a, 0, 1, false},
+		"another's rank":             {0, b, b, 0, 2, false},
+		"an attempt that never was":  {0, b, b, 0, 3, false},
+		"in another's name":          {0, b, a, 0, 2, false},
+		"a task that began at night": {5, b, b, 4, 1, true},
+		"another's task":             {5, b, b, 0, 2, false},
+		"no such task":               {5, b, b, 5, 1, false},
+	} {
+		k := &Keeper{Config: Config{Tasks: c.tasks, Sites: []string{"lab", "das"}}, book: *newBook(0), tickets: make(map[wire.Ticket]*point), runners: map[uint32]runner{0: {2, a}}}
+		note := replica.Note{Checkpoint: wire.NewVersion{Of: wire.Attempt{Rank: c.rank, Attempt: c.attempt}, Checkpoint: 1, Step: 7}}
+		taken := k.takeDeposit(somewhere, wire.Deposited{From: c.from, Note: note.Seal(k.noteKey(c.author, "das"))})
+		if taken && k.unit(c.rank).points[0].site != "das" {
+			t.Errorf("%s: the checkpoint counts as one of site %q", name, k.unit(c.rank).points[0].site)
+		}
+		if step := stepOf(k.decide(k.unit(c.rank))); taken != c.want || (step == 7) != c.want {
+			t.Errorf("%s: taken %v, and the next start has step %d", name, taken, step)
+		}
+	}
+}

@@ -1,0 +1,378 @@
+package checkpoints
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+	"github.com/zorilla-grid/zorilla/staging/glob"
+	"github.com/zorilla-grid/zorilla/staging/replica"
+	"github.com/zorilla-grid/zorilla/staging/snapshot"
+)
+
+const (
+	// A start waits so long for a newer checkpoint: one that other ranks may be saving, or one
+	// that is being copied.
+	savePatience = 15 * time.Second
+	copyPatience = 10 * time.Minute
+	// homePatience is how long a program's last checkpoint waits for home when a peer has it.
+	homePatience = 5 * time.Second
+	// maxPoints bounds the checkpoints of one unit, however fast its pilot announces them.
+	maxPoints = 32
+)
+
+// Config says of which job a [Keeper] has the checkpoints.
+type Config struct {
+	Ranks int // 0 for a sweep
+	Tasks int // of a sweep
+	// Earlier is set for a sweep that does the rest of an earlier run, or takes it over.
+	Earlier *Earlier
+	// Secret is the source of all keys. A keeper that takes over needs that of the one before, to
+	// read what was deposited in between.
+	Secret   wire.Secret
+	Sites    []string // the names of all sites
+	Out      *os.Root
+	Umask    disk.Umask               // limits the modes of what is written to Out
+	Name     func(rank uint32) string // such as "worker-0"; in a sweep of a task, by its index
+	Globs    glob.List
+	Node     *replica.Node
+	Peers    func(context.Context) []wire.Peer // that are up
+	Local    []string                          // the sites on this machine
+	KeepData []string                          // the sites whose checkpoints go to no other
+	Lease    func(site string) time.Duration   // for which its hub may be a depot without this machine; 0: it may not
+	Emit     func(record.EventData)
+	Warn     func(rank uint32, text string)
+}
+
+// Earlier describes the run whose checkpoints a sweep continues from.
+type Earlier struct {
+	TakenOver bool                   // its pilots and hubs may still be there
+	Index     func(number int) int   // of the task with a number; -1 if there is none
+	Done      func(rank uint32) bool // the task's result is here
+}
+
+// A Keeper has the checkpoints of one job. It is safe for concurrent use. On nil the methods that
+// tell it of events do nothing.
+type Keeper struct {
+	Config
+	stop    context.CancelFunc
+	running sync.WaitGroup
+	wake    chan struct{} // holds one
+	urgent  chan struct{} // holds one: a pilot waits until its checkpoint is on the disk
+
+	key         wire.Secret // of the copies at peers
+	notesKey    wire.Secret // that those of the pilots' notes are made from
+	depotTicket wire.Ticket
+
+	mu sync.Mutex
+	book
+	tickets  map[wire.Ticket]*point
+	saving   int // workers whose directories are coming home
+	peers    []wire.Peer
+	copying  [places]int
+	unwanted map[wire.NodeID][]wire.Ticket // what nodes are yet to drop
+	dropping map[wire.NodeID]bool
+	depots   map[wire.NodeID]*depot
+	runners  map[uint32]runner
+	earlier  map[uint32]*earlier
+	reading  int               // of those
+	exported map[uint32]*point // what the output directory has; nil: of an earlier run, and not read
+}
+
+// New returns a keeper that works until Close.
+func New(ctx context.Context, cfg Config) *Keeper {
+	k := &Keeper{Config: cfg, wake: make(chan struct{}, 1), urgent: make(chan struct{}, 1), tickets: make(map[wire.Ticket]*point),
+		unwanted: make(map[wire.NodeID][]wire.Ticket), dropping: make(map[wire.NodeID]bool), depots: make(map[wire.NodeID]*depot),
+		runners: make(map[uint32]runner), earlier: make(map[uint32]*earlier), exported: make(map[uint32]*point)}
+	k.key, k.notesKey = derive(cfg.Secret, "copies"), derive(cfg.Secret, "notes")
+	ticket := derive(cfg.Secret, "depots")
+	copy(k.depotTicket[:], ticket[:])
+	k.book = book{ranks: cfg.Ranks, units: make(map[uint32]*unit), dropped: k.forget}
+	k.findEarlier()
+	ctx, k.stop = context.WithCancel(ctx)
+	k.running.Go(func() { k.run(ctx) })
+	k.running.Go(func() { k.keepExported(ctx) })
+	return k
+}
+
+func (k *Keeper) takenOver() bool { return k.Earlier != nil && k.Earlier.TakenOver }
+
+// change locks the keeper. The function that it returns unlocks it, and has copies follow the change.
+func (k *Keeper) change() (done func()) {
+	k.mu.Lock()
+	return func() {
+		k.mu.Unlock()
+		select {
+		case k.wake <- struct{}{}:
+		default:
+		}
+	}
+}
+
+func (k *Keeper) self() wire.Peer { return wire.Peer{ID: k.Node.Endpoint.ID()} }
+
+func orderOf(attempt, count uint32) uint64 { return uint64(attempt)<<32 | uint64(count) }
+
+// Announced notes a checkpoint of the pilot that runs its attempt. Wait says that the pilot is to
+// ask again.
+func (k *Keeper) Announced(from wire.Peer, m *wire.NewVersion) (wait bool) {
+	defer k.change()()
+	u, order := k.unit(m.Of.Rank), orderOf(m.Of.Attempt, m.Checkpoint)
+	p := k.tickets[m.Version.Ticket]
+	switch k.runs(from, m.Of); {
+	case p != nil:
+		if p.origin.ID.IsZero() && p.order == order { // a depot has told of it first
+			p.origin = from
+		}
+	case order <= u.order:
+		k.dropAt(from.ID, m.Version.Ticket)
+		return false
+	case len(u.points) >= maxPoints:
+		return true
+	default:
+		p = &point{name: m.Version, order: order, step: m.Step, site: from.Site, origin: from, heard: time.Now()}
+		k.tickets[p.name.Ticket] = p
+		k.add(m.Of.Rank, p)
+	}
+	if m.Last && p.atHome() && !p.durable() && !p.unwritten && !u.inGang { // of a gang only a common step is written
+		select {
+		case k.urgent <- struct{}{}:
+		default:
+		}
+		return true
+	}
+	return m.Last && !p.atHome() && p.failures[home] < maxTries && (!p.safe() || time.Since(p.heard) < homePatience)
+}
+
+// Saving tells that the directory of a worker that was told to stop is coming home.
+func (k *Keeper) Saving() (done func()) {
+	count := func(n int) {
+		if k != nil {
+			defer k.change()()
+			k.saving += n
+		}
+	}
+	count(1)
+	return func() { count(-1) }
+}
+
+// Saved takes the checkpoint out of such a directory.
+func (k *Keeper) Saved(ctx context.Context, key wire.Key, site string, store *staging.Store, set staging.Name) error {
+	if k == nil {
+		return nil
+	}
+	v, wanted := k.Node.Store.New(), snapshot.InCheckpoint(k.Globs)
+	defer v.Release()
+	err := store.Walk(ctx, set, func(f *wire.File, mtime int64) {
+		if f.Absent == 0 && wanted(f.Path) {
+			v.Files = append(v.Files, snapshot.File{File: *f, Modified: mtime})
+		}
+	})
+	if err = cmp.Or(err, v.Seal()); err != nil || len(v.Files) == 0 {
+		return err
+	}
+	for _, c := range v.Missing(snapshot.Filter{}) {
+		data, err := snapshot.Read(ctx, store, c)
+		if err != nil {
+			return err
+		}
+		if err := v.Put(c.Digest, data); err != nil {
+			return staging.AtHome(err)
+		}
+	}
+	p := &point{order: orderOf(key.Attempt, math.MaxUint32), step: snapshot.StepOf(ctx, v), site: site, heard: time.Now(), atStop: true, volatile: true}
+	defer k.change()()
+	if u := k.unit(key.Rank); p.order > u.order && u.start.attempt <= key.Attempt {
+		p.name, p.copies[home] = k.Node.Hold(v.Clone()), k.self()
+		k.tickets[p.name.Ticket] = p
+		k.add(key.Rank, p)
+	}
+	return nil
+}
+
+// Wanted tells the pilot that runs an attempt which checkpoint that starts with.
+func (k *Keeper) Wanted(ctx context.Context, from wire.Peer, m *wire.CheckpointWanted) (reply wire.VersionReply, err error) {
+	if v := k.Node.Held(m.Failed); v != nil && v.Intact(ctx, snapshot.Filter{}) {
+		return reply, errors.New("it is whole at home, and cannot be fetched from there")
+	}
+	if m.Of.Attempt > 1 || k.takenOver() {
+		k.awaitDepots(ctx)
+	}
+	defer k.change()()
+	rank, u := m.Of.Rank, k.units[m.Of.Rank]
+	if u == nil || u.newest((*point).safe) == nil {
+		if reply.Wait, err = k.wantEarlier(rank); reply.Wait || err != nil {
+			return reply, err
+		}
+	}
+	if u == nil {
+		if k.Ranks > 0 && len(k.depots) > 0 {
+			k.Warn(rank, fmt.Sprintf("start %d: it has no checkpoint", m.Of.Attempt))
+		}
+		return reply, nil
+	}
+	if u.start.attempt != m.Of.Attempt {
+		u.start = start{attempt: m.Of.Attempt, asked: time.Now()}
+	}
+	if p := u.start.point; p != nil && p.name.Ticket == m.Failed {
+		k.Warn(rank, describe(p)+" is damaged or gone: the one before counts")
+		k.drop(u, func(q *point) bool { return q == p })
+		u.start.decided = false
+	}
+	if !u.start.decided {
+		if reply.Wait = k.newerComes(u); reply.Wait {
+			return reply, nil
+		}
+		if err := k.choose(rank, u, from.Site); err != nil {
+			return reply, err
+		}
+	}
+	if p := u.start.point; p != nil {
+		reply.Version, reply.From, reply.Copy = p.name, k.addresses(p.copies[home]), k.encryptedCopy(p)
+		reply.SameSite = p.site == from.Site
+	}
+	return reply, nil
+}
+
+// newerComes reports whether a start is to wait for a checkpoint that is not safe yet.
+func (k *Keeper) newerComes(u *unit) bool {
+	waited := time.Since(u.start.asked)
+	if u.bound > 0 || waited > copyPatience {
+		return false
+	}
+	coming := func(p *point) bool { return p.safe() || p.exists() && p.failures[home] == 0 }
+	best, own := k.best((*point).safe)(u), u.newest((*point).exists)
+	if best != k.best(coming)(u) && (waited < savePatience || k.copying[home]+k.copying[peer] > 0) {
+		return true
+	}
+	return u.inGang && own != nil && own != best && (k.saving > 0 || own.atStop && time.Since(own.heard) < savePatience)
+}
+
+// choose decides on the start of a unit at a site, and tells the user.
+func (k *Keeper) choose(rank uint32, u *unit, site string) error {
+	why := "none of its checkpoints is safe"
+	if u.inGang {
+		why = "no step is safe for all ranks that save"
+	}
+	if p := u.newest(func(p *point) bool { return p.site != site && slices.Contains(k.KeepData, p.site) }); p != nil {
+		why = fmt.Sprintf(`its checkpoint must not go from site %s to %s (keep_data = "here")`, p.site, site)
+		for _, other := range k.units {
+			if u.inGang && other.inGang && other != u { // that would go on from its own
+				return fmt.Errorf("%s: run the job with --site %s alone", why, p.site)
+			}
+		}
+		k.drop(u, func(*point) bool { return true })
+	}
+	text := "it begins anew, for " + why
+	if p := k.decide(u); p != nil {
+		text = "it goes on from " + describe(p)
+		if p.order < orderOf(1, 0) && !k.takenOver() {
+			text += " of an earlier run; to begin anew, remove " + filepath.Join(k.Out.Name(), DirName) + " first"
+		}
+	}
+	k.Warn(rank, fmt.Sprintf("start %d: %s", u.start.attempt, text))
+	return nil
+}
+
+func describe(p *point) string {
+	if p.step == wire.NoStep {
+		return "its checkpoint"
+	}
+	return fmt.Sprintf("the checkpoint of step %d", p.step)
+}
+
+// Has reports whether a rank has ever had a checkpoint, or a depot may have one.
+func (k *Keeper) Has(rank uint32) bool {
+	if k == nil {
+		return false
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.units[rank] != nil || len(k.depots) > 0
+}
+
+// Done tells that a worker or task has ended well, and its result is at home.
+func (k *Keeper) Done(rank uint32) {
+	if k == nil {
+		return
+	}
+	defer k.change()()
+	k.done++
+	k.runners[rank] = runner{attempt: math.MaxUint32}
+	if u := k.units[rank]; u != nil {
+		last := k.status(rank, u.newest((*point).safe))
+		last.Done = true
+		k.Emit(last)
+		k.drop(u, func(*point) bool { return true })
+		delete(k.units, rank)
+	}
+}
+
+// Down tells that nodes are gone, with all that they held.
+func (k *Keeper) Down(peers []wire.Peer) {
+	if k == nil {
+		return
+	}
+	defer k.change()()
+	gone := make(map[wire.NodeID]bool)
+	for _, p := range peers {
+		gone[p.ID] = true
+		delete(k.unwanted, p.ID)
+		if d := k.depots[p.ID]; d != nil {
+			d.awaited = time.Now().Add(-depotPatience)
+		}
+	}
+	k.peers = slices.DeleteFunc(k.peers, func(p wire.Peer) bool { return gone[p.ID] })
+	for _, u := range k.units {
+		for _, p := range u.points {
+			for _, holder := range []*wire.Peer{&p.origin, &p.copies[peer]} {
+				if gone[holder.ID] {
+					*holder = wire.Peer{}
+					p.cancel() // it goes on from the other holders
+				}
+			}
+			if cancel := p.copying[peer]; cancel != nil && gone[u.slots[peer].node.ID] {
+				cancel()
+			}
+		}
+	}
+}
+
+// Close writes the checkpoints that are at home into the output directory, and drops them.
+func (k *Keeper) Close(ctx context.Context) {
+	if k == nil {
+		return
+	}
+	k.stop()
+	k.running.Wait()
+	k.exportAll(ctx, false)
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	written := false
+	for rank, u := range k.units {
+		last := k.status(rank, nil)
+		if p := k.exported[rank]; p != nil {
+			last, written = k.status(rank, p), true
+			last.Site, last.Path = "", k.dirOf(rank)
+		}
+		k.Emit(last)
+		k.drop(u, func(*point) bool { return true })
+	}
+	if k.added == 0 && !k.takenOver() {
+		k.Emit(record.Noted{Text: "--checkpoint: none was taken; no file that matches was complete while its program went on"})
+	}
+	if written {
+		k.Emit(record.Noted{Text: "the last checkpoints of what is not done are in " + filepath.Join(k.Out.Name(), DirName)})
+	}
+}

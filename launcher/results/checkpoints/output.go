@@ -1,0 +1,286 @@
+package checkpoints
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"math"
+	"os"
+	"path"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+	"github.com/zorilla-grid/zorilla/staging/snapshot"
+)
+
+const (
+	// DirName is the directory in the output that gets the checkpoints of those that are not done.
+	DirName = "checkpoints"
+	// siteName is a file beside a checkpoint there. It names the site that made it.
+	siteName = ".zorilla-site"
+
+	partSuffix = ".part" // of a directory that is being written
+	oldSuffix  = ".old"  // or removed
+)
+
+func (k *Keeper) dirOf(rank uint32) string { return path.Join(DirName, k.Name(rank)) }
+
+func (k *Keeper) remove(name string) error { return disk.Remove(filepath.Join(k.Out.Name(), name)) }
+
+// writePart writes a checkpoint into a directory beside its place. Links that lead outside are not made.
+func (k *Keeper) writePart(ctx context.Context, v *snapshot.Version, site string, rank uint32) error {
+	part := k.dirOf(rank) + partSuffix
+	if err := cmp.Or(k.remove(part), k.Umask.MkdirAll(k.Out, part, 0o777)); err != nil {
+		return err
+	}
+	root, err := k.Out.OpenRoot(part)
+	if err != nil {
+		return err
+	}
+	err = k.Umask.WriteFile(root, siteName, []byte(site))
+	var skipped []string
+	if err == nil {
+		skipped, err = snapshot.WriteFiles(ctx, v, v.Files, root, k.Umask)
+	}
+	if len(skipped) > 0 {
+		k.Warn(rank, fmt.Sprintf("links that lead out of its directory are not kept in %s, so a rerun will not find them: %s", DirName, format.Shortened(strconv.Quote(skipped[0]), 200)))
+	}
+	if root.Close(); err != nil {
+		return errors.Join(err, k.remove(part))
+	}
+	return nil
+}
+
+// install puts the written checkpoints of some ranks in the place of their older ones. Each is on
+// the disk before the older one is removed. It waits for the disk twice, however many there are.
+func (k *Keeper) install(ranks []uint32) (err error) {
+	if len(ranks) == 0 {
+		return nil
+	}
+	top := filepath.Join(k.Out.Name(), DirName)
+	var parts []string
+	for _, rank := range ranks {
+		parts = append(parts, filepath.Join(top, k.Name(rank)+partSuffix))
+	}
+	err = disk.SyncTrees(parts...)
+	for _, rank := range ranks {
+		dir := k.dirOf(rank)
+		if err == nil {
+			err = k.retire(dir)
+		}
+		if err == nil {
+			err = k.Out.Rename(dir+partSuffix, dir)
+		}
+	}
+	if err == nil {
+		err = errors.Join(disk.Sync(top), disk.Sync(k.Out.Name()))
+	}
+	for _, rank := range ranks {
+		if err == nil {
+			k.remove(k.dirOf(rank) + oldSuffix) //nolint:errcheck // the next checkpoint tries again
+		} else {
+			k.remove(k.dirOf(rank) + partSuffix) //nolint:errcheck // the first error tells more
+		}
+	}
+	return err
+}
+
+// retire renames a checkpoint's directory before it is removed: a launcher that is killed must not leave half of it.
+func (k *Keeper) retire(dir string) error {
+	err := cmp.Or(k.remove(dir+oldSuffix), k.Out.Rename(dir, dir+oldSuffix))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}
+
+// keepExported has the output directory follow the checkpoints at home, so that they outlive this process. It
+// works a tenth of the time at most, unless a pilot waits.
+func (k *Keeper) keepExported(ctx context.Context) {
+	for pause := lookEvery; ; {
+		select {
+		case <-time.After(pause):
+		case <-k.urgent:
+		case <-ctx.Done():
+			return
+		}
+		began := time.Now()
+		k.exportAll(ctx, true)
+		pause = max(lookEvery, 9*time.Since(began))
+	}
+}
+
+// installBytes is how much is written before it is installed, which frees the room of the older checkpoints.
+const installBytes = 256 << 20
+
+// exportAll writes the checkpoints that are new, and removes those of what is done. One call at a time. While the
+// job runs it leaves half of the free space to results.
+func (k *Keeper) exportAll(ctx context.Context, running bool) {
+	type change struct {
+		point   *point // nil: the unit is done
+		version *snapshot.Version
+	}
+	changes := make(map[uint32]change)
+	k.mu.Lock()
+	best := k.best((*point).atHome)
+	for rank, u := range k.units {
+		if p := best(u); p != nil && p != k.exported[rank] {
+			changes[rank] = change{p, k.Node.Held(p.name.Ticket).Clone()}
+		}
+	}
+	for rank := range k.exported {
+		if k.runners[rank].attempt == math.MaxUint32 {
+			changes[rank].version.Release()
+			changes[rank] = change{}
+		}
+	}
+	k.mu.Unlock()
+	finish := func(err error, ranks ...uint32) {
+		defer k.change()()
+		for _, rank := range ranks {
+			p := changes[rank].point
+			switch {
+			case p == nil:
+				delete(k.exported, rank)
+			case err == nil:
+				k.exported[rank], p.volatile = p, false
+				delete(k.earlier, rank)
+			case running:
+				p.unwritten = true
+			default:
+				k.Warn(rank, fmt.Sprintf("%s cannot be written to %s: %v", describe(p), k.dirOf(rank), err))
+			}
+		}
+	}
+	var written []uint32
+	var bytes int64
+	for rank, c := range changes {
+		if c.point == nil {
+			dir := k.dirOf(rank)
+			finish(cmp.Or(k.retire(dir), k.remove(dir+oldSuffix), k.remove(dir+partSuffix)), rank)
+			continue
+		}
+		size, err := snapshot.Stored(c.version.Files...), staging.ErrFull
+		if k.hasRoom(size, running) {
+			err = k.writePart(ctx, c.version, c.point.site, rank)
+		}
+		c.version.Release()
+		if err != nil {
+			finish(err, rank)
+			continue
+		}
+		written, bytes = append(written, rank), bytes+size
+		if bytes >= installBytes {
+			finish(k.install(written), written...)
+			written, bytes = nil, 0
+		}
+	}
+	finish(k.install(written), written...)
+	if len(changes) > 0 || !running {
+		k.Out.Remove(DirName) //nolint:errcheck // only when it is empty
+	}
+}
+
+func (k *Keeper) hasRoom(size int64, running bool) bool {
+	free, err := disk.Free(k.Out.Name())
+	if running {
+		free /= 2
+	}
+	return err != nil || size <= free
+}
+
+// ResumeBelow returns [wire.Program.ResumeBelow] for a sweep whose output directory may have checkpoints of an
+// earlier run. Index returns that of a task by its number, or -1.
+func ResumeBelow(out *os.Root, index func(number int) int) (below uint32) {
+	entries, _ := fs.ReadDir(out.FS(), DirName) // most have none
+	for _, e := range entries {
+		below = max(below, uint32(index(numberOf(e.Name()))+1))
+	}
+	return below
+}
+
+// numberOf returns the number of the task that an entry of [DirName] is for, or -1.
+func numberOf(name string) int {
+	name, _, _ = strings.Cut(name, ".")
+	_, digits, _ := strings.Cut(name, "-")
+	number, err := strconv.Atoi(digits)
+	if err != nil {
+		return -1
+	}
+	return number
+}
+
+// An earlier is a checkpoint that an earlier launcher has left in the output directory.
+type earlier struct {
+	wanted, begun, read bool
+	err                 error
+}
+
+// findEarlier lists those, and finishes what a launcher was doing when it was killed. Checkpoints
+// of tasks that are done are removed by the next export.
+func (k *Keeper) findEarlier() {
+	if k.Earlier == nil {
+		return
+	}
+	entries, _ := fs.ReadDir(k.Out.FS(), DirName) // most have none
+	for _, e := range entries {
+		index := k.Earlier.Index(numberOf(e.Name()))
+		if index < 0 {
+			continue
+		}
+		rank := uint32(index)
+		dir := k.dirOf(rank)
+		k.exported[rank] = nil
+		if k.Earlier.Done(rank) {
+			k.runners[rank] = runner{attempt: math.MaxUint32}
+			continue
+		}
+		k.Out.Rename(dir+oldSuffix, dir) //nolint:errcheck // it succeeds only if the next one had not taken its place yet
+		if info, err := k.Out.Lstat(dir); err == nil && info.IsDir() {
+			k.earlier[rank] = new(earlier)
+		}
+	}
+}
+
+// wantEarlier has a task's checkpoint of an earlier run read, if there is one. It reports whether that goes on.
+func (k *Keeper) wantEarlier(rank uint32) (wait bool, err error) {
+	e := k.earlier[rank]
+	if e == nil {
+		return false, nil
+	}
+	e.wanted = true
+	return !e.read, e.err
+}
+
+// readEarlier takes those into the book that are wanted.
+func (k *Keeper) readEarlier(ctx context.Context) {
+	for rank, e := range k.earlier {
+		if !e.wanted || e.begun || k.reading == maxToHome {
+			continue
+		}
+		e.begun = true
+		k.reading++
+		k.running.Go(func() {
+			dir := filepath.Join(k.Out.Name(), k.dirOf(rank))
+			site, _ := os.ReadFile(filepath.Join(dir, siteName))
+			v, err := snapshot.ReadCheckpoint(ctx, snapshot.Config{Dir: dir, Globs: k.Globs, Store: k.Node.Store})
+			defer k.change()()
+			if e.read, k.reading = true, k.reading-1; err != nil {
+				e.err = fmt.Errorf("%w; remove %s to begin anew", err, dir)
+			} else if v != nil {
+				p := &point{name: k.Node.Hold(v), order: orderOf(0, 1), step: snapshot.StepOf(ctx, v), site: string(site), heard: time.Now()}
+				p.copies[home], k.tickets[p.name.Ticket], k.exported[rank] = k.self(), p, p
+				k.add(rank, p)
+			} else {
+				k.Warn(rank, "it begins anew, for no file of its earlier checkpoint matches --checkpoint")
+			}
+		})
+	}
+}

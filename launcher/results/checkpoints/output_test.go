@@ -1,0 +1,68 @@
+package checkpoints
+
+import (
+	"context"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// A launcher was killed while task 1 was done, task 2 had a checkpoint, and that of task 3 was being replaced.
+func TestCheckpointsOfKilledLauncher(t *testing.T) {
+	dir := t.TempDir()
+	for _, name := range []string{"task-1", "task-1.part", "task-2", "task-3.old", "task-3.part"} {
+		if err := os.MkdirAll(filepath.Join(dir, DirName, name), 0o700); err != nil {
+			t.Fatal(err)
+		}
+	}
+	out, err := os.OpenRoot(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer out.Close()
+	k := New(t.Context(), Config{
+		Tasks: 3,
+		Out:   out,
+		Name:  func(rank uint32) string { return fmt.Sprint("task-", rank+1) },
+		Emit:  func(record.EventData) {},
+		Peers: noPeers,
+		Earlier: &Earlier{
+			TakenOver: true,
+			Index:     func(number int) int { return number - 1 },
+			Done:      func(rank uint32) bool { return rank == 0 },
+		},
+	})
+	k.Done(1)
+	k.Close(t.Context())
+	got, _ := fs.Glob(out.FS(), DirName+"/*")
+	if want := []string{DirName + "/task-3", DirName + "/task-3.part"}; !slices.Equal(got, want) {
+		t.Errorf("the output has %q, want %q", got, want)
+	}
+}
+
+func noPeers(context.Context) []wire.Peer { return nil }
+
+// An older checkpoint at a peer stays until the newer one is on the disk here.
+func TestOlderCheckpointStaysUntilDurable(t *testing.T) {
+	b := newBook(0)
+	older := &point{order: 1, step: wire.NoStep}
+	older.copies[peer] = somewhere
+	newer := &point{order: 2, step: wire.NoStep, volatile: true}
+	newer.copies[home] = somewhere
+	b.add(0, older)
+	b.add(0, newer)
+	for _, want := range []int{2, 1} {
+		b.prune(time.Now())
+		if got := len(b.unit(0).points); got != want {
+			t.Errorf("%d checkpoints while the newer one is volatile: %v; want %d", got, newer.volatile, want)
+		}
+		newer.volatile = false
+	}
+}

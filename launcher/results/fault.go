@@ -1,0 +1,119 @@
+package results
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+// Pauses between tries to write results.
+const (
+	firstPause   = time.Second // before the second try to write results; it doubles
+	longestPause = 30 * time.Second
+)
+
+// A Fault makes results wait at their holders while this machine cannot write them. It warns the
+// user once for all results that wait. It is safe for concurrent use.
+type Fault struct {
+	events *record.Emitter
+	dir    string
+	gone   func() bool // reports whether the output directory was removed, which has its own warning
+
+	mu      sync.Mutex
+	told    bool
+	waiting int           // calls of wait
+	leave   chan struct{} // closed by [Fault.StayNow]
+}
+
+// DiskReason returns the system's message of an error from writing a file, without the path.
+func DiskReason(err error) string {
+	if e, ok := errors.AsType[*fs.PathError](err); ok {
+		return e.Err.Error()
+	}
+	if e, ok := errors.AsType[*os.LinkError](err); ok {
+		return e.Err.Error()
+	}
+	return format.OneLine(err)
+}
+
+// Retry calls write until it returns an error that does not match [staging.ErrHome], or nil. After
+// a failure it warns the user, and waits until the disk has room for the number of bytes that write
+// returned. It gives up, and returns the last error, if the run is interrupted or ctx ends.
+func (h *Fault) Retry(ctx context.Context, write func() (need int64, err error)) error {
+	for pause := firstPause; ; pause = min(2*pause, longestPause) {
+		need, err := write()
+		if err == nil {
+			h.over()
+		}
+		if !errors.Is(err, staging.ErrHome) || ctx.Err() != nil || !h.wait(ctx, err, need, pause) {
+			return err
+		}
+	}
+}
+
+// wait warns of an error, pauses, and then waits until the disk has room for need bytes.
+// It reports whether the caller should try again.
+func (h *Fault) wait(ctx context.Context, err error, need int64, pause time.Duration) bool {
+	if h.gone() {
+		return false
+	}
+	h.mu.Lock()
+	h.waiting++
+	if !h.told {
+		h.told = true
+		h.events.Emit(record.Warned{Text: fmt.Sprintf("results cannot be written to %s: %s; they wait where they are, the program is not run again; "+
+			"make room, or interrupt the run to leave them there", h.dir, DiskReason(err))})
+	}
+	h.mu.Unlock()
+	defer func() {
+		h.mu.Lock()
+		h.waiting--
+		h.mu.Unlock()
+	}()
+	timer := time.NewTimer(pause)
+	defer timer.Stop()
+	for {
+		select {
+		case <-timer.C:
+			free, err := disk.Free(h.dir)
+			if err != nil || free >= need {
+				return true
+			}
+			timer.Reset(firstPause)
+		case <-h.leave:
+			return false
+		case <-ctx.Done():
+			return false
+		}
+	}
+}
+
+// over reports that results can be written again, once no call is waiting.
+func (h *Fault) over() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.told && h.waiting == 0 {
+		h.told = false
+		h.events.Emit(record.Warned{Text: "results can be written again"})
+	}
+}
+
+// StayNow ends all waiting. From now on, results that cannot be written are parked.
+func (h *Fault) StayNow() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	select {
+	case <-h.leave:
+	default:
+		close(h.leave)
+	}
+}

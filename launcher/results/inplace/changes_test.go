@@ -1,0 +1,221 @@
+//go:build unix
+
+package inplace_test
+
+import (
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
+)
+
+// removed returns a list of changes for names that are separated by spaces.
+func removed(names string) (list string) {
+	for name := range strings.FieldsSeq(names) {
+		list += "removed " + strconv.Quote(name) + "\n"
+	}
+	return list
+}
+
+const (
+	changes1 = "task-1/.zorilla-changes"
+	changes2 = "task-2/.zorilla-changes"
+	database = "SQLite format 3\x00"
+)
+
+func TestPutChanges(t *testing.T) {
+	for _, tt := range []struct {
+		name          string
+		run           inplace.Run // the zero value has run on another machine
+		here, results files
+		edits         files // since the start
+		want          files
+		replaced      files
+		says          []string
+		fails         bool
+	}{{
+		name:     "each task removes its own input",
+		here:     files{"in/1": "1", "in/2": "2", "in/3": "3", ".lock": "7", "d/e/f": "f", "old.sh": "s"},
+		results:  files{changes1: removed("in/1 .lock d d/e d/e/f old.sh"), changes2: removed("in/2 .lock")},
+		want:     files{"in/3": "3"},
+		replaced: files{"in/1": "1", "in/2": "2", ".lock": "7", "d/e/f": "f", "old.sh": "s"},
+		says:     []string{"7 paths that the program removed moved to"},
+	}, {
+		name:    "one task removes what another writes",
+		here:    files{"x": "old", "d/a": "a"},
+		results: files{changes1: removed("x d d/a"), "task-2/x": "new", "task-2/d/b": "b"},
+		want:    files{"x": "old", "d/a": "a"},
+		says:    []string{"not removed, as one task removed what another wrote; the conflicting files are in " + outName + "/task-N: d, x\n"},
+	}, {
+		name: "types change",
+		here: files{"file": "f", "dir/in": "i", "link": "-> sub", "sub/x": "x", "tolink/x": "t"},
+		results: files{
+			changes1:         removed("file dir dir/in link tolink tolink/x"),
+			"task-1/file/in": "1", "task-1/dir": "2", "task-1/link/x": "3", "task-1/tolink": "-> sub",
+		},
+		want:     files{"file/in": "1", "dir": "2", "link/x": "3", "sub/x": "x", "tolink": "-> sub"},
+		replaced: files{"file": "f", "dir/in": "i", "link": "-> sub", "tolink/x": "t"},
+	}, {
+		name:     "only unedited inputs are removed",
+		here:     files{"edited": "old", "ignored": "i", "d/ignored": "i", "d/a": "a", ".git/config": "c", "e/ignored": "i", ".gitignore": "g", "GNUmakefile": "m", "m.so": "", "m.py": ""},
+		results:  files{changes1: removed("edited ignored d d/a .git/config missing e .gitignore GNUmakefile m.so"), "task-1/e": "file"},
+		edits:    files{"edited": "own"},
+		want:     files{"edited": "own", "ignored": "i", "d/ignored": "i", ".git/config": "c", "e/ignored": "i", "e." + outName: "file", ".gitignore": "g", "GNUmakefile": "m", "m.so": "", "m.py": ""},
+		replaced: files{"d/a": "a"},
+		says: []string{
+			"changed here since the start: edited\n", "did not get it as an input: ignored\n", "has files that stay: d\n",
+			"version control takes commands from there: .git/config\n", "e is a directory here", "--output names them: .gitignore, GNUmakefile, m.so\n",
+		},
+	}, {
+		name:    "a list that leads outside",
+		here:    files{"../secret": "s"},
+		results: files{changes1: removed("../secret"), changes2: "-> ../../../secret"},
+		want:    files{},
+		says:    []string{"not a valid list of changes"},
+	}, {
+		name:     "--output limits removals",
+		run:      inplace.Run{Outputs: []string{"*.db", "gone"}},
+		here:     files{"a.db": database, "a.db-wal": "log", "gone": "g", "data": "d"},
+		results:  files{changes1: removed("a.db-wal gone data"), "task-1/a.db": database + "new"},
+		want:     files{"a.db": database + "new", "data": "d"},
+		replaced: files{"a.db": database, "a.db-wal": "log", "gone": "g"},
+		says:     []string{"--output does not name it: data\n"},
+	}, {
+		name:    "a journal that stays keeps its database",
+		here:    files{"a.db": database, "a.db-wal": "log"},
+		results: files{"task-1/a.db": database + "new"},
+		want:    files{"a.db": database, "a.db-wal": "log"},
+		fails:   true,
+	}, {
+		name:    "a database that stays keeps its journal",
+		here:    files{"a.db": database, "a.db-wal": "log"},
+		results: files{"task-1/a.db": database + "1", "task-2/a.db": database + "2", changes1: removed("a.db-wal"), changes2: removed("a.db-wal")},
+		want:    files{"a.db": database, "a.db-wal": "log"},
+		says:    []string{"its database is not replaced: a.db-wal\n"},
+	}, {
+		name:    "a database that stays gets no new journal",
+		here:    files{"ignored.db": database},
+		results: files{"task-1/ignored.db": database + "1", "task-1/ignored.db-wal": "log"},
+		want:    files{"ignored.db": database, "ignored.db." + outName: database + "1"},
+		says:    []string{"its database is not replaced: " + outName + "/task-1/ignored.db-wal\n"},
+	}, {
+		name:    "files that were not sent",
+		here:    files{"ignored.csv": "first", "ignored/v0/model": "first", "ignored.log": "line"},
+		results: files{"task-1/ignored.csv": "second", "task-1/ignored/v0/model": "second", "task-1/ignored.log": "line"},
+		want: files{
+			"ignored.csv": "first", "ignored.csv." + outName: "second", "ignored.log": "line",
+			"ignored/v0/model": "first", "ignored/v0/model." + outName: "second",
+		},
+		says: []string{"add --input ignored.csv\n", "send them with --input: ignored.log\n"},
+	}, {
+		name:    "tasks write the same line",
+		here:    files{"log": "old\n"},
+		results: files{"task-1/log": "old\nx\n", "task-2/log": "old\nx\n", "task-1/new": "x\n", "task-2/new": "x\n"},
+		want:    files{"log": "old\n", "new": "x\n"},
+		says:    []string{"several tasks appended the same text", "lines are missing: new\n"},
+	}, {
+		name:    "code of this machine, and code that --output names",
+		run:     inplace.Run{Local: map[string]bool{"task-1": true}, Outputs: []string{"gen/*.py"}},
+		results: files{"task-1/a.py": "a", "task-2/gen/b.py": "b", "task-2/c.py": "c"},
+		want:    files{"a.py": "a", "gen/b.py": "b"},
+		says:    []string{"changes scripts, programs or settings here: a.py, gen/b.py\n"},
+	}, {
+		name:    "jobs of zorilla slurm return code",
+		run:     inplace.Run{Watched: true},
+		results: files{"worker-0/tool": "#!/bin/sh"},
+		want:    files{"tool": "#!/bin/sh"},
+	}} {
+		t.Run(tt.name, func(t *testing.T) {
+			t.Parallel()
+			r := beginAs(t, tt.run, tt.here, tt.results)
+			tt.edits.write(t, r.root)
+			must(t, os.MkdirAll(filepath.Join(r.Out, "replaced"), 0o700))
+			if tt.replaced == nil {
+				tt.replaced = files{}
+			}
+			// The second call stands for "zorilla rerun", which must not apply anything again.
+			for _, failed := range []map[string]bool{{"task-9": true}, nil} {
+				if err := r.Put(failed, r.tell); (err != nil) != tt.fails {
+					t.Errorf("Put: %v; want an error: %t", err, tt.fails)
+				}
+				holds(t, r.root, tt.want)
+				holds(t, filepath.Join(r.Out, "replaced"), tt.replaced)
+				r.says(t, tt.says...)
+			}
+		})
+	}
+}
+
+func TestCodeOfAnotherMachineStays(t *testing.T) {
+	here := files{
+		"was": "#!/bin/sh", "lib/__init__.py": "", "config.py": "-> data/config.txt", "plain": "p", "listed": "l", "via.py": "-> way/model",
+		"Makefile": "-include $(wildcard deps/*.rules) $(MORE)\n", "run.sh": "cd /; . ./params.txt\n",
+	}
+	code := files{
+		"csv.py": "", "build/sim.d": "x", "pytest.ini": "x", "test_a:b.py": "x", "x.py:stream": "x", "was": "text", "tool": "#!/bin/sh",
+		"elf": "\x7fELF", ".vscode/tasks.json": "x", "evil.pth": "import os", "x.dist-info/METADATA": "x", "requirements-dev.txt": "x",
+		"data/config.txt": "x", "deps/a.rules": "x", "params.txt": "x", "json": "-> lib", "out.csv": "-> run.sh", "mod.py": "-> result.csv",
+		"runnable": "x", "plain": "p", "listed": "l", "linked.py": "x", "way": "-> runs/v1",
+	}
+	data := files{"result.csv": "1", "metrics.json": "{}", "model.pth": "PK\x03\x04", "runs/v1/model": "m", "latest": "-> runs/v1", ".done": ""}
+	r := beginAs(t, inplace.Run{}, here, files{changes1: `mode 0755 "listed"`})
+	task := filepath.Join(r.Out, "task-1")
+	code.write(t, task)
+	data.write(t, task)
+	must(t, os.Chmod(filepath.Join(task, "runnable"), 0o755))
+	must(t, os.Chmod(filepath.Join(task, "plain"), 0o755))
+	must(t, os.Link(filepath.Join(task, "linked.py"), filepath.Join(task, "linked.csv")))
+	code["linked.csv"] = "x"
+	must(t, r.Put(nil, r.tell))
+	maps.Copy(here, data)
+	holds(t, r.root, here)
+	must(t, os.Remove(filepath.Join(r.Out, changes1))) // it stays with the file
+	holds(t, task, code)
+	hasMode(t, filepath.Join(r.root, "listed"), 0o644)
+	for name := range code {
+		r.says(t, "task-1/"+name)
+	}
+}
+
+func hasMode(t *testing.T, path string, want fs.FileMode) {
+	t.Helper()
+	info, err := os.Stat(path)
+	must(t, err)
+	if got := info.Mode().Perm(); got != want {
+		t.Errorf("%s has mode %v, want %v", path, got, want)
+	}
+}
+
+func TestModes(t *testing.T) {
+	r := beginAs(t, inplace.Run{}, files{"narrow": "n", "wide": "w", "kept": "k", "d/x": "x"}, files{
+		changes1:        "mode 0700 \"d\"\nmode 0600 \"narrow\"\nmode 0500 \"new\"\nmode 0666 \"wide\"\n",
+		"task-1/narrow": "n", "task-1/wide": "w", "task-1/kept": "changed",
+	})
+	must(t, os.Mkdir(filepath.Join(r.Out, "task-1/new"), 0o700))
+	must(t, os.Chmod(filepath.Join(r.Out, "task-1/kept"), 0o600)) // as after a umask
+	must(t, r.Put(nil, r.tell))
+	for name, want := range map[string]fs.FileMode{"narrow": 0o600, "wide": 0o644, "kept": 0o644, "d": 0o700, "new": 0o500} {
+		hasMode(t, filepath.Join(r.root, name), want)
+	}
+	r.says(t, "open files to other users: wide\n")
+}
+
+func TestHardLinks(t *testing.T) {
+	r := begin(t, files{"input": "i", "same": "i"}, files{"task-1/input": "i", "task-1/new": "n"})
+	for _, pair := range [][2]string{{"input", "another"}, {"input", "same"}, {"new", "new2"}} {
+		must(t, os.Link(filepath.Join(r.Out, "task-1", pair[0]), filepath.Join(r.Out, "task-1", pair[1])))
+	}
+	must(t, r.Put(nil, r.tell))
+	for _, pair := range [][2]string{{"input", "another"}, {"input", "same"}, {"new", "new2"}} {
+		a, errA := os.Stat(filepath.Join(r.root, pair[0]))
+		b, errB := os.Stat(filepath.Join(r.root, pair[1]))
+		if errA != nil || errB != nil || !os.SameFile(a, b) {
+			t.Errorf("%s and %s are not one file: %v, %v", pair[0], pair[1], errA, errB)
+		}
+	}
+}

@@ -1,0 +1,167 @@
+package inplace
+
+import (
+	"cmp"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+)
+
+// Why a result is not put in place.
+const (
+	whyHistory  = "version control takes commands from there"
+	whySettings = "other programs take settings or commands from there"
+	whyOurs     = "runs keep their own files there"
+	whyOutside  = "a link leads out of the project"
+)
+
+// Names as [plainName] gives them. Those with ~ are the short names of Windows.
+var (
+	historyName  = lazyregexp.New(`^(\.(git|hg|svn|jj|bzr)|(git|hg|svn|jj|bzr)~\d+)$`)
+	settingsName = lazyregexp.New(`^(\.ssh|ssh~\d+|[._]netrc|\.env|\.envrc|\.direnv|\.venv|pyvenv\.cfg|sites\.toml|sites~\d+\.tom|\.zorillaignore)$`)
+	homeName     = lazyregexp.New(`^(\..*|bin|library|appdata)$`)
+	ourName      = lazyregexp.New(`^(\.zorilla-.*|zorilla-last)$`)
+)
+
+// gitHead matches the file HEAD that makes git take any directory for a repository, and obey the
+// file config in it.
+var gitHead = lazyregexp.New(`^(ref:|[0-9a-fA-F]{40})`)
+
+// A guard knows where nothing that comes from a site is written.
+type guard struct {
+	home   string
+	closed map[string][]string // directories, by the reason
+	known  map[string]string   // the answers of entry
+}
+
+func newGuard(r *Run) *guard {
+	g := &guard{known: make(map[string]string), closed: map[string][]string{
+		whyOurs:     {r.Out, filepath.Dir(r.state)},
+		whySettings: append(filepath.SplitList(os.Getenv("PATH")), "/etc", "/usr", "/var/spool"),
+	}}
+	g.home, _ = os.UserHomeDir()
+	for _, find := range []func() (string, error){os.UserConfigDir, os.UserCacheDir} {
+		if dir, err := find(); err == nil {
+			g.closed[whySettings] = append(g.closed[whySettings], dir)
+		}
+	}
+	// Who runs a command in a directory wants its results there.
+	g.closed[whySettings] = slices.DeleteFunc(g.closed[whySettings], func(dir string) bool {
+		return !filepath.IsAbs(dir) || within(project.Real(dir), project.Real(filepath.Dir(r.Out)))
+	})
+	return g
+}
+
+// refuses says why a result must not be put in place; empty: it may. Named is its path before
+// links here were followed, from where it lies now.
+func (g *guard) refuses(f *result, named, from string) string {
+	if why := cmp.Or(forbiddenName(filepath.Base(named)), g.path(f.base, f.path)); why != "" {
+		return why
+	}
+	if plainName(filepath.Base(named)) == "head" && (isLink(f.info) || gitHead.Match(head(from))) {
+		return whyHistory
+	}
+	if isLink(f.info) {
+		target, err := os.Readlink(from)
+		// Behind a name, which may be a link, ".." can lead anywhere.
+		if err != nil || filepath.IsAbs(target) || climbsLate(target) {
+			return whyOutside
+		}
+		return g.path(f.base, project.Real(filepath.Join(filepath.Dir(f.path), target)))
+	}
+	if !f.info.IsDir() && !f.info.Mode().IsRegular() {
+		return "it is no file"
+	}
+	return ""
+}
+
+// climbsLate reports whether a path has ".." behind a name.
+func climbsLate(path string) bool {
+	elems := strings.Split(filepath.ToSlash(path), "/")
+	first := slices.IndexFunc(elems, func(e string) bool { return e != ".." && e != "." })
+	return first >= 0 && slices.Contains(elems[first:], "..")
+}
+
+// path judges a path and the directories between base and it.
+func (g *guard) path(base, path string) string {
+	if !within(base, path) {
+		return whyOutside
+	}
+	for elem := range strings.SplitSeq(base, string(filepath.Separator)) {
+		if why := forbiddenName(elem); why != "" {
+			return why
+		}
+	}
+	for ; len(path) > len(base); path = filepath.Dir(path) {
+		why, ok := g.known[path]
+		if !ok {
+			why = g.entry(path)
+			g.known[path] = why
+		}
+		if why != "" {
+			return why
+		}
+	}
+	return ""
+}
+
+// entry judges one entry of a directory, by its name and by what it is here.
+func (g *guard) entry(path string) string {
+	name := filepath.Base(path)
+	if why := forbiddenName(name); why != "" {
+		return why
+	}
+	if homeName.MatchString(plainName(name)) && sameFile(filepath.Dir(path), g.home) {
+		return whySettings
+	}
+	if info, err := os.Stat(path); err != nil || !info.IsDir() {
+		return ""
+	}
+	has := func(name string) bool { return exists(filepath.Join(path, name)) }
+	switch {
+	case gitHead.Match(head(filepath.Join(path, "HEAD"))):
+		return whyHistory
+	case has("pyvenv.cfg"), has("conda-meta"):
+		return whySettings
+	case project.IsResults(path):
+		return whyOurs
+	}
+	for why, dirs := range g.closed {
+		if slices.ContainsFunc(dirs, func(dir string) bool { return sameFile(dir, path) }) {
+			return why
+		}
+	}
+	return ""
+}
+
+// forbiddenName says why nothing of this name is written anywhere; empty: it may be.
+func forbiddenName(name string) string {
+	for part := range strings.SplitSeq(name, `\`) {
+		switch part = plainName(part); {
+		case historyName.MatchString(part):
+			return whyHistory
+		case settingsName.MatchString(part):
+			return whySettings
+		case ourName.MatchString(part):
+			return whyOurs
+		}
+	}
+	return ""
+}
+
+// plainName returns a name without what some file system overlooks: case, invisible characters
+// (HFS+), dots and spaces at the end and the name of a stream (NTFS).
+func plainName(name string) string {
+	name, _, _ = strings.Cut(name, ":")
+	return strings.TrimRight(strings.Map(func(r rune) rune {
+		if unicode.Is(unicode.Cf, r) {
+			return -1
+		}
+		return unicode.ToLower(unicode.ToUpper(r))
+	}, name), ". ")
+}

@@ -1,0 +1,67 @@
+package inplace
+
+import (
+	"hash/fnv"
+	"io/fs"
+	"iter"
+	"os"
+	"slices"
+
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+)
+
+// NoteInputs records the files and directories that all workers get, by their paths on this
+// machine. Only these, and the files in [Run.Each], can be replaced or removed. Calls add up.
+// It does nothing if r is nil.
+func (r *Run) NoteInputs(paths iter.Seq2[string, fs.FileMode]) error {
+	if r == nil {
+		return nil
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for path, kind := range paths {
+		r.Sent = append(r.Sent, hashPath(path))
+		if !r.trustsAll() {
+			r.Loaded.note(path, kind, r.Layout.Root)
+		}
+	}
+	slices.Sort(r.Sent)
+	r.Sent = slices.Compact(r.Sent)
+	return r.save()
+}
+
+// hashPath returns the key of a path in [Run.Sent]. A collision matters only between two paths
+// that exist on this machine, so the hash need not resist attacks.
+func hashPath(path string) uint64 {
+	h := fnv.New64a()
+	h.Write([]byte(path))
+	return h.Sum64()
+}
+
+// wasSent reports whether all workers got a path as an input.
+func (r *Run) wasSent(path string) bool {
+	_, found := slices.BinarySearch(r.Sent, hashPath(path))
+	return found
+}
+
+// had reports whether the task with the given directory got a path as an input.
+func (r *Run) had(dir, path string) bool {
+	sent := func(path string) bool {
+		own := r.Each[dir]
+		return r.wasSent(path) || own != "" && (within(own, path) || within(path, own))
+	}
+	if sent(path) {
+		return true
+	}
+	info, err := os.Lstat(path)
+	return err == nil && isLink(info) && sent(project.Real(path)) // the target was sent under the link's name
+}
+
+// mayReplace reports whether all tasks that wrote a file had seen the file that is there now, or
+// an earlier run of the sweep has put it there.
+func (r *Run) mayReplace(f *result) bool {
+	if _, ok := r.Placed[f.path]; ok {
+		return true
+	}
+	return !slices.ContainsFunc(f.copies, func(c source) bool { return !r.had(c.dir, f.path) })
+}

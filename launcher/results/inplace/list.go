@@ -1,0 +1,452 @@
+package inplace
+
+import (
+	"errors"
+	"io/fs"
+	"maps"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+// A result is a path that one or more tasks have written, removed, or given another mode.
+type result struct {
+	path  string // where it belongs; no directory on the way is a link
+	named string // the same before links on the way were followed
+	base  string // the project, or the directory of the path in the command, that it belongs to
+	name  string // its path in the directory of a worker
+
+	info     fs.FileInfo // of the first copy; nil: there is none
+	copies   []source
+	removers []string      // directories of the tasks that removed what is there
+	modes    []fs.FileMode // that tasks have set explicitly
+
+	old       fs.FileInfo // what has its place now; nil: nothing
+	equal     bool        // old has the same content
+	edited    bool        // old was changed since the start, and must stay
+	unseen    bool        // old was not sent to the worker, and must stay
+	mode      fs.FileMode // the permissions that it gets
+	code      bool        // it changes code here
+	isJournal bool        // it belongs to a database, and is removed before that is replaced
+	stays     bool        // it is not applied, and the summary has the reason
+}
+
+// A source is a result as one task left it.
+type source struct {
+	dir  string // such as "task-17"
+	path string
+}
+
+// A listedChange is a line of a task's file [staging.ChangesName], and the result that it is part of.
+type listedChange struct {
+	staging.Change
+	result *result
+}
+
+// removes reports whether the existing file or directory is to be removed.
+func (f *result) removes() bool {
+	return len(f.removers) > 0 && f.old != nil && (f.info == nil || f.info.IsDir() != f.old.IsDir())
+}
+
+// isFile reports whether the result is a regular file or a symbolic link.
+func (f *result) isFile() bool { return f.info != nil && !f.info.IsDir() }
+
+// conflicts reports whether the result must not take the place of what is there.
+func (f *result) conflicts() bool { return !f.equal && (f.edited || f.unseen) }
+
+// dirs returns the directories of the tasks that wrote or removed the path.
+func (f *result) dirs() []string {
+	dirs := slices.Clone(f.removers)
+	for _, c := range f.copies {
+		dirs = append(dirs, c.dir)
+	}
+	return dirs
+}
+
+var (
+	sourceName = lazyregexp.New(`^(task|worker)-\d+$`)
+	streamName = lazyregexp.New(`^std(out|err)(\.start-\d+)?$`)
+)
+
+// isIgnored reports whether a name in a worker's directory is a cache, or a file of Zorilla's own.
+func isIgnored(name string) bool {
+	return strings.Contains("/"+name+"/", "/__pycache__/") || name == staging.ChangesName
+}
+
+// list returns the results that may be applied, directories before what is in them.
+func (p *putter) list() ([]*result, error) {
+	dirs, err := os.ReadDir(p.Out)
+	if err != nil {
+		return nil, err
+	}
+	p.found, p.walked, p.changeLists = make(map[string]*result), nil, make(map[string][]listedChange)
+	for _, d := range dirs {
+		if !d.IsDir() || !sourceName.MatchString(d.Name()) {
+			continue
+		}
+		if err := p.walk(d.Name()); err != nil {
+			return nil, err
+		}
+	}
+	var list []*result
+	for _, path := range slices.Sorted(maps.Keys(p.found)) {
+		f := p.found[path]
+		f.stays = !p.compare(f)
+		list = append(list, f)
+	}
+	p.checkCode(list)
+	p.checkDatabases(list)
+	for _, f := range list {
+		f.stays = f.stays || p.parentStays(f)
+	}
+	return slices.DeleteFunc(list, func(f *result) bool { return f.stays }), nil
+}
+
+func (p *putter) parentStays(f *result) bool {
+	parent := p.found[filepath.Dir(f.path)]
+	return parent != nil && parent.stays
+}
+
+// locate returns an empty result for a name in a task's directory; nil if it has no place here.
+func (r *Run) locate(dir, name string) *result {
+	base, named := r.Layout.Here(name, r.Own[dir])
+	if named == "" {
+		return nil
+	}
+	return &result{
+		path:  filepath.Join(project.Real(filepath.Dir(named)), filepath.Base(named)),
+		named: named,
+		base:  base,
+		name:  name,
+	}
+}
+
+// add returns the one result for the path of f.
+func (p *putter) add(f *result) *result {
+	if p.found[f.path] == nil {
+		p.found[f.path] = f
+	}
+	return p.found[f.path]
+}
+
+// walk adds the results of one task.
+func (p *putter) walk(dir string) error {
+	top := filepath.Join(p.Out, dir)
+	removed, err := p.readChanges(dir)
+	if err != nil {
+		return err
+	}
+	return filepath.WalkDir(top, func(file string, d fs.DirEntry, err error) error {
+		if err != nil || file == top {
+			return err
+		}
+		var skip error
+		if d.IsDir() {
+			skip = fs.SkipDir
+			p.walked = append(p.walked, file)
+		}
+		name := filepath.ToSlash(file[len(top)+1:])
+		if streamName.MatchString(name) || isIgnored(name) || plainName(d.Name()) == "__pycache__" {
+			return skip
+		}
+		f := p.locate(dir, staging.OriginalName(name))
+		if f == nil {
+			if !d.IsDir() {
+				p.told.refuse(file, "the command names no place for it")
+			}
+			return nil
+		}
+		if d.IsDir() && !removed[f.path] {
+			f.path = project.Real(f.path)
+		}
+		if f.info, err = d.Info(); err != nil {
+			return err
+		}
+		if why := p.guard.refuses(f, f.named, file); why != "" {
+			p.told.refuse(file, why)
+			return skip
+		}
+		info := f.info
+		f = p.add(f)
+		if f.info == nil {
+			f.info = info
+		}
+		f.copies = append(f.copies, source{dir, file})
+		if d.IsDir() && removed[f.path] && !isDir(f.path) {
+			return skip // its contents are listed once the file or link in its place is gone
+		}
+		return nil
+	})
+}
+
+// readChanges adds the removals and modes that one task has listed, and returns the removed paths.
+// The list comes from a site. It adds no more entries than the task had inputs and has results.
+func (p *putter) readChanges(dir string) (removed map[string]bool, err error) {
+	file := filepath.Join(p.Out, dir, staging.ChangesName)
+	if info, err := os.Lstat(file); err != nil || !info.Mode().IsRegular() {
+		return nil, nil
+	}
+	in, err := os.Open(file)
+	if err != nil {
+		return nil, err
+	}
+	defer in.Close()
+	removed = make(map[string]bool)
+	hasMode := make(map[string]bool)
+	p.changeLists[file] = nil
+	for c, err := range staging.ReadChanges(in) {
+		if _, ok := errors.AsType[*fs.PathError](err); ok {
+			return nil, err
+		}
+		if err != nil {
+			p.told.refuse(file, "it is not a valid list of changes")
+			return removed, nil
+		}
+		f := p.locate(dir, c.Path)
+		if f == nil || isIgnored(c.Path) {
+			continue
+		}
+		isResult := exists(filepath.Join(p.Out, dir, filepath.FromSlash(staging.ResultName(c.Path))))
+		if !isResult && !exists(f.path) {
+			continue
+		}
+		why := p.guard.path(f.base, f.path)
+		switch {
+		case !c.Removed:
+			isInput := isDir(f.path) && p.had(dir, f.path) && p.isWanted(f)
+			if why == "" && !hasMode[f.path] && (isResult || isInput) {
+				hasMode[f.path] = true
+				f = p.add(f)
+				f.modes = append(f.modes, c.Mode)
+				p.changeLists[file] = append(p.changeLists[file], listedChange{c, f})
+			}
+		case removed[f.path] || !exists(f.path):
+		case f.path != f.named && p.isBelowFile(dir, c.Path):
+			// A link has replaced its directory already, and leads to another file of this name.
+		case !p.had(dir, f.path):
+			p.told.keep(f.path, "the worker did not get it as an input")
+		case why != "":
+			p.told.keep(f.path, why)
+		case !p.isWanted(f):
+			p.told.keep(f.path, "--output does not name it")
+		default:
+			removed[f.path] = true
+			f = p.add(f)
+			f.removers = append(f.removers, dir)
+			p.changeLists[file] = append(p.changeLists[file], listedChange{c, f})
+		}
+	}
+	return removed, nil
+}
+
+// isBelowFile reports whether a task has put a file or link in the place of a directory above name.
+func (p *putter) isBelowFile(dir, name string) bool {
+	for name = path.Dir(name); name != "."; name = path.Dir(name) {
+		info, err := os.Lstat(filepath.Join(p.Out, dir, filepath.FromSlash(staging.ResultName(name))))
+		if err == nil && !info.IsDir() {
+			return true
+		}
+	}
+	return false
+}
+
+// isWanted reports whether --output is absent or covers a result. It covers the journal of a
+// database together with the database.
+func (p *putter) isWanted(f *result) bool {
+	return len(p.outputs) == 0 || p.outputs.Match(f.name) || slices.ContainsFunc(journalEndings, func(ending string) bool {
+		return p.outputs.Match(strings.TrimSuffix(f.name, ending))
+	})
+}
+
+// compare holds the tasks' versions of a path against each other and against what is here, and
+// reports whether the result may be applied.
+func (p *putter) compare(f *result) bool {
+	if p.parentStays(f) {
+		return false
+	}
+	if !p.agree(f) {
+		return false
+	}
+	f.old, _ = os.Lstat(f.path) // writing reports what else may be wrong
+	if f.old != nil && !f.old.IsDir() {
+		was := p.unedited[f.path]
+		f.edited = p.edited(f.path, f.old) && (was == nil || !unchanged(f.path, was))
+	}
+	done := p.Placed[f.path].Done
+	isOthers := done != "" && !slices.Contains(f.dirs(), done) // an earlier run has put it there for a task that is done
+	switch {
+	case f.removes() && f.edited:
+		p.told.keep(f.path, "it was changed here since the start")
+		return false
+	case f.removes() && isOthers:
+		p.told.disagree(f)
+		return false
+	case f.removes():
+		return true
+	case f.info == nil:
+		p.chooseMode(f)
+		return f.old != nil && f.old.IsDir() && len(f.modes) > 0
+	}
+	if f.old != nil {
+		f.equal = equal(f.copies[0].path, f.path)
+		f.edited = f.edited || f.old.IsDir()
+		f.unseen = !f.edited && !p.mayReplace(f)
+	}
+	switch {
+	case f.equal || f.old == nil:
+	case f.info.IsDir():
+		p.told.refuse(f.copies[0].path, "a file here has the name of this directory")
+		return false
+	case isOthers:
+		p.told.differ(f)
+		return false
+	case len(f.copies) > 1 && !f.conflicts() && extends(f.copies[0].path, f.path):
+		p.told.refuse(f.copies[0].path, "several "+kindOf(f)+"s appended the same text, which one copy has only once")
+		return false
+	}
+	p.chooseMode(f)
+	return true
+}
+
+// agree reports whether all tasks that changed a path changed it in the same way.
+func (p *putter) agree(f *result) bool {
+	if len(f.removers) > 0 {
+		removers := make(map[string]bool)
+		for _, dir := range f.removers {
+			removers[dir] = true
+		}
+		if slices.ContainsFunc(f.copies, func(c source) bool { return !removers[c.dir] }) {
+			p.told.disagree(f)
+			return false
+		}
+	}
+	differs := len(f.copies) > 1 && slices.ContainsFunc(f.copies[1:], func(c source) bool { return !equal(f.copies[0].path, c.path) })
+	if differs || slices.ContainsFunc(f.modes, func(mode fs.FileMode) bool { return mode != f.modes[0] }) {
+		p.told.differ(f)
+		return false
+	}
+	return true
+}
+
+// chooseMode sets the permissions that a result gets. What exists keeps its mode unless the program
+// changed that. Nothing gets a permission that the umask forbids. Another machine cannot let more
+// users read or write what exists.
+func (p *putter) chooseMode(f *result) {
+	exists := f.old != nil && !isLink(f.old) && (f.info == nil || f.old.Mode().Type() == f.info.Mode().Type())
+	switch {
+	case len(f.modes) > 0 && exists:
+		allowed := p.mask
+		if !p.isTrusted(f) {
+			allowed &^= 0o066
+			if f.old.IsDir() {
+				allowed &^= 0o077
+			}
+		}
+		f.mode = f.modes[0] & (allowed | f.old.Mode().Perm())
+	case len(f.modes) > 0:
+		f.mode = f.modes[0] & p.mask
+	case exists:
+		f.mode = f.old.Mode().Perm()
+	case f.info != nil:
+		f.mode = f.info.Mode().Perm() & p.mask
+	}
+}
+
+// isTrusted reports whether a result was made on this machine.
+func (p *putter) isTrusted(f *result) bool {
+	return p.AllLocal || slices.ContainsFunc(f.dirs(), func(dir string) bool { return p.Local[dir] })
+}
+
+// checkCode finds the results that change code, and holds back those from other machines.
+func (p *putter) checkCode(list []*result) {
+	linked := make(map[disk.FileID]bool) // files of which one name is code
+	for _, f := range list {
+		if f.isFile() && !f.stays {
+			f.code = p.isCode(f)
+			if id, names := disk.HardLinks(f.info); f.code && names > 1 {
+				linked[id] = true
+			}
+		}
+	}
+	for _, f := range list {
+		switch {
+		case f.stays:
+			continue
+		case f.isFile():
+			id, _ := disk.HardLinks(f.info)
+			unchanged := f.equal && (isLink(f.info) || f.mode&^f.old.Mode()&0o111 == 0)
+			f.code = (f.code || linked[id]) && !unchanged
+		case f.removes() && !f.old.IsDir():
+			f.code = p.steersTools(f.path)
+		}
+		if !f.code || p.Watched || p.isTrusted(f) || p.outputs.Match(f.name) {
+			continue
+		}
+		f.stays = true
+		if f.isFile() {
+			p.told.withheld.add(f.copies[0].path)
+		} else {
+			p.told.keep(f.path, "another machine may remove settings only if --output names them")
+		}
+	}
+}
+
+// journalEndings are added to the name of an SQLite or DuckDB database for its journal.
+var journalEndings = []string{"-wal", "-shm", "-journal", ".wal"}
+
+func isDatabase(file string) bool {
+	start := string(head(file))
+	return strings.HasPrefix(start, "SQLite format 3") || strings.Contains(start, "DUCK")
+}
+
+// checkDatabases makes sure that a database and its journals change together or not at all. A
+// journal that is replayed over another version of its database undoes changes, or damages it.
+func (p *putter) checkDatabases(list []*result) {
+	for _, db := range list {
+		if !db.isFile() || db.equal || db.stays || db.conflicts() {
+			continue
+		}
+		for _, ending := range journalEndings {
+			journal := db.path + ending
+			j := p.found[journal]
+			if ending == "-shm" || j != nil && !j.stays && !j.conflicts() {
+				continue
+			}
+			info, err := os.Lstat(journal)
+			if err == nil && info.Size() > 0 && isDatabase(db.copies[0].path) {
+				db.stays = true
+				p.told.fail(db.path, errors.New("its old journal "+p.told.name(journal)+" would damage it"))
+				break
+			}
+		}
+	}
+	for _, j := range list {
+		i := slices.IndexFunc(journalEndings, func(ending string) bool { return strings.HasSuffix(j.path, ending) })
+		if i < 0 || j.stays || !j.isFile() && !j.removes() {
+			continue
+		}
+		path := strings.TrimSuffix(j.path, journalEndings[i])
+		info, err := os.Lstat(path)
+		if err != nil || !isDatabase(path) {
+			continue
+		}
+		j.isJournal = true
+		if db := p.found[path]; db != nil {
+			j.stays = db.stays || db.conflicts()
+		} else {
+			j.stays = p.edited(path, info) || !p.had(j.dirs()[0], path)
+		}
+		if j.stays && j.isFile() {
+			p.told.refuse(j.copies[0].path, "its database is not replaced")
+		} else if j.stays {
+			p.told.keep(j.path, "its database is not replaced")
+		}
+	}
+}

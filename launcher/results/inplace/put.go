@@ -1,0 +1,566 @@
+package inplace
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+	"github.com/zorilla-grid/zorilla/staging/glob"
+)
+
+// replacedName is the directory in the output directory that has the files which were replaced or removed.
+const replacedName = "replaced"
+
+// A putter is one call of [Run.Put].
+type putter struct {
+	*Run
+	guard   *guard
+	told    *summary
+	mask    fs.FileMode // the permissions that the user's umask allows
+	outputs glob.List
+
+	// list sets these.
+	found       map[string]*result        // by path
+	walked      []string                  // the directories in those of the tasks
+	changeLists map[string][]listedChange // by the path of a task's file [staging.ChangesName]
+
+	cleared map[string]bool // paths that makeRoom has removed
+	// unedited has the files that had no edits before makeRoom ran. Removing one name of a file
+	// updates the change time of its other names.
+	unedited map[string]fs.FileInfo
+	anchors  map[disk.FileID]string // for a result file with several names: one that is in place
+	dirty    []string               // paths that were changed and not synced
+	applied  []*result              // whose copies are not needed any more
+}
+
+// Put applies the results, and reports its changes in lines for the user. Failed has the
+// directories of the tasks that may run again. When Put returns, its changes are on the disk.
+// After an error the files that are not in place are where they were, and Put can be called again.
+func (r *Run) Put(failed map[string]bool, tell func(Line)) error {
+	r.takeBackPreview(r.state)
+	out, err := os.Stat(r.Out)
+	if err != nil {
+		return err
+	}
+	p := &putter{
+		Run:   r,
+		guard: newGuard(r),
+		told:  &summary{out: r.Out, from: filepath.Dir(r.Out), tell: tell},
+		mask:  out.Mode().Perm(),
+	}
+	if r.Watched {
+		p.told.from = r.Layout.Root
+	}
+	list, err := p.prepare(failed)
+	if err != nil {
+		return fmt.Errorf("the results are not put in place: %w", err)
+	}
+	p.putAll(list)
+	if err := p.cleanUp(); err != nil {
+		p.told.fail(r.Out, err)
+	}
+	if err := p.told.end(); err != nil || len(failed) > 0 || r.Watched {
+		return err
+	}
+	return os.Remove(filepath.Join(r.state, recordName))
+}
+
+// prepare lists the results, makes room for those that change the type of a path, and syncs the
+// new files. A name must never reach the disk before the content behind it.
+func (p *putter) prepare(failed map[string]bool) (list []*result, err error) {
+	if p.outputs, err = glob.ParseList(p.Outputs); err != nil {
+		return nil, err
+	}
+	if list, err = p.list(); err != nil {
+		return nil, err
+	}
+	if p.makeRoom(list) {
+		p.told.problems = problems{} // the second listing finds them again
+		if list, err = p.list(); err != nil {
+			return nil, err
+		}
+	}
+	var files []string
+	for _, f := range list {
+		if f.removes() && f.info != nil { // there is no room for it
+			f.removers, f.edited = nil, true
+			p.chooseMode(f)
+		}
+		if f.isFile() && !f.equal {
+			files = append(files, f.copies[0].path)
+		}
+	}
+	p.linkAnchors(list)
+	shareModes(list)
+	if len(failed) > 0 {
+		if err := p.remember(list, failed); err != nil {
+			return nil, err
+		}
+	}
+	return list, disk.SyncTrees(files...)
+}
+
+// makeRoom removes the paths whose type a task has changed, and the old journals of
+// databases. It reports whether there was anything to remove.
+func (p *putter) makeRoom(list []*result) bool {
+	var inTheWay []*result
+	p.cleared = make(map[string]bool)
+	p.unedited = make(map[string]fs.FileInfo)
+	for _, f := range list {
+		if f.old != nil && !f.edited {
+			p.unedited[f.path] = f.old
+		}
+		if f.removes() && (f.info != nil || f.isJournal || p.cleared[filepath.Dir(f.path)]) {
+			p.cleared[f.path] = true
+			inTheWay = append(inTheWay, f)
+		}
+	}
+	for _, f := range slices.Backward(inTheWay) {
+		p.remove(f) //nolint:errcheck // the next listing finds what is left
+	}
+	return len(inTheWay) > 0
+}
+
+// linkAnchors prepares for results that are hard links to each other. A file that is here with the
+// right content stays, and the other names become links to it. If the names here are linked in
+// another way than at the worker, they are replaced although their content is equal.
+func (p *putter) linkAnchors(list []*result) {
+	p.anchors = make(map[disk.FileID]string)
+	becomes := make(map[disk.FileID]disk.FileID) // the result that each file here stands for
+	changedNames := make(map[disk.FileID]uint64)
+	splits := make(map[disk.FileID]bool) // files here of which one name is removed or gets other content
+	for _, f := range list {
+		if f.old != nil && !f.equal {
+			id, names := disk.HardLinks(f.old)
+			splits[id] = names > 1
+		}
+	}
+	for _, f := range list {
+		if f.old == nil || !f.old.Mode().IsRegular() {
+			continue
+		}
+		oldID, oldNames := disk.HardLinks(f.old)
+		changedNames[oldID]++
+		if !f.equal || f.edited || f.unseen {
+			continue
+		}
+		id, names := disk.HardLinks(f.info)
+		other, isTaken := becomes[oldID]
+		anchor := p.anchors[id]
+		if splits[oldID] || isTaken && other != id || anchor != "" && !sameFile(anchor, f.path) {
+			f.equal = false
+			continue
+		}
+		if oldNames > 1 {
+			becomes[oldID] = id
+		}
+		if names > 1 && anchor == "" {
+			p.anchors[id] = f.path
+		}
+	}
+	for _, f := range list {
+		if !f.isFile() || f.old == nil || !f.old.Mode().IsRegular() || f.equal || f.conflicts() {
+			continue
+		}
+		if id, names := disk.HardLinks(f.old); names > changedNames[id] {
+			p.told.unlinked.add(f.path)
+		}
+	}
+}
+
+// shareModes gives results that are hard links to each other one mode: the permissions that all of
+// their names may have. A name that loses a permission by this is reported, see [putter.applyMode].
+func shareModes(list []*result) {
+	names := make(map[disk.FileID][]*result)
+	for _, f := range list {
+		if !f.isFile() || isLink(f.info) {
+			continue
+		}
+		if id, n := disk.HardLinks(f.info); n > 1 {
+			names[id] = append(names[id], f)
+		}
+	}
+	for _, group := range names {
+		// A name that is put beside the user's file takes the mode of the others.
+		placed := slices.DeleteFunc(slices.Clone(group), (*result).conflicts)
+		if len(placed) == 0 {
+			continue
+		}
+		mode := fs.ModePerm
+		for _, f := range placed {
+			mode &= f.mode
+		}
+		for _, f := range group {
+			if f.mode != mode && len(f.modes) == 0 {
+				f.modes = []fs.FileMode{f.mode}
+			}
+			f.mode = mode
+		}
+	}
+}
+
+// putAll applies a list of results. It names scripts and programs before it changes them, for it
+// may be killed. Removals come after the files: a program here may wait for a marker to disappear.
+func (p *putter) putAll(list []*result) {
+	var code names
+	var files, links, removals []*result
+	for _, f := range list {
+		if f.code && !f.conflicts() {
+			code.add(f.path)
+		}
+		switch {
+		case f.removes():
+			removals = append(removals, f)
+		case f.info == nil:
+		case isLink(f.info):
+			links = append(links, f)
+		default:
+			files = append(files, f)
+		}
+	}
+	p.told.warnAll("the run changes scripts, programs or settings here", code)
+	files = append(files, links...)
+	if p.Watched {
+		slices.SortStableFunc(files, asWritten)
+	}
+	for _, f := range files {
+		err := p.put(f)
+		if err == nil {
+			p.applied = append(p.applied, f)
+			continue
+		}
+		p.told.fail(f.path, err)
+		if p.Watched {
+			return // the last file would say that all are there
+		}
+	}
+	if len(p.applied) < len(files) {
+		return // what is to be removed may be the source of a file that is missing
+	}
+	for _, f := range slices.Backward(removals) {
+		switch err := p.remove(f); {
+		case errors.Is(err, errEdited):
+			p.told.keep(f.path, "it was changed here since the start")
+		case errors.Is(err, errNotEmpty):
+			p.told.keep(f.path, "the directory has files that stay")
+		case err != nil:
+			p.told.fail(f.path, err)
+		}
+	}
+	for _, f := range slices.Backward(list) {
+		p.applyMode(f)
+	}
+}
+
+// applyMode gives a directory the mode that a task has set, and reports any mode that was limited.
+func (p *putter) applyMode(f *result) {
+	if f.removes() || f.isFile() && (f.edited || f.unseen) {
+		return
+	}
+	if len(f.modes) == 0 {
+		return
+	}
+	mode := f.mode
+	info, err := os.Lstat(f.path)
+	if err == nil && info.IsDir() && project.Real(f.path) == f.path {
+		mode |= info.Mode() & (fs.ModeSetgid | fs.ModeSticky)
+		os.Chmod(f.path, mode) //nolint:errcheck // some file systems have no modes
+	}
+	if f.modes[0]&^mode != 0 {
+		p.told.limited.add(f.path)
+	}
+}
+
+// cleanUp syncs the changes in one batch, and then removes the applied results from the tasks' directories.
+func (p *putter) cleanUp() error {
+	p.dirty = slices.DeleteFunc(p.dirty, func(path string) bool { return !isDir(filepath.Dir(path)) }) // in a removed directory
+	if len(p.dirty) > 0 {
+		if err := disk.SyncTrees(append(p.dirty, filepath.Join(p.Out, replacedName))...); err != nil {
+			return err
+		}
+	}
+	if p.told.err != nil {
+		return nil // the next Put starts from the same results
+	}
+	// The lists of changes go first. Without the results beside it, a list would remove the file
+	// that has taken the place of a removed directory.
+	if err := p.trimChangeLists(); err != nil {
+		return err
+	}
+	for _, f := range p.applied {
+		if f.info.IsDir() {
+			continue
+		}
+		for _, c := range f.copies {
+			if err := os.Remove(c.path); err != nil {
+				return err
+			}
+		}
+	}
+	for _, dir := range slices.Backward(p.walked) {
+		os.Remove(dir) // if it is empty now
+	}
+	return nil
+}
+
+// trimChangeLists leaves in the tasks' lists only the changes that were held back, so that the
+// next run of a sweep finds the same conflicts.
+func (p *putter) trimChangeLists() error {
+	for file, changes := range p.changeLists {
+		var text []byte
+		for _, c := range changes {
+			if c.result.stays {
+				text = fmt.Appendln(text, c.Change)
+			}
+		}
+		var err error
+		if len(text) == 0 {
+			err = os.Remove(file)
+		} else {
+			os.Remove(file + ".part") // a site may have put a link there
+			err = disk.WriteFile(file, text, p.mask&0o666)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return disk.SyncTrees(slices.Collect(maps.Keys(p.changeLists))...)
+}
+
+// asWritten orders directories, then links, whose times are not known, then files by their times. Of
+// files with one time the smallest is last, as a marker would be.
+func asWritten(a, b *result) int {
+	if !a.info.Mode().IsRegular() || !b.info.Mode().IsRegular() {
+		return cmp.Compare(b.info.Mode().Type(), a.info.Mode().Type())
+	}
+	return cmp.Or(a.info.ModTime().Compare(b.info.ModTime()), cmp.Compare(b.info.Size(), a.info.Size()))
+}
+
+var (
+	errEdited   = errors.New("it was edited here") // at the last moment
+	errNotEmpty = errors.New("the directory is not empty")
+	errRelinked = errors.New("its directory has become a link")
+)
+
+// isRelinked reports whether a directory above a path has become a link since it was listed. Where
+// case does not count, a link of the results can take the name of one of their directories.
+func isRelinked(path string) bool {
+	dir := filepath.Dir(path)
+	now, err := filepath.EvalSymlinks(dir)
+	return err == nil && now != dir
+}
+
+// remove moves a file or an empty directory to replaced/.
+func (p *putter) remove(f *result) error {
+	if isRelinked(f.path) {
+		return errRelinked
+	}
+	var err error
+	switch {
+	case f.old.IsDir():
+		err = p.removeDir(f)
+	case unchanged(f.path, f.old):
+		err = p.keep(f, f.path)
+	case exists(f.path):
+		err = errEdited
+	default:
+		return nil // another job has removed it
+	}
+	if err == nil {
+		p.told.removed.add(f.path)
+		p.dirty = append(p.dirty, f.path)
+	}
+	return err
+}
+
+func (p *putter) removeDir(f *result) error {
+	err := syscall.Rmdir(f.path) // os.Remove would remove a file that has taken its place
+	if err != nil && exists(f.path) {
+		if entries, _ := os.ReadDir(f.path); len(entries) > 0 {
+			return errNotEmpty
+		}
+		return err
+	}
+	_, err = p.replacedDir(f.name)
+	return err
+}
+
+// put gives one file, link or directory its place.
+func (p *putter) put(f *result) error {
+	if isRelinked(f.path) {
+		return errRelinked
+	}
+	if f.info.IsDir() {
+		if f.old == nil {
+			p.dirty = append(p.dirty, f.path)
+		}
+		return p.Umask.MkdirAll(disk.Paths{}, f.path, f.info.Mode().Perm()|0o700)
+	}
+	part := p.partOf(f.path)
+	if exists(part) { // a Put was killed: it is a copy of the result, or the file that the result has replaced
+		from := f.copies[0].path
+		isCopy := !f.equal && (equal(from, part) || extends(from, part))
+		if !isCopy {
+			if err := p.keep(f, part); err != nil {
+				return err
+			}
+		}
+		os.Remove(part)
+	}
+	return p.write(f, part)
+}
+
+// partOf returns the temporary name, in the same directory, that a path's new and old versions pass through.
+func (r *Run) partOf(path string) string {
+	return filepath.Join(filepath.Dir(path), fmt.Sprintf(".%s.%016x.part", filepath.Base(r.Out), hashPath(path)))
+}
+
+// write gives a file its place, or one beside it. Part is a free name in that directory.
+func (p *putter) write(f *result, part string) (err error) {
+	id, names := disk.HardLinks(f.info)
+	from := f.copies[0].path
+	anchor := p.anchors[id]
+	if anchor != "" && !f.conflicts() {
+		from = anchor
+	} else if !isLink(f.info) && !f.equal {
+		os.Chmod(from, f.mode) //nolint:errcheck // some file systems have no modes
+	}
+	switch {
+	case f.equal:
+		p.touch(f)
+	case f.conflicts():
+		err = errEdited
+	case f.old == nil:
+		err = create(from, f.path, part)
+	default:
+		err = p.replace(f, from, part)
+	}
+	if errors.Is(err, errEdited) || errors.Is(err, fs.ErrExist) {
+		return p.writeBeside(f, part)
+	}
+	if err != nil {
+		return err
+	}
+	if names > 1 && anchor == "" && !f.equal && !isLink(f.info) {
+		p.anchors[id] = f.path
+	}
+	p.dirty = append(p.dirty, f.path)
+	p.told.placed.add(f.path)
+	p.noteDoubts(f)
+	return nil
+}
+
+// touch updates a file that has the right content already.
+func (p *putter) touch(f *result) {
+	if f.edited || isLink(f.info) {
+		return
+	}
+	os.Chtimes(f.path, time.Time{}, f.info.ModTime()) //nolint:errcheck // for make and its like; the content is right
+	if !f.unseen && f.mode != f.old.Mode().Perm() {
+		os.Chmod(f.path, f.mode) //nolint:errcheck // some file systems have no modes
+	}
+}
+
+// noteDoubts reports a file that is in place, but that a local run may have left different.
+func (p *putter) noteDoubts(f *result) {
+	hasContent := f.info.Mode().IsRegular() && f.info.Size() > 0
+	switch {
+	case f.old == nil && !p.cleared[f.path] && p.wasSent(f.path):
+		p.told.revived.add(f.path)
+	case hasContent && f.unseen:
+		p.told.unseenEqual.add(f.path)
+	case hasContent && len(f.copies) > 1 && !f.equal:
+		p.told.repeated.add(f.path)
+		p.told.kind = kindOf(f)
+	}
+}
+
+func (p *putter) writeBeside(f *result, part string) error {
+	from := f.copies[0].path
+	beside, there := nameFor(from, f.path+"."+filepath.Base(p.Out))
+	if !there {
+		if err := create(from, beside, part); err != nil {
+			return err
+		}
+	}
+	p.dirty = append(p.dirty, beside)
+	p.told.beside(f, beside)
+	return nil
+}
+
+// replace exchanges the old file for the new one, and then looks whether it has got the one that
+// it meant: so no edit is lost, whenever it is made.
+func (p *putter) replace(f *result, from, part string) error {
+	if !unchanged(f.path, f.old) {
+		return errEdited
+	}
+	if err := duplicate(from, part); err != nil {
+		return err
+	}
+	if err := exchange(part, f.path); err != nil {
+		return errors.Join(err, os.Remove(part))
+	}
+	err := errEdited
+	if unchanged(part, f.old) {
+		err = p.keep(f, part)
+	}
+	if err == nil {
+		p.told.replaced++
+		return nil
+	}
+	if back := exchange(part, f.path); back != nil {
+		return errors.Join(back, os.Rename(part, f.path))
+	}
+	return errors.Join(err, os.Remove(part))
+}
+
+// keep moves the old version of a result to replaced/. The file has a name at every moment.
+func (p *putter) keep(f *result, old string) error {
+	dir, err := p.replacedDir(filepath.Dir(filepath.FromSlash(f.name)))
+	if err != nil {
+		return err
+	}
+	to, there := nameFor(old, filepath.Join(dir, filepath.Base(filepath.FromSlash(f.name))))
+	if there {
+		return os.Remove(old)
+	}
+	return move(old, to)
+}
+
+// replacedDir makes a directory below replaced/ and returns its path. If an earlier run of the sweep
+// has put a file or link in the way, the directory gets a number.
+func (p *putter) replacedDir(name string) (string, error) {
+	dir := p.Out
+	for elem := range strings.SplitSeq(filepath.Join(replacedName, name), string(filepath.Separator)) {
+		next := filepath.Join(dir, elem)
+		for n := 2; exists(next) && !isDir(next); n++ {
+			next = filepath.Join(dir, elem+"-"+strconv.Itoa(n))
+		}
+		dir = next
+	}
+	return dir, os.MkdirAll(dir, 0o700)
+}
+
+// nameFor returns a path for a file, with a number behind it if another file has it, and whether
+// an equal file is there already.
+func nameFor(file, path string) (name string, there bool) {
+	name = path
+	for n := 2; exists(name); n++ {
+		if equal(file, name) {
+			return name, true
+		}
+		name = path + "-" + strconv.Itoa(n)
+	}
+	return name, false
+}

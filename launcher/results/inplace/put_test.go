@@ -1,0 +1,289 @@
+//go:build unix
+
+package inplace_test
+
+import (
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+)
+
+// files are contents by path. "-> x" is a link.
+type files map[string]string
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func (f files) write(t *testing.T, dir string) {
+	t.Helper()
+	for name, text := range f {
+		path := filepath.Join(dir, name)
+		must(t, os.MkdirAll(filepath.Dir(path), 0o755))
+		if to, ok := strings.CutPrefix(text, "-> "); ok {
+			must(t, os.Symlink(to, path))
+		} else {
+			must(t, os.WriteFile(path, []byte(text), 0o644))
+		}
+	}
+}
+
+const outName = "zorilla-abcd2345"
+
+// holds checks all that is below a directory, but for an output directory in it.
+func holds(t *testing.T, dir string, want files) {
+	t.Helper()
+	if diff := cmp.Diff(want, read(t, dir)); diff != "" {
+		t.Errorf("%s (-want +got):\n%s", dir, diff)
+	}
+}
+
+func read(t *testing.T, dir string) files {
+	got := files{}
+	must(t, filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
+		switch {
+		case err != nil || path == dir:
+		case d.Name() == outName:
+			return fs.SkipDir
+		case d.Type() == fs.ModeSymlink:
+			to, _ := os.Readlink(path)
+			got[path[len(dir)+1:]] = "-> " + to
+		case !d.IsDir():
+			text, _ := os.ReadFile(path)
+			got[path[len(dir)+1:]] = string(text)
+		}
+		return err
+	}))
+	return got
+}
+
+type run struct {
+	*inplace.Run
+	root, state string
+	told        string
+}
+
+// begin starts a run on this machine in a project with some files, and has its tasks leave others.
+func begin(t *testing.T, here, results files) *run {
+	return beginAs(t, inplace.Run{AllLocal: true}, here, results)
+}
+
+// beginAs is begin for any run. Files whose names contain "ignored" are not sent.
+func beginAs(t *testing.T, as inplace.Run, here, results files) *run {
+	r := &run{root: filepath.Join(project.Real(t.TempDir()), "project"), state: filepath.Join(t.TempDir(), "run")}
+	out := filepath.Join(r.root, outName)
+	here.write(t, r.root)
+	must(t, os.MkdirAll(out, 0o755))
+	must(t, os.Mkdir(r.state, 0o700))
+	var err error
+	as.Out, as.Layout = out, project.Layout{Root: r.root}
+	r.Run, err = inplace.Begin(as, r.state, "")
+	must(t, err)
+	sent := make(map[string]fs.FileMode)
+	must(t, filepath.WalkDir(r.root, func(path string, d fs.DirEntry, err error) error {
+		if err == nil && !strings.Contains(path[len(r.root):], "ignored") {
+			sent[path] = d.Type()
+		}
+		return err
+	}))
+	must(t, r.NoteInputs(maps.All(sent)))
+	for { // the clock of a file system moves in steps
+		files{"clock": "x"}.write(t, r.state)
+		info, err := os.Stat(filepath.Join(r.state, "clock"))
+		must(t, err)
+		if info.ModTime().After(r.Since) {
+			break
+		}
+	}
+	results.write(t, out)
+	return r
+}
+
+func (r *run) tell(l inplace.Line) { r.told += l.Text + "\n" }
+
+func (r *run) says(t *testing.T, texts ...string) {
+	t.Helper()
+	for _, text := range texts {
+		if !strings.Contains(r.told, text) {
+			t.Errorf("%q was not told in:\n%s", text, r.told)
+		}
+	}
+}
+
+func TestEqualFilesAreOneAndOthersStay(t *testing.T) {
+	r := begin(t, files{"old": "old", "via": "-> sub", "sub/x": "x"}, files{
+		"task-1/r/1": "1", "task-1/same": "s", "task-1/log": "a", "task-1/both": "file", "task-1/stdout": "o", "task-1/old": "new", "task-1/via/y": "y",
+		"task-2/r/2": "2", "task-2/same": "s", "task-2/log": "b", "task-2/both/in": "dir", "task-2/stdout.file": "f", "task-2/last": "-> r/2",
+	})
+	must(t, os.Chmod(filepath.Join(r.Out, "task-1/r/1"), 0o666))
+	must(t, r.Put(nil, r.tell))
+	holds(t, r.root, files{"r/1": "1", "r/2": "2", "same": "s", "old": "new", "stdout": "f", "last": "-> r/2", "via": "-> sub", "sub/x": "x", "sub/y": "y"})
+	holds(t, r.Out, files{"task-1/log": "a", "task-2/log": "b", "task-1/both": "file", "task-2/both/in": "dir", "task-1/stdout": "o", "replaced/old": "old"})
+	r.says(t, "what differs between tasks stays in "+outName+"/task-N: both, log\n", "7 files put in place")
+	if info, err := os.Stat(filepath.Join(r.root, "r/1")); err != nil || info.Mode()&0o022 != 0 {
+		t.Errorf("a site lets others write here: %v, %v", info, err)
+	}
+}
+
+func TestEditsStay(t *testing.T) {
+	r := begin(t, files{"edited": "old", "backdated": "old", "late": "old"}, files{
+		"task-1/edited": "run", "task-1/backdated": "run", "task-1/new": "run", "task-1/late": "run", "task-1/latenew": "run", "task-1/a.sh": "run"})
+	files{"edited": "own", "backdated": "own", "new": "own"}.write(t, r.root)
+	must(t, os.Chtimes(filepath.Join(r.root, "backdated"), time.Time{}, time.Unix(1, 1)))
+	must(t, r.Put(nil, func(l inplace.Line) {
+		if r.told == "" { // of a.sh: all was looked at, and nothing is written yet
+			files{"late": "own", "latenew": "own"}.write(t, r.root)
+		}
+		r.tell(l)
+	}))
+	want := files{"a.sh": "run"}
+	for _, name := range []string{"edited", "backdated", "new", "late", "latenew"} {
+		want[name], want[name+"."+outName] = "own", "run"
+		r.says(t, name+" was changed here since the start")
+	}
+	holds(t, r.root, want)
+}
+
+func TestHostileResults(t *testing.T) {
+	here := files{".git/config": "c", "hooks": "-> .git", "away": "-> ../other", "../other/x": "x", "self": "-> .", "store/HEAD": "ref: refs/heads/main",
+		"env/pyvenv.cfg": "", "tools/x": "x", "zorilla-bbbb2345/.gitignore": "*\n"}
+	results := files{}
+	for _, name := range []string{".git/config", ".GIT/config", "sub/.git", ".git./x", ".git /x", "GIT~1/x", ".g\u200cit/x", ".git::$INDEX_ALLOCATION/x", `a\.git\x`, ".hg/hgrc",
+		"hooks/config", "away/x", "store/config", "env/lib/x.pth", "tools/ls", "sites.toml", "Sites.TOML", "sub/.ssh/config", ".bashrc", "self/.profile", ".config/x", "bin/ls",
+		outName + "/report.json", "zorilla-bbbb2345/x", "zorilla-last", "sub/__pycache__/a.pyc"} {
+		results["task-1/"+name] = "evil"
+	}
+	for name, text := range (files{"bare/HEAD": "ref: x", "l1": "-> .git/config", "l2": "-> /etc", "l3": "-> ../other", "l4": "-> self/..", "l5": "-> away/x", "l6": "-> hooks"}) {
+		results["task-2/"+name] = text
+	}
+	results["task-3"] = "-> ../../other"
+	r := begin(t, here, results)
+	t.Setenv("HOME", r.root)
+	t.Setenv("PATH", filepath.Join(r.root, "tools"))
+	before, left := read(t, filepath.Dir(r.root)), read(t, r.Out)
+	must(t, r.Put(nil, r.tell))
+	holds(t, filepath.Dir(r.root), before)
+	holds(t, r.Out, left)
+	r.says(t, "version control", "a link leads out", "take settings or commands", "runs keep")
+}
+
+// A path that the command names opens no more than itself and files that are named after it.
+func TestNamedPaths(t *testing.T) {
+	r := begin(t, files{"../.ssh/config": "c", "../data/x.bam": "x"}, files{"task-1/outside/config": "evil", "task-1/outside/x.bai": "i", "task-1/outside/y": "evil"})
+	top := filepath.Dir(r.root)
+	r.Layout.Outside, r.Layout.Places = "outside", map[string]string{"outside/config": top + "/.ssh/config", "outside/x.bam": top + "/data/x.bam"}
+	must(t, r.Put(nil, r.tell))
+	holds(t, top, files{".ssh/config": "c", "data/x.bam": "x", "data/x.bai": "i"})
+}
+
+func TestNothingIsWrittenThroughALink(t *testing.T) {
+	r := begin(t, files{"x": "-> .git/config", ".git/config": "c"}, files{"task-1/x": "new"})
+	must(t, r.Put(nil, r.tell))
+	holds(t, r.root, files{"x": "new", ".git/config": "c"})
+}
+
+func TestEachScriptIsNamed(t *testing.T) {
+	code := files{"was": "no more", "plain": "#!/bin/sh", "elf": "\x7fELF", "Makefile": "", ".vscode/tasks.json": "", "mode": "", "lib.py": "-> data.csv", "tool": "-> plain"}
+	for i := range 50 {
+		code[fmt.Sprintf("m%d.PY", i)] = ""
+	}
+	r := begin(t, files{"was": "#!/bin/sh", "same.py": "s"}, files{"task-1/data.csv": "1", "task-1/same.py": "s", "task-1/\x1b[2J.sh": ""})
+	code.write(t, filepath.Join(r.Out, "task-1"))
+	must(t, os.Chmod(filepath.Join(r.Out, "task-1/mode"), 0o755))
+	must(t, r.Put(nil, func(l inplace.Line) {
+		if l.Warning {
+			r.tell(l)
+		}
+	}))
+	for name := range code {
+		r.says(t, " "+name)
+	}
+	for _, name := range []string{"data.csv", "same.py", "\x1b"} {
+		if strings.Contains(r.told, name) {
+			t.Errorf("%q is in:\n%s", name, r.told)
+		}
+	}
+}
+
+func TestRerunReplacesOnlyWhatFailedTasksMade(t *testing.T) {
+	r := begin(t, nil, files{"task-1/best": "1", "task-2/log": "failed", "task-2/notes": "failed"})
+	must(t, r.Put(map[string]bool{"task-2": true}, r.tell))
+	files{"notes": "own"}.write(t, r.root)
+	again, err := inplace.Begin(inplace.Run{Out: r.Out, Layout: r.Layout, AllLocal: true}, r.state, r.state)
+	must(t, err)
+	files{"task-2/best": "2", "task-2/log": "done", "task-2/notes": "done"}.write(t, r.Out)
+	must(t, again.Put(nil, r.tell))
+	holds(t, r.root, files{"best": "1", "log": "done", "notes": "own", "notes." + outName: "done"})
+	holds(t, r.Out, files{"task-2/best": "2", "replaced/log": "failed"})
+}
+
+func TestKilledInTheMiddle(t *testing.T) {
+	if state := os.Getenv("INPLACE_STATE"); state != "" {
+		r, err := inplace.Open(state)
+		must(t, err)
+		must(t, r.Put(nil, func(l inplace.Line) {
+			switch {
+			case strings.HasPrefix(l.Text, "100 was"):
+				fmt.Println("kill me")
+			case strings.HasPrefix(l.Text, "250 was"): // here at the latest
+				os.Stdin.Read(make([]byte, 1))
+			}
+		}))
+		return
+	}
+	here, results, want := files{}, files{}, files{}
+	for i := range 300 {
+		name := fmt.Sprintf("%03d", i)
+		here[name], results["task-1/"+name], results["task-2/"+name], want[name] = "old", "new", "new", "new"
+	}
+	r := begin(t, here, results)
+	for _, name := range []string{"100", "250"} {
+		files{name: "old"}.write(t, r.root)
+		want[name], want[name+"."+outName] = "old", "new"
+	}
+	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$")
+	cmd.Env = append(os.Environ(), "INPLACE_STATE="+r.state)
+	_, err := cmd.StdinPipe()
+	must(t, err)
+	said, err := cmd.StdoutPipe()
+	must(t, err)
+	must(t, cmd.Start())
+	said.Read(make([]byte, 1))
+	must(t, cmd.Process.Kill())
+	cmd.Wait()
+	got := read(t, r.root)
+	for name := range here {
+		if got[name] != "old" && got[name] != "new" || got["000"] != "new" || got["299"] != "old" {
+			t.Fatalf("after the kill %s is %q, the first file %q, the last %q", name, got[name], got["000"], got["299"])
+		}
+	}
+	must(t, r.Put(nil, r.tell))
+	holds(t, r.root, want)
+	holds(t, filepath.Join(r.Out, "task-2"), files{})
+	delete(here, "100")
+	delete(here, "250")
+	holds(t, filepath.Join(r.Out, "replaced"), here)
+}
+
+// Nextflow takes .exitcode for the end of a task, and then looks for its outputs.
+func TestWatchedFilesComeAsWritten(t *testing.T) {
+	r := begin(t, nil, files{"worker-0/result": "12", "worker-0/link": "-> result"})
+	files{"worker-0/.exitcode": "0"}.write(t, r.Out)
+	r.Watched = true
+	must(t, r.Put(nil, r.tell))
+	r.says(t, "put in place: link, result, .exitcode")
+}

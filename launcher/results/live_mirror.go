@@ -1,0 +1,249 @@
+package results
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+	"github.com/zorilla-grid/zorilla/staging/snapshot"
+)
+
+// partPrefix begins the name of the directory in which the new files of a version are written.
+const partPrefix = ".part-live-"
+
+// A mirror makes the files in a directory those of a version. It makes no links. A file that grows
+// stays the same file, so that tail -f follows it; any other is replaced in one step.
+type mirror struct {
+	out     *os.Root
+	umask   disk.Umask
+	dir     string
+	files   map[string]mirrored // by their paths in dir
+	tops    map[string]bool     // the directories in dir that it has made
+	cleared []string            // the files that clear has removed
+}
+
+type mirrored struct {
+	snapshot.File
+	info fs.FileInfo // when it was written; nil: it is to be written anew
+}
+
+func newMirror(out *os.Root, umask disk.Umask, dir string) mirror {
+	return mirror{out: out, umask: umask, dir: dir, files: make(map[string]mirrored), tops: make(map[string]bool)}
+}
+
+func (m *mirror) names() []string { return slices.Collect(maps.Keys(m.files)) }
+
+// index says where chunks lie in a mirror's files.
+type index map[wire.Digest]chunkAt
+
+type chunkAt struct {
+	wire.Chunk
+	path string // in the output directory
+	off  int64
+}
+
+func (x index) has(d wire.Digest) bool { return x[d].path != "" }
+
+// index lists the chunks of the files that nobody has changed here.
+func (m *mirror) index() index {
+	x := make(index)
+	for name, f := range m.files {
+		at := path.Join(m.dir, name)
+		if now, err := m.out.Lstat(at); err != nil || f.info == nil || now.Size() != f.Size || !now.ModTime().Equal(f.info.ModTime()) {
+			m.files[name] = mirrored{}
+			continue
+		}
+		for off, c := range f.Data() {
+			x[c.Digest] = chunkAt{c, at, off}
+		}
+	}
+	return x
+}
+
+// source serves the chunks of a version that were fetched, and those that the mirror had.
+type source struct {
+	*mirror
+	fetched *snapshot.Version
+	here    index
+}
+
+func (s source) Blob(ctx context.Context, d wire.Digest, buf []byte) ([]byte, error) {
+	data, err := s.fetched.Blob(ctx, d, buf)
+	at, ok := s.here[d]
+	if err == nil || !ok {
+		return data, err
+	}
+	if data = s.read(at.path, at.off, int64(at.Size)); staging.ChunkOf(data) != at.Chunk {
+		s.files[at.path[len(s.dir)+1:]] = mirrored{}
+		return nil, fmt.Errorf("%s: %w", at.path, staging.ErrChanged)
+	}
+	return data, nil
+}
+
+// read returns as much of a part of a file as can be read.
+func (m *mirror) read(name string, off, size int64) []byte {
+	f, err := m.out.OpenFile(name, disk.ReadFlags, 0)
+	if err != nil {
+		return nil
+	}
+	defer f.Close()
+	data := make([]byte, size)
+	n, _ := f.ReadAt(data, off)
+	return data[:n]
+}
+
+// update writes a version, if it takes no more than room bytes, and returns the names that it has
+// changed. All is written before any file is replaced: a log that was rotated is made of the old one.
+func (m *mirror) update(ctx context.Context, v *snapshot.Version, here index, room int64) (changed []string, err error) {
+	from, part := source{m, v, here}, partPrefix+m.dir
+	defer disk.Remove(filepath.Join(m.out.Name(), part)) //nolint:errcheck // the next update tells
+	gone, left := maps.Clone(m.files), room
+	var written []*snapshot.File
+	for i := range v.Files {
+		f := &v.Files[i]
+		name := staging.ResultName(f.Path)
+		old := m.files[name]
+		if delete(gone, name); !f.IsRegular() || old.info != nil && f.Equal(&old.File) {
+			continue
+		}
+		grows := from.extends(ctx, f, &old)
+		if left -= snapshot.Stored(*f); grows {
+			left += snapshot.Stored(old.File)
+		}
+		switch {
+		case room > 0 && left < 0:
+			err = disk.ErrFull
+		case grows:
+			changed, err = append(changed, name), from.append(ctx, f, old.Size)
+		default:
+			err = f.Write(ctx, from, m.out, path.Join(part, strconv.Itoa(len(written))), m.umask)
+			written = append(written, f)
+		}
+		if err != nil {
+			return changed, fmt.Errorf("%q: %w", f.Path, staging.AtHome(err))
+		}
+	}
+	for name := range gone {
+		changed, err = append(changed, name), cmp.Or(err, m.remove(name))
+	}
+	for i, f := range written { // a name that this machine cannot hold keeps no other away
+		changed, err = append(changed, staging.ResultName(f.Path)), cmp.Or(err, m.install(f, path.Join(part, strconv.Itoa(i))))
+	}
+	if err != nil {
+		err = staging.AtHome(err)
+	}
+	return changed, err
+}
+
+// extends reports whether a file is the one that is here with more at its end.
+func (s source) extends(ctx context.Context, f *snapshot.File, old *mirrored) bool {
+	if old.info == nil || old.Size == 0 || f.Size <= old.Size || f.Mode != old.Mode {
+		return false
+	}
+	var off int64
+	common := true
+	for i := 0; off < old.Size; i++ {
+		c := f.Chunks[i]
+		if common = common && c == old.Chunks[i]; !common {
+			data, err := snapshot.Read(ctx, s, c)
+			n := min(int64(c.Size), old.Size-off)
+			if err != nil || !bytes.Equal(data[:n], s.read(path.Join(s.dir, staging.ResultName(f.Path)), off, n)) {
+				return false
+			}
+		}
+		off += int64(c.Size)
+	}
+	return true
+}
+
+func (s source) append(ctx context.Context, f *snapshot.File, start int64) error {
+	name := path.Join(s.dir, staging.ResultName(f.Path))
+	out, err := s.out.OpenFile(name, os.O_WRONLY, 0)
+	if err != nil {
+		s.files[staging.ResultName(f.Path)] = mirrored{}
+		return err
+	}
+	if err := cmp.Or(f.Fill(ctx, s, out, start), out.Close(), s.out.Chtimes(name, time.Time{}, time.Unix(0, f.Modified))); err != nil {
+		return err
+	}
+	return s.note(f)
+}
+
+// install moves a file that is whole to its place.
+func (m *mirror) install(f *snapshot.File, part string) error {
+	name := staging.ResultName(f.Path)
+	if runtime.GOOS == "windows" && strings.ContainsAny(name, `\:`) {
+		return nil // it gets another name at the end
+	}
+	at := m.dir
+	for elem := range strings.SplitSeq(name, "/") {
+		if err := m.umask.Mkdir(m.out, at, 0o777); err != nil {
+			if info, _ := m.out.Lstat(at); info == nil || !info.IsDir() { // nothing is written through a link
+				return err
+			}
+		} else if path.Dir(at) == m.dir {
+			m.tops[at] = true
+		}
+		at += "/" + elem
+	}
+	if _, ours := m.files[name]; !ours {
+		if _, err := m.out.Lstat(at); err == nil {
+			return nil // somebody has put it there
+		}
+	}
+	if err := m.out.Rename(part, at); err != nil {
+		return err
+	}
+	return m.note(f)
+}
+
+func (m *mirror) note(f *snapshot.File) error {
+	info, err := m.out.Lstat(path.Join(m.dir, staging.ResultName(f.Path)))
+	m.files[staging.ResultName(f.Path)] = mirrored{*f, info}
+	return err
+}
+
+// remove removes a file, and the directories that are empty then.
+func (m *mirror) remove(name string) error {
+	if err := m.out.Remove(path.Join(m.dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	delete(m.files, name)
+	for dir := path.Dir(name); dir != "." && m.out.Remove(path.Join(m.dir, dir)) == nil; {
+		dir = path.Dir(dir)
+	}
+	return nil
+}
+
+// clear removes all files. A directory to which somebody here has added files, as viewers of logs do,
+// gets another name: the result needs this one.
+func (m *mirror) clear() error {
+	if len(m.files) > 0 {
+		m.cleared = m.names()
+	}
+	for name := range m.files {
+		if err := m.remove(name); err != nil {
+			return err
+		}
+	}
+	for top := range m.tops {
+		m.out.Rename(top, top+"~live") //nolint:errcheck // most are gone; else the result gets another name
+	}
+	clear(m.tops)
+	return nil
+}

@@ -1,0 +1,374 @@
+package results
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/results/checkpoints"
+	"github.com/zorilla-grid/zorilla/launcher/session"
+	"github.com/zorilla-grid/zorilla/overlay/transport"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/agent"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+	"github.com/zorilla-grid/zorilla/staging/spool"
+)
+
+// Job is what this package needs of a job.
+type Job struct {
+	Session *session.Session
+	ID      wire.JobID
+	Dir     string // for what is kept while it runs
+	Out     *record.Out
+	Events  *record.Emitter
+	Wanted  []string // globs of the files to bring; none means all
+	InPlace bool     // the results go to the user's directory, by --out .
+
+	// These are set, if at all, before the first worker starts.
+	Live        *Mirrors
+	Checkpoints *checkpoints.Keeper
+}
+
+// Outputs brings home what workers print and leave behind, from the pilot
+// that a rank's newest attempt was granted to and from nobody else.
+type Outputs struct {
+	Fault *Fault
+	Saves *Saves
+	Seen  staging.Seen
+
+	j    *Job
+	sink *spool.Sink
+	sets *staging.Results
+	// fetching has a semaphore for each site, by its name: one that is cut off holds up no other.
+	fetching sync.Map
+	skipped  atomic.Int64 // files that WarnSkipped has counted
+	limited  sync.Once    // warns that the umask has changed a mode
+
+	syncer  syncer
+	parking parking
+
+	mu        sync.Mutex
+	granted   map[uint32]grantee // by rank
+	receiving map[*ResultSet]context.CancelCauseFunc
+	stopped   bool                           // see [Outputs.Stay]
+	streams   map[*transport.Stream]struct{} // outputs coming in
+	bytes     int64                          // of the files that came, or are coming
+	arrived   map[uint32]*staging.Arrived    // what is said of the files of each rank's newest attempt
+	told      map[string]bool                // why output cannot be written here
+	away      map[wire.Key]*record.Away      // workers whose results are not all here
+}
+
+type grantee struct {
+	attempt uint32
+	node    wire.NodeID
+	site    string
+}
+
+// NewOutputs returns the outputs of a job. The caller closes them.
+func NewOutputs(j *Job) *Outputs {
+	o := &Outputs{
+		j:         j,
+		parking:   parking{asked: make(map[wire.NodeID]int), places: make(map[place]time.Time)},
+		granted:   make(map[uint32]grantee),
+		receiving: make(map[*ResultSet]context.CancelCauseFunc),
+		streams:   make(map[*transport.Stream]struct{}),
+		arrived:   make(map[uint32]*staging.Arrived),
+		told:      make(map[string]bool),
+		away:      make(map[wire.Key]*record.Away),
+	}
+	o.Fault = &Fault{events: j.Events, dir: j.Out.Path, gone: j.Out.Removed, leave: make(chan struct{})}
+	o.Saves = &Saves{j: j, outputs: o, sets: make(map[uint32][]savedSet)}
+	o.sets = staging.NewResults(j.Out.Root)
+	o.sink = spool.NewSink(j.ID, j.Out.Root, spool.SinkOptions{
+		Tee: func(out wire.Output, p []byte) {
+			j.Events.Output(record.OutputWritten{Rank: int(out.Rank), Attempt: int(out.Attempt), Stream: streamName(out.FD), Data: p})
+		},
+		Failed: func(rank uint32, fd uint8, err error) {
+			if j.Out.Removed() {
+				return // which is told elsewhere
+			}
+			o.mu.Lock()
+			defer o.mu.Unlock()
+			if why := DiskReason(err); !o.told[why] {
+				o.told[why] = true
+				j.Events.Emit(record.Warned{Text: fmt.Sprintf("the %s of worker %d cannot be written: %s; it waits where it is, as that of others will", streamName(fd), rank, why)})
+			}
+		},
+		Umask: j.Out.Umask,
+		Log:   j.Session.Log,
+	})
+	return o
+}
+
+func streamName(fd uint8) string {
+	if fd == 2 {
+		return "stderr"
+	}
+	return "stdout"
+}
+
+// Grant makes an attempt its rank's newest.
+func (o *Outputs) Grant(key wire.Key, pilot wire.Peer) {
+	o.mu.Lock()
+	o.granted[key.Rank] = grantee{key.Attempt, pilot.ID, pilot.Site}
+	o.mu.Unlock()
+	if err := o.sink.Advance(key.Rank, key.Attempt); err != nil {
+		o.j.Session.Log.Warn("output of an older attempt", "rank", key.Rank, "error", err)
+	}
+}
+
+// Kept notes that a hub has what an attempt left, because its pilot had to leave: the rest
+// comes from there.
+func (o *Outputs) Kept(key wire.Key, hub wire.Peer) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if g := o.granted[key.Rank]; g.attempt == key.Attempt {
+		o.granted[key.Rank] = grantee{key.Attempt, hub.ID, g.site}
+	}
+	for set := range o.receiving {
+		if set.Worker != nil && *set.Worker == (wire.Attempt{Rank: key.Rank, Attempt: key.Attempt}) {
+			set.Holder = hub.ID
+		}
+	}
+}
+
+// siteOf returns the site of a rank's newest attempt.
+func (o *Outputs) siteOf(rank uint32) string {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.granted[rank].site
+}
+
+// siteOfAttempt returns the site of an attempt, if that is its rank's newest.
+func (o *Outputs) siteOfAttempt(key wire.Key) (site string, ok bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	g := o.granted[key.Rank]
+	return g.site, g.attempt == key.Attempt
+}
+
+// Serve takes one output stream.
+func (o *Outputs) Serve(ctx context.Context, st *transport.Stream, out wire.Output) {
+	o.mu.Lock()
+	g, ok := o.granted[out.Rank]
+	o.streams[st] = struct{}{}
+	o.mu.Unlock()
+	defer func() {
+		o.mu.Lock()
+		delete(o.streams, st)
+		o.mu.Unlock()
+	}()
+	if !ok || g.attempt < out.Attempt || g.attempt == out.Attempt && g.node != st.Peer().ID {
+		o.j.Session.Log.Warn("output refused", "rank", out.Rank, "attempt", out.Attempt, "peer", st.Peer().ID.Short())
+		st.Reset()
+		return
+	}
+	if err := o.sink.Accept(ctx, st, out); err != nil && ctx.Err() == nil {
+		o.j.Session.Log.Debug("output stream ended", "rank", out.Rank, "fd", out.FD, "error", err)
+		st.Reset()
+	}
+}
+
+// Collect waits for a worker's stdout and stderr, fetches its files, and writes all to the disk. If
+// the results are not all here afterwards the error is an [*agent.StayError], see [Outputs.Away].
+func (o *Outputs) Collect(ctx context.Context, c core.Collect) error {
+	set := &ResultSet{
+		Holder: c.Node,
+		Files:  staging.Name{Root: c.Result.Root, Times: c.Result.Times},
+		Worker: &wire.Attempt{Rank: c.Key.Rank, Attempt: c.Key.Attempt},
+	}
+	err := o.Receive(ctx, set, func(ctx context.Context, request staging.Request) error {
+		if err := o.printed(ctx, c); err != nil {
+			return err
+		}
+		return o.files(ctx, c, request)
+	})
+	var away record.Away
+	if parked, ok := errors.AsType[*ParkedError](err); ok {
+		away = parked.Away
+	} else if err != nil {
+		if ctx.Err() == nil && !errors.Is(err, errNodeGone) && !errors.Is(err, staging.ErrSuperseded) {
+			o.j.Events.Emit(record.Warned{Text: fmt.Sprintf("output files of worker %d: %v", c.Key.Rank, err)})
+		}
+		return err
+	} else if err := o.Sync(record.WorkerName(int(c.Key.Rank))); err != nil {
+		away = o.Park(ctx, set, NotWritten(err))
+	} else if c.Result.Missing > 0 {
+		set.Incomplete = true
+		away = o.Park(ctx, set, NotSent(c.Result.Missing))
+	} else {
+		return nil
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.away[c.Key] = &away
+	return &agent.StayError{Reason: away.Why}
+}
+
+// Away returns where the results of an attempt are if they are not all here, or nil.
+func (o *Outputs) Away(key wire.Key) *record.Away {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.away[key]
+}
+
+// printed waits until a worker's stdout and stderr are in their files.
+func (o *Outputs) printed(ctx context.Context, c core.Collect) error {
+	for i, size := range []int64{c.Result.Stdout, c.Result.Stderr} {
+		key := wire.Output{Job: c.Key.Job, Rank: c.Key.Rank, Attempt: c.Key.Attempt, FD: uint8(i + 1)}
+		if err := o.sink.Wait(ctx, key, size); err != nil {
+			return fmt.Errorf("%s: %w", streamName(key.FD), err)
+		}
+	}
+	return nil
+}
+
+// maxFetching is how many workers of a site have their files fetched at once.
+const maxFetching = 64
+
+// files fetches a worker's output files.
+func (o *Outputs) files(ctx context.Context, c core.Collect, request staging.Request) error {
+	site, _ := o.fetching.LoadOrStore(o.siteOf(c.Key.Rank), semaphore.NewWeighted(maxFetching))
+	if err := site.(*semaphore.Weighted).Acquire(ctx, 1); err != nil {
+		return err
+	}
+	defer site.(*semaphore.Weighted).Release(1)
+	o.j.Live.Ended(c.Key.Rank)
+	request.Whole = func() error { return o.j.Live.Clear(c.Key.Rank) }
+	request.Wanted = o.j.Wanted
+	request.Place = func(name string) string { return filepath.Join(o.j.Out.Path, record.WorkerName(int(c.Key.Rank)), name) }
+	if c.Save {
+		return o.Saves.fetch(ctx, c, request)
+	}
+	files, err := o.sets.Fetch(ctx, request, c.Key.Rank, c.Key.Attempt)
+	if err != nil {
+		return err
+	}
+	o.mu.Lock()
+	o.arrived[c.Key.Rank] = files
+	o.mu.Unlock()
+	o.j.Live.Placed(c.Key.Rank)
+	o.WarnSkipped(files, func(name string) string { return record.WorkerName(int(c.Key.Rank)) + "/" + name })
+	return nil
+}
+
+// maxSkippedWarnings is how many files of a job [Outputs.WarnSkipped] names.
+const maxSkippedWarnings = 20
+
+// WarnSkipped warns of the symbolic links, sockets and other special files of a result set that are
+// not made here. Place returns the path in the output directory for a name in the set.
+func (o *Outputs) WarnSkipped(files *staging.Arrived, place func(name string) string) {
+	for _, s := range files.Skipped {
+		if s.Reason.Lost() {
+			continue // its pilot has warned
+		}
+		what := s.Reason.String()
+		if s.Reason == wire.AbsentLink {
+			what += ", to " + format.Shown(format.Shortened(s.Detail, 200))
+		}
+		switch n := o.skipped.Add(1); {
+		case n <= maxSkippedWarnings:
+			o.j.Events.Emit(record.Warned{Text: fmt.Sprintf("%s is left out of the results: %s", format.Shown(format.Shortened(place(s.Name), 200)), what)})
+		case n == maxSkippedWarnings+1:
+			o.j.Events.Emit(record.Warned{Text: "more links and special files are left out of the results"})
+		}
+	}
+}
+
+// Limited warns, once for a job, that the umask has removed permissions from a result file.
+// With --out . the modes are decided and reported when the files are put in place.
+func (o *Outputs) Limited(name string, mode fs.FileMode) {
+	if o.j.InPlace {
+		return
+	}
+	o.limited.Do(func() {
+		umask := o.j.Out.Umask
+		o.j.Events.Emit(record.Warned{Text: fmt.Sprintf("the umask %v limits the permissions of results: %q has %v here, and had %v at its worker",
+			umask, path.Base(name), umask.Limit(mode), mode)})
+	})
+}
+
+// Room returns how many bytes this machine can take; 0 when it does not say.
+func (o *Outputs) Room() int64 {
+	free, err := disk.Free(o.j.Out.Path)
+	if err != nil {
+		return 0
+	}
+	return max(free, 1)
+}
+
+// Moved has a node send its outputs anew, from where they are, because there is
+// a better path to it now.
+func (o *Outputs) Moved(node wire.NodeID) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for st := range o.streams {
+		if st.Peer().ID == node {
+			st.Reset()
+		}
+	}
+}
+
+// Lost stops receiving the results of workers from a node. Bundles are not given up: their tasks
+// count if the node comes back before the fetch times out.
+func (o *Outputs) Lost(node wire.NodeID) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for set, cancel := range o.receiving {
+		if set.Holder == node && set.Worker != nil {
+			cancel(errNodeGone)
+		}
+	}
+}
+
+// Close closes the files, and removes results that came in part.
+func (o *Outputs) Close() {
+	o.sink.Close()
+	if err := o.sets.Close(); err != nil {
+		o.j.Session.Log.Warn("half a result is left", "error", err)
+	}
+}
+
+// TellFiles adds to a report what of the workers' files is not here as they left it.
+func (o *Outputs) TellFiles(r *record.Report) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for i := range r.Workers {
+		a := o.arrived[uint32(r.Workers[i].Rank)]
+		if a == nil || a.ChangedCount+a.SkippedCount == 0 {
+			continue
+		}
+		f := &record.FilesReport{More: a.ChangedCount - len(a.Changed) + a.SkippedCount - len(a.Skipped)}
+		for _, c := range a.Changed {
+			f.Changed = append(f.Changed, fileNamed(c.Name, record.FileReport{Home: c.Home, Mode: fmt.Sprintf("%04o", c.Mode)}))
+		}
+		for _, s := range a.Skipped {
+			one := record.FileReport{Why: s.Reason.String()}
+			if s.Reason == wire.AbsentLink {
+				one.Link = s.Detail
+			}
+			f.NotMade = append(f.NotMade, fileNamed(s.Name, one))
+		}
+		r.Workers[i].Files = f
+	}
+}
+
+func fileNamed(name string, f record.FileReport) record.FileReport {
+	if f.Name = strings.ToValidUTF8(name, "\uFFFD"); f.Name != name {
+		f.Bytes = []byte(name)
+	}
+	return f
+}

@@ -1,0 +1,174 @@
+package results
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/provision/host"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
+	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
+)
+
+// parking records where the result sets of a job are parked.
+type parking struct {
+	moved atomic.Bool // see [Outputs.Parking]
+
+	mu     sync.Mutex
+	asked  map[wire.NodeID]int // the ledger entry written before a node was first asked; 0 once it has answered
+	places map[place]time.Time // the end of each place's lease
+}
+
+// A place is the directory in which a host parks the results of a job.
+type place struct{ site, host, path string }
+
+// A ParkedError reports that a result set was not stored on this machine, and is parked on a host.
+type ParkedError struct{ Away record.Away }
+
+func (e *ParkedError) Error() string { return e.Away.String() }
+
+// Parking reports whether a result set was parked since the last call.
+func (o *Outputs) Parking() bool { return o.parking.moved.Swap(false) }
+
+// Park asks the holder of a set to keep it on a host for a lease, and records the place in the
+// ledger. It returns where the set is. The path is empty if the set could not be parked.
+func (o *Outputs) Park(ctx context.Context, set *ResultSet, why error) record.Away {
+	for {
+		holder := o.holder(set)
+		away, err := o.parkAt(ctx, holder, set)
+		if err == nil {
+			away.Why = format.OneLine(why)
+			o.parking.moved.Store(true)
+			return away
+		}
+		if holder == o.holder(set) { // else its pilot has just handed it over to a hub
+			return record.Away{Why: format.OneLine(fmt.Errorf("%w, and it could not be kept at its host: %w", why, err))}
+		}
+	}
+}
+
+func (o *Outputs) parkAt(ctx context.Context, holder wire.NodeID, set *ResultSet) (record.Away, error) {
+	var none record.Away
+	session := o.j.Session
+	var peer wire.Peer
+	if err := session.Agent.Call(ctx, func(_ time.Duration, n *core.Node) { peer = n.Describe(holder) }); err != nil {
+		return none, err
+	}
+	site := session.Site(peer.Site)
+	if site == nil {
+		return none, errNodeGone
+	}
+	if set.Incomplete && peer.Role == wire.RoleHub {
+		return none, errors.New("its pilot has ended")
+	}
+	m := &wire.Stay{
+		Job:     o.j.ID,
+		Primary: session.Endpoint.ID(),
+		Lease:   job.Stay(session.LeaseOf(site.Spec())),
+		Root:    set.Files.Root,
+		Times:   set.Files.Times,
+		Worker:  set.Worker,
+		Bundle:  set.Bundle,
+		Tasks:   set.Tasks,
+	}
+	until := time.Now().Add(m.Lease).Truncate(time.Second)
+	p := &o.parking
+	p.mu.Lock()
+	if _, ok := p.asked[holder]; !ok {
+		seq, err := site.Record(record.KindResults, site.Behind(peer), record.What{})
+		p.asked[holder] = seq
+		o.logLedger(err)
+	}
+	p.mu.Unlock()
+	answer, err := session.Agent.AskToStay(ctx, holder, m)
+	if err != nil {
+		return none, err
+	}
+	if !sessiondir.IsPlace(answer.Place, session.ID) { // gc would remove it
+		return none, errors.New("its node names a directory that is not for results")
+	}
+	behind := ""
+	if !answer.AtHub {
+		behind = site.Behind(peer)
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	at := place{peer.Site, answer.Host, answer.Place}
+	if _, ok := p.places[at]; !ok {
+		p.places[at] = until
+		seq, err := site.Record(record.KindResults, behind, record.What{Path: path.Dir(filepath.ToSlash(at.path)), Out: o.j.Out.Path, Until: until})
+		if err == nil {
+			err = session.Run.Ledger.Confirm(seq, nil)
+		}
+		o.logLedger(err)
+	}
+	if seq := p.asked[holder]; seq != 0 {
+		p.asked[holder] = 0
+		o.logLedger(session.Run.Ledger.Remove(seq, "its place is known"))
+	}
+	away := record.Away{Host: at.host, Path: at.path, Until: p.places[at]}
+	if set.Worker != nil {
+		away.Path += "/" + sessiondir.WorkerName(*set.Worker)
+	}
+	away.Fetch = fetchCommand(site.Spec(), behind, away.Path, o.j.Out.Path)
+	return away, nil
+}
+
+// logLedger logs an error of the ledger, which may be on the full disk. Parked results have their
+// lease without it.
+func (o *Outputs) logLedger(err error) {
+	if err != nil {
+		o.j.Session.Log.Warn("ledger", "error", err)
+	}
+}
+
+// fetchCommand returns the shell command that copies a directory from a site's host, or from
+// a host behind it, to this machine.
+func fetchCommand(site *sites.Site, behind, from, to string) string {
+	u := site.URLs[0]
+	if site.Local() || u.Hostname() == "" && behind == "" { // a queue's head node may be this machine
+		return "cp -a " + shellWord(from) + " " + shellWord(to)
+	}
+	login := u.Hostname()
+	if name := u.User.Username(); name != "" {
+		login = name + "@" + login
+	}
+	words := []string{"scp", "-rp"}
+	if behind != "" {
+		if u.Port() != "" {
+			login += ":" + u.Port()
+		}
+		if login != "" {
+			words = append(words, "-J", shellWord(login))
+		}
+		login = behind
+		if name := u.User.Username(); name != "" && !strings.Contains(behind, "@") {
+			login = name + "@" + login
+		}
+	} else if u.Port() != "" {
+		words = append(words, "-P", u.Port())
+	}
+	return strings.Join(append(words, shellWord(login+":"+from), shellWord(to)), " ")
+}
+
+// shellWord quotes a word for a shell if it needs that.
+func shellWord(s string) string {
+	plain := func(r rune) bool {
+		return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("/._-@:%+=,", r)
+	}
+	if s != "" && strings.TrimLeftFunc(s, plain) == "" {
+		return s
+	}
+	return host.Quoted(s)
+}

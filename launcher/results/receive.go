@@ -1,0 +1,183 @@
+package results
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"sync"
+
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+// A ResultSet is the output of one worker, or of the tasks in one bundle, at the node that holds it.
+type ResultSet struct {
+	Holder wire.NodeID  // a pilot or a hub; it may change during [Outputs.Receive]
+	Files  staging.Name // zero if there are no files
+
+	Worker *wire.Attempt     // nil for a bundle
+	Bundle uint64            // its number at the holder
+	Tasks  []wire.TaskNumber // the tasks of the bundle that count
+
+	// Incomplete means that the pilot has files of the set that it cannot send.
+	Incomplete bool
+}
+
+// Reasons to stop receiving a result set.
+var (
+	errNodeGone = errors.New("its node is gone")
+	ErrOver     = errors.New("the run was ended before all had come")
+)
+
+// Receive brings a result set to this machine. It calls store with a request for the set's files,
+// to which store adds Wanted and Place. While store fails because this machine cannot write,
+// Receive waits and calls it again. If the run ends first, the set is parked, and the error is a
+// [*ParkedError]. It is safe for concurrent use.
+func (o *Outputs) Receive(ctx context.Context, set *ResultSet, store func(context.Context, staging.Request) error) error {
+	receiving, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	o.mu.Lock()
+	o.receiving[set] = cancel
+	if o.stopped {
+		cancel(ErrOver)
+	}
+	o.mu.Unlock()
+	defer func() {
+		o.mu.Lock()
+		defer o.mu.Unlock()
+		delete(o.receiving, set)
+	}()
+
+	missing := int64(-1) // bytes; negative until the size is known
+	request := staging.Request{
+		Job:     o.j.ID,
+		Set:     set.Files,
+		Holders: []wire.NodeID{o.holder(set)},
+		Open: func(ctx context.Context, _ wire.NodeID) (staging.Stream, error) {
+			return o.j.Session.Endpoint.OpenStream(ctx, o.holder(set), wire.StreamFetch)
+		},
+		Progress: func(done, total int64) {
+			if missing < 0 {
+				o.announce(total)
+			}
+			missing = total - done
+		},
+		Umask:   o.j.Out.Umask,
+		Limited: o.Limited,
+		Seen:    &o.Seen,
+		Log:     o.j.Session.Log,
+	}
+	err := o.Fault.Retry(receiving, func() (int64, error) {
+		for receiving.Err() == nil {
+			request.Room = o.Room()
+			holder := o.holder(set)
+			err := store(receiving, request)
+			if err == nil || holder == o.holder(set) { // else a hub has taken over from the pilot
+				return missing, err
+			}
+		}
+		return 0, receiving.Err()
+	})
+	switch {
+	case err == nil:
+		return nil
+	case context.Cause(receiving) == ErrOver:
+		return &ParkedError{o.Park(ctx, set, ErrOver)}
+	case receiving.Err() != nil:
+		return errors.Join(err, context.Cause(receiving))
+	case errors.Is(err, staging.ErrHome):
+		return &ParkedError{o.Park(ctx, set, NotWritten(err))}
+	case errors.Is(err, staging.ErrTooLarge):
+		return &ParkedError{o.Park(ctx, set, err)}
+	}
+	return err
+}
+
+// NotWritten returns the reason to park results after an error of this machine's disk.
+func NotWritten(err error) error {
+	return fmt.Errorf("it could not be written here: %s", DiskReason(err))
+}
+
+// NotSent returns the reason to park results of which the pilot cannot send some files.
+func NotSent(files uint32) error { return fmt.Errorf("%d of its files cannot be sent", files) }
+
+// holder returns the node that has a set now.
+func (o *Outputs) holder(set *ResultSet) wire.NodeID {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return set.Holder
+}
+
+// muchOutput is how many bytes of files arrive before the user is warned.
+const muchOutput = 10e9
+
+// announce counts the size of a set, and warns once when the total becomes large.
+func (o *Outputs) announce(size int64) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	before := o.bytes
+	o.bytes += size
+	if before <= muchOutput && o.bytes > muchOutput {
+		o.j.Events.Emit(record.Warned{Text: fmt.Sprintf("%s of files come home now; --output GLOB brings fewer", format.FormatSize(o.bytes))})
+	}
+}
+
+// Stay stops receiving. Result sets that have not arrived completely are parked, and so are later ones.
+func (o *Outputs) Stay() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.stopped = true
+	for _, cancel := range o.receiving {
+		cancel(ErrOver)
+	}
+}
+
+// Sync writes files and directory trees in the output directory to the disk. It must return before
+// a holder is told to drop its copy. Calls that are made while the disk is busy share one sync.
+func (o *Outputs) Sync(names ...string) error {
+	s := &o.syncer
+	s.mu.Lock()
+	if s.next == nil {
+		s.next = new(syncBatch)
+	}
+	batch := s.next
+	for _, name := range names {
+		batch.paths = append(batch.paths, filepath.Join(o.j.Out.Path, name))
+	}
+	s.mu.Unlock()
+
+	s.disk.Lock()
+	defer s.disk.Unlock()
+	s.mu.Lock()
+	first := s.next == batch
+	if first {
+		s.next = nil
+	}
+	s.mu.Unlock()
+	if first {
+		batch.err = disk.SyncTrees(batch.paths...)
+		if batch.err == nil && !s.named {
+			s.named = true
+			disk.Sync(filepath.Dir(o.j.Out.Path)) //nolint:errcheck // the parent need not be readable
+		}
+	}
+	return batch.err
+}
+
+// A syncer combines concurrent calls of [Outputs.Sync].
+type syncer struct {
+	mu   sync.Mutex
+	next *syncBatch // takes the paths of new calls; nil if there are none
+
+	disk  sync.Mutex // held during a sync
+	named bool       // the name of the output directory itself is on the disk
+}
+
+type syncBatch struct {
+	paths []string
+	err   error
+}

@@ -1,0 +1,201 @@
+package results
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/snapshot"
+)
+
+// SaveTime bounds how long what was saved is written to the output directory at the end.
+const SaveTime = 10 * time.Minute
+
+// Saves keeps what workers had changed when they were told to stop, and serves it to their
+// next attempts. What is left of it at the end goes to the output directory.
+type Saves struct {
+	j       *Job
+	outputs *Outputs
+	wg      sync.WaitGroup // of removing sets
+
+	mu   sync.Mutex
+	sets map[uint32][]savedSet // by rank, the newest last
+}
+
+type savedSet struct {
+	set     staging.Name
+	attempt uint32 // that left it
+	site    string
+	store   *staging.Store
+	files   int
+	names   []string // of the first files
+}
+
+// fetch brings home what a worker had changed.
+func (v *Saves) fetch(ctx context.Context, c core.Collect, request staging.Request) error {
+	defer v.j.Checkpoints.Saving()()
+	site, ok := v.outputs.siteOfAttempt(c.Key)
+	if !ok {
+		return staging.ErrSuperseded
+	}
+	dir := filepath.Join(v.j.Dir, fmt.Sprintf("%s%d-%d", record.SavedPrefix, c.Key.Rank, c.Key.Attempt))
+	store, err := staging.OpenStore(dir, 0)
+	if err != nil {
+		return err
+	}
+	saved := savedSet{set: request.Set, attempt: c.Key.Attempt, site: site, store: store}
+	err = store.Fetch(ctx, request)
+	for f, e := range store.Files(ctx, saved.set) {
+		if err = errors.Join(err, e); err != nil {
+			break
+		}
+		if f.Mode&wire.ModeDir != 0 || f.Path == staging.ChangesName {
+			continue
+		}
+		if saved.files++; saved.files <= maxNamed {
+			saved.names = append(saved.names, f.Path)
+		}
+	}
+	if err == nil {
+		err = v.j.Checkpoints.Saved(ctx, c.Key, site, store, saved.set)
+	}
+	if err != nil {
+		store.Close()
+		return err
+	}
+	v.j.Session.Agent.Library().Add(v.j.ID, store)
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.sets[c.Key.Rank] = append(v.sets[c.Key.Rank], saved)
+	return nil
+}
+
+// Site returns where a rank has saved last; empty: nowhere.
+func (v *Saves) Site(rank uint32) string {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if sets := v.sets[rank]; len(sets) > 0 {
+		return sets[len(sets)-1].site
+	}
+	return ""
+}
+
+// Attempt returns the attempt of a rank that has saved last; 0 if none has.
+func (v *Saves) Attempt(rank uint32) uint32 {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if sets := v.sets[rank]; len(sets) > 0 {
+		return sets[len(sets)-1].attempt
+	}
+	return 0
+}
+
+// Export writes the newest saved files of a rank, which must have some, into a new directory of the
+// output, and forgets them. It returns at once, and calls done from another goroutine before Close returns.
+func (v *Saves) Export(rank uint32, dir string, done func(error)) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	n := len(v.sets[rank]) - 1
+	saved := v.sets[rank][n]
+	v.sets[rank] = v.sets[rank][:n]
+	if n == 0 {
+		delete(v.sets, rank)
+	}
+	v.j.Session.Agent.Library().Remove(v.j.ID, saved.store)
+	v.wg.Go(func() {
+		defer saved.store.Close()
+		done(v.export(saved, dir))
+	})
+}
+
+func (v *Saves) export(saved savedSet, dir string) error {
+	ctx, cancel := context.WithTimeout(context.Background(), SaveTime)
+	defer cancel()
+	if err := v.j.Out.Umask.MkdirAll(v.j.Out.Root, dir, 0o777); err != nil {
+		return err
+	}
+	root, err := v.j.Out.Root.OpenRoot(dir)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	request := v.request(ctx, saved)
+	request.Room = v.outputs.Room()
+	_, err = new(staging.Gathered).Fetch(ctx, request, root)
+	return err
+}
+
+// request returns a request that reads a saved set from its store.
+func (v *Saves) request(ctx context.Context, saved savedSet) staging.Request {
+	return staging.Request{
+		Job:     v.j.ID,
+		Set:     saved.set,
+		Holders: []wire.NodeID{v.j.Session.Endpoint.ID()},
+		Log:     v.j.Session.Log,
+		Umask:   v.j.Out.Umask,
+		Open: func(context.Context, wire.NodeID) (staging.Stream, error) {
+			here, there := newPipe()
+			go staging.Serve(ctx, there, func(wire.JobID) (staging.Source, error) { return saved.store, nil }) //nolint:errcheck // the other end knows
+			return here, nil
+		},
+	}
+}
+
+// maxNamed is how many files are named of what a worker goes on from.
+const maxNamed = 3
+
+// Keep forgets what was saved of a rank but for one set, and returns how many files that has, and the first names.
+func (v *Saves) Keep(rank uint32, root wire.Digest) (files int, names []string) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	var kept []savedSet
+	for _, one := range v.sets[rank] {
+		if one.set.Root == root && len(kept) == 0 {
+			kept = append(kept, one)
+			continue
+		}
+		v.j.Session.Agent.Library().Remove(v.j.ID, one.store)
+		v.wg.Go(func() { one.store.Close() }) // what cannot be removed goes with the run's directory
+	}
+	if len(kept) == 0 {
+		delete(v.sets, rank)
+		return 0, nil
+	}
+	v.sets[rank] = kept
+	return kept[0].files, kept[0].names
+}
+
+// Close ends the keeping: what workers had saved that are not done goes to their
+// directories in the output.
+func (v *Saves) Close() {
+	v.wg.Wait()
+	ctx, cancel := context.WithTimeout(context.Background(), SaveTime)
+	defer cancel()
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	for rank, sets := range v.sets {
+		last := sets[len(sets)-1]
+		request := v.request(ctx, last)
+		request.Whole = func() error { return v.j.Live.Clear(rank) }
+		_, err := v.outputs.sets.Fetch(ctx, request, rank, last.attempt)
+		switch {
+		case errors.Is(err, staging.ErrSuperseded): // what a later start left is there
+		case err != nil:
+			v.j.Events.Emit(record.Warned{Text: fmt.Sprintf("what worker %d had saved when it was told to stop is lost: %v", rank, err)})
+		default:
+			v.j.Events.Emit(record.Warned{Text: fmt.Sprintf("worker %d is not done; what it had saved when it was told to stop is in %s", rank, filepath.Join(v.j.Out.Path, record.WorkerName(int(rank))))})
+			v.j.Out.Root.Remove(filepath.Join(record.WorkerName(int(rank)), snapshot.MarkerName)) //nolint:errcheck // most have none
+		}
+		for _, set := range sets {
+			set.store.Close()
+		}
+	}
+	clear(v.sets)
+}

@@ -1,0 +1,109 @@
+//go:build unix
+
+package runner
+
+import (
+	"context"
+	"io"
+	"net"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/backends/local"
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/overlay/ca"
+	"github.com/zorilla-grid/zorilla/overlay/transport"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/access"
+	"github.com/zorilla-grid/zorilla/pilot/agent"
+)
+
+// What comes over a channel runs as code at home. A pilot that knows the key of another one's worker
+// does not get through, and that worker's channel goes on.
+func TestHostilePilotGetsNoChannel(t *testing.T) {
+	t.Parallel()
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	dir := t.TempDir()
+	s, err := Up(t.Context(), Job{}, Options{Sites: []*sites.Site{sites.LocalSite()}, Access: sites.Access{Backends: []gat.Backend{local.Backend{}}, Home: dir}, State: filepath.Join(dir, "state")})
+	check(err)
+	defer s.Down(true)
+	want := Job{App: "sh", Runtime: "command", Args: []string{"-c", "head -n 1 >&0"}, Workers: 1, Channel: filepath.Join(dir, "channel")}
+	program, err := agent.ListenUnix(want.Channel)
+	check(err)
+	result := make(chan Result, 1)
+	go func() {
+		defer program.Close()
+		result <- s.RunJob(t.Context(), want, Options{Out: filepath.Join(dir, "out"), Unlisted: true}, Stopper{})
+	}()
+	honest, err := program.Accept()
+	if err != nil {
+		t.Fatal(err, (<-result).Err)
+	}
+	defer honest.Close()
+	var who access.ChannelWorker
+	check(wire.ReadValue(honest, access.MaxChannelFrame, &who))
+	go func() {
+		for c, err := program.Accept(); err == nil; c, err = program.Accept() {
+			io.WriteString(c, "a call")
+			c.Close()
+		}
+	}()
+
+	authority, err := ca.NewAuthority(s.ID, 0)
+	check(err)
+	node := func(role wire.Role) *transport.Endpoint {
+		identity, err := authority.Identity(role, "local")
+		check(err)
+		e, err := transport.New(transport.Config{Identity: identity, Handlers: map[wire.StreamKind]transport.Handler{wire.StreamChannel: s.serveChannel}})
+		check(err)
+		t.Cleanup(func() { e.Close() })
+		go func() {
+			for range e.Events() {
+			}
+		}()
+		return e
+	}
+	home, hostile := node(wire.RoleLauncher), node(wire.RolePilot)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	check(err)
+	defer l.Close()
+	go home.Serve(ctx, l, transport.TCP)
+	conn, err := net.Dial("tcp", l.Addr().String())
+	check(err)
+	_, err = hostile.Connect(ctx, conn, transport.TCP, transport.Options{})
+	check(err)
+
+	id, attempt := s.all()[0].jobID, uint32(who.Attempt)
+	for name, first := range map[string]any{
+		"the worker's key": wire.Key{Job: id, Attempt: attempt},
+		"its next attempt": wire.Key{Job: id, Attempt: attempt + 1},
+		"no such rank":     wire.Key{Job: id, Rank: 1 << 30, Attempt: attempt},
+		"no such job":      wire.Key{Attempt: attempt},
+		"no key":           "pickle",
+		"too much":         make([]byte, 2*access.MaxChannelFrame),
+	} {
+		st, err := hostile.OpenStream(ctx, home.ID(), wire.StreamChannel)
+		check(err)
+		wire.WriteValue(st, first) // home may hang up before it has read all
+		if got, _ := io.ReadAll(st); len(got) > 0 {
+			t.Errorf("with %s the pilot has got %q", name, got)
+		}
+		st.Close()
+	}
+
+	io.WriteString(honest, "back\n")
+	if got, err := io.ReadAll(honest); string(got) != "back\n" {
+		t.Errorf("the worker answers %q, %v", got, err)
+	}
+	honest.Close()
+	check((<-result).Err)
+}

@@ -1,0 +1,159 @@
+package runner
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/results"
+	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
+)
+
+// prepareEnd writes down what is to be done here when the run has ended.
+func (j *jobRun) prepareEnd() (err error) {
+	earlier := ""
+	if j.job.Again != "" {
+		earlier = filepath.Join(filepath.Dir(j.dir), j.job.Again)
+		err = InheritOnEnd(j.dir, earlier)
+	}
+	if err == nil && j.opts.OnEnd != "" {
+		err = SaveOnEnd(j.dir, j.opts.OnEnd)
+	}
+	if err != nil || !j.opts.InPlace {
+		return err
+	}
+	if j.opts.Saved != nil {
+		j.inPlace, err = inplace.Resume(j.dir)
+		return err
+	}
+	r := inplace.Run{Out: j.out.Path, Umask: j.job.Umask, Watched: j.job.submitted(), Layout: project.Layout{Root: project.Real(filepath.Dir(j.out.Path))}}
+	if j.job.Project != nil {
+		r.Layout = j.job.Project.Layout()
+	}
+	if j.job.Project != nil && j.sweep != nil {
+		r.Own = j.sweep.ownPlaces(r.Layout.Root)
+	}
+	if j.sweep != nil {
+		r.Each = j.sweep.ownSources()
+	}
+	r.Outputs = j.job.Outputs[:max(0, len(j.job.Outputs)-len(j.job.Live))] // without the globs of --live, see checkFollowed
+	r.AllLocal = len(j.session.SitesThat((*sites.Site).Local)) == len(j.session.Sites)
+	j.inPlace, err = inplace.Begin(r, j.dir, earlier)
+	return err
+}
+
+// ownPlaces returns the files of --each that lie outside the project, by the directory of their task.
+func (s *sweepRun) ownPlaces(root string) map[string]project.Place {
+	places := make(map[string]project.Place)
+	for i := 0; len(s.files) > 0 && i < s.tasks.Count(); i++ {
+		f := s.files[s.tasks.Values(i)[s.tasks.Each()]]
+		if _, err := os.Lstat(filepath.Join(root, f.at)); err != nil {
+			abs, _ := filepath.Abs(f.src)
+			places[tasks.Name(s.tasks.Number(i))] = project.Place{At: f.at, Path: project.Real(abs)}
+		}
+	}
+	return places
+}
+
+// ownSources returns the paths here of the files of --each, by the directory of their task.
+func (s *sweepRun) ownSources() map[string]string {
+	sources := make(map[string]string)
+	for i := 0; len(s.files) > 0 && i < s.tasks.Count(); i++ {
+		if f, ok := s.files[s.tasks.Values(i)[s.tasks.Each()]]; ok {
+			abs, _ := filepath.Abs(f.src)
+			sources[tasks.Name(s.tasks.Number(i))] = project.Real(abs)
+		}
+	}
+	return sources
+}
+
+// localDirs returns the directories of the tasks that this run has run on this machine. The workers
+// of a parallel job can send each other files, so they count only if all of them ran here.
+func (j *jobRun) localDirs() map[string]bool {
+	local := j.session.SitesThat((*sites.Site).Local)
+	dirs := make(map[string]bool)
+	if s := j.sweep; s != nil {
+		for _, r := range s.run {
+			for i := r.First; i < r.First+r.Count; i++ {
+				dirs[j.dirOf(i)] = slices.Contains(local, s.dir.Row(int(i)).Site)
+			}
+		}
+		return dirs
+	}
+	for _, pilot := range j.pilots {
+		if !slices.Contains(local, pilot.Site) {
+			return nil
+		}
+	}
+	for rank := range j.job.Workers {
+		dirs[record.WorkerName(rank)] = true
+	}
+	return dirs
+}
+
+// putInPlace moves the results to where the program would have put them here, if that is wanted.
+func (j *jobRun) putInPlace() error {
+	if j.inPlace == nil || j.out.Removed() {
+		return nil
+	}
+	failed := make(map[string]bool)
+	if s := j.sweep; s != nil {
+		if s.dir.Count(tasks.Waiting) > 0 {
+			j.events.Emit(record.Warned{Text: fmt.Sprintf("files are put in place when all tasks have ended: zorilla rerun %s", j.name)})
+			return nil
+		}
+		for i := range s.tasks.Count() {
+			if s.dir.Row(i).State == tasks.Failed {
+				failed[tasks.Name(s.tasks.Number(i))] = true
+			}
+		}
+	}
+	j.inPlace.Local = j.localDirs()
+	err := j.inPlace.Put(failed, func(l inplace.Line) {
+		if l.Warning {
+			j.events.Emit(record.Warned{Text: l.Text})
+		} else {
+			j.events.Emit(record.Noted{Text: l.Text})
+		}
+	})
+	if err != nil && !j.opts.Unlisted {
+		return fmt.Errorf("%w; when that is mended: zorilla rerun %s", err, j.name)
+	}
+	return err
+}
+
+// PutRest puts in place what a run could not, because it was killed or the disk was full. It
+// reports false, and does nothing, if there is no such rest or tasks have to run first.
+func PutRest(run record.RunInfo, tell func(inplace.Line)) (bool, error) {
+	r, err := inplace.Open(run.Path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	} else if err != nil {
+		return false, err
+	}
+	if sweepRecord, err := ReadSweep(run); err == nil {
+		out, err := record.OpenOut(r.Out, r.Umask) // no other run uses it meanwhile
+		if err != nil {
+			return false, err
+		}
+		defer out.Close()
+		dir, err := results.Open(r.Out, sweepRecord.Sweep, r.Umask)
+		if err != nil {
+			return false, err
+		}
+		if err := dir.Close(); err != nil || len(dir.Missing()) > 0 {
+			return false, err
+		}
+		tidyFinished(out)
+	} else if !errors.Is(err, ErrNoSweep) {
+		return false, err
+	}
+	return true, r.Put(nil, tell)
+}

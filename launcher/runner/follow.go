@@ -1,0 +1,214 @@
+package runner
+
+import (
+	"context"
+	"errors"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/results"
+	"github.com/zorilla-grid/zorilla/launcher/results/checkpoints"
+	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
+	"github.com/zorilla-grid/zorilla/overlay/transport"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+	"github.com/zorilla-grid/zorilla/staging/glob"
+	"github.com/zorilla-grid/zorilla/staging/replica"
+	"github.com/zorilla-grid/zorilla/staging/snapshot"
+)
+
+// followed is what a job has here of files that are sent while its programs run.
+type followed struct {
+	preview     *inplace.Preview // nil without --live and --out .
+	layout      checkpoints.Layout
+	toldOfFiles format.Once
+	secret      wire.Secret // see [checkpoints.Config]
+
+	// carried has each [wire.Attempt] whose predecessor's files are taken care of: they were
+	// handed over as a whole, or moved aside.
+	carried sync.Map
+}
+
+// checkFollowed checks the globs of these files, and has them count from where the program starts, too.
+func (job *Job) checkFollowed() error {
+	for flag, list := range map[string]*[]string{"--live": &job.Live, "--checkpoint": &job.Checkpoint} {
+		*list = slices.Clone(*list)
+		for i, pattern := range *list {
+			if err := glob.Check(pattern); err != nil {
+				return errors.New(flag + strings.TrimPrefix(err.Error(), "output"))
+			}
+			if job.Project != nil {
+				(*list)[i] = glob.AlsoIn(job.Project.Dir, pattern)
+			}
+		}
+	}
+	if len(job.Outputs) > 0 {
+		job.Outputs = slices.Concat(job.Outputs, job.Live)
+	}
+	return nil
+}
+
+// follow prepares for these files. It is the loop's own.
+func (j *jobRun) follow() error {
+	if len(j.job.Live)+len(j.job.Checkpoint) == 0 {
+		return nil
+	}
+	allows, err := snapshot.Previewed(j.job.Live, j.job.Outputs, j.job.Checkpoint)
+	if err != nil {
+		return err
+	}
+	liveGlobs, _ := glob.ParseList(j.job.Live) // Previewed has parsed them
+	if len(liveGlobs) > 0 {
+		j.preview = j.inPlace.Preview()
+	}
+	j.home.Live = results.NewMirrors(results.MirrorConfig{
+		Out:    j.out.Root,
+		Umask:  j.job.Umask,
+		Name:   j.dirOf,
+		Tasks:  j.sweep != nil,
+		Allows: allows,
+		Node:   j.session.Replicas,
+		Seen:   &j.sink.Seen,
+		Room:   j.sink.Room,
+		Changed: func(dir string, names []string) {
+			j.preview.Show(dir, slices.DeleteFunc(slices.Clone(names), func(name string) bool {
+				return !liveGlobs.Match(staging.OriginalName(name))
+			}))
+		},
+	})
+	if len(j.job.Checkpoint) == 0 {
+		return nil
+	}
+	cfg := checkpoints.Config{Name: j.dirOf, Node: j.session.Replicas, Local: j.session.SitesThat((*sites.Site).Local), KeepData: j.session.KeepData(), Emit: j.events.Emit, Warn: j.warnOfFiles}
+	cfg.Peers = func(ctx context.Context) []wire.Peer { return askNode(ctx, j.session, (*core.Node).Peers) }
+	cfg.Out, cfg.Lease = j.out.Root, j.session.depotLease
+	cfg.Umask = j.job.Umask
+	if j.sweep == nil {
+		cfg.Ranks = j.job.Workers
+	} else {
+		cfg.Tasks = j.job.Sweep.Count()
+	}
+	cfg.Secret, cfg.Sites = j.secret, sites.Names(j.session.Sites)
+	if j.job.Again != "" {
+		cfg.Earlier = &checkpoints.Earlier{TakenOver: j.job.Resume, Index: j.job.Sweep.Index, Done: j.sweep.isDone}
+	}
+	if cfg.Globs, err = glob.ParseList(j.job.Checkpoint); err == nil {
+		j.home.Checkpoints = checkpoints.New(j.work, cfg)
+	}
+	return err
+}
+
+// depotLease is [checkpoints.Config.Lease]. No instance of a cloud is paid for to hold checkpoints.
+func (s *Session) depotLease(name string) time.Duration {
+	for _, site := range s.Sites {
+		if site.Name == name && !site.Kind.MakesHosts {
+			return min(s.LeaseOf(site), wire.MaxTime)
+		}
+	}
+	return 0
+}
+
+// askNode returns an answer of this machine's node; zero when that has stopped.
+func askNode[T any](ctx context.Context, s *Session, question func(*core.Node) T) (none T) {
+	var answer T
+	if s.Agent.Call(ctx, func(_ time.Duration, n *core.Node) { answer = question(n) }) != nil {
+		return none
+	}
+	return answer
+}
+
+// dirOf names the directory of a rank, or in a sweep of a task by its index.
+func (j *jobRun) dirOf(rank uint32) string {
+	if j.sweep != nil {
+		return tasks.Name(j.sweep.tasks.Number(int(rank)))
+	}
+	return record.WorkerName(int(rank))
+}
+
+// warnOfFiles tells each text once, however many workers have it.
+func (j *jobRun) warnOfFiles(rank uint32, text string) {
+	if j.toldOfFiles.First(text) {
+		j.events.Emit(record.Warned{Text: strings.Replace(j.dirOf(rank), "-", " ", 1) + ": " + text})
+	}
+}
+
+// answerVersions answers a pilot about the live files or checkpoints of an attempt that it runs.
+func (s *Session) answerVersions(ctx context.Context, from transport.Peer, m wire.Message) (reply wire.VersionReply, err error) {
+	pilot := wire.Peer{ID: from.ID, Site: from.Site}
+	running := func(id wire.JobID, a wire.Attempt) bool {
+		return askNode(ctx, s, func(n *core.Node) bool { return n.Runs(id, from.ID, a) })
+	}
+	switch m := m.(type) {
+	case *wire.CheckpointWanted:
+		if j := s.jobOf(m.Job); j != nil && running(m.Job, m.Of) && j.home.Checkpoints != nil {
+			reply, err = j.home.Checkpoints.Wanted(ctx, pilot, m)
+			if !reply.Version.Root.IsZero() {
+				j.keepEarlierStart(m.Of)
+			}
+			return reply, err
+		}
+	case *wire.DepotsWanted:
+		if j := s.jobOf(m.Job); j != nil && running(m.Job, m.Of) && j.home.Checkpoints != nil {
+			return wire.VersionReply{Depots: j.home.Checkpoints.Depots(pilot, m.Of)}, nil
+		}
+	case *wire.NewVersion:
+		j := s.jobOf(m.Job)
+		if j == nil || !running(m.Job, m.Of) {
+			break
+		}
+		if m.Warning != "" {
+			j.warnOfFiles(m.Of.Rank, m.Warning)
+		}
+		switch {
+		case m.Version.Root.IsZero():
+		case m.Checkpoint > 0 && j.home.Checkpoints != nil:
+			reply.Wait = j.home.Checkpoints.Announced(pilot, m)
+		case m.Checkpoint == 0 && j.home.Live != nil:
+			reply.Wait, err = j.home.Live.Receive(ctx, from.ID, m, func() bool { return running(m.Job, m.Of) })
+			if results.IsMirrorFault(err) {
+				j.warnOfFiles(m.Of.Rank, "--live: files cannot be written here: "+results.DiskReason(err))
+			}
+		}
+		return reply, err
+	}
+	return reply, replica.ErrUnknownAttempt
+}
+
+// endFollowing leaves in the output directory what is here of programs that have no result.
+func (j *jobRun) endFollowing() {
+	ctx, cancel := context.WithTimeout(context.Background(), results.SaveTime)
+	defer cancel()
+	if j.home.Checkpoints.Close(ctx); !j.session.OneJob {
+		j.home.Checkpoints.Release(ctx)
+	}
+	if dirs := j.home.Live.Close(); len(dirs) > 0 {
+		j.events.Emit(record.Warned{Text: "these have live files only, and no result: " + format.Shortened(strings.Join(dirs, ", "), maxTold)})
+	}
+	if j.job.Again != "" {
+		if err := results.TidyMirrors(j.out.Root, j.sweep.isDoneDir); err != nil {
+			j.session.Log.Warn("live files of an earlier launcher not removed", "error", err)
+		}
+	}
+	if err := j.preview.Close(); err != nil {
+		j.session.Log.Warn("state of the run", "error", err)
+	}
+	if j.session.OneJob && j.session.Replicas != nil {
+		j.session.Replicas.Store.Close() // what cannot be removed goes with the run's directory
+	}
+}
+
+// tidyFinished removes the checkpoints and temporary directories that a killed launcher has left
+// in the output directory of a sweep whose tasks are all done.
+func tidyFinished(out *record.Out) {
+	disk.Remove(filepath.Join(out.Path, checkpoints.DirName))        //nolint:errcheck // it only takes room
+	results.TidyMirrors(out.Root, func(string) bool { return true }) //nolint:errcheck // likewise
+}

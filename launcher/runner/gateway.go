@@ -1,0 +1,206 @@
+package runner
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/access"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
+)
+
+// This file is home's part of the ways into a job's workers and out of them: forward, shell and
+// --share. Package access has the protocol.
+//
+// It keeps nothing between connections but where each worker runs. So all works again as soon as a
+// site can be reached again, and a forwarded port follows a worker that starts anew elsewhere.
+
+const (
+	maxClients = 1024 // connections of forward and shell
+	maxShared  = 2048 // connections to shared ports: half of a node's streams, so that results still come
+	lookEvery  = 200 * time.Millisecond
+)
+
+// A Gateway serves one job.
+type Gateway struct {
+	size      int
+	shared    []uint16
+	semaphore chan struct{}
+	life      context.Context
+	end       context.CancelFunc
+	socket    string
+
+	mu      sync.Mutex
+	workers map[uint32]worker
+	pilots  map[wire.NodeID]bool // that were granted workers: one may serve the others of its host when its own have ended
+
+	looking sync.Mutex
+	closed  map[uint16]time.Time // when a port was last found closed
+}
+
+// worker is the newest attempt of a rank.
+type worker struct {
+	key   wire.Key
+	node  wire.NodeID
+	site  string
+	state job.Change
+}
+
+// NewGateway returns the gateway of a job with so many workers, which shares some ports.
+func NewGateway(size int, shared []uint16) *Gateway {
+	g := &Gateway{size: size, shared: shared, semaphore: make(chan struct{}, maxShared),
+		workers: make(map[uint32]worker), pilots: make(map[wire.NodeID]bool), closed: make(map[uint16]time.Time)}
+	g.life, g.end = context.WithCancel(context.Background())
+	return g
+}
+
+// Share is what pilots are told of the shared ports; nil when there are none.
+func (g *Gateway) Share(home wire.NodeID) *wire.Share {
+	if len(g.shared) == 0 {
+		return nil
+	}
+	return &wire.Share{Ports: g.shared, Home: home, Localhost: access.Localhost()}
+}
+
+// Changed takes what has happened to a worker.
+func (g *Gateway) Changed(e core.WorkerChanged) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.workers[e.Key.Rank] = worker{e.Key, e.Peer.ID, e.Peer.Site, e.Change}
+	if e.Change <= job.Running {
+		g.pilots[e.Peer.ID] = true
+	}
+}
+
+// Listen serves forward and shell at a socket in the run's state directory. Open opens a stream of
+// [wire.StreamAccess].
+func (g *Gateway) Listen(dir string, open func(context.Context, wire.NodeID) (net.Conn, error)) error {
+	l, err := record.ListenIn(dir, record.AccessSocket)
+	if err != nil {
+		return fmt.Errorf("zorilla forward and shell will not reach this run: %w", err)
+	}
+	g.socket = filepath.Join(dir, record.AccessSocket)
+	context.AfterFunc(g.life, func() { l.Close() })
+	go access.Serve(l, maxClients, func(c net.Conn) {
+		defer context.AfterFunc(g.life, func() { c.Close() })()
+		switch r, err := access.Read(c); {
+		case err != nil:
+		case int64(r.Worker.Rank) >= int64(g.size):
+			access.Answer(c, fmt.Errorf("there is no worker %d; the last is %d", r.Worker.Rank, g.size-1))
+		case r.Op == access.Watch:
+			access.Answer(c, nil)
+			c.Read(make([]byte, 1)) //nolint:errcheck // it waits for either end
+		default:
+			to, err := g.reach(r, open)
+			access.Relay(g.life, c, to, err)
+		}
+	})
+	return nil
+}
+
+// reach passes a request on to the pilot of its worker.
+func (g *Gateway) reach(r access.Request, open func(context.Context, wire.NodeID) (net.Conn, error)) (net.Conn, error) {
+	g.mu.Lock()
+	w := g.workers[r.Worker.Rank]
+	g.mu.Unlock()
+	switch {
+	case w.state == 0:
+		return nil, fmt.Errorf("worker %d has not started yet", r.Worker.Rank)
+	case w.state > job.Running:
+		return nil, fmt.Errorf("worker %d has ended", r.Worker.Rank)
+	}
+	c, err := open(g.life, w.node)
+	if err != nil {
+		return nil, fmt.Errorf("worker %d at site %s cannot be reached (%w); if the site is detached, zorilla attach logs in again", r.Worker.Rank, w.site, err)
+	}
+	r.Worker = w.key
+	return c, access.Ask(g.life, c, r)
+}
+
+// Close ends all connections of forward and shell. A nil gateway has none.
+func (g *Gateway) Close() {
+	if g == nil {
+		return
+	}
+	if g.end(); g.socket != "" {
+		os.Remove(g.socket)
+	}
+}
+
+// ServePilot answers a pilot about a shared port. Of returns the gateway of a job, or nil.
+func ServePilot(ctx context.Context, c net.Conn, from wire.NodeID, of func(wire.JobID) *Gateway) {
+	r, err := access.Read(c)
+	if err != nil {
+		return
+	}
+	g := of(r.Worker.Job)
+	if g == nil || !g.granted(from) || !slices.Contains(g.shared, r.Port) {
+		access.Answer(c, fmt.Errorf("port %d is not shared with this node", r.Port))
+		return
+	}
+	select {
+	case g.semaphore <- struct{}{}:
+		defer func() { <-g.semaphore }()
+	default:
+		access.Answer(c, access.ErrBusy)
+		return
+	}
+	switch r.Op {
+	case access.DialHome:
+		to, err := access.DialLocal(ctx, r.Port)
+		access.Relay(ctx, c, to, err)
+	case access.Listens:
+		access.Answer(c, g.listens(r.Port, 0))
+	case access.Await:
+		access.Answer(c, g.await(ctx, r.Port))
+	default:
+		access.Answer(c, errors.New("home runs nothing for a pilot"))
+	}
+}
+
+func (g *Gateway) granted(node wire.NodeID) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.pilots[node]
+}
+
+var errClosed = errors.New("nothing listens there")
+
+// listens looks at a port, unless that was closed a while ago: all hosts ask.
+func (g *Gateway) listens(port uint16, while time.Duration) error {
+	g.looking.Lock()
+	defer g.looking.Unlock()
+	if time.Since(g.closed[port]) < while {
+		return errClosed
+	}
+	if access.SeenListening(port) {
+		return nil
+	}
+	if c, err := access.DialLocal(g.life, port); err == nil {
+		return c.Close()
+	}
+	g.closed[port] = time.Now()
+	return errClosed
+}
+
+func (g *Gateway) await(ctx context.Context, port uint16) error {
+	ctx, cancel := context.WithTimeout(ctx, access.RequestTimeout/2)
+	defer cancel()
+	for g.listens(port, lookEvery) != nil {
+		select {
+		case <-time.After(lookEvery):
+		case <-ctx.Done():
+			return errClosed
+		}
+	}
+	return nil
+}

@@ -1,0 +1,86 @@
+package runner
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"net"
+	"strconv"
+
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/access"
+)
+
+// DialWorker asks the gateway of a run for something of a worker.
+func DialWorker(ctx context.Context, run *record.Control, op access.Op, rank uint32, port uint16) (net.Conn, error) {
+	c, err := run.Dial(ctx, record.AccessSocket)
+	if err != nil {
+		return nil, err
+	}
+	return c, access.Ask(ctx, c, access.Request{Op: op, Worker: wire.Key{Rank: rank}, Port: port})
+}
+
+// Forward makes a port of a worker one of localhost, for this user, until the context or the run ends.
+// It calls opened with the port here, and failed for each connection that does not reach the worker.
+func Forward(ctx context.Context, run *record.Control, rank uint32, port uint16, opened func(here int), failed func(error)) error {
+	watch, err := DialWorker(ctx, run, access.Watch, rank, port)
+	if err != nil {
+		return err
+	}
+	defer watch.Close()
+	defer context.AfterFunc(ctx, func() { watch.Close() })()
+	listeners, err := listenFrom(ctx, int(port))
+	if err != nil {
+		return err
+	}
+	opened(listeners[0].Addr().(*net.TCPAddr).Port)
+	handle := func(c net.Conn) {
+		if !access.FromOwnUser(c) {
+			access.Reset(c)
+		} else if to, err := DialWorker(ctx, run, access.Dial, rank, port); err != nil {
+			failed(err)
+			access.Reset(c)
+		} else {
+			access.Join(ctx, c, to)
+		}
+	}
+	for _, l := range listeners {
+		defer l.Close()
+		go access.Serve(l, maxClients/2, handle)
+	}
+	watch.Read(make([]byte, 1)) //nolint:errcheck // it waits for either end
+	return nil
+}
+
+// listenFrom listens at the first port, from the given one on, that is free on all loopback
+// addresses. Clients resolve localhost to either address, so another user must not get one of them.
+func listenFrom(ctx context.Context, first int) ([]net.Listener, error) {
+	hosts := []string{"127.0.0.1"}
+	if l, err := listenAt(ctx, []string{"::1"}, 0); err == nil { // many hosts have no IPv6
+		l[0].Close()
+		hosts = append(hosts, "::1")
+	}
+	for port := first; port <= math.MaxUint16; port++ {
+		if listeners, err := listenAt(ctx, hosts, port); err == nil {
+			return listeners, nil
+		}
+	}
+	return nil, fmt.Errorf("no port from %d on is free here", first)
+}
+
+// listenAt listens at a port on all the hosts, or on none.
+func listenAt(ctx context.Context, hosts []string, port int) ([]net.Listener, error) {
+	var listeners []net.Listener
+	for _, host := range hosts {
+		l, err := new(net.ListenConfig).Listen(ctx, "tcp", net.JoinHostPort(host, strconv.Itoa(port)))
+		if err != nil {
+			for _, l := range listeners {
+				l.Close()
+			}
+			return nil, err
+		}
+		listeners = append(listeners, l)
+	}
+	return listeners, nil
+}

@@ -1,0 +1,95 @@
+package runner
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"testing"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/access"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
+)
+
+// A pilot reaches only the ports that are shared, and only for a job that has granted it workers.
+func TestServePilot(t *testing.T) {
+	var ports []uint16
+	for range 2 {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer l.Close()
+		go access.Serve(l, 1, func(c net.Conn) { io.WriteString(c, "hello") })
+		ports = append(ports, l.Addr().(*net.TCPAddr).AddrPort().Port())
+	}
+	const closed = 1
+	id, pilot, shared := wire.JobID{1}, wire.NodeID{1}, ports[0]
+	g := NewGateway(1, []uint16{shared, closed})
+	defer g.Close()
+	g.Changed(core.WorkerChanged{Change: job.Granted, Peer: wire.Peer{ID: pilot}})
+	ask := func(from wire.NodeID, op access.Op, of wire.JobID, port uint16) (string, error) {
+		c, home := net.Pipe()
+		go func() {
+			defer home.Close()
+			ServePilot(context.Background(), home, from, func(of wire.JobID) *Gateway { return map[wire.JobID]*Gateway{id: g}[of] })
+		}()
+		err := access.Ask(t.Context(), c, access.Request{Op: op, Worker: wire.Key{Job: of}, Port: port})
+		text, _ := io.ReadAll(c)
+		return string(text), err
+	}
+	if text, err := ask(pilot, access.DialHome, id, shared); text != "hello" {
+		t.Errorf("the shared port says %q, %v", text, err)
+	}
+	if _, err := ask(pilot, access.Await, id, shared); err != nil {
+		t.Error(err)
+	}
+	refused := func(text string, err error) {
+		t.Helper()
+		if _, ok := errors.AsType[access.Refusal](err); !ok || text != "" {
+			t.Errorf("not refused: %q, %v", text, err)
+		}
+	}
+	for _, op := range []access.Op{access.DialHome, access.Listens} {
+		refused(ask(pilot, op, id, ports[1]))
+		refused(ask(pilot, op, id, closed))
+		refused(ask(pilot, op, wire.JobID{2}, shared))
+		refused(ask(wire.NodeID{2}, op, id, shared))
+	}
+	refused(ask(pilot, access.Shell, id, shared))
+	for range maxShared {
+		g.semaphore <- struct{}{}
+	}
+	if _, err := ask(pilot, access.DialHome, id, shared); !errors.Is(err, access.ErrBusy) {
+		t.Errorf("a connection too many: %v", err)
+	}
+}
+
+// A forwarded port is ours on both loopback addresses, for as long as it is forwarded.
+func TestListenFromHoldsBothAddresses(t *testing.T) {
+	neighbour, err := net.Listen("tcp", "[::1]:0")
+	if err != nil {
+		t.Skipf("no IPv6: %v", err)
+	}
+	defer neighbour.Close()
+	taken := neighbour.Addr().(*net.TCPAddr).Port
+	listeners, err := listenFrom(t.Context(), taken)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, l := range listeners {
+		defer l.Close()
+	}
+	port := listeners[0].Addr().(*net.TCPAddr).Port
+	if port == taken {
+		t.Errorf("got port %d, which a neighbour has on ::1", port)
+	}
+	for _, ip := range []string{"127.0.0.1", "::1"} {
+		if l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.ParseIP(ip), Port: port}); err == nil {
+			l.Close()
+			t.Errorf("a neighbour can listen at port %d of %s", port, ip)
+		}
+	}
+}

@@ -1,0 +1,83 @@
+package runner
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/session"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// Away reports whether the input is not on this machine.
+func (in Input) Away() bool { return in.Site != "" || in.SHA256 != "" }
+
+// checkAway finds what is wrong with the inputs that lie at sites.
+func (j *jobRun) checkAway() error {
+	n := 0
+	for _, in := range j.job.Inputs {
+		if in.Site == "" {
+			continue
+		}
+		if err := session.CheckSource(j.session.Sites, in.Site); err != nil {
+			return fmt.Errorf("input %s:%s: %w", in.Site, in.Src, err)
+		}
+		if n++; n > wire.MaxSiteInputs {
+			return fmt.Errorf("more than %d inputs lie at sites; name the directories that they are in", wire.MaxSiteInputs)
+		}
+	}
+	return nil
+}
+
+// download downloads the inputs that are URLs, which are files here from then on.
+func (j *jobRun) download(ctx context.Context) error {
+	j.job.Inputs = slices.Clone(j.job.Inputs)
+	for i, in := range j.job.Inputs {
+		if in.SHA256 == "" {
+			continue
+		}
+		file, err := j.hubs().Download(ctx, in.Src, in.SHA256, func(site string) { j.events.Emit(record.Noted{Site: site, Text: "downloading " + path.Base(in.Dst)}) })
+		if err != nil {
+			return &usageError{fmt.Errorf("input %s: %w", in.Src, err)}
+		}
+		j.job.Inputs[i].Src, j.job.Inputs[i].SHA256 = file, ""
+	}
+	return nil
+}
+
+// exportAll has hubs read the inputs that lie at their sites.
+func (j *jobRun) exportAll(ctx context.Context) error {
+	for _, in := range j.job.Inputs {
+		if in.Site == "" {
+			continue
+		}
+		if err := j.export(ctx, in); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (j *jobRun) export(ctx context.Context, in Input) error {
+	j.events.Emit(record.Noted{Site: in.Site, Text: "reading " + in.Src})
+	outside, err := j.exports.Add(ctx, j.hubs(), in.Site, in.Src, path.Clean(in.Dst))
+	if outside != "" && len(j.session.Sites) > 1 {
+		j.events.Emit(record.Warned{Site: in.Site, Text: fmt.Sprintf("workers at other sites do not get the links that lead out of %s: %s; name their targets with --input", in.Src, outside)})
+	}
+	if _, ok := errors.AsType[*session.Refusal](err); ok {
+		return &usageError{err}
+	}
+	return err
+}
+
+func (j *jobRun) hubs() session.Hubs {
+	return session.Hubs{Agent: j.session.Agent, Sites: j.session.Sites, Failure: func(site string) error {
+		if r := j.session.Site(site); r != nil {
+			return r.Failure()
+		}
+		return nil
+	}}
+}

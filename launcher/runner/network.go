@@ -1,0 +1,65 @@
+package runner
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
+)
+
+func (job *Job) checkNetwork() error {
+	switch {
+	case job.Network != "" && job.Network != wire.NetworkHost && job.Network != wire.NetworkJob:
+		return fmt.Errorf("--network %q: want host or job", job.Network)
+	case job.Network == wire.NetworkJob && job.Sweep != nil:
+		return errors.New("--network job: the tasks of a sweep always have the network of their host; leave it out")
+	}
+	return nil
+}
+
+// network returns which network the job's primary is to give to the workers, in a run over so many sites.
+func (job *Job) network(sites int) wire.Network {
+	switch {
+	case job.Sweep != nil || job.Workers < 2 || job.Channel != "":
+		return ""
+	case sites == 1:
+		return cmp.Or(job.Network, wire.NetworkHost)
+	case job.Min < job.Workers: // the later workers may come from any site
+		return cmp.Or(job.Network, wire.NetworkJob)
+	}
+	return cmp.Or(job.Network, wire.NetworkAuto)
+}
+
+// mayHaveNetwork reports whether the job may get a network of its own.
+func (job *Job) mayHaveNetwork(sites int) bool {
+	return job.network(sites) == wire.NetworkJob || job.network(sites) == wire.NetworkAuto
+}
+
+// describeNetwork returns a line for the user.
+func (job *Job) describeNetwork(n wire.Network) string {
+	switch n {
+	case wire.NetworkHost:
+		return "network: host; $ZORILLA_HOSTS lists the workers' addresses"
+	case wire.NetworkJob:
+		return fmt.Sprintf("network: job; the workers reach each other as worker-0 to worker-%d", job.Workers-1)
+	}
+	return "network: host if all workers get their slots at one site, else job"
+}
+
+// tellNetwork tells which network the workers have got, and where that keeps their replacements.
+func tellNetwork(j *jobRun, e core.WorkerChanged) {
+	switch {
+	case e.Change == job.Granted:
+		if n := e.Placement.Network; n != j.placement.Network {
+			j.events.Emit(record.Noted{Text: j.job.describeNetwork(n)})
+		}
+		j.placement = e.Placement
+	case e.Change == job.Lost && j.placement.Bound && len(j.session.Sites) > 1:
+		j.placement.Bound = false // once is enough
+		j.events.Emit(record.Noted{Site: e.Peer.Site, Text: "while a worker lives here, replacements come from this site too; with --network job they come from any"})
+	}
+}

@@ -1,0 +1,209 @@
+package runner
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/provision"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
+	"github.com/zorilla-grid/zorilla/overlay/transport"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/hub"
+	"github.com/zorilla-grid/zorilla/staging"
+)
+
+// usualWheels is the platform that sites are taken for before their pilots tell it.
+const usualWheels = "manylinux_2_28_x86_64"
+
+// A PackageQuery is the part of [install.Options] that comes from a command line, as plain data.
+type PackageQuery struct {
+	Command   []string
+	Calls     [][]string
+	Starts    []string
+	Dir, Root string
+	Choice    string
+	Build     bool
+}
+
+// Find is [install.Find] with these options.
+func (q PackageQuery) Find() (*packages.Packages, error) {
+	return packages.Find(packages.Options{Command: q.Command, Calls: q.Calls, Starts: q.Starts, Dir: q.Dir, Root: q.Root, Choice: q.Choice, Build: q.Build})
+}
+
+// packageSets are the packages of a job, as pilots fetch them: a set for each platform.
+type packageSets struct {
+	mu   sync.Mutex // held while one is made
+	sets map[string]staging.Name
+	told bool
+}
+
+// preparePackages finds out early what is wrong with the job's packages, and has them at home
+// by the time that the first pilot asks.
+func (j *jobRun) preparePackages(ctx context.Context) error {
+	if j.job.Packages == nil {
+		return nil
+	}
+	wanted := make(map[string]bool)
+	for _, site := range j.session.Sites {
+		wanted[platformOf(site)] = true
+	}
+	var errs []error
+	for _, platform := range slices.Sorted(maps.Keys(wanted)) {
+		set, err := j.job.Packages.Prepare(ctx, platform, nil, j.tellOfPackages)
+		if err != nil {
+			errs = append(errs, fmt.Errorf("packages: %w", err))
+			continue
+		}
+		j.tellPackages(set)
+	}
+	if len(errs) == len(wanted) {
+		return &usageError{errors.Join(errs...)}
+	}
+	for _, err := range errs { // the others can go on
+		j.events.Emit(record.Warned{Text: format.OneLine(err)})
+	}
+	return nil
+}
+
+// takesPackages says it in a phrase. When they are here already there is nothing more to tell.
+func (j *jobRun) takesPackages() string {
+	if j.job.Packages == nil {
+		return ""
+	}
+	text := j.job.Packages.String()
+	if set := j.job.Packages.Ready(platformOf(j.session.Sites[0])); set != nil {
+		j.packed.told = true
+		text += ", " + format.FormatSize(set.Bytes)
+	}
+	return text
+}
+
+func (j *jobRun) tellOfPackages(doing string) {
+	j.events.Emit(record.PackagesFound{From: j.job.Packages.From(), Doing: doing})
+}
+
+// tellPackages tells once what goes along.
+func (j *jobRun) tellPackages(set *packages.Set) {
+	j.packed.mu.Lock()
+	defer j.packed.mu.Unlock()
+	if !j.packed.told {
+		j.packed.told = true
+		j.events.Emit(record.PackagesFound{From: j.job.Packages.From(), Bytes: set.Bytes})
+	}
+}
+
+// packageSet has a set that a pilot can fetch.
+func (j *jobRun) packageSet(ctx context.Context, want *wire.PackagesWanted) (staging.Name, error) {
+	key := fmt.Sprintf("%s %q", want.Platform, want.Lacks)
+	j.packed.mu.Lock()
+	defer j.packed.mu.Unlock()
+	if name, ok := j.packed.sets[key]; ok {
+		return name, nil
+	}
+	made, err := j.job.Packages.Prepare(ctx, want.Platform, want.Lacks, j.tellOfPackages)
+	if err != nil {
+		return staging.Name{}, err
+	}
+	inputs := make([]staging.Input, len(made.Files))
+	for i, f := range made.Files {
+		inputs[i] = staging.Input{Src: f.Src, Dst: f.Dst}
+	}
+	set, err := staging.Build(ctx, inputs, staging.BuildOptions{Digests: j.digests()})
+	if err != nil {
+		return staging.Name{}, err
+	}
+	j.session.Agent.Offer(j.jobID, set.Set)
+	if j.packed.sets == nil {
+		j.packed.sets = make(map[string]staging.Name)
+	}
+	j.packed.sets[key] = set.Name()
+	return set.Name(), nil
+}
+
+// waitEvery is how often a pilot is told to wait.
+const waitEvery = 10 * time.Second
+
+// servePackages tells a pilot which file set has the packages of a job for its platform.
+func (s *Session) servePackages(ctx context.Context, st *transport.Stream) {
+	defer st.Close()
+	want, err := wire.ReadAs[*wire.PackagesWanted](st, 0)
+	if err != nil {
+		return
+	}
+	shared := false
+	if err := s.Agent.Call(ctx, func(_ time.Duration, n *core.Node) { shared = n.Shares(want.Job, st.Peer().ID) }); err != nil {
+		return
+	}
+	j := s.jobOf(want.Job)
+	if j == nil || !shared || j.job.Packages == nil {
+		wire.WriteFrame(st, &wire.Packages{Error: "the job has no packages for this node"}) //nolint:errcheck // it asks again
+		return
+	}
+	s.answerWithSet(ctx, st, func() (staging.Name, error) {
+		name, err := j.packageSet(j.work, want)
+		if err != nil {
+			return name, cmp.Or(context.Cause(j.work), err)
+		}
+		j.managers.served(st.Peer().Site, hub.Packages{Wanted: *want, Set: name})
+		return name, nil
+	})
+}
+
+// answerWithSet tells a pilot to wait while a file set is made, and then its name.
+func (s *Session) answerWithSet(ctx context.Context, st *transport.Stream, build func() (staging.Name, error)) {
+	answer := make(chan *wire.Packages, 1)
+	go func() {
+		name, err := build()
+		a := &wire.Packages{Root: name.Root, Times: name.Times}
+		if err != nil {
+			a = &wire.Packages{Error: wire.Reason(err.Error())}
+		}
+		answer <- a
+	}()
+	tick := time.NewTicker(waitEvery)
+	defer tick.Stop()
+	for {
+		var a *wire.Packages
+		select {
+		case a = <-answer:
+		case <-tick.C:
+			a = &wire.Packages{Wait: true}
+		case <-ctx.Done():
+			return
+		}
+		if err := wire.WriteFrame(st, a); err != nil || !a.Wait {
+			if err != nil && !errors.Is(err, context.Canceled) {
+				s.Log.Debug("file set not told", "peer", st.Peer().ID.Short(), "error", err)
+			}
+			return
+		}
+	}
+}
+
+// planPackages finds out what a site would get.
+func planPackages(ctx context.Context, p *packages.Packages, site *sites.Site) *provision.PackagesPlan {
+	plan := &provision.PackagesPlan{From: p.From()}
+	var err error
+	if plan.Bytes, err = p.Plan(ctx, platformOf(site)); err != nil {
+		plan.Error = format.OneLine(err)
+	}
+	return plan
+}
+
+// platformOf is the platform that a site is taken for before its pilots tell it.
+func platformOf(site *sites.Site) string {
+	if site.Local() {
+		return packages.Here()
+	}
+	return usualWheels
+}

@@ -1,0 +1,111 @@
+package runner
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/launcher/provision"
+	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/staging"
+)
+
+// copies is how much of the inputs each worker has of its own.
+func (j *jobRun) copies(set *staging.Built) (n int64) {
+	shared := j.sharedInputs()
+	for f := range set.All() {
+		if !slices.ContainsFunc(shared, func(at string) bool { return f.Path == at || strings.HasPrefix(f.Path, at+"/") }) {
+			n += f.Size
+		}
+	}
+	return n
+}
+
+// PlanRun says what [Run] would do. It only reads: the application, its inputs, and
+// pilot binaries that are at hand. What is wrong with the job or the options is
+// an error, as in a run; that the sites have too little room is not, see
+// [provision.Plan.Capacity].
+func PlanRun(ctx context.Context, job Job, opts Options) (*provision.Plan, error) {
+	j := newSession(opts).newJob(job, opts)
+	if err := j.check(); err != nil {
+		return nil, err
+	}
+	notes := j.session.Size(j.job.size())
+	opts.Sites = j.session.Sites
+	set, err := staging.Build(ctx, j.inputs(), staging.BuildOptions{LeaveOut: job.Project.LeavesOut})
+	if err != nil {
+		return nil, err
+	}
+	p := &provision.Plan{App: cmp.Or(job.Name, job.App), Kind: j.app.Kind.String(), Workers: j.job.Workers, Min: j.job.Min, Inputs: set.Size(), Copies: j.copies(set), Takes: j.takes(),
+		InPlace: opts.InPlace, OnEnd: opts.OnEnd != "",
+		Capacity: sites.CapacityOf(j.job.wanted(), opts.Sites, nil)}
+	if j.sweep != nil {
+		p.Tasks, p.First = j.sweep.tasks.Count(), j.sweep.first(0)
+	}
+	if p.Notes = opts.Remarks; job.Script != nil {
+		p.Kind, p.Directives = "job script", job.Script.Directives
+	}
+	if job.Once != nil {
+		p.Notes = append(p.Notes, "the command runs once, in worker 0, and starts processes in the others")
+	}
+	for _, port := range job.Share {
+		p.Notes = append(p.Notes, fmt.Sprintf("port %d of this machine is at localhost of each worker", port))
+	}
+	for _, in := range job.Inputs {
+		if in.Away() {
+			p.Notes = append(p.Notes, "the input "+in.Dst+" is not on this machine, and its size is not counted")
+		}
+	}
+	for _, n := range notes {
+		if n.Site == "" {
+			p.Notes = append(p.Notes, n.Text)
+		}
+	}
+	if n := j.job.network(len(opts.Sites)); n != "" {
+		p.Notes = append(p.Notes, j.job.describeNetwork(n))
+	}
+	for _, text := range append(j.opts.Warnings, j.inputWarnings(set)...) {
+		p.Notes = append(p.Notes, "warning: "+text)
+	}
+	p.Room, p.AllKnown = p.Capacity.Workers()
+	finder := binary.New(binary.Options{Pilot: opts.Pilot, Go: "none"})
+	defer finder.Close()
+	pilotBinary, err := finder.Find(ctx, "linux/amd64")
+	if err == nil {
+		p.Pilot = pilotBinary.Size
+	} else if _, ok := errors.AsType[*binary.NotFoundError](err); !ok {
+		return nil, err
+	}
+	for _, site := range opts.Sites {
+		sp, err := provision.PlanSite(site, provision.PlanRequest{Session: j.session.ID, Backends: opts.Backends, Cloud: j.account(), Pilot: p.Pilot, Walltime: j.job.Walltime, Lease: j.session.LeaseOf(site), Patience: j.session.Patience()})
+		if err = cmp.Or(err, provision.CheckPublicHub(opts.Sites, site)); err != nil {
+			return nil, fmt.Errorf("site %s: %w", site.Name, err)
+		}
+		for _, n := range notes {
+			if n.Site == site.Name {
+				sp.Step("%s", n.Text)
+			}
+		}
+		if len(site.Setup) > 0 {
+			sp.Step("before its workers a pilot runs: %s", strings.Join(site.Setup, "; "))
+		}
+		if job.Packages != nil {
+			sp.Packages = planPackages(ctx, job.Packages, site)
+			sp.Step("%s", sp.Packages)
+		}
+		if list := j.programs(); len(list) > 0 && !site.Local() {
+			sp.Step("a pilot without %s on its PATH leaves, and says so", strings.Join(list, ", "))
+		}
+		if j.job.mayHaveNetwork(len(opts.Sites)) {
+			sp.Step("%s", provision.NotedNetwork(site))
+		}
+		sp.PublicHubs(site, opts.Sites)
+		p.Sites = append(p.Sites, sp)
+	}
+	p.Scripts = provision.PlanScripts(opts.Sites, j.pathSurvey().Paths())
+	return p, nil
+}

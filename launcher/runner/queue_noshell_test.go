@@ -1,0 +1,77 @@
+//go:build unix
+
+package runner_test
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/launcher/check"
+	"github.com/zorilla-grid/zorilla/launcher/e2e"
+	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+)
+
+// A scheduler without a shell needs a public hub: plan, check and run say so, and submit nothing.
+func TestQueueNoShellAlone(t *testing.T) {
+	b := localBench(t)
+	q := newFakeQueue(t, "fake")
+	var o runner.Options
+	noShell(q)(&o)
+	job := runner.Job{App: b.Script("true\n"), Workers: 1}
+	const want = `public = "HOST:PORT"`
+
+	_, err := runner.PlanRun(t.Context(), job, o)
+	e2e.WantError(t, err, "site fake", want)
+	if c := check.Sites(t.Context(), o.Sites, check.Options{Access: o.Access})[0]; len(c.Wrong) != 1 || !strings.Contains(c.Wrong[0], want) {
+		t.Errorf("the check finds %q, want only that a public hub is missing", c.Wrong)
+	}
+	r, _ := b.Run(job, e2e.BadURL("local:"), noShell(q))
+	e2e.WantError(t, r.Err, "site fake", want)
+	if r.Exit != record.ExitSites || q.submits != 0 {
+		t.Errorf("exit %d after %d submissions, want %d after none", r.Exit, q.submits, record.ExitSites)
+	}
+}
+
+// Waiting jobs of such a site are cancelled by gc, and at the end of a run.
+func TestQueueNoShellCancelled(t *testing.T) {
+	b := localBench(t)
+	q := newFakeQueue(t, "fake")
+	q.arrive = nil
+	public := q.site(1)
+	public.Name, public.Public, public.After = "public", "192.0.2.1:7420", time.Hour
+	x := b.Start(runner.Job{App: b.Script("true\n"), Workers: 1}, e2e.BadURL("local:"), noShell(q, public))
+	x.Site("fake", "queued", time.Minute)
+
+	var o runner.Options
+	noShell(q)(&o)
+	report, err := cleanup.Run(t.Context(), cleanup.Options{Access: o.Access, Runs: []string{x.Name}, State: stateNow(b, x)})
+	if err != nil || len(report.Runs) != 1 || len(report.Runs[0].Left) > 0 || len(report.Runs[0].Removed) != 1 {
+		t.Errorf("gc: %+v, error %v; want one submission removed", report, err)
+	}
+	q.await("the job is cancelled and replaced", func() bool { return q.in(gat.Cancelled) == 1 && q.in(gat.Queued) == 1 })
+	close(x.Now)
+	r := x.End(time.Minute)
+	if text, err := os.ReadFile(filepath.Join(r.Out, "receipt.txt")); !strings.Contains(strings.Join(strings.Fields(string(text)), " "), "could not look at any host") {
+		t.Errorf("the receipt claims more than was checked (%v):\n%s", err, text)
+	}
+	if len(r.Report.Leftovers) > 0 {
+		t.Errorf("left: %+v", r.Report.Leftovers)
+	}
+	q.empty()
+}
+
+// noShell makes a run use the queue without a shell, beside other sites.
+func noShell(q *fakeQueue, others ...*sites.Site) func(*runner.Options) {
+	return func(o *runner.Options) {
+		backend, site := e2e.NoShell{Backend: q}, q.site(1)
+		site.Kind = backend.Kind()
+		o.Backends, o.Sites, o.Poll = []gat.Backend{backend}, append(others, site), 50*time.Millisecond
+	}
+}

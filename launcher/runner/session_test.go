@@ -1,0 +1,158 @@
+package runner
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"reflect"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/backends/local"
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging"
+)
+
+// counted is a backend that counts its logins.
+type counted struct {
+	local.Backend
+	logins *atomic.Int32
+}
+
+func (c counted) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
+	c.logins.Add(1)
+	return c.Backend.Open(ctx, t)
+}
+
+// TestSessionOfJobs runs a job in a session, and then two at the same time on the same
+// pilot: the site is logged in to once, each job has its own files and results, and the
+// pilot serves no file of one as a file of the other.
+func TestSessionOfJobs(t *testing.T) {
+	dir := t.TempDir()
+	var logins atomic.Int32
+	site := sites.LocalSite()
+	site.Slots, site.Cores = 2, 2
+	s, err := Up(t.Context(), Job{}, Options{Sites: []*sites.Site{site}, Access: sites.Access{Backends: []gat.Backend{counted{logins: &logins}}, Home: dir}, State: filepath.Join(dir, "state")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Down(true)
+
+	begin := func(name, script string) *jobRun {
+		t.Helper()
+		app, input := filepath.Join(dir, name+".sh"), filepath.Join(dir, name+".txt")
+		for path, text := range map[string]string{app: "#!/bin/sh\n" + script, input: "the text of " + name} {
+			if err := os.WriteFile(path, []byte(text), 0o700); err != nil {
+				t.Fatal(err)
+			}
+		}
+		j := s.newJob(Job{App: app, Workers: 1, Inputs: []Input{{Src: input, Dst: "input"}}}, Options{Out: filepath.Join(dir, "out-"+name), Unlisted: true})
+		j.name = name
+		if err := j.check(); err != nil {
+			t.Fatal(err)
+		}
+		if err := j.open(j.recordBeside); err != nil {
+			t.Fatal(err)
+		}
+		j.enter()
+		if err := j.submit(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		return j
+	}
+	end := func(name string, j *jobRun) {
+		t.Helper()
+		over, err := j.wait(t.Context(), Stopper{})
+		j.close()
+		r := j.conclude(over, err)
+		j.release()
+		got, readErr := os.ReadFile(filepath.Join(r.Out, record.WorkerName(0), "stdout"))
+		if r.Err != nil || r.Outcome != record.OutcomeOK || readErr != nil || string(got) != "the text of "+name {
+			t.Errorf("job %s: outcome %q, error %v, output %q, %v", name, r.Outcome, r.Err, got, readErr)
+		}
+	}
+
+	end("first", begin("first", "cat input"))
+
+	// Each of the two ends when the other has begun and the test lets them.
+	free := filepath.Join(dir, "free")
+	script := func(own, other string) string {
+		return fmt.Sprintf("cat input; : >%s/%s; while ! [ -e %s/%s ] || ! [ -e %s ]; do sleep 0.02; done", dir, own, dir, other, free)
+	}
+	a, b := begin("a", script("a", "b")), begin("b", script("b", "a"))
+	for _, name := range []string{"a", "b"} {
+		for _, err := os.Stat(filepath.Join(dir, name)); err != nil; _, err = os.Stat(filepath.Join(dir, name)) {
+			select {
+			case over := <-a.ended:
+				t.Fatalf("job a has ended: %+v, %v", over, a.demand.Why(over))
+			case over := <-b.ended:
+				t.Fatalf("job b has ended: %+v, %v", over, b.demand.Why(over))
+			case <-time.After(10 * time.Millisecond):
+			}
+		}
+	}
+	set, err := staging.Build(t.Context(), a.inputs(), staging.BuildOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := fetchAs(t, a.jobID, set.Name(), s, time.Minute); err != nil {
+		t.Errorf("the files of job a: %v", err)
+	}
+	if err := fetchAs(t, b.jobID, set.Name(), s, time.Second); err == nil {
+		t.Error("the pilot serves the files of job a as files of job b")
+	}
+	if err := os.WriteFile(free, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	end("a", a)
+	end("b", b)
+	if n := logins.Load(); n != 1 {
+		t.Errorf("%d logins for three jobs, want 1", n)
+	}
+}
+
+// fetchAs asks the session's pilot for a set of files as one of a job's.
+func fetchAs(t *testing.T, job wire.JobID, set staging.Name, s *Session, patience time.Duration) error {
+	t.Helper()
+	pilot, ok := s.Supply.PilotOf("local")
+	if !ok {
+		t.Fatal("no pilot is up")
+	}
+	store, err := staging.OpenStore(t.TempDir(), 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer store.Close()
+	return store.Fetch(t.Context(), staging.Request{Job: job, Set: set, Holders: []wire.NodeID{pilot.ID}, Patience: patience,
+		Open: func(ctx context.Context, id wire.NodeID) (staging.Stream, error) {
+			return s.Endpoint.OpenStream(ctx, id, wire.StreamFetch)
+		}})
+}
+
+// A field that encoding/gob leaves out would be lost, without an error, for jobs of a session in the background.
+func TestJobIsPlainData(t *testing.T) {
+	var walk func(path string, of reflect.Type)
+	walk = func(path string, of reflect.Type) {
+		if _, ok := reflect.PointerTo(of).MethodByName("GobEncode"); ok || path == "Job.StdinFrom" || path == "Job.Script.Directives" {
+			return // it encodes itself, or only the command reads it
+		}
+		switch of.Kind() {
+		case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
+			walk(path, of.Elem())
+		case reflect.Func, reflect.Chan, reflect.Interface:
+			t.Errorf("%s is a %s", path, of.Kind())
+		case reflect.Struct:
+			for f := range of.Fields() {
+				if walk(path+"."+f.Name, f.Type); !f.IsExported() && f.Name != "_" {
+					t.Errorf("%s.%s is not exported", path, f.Name)
+				}
+			}
+		}
+	}
+	walk("Job", reflect.TypeFor[Job]())
+}

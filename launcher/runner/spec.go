@@ -1,0 +1,195 @@
+package runner
+
+import (
+	"fmt"
+	"path"
+	"path/filepath"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/launcher/provision/cloud"
+	"github.com/zorilla-grid/zorilla/launcher/provision/host"
+	"github.com/zorilla-grid/zorilla/launcher/results/checkpoints"
+	"github.com/zorilla-grid/zorilla/launcher/session"
+	"github.com/zorilla-grid/zorilla/launcher/workload/command"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
+	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
+	"github.com/zorilla-grid/zorilla/staging"
+)
+
+// inputs is what every worker finds in its directory: the project, or the application under
+// its own name, and what the user named.
+func (j *jobRun) inputs() []staging.Input {
+	var list []staging.Input
+	switch {
+	case j.job.Project != nil:
+		list = j.job.Project.Inputs()
+	case j.app.Kind != runtimes.Command:
+		list = append(list, staging.Input{Src: j.job.App, Dst: filepath.Base(j.job.App)})
+	}
+	for _, in := range j.job.Inputs {
+		if !in.Away() {
+			list = append(list, staging.Input{Src: in.Src, Dst: filepath.ToSlash(in.Dst)})
+		}
+	}
+	if j.job.Stdin != "" {
+		list = append(list, staging.Input{Src: j.job.Stdin, Dst: stdinName})
+	}
+	return list
+}
+
+// words are the arguments and the environment of the program, where they are too many to travel in
+// a message: they go with its files.
+func (job *Job) words() (w wire.Words, err error) {
+	all := wire.Words{Args: job.Args, Env: job.Env}
+	for i, list := range [][]string{all.Args, all.Env} {
+		for _, text := range list {
+			if len(text) > wire.MaxWord {
+				what := "an argument"
+				if i == 1 {
+					name, _, _ := strings.Cut(text, "=")
+					what = "the variable " + name
+				}
+				return w, fmt.Errorf("%s has %d bytes, no system takes more than %d: put it into a file, and name that with --input", what, len(text), wire.MaxWord)
+			}
+		}
+	}
+	switch size := all.Size(); {
+	case size > wire.MaxWords:
+		return w, fmt.Errorf("arguments and environment have %d bytes, no system takes more than %d: put them into a file, and name that with --input", size, wire.MaxWords)
+	case size > wire.MaxProgram/2 || len(all.Args) > wire.MaxArgs/2 || len(all.Env) > wire.MaxArgs/2:
+		return all, nil
+	}
+	return w, nil
+}
+
+// programs are what the job's workers need on the PATH of their site, where packages may not
+// have them.
+func (j *jobRun) programs() (list []string) {
+	if j.app.Kind == runtimes.Command && (j.job.Packages == nil || !command.Packaged(j.app.Path)) {
+		list = append(list, j.app.Path)
+	}
+	return list
+}
+
+// pathSurvey looks for the paths in the command that only sites may have; nil: there are none.
+func (j *jobRun) pathSurvey() *host.Survey {
+	if j.job.Project == nil {
+		return nil
+	}
+	return host.SurveyFor(j.job.Project.Elsewhere(), j.session.Sites)
+}
+
+// sharedInputs are the paths of those of which a host has one copy.
+func (j *jobRun) sharedInputs() (list []string) {
+	for _, in := range j.job.Inputs {
+		if in.Shared && in.Site == "" {
+			list = append(list, path.Clean(filepath.ToSlash(in.Dst)))
+		}
+	}
+	return list
+}
+
+// wordsName is the name of their file, which the pilot removes before the program starts.
+const wordsName = ".zorilla-words"
+
+// stdinName is the name of the standard input's file in a worker's directory.
+const stdinName = ".zorilla-stdin"
+
+// spec is the job as its primary sees it.
+func (j *jobRun) spec(set *staging.Set) job.Spec {
+	want := &j.job
+	p := wire.Program{
+		Argv:    append([]string{filepath.Base(want.App)}, want.Args...),
+		Env:     want.Env,
+		Runtime: j.app.Kind.String(),
+		Java:    uint32(j.app.Java),
+		JVM:     want.JVMOpts,
+		Root:    set.Root(),
+		Times:   set.Name().Times,
+		Size:    set.Size(),
+		Holders: []wire.NodeID{j.session.Endpoint.ID()},
+		Swarm:   session.SwarmFrom(j.session.Sites, want.Workers),
+		Outputs: want.Outputs,
+		Memory:  want.Memory,
+		Umask:   uint16(want.Umask),
+
+		Channel:    want.Channel != "",
+		Walltime:   want.Walltime,
+		Live:       want.Live,
+		Checkpoint: want.Checkpoint,
+	}
+	p.Network = want.network(len(j.session.Sites))
+	if want.Resume && len(want.Checkpoint) > 0 { // hubs may have some, too
+		p.ResumeBelow = uint32(want.Sweep.Count())
+	} else if want.Again != "" {
+		p.ResumeBelow = checkpoints.ResumeBelow(j.out.Root, want.Sweep.Index)
+	}
+	if want.Packages != nil {
+		p.Packages = want.Packages.Name()
+	}
+	if j.words.Size() > 0 {
+		p.Argv, p.Env, p.Words = p.Argv[:1], nil, wordsName
+	}
+	if want.Project != nil {
+		p.Dir = want.Project.Dir
+		if want.Project.App != "" {
+			p.Argv[0] = want.Project.App
+		}
+	}
+	if want.Script != nil {
+		p.Script = &want.Script.Script
+	}
+	p.Share, p.Once = j.gateway.Share(j.session.Endpoint.ID()), want.Once
+	p.Shared, p.SiteInputs = j.sharedInputs(), j.exports.Inputs()
+	if want.Stdin != "" {
+		p.Stdin = stdinName
+	}
+	shortest := j.session.Lease()
+	for _, site := range j.session.Sites {
+		shortest = min(shortest, j.session.LeaseOf(site))
+	}
+	return job.Spec{
+		ID:        j.jobID,
+		Want:      want.Workers,
+		Min:       want.Min,
+		Needs:     j.needs(),
+		Program:   p,
+		OnFailure: want.OnFailure,
+		Retries:   want.Retries,
+		Lease:     j.session.Patience(),
+		Alone:     j.session.Lease(),
+		Shortest:  shortest,
+		GangWait:  want.GangWait,
+	}
+}
+
+func (j *jobRun) needs() wire.Requirements {
+	return wire.Requirements{
+		Cores:     uint32(j.job.Cores),
+		Memory:    j.job.Memory,
+		Disk:      j.job.Disk,
+		GPUs:      uint32(j.job.GPUs),
+		Platforms: platformsOf(j.app),
+		Exclusive: j.job.exclusive(),
+		Runtime:   j.app.Kind.String(),
+		Walltime:  max(0, j.job.Walltime-session.WalltimeMargin),
+	}
+}
+
+// account is what clouds may rent for the job.
+func (j *jobRun) account() *cloud.Account {
+	return &cloud.Account{Cap: j.opts.MaxCost, Job: cloud.Job{Wanted: j.job.wanted(), Platforms: platformsOf(j.app)}}
+}
+
+// platformsOf lists the platforms that an application runs on; none means all.
+func platformsOf(a runtimes.App) []string {
+	if a.OS == "" {
+		return nil
+	}
+	var list []string
+	for machine := range strings.SplitSeq(a.Machine, ",") {
+		list = append(list, a.OS+"/"+machine)
+	}
+	return list
+}

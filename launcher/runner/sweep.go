@@ -1,0 +1,376 @@
+package runner
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/results"
+	"github.com/zorilla-grid/zorilla/launcher/workload/command"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
+	"github.com/zorilla-grid/zorilla/staging"
+)
+
+// A sweepRun is the part of a job that runs a sweep: the tasks' arguments on their way out,
+// and their results on their way home.
+type sweepRun struct {
+	j       *jobRun
+	tasks   *tasks.Sweep
+	command *tasks.Command
+	dir     *results.Dir
+	run     []wire.Range // the tasks to run, by index
+	before  int          // tasks that an earlier run has done
+
+	files  map[string]ownFile // of the values that name one
+	shared map[string]string  // the words for the values whose file every task gets
+
+	// These are set before the job is submitted.
+	earlier *keptInputs // of the run that this one takes over, or whose files it wants; else nil
+	kept    *keptInputs
+	stale   string // why no task can run with the inputs that the sweep began with
+
+	// These belong to the goroutine that runs [sweepRun.tell].
+	parked   []*parkedTasks
+	tableErr error // why the table on the disk is incomplete at the end
+
+	mu     sync.Mutex
+	parts  map[bundleKey]*receivedBundle // until it is known which of their tasks count
+	queue  []core.Event                  // to be told and put into the table
+	wake   chan struct{}                 // takes one value
+	over   chan struct{}
+	closed chan struct{}  // closed after over, when the table has every task that has ended
+	wg     sync.WaitGroup // who tells
+}
+
+// tableName is the path of the tasks' arguments in the job's files.
+const tableName = ".zorilla-tasks"
+
+// maxSweepWorkers is how many tasks of a sweep run at once at most.
+const maxSweepWorkers = 65_536
+
+// checkSweep finds what is wrong with the job's sweep before anything is made.
+func (j *jobRun) checkSweep() (err error) {
+	want := &j.job
+	s := &sweepRun{j: j, tasks: want.Sweep, parts: make(map[bundleKey]*receivedBundle), wake: make(chan struct{}, 1), over: make(chan struct{}), closed: make(chan struct{})}
+	if err := s.tasks.Check(); err != nil {
+		return err
+	}
+	if want.Workers == 0 {
+		want.Workers = min(s.tasks.Count(), maxSweepWorkers)
+		if s.tasks.Most > 0 {
+			want.Workers = min(want.Workers, s.tasks.Most)
+		}
+	}
+	want.Min = 1
+	s.command = s.tasks.Command(append([]string{want.App}, want.Args...))
+	s.command.Own = s.own
+	j.sweep = s
+	if j.opts.Saved != nil {
+		return nil
+	}
+	if err := s.findFiles(); err != nil || want.Project == nil {
+		return err
+	}
+	// What the words of the tasks name goes along, before the project is looked at.
+	s.command.Path, s.command.Existing = want.Project.Word, want.Project.Existing
+	if s.command.Varies() {
+		for i := range s.tasks.Count() {
+			s.command.Task(i)
+		}
+	}
+	return nil
+}
+
+// open opens the directory of the results, in which an earlier run may have left some.
+func (s *sweepRun) open() (err error) {
+	if s.dir, err = results.Open(s.j.out.Path, s.tasks, s.j.job.Umask); err != nil {
+		return err
+	}
+	s.before, s.run = s.dir.Count(tasks.Done), s.dir.Missing()
+	if len(s.run) == 0 && s.j.job.Again != "" {
+		tidyFinished(s.j.out)
+	}
+	if len(s.run) == 0 && s.j.job.Resume {
+		// The earlier launcher was killed after the last result. This one cleans the sites and ends the run.
+		s.run = []wire.Range{}
+		return nil
+	}
+	if len(s.run) == 0 {
+		return fmt.Errorf("all %d tasks are done; there is nothing to run again", s.tasks.Count())
+	}
+	return nil
+}
+
+// first returns the command of a task as the user would have typed it.
+func (s *sweepRun) first(index int) string {
+	words := s.tasks.Command(s.j.job.Record.Command).Words(index)
+	if len(s.j.job.Record.Command) == 1 { // it may be a line for the shell
+		return strings.Join(words, " ")
+	}
+	return command.Text(words)
+}
+
+// started says what the user is told at the beginning.
+func (s *sweepRun) started() *record.SweepStarted {
+	started := &record.SweepStarted{Tasks: s.tasks.Count(), Done: s.before, Again: s.j.job.Again, Resumed: s.j.job.Resume}
+	if len(s.run) > 0 {
+		started.First = s.first(int(s.run[0].First))
+	}
+	return started
+}
+
+// tablePath is where the arguments of the tasks are on this machine while the job runs.
+func (s *sweepRun) tablePath() string { return filepath.Join(s.j.dir, "tasks") }
+
+// writeTable writes the arguments of all tasks for the pilots.
+func (s *sweepRun) writeTable() (err error) {
+	f, err := os.OpenFile(s.tablePath(), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, f.Close()) }()
+	b := bufio.NewWriterSize(f, 256<<10)
+	w := sweep.NewTable(b)
+	for i := range s.tasks.Count() {
+		if err := w.Add(s.command.Task(i)); err != nil {
+			return &usageError{err}
+		}
+	}
+	return errors.Join(w.Close(), b.Flush())
+}
+
+// spec is the sweep as the job's primary sees it.
+func (s *sweepRun) spec() *sweep.Spec {
+	return &sweep.Spec{Tasks: s.tasks.Count(), Inputs: s.hasOwnInputs(), Run: s.run, MaxFails: s.tasks.MaxFails, Retries: s.j.job.Retries, AwaitRecord: true}
+}
+
+// effects does what the core of this machine's node wants done for sweeps.
+func (s *Session) effects(ctx context.Context, fx core.Effects) {
+	for _, p := range fx.Prepares {
+		s.Agent.Go(func() {
+			var set staging.Name
+			err := results.ErrOver
+			s.with(ctx, p.Job, func(ctx context.Context, j *jobRun) { set, err = j.sweep.prepare(ctx, p) })
+			text := ""
+			if err != nil {
+				text = err.Error()
+			}
+			s.Agent.Do(func(now time.Duration, n *core.Node) {
+				n.Prepared(now, p.Job, p.Batch.Seq, set.Root, set.Times, wire.Reason(text))
+			})
+		})
+	}
+	for _, g := range fx.Gathers {
+		s.Agent.Go(func() {
+			text, err := "", results.ErrOver
+			s.with(ctx, g.Job, func(ctx context.Context, j *jobRun) { err = j.sweep.gather(ctx, g) })
+			if err != nil {
+				text = err.Error()
+			}
+			s.Agent.Do(func(now time.Duration, n *core.Node) { n.Gathered(now, g.Job, g.Node, g.Bundle.Seq, wire.Reason(text)) })
+		})
+	}
+}
+
+// event takes what happened to tasks: [core.TasksDone] or [core.TasksAgain].
+func (s *sweepRun) event(e core.Event) {
+	s.mu.Lock()
+	s.queue = append(s.queue, e)
+	s.mu.Unlock()
+	select {
+	case s.wake <- struct{}{}:
+	default:
+	}
+}
+
+// saveEvery is how often it is looked whether the table is to be written.
+const saveEvery = time.Second
+
+// tell puts what happens to tasks into the table, and tells the user.
+func (s *sweepRun) tell() {
+	tick := time.NewTicker(saveEvery)
+	defer tick.Stop()
+	for {
+		over := false
+		select {
+		case <-s.wake:
+		case <-tick.C:
+			s.logTable(s.dir.SaveDue())
+		case <-s.over:
+			over = true
+		}
+		s.mu.Lock()
+		list := s.queue
+		s.queue = nil
+		s.mu.Unlock()
+		for len(list) > 0 {
+			var done []core.TasksDone
+			for ; len(list) > 0; list = list[1:] {
+				e, ok := list[0].(core.TasksDone)
+				if !ok {
+					break
+				}
+				done = append(done, e)
+			}
+			s.commit(done)
+			if len(list) > 0 {
+				s.again(list[0].(core.TasksAgain))
+				list = list[1:]
+			}
+		}
+		if over {
+			return
+		}
+	}
+}
+
+// logTable logs an error of writing the table. The next write repeats it, and the last one counts.
+func (s *sweepRun) logTable(err error) {
+	if err != nil {
+		s.j.session.Log.Warn("table of tasks not written", "error", err)
+	}
+}
+
+// commit stores the results of several bundles with one sync. The order protects them against a
+// power cut: first the files are on the disk, then the rows that call the tasks done, and only then
+// may the holders drop their copies.
+func (s *sweepRun) commit(list []core.TasksDone) {
+	if len(list) == 0 {
+		return
+	}
+	bundles := make([]*receivedBundle, len(list))
+	var names []string
+	for i, e := range list {
+		bundles[i] = s.place(e)
+		names = append(names, bundles[i].placed...)
+	}
+	syncErr := s.j.sink.Sync(names...)
+	rows := make(map[int]tasks.Row)
+	events := make([]record.TasksEnded, len(list))
+	for i, b := range bundles {
+		if syncErr != nil {
+			s.park(b, results.NotWritten(syncErr))
+		}
+		events[i] = s.ended(list[i], b, rows)
+	}
+	s.setRows(rows)
+	for i, e := range list {
+		s.j.session.Agent.Do(func(now time.Duration, n *core.Node) { n.Recorded(now, e) })
+		for _, t := range e.Bundle.Ended {
+			if rows[int(t.Index)].State == tasks.Done {
+				s.j.home.Checkpoints.Done(t.Index)
+			}
+		}
+		s.j.events.Emit(events[i])
+		if !s.j.opts.Unseen && bundles[i].away == nil {
+			s.print(e.Bundle.Ended, bundles[i])
+		}
+	}
+}
+
+// setRows writes rows to the table. While the disk cannot take them it waits, as results do.
+func (s *sweepRun) setRows(rows map[int]tasks.Row) {
+	if len(rows) == 0 {
+		return
+	}
+	s.logTable(s.j.sink.Fault.Retry(s.j.work, func() (int64, error) { return 0, atHome(s.dir.Set(rows)) }))
+}
+
+// ended adds the rows of a bundle's tasks to rows, and returns the event that reports them. Tasks
+// whose results are not here keep their rows.
+func (s *sweepRun) ended(e core.TasksDone, b *receivedBundle, rows map[int]tasks.Row) record.TasksEnded {
+	told := record.TasksEnded{Site: e.Peer.Site, Host: e.Peer.Name, Tasks: []record.TaskEnded{}}
+	if e.Peer.Role == wire.RoleHub { // it had them, and they did not run there
+		told.Host = e.Bundle.Host
+	}
+	if b.away != nil {
+		s.noteParked(e.Peer.Site, *b.away, s.numbers(e.Bundle.Ended))
+		told.Away = len(e.Bundle.Ended)
+		return told
+	}
+	for i := range e.Bundle.Ended {
+		t := &e.Bundle.Ended[i]
+		index, text := int(t.Index), b.said[t.Index]
+		row := tasks.Row{State: tasks.Done, Exit: exitOf(t.Exit), Seconds: t.Took.Seconds(), Site: told.Site, Host: told.Host, Result: text.result}
+		one := record.TaskEnded{Task: s.tasks.Number(index), Exit: row.Exit, Seconds: row.Seconds, Result: format.Shortened(text.result, maxTold)}
+		for _, text := range t.Warnings {
+			s.j.warnOnce(warning{"task", text}, one.Task, e.Peer.Site)
+		}
+		switch {
+		case !t.Exit.OK():
+			row.State = tasks.Failed
+			if script := s.j.job.Script; script != nil && script.Join {
+				text.complaint = cmp.Or(text.complaint, text.result)
+			}
+			one.Reason = format.Shortened(cmp.Or(t.Exit.Text, text.complaint), maxTold)
+			if one.Reason == "" && t.Exit.Signal != 0 {
+				one.Reason = "killed by " + signalName(int(t.Exit.Signal))
+			}
+		case t.Missing > 0:
+			row.State, row.Exit = tasks.Failed, record.ExitSites
+			one.Exit, one.Reason = record.ExitSites, results.NotSent(t.Missing).Error()
+		}
+		if t.Missing > 0 && b.incomplete != nil {
+			s.noteParked(e.Peer.Site, *b.incomplete, s.numbers(e.Bundle.Ended[i:i+1]))
+		}
+		rows[index] = row
+		told.Tasks = append(told.Tasks, one)
+	}
+	return told
+}
+
+// maxTold is how much of what a task said last is in an event.
+const maxTold = 200
+
+func (s *sweepRun) again(e core.TasksAgain) {
+	told := record.TasksAgain{Site: e.Peer.Site, Host: e.Peer.Name, Tasks: len(e.Ended), Reason: e.Reason}
+	rows := make(map[int]tasks.Row, len(e.Ended))
+	for i := range e.Ended {
+		index := int(e.Ended[i].Index)
+		switch s.dir.Row(index).State {
+		case tasks.Done:
+			told.Done++
+		case tasks.Failed:
+			told.Failed++
+		}
+		rows[index] = tasks.Row{State: tasks.Waiting}
+	}
+	s.setRows(rows)
+	s.j.events.Emit(told)
+}
+
+// exitOf returns the status of a task, as a shell has it.
+func exitOf(e wire.Exit) int {
+	switch {
+	case e.Signal != 0:
+		return 128 + int(e.Signal)
+	case e.Reason == wire.ExitProgram:
+		return int(e.Code)
+	case e.Reason == wire.ExitLimit:
+		return 124 // as timeout(1)
+	case e.Reason == wire.ExitStartFailed:
+		return 127
+	}
+	return record.ExitSites
+}
+
+// close ends the sweep's part of the job. No more tasks end.
+func (s *sweepRun) close() {
+	close(s.over)
+	s.wg.Wait()
+	close(s.closed)
+	s.tableErr = s.dir.Close()
+	os.Remove(s.tablePath())
+}

@@ -1,0 +1,420 @@
+package runner
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/results"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
+	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+// bundleKey names a bundle of results.
+type bundleKey struct {
+	node wire.NodeID
+	seq  uint64
+}
+
+// A receivedBundle is a bundle between its arrival and its rows in the table.
+type receivedBundle struct {
+	set     results.ResultSet
+	part    string // its directory; empty if there is none
+	fetched staging.Gathered
+	said    map[uint32]said // by the index of the task
+	placed  []string        // its files and directories in the output directory
+
+	away       *record.Away // where it is parked instead; nil if it is here
+	incomplete *record.Away // where its tasks with files that cannot be sent are parked
+}
+
+// said describes the stdout and stderr of a task.
+type said struct {
+	result       string // the last line of its standard output
+	complaint    string // and of its standard error
+	printed      bool   // anything at all
+	hasDir       bool   // the task has a directory in the bundle
+	sweep.Output        // its packed outputs; Attempt is 0 if the bundle has none
+}
+
+// atHome makes an error of this machine's disk match [staging.ErrHome]. Nil stays nil.
+func atHome(err error) error {
+	if err == nil {
+		return nil
+	}
+	return staging.AtHome(err)
+}
+
+// numbers returns the indices and the numbers of tasks.
+func (s *sweepRun) numbers(ended []wire.TaskEnd) []wire.TaskNumber {
+	list := make([]wire.TaskNumber, len(ended))
+	for i, t := range ended {
+		list[i] = wire.TaskNumber{Index: t.Index, Number: uint32(s.tasks.Number(int(t.Index)))}
+	}
+	return list
+}
+
+// gather receives a bundle into a directory of its own. Its tasks are moved to their places later,
+// when it is known which of them count. After an error the tasks run again.
+func (s *sweepRun) gather(ctx context.Context, g core.Gather) error {
+	if !g.Bundle.Of.IsZero() {
+		s.j.session.Log.Info("results of tasks come from a hub", "first", s.tasks.Number(int(g.Bundle.Ended[0].Index)), "tasks", len(g.Bundle.Ended))
+	}
+	for _, t := range g.Bundle.Ended {
+		s.j.home.Live.Ended(t.Index)
+	}
+	b := &receivedBundle{set: results.ResultSet{
+		Holder: g.Node,
+		Files:  staging.Name{Root: g.Bundle.Root, Times: g.Bundle.Times},
+		Bundle: g.Bundle.Seq,
+		Tasks:  s.numbers(g.Bundle.Ended),
+	}}
+	b.fetched.Nested = true
+	err := s.j.sink.Receive(ctx, &b.set, func(ctx context.Context, request staging.Request) error { return s.fetch(ctx, b, request) })
+	if err != nil {
+		s.removePart(b)
+		parked, ok := errors.AsType[*results.ParkedError](err)
+		if !ok || parked.Away.Path == "" {
+			return err
+		}
+		b.away = &parked.Away
+	}
+	incomplete := slices.DeleteFunc(slices.Clone(g.Bundle.Ended), func(t wire.TaskEnd) bool { return t.Missing == 0 })
+	if err == nil && len(incomplete) > 0 {
+		set := b.set
+		set.Tasks = s.numbers(incomplete)
+		set.Incomplete = true
+		away := s.j.sink.Park(ctx, &set, errors.New("some files cannot be sent"))
+		b.incomplete = &away
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.parts[bundleKey{g.Node, g.Bundle.Seq}] = b
+	return nil
+}
+
+// fetch brings the missing part of a bundle. Its error matches [staging.ErrHome] if the fault is here.
+func (s *sweepRun) fetch(ctx context.Context, b *receivedBundle, request staging.Request) (err error) {
+	if b.part == "" {
+		if b.part, err = s.dir.Part(); err != nil {
+			return staging.AtHome(err)
+		}
+	}
+	root, err := os.OpenRoot(b.part)
+	if err != nil {
+		return staging.AtHome(err)
+	}
+	defer root.Close()
+	request.Wanted = s.wanted()
+	request.Place = s.placeOf
+	files, err := b.fetched.Fetch(ctx, request, root)
+	if err != nil {
+		return err
+	}
+	s.j.sink.WarnSkipped(files, func(name string) string {
+		return strings.TrimPrefix(s.placeOf(name), s.j.out.Path+string(filepath.Separator))
+	})
+	b.said, err = readOutputs(b)
+	return err
+}
+
+// packs reports whether short outputs stay in one file in the output directory.
+func (s *sweepRun) packs() bool { return s.tasks.Count() > sweep.PackOver }
+
+func (b *receivedBundle) taskDir(index uint32) string {
+	return filepath.Join(b.part, strconv.FormatUint(uint64(index), 10))
+}
+
+// readOutputs reads the packed outputs of a bundle's tasks, and the last lines of all outputs.
+func readOutputs(b *receivedBundle) (map[uint32]said, error) {
+	all := make(map[uint32]said, len(b.set.Tasks))
+	for _, t := range b.set.Tasks {
+		all[t.Index] = said{}
+	}
+	entries, err := os.ReadDir(b.part)
+	if err != nil {
+		return nil, staging.AtHome(err)
+	}
+	var dirs []uint32
+	for _, e := range entries {
+		index, err := strconv.ParseUint(e.Name(), 10, 32)
+		switch {
+		case err == nil && e.IsDir():
+			dirs = append(dirs, uint32(index))
+		case e.Name() == sweep.PackName && e.Type().IsRegular():
+			if err := readPack(filepath.Join(b.part, sweep.PackName), all); err != nil {
+				return nil, err
+			}
+		default:
+			return nil, fmt.Errorf("%w: %q in a bundle of results", wire.ErrInvalid, e.Name())
+		}
+	}
+	for _, index := range dirs {
+		one, ok := all[index]
+		if !ok {
+			continue
+		}
+		one.hasDir = true
+		if line, ok := lastLine(filepath.Join(b.taskDir(index), "stdout")); ok {
+			one.result, one.printed = line, true
+		}
+		if line, ok := lastLine(filepath.Join(b.taskDir(index), "stderr")); ok {
+			one.complaint, one.printed = line, true
+		}
+		all[index] = one
+	}
+	return all, nil
+}
+
+// readPack reads the packed outputs of the tasks that are keys of all, and removes their file.
+func readPack(path string, all map[uint32]said) error {
+	f, err := os.Open(path)
+	if err != nil {
+		return staging.AtHome(err)
+	}
+	defer os.Remove(path) // a nearly full disk needs its room
+	defer f.Close()
+	size := int64(0)
+	for o, err := range sweep.Outputs(f) {
+		if err != nil {
+			return err
+		}
+		if size += o.Size(); size > sweep.MaxPackSize {
+			return fmt.Errorf("%w: more than %d bytes of packed outputs", wire.ErrInvalid, sweep.MaxPackSize)
+		}
+		if _, ok := all[o.Index]; ok {
+			all[o.Index] = said{
+				result:    tasks.LastLine(o.Stdout),
+				complaint: tasks.LastLine(o.Stderr),
+				printed:   len(o.Stdout)+len(o.Stderr) > 0,
+				Output:    sweep.Output{Index: o.Index, Attempt: o.Attempt, Stdout: bytes.Clone(o.Stdout), Stderr: bytes.Clone(o.Stderr)},
+			}
+		}
+	}
+	return nil
+}
+
+// placeTask gives a task its directory in the output directory, and reports whether it has one.
+// After an error it may be called again.
+func (s *sweepRun) placeTask(b *receivedBundle, t wire.TaskNumber) (bool, error) {
+	one, dir, umask := b.said[t.Index], b.taskDir(t.Index), s.j.job.Umask
+	if s.packs() || one.Attempt == 0 { // the bundle has no packed outputs of a task that was not started
+		return one.hasDir, s.dir.Place(int(t.Index), dir)
+	}
+	// Most short tasks have neither files nor older results. Their directory is made in its
+	// place, which saves a rename. It counts only when the task's row is in the table.
+	final := filepath.Join(s.j.out.Path, tasks.Name(int(t.Number)))
+	if !one.hasDir && umask.Mkdir(disk.Paths{}, final, 0o777) == nil {
+		dir = final
+	} else if err := umask.MkdirAll(disk.Paths{}, dir, 0o777); err != nil {
+		return false, err
+	}
+	err := errors.Join(createOutput(dir+"/stdout", one.Stdout, umask), createOutput(dir+"/stderr", one.Stderr, umask))
+	if err == nil && dir != final {
+		err = s.dir.Place(int(t.Index), dir)
+	}
+	return true, err
+}
+
+// createOutput writes an output to a new file. If the file exists, the output was too long to be
+// packed, or has been written already.
+func createOutput(path string, data []byte, umask disk.Umask) error {
+	f, err := umask.OpenFile(disk.Paths{}, path, disk.CreateFlags, 0o666)
+	if errors.Is(err, fs.ErrExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if len(data) > 0 {
+		_, err = f.Write(data)
+	}
+	if err := errors.Join(err, f.Close()); err != nil {
+		return errors.Join(err, os.Remove(path))
+	}
+	return nil
+}
+
+// placeOf returns the path that a file of a bundle has here in the end; empty: it has none.
+func (s *sweepRun) placeOf(name string) string {
+	top, rest, _ := strings.Cut(name, "/")
+	index, err := strconv.Atoi(top)
+	if err != nil || index < 0 || index >= s.tasks.Count() {
+		return ""
+	}
+	return filepath.Join(s.j.out.Path, tasks.Name(s.tasks.Number(index)), rest)
+}
+
+// wanted are the globs of what may come: the outputs, and what the user asked for.
+func (s *sweepRun) wanted() []string {
+	if len(s.j.job.Outputs) == 0 {
+		return nil
+	}
+	list := []string{sweep.PackName, "*/stdout", "*/stderr"}
+	for _, glob := range s.j.job.Outputs {
+		list = append(list, "*/"+glob)
+	}
+	return list
+}
+
+// place moves the results of the tasks that count to their places in the output directory. While
+// that is impossible it waits. If the run ends first, the bundle is parked.
+func (s *sweepRun) place(e core.TasksDone) *receivedBundle {
+	key := bundleKey{e.Peer.ID, e.Bundle.Seq}
+	s.mu.Lock()
+	b := s.parts[key]
+	delete(s.parts, key)
+	s.mu.Unlock()
+	if b == nil {
+		return new(receivedBundle) // the tasks have no results
+	}
+	if b.away != nil {
+		return b
+	}
+	defer s.removePart(b)
+	b.set.Tasks = s.numbers(e.Bundle.Ended)
+	rest := b.set.Tasks
+	err := s.j.sink.Fault.Retry(s.j.work, func() (int64, error) {
+		for ; len(rest) > 0; rest = rest[1:] {
+			t := rest[0]
+			s.j.home.Live.Clear(t.Index) //nolint:errcheck // the whole directory is replaced
+			hasDir, err := s.placeTask(b, t)
+			if err != nil {
+				return 0, staging.AtHome(err)
+			}
+			s.j.home.Live.Placed(t.Index)
+			if hasDir {
+				b.placed = append(b.placed, tasks.Name(int(t.Number)))
+			}
+		}
+		if !s.packs() {
+			return 0, nil
+		}
+		var packed []byte
+		for _, t := range e.Bundle.Ended { // empty outputs too: they replace those of an earlier run
+			one := b.said[t.Index].Output
+			one.Index, one.Attempt = t.Index, t.Attempt
+			packed = one.Append(packed)
+		}
+		b.placed = append(b.placed, sweep.PackName)
+		return int64(len(packed)), atHome(s.dir.AddOutputs(packed))
+	})
+	if err != nil {
+		s.park(b, results.NotWritten(err))
+	}
+	return b
+}
+
+func (s *sweepRun) removePart(b *receivedBundle) {
+	if b.part == "" {
+		return
+	}
+	if err := disk.Remove(b.part); err != nil {
+		s.j.session.Log.Warn("directory of a bundle not removed", "error", err)
+	}
+}
+
+// park parks a bundle that has arrived and cannot be stored. Its holder still has it.
+func (s *sweepRun) park(b *receivedBundle, why error) {
+	if b.away == nil && len(b.set.Tasks) > 0 {
+		away := s.j.sink.Park(s.j.work, &b.set, why)
+		b.away = &away
+	}
+}
+
+// parkedTasks are the tasks whose results are parked in one place for one reason.
+type parkedTasks struct {
+	record.Away
+	site    string
+	numbers []int
+}
+
+func (s *sweepRun) noteParked(site string, away record.Away, list []wire.TaskNumber) {
+	i := slices.IndexFunc(s.parked, func(p *parkedTasks) bool { return p.site == site && p.Away == away })
+	if i < 0 {
+		i = len(s.parked)
+		s.parked = append(s.parked, &parkedTasks{Away: away, site: site})
+	}
+	for _, t := range list {
+		s.parked[i].numbers = append(s.parked[i].numbers, int(t.Number))
+	}
+}
+
+// reportParked warns of each place with results of tasks, and returns the places for the report.
+func (s *sweepRun) reportParked() (list []record.Away) {
+	for _, p := range s.parked {
+		n := len(p.numbers)
+		p.Tasks = tasks.Ranges(p.numbers)
+		list = append(list, p.Away)
+		s.j.events.Emit(record.Warned{Site: p.site, Text: fmt.Sprintf("the results of %d %s are not all here: %v", n, format.Plural(n, "task"), &p.Away)})
+	}
+	return list
+}
+
+// endSize is how much of the end of an output is looked at for its last line.
+const endSize = 4 << 10
+
+// lastLine returns the last line in a file, and whether it has anything.
+func lastLine(path string) (line string, any bool) {
+	info, err := os.Stat(path) // most have nothing: that is cheaper than to open them
+	if err != nil || info.Size() == 0 {
+		return "", false
+	}
+	f, err := os.Open(path)
+	if err != nil {
+		return "", false
+	}
+	defer f.Close()
+	var buf [endSize]byte
+	n, _ := f.ReadAt(buf[:], max(0, info.Size()-endSize))
+	return tasks.LastLine(buf[:n]), true
+}
+
+// print tells what tasks have printed, all of one before another's.
+func (s *sweepRun) print(ended []wire.TaskEnd, b *receivedBundle) {
+	for i := range ended {
+		one := b.said[ended[i].Index]
+		if !one.printed {
+			continue
+		}
+		number := s.tasks.Number(int(ended[i].Index))
+		for _, out := range []struct {
+			name string
+			text []byte
+		}{{"stdout", one.Stdout}, {"stderr", one.Stderr}} {
+			w := taskWriter{s.j.events, number, out.name}
+			if len(out.text) > 0 {
+				w.Write(out.text) //nolint:errcheck // it never fails
+			} else if f, err := os.Open(filepath.Join(s.j.out.Path, tasks.Name(number), out.name)); err == nil {
+				io.Copy(w, f) //nolint:errcheck // the user has the file
+				f.Close()
+			}
+		}
+	}
+}
+
+// taskWriter tells what a task has printed.
+type taskWriter struct {
+	events *record.Emitter
+	task   int
+	stream string
+}
+
+func (w taskWriter) Write(p []byte) (int, error) {
+	w.events.Output(record.OutputWritten{Rank: w.task, Stream: w.stream, Data: p, Task: true})
+	return len(p), nil
+}

@@ -1,0 +1,178 @@
+package runner
+
+import (
+	"bytes"
+	"context"
+	"encoding/gob"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+// The copy of a sweep's inputs outlives its launcher, for attach and for rerun --same. It is two
+// files in the run's state directory, which are removed when all tasks are done.
+const (
+	keptDataName  = "inputs.data" // a [staging.Keep]
+	keptIndexName = "inputs.gob"  // a [keptInputs]; it is no JSON, since names of files are any bytes
+)
+
+// saveAfter is how long a sweep that nobody can take over runs before its state is written to the
+// disk. Short sweeps that succeed never wait for the disk for that.
+const saveAfter = time.Second
+
+// keptInputs are the inputs of a sweep as they were when it began.
+type keptInputs struct {
+	Common []staging.Entry     // that all tasks get
+	Own    map[string]*ownCopy // by the value of --each
+
+	SiteInputs []wire.SiteInput // are not copied: their digests show a change
+}
+
+// openKeep opens the copy of the inputs. A sweep that takes over, or wants the same files, continues
+// with the copy of the earlier run.
+func (s *sweepRun) openKeep() (*staging.Keep, error) {
+	j := s.j
+	data := filepath.Join(j.dir, keptDataName)
+	switch {
+	case j.opts.Saved != nil:
+		s.earlier = j.opts.Saved.inputs
+	case j.job.Resume: // the launcher was killed at once, or its disk was full
+		j.events.Emit(record.Warned{Text: "the run has no copy of its inputs, so tasks that start from now on get the files as they are now"})
+		os.Remove(data)
+	case j.job.Same:
+		earlier := filepath.Join(filepath.Dir(j.dir), j.job.Again)
+		var err error
+		if s.earlier, err = readKeptInputs(filepath.Join(earlier, keptIndexName)); err == nil {
+			err = linkOrMove(filepath.Join(earlier, keptDataName), data)
+		}
+		if err != nil {
+			return nil, &usageError{fmt.Errorf("--same: run %s has kept no copy of its files; without --same the tasks get them as they are now", j.job.Again)}
+		}
+	}
+	return staging.OpenKeep(data)
+}
+
+func linkOrMove(from, to string) error {
+	if os.Link(from, to) == nil {
+		return nil
+	}
+	return os.Rename(from, to) // the file system has no hard links
+}
+
+func readKeptInputs(path string) (*keptInputs, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	kept := new(keptInputs)
+	if err := gob.NewDecoder(f).Decode(kept); err != nil {
+		return nil, fmt.Errorf("read %s: %w", path, err)
+	}
+	return kept, nil
+}
+
+// freeze fixes the inputs of all tasks, and returns the set that each of them gets. Built has the
+// files that were read now: all of them, or with --same only ours, or when taking over none.
+func (s *sweepRun) freeze(ctx context.Context, built *staging.Built) (set *staging.Set, err error) {
+	kept := new(keptInputs)
+	if built != nil {
+		set = built.Set
+		if kept.Common, err = built.Entries(); err != nil {
+			return nil, err
+		}
+	}
+	if s.earlier == nil {
+		kept.Own, err = s.copyOwnFiles(ctx)
+	} else {
+		for _, e := range s.earlier.Common {
+			if built == nil || !slices.Contains(ours, e.File.Path) {
+				kept.Common = append(kept.Common, e)
+			}
+		}
+		kept.Own = s.earlier.Own
+		set, err = staging.Assemble(ctx, s.j.kept, kept.Common)
+	}
+	if err != nil {
+		return nil, err
+	}
+	s.kept = kept
+	if err := s.compare(set); err != nil {
+		s.j.session.Log.Warn("which files have changed is not known", "error", err)
+	}
+	return set, nil
+}
+
+// freezeSiteInputs records the inputs that lie at sites, or compares them with those of the earlier
+// run. Then it begins to save the state of the sweep.
+func (s *sweepRun) freezeSiteInputs(inputs []wire.SiteInput) {
+	if s.kept == nil { // a submitted job reads its files later
+		return
+	}
+	s.kept.SiteInputs = inputs
+	if old := s.earlier; old != nil {
+		s.kept.SiteInputs = old.SiteInputs
+		for _, in := range inputs {
+			changed := func(was wire.SiteInput) bool { return was.Path == in.Path && was.Root != in.Root }
+			if slices.ContainsFunc(old.SiteInputs, changed) {
+				s.stale = fmt.Sprintf("input %s has changed at site %s since the run began", in.Path, in.Site)
+			}
+		}
+	}
+	if !s.j.opts.Unlisted {
+		s.j.wg.Go(s.saveState)
+	}
+}
+
+// saveState writes to the disk all that attach and rerun need of the state directory. It runs beside
+// the start of the tasks.
+func (s *sweepRun) saveState() {
+	if !s.resumable() {
+		select {
+		case <-time.After(saveAfter):
+		case <-s.closed:
+		}
+	}
+	if s.allDone() {
+		return
+	}
+	var index bytes.Buffer
+	err := errors.Join(s.j.kept.Flush(), gob.NewEncoder(&index).Encode(s.kept))
+	if err == nil {
+		err = disk.WriteFile(filepath.Join(s.j.dir, keptIndexName), index.Bytes(), 0o600)
+	}
+	if err := errors.Join(err, disk.SyncTrees(s.j.dir)); err != nil {
+		s.j.session.Log.Warn("state of the sweep not saved", "error", err)
+	}
+}
+
+func (s *sweepRun) allDone() bool { return s.dir.Count(tasks.Done) == s.tasks.Count() }
+
+// unkeep removes the copy of the inputs, and that of the earlier run, if no later run can use them.
+// The copy is closed.
+func (s *sweepRun) unkeep() {
+	var dirs []string
+	if _, err := os.Stat(filepath.Join(s.j.dir, keptIndexName)); err != nil || s.allDone() {
+		dirs = append(dirs, s.j.dir)
+	}
+	if s.j.job.Again != "" && s.allDone() {
+		dirs = append(dirs, filepath.Join(filepath.Dir(s.j.dir), s.j.job.Again))
+	}
+	for _, dir := range dirs {
+		for _, name := range []string{keptIndexName, keptDataName} {
+			if err := os.Remove(filepath.Join(dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+				s.j.session.Log.Warn("copy of the files not removed", "error", err)
+			}
+		}
+	}
+}

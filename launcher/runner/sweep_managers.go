@@ -1,0 +1,145 @@
+package runner
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/session"
+	"github.com/zorilla-grid/zorilla/overlay/transport"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
+	"github.com/zorilla-grid/zorilla/pilot/hub"
+)
+
+// managers is what a launcher knows of the hubs that would manage its sweep.
+type managers struct {
+	mu       sync.Mutex
+	packages map[string][]hub.Packages // that the pilots of each site got
+	ready    map[string]bool           // what the user was last told of a site
+}
+
+// maxSitePackages bounds the sets of packages that a hub gets.
+const maxSitePackages = 16
+
+// managed reports whether the job goes on at some site without this machine.
+func (s *sweepRun) managed() bool {
+	return slices.ContainsFunc(s.j.session.Sites, session.Managed)
+}
+
+// manage gives the job managers, and saves what the next launcher could not read from the command.
+func (s *sweepRun) manage(spec *job.Spec) error {
+	j := s.j
+	if s.managed() {
+		spec.Managers = func(site string) job.Terms { return j.session.Terms(site, j.demand) }
+	}
+	if !s.resumable() {
+		return nil
+	}
+	keys := j.session.Keys
+	spec.Epoch, spec.Sweep.Earlier = keys.Epoch, j.session.EarlierSites()
+	if !j.job.Resume {
+		command, err := j.encodeSaved()
+		if err != nil {
+			return err
+		}
+		return keys.Add(j.name, record.SavedSweep{
+			Job:      j.jobID,
+			Env:      j.job.Env,
+			Stdin:    j.job.Stdin,
+			Packages: spec.Program.Packages,
+			Command:  command,
+			Secret:   j.secret,
+		})
+	}
+	if keys.Sweeps[j.name].Packages != spec.Program.Packages {
+		j.events.Emit(record.Warned{Text: "the packages have changed since the run began: pilots that start from now on get the new ones"})
+	}
+	return nil
+}
+
+// resumable reports whether another launcher could take the sweep over.
+func (s *sweepRun) resumable() bool { return s.j.session.Keys != nil && !s.j.opts.Unlisted }
+
+// served notes which packages a pilot of a site got.
+func (m *managers) served(site string, p hub.Packages) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	same := func(old hub.Packages) bool {
+		return old.Wanted.Platform == p.Wanted.Platform && slices.Equal(old.Wanted.Lacks, p.Wanted.Lacks)
+	}
+	if m.packages == nil {
+		m.packages = make(map[string][]hub.Packages)
+	}
+	if list := m.packages[site]; len(list) < maxSitePackages && !slices.ContainsFunc(list, same) {
+		m.packages[site] = append(list, p)
+	}
+}
+
+// serveStock answers a hub that fetches what it needs to manage a sweep.
+func (s *Session) serveStock(ctx context.Context, st *transport.Stream) {
+	hub.ServeQuery(st, func(q *hub.Query) (a hub.Answer, err error) {
+		err = errors.New("this node is no manager of the job")
+		appointed := false
+		if s.Agent.Call(ctx, func(_ time.Duration, n *core.Node) { appointed = n.Shares(q.Job, st.Peer().ID) }) == nil && appointed {
+			s.with(ctx, q.Job, func(ctx context.Context, j *jobRun) {
+				if j.sweep != nil {
+					a, err = j.sweep.answerHub(ctx, st.Peer().Site, q)
+				}
+			})
+		}
+		return a, err
+	})
+}
+
+func (s *sweepRun) answerHub(ctx context.Context, site string, q *hub.Query) (a hub.Answer, err error) {
+	j := s.j
+	switch {
+	case len(q.Tasks) > 0:
+		var p core.Prepare
+		for _, i := range q.Tasks {
+			if int(i) >= s.tasks.Count() || !s.hasOwnInputs() {
+				return a, fmt.Errorf("task %d has no files", i)
+			}
+			p.Batch.Ranges = append(p.Batch.Ranges, wire.Range{First: i, Count: 1})
+		}
+		a.Inputs, err = s.prepare(ctx, p)
+	case q.Platform != "" && j.job.Packages != nil:
+		j.managers.mu.Lock()
+		a.Packages = slices.Clone(j.managers.packages[site])
+		j.managers.mu.Unlock()
+		if len(a.Packages) == 0 { // no pilot has asked yet: the nodes are taken to be like their head node
+			p := hub.Packages{Wanted: wire.PackagesWanted{Platform: q.Platform}}
+			p.Set, err = j.packageSet(ctx, &p.Wanted)
+			a.Packages = append(a.Packages, p)
+		}
+	default:
+		s.tellOfManager(site, wire.Reason(q.Trouble))
+	}
+	return a, err
+}
+
+// tellOfManager tells the user whether a site can do without this machine, when that has changed.
+func (s *sweepRun) tellOfManager(site, trouble string) {
+	j := s.j
+	m := &j.managers
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if was, told := m.ready[site]; told && was == (trouble == "") || j.over() {
+		return
+	}
+	if m.ready == nil {
+		m.ready = make(map[string]bool)
+	}
+	if m.ready[site] = trouble == ""; m.ready[site] {
+		j.events.Emit(record.Noted{Site: site, Text: fmt.Sprintf("it can now go on for %s without this machine", format.FormatDuration(j.session.Terms(site, j.demand).Lease))})
+	} else {
+		j.events.Emit(record.Warned{Site: site, Text: "without this machine it cannot do all of its share, for its hub lacks files: " + trouble})
+	}
+}

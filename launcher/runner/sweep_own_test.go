@@ -1,0 +1,52 @@
+package runner
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/session"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
+	"github.com/zorilla-grid/zorilla/staging"
+)
+
+// A task whose files were too large to be copied runs only while they are what they were.
+func TestUncopiedOwnFiles(t *testing.T) {
+	for name, change := range map[string]func(dir string) error{
+		"unchanged": nil,
+		"written":   func(dir string) error { return os.WriteFile(filepath.Join(dir, "a"), []byte("edited"), 0o600) },
+		"added":     func(dir string) error { return os.WriteFile(filepath.Join(dir, "b"), nil, 0o600) },
+		"renamed":   func(dir string) error { return os.Rename(filepath.Join(dir, "a"), filepath.Join(dir, "b")) },
+		"removed":   os.RemoveAll,
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir, state := t.TempDir(), t.TempDir()
+			if err := os.WriteFile(filepath.Join(dir, "a"), []byte("first"), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			run := &record.Dir{Path: filepath.Join(state, "runs", "run")}
+			j := &jobRun{out: &record.Out{Path: state}, session: &Session{Session: &session.Session{Run: run}}}
+			c := &ownCopy{Inputs: []staging.Input{{Src: dir, Dst: "data"}}}
+			c.Stamp, _ = stampOf(c.Inputs, j.leaveOut())
+			s := &sweepRun{
+				j:     j,
+				tasks: &tasks.Sweep{Params: []tasks.Param{{Values: []string{"data"}}}},
+				kept:  &keptInputs{Own: map[string]*ownCopy{"data": c}},
+			}
+			if change != nil {
+				if err := change(dir); err != nil {
+					t.Fatal(err)
+				}
+			}
+			entries, refusal := s.ownEntries(t.Context(), 0)
+			if change == nil && (refusal != "" || len(entries) != 2) {
+				t.Errorf("got %d entries and the refusal %q, want the directory and its file", len(entries), refusal)
+			}
+			if change != nil && !strings.Contains(refusal, "data has changed") {
+				t.Errorf("got the refusal %q, want one that names the change", refusal)
+			}
+		})
+	}
+}

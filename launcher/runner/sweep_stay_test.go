@@ -1,0 +1,143 @@
+//go:build unix
+
+package runner_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/backends/local"
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/launcher/e2e"
+	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
+)
+
+// refusedTasks starts a sweep on one slot, and returns when tasks 7, 8 and 12 have ended and home cannot take their
+// results. Task 20 runs until mend lets home take them.
+func refusedTasks(b *e2e.Bench, q *fakeQueue, site *sites.Site) (x *e2e.Live, mend func()) {
+	b.T.Helper()
+	wait, open := gateHere(b)
+	last := filepath.Join(b.Dir, "last")
+	script := wait + "echo $ZORILLA_TASK $ZORILLA_ATTEMPT; seq 100000 >result\n" +
+		"if [ $ZORILLA_TASK = 20 ]; then : >" + last + "; while [ -e " + last + " ]; do sleep 0.05; done; fi\n"
+	x = startWith(b, []*fakeQueue{q}, runner.Job{App: b.Script(script), Sweep: &tasks.Sweep{Numbers: []int{7, 8, 12, 20}, Most: 1}}, site)
+	out := x.Await("the run's directory", time.Minute, func(e record.Event) bool { return e.Data.EventType() == "run" }).Data.(record.RunStarted).Out
+	part := filepath.Join(out, ".part")
+	if err := errors.Join(os.Remove(part), os.WriteFile(part, nil, 0o600)); err != nil {
+		b.T.Fatal(err)
+	}
+	open()
+	awaitWarning(x, "results cannot be written to")
+	e2e.Eventually(b.T, "the last task runs", time.Minute, func() bool { _, err := os.Stat(last); return err == nil })
+	return x, func() {
+		b.T.Helper()
+		if err := errors.Join(os.Remove(part), os.Mkdir(part, 0o700), os.Remove(last)); err != nil {
+			b.T.Fatal(err)
+		}
+	}
+}
+
+// wantTasks checks that a directory has what the first attempts of refusedTasks left.
+func wantTasks(t *testing.T, dir string, numbers ...int) {
+	t.Helper()
+	for _, n := range numbers {
+		wantResult(t, filepath.Join(dir, tasks.Name(n)))
+		if out, err := os.ReadFile(filepath.Join(dir, tasks.Name(n), "stdout")); string(out) != fmt.Sprintln(n, 1) {
+			t.Errorf("task %d printed %q: %v", n, out, err)
+		}
+	}
+}
+
+const siteHere = "[site.here]\nurl = \"local:\"\nslots = 1\n"
+
+// TestTasksWaitForHome: tasks do not run again because home cannot take their results for a while.
+func TestTasksWaitForHome(t *testing.T) {
+	b := localBench(t)
+	x, mend := refusedTasks(b, newFakeQueue(t, "fake"), b.Sites(siteHere)[0])
+	mend()
+	r := x.End(2 * time.Minute)
+	e2e.WantOK(t, r)
+	wantTasks(t, r.Out, 7, 8, 12, 20)
+}
+
+// TestTasksStay: results that home never takes outlive the run. The command of report.json fetches
+// them, and gc removes them.
+func TestTasksStay(t *testing.T) {
+	t.Parallel()
+	for _, where := range []string{"host", "queue", "queue taken back"} {
+		t.Run(where, func(t *testing.T) {
+			b := localBench(t)
+			q := newFakeQueue(t, "fake")
+			q.temp = os.TempDir()
+			site := q.site(1)
+			if where == "host" {
+				site = b.Sites(siteHere)[0]
+			}
+			log, err := os.Create(filepath.Join(b.Dir, "log"))
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer log.Close()
+			b.Log = slog.New(slog.NewTextHandler(log, nil))
+			x, _ := refusedTasks(b, q, site)
+			numbers, listed := []int{7, 8, 12}, "7-8,12"
+			if where == "queue taken back" {
+				numbers, listed = []int{7}, "7" // one that ends just before the signal counts as stopped by it
+				q.do(func() { q.arrive = nil; q.job(0).kill(syscall.SIGTERM) })
+				e2e.Eventually(t, "home knows that the hub has the first task", time.Minute, func() bool {
+					text, _ := os.ReadFile(log.Name())
+					return strings.Contains(string(text), `"results of tasks come from a hub" first=7 `)
+				})
+				q.do(func() { q.job(0).kill(syscall.SIGKILL) })
+				q.await("the pilot is gone", func() bool { return q.job(0).State.Final() })
+			}
+			close(x.Graceful)
+			r := x.End(2 * time.Minute)
+			report, err := record.ReadReport(filepath.Join(r.Out, "report.json"))
+			if err != nil || r.Exit == 0 || len(report.Sweep.Away) != 1 || !strings.HasPrefix(report.Sweep.Away[0].Tasks, listed) {
+				t.Fatalf("exit %d, report %+v, error %v; want one place with tasks %s", r.Exit, report.Sweep, err, listed)
+			}
+			away := report.Sweep.Away[0]
+			if out, err := exec.Command("sh", "-c", away.Fetch).CombinedOutput(); err != nil {
+				t.Errorf("%s: %v: %s", away.Fetch, err, out)
+			}
+			wantTasks(t, filepath.Join(r.Out, "parked-"+r.Run), numbers...)
+			if info, err := os.Stat(filepath.Dir(away.Path)); err != nil || info.ModTime().Before(away.Until) || info.Mode().Perm() != 0o700 {
+				t.Errorf("the directory is %+v, error %v; want a private one with a lease until %v", info, err, away.Until)
+			}
+			collect(b, x, q, filepath.Dir(away.Path))
+		})
+	}
+}
+
+// collect has gc remove a directory of results that stayed, after which nothing is left.
+func collect(b *e2e.Bench, x *e2e.Live, q *fakeQueue, dir string) {
+	t := b.T
+	t.Helper()
+	discard := func(context.Context, cleanup.Results) cleanup.Action { return cleanup.Discard }
+	if _, err := cleanup.Run(t.Context(), cleanup.Options{Decide: discard, Runs: []string{x.Name}, State: filepath.Join(b.Dir, "state"), Access: sites.Access{Backends: []gat.Backend{local.Backend{}, q}}}); err != nil {
+		t.Error(err)
+	}
+	if _, err := os.Lstat(dir); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("%s after gc: %v", dir, err)
+	}
+	for _, p := range e2e.ProcessesHere(x.Name) { // who was to remove it looks once a minute
+		syscall.Kill(p.PID, syscall.SIGKILL)
+	}
+	e2e.Eventually(t, "it has ended", time.Minute, func() bool { return len(e2e.ProcessesHere(x.Name)) == 0 })
+	q.empty()
+	e2e.NothingHere(t, x.Name)
+}

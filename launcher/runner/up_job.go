@@ -1,0 +1,174 @@
+package runner
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/session"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
+)
+
+// RunJob runs a job in a session that stays, beside its other jobs, and returns when the results are
+// home. Of the options it takes what [Options.OfJob] returns, and Events.
+func (s *Session) RunJob(ctx context.Context, job Job, opts Options, stop Stopper) Result {
+	opts.Version = s.opts.Version
+	j := s.newJob(job, opts)
+	j.name = string(session.NewID())
+	if !s.begin() {
+		return j.refuse(record.OutcomeSites, record.ExitSites, fmt.Errorf("session %s goes down and takes no more jobs", s.Name))
+	}
+	defer s.end()
+	if err := j.interruptible(ctx, stop, s.admit); err != nil {
+		return j.refuse(record.OutcomeInterrupted, record.ExitInterrupted, nil)
+	}
+	defer func() { <-s.semaphore }()
+	if err := j.check(); err != nil {
+		return j.refuse(record.OutcomeUsage, record.ExitUsage, err)
+	}
+	if err := sites.CapacityOf(j.job.wanted(), s.Sites, nil).Err(); err != nil {
+		return j.refuse(record.OutcomeSites, record.ExitSites, s.explain(err))
+	}
+	if err := j.open(j.recordBeside); err != nil {
+		return j.refuse(record.OutcomeUsage, record.ExitUsage, err)
+	}
+	defer j.release()
+	if paths := j.pathSurvey().Paths(); len(paths) > 0 {
+		j.opts.Warnings = append(slices.Clip(opts.Warnings), fmt.Sprintf("every host of the session must have %s; with --new only those are used that do", some(paths)))
+	}
+	j.announce(nil)
+	j.enter()
+	for _, r := range s.Provisioned() {
+		r.TellBound()
+	}
+	end, err := j.execute(ctx, stop, func() error { return s.moveStdin(j) })
+	if err != nil && end.Outcome == record.OutcomeSites {
+		err = s.explain(err)
+	}
+	j.close()
+	s.ForgetSweep(j.name)
+	_, used := j.meter.Read(time.Now())
+	s.Events.Emit(record.JobCounted{Job: j.name, Used: used})
+	return j.conclude(end, err)
+}
+
+// moveStdin gives a job the copy of the standard input that its command has made. The job may outlive that command.
+func (s *Session) moveStdin(j *jobRun) error {
+	from := j.job.Stdin
+	if dir, _ := s.State.SessionPath(s.Name); filepath.Dir(from) != dir {
+		return nil
+	}
+	j.job.Stdin = j.stdinCopy()
+	return os.Rename(from, j.job.Stdin)
+}
+
+// explain adds what to type to the reason why a job has no room.
+func (s *Session) explain(err error) error {
+	if s.opts.Name == "" {
+		return err
+	}
+	return fmt.Errorf("%w\nthat is in session %s; --new takes other machines for one run, \"zorilla down %[2]s\" ends the session", err, s.Name)
+}
+
+// begin counts a call of RunJob, unless the session goes down.
+func (s *Session) begin() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if closed(s.down.graceful) {
+		return false
+	}
+	s.calls++
+	s.running.Add(1)
+	return true
+}
+
+func (s *Session) end() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.calls--
+	s.lastUse = time.Now().Round(0)
+	s.running.Done()
+}
+
+// admit waits until the session has room for one more job.
+func (s *Session) admit(ctx context.Context) error {
+	select {
+	case s.semaphore <- struct{}{}:
+		return nil
+	case <-s.Stopping():
+	case <-ctx.Done():
+	}
+	return errInterrupted
+}
+
+// recordBeside makes the record of a job of a session that stays. It is a run of its own, so that ps,
+// logs, attach, cancel and rerun know it; what it makes at sites is in the session's ledger.
+func (j *jobRun) recordBeside() (err error) {
+	of := j.session.Run
+	if j.opts.Unlisted {
+		j.record, err = of.Inner(j.name)
+	} else {
+		b := of.Ledger.Begun()
+		b.Run, b.Session, b.Name, b.Time, b.Command, b.Dir, b.Out = j.name, b.Run, "", j.began, j.opts.Command, cmp.Or(j.job.Dir, b.Dir), j.out.Path
+		j.record, err = j.session.State.Create(b)
+	}
+	if err == nil {
+		j.events = record.NewEmitter(j.name, j.record.Journal, j.opts.Events)
+	}
+	return err
+}
+
+// OfJob returns the plain data among the options that concerns one job, not its session.
+func (o *Options) OfJob() JobOptions {
+	return JobOptions{o.Out, o.OnEnd, o.InPlace, o.Unseen, o.Unlisted, o.Command, o.Remarks, o.Warnings}
+}
+
+// JobOptions are the fields of [Options] that a command sends to a session.
+type JobOptions struct {
+	Out, OnEnd                 string
+	InPlace, Unseen, Unlisted  bool
+	Command, Remarks, Warnings []string
+}
+
+// Options is the inverse of [Options.OfJob].
+func (o JobOptions) Options() Options {
+	return Options{Out: o.Out, OnEnd: o.OnEnd, InPlace: o.InPlace, Unseen: o.Unseen, Unlisted: o.Unlisted, Command: o.Command, Remarks: o.Remarks, Warnings: o.Warnings}
+}
+
+// path returns how this process finds a file that the user has named.
+func (job *Job) path(name string) string {
+	if job.Dir == "" || name == "" || filepath.IsAbs(name) {
+		return name
+	}
+	return job.Dir + string(filepath.Separator) + name // not cleaned: a final slash or dot has a meaning
+}
+
+// locate applies path to the files of the job.
+func (job *Job) locate() {
+	if job.Runtime != "command" {
+		job.Name, job.App = cmp.Or(job.Name, job.App), job.path(job.App)
+	}
+	job.Stdin, job.Mend, job.Inputs = job.path(job.Stdin), job.path(job.Mend), slices.Clone(job.Inputs)
+	for i, in := range job.Inputs {
+		if !in.Away() {
+			job.Inputs[i].Src = job.path(in.Src)
+		}
+	}
+}
+
+// countTasks tells the sites how much of a sweep is left.
+func (j *jobRun) countTasks() {
+	if s := j.sweep; s != nil && !j.session.OneJob {
+		left := s.dir.Count(tasks.Waiting)
+		if j.job.Again != "" { // the table shows the failures of the run before until they have run again
+			left += s.dir.Count(tasks.Failed)
+		}
+		j.demand.Tasks(left)
+	}
+}

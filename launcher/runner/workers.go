@@ -1,0 +1,210 @@
+package runner
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/results/checkpoints"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
+)
+
+// warned shows a warning about a worker.
+func (j *jobRun) warned(rank uint32, site, text string) {
+	j.warnOnce(warning{"worker", text}, int(rank), site)
+}
+
+// A warning is a text about a worker or a task.
+type warning struct {
+	subject string // "worker" or "task"
+	text    string
+}
+
+// maxWarnings is how many different warnings about workers and tasks are shown. Sites choose their texts.
+const maxWarnings = 200
+
+// warnOnce shows the first warning with a text at once. Repeats are counted, and reported at the end.
+func (j *jobRun) warnOnce(w warning, number int, site string) {
+	j.warningsMu.Lock()
+	defer j.warningsMu.Unlock()
+	if j.warnings == nil {
+		j.warnings = make(map[warning]int)
+	}
+	if j.warnings[w] == 0 && len(j.warnings) >= maxWarnings {
+		j.warningsOver++
+		return
+	}
+	j.warnings[w]++
+	if j.warnings[w] == 1 {
+		j.events.Emit(record.Warned{Site: site, Text: fmt.Sprintf("%s %d: %s", w.subject, number, w.text)})
+	}
+}
+
+// countWarnings reports how many warnings were not shown.
+func (j *jobRun) countWarnings() {
+	j.warningsMu.Lock()
+	defer j.warningsMu.Unlock()
+	byText := func(a, b warning) int { return cmp.Or(cmp.Compare(a.text, b.text), cmp.Compare(a.subject, b.subject)) }
+	for _, w := range slices.SortedFunc(maps.Keys(j.warnings), byText) {
+		if n := j.warnings[w] - 1; n > 0 {
+			j.events.Emit(record.Warned{Text: fmt.Sprintf("%d more %s: %s", n, format.Plural(n, w.subject), w.text)})
+		}
+	}
+	if n := j.warningsOver; n > 0 {
+		j.events.Emit(record.Warned{Text: fmt.Sprintf("%d more %s not shown", n, format.Plural(n, "warning"))})
+	}
+}
+
+// shunned tells of a pilot on which workers of the job do not start.
+func (j *jobRun) shunned(e core.PilotShunned) {
+	j.demand.Shun(e.Peer, e.Reason)
+	j.events.Emit(record.Warned{Site: e.Peer.Site, Text: fmt.Sprintf("%s gets no more workers: %s", e.Peer.Name, e.Reason)})
+}
+
+// dispersed tells that slots were held in vain.
+func (j *jobRun) dispersed(e core.GangDispersed) {
+	j.events.Emit(record.Warned{Text: fmt.Sprintf("%d of %d workers had slots for %v and the others had none (--gang-wait): the slots are free for others for %v",
+		e.Held, e.Held+e.Missing, e.Waited.Round(time.Second), e.Pause.Round(time.Second))})
+}
+
+// worker takes what happened to a worker of the job, and tells it.
+func (j *jobRun) worker(e core.WorkerChanged) {
+	if e.Peer.Site != "" {
+		j.pilots[e.Peer.ID] = e.Peer
+	} else if known, ok := j.pilots[e.Peer.ID]; ok { // the overlay has forgotten it: it is gone
+		e.Peer = known
+	}
+	tellNetwork(j, e)
+	j.meter.Worker(time.Now(), e, j.job.Cores)
+	j.gateway.Changed(e)
+	switch e.Change {
+	case job.Kept:
+		j.sink.Kept(e.Key, e.Peer)
+		j.warned(e.Key.Rank, e.Peer.Site, "its pilot had to leave before everything was home: the rest waits on the head node, and comes from there")
+		return
+	case job.Running:
+		if e.Key.Rank == 0 {
+			j.layout.Runs()
+		}
+	case job.Granted:
+		if j.job.Once != nil && len(j.job.Checkpoint) > 0 && j.layout.Granted(e.Key.Rank, e.Peer.Site, e.Peer.Name) {
+			j.warnOfFiles(e.Key.Rank, checkpoints.LayoutChanged)
+		}
+		if !e.From.Root.IsZero() || e.Key.Attempt > 1 && j.sweep == nil && j.home.Checkpoints.Has(e.Key.Rank) {
+			if err := j.out.SetAside(int(e.Key.Rank), e.Key.Attempt-1); err != nil {
+				j.session.Log.Warn("output of an earlier start", "rank", e.Key.Rank, "error", err)
+			}
+		}
+		j.sink.Grant(e.Key, e.Peer)
+		if e.Key.Attempt > 1 {
+			j.again(e)
+		}
+		j.demand.Granted()
+	case job.Lost:
+		j.lost[e.Key.Rank] = e.Result.Exit.Reason
+	case job.Done:
+		j.sink.Saves.Keep(e.Key.Rank, wire.Digest{})
+		if j.sweep == nil && e.Result.Exit.OK() {
+			j.home.Checkpoints.Done(e.Key.Rank)
+		}
+	case job.Exited:
+		for _, text := range e.Result.Warnings {
+			j.warned(e.Key.Rank, e.Peer.Site, text)
+		}
+	}
+	j.demand.Worker(e.Key.Rank, e.Change)
+	var away *record.Away
+	if e.Change.Final() {
+		away = j.sink.Away(e.Key)
+	}
+	if away != nil {
+		j.events.Emit(record.Warned{Site: e.Peer.Site, Text: fmt.Sprintf("worker %d: not all that it left is here: %v", e.Key.Rank, away)})
+	}
+	w := record.WorkerChanged{
+		GoesOn:  !e.From.Root.IsZero(),
+		Away:    away,
+		Rank:    int(e.Key.Rank),
+		Attempt: int(e.Key.Attempt),
+		Site:    e.Peer.Site,
+		Host:    e.Peer.Name,
+		State:   e.Change.String(),
+		Reason:  e.Reason,
+	}
+	if e.Change == job.Failed {
+		w.State = "stopped"
+	}
+	if e.Peer.Role == wire.RoleHub {
+		w.Host = "" // it ran elsewhere, which was told
+	} else if !e.Peer.ID.IsZero() {
+		w.Node = e.Peer.ID.String()
+	}
+	if x := e.Result.Exit; e.Change >= job.Exited && x.Reason == wire.ExitProgram {
+		code := int(x.Code)
+		if x.Signal != 0 {
+			code = 128 + int(x.Signal)
+			w.Signal = signalName(int(x.Signal))
+		}
+		w.Exit = &code
+	}
+	if e.Change >= job.Exited {
+		w.Memory = e.Result.Memory
+	}
+	if w.Reason == "" && e.Change >= job.Exited {
+		w.Reason = e.Result.Exit.Text
+	}
+	j.events.Emit(w)
+}
+
+// again tells of a start that is not a worker's first, when the one before was told to stop,
+// or was lost before that.
+func (j *jobRun) again(e core.WorkerChanged) {
+	if j.sweep != nil {
+		return // its workers have nothing of their own: tasks that were lost run again
+	}
+	savedAt := j.sink.Saves.Site(e.Key.Rank)
+	if j.sink.Saves.Attempt(e.Key.Rank) == e.Key.Attempt-1 {
+		j.carried.Store(wire.Attempt{Rank: e.Key.Rank, Attempt: e.Key.Attempt}, true)
+	}
+	if savedAt != "" && e.From.Root.IsZero() && j.home.Checkpoints.Has(e.Key.Rank) {
+		j.keepSavedFiles(e.Key.Rank)
+	}
+	files, first := j.sink.Saves.Keep(e.Key.Rank, e.From.Root)
+	why := ""
+	switch j.lost[e.Key.Rank] {
+	case wire.ExitDrained:
+		why = "it had saved nothing when it was told to stop"
+	case wire.ExitLost:
+		why = "the start before was lost with all that it had changed"
+	default:
+		if savedAt == "" || savedAt == e.Peer.Site {
+			return
+		}
+	}
+	delete(j.lost, e.Key.Rank)
+	if j.home.Checkpoints.Has(e.Key.Rank) {
+		return // it is told when its pilot asks for one
+	}
+	switch {
+	case savedAt == "" || savedAt == e.Peer.Site:
+	case slices.Contains(j.session.KeepData(), savedAt):
+		why = fmt.Sprintf(`what it had saved must not go from site %s to %s (keep_data = "here")`, savedAt, e.Peer.Site)
+	default:
+		why = fmt.Sprintf("the files that it saved at site %s are not restored at site %s; name its state files with --checkpoint to let them move", savedAt, e.Peer.Site)
+	}
+	text := fmt.Sprintf("start %d: it begins anew, for %s", e.Key.Attempt, why)
+	if files > 0 {
+		names := strings.Join(first, ", ")
+		if n := files - len(first); n > 0 {
+			names += fmt.Sprintf(" and %d more", n)
+		}
+		text = fmt.Sprintf("start %d: it goes on from what it had changed when it was told to stop: %s", e.Key.Attempt, names)
+	}
+	j.warned(e.Key.Rank, "", text)
+}

@@ -1,0 +1,201 @@
+package session
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/agent"
+	"github.com/zorilla-grid/zorilla/staging/swarm"
+)
+
+// A Refusal is a hub's word that it cannot read an input.
+type Refusal struct{ Site, Reason string }
+
+func (e *Refusal) Error() string { return fmt.Sprintf("site %s: %s", e.Site, e.Reason) }
+
+// CheckSource says why inputs cannot come from a site.
+func CheckSource(list []*sites.Site, name string) error {
+	i := slices.IndexFunc(list, func(s *sites.Site) bool { return s.Name == name })
+	switch {
+	case i < 0:
+		return fmt.Errorf("there is no such file, and the run has no site %s; add it with --site", name)
+	case list[i].Local():
+		return fmt.Errorf("site %s is this machine; write the path alone", name)
+	case list[i].NoHub || list[i].Kind.NoShell || list[i].Kind.MakesHosts || list[i].After > 0:
+		return fmt.Errorf("a site's hub sends its files, and site %s has none when the run begins; copy them here", name)
+	}
+	return nil
+}
+
+// Exports are the inputs of a job that lie at sites. The zero value is ready, and safe for concurrent use.
+type Exports struct {
+	mu        sync.Mutex
+	list      []*export
+	stop      context.CancelFunc // ends following
+	following sync.WaitGroup
+}
+
+type export struct {
+	agent   *agent.Agent
+	site    string
+	hub     wire.NodeID
+	request wire.Export
+	last    *wire.Exported // guarded by Exports.mu
+}
+
+// Add has the hub of a site export a path, and waits until it has read the files. It returns a
+// description of the symbolic links that lead out of them, which other sites do not get.
+func (x *Exports) Add(ctx context.Context, h Hubs, site, src, dst string) (outside string, err error) {
+	e := &export{agent: h.Agent, site: site, request: wire.Export{Src: src, Dst: dst, Sites: Bandwidths(h.Sites)}}
+	rand.Read(e.request.Key[:])
+	for _, s := range e.request.Sites {
+		if s.Site == site {
+			e.request.Rate = s.Rate
+		}
+	}
+	if err := e.request.Validate(); err != nil {
+		return "", &Refusal{site, err.Error()}
+	}
+	defer func() {
+		if err != nil && !e.hub.IsZero() {
+			e.end(ctx)
+		}
+	}()
+	for heard := time.Now(); ; {
+		if e.hub, err = h.await(ctx, site); err == nil {
+			e.last, err = e.ask(ctx)
+		}
+		switch {
+		case err != nil:
+			if failed := h.Failure(site); failed != nil || time.Since(heard) > hubPatience {
+				return "", fmt.Errorf("input %s:%s: %w", site, src, cmp.Or(failed, err))
+			}
+		case e.last.Error != "":
+			return "", &Refusal{site, e.last.Error}
+		case e.last.Root.IsZero():
+			heard = time.Now()
+		default:
+			outside = e.last.Outside
+			x.add(ctx, e)
+			return outside, nil
+		}
+		select {
+		case <-time.After(retryEvery):
+		case <-ctx.Done():
+			return "", ctx.Err()
+		}
+	}
+}
+
+func (x *Exports) add(ctx context.Context, e *export) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.list = append(x.list, e); x.stop == nil {
+		ctx, x.stop = context.WithCancel(context.WithoutCancel(ctx))
+		x.following.Go(func() { x.follow(ctx) })
+	}
+}
+
+func (e *export) ask(ctx context.Context) (*wire.Exported, error) {
+	answer, s, err := call[*wire.Exported](ctx, e.agent, e.hub, wire.StreamExport, &e.request)
+	if err == nil {
+		s.Close()
+	}
+	return answer, err
+}
+
+// end has the hub forget the input.
+func (e *export) end(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+	defer cancel()
+	e.request.End = true
+	e.ask(ctx) //nolint:errcheck // then it does so when it leaves
+}
+
+// End takes the hubs' last figures, and has them forget the inputs. A second call does nothing.
+func (x *Exports) End(ctx context.Context) {
+	x.mu.Lock()
+	list, stop := x.list, x.stop
+	x.stop = nil
+	x.mu.Unlock()
+	if stop == nil {
+		return
+	}
+	stop()
+	x.following.Wait()
+	x.update(ctx)
+	for _, e := range list {
+		e.end(ctx)
+	}
+}
+
+// Inputs returns them as a job names them.
+func (x *Exports) Inputs() (list []wire.SiteInput) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for _, e := range x.list {
+		list = append(list, wire.SiteInput{Hub: e.hub, Key: e.request.Key, Root: e.last.Root, Times: e.last.Times, Path: e.request.Dst, Site: e.site})
+	}
+	return list
+}
+
+// follow asks the hubs how far they are, until ctx ends.
+func (x *Exports) follow(ctx context.Context) {
+	for {
+		select {
+		case <-time.After(tellEvery):
+			x.update(ctx)
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// update asks them once. Of a hub that does not answer soon, the last answer counts.
+func (x *Exports) update(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, tellEvery)
+	defer cancel()
+	x.mu.Lock()
+	list := x.list
+	x.mu.Unlock()
+	for _, e := range list {
+		if answer, err := e.ask(ctx); err == nil {
+			x.mu.Lock()
+			e.last = answer
+			x.mu.Unlock()
+		}
+	}
+}
+
+// With adds what the hubs have told to the progress of the files from home.
+func (x *Exports) With(p swarm.Progress) swarm.Progress {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for _, e := range x.list {
+		p.Size, p.Waiting, p.Missing = p.Size+e.last.Size, max(p.Waiting, e.last.Waiting), p.Missing+e.last.Missing
+		for _, l := range e.last.Links {
+			from := cmp.Or(l.From.Site, e.site)
+			if !e.knows(from) || !e.knows(l.To) || e.last.Size == 0 {
+				continue
+			}
+			i := slices.IndexFunc(p.Links, func(o swarm.Link) bool { return o.From == from && o.To == l.To })
+			if i < 0 {
+				i, p.Links = len(p.Links), append(p.Links, swarm.Link{From: from, To: l.To})
+			}
+			p.Links[i].Content += l.From.Content
+			p.Links[i].Bytes += l.From.Bytes
+		}
+	}
+	return p
+}
+
+func (e *export) knows(site string) bool {
+	return slices.ContainsFunc(e.request.Sites, func(s wire.SiteRate) bool { return s.Site == site })
+}

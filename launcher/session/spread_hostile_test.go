@@ -1,0 +1,30 @@
+package session
+
+import (
+	"context"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/hostile"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/agent"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+)
+
+func TestHostileHub(t *testing.T) {
+	peer := hostile.NewPeer(t)
+	a := agent.New(nil, nil)
+	ctx, cancel := context.WithCancel(t.Context())
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer cancel()
+	wg.Go(func() { a.Run(ctx, peer.Victim, agent.Member(peer.Identity)) })
+	if err := a.Call(ctx, func(time.Duration, *core.Node) {}); err != nil { // the agent runs
+		t.Fatal(err)
+	}
+	peer.Refuses(t, func() error {
+		_, _, err := call[*wire.Accepted](ctx, a, peer.ID, wire.StreamDial, &wire.Dial{Address: "node:22"})
+		return err
+	}, wire.KindAccepted)
+}

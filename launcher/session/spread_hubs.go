@@ -1,0 +1,107 @@
+package session
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
+	"github.com/zorilla-grid/zorilla/overlay/transport"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/agent"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+)
+
+// Bounds on waiting for a hub.
+const (
+	hubPatience = 10 * time.Minute // without an answer; a login may wait for the user
+	callTimeout = 10 * time.Second
+	retryEvery  = 50 * time.Millisecond
+)
+
+// Hubs are those of a session's sites.
+type Hubs struct {
+	Agent   *agent.Agent
+	Sites   []*sites.Site
+	Failure func(site string) error // why it will not come up, or nil
+}
+
+// await returns the hub of a site, when it is up.
+func (h Hubs) await(ctx context.Context, site string) (hub wire.NodeID, err error) {
+	for began := time.Now(); time.Since(began) < hubPatience; {
+		var known []wire.Peer
+		if err := errors.Join(h.Failure(site), h.Agent.Call(ctx, func(_ time.Duration, n *core.Node) { known = n.Peers() })); err != nil {
+			return hub, err
+		}
+		for _, p := range known {
+			if p.Role == wire.RoleHub && p.Site == site {
+				return p.ID, nil
+			}
+		}
+		select {
+		case <-time.After(retryEvery):
+		case <-ctx.Done():
+			return hub, ctx.Err()
+		}
+	}
+	return hub, errors.New("the site's hub has not come up")
+}
+
+// call sends a request to a hub. It returns the answer and the stream, which is still open.
+func call[M wire.Message](ctx context.Context, a *agent.Agent, hub wire.NodeID, kind wire.StreamKind, request wire.Message) (answer M, s *transport.Stream, err error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	if s, err = a.OpenStream(ctx, hub, kind); err != nil {
+		return answer, nil, err
+	}
+	defer context.AfterFunc(ctx, s.Reset)()
+	if err = wire.WriteFrame(s, request); err == nil {
+		answer, err = wire.ReadAs[M](s, 0)
+	}
+	if err != nil {
+		s.Reset()
+		return answer, nil, err
+	}
+	return answer, s, nil
+}
+
+// Download returns a file on this machine with the content of a URL. If this machine does not reach the server, the
+// hubs try, one after the other. They only make the connection: TLS and the check of the hash are done here.
+// Begin is told each site that tries, and "" for this machine.
+func (h Hubs) Download(ctx context.Context, url, sha256 string, begin func(site string)) (string, error) {
+	file, failed := packages.Download(ctx, "", url, sha256, nil, func() { begin("") })
+	if !errors.Is(failed, packages.ErrUnreachable) {
+		return file, failed
+	}
+	for _, s := range h.Sites {
+		if CheckSource(h.Sites, s.Name) != nil || ctx.Err() != nil {
+			continue
+		}
+		hub, err := h.await(ctx, s.Name)
+		if err == nil {
+			file, err = packages.Download(ctx, "", url, sha256, h.dialFrom(hub), func() { begin(s.Name) })
+		}
+		if err == nil {
+			return file, nil
+		}
+		failed = fmt.Errorf("%w; from site %s: %w", failed, s.Name, err)
+	}
+	return "", failed
+}
+
+func (h Hubs) dialFrom(hub wire.NodeID) packages.Dial {
+	return func(ctx context.Context, _, address string) (net.Conn, error) {
+		answer, s, err := call[*wire.Accepted](ctx, h.Agent, hub, wire.StreamDial, &wire.Dial{Address: address})
+		if err != nil {
+			return nil, err
+		}
+		if answer.Error != "" {
+			s.Close()
+			return nil, errors.New(answer.Error)
+		}
+		return s, nil
+	}
+}

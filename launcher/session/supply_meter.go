@@ -1,0 +1,52 @@
+package session
+
+import (
+	"cmp"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
+)
+
+// A Meter adds up the core time of one job's workers. The zero value is ready.
+type Meter struct {
+	mu      sync.Mutex
+	running map[wire.Key]span
+	used    map[string]float64
+}
+
+type span struct {
+	site  string
+	cores float64
+	from  time.Time
+}
+
+// Worker takes what happened to a worker that has so many cores; 0 means a slot's.
+func (m *Meter) Worker(now time.Time, e core.WorkerChanged, cores int) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.running == nil {
+		m.running, m.used = make(map[wire.Key]span), make(map[string]float64)
+	}
+	if s, ok := m.running[e.Key]; ok {
+		m.used[s.site] += s.cores * now.Sub(s.from).Seconds()
+		delete(m.running, e.Key)
+	}
+	if o := e.Peer.Offer; e.Change == job.Running {
+		m.running[e.Key] = span{e.Peer.Site, cmp.Or(float64(cores), float64(o.Cores)/float64(max(1, o.Slots)), 1), now}
+	}
+}
+
+// Read returns how many workers run, and the core-seconds of all at each site.
+func (m *Meter) Read(now time.Time) (workers int, used map[string]float64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	used = maps.Clone(m.used)
+	for _, s := range m.running {
+		used[s.site] += s.cores * now.Sub(s.from).Seconds()
+	}
+	return len(m.running), used
+}

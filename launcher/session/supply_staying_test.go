@@ -1,0 +1,57 @@
+package session
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
+)
+
+func TestWants(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		name             string
+		after            time.Duration // since a pilot of two slots came for an hour
+		rested           bool
+		workers, running int
+		tasks            int
+		needs            wire.Requirements
+		want             string
+	}{
+		{name: "no job", rested: true, want: "false 0"},
+		{name: "it fits", workers: 2, want: "false 0"},
+		{name: "too many", workers: 3, want: "true 0"},
+		{name: "work again", rested: true, workers: 1, want: "true 0"},
+		{name: "work for others", rested: true, workers: 1, needs: wire.Requirements{GPUs: 1}, want: "false 0"},
+		{name: "the last task of a sweep", workers: 100, tasks: 1, running: 1, want: "false 0"},
+		{name: "the end is near, no work", after: 55 * time.Minute, want: "false 0"},
+		{name: "the end is near", after: 55 * time.Minute, workers: 2, tasks: 9, running: 2, want: "true 1"},
+		{name: "it ends in time", after: 55 * time.Minute, workers: 1, running: 1, needs: wire.Requirements{Walltime: time.Minute}, want: "false 0"},
+		{name: "it would not end in time", workers: 1, needs: wire.Requirements{Walltime: 2 * time.Hour}, want: "true 1"},
+		{name: "no pilot has that time", workers: 1, needs: wire.Requirements{Walltime: 5 * time.Hour}, want: "false 0"},
+	} {
+		u := NewSupply(func() bool { return false }, func(wire.JobID) {})
+		u.Stay(time.Hour)
+		now, p := time.Now(), wire.Peer{ID: wire.NodeID{1}, Role: wire.RolePilot, Site: "das", Offer: wire.Offer{Slots: 2}}
+		u.PeerUp(p)
+		u.Lasts(now, p, time.Hour, 4*time.Hour)
+		if c.rested {
+			u.PeerDown(p, core.NoWork)
+		}
+		if c.workers > 0 {
+			d := u.Demand(wire.JobID{1}, sites.Wanted{Workers: c.workers, Min: 1, Walltime: c.needs.Walltime}, c.needs)
+			d.Tasks(c.tasks)
+			d.Open()
+			for rank := range c.running {
+				d.Worker(uint32(rank), job.Running)
+			}
+		}
+		if got := fmt.Sprint(u.Wants(now.Add(c.after), "das")); got != c.want {
+			t.Errorf("%s: wanted and ending are %s, want %s", c.name, got, c.want)
+		}
+	}
+}

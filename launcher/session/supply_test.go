@@ -1,0 +1,59 @@
+package session
+
+import (
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// TestPilotComes has others look at what a site gives in the very moment in which its
+// last pilot comes up: at no time there is neither a pilot nor one to come.
+func TestPilotComes(t *testing.T) {
+	t.Parallel()
+	u := NewSupply(func() bool { return false }, func(wire.JobID) {})
+	r := &slowSource{counting: make(chan struct{}), more: true}
+	u.Add(r)
+	want := u.Demand(wire.JobID{1}, sites.Wanted{Workers: 1, Min: 1}, wire.Requirements{})
+	want.Open()
+
+	counted := make(chan struct{})
+	go func() {
+		defer close(counted)
+		u.PeerUp(wire.Peer{ID: wire.NodeID{1}, Role: wire.RolePilot, Site: "here", Offer: wire.Offer{Slots: 1, Cores: 1}})
+	}()
+	room := func() int {
+		u.mu.Lock()
+		defer u.mu.Unlock()
+		return want.room()
+	}
+	for late := time.Now().Add(10 * time.Second); room() == 0; <-time.After(time.Millisecond) {
+		if time.Now().After(late) {
+			t.Error("a pilot that is about to be counted as up gives no room")
+			break
+		}
+	}
+	close(r.counting)
+	<-counted
+	if u.GaveUp() {
+		t.Error("the job was given up")
+	}
+}
+
+// slowSource is a site whose one pilot is counted when the test says so.
+type slowSource struct {
+	Source
+	counting chan struct{}
+	more     bool
+}
+
+func (r *slowSource) Name() string   { return "here" }
+func (r *slowSource) MayGrow() bool  { return r.more }
+func (r *slowSource) Paid() bool     { return false }
+func (r *slowSource) Most() int      { return 0 }
+func (r *slowSource) Failure() error { return nil }
+func (r *slowSource) PilotUp(wire.Peer) {
+	<-r.counting
+	r.more = false
+}

@@ -1,0 +1,53 @@
+package slurm
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+)
+
+func TestLog(t *testing.T) {
+	all := t.TempDir()
+	create := func() *Log {
+		l, err := CreateLog(all)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { l.Close() })
+		return l
+	}
+	l := create()
+	first, _ := l.Numbers(3)
+	if next, err := create().Numbers(1); next != first+3 {
+		t.Errorf("after 3 numbers from %d another queue gets %d, %v", first, next, err)
+	}
+	j := LoggedJob{Number: first, State: Pending, Name: "a\tb\n\xff"}
+	want := func(when string, state State, unwritten string) {
+		t.Helper()
+		jobs, err := ReadLogs(all, time.Time{}, map[string]string{l.Dir: unwritten})
+		if err != nil || len(jobs) != 1 || jobs[0].State != state || jobs[0].Name != j.Name {
+			t.Fatalf("%s: %+v, %v; want one job that is %s", when, jobs, err, state)
+		}
+	}
+	l.Add(&j)
+	l.Flush()
+	want("at first", Pending, "")
+
+	j.State = Completed
+	l.Add(&j)
+	l.file.WriteAt(l.unwritten[:20], l.size)
+	if l.file.Close(); l.Flush() == nil {
+		t.Error("a write that failed is not reported")
+	}
+	want("when the disk took half a line", Completed, l.Unwritten())
+
+	l.lock.Close()
+	want("when the queue has died", NodeFail, "")
+
+	os.Chtimes(filepath.Join(l.Dir, jobsName), time.Time{}, time.Now().Add(-keepFor-time.Hour))
+	create()
+	if _, err := os.Stat(l.Dir); err == nil {
+		t.Error("an old record stays")
+	}
+}

@@ -1,3 +1,0 @@
-// Package words writes values as people read them, and reads them back: sizes,
-// times, plurals, errors in one line, hints on misspelt words.
-package words

@@ -1,0 +1,113 @@
+package command
+
+import (
+	"bytes"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/launcher/format"
+)
+
+// file finds out how a file here is started.
+func (c *Command) file(info fs.FileInfo) error {
+	head, err := beginning(c.App)
+	if err != nil {
+		return err
+	}
+	if first, ok := bytes.CutPrefix(head, []byte("#!")); ok {
+		c.Script, c.Reads = c.App, true
+		c.look()
+		line, _, _ := bytes.Cut(first, []byte("\n"))
+		if !c.Mend && !namesOwnInterpreter(string(line)) && (info.Mode()&0o111 != 0 || filepath.Separator == '\\') {
+			return nil
+		}
+		if words := interpreterOf(string(line)); len(words) > 0 {
+			c.through(words)
+		}
+		return nil
+	}
+	if name := byEnding[filepath.Ext(c.App)]; name != "" && !isProgram(head) {
+		if name == "bash" && filepath.Ext(c.App) == ".sh" {
+			if _, err := exec.LookPath(name); err != nil {
+				name = "sh"
+			}
+		}
+		c.Script, c.Reads = c.App, true
+		c.look()
+		c.through([]string{name})
+		return nil
+	}
+	// A shell runs a text that may be executed as a script of its own.
+	if filepath.Separator == '/' && info.Mode()&0o111 != 0 && len(head) > 0 && !isProgram(head) && !bytes.Contains(head, []byte{0}) {
+		c.Script, c.Reads = c.App, true
+		c.look()
+		c.note("%s does not say in its first line what runs it, such as #!/bin/sh: sh does", c.App)
+		c.through([]string{"sh"})
+	}
+	return nil
+}
+
+// namesOwnInterpreter reports whether a script's first line has a path of an interpreter that other
+// machines may have elsewhere. The system's shells are at the same place everywhere.
+func namesOwnInterpreter(line string) bool {
+	words := strings.Fields(line)
+	return len(words) > 0 && isInterpreter(words[0]) && !(isSystem(words[0]) && strings.HasSuffix(words[0], "sh"))
+}
+
+// isData reports whether a file that has the name of a program of this machine is none itself:
+// a note called make, say.
+func isData(name string, info fs.FileInfo) bool {
+	if _, err := exec.LookPath(name); err != nil || info.Mode()&0o111 != 0 || byEnding[filepath.Ext(name)] != "" {
+		return false
+	}
+	head, err := beginning(name)
+	return err == nil && !isProgram(head) && !bytes.HasPrefix(head, []byte("#!"))
+}
+
+// through starts the script by its interpreter.
+func (c *Command) through(words []string) {
+	c.Args = append(append(append([]string{}, words[1:]...), c.Script), c.Args...)
+	c.App, c.Site = words[0], true
+}
+
+// interpreterOf reads the first line of a script, after its "#!": the name of the
+// interpreter, and its arguments.
+func interpreterOf(line string) []string {
+	words := strings.Fields(line)
+	if len(words) > 1 && filepath.Base(words[0]) == "env" {
+		words = words[1:]
+		if words[0] == "-S" {
+			words = words[1:]
+		}
+	}
+	if len(words) > 0 {
+		words[0] = filepath.Base(words[0])
+	}
+	return words
+}
+
+// isProgram reports whether a file begins as machine code or an archive does.
+func isProgram(head []byte) bool {
+	for _, magic := range []string{"\x7fELF", "PK\x03\x04", "MZ", "\xca\xfe\xba\xbe", "\xcf\xfa\xed\xfe", "\xce\xfa\xed\xfe"} {
+		if bytes.HasPrefix(head, []byte(magic)) {
+			return true
+		}
+	}
+	return false
+}
+
+// beginning reads the beginning of a file. A text with a byte order mark is returned as plain UTF-8.
+func beginning(path string) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, fmt.Errorf("%s: application cannot be read: %w; chmod +r may help", path, err)
+	}
+	defer f.Close()
+	head := make([]byte, 512)
+	n, _ := f.Read(head)
+	return format.UTF8(head[:n]), nil
+}

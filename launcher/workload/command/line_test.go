@@ -1,0 +1,135 @@
+package command_test
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/zorilla-grid/zorilla/launcher/workload/command"
+)
+
+// nasty is a value that a shell would make much of, were it read as a part of a line.
+const nasty = "a  b'\"$(touch bad)`touch bad`;touch bad;\\ *\n#{}"
+
+// A value stays data wherever its place is in the line.
+func TestSeparate(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("there is no sh")
+	}
+	for _, tt := range []struct{ line, want string }{
+		{`printf %s {}`, nasty},
+		{`printf %s "{}"`, nasty},
+		{`printf %s '{}'`, nasty},
+		{`printf %s "x{}"'y{}'z{}`, "x" + nasty + "y" + nasty + "z" + nasty},
+		{`printf %s "$(printf %s {})."`, nasty + "."},
+		{`printf %s "$(printf %s "{}")."`, nasty + "."},
+		{"printf %s \"`printf %s {}`.\"", nasty + "."},
+		{"x={}; printf %s \"$x\" # {}", nasty},
+		{`x=; printf %s "${x:-{}}"`, nasty},
+		{"cat <<END\n{}\nEND", nasty + "\n"},
+		{`printf %s {} > {n}.txt; cat 7.txt`, nasty},
+		{`printf %s $(({n} * 6)) ${n}`, "42"},
+		{`printf '%s' '{print}' "${HOME+h}"`, "{print}h"},
+		{`set -- {n} {n}; printf %s "$#$1$2"`, "277"},
+	} {
+		for _, shell := range []string{"sh", "bash", "dash"} {
+			program, err := exec.LookPath(shell)
+			if err != nil {
+				continue
+			}
+			c, err := command.Read([]string{shell, "-c", tt.line})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if err := c.Separate(isPlace, true); err != nil {
+				t.Errorf("%s: %v", tt.line, err)
+				continue
+			}
+			args := slices.Clone(c.Args)
+			for i, a := range args {
+				args[i] = map[string]string{"{}": nasty, "{n}": "7", "{n}.txt": "7.txt"}[a]
+				if args[i] == "" {
+					args[i] = a
+				}
+			}
+			cmd := exec.Command(program, args...)
+			cmd.Dir = t.TempDir()
+			out, err := cmd.CombinedOutput()
+			if _, bad := os.Stat(filepath.Join(cmd.Dir, "bad")); err != nil || string(out) != tt.want || bad == nil {
+				t.Errorf("%s: %s, as %q: got %q, %v, want %q", shell, tt.line, args, out, err, tt.want)
+			}
+		}
+	}
+}
+
+func isPlace(name string) bool { return name == "" || name == "n" }
+
+// What is told of a task is the line with its values, though the shell gets another.
+func TestSeparateText(t *testing.T) {
+	for _, tt := range []struct {
+		words  []string
+		values []string
+		want   string // or an error, after "!"
+	}{
+		{[]string{"./sim {} > '{}'.txt"}, []string{"7"}, "./sim 7 > 7.txt"},
+		{[]string{"./sim {n} {}"}, []string{"3", "a b"}, "./sim 3 'a b'"},
+		{[]string{"gzip -k"}, []string{"a.fq"}, "gzip -k a.fq"},
+		{[]string{"echo $(({n} + 1))"}, []string{"3"}, "echo $((3 + 1))"},
+		{[]string{"bash", "-ec", "echo {} $1", "x", "y"}, []string{"v"}, "bash -ec 'echo v $1' x y"},
+		{[]string{"nice", "sh", "-c", "echo {}"}, []string{"v"}, "nice sh -c 'echo v' sh"},
+		{[]string{"echo", "sh", "-c", "echo {}"}, nil, "echo sh -c 'echo {}'"},
+		{[]string{"cat <<'END'\n{}\nEND"}, nil, "!{} is in a here-document whose end is quoted"},
+	} {
+		c, err := command.Read(tt.words)
+		if err != nil {
+			t.Fatal(err)
+		}
+		err = c.Separate(isPlace, true)
+		if text, bad := strings.CutPrefix(tt.want, "!"); bad {
+			if err == nil || !strings.HasPrefix(err.Error(), text) {
+				t.Errorf("%q: got %v, want %s", tt.words, err, text)
+			}
+			continue
+		}
+		argv := append([]string{c.App}, c.Args...)
+		for i, a := range argv {
+			if (a == "{}" || a == "{n}") && len(tt.values) > 0 {
+				argv[i], tt.values = tt.values[0], tt.values[1:]
+			} else if a == "{}.txt" { // a path is one place
+				argv[i] = argv[i-1] + ".txt"
+			}
+		}
+		if got := command.Text(argv); err != nil || got != tt.want {
+			t.Errorf("%q: got %s, %v, want %s", tt.words, got, err, tt.want)
+		}
+	}
+}
+
+// Words that name files may be replaced, in a line for the shell too.
+func TestPaths(t *testing.T) {
+	for _, tt := range []struct {
+		words []string
+		want  string
+	}{
+		{[]string{"cat", "/data/x", "data"}, "cat '[/data/x]' '[data]'"},
+		{[]string{`cat /data/x "b c" | tr a b > $(echo o) >/out`}, `cat '[/data/x]' '[b c]' | tr '[a]' '[b]' > $(echo '[o]') >'[/out]'`},
+		{[]string{`x=/a; /bin/ls "$x/b" it\'s`}, `x='[/a]'; '[/bin/ls]' "$x/b" '[it'\''s]'`},
+	} {
+		c, err := command.Read(tt.words)
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.Paths(func(word string) string { return "[" + word + "]" })
+		got := command.Text(append([]string{c.App}, c.Args...))
+		if len(tt.words) == 1 {
+			got = c.Args[1]
+		}
+		if got != tt.want {
+			t.Errorf("%q: got %s, want %s", tt.words, got, tt.want)
+		}
+	}
+}

@@ -1,0 +1,58 @@
+package jobscript_test
+
+import (
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
+)
+
+// TestFormsInUse counts what becomes of the directives that people write. ZORILLA_DIRECTIVES
+// names a table with a line for each form: scheduler, number of repositories, and the form, in which
+// 9 stands for a number and NAME for a word. Each number is read as 1, so a form for hosts counts
+// as obeyed; with a larger one it is refused.
+func TestFormsInUse(t *testing.T) {
+	if os.Getenv("ZORILLA_DIRECTIVES") == "" {
+		t.Skip("ZORILLA_DIRECTIVES names no table of directives")
+	}
+	table, err := os.ReadFile(os.Getenv("ZORILLA_DIRECTIVES"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	prefixes := map[string]string{"slurm": "#SBATCH ", "pbs": "#PBS ", "lsf": "#BSUB "}
+	// The table hides the names of LSF's long options and of signals, too.
+	fill := strings.NewReplacer("-gNAME", "-gpu", "-aNAME \"", "-alloc_flags \"", "-sNAME", "-sp", "-cNAME ", "-cwd ", "-eNAME '", "-ext '", "-eNAME ", "-eo ",
+		"signal=NAME", "signal=SIGUSR1", "NAME", "word", "9", "1")
+	const unknown = "unknown option"
+	worst := []jobscript.Effect{jobscript.Obeyed, jobscript.ClustersOwn, jobscript.NoMeaning, unknown, jobscript.Ignored, jobscript.Refused}
+	counts, all := make([]float64, len(worst)), 0.0
+	for line := range strings.Lines(string(table)) {
+		f := strings.Split(strings.TrimSpace(line), "\t")
+		if len(f) != 3 || prefixes[f[0]] == "" {
+			continue
+		}
+		s := read(t, prefixes[f[0]]+fill.Replace(f[2]), jobscript.Flags{})
+		effect := 0
+		for _, d := range s.Directives {
+			effect = max(effect, slices.Index(worst, d.Effect))
+		}
+		if slices.ContainsFunc(s.Names, func(n gat.Name) bool { return n.Kind == gat.OptionName }) {
+			effect = max(effect, slices.Index(worst, unknown))
+		}
+		if effect >= slices.Index(worst, unknown) {
+			t.Logf("%s: %s", worst[effect], strings.Join(f, " "))
+		}
+		n, _ := strconv.ParseFloat(f[1], 64)
+		counts[effect], all = counts[effect]+n, all+n
+	}
+	for i, effect := range worst {
+		t.Logf("%5.2f %% %s", 100*counts[i]/all, effect)
+	}
+	if share := 1 - (counts[len(worst)-1]+counts[len(worst)-2])/all; !(share >= 0.99) {
+		t.Errorf("%.2f %% of the lines are obeyed or left out, want 99", 100*share)
+	}
+}

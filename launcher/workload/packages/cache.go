@@ -1,0 +1,193 @@
+package packages
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/pilot/executor/install"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+// MaxCache bounds the artefacts that are kept at home, in bytes: those used last stay.
+const MaxCache = 20e9
+
+// Parts of the cache.
+const (
+	filesName = "files" // artefacts, by their SHA-256
+	usedName  = "used"  // an empty file for each, with the time of its last use
+	setsName  = "sets"  // what a platform needs of them
+	toolsName = "tools" // uv, where the user has none
+	treesName = "installed"
+)
+
+// A Cache is the user's directory for packages: artefacts, and what is installed on this
+// machine. It is 0700.
+type Cache struct{ Dir string }
+
+// OpenCache makes the cache unless it is there. An empty dir is the user's own: zorilla/packages in
+// the directory that the system has for caches.
+func OpenCache(dir string) (*Cache, error) {
+	dir, err := cacheDir(dir)
+	if err != nil {
+		return nil, fmt.Errorf("place for packages: %w", err)
+	}
+	c := &Cache{dir}
+	if err := os.MkdirAll(filepath.Dir(dir), 0o700); err != nil {
+		return nil, fmt.Errorf("place for packages: %w", err)
+	}
+	for _, path := range []string{dir, c.at(filesName), c.at(usedName), c.at(setsName), c.at(toolsName)} {
+		if err := disk.SafeDir(path); err != nil {
+			return nil, fmt.Errorf("place for packages: %w", err)
+		}
+	}
+	return c, nil
+}
+
+// cacheDir is the path of a cache, see [OpenCache].
+func cacheDir(dir string) (string, error) {
+	if dir != "" {
+		return dir, nil
+	}
+	base, err := os.UserCacheDir()
+	return filepath.Join(base, "zorilla", "packages"), err
+}
+
+func (c *Cache) at(parts ...string) string {
+	return filepath.Join(append([]string{c.Dir}, parts...)...)
+}
+
+// Installed is where the packages of jobs on this machine are kept.
+func (c *Cache) Installed() string { return c.at(treesName) }
+
+// lock keeps two runs from fetching the same at once.
+func (c *Cache) lock(ctx context.Context) (io.Closer, error) {
+	return install.Lock(ctx, c.at("lock"))
+}
+
+// touch notes that a file is in use, if it is an artefact. The file itself stays as it is: another job
+// may be sending it, and would take a new time for a change.
+func (c *Cache) touch(path string) {
+	if filepath.Dir(path) != c.at(filesName) {
+		return
+	}
+	mark, now := c.at(usedName, filepath.Base(path)), time.Now()
+	if os.Chtimes(mark, now, now) != nil {
+		os.WriteFile(mark, nil, 0o600) //nolint:errcheck // the artefact may go sooner
+	}
+}
+
+// lastUse returns when an artefact was fetched or last used.
+func (c *Cache) lastUse(artefact fs.FileInfo) time.Time {
+	if mark, err := os.Stat(c.at(usedName, artefact.Name())); err == nil && mark.ModTime().After(artefact.ModTime()) {
+		return mark.ModTime()
+	}
+	return artefact.ModTime()
+}
+
+// useSet is readSet for a job that is going to use the set.
+func (c *Cache) useSet(dir string) *Set {
+	s := readSet(dir)
+	if s != nil {
+		for _, f := range s.Files {
+			c.touch(f.Src)
+		}
+	}
+	return s
+}
+
+// prune removes the artefacts that nobody has used for longest, until the others are within the
+// bound, and sets that lack one. The caller holds the lock.
+func (c *Cache) prune(most int64) error {
+	entries, err := os.ReadDir(c.at(filesName))
+	if err != nil {
+		return err
+	}
+	var infos []fs.FileInfo
+	used := make(map[string]time.Time)
+	for _, e := range entries {
+		if info, err := e.Info(); err == nil {
+			infos, used[e.Name()] = append(infos, info), c.lastUse(info)
+		}
+	}
+	slices.SortFunc(infos, func(a, b fs.FileInfo) int { return used[b.Name()].Compare(used[a.Name()]) })
+	var total int64
+	var errs []error
+	for _, info := range infos {
+		if total += info.Size(); total > most {
+			errs = append(errs, os.Remove(c.at(filesName, info.Name())), disk.Remove(c.at(usedName, info.Name())))
+		}
+	}
+	sets, err := os.ReadDir(c.at(setsName))
+	for _, e := range sets {
+		info, err := e.Info()
+		if err != nil || strings.HasPrefix(e.Name(), "new-") && time.Since(info.ModTime()) < 24*time.Hour {
+			continue // it is being made
+		}
+		if dir := c.at(setsName, e.Name()); readSet(dir) == nil {
+			errs = append(errs, disk.Remove(dir))
+		}
+	}
+	return errors.Join(append(errs, err)...)
+}
+
+// MaxInstalled bounds what is installed on this machine, in bytes.
+const MaxInstalled = install.MaxKept
+
+// Kept is how much a cache holds, in bytes, and where; see [OpenCache] for dir.
+func Kept(dir string) (path string, size int64) {
+	path, err := cacheDir(dir)
+	if err != nil {
+		return "", 0
+	}
+	size, _ = sizeOf(path) // what can be seen counts
+	return path, size
+}
+
+// sizeOf counts the bytes of a file, or of all files below a directory.
+func sizeOf(path string) (size int64, err error) {
+	if path, err = filepath.EvalSymlinks(path); err != nil {
+		return 0, err
+	}
+	err = filepath.WalkDir(path, func(_ string, d fs.DirEntry, err error) error {
+		if err != nil || !d.Type().IsRegular() {
+			return err
+		}
+		info, err := d.Info()
+		if err == nil {
+			size += info.Size()
+		}
+		return err
+	})
+	return size, err
+}
+
+// Clear empties a cache, but for what a run is using.
+func Clear(dir string) error {
+	path, err := cacheDir(dir)
+	if err != nil || !isDir(path) {
+		return err
+	}
+	c := &Cache{path}
+	busy, cancel := context.WithTimeoutCause(context.Background(), time.Second, errors.New("it fetches packages"))
+	defer cancel()
+	lock, err := c.lock(busy)
+	if err != nil {
+		return err
+	}
+	defer lock.Close()
+	installed := install.Store{Dir: c.Installed()}
+	_, err = installed.Clear()
+	errs := []error{err}
+	for _, name := range []string{setsName, filesName, usedName, toolsName} {
+		errs = append(errs, disk.Remove(c.at(name)))
+	}
+	return errors.Join(errs...)
+}

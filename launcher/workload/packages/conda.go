@@ -1,0 +1,133 @@
+package packages
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+
+	"github.com/zorilla-grid/zorilla/pilot/executor/install"
+)
+
+// A condaSource is a conda environment, or the archive that conda-pack has made of one: the one
+// built environment that travels, to hosts of the same platform.
+type condaSource struct {
+	prefix  string // of the environment
+	archive string // or this
+}
+
+func (s *condaSource) label() string {
+	if s.archive != "" {
+		return filepath.Base(s.archive)
+	}
+	return "the conda environment " + filepath.Base(s.prefix)
+}
+
+// conda is the active environment, if it is to go along: when the program's interpreter is its own.
+// Every shell has the base environment, so that goes only when it is named.
+func (o *Options) conda() (source, error) {
+	prefix, named := o.Getenv("CONDA_PREFIX"), o.Choice == Conda
+	switch {
+	case prefix == "" && named:
+		return nil, errors.New("--packages conda: no conda environment is active; type \"conda activate NAME\" first")
+	case prefix == "" || !named && (o.Getenv("CONDA_DEFAULT_ENV") == "base" || isDir(filepath.Join(prefix, "condabin"))):
+		return nil, nil
+	case !named && !o.runsFrom(prefix):
+		return nil, nil
+	}
+	return &condaSource{prefix: prefix}, nil
+}
+
+func isDir(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.IsDir()
+}
+
+// identify implements [source].
+func (s *condaSource) identify(w io.Writer) error {
+	if s.archive != "" {
+		info, err := os.Stat(s.archive)
+		if err == nil {
+			fmt.Fprintf(w, "%s %d %d", s.archive, info.Size(), info.ModTime().UnixNano())
+		}
+		return err
+	}
+	var all []string
+	for _, pattern := range []string{"conda-meta/*.json", "lib/python3*/site-packages/*.dist-info"} {
+		found, _ := filepath.Glob(filepath.Join(s.prefix, filepath.FromSlash(pattern)))
+		all = append(all, found...)
+	}
+	if len(all) == 0 {
+		return fmt.Errorf("%s is no conda environment", s.prefix)
+	}
+	fmt.Fprintf(w, "%q", all)
+	return nil
+}
+
+// prepare implements [source].
+func (s *condaSource) prepare(w *preparation) error {
+	here, err := parsePlatform(Here())
+	if err != nil || here.family != w.platform.family || here.machine != w.platform.machine {
+		return fmt.Errorf("it runs on %v, and not on %v: a lock file has packages for both", here, w.platform)
+	}
+	archive := s.archive
+	if w.planned {
+		return nil
+	}
+	if archive == "" {
+		if archive, err = s.pack(w); err != nil {
+			return err
+		}
+	}
+	w.add(archive, "environment.tar.gz")
+	const tree = install.Tree
+	w.recipe.Steps = append(w.recipe.Steps,
+		install.Step{Argv: []string{"tar", "-xzf", "environment.tar.gz", "-C", tree}},
+		// It mends the paths in the environment, by the environment's own Python if it has one.
+		install.Step{Argv: []string{"sh", "-c", `[ ! -f "$1/bin/conda-unpack" ] || { PATH="$1/bin:$PATH"; "$(command -v python3 || echo python)" "$1/bin/conda-unpack"; }`, "sh", tree}, Env: []string{"PYTHONHOME=", "PYTHONPATH="}})
+	w.activateConda(tree)
+	return nil
+}
+
+// activateConda compiles the bytecode of the environment at a path, and has workers use it.
+func (w *preparation) activateConda(tree string) {
+	w.recipe.Steps = append(w.recipe.Steps,
+		install.Step{Argv: []string{"sh", "-c", `"$1/bin/python" -m compileall -q -j 0 "$1"/lib/python3*/site-packages >/dev/null 2>&1 || :`, "sh", tree}, Env: []string{"PYTHONHOME=", "PYTHONPATH="}})
+	w.recipe.Env = append(w.recipe.Env, "PATH="+tree+"/bin:{PATH}", "CONDA_PREFIX="+tree, "CONDA_DEFAULT_ENV="+tree, "VIRTUAL_ENV=", "PYTHONHOME=")
+	w.recipe.Activate = tree + "/etc/conda/activate.d"
+}
+
+// pack has conda-pack make an archive of the environment, and keeps it in the cache.
+func (s *condaSource) pack(w *preparation) (string, error) {
+	w.tell("packs it with conda-pack")
+	out := filepath.Join(w.dir, "packed.tar.gz")
+	args := []string{"--quiet", "--prefix", s.prefix, "--output", out, "--ignore-missing-files", "--ignore-editable-packages", "--compress-level", "1"}
+	if own, err := exec.LookPath("conda-pack"); err == nil {
+		cmd := exec.CommandContext(w.ctx, own, args...)
+		if text, err := cmd.CombinedOutput(); err != nil {
+			return "", fmt.Errorf("conda-pack: %s", complaint(string(text), err))
+		}
+	} else {
+		if w.uv, err = w.cache.uv(w.ctx, w.tell); err != nil {
+			return "", fmt.Errorf("it needs conda-pack: \"conda install conda-pack\" brings it: %w", err)
+		}
+		if _, err := w.uv.run(w.ctx, w.dir, append([]string{"tool", "run", "--with", "setuptools<81", "conda-pack"}, args...)...); err != nil {
+			return "", err
+		}
+	}
+	f, err := os.Open(out)
+	if err != nil {
+		return "", err
+	}
+	defer f.Close()
+	h := sha256.New()
+	if _, err := io.Copy(h, f); err != nil {
+		return "", err
+	}
+	kept := w.cache.at(filesName, hex.EncodeToString(h.Sum(nil)))
+	return kept, os.Rename(out, kept)
+}

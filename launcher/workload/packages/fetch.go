@@ -1,0 +1,230 @@
+package packages
+
+import (
+	"context"
+	"crypto/sha256"
+	"crypto/sha512"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"hash"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/go-retryablehttp"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+// Bounds on downloads.
+const (
+	downloads   = 8           // at a time
+	maxArtefact = 8 << 30     // bytes of one
+	stall       = time.Minute // without a byte
+	maxResumes  = 20          // of one
+)
+
+// fetch sees to it that artefacts are in the cache, whole and with the bytes that the lock tells.
+func (w *preparation) fetch(list []artefact) error {
+	g, ctx := errgroup.WithContext(w.ctx)
+	g.SetLimit(downloads)
+	d := newDownloader(&w.logins)
+	for _, a := range list {
+		g.Go(func() error {
+			if err := w.cache.fetchOne(ctx, d, a); err != nil {
+				return fmt.Errorf("%s: %w", a.fileName(), err)
+			}
+			return nil
+		})
+	}
+	return g.Wait()
+}
+
+func (c *Cache) fetchOne(ctx context.Context, d *downloader, a artefact) error {
+	to := c.fileOf(a)
+	h, want := a.digest()
+	if h == nil {
+		return errors.New("the lock file has no hash of it, SHA-256 or SHA-512")
+	}
+	if isFile(to) {
+		c.touch(to)
+		return nil
+	}
+	from, err := d.open(ctx, a)
+	if err != nil {
+		return err
+	}
+	defer from.Close()
+	f, err := os.CreateTemp(c.at(filesName), "new-")
+	if err != nil {
+		return err
+	}
+	defer os.Remove(f.Name()) //nolint:errcheck // it has another name when all went well
+	n, err := io.Copy(io.MultiWriter(f, h), io.LimitReader(from, maxArtefact+1))
+	if err = errors.Join(err, f.Close()); err != nil {
+		return err
+	}
+	if n > maxArtefact {
+		return fmt.Errorf("it has more than %d GiB; download it, and name the file", maxArtefact>>30)
+	}
+	if got := hex.EncodeToString(h.Sum(nil)); got != want {
+		return fmt.Errorf("what came is not what was locked: its hash is %.16s..., want %.16s...", got, want)
+	}
+	return os.Rename(f.Name(), to)
+}
+
+// digest returns a hash that is strong enough to trust what comes from anywhere, and the sum that
+// the lock has for it; nil if it has none.
+func (a artefact) digest() (h hash.Hash, sum string) {
+	if sum := a.Hashes["sha256"]; len(sum) == 2*sha256.Size && isHex(sum) {
+		return sha256.New(), strings.ToLower(sum)
+	}
+	if sum := a.Hashes["sha512"]; len(sum) == 2*sha512.Size && isHex(sum) {
+		return sha512.New(), strings.ToLower(sum)
+	}
+	return nil, "-"
+}
+
+func isHex(s string) bool { return s != "" && strings.Trim(s, "0123456789abcdefABCDEF") == "" }
+
+// fileOf is where an artefact is in the cache.
+func (c *Cache) fileOf(a artefact) string {
+	_, sum := a.digest()
+	return c.at(filesName, sum)
+}
+
+// A downloader reads from registries.
+type downloader struct {
+	client  *retryablehttp.Client
+	logins  *logins
+	relayed bool // another machine sees what is not encrypted
+}
+
+func newDownloader(l *logins) *downloader {
+	client := retryablehttp.NewClient()
+	client.Logger = nil
+	client.RetryMax = 3
+	if t, ok := client.HTTPClient.Transport.(*http.Transport); ok {
+		t.ResponseHeaderTimeout = stall
+	}
+	return &downloader{client: client, logins: l}
+}
+
+// open begins to read an artefact from where the lock file says that it is.
+func (d *downloader) open(ctx context.Context, a artefact) (io.ReadCloser, error) {
+	if a.Path != "" {
+		return os.Open(a.Path)
+	}
+	if path, ok := strings.CutPrefix(a.URL, "file://"); ok {
+		return os.Open(path)
+	}
+	r := &resuming{get: func(from int64) (io.ReadCloser, error) { return d.get(ctx, a.URL, from) }}
+	var err error
+	r.ReadCloser, err = r.get(0)
+	return r, err
+}
+
+// resuming reads an answer, and asks for the rest when the connection breaks.
+type resuming struct {
+	io.ReadCloser
+	get        func(from int64) (io.ReadCloser, error)
+	read, from int64 // bytes so far; before this answer
+	resumes    int
+}
+
+func (r *resuming) Read(p []byte) (int, error) {
+	n, err := r.ReadCloser.Read(p)
+	if r.read += int64(n); err == nil || err == io.EOF || r.read == r.from || r.resumes == maxResumes {
+		return n, err
+	}
+	r.from, r.resumes = r.read, r.resumes+1
+	rest, again := r.get(r.read)
+	if again != nil {
+		return n, fmt.Errorf("%w, and then: %w", err, again)
+	}
+	r.Close()
+	r.ReadCloser = rest
+	return n, nil
+}
+
+// get begins to read a URL from an offset on.
+func (d *downloader) get(ctx context.Context, url string, from int64) (io.ReadCloser, error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	req, err := retryablehttp.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	if err != nil {
+		cancel(nil)
+		return nil, err
+	}
+	req.Header.Set("Accept-Encoding", "identity") // offsets and hashes are those of the file
+	if from > 0 {
+		req.Header.Set("Range", fmt.Sprintf("bytes=%d-", from))
+	}
+	res, err := d.client.Do(req)
+	if err == nil && wantsLogin(res) && (!d.relayed || req.URL.Scheme == "https") {
+		if header := d.logins.header(ctx, req.URL); header != "" {
+			res.Body.Close()
+			req.Header.Set("Authorization", header) // a redirect to another host drops it
+			res, err = d.client.Do(req)
+		}
+	}
+	if err != nil {
+		cancel(nil)
+		if _, ok := errors.AsType[*net.OpError](err); ok {
+			err = unreachable{err}
+		}
+		return nil, err
+	}
+	if res.StatusCode != http.StatusOK && res.StatusCode != http.StatusPartialContent {
+		res.Body.Close()
+		cancel(nil)
+		hint := ""
+		if wantsLogin(res) {
+			hint = "; a login for it is taken from ~/.netrc and from the settings of uv, pip and npm"
+		}
+		err := fmt.Errorf("%s answers: %s%s", req.URL.Host, res.Status, hint)
+		if res.StatusCode == http.StatusForbidden {
+			err = unreachable{err}
+		}
+		return nil, err
+	}
+	b := &body{ReadCloser: res.Body, cancel: cancel}
+	b.timer = time.AfterFunc(stall, func() { cancel(fmt.Errorf("%s sends nothing any more", req.URL.Host)) })
+	if res.StatusCode == http.StatusOK { // the server knows no ranges
+		if _, err := io.CopyN(io.Discard, b, from); err != nil {
+			b.Close()
+			return nil, err
+		}
+	}
+	return b, nil
+}
+
+// wantsLogin reports whether a password may help. Some registries hide what is private.
+func wantsLogin(res *http.Response) bool {
+	return res.StatusCode == http.StatusUnauthorized || res.StatusCode == http.StatusForbidden || res.StatusCode == http.StatusNotFound
+}
+
+// A body is an answer that is given up when nothing comes for a while.
+type body struct {
+	io.ReadCloser
+	cancel context.CancelCauseFunc
+	timer  *time.Timer
+}
+
+func (b *body) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p)
+	b.timer.Reset(stall)
+	return n, err
+}
+
+func (b *body) Close() error {
+	b.timer.Stop()
+	defer b.cancel(nil)
+	return b.ReadCloser.Close()
+}
+
+func removeDir(dir string) { disk.Remove(dir) } //nolint:errcheck // the cache is pruned

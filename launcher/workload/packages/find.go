@@ -1,0 +1,286 @@
+package packages
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/launcher/format"
+)
+
+// Choices of [Options.Choice] that are no files.
+const (
+	None  = "none"  // no packages go along: each site has its own
+	Conda = "conda" // the active conda environment does, whichever it is
+)
+
+// Options say whose packages are looked for.
+type Options struct {
+	Command []string   // the program and its arguments
+	Calls   [][]string // the commands in its line or its script for a shell
+	Starts  []string   // programs and scripts that it starts, as they were typed
+	Dir     string     // where it is run; empty is the current directory
+	Root    string     // of the project that goes along; empty is Dir
+	Choice  string     // a lock file, a list, a packed environment, [None] or [Conda]; empty: what is found
+	Prefix  string     // a virtual or conda environment that goes along, unless Choice names something
+	Build   bool       // run install scripts, and build what has no wheel
+	Cache   string     // directory; empty is the user's own
+	Getenv  func(string) string
+
+	uv uvRun
+}
+
+// Packages are what a command needs.
+type Packages struct {
+	opts   Options
+	source source
+	name   [32]byte
+	cache  *Cache
+
+	delegate func(ctx context.Context, on string, lacks []string) error // nil: this process makes the sets
+}
+
+// A source is what packages are named by.
+type source interface {
+	// label says it in a word or two, such as "uv.lock".
+	label() string
+	// identify writes all that decides on what is installed, but for the platform.
+	identify(w io.Writer) error
+	// prepare makes the set for one platform.
+	prepare(p *preparation) error
+}
+
+// Find looks for what the command needs; nil is nothing.
+func Find(o Options) (*Packages, error) {
+	if o.Choice == None || len(o.Command) == 0 {
+		return nil, nil
+	}
+	if o.Getenv == nil {
+		o.Getenv = os.Getenv
+	}
+	var err error
+	if o.Dir, err = filepath.Abs(o.Dir); err != nil {
+		return nil, err
+	}
+	o.Root = cmp.Or(o.Root, o.Dir)
+	if o.uv = readUVRun(o.Command); !o.uv.Is {
+		o.uv = uvRunOf(o.Calls)
+	}
+	s, err := o.find()
+	if err != nil || s == nil {
+		return nil, err
+	}
+	p := &Packages{opts: o, source: s}
+	if p.cache, err = OpenCache(o.Cache); err != nil {
+		return nil, err
+	}
+	h := sha256.New()
+	fmt.Fprintf(h, "2 %s %v\n", s.label(), o.Build)
+	if err := s.identify(h); err != nil {
+		return nil, err
+	}
+	h.Sum(p.name[:0])
+	return p, nil
+}
+
+// Name is the same for the same packages, and for no others.
+func (p *Packages) Name() [32]byte { return p.name }
+
+// String says what they were found by.
+func (p *Packages) String() string { return "packages of " + p.From() }
+
+// Installed is where the packages of jobs on this machine stay.
+func (p *Packages) Installed() string { return p.cache.Installed() }
+
+// From is what names them, such as "uv.lock".
+func (p *Packages) From() string { return p.source.label() }
+
+// Archive is the path of the packed environment that they are; empty: they are none.
+func (p *Packages) Archive() string {
+	switch s := p.source.(type) {
+	case *condaSource:
+		return s.archive
+	case *pixiSource:
+		return s.archive
+	}
+	return ""
+}
+
+// find chooses the source.
+func (o *Options) find() (source, error) {
+	switch o.Choice {
+	case "":
+		if o.Prefix != "" && isDir(filepath.Join(o.Prefix, "conda-meta")) {
+			return &condaSource{prefix: o.Prefix}, nil
+		} else if o.Prefix != "" {
+			return &pythonSource{o: o, kind: environment, path: o.Prefix}, nil
+		}
+	case Conda:
+		return o.conda()
+	default:
+		return o.named(o.Choice)
+	}
+	language, script := o.language(), o.script()
+	switch {
+	case language == "":
+		return o.conda()
+	case o.uv.Is && !o.uv.Tool && script != "":
+		return &pythonSource{o: o, kind: scriptList, path: script}, nil
+	case (o.uv.Tool || o.uv.NoProject) && languageOf(o.Command[0]) == python: // a shell may run more
+		return &pythonSource{o: o, kind: commandLine}, nil
+	}
+	if path := o.nearest("uv.lock", "pylock.toml", "requirements.txt"); path != "" && language != javascript {
+		return o.named(path)
+	}
+	if path := o.nearest("package-lock.json"); path != "" && language != python {
+		return o.named(path)
+	}
+	switch project := o.nearest("pyproject.toml"); {
+	case language == javascript:
+		return o.conda()
+	case script != "":
+		return &pythonSource{o: o, kind: scriptList, path: script}, nil
+	case o.uv.Is && project != "":
+		return o.named(project)
+	}
+	if s, err := o.conda(); !o.uv.Is && (s != nil || err != nil) {
+		return s, err
+	}
+	if dir := o.environment(); dir != "" {
+		return &pythonSource{o: o, kind: environment, path: dir}, nil
+	}
+	if o.uv.Is {
+		return &pythonSource{o: o, kind: commandLine}, nil
+	}
+	return nil, nil
+}
+
+// nearest returns the first of some files in the command's directory or above it, in the project;
+// empty: there is none.
+func (o *Options) nearest(names ...string) string {
+	for dir := o.Dir; ; dir = filepath.Dir(dir) {
+		for _, name := range names {
+			if path := filepath.Join(dir, name); isFile(path) {
+				return path
+			}
+		}
+		if !strings.HasPrefix(dir, o.Root+string(filepath.Separator)) {
+			return ""
+		}
+	}
+}
+
+// environment returns the virtual environment that the command names, or the active one; empty: none.
+func (o *Options) environment() string {
+	var dirs []string
+	for _, program := range o.Starts {
+		if filepath.Base(program) != program {
+			dirs = append(dirs, filepath.Dir(filepath.Dir(absolute(o.Dir, program))))
+		}
+	}
+	for _, dir := range append(dirs, o.Getenv("VIRTUAL_ENV"), filepath.Join(o.Dir, ".venv"), filepath.Join(o.Root, ".venv")) {
+		if dir != "" && isFile(filepath.Join(dir, "pyvenv.cfg")) {
+			return dir
+		}
+	}
+	return ""
+}
+
+// named is the source that a file is.
+func (o *Options) named(path string) (source, error) {
+	if !filepath.IsAbs(path) {
+		path = filepath.Join(o.Dir, path)
+	}
+	if !isFile(path) {
+		return nil, fmt.Errorf("--packages %s: there is no such file", o.Choice)
+	}
+	switch base := filepath.Base(path); {
+	case base == "uv.lock":
+		return &pythonSource{o: o, kind: uvLock, path: path}, nil
+	case base == "package-lock.json":
+		return &nodeSource{o, path}, nil
+	case base == "pylock.toml" || strings.HasPrefix(base, "pylock.") && strings.HasSuffix(base, ".toml"):
+		return &pythonSource{o: o, kind: standardLock, path: path}, nil
+	case strings.HasSuffix(base, ".tar.gz") || strings.HasSuffix(base, ".tgz"):
+		return &condaSource{archive: path}, nil
+	case strings.HasSuffix(base, ".tar"):
+		return &pixiSource{condaSource{archive: path}}, nil
+	case strings.HasSuffix(base, ".txt") || strings.HasSuffix(base, ".in") || base == "pyproject.toml":
+		return &pythonSource{o: o, kind: requirements, path: path}, nil
+	}
+	return nil, fmt.Errorf("--packages %s: it is none of uv.lock, pylock.toml, requirements.txt, package-lock.json, the .tar.gz of conda-pack and the .tar of pixi-pack", o.Choice)
+}
+
+// script is the Python script of the command that lists its own packages; empty: none.
+func (o *Options) script() string {
+	words := o.Command
+	if o.uv.Is { // "uv run python x.py" does not read the list
+		words = []string{o.uv.Program}
+	}
+	for _, word := range words {
+		if !strings.HasSuffix(word, ".py") && !o.uv.Is {
+			continue
+		}
+		if !filepath.IsAbs(word) {
+			word = filepath.Join(o.Dir, word)
+		}
+		if text, err := readSmall(word); err == nil && listOf(text) != "" {
+			return word
+		}
+		break
+	}
+	return ""
+}
+
+// listOf returns the list of packages that a script holds (PEP 723); empty when it has none.
+func listOf(script []byte) string {
+	text := "\n" + strings.ReplaceAll(string(script), "\r\n", "\n") + "\n"
+	_, rest, ok := strings.Cut(text, "\n# /// script\n")
+	if !ok {
+		return ""
+	}
+	list, _, ok := strings.Cut("\n"+rest, "\n# ///\n")
+	if !ok || !strings.Contains(list, "dependencies") {
+		return ""
+	}
+	return list
+}
+
+func isFile(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.Mode().IsRegular()
+}
+
+// readSmall reads a text file that people or their tools write, and returns it as UTF-8.
+func readSmall(path string) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	const most = 64 << 20
+	data, err := io.ReadAll(io.LimitReader(f, most+1))
+	if err == nil && len(data) > most {
+		err = errors.New("it has more than 64 MiB")
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	return format.UTF8(data), nil
+}
+
+// readIfThere is readSmall, and nothing for a file that is not there.
+func readIfThere(path string) ([]byte, error) {
+	data, err := readSmall(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	return data, err
+}

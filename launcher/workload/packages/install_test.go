@@ -1,0 +1,358 @@
+package packages
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/zorilla-grid/zorilla/pilot/executor/install"
+)
+
+// TestMain brings uv where real tools are wanted and it is not there.
+func TestMain(m *testing.M) {
+	_, err := exec.LookPath("uv")
+	if err == nil || os.Getenv("ZORILLA_TESTBED") != "install" {
+		os.Exit(m.Run())
+	}
+	dir, err := os.MkdirTemp("", "uv-")
+	if err == nil {
+		c := &Cache{dir}
+		if err = os.Mkdir(c.at(toolsName), 0o700); err == nil {
+			err = c.uvByPip(context.Background(), c.at("uv"))
+		}
+	}
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "uv cannot be had:", err)
+		os.Exit(1)
+	}
+	os.Setenv("PATH", dir+string(os.PathListSeparator)+os.Getenv("PATH"))
+	status := m.Run()
+	removeDir(dir)
+	os.Exit(status)
+}
+
+// needUV skips a test where there is no uv.
+func needUV(t *testing.T) {
+	t.Helper()
+	if _, err := exec.LookPath("uv"); err != nil {
+		t.Skip("no uv here: pip install uv")
+	}
+}
+
+// needRegistry skips a test that asks registries of packages.
+func needRegistry(t *testing.T) {
+	t.Helper()
+	if os.Getenv("ZORILLA_TESTBED") != "install" {
+		t.Skip("it asks the registries of packages: ZORILLA_TESTBED=install")
+	}
+	needUV(t)
+}
+
+// A host installs packages as a pilot does, but for its guard.
+type host struct {
+	t     *testing.T
+	store install.Store
+	env   []string // of its user
+}
+
+func newHost(t *testing.T) *host {
+	h := &host{t, install.Store{Dir: filepath.Join(t.TempDir(), "packages")}, os.Environ()}
+	// Installed trees are read-only, so only root could remove them with the temporary directory.
+	t.Cleanup(func() {
+		if _, err := h.store.Clear(); err != nil {
+			t.Error(err)
+		}
+	})
+	return h
+}
+
+// install brings packages to the host, and returns the place that they are at.
+func (h *host) install(p *Packages) (*install.Place, error) {
+	h.t.Helper()
+	var lacks []string
+	for {
+		set, err := p.Prepare(h.t.Context(), Here(), lacks, func(string) {})
+		if err != nil {
+			return nil, err
+		}
+		files := h.t.TempDir()
+		for _, f := range set.Files {
+			if out, err := exec.Command("cp", "-R", "-L", f.Src, h.at(files, f.Dst)).CombinedOutput(); err != nil {
+				h.t.Fatalf("%v: %s", err, out)
+			}
+		}
+		data, err := os.ReadFile(filepath.Join(files, install.RecipeName))
+		if err != nil {
+			return nil, err
+		}
+		recipe, err := install.ReadRecipe(data)
+		if err != nil {
+			return nil, err
+		}
+		name := p.Name()
+		place, err := h.store.Open(h.t.Context(), fmt.Sprintf("%x", name[:8]))
+		if err != nil {
+			return nil, err
+		}
+		if place.Ready() {
+			h.t.Fatal("it is installed already")
+		}
+		err = place.Install(h.t.Context(), recipe, files, func(ctx context.Context, argv, env []string) error {
+			cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
+			cmd.Dir, cmd.Env = files, install.Environ(h.env, env)
+			if out, err := cmd.CombinedOutput(); err != nil {
+				return fmt.Errorf("%w: %s", err, out)
+			}
+			return nil
+		})
+		if err == nil {
+			h.t.Cleanup(func() { place.Close() })
+			return place, nil
+		}
+		place.Close()
+		lacking, ok := err.(*install.LackingError)
+		if !ok || len(lacks) > 0 {
+			return nil, err
+		}
+		lacks = append(lacks, lacking.What)
+	}
+}
+
+func (h *host) at(dir, name string) string {
+	path := filepath.Join(dir, filepath.FromSlash(name))
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		h.t.Fatal(err)
+	}
+	return path
+}
+
+// run runs a command as a worker there would, in a copy of a directory.
+func (h *host) run(place *install.Place, dir string, argv ...string) string {
+	h.t.Helper()
+	worker := h.t.TempDir()
+	if out, err := exec.Command("cp", "-R", dir+"/.", worker).CombinedOutput(); err != nil {
+		h.t.Fatalf("%v: %s", err, out)
+	}
+	for from, to := range place.Links() {
+		if err := os.Symlink(to, h.at(worker, from)); err != nil {
+			h.t.Fatal(err)
+		}
+	}
+	cmd := exec.Command("env", argv...)
+	cmd.Dir = worker
+	cmd.Env = append(place.Environ(h.env), "ZORILLA_SCRATCH="+worker)
+	var complaints strings.Builder
+	cmd.Stderr = &complaints
+	out, err := cmd.Output()
+	if err != nil {
+		h.t.Fatalf("%v: %v: %s", argv, err, complaints.String())
+	}
+	return strings.TrimSpace(string(out))
+}
+
+// find is [Find] for a command in a directory.
+func find(t *testing.T, dir, command string, change func(*Options)) *Packages {
+	t.Helper()
+	o := Options{Command: strings.Fields(command), Dir: dir, Cache: filepath.Join(t.TempDir(), "cache"), Getenv: func(string) string { return "" }}
+	if change != nil {
+		change(&o)
+	}
+	p, err := Find(o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if p == nil {
+		t.Fatalf("%s needs no packages", command)
+	}
+	return p
+}
+
+// small makes a wheel of one module, which says a word, and returns its name and SHA-256.
+func small(t *testing.T, dir, module, word string) (name, sum string) {
+	t.Helper()
+	own := &ownPackage{Name: module, Version: "1.0", Sources: []string{"."}, Scripts: map[string]string{module: module + ":main"}}
+	name, data, err := own.wheelOf(map[string]string{module + ".py": fmt.Sprintf("def main(): print(%s)\n", inPython(word))})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(dir, name), data, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return name, sumOf(data)
+}
+
+// A lock file's wheel is installed once for all, and a program finds it.
+func TestLockFile(t *testing.T) {
+	t.Parallel()
+	needUV(t)
+	dir := t.TempDir()
+	wheel, sum := small(t, dir, "small", "a word")
+	lay(t, dir, map[string]string{"pylock.toml": lockOf("small", wheel, sum), "x.py": "import small; small.main()\n"})
+	h := newHost(t)
+	place, err := h.install(find(t, dir, "python3 x.py", nil))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, command := range []string{"python3 x.py", "small", "uv run python x.py"} {
+		if got := h.run(place, dir, strings.Fields(command)...); got != "a word" {
+			t.Errorf("%s says %q", command, got)
+		}
+	}
+}
+
+// lockOf is a lock file of one wheel beside it.
+func lockOf(name, wheel, sum string) string {
+	return fmt.Sprintf("lock-version = '1.0'\ncreated-by = 'test'\n[[packages]]\nname = '%s'\nversion = '1.0'\n[[packages.wheels]]\npath = '%s'\nhashes = {sha256 = '%s'}\n", name, wheel, sum)
+}
+
+// What is wrong with a lock file is told before anything is sent.
+func TestBadLockFiles(t *testing.T) {
+	t.Parallel()
+	needUV(t)
+	dir := t.TempDir()
+	wheel, sum := small(t, dir, "small", "a word")
+	for name, c := range map[string]struct{ lock, want string }{
+		"another glibc":        {lockOf("small", "small-1.0-cp311-cp311-manylinux_2_99_x86_64.whl", sum), "wheel"},
+		"it does not parse":    {"lock-version = '1.0'\n[[packages\n", "pylock.toml: "},
+		"wrong bytes":          {lockOf("small", wheel, strings.Repeat("0", 64)), "not what was locked"},
+		"not there":            {lockOf("small", "gone/"+wheel, sum), "no such file"},
+		"no hash":              {lockOf("small", wheel, ""), "hash"},
+		"for another system":   {lockOf("small", "small-1.0-cp313-cp313-win_amd64.whl", sum), "wheel"},
+		"a source that builds": {"lock-version = '1.0'\ncreated-by = 'test'\n[[packages]]\nname = 'small'\nversion = '1.0'\n[packages.sdist]\npath = 'small-1.0.tar.gz'\nhashes = {sha256 = '" + sum + "'}\n", "--build"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			own := t.TempDir()
+			lay(t, own, map[string]string{"pylock.toml": c.lock})
+			if data, err := os.ReadFile(filepath.Join(dir, wheel)); err == nil {
+				lay(t, own, map[string]string{wheel: string(data)})
+			}
+			_, err := find(t, own, "python3 x.py", nil).Prepare(t.Context(), Here(), nil, func(string) {})
+			if err == nil || !strings.Contains(err.Error(), c.want) {
+				t.Errorf("got %v, want %q in it", err, c.want)
+			}
+		})
+	}
+}
+
+// A project that is a package itself has, with its commands, the copy of each worker.
+func TestProject(t *testing.T) {
+	t.Parallel()
+	needUV(t)
+	dir := t.TempDir()
+	lay(t, dir, map[string]string{
+		"pyproject.toml":      "[project]\nname = 'own'\nversion = '0.3'\nrequires-python = '>=3.8'\n[project.scripts]\nown = 'own:main'\n[build-system]\nrequires = ['uv_build']\nbuild-backend = 'uv_build'\n",
+		"src/own/__init__.py": "import os\ndef main(): print(os.path.relpath(__file__, os.environ['ZORILLA_SCRATCH']))\n",
+	})
+	lock := exec.Command("uv", "lock", "--offline")
+	if lock.Dir = dir; dir != "" {
+		if out, err := lock.CombinedOutput(); err != nil {
+			t.Fatalf("%v: %s", err, out)
+		}
+	}
+	h := newHost(t)
+	place, err := h.install(find(t, dir, "uv run own", nil))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, argv := range [][]string{{"uv", "run", "own"}, {"own"}, {"python3", "-c", "import own; own.main()"}} {
+		if got := h.run(place, dir, argv...); got != "src/own/__init__.py" {
+			t.Errorf("%v says %q", argv, got)
+		}
+	}
+}
+
+// What people have, from the registries: a list, an environment, a source, a script's own list.
+func TestRegistry(t *testing.T) {
+	t.Parallel()
+	needRegistry(t)
+	build := func(o *Options) { o.Build = true }
+	for name, c := range map[string]struct {
+		files   map[string]string
+		command string
+		change  func(*Options)
+		want    string
+	}{
+		"a list":         {map[string]string{"requirements.txt": "idna==3.10\n", "x.py": "import idna; print(idna.__version__)"}, "python3 x.py", nil, "3.10"},
+		"a source":       {map[string]string{"requirements.txt": "docopt==0.6.2\n", "x.py": "import docopt; print(docopt.__version__)"}, "python3 x.py", build, "0.6.2"},
+		"without build":  {map[string]string{"requirements.txt": "docopt==0.6.2\n"}, "python3 x.py", nil, "--build"},
+		"no such one":    {map[string]string{"requirements.txt": "idna==99\n"}, "python3 x.py", nil, "idna==99"},
+		"a script's own": {map[string]string{"x.py": "# /// script\n# dependencies = ['idna==3.10']\n# ///\nimport idna; print(idna.__version__)"}, "uv run x.py", nil, "3.10"},
+		"node": {map[string]string{"package.json": `{"dependencies": {"is-number": "7.0.0"}}`, "x.mjs": "import is from 'is-number'; console.log(is(7))",
+			"package-lock.json": `{"lockfileVersion": 3, "packages": {"": {"dependencies": {"is-number": "7.0.0"}}, "node_modules/is-number": {"version": "7.0.0",
+				"integrity": "sha512-41Cifkg6e8TylSpdtTpeLVMqvSBEVzTttHvERD741+pnZ8ANv0004MRL43QKPDlK9cGvNp6NZWZUBlbGXYxxng=="}}}`}, "node x.mjs", nil, "true"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			dir := t.TempDir()
+			lay(t, dir, c.files)
+			h := newHost(t)
+			place, err := h.install(find(t, dir, c.command, c.change))
+			got := ""
+			if err != nil {
+				got = err.Error()
+			} else {
+				got = h.run(place, dir, strings.Fields(c.command)...)
+			}
+			if got != c.want && (err == nil || !strings.Contains(got, c.want)) {
+				t.Errorf("%s: got %q, want %q", c.command, got, c.want)
+			}
+		})
+	}
+}
+
+// An active conda environment works where it is unpacked, with what its packages set.
+func TestConda(t *testing.T) {
+	t.Parallel()
+	needRegistry(t)
+	dir := t.TempDir()
+	script, err := filepath.Abs("testdata/conda.py")
+	if err != nil {
+		t.Fatal(err)
+	}
+	made := exec.Command("uv", "run", "--no-project", "--with", "py-rattler", "python", script)
+	made.Dir = dir
+	if out, err := made.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	env := filepath.Join(dir, "env")
+	p := find(t, dir, "mytool", func(o *Options) {
+		o.Choice = Conda
+		o.Getenv = func(name string) string { return map[string]string{"CONDA_PREFIX": env}[name] }
+	})
+	place, err := newHost(t).install(p)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, want := newHost(t).run(place, t.TempDir(), "mytool"), place.Tree()+" "+place.Tree()+"/share"; got != want {
+		t.Errorf("got  %s\nwant %s", got, want)
+	}
+	if _, err := p.Prepare(t.Context(), "manylinux_2_28_aarch64", nil, func(string) {}); err == nil || !strings.Contains(err.Error(), "a lock file has packages for both") {
+		t.Errorf("for another processor: %v", err)
+	}
+}
+
+// A host without the wanted Python gets one, where uv has one for it.
+func TestStandalonePython(t *testing.T) {
+	t.Parallel()
+	needRegistry(t)
+	if os.Getenv("UV_PYTHON_DOWNLOADS_JSON_URL") == "" {
+		t.Skip("the standalone Pythons that uv fetches may be out of reach: UV_PYTHON_DOWNLOADS_JSON_URL says where there are some")
+	}
+	dir := t.TempDir()
+	wheel, sum := small(t, dir, "small", "a word")
+	lay(t, dir, map[string]string{".python-version": "3.12\n", "pylock.toml": lockOf("small", wheel, sum), "x.py": "import small, sys; small.main(); print(sys.version_info[:2])\n"})
+	h := newHost(t)
+	h.env = []string{"PATH=/usr/bin:/bin", "HOME=" + t.TempDir()}
+	place, err := h.install(find(t, dir, "python3 x.py", nil))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := h.run(place, dir, "python3", "x.py"); got != "a word\n(3, 12)" {
+		t.Errorf("it says %q", got)
+	}
+}

@@ -1,0 +1,52 @@
+package packages
+
+import (
+	"fmt"
+	"maps"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/pilot/executor/install"
+)
+
+// addMembers adds what npm reads of the members of a workspace, and returns their directories.
+func (s *nodeSource) addMembers(w *preparation, lock *nodeLock) (members []string, err error) {
+	for _, at := range slices.Sorted(maps.Keys(lock.packages)) {
+		if at == "" || strings.Contains(at, "node_modules/") {
+			continue
+		}
+		if !filepath.IsLocal(at) {
+			return nil, fmt.Errorf("the package in %s is outside of the project: \"npm pack\" makes a file of it, which can be installed in its place", at)
+		}
+		manifest, err := readSmall(filepath.Join(filepath.Dir(s.path), at, "package.json"))
+		if err == nil {
+			err = w.write(at+"/package.json", manifest)
+		}
+		if err != nil {
+			return nil, err
+		}
+		members = append(members, at)
+	}
+	return members, nil
+}
+
+// workspaceLinks returns a link for each package of a workspace, which lies below a worker's
+// directory: to the worker's own copy of a member, and to the host's of all others.
+func (l *nodeLock) workspaceLinks(below string) map[string]string {
+	links := make(map[string]string)
+	for at, entry := range l.packages {
+		dir, name, ok := strings.Cut(at, "node_modules/")
+		if !ok || strings.Contains(name, "node_modules/") {
+			continue
+		}
+		for _, name := range []string{at, dir + "node_modules/.bin"} {
+			links[path.Join(below, name)] = install.Tree + "/" + name
+		}
+		if p, _ := entry.(map[string]any); p["link"] == true {
+			links[path.Join(below, at)] = strings.Repeat("../", strings.Count(at, "/")) + fmt.Sprint(p["resolved"])
+		}
+	}
+	return links
+}

@@ -1,0 +1,99 @@
+package packages
+
+import (
+	"archive/tar"
+	_ "embed"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"path"
+	"strconv"
+
+	"github.com/zorilla-grid/zorilla/pilot/executor/install"
+)
+
+// A pixiSource is the archive that pixi-pack has made of an environment. It holds packages, not
+// installed files. Hosts install them with rattler, as pixi-pack does; that library comes as a wheel
+// for each platform, so it travels as any package.
+type pixiSource struct{ condaSource }
+
+const (
+	rattler       = "py-rattler==0.28.0"
+	rattlerPython = ">=3.10" // one wheel serves all
+)
+
+//go:embed pixi.py
+var pixiScript []byte
+
+// platform returns what the archive was made for, such as "linux-64".
+func (s *pixiSource) platform() (string, error) {
+	f, err := os.Open(s.archive)
+	if err != nil {
+		return "", err
+	}
+	defer f.Close()
+	for r := tar.NewReader(f); ; {
+		h, err := r.Next()
+		if err != nil {
+			return "", fmt.Errorf("it is no archive of pixi-pack, for it has no pixi-pack.json: %w", err)
+		}
+		if path.Clean(h.Name) != "pixi-pack.json" {
+			continue
+		}
+		var about struct{ Version, Platform string }
+		if err := json.NewDecoder(io.LimitReader(r, 1<<20)).Decode(&about); err != nil {
+			return "", fmt.Errorf("pixi-pack.json: %w", err)
+		}
+		if about.Version != "1" {
+			return "", fmt.Errorf("its format has version %q, want 1", about.Version)
+		}
+		return about.Platform, nil
+	}
+}
+
+// conda is conda's name of the platform.
+func (p platform) conda() string {
+	system := map[string]string{"manylinux": "linux", "musllinux": "linux", "macosx": "osx", "win": "win"}[p.family]
+	if p.machine == "x86_64" || p.machine == "amd64" {
+		return system + "-64"
+	}
+	return system + "-" + p.machine
+}
+
+// prepare implements [source].
+func (s *pixiSource) prepare(w *preparation) error {
+	made, err := s.platform()
+	if err != nil {
+		return err
+	}
+	if want := w.platform.conda(); made != want {
+		return fmt.Errorf("it was made for %q; \"pixi-pack --platform %s\" makes one for this site", made, want)
+	}
+	if w.planned {
+		w.set.Bytes, err = sizeOf(s.archive)
+		return err
+	}
+	if w.uv, err = w.cache.uv(w.ctx, w.tell); err != nil {
+		return err
+	}
+	w.useRegistries(nil)
+	installer, err := w.compileList(usualPython, []string{rattler})
+	if err != nil {
+		return err
+	}
+	if err := w.addPython(installer, nil, usualPython); err != nil {
+		return err
+	}
+	const venv, prefix = install.Files + "/installer", install.Tree + "/env"
+	if err := w.installSteps(venv, rattlerPython, usualPython); err != nil {
+		return err
+	}
+	w.add(s.archive, "pack/environment.tar")
+	w.recipe.Steps = append(w.recipe.Steps,
+		install.Step{Argv: []string{"tar", "-xf", "pack/environment.tar", "-C", "pack"}},
+		install.Step{Argv: []string{venv + "/bin/python", "-I", "pixi.py", prefix, strconv.FormatBool(w.opts.Build)}},
+		install.Step{Argv: []string{"sh", "-c", `set -- pack/pypi/*.whl; [ ! -f "$1" ] || ./uv pip install --no-deps --python "$0/bin/python" "$@"`, prefix}, Env: offline})
+	w.activateConda(prefix)
+	return w.write("pixi.py", pixiScript)
+}

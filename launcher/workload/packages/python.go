@@ -1,0 +1,351 @@
+package packages
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/pelletier/go-toml/v2"
+
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/pilot/executor/install"
+)
+
+// pythonKind says what Python packages are named by.
+type pythonKind int
+
+const (
+	uvLock       pythonKind = iota // uv.lock of a project
+	standardLock                   // pylock.toml
+	requirements                   // requirements.txt, or pyproject.toml without a lock
+	scriptList                     // the list in a script
+	environment                    // a virtual environment
+	commandLine                    // nothing but what the command of uv names
+)
+
+// A pythonSource is a file that names Python packages.
+type pythonSource struct {
+	o    *Options
+	kind pythonKind
+	path string
+}
+
+func (s *pythonSource) label() string {
+	if s.kind == commandLine {
+		return "the command"
+	}
+	return filepath.Base(s.path)
+}
+
+// text is what is written in the source.
+func (s *pythonSource) text() ([]byte, error) {
+	if s.kind == commandLine {
+		return nil, nil
+	}
+	if s.kind == environment {
+		return []byte(strings.Join(distInfos(s.path), "\n")), nil
+	}
+	text, err := readSmall(s.path)
+	if s.kind == scriptList {
+		text = []byte(listOf(text))
+	}
+	return text, err
+}
+
+// identify implements [source].
+func (s *pythonSource) identify(w io.Writer) error {
+	text, err := s.text()
+	if err != nil {
+		return err
+	}
+	own, err := s.own()
+	if err != nil {
+		return err
+	}
+	uv := s.o.uv
+	uv.Program = "" // all scripts of a project have the same packages
+	fmt.Fprintf(w, "%d python %s\n%d\n%s%+v\n%+v %q %v\n", s.kind, s.version(), len(text), text, own, uv, s.selection(), s.inProject())
+	for _, file := range s.lists() {
+		text, _ := readSmall(file) // uv tells what is wrong with it
+		at, _ := filepath.Rel(s.o.Root, file)
+		fmt.Fprintf(w, "%q %s\n", at, sumOf(text))
+	}
+	return nil
+}
+
+// inProject reports whether "uv run" would bring the environment up to a project's lock file.
+func (s *pythonSource) inProject() bool {
+	return s.kind != scriptList && s.kind != commandLine && (s.o.nearest("pyproject.toml") != "" || isFile(filepath.Join(filepath.Dir(s.path), "pyproject.toml")))
+}
+
+// lists are the files that name the packages.
+func (s *pythonSource) lists() (files []string) {
+	if s.kind == uvLock || s.kind == standardLock || s.kind == requirements {
+		files = append(files, s.path)
+	}
+	for _, file := range s.o.uv.WithFiles {
+		files = append(files, absolute(s.o.Dir, file))
+	}
+	return withReferences(files...)
+}
+
+// usualPython is the version where nothing names one.
+const usualPython = "3.12"
+
+var leastPython = lazyregexp.New(`(?m)^(?:# )?requires-python *= *["'] *[>~=]= *(3\.\d+)`)
+
+// version is that of the Python for the workers: the one here, unless the source needs a newer one.
+func (s *pythonSource) version() string {
+	version := s.o.uv.Python
+	if version == "" && s.kind == environment {
+		cfg, _ := readSmall(filepath.Join(s.path, "pyvenv.cfg"))
+		version = environmentVersion(string(cfg))
+	}
+	if version == "" {
+		version = cmp.Or(s.o.pythonVersion(), usualPython)
+	}
+	text, _ := s.text()
+	if m := leastPython.FindSubmatch(text); m != nil && minorOf(string(m[1])) > minorOf(version) {
+		return string(m[1])
+	}
+	return version
+}
+
+// minorOf returns 12 for "3.12".
+func minorOf(version string) int {
+	minor, _ := strconv.Atoi(strings.TrimPrefix(version, "3."))
+	return minor
+}
+
+var minorVersion = lazyregexp.New(`3\.(\d+)`)
+
+// pythonVersion is the version that the command runs here, such as "3.12"; empty when there is none.
+func (o *Options) pythonVersion() string {
+	if v := minorVersion.FindString(filepath.Base(o.Command[0])); v != "" {
+		return v
+	}
+	for dir := o.Dir; ; dir = filepath.Dir(dir) {
+		if text, err := readSmall(filepath.Join(dir, ".python-version")); err == nil {
+			if v := minorVersion.FindString(string(text)); v != "" {
+				return v
+			}
+		}
+		if text, err := os.ReadFile(filepath.Join(dir, ".venv", "pyvenv.cfg")); err == nil {
+			if v := environmentVersion(string(text)); v != "" {
+				return v
+			}
+		}
+		if dir == o.Root || dir == filepath.Dir(dir) {
+			break
+		}
+	}
+	for _, python := range []string{"python3", "python"} {
+		cmd := exec.Command(python, "-c", "import sys; print('%d.%d' % sys.version_info[:2])")
+		cmd.Dir = o.Dir
+		if out, err := cmd.Output(); err == nil {
+			return minorVersion.FindString(string(out))
+		}
+	}
+	return ""
+}
+
+// environmentVersion reads the version from the note that a virtual environment has.
+func environmentVersion(cfg string) string {
+	for line := range strings.Lines(cfg) {
+		if name, value, ok := strings.Cut(line, "="); ok && strings.HasPrefix(strings.TrimSpace(name), "version") {
+			return minorVersion.FindString(value)
+		}
+	}
+	return ""
+}
+
+// prepare implements [source].
+func (s *pythonSource) prepare(w *preparation) (err error) {
+	if w.uv, err = w.cache.uv(w.ctx, w.tell); err != nil {
+		return err
+	}
+	w.useRegistries(s.lists())
+	version := s.version()
+	list, err := s.lock(w, version)
+	if err == nil {
+		list, err = w.addWith(list, version)
+	}
+	if err != nil {
+		return err
+	}
+	own, err := s.own()
+	if err != nil {
+		return err
+	}
+	if err := w.addPython(list, own, version); err != nil || w.planned {
+		return err
+	}
+	const venv = install.Tree + "/venv"
+	if err := w.installSteps(venv, version, version); err != nil {
+		return err
+	}
+	w.recipe.Steps = append(w.recipe.Steps, install.Step{Argv: []string{"sh", "-c", `chmod +x uvx && cp uv uvx "$0"`, install.Tree}})
+	w.recipe.Env = append(w.recipe.Env, "PATH="+venv+"/bin:"+install.Tree+":{PATH}", "VIRTUAL_ENV="+venv, "UV_PROJECT_ENVIRONMENT="+venv,
+		"UV_OFFLINE=1", "UV_PYTHON_DOWNLOADS=never", "UV_CACHE_DIR="+install.Cache, "UV_TOOL_DIR="+install.Cache+"/tools", "CONDA_PREFIX=", "PYTHONHOME=")
+	if s.inProject() { // elsewhere uv warns of it
+		w.recipe.Env = append(w.recipe.Env, "UV_NO_SYNC=1")
+	}
+	if (s.kind == scriptList || s.o.uv.Tool) && len(list) > 0 { // uv makes an environment of its own for these
+		w.recipe.Steps = append(w.recipe.Steps, install.Step{Argv: []string{"cp", "-R", "wheels", install.Tree + "/wheels"}})
+		w.recipe.Env = append(w.recipe.Env, "UV_FIND_LINKS="+install.Tree+"/wheels", "UV_NO_INDEX=1", "UV_PYTHON="+venv+"/bin/python")
+	}
+	return w.write("uvx", []byte("#!/bin/sh\nexec \"${0%x}\" tool run \"$@\"\n"))
+}
+
+// addPython puts the wheels of packages into the set, and a lock file of these.
+func (w *preparation) addPython(list []lockedPackage, own []ownPackage, version string) error {
+	for _, p := range list {
+		if p.Directory != nil {
+			one, err := ownPackageOf(w.opts.Root, p.Directory.Path, p.Name)
+			if err != nil {
+				return err
+			}
+			own = append(slices.DeleteFunc(own, func(o ownPackage) bool { return o.Name == one.Name }), *one)
+		}
+	}
+	wheels, err := w.choose(list, minorOf(version))
+	if err != nil {
+		return err
+	}
+	if w.planned {
+		for _, a := range wheels {
+			w.set.Bytes += a.Size
+		}
+		return nil
+	}
+	if err := w.fetch(wheels); err != nil {
+		return err
+	}
+	sent := pylock{Version: "1.0", Creator: "zorilla"}
+	for _, a := range wheels {
+		name := a.fileName()
+		parts := strings.SplitN(name, "-", 3)
+		w.add(w.cache.fileOf(a), "wheels/"+name)
+		sent.Packages = append(sent.Packages, lockedPackage{Name: strings.ToLower(strings.ReplaceAll(parts[0], "_", "-")), Version: parts[1],
+			Wheels: []artefact{{Path: "wheels/" + name, Hashes: a.Hashes}}})
+	}
+	for _, one := range own {
+		p, err := w.addOwn(&one)
+		if err != nil {
+			return err
+		}
+		sent.Packages = append(sent.Packages, p)
+	}
+	text, err := toml.Marshal(sent)
+	if err != nil {
+		return err
+	}
+	return w.write("pylock.toml", text)
+}
+
+// choose returns the wheel of each package that fits the platform best.
+func (w *preparation) choose(list []lockedPackage, minor int) (wheels []artefact, err error) {
+	var errs []error
+	for _, p := range list {
+		if p.Archive != nil && strings.HasSuffix(p.Archive.fileName(), ".whl") {
+			p.Wheels, p.Archive = []artefact{*p.Archive}, nil
+		}
+		switch wheel, ok := best(p.Wheels, w.platform, minor); {
+		case p.Directory != nil:
+		case ok:
+			wheels = append(wheels, wheel)
+		case !w.opts.Build:
+			errs = append(errs, noWheel(p, w.platform, minor))
+		case !w.planned:
+			wheel, err := w.build(p, minor)
+			wheels, errs = append(wheels, wheel), append(errs, err)
+		}
+	}
+	return wheels, errors.Join(errs...)
+}
+
+// noWheel says why a package cannot be had for a platform.
+func noWheel(p lockedPackage, on platform, minor int) error {
+	name := strings.TrimSpace(p.Name + " " + p.Version)
+	if len(p.Wheels) == 0 {
+		return fmt.Errorf("%s has no wheel and must be built: --build does that here", name)
+	}
+	return fmt.Errorf("%s has no wheel for Python 3.%d and %v; another version of it may have one", name, minor, on)
+}
+
+// offline is the environment in which uv installs at a host.
+var offline = []string{"UV_OFFLINE=1", "UV_PYTHON_DOWNLOADS=never", "UV_CACHE_DIR=" + install.Files + "/cache", "UV_NO_CONFIG=1", "NO_COLOR=1",
+	"VIRTUAL_ENV=", "CONDA_PREFIX=", "PYTHONHOME=", "PYTHONPATH="}
+
+// installSteps say how a host makes an environment of the set's wheels, with an interpreter of its
+// own such as "3.12" or ">=3.10". A host that has none is sent one of a version.
+func (w *preparation) installSteps(venv, interpreter, version string) error {
+	uv, err := w.uvFor()
+	if err != nil {
+		return err
+	}
+	w.add(uv, "uv")
+	lacks := "Python " + version
+	if slices.Contains(w.lacks, lacks) {
+		home, err := w.standalone(version)
+		if err != nil {
+			return fmt.Errorf("a host has no Python %s, and none can be sent there: %w; a module or conda in the site's setup may have one", version, err)
+		}
+		w.add(home, "python")
+		w.recipe.Steps = append(w.recipe.Steps, install.Step{Argv: []string{"cp", "-R", "python", install.Tree + "/python"}})
+		lacks, interpreter = "", install.Tree+"/python/bin/python"+version
+	}
+	w.recipe.Steps = append(w.recipe.Steps,
+		install.Step{Argv: []string{"./uv", "venv", "--no-project", "--python", interpreter, venv}, Env: offline, Lacks: lacks},
+		install.Step{Argv: []string{"./uv", "pip", "sync", "--preview-features", "pylock", "--python", venv, "--compile-bytecode", "--link-mode", "hardlink", "pylock.toml"}, Env: offline})
+	return nil
+}
+
+// own returns the project itself, where that is a package which the source may not name.
+func (s *pythonSource) own() ([]ownPackage, error) {
+	dir := filepath.Dir(s.path)
+	switch s.kind {
+	case uvLock, scriptList, commandLine:
+		return nil, nil
+	case environment:
+		dir = s.o.Root
+	}
+	p, err := ownPackageOf(s.o.Root, dir, "")
+	switch {
+	case p != nil:
+		return []ownPackage{*p}, nil
+	case s.o.Choice != "": // the user has said what is wanted
+		return nil, nil
+	}
+	return nil, err
+}
+
+// standalone has uv fetch a Python that runs on any host of the platform, and returns where it is.
+func (w *preparation) standalone(version string) (string, error) {
+	if !w.platform.linux() {
+		return "", fmt.Errorf("there is no Python %s for %v", version, w.platform)
+	}
+	libc := "gnu"
+	if w.platform.family == "musllinux" {
+		libc = "musl"
+	}
+	dir := w.cache.at(toolsName, "python")
+	name := fmt.Sprintf("cpython-%s-linux-%s-%s", version, w.platform.machine, libc)
+	w.tell("fetches Python " + version)
+	fetcher := &tool{path: w.uv.path, env: append(slices.Clone(w.uv.env), "UV_PYTHON_DOWNLOADS=manual")}
+	if _, err := fetcher.run(w.ctx, w.dir, "python", "install", "--no-bin", "--install-dir", dir, name); err != nil {
+		return "", err
+	}
+	found, _ := filepath.Glob(filepath.Join(dir, fmt.Sprintf("cpython-%s.*-linux-%s-%s", version, w.platform.machine, libc)))
+	if len(found) == 0 {
+		return "", errors.New("uv has fetched none")
+	}
+	return found[len(found)-1], nil
+}

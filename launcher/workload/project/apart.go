@@ -1,0 +1,148 @@
+package project
+
+import (
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// Apart takes a value of a sweep that may name a file. Only the tasks get it that have the
+// value, so it does not go with its directory, unless [Project.Shared] says otherwise. It returns
+// the value as such a task gets it, and where the file is in the worker's directory; at is empty
+// when the value names nothing here.
+func (p *Project) Apart(value string) (word, at string) {
+	if value == "" || len(value) > wire.MaxPath || strings.ContainsAny(value, "\x00\n") {
+		return value, ""
+	}
+	typed, portable := p.absolute(value)
+	if _, err := os.Stat(typed); err != nil {
+		return value, ""
+	}
+	file, direct := p.route(typed)
+	if file == p.Root {
+		return value, "" // the directory itself goes to all
+	}
+	at = p.at(file)
+	p.apart[at] = file
+	if direct && portable {
+		return value, at
+	}
+	return mark(at), at
+}
+
+// Companions returns the files that a task needs besides its own, whose path is a result of
+// [Project.Apart]. These are index files that not every task gets anyway, and the links that lead out
+// of a task's own directory, which are sent as copies. Their paths have slashes and are relative to
+// the parent of the task's own file. It may be called concurrently after [Project.Scan].
+func (p *Project) Companions(at string) []string { return p.beside[at] }
+
+// Shared reports whether a file that was given to [Project.Apart] is sent to every task nevertheless,
+// because the command also names it or a link leads to it. It is valid after [Project.Scan].
+func (p *Project) Shared(at string) bool { return p.shared[at] }
+
+// share decides which files of single tasks every task needs.
+func (p *Project) share() {
+	if len(p.apart) == 0 {
+		return
+	}
+	holdsCommon := make(map[string]bool)
+	for at := range p.common {
+		for ; at != "" && !holdsCommon[at]; at = parent(at) {
+			holdsCommon[at] = true
+		}
+	}
+	byDir := make(map[string][]string)
+	for _, at := range slices.Sorted(maps.Keys(p.apart)) {
+		dir := p.commonAbove(at)
+		switch {
+		case holdsCommon[at], dir != "" && !in(p.Root, p.apart[at]):
+			p.shared[at] = true
+			p.send(p.apart[at])
+		case dir != "":
+			byDir[dir] = append(byDir[dir], at)
+		}
+	}
+	// A command may name the directory of its inputs only to write there, and they may be huge.
+	for _, dir := range slices.Sorted(maps.Keys(byDir)) {
+		var total amount
+		if slices.ContainsFunc(byDir[dir], func(at string) bool { return !measure(p.apart[at], &total) }) {
+			p.notes = append(p.notes, fmt.Sprintf("of the files of --each in %s a task finds only its own, because they are too large to send to every task", p.shown(dir)))
+			continue
+		}
+		for _, at := range byDir[dir] {
+			p.shared[at] = true
+			p.name(at)
+		}
+	}
+}
+
+// commonAbove returns the nearest directory above a path that every task needs, or "".
+func (p *Project) commonAbove(at string) string {
+	at = parent(at)
+	for at != "" && !p.common[at] {
+		at = parent(at)
+	}
+	return at
+}
+
+// findCompanions computes the results of [Project.Companions] after the walk.
+func (p *Project) findCompanions() {
+	p.beside = make(map[string][]string)
+	var broken []string
+	for at, file := range p.apart {
+		if p.shared[at] {
+			continue
+		}
+		copied, others := p.linksOutOf(file)
+		for _, name := range copied {
+			p.beside[at] = append(p.beside[at], path.Join(path.Base(at), name))
+		}
+		for _, name := range others {
+			broken = append(broken, Shown(p.typedIn, filepath.Join(file, name)))
+		}
+		for _, other := range p.companions(file) {
+			to := p.at(other)
+			if !p.sent(other) && p.apart[to] == "" {
+				p.beside[at] = append(p.beside[at], path.Base(to))
+			}
+		}
+	}
+	if n := len(broken); n > 0 {
+		p.notes = append(p.notes, fmt.Sprintf("%d %s in the directories of --each, such as %s, will work only at sites that have the target at the same path",
+			n, format.Plural(n, "link"), slices.Min(broken)))
+	}
+}
+
+// linksOutOf returns the links below a directory that lead out of it, relative to it. The targets of
+// the first list are files that may be sent.
+func (p *Project) linksOutOf(dir string) (files, others []string) {
+	info, err := os.Stat(dir)
+	if err != nil || !info.IsDir() {
+		return nil, nil
+	}
+	dir = Real(dir)
+	filepath.WalkDir(dir, func(file string, d fs.DirEntry, err error) error { //nolint:errcheck // the task reports unreadable files
+		if err != nil || d.Type()&fs.ModeSymlink == 0 {
+			return nil
+		}
+		target := Real(file)
+		info, err := os.Stat(target)
+		switch {
+		case err != nil || in(dir, target):
+		case info.Mode().IsRegular() && !isSystem(target) && !p.isClosed(target):
+			files = append(files, slashed(dir, file))
+		default:
+			others = append(others, slashed(dir, file))
+		}
+		return nil
+	})
+	return files, others
+}

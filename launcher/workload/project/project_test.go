@@ -1,0 +1,306 @@
+package project_test
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+	"github.com/zorilla-grid/zorilla/staging"
+)
+
+// tree makes files below a new directory, with a home directory beside it, and goes to one of
+// its directories.
+func tree(t *testing.T, at string, files ...string) string {
+	t.Helper()
+	top, err := filepath.EvalSymlinks(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	// No directory above is one for temporary files.
+	t.Setenv("TMPDIR", filepath.Join(top, "tmp"))
+	t.Setenv("HOME", filepath.Join(top, "home"))
+	t.Setenv("XDG_CONFIG_HOME", filepath.Join(top, "home", ".config"))
+	for _, f := range append(files, "home/.hidden") {
+		name, text, _ := strings.Cut(f, "=")
+		path := filepath.Join(top, name)
+		if strings.HasSuffix(name, "/") {
+			make(t, path)
+			continue
+		}
+		make(t, filepath.Dir(path))
+		if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	t.Chdir(filepath.Join(top, at))
+	return top
+}
+
+func make(t *testing.T, dir string) {
+	t.Helper()
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// goes returns what a worker finds in its directory; of what is empty there with a slash.
+func goes(t *testing.T, p *project.Project) []string {
+	t.Helper()
+	if err := p.Scan(); err != nil {
+		t.Fatal(err)
+	}
+	set, err := staging.Build(t.Context(), p.Inputs(), staging.BuildOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var list []string
+	for f := range set.All() {
+		if n := len(list); n > 0 && strings.HasSuffix(list[n-1], "/") && strings.HasPrefix(f.Path, list[n-1]) {
+			list = list[:n-1]
+		}
+		name := f.Path
+		if f.Mode&(1<<16) != 0 {
+			name += "/"
+		}
+		list = append(list, name)
+	}
+	return list
+}
+
+// short writes OUT for the place that the top of a test's tree has outside a project.
+func short(top, text string) string {
+	return strings.ReplaceAll(text, "outside"+filepath.ToSlash(top), "OUT")
+}
+
+func left(p *project.Project) string {
+	line, likely := p.Left()
+	if likely {
+		return "warning: " + line
+	}
+	return line
+}
+
+func begin(t *testing.T, o project.Options, program string, words ...string) (*project.Project, []string) {
+	t.Helper()
+	p, err := project.New(o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i := range words {
+		words[i] = strings.ReplaceAll(p.Word(words[i]), "\x00", "@")
+	}
+	if err := p.Program(program); err != nil {
+		t.Fatal(err)
+	}
+	return p, words
+}
+
+// Which directory goes along, and when.
+func TestWhichDirectory(t *testing.T) {
+	files := []string{"repo/.git/HEAD", "repo/sub/a.py", "repo/sub/b.txt", "repo/c.txt", "js/package.json", "js/src/x.js", "plain/a.py", "plain/b.txt",
+		"home/a.py", "home/b.txt", "home/dir/c.txt", "home/dots/.git/HEAD", "other/app"}
+	for _, tt := range []struct {
+		name, at string
+		script   bool
+		program  string
+		words    string
+		want     string // root, directory to start in, program, and files
+		args     string
+	}{
+		{"script", "plain", true, "a.py", "", "plain  a.py: a.py b.txt", ""},
+		{"interpreter", "plain", true, "", "a.py", "plain  : a.py b.txt", "a.py"},
+		{"repository", "repo/sub", true, "a.py", "../c.txt", "repo sub sub/a.py: c.txt sub/a.py sub/b.txt", "../c.txt"},
+		{"project", "js/src", true, "", "x.js", "js src : package.json src/x.js", "x.js"},
+		{"program elsewhere", "repo/sub", false, "../../other/app", "x", "repo sub OUT/other/app: c.txt OUT/other/app sub/a.py sub/b.txt", "x"},
+		{"program here", "repo/sub", false, "a.py", "x", "repo sub sub/a.py: c.txt sub/a.py sub/b.txt", "x"},
+		{"out of the project and back", "repo", false, "", "../repo/c.txt", "repo  : c.txt sub/a.py sub/b.txt", "@/c.txt"},
+		{"program with an output", "repo", false, "", "sub/new", "repo  : c.txt sub/a.py sub/b.txt", "sub/new"},
+		{"command of the sites", "plain", false, "", "", "plain  :", ""},
+		{"pattern", "repo/sub", false, "", "*.txt", "repo sub : c.txt sub/a.py sub/b.txt", "*.txt"},
+		{"home", "home", true, "", "a.py dir/c.txt", "home  : a.py dir/c.txt", "a.py dir/c.txt"},
+		{"home itself", "home", true, "a.py", ". ~/b.txt", "home  a.py: a.py b.txt", ". @/b.txt"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			top := tree(t, tt.at, files...)
+			p, args := begin(t, project.Options{Script: tt.script}, tt.program, strings.Fields(tt.words)...)
+			list := goes(t, p)
+			root, _ := filepath.Rel(top, p.Root)
+			got := strings.TrimSpace(root + " " + p.Dir + " " + p.App + ": " + strings.Join(list, " "))
+			if got = short(top, got); got != tt.want {
+				t.Errorf("got  %s\nwant %s", got, tt.want)
+			}
+			if got := strings.Join(args, " "); got != tt.args {
+				t.Errorf("words are %q, want %q", got, tt.args)
+			}
+		})
+	}
+}
+
+// A path means the same at the worker.
+func TestPaths(t *testing.T) {
+	top := tree(t, "p/sub", "p/.git/HEAD", "p/data/in", "p/sub/x", "models/a.pt", "more/a.pt", "set/one", "set/two", "results/")
+	in := []string{"--in=" + top + "/p/data/in", top + "/models/a.pt", "../../more/a.pt", top + "/set", top + "/set/two", "--out", top + "/results/new",
+		"/usr/bin/env", "/etc/hosts", "/dev/null", "/", "/new", top, "s/a/b/", "https://x.org/a", "x", "--lr=0.1", "=", "", top + "/nowhere/x", "a=~/.hidden"}
+	want := []string{"--in=@/data/in", "@/OUT/models/a.pt", "@/OUT/more/a.pt", "@/OUT/set", "@/OUT/set/two", "--out", "@/OUT/results/new",
+		"/usr/bin/env", "/etc/hosts", "/dev/null", "/", "/new", top, "s/a/b/", "https://x.org/a", "x", "--lr=0.1", "=", "", top + "/nowhere/x", "a=@/OUT/home/.hidden"}
+	p, got := begin(t, project.Options{}, "", in...)
+	if d := cmp.Diff(strings.Join(want, "\n"), short(top, strings.Join(got, "\n"))); d != "" {
+		t.Errorf("(-want +got):\n%s", d)
+	}
+	if d := cmp.Diff("data/in OUT/home/.hidden OUT/models/a.pt OUT/more/a.pt OUT/results/ OUT/set/one OUT/set/two sub/x", short(top, strings.Join(goes(t, p), " "))); d != "" {
+		t.Errorf("files (-want +got):\n%s", d)
+	}
+}
+
+// What is ignored stays, unless it is named.
+func TestWhatStays(t *testing.T) {
+	key := "=-----BEGIN OPENSSH PRIVATE KEY-----\n"
+	files := []string{"p/.git/HEAD", "p/.gitignore=data/\n*.log\n/results\n", "p/a.py", "p/x.log", "p/data/raw/big", "p/data/raw/.env", "p/data/small", "p/results/old",
+		"p/.env", "p/.env.local", "p/.env.example", "p/.netrc", "p/.ssh/config", "p/id_rsa" + key, "p/id_rsa.pub", "p/host.pem" + key, "p/ca.pem=-----BEGIN CERTIFICATE-----", "p/sites.toml",
+		"p/venv/pyvenv.cfg", "p/venv/bin/python", "p/conda/conda-meta/history", "p/zorilla-abcdefgh/report.json", "p/zorilla-examples/x", "p/out/report.json", "p/out/receipt.json", "p/out/x",
+		"p/now/.gitignore=*", "p/now/y", "p/lib/__pycache__/a.pyc", "p/lib/a.py"}
+	always := []string{".env.example", ".gitignore", "a.py", "ca.pem", "id_rsa.pub", "lib/a.py", "now/", "zorilla-examples/x"}
+	for _, tt := range []struct {
+		words, rules string
+		more         []string
+	}{
+		{"a.py", "", []string{"data/", "results/"}},
+		{"data/small", "", []string{"data/small", "results/"}},
+		{"data", "", []string{"data/raw/big", "data/small", "results/"}},
+		{"data/raw/.env x.log .env", "", []string{".env", "data/raw/.env", "results/", "x.log"}},
+		{"sites.toml zorilla-abcdefgh", "", []string{"data/", "results/", "sites.toml", "zorilla-abcdefgh/report.json"}},
+		{"a.py", "!data/raw\n!*.log\nlib\n", []string{".zorillaignore", "data/raw/big", "results/", "x.log", "lib/", "-lib/a.py"}},
+		{"a.py", "!/results\n", []string{".zorillaignore", "data/", "results/old"}},
+	} {
+		t.Run(tt.words+" "+strings.ReplaceAll(tt.rules, "/", "_"), func(t *testing.T) {
+			list := files
+			if tt.rules != "" {
+				list = append(slices.Clone(files), "p/.zorillaignore="+tt.rules)
+			}
+			tree(t, "p", list...)
+			p, _ := begin(t, project.Options{Script: true}, "", strings.Fields(tt.words)...)
+			want := slices.Concat(always, tt.more)
+			want = slices.DeleteFunc(want, func(w string) bool { return strings.HasPrefix(w, "-") || slices.Contains(tt.more, "-"+w) })
+			slices.Sort(want)
+			got := goes(t, p)
+			slices.Sort(got)
+			if d := cmp.Diff(want, got); d != "" {
+				t.Errorf("(-want +got):\n%s", d)
+			}
+		})
+	}
+}
+
+// What cannot travel does not keep the rest here.
+func TestOddFiles(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("it has no such files")
+	}
+	top := tree(t, "p", "p/a.py", "p/secret", "p/locked/x", "p/\xff\xfe")
+	for _, err := range []error{
+		os.Symlink("loop", "loop"), os.Symlink("..", "up"), os.Symlink("nowhere", "dangling"),
+		exec.Command("mkfifo", "pipe").Run(), os.Chmod("secret", 0), os.Chmod("locked", 0),
+	} {
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	t.Cleanup(func() { os.Chmod(filepath.Join(top, "p/locked"), 0o700) })
+	p, _ := begin(t, project.Options{Script: true}, "a.py")
+	got := goes(t, p)
+	want := []string{"a.py", "dangling", "locked/", "loop", "up", "\xff\xfe"}
+	if os.Getuid() == 0 { // who may read everything
+		want = []string{"a.py", "dangling", "locked/x", "loop", "secret", "up", "\xff\xfe"}
+	} else if !strings.Contains(left(p), "2 files cannot be read, such as locked") {
+		t.Errorf("it is not told: %s", left(p))
+	}
+	if d := cmp.Diff(want, got); d != "" {
+		t.Errorf("(-want +got):\n%s", d)
+	}
+}
+
+// Too much is refused, with what is largest and the cure; what is named by itself may be large.
+func TestLimits(t *testing.T) {
+	top := tree(t, "p/sub", "p/.git/HEAD", "p/sub/a.py", "p/data/raw/x", "p/image.sif", "p/big/.gitignore=x", "p/big/x")
+	grow := func(name string, size int64) {
+		if err := os.Truncate(filepath.Join(top, "p", name), size); err != nil {
+			t.Fatal(err)
+		}
+	}
+	grow("image.sif", 3<<30)
+	grow("big/x", 2<<30)
+	p, _ := begin(t, project.Options{Script: true}, "a.py")
+	if err := p.Scan(); err != nil || p.Dir != "" || !strings.Contains(p.String(), "takes . along: 1 file, 0 KB (the directory alone, for .., which it is a part of, is too large: ") {
+		t.Errorf("it starts in %q: %s, %v", p.Dir, p, err)
+	}
+	t.Chdir("..")
+	p, _ = begin(t, project.Options{Script: true}, "", "image.sif")
+	if err := p.Scan(); err != nil || !strings.HasPrefix(p.String(), "takes . along: ") || left(p) != "left out: big/x (2.1 GB); --input big/x takes it" {
+		t.Errorf("%s; %s; %v", p, left(p), err)
+	}
+	grow("data/raw/x", 2<<30)
+	p, _ = begin(t, project.Options{Script: true}, "", "image.sif")
+	err := p.Scan()
+	if err == nil || !strings.Contains(err.Error(), "the largest: data/raw/x (1 file, 2.1 GB)") || !strings.Contains(err.Error(), "such as /data/raw/x;") {
+		t.Errorf("2 GB go along: %v", err)
+	}
+	if at := p.Input("data/raw", ""); at != "data/raw" || p.Scan() != nil {
+		t.Errorf("what is given by itself counts: %s, %v", at, p.Scan())
+	}
+}
+
+// The rules are git's: what it does not ignore goes, and nothing else.
+func TestAsGit(t *testing.T) {
+	if _, err := exec.LookPath("git"); err != nil {
+		t.Skip("there is no git")
+	}
+	for _, rules := range []map[string]string{
+		{"": "*.o\n!keep.o\n/build/\n**/cache/\ndoc/*.txt\n"},
+		{"": "*\n!*/\n!*.py\n", "sub": "!x.o\nx.py\n"},
+		{"": "data/*\n!data/keep/\ndata/keep/*\n!data/keep/a\n", "data": "!x.o\n"},
+		{"": "# nothing\n\\#c\n\\!d\ntrail \nend\\ \n[a-c].txt\nfoo/**/x.o\n", "foo": "*.py\n!/x.py\n"},
+		{"": "sub\n!sub/x.py\n", "sub": "!*\n"},
+		{"": "*.o\r\nbuild\r\n", "sub": "/sub/\n!*.o\n"},
+	} {
+		tree(t, ".")
+		make(t, "p")
+		t.Chdir("p")
+		for _, dir := range []string{"", "sub", "sub/sub", "data", "data/keep", "build", "foo", "foo/bar", "foo/bar/cache", "doc", "cache"} {
+			make(t, filepath.Join(".", dir))
+			for _, name := range []string{"x.o", "keep.o", "x.py", "a", "a.txt", "d.txt", "#c", "!d", "trail", "end "} {
+				if err := os.WriteFile(filepath.Join(dir, name), nil, 0o644); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+		for dir, text := range rules {
+			if err := os.WriteFile(filepath.Join(dir, ".gitignore"), []byte(text), 0o644); err != nil {
+				t.Fatal(err)
+			}
+		}
+		git := func(args ...string) string {
+			out, err := exec.Command("git", args...).CombinedOutput()
+			if err != nil {
+				t.Fatalf("git %s: %v: %s", args, err, out)
+			}
+			return string(out)
+		}
+		git("init", "-q", ".")
+		git("add", "-f", "build/x.o", "doc/a.txt") // what git has it does not ignore
+		want := strings.Split(strings.TrimSuffix(git("ls-files", "-z", "--cached", "--others", "--exclude-standard"), "\x00"), "\x00")
+		slices.Sort(want)
+		p, _ := begin(t, project.Options{Script: true}, "")
+		got := slices.DeleteFunc(goes(t, p), func(name string) bool { return strings.HasSuffix(name, "/") })
+		slices.Sort(got)
+		if d := cmp.Diff(want, got); d != "" {
+			t.Errorf("%q (-git +got):\n%s", rules, d)
+		}
+	}
+}

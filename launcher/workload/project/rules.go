@@ -1,0 +1,200 @@
+package project
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"os"
+	"os/exec"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/git-pkgs/gitignore"
+
+	"github.com/zorilla-grid/zorilla/launcher/format"
+)
+
+// Names of files with rules, each for the directory that it is in. Those of the second go first.
+const (
+	gitRules = ".gitignore"
+	ownRules = ".zorillaignore"
+)
+
+// rules say what is ignored in one repository, or in a directory that belongs to none. As in git,
+// the rules of a repository do not apply in a repository inside it. Our own files of rules do.
+type rules struct {
+	all   *gitignore.Matcher
+	own   *gitignore.Matcher // the rules of our own files alone
+	files []ruleFile         // our own files that were read
+	below string             // Root, seen from the directory that the matchers' paths start in
+	noGit bool               // only our own files of rules count
+}
+
+// A ruleFile is a file of rules for the directory at.
+type ruleFile struct{ path, at string }
+
+// rootRules reads the rules that hold in Root: the user's, the repository's, and those of the
+// directories from the top of the repository down to Root.
+func (p *Project) rootRules() *rules {
+	r := &rules{all: gitignore.New(""), own: gitignore.New(""), noGit: p.all}
+	top := above(p.Root, ".git")
+	if top == "" || p.all {
+		r.read(p.Root, "")
+		return r
+	}
+	for _, file := range p.excludes(top) {
+		addRules(r.all, file, "")
+	}
+	r.read(top, "")
+	for elem := range strings.SplitSeq(slashed(top, p.Root), "/") {
+		if elem != "" {
+			r.below = path.Join(r.below, elem)
+			r.read(filepath.Join(top, filepath.FromSlash(r.below)), r.below)
+		}
+	}
+	return r
+}
+
+// restart returns the rules for a directory in which git's rules from above do not apply. At is
+// its path below Root. The caller still has to enter the directory.
+func (r *rules) restart(at string, excludes []string) *rules {
+	inner := &rules{all: gitignore.New(""), own: r.own, files: slices.Clip(r.files), below: r.below}
+	for _, file := range excludes {
+		addRules(inner.all, file, path.Join(r.below, at))
+	}
+	for _, f := range r.files {
+		addRules(inner.all, f.path, f.at)
+	}
+	return inner
+}
+
+// enter reads the rules that a directory has itself; at is its path below Root.
+func (r *rules) enter(dir, at string) { r.read(dir, path.Join(r.below, at)) }
+
+func (r *rules) read(dir, at string) {
+	if !r.noGit {
+		addRules(r.all, filepath.Join(dir, gitRules), at)
+	}
+	file := filepath.Join(dir, ownRules)
+	if exists(file) {
+		addRules(r.all, file, at)
+		addRules(r.own, file, at)
+		r.files = append(r.files, ruleFile{file, at})
+	}
+}
+
+func addRules(m *gitignore.Matcher, file, at string) { m.AddPatterns(readRules(file), at) }
+
+// readRules returns the text of a file of rules, or nothing if it cannot be read.
+func readRules(file string) []byte {
+	info, err := os.Stat(file)
+	if err != nil || !info.Mode().IsRegular() {
+		return nil
+	}
+	data, _ := os.ReadFile(file)
+	if filepath.Base(file) == ownRules {
+		return format.UTF8(data)
+	}
+	return bytes.TrimPrefix(data, []byte("\uFEFF")) // git skips this mark, but does not decode UTF-16
+}
+
+// ignored reports whether a file or directory is.
+func (r *rules) ignored(at string, isDir bool) bool {
+	return r.all.MatchPath(path.Join(r.below, at), isDir)
+}
+
+// excluded reports whether one of our own files of rules ignores a file or directory.
+func (r *rules) excluded(at string, isDir bool) bool {
+	return r.own.MatchPath(path.Join(r.below, at), isDir)
+}
+
+// isUnversioned reports whether the user works in a directory that the repository above it has
+// nothing to do with, such as a build directory or a project below a repository of dot files.
+// The rules of that repository would leave out everything.
+func (p *Project) isUnversioned(dir, at string, r *rules) bool {
+	if dir != p.start && (!in(dir, p.start) || dir != above(p.start, marks...)) {
+		return false
+	}
+	top := above(dir, ".git")
+	if top == "" || top == dir {
+		return false
+	}
+	return r.ignored(at, true) || isShared(top) && r.ignored(join(at, "any-file"), false)
+}
+
+// excludes returns the files of rules that a repository has besides .gitignore, the weakest first.
+func (p *Project) excludes(top string) []string {
+	user := strings.TrimSpace(p.git(top, "config", "--path", "core.excludesFile"))
+	if user == "" {
+		user = filepath.Join(cmp.Or(os.Getenv("XDG_CONFIG_HOME"), filepath.Join(home(), ".config")), "git", "ignore")
+	}
+	return []string{relativeTo(top, user), filepath.Join(gitDir(top), "info", "exclude")}
+}
+
+// gitDir returns the directory with the settings of a work tree. In a submodule or a linked work
+// tree, .git is a file that names it.
+func gitDir(top string) string {
+	dir := filepath.Join(top, ".git")
+	if to, ok := strings.CutPrefix(string(readRules(dir)), "gitdir:"); ok {
+		dir = relativeTo(top, strings.TrimSpace(to))
+	}
+	return relativeTo(dir, strings.TrimSpace(string(readRules(filepath.Join(dir, "commondir")))))
+}
+
+func relativeTo(dir, file string) string {
+	if filepath.IsAbs(file) {
+		return file
+	}
+	return filepath.Join(dir, file)
+}
+
+// wantTracked sends the committed files below a directory that match git's rules: git does not
+// ignore them. At is the directory's path below Root.
+func (p *Project) wantTracked(dir, at string) {
+	if above(dir, ".git") == "" {
+		return
+	}
+	list := p.git(dir, "ls-files", "-z", "--cached", "--ignored", "--exclude-standard")
+	for name := range strings.SplitSeq(list, "\x00") {
+		if name != "" {
+			p.want(join(at, name))
+		}
+	}
+}
+
+// git returns the output of a git command in a directory, or "" if it fails or git is missing.
+func (p *Project) git(dir string, args ...string) string {
+	key := [2]string{dir, args[0]}
+	if out, ok := p.gitOutput[key]; ok {
+		return out
+	}
+	ctx, stop := context.WithTimeout(context.Background(), 5*time.Second)
+	defer stop()
+	// The repository may be somebody else's: it must not name programs that are run.
+	cmd := exec.CommandContext(ctx, "git", append([]string{"-c", "core.fsmonitor=false", "-C", dir}, args...)...)
+	cmd.Env = append(os.Environ(), "GIT_OPTIONAL_LOCKS=0")
+	out, err := cmd.Output()
+	if err != nil {
+		out = nil
+	}
+	p.gitOutput[key] = string(out)
+	return string(out)
+}
+
+// takenBack returns the files and directories that a directory's own rules name with "!" and
+// without wildcards: they go also when git ignores the directory that they are in.
+func takenBack(dir, at string) []string {
+	data := readRules(filepath.Join(dir, ownRules))
+	var list []string
+	for line := range strings.Lines(string(data)) {
+		name, ok := strings.CutPrefix(strings.TrimSpace(line), "!")
+		name = strings.Trim(name, "/")
+		if ok && name != "" && !strings.ContainsAny(name, `*?[\`) && exists(filepath.Join(dir, filepath.FromSlash(name))) {
+			list = append(list, path.Join(at, name))
+		}
+	}
+	return list
+}

@@ -1,0 +1,131 @@
+package project
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/launcher/format"
+)
+
+// Limits of what goes along by itself. A single file that the command names does not count.
+const (
+	MaxBytes = 1 << 30
+	MaxFiles = 20_000
+
+	maxSeen = 10 * MaxFiles // more are not looked at, to say which are the largest
+)
+
+// tally counts what goes along.
+type tally struct {
+	amount
+	named   amount             // files that the command names
+	entries map[string]*amount // by path: directories, and large files
+}
+
+// amount is how much there is of something.
+type amount struct {
+	files int
+	bytes int64
+}
+
+func (a *amount) add(size int64) { a.files, a.bytes = a.files+1, a.bytes+size }
+
+func (a amount) String() string {
+	return fmt.Sprintf("%d %s, %s", a.files, format.Plural(a.files, "file"), size(a.bytes))
+}
+
+// size is a number of bytes for people who do not count them: whole KB at least.
+func size(n int64) string {
+	if n < 999_500 {
+		return fmt.Sprintf("%d KB", (n+999)/1000)
+	}
+	return format.FormatSize(n)
+}
+
+func newTally() *tally { return &tally{entries: make(map[string]*amount)} }
+
+// errMany ends a walk.
+var errMany = errors.New("too many files")
+
+// file counts a file, with the directories that it is in.
+func (t *tally) file(at string, info fs.FileInfo, named bool) error {
+	var bytes int64
+	if info.Mode().IsRegular() {
+		bytes = info.Size()
+	}
+	t.add(bytes)
+	if named {
+		t.named.add(bytes)
+		return nil
+	}
+	if bytes < MaxBytes/100 {
+		at = parent(at)
+	}
+	for ; at != "" && at != "/"; at = parent(at) {
+		if t.entries[at] == nil {
+			t.entries[at] = new(amount)
+		}
+		t.entries[at].add(bytes)
+	}
+	if t.files > maxSeen {
+		return errMany
+	}
+	return nil
+}
+
+// check refuses what is too much, with the largest entries and the cure.
+func (t *tally) check(p *Project) error {
+	counted := amount{t.files - t.named.files - p.followed.files, t.bytes - t.named.bytes - p.followed.bytes}
+	if counted.files <= MaxFiles && counted.bytes <= MaxBytes {
+		return nil
+	}
+	more := ""
+	if t.files > maxSeen {
+		more = "more than "
+	}
+	largest := t.largest()
+	var list []string
+	for _, at := range largest {
+		list = append(list, fmt.Sprintf("%s (%s)", format.Shown(at), t.entries[at]))
+	}
+	cure := "name another directory with --dir, or none"
+	if len(largest) > 0 {
+		cure = fmt.Sprintf("write what the program does not need into .zorillaignore, such as /%s; what --input names has no limit", largest[0])
+	}
+	return fmt.Errorf("%s is too large to go along: %s%s, where 1 GiB and %d files may; the largest: %s; %s",
+		Shown(p.start, p.Root), more, counted, MaxFiles, strings.Join(list, ", "), cure)
+}
+
+// weight is how much of a limit an entry takes.
+func (t *tally) weight(at string) float64 {
+	e := t.entries[at]
+	return max(float64(e.bytes)/MaxBytes, float64(e.files)/MaxFiles)
+}
+
+// largest returns the entries that take the most, three at most. Of directories in each other it
+// is the innermost that has nearly all.
+func (t *tally) largest() []string {
+	heavier := func(a, b string) int { return cmp.Or(cmp.Compare(t.weight(b), t.weight(a)), cmp.Compare(a, b)) }
+	in := make(map[string][]string)
+	for _, at := range slices.Sorted(maps.Keys(t.entries)) {
+		in[parent(at)] = append(in[parent(at)], at)
+	}
+	top := in[""]
+	for i, at := range top {
+		for len(in[at]) > 0 {
+			next := slices.MinFunc(in[at], heavier)
+			if t.weight(next) < 0.8*t.weight(at) {
+				break
+			}
+			at = next
+		}
+		top[i] = at
+	}
+	slices.SortFunc(top, heavier)
+	return top[:min(3, len(top))]
+}

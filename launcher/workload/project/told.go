@@ -1,0 +1,75 @@
+package project
+
+import (
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/launcher/format"
+)
+
+// String says what goes along with the program, and why not more; empty: nothing.
+func (p *Project) String() string {
+	var what []string
+	switch {
+	case !p.goes():
+	case p.few:
+		for _, n := range slices.Sorted(maps.Keys(p.named)) {
+			if n != p.App {
+				what = append(what, format.Shown(n))
+			}
+		}
+	default:
+		what = append(what, Shown(p.typedIn, p.Root))
+	}
+	for _, o := range p.distinctPlaces() {
+		if (o.kind == named || o.kind == linked) && o.at != p.App {
+			what = append(what, Shown(p.typedIn, o.src))
+		}
+	}
+	if len(what) == 0 {
+		return ""
+	}
+	if n := len(what) - 3; n > 0 {
+		what = append(what[:3], fmt.Sprintf("%d more", n))
+	}
+	text := fmt.Sprintf("takes %s along: %s", strings.Join(what, ", "), p.tally.amount)
+	if p.note != "" {
+		text += " (" + p.note + ")"
+	}
+	return text
+}
+
+// Stayed reports whether a file that is here did not go along, though its directory did; name is
+// seen from where the command is run.
+func (p *Project) Stayed(name string) bool {
+	file, err := located(filepath.Join(p.start, name))
+	if err != nil || !in(p.Root, file) || !exists(file) {
+		return false
+	}
+	at := slashed(p.Root, file)
+	for up := at; up != ""; up = parent(up) {
+		if p.apart[up] != "" {
+			return false
+		}
+	}
+	return at != "" && !p.sent(file)
+}
+
+// shown is a path below Root as the user would type it.
+func (p *Project) shown(at string) string {
+	return Shown(p.typedIn, filepath.Join(p.Root, filepath.FromSlash(at)))
+}
+
+// Shown is a path for people who are in a directory.
+func Shown(dir, file string) string {
+	if rel, err := filepath.Rel(dir, file); err == nil && (filepath.IsLocal(rel) || strings.Count(rel, "..") <= 2) {
+		return format.Shown(rel)
+	}
+	if h := home(); h != "" && in(h, file) && file != h {
+		return format.Shown("~/" + slashed(h, file))
+	}
+	return format.Shown(file)
+}

@@ -1,0 +1,247 @@
+package tasks
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
+)
+
+// A Command is the words of a command with places for the values of a sweep.
+type Command struct {
+	// Own says of a value of --each whether it names a file that its task alone gets: what
+	// stands for it at the worker, and where the file is in the worker's directory. At is
+	// empty for a file that every task gets, and both are for any other value. Own may be nil.
+	Own func(value string) (word, at string)
+	// Path returns a word that may be a path as it is at the worker; nil: as it is.
+	Path func(word string) string
+	// Existing is like Path, but only for the path of an existing file. It is called for the words
+	// that need not be paths, so it must be fast. It is nil if Path is.
+	Existing func(word string) string
+
+	sweep *Sweep
+	words [][]part
+}
+
+// part is a text, or the place of a value.
+type part struct {
+	text  string
+	place place
+}
+
+// place says which value of a task goes somewhere: that of a parameter, or one of these.
+type place int
+
+const (
+	noPlace     place = -1 - iota
+	numberPlace       // the task's number
+	arrayPlace        // the same with the leading zeros of --array
+)
+
+// Command finds the places in a command. Where --each has none its value comes last, as for
+// xargs and GNU parallel.
+func (s *Sweep) Command(argv []string) *Command {
+	c := &Command{sweep: s}
+	for _, w := range argv {
+		c.words = append(c.words, s.parts(w))
+	}
+	if i := s.Each(); i >= 0 && !c.has(place(i)) {
+		c.words = append(c.words, []part{{place: place(i)}})
+	}
+	return c
+}
+
+// HasPlace reports whether a word has the place of a value.
+func (s *Sweep) HasPlace(word string) bool {
+	return slices.ContainsFunc(s.parts(word), func(p part) bool { return p.place != noPlace })
+}
+
+// IsPlace reports whether {name} is the place of a value.
+func (s *Sweep) IsPlace(name string) bool { return s.place(name) != noPlace }
+
+// braces are what may be a place.
+var braces = lazyregexp.New(`\{(#|[A-Za-z_][A-Za-z0-9_.-]*)?\}`)
+
+// parts cuts a word at the places in it.
+func (s *Sweep) parts(word string) (list []part) {
+	from := 0
+	for _, at := range braces.FindAllStringIndex(word, -1) {
+		p := s.place(word[at[0]+1 : at[1]-1])
+		if p == noPlace {
+			continue
+		}
+		if at[0] > from {
+			list = append(list, part{word[from:at[0]], noPlace})
+		}
+		list = append(list, part{place: p})
+		from = at[1]
+	}
+	if from < len(word) || len(list) == 0 {
+		list = append(list, part{word[from:], noPlace})
+	}
+	return list
+}
+
+// place returns what goes into the place of a name.
+func (s *Sweep) place(name string) place {
+	if name == "#" {
+		return numberPlace
+	}
+	if name == "" && len(s.Params) == 0 {
+		return arrayPlace
+	}
+	if i := slices.IndexFunc(s.Params, func(p Param) bool { return p.Name == name }); i >= 0 {
+		return place(i)
+	}
+	return noPlace
+}
+
+func (c *Command) has(p place) bool {
+	return slices.ContainsFunc(c.words, func(w []part) bool {
+		return slices.ContainsFunc(w, func(one part) bool { return one.place == p })
+	})
+}
+
+// ownBraces are programs in whose language braces have a meaning.
+var ownBraces = lazyregexp.New(`(^|[\s/;|&(])([gmn]?awk|perl|ruby|jq|sed|find)(\s|$)`)
+
+// CheckPlaces refuses a name that no parameter has: it would reach every task as it is.
+func (s *Sweep) CheckPlaces(typed []string) error {
+	for i, w := range typed {
+		if ownBraces.MatchString(w) {
+			return nil
+		}
+		if i > 0 && (typed[i-1] == "-c" || typed[i-1] == "-e" || typed[i-1] == "--eval") {
+			continue // it is a program
+		}
+		for _, at := range braces.FindAllStringSubmatchIndex(w, -1) {
+			if at[2] < 0 || at[0] > 0 && strings.ContainsRune("$@{", rune(w[at[0]-1])) || at[1] < len(w) && w[at[1]] == '}' {
+				continue
+			}
+			name := w[at[2]:at[3]]
+			if s.IsPlace(name) {
+				continue
+			}
+			var known []string
+			for _, p := range s.Params {
+				known = append(known, p.Name)
+			}
+			hint := fmt.Sprintf("write --grid %s=VALUES, or --grid '%s={%s}' to leave it as it is", name, name, name)
+			if n := format.Nearest(name, known); n != "" {
+				hint = fmt.Sprintf("did you mean {%s}?", n)
+			}
+			return fmt.Errorf("{%s} in the command is no parameter of --grid; %s", name, hint)
+		}
+	}
+	return nil
+}
+
+// Varies reports whether some word differs from task to task.
+func (c *Command) Varies() bool {
+	return slices.ContainsFunc(c.words, func(w []part) bool { return len(w) > 1 || w[0].place != noPlace })
+}
+
+var pathLike = lazyregexp.New(`/|\.[A-Za-z]`)
+
+func mayBePath(text string) bool { return pathLike.MatchString(text) }
+
+// Unused returns the parameters of --grid that the command does not use.
+func (c *Command) Unused() (names []string) {
+	for i, p := range c.sweep.Params {
+		if !c.has(place(i)) {
+			names = append(names, p.Name)
+		}
+	}
+	return names
+}
+
+// Words returns the command of the task with an index.
+func (c *Command) Words(index int) []string {
+	values := c.sweep.Values(index)
+	argv := make([]string, len(c.words))
+	for i := range c.words {
+		argv[i] = c.word(i, index, values)
+	}
+	return argv
+}
+
+func (c *Command) word(i, index int, values []string) string {
+	var b strings.Builder
+	for _, p := range c.words[i] {
+		switch p.place {
+		case noPlace:
+			b.WriteString(p.text)
+		case numberPlace:
+			b.WriteString(strconv.Itoa(c.sweep.Number(index)))
+		case arrayPlace:
+			b.WriteString(c.sweep.written(index))
+		default:
+			b.WriteString(values[p.place])
+		}
+	}
+	return b.String()
+}
+
+// Task returns what the task with an index has of its own, for the pilots.
+func (c *Command) Task(index int) *sweep.Task {
+	t := &sweep.Task{Number: uint64(c.sweep.Number(index))}
+	typed := c.sweep.Values(index)
+	values, each, hasFile := typed, c.sweep.Each(), false
+	if each >= 0 && c.Own != nil {
+		word, at := c.Own(typed[each])
+		if at != "" {
+			t.Inputs = []string{at}
+		}
+		hasFile = word != ""
+		if hasFile {
+			values = slices.Clone(typed)
+			values[each] = word
+		}
+	}
+	for i, w := range c.words {
+		if len(w) == 1 && w[0].place == noPlace {
+			continue
+		}
+		text := c.word(i, index, values)
+		switch {
+		case c.Path == nil:
+		case hasFile && slices.ContainsFunc(w, func(p part) bool { return p.place == place(each) }):
+			// A word such as {}.idx or labels/{} names another file than the task's own.
+			if namesOwn(w, place(each)) {
+				break
+			}
+			other := c.word(i, index, typed)
+			if to := c.Existing(other); to != other {
+				text = to
+			}
+		case mayBePath(text):
+			text = c.Path(text)
+		default:
+			text = c.Existing(text)
+		}
+		t.Words = append(t.Words, sweep.Word{At: i, Text: text})
+	}
+	return t
+}
+
+// ownPrefix matches the text before a path in a word: an option, or the end of a list.
+var ownPrefix = lazyregexp.New(`([=,@]|^-[A-Za-z]|(^|=)\./)$`)
+
+// namesOwn reports whether a word has the value of --each as a whole path, or as the directory of one.
+func namesOwn(w []part, each place) bool {
+	for i, p := range w {
+		if p.place != each {
+			continue
+		}
+		begins := i == 0 || w[i-1].place == noPlace && ownPrefix.MatchString(w[i-1].text)
+		ends := i == len(w)-1 || strings.IndexAny(w[i+1].text, "/,") == 0
+		if begins && ends {
+			return true
+		}
+	}
+	return false
+}

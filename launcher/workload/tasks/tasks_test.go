@@ -1,0 +1,213 @@
+package tasks_test
+
+import (
+	"errors"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
+)
+
+// files are lists by name, and what a glob finds.
+type files map[string]string
+
+func (f files) files() tasks.Files {
+	return tasks.Files{
+		Read: func(name string) ([]byte, error) {
+			if text, ok := f[name]; ok {
+				return []byte(text), nil
+			}
+			return nil, &os.PathError{Op: "open", Path: name, Err: os.ErrNotExist}
+		},
+		Glob: func(pattern string) ([]string, error) {
+			if pattern == "[" {
+				return nil, errors.New("syntax error in pattern")
+			}
+			return strings.Fields(f[pattern]), nil
+		},
+	}
+}
+
+func TestParse(t *testing.T) {
+	here := files{"*.fq": "a.fq b.fq", "-": "x\n", "list": "\uFEFFone, two\r\n\r\n  \nthree\n", "empty": "\n \n", "binary": "a\x00b", "wide": "\xff\xfe\xe9\x00\r\x00\n\x00b\x00", "alphas": "0.1\n0.2\n"}
+	array := func(text ...string) tasks.Wanted { return tasks.Wanted{Array: text} }
+	each := func(text ...string) tasks.Wanted { return tasks.Wanted{Each: text} }
+	grid := func(text ...string) tasks.Wanted { return tasks.Wanted{Grid: text} }
+	for _, c := range []struct {
+		want tasks.Wanted
+		got  string // numbers and values of all tasks
+		most int
+	}{
+		{array("1-4"), "1 2 3 4", 0},
+		{array("0-9:3,20"), "0 3 6 9 20", 0},
+		{array("1-3%2"), "1 2 3", 2},
+		{tasks.Wanted{Array: []string{"1-3%5"}, Most: 2}, "1 2 3", 2},
+		{array("1-3,2-4", "4-5"), "1 2 3 4 5", 0},
+		{array("7"), "7", 0},
+		{each("*.fq"), "1:a.fq 2:b.fq", 0},
+		{each("@list"), "1:one, two 2:three", 0},
+		{each("*.fq", "-"), "1:a.fq 2:b.fq 3:x", 0},
+		{grid("s=1-3", "lr=1e-3,0.1"), "1:1/1e-3 2:1/0.1 3:2/1e-3 4:2/0.1 5:3/1e-3 6:3/0.1", 0},
+		{grid("a=0.1-0.5:0.2,x"), "1:0.1 2:0.3 3:0.5 4:x", 0},
+		{grid("a=008-010"), "1:008 2:009 3:010", 0},
+		{grid("a=-2-2:2"), "1:-2 2:0 3:2", 0},
+		{grid("a=[64,64],[128,(1,2)]"), "1:[64,64] 2:[128,(1,2)]", 0},
+		{grid(`a={"x":"},","y":2},{}`), `1:{"x":"},","y":2} 2:{}`, 0},
+		{grid(`a="a,b",'c,\'d',e\,f,k="1,2",it's,C:\x,""`), `1:a,b 2:c,'d 3:e,f 4:k="1,2" 5:it's 6:C:\x 7`, 0},
+		{grid(`a="2019-2020",1-2,1`), "1:2019-2020 2:1 3:2 4:1", 0},
+		{grid("a=:)"), "1::)", 0},
+		{grid("a=@wide"), "1:é 2:b", 0},
+		{grid("a=@alphas"), "1:0.1 2:0.2", 0},
+		{tasks.Wanted{Each: []string{"*.fq"}, Grid: []string{"k=1,2"}}, "1:a.fq/1 2:a.fq/2 3:b.fq/1 4:b.fq/2", 0},
+	} {
+		s, err := tasks.Parse(c.want, here.files())
+		if err != nil {
+			t.Errorf("%v: %v", c.want, err)
+			continue
+		}
+		var list []string
+		for i := range s.Count() {
+			list = append(list, strings.TrimSuffix(tasks.Name(s.Number(i))[len("task-"):]+":"+strings.Join(s.Values(i), "/"), ":"))
+			if at := s.Index(s.Number(i)); at != i {
+				t.Errorf("%v: task number %d has index %d, want %d", c.want, s.Number(i), at, i)
+			}
+		}
+		if got := strings.Join(list, " "); got != c.got || s.Most != c.most {
+			t.Errorf("%v:\ngot  %s, %d at once\nwant %s, %d at once", c.want, got, s.Most, c.got, c.most)
+		}
+		if err := s.Check(); err != nil {
+			t.Errorf("%v: %v", c.want, err)
+		}
+	}
+
+	for _, c := range []struct {
+		want tasks.Wanted
+		err  string // a part of it
+	}{
+		{array("10-1"), "--array 10-1 runs backwards; write 1-10"},
+		{array(""), "variable of your shell empty?"},
+		{array("a-b"), "want numbers and ranges"},
+		{array("1-3%0"), "how many tasks run at once"},
+		{array("1-10:0"), "step has to be more than 0"},
+		{array("-5"), "whole numbers from 0"},
+		{array("1-10000000"), "that makes 10000000 tasks; a sweep has at most 1048576"},
+		{array("1-99999999999999999999"), "too large"},
+		{array("0.5-1:0.5"), "whole numbers"},
+		{tasks.Wanted{Array: []string{"1-2"}, Grid: []string{"a=1"}}, "--grid n=1-10"},
+		{each("*.gz"), "'*.gz' matches nothing here"},
+		{each(""), "variable of your shell empty?"},
+		{each("["), "syntax error"},
+		{each("@none"), "no such file|does not exist"},
+		{each("@empty"), "empty has no lines"},
+		{each("@binary"), "NUL byte"},
+		{grid(""), "variable of your shell empty?"},
+		{grid("./sim"), "want NAME=VALUES"},
+		{grid("a="), "a= has no values"},
+		{grid("a=1,,2"), "a value is missing beside a comma"},
+		{grid("a=[1,2"), "unmatched [; put each value in quotes, or take the values from a file: @FILE"},
+		{grid("a=[0,1),[1,2)"), "unmatched )"},
+		{grid(`a="x,y`), `unmatched "`},
+		{grid("season=2019-2020,2020-2021"), "both have the value 2020"},
+		{tasks.Wanted{Each: []string{"*.fq"}, Grid: []string{"value=1"}}, "a column of that name for --each"},
+		{grid("a=9-1"), "runs backwards; write 1-9"},
+		{grid("a=0.1-0.9"), "the step is missing"},
+		{grid("state=1,2"), "tasks.csv has a column of that name"},
+		{grid("1a=2"), "a name has letters"},
+		{grid("a=1", "a=2"), "--grid a is there twice"},
+		{grid("a=1-1000", "b=1-1000", "c=1-10"), "that makes 10000000 tasks"},
+		{grid("a=1-1000000000", "b=1-1000000000", "c=1-1000000000"), "that makes 1000000000000000000000000000 tasks"},
+	} {
+		_, err := tasks.Parse(c.want, here.files())
+		if err == nil || !slices.ContainsFunc(strings.Split(c.err, "|"), func(s string) bool { return strings.Contains(err.Error(), s) }) {
+			t.Errorf("%v: got %v, want an error with %q", c.want, err, c.err)
+		}
+	}
+}
+
+func TestTable(t *testing.T) {
+	s, err := tasks.Parse(tasks.Wanted{Grid: []string{"lr=0.1,0.2", "note=@notes"}}, files{"notes": "plain\nwith, \"quotes\"\n"}.files())
+	if err != nil {
+		t.Fatal(err)
+	}
+	table := tasks.NewTable(s)
+	table.Set(1, tasks.Row{State: tasks.Done, Seconds: 1.25, Site: "lab", Host: "pc1", Result: "loss, 0.5"})
+	table.Set(2, tasks.Row{State: tasks.Failed, Exit: 137, Seconds: 0.5, Site: "lab", Host: "pc2"})
+	var b strings.Builder
+	if err := table.Write(&b); err != nil {
+		t.Fatal(err)
+	}
+	want := `task,lr,note,state,exit,seconds,site,host,result
+1,0.1,plain,waiting,,,,,
+2,0.1,"with, ""quotes""",done,0,1.250,lab,pc1,"loss, 0.5"
+3,0.2,plain,failed,137,0.500,lab,pc2,
+4,0.2,"with, ""quotes""",waiting,,,,,
+`
+	if diff := cmp.Diff(want, b.String()); diff != "" {
+		t.Error(diff)
+	}
+
+	// What was written last counts, and a line that was cut off does not.
+	again := tasks.NewTable(s)
+	if err := again.Read([]byte(want)); err != nil {
+		t.Fatal(err)
+	}
+	if err := again.Read([]byte("3,0.2,plain,done,0,2.000,lab,pc2,0.7\n4,0.2,plain,fail")); err != nil {
+		t.Fatal(err)
+	}
+	if got, want := again.Row(2), (tasks.Row{State: tasks.Done, Seconds: 2, Site: "lab", Host: "pc2", Result: "0.7"}); got != want {
+		t.Errorf("got row %+v, want %+v", got, want)
+	}
+	if d, f, w := again.Count(tasks.Done), again.Count(tasks.Failed), again.Count(tasks.Waiting); d != 2 || f != 0 || w != 2 {
+		t.Errorf("got %d done, %d failed, %d waiting, want 2, 0 and 2", d, f, w)
+	}
+	for _, bad := range []string{"9,0.1,plain,done,0,1,a,b,c\n", "1,0.1,plain,lost,0,1,a,b,c\n", "1,done\n", "task,x,note,state,exit,seconds,site,host,result\n", "1,0.1,plain,done,x,1,a,b,c\n"} {
+		if err := again.Read([]byte(bad)); err == nil {
+			t.Errorf("%q was taken", bad)
+		}
+	}
+}
+
+func TestLastLine(t *testing.T) {
+	for text, want := range map[string]string{
+		"":                        "",
+		"\n\n":                    "",
+		"a\nb\n":                  "b",
+		"a\nb":                    "b",
+		"10 %\r50 %\rdone\r\n\n":  "done",
+		"a\x1b[1mb\xff\n":         "a[1mb",
+		"x\n" + longLine + "\n\n": longLine[:1000],
+	} {
+		if got := tasks.LastLine([]byte(text)); got != want {
+			t.Errorf("%.40q: got %q, want %q", text, got, want)
+		}
+	}
+}
+
+var longLine = strings.Repeat("ä", 700)
+
+func FuzzTable(f *testing.F) {
+	s, err := tasks.Parse(tasks.Wanted{Array: []string{"5-8"}}, tasks.Files{})
+	if err != nil {
+		f.Fatal(err)
+	}
+	f.Add("task,state,exit,seconds,site,host,result\n5,done,0,1.000,a,b,\"c\"\n")
+	f.Fuzz(func(t *testing.T, text string) {
+		one := tasks.NewTable(s)
+		if one.Read([]byte(text)) != nil {
+			return
+		}
+		var b, c strings.Builder
+		one.Write(&b) //nolint:errcheck // it cannot fail
+		two := tasks.NewTable(s)
+		if err := two.Read([]byte(b.String())); err != nil {
+			t.Fatalf("%q: %v", b.String(), err)
+		}
+		if two.Write(&c); b.String() != c.String() {
+			t.Fatalf("%q was read as %q", b.String(), c.String())
+		}
+	})
+}

@@ -1,0 +1,261 @@
+package tasks
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"math"
+	"math/big"
+	"strconv"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+)
+
+// A span is a range of numbers: first, first+step, ... up to last. Numbers with decimals are
+// kept as whole ones, so that 0.1-0.9:0.1 has 0.3 and not 0.30000000000000004.
+type span struct {
+	first, last, step int64
+	decimals          int
+	width             int // 001-100: numbers have so many digits at least
+}
+
+// spanText is a range, with a step or without.
+var spanText = lazyregexp.New(`^(-?[0-9]+(?:\.[0-9]+)?)-(-?[0-9]+(?:\.[0-9]+)?)(?::(-?[0-9]+(?:\.[0-9]+)?))?$`)
+
+// parseSpan reads FIRST-LAST or FIRST-LAST:STEP. It reports whether the text is a range at all.
+func parseSpan(text string) (s span, is bool, err error) {
+	m := spanText.FindStringSubmatch(text)
+	if m == nil {
+		return s, false, nil
+	}
+	numbers := m[1:]
+	if numbers[2] == "" {
+		numbers[2] = "1"
+		if strings.Contains(numbers[0]+numbers[1], ".") {
+			return s, true, fmt.Errorf("%s: the step is missing; write such as %s:0.1", text, text)
+		}
+	}
+	for _, n := range numbers {
+		if _, after, ok := strings.Cut(n, "."); ok {
+			s.decimals = max(s.decimals, len(after))
+		}
+	}
+	for i, to := range []*int64{&s.first, &s.last, &s.step} {
+		whole, after, _ := strings.Cut(numbers[i], ".")
+		n, err := strconv.ParseInt(whole+after+strings.Repeat("0", s.decimals-len(after)), 10, 64)
+		if err != nil || n > math.MaxInt64/4 || n < -math.MaxInt64/4 {
+			return s, true, fmt.Errorf("%s: the number %s is too large", text, numbers[i])
+		}
+		*to = n
+	}
+	if s.decimals == 0 {
+		s.width = paddedWidth(numbers[0])
+	}
+	switch {
+	case s.step <= 0:
+		return s, true, fmt.Errorf("%s: the step has to be more than 0", text)
+	case s.first > s.last:
+		return s, true, fmt.Errorf("%s runs backwards; write %s-%s", text, m[2], m[1])
+	}
+	return s, true, nil
+}
+
+// paddedWidth returns the number of digits of a whole number with leading zeros, and 0 for any other.
+func paddedWidth(number string) int {
+	digits := strings.TrimPrefix(number, "-")
+	if len(digits) > 1 && digits[0] == '0' {
+		return len(digits)
+	}
+	return 0
+}
+
+func (s span) count() uint64 { return uint64((s.last-s.first)/s.step) + 1 }
+
+// text writes a number of the range.
+func (s span) text(n int64) string {
+	if s.decimals == 0 {
+		return fmt.Sprintf("%0*d", s.widthOf(n), n)
+	}
+	sign := ""
+	if n < 0 {
+		sign, n = "-", -n
+	}
+	digits := fmt.Sprintf("%0*d", s.decimals+1, n)
+	at := len(digits) - s.decimals
+	return strings.TrimRight(strings.TrimRight(sign+digits[:at]+"."+digits[at:], "0"), ".")
+}
+
+func (s span) widthOf(n int64) int {
+	if n < 0 && s.width > 0 {
+		return s.width + 1
+	}
+	return s.width
+}
+
+// A list is values that are counted before they are written out: a range may stand for more
+// than there is memory for.
+type list []item
+
+type item struct {
+	text string // as it was written
+	span span
+	is   bool // it is a range
+}
+
+func (l list) count() *big.Int {
+	n := new(big.Int)
+	for _, i := range l {
+		if i.is {
+			n.Add(n, new(big.Int).SetUint64(i.span.count()))
+		} else {
+			n.Add(n, big.NewInt(1))
+		}
+	}
+	return n
+}
+
+func (l list) values() []string {
+	values := make([]string, 0, len(l))
+	for _, i := range l {
+		if !i.is {
+			values = append(values, i.text)
+			continue
+		}
+		for n := i.span.first; n <= i.span.last; n += i.span.step {
+			values = append(values, i.span.text(n))
+		}
+	}
+	return values
+}
+
+// fromFile is the hint for a value that cannot be written in a list.
+const fromFile = "or take the values from a file: @FILE, a value a line"
+
+// parseList reads values and ranges between commas. Quotes around a whole value are removed, and such
+// a value is never a range.
+func parseList(text string) (list, error) {
+	parts, err := splitList(text)
+	if err != nil {
+		return nil, err
+	}
+	var l list
+	for _, part := range parts {
+		part = strings.TrimSpace(part)
+		if part == "" {
+			return nil, errors.New("a value is missing beside a comma")
+		}
+		if quote := part[:1]; (quote == `"` || quote == "'") && closingQuote(part, 0) == len(part)-1 {
+			l = append(l, item{text: strings.ReplaceAll(part[1:len(part)-1], `\`+quote, quote)})
+			continue
+		}
+		s, is, err := parseSpan(part)
+		if err != nil {
+			return nil, fmt.Errorf("%w; put a text that only looks like a range in quotes, %s", err, fromFile)
+		}
+		l = append(l, item{text: part, span: s, is: is})
+	}
+	return l, nil
+}
+
+// splitList splits a text at the commas that are neither in brackets or quotes nor escaped with a
+// backslash. It removes the backslash of an escaped comma. A text with a comma must close all its
+// brackets and quotes, because it is ambiguous otherwise.
+func splitList(text string) ([]string, error) {
+	if !strings.Contains(text, ",") {
+		return []string{text}, nil
+	}
+	const openers, closers = "([{", ")]}"
+	unmatched := func(c byte) error {
+		return fmt.Errorf("%s has an unmatched %c; put each value in quotes, %s", text, c, fromFile)
+	}
+	var parts []string
+	var part strings.Builder
+	var open []byte
+	for i := 0; i < len(text); i++ {
+		from := i
+		switch c := text[i]; {
+		case c == '\\' && i+1 < len(text):
+			i++
+			if text[i] == ',' && len(open) == 0 {
+				from = i
+			}
+		case (c == '"' || c == '\'') && (i == 0 || strings.IndexByte(" ,=:"+openers, text[i-1]) >= 0): // not as in it's
+			i = closingQuote(text, i)
+			if i < 0 {
+				return nil, unmatched(c)
+			}
+		case strings.IndexByte(openers, c) >= 0:
+			open = append(open, c)
+		case strings.IndexByte(closers, c) >= 0:
+			last := len(open) - 1
+			if last < 0 || open[last] != openers[strings.IndexByte(closers, c)] {
+				return nil, unmatched(c)
+			}
+			open = open[:last]
+		case c == ',' && len(open) == 0:
+			parts = append(parts, part.String())
+			part.Reset()
+			continue
+		}
+		part.WriteString(text[from : i+1])
+	}
+	if len(open) > 0 {
+		return nil, unmatched(open[0])
+	}
+	return append(parts, part.String()), nil
+}
+
+// closingQuote returns the index of the quote that closes the one at index start, or -1.
+func closingQuote(text string, start int) int {
+	for i := start + 1; i < len(text); i++ {
+		switch text[i] {
+		case '\\':
+			i++
+		case text[start]:
+			return i
+		}
+	}
+	return -1
+}
+
+// checkOverlap refuses ranges that share a value. They are probably texts, such as 2019-2020,2020-2021.
+func (l list) checkOverlap() error {
+	if len(l) < 2 {
+		return nil
+	}
+	seen := make(map[string]string)
+	for _, one := range l {
+		if !one.is {
+			continue
+		}
+		for _, value := range (list{one}).values() {
+			if other, ok := seen[value]; ok {
+				return fmt.Errorf("the ranges %s and %s both have the value %s; put a text that only looks like a range in quotes, %s", other, one.text, value, fromFile)
+			}
+			seen[value] = one.text
+		}
+	}
+	return nil
+}
+
+// lines returns the values of a file: one a line, blank lines left out. Commas belong to the
+// value, as does all else but the line's end.
+func lines(name string, data []byte) (list, error) {
+	data = format.UTF8(data)
+	if i := bytes.IndexByte(data, 0); i >= 0 {
+		return nil, fmt.Errorf("%s is no list: it has a NUL byte at %d", name, i)
+	}
+	var l list
+	for line := range bytes.Lines(data) {
+		line = bytes.TrimRight(line, "\r\n")
+		if len(bytes.TrimSpace(line)) > 0 {
+			l = append(l, item{text: string(line)})
+		}
+	}
+	if len(l) == 0 {
+		return nil, fmt.Errorf("%s has no lines", name)
+	}
+	return l, nil
+}

@@ -1,0 +1,57 @@
+package access
+
+import (
+	"context"
+	"io"
+	"time"
+)
+
+// This file connects the standard input of each worker of a job to a program at home.
+//
+//	worker ── socket pair ── pilot ── stream ──> launcher ── Unix socket ──> the program
+//
+// Bytes flow both ways. The stream begins with the worker's key. The launcher takes it only from the
+// pilot that runs this attempt, and begins the program's connection with a [ChannelWorker]. A broken channel
+// is not mended: both ends read its end.
+
+// ChannelDirVariable names a directory that the workers of a host with a channel may make and share. It
+// is removed when a pilot's last such worker has ended.
+const ChannelDirVariable = "ZORILLA_CHANNEL_DIR"
+
+// ChannelTimeout bounds the wait for the first frame, and for one direction to end after the other.
+const ChannelTimeout = time.Minute
+
+// MaxChannelFrame bounds the first frame.
+const MaxChannelFrame = 4 << 10
+
+// ChannelWorker tells the program whose channel a connection is.
+type ChannelWorker struct {
+	Rank, Attempt int
+	Site, Host    string
+}
+
+// A ChannelConn is a connection whose directions end apart.
+type ChannelConn interface {
+	io.ReadWriteCloser
+	CloseWrite() error
+}
+
+// JoinChannel copies between two connections and closes them. What one end wrote before it died still arrives.
+func JoinChannel(ctx context.Context, a, b ChannelConn) {
+	closeBoth := func() { a.Close(); b.Close() }
+	defer closeBoth()
+	defer context.AfterFunc(ctx, closeBoth)()
+	ended := make(chan struct{}, 2)
+	pass := func(to, from ChannelConn) {
+		if _, err := io.CopyBuffer(struct{ io.Writer }{to}, struct{ io.Reader }{from}, make([]byte, 64<<10)); err != nil {
+			defer io.Copy(io.Discard, from) //nolint:errcheck // its writer must not wait
+		}
+		to.CloseWrite() //nolint:errcheck // it may be gone
+		ended <- struct{}{}
+	}
+	go pass(a, b)
+	go pass(b, a)
+	<-ended
+	defer time.AfterFunc(ChannelTimeout, closeBoth).Stop()
+	<-ended
+}

@@ -1,0 +1,220 @@
+package access
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// This file makes ports of the user's machine appear at localhost of a pilot's host: --share.
+//
+// A shared port behaves as the one at home does. While nothing listens there it is bound here but
+// does not listen, so programs are refused and try again. Connections of other users are reset.
+//
+// One pilot of a host has the port, for all workers of the session there. The others wait at an
+// abstract socket that it holds, and one of them takes over when it lets go.
+
+const (
+	// MaxConnections is how many connections a port has at a time on one address. More wait.
+	MaxConnections = 1024
+
+	firstAnswer = 10 * time.Second // how long a worker's start waits for home
+	retryPause  = time.Second
+)
+
+// ReversePorts are the shared ports of one pilot.
+type ReversePorts struct {
+	// Open opens a stream of [wire.StreamAccess].
+	Open func(ctx context.Context, home wire.NodeID) (net.Conn, error)
+
+	mu    sync.Mutex
+	ports map[uint16]*port
+}
+
+type port struct {
+	ports  *ReversePorts
+	home   wire.NodeID
+	number uint16
+	jobs   []wire.JobID // that share it; guarded by ports.mu
+	close  context.CancelFunc
+	ready  chan struct{} // closed when workers may start, or err is set
+	err    error
+	closed chan struct{}
+}
+
+// Ask puts a request to home.
+func (ps *ReversePorts) Ask(ctx context.Context, home wire.NodeID, op Op, job wire.JobID, port uint16) (net.Conn, error) {
+	c, err := ps.Open(ctx, home)
+	if err == nil {
+		err = Ask(ctx, c, Request{Op: op, Worker: wire.Key{Job: job}, Port: port})
+	}
+	return c, err
+}
+
+// Add opens the ports of a job, unless they are open or this is the home machine. They stay until
+// [ReversePorts.Drop]; their connections, until the context ends.
+func (ps *ReversePorts) Add(ctx context.Context, job wire.JobID, s *wire.Share) error {
+	if s.Localhost == Localhost() {
+		return nil
+	}
+	for _, number := range s.Ports {
+		p := ps.port(ctx, job, s.Home, number)
+		if <-p.ready; p.err != nil {
+			return fmt.Errorf("--share %d: %w", number, p.err)
+		}
+	}
+	return nil
+}
+
+func (ps *ReversePorts) port(ctx context.Context, job wire.JobID, home wire.NodeID, number uint16) *port {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	old := ps.ports[number]
+	if old != nil && len(old.jobs) > 0 && !old.failed() {
+		if !slices.Contains(old.jobs, job) {
+			old.jobs = append(old.jobs, job)
+		}
+		return old
+	}
+	open, cancel := context.WithCancel(ctx)
+	p := &port{ports: ps, home: home, number: number, jobs: []wire.JobID{job}, close: cancel, ready: make(chan struct{}), closed: make(chan struct{})}
+	if ps.ports == nil {
+		ps.ports = make(map[uint16]*port)
+	}
+	ps.ports[number] = p
+	go func() {
+		defer close(p.closed)
+		defer cancel()
+		if old != nil {
+			<-old.closed
+		}
+		p.run(open, ctx)
+	}()
+	return p
+}
+
+// Move sends new connections to the ports of a job to another node, which has taken the job over.
+func (ps *ReversePorts) Move(job wire.JobID, home wire.NodeID) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	for _, p := range ps.ports {
+		if slices.Contains(p.jobs, job) {
+			p.home = home
+		}
+	}
+}
+
+// Drop closes the ports that no other job shares.
+func (ps *ReversePorts) Drop(job wire.JobID) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	for _, p := range ps.ports {
+		if p.jobs = slices.DeleteFunc(p.jobs, func(id wire.JobID) bool { return id == job }); len(p.jobs) == 0 {
+			p.close()
+		}
+	}
+}
+
+func (p *port) failed() bool {
+	select {
+	case <-p.ready:
+		return p.err != nil
+	default:
+		return false
+	}
+}
+
+// ask asks home in the name of the newest job.
+func (p *port) ask(ctx context.Context, op Op) (net.Conn, error) {
+	var job wire.JobID
+	p.ports.mu.Lock()
+	if n := len(p.jobs); n > 0 {
+		job = p.jobs[n-1]
+	}
+	home := p.home
+	p.ports.mu.Unlock()
+	return p.ports.Ask(ctx, home, op, job, p.number)
+}
+
+func (p *port) listensAtHome(ctx context.Context, op Op) bool {
+	c, err := p.ask(ctx, op)
+	if err == nil {
+		c.Close()
+	}
+	return err == nil
+}
+
+// run has the port, or waits for its turn, until open ends. Connections last until life does.
+func (p *port) run(open, life context.Context) {
+	var once sync.Once
+	ready := func(err error) { once.Do(func() { p.err = err; close(p.ready) }) }
+	defer ready(context.Canceled)
+	for ; open.Err() == nil; pause(open) {
+		held, err := hold(open, p.home, p.number, func() { ready(nil) })
+		if err != nil {
+			ready(err)
+			if p.err != nil {
+				return
+			}
+			continue
+		}
+		first, cancel := context.WithTimeout(open, firstAnswer)
+		listens := p.listensAtHome(first, Listens)
+		cancel()
+		for tell := sync.OnceFunc(func() { ready(nil); held.announce() }); open.Err() == nil; {
+			if listens {
+				p.serve(open, life, held, tell)
+			}
+			tell()
+			if listens = p.listensAtHome(open, Await); !listens {
+				pause(open)
+			}
+		}
+		held.close()
+	}
+}
+
+// serve passes connections on until home refuses one, or cannot be reached.
+func (p *port) serve(open, life context.Context, held *heldPort, listening func()) {
+	open, stop := context.WithCancel(open)
+	defer stop()
+	listeners := held.listen(open)
+	if listening(); len(listeners) == 0 {
+		pause(open)
+		return
+	}
+	for _, l := range listeners {
+		defer l.Close()
+		go Serve(l, MaxConnections, func(c net.Conn) {
+			if !FromOwnUser(c) {
+				Reset(c)
+				return
+			}
+			home, err := p.ask(life, DialHome)
+			if err == nil {
+				Join(life, c, home)
+				return
+			}
+			if Reset(c); !errors.Is(err, ErrBusy) {
+				stop()
+			}
+		})
+	}
+	<-open.Done()
+}
+
+// ErrBusy is home's answer when a job has all the connections that it may.
+const ErrBusy = Refusal("too many connections to shared ports")
+
+func pause(ctx context.Context) {
+	select {
+	case <-ctx.Done():
+	case <-time.After(retryPause):
+	}
+}

@@ -1,0 +1,180 @@
+package access
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"io"
+	"net"
+	"os"
+	"os/exec"
+	"strconv"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// A home greets each connection with the name of its pilot, and keeps it open.
+type home struct {
+	share   wire.Share
+	address string
+	listens atomic.Bool
+	open    atomic.Int32
+}
+
+// newHome takes a port below those that the kernel gives to others.
+func newHome(t *testing.T) (*home, net.Listener) {
+	for port := 10000 + os.Getpid()%10000; ; port++ {
+		if l, err := net.Listen("tcp", "127.0.0.1:"+strconv.Itoa(port)); err == nil {
+			t.Cleanup(func() { l.Close() })
+			h := &home{share: wire.Share{Ports: []uint16{uint16(port)}}, address: l.Addr().String()}
+			rand.Read(h.share.Home[:])
+			return h, l
+		}
+	}
+}
+
+func (h *home) pilot(name string) *ReversePorts {
+	return &ReversePorts{Open: func(context.Context, wire.NodeID) (net.Conn, error) {
+		pilot, c := net.Pipe()
+		go func() {
+			defer c.Close()
+			if r, _ := Read(c); !h.listens.Load() {
+				Answer(c, errors.New("closed"))
+			} else if Answer(c, nil) && r.Op == DialHome {
+				h.open.Add(1)
+				io.WriteString(c, name)
+				io.Copy(io.Discard, c)
+			}
+		}()
+		return pilot, nil
+	}}
+}
+
+func (h *home) greeting() string {
+	c, err := net.Dial("tcp", h.address)
+	if errors.Is(err, syscall.ECONNREFUSED) {
+		return "refused"
+	} else if err != nil {
+		return err.Error()
+	}
+	defer c.Close()
+	text, _ := io.ReadAll(io.LimitReader(c, 1))
+	return string(text)
+}
+
+func await(t *testing.T, ok func() bool) {
+	t.Helper()
+	for tick, end := time.Tick(10*time.Millisecond), time.Now().Add(time.Minute); !ok(); {
+		if (<-tick).After(end) {
+			t.Fatal("waited in vain")
+		}
+	}
+}
+
+func TestPort(t *testing.T) {
+	h, other := newHome(t)
+	a, b, job, second := h.pilot("a"), h.pilot("b"), wire.JobID{1}, wire.JobID{2}
+	if err := a.Add(t.Context(), wire.JobID{9}, &h.share); !errors.Is(err, errTaken) {
+		t.Fatalf("a port that is taken: %v", err)
+	}
+	if err := b.Add(t.Context(), job, &wire.Share{Ports: h.share.Ports, Localhost: Localhost()}); err != nil {
+		t.Fatalf("at home: %v", err)
+	}
+	other.Close()
+	if err := errors.Join(a.Add(t.Context(), job, &h.share), a.Add(t.Context(), second, &h.share), b.Add(t.Context(), job, &h.share)); err != nil {
+		t.Fatal(err)
+	}
+	if got := h.greeting(); got != "refused" {
+		t.Fatalf("while nobody listens at home: %q", got)
+	}
+	if _, err := net.Listen("tcp", h.address); err == nil {
+		t.Fatal("another program can take the port meanwhile")
+	}
+	h.listens.Store(true)
+	a.Drop(second)
+	await(t, func() bool { return h.greeting() == "a" })
+	a.Drop(job)
+	await(t, func() bool { return h.greeting() == "b" })
+	h.listens.Store(false)
+	await(t, func() bool { return h.greeting() == "refused" })
+}
+
+// Connections that are never closed take bounded room, and those that wait are served later.
+func TestManyConnections(t *testing.T) {
+	h, l := newHome(t)
+	l.Close()
+	h.listens.Store(true)
+	if err := h.pilot("a").Add(t.Context(), wire.JobID{1}, &h.share); err != nil {
+		t.Fatal(err)
+	}
+	var conns []net.Conn
+	for range MaxConnections + 100 {
+		c, err := net.Dial("tcp", h.address)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		conns = append(conns, c)
+	}
+	await(t, func() bool { return h.open.Load() == MaxConnections })
+	for _, c := range conns[:50] {
+		c.Close()
+	}
+	await(t, func() bool { return h.open.Load() == MaxConnections+50 })
+}
+
+func TestWhoConnects(t *testing.T) {
+	h, l := newHome(t)
+	if !SeenListening(h.share.Ports[0]) || SeenListening(1) {
+		t.Error("the table of listeners is misread")
+	}
+	for _, uid := range []int{os.Getuid(), 54321} {
+		cmd := exec.CommandContext(t.Context(), "bash", "-c", "read </dev/tcp/127.0.0.1/$0", strconv.Itoa(int(h.share.Ports[0])))
+		if cmd.Dir = "/"; uid != os.Getuid() {
+			cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: uint32(uid)}}
+		}
+		if err := cmd.Start(); err != nil {
+			t.Skipf("needs bash, and root for a second user: %v", err)
+		}
+		c, err := l.Accept()
+		if err != nil {
+			t.Fatal(err)
+		}
+		from, to := c.RemoteAddr().(*net.TCPAddr).AddrPort(), c.LocalAddr().(*net.TCPAddr).AddrPort()
+		if FromOwnUser(c) != (uid == os.Getuid()) {
+			t.Errorf("user %d is misjudged", uid)
+		}
+		await(t, func() bool { s, _ := findInTable(from, to); return s == socket{uid, true} }) // the table may skip a row while it changes
+		_, ok := askKernel(from, to)
+		t.Log("sock_diag answers:", ok)
+		c.Close()
+		cmd.Wait()
+	}
+}
+
+// After a take-over, connections go to the new launcher.
+func TestMove(t *testing.T) {
+	h, other := newHome(t)
+	other.Close()
+	h.listens.Store(true)
+	successor, job := wire.NodeID{7}, wire.JobID{1}
+	ports := &ReversePorts{Open: func(ctx context.Context, home wire.NodeID) (net.Conn, error) {
+		if home == successor {
+			return h.pilot("b").Open(ctx, home)
+		}
+		return h.pilot("a").Open(ctx, home)
+	}}
+	if err := ports.Add(t.Context(), job, &h.share); err != nil {
+		t.Fatal(err)
+	}
+	defer ports.Drop(job)
+	await(t, func() bool { return h.greeting() == "a" })
+	ports.Move(job, successor)
+	if got := h.greeting(); got != "b" {
+		t.Errorf("the connection went to %q, want b", got)
+	}
+}

@@ -1,0 +1,134 @@
+package access
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"sync"
+	"syscall"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// This file runs a command at the other end of a connection, with its input, output, signals and
+// exit status, on a terminal or without one. It serves "zorilla shell", and mpirun in place of ssh.
+//
+// The server ([ShellMain]) is a process that a pilot starts as it starts a worker. So its commands have that
+// worker's environment and network, and the guard ends whatever they leave. It trusts all that reaches
+// its socket: the pilot decides who does.
+
+// A ShellCommand is what a client wants run.
+type ShellCommand struct {
+	Argv     []string      // none means the user's shell
+	Env      []string      // changes to the server's environment: K=V, K to remove it, or those of [SizeChanges]
+	Dir      string        // absolute; where there is no such directory it is the server's
+	Terminal *TerminalSize // nil: the command has pipes
+}
+
+// TerminalSize is that of a terminal.
+type TerminalSize struct{ Rows, Columns uint16 }
+
+// start is a client's first frame. Words and paths are any bytes, not text.
+type start struct {
+	Words, Dir []byte
+	Terminal   *TerminalSize
+}
+
+// A frame is each later message.
+type frame struct {
+	// From the client.
+	Stdin  []byte        `cbor:"1,keyasint,omitempty"`
+	EOF    bool          `cbor:"2,keyasint,omitempty"`
+	Signal int           `cbor:"3,keyasint,omitempty"`
+	Resize *TerminalSize `cbor:"4,keyasint,omitempty"`
+
+	// From the server.
+	Stdout []byte `cbor:"5,keyasint,omitempty"`
+	Stderr []byte `cbor:"6,keyasint,omitempty"`
+	Taken  bool   `cbor:"7,keyasint,omitempty"` // one frame of input
+	Exit   *uint8 `cbor:"8,keyasint,omitempty"`
+}
+
+const (
+	maxData = 32 << 10
+	// window is how many frames of input may wait at the server. So it always reads, and a signal
+	// reaches a command that takes no input.
+	window = 16
+)
+
+// A link sends frames for several goroutines.
+type link struct {
+	conn net.Conn
+	mu   sync.Mutex
+}
+
+func (l *link) send(f frame) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return wire.WriteValue(l.conn, &f)
+}
+
+func (l *link) receive() (f frame, err error) {
+	err = wire.ReadValue(l.conn, 2*maxData, &f)
+	return f, err
+}
+
+// ErrBroken says that the connection has ended before the command.
+var ErrBroken = errors.New("the worker has ended, or the connection to it has broken")
+
+// A ShellClient is a command that was sent.
+type ShellClient struct{ link }
+
+// StartShell sends a command. It is killed when the connection ends.
+func StartShell(conn net.Conn, c ShellCommand) (*ShellClient, error) {
+	words := wire.Words{Args: c.Argv, Env: c.Env}
+	return &ShellClient{link{conn: conn}}, wire.WriteValue(conn, &start{words.Encode(), []byte(c.Dir), c.Terminal})
+}
+
+// Signal sends a signal to the command.
+func (c *ShellClient) Signal(s syscall.Signal) { c.send(frame{Signal: int(s)}) } //nolint:errcheck // Wait tells
+
+// Resize changes the size of its terminal.
+func (c *ShellClient) Resize(s TerminalSize) { c.send(frame{Resize: &s}) } //nolint:errcheck // Wait tells
+
+// Wait copies input and output until the command has ended, and returns its exit status as a shell
+// would. A read of stdin may still be waiting then.
+func (c *ShellClient) Wait(stdin io.Reader, stdout, stderr io.Writer) (int, error) {
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	sent := make(chan struct{}, window)
+	go c.feed(ctx, stdin, sent)
+	for {
+		f, err := c.receive()
+		switch {
+		case err != nil:
+			err = ErrBroken
+		case f.Exit != nil:
+			return int(*f.Exit), nil
+		case f.Taken && len(sent) > 0:
+			<-sent
+		case f.Stdout != nil:
+			_, err = stdout.Write(f.Stdout)
+		case f.Stderr != nil:
+			_, err = stderr.Write(f.Stderr)
+		}
+		if err != nil {
+			return 0, err
+		}
+	}
+}
+
+func (c *ShellClient) feed(ctx context.Context, stdin io.Reader, sent chan<- struct{}) {
+	for buf := make([]byte, maxData); ; {
+		n, err := stdin.Read(buf)
+		select {
+		case sent <- struct{}{}:
+		case <-ctx.Done():
+			return
+		}
+		if c.send(frame{Stdin: buf[:n], EOF: err != nil}) != nil || err != nil {
+			return
+		}
+	}
+}

@@ -1,0 +1,63 @@
+package access
+
+import (
+	"os"
+	"slices"
+	"strings"
+)
+
+// mark encloses the name of a variable whose value the server puts in. No value has a NUL.
+const mark = "\x00"
+
+// SizeChanges returns what a script has done to its environment, for [ShellCommand.Env] on a host whose own is
+// another. What was added to a list such as PATH is added to that host's list. Dirs name variables that
+// hold a directory which each host has for itself: paths below it become that host's.
+func SizeChanges(before, now []string, dirs ...string) (changes []string) {
+	old := make(map[string]string)
+	for _, kv := range before {
+		name, value, _ := strings.Cut(kv, "=")
+		old[name] = value
+	}
+	var pairs []string
+	for _, name := range dirs {
+		if strings.Count(old[name], "/") > 1 { // not /tmp itself
+			pairs = append(pairs, old[name], mark+name+mark)
+		}
+	}
+	paths := strings.NewReplacer(pairs...)
+	for _, kv := range now {
+		name, value, _ := strings.Cut(kv, "=")
+		was, had := old[name]
+		if delete(old, name); had && was == value {
+			continue
+		}
+		if i := strings.Index(":"+value+":", ":"+was+":"); was != "" && i >= 0 {
+			value = value[:i] + mark + name + mark + value[i+len(was):]
+		}
+		changes = append(changes, name+"="+paths.Replace(value))
+	}
+	for name := range old {
+		changes = append(changes, name)
+	}
+	return changes
+}
+
+// changed returns this process's environment with changes.
+func changed(changes []string) []string {
+	env := os.Environ()
+	for _, change := range changes {
+		name, value, set := strings.Cut(change, "=")
+		env = slices.DeleteFunc(env, func(kv string) bool { return strings.HasPrefix(kv, name+"=") })
+		parts := strings.Split(value, mark)
+		for i := 1; i < len(parts); i += 2 {
+			parts[i] = os.Getenv(parts[i])
+		}
+		if value = strings.Join(parts, ""); len(parts) > 1 {
+			value = strings.Trim(value, ":") // an empty entry of a list would mean the current directory
+		}
+		if set {
+			env = append(env, name+"="+value)
+		}
+	}
+	return env
+}

@@ -1,0 +1,202 @@
+package access
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"os/exec"
+	"os/signal"
+	"path/filepath"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
+)
+
+type server struct {
+	root     mountns.Bind   // the job's directory, as commands name it and as it is here
+	binds    []mountns.Bind // all that a namespace has
+	stopping chan struct{}
+	running  sync.RWMutex // held for reading by each command
+}
+
+// ShellMain is the server. Its standard input is a listening socket, and PWD its directory. Commands see
+// root.Real at root.Path, in a namespace if they do not anyway. SIGTERM goes to the commands, and the
+// server ends when they have. The namespace also has the further binds.
+func ShellMain(root mountns.Bind, more ...mountns.Bind) error {
+	stop := make(chan os.Signal, 1)
+	signal.Notify(stop, syscall.SIGTERM)
+	l, err := net.FileListener(os.Stdin)
+	if err != nil {
+		return err
+	}
+	s := &server{root: root, binds: append(more, root), stopping: make(chan struct{})}
+	go Serve(l, wire.MaxSlots, s.serve)
+	<-stop
+	close(s.stopping)
+	s.running.Lock()
+	return l.Close()
+}
+
+func (s *server) serve(conn net.Conn) {
+	var first start
+	if wire.ReadValue(conn, wire.MaxFrame, &first) != nil {
+		return
+	}
+	s.running.RLock()
+	defer s.running.RUnlock()
+	l, gone := &link{conn: conn}, make(chan struct{})
+	status := uint8(127)
+	p, err := s.start(l, &first)
+	go func() { defer close(gone); follow(l, p) }()
+	if err != nil {
+		fmt.Fprintln(output{l, true}, err)
+	} else {
+		status = p.wait(s.stopping, gone)
+	}
+	l.send(frame{Exit: &status}) //nolint:errcheck // nobody waits for it
+	// Closing with unread input would reset the connection, and could lose the last frames.
+	select {
+	case <-gone:
+	case <-time.After(RequestTimeout):
+	}
+}
+
+type process struct {
+	cmd      *exec.Cmd
+	stdin    io.WriteCloser
+	terminal *terminal // nil: it has pipes
+}
+
+func (s *server) start(l *link, first *start) (*process, error) {
+	words, err := wire.DecodeWords(first.Words)
+	if err != nil {
+		return nil, err
+	}
+	if len(words.Args) == 0 {
+		words.Args = []string{cmp.Or(os.Getenv("SHELL"), "sh")}
+	}
+	if before, _, ok := strings.Cut(words.Args[0], "="); ok && strings.Contains(before, "/") { // env would take that path for a variable
+		words.Args = append([]string{"/bin/sh", "-c", `exec "$0" "$@"`}, words.Args...)
+	}
+	// env looks for the program with the command's own PATH, directory and namespace.
+	cmd := exec.Command("/usr/bin/env", words.Args...)
+	cmd.Dir = s.directory(string(first.Dir))
+	cmd.Env = append(changed(words.Env), "PWD="+cmd.Dir)
+	p := &process{cmd: cmd}
+	if ownGroup(cmd); first.Terminal == nil {
+		cmd.Stdout, cmd.Stderr = output{l, false}, output{l, true}
+		p.stdin, err = cmd.StdinPipe()
+	} else if p.terminal, err = openTerminal(cmd, *first.Terminal, output{l, false}); err == nil {
+		p.stdin = p.terminal
+	}
+	if err != nil {
+		return nil, err
+	}
+	if !s.root.Holds() {
+		mountns.Wrap(cmd, s.binds...)
+	}
+	if err := cmd.Start(); err != nil {
+		p.terminal.finish()
+		return nil, err
+	}
+	return p, nil
+}
+
+// directory returns where a command starts. One that a script has made in the job's directory on
+// another host is made here too.
+func (s *server) directory(wanted string) string {
+	if rest, ok := strings.CutPrefix(wanted+"/", s.root.Path+"/"); ok && os.MkdirAll(filepath.Join(s.root.Real, rest), 0o777) == nil {
+		return wanted
+	}
+	if info, err := os.Stat(wanted); err == nil && info.IsDir() {
+		return wanted
+	}
+	return os.Getenv("PWD")
+}
+
+// follow does what the client says, until it has gone. P is nil if the command did not start.
+func follow(l *link, p *process) {
+	input := make(chan frame, window)
+	defer close(input)
+	go func() {
+		for f := range input {
+			_, err := p.stdin.Write(f.Stdin)
+			if f.EOF {
+				p.stdin.Close()
+			} else if err == nil {
+				l.send(frame{Taken: true}) //nolint:errcheck // receiving tells
+			}
+		}
+	}()
+	for {
+		switch f, err := l.receive(); {
+		case err != nil:
+			return
+		case p == nil:
+		case f.Signal != 0:
+			p.cmd.Process.Signal(syscall.Signal(f.Signal)) //nolint:errcheck // it may have ended
+		case f.Resize != nil:
+			p.terminal.resize(*f.Resize)
+		case len(input) == window: // the client breaks the rule
+			return
+		default:
+			input <- f
+		}
+	}
+}
+
+// killWait is the time between SIGTERM and SIGKILL for a command whose client has gone. MPI's daemons
+// end their ranks in it.
+const killWait = 3 * time.Second
+
+func (p *process) wait(stopping, gone <-chan struct{}) uint8 {
+	ended := make(chan error, 1)
+	go func() { ended <- p.cmd.Wait() }()
+	var kill <-chan time.Time
+	for {
+		select {
+		case <-stopping:
+			stopping = nil
+			signalGroup(p.cmd, syscall.SIGTERM)
+		case <-gone:
+			gone, kill = nil, time.After(killWait)
+			signalGroup(p.cmd, syscall.SIGTERM)
+		case <-kill:
+			signalGroup(p.cmd, syscall.SIGKILL)
+		case err := <-ended:
+			p.terminal.finish()
+			return statusOf(err)
+		}
+	}
+}
+
+func statusOf(err error) uint8 {
+	exit, ok := errors.AsType[*exec.ExitError](err)
+	if !ok {
+		return 0 // or the output did not reach the client, and neither will this
+	}
+	if s, ok := exit.Sys().(syscall.WaitStatus); ok && s.Signaled() {
+		return 128 + uint8(s.Signal())
+	}
+	return uint8(exit.ExitCode())
+}
+
+// output sends what a command prints, in pieces of at most maxData as io.Copy makes them.
+type output struct {
+	link   *link
+	stderr bool
+}
+
+func (o output) Write(p []byte) (int, error) {
+	if o.stderr {
+		return len(p), o.link.send(frame{Stderr: p})
+	}
+	return len(p), o.link.send(frame{Stdout: p})
+}

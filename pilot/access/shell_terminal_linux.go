@@ -1,0 +1,75 @@
+package access
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+func ownGroup(cmd *exec.Cmd) { cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} }
+
+func signalGroup(cmd *exec.Cmd, s syscall.Signal) {
+	syscall.Kill(-cmd.Process.Pid, s) //nolint:errcheck // it may have ended
+}
+
+// A terminal is the pseudo terminal of a command. What is written to it is typed.
+type terminal struct {
+	master, slave *os.File
+	copied        chan struct{}
+}
+
+// openTerminal gives a command a terminal, and copies what that shows to out.
+func openTerminal(cmd *exec.Cmd, size TerminalSize, out io.Writer) (*terminal, error) {
+	fd, err := unix.Open("/dev/ptmx", unix.O_RDWR|unix.O_NOCTTY|unix.O_CLOEXEC|unix.O_NONBLOCK, 0)
+	if err != nil {
+		return nil, fmt.Errorf("open /dev/ptmx: %w", err)
+	}
+	t := &terminal{master: os.NewFile(uintptr(fd), "ptmx"), copied: make(chan struct{})}
+	number, err := unix.IoctlGetUint32(fd, unix.TIOCGPTN)
+	if err = cmp.Or(err, unix.IoctlSetPointerInt(fd, unix.TIOCSPTLCK, 0)); err == nil {
+		t.slave, err = os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDWR|unix.O_NOCTTY, 0)
+	}
+	if err != nil {
+		t.master.Close()
+		return nil, fmt.Errorf("open a terminal: %w", err)
+	}
+	t.resize(size)
+	cmd.Stdin, cmd.Stdout, cmd.Stderr, cmd.SysProcAttr.Setctty = t.slave, t.slave, t.slave, true
+	go func() {
+		defer close(t.copied)
+		io.Copy(out, t.master) //nolint:errcheck // a terminal ends with an error
+	}()
+	return t, nil
+}
+
+func (t *terminal) Write(p []byte) (int, error) { return t.master.Write(p) }
+
+// Close hangs up.
+func (t *terminal) Close() error { return t.master.Close() }
+
+func (t *terminal) resize(s TerminalSize) {
+	if t == nil {
+		return
+	}
+	if raw, err := t.master.SyscallConn(); err == nil {
+		raw.Control(func(fd uintptr) { //nolint:errcheck // it is closed
+			unix.IoctlSetWinsize(int(fd), unix.TIOCSWINSZ, &unix.Winsize{Row: s.Rows, Col: s.Columns}) //nolint:errcheck // the old size stays
+		})
+	}
+}
+
+// finish copies the last output. It does not wait long for programs in the background.
+func (t *terminal) finish() {
+	if t != nil {
+		t.slave.Close()
+		t.master.SetReadDeadline(time.Now().Add(2 * time.Second))
+		<-t.copied
+		t.Close()
+	}
+}

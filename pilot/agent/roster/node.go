@@ -1,0 +1,127 @@
+package roster
+
+import (
+	"context"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/transport"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
+)
+
+// A Node has the rosters of the jobs that one node manages or works for. The zero value is ready.
+type Node struct {
+	Host string // the name of this one; it is set before the first Apply
+
+	mu        sync.Mutex
+	jobs      map[wire.JobID]*Job
+	following sync.WaitGroup
+}
+
+// Job returns the roster of a job; nil when there is none here.
+func (n *Node) Job(id wire.JobID) *Job {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.jobs[id]
+}
+
+// Apply takes the effects of the node's core, before their messages are sent. It does not block.
+func (n *Node) Apply(ctx context.Context, ep *transport.Endpoint, fx *core.Effects) {
+	for _, e := range fx.Events {
+		switch e := e.(type) {
+		case core.WorkerChanged:
+			if e.Placement.Network != "" {
+				n.add(ctx, ep, e.Key.Job).granted(e)
+			} else if j := n.Job(e.Key.Job); j != nil && e.Change >= job.Exited {
+				j.ended(e)
+			}
+		case core.JobEnded:
+			n.drop(e.Job)
+		}
+	}
+	for _, f := range fx.Follows {
+		j := n.add(ctx, ep, f.Job)
+		if j.unfollow != nil {
+			if j.Primary() == f.Primary {
+				continue
+			}
+			j.unfollow()
+		}
+		j.change(func() { j.primary = f.Primary })
+		ctx, cancel := context.WithCancel(j.life)
+		j.unfollow = cancel
+		n.following.Go(func() { j.follow(ctx, f.Primary, n.Host) })
+	}
+	for _, id := range fx.Drops {
+		if j := n.Job(id); j != nil && j.Primary() != ep.ID() {
+			n.drop(id)
+		}
+	}
+}
+
+// Wait waits for the goroutines of Apply, whose context has ended.
+func (n *Node) Wait() { n.following.Wait() }
+
+func (n *Node) add(ctx context.Context, ep *transport.Endpoint, id wire.JobID) *Job {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.jobs == nil {
+		n.jobs = make(map[wire.JobID]*Job)
+	}
+	j := n.jobs[id]
+	if j == nil {
+		j = &Job{id: id, ep: ep, primary: ep.ID(), pilots: make(map[wire.NodeID]*Pilot), approached: make(map[wire.NodeID]time.Time)}
+		j.life, j.cancel = context.WithCancel(ctx)
+		n.jobs[id] = j
+	}
+	return j
+}
+
+func (n *Node) drop(id wire.JobID) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if j := n.jobs[id]; j != nil {
+		j.cancel()
+		delete(n.jobs, id)
+	}
+}
+
+// granted enters a new attempt, on the primary.
+func (j *Job) granted(e core.WorkerChanged) {
+	j.change(func() {
+		j.network = e.Placement.Network
+		j.grow(e.Placement.Size)
+		p := j.pilots[e.Peer.ID]
+		if p == nil {
+			p = &Pilot{Node: e.Peer.ID, Hub: e.Placement.Hub, Site: e.Peer.Site, Host: hostName(e.Peer.Name)}
+			j.pilots[p.Node] = p
+		}
+		j.members[e.Key.Rank] = Member{e.Key.Attempt, Live, p}
+	})
+}
+
+// hostName makes a pilot's word safe for the files and variables of other sites.
+func hostName(name string) string {
+	return strings.Map(func(r rune) rune {
+		if r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r == '.' || r == '-' {
+			return r
+		}
+		return '_'
+	}, strings.TrimLeft(name, "-"))
+}
+
+// ended enters the end of an attempt, on the primary.
+func (j *Job) ended(e core.WorkerChanged) {
+	j.change(func() {
+		switch m := &j.members[e.Key.Rank]; {
+		case m.State != Live || m.Attempt != e.Key.Attempt:
+		case e.Change == job.Lost:
+			m.State = Lost
+		default:
+			m.State = Ended
+		}
+	})
+}

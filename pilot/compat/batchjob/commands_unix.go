@@ -1,0 +1,202 @@
+//go:build unix
+
+package batchjob
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/zorilla-grid/zorilla/pilot/compat/getopt"
+)
+
+var commands = map[string]command{
+	jobCommand:  (*Job).run,
+	taskCommand: (*Job).runTask,
+	"srun":      (*Job).srun,
+	"scontrol":  (*Job).scontrol,
+	"scancel":   (*Job).scancel,
+	"qdel":      (*Job).qdel,
+	"bkill":     (*Job).qdel,
+	"sbatch":    refuseSubmit,
+	"salloc":    refuseSubmit,
+	"qsub":      refuseSubmit,
+	"bsub":      refuseSubmit,
+}
+
+func refuseSubmit(j *Job, _ []string) (int, error) {
+	hint := "run the next script after this one: zorilla run --out . FIRST && zorilla run NEXT"
+	if j.Submitted != nil {
+		hint = "submit the next job from your machine, with sbatch --dependency=afterok:JOB"
+	}
+	return 1, refusal{errors.New("a job script that zorilla runs cannot submit jobs; " + hint)}
+}
+
+func (j *Job) scontrol(args []string) (int, error) {
+	var words []string
+	for _, a := range args {
+		if a == "--version" || a == "-V" {
+			fmt.Println(Version)
+			return 0, nil
+		}
+		if !getopt.IsOption(a) {
+			words = append(words, strings.SplitN(a, "=", 2)...) // show jobid=17
+		}
+	}
+	words = append(words, "", "", "")
+	switch verb, what := strings.ToLower(words[0]), strings.ToLower(words[1]); {
+	case verb == "show" && strings.HasPrefix(what, "hostn"):
+		hosts, err := expandHosts(cmp.Or(words[2], os.Getenv("SLURM_JOB_NODELIST"), host()))
+		for _, h := range hosts {
+			fmt.Println(h)
+		}
+		return 0, err
+	case verb == "show" && strings.HasPrefix(what, "job"):
+		return 0, j.showJob(cmp.Or(words[2], strconv.Itoa(j.number())))
+	case verb == "show" && strings.HasPrefix(what, "conf"):
+		_, err := fmt.Print(Config)
+		return 0, err
+	case verb == "requeue":
+		return 0, j.requeue(cmp.Or(words[2], words[1]))
+	}
+	return 1, refusal{errors.New(`under zorilla it knows "show hostnames", "show job", "show config" and "requeue"`)}
+}
+
+func (j *Job) showJob(id string) error {
+	if err := j.checkOwn(id); err != nil {
+		return err
+	}
+	nodes, limit := j.nodes(), "UNLIMITED"
+	if s := int(j.Walltime.Seconds()); s > 0 {
+		limit = fmt.Sprintf("%02d:%02d:%02d", s/3600, s/60%60, s%60)
+	}
+	_, err := fmt.Printf(`JobId=%d JobName=%s
+   UserId=%s(%d)
+   JobState=RUNNING Restarts=%d
+   TimeLimit=%s
+   Partition=%s
+   NodeList=%s
+   NumNodes=%d NumCPUs=%d NumTasks=%d CPUs/Task=%d
+   Command=%s
+   WorkDir=%s
+`, j.number(), j.Name, user(), os.Getuid(), restarts(), limit, j.queue(), strings.Join(nodes, ","),
+		len(nodes), j.Cores*len(nodes), max(j.allProcesses(), len(nodes)), max(j.ProcessCores, 1), j.scriptPath(), j.SubmitDir)
+	return err
+}
+
+// maxRestarts is how often a script may have itself started again.
+const maxRestarts = 100
+
+func (j *Job) requeue(id string) error {
+	if err := j.checkOwn(id); err != nil {
+		return err
+	}
+	if restarts() >= maxRestarts {
+		return refusal{fmt.Errorf("the job was started again %d times, which is the limit", maxRestarts)}
+	}
+	if err := os.WriteFile(j.file(requeueName), nil, 0o600); err != nil {
+		return err
+	}
+	return j.end(orderRequeue)
+}
+
+func (j *Job) scancel(args []string) (int, error) {
+	table := getopt.New("signal|s= batch|b full|f name|jobname|n= user|u= me account|A= partition|p= qos|q= state|t= quiet|Q verbose|v")
+	options, ids, err := readOptions(table, args)
+	if err != nil {
+		return 1, err
+	}
+	_, mine := options["me"]
+	if name, named := options["name"]; named && name != j.Name || strings.HasPrefix(strings.ToUpper(options["state"]), "P") {
+		return 0, nil // it means other jobs, or those that are pending
+	} else if len(ids) > 0 || !named && !mine && options["user"] != user() {
+		if err := j.checkOwn(ids...); err != nil {
+			return 1, err
+		}
+	}
+	if options["signal"] == "" {
+		return 0, j.end(orderCancel)
+	}
+	signal := signalOf(options["signal"])
+	if signal == 0 {
+		return 1, fmt.Errorf("unknown signal %s", options["signal"])
+	}
+	order := orderTasks
+	if _, ok := options["batch"]; ok {
+		order = orderShell
+	} else if _, ok := options["full"]; ok || signal == syscall.SIGKILL {
+		order = orderAll
+	}
+	return 0, j.order(order, signal)
+}
+
+func (j *Job) qdel(args []string) (int, error) {
+	_, ids, err := readOptions(getopt.New("W= m= s= t="), args)
+	if err = cmp.Or(err, j.checkOwn(ids...)); err != nil {
+		return 1, err
+	}
+	return 0, j.end(orderCancel)
+}
+
+// readOptions parts arguments into options and others, in any order.
+func readOptions(table *getopt.Table, args []string) (options map[string]string, others []string, err error) {
+	options = make(map[string]string)
+	for len(args) > 0 && err == nil {
+		if !getopt.IsOption(args[0]) {
+			others, args = append(others, strings.Split(args[0], ",")...), args[1:]
+			continue
+		}
+		var o getopt.Option
+		o, args, err = table.Next(args)
+		options[o.Name] = o.Value
+	}
+	return options, others, err
+}
+
+// checkOwn returns an error unless one of some identifiers means this job: NUMBER, or the number
+// of its array with or without its task, each with or without the site.
+func (j *Job) checkOwn(ids ...string) error {
+	own, array, index := strconv.Itoa(j.number()), strconv.Itoa(j.arrayNumber()), strconv.Itoa(task())
+	for _, id := range ids {
+		switch strings.TrimSuffix(id, "."+j.Site) {
+		case own, own + "_" + index, own + "." + index, own + "[" + index + "]", array, array + "[]", array + "_" + index:
+			return nil
+		}
+	}
+	return refusal{fmt.Errorf("under zorilla a script can name only its own job, %s, not %q", own, strings.Join(ids, " "))}
+}
+
+// end has the job ended, and waits for that: the script must not go on meanwhile.
+func (j *Job) end(order string) error {
+	if err := j.order(order, syscall.SIGTERM); err != nil {
+		return err
+	}
+	time.Sleep(killWait)
+	return nil
+}
+
+// order writes to the process that runs the script.
+func (j *Job) order(order string, signal syscall.Signal) error {
+	pipe, err := os.OpenFile(j.file(controlName), os.O_WRONLY|syscall.O_NONBLOCK, 0)
+	if err != nil {
+		return err
+	}
+	defer pipe.Close()
+	_, err = fmt.Fprintln(pipe, order, int(signal))
+	return err
+}
+
+// signalOf reads USR1, SIGUSR1 or 10; it returns 0 for anything else.
+func signalOf(name string) syscall.Signal {
+	if n, err := strconv.ParseUint(name, 10, 6); err == nil {
+		return syscall.Signal(n)
+	}
+	return unix.SignalNum("SIG" + strings.TrimPrefix(strings.ToUpper(name), "SIG"))
+}

@@ -1,0 +1,139 @@
+//go:build unix
+
+package batchjob
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
+	"github.com/zorilla-grid/zorilla/pilot/compat/mpi"
+)
+
+// A stepNode is one of the nodes of a step in a job on several hosts.
+type stepNode struct {
+	Index     int // among the job's
+	Name      string
+	Processes int
+	Devices   []string
+}
+
+// spread gives the processes of a step to the job's nodes, in blocks. Nodes, processes and perNode are
+// what srun was told, or 0. It returns the most that one node has.
+func (j *Job) spread(s *step, options map[string]string, nodes, processes, perNode int) (most int, err error) {
+	free, err := j.chooseNodes(options)
+	if err != nil {
+		return 0, err
+	}
+	if nodes > len(free) || len(free) == 0 {
+		return 0, fmt.Errorf("%d nodes are asked for, the step can have %d", max(nodes, 1), len(free))
+	}
+	if nodes == 0 && processes > 0 && perNode > 0 {
+		nodes = (processes + perNode - 1) / perNode
+	}
+	nodes = min(cmp.Or(nodes, len(free)), len(free))
+	s.Processes = cmp.Or(processes, perNode*nodes, min(max(0, numberIn("SLURM_NTASKS")), nodes*j.hostSlots()), nodes)
+	for i, n := range blocks(s.Processes, min(nodes, s.Processes)) {
+		w := j.plan.Workers[free[i]]
+		s.Nodes = append(s.Nodes, stepNode{free[i], w.Name, n, w.GPUs})
+	}
+	s.allowed = free
+	return s.Nodes[0].Processes, nil
+}
+
+// chooseNodes returns the nodes that --nodelist, --exclude and --relative leave.
+func (j *Job) chooseNodes(options map[string]string) (free []int, err error) {
+	lists := make(map[string][]string)
+	for _, option := range []string{"nodelist", "exclude"} {
+		if options[option] != "" {
+			if lists[option], err = expandHosts(options[option]); err != nil {
+				return nil, err
+			}
+		}
+	}
+	first, _ := strconv.Atoi(options["relative"])
+	for i, w := range j.plan.Workers {
+		named := func(name string) bool { return name == w.Name || strings.HasPrefix(w.Host+".", name+".") }
+		if i >= first && !slices.ContainsFunc(lists["exclude"], named) && (lists["nodelist"] == nil || slices.ContainsFunc(lists["nodelist"], named)) {
+			free = append(free, i)
+		}
+	}
+	return free, nil
+}
+
+// nodeOf returns the node of a process in its step, and the process's number there.
+func (s *step) nodeOf(process int) (node, local int) {
+	for ; process >= s.Nodes[node].Processes; node++ {
+		process -= s.Nodes[node].Processes
+	}
+	return node, process
+}
+
+// enterNode sets the variables that tell a process of its node, and returns its number there.
+func (s *step) enterNode(process int) (local int) {
+	node, local := s.nodeOf(process)
+	var names []string
+	var counts []int
+	for _, n := range s.Nodes {
+		names, counts = append(names, n.Name), append(counts, n.Processes)
+	}
+	setenv("SLURM_NODEID", node)
+	setenv("SLURM_LOCALID", local)
+	setenv("SLURMD_NODENAME", names[node])
+	setenv("SLURM_STEP_NODELIST", strings.Join(names, ","))
+	setenv("SLURM_STEP_NUM_NODES SLURM_NNODES", len(names))
+	setenv("SLURM_TASKS_PER_NODE SLURM_STEP_TASKS_PER_NODE", countsText(counts))
+	first, _, _ := strings.Cut(os.Getenv("SLURM_JOB_NODELIST"), ",")
+	setenv("SLURM_LAUNCH_NODE_IPADDR SLURM_SRUN_COMM_HOST", first)
+	own := s.Nodes[node].Devices
+	s.Devices = own[:min(len(own), len(s.Devices))]
+	return local
+}
+
+// onNode returns the command that runs another in the worker of a process.
+func (j *Job) onNode(s *step, process int, argv []string) []string {
+	if s.Nodes == nil {
+		return argv
+	}
+	node, _ := s.nodeOf(process)
+	return append([]string{os.Getenv(mpi.AgentVariable), "--exec", roster.Name(j.plan.Workers[s.Nodes[node].Index].Rank)}, argv...)
+}
+
+// setStepHosts gives mpirun the nodes of a step.
+func (j *Job) setStepHosts(s *step) error {
+	ranks := make([]int, len(j.plan.Workers))
+	for _, n := range s.Nodes {
+		ranks[n.Index] = n.Processes
+	}
+	env, err := j.plan.WriteHosts(j.file("step-"+strconv.Itoa(s.ID)), ranks)
+	for _, kv := range env {
+		name, value, _ := strings.Cut(kv, "=")
+		setenv(name, value)
+	}
+	return err
+}
+
+// reserveFor gives a step the first nodes that have so many cores and GPUs free.
+func (j *Job) reserveFor(s *step, cores, gpus int) error {
+	if s.Nodes == nil {
+		return j.reserve([]int{0}, 1, cores, gpus, len(s.Devices), func(_, _ int, own []int) { s.Devices = pick(s.Devices, own) })
+	}
+	return j.reserve(s.allowed, len(s.Nodes), cores, gpus, len(s.Devices), func(i, node int, own []int) {
+		w := j.plan.Workers[node]
+		s.Nodes[i] = stepNode{node, w.Name, s.Nodes[i].Processes, pick(w.GPUs, own)}
+	})
+}
+
+// pick returns some of the devices; all when it is to pick none.
+func pick(devices []string, which []int) (own []string) {
+	for i, d := range devices {
+		if len(which) == 0 || slices.Contains(which, i) {
+			own = append(own, d)
+		}
+	}
+	return own
+}

@@ -1,0 +1,265 @@
+package batchjob
+
+import (
+	"cmp"
+	_ "embed"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/compat/mpi"
+	"github.com/zorilla-grid/zorilla/pilot/host/loginenv"
+	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
+)
+
+// A Job is a job script with what one worker has for it. The tasks of a sweep that follow each
+// other in a worker share one.
+type Job struct {
+	wire.Script
+
+	ID        wire.JobID
+	Site      string
+	Queue     string // of the pilot's own job; empty when there is none
+	Account   string
+	Root      string // the worker's directory
+	SubmitDir string // its copy of the directory in which the user typed
+	Temp      string // its own directory for temporary files; if it has none Install makes one, for scripts empty it
+	Memory    int64  // bytes; 0 when none was asked for
+	GPUs      int
+
+	Walltime time.Duration // that is left when the script starts; 0 means no limit
+	Resumed  bool          // the output files have what an earlier start printed
+	Shielded bool          // a real scheduler sends SIGUSR1 and SIGUSR2 to all processes
+
+	// Of a submitted job.
+	WorkDir string         // where it starts, by the path that it sees
+	Binds   []mountns.Bind // for its mount namespace; none when links do their work
+
+	dir  string    // that Install has made
+	plan *mpi.Plan // of a job on several hosts, in worker 0
+}
+
+// Files in the directory of a job.
+const (
+	binName     = "bin"
+	jobName     = "job.json"
+	startName   = "start.bash"
+	hostsName   = "hosts"    // the host's name, once for each process
+	slotsName   = "pe_hosts" // the same as Grid Engine writes it
+	gpusName    = "gpus"
+	controlName = "control"  // a named pipe
+	requeueName = "requeued" // is there when the script has asked for that
+	refusedName = "refused"  // has a line for each command that was refused
+	profileName = "profile"  // is not empty while start.bash reads the user's profile
+	tasksName   = "tasks"    // has a locked file for each process of srun
+)
+
+// dirVariable tells our commands where the directory of their job is.
+const dirVariable = "ZORILLA_BATCH"
+
+// RestartsVariable counts how often a task was started again in its directory, see [Job.Requeued].
+const RestartsVariable = "ZORILLA_RESTARTS"
+
+//go:embed start.bash
+var startText string
+
+// Install makes the directory of a job, which the caller removes when the worker has ended. Program
+// is a path by which other processes can start this binary. It returns the program that is to be
+// started with the script's command as its arguments, and a variable that this needs.
+func (j *Job) Install(dir, program string) (starter, variable string, err error) {
+	if len(commands) == 0 {
+		return "", "", errors.New("job scripts do not run on this system; name a site with Linux: --site ssh://HOST")
+	}
+	j.dir = dir
+	j.Temp = cmp.Or(j.Temp, j.file("tmp"))
+	text, err := json.Marshal(j)
+	errs := []error{err, os.MkdirAll(j.file(binName), 0o700), os.Mkdir(j.file(tasksName), 0o700), os.MkdirAll(j.Temp, 0o700)}
+	for name := range commands {
+		errs = append(errs, os.Symlink(program, j.command(name)))
+	}
+	files := map[string]string{
+		jobName:   string(text),
+		startName: strings.Replace(startText, "@FUNCTIONS@", loginenv.Functions, 1),
+	}
+	for name, text := range files {
+		errs = append(errs, os.WriteFile(j.file(name), []byte(text), 0o600))
+	}
+	for _, err := range errs {
+		if err != nil {
+			return "", "", fmt.Errorf("commands for the job script: %w", err)
+		}
+	}
+	return j.command(jobCommand), dirVariable + "=" + dir, nil
+}
+
+// Requeued reports whether the script that has just ended wants to start again, as after
+// "scontrol requeue". It reports that once. A nil job never does.
+func (j *Job) Requeued() bool { return j != nil && os.Remove(j.file(requeueName)) == nil }
+
+// Limits of the list of refused commands.
+const (
+	maxRefusals    = 3
+	maxRefusedSize = 4 << 10 // bytes
+)
+
+// A refusal is the error of a command that a real scheduler would have carried out. A script rarely
+// checks for it, and its output goes to a file, so the user gets a warning too: see [Job.Refusals].
+type refusal struct{ error }
+
+// noteRefusal appends a line to the list of refused commands, unless that is full.
+func (j *Job) noteRefusal(line string) {
+	f, err := os.OpenFile(j.file(refusedName), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
+	if err != nil {
+		return
+	}
+	defer f.Close()
+	if info, err := f.Stat(); err == nil && info.Size() < maxRefusedSize {
+		fmt.Fprintln(f, line)
+	}
+}
+
+// Refusals returns warnings about the commands that the script which has just ended was refused.
+// It returns them once. A nil job has none.
+func (j *Job) Refusals() (warnings []string) {
+	if j == nil {
+		return nil
+	}
+	text, err := os.ReadFile(j.file(refusedName))
+	if err != nil {
+		return nil
+	}
+	os.Remove(j.file(refusedName))
+	for line := range strings.Lines(string(text)) {
+		line = wire.Reason("refused: " + strings.TrimSpace(line))
+		if len(warnings) < maxRefusals && !slices.Contains(warnings, line) {
+			warnings = append(warnings, line)
+		}
+	}
+	return warnings
+}
+
+func (j *Job) file(name string) string { return filepath.Join(j.dir, name) }
+
+func (j *Job) command(name string) string { return filepath.Join(j.dir, binName, name) }
+
+// Names of this binary that scripts do not call.
+const (
+	jobCommand  = "zorilla-job"
+	taskCommand = "zorilla-task"
+)
+
+// Version is that of the Slurm whose commands these follow. Open MPI 5 asks srun for it.
+const Version = "slurm 23.02.0"
+
+// Config is the answer to "scontrol show config".
+const Config = `ClusterName             = zorilla
+MaxArraySize            = 100001
+MinJobAge               = 300 sec
+`
+
+// A command returns its exit status, or an error for status 1.
+type command func(j *Job, args []string) (int, error)
+
+// IsCommand reports whether this binary is one of the commands when it is started under a name.
+func IsCommand(argv0 string) bool { return commands[filepath.Base(argv0)] != nil }
+
+// Inside reports whether this process is a part of a job script.
+func Inside() bool { return os.Getenv(dirVariable) != "" }
+
+// Main runs the command that args[0] names, and returns its exit status.
+func Main(args []string) int {
+	name := filepath.Base(args[0])
+	j, err := load()
+	status := 0
+	if err == nil {
+		status, err = commands[name](j, args[1:])
+	}
+	if _, ok := errors.AsType[refusal](err); ok {
+		j.noteRefusal(name + ": " + err.Error())
+	}
+	if err != nil {
+		fmt.Fprintf(os.Stderr, "%s: %v\n", name, err)
+		return max(status, 1)
+	}
+	return status
+}
+
+// load reads the job that this process is a part of.
+func load() (*Job, error) {
+	j := &Job{dir: os.Getenv(dirVariable)}
+	if j.dir == "" {
+		return nil, errors.New("this command is zorilla's, and needs the variable " + dirVariable + " of its job script")
+	}
+	text, err := os.ReadFile(j.file(jobName))
+	if err != nil {
+		return nil, err
+	}
+	if err = json.Unmarshal(text, j); err == nil && j.Hosts > 1 && numberIn("ZORILLA_RANK") == 0 {
+		j.plan, err = mpi.Load()
+	}
+	return j, err
+}
+
+// Numbers of jobs are far above those of schedulers (Slurm counts to 67,043,328, the others by
+// default to 9,999,999), and fit a signed 32-bit integer: scripts take them as seeds.
+const (
+	leastNumber = 1_100_000_000
+	numbers     = 1_000_000_000
+)
+
+// arrayNumber is the job number that all tasks of an array share.
+func (j *Job) arrayNumber() int {
+	if j.Submitted != nil {
+		return j.Submitted.ArrayNumber
+	}
+	return leastNumber + int(binary.BigEndian.Uint32(j.ID[:])%numbers)
+}
+
+// number is the job number of this worker or task. It is the same at each start.
+func (j *Job) number() int {
+	if j.Submitted != nil {
+		return j.Submitted.Number
+	}
+	if j.Hosts > 1 {
+		return j.arrayNumber()
+	}
+	return j.arrayNumber() + numberIn("ZORILLA_RANK")
+}
+
+// restarts is how many starts came before this one.
+func restarts() int { return max(0, numberIn("ZORILLA_ATTEMPT")-1) + numberIn(RestartsVariable) }
+
+func numberIn(variable string) int {
+	n, _ := strconv.Atoi(os.Getenv(variable))
+	return n
+}
+
+// hostSlots is how many processes mpirun starts on a node when nobody tells it.
+func (j *Job) hostSlots() int {
+	if j.Scheduler == wire.GridEngine {
+		return j.Cores
+	}
+	return max(j.Processes, 1)
+}
+
+// pathWithCommands returns this process's PATH with our commands first.
+func (j *Job) pathWithCommands() string {
+	bin := j.file(binName)
+	rest := slices.DeleteFunc(filepath.SplitList(os.Getenv("PATH")), func(dir string) bool { return dir == bin })
+	return strings.Join(append([]string{bin}, rest...), string(os.PathListSeparator))
+}
+
+// host is this host's name without its domain, as schedulers have it.
+func host() string {
+	name, _ := os.Hostname()
+	name, _, _ = strings.Cut(name, ".")
+	return name
+}

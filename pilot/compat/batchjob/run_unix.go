@@ -1,0 +1,276 @@
+//go:build unix
+
+package batchjob
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"os/signal"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
+)
+
+// Orders of the control pipe. Each is a line with the number of a signal behind it.
+const (
+	orderCancel  = "cancel"
+	orderRequeue = "requeue"
+	orderShell   = "shell" // the script's own process gets the signal
+	orderTasks   = "tasks" // the processes of srun get it
+	orderAll     = "all"
+)
+
+type order struct {
+	what   string
+	signal syscall.Signal
+}
+
+// killWait is how long a job that has ended itself has after SIGTERM, as Slurm's KillWait.
+const killWait = 30 * time.Second
+
+// ownGroup says that the script has a process group of its own, so that we decide which signal it gets
+// when. Other systems have no guard, and end a worker by its group.
+const ownGroup = runtime.GOOS == "linux"
+
+// run runs the script, whose command is argv, and returns its exit status.
+func (j *Job) run(argv []string) (int, error) {
+	if err := j.setVariables(); err != nil {
+		return 1, err
+	}
+	if err := j.enter(argv); err != nil {
+		return 1, err
+	}
+	orders, err := j.listen()
+	if err != nil {
+		return 1, err
+	}
+	argv = j.forBash(argv)
+	cmd := exec.Command(argv[0], argv[1:]...)
+	cmd.Stdin = os.Stdin
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: ownGroup}
+	if cmd.Dir = j.WorkDir; cmd.Dir != "" {
+		setenv("PWD", cmd.Dir)
+	}
+	if len(j.Binds) > 0 {
+		mountns.Wrap(cmd, j.Binds...)
+	}
+	flush, err := j.redirect(cmd)
+	if err != nil {
+		return 1, err
+	}
+	stop := make(chan os.Signal, 1)
+	signal.Notify(stop, syscall.SIGTERM)
+	if j.Shielded && j.Warning.Signal == "" {
+		signal.Ignore(syscall.SIGUSR1, syscall.SIGUSR2) // which the script inherits
+	}
+	if err := cmd.Start(); err != nil {
+		return 126, err
+	}
+	status, err := (&running{Job: j, cmd: cmd}).wait(stop, orders)
+	return status, cmp.Or(flush(), err)
+}
+
+// enter goes to the directory that the script starts in, and makes its path in argv absolute for that.
+func (j *Job) enter(argv []string) error {
+	if j.Dir == "" {
+		return nil
+	}
+	dir := j.Dir
+	if !filepath.IsAbs(dir) {
+		dir = filepath.Join(j.SubmitDir, dir)
+		if err := os.MkdirAll(dir, 0o777); err != nil {
+			return err
+		}
+	}
+	if err := os.Chdir(dir); filepath.IsAbs(j.Dir) && errors.Is(err, fs.ErrNotExist) {
+		return nil // it is of another cluster, as the user was told
+	} else if err != nil {
+		return err
+	}
+	setenv("PWD", dir)
+	if i := slices.Index(argv, j.Path); i >= 0 {
+		argv[i] = j.scriptPath()
+	}
+	return nil
+}
+
+// forBash has every bash of the job read start.bash, and returns the command to run. A script for
+// sh is run by bash where there is one: that is what sh is on most clusters.
+func (j *Job) forBash(argv []string) []string {
+	setenv("ZORILLA_BASH_ENV", os.Getenv("BASH_ENV"))
+	setenv("BASH_ENV", j.file(startName))
+	if filepath.Base(argv[0]) == "sh" {
+		if bash, err := exec.LookPath("bash"); err == nil {
+			argv[0] = bash
+		}
+	}
+	if filepath.Base(argv[0]) != "bash" {
+		return argv
+	}
+	setenv("ZORILLA_SHELL", "plain")
+	for _, a := range argv[1:] {
+		if !strings.HasPrefix(a, "-") {
+			break
+		}
+		if a == "--login" || !strings.HasPrefix(a, "--") && strings.Contains(a, "l") {
+			setenv("ZORILLA_SHELL", "login")
+			return slices.Insert(argv, 1, "--noprofile")
+		}
+	}
+	return argv
+}
+
+// listen returns what our commands write to the control pipe.
+func (j *Job) listen() (<-chan order, error) {
+	path := j.file(controlName)
+	if err := syscall.Mkfifo(path, 0o600); err != nil && !errors.Is(err, fs.ErrExist) {
+		return nil, fmt.Errorf("make %s: %w", path, err)
+	}
+	pipe, err := os.OpenFile(path, os.O_RDWR, 0)
+	if err != nil {
+		return nil, err
+	}
+	orders := make(chan order)
+	go func() {
+		for {
+			var o order
+			if _, err := fmt.Fscanln(pipe, &o.what, &o.signal); err != nil {
+				return
+			}
+			orders <- o
+		}
+	}()
+	return orders, nil
+}
+
+// running is a script that was started.
+type running struct {
+	*Job
+	cmd      *exec.Cmd
+	warned   bool
+	stopping bool // all its processes have got SIGTERM
+}
+
+// wait passes signals to the script until it has ended.
+func (r *running) wait(stop <-chan os.Signal, orders <-chan order) (int, error) {
+	ended := make(chan int, 1)
+	go func() { ended <- waitFor(r.cmd) }()
+	var warn, terminate, kill, poll <-chan time.Time
+	if r.Warning.Signal != "" && r.Walltime > 0 {
+		// A warning that is due at the start would come before the script can catch it.
+		left := r.Walltime - r.Warning.Before
+		if left <= 0 {
+			left = r.Walltime / 2
+		}
+		warn = time.After(left)
+	}
+	status, endedBy := 0, ""
+	slow := time.After(slowProfile)
+	for over := false; !over; {
+		select {
+		case <-slow:
+			if r.inProfile() {
+				fmt.Fprintf(os.Stderr, "%s: after %v bash -l still reads your profile on %s; without -l the script has the environment of your login too\n", jobCommand, slowProfile, host())
+			}
+		case <-warn:
+			r.warn()
+		case <-stop:
+			if r.warn() {
+				terminate = time.After(r.Warning.Before * 3 / 4)
+			} else if terminate == nil {
+				r.terminate()
+			}
+		case <-terminate:
+			r.terminate()
+		case o := <-orders:
+			if o.what != orderCancel && o.what != orderRequeue {
+				r.signal(o)
+			} else if endedBy == "" {
+				endedBy, kill = o.what, time.After(killWait)
+				r.signal(order{orderAll, syscall.SIGTERM})
+				r.stopping = true
+			}
+		case status = <-ended:
+			// A shell ends at once by SIGTERM, while its programs may be saving their state.
+			over, poll = !r.stopping || !ownGroup, time.Tick(20*time.Millisecond)
+		case <-poll:
+			over = syscall.Kill(-r.cmd.Process.Pid, 0) != nil
+		case <-kill:
+			over = true // the guard kills what is left
+		}
+	}
+	if endedBy == orderCancel {
+		return 128 + int(syscall.SIGTERM), errors.New("the script has cancelled its job")
+	}
+	if r.inProfile() && !r.stopping {
+		return status, fmt.Errorf("the script has not run: your profile on %s ends bash, or starts another shell; remove -l from the script's first line", host())
+	}
+	return status, nil
+}
+
+// slowProfile is after how long the user is told that a login shell has not begun the script.
+const slowProfile = 30 * time.Second
+
+// inProfile reports whether a login shell has begun to read the user's profile and has not finished.
+func (j *Job) inProfile() bool {
+	info, err := os.Stat(j.file(profileName))
+	return err == nil && info.Size() > 0
+}
+
+// warn sends the signal that the script has asked for, once, and reports whether a process got it now.
+func (r *running) warn() bool {
+	if r.Warning.Signal == "" || r.warned {
+		return false
+	}
+	r.warned = true
+	if r.Warning.Shell {
+		return r.signal(order{orderShell, signalOf(r.Warning.Signal)})
+	}
+	return r.signal(order{orderTasks, signalOf(r.Warning.Signal)})
+}
+
+// terminate passes on, once, the SIGTERM that this process has got.
+func (r *running) terminate() {
+	if !r.stopping && ownGroup {
+		r.signal(order{orderAll, syscall.SIGTERM})
+	}
+	r.stopping = true
+}
+
+// signal reports whether there was a process to get a signal.
+func (r *running) signal(o order) (sent bool) {
+	switch o.what {
+	case orderShell:
+		return r.cmd.Process.Signal(o.signal) == nil
+	case orderAll:
+		group := 0
+		if ownGroup {
+			group = -r.cmd.Process.Pid
+		}
+		return syscall.Kill(group, o.signal) == nil
+	}
+	for _, pid := range r.taskProcesses() {
+		sent = syscall.Kill(pid, o.signal) == nil || sent
+	}
+	return sent
+}
+
+// waitFor returns the exit status of a command as a shell does.
+func waitFor(cmd *exec.Cmd) int {
+	if cmd.Wait(); cmd.ProcessState == nil { //nolint:errcheck // the state tells it
+		return 1
+	}
+	if s, ok := cmd.ProcessState.Sys().(syscall.WaitStatus); ok && s.Signaled() {
+		return 128 + int(s.Signal())
+	}
+	return cmd.ProcessState.ExitCode()
+}

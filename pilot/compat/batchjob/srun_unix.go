@@ -1,0 +1,256 @@
+//go:build unix
+
+package batchjob
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"os/signal"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"github.com/zorilla-grid/zorilla/pilot/compat/getopt"
+	"github.com/zorilla-grid/zorilla/pilot/compat/mpi"
+)
+
+// srunOptions are those of srun(1) that are obeyed, and then those that mean nothing here. Of
+// these only the ones with a value, or a short name, have to be known.
+const srunOptions = `ntasks|n= ntasks-per-node|tasks-per-node= nodes|N= cpus-per-task|c= gpus-per-task= gpus|G= gpus-per-node= gres=
+	exclusive exact overlap overcommit|O label|l output|o= error|e= input|i= open-mode= chdir|D= export= mpi= kill-on-bad-exit|K
+	multi-prog container= container-image= version|V nodelist|w= exclude|x= relative|r=
+
+	account|A= accel-bind= extra-node-info|B= begin|b= constraint|C= comment= cores-per-socket= cpu-bind|cpu_bind= cpu-freq= cpus-per-gpu=
+	dependency|d= distribution|m= gpu-bind= gpu-freq= gres-flags= hint= job-name|J= jobid= licenses|L= mail-type= mail-user=
+	mem= mem-bind|mem_bind= mem-per-cpu= mem-per-gpu= mincpus= network= ntasks-per-core= ntasks-per-gpu= ntasks-per-socket=
+	partition|p= profile= qos|q= reservation= signal= sockets-per-node= threads-per-core= time|t= tmp= wait|W= core-spec|S=
+	unbuffered|u verbose|v quiet|Q oversubscribe|s no-kill|k preserve-env|E disable-status|X pty`
+
+// A step is what one srun starts. Each of its processes gets it in stepVariable.
+type step struct {
+	ID        int
+	Processes int
+	Cores     int        // of each; 0 when nobody has said it
+	GPUs      int        // of each; 0 when they share all
+	Devices   []string   // of all
+	Label     bool       // lines begin with the number of their process
+	MPI       bool       // mpirun starts the processes
+	Nodes     []stepNode // nil: the job has one host
+
+	Stdin, Stdout, Stderr string // files
+
+	allowed []int // the nodes that it may use
+}
+
+const stepVariable = "ZORILLA_STEP"
+
+// srun starts a program once, or once for each process that the script has asked for.
+func (j *Job) srun(args []string) (int, error) {
+	table, options := getopt.New(srunOptions), make(map[string]string)
+	for len(args) > 0 && getopt.IsOption(args[0]) {
+		o, rest, err := table.Next(args)
+		if err != nil {
+			return 1, err
+		}
+		options[o.Name], args = cmp.Or(o.Value, "yes"), rest
+	}
+	if len(args) > 0 && args[0] == "--" {
+		args = args[1:]
+	}
+	for _, name := range []string{"multi-prog", "container", "container-image"} {
+		if options[name] != "" {
+			return 1, refusal{fmt.Errorf("under zorilla there is no --%s", name)}
+		}
+	}
+	switch {
+	case options["version"] != "":
+		fmt.Println(Version)
+		return 0, nil
+	case len(args) == 0:
+		return 1, errors.New("no program is named")
+	}
+	s, err := j.newStep(options)
+	if err == nil {
+		err = j.prepareStep(s, options)
+	}
+	if err != nil {
+		return 1, err
+	}
+	if _, err := findProgram(args[0]); err != nil {
+		return 2, err
+	}
+	// A program need not look like MPI to use it. An mpirun that calls srun is not called again.
+	mpirun, err := exec.LookPath("mpirun")
+	s.MPI = err == nil && s.Processes > 1 && options["mpi"] != "none" && os.Getenv(stepVariable) == ""
+	if s.MPI && s.Nodes != nil && !j.plan.SameMPI() {
+		fmt.Fprintln(os.Stderr, "srun: the nodes do not have the same MPI, so this step runs as with --mpi=none")
+		s.MPI = false
+	}
+	if s.Nodes != nil { // this process passes signals on to all nodes
+		if err := cmp.Or(j.registerTask(), j.setStepHosts(s)); err != nil {
+			return 1, err
+		}
+	}
+	text, err := json.Marshal(s)
+	if err != nil {
+		return 1, err
+	}
+	setenv(stepVariable, string(text))
+	switch {
+	case s.Processes == 1 && s.Nodes == nil:
+		return j.becomeTask(s, 0, args)
+	case s.MPI:
+		return 1, j.becomeMPI(s, mpirun, args)
+	}
+	return j.startTasks(s, args, options["kill-on-bad-exit"] != "" && options["kill-on-bad-exit"] != "0")
+}
+
+// newStep reads how many processes there are to be, and what each has.
+func (j *Job) newStep(options map[string]string) (s *step, err error) {
+	number := func(name string) int {
+		if options[name] == "" {
+			return 0
+		}
+		// The count of gpu:a100:2, and the lower end of 1-4.
+		text, _, _ := strings.Cut(options[name][strings.LastIndex(options[name], ":")+1:], "-")
+		n, bad := strconv.ParseUint(text, 10, 16)
+		if bad != nil {
+			err = fmt.Errorf("--%s %s: want a number", name, options[name])
+		}
+		return int(n)
+	}
+	s = &step{ID: os.Getpid(), Label: options["label"] != "", Stdin: options["input"], Stdout: options["output"], Stderr: options["error"],
+		Processes: cmp.Or(number("ntasks"), number("ntasks-per-node"), max(0, numberIn("SLURM_NTASKS")), j.Processes, 1),
+		Cores:     cmp.Or(number("cpus-per-task"), max(0, numberIn("SRUN_CPUS_PER_TASK"))),
+		GPUs:      cmp.Or(number("gpus-per-task"), j.ProcessGPUs),
+		Devices:   j.devices(),
+	}
+	here, stepGPUs := s.Processes, number("gpus") // on one node
+	if j.plan != nil {
+		most, bad := j.spread(s, options, number("nodes"), number("ntasks"), number("ntasks-per-node"))
+		if bad != nil {
+			return nil, bad
+		}
+		here, stepGPUs, s.Devices = most, (stepGPUs+len(s.Nodes)-1)/len(s.Nodes), s.Nodes[0].Devices
+	}
+	if s.Cores == 0 && here*j.ProcessCores <= j.Cores {
+		s.Cores = j.ProcessCores
+	}
+	cores, gpus := here*max(s.Cores, 1), max(here*s.GPUs, stepGPUs, number("gpus-per-node"))
+	if gres := options["gres"]; strings.HasPrefix(gres, "gpu:") && !strings.Contains(gres, ",") {
+		gpus = max(gpus, number("gres"))
+	}
+	switch hosts := number("nodes"); {
+	case err != nil:
+		return nil, err
+	case hosts > 1 && j.plan == nil:
+		return nil, fmt.Errorf("%d nodes are asked for, the job has one", hosts)
+	case cores > j.Cores && options["overcommit"] == "":
+		return nil, fmt.Errorf("%d cores are asked for, the job has %d; ask for more in the script's directives, or write --overcommit", cores, j.Cores)
+	case gpus > len(s.Devices):
+		return nil, fmt.Errorf("%d GPUs are asked for, the job has %d", gpus, len(s.Devices))
+	}
+	if options["exclusive"]+options["exact"] != "" && options["overlap"]+options["overcommit"]+os.Getenv(stepVariable) == "" {
+		err = j.reserveFor(s, cores, gpus)
+	} else if gpus > 0 {
+		s.Devices = s.Devices[:gpus]
+	}
+	return s, err
+}
+
+// prepareStep does what is done once for all processes.
+func (j *Job) prepareStep(s *step, options map[string]string) error {
+	for kv := range strings.SplitSeq(options["export"], ",") {
+		if name, value, ok := strings.Cut(kv, "="); ok {
+			setenv(name, value)
+		}
+	}
+	if dir := options["chdir"]; dir != "" {
+		if err := os.Chdir(dir); err != nil {
+			return err
+		}
+	}
+	if options["open-mode"] == "append" {
+		return nil
+	}
+	for _, pattern := range []string{s.Stdout, s.Stderr} {
+		for process := 0; pattern != "" && process < s.Processes; process++ {
+			f, err := j.openForTask(s, pattern, process, os.O_WRONLY|os.O_CREATE|os.O_TRUNC)
+			if err != nil {
+				return err
+			}
+			f.Close()
+		}
+	}
+	return nil
+}
+
+// becomeMPI replaces this process by mpirun.
+func (j *Job) becomeMPI(s *step, mpirun string, argv []string) error {
+	// srun has checked that the processes fit, and starts them for root too.
+	setDefault("OMPI_MCA_rmaps_base_oversubscribe OMPI_ALLOW_RUN_AS_ROOT OMPI_ALLOW_RUN_AS_ROOT_CONFIRM", 1)
+	setDefault("PRTE_MCA_rmaps_default_mapping_policy", "slot:oversubscribe")
+	setDefault("OMPI_MCA_hwloc_base_binding_policy PRTE_MCA_hwloc_default_binding_policy", "none")
+	args := []string{"mpirun", "-np", strconv.Itoa(s.Processes)}
+	if s.Nodes != nil {
+		args = slices.Insert(args, 1, mpi.Options(mpirun)...)
+	}
+	// Under its absolute path Open MPI's mpirun would put its own directory first on the PATH.
+	return syscall.Exec(mpirun, append(args, j.taskArgs(argv)...), os.Environ())
+}
+
+// startTasks starts the processes of a step and returns their highest exit status.
+func (j *Job) startTasks(s *step, argv []string, killOnFailure bool) (int, error) {
+	argv = j.taskArgs(argv)
+	var cmds []*exec.Cmd
+	for process := range s.Processes {
+		argv := j.onNode(s, process, argv)
+		cmd := exec.Command(argv[0], argv[1:]...)
+		cmd.Env = append(os.Environ(), "SLURM_PROCID="+strconv.Itoa(process))
+		if cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr; process == 0 {
+			cmd.Stdin = os.Stdin
+		}
+		cmds = append(cmds, cmd)
+	}
+	return supervise(cmds, killOnFailure)
+}
+
+// supervise runs commands side by side, passes signals to them, and returns their highest exit status.
+func supervise(cmds []*exec.Cmd, killOnFailure bool) (status int, err error) {
+	signals := make(chan os.Signal, 8)
+	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGXCPU)
+	send := func(s os.Signal) {
+		for _, cmd := range cmds {
+			if cmd.Process != nil {
+				cmd.Process.Signal(s) //nolint:errcheck // it may have ended
+			}
+		}
+	}
+	ended := make(chan int, len(cmds))
+	for _, cmd := range cmds {
+		if err := cmd.Start(); err != nil {
+			send(syscall.SIGKILL)
+			return 1, err
+		}
+		go func() { ended <- waitFor(cmd) }()
+	}
+	for left := len(cmds); left > 0; {
+		select {
+		case s := <-signals:
+			send(s)
+		case one := <-ended:
+			if left--; !killOnFailure {
+				status = max(status, one)
+			} else if status == 0 && one != 0 {
+				status = one
+				send(syscall.SIGKILL)
+			}
+		}
+	}
+	return status, nil
+}

@@ -1,0 +1,125 @@
+package mpi
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"os/signal"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/access"
+	"github.com/zorilla-grid/zorilla/pilot/agent"
+	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
+)
+
+// AgentMain is "zorilla-rsh [OPTION...] HOST WORD...": as with ssh, a shell on the host reads the words,
+// and the exit status is that of the command, or 255. With --exec they are a program and its arguments.
+func AgentMain(args []string) int {
+	status, err := runAgent(args[1:])
+	if err != nil {
+		fmt.Fprintf(os.Stderr, "%s: %v\n", AgentName, err)
+		return 255
+	}
+	return status
+}
+
+func runAgent(args []string) (int, error) {
+	host, words, direct := readArguments(args)
+	if len(words) == 0 {
+		return 0, errors.New("want HOST COMMAND")
+	}
+	p, err := Load()
+	if err != nil {
+		return 0, err
+	}
+	i := p.find(host)
+	if i < 0 {
+		return 0, fmt.Errorf("the job has no worker on %s; leave out the hosts that the command names", host)
+	}
+	if !direct {
+		line := moved(strings.Join(words, " "), p.Workers[0].MPI.Prefix, p.Workers[i].MPI.Prefix)
+		words = []string{"/bin/sh", "-c", line}
+		if strings.Contains(line, "set path = (") { // Open MPI writes for the user's login shell
+			words = []string{"csh", "-f", "-c", line}
+		}
+	}
+	if i == 0 {
+		path, err := exec.LookPath(words[0])
+		if err != nil {
+			return 0, err
+		}
+		return 0, syscall.Exec(path, words, os.Environ())
+	}
+	status, err := runIn(p.Workers[i].Rank, words)
+	if err != nil {
+		err = fmt.Errorf("worker %d on %s: %w", p.Workers[i].Rank, p.Workers[i].Host, err)
+	}
+	return status, err
+}
+
+// find returns the index of the worker that a name means, or -1. The names in the files of hosts come
+// first: a real host may be called worker-1 too.
+func (p *Plan) find(name string) int {
+	if i := slices.IndexFunc(p.Workers, func(w Worker) bool { return name == w.Name || name == roster.Name(w.Rank) }); i >= 0 {
+		return i
+	}
+	return slices.IndexFunc(p.Workers, func(w Worker) bool { return strings.HasPrefix(w.Host+".", name+".") })
+}
+
+// readArguments skips the options of ssh and rsh, before the host and after it.
+func readArguments(args []string) (host string, words []string, direct bool) {
+	for ; len(args) > 0; args = args[1:] {
+		switch a := args[0]; {
+		case a == "--exec":
+			direct = true
+		case len(args) > 1 && slices.Contains([]string{"-l", "-o", "-p", "-i"}, a):
+			args = args[1:]
+		case strings.HasPrefix(a, "-"):
+		case host == "":
+			host = a
+		default:
+			return host, args, direct
+		}
+	}
+	return host, nil, direct
+}
+
+// runIn runs a program in another worker.
+func runIn(rank int, argv []string) (int, error) {
+	ctx, dir := context.Background(), os.Getenv(dirVariable)
+	before, err := os.ReadFile(filepath.Join(dir, envName))
+	if err != nil {
+		return 0, err
+	}
+	signals := make(chan os.Signal, 8)
+	signal.Notify(signals, passed...)
+	conn, err := agent.DialUnix(ctx, filepath.Join(dir, SocketName))
+	if err != nil {
+		return 0, err
+	}
+	defer conn.Close()
+	if err := access.Ask(ctx, conn, access.Request{Op: access.Command, Worker: wire.Key{Rank: uint32(rank)}}); err != nil {
+		return 0, err
+	}
+	cwd, _ := syscall.Getwd()
+	changes := access.SizeChanges(strings.Split(string(before), "\x00"), os.Environ(), "ZORILLA_BATCH", "TMPDIR")
+	client, err := access.StartShell(conn, access.ShellCommand{Argv: argv, Env: changes, Dir: cwd})
+	if err != nil {
+		return 0, err
+	}
+	go func() {
+		for s := range signals {
+			client.Signal(s.(syscall.Signal))
+		}
+	}()
+	return client.Wait(os.Stdin, os.Stdout, os.Stderr)
+}
+
+// passed are the signals that go on to the command; 10 and 12 are SIGUSR1 and SIGUSR2 of Linux.
+var passed = []os.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.Signal(10), syscall.Signal(12)}

@@ -1,0 +1,76 @@
+package mpi
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/process"
+)
+
+// An Installation is the MPI of a host. The zero value is none.
+type Installation struct {
+	Version string // such as "Open MPI 4.1.4"
+	Prefix  string // the directory with its bin and lib
+}
+
+const versionPatience = time.Minute
+
+// Find asks the mpirun of an environment what it is.
+func Find(ctx context.Context, mpirun string, env []string) (none Installation) {
+	path, err := process.Find(mpirun, "/", env)
+	if err != nil {
+		return none
+	}
+	file, err := filepath.EvalSymlinks(path)
+	if err != nil {
+		return none
+	}
+	ctx, cancel := context.WithTimeout(ctx, versionPatience)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, path, "--version")
+	cmd.Env, cmd.WaitDelay = env, time.Second
+	said, _ := cmd.Output()
+	return Installation{versionIn(string(said)), filepath.Dir(filepath.Dir(file))}
+}
+
+// Options returns what a program needs before its own arguments if it is Intel's mpirun, which has no
+// variable that keeps worker 0's environment from the other hosts.
+func Options(path string) []string {
+	dir, name := filepath.Split(path)
+	if _, err := os.Stat(dir + "hydra_bstrap_proxy"); err == nil && (name == "mpirun" || strings.HasPrefix(name, "mpiexec")) {
+		return []string{"-genvnone"}
+	}
+	return nil
+}
+
+// versionIn reads the answer to --version.
+func versionIn(said string) string {
+	for _, kind := range [][2]string{{"(Open MPI)", "Open MPI"}, {"(OpenRTE)", "Open MPI"}, {"Intel(R) MPI", "Intel MPI"}, {"HYDRA", "MPICH"}} {
+		_, rest, _ := strings.Cut(said, kind[0])
+		for word := range strings.FieldsSeq(rest) {
+			if word[0] >= '0' && word[0] <= '9' {
+				return wire.Clip(kind[1]+" "+word, wire.MaxName)
+			}
+		}
+	}
+	return "an MPI of unknown kind"
+}
+
+// moved returns a line for the shell with one prefix of paths in the place of another.
+func moved(line, from, to string) string {
+	if from == to || len(from) < 2 || to == "" {
+		return line
+	}
+	var pairs []string
+	for _, before := range []string{" ", "=", `"`, ";"} {
+		for _, after := range []string{"/bin", "/lib", " ", ";"} {
+			pairs = append(pairs, before+from+after, before+to+after)
+		}
+	}
+	return strings.NewReplacer(pairs...).Replace(" " + line)[1:]
+}

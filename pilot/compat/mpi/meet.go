@@ -1,0 +1,157 @@
+package mpi
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
+)
+
+// An Offer is what a worker tells of itself when its files are there.
+type Offer struct {
+	Dir  string
+	GPUs []string
+	CPUs string       // see [AllowedCPUs]
+	MPI  Installation // only the leader of a host looks
+}
+
+// A Place is what a worker is told then.
+type Place struct {
+	Path string // of worker 0's directory
+	Dir  string // of its host's leader, which is to appear at Path
+	MPI  string // the version that worker 0 has
+
+	Beside bool // it belongs to a further daemon under the name of its host
+
+	// A worker with a daemon has all of that, another worker its own.
+	Workers int
+	GPUs    []string
+}
+
+// Hosts returns the ranks on each host, both in the order of ranks.
+func Hosts(t *roster.Table) (hosts [][]int) {
+	index := make(map[[3]string]int)
+	for rank, m := range t.Members {
+		key := [3]string{m.Site, m.Host, m.Address}
+		if _, ok := index[key]; !ok {
+			index[key], hosts = len(hosts), append(hosts, nil)
+		}
+		hosts[index[key]] = append(hosts[index[key]], rank)
+	}
+	return hosts
+}
+
+const (
+	hostsAtOnce = 16
+	maxMessage  = 64 << 10
+)
+
+// ErrOther matches errors of a meeting whose reason is at another worker.
+var ErrOther = errors.New("not all workers are ready")
+
+// Meet waits for the offers of all other workers and gives each its place. It returns the plan, and
+// the place of worker 0. Open connects to a worker that attends.
+func Meet(ctx context.Context, t *roster.Table, own Offer, open func(context.Context, int) (net.Conn, error)) (*Plan, Place, error) {
+	m := meeting{open, t.Network == wire.NetworkJob, make([]Offer, len(t.Members))}
+	m.offers[0] = own
+	hosts := Hosts(t)
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(hostsAtOnce)
+	for _, ranks := range hosts {
+		group.Go(func() error { return m.host(ctx, ranks) })
+	}
+	if err := group.Wait(); err != nil {
+		return nil, Place{}, err
+	}
+	p := &Plan{Private: m.private}
+	for _, ranks := range hosts {
+		byDaemon := func(a, b int) int { return m.daemon(ranks, a) - m.daemon(ranks, b) }
+		for _, rank := range slices.SortedStableFunc(slices.Values(ranks), byDaemon) {
+			w := Worker{Rank: rank, Daemon: m.daemon(ranks, rank), Name: t.Address(rank), Host: t.Members[rank].Host, GPUs: m.offers[rank].GPUs, MPI: m.offers[ranks[0]].MPI}
+			if p.Private {
+				w.Name = roster.Name(rank)
+			}
+			p.Workers = append(p.Workers, w)
+		}
+	}
+	return p, m.place(hosts[0], 0), nil
+}
+
+type meeting struct {
+	open    func(context.Context, int) (net.Conn, error)
+	private bool
+	offers  []Offer // by rank
+}
+
+func (m meeting) host(ctx context.Context, ranks []int) error {
+	others := slices.DeleteFunc(slices.Clone(ranks), func(rank int) bool { return rank == 0 })
+	var conns []net.Conn
+	for _, rank := range others {
+		c, err := m.open(ctx, rank)
+		if err == nil {
+			defer c.Close()
+			defer context.AfterFunc(ctx, func() { c.Close() })()
+			err = wire.ReadValue(c, maxMessage, &m.offers[rank])
+		}
+		if err != nil {
+			return fmt.Errorf("%w: worker %d: %w", ErrOther, rank, err)
+		}
+		conns = append(conns, c)
+	}
+	for i, c := range conns { // the leader first: the others find its link
+		var ready bool
+		if err := cmp.Or(wire.WriteValue(c, new(m.place(ranks, others[i]))), wire.ReadValue(c, maxMessage, &ready)); err != nil {
+			return fmt.Errorf("%w: worker %d: %w", ErrOther, others[i], err)
+		}
+	}
+	return nil
+}
+
+// daemon returns the worker whose daemon starts the ranks of another: the leader of their host, unless
+// a scheduler keeps that from the other's cores, as it does when their pilots are two of its jobs.
+func (m meeting) daemon(host []int, rank int) int {
+	return host[slices.IndexFunc(host, func(other int) bool { return m.offers[other].CPUs == m.offers[rank].CPUs })]
+}
+
+// AllowedCPUs names the cores that this process may use; empty where that is not known.
+func AllowedCPUs() string {
+	status, _ := os.ReadFile("/proc/self/status")
+	_, list, _ := strings.Cut(string(status), "Cpus_allowed_list:")
+	list, _, _ = strings.Cut(list, "\n")
+	return list
+}
+
+func (m meeting) place(host []int, rank int) Place {
+	p := Place{Path: m.offers[0].Dir, Dir: m.offers[host[0]].Dir, MPI: m.offers[0].MPI.Version, Beside: !m.private && m.daemon(host, rank) != host[0]}
+	for _, other := range host {
+		if rank == m.daemon(host, other) || rank == other {
+			p.Workers, p.GPUs = p.Workers+1, append(p.GPUs, m.offers[other].GPUs...)
+		}
+	}
+	return p
+}
+
+// Attend is the other end of [Meet]. Take prepares the worker for its place.
+func Attend(c net.Conn, own Offer, take func(Place) error) error {
+	var p Place
+	if err := cmp.Or(wire.WriteValue(c, &own), wire.ReadValue(c, maxMessage, &p)); err != nil {
+		return fmt.Errorf("%w: worker 0: %w", ErrOther, err)
+	}
+	if !filepath.IsAbs(p.Path) || !filepath.IsAbs(p.Dir) || p.Workers < 1 || p.Workers > wire.MaxCores || strings.Contains(p.Path, "/../") {
+		return errors.New("worker 0 has sent an invalid place")
+	}
+	if err := take(p); err != nil {
+		return err
+	}
+	return wire.WriteValue(c, new(true))
+}

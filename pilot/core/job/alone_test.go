@@ -1,0 +1,53 @@
+package job_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
+)
+
+// TestAlone leaves a pilot without its primary: workers go on for the job's lease, and what others
+// have left waits for three days, unless all was to be gone soon.
+func TestAlone(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		lease    time.Duration
+		finished bool // one of two workers, before
+		want     time.Duration
+	}{
+		{16 * time.Hour, true, 72 * time.Hour},
+		{16 * time.Hour, false, 16 * time.Hour},
+		{100 * time.Hour, true, 100 * time.Hour},
+		{time.Minute, true, time.Minute},
+	} {
+		var fx job.Effects
+		id := wire.JobID{1}
+		p := job.NewPilot(0, wire.NodeID{2}, &wire.Grant{Job: id, Lease: c.lease, Size: 2})
+		p.Grant(0, &wire.Grant{Job: id, Lease: c.lease, Size: 2, Workers: []wire.Attempt{{Rank: 0, Attempt: 1}, {Rank: 1, Attempt: 1}}}, [][]int{{0}, {1}}, &fx)
+		for rank := range uint32(2) {
+			p.Started(0, wire.Key{Job: id, Rank: rank, Attempt: 1}, 7, &fx)
+		}
+		if c.finished {
+			p.Exited(0, wire.Key{Job: id, Attempt: 1}, wire.Result{Exit: wire.Exit{Reason: wire.ExitProgram}}, &fx)
+		}
+		var killed, closed time.Duration
+		for now := time.Duration(0); closed == 0 && now < 200*time.Hour; now += time.Minute / 2 {
+			fx = job.Effects{}
+			p.Tick(now, &fx)
+			if len(fx.Kills) > 0 && killed == 0 {
+				killed = now
+				p.Exited(now, wire.Key{Job: id, Rank: 1, Attempt: 1}, wire.Result{Exit: wire.Exit{Reason: wire.ExitKilled}}, &fx)
+			}
+			if p.Closing() {
+				closed = now
+			} else if !p.Needed() {
+				t.Errorf("%+v: the pilot is not needed after %v", c, now)
+			}
+		}
+		if killed != c.lease || closed != c.want {
+			t.Errorf("%+v: the worker was ended after %v, the job given up after %v", c, killed, closed)
+		}
+	}
+}

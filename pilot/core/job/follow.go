@@ -1,0 +1,170 @@
+package job
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
+)
+
+// A Leader is a node that says by an advert that it manages a sweep.
+type Leader struct {
+	Node  wire.NodeID
+	Order uint64        // of its adverts; it grows when a manager begins anew
+	Place uint8         // 0 for a launcher, else as in its mandate
+	By    wire.NodeID   // the launcher: Node, or who gave the mandate
+	Until time.Duration // when the mandate ends, on this node's clock
+}
+
+// Before reports whether l goes before o when both are heard.
+func (l Leader) Before(o Leader) bool {
+	return cmp.Or(cmp.Compare(l.Place, o.Place), l.Node.Compare(o.Node)) < 0
+}
+
+// Latest remembers the newest advert of a job's launchers. Hubs keep adverts and tell them to new
+// neighbours, so only a newer one is a sign of life.
+type Latest struct {
+	epoch uint32
+	seq   uint64
+}
+
+// News takes a launcher's advert and reports whether it is newer.
+func (l *Latest) News(ad *wire.Advert) bool {
+	if cmp.Or(cmp.Compare(ad.Epoch, l.epoch), cmp.Compare(ad.Seq, l.seq)) <= 0 {
+		return false
+	}
+	*l = Latest{ad.Epoch, ad.Seq}
+	return true
+}
+
+// Lead tells the executor who manages a sweep from now on.
+type Lead struct {
+	Job      wire.JobID
+	Primary  wire.NodeID // it has the job's files and packages
+	Launcher wire.NodeID
+}
+
+// following is what a pilot knows of the primaries of a sweep.
+type following struct {
+	leader   Leader
+	launcher wire.NodeID
+	latest   Latest
+	ledAt    time.Duration // when the primary was last heard
+	changes  uint32        // of the primary
+	offered  []*worker     // in the Rejoin
+}
+
+// noRank is the rank of workers that the primary does not know.
+const noRank = wire.MaxRanks
+
+// silentBeats is for how many beats a pilot waits for its primary before it follows a later one.
+const silentBeats = 2
+
+// Launcher returns the node that the job's results are for.
+func (c *Pilot) Launcher() wire.NodeID { return c.launcher }
+
+// Managed reports whether the primary is a manager.
+func (c *Pilot) Managed() bool { return c.leader.Place > 0 }
+
+// Listens reports whether the pilot takes orders from a node now.
+func (c *Pilot) Listens(to wire.NodeID) bool { return to == c.primary && !c.closing && !c.joining() }
+
+// Sweeps reports whether the job is a sweep that goes on here.
+func (c *Pilot) Sweeps() bool { return c.queue != nil }
+
+func (c *Pilot) joining() bool { return c.queue != nil && c.queue.Joining() }
+
+// Under tells a new Pilot that its first primary is a manager.
+func (c *Pilot) Under(l Leader, fx *Effects) {
+	if c.queue != nil {
+		c.leader, c.launcher, c.heard = l, l.By, l.Until-c.lease
+		c.queue.UnderManager()
+		fx.Leads = append(fx.Leads, Lead{c.job, c.primary, c.launcher})
+	}
+}
+
+// Follow takes an advert of a sweep that has managers. The pilot changes to the first leader that it hears.
+func (c *Pilot) Follow(now time.Duration, l Leader, ad *wire.Advert, fx *Effects) {
+	if c.queue == nil || l.Place == 0 && !c.latest.News(ad) {
+		return
+	}
+	same := l.Node == c.primary
+	if same && l.Order < c.leader.Order || !same && l.Place > 0 && !l.Before(c.leader) && now < c.ledAt+silentBeats*ad.Beat {
+		return
+	}
+	change := !same || l.Place > 0 && l.Order > c.leader.Order
+	c.leader, c.primary = l, l.Node
+	if c.Heard(now); l.Place == 0 {
+		c.launcher = l.Node
+	} else {
+		c.heard = max(c.heard, l.Until-c.lease)
+	}
+	if !change {
+		return
+	}
+	c.changes++
+	c.offered, c.flying = nil, 0
+	c.queue.Follow(now, c.Managed())
+	for _, w := range slices.Clone(c.workers) {
+		if w.Rank = noRank; w.state < wire.WorkerExited && w.killed == 0 {
+			c.offered = append(c.offered, w)
+		} else {
+			c.end(now, w, true, wire.ExitKilled, w.grace, "", fx)
+		}
+	}
+	fx.Leads = append(fx.Leads, Lead{c.job, c.primary, c.launcher})
+	c.backoff = repeatFirst
+	c.rejoin(now, fx)
+}
+
+func (c *Pilot) rejoin(now time.Duration, fx *Effects) {
+	m := c.queue.Rejoin()
+	m.Claim, m.Workers = c.first, uint32(len(c.offered))
+	c.due = now + c.backoff
+	fx.send(c.primary, m)
+}
+
+// Rejoined takes the new primary's answer: the workers go on under the ranks that it gives them.
+func (c *Pilot) Rejoined(now time.Duration, m *wire.Rejoined, fx *Effects) {
+	awaited := false
+	c.queueing(fx, func(sx *sweep.Effects) { awaited = c.queue.Rejoined(now, m, sx) })
+	if !awaited {
+		return
+	}
+	for i, w := range c.offered {
+		switch here := slices.Contains(c.workers, w); {
+		case i < len(m.Workers) && here:
+			w.Attempt = m.Workers[i]
+			c.touch(w)
+		case i < len(m.Workers):
+			fx.send(c.primary, c.gone(m.Workers[i]))
+		case here:
+			c.end(now, w, true, wire.ExitKilled, c.grace(), "the job has enough workers", fx)
+		}
+	}
+	c.offered = nil
+	slices.SortStableFunc(c.workers, func(a, b *worker) int { return a.Compare(b.Attempt) })
+	c.report(now, fx)
+}
+
+// Rest frees a pilot in a queue that a manager has no more work for: the hub gets its results, and
+// then the pilot forgets the job. Otherwise it would hold its node until the launcher is back.
+func (c *Pilot) Rest(now time.Duration, hub wire.NodeID, fx *Effects) {
+	if c.queue == nil || !c.Managed() || len(c.workers) > 0 || !c.queue.Idle() {
+		return
+	}
+	if c.queue.Safe() {
+		c.Close(now, wire.ExitDrained, fx)
+	} else if !c.handed && !hub.IsZero() {
+		c.handOverTasks(hub, fx)
+	}
+}
+
+// TasksHanded tells that the hub has a bundle.
+func (c *Pilot) TasksHanded(seq uint64) {
+	if c.queue != nil {
+		c.queue.Handed(seq)
+	}
+}

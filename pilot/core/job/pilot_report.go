@@ -1,0 +1,93 @@
+package job
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
+)
+
+// touch marks a worker as changed, to be reported.
+func (c *Pilot) touch(w *worker) {
+	c.seq++
+	w.changed = c.seq
+}
+
+// report tells the primary what it does not know, one report at a time.
+func (c *Pilot) report(now time.Duration, fx *Effects) {
+	if c.flying == 0 && !c.closing && !c.joining() && c.acked < c.seq {
+		c.backoff = repeatFirst
+		c.send(now, fx)
+	}
+}
+
+func (c *Pilot) send(now time.Duration, fx *Effects) {
+	var news []*worker
+	for _, w := range c.workers {
+		if w.changed > c.acked && w.Rank != noRank {
+			news = append(news, w)
+		}
+	}
+	if len(news) == 0 { // what changed is gone, and was told
+		c.acked, c.flying = c.seq, 0
+		return
+	}
+	slices.SortFunc(news, func(a, b *worker) int { return cmp.Compare(a.changed, b.changed) })
+	news = news[:min(len(news), wire.MaxWorkers)]
+	m := &wire.Report{Job: c.job, Epoch: c.epoch, Seq: news[len(news)-1].changed, Workers: make([]wire.Status, len(news))}
+	for i, w := range news {
+		m.Workers[i] = wire.Status{Attempt: w.Attempt, State: w.state, Result: w.result, Of: w.of}
+		if w.state == wire.WorkerRunning {
+			m.Workers[i].PID = int32(w.pid)
+		}
+	}
+	c.flying, c.due = m.Seq, now+c.backoff
+	fx.send(c.primary, m)
+}
+
+func (c *Pilot) gone(a wire.Attempt) *wire.Report {
+	return &wire.Report{Job: c.job, Epoch: c.epoch, Workers: []wire.Status{{Attempt: a, State: wire.WorkerGone}}}
+}
+
+// Ack takes the acknowledgement of a report.
+func (c *Pilot) Ack(now time.Duration, seq uint64, fx *Effects) {
+	if seq > c.seq || seq <= c.acked {
+		return
+	}
+	c.acked = seq
+	if seq >= c.flying {
+		c.flying = 0
+	}
+	c.report(now, fx)
+}
+
+// Up tells that the primary can be reached (again).
+func (c *Pilot) Up(now time.Duration, fx *Effects) {
+	if c.joining() {
+		c.rejoin(now, fx)
+	}
+	c.flying = 0
+	c.report(now, fx)
+	c.queueing(fx, func(sx *sweep.Effects) { c.queue.Up(now, sx) })
+}
+
+// remindAfter is longer than two pauses between the renewals of any primary.
+const remindAfter = 70 * time.Second
+
+// Remind takes an advert. A primary that advertises, and does not renew this pilot, has taken it for dead.
+// The workers would then hold their slots for the whole lease, so they are reported again: the primary
+// stops them, and the slots can be claimed anew.
+func (c *Pilot) Remind(now time.Duration, ad *wire.Advert, fx *Effects) {
+	if !c.Listens(ad.Primary) || now < c.renewed+remindAfter {
+		return
+	}
+	c.renewed = now
+	for _, w := range c.workers {
+		if w.state < wire.WorkerExited || c.queue != nil {
+			c.touch(w)
+		}
+	}
+	c.report(now, fx)
+}

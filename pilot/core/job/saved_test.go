@@ -1,0 +1,117 @@
+package job_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
+)
+
+// TestEndlessWalltimes has the wall time of its pilots end a worker again and again. It is
+// started as long as that leads somewhere.
+func TestEndlessWalltimes(t *testing.T) {
+	const most = 6 // attempts that the test looks at
+	for name, tt := range map[string]struct {
+		result func(attempt uint32) wire.Result
+		lost   func(attempt uint32) string // why what it changed did not get here
+		starts int                         // most: there is no end
+	}{
+		"always something new": {result: func(n uint32) wire.Result { return wire.Result{Root: wire.Digest{byte(n)}, Whole: true} }, starts: most},
+		"nothing at all":       {result: func(uint32) wire.Result { return wire.Result{Whole: true} }, starts: 2},
+		"the same every time":  {result: func(uint32) wire.Result { return wire.Result{Root: wire.Digest{7}, Whole: true} }, starts: 2},
+		"taken back early":     {result: func(uint32) wire.Result { return wire.Result{} }, starts: most},
+		"cannot be sent":       {result: func(uint32) wire.Result { return wire.Result{Missing: 1, Whole: true} }, starts: 2},
+		"never gets here": {result: func(n uint32) wire.Result { return wire.Result{Root: wire.Digest{byte(n)}, Whole: true} },
+			lost: func(uint32) string { return "its node is gone" }, starts: 2},
+		"does not get here once": {result: func(n uint32) wire.Result { return wire.Result{Root: wire.Digest{byte(n)}, Whole: true} },
+			lost: func(n uint32) string {
+				if n == 3 {
+					return "its node is gone"
+				}
+				return ""
+			}, starts: most},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p, fx := start(t, spec(1))
+			now := time.Second
+			attempt := uint32(1)
+			for ; attempt <= most; attempt++ {
+				r := tt.result(attempt)
+				r.Exit = wire.Exit{Reason: wire.ExitDrained, Text: "walltime"}
+				from := lastGranted(t, fx)
+				fx.Collects = nil
+				p.Report(now, from, &wire.Report{Job: id, Seq: uint64(attempt), Workers: []wire.Status{
+					{Attempt: wire.Attempt{Attempt: attempt}, State: wire.WorkerExited, Result: &r}}}, fx)
+				for _, c := range fx.Collects {
+					why := ""
+					if tt.lost != nil {
+						why = tt.lost(attempt)
+					}
+					p.Collected(now, c.Key, why, fx)
+				}
+				if p.Ended() != nil {
+					break
+				}
+				now += time.Second
+				p.Claim(now, wire.NodeID{2, byte(attempt)}, "site", &wire.Claim{Job: id, Seq: 1, Workers: 1}, fx)
+			}
+			end := p.Ended()
+			if tt.starts == most {
+				if end != nil {
+					t.Errorf("given up after %d starts: %+v", attempt, end)
+				}
+				return
+			}
+			if end == nil || int(attempt) != tt.starts || end.Outcome != job.Limit || end.Exit != job.ExitLimit {
+				t.Errorf("after %d starts the job's end is %+v, want exit status 4 after %d", attempt, end, tt.starts)
+			}
+		})
+	}
+}
+
+// TestSavedFilesStayAtTheirSite stops a worker again and again. Only an attempt at the site of
+// the one before gets its saved files.
+func TestSavedFilesStayAtTheirSite(t *testing.T) {
+	for name, tt := range map[string]struct {
+		sites      []string // of the attempts after the first, which is at "site"
+		checkpoint []string
+		ends       bool
+	}{
+		"same site":            {sites: []string{"site", "site", "site", "site"}},
+		"there and back":       {sites: []string{"other", "other", "site", "site"}},
+		"always moving":        {sites: []string{"other", "site", "other"}, ends: true},
+		"moving, checkpointed": {sites: []string{"other", "site", "other", "site"}, checkpoint: []string{"**"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := spec(1)
+			s.Program.Checkpoint = tt.checkpoint
+			p, fx := start(t, s)
+			stop := func(attempt uint32) {
+				now := time.Duration(attempt) * time.Second
+				r := wire.Result{Root: wire.Digest{byte(attempt)}, Whole: true, Exit: wire.Exit{Reason: wire.ExitDrained}}
+				status := wire.Status{Attempt: wire.Attempt{Attempt: attempt}, State: wire.WorkerExited, Result: &r}
+				p.Report(now, lastGranted(t, fx), &wire.Report{Job: id, Seq: 1, Workers: []wire.Status{status}}, fx)
+				p.Collected(now, wire.Key{Job: id, Attempt: attempt}, "", fx)
+			}
+			stop(1)
+			before := "site"
+			for i, site := range tt.sites {
+				attempt := uint32(i + 2)
+				p.Claim(time.Duration(attempt)*time.Second, wire.NodeID{2, byte(attempt)}, site, &wire.Claim{Job: id, Seq: 1, Workers: 1}, fx)
+				var want wire.Digest
+				if site == before {
+					want = wire.Digest{byte(attempt - 1)}
+				}
+				if u := fx.Updates[len(fx.Updates)-1]; u.Change != job.Granted || u.From.Root != want {
+					t.Fatalf("attempt %d at %s after %s: %v from %v, want a grant from %v", attempt, site, before, u.Change, u.From.Root, want)
+				}
+				before = site
+				stop(attempt)
+			}
+			if end := p.Ended(); (end != nil) != tt.ends {
+				t.Errorf("the job's end is %+v; want an end: %v", end, tt.ends)
+			}
+		})
+	}
+}

@@ -1,0 +1,217 @@
+package membership
+
+import (
+	"slices"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// maxBytes bounds what the signals, candidacies and suspicions of members may add to a pool: every
+// pilot keeps all events until the job ends.
+const maxBytes = 8 << 20
+
+// The reasons for which a request is refused.
+const (
+	NotJoined    = "this worker has not joined the pool"
+	Ended        = "this worker has left the pool, or was declared dead"
+	Closed       = "the pool is closed"
+	OtherWorld   = "all members must ask for a closed world, or none"
+	Terminated   = "the pool has terminated"
+	NoSuchMember = "there is no such member"
+	Full         = "the pool has had as many signals, candidates and suspicions as it keeps"
+	notRequest   = "no member can ask for that event"
+)
+
+// registry decides which events happen. Events are numbered from 1; 0 is none.
+type registry struct {
+	size      int // ranks of the job
+	log       []wire.PoolEvent
+	spent     int // of maxBytes
+	members   map[wire.Attempt]*member
+	elections map[string]*election
+
+	present     int // members that have neither left nor died
+	closedWorld bool
+	closed      bool
+	terminated  bool
+}
+
+type member struct {
+	id                       wire.Attempt
+	node                     wire.NodeID
+	joined, suspected, ended uint64 // events
+	candidacies              map[string]bool
+	won                      []*election
+}
+
+type election struct {
+	name       string
+	candidates []*member // in the order in which they asked
+	elected    uint64    // the event that names the winner
+}
+
+// sizeOf returns at least the number of bytes that an event takes in a message.
+func sizeOf(e *wire.PoolEvent) int {
+	return 36 + len(e.Name) + len(e.Data) + len(e.Site) + len(e.Host) + 13*len(e.To)
+}
+
+// last returns the number of the newest event.
+func (r *registry) last() uint64 { return uint64(len(r.log)) }
+
+// add appends an event and returns its number. Nothing follows the termination.
+func (r *registry) add(e wire.PoolEvent) uint64 {
+	if !r.terminated {
+		r.log = append(r.log, e)
+	}
+	return r.last()
+}
+
+// request handles a valid request of a worker on a node.
+func (r *registry) request(node wire.NodeID, q *wire.PoolEvent) (event uint64, refusal string) {
+	m := r.members[q.Member]
+	switch {
+	case r.terminated && (q.Kind == wire.PoolLeft || q.Kind == wire.PoolTerminated):
+		return r.last(), ""
+	case r.terminated:
+		return 0, Terminated
+	case m == nil && q.Kind == wire.PoolJoined:
+		return r.join(node, q)
+	case m == nil || m.node != node:
+		return 0, NotJoined
+	case q.Kind == wire.PoolLeft || q.Kind == wire.PoolDied:
+		r.end([]wire.PoolEvent{*q})
+		return m.ended, ""
+	case m.ended != 0:
+		return 0, Ended
+	}
+	switch q.Kind {
+	case wire.PoolJoined:
+		return m.joined, ""
+	case wire.PoolElected:
+		return r.elect(m, q)
+	case wire.PoolSignal:
+		return r.signal(q)
+	case wire.PoolMaybeDead:
+		return r.doubt(q)
+	case wire.PoolTerminated:
+		event = r.add(wire.PoolEvent{Kind: q.Kind, Member: m.id, Data: q.Data})
+		r.terminated = true
+		return event, ""
+	}
+	return 0, notRequest
+}
+
+func (r *registry) join(node wire.NodeID, q *wire.PoolEvent) (event uint64, refusal string) {
+	switch {
+	case r.closed:
+		return 0, Closed
+	case len(r.members) > 0 && q.Closed != r.closedWorld:
+		return 0, OtherWorld
+	}
+	event = r.add(wire.PoolEvent{Kind: q.Kind, Member: q.Member, Site: q.Site, Host: q.Host, Data: q.Data})
+	r.members[q.Member] = &member{id: q.Member, node: node, joined: event}
+	r.closedWorld = q.Closed
+	if r.present++; r.closedWorld && r.present == r.size {
+		r.closed = true
+		r.add(wire.PoolEvent{Kind: wire.PoolClosed})
+	}
+	return event, ""
+}
+
+// end takes members out that have left or died at one time. None of them succeeds another.
+func (r *registry) end(ends []wire.PoolEvent) {
+	var vacant []*election
+	for _, e := range ends {
+		if m := r.members[e.Member]; m != nil && m.ended == 0 {
+			m.ended = r.add(wire.PoolEvent{Kind: e.Kind, Member: m.id})
+			r.present--
+			vacant = append(vacant, m.won...)
+		}
+	}
+	for _, e := range vacant {
+		r.decide(e)
+	}
+}
+
+// spend reports whether the pool has room for what a request adds.
+func (r *registry) spend(q *wire.PoolEvent) bool {
+	if r.spent+sizeOf(q) > maxBytes {
+		return false
+	}
+	r.spent += sizeOf(q)
+	return true
+}
+
+func (r *registry) elect(m *member, q *wire.PoolEvent) (event uint64, refusal string) {
+	e := r.elections[q.Name]
+	if m.candidacies[q.Name] {
+		return e.elected, ""
+	}
+	if !r.spend(q) {
+		return 0, Full
+	}
+	if e == nil {
+		e = &election{name: q.Name}
+		r.elections[q.Name] = e
+	}
+	if m.candidacies == nil {
+		m.candidacies = make(map[string]bool)
+	}
+	m.candidacies[q.Name] = true
+	if e.candidates = append(e.candidates, m); e.elected == 0 {
+		r.decide(e)
+	}
+	return e.elected, ""
+}
+
+// decide gives an election to its oldest candidate, if possible to one that is not suspected.
+func (r *registry) decide(e *election) {
+	e.elected = 0
+	e.candidates = slices.DeleteFunc(e.candidates, func(m *member) bool { return m.ended != 0 })
+	if len(e.candidates) == 0 {
+		return
+	}
+	m := e.candidates[max(0, slices.IndexFunc(e.candidates, func(m *member) bool { return m.suspected == 0 }))]
+	m.won = append(m.won, e)
+	e.elected = r.add(wire.PoolEvent{Kind: wire.PoolElected, Member: m.id, Name: e.name})
+}
+
+func (r *registry) signal(q *wire.PoolEvent) (event uint64, refusal string) {
+	if slices.ContainsFunc(q.To, func(id wire.Attempt) bool { return r.members[id] == nil }) {
+		return 0, NoSuchMember
+	}
+	if !r.spend(q) {
+		return 0, Full
+	}
+	return r.add(wire.PoolEvent{Kind: q.Kind, Member: q.Member, Name: q.Name, Data: q.Data, To: q.To}), ""
+}
+
+// doubt handles one member's suspicion of another.
+func (r *registry) doubt(q *wire.PoolEvent) (event uint64, refusal string) {
+	if len(q.To) != 1 || r.members[q.To[0]] == nil {
+		return 0, NoSuchMember
+	}
+	m := r.members[q.To[0]]
+	if m.ended != 0 {
+		return m.ended, ""
+	}
+	if m.suspected == 0 && !r.spend(q) {
+		return 0, Full
+	}
+	r.suspect(m)
+	return m.suspected, ""
+}
+
+func (r *registry) suspect(m *member) {
+	if m.ended == 0 && m.suspected == 0 {
+		m.suspected = r.add(wire.PoolEvent{Kind: wire.PoolMaybeDead, Member: m.id})
+	}
+}
+
+// refute ends the suspicion of a member if its pilot, which has so many events, has heard of it.
+func (r *registry) refute(m *member, have uint64) {
+	if m.ended == 0 && m.suspected != 0 && have >= m.suspected {
+		m.suspected = 0
+		r.add(wire.PoolEvent{Kind: wire.PoolAlive, Member: m.id})
+	}
+}

@@ -1,0 +1,239 @@
+package membership
+
+import (
+	"slices"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+const (
+	// Timeouts count rounds, not time: a primary that has slept suspects nobody for it.
+	round         = time.Second
+	suspectRounds = 6  // of silence
+	firstRepeat   = 2  // rounds until events are sent again
+	lastRepeat    = 16 // the same, after it has doubled
+
+	batchBytes   = 32 << 10  // of events in one message
+	siteWindow   = 512 << 10 // bytes on their way to one site, whose pilots share a link to the primary
+	messageBytes = 64        // of a message without events
+	// sendPause is the pause after a flush, for each message of it: a large pool sends larger batches.
+	sendPause = 50 * time.Microsecond
+)
+
+// Job is what a [Sequencer] asks the job's primary.
+type Job interface {
+	// Granted reports whether a pilot has workers of the job.
+	Granted(pilot wire.NodeID) bool
+	// Runs reports whether an attempt counts, and is on that pilot.
+	Runs(pilot wire.NodeID, a wire.Attempt) bool
+}
+
+// Send is a message for a pilot.
+type Send struct {
+	To  wire.NodeID
+	Msg *wire.PoolEvents
+}
+
+// A Sequencer is the pool at the job's primary.
+type Sequencer struct {
+	id  wire.JobID
+	job Job
+	reg registry
+
+	pilots map[wire.NodeID]*follower
+	queue  []*follower    // the same; those that were served last come last
+	asking []*follower    // those whose answers wait for events, in the order in which they asked
+	flying map[string]int // bytes, by site
+
+	flushed uint64 // the newest event at the last flush
+	ready   bool   // a pilot has become ready for more since then
+	flushAt time.Duration
+	roundAt time.Duration
+}
+
+// follower is a pilot that gets the events.
+type follower struct {
+	node    wire.NodeID
+	site    string
+	members []*member
+	life    uint64
+	have    uint64
+	batch   uint64            // the last one that was handled
+	answers []wire.PoolAnswer // to it
+	awaits  uint64            // the newest event that they name; 0: it is not among those that ask
+	silence int               // in rounds
+
+	flying   int // bytes of the one message with events that it has not acknowledged
+	age      int // of that message, in rounds
+	patience int // the age at which it counts as lost
+}
+
+// NewSequencer returns the empty pool of a job of so many ranks.
+func NewSequencer(now time.Duration, id wire.JobID, size int, job Job) *Sequencer {
+	return &Sequencer{id: id, job: job, roundAt: now + round,
+		reg:    registry{size: size, members: make(map[wire.Attempt]*member), elections: make(map[string]*election)},
+		pilots: make(map[wire.NodeID]*follower), flying: make(map[string]int)}
+}
+
+// Receive takes the message of a pilot at a site, and returns the reply or nil. It ignores pilots
+// without a grant.
+func (s *Sequencer) Receive(from wire.NodeID, site string, m *wire.PoolRequests) *wire.PoolEvents {
+	f := s.pilots[from]
+	if !s.job.Granted(from) || m.Have > s.reg.last() || f != nil && m.Life < f.life {
+		return nil
+	}
+	if f == nil {
+		f = &follower{node: from, site: site, life: m.Life}
+		s.pilots[from], s.queue = f, append(s.queue, f)
+		s.resume(f)
+	}
+	if m.Life > f.life {
+		f.life, f.have, f.batch, f.answers = m.Life, 0, 0, nil
+		s.resume(f)
+	}
+	if m.Have > f.have || f.silence >= suspectRounds {
+		f.have = max(f.have, m.Have)
+		s.resume(f)
+	}
+	f.silence = 0
+	if m.Batch > f.batch {
+		f.batch, f.answers = m.Batch, nil
+		for _, q := range m.Requests {
+			f.answers = append(f.answers, s.answer(f, q))
+		}
+	}
+	for _, member := range f.members {
+		s.reg.refute(member, f.have)
+	}
+	if len(m.Requests) == 0 {
+		return nil
+	}
+	return &wire.PoolEvents{Job: s.id, Life: f.life, Batch: f.batch, Answers: f.answers}
+}
+
+func (s *Sequencer) answer(f *follower, q wire.PoolEvent) (a wire.PoolAnswer) {
+	stranger := s.reg.members[q.Member] == nil
+	if stranger && !s.job.Runs(f.node, q.Member) {
+		return wire.PoolAnswer{Refusal: Ended}
+	}
+	q.Site = f.site
+	a.Event, a.Refusal = s.reg.request(f.node, &q)
+	if m := s.reg.members[q.Member]; stranger && m != nil {
+		f.members = append(f.members, m)
+	}
+	if a.Event > max(f.have, f.awaits) {
+		if f.awaits == 0 {
+			s.asking = append(s.asking, f)
+		}
+		f.awaits = a.Event
+	}
+	return a
+}
+
+// resume lets a pilot that answers have the next events at once.
+func (s *Sequencer) resume(f *follower) {
+	f.patience = firstRepeat
+	s.release(f)
+}
+
+// release ends the wait for an acknowledgement.
+func (s *Sequencer) release(f *follower) {
+	s.flying[f.site] -= f.flying
+	f.flying, f.age, s.ready = 0, 0, true
+}
+
+// End takes the workers whose end the job has seen at one time, as [Exit] describes them.
+func (s *Sequencer) End(exits []wire.PoolEvent) { s.reg.end(exits) }
+
+// Exit returns the event for a worker that has ended: it has left if its program ended well.
+func Exit(key wire.Key, exit wire.Exit) wire.PoolEvent {
+	e := wire.PoolEvent{Kind: wire.PoolDied, Member: wire.Attempt{Rank: key.Rank, Attempt: key.Attempt}}
+	if exit.OK() {
+		e.Kind = wire.PoolLeft
+	}
+	return e
+}
+
+func (s *Sequencer) wantsFlush() bool { return s.ready || s.flushed < s.reg.last() }
+
+// Next returns when Tick is wanted; that may be in the past.
+func (s *Sequencer) Next() time.Duration {
+	if s.wantsFlush() {
+		return min(s.flushAt, s.roundAt)
+	}
+	return s.roundAt
+}
+
+// Tick lets time pass, and returns the events to send.
+func (s *Sequencer) Tick(now time.Duration) (sends []Send) {
+	if now >= s.roundAt {
+		s.roundAt = now + round
+		s.countRound()
+	}
+	if now >= s.flushAt && s.wantsFlush() {
+		sends = s.flush()
+		s.flushAt = now + time.Duration(len(sends))*sendPause
+	}
+	return sends
+}
+
+func (s *Sequencer) countRound() {
+	for _, f := range s.queue {
+		f.members = slices.DeleteFunc(f.members, func(m *member) bool { return m.ended != 0 })
+		if f.silence++; f.silence == suspectRounds {
+			for _, m := range f.members {
+				s.reg.suspect(m)
+			}
+		}
+		if f.flying == 0 {
+			continue
+		}
+		if f.age++; f.age >= f.patience {
+			f.patience = min(2*f.patience, lastRepeat)
+			s.release(f)
+		}
+	}
+}
+
+// flush sends events to the pilots that lack some, as far as the windows of their sites allow. Pilots
+// whose workers wait for an answer go first.
+func (s *Sequencer) flush() (sends []Send) {
+	s.flushed, s.ready = s.reg.last(), false
+	s.asking = slices.DeleteFunc(s.asking, func(f *follower) bool {
+		if f.have >= f.awaits {
+			f.awaits = 0
+		}
+		return f.awaits == 0
+	})
+	for _, f := range s.asking {
+		if s.takesMore(f) {
+			sends = append(sends, s.nextBatch(f))
+		}
+	}
+	var served []*follower
+	waiting := s.queue[:0]
+	for _, f := range s.queue {
+		if s.takesMore(f) {
+			sends, served = append(sends, s.nextBatch(f)), append(served, f)
+		} else {
+			waiting = append(waiting, f)
+		}
+	}
+	s.queue = append(waiting, served...)
+	return sends
+}
+
+func (s *Sequencer) takesMore(f *follower) bool {
+	return f.have < s.flushed && f.flying == 0 && f.silence < suspectRounds && s.flying[f.site] < siteWindow && s.job.Granted(f.node)
+}
+
+// nextBatch returns the next events for a pilot, which are then on their way.
+func (s *Sequencer) nextBatch(f *follower) Send {
+	end := f.have
+	for f.flying = messageBytes; end < s.flushed && f.flying < batchBytes; end++ {
+		f.flying += sizeOf(&s.reg.log[end])
+	}
+	s.flying[f.site] += f.flying
+	return Send{f.node, &wire.PoolEvents{Job: s.id, Life: f.life, After: f.have, Events: s.reg.log[f.have:end:end]}}
+}

@@ -1,0 +1,385 @@
+package sweep_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
+)
+
+var fails = wire.Exit{Reason: wire.ExitProgram, Code: 3}
+
+// TestBusy holds that a link's delay is not waited for, and that messages are few.
+func TestBusy(t *testing.T) {
+	for _, c := range []struct {
+		took  time.Duration
+		rtt   time.Duration
+		tasks int
+		busy  float64
+	}{
+		{time.Second, 100 * time.Millisecond, 1000, .95},
+		{10 * time.Second, 100 * time.Millisecond, 1000, .95},
+		{30 * time.Millisecond, 100 * time.Millisecond, 100_000, .95},
+		{time.Millisecond, time.Millisecond, 20_000, .9},
+		{time.Hour, time.Second, 200, .99},
+	} {
+		t.Run(fmt.Sprintf("%v at %v", c.took, c.rtt), func(t *testing.T) {
+			w := newWorld(t, sweep.Spec{Tasks: c.tasks})
+			w.rtt = c.rtt
+			w.took = func(*machine, uint32) time.Duration { return c.took }
+			a, b := w.add("a", 16), w.add("b", 4)
+			w.run(24 * time.Hour)
+			w.complete(c.tasks)
+			if got := w.busy(a, b); got < c.busy {
+				t.Errorf("workers were busy for %.1f %% of %v, want %.0f %%", 100*got, w.now, 100*c.busy)
+			}
+			if n := float64(w.orders+w.tells) / float64(c.tasks); n > 1 {
+				t.Errorf("%.2f messages a task", n)
+			}
+			t.Logf("busy %.3f, %.3f messages a task", w.busy(a, b), float64(w.orders+w.tells)/float64(c.tasks))
+		})
+	}
+}
+
+// TestTail holds that tasks which wait at a slow pilot go to one that has nothing to do.
+func TestTail(t *testing.T) {
+	w := newWorld(t, sweep.Spec{Tasks: 400})
+	w.took = func(m *machine, _ uint32) time.Duration {
+		if m.host == "slow" {
+			return 40 * time.Second
+		}
+		return time.Second
+	}
+	w.add("slow", 8)
+	w.add("fast", 8)
+	w.run(time.Hour)
+	w.complete(400)
+	// The slow one does not begin another task when the fast one would be done before.
+	if w.now > 85*time.Second || w.runs != 400 {
+		t.Errorf("%d tasks ran in %v", w.runs, w.now)
+	}
+}
+
+// TestLatePilot holds that a pilot that comes late gets its share, also of what others have.
+func TestLatePilot(t *testing.T) {
+	w := newWorld(t, sweep.Spec{Tasks: 64})
+	w.took = func(*machine, uint32) time.Duration { return time.Minute }
+	w.add("a", 32)
+	w.after(time.Second, func() { w.add("b", 32) })
+	w.run(time.Hour)
+	w.complete(64)
+	if w.now > 62*time.Second || w.runs != 64 {
+		t.Errorf("%d tasks ran in %v", w.runs, w.now)
+	}
+}
+
+// TestSilent holds that the last tasks do not wait for a pilot that is cut off, and that what it has done
+// counts as long as nobody else has begun.
+func TestSilent(t *testing.T) {
+	w := newWorld(t, sweep.Spec{Tasks: 40})
+	w.took = func(*machine, uint32) time.Duration { return 10 * time.Second }
+	w.add("a", 8)
+	b := w.add("b", 8)
+	w.after(12*time.Second, func() { b.cut = true })
+	w.after(13*time.Second, func() { w.d.Silent(b.id, true) })
+	w.run(time.Hour)
+	w.complete(40)
+	if w.now > 60*time.Second {
+		t.Errorf("all is done after %v", w.now)
+	}
+}
+
+// TestAway holds that pilots go on while home is away.
+func TestAway(t *testing.T) {
+	w := newWorld(t, sweep.Spec{Tasks: 1600})
+	w.took = func(*machine, uint32) time.Duration { return 30 * time.Second }
+	nodes := []*machine{w.add("a", 8), w.add("b", 8)}
+	away := func(cut bool) func() {
+		return func() {
+			for _, m := range nodes {
+				m.cut = cut
+			}
+		}
+	}
+	w.after(2*time.Minute, away(true))
+	w.after(48*time.Minute, away(false))
+	w.run(2 * time.Hour)
+	w.complete(1600)
+	if w.now > 52*time.Minute || w.runs != 1600 {
+		t.Errorf("%d tasks ran, all were done after %v", w.runs, w.now)
+	}
+}
+
+func TestSubset(t *testing.T) {
+	w := newWorld(t, sweep.Spec{Tasks: 1000, Run: []wire.Range{{First: 3, Count: 1}, {First: 900, Count: 100}}, Inputs: true})
+	w.add("a", 16)
+	w.run(time.Hour)
+	w.complete(101)
+	if _, ok := w.done[3]; !ok || w.runs != 101 {
+		t.Errorf("%d tasks ran", w.runs)
+	}
+	for _, bad := range []sweep.Spec{{}, {Tasks: 2, Run: []wire.Range{{First: 2, Count: 1}}}, {Tasks: 1, Retries: -1}} {
+		if _, err := sweep.New(job, bad, time.Hour); err == nil {
+			t.Errorf("%+v: taken", bad)
+		}
+	}
+}
+
+func TestRetries(t *testing.T) {
+	w := newWorld(t, sweep.Spec{Tasks: 100, Retries: 2})
+	w.exit = func(_ *machine, task, attempt uint32) wire.Exit {
+		if task == 7 || task == 20 && attempt < 3 {
+			return fails
+		}
+		return wire.Exit{Reason: wire.ExitProgram}
+	}
+	w.add("a", 4)
+	w.run(time.Hour)
+	w.complete(100)
+	if s, _ := w.d.Status(); s != 3 || w.d.Summary().Failed != 1 || w.done[7].Attempt != 3 || w.runs != 104 {
+		t.Errorf("status %d, %+v, %d runs", s, w.d.Summary(), w.runs)
+	}
+}
+
+func TestMaxFails(t *testing.T) {
+	w := newWorld(t, sweep.Spec{Tasks: 1000, MaxFails: 10})
+	w.exit = func(_ *machine, task, _ uint32) wire.Exit {
+		if task%2 == 1 {
+			return fails
+		}
+		return wire.Exit{Reason: wire.ExitProgram}
+	}
+	w.add("a", 2)
+	w.run(time.Hour)
+	if w.runs > 25 || w.d.Stopped() == "" || w.d.Summary().Failed < 10 {
+		t.Errorf("%d tasks ran, %q, %+v", w.runs, w.d.Stopped(), w.d.Summary())
+	}
+}
+
+// TestStatus holds that failures which differ are told apart from those that agree.
+func TestStatus(t *testing.T) {
+	for name, c := range map[string]struct {
+		exits []wire.Exit
+		want  int
+		limit bool
+	}{
+		"none":   {[]wire.Exit{{Reason: wire.ExitProgram}}, 0, false},
+		"agree":  {[]wire.Exit{fails, fails}, 3, false},
+		"differ": {[]wire.Exit{fails, {Reason: wire.ExitProgram, Code: 4}}, 1, false},
+		"signal": {[]wire.Exit{{Reason: wire.ExitProgram, Signal: 9}}, 137, false},
+		"limit":  {[]wire.Exit{{Reason: wire.ExitLimit, Signal: 15}}, 0, true},
+		"huge":   {[]wire.Exit{{Reason: wire.ExitProgram, Code: 1 << 16}}, 1 << 16, false},
+	} {
+		w := newWorld(t, sweep.Spec{Tasks: 10})
+		w.exit = func(_ *machine, task, _ uint32) wire.Exit {
+			if int(task) < len(c.exits) {
+				return c.exits[task]
+			}
+			return wire.Exit{Reason: wire.ExitProgram}
+		}
+		w.add("a", 1)
+		w.run(time.Hour)
+		if got, limit := w.d.Status(); got != c.want || limit != c.limit {
+			t.Errorf("%s: %d, %v, want %d, %v", name, got, limit, c.want, c.limit)
+		}
+	}
+}
+
+// TestBrokenHost holds the rule for hosts on which everything fails.
+func TestBrokenHost(t *testing.T) {
+	at := func(hosts ...string) func(*machine, uint32, uint32) wire.Exit {
+		return func(m *machine, _, _ uint32) wire.Exit {
+			if slices.Contains(hosts, m.host) {
+				return fails
+			}
+			return wire.Exit{Reason: wire.ExitProgram}
+		}
+	}
+	quick := func(hosts ...string) func(*machine, uint32) time.Duration {
+		return func(m *machine, _ uint32) time.Duration {
+			if slices.Contains(hosts, m.host) {
+				return 10 * time.Millisecond
+			}
+			return 10 * time.Second
+		}
+	}
+	t.Run("one of two", func(t *testing.T) {
+		w := newWorld(t, sweep.Spec{Tasks: 300})
+		w.exit, w.took = at("bad"), quick("bad")
+		w.add("bad", 2)
+		w.add("good", 8)
+		w.run(time.Hour)
+		w.complete(300)
+		if s := w.d.Summary(); s.Failed != 0 || !slices.Equal(w.bad, []string{"bad"}) || len(w.again) != 1 || w.runs > 308 {
+			t.Errorf("%+v, broken %q, again %q, %d runs", s, w.bad, w.again, w.runs)
+		}
+	})
+	t.Run("alone", func(t *testing.T) {
+		w := newWorld(t, sweep.Spec{Tasks: 300})
+		w.exit, w.took = at("bad"), quick("bad")
+		w.add("bad", 2)
+		w.run(time.Hour)
+		if s := w.d.Summary(); s.Failed < 20 || s.Failed > 24 || w.d.Stopped() == "" {
+			t.Errorf("%+v, stopped: %q", s, w.d.Stopped())
+		}
+	})
+	t.Run("alone, and better later", func(t *testing.T) {
+		w := newWorld(t, sweep.Spec{Tasks: 300})
+		w.exit = func(_ *machine, task, _ uint32) wire.Exit {
+			if task < 19 {
+				return fails
+			}
+			return wire.Exit{Reason: wire.ExitProgram}
+		}
+		w.add("a", 1)
+		w.run(time.Hour)
+		w.complete(300)
+		if s := w.d.Summary(); s.Failed != 19 {
+			t.Errorf("%+v", s)
+		}
+	})
+	t.Run("every one", func(t *testing.T) {
+		w := newWorld(t, sweep.Spec{Tasks: 300})
+		w.exit, w.took = at("a", "b", "c"), quick("a", "b")
+		w.add("a", 2)
+		w.add("b", 2)
+		w.add("c", 2)
+		w.run(time.Hour)
+		if s := w.d.Summary(); s.Failed < 15 || s.Failed > 25 || w.d.Stopped() == "" {
+			t.Errorf("%+v, stopped: %q", s, w.d.Stopped())
+		}
+	})
+	t.Run("the other leaves", func(t *testing.T) {
+		w := newWorld(t, sweep.Spec{Tasks: 30})
+		w.exit = func(m *machine, task, _ uint32) wire.Exit {
+			if task < 10 {
+				return fails
+			}
+			return wire.Exit{Reason: wire.ExitProgram}
+		}
+		w.took = quick("a")
+		w.add("a", 1)
+		b := w.add("b", 1)
+		w.after(5*time.Second, func() { w.end(b, time.Second) })
+		w.run(time.Hour)
+		w.complete(30)
+	})
+	t.Run("few failures at most", func(t *testing.T) {
+		w := newWorld(t, sweep.Spec{Tasks: 300, MaxFails: 3})
+		w.exit, w.took = at("bad"), quick("bad")
+		w.add("bad", 2)
+		w.add("good", 8)
+		w.run(time.Hour)
+		w.complete(300)
+	})
+}
+
+// TestClaimedResults holds that a pilot can end only what it was given.
+func TestClaimedResults(t *testing.T) {
+	w := newWorld(t, sweep.Spec{Tasks: 100})
+	w.took = func(*machine, uint32) time.Duration { return 10 * time.Second }
+	honest, liar := w.add("a", 2), w.add("b", 2)
+	w.after(5*time.Second, func() {
+		var lies []wire.TaskEnd
+		for i := range uint32(2000) { // more than there are
+			if !slices.ContainsFunc(liar.waiting, func(e wire.TaskEnd) bool { return e.Index == i }) && len(lies) < wire.MaxEnded {
+				lies = append(lies, wire.TaskEnd{Index: i + 2, Attempt: 1, Exit: fails})
+			}
+		}
+		var fx sweep.Effects
+		stranger := wire.NodeID{77}
+		rep := &wire.TaskReport{Job: job, Term: 1, Life: 1, Bundles: []wire.Bundle{{Seq: 1, Ended: lies}}}
+		w.d.Report(w.now, stranger, rep, &fx)
+		if len(fx.Gathers)+len(fx.Done)+len(fx.Orders) > 0 {
+			t.Errorf("a stranger is heard: %+v", fx)
+		}
+		w.d.Report(w.now, liar.id, rep, &fx)
+		for _, d := range fx.Done {
+			for _, e := range d.Bundle.Ended {
+				if slices.ContainsFunc(honest.waiting, func(x wire.TaskEnd) bool { return x.Index == e.Index }) {
+					t.Errorf("task %d is another pilot's, and done", e.Index)
+				}
+			}
+			w.done[d.Bundle.Ended[0].Index] = d.Bundle.Ended[0]
+		}
+		w.end(liar, 0)
+	})
+	w.run(time.Hour)
+	if s := w.d.Summary(); s.Done != 100 || s.Failed > 4 {
+		t.Errorf("%+v", s)
+	}
+}
+
+// TestFaults runs sweeps in a bad world: messages are lost, doubled and reordered, pilots die, forget the job, are
+// cut off for a while and come back, and results cannot be had.
+func TestFaults(t *testing.T) {
+	for seed := range uint64(60) {
+		r := rand.New(rand.NewPCG(seed, 7))
+		const tasks = 400
+		w := newWorld(t, sweep.Spec{Tasks: tasks, Inputs: seed%3 == 0})
+		w.rand, w.noise, w.rtt = r, seed%4 != 0, time.Duration(1+r.IntN(300))*time.Millisecond
+		w.took = func(*machine, uint32) time.Duration { return time.Duration(r.ExpFloat64() * float64(time.Second)) }
+		w.fetch = func(*machine) string {
+			if r.IntN(30) == 0 {
+				return "the disk is full"
+			}
+			return ""
+		}
+		for i := range 2 + r.IntN(6) {
+			w.add(fmt.Sprint("host", i), 1+r.IntN(8))
+		}
+		for range r.IntN(8) {
+			m := w.nodes[r.IntN(len(w.nodes))]
+			w.after(time.Duration(r.IntN(60))*time.Second, func() {
+				switch r.IntN(4) {
+				case 0: // it dies, and another pilot comes
+					w.end(m, time.Duration(r.IntN(20))*time.Second)
+					w.after(time.Duration(r.IntN(30))*time.Second, func() { w.add(m.host, m.slots) })
+				case 1: // it forgets the job, and has workers of it again before the primary knows
+					w.begin(m)
+				case 3: // its time is over, and the hub gets what is not at home
+					w.leave(m, time.Duration(r.IntN(20))*time.Second)
+					w.after(time.Duration(r.IntN(30))*time.Second, func() { w.add(m.host, m.slots) })
+				case 2: // it is cut off, for the primary it may be lost
+					m.cut = true
+					if r.IntN(2) == 0 {
+						w.after(5*time.Second, func() { w.d.Lost(m.id) })
+					}
+					w.after(time.Duration(r.IntN(20))*time.Second, func() { m.cut = false })
+				}
+			})
+		}
+		w.run(time.Hour)
+		w.complete(tasks)
+		if t.Failed() {
+			t.Fatalf("seed %d", seed)
+		}
+	}
+}
+
+// TestGivenUp holds that a task whose results can never be had does not keep the sweep from its end.
+func TestGivenUp(t *testing.T) {
+	w := newWorld(t, sweep.Spec{Tasks: 10})
+	w.fetch = func(*machine) string { return "no room" }
+	w.add("a", 2)
+	w.run(time.Hour)
+	if s := w.d.Summary(); s.GivenUp != 10 || s.Failed != 10 || !strings.Contains(w.done[1].Exit.Text, "no room") {
+		t.Errorf("%+v, %+v", s, w.done[1])
+	}
+}
+
+// A launcher that takes over after the last result has no task to run, and only ends the sweep.
+func TestNothingLeftToRun(t *testing.T) {
+	d, err := sweep.New(job, sweep.Spec{Tasks: 2, Run: []wire.Range{}}, time.Hour)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !d.Ended() || d.Wanted(10) != 0 {
+		t.Errorf("ended: %t, workers wanted: %d", d.Ended(), d.Wanted(10))
+	}
+}

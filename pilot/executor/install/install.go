@@ -1,0 +1,89 @@
+package install
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Bounds on an installation.
+const (
+	// MaxTime is how long it may take.
+	MaxTime = 30 * time.Minute
+	// LeastFree is the room that it leaves on the disk, in bytes.
+	LeastFree = 256 << 20
+)
+
+// A LackingError says that a host lacks something that home can send.
+type LackingError struct {
+	What string // as the recipe names it
+	Err  error
+}
+
+func (e *LackingError) Error() string { return fmt.Sprintf("there is no %s: %v", e.What, e.Err) }
+func (e *LackingError) Unwrap() error { return e.Err }
+
+// Run runs one command to its end and returns what it complained of as an error.
+type Run func(ctx context.Context, argv, env []string) error
+
+// Install makes the tree by a recipe, from the artefacts in a directory. Afterwards the place is
+// ready, and others can use it too.
+func (p *Place) Install(ctx context.Context, r *Recipe, files string, run Run) error {
+	if err := p.begin(); err != nil {
+		return err
+	}
+	for _, name := range []string{treeName, cacheName} {
+		if err := os.Mkdir(filepath.Join(p.path, name), 0o700); err != nil {
+			return fmt.Errorf("place for packages: %w", err)
+		}
+	}
+	for _, s := range r.Steps {
+		err := run(ctx, p.at(s.Argv, files), p.at(s.Env, files))
+		switch {
+		case ctx.Err() != nil:
+			return context.Cause(ctx)
+		case err != nil && s.Lacks != "":
+			return &LackingError{s.Lacks, err}
+		case err != nil:
+			return err
+		}
+	}
+	more, err := p.activate(ctx, r, files, run)
+	if err != nil {
+		return err
+	}
+	return p.finish(r, files, more)
+}
+
+// activated writes the environment down before and after scripts have set theirs.
+const activated = `env -0 >"$1"; for script in "$3"/*.sh; do [ ! -f "$script" ] || . "$script"; done; env -0 >"$2"`
+
+// activate returns the variables that the recipe's scripts set.
+func (p *Place) activate(ctx context.Context, r *Recipe, files string, run Run) (more []string, err error) {
+	if r.Activate == "" {
+		return nil, nil
+	}
+	before, after := filepath.Join(files, ".before"), filepath.Join(files, ".after")
+	if err := run(ctx, []string{"bash", "-c", activated, "bash", before, after, p.at([]string{r.Activate}, files)[0]}, p.at(r.Env, files)); err != nil {
+		return nil, err
+	}
+	had, err := os.ReadFile(before)
+	if err != nil {
+		return nil, err
+	}
+	has, err := os.ReadFile(after)
+	if err != nil {
+		return nil, err
+	}
+	old := strings.Split(string(had), "\x00")
+	for _, kv := range strings.Split(string(has), "\x00") {
+		if name, _, ok := strings.Cut(kv, "="); ok && name != "_" && name != "SHLVL" && name != "PATH" && !slices.Contains(old, kv) {
+			more = append(more, kv)
+		}
+	}
+	return more, nil
+}

@@ -1,0 +1,349 @@
+package install
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+const (
+	lockSuffix = ".lock"
+	readyName  = "ready"
+	treeName   = "tree"
+	cacheName  = "cache"
+)
+
+// MaxKept bounds what is kept on a host for later sessions: 20 GB, some five environments with
+// PyTorch.
+const MaxKept = 20e9
+
+// lockEvery is how often a lock is tried that somebody else has.
+const lockEvery = 100 * time.Millisecond
+
+// A Store holds trees of packages in a directory that is for them alone.
+type Store struct {
+	Dir string
+	// Most bounds the bytes of all trees together: a new one takes the place of those that
+	// nobody has used for longest. 0 is no bound.
+	Most int64
+	// Age is how long after it was made a tree is taken for whole: hosts remove old files
+	// from scratch, one by one. 0 is for ever.
+	Age time.Duration
+}
+
+// ready is what is noted of a tree that is whole.
+type ready struct {
+	Env   []string          `json:"env,omitempty"`
+	Links map[string]string `json:"links,omitempty"`
+	Bytes int64             `json:"bytes"`
+	Made  time.Time         `json:"made"`
+}
+
+// A Place is where one tree is, or is to be. Whoever holds it can rely on it until Close.
+type Place struct {
+	store *Store
+	path  string
+	lock  *os.File
+	ready *ready
+}
+
+// Open finds the place of a tree by its name. While somebody else makes the tree it waits. When the
+// tree is not [Place.Ready] the place is the caller's alone, who is to make it.
+func (s *Store) Open(ctx context.Context, name string) (*Place, error) {
+	if err := s.make(); err != nil {
+		return nil, err
+	}
+	p := &Place{store: s, path: filepath.Join(s.Dir, name)}
+	for {
+		if ok, err := p.tryLock(); ok || err != nil {
+			return p, err
+		}
+		select {
+		case <-time.After(lockEvery):
+		case <-ctx.Done():
+			return nil, fmt.Errorf("packages are being installed by another pilot in %s: %w", s.Dir, context.Cause(ctx))
+		}
+	}
+}
+
+func (s *Store) make() error {
+	if err := os.MkdirAll(filepath.Dir(s.Dir), 0o700); err != nil {
+		return fmt.Errorf("place for packages: %w", err)
+	}
+	if err := disk.SafeDir(s.Dir); err != nil {
+		return fmt.Errorf("place for packages: %w", err)
+	}
+	return nil
+}
+
+// tryLock takes the place: with others if the tree is there, else alone.
+func (p *Place) tryLock() (ok bool, err error) {
+	f, err := os.OpenFile(p.path+lockSuffix, os.O_CREATE|os.O_RDWR|openNoFollow, 0o600)
+	if err != nil {
+		return false, fmt.Errorf("place for packages: %w", err)
+	}
+	defer func() {
+		if !ok {
+			f.Close()
+		}
+	}()
+	for _, alone := range []bool{false, true} {
+		if got, err := lockFile(f, alone); !got || err != nil {
+			return false, err
+		}
+		if now, err := os.Lstat(p.path + lockSuffix); err != nil || !same(f, now) {
+			return false, nil // somebody has removed it meanwhile
+		}
+		if p.ready = p.read(); p.ready != nil {
+			if alone { // it was made in between
+				if got, err := lockFile(f, false); !got || err != nil {
+					return false, err
+				}
+			}
+			now := time.Now()
+			os.Chtimes(filepath.Join(p.path, readyName), now, now) // the last use; best effort
+			p.lock = f
+			return true, nil
+		}
+	}
+	p.lock = f
+	return true, nil
+}
+
+func same(f *os.File, now fs.FileInfo) bool {
+	info, err := f.Stat()
+	return err == nil && os.SameFile(info, now)
+}
+
+// read returns what is noted of a tree, nil unless that is whole.
+func (p *Place) read() *ready {
+	if disk.CheckDir(p.path) != nil {
+		return nil
+	}
+	data, err := os.ReadFile(filepath.Join(p.path, readyName))
+	r := new(ready)
+	if err != nil || json.Unmarshal(data, r) != nil || p.store.Age > 0 && time.Since(r.Made) > p.store.Age {
+		return nil
+	}
+	return r
+}
+
+// Ready reports whether the packages are installed.
+func (p *Place) Ready() bool { return p.ready != nil }
+
+// Tree is the path that the packages are installed at.
+func (p *Place) Tree() string { return filepath.Join(p.path, treeName) }
+
+// Environ returns the environment of a program that finds the packages.
+func (p *Place) Environ(env []string) []string { return Environ(env, p.ready.Env) }
+
+// Links are to be made in each worker's directory, as [Recipe.Links] has them.
+func (p *Place) Links() map[string]string { return p.ready.Links }
+
+// Close gives the place back. A tree that was begun and not finished goes.
+func (p *Place) Close() (err error) {
+	if p.lock == nil {
+		return nil
+	}
+	if p.ready == nil {
+		err = disk.Remove(p.path)
+		os.Remove(p.path + lockSuffix)
+	}
+	p.lock.Close()
+	p.lock = nil
+	return err
+}
+
+// begin makes an empty place for a tree, and room for it.
+func (p *Place) begin() error {
+	err := disk.Remove(p.path)
+	if errors.Is(err, fs.ErrNotExist) {
+		err = nil
+	}
+	if err == nil {
+		err = p.store.Prune(p.path)
+	}
+	if err == nil {
+		err = disk.SafeDir(p.path)
+	}
+	if err != nil {
+		return fmt.Errorf("place for packages: %w", err)
+	}
+	return nil
+}
+
+// finish notes that the tree is whole.
+func (p *Place) finish(r *Recipe, files string, more []string) error {
+	now := &ready{Env: append(p.at(r.Env, files), more...), Made: time.Now()}
+	for from, to := range r.Links {
+		if now.Links == nil {
+			now.Links = make(map[string]string)
+		}
+		now.Links[from] = p.at([]string{to}, files)[0]
+	}
+	var err error
+	if now.Bytes, err = protect(p.Tree()); err != nil {
+		return err
+	}
+	data, err := json.Marshal(now)
+	if err != nil {
+		return err
+	}
+	temp := filepath.Join(p.path, readyName+".new")
+	if err := os.WriteFile(temp, data, 0o600); err != nil {
+		return err
+	}
+	if err := os.Rename(temp, filepath.Join(p.path, readyName)); err != nil {
+		return err
+	}
+	p.ready = now
+	_, err = lockFile(p.lock, false)
+	return err
+}
+
+// protect takes the right to write away from all below a directory, and counts its bytes.
+func protect(dir string) (size int64, err error) {
+	err = filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
+		if err != nil || d.Type()&fs.ModeSymlink != 0 {
+			return err
+		}
+		info, err := d.Info()
+		if err != nil {
+			return err
+		}
+		if d.Type().IsRegular() {
+			size += info.Size()
+		}
+		if mode := info.Mode().Perm(); mode&0o222 != 0 {
+			return os.Chmod(path, mode&^0o222)
+		}
+		return nil
+	})
+	return size, err
+}
+
+// Kept is a tree that a store has.
+type Kept struct {
+	Path  string
+	Bytes int64
+	Used  time.Time // for the last time
+}
+
+// List returns the trees that are whole, the one used last first.
+func (s *Store) List() (list []Kept) {
+	if disk.CheckDir(s.Dir) != nil {
+		return nil
+	}
+	entries, _ := os.ReadDir(s.Dir)
+	for _, e := range entries {
+		p := &Place{store: s, path: filepath.Join(s.Dir, e.Name())}
+		if !e.IsDir() {
+			continue
+		}
+		k := Kept{Path: p.path}
+		if r := p.read(); r != nil {
+			k.Bytes = r.Bytes
+		}
+		if info, err := os.Stat(filepath.Join(p.path, readyName)); err == nil {
+			k.Used = info.ModTime()
+		}
+		list = append(list, k)
+	}
+	slices.SortFunc(list, func(a, b Kept) int { return b.Used.Compare(a.Used) })
+	return list
+}
+
+// Prune removes trees that are over the store's bound, or not whole, unless somebody uses them.
+// Except is left alone.
+func (s *Store) Prune(except string) error {
+	var errs []error
+	total := int64(0)
+	for _, k := range s.List() {
+		p := &Place{store: s, path: k.Path}
+		total += k.Bytes
+		if k.Path == except || p.read() != nil && (s.Most == 0 || total <= s.Most) {
+			continue
+		}
+		gone, err := p.remove()
+		if gone {
+			total -= k.Bytes
+		}
+		errs = append(errs, err)
+	}
+	return errors.Join(errs...)
+}
+
+// remove removes a tree that nobody uses.
+func (p *Place) remove() (gone bool, err error) {
+	f, err := os.OpenFile(p.path+lockSuffix, os.O_CREATE|os.O_RDWR|openNoFollow, 0o600)
+	if err != nil {
+		return false, err
+	}
+	defer f.Close()
+	if got, err := lockFile(f, true); !got || err != nil {
+		return false, err
+	}
+	if err := disk.Remove(p.path); err != nil {
+		return false, err
+	}
+	return true, os.Remove(p.path + lockSuffix)
+}
+
+// Clear removes all trees that nobody uses, and the directory when it is empty then. It returns
+// what it removed.
+func (s *Store) Clear() (removed []Kept, err error) {
+	var errs []error
+	for _, k := range s.List() {
+		p := &Place{store: s, path: k.Path}
+		gone, err := p.remove()
+		if gone {
+			removed = append(removed, k)
+		}
+		errs = append(errs, err)
+	}
+	entries, _ := os.ReadDir(s.Dir)
+	for _, e := range entries {
+		if strings.HasSuffix(e.Name(), lockSuffix) {
+			p := &Place{store: s, path: filepath.Join(s.Dir, strings.TrimSuffix(e.Name(), lockSuffix))}
+			if _, err := os.Lstat(p.path); errors.Is(err, fs.ErrNotExist) {
+				p.remove() //nolint:errcheck // a lock without a tree; it is tried again next time
+			}
+		}
+	}
+	os.Remove(s.Dir) // only when it is empty
+	return removed, errors.Join(errs...)
+}
+
+// Lock waits for a lock file and holds it alone until it is closed.
+func Lock(ctx context.Context, path string) (io.Closer, error) {
+	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR|openNoFollow, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	for {
+		got, err := lockFile(f, true)
+		if err == nil && !got {
+			select {
+			case <-time.After(lockEvery):
+				continue
+			case <-ctx.Done():
+				err = context.Cause(ctx)
+			}
+		}
+		if err != nil {
+			f.Close()
+			return nil, fmt.Errorf("%s is held by another run: %w", path, err)
+		}
+		return f, nil
+	}
+}

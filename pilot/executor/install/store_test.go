@@ -1,0 +1,169 @@
+package install_test
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/pilot/executor/install"
+)
+
+// run runs a step as a pilot would, without its guard.
+func run(dir string) install.Run {
+	return func(ctx context.Context, argv, env []string) error {
+		cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
+		cmd.Dir, cmd.Env = dir, append(os.Environ(), env...)
+		return cmd.Run()
+	}
+}
+
+// newStore returns an empty store that is cleared when the test ends. Installed trees
+// are read-only, so only root could remove them with the temporary directory.
+func newStore(t *testing.T) *install.Store {
+	s := &install.Store{Dir: filepath.Join(t.TempDir(), "packages")}
+	t.Cleanup(func() {
+		if _, err := s.Clear(); err != nil {
+			t.Error(err)
+		}
+	})
+	return s
+}
+
+func open(t *testing.T, s *install.Store, name string) *install.Place {
+	t.Helper()
+	p, err := s.Open(t.Context(), name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return p
+}
+
+// script is a recipe of one line for the shell.
+func script(line string) *install.Recipe {
+	return &install.Recipe{Steps: []install.Step{{Argv: []string{"sh", "-c", line, "sh", install.Tree, install.Files}}},
+		Env: []string{"PATH=" + install.Tree + "/bin:{PATH}", "GONE="}}
+}
+
+// Many want the same packages at once: one installs them, all use them.
+func TestInstalledOnce(t *testing.T) {
+	t.Parallel()
+	s := newStore(t)
+	files := t.TempDir()
+	if err := os.WriteFile(filepath.Join(files, "tool"), []byte("#!/bin/sh\n"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	var made atomic.Int32
+	var all sync.WaitGroup
+	for range 8 {
+		all.Go(func() {
+			p, err := s.Open(t.Context(), "a")
+			if err != nil {
+				t.Error(err)
+				return
+			}
+			defer p.Close()
+			if !p.Ready() {
+				made.Add(1)
+				if err := p.Install(t.Context(), script(`mkdir "$1/bin" && cp "$2/tool" "$1/bin/"`), files, run(files)); err != nil {
+					t.Error(err)
+				}
+			}
+			env := p.Environ([]string{"PATH=/bin", "GONE=1", "HOME=/h"})
+			slices.Sort(env)
+			if got, want := strings.Join(env, " "), "HOME=/h PATH="+p.Tree()+"/bin:/bin"; got != want {
+				t.Errorf("environment is %s, want %s", got, want)
+			}
+		})
+	}
+	all.Wait()
+	if made.Load() != 1 {
+		t.Errorf("installed %d times", made.Load())
+	}
+	info, err := os.Stat(filepath.Join(s.Dir, "a", "tree", "bin"))
+	if err != nil || info.Mode().Perm()&0o222 != 0 {
+		t.Errorf("the tree can be written to: %v, %v", info.Mode(), err)
+	}
+	if removed, err := s.Clear(); err != nil || len(removed) != 1 {
+		t.Errorf("removed %v, %v", removed, err)
+	}
+	if _, err := os.Stat(s.Dir); !errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("something is left: %v", err)
+	}
+}
+
+// What was not finished goes, and the next one begins anew.
+func TestInstallFails(t *testing.T) {
+	t.Parallel()
+	s := newStore(t)
+	files := t.TempDir()
+	p := open(t, s, "a")
+	r := script(`echo half > "$1/file"; chmod -w "$1"; exit 3`)
+	r.Steps[0].Lacks = "Python 3.1"
+	err := p.Install(t.Context(), r, files, run(files))
+	if lacking, ok := errors.AsType[*install.LackingError](err); !ok || lacking.What != "Python 3.1" {
+		t.Errorf("got %v", err)
+	}
+	if err := p.Close(); err != nil {
+		t.Error(err)
+	}
+	if left, _ := os.ReadDir(s.Dir); len(left) > 0 {
+		t.Errorf("left %v", left)
+	}
+	p = open(t, s, "a")
+	defer p.Close()
+	if p.Ready() {
+		t.Error("half of a tree is taken for whole")
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+	defer cancel()
+	if _, err := s.Open(ctx, "a"); !errors.Is(err, context.DeadlineExceeded) {
+		t.Errorf("two install at once: %v", err)
+	}
+}
+
+// The trees that were used last stay, and those that somebody uses.
+func TestBound(t *testing.T) {
+	t.Parallel()
+	s := newStore(t)
+	s.Most = 250
+	files := t.TempDir()
+	install := func(name string) *install.Place {
+		p := open(t, s, name)
+		if err := p.Install(t.Context(), script(`head -c 100 /dev/zero > "$1/file"`), files, run(files)); err != nil {
+			t.Fatal(err)
+		}
+		return p
+	}
+	used := install("used")
+	defer used.Close()
+	for i, name := range []string{"a", "b", "c"} {
+		install(name).Close()
+		at := time.Now().Add(time.Duration(i-10) * time.Minute)
+		if err := os.Chtimes(filepath.Join(s.Dir, name, "ready"), at, at); err != nil {
+			t.Fatal(err)
+		}
+	}
+	old := time.Now().Add(-time.Hour)
+	if err := os.Chtimes(filepath.Join(s.Dir, "used", "ready"), old, old); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.Prune(""); err != nil {
+		t.Fatal(err)
+	}
+	var names []string
+	for _, k := range s.List() {
+		names = append(names, filepath.Base(k.Path))
+	}
+	if got := strings.Join(names, " "); got != "c b used" {
+		t.Errorf("kept %s", got)
+	}
+}

@@ -1,0 +1,120 @@
+package load
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/pilot/host/clock"
+)
+
+// tick is the unit of processor times in /proc.
+const tick = 10 * time.Millisecond
+
+// Look takes a sample on this host. It reports false where the system does not tell.
+func Look() (Sample, bool) { return look("/proc", os.Getuid()) }
+
+// Load returns the load of the last minute.
+func Load() float64 {
+	b, _ := os.ReadFile("/proc/loadavg")
+	first, _, _ := strings.Cut(string(b), " ")
+	load, _ := strconv.ParseFloat(first, 64)
+	return load
+}
+
+func look(proc string, uid int) (s Sample, ok bool) {
+	b, err := os.ReadFile(filepath.Join(proc, "stat"))
+	line, _, _ := bytes.Cut(b, []byte("\n"))
+	f := strings.Fields(string(line))
+	if err != nil || len(f) < 8 || f[0] != "cpu" {
+		return s, false
+	}
+	s.At = clock.Now()
+	for _, i := range []int{1, 2, 3, 6, 7} { // not idle, not waiting for disks
+		s.All += ticks(f[i])
+	}
+	for _, p := range ours(proc, uid) {
+		s.Ours += p.used
+	}
+	return s, true
+}
+
+// A procEntry is one line of /proc.
+type procEntry struct {
+	parent int
+	used   time.Duration // by it, and by its children that have ended
+	ours   bool
+	known  bool // ours is
+}
+
+// ours returns the processes that pilots of a user have started, and the pilots.
+func ours(proc string, uid int) map[int]*procEntry {
+	all := make(map[int]*procEntry)
+	d, err := os.Open(proc)
+	if err != nil {
+		return nil
+	}
+	defer d.Close()
+	names, _ := d.Readdirnames(-1)
+	for _, name := range names {
+		pid, err := strconv.Atoi(name)
+		if err != nil {
+			continue
+		}
+		stat, err := os.ReadFile(filepath.Join(proc, name, "stat"))
+		end := bytes.LastIndexByte(stat, ')')
+		if err != nil || end < 0 {
+			continue
+		}
+		f := strings.Fields(string(stat[end+1:]))
+		if len(f) < 15 {
+			continue
+		}
+		p := &procEntry{used: ticks(f[11]) + ticks(f[12]) + ticks(f[13]) + ticks(f[14])}
+		p.parent, _ = strconv.Atoi(f[1])
+		all[pid] = p
+		if info, err := os.Stat(filepath.Join(proc, name)); err == nil {
+			if st, ok := info.Sys().(*syscall.Stat_t); ok && int(st.Uid) == uid && isPilot(filepath.Join(proc, name, "cmdline")) {
+				p.ours, p.known = true, true
+			}
+		}
+	}
+	for pid := range all {
+		if !decide(all, pid, 0) {
+			delete(all, pid)
+		}
+	}
+	return all
+}
+
+// decide finds out whether a process descends from one of ours.
+func decide(all map[int]*procEntry, pid, depth int) bool {
+	p := all[pid]
+	if p == nil || depth > 1000 {
+		return false
+	}
+	if !p.known {
+		p.known, p.ours = true, decide(all, p.parent, depth+1)
+	}
+	return p.ours
+}
+
+// isPilot reports whether a command line is that of an agent, or of the guard of its workers.
+func isPilot(path string) bool {
+	b, err := os.ReadFile(path)
+	args := strings.Split(string(b), "\x00")
+	if err != nil || len(args) < 2 || args[1] != "agent" && args[1] != "guard" {
+		return false
+	}
+	name := filepath.Base(args[0])
+	return strings.HasPrefix(name, "zorilla") || strings.HasPrefix(name, "pilot-")
+}
+
+func ticks(text string) time.Duration {
+	n, _ := strconv.ParseInt(text, 10, 64)
+	return time.Duration(n) * tick
+}

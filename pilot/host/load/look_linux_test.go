@@ -1,0 +1,78 @@
+package load
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/gattest"
+	"github.com/zorilla-grid/zorilla/pilot/process"
+)
+
+// TestLook reads a host on which a pilot of ours and somebody else work.
+func TestLook(t *testing.T) {
+	t.Parallel()
+	proc := t.TempDir()
+	write := func(name, text string) {
+		path := filepath.Join(proc, name)
+		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	run := func(pid, parent, ticks int, name, cmdline string) {
+		write(fmt.Sprintf("%d/stat", pid), fmt.Sprintf("%d (%s) S %d 1 1 0 -1 0 0 0 0 0 %d 1 2 3 20 0 1 0 100", pid, name, parent, ticks))
+		write(fmt.Sprintf("%d/cmdline", pid), cmdline)
+	}
+	write("stat", "cpu  1000 200 300 90000 5000 10 20 7 0 0\ncpu0 1 2 3\n")
+	run(1, 0, 50, "init", "init")
+	run(10, 1, 100, "zorilla-pilot", "/tmp/zorilla-7/s-x/zorilla-pilot\x00agent\x00x\x00")
+	run(11, 10, 200, "sh) (odd", "sh\x00-c\x00x\x00")
+	run(12, 11, 300, "python3", "python3\x00")
+	run(20, 1, 400, "python3", "python3\x00agent\x00")
+	got, ok := look(proc, os.Getuid())
+	if want := (100 + 200 + 300 + 3*6) * 10 * time.Millisecond; !ok || got.Ours != want || got.All != 1530*10*time.Millisecond {
+		t.Errorf("ours %v of %v, %v, want %v of 15.3s", got.Ours, got.All, ok, want)
+	}
+	if got, _ := look(proc, os.Getuid()+1); got.Ours != 0 {
+		t.Errorf("the pilot of another user is ours, with %v", got.Ours)
+	}
+	if s, ok := Look(); !ok || s.All <= 0 || s.Ours > s.All {
+		t.Errorf("here: %+v, %v", s, ok)
+	}
+}
+
+// TestGPUs asks tools that stand in for those of the makers.
+func TestGPUs(t *testing.T) {
+	dir := t.TempDir()
+	tool := func(name, text string) {
+		if err := gattest.WriteProgram(filepath.Join(dir, name), []byte("#!/bin/sh\n"+text), 0o755); err != nil {
+			t.Fatal(err)
+		}
+	}
+	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
+	all := []process.GPU{{CUDA: "0"}, {CUDA: "1"}, {CUDA: "GPU-c"}, {ROCR: "0"}, {ROCR: "1"}}
+	if got := GPUs(context.Background(), all); slices.Contains(got, true) {
+		t.Errorf("without tools %v are in use", got)
+	}
+	tool("nvidia-smi", `case $1 in
+*compute-apps*) echo "GPU-b, 1"; echo "GPU-c, 1";;
+*) echo "0, GPU-a"; echo "1, GPU-b"; echo "2, GPU-c";;
+esac
+`)
+	tool("rocm-smi", `echo '{"card0": {"GPU use (%)": "97"}, "card1": {"GPU use (%)": "0"}, "system": {}}'`)
+	if got, want := GPUs(context.Background(), all), []bool{false, true, true, true, false}; !slices.Equal(got, want) {
+		t.Errorf("in use are %v, want %v", got, want)
+	}
+	tool("nvidia-smi", "echo No devices were found; exit 6\n")
+	tool("rocm-smi", "echo nonsense\n")
+	if got := GPUs(context.Background(), all); slices.Contains(got, true) {
+		t.Errorf("with tools that fail %v are in use", got)
+	}
+}

@@ -1,0 +1,43 @@
+package load_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/pilot/host/load"
+)
+
+// TestMeter lets others come and go on a host of 16 cores on which our workers use 8.
+func TestMeter(t *testing.T) {
+	t.Parallel()
+	var m load.Meter
+	now := load.Sample{At: time.Hour}
+	pass := func(d time.Duration, cores float64) load.Sample {
+		now.At += d
+		now.Ours += 8 * d
+		now.All += 8*d + time.Duration(cores*float64(d))
+		return now
+	}
+	first := now
+	if got := m.Start(first, pass(time.Second/4, 4.2), 11.9); got != 4 {
+		t.Errorf("at first others use %d cores, want 4: the load counts ours too", got)
+	}
+	m = load.Meter{}
+	if got := m.Start(first, now, 0.3); got != 0 {
+		t.Errorf("a moment's noise counts for %d cores", got)
+	}
+	for i, step := range []struct {
+		cores float64
+		want  int
+	}{
+		{0, 0}, {0.4, 0}, {0, 0},
+		{6, 0}, {6, 0}, {0, 0}, {0, 0}, {0, 0}, {6, 0}, {0, 0}, {0, 0}, {0, 0}, {0, 0}, // noise
+		{12, 0}, {12, 0}, {12, 12}, {12, 12}, {12, 12}, // the owner is back
+		{0, 12}, {12.6, 12}, {0, 12}, {11.5, 12}, // and pauses
+		{0, 0}, {0, 0}, // and goes
+	} {
+		if got := m.Add(pass(load.Every, step.cores)); got != step.want {
+			t.Errorf("step %d, with %v cores used: %d, want %d", i, step.cores, got, step.want)
+		}
+	}
+}

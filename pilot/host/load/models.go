@@ -1,0 +1,54 @@
+package load
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/zorilla-grid/zorilla/pilot/process"
+)
+
+// Named returns the devices of a model, such as "a100", and the names of the others, as nvidia-smi
+// or rocm-smi tell them. Without these tools no device has a name.
+func Named(ctx context.Context, all []process.GPU, model string) (found []process.GPU, others []string) {
+	nvidia := make(map[string]string) // by number and by UUID
+	for _, line := range lines(ctx, "nvidia-smi", "--query-gpu=index,uuid,name", "--format=csv,noheader") {
+		if f := strings.SplitN(line, ", ", 3); len(f) == 3 {
+			nvidia[f[0]], nvidia[f[1]] = f[2], f[2]
+		}
+	}
+	var amd map[string]map[string]string
+	json.Unmarshal([]byte(strings.Join(lines(ctx, "rocm-smi", "--showproductname", "--json"), "\n")), &amd) //nolint:errcheck // then there are none
+	for _, g := range all {
+		name := nvidia[g.CUDA]
+		for key, value := range amd["card"+g.ROCR] {
+			if name == "" && strings.EqualFold(key, "card series") {
+				name = value
+			}
+		}
+		if isModel(name, model) {
+			found = append(found, g)
+		} else if name != "" && !slices.Contains(others, name) {
+			others = append(others, name)
+		}
+	}
+	return found, others
+}
+
+// isModel reports whether each word of a model is a word of a device's name, or several of them
+// together: "a100_80gb" is "NVIDIA A100-SXM4-80GB", "rtx2080ti" is "GeForce RTX 2080 Ti", but "a100"
+// is not "RTX A1000".
+func isModel(name, model string) bool {
+	words := func(text string) []string {
+		return strings.FieldsFunc(strings.ToLower(text), func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) })
+	}
+	var runs []string
+	for all := words(name); len(all) > 0; all = all[1:] {
+		for n := range all {
+			runs = append(runs, strings.Join(all[:n+1], ""))
+		}
+	}
+	return !slices.ContainsFunc(words(model), func(w string) bool { return !slices.Contains(runs, w) })
+}

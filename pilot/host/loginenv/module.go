@@ -1,0 +1,35 @@
+package loginenv
+
+import (
+	"context"
+	"crypto/rand"
+	"os/exec"
+	"strings"
+)
+
+// moduleScript loads one module after another until the program $1 is there, first those whose names
+// are like it. It answers between two marks, $2. It has no home: some modules write there.
+const moduleScript = modules + `command -v module >/dev/null || exit
+export HOME=/dev/null
+all=$(module -t avail 2>&1 | sed -e 's/[( ].*//' -e '/[:/]$/d' | sort -r)
+like=${1%%[0-9]*}
+case $1 in Rscript | R) like='^R/' ;; mpi*) like=mpi ;; nvcc) like=cuda ;; java*) like='java|jdk' ;; esac
+for one in $(grep -i -E -e "$like" <<<"$all") $all; do
+	if (module load "$one" && command -v "$1") >/dev/null 2>&1; then
+		printf '%sMODULE=%s%s' "$2" "$one" "$2"
+		exit
+	fi
+done`
+
+// ModuleWith returns the module of Lmod or Environment Modules that brings a program to the PATH of
+// an environment. It returns nothing when it finds none within some seconds.
+func (s *Shells) ModuleWith(ctx context.Context, env []string, program string) string {
+	ctx, cancel := context.WithTimeout(ctx, 2*patience)
+	defer cancel()
+	mark := rand.Text()
+	a := newAnswer(mark)
+	cmd := exec.Command("bash", "-c", moduleScript, "bash", program, mark)
+	cmd.Env, cmd.Stdout = env, a
+	s.run(ctx, cmd, a) //nolint:errcheck // then there is no answer
+	return strings.TrimSpace(lookup(a.environment(), "MODULE"))
+}

@@ -1,0 +1,159 @@
+package loginenv
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"os/exec"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+)
+
+// SetupPatience bounds the lines of a site's setup, all together. A pilot joins after them.
+const SetupPatience = 10 * time.Minute
+
+// SetupRuns is a command for sh that succeeds while lines of setup run on its host, if that has /proc.
+const SetupRuns = `grep -qs 'gat_mar[k]=' /proc/[0-9]*/cmdline`
+
+// Functions that start files define for people, and do not hand on to programs: lines
+// that call them get them first.
+const (
+	modules = `command -v module >/dev/null 2>&1 || for gat_f in ${MODULESHOME:+"$MODULESHOME/init/sh"} /etc/profile.d/lmod.sh /etc/profile.d/z00_lmod.sh ` +
+		`/etc/profile.d/modules.sh /usr/share/lmod/lmod/init/sh /usr/share/Modules/init/sh /usr/share/modules/init/sh; do ` +
+		`[ -r "$gat_f" ] && . "$gat_f" >/dev/null 2>&1 && command -v module >/dev/null 2>&1 && break; done; `
+	conda = `for gat_f in ${CONDA_EXE:+"${CONDA_EXE%/bin/*}"} "$HOME/miniconda3" "$HOME/miniforge3" "$HOME/mambaforge" "$HOME/anaconda3" /opt/conda; do ` +
+		`[ -r "$gat_f/etc/profile.d/conda.sh" ] && . "$gat_f/etc/profile.d/conda.sh" && break; done; `
+)
+
+// Functions is a line for bash that defines module, conda and mamba as a login does, where the host has them.
+const Functions = modules + `declare -F conda >/dev/null || ` + conda +
+	`[ -x "$MAMBA_EXE" ] && ! declare -F "${MAMBA_EXE##*/}" >/dev/null && eval "$("$MAMBA_EXE" shell hook --shell bash)"`
+
+// A SetupError says which line of a site's setup failed, and how.
+type SetupError struct {
+	Number int    // of the line, from 1; 0 is not known
+	Line   string // itself
+	Status int    // exit status
+	Said   string // the last that was printed as an error
+}
+
+func (e *SetupError) Error() string {
+	what := "a line of setup"
+	if e.Number > 0 {
+		what = fmt.Sprintf("line %d of setup (%s)", e.Number, e.Line)
+	}
+	text := fmt.Sprintf("%s failed with status %d", what, e.Status)
+	if e.Said != "" {
+		text += ": " + e.Said
+	}
+	return text
+}
+
+// Setup runs lines in an environment and returns the environment that they leave. They
+// are bash's where there is one, for so are the lines that people copy: source,
+// conda activate, module load. Without bash they are sh's. The first line that fails is
+// the end. They have no input, and what they print is kept only as long as it takes to
+// say why one failed.
+func (s *Shells) Setup(ctx context.Context, env, lines []string) ([]string, error) {
+	ctx, cancel := context.WithTimeout(ctx, SetupPatience)
+	defer cancel()
+	shell, how := "/bin/sh", "set -e"
+	for _, dir := range append(strings.Split(lookup(env, "PATH"), ":"), "/bin", "/usr/bin", "/usr/local/bin") {
+		if bash, err := exec.LookPath(strings.TrimSuffix(dir, "/") + "/bash"); err == nil && strings.HasPrefix(dir, "/") {
+			shell, how = bash, `trap 'gat_s=$?; [ -n "${BASH_SOURCE-}" ] || { echo "$gat_mark-$LINENO" >&9; exit "$gat_s"; }' ERR`
+			break
+		}
+	}
+	mark := rand.Text()
+	const before = 1 // line of ours
+	all := strings.Join(lines, "\n")
+	text := "exec 9>&1 >&2; gat_mark=" + mark + "; "
+	if strings.Contains(all, "module") || strings.HasPrefix(all, "ml ") || strings.Contains(all, "\nml ") {
+		text += modules
+	}
+	if strings.Contains(all, "conda") {
+		text += conda
+	}
+	text += how + "\n" + all + "\n" +
+		"set +e; trap - 0; echo " + mark + " >&9; " + printer() + " >&9; echo " + mark + " >&9\n"
+	cmd := exec.Command(shell, "-c", text)
+	cmd.Env = env
+	a, said := newAnswer(mark), &tail{}
+	cmd.Stdout, cmd.Stderr = a, said
+	err := s.run(ctx, cmd, a)
+	if list := a.environment(); list != nil {
+		return settle(list, env), nil
+	}
+	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		return nil, fmt.Errorf("the lines of setup did not end within %v", SetupPatience)
+	}
+	failed := &SetupError{}
+	if e, ok := errors.AsType[*exec.ExitError](err); ok {
+		failed.Status = e.ExitCode()
+	} else if err != nil {
+		return nil, fmt.Errorf("run the lines of setup: %w", err)
+	}
+	number, words := said.last()
+	if _, line, ok := bytes.Cut(a.text, []byte(mark+"-")); ok {
+		number, _ = strconv.Atoi(strings.TrimSpace(string(line)))
+	}
+	failed.Said = words
+	if number -= before; len(lines) == 1 {
+		number = 1
+	}
+	if number >= 1 && number <= len(lines) {
+		failed.Number, failed.Line = number, lines[number-1]
+	}
+	return nil, failed
+}
+
+// tail keeps the end of what is written.
+type tail struct {
+	mu   sync.Mutex
+	text []byte
+}
+
+const maxTail = 4 << 10
+
+func (t *tail) Write(p []byte) (int, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.text = append(t.text, p...)
+	t.text = t.text[max(0, len(t.text)-maxTail):]
+	return len(p), nil
+}
+
+// complaint parts what a shell prints as an error of its own, such as "bash: line 3: x: command
+// not found", into the number of the line and the rest. (Package regexp is 250 KiB.)
+func complaint(text string) (number int, rest string) {
+	before, rest, ok := strings.Cut(text, "sh: ")
+	if !ok || strings.Contains(before, " ") {
+		return 0, text
+	}
+	digits, rest, ok := strings.Cut(strings.TrimPrefix(strings.TrimPrefix(rest, "-c: "), "line "), ": ")
+	if number, _ = strconv.Atoi(digits); !ok || number <= 0 {
+		return 0, text
+	}
+	return number, rest
+}
+
+// last returns the last words, and the number of the line if the shell says it.
+func (t *tail) last() (number int, words string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	var list []string
+	for line := range strings.Lines(string(t.text)) {
+		n, line := complaint(strings.TrimSpace(line))
+		if n > 0 {
+			number = n
+		}
+		if line != "" {
+			list = append(list, line)
+		}
+	}
+	return number, strings.Join(list[max(0, len(list)-2):], "; ")
+}

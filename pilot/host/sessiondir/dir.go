@@ -1,0 +1,255 @@
+package sessiondir
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"math"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/host/clock"
+	"github.com/zorilla-grid/zorilla/pilot/process"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+// Names below a base directory.
+const (
+	sessionPrefix = "s-"   // session directories
+	LockName      = "lock" // in a session directory: held shared by its agents
+)
+
+// staleAfter is how old a session directory must be before a free or missing lock proves that
+// no agent uses it: the launcher makes the directory some time before the first agent starts.
+const staleAfter = 10 * time.Minute
+
+// An agent that starts while the directory is being removed tries again.
+const (
+	enterPatience = 10 * time.Second
+	enterPause    = 5 * time.Millisecond
+)
+
+// Name is the name of a session's directory below a base directory.
+func Name(s wire.SessionID) string { return sessionPrefix + string(s) }
+
+// A sessionDir is a session's directory, shared by its agents on one host, or on
+// several when the scratch directory is.
+type Dir struct {
+	base string
+	Path string
+	me   string // in the names of what belongs to this process; unique on all hosts
+	lock *os.File
+	held io.Closer // keeps hosts from removing old files of the base; nil if that cannot be
+}
+
+// Enter makes the session's directory if it is not there, and holds it
+// until leave.
+func Enter(base string, session wire.SessionID) (*Dir, error) {
+	d := &Dir{
+		base: base,
+		Path: filepath.Join(base, Name(session)),
+		me:   fmt.Sprintf("%s-%d", strings.ToLower(rand.Text()[:8]), os.Getpid()),
+	}
+	if _, err := os.Stat(filepath.Dir(base)); err != nil {
+		return nil, fmt.Errorf("session directory: %w", err)
+	}
+	for deadline := time.Now().Add(enterPatience); ; {
+		lock, err := d.tryLock()
+		switch {
+		case err == nil:
+			d.lock = lock
+			if held, err := disk.Shield(d.base); err == nil {
+				d.held = held
+			}
+			return d, nil
+		case !isLocked(err) && !errors.Is(err, fs.ErrNotExist):
+			return nil, fmt.Errorf("session directory: %w", err)
+		case time.Now().After(deadline):
+			return nil, fmt.Errorf("session directory is being removed again and again: %w", err)
+		}
+		time.Sleep(enterPause)
+	}
+}
+
+// tryLock makes the directory and takes its lock. While another process removes the directory the
+// error says that something is locked or missing.
+func (d *Dir) tryLock() (*os.File, error) {
+	if err := disk.SafeDir(d.base); err != nil {
+		return nil, err
+	}
+	if err := disk.SafeDir(d.Path); err != nil {
+		return nil, err
+	}
+	name := filepath.Join(d.Path, LockName)
+	f, err := os.OpenFile(name, os.O_CREATE|os.O_RDWR|OpenNoFollow, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	err = lockFile(f, false)
+	if err == nil && !sameFile(f, name) {
+		err = fs.ErrNotExist // removed since it was opened
+	}
+	if err != nil {
+		f.Close()
+		return nil, fmt.Errorf("lock %s: %w", name, err)
+	}
+	return f, nil
+}
+
+// Own returns the path for a thing in the directory that belongs to this process alone.
+func (d *Dir) Own(what string) string { return filepath.Join(d.Path, what+"-"+d.me) }
+
+// Temporary returns the directory for temporary files of this process's workers. Its name is short.
+func (d *Dir) Temporary() string { return filepath.Join(d.Path, temporaryName(d.me)) }
+
+// temporaryName returns that directory's name.
+func temporaryName(me string) string { return "t" + me[:min(len(me), 4)] }
+
+// Sign writes a file by which clean-up scripts find the agents of a session: its name ends with
+// the process id; it holds the time when the process started, as the system counts it, and the
+// host's name.
+func (d *Dir) Sign() (path string, err error) {
+	path = d.Own("agent")
+	host, _ := os.Hostname()
+	return path, os.WriteFile(path, []byte(clock.StartTime()+"\n"+host+"\n"), 0o600)
+}
+
+// Leave releases the directory. The last agent to leave removes it with all that is in it, and
+// the base directory too if that is then empty.
+func (d *Dir) Leave() error {
+	defer d.lock.Close()
+	if d.held != nil {
+		defer d.held.Close()
+	}
+	if err := lockFile(d.lock, true); err != nil {
+		return nil // others are still here
+	}
+	err := removeHeld(d.Path)
+	os.Remove(d.base) // only when it is empty
+	return err
+}
+
+// removeHeld removes a session directory whose lock this process holds. An agent that starts
+// meanwhile finds the directory locked, or makes a new one. If something cannot be removed the
+// directory keeps its name, so that later sweeps find it.
+func removeHeld(path string) error {
+	entries, err := os.ReadDir(path)
+	if err != nil {
+		return err
+	}
+	var errs []error
+	for _, e := range entries {
+		if e.Name() != LockName {
+			errs = append(errs, disk.Remove(filepath.Join(path, e.Name())))
+		}
+	}
+	if err := errors.Join(errs...); err != nil {
+		return err
+	}
+	gone := path + "." + rand.Text()[:8] // swept like any other, should we die here
+	if err := os.Rename(path, gone); err != nil {
+		return err
+	}
+	return disk.Remove(gone)
+}
+
+// Sweep removes what killed agents left below a base directory: session directories without an
+// agent, with the processes that still run in them, and old pilot programs and files. It returns what it
+// removed. It goes on after errors, until ctx ends.
+func Sweep(ctx context.Context, base string) (removed []string, err error) {
+	if err := disk.CheckDir(base); err != nil {
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil, nil
+		}
+		return nil, err
+	}
+	entries, err := os.ReadDir(base)
+	if err != nil {
+		return nil, fmt.Errorf("sweep %s: %w", base, err)
+	}
+	removed, err = prunePilots(base, entries), Files(base, math.MaxInt64).Prune()
+	for _, e := range entries {
+		if ctx.Err() != nil {
+			break
+		}
+		path := filepath.Join(base, e.Name())
+		if strings.HasPrefix(e.Name(), resultsPrefix) && e.IsDir() {
+			gone, e := sweepResults(path)
+			removed, err = append(removed, gone...), errors.Join(err, e)
+			continue
+		}
+		if !strings.HasPrefix(e.Name(), sessionPrefix) || !e.IsDir() {
+			continue
+		}
+		ok, e := removeAbandoned(path)
+		if ok {
+			removed = append(removed, path)
+		}
+		err = errors.Join(err, e)
+	}
+	return removed, err
+}
+
+// Pilot programs that a site keeps for later runs are removed when nobody has used them for this
+// long, or when there are this many newer ones. Each use renews a program's time.
+const (
+	keepPilots = 30 * 24 * time.Hour
+	maxPilots  = 4
+	keptPrefix = "pilot-"
+)
+
+func prunePilots(base string, entries []fs.DirEntry) (removed []string) {
+	var kept []fs.FileInfo
+	for _, e := range entries {
+		if info, err := e.Info(); err == nil && strings.HasPrefix(e.Name(), keptPrefix) && info.Mode().IsRegular() {
+			kept = append(kept, info)
+		}
+	}
+	slices.SortFunc(kept, func(a, b fs.FileInfo) int { return b.ModTime().Compare(a.ModTime()) })
+	for i, info := range kept {
+		path := filepath.Join(base, info.Name())
+		if (i >= maxPilots || time.Since(info.ModTime()) > keepPilots) && os.Remove(path) == nil {
+			removed = append(removed, path)
+		}
+	}
+	return removed
+}
+
+// removeAbandoned removes a session directory if no agent uses it or is about to. It reports
+// whether it did.
+func removeAbandoned(path string) (bool, error) {
+	info, err := os.Lstat(path)
+	if err != nil || time.Since(info.ModTime()) < staleAfter || disk.CheckDir(path) != nil {
+		return false, nil
+	}
+	f, err := os.OpenFile(filepath.Join(path, LockName), os.O_CREATE|os.O_RDWR|OpenNoFollow, 0o600)
+	if err != nil {
+		return false, nil
+	}
+	defer f.Close() // after the removal: whoever comes meanwhile waits
+	if lockFile(f, true) != nil {
+		return false, nil
+	}
+	_, err = process.Sweep(filepath.Join(path, LockName))
+	if err := errors.Join(err, removeHeld(path)); err != nil {
+		return false, fmt.Errorf("sweep: %w", err)
+	}
+	return true, nil
+}
+
+// sameFile reports whether the name is still that of the open file.
+func sameFile(f *os.File, name string) bool {
+	a, err := f.Stat()
+	if err != nil {
+		return false
+	}
+	b, err := os.Lstat(name)
+	return err == nil && os.SameFile(a, b)
+}

@@ -1,0 +1,109 @@
+package sessiondir
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"strconv"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+// IsPlace reports whether [Results.Park] can have returned a path in a session. The parent
+// directory of such a path has the lease, and contains nothing else.
+func IsPlace(place string, session wire.SessionID) bool {
+	place = filepath.ToSlash(place)
+	return place == path.Clean(place) && path.Base(place) == placePrefix+string(session) &&
+		path.Base(path.Dir(path.Dir(place))) == resultsPrefix+string(session)
+}
+
+const placePrefix = "parked-"
+
+// WorkerName returns the name of a worker's directory in the place that [Results.Park] returns.
+func WorkerName(a wire.Attempt) string { return fmt.Sprintf("worker-%d-%d", a.Rank, a.Attempt) }
+
+// Park moves a result set from the directory of a worker or of a bundle to the place of its job,
+// and returns that place. There a worker has the directory [WorkerName], and a task the directory
+// "task-NUMBER". All sets of a job share the place and the lease of the first set.
+func (s *Results) Park(from Movable, m *wire.Stay) (place string, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if place, err = s.place(m); err != nil {
+		return "", err
+	}
+	if m.Worker != nil {
+		return place, from.MoveTo(filepath.Join(place, WorkerName(*m.Worker)))
+	}
+	bundle := from.Path()
+	if err := unpackOutputs(bundle); err != nil {
+		return "", err
+	}
+	for _, t := range m.Tasks {
+		to := filepath.Join(place, fmt.Sprintf("task-%d", t.Number))
+		if err := disk.Remove(to); err != nil { // an earlier attempt
+			return "", err
+		}
+		err := os.Rename(filepath.Join(bundle, indexName(t.Index)), to)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) { // a task may have left nothing
+			return "", err
+		}
+	}
+	return place, nil
+}
+
+func indexName(index uint32) string { return strconv.FormatUint(uint64(index), 10) }
+
+// place makes the place of a job's results, once. It lies inside the directory that has the
+// lease, because the modification time of that directory must not change when results are added.
+func (s *Results) place(m *wire.Stay) (string, error) {
+	if place, ok := s.places[m.Job]; ok {
+		return place, disk.CheckDir(place)
+	}
+	outer, inner := s.own("job-"+m.Job.Short()), placePrefix+s.session
+	if err := os.MkdirAll(filepath.Join(outer, inner), 0o700); err != nil {
+		return "", err
+	}
+	outer, err := s.take(Folder(outer), filepath.Base(outer), m.Lease)
+	if err != nil {
+		return "", err
+	}
+	s.places[m.Job] = filepath.Join(outer, inner)
+	return s.places[m.Job], nil
+}
+
+// unpackOutputs writes the outputs that share one file in a bundle to their tasks' directories.
+func unpackOutputs(bundle string) error {
+	root, err := os.OpenRoot(bundle)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	pack, err := root.Open(sweep.PackName)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	defer pack.Close()
+	for o, err := range sweep.Outputs(pack) {
+		if err != nil {
+			return err
+		}
+		for name, text := range map[string][]byte{"stdout": o.Stdout, "stderr": o.Stderr} {
+			if len(text) == 0 {
+				continue // there is none, or it is long and has its file
+			}
+			dir := indexName(o.Index)
+			if err := errors.Join(root.MkdirAll(dir, 0o777), root.WriteFile(filepath.Join(dir, name), text, 0o666)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,61 @@
+//go:build unix
+
+package sessiondir_test
+
+import (
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
+	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
+)
+
+// TestPark: workers and tasks of a job get one place, with their packed outputs, and no
+// later agent removes it before the lease is over.
+func TestPark(t *testing.T) {
+	const session = "abcd2345"
+	base := filepath.Join(t.TempDir(), "base")
+	dir, err := sessiondir.Enter(base, session)
+	if err != nil {
+		t.Fatal(err)
+	}
+	results, place := sessiondir.NewResults(dir, "true", "true"), ""
+	for index := range uint32(2) {
+		bundle := t.TempDir()
+		packed := (&sweep.Output{Index: index, Attempt: 1, Stdout: []byte("said")}).Append(nil)
+		packed = (&sweep.Output{Index: 9, Attempt: 1, Stdout: []byte("does not count")}).Append(packed)
+		if err := os.WriteFile(filepath.Join(bundle, sweep.PackName), packed, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if place, err = results.Park(sessiondir.Folder(bundle), &wire.Stay{Lease: time.Hour, Tasks: []wire.TaskNumber{{Index: index, Number: 10 + index}}}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	worker := t.TempDir()
+	if err := os.WriteFile(filepath.Join(worker, "result"), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := results.Park(sessiondir.Folder(worker), &wire.Stay{Lease: time.Hour, Worker: &wire.Attempt{Rank: 3, Attempt: 1}}); err != nil {
+		t.Fatal(err)
+	}
+	if err := dir.Leave(); err != nil {
+		t.Fatal(err)
+	}
+	if removed, err := sessiondir.Sweep(t.Context(), base); len(removed) > 0 || err != nil {
+		t.Errorf("the next agent removed %q: %v", removed, err)
+	}
+	got, _ := fs.Glob(os.DirFS(place), "*/*")
+	if want := []string{"task-10/stdout", "task-11/stdout", "worker-3-1/result"}; !slices.Equal(got, want) {
+		t.Errorf("%s has %q, want %q", place, got, want)
+	}
+	for path, want := range map[string]bool{place: true, "/home/me/x": false, "/results-abcd2345/../parked-abcd2345": false} {
+		if got := sessiondir.IsPlace(path, session); got != want {
+			t.Errorf("IsPlace(%q) = %v", path, got)
+		}
+	}
+}

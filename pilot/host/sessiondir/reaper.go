@@ -1,0 +1,73 @@
+package sessiondir
+
+import (
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/pilot/process"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+// Times of a reaper whose agent was killed.
+const (
+	reaperTime  = 30 * time.Second      // until the agent's guards have ended and the session's directory is free
+	reaperPause = 20 * time.Millisecond // between looks
+)
+
+// reaperDone is what an agent that ends in good order writes to its reaper.
+const reaperDone = 'd'
+
+// ReaperMain is the main function of a reaper. It waits until the agent at the other end of
+// a pipe has ended. If the agent was killed, the reaper removes what the agent and its
+// guards could not: on a host that nobody can log in to, no other agent may come to do it. Dir
+// is the session's directory; me is part of the names of all that belongs to the agent there.
+func ReaperMain(pipe io.Reader, dir, me string) error {
+	var said [1]byte
+	if n, _ := io.ReadFull(pipe, said[:]); n == 1 && said[0] == reaperDone {
+		return nil
+	}
+	if me == "" || !filepath.IsAbs(dir) || !strings.HasPrefix(filepath.Base(dir), sessionPrefix) || disk.CheckDir(dir) != nil {
+		return errors.New("this command is run by agents, not by hand")
+	}
+	var err error
+	for deadline := time.Now().Add(reaperTime); time.Now().Before(deadline); time.Sleep(reaperPause) {
+		if _, err = os.Lstat(filepath.Join(dir, "workers-"+me)); err == nil {
+			process.Sweep(filepath.Join(dir, LockName)) //nolint:errcheck // it is looked at again
+			err = errors.New("processes of its workers are still there")
+			continue
+		}
+		if err = removeDead(dir, me); err == nil || !isLocked(err) {
+			return err
+		}
+	}
+	return err
+}
+
+// removeDead removes what a dead agent left in a session's directory, and the directory too if
+// no other agent uses it. An error that isLocked means that one does; it may be the dead agent,
+// which the system has not quite ended yet.
+func removeDead(dir, me string) error {
+	f, err := os.OpenFile(filepath.Join(dir, LockName), os.O_RDWR|OpenNoFollow, 0o600)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil // it is gone
+	}
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	if err := lockFile(f, true); err != nil {
+		own, _ := filepath.Glob(filepath.Join(dir, "*-"+me))
+		own = append(own, filepath.Join(dir, temporaryName(me)))
+		for _, path := range own {
+			disk.Remove(path) //nolint:errcheck // whoever is there removes the rest
+		}
+		return err
+	}
+	err = removeHeld(dir)
+	os.Remove(filepath.Dir(dir)) // only when it is empty
+	return err
+}

@@ -1,0 +1,51 @@
+package sessiondir
+
+import (
+	"os"
+	"os/exec"
+	"os/signal"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/zorilla-grid/zorilla/pilot/process"
+)
+
+// StartReaper starts the reaper of an agent. Program is a path of this program, name what the
+// process is listed under. The agent calls dismiss when it has removed all that it can. The
+// reaper has a process group of its own, because schedulers kill groups; it stays in the
+// agent's process session, because guards take children in other sessions for strays.
+func StartReaper(program, name string, d *Dir) (dismiss func(), err error) {
+	r, w, err := os.Pipe()
+	if err != nil {
+		return nil, err
+	}
+	defer r.Close()
+	cmd := &exec.Cmd{
+		Path:        program,
+		Args:        []string{name, "reaper", d.Path, d.me},
+		Dir:         "/",
+		Env:         []string{"GOMAXPROCS=1"},
+		Stdin:       r,
+		SysProcAttr: &syscall.SysProcAttr{Setpgid: true},
+	}
+	if err := cmd.Start(); err != nil {
+		w.Close()
+		return nil, err
+	}
+	return func() {
+		w.Write([]byte{reaperDone}) //nolint:errcheck // one that was killed needs no word
+		w.Close()
+		late := time.AfterFunc(time.Second, func() { cmd.Process.Kill() }) //nolint:errcheck // gone is as good
+		cmd.Wait()                                                         //nolint:errcheck // it is gone: that was the aim
+		late.Stop()
+	}, nil
+}
+
+// IgnoreSignals makes this process ignore the signals that end a job: a reaper outlives its agent.
+func IgnoreSignals() {
+	process.SetName(filepath.Base(os.Args[0]))
+	signal.Ignore(unix.SIGTERM, unix.SIGINT, unix.SIGHUP, unix.SIGQUIT, unix.SIGUSR1, unix.SIGUSR2, unix.SIGXCPU, unix.SIGPIPE)
+}

@@ -1,0 +1,309 @@
+package hub
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"sort"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/executor/install"
+	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+const (
+	troublePause = time.Minute // before the hub tries again
+	orderWait    = time.Minute // for a grow order, before the hub says that it is ready: some queues give none
+	nearHolders  = 2           // pilots that are asked before the launcher
+)
+
+// A stock is the files of one sweep.
+type stock struct {
+	hub         *Caches
+	job         wire.JobID
+	end         context.CancelFunc
+	appointment atomic.Pointer[wire.Appointment]
+	news        chan struct{} // of another appointment; holds one
+	complete    atomic.Bool   // the job's files and packages are here
+
+	// These belong to run. Dir is set before tasks has an entry.
+	dir     string
+	reserve int64 // bytes that stay free: half of those that were
+	store   *staging.Store
+	sets    map[staging.Name]bool // in the store
+
+	mu       sync.Mutex
+	packages []Packages
+	tasks    map[uint32]bool // whose own files are in dir
+	served   []staging.Source
+}
+
+func (s *stock) launcher() wire.NodeID { return s.appointment.Load().Mandate.By }
+
+// run keeps the stock up to date until ctx ends, and removes it then.
+func (s *stock) run(ctx context.Context) {
+	defer s.remove()
+	type state struct {
+		launcher wire.NodeID
+		trouble  string
+	}
+	var told state
+	began := time.Now()
+	for again := began; ; {
+		select {
+		case <-s.news:
+		case <-ctx.Done():
+			return
+		}
+		if time.Now().Before(again) {
+			continue
+		}
+		now := state{launcher: s.launcher()}
+		if err := s.fill(ctx); err != nil {
+			s.hub.log.Info("files for managing are missing", "job", s.job.Short(), "error", err)
+			now.trouble, again = wire.Reason(err.Error()), time.Now().Add(troublePause)
+		}
+		if s.appointment.Load().Mandate.Pilots > 0 && !s.hub.ordered.Load() && time.Since(began) < orderWait {
+			continue
+		}
+		if now != told {
+			if _, err := s.ask(ctx, Query{Trouble: now.trouble}); err == nil {
+				told = now
+			}
+		}
+	}
+}
+
+// fill fetches what is missing.
+func (s *stock) fill(ctx context.Context) error {
+	a := s.appointment.Load()
+	if !a.Queue && !a.Inputs {
+		return nil // the pilots have all
+	}
+	if err := s.open(); err != nil {
+		return err
+	}
+	if a.Queue {
+		if err := s.fetchProgram(ctx, &a.Program); err != nil {
+			return err
+		}
+		s.complete.Store(true)
+	}
+	for a.Inputs {
+		missing, err := s.missing(a.Share.Ranges())
+		if len(missing) == 0 || err != nil {
+			return err
+		}
+		for block := range slices.Chunk(missing, maxTasks) {
+			if err := s.fetchTasks(ctx, block); err != nil {
+				return err
+			}
+			if newer := s.appointment.Load(); newer != a {
+				a = newer
+				break
+			}
+		}
+	}
+	return nil
+}
+
+func (s *stock) open() (err error) {
+	if s.store != nil {
+		return nil
+	}
+	free, err := disk.Free(s.hub.dir)
+	if err == nil && s.dir == "" {
+		s.dir, err = os.MkdirTemp(s.hub.dir, "stock-")
+	}
+	if err != nil {
+		return err
+	}
+	s.reserve = free / 2
+	if s.store, err = staging.OpenStore(filepath.Join(s.dir, "files"), max(s.reserve, 1)); err == nil {
+		s.serve(s.store)
+	}
+	return err
+}
+
+func (s *stock) serve(src staging.Source) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.served = append(s.served, src)
+	s.hub.agent.Library().Add(s.job, src)
+}
+
+func (s *stock) request(set staging.Name, holders ...wire.NodeID) staging.Request {
+	return staging.Request{Job: s.job, Set: set, Holders: append(holders, s.launcher()), Log: s.hub.log,
+		Open: func(ctx context.Context, holder wire.NodeID) (staging.Stream, error) {
+			return s.hub.agent.OpenStream(ctx, holder, wire.StreamFetch)
+		}}
+}
+
+// fetchProgram fetches the job's files and packages.
+func (s *stock) fetchProgram(ctx context.Context, p *wire.Program) error {
+	if err := s.fetch(ctx, staging.Name{Root: p.Root, Times: p.Times}); err != nil || p.Packages.IsZero() {
+		return err
+	}
+	answer, err := s.ask(ctx, Query{Platform: install.Platform()})
+	if err != nil {
+		return err
+	}
+	for _, p := range answer.Packages {
+		if err := s.fetch(ctx, p.Set); err != nil {
+			return err
+		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.packages = answer.Packages
+	return nil
+}
+
+// fetch brings a set into the store, from pilots of the site if they have it.
+func (s *stock) fetch(ctx context.Context, set staging.Name) error {
+	if s.sets[set] {
+		return nil
+	}
+	var near []wire.NodeID
+	err := s.hub.agent.Call(ctx, func(_ time.Duration, n *core.Node) {
+		for _, p := range n.Peers() {
+			if p.Role == wire.RolePilot && p.Site == s.appointment.Load().Mandate.Site && len(near) < nearHolders {
+				near = append(near, p.ID)
+			}
+		}
+	})
+	if err == nil {
+		err = s.store.Fetch(ctx, s.request(set, near...))
+	}
+	s.sets[set] = err == nil
+	return err
+}
+
+func (s *stock) packagesFor(want *wire.PackagesWanted) (staging.Name, bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, p := range s.packages {
+		if p.Wanted.Platform == want.Platform && slices.Equal(p.Wanted.Lacks, want.Lacks) {
+			return p.Set, true
+		}
+	}
+	return staging.Name{}, false
+}
+
+func taskName(index uint32) string { return strconv.FormatUint(uint64(index), 10) }
+
+// missing removes the files of tasks that have left the share, and returns the tasks whose files are not
+// here. The last ones come first, since the launcher works from the other end.
+func (s *stock) missing(share []wire.Range) (list []uint32, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for i := range s.tasks {
+		at := sort.Search(len(share), func(k int) bool { return i < share[k].First+share[k].Count })
+		if at == len(share) || i < share[at].First {
+			delete(s.tasks, i)
+			err = errors.Join(err, disk.Remove(filepath.Join(s.dir, taskName(i))))
+		}
+	}
+	for _, r := range share {
+		for i := r.First; i < r.First+r.Count; i++ {
+			if !s.tasks[i] {
+				list = append(list, i)
+			}
+		}
+	}
+	slices.Reverse(list)
+	return list, err
+}
+
+// fetchTasks fetches the own files of some tasks.
+func (s *stock) fetchTasks(ctx context.Context, tasks []uint32) error {
+	free, err := disk.Free(s.dir)
+	if err != nil {
+		return err
+	}
+	answer, err := s.ask(ctx, Query{Tasks: tasks})
+	if err != nil {
+		return err
+	}
+	part, err := os.MkdirTemp(s.dir, "part-")
+	if err != nil {
+		return err
+	}
+	defer disk.Remove(part) //nolint:errcheck // it goes with the stock
+	if !answer.Inputs.Root.IsZero() {
+		root, err := os.OpenRoot(part)
+		if err != nil {
+			return err
+		}
+		request := s.request(answer.Inputs)
+		request.Room = max(free-s.reserve, 1)
+		_, err = new(staging.Gathered).Fetch(ctx, request, root)
+		if err := errors.Join(err, root.Close()); err != nil {
+			return err
+		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, i := range tasks {
+		if err := os.Rename(filepath.Join(part, taskName(i)), filepath.Join(s.dir, taskName(i))); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		s.tasks[i] = true
+	}
+	return nil
+}
+
+// prepare makes the file set with the own files of a batch's tasks.
+func (s *stock) prepare(ctx context.Context, batch []wire.Range) (staging.Name, error) {
+	var inputs []staging.Input
+	for _, r := range batch {
+		for i := r.First; i < r.First+r.Count; i++ {
+			s.mu.Lock()
+			here := s.tasks[i]
+			s.mu.Unlock()
+			if !here {
+				return staging.Name{}, errMissing
+			}
+			dir := filepath.Join(s.dir, taskName(i))
+			if _, err := os.Lstat(dir); err == nil { // a task may have no files
+				inputs = append(inputs, staging.Input{Src: dir, Dst: taskName(i)})
+			}
+		}
+	}
+	if len(inputs) == 0 {
+		return staging.Name{}, nil
+	}
+	built, err := staging.Build(ctx, inputs, staging.BuildOptions{})
+	if err != nil {
+		return staging.Name{}, err
+	}
+	s.serve(built.Set)
+	return built.Name(), nil
+}
+
+func (s *stock) remove() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, src := range s.served {
+		s.hub.agent.Library().Remove(s.job, src)
+	}
+	clear(s.tasks)
+	if s.store != nil {
+		s.store.Close() //nolint:errcheck // the directory is removed
+	}
+	if s.dir == "" {
+		return
+	}
+	if err := disk.Remove(s.dir); err != nil {
+		s.hub.log.Warn("files for managing not removed", "error", err)
+	}
+}

@@ -1,0 +1,32 @@
+package hub
+
+import (
+	"context"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/hostile"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/agent"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+)
+
+func TestHostileLauncher(t *testing.T) {
+	peer := hostile.NewPeer(t)
+	a := agent.New(nil, nil)
+	ctx, cancel := context.WithCancel(t.Context())
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer cancel()
+	wg.Go(func() { a.Run(ctx, peer.Victim, agent.Member(peer.Identity)) })
+	if err := a.Call(ctx, func(time.Duration, *core.Node) {}); err != nil { // the agent runs
+		t.Fatal(err)
+	}
+	s := &stock{hub: &Caches{agent: a}}
+	s.appointment.Store(&wire.Appointment{Mandate: wire.Mandate{By: peer.ID}})
+	peer.Refuses(t, func() error {
+		_, err := s.ask(ctx, Query{})
+		return err
+	})
+}

@@ -1,0 +1,417 @@
+// Package hub holds results on a hub for pilots that must leave before the results are home.
+package hub
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/transport"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/agent"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
+	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+	"github.com/zorilla-grid/zorilla/staging/spool"
+)
+
+// Limits of what a hub keeps for pilots that had to leave.
+const (
+	maxKeeps  = 512 // workers; each takes up to two open files
+	maxTaking = 16  // at once
+	keepShare = 2   // all together take no more than one part in so many of the space that is free
+)
+
+// frameDeadline bounds the wait for a request.
+const frameDeadline = 10 * time.Second
+
+// A Holder is the service of a hub that takes results from pilots that must leave before the
+// results are home. It keeps them in the hub's session directory, which is removed with
+// all that is in it when the hub leaves.
+type Holder struct {
+	agent  *agent.Agent
+	ctx    context.Context // ends when the hub leaves
+	stop   context.CancelFunc
+	dir    string
+	link   func(wire.Key) string // see [sessiondir.Dir.Finished]
+	stays  *sessiondir.Results
+	log    *slog.Logger
+	taking chan struct{} // holds one for each that is on its way here
+
+	mu      sync.Mutex
+	jobs    map[wire.JobID]*keptJob
+	workers int   // in all jobs
+	room    int64 // bytes reserved for the sets that are arriving
+	limit   int64 // bytes that a new store may take
+	busy    sync.WaitGroup
+}
+
+// A keptJob has the result sets of one job, from all pilots that had to leave. Their files are
+// in one store, which is removed when all sets have been delivered.
+type keptJob struct {
+	id    wire.JobID
+	dir   string
+	store *staging.Store
+
+	// These are guarded by Keeper.mu.
+	users     int // requests in progress
+	workers   map[wire.Attempt]*keptWorker
+	last      uint64 // the newest bundle, as the core numbers them
+	delivered uint64 // the newest bundle that the launcher has stored
+}
+
+// A keptWorker has the part of a worker's stdout and stderr that the launcher has not acknowledged.
+type keptWorker struct {
+	pilot   wire.NodeID
+	printed []*spool.Spool
+	ctx     context.Context // of sending the output
+	cancel  context.CancelFunc
+	sending sync.WaitGroup
+	here    bool // the handover is complete; guarded by Keeper.mu
+}
+
+// NewHolder returns the keeper of a hub. Program and name start the reaper of results that outlive the hub.
+func NewHolder(ctx context.Context, a *agent.Agent, dir *sessiondir.Dir, program, name string, log *slog.Logger) *Holder {
+	ctx, stop := context.WithCancel(ctx)
+	return &Holder{agent: a, ctx: ctx, stop: stop, dir: dir.Own("kept"), link: dir.Finished, stays: sessiondir.NewResults(dir, program, name), log: log,
+		taking: make(chan struct{}, maxTaking), jobs: make(map[wire.JobID]*keptJob)}
+}
+
+// Serve takes what a pilot hands over.
+func (k *Holder) Serve(ctx context.Context, s *transport.Stream) {
+	s.SetReadDeadline(time.Now().Add(frameDeadline))
+	h, err := wire.ReadAs[*wire.Handover](s, 0)
+	if err != nil {
+		s.Reset()
+		return
+	}
+	s.SetReadDeadline(time.Time{}) // it takes as long as the pilot has
+	answer := new(wire.Accepted)
+	if err := k.take(ctx, s, h); err != nil {
+		k.log.Warn("results not kept", "job", h.Job.Short(), "rank", h.Worker.Rank, "error", err)
+		answer.Error = wire.Reason(err.Error())
+	}
+	wire.WriteFrame(s, answer) // a lost answer is asked for again
+}
+
+func (k *Holder) take(ctx context.Context, s *transport.Stream, h *wire.Handover) error {
+	pilot := s.Peer().ID
+	may := errors.New("this hub leaves")
+	if err := k.agent.Call(ctx, func(_ time.Duration, n *core.Node) { may = n.MayKeep(pilot, h) }); err != nil || may != nil {
+		return errors.Join(err, may)
+	}
+	ctx, done, err := k.admit(ctx)
+	if err != nil {
+		return err
+	}
+	defer done()
+	defer context.AfterFunc(ctx, func() { s.Close() })()
+	j, release, err := k.reserve(h.Job, h.Room)
+	if err != nil {
+		return err
+	}
+	defer release()
+	if h.Bundle != nil {
+		return k.takeBundle(ctx, j, pilot, h)
+	}
+	w, again, err := k.addWorker(j, h.Worker, pilot)
+	if err != nil || again {
+		return err
+	}
+	if err := k.takeWorker(ctx, j, w, s, h); err != nil {
+		k.removeWorker(j, h.Worker)
+		return err
+	}
+	if h.Result.Exit.Reason == wire.ExitProgram && !h.Result.Root.IsZero() {
+		k.expose(j, w, h)
+	}
+	return nil
+}
+
+// takeBundle fetches the results of tasks, and passes them to the core.
+func (k *Holder) takeBundle(ctx context.Context, j *keptJob, pilot wire.NodeID, h *wire.Handover) error {
+	if err := k.fetch(ctx, j, staging.Name{Root: h.Bundle.Root, Times: h.Bundle.Times}, pilot); err != nil {
+		return err
+	}
+	return k.announce(func(now time.Duration, n *core.Node) error {
+		seq, err := n.KeepTasks(now, pilot, h)
+		if err == nil {
+			j.last = seq
+		}
+		return err
+	})
+}
+
+// takeWorker reads a worker's output from the stream, fetches its files, and passes it to the core.
+func (k *Holder) takeWorker(ctx context.Context, j *keptJob, w *keptWorker, s *transport.Stream, h *wire.Handover) error {
+	for i, size := range []int64{h.Result.Stdout, h.Result.Stderr} {
+		key := wire.Output{Job: h.Job, Rank: h.Worker.Rank, Attempt: h.Worker.Attempt, FD: uint8(i + 1)}
+		o, err := spool.TakeOver(s, key, size, j.dir, k.log)
+		if err != nil {
+			return err
+		}
+		w.printed = append(w.printed, o)
+	}
+	if err := k.fetch(ctx, j, staging.Name{Root: h.Result.Root, Times: h.Result.Times}, w.pilot); err != nil {
+		return err
+	}
+	w.send(k, h.Primary) // the launcher accepts it as soon as it knows of the handover
+	return k.announce(func(now time.Duration, n *core.Node) error {
+		err := n.Keep(now, w.pilot, h)
+		w.here = err == nil
+		return err
+	})
+}
+
+// expose writes a worker's output files to a directory in the background, and links to that as a
+// pilot does. If the launcher is dead, "zorilla gc" finds and fetches the files by the link.
+func (k *Holder) expose(j *keptJob, w *keptWorker, h *wire.Handover) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	j.users++
+	k.busy.Go(func() {
+		dir := filepath.Join(j.dir, sessiondir.WorkerName(h.Worker))
+		err := materialize(w.ctx, staging.Name{Root: h.Result.Root, Times: h.Result.Times}, j.store, dir)
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		if j.workers[h.Worker] == w { // else the launcher has the files
+			if err == nil {
+				err = os.Symlink(dir, k.link(wire.Key{Job: j.id, Rank: h.Worker.Rank, Attempt: h.Worker.Attempt}))
+			}
+			if err != nil {
+				k.log.Warn("gc will not find the results of a worker", "rank", h.Worker.Rank, "error", err)
+			}
+		}
+		j.users--
+		k.removeIfUnused(j)
+	})
+}
+
+// materialize writes a set to a new directory. After an error the directory is removed.
+func materialize(ctx context.Context, set staging.Name, store *staging.Store, dir string) error {
+	if err := os.Mkdir(dir, 0o700); err != nil {
+		return err
+	}
+	root, err := os.OpenRoot(dir)
+	if err == nil {
+		err = errors.Join(staging.Materialize(ctx, set, store, root), root.Close())
+	}
+	if err != nil {
+		return errors.Join(err, disk.Remove(dir))
+	}
+	return nil
+}
+
+// fetch copies a result set from a pilot to the job's store.
+func (k *Holder) fetch(ctx context.Context, j *keptJob, set staging.Name, pilot wire.NodeID) error {
+	if set.Root.IsZero() {
+		return nil
+	}
+	return j.store.Fetch(ctx, k.request(j.id, set, pilot))
+}
+
+// announce calls f on the agent's loop with the mutex held. It does not use the context of the
+// request: the pilot may be killed now, and a set that the core has accepted must stay.
+func (k *Holder) announce(f func(time.Duration, *core.Node) error) error {
+	result := make(chan error, 1)
+	err := k.agent.Call(k.ctx, func(now time.Duration, n *core.Node) {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		result <- f(now, n)
+	})
+	if err != nil {
+		return err
+	}
+	return <-result
+}
+
+// admit waits until fewer than maxTaking results are on their way here. The context that it returns
+// also ends when the hub leaves.
+func (k *Holder) admit(ctx context.Context) (_ context.Context, done func(), err error) {
+	ctx, cancel := context.WithCancel(ctx)
+	stop := context.AfterFunc(k.ctx, cancel)
+	select {
+	case k.taking <- struct{}{}:
+		return ctx, func() { stop(); cancel(); <-k.taking }, nil
+	case <-ctx.Done():
+		stop()
+		return nil, nil, ctx.Err()
+	}
+}
+
+// request asks a pilot for a set of files.
+func (k *Holder) request(job wire.JobID, set staging.Name, pilot wire.NodeID) staging.Request {
+	return staging.Request{Job: job, Set: set, Holders: []wire.NodeID{pilot}, Log: k.log,
+		Open: func(ctx context.Context, holder wire.NodeID) (staging.Stream, error) {
+			return k.agent.OpenStream(ctx, holder, wire.StreamFetch)
+		}}
+}
+
+// reserve reserves room for a result set of a job. The job's store exists until release is called.
+func (k *Holder) reserve(id wire.JobID, room int64) (j *keptJob, release func(), err error) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if err := k.fits(room); err != nil {
+		return nil, nil, err
+	}
+	if j = k.jobs[id]; j == nil {
+		dir, err := os.MkdirTemp(k.dir, id.Short()+"-")
+		if err != nil {
+			return nil, nil, err
+		}
+		j = &keptJob{id: id, dir: dir, workers: make(map[wire.Attempt]*keptWorker)}
+		if j.store, err = staging.OpenStore(filepath.Join(dir, "files"), k.limit); err != nil {
+			os.Remove(dir)
+			return nil, nil, err
+		}
+		k.agent.Library().Add(id, j.store)
+		k.jobs[id] = j
+	}
+	j.users++
+	k.room += room
+	return j, func() {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		j.users--
+		k.room -= room
+		k.removeIfUnused(j)
+	}, nil
+}
+
+// addWorker registers a worker whose handover begins. Again reports that it is here already.
+func (k *Holder) addWorker(j *keptJob, a wire.Attempt, pilot wire.NodeID) (w *keptWorker, again bool, err error) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if old := j.workers[a]; old != nil {
+		if old.here && old.pilot == pilot {
+			return nil, true, nil
+		}
+		return nil, false, errors.New("another handover of the worker is in progress")
+	}
+	if k.workers >= maxKeeps {
+		return nil, false, fmt.Errorf("this hub keeps results of no more than %d workers", maxKeeps)
+	}
+	w = &keptWorker{pilot: pilot}
+	w.ctx, w.cancel = context.WithCancel(k.ctx)
+	j.workers[a] = w
+	k.workers++
+	return w, false, nil
+}
+
+// fits says why there is no room for results. It makes the directory.
+func (k *Holder) fits(room int64) error {
+	if err := os.Mkdir(k.dir, 0o700); err != nil && !errors.Is(err, os.ErrExist) {
+		return err
+	}
+	free, err := disk.Free(k.dir)
+	if err != nil {
+		return err
+	}
+	k.limit = free / keepShare
+	if room > k.limit-k.room {
+		return fmt.Errorf("they need %d MB, and %d MB are free on the hub's host", room/1e6+1, free/1e6)
+	}
+	return nil
+}
+
+// send sends home what the worker printed.
+func (w *keptWorker) send(k *Holder, home wire.NodeID) {
+	for _, o := range w.printed {
+		w.sending.Go(func() {
+			err := o.Deliver(w.ctx, func(ctx context.Context) (staging.Stream, error) {
+				return k.agent.OpenStream(ctx, home, wire.StreamOutput)
+			})
+			if err != nil && w.ctx.Err() == nil && !errors.Is(err, staging.ErrSuperseded) {
+				k.log.Warn("output lost", "error", err)
+			}
+		})
+	}
+}
+
+// Apply removes the results that the core no longer needs.
+func (k *Holder) Apply(_ context.Context, fx core.Effects) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for _, f := range fx.Forgets {
+		if j := k.jobs[f.Job]; j != nil {
+			j.delivered = min(f.Bundle, j.last)
+			k.removeIfUnused(j)
+		}
+	}
+	for _, id := range fx.Drops {
+		if j := k.jobs[id]; j != nil {
+			j.last, j.delivered = 0, 0 // later bundles are numbered from 1 again
+			k.removeIfUnused(j)
+		}
+	}
+	for _, d := range fx.Discards {
+		if j := k.jobs[d.Key.Job]; j != nil {
+			k.busy.Go(func() { k.removeWorker(j, wire.Attempt{Rank: d.Key.Rank, Attempt: d.Key.Attempt}) })
+		}
+	}
+}
+
+// removeWorker removes a worker's output. Its files are removed with the job's store.
+func (k *Holder) removeWorker(j *keptJob, a wire.Attempt) {
+	k.mu.Lock()
+	w := j.workers[a]
+	k.mu.Unlock()
+	if w == nil {
+		return
+	}
+	w.cancel()
+	w.sending.Wait()
+	for _, o := range w.printed {
+		o.Drop()
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if j.workers[a] == w {
+		delete(j.workers, a)
+		os.Remove(k.link(wire.Key{Job: j.id, Rank: a.Rank, Attempt: a.Attempt}))
+		k.workers--
+		k.removeIfUnused(j)
+	}
+}
+
+// removeIfUnused removes a job's store if all its sets have been delivered. The mutex is held.
+func (k *Holder) removeIfUnused(j *keptJob) {
+	if j.users > 0 || len(j.workers) > 0 || j.delivered != j.last || k.jobs[j.id] != j {
+		return
+	}
+	delete(k.jobs, j.id)
+	k.busy.Go(func() {
+		k.agent.Library().Remove(j.id, j.store)
+		j.store.Close() //nolint:errcheck // the directory is removed
+		if err := disk.Remove(j.dir); err != nil {
+			k.log.Warn("results not removed", "error", err)
+		}
+		k.mu.Lock() // nobody is about to put something into the directory
+		defer k.mu.Unlock()
+		os.Remove(k.dir) // only if it is empty
+	})
+}
+
+// Close removes everything. The agent's loop has ended.
+func (k *Holder) Close() {
+	k.stop()
+	for range maxTaking {
+		k.taking <- struct{}{} // those on their way end, and no others begin
+	}
+	k.busy.Wait()
+	var all core.Effects
+	for id, j := range k.jobs {
+		all.Drops = append(all.Drops, id)
+		for a := range j.workers {
+			all.Discards = append(all.Discards, core.Discard{Key: wire.Key{Job: id, Rank: a.Rank, Attempt: a.Attempt}})
+		}
+	}
+	k.Apply(k.ctx, all)
+	k.busy.Wait()
+}

@@ -1,0 +1,62 @@
+package hub
+
+import (
+	"context"
+	"errors"
+	"os"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
+	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+// Stay parks a result set in a directory that outlives this hub. The launcher asks this for a set
+// that was handed over, and a pilot of the site for a set of its own.
+func (k *Holder) Stay(ctx context.Context, from wire.NodeID, m *wire.Stay) (wire.Stayed, error) {
+	var none wire.Stayed
+	var refused error
+	if err := k.agent.Call(ctx, func(_ time.Duration, n *core.Node) { _, refused = n.MayStay(from, m) }); err != nil {
+		return none, err
+	}
+	if refused != nil {
+		return none, refused
+	}
+	if m.Root.IsZero() {
+		return none, errors.New("the result set has no files")
+	}
+	ctx, done, err := k.admit(ctx)
+	if err != nil {
+		return none, err
+	}
+	defer done()
+	j, release, err := k.reserve(m.Job, m.Room)
+	if err != nil {
+		return none, err
+	}
+	defer release()
+	dir, err := os.MkdirTemp(j.dir, "stay-")
+	if err != nil {
+		return none, err
+	}
+	defer disk.Remove(dir) //nolint:errcheck // it goes with the directory above
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return none, err
+	}
+	set := staging.Name{Root: m.Root, Times: m.Times}
+	if from == m.Primary {
+		err = staging.Materialize(ctx, set, j.store, root)
+	} else {
+		request := k.request(m.Job, set, from)
+		request.Room = max(m.Room, 1)
+		_, err = new(staging.Gathered).Fetch(ctx, request, root)
+	}
+	if err := errors.Join(err, root.Close()); err != nil {
+		return none, err
+	}
+	place, err := k.stays.Park(sessiondir.Folder(dir), m)
+	return wire.Stayed{Place: place, AtHub: true}, err
+}

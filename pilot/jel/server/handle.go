@@ -1,0 +1,144 @@
+package server
+
+import (
+	"bufio"
+	"cmp"
+	"crypto/subtle"
+	"io"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core/membership"
+)
+
+const (
+	ioTime    = 30 * time.Second // to send a request, and to read its response
+	maxLinger = 16 << 20         // bytes that are read of a request that was refused
+)
+
+// serve answers the one request of a connection. Errors of the connection concern only the client.
+//
+//nolint:errcheck // see above
+func (w *Worker) serve(c net.Conn) {
+	c.SetDeadline(time.Now().Add(ioTime))
+	r, refused := readRequest(c)
+	if refused != nil {
+		// Closing with unread bytes would reset the connection before the client has read why.
+		refused.write(c)
+		if tcp, ok := c.(*net.TCPConn); ok {
+			tcp.CloseWrite()
+		}
+		io.CopyN(io.Discard, c, maxLinger)
+		return
+	}
+	if subtle.ConstantTimeCompare([]byte(r.token), []byte(w.token)) != 1 {
+		refusal(statusUnauthorized, `send "Authorization: Bearer TOKEN", with the token in the file $ZORILLA_POOL_TOKEN_FILE`).write(c)
+		return
+	}
+	select {
+	case w.requests <- struct{}{}:
+		defer func() { <-w.requests }()
+	default:
+		refusal(statusTooMany, "this worker has %d open requests already", maxRequests).write(c)
+		return
+	}
+	w.removeIdle(c)
+	c.SetDeadline(time.Time{})
+	if answer := w.route(c, r); answer != nil {
+		c.SetDeadline(time.Now().Add(ioTime))
+		answer.write(c)
+	}
+}
+
+// route returns the response, or nil when it has written a stream.
+func (w *Worker) route(c net.Conn, r *request) *response {
+	switch r.method + " " + strings.Trim(r.url.Path, "/") {
+	case "POST join":
+		return w.ask(wire.PoolJoined, r.body)
+	case "POST leave":
+		return w.ask(wire.PoolLeft, r.body)
+	case "POST elect":
+		return w.ask(wire.PoolElected, r.body)
+	case "POST signal":
+		return w.ask(wire.PoolSignal, r.body)
+	case "POST maybe-dead":
+		return w.ask(wire.PoolMaybeDead, r.body)
+	case "POST terminate":
+		return w.ask(wire.PoolTerminated, r.body)
+	case "GET events":
+		after, err := strconv.Atoi(cmp.Or(r.url.Query().Get("after"), "0"))
+		if err != nil || after < 0 {
+			return refusal(statusBad, "after wants the number of an event")
+		}
+		if !w.joined.Load() {
+			return refusal(statusConflict, membership.NotJoined)
+		}
+		w.stream(c, after)
+		return nil
+	}
+	return refusal(statusNotFound, "the pool has GET /events, and POST /join, /leave, /elect, /signal, /maybe-dead and /terminate")
+}
+
+func (w *Worker) member() wire.Attempt { return wire.Attempt{Rank: w.key.Rank, Attempt: w.key.Attempt} }
+
+func (w *Worker) ask(kind wire.PoolKind, body []byte) *response {
+	e, err := parseRequest(kind, body)
+	if err != nil {
+		return refusal(statusBad, "%v", err)
+	}
+	if e.Member = w.member(); kind == wire.PoolJoined {
+		e.Host = wire.Clip(w.host, wire.MaxName)
+	}
+	w.asked.Store(true)
+	a := w.server.call(w.ctx.Done(), w.key.Job, e)
+	switch {
+	case a.Refusal == membership.Terminated:
+		return refusal(statusGone, membership.Terminated)
+	case a.Refusal != "":
+		return refusal(statusConflict, "%s", a.Refusal)
+	case kind == wire.PoolJoined:
+		w.joined.Store(true)
+	}
+	entries, _ := w.server.read(w.history)
+	if a.Event > uint64(len(entries)) { // the pilot has dropped the job, and taken it up again
+		return refusal(statusConflict, membership.Ended)
+	}
+	return &response{statusOK, entries[a.Event-1].line}
+}
+
+// stream writes the events after a number, until the member or the pool ends or the client hangs up.
+func (w *Worker) stream(c net.Conn, after int) {
+	closed := make(chan struct{})
+	w.running.Go(func() {
+		defer close(closed)
+		io.CopyN(io.Discard, c, maxHead) //nolint:errcheck // any end will do
+	})
+	out := bufio.NewWriter(c)
+	writeHead(out, statusOK, "Content-Type: application/jsonl")
+	me := w.member()
+	for next := 0; ; { // from the beginning, for the end may lie before after
+		entries, grown := w.server.read(w.history)
+		for ; next < len(entries); next++ {
+			e := &entries[next]
+			if next >= after && (len(e.to) == 0 || slices.Contains(e.to, me)) {
+				out.Write(e.line) //nolint:errcheck // Flush returns it
+			}
+			if e.kind == wire.PoolTerminated || e.member == me && (e.kind == wire.PoolLeft || e.kind == wire.PoolDied) {
+				out.Flush() //nolint:errcheck // the stream ends anyway
+				return
+			}
+		}
+		if out.Flush() != nil {
+			return
+		}
+		select {
+		case <-grown:
+		case <-closed:
+			return
+		}
+	}
+}

@@ -1,0 +1,75 @@
+package server
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// eventLine returns an event as programs read it.
+func eventLine(seq int, e *wire.PoolEvent) []byte {
+	member := ""
+	if e.Kind != wire.PoolClosed {
+		member = fmt.Sprintf("%d.%d", e.Member.Rank, e.Member.Attempt)
+	}
+	return jsonLine(struct {
+		Seq    int    `json:"seq"`
+		Event  string `json:"event"`
+		Member string `json:"member,omitempty"`
+		Site   string `json:"site,omitempty"`
+		Host   string `json:"host,omitempty"`
+		Name   string `json:"name,omitempty"`
+		Data   string `json:"data,omitempty"`
+	}{seq, e.Kind.String(), member, e.Site, e.Host, e.Name, e.Data})
+}
+
+func jsonLine(v any) []byte {
+	b, err := json.Marshal(v)
+	if err != nil {
+		panic(err) // strings and numbers
+	}
+	return append(b, '\n')
+}
+
+// parseRequest reads the body of a request, which may be empty. What it returns is valid on the wire.
+func parseRequest(kind wire.PoolKind, body []byte) (wire.PoolEvent, error) {
+	var in struct {
+		Name, Data, Member string
+		To                 []string
+		Closed             bool
+	}
+	d := json.NewDecoder(bytes.NewReader(body))
+	d.DisallowUnknownFields()
+	err := d.Decode(&in)
+	e := wire.PoolEvent{Kind: kind, Name: in.Name, Data: in.Data, Closed: in.Closed}
+	switch {
+	case err != nil && !errors.Is(err, io.EOF):
+		return e, fmt.Errorf("the body is not valid: %w", err)
+	case len(in.Name) > wire.MaxPoolName || in.Name == "" && (kind == wire.PoolElected || kind == wire.PoolSignal):
+		return e, fmt.Errorf("name has %d bytes: want 1 to %d", len(in.Name), wire.MaxPoolName)
+	case len(in.Data) > wire.MaxPoolData:
+		return e, fmt.Errorf("data has %d bytes; the limit is %d", len(in.Data), wire.MaxPoolData)
+	case len(in.To) > wire.MaxPoolRecipients:
+		return e, fmt.Errorf("to has %d members; the limit is %d, and none means all", len(in.To), wire.MaxPoolRecipients)
+	case kind == wire.PoolMaybeDead:
+		in.To = []string{in.Member}
+	case in.Member != "":
+		return e, errors.New("only maybe-dead takes a member; a signal takes a list, to")
+	}
+	for _, name := range in.To {
+		before, after, _ := strings.Cut(name, ".")
+		rank, err1 := strconv.ParseUint(before, 10, 32)
+		attempt, err2 := strconv.ParseUint(after, 10, 32)
+		if err1 != nil || err2 != nil {
+			return e, fmt.Errorf("%.40q is no member: want RANK.ATTEMPT, as in events", name)
+		}
+		e.To = append(e.To, wire.Attempt{Rank: uint32(rank), Attempt: uint32(attempt)})
+	}
+	return e, e.Validate()
+}

@@ -1,0 +1,223 @@
+package server_test
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core/membership"
+	"github.com/zorilla-grid/zorilla/pilot/jel"
+	"github.com/zorilla-grid/zorilla/pilot/jel/server"
+)
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// job is a pilot's server whose replica is connected directly to a sequencer.
+type job struct {
+	t       *testing.T
+	server  *server.Server
+	workers map[string]worker
+}
+
+func (*job) Granted(wire.NodeID) bool            { return true }
+func (*job) Runs(wire.NodeID, wire.Attempt) bool { return true }
+
+func newJob(t *testing.T) *job {
+	j := &job{t: t, workers: make(map[string]worker)}
+	sequencer, replica := membership.NewSequencer(0, wire.JobID{}, 3, j), membership.NewReplica(wire.JobID{}, 1)
+	var mu sync.Mutex
+	var now time.Duration
+	var up func(*wire.PoolRequests)
+	down := func(m *wire.PoolEvents) {
+		wire.Encode(m) // panics over the limits
+		news, reply := replica.Receive(now, m)
+		j.server.Tell(news)
+		if reply != nil {
+			up(reply)
+		}
+	}
+	up = func(m *wire.PoolRequests) {
+		wire.Encode(m)
+		if reply := sequencer.Receive(wire.NodeID{1}, "das", m); reply != nil {
+			down(reply)
+		}
+		now += time.Millisecond
+		for _, s := range sequencer.Tick(now) {
+			down(s.Msg)
+		}
+	}
+	j.server = server.New(func(_ wire.JobID, q membership.Request) {
+		mu.Lock()
+		defer mu.Unlock()
+		up(replica.Ask(now, q))
+	})
+	return j
+}
+
+type worker struct {
+	*server.Worker
+	url, tokenFile string
+}
+
+// worker returns the worker RANK.ATTEMPT, which is added the first time.
+func (j *job) worker(name string) worker {
+	if _, ok := j.workers[name]; !ok {
+		j.workers[name] = j.add(wire.Key{Rank: uint32(name[0] - '0'), Attempt: uint32(name[2] - '0')})
+	}
+	return j.workers[name]
+}
+
+func (j *job) add(key wire.Key) worker {
+	tokenFile := filepath.Join(j.t.TempDir(), "token")
+	w, err := j.server.Add(key, fmt.Sprint("host", key.Rank), tokenFile)
+	check(j.t, err)
+	j.t.Cleanup(func() { w.Close(wire.Exit{}) })
+	url, err := w.Listen()
+	check(j.t, err)
+	return worker{w, url, tokenFile}
+}
+
+func (w worker) client(t *testing.T) *jel.Pool {
+	p, err := jel.OpenAt(w.url, w.tokenFile)
+	check(t, err)
+	return p
+}
+
+func (w worker) join(t *testing.T) *jel.Pool {
+	p := w.client(t)
+	_, err := p.Join(t.Context(), "")
+	check(t, err)
+	return p
+}
+
+// send writes bytes in which TOKEN stands for the header with the worker's. It returns the status
+// and the rest of the response.
+func (w worker) send(t *testing.T, text string) (string, io.Reader) {
+	token, err := os.ReadFile(w.tokenFile)
+	check(t, err)
+	c, err := w.Dial(t.Context())
+	check(t, err)
+	t.Cleanup(func() { c.Close() })
+	go fmt.Fprint(c, strings.ReplaceAll(text, "TOKEN", "authorization: bearer "+string(token)+"\r\n"))
+	in := bufio.NewReader(c)
+	line, err := in.ReadString('\n')
+	check(t, err)
+	return strings.Fields(line)[1], in
+}
+
+const getEvents = "GET /events HTTP/1.1\r\nTOKEN\r\n"
+
+func TestGarbage(t *testing.T) {
+	w := newJob(t).worker("0.1")
+	w.join(t)
+	post := func(path, body string) string {
+		return fmt.Sprintf("POST /%s HTTP/1.1\r\nTOKENContent-Length: %d\r\n\r\n%s", path, len(body), body)
+	}
+	for _, c := range [][2]string{
+		{"400", "\x16\x03\x01\x00\xff\n"},
+		{"400", strings.Repeat("A", 1<<20)},
+		{"400", "GET % HTTP/1.1\r\n\r\n"},
+		{"400", "GET /events HTTP/1.1\r\n" + strings.Repeat("A: b\r\n", 1<<16)},
+		{"400", "GET /events?after=-1 HTTP/1.1\r\nTOKEN\r\n"},
+		{"401", "GET /events HTTP/1.1\r\n\r\n"},
+		{"404", "GET /leave HTTP/1.1\r\nTOKEN\r\n"},
+		{"411", "POST /join HTTP/1.1\r\nTOKENContent-Length: -1\r\n\r\n"},
+		{"411", "POST /join HTTP/1.1\r\nTOKENTransfer-Encoding: chunked\r\n\r\n"},
+		{"400", post("elect", `{"name":`)},
+		{"400", post("elect", strings.Repeat("[", 16000))},
+		{"400", post("elect", `{"name":"`+strings.Repeat("\xff", 100)+`"}`)}, // three bytes each when decoded
+		{"400", post("signal", `{"name":"a","data":"`+strings.Repeat("x", 1025)+`"}`)},
+		{"400", post("signal", `{"name":"a","to":[`+strings.Repeat(`"0.1",`, 64)+`"0.1"]}`)},
+		{"400", post("leave", `{"member":"1.1"}`)},
+		{"400", post("join", `{"host":"elsewhere"}`)},
+		{"400", post("maybe-dead", ``)},
+		{"200", post("leave", ``)},
+	} {
+		if got, _ := w.send(t, c[1]); got != c[0] {
+			t.Errorf("%.120q: status %s, want %s", c[1], got, c[0])
+		}
+	}
+}
+
+func TestTokens(t *testing.T) {
+	j := newJob(t)
+	w := j.worker("0.1")
+	for whose, other := range map[string]worker{"worker": j.worker("1.1"), "job": j.add(wire.Key{Job: wire.JobID{1}, Attempt: 1})} {
+		_, err := worker{url: w.url, tokenFile: other.tokenFile}.client(t).Join(t.Context(), "")
+		if r, ok := errors.AsType[*jel.Refusal](err); !ok || r.Status != 401 {
+			t.Errorf("with the token of another %s: %v, want 401", whose, err)
+		}
+	}
+	info, err := os.Stat(w.tokenFile)
+	if check(t, err); info.Mode() != 0o600 && runtime.GOOS != "windows" {
+		t.Errorf("the token's file has mode %v", info.Mode())
+	}
+	w.Close(wire.Exit{})
+	if _, err := os.Stat(w.tokenFile); err == nil {
+		t.Error("the token outlives its worker")
+	}
+}
+
+func TestMemberThatDoesNotRead(t *testing.T) {
+	const signals = 100
+	j := newJob(t)
+	deaf, other := j.worker("0.1"), j.worker("1.1").join(t)
+	_, joined := deaf.send(t, "POST /join HTTP/1.1\r\nTOKEN\r\n")
+	io.Copy(io.Discard, joined)          // until then that request counts as open
+	_, unread := deaf.send(t, getEvents) // a pipe buffers nothing
+	for range 63 {
+		deaf.send(t, getEvents)
+	}
+	if status, _ := deaf.send(t, getEvents); status != "429" {
+		t.Errorf("the 65th open request has status %s, want 429", status)
+	}
+	for range signals {
+		_, err := other.Signal(t.Context(), "a", strings.Repeat("x", 1000))
+		check(t, err)
+	}
+	_, err := other.Terminate(t.Context(), "")
+	check(t, err)
+	late, err := io.ReadAll(unread)
+	if n := strings.Count(string(late), `"signal"`); n != signals {
+		t.Errorf("the late reader gets %d of %d signals (%v)", n, signals, err)
+	}
+}
+
+func TestWorkerOutlivesItsJob(t *testing.T) {
+	j := newJob(t)
+	old := j.worker("0.1").client(t)
+	j.server.Drop(wire.JobID{})
+	j.worker("1.1").join(t)
+	if e, err := old.Join(t.Context(), ""); err == nil {
+		t.Errorf("it joins: %+v", e)
+	}
+}
+
+func TestSilentConnections(t *testing.T) {
+	w := newJob(t).worker("0.1")
+	var held []net.Conn
+	for range 10_000 {
+		c, err := w.Dial(t.Context())
+		check(t, err)
+		held = append(held, c)
+	}
+	w.join(t)
+	if _, err := held[len(held)-200].Write([]byte("G")); err == nil {
+		t.Error("more than 200 silent connections stay open")
+	}
+}

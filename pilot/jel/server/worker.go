@@ -1,0 +1,144 @@
+package server
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core/membership"
+)
+
+// Limits for one worker.
+const (
+	// maxRequests bounds the open requests that have the token; more are refused.
+	maxRequests = 64
+	// maxIdle bounds all other connections. The oldest one makes room, so that another user of the
+	// host cannot lock the worker out by holding connections.
+	maxIdle = 128
+
+	acceptPause = 100 * time.Millisecond // when the process has run out of descriptors
+)
+
+// A Worker is one worker's access to its pool.
+type Worker struct {
+	server    *Server
+	history   *history
+	key       wire.Key
+	host      string
+	token     string
+	tokenFile string
+
+	ctx           context.Context // ends with the worker
+	cancel        context.CancelFunc
+	running       sync.WaitGroup
+	requests      chan struct{} // a semaphore
+	asked, joined atomic.Bool
+
+	mu   sync.Mutex
+	idle []net.Conn // the oldest first
+}
+
+// Add writes a worker's token to a new file. Host is the name or address by which the other workers
+// reach it. The caller closes the Worker.
+func (s *Server) Add(key wire.Key, host, tokenFile string) (*Worker, error) {
+	w := &Worker{server: s, history: s.historyOf(key.Job), key: key, host: host, token: rand.Text(), tokenFile: tokenFile,
+		requests: make(chan struct{}, maxRequests)}
+	f, err := os.OpenFile(tokenFile, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return nil, fmt.Errorf("token for the pool: %w", err)
+	}
+	_, err = f.WriteString(w.token)
+	if err = errors.Join(err, f.Close()); err != nil {
+		os.Remove(tokenFile)
+		return nil, fmt.Errorf("token for the pool: %w", err)
+	}
+	w.ctx, w.cancel = context.WithCancel(context.Background())
+	return w, nil
+}
+
+// Listen serves the worker at a free port of localhost, and returns its URL.
+func (w *Worker) Listen() (url string, err error) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return "", fmt.Errorf("port for the pool: %w", err)
+	}
+	context.AfterFunc(w.ctx, func() { l.Close() })
+	w.running.Go(func() {
+		for {
+			switch c, err := l.Accept(); {
+			case err == nil:
+				w.take(c)
+			case errors.Is(err, net.ErrClosed):
+				return
+			default:
+				time.Sleep(acceptPause)
+			}
+		}
+	})
+	return "http://" + l.Addr().String() + "/", nil
+}
+
+// Dial returns a connection to the server in memory, for a worker in the job's own network.
+func (w *Worker) Dial(context.Context) (net.Conn, error) {
+	ours, theirs := net.Pipe()
+	w.take(ours)
+	return theirs, nil
+}
+
+// take serves a connection on a goroutine.
+func (w *Worker) take(c net.Conn) {
+	w.addIdle(c)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.ctx.Err() != nil {
+		c.Close()
+		return
+	}
+	w.running.Go(func() {
+		defer w.removeIdle(c)
+		defer c.Close()
+		defer context.AfterFunc(w.ctx, func() { c.Close() })()
+		w.serve(c)
+	})
+}
+
+func (w *Worker) addIdle(c net.Conn) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if len(w.idle) == maxIdle {
+		w.idle[0].Close()
+		w.idle = slices.Delete(w.idle, 0, 1)
+	}
+	w.idle = append(w.idle, c)
+}
+
+func (w *Worker) removeIdle(c net.Conn) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.idle = slices.DeleteFunc(w.idle, func(other net.Conn) bool { return other == c })
+}
+
+// Close ends the worker's connections, removes its token, and tells the pool how the worker ended.
+// The job would tell that too, but only after the worker's files are collected. Close does nothing
+// on a nil Worker, or a second time.
+func (w *Worker) Close(exit wire.Exit) {
+	if w == nil {
+		return
+	}
+	w.mu.Lock()
+	w.cancel()
+	w.mu.Unlock()
+	w.running.Wait()
+	os.Remove(w.tokenFile)
+	if w.asked.Swap(false) {
+		w.server.ask(w.key.Job, membership.Request{Event: membership.Exit(w.key, exit)})
+	}
+}

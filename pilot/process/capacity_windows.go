@@ -1,0 +1,5 @@
+package process
+
+import "runtime"
+
+func measure() Capacity { return Capacity{Cores: runtime.NumCPU()} }

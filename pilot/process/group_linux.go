@@ -1,0 +1,299 @@
+package process
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// A group is the control group of one worker with a limit of memory: there the kernel holds
+// the limit at once, where the watch has to look. It is made only where this needs no rights
+// that we were not given. Whatever of it fails, the watch is enough.
+type group struct {
+	dir   string
+	v2    bool
+	limit int64
+}
+
+const (
+	groupMount  = "/sys/fs/cgroup"
+	groupPrefix = "zorilla-"           // then the pilot's process id and a number
+	pilotsGroup = groupPrefix + "main" // version 2: where we go to make room, see makeRoom
+	nearLimit   = 1 << 20              // bytes: what the kernel takes at a time, and more
+	removePause = 50 * time.Millisecond
+	moveRounds  = 10 // against processes that fork while they are moved
+)
+
+// groups makes those of one pilot.
+type groups struct {
+	mount, self string // self is what /proc/self/cgroup says
+
+	mu     sync.Mutex
+	looked bool
+	place  string // their directory; "" where none can be made
+	v2     bool
+	made   int
+}
+
+func newGroups() *groups {
+	self, _ := os.ReadFile("/proc/self/cgroup") // no groups without it
+	return &groups{mount: groupMount, self: string(self)}
+}
+
+// own returns the group of this process that counts memory, at the usual places.
+func (s *groups) own() (dir string, v2 bool) {
+	for line := range strings.Lines(s.self) {
+		f := strings.SplitN(strings.TrimSpace(line), ":", 3)
+		switch {
+		case len(f) != 3 || strings.Contains(f[2], ".."): // outside of what we can see
+		case has(f[1], "memory"):
+			return filepath.Join(s.mount, f[1], f[2]), false
+		case f[1] == "":
+			dir, v2 = filepath.Join(s.mount, f[2]), true
+		}
+	}
+	return dir, v2
+}
+
+// find decides where groups can be made.
+func (s *groups) find() string {
+	own, v2 := s.own()
+	s.v2 = v2
+	top := filepath.Dir(own)
+	switch {
+	case own == "":
+		return ""
+	case !v2:
+		// Without the hierarchy a worker would leave the limits that we are under. The count of
+		// ends for want of memory is there from Linux 4.13 on.
+		if word(own, "memory.use_hierarchy") != "0" && writable(own, "tasks") && table(own, "memory.oom_control")["oom_kill"] != nil {
+			return own
+		}
+		return ""
+	// In version 2 a group has either processes or groups with controllers. Only the root of
+	// all has both.
+	case hasMemory(own, "cgroup.subtree_control") && writable(own, "cgroup.procs"):
+		return own
+	// A group beside ours is as good, as below systemd's user@.service, if ours has no limits.
+	case own != s.mount && hasMemory(top, "cgroup.subtree_control") && writable(top, "cgroup.procs") && !bounded(own):
+		return top
+	// A service or job that was given its group (Delegate=yes, HTCondor).
+	case os.Geteuid() != 0 && hasMemory(own, "cgroup.controllers") && writable(own, "cgroup.subtree_control") && makeRoom(own):
+		return own
+	}
+	return ""
+}
+
+// makeRoom moves the processes of a group into one below it, so that it can have others with
+// limits. That one goes with the service or job that the group is of.
+func makeRoom(own string) bool {
+	leaf := filepath.Join(own, pilotsGroup)
+	if err := os.Mkdir(leaf, 0o755); err != nil && !errors.Is(err, os.ErrExist) {
+		return false
+	}
+	for range moveRounds {
+		move(own, leaf)
+		if put(own, "cgroup.subtree_control", "+memory") == nil {
+			return true
+		}
+	}
+	for range moveRounds {
+		move(leaf, own)
+		if unix.Rmdir(leaf) == nil {
+			break
+		}
+	}
+	return false
+}
+
+func move(from, to string) {
+	for pid := range strings.FieldsSeq(word(from, "cgroup.procs")) {
+		put(to, "cgroup.procs", pid) //nolint:errcheck // it may have ended
+	}
+}
+
+// bounded tells that a group has limits of its own.
+func bounded(dir string) bool {
+	for _, name := range []string{"memory.max", "memory.high", "memory.swap.max", "cpu.max", "cpuset.cpus"} {
+		if w := word(dir, name); w != "" && !strings.HasPrefix(w, "max") {
+			return true
+		}
+	}
+	return false
+}
+
+// make returns a new group with a limit in bytes, or nil.
+func (s *groups) make(limit int64) *group {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.looked {
+		s.looked, s.place = true, s.find()
+	}
+	if s.place == "" {
+		return nil
+	}
+	s.made++
+	g := &group{dir: filepath.Join(s.place, fmt.Sprintf("%s%d-%d", groupPrefix, os.Getpid(), s.made)), v2: s.v2, limit: limit}
+	if os.Mkdir(g.dir, 0o755) != nil {
+		return nil
+	}
+	text := strconv.FormatInt(limit, 10)
+	var err error
+	// Not every kernel has swap limits, nor ends a group as a whole.
+	if g.v2 {
+		err = put(g.dir, "memory.max", text)
+		put(g.dir, "memory.swap.max", "0")  //nolint:errcheck // as above
+		put(g.dir, "memory.oom.group", "1") //nolint:errcheck // as above
+	} else {
+		err = put(g.dir, "memory.limit_in_bytes", text)
+		put(g.dir, "memory.memsw.limit_in_bytes", text) //nolint:errcheck // as above
+		put(g.dir, "memory.swappiness", "0")            //nolint:errcheck // as above
+	}
+	if err != nil {
+		removeGroups(g.dir)
+		return nil
+	}
+	return g
+}
+
+// sweep removes the groups that dead pilots have left where ours would be.
+func (s *groups) sweep() {
+	own, v2 := s.own()
+	if own == "" {
+		return
+	}
+	dirs := []string{own}
+	if v2 && own != s.mount {
+		dirs = append(dirs, filepath.Dir(own))
+	}
+	var dead []string
+	for _, dir := range dirs {
+		found, _ := filepath.Glob(filepath.Join(dir, groupPrefix+"*-*"))
+		for _, path := range found {
+			pid, _, _ := strings.Cut(strings.TrimPrefix(filepath.Base(path), groupPrefix), "-")
+			if n, err := strconv.Atoi(pid); err == nil && unix.Kill(n, 0) == unix.ESRCH {
+				dead = append(dead, path)
+			}
+		}
+	}
+	removeGroups(dead...)
+}
+
+// over tells that the kernel has ended processes because the group had all that it may.
+func (g *group) over() bool {
+	if g == nil {
+		return false
+	}
+	if g.v2 {
+		t := table(g.dir, "memory.events")
+		return t.number("oom") > 0 && t.number("oom_kill") > 0
+	}
+	// Processes also end for want of memory of the whole machine.
+	return table(g.dir, "memory.oom_control").number("oom_kill") > 0 && number(g.dir, "memory.max_usage_in_bytes") >= g.limit-nearLimit
+}
+
+// end removes the group and returns the most memory that its processes had, without the copies
+// of files that are left, and whether that was too much.
+func (g *group) end() (peak int64, over bool) {
+	defer removeGroups(g.dir)
+	if g.over() {
+		return g.limit, true
+	}
+	most, files := "memory.peak", "file"
+	if !g.v2 {
+		most, files = "memory.max_usage_in_bytes", "cache"
+	}
+	peak = number(g.dir, most) - table(g.dir, "memory.stat").number(files)
+	return min(max(0, peak), g.limit), false
+}
+
+// removeGroups removes groups, which the dead leave a moment after their end. Those in which
+// something lives are left to the next sweep.
+func removeGroups(dirs ...string) {
+	for pause := time.Millisecond; ; pause *= 2 {
+		dirs = slices.DeleteFunc(dirs, func(dir string) bool { return unix.Rmdir(dir) != unix.EBUSY })
+		if len(dirs) == 0 || pause > removePause {
+			return
+		}
+		time.Sleep(pause)
+	}
+}
+
+// forkIn is syscall.ForkExec with the new process in a group from its first moment on; in none
+// if dir is "", or if that fails.
+func forkIn(dir, program string, argv []string, attr *syscall.ProcAttr) (int, error) {
+	if dir == "" {
+		return syscall.ForkExec(program, argv, attr)
+	}
+	if unix.Access(filepath.Join(dir, "tasks"), unix.F_OK) == nil { // version 1
+		// A child is born where the thread is that forks it: this one, to which we are locked.
+		if put(dir, "tasks", "0") == nil {
+			defer put(filepath.Dir(dir), "tasks", "0") //nolint:errcheck // it came from there
+		}
+		return syscall.ForkExec(program, argv, attr)
+	}
+	if fd, err := unix.Open(dir, unix.O_DIRECTORY|unix.O_CLOEXEC, 0); err == nil {
+		defer unix.Close(fd)
+		into := *attr.Sys
+		into.UseCgroupFD, into.CgroupFD = true, fd
+		with := *attr
+		with.Sys = &into
+		if pid, err := syscall.ForkExec(program, argv, &with); err == nil {
+			return pid, nil
+		}
+	}
+	return syscall.ForkExec(program, argv, attr) // before Linux 5.7, or forbidden
+}
+
+// groupTable are the lines of a file such as memory.stat: a name and a number each.
+type groupTable map[string][]byte
+
+func (t groupTable) number(name string) int64 {
+	n, _ := strconv.ParseInt(string(t[name]), 10, 64)
+	return n
+}
+
+func table(dir, name string) groupTable {
+	t := make(groupTable)
+	for line := range strings.Lines(word(dir, name)) {
+		if f := bytes.Fields([]byte(line)); len(f) == 2 {
+			t[string(f[0])] = f[1]
+		}
+	}
+	return t
+}
+
+// word returns what a file of a group says, "" if there is none.
+func word(dir, name string) string {
+	b, _ := os.ReadFile(filepath.Join(dir, name)) // as above
+	return strings.TrimSpace(string(b))
+}
+
+// number returns the one that a file of a group says; memory.peak is there from Linux 5.19 on.
+func number(dir, name string) int64 {
+	n, _ := strconv.ParseInt(word(dir, name), 10, 64)
+	return n
+}
+
+func put(dir, name, text string) error {
+	return os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644)
+}
+
+func writable(dir, name string) bool {
+	return unix.Access(dir, unix.W_OK) == nil && unix.Access(filepath.Join(dir, name), unix.W_OK) == nil
+}
+
+// hasMemory tells that a list of controllers of version 2 has that of memory.
+func hasMemory(dir, name string) bool {
+	return has(strings.ReplaceAll(word(dir, name), " ", ","), "memory")
+}

@@ -1,0 +1,188 @@
+package process_test
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/zorilla-grid/zorilla/pilot/process"
+)
+
+// groupsOf lists the control groups that a pilot has made.
+func groupsOf(pid int) []string {
+	place := process.GroupPlace()
+	if place == "" {
+		return nil
+	}
+	list, _ := filepath.Glob(filepath.Join(place, fmt.Sprintf("zorilla-%d-*", pid)))
+	return list
+}
+
+func noGroups(pid int) func() bool { return func() bool { return len(groupsOf(pid)) == 0 } }
+
+// Where we may make control groups the kernel holds the limit. Only processes that it is ending
+// may take some more.
+func TestMemoryGroup(t *testing.T) {
+	if process.GroupPlace() == "" {
+		t.Skip("this user cannot make control groups with a limit of memory here")
+	}
+	sup := open(t, 1)
+	for _, tt := range []struct {
+		name, script string
+		limit        int64
+		over         bool
+	}{
+		{"one", `"$0" memory touch - 300`, 100, true},
+		{"all together", `"$0" memory touch - 80 & "$0" memory touch - 80 & "$0" memory touch - 80 & wait`, 200, true},
+		{"a part that others survive", `setsid "$0" memory touch - 300 & sleep 1000`, 100, true},
+		{"enough", `"$0" memory touch - 100`, 200, false},
+		{"files", `head -c 150000000 /dev/zero >f && cat f f >/dev/null`, 100, false},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			s := sh(strings.ReplaceAll(tt.name, " ", "-"), "cat /proc/self/cgroup; "+tt.script)
+			s.Argv, s.Memory = append(s.Argv, self()), tt.limit*mib
+			p := start(t, sup, s)
+			out, serr := drain(p)
+			e := exit(t, p)
+			if most := s.Memory + s.Memory/2; e.OverMemory != tt.over || tt.over && e.Memory < s.Memory || e.Memory > most || !tt.over && !e.Success() {
+				t.Errorf("%v, over %v with %d MiB of %d; it printed %q, %q", e, e.OverMemory, e.Memory/mib, tt.limit, out, serr)
+			}
+			if tt.name == "enough" && e.Memory < 100*mib {
+				t.Errorf("it had %d MiB at most, want 100 at least", e.Memory/mib)
+			}
+			if !strings.Contains(out, fmt.Sprintf("/zorilla-%d-", os.Getpid())) {
+				t.Errorf("it was not born in its group: %s", out)
+			}
+			if left := groupsOf(os.Getpid()); len(left) > 0 {
+				t.Errorf("left: %v", left)
+			}
+		})
+	}
+}
+
+// In version 2 it depends on who lives where.
+func TestFindGroups(t *testing.T) {
+	const memory = "cpuset cpu memory pids"
+	for _, tt := range []struct {
+		name, self, want string
+		files            map[string]string
+	}{
+		{"nothing", "0::/a/b", "", nil},
+		{"beside a terminal of a desktop", "0::/user/app/term", "user/app", map[string]string{
+			"user/app/cgroup.subtree_control": memory, "user/app/cgroup.procs": "", "user/app/term/memory.max": "max", "user/app/term/cpu.max": "max 100000"}},
+		{"not out of a limit", "0::/user/app/term", "", map[string]string{
+			"user/app/cgroup.subtree_control": memory, "user/app/cgroup.procs": "", "user/app/term/memory.max": "4294967296"}},
+		{"without the controller", "0::/user/app/term", "", map[string]string{
+			"user/app/cgroup.subtree_control": "cpu pids", "user/app/cgroup.procs": "", "user/app/term/memory.max": "max"}},
+		{"root of all", "0::/", ".", map[string]string{"cgroup.subtree_control": memory, "cgroup.procs": "1"}},
+		{"beyond what can be seen", "0::/../a", "", map[string]string{"a/cgroup.subtree_control": memory, "a/cgroup.procs": "1"}},
+		{"version 1", "4:memory:/job\n0::/", "memory/job", map[string]string{
+			"memory/job/tasks": "", "memory/job/memory.use_hierarchy": "1\n", "memory/job/memory.oom_control": "under_oom 0\noom_kill 0\n"}},
+		{"version 1 without hierarchy", "4:memory:/job\n0::/", "", map[string]string{
+			"memory/job/tasks": "", "memory/job/memory.use_hierarchy": "0\n", "memory/job/memory.oom_control": "under_oom 0\noom_kill 0\n"}},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			mount := t.TempDir()
+			for name, text := range tt.files {
+				name = filepath.Join(mount, name)
+				if err := os.MkdirAll(filepath.Dir(name), 0o700); err != nil {
+					t.Fatal(err)
+				}
+				if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
+					t.Fatal(err)
+				}
+			}
+			want := tt.want
+			if want != "" {
+				want = filepath.Join(mount, want)
+			}
+			if got := process.FindGroups(mount, tt.self+"\n"); got != want {
+				t.Errorf("%q, want %q", got, want)
+			}
+		})
+	}
+}
+
+// A process is born in a group of version 2, and stays in it or moves below it, as the kernel
+// has the controller there or not.
+func TestGroupOfVersion2(t *testing.T) {
+	dir := ""
+	for _, mount := range []string{"/sys/fs/cgroup", "/sys/fs/cgroup/unified"} {
+		if _, err := os.Stat(mount + "/cgroup.controllers"); err == nil {
+			dir = filepath.Join(mount, fmt.Sprintf("zorilla-test-%d", os.Getpid()))
+		}
+	}
+	if dir == "" || os.Mkdir(dir, 0o755) != nil {
+		t.Skip("this user cannot make control groups of version 2 here")
+	}
+	leaf := filepath.Join(dir, process.PilotsGroup)
+	t.Cleanup(func() {
+		process.RemoveGroups(leaf)
+		process.RemoveGroups(dir)
+		if !gone(dir)() {
+			t.Errorf("%s is there", dir)
+		}
+	})
+	pid, err := process.ForkIn(dir, "/bin/sleep", []string{"sleep", "1000"}, &syscall.ProcAttr{Sys: &syscall.SysProcAttr{}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() {
+		syscall.Kill(pid, syscall.SIGKILL)
+		syscall.Wait4(pid, nil, 0, nil)
+	}()
+	has := func(dir string) bool {
+		b, _ := os.ReadFile(dir + "/cgroup.procs")
+		return string(bytes.TrimSpace(b)) == strconv.Itoa(pid)
+	}
+	if !has(dir) {
+		t.Skip("this kernel does not start processes in a group")
+	}
+	if made := process.MakeRoom(dir); made != has(leaf) || made == has(dir) || made == gone(leaf)() {
+		t.Errorf("room made: %v; the process is in the group: %v, below it: %v", made, has(dir), has(leaf))
+	}
+}
+
+// What is written to the files of a group of version 2, and what they say at the end.
+func TestFilesOfVersion2(t *testing.T) {
+	for _, tt := range []struct {
+		name, events string
+		peak         int64
+		over         bool
+	}{
+		{"enough", "max 12\noom 0\noom_kill 0", 70, false}, // 90 less 20 of files
+		{"too little", "max 40\noom 1\noom_kill 3", 100, true},
+		{"too little in the machine", "max 0\noom 0\noom_kill 3", 70, false},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			mount := t.TempDir()
+			write := func(dir, name, text string) {
+				if err := os.WriteFile(filepath.Join(dir, name), []byte(text+"\n"), 0o600); err != nil {
+					t.Fatal(err)
+				}
+			}
+			write(mount, "cgroup.subtree_control", "cpu memory")
+			write(mount, "cgroup.procs", "1")
+			dir, end := process.MakeGroup(mount, "0::/\n", 100)
+			if dir == "" {
+				t.Fatal("no group was made")
+			}
+			for name, want := range map[string]string{"memory.max": "100", "memory.swap.max": "0", "memory.oom.group": "1"} {
+				if got, err := os.ReadFile(filepath.Join(dir, name)); string(got) != want {
+					t.Errorf("%s has %q, want %q (%v)", name, got, want, err)
+				}
+			}
+			write(dir, "memory.events", "low 0\nhigh 0\n"+tt.events)
+			write(dir, "memory.peak", "90")
+			write(dir, "memory.stat", "anon 0\nfile 20")
+			if peak, over := end(); peak != tt.peak || over != tt.over {
+				t.Errorf("peak %d, over %v; want %d, %v", peak, over, tt.peak, tt.over)
+			}
+		})
+	}
+}

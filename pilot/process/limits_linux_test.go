@@ -1,0 +1,69 @@
+package process_test
+
+import (
+	"errors"
+	"os"
+	"os/exec"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/zorilla-grid/zorilla/pilot/process"
+)
+
+// A user who may start nothing more is told of the limit.
+func TestRoomForProcesses(t *testing.T) {
+	if err := process.RoomForProcesses(1); err != nil {
+		t.Errorf("here: %v", err)
+	}
+	bash, err := exec.LookPath("bash") // not every sh has this limit
+	if err != nil {
+		t.Skip(err)
+	}
+	cmd := exec.Command(bash, "-c", `ulimit -u 100 && exec "$0" room`, self())
+	if os.Getuid() == 0 { // whom the limit does not bind
+		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 65500, Gid: 65500}}
+		cmd.Args[3] = copyOf(t, self())
+	}
+	out, err := cmd.CombinedOutput()
+	if e, ok := errors.AsType[*exec.ExitError](err); !ok || e.ExitCode() != 7 || !strings.Contains(string(out), "limit of processes and threads (ulimit -u)") {
+		t.Errorf("with 100 processes at most: %v, %s", err, out)
+	}
+}
+
+// copyOf is a program where everybody may start it.
+func copyOf(t *testing.T, program string) string {
+	t.Helper()
+	data, err := os.ReadFile(program)
+	if err != nil {
+		t.Fatal(err)
+	}
+	f, err := os.CreateTemp("", "zorilla-test-")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { os.Remove(f.Name()) })
+	if _, err := f.Write(data); err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(f.Chmod(0o755), f.Close()); err != nil {
+		t.Fatal(err)
+	}
+	return f.Name()
+}
+
+// What Go prints when a limit kills it is put into words.
+func TestCrashed(t *testing.T) {
+	for said, want := range map[string]string{
+		"runtime: failed to create new OS thread (have 4 already; errno=11)\nfatal error: newosproc\n": "ulimit -u",
+		"runtime/cgo: pthread_create failed: Resource temporarily unavailable\nSIGABRT: abort\n":       "ulimit -u",
+		"fatal error: runtime: out of memory\n":                                                        "ulimit -v",
+		"fatal error: failed to reserve page summary memory\n":                                         "ulimit -v",
+		"cannot allocate memory":          "",
+		"panic: out of memory in my head": "",
+	} {
+		if why, ok := process.Crashed(said); ok != (want != "") || ok && !strings.Contains(why.Error(), want) {
+			t.Errorf("%q: %v, %v", said, why, ok)
+		}
+	}
+}

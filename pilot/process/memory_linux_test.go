@@ -1,0 +1,83 @@
+package process_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"syscall"
+	"testing"
+	"time"
+)
+
+const mib = 1 << 20
+
+// memoryMain takes memory of a kind, in MiB, and keeps it for a moment.
+func memoryMain(kind, file, size string) int {
+	n, _ := strconv.Atoi(size)
+	n *= mib
+	fd, flags := -1, syscall.MAP_PRIVATE|syscall.MAP_ANON
+	if kind == "file" {
+		f, err := os.OpenFile(file, os.O_RDWR, 0)
+		if err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			return 1
+		}
+		fd, flags = int(f.Fd()), syscall.MAP_SHARED
+	}
+	b, err := syscall.Mmap(fd, 0, n, syscall.PROT_READ|syscall.PROT_WRITE, flags)
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		return 1
+	}
+	sum := byte(0)
+	for i := 0; kind != "reserve" && i < n; i += 4096 {
+		if kind == "touch" {
+			b[i] = 1
+		}
+		sum += b[i]
+	}
+	time.Sleep(time.Second)
+	fmt.Println("kept", sum&0)
+	return 0
+}
+
+// What counts is the memory that all processes of a worker have together: neither what
+// was only reserved, nor copies of files, nor twice what they share.
+func TestMemory(t *testing.T) {
+	zeros := func(dir string) string {
+		name := filepath.Join(dir, fmt.Sprintf("zorilla-test-%d", os.Getpid()))
+		if err := os.WriteFile(name, make([]byte, 150*mib), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { os.Remove(name) })
+		return name
+	}
+	onDisk, shared := zeros(t.TempDir()), zeros("/dev/shm")
+	for _, tt := range []struct {
+		name, script string
+		limit        int64
+		over         bool
+	}{
+		{"one", `"$0" memory touch - 300`, 100, true},
+		{"all together", `"$0" memory touch - 80 & "$0" memory touch - 80 & "$0" memory touch - 80 & wait`, 200, true},
+		{"in a session of its own", `setsid "$0" memory touch - 300 & sleep 5`, 100, true},
+		{"enough", `"$0" memory touch - 100`, 200, false},
+		{"reserved", `"$0" memory reserve - 4000`, 100, false},
+		{"a file", `"$0" memory file ` + onDisk + ` 150`, 100, false},
+		{"shared", `"$0" memory file ` + shared + ` 150 & "$0" memory file ` + shared + ` 150 & "$0" memory file ` + shared + ` 150 & wait`, 300, false},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			sup := open(t, 1)
+			sup.OnlyWatch()
+			s := sh("w", tt.script)
+			s.Argv, s.Memory = append(s.Argv, self()), tt.limit*mib
+			p := start(t, sup, s)
+			out, serr := drain(p)
+			e := exit(t, p)
+			if e.OverMemory != tt.over || e.OverMemory != (e.Memory > s.Memory) || !tt.over && !e.Success() {
+				t.Errorf("%v, over %v with %d MiB of %d; it printed %q, %q", e, e.OverMemory, e.Memory/mib, tt.limit, out, serr)
+			}
+		})
+	}
+}

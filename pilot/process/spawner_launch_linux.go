@@ -1,0 +1,272 @@
+package process
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// A pipe of the default 64 KiB makes a fast writer wait for every reader's
+// wake-up. What one user may have in pipes is limited, though: 64 MiB by
+// default, after which new ones get a single page. So pipes grow only for a
+// worker that lives a little.
+const (
+	pipeSize   = 1 << 20
+	pipeMin    = 64 << 10
+	pipeBudget = 32 << 20
+	pipeAge    = 20 * time.Millisecond
+)
+
+// link is what the spawner knows of a process.
+type link struct {
+	mu  sync.Mutex
+	g   *guard
+	seq uint64
+
+	// These belong to whoever reads the guard's replies.
+	told    bool // it has started, or was refused
+	over    bool // nothing more will be heard of it
+	refusal error
+	grow    *time.Timer
+}
+
+// launch starts the process and returns once it runs or cannot. A process that
+// ends at once has ended by then.
+func (k *spawner) launch(ctx context.Context, p *Process, program, dir string) error {
+	var fds []int
+	var copied []outputPipe
+	defer func() { // unless the process runs on, and has taken them
+		for _, out := range copied {
+			out.drain()
+			unix.Close(out.fd)
+		}
+	}()
+	for _, out := range []struct {
+		name string
+		to   io.Writer
+		ours **os.File
+	}{{"stdout", p.spec.Stdout, &p.Stdout}, {"stderr", p.spec.Stderr, &p.Stderr}} {
+		r, w, err := pipe(out.name)
+		if err != nil {
+			return err
+		}
+		defer unix.Close(w)
+		fds = append(fds, w)
+		if out.to == nil {
+			*out.ours = os.NewFile(uintptr(r), out.name)
+		} else {
+			copied = append(copied, outputPipe{r, out.to})
+		}
+	}
+	if p.spec.Stdin != nil {
+		in, err := duplicate(p.spec.Stdin)
+		if err != nil {
+			return fmt.Errorf("stdin: %w", err)
+		}
+		defer unix.Close(in)
+		fds = append(fds, in)
+	}
+	groupDir, group := "", (*group)(nil)
+	if p.spec.Memory > 0 {
+		if group = k.groups.make(p.spec.Memory); group != nil {
+			groupDir, p.memory.end = group.dir, group.end
+		}
+	}
+	g, err := k.order(ctx, p, launch{
+		stdin:   p.spec.Stdin != nil,
+		umask:   p.spec.Umask,
+		program: program,
+		dir:     dir,
+		group:   groupDir,
+		argv:    p.spec.Argv,
+		common:  p.spec.Common,
+		env:     p.spec.Env,
+	}, unix.UnixRights(fds...))
+	if err != nil {
+		return err
+	}
+
+	// The right to read the replies is ours now. Who waits for them and who
+	// reads them is the same goroutine: handing them on would wake a thread.
+	stop := context.AfterFunc(ctx, func() { g.end(ctx.Err()) })
+	g.replies.SetReadDeadline(time.Now().Add(k.sup.cfg.StartTimeout)) //nolint:errcheck // a pipe has deadlines
+	g.awaitBriefly()
+	for !p.link.told && err == nil {
+		err = g.read(p)
+	}
+	if !stop() && err == nil && !p.link.over {
+		err = ctx.Err()
+	}
+	switch {
+	case err != nil:
+		return k.lost(ctx, g, err)
+	case p.link.over:
+		g.reading.Unlock()
+		return p.link.refusal
+	}
+	pipes := []*os.File{p.Stdout, p.Stderr}
+	for _, out := range copied {
+		pipes = append(pipes, out.copyUntilDone(p))
+	}
+	copied = nil
+	p.link.grow = time.AfterFunc(pipeAge, func() { k.grow(p, pipes) })
+	k.wg.Go(func() { k.follow(g, p) })
+	if p.spec.Memory > 0 {
+		k.wg.Go(func() { k.watch(p, g.cmd.Process.Pid, group) })
+	}
+	return nil
+}
+
+// follow reads the replies to the end of the process.
+func (k *spawner) follow(g *guard, p *Process) {
+	g.replies.SetReadDeadline(time.Time{}) //nolint:errcheck // a pipe has deadlines
+	for !p.link.over {
+		if err := g.read(p); err != nil {
+			g.end(err)
+			break
+		}
+	}
+	g.reading.Unlock()
+}
+
+// lost ends a guard that has not answered and says why. A new one will be
+// started for the next worker.
+func (k *spawner) lost(ctx context.Context, g *guard, err error) error {
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		err = fmt.Errorf("guard did not answer within %v", k.sup.cfg.StartTimeout)
+	}
+	g.end(err)
+	g.reading.Unlock()
+	<-g.gone
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	return fmt.Errorf("%w: %w", ErrLost, err)
+}
+
+// order gives the launch to the slot's guard, or to its successor when the guard
+// turns out to have died since the last worker.
+func (k *spawner) order(ctx context.Context, p *Process, l launch, rights []byte) (*guard, error) {
+	for try := 0; ; try++ {
+		g, err := k.guard(p.spec.Slot)
+		if err != nil {
+			return nil, err
+		}
+		if err = g.launch(p, l, rights); err == nil {
+			return g, nil
+		}
+		if try > 0 {
+			return nil, fmt.Errorf("talk to guard: %w", err)
+		}
+		select {
+		case <-g.gone:
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+}
+
+// kill asks the guard to end the process. A process that has not been ordered
+// yet is not killed: its launch fails or succeeds first.
+func (k *spawner) kill(p *Process, grace time.Duration) {
+	p.link.mu.Lock()
+	g, seq := p.link.g, p.link.seq
+	p.link.mu.Unlock()
+	if g == nil {
+		return
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.order(numbers(nil, frameKill, seq, uint64(grace)), nil) //nolint:errcheck // if the guard is gone so is the worker
+}
+
+// grow gives a worker that still runs bigger pipes.
+func (k *spawner) grow(p *Process, pipes []*os.File) {
+	select {
+	case <-p.done:
+		return
+	default:
+	}
+	for _, f := range pipes {
+		if f == nil {
+			continue
+		}
+		if rc, err := f.SyscallConn(); err == nil {
+			// A small pipe works too, more slowly; and f may be closed by now.
+			rc.Control(func(fd uintptr) { unix.FcntlInt(fd, unix.F_SETPIPE_SZ, k.pipeSize) }) //nolint:errcheck // as above
+		}
+	}
+}
+
+// pipe makes a pipe with a non-blocking read end for us and a blocking write end
+// for a child.
+func pipe(name string) (r, w int, err error) {
+	var fd [2]int
+	if err := unix.Pipe2(fd[:], unix.O_CLOEXEC|unix.O_NONBLOCK); err != nil {
+		return -1, -1, fmt.Errorf("make %s pipe: %w", name, err)
+	}
+	unix.FcntlInt(uintptr(fd[1]), unix.F_SETFL, 0) //nolint:errcheck // cannot fail on a descriptor of ours
+	return fd[0], fd[1], nil
+}
+
+// An outputPipe is the read end of a pipe, and the writer that its data is copied to. A process
+// that ends before its start is reported needs only drain, without a goroutine or the poller.
+type outputPipe struct {
+	fd int
+	to io.Writer
+}
+
+var drainBuffers = sync.Pool{New: func() any { return new([pipeMin]byte) }}
+
+// drain copies the data that is in the pipe after the process has ended. It does not wait for the
+// end of the file, because an unrelated process may have received the write end.
+func (o outputPipe) drain() {
+	buf := drainBuffers.Get().(*[pipeMin]byte)
+	defer drainBuffers.Put(buf)
+	left, err := unix.IoctlGetInt(o.fd, unix.TIOCINQ)
+	for err == nil && left > 0 {
+		var n int
+		if n, err = unix.Read(o.fd, buf[:]); n <= 0 {
+			return
+		}
+		left -= n
+		_, err = o.to.Write(buf[:n])
+	}
+}
+
+// copyUntilDone copies the output of a running process, and closes the returned file afterwards.
+func (o outputPipe) copyUntilDone(p *Process) *os.File {
+	f := os.NewFile(uintptr(o.fd), "output")
+	p.copying.Go(func() {
+		<-p.done
+		f.SetReadDeadline(time.Now()) //nolint:errcheck // it is closed if the copy has ended
+	})
+	p.copying.Go(func() {
+		defer f.Close()
+		if _, err := io.Copy(o.to, f); errors.Is(err, os.ErrDeadlineExceeded) {
+			o.drain()
+		}
+	})
+	return f
+}
+
+// duplicate makes a descriptor for a child, which expects that it blocks.
+func duplicate(f *os.File) (int, error) {
+	rc, err := f.SyscallConn()
+	if err != nil {
+		return -1, err
+	}
+	fd := -1
+	err2 := rc.Control(func(old uintptr) {
+		if fd, err = unix.FcntlInt(old, unix.F_DUPFD_CLOEXEC, 0); err == nil {
+			err = unix.SetNonblock(fd, false)
+		}
+	})
+	return fd, errors.Join(err, err2)
+}

@@ -1,0 +1,426 @@
+package process
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+)
+
+// Supervisor runs the workers of one pilot. Its methods may be called from any
+// goroutine.
+type Supervisor struct {
+	cfg     Config
+	path    string // absolute
+	root    *os.Root
+	pilot   *os.File // the two locks
+	use     *os.File
+	spawner *spawner
+
+	mu        sync.Mutex
+	closed    bool
+	sandboxes map[string]*Sandbox
+	slots     []slot
+}
+
+// slot is what the supervisor knows of one slot, under Supervisor.mu.
+type slot struct {
+	dir   *os.Root // nil until it is made
+	spare spare
+	proc  *Process // that has not ended, or is being started
+}
+
+// Open makes a supervisor in cfg.Root. On Linux it makes the calling process a child
+// subreaper, for good. It refuses a root that another pilot uses ([ErrInUse])
+// or that cannot be trusted ([ErrHostile]); leftovers of a dead pilot in it are
+// removed.
+func Open(cfg Config) (*Supervisor, error) {
+	cfg, err := cfg.validate()
+	if err != nil {
+		return nil, err
+	}
+	path, err := filepath.Abs(cfg.Root)
+	if err != nil {
+		return nil, fmt.Errorf("open supervisor: %w", err)
+	}
+	sup := &Supervisor{
+		cfg:       cfg,
+		path:      path,
+		sandboxes: make(map[string]*Sandbox),
+		slots:     make([]slot, cfg.Slots),
+	}
+	// A sweep by another pilot may remove a root that is not locked yet.
+	const tries = 5
+	for range tries {
+		if err = sup.claim(); !errors.Is(err, fs.ErrNotExist) {
+			break
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	if sup.spawner, err = newSpawner(sup); err != nil {
+		sup.release()
+		return nil, fmt.Errorf("open supervisor: %w", err)
+	}
+	return sup, nil
+}
+
+// claim opens the root and takes both locks.
+func (sup *Supervisor) claim() (err error) {
+	if sup.root, err = openRoot(sup.path); err != nil {
+		return err
+	}
+	defer func() {
+		if err != nil {
+			err = fmt.Errorf("open supervisor %s: %w", sup.path, err)
+			sup.release()
+		}
+	}()
+	if sup.pilot, err = lockFile(sup.root, pilotLock, true); err != nil {
+		return err
+	}
+	sup.use, err = lockFile(sup.root, useLock, true)
+	if errors.Is(err, ErrInUse) {
+		sup.use, err = endStrays(sup.root)
+	}
+	if err != nil {
+		return err
+	}
+	left, err := slotDirs(sup.root)
+	if err != nil {
+		return err
+	}
+	for _, n := range left {
+		if err := removeTree(sup.root, n); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (sup *Supervisor) release() {
+	for i := range sup.slots {
+		s := &sup.slots[i]
+		s.spare.close()
+		if s.dir != nil {
+			s.dir.Close()
+		}
+	}
+	for _, f := range []*os.File{sup.use, sup.pilot} {
+		if f != nil {
+			f.Close()
+		}
+	}
+	sup.root.Close()
+	sup.use, sup.pilot = nil, nil
+}
+
+// Sandbox makes the directory of a worker that will be started with this ID in
+// this slot. An ID that exists is an error that wraps fs.ErrExist. The slot's
+// guard is started first, so that the directory goes even if this process is
+// killed.
+func (sup *Supervisor) Sandbox(slot int, id string) (*Sandbox, error) {
+	if slot < 0 || slot >= len(sup.slots) {
+		return nil, fmt.Errorf("make sandbox %s: no slot %d, there are %d", id, slot, len(sup.slots))
+	}
+	if err := validID(id); err != nil {
+		return nil, fmt.Errorf("make sandbox: %w", err)
+	}
+	if err := sup.spawner.ready(slot); err != nil {
+		return nil, fmt.Errorf("make sandbox %s: %w", id, ofLimit(err))
+	}
+	sup.mu.Lock()
+	defer sup.mu.Unlock()
+	switch {
+	case sup.closed:
+		return nil, fmt.Errorf("make sandbox %s: %w", id, ErrClosed)
+	case sup.sandboxes[id] != nil:
+		return nil, fmt.Errorf("make sandbox %s: %w", id, fs.ErrExist)
+	}
+	sl := &sup.slots[slot]
+	if err := sup.makeSlot(slot); err != nil {
+		return nil, fmt.Errorf("make sandbox %s: %w", id, err)
+	}
+	s := &Sandbox{supervisor: sup, id: id, slot: slot, parent: sl.dir, path: filepath.Join(sup.path, slotDir(slot), id)}
+	if s.list = sl.spare.take(id); s.list == nil {
+		if err := sl.dir.Mkdir(id, 0o700); err != nil {
+			return nil, fmt.Errorf("make sandbox %s: %w", id, err)
+		}
+	}
+	var err error
+	if s.dir, err = sl.dir.OpenRoot(id); err != nil {
+		if s.list != nil {
+			s.list.Close()
+		}
+		return nil, fmt.Errorf("make sandbox %s: %w", id, err)
+	}
+	sup.sandboxes[id] = s
+	return s, nil
+}
+
+// makeSlot makes and opens the directory of a slot, once. The caller holds mu.
+func (sup *Supervisor) makeSlot(slot int) (err error) {
+	sl := &sup.slots[slot]
+	if sl.dir != nil {
+		return nil
+	}
+	name := slotDir(slot)
+	if err := sup.root.Mkdir(name, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	sl.dir, err = sup.root.OpenRoot(name)
+	return err
+}
+
+func (sup *Supervisor) forget(s *Sandbox) {
+	sup.mu.Lock()
+	defer sup.mu.Unlock()
+	if sup.sandboxes[s.id] == s {
+		delete(sup.sandboxes, s.id)
+	}
+}
+
+// SetBatch turns Linux's SCHED_BATCH on or off, see sched(7), for this process, its guards, and workers that
+// start from now on. They keep their share of the processors, but do not preempt each other when they wake,
+// which saves short workers a third of the context switches. A policy that the user has chosen stays.
+// On other systems it does nothing.
+func (sup *Supervisor) SetBatch(on bool) { sup.spawner.setBatch(on) }
+
+// Start starts a worker, in the sandbox that was made with its ID or, if there
+// is none, in a new one. The context bounds the start only: a worker that has
+// started runs until it ends or is killed. A program that cannot be run is an
+// error that wraps fs.ErrNotExist, fs.ErrPermission or the errno of execve; the
+// sandbox stays then if it was made before.
+func (sup *Supervisor) Start(ctx context.Context, spec Spec) (*Process, error) {
+	return sup.start(ctx, spec)
+}
+
+func (sup *Supervisor) start(ctx context.Context, spec Spec) (_ *Process, err error) {
+	if len(spec.Argv) == 0 || spec.Argv[0] == "" {
+		return nil, errors.New("no command given")
+	}
+	size := 0
+	for _, list := range [][]string{spec.Argv, spec.Common, spec.Env} {
+		for _, s := range list {
+			if strings.IndexByte(s, 0) >= 0 {
+				return nil, fmt.Errorf("argument or variable %.40q contains a zero byte", s)
+			}
+			size += len(s) + 8
+		}
+	}
+	if size > maxFrame/2 {
+		return nil, fmt.Errorf("arguments and environment of %d bytes, at most %d are possible", size, maxFrame/2)
+	}
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+
+	sup.mu.Lock()
+	sb := sup.sandboxes[spec.ID]
+	sup.mu.Unlock()
+	if sb == nil {
+		if sb, err = sup.Sandbox(spec.Slot, spec.ID); err != nil {
+			return nil, err
+		}
+		defer func() {
+			if err != nil {
+				sb.Remove() //nolint:errcheck // the start's error counts
+			}
+		}()
+	}
+	if sb.slot != spec.Slot {
+		return nil, fmt.Errorf("its sandbox is in slot %d, not %d", sb.slot, spec.Slot)
+	}
+	dir := sb.path
+	if spec.Dir != "" && spec.Dir != "." {
+		fi, err := sb.dir.Stat(filepath.FromSlash(spec.Dir))
+		if err != nil {
+			return nil, fmt.Errorf("working directory: %w", err)
+		}
+		if !fi.IsDir() {
+			return nil, fmt.Errorf("working directory %s: not a directory", spec.Dir)
+		}
+		dir = filepath.Join(dir, filepath.FromSlash(spec.Dir))
+	}
+	program := spec.Program
+	if program == "" {
+		if program, err = Find(spec.Argv[0], dir, slices.Concat(spec.Common, spec.Env)); err != nil {
+			return nil, err
+		}
+	}
+
+	p := &Process{Sandbox: sb, spec: spec, done: make(chan struct{})}
+	p.free = func() { sup.vacate(spec.Slot, p) }
+	sup.mu.Lock()
+	switch s := &sup.slots[spec.Slot]; {
+	case sup.closed:
+		err = ErrClosed
+	case s.proc != nil:
+		err = fmt.Errorf("slot %d: %w", spec.Slot, ErrBusy)
+	default:
+		s.proc = p
+	}
+	sup.mu.Unlock()
+	if err != nil {
+		return nil, err
+	}
+	if err := sup.spawner.launch(ctx, p, program, dir); err != nil {
+		p.closePipes()
+		p.finish(Exit{Code: -1, Err: err})
+		return nil, explain(err, program, dir)
+	}
+	return p, nil
+}
+
+func (sup *Supervisor) vacate(slot int, p *Process) {
+	sup.mu.Lock()
+	defer sup.mu.Unlock()
+	if sup.slots[slot].proc == p {
+		sup.slots[slot].proc = nil
+	}
+	if p.exit.Left > 0 || p.exit.Err != nil {
+		p.Sandbox.tainted = true
+	}
+}
+
+// Close kills the workers that still run, each with its KillGrace, ends the
+// guards and removes all sandboxes and the root, unless there are files of
+// others in it. It waits for all this, no longer than the longest grace and
+// some 20 seconds. Calling it again does nothing.
+func (sup *Supervisor) Close() error {
+	sup.mu.Lock()
+	if sup.closed {
+		sup.mu.Unlock()
+		return nil
+	}
+	sup.closed = true
+	var running []*Process
+	var grace time.Duration
+	for _, s := range sup.slots {
+		if s.proc != nil {
+			running = append(running, s.proc)
+			grace = max(grace, s.proc.spec.KillGrace)
+		}
+	}
+	sup.mu.Unlock()
+
+	timer := time.NewTimer(grace + closeLimit)
+	defer timer.Stop()
+	for _, p := range running {
+		p.Kill(-1)
+	}
+wait:
+	for _, p := range running {
+		select {
+		case <-p.done:
+		case <-timer.C:
+			break wait
+		}
+	}
+	err := sup.spawner.close()
+
+	sup.mu.Lock()
+	left := make([]*Sandbox, 0, len(sup.sandboxes))
+	for _, s := range sup.sandboxes {
+		left = append(left, s)
+	}
+	sup.mu.Unlock()
+	for _, s := range left {
+		s.Remove() //nolint:errcheck // what resists is tried again, and told, below
+	}
+	err = errors.Join(err, cleanRoot(sup.root))
+	sup.release()
+	return err
+}
+
+// Find finds a bare program name in the PATH of env, as a shell with that
+// environment would in dir; paths are returned as they are.
+func Find(name, dir string, env []string) (string, error) {
+	if strings.ContainsRune(name, '/') || strings.ContainsRune(name, filepath.Separator) {
+		return name, nil
+	}
+	path := ""
+	for _, kv := range env {
+		if v, ok := strings.CutPrefix(kv, "PATH="); ok {
+			path = v
+		}
+	}
+	for _, d := range filepath.SplitList(path) {
+		if d == "" {
+			d = "."
+		}
+		full := filepath.Join(d, name)
+		if !filepath.IsAbs(full) {
+			full = filepath.Join(dir, full)
+		}
+		if fi, err := os.Stat(full); err == nil && fi.Mode().IsRegular() && (!hasModeBits || fi.Mode()&0o111 != 0) {
+			return full, nil
+		}
+	}
+	return "", fmt.Errorf("%s: %w in the PATH of the worker (%s); to run a file of the sandbox write ./%s", name, fs.ErrNotExist, path, name)
+}
+
+// Startable returns why a program cannot be started in a directory, as far as its file tells.
+func Startable(name, dir string, env []string) error {
+	program, err := Find(name, dir, env)
+	if err != nil {
+		return err
+	}
+	if !filepath.IsAbs(program) {
+		program = filepath.Join(dir, program)
+	}
+	_, err = exec.LookPath(program)
+	if first := interpreter(program); err == nil && filepath.IsAbs(first) {
+		_, err = exec.LookPath(first)
+	}
+	if err != nil {
+		return fmt.Errorf("start %s: %w", name, explain(errors.Unwrap(err), program, dir))
+	}
+	return nil
+}
+
+// interpreter returns the program that the first line of a script names, if it is one.
+func interpreter(script string) string {
+	f, err := os.Open(script)
+	if err != nil {
+		return ""
+	}
+	defer f.Close()
+	head := make([]byte, 256) // as much as Linux reads
+	n, _ := io.ReadFull(f, head)
+	line, _, _ := strings.Cut(string(head[:n]), "\n")
+	if words := strings.Fields(strings.TrimPrefix(line, "#!")); strings.HasPrefix(line, "#!") && len(words) > 0 {
+		return words[0]
+	}
+	return ""
+}
+
+// explain adds to an error of execve what the errno alone does not say.
+func explain(err error, program, dir string) error {
+	full := program
+	if !filepath.IsAbs(full) {
+		full = filepath.Join(dir, full)
+	}
+	fi, statErr := os.Stat(full)
+	switch {
+	case errors.Is(err, fs.ErrNotExist) && statErr == nil:
+		if name := interpreter(full); name != "" {
+			return fmt.Errorf("%w: its first line names %s, which is not on this machine", err, name)
+		}
+		return fmt.Errorf("%w: the file is there, so the loader that it names is missing on this machine", err)
+	case errors.Is(err, fs.ErrPermission) && statErr == nil && fi.IsDir():
+		return fmt.Errorf("%w: it is a directory", err)
+	case errors.Is(err, fs.ErrPermission) && statErr == nil && fi.Mode()&0o111 == 0:
+		return fmt.Errorf("%w: it is not executable (chmod +x)", err)
+	}
+	return ofLimit(err)
+}

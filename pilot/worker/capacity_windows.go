@@ -1,5 +1,0 @@
-package worker
-
-import "runtime"
-
-func measure() Capacity { return Capacity{Cores: runtime.NumCPU()} }

@@ -1,0 +1,187 @@
+package staging
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/zeebo/blake3"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+// This file remembers the chunks of files at home, so that a later run does not read a file whose
+// size, times and inode are the same.
+//
+// There is a list for each input that is worth one. Lists only save time: one that is missing or damaged, or
+// that cannot be written, is no error.
+//
+// The one rule: a file that had changed just before it was read is not remembered. It may have changed
+// again within the same tick of the file system's clock.
+
+const (
+	settleTime = 2 * time.Second // the tick of the coarsest file systems
+	leastRead  = 16 << 20        // bytes of an input; fewer are not worth a new list
+	maxList    = 128 << 20       // bytes: some two million files
+	maxAll     = 256 << 20       // bytes of all lists
+	maxLists   = 4096
+	lease      = 30 * 24 * time.Hour // of a list, after its last use
+)
+
+// A list is records, and the digest of them all. A record is a key, the number of chunks, and digest and
+// size of each.
+const (
+	digestSize = len(wire.Digest{})
+	headSize   = len(key{}) + 4
+	chunkSize  = digestSize + 4
+)
+
+// A Stamp changes when a file does.
+type Stamp struct {
+	size, modified, changed int64
+	inode                   uint64
+}
+
+// StampOf returns the stamp of a file.
+func StampOf(info fs.FileInfo) Stamp {
+	s := Stamp{size: info.Size(), modified: info.ModTime().UnixNano()}
+	s.inode, s.changed = disk.ChangeStamp(info)
+	return s
+}
+
+type key [16]byte
+
+func cacheKey(name string, s Stamp) key {
+	sum := blake3.Sum256(fmt.Append(nil, s.size, s.modified, s.changed, s.inode, wire.ChunkSize(s.size), " ", name))
+	return key(sum[:])
+}
+
+// A DigestCache is a directory of lists, as one goroutine uses it for one set of files.
+type DigestCache struct {
+	dir   string
+	began time.Time
+	lists map[string]*DigestList
+}
+
+// OpenDigestCache is called before the files are looked at. It makes the directory when it needs it.
+func OpenDigestCache(dir string, now time.Time) *DigestCache {
+	return &DigestCache{dir: dir, began: now, lists: make(map[string]*DigestList)}
+}
+
+// A DigestList has the files of one input.
+type DigestList struct {
+	path    string
+	settled int64          // files that have changed since are not added
+	old     map[key][]byte // their chunks
+	next    []byte
+	read    int64 // bytes of the files that are in next only
+}
+
+// Of returns the list of a file or directory.
+func (c *DigestCache) Of(input string) *DigestList {
+	l := c.lists[input]
+	if l == nil {
+		abs, _ := filepath.Abs(input)
+		l = &DigestList{path: filepath.Join(c.dir, fmt.Sprintf("%x", blake3.Sum256([]byte(abs)))), settled: c.began.Add(-settleTime).UnixNano()}
+		l.load()
+		c.lists[input] = l
+	}
+	return l
+}
+
+func (l *DigestList) load() {
+	b, _ := os.ReadFile(l.path)
+	end := len(b) - digestSize
+	if end < 0 || blake3.Sum256(b[:end]) != [digestSize]byte(b[end:]) {
+		return
+	}
+	l.old = make(map[key][]byte)
+	for b = b[:end]; len(b) >= headSize; b = b[end:] {
+		if end = headSize + chunkSize*int(binary.LittleEndian.Uint32(b[headSize-4:])); end > len(b) {
+			return
+		}
+		l.old[key(b)] = b[headSize:end]
+	}
+}
+
+// Find returns the chunks that a file had when it had this stamp, or nil.
+func (l *DigestList) Find(name string, s Stamp) (chunks []wire.Chunk) {
+	for r := range slices.Chunk(l.old[cacheKey(name, s)], chunkSize) {
+		chunks = append(chunks, wire.Chunk{Digest: wire.Digest(r), Size: binary.LittleEndian.Uint32(r[digestSize:])})
+	}
+	return chunks
+}
+
+// Add remembers a file. Those that are not added again are forgotten.
+func (l *DigestList) Add(name string, s Stamp, chunks []wire.Chunk) {
+	if max(s.modified, s.changed) > l.settled || len(l.next) > maxList {
+		return
+	}
+	k := cacheKey(name, s)
+	if l.old[k] == nil {
+		l.read += s.size
+	}
+	l.next = binary.LittleEndian.AppendUint32(append(l.next, k[:]...), uint32(len(chunks)))
+	for _, c := range chunks {
+		l.next = binary.LittleEndian.AppendUint32(append(l.next, c.Digest[:]...), c.Size)
+	}
+}
+
+// Save writes the lists that have changed. It does nothing on nil.
+func (c *DigestCache) Save() {
+	if c == nil {
+		return
+	}
+	written := false
+	for _, l := range c.lists {
+		if l.read >= leastRead {
+			written = c.write(l) == nil || written
+		} else if l.old != nil {
+			os.Chtimes(l.path, c.began, c.began) //nolint:errcheck // then it goes sooner
+		}
+		l.old, l.next = nil, nil
+	}
+	if written {
+		c.prune()
+	}
+}
+
+func (c *DigestCache) write(l *DigestList) error {
+	sum := blake3.Sum256(l.next)
+	return errors.Join(os.MkdirAll(c.dir, 0o700), os.WriteFile(l.path, append(l.next, sum[:]...), 0o600))
+}
+
+// prune removes the lists that were not used for longest.
+func (c *DigestCache) prune() {
+	entries, _ := os.ReadDir(c.dir)
+	var all []fs.FileInfo
+	for _, e := range entries {
+		if info, err := e.Info(); err == nil {
+			all = append(all, info)
+		}
+	}
+	slices.SortFunc(all, func(a, b fs.FileInfo) int { return b.ModTime().Compare(a.ModTime()) })
+	var size int64
+	for i, info := range all {
+		if size += info.Size(); size > maxAll || i >= maxLists || c.began.Sub(info.ModTime()) > lease {
+			os.Remove(filepath.Join(c.dir, info.Name()))
+		}
+	}
+}
+
+// Forget removes the lists that were used, because a file was not what they say. After Save it is safe for
+// concurrent use. It does nothing on nil.
+func (c *DigestCache) Forget() {
+	if c == nil {
+		return
+	}
+	for _, l := range c.lists {
+		os.Remove(l.path)
+	}
+}

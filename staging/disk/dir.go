@@ -1,0 +1,158 @@
+package disk
+
+import (
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+)
+
+// BaseName is the name of the directory Zorilla makes in a scratch directory,
+// one per user: the user's sessions and kept pilot binaries are below it. Where
+// somebody else has taken the name, a dot and eight characters follow it.
+func BaseName(uid int) string { return fmt.Sprintf("zorilla-%d", uid) }
+
+// IsBase reports whether a directory has the name of one of the user's.
+func IsBase(path string) bool {
+	name := BaseName(os.Getuid())
+	rest, ok := strings.CutPrefix(filepath.Base(path), name)
+	return ok && (rest == "" || len(rest) == 9 && rest[0] == '.')
+}
+
+// OwnDir returns the user's own directory below a parent, which others may write to
+// as they write to /tmp. It is made if it is not there.
+func OwnDir(parent string) (string, error) {
+	if err := CheckParent(parent); err != nil {
+		return "", err
+	}
+	base := filepath.Join(parent, BaseName(os.Getuid()))
+	err := SafeDir(base)
+	if _, taken := errors.AsType[*TakenError](err); !taken {
+		return base, err
+	}
+	others, _ := os.ReadDir(parent) // none where we may not look
+	for _, e := range others {
+		if path := filepath.Join(parent, e.Name()); path != base && IsBase(path) && CheckDir(path) == nil {
+			return path, nil
+		}
+	}
+	for range 3 {
+		path := base + "." + strings.ToLower(rand.Text()[:8])
+		if err = os.Mkdir(path, 0o700); err == nil {
+			return path, nil
+		}
+	}
+	return "", err
+}
+
+// SafeDir makes a directory of mode 0700 unless it is there, and refuses one
+// that somebody else could have made or can look into: on a shared host a name
+// in /tmp may belong to anyone.
+func SafeDir(path string) error {
+	if err := os.Mkdir(path, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
+		return fmt.Errorf("make directory: %w", err)
+	}
+	return CheckDir(path)
+}
+
+// A TakenError says that a name leads to something that is not ours alone.
+type TakenError struct{ Path, Why string }
+
+func (e *TakenError) Error() string { return e.Path + " " + e.Why }
+
+// CheckDir refuses what [SafeDir] refuses, and makes nothing.
+func CheckDir(path string) error {
+	info, err := os.Lstat(path)
+	if err != nil {
+		return err
+	}
+	if !info.IsDir() {
+		return &TakenError{path, "is not a directory"}
+	}
+	if uid, _, ok := ownersOf(info); ok && uid != os.Getuid() {
+		return &TakenError{path, fmt.Sprintf("belongs to another user (uid %d)", uid)}
+	}
+	if hasModeBits && info.Mode().Perm()&0o077 != 0 {
+		return &TakenError{path, fmt.Sprintf("is open to others (mode %04o)", info.Mode().Perm())}
+	}
+	return nil
+}
+
+// maxLinks is how many symbolic links Linux follows in one path.
+const maxLinks = 40
+
+// CheckParent refuses a directory in which another user could replace our files. It checks
+// every directory and every symbolic link on the way there:
+//
+//   - The owner must be this user, root, or the owner of the root directory. (In a user
+//     namespace root appears under another number.) The sticky bit does not restrict the owner.
+//   - A directory that others may write to must have the sticky bit, as /tmp has. Members of
+//     our own groups do not count as others, because on many clusters all disks belong to groups.
+//
+// The shell function gat_open of package gat has the same rules.
+func CheckParent(dir string) error {
+	if !hasModeBits {
+		_, err := os.Stat(dir)
+		return err
+	}
+	if !filepath.IsAbs(dir) { // filepath.Abs would remove ".." before links are resolved
+		wd, err := os.Getwd()
+		if err != nil {
+			return err
+		}
+		dir = wd + "/" + dir
+	}
+	root, err := os.Lstat("/")
+	if err != nil {
+		return err
+	}
+	admin, _, _ := ownersOf(root)
+	at, links := "/", 0
+	for rest := "./" + dir; rest != ""; {
+		var name string
+		name, rest, _ = strings.Cut(rest, "/")
+		path := filepath.Join(at, name)
+		info, err := os.Lstat(path)
+		if err != nil {
+			return err
+		}
+		if err := checkStep(path, info, admin); err != nil {
+			return err
+		}
+		if info.Mode()&fs.ModeSymlink == 0 {
+			at = path
+			continue
+		}
+		target, err := os.Readlink(path)
+		if err != nil {
+			return err
+		}
+		links++
+		if links > maxLinks {
+			return fmt.Errorf("%s: too many links", dir)
+		}
+		if filepath.IsAbs(target) {
+			at = "/"
+		}
+		rest = target + "/" + rest
+	}
+	return nil
+}
+
+// checkStep applies the rules of [CheckParent] to one directory or link.
+func checkStep(path string, info fs.FileInfo, admin int) error {
+	uid, gid, _ := ownersOf(info)
+	mode := info.Mode()
+	switch {
+	case uid != 0 && uid != admin && uid != os.Getuid():
+		return fmt.Errorf("%s: belongs to another user (uid %d), who may replace what is in it", path, uid)
+	case mode&(fs.ModeSymlink|fs.ModeSticky) != 0:
+		return nil
+	case mode&0o002 != 0, mode&0o020 != 0 && !inGroup(gid):
+		return fmt.Errorf("%s: others may rename what is in it, for it has no sticky bit (mode %04o)", path, mode.Perm())
+	}
+	return nil
+}

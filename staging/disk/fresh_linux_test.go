@@ -1,0 +1,71 @@
+package disk_test
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+// Those who remove old files leave what is in use: systemd-tmpfiles by the lock that it
+// looks for, the others by the time when a file was last read.
+func TestInUse(t *testing.T) {
+	t.Parallel()
+	base := t.TempDir()
+	held, err := disk.Shield(base)
+	if err != nil {
+		t.Fatal(err)
+	}
+	again, err := disk.Shield(base)
+	if err != nil {
+		t.Errorf("a second agent: %v", err)
+	} else {
+		again.Close()
+	}
+	other, err := os.Open(base)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer other.Close()
+	if err := unix.Flock(int(other.Fd()), unix.LOCK_EX|unix.LOCK_NB); err == nil {
+		t.Error("a cleaner gets the lock")
+	}
+
+	old := time.Now().Add(-40 * 24 * time.Hour).Truncate(time.Second)
+	file := filepath.Join(base, "s", "worker", "input")
+	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(file, []byte("data"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Chtimes(file, old, old); err != nil {
+		t.Fatal(err)
+	}
+	disk.Freshen(t.Context(), base)
+	var st unix.Stat_t
+	if err := unix.Stat(file, &st); err != nil {
+		t.Fatal(err)
+	}
+	if read := time.Unix(st.Atim.Unix()); !read.After(old) {
+		if opts, _ := exec.Command("findmnt", "-no", "OPTIONS", "-T", base).Output(); strings.Contains(string(opts), "noatime") {
+			t.Skipf("nobody sees here when files are read: %s", opts)
+		}
+		t.Errorf("the file was last read at %v", read)
+	}
+	if written := time.Unix(st.Mtim.Unix()); !written.Equal(old) {
+		t.Errorf("the file was changed at %v", written)
+	}
+	if err := held.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if err := unix.Flock(int(other.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
+		t.Errorf("the lock stays: %v", err)
+	}
+}

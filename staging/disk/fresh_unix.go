@@ -1,0 +1,77 @@
+//go:build unix
+
+package disk
+
+import (
+	"context"
+	"io"
+	"os"
+
+	"golang.org/x/sys/unix"
+)
+
+// maxFresh is how many files are read in one go.
+const maxFresh = 1 << 20
+
+// Shield keeps systemd-tmpfiles from a directory, with all that is in it, until the
+// file is closed: it leaves alone what has a lock.
+func Shield(dir string) (io.Closer, error) {
+	f, err := os.Open(dir)
+	if err != nil {
+		return nil, err
+	}
+	if err := unix.Flock(int(f.Fd()), unix.LOCK_SH|unix.LOCK_NB); err != nil {
+		f.Close()
+		return nil, err
+	}
+	return f, nil
+}
+
+// Freshen reads a little of each file in a directory, but of none that is mounted there:
+// tmpwatch and its like remove what nobody has read for some days, inputs of a long
+// worker too. Reading changes no other time of a file.
+func Freshen(ctx context.Context, dir string) {
+	f, err := os.Open(dir)
+	if err != nil {
+		return
+	}
+	defer f.Close()
+	left := maxFresh
+	freshen(ctx, f, newView(), &left, 0)
+}
+
+func freshen(ctx context.Context, dir *os.File, v view, left *int, depth int) {
+	for depth < maxDepth {
+		entries, err := dir.ReadDir(batch)
+		for _, e := range entries {
+			if *left--; *left < 0 || ctx.Err() != nil {
+				return
+			}
+			switch {
+			case e.IsDir():
+				if mounted, err := v.mounted(int(dir.Fd()), e.Name()); err != nil || mounted {
+					continue
+				}
+				if fd, err := unix.Openat(int(dir.Fd()), e.Name(), unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0); err == nil {
+					inner := os.NewFile(uintptr(fd), e.Name())
+					freshen(ctx, inner, v, left, depth+1)
+					inner.Close()
+				}
+			case e.Type().IsRegular():
+				touch(int(dir.Fd()), e.Name())
+			}
+		}
+		if err != nil {
+			return
+		}
+	}
+}
+
+func touch(dir int, name string) {
+	fd, err := unix.Openat(dir, name, unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return
+	}
+	unix.Read(fd, make([]byte, 1)) //nolint:errcheck // one that cannot be read is as old as before
+	unix.Close(fd)
+}

@@ -1,0 +1,51 @@
+package disk
+
+import (
+	"errors"
+
+	"golang.org/x/sys/unix"
+)
+
+// A view tells where something is mounted. On macOS that has a device number of
+// its own.
+type view struct{}
+
+func newView() view { return view{} }
+
+// mounted reports whether a name leads to what is mounted there.
+func (view) mounted(dir int, name string) (bool, error) {
+	var a, b unix.Stat_t
+	err := errors.Join(unix.Fstat(dir, &a), unix.Fstatat(dir, name, &b, unix.AT_SYMLINK_NOFOLLOW))
+	return a.Dev != b.Dev, err
+}
+
+// enter opens a directory, unless something is mounted there. One that is closed
+// to its owner is opened up.
+func (v view) enter(dir int, name string) (int, error) {
+	const flags = unix.O_RDONLY | unix.O_DIRECTORY | unix.O_NOFOLLOW | unix.O_CLOEXEC
+	fd, err := unix.Openat(dir, name, flags, 0)
+	if errors.Is(err, unix.EACCES) {
+		if mounted, e := v.mounted(dir, name); e == nil && mounted {
+			return -1, errCrossing
+		}
+		if unix.Fchmodat(dir, name, 0o700, unix.AT_SYMLINK_NOFOLLOW) == nil {
+			fd, err = unix.Openat(dir, name, flags, 0)
+		}
+	}
+	if err != nil {
+		return -1, err
+	}
+	var a, b unix.Stat_t
+	err = errors.Join(unix.Fstat(dir, &a), unix.Fstat(fd, &b))
+	if err == nil && a.Dev != b.Dev {
+		err = errCrossing
+	}
+	if err != nil {
+		unix.Close(fd)
+		return -1, err
+	}
+	return fd, nil
+}
+
+// unmount ends a mount.
+func unmount(_ int, _, path string) error { return unix.Unmount(path, 0) }

@@ -1,0 +1,52 @@
+package disk
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+)
+
+// ErrMounted matches errors that say that something is mounted in a directory
+// that was to be removed, and could not be unmounted. It was not touched.
+var ErrMounted = errors.New("something is mounted there, and we may not unmount it")
+
+// maxTold is how many of the paths that could not be removed an error names.
+const maxTold = 8
+
+// A Leftover is the error that says what a removal has left.
+type Leftover struct {
+	Errs []error // each names a path and a reason; at most 8
+	More int     // how many other paths there are
+}
+
+func (l *Leftover) Error() string {
+	var b strings.Builder
+	for i, err := range l.Errs {
+		if i > 0 {
+			b.WriteString("; ")
+		}
+		b.WriteString(err.Error())
+	}
+	if l.More > 0 {
+		fmt.Fprintf(&b, "; and %d more", l.More)
+	}
+	return b.String()
+}
+
+// Unwrap gives the errors to errors.Is.
+func (l *Leftover) Unwrap() []error { return l.Errs }
+
+func (l *Leftover) add(err error) {
+	if len(l.Errs) == maxTold {
+		l.More++
+		return
+	}
+	l.Errs = append(l.Errs, err)
+}
+
+func (l *Leftover) err() error {
+	if len(l.Errs) == 0 {
+		return nil
+	}
+	return l
+}

@@ -1,0 +1,245 @@
+package disk
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/gattest"
+)
+
+// What this program does when the variables are set.
+const (
+	insideVar = "ZORILLA_TEST_INSIDE" // tests run in a mount namespace of their own
+	removeVar = "ZORILLA_TEST_REMOVE" // it removes a path, seeing mounts in the way with this number
+)
+
+func TestMain(m *testing.M) {
+	if way, err := strconv.Atoi(os.Getenv(removeVar)); err == nil {
+		path := os.Args[1]
+		dir, err := os.Open(filepath.Dir(path))
+		if err == nil {
+			err = removeIn(dir, filepath.Base(path), view(way))
+		}
+		if err != nil {
+			fmt.Println(err)
+		}
+		os.Exit(0)
+	}
+	os.Exit(m.Run())
+}
+
+// removers are all the ways in which this project removes a directory, as
+// commands that print what they have left.
+func removers(t *testing.T) map[string]func(path string) *exec.Cmd {
+	self := filepath.Join(t.TempDir(), "remove") // others may not read this program
+	os.Chmod(filepath.Dir(filepath.Dir(self)), 0o755)
+	program, err := os.ReadFile("/proc/self/exe")
+	if err == nil {
+		err = gattest.WriteProgram(self, program, 0o755)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	m := map[string]func(string) *exec.Cmd{
+		"sh": func(path string) *exec.Cmd {
+			return exec.Command("/bin/sh", "-c", gat.RemoveScript+`gat_remove "$1"`, "sh", path)
+		},
+	}
+	for way, name := range map[view]string{byOpening: "opening", byNumber: "number", byList: "list"} {
+		m[name] = func(path string) *exec.Cmd {
+			cmd := exec.Command(self, path)
+			cmd.Env = append(os.Environ(), removeVar+"="+strconv.Itoa(int(way)))
+			return cmd
+		}
+	}
+	return m
+}
+
+// inside reports whether this process has a mount namespace of its own. If not it runs
+// the test in one that has.
+func inside(t *testing.T) bool {
+	if os.Getenv(insideVar) != "" {
+		return true
+	}
+	if os.Geteuid() != 0 {
+		t.Skip("only root can mount")
+	}
+	self, err := os.Executable()
+	if err != nil {
+		t.Fatal(err)
+	}
+	cmd := exec.CommandContext(t.Context(), self, "-test.run=^"+t.Name()+"$", "-test.v")
+	cmd.Env = append(os.Environ(), insideVar+"=1")
+	cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS}
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	return false
+}
+
+// A stage is a directory "tree" that is to be removed, beside one "archive"
+// that holds a file and a mount with another.
+type stage struct {
+	*testing.T
+	dir string
+}
+
+func (s stage) path(name string) string { return filepath.Join(s.dir, name) }
+
+func (s stage) mkdir(name string) string {
+	s.Helper()
+	if err := os.MkdirAll(s.path(name), 0o755); err != nil {
+		s.Fatal(err)
+	}
+	return s.path(name)
+}
+
+func (s stage) write(name string) {
+	s.Helper()
+	s.mkdir(filepath.Dir(name))
+	if err := os.WriteFile(s.path(name), []byte("years of work"), 0o644); err != nil {
+		s.Fatal(err)
+	}
+}
+
+func (s stage) mount(from, to, kind string, flags uintptr, data string) {
+	s.Helper()
+	if err := unix.Mount(from, s.path(to), kind, flags, data); err != nil {
+		s.Fatalf("mount %s: %v", to, err)
+	}
+}
+
+// bind shows the archive, all of it, at a new directory.
+func (s stage) bind(name string) {
+	s.Helper()
+	s.mkdir(name)
+	s.mount(s.path("archive"), name, "", unix.MS_BIND|unix.MS_REC, "")
+}
+
+// fuse mounts a file system whose server is dead, or does not answer.
+func (s stage) fuse(name string, dead bool) {
+	s.Helper()
+	fd, err := unix.Open("/dev/fuse", unix.O_RDWR|unix.O_CLOEXEC, 0)
+	if err != nil {
+		s.Skipf("no FUSE here: %v", err)
+	}
+	s.mkdir(name)
+	s.mount("test", name, "fuse", 0, fmt.Sprintf("fd=%d,rootmode=40000,user_id=0,group_id=0", fd))
+	if dead {
+		unix.Close(fd)
+	} else {
+		s.Cleanup(func() { unix.Close(fd) })
+	}
+}
+
+// What is mounted in a directory is not removed with it, however it came there.
+func TestRemoveMounted(t *testing.T) {
+	if !inside(t) {
+		return
+	}
+	cases := map[string]struct {
+		make func(s stage)
+		as   uint32 // the user who removes
+		left string // what is told then
+	}{
+		"directory": {make: func(s stage) { s.bind("tree/data"); s.write("tree/more") }},
+		"names": {make: func(s stage) {
+			for _, n := range []string{"a b", "a\\040b", "a%sb", "tab\there", "*", "-rf", ".hidden", "..two", "a'b\"c"} {
+				s.bind("tree/" + n)
+				s.write("tree/x" + n)
+			}
+		}},
+		"line end": {make: func(s stage) { s.bind("tree/a\nb") }},
+		"file": {make: func(s stage) {
+			s.write("tree/file")
+			s.mount(s.path("archive/file"), "tree/file", "", unix.MS_BIND, "")
+		}},
+		"the tree itself":  {make: func(s stage) { s.bind("tree") }},
+		"on one another":   {make: func(s stage) { s.bind("tree/data"); s.bind("tree/data"); s.bind("tree/data b"); s.bind("tree/data") }},
+		"behind a link":    {make: func(s stage) { s.mkdir("tree"); os.Symlink(s.path("archive"), s.path("tree/link")) }},
+		"in a closed one":  {make: func(s stage) { s.bind("tree/closed/data"); os.Chmod(s.path("tree/closed"), 0) }},
+		"dead server":      {make: func(s stage) { s.fuse("tree/data", true); s.write("tree/more") }},
+		"silent server":    {make: func(s stage) { s.fuse("tree/data", false); s.write("tree/more") }},
+		"not ours to end":  {make: func(s stage) { s.bind("tree/a/data"); s.write("tree/b") }, as: 65534, left: "tree/a/data: something is mounted there"},
+		"a file of root's": {make: func(s stage) { s.write("tree/a/file"); s.write("tree/b") }, as: 65534, left: "tree/a/file"},
+	}
+	for way, remove := range removers(t) {
+		for name, c := range cases {
+			t.Run(way+"/"+name, func(t *testing.T) {
+				if way == "sh" && name == "line end" {
+					c.left = "something is mounted there" // a list of lines cannot hold it
+				}
+				s := stage{t, t.TempDir()}
+				os.Chmod(filepath.Dir(s.dir), 0o755)
+				s.write("archive/file")
+				s.mkdir("archive/inner")
+				// As systemd has it: what is mounted at one place shows at the others.
+				s.mount("test", "archive", "tmpfs", 0, "")
+				s.mount("", "archive", "", unix.MS_SHARED, "")
+				s.write("archive/file")
+				s.mkdir("archive/inner")
+				s.mount("test", "archive/inner", "tmpfs", 0, "")
+				s.write("archive/inner/file")
+				t.Cleanup(func() {
+					for unix.Unmount(s.path("archive"), unix.MNT_DETACH) == nil {
+					}
+					(&remover{view: newView()}).remove(unix.AT_FDCWD, s.path("tree"), "", 0)
+				})
+				c.make(s)
+				cmd := remove(s.path("tree"))
+				if c.as != 0 {
+					for _, d := range []string{"", "tree", "tree/b"} {
+						os.Chown(s.path(d), int(c.as), int(c.as))
+					}
+					cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: c.as, Gid: c.as}}
+				}
+				out := run(t, cmd)
+				for _, f := range []string{"archive/file", "archive/inner/file"} {
+					if b, err := os.ReadFile(s.path(f)); string(b) != "years of work" {
+						t.Errorf("%s holds %q now, error %v", f, b, err)
+					}
+				}
+				if _, err := os.Lstat(s.path("tree/b")); err == nil {
+					t.Error("what could be removed was not")
+				}
+				_, err := os.Lstat(s.path("tree"))
+				if c.left != "" {
+					if err != nil || !strings.Contains(out, c.left) {
+						t.Errorf("it says %q, want %q in it; the tree: %v", out, c.left, err)
+					}
+				} else if err == nil || out != "" {
+					list, _ := os.ReadFile("/proc/self/mountinfo")
+					t.Errorf("the tree is still there; it says %q\n%s", out, list)
+				}
+			})
+		}
+	}
+}
+
+// run returns what a command prints. It must end by itself.
+func run(t *testing.T, cmd *exec.Cmd) string {
+	t.Helper()
+	var out bytes.Buffer
+	cmd.Stdout, cmd.Stderr = &out, &out
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	late := time.AfterFunc(time.Minute, func() { cmd.Process.Kill() })
+	defer late.Stop()
+	if err := cmd.Wait(); err != nil {
+		t.Errorf("%v: %s", err, out.String())
+	}
+	return out.String()
+}

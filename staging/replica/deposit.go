@@ -1,0 +1,180 @@
+package replica
+
+import (
+	"bytes"
+	"context"
+	"crypto/aes"
+	"crypto/cipher"
+	"maps"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/snapshot"
+)
+
+const (
+	askEvery     = 3 * time.Second // whether home is there
+	probeTimeout = 5 * time.Second // whoever does not answer by then is away
+	retryDepot   = time.Minute     // after it has not taken a checkpoint
+	forgetHome   = 24 * time.Hour  // of a job that has no program here
+)
+
+// A Note tells home what a deposit is. The hub that passes it on can neither read nor alter it.
+type Note struct {
+	Checkpoint wire.NewVersion  `cbor:"1,keyasint"`
+	Encrypted  wire.FileVersion `cbor:"2,keyasint"`
+}
+
+// noteCipher cannot fail: the key has the right size.
+func noteCipher(key wire.Secret) cipher.AEAD {
+	block, _ := aes.NewCipher(key[:])
+	aead, _ := cipher.NewGCMWithRandomNonce(block)
+	return aead
+}
+
+// Seal encrypts the note.
+func (n *Note) Seal(key wire.Secret) []byte {
+	var b bytes.Buffer
+	wire.WriteValue(&b, n) //nolint:errcheck // it has numbers only, and goes to memory
+	return noteCipher(key).Seal(nil, nil, b.Bytes(), nil)
+}
+
+// OpenNote undoes [Note.Seal].
+func OpenNote(key wire.Secret, sealed []byte) (n Note, err error) {
+	data, err := noteCipher(key).Open(nil, nil, sealed, nil)
+	if err == nil {
+		err = wire.ReadValue(bytes.NewReader(data), wire.MaxNote, &n)
+	}
+	if err == nil {
+		err = n.Checkpoint.Validate()
+	}
+	return n, err
+}
+
+// home is what the followers of a job on one node know of its launcher.
+type home struct {
+	asked  time.Time
+	away   bool
+	depots *wire.Depots // nil: it has named none
+}
+
+// updateHome changes that, and returns it.
+func (f *Follower) updateHome(change func(*home)) home {
+	n := f.node
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	h, known := n.homes[f.Job]
+	if !known {
+		maps.DeleteFunc(n.homes, func(_ wire.JobID, h home) bool { return time.Since(h.asked) > forgetHome })
+	}
+	change(&h)
+	n.homes[f.Job] = h
+	return h
+}
+
+func (f *Follower) home() home { return f.updateHome(func(*home) {}) }
+
+// watchHome asks for the depots again and again, and so notices when home is away. Tasks may be
+// many and short: one of them asks for all.
+func (f *Follower) watchHome(ctx context.Context) {
+	for due := !f.Task; ; due = false {
+		f.updateHome(func(h *home) {
+			if due = due || time.Since(h.asked) >= askEvery+f.share(); due {
+				h.asked = time.Now()
+			}
+		})
+		if due {
+			reply, err := f.call(ctx, &wire.DepotsWanted{Job: f.Job, Of: f.Of}, probeTimeout)
+			if ctx.Err() != nil {
+				return
+			}
+			f.updateHome(func(h *home) {
+				if h.away = err != nil; err == nil && reply.Depots != nil {
+					h.depots = reply.Depots
+				}
+			})
+		}
+		if f.wakeDepositor(); !snapshot.Sleep(ctx, askEvery+f.share()) {
+			return
+		}
+	}
+}
+
+func (f *Follower) wakeDepositor() {
+	select {
+	case f.changed <- struct{}{}:
+	default:
+	}
+}
+
+func (f *Follower) depositWhileAway(ctx context.Context) {
+	for ctx.Err() == nil {
+		select {
+		case <-f.changed:
+			if f.home().away {
+				f.deposit(ctx)
+			}
+		case <-ctx.Done():
+		}
+	}
+}
+
+// A depotUse is what a follower has given to one hub.
+type depotUse struct {
+	has    uint32 // the count of the newest checkpoint
+	failed time.Time
+}
+
+// deposit gives the newest checkpoint to the first depot that takes it.
+func (f *Follower) deposit(ctx context.Context) {
+	m, depots := f.latest.Load(), f.home().depots
+	if m == nil || depots == nil {
+		return
+	}
+	for _, hub := range depots.Hubs {
+		use := f.deposited[hub.ID]
+		switch {
+		case use.has == m.Checkpoint:
+		case time.Since(use.failed) < retryDepot:
+		case f.depositAt(ctx, hub, depots, m) == nil:
+			use.has = m.Checkpoint
+		case ctx.Err() != nil || f.node.Held(m.Version.Ticket) == nil: // newer ones have taken its place
+			return
+		default:
+			use.failed = time.Now()
+		}
+		if f.deposited[hub.ID] = use; use.has == m.Checkpoint {
+			return
+		}
+	}
+}
+
+func (f *Follower) depositAt(ctx context.Context, hub wire.Address, depots *wire.Depots, m *wire.NewVersion) error {
+	d := &wire.Deposit{Depot: depots.Ticket, Rank: f.Of.Rank, Hubs: depots.Own}
+	if len(hub.Hubs) > 0 {
+		f.node.Endpoint.SetHubs(hub.ID, hub.Hubs)
+	}
+	if _, err := f.node.Order(ctx, hub.ID, d, probeTimeout); err != nil { // the way there may lead through home
+		return err
+	}
+	v, err := f.node.encrypt(ctx, m.Version.Ticket, depots.Key)
+	if err != nil {
+		return err
+	}
+	d.Version = f.node.Hold(v)
+	defer f.node.Drop(d.Version.Ticket)
+	note := Note{*m, d.Version}
+	note.Checkpoint.Warning = ""
+	d.Note = note.Seal(depots.NoteKey)
+	_, err = f.node.Order(ctx, hub.ID, d, TransferTimeout)
+	return err
+}
+
+// withdraw frees the room of a program that has ended well: many tasks may do so in a night.
+func (f *Follower) withdraw(ctx context.Context) {
+	for hub, use := range f.deposited {
+		if use.has > 0 {
+			f.node.Call(ctx, hub, &wire.Deposit{Depot: f.home().depots.Ticket, Rank: f.Of.Rank, Done: true}, probeTimeout) //nolint:errcheck // else home has them dropped
+		}
+	}
+}

@@ -1,0 +1,140 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/transport"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/snapshot"
+)
+
+const (
+	depositsOfOne = 3        // worker or task: ranks that save together need a step in common
+	maxDeposits   = 32 << 10 // of a job
+	maxDepositing = 4        // at once: a hub's host is a login node
+)
+
+// A depot has the checkpoints that pilots have given to a hub for one job. The node's mutex guards it.
+type depot struct {
+	lease    time.Duration
+	renewed  time.Time
+	deposits []deposit // that the launcher has not acknowledged, the oldest first
+	count    uint64
+	listed   uint64 // the launcher may rely on those up to this one
+}
+
+type deposit struct {
+	wire.Deposited
+	rank uint32
+}
+
+var errNoDepot = errors.New("this node takes no checkpoints of that job")
+
+// manageDepot opens, renews or closes a depot, and lists its deposits.
+func (n *Node) manageDepot(o *wire.DepotOrder) (list []wire.Deposited) {
+	defer n.tellLease()
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	d := n.depots[o.Ticket]
+	if d == nil {
+		d = &depot{count: o.After}
+		n.depots[o.Ticket] = d
+	}
+	d.lease, d.renewed = o.Lease, time.Now()
+	d.deposits = slices.DeleteFunc(d.deposits, func(x deposit) bool { return x.Seq <= o.After })
+	for _, x := range d.deposits[:min(len(d.deposits), wire.MaxDeposited)] {
+		list, d.listed = append(list, x.Deposited), x.Seq
+	}
+	return list
+}
+
+// tellLease closes the depots whose lease is over, and has the node stay for the others.
+func (n *Node) tellLease() {
+	var longest time.Duration
+	var unwanted []deposit
+	n.mu.Lock()
+	for ticket, d := range n.depots {
+		left := d.lease - time.Since(d.renewed)
+		if longest = max(longest, left); left <= 0 {
+			unwanted = append(unwanted, d.deposits...)
+			delete(n.depots, ticket)
+		}
+	}
+	n.mu.Unlock()
+	n.dropDeposits(unwanted)
+	n.Needed(longest)
+}
+
+func (n *Node) dropDeposits(list []deposit) {
+	for _, x := range list {
+		n.Drop(x.Ticket)
+	}
+}
+
+// takeDeposit answers a pilot that knows the ticket of a depot.
+func (n *Node) takeDeposit(ctx context.Context, from transport.Peer, m *wire.Deposit) (reply wire.VersionReply, err error) {
+	n.mu.Lock()
+	d := n.depots[m.Depot]
+	n.mu.Unlock()
+	switch {
+	case d == nil:
+		return reply, errNoDepot
+	case m.Done:
+		n.evict(d, from.ID, m.Rank, 0)
+		return reply, nil
+	case m.Version.Root.IsZero():
+		return reply, nil
+	}
+	select {
+	case n.depositing <- struct{}{}:
+		defer func() { <-n.depositing }()
+	case <-ctx.Done():
+		return reply, ctx.Err()
+	}
+	source := []wire.Address{{ID: from.ID, Hubs: m.Hubs}}
+	v, err := n.Fetch(ctx, m.Version, source, snapshot.Filter{})
+	if errors.Is(err, snapshot.ErrStore) && n.evict(d, from.ID, m.Rank, 1) > 0 {
+		v, err = n.Fetch(ctx, m.Version, source, snapshot.Filter{})
+	}
+	if err != nil {
+		return reply, err
+	}
+	return reply, n.addDeposit(from.ID, m, v)
+}
+
+func (n *Node) addDeposit(from wire.NodeID, m *wire.Deposit, v *snapshot.Version) error {
+	ticket := n.Hold(v).Ticket
+	n.mu.Lock()
+	d := n.depots[m.Depot]
+	if d == nil || len(d.deposits) == maxDeposits {
+		n.mu.Unlock()
+		n.Drop(ticket)
+		return errNoDepot
+	}
+	d.count, d.renewed = d.count+1, time.Now()
+	d.deposits = append(d.deposits, deposit{wire.Deposited{Seq: d.count, From: from, Ticket: ticket, Note: m.Note}, m.Rank})
+	n.mu.Unlock()
+	n.evict(d, from, m.Rank, depositsOfOne)
+	n.tellLease()
+	return nil
+}
+
+// evict drops a pilot's deposits for a rank but for the newest ones, and returns how many.
+func (n *Node) evict(d *depot, from wire.NodeID, rank uint32, keep int) int {
+	var unwanted []deposit
+	n.mu.Lock()
+	for i, x := range slices.Backward(d.deposits) {
+		if x.From != from || x.rank != rank || x.Seq <= d.listed {
+			continue
+		}
+		if keep--; keep < 0 {
+			unwanted, d.deposits = append(unwanted, x), slices.Delete(d.deposits, i, i+1)
+		}
+	}
+	n.mu.Unlock()
+	n.dropDeposits(unwanted)
+	return len(unwanted)
+}

@@ -1,0 +1,247 @@
+// Package replica holds versions of files on a node, and moves them between nodes.
+//
+//	pilot ── NewVersion ──► launcher ── Replicate ──► a node of another site
+//	  ▲                        │                              │
+//	  └────────── fetch ───────┴──────────── fetch ───────────┘
+//
+// While the launcher is away, pilots give their checkpoints to hubs that it has named before. These depots
+// keep the newest ones, and tell the launcher of them when it is back:
+//
+//	pilot ── Deposit ──► a hub ◄── DepotOrder ── launcher
+//
+// The one rule: a version is served to whoever knows its ticket, and only the launcher and pilots with a
+// grant learn the ticket of one that is not encrypted. A node holds a version until the launcher has it
+// dropped, or until the node leaves.
+package replica
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/transport"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+	"github.com/zorilla-grid/zorilla/staging/snapshot"
+)
+
+const (
+	maxCall        = 64 << 10         // bytes
+	maxInline      = maxCall - 1<<10  // of them, for live files
+	requestTimeout = 30 * time.Second // for the message that opens a stream
+	fetchPatience  = 20 * time.Second // without a single chunk
+	// TransferTimeout bounds a call that waits while a version is fetched.
+	TransferTimeout = 6 * time.Hour
+)
+
+// A Node is the part of an agent that holds versions. It is safe for concurrent use.
+type Node struct {
+	Store *snapshot.Store
+	// Endpoint is set before the first stream comes.
+	Endpoint *transport.Endpoint
+	// Needed is told how long the node has to stay for its depots, whether or not it hears of the launcher.
+	Needed func(time.Duration)
+
+	depositing chan struct{} // a semaphore
+
+	mu     sync.Mutex
+	depots map[wire.Ticket]*depot
+	homes  map[wire.JobID]home
+	held   map[wire.Ticket]*snapshot.Version
+}
+
+// New returns a node that has its chunks in a directory, which it makes when it needs it.
+func New(dir string) *Node {
+	return &Node{Store: snapshot.NewStore(dir, disk.Free), held: make(map[wire.Ticket]*snapshot.Version),
+		Needed: func(time.Duration) {}, depositing: make(chan struct{}, maxDepositing), depots: make(map[wire.Ticket]*depot), homes: make(map[wire.JobID]home)}
+}
+
+// Hold takes a version over, and serves it under a new ticket.
+func (n *Node) Hold(v *snapshot.Version) wire.FileVersion {
+	name := wire.FileVersion{Root: v.Name.Root, Times: v.Name.Times}
+	rand.Read(name.Ticket[:])
+	n.HoldAs(name.Ticket, v)
+	return name
+}
+
+// HoldAs is Hold under a ticket that is known.
+func (n *Node) HoldAs(t wire.Ticket, v *snapshot.Version) {
+	n.mu.Lock()
+	old := n.held[t]
+	if n.held[t] = v; v == nil {
+		delete(n.held, t)
+	}
+	n.mu.Unlock()
+	old.Release()
+}
+
+// Drop releases a version, if the node holds it.
+func (n *Node) Drop(t wire.Ticket) { n.HoldAs(t, nil) }
+
+// Held returns a version, or nil.
+func (n *Node) Held(t wire.Ticket) *snapshot.Version {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.held[t]
+}
+
+func (n *Node) request(name wire.FileVersion, from []wire.Address) staging.Request {
+	r := staging.Request{Job: wire.JobID(name.Ticket), Set: staging.Name{Root: name.Root, Times: name.Times}, Streams: 1, Patience: fetchPatience,
+		Open: func(ctx context.Context, id wire.NodeID) (staging.Stream, error) {
+			return n.Endpoint.OpenStream(ctx, id, wire.StreamReplica)
+		}}
+	r.Patience *= time.Duration(len(from)) // a silent one must leave time for the next
+	r.Stall = fetchPatience
+	for _, at := range from {
+		if at.ID == n.Endpoint.ID() {
+			continue // the store has what it has
+		}
+		if r.Holders = append(r.Holders, at.ID); len(at.Hubs) > 0 {
+			n.Endpoint.SetHubs(at.ID, at.Hubs)
+		}
+	}
+	return r
+}
+
+// Fetch gets a version from the first of some nodes that can serve it. The caller releases it.
+func (n *Node) Fetch(ctx context.Context, name wire.FileVersion, from []wire.Address, filter snapshot.Filter) (*snapshot.Version, error) {
+	if v := n.Held(name.Ticket); v != nil && v.Intact(ctx, filter) {
+		return v.Clone(), nil
+	}
+	return n.Store.Fetch(ctx, n.request(name, from), filter)
+}
+
+// Decrypt is Fetch from an encrypted copy.
+func (n *Node) Decrypt(ctx context.Context, name wire.FileVersion, c *wire.EncryptedCopy, filter snapshot.Filter) (*snapshot.Version, error) {
+	plain := staging.Name{Root: name.Root, Times: name.Times}
+	if v := n.Held(c.Version.Ticket); v != nil {
+		return v.Decrypt(ctx, c.Key, plain, v.Chunks, filter)
+	}
+	r := n.request(c.Version, []wire.Address{c.At})
+	list, err := n.Store.Fetch(ctx, r, snapshot.Filter{Has: func(wire.Digest) bool { return true }})
+	if err != nil {
+		return nil, err
+	}
+	defer list.Release()
+	blobs, err := staging.OpenBlobs(r)
+	if err != nil {
+		return nil, err
+	}
+	defer blobs.Close()
+	return list.Decrypt(ctx, c.Key, plain, blobs.Chunks, filter)
+}
+
+func (n *Node) encrypt(ctx context.Context, t wire.Ticket, key wire.Secret) (*snapshot.Version, error) {
+	if v := n.Held(t); v != nil {
+		return v.Encrypt(ctx, key)
+	}
+	return nil, staging.ErrNotHeld
+}
+
+// Obey does what a launcher orders.
+func (n *Node) Obey(ctx context.Context, m *wire.Replicate) (reply wire.VersionReply, err error) {
+	for _, t := range m.Drop {
+		n.Drop(t)
+	}
+	var v *snapshot.Version
+	switch {
+	case m.Depot != nil:
+		reply.Deposits = n.manageDepot(m.Depot)
+	case m.EncryptAs != wire.Ticket{}:
+		if v, err = n.encrypt(ctx, m.Version.Ticket, m.Key); err == nil {
+			reply.Version = wire.FileVersion{Ticket: m.EncryptAs, Root: v.Name.Root, Times: v.Name.Times}
+			n.HoldAs(m.EncryptAs, v)
+		}
+	case !m.Version.Root.IsZero():
+		if v, err = n.Fetch(ctx, m.Version, m.From, snapshot.Filter{}); err == nil {
+			n.HoldAs(m.Version.Ticket, v)
+		}
+	}
+	return reply, err
+}
+
+// ErrUnknownAttempt is the error of a launcher's [AnswerFunc] for a peer that is not known to run an attempt.
+var ErrUnknownAttempt = errors.New("this node runs no such attempt")
+
+// An AnswerFunc answers one message of a peer.
+type AnswerFunc func(ctx context.Context, from transport.Peer, m wire.Message) (wire.VersionReply, error)
+
+// Orders is the [AnswerFunc] of pilots and hubs.
+func (n *Node) Orders(ctx context.Context, from transport.Peer, m wire.Message) (wire.VersionReply, error) {
+	if d, ok := m.(*wire.Deposit); ok {
+		return n.takeDeposit(ctx, from, d)
+	}
+	order, ok := m.(*wire.Replicate)
+	if !ok || from.Role != wire.RoleLauncher {
+		return wire.VersionReply{}, errors.New("only a launcher says what this node holds")
+	}
+	return n.Obey(ctx, order)
+}
+
+// Handle adds the node's streams to the handlers of an endpoint.
+func (n *Node) Handle(handlers map[wire.StreamKind]transport.Handler, answer AnswerFunc) {
+	handlers[wire.StreamReplica] = func(ctx context.Context, s *transport.Stream) {
+		if staging.Serve(ctx, s, n.lookup) != nil {
+			s.Reset()
+		}
+	}
+	handlers[wire.StreamVersions] = func(ctx context.Context, s *transport.Stream) { serve(ctx, s, answer) }
+}
+
+func (n *Node) lookup(ticket wire.JobID) (staging.Source, error) {
+	if v := n.Held(wire.Ticket(ticket)); v != nil {
+		return v, nil
+	}
+	return nil, staging.ErrNotHeld
+}
+
+// serve answers one call. The work ends when the caller hangs up.
+func serve(ctx context.Context, s *transport.Stream, answer AnswerFunc) {
+	ctx, cancel := context.WithTimeout(ctx, TransferTimeout)
+	defer cancel()
+	var reader sync.WaitGroup
+	defer reader.Wait()
+	w := staging.Watch(ctx, s, requestTimeout)
+	defer w.Stop()
+	m, err := wire.ReadFrame(s, maxCall)
+	if err != nil || !w.Pause() {
+		return
+	}
+	reader.Go(func() {
+		s.Read(make([]byte, 1)) //nolint:errcheck // nothing more may come
+		cancel()
+	})
+	reply, err := answer(ctx, s.Peer(), m)
+	if err != nil {
+		reply = wire.VersionReply{Error: wire.Reason(err.Error()), Unknown: errors.Is(err, ErrUnknownAttempt)}
+	}
+	wire.WriteFrame(s, &reply) //nolint:errcheck // the caller asks again
+}
+
+// Call sends a message to a node and waits for its reply. An error means that none came in time.
+func (n *Node) Call(ctx context.Context, to wire.NodeID, m wire.Message, within time.Duration) (*wire.VersionReply, error) {
+	ctx, cancel := context.WithTimeout(ctx, within)
+	defer cancel()
+	s, err := n.Endpoint.OpenStream(ctx, to, wire.StreamVersions)
+	if err != nil {
+		return nil, err
+	}
+	defer s.Close()
+	defer context.AfterFunc(ctx, func() { s.Close() })()
+	if err := wire.WriteFrame(s, m); err != nil {
+		return nil, err
+	}
+	return wire.ReadAs[*wire.VersionReply](s, 0)
+}
+
+// Order is Call for which a refusal is an error, too.
+func (n *Node) Order(ctx context.Context, to wire.NodeID, m wire.Message, within time.Duration) (*wire.VersionReply, error) {
+	reply, err := n.Call(ctx, to, m, within)
+	if err == nil && reply.Error != "" {
+		err = errors.New(reply.Error)
+	}
+	return reply, err
+}

@@ -1,0 +1,401 @@
+package snapshot
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+	"github.com/zorilla-grid/zorilla/staging/glob"
+)
+
+// MarkerName is the file that a program renames into place when its checkpoint is complete.
+const MarkerName = ".zorilla-checkpoint"
+
+const (
+	// settleTime is how long a program must go on after it has closed a file. When a process is
+	// killed in the middle of a file, the script that has started it ends a moment later.
+	settleTime = time.Second
+	// maxMarker is the size of the largest marker that is read as a step.
+	maxMarker = 64
+	// maxMissed is how many markers in a row may come to nothing before that is an error.
+	maxMissed = 3
+)
+
+// InCheckpoint returns which paths a checkpoint may have.
+func InCheckpoint(globs glob.List) func(name string) bool {
+	return func(name string) bool { return name == MarkerName || globs.Match(name) && !isOurs(name) }
+}
+
+// StepOf returns the number in a checkpoint's marker, or [wire.NoStep].
+func StepOf(ctx context.Context, v *Version) int64 {
+	if f := v.Find(MarkerName); f != nil && len(f.Chunks) == 1 && f.Size <= maxMarker {
+		text, _ := Read(ctx, v, f.Chunks[0])
+		if step, err := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 63); err == nil {
+			return int64(step)
+		}
+	}
+	return wire.NoStep
+}
+
+// Checkpoints takes the complete states of a program's files. One goroutine uses it.
+type Checkpoints struct {
+	*tree
+	last    state // the newest complete one
+	pending state // complete if the program still runs at due
+	due     time.Time
+	marker  stamp // when it was looked at last
+	missed  int   // markers in a row
+}
+
+// state is a version, and how its files lay in the directory.
+type state struct {
+	version *Version // nil: there is none
+	files   map[string]taken
+}
+
+// NewCheckpoints is called when the directory has the job's inputs, and nothing else.
+func NewCheckpoints(cfg Config) (*Checkpoints, error) {
+	t, err := newTree(cfg, InCheckpoint(cfg.Globs))
+	if err != nil {
+		return nil, err
+	}
+	t.listen()
+	c := &Checkpoints{tree: t, last: state{version: cfg.Store.New()}}
+	if _, err := t.scan(); err != nil {
+		c.Close()
+		return nil, err
+	}
+	return c, nil
+}
+
+// ReadCheckpoint returns the checkpoint that a directory has, or nil. No program may write there.
+func ReadCheckpoint(ctx context.Context, cfg Config) (*Version, error) {
+	cfg.Poll = true
+	c, err := NewCheckpoints(cfg)
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+	c.inputs = nil
+	return c.TakeAll(ctx)
+}
+
+// Close ends the watching.
+func (c *Checkpoints) Close() {
+	c.events.close()
+	c.last.version.Release()
+	c.pending.version.Release()
+}
+
+// Wait returns when there may be something to take.
+func (c *Checkpoints) Wait(ctx context.Context) {
+	if c.pending.version != nil {
+		c.events.wait(ctx, time.Until(c.due))
+	} else {
+		c.events.wait(ctx, rescanEvery)
+	}
+}
+
+// Pause waits for a time, unless a new marker comes: its files must be copied before they change.
+func (c *Checkpoints) Pause(ctx context.Context, d time.Duration) {
+	for end := time.Now().Add(d); Sleep(ctx, clockTick) && time.Now().Before(end); {
+		if info, err := os.Lstat(filepath.Join(c.Dir, MarkerName)); err == nil && stampOf(info) != c.marker {
+			return
+		}
+	}
+}
+
+// Take returns a new checkpoint of a program that runs, or nil.
+func (c *Checkpoints) Take(ctx context.Context, now time.Time) (*Version, error) {
+	if v, marked, err := c.takeMarked(ctx); marked {
+		return v, err
+	}
+	if c.pending.version == nil {
+		began := time.Now()
+		next, _, err := c.read(ctx, func(list []*entry) { c.findWriters(ctx, list) })
+		c.pending, c.due = next, now.Add(time.Since(began)+settleTime)
+		return nil, err
+	}
+	if now.Before(c.due) {
+		return nil, nil
+	}
+	next := c.pending
+	c.pending, c.events.news = state{}, true // more may have been closed meanwhile
+	if len(c.Processes()) == 0 {
+		next.version.Release()
+		return nil, nil
+	}
+	return c.commit(next), nil
+}
+
+// TakeAll returns what is in the directory as a checkpoint, or nil if that is the last one: the
+// program has saved its state and ended.
+func (c *Checkpoints) TakeAll(ctx context.Context) (*Version, error) {
+	next, _, err := c.read(ctx, func([]*entry) {})
+	return c.commit(next), err
+}
+
+// TakeRest returns what a program had completed just before it failed or was killed, or nil.
+func (c *Checkpoints) TakeRest(ctx context.Context) (*Version, error) {
+	if v, marked, err := c.takeMarked(ctx); marked {
+		return v, err
+	}
+	c.events.drain()
+	next, _, err := c.read(ctx, func(list []*entry) {
+		for _, e := range list {
+			e.whole = e.info.IsDir() || c.events.renamed(e.Path)
+		}
+	})
+	return c.commit(next), err
+}
+
+// takeMarked takes the files as they were when a new marker came. If the program has written one
+// of them since, it takes nothing. Marked reports whether the program uses the marker.
+func (c *Checkpoints) takeMarked(ctx context.Context) (v *Version, marked bool, err error) {
+	info, err := os.Lstat(filepath.Join(c.Dir, MarkerName))
+	if err != nil || stampOf(info) == c.marker {
+		return nil, c.marker != stamp{}, nil
+	}
+	c.pending.version.Release()
+	c.pending, c.marker = state{}, stampOf(info)
+	if info.Size() == 0 { // it is being written in place, or names no step
+		Sleep(ctx, 10*clockTick)
+	}
+	next, unfinished, err := c.read(ctx, func(list []*entry) {
+		c.events.drain()
+		for _, e := range list {
+			e.whole = e.info.IsDir() || e.stamp.ctime <= c.marker.ctime && !c.events.writtenAfter(e.Path, MarkerName)
+		}
+	})
+	if ctx.Err() != nil {
+		c.marker.ctime = 0 // it is looked at again
+	}
+	if err != nil {
+		return nil, true, err
+	}
+	emptied := next.count() == 0 && c.last.count() > 0 // for the next step
+	if unfinished == "" && !emptied && next.files[MarkerName].stamp == stampOf(info) {
+		c.missed = 0
+		return c.commit(next), true, nil
+	}
+	next.version.Release()
+	if c.missed++; c.missed >= maxMissed && unfinished != "" {
+		err = fmt.Errorf("%q was written after the marker, before the checkpoint was copied: save less often, or leave it out of the pattern", unfinished)
+	}
+	return nil, true, err
+}
+
+// count returns the number of the program's regular files.
+func (s state) count() (n int) {
+	for name, f := range s.files {
+		if f.IsRegular() && name != MarkerName {
+			n++
+		}
+	}
+	return n
+}
+
+// read returns the last state with the changed files that judge leaves whole, or none if there
+// are no such files. It names a file that is not whole.
+func (c *Checkpoints) read(ctx context.Context, judge func([]*entry)) (next state, unfinished string, err error) {
+	found, err := c.scan()
+	if err != nil {
+		return state{}, "", err
+	}
+	next = state{c.Store.New(), make(map[string]taken)}
+	keep := func(old taken) bool {
+		if slices.ContainsFunc(old.Chunks, func(c wire.Chunk) bool { return !next.version.Claim(c) }) {
+			return false
+		}
+		next.files[old.Path] = old
+		return true
+	}
+	var changed []string
+	for name, s := range found {
+		if old := c.last.files[name]; old.stamp != s || !keep(old) {
+			changed = append(changed, name)
+		}
+	}
+	news := false
+	err = c.each(changed, func(list []*entry) error {
+		judge(list)
+		for _, e := range list {
+			if e.whole {
+				if _, err := e.read(ctx, next.version, nil, false); err != nil {
+					return err
+				}
+			}
+			if e.whole {
+				next.files[e.Path], news = e.taken, news || !e.info.IsDir()
+			} else {
+				unfinished = e.Path
+			}
+		}
+		return nil
+	})
+	// While a file is unfinished, the one before stays, whatever its name was.
+	for name, old := range c.last.files {
+		if _, ok := next.files[name]; !ok && unfinished != "" && (found[name] != stamp{} || !c.replaced(name, next)) {
+			news = keep(old) && news
+		}
+	}
+	if err == nil && news {
+		err = seal(next.version, next.files)
+	}
+	if err != nil || !news {
+		next.version.Release()
+		next = state{}
+	}
+	return next, unfinished, err
+}
+
+// replaced reports whether a file that is gone has a successor: a new one whose path differs in
+// its numbers only.
+func (c *Checkpoints) replaced(name string, next state) bool {
+	letters := func(s string) []string {
+		return strings.FieldsFunc(s, func(r rune) bool { return r >= '0' && r <= '9' })
+	}
+	for other := range next.files {
+		if _, old := c.last.files[other]; !old && slices.Equal(letters(other), letters(name)) {
+			return true
+		}
+	}
+	return false
+}
+
+// commit makes a state the last complete one, and returns its version for the caller to release.
+func (c *Checkpoints) commit(next state) *Version {
+	if next.version == nil {
+		return nil
+	}
+	c.last.version.Release()
+	c.last = next
+	return next.version.Clone()
+}
+
+// RollBack puts the last complete checkpoint into the directory of a program that has ended. It
+// reports whether the program had written more.
+func (c *Checkpoints) RollBack(ctx context.Context) (bool, error) {
+	r, err := c.Restore(ctx, c.last.version, true)
+	return r.Removed, err
+}
+
+// Restored describes the effect of [Checkpoints.Restore].
+type Restored struct {
+	Removed bool     // files that the checkpoint does not have were removed
+	Inputs  []string // entries that were left out because they would replace an input
+	Links   []string // entries that were left out by [WriteFiles]
+}
+
+// Restore puts a checkpoint in the place of the files that match and are no unchanged inputs.
+// It replaces inputs of the job only if replaceInputs is set, which is for checkpoints that
+// were written at this site. No program may run.
+func (c *Checkpoints) Restore(ctx context.Context, v *Version, replaceInputs bool) (r Restored, err error) {
+	root, err := os.OpenRoot(c.Dir)
+	if err != nil {
+		return r, err
+	}
+	defer root.Close()
+	found, err := c.scan()
+	if err != nil {
+		return r, err
+	}
+	there := make(map[string]bool)
+	for _, name := range slices.Backward(slices.Sorted(maps.Keys(found))) {
+		old, isDir := c.last.files[name], found[name].mode.IsDir()
+		if f := v.Find(name); f != nil && old.stamp == found[name] && f.Equal(&old.File) {
+			there[name] = true
+		} else if err := root.Remove(name); err != nil && !isDir {
+			return r, err
+		} else {
+			r.Removed = r.Removed || !isDir
+		}
+	}
+	var missing []File
+	for _, f := range v.Files {
+		switch {
+		case there[f.Path]:
+		case staging.IsBelowLink(root, f.Path):
+			r.Links = append(r.Links, f.Path)
+		case !replaceInputs && c.replacesInput(root, &f):
+			r.Inputs = append(r.Inputs, f.Path)
+		default:
+			root.Remove(f.Path) //nolint:errcheck // an input may have the name; Write tells if it stays
+			missing = append(missing, f)
+		}
+	}
+	links, err := WriteFiles(ctx, v, missing, root, c.Umask)
+	if err != nil {
+		return r, err
+	}
+	r.Links = append(r.Links, links...)
+	if found, err = c.scan(); err != nil {
+		return r, err
+	}
+	// What was left out must not return with a roll-back, nor become part of this site's checkpoints.
+	next := state{v.Clone(), make(map[string]taken)}
+	next.version.Files = nil
+	for _, f := range v.Files {
+		if s, ok := found[f.Path]; ok {
+			next.files[f.Path] = taken{f, s, true}
+			next.version.Files = append(next.version.Files, f)
+		}
+	}
+	c.last.version.Release()
+	c.last, c.marker = next, found[MarkerName]
+	return r, nil
+}
+
+// replacesInput reports whether an entry of a checkpoint has the place of one of the job's inputs.
+// It also asks the file system, which may ignore the case of letters.
+func (c *Checkpoints) replacesInput(root *os.Root, f *File) bool {
+	s, ok := c.inputs[f.Path]
+	if info, err := root.Lstat(f.Path); err == nil {
+		s, ok = stampOf(info), true
+	}
+	return ok && !(s.mode.IsDir() && f.Mode&wire.ModeDir != 0)
+}
+
+// WriteFiles writes some entries of a version below root, where their names must be free. It
+// returns the names of the links that it left out: those that lead out of root, by themselves
+// or through other links, and those below another link.
+func WriteFiles(ctx context.Context, v *Version, files []File, root *os.Root, umask disk.Umask) (skipped []string, err error) {
+	var links []File // made last, so that no file is written through one
+	for _, f := range files {
+		if f.Mode&wire.ModeLink != 0 {
+			links = append(links, f)
+		} else if err := f.Write(ctx, v, root, f.Path, umask); err != nil {
+			return nil, err
+		}
+	}
+	var made []string
+	for _, f := range links {
+		if !staging.IsInnerLink(f.Path, f.Link) || staging.IsBelowLink(root, f.Path) {
+			skipped = append(skipped, f.Path)
+			continue
+		}
+		if err := f.Write(ctx, v, root, f.Path, umask); err != nil {
+			return nil, err
+		}
+		made = append(made, f.Path)
+	}
+	for _, name := range made {
+		if !staging.LinkEscapes(root, name) {
+			continue
+		}
+		if err := root.Remove(name); err != nil {
+			return nil, err
+		}
+		skipped = append(skipped, name)
+	}
+	return skipped, nil
+}

@@ -1,0 +1,160 @@
+package snapshot
+
+import (
+	"cmp"
+	"context"
+	"crypto/aes"
+	"crypto/cipher"
+	"crypto/hmac"
+	"crypto/sha256"
+	"fmt"
+	"sync"
+
+	"github.com/zeebo/blake3"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging"
+)
+
+// An encrypted version has one file, whose chunks are the blobs of a plain version, each encrypted by itself:
+// manifest, times, and then the chunks of all files in order. Its holder learns their sizes, and which of them
+// are equal. So it can still leave out those that it has.
+
+// encryption makes the chunks of an encrypted version when they are asked for.
+type encryption struct {
+	key   wire.Secret
+	plain map[wire.Digest]wire.Digest // by the digests of encrypted blobs
+	lists map[wire.Digest][]byte      // the plain manifest and times
+}
+
+// crypt encrypts or decrypts a blob. Its plain digest makes the key stream its own, and authenticates it.
+func crypt(key wire.Secret, plain wire.Digest, dst, src []byte) []byte {
+	mac := hmac.New(sha256.New, key[:])
+	mac.Write(plain[:])
+	block, _ := aes.NewCipher(mac.Sum(nil)) // the size is right
+	cipher.NewCTR(block, make([]byte, aes.BlockSize)).XORKeyStream(dst, src)
+	return dst
+}
+
+// encrypted returns the encrypted form of a plain blob.
+func (v *Version) encrypted(plain wire.Digest, buf []byte) ([]byte, error) {
+	if list, ok := v.encryption.lists[plain]; ok {
+		return crypt(v.encryption.key, plain, make([]byte, len(list)), list), nil
+	}
+	data, err := v.chunk(plain, buf)
+	return crypt(v.encryption.key, plain, data, data), err
+}
+
+// content returns the chunks of all files, but for holes.
+func (v *Version) content() (chunks []wire.Chunk) {
+	for i := range v.Files {
+		for _, c := range v.Files[i].Data() {
+			chunks = append(chunks, c)
+		}
+	}
+	return chunks
+}
+
+// Encrypt returns a version for a holder that is not to read this one. It takes no room on the disk. The
+// caller releases it.
+func (v *Version) Encrypt(ctx context.Context, key wire.Secret) (*Version, error) {
+	e := v.Clone()
+	e.encryption = &encryption{key, make(map[wire.Digest]wire.Digest), map[wire.Digest][]byte{v.Name.Root: v.manifest, v.Name.Times: v.times}}
+	file := wire.File{Path: "encrypted"}
+	var buf []byte
+	var err error
+	for _, c := range append([]wire.Chunk{{Digest: v.Name.Root}, {Digest: v.Name.Times}}, v.content()...) {
+		if buf, err = e.encrypted(c.Digest, buf); err != nil || ctx.Err() != nil {
+			break
+		}
+		d := wire.Digest(blake3.Sum256(buf))
+		e.encryption.plain[d] = c.Digest
+		file.Chunks, file.Size = append(file.Chunks, wire.Chunk{Digest: d, Size: uint32(len(buf))}), file.Size+int64(len(buf))
+	}
+	e.Files = []File{{File: file}}
+	if err = cmp.Or(err, context.Cause(ctx), e.Seal()); err != nil {
+		e.Release()
+		return nil, err
+	}
+	return e, nil
+}
+
+// A FetchFunc hands verified chunks to take, as [staging.Blobs.Chunks] does.
+type FetchFunc func(ctx context.Context, chunks []wire.Chunk, take func(wire.Digest, []byte) error) error
+
+// Chunks is the [FetchFunc] of a version that is here.
+func (v *Version) Chunks(ctx context.Context, chunks []wire.Chunk, take func(wire.Digest, []byte) error) error {
+	for _, c := range chunks {
+		data, err := Read(ctx, v, c)
+		if err == nil {
+			err = take(c.Digest, data)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Decrypt returns the plain version that an encrypted one was made of. Of the encrypted one it needs the list
+// only: it fetches what the store lacks.
+func (v *Version) Decrypt(ctx context.Context, key wire.Secret, name staging.Name, fetch FetchFunc, filter Filter) (*Version, error) {
+	blobs := v.content()
+	if len(blobs) < 2 {
+		return nil, fmt.Errorf("%w: it is no encrypted version", wire.ErrInvalid)
+	}
+	forms := map[wire.Digest]wire.Chunk{name.Root: blobs[0], name.Times: blobs[1]}
+	get := decrypting(key, forms, fetch)
+	var mu sync.Mutex
+	lists := make(map[wire.Digest][]byte)
+	err := get(ctx, []wire.Chunk{{Digest: name.Root}, {Digest: name.Times}}, func(d wire.Digest, data []byte) error {
+		mu.Lock()
+		defer mu.Unlock()
+		lists[d] = data
+		return nil
+	})
+	plain := v.store.New()
+	plain.Name, plain.manifest, plain.times = name, lists[name.Root], lists[name.Times]
+	if err = cmp.Or(err, plain.decode(filter)); err != nil {
+		return nil, err
+	}
+	content := plain.content()
+	if len(content) != len(blobs)-2 {
+		return nil, fmt.Errorf("%w: %d encrypted chunks for %d", wire.ErrInvalid, len(blobs)-2, len(content))
+	}
+	for i, c := range content {
+		forms[c.Digest] = blobs[2+i]
+	}
+	if err := get(ctx, plain.Missing(filter), plain.Put); err != nil {
+		plain.Release()
+		return nil, err
+	}
+	return plain, nil
+}
+
+// decrypting fetches plain chunks by their encrypted forms. Its take may keep the data.
+func decrypting(key wire.Secret, forms map[wire.Digest]wire.Chunk, fetch FetchFunc) FetchFunc {
+	return func(ctx context.Context, chunks []wire.Chunk, take func(wire.Digest, []byte) error) error {
+		var wanted []wire.Chunk
+		plain := make(map[wire.Digest][]wire.Digest) // tiny chunks can have the same form
+		for _, c := range chunks {
+			form := forms[c.Digest]
+			if plain[form.Digest] == nil {
+				wanted = append(wanted, form)
+			}
+			plain[form.Digest] = append(plain[form.Digest], c.Digest)
+		}
+		return fetch(ctx, wanted, func(form wire.Digest, encrypted []byte) error {
+			for _, d := range plain[form] {
+				data := crypt(key, d, make([]byte, len(encrypted)), encrypted)
+				if wire.Digest(blake3.Sum256(data)) != d {
+					return fmt.Errorf("decrypted chunk %s: %w", d, staging.ErrWrongBytes)
+				}
+				if err := take(d, data); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+	}
+}

@@ -1,0 +1,176 @@
+package snapshot
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/glob"
+)
+
+const (
+	// openPatience is how long a file may stay open before it is taken as it is: it is a log.
+	openPatience = 5 * time.Second
+	// rewritePatience is the same for a file that replaces one which was taken whole.
+	rewritePatience = 10 * time.Minute
+	// largeFile is the size from which only the end of an open file that has grown is read.
+	largeFile = 32 << 20
+)
+
+// Live takes versions of files for a copy elsewhere. A version lists all files, and has only the
+// chunks that the one before lacked. One goroutine uses it.
+type Live struct {
+	*tree
+	listening bool
+	ended     bool // the program has ended, so no file is waited for
+	sent      map[string]taken
+	open      map[string]time.Time // since when files are seen unfinished
+}
+
+// NewLive is called before the program starts: what is there then is not taken unless it changes.
+func NewLive(cfg Config) (*Live, error) {
+	t, err := newTree(cfg, func(name string) bool { return cfg.Globs.Match(name) && !isOurs(name) })
+	return &Live{tree: t, open: make(map[string]time.Time)}, err
+}
+
+// NewRest is [NewLive] for the files that match anywhere in the directory, and are taken once by
+// [Live.TakeAll]. It ignores the globs of cfg.
+func NewRest(cfg Config, matches func(name string) bool) (l *Live, err error) {
+	if cfg.Globs, err = glob.ParseList([]string{"**"}); err != nil {
+		return nil, err
+	}
+	cfg.Poll = true
+	t, err := newTree(cfg, func(name string) bool { return matches(name) && !isOurs(name) })
+	return &Live{tree: t, open: make(map[string]time.Time)}, err
+}
+
+// Previewed returns which paths a pilot may send before an attempt has a result: the live files and,
+// in a job with checkpoints, the result files that are not part of these. No outputs means all files.
+func Previewed(live, outputs, checkpoint []string) (func(name string) bool, error) {
+	liveGlobs, err1 := glob.ParseList(live)
+	outputGlobs, err2 := glob.ParseList(outputs)
+	stateGlobs, err3 := glob.ParseList(checkpoint)
+	return func(name string) bool {
+		isResult := len(outputGlobs) == 0 || outputGlobs.Match(name)
+		return liveGlobs.Match(name) || len(stateGlobs) > 0 && isResult && !stateGlobs.Match(name)
+	}, errors.Join(err1, err2, err3)
+}
+
+// TakeAll is [Live.Take] for a program that has ended: it takes each file as it is.
+func (l *Live) TakeAll(ctx context.Context) (*Version, error) {
+	l.ended = true
+	return l.Take(ctx, time.Now())
+}
+
+// Wait returns when there may be something to take.
+func (l *Live) Wait(ctx context.Context) {
+	if len(l.open) == 0 {
+		l.events.wait(ctx, rescanEvery)
+	}
+}
+
+// Forget has the next version contain all chunks, because the copy has lost some.
+func (l *Live) Forget() { l.sent = nil }
+
+// Close ends the watching.
+func (l *Live) Close() { l.events.close() }
+
+// Take returns a new version, or nil when nothing has changed since the last one.
+func (l *Live) Take(ctx context.Context, now time.Time) (*Version, error) {
+	if !l.listening { // not earlier: most tasks end before the first look
+		l.listening = true
+		l.listen()
+	}
+	found, err := l.scan()
+	if err != nil {
+		return nil, err
+	}
+	maps.DeleteFunc(found, func(_ string, s stamp) bool { return !s.mode.IsRegular() })
+	maps.DeleteFunc(l.open, func(name string, _ time.Time) bool { return found[name] == stamp{} })
+	files := make(map[string]taken)
+	var changed []string
+	for name, s := range found {
+		old, ok := l.sent[name]
+		if ok {
+			files[name] = old
+		}
+		if old.stamp != s || !old.whole {
+			changed = append(changed, name)
+		}
+	}
+	v := l.Store.New()
+	err = l.update(ctx, now, v, files, changed)
+	same := maps.EqualFunc(files, l.sent, func(a, b taken) bool { return a.Equal(&b.File) })
+	if err == nil && !same {
+		err = seal(v, files)
+	}
+	if err == nil {
+		l.sent = files
+	}
+	if err != nil || same {
+		v.Release()
+		return nil, err
+	}
+	return v, nil
+}
+
+// update reads those of the changed files that are whole, or have been open for long enough.
+func (l *Live) update(ctx context.Context, now time.Time, v *Version, files map[string]taken, changed []string) error {
+	there := make(map[wire.Digest]bool)
+	for _, f := range l.sent {
+		for _, c := range f.Chunks {
+			there[c.Digest] = true
+		}
+	}
+	return l.each(changed, func(list []*entry) error {
+		if !l.ended {
+			l.findWriters(ctx, list)
+		}
+		for _, e := range list {
+			old := l.sent[e.Path]
+			if l.open[e.Path].IsZero() {
+				l.open[e.Path] = now
+			}
+			grown, patience := e.extends(&old), openPatience
+			if old.whole && old.Size > 0 && !grown {
+				patience = rewritePatience
+			}
+			due := now.Sub(l.open[e.Path]) >= patience
+			if e.file == nil || !e.whole && (!due || e.stamp == old.stamp) {
+				continue
+			}
+			if size := wire.ChunkSize(e.Size); grown && !e.whole && old.Size > largeFile && size == wire.ChunkSize(old.Size) {
+				e.Chunks = slices.Clone(old.Chunks[:old.Size/size])
+			}
+			ok, err := e.read(ctx, v, there, grown || !e.whole)
+			if err != nil {
+				return err
+			}
+			if ok && (e.whole || due) {
+				files[e.Path] = e.taken
+			}
+			if e.whole {
+				delete(l.open, e.Path)
+			}
+		}
+		return nil
+	})
+}
+
+// extends reports whether the file seems to be an older one with more at its end.
+func (e *entry) extends(old *taken) bool {
+	if e.file == nil || old.Size == 0 || e.Size <= old.Size || e.stamp.inode != old.stamp.inode {
+		return false
+	}
+	has := func(c wire.Chunk, off int64) bool {
+		data := make([]byte, c.Size)
+		_, err := e.file.ReadAt(data, off)
+		return err == nil && staging.ChunkOf(data) == c
+	}
+	last := old.Chunks[len(old.Chunks)-1]
+	return has(old.Chunks[0], 0) && has(last, old.Size-int64(last.Size))
+}

@@ -1,0 +1,53 @@
+package snapshot
+
+import (
+	"context"
+	"path"
+	"time"
+)
+
+// Times between two looks at a directory.
+const (
+	pollEvery   = time.Second          // without inotify
+	rescanEvery = 5 * time.Second      // with it: it does not see mapped files, or other hosts
+	eventPause  = 5 * time.Millisecond // after events that do not matter
+)
+
+// history is the last thing that inotify has told of each path that matters.
+type history struct {
+	matters func(name string, isDir bool) bool
+	count   uint64
+	last    map[string]event
+	news    bool // since the last wait
+}
+
+type event struct {
+	seq     uint64
+	renamed bool // to this path; else it was written
+}
+
+// writtenAfter reports whether one path is known to have changed after another.
+func (h *history) writtenAfter(name, other string) bool {
+	e, ok := h.last[other]
+	return ok && h.last[name].seq > e.seq
+}
+
+// renamed reports whether a file, or a directory above it, is known to have been renamed into
+// place, and was not written since.
+func (h *history) renamed(name string) bool {
+	for at := name; at != "."; at = path.Dir(at) {
+		if e := h.last[at]; e.renamed && e.seq >= h.last[name].seq {
+			return true
+		}
+	}
+	return false
+}
+
+// Sleep waits for a time, and reports false if ctx has ended.
+func Sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
+}

@@ -1,0 +1,133 @@
+package snapshot
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// notifier reads the events of inotify. Without any, because the user's instances or watches have
+// run out, it polls.
+type notifier struct {
+	history
+	file *os.File // nil: it polls
+	fd   int
+	dirs map[int32]string // by their watch
+	buf  []byte
+}
+
+const (
+	removals = unix.IN_DELETE | unix.IN_MOVED_FROM
+	changes  = unix.IN_MODIFY | unix.IN_CREATE | unix.IN_MOVED_TO
+)
+
+func (n *notifier) open() {
+	if fd, err := unix.InotifyInit1(unix.IN_NONBLOCK | unix.IN_CLOEXEC); err == nil {
+		n.fd, n.file = fd, os.NewFile(uintptr(fd), "inotify")
+		n.dirs, n.last, n.buf = make(map[int32]string), make(map[string]event), make([]byte, 16<<10)
+	}
+}
+
+// add watches a directory below top.
+func (n *notifier) add(top, dir string) {
+	if n.file == nil {
+		return
+	}
+	wd, err := unix.InotifyAddWatch(n.fd, filepath.Join(top, dir), changes|removals|unix.IN_CLOSE_WRITE|unix.IN_ONLYDIR|unix.IN_DONT_FOLLOW)
+	if err == nil {
+		n.dirs[int32(wd)] = dir
+	} else if errors.Is(err, unix.ENOSPC) {
+		n.close() // the user's other programs need watches, too
+	}
+}
+
+// wait returns when something may have changed, or after a time.
+func (n *notifier) wait(ctx context.Context, most time.Duration) {
+	file := n.file
+	if file == nil || file.SetReadDeadline(time.Now().Add(most)) != nil {
+		Sleep(ctx, min(most, pollEvery))
+		return
+	}
+	defer context.AfterFunc(ctx, func() { _ = file.SetReadDeadline(time.Now()) })()
+	for !n.news {
+		size, err := file.Read(n.buf)
+		if err != nil {
+			return
+		}
+		if n.take(n.buf[:size]); !n.news {
+			Sleep(ctx, eventPause)
+		}
+	}
+	n.drain()
+	n.news = false
+}
+
+// drain reads the events that are there, as many as the kernel's queue holds.
+func (n *notifier) drain() {
+	for i := 0; n.file != nil && i < 256; i++ {
+		size, err := unix.Read(n.fd, n.buf)
+		if err != nil {
+			return
+		}
+		n.take(n.buf[:size])
+	}
+}
+
+func (n *notifier) take(b []byte) {
+	for len(b) >= unix.SizeofInotifyEvent {
+		wd, mask := int32(binary.NativeEndian.Uint32(b)), binary.NativeEndian.Uint32(b[4:])
+		end := unix.SizeofInotifyEvent + int(binary.NativeEndian.Uint32(b[12:]))
+		name := path.Join(n.dirs[wd], unix.ByteSliceToString(b[unix.SizeofInotifyEvent:end]))
+		b = b[end:]
+		switch {
+		case mask&unix.IN_Q_OVERFLOW != 0, len(n.last) > 2*MaxFiles:
+			clear(n.last)
+		case mask&unix.IN_IGNORED != 0:
+			delete(n.dirs, wd)
+		case !n.matters(name, mask&unix.IN_ISDIR != 0):
+			continue
+		case mask&removals != 0:
+			delete(n.last, name)
+		case mask&changes != 0:
+			n.count++
+			n.last[name] = event{n.count, mask&unix.IN_MOVED_TO != 0}
+		}
+		n.news = true
+	}
+}
+
+func (n *notifier) close() {
+	if n.file != nil {
+		n.file.Close()
+		n.file, n.last = nil, nil
+	}
+}
+
+// beingWritten finds the files below a directory that processes have open for writing.
+func beingWritten(dir string, pids []int) func(fs.FileInfo) bool {
+	inodes := make(map[uint64]bool)
+	for _, pid := range pids {
+		fds := "/proc/" + strconv.Itoa(pid) + "/fd/"
+		entries, _ := os.ReadDir(fds) // it may have ended
+		for _, e := range entries {
+			// Files elsewhere are not touched: their server may hang.
+			if target, _ := os.Readlink(fds + e.Name()); !strings.HasPrefix(target, dir) {
+				continue
+			}
+			var link, file unix.Stat_t
+			if unix.Lstat(fds+e.Name(), &link) == nil && link.Mode&unix.S_IWUSR != 0 && unix.Stat(fds+e.Name(), &file) == nil {
+				inodes[file.Ino] = true
+			}
+		}
+	}
+	return func(info fs.FileInfo) bool { return inodes[stampOf(info).inode] }
+}

@@ -1,0 +1,108 @@
+package snapshot_test
+
+import (
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/glob"
+	"github.com/zorilla-grid/zorilla/staging/snapshot"
+)
+
+// forge returns a version with files of some content; "->" begins the target of a link.
+func (p *program) forge(entries map[string]string) *snapshot.Version {
+	v := p.Store.New()
+	for name, text := range entries {
+		f := wire.File{Path: name, Mode: wire.ModeLink | 0o777}
+		if target, ok := strings.CutPrefix(text, "->"); ok {
+			f.Link = target
+		} else {
+			c := staging.ChunkOf([]byte(text))
+			f.Mode, f.Size, f.Chunks = 0o600, int64(len(text)), []wire.Chunk{c}
+			p.must(v.Put(c.Digest, []byte(text)))
+		}
+		v.Files = append(v.Files, snapshot.File{File: f})
+	}
+	p.must(v.Seal())
+	return v
+}
+
+func TestRestoreHostileCheckpoint(t *testing.T) {
+	bothWays(t, func(p *program) {
+		p.Globs, _ = glob.ParseList([]string{"**"})
+		outside := p.TempDir()
+		p.write("job.sh", "mine")
+		p.must(os.Mkdir("empty", 0o700))
+		p.must(os.Symlink(outside, "shared"))
+		p.must(os.Symlink("d", "alias"))
+		c, err := snapshot.NewCheckpoints(p.Config)
+		p.must(err)
+		defer c.Close()
+		inputs := map[string]string{"job.sh": "theirs", "d/input": "->../state", "empty": "->d"}
+		links := map[string]string{"absolute": "->" + outside, "d/up": "->../..", "through": "->shared/x", "round": "->d/top/..",
+			"shared/file": "theirs", "alias/input": "theirs"}
+		all := map[string]string{"state": "7", "d/last": "->../state", "d/top": "->..", "dangling": "->d/later"}
+		maps.Copy(all, inputs)
+		maps.Copy(all, links)
+		r, err := c.Restore(p.Context(), p.forge(all), false)
+		p.must(err)
+		if want := slices.Sorted(maps.Keys(inputs)); !slices.Equal(r.Inputs, want) {
+			p.Errorf("inputs that were kept: %q, want %q", r.Inputs, want)
+		}
+		slices.Sort(r.Links)
+		if want := slices.Sorted(maps.Keys(links)); !slices.Equal(r.Links, want) {
+			p.Errorf("links that were left out: %q, want %q", r.Links, want)
+		}
+		_, err = c.RollBack(p.Context())
+		p.must(err)
+		for name, want := range map[string]string{"job.sh": "mine", "d/input": "unchanged", "d/last": "7"} {
+			if got, _ := os.ReadFile(name); string(got) != want {
+				p.Errorf("%s has %q, want %q", name, got, want)
+			}
+		}
+		for _, name := range []string{"absolute", "d/up", "through", "round", "shared/file"} {
+			if _, err := os.Lstat(name); err == nil {
+				p.Errorf("%s was restored", name)
+			}
+		}
+
+		_, err = c.Restore(p.Context(), p.forge(map[string]string{"job.sh": "own site"}), true)
+		if got, _ := os.ReadFile("job.sh"); err != nil || string(got) != "own site" {
+			p.Errorf("at its own site job.sh has %q, %v", got, err)
+		}
+	})
+}
+
+// However a program writes the target of a link in its directory, the link works in the next one.
+func TestCheckpointLinks(t *testing.T) {
+	bothWays(t, func(p *program) {
+		c, err := snapshot.NewCheckpoints(p.Config)
+		p.must(err)
+		defer c.Close()
+		alias := filepath.Join(p.TempDir(), "alias")
+		p.must(os.Symlink(p.Dir, alias))
+		p.must(os.Mkdir("d/sub", 0o700))
+		p.write("d/step", "2")
+		links := map[string]string{"d/absolute": p.Dir + "/d/step", "d/alias": alias + "/d/step", "d/sub/up": "../step", "d/round": "sub/../step"}
+		for name, target := range links {
+			p.must(os.Symlink(target, name))
+		}
+		v, err := c.TakeAll(p.Context())
+		p.must(err)
+		next, err := os.OpenRoot(p.TempDir())
+		p.must(err)
+		defer next.Close()
+		_, err = snapshot.WriteFiles(p.Context(), v, v.Files, next, 0)
+		p.must(err)
+		for name, target := range links {
+			if got, err := next.ReadFile(name); string(got) != "2" {
+				p.Errorf("%s -> %s has %q, %v", name, target, got, err)
+			}
+		}
+	})
+}

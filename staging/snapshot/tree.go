@@ -1,0 +1,276 @@
+package snapshot
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+	"github.com/zorilla-grid/zorilla/staging/glob"
+)
+
+// Config says which files are watched.
+type Config struct {
+	Dir   string
+	Globs glob.List
+	Store *Store
+	// Processes returns those of the program; none when it does not run, or was told to stop.
+	Processes func() []int
+	// Poll does without inotify.
+	Poll bool
+	// Umask is that of the program. Restored files and their directories are created under it.
+	Umask disk.Umask
+}
+
+// tree finds and reads the files that a program has made or changed.
+type tree struct {
+	Config
+	matches func(name string) bool
+	inputs  map[string]stamp // what was there before the program
+	events  notifier
+}
+
+// stamp tells whether a file has changed.
+type stamp struct {
+	mode               fs.FileMode
+	size, mtime, ctime int64
+	inode              uint64
+}
+
+func stampOf(info fs.FileInfo) stamp {
+	if info.IsDir() {
+		return stamp{mode: info.Mode()}
+	}
+	s := stamp{mode: info.Mode(), size: info.Size(), mtime: info.ModTime().UnixNano()}
+	s.inode, s.ctime = disk.ChangeStamp(info)
+	s.ctime = cmp.Or(s.ctime, s.mtime)
+	return s
+}
+
+// taken is a file as it was read.
+type taken struct {
+	File
+	stamp stamp
+	whole bool
+}
+
+// isOurs reports whether a path is none of the program's files.
+func isOurs(name string) bool { return strings.HasPrefix(name, ".zorilla-") }
+
+func newTree(cfg Config, matches func(string) bool) (t *tree, err error) {
+	if cfg.Dir, err = filepath.EvalSymlinks(cfg.Dir); err != nil {
+		return nil, err
+	}
+	t = &tree{Config: cfg, matches: matches}
+	t.events.matters = func(name string, isDir bool) bool { return matches(name) || isDir && cfg.Globs.Enters(name) }
+	t.inputs, err = t.scan()
+	return t, err
+}
+
+// listen has the next scan begin to watch the directories.
+func (t *tree) listen() {
+	if !t.Poll {
+		t.events.open()
+	}
+}
+
+// scan lists the files, links and directories that match and are no unchanged inputs. It follows
+// no link, and enters no mounted file system.
+func (t *tree) scan() (map[string]stamp, error) {
+	found := make(map[string]stamp)
+	var device uint64
+	err := filepath.WalkDir(t.Dir, func(at string, d fs.DirEntry, err error) error {
+		name, top := filepath.ToSlash(at[min(len(at), len(t.Dir)+1):]), at == t.Dir
+		var info fs.FileInfo
+		if err == nil && (top || t.events.matters(name, d.IsDir())) {
+			info, err = d.Info()
+		}
+		switch {
+		case errors.Is(err, fs.ErrNotExist):
+			return nil
+		case err != nil:
+			return err
+		case top:
+			device = disk.DeviceOf(info)
+		case d.IsDir() && (info == nil || disk.DeviceOf(info) != device):
+			return fs.SkipDir
+		case info == nil || !t.matches(name) || info.Mode().Type()&^(fs.ModeDir|fs.ModeSymlink) != 0:
+		case len(found) == MaxFiles:
+			return fmt.Errorf("more than %d files match: name fewer", MaxFiles)
+		case t.inputs[name] != stampOf(info):
+			found[name] = stampOf(info)
+		}
+		if d.IsDir() {
+			t.events.add(t.Dir, name) // before it is listed
+		}
+		return nil
+	})
+	return found, err
+}
+
+// An entry is a file that is open to be read, a link or a directory.
+type entry struct {
+	taken
+	file *os.File // nil: it has no content
+	info fs.FileInfo
+}
+
+// maxOpen is how many files are open at once.
+const maxOpen = 128
+
+// each opens paths, some at a time, and leaves out what is gone. The program may replace or remove
+// a file that is open here.
+func (t *tree) each(names []string, visit func([]*entry) error) error {
+	root, err := os.OpenRoot(t.Dir)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	for some := range slices.Chunk(names, maxOpen) {
+		var list []*entry
+		for _, name := range some {
+			if e, failed := openEntry(root, name); failed == nil {
+				list = append(list, e)
+			} else if !errors.Is(failed, fs.ErrNotExist) {
+				err = failed
+			}
+		}
+		if err == nil {
+			err = visit(list)
+		}
+		for _, e := range list {
+			if e.file != nil {
+				e.file.Close()
+			}
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func openEntry(root *os.Root, name string) (e *entry, err error) {
+	e = new(entry)
+	if e.info, err = root.Lstat(name); err != nil {
+		return nil, err
+	}
+	e.Path, e.Mode, e.whole = name, uint32(e.info.Mode().Perm()), true
+	switch {
+	case e.info.IsDir():
+		e.Mode |= wire.ModeDir
+	case !e.info.Mode().IsRegular():
+		e.Mode |= wire.ModeLink
+		e.Link, err = root.Readlink(name)
+		e.Link = portableTarget(root.Name(), name, e.Link)
+	default:
+		if e.file, err = root.OpenFile(name, disk.ReadFlags, 0); err != nil {
+			return nil, err
+		}
+		if e.info, err = e.file.Stat(); err != nil {
+			e.file.Close()
+			return nil, err
+		}
+		e.Size, e.Modified = e.info.Size(), e.info.ModTime().UnixNano()
+	}
+	e.stamp = stampOf(e.info)
+	return e, err
+}
+
+// portableTarget rewrites the target of a link that stays in dir so that it also works in
+// the directory of the next start, and passes [staging.IsInnerLink]. Dir is a path without links.
+func portableTarget(dir, name, target string) string {
+	if staging.IsInnerLink(name, target) {
+		return target
+	}
+	abs := target
+	if !filepath.IsAbs(target) {
+		abs = filepath.Dir(filepath.Join(dir, name)) + "/" + target // Join would remove ".." without regard to links
+	}
+	if !strings.HasPrefix(abs, dir+"/") || strings.Contains(abs, "/..") {
+		parent, base := filepath.Split(abs)
+		real, err := filepath.EvalSymlinks(parent)
+		if err != nil {
+			return target
+		}
+		abs = filepath.Join(real, base)
+	}
+	rel, err := filepath.Rel(dir, abs)
+	if err != nil || !filepath.IsLocal(rel) {
+		return target
+	}
+	return strings.Repeat("../", strings.Count(name, "/")) + filepath.ToSlash(rel)
+}
+
+// clockTick is how long the clock that stamps files stands still.
+const clockTick = 10 * time.Millisecond
+
+// findWriters marks the files that the program has open for writing, and all if it does not go on:
+// a program that dies closes its files, too.
+func (t *tree) findWriters(ctx context.Context, list []*entry) {
+	Sleep(ctx, clockTick) // whatever is written from now on changes the stamp
+	pids := t.Processes()
+	written := beingWritten(t.Dir, pids)
+	for _, e := range list {
+		e.whole = e.file == nil || len(pids) > 0 && !written(e.info)
+	}
+}
+
+// tailPiece is the size of the last chunks of a file that grows: the others need not be sent again.
+const tailPiece = 32 << 10
+
+// read adds the chunks that follow those which the entry has, and puts them into a version unless
+// they are in skip. It reports false when the file has shrunk, and notes when it has changed.
+func (e *entry) read(ctx context.Context, v *Version, skip map[wire.Digest]bool, grows bool) (bool, error) {
+	if e.file == nil {
+		return true, nil
+	}
+	size := wire.ChunkSize(e.Size)
+	buf := make([]byte, min(size, e.Size))
+	holes := e.Size > size && disk.TellsHoles(e.file)
+	for off := size * int64(len(e.Chunks)); off < e.Size; off += size {
+		if grows && e.Size-off < size {
+			size = tailPiece
+		}
+		data := buf[:min(size, e.Size-off)]
+		c := wire.Chunk{Size: uint32(len(data))}
+		if !holes || disk.NextData(e.file, off, e.Size) < off+int64(len(data)) {
+			if _, err := e.file.ReadAt(data, off); errors.Is(err, io.EOF) {
+				e.whole = false
+				return false, nil
+			} else if err = cmp.Or(err, context.Cause(ctx)); err != nil {
+				return false, err
+			}
+			c = staging.ChunkOf(data)
+		}
+		if e.Chunks = append(e.Chunks, c); !c.IsHole() && !skip[c.Digest] {
+			if err := v.Put(c.Digest, data); err != nil {
+				return false, err
+			}
+		}
+	}
+	now, err := e.file.Stat()
+	if err != nil {
+		return false, err
+	}
+	e.whole = e.whole && now.Size() == e.Size && now.ModTime().UnixNano() == e.Modified
+	return now.Size() >= e.Size, nil
+}
+
+// seal makes a version of files.
+func seal(v *Version, files map[string]taken) error {
+	for _, f := range files {
+		v.Files = append(v.Files, f.File)
+	}
+	return v.Seal()
+}

@@ -1,0 +1,299 @@
+package snapshot
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io/fs"
+	"iter"
+	"maps"
+	"os"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/zeebo/blake3"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+// MaxFiles is how many entries a version has at most.
+const MaxFiles = 100_000
+
+// A Version is files as they were at one moment. Its maker adds files and chunks, and seals it.
+// Its owner releases it.
+type Version struct {
+	Name  staging.Name
+	Files []File // in the order of [wire.ComparePaths]; directories on the way need not be listed
+
+	manifest, times []byte
+	store           *Store
+	chunks          map[wire.Digest]*chunk // guarded by the store's mutex
+	inMemory        map[wire.Digest][]byte // see [Store.FromBlobs]
+	encryption      *encryption            // nil: the chunks are served as they are
+}
+
+// File is an entry of a version.
+type File struct {
+	wire.File
+	Modified int64 // nanoseconds since 1970
+}
+
+// IsRegular reports whether the entry is neither directory nor link.
+func (f *File) IsRegular() bool { return f.Mode&(wire.ModeDir|wire.ModeLink) == 0 }
+
+// Equal reports whether two entries have the same content, mode and time.
+func (f *File) Equal(g *File) bool {
+	return f.Mode == g.Mode && f.Modified == g.Modified && f.Link == g.Link && slices.Equal(f.Chunks, g.Chunks)
+}
+
+// Data yields the chunks that are no holes, with their offsets.
+func (f *File) Data() iter.Seq2[int64, wire.Chunk] {
+	return func(yield func(int64, wire.Chunk) bool) {
+		var off int64
+		for _, c := range f.Chunks {
+			if !c.IsHole() && !yield(off, c) {
+				return
+			}
+			off += int64(c.Size)
+		}
+	}
+}
+
+// Stored returns how many bytes files take on a disk.
+func Stored(files ...File) (n int64) {
+	for i := range files {
+		for _, c := range files[i].Data() {
+			n += int64(c.Size)
+		}
+	}
+	return n
+}
+
+// New returns an empty version.
+func (s *Store) New() *Version { return &Version{store: s, chunks: make(map[wire.Digest]*chunk)} }
+
+// Seal sorts the files and gives the version its name.
+func (v *Version) Seal() error {
+	slices.SortFunc(v.Files, func(a, b File) int { return wire.ComparePaths(a.Path, b.Path) })
+	var m wire.Manifest
+	var t wire.Times
+	for _, f := range v.Files {
+		m.Files, t.Of = append(m.Files, f.File), append(t.Of, f.Modified)
+	}
+	if err := cmp.Or(m.Validate(), v.check()); err != nil {
+		return err
+	}
+	v.manifest, v.times = wire.EncodeManifest(&m), wire.EncodeTimes(&t)
+	if len(v.manifest) > wire.MaxManifest {
+		return fmt.Errorf("the list of %d files is too long: name fewer", len(v.Files))
+	}
+	v.Name = staging.Name{Root: blake3.Sum256(v.manifest), Times: blake3.Sum256(v.times)}
+	return nil
+}
+
+// check refuses an entry below a file or a link: it would be written somewhere else. It also
+// bounds the directories and the holes, which take no room in a store.
+func (v *Version) check() error {
+	if len(v.Files) > MaxFiles {
+		return fmt.Errorf("%w: %d files", wire.ErrInvalid, len(v.Files))
+	}
+	var holes int64
+	dirs := make(map[string]bool) // they need not be listed
+	for i, f := range v.Files {
+		holes += f.Size - Stored(f)
+		if strings.Count(f.Path, "/") > staging.MaxDepth || holes > staging.MaxHoles {
+			return fmt.Errorf("%w: %w: %.200q is too deep, or too large", wire.ErrInvalid, staging.ErrTooLarge, f.Path)
+		}
+		for dir := f.Path; strings.Contains(dir, "/"); {
+			dir = dir[:strings.LastIndexByte(dir, '/')]
+			if dirs[dir] {
+				break
+			}
+			dirs[dir] = true
+		}
+		if len(dirs) > MaxFiles {
+			return fmt.Errorf("%w: %w: more than %d directories", wire.ErrInvalid, staging.ErrTooLarge, MaxFiles)
+		}
+		if f.Absent != 0 || i > 0 && v.Files[i-1].Mode&wire.ModeDir == 0 && strings.HasPrefix(f.Path, v.Files[i-1].Path+"/") {
+			return fmt.Errorf("%w: entry %q", wire.ErrInvalid, f.Path)
+		}
+	}
+	return nil
+}
+
+// Find returns the entry of a path in a sealed version, or nil.
+func (v *Version) Find(name string) *File {
+	i, ok := slices.BinarySearchFunc(v.Files, name, func(f File, name string) int { return wire.ComparePaths(f.Path, name) })
+	if !ok {
+		return nil
+	}
+	return &v.Files[i]
+}
+
+// A Filter says what a fetch may bring. The zero value takes everything.
+type Filter struct {
+	Allows func(name string) bool // a version with another file is refused
+	Has    func(wire.Digest) bool // chunks that the caller has elsewhere
+}
+
+// Fetch gets the version that a request names. Chunks that the store has are not sent.
+func (s *Store) Fetch(ctx context.Context, r staging.Request, filter Filter) (*Version, error) {
+	blobs, err := staging.OpenBlobs(r)
+	if err != nil {
+		return nil, err
+	}
+	defer blobs.Close()
+	lists, err := blobs.Lists(ctx, slices.Compact([]wire.Digest{r.Set.Root, r.Set.Times})...) // empty lists are equal
+	if err != nil {
+		return nil, err
+	}
+	v := s.New()
+	v.Name, v.manifest, v.times = r.Set, lists[0], lists[len(lists)-1]
+	if err := v.decode(filter); err != nil {
+		return nil, err
+	}
+	if err := blobs.Chunks(ctx, v.Missing(filter), v.Put); err != nil {
+		v.Release()
+		return nil, err
+	}
+	return v, nil
+}
+
+// Blobs returns the lists of a sealed version and the chunks that it has, if all fit into so many bytes of a
+// message; else nil.
+func (v *Version) Blobs(room int) [][]byte {
+	const header = 5 // of each blob
+	blobs := [][]byte{v.manifest, v.times}
+	room -= len(v.manifest) + len(v.times) + 2*header
+	v.store.mu.Lock()
+	chunks := maps.Clone(v.chunks)
+	v.store.mu.Unlock()
+	for _, c := range chunks {
+		room -= int(c.size) + header
+	}
+	if room < 0 {
+		return nil
+	}
+	for d, c := range chunks {
+		data, err := v.store.read(d, c, nil)
+		if err != nil {
+			return nil
+		}
+		blobs = append(blobs, data)
+	}
+	return blobs
+}
+
+// FromBlobs is Fetch for what [Version.Blobs] has returned elsewhere. The chunks stay in memory.
+func (s *Store) FromBlobs(blobs [][]byte, filter Filter) (*Version, error) {
+	if len(blobs) < 2 {
+		return nil, fmt.Errorf("%w: a version without lists", wire.ErrInvalid)
+	}
+	v := s.New()
+	v.manifest, v.times, v.inMemory = blobs[0], blobs[1], make(map[wire.Digest][]byte)
+	v.Name = staging.Name{Root: blake3.Sum256(v.manifest), Times: blake3.Sum256(v.times)}
+	if err := v.decode(filter); err != nil {
+		return nil, err
+	}
+	for _, data := range blobs[2:] {
+		v.inMemory[blake3.Sum256(data)] = data
+	}
+	for _, c := range v.Missing(filter) {
+		if v.inMemory[c.Digest] == nil {
+			v.Release()
+			return nil, fmt.Errorf("chunk %s: %w", c.Digest, staging.ErrNotHeld)
+		}
+	}
+	return v, nil
+}
+
+func (v *Version) decode(filter Filter) error {
+	m, err := wire.DecodeManifest(v.manifest)
+	if err != nil {
+		return err
+	}
+	t, err := wire.DecodeTimes(v.times)
+	if err != nil {
+		return err
+	}
+	if len(m.Parts) > 0 || len(t.Of) != len(m.Files) {
+		return fmt.Errorf("%w: %d times for %d files", wire.ErrInvalid, len(t.Of), len(m.Files))
+	}
+	for i, f := range m.Files {
+		if filter.Allows != nil && !filter.Allows(f.Path) {
+			return fmt.Errorf("%w: nobody asked for %q", wire.ErrInvalid, f.Path)
+		}
+		if f.Grouped() {
+			return fmt.Errorf("%w: %q shares a chunk, as inputs alone may", wire.ErrInvalid, f.Path)
+		}
+		v.Files = append(v.Files, File{f, t.Of[i]})
+	}
+	return v.check()
+}
+
+// Missing claims the chunks of the files that the store has, and returns the others, each once.
+func (v *Version) Missing(filter Filter) (missing []wire.Chunk) {
+	listed := make(map[wire.Digest]bool)
+	for i := range v.Files {
+		for _, c := range v.Files[i].Data() {
+			if !listed[c.Digest] && !v.Claim(c) && (filter.Has == nil || !filter.Has(c.Digest)) {
+				listed[c.Digest] = true
+				missing = append(missing, c)
+			}
+		}
+	}
+	return missing
+}
+
+// Write makes the entry below root, under a name that is free, and the directories on the way.
+func (f *File) Write(ctx context.Context, from staging.Source, root *os.Root, name string, umask disk.Umask) error {
+	mode := fs.FileMode(f.Mode & 0o777)
+	switch err := umask.MkdirAll(root, path.Dir(name), 0o777); {
+	case err != nil:
+		return err
+	case f.Mode&wire.ModeDir != 0:
+		return umask.MkdirAll(root, name, mode|0o700)
+	case f.Mode&wire.ModeLink != 0:
+		return root.Symlink(f.Link, name)
+	}
+	out, err := umask.OpenFile(root, name, disk.CreateFlags, mode|0o600)
+	if err != nil {
+		return err
+	}
+	err = cmp.Or(f.Fill(ctx, from, out, 0), out.Close(), root.Chtimes(name, time.Time{}, time.Unix(0, f.Modified)))
+	if err != nil {
+		root.Remove(name) //nolint:errcheck // the first error tells more
+	}
+	return disk.Error(err)
+}
+
+// Fill writes the content from an offset on into a file that ends there.
+func (f *File) Fill(ctx context.Context, from staging.Source, out *os.File, start int64) error {
+	for off, c := range f.Data() {
+		if off+int64(c.Size) <= start {
+			continue
+		}
+		data, err := Read(ctx, from, c)
+		if err != nil {
+			return err
+		}
+		skip := max(start-off, 0)
+		if _, err := out.WriteAt(data[skip:], off+skip); err != nil {
+			return err
+		}
+	}
+	return out.Truncate(f.Size)
+}
+
+// Read returns a chunk that is no hole.
+func Read(ctx context.Context, from staging.Source, c wire.Chunk) ([]byte, error) {
+	data, err := from.Blob(ctx, c.Digest, nil)
+	if err == nil && len(data) != int(c.Size) {
+		err = fmt.Errorf("%w: chunk %s has two sizes", wire.ErrInvalid, c.Digest)
+	}
+	return data, cmp.Or(err, context.Cause(ctx))
+}

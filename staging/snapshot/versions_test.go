@@ -1,0 +1,173 @@
+package snapshot_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/snapshot"
+)
+
+// holder serves any blobs, and counts the bytes.
+type holder struct {
+	blobs map[wire.Digest][]byte
+	sent  atomic.Int64
+}
+
+func (h *holder) Blob(_ context.Context, d wire.Digest, _ []byte) ([]byte, error) {
+	h.sent.Add(int64(len(h.blobs[d])))
+	return h.blobs[d], nil
+}
+
+func (h *holder) add(data []byte) wire.Chunk {
+	if h.blobs == nil {
+		h.blobs = make(map[wire.Digest][]byte)
+	}
+	c := staging.ChunkOf(data)
+	h.blobs[c.Digest] = data
+	return c
+}
+
+func (h *holder) file(name string) wire.File {
+	return wire.File{Path: name, Mode: 0o644, Size: 1000, Chunks: []wire.Chunk{h.add(fmt.Appendf(nil, "%1000s", name))}}
+}
+
+type pipe struct{ net.Conn }
+
+func (p pipe) CloseWrite() error { return p.Close() }
+
+func (h *holder) fetch(t *testing.T, s *snapshot.Store, files ...wire.File) (*snapshot.Version, error) {
+	r := staging.Request{Holders: []wire.NodeID{{1}}}
+	r.Set.Root = h.add(wire.EncodeManifest(&wire.Manifest{Files: files})).Digest
+	r.Set.Times = h.add(wire.EncodeTimes(&wire.Times{Of: make([]int64, len(files))})).Digest
+	var serving sync.WaitGroup
+	defer serving.Wait()
+	r.Open = func(context.Context, wire.NodeID) (staging.Stream, error) {
+		a, b := net.Pipe()
+		serving.Go(func() {
+			staging.Serve(t.Context(), pipe{b}, func(wire.JobID) (staging.Source, error) { return h, nil })
+		})
+		return pipe{a}, nil
+	}
+	h.sent.Store(0)
+	return s.Fetch(t.Context(), r, snapshot.Filter{Allows: func(name string) bool { return name != "run.sh" }})
+}
+
+// newStore returns one with room for three files, and a function that lists its chunks.
+func newStore(t *testing.T) (*snapshot.Store, func() []string) {
+	dir := filepath.Join(t.TempDir(), "chunks")
+	return snapshot.NewStore(dir, func(string) (int64, error) { return 3000, nil }), func() []string {
+		names, _ := filepath.Glob(filepath.Join(dir, "*"))
+		return names
+	}
+}
+
+func TestVersionsShareChunks(t *testing.T) {
+	var h holder
+	s, chunks := newStore(t)
+	fetch := func(sent int64, files ...wire.File) *snapshot.Version {
+		t.Helper()
+		v, err := h.fetch(t, s, files...)
+		if err != nil || h.sent.Load()/1000 != sent {
+			t.Fatalf("%d bytes were sent, want %d files: %v", h.sent.Load(), sent, err)
+		}
+		return v
+	}
+	fetch(0)
+	first := fetch(2, h.file("a"), h.file("b"))
+	second := fetch(1, h.file("b"), h.file("c"))
+	if _, err := second.Blob(t.Context(), first.Files[0].Chunks[0].Digest, nil); !errors.Is(err, staging.ErrNotHeld) {
+		t.Errorf("a version serves a chunk of another: %v", err)
+	}
+	if first.Release(); len(chunks()) != 2 || !second.Intact(t.Context(), snapshot.Filter{}) {
+		t.Fatalf("chunks of the second version: %q", chunks())
+	}
+	if os.WriteFile(chunks()[0], make([]byte, 1000), 0o600); second.Intact(t.Context(), snapshot.Filter{}) {
+		t.Error("a chunk that was altered on the disk is not noticed")
+	}
+	if !fetch(1, h.file("b"), h.file("c")).Intact(t.Context(), snapshot.Filter{}) {
+		t.Error("the altered chunk is not replaced")
+	}
+}
+
+func TestHostileVersions(t *testing.T) {
+	var h holder
+	var trees []wire.File // a few names that need many directories
+	for i := range 1000 {
+		trees = append(trees, wire.File{Path: fmt.Sprintf("%03d", i) + strings.Repeat("/d", 200)})
+	}
+	holes := slices.Repeat([]wire.Chunk{{Size: wire.MaxHole}}, 3<<10)
+	altered := h.file("x")
+	h.blobs[altered.Chunks[0].Digest][0]++
+	for name, c := range map[string]struct {
+		files []wire.File
+		want  error
+	}{
+		"not asked for":     {[]wire.File{h.file("run.sh")}, wire.ErrInvalid},
+		"through a link":    {[]wire.File{{Path: "d", Mode: wire.ModeLink, Link: "."}, h.file("d/run.sh")}, wire.ErrInvalid},
+		"directories":       {trees, staging.ErrTooLarge},
+		"depth":             {[]wire.File{{Path: strings.Repeat("d/", 1000) + "f"}}, staging.ErrTooLarge},
+		"holes":             {[]wire.File{{Path: "a", Size: 3 << 40, Chunks: holes}, {Path: "b", Size: 3 << 40, Chunks: holes}}, staging.ErrTooLarge},
+		"altered in flight": {[]wire.File{h.file("a"), altered}, staging.ErrWrongBytes},
+		"full at 60 %":      {[]wire.File{h.file("a"), h.file("b"), h.file("c"), h.file("d"), h.file("e")}, staging.ErrFull},
+	} {
+		s, chunks := newStore(t)
+		if _, err := h.fetch(t, s, c.files...); !errors.Is(err, c.want) || len(chunks()) > 0 {
+			t.Errorf("%s: error %v, want %v; %d chunks stay", name, err, c.want, len(chunks()))
+		}
+	}
+}
+
+func TestEncrypted(t *testing.T) {
+	ctx, key := t.Context(), wire.Secret{1}
+	empty := func() *snapshot.Store {
+		return snapshot.NewStore(filepath.Join(t.TempDir(), "chunks"), func(string) (int64, error) { return 1 << 30, nil })
+	}
+	var origin, peer holder
+	files := []wire.File{origin.file("secret")}
+	for i := range 100 { // some of them are equal once they are encrypted
+		files = append(files, wire.File{Path: fmt.Sprintf("t%02d", i), Size: 1, Chunks: []wire.Chunk{origin.add([]byte{byte(i + 1)})}})
+	}
+	plain, err := origin.fetch(t, empty(), files...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	encrypted, err := plain.Encrypt(ctx, key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	plain.Release()
+	for _, d := range []wire.Digest{plain.Name.Root, files[0].Chunks[0].Digest} {
+		if _, err := encrypted.Blob(ctx, d, nil); err == nil {
+			t.Errorf("the plain blob %s is served", d)
+		}
+	}
+	peer.blobs = make(map[wire.Digest][]byte)
+	for _, c := range encrypted.Files[0].Chunks {
+		if peer.blobs[c.Digest], err = snapshot.Read(ctx, encrypted, c); err != nil || bytes.Contains(peer.blobs[c.Digest], []byte("secret")) {
+			t.Fatalf("the peer gets %q, error %v", peer.blobs[c.Digest], err)
+		}
+	}
+	held, err := peer.fetch(t, empty(), encrypted.Files[0].File)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := held.Decrypt(ctx, wire.Secret{2}, plain.Name, held.Chunks, snapshot.Filter{}); !errors.Is(err, staging.ErrWrongBytes) {
+		t.Errorf("with another key: %v", err)
+	}
+	again, err := held.Decrypt(ctx, key, plain.Name, held.Chunks, snapshot.Filter{})
+	if err != nil || len(again.Files) != len(files) || !again.Intact(ctx, snapshot.Filter{}) {
+		t.Errorf("it does not come back whole: %v", err)
+	}
+}

@@ -1,0 +1,234 @@
+package swarm
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/compress"
+	"github.com/zorilla-grid/zorilla/staging/swarm/picker"
+)
+
+// A fetch drives a member's picker. One goroutine owns it; downloads send it events.
+type fetch struct {
+	*Member
+	picker    *picker.Picker
+	known     *wire.Roster // to the picker
+	began     time.Time
+	lastPiece time.Duration
+	downloads map[wire.NodeID]*download
+	events    chan event
+	running   sync.WaitGroup
+}
+
+// An event counts unless its download was ended meanwhile.
+type event struct {
+	of *download
+	do func(now time.Duration)
+}
+
+// A download is the client's end of a stream.
+type download struct {
+	from  wire.Neighbour
+	asks  chan wire.PieceWanted
+	count *counter
+	end   context.CancelFunc
+}
+
+// errRefused says that a source does not send a piece that it has claimed, or that the tracker does not answer.
+var errRefused = errors.New("refused")
+
+// fetch returns when the store has all pieces.
+func (m *Member) fetch(ctx context.Context) error {
+	f := &fetch{Member: m, began: time.Now(), downloads: make(map[wire.NodeID]*download), events: make(chan event),
+		picker: picker.NewPicker(0, picker.Config{Site: m.Site, Origin: m.Origin, Pieces: len(m.pieces), Have: m.have, Rand: newRand()})}
+	defer f.running.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	tick := time.NewTicker(picker.TickEvery)
+	defer tick.Stop()
+	for !f.picker.Done() {
+		select {
+		case <-m.rosters:
+			f.known = m.told()
+			f.picker.SetRoster(f.now(), f.known)
+		case e := <-f.events:
+			if f.downloads[e.of.from.ID] == e.of {
+				e.do(f.now())
+			}
+		case <-tick.C:
+			if f.now()-f.lastPiece > patience {
+				return fmt.Errorf("no piece came for %v", patience)
+			}
+			f.picker.Tick(f.now())
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+		f.apply(ctx, f.picker.Ready())
+	}
+	return nil
+}
+
+func (f *fetch) now() time.Duration { return time.Since(f.began) }
+
+func (f *fetch) apply(ctx context.Context, fx picker.Effects) {
+	for _, id := range fx.Closes {
+		if d := f.downloads[id]; d != nil {
+			d.end()
+			delete(f.downloads, id)
+		}
+	}
+	for _, id := range fx.Opens {
+		from, _ := neighbour(f.known, id)
+		ctx, cancel := context.WithCancel(ctx)
+		d := &download{from: from, asks: make(chan wire.PieceWanted, picker.MaxAsks), count: f.counter(from), end: cancel}
+		f.downloads[id] = d
+		f.running.Go(func() {
+			err := f.download(ctx, d)
+			f.post(ctx, d, func(now time.Duration) { f.ended(now, id, err) })
+		})
+	}
+	for _, a := range fx.Asks {
+		select {
+		case f.downloads[a.Source].asks <- a.PieceWanted:
+		default: // the source answers without reading; the piece will be late
+		}
+	}
+}
+
+func (f *fetch) post(ctx context.Context, d *download, do func(now time.Duration)) {
+	select {
+	case f.events <- event{d, do}:
+	case <-ctx.Done():
+	}
+}
+
+func (f *fetch) ended(now time.Duration, id wire.NodeID, err error) {
+	switch lied := errors.Is(err, staging.ErrWrongBytes) || errors.Is(err, wire.ErrInvalid) || errors.Is(err, errRefused); {
+	case !lied:
+		f.Log.Debug("source of files failed", "peer", id.Short(), "error", err)
+		f.picker.Failed(now, id)
+	case id == f.Origin:
+		f.leave(err)
+	default:
+		f.Log.Warn("source of files is not asked again", "peer", id.Short(), "error", err)
+		f.picker.Lied(now, id)
+	}
+}
+
+func (f *fetch) got(now time.Duration, id wire.NodeID, n int) {
+	f.picker.Got(now, id, n)
+	if have := f.picker.Have(); have.Has(n) && !f.have.Has(n) {
+		f.lastPiece = now
+		f.update(func() { f.have, f.missing = have, f.missing-f.pieces[n].size })
+	}
+}
+
+// download runs one stream, on a goroutine of its own, until it fails.
+func (f *fetch) download(ctx context.Context, d *download) error {
+	g, ctx := errgroup.WithContext(ctx)
+	s, err := f.Open(ctx, d.from)
+	if err != nil {
+		return err
+	}
+	w := staging.Watch(ctx, s, silence)
+	defer w.Stop()
+	far := d.from.Site != f.Site
+	var r io.Reader = bufio.NewReader(&meter{Stream: s, read: func(n int) error {
+		defer w.Touch()
+		return f.received(d.from, d.count, n)
+	}})
+	if far {
+		r = compress.NewReader(r)
+	}
+	g.Go(func() error { return f.receive(ctx, d, r, w) })
+	g.Go(func() error {
+		err := wire.WriteFrame(s, &wire.SwarmJoin{Job: f.Job, Root: f.Root, Compress: far})
+		for err == nil {
+			select {
+			case ask := <-d.asks:
+				err = wire.WriteFrame(s, &ask)
+			case <-ctx.Done():
+				err = ctx.Err()
+			}
+		}
+		return err
+	})
+	return g.Wait()
+}
+
+// maxRTT bounds what is taken for a round trip: the source may have waited for its roster, and its answer
+// behind the pieces of others.
+const maxRTT = 150 * time.Millisecond
+
+func (f *fetch) receive(ctx context.Context, d *download, r io.Reader, w *staging.Watchdog) error {
+	id, asked := d.from.ID, time.Now()
+	first, err := read[*wire.Have](r)
+	if err != nil {
+		return err
+	}
+	defer f.claimed.Delete(id)
+	rtt := min(time.Since(asked), maxRTT)
+	f.post(ctx, d, func(now time.Duration) { f.picker.Opened(now, id, rtt, first.Pieces) })
+	for {
+		frame, err := wire.ReadFrame(r, maxFrame)
+		if err != nil {
+			return err
+		}
+		switch m := frame.(type) {
+		case *wire.Have:
+			f.claimed.Store(id, picker.Bits(m.Pieces))
+			f.post(ctx, d, func(now time.Duration) { f.picker.Has(now, id, m.Pieces) })
+		case *wire.Piece:
+			if err := f.take(ctx, d, m, r, w); err != nil {
+				return err
+			}
+			f.post(ctx, d, func(now time.Duration) { f.got(now, id, m.Piece) })
+		default:
+			return fmt.Errorf("%w: %T from a source", wire.ErrInvalid, m)
+		}
+	}
+}
+
+// take reads a piece into the store, which verifies it.
+func (f *fetch) take(ctx context.Context, d *download, m *wire.Piece, r io.Reader, w *staging.Watchdog) error {
+	switch {
+	case m.Error != "":
+		return fmt.Errorf("piece %w: %s", errRefused, m.Error)
+	case m.Piece >= len(f.pieces):
+		return fmt.Errorf("%w: piece %d of %d", wire.ErrInvalid, m.Piece, len(f.pieces))
+	case m.Piece == wire.AnyPiece:
+		return nil
+	}
+	p := f.pieces[m.Piece]
+	w.Pause() // the wait for a buffer is not the source's fault
+	buf, err := f.node.receiving.get(ctx, p.size)
+	if err != nil {
+		return err
+	}
+	defer f.node.receiving.put(buf)
+	w.Touch()
+	if _, err := io.ReadFull(r, *buf); err != nil {
+		return err
+	}
+	d.count.content.Add(p.size)
+	rest := *buf
+	for _, c := range p.chunks {
+		if err := f.Store.Put(f.Job, c.Digest, rest[:c.Size]); err != nil {
+			if !errors.Is(err, staging.ErrWrongBytes) { // no other source can mend it
+				f.leave(err)
+			}
+			return err
+		}
+		rest = rest[c.Size:]
+	}
+	return nil
+}

@@ -1,0 +1,149 @@
+package swarm
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/zorilla-grid/zorilla/overlay/transport/throttle"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging"
+)
+
+// SetSites tells home which sites are on other machines, with the bandwidth of each, and how much it may send
+// to all of them together: bytes per second, 0 for no limit. Only pilots of these sites are counted, and admitted
+// to swarms. Waiting for a limit ends with ctx. Pilots of metered sites serve no other site. Those of the
+// node's own site, if it has one, keep to themselves too, and have no limit.
+func (n *Node) SetSites(ctx context.Context, sites []wire.SiteRate, upload int64, own string) {
+	home := throttle.New(throttle.Limits{Bandwidth: upload}, ctx.Done())
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.limits = make(map[string]limit)
+	for _, s := range sites {
+		n.limits[s.Site] = limit{s, throttle.New(throttle.Limits{Bandwidth: s.Rate}, ctx.Done()), home}
+		if s.Site == own {
+			n.limits[own] = limit{SiteRate: wire.SiteRate{Site: own, Metered: true}}
+		}
+	}
+}
+
+// A homeJob is what home knows of the files of one job.
+type homeJob struct {
+	life   context.Context
+	end    context.CancelFunc
+	sites  map[string]limit
+	export atomic.Pointer[staging.Set] // nil: a grant is needed
+
+	mu      sync.Mutex
+	size    int64
+	sets    map[wire.Digest]*staging.Set
+	origins map[wire.Digest]*origin // of the sets that a pilot has come for
+	links   map[[2]string]*counter  // from, to
+	alone   map[wire.NodeID]*loneFetch
+}
+
+// Offer makes this node the origin of a set of a job, until [Node.Withdraw].
+func (n *Node) Offer(job wire.JobID, set *staging.Set) {
+	n.mu.Lock()
+	j := n.jobs[job]
+	if j == nil {
+		j = &homeJob{sites: n.limits, alone: make(map[wire.NodeID]*loneFetch), sets: make(map[wire.Digest]*staging.Set), origins: make(map[wire.Digest]*origin), links: make(map[[2]string]*counter)}
+		j.life, j.end = context.WithCancel(context.Background())
+		n.jobs[job] = j
+	}
+	n.mu.Unlock()
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if j.sets[set.Root()] == nil {
+		j.sets[set.Root()] = set
+		j.size += set.Payload()
+	}
+}
+
+// Export is Offer for a hub, which knows of no grants: it serves the set to whoever knows its secret key.
+func (n *Node) Export(key wire.JobID, set *staging.Set) {
+	n.Offer(key, set)
+	n.job(key).export.Store(set)
+}
+
+// Withdraw forgets a job at home.
+func (n *Node) Withdraw(job wire.JobID) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if j := n.jobs[job]; j != nil {
+		j.end()
+		delete(n.jobs, job)
+	}
+}
+
+func (n *Node) job(id wire.JobID) *homeJob {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.jobs[id]
+}
+
+// origin returns the origin of a set, or nil.
+func (j *homeJob) origin(root wire.Digest) *origin {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if set := j.sets[root]; set != nil && j.origins[root] == nil {
+		j.origins[root] = newOrigin(j, set)
+	}
+	return j.origins[root]
+}
+
+func (j *homeJob) counter(from, to string) *counter {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	ends := [2]string{from, to}
+	if j.links[ends] == nil {
+		j.links[ends] = new(counter)
+	}
+	return j.links[ends]
+}
+
+// Progress says how far the files of a job have come.
+type Progress struct {
+	Size    int64  // of all its sets, as one copy travels
+	Waiting int    // pilots that lack pieces
+	Missing int64  // bytes that the last of them lacks
+	Links   []Link // by To, then From
+}
+
+// A Link is what one site has got from another, from its own members, or from home.
+type Link struct {
+	From, To       string // From is empty for home
+	Content, Bytes int64  // see [wire.Traffic]
+}
+
+// Progress returns what home knows of a job. What moves between pilots is their own word.
+func (n *Node) Progress(job wire.JobID) (p Progress) {
+	j := n.job(job)
+	if j == nil {
+		return p
+	}
+	j.mu.Lock()
+	p.Size = j.size
+	for ends, c := range j.links {
+		if content := c.content.Load(); content > 0 {
+			p.Links = append(p.Links, Link{ends[0], ends[1], content, c.bytes.Load()})
+		}
+	}
+	missing := make(map[wire.NodeID]int64)
+	for _, o := range j.origins {
+		o.addMissing(missing)
+	}
+	for id, f := range j.alone {
+		if o := j.origins[f.root]; f.missing > 0 && (o == nil || !o.tracks(id)) {
+			missing[id] += f.missing
+		}
+	}
+	j.mu.Unlock()
+	slices.SortFunc(p.Links, func(a, b Link) int { return cmp.Or(cmp.Compare(a.To, b.To), cmp.Compare(a.From, b.From)) })
+	for _, n := range missing {
+		p.Waiting, p.Missing = p.Waiting+1, max(p.Missing, n)
+	}
+	return p
+}

@@ -1,0 +1,94 @@
+package swarm
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging"
+)
+
+// A member asks its seniors for manifests, and these answer as soon as they have them. Nobody waits for a junior,
+// so there is no cycle.
+const (
+	listTries    = 3                      // seniors that may fail before the origin is asked
+	listPatience = 500 * time.Millisecond // for one that cannot be reached
+)
+
+// Lists implements [staging.Swarm].
+func (m *Member) Lists(ctx context.Context, digests []wire.Digest) {
+	m.Enter()
+	if !m.await(ctx, silence, func() bool { return m.roster != nil }) {
+		return
+	}
+	for len(m.failed) < listTries && ctx.Err() == nil {
+		from, ok := m.senior()
+		if !ok {
+			return
+		}
+		err := m.listsFrom(ctx, from, digests)
+		if err == nil {
+			return
+		}
+		m.Log.Debug("source of manifests failed", "peer", from.ID.Short(), "error", err)
+		m.failed = append(m.failed, from.ID)
+	}
+}
+
+// senior returns one that has not failed, of this site if there is one.
+func (m *Member) senior() (best wire.Neighbour, ok bool) {
+	for _, n := range m.told().Neighbours {
+		if n.Senior && !slices.Contains(m.failed, n.ID) && (!ok || n.Site == m.Site) {
+			best, ok = n, true
+		}
+	}
+	return best, ok
+}
+
+func (m *Member) listsFrom(ctx context.Context, from wire.Neighbour, digests []wire.Digest) error {
+	count := m.counter(from)
+	open := func(ctx context.Context, _ wire.NodeID) (staging.Stream, error) {
+		s, err := m.Open(ctx, from)
+		if err != nil {
+			return nil, err
+		}
+		if err := wire.WriteFrame(s, &wire.SwarmJoin{Job: m.Job, Root: m.Root, Fetch: true}); err != nil {
+			s.Close()
+			return nil, err
+		}
+		return &meter{Stream: s, far: from.Site != m.Site, read: func(n int) error { return m.received(from, count, n) }}, nil
+	}
+	source, err := staging.OpenBlobs(staging.Request{Job: m.Job, Holders: []wire.NodeID{from.ID}, Open: open, Stall: silence, Patience: listPatience})
+	if err != nil {
+		return err
+	}
+	defer source.Close()
+	blobs, err := source.Lists(ctx, digests...)
+	for i := 0; err == nil && i < len(blobs); i++ {
+		count.content.Add(int64(len(blobs[i])))
+		err = m.Store.Put(m.Job, digests[i], blobs[i])
+	}
+	return err
+}
+
+// Listed implements [staging.Swarm].
+func (m *Member) Listed(digests []wire.Digest) {
+	m.update(func() {
+		for _, d := range digests {
+			m.lists[d] = true
+		}
+	})
+}
+
+// A listSource serves a member's manifests and times, and waits for those that are still to come.
+type listSource struct{ m *Member }
+
+func (s listSource) Blob(ctx context.Context, d wire.Digest, buf []byte) ([]byte, error) {
+	listed := false
+	s.m.await(ctx, silence, func() bool { listed = s.m.lists[d]; return listed || s.m.pieces != nil })
+	if !listed {
+		return nil, staging.ErrNotHeld
+	}
+	return s.m.Store.Blob(ctx, d, buf)
+}

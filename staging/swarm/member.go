@@ -1,0 +1,304 @@
+package swarm
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/zorilla-grid/zorilla/overlay/transport/throttle"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/swarm/picker"
+)
+
+// Config says which swarm a pilot joins, and how.
+type Config struct {
+	Job    wire.JobID
+	Root   wire.Digest
+	Store  *staging.Store
+	Origin wire.NodeID
+	Site   string
+	Hub    func(context.Context) wire.NodeID // that relays to the pilot
+	// Open opens a swarm stream. Of the origin it is told the identity alone.
+	Open func(context.Context, wire.Neighbour) (staging.Stream, error)
+	Go   func(func()) // starts a goroutine, for which the caller waits when the member's context has ended
+	Log  *slog.Logger
+}
+
+// A Member is a pilot's part in the swarm of one set.
+type Member struct {
+	Config
+	node    *Node
+	life    context.Context
+	leave   context.CancelCauseFunc
+	entered sync.Once
+	failed  []wire.NodeID // seniors that gave no manifests
+	rosters chan struct{} // has a value when the fetch has not seen the newest
+	claimed sync.Map      // the swarm.Bits that each source has told last, by its identity
+	fetched chan struct{} // closed when the fetch has ended
+
+	mu      sync.Mutex
+	lists   map[wire.Digest]bool // the manifests and times that the store has
+	pieces  []piece              // nil until it has them all
+	have    picker.Bits
+	missing int64
+	roster  *wire.Roster
+	changed chan struct{}       // closed, and replaced, when one of the above is
+	in, out *throttle.Throttle  // from and to other sites
+	traffic map[string]*counter // by the site it came from, since the last status
+}
+
+// Join returns a member that lasts as long as ctx. It talks to nobody until a fetch needs it.
+func (n *Node) Join(ctx context.Context, c Config) *Member {
+	m := &Member{Config: c, node: n, rosters: make(chan struct{}, 1), fetched: make(chan struct{}), lists: make(map[wire.Digest]bool),
+		missing: wire.MaxBytes, changed: make(chan struct{}), traffic: make(map[string]*counter)}
+	m.life, m.leave = context.WithCancelCause(ctx)
+	return m
+}
+
+// Enter implements [staging.Swarm]: it goes to the tracker. If an earlier fetch of the set has a member there, this one leaves.
+func (m *Member) Enter() {
+	m.entered.Do(func() {
+		n, k := m.node, key{m.Job, m.Root}
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		if old := n.members[k]; old != nil && old.life.Err() == nil {
+			m.Leave()
+			return
+		}
+		n.members[k] = m
+		m.Go(func() {
+			m.stayTracked()
+			n.mu.Lock()
+			defer n.mu.Unlock()
+			if n.members[k] == m {
+				delete(n.members, k)
+			}
+		})
+	})
+}
+
+// Leave implements [staging.Swarm].
+func (m *Member) Leave() { m.leave(nil) }
+
+// Seed implements [staging.Swarm].
+func (m *Member) Seed(files iter.Seq[*wire.File], size int64) {
+	m.Go(func() { m.Chunks(m.life, files, size) })
+}
+
+// Chunks implements [staging.Swarm]. If it gets all, the member goes on serving its neighbours.
+func (m *Member) Chunks(ctx context.Context, files iter.Seq[*wire.File], size int64) {
+	defer close(m.fetched)
+	defer context.AfterFunc(ctx, m.Leave)()
+	pieces := cut(files, size)
+	if len(pieces) == 0 {
+		m.Leave()
+		return
+	}
+	have, missing := picker.None(len(pieces)), int64(0)
+	for i, p := range pieces {
+		if slices.ContainsFunc(p.chunks, func(c wire.Chunk) bool { return !m.Store.Holds(m.Job, c.Digest) }) {
+			missing += p.size
+		} else {
+			have.Add(i)
+		}
+	}
+	m.update(func() { m.pieces, m.have, m.missing = pieces, have, missing })
+	m.Enter()
+	if err := m.fetch(m.life); err != nil {
+		if m.leave(err); ctx.Err() == nil {
+			m.Log.Info("the rest of the files comes from their origin", "job", m.Job.Short(), "reason", err)
+		}
+	}
+}
+
+// await waits until a condition holds, which is tested under the mutex, and reports whether it does.
+func (m *Member) await(ctx context.Context, most time.Duration, holds func() bool) bool {
+	ctx, cancel := context.WithTimeout(ctx, most)
+	defer cancel()
+	for {
+		m.mu.Lock()
+		ok, changed := holds(), m.changed
+		m.mu.Unlock()
+		if ok {
+			return true
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return false
+		case <-m.life.Done():
+			return false
+		}
+	}
+}
+
+// update changes what the member's uploads look at.
+func (m *Member) update(change func()) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	change()
+	close(m.changed)
+	m.changed = make(chan struct{})
+}
+
+func (m *Member) held() (picker.Bits, <-chan struct{}) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.have, m.changed
+}
+
+// told returns the newest roster, or nil.
+func (m *Member) told() *wire.Roster {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.roster
+}
+
+// neighbour looks for a node in a roster, which may be nil.
+func neighbour(r *wire.Roster, id wire.NodeID) (wire.Neighbour, bool) {
+	if r != nil {
+		if i := slices.IndexFunc(r.Neighbours, func(n wire.Neighbour) bool { return n.ID == id }); i >= 0 {
+			return r.Neighbours[i], true
+		}
+	}
+	return wire.Neighbour{ID: id}, false
+}
+
+// serve serves a client, if the tracker has named it.
+func (m *Member) serve(ctx context.Context, s staging.Stream, client Peer, join *wire.SwarmJoin) error {
+	defer context.AfterFunc(m.life, func() { s.Close() })()
+	named := func(r *wire.Roster) bool { _, ok := neighbour(r, client.ID); return ok }
+	if !m.await(ctx, rosterWait, func() bool { return named(m.roster) }) {
+		return staging.ErrNotHeld
+	}
+	limited := &meter{Stream: s}
+	if client.Site != m.Site {
+		limited.wrote = m.out.Take
+	}
+	if join.Fetch {
+		return staging.Serve(ctx, limited, func(wire.JobID) (staging.Source, error) { return listSource{m}, nil })
+	}
+	if !m.await(ctx, silence, func() bool { return m.pieces != nil }) {
+		return staging.ErrNotHeld
+	}
+	u := upload{buffers: m.node.sending, pieces: m.pieces, source: m.Store.Of(m.Job), count: new(counter), have: m.held,
+		choose: func(asked wire.PieceWanted) int { return asked.Piece }, allowed: func() bool { return named(m.told()) }}
+	u.theirs = func() picker.Bits {
+		claimed, _ := m.claimed.Load(client.ID)
+		bits, _ := claimed.(picker.Bits)
+		return bits
+	}
+	return u.run(ctx, limited, join.Compress)
+}
+
+// stayTracked keeps a stream to the tracker until the member leaves. The last roster holds while there is none.
+func (m *Member) stayTracked() {
+	for pause := statusEvery; ; pause = min(2*pause, silence) {
+		if err := m.track(m.life); m.roster == nil && (errors.Is(err, errRefused) || pause > 2*statusEvery) {
+			m.leave(err)
+		}
+		select {
+		case <-time.After(pause):
+		case <-m.life.Done():
+			return
+		}
+	}
+}
+
+func (m *Member) track(ctx context.Context) error {
+	g, ctx := errgroup.WithContext(ctx)
+	s, err := m.Open(ctx, wire.Neighbour{ID: m.Origin})
+	if err != nil {
+		return err
+	}
+	w := staging.Watch(ctx, s, silence)
+	defer w.Stop()
+	g.Go(func() error { return m.report(ctx, s) })
+	g.Go(func() error {
+		for {
+			roster, err := read[*wire.Roster](s)
+			if err != nil {
+				return err
+			}
+			w.Pause()
+			m.setRoster(roster)
+		}
+	})
+	return fmt.Errorf("%w by the tracker: %w", errRefused, g.Wait())
+}
+
+func (m *Member) setRoster(r *wire.Roster) {
+	m.update(func() {
+		if m.roster == nil { // no piece moves before that
+			limits := throttle.Limits{Bandwidth: r.Rate}
+			m.in, m.out = throttle.New(limits, m.life.Done()), throttle.New(limits, m.life.Done())
+		}
+		m.roster = r
+	})
+	select {
+	case m.rosters <- struct{}{}:
+	default:
+	}
+}
+
+// report tells the tracker how far the member is, until the fetch has ended.
+func (m *Member) report(ctx context.Context, s staging.Stream) error {
+	if err := wire.WriteFrame(s, &wire.SwarmJoin{Job: m.Job, Root: m.Root, Tracker: true, Hub: m.Hub(ctx)}); err != nil {
+		return err
+	}
+	for {
+		if err := wire.WriteFrame(s, m.status()); err != nil {
+			return err
+		}
+		select {
+		case <-time.After(statusEvery):
+		case <-m.fetched:
+			return wire.WriteFrame(s, m.status())
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+func (m *Member) status() *wire.SwarmStatus {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	status := &wire.SwarmStatus{Missing: m.missing}
+	for site, c := range m.traffic {
+		if c.content.Load() > 0 && len(status.From) < wire.MaxNeighbours {
+			status.From = append(status.From, wire.Traffic{Site: site, Content: c.content.Swap(0), Bytes: c.bytes.Swap(0)})
+		}
+	}
+	return status
+}
+
+// received counts bytes from a source, and keeps to the site's limit.
+func (m *Member) received(from wire.Neighbour, count *counter, n int) error {
+	if count.bytes.Add(int64(n)); from.Site == m.Site {
+		return nil
+	}
+	return m.in.Take(n)
+}
+
+// counter returns where to count what comes from a source. The origin counts for itself.
+func (m *Member) counter(from wire.Neighbour) *counter {
+	if from.ID == m.Origin {
+		return new(counter)
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.traffic[from.Site] == nil {
+		m.traffic[from.Site] = new(counter)
+	}
+	return m.traffic[from.Site]
+}
+
+var _ staging.Swarm = (*Member)(nil)

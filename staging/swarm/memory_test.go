@@ -1,0 +1,47 @@
+package swarm
+
+import (
+	"encoding/binary"
+	"fmt"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"testing"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging"
+)
+
+// BenchmarkLists measures what a pilot holds in memory about a file that it is to fetch, beside its
+// buffers. No content moves.
+func BenchmarkLists(b *testing.B) {
+	heap := func() float64 {
+		var m runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&m)
+		return float64(m.HeapAlloc) / (1 << 20)
+	}
+	for _, size := range []int64{1 << 30, 64 << 30, 1 << 40} {
+		b.Run(fmt.Sprint(size>>30, "GiB"), func(b *testing.B) {
+			for b.Loop() {
+				before := heap()
+				store, err := staging.OpenStore(filepath.Join(b.TempDir(), "store"), size)
+				if err != nil {
+					b.Fatal(err)
+				}
+				f := &wire.File{Path: "data", Size: size, Chunks: make([]wire.Chunk, size/wire.ChunkSize(size))}
+				for i := range f.Chunks {
+					f.Chunks[i].Size = uint32(wire.ChunkSize(size))
+					binary.BigEndian.PutUint64(f.Chunks[i].Digest[:], uint64(i+1))
+				}
+				if _, err := store.Expect(b.Context(), wire.JobID{1}, f, false); err != nil {
+					b.Fatal(err)
+				}
+				pieces := cut(slices.Values([]*wire.File{f}), size)
+				b.ReportMetric(heap()-before, "MiB")
+				runtime.KeepAlive(pieces)
+				store.Close()
+			}
+		})
+	}
+}

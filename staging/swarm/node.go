@@ -1,0 +1,97 @@
+package swarm
+
+import (
+	"context"
+	"io"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging"
+)
+
+// Bounds on waiting.
+const (
+	beatEvery   = 5 * time.Second  // an idle source gives a sign of life
+	silence     = 30 * time.Second // after which a source is given up
+	rosterWait  = 5 * time.Second  // for the tracker's word on a client, which may have heard it first
+	patience    = 2 * time.Minute  // without a piece, after which a member leaves the swarm
+	statusEvery = time.Second
+)
+
+// maxFrame bounds the messages of a swarm.
+const maxFrame = 32 << 10
+
+// A Peer is the other end of a stream, as its certificate says.
+type Peer struct {
+	ID   wire.NodeID
+	Site string
+}
+
+// A Node is one process's part in all swarms. It is safe for concurrent use.
+type Node struct {
+	sending, receiving *buffers // apart, or two nodes could wait for each other
+
+	mu      sync.Mutex
+	members map[key]*Member
+	jobs    map[wire.JobID]*homeJob
+	limits  map[string]limit // by site
+}
+
+type key struct {
+	job  wire.JobID
+	root wire.Digest
+}
+
+// New returns a node that is in no swarm.
+func New() *Node {
+	return &Node{sending: newBuffers(), receiving: newBuffers(), members: make(map[key]*Member), jobs: make(map[wire.JobID]*homeJob)}
+}
+
+// Serve answers a swarm stream until it ends, and closes it. Granted reports whether the peer holds a grant of a job
+// that this node manages.
+func (n *Node) Serve(ctx context.Context, s staging.Stream, from Peer, granted func(wire.JobID) bool) error {
+	w := staging.Watch(ctx, s, silence)
+	defer w.Stop()
+	join, err := read[*wire.SwarmJoin](s)
+	if err != nil {
+		return err
+	}
+	w.Pause()
+	n.mu.Lock()
+	m, job := n.members[key{join.Job, join.Root}], n.jobs[join.Job]
+	limit, remote := n.limits[from.Site]
+	n.mu.Unlock()
+	if m != nil && !join.Tracker {
+		return m.serve(ctx, s, from, join)
+	}
+	if job == nil {
+		return staging.ErrNotHeld
+	}
+	export := job.export.Load()
+	if export != nil && join.Fetch {
+		return n.ServeFetch(ctx, s, from, func(wire.JobID) (staging.Source, error) { return export, nil })
+	}
+	allowed := func() bool { return export != nil || granted(join.Job) }
+	if join.Fetch || !remote || !allowed() {
+		return staging.ErrNotHeld
+	}
+	o := job.origin(join.Root)
+	if o == nil {
+		return staging.ErrNotHeld
+	}
+	defer context.AfterFunc(job.life, func() { s.Close() })()
+	if join.Tracker {
+		return o.track(ctx, s, wire.Neighbour{ID: from.ID, Site: from.Site, Hub: join.Hub}, allowed)
+	}
+	count := job.counter("", from.Site)
+	u := upload{buffers: n.sending, pieces: o.pieces, source: o.set, count: count, have: o.have, allowed: allowed,
+		choose: func(asked wire.PieceWanted) int { return o.choose(from.Site, asked) }}
+	return u.run(ctx, &meter{Stream: s, wrote: limit.counting(func() *counter { return count })}, join.Compress)
+}
+
+// read reads a message of one type.
+func read[M wire.Message](r io.Reader) (M, error) { return wire.ReadAs[M](r, maxFrame) }
+
+func newRand() *rand.Rand { return rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())) }

@@ -1,0 +1,160 @@
+package swarm
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/swarm/picker"
+)
+
+// An origin is home's part in the swarm of one set.
+type origin struct {
+	job    *homeJob
+	set    *staging.Set
+	pieces []piece
+
+	mu      sync.Mutex
+	seeders map[string]*picker.Seeder // of each metered site, which passes nothing on; "" for all others
+	tracker *picker.Tracker
+	members map[wire.NodeID]*tracked
+}
+
+// tracked is a member's stream to the tracker. It is a member for as long as its newest one lasts.
+type tracked struct {
+	stream  staging.Stream
+	changed chan struct{} // has a value when its roster has changed
+	missing atomic.Int64
+}
+
+func newOrigin(j *homeJob, set *staging.Set) *origin {
+	pieces := cut(set.All(), set.Size())
+	var sites []wire.SiteRate
+	for _, l := range j.sites {
+		sites = append(sites, l.SiteRate)
+	}
+	return &origin{job: j, set: set, pieces: pieces, seeders: make(map[string]*picker.Seeder), tracker: picker.NewTracker(newRand(), len(pieces), sites...), members: make(map[wire.NodeID]*tracked)}
+}
+
+func (o *origin) have() (picker.Bits, <-chan struct{}) { return picker.All(len(o.pieces)), nil }
+
+// choose returns the piece to send to a member at a site.
+func (o *origin) choose(site string, asked wire.PieceWanted) int {
+	if !o.job.sites[site].Metered {
+		site = ""
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.seeders[site] == nil {
+		o.seeders[site] = picker.NewSeeder(len(o.pieces))
+	}
+	return o.seeders[site].Answer(asked)
+}
+
+// track tells a member its rosters, and hears how far it is.
+func (o *origin) track(ctx context.Context, s staging.Stream, who wire.Neighbour, granted func() bool) error {
+	t := &tracked{stream: s, changed: make(chan struct{}, 1)}
+	o.join(who, t)
+	defer o.leave(who.ID, t)
+	g, ctx := errgroup.WithContext(ctx)
+	w := staging.Watch(ctx, s, silence)
+	defer w.Stop()
+	g.Go(func() error {
+		for {
+			status, err := read[*wire.SwarmStatus](s)
+			if err != nil {
+				return err
+			}
+			o.count(who.Site, status.From)
+			t.missing.Store(min(status.Missing, o.set.Size()))
+			switch {
+			case status.Missing == 0: // it stays as a source, and has no more to say
+				w.Pause()
+			case granted():
+				w.Touch()
+			default:
+				return staging.ErrNotHeld
+			}
+		}
+	})
+	g.Go(func() error {
+		for {
+			select {
+			case <-t.changed:
+			case <-ctx.Done():
+			}
+			o.mu.Lock()
+			roster := o.tracker.Roster(who.ID)
+			o.mu.Unlock()
+			if ctx.Err() != nil { // members keep their neighbours when home goes
+				return ctx.Err()
+			}
+			if err := wire.WriteFrame(s, roster); err != nil {
+				return err
+			}
+		}
+	})
+	return g.Wait()
+}
+
+func (o *origin) count(to string, from []wire.Traffic) {
+	for _, t := range from {
+		if _, known := o.job.sites[t.Site]; known {
+			c := o.job.counter(t.Site, to)
+			c.content.Add(t.Content)
+			c.bytes.Add(t.Bytes)
+		}
+	}
+}
+
+func (o *origin) join(who wire.Neighbour, t *tracked) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if old := o.members[who.ID]; old != nil {
+		old.stream.Close()
+	}
+	o.members[who.ID] = t
+	o.tracker.Join(who)
+	o.notify()
+}
+
+func (o *origin) leave(id wire.NodeID, t *tracked) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.members[id] == t {
+		delete(o.members, id)
+		o.tracker.Leave(id)
+		o.notify()
+	}
+}
+
+// notify has the rosters sent that have changed. The mutex is held.
+func (o *origin) notify() {
+	for _, id := range o.tracker.Changed() {
+		select {
+		case o.members[id].changed <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// addMissing adds the bytes that members lack.
+func (o *origin) addMissing(missing map[wire.NodeID]int64) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for id, t := range o.members {
+		if n := t.missing.Load(); n > 0 {
+			missing[id] += n
+		}
+	}
+}
+
+func (o *origin) tracks(id wire.NodeID) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.members[id] != nil
+}

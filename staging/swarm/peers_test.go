@@ -1,0 +1,269 @@
+package swarm
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/swarm/picker"
+)
+
+func TestOnceIntoEachSite(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.swarm(w.node("a"), w.node("a"), w.node("a"), w.node("b"), w.node("b"), w.node("c"))
+		w.swarm(w.node("c")) // joins late
+		for _, site := range []string{"a", "b", "c"} {
+			if n := w.copies(func(l Link) bool { return l.To == site && l.From != site }); n < 0.99 || n > 1.2 {
+				w.Errorf("%.2f copies came to site %s", n, site)
+			}
+		}
+		if n := w.copies(fromHome); n > 1.5 {
+			w.Errorf("home sent %.2f copies", n)
+		}
+	})
+}
+
+func TestLongManifestsComeFromSeniors(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.large = 1
+		w.swarm(w.node("a"), w.node("a"), w.node("a"), w.node("a"))
+		if n := w.copies(fromHome); n != 1 {
+			w.Errorf("home sent %v copies, want each chunk and manifest once", n)
+		}
+	})
+}
+
+func TestSeniorLiesAboutManifests(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.large = 1
+		bad, lied := w.node("a"), false
+		bad.tamper = func(_ int, p []byte) ([]byte, error) {
+			if i := bytes.Index(p, []byte("text7")); i >= 0 {
+				p[i], lied = 'n', true
+			}
+			return p, nil
+		}
+		w.swarm(bad)
+		if w.swarm(w.node("a")); !lied {
+			w.Error("the senior was not asked")
+		}
+	})
+}
+
+func TestWarmStoreSeeds(t *testing.T) {
+	inWorld(t, func(w *world) {
+		warm, began := w.node("a"), time.Now()
+		for _, p := range cut(w.set.All(), w.set.Size()) {
+			w.give(warm, p)
+		}
+		if w.swarm(warm); time.Since(began) >= picker.TickEvery {
+			w.Errorf("a pilot that has all has waited for %v", time.Since(began))
+		}
+		if w.swarm(w.node("a"), w.node("a")); w.copies(fromHome) > 0.01 {
+			w.Errorf("home sent %.2f copies", w.copies(fromHome))
+		}
+	})
+}
+
+func TestProgress(t *testing.T) {
+	for name, large := range map[string]int64{"in a swarm": 1 << 20, "alone": 1 << 30} {
+		inWorld(t, func(w *world) {
+			w.large = large
+			half := make(chan Progress, 1)
+			time.AfterFunc(2100*time.Millisecond, func() { half <- w.home.Progress(job) })
+			w.must(w.fetch(w.node("a")))
+			synctest.Wait()
+			if p, end := <-half, w.home.Progress(job); p.Waiting != 1 || p.Missing < p.Size/5 || p.Missing > p.Size*4/5 || end.Waiting != 0 {
+				w.Errorf("%s: half way %+v, in the end %+v", name, p, end)
+			}
+		})
+	}
+}
+
+func TestLimits(t *testing.T) {
+	for site, want := range map[string]float64{"a": dataSize / 1e6, "slow": dataSize / 100e3} {
+		inWorld(t, func(w *world) {
+			if site == "slow" { // it fetches from a neighbour too, which home cannot hold back
+				w.swarm(w.node("b"))
+			}
+			began := time.Now()
+			w.swarm(w.node(site))
+			if took := time.Since(began).Seconds(); took < 0.9*want || took > 1.4*want {
+				w.Errorf("site %s took %.1f s, want some %.1f", site, took, want)
+			}
+		})
+	}
+}
+
+func TestBadNeighbour(t *testing.T) {
+	for name, tamper := range map[string]func(int, []byte) ([]byte, error){
+		"alters a chunk": func(before int, p []byte) ([]byte, error) {
+			if before > dataSize/2 && len(p) > 1000 {
+				p[500]++
+			}
+			return p, nil
+		},
+		"answers garbage": func(int, []byte) ([]byte, error) { return []byte("\x00\x00\x00\x07garbage"), nil },
+		"stalls near the end": func(before int, p []byte) ([]byte, error) {
+			if before > dataSize {
+				p = nil
+			}
+			return p, nil
+		},
+		"has lost what it claims": nil,
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(w *world) {
+				bad := w.node("a")
+				bad.tamper = tamper
+				if w.swarm(bad); tamper == nil {
+					w.must(bad.store.Drop(job))
+				}
+				began := time.Now()
+				w.swarm(w.node("a"))
+				if took, n := time.Since(began), w.copies(fromHome); took > 25*time.Second || n < 1.02 {
+					w.Errorf("it took %v, and home sent %.2f copies", took, n)
+				}
+			})
+		})
+	}
+}
+
+func TestChunkAlteredOnDisk(t *testing.T) {
+	inWorld(t, func(w *world) {
+		bad := w.node("a")
+		w.swarm(bad)
+		files, _ := filepath.Glob(filepath.Join(bad.dir, "*"))
+		for _, f := range files {
+			w.must(os.WriteFile(f, make([]byte, dataSize), 0o600))
+		}
+		if w.swarm(w.node("a")); w.copies(fromHome) < 1.99 {
+			w.Error("the second pilot has taken pieces from the first")
+		}
+	})
+}
+
+func TestResumesAfterLostLinks(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.home.tamper = func(before int, p []byte) ([]byte, error) {
+			if before > dataSize/2 {
+				return nil, io.ErrClosedPipe
+			}
+			return p, nil
+		}
+		if w.swarm(w.node("a")); w.copies(fromHome) > 1.3 {
+			w.Errorf("home sent %.2f copies", w.copies(fromHome))
+		}
+	})
+}
+
+func TestImporterDies(t *testing.T) {
+	inWorld(t, func(w *world) {
+		first := w.node("a")
+		w.wg.Go(func() { w.fetch(first) })
+		time.AfterFunc(2*time.Second, first.die)
+		<-time.After(time.Second)
+		if w.swarm(w.node("a"), w.node("a")); w.copies(fromHome) > 1.3 {
+			w.Errorf("home sent %.2f copies", w.copies(fromHome))
+		}
+	})
+}
+
+func TestOriginGone(t *testing.T) {
+	inWorld(t, func(w *world) {
+		// Two sites have half of the pieces each, and nothing moves until home has gone.
+		nodes := []*node{w.node("a"), w.node("b"), w.node("b")}
+		for i, p := range cut(w.set.All(), w.set.Size()) {
+			w.give(nodes[i%2], p)
+		}
+		for _, n := range append(nodes, w.home) {
+			n.tamper = func(_ int, p []byte) ([]byte, error) {
+				if len(p) > 1000 {
+					<-w.home.life.Done()
+				}
+				return p, n.life.Err()
+			}
+		}
+		time.AfterFunc(1500*time.Millisecond, w.home.die)
+		w.swarm(nodes...)
+	})
+}
+
+func TestFileShrinks(t *testing.T) {
+	inWorld(t, func(w *world) {
+		time.AfterFunc(time.Second, func() { os.Truncate(filepath.Join(w.dir, "data"), 1000) })
+		errs := make(chan error)
+		for _, n := range []*node{w.node("a"), w.node("a")} {
+			w.wg.Go(func() { errs <- w.fetch(n) })
+		}
+		for range 2 {
+			if err := <-errs; err == nil || !strings.Contains(err.Error(), "data "+staging.ErrChanged.Error()) {
+				w.Errorf("%v, want an error that names the file", err)
+			}
+		}
+	})
+}
+
+func TestDiskFillsUp(t *testing.T) {
+	if _, err := os.Stat("/dev/full"); err != nil {
+		t.Skip(err)
+	}
+	inWorld(t, func(w *world) {
+		full := w.node("a")
+		failed := make(chan error, 1)
+		w.wg.Go(func() { failed <- w.fetch(full) })
+		var replaced atomic.Bool
+		time.AfterFunc(2*time.Second, func() { // at 60 %
+			files, _ := filepath.Glob(filepath.Join(full.dir, "*"))
+			for _, f := range files {
+				link := filepath.Join(full.dir, "link")
+				replaced.Store(errors.Join(os.Symlink("/dev/full", link), os.Rename(link, f)) == nil)
+			}
+		})
+		<-time.After(time.Second)
+		w.swarm(w.node("a"))
+		if err := <-failed; !errors.Is(err, staging.ErrFull) {
+			w.Errorf("%v, want a full disk (its files were replaced: %v)", err, replaced.Load())
+		}
+	})
+}
+
+func TestPiecesOnlyWithGrant(t *testing.T) {
+	inWorld(t, func(w *world) {
+		member, stranger := w.node("a"), w.node("a")
+		stranger.stranger = true
+		w.swarm(member)
+		for _, to := range []*node{w.home, member} {
+			for _, join := range []wire.SwarmJoin{{}, {Tracker: true}, {Fetch: true}} {
+				join.Job, join.Root = job, w.set.Root()
+				s, err := w.open(stranger, to.ID)
+				w.must(errors.Join(err, wire.WriteFrame(s, &join)))
+				if join.Fetch {
+					wire.WriteFrame(s, &wire.Want{Job: job, Digests: []wire.Digest{join.Root}})
+				}
+				if n, _ := s.Read(make([]byte, 1)); n > 0 {
+					w.Errorf("node %d answers a stranger", to.ID[0])
+				}
+				s.Close()
+			}
+		}
+	})
+}
+
+func TestRefusedPilotFetchesAlone(t *testing.T) {
+	inWorld(t, func(w *world) {
+		began, local := time.Now(), w.node("here")
+		if err := w.fetch(local); err != nil || local.plain.Load() < dataSize || time.Since(began) > 0 {
+			w.Errorf("%v; %d bytes without the swarm, after %v", err, local.plain.Load(), time.Since(began))
+		}
+	})
+}

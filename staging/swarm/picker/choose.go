@@ -1,0 +1,129 @@
+package picker
+
+import (
+	"math"
+	"math/bits"
+	"slices"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// assign decides what each source may be asked for: the rule of the package.
+func (p *Picker) assign(now time.Duration) {
+	var atSite, atSeniorSites wire.Quarters // what can be expected there
+	for _, s := range p.peers {
+		switch {
+		case !s.works(now):
+		case s.near && s.senior:
+			atSite = wire.AllQuarters
+		case s.near:
+			atSite |= s.imports
+		case s.senior:
+			atSeniorSites |= s.imports
+		}
+	}
+	outside := p.imports | wire.AllQuarters&^atSite
+	for _, s := range p.peers {
+		if s.use = outside; s.near {
+			s.use = wire.AllQuarters
+		}
+	}
+	if p.origin.use = outside; !p.feeds {
+		p.origin.use &^= atSeniorSites
+	}
+}
+
+// awaitsSenior reports whether it is too early for the first piece from outside: a senior at this site may have all.
+func (p *Picker) awaitsSenior(now time.Duration) bool {
+	return p.far == 0 && slices.ContainsFunc(p.peers, func(s *source) bool { return s.near && s.senior && s.state == opening && s.works(now) })
+}
+
+// opensLater reports whether the stream to a source can wait until the first piece has come: a junior at this site
+// gets its own from members such as this one. So the streams that bring the first pieces open sooner.
+func (p *Picker) opensLater(now time.Duration, s *source) bool {
+	return s.near && !s.senior && s.imports == 0 && p.near == 0 && p.far == 0 && now-p.began < lateLeast
+}
+
+// fill asks a source for as many pieces as its window has room for.
+func (p *Picker) fill(now time.Duration, s *source) {
+	if s.state != open || s.use == 0 || !s.near && p.awaitsSenior(now) {
+		return
+	}
+	for window := s.window(now); len(s.asks) < window; {
+		piece, ok := p.choose(now, s)
+		if !ok {
+			return
+		}
+		ask := Ask{s.id, wire.PieceWanted{Piece: piece}}
+		if piece == wire.AnyPiece {
+			ask.Among = s.use
+		} else {
+			p.wanted.remove(piece)
+		}
+		if len(s.asks) == 0 {
+			s.since = now
+		}
+		s.asks = append(s.asks, piece)
+		p.fx.Asks = append(p.fx.Asks, ask)
+	}
+}
+
+// choose returns the piece to ask a source for next.
+func (p *Picker) choose(now time.Duration, s *source) (piece int, ok bool) {
+	piece, holders := p.rarest(s)
+	switch {
+	case piece < 0:
+		return 0, false
+	case s != p.origin:
+		return piece, true
+	case p.fresh:
+		return wire.AnyPiece, holders == 0 || len(s.asks) == 0
+	}
+	alone := !slices.ContainsFunc(p.peers, func(o *source) bool { return !o.near && o.state == open })
+	return piece, alone || now >= p.repeatAt
+}
+
+// maxCompared bounds the pieces among which the rarest is looked for.
+const maxCompared = 64
+
+// rarest returns a wanted piece of a source that the fewest neighbours have, and their number; -1 if there is
+// none. What a neighbour at this site has is not taken from outside.
+func (p *Picker) rarest(s *source) (piece, fewest int) {
+	piece, fewest = -1, math.MaxInt
+	i, compared, ties, mask := p.rand.IntN(len(p.wanted)), 0, 0, maskOf(s.use)
+	for n := 0; n < len(p.wanted) && compared < maxCompared; n++ {
+		if i++; i == len(p.wanted) {
+			i = 0
+		}
+		word := p.wanted[i] & s.has[i] & mask
+		if word == 0 {
+			continue
+		}
+		var holders counts
+		for _, o := range p.peers {
+			if o.state != open {
+				continue
+			}
+			if holders.add(o.has[i] & word); o.near && !s.near {
+				word &^= o.has[i]
+			}
+		}
+		compared += bits.OnesCount64(word)
+		word, count := holders.least(word)
+		if word == 0 || count > fewest {
+			continue
+		}
+		if count < fewest {
+			fewest, ties = count, 0
+		}
+		ties += bits.OnesCount64(word)
+		if skip := p.rand.IntN(ties); skip < bits.OnesCount64(word) {
+			for range skip {
+				word &= word - 1
+			}
+			piece = 64*i + bits.TrailingZeros64(word)
+		}
+	}
+	return piece, fewest
+}

@@ -1,0 +1,108 @@
+package picker
+
+import (
+	"cmp"
+	"math/rand/v2"
+	"slices"
+)
+
+const (
+	leastSeniors = 2   // of a vertex
+	spareEdges   = 4   // above its degree, of a vertex that others choose as their senior
+	draws        = 128 // tries to find neighbours for a vertex
+)
+
+// A mesh is a random graph in which every vertex but the first has seniors. All have about as many edges: a
+// member with fewer would get less than its share of bandwidth.
+type mesh[T any] struct {
+	degree   int
+	rand     *rand.Rand
+	changed  func(T)      // is told whose edges have changed
+	vertices []*vertex[T] // by age
+	joins    int
+}
+
+type vertex[T any] struct {
+	of     T
+	joined int
+	edges  []*vertex[T]
+}
+
+func (g *mesh[T]) add(of T) *vertex[T] {
+	g.joins++
+	v := &vertex[T]{of: of, joined: g.joins}
+	g.vertices = append(g.vertices, v)
+	g.connect(v)
+	return v
+}
+
+func (g *mesh[T]) remove(v *vertex[T]) {
+	i := g.index(v)
+	g.vertices = slices.Delete(g.vertices, i, i+1)
+	for _, e := range v.edges {
+		e.forget(v)
+	}
+	for _, e := range v.edges {
+		g.connect(e)
+	}
+}
+
+// oldest returns the first n vertices, or all.
+func (g *mesh[T]) oldest(n int) []*vertex[T] { return g.vertices[:min(n, len(g.vertices))] }
+
+func (g *mesh[T]) index(v *vertex[T]) int {
+	i, _ := slices.BinarySearchFunc(g.vertices, v, func(a, b *vertex[T]) int { return cmp.Compare(a.joined, b.joined) })
+	return i
+}
+
+// connect gives a vertex the neighbours that it lacks, from among those that are older. Where these have enough, it
+// steps into an edge between two of them.
+func (g *mesh[T]) connect(v *vertex[T]) {
+	g.changed(v.of)
+	older := g.vertices[:g.index(v)]
+	for try := 0; try < draws && len(older) > 0 && len(v.edges) < g.degree; try++ {
+		switch a := older[g.rand.IntN(len(older))]; {
+		case slices.Contains(v.edges, a):
+		case len(a.edges) < g.degree:
+			g.link(v, a)
+		case len(v.edges)+2 <= g.degree:
+			if b := a.edges[g.rand.IntN(len(a.edges))]; !slices.Contains(v.edges, b) && canPart(a, b) {
+				a.forget(b)
+				b.forget(a)
+				g.link(v, a)
+				g.link(v, b)
+			}
+		}
+	}
+	for try := 0; try < draws && v.seniors() < min(leastSeniors, len(older)); try++ {
+		if a := older[g.rand.IntN(len(older))]; !slices.Contains(v.edges, a) && max(len(a.edges), len(v.edges)) < g.degree+spareEdges {
+			g.link(v, a)
+		}
+	}
+}
+
+func (g *mesh[T]) link(v, other *vertex[T]) {
+	v.edges, other.edges = append(v.edges, other), append(other.edges, v)
+	g.changed(other.of)
+}
+
+func (v *vertex[T]) forget(other *vertex[T]) {
+	v.edges = slices.DeleteFunc(v.edges, func(e *vertex[T]) bool { return e == other })
+}
+
+func (v *vertex[T]) seniors() (n int) {
+	for _, e := range v.edges {
+		if e.joined < v.joined {
+			n++
+		}
+	}
+	return n
+}
+
+// canPart reports whether the younger of two neighbours has enough seniors without the other.
+func canPart[T any](a, b *vertex[T]) bool {
+	if a.joined < b.joined {
+		a = b
+	}
+	return a.seniors() > leastSeniors
+}

@@ -1,0 +1,186 @@
+package picker
+
+import (
+	"math/rand/v2"
+	"slices"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// The shape of a swarm.
+const (
+	siteDegree     = 10 // neighbours of a member at its site
+	importerDegree = 8  // neighbours of a site among the sites
+	feeders        = 8  // sites that fetch from the origin in any case
+	quarterFeeders = 64 // sites that do so for one quarter: the first few alone could not pass all on fast enough
+	// From so many pieces on a site has several importers. Their streams share its line, so each piece takes longer,
+	// which would show in a small set.
+	manyPieces = 1024
+)
+
+// A Tracker knows the members of a swarm, and chooses their neighbours.
+type Tracker struct {
+	pieces  int
+	limits  map[string]wire.SiteRate
+	members map[wire.NodeID]*member
+	sites   map[string]*site
+	wide    mesh[*site]
+	changed []*member
+}
+
+type site struct {
+	wire.SiteRate
+	members   mesh[*member]
+	importers []*member      // its oldest members
+	vertex    *vertex[*site] // nil: it is metered
+}
+
+type member struct {
+	wire.Neighbour
+	vertex  *vertex[*member]
+	changed bool
+}
+
+// NewTracker returns the tracker of an empty swarm. A site with a rate has one importer, which keeps to it. A
+// metered site gets no neighbours at other sites.
+func NewTracker(r *rand.Rand, pieces int, limits ...wire.SiteRate) *Tracker {
+	t := &Tracker{pieces: pieces, limits: make(map[string]wire.SiteRate), members: make(map[wire.NodeID]*member), sites: make(map[string]*site)}
+	t.wide = mesh[*site]{degree: importerDegree, rand: r, changed: t.changeImporters}
+	for _, l := range limits {
+		t.limits[l.Site] = l
+	}
+	return t
+}
+
+// Join adds a member. One that is there already keeps its neighbours.
+func (t *Tracker) Join(n wire.Neighbour) {
+	if m := t.members[n.ID]; m != nil {
+		m.Hub = n.Hub
+		t.change(m)
+		return
+	}
+	s := t.sites[n.Site]
+	if s == nil {
+		s = &site{SiteRate: t.limits[n.Site], members: mesh[*member]{degree: siteDegree, rand: t.wide.rand, changed: t.change}}
+		if t.sites[n.Site] = s; !s.Metered {
+			s.vertex = t.wide.add(s)
+		}
+	}
+	m := &member{Neighbour: n}
+	t.members[n.ID] = m
+	m.vertex = s.members.add(m)
+	t.appoint(s)
+}
+
+// Leave removes a member. Its neighbours get others, and its site another importer.
+func (t *Tracker) Leave(id wire.NodeID) {
+	m := t.members[id]
+	if m == nil {
+		return
+	}
+	delete(t.members, id)
+	s := t.sites[m.Site]
+	if s.members.remove(m.vertex); len(s.members.vertices) > 0 {
+		t.appoint(s)
+		return
+	}
+	if delete(t.sites, m.Site); s.vertex != nil {
+		t.wide.remove(s.vertex)
+		for _, v := range t.wide.oldest(quarterFeeders) {
+			t.changeImporters(v.of)
+		}
+	}
+}
+
+// appoint makes the oldest members of a site its importers. The first has the quarters that no other has.
+func (t *Tracker) appoint(s *site) {
+	oldest := s.members.oldest(quarters)
+	if t.pieces < manyPieces || s.Rate > 0 || s.Metered {
+		oldest = oldest[:1]
+	}
+	if slices.EqualFunc(oldest, s.importers, func(v *vertex[*member], m *member) bool { return v.of == m }) {
+		return
+	}
+	first, left := oldest[0].of, wire.AllQuarters
+	for _, v := range oldest[1:] {
+		left &^= v.of.Imports
+	}
+	s.importers = []*member{first}
+	for _, v := range oldest[1:] {
+		if s.importers = append(s.importers, v.of); v.of.Imports == 0 {
+			v.of.Imports = left & -left
+			left &^= v.of.Imports
+		}
+	}
+	first.Imports = left
+	for _, m := range s.importers {
+		t.change(m)
+		for _, e := range m.vertex.edges {
+			t.change(e.of)
+		}
+	}
+	if s.vertex != nil {
+		for _, e := range s.vertex.edges {
+			t.changeImporters(e.of)
+		}
+	}
+}
+
+// Changed returns the members whose roster has changed since the last call.
+func (t *Tracker) Changed() (ids []wire.NodeID) {
+	for _, m := range t.changed {
+		if m.changed = false; t.members[m.ID] == m {
+			ids = append(ids, m.ID)
+		}
+	}
+	t.changed = nil
+	return ids
+}
+
+// Roster returns what a member is to be told. That of a stranger is empty.
+func (t *Tracker) Roster(id wire.NodeID) *wire.Roster {
+	m := t.members[id]
+	if m == nil {
+		return new(wire.Roster)
+	}
+	s := t.sites[m.Site]
+	r := &wire.Roster{Imports: m.Imports, Rate: s.Rate}
+	add := func(n wire.Neighbour, senior bool) {
+		n.Senior = senior
+		r.Neighbours = append(r.Neighbours, n)
+	}
+	for _, e := range m.vertex.edges {
+		add(e.of.Neighbour, e.joined < m.vertex.joined)
+	}
+	if m.Imports == 0 || s.vertex == nil {
+		return r
+	}
+	for _, other := range s.importers { // the first has to see whether the others work
+		if first := s.importers[0]; (m == first) != (other == first) && !slices.Contains(m.vertex.edges, other.vertex) {
+			add(other.Neighbour, other == first)
+		}
+	}
+	for _, e := range s.vertex.edges {
+		for _, other := range e.of.importers {
+			if other.Imports&m.Imports != 0 {
+				add(other.Neighbour, e.joined < s.vertex.joined)
+			}
+		}
+	}
+	age := t.wide.index(s.vertex)
+	r.Feeds = age < feeders || age < quarterFeeders && m.Imports == 1<<(age%quarters)
+	return r
+}
+
+func (t *Tracker) change(m *member) {
+	if !m.changed {
+		m.changed = true
+		t.changed = append(t.changed, m)
+	}
+}
+
+func (t *Tracker) changeImporters(s *site) {
+	for _, m := range s.importers {
+		t.change(m)
+	}
+}

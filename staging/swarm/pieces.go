@@ -1,0 +1,67 @@
+package swarm
+
+import (
+	"context"
+	"iter"
+	"slices"
+	"sync"
+
+	"golang.org/x/sync/semaphore"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// A piece is the chunks that travel together.
+type piece struct {
+	chunks []wire.Chunk
+	size   int64
+}
+
+// cut divides the content of a set into pieces, alike on every node. Each chunk is in one of them. There are
+// none for a set that is too large for a swarm.
+func cut(files iter.Seq[*wire.File], total int64) (pieces []piece) {
+	most := wire.ChunkSize(total)
+	seen := make(map[wire.Digest]bool)
+	for f := range files {
+		for _, c := range f.Chunks {
+			if c.IsHole() || seen[c.Digest] {
+				continue
+			}
+			seen[c.Digest] = true
+			if n := len(pieces); n == 0 || pieces[n-1].size+int64(c.Size) > most {
+				if n == wire.MaxPieces {
+					return nil
+				}
+				pieces = append(pieces, piece{})
+			}
+			last := &pieces[len(pieces)-1]
+			last.chunks, last.size = append(last.chunks, c), last.size+int64(c.Size)
+		}
+	}
+	return pieces
+}
+
+// buffers bounds the memory of the pieces that are under way in one direction.
+type buffers struct {
+	room *semaphore.Weighted
+	pool sync.Pool
+}
+
+func newBuffers() *buffers {
+	return &buffers{room: semaphore.NewWeighted(wire.MaxChunk), pool: sync.Pool{New: func() any { return new([]byte) }}}
+}
+
+// get waits for a buffer, which is to be given to put.
+func (b *buffers) get(ctx context.Context, size int64) (*[]byte, error) {
+	if err := b.room.Acquire(ctx, size); err != nil {
+		return nil, err
+	}
+	buf := b.pool.Get().(*[]byte)
+	*buf = slices.Grow((*buf)[:0], int(size))[:size]
+	return buf, nil
+}
+
+func (b *buffers) put(buf *[]byte) {
+	b.room.Release(int64(len(*buf)))
+	b.pool.Put(buf)
+}

@@ -1,0 +1,144 @@
+package swarmsim
+
+import (
+	"slices"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/swarm/picker"
+)
+
+// openTrips is how many round trips it takes to open a stream.
+const openTrips = 3
+
+// A stream brings pieces from a source to a client.
+type stream struct {
+	source, client *node
+	delay          int  // steps, one way
+	untold         bool // the source has got pieces since it has told last
+	busy, closed   bool
+	asks           []wire.PieceWanted // that have come to the source
+	piece          int                // that it sends, while busy
+	flow
+}
+
+type message struct {
+	stream *stream
+	kind   wire.Kind
+	among  wire.Quarters
+	piece  int
+	have   picker.Bits
+}
+
+func (w *world) open(source, client *node) {
+	s := &stream{source: source, client: client, delay: nearSteps, flow: flow{path: []*link{&source.up, &client.down}}}
+	far := source.site != client.site
+	if far {
+		s.delay, s.path = farSteps, append(s.path, &source.site.up, &client.site.down)
+	}
+	client.sources = append(client.sources, s)
+	w.after(openTrips*2*s.delay, func() {
+		if s.closed || source.dead || (source.site.isolated || client.site.isolated) && far && source != w.origin {
+			w.fail(s)
+			return
+		}
+		source.clients = append(source.clients, s)
+		client.picker.Opened(w.now(), source.id, 2*time.Duration(s.delay)*stepTime, source.have)
+		w.apply(client)
+	})
+}
+
+func (w *world) fail(s *stream) {
+	if !s.closed {
+		s.client.picker.Failed(w.now(), s.source.id)
+		w.apply(s.client)
+	}
+}
+
+func (s *stream) close() {
+	is := func(x *stream) bool { return x == s }
+	s.closed, s.client.sources, s.source.clients = true, slices.DeleteFunc(s.client.sources, is), slices.DeleteFunc(s.source.clients, is)
+}
+
+func (n *node) closeSources() {
+	for len(n.sources) > 0 {
+		n.sources[0].close()
+	}
+}
+
+func (n *node) streamFrom(source *node) *stream {
+	for _, s := range n.sources {
+		if s.source == source {
+			return s
+		}
+	}
+	return nil
+}
+
+func (w *world) post(m message) {
+	box := &w.mail[(w.step+m.stream.delay)%len(w.mail)]
+	*box = append(*box, m)
+}
+
+func (w *world) deliver(m message) {
+	s := m.stream
+	switch {
+	case s.closed:
+		return
+	case m.kind == wire.KindPieceWanted:
+		s.asks = append(s.asks, wire.PieceWanted{Piece: m.piece, Among: m.among})
+		w.serve(s)
+		return
+	case m.kind == wire.KindHave:
+		s.client.picker.Has(w.now(), s.source.id, m.have)
+	case s.source.lies:
+		s.client.picker.Lied(w.now(), s.source.id)
+	default:
+		w.got(s.client, s.source, m.piece)
+	}
+	w.apply(s.client)
+}
+
+// serve lets a source go on with a stream, unless it sends a piece there.
+func (w *world) serve(s *stream) {
+	if s.busy || s.source.dead {
+		return
+	}
+	if s.untold {
+		s.untold = false
+		w.post(message{stream: s, kind: wire.KindHave, have: s.source.have})
+	}
+	for len(s.asks) > 0 && !s.busy && !s.source.stalls {
+		if s.piece = s.asks[0].Piece; s.source == w.origin {
+			s.piece = w.seeder.Answer(s.asks[0])
+		}
+		s.asks = slices.Delete(s.asks, 0, 1)
+		if s.piece == wire.AnyPiece {
+			w.post(message{stream: s, kind: wire.KindPiece, piece: s.piece})
+			continue
+		}
+		chunk := wire.ChunkSize(w.Size)
+		s.busy, s.left = true, float64(min(chunk, w.Size-int64(s.piece)*chunk))
+		w.sending = append(w.sending, s)
+	}
+}
+
+// transmit moves the pieces that are under way.
+func (w *world) transmit() {
+	sending := slices.DeleteFunc(w.sending, func(s *stream) bool { return s.closed || s.source.dead })
+	w.flows = w.flows[:0]
+	for _, s := range sending {
+		w.flows = append(w.flows, &s.flow)
+	}
+	share(w.step, w.flows)
+	w.sending = sending[:0] // each stream comes back once at most
+	for _, s := range sending {
+		if s.left > 0 {
+			w.sending = append(w.sending, s)
+			continue
+		}
+		s.busy = false
+		w.post(message{stream: s, kind: wire.KindPiece, piece: s.piece})
+		w.serve(s)
+	}
+}

@@ -1,0 +1,154 @@
+package swarm
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/compress"
+	"github.com/zorilla-grid/zorilla/staging/swarm/picker"
+)
+
+// An upload is the source's end of a stream: the origin's, or a member's.
+type upload struct {
+	buffers *buffers
+	pieces  []piece
+	source  staging.Source
+	count   *counter // of content
+	have    func() (pieces picker.Bits, changed <-chan struct{})
+	choose  func(wire.PieceWanted) int
+	theirs  func() picker.Bits // what the client is known to have; nil for a source whose pieces never change
+	allowed func() bool        // the client may still have pieces
+
+	out     compress.Buffer
+	told    picker.Bits
+	changed <-chan struct{} // since the last look
+}
+
+// run serves the client until it ends the stream.
+func (u *upload) run(ctx context.Context, s staging.Stream, compressed bool) error {
+	g, ctx := errgroup.WithContext(ctx)
+	w := staging.Watch(ctx, s, staging.ServeIdle)
+	defer w.Stop()
+	u.out = compress.NewBuffer(&meter{Stream: s, wrote: func(int) error { w.Touch(); return nil }}, compressed)
+	asks := make(chan wire.PieceWanted, picker.MaxAsks)
+	g.Go(func() error { return u.listen(s, asks) })
+	g.Go(func() error { return u.answer(ctx, asks) })
+	if err := g.Wait(); !errors.Is(err, io.EOF) {
+		return err
+	}
+	return nil
+}
+
+func (u *upload) listen(r io.Reader, asks chan<- wire.PieceWanted) error {
+	for {
+		m, err := read[*wire.PieceWanted](r)
+		if err != nil {
+			return err
+		}
+		if m.Piece >= len(u.pieces) || len(asks) == cap(asks) {
+			return fmt.Errorf("%w: piece %d of %d is wanted, behind %d others", wire.ErrInvalid, m.Piece, len(u.pieces), len(asks))
+		}
+		asks <- *m
+	}
+}
+
+func (u *upload) answer(ctx context.Context, asks <-chan wire.PieceWanted) error {
+	beat := time.NewTicker(beatEvery)
+	defer beat.Stop()
+	err := u.tell()
+	for err == nil {
+		select {
+		case <-u.changed: // news go before the next piece
+			err = u.tellNews()
+		default:
+		}
+		if err == nil {
+			err = u.out.Flush()
+		}
+		if err != nil {
+			break
+		}
+		select {
+		case <-u.changed:
+		case <-beat.C:
+			err = u.tell()
+		case m := <-asks:
+			err = u.send(ctx, u.choose(m))
+		case <-ctx.Done():
+			err = context.Cause(ctx)
+		}
+	}
+	return err
+}
+
+// tellNews is tell, unless the client has all that is new.
+func (u *upload) tellNews() error {
+	var have picker.Bits
+	have, u.changed = u.have()
+	theirs := u.theirs()
+	if !u.allowed() {
+		return staging.ErrNotHeld
+	}
+	for i, word := range have {
+		if i >= len(theirs) || word&^u.told[i]&^theirs[i] != 0 {
+			return u.tell()
+		}
+	}
+	return nil
+}
+
+// tell tells the client which pieces there are.
+func (u *upload) tell() error {
+	if u.told, u.changed = u.have(); !u.allowed() {
+		return staging.ErrNotHeld
+	}
+	return wire.WriteFrame(u.out, &wire.Have{Pieces: u.told})
+}
+
+func (u *upload) send(ctx context.Context, n int) error {
+	if n == wire.AnyPiece {
+		return wire.WriteFrame(u.out, &wire.Piece{Piece: n})
+	}
+	buf, err := u.buffer(ctx, u.pieces[n].size)
+	if err != nil {
+		return err
+	}
+	defer u.buffers.put(buf)
+	rest := *buf
+	for _, c := range u.pieces[n].chunks {
+		data, err := u.source.Blob(ctx, c.Digest, rest[:0:c.Size])
+		if err != nil {
+			return wire.WriteFrame(u.out, &wire.Piece{Piece: n, Error: wire.Reason(err.Error())})
+		}
+		rest = rest[copy(rest[:c.Size], data):] // it is there already, unless the source has memory of its own
+	}
+	if err := wire.WriteFrame(u.out, &wire.Piece{Piece: n}); err != nil {
+		return err
+	}
+	u.count.content.Add(u.pieces[n].size)
+	_, err = u.out.Write(*buf)
+	return err
+}
+
+// buffer waits for a buffer, and gives signs of life meanwhile.
+func (u *upload) buffer(ctx context.Context, size int64) (*[]byte, error) {
+	for {
+		beat, cancel := context.WithTimeout(ctx, beatEvery)
+		buf, err := u.buffers.get(beat, size)
+		cancel()
+		if err == nil || ctx.Err() != nil {
+			return buf, err
+		}
+		if err := cmp.Or(u.tell(), u.out.Flush()); err != nil {
+			return nil, err
+		}
+	}
+}
