@@ -46,14 +46,14 @@ const (
 // the session and stays until it has no more work, is asked to leave, or its
 // lease ends.
 type daemon struct {
-	boot    *boot.Record
-	self    string // this program's name
-	program string // a path that it can be started by
-	given   allocation
-	permit  *permit
-	env     *executor.Environment // of a pilot's workers
-	gpus    []process.GPU
-	sharing *sharing // with others that use the host; nil: what is offered is all ours
+	boot        *boot.Record
+	self        string // this program's name
+	program     string // a path that it can be started by
+	given       allocation
+	permit      *permit
+	env         *executor.Environment // of a pilot's workers
+	gpus        []process.GPU
+	coexistence *coexistence // with others that use the host; nil: what is offered is all ours
 
 	gpusInUse []bool // by others, when the agent began; as gpus
 	log       *slog.Logger
@@ -84,7 +84,7 @@ func runDaemon(ctx context.Context, boot *boot.Record, policyFile, self, program
 	told := catchSignals()
 	defer told.release()
 	given := allocationOf(os.Getenv)
-	first := startSharing(boot, given)
+	first := startCoexistence(boot, given)
 	permit, err := permission(boot, policyFile)
 	if denial, ok := errors.AsType[*policy.Denial](err); ok && given.inJob() {
 		reportDenial(ctx, boot, given, denial.Host, denial) //nolint:errcheck // the exit status says it, too
@@ -166,10 +166,10 @@ func runDaemon(ctx context.Context, boot *boot.Record, policyFile, self, program
 	defer file.Close()
 	r := &daemon{boot: boot, self: self, program: program, given: given, permit: permit, env: env, dir: dir, file: file, log: newLogger(file, boot.Verbose), began: began, told: told, silent: make(chan struct{}, 1), giving: make(chan struct{}, maxPrograms)}
 	r.log.Info("agent starts", "version", Version(), "role", boot.Role, "site", boot.Site, "session", boot.Session, "pid", os.Getpid(), "base", boot.Base, "job", given.job)
-	r.sharing = first
+	r.coexistence = first
 	sweeping, stop := context.WithCancel(ctx)
 	var swept sync.WaitGroup
-	swept.Go(func() { r.sweep(sweeping) })
+	swept.Go(func() { r.removeStale(sweeping) })
 	swept.Go(func() { r.stayFresh(sweeping) })
 	swept.Go(func() { r.stayPermitted(sweeping, policyFile) })
 	err = r.live(ctx)
@@ -181,10 +181,10 @@ func runDaemon(ctx context.Context, boot *boot.Record, policyFile, self, program
 	return err
 }
 
-// sweep removes what killed agents left on this host.
-func (r *daemon) sweep(ctx context.Context) {
-	mates, err := process.Sweep(filepath.Join(r.dir.Path, sessiondir.LockName))
-	removed, e := sessiondir.Sweep(ctx, r.boot.Base)
+// removeStale removes what killed agents left on this host.
+func (r *daemon) removeStale(ctx context.Context) {
+	mates, err := process.RemoveStale(filepath.Join(r.dir.Path, sessiondir.LockName))
+	removed, e := sessiondir.RemoveStale(ctx, r.boot.Base)
 	if removed, err = append(removed, mates...), errors.Join(err, e); err != nil || len(removed) > 0 {
 		r.log.Info("swept", "removed", removed, "error", err)
 	}
@@ -321,7 +321,7 @@ func (r *daemon) live(ctx context.Context) error {
 		workers := executor.Config{Agent: r.agent, Dir: r.dir, Program: r.program, Name: r.self, Offer: node.Offer, GPUs: r.gpus, Environment: r.env, Shielded: r.given.notify, Log: r.log}
 		workers.Packages, workers.Replicas = r.packages(), replicas
 		workers.Networks = networks
-		if r.boot.KeepFiles {
+		if r.boot.CacheFiles {
 			workers.Cache = sessiondir.Files(r.boot.Base, cmp.Or(r.boot.Cache, sessiondir.MaxFiles))
 		} else if r.boot.ManyJobs {
 			workers.Cache = sessiondir.Files(r.dir.Path, sessiondir.MaxFiles)
@@ -338,9 +338,9 @@ func (r *daemon) live(ctx context.Context) error {
 			return err
 		}
 		defer x.Close()
-		x.ShareGPUs(r.gpusInUse)
+		x.SetBusyGPUs(r.gpusInUse)
 		var sharing sync.WaitGroup
-		sharing.Go(func() { r.staySharing(ctx, x) })
+		sharing.Go(func() { r.followLoad(ctx, x) })
 		sharing.Go(func() { r.followNotices(ctx) })
 		defer sharing.Wait()
 		defer cancel()
@@ -445,7 +445,7 @@ func (r *daemon) config(id *ca.Identity) core.Config {
 		}
 		r.gpus, _ = r.given.gpus(r.ctx, b) // check tells when there are none
 		cfg.Offer = r.permit.fit(r.given.offer(b, capacity, len(r.gpus)))
-		r.share(&cfg, capacity.Cores, capacity.MemoryFree)
+		r.limitOffer(&cfg, capacity.Cores, capacity.MemoryFree)
 		cfg.Job, cfg.Part, cfg.Start = r.given.job, r.given.part, b.Start
 		if limit, _ := r.limit(); limit > 0 {
 			cfg.Until = clock.Now() + limit - time.Since(r.began)
@@ -462,9 +462,9 @@ const packagesAge = 7 * 24 * time.Hour
 func (r *daemon) packages() install.Store {
 	switch {
 	case r.boot.Packages != "":
-		return install.Store{Dir: r.boot.Packages, Most: install.MaxKept}
-	case r.boot.KeepPackages:
-		return install.Store{Dir: filepath.Join(r.boot.Base, "packages"), Most: cmp.Or(r.boot.Cache, install.MaxKept), Age: packagesAge}
+		return install.Store{Dir: r.boot.Packages, Most: install.MaxCacheBytes}
+	case r.boot.CachePackages:
+		return install.Store{Dir: filepath.Join(r.boot.Base, "packages"), Most: cmp.Or(r.boot.Cache, install.MaxCacheBytes), Age: packagesAge}
 	}
 	return install.Store{Dir: filepath.Join(r.dir.Path, "packages")}
 }

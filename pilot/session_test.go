@@ -351,8 +351,8 @@ func TestExitStatus(t *testing.T) {
 	w.clean(p)
 }
 
-// sandboxes lists what the pilots have of a job.
-func (w *world) sandboxes(id wire.JobID) []string {
+// working directories lists what the pilots have of a job.
+func (w *world) workDirs(id wire.JobID) []string {
 	list, err := filepath.Glob(filepath.Join(w.base, "s-*", "workers-*", "*", id.Short()+"-*"))
 	if err != nil {
 		w.t.Fatal(err)
@@ -361,7 +361,7 @@ func (w *world) sandboxes(id wire.JobID) []string {
 }
 
 // TestKill ends a job whose worker would never end, and one that ignores all
-// polite wishes; their sandboxes go while the pilot stays.
+// polite wishes; their working directories go while the pilot stays.
 func TestKill(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -371,16 +371,16 @@ func TestKill(t *testing.T) {
 	for _, script := range []string{"echo ready; exec sleep 1000", "trap '' TERM; echo ready; while :; do sleep 1; done"} {
 		id := w.submit(1, script)
 		wait(w, func(e core.WorkerChanged) bool { return e.Change == job.Running })
-		if got := w.sandboxes(id); len(got) != 1 {
-			t.Errorf("a worker has the sandboxes %q", got)
+		if got := w.workDirs(id); len(got) != 1 {
+			t.Errorf("a worker has the working directories %q", got)
 		}
 		w.call(func(now time.Duration, n *core.Node) error { n.Cancel(now, id, job.Interrupted, true); return nil })
 		if e := wait(w, func(core.JobEnded) bool { return true }); e.Outcome != job.Interrupted {
 			t.Errorf("the job ended with %+v", e)
 		}
-		for deadline := time.Now().Add(patience); len(w.sandboxes(id)) > 0; {
+		for deadline := time.Now().Add(patience); len(w.workDirs(id)) > 0; {
 			if time.Now().After(deadline) {
-				t.Fatalf("sandboxes %q stay", w.sandboxes(id))
+				t.Fatalf("working directories %q stay", w.workDirs(id))
 			}
 			<-time.After(10 * time.Millisecond)
 		}

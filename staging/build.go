@@ -41,9 +41,9 @@ const (
 
 // BuildOptions are the options of [Build]; the zero value is good.
 type BuildOptions struct {
-	// Keep holds the content of small files from the moment they are read; nil
-	// reads all from where they are. See [Set.KeepRest].
-	Keep *Keep
+	// Snapshot holds the content of small files from the moment they are read; nil
+	// reads all from where they are. See [Set.CompleteSnapshot].
+	Snapshot *InputSnapshot
 	// Group lets small files share chunks where there are many, as far as Keep has room for them. Such a set is
 	// quicker to make and to move. It is good for [Store.Fetch] and [Materialize] only, and does not tell
 	// which of two neighbours has changed.
@@ -119,18 +119,18 @@ func (b *builder) source(input uint32, f *wire.File) (string, fs.FileMode) {
 // are a named pipe, and a file that changes while it is read; the latter matches
 // [ErrChanged].
 func Build(ctx context.Context, inputs []Input, o BuildOptions) (*Built, error) {
-	b := &builder{ctx: ctx, keeps: o.Keep != nil, leaveOut: o.LeaveOut, instead: o.Instead, out: new(Built)}
+	b := &builder{ctx: ctx, snapshots: o.Snapshot != nil, leaveOut: o.LeaveOut, instead: o.Instead, out: new(Built)}
 	for i := range inputs {
 		if err := b.top(&inputs[i]); err != nil {
 			return nil, err
 		}
 	}
 	var dir *os.Root
-	if o.Keep != nil {
-		dir = o.Keep.dir
+	if o.Snapshot != nil {
+		dir = o.Snapshot.dir
 	}
 	m := newMaker(ctx, b, dir)
-	m.set.keep = o.Keep
+	m.set.snapshot = o.Snapshot
 	m.failed, m.local, m.groups = b.failed, b.local, o.Group
 	if m.set.digests = o.Digests; o.Digests != nil {
 		m.known = func(input uint32) *DigestList { return o.Digests.Of(b.inputs[input].src) }
@@ -155,13 +155,13 @@ func Build(ctx context.Context, inputs []Input, o BuildOptions) (*Built, error) 
 // builder reads several inputs at once, each in the order of the set, and
 // joins them.
 type builder struct {
-	ctx      context.Context // of the call of Build
-	inputs   []top
-	leaveOut func(string) bool
-	keeps    bool // a copy of what is read
-	instead  map[string]string
-	bySource map[string][]*top // the inputs by their local paths without links; see placeOf
-	out      *Built
+	ctx       context.Context // of the call of Build
+	inputs    []top
+	leaveOut  func(string) bool
+	snapshots bool // a copy of what is read
+	instead   map[string]string
+	bySource  map[string][]*top // the inputs by their local paths without links; see placeOf
+	out       *Built
 }
 
 // top is an input that was looked at.
@@ -375,7 +375,7 @@ func (b *builder) failed(e *entry, tries int) (again bool, err error) {
 		return false, e.err
 	}
 	if tries >= changeTries {
-		if !b.keeps {
+		if !b.snapshots {
 			return false, e.err
 		}
 		e.grows = true // such as a log; the copy has what was read

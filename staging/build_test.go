@@ -245,19 +245,19 @@ func chunkOf(s interface{ All() iter.Seq[*wire.File] }) wire.Digest {
 // A kept set is what it was when it was made, whatever becomes of its files.
 func TestKeep(t *testing.T) {
 	dir, state := t.TempDir(), t.TempDir()
-	keep, err := staging.NewKeep(state)
+	keep, err := staging.NewInputSnapshot(state)
 	if err != nil {
 		t.Fatal(err)
 	}
 	big := random(17<<20 + 3)
 	write(t, dir+"/big", big, 0o644)
 	write(t, dir+"/small", []byte("small"), 0o755)
-	s, err := staging.Build(t.Context(), []staging.Input{{Src: dir, Dst: "."}}, staging.BuildOptions{Keep: keep})
+	s, err := staging.Build(t.Context(), []staging.Input{{Src: dir, Dst: "."}}, staging.BuildOptions{Snapshot: keep})
 	if err != nil {
 		t.Fatal(err)
 	}
 	write(t, dir+"/small", []byte("other"), 0o644)
-	if rest, err := s.KeepRest(t.Context()); err != nil || rest.Files != 0 {
+	if rest, err := s.CompleteSnapshot(t.Context()); err != nil || rest.Files != 0 {
 		t.Errorf("read in place: %+v, %v", rest, err)
 	}
 	if err := os.RemoveAll(dir); err != nil {
@@ -286,18 +286,18 @@ func TestKeep(t *testing.T) {
 // What was changed before it could be copied is told of, and stays an error.
 func TestKeepComesTooLate(t *testing.T) {
 	dir := t.TempDir()
-	keep, err := staging.NewKeep(t.TempDir())
+	keep, err := staging.NewInputSnapshot(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer keep.Close()
 	write(t, dir+"/big", random(17<<20), 0o644)
-	s, err := staging.Build(t.Context(), []staging.Input{{Src: dir + "/big"}}, staging.BuildOptions{Keep: keep})
+	s, err := staging.Build(t.Context(), []staging.Input{{Src: dir + "/big"}}, staging.BuildOptions{Snapshot: keep})
 	if err != nil {
 		t.Fatal(err)
 	}
 	write(t, dir+"/big", random(17<<20+1), 0o644)
-	rest, err := s.KeepRest(t.Context())
+	rest, err := s.CompleteSnapshot(t.Context())
 	if err != nil || rest.Files != 1 || !strings.HasSuffix(rest.First, "/big") {
 		t.Errorf("read in place: %+v, %v", rest, err)
 	}
@@ -339,16 +339,16 @@ func TestLateCopyIsVerified(t *testing.T) {
 	write := func(text string) error {
 		return errors.Join(os.WriteFile(file, []byte(text), 0o600), os.Truncate(file, 20<<20), os.Chtimes(file, time.Time{}, time.Unix(1e9, 0)))
 	}
-	keep, err := staging.NewKeep(t.TempDir())
+	keep, err := staging.NewInputSnapshot(t.TempDir())
 	if err := errors.Join(err, write("old")); err != nil {
 		t.Fatal(err)
 	}
 	defer keep.Close()
-	set, err := staging.Build(t.Context(), []staging.Input{{Src: file}}, staging.BuildOptions{Keep: keep})
+	set, err := staging.Build(t.Context(), []staging.Input{{Src: file}}, staging.BuildOptions{Snapshot: keep})
 	if err := errors.Join(err, write("new")); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := set.KeepRest(t.Context()); err != nil {
+	if _, err := set.CompleteSnapshot(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	for f := range set.All() {

@@ -81,25 +81,25 @@ func (p *cachedProject) live(meanwhile ...func()) (sent int64) {
 	t := p.t
 	t.Helper()
 	set := p.build()
-	s, src, sandbox := openStore(t, 0), &metered{Source: set}, t.TempDir()
+	s, src, workDir := openStore(t, 0), &metered{Source: set}, t.TempDir()
 	s.Cache = p.cache
 	if err := s.Fetch(t.Context(), request(serving(t, src), set.Name())); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.Keep(testJob); err != nil {
+	if err := s.AddToCache(testJob); err != nil {
 		t.Log(err) // a pilot goes on, too
 	}
 	for _, f := range meanwhile {
 		f()
 	}
-	if err := errors.Join(staging.Materialize(t.Context(), set.Name(), s, openRoot(t, sandbox)), s.Drop(testJob)); err != nil {
+	if err := errors.Join(staging.Materialize(t.Context(), set.Name(), s, openRoot(t, workDir)), s.Drop(testJob)); err != nil {
 		t.Fatal(err)
 	}
 	for name, want := range p.files {
-		if got, err := os.ReadFile(filepath.Join(sandbox, name)); !bytes.Equal(got, want) {
+		if got, err := os.ReadFile(filepath.Join(workDir, name)); !bytes.Equal(got, want) {
 			t.Errorf("the worker's %s differs: %v", name, err)
 		}
-		write(t, filepath.Join(sandbox, name), []byte("spoilt"), 0o644)
+		write(t, filepath.Join(workDir, name), []byte("spoilt"), 0o644)
 	}
 	return src.bytes.Load()
 }

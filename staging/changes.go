@@ -109,9 +109,9 @@ func parseChange(line string) (c Change, ok bool) {
 	return c, err == nil && wire.ValidPath(c.Path)
 }
 
-// WriteChanges compares a sandbox with the snapshot, and writes the file [ChangesName] into it if
+// WriteChanges compares a working directory with the snapshot, and writes the file [ChangesName] into it if
 // there is anything to list. Call it after the program has ended and before [Collect].
-func (s *Snapshot) WriteChanges(ctx context.Context, root *os.Root) error {
+func (s *Baseline) WriteChanges(ctx context.Context, root *os.Root) error {
 	top, err := openTop(root)
 	if err != nil {
 		return err
@@ -136,7 +136,7 @@ func (s *Snapshot) WriteChanges(ctx context.Context, root *os.Root) error {
 	return changes.write(root.Name())
 }
 
-// MaterializeChanges is [Materialize] for a set that [Collect] made after [Snapshot.WriteChanges].
+// MaterializeChanges is [Materialize] for a set that [Collect] made after [Baseline.WriteChanges].
 // Root has the inputs of that snapshot. The inputs that the set lists as removed are removed first.
 func MaterializeChanges(ctx context.Context, set Name, store *Store, root *os.Root) error {
 	isList := func(f *wire.File) bool { return f.Path == ChangesName }
@@ -184,9 +184,9 @@ func removeBelow(root *os.Root, name string) error {
 	return removeIn(dir, path.Base(name))
 }
 
-// A changeList collects the changes in a sandbox during a walk.
+// A changeList collects the changes in a working directory during a walk.
 type changeList struct {
-	before  *Snapshot
+	before  *Baseline
 	lent    map[string]stamp // inputs of one task, in addition to those in before
 	present int              // inputs that the walk has found
 	list    []Change
@@ -201,7 +201,7 @@ func (c *changeList) input(path string) (stamp, bool) {
 	return s, ok
 }
 
-// visit must be called for each entry of the sandbox.
+// visit must be called for each entry of the working directory.
 func (c *changeList) visit(f *found) {
 	old, known := c.input(f.path)
 	if known && old.mode.IsDir() == f.info.IsDir() {

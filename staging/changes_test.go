@@ -74,7 +74,7 @@ func TestChanges(t *testing.T) {
 		dir := t.TempDir()
 		shell(t, dir, inputs)
 		root := openRoot(t, dir)
-		before, err := staging.TakeSnapshot(t.Context(), root)
+		before, err := staging.TakeBaseline(t.Context(), root)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -40,7 +40,7 @@ type Skipped struct {
 // MaxSkipped bounds the list of what cannot travel.
 const MaxSkipped = 10_000
 
-// Collect makes a set of what is new or changed in a sandbox since before:
+// Collect makes a set of what is new or changed in a working directory since before:
 // everything when there are no globs, else what at least one of them matches
 // (see [CheckGlob]). Without before, all there is counts as new.
 //
@@ -53,9 +53,9 @@ const MaxSkipped = 10_000
 //
 // The program must have ended. A file that somebody still writes is looked at
 // [changeTries] times, then listed.
-func Collect(ctx context.Context, root *os.Root, globs []string, before *Snapshot) (*Collected, error) {
+func Collect(ctx context.Context, root *os.Root, globs []string, before *Baseline) (*Collected, error) {
 	if before == nil {
-		before = new(Snapshot)
+		before = new(Baseline)
 	}
 	c := &collector{root: root, recent: new(recentDirs), before: before}
 	defer func() {
@@ -92,10 +92,10 @@ type collector struct {
 	root    *os.Root
 	recent  *recentDirs // while files are collected; nil when they are served
 	names   []string    // of the root
-	before  *Snapshot
+	before  *Baseline
 	globs   []*glob.Glob
 	matched []bool
-	device  uint64 // of the sandbox
+	device  uint64 // of the working directory
 	make    *maker
 	dirs    []inDir // that the walk is in
 	skipped skippedList
@@ -139,7 +139,7 @@ func (c *collector) open(_ uint32, path string) (*os.File, error) {
 
 func (c *collector) name(_ uint32, path string) string { return "output " + path }
 
-// openTop makes sure that a sandbox can be listed, and returns its file info.
+// openTop makes sure that a working directory can be listed, and returns its file info.
 func openTop(root *os.Root) (fs.FileInfo, error) {
 	top, err := root.Stat(".")
 	if err == nil && top.Mode().Perm()&0o500 == 0o500 {

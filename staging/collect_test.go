@@ -29,7 +29,7 @@ func TestCheckGlob(t *testing.T) {
 	}
 }
 
-// collect runs Collect on what make leaves in a sandbox that holds input.txt
+// collect runs Collect on what make leaves in a working directory that holds input.txt
 // and sub/old.
 func collect(t *testing.T, globs []string, make func(dir string)) *staging.Collected {
 	t.Helper()
@@ -45,7 +45,7 @@ func collect(t *testing.T, globs []string, make func(dir string)) *staging.Colle
 	if err := staging.Materialize(t.Context(), set.Name(), store, root); err != nil {
 		t.Fatal(err)
 	}
-	before, err := staging.TakeSnapshot(t.Context(), root)
+	before, err := staging.TakeBaseline(t.Context(), root)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -167,7 +167,7 @@ func TestCollectOpensUp(t *testing.T) {
 	}
 	defer root.Close()
 	defer os.Chmod(dir+"/d", 0o700) // so that it can be removed
-	before := new(staging.Snapshot)
+	before := new(staging.Baseline)
 	for range 2 {
 		c, err := staging.Collect(t.Context(), root, nil, before)
 		if err != nil {

@@ -99,7 +99,7 @@ func TestOneCopyForAllPilots(t *testing.T) {
 		wg.Go(func() {
 			err := h.fetch(s)
 			if err == nil {
-				trees[i], err = s.Share(t.Context(), testJob, h.set, []string{"large"})
+				trees[i], err = s.ReadOnlyTree(t.Context(), testJob, h.set, []string{"large"})
 			}
 			if err != nil {
 				t.Error(err)

@@ -16,7 +16,7 @@ func TestShareConfined(t *testing.T) {
 	must(t, err)
 	s := openStore(t, 0)
 	must(t, s.Fetch(t.Context(), request(serving(t, set.Set), set.Name())))
-	dir, err := s.ShareConfined(t.Context(), testJob, set.Name(), []string{"data"})
+	dir, err := s.ConfinedReadOnlyTree(t.Context(), testJob, set.Name(), []string{"data"})
 	must(t, err)
 	if got, err := os.ReadFile(filepath.Join(dir, "data/inside")); string(got) != "data" {
 		t.Errorf("the link within the input has %q, %v", got, err)

@@ -6,7 +6,7 @@
 // it keeps it.
 //
 //	home                                 pilot
-//	Build ──► Set ── Serve ══stream══► Store.Fetch ──► Store ──► Materialize ──► sandbox
+//	Build ──► Set ── Serve ══stream══► Store.Fetch ──► Store ──► Materialize ──► working directory
 //	                                                                               │
 //	Results ◄════════stream══════ Serve ◄── Set ◄────────── Collect ◄──────────────┘
 //

@@ -14,16 +14,16 @@ import (
 // machine. It is plain data. [Assemble] makes a set of entries again, in this
 // process or another, without reading any file.
 type Entry struct {
-	File     wire.File
-	Modified int64   // nanoseconds since 1970
-	Kept     []int64 // for each of File.Chunks its offset in the [Keep], or -1
-	Source   string  // the file that chunks are read from if they are not kept
+	File            wire.File
+	Modified        int64   // nanoseconds since 1970
+	SnapshotOffsets []int64 // for each of File.Chunks its offset in the [InputSnapshot], or -1
+	Source          string  // the file that chunks are read from if they are not kept
 }
 
-// IsKept reports whether the Keep has the entry's whole content.
-func (e *Entry) IsKept() bool {
+// InSnapshot reports whether the Keep has the entry's whole content.
+func (e *Entry) InSnapshot() bool {
 	for i, c := range e.File.Chunks {
-		if !c.IsHole() && e.Kept[i] < 0 {
+		if !c.IsHole() && e.SnapshotOffsets[i] < 0 {
 			return false
 		}
 	}
@@ -48,14 +48,14 @@ func (b *Built) Entries() ([]Entry, error) {
 				if inputs := b.leaves[n].inputs; inputs != nil {
 					input = inputs[i]
 				}
-				e.Kept, e.Source = slices.Repeat([]int64{-1}, len(f.Chunks)), from.local(input, f.Path)
+				e.SnapshotOffsets, e.Source = slices.Repeat([]int64{-1}, len(f.Chunks)), from.local(input, f.Path)
 			}
 			entries = append(entries, e)
 		}
 	}
 	for i := range b.chunks {
 		c := &b.chunks[i]
-		entries[first[c.leaf]+int(c.entry)].Kept[c.chunk] = atomic.LoadInt64(&c.kept)
+		entries[first[c.leaf]+int(c.entry)].SnapshotOffsets[c.chunk] = atomic.LoadInt64(&c.snapshotOffset)
 	}
 	return entries, nil
 }
@@ -63,15 +63,15 @@ func (b *Built) Entries() ([]Entry, error) {
 // Assemble makes a set of entries, which may come in any order and must include
 // all their parent directories. The set verifies each chunk that it serves. Its
 // error matches [ErrChanged] for a file that is not kept and has changed.
-func Assemble(ctx context.Context, keep *Keep, entries []Entry) (*Set, error) {
+func Assemble(ctx context.Context, keep *InputSnapshot, entries []Entry) (*Set, error) {
 	entries = slices.Clone(entries)
 	slices.SortFunc(entries, func(a, b Entry) int { return wire.ComparePaths(a.File.Path, b.File.Path) })
 	from := make(sourceFiles, len(entries))
 	m := newMaker(ctx, from, keep.dir)
-	m.set.keep, m.hashed = keep, true
+	m.set.snapshot, m.hashed = keep, true
 	for i, e := range entries {
 		from[i] = e.Source
-		if err := m.add(entry{file: e.File, mtime: e.Modified, input: uint32(i), kept: e.Kept}); err != nil {
+		if err := m.add(entry{file: e.File, mtime: e.Modified, input: uint32(i), snapshotOffsets: e.SnapshotOffsets}); err != nil {
 			return nil, err
 		}
 	}

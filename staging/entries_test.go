@@ -25,9 +25,9 @@ func TestAssemble(t *testing.T) {
 			src, data := t.TempDir(), filepath.Join(t.TempDir(), "data")
 			file := filepath.Join(src, "file")
 			must(t, os.WriteFile(file, []byte("first"), 0o600))
-			keep, err := staging.OpenKeep(data)
+			keep, err := staging.OpenInputSnapshot(data)
 			must(t, err)
-			built, err := staging.Build(t.Context(), []staging.Input{{Src: src, Dst: "in"}}, staging.BuildOptions{Keep: keep})
+			built, err := staging.Build(t.Context(), []staging.Input{{Src: src, Dst: "in"}}, staging.BuildOptions{Snapshot: keep})
 			must(t, err)
 			entries, err := built.Entries()
 			must(t, err, keep.Flush(), keep.Close())
@@ -38,7 +38,7 @@ func TestAssemble(t *testing.T) {
 				must(t, os.WriteFile(data, make([]byte, 5), 0o600))
 			}
 
-			keep, err = staging.OpenKeep(data)
+			keep, err = staging.OpenInputSnapshot(data)
 			must(t, err)
 			defer keep.Close()
 			set, err := staging.Assemble(t.Context(), keep, entries)

@@ -54,13 +54,13 @@ func (m *maker) hashGroup(group []*entry, h *hasher) (rest []*entry) {
 	if len(read) == 0 || isZero(data) {
 		return group
 	}
-	kept := []int64{m.set.keep.add(data)}
+	kept := []int64{m.set.snapshot.add(data)}
 	if kept[0] < 0 {
 		return group
 	}
 	chunks, offset := []wire.Chunk{{Digest: blake3.Sum256(data), Size: uint32(len(data))}}, uint32(0)
 	for _, e := range read {
-		e.file.Chunks, e.file.Offset, e.kept = chunks, offset, kept
+		e.file.Chunks, e.file.Offset, e.snapshotOffsets = chunks, offset, kept
 		offset += uint32(e.file.Size)
 	}
 	return rest

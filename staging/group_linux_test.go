@@ -25,10 +25,10 @@ func newGroupedProject(t *testing.T) *cachedProject {
 	p.put("g/3/zeros", make([]byte, 100))
 	p.put("g/3/middle", random(40<<10))
 	p.put(".zorilla-words", []byte("a secret"))
-	keep, err := staging.NewKeep(t.TempDir())
+	keep, err := staging.NewInputSnapshot(t.TempDir())
 	must(t, err)
 	t.Cleanup(func() { keep.Close() })
-	p.how = staging.BuildOptions{Keep: keep, Group: true}
+	p.how = staging.BuildOptions{Snapshot: keep, Group: true}
 	return p
 }
 
@@ -91,7 +91,7 @@ func TestGroupsAreShared(t *testing.T) {
 	p := newGroupedProject(t)
 	set, s := p.build(), openStore(t, 0)
 	must(t, s.Fetch(t.Context(), request(serving(t, set), set.Name())))
-	dir, err := s.Share(t.Context(), testJob, set.Name(), []string{"g/3"})
+	dir, err := s.ReadOnlyTree(t.Context(), testJob, set.Name(), []string{"g/3"})
 	must(t, err)
 	for _, name := range []string{"g", "g/3", "g/3/10", "g/3/empty", "g/3/middle"} {
 		info, err := os.Stat(filepath.Join(dir, name))

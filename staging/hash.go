@@ -44,7 +44,7 @@ type hashJob struct {
 // hashJobs lists what is to be read of the batch's files.
 func (m *maker) hashJobs() (jobs []hashJob) {
 	var small grouper
-	room := m.set.keep.Room()
+	room := m.set.snapshot.Room()
 	for i := range m.batch {
 		e := &m.batch[i]
 		if e.file.Size <= min(hashBatch, room) { // it is read for its copy
@@ -129,8 +129,8 @@ func (m *maker) settle(e *entry) error {
 			continue
 		}
 		e.file.Chunks[n] = c
-		if e.kept != nil {
-			e.kept[n] = e.kept[i]
+		if e.snapshotOffsets != nil {
+			e.snapshotOffsets[n] = e.snapshotOffsets[i]
 		}
 		n++
 	}
@@ -153,7 +153,7 @@ func (m *maker) hashFile(e *entry, h *hasher) error {
 // hashBatch bytes begin that may hold something else.
 func (m *maker) pieces(e *entry) ([]int64, error) {
 	total := e.file.Size
-	e.kept = nil
+	e.snapshotOffsets = nil
 	if total == 0 {
 		e.file.Chunks = nil
 		return nil, nil
@@ -193,8 +193,8 @@ func (m *maker) hashRange(ctx context.Context, e *entry, first int64, h *hasher)
 	if m.local != nil && len(e.file.Chunks) == 1 {
 		buf := h.buffer(e.file.Size)
 		if h.small.Read(m.local(e.input, e.file.Path), buf, e.mtime) && !isZero(buf) {
-			if e.file.Chunks[0].Digest = blake3.Sum256(buf); m.set.keep != nil {
-				e.kept = []int64{m.set.keep.add(buf)}
+			if e.file.Chunks[0].Digest = blake3.Sum256(buf); m.set.snapshot != nil {
+				e.snapshotOffsets = []int64{m.set.snapshot.add(buf)}
 			}
 			return nil
 		}
@@ -207,7 +207,7 @@ func (m *maker) hashRange(ctx context.Context, e *entry, first int64, h *hasher)
 	defer f.Close()
 	size := wire.ChunkSize(e.file.Size)
 	var kept []int64
-	if e.file.Size <= hashBatch && m.set.keep != nil { // it is read in one piece, here
+	if e.file.Size <= hashBatch && m.set.snapshot != nil { // it is read in one piece, here
 		kept = make([]int64, len(e.file.Chunks))
 	}
 	tells := e.file.Size > size && disk.TellsHoles(f)
@@ -230,11 +230,11 @@ func (m *maker) hashRange(ctx context.Context, e *entry, first int64, h *hasher)
 		}
 		chunk.Digest = blake3.Sum256(b)
 		if kept != nil {
-			kept[off/size] = m.set.keep.add(b)
+			kept[off/size] = m.set.snapshot.add(b)
 		}
 	}
 	if kept != nil {
-		e.kept = kept
+		e.snapshotOffsets = kept
 	}
 	return e.unchanged(f, name)
 }

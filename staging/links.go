@@ -127,7 +127,7 @@ func relative(from, to string) string {
 	}
 }
 
-// target returns where a link leads: relative to it when that is in the sandbox.
+// target returns where a link leads: relative to it when that is in the working directory.
 func (c *collector) target(name, target string) (to string, inside bool) {
 	if slashed := filepath.ToSlash(target); staysInside(name, slashed) && !filepath.IsAbs(target) {
 		return slashed, true

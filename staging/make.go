@@ -24,14 +24,14 @@ const (
 
 // entry is an entry of a set that is being made.
 type entry struct {
-	file  wire.File
-	mtime int64
-	input uint32  // that it is from; see [origin]
-	kept  []int64 // beside file.Chunks: where each is kept, or -1; nil: nowhere
-	grows bool    // somebody writes it all the time: what is read of it counts
-	err   error
-	stamp Stamp
-	known *DigestList // that is to remember its chunks; nil: none
+	file            wire.File
+	mtime           int64
+	input           uint32  // that it is from; see [origin]
+	snapshotOffsets []int64 // beside file.Chunks: where each is kept, or -1; nil: nowhere
+	grows           bool    // somebody writes it all the time: what is read of it counts
+	err             error
+	stamp           Stamp
+	known           *DigestList // that is to remember its chunks; nil: none
 
 	linked fs.FileInfo // set for an input that has several names
 }
@@ -120,10 +120,10 @@ func (m *maker) flush() error {
 			if chunk.IsHole() || e.file.Offset > 0 { // the first file of a group stands for all
 				continue
 			}
-			p := chunkRef{key: keyOf(chunk.Digest), leaf: uint32(len(s.leaves)), entry: uint32(i), chunk: uint32(c), size: chunk.Size, kept: -1}
-			if e.kept != nil {
-				p.kept = e.kept[c]
-				s.hashed = max(s.hashed, p.kept+1)
+			p := chunkRef{key: keyOf(chunk.Digest), leaf: uint32(len(s.leaves)), entry: uint32(i), chunk: uint32(c), size: chunk.Size, snapshotOffset: -1}
+			if e.snapshotOffsets != nil {
+				p.snapshotOffset = e.snapshotOffsets[c]
+				s.hashed = max(s.hashed, p.snapshotOffset+1)
 			}
 			s.chunks = append(s.chunks, p)
 		}
@@ -164,7 +164,7 @@ func (m *maker) finish() (*Set, error) {
 	}
 	s := m.set
 	slices.SortFunc(s.chunks, func(a, b chunkRef) int {
-		return cmp.Or(cmp.Compare(a.key, b.key), cmp.Compare(b.kept, a.kept), cmp.Compare(a.leaf, b.leaf), cmp.Compare(a.entry, b.entry))
+		return cmp.Or(cmp.Compare(a.key, b.key), cmp.Compare(b.snapshotOffset, a.snapshotOffset), cmp.Compare(a.leaf, b.leaf), cmp.Compare(a.entry, b.entry))
 	})
 	if len(s.leaves) == 1 {
 		s.name = s.leaves[0].name

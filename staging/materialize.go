@@ -20,7 +20,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/store"
 )
 
-// Materialize writes a set, whose blobs a store holds, into a worker's sandbox.
+// Materialize writes a set, whose blobs a store holds, into a worker's working directory.
 // Every file is a copy of its own, with the hard links that the set lists, because workers may change what they are
 // given; where the file system can, the copy shares its blocks. Permission bits
 // and times are kept, except that a directory's owner may always use it. What is
@@ -28,7 +28,7 @@ import (
 // root, whatever the set says.
 //
 // Files without a known time get one a little in the past, so that whatever the
-// program writes is newer: see [TakeSnapshot].
+// program writes is newer: see [TakeBaseline].
 func Materialize(ctx context.Context, set Name, store *Store, root *os.Root) error {
 	return materialize(ctx, set, store, root, func(*wire.File) bool { return true })
 }
@@ -56,11 +56,11 @@ const (
 
 // tree writes the entries of a set below a directory, one manifest after the other.
 type tree struct {
-	top    *os.Root
-	store  *Store
-	wanted func(*wire.File) bool
-	past   time.Time
-	shared bool // nobody will write its files: they need not be copies
+	top      *os.Root
+	store    *Store
+	wanted   func(*wire.File) bool
+	past     time.Time
+	readOnly bool // nobody will write its files: they need not be copies
 
 	dirs   []treeDir // that the next entry may be in
 	closed []treeDir // that no later entry is in
@@ -119,7 +119,7 @@ func (t *tree) writeLeaf(ctx context.Context, l *leaf) error {
 func (t *tree) link(l *leaf) error {
 	for i := range l.files {
 		f := &l.files[i]
-		if f.Inode == 0 || t.shared || !t.wanted(f) {
+		if f.Inode == 0 || t.readOnly || !t.wanted(f) {
 			continue
 		}
 		if t.inodes == nil {
@@ -242,7 +242,7 @@ func (t *tree) batch(ctx context.Context, l *leaf, b fileBatch, from *store.Smal
 		case f.Mode&wire.ModeLink != 0:
 			err = replacing(dir, base, func() error { return dir.Symlink(filepath.FromSlash(f.Link), base) })
 		case t.smallFile(small, from, base, f, l.time(i)):
-		case t.shared && t.store.LinkTo(filepath.Join(t.top.Name(), name, base), f):
+		case t.readOnly && t.store.LinkTo(filepath.Join(t.top.Name(), name, base), f):
 			when := time.Unix(0, cmp.Or(l.time(i), t.past.UnixNano()))
 			err = cmp.Or(dir.Chmod(base, t.mode(f)), dir.Chtimes(base, when, when))
 		default:
@@ -312,7 +312,7 @@ func (t *tree) smallFile(w *disk.SmallWriter, from *store.SmallReader, base stri
 
 // mode returns the permission bits that a file gets.
 func (t *tree) mode(f *wire.File) fs.FileMode {
-	if t.shared {
+	if t.readOnly {
 		return fs.FileMode(f.Mode & 0o555)
 	}
 	return fs.FileMode(f.Mode & 0o777)

@@ -177,7 +177,7 @@ func (r *reset) taken(path string) bool {
 	return n > 0 && isBelow(path, r.take[n-1])
 }
 
-// relink makes a link to the absolute path of something in the sandbox a relative one.
+// relink makes a link to the absolute path of something in the working directory a relative one.
 func (r *reset) relink(f *found) error {
 	target, err := f.dir.Readlink(f.base)
 	if err != nil || !filepath.IsAbs(target) {

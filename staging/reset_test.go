@@ -41,7 +41,7 @@ func listing(t *testing.T, dir string) map[string]string {
 	return list
 }
 
-// Programs run one after another in the same sandbox. What each has made or changed goes to a
+// Programs run one after another in the same working directory. What each has made or changed goes to a
 // place of its own, and the next one finds what the first one found.
 func TestWorkspaceReset(t *testing.T) {
 	src, dir := t.TempDir(), t.TempDir()

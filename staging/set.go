@@ -24,17 +24,17 @@ import (
 // it was told to keep: it serves chunks by reading the files again, and notices
 // when they are not what they were. It is safe for concurrent use.
 type Set struct {
-	name    Name
-	files   int
-	size    int64
-	from    origin
-	lists   lists // the manifests and times that it serves
-	leaves  []setLeaf
-	chunks  []chunkRef   // sorted by key
-	keep    *Keep        // copies of the files; nil: there are none
-	hashed  int64        // what is in keep before this offset was hashed as it was copied
-	digests *DigestCache // that its chunks may be from
-	served  atomic.Int64 // when a file was read last, in nanoseconds since 1970
+	name     Name
+	files    int
+	size     int64
+	from     origin
+	lists    lists // the manifests and times that it serves
+	leaves   []setLeaf
+	chunks   []chunkRef     // sorted by key
+	snapshot *InputSnapshot // copies of the files; nil: there are none
+	hashed   int64          // what is in keep before this offset was hashed as it was copied
+	digests  *DigestCache   // that its chunks may be from
+	served   atomic.Int64   // when a file was read last, in nanoseconds since 1970
 
 	mu     sync.Mutex
 	recent []recentLeaf // the newest last
@@ -56,12 +56,12 @@ type setLeaf struct {
 
 // chunkRef says where in a set a chunk is. The same chunk may be in many.
 type chunkRef struct {
-	key   uint64 // the first bytes of its digest
-	leaf  uint32
-	entry uint32
-	chunk uint32
-	size  uint32
-	kept  int64 // where it is in Set.keep, -1: only in its file; atomic
+	key            uint64 // the first bytes of its digest
+	leaf           uint32
+	entry          uint32
+	chunk          uint32
+	size           uint32
+	snapshotOffset int64 // where it is in Set.snapshot, -1: only in its file; atomic
 }
 
 func keyOf(d wire.Digest) uint64 {
@@ -203,8 +203,8 @@ func (s *Set) read(p *chunkRef, d wire.Digest, only bool, buf []byte) ([]byte, e
 		buf = make([]byte, p.size)
 	}
 	buf = buf[:p.size]
-	if kept := atomic.LoadInt64(&p.kept); kept >= 0 {
-		err := s.keep.read(buf, kept)
+	if kept := atomic.LoadInt64(&p.snapshotOffset); kept >= 0 {
+		err := s.snapshot.read(buf, kept)
 		if err == nil && (!only || kept >= s.hashed) && wire.Digest(blake3.Sum256(buf)) != d {
 			err = fmt.Errorf("copy of the inputs: %w", ErrWrongBytes)
 		}

@@ -20,7 +20,7 @@ func BenchmarkSmallSet(b *testing.B) {
 		if err := staging.Materialize(b.Context(), set.Name(), store, root); err != nil {
 			b.Fatal(err)
 		}
-		if _, err := staging.TakeSnapshot(b.Context(), root); err != nil {
+		if _, err := staging.TakeBaseline(b.Context(), root); err != nil {
 			b.Fatal(err)
 		}
 	}

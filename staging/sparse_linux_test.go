@@ -53,11 +53,11 @@ func TestHugeHoles(t *testing.T) {
 			if err := store.Fetch(t.Context(), request(serving(t, in), in.Name())); err != nil {
 				t.Fatal(err)
 			}
-			sandbox := openRoot(t, t.TempDir())
-			if err := staging.Materialize(t.Context(), in.Name(), store, sandbox); err != nil {
+			workDir := openRoot(t, t.TempDir())
+			if err := staging.Materialize(t.Context(), in.Name(), store, workDir); err != nil {
 				t.Fatal(err)
 			}
-			out, err := staging.Collect(t.Context(), sandbox, nil, nil)
+			out, err := staging.Collect(t.Context(), workDir, nil, nil)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -103,18 +103,18 @@ func TestHugeHoles(t *testing.T) {
 // A file that is larger than what may be copied is kept all the same when its holes are.
 func TestKeepLeavesHolesOut(t *testing.T) {
 	dir := t.TempDir()
-	keep, err := staging.NewKeep(t.TempDir())
+	keep, err := staging.NewInputSnapshot(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer keep.Close()
-	last := piece{staging.KeepBytes + 5, []byte("here")}
-	writeSparse(t, dir+"/disk", staging.KeepBytes+100, piece{0, []byte("begin")}, last)
-	s, err := staging.Build(t.Context(), []staging.Input{{Src: dir + "/disk"}}, staging.BuildOptions{Keep: keep})
+	last := piece{staging.MaxSnapshotBytes + 5, []byte("here")}
+	writeSparse(t, dir+"/disk", staging.MaxSnapshotBytes+100, piece{0, []byte("begin")}, last)
+	s, err := staging.Build(t.Context(), []staging.Input{{Src: dir + "/disk"}}, staging.BuildOptions{Snapshot: keep})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if rest, err := s.KeepRest(t.Context()); err != nil || rest.Files != 0 {
+	if rest, err := s.CompleteSnapshot(t.Context()); err != nil || rest.Files != 0 {
 		t.Errorf("read in place: %+v, %v", rest, err)
 	}
 	if err := os.Remove(dir + "/disk"); err != nil {

@@ -25,7 +25,7 @@ type Workspace struct {
 	set    Name
 	store  *Store
 	globs  []*glob.Glob
-	before *Snapshot
+	before *Baseline
 	lent   map[string]stamp // what the next program alone has
 }
 
@@ -44,7 +44,7 @@ func NewWorkspace(ctx context.Context, dir string, globs []string, set Name, sto
 	err := w.open()
 	if err == nil {
 		w.mode = w.is.Mode()
-		w.before, err = TakeSnapshot(ctx, w.root)
+		w.before, err = TakeBaseline(ctx, w.root)
 	}
 	if err != nil {
 		w.Close()
@@ -53,7 +53,7 @@ func NewWorkspace(ctx context.Context, dir string, globs []string, set Name, sto
 	return w, nil
 }
 
-// SetUmask records the umask of the programs; see [Snapshot.Umask].
+// SetUmask records the umask of the programs; see [Baseline.Umask].
 func (w *Workspace) SetUmask(umask disk.Umask) { w.before.Umask = umask }
 
 func (w *Workspace) open() (err error) {

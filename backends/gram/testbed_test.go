@@ -304,12 +304,12 @@ func TestConformance(t *testing.T) {
 			own.TB = t
 			return own.open()
 		},
-		Read:     func(name string) ([]byte, error) { return s.host.Exec(t.Context(), "cat", name) },
-		Dir:      s.host.TempDir(t),
-		Find:     gattest.Processes,
-		Foreign:  "https://plain:1/1/2/",
-		MaxStdin: 24 << 10,
-		NoSweep:  true,
-		NoExit:   true,
+		Read:         func(name string) ([]byte, error) { return s.host.Exec(t.Context(), "cat", name) },
+		Dir:          s.host.TempDir(t),
+		Find:         gattest.Processes,
+		Foreign:      "https://plain:1/1/2/",
+		MaxStdin:     24 << 10,
+		MissesStrays: true,
+		NoExit:       true,
 	})
 }

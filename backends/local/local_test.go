@@ -29,7 +29,7 @@ func TestConformance(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	h := gattest.Harness{Open: open, Dir: dir, NoSweep: runtime.GOOS != "linux"}
+	h := gattest.Harness{Open: open, Dir: dir, MissesStrays: runtime.GOOS != "linux"}
 	if runtime.GOOS == "linux" {
 		h.Find = gattest.Processes
 	}

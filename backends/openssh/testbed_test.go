@@ -91,12 +91,12 @@ func TestConformance(t *testing.T) {
 	f := testbed.Shared(t)
 	b := client(t, f)
 	gattest.Test(t, gattest.Harness{
-		Dir:     f.Bastion.TempDir(t),
-		Find:    gattest.Processes,
-		Foreign: "4000000000.1.00000000",
-		NoSweep: true,
-		Inner:   f.Inner1.Name,
-		Open:    func(t testing.TB) gat.Login { return open(t, b, target(f.Bastion.Name, home(t, f))) },
+		Dir:          f.Bastion.TempDir(t),
+		Find:         gattest.Processes,
+		Foreign:      "4000000000.1.00000000",
+		MissesStrays: true,
+		Inner:        f.Inner1.Name,
+		Open:         func(t testing.TB) gat.Login { return open(t, b, target(f.Bastion.Name, home(t, f))) },
 		Break: func(t testing.TB, l gat.Login) {
 			path, _ := openssh.Socket(l)
 			if err := endMaster(f, path); err != nil {

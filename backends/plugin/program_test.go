@@ -89,9 +89,9 @@ func conformance(t *testing.T, path string, noSweep bool) {
 			}
 			return l
 		},
-		Dir:     dir,
-		Break:   func(_ testing.TB, l gat.Login) { plugin.Kill(l) },
-		NoSweep: noSweep,
+		Dir:          dir,
+		Break:        func(_ testing.TB, l gat.Login) { plugin.Kill(l) },
+		MissesStrays: noSweep,
 	}
 	if runtime.GOOS == "linux" {
 		h.Find = gattest.Processes

@@ -176,11 +176,11 @@ func login(t testing.TB, h *here) *shell.Login {
 func TestConformance(t *testing.T) {
 	t.Parallel()
 	gattest.Test(t, gattest.Harness{
-		Dir:     t.TempDir(),
-		Find:    gattest.Processes,
-		Foreign: "4000000000.1.00000000",
-		NoSweep: true,
-		Open:    func(t testing.TB) gat.Login { return login(t, &here{noise: "echo welcome; echo welcome >&2"}) },
+		Dir:          t.TempDir(),
+		Find:         gattest.Processes,
+		Foreign:      "4000000000.1.00000000",
+		MissesStrays: true,
+		Open:         func(t testing.TB) gat.Login { return login(t, &here{noise: "echo welcome; echo welcome >&2"}) },
 	})
 }
 

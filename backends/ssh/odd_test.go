@@ -27,11 +27,11 @@ func TestOddHosts(t *testing.T) {
 			t.Parallel()
 			host := net.Host(odd.Name)
 			gattest.Test(t, gattest.Harness{
-				Dir:     host.TempDir(t),
-				Find:    gattest.Processes,
-				Foreign: "4000000000.1.00000000",
-				NoSweep: true,
-				Open:    func(t testing.TB) gat.Login { return open(t, net.Target(t, "ssh", host)) },
+				Dir:          host.TempDir(t),
+				Find:         gattest.Processes,
+				Foreign:      "4000000000.1.00000000",
+				MissesStrays: true,
+				Open:         func(t testing.TB) gat.Login { return open(t, net.Target(t, "ssh", host)) },
 			})
 		})
 	}

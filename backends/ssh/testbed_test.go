@@ -63,10 +63,10 @@ func TestConformance(t *testing.T) {
 			var mu sync.Mutex
 			conns := map[gat.Login]net.Conn{}
 			h := gattest.Harness{
-				Dir:     host.TempDir(t),
-				Find:    gattest.Processes,
-				Foreign: "4000000000.1.00000000",
-				NoSweep: true,
+				Dir:          host.TempDir(t),
+				Find:         gattest.Processes,
+				Foreign:      "4000000000.1.00000000",
+				MissesStrays: true,
 				Open: func(t testing.TB) gat.Login {
 					target := farmTarget(t, f, host, home)
 					var conn net.Conn

@@ -195,7 +195,7 @@ func jobOf(c *cli.Context, script *scriptFile) (runner.Job, *command.Command, er
 	if err := setOnce(c, &j, cmd, script); err != nil {
 		return j, nil, err
 	}
-	if j.Share, err = sharedPorts(c.StringSlice("share")); err != nil {
+	if j.ReversePorts, err = reversePorts(c.StringSlice("share")); err != nil {
 		return j, nil, err
 	}
 	j.Network = wire.Network(c.String("network"))
@@ -257,7 +257,7 @@ func jobOf(c *cli.Context, script *scriptFile) (runner.Job, *command.Command, er
 func inputOf(s string) (runner.Input, error) {
 	if rest, ok := strings.CutSuffix(s, ":ro"); ok && !exists(s) && !exists(rest) {
 		in, err := inputOf(rest)
-		if in.Shared = true; err == nil && (strings.HasSuffix(in.Dst, "/") || filepath.Clean(in.Dst) == ".") {
+		if in.ReadOnly = true; err == nil && (strings.HasSuffix(in.Dst, "/") || filepath.Clean(in.Dst) == ".") {
 			err = errors.New("what is only read needs a name of its own: write SRC:NAME:ro")
 		}
 		return in, err

@@ -12,9 +12,9 @@ func TestInputsAway(t *testing.T) {
 	for typed, want := range map[string]runner.Input{
 		"das:/data/x/":                              {Site: "das", Src: "/data/x/", Dst: "x"},
 		"das:/data/x:in/":                           {Site: "das", Src: "/data/x", Dst: "in/x"},
-		"das:/data/x:y:ro":                          {Site: "das", Src: "/data/x", Dst: "y", Shared: true},
+		"das:/data/x:y:ro":                          {Site: "das", Src: "/data/x", Dst: "y", ReadOnly: true},
 		"https://h:8443/a.tar?v=1#sha256=" + sum:    {Src: "https://h:8443/a.tar?v=1", SHA256: sum, Dst: "a.tar"},
-		"https://h/a.tar#sha256=" + sum + ":b/c:ro": {Src: "https://h/a.tar", SHA256: sum, Dst: "b/c", Shared: true},
+		"https://h/a.tar#sha256=" + sum + ":b/c:ro": {Src: "https://h/a.tar", SHA256: sum, Dst: "b/c", ReadOnly: true},
 	} {
 		if got, err := inputOf(typed); err != nil || got != want {
 			t.Errorf("%s: %+v, %v; want %+v", typed, got, err, want)

@@ -97,8 +97,8 @@ func portOf(s string) (uint16, error) {
 	return uint16(n), nil
 }
 
-// sharedPorts reads the values of --share.
-func sharedPorts(lists []string) (ports []uint16, err error) {
+// reversePorts reads the values of --share.
+func reversePorts(lists []string) (ports []uint16, err error) {
 	for _, list := range lists {
 		for s := range strings.SplitSeq(list, ",") {
 			port, err := portOf(strings.TrimSpace(s))
@@ -109,8 +109,8 @@ func sharedPorts(lists []string) (ports []uint16, err error) {
 		}
 	}
 	slices.Sort(ports)
-	if ports = slices.Compact(ports); len(ports) > wire.MaxShared {
-		return nil, fmt.Errorf("--share: %d ports; at most %d are possible", len(ports), wire.MaxShared)
+	if ports = slices.Compact(ports); len(ports) > wire.MaxReversePorts {
+		return nil, fmt.Errorf("--share: %d ports; at most %d are possible", len(ports), wire.MaxReversePorts)
 	}
 	return ports, nil
 }

@@ -161,7 +161,7 @@ func gc(c *cli.Context, stderr *os.File) error {
 			return fmt.Errorf("packages on this machine: %w", err)
 		}
 	}
-	if dir, size := packages.Kept(""); size > 0 {
+	if dir, size := packages.CacheSize(""); size > 0 {
 		screen.Say("packages of earlier runs are in %s: %s, at most %s; zorilla gc --packages removes them", terminal.ShortPath(dir), format.FormatSize(size), format.FormatSize(packages.MaxCache+packages.MaxInstalled))
 	}
 	switch {

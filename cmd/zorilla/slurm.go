@@ -154,7 +154,7 @@ func queueConfig(c *cli.Context) (cfg slurm.Config, err error) {
 		}
 		cfg.Env = append(cfg.Env, kv)
 	}
-	cfg.Share, err = sharedPorts(c.StringSlice("share"))
+	cfg.ReversePorts, err = reversePorts(c.StringSlice("share"))
 	return cfg, err
 }
 

@@ -84,7 +84,7 @@ func (s *simulation) start(p *sim.Process) {
 	row := s.rows[p.Site]
 	w := &worker{run: s, process: p, Life: Life{Site: row.Name, Joined: s.session.Now()}}
 	portAndSecret := strings.Repeat("x", 32) // as long as the real ones
-	p.Ask(wire.PoolEvent{Kind: wire.PoolJoined, Host: fmt.Sprint("worker-", p.Member.Rank), Data: portAndSecret}, func(a wire.PoolAnswer) {
+	p.Ask(wire.MembershipEvent{Kind: wire.MemberJoined, Host: fmt.Sprint("worker-", p.Member.Rank), Data: portAndSecret}, func(a wire.MembershipAnswer) {
 		if a.Refusal != "" {
 			p.Exit(0)
 			return
@@ -92,7 +92,7 @@ func (s *simulation) start(p *sim.Process) {
 		id := steal.ID(a.Event)
 		w.Worker, p.Hear = steal.New(id, s.scale*len(s.Tasks), row.Cores, s.seed), w.hear
 		s.workers[id], s.lives[id] = w, &w.Life
-		p.Ask(wire.PoolEvent{Kind: wire.PoolElected, Name: steal.Election}, nil)
+		p.Ask(wire.MembershipEvent{Kind: wire.MemberElected, Name: steal.Election}, nil)
 		if s.KillAt > 0 && len(s.workers) == s.scale*s.Workers {
 			s.session.After(s.KillAt, func() { s.kill(Nearest) })
 		}
@@ -113,21 +113,21 @@ func (s *simulation) kill(name string) {
 	}
 }
 
-func (w *worker) hear(first int, events []wire.PoolEvent) {
+func (w *worker) hear(first int, events []wire.MembershipEvent) {
 	s := w.run
 	for i, e := range events {
 		switch e.Kind {
-		case wire.PoolJoined:
+		case wire.MemberJoined:
 			s.ids[e.Member] = steal.ID(first + i)
 			w.Add(steal.ID(first+i), e.Site == w.process.Site)
-		case wire.PoolAlive:
+		case wire.MemberAlive:
 			other := s.workers[s.ids[e.Member]]
 			w.Add(s.ids[e.Member], other != nil && other.process.Site == w.process.Site)
-		case wire.PoolLeft, wire.PoolDied, wire.PoolMaybeDead:
+		case wire.MemberLeft, wire.MemberDied, wire.MemberMaybeDead:
 			w.Remove(s.ids[e.Member])
-		case wire.PoolElected:
+		case wire.MemberElected:
 			w.Elect(s.ids[e.Member])
-		case wire.PoolTerminated:
+		case wire.MembershipTerminated:
 			w.Ended = s.session.Now()
 			w.process.Exit(0)
 			return
@@ -153,7 +153,7 @@ func (w *worker) step() {
 	}
 	if _, complete := w.Results(); complete && s.leader != w {
 		s.leader = w
-		p.Ask(wire.PoolEvent{Kind: wire.PoolTerminated}, nil)
+		p.Ask(wire.MembershipEvent{Kind: wire.MembershipTerminated}, nil)
 	}
 	if w.stepAt <= now || next < w.stepAt {
 		w.stepAt = next

@@ -47,8 +47,8 @@ type Harness struct {
 	// reads nor writes.
 	NoKill bool
 
-	// NoSweep says that cancelling a job misses processes that left its session.
-	NoSweep bool
+	// MissesStrays says that cancelling a job misses processes that left its session.
+	MissesStrays bool
 
 	// NoExit says that the middleware cannot tell a job that failed from one that did not.
 	NoExit bool

@@ -130,7 +130,7 @@ var jobTests = map[string]func(*site){
 	},
 
 	"cancel those who left": func(s *site) {
-		if s.NoSweep || s.Find == nil {
+		if s.MissesStrays || s.Find == nil {
 			s.Skip("the middleware does not find processes that left their session, or the harness cannot look")
 		}
 		env, mark := s.mark()

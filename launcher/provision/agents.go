@@ -128,10 +128,10 @@ func (h *siteHost) startPilot(ctx context.Context) error {
 
 // recordKept writes into the ledger what pilots leave in the host's scratch for later runs.
 func (h *siteHost) recordKept(rec boot.Record) (err error) {
-	if rec.KeepFiles {
+	if rec.CacheFiles {
 		_, err = h.r.Record(record.KindFiles, h.Behind, record.What{Path: path.Join(h.Base, sessiondir.FilesName), Keep: true, Cache: rec.Cache > 0})
 	}
-	if rec.KeepPackages && err == nil {
+	if rec.CachePackages && err == nil {
 		_, err = h.r.Record(record.KindPackages, h.Behind, record.What{Path: path.Join(h.Base, "packages"), Keep: true, Cache: rec.Cache > 0})
 	}
 	return err
@@ -152,7 +152,7 @@ func (r *Site) bootRecord(role string) boot.Record {
 	if rec.Role == "pilot" {
 		rec.Setup, rec.SetupAt, rec.Programs = site.Setup, site.SetupAt, r.s.Programs
 		rec.JobNetwork = r.s.JobNetwork
-		rec.Cache, rec.KeepFiles, rec.KeepPackages = site.Cache, site.KeepsFiles(), site.KeepsFiles() && r.s.Installed != ""
+		rec.Cache, rec.CacheFiles, rec.CachePackages = site.Cache, site.KeepsFiles(), site.KeepsFiles() && r.s.Installed != ""
 		if !r.gpusChosen.Load() {
 			rec.GPUModel = site.GPUModel
 		}

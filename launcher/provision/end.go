@@ -46,7 +46,7 @@ func (r *Site) Finish(ctx context.Context) {
 		return
 	}
 	if r.Failure() != nil || r.s.Jobs.GaveUp() {
-		r.logs.keep(ctx)
+		r.logs.fetch(ctx)
 	}
 	r.state("cleaning")
 	// A scheduler that does not answer must not use up the time for removing files.

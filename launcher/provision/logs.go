@@ -21,9 +21,9 @@ type logFetcher struct {
 	busy sync.Mutex // held during a fetch; nobody waits for it
 }
 
-// keep copies the end of the hub's log, or of a pilot's where there is no hub, into the
+// fetch copies the end of the hub's log, or of a pilot's where there is no hub, into the
 // run's directory. It is called after a failure, and acts only in verbose runs.
-func (f *logFetcher) keep(ctx context.Context) {
+func (f *logFetcher) fetch(ctx context.Context) {
 	r := f.r
 	if !r.s.Verbose || !f.busy.TryLock() {
 		return // whoever holds it brings the same log

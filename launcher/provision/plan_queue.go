@@ -43,7 +43,7 @@ func (run PlanRequest) planQueue(site *sites.Site, p *SitePlan) error {
 		polls = ""
 		p.Step("connect to the scheduler by %s; there is no head node", strings.Join(p.URLs, ", else "))
 		p.Step("%s", DescribeUpload(site, "the pilot ("+pilotText(run.Pilot)+")"))
-		p.Step("%s", NotKept)
+		p.Step("%s", NoHubWarning)
 		p.port("%s", briefly)
 	} else {
 		run.planHead(site, p)
@@ -65,7 +65,7 @@ func (run PlanRequest) planHead(site *sites.Site, p *SitePlan) {
 	if site.NoHub {
 		p.Step("bring the pilot to %s on the head node, removed at the end%s", scratchOf(site, "$TMPDIR, /tmp or another scratch directory"), keptText(site))
 		p.Step("no hub on the head node: links to the pilots run through the scheduler's own commands")
-		p.Step(`%s; to change that, remove hub = "none" from the site`, NotKept)
+		p.Step(`%s; to change that, remove hub = "none" from the site`, NoHubWarning)
 		p.port("none on the head node")
 	} else {
 		p.Step("a hub on the head node, at the lowest priority, in %s there, removed at the end", scratchOf(site, "$TMPDIR, /tmp or another scratch directory"))

@@ -58,7 +58,7 @@ func (b *queueSite) deploy(ctx context.Context) error {
 		return fmt.Errorf("site %s: %w", r.site.Name, err)
 	}
 	if r.site.NoHub {
-		r.warn(NotKept + `; to change that, remove hub = "none" from the site`)
+		r.warn(NoHubWarning + `; to change that, remove hub = "none" from the site`)
 	}
 	r.state("connecting")
 	if err := r.gat.Login(ctx); err != nil {
@@ -67,7 +67,7 @@ func (b *queueSite) deploy(ctx context.Context) error {
 	info := sync.OnceValue(func() gat.QueueInfo { return b.describe(ctx) })
 	r.wg.Go(func() { info() }) // while the head node is prepared
 	if r.site.Kind.NoShell {
-		r.warn(NotKept)
+		r.warn(NoHubWarning)
 		r.state("starting")
 	} else if err := b.deployHead(ctx, info); err != nil {
 		return err

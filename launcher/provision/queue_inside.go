@@ -95,14 +95,14 @@ func (b *queueSite) runInside(ctx context.Context, id gat.JobID, node int, c gat
 	return err
 }
 
-// NotKept is the warning for a queue without a hub.
-const NotKept = "what is not home when a pilot must leave is lost, for no hub is there to keep it"
+// NoHubWarning is the warning for a queue without a hub.
+const NoHubWarning = "what is not home when a pilot must leave is lost, for no hub is there to keep it"
 
 // callInside switches to calling pilots through the scheduler. Jobs that run already cannot
 // be called: they are cancelled and do not count as failures.
 func (l *queueLoop) callInside(running []gat.JobID) {
 	if !l.inside {
-		l.r.warn("the compute nodes do not reach the head node: pilots are submitted again and called through the scheduler; " + NotKept)
+		l.r.warn("the compute nodes do not reach the head node: pilots are submitted again and called through the scheduler; " + NoHubWarning)
 	}
 	l.inside = true
 	l.queue.Drop(running)

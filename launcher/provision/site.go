@@ -263,7 +263,7 @@ func (r *Site) PilotDown(p wire.Peer, reason string) {
 		c.Slots = max(0, c.Slots-int(p.Offer.Slots))
 	})
 	if r.needed() && !r.unneeded(reason) {
-		r.s.Deploys.Go(func() { r.logs.keep(r.s.Work) })
+		r.s.Deploys.Go(func() { r.logs.fetch(r.s.Work) })
 	}
 	r.kind.pilotDown(p, reason)
 }

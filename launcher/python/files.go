@@ -98,7 +98,7 @@ func listFiles(ofProject []staging.Input, given []runner.Input) (list []byte, co
 	}
 	for _, in := range given {
 		kind := "w"
-		if in.Shared {
+		if in.ReadOnly {
 			kind = "r"
 		}
 		if !in.Away() && !strings.Contains(in.Dst, ownDir+"/") {

@@ -39,7 +39,7 @@ type Job struct {
 
 	// These are set, if at all, before the first worker starts.
 	Live        *Mirrors
-	Checkpoints *checkpoints.Keeper
+	Checkpoints *checkpoints.Tracker
 }
 
 // Outputs brings home what workers print and leave behind, from the pilot
@@ -130,9 +130,9 @@ func (o *Outputs) Grant(key wire.Key, pilot wire.Peer) {
 	}
 }
 
-// Kept notes that a hub has what an attempt left, because its pilot had to leave: the rest
+// HeldByHub notes that a hub has what an attempt left, because its pilot had to leave: the rest
 // comes from there.
-func (o *Outputs) Kept(key wire.Key, hub wire.Peer) {
+func (o *Outputs) HeldByHub(key wire.Key, hub wire.Peer) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if g := o.granted[key.Rank]; g.attempt == key.Attempt {

@@ -194,9 +194,9 @@ func (d *Dir) Set(rows map[int]tasks.Row) error {
 	return disk.Sync(d.log.Name())
 }
 
-// saveShare is the part of its time, one in so many, that a run may take to write the table
+// saveFraction is the part of its time, one in so many, that a run may take to write the table
 // while it goes on.
-const saveShare = 50
+const saveFraction = 50
 
 // SaveDue writes the table, unless that was done not long ago.
 func (d *Dir) SaveDue() error {
@@ -207,7 +207,7 @@ func (d *Dir) SaveDue() error {
 		return nil
 	}
 	err := d.save()
-	d.due = time.Now().Add(max(time.Second, saveShare*time.Since(began)))
+	d.due = time.Now().Add(max(time.Second, saveFraction*time.Since(began)))
 	return err
 }
 

@@ -88,7 +88,7 @@ func (j *jobRun) follow() error {
 	if len(j.job.Checkpoint) == 0 {
 		return nil
 	}
-	cfg := checkpoints.Config{Name: j.dirOf, Node: j.session.Replicas, Local: j.session.SitesThat((*sites.Site).Local), KeepData: j.session.KeepData(), Emit: j.events.Emit, Warn: j.warnOfFiles}
+	cfg := checkpoints.Config{Name: j.dirOf, Node: j.session.Replicas, Local: j.session.SitesThat((*sites.Site).Local), DataStaysAt: j.session.DataStaysAt(), Emit: j.events.Emit, Warn: j.warnOfFiles}
 	cfg.Peers = func(ctx context.Context) []wire.Peer { return askNode(ctx, j.session, (*core.Node).Peers) }
 	cfg.Out, cfg.Lease = j.out.Root, j.session.depotLease
 	cfg.Umask = j.job.Umask

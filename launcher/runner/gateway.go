@@ -25,15 +25,15 @@ import (
 // site can be reached again, and a forwarded port follows a worker that starts anew elsewhere.
 
 const (
-	maxClients = 1024 // connections of forward and shell
-	maxShared  = 2048 // connections to shared ports: half of a node's streams, so that results still come
-	lookEvery  = 200 * time.Millisecond
+	maxClients      = 1024 // connections of forward and shell
+	maxReverseConns = 2048 // connections to shared ports: half of a node's streams, so that results still come
+	lookEvery       = 200 * time.Millisecond
 )
 
 // A Gateway serves one job.
 type Gateway struct {
 	size      int
-	shared    []uint16
+	reverse   []uint16
 	semaphore chan struct{}
 	life      context.Context
 	end       context.CancelFunc
@@ -57,18 +57,18 @@ type worker struct {
 
 // NewGateway returns the gateway of a job with so many workers, which shares some ports.
 func NewGateway(size int, shared []uint16) *Gateway {
-	g := &Gateway{size: size, shared: shared, semaphore: make(chan struct{}, maxShared),
+	g := &Gateway{size: size, reverse: shared, semaphore: make(chan struct{}, maxReverseConns),
 		workers: make(map[uint32]worker), pilots: make(map[wire.NodeID]bool), closed: make(map[uint16]time.Time)}
 	g.life, g.end = context.WithCancel(context.Background())
 	return g
 }
 
-// Share is what pilots are told of the shared ports; nil when there are none.
-func (g *Gateway) Share(home wire.NodeID) *wire.Share {
-	if len(g.shared) == 0 {
+// ReversePorts is what pilots are told of the shared ports; nil when there are none.
+func (g *Gateway) ReversePorts(home wire.NodeID) *wire.ReversePorts {
+	if len(g.reverse) == 0 {
 		return nil
 	}
-	return &wire.Share{Ports: g.shared, Home: home, Localhost: access.Localhost()}
+	return &wire.ReversePorts{Ports: g.reverse, Home: home, Localhost: access.Localhost()}
 }
 
 // Changed takes what has happened to a worker.
@@ -143,7 +143,7 @@ func ServePilot(ctx context.Context, c net.Conn, from wire.NodeID, of func(wire.
 		return
 	}
 	g := of(r.Worker.Job)
-	if g == nil || !g.granted(from) || !slices.Contains(g.shared, r.Port) {
+	if g == nil || !g.granted(from) || !slices.Contains(g.reverse, r.Port) {
 		access.Answer(c, fmt.Errorf("port %d is not shared with this node", r.Port))
 		return
 	}

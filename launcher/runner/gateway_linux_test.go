@@ -59,7 +59,7 @@ func TestServePilot(t *testing.T) {
 		refused(ask(wire.NodeID{2}, op, id, shared))
 	}
 	refused(ask(pilot, access.Shell, id, shared))
-	for range maxShared {
+	for range maxReverseConns {
 		g.semaphore <- struct{}{}
 	}
 	if _, err := ask(pilot, access.DialHome, id, shared); !errors.Is(err, access.ErrBusy) {

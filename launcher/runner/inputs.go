@@ -28,9 +28,9 @@ func (j *jobRun) offerInputs(ctx context.Context) (*staging.Set, error) {
 	}
 	var err error
 	if j.sweep != nil {
-		j.kept, err = j.sweep.openKeep()
+		j.snapshot, err = j.sweep.openSnapshot()
 	} else {
-		j.kept, err = staging.NewKeep(j.dir)
+		j.snapshot, err = staging.NewInputSnapshot(j.dir)
 	}
 	if err != nil {
 		return nil, err
@@ -58,7 +58,7 @@ func (j *jobRun) copyInputs(ctx context.Context) (*staging.Built, error) {
 	if err != nil {
 		return nil, err
 	}
-	rest, err := set.KeepRest(ctx)
+	rest, err := set.CompleteSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -95,7 +95,7 @@ func (j *jobRun) readInputs(ctx context.Context) (*staging.Built, error) {
 		return nil, err
 	}
 	// A sweep names the files that have changed since its last run, and so needs a digest of each.
-	set, err := staging.Build(ctx, inputs, staging.BuildOptions{Keep: j.kept, Group: j.sweep == nil, HardLinks: true, LeaveOut: j.leaveOut(), Instead: mended, Digests: j.digests()})
+	set, err := staging.Build(ctx, inputs, staging.BuildOptions{Snapshot: j.snapshot, Group: j.sweep == nil, HardLinks: true, LeaveOut: j.leaveOut(), Instead: mended, Digests: j.digests()})
 	if err != nil {
 		return nil, &usageError{err}
 	}

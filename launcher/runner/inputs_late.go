@@ -55,7 +55,7 @@ func (l *lateInputs) read(ctx context.Context, j *jobRun) error {
 	again := l.set != nil
 	if again {
 		j.session.Agent.Library().Remove(j.jobID, l.set)
-		j.kept.Close()
+		j.snapshot.Close()
 	} else if err := j.inPlace.StartsNow(); err != nil {
 		return err
 	}
@@ -63,14 +63,14 @@ func (l *lateInputs) read(ctx context.Context, j *jobRun) error {
 		return err
 	}
 	var err error
-	if j.kept, err = staging.NewKeep(j.dir); err != nil {
+	if j.snapshot, err = staging.NewInputSnapshot(j.dir); err != nil {
 		return err
 	}
 	built, err := j.readInputs(ctx)
 	// The pilot fetches at once, and hundreds of jobs have the same large files. So these are copied
 	// only after a start has failed, for which one that keeps changing may be the reason.
 	if err == nil && again {
-		_, err = built.KeepRest(ctx)
+		_, err = built.CompleteSnapshot(ctx)
 	}
 	if err == nil {
 		l.set = built.Set

@@ -59,8 +59,8 @@ type Job struct {
 	// modes of all results. Zero means that of this process.
 	Umask disk.Umask
 
-	Share []uint16   // ports of this machine that workers find at their localhost
-	Once  *wire.Once // set: only worker 0 runs the program, which starts processes in the others
+	ReversePorts []uint16   // ports of this machine that workers find at their localhost
+	Once         *wire.Once // set: only worker 0 runs the program, which starts processes in the others
 
 	Live       []string // globs of files that come home while they are written
 	Checkpoint []string // globs of files that a program saves its state in, and starts with again
@@ -113,7 +113,7 @@ type Input struct {
 	Src string // path on this machine
 	Dst string // path in the worker's directory; empty means the base name of Src
 
-	Shared bool // all workers of a host read one copy; needs a Dst
+	ReadOnly bool // all workers of a host read one copy; needs a Dst
 
 	// An input that is not on this machine has one of these, and a Dst.
 	Site   string // Src is a path on the host of this site; such an input is always shared

@@ -57,13 +57,13 @@ type jobRun struct {
 	users sync.WaitGroup // see [Session.with]
 	meter session.Meter
 
-	sweep  *sweepRun // nil: every worker runs the program once
-	demand *session.Demand
-	home   *results.Job
-	sink   *results.Outputs
-	kept   *staging.Keep  // the inputs as they were when the job began
-	words  wire.Words     // arguments and environment, where they travel with the inputs
-	wg     sync.WaitGroup // of copying inputs
+	sweep    *sweepRun // nil: every worker runs the program once
+	demand   *session.Demand
+	home     *results.Job
+	sink     *results.Outputs
+	snapshot *staging.InputSnapshot // the inputs as they were when the job began
+	words    wire.Words             // arguments and environment, where they travel with the inputs
+	wg       sync.WaitGroup         // of copying inputs
 
 	followed
 	gateway *Gateway
@@ -229,7 +229,7 @@ func (j *jobRun) enter() {
 	j.work, j.halt = context.WithCancel(j.session.Work)
 	j.home = &results.Job{Session: j.session.Session, ID: j.jobID, Dir: j.dir, Out: j.out, Events: j.events, Wanted: j.job.Outputs, InPlace: j.opts.InPlace}
 	j.sink = results.NewOutputs(j.home)
-	j.gateway = NewGateway(j.job.Workers, j.job.Share)
+	j.gateway = NewGateway(j.job.Workers, j.job.ReversePorts)
 	if !j.opts.Unlisted || j.job.submitted() { // scancel sends signals this way
 		if err := j.gateway.Listen(j.dir, j.session.openAccess); err != nil {
 			j.events.Emit(record.Warned{Text: err.Error()})
@@ -338,12 +338,12 @@ func (j *jobRun) close() {
 		j.sweep.close()
 	}
 	j.wg.Wait()
-	if j.kept != nil {
-		if err := j.kept.Close(); err != nil {
+	if j.snapshot != nil {
+		if err := j.snapshot.Close(); err != nil {
 			j.session.Log.Warn("copy of the inputs not removed", "error", err)
 		}
 		if j.sweep != nil {
-			j.sweep.unkeep()
+			j.sweep.removeSnapshot()
 		}
 	}
 	if j.session.Endpoint != nil {

@@ -141,7 +141,7 @@ func (s *Session) servePackages(ctx context.Context, st *transport.Stream) {
 		return
 	}
 	shared := false
-	if err := s.Agent.Call(ctx, func(_ time.Duration, n *core.Node) { shared = n.Shares(want.Job, st.Peer().ID) }); err != nil {
+	if err := s.Agent.Call(ctx, func(_ time.Duration, n *core.Node) { shared = n.MayRead(want.Job, st.Peer().ID) }); err != nil {
 		return
 	}
 	j := s.jobOf(want.Job)

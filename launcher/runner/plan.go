@@ -16,7 +16,7 @@ import (
 
 // copies is how much of the inputs each worker has of its own.
 func (j *jobRun) copies(set *staging.Built) (n int64) {
-	shared := j.sharedInputs()
+	shared := j.readOnlyInputs()
 	for f := range set.All() {
 		if !slices.ContainsFunc(shared, func(at string) bool { return f.Path == at || strings.HasPrefix(f.Path, at+"/") }) {
 			n += f.Size
@@ -52,7 +52,7 @@ func PlanRun(ctx context.Context, job Job, opts Options) (*provision.Plan, error
 	if job.Once != nil {
 		p.Notes = append(p.Notes, "the command runs once, in worker 0, and starts processes in the others")
 	}
-	for _, port := range job.Share {
+	for _, port := range job.ReversePorts {
 		p.Notes = append(p.Notes, fmt.Sprintf("port %d of this machine is at localhost of each worker", port))
 	}
 	for _, in := range job.Inputs {

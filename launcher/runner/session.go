@@ -43,7 +43,7 @@ func (s *Session) start() error {
 			wire.StreamInputs:   s.serveInputs,
 			wire.StreamOutput:   s.output,
 			wire.StreamPackages: s.servePackages,
-			wire.StreamAccess:   s.serveShared,
+			wire.StreamAccess:   s.serveReversePort,
 			wire.StreamStock:    s.serveStock,
 		},
 	})
@@ -204,8 +204,8 @@ func (s *Session) cancel(now bool) {
 	}
 }
 
-// serveShared answers a pilot about a port that a job shares.
-func (s *Session) serveShared(ctx context.Context, st *transport.Stream) {
+// serveReversePort answers a pilot about a port that a job shares.
+func (s *Session) serveReversePort(ctx context.Context, st *transport.Stream) {
 	ServePilot(ctx, st, st.Peer().ID, func(id wire.JobID) *Gateway {
 		if j := s.jobOf(id); j != nil {
 			return j.gateway

@@ -80,10 +80,10 @@ func (j *jobRun) pathSurvey() *host.Survey {
 	return host.SurveyFor(j.job.Project.Elsewhere(), j.session.Sites)
 }
 
-// sharedInputs are the paths of those of which a host has one copy.
-func (j *jobRun) sharedInputs() (list []string) {
+// readOnlyInputs are the paths of those of which a host has one copy.
+func (j *jobRun) readOnlyInputs() (list []string) {
 	for _, in := range j.job.Inputs {
-		if in.Shared && in.Site == "" {
+		if in.ReadOnly && in.Site == "" {
 			list = append(list, path.Clean(filepath.ToSlash(in.Dst)))
 		}
 	}
@@ -140,8 +140,8 @@ func (j *jobRun) spec(set *staging.Set) job.Spec {
 	if want.Script != nil {
 		p.Script = &want.Script.Script
 	}
-	p.Share, p.Once = j.gateway.Share(j.session.Endpoint.ID()), want.Once
-	p.Shared, p.SiteInputs = j.sharedInputs(), j.exports.Inputs()
+	p.ReversePorts, p.Once = j.gateway.ReversePorts(j.session.Endpoint.ID()), want.Once
+	p.ReadOnly, p.SiteInputs = j.readOnlyInputs(), j.exports.Inputs()
 	if want.Stdin != "" {
 		p.Stdin = stdinName
 	}

@@ -37,9 +37,9 @@ type sweepRun struct {
 	shared map[string]string  // the words for the values whose file every task gets
 
 	// These are set before the job is submitted.
-	earlier *keptInputs // of the run that this one takes over, or whose files it wants; else nil
-	kept    *keptInputs
-	stale   string // why no task can run with the inputs that the sweep began with
+	earlier  *snapshotIndex // of the run that this one takes over, or whose files it wants; else nil
+	snapshot *snapshotIndex
+	stale    string // why no task can run with the inputs that the sweep began with
 
 	// These belong to the goroutine that runs [sweepRun.tell].
 	parked   []*parkedTasks

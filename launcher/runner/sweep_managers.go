@@ -87,7 +87,7 @@ func (s *Session) serveStock(ctx context.Context, st *transport.Stream) {
 	hub.ServeQuery(st, func(q *hub.Query) (a hub.Answer, err error) {
 		err = errors.New("this node is no manager of the job")
 		appointed := false
-		if s.Agent.Call(ctx, func(_ time.Duration, n *core.Node) { appointed = n.Shares(q.Job, st.Peer().ID) }) == nil && appointed {
+		if s.Agent.Call(ctx, func(_ time.Duration, n *core.Node) { appointed = n.MayRead(q.Job, st.Peer().ID) }) == nil && appointed {
 			s.with(ctx, q.Job, func(ctx context.Context, j *jobRun) {
 				if j.sweep != nil {
 					a, err = j.sweep.answerHub(ctx, st.Peer().Site, q)

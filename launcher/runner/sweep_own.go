@@ -106,7 +106,7 @@ func (s *sweepRun) copyOwnFiles(ctx context.Context) (map[string]*ownCopy, error
 	})
 	var files []*ownCopy
 	var groups [][]*ownCopy
-	room, entries := s.j.kept.Room(), 0
+	room, entries := s.j.snapshot.Room(), 0
 	for i, value := range values {
 		size := sizes[value]
 		room, entries = room-size.bytes, entries+size.entries
@@ -138,9 +138,9 @@ func (s *sweepRun) warnOfUncopied(values []string) {
 
 // copyGroup copies the files of some values, and sets the entries of those that it has copied completely.
 func (s *sweepRun) copyGroup(ctx context.Context, group []*ownCopy, leaveOut func(string) bool) error {
-	lists, err := readOwn(ctx, group, staging.BuildOptions{Keep: s.j.kept, LeaveOut: leaveOut})
+	lists, err := readOwn(ctx, group, staging.BuildOptions{Snapshot: s.j.snapshot, LeaveOut: leaveOut})
 	for i, list := range lists {
-		if !slices.ContainsFunc(list, func(e staging.Entry) bool { return !e.IsKept() }) {
+		if !slices.ContainsFunc(list, func(e staging.Entry) bool { return !e.InSnapshot() }) {
 			group[i].Entries = list
 		}
 	}
@@ -159,7 +159,7 @@ func readOwn(ctx context.Context, group []*ownCopy, o staging.BuildOptions) ([][
 	if err != nil {
 		return nil, err
 	}
-	if _, err := built.KeepRest(ctx); err != nil {
+	if _, err := built.CompleteSnapshot(ctx); err != nil {
 		return nil, err
 	}
 	entries, err := built.Entries()
@@ -175,7 +175,9 @@ func readOwn(ctx context.Context, group []*ownCopy, o staging.BuildOptions) ([][
 }
 
 // hasOwnInputs reports whether batches of tasks need a file set of their own.
-func (s *sweepRun) hasOwnInputs() bool { return s.kept != nil && len(s.kept.Own) > 0 || s.stale != "" }
+func (s *sweepRun) hasOwnInputs() bool {
+	return s.snapshot != nil && len(s.snapshot.Own) > 0 || s.stale != ""
+}
 
 // prepare makes the file set with the own files of a batch's tasks. A task whose inputs cannot be
 // had as they were gets the reason in place of them, and so fails alone.
@@ -188,7 +190,7 @@ func (s *sweepRun) prepare(ctx context.Context, p core.Prepare) (staging.Name, e
 				return staging.Name{}, context.Cause(ctx)
 			}
 			if refusal != "" {
-				entries = []staging.Entry{s.j.kept.Add(sweep.RefusalName, []byte(wire.Reason(refusal)))}
+				entries = []staging.Entry{s.j.snapshot.Add(sweep.RefusalName, []byte(wire.Reason(refusal)))}
 			}
 			if len(entries) == 0 {
 				continue
@@ -204,7 +206,7 @@ func (s *sweepRun) prepare(ctx context.Context, p core.Prepare) (staging.Name, e
 	if len(all) == 0 {
 		return staging.Name{}, nil
 	}
-	set, err := staging.Assemble(ctx, s.j.kept, all)
+	set, err := staging.Assemble(ctx, s.j.snapshot, all)
 	if err != nil {
 		return staging.Name{}, err
 	}
@@ -219,7 +221,7 @@ func (s *sweepRun) ownEntries(ctx context.Context, index int) (entries []staging
 		return nil, s.stale + hint
 	}
 	value := s.tasks.Values(index)[s.tasks.Each()]
-	c := s.kept.Own[value]
+	c := s.snapshot.Own[value]
 	if c == nil {
 		return nil, ""
 	}

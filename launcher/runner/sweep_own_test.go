@@ -31,9 +31,9 @@ func TestUncopiedOwnFiles(t *testing.T) {
 			c := &ownCopy{Inputs: []staging.Input{{Src: dir, Dst: "data"}}}
 			c.Stamp, _ = stampOf(c.Inputs, j.leaveOut())
 			s := &sweepRun{
-				j:     j,
-				tasks: &tasks.Sweep{Params: []tasks.Param{{Values: []string{"data"}}}},
-				kept:  &keptInputs{Own: map[string]*ownCopy{"data": c}},
+				j:        j,
+				tasks:    &tasks.Sweep{Params: []tasks.Param{{Values: []string{"data"}}}},
+				snapshot: &snapshotIndex{Own: map[string]*ownCopy{"data": c}},
 			}
 			if change != nil {
 				if err := change(dir); err != nil {

@@ -27,7 +27,7 @@ type SavedJob struct {
 	Job Job // without its Sweep and Record
 	App runtimes.App
 
-	inputs *keptInputs
+	inputs *snapshotIndex
 }
 
 // encodeSaved returns the job for [ReadSavedJob].
@@ -53,7 +53,7 @@ func ReadSavedJob(run record.RunInfo) *SavedJob {
 	if gob.NewDecoder(bytes.NewReader(keys.Sweeps[run.Begun.Run].Command)).Decode(saved) != nil {
 		return nil
 	}
-	if saved.inputs, err = readKeptInputs(filepath.Join(run.Path, keptIndexName)); err != nil {
+	if saved.inputs, err = readSnapshotIndex(filepath.Join(run.Path, snapshotIndexName)); err != nil {
 		return nil
 	}
 	job := &saved.Job

@@ -85,8 +85,8 @@ func (j *jobRun) worker(e core.WorkerChanged) {
 	j.meter.Worker(time.Now(), e, j.job.Cores)
 	j.gateway.Changed(e)
 	switch e.Change {
-	case job.Kept:
-		j.sink.Kept(e.Key, e.Peer)
+	case job.HeldByHub:
+		j.sink.HeldByHub(e.Key, e.Peer)
 		j.warned(e.Key.Rank, e.Peer.Site, "its pilot had to leave before everything was home: the rest waits on the head node, and comes from there")
 		return
 	case job.Running:
@@ -193,7 +193,7 @@ func (j *jobRun) again(e core.WorkerChanged) {
 	}
 	switch {
 	case savedAt == "" || savedAt == e.Peer.Site:
-	case slices.Contains(j.session.KeepData(), savedAt):
+	case slices.Contains(j.session.DataStaysAt(), savedAt):
 		why = fmt.Sprintf(`what it had saved must not go from site %s to %s (keep_data = "here")`, savedAt, e.Peer.Site)
 	default:
 		why = fmt.Sprintf("the files that it saved at site %s are not restored at site %s; name its state files with --checkpoint to let them move", savedAt, e.Peer.Site)

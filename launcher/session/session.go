@@ -407,7 +407,7 @@ func (s *Session) SitesThat(are func(*sites.Site) bool) []string {
 	return sites.Names(slices.DeleteFunc(slices.Clone(s.Sites), func(site *sites.Site) bool { return !are(site) }))
 }
 
-// KeepData returns the names of the sites whose workers' files must not go to other sites.
-func (s *Session) KeepData() []string {
-	return s.SitesThat(func(site *sites.Site) bool { return site.KeepData })
+// DataStaysAt returns the names of the sites whose workers' files must not go to other sites.
+func (s *Session) DataStaysAt() []string {
+	return s.SitesThat(func(site *sites.Site) bool { return site.DataStaysAtSite })
 }

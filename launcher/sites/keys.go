@@ -42,7 +42,7 @@ var siteKeys = map[string]func(f *siteField, s *Site){
 	"use":      func(f *siteField, s *Site) { s.UseAll = f.use() },
 	"gpus":     func(f *siteField, s *Site) { s.GPUs = f.count(MaxGPUs) },
 
-	"keep_data": func(f *siteField, s *Site) { s.KeepData = f.keepData() },
+	"keep_data": func(f *siteField, s *Site) { s.DataStaysAtSite = f.dataStaysAtSite() },
 
 	"stop_before": func(f *siteField, s *Site) { s.StopBefore = f.time(10 * time.Second) },
 
@@ -217,7 +217,7 @@ func (f *siteField) use() bool {
 	return s == "all"
 }
 
-func (f *siteField) keepData() bool {
+func (f *siteField) dataStaysAtSite() bool {
 	s, ok := f.text("here")
 	if ok && s != "here" && s != "anywhere" {
 		f.wrong(`%q is unknown; write keep_data = "anywhere" (the default) or keep_data = "here"`, s)

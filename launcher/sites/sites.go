@@ -74,7 +74,7 @@ type Site struct {
 	Keep    bool   // leave the pilot binary, and only that, for the next run; a run without Keep leaves one that is there
 	Cache   int64  // bytes of files, and of packages, that each host keeps for later runs; 0 means as Keep says
 
-	KeepData bool // what its workers write goes home, and to no other site
+	DataStaysAtSite bool // what its workers write goes home, and to no other site
 
 	NoHub   bool          // start no hub on the site's host
 	HubCPU  int           // what the hub may take, in thousandths of a core; 0 means no bound

@@ -37,7 +37,7 @@ func (s *Site) Sized(n Needs) (*Site, string) {
 		return s.rented(n), ""
 	}
 	if s.Unnamed {
-		return s.shared(n)
+		return s.sizedForThisMachine(n)
 	}
 	if !s.Batch() || s.Pilots > 0 || s.Exclusive {
 		return s, ""
@@ -100,9 +100,9 @@ func (s *Site) OnNodes(node, worker int) (pilots, cores int, ok bool) {
 // mostPerCore is how many workers share a core of this machine at most.
 const mostPerCore = 8
 
-// shared is Sized for this machine where nobody has named a site: it takes all workers of a
+// sizedForThisMachine is Sized for this machine where nobody has named a site: it takes all workers of a
 // parallel program, and each task of a sweep, though they share its cores.
-func (s *Site) shared(n Needs) (*Site, string) {
+func (s *Site) sizedForThisMachine(n Needs) (*Site, string) {
 	workers := n.Workers
 	if n.Elastic {
 		workers = 1

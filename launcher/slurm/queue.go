@@ -36,14 +36,14 @@ type Config struct {
 	Version  string   // of this program
 	Tell     func(format string, args ...any)
 
-	Root     string   // the project of jobs that start in it; may be empty. Others have that of their directory.
-	Own      []string // see [project.Options]
-	Inputs   []string // directories that jobs only read, by absolute paths
-	Env      []string // K=V
-	Share    []uint16
-	Packages string // see [install.Options]
-	Build    bool
-	Link     bool // see [wire.Submitted]
+	Root         string   // the project of jobs that start in it; may be empty. Others have that of their directory.
+	Own          []string // see [project.Options]
+	Inputs       []string // directories that jobs only read, by absolute paths
+	Env          []string // K=V
+	ReversePorts []uint16
+	Packages     string // see [install.Options]
+	Build        bool
+	Link         bool // see [wire.Submitted]
 }
 
 // A Queue holds jobs until the session has room for them. It is safe for concurrent use.

@@ -75,7 +75,7 @@ func (r *run) describe() (job runner.Job, err error) {
 		Dir: r.dir, App: r.command.App, Args: r.command.Args, Name: script.Name, Runtime: "command", Script: &script,
 		Workers: max(script.Hosts, 1), Cores: script.Cores, Memory: script.Memory, GPUs: script.GPUs, Disk: script.Disk, Walltime: script.Walltime,
 		Project: project.Whole(submitted.Root, r.dir, r.q.Own), Inputs: []runner.Input{{Src: r.file, Dst: scriptName}},
-		Stdin: script.Stdin, Env: r.env, Umask: r.umask, Share: r.q.Share,
+		Stdin: script.Stdin, Env: r.env, Umask: r.umask, ReversePorts: r.q.ReversePorts,
 	}
 	if job.Workers > 1 {
 		job.Once = new(wire.Once)
@@ -87,7 +87,7 @@ func (r *run) describe() (job runner.Job, err error) {
 		job.Project.Thin(filepath.Dir(filepath.Dir(r.dir)), slices.Clone(r.task))
 	}
 	for _, dir := range r.q.Inputs {
-		in := runner.Input{Src: dir, Dst: wire.InputName(len(submitted.Inputs)), Shared: true}
+		in := runner.Input{Src: dir, Dst: wire.InputName(len(submitted.Inputs)), ReadOnly: true}
 		if _, inside := below(submitted.Root, dir); inside {
 			in.Dst = job.Project.Input(dir, "")
 		} else {

@@ -195,7 +195,7 @@ func (v *Verifier) Verify(c *wire.Card, signed []byte) bool {
 	known, ok := v.now[name]
 	if !ok {
 		if known, ok = v.old[name]; ok {
-			v.keep(name, known)
+			v.cache(name, known)
 		}
 	}
 	if !ok || known.end < uint64(max(v.id.Now().Unix(), 0)) {
@@ -204,14 +204,14 @@ func (v *Verifier) Verify(c *wire.Card, signed []byte) bool {
 			return false
 		}
 		known = provenKey{[ed25519.PublicKeySize]byte(key), end}
-		v.keep(name, known)
+		v.cache(name, known)
 	}
 	return verifySigned(known.key[:], c, signed) == nil
 }
 
-// keep remembers a good proof. When a generation is full, the one before it is
+// cache remembers a good proof. When a generation is full, the one before it is
 // forgotten.
-func (v *Verifier) keep(name proven, known provenKey) {
+func (v *Verifier) cache(name proven, known provenKey) {
 	if len(v.now) >= maxProven {
 		v.now, v.old = make(map[proven]provenKey), v.now
 	}

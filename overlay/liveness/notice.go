@@ -298,10 +298,10 @@ func (d *Detector) knowsHub(id wire.NodeID) bool {
 	return m != nil && m.Role == wire.RoleHub
 }
 
-// share takes another hub's suspicion of a hub. Two of them are as good as the
+// adoptSuspicion takes another hub's suspicion of a hub. Two of them are as good as the
 // end of a link of our own: an observer without one asks at once, and no
 // longer than those that had one.
-func (d *Detector) share(m *member, origin wire.NodeID) {
+func (d *Detector) adoptSuspicion(m *member, origin wire.NodeID) {
 	if d.hubs.doubted(origin, m.ID) >= 2 && !m.linked && m.downAt == 0 && d.watches(m) {
 		m.downAt = d.time
 		d.scanAt = d.time
@@ -313,7 +313,7 @@ func (d *Detector) notice(n *wire.Notice) {
 	for _, s := range n.Suspects {
 		d.batch.doubtful(s.ID, d.time)
 		if m := d.member(s.ID); m != nil && m.Role == wire.RoleHub && s.Incarnation >= m.inc && d.knowsHub(n.Origin) {
-			d.share(m, n.Origin)
+			d.adoptSuspicion(m, n.Origin)
 		}
 		switch {
 		case s.ID == d.cfg.ID:

@@ -98,7 +98,7 @@ func (n *Node) number(at *wire.Locality) uint16 {
 		})
 	}
 	if i < 0 && len(l) == cap(l) {
-		n.sweep()
+		n.prune()
 	}
 	if i < 0 {
 		i = slices.Index(l, nil)
@@ -111,8 +111,8 @@ func (n *Node) number(at *wire.Locality) uint16 {
 	return uint16(i + 1)
 }
 
-// sweep forgets the localities of which no peer is remembered.
-func (n *Node) sweep() {
+// prune forgets the localities of which no peer is remembered.
+func (n *Node) prune() {
 	used := make([]bool, len(n.localities)+1)
 	for i := range n.samples {
 		used[n.samples[i].at] = true

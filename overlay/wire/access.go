@@ -5,21 +5,21 @@ import "slices"
 // StreamAccess leads into a worker, or from there to a port at home: package pilot/access has its protocol.
 const StreamAccess StreamKind = 40
 
-// MaxShared is how many ports a job may share.
-const MaxShared = 64
+// MaxReversePorts is how many ports a job may share.
+const MaxReversePorts = 64
 
-// Share names ports of the launcher's machine that workers find at their own localhost.
-type Share struct {
+// ReversePorts names ports of the launcher's machine that workers find at their own localhost.
+type ReversePorts struct {
 	Ports     []uint16 `cbor:"1,keyasint"`
 	Home      NodeID   `cbor:"2,keyasint"`
 	Localhost string   `cbor:"3,keyasint"` // by which a pilot knows that it is on that machine
 }
 
-func (s *Share) validate() error {
+func (s *ReversePorts) validate() error {
 	if s == nil {
 		return nil
 	}
-	if len(s.Ports) > MaxShared || slices.Contains(s.Ports, 0) {
+	if len(s.Ports) > MaxReversePorts || slices.Contains(s.Ports, 0) {
 		return invalidf("share of %d ports, or of port 0", len(s.Ports))
 	}
 	return checkText("localhost", s.Localhost, MaxName)

@@ -173,10 +173,10 @@ func newMessage(k Kind) Message {
 		return new(Advice)
 	case KindServe:
 		return new(Serve)
-	case KindPoolRequests:
-		return new(PoolRequests)
-	case KindPoolEvents:
-		return new(PoolEvents)
+	case KindMembershipRequests:
+		return new(MembershipRequests)
+	case KindMembershipEvents:
+		return new(MembershipEvents)
 	case KindBeat:
 		return new(Beat)
 	case KindInquiry:

@@ -26,18 +26,18 @@ const (
 // Appointment gives a node its mandate, and all that it needs to manage its site's share of a
 // sweep. A launcher repeats it, with the share as it is then.
 type Appointment struct {
-	Mandate  Mandate       `cbor:"1,keyasint"`
-	Program  Program       `cbor:"2,keyasint"`
-	Needs    Requirements  `cbor:"3,keyasint"`
-	Lease    time.Duration `cbor:"4,keyasint"` // as in [Advert]
-	Alone    time.Duration `cbor:"5,keyasint"` // the lease of the site's workers
-	Beat     time.Duration `cbor:"6,keyasint"` // as in [Advert]
-	Tasks    uint32        `cbor:"7,keyasint"` // in the table
-	Share    TaskSet       `cbor:"8,keyasint,omitempty"`
-	Inputs   bool          `cbor:"9,keyasint,omitempty"` // tasks have files of their own
-	Retries  uint32        `cbor:"10,keyasint,omitempty"`
-	MaxFails uint32        `cbor:"11,keyasint,omitempty"`
-	Queue    bool          `cbor:"12,keyasint,omitempty"` // pilots may join the job later, and need the job's files
+	Mandate   Mandate       `cbor:"1,keyasint"`
+	Program   Program       `cbor:"2,keyasint"`
+	Needs     Requirements  `cbor:"3,keyasint"`
+	Lease     time.Duration `cbor:"4,keyasint"` // as in [Advert]
+	Alone     time.Duration `cbor:"5,keyasint"` // the lease of the site's workers
+	Beat      time.Duration `cbor:"6,keyasint"` // as in [Advert]
+	Tasks     uint32        `cbor:"7,keyasint"` // in the table
+	Partition TaskSet       `cbor:"8,keyasint,omitempty"`
+	Inputs    bool          `cbor:"9,keyasint,omitempty"` // tasks have files of their own
+	Retries   uint32        `cbor:"10,keyasint,omitempty"`
+	MaxFails  uint32        `cbor:"11,keyasint,omitempty"`
+	Queue     bool          `cbor:"12,keyasint,omitempty"` // pilots may join the job later, and need the job's files
 }
 
 // Kind implements [Message].
@@ -48,7 +48,7 @@ func (m *Appointment) Validate() error {
 	if m.Mandate.Site == "" || m.Beat < MinBeat || m.Tasks == 0 || m.Tasks > MaxTasks {
 		return invalidf("appointment for %d tasks, with a beat of %v", m.Tasks, m.Beat)
 	}
-	return firstError(m.Mandate.validate(), m.Program.Validate(), m.Needs.Validate(), m.Share.validate(),
+	return firstError(m.Mandate.validate(), m.Program.Validate(), m.Needs.Validate(), m.Partition.validate(),
 		checkTime("lease", m.Lease), checkTime("lease", m.Alone), checkTime("beat", m.Beat))
 }
 

@@ -45,8 +45,8 @@ type Program struct {
 	// Network is how the workers reach each other; empty means that they do not know of each other.
 	Network Network `cbor:"50,keyasint,omitempty"`
 
-	Share *Share `cbor:"60,keyasint,omitempty"` // nil: no port of home is shared
-	Once  *Once  `cbor:"61,keyasint,omitempty"` // nil: every worker runs the program
+	ReversePorts *ReversePorts `cbor:"60,keyasint,omitempty"` // nil: no port of home is shared
+	Once         *Once         `cbor:"61,keyasint,omitempty"` // nil: every worker runs the program
 
 	// Channel connects the standard input of each worker to home, see package pilot/access.
 	Channel bool `cbor:"70,keyasint,omitempty"`
@@ -54,8 +54,8 @@ type Program struct {
 	// Dir is where the program starts: a path below the worker's directory; empty means that itself.
 	Dir string `cbor:"16,keyasint,omitempty"`
 
-	// Shared are paths in the manifest of which all workers of a host have one copy, to read only.
-	Shared []string `cbor:"20,keyasint,omitempty"`
+	// ReadOnly are paths in the manifest of which all workers of a host have one copy, to read only.
+	ReadOnly []string `cbor:"20,keyasint,omitempty"`
 
 	// Swarm is from how many bytes on pilots fetch the job's files and packages from each other; 0 means never.
 	Swarm int64 `cbor:"30,keyasint,omitempty"`
@@ -125,7 +125,7 @@ func (p *Program) Validate() error {
 	if p.Dir != "" && (!fs.ValidPath(p.Dir) || len(p.Dir) > MaxPath) {
 		return invalidf("directory %.64q", p.Dir)
 	}
-	for _, at := range p.Shared {
+	for _, at := range p.ReadOnly {
 		if !ValidPath(at) {
 			return invalidf("shared input %.64q", at)
 		}
@@ -144,7 +144,7 @@ func (p *Program) Validate() error {
 	}
 	return firstError(
 		p.Script.Validate(),
-		p.Share.validate(),
+		p.ReversePorts.validate(),
 		p.Once.validate(),
 		checkSiteInputs(p.SiteInputs),
 		checkList("arguments", WordsIn("", p.Argv), MaxArgs, MaxText),
@@ -153,7 +153,7 @@ func (p *Program) Validate() error {
 		checkList("outputs", p.Outputs, MaxOutputs, MaxPath),
 		checkList("live files", p.Live, MaxOutputs, MaxPath),
 		checkList("checkpoints", p.Checkpoint, MaxOutputs, MaxPath),
-		checkList("shared inputs", p.Shared, MaxOutputs, MaxPath),
+		checkList("shared inputs", p.ReadOnly, MaxOutputs, MaxPath),
 		checkText("standard input", p.Stdin, MaxPath),
 		checkText("runtime", p.Runtime, 64),
 		checkTime("grace", p.KillGrace),

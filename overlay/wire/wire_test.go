@@ -102,7 +102,7 @@ var samples = []wire.Message{
 		{Seq: 6, Ended: []wire.TaskEnd{{Index: 3, Attempt: 1, Exit: exited.Exit, Took: time.Minute, Missing: 1, Warnings: []string{"unreadable"}}}, Root: digest, Times: wire.Digest{4, 5}},
 		{Seq: 7, Ended: []wire.TaskEnd{{Attempt: 1, Exit: wire.Exit{Reason: wire.ExitDrained}}}}}},
 	&wire.Appointment{Mandate: wire.Mandate{Node: id(3), Job: jobID, Size: 4, Until: 99, By: id(4), Site: "das", Place: 2, Pilots: 8}, Program: wire.Program{Argv: []string{"app"}},
-		Lease: time.Minute, Alone: time.Hour, Beat: time.Second, Tasks: 50, Share: wire.TaskSet{8, 40}, Inputs: true, Retries: 1, MaxFails: 2, Queue: true},
+		Lease: time.Minute, Alone: time.Hour, Beat: time.Second, Tasks: 50, Partition: wire.TaskSet{8, 40}, Inputs: true, Retries: 1, MaxFails: 2, Queue: true},
 	&wire.Rejoin{Job: jobID, Life: 3, Claim: 1, Workers: 2, Home: 4, Last: 7, Held: []wire.HeldTasks{{Tasks: wire.Range{First: 8, Count: 8}, Attempt: 1}}, Done: wire.TaskSet{0, 3}},
 	&wire.Rejoined{Job: jobID, Life: 3, Term: 2, Workers: []wire.Attempt{{Rank: 1, Attempt: 2}}},
 	&wire.Open{Dst: id(3), Src: id(4), Stream: wire.StreamFetch, Hops: 8, Hubs: []wire.NodeID{id(5), id(6)}, Route: []wire.NodeID{id(7), id(5)},
@@ -162,10 +162,10 @@ var samples = []wire.Message{
 	&wire.LinksHeld{Held: []wire.Held{{Origin: id(2), Seq: 12}}, More: true},
 	&wire.Advice{Hubs: []wire.HubHint{{ID: id(3), Site: "das4", RTT: 12 * time.Millisecond, Cuts: []wire.NodeID{id(2)}}}, Deputies: []wire.NodeID{id(7), id(8)}},
 	&wire.Serve{Hub: id(2), Term: 3, Answer: true, Serves: true},
-	&wire.PoolRequests{Job: jobID, Life: 2, Have: 9, Batch: 3, Requests: []wire.PoolEvent{
-		{Kind: wire.PoolJoined, Member: wire.Attempt{Rank: 7, Attempt: 2}, Data: "4000", Site: "das5", Host: "worker-7", Closed: true}}},
-	&wire.PoolEvents{Job: jobID, Life: 2, After: 9, Batch: 3, Answers: []wire.PoolAnswer{{Event: 10}, {Refusal: "closed"}}, Events: []wire.PoolEvent{
-		{Kind: wire.PoolSignal, Member: wire.Attempt{Rank: 7, Attempt: 2}, Name: "stop", To: []wire.Attempt{{Attempt: 1}}}}},
+	&wire.MembershipRequests{Job: jobID, Life: 2, Have: 9, Batch: 3, Requests: []wire.MembershipEvent{
+		{Kind: wire.MemberJoined, Member: wire.Attempt{Rank: 7, Attempt: 2}, Data: "4000", Site: "das5", Host: "worker-7", Closed: true}}},
+	&wire.MembershipEvents{Job: jobID, Life: 2, After: 9, Batch: 3, Answers: []wire.MembershipAnswer{{Event: 10}, {Refusal: "closed"}}, Events: []wire.MembershipEvent{
+		{Kind: wire.MemberSignal, Member: wire.Attempt{Rank: 7, Attempt: 2}, Name: "stop", To: []wire.Attempt{{Attempt: 1}}}}},
 	&wire.Beat{Incarnation: 4, Ask: 7, Answer: 6, Suspected: 4, Dead: true, Health: 2},
 	&wire.Inquiry{Seq: 9, Subjects: []wire.Subject{{ID: id(7), Incarnation: 3}}},
 	&wire.Finding{Seq: 9, Alive: []wire.Subject{{ID: id(7), Incarnation: 4}}, Silent: []wire.NodeID{id(8)}, NoWay: []wire.NodeID{id(9)}, Health: 1},

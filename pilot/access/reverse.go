@@ -59,7 +59,7 @@ func (ps *ReversePorts) Ask(ctx context.Context, home wire.NodeID, op Op, job wi
 
 // Add opens the ports of a job, unless they are open or this is the home machine. They stay until
 // [ReversePorts.Drop]; their connections, until the context ends.
-func (ps *ReversePorts) Add(ctx context.Context, job wire.JobID, s *wire.Share) error {
+func (ps *ReversePorts) Add(ctx context.Context, job wire.JobID, s *wire.ReversePorts) error {
 	if s.Localhost == Localhost() {
 		return nil
 	}

@@ -19,7 +19,7 @@ import (
 
 // A home greets each connection with the name of its pilot, and keeps it open.
 type home struct {
-	share   wire.Share
+	share   wire.ReversePorts
 	address string
 	listens atomic.Bool
 	open    atomic.Int32
@@ -30,7 +30,7 @@ func newHome(t *testing.T) (*home, net.Listener) {
 	for port := 10000 + os.Getpid()%10000; ; port++ {
 		if l, err := net.Listen("tcp", "127.0.0.1:"+strconv.Itoa(port)); err == nil {
 			t.Cleanup(func() { l.Close() })
-			h := &home{share: wire.Share{Ports: []uint16{uint16(port)}}, address: l.Addr().String()}
+			h := &home{share: wire.ReversePorts{Ports: []uint16{uint16(port)}}, address: l.Addr().String()}
 			rand.Read(h.share.Home[:])
 			return h, l
 		}
@@ -81,7 +81,7 @@ func TestPort(t *testing.T) {
 	if err := a.Add(t.Context(), wire.JobID{9}, &h.share); !errors.Is(err, errTaken) {
 		t.Fatalf("a port that is taken: %v", err)
 	}
-	if err := b.Add(t.Context(), job, &wire.Share{Ports: h.share.Ports, Localhost: Localhost()}); err != nil {
+	if err := b.Add(t.Context(), job, &wire.ReversePorts{Ports: h.share.Ports, Localhost: Localhost()}); err != nil {
 		t.Fatalf("at home: %v", err)
 	}
 	other.Close()

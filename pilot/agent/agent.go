@@ -297,7 +297,7 @@ func (a *Agent) serveFetch(ctx context.Context, s *transport.Stream) {
 	peer := s.Peer().ID
 	lookup := func(id wire.JobID) (staging.Source, error) {
 		shared := false
-		if err := a.Call(ctx, func(_ time.Duration, n *core.Node) { shared = n.Shares(id, peer) }); err != nil || !shared {
+		if err := a.Call(ctx, func(_ time.Duration, n *core.Node) { shared = n.MayRead(id, peer) }); err != nil || !shared {
 			return nil, staging.ErrNotHeld
 		}
 		return a.library.Lookup(id)

@@ -54,7 +54,7 @@ func (a *Agent) serveSwarm(ctx context.Context, s *transport.Stream) {
 	from := s.Peer()
 	granted := func(job wire.JobID) bool {
 		shared := false
-		return a.Call(ctx, func(_ time.Duration, n *core.Node) { shared = n.Shares(job, from.ID) }) == nil && shared
+		return a.Call(ctx, func(_ time.Duration, n *core.Node) { shared = n.MayRead(job, from.ID) }) == nil && shared
 	}
 	if err := a.swarms.Serve(ctx, s, swarm.Peer{ID: from.ID, Site: from.Site}, granted); err != nil && ctx.Err() == nil {
 		a.log.Debug("serving a swarm", "peer", from.ID.Short(), "error", err)

@@ -90,12 +90,12 @@ type Record struct {
 	Socket string `json:"socket,omitempty"`
 
 	// Packages is the directory where installed packages of jobs stay for later sessions.
-	// KeepPackages has them stay in Base. Else they go with this session.
-	Packages     string `json:"packages,omitempty"`
-	KeepPackages bool   `json:"keep_packages,omitempty"`
+	// CachePackages has them stay in Base. Else they go with this session.
+	Packages      string `json:"packages,omitempty"`
+	CachePackages bool   `json:"keep_packages,omitempty"`
 
-	// KeepFiles has the files of jobs stay in Base for later sessions.
-	KeepFiles bool `json:"keep_files,omitempty"`
+	// CacheFiles has the files of jobs stay in Base for later sessions.
+	CacheFiles bool `json:"keep_files,omitempty"`
 	// Cache bounds the bytes of these files, and those of the packages in Base; 0 means the usual bounds.
 	Cache int64 `json:"cache,omitempty"`
 

@@ -71,7 +71,7 @@ func (a *appointer) choose(peers []wire.Peer, works, reached func(wire.NodeID) b
 // appoint sends the managers of a sweep their mandates and shares, when it is time.
 func (js *jobs) appoint(now time.Duration, p *primary) {
 	a := p.appointer
-	if a == nil || now < a.next && (now < a.last+p.Beat()/10 || !p.SharesStale()) {
+	if a == nil || now < a.next && (now < a.last+p.Beat()/10 || !p.PartitionsStale()) {
 		return
 	}
 	if p.Ended() != nil || p.Calling() || js.overlay.Away(now) {

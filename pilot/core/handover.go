@@ -27,8 +27,8 @@ func (x *leaving) handOver(now time.Duration) {
 	}
 }
 
-// MayKeep says why this hub does not keep what a pilot wants to hand over to it.
-func (n *Node) MayKeep(pilot wire.NodeID, m *wire.Handover) error {
+// MayHold says why this hub does not keep what a pilot wants to hand over to it.
+func (n *Node) MayHold(pilot wire.NodeID, m *wire.Handover) error {
 	l, leader := n.overlay.Link(pilot), n.jobs.primaryOf(m.Job)
 	switch {
 	case n.overlay.Config.Role != wire.RoleHub || n.exit.reason != "":
@@ -45,7 +45,7 @@ func (n *Node) MayKeep(pilot wire.NodeID, m *wire.Handover) error {
 // returns the hub that is to park the set, and permits that hub to fetch it.
 func (n *Node) MayStay(from wire.NodeID, m *wire.Stay) (hub wire.NodeID, err error) {
 	if from != m.Primary {
-		return hub, n.MayKeep(from, &wire.Handover{Job: m.Job, Primary: m.Primary})
+		return hub, n.MayHold(from, &wire.Handover{Job: m.Job, Primary: m.Primary})
 	}
 	c := n.jobs.hostedJob(m.Job)
 	if c == nil || c.Launcher() != from || c.Closing() {
@@ -55,23 +55,23 @@ func (n *Node) MayStay(from wire.NodeID, m *wire.Stay) (hub wire.NodeID, err err
 		hub = n.jobs.resultsHub()
 	}
 	if !hub.IsZero() {
-		c.ShareWith(hub)
+		c.AllowReader(hub)
 	}
 	return hub, nil
 }
 
-// Keep takes what a worker left, all of which the shell has: the primary is told, and collects
+// Hold takes what a worker left, all of which the shell has: the primary is told, and collects
 // it from this hub. It ends in a [Discard].
-func (n *Node) Keep(now time.Duration, pilot wire.NodeID, m *wire.Handover) error {
-	return n.keep(now, pilot, m, func(c *hostedJob) error { return c.Keep(now, pilot, m, n.jobs.jobEffects()) })
+func (n *Node) Hold(now time.Duration, pilot wire.NodeID, m *wire.Handover) error {
+	return n.holderFor(now, pilot, m, func(c *hostedJob) error { return c.HoldWorker(now, pilot, m, n.jobs.jobEffects()) })
 }
 
-// KeepTasks is Keep for a bundle of a sweep's tasks. It ends in a [Forget] of the number that it returns, or
+// HoldTasks is Keep for a bundle of a sweep's tasks. It ends in a [Forget] of the number that it returns, or
 // of a later one, or when the job's files are dropped.
-func (n *Node) KeepTasks(now time.Duration, pilot wire.NodeID, m *wire.Handover) (seq uint64, err error) {
-	err = n.keep(now, pilot, m, func(c *hostedJob) error {
+func (n *Node) HoldTasks(now time.Duration, pilot wire.NodeID, m *wire.Handover) (seq uint64, err error) {
+	err = n.holderFor(now, pilot, m, func(c *hostedJob) error {
 		m.Bundle.Host = n.overlay.Describe(pilot).Name
-		seq, err = c.KeepTasks(now, pilot, m, n.jobs.jobEffects())
+		seq, err = c.HoldTasks(now, pilot, m, n.jobs.jobEffects())
 		if ad := n.overlay.Board.Advert(m.Job); ad != nil && ad.Primary == n.overlay.Config.ID {
 			n.jobs.heed(now, ad) // it tells itself before the pilot has left
 		}
@@ -80,14 +80,14 @@ func (n *Node) KeepTasks(now time.Duration, pilot wire.NodeID, m *wire.Handover)
 	return seq, err
 }
 
-func (n *Node) keep(now time.Duration, pilot wire.NodeID, m *wire.Handover, take func(c *hostedJob) error) error {
-	if err := n.MayKeep(pilot, m); err != nil {
+func (n *Node) holderFor(now time.Duration, pilot wire.NodeID, m *wire.Handover, take func(c *hostedJob) error) error {
+	if err := n.MayHold(pilot, m); err != nil {
 		return err
 	}
 	c := n.jobs.hostedJob(m.Job)
 	if c == nil {
 		m.Primary = cmp.Or(n.jobs.primaryOf(m.Job), m.Primary)
-		c = &hostedJob{Pilot: job.NewKeeper(now, m), id: m.Job}
+		c = &hostedJob{Pilot: job.NewHolder(now, m), id: m.Job}
 		n.jobs.hosted = append(n.jobs.hosted, c)
 	}
 	err := take(c)

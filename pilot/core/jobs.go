@@ -47,8 +47,8 @@ type primary struct {
 	mandate  *wire.Mandate // nil on a launcher
 	closed   *wire.Closed  // signed; nil before the job has ended
 
-	appointer *appointer            // nil: this node appoints no managers for it
-	pool      *membership.Sequencer // nil until a worker uses it
+	appointer  *appointer            // nil: this node appoints no managers for it
+	membership *membership.Sequencer // nil until a worker uses it
 }
 
 func (js *jobs) primary(id wire.JobID) *primary {
@@ -84,10 +84,10 @@ func (js *jobs) receiveJob(now time.Duration, from wire.NodeID, site string, m w
 		js.slots.receiveTables(now, from, m)
 	case *wire.Find:
 		js.slots.receiveFind(now, from, m)
-	case *wire.PoolRequests:
-		js.receivePoolRequests(now, from, site, m)
-	case *wire.PoolEvents:
-		js.receivePoolEvents(now, from, m)
+	case *wire.MembershipRequests:
+		js.receiveMembershipRequests(now, from, site, m)
+	case *wire.MembershipEvents:
+		js.receiveMembershipEvents(now, from, m)
 	case *wire.Found:
 		js.receiveFound(now, from, m)
 	case *wire.Appointment:
@@ -115,7 +115,7 @@ func (js *jobs) receiveJob(now time.Duration, from wire.NodeID, site string, m w
 		}
 		if p := js.openPrimary(from, m.Job, m.Epoch); p != nil {
 			if js.overlay.RoleOf(from) == wire.RoleHub {
-				p.Kept(now, from, site, m, js.jobEffects())
+				p.HeldByHub(now, from, site, m, js.jobEffects())
 			} else {
 				p.Report(now, from, m, js.jobEffects())
 			}
@@ -289,7 +289,7 @@ func (js *jobs) absorbJob(now time.Duration, p *primary) {
 		js.tell(WorkerChanged{Key: u.Key, Change: u.Change,
 			Peer: js.overlay.Describe(u.Node), PID: u.PID, Result: u.Result, From: u.From, Reason: u.Reason, Placement: u.Placement})
 	}
-	p.tellPool(jx.Updates)
+	p.updateMembership(jx.Updates)
 	for _, s := range jx.Shunned {
 		js.tell(PilotShunned{p.id, js.overlay.Describe(s.Node), s.Reason})
 	}

@@ -104,12 +104,12 @@ func TestWhoAppoints(t *testing.T) {
 	for _, from := range []wire.Peer{launcher, evilHub, pilotA} {
 		h := session.join(t, hubH, launcher, evilHub, pilotA, evil)
 		h.Receive(2*time.Second, from.ID, &wire.Appointment{Mandate: *mandateFor(hubH, from, 60), Program: sweepProgram,
-			Lease: time.Minute, Beat: wire.MinBeat, Tasks: 9, Share: wire.TaskSetOf([]wire.Range{{Count: 9}})})
+			Lease: time.Minute, Beat: wire.MinBeat, Tasks: 9, Partition: wire.TaskSetOf([]wire.Range{{Count: 9}})})
 		h.Tick(3 * time.Second)
 		h.Tick(5 * time.Second)
 		for _, pilot := range []wire.Peer{evil, pilotA} {
 			h.Receive(5*time.Second, pilot.ID, &wire.Claim{Job: jobID("J"), Epoch: 1, Seq: 1, Workers: 1, TTL: time.Second})
-			if got, want := h.Shares(jobID("J"), pilot.ID), from == launcher && pilot == pilotA; got != want {
+			if got, want := h.MayRead(jobID("J"), pilot.ID), from == launcher && pilot == pilotA; got != want {
 				t.Errorf("appointed by a %v, it grants work to a pilot of site %s: %v, want %v", from.Role, pilot.Site, got, want)
 			}
 		}

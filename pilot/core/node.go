@@ -31,7 +31,7 @@ type Config struct {
 	// Idle is how long a pilot lives without a job once it has had one; 0
 	// means that it leaves with its last job, [Forever] that it stays.
 	Idle time.Duration
-	// ManyJobs is for a session that stays: jobs get slots in turn, see [Share], and Idle counts
+	// ManyJobs is for a session that stays: jobs get slots in turn, see [Quota], and Idle counts
 	// whenever this pilot has no work, whatever others have. A launcher relies less on tables of free slots.
 	ManyJobs bool
 	// Runtimes are the kinds of runtimes that this pilot can serve; nil means
@@ -67,26 +67,26 @@ type Leave struct {
 // rest in this order.
 type Effects struct {
 	member.Effects
-	Follows   []job.Follow
-	Fetches   []Fetch
-	Starts    []Start
-	Kills     []Kill
-	Collects  []Collect
-	Discards  []Discard
-	Handovers []Handover
-	Leads     []Lead
-	Offices   []Office
-	Takeovers []wire.JobID // sweeps that this node manages from now on; for the log
-	Hands     []Hand       // in order
-	Shares    []Share
-	Forgets   []Forget
-	Prepares  []Prepare
-	Gathers   []Gather
-	Pool      []membership.News // for the workers here, in order
-	Drops     []wire.JobID      // forget these jobs' files
-	Clean     bool              // remove what was made for jobs; answered with [Node.Cleaned]
-	Events    []Event           // for the user of this node
-	Leave     *Leave
+	Follows    []job.Follow
+	Fetches    []Fetch
+	Starts     []Start
+	Kills      []Kill
+	Collects   []Collect
+	Discards   []Discard
+	Handovers  []Handover
+	Leads      []Lead
+	Offices    []Office
+	Takeovers  []wire.JobID // sweeps that this node manages from now on; for the log
+	Hands      []Hand       // in order
+	Quotas     []Quota
+	Forgets    []Forget
+	Prepares   []Prepare
+	Gathers    []Gather
+	Membership []membership.News // for the workers here, in order
+	Drops      []wire.JobID      // forget these jobs' files
+	Clean      bool              // remove what was made for jobs; answered with [Node.Cleaned]
+	Events     []Event           // for the user of this node
+	Leave      *Leave
 }
 
 // Node is one member of the overlay: a pilot, a hub or a launcher, and the
@@ -150,7 +150,7 @@ func (n *Node) Tick(now time.Duration) {
 	n.jobs.absorbEvents(now)
 	n.jobs.tickHosted(now)
 	n.jobs.tickJobs(now)
-	n.jobs.tickPools(now)
+	n.jobs.tickMembership(now)
 	n.exit.tick(now)
 	n.settle(now)
 }
@@ -180,7 +180,7 @@ func (n *Node) settle(now time.Duration) {
 		n.next = now + wire.MaxTime
 		return
 	}
-	next := min(n.overlay.Next(now), n.jobs.nextHosted(now), n.jobs.next, n.jobs.nextPools(now), n.exit.next(now))
+	next := min(n.overlay.Next(now), n.jobs.nextHosted(now), n.jobs.next, n.jobs.nextMembership(now), n.exit.next(now))
 	if n.jobs.turnAt > now {
 		next = min(next, n.jobs.turnAt)
 	}

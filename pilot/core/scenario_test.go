@@ -203,7 +203,7 @@ func (s *stage) command(line string) {
 		if opt["saved"] != "" {
 			m.Result.Exit.Reason = wire.ExitDrained
 		}
-		if err := n.Keep(s.now, s.peers[arg(1)].ID, m); err != nil {
+		if err := n.Hold(s.now, s.peers[arg(1)].ID, m); err != nil {
 			s.printf("error: %v", err)
 		}
 	case "ended": // NAME JOB BUNDLE TASK...
@@ -211,7 +211,7 @@ func (s *stage) command(line string) {
 	case "keeptasks": // HUB PILOT JOB BUNDLE TASK...: the hub has the bundle
 		b := bundle(args[3:])
 		m := &wire.Handover{Job: jobID(arg(2)), Epoch: 1, Primary: nodeID("L"), Lease: 16 * time.Hour, Bundle: &b}
-		if _, err := n.KeepTasks(s.now, s.peers[arg(1)].ID, m); err != nil {
+		if _, err := n.HoldTasks(s.now, s.peers[arg(1)].ID, m); err != nil {
 			s.printf("error: %v", err)
 		}
 	case "gathered": // NAME JOB NODE BUNDLE [error=]

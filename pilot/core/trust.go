@@ -28,16 +28,16 @@ func (js *jobs) mayGrant(now time.Duration, from wire.NodeID, g *wire.Grant, m *
 	return ""
 }
 
-// Shares reports whether a node may fetch files of a job from this one: its
+// MayRead reports whether a node may fetch files of a job from this one: its
 // inputs from the primary, when the node was granted workers of it, and what
 // workers here have left, when the node is the primary. The hub that will manage a sweep
 // gets its inputs from the launcher, or from the pilots of its site.
-func (n *Node) Shares(id wire.JobID, with wire.NodeID) bool {
+func (n *Node) MayRead(id wire.JobID, with wire.NodeID) bool {
 	if p := n.jobs.primary(id); p != nil && (p.Granted(with) || p.appointer.appointed(n.overlay.Describe(with))) {
 		return true
 	}
 	c := n.jobs.hostedJob(id)
-	return c != nil && (c.Shares(with) || c.Sweeps() && with == n.jobs.resultsHub())
+	return c != nil && (c.MayRead(with) || c.Sweeps() && with == n.jobs.resultsHub())
 }
 
 // Runs reports whether this node is the primary of a job, and another runs an attempt that counts.

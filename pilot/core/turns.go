@@ -16,8 +16,8 @@ import (
 // minTurn is how long a sweep keeps its last worker on a pilot while others wait.
 const minTurn = 5 * time.Second
 
-// A Share bounds the workers of a sweep on this pilot. Those over it end instead of taking another task.
-type Share struct {
+// A Quota bounds the workers of a sweep on this pilot. Those over it end instead of taking another task.
+type Quota struct {
 	Job     wire.JobID
 	Workers int // negative: no bound
 }
@@ -89,9 +89,9 @@ func (js *jobs) takeTurns(now time.Duration) []*wire.Advert {
 		} else if !bounded {
 			most = -1
 		}
-		if c.SetShare(most) {
+		if c.SetQuota(most) {
 			fx := js.effects()
-			fx.Shares = append(fx.Shares, Share{c.id, most})
+			fx.Quotas = append(fx.Quotas, Quota{c.id, most})
 		}
 	}
 	return ads

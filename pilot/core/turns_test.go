@@ -50,7 +50,7 @@ func (p *sharedPilot) want(want string) {
 	var got []string
 	for more := true; more; {
 		p.fx, more = p.Ready(), false
-		for _, s := range p.fx.Shares {
+		for _, s := range p.fx.Quotas {
 			got = append(got, fmt.Sprintf("%s keeps %d", jobName(s.Job), s.Workers))
 		}
 		for _, s := range p.fx.Sends {

@@ -23,7 +23,7 @@ type hostedJob struct {
 	*job.Pilot
 	id wire.JobID
 
-	pool *membership.Replica // nil until a worker here uses it
+	membership *membership.Replica // nil until a worker here uses it
 }
 
 func (js *jobs) hostedJob(id wire.JobID) *hostedJob {

@@ -125,16 +125,16 @@ func (t *attempt) shell(c net.Conn) error {
 	default:
 		return fmt.Errorf("the worker's pilot has %d shells; close one", maxShells)
 	}
-	sandbox, err := t.x.supervisor.Sandbox(spec.Slot, spec.ID)
+	workDir, err := t.x.supervisor.NewWorkDir(spec.Slot, spec.ID)
 	if err != nil {
 		return err
 	}
-	defer sandbox.Remove()
-	root := mountns.Bind{Path: t.sandbox.Path(), Real: t.sandbox.Path()}
+	defer workDir.Remove()
+	root := mountns.Bind{Path: t.workDir.Path(), Real: t.workDir.Path()}
 	if t.once != nil {
 		root = t.once.root
 	}
-	socket := filepath.Join(sandbox.Path(), "socket")
+	socket := filepath.Join(workDir.Path(), "socket")
 	if err := t.asServer(&spec, socket, root); err != nil {
 		return err
 	}
@@ -198,9 +198,9 @@ func (x *Executor) keepProgram() (string, error) {
 	return path, errors.Join(err, to.Close())
 }
 
-// sharePorts gives the worker the ports that home shares.
-func (t *attempt) sharePorts() error {
-	s := t.start.Program.Share
+// openReversePorts gives the worker the ports that home shares.
+func (t *attempt) openReversePorts() error {
+	s := t.start.Program.ReversePorts
 	if s == nil {
 		return nil
 	}
@@ -208,25 +208,25 @@ func (t *attempt) sharePorts() error {
 		var errs []error
 		for _, port := range s.Ports {
 			errs = append(errs, t.net.Serve("localhost", port, func(ctx context.Context) (net.Conn, error) {
-				return t.x.shared.Ask(ctx, t.shareHome(), access.DialHome, t.start.Key.Job, port)
+				return t.x.reversePorts.Ask(ctx, t.reversePortTarget(), access.DialHome, t.start.Key.Job, port)
 			}))
 		}
 		return errors.Join(errs...)
 	}
 	present := *s
-	present.Home = t.shareHome()
-	if err := t.x.shared.Add(t.agent, t.start.Key.Job, &present); err != nil {
+	present.Home = t.reversePortTarget()
+	if err := t.x.reversePorts.Add(t.agent, t.start.Key.Job, &present); err != nil {
 		return unfit(err)
 	}
 	return nil
 }
 
-// shareHome returns the node whose ports are shared. In a sweep that is the present launcher.
-func (t *attempt) shareHome() wire.NodeID {
+// reversePortTarget returns the node whose ports are shared. In a sweep that is the present launcher.
+func (t *attempt) reversePortTarget() wire.NodeID {
 	if t.tasks != nil {
 		return t.lead().Launcher
 	}
-	return t.start.Program.Share.Home
+	return t.start.Program.ReversePorts.Home
 }
 
 // An unfitError is the reason why no worker of a job can start here.

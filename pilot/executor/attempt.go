@@ -56,13 +56,13 @@ type attempt struct {
 	tasks      *tasks // of its job, if that is a sweep
 	gpus       []int  // its devices, by number
 	temp       string // directory for temporary files; "" if it has none
-	sandbox    *process.Sandbox
+	workDir    *process.WorkDir
 	installed  *install.Place // nil: no packages
 	siteInputs []*siteInput
 	script     *batchjob.Job     // nil: the program is no job script
 	binds      []mountns.Bind    // of a submitted job
 	follower   *replica.Follower // nil: no files are sent while it runs
-	pool       *server.Worker    // nil: the job has none
+	membership *server.Worker    // nil: the job has none
 	results    *resultSet
 	collected  atomic.Bool // results is complete
 	printed    []*output
@@ -100,8 +100,8 @@ func (t *attempt) run() {
 	if err == nil {
 		t.gpus = gpus
 		result, err = t.live()
-		t.pool.Close(result.Exit) // if it was not started
-		t.x.gpus.put(gpus)        // before the slots are free
+		t.membership.Close(result.Exit) // if it was not started
+		t.x.gpus.put(gpus)              // before the slots are free
 	}
 	if err != nil {
 		reason := wire.ExitStartFailed
@@ -117,7 +117,7 @@ func (t *attempt) run() {
 	}
 	t.collected.Store(true)
 	if result.Exit.Reason == wire.ExitProgram && !result.Root.IsZero() {
-		os.Symlink(t.sandbox.Path(), t.x.Dir.Finished(t.start.Key)) //nolint:errcheck // not every file system has links
+		os.Symlink(t.workDir.Path(), t.x.Dir.Finished(t.start.Key)) //nolint:errcheck // not every file system has links
 	}
 	t.x.Agent.Do(func(now time.Duration, n *core.Node) { n.Exited(now, t.start.Key, result) })
 }
@@ -130,12 +130,12 @@ func (t *attempt) live() (wire.Result, error) {
 	id := fmt.Sprintf("%s-%d-%d", key.Job.Short(), key.Rank, key.Attempt)
 	slot := t.start.Slots[0]
 
-	sandbox, err := t.x.supervisor.Sandbox(slot, id)
+	workDir, err := t.x.supervisor.NewWorkDir(slot, id)
 	if err != nil {
 		return none, err
 	}
-	t.sandbox = sandbox
-	t.results.dir = sandbox
+	t.workDir = workDir
+	t.results.dir = workDir
 	set, err := t.inputs()
 	if err != nil {
 		return none, err
@@ -144,18 +144,18 @@ func (t *attempt) live() (wire.Result, error) {
 		if !t.x.files.has(key.Job, set) {
 			return none, errors.New("the job's files are not here")
 		}
-		if len(p.Shared) == 0 {
-			err = staging.Materialize(t.starting, set, t.x.files.store, sandbox.Root())
-		} else if dir, serr := t.x.files.store.Share(t.starting, key.Job, set, p.Shared); serr != nil {
+		if len(p.ReadOnly) == 0 {
+			err = staging.Materialize(t.starting, set, t.x.files.store, workDir.Root())
+		} else if dir, serr := t.x.files.store.ReadOnlyTree(t.starting, key.Job, set, p.ReadOnly); serr != nil {
 			err = serr
 		} else {
-			err = staging.MaterializeShared(t.starting, set, t.x.files.store, sandbox.Root(), p.Shared, dir)
+			err = staging.MaterializeWithReadOnly(t.starting, set, t.x.files.store, workDir.Root(), p.ReadOnly, dir)
 		}
 		if err != nil {
 			return none, err
 		}
 	}
-	if err := t.linkSiteInputs(sandbox.Root()); err != nil {
+	if err := t.linkSiteInputs(workDir.Root()); err != nil {
 		return none, err
 	}
 	if p.Words != "" {
@@ -169,7 +169,7 @@ func (t *attempt) live() (wire.Result, error) {
 	if t.tasks != nil {
 		return t.runTasks(id)
 	}
-	if err := t.linkPackages(sandbox.Root()); err != nil {
+	if err := t.linkPackages(workDir.Root()); err != nil {
 		return none, err
 	}
 	hide, err := t.showPaths()
@@ -177,7 +177,7 @@ func (t *attempt) live() (wire.Result, error) {
 		return none, err
 	}
 	defer hide()
-	before, err := staging.TakeSnapshot(t.starting, sandbox.Root())
+	before, err := staging.TakeBaseline(t.starting, workDir.Root())
 	if err != nil {
 		return none, err
 	}
@@ -220,7 +220,7 @@ func (t *attempt) live() (wire.Result, error) {
 	t.die()
 	ended := time.Now()
 	result := wire.Result{Exit: exitWithin(p, exit), Memory: exit.Memory, Warnings: t.warnings}
-	t.pool.Close(result.Exit)
+	t.membership.Close(result.Exit)
 	if p.Memory > 0 && !process.HasMemoryWatch {
 		result.Warnings = append(result.Warnings, memoryNotWatched)
 	}
@@ -295,9 +295,9 @@ func (t *attempt) discard() {
 	<-t.over
 	t.results.withdraw()
 	os.Remove(t.x.Dir.Finished(t.start.Key))
-	if t.sandbox != nil {
-		if err := t.sandbox.Remove(); err != nil {
-			t.log.Warn("sandbox not removed", "error", err)
+	if t.workDir != nil {
+		if err := t.workDir.Remove(); err != nil {
+			t.log.Warn("working directory not removed", "error", err)
 		}
 	}
 }

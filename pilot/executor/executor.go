@@ -59,16 +59,16 @@ type Executor struct {
 	temps      temporaries
 	memory     int64 // bytes a slot may use
 	supervisor *process.Supervisor
-	gpus       *gpuPool
+	gpus       *gpuAllocator
 	files      fileSets
 	finder     *runtimes.Finder
 	installs   installs
-	pools      *server.Server
+	membership *server.Server
 
-	shared      access.ReversePorts
-	shells      chan int               // free slots for them
-	programFile func() (string, error) // see keepProgram
-	paths       samePaths
+	reversePorts access.ReversePorts
+	shells       chan int               // free slots for them
+	programFile  func() (string, error) // see keepProgram
+	paths        samePaths
 
 	siteInputs map[wire.JobID][]*siteInput
 
@@ -106,14 +106,14 @@ func New(cfg Config) (*Executor, error) {
 		temps:      temporaries{cfg.Dir.Temporary()},
 		memory:     cfg.Offer.Memory / int64(max(cfg.Offer.Slots, 1)),
 		supervisor: supervisor,
-		gpus:       newGPUPool(cfg.GPUs),
+		gpus:       newGPUAllocator(cfg.GPUs),
 		files:      fileSets{store: files, library: cfg.Agent.Library(), open: open, site: cfg.Site, join: cfg.Agent.JoinSwarm, log: cfg.Log},
 		finder:     &runtimes.Finder{Getenv: cfg.Environment.getenv},
 		installs:   installs{store: &cfg.Packages, most: install.MaxTime, room: install.LeastFree, ask: (*attempt).askForPackages},
 		siteInputs: make(map[wire.JobID][]*siteInput),
 		attempts:   make(map[wire.Key]*attempt),
 		tasks:      make(map[wire.JobID]*tasks),
-		pools:      newPools(cfg.Agent),
+		membership: newMembershipServer(cfg.Agent),
 		diskFree:   disk.Free,
 		tasksEnded: func(job wire.JobID, b wire.Bundle) {
 			cfg.Agent.Do(func(now time.Duration, n *core.Node) { n.TasksEnded(now, job, b) })
@@ -121,7 +121,7 @@ func New(cfg Config) (*Executor, error) {
 	}
 	x.shells, x.programFile = shellSlots(int(cfg.Offer.Slots)), sync.OnceValues(x.keepProgram)
 	x.paths.semaphore = make(chan struct{}, 1)
-	x.shared.Open = cfg.Agent.OpenAccess
+	x.reversePorts.Open = cfg.Agent.OpenAccess
 	return x, nil
 }
 
@@ -147,12 +147,12 @@ func (x *Executor) begin(ctx context.Context, fx core.Effects) {
 	}
 	for _, l := range fx.Leads {
 		x.tasksOf(ctx, l.Job).lead.Store(&l)
-		x.shared.Move(l.Job, l.Launcher)
+		x.reversePorts.Move(l.Job, l.Launcher)
 	}
 	for _, h := range fx.Hands {
 		x.tasksOf(ctx, h.Job).hand(h, x.files.holders(h.Job))
 	}
-	for _, s := range fx.Shares {
+	for _, s := range fx.Quotas {
 		x.tasksOf(ctx, s.Job).bound(s.Workers)
 	}
 	for _, f := range fx.Forgets {
@@ -191,13 +191,13 @@ func (x *Executor) begin(ctx context.Context, fx core.Effects) {
 			x.running.Go(func() { t.handOver(h) })
 		}
 	}
-	for _, news := range fx.Pool {
-		x.pools.Tell(news)
+	for _, news := range fx.Membership {
+		x.membership.Tell(news)
 	}
 	for _, id := range fx.Drops {
-		x.pools.Drop(id)
+		x.membership.Drop(id)
 		x.dropTasks(id)
-		x.shared.Drop(id)
+		x.reversePorts.Drop(id)
 		x.dropSiteInputs(id)
 		x.installs.drop(id)
 		if remove := x.files.drop(id); remove != nil {

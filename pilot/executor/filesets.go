@@ -28,14 +28,14 @@ type fileSets struct {
 
 // jobFiles are the files of one job, from its first fetch until it is dropped. The same job may come back later.
 type jobFiles struct {
-	ctx      context.Context // of its fetches
-	cancel   context.CancelFunc
-	fetching sync.WaitGroup
-	before   <-chan struct{} // closed when the files of the same job from before are removed; nil: there were none
-	dropped  bool
-	keep     sync.Once             // its inputs come first; what follows has no use in later runs
-	holders  []wire.NodeID         // who has them, as was said first
-	sets     map[staging.Name]bool // that are here
+	ctx         context.Context // of its fetches
+	cancel      context.CancelFunc
+	fetching    sync.WaitGroup
+	before      <-chan struct{} // closed when the files of the same job from before are removed; nil: there were none
+	dropped     bool
+	cacheInputs sync.Once             // its inputs come first; what follows has no use in later runs
+	holders     []wire.NodeID         // who has them, as was said first
+	sets        map[staging.Name]bool // that are here
 }
 
 // expect returns a function that fetches files of a job. A job that is dropped between the
@@ -84,8 +84,8 @@ func (s *fileSets) fetch(j *jobFiles, f core.Fetch, open opener) error {
 	if err := s.store.Fetch(j.ctx, request); err != nil {
 		return err
 	}
-	j.keep.Do(func() {
-		if err := s.store.Keep(f.Job); err != nil {
+	j.cacheInputs.Do(func() {
+		if err := s.store.AddToCache(f.Job); err != nil {
 			s.log.Warn("the job's files are not kept for later runs", "error", err)
 		}
 	})

@@ -27,7 +27,7 @@ func (t *attempt) follow(rank, attempt uint32) (*replica.Follower, error) {
 		Workers:    t.atOnce(),
 		Task:       t.tasks != nil,
 		Resume:     rank < p.ResumeBelow || takenOver,
-		Dir:        t.sandbox.Path(),
+		Dir:        t.workDir.Path(),
 		Umask:      disk.Umask(p.Umask),
 		Live:       p.Live,
 		Checkpoint: p.Checkpoint,
@@ -73,7 +73,7 @@ func (t *attempt) markerVariable() []string {
 	if len(t.start.Program.Checkpoint) == 0 {
 		return nil
 	}
-	return []string{"ZORILLA_CHECKPOINT=" + filepath.Join(t.sandbox.Path(), snapshot.MarkerName)}
+	return []string{"ZORILLA_CHECKPOINT=" + filepath.Join(t.workDir.Path(), snapshot.MarkerName)}
 }
 
 // completeCheckpoint sees to it that the next attempt gets no file of a checkpoint half-written.

@@ -9,9 +9,9 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
-// A gpuPool holds the GPUs of one pilot. Each GPU belongs to one worker at a time, from
+// A gpuAllocator holds the GPUs of one pilot. Each GPU belongs to one worker at a time, from
 // before its process starts until all of its processes have ended.
-type gpuPool struct {
+type gpuAllocator struct {
 	all []process.GPU
 
 	mu   sync.Mutex
@@ -19,11 +19,13 @@ type gpuPool struct {
 	lent []bool // those that others use; nil: none
 }
 
-func newGPUPool(all []process.GPU) *gpuPool { return &gpuPool{all: all, used: make([]bool, len(all))} }
+func newGPUAllocator(all []process.GPU) *gpuAllocator {
+	return &gpuAllocator{all: all, used: make([]bool, len(all))}
+}
 
 // take reserves n free devices for a worker and returns their numbers. There are enough for
 // all workers whose slots the pilot has promised.
-func (p *gpuPool) take(n int) ([]int, error) {
+func (p *gpuAllocator) take(n int) ([]int, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var got []int
@@ -41,9 +43,9 @@ func (p *gpuPool) take(n int) ([]int, error) {
 	return got, nil
 }
 
-// ShareGPUs tells which of the pilot's devices others use: workers get none of these. It returns
+// SetBusyGPUs tells which of the pilot's devices others use: workers get none of these. It returns
 // how many they are without those that workers have, whose use is their own.
-func (x *Executor) ShareGPUs(inUse []bool) (n int) {
+func (x *Executor) SetBusyGPUs(inUse []bool) (n int) {
 	p := x.gpus
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -57,7 +59,7 @@ func (x *Executor) ShareGPUs(inUse []bool) (n int) {
 }
 
 // free counts the devices that a worker can get.
-func (p *gpuPool) free() (n int) {
+func (p *gpuAllocator) free() (n int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for i, used := range p.used {
@@ -69,7 +71,7 @@ func (p *gpuPool) free() (n int) {
 }
 
 // put frees a worker's devices.
-func (p *gpuPool) put(devices []int) {
+func (p *gpuAllocator) put(devices []int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, i := range devices {
@@ -79,7 +81,7 @@ func (p *gpuPool) put(devices []int) {
 
 // environ returns the environment of a worker with the variables that name its devices, so
 // that its program sees no others. A pilot without GPUs leaves the environment as it is.
-func (p *gpuPool) environ(env []string, devices []int) []string {
+func (p *gpuAllocator) environ(env []string, devices []int) []string {
 	if len(p.all) == 0 {
 		return env
 	}

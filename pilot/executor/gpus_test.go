@@ -10,7 +10,7 @@ import (
 
 func TestGPUPool(t *testing.T) {
 	t.Parallel()
-	r := newGPUPool([]process.GPU{{CUDA: "0"}, {CUDA: "1"}, {ROCR: "0"}})
+	r := newGPUAllocator([]process.GPU{{CUDA: "0"}, {CUDA: "1"}, {ROCR: "0"}})
 	a, err := r.take(2)
 	if err != nil {
 		t.Fatal(err)
@@ -33,7 +33,7 @@ func TestGPUPool(t *testing.T) {
 	if again, err := r.take(2); err != nil || cmp.Diff(a, again) != "" {
 		t.Errorf("the next worker has %v, %v; want %v", again, err, a)
 	}
-	if d := cmp.Diff(env, newGPUPool(nil).environ(env, nil)); d != "" {
+	if d := cmp.Diff(env, newGPUAllocator(nil).environ(env, nil)); d != "" {
 		t.Errorf("without devices (-want +got):\n%s", d)
 	}
 }

@@ -18,7 +18,7 @@ func (x *Executor) scriptsDir() string { return x.Dir.Own("scripts") }
 
 // asScript changes what is started, so that a job script finds what it expects of its scheduler.
 func (t *attempt) asScript(spec process.Spec) (process.Spec, error) {
-	p, root := t.start.Program, t.sandbox.Path()
+	p, root := t.start.Program, t.workDir.Path()
 	if p.Script == nil {
 		return spec, nil
 	}

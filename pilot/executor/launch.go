@@ -19,9 +19,9 @@ import (
 // readWords reads the arguments and variables that came as a file.
 func (t *attempt) readWords() error {
 	p := *t.start.Program // which other workers have, too
-	data, err := t.sandbox.Root().ReadFile(p.Words)
+	data, err := t.workDir.Root().ReadFile(p.Words)
 	if err == nil {
-		err = t.sandbox.Root().Remove(p.Words)
+		err = t.workDir.Root().Remove(p.Words)
 	}
 	if err != nil {
 		return fmt.Errorf("arguments: %w", err)
@@ -32,7 +32,7 @@ func (t *attempt) readWords() error {
 	return err
 }
 
-// launch starts the process in its sandbox.
+// launch starts the process in its working directory.
 func (t *attempt) launch(slot int, id string) (*process.Process, error) {
 	spec, err := t.spec(slot, id)
 	if err == nil && t.once != nil {
@@ -60,7 +60,7 @@ func (t *attempt) spec(slot int, id string) (process.Spec, error) {
 	if err != nil {
 		return none, err
 	}
-	if err := t.sharePorts(); err != nil {
+	if err := t.openReversePorts(); err != nil {
 		return none, err
 	}
 	if t.temp, err = t.x.temps.take(slot); err != nil {
@@ -77,7 +77,7 @@ func (t *attempt) spec(slot int, id string) (process.Spec, error) {
 	// Of a variable that is there twice the last one counts.
 	env = (&exec.Cmd{Env: slices.Concat(env, tempVariables(t.temp, t.x.Environment.desktop), p.Env, t.variables(), t.rosterVariables(), t.markerVariable())}).Environ()
 	env = t.net.Environ(env)
-	pool, err := t.openPool(id, env)
+	pool, err := t.openMembership(id, env)
 	if err != nil {
 		return none, err
 	}
@@ -107,7 +107,7 @@ func (t *attempt) spec(slot int, id string) (process.Spec, error) {
 // begin starts a process with the program's standard input.
 func (t *attempt) begin(spec process.Spec) (*process.Process, error) {
 	if in := t.start.Program.Stdin; in != "" && spec.Stdin == nil {
-		stdin, err := t.sandbox.Root().Open(in)
+		stdin, err := t.workDir.Root().Open(in)
 		if err != nil {
 			return nil, fmt.Errorf("standard input: %w", err)
 		}
@@ -138,7 +138,7 @@ func (t *attempt) begin(spec process.Spec) (*process.Process, error) {
 // programs, which runs as it is.
 func (t *attempt) prepare(argv []string) (runtimes.Launch, error) {
 	p := t.start.Program
-	argv = wire.WordsIn(t.sandbox.Path(), argv)
+	argv = wire.WordsIn(t.workDir.Path(), argv)
 	kind := kindOf(p.Runtime)
 	if kind == runtimes.Native && filepath.IsAbs(argv[0]) {
 		return runtimes.Launch{Argv: argv}, nil
@@ -148,7 +148,7 @@ func (t *attempt) prepare(argv []string) (runtimes.Launch, error) {
 		memory = t.x.memory * int64(len(t.start.Slots))
 	}
 	return t.x.finder.Prepare(t.starting, runtimes.App{Kind: kind, Path: argv[0], Java: int(p.Java)}, runtimes.Options{
-		Dir:     t.sandbox.Path(),
+		Dir:     t.workDir.Path(),
 		Temp:    t.temp,
 		App:     argv[0],
 		From:    p.Dir,
@@ -167,8 +167,8 @@ func (t *attempt) variables() []string {
 		"ZORILLA_RANK=" + strconv.FormatUint(uint64(key.Rank), 10),
 		"ZORILLA_SIZE=" + strconv.Itoa(t.start.Size),
 		"ZORILLA_ATTEMPT=" + strconv.FormatUint(uint64(key.Attempt), 10),
-		"ZORILLA_SCRATCH=" + t.sandbox.Path(),
-		"PWD=" + filepath.Join(t.sandbox.Path(), filepath.FromSlash(t.start.Program.Dir)),
+		"ZORILLA_SCRATCH=" + t.workDir.Path(),
+		"PWD=" + filepath.Join(t.workDir.Path(), filepath.FromSlash(t.start.Program.Dir)),
 	}
 }
 

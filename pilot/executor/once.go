@@ -62,7 +62,7 @@ func (o *once) prepare(spec *process.Spec) (err error) {
 	for _, i := range t.gpus {
 		offer.GPUs = append(offer.GPUs, cmp.Or(t.x.GPUs[i].CUDA, t.x.GPUs[i].ROCR))
 	}
-	offer.Dir, err = filepath.EvalSymlinks(t.sandbox.Path())
+	offer.Dir, err = filepath.EvalSymlinks(t.workDir.Path())
 	if err = cmp.Or(err, os.MkdirAll(o.dir, 0o700)); err != nil {
 		return err
 	}

@@ -165,15 +165,15 @@ func (t *attempt) installSet(ctx context.Context, place *install.Place, want *wi
 	}
 	slot := t.start.Slots[0]
 	id := fmt.Sprintf("packages-%s-%d", want.Job.Short(), len(want.Lacks))
-	sandbox, err := t.x.supervisor.Sandbox(slot, id)
+	workDir, err := t.x.supervisor.NewWorkDir(slot, id)
 	if err != nil {
 		return err
 	}
-	defer sandbox.Remove() //nolint:errcheck // the supervisor tries again, and tells
-	if err := staging.Materialize(ctx, set, t.x.files.store, sandbox.Root()); err != nil {
+	defer workDir.Remove() //nolint:errcheck // the supervisor tries again, and tells
+	if err := staging.Materialize(ctx, set, t.x.files.store, workDir.Root()); err != nil {
 		return err
 	}
-	data, err := sandbox.Root().ReadFile(install.RecipeName)
+	data, err := workDir.Root().ReadFile(install.RecipeName)
 	if err != nil {
 		return err
 	}
@@ -185,8 +185,8 @@ func (t *attempt) installSet(ctx context.Context, place *install.Place, want *wi
 	if err != nil {
 		return err
 	}
-	env = install.Environ(env, []string{"TMPDIR=" + sandbox.Path(), "TMP=" + sandbox.Path(), "TEMP=" + sandbox.Path()}) // what installers leave goes
-	return place.Install(ctx, recipe, sandbox.Path(), func(ctx context.Context, argv, more []string) error {
+	env = install.Environ(env, []string{"TMPDIR=" + workDir.Path(), "TMP=" + workDir.Path(), "TEMP=" + workDir.Path()}) // what installers leave goes
+	return place.Install(ctx, recipe, workDir.Path(), func(ctx context.Context, argv, more []string) error {
 		return t.runStep(ctx, process.Spec{Slot: slot, ID: id, Argv: argv, Env: install.Environ(env, more)}, place.Tree())
 	})
 }

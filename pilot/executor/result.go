@@ -17,14 +17,14 @@ import (
 // gather finds the files to bring home and offers them to the primary. With all it takes
 // everything that the attempt has changed, for the next attempt; if a part of that cannot be
 // had it takes nothing.
-func (t *attempt) gather(before *staging.Snapshot, all bool, result *wire.Result) {
+func (t *attempt) gather(before *staging.Baseline, all bool, result *wire.Result) {
 	if t.ctx.Err() != nil {
 		return
 	}
 	globs := t.start.Program.Outputs
-	err := t.sandbox.Renew()
+	err := t.workDir.Renew()
 	if err == nil {
-		err = before.WriteChanges(t.ctx, t.sandbox.Root())
+		err = before.WriteChanges(t.ctx, t.workDir.Root())
 	}
 	if all && err == nil {
 		globs = nil
@@ -33,7 +33,7 @@ func (t *attempt) gather(before *staging.Snapshot, all bool, result *wire.Result
 	}
 	var found *staging.Collected
 	if err == nil {
-		found, err = staging.Collect(t.ctx, t.sandbox.Root(), globs, before)
+		found, err = staging.Collect(t.ctx, t.workDir.Root(), globs, before)
 	}
 	if err != nil {
 		t.log.Warn("outputs not collected", "error", err)

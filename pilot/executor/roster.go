@@ -32,11 +32,11 @@ func (t *attempt) meet(id string) (leave func(), err error) {
 	}
 	t.table, _ = t.roster.Soon(t.starting, (*roster.Table).Complete) // a silent pilot holds nobody up for long
 	t.hosts = t.x.Dir.Own("hosts-" + id)
-	return t.keepHosts()
+	return t.maintainHostsFile()
 }
 
-// keepHosts writes the file with the workers' addresses, and keeps it true until stop removes it.
-func (t *attempt) keepHosts() (stop func(), err error) {
+// maintainHostsFile writes the file with the workers' addresses, and keeps it true until stop removes it.
+func (t *attempt) maintainHostsFile() (stop func(), err error) {
 	text, draft := t.table.Hosts(), t.hosts+".new"
 	if err := os.WriteFile(t.hosts, text, 0o600); err != nil {
 		return nil, fmt.Errorf("the list of hosts: %w", err)
@@ -85,7 +85,7 @@ func (t *attempt) inNetwork(spec process.Spec) (process.Spec, error) {
 		return spec, nil
 	}
 	// Behind the wrapper a start that fails would look like a failure of the program.
-	err := process.Startable(spec.Argv[0], filepath.Join(t.sandbox.Path(), spec.Dir), spec.Env)
+	err := process.Startable(spec.Argv[0], filepath.Join(t.workDir.Path(), spec.Dir), spec.Env)
 	spec.Argv = t.net.Wrap(spec.Argv)
 	return spec, err
 }

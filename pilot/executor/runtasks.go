@@ -44,7 +44,7 @@ func (t *attempt) runTasks(id string) (wire.Result, error) {
 	}
 	defer func() {
 		r.space.Close()
-		if err := r.sandbox.Renew(); err != nil {
+		if err := r.workDir.Renew(); err != nil {
 			t.log.Warn("the worker's directory", "error", err)
 		}
 		r.dropOutputs()
@@ -57,7 +57,7 @@ func (t *attempt) runTasks(id string) (wire.Result, error) {
 		next, err := t.tasks.next(t.starting, t.start.Key)
 		if err != nil {
 			result := wire.Result{Exit: wire.Exit{Reason: wire.ExitKilled}}
-			if err == errShare {
+			if err == errReversePort {
 				result.Exit.Text = err.Error()
 			}
 			if t.start.Program.Memory > 0 && !process.HasMemoryWatch {
@@ -109,8 +109,8 @@ func (r *taskRunner) dropOutputs() {
 
 // prepareSlot makes what all tasks find.
 func (r *taskRunner) prepareSlot(id string) (err error) {
-	t, root := r.attempt, r.sandbox.Root()
-	if r.table, err = t.tasks.open(filepath.Join(t.sandbox.Path(), filepath.FromSlash(t.start.Program.Table))); err != nil {
+	t, root := r.attempt, r.workDir.Root()
+	if r.table, err = t.tasks.open(filepath.Join(t.workDir.Path(), filepath.FromSlash(t.start.Program.Table))); err != nil {
 		return err
 	}
 	if err := t.linkPackages(root); err != nil {
@@ -130,9 +130,9 @@ func (r *taskRunner) prepareSlot(id string) (err error) {
 	})
 	r.base.Common, r.base.Env = r.base.Env, nil
 	// Whether it is there is told for each task.
-	r.base.Program, _ = process.Find(r.base.Argv[0], filepath.Join(t.sandbox.Path(), filepath.FromSlash(r.base.Dir)), r.base.Common)
+	r.base.Program, _ = process.Find(r.base.Argv[0], filepath.Join(t.workDir.Path(), filepath.FromSlash(r.base.Dir)), r.base.Common)
 	p := t.start.Program
-	r.space, err = staging.NewWorkspace(t.starting, t.sandbox.Path(), p.Outputs, staging.Name{Root: p.Root, Times: p.Times}, t.x.files.store)
+	r.space, err = staging.NewWorkspace(t.starting, t.workDir.Path(), p.Outputs, staging.Name{Root: p.Root, Times: p.Times}, t.x.files.store)
 	if err != nil {
 		return err
 	}
@@ -204,7 +204,7 @@ func (r *taskRunner) specOf(k task) (process.Spec, error) {
 		return spec, err
 	}
 	p := r.start.Program
-	argv := wire.WordsIn(r.sandbox.Path(), task.Argv(p.Argv))
+	argv := wire.WordsIn(r.workDir.Path(), task.Argv(p.Argv))
 	if argv[0] != p.Argv[0] {
 		launch, err := r.prepare(argv)
 		if err != nil {
@@ -236,7 +236,7 @@ func (r *taskRunner) reset() (staging.Taken, error) {
 		return staging.Taken{}, fmt.Errorf("directory for temporary files: %w", err)
 	}
 	if r.start.Program.Stdin != "" {
-		if err := r.sandbox.Renew(); err != nil {
+		if err := r.workDir.Renew(); err != nil {
 			return staging.Taken{}, err
 		}
 	}

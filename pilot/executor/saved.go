@@ -28,7 +28,7 @@ func (t *attempt) resume() error {
 	case <-t.starting.Done():
 		return context.Cause(t.starting)
 	}
-	root := t.sandbox.Root()
+	root := t.workDir.Root()
 	if err := staging.MaterializeChanges(t.starting, set, t.x.files.store, root); err != nil {
 		return err
 	}

@@ -44,9 +44,9 @@ func (x *Executor) fetchSiteInputs(ctx context.Context, s core.Start) (list []*s
 		fetch := x.files.expectOver(ctx, core.Fetch{Job: in.Key, Root: in.Root, Times: in.Times, From: []wire.NodeID{in.Hub}, Swarm: s.Program.Swarm}, open)
 		x.Agent.Go(func() {
 			defer close(in.done)
-			share := x.files.store.ShareConfined
+			share := x.files.store.ConfinedReadOnlyTree
 			if in.Site == x.Site {
-				share = x.files.store.Share
+				share = x.files.store.ReadOnlyTree
 			}
 			if in.err = fetch(); in.err == nil {
 				in.dir, in.err = share(ctx, in.Key, staging.Name{Root: in.Root, Times: in.Times}, []string{in.Path})

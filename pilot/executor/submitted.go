@@ -89,19 +89,19 @@ func (t *attempt) showPaths() (hide func(), err error) {
 // bindsFor lists what the job is to see. The project is last: it may lie in the environment.
 func (t *attempt) bindsFor(s *wire.Submitted) (binds []mountns.Bind, err error) {
 	for i, path := range s.Inputs {
-		binds = append(binds, mountns.Bind{Path: path, Real: filepath.Join(t.sandbox.Path(), wire.InputName(i))})
+		binds = append(binds, mountns.Bind{Path: path, Real: filepath.Join(t.workDir.Path(), wire.InputName(i))})
 	}
 	if t.installed != nil && s.Environment != "" {
 		env := t.installed.Environ(nil)
 		prefix := cmp.Or(valueOf(env, "VIRTUAL_ENV"), valueOf(env, "CONDA_PREFIX"))
 		if at, inside := strings.CutPrefix(s.Environment, s.Root+"/"); prefix != "" && inside {
-			root := t.sandbox.Root()
+			root := t.workDir.Root()
 			err = errors.Join(root.MkdirAll(filepath.Dir(at), 0o777), root.Symlink(prefix, at))
 		} else if prefix != "" {
 			binds = append(binds, mountns.Bind{Path: s.Environment, Real: prefix})
 		}
 	}
-	return append(binds, mountns.Bind{Path: s.Root, Real: t.sandbox.Path()}), err
+	return append(binds, mountns.Bind{Path: s.Root, Real: t.workDir.Path()}), err
 }
 
 // linkPaths waits until no other job of this pilot has links, and makes this one's.

@@ -29,7 +29,7 @@ type tasks struct {
 	file    *os.File       // of the table; nil until a worker has the job's files
 	table   *sweep.Table
 	workers map[wire.Key]bool // that take tasks; true once one has had a task
-	share   int               // of workers, see [core.Share]
+	quota   int               // of workers, see [core.Quota]
 }
 
 // waitingTasks follow each other.
@@ -49,7 +49,7 @@ type task struct {
 func (x *Executor) tasksOf(ctx context.Context, job wire.JobID) *tasks {
 	s := x.tasks[job]
 	if s == nil {
-		s = &tasks{workers: make(map[wire.Key]bool), share: -1}
+		s = &tasks{workers: make(map[wire.Key]bool), quota: -1}
 		s.ctx, s.cancel = context.WithCancel(ctx)
 		s.results = newBundles(s.ctx, x, job)
 		x.tasks[job] = s
@@ -98,7 +98,7 @@ func (s *tasks) hand(h core.Hand, holders []wire.NodeID) {
 func (s *tasks) bound(workers int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.share = workers
+	s.quota = workers
 	s.wake()
 }
 
@@ -135,7 +135,7 @@ func (s *tasks) recall(ranges []wire.Range) (taken []task) {
 	return taken
 }
 
-var errShare = errors.New("it is the turn of another job")
+var errReversePort = errors.New("it is the turn of another job")
 
 // next waits for a task to run, until ctx ends or the job has more workers than its share. A new
 // worker takes one that waits all the same, or jobs with slow starts would only take turns.
@@ -145,11 +145,11 @@ func (s *tasks) next(ctx context.Context, worker wire.Key) (task, error) {
 		s.mu.Lock()
 		worked := s.workers[worker]
 		s.workers[worker] = worked || len(s.waiting) > 0
-		if s.share >= 0 && len(s.workers) > s.share && (worked || len(s.waiting) == 0) {
+		if s.quota >= 0 && len(s.workers) > s.quota && (worked || len(s.waiting) == 0) {
 			delete(s.workers, worker)
 			s.mu.Unlock()
 			s.results.idle()
-			return task{}, errShare
+			return task{}, errReversePort
 		}
 		if len(s.waiting) > 0 {
 			w := &s.waiting[0]

@@ -99,7 +99,7 @@ func (s *stock) fill(ctx context.Context) error {
 		s.complete.Store(true)
 	}
 	for a.Inputs {
-		missing, err := s.missing(a.Share.Ranges())
+		missing, err := s.missing(a.Partition.Ranges())
 		if len(missing) == 0 || err != nil {
 			return err
 		}

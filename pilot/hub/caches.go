@@ -114,7 +114,7 @@ func (m *Caches) ServePackages(ctx context.Context, st *transport.Stream) {
 		return
 	}
 	granted := false
-	if m.agent.Call(ctx, func(_ time.Duration, n *core.Node) { granted = n.Shares(want.Job, st.Peer().ID) }) != nil {
+	if m.agent.Call(ctx, func(_ time.Duration, n *core.Node) { granted = n.MayRead(want.Job, st.Peer().ID) }) != nil {
 		return
 	}
 	answer := &wire.Packages{Error: errMissing.Error()}

@@ -23,9 +23,9 @@ import (
 
 // Limits of what a hub keeps for pilots that had to leave.
 const (
-	maxKeeps  = 512 // workers; each takes up to two open files
-	maxTaking = 16  // at once
-	keepShare = 2   // all together take no more than one part in so many of the space that is free
+	maxHeldWorkers = 512 // workers; each takes up to two open files
+	maxTaking      = 16  // at once
+	holdFraction   = 2   // all together take no more than one part in so many of the space that is free
 )
 
 // frameDeadline bounds the wait for a request.
@@ -45,29 +45,29 @@ type Holder struct {
 	taking chan struct{} // holds one for each that is on its way here
 
 	mu      sync.Mutex
-	jobs    map[wire.JobID]*keptJob
+	jobs    map[wire.JobID]*heldJob
 	workers int   // in all jobs
 	room    int64 // bytes reserved for the sets that are arriving
 	limit   int64 // bytes that a new store may take
 	busy    sync.WaitGroup
 }
 
-// A keptJob has the result sets of one job, from all pilots that had to leave. Their files are
+// A heldJob has the result sets of one job, from all pilots that had to leave. Their files are
 // in one store, which is removed when all sets have been delivered.
-type keptJob struct {
+type heldJob struct {
 	id    wire.JobID
 	dir   string
 	store *staging.Store
 
 	// These are guarded by Keeper.mu.
 	users     int // requests in progress
-	workers   map[wire.Attempt]*keptWorker
+	workers   map[wire.Attempt]*heldWorker
 	last      uint64 // the newest bundle, as the core numbers them
 	delivered uint64 // the newest bundle that the launcher has stored
 }
 
-// A keptWorker has the part of a worker's stdout and stderr that the launcher has not acknowledged.
-type keptWorker struct {
+// A heldWorker has the part of a worker's stdout and stderr that the launcher has not acknowledged.
+type heldWorker struct {
 	pilot   wire.NodeID
 	printed []*spool.Spool
 	ctx     context.Context // of sending the output
@@ -80,7 +80,7 @@ type keptWorker struct {
 func NewHolder(ctx context.Context, a *agent.Agent, dir *sessiondir.Dir, program, name string, log *slog.Logger) *Holder {
 	ctx, stop := context.WithCancel(ctx)
 	return &Holder{agent: a, ctx: ctx, stop: stop, dir: dir.Own("kept"), link: dir.Finished, stays: sessiondir.NewResults(dir, program, name), log: log,
-		taking: make(chan struct{}, maxTaking), jobs: make(map[wire.JobID]*keptJob)}
+		taking: make(chan struct{}, maxTaking), jobs: make(map[wire.JobID]*heldJob)}
 }
 
 // Serve takes what a pilot hands over.
@@ -103,7 +103,7 @@ func (k *Holder) Serve(ctx context.Context, s *transport.Stream) {
 func (k *Holder) take(ctx context.Context, s *transport.Stream, h *wire.Handover) error {
 	pilot := s.Peer().ID
 	may := errors.New("this hub leaves")
-	if err := k.agent.Call(ctx, func(_ time.Duration, n *core.Node) { may = n.MayKeep(pilot, h) }); err != nil || may != nil {
+	if err := k.agent.Call(ctx, func(_ time.Duration, n *core.Node) { may = n.MayHold(pilot, h) }); err != nil || may != nil {
 		return errors.Join(err, may)
 	}
 	ctx, done, err := k.admit(ctx)
@@ -135,12 +135,12 @@ func (k *Holder) take(ctx context.Context, s *transport.Stream, h *wire.Handover
 }
 
 // takeBundle fetches the results of tasks, and passes them to the core.
-func (k *Holder) takeBundle(ctx context.Context, j *keptJob, pilot wire.NodeID, h *wire.Handover) error {
+func (k *Holder) takeBundle(ctx context.Context, j *heldJob, pilot wire.NodeID, h *wire.Handover) error {
 	if err := k.fetch(ctx, j, staging.Name{Root: h.Bundle.Root, Times: h.Bundle.Times}, pilot); err != nil {
 		return err
 	}
 	return k.announce(func(now time.Duration, n *core.Node) error {
-		seq, err := n.KeepTasks(now, pilot, h)
+		seq, err := n.HoldTasks(now, pilot, h)
 		if err == nil {
 			j.last = seq
 		}
@@ -149,7 +149,7 @@ func (k *Holder) takeBundle(ctx context.Context, j *keptJob, pilot wire.NodeID, 
 }
 
 // takeWorker reads a worker's output from the stream, fetches its files, and passes it to the core.
-func (k *Holder) takeWorker(ctx context.Context, j *keptJob, w *keptWorker, s *transport.Stream, h *wire.Handover) error {
+func (k *Holder) takeWorker(ctx context.Context, j *heldJob, w *heldWorker, s *transport.Stream, h *wire.Handover) error {
 	for i, size := range []int64{h.Result.Stdout, h.Result.Stderr} {
 		key := wire.Output{Job: h.Job, Rank: h.Worker.Rank, Attempt: h.Worker.Attempt, FD: uint8(i + 1)}
 		o, err := spool.TakeOver(s, key, size, j.dir, k.log)
@@ -163,7 +163,7 @@ func (k *Holder) takeWorker(ctx context.Context, j *keptJob, w *keptWorker, s *t
 	}
 	w.send(k, h.Primary) // the launcher accepts it as soon as it knows of the handover
 	return k.announce(func(now time.Duration, n *core.Node) error {
-		err := n.Keep(now, w.pilot, h)
+		err := n.Hold(now, w.pilot, h)
 		w.here = err == nil
 		return err
 	})
@@ -171,7 +171,7 @@ func (k *Holder) takeWorker(ctx context.Context, j *keptJob, w *keptWorker, s *t
 
 // expose writes a worker's output files to a directory in the background, and links to that as a
 // pilot does. If the launcher is dead, "zorilla gc" finds and fetches the files by the link.
-func (k *Holder) expose(j *keptJob, w *keptWorker, h *wire.Handover) {
+func (k *Holder) expose(j *heldJob, w *heldWorker, h *wire.Handover) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	j.users++
@@ -209,7 +209,7 @@ func materialize(ctx context.Context, set staging.Name, store *staging.Store, di
 }
 
 // fetch copies a result set from a pilot to the job's store.
-func (k *Holder) fetch(ctx context.Context, j *keptJob, set staging.Name, pilot wire.NodeID) error {
+func (k *Holder) fetch(ctx context.Context, j *heldJob, set staging.Name, pilot wire.NodeID) error {
 	if set.Root.IsZero() {
 		return nil
 	}
@@ -254,7 +254,7 @@ func (k *Holder) request(job wire.JobID, set staging.Name, pilot wire.NodeID) st
 }
 
 // reserve reserves room for a result set of a job. The job's store exists until release is called.
-func (k *Holder) reserve(id wire.JobID, room int64) (j *keptJob, release func(), err error) {
+func (k *Holder) reserve(id wire.JobID, room int64) (j *heldJob, release func(), err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if err := k.fits(room); err != nil {
@@ -265,7 +265,7 @@ func (k *Holder) reserve(id wire.JobID, room int64) (j *keptJob, release func(),
 		if err != nil {
 			return nil, nil, err
 		}
-		j = &keptJob{id: id, dir: dir, workers: make(map[wire.Attempt]*keptWorker)}
+		j = &heldJob{id: id, dir: dir, workers: make(map[wire.Attempt]*heldWorker)}
 		if j.store, err = staging.OpenStore(filepath.Join(dir, "files"), k.limit); err != nil {
 			os.Remove(dir)
 			return nil, nil, err
@@ -285,7 +285,7 @@ func (k *Holder) reserve(id wire.JobID, room int64) (j *keptJob, release func(),
 }
 
 // addWorker registers a worker whose handover begins. Again reports that it is here already.
-func (k *Holder) addWorker(j *keptJob, a wire.Attempt, pilot wire.NodeID) (w *keptWorker, again bool, err error) {
+func (k *Holder) addWorker(j *heldJob, a wire.Attempt, pilot wire.NodeID) (w *heldWorker, again bool, err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if old := j.workers[a]; old != nil {
@@ -294,10 +294,10 @@ func (k *Holder) addWorker(j *keptJob, a wire.Attempt, pilot wire.NodeID) (w *ke
 		}
 		return nil, false, errors.New("another handover of the worker is in progress")
 	}
-	if k.workers >= maxKeeps {
-		return nil, false, fmt.Errorf("this hub keeps results of no more than %d workers", maxKeeps)
+	if k.workers >= maxHeldWorkers {
+		return nil, false, fmt.Errorf("this hub keeps results of no more than %d workers", maxHeldWorkers)
 	}
-	w = &keptWorker{pilot: pilot}
+	w = &heldWorker{pilot: pilot}
 	w.ctx, w.cancel = context.WithCancel(k.ctx)
 	j.workers[a] = w
 	k.workers++
@@ -313,7 +313,7 @@ func (k *Holder) fits(room int64) error {
 	if err != nil {
 		return err
 	}
-	k.limit = free / keepShare
+	k.limit = free / holdFraction
 	if room > k.limit-k.room {
 		return fmt.Errorf("they need %d MB, and %d MB are free on the hub's host", room/1e6+1, free/1e6)
 	}
@@ -321,7 +321,7 @@ func (k *Holder) fits(room int64) error {
 }
 
 // send sends home what the worker printed.
-func (w *keptWorker) send(k *Holder, home wire.NodeID) {
+func (w *heldWorker) send(k *Holder, home wire.NodeID) {
 	for _, o := range w.printed {
 		w.sending.Go(func() {
 			err := o.Deliver(w.ctx, func(ctx context.Context) (staging.Stream, error) {
@@ -358,7 +358,7 @@ func (k *Holder) Apply(_ context.Context, fx core.Effects) {
 }
 
 // removeWorker removes a worker's output. Its files are removed with the job's store.
-func (k *Holder) removeWorker(j *keptJob, a wire.Attempt) {
+func (k *Holder) removeWorker(j *heldJob, a wire.Attempt) {
 	k.mu.Lock()
 	w := j.workers[a]
 	k.mu.Unlock()
@@ -381,7 +381,7 @@ func (k *Holder) removeWorker(j *keptJob, a wire.Attempt) {
 }
 
 // removeIfUnused removes a job's store if all its sets have been delivered. The mutex is held.
-func (k *Holder) removeIfUnused(j *keptJob) {
+func (k *Holder) removeIfUnused(j *heldJob) {
 	if j.users > 0 || len(j.workers) > 0 || j.delivered != j.last || k.jobs[j.id] != j {
 		return
 	}

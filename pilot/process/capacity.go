@@ -16,7 +16,7 @@ type Capacity struct {
 	Cores      int   // after affinity and quota, 1 at least
 	Memory     int64 // bytes in all, or the limit set for us if that is less
 	MemoryFree int64 // bytes that could be had now without swapping
-	Disk       int64 // bytes free to us where the sandboxes are
+	Disk       int64 // bytes free to us where the working directories are
 
 	Machine       int  // cores that the machine has, ours or not
 	MemoryLimited bool // Memory is a limit set for us

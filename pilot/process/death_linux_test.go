@@ -84,7 +84,7 @@ func gone(path string) func() bool {
 
 func TestPilotKilled(t *testing.T) {
 	v := newVictim(t, t.TempDir())
-	if cleaned, err := process.Sweep(v.root); len(cleaned) > 0 || err != nil {
+	if cleaned, err := process.RemoveStale(v.root); len(cleaned) > 0 || err != nil {
 		t.Errorf("sweep beside a live pilot: %v, %v", cleaned, err)
 	}
 	if !gone(v.root)() != true || !alive(v.workers[0]) {
@@ -110,7 +110,7 @@ func TestAllKilled(t *testing.T) {
 	if gone(v.root)() {
 		t.Fatal("there is nothing to sweep: the test tests nothing")
 	}
-	cleaned, err := process.Sweep(filepath.Join(filepath.Dir(v.root), "mine"))
+	cleaned, err := process.RemoveStale(filepath.Join(filepath.Dir(v.root), "mine"))
 	if err != nil || len(cleaned) != 1 || cleaned[0] != v.root {
 		t.Errorf("Sweep = %v, %v; want %s", cleaned, err, v.root)
 	}
@@ -230,7 +230,7 @@ func TestHostileRoot(t *testing.T) {
 			if !errors.Is(err, process.ErrHostile) || !strings.Contains(err.Error(), tt.say) {
 				t.Errorf("Open = %v, want %v with %q", err, process.ErrHostile, tt.say)
 			}
-			if cleaned, err := process.Sweep(root); len(cleaned) > 0 || err != nil {
+			if cleaned, err := process.RemoveStale(root); len(cleaned) > 0 || err != nil {
 				t.Errorf("Sweep = %v, %v", cleaned, err)
 			}
 		})
@@ -258,7 +258,7 @@ func TestSweepLeavesOthers(t *testing.T) {
 	v.Process.Kill()
 	v.Wait()
 	eventually(t, "guards gone", noneAlive(v.guard...))
-	if cleaned, err := process.Sweep(v.root); err != nil || len(cleaned) > 0 {
+	if cleaned, err := process.RemoveStale(v.root); err != nil || len(cleaned) > 0 {
 		t.Errorf("Sweep = %v, %v", cleaned, err)
 	}
 	left, _ := filepath.Glob(filepath.Join(v.root, "*"))
@@ -297,7 +297,7 @@ func TestGuardStopped(t *testing.T) {
 		{name: "no place for the order", start: run(long...), give: time.Hour},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			sb, err := sup.Sandbox(0, "w")
+			sb, err := sup.NewWorkDir(0, "w")
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -15,11 +15,11 @@
 //     everything the worker left running, daemons in sessions of their own
 //     included, and only then reports the [Exit].
 //   - The pilot dies, however: the guard sees the end of its orders, kills
-//     everything below it, removes the slot's sandboxes and goes.
+//     everything below it, removes the slot's working directories and goes.
 //   - The guard dies: the kernel kills the worker's main process, hands the
 //     rest to the pilot (a child subreaper too), which kills it, reports the
 //     worker as [ErrLost] and starts a new guard for the next worker.
-//   - Both die at once: the main process is killed by the kernel; [Sweep], which
+//   - Both die at once: the main process is killed by the kernel; [RemoveStale], which
 //     the next pilot on that machine calls, ends the rest and removes the
 //     directories.
 //

@@ -57,7 +57,7 @@ type exited struct {
 	seq          uint64
 	status       uint64 // as of wait(2)
 	killed       bool
-	swept, left  uint64
+	strays, left uint64
 	user, system uint64 // ns
 	maxRSS       uint64 // bytes
 }
@@ -118,7 +118,7 @@ func (e exited) append(b []byte) []byte {
 	if e.killed {
 		killed = 1
 	}
-	return numbers(b, frameExited, e.seq, e.status, killed, e.swept, e.left, e.user, e.system, e.maxRSS)
+	return numbers(b, frameExited, e.seq, e.status, killed, e.strays, e.left, e.user, e.system, e.maxRSS)
 }
 
 // frameLen returns the length of the whole frame that b begins with, 0 if
@@ -194,7 +194,7 @@ func (f *fields) exited(seq uint64) exited {
 		seq:    seq,
 		status: f.number(),
 		killed: f.number() != 0,
-		swept:  f.number(),
+		strays: f.number(),
 		left:   f.number(),
 		user:   f.number(),
 		system: f.number(),
@@ -205,7 +205,7 @@ func (f *fields) exited(seq uint64) exited {
 func (e exited) exit() Exit {
 	x := Exit{
 		Killed: e.killed,
-		Swept:  int(e.swept),
+		Strays: int(e.strays),
 		Left:   int(e.left),
 		User:   time.Duration(e.user),
 		System: time.Duration(e.system),

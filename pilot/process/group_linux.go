@@ -166,8 +166,8 @@ func (s *groups) make(limit int64) *group {
 	return g
 }
 
-// sweep removes the groups that dead pilots have left where ours would be.
-func (s *groups) sweep() {
+// removeStale removes the groups that dead pilots have left where ours would be.
+func (s *groups) removeStale() {
 	own, v2 := s.own()
 	if own == "" {
 		return

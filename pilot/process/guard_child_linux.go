@@ -142,7 +142,7 @@ func (g *guardian) reap() bool {
 // how it ended.
 func (g *guardian) report(more bool) error {
 	if more {
-		g.exit.swept, g.exit.left = g.killAll()
+		g.exit.strays, g.exit.left = g.killAll()
 	}
 	if g.ended >= 0 {
 		unix.Close(g.ended)
@@ -160,7 +160,7 @@ func (g *guardian) report(more bool) error {
 func (g *guardian) killAll() (killed, left uint64) {
 	quick := g.killChildren()
 	k := killer{list: g.descendants}
-	a, b := k.sweep(sweepLimit, func() { g.reap() })
+	a, b := k.killAll(killTimeout, func() { g.reap() })
 	a += quick
 	// A process shows as dead while its last threads still close their files.
 	for n := 0; b == 0 && n < lastThreads && g.reap(); n++ {
@@ -178,7 +178,7 @@ func (g *guardian) killChildren() int {
 	killed := make(map[procKey]bool)
 	buf := make([]byte, 1024)
 	idle := 0
-	for end := time.Now().Add(sweepLimit); idle < idleRounds && time.Now().Before(end); {
+	for end := time.Now().Add(killTimeout); idle < idleRounds && time.Now().Before(end); {
 		pids := children()
 		if len(pids) == 0 {
 			break

@@ -331,7 +331,7 @@ func (g *guardian) receive() error {
 }
 
 // clean does for a dead pilot what it can no longer do: it removes the slot's
-// sandboxes and, as the last one, the rest.
+// working directories and, as the last one, the rest.
 func (g *guardian) clean() error {
 	root, err := os.OpenRoot(g.root)
 	if err != nil {

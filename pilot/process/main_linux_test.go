@@ -90,7 +90,7 @@ func pilotMain(root string) int {
 		return 1
 	}
 	for slot := range 2 {
-		sb, err := sup.Sandbox(slot, "w"+strconv.Itoa(slot))
+		sb, err := sup.NewWorkDir(slot, "w"+strconv.Itoa(slot))
 		if err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			return 1
@@ -113,7 +113,7 @@ func pilotMain(root string) int {
 			}
 		}
 	}
-	sb, err := sup.Sandbox(2, "staged")
+	sb, err := sup.NewWorkDir(2, "staged")
 	if err == nil {
 		err = sb.Root().WriteFile("input", []byte("x"), 0o600)
 	}

@@ -12,11 +12,11 @@ import (
 // count memory that was never touched, or one process only, and control groups are seldom
 // ours to make, and may end one process of a worker and leave the others.
 const (
-	growth    = 4 << 30               // bytes a second that a program takes at most: nobody is over a limit sooner
-	leastLook = 10 * time.Millisecond // between two looks
-	mostLook  = time.Second           // likewise
-	listAge   = 50 * time.Millisecond // of a list of processes
-	lookShare = 20                    // a look is followed by so many times what it took
+	growth     = 4 << 30               // bytes a second that a program takes at most: nobody is over a limit sooner
+	leastLook  = 10 * time.Millisecond // between two looks
+	mostLook   = time.Second           // likewise
+	listAge    = 50 * time.Millisecond // of a list of processes
+	pollFactor = 20                    // a look is followed by so many times what it took
 )
 
 // HasMemoryWatch tells that Spec.Memory is held to.
@@ -38,7 +38,7 @@ func (l *listing) get() []proc {
 		if all, err := processes(); err == nil {
 			l.all = all
 		}
-		l.next = time.Now().Add(max(listAge, lookShare*time.Since(now)))
+		l.next = time.Now().Add(max(listAge, pollFactor*time.Since(now)))
 	}
 	return l.all
 }
@@ -72,7 +72,7 @@ func (k *spawner) watch(p *Process, guard int, in *group) {
 			return
 		}
 		could := time.Duration(float64(p.spec.Memory-used) / growth * float64(time.Second))
-		timer.Reset(min(max(could, leastLook, lookShare*time.Since(began)), mostLook))
+		timer.Reset(min(max(could, leastLook, pollFactor*time.Since(began)), mostLook))
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 // Rate is how many processes per second were launched, run to their end and
 // cleared away.
 type Rate struct {
-	Supervised float64 // by a supervisor: own sandbox, guard, both streams read to their end
+	Supervised float64 // by a supervisor: own working directory, guard, both streams read to their end
 	Bare       float64 // by as many goroutines that call exec.Command(...).Run()
 }
 
@@ -42,7 +42,7 @@ func LaunchRate(ctx context.Context, cfg Config, n int) (Rate, error) {
 	}
 	supervised := func(slot, i int) error {
 		id := strconv.Itoa(slot) + "-" + strconv.Itoa(i)
-		sb, err := sup.Sandbox(slot, id)
+		sb, err := sup.NewWorkDir(slot, id)
 		if err != nil {
 			return err
 		}

@@ -10,12 +10,12 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// spareName is where an emptied sandbox waits for the slot's next worker.
+// spareName is where an emptied working directory waits for the slot's next worker.
 // On ext4, making and removing directories in turn was measured at 135 µs a
 // pair against 5 µs for a rename; on tmpfs there is no difference.
 const spareName = ".spare"
 
-// A spare is the emptied sandbox of a slot. It works on descriptors that stay
+// A spare is the emptied working directory of a slot. It works on descriptors that stay
 // open from one worker to the next: opening a directory costs as much as all
 // else that is done with it. It is guarded by Supervisor.mu.
 type spare struct {
@@ -23,7 +23,7 @@ type spare struct {
 	dir  *os.File // the spare; nil if there is none
 }
 
-// take makes the spare the sandbox id. It returns its descriptor, nil if there
+// take makes the spare the working directory id. It returns its descriptor, nil if there
 // is no spare that could be used.
 func (s *spare) take(id string) *os.File {
 	d := s.dir
@@ -38,7 +38,7 @@ func (s *spare) take(id string) *os.File {
 	return d
 }
 
-// keep makes the sandbox id, which has been emptied, the spare.
+// keep makes the working directory id, which has been emptied, the spare.
 func (s *spare) keep(parent *os.Root, id string, d *os.File) bool {
 	if s.dir != nil {
 		return false
@@ -71,7 +71,7 @@ func (s *spare) close() {
 	*s = spare{}
 }
 
-// empty removes all that is in the sandbox and reports whether it is as good as
+// empty removes all that is in the working directory and reports whether it is as good as
 // a new one: as mkdir made it, ours, and without an access list or other
 // attributes.
 func empty(d *os.File) bool {

@@ -43,7 +43,7 @@ func newSpawner(sup *Supervisor) (*spawner, error) {
 		return nil, err
 	}
 	k := &spawner{sup: sup, slots: make([]guardSlot, sup.cfg.Slots), guards: make(map[int]*guard), pipeSize: pipeSize, groups: newGroups()}
-	k.groups.sweep()
+	k.groups.removeStale()
 	for k.pipeSize > pipeMin && 2*k.pipeSize*sup.cfg.Slots > pipeBudget {
 		k.pipeSize /= 2
 	}
@@ -142,7 +142,7 @@ func (k *spawner) serve(slot int, g *guard) {
 	k.mu.Unlock()
 	killed, left := 0, 0
 	if !closing || g.cmd.ProcessState.ExitCode() != 0 { // else it has ended all below it, and close looks again
-		killed, left = k.sweepStrays()
+		killed, left = k.killStrays()
 	}
 
 	g.reading.Lock() // its last words have been heard
@@ -161,13 +161,13 @@ func (k *spawner) serve(slot int, g *guard) {
 		if closing {
 			lost = fmt.Errorf("%w: the supervisor was closed", ErrLost)
 		}
-		p.finish(Exit{Code: -1, Err: lost, Killed: closing, Swept: killed, Left: left})
+		p.finish(Exit{Code: -1, Err: lost, Killed: closing, Strays: killed, Left: left})
 	}
 }
 
-// sweepStrays kills what dead guards have left to us: our children in a foreign
+// killStrays kills what dead guards have left to us: our children in a foreign
 // session that are no guards, and all below them.
-func (k *spawner) sweepStrays() (killed, left int) {
+func (k *spawner) killStrays() (killed, left int) {
 	if unix.Waitid(unix.P_ALL, 0, nil, unix.WEXITED|unix.WNOHANG|unix.WNOWAIT, nil) == unix.ECHILD {
 		return 0, 0 // without children there is no need to read all of /proc
 	}
@@ -193,7 +193,7 @@ func (k *spawner) sweepStrays() (killed, left int) {
 			return true
 		}, true), nil
 	}}
-	return kl.sweep(sweepLimit, func() {
+	return kl.killAll(killTimeout, func() {
 		for _, d := range dead {
 			unix.Wait4(d, nil, unix.WNOHANG, nil) //nolint:errcheck // alive yet, or gone
 		}
@@ -215,7 +215,7 @@ func (k *spawner) close() error {
 		g.mu.Unlock()
 	}
 	k.wg.Wait()
-	if _, left := k.sweepStrays(); left > 0 {
+	if _, left := k.killStrays(); left > 0 {
 		return errors.New("some processes of workers would not die: " + strconv.Itoa(left))
 	}
 	return nil

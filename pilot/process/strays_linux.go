@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// scratchVar is the variable by which a worker knows its sandbox. Beside the
+// scratchVar is the variable by which a worker knows its working directory. Beside the
 // inherited lock it tells the processes of a dead pilot.
 const scratchVar = "ZORILLA_SCRATCH="
 
@@ -34,8 +34,8 @@ func endStrays(root *os.Root) (*os.File, error) {
 			return p.pid != self && !p.zombie && marked(p.pid, mark, root.Name())
 		}, true), nil
 	}
-	(&killer{list: list}).sweep(sweepLimit, func() {})
-	defer newGroups().sweep()
+	(&killer{list: list}).killAll(killTimeout, func() {})
+	defer newGroups().removeStale()
 	// The kernel closes the files of the dead a moment later.
 	pause := time.Millisecond
 	for end := time.Now().Add(time.Second); ; {
@@ -49,7 +49,7 @@ func endStrays(root *os.Root) (*os.File, error) {
 }
 
 // marked reports whether a process of ours belongs to the root: it has the use
-// lock open, or was born with a sandbox of the root as its scratch.
+// lock open, or was born with a working directory of the root as its scratch.
 func marked(pid int, mark fs.FileInfo, root string) bool {
 	dir := "/proc/" + strconv.Itoa(pid)
 	var st unix.Stat_t

@@ -25,10 +25,10 @@ type Supervisor struct {
 	use     *os.File
 	spawner *spawner
 
-	mu        sync.Mutex
-	closed    bool
-	sandboxes map[string]*Sandbox
-	slots     []slot
+	mu       sync.Mutex
+	closed   bool
+	workDirs map[string]*WorkDir
+	slots    []slot
 }
 
 // slot is what the supervisor knows of one slot, under Supervisor.mu.
@@ -52,10 +52,10 @@ func Open(cfg Config) (*Supervisor, error) {
 		return nil, fmt.Errorf("open supervisor: %w", err)
 	}
 	sup := &Supervisor{
-		cfg:       cfg,
-		path:      path,
-		sandboxes: make(map[string]*Sandbox),
-		slots:     make([]slot, cfg.Slots),
+		cfg:      cfg,
+		path:     path,
+		workDirs: make(map[string]*WorkDir),
+		slots:    make([]slot, cfg.Slots),
 	}
 	// A sweep by another pilot may remove a root that is not locked yet.
 	const tries = 5
@@ -124,36 +124,36 @@ func (sup *Supervisor) release() {
 	sup.use, sup.pilot = nil, nil
 }
 
-// Sandbox makes the directory of a worker that will be started with this ID in
+// NewWorkDir makes the directory of a worker that will be started with this ID in
 // this slot. An ID that exists is an error that wraps fs.ErrExist. The slot's
 // guard is started first, so that the directory goes even if this process is
 // killed.
-func (sup *Supervisor) Sandbox(slot int, id string) (*Sandbox, error) {
+func (sup *Supervisor) NewWorkDir(slot int, id string) (*WorkDir, error) {
 	if slot < 0 || slot >= len(sup.slots) {
-		return nil, fmt.Errorf("make sandbox %s: no slot %d, there are %d", id, slot, len(sup.slots))
+		return nil, fmt.Errorf("make working directory %s: no slot %d, there are %d", id, slot, len(sup.slots))
 	}
 	if err := validID(id); err != nil {
-		return nil, fmt.Errorf("make sandbox: %w", err)
+		return nil, fmt.Errorf("make working directory: %w", err)
 	}
 	if err := sup.spawner.ready(slot); err != nil {
-		return nil, fmt.Errorf("make sandbox %s: %w", id, ofLimit(err))
+		return nil, fmt.Errorf("make working directory %s: %w", id, ofLimit(err))
 	}
 	sup.mu.Lock()
 	defer sup.mu.Unlock()
 	switch {
 	case sup.closed:
-		return nil, fmt.Errorf("make sandbox %s: %w", id, ErrClosed)
-	case sup.sandboxes[id] != nil:
-		return nil, fmt.Errorf("make sandbox %s: %w", id, fs.ErrExist)
+		return nil, fmt.Errorf("make working directory %s: %w", id, ErrClosed)
+	case sup.workDirs[id] != nil:
+		return nil, fmt.Errorf("make working directory %s: %w", id, fs.ErrExist)
 	}
 	sl := &sup.slots[slot]
 	if err := sup.makeSlot(slot); err != nil {
-		return nil, fmt.Errorf("make sandbox %s: %w", id, err)
+		return nil, fmt.Errorf("make working directory %s: %w", id, err)
 	}
-	s := &Sandbox{supervisor: sup, id: id, slot: slot, parent: sl.dir, path: filepath.Join(sup.path, slotDir(slot), id)}
+	s := &WorkDir{supervisor: sup, id: id, slot: slot, parent: sl.dir, path: filepath.Join(sup.path, slotDir(slot), id)}
 	if s.list = sl.spare.take(id); s.list == nil {
 		if err := sl.dir.Mkdir(id, 0o700); err != nil {
-			return nil, fmt.Errorf("make sandbox %s: %w", id, err)
+			return nil, fmt.Errorf("make working directory %s: %w", id, err)
 		}
 	}
 	var err error
@@ -161,9 +161,9 @@ func (sup *Supervisor) Sandbox(slot int, id string) (*Sandbox, error) {
 		if s.list != nil {
 			s.list.Close()
 		}
-		return nil, fmt.Errorf("make sandbox %s: %w", id, err)
+		return nil, fmt.Errorf("make working directory %s: %w", id, err)
 	}
-	sup.sandboxes[id] = s
+	sup.workDirs[id] = s
 	return s, nil
 }
 
@@ -181,11 +181,11 @@ func (sup *Supervisor) makeSlot(slot int) (err error) {
 	return err
 }
 
-func (sup *Supervisor) forget(s *Sandbox) {
+func (sup *Supervisor) forget(s *WorkDir) {
 	sup.mu.Lock()
 	defer sup.mu.Unlock()
-	if sup.sandboxes[s.id] == s {
-		delete(sup.sandboxes, s.id)
+	if sup.workDirs[s.id] == s {
+		delete(sup.workDirs, s.id)
 	}
 }
 
@@ -195,11 +195,11 @@ func (sup *Supervisor) forget(s *Sandbox) {
 // On other systems it does nothing.
 func (sup *Supervisor) SetBatch(on bool) { sup.spawner.setBatch(on) }
 
-// Start starts a worker, in the sandbox that was made with its ID or, if there
+// Start starts a worker, in the working directory that was made with its ID or, if there
 // is none, in a new one. The context bounds the start only: a worker that has
 // started runs until it ends or is killed. A program that cannot be run is an
 // error that wraps fs.ErrNotExist, fs.ErrPermission or the errno of execve; the
-// sandbox stays then if it was made before.
+// working directory stays then if it was made before.
 func (sup *Supervisor) Start(ctx context.Context, spec Spec) (*Process, error) {
 	return sup.start(ctx, spec)
 }
@@ -225,10 +225,10 @@ func (sup *Supervisor) start(ctx context.Context, spec Spec) (_ *Process, err er
 	}
 
 	sup.mu.Lock()
-	sb := sup.sandboxes[spec.ID]
+	sb := sup.workDirs[spec.ID]
 	sup.mu.Unlock()
 	if sb == nil {
-		if sb, err = sup.Sandbox(spec.Slot, spec.ID); err != nil {
+		if sb, err = sup.NewWorkDir(spec.Slot, spec.ID); err != nil {
 			return nil, err
 		}
 		defer func() {
@@ -238,7 +238,7 @@ func (sup *Supervisor) start(ctx context.Context, spec Spec) (_ *Process, err er
 		}()
 	}
 	if sb.slot != spec.Slot {
-		return nil, fmt.Errorf("its sandbox is in slot %d, not %d", sb.slot, spec.Slot)
+		return nil, fmt.Errorf("its working directory is in slot %d, not %d", sb.slot, spec.Slot)
 	}
 	dir := sb.path
 	if spec.Dir != "" && spec.Dir != "." {
@@ -258,7 +258,7 @@ func (sup *Supervisor) start(ctx context.Context, spec Spec) (_ *Process, err er
 		}
 	}
 
-	p := &Process{Sandbox: sb, spec: spec, done: make(chan struct{})}
+	p := &Process{WorkDir: sb, spec: spec, done: make(chan struct{})}
 	p.free = func() { sup.vacate(spec.Slot, p) }
 	sup.mu.Lock()
 	switch s := &sup.slots[spec.Slot]; {
@@ -288,12 +288,12 @@ func (sup *Supervisor) vacate(slot int, p *Process) {
 		sup.slots[slot].proc = nil
 	}
 	if p.exit.Left > 0 || p.exit.Err != nil {
-		p.Sandbox.tainted = true
+		p.WorkDir.tainted = true
 	}
 }
 
 // Close kills the workers that still run, each with its KillGrace, ends the
-// guards and removes all sandboxes and the root, unless there are files of
+// guards and removes all working directories and the root, unless there are files of
 // others in it. It waits for all this, no longer than the longest grace and
 // some 20 seconds. Calling it again does nothing.
 func (sup *Supervisor) Close() error {
@@ -329,8 +329,8 @@ wait:
 	err := sup.spawner.close()
 
 	sup.mu.Lock()
-	left := make([]*Sandbox, 0, len(sup.sandboxes))
-	for _, s := range sup.sandboxes {
+	left := make([]*WorkDir, 0, len(sup.workDirs))
+	for _, s := range sup.workDirs {
 		left = append(left, s)
 	}
 	sup.mu.Unlock()
@@ -366,7 +366,7 @@ func Find(name, dir string, env []string) (string, error) {
 			return full, nil
 		}
 	}
-	return "", fmt.Errorf("%s: %w in the PATH of the worker (%s); to run a file of the sandbox write ./%s", name, fs.ErrNotExist, path, name)
+	return "", fmt.Errorf("%s: %w in the PATH of the worker (%s); to run a file of the working directory write ./%s", name, fs.ErrNotExist, path, name)
 }
 
 // Startable returns why a program cannot be started in a directory, as far as its file tells.

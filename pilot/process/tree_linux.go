@@ -190,10 +190,10 @@ func (k *killer) pass() (int, error) {
 	return len(stopped), nil
 }
 
-// sweep repeats pass until nothing is left or the limit is over. After each
+// killAll repeats pass until nothing is left or the limit is over. After each
 // pass it calls reap. It returns how many processes it killed and how many are
 // left all the same.
-func (k *killer) sweep(limit time.Duration, reap func()) (killed, left int) {
+func (k *killer) killAll(limit time.Duration, reap func()) (killed, left int) {
 	end := time.Now().Add(limit)
 	pause := 200 * time.Microsecond
 	for {

@@ -35,14 +35,14 @@ const (
 	MaxSlots     = 4096             // slots of one supervisor
 	MaxID        = 128              // bytes of a worker's ID
 	maxFrame     = 8 << 20          // bytes of argv and environment together, with framing
-	sweepLimit   = 5 * time.Second  // to kill what one worker left running
+	killTimeout  = 5 * time.Second  // to kill what one worker left running
 	closeLimit   = 10 * time.Second // for all guards to go after Close, beyond the grace
 	startDefault = 30 * time.Second // Config.StartTimeout
 )
 
 // Config says where and how a [Supervisor] works.
 type Config struct {
-	// Root is the directory of this pilot's sandboxes. It is made with mode
+	// Root is the directory of this pilot's working directories. It is made with mode
 	// 0700 if absent; an existing one is refused unless it is a real directory
 	// of our own user without any group or other permission. Its parent
 	// must exist.
@@ -88,7 +88,7 @@ func (c Config) validate() (Config, error) {
 // Spec says what one worker is.
 type Spec struct {
 	Slot int    // from 0 to Config.Slots-1
-	ID   string // names the sandbox; unique in the supervisor; letters, digits, '.', '_' and '-'
+	ID   string // names the working directory; unique in the supervisor; letters, digits, '.', '_' and '-'
 	// Argv is the command. Argv[0] is a path, relative to the working
 	// directory if not absolute, or a bare name that is looked up in the PATH
 	// of Env.
@@ -100,7 +100,7 @@ type Spec struct {
 	// Common are variables in front of Env. They cost less than those for workers that follow each
 	// other in a slot and have the same slice, which must not change.
 	Common []string
-	// Dir is the working directory, relative to the sandbox and inside it; "."
+	// Dir is the working directory, relative to the working directory and inside it; "."
 	// if empty.
 	Dir string
 	// Umask is the worker's umask. Zero means that of this process.
@@ -133,8 +133,8 @@ type Exit struct {
 	Err error
 	// Killed tells that the worker ended after Kill or Close, not by itself.
 	Killed bool
-	// Swept is how many processes the worker left running and we killed.
-	Swept int
+	// Strays is how many processes the worker left running and we killed.
+	Strays int
 	// Left is how many of them would not die in time (stuck in the kernel, or
 	// running as another user).
 	Left int
@@ -173,8 +173,8 @@ type Process struct {
 	// pipe has been read, unless Exit.Left is not zero or the worker handed
 	// its output to a process that is not its descendant.
 	Stdout, Stderr *os.File
-	// Sandbox is where the worker runs. It stays until the caller removes it.
-	Sandbox *Sandbox
+	// WorkDir is where the worker runs. It stays until the caller removes it.
+	WorkDir *WorkDir
 
 	copying sync.WaitGroup // goroutines that copy output to the writers of spec
 
@@ -219,7 +219,7 @@ func (p *Process) Kill(grace time.Duration) {
 	select {
 	case <-p.done:
 	default:
-		p.Sandbox.supervisor.spawner.kill(p, grace)
+		p.WorkDir.supervisor.spawner.kill(p, grace)
 	}
 }
 

@@ -80,7 +80,7 @@ func TestExit(t *testing.T) {
 				p := start(t, sup, sh("w", "echo out; echo err >&2; "+tt.script))
 				out, serr := drain(p)
 				e := exit(t, p)
-				if e.String() != tt.want || e.Code != tt.code || e.Signal != tt.signal || e.Killed || e.Err != nil || e.Swept != 0 {
+				if e.String() != tt.want || e.Code != tt.code || e.Signal != tt.signal || e.Killed || e.Err != nil || e.Strays != 0 {
 					t.Errorf("exit of %q = %+v, want %s", tt.script, e, tt.want)
 				}
 				if out != "out\n" || serr != "err\n" {
@@ -98,7 +98,7 @@ func TestExit(t *testing.T) {
 // directory, and no descriptor but the standard ones and the lock.
 func TestWorld(t *testing.T) {
 	sup := open(t, 1)
-	sb, err := sup.Sandbox(0, "w")
+	sb, err := sup.NewWorkDir(0, "w")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -164,7 +164,7 @@ func TestDaemonSwept(t *testing.T) {
 			p := start(t, sup, process.Spec{ID: "w", Argv: []string{"/bin/sh", "-c", `"$0" daemon >pids; (sleep 1000 &); until [ -s pids ]; do sleep 0.01; done; cat pids; exit 4`, self()}, Env: path})
 			out, serr := drain(p)
 			e := exit(t, p)
-			if e.Code != 4 || e.Swept < 2 || e.Left != 0 {
+			if e.Code != 4 || e.Strays < 2 || e.Left != 0 {
 				t.Errorf("exit %#v, want status 4 and two swept at least; %s", e, serr)
 			}
 			pid, err := strconv.Atoi(strings.TrimSpace(out))
@@ -176,7 +176,7 @@ func TestDaemonSwept(t *testing.T) {
 			}
 			p = start(t, sup, sh("next", "exit 0"))
 			drain(p)
-			if e := exit(t, p); !e.Success() || e.Swept != 0 {
+			if e := exit(t, p); !e.Success() || e.Strays != 0 {
 				t.Errorf("next worker: %+v", e)
 			}
 		})
@@ -188,7 +188,7 @@ func TestForkerSwept(t *testing.T) {
 	sup := open(t, 1)
 	p := start(t, sup, sh("w", `f() { while :; do (sleep 0.01 &); done; }; f & f & sleep 0.3; exit 0`))
 	drain(p)
-	if e := exit(t, p); e.Code != 0 || e.Swept < 2 || e.Left != 0 {
+	if e := exit(t, p); e.Code != 0 || e.Strays < 2 || e.Left != 0 {
 		t.Errorf("exit %#v", e)
 	}
 }
@@ -199,7 +199,7 @@ func TestFleeingSwept(t *testing.T) {
 	p := start(t, sup, sh("w", `f() { if [ $1 -gt 0 ]; then { sleep 0.002; f $(($1 - 1)); } & fi; }
 		n=0; while [ $n -lt 30 ]; do f 500 >/dev/null 2>&1; n=$((n + 1)); done`))
 	drain(p)
-	if e := exit(t, p); e.Code != 0 || e.Swept < 30 || e.Left != 0 {
+	if e := exit(t, p); e.Code != 0 || e.Strays < 30 || e.Left != 0 {
 		t.Errorf("exit %#v", e)
 	}
 }
@@ -292,7 +292,7 @@ func TestCannotStart(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			tt.spec.ID = "w"
-			sb, err := sup.Sandbox(0, "w")
+			sb, err := sup.NewWorkDir(0, "w")
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -318,20 +318,20 @@ func TestCannotStart(t *testing.T) {
 func TestBadUse(t *testing.T) {
 	sup := open(t, 2)
 	for _, id := range []string{"", ".", "..", "a/b", "../x", ".hidden", "-rf", "a b", "ä", strings.Repeat("x", 200)} {
-		if _, err := sup.Sandbox(0, id); err == nil {
-			t.Errorf("sandbox %q was made", id)
+		if _, err := sup.NewWorkDir(0, id); err == nil {
+			t.Errorf("working directory %q was made", id)
 		}
 	}
 	for _, slot := range []int{-1, 2} {
-		if _, err := sup.Sandbox(slot, "x"); err == nil {
-			t.Errorf("sandbox in slot %d was made", slot)
+		if _, err := sup.NewWorkDir(slot, "x"); err == nil {
+			t.Errorf("working directory in slot %d was made", slot)
 		}
 	}
-	if _, err := sup.Sandbox(0, "w"); err != nil {
+	if _, err := sup.NewWorkDir(0, "w"); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := sup.Sandbox(1, "w"); !errors.Is(err, fs.ErrExist) {
-		t.Errorf("second sandbox of one ID: %v", err)
+	if _, err := sup.NewWorkDir(1, "w"); !errors.Is(err, fs.ErrExist) {
+		t.Errorf("second working directory of one ID: %v", err)
 	}
 	p := start(t, sup, sh("w", "sleep 1000"))
 	if _, err := sup.Start(t.Context(), sh("v", "exit 0")); !errors.Is(err, process.ErrBusy) {
@@ -386,19 +386,19 @@ func TestOutput(t *testing.T) {
 	exit(t, p)
 }
 
-// The sandbox can be removed whatever the worker has done to it.
+// The working directory can be removed whatever the worker has done to it.
 func TestRemove(t *testing.T) {
 	sup := open(t, 1)
 	p := start(t, sup, sh("w", `mkdir -p a/b/c; echo x >a/b/c/f; ln -s / a/link; mkfifo a/fifo; chmod 0 a/b/c a/b; chmod 500 a`))
 	drain(p)
 	exit(t, p)
-	if err := p.Sandbox.Remove(); err != nil {
+	if err := p.WorkDir.Remove(); err != nil {
 		t.Error(err)
 	}
-	if _, err := os.Lstat(p.Sandbox.Path()); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("sandbox is there: %v", err)
+	if _, err := os.Lstat(p.WorkDir.Path()); !errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("working directory is there: %v", err)
 	}
-	if _, err := sup.Sandbox(0, "w"); err != nil {
+	if _, err := sup.NewWorkDir(0, "w"); err != nil {
 		t.Errorf("same ID again: %v", err)
 	}
 }
@@ -417,21 +417,21 @@ func TestRenew(t *testing.T) {
 		p := start(t, sup, sh("w"+strconv.Itoa(i), c.does))
 		drain(p)
 		exit(t, p)
-		if err := p.Sandbox.Renew(); err != nil {
+		if err := p.WorkDir.Renew(); err != nil {
 			t.Fatalf("%s: %v", c.does, err)
 		}
-		names, err := fs.Glob(p.Sandbox.Root().FS(), "*")
+		names, err := fs.Glob(p.WorkDir.Root().FS(), "*")
 		if left := strings.Join(names, " "); err != nil || left != c.left {
 			t.Errorf("%s: left %q, %v; want %q", c.does, left, err, c.left)
 		}
-		if err := p.Sandbox.Remove(); err != nil {
+		if err := p.WorkDir.Remove(); err != nil {
 			t.Errorf("%s: %v", c.does, err)
 		}
 	}
 	p := start(t, sup, sh("w", "rm -r $PWD; ln -s / $PWD"))
 	drain(p)
 	exit(t, p)
-	if err := p.Sandbox.Renew(); err == nil {
+	if err := p.WorkDir.Renew(); err == nil {
 		t.Error("a link in the place of the directory was followed")
 	}
 }
@@ -459,10 +459,10 @@ func TestNoLeak(t *testing.T) {
 		defer s.Stdin.Close()
 		p := start(t, sup, s)
 		drain(p)
-		if e := exit(t, p); e.Swept != 1 {
+		if e := exit(t, p); e.Strays != 1 {
 			t.Fatalf("%+v", e)
 		}
-		if err := p.Sandbox.Remove(); err != nil {
+		if err := p.WorkDir.Remove(); err != nil {
 			t.Fatal(err)
 		}
 		sup.Start(t.Context(), process.Spec{ID: id, Argv: []string{"/no/such/program"}}) // leaks neither

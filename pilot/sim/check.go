@@ -50,7 +50,7 @@ func (w *world) checkStart(n *node, s core.Start) {
 		w.violate("start for an unknown job")
 		return
 	}
-	if n.sandboxes[key] {
+	if n.workDirs[key] {
 		w.violate("%s has two workers %d.%d", n.spot.name(), key.Rank, key.Attempt)
 	}
 	if j.spec.Managers != nil { // each primary has ranks of its own

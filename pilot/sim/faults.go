@@ -192,7 +192,7 @@ func (w *world) crash(n *node, machine bool) {
 	}
 	n.alive = false
 	n.spot.trouble = w.k.Now()
-	n.processes, n.sandboxes = nil, nil
+	n.processes, n.workDirs = nil, nil
 	seen := resetTime
 	if machine {
 		seen = deadAfter

@@ -210,7 +210,7 @@ func (w *world) handOver(n *node, h core.Handover) {
 	}
 	for t.handed = max(t.handed, t.forgot); n.alive && t.handed < t.seq && !blocked(n.spot, hub.spot); t.handed++ {
 		b := t.bundles[t.handed]
-		seq, err := hub.core.KeepTasks(w.local(hub), n.id, &wire.Handover{Job: id, Primary: h.Primary, Lease: h.Lease, Bundle: &b})
+		seq, err := hub.core.HoldTasks(w.local(hub), n.id, &wire.Handover{Job: id, Primary: h.Primary, Lease: h.Lease, Bundle: &b})
 		if err != nil {
 			break
 		}

@@ -22,12 +22,12 @@ type Session struct {
 	w     *world
 	start func(*Process)
 
-	events  []wire.PoolEvent // as the first pilot got them; all others must get the same
-	pilots  map[*node]*poolPilot
-	answers []func(wire.PoolAnswer) // by ticket
+	events  []wire.MembershipEvent // as the first pilot got them; all others must get the same
+	pilots  map[*node]*membershipPilot
+	answers []func(wire.MembershipAnswer) // by ticket
 }
 
-type poolPilot struct {
+type membershipPilot struct {
 	have      int
 	processes []*Process
 }
@@ -37,7 +37,7 @@ type Process struct {
 	Member wire.Attempt
 	Site   string
 	// Hear, once it is set, gets all events of the pool in turn; first is the number of events[0].
-	Hear func(first int, events []wire.PoolEvent)
+	Hear func(first int, events []wire.MembershipEvent)
 
 	s         *Session
 	node      *node
@@ -70,7 +70,7 @@ func NewSession(seed uint64, sites []Site, log func(time.Duration, string)) (*Se
 		return nil, err
 	}
 	w := newWorld(worldConfig{Seed: seed, Layout: l, Skew: true, Log: log})
-	w.session = &Session{w: w, pilots: make(map[*node]*poolPilot)}
+	w.session = &Session{w: w, pilots: make(map[*node]*membershipPilot)}
 	w.build(5 * time.Second)
 	w.watch()
 	w.k.Run(sessionStart)
@@ -115,7 +115,7 @@ func (s *Session) Cut(site string, d time.Duration) { s.w.cutSite(s.w.siteNamed(
 
 func (s *Session) begin(n *node, p *process) {
 	if s.pilots[n] == nil {
-		s.pilots[n] = new(poolPilot)
+		s.pilots[n] = new(membershipPilot)
 	}
 	x := &Process{Member: wire.Attempt{Rank: p.key.Rank, Attempt: p.key.Attempt}, Site: n.spot.site.name,
 		s: s, node: n, process: p, connected: make(map[*Process]bool)}
@@ -127,7 +127,9 @@ func (s *Session) begin(n *node, p *process) {
 func (s *Session) tell(n *node, news membership.News) {
 	at := s.pilots[n]
 	known := min(len(news.Events), len(s.events)-at.have)
-	same := func(a, b wire.PoolEvent) bool { return a.Kind == b.Kind && a.Member == b.Member && a.Name == b.Name }
+	same := func(a, b wire.MembershipEvent) bool {
+		return a.Kind == b.Kind && a.Member == b.Member && a.Name == b.Name
+	}
 	if !slices.EqualFunc(news.Events[:known], s.events[at.have:at.have+known], same) {
 		s.w.violate("%s gets other events after %d than the rest of the pool", n.spot.name(), at.have)
 	}
@@ -135,7 +137,7 @@ func (s *Session) tell(n *node, news membership.News) {
 	at.have += len(news.Events)
 	s.After(0, func() {
 		for _, a := range news.Answers {
-			s.answers[a.Ticket](a.PoolAnswer)
+			s.answers[a.Ticket](a.MembershipAnswer)
 		}
 		for _, p := range at.processes {
 			if from := p.heard; p.Alive() && p.Hear != nil && from < at.have {
@@ -159,16 +161,16 @@ func (p *Process) After(d time.Duration, do func()) {
 }
 
 // Ask asks the pool for an event. Answered may be nil.
-func (p *Process) Ask(e wire.PoolEvent, answered func(wire.PoolAnswer)) {
+func (p *Process) Ask(e wire.MembershipEvent, answered func(wire.MembershipAnswer)) {
 	s := p.s
 	e.Member = p.Member
 	q := membership.Request{Ticket: uint64(len(s.answers)), Event: e}
-	s.answers = append(s.answers, func(a wire.PoolAnswer) {
+	s.answers = append(s.answers, func(a wire.MembershipAnswer) {
 		if answered != nil && p.Alive() {
 			answered(a)
 		}
 	})
-	s.w.input(p.node, func(n *node) { n.core.AskPool(s.w.local(n), p.process.key.Job, q) })
+	s.w.input(p.node, func(n *node) { n.core.AskMembership(s.w.local(n), p.process.key.Job, q) })
 }
 
 // Send has arrive called in another process, after the time that the overlay's route to it takes.

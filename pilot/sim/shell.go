@@ -10,11 +10,11 @@ import (
 )
 
 // shell is what a simulated node has of the world outside: processes,
-// sandboxes, files and outputs on their way home.
+// working directories, files and outputs on their way home.
 type shell struct {
 	slots     []*process // which process is on a slot
 	processes map[wire.Key]*process
-	sandboxes map[wire.Key]bool
+	workDirs  map[wire.Key]bool
 	collects  map[wire.Key]bool
 	tasks     map[wire.JobID]*pilotTasks
 }
@@ -31,7 +31,7 @@ type process struct {
 func (s *shell) init(slots int) {
 	s.slots = make([]*process, slots)
 	s.processes = make(map[wire.Key]*process)
-	s.sandboxes = make(map[wire.Key]bool)
+	s.workDirs = make(map[wire.Key]bool)
 	s.collects = make(map[wire.Key]bool)
 }
 
@@ -75,10 +75,10 @@ func (w *world) apply(n *node, fx core.Effects) {
 		if n.processes[d.Key] != nil {
 			w.violate("node %s discards a worker that runs", n.id.Short())
 		}
-		delete(n.sandboxes, d.Key)
+		delete(n.workDirs, d.Key)
 	}
 	w.applyTasks(n, fx)
-	for _, news := range fx.Pool {
+	for _, news := range fx.Membership {
 		w.session.tell(n, news)
 	}
 	for _, id := range fx.Drops {
@@ -118,7 +118,7 @@ func (w *world) startWorker(n *node, s core.Start) {
 		n.slots[i] = p
 	}
 	n.processes[s.Key] = p
-	n.sandboxes[s.Key] = true
+	n.workDirs[s.Key] = true
 	w.k.Trace(3, uint64(n.spot.index), uint64(s.Key.Rank), uint64(s.Key.Attempt))
 	j := w.jobOf[s.Key.Job]
 	w.k.After(w.late(n, 5*time.Millisecond, 50*time.Millisecond), func() {
@@ -202,7 +202,7 @@ func (w *world) collect(n *node, c core.Collect) {
 		}
 		delete(n.collects, c.Key)
 		err := ""
-		if !o.sandboxes[c.Key] {
+		if !o.workDirs[c.Key] {
 			err = "it is not there"
 		}
 		w.input(n, func(n *node) {

@@ -63,9 +63,9 @@ func weight(m wire.Message) float64 {
 		return float64(len(m.Entries))
 	case *wire.ExchangeReply:
 		return float64(len(m.Entries))
-	case *wire.PoolEvents:
+	case *wire.MembershipEvents:
 		return 1 + float64(len(m.Events))
-	case *wire.PoolRequests:
+	case *wire.MembershipRequests:
 		return 1 + float64(len(m.Requests))
 	case *wire.PeersChanged:
 		return 0.2 + float64(len(m.Up)) + 0.2*float64(len(m.Down))

@@ -79,7 +79,7 @@ func (f *Follower) home() home { return f.updateHome(func(*home) {}) }
 func (f *Follower) watchHome(ctx context.Context) {
 	for due := !f.Task; ; due = false {
 		f.updateHome(func(h *home) {
-			if due = due || time.Since(h.asked) >= askEvery+f.share(); due {
+			if due = due || time.Since(h.asked) >= askEvery+f.pollDelay(); due {
 				h.asked = time.Now()
 			}
 		})
@@ -94,7 +94,7 @@ func (f *Follower) watchHome(ctx context.Context) {
 				}
 			})
 		}
-		if f.wakeDepositor(); !snapshot.Sleep(ctx, askEvery+f.share()) {
+		if f.wakeDepositor(); !snapshot.Sleep(ctx, askEvery+f.pollDelay()) {
 			return
 		}
 	}

@@ -261,7 +261,7 @@ func (f *Follower) ask(ctx context.Context, m wire.Message, within time.Duration
 		case err == nil && !reply.Wait, err != nil && last:
 			return reply, err
 		}
-		if !snapshot.Sleep(ctx, pause+f.share()) {
+		if !snapshot.Sleep(ctx, pause+f.pollDelay()) {
 			return nil, context.Cause(ctx)
 		}
 	}
@@ -284,8 +284,8 @@ func (f *Follower) call(ctx context.Context, m wire.Message, within time.Duratio
 	return f.node.Call(ctx, to, m, within)
 }
 
-// share is the pause that keeps the repeated calls of all workers together at some hundred a second.
-func (f *Follower) share() time.Duration { return time.Duration(f.Workers) * 3 * time.Millisecond }
+// pollDelay is the pause that keeps the repeated calls of all workers together at some hundred a second.
+func (f *Follower) pollDelay() time.Duration { return time.Duration(f.Workers) * 3 * time.Millisecond }
 
 func (f *Follower) restore(ctx context.Context) (err error) {
 	saved, _ := f.points.TakeAll(ctx) // what an earlier start has left here is not fetched again

@@ -63,7 +63,7 @@ func (s *Store) join(ctx context.Context, job wire.JobID) (*holding, *jobDir) {
 		if d.lock = awaitLock(ctx, d.path+lockSuffix, false); d.lock == nil {
 			return
 		}
-		sweep(s.Common, d.path)
+		removeStale(s.Common, d.path)
 		if disk.SafeDir(d.path) != nil {
 			d.leave() //nolint:errcheck // it goes with the session
 			return
@@ -92,8 +92,8 @@ func removeUnused(path string) error {
 	return errors.Join(disk.Remove(path), os.Remove(f.Name()))
 }
 
-// sweep removes what killed pilots have left of other jobs.
-func sweep(common, but string) {
+// removeStale removes what killed pilots have left of other jobs.
+func removeStale(common, but string) {
 	entries, _ := os.ReadDir(common)
 	for _, e := range entries {
 		path := filepath.Join(common, e.Name())

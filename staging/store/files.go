@@ -106,7 +106,7 @@ func (s *Store) await(h *holding, name string, f *wire.File, private bool) (begu
 	defer s.mu.Unlock()
 	if old := h.files[name]; old == nil || old.damaged && old.missing == 0 {
 		seg, stored := s.newSegment(), int64(0)
-		seg.chunks, seg.size, seg.toKeep = f.Chunks, f.Size, !private
+		seg.chunks, seg.size, seg.cacheable = f.Chunks, f.Size, !private
 		for _, at := range seg.extents() {
 			stored += at.size
 		}

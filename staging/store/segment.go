@@ -20,15 +20,15 @@ const packBuffer = 256 << 10
 
 // A segment is one file in a store's directory: a whole file, or a pack. Its store's mutex guards what changes.
 type segment struct {
-	path     string
-	chunks   []wire.Chunk // what it consists of, in order
-	size     int64        // with holes, and with what is not written
-	reserved int64        // of the store's limit
-	users    int          // jobs, and readers
-	toKeep   bool         // of a whole file: it may go to a cache, and is not there
-	missing  int          // of a whole file: chunks that have not come
-	stamp    stamp        // of a whole file, when it was last known to be right
-	damaged  bool         // a blob of it was
+	path      string
+	chunks    []wire.Chunk // what it consists of, in order
+	size      int64        // with holes, and with what is not written
+	reserved  int64        // of the store's limit
+	users     int          // jobs, and readers
+	cacheable bool         // of a whole file: it may go to a cache, and is not there
+	missing   int          // of a whole file: chunks that have not come
+	stamp     stamp        // of a whole file, when it was last known to be right
+	damaged   bool         // a blob of it was
 
 	file      *os.File // of a pack: it stays open
 	unwritten []byte   // of a pack: its end

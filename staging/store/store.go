@@ -34,7 +34,7 @@ const segmentPrefix = "new-"
 
 // Store keeps blobs in a directory for as long as a job refers to them. It is safe for concurrent use.
 type Store struct {
-	// Cache is asked for what is missing, and takes what [Store.Keep] keeps; nil: there is none. It is on the
+	// Cache is asked for what is missing, and takes what [Store.AddToCache] keeps; nil: there is none. It is on the
 	// same file system, and is set before the store is used.
 	Cache *Cache
 	// Common is a private directory on the same file system. Stores that name the same one fetch and keep a

@@ -154,7 +154,7 @@ func (f *Fake) Conformance(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	gattest.Test(t, gattest.Harness{Open: f.Open, Dir: dir, Find: gattest.Processes, NoSweep: true})
+	gattest.Test(t, gattest.Harness{Open: f.Open, Dir: dir, Find: gattest.Processes, MissesStrays: true})
 }
 
 // Await waits until what is told of a job is as wanted, and returns it.

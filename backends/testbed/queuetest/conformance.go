@@ -22,11 +22,11 @@ func Conformance(t *testing.T, h Harness) {
 	var mu sync.Mutex
 	conns := make(map[gat.Login]net.Conn)
 	gattest.Test(t, gattest.Harness{
-		Dir:     dir,
-		Find:    gattest.Processes,
-		Foreign: h.Foreign,
-		NoSweep: true,
-		Inner:   c.Nodes[0].Addr,
+		Dir:          dir,
+		Find:         gattest.Processes,
+		Foreign:      h.Foreign,
+		MissesStrays: true,
+		Inner:        c.Nodes[0].Addr,
 		Open: func(t testing.TB) gat.Login {
 			target := c.Target(t, h.Scheme, c.Head)
 			target.PollEvery = 200 * time.Millisecond

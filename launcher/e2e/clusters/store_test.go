@@ -19,7 +19,7 @@ const storedBytes = 12_000_000
 // readers is a job whose workers tell which file their input is, and where they are.
 func readers(b *e2e.Bench, workers int) runner.Job {
 	return runner.Job{App: b.Script("echo $(stat -Lc '%i %s' data) $(cksum <data) on ${ZORILLA_HOSTNAME:-$(uname -n)}\n"), Workers: workers,
-		Inputs: []runner.Input{{Src: b.File("data", storedBytes), Dst: "data", Shared: true}}}
+		Inputs: []runner.Input{{Src: b.File("data", storedBytes), Dst: "data", ReadOnly: true}}}
 }
 
 // wantOneFile returns the number of hosts that have read it.

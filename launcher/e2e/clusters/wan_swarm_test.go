@@ -94,7 +94,7 @@ func TestWANSwarmOfManyPieces(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "data"), data, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	r, _ := b.Run(runner.Job{App: b.Script("tail -n 1 in/data | grep 1029\n"), Workers: 3, Inputs: []runner.Input{{Src: dir, Dst: "in", Shared: true}}},
+	r, _ := b.Run(runner.Job{App: b.Script("tail -n 1 in/data | grep 1029\n"), Workers: 3, Inputs: []runner.Input{{Src: dir, Dst: "in", ReadOnly: true}}},
 		b.Cluster(w.Sites[0], "scratch = \"/tmp\"\n"), nil)
 	e2e.WantOK(t, r)
 	if l := r.Report.Files.Links[0]; l.From != "" || l.Copies > 1.05 {

@@ -26,7 +26,7 @@ func BenchmarkPool(b *testing.B) {
 	b.Run("1000-members", poolJoins)
 	b.Run("faults", poolFaults)
 	b.Run("10000-simulated", func(b *testing.B) {
-		times, err := sim.RunPool(1, 20)
+		times, err := sim.RunMembership(1, 20)
 		fatalIf(b, err)
 		b.ReportMetric(times.Joined.Seconds(), "s-joined")
 		b.ReportMetric(times.WorkerDied.Seconds(), "s-worker-died")

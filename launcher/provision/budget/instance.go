@@ -144,7 +144,7 @@ func (s *Site) Left(now time.Time, id string, takenBack bool) {
 	}
 	in.state, s.lacks = relaying, nil
 	if takenBack {
-		s.empty[pool{in.Type, true}], in.due = now.Add(EmptyPause), now.Add(spotNotice)
+		s.empty[market{in.Type, true}], in.due = now.Add(EmptyPause), now.Add(spotNotice)
 		s.end(in)
 	}
 }

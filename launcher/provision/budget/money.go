@@ -20,10 +20,10 @@ const (
 	goodLifetime = time.Hour // fewer instances are better than a shorter lifetime
 	maxTypes     = 10        // of one order
 
-	// Unless the user names a quota, one part in trafficShare of the money is for traffic.
-	trafficShare = 5
-	leastTraffic = 10e6
-	mostTraffic  = 100e9
+	// Unless the user names a quota, one part in trafficFraction of the money is for traffic.
+	trafficFraction = 5
+	leastTraffic    = 10e6
+	mostTraffic     = 100e9
 )
 
 // A Budget is the money of one run, which its cloud sites share.
@@ -145,7 +145,7 @@ func (s *Site) quote(types []Type, want, least int) (best Quote) {
 func (c *Config) buys(money, hourly iaas.Money) (time.Duration, int64) {
 	traffic := c.Traffic
 	if traffic == 0 {
-		megabytes := int64(money / trafficShare * 1000 / max(1, c.trafficCost(1e9)))
+		megabytes := int64(money / trafficFraction * 1000 / max(1, c.trafficCost(1e9)))
 		traffic = min(max(megabytes, leastTraffic/1e6), mostTraffic/1e6) * 1e6
 	}
 	minutes := min(max(0, money-c.trafficCost(traffic))*60/hourly, math.MaxInt32/60)

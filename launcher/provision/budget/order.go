@@ -77,7 +77,7 @@ func (s *Site) grow(now time.Time, d Demand) {
 	if s.could = 0; wait > listSoon {
 		return
 	}
-	types := slices.DeleteFunc(slices.Clone(s.cfg.Types), func(t Type) bool { return now.Before(s.empty[pool{t.Name, false}]) })
+	types := slices.DeleteFunc(slices.Clone(s.cfg.Types), func(t Type) bool { return now.Before(s.empty[market{t.Name, false}]) })
 	s.could = s.quote(types, want, 1).Workers()
 	switch q := s.quote(types, want, least); {
 	case q.Count == 0:
@@ -132,7 +132,7 @@ func (s *Site) place(now time.Time, q Quote) {
 		onDemand, q.Lifetime = 0, min(q.Lifetime, headLeft)
 	}
 	spot := q
-	spot.Types = slices.DeleteFunc(slices.Clone(q.Types), func(t Type) bool { return now.Before(s.empty[pool{t.Name, true}]) })
+	spot.Types = slices.DeleteFunc(slices.Clone(q.Types), func(t Type) bool { return now.Before(s.empty[market{t.Name, true}]) })
 	if !s.cfg.Spot || len(spot.Types) == 0 {
 		onDemand = q.Count
 	}
@@ -173,7 +173,7 @@ func (s *Site) Explained(now time.Time, o *Order, r iaas.Refusal) {
 		s.pausedTo = now.Add(retryPause)
 	case r.Cause == iaas.Capacity:
 		for _, t := range o.Types {
-			s.empty[pool{t.Name, o.Spot}] = now.Add(EmptyPause)
+			s.empty[market{t.Name, o.Spot}] = now.Add(EmptyPause)
 		}
 		market := "on demand"
 		if o.Spot {

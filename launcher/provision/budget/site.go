@@ -93,14 +93,14 @@ type Site struct {
 	calledAt      time.Time // when other sites last had use for the public hub
 	public        bool      // so there must be a head
 	pausedTo      time.Time
-	empty         map[pool]time.Time // until when
+	empty         map[market]time.Time // until when
 	failures      int
 	err           error // why nothing more is ordered
 	lacks         error // why nothing can be ordered now
 	could         int   // workers that it could order now
 }
 
-type pool struct {
+type market struct {
 	name string
 	spot bool
 }
@@ -110,7 +110,7 @@ func (b *Budget) Add(cfg Config) *Site {
 	cfg.Types = slices.DeleteFunc(slices.Clone(cfg.Types), func(t Type) bool { return t.Hourly <= 0 || t.Workers <= 0 })
 	slices.SortStableFunc(cfg.Types, func(a, b Type) int { return cmp.Compare(a.Hourly, b.Hourly) })
 	cfg.Least = max(cfg.Least, time.Second)
-	s := &Site{cfg: cfg, budget: b, byID: make(map[string]*Instance), empty: make(map[pool]time.Time)}
+	s := &Site{cfg: cfg, budget: b, byID: make(map[string]*Instance), empty: make(map[market]time.Time)}
 	s.could = s.Quote(1, 1).Workers() // dearer sites wait for its first Tick
 	b.sites = append(b.sites, s)
 	return s

@@ -19,12 +19,12 @@ import (
 )
 
 const (
-	sweepTimeout  = iaas.Lag + 2*time.Minute // large instances take minutes to terminate
-	sweepFailures = 5                        // rounds in a row without a listing
+	removalTimeout  = iaas.Lag + 2*time.Minute // large instances take minutes to terminate
+	removalFailures = 5                        // rounds in a row without a listing
 )
 
-// A sweep removes things until the provider shows that they are gone.
-type sweep struct {
+// A removal removes things until the provider shows that they are gone.
+type removal struct {
 	filter iaas.Filter
 	choose func(iaas.Listing) []iaas.Thing // what is to go; nil means all
 
@@ -39,8 +39,8 @@ type youngThing struct {
 	until time.Time // of this machine's clock
 }
 
-func (c *Client) sweep(ctx context.Context, w *sweep) error {
-	ctx, cancel := context.WithTimeout(ctx, sweepTimeout)
+func (c *Client) removeAll(ctx context.Context, w *removal) error {
+	ctx, cancel := context.WithTimeout(ctx, removalTimeout)
 	defer cancel()
 	w.filter.All, w.removed = true, make(map[string]iaas.Thing)
 	for wait, failures := 250*time.Millisecond, 0; ; wait = min(2*wait, 10*time.Second) {
@@ -55,14 +55,14 @@ func (c *Client) sweep(ctx context.Context, w *sweep) error {
 			return nil
 		}
 		err := cmp.Or(listErr, c.removeRound(ctx, w, left))
-		if gat.ClassOf(err) == gat.Denied || failures >= sweepFailures || !pause(ctx, wait, nil) {
+		if gat.ClassOf(err) == gat.Denied || failures >= removalFailures || !pause(ctx, wait, nil) {
 			return cmp.Or(err, fmt.Errorf("the provider has not confirmed the end of %s", Describe(left)))
 		}
 	}
 }
 
 // left returns what is still to go.
-func (w *sweep) left(l iaas.Listing) (left []iaas.Thing) {
+func (w *removal) left(l iaas.Listing) (left []iaas.Thing) {
 	if w.choose != nil && !l.Now.IsZero() {
 		l.Things = w.choose(l)
 	}
@@ -86,7 +86,7 @@ func (w *sweep) left(l iaas.Listing) (left []iaas.Thing) {
 // removeRound removes what can go now. Disks and firewalls wait for the instances. A provider
 // removes a firewall only when no instance uses it, and starts none without it: that covers
 // instances which no listing shows yet.
-func (c *Client) removeRound(ctx context.Context, w *sweep, left []iaas.Thing) (failed error) {
+func (c *Client) removeRound(ctx context.Context, w *removal, left []iaas.Thing) (failed error) {
 	running := slices.ContainsFunc(left, func(t iaas.Thing) bool { return t.Kind == iaas.KindInstance })
 	for _, kind := range []iaas.Kind{iaas.KindFleet, iaas.KindInstance, iaas.KindTemplate, iaas.KindDisk, iaas.KindFirewall} {
 		things := slices.DeleteFunc(slices.Clone(left), func(t iaas.Thing) bool { return t.Kind != kind || t.State == iaas.Ending })
@@ -140,13 +140,13 @@ func (c *Client) Clean(ctx context.Context, run *record.Dir) error {
 }
 
 func (c *Client) clean(ctx context.Context, run *record.Dir, see func(iaas.Listing) []iaas.Thing) error {
-	w := &sweep{filter: iaas.Filter{Run: run.Name, Site: c.target.Site}, choose: see, young: make(map[string]youngThing)}
+	w := &removal{filter: iaas.Filter{Run: run.Name, Site: c.target.Site}, choose: see, young: make(map[string]youngThing)}
 	for _, m := range run.Ledger.Open() {
 		if m.Site == c.target.Site && m.Kind == record.KindRented {
 			w.young[m.What.ID] = youngThing{iaas.Thing{Kind: iaas.Kind(m.What.Name), ID: m.What.ID}, time.Now().Add(min(iaas.Lag, iaas.Lag-time.Since(m.Time)))}
 		}
 	}
-	err := c.sweep(ctx, w)
+	err := c.removeAll(ctx, w)
 	for _, m := range run.Ledger.Open() { // the next try need not wait for these to be listed
 		if t, ok := w.removed[m.What.ID]; err != nil && ok && t.Kind != iaas.KindInstance {
 			err = errors.Join(err, run.Ledger.Remove(m.Seq, "removed"))
@@ -158,7 +158,7 @@ func (c *Client) clean(ctx context.Context, run *record.Dir, see func(iaas.Listi
 // Reap removes what is past its lifetime, whoever has made it. It returns that, and the rest:
 // a colleague's run may share the account.
 func (c *Client) Reap(ctx context.Context) (removed, others []iaas.Thing, err error) {
-	w := &sweep{choose: func(l iaas.Listing) (expired []iaas.Thing) {
+	w := &removal{choose: func(l iaas.Listing) (expired []iaas.Thing) {
 		things := slices.DeleteFunc(l.Things, func(t iaas.Thing) bool { return t.State == iaas.Gone })
 		over := func(t iaas.Thing) bool { return !t.Expires.IsZero() && l.Now.After(t.Expires) }
 		others = nil
@@ -172,6 +172,6 @@ func (c *Client) Reap(ctx context.Context) (removed, others []iaas.Thing, err er
 		}
 		return expired
 	}}
-	err = c.sweep(ctx, w)
+	err = c.removeAll(ctx, w)
 	return slices.Collect(maps.Values(w.removed)), others, err
 }

@@ -102,8 +102,8 @@ const UsualPlatform = "linux/amd64"
 
 // Bring uploads the pilot binary to a host, unless an earlier run has left it there.
 func (in *Installer) Bring(ctx context.Context, h *Host, keep bool) error {
-	if h.Kept != "" {
-		h.Binary = h.Kept
+	if h.CachedPilot != "" {
+		h.Binary = h.CachedPilot
 		return nil
 	}
 	b, err := in.session.Pilots.Find(ctx, h.Platform)
@@ -115,8 +115,8 @@ func (in *Installer) Bring(ctx context.Context, h *Host, keep bool) error {
 		if err := h.Look(ctx, in.session.ID, in.site.Patience(), map[string]string{h.Platform: b.Digest}); err != nil {
 			return err
 		}
-		if h.Kept != "" {
-			h.Binary = h.Kept
+		if h.CachedPilot != "" {
+			h.Binary = h.CachedPilot
 			return nil
 		}
 	}

@@ -16,17 +16,17 @@ import (
 
 // Facts are what a look at a host told.
 type Facts struct {
-	Platform string   // such as "linux/amd64"
-	Hostname string   // the name it gives itself
-	From     string   // the address our login came from, as the host sees it
-	Base     string   // the user's own directory in its scratch
-	Kept     string   // path of a pilot binary with the right digest, or empty
-	Cores    int      // cores of the machine; 0 when it did not say
-	Free     int64    // bytes of scratch
-	Gzip     bool     // gzip is there
-	FS       string   // type of its file system, such as "ext4" or "nfs4"; empty when it did not say
-	AtHome   bool     // scratch is in the home directory
-	Refused  []string // scratch directories that were not usable, with reasons
+	Platform    string   // such as "linux/amd64"
+	Hostname    string   // the name it gives itself
+	From        string   // the address our login came from, as the host sees it
+	Base        string   // the user's own directory in its scratch
+	CachedPilot string   // path of a pilot binary with the right digest, or empty
+	Cores       int      // cores of the machine; 0 when it did not say
+	Free        int64    // bytes of scratch
+	Gzip        bool     // gzip is there
+	FS          string   // type of its file system, such as "ext4" or "nfs4"; empty when it did not say
+	AtHome      bool     // scratch is in the home directory
+	Refused     []string // scratch directories that were not usable, with reasons
 
 	Policy    policy.Policy // what the host's administrator allows
 	PolicyErr error         // what is wrong with that
@@ -81,7 +81,7 @@ func ParseFacts(out []byte) (Facts, error) {
 		case "base":
 			f.Base = value
 		case "pilot":
-			f.Kept = value
+			f.CachedPilot = value
 		case "cores":
 			f.Cores, _ = strconv.Atoi(value)
 		case "free":

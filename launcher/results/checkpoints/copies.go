@@ -43,7 +43,7 @@ func (p *point) cancel() {
 }
 
 // run keeps the copies as the book wants them.
-func (k *Keeper) run(ctx context.Context) {
+func (k *Tracker) run(ctx context.Context) {
 	tick := time.NewTicker(lookEvery)
 	defer tick.Stop()
 	for {
@@ -75,10 +75,10 @@ func (k *Keeper) run(ctx context.Context) {
 
 // hosts returns the nodes that may hold the checkpoints of a site. Pilots outside of queues live
 // longest; login nodes come last.
-func (k *Keeper) hosts(site string) (list [3][]wire.Peer) {
+func (k *Tracker) hosts(site string) (list [3][]wire.Peer) {
 	for _, p := range k.peers {
 		switch {
-		case p.Site == site || slices.Contains(k.KeepData, site):
+		case p.Site == site || slices.Contains(k.DataStaysAt, site):
 		case p.Role == wire.RoleHub:
 			list[2] = append(list[2], p)
 		case p.Job != "":
@@ -103,7 +103,7 @@ func (s *slot) pick(rank uint32, hosts [3][]wire.Peer) wire.Peer {
 	return all[int(rank)%best]
 }
 
-func (k *Keeper) startCopies(ctx context.Context, to place, most int) {
+func (k *Tracker) startCopies(ctx context.Context, to place, most int) {
 	hosts := make(map[string][3][]wire.Peer)
 	next := k.next(to, func(p *point) bool {
 		list, ok := hosts[p.site]
@@ -137,7 +137,7 @@ func (k *Keeper) startCopies(ctx context.Context, to place, most int) {
 }
 
 // copyHome fetches a point from its origin, or else from its peer.
-func (k *Keeper) copyHome(ctx context.Context, p *point, _ wire.NodeID) (wire.FileVersion, error) {
+func (k *Tracker) copyHome(ctx context.Context, p *point, _ wire.NodeID) (wire.FileVersion, error) {
 	filter := snapshot.Filter{Allows: snapshot.InCheckpoint(k.Globs)}
 	v, err := k.Node.Fetch(ctx, p.name, k.addresses(p.origin), filter)
 	if err != nil && p.at(peer) && !errors.Is(err, snapshot.ErrStore) {
@@ -150,7 +150,7 @@ func (k *Keeper) copyHome(ctx context.Context, p *point, _ wire.NodeID) (wire.Fi
 }
 
 // copyToPeer has the origin of a point, or else home, encrypt it, and a node fetch that.
-func (k *Keeper) copyToPeer(ctx context.Context, p *point, to wire.NodeID) (name wire.FileVersion, err error) {
+func (k *Tracker) copyToPeer(ctx context.Context, p *point, to wire.NodeID) (name wire.FileVersion, err error) {
 	from := p.origin
 	if from.ID.IsZero() || p.atHome() && p.failures[peer] > 0 {
 		from = k.self()
@@ -169,7 +169,7 @@ func (k *Keeper) copyToPeer(ctx context.Context, p *point, to wire.NodeID) (name
 	return name, err
 }
 
-func (k *Keeper) encryptedCopy(p *point) *wire.EncryptedCopy {
+func (k *Tracker) encryptedCopy(p *point) *wire.EncryptedCopy {
 	if !p.at(peer) {
 		return nil
 	}
@@ -177,7 +177,7 @@ func (k *Keeper) encryptedCopy(p *point) *wire.EncryptedCopy {
 }
 
 // copied notes how a copy has ended.
-func (k *Keeper) copied(rank uint32, u *unit, p *point, to place, name wire.FileVersion, took time.Duration, err error) {
+func (k *Tracker) copied(rank uint32, u *unit, p *point, to place, name wire.FileVersion, took time.Duration, err error) {
 	s := &u.slots[to]
 	s.busy, p.copying[to] = false, nil
 	k.copying[to]--
@@ -206,7 +206,7 @@ func (k *Keeper) copied(rank uint32, u *unit, p *point, to place, name wire.File
 	}
 }
 
-func (k *Keeper) order(ctx context.Context, node wire.NodeID, m *wire.Replicate, within time.Duration) (*wire.VersionReply, error) {
+func (k *Tracker) order(ctx context.Context, node wire.NodeID, m *wire.Replicate, within time.Duration) (*wire.VersionReply, error) {
 	if node == k.self().ID {
 		reply, err := k.Node.Obey(ctx, m)
 		return &reply, err
@@ -215,7 +215,7 @@ func (k *Keeper) order(ctx context.Context, node wire.NodeID, m *wire.Replicate,
 }
 
 // addresses returns how other nodes reach some holders; those that are zero are left out.
-func (k *Keeper) addresses(holders ...wire.Peer) (list []wire.Address) {
+func (k *Tracker) addresses(holders ...wire.Peer) (list []wire.Address) {
 	for _, p := range holders {
 		if !p.ID.IsZero() {
 			list = append(list, wire.Address{ID: p.ID, Hubs: k.Node.Endpoint.HubsOf(p.ID)})
@@ -225,7 +225,7 @@ func (k *Keeper) addresses(holders ...wire.Peer) (list []wire.Address) {
 }
 
 // forget has all holders drop a point.
-func (k *Keeper) forget(p *point) {
+func (k *Tracker) forget(p *point) {
 	p.cancel()
 	delete(k.tickets, p.name.Ticket)
 	k.Node.Drop(p.name.Ticket)
@@ -233,7 +233,7 @@ func (k *Keeper) forget(p *point) {
 	k.dropAt(p.copies[peer].ID, p.encrypted.Ticket)
 }
 
-func (k *Keeper) dropAt(node wire.NodeID, t wire.Ticket) {
+func (k *Tracker) dropAt(node wire.NodeID, t wire.Ticket) {
 	if node == k.self().ID {
 		k.Node.Drop(t)
 	} else if !node.IsZero() && len(k.unwanted[node]) < maxUnwanted {
@@ -242,7 +242,7 @@ func (k *Keeper) dropAt(node wire.NodeID, t wire.Ticket) {
 }
 
 // sendDrops tells nodes what they need not hold any more. One that does not answer is told again.
-func (k *Keeper) sendDrops(ctx context.Context) {
+func (k *Tracker) sendDrops(ctx context.Context) {
 	for node, tickets := range k.unwanted {
 		if k.dropping[node] || len(k.dropping) == maxDropping {
 			continue
@@ -268,7 +268,7 @@ func (k *Keeper) sendDrops(ctx context.Context) {
 
 // Release has other nodes drop all that they hold for a job that was closed. Nodes that leave with the job
 // need not be told; those that do not answer keep it until they leave.
-func (k *Keeper) Release(ctx context.Context) {
+func (k *Tracker) Release(ctx context.Context) {
 	if k == nil {
 		return
 	}
@@ -286,7 +286,7 @@ func (k *Keeper) Release(ctx context.Context) {
 }
 
 // tell reports the checkpoint of each unit that would survive a crash of this machine, where that has changed.
-func (k *Keeper) tell() {
+func (k *Tracker) tell() {
 	best := k.best((*point).durable)
 	for rank, u := range k.units {
 		if now := k.status(rank, best(u)); !now.Time.Equal(u.told.Time) || now.Home != u.told.Home || now.Site != u.told.Site {
@@ -296,7 +296,7 @@ func (k *Keeper) tell() {
 	}
 }
 
-func (k *Keeper) status(rank uint32, p *point) record.Checkpoint {
+func (k *Tracker) status(rank uint32, p *point) record.Checkpoint {
 	c := record.Checkpoint{Of: k.Name(rank)}
 	if p != nil {
 		c.Time, c.Home, c.Site = p.heard, p.atHome() && !p.volatile, p.copies[peer].Site

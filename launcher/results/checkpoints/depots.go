@@ -47,12 +47,12 @@ func derive(secret wire.Secret, purpose string) wire.Secret {
 
 // noteKey is known to one pilot only. It depends on the pilot's site, so a note proves where
 // its checkpoint was written, also to a keeper that has never met the pilot.
-func (k *Keeper) noteKey(pilot wire.NodeID, site string) wire.Secret {
+func (k *Tracker) noteKey(pilot wire.NodeID, site string) wire.Secret {
 	return derive(k.notesKey, string(pilot[:])+site)
 }
 
 // openNote returns the note of a deposit, and the site of its author.
-func (k *Keeper) openNote(x wire.Deposited) (note replica.Note, site string, ok bool) {
+func (k *Tracker) openNote(x wire.Deposited) (note replica.Note, site string, ok bool) {
 	for _, site := range k.Sites {
 		if note, err := replica.OpenNote(k.noteKey(x.From, site), x.Note); err == nil {
 			return note, site, true
@@ -62,7 +62,7 @@ func (k *Keeper) openNote(x wire.Deposited) (note replica.Note, site string, ok 
 }
 
 // findDepots adds the hubs that the launcher before this one may have used.
-func (k *Keeper) findDepots() {
+func (k *Tracker) findDepots() {
 	for _, p := range k.peers {
 		if k.takenOver() && p.Role == wire.RoleHub && k.Lease(p.Site) > 0 && k.depots[p.ID] == nil {
 			k.depots[p.ID] = &depot{hub: p}
@@ -72,7 +72,7 @@ func (k *Keeper) findDepots() {
 
 // Depots tells the pilot that runs an attempt where its checkpoints go while this machine is away: to a hub
 // of another site, or else to its own, which outlives the jobs of a queue.
-func (k *Keeper) Depots(from wire.Peer, of wire.Attempt) *wire.Depots {
+func (k *Tracker) Depots(from wire.Peer, of wire.Attempt) *wire.Depots {
 	if slices.Contains(k.Local, from.Site) {
 		return nil
 	}
@@ -84,7 +84,7 @@ func (k *Keeper) Depots(from wire.Peer, of wire.Attempt) *wire.Depots {
 		case p.Role != wire.RoleHub || k.Lease(p.Site) == 0:
 		case p.Site == from.Site:
 			own = []wire.Peer{p}
-		case len(far) < farDepots && !slices.Contains(k.KeepData, from.Site):
+		case len(far) < farDepots && !slices.Contains(k.DataStaysAt, from.Site):
 			far = append(far, p)
 		}
 	}
@@ -97,14 +97,14 @@ func (k *Keeper) Depots(from wire.Peer, of wire.Attempt) *wire.Depots {
 	return &wire.Depots{Ticket: k.depotTicket, Key: k.key, NoteKey: k.noteKey(from.ID, from.Site), Hubs: k.addresses(hubs...), Own: k.Node.Endpoint.HubsOf(from.ID)}
 }
 
-func (k *Keeper) runs(pilot wire.Peer, of wire.Attempt) {
+func (k *Tracker) runs(pilot wire.Peer, of wire.Attempt) {
 	if of.Attempt > k.runners[of.Rank].attempt {
 		k.runners[of.Rank] = runner{of.Attempt, pilot.ID}
 	}
 }
 
 // openDepots begins to watch the new ones.
-func (k *Keeper) openDepots(ctx context.Context) {
+func (k *Tracker) openDepots(ctx context.Context) {
 	for _, d := range k.depots {
 		if d.wake == nil {
 			d.wake = make(chan struct{}, 1)
@@ -114,7 +114,7 @@ func (k *Keeper) openDepots(ctx context.Context) {
 }
 
 // watchDepot renews a depot's lease, and takes its deposits into the book.
-func (k *Keeper) watchDepot(ctx context.Context, d *depot) {
+func (k *Tracker) watchDepot(ctx context.Context, d *depot) {
 	for snapshot.Sleep(ctx, roundPause) {
 		asked := wallTime()
 		order := &wire.DepotOrder{Ticket: k.depotTicket, Lease: k.Lease(d.hub.Site), After: d.after}
@@ -144,7 +144,7 @@ func (k *Keeper) watchDepot(ctx context.Context, d *depot) {
 
 // takeDeposit reports whether a deposit is of use. Tasks start while this machine is away, so of them it
 // believes a pilot of the job unless it knows better.
-func (k *Keeper) takeDeposit(hub wire.Peer, x wire.Deposited) bool {
+func (k *Tracker) takeDeposit(hub wire.Peer, x wire.Deposited) bool {
 	note, site, ok := k.openNote(x)
 	m := &note.Checkpoint
 	last := k.runners[m.Of.Rank]
@@ -174,7 +174,7 @@ func (k *Keeper) takeDeposit(hub wire.Peer, x wire.Deposited) bool {
 }
 
 // awaitDepots waits until the book has all that was deposited until a moment ago.
-func (k *Keeper) awaitDepots(ctx context.Context) {
+func (k *Tracker) awaitDepots(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, depotPatience)
 	defer cancel()
 	since := wallTime().Add(-time.Second)

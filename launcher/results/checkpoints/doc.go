@@ -1,7 +1,7 @@
 // Package checkpoints keeps the checkpoints of a job safe, and says which one a worker starts
 // with: it is home's part of --checkpoint.
 //
-// A pilot announces each complete checkpoint. The [Keeper] has it copied to a node of another site,
+// A pilot announces each complete checkpoint. The [Tracker] has it copied to a node of another site,
 // and copies it home. Each of the two takes the newest one when it has finished the last, so a slow
 // link leaves steps out and delays nothing. What no start can use any more is dropped everywhere.
 // A peer needs no grant of the job, so its copy is encrypted. While this machine is away, pilots give their

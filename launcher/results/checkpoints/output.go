@@ -30,12 +30,12 @@ const (
 	oldSuffix  = ".old"  // or removed
 )
 
-func (k *Keeper) dirOf(rank uint32) string { return path.Join(DirName, k.Name(rank)) }
+func (k *Tracker) dirOf(rank uint32) string { return path.Join(DirName, k.Name(rank)) }
 
-func (k *Keeper) remove(name string) error { return disk.Remove(filepath.Join(k.Out.Name(), name)) }
+func (k *Tracker) remove(name string) error { return disk.Remove(filepath.Join(k.Out.Name(), name)) }
 
 // writePart writes a checkpoint into a directory beside its place. Links that lead outside are not made.
-func (k *Keeper) writePart(ctx context.Context, v *snapshot.Version, site string, rank uint32) error {
+func (k *Tracker) writePart(ctx context.Context, v *snapshot.Version, site string, rank uint32) error {
 	part := k.dirOf(rank) + partSuffix
 	if err := cmp.Or(k.remove(part), k.Umask.MkdirAll(k.Out, part, 0o777)); err != nil {
 		return err
@@ -60,7 +60,7 @@ func (k *Keeper) writePart(ctx context.Context, v *snapshot.Version, site string
 
 // install puts the written checkpoints of some ranks in the place of their older ones. Each is on
 // the disk before the older one is removed. It waits for the disk twice, however many there are.
-func (k *Keeper) install(ranks []uint32) (err error) {
+func (k *Tracker) install(ranks []uint32) (err error) {
 	if len(ranks) == 0 {
 		return nil
 	}
@@ -93,7 +93,7 @@ func (k *Keeper) install(ranks []uint32) (err error) {
 }
 
 // retire renames a checkpoint's directory before it is removed: a launcher that is killed must not leave half of it.
-func (k *Keeper) retire(dir string) error {
+func (k *Tracker) retire(dir string) error {
 	err := cmp.Or(k.remove(dir+oldSuffix), k.Out.Rename(dir, dir+oldSuffix))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -101,9 +101,9 @@ func (k *Keeper) retire(dir string) error {
 	return err
 }
 
-// keepExported has the output directory follow the checkpoints at home, so that they outlive this process. It
+// exportLoop has the output directory follow the checkpoints at home, so that they outlive this process. It
 // works a tenth of the time at most, unless a pilot waits.
-func (k *Keeper) keepExported(ctx context.Context) {
+func (k *Tracker) exportLoop(ctx context.Context) {
 	for pause := lookEvery; ; {
 		select {
 		case <-time.After(pause):
@@ -122,7 +122,7 @@ const installBytes = 256 << 20
 
 // exportAll writes the checkpoints that are new, and removes those of what is done. One call at a time. While the
 // job runs it leaves half of the free space to results.
-func (k *Keeper) exportAll(ctx context.Context, running bool) {
+func (k *Tracker) exportAll(ctx context.Context, running bool) {
 	type change struct {
 		point   *point // nil: the unit is done
 		version *snapshot.Version
@@ -188,7 +188,7 @@ func (k *Keeper) exportAll(ctx context.Context, running bool) {
 	}
 }
 
-func (k *Keeper) hasRoom(size int64, running bool) bool {
+func (k *Tracker) hasRoom(size int64, running bool) bool {
 	free, err := disk.Free(k.Out.Name())
 	if running {
 		free /= 2
@@ -225,7 +225,7 @@ type earlier struct {
 
 // findEarlier lists those, and finishes what a launcher was doing when it was killed. Checkpoints
 // of tasks that are done are removed by the next export.
-func (k *Keeper) findEarlier() {
+func (k *Tracker) findEarlier() {
 	if k.Earlier == nil {
 		return
 	}
@@ -250,7 +250,7 @@ func (k *Keeper) findEarlier() {
 }
 
 // wantEarlier has a task's checkpoint of an earlier run read, if there is one. It reports whether that goes on.
-func (k *Keeper) wantEarlier(rank uint32) (wait bool, err error) {
+func (k *Tracker) wantEarlier(rank uint32) (wait bool, err error) {
 	e := k.earlier[rank]
 	if e == nil {
 		return false, nil
@@ -260,7 +260,7 @@ func (k *Keeper) wantEarlier(rank uint32) (wait bool, err error) {
 }
 
 // readEarlier takes those into the book that are wanted.
-func (k *Keeper) readEarlier(ctx context.Context) {
+func (k *Tracker) readEarlier(ctx context.Context) {
 	for rank, e := range k.earlier {
 		if !e.wanted || e.begun || k.reading == maxToHome {
 			continue

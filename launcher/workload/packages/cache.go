@@ -139,10 +139,10 @@ func (c *Cache) prune(most int64) error {
 }
 
 // MaxInstalled bounds what is installed on this machine, in bytes.
-const MaxInstalled = install.MaxKept
+const MaxInstalled = install.MaxCacheBytes
 
-// Kept is how much a cache holds, in bytes, and where; see [OpenCache] for dir.
-func Kept(dir string) (path string, size int64) {
+// CacheSize is how much a cache holds, in bytes, and where; see [OpenCache] for dir.
+func CacheSize(dir string) (path string, size int64) {
 	path, err := cacheDir(dir)
 	if err != nil {
 		return "", 0

@@ -59,8 +59,8 @@ func New(l Limits, done <-chan struct{}) *Throttle {
 	now := time.Now()
 	t := &Throttle{done: done, turn: make(chan struct{}, 1), net: purse{rate: float64(l.Bandwidth), at: now}}
 	if l.CPU > 0 && l.CPUTime != nil {
-		t.look = governor{share: float64(l.CPU) / 1000, time: l.CPUTime, at: now, used: l.CPUTime()}
-		t.cpu = purse{rate: max(t.look.share/cpuGuess, cpuTrickle), at: now}
+		t.look = governor{fraction: float64(l.CPU) / 1000, time: l.CPUTime, at: now, used: l.CPUTime()}
+		t.cpu = purse{rate: max(t.look.fraction/cpuGuess, cpuTrickle), at: now}
 	}
 	return t
 }
@@ -179,28 +179,28 @@ func (p *purse) forgive() { p.level = max(p.level, -p.rate*throttleDebt.Seconds(
 // period, all else that the process does included: where that is much, fewer
 // bytes are moved.
 type governor struct {
-	share  float64 // of a core
-	time   func() time.Duration
-	at     time.Time
-	used   time.Duration // at that time
-	moved  int64         // bytes since
-	credit float64       // seconds of a core that were left, or taken too much
-	cost   float64       // seconds that a byte costs
+	fraction float64 // of a core
+	time     func() time.Duration
+	at       time.Time
+	used     time.Duration // at that time
+	moved    int64         // bytes since
+	credit   float64       // seconds of a core that were left, or taken too much
+	cost     float64       // seconds that a byte costs
 }
 
 // govern returns the rate from now on.
 func (g *governor) govern(now time.Time, rate float64) float64 {
 	passed := now.Sub(g.at)
-	if g.share == 0 || passed < cpuPeriod {
+	if g.fraction == 0 || passed < cpuPeriod {
 		return rate
 	}
 	used := g.time()
 	took, moved := (used - g.used).Seconds(), g.moved
 	g.at, g.used, g.moved = now, used, 0
-	g.credit = min(max(g.credit+g.share*passed.Seconds()-took, -g.share*cpuMemory.Seconds()), g.share*throttleBurst.Seconds())
-	if moved < cpuSample && took <= g.share*passed.Seconds() {
+	g.credit = min(max(g.credit+g.fraction*passed.Seconds()-took, -g.fraction*cpuMemory.Seconds()), g.fraction*throttleBurst.Seconds())
+	if moved < cpuSample && took <= g.fraction*passed.Seconds() {
 		// Next to nothing was moved, which tells nothing of what more would cost.
-		return max(rate, min(rate*2, g.share/cpuGuess))
+		return max(rate, min(rate*2, g.fraction/cpuGuess))
 	}
 	cost := took / float64(max(moved, 1))
 	if g.cost > 0 {
@@ -208,7 +208,7 @@ func (g *governor) govern(now time.Time, rate float64) float64 {
 	}
 	g.cost = cost
 	// What was taken too much is given back over the next half second.
-	want := min(max(g.share+2*g.credit, g.share/8), g.share*5/4)
+	want := min(max(g.fraction+2*g.credit, g.fraction/8), g.fraction*5/4)
 	return max(min(max(want/max(cost, 1e-12), rate/4), rate*2), cpuTrickle)
 }
 

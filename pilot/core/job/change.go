@@ -6,15 +6,15 @@ type Change uint8
 // The changes, in the order in which an attempt goes through them. Exited is
 // followed by Done once everything is collected; Lost, Failed and Stopped are final.
 const (
-	Granted Change = iota + 1 // it has slots
-	Staging                   // its files are on their way
-	Running                   // its process runs
-	Exited                    // its process has ended; its outputs are on their way home
-	Kept                      // a hub has what it left, for its pilot had to leave; before or after Exited
-	Done                      // final: its outputs are home, it counts
-	Failed                    // final: the program failed by itself and is tried again
-	Lost                      // final: node, pilot or start failed; see the policy
-	Stopped                   // final: the job has no more use for it
+	Granted   Change = iota + 1 // it has slots
+	Staging                     // its files are on their way
+	Running                     // its process runs
+	Exited                      // its process has ended; its outputs are on their way home
+	HeldByHub                   // a hub has what it left, for its pilot had to leave; before or after Exited
+	Done                        // final: its outputs are home, it counts
+	Failed                      // final: the program failed by itself and is tried again
+	Lost                        // final: node, pilot or start failed; see the policy
+	Stopped                     // final: the job has no more use for it
 )
 
 func (c Change) String() string {
@@ -27,7 +27,7 @@ func (c Change) String() string {
 		return "running"
 	case Exited:
 		return "exited"
-	case Kept:
+	case HeldByHub:
 		return "kept"
 	case Done:
 		return "done"

@@ -223,19 +223,19 @@ func (p *Primary) answerAgain(now time.Duration, m *member, seq uint64, fx *Effe
 	fx.send(m.id, &wire.Refuse{Job: p.spec.ID, Epoch: p.epoch, Seq: seq})
 }
 
-// A share is how many workers a held claim is to get.
-type share struct {
+// A allotment is how many workers a held claim is to get.
+type allotment struct {
 	m       *member
 	seq     uint64
 	workers int
 }
 
-// shares divides the open ranks among the held claims, in the order of sites and nodes. Of more
+// allotments divides the open ranks among the held claims, in the order of sites and nodes. Of more
 // than are needed it takes those that are close together.
-func (p *Primary) shares() (list []share) {
+func (p *Primary) allotments() (list []allotment) {
 	for _, m := range p.list {
 		for _, h := range m.claims {
-			list = append(list, share{m, h.seq, h.workers})
+			list = append(list, allotment{m, h.seq, h.workers})
 		}
 	}
 	sort.SliceStable(list, func(i, j int) bool { return list[i].m.site < list[j].m.site })
@@ -254,13 +254,13 @@ func (p *Primary) shares() (list []share) {
 
 // grantAll gives ranks to held claims.
 func (p *Primary) grantAll(now time.Duration, fx *Effects) {
-	shares := p.shares()
+	shares := p.allotments()
 	for !p.chooseNetwork(now, shares, fx) {
 		if !p.complete(now) {
 			p.tell(fx)
 			return
 		}
-		shares = p.shares()
+		shares = p.allotments()
 	}
 	p.takeNone(now)
 	p.started, p.gathering, p.holdAt, p.settleAt, p.wounds = true, 0, 0, 0, 0

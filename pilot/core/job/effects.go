@@ -45,7 +45,7 @@ type Kill struct {
 	Save   bool // all that it has changed is wanted, for its next attempt
 }
 
-// Discard asks for the sandbox and the outputs of a worker that has ended to be removed.
+// Discard asks for the working directory and the outputs of a worker that has ended to be removed.
 type Discard struct {
 	Key wire.Key
 }

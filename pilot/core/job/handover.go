@@ -75,21 +75,21 @@ func collected(r *wire.Result) bool {
 	return false
 }
 
-// Shares reports whether a node may have what workers left.
-func (c *Pilot) Shares(with wire.NodeID) bool { return with == c.launcher || with == c.hub }
+// MayRead reports whether a node may have what workers left.
+func (c *Pilot) MayRead(with wire.NodeID) bool { return with == c.launcher || with == c.hub }
 
-// ShareWith lets a hub have what workers left.
-func (c *Pilot) ShareWith(hub wire.NodeID) { c.hub = hub }
+// AllowReader lets a hub have what workers left.
+func (c *Pilot) AllowReader(hub wire.NodeID) { c.hub = hub }
 
-// NewKeeper returns the Pilot with which a hub keeps what workers of a job left.
-func NewKeeper(now time.Duration, m *wire.Handover) *Pilot {
+// NewHolder returns the Pilot with which a hub keeps what workers of a job left.
+func NewHolder(now time.Duration, m *wire.Handover) *Pilot {
 	c := NewPilot(now, m.Primary, &wire.Grant{Job: m.Job, Epoch: m.Epoch, Lease: m.Lease})
 	c.ledAt -= wire.MaxTime // it has not heard the launcher
 	return c
 }
 
-// Keep takes a worker that a pilot has handed over.
-func (c *Pilot) Keep(now time.Duration, pilot wire.NodeID, m *wire.Handover, fx *Effects) error {
+// HoldWorker takes a worker that a pilot has handed over.
+func (c *Pilot) HoldWorker(now time.Duration, pilot wire.NodeID, m *wire.Handover, fx *Effects) error {
 	i, found := c.find(m.Worker)
 	switch {
 	case c.closing || c.primary != m.Primary:
@@ -106,22 +106,22 @@ func (c *Pilot) Keep(now time.Duration, pilot wire.NodeID, m *wire.Handover, fx 
 	return nil
 }
 
-// KeepTasks takes a bundle of a sweep's tasks that a pilot has handed over, and returns the number under
+// HoldTasks takes a bundle of a sweep's tasks that a pilot has handed over, and returns the number under
 // which it will be forgotten.
-func (c *Pilot) KeepTasks(now time.Duration, pilot wire.NodeID, m *wire.Handover, fx *Effects) (seq uint64, err error) {
+func (c *Pilot) HoldTasks(now time.Duration, pilot wire.NodeID, m *wire.Handover, fx *Effects) (seq uint64, err error) {
 	if c.closing {
 		return 0, errors.New("the job has ended, or is another node's")
 	}
 	if c.queue == nil {
 		c.queue = sweep.NewQueue(c.job, uint64(max(now, 1)))
 	}
-	c.queueing(fx, func(sx *sweep.Effects) { seq = c.queue.Keep(now, pilot, *m.Bundle, sx) })
+	c.queueing(fx, func(sx *sweep.Effects) { seq = c.queue.Hold(now, pilot, *m.Bundle, sx) })
 	return seq, nil
 }
 
-// Kept takes the report of a hub of a site: it has what attempts left whose pilots had to leave,
+// HeldByHub takes the report of a hub of a site: it has what attempts left whose pilots had to leave,
 // and stands in their place from now on.
-func (p *Primary) Kept(now time.Duration, hub wire.NodeID, site string, rep *wire.Report, fx *Effects) {
+func (p *Primary) HeldByHub(now time.Duration, hub wire.NodeID, site string, rep *wire.Report, fx *Effects) {
 	m := p.member(now, hub)
 	if m == nil {
 		return
@@ -149,5 +149,5 @@ func (p *Primary) move(now time.Duration, m *member, s *wire.Status, fx *Effects
 	m.live = insert(m.live, s.Attempt.Rank)
 	m.renewAt = now
 	r.node, r.claim, r.confirmed = m.id, 0, true // it has no claim there
-	p.update(fx, s.Attempt.Rank, Kept, "")
+	p.update(fx, s.Attempt.Rank, HeldByHub, "")
 }

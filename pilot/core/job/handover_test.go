@@ -29,7 +29,7 @@ func TestKept(t *testing.T) {
 		*fx = job.Effects{}
 		s := status(0, tt.attempt, wire.Exit{Reason: wire.ExitProgram})
 		s.Of = tt.of
-		p.Kept(time.Second, hub, tt.site, &wire.Report{Job: id, Seq: 1, Workers: []wire.Status{s}}, fx)
+		p.HeldByHub(time.Second, hub, tt.site, &wire.Report{Job: id, Seq: 1, Workers: []wire.Status{s}}, fx)
 		stopped := false
 		for _, x := range fx.Sends {
 			_, stop := x.Msg.(*wire.Stop)

@@ -66,9 +66,9 @@ func (c *Pilot) Use() (u Use) {
 	return u
 }
 
-// SetShare notes a bound on the workers here, -1 for none, and reports whether it is a new one.
-func (c *Pilot) SetShare(workers int) bool {
-	old := c.share
-	c.share = workers + 1
-	return c.share != old
+// SetQuota notes a bound on the workers here, -1 for none, and reports whether it is a new one.
+func (c *Pilot) SetQuota(workers int) bool {
+	old := c.quota
+	c.quota = workers + 1
+	return c.quota != old
 }

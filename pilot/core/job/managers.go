@@ -36,8 +36,8 @@ func (p *Primary) IsManager() bool { return p.sweep != nil && p.spec.Sweep.Manag
 // Calling reports whether nodes are telling this primary what they did under another one.
 func (p *Primary) Calling() bool { return p.sweep != nil && p.sweep.Calling() }
 
-// SharesStale reports whether the sites should get new shares soon.
-func (p *Primary) SharesStale() bool { return p.sweep.Stale() }
+// PartitionsStale reports whether the sites should get new shares soon.
+func (p *Primary) PartitionsStale() bool { return p.sweep.Stale() }
 
 // Appointments divides the open tasks and the workers of a sweep among sites, which keep their order
 // from call to call. Pilots of the near sites stop with the launcher. The caller completes the mandates.
@@ -63,12 +63,12 @@ func (p *Primary) Appointments(sites []Site, near []string) []wire.Appointment {
 	}
 	s, sum := &p.spec, p.spec.Program.Sum()
 	var list []wire.Appointment
-	for i, share := range p.sweep.Shares(names, weights, near) {
+	for i, share := range p.sweep.Partitions(names, weights, near) {
 		stock := sites[i].Queue || working[i] == 0 && weights[i] > 0
 		list = append(list, wire.Appointment{
 			Mandate: wire.Mandate{Job: s.ID, Program: sum, Size: uint32(max(1, workers[i])), By: p.self, Site: sites[i].Name, Pilots: uint32(sites[i].Pilots)},
 			Program: s.Program, Needs: s.Needs, Lease: s.Lease, Alone: sites[i].Lease, Beat: s.Beat, Queue: stock,
-			Tasks: uint32(s.Sweep.Tasks), Share: wire.TaskSetOf(share), Inputs: s.Sweep.Inputs, Retries: uint32(s.Sweep.Retries), MaxFails: uint32(p.sweep.FailsLeft()),
+			Tasks: uint32(s.Sweep.Tasks), Partition: wire.TaskSetOf(share), Inputs: s.Sweep.Inputs, Retries: uint32(s.Sweep.Retries), MaxFails: uint32(p.sweep.FailsLeft()),
 		})
 	}
 	return list
@@ -96,7 +96,7 @@ func ManagerSpec(a *wire.Appointment) Spec {
 	program := a.Program
 	program.Holders = []wire.NodeID{a.Mandate.Node}
 	return Spec{ID: a.Mandate.Job, Want: int(a.Mandate.Size), Needs: a.Needs, Program: program, Mandate: &a.Mandate, Lease: a.Lease, Alone: a.Alone, Beat: a.Beat,
-		Sweep: &sweep.Spec{Tasks: int(a.Tasks), Run: a.Share.Ranges(), Inputs: a.Inputs, Retries: int(a.Retries), MaxFails: int(a.MaxFails), Manager: true}}
+		Sweep: &sweep.Spec{Tasks: int(a.Tasks), Run: a.Partition.Ranges(), Inputs: a.Inputs, Retries: int(a.Retries), MaxFails: int(a.MaxFails), Manager: true}}
 }
 
 // Rejoin takes over a node that has worked for another primary, with no more than room of its workers.

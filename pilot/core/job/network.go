@@ -55,7 +55,7 @@ func (p *Primary) shunForNetwork(now time.Duration, m *member, fx *Effects) {
 
 // chooseNetwork decides by the claims that are about to be granted. It returns false when it has
 // shunned some of their pilots instead.
-func (p *Primary) chooseNetwork(now time.Duration, shares []share, fx *Effects) bool {
+func (p *Primary) chooseNetwork(now time.Duration, shares []allotment, fx *Effects) bool {
 	wanted := p.spec.Program.Network
 	if wanted == "" || p.someLives() {
 		return true

@@ -27,7 +27,7 @@ type Pilot struct {
 	queue   *sweep.Queue  // of a sweep's tasks; nil: the job is none
 	tasksAt time.Duration // when a pilot that leaves hands over what tasks left; 0: it stays
 	handed  bool          // the hub gets that
-	share   int           // 1 + the bound on a sweep's workers; 0: none
+	quota   int           // 1 + the bound on a sweep's workers; 0: none
 	closing bool          // nothing more is reported; the Pilot goes when its processes have ended
 
 	following

@@ -79,12 +79,12 @@ func (p *Primary) TaskReport(now time.Duration, from wire.NodeID, keeps string, 
 		managers := p.spec.Beat > 0
 		if managers && keeps != "" {
 			d.Locate(from, keeps)
-			d.Keeper(from, true)
+			d.AddHolder(from, true)
 		}
 		for i := range rep.Bundles {
 			b := &rep.Bundles[i]
 			if keeps != "" && d.Site(b.Of) == keeps {
-				d.Keeper(from, managers)
+				d.AddHolder(from, managers)
 			} else {
 				b.Of = wire.NodeID{} // nobody else's word counts for a pilot's tasks
 			}

@@ -25,7 +25,7 @@ const (
 // registry decides which events happen. Events are numbered from 1; 0 is none.
 type registry struct {
 	size      int // ranks of the job
-	log       []wire.PoolEvent
+	log       []wire.MembershipEvent
 	spent     int // of maxBytes
 	members   map[wire.Attempt]*member
 	elections map[string]*election
@@ -51,7 +51,7 @@ type election struct {
 }
 
 // sizeOf returns at least the number of bytes that an event takes in a message.
-func sizeOf(e *wire.PoolEvent) int {
+func sizeOf(e *wire.MembershipEvent) int {
 	return 36 + len(e.Name) + len(e.Data) + len(e.Site) + len(e.Host) + 13*len(e.To)
 }
 
@@ -59,7 +59,7 @@ func sizeOf(e *wire.PoolEvent) int {
 func (r *registry) last() uint64 { return uint64(len(r.log)) }
 
 // add appends an event and returns its number. Nothing follows the termination.
-func (r *registry) add(e wire.PoolEvent) uint64 {
+func (r *registry) add(e wire.MembershipEvent) uint64 {
 	if !r.terminated {
 		r.log = append(r.log, e)
 	}
@@ -67,63 +67,63 @@ func (r *registry) add(e wire.PoolEvent) uint64 {
 }
 
 // request handles a valid request of a worker on a node.
-func (r *registry) request(node wire.NodeID, q *wire.PoolEvent) (event uint64, refusal string) {
+func (r *registry) request(node wire.NodeID, q *wire.MembershipEvent) (event uint64, refusal string) {
 	m := r.members[q.Member]
 	switch {
-	case r.terminated && (q.Kind == wire.PoolLeft || q.Kind == wire.PoolTerminated):
+	case r.terminated && (q.Kind == wire.MemberLeft || q.Kind == wire.MembershipTerminated):
 		return r.last(), ""
 	case r.terminated:
 		return 0, Terminated
-	case m == nil && q.Kind == wire.PoolJoined:
+	case m == nil && q.Kind == wire.MemberJoined:
 		return r.join(node, q)
 	case m == nil || m.node != node:
 		return 0, NotJoined
-	case q.Kind == wire.PoolLeft || q.Kind == wire.PoolDied:
-		r.end([]wire.PoolEvent{*q})
+	case q.Kind == wire.MemberLeft || q.Kind == wire.MemberDied:
+		r.end([]wire.MembershipEvent{*q})
 		return m.ended, ""
 	case m.ended != 0:
 		return 0, Ended
 	}
 	switch q.Kind {
-	case wire.PoolJoined:
+	case wire.MemberJoined:
 		return m.joined, ""
-	case wire.PoolElected:
+	case wire.MemberElected:
 		return r.elect(m, q)
-	case wire.PoolSignal:
+	case wire.MemberSignal:
 		return r.signal(q)
-	case wire.PoolMaybeDead:
+	case wire.MemberMaybeDead:
 		return r.doubt(q)
-	case wire.PoolTerminated:
-		event = r.add(wire.PoolEvent{Kind: q.Kind, Member: m.id, Data: q.Data})
+	case wire.MembershipTerminated:
+		event = r.add(wire.MembershipEvent{Kind: q.Kind, Member: m.id, Data: q.Data})
 		r.terminated = true
 		return event, ""
 	}
 	return 0, notRequest
 }
 
-func (r *registry) join(node wire.NodeID, q *wire.PoolEvent) (event uint64, refusal string) {
+func (r *registry) join(node wire.NodeID, q *wire.MembershipEvent) (event uint64, refusal string) {
 	switch {
 	case r.closed:
 		return 0, Closed
 	case len(r.members) > 0 && q.Closed != r.closedWorld:
 		return 0, OtherWorld
 	}
-	event = r.add(wire.PoolEvent{Kind: q.Kind, Member: q.Member, Site: q.Site, Host: q.Host, Data: q.Data})
+	event = r.add(wire.MembershipEvent{Kind: q.Kind, Member: q.Member, Site: q.Site, Host: q.Host, Data: q.Data})
 	r.members[q.Member] = &member{id: q.Member, node: node, joined: event}
 	r.closedWorld = q.Closed
 	if r.present++; r.closedWorld && r.present == r.size {
 		r.closed = true
-		r.add(wire.PoolEvent{Kind: wire.PoolClosed})
+		r.add(wire.MembershipEvent{Kind: wire.MembershipClosed})
 	}
 	return event, ""
 }
 
 // end takes members out that have left or died at one time. None of them succeeds another.
-func (r *registry) end(ends []wire.PoolEvent) {
+func (r *registry) end(ends []wire.MembershipEvent) {
 	var vacant []*election
 	for _, e := range ends {
 		if m := r.members[e.Member]; m != nil && m.ended == 0 {
-			m.ended = r.add(wire.PoolEvent{Kind: e.Kind, Member: m.id})
+			m.ended = r.add(wire.MembershipEvent{Kind: e.Kind, Member: m.id})
 			r.present--
 			vacant = append(vacant, m.won...)
 		}
@@ -134,7 +134,7 @@ func (r *registry) end(ends []wire.PoolEvent) {
 }
 
 // spend reports whether the pool has room for what a request adds.
-func (r *registry) spend(q *wire.PoolEvent) bool {
+func (r *registry) spend(q *wire.MembershipEvent) bool {
 	if r.spent+sizeOf(q) > maxBytes {
 		return false
 	}
@@ -142,7 +142,7 @@ func (r *registry) spend(q *wire.PoolEvent) bool {
 	return true
 }
 
-func (r *registry) elect(m *member, q *wire.PoolEvent) (event uint64, refusal string) {
+func (r *registry) elect(m *member, q *wire.MembershipEvent) (event uint64, refusal string) {
 	e := r.elections[q.Name]
 	if m.candidacies[q.Name] {
 		return e.elected, ""
@@ -173,21 +173,21 @@ func (r *registry) decide(e *election) {
 	}
 	m := e.candidates[max(0, slices.IndexFunc(e.candidates, func(m *member) bool { return m.suspected == 0 }))]
 	m.won = append(m.won, e)
-	e.elected = r.add(wire.PoolEvent{Kind: wire.PoolElected, Member: m.id, Name: e.name})
+	e.elected = r.add(wire.MembershipEvent{Kind: wire.MemberElected, Member: m.id, Name: e.name})
 }
 
-func (r *registry) signal(q *wire.PoolEvent) (event uint64, refusal string) {
+func (r *registry) signal(q *wire.MembershipEvent) (event uint64, refusal string) {
 	if slices.ContainsFunc(q.To, func(id wire.Attempt) bool { return r.members[id] == nil }) {
 		return 0, NoSuchMember
 	}
 	if !r.spend(q) {
 		return 0, Full
 	}
-	return r.add(wire.PoolEvent{Kind: q.Kind, Member: q.Member, Name: q.Name, Data: q.Data, To: q.To}), ""
+	return r.add(wire.MembershipEvent{Kind: q.Kind, Member: q.Member, Name: q.Name, Data: q.Data, To: q.To}), ""
 }
 
 // doubt handles one member's suspicion of another.
-func (r *registry) doubt(q *wire.PoolEvent) (event uint64, refusal string) {
+func (r *registry) doubt(q *wire.MembershipEvent) (event uint64, refusal string) {
 	if len(q.To) != 1 || r.members[q.To[0]] == nil {
 		return 0, NoSuchMember
 	}
@@ -204,7 +204,7 @@ func (r *registry) doubt(q *wire.PoolEvent) (event uint64, refusal string) {
 
 func (r *registry) suspect(m *member) {
 	if m.ended == 0 && m.suspected == 0 {
-		m.suspected = r.add(wire.PoolEvent{Kind: wire.PoolMaybeDead, Member: m.id})
+		m.suspected = r.add(wire.MembershipEvent{Kind: wire.MemberMaybeDead, Member: m.id})
 	}
 }
 
@@ -212,6 +212,6 @@ func (r *registry) suspect(m *member) {
 func (r *registry) refute(m *member, have uint64) {
 	if m.ended == 0 && m.suspected != 0 && have >= m.suspected {
 		m.suspected = 0
-		r.add(wire.PoolEvent{Kind: wire.PoolAlive, Member: m.id})
+		r.add(wire.MembershipEvent{Kind: wire.MemberAlive, Member: m.id})
 	}
 }

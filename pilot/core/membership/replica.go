@@ -13,19 +13,19 @@ const beatEvery = 2 * time.Second
 // Request is what a worker asks of its pool.
 type Request struct {
 	Ticket uint64 // comes back with the answer
-	Event  wire.PoolEvent
+	Event  wire.MembershipEvent
 }
 
 // Answer answers a [Request]. It never comes before the event that it names.
 type Answer struct {
 	Ticket uint64
-	wire.PoolAnswer
+	wire.MembershipAnswer
 }
 
 // News is what a pilot's workers have not heard yet.
 type News struct {
 	Job     wire.JobID
-	Events  []wire.PoolEvent // the next ones, without a gap; not to be changed
+	Events  []wire.MembershipEvent // the next ones, without a gap; not to be changed
 	Answers []Answer
 }
 
@@ -48,7 +48,7 @@ type Replica struct {
 func NewReplica(id wire.JobID, life uint64) *Replica { return &Replica{id: id, life: life} }
 
 // Ask takes a valid request. The caller bounds how many are open at a time.
-func (r *Replica) Ask(now time.Duration, q Request) *wire.PoolRequests {
+func (r *Replica) Ask(now time.Duration, q Request) *wire.MembershipRequests {
 	if r.queue = append(r.queue, q); r.sent > 0 {
 		return nil
 	}
@@ -56,10 +56,10 @@ func (r *Replica) Ask(now time.Duration, q Request) *wire.PoolRequests {
 }
 
 // send returns the current batch, or begins the next one.
-func (r *Replica) send(now time.Duration) *wire.PoolRequests {
+func (r *Replica) send(now time.Duration) *wire.MembershipRequests {
 	r.beatAt = now + beatEvery
 	if r.sent == 0 && len(r.queue) > 0 {
-		r.sent = min(len(r.queue), wire.MaxPoolRequests)
+		r.sent = min(len(r.queue), wire.MaxMembershipRequests)
 		r.batch++
 	}
 	m := r.acknowledgement()
@@ -69,12 +69,12 @@ func (r *Replica) send(now time.Duration) *wire.PoolRequests {
 	return m
 }
 
-func (r *Replica) acknowledgement() *wire.PoolRequests {
-	return &wire.PoolRequests{Job: r.id, Life: r.life, Have: r.have}
+func (r *Replica) acknowledgement() *wire.MembershipRequests {
+	return &wire.MembershipRequests{Job: r.id, Life: r.life, Have: r.have}
 }
 
 // Receive takes a message of the primary.
-func (r *Replica) Receive(now time.Duration, m *wire.PoolEvents) (News, *wire.PoolRequests) {
+func (r *Replica) Receive(now time.Duration, m *wire.MembershipEvents) (News, *wire.MembershipRequests) {
 	news := News{Job: r.id}
 	if m.Life != r.life {
 		return news, nil
@@ -111,7 +111,7 @@ func (r *Replica) Receive(now time.Duration, m *wire.PoolEvents) (News, *wire.Po
 func (r *Replica) Next() time.Duration { return r.beatAt }
 
 // Tick lets time pass.
-func (r *Replica) Tick(now time.Duration) *wire.PoolRequests {
+func (r *Replica) Tick(now time.Duration) *wire.MembershipRequests {
 	if now < r.beatAt {
 		return nil
 	}

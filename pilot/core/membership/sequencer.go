@@ -32,7 +32,7 @@ type Job interface {
 // Send is a message for a pilot.
 type Send struct {
 	To  wire.NodeID
-	Msg *wire.PoolEvents
+	Msg *wire.MembershipEvents
 }
 
 // A Sequencer is the pool at the job's primary.
@@ -59,10 +59,10 @@ type follower struct {
 	members []*member
 	life    uint64
 	have    uint64
-	batch   uint64            // the last one that was handled
-	answers []wire.PoolAnswer // to it
-	awaits  uint64            // the newest event that they name; 0: it is not among those that ask
-	silence int               // in rounds
+	batch   uint64                  // the last one that was handled
+	answers []wire.MembershipAnswer // to it
+	awaits  uint64                  // the newest event that they name; 0: it is not among those that ask
+	silence int                     // in rounds
 
 	flying   int // bytes of the one message with events that it has not acknowledged
 	age      int // of that message, in rounds
@@ -78,7 +78,7 @@ func NewSequencer(now time.Duration, id wire.JobID, size int, job Job) *Sequence
 
 // Receive takes the message of a pilot at a site, and returns the reply or nil. It ignores pilots
 // without a grant.
-func (s *Sequencer) Receive(from wire.NodeID, site string, m *wire.PoolRequests) *wire.PoolEvents {
+func (s *Sequencer) Receive(from wire.NodeID, site string, m *wire.MembershipRequests) *wire.MembershipEvents {
 	f := s.pilots[from]
 	if !s.job.Granted(from) || m.Have > s.reg.last() || f != nil && m.Life < f.life {
 		return nil
@@ -109,13 +109,13 @@ func (s *Sequencer) Receive(from wire.NodeID, site string, m *wire.PoolRequests)
 	if len(m.Requests) == 0 {
 		return nil
 	}
-	return &wire.PoolEvents{Job: s.id, Life: f.life, Batch: f.batch, Answers: f.answers}
+	return &wire.MembershipEvents{Job: s.id, Life: f.life, Batch: f.batch, Answers: f.answers}
 }
 
-func (s *Sequencer) answer(f *follower, q wire.PoolEvent) (a wire.PoolAnswer) {
+func (s *Sequencer) answer(f *follower, q wire.MembershipEvent) (a wire.MembershipAnswer) {
 	stranger := s.reg.members[q.Member] == nil
 	if stranger && !s.job.Runs(f.node, q.Member) {
-		return wire.PoolAnswer{Refusal: Ended}
+		return wire.MembershipAnswer{Refusal: Ended}
 	}
 	q.Site = f.site
 	a.Event, a.Refusal = s.reg.request(f.node, &q)
@@ -144,13 +144,13 @@ func (s *Sequencer) release(f *follower) {
 }
 
 // End takes the workers whose end the job has seen at one time, as [Exit] describes them.
-func (s *Sequencer) End(exits []wire.PoolEvent) { s.reg.end(exits) }
+func (s *Sequencer) End(exits []wire.MembershipEvent) { s.reg.end(exits) }
 
 // Exit returns the event for a worker that has ended: it has left if its program ended well.
-func Exit(key wire.Key, exit wire.Exit) wire.PoolEvent {
-	e := wire.PoolEvent{Kind: wire.PoolDied, Member: wire.Attempt{Rank: key.Rank, Attempt: key.Attempt}}
+func Exit(key wire.Key, exit wire.Exit) wire.MembershipEvent {
+	e := wire.MembershipEvent{Kind: wire.MemberDied, Member: wire.Attempt{Rank: key.Rank, Attempt: key.Attempt}}
 	if exit.OK() {
-		e.Kind = wire.PoolLeft
+		e.Kind = wire.MemberLeft
 	}
 	return e
 }
@@ -235,5 +235,5 @@ func (s *Sequencer) nextBatch(f *follower) Send {
 		f.flying += sizeOf(&s.reg.log[end])
 	}
 	s.flying[f.site] += f.flying
-	return Send{f.node, &wire.PoolEvents{Job: s.id, Life: f.life, After: f.have, Events: s.reg.log[f.have:end:end]}}
+	return Send{f.node, &wire.MembershipEvents{Job: s.id, Life: f.life, After: f.have, Events: s.reg.log[f.have:end:end]}}
 }

@@ -61,23 +61,23 @@ const (
 )
 
 type task struct {
-	newest   uint32 // attempt
-	attempt  uint32 // that counts, and its pilot
-	pilot    int32
-	earlier  uint32 // attempt of a pilot that was lost, and may come back with a result first; 0: none
-	owner    int32  // that pilot
-	state    taskState
-	recalled bool
-	lost     bool            // its pilot is, and has not answered
-	kept     bool            // a hub has what it left, and its pilot may have it, too
-	reason   wire.ExitReason // of its end
-	losses   uint8
-	retries  uint16
-	status   int32  // of its program
-	retried  uint16 // the attempts that retries counts, see attemptBit
-	share    uint16 // 1 + the site in whose share it is; 0: none
-	sites    uint32 // that have had it, see siteBit
-	holder   int32  // for a manager, 1 + the node that has its result; 0: home
+	newest    uint32 // attempt
+	attempt   uint32 // that counts, and its pilot
+	pilot     int32
+	earlier   uint32 // attempt of a pilot that was lost, and may come back with a result first; 0: none
+	owner     int32  // that pilot
+	state     taskState
+	recalled  bool
+	lost      bool            // its pilot is, and has not answered
+	heldByHub bool            // a hub has what it left, and its pilot may have it, too
+	reason    wire.ExitReason // of its end
+	losses    uint8
+	retries   uint16
+	status    int32  // of its program
+	retried   uint16 // the attempts that retries counts, see attemptBit
+	partition uint16 // 1 + the site in whose share it is; 0: none
+	sites     uint32 // that have had it, see siteBit
+	holder    int32  // for a manager, 1 + the node that has its result; 0: home
 }
 
 // pilot is a node as the dispatcher knows it.

@@ -61,9 +61,9 @@ func (d *Dispatcher) look(now time.Duration) {
 	}
 }
 
-// share returns how many tasks more than workers a pilot should have, and with how many it
+// prefetch returns how many tasks more than workers a pilot should have, and with how many it
 // runs out of them before it gets more.
-func (d *Dispatcher) share(now time.Duration, p *pilot) (most, least int) {
+func (d *Dispatcher) prefetch(now time.Duration, p *pilot) (most, least int) {
 	long := p.pace > 50*p.turn()
 	if p.pace == 0 || !p.host.well && (len(p.host.failed) > 0 || now-p.since < trialTime) || long && d.ahead < d.slots {
 		return 0, 0
@@ -84,7 +84,7 @@ func (d *Dispatcher) feed(now time.Duration, p *pilot, fx *Effects) {
 	if d.wait.n == 0 || d.Calling() || d.stopped != "" || len(p.gathers) >= maxGathers || !d.open(p) {
 		return
 	}
-	most, least := d.share(now, p)
+	most, least := d.prefetch(now, p)
 	n := p.slots + most - p.given
 	if n <= 0 || p.given >= p.slots+least && n < most/2 {
 		return
@@ -135,7 +135,7 @@ func (d *Dispatcher) next(p *pilot, n int) wire.Batch {
 		if t.earlier = 0; t.lost {
 			t.earlier, t.owner = t.attempt, t.pilot
 		}
-		t.state, t.pilot, t.attempt, t.newest, t.recalled, t.lost, t.kept = taskGiven, p.index, b.Attempt, b.Attempt, false, false, false
+		t.state, t.pilot, t.attempt, t.newest, t.recalled, t.lost, t.heldByHub = taskGiven, p.index, b.Attempt, b.Attempt, false, false, false
 		p.order = append(p.order, i)
 		p.given++
 		d.moved++
@@ -174,7 +174,7 @@ func (d *Dispatcher) recall(now time.Duration) {
 		if d.Calling() {
 			continue
 		}
-		most, least := d.share(now, p)
+		most, least := d.prefetch(now, p)
 		if has := p.given - p.slots; has < least || has < 0 {
 			need += most - has
 		}

@@ -126,8 +126,8 @@ func (q *Queue) Ended(now time.Duration, b wire.Bundle, fx *Effects) {
 	q.Tick(now, fx)
 }
 
-// Keep takes a bundle of another pilot, for a hub. It returns its number here.
-func (q *Queue) Keep(now time.Duration, pilot wire.NodeID, b wire.Bundle, fx *Effects) (seq uint64) {
+// Hold takes a bundle of another pilot, for a hub. It returns its number here.
+func (q *Queue) Hold(now time.Duration, pilot wire.NodeID, b wire.Bundle, fx *Effects) (seq uint64) {
 	b.Seq, b.Of = q.last+1, pilot
 	q.term = max(q.term, 1) // nobody gives it tasks
 	q.running += len(b.Ended)

@@ -136,7 +136,7 @@ func (d *Dispatcher) release(i uint32, keeps *pilot) {
 		}
 	}
 	d.wait.remove(i)
-	t.state, t.earlier, t.recalled, t.lost, t.kept = taskWaits, 0, false, false, false
+	t.state, t.earlier, t.recalled, t.lost, t.heldByHub = taskWaits, 0, false, false, false
 }
 
 // adopt takes the end of an attempt that another primary has started. It reports whether that is the

@@ -15,7 +15,7 @@ func shared(t *testing.T, retries int) *sweep.Dispatcher {
 	if err != nil {
 		t.Fatal(err)
 	}
-	got := d.Shares([]string{"a", "b"}, []int{7, 3}, nil)
+	got := d.Partitions([]string{"a", "b"}, []int{7, 3}, nil)
 	if want := []wire.Range{{First: 3, Count: 7}, {Count: 3}}; !slices.Equal(slices.Concat(got...), want) {
 		t.Fatalf("shares %v, want %v", got, want)
 	}
@@ -60,7 +60,7 @@ func TestSharesOfHeldTasks(t *testing.T) {
 		d.Locate(wire.NodeID{byte(i + 1)}, site)
 		d.Slots(time.Second, wire.NodeID{byte(i + 1)}, site, 2, new(sweep.Effects))
 	}
-	got := d.Shares([]string{"a", "b"}, []int{0, 1}, []string{"here"})
+	got := d.Partitions([]string{"a", "b"}, []int{0, 1}, []string{"here"})
 	if !slices.Equal(got[0], []wire.Range{{Count: 2}}) || !slices.Equal(got[1], []wire.Range{{First: 2, Count: 2}, {First: 6, Count: 4}}) {
 		t.Errorf("shares %v", got)
 	}

@@ -115,7 +115,7 @@ func (d *Dispatcher) take(p *pilot, b *wire.Bundle, fx *Effects) {
 		}
 		t := &d.tasks[e.Index]
 		if t.state == taskComing && at != p && t.pilot == p.index && t.attempt == e.Attempt {
-			t.kept = true // its pilot may be gone before all is fetched from there
+			t.heldByHub = true // its pilot may be gone before all is fetched from there
 			want = append(want, e)
 			continue
 		}
@@ -292,7 +292,7 @@ func (d *Dispatcher) gathered(p *pilot, g *gather, err string, fx *Effects) {
 		if t.pilot != ran.index || t.attempt != e.Attempt || t.state != taskComing {
 			continue // it runs again
 		}
-		if err != "" && t.kept && ran == p {
+		if err != "" && t.heldByHub && ran == p {
 			continue // it comes from the hub
 		}
 		t.state = taskDone

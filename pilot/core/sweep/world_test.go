@@ -212,7 +212,7 @@ func (w *world) pilot(m *machine, f func(fx *sweep.Effects)) {
 				w.t.Fatal(err)
 			}
 			if m == w.hub {
-				w.d.Keeper(m.id, false)
+				w.d.AddHolder(m.id, false)
 			}
 			w.primary(func(fx *sweep.Effects) { w.d.Report(w.now, m.id, msg.(*wire.TaskReport), fx) })
 		})

@@ -23,9 +23,9 @@ const (
 	cacheName  = "cache"
 )
 
-// MaxKept bounds what is kept on a host for later sessions: 20 GB, some five environments with
+// MaxCacheBytes bounds what is kept on a host for later sessions: 20 GB, some five environments with
 // PyTorch.
-const MaxKept = 20e9
+const MaxCacheBytes = 20e9
 
 // lockEvery is how often a lock is tried that somebody else has.
 const lockEvery = 100 * time.Millisecond
@@ -232,15 +232,15 @@ func protect(dir string) (size int64, err error) {
 	return size, err
 }
 
-// Kept is a tree that a store has.
-type Kept struct {
+// CachedTree is a tree that a store has.
+type CachedTree struct {
 	Path  string
 	Bytes int64
 	Used  time.Time // for the last time
 }
 
 // List returns the trees that are whole, the one used last first.
-func (s *Store) List() (list []Kept) {
+func (s *Store) List() (list []CachedTree) {
 	if disk.CheckDir(s.Dir) != nil {
 		return nil
 	}
@@ -250,7 +250,7 @@ func (s *Store) List() (list []Kept) {
 		if !e.IsDir() {
 			continue
 		}
-		k := Kept{Path: p.path}
+		k := CachedTree{Path: p.path}
 		if r := p.read(); r != nil {
 			k.Bytes = r.Bytes
 		}
@@ -259,7 +259,7 @@ func (s *Store) List() (list []Kept) {
 		}
 		list = append(list, k)
 	}
-	slices.SortFunc(list, func(a, b Kept) int { return b.Used.Compare(a.Used) })
+	slices.SortFunc(list, func(a, b CachedTree) int { return b.Used.Compare(a.Used) })
 	return list
 }
 
@@ -301,7 +301,7 @@ func (p *Place) remove() (gone bool, err error) {
 
 // Clear removes all trees that nobody uses, and the directory when it is empty then. It returns
 // what it removed.
-func (s *Store) Clear() (removed []Kept, err error) {
+func (s *Store) Clear() (removed []CachedTree, err error) {
 	var errs []error
 	for _, k := range s.List() {
 		p := &Place{store: s, path: k.Path}

@@ -126,22 +126,22 @@ func TestPrepare(t *testing.T) {
 	java := fakeJava(t, dir, "17", true)
 	f := runtimes.Finder{Getenv: env("JAVA_HOME", dir), Dirs: []string{}}
 	got, err := f.Prepare(t.Context(), runtimes.App{Kind: runtimes.JVM, Java: 11, MainClass: "M"}, runtimes.Options{
-		Dir: "/sandbox", Temp: "/tmp/0", App: "app.jar", Args: []string{"-x", "y"}, Memory: 2 << 30, Cores: 2, JVMOpts: []string{"-Xmx1g"},
+		Dir: "/work", Temp: "/tmp/0", App: "app.jar", Args: []string{"-x", "y"}, Memory: 2 << 30, Cores: 2, JVMOpts: []string{"-Xmx1g"},
 	})
 	want := runtimes.Launch{
-		Argv: []string{java, "-XX:-UsePerfData", "-XX:ErrorFile=/sandbox/hs_err_pid%p.log", "-Djava.io.tmpdir=/tmp/0",
+		Argv: []string{java, "-XX:-UsePerfData", "-XX:ErrorFile=/work/hs_err_pid%p.log", "-Djava.io.tmpdir=/tmp/0",
 			"-XX:ActiveProcessorCount=2", "-Xmx1792m", "-Xmx1g", "-jar", "./app.jar", "-x", "y"},
 		Env: []string{"JAVA_HOME=" + filepath.Dir(filepath.Dir(java))},
 	}
 	if d := cmp.Diff(want, got); err != nil || d != "" {
 		t.Errorf("Prepare: %v (-want +got):\n%s", err, d)
 	}
-	got, err = f.Prepare(t.Context(), runtimes.App{Kind: runtimes.Script}, runtimes.Options{Dir: "/sandbox", App: "bin/run", Args: []string{"a"}})
+	got, err = f.Prepare(t.Context(), runtimes.App{Kind: runtimes.Script}, runtimes.Options{Dir: "/work", App: "bin/run", Args: []string{"a"}})
 	if d := cmp.Diff(runtimes.Launch{Argv: []string{"./bin/run", "a"}}, got); err != nil || d != "" {
 		t.Errorf("Prepare script: %v (-want +got):\n%s", err, d)
 	}
 	for from, want := range map[string]string{"bin": "./run", "bin/x": "../run", "lib": "../bin/run"} {
-		got, err = f.Prepare(t.Context(), runtimes.App{Kind: runtimes.Script}, runtimes.Options{Dir: "/sandbox", App: "bin/run", From: from})
+		got, err = f.Prepare(t.Context(), runtimes.App{Kind: runtimes.Script}, runtimes.Options{Dir: "/work", App: "bin/run", From: from})
 		if d := cmp.Diff(runtimes.Launch{Argv: []string{want}}, got); err != nil || d != "" {
 			t.Errorf("from %s: %v, %s", from, err, d)
 		}

@@ -10,7 +10,7 @@ import (
 
 // Options say in which world an application will run.
 type Options struct {
-	// Dir is the absolute path of the worker's sandbox.
+	// Dir is the absolute path of the worker's working directory.
 	Dir string
 	// Temp is that of its directory for temporary files; empty for the host's.
 	Temp string
@@ -45,7 +45,7 @@ func (f *Finder) Prepare(ctx context.Context, app App, o Options) (Launch, error
 		return Launch{Argv: append([]string{o.App}, o.Args...)}, nil // whoever starts it finds it on the worker's PATH
 	}
 	if !filepath.IsLocal(filepath.FromSlash(o.App)) {
-		return Launch{}, fmt.Errorf("prepare %q: not a path inside the sandbox", o.App)
+		return Launch{}, fmt.Errorf("prepare %q: not a path inside the working directory", o.App)
 	}
 	switch app.Kind {
 	case Native, Script:
@@ -78,7 +78,7 @@ func (o Options) path() string {
 
 func home(java string) string { return filepath.Dir(filepath.Dir(java)) }
 
-// jvmFlags keep a JVM within its slot and its files within the sandbox.
+// jvmFlags keep a JVM within its slot and its files within the working directory.
 func jvmFlags(o Options) []string {
 	flags := []string{
 		"-XX:-UsePerfData", // else a file in /tmp that outlives a killed JVM

@@ -160,10 +160,10 @@ func removeHeld(path string) error {
 	return disk.Remove(gone)
 }
 
-// Sweep removes what killed agents left below a base directory: session directories without an
+// RemoveStale removes what killed agents left below a base directory: session directories without an
 // agent, with the processes that still run in them, and old pilot programs and files. It returns what it
 // removed. It goes on after errors, until ctx ends.
-func Sweep(ctx context.Context, base string) (removed []string, err error) {
+func RemoveStale(ctx context.Context, base string) (removed []string, err error) {
 	if err := disk.CheckDir(base); err != nil {
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil, nil
@@ -181,7 +181,7 @@ func Sweep(ctx context.Context, base string) (removed []string, err error) {
 		}
 		path := filepath.Join(base, e.Name())
 		if strings.HasPrefix(e.Name(), resultsPrefix) && e.IsDir() {
-			gone, e := sweepResults(path)
+			gone, e := removeExpiredResults(path)
 			removed, err = append(removed, gone...), errors.Join(err, e)
 			continue
 		}
@@ -237,7 +237,7 @@ func removeAbandoned(path string) (bool, error) {
 	if lockFile(f, true) != nil {
 		return false, nil
 	}
-	_, err = process.Sweep(filepath.Join(path, LockName))
+	_, err = process.RemoveStale(filepath.Join(path, LockName))
 	if err := errors.Join(err, removeHeld(path)); err != nil {
 		return false, fmt.Errorf("sweep: %w", err)
 	}

@@ -170,7 +170,7 @@ func TestSweep(t *testing.T) {
 			}
 		}
 	}
-	removed, err := Sweep(t.Context(), base)
+	removed, err := RemoveStale(t.Context(), base)
 	if err != nil {
 		t.Error(err)
 	}
@@ -186,7 +186,7 @@ func TestSweep(t *testing.T) {
 		t.Error("a sweep followed a link out of the base")
 	}
 	leave(t, held)
-	if removed, err := Sweep(t.Context(), filepath.Join(base, "absent")); err != nil || removed != nil {
+	if removed, err := RemoveStale(t.Context(), filepath.Join(base, "absent")); err != nil || removed != nil {
 		t.Errorf("sweeping nothing: %q, %v", removed, err)
 	}
 }
@@ -210,7 +210,7 @@ func TestSweepHolds(t *testing.T) {
 		}
 		var wg sync.WaitGroup
 		wg.Go(func() {
-			if _, err := Sweep(t.Context(), base); err != nil {
+			if _, err := RemoveStale(t.Context(), base); err != nil {
 				t.Error(err)
 			}
 		})
@@ -261,7 +261,7 @@ func TestHostileBase(t *testing.T) {
 				t.Errorf("got error %v, want one that says %q", err, c.text)
 			}
 			if name != "no parent" {
-				if removed, err := Sweep(t.Context(), base); err == nil || removed != nil {
+				if removed, err := RemoveStale(t.Context(), base); err == nil || removed != nil {
 					t.Errorf("swept %q, %v", removed, err)
 				}
 			}

@@ -4,7 +4,7 @@
 // there ([Dir]), which all of its agents on the host share. Each agent holds a shared
 // lock on it. The last agent to leave removes everything. An agent that was killed cannot:
 // then its reaper, a process that outlives it, removes what it left, or the next
-// agent that comes does ([Sweep]).
+// agent that comes does ([RemoveStale]).
 //
 // Results that could not be brought home stay beside the session's directory until their
 // lease ends ([Results]). So do the files of jobs, where a site keeps them for later runs ([Files]).

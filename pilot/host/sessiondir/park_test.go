@@ -46,7 +46,7 @@ func TestPark(t *testing.T) {
 	if err := dir.Leave(); err != nil {
 		t.Fatal(err)
 	}
-	if removed, err := sessiondir.Sweep(t.Context(), base); len(removed) > 0 || err != nil {
+	if removed, err := sessiondir.RemoveStale(t.Context(), base); len(removed) > 0 || err != nil {
 		t.Errorf("the next agent removed %q: %v", removed, err)
 	}
 	got, _ := fs.Glob(os.DirFS(place), "*/*")

@@ -36,7 +36,7 @@ func ReaperMain(pipe io.Reader, dir, me string) error {
 	var err error
 	for deadline := time.Now().Add(reaperTime); time.Now().Before(deadline); time.Sleep(reaperPause) {
 		if _, err = os.Lstat(filepath.Join(dir, "workers-"+me)); err == nil {
-			process.Sweep(filepath.Join(dir, LockName)) //nolint:errcheck // it is looked at again
+			process.RemoveStale(filepath.Join(dir, LockName)) //nolint:errcheck // it is looked at again
 			err = errors.New("processes of its workers are still there")
 			continue
 		}

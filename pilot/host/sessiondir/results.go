@@ -133,8 +133,8 @@ func (s *Results) reserve(name string) (release func(), err error) {
 	}
 }
 
-// sweepResults removes results below a directory whose lease is over.
-func sweepResults(dir string) (removed []string, err error) {
+// removeExpiredResults removes results below a directory whose lease is over.
+func removeExpiredResults(dir string) (removed []string, err error) {
 	if disk.CheckDir(dir) != nil {
 		return nil, nil
 	}

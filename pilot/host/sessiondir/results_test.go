@@ -29,7 +29,7 @@ func TestSweepStays(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	removed, err := Sweep(t.Context(), base)
+	removed, err := RemoveStale(t.Context(), base)
 	if d := cmp.Diff([]string{filepath.Join(dir, "worker-0-1")}, removed); d != "" || err != nil {
 		t.Errorf("removed (-want +got), error %v:\n%s", err, d)
 	}
@@ -42,7 +42,7 @@ func TestSweepStays(t *testing.T) {
 type swept struct{ Folder }
 
 func (s swept) MoveTo(path string) error {
-	if _, err := sweepResults(filepath.Dir(path)); err != nil {
+	if _, err := removeExpiredResults(filepath.Dir(path)); err != nil {
 		return err
 	}
 	return s.Folder.MoveTo(path)

@@ -58,17 +58,17 @@ func (w *Worker) serve(c net.Conn) {
 func (w *Worker) route(c net.Conn, r *request) *response {
 	switch r.method + " " + strings.Trim(r.url.Path, "/") {
 	case "POST join":
-		return w.ask(wire.PoolJoined, r.body)
+		return w.ask(wire.MemberJoined, r.body)
 	case "POST leave":
-		return w.ask(wire.PoolLeft, r.body)
+		return w.ask(wire.MemberLeft, r.body)
 	case "POST elect":
-		return w.ask(wire.PoolElected, r.body)
+		return w.ask(wire.MemberElected, r.body)
 	case "POST signal":
-		return w.ask(wire.PoolSignal, r.body)
+		return w.ask(wire.MemberSignal, r.body)
 	case "POST maybe-dead":
-		return w.ask(wire.PoolMaybeDead, r.body)
+		return w.ask(wire.MemberMaybeDead, r.body)
 	case "POST terminate":
-		return w.ask(wire.PoolTerminated, r.body)
+		return w.ask(wire.MembershipTerminated, r.body)
 	case "GET events":
 		after, err := strconv.Atoi(cmp.Or(r.url.Query().Get("after"), "0"))
 		if err != nil || after < 0 {
@@ -85,12 +85,12 @@ func (w *Worker) route(c net.Conn, r *request) *response {
 
 func (w *Worker) member() wire.Attempt { return wire.Attempt{Rank: w.key.Rank, Attempt: w.key.Attempt} }
 
-func (w *Worker) ask(kind wire.PoolKind, body []byte) *response {
+func (w *Worker) ask(kind wire.MembershipKind, body []byte) *response {
 	e, err := parseRequest(kind, body)
 	if err != nil {
 		return refusal(statusBad, "%v", err)
 	}
-	if e.Member = w.member(); kind == wire.PoolJoined {
+	if e.Member = w.member(); kind == wire.MemberJoined {
 		e.Host = wire.Clip(w.host, wire.MaxName)
 	}
 	w.asked.Store(true)
@@ -100,7 +100,7 @@ func (w *Worker) ask(kind wire.PoolKind, body []byte) *response {
 		return refusal(statusGone, membership.Terminated)
 	case a.Refusal != "":
 		return refusal(statusConflict, "%s", a.Refusal)
-	case kind == wire.PoolJoined:
+	case kind == wire.MemberJoined:
 		w.joined.Store(true)
 	}
 	entries, _ := w.server.read(w.history)
@@ -127,7 +127,7 @@ func (w *Worker) stream(c net.Conn, after int) {
 			if next >= after && (len(e.to) == 0 || slices.Contains(e.to, me)) {
 				out.Write(e.line) //nolint:errcheck // Flush returns it
 			}
-			if e.kind == wire.PoolTerminated || e.member == me && (e.kind == wire.PoolLeft || e.kind == wire.PoolDied) {
+			if e.kind == wire.MembershipTerminated || e.member == me && (e.kind == wire.MemberLeft || e.kind == wire.MemberDied) {
 				out.Flush() //nolint:errcheck // the stream ends anyway
 				return
 			}

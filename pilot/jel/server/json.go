@@ -13,9 +13,9 @@ import (
 )
 
 // eventLine returns an event as programs read it.
-func eventLine(seq int, e *wire.PoolEvent) []byte {
+func eventLine(seq int, e *wire.MembershipEvent) []byte {
 	member := ""
-	if e.Kind != wire.PoolClosed {
+	if e.Kind != wire.MembershipClosed {
 		member = fmt.Sprintf("%d.%d", e.Member.Rank, e.Member.Attempt)
 	}
 	return jsonLine(struct {
@@ -38,7 +38,7 @@ func jsonLine(v any) []byte {
 }
 
 // parseRequest reads the body of a request, which may be empty. What it returns is valid on the wire.
-func parseRequest(kind wire.PoolKind, body []byte) (wire.PoolEvent, error) {
+func parseRequest(kind wire.MembershipKind, body []byte) (wire.MembershipEvent, error) {
 	var in struct {
 		Name, Data, Member string
 		To                 []string
@@ -47,17 +47,17 @@ func parseRequest(kind wire.PoolKind, body []byte) (wire.PoolEvent, error) {
 	d := json.NewDecoder(bytes.NewReader(body))
 	d.DisallowUnknownFields()
 	err := d.Decode(&in)
-	e := wire.PoolEvent{Kind: kind, Name: in.Name, Data: in.Data, Closed: in.Closed}
+	e := wire.MembershipEvent{Kind: kind, Name: in.Name, Data: in.Data, Closed: in.Closed}
 	switch {
 	case err != nil && !errors.Is(err, io.EOF):
 		return e, fmt.Errorf("the body is not valid: %w", err)
-	case len(in.Name) > wire.MaxPoolName || in.Name == "" && (kind == wire.PoolElected || kind == wire.PoolSignal):
-		return e, fmt.Errorf("name has %d bytes: want 1 to %d", len(in.Name), wire.MaxPoolName)
-	case len(in.Data) > wire.MaxPoolData:
-		return e, fmt.Errorf("data has %d bytes; the limit is %d", len(in.Data), wire.MaxPoolData)
-	case len(in.To) > wire.MaxPoolRecipients:
-		return e, fmt.Errorf("to has %d members; the limit is %d, and none means all", len(in.To), wire.MaxPoolRecipients)
-	case kind == wire.PoolMaybeDead:
+	case len(in.Name) > wire.MaxMembershipName || in.Name == "" && (kind == wire.MemberElected || kind == wire.MemberSignal):
+		return e, fmt.Errorf("name has %d bytes: want 1 to %d", len(in.Name), wire.MaxMembershipName)
+	case len(in.Data) > wire.MaxMembershipData:
+		return e, fmt.Errorf("data has %d bytes; the limit is %d", len(in.Data), wire.MaxMembershipData)
+	case len(in.To) > wire.MaxMembershipRecipients:
+		return e, fmt.Errorf("to has %d members; the limit is %d, and none means all", len(in.To), wire.MaxMembershipRecipients)
+	case kind == wire.MemberMaybeDead:
 		in.To = []string{in.Member}
 	case in.Member != "":
 		return e, errors.New("only maybe-dead takes a member; a signal takes a list, to")

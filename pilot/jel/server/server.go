@@ -25,7 +25,7 @@ type Server struct {
 	mu      sync.Mutex
 	jobs    map[wire.JobID]*history
 	tickets uint64
-	waiting map[uint64]chan wire.PoolAnswer
+	waiting map[uint64]chan wire.MembershipAnswer
 }
 
 // history holds the events of one pool, under the server's lock.
@@ -37,14 +37,14 @@ type history struct {
 // entry is an event as the line that workers read, with what decides who reads it.
 type entry struct {
 	line   []byte
-	kind   wire.PoolKind
+	kind   wire.MembershipKind
 	member wire.Attempt
 	to     []wire.Attempt
 }
 
 // New returns a server that hands requests to ask. [Server.Tell] brings the answers.
 func New(ask func(wire.JobID, membership.Request)) *Server {
-	return &Server{ask: ask, jobs: make(map[wire.JobID]*history), waiting: make(map[uint64]chan wire.PoolAnswer)}
+	return &Server{ask: ask, jobs: make(map[wire.JobID]*history), waiting: make(map[uint64]chan wire.MembershipAnswer)}
 }
 
 // Tell takes events and answers. It does not block.
@@ -65,7 +65,7 @@ func (s *Server) Tell(news membership.News) {
 	for _, a := range news.Answers {
 		if c := s.waiting[a.Ticket]; c != nil {
 			delete(s.waiting, a.Ticket)
-			c <- a.PoolAnswer
+			c <- a.MembershipAnswer
 		}
 	}
 }
@@ -95,8 +95,8 @@ func (s *Server) read(h *history) ([]entry, <-chan struct{}) {
 
 // call asks the pool and waits for the answer, or until the worker has ended. The job's lease
 // bounds that.
-func (s *Server) call(ended <-chan struct{}, job wire.JobID, e wire.PoolEvent) wire.PoolAnswer {
-	answer := make(chan wire.PoolAnswer, 1)
+func (s *Server) call(ended <-chan struct{}, job wire.JobID, e wire.MembershipEvent) wire.MembershipAnswer {
+	answer := make(chan wire.MembershipAnswer, 1)
 	s.mu.Lock()
 	s.tickets++
 	ticket := s.tickets
@@ -110,6 +110,6 @@ func (s *Server) call(ended <-chan struct{}, job wire.JobID, e wire.PoolEvent) w
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		delete(s.waiting, ticket)
-		return wire.PoolAnswer{Refusal: membership.Ended}
+		return wire.MembershipAnswer{Refusal: membership.Ended}
 	}
 }

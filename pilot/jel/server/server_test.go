@@ -42,8 +42,8 @@ func newJob(t *testing.T) *job {
 	sequencer, replica := membership.NewSequencer(0, wire.JobID{}, 3, j), membership.NewReplica(wire.JobID{}, 1)
 	var mu sync.Mutex
 	var now time.Duration
-	var up func(*wire.PoolRequests)
-	down := func(m *wire.PoolEvents) {
+	var up func(*wire.MembershipRequests)
+	down := func(m *wire.MembershipEvents) {
 		wire.Encode(m) // panics over the limits
 		news, reply := replica.Receive(now, m)
 		j.server.Tell(news)
@@ -51,7 +51,7 @@ func newJob(t *testing.T) *job {
 			up(reply)
 		}
 	}
-	up = func(m *wire.PoolRequests) {
+	up = func(m *wire.MembershipRequests) {
 		wire.Encode(m)
 		if reply := sequencer.Receive(wire.NodeID{1}, "das", m); reply != nil {
 			down(reply)

@@ -26,8 +26,8 @@ type flow struct {
 // max-min fairness, which is what TCP aims at, and never exceeds a link's capacity.
 const rounds = 4
 
-// share moves flows on by one step. It reorders and overwrites the list.
-func share(step int, flows []*flow) {
+// advanceFlows moves flows on by one step. It reorders and overwrites the list.
+func advanceFlows(step int, flows []*flow) {
 	for _, f := range flows {
 		for _, l := range f.path {
 			if l.step != step {

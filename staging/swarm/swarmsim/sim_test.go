@@ -52,7 +52,7 @@ func TestFaults(t *testing.T) {
 func TestShare(t *testing.T) {
 	wide, narrow := &link{capacity: 10}, &link{capacity: 2}
 	slow, fast := &flow{path: []*link{wide, narrow}, left: 100}, &flow{path: []*link{wide}, left: 100}
-	share(1, []*flow{slow, fast})
+	advanceFlows(1, []*flow{slow, fast})
 	if math.Abs(slow.left-98)+math.Abs(fast.left-92) > 1e-9 {
 		t.Errorf("%v and %v bytes are left, want 98 and 92", slow.left, fast.left)
 	}

@@ -130,7 +130,7 @@ func (w *world) transmit() {
 	for _, s := range sending {
 		w.flows = append(w.flows, &s.flow)
 	}
-	share(w.step, w.flows)
+	advanceFlows(w.step, w.flows)
 	w.sending = sending[:0] // each stream comes back once at most
 	for _, s := range sending {
 		if s.left > 0 {

@@ -11,8 +11,8 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// Keep puts what has come for a job so far into the store's cache, if it has one.
-func (s *Store) Keep(job wire.JobID) error {
+// AddToCache puts what has come for a job so far into the store's cache, if it has one.
+func (s *Store) AddToCache(job wire.JobID) error {
 	if s.Cache == nil {
 		return nil
 	}
@@ -53,8 +53,8 @@ func (s *Store) seal(job wire.JobID) (map[string]*segment, error) {
 		h.pack = nil
 	}
 	for name, seg := range h.files {
-		if seg.toKeep && seg.missing == 0 {
-			fresh[name], seg.toKeep = seg, false
+		if seg.cacheable && seg.missing == 0 {
+			fresh[name], seg.cacheable = seg, false
 		}
 	}
 	return fresh, nil

@@ -24,10 +24,10 @@ func (d *Dispatcher) siteBit(site string) uint32 {
 // has taken over cannot know.
 func (d *Dispatcher) mayHave(p *pilot, t *task) bool { return d.successor || t.sites&p.site != 0 }
 
-// Shares divides the open tasks among the named sites, which keep their order from call to call. A site gets
+// Partitions divides the open tasks among the named sites, which keep their order from call to call. A site gets
 // those that its pilots have, and of the free ones a part by its weight. Pilots of the near sites stop with
 // the launcher, so their tasks are free.
-func (d *Dispatcher) Shares(names []string, weights []int, near []string) [][]wire.Range {
+func (d *Dispatcher) Partitions(names []string, weights []int, near []string) [][]wire.Range {
 	d.moved = 0
 	shares := make([][]wire.Range, len(weights))
 	if d.stopped != "" {
@@ -47,18 +47,18 @@ func (d *Dispatcher) Shares(names []string, weights []int, near []string) [][]wi
 	for i := len(d.tasks) - 1; i >= 0; i-- {
 		switch t := &d.tasks[i]; {
 		case t.state == taskGiven && sites[t.pilot] != sleeps:
-			t.share = uint16(sites[t.pilot] + 1)
+			t.partition = uint16(sites[t.pilot] + 1)
 		case t.state != taskGiven && t.state != taskWaits:
-			t.share = 0
-		case t.share > 0 && room[t.share-1] > 0:
-			room[t.share-1]--
+			t.partition = 0
+		case t.partition > 0 && room[t.partition-1] > 0:
+			room[t.partition-1]--
 		default:
-			t.share, rest = 0, append(rest, t)
+			t.partition, rest = 0, append(rest, t)
 		}
 	}
 	for site, n := range room {
 		for ; n > 0 && len(rest) > 0; n-- {
-			rest[0].share, rest = uint16(site+1), rest[1:]
+			rest[0].partition, rest = uint16(site+1), rest[1:]
 		}
 	}
 	var bits []uint32
@@ -66,7 +66,7 @@ func (d *Dispatcher) Shares(names []string, weights []int, near []string) [][]wi
 		bits = append(bits, d.siteBit(name))
 	}
 	for i := range d.tasks {
-		if s := d.tasks[i].share; s > 0 {
+		if s := d.tasks[i].partition; s > 0 {
 			d.tasks[i].sites |= bits[s-1]
 			shares[s-1] = appendIndex(shares[s-1], uint32(i))
 		}
@@ -74,7 +74,7 @@ func (d *Dispatcher) Shares(names []string, weights []int, near []string) [][]wi
 	return shares
 }
 
-// Stale reports whether pilots got many tasks since the last call of [Dispatcher.Shares].
+// Stale reports whether pilots got many tasks since the last call of [Dispatcher.Partitions].
 func (d *Dispatcher) Stale() bool { return d.moved > d.slots+d.left/20 }
 
 // FailsLeft returns how many more tasks may fail; 0 means any number.

@@ -14,16 +14,16 @@ import (
 )
 
 // A root holds the two lock files and one directory for each slot, in which
-// each sandbox is a directory. Whoever cleans a root removes exactly these.
+// each working directory is a directory. Whoever cleans a root removes exactly these.
 const (
 	pilotLock  = ".zorilla-pilot" // held by the pilot and its guards
 	useLock    = ".zorilla-use"   // held by them and by every worker and its descendants
 	slotPrefix = "slot-"
 )
 
-// Sandbox is the directory of one worker. It exists before the worker starts,
+// WorkDir is the directory of one worker. It exists before the worker starts,
 // so that its inputs can be put there, and after it has ended, until Remove.
-type Sandbox struct {
+type WorkDir struct {
 	path       string
 	parent     *os.Root // the slot's
 	dir        *os.Root
@@ -39,14 +39,14 @@ type Sandbox struct {
 
 // Root gives access to the files inside, and to nothing outside. It is closed
 // by Remove.
-func (s *Sandbox) Root() *os.Root { return s.dir }
+func (s *WorkDir) Root() *os.Root { return s.dir }
 
-// Path is the absolute path of the sandbox.
-func (s *Sandbox) Path() string { return s.path }
+// Path is the absolute path of the working directory.
+func (s *WorkDir) Path() string { return s.path }
 
 // Renew sees to it that Root is what lies at Path now. To be called when the worker has
 // ended: programs remove their directory, and make it anew or not.
-func (s *Sandbox) Renew() error {
+func (s *WorkDir) Renew() error {
 	now, err := s.parent.Lstat(s.id)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -59,11 +59,11 @@ func (s *Sandbox) Renew() error {
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("sandbox %s: %w", s.path, err)
+		return fmt.Errorf("working directory %s: %w", s.path, err)
 	}
 	dir, err := s.parent.OpenRoot(s.id)
 	if err != nil {
-		return fmt.Errorf("sandbox %s: %w", s.path, err)
+		return fmt.Errorf("working directory %s: %w", s.path, err)
 	}
 	s.dir.Close()
 	s.dir = dir
@@ -74,9 +74,9 @@ func (s *Sandbox) Renew() error {
 	return nil
 }
 
-// Remove deletes the sandbox with everything in it, as [disk.Remove] does. To be called when no worker runs in it;
+// Remove deletes the working directory with everything in it, as [disk.Remove] does. To be called when no worker runs in it;
 // calling it again returns the first result.
-func (s *Sandbox) Remove() error {
+func (s *WorkDir) Remove() error {
 	s.once.Do(func() {
 		if s.recycle() {
 			return
@@ -86,21 +86,21 @@ func (s *Sandbox) Remove() error {
 			s.list.Close()
 		}
 		if err := removeTree(s.parent, s.id); err != nil {
-			s.err = fmt.Errorf("remove sandbox %s: %w", s.path, err)
+			s.err = fmt.Errorf("remove working directory %s: %w", s.path, err)
 		}
 		s.supervisor.forget(s)
 	})
 	return s.err
 }
 
-// MoveTo takes the sandbox out of the supervisor, with all that is in it: it becomes the
+// MoveTo takes the working directory out of the supervisor, with all that is in it: it becomes the
 // directory path, which must not exist, on the same file system. To be called
 // when no worker runs in it. Remove does nothing after that.
-func (s *Sandbox) MoveTo(path string) error {
+func (s *WorkDir) MoveTo(path string) error {
 	err := os.ErrClosed
 	s.once.Do(func() {
 		if err = os.Rename(s.path, path); err != nil {
-			err = fmt.Errorf("move sandbox: %w", err)
+			err = fmt.Errorf("move working directory: %w", err)
 		}
 		s.dir.Close()
 		if s.list != nil {
@@ -111,9 +111,9 @@ func (s *Sandbox) MoveTo(path string) error {
 	return err
 }
 
-// recycle empties the sandbox and keeps it as the slot's spare, if it is as good
+// recycle empties the working directory and keeps it as the slot's spare, if it is as good
 // as a new one and the slot has none yet.
-func (s *Sandbox) recycle() bool {
+func (s *WorkDir) recycle() bool {
 	sup := s.supervisor
 	sup.mu.Lock()
 	no := sup.closed || s.tainted
@@ -136,7 +136,7 @@ func (s *Sandbox) recycle() bool {
 		return false
 	}
 	s.dir.Close()
-	delete(sup.sandboxes, s.id)
+	delete(sup.workDirs, s.id)
 	return true
 }
 
@@ -226,7 +226,7 @@ func cleanRoot(root *os.Root) error {
 	return removeLocks(root)
 }
 
-// removeLocks ends the life of a root without sandboxes. The directory itself
+// removeLocks ends the life of a root without working directories. The directory itself
 // goes too unless somebody else has put something in it.
 func removeLocks(root *os.Root) error {
 	for _, n := range []string{useLock, pilotLock} {
@@ -257,13 +257,13 @@ func slotDirs(root *os.Root) ([]string, error) {
 	return names, nil
 }
 
-// Sweep removes what dead pilots have left in the directory that root lies in,
+// RemoveStale removes what dead pilots have left in the directory that root lies in,
 // root itself included: for each pilot directory there whose pilot and guards
 // are all gone it ends the processes they left running, if any, and removes
-// the sandboxes. It returns the directories that it cleaned. Directories that
+// the working directories. It returns the directories that it cleaned. Directories that
 // no supervisor has made, that are in use, or that belong to others are left alone.
 // It may run beside live pilots and other sweeps.
-func Sweep(root string) ([]string, error) {
+func RemoveStale(root string) ([]string, error) {
 	parent := filepath.Dir(filepath.Clean(root))
 	entries, err := os.ReadDir(parent)
 	if err != nil {
@@ -279,7 +279,7 @@ func Sweep(root string) ([]string, error) {
 		if _, err := trusted(path); err != nil {
 			continue
 		}
-		ok, err := sweepOne(path)
+		ok, err := removeIfStale(path)
 		if err != nil {
 			errs = append(errs, fmt.Errorf("sweep %s: %w", path, err))
 		}
@@ -290,7 +290,7 @@ func Sweep(root string) ([]string, error) {
 	return cleaned, errors.Join(errs...)
 }
 
-func sweepOne(path string) (bool, error) {
+func removeIfStale(path string) (bool, error) {
 	dir, err := os.OpenRoot(path)
 	if err != nil {
 		return false, nil // gone meanwhile

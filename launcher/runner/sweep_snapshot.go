@@ -22,27 +22,27 @@ import (
 // The copy of a sweep's inputs outlives its launcher, for attach and for rerun --same. It is two
 // files in the run's state directory, which are removed when all tasks are done.
 const (
-	keptDataName  = "inputs.data" // a [staging.Keep]
-	keptIndexName = "inputs.gob"  // a [keptInputs]; it is no JSON, since names of files are any bytes
+	snapshotDataName  = "inputs.data" // a [staging.InputSnapshot]
+	snapshotIndexName = "inputs.gob"  // a [snapshotIndex]; it is no JSON, since names of files are any bytes
 )
 
 // saveAfter is how long a sweep that nobody can take over runs before its state is written to the
 // disk. Short sweeps that succeed never wait for the disk for that.
 const saveAfter = time.Second
 
-// keptInputs are the inputs of a sweep as they were when it began.
-type keptInputs struct {
+// snapshotIndex are the inputs of a sweep as they were when it began.
+type snapshotIndex struct {
 	Common []staging.Entry     // that all tasks get
 	Own    map[string]*ownCopy // by the value of --each
 
 	SiteInputs []wire.SiteInput // are not copied: their digests show a change
 }
 
-// openKeep opens the copy of the inputs. A sweep that takes over, or wants the same files, continues
+// openSnapshot opens the copy of the inputs. A sweep that takes over, or wants the same files, continues
 // with the copy of the earlier run.
-func (s *sweepRun) openKeep() (*staging.Keep, error) {
+func (s *sweepRun) openSnapshot() (*staging.InputSnapshot, error) {
 	j := s.j
-	data := filepath.Join(j.dir, keptDataName)
+	data := filepath.Join(j.dir, snapshotDataName)
 	switch {
 	case j.opts.Saved != nil:
 		s.earlier = j.opts.Saved.inputs
@@ -52,14 +52,14 @@ func (s *sweepRun) openKeep() (*staging.Keep, error) {
 	case j.job.Same:
 		earlier := filepath.Join(filepath.Dir(j.dir), j.job.Again)
 		var err error
-		if s.earlier, err = readKeptInputs(filepath.Join(earlier, keptIndexName)); err == nil {
-			err = linkOrMove(filepath.Join(earlier, keptDataName), data)
+		if s.earlier, err = readSnapshotIndex(filepath.Join(earlier, snapshotIndexName)); err == nil {
+			err = linkOrMove(filepath.Join(earlier, snapshotDataName), data)
 		}
 		if err != nil {
 			return nil, &usageError{fmt.Errorf("--same: run %s has kept no copy of its files; without --same the tasks get them as they are now", j.job.Again)}
 		}
 	}
-	return staging.OpenKeep(data)
+	return staging.OpenInputSnapshot(data)
 }
 
 func linkOrMove(from, to string) error {
@@ -69,13 +69,13 @@ func linkOrMove(from, to string) error {
 	return os.Rename(from, to) // the file system has no hard links
 }
 
-func readKeptInputs(path string) (*keptInputs, error) {
+func readSnapshotIndex(path string) (*snapshotIndex, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close()
-	kept := new(keptInputs)
+	kept := new(snapshotIndex)
 	if err := gob.NewDecoder(f).Decode(kept); err != nil {
 		return nil, fmt.Errorf("read %s: %w", path, err)
 	}
@@ -85,7 +85,7 @@ func readKeptInputs(path string) (*keptInputs, error) {
 // freeze fixes the inputs of all tasks, and returns the set that each of them gets. Built has the
 // files that were read now: all of them, or with --same only ours, or when taking over none.
 func (s *sweepRun) freeze(ctx context.Context, built *staging.Built) (set *staging.Set, err error) {
-	kept := new(keptInputs)
+	kept := new(snapshotIndex)
 	if built != nil {
 		set = built.Set
 		if kept.Common, err = built.Entries(); err != nil {
@@ -101,12 +101,12 @@ func (s *sweepRun) freeze(ctx context.Context, built *staging.Built) (set *stagi
 			}
 		}
 		kept.Own = s.earlier.Own
-		set, err = staging.Assemble(ctx, s.j.kept, kept.Common)
+		set, err = staging.Assemble(ctx, s.j.snapshot, kept.Common)
 	}
 	if err != nil {
 		return nil, err
 	}
-	s.kept = kept
+	s.snapshot = kept
 	if err := s.compare(set); err != nil {
 		s.j.session.Log.Warn("which files have changed is not known", "error", err)
 	}
@@ -116,12 +116,12 @@ func (s *sweepRun) freeze(ctx context.Context, built *staging.Built) (set *stagi
 // freezeSiteInputs records the inputs that lie at sites, or compares them with those of the earlier
 // run. Then it begins to save the state of the sweep.
 func (s *sweepRun) freezeSiteInputs(inputs []wire.SiteInput) {
-	if s.kept == nil { // a submitted job reads its files later
+	if s.snapshot == nil { // a submitted job reads its files later
 		return
 	}
-	s.kept.SiteInputs = inputs
+	s.snapshot.SiteInputs = inputs
 	if old := s.earlier; old != nil {
-		s.kept.SiteInputs = old.SiteInputs
+		s.snapshot.SiteInputs = old.SiteInputs
 		for _, in := range inputs {
 			changed := func(was wire.SiteInput) bool { return was.Path == in.Path && was.Root != in.Root }
 			if slices.ContainsFunc(old.SiteInputs, changed) {
@@ -147,9 +147,9 @@ func (s *sweepRun) saveState() {
 		return
 	}
 	var index bytes.Buffer
-	err := errors.Join(s.j.kept.Flush(), gob.NewEncoder(&index).Encode(s.kept))
+	err := errors.Join(s.j.snapshot.Flush(), gob.NewEncoder(&index).Encode(s.snapshot))
 	if err == nil {
-		err = disk.WriteFile(filepath.Join(s.j.dir, keptIndexName), index.Bytes(), 0o600)
+		err = disk.WriteFile(filepath.Join(s.j.dir, snapshotIndexName), index.Bytes(), 0o600)
 	}
 	if err := errors.Join(err, disk.SyncTrees(s.j.dir)); err != nil {
 		s.j.session.Log.Warn("state of the sweep not saved", "error", err)
@@ -158,18 +158,18 @@ func (s *sweepRun) saveState() {
 
 func (s *sweepRun) allDone() bool { return s.dir.Count(tasks.Done) == s.tasks.Count() }
 
-// unkeep removes the copy of the inputs, and that of the earlier run, if no later run can use them.
+// removeSnapshot removes the copy of the inputs, and that of the earlier run, if no later run can use them.
 // The copy is closed.
-func (s *sweepRun) unkeep() {
+func (s *sweepRun) removeSnapshot() {
 	var dirs []string
-	if _, err := os.Stat(filepath.Join(s.j.dir, keptIndexName)); err != nil || s.allDone() {
+	if _, err := os.Stat(filepath.Join(s.j.dir, snapshotIndexName)); err != nil || s.allDone() {
 		dirs = append(dirs, s.j.dir)
 	}
 	if s.j.job.Again != "" && s.allDone() {
 		dirs = append(dirs, filepath.Join(filepath.Dir(s.j.dir), s.j.job.Again))
 	}
 	for _, dir := range dirs {
-		for _, name := range []string{keptIndexName, keptDataName} {
+		for _, name := range []string{snapshotIndexName, snapshotDataName} {
 			if err := os.Remove(filepath.Join(dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				s.j.session.Log.Warn("copy of the files not removed", "error", err)
 			}

@@ -13,7 +13,7 @@ func TestPoolOfTenThousand(t *testing.T) {
 	if testing.Short() {
 		pilots = 1
 	}
-	got, err := sim.RunPool(1, pilots)
+	got, err := sim.RunMembership(1, pilots)
 	t.Logf("%+v", got)
 	if err != nil || got.Joined > 5*time.Second || got.WorkerDied > time.Second || got.NodeDied > 10*time.Second {
 		t.Errorf("want 5 s, 1 s and 10 s at most (%v)", err)

@@ -22,7 +22,7 @@ func (w *world) leave(m *machine, until time.Duration) {
 	for _, seq := range slices.Sorted(maps.Keys(m.kept)) {
 		b := m.kept[seq]
 		b.Root[1] = byte(w.hub.life)
-		w.pilot(w.hub, func(fx *sweep.Effects) { w.hub.kept[w.hub.q.Keep(w.now, m.id, b, fx)] = b })
+		w.pilot(w.hub, func(fx *sweep.Effects) { w.hub.kept[w.hub.q.Hold(w.now, m.id, b, fx)] = b })
 	}
 	w.end(m, until)
 }

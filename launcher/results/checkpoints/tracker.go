@@ -32,7 +32,7 @@ const (
 	maxPoints = 32
 )
 
-// Config says of which job a [Keeper] has the checkpoints.
+// Config says of which job a [Tracker] has the checkpoints.
 type Config struct {
 	Ranks int // 0 for a sweep
 	Tasks int // of a sweep
@@ -40,19 +40,19 @@ type Config struct {
 	Earlier *Earlier
 	// Secret is the source of all keys. A keeper that takes over needs that of the one before, to
 	// read what was deposited in between.
-	Secret   wire.Secret
-	Sites    []string // the names of all sites
-	Out      *os.Root
-	Umask    disk.Umask               // limits the modes of what is written to Out
-	Name     func(rank uint32) string // such as "worker-0"; in a sweep of a task, by its index
-	Globs    glob.List
-	Node     *replica.Node
-	Peers    func(context.Context) []wire.Peer // that are up
-	Local    []string                          // the sites on this machine
-	KeepData []string                          // the sites whose checkpoints go to no other
-	Lease    func(site string) time.Duration   // for which its hub may be a depot without this machine; 0: it may not
-	Emit     func(record.EventData)
-	Warn     func(rank uint32, text string)
+	Secret      wire.Secret
+	Sites       []string // the names of all sites
+	Out         *os.Root
+	Umask       disk.Umask               // limits the modes of what is written to Out
+	Name        func(rank uint32) string // such as "worker-0"; in a sweep of a task, by its index
+	Globs       glob.List
+	Node        *replica.Node
+	Peers       func(context.Context) []wire.Peer // that are up
+	Local       []string                          // the sites on this machine
+	DataStaysAt []string                          // the sites whose checkpoints go to no other
+	Lease       func(site string) time.Duration   // for which its hub may be a depot without this machine; 0: it may not
+	Emit        func(record.EventData)
+	Warn        func(rank uint32, text string)
 }
 
 // Earlier describes the run whose checkpoints a sweep continues from.
@@ -62,9 +62,9 @@ type Earlier struct {
 	Done      func(rank uint32) bool // the task's result is here
 }
 
-// A Keeper has the checkpoints of one job. It is safe for concurrent use. On nil the methods that
+// A Tracker has the checkpoints of one job. It is safe for concurrent use. On nil the methods that
 // tell it of events do nothing.
-type Keeper struct {
+type Tracker struct {
 	Config
 	stop    context.CancelFunc
 	running sync.WaitGroup
@@ -91,8 +91,8 @@ type Keeper struct {
 }
 
 // New returns a keeper that works until Close.
-func New(ctx context.Context, cfg Config) *Keeper {
-	k := &Keeper{Config: cfg, wake: make(chan struct{}, 1), urgent: make(chan struct{}, 1), tickets: make(map[wire.Ticket]*point),
+func New(ctx context.Context, cfg Config) *Tracker {
+	k := &Tracker{Config: cfg, wake: make(chan struct{}, 1), urgent: make(chan struct{}, 1), tickets: make(map[wire.Ticket]*point),
 		unwanted: make(map[wire.NodeID][]wire.Ticket), dropping: make(map[wire.NodeID]bool), depots: make(map[wire.NodeID]*depot),
 		runners: make(map[uint32]runner), earlier: make(map[uint32]*earlier), exported: make(map[uint32]*point)}
 	k.key, k.notesKey = derive(cfg.Secret, "copies"), derive(cfg.Secret, "notes")
@@ -102,14 +102,14 @@ func New(ctx context.Context, cfg Config) *Keeper {
 	k.findEarlier()
 	ctx, k.stop = context.WithCancel(ctx)
 	k.running.Go(func() { k.run(ctx) })
-	k.running.Go(func() { k.keepExported(ctx) })
+	k.running.Go(func() { k.exportLoop(ctx) })
 	return k
 }
 
-func (k *Keeper) takenOver() bool { return k.Earlier != nil && k.Earlier.TakenOver }
+func (k *Tracker) takenOver() bool { return k.Earlier != nil && k.Earlier.TakenOver }
 
 // change locks the keeper. The function that it returns unlocks it, and has copies follow the change.
-func (k *Keeper) change() (done func()) {
+func (k *Tracker) change() (done func()) {
 	k.mu.Lock()
 	return func() {
 		k.mu.Unlock()
@@ -120,13 +120,13 @@ func (k *Keeper) change() (done func()) {
 	}
 }
 
-func (k *Keeper) self() wire.Peer { return wire.Peer{ID: k.Node.Endpoint.ID()} }
+func (k *Tracker) self() wire.Peer { return wire.Peer{ID: k.Node.Endpoint.ID()} }
 
 func orderOf(attempt, count uint32) uint64 { return uint64(attempt)<<32 | uint64(count) }
 
 // Announced notes a checkpoint of the pilot that runs its attempt. Wait says that the pilot is to
 // ask again.
-func (k *Keeper) Announced(from wire.Peer, m *wire.NewVersion) (wait bool) {
+func (k *Tracker) Announced(from wire.Peer, m *wire.NewVersion) (wait bool) {
 	defer k.change()()
 	u, order := k.unit(m.Of.Rank), orderOf(m.Of.Attempt, m.Checkpoint)
 	p := k.tickets[m.Version.Ticket]
@@ -156,7 +156,7 @@ func (k *Keeper) Announced(from wire.Peer, m *wire.NewVersion) (wait bool) {
 }
 
 // Saving tells that the directory of a worker that was told to stop is coming home.
-func (k *Keeper) Saving() (done func()) {
+func (k *Tracker) Saving() (done func()) {
 	count := func(n int) {
 		if k != nil {
 			defer k.change()()
@@ -168,7 +168,7 @@ func (k *Keeper) Saving() (done func()) {
 }
 
 // Saved takes the checkpoint out of such a directory.
-func (k *Keeper) Saved(ctx context.Context, key wire.Key, site string, store *staging.Store, set staging.Name) error {
+func (k *Tracker) Saved(ctx context.Context, key wire.Key, site string, store *staging.Store, set staging.Name) error {
 	if k == nil {
 		return nil
 	}
@@ -202,7 +202,7 @@ func (k *Keeper) Saved(ctx context.Context, key wire.Key, site string, store *st
 }
 
 // Wanted tells the pilot that runs an attempt which checkpoint that starts with.
-func (k *Keeper) Wanted(ctx context.Context, from wire.Peer, m *wire.CheckpointWanted) (reply wire.VersionReply, err error) {
+func (k *Tracker) Wanted(ctx context.Context, from wire.Peer, m *wire.CheckpointWanted) (reply wire.VersionReply, err error) {
 	if v := k.Node.Held(m.Failed); v != nil && v.Intact(ctx, snapshot.Filter{}) {
 		return reply, errors.New("it is whole at home, and cannot be fetched from there")
 	}
@@ -246,7 +246,7 @@ func (k *Keeper) Wanted(ctx context.Context, from wire.Peer, m *wire.CheckpointW
 }
 
 // newerComes reports whether a start is to wait for a checkpoint that is not safe yet.
-func (k *Keeper) newerComes(u *unit) bool {
+func (k *Tracker) newerComes(u *unit) bool {
 	waited := time.Since(u.start.asked)
 	if u.bound > 0 || waited > copyPatience {
 		return false
@@ -260,12 +260,12 @@ func (k *Keeper) newerComes(u *unit) bool {
 }
 
 // choose decides on the start of a unit at a site, and tells the user.
-func (k *Keeper) choose(rank uint32, u *unit, site string) error {
+func (k *Tracker) choose(rank uint32, u *unit, site string) error {
 	why := "none of its checkpoints is safe"
 	if u.inGang {
 		why = "no step is safe for all ranks that save"
 	}
-	if p := u.newest(func(p *point) bool { return p.site != site && slices.Contains(k.KeepData, p.site) }); p != nil {
+	if p := u.newest(func(p *point) bool { return p.site != site && slices.Contains(k.DataStaysAt, p.site) }); p != nil {
 		why = fmt.Sprintf(`its checkpoint must not go from site %s to %s (keep_data = "here")`, p.site, site)
 		for _, other := range k.units {
 			if u.inGang && other.inGang && other != u { // that would go on from its own
@@ -293,7 +293,7 @@ func describe(p *point) string {
 }
 
 // Has reports whether a rank has ever had a checkpoint, or a depot may have one.
-func (k *Keeper) Has(rank uint32) bool {
+func (k *Tracker) Has(rank uint32) bool {
 	if k == nil {
 		return false
 	}
@@ -303,7 +303,7 @@ func (k *Keeper) Has(rank uint32) bool {
 }
 
 // Done tells that a worker or task has ended well, and its result is at home.
-func (k *Keeper) Done(rank uint32) {
+func (k *Tracker) Done(rank uint32) {
 	if k == nil {
 		return
 	}
@@ -320,7 +320,7 @@ func (k *Keeper) Done(rank uint32) {
 }
 
 // Down tells that nodes are gone, with all that they held.
-func (k *Keeper) Down(peers []wire.Peer) {
+func (k *Tracker) Down(peers []wire.Peer) {
 	if k == nil {
 		return
 	}
@@ -350,7 +350,7 @@ func (k *Keeper) Down(peers []wire.Peer) {
 }
 
 // Close writes the checkpoints that are at home into the output directory, and drops them.
-func (k *Keeper) Close(ctx context.Context) {
+func (k *Tracker) Close(ctx context.Context) {
 	if k == nil {
 		return
 	}

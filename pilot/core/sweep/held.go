@@ -5,9 +5,9 @@ import "github.com/zorilla-grid/zorilla/overlay/wire"
 // A pilot that must leave before all that its tasks left is at home hands that over to the hub of its site.
 // The hub has a [Queue] for it, and reports the bundles as its own: each names the pilot whose tasks they are.
 
-// Keeper lets a hub report bundles that pilots have handed over to it. In a sweep that has managers
+// AddHolder lets a hub report bundles that pilots have handed over to it. In a sweep that has managers
 // these may be of pilots that this primary never knew.
-func (d *Dispatcher) Keeper(hub wire.NodeID, managers bool) {
+func (d *Dispatcher) AddHolder(hub wire.NodeID, managers bool) {
 	if d.index[hub] == nil {
 		d.add(hub, new(host)) // nothing runs there
 	}

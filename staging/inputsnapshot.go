@@ -19,16 +19,16 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// KeepBytes is how much a [Keep] copies at most. What a file system copies by
+// MaxSnapshotBytes is how much a [InputSnapshot] copies at most. What a file system copies by
 // sharing blocks does not count.
-const KeepBytes = 1 << 30
+const MaxSnapshotBytes = 1 << 30
 
-// Keep holds the content of inputs as it was when their set was made, so that
+// InputSnapshot holds the content of inputs as it was when their set was made, so that
 // later edits change nothing. Small files are copied while they are hashed, the
-// others by [Set.KeepRest]. It is one file, which loses its name as soon as it
+// others by [Set.CompleteSnapshot]. It is one file, which loses its name as soon as it
 // is open where the system allows that, and so goes with this process, unless it
-// was opened by [OpenKeep].
-type Keep struct {
+// was opened by [OpenInputSnapshot].
+type InputSnapshot struct {
 	dir  *os.Root
 	file *os.File
 
@@ -41,33 +41,33 @@ type Keep struct {
 }
 
 const (
-	keepName   = "inputs"
-	keepBuffer = 256 << 10
-	keepQuiet  = 500 * time.Millisecond
+	snapshotName   = "inputs"
+	snapshotBuffer = 256 << 10
+	snapshotQuiet  = 500 * time.Millisecond
 )
 
-// NewKeep makes a Keep in a directory that only its owner can read.
-func NewKeep(path string) (*Keep, error) {
+// NewInputSnapshot makes a Keep in a directory that only its owner can read.
+func NewInputSnapshot(path string) (*InputSnapshot, error) {
 	dir, err := os.OpenRoot(path)
 	if err != nil {
 		return nil, fmt.Errorf("copy of the inputs: %w", err)
 	}
-	f, err := dir.OpenFile(keepName, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
+	f, err := dir.OpenFile(snapshotName, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		dir.Close()
 		return nil, fmt.Errorf("copy of the inputs: %w", err)
 	}
-	return &Keep{dir: dir, file: f, left: KeepBytes, remove: dir.Remove(keepName) != nil}, nil
+	return &InputSnapshot{dir: dir, file: f, left: MaxSnapshotBytes, remove: dir.Remove(snapshotName) != nil}, nil
 }
 
-// OpenKeep opens or creates a Keep whose file stays when it is closed. The offsets
-// in an [Entry] stay valid for it in a later process, once [Keep.Flush] has succeeded.
-func OpenKeep(path string) (*Keep, error) {
+// OpenInputSnapshot opens or creates a Keep whose file stays when it is closed. The offsets
+// in an [Entry] stay valid for it in a later process, once [InputSnapshot.Flush] has succeeded.
+func OpenInputSnapshot(path string) (*InputSnapshot, error) {
 	dir, err := os.OpenRoot(filepath.Dir(path))
 	if err != nil {
 		return nil, fmt.Errorf("copy of the inputs: %w", err)
 	}
-	k := &Keep{dir: dir}
+	k := &InputSnapshot{dir: dir}
 	if k.file, err = dir.OpenFile(filepath.Base(path), os.O_RDWR|os.O_CREATE, 0o600); err == nil {
 		k.end, err = k.file.Seek(0, io.SeekEnd)
 	}
@@ -75,12 +75,12 @@ func OpenKeep(path string) (*Keep, error) {
 		k.Close()
 		return nil, fmt.Errorf("copy of the inputs: %w", err)
 	}
-	k.left = KeepBytes
+	k.left = MaxSnapshotBytes
 	return k, nil
 }
 
 // Flush writes the buffered content to the file.
-func (k *Keep) Flush() error {
+func (k *InputSnapshot) Flush() error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if !k.flush() {
@@ -91,30 +91,30 @@ func (k *Keep) Flush() error {
 
 // Add stores a short, non-empty text whether or not there is room, and returns
 // the entry of a file with that content.
-func (k *Keep) Add(name string, text []byte) Entry {
+func (k *InputSnapshot) Add(name string, text []byte) Entry {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if len(k.buf) > keepBuffer {
+	if len(k.buf) > snapshotBuffer {
 		k.flush()
 	}
 	file := wire.File{Path: name, Mode: 0o600, Size: int64(len(text)), Chunks: []wire.Chunk{ChunkOf(text)}}
-	e := Entry{File: file, Kept: []int64{k.end}}
+	e := Entry{File: file, SnapshotOffsets: []int64{k.end}}
 	k.buf = append(k.buf, text...)
 	k.end += file.Size
 	return e
 }
 
-// Close ends the use of the copies, and removes those of [NewKeep]. No set may use them any more.
-func (k *Keep) Close() error {
+// Close ends the use of the copies, and removes those of [NewInputSnapshot]. No set may use them any more.
+func (k *InputSnapshot) Close() error {
 	err := k.file.Close()
 	if k.remove {
-		err = errors.Join(err, k.dir.Remove(keepName))
+		err = errors.Join(err, k.dir.Remove(snapshotName))
 	}
 	return errors.Join(err, k.dir.Close())
 }
 
 // Room returns how many bytes may still be copied; none by nil.
-func (k *Keep) Room() int64 {
+func (k *InputSnapshot) Room() int64 {
 	if k == nil {
 		return 0
 	}
@@ -124,13 +124,13 @@ func (k *Keep) Room() int64 {
 }
 
 // add keeps a chunk of a small file and returns where, or -1.
-func (k *Keep) add(b []byte) int64 {
+func (k *InputSnapshot) add(b []byte) int64 {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.failed || int64(len(b)) > k.left {
 		return -1
 	}
-	if len(k.buf)+len(b) > keepBuffer && !k.flush() {
+	if len(k.buf)+len(b) > snapshotBuffer && !k.flush() {
 		return -1
 	}
 	at := k.end
@@ -141,7 +141,7 @@ func (k *Keep) add(b []byte) int64 {
 }
 
 // flush writes what waits in memory. The mutex is held.
-func (k *Keep) flush() bool {
+func (k *InputSnapshot) flush() bool {
 	if _, err := k.file.WriteAt(k.buf, k.end-int64(len(k.buf))); err != nil {
 		k.failed = true // what waits stays in memory and can be read
 		return false
@@ -150,7 +150,7 @@ func (k *Keep) flush() bool {
 	return true
 }
 
-func (k *Keep) read(b []byte, off int64) error {
+func (k *InputSnapshot) read(b []byte, off int64) error {
 	k.mu.Lock()
 	if first := k.end - int64(len(k.buf)); off >= first && off+int64(len(b)) <= k.end {
 		copy(b, k.buf[off-first:])
@@ -166,7 +166,7 @@ func (k *Keep) read(b []byte, off int64) error {
 
 // copy keeps the content of an open file, but for its holes, and returns where.
 // One call at a time.
-func (k *Keep) copy(in *os.File, file *wire.File, pause func() error) (at int64, ok bool) {
+func (k *InputSnapshot) copy(in *os.File, file *wire.File, pause func() error) (at int64, ok bool) {
 	const block = 64 << 10 // blocks can only be shared where they are aligned
 	k.mu.Lock()
 	if k.failed || !k.flush() {
@@ -212,7 +212,7 @@ type InPlace struct {
 // it, and a copy would take the disk from them.
 func (s *Set) quiet(ctx context.Context) error {
 	for {
-		wait := keepQuiet - time.Duration(time.Now().UnixNano()-s.served.Load())
+		wait := snapshotQuiet - time.Duration(time.Now().UnixNano()-s.served.Load())
 		if wait <= 0 {
 			return nil
 		}
@@ -226,13 +226,13 @@ func (s *Set) quiet(ctx context.Context) error {
 	}
 }
 
-// KeepRest copies what was not copied while the set was made, the smallest files
+// CompleteSnapshot copies what was not copied while the set was made, the smallest files
 // first, and returns what there is no room for. The set can be used meanwhile, and
 // goes first.
-// It does nothing for a set that was made without a [Keep].
-func (s *Set) KeepRest(ctx context.Context) (InPlace, error) {
+// It does nothing for a set that was made without a [InputSnapshot].
+func (s *Set) CompleteSnapshot(ctx context.Context) (InPlace, error) {
 	var rest InPlace
-	if s.keep == nil || !slices.ContainsFunc(s.chunks, func(c chunkRef) bool { return c.kept < 0 }) {
+	if s.snapshot == nil || !slices.ContainsFunc(s.chunks, func(c chunkRef) bool { return c.snapshotOffset < 0 }) {
 		return rest, nil
 	}
 	type file struct{ leaf, entry, size int64 }
@@ -243,7 +243,7 @@ func (s *Set) KeepRest(ctx context.Context) (InPlace, error) {
 			return rest, err
 		}
 		for i := range l.files {
-			if f := &l.files[i]; len(f.Chunks) > 0 && !s.isKept(n, i, f) {
+			if f := &l.files[i]; len(f.Chunks) > 0 && !s.inSnapshot(n, i, f) {
 				files = append(files, file{int64(n), int64(i), f.Size})
 			}
 		}
@@ -251,7 +251,7 @@ func (s *Set) KeepRest(ctx context.Context) (InPlace, error) {
 	slices.SortStableFunc(files, func(a, b file) int { return cmp.Compare(a.size, b.size) })
 	// Few manifests are in memory at a time: go through them twice, not once for each file.
 	fit := 0
-	for room := s.keep.Room(); fit < len(files) && files[fit].size <= room; fit++ {
+	for room := s.snapshot.Room(); fit < len(files) && files[fit].size <= room; fit++ {
 		room -= files[fit].size
 	}
 	for _, part := range [][]file{files[:fit], files[fit:]} {
@@ -261,7 +261,7 @@ func (s *Set) KeepRest(ctx context.Context) (InPlace, error) {
 		if ctx.Err() != nil {
 			return rest, context.Cause(ctx)
 		}
-		if name, ok := s.keepFile(ctx, int(f.leaf), int(f.entry)); !ok {
+		if name, ok := s.snapshotFile(ctx, int(f.leaf), int(f.entry)); !ok {
 			if rest.Files++; rest.Files == 1 {
 				rest.First = name
 			}
@@ -271,9 +271,9 @@ func (s *Set) KeepRest(ctx context.Context) (InPlace, error) {
 	return rest, nil
 }
 
-// keepFile copies one file. One that is not what it was is not copied: who
+// snapshotFile copies one file. One that is not what it was is not copied: who
 // wants it is told so.
-func (s *Set) keepFile(ctx context.Context, n, i int) (name string, ok bool) {
+func (s *Set) snapshotFile(ctx context.Context, n, i int) (name string, ok bool) {
 	l, err := s.leaf(n)
 	if err != nil {
 		return "", false
@@ -289,13 +289,13 @@ func (s *Set) keepFile(ctx context.Context, n, i int) (name string, ok bool) {
 		return name, false
 	}
 	defer in.Close()
-	at, ok := s.keep.copy(in, file, func() error { return s.quiet(ctx) })
-	if !ok || unchanged(in, file.Size, l.time(i), func() string { return name }) != nil && !s.keep.has(at, file) {
+	at, ok := s.snapshot.copy(in, file, func() error { return s.quiet(ctx) })
+	if !ok || unchanged(in, file.Size, l.time(i), func() string { return name }) != nil && !s.snapshot.has(at, file) {
 		return name, false
 	}
 	for c, chunk := range file.Chunks {
 		if p := s.chunkIn(chunk.Digest, n, i, c); p != nil {
-			atomic.StoreInt64(&p.kept, at)
+			atomic.StoreInt64(&p.snapshotOffset, at)
 		}
 		at += int64(chunk.Size)
 	}
@@ -304,7 +304,7 @@ func (s *Set) keepFile(ctx context.Context, n, i int) (name string, ok bool) {
 
 // has reports whether the copy of a file, which has changed since it was read, is what it was then: others
 // append to it.
-func (k *Keep) has(at int64, file *wire.File) bool {
+func (k *InputSnapshot) has(at int64, file *wire.File) bool {
 	var buf []byte
 	for _, c := range file.Chunks {
 		if !c.IsHole() {
@@ -318,10 +318,10 @@ func (k *Keep) has(at int64, file *wire.File) bool {
 	return true
 }
 
-func (s *Set) isKept(n, i int, f *wire.File) bool {
+func (s *Set) inSnapshot(n, i int, f *wire.File) bool {
 	for c, chunk := range f.Chunks {
 		if p := s.chunkIn(chunk.Digest, n, i, c); p != nil {
-			if atomic.LoadInt64(&p.kept) < 0 {
+			if atomic.LoadInt64(&p.snapshotOffset) < 0 {
 				return false
 			}
 		}

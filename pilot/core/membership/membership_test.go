@@ -42,8 +42,8 @@ func newWorld(seed uint64) *world {
 	w.sequencer = membership.NewSequencer(0, wire.JobID{}, ranks, w)
 	for i := range w.pilots {
 		w.pilots[i].Replica = membership.NewReplica(wire.JobID{}, 1)
-		w.ask(i, wire.PoolJoined, "")
-		w.ask(i, wire.PoolElected, "a")
+		w.ask(i, wire.MemberJoined, "")
+		w.ask(i, wire.MemberElected, "a")
 	}
 	w.run(time.Second)
 	for i := range ranks {
@@ -52,11 +52,11 @@ func newWorld(seed uint64) *world {
 	return w
 }
 
-func (w *world) ask(i int, kind wire.PoolKind, name string) {
-	w.request(i, wire.PoolEvent{Kind: kind, Member: member(i), Name: name})
+func (w *world) ask(i int, kind wire.MembershipKind, name string) {
+	w.request(i, wire.MembershipEvent{Kind: kind, Member: member(i), Name: name})
 }
 
-func (w *world) request(i int, e wire.PoolEvent) {
+func (w *world) request(i int, e wire.MembershipEvent) {
 	w.up(i, w.pilots[i].Ask(w.now, membership.Request{Event: e}))
 }
 
@@ -69,13 +69,13 @@ func (w *world) carry(i int, m wire.Message, arrive func()) {
 	}
 }
 
-func (w *world) up(i int, m *wire.PoolRequests) {
+func (w *world) up(i int, m *wire.MembershipRequests) {
 	if m != nil {
 		w.carry(i, m, func() { w.down(i, w.sequencer.Receive(wire.NodeID{byte(i)}, "das", m)) })
 	}
 }
 
-func (w *world) down(i int, m *wire.PoolEvents) {
+func (w *world) down(i int, m *wire.MembershipEvents) {
 	if m == nil {
 		return
 	}
@@ -113,9 +113,9 @@ func (w *world) run(d time.Duration) {
 }
 
 func (w *world) kill(ranks ...int) {
-	var exits []wire.PoolEvent
+	var exits []wire.MembershipEvent
 	for _, rank := range ranks {
-		exits = append(exits, wire.PoolEvent{Kind: wire.PoolDied, Member: member(rank)})
+		exits = append(exits, wire.MembershipEvent{Kind: wire.MemberDied, Member: member(rank)})
 	}
 	w.sequencer.End(exits)
 }
@@ -127,20 +127,20 @@ func TestFaults(t *testing.T) {
 	}{
 		{"two die in the same instant", "died 0, died 1, elected 2a", func(w *world) { w.kill(0, 1) }},
 		{"the winner dies during an election", "elected 1b, died 1, elected 2b", func(w *world) {
-			w.ask(1, wire.PoolElected, "b")
+			w.ask(1, wire.MemberElected, "b")
 			w.run(time.Millisecond) // it has won, and nobody knows
-			w.ask(2, wire.PoolElected, "b")
-			w.ask(3, wire.PoolElected, "b")
+			w.ask(2, wire.MemberElected, "b")
+			w.ask(3, wire.MemberElected, "b")
 			w.kill(1)
 		}},
 		{"the request of a dead member arrives", "died 1", func(w *world) {
-			w.ask(1, wire.PoolElected, "b")
+			w.ask(1, wire.MemberElected, "b")
 			w.kill(1)
 		}},
 		{"a partition heals", "elected 2b, maybe-dead 0, alive 0", func(w *world) {
 			w.pilots[0].cut = true
-			w.ask(0, wire.PoolElected, "b")
-			w.ask(2, wire.PoolElected, "b")
+			w.ask(0, wire.MemberElected, "b")
+			w.ask(2, wire.MemberElected, "b")
 			w.run(20 * time.Second)
 			w.pilots[0].cut = false
 		}},
@@ -152,11 +152,11 @@ func TestFaults(t *testing.T) {
 		}},
 		{"the primary has slept", "", func(w *world) { w.now += time.Hour }},
 		{"a pilot speaks for others", "", func(w *world) {
-			w.request(1, wire.PoolEvent{Kind: wire.PoolDied, Member: member(0)})
-			w.request(1, wire.PoolEvent{Kind: wire.PoolJoined, Member: member(9)})
-			w.ask(1, wire.PoolClosed, "")
-			w.ask(1, wire.PoolMaybeDead, "")
-			w.up(1, &wire.PoolRequests{Life: 1, Have: 1 << 60})
+			w.request(1, wire.MembershipEvent{Kind: wire.MemberDied, Member: member(0)})
+			w.request(1, wire.MembershipEvent{Kind: wire.MemberJoined, Member: member(9)})
+			w.ask(1, wire.MembershipClosed, "")
+			w.ask(1, wire.MemberMaybeDead, "")
+			w.up(1, &wire.MembershipRequests{Life: 1, Have: 1 << 60})
 		}},
 	} {
 		w := newWorld(1)
@@ -179,7 +179,7 @@ func TestOneOrderUnderNoise(t *testing.T) {
 		w := newWorld(seed)
 		w.noise = 0.3
 		for i := range ranks * signals {
-			w.ask(i%ranks, wire.PoolSignal, fmt.Sprint("-", i))
+			w.ask(i%ranks, wire.MemberSignal, fmt.Sprint("-", i))
 			w.run(time.Duration(w.rand.IntN(2)))
 		}
 		w.noise = 0
@@ -199,7 +199,7 @@ func TestOneOrderUnderNoise(t *testing.T) {
 func TestPilotBeginsAgain(t *testing.T) {
 	w := newWorld(1)
 	w.pilots[0].Replica = membership.NewReplica(wire.JobID{}, 2)
-	w.ask(0, wire.PoolSignal, "s")
+	w.ask(0, wire.MemberSignal, "s")
 	w.run(time.Second)
 	if got, want := strings.Join(w.pilots[0].events, ", "), "joined 0, joined 1, joined 2, joined 3, elected 0a, signal 0s"; got != want {
 		t.Errorf("it hears %q, want %q", got, want)
@@ -208,9 +208,9 @@ func TestPilotBeginsAgain(t *testing.T) {
 
 func TestFullPoolTellsOfDeaths(t *testing.T) {
 	w := newWorld(1)
-	data := strings.Repeat("x", wire.MaxPoolData)
+	data := strings.Repeat("x", wire.MaxMembershipData)
 	for range 8200 {
-		w.request(1, wire.PoolEvent{Kind: wire.PoolSignal, Member: member(1), Data: data})
+		w.request(1, wire.MembershipEvent{Kind: wire.MemberSignal, Member: member(1), Data: data})
 	}
 	w.run(time.Minute)
 	w.kill(0)
@@ -232,12 +232,12 @@ func TestAnswersGoFirst(t *testing.T) {
 	const pilots = 100
 	s := membership.NewSequencer(0, wire.JobID{}, 1000, everybody{})
 	for i := range byte(pilots) {
-		s.Receive(wire.NodeID{i}, "a", &wire.PoolRequests{Life: 1})
+		s.Receive(wire.NodeID{i}, "a", &wire.MembershipRequests{Life: 1})
 	}
 	last := wire.NodeID{pilots - 1}
 	for rank := range 1000 {
-		join := wire.PoolEvent{Kind: wire.PoolJoined, Member: member(rank), Data: strings.Repeat("x", 100)}
-		s.Receive(last, "a", &wire.PoolRequests{Life: 1, Batch: uint64(rank + 1), Requests: []wire.PoolEvent{join}})
+		join := wire.MembershipEvent{Kind: wire.MemberJoined, Member: member(rank), Data: strings.Repeat("x", 100)}
+		s.Receive(last, "a", &wire.MembershipRequests{Life: 1, Batch: uint64(rank + 1), Requests: []wire.MembershipEvent{join}})
 	}
 	if sends := s.Tick(0); len(sends) == pilots || sends[0].To != last {
 		t.Errorf("%d pilots get events, pilot %d first", len(sends), sends[0].To[0])

@@ -7,16 +7,16 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// PoolTimes are the times after which the last member of a pool had heard of something.
-type PoolTimes struct {
+// MembershipTimes are the times after which the last member of a pool had heard of something.
+type MembershipTimes struct {
 	Joined     time.Duration // that all have joined, which they did at once
 	WorkerDied time.Duration
 	NodeDied   time.Duration // of all its workers
 }
 
-// RunPool measures a pool at ten sites, 10 to 100 ms from home. Each has so many pilots of 50
+// RunMembership measures a pool at ten sites, 10 to 100 ms from home. Each has so many pilots of 50
 // members.
-func RunPool(seed uint64, pilots int) (times PoolTimes, err error) {
+func RunMembership(seed uint64, pilots int) (times MembershipTimes, err error) {
 	const slots = 50
 	var sites []Site
 	for i := range 10 {
@@ -29,14 +29,14 @@ func RunPool(seed uint64, pilots int) (times PoolTimes, err error) {
 	size := len(sites) * pilots * slots
 	var all []*Process
 	// await measures until every living member has heard so many events of a kind, and goes on.
-	await := func(kind wire.PoolKind, count int, took *time.Duration, then func()) {
+	await := func(kind wire.MembershipKind, count int, took *time.Duration, then func()) {
 		began, last, missing := s.Now(), len(s.events), 0
 		for _, p := range all {
 			if !p.Alive() {
 				continue
 			}
 			missing++
-			p.Hear = func(int, []wire.PoolEvent) {
+			p.Hear = func(int, []wire.MembershipEvent) {
 				for ; count > 0 && last < len(s.events); last++ {
 					if s.events[last].Kind == kind {
 						count--
@@ -61,19 +61,19 @@ func RunPool(seed uint64, pilots int) (times PoolTimes, err error) {
 	killNode := func() {
 		at := s.pilots[s.w.pilots()[len(sites)*pilots-2]].processes
 		s.w.crash(at[0].node, true)
-		await(wire.PoolDied, slots, &times.NodeDied, end)
+		await(wire.MemberDied, slots, &times.NodeDied, end)
 	}
 	killWorker := func() {
 		s.pilots[s.w.pilots()[len(sites)*pilots-1]].processes[0].Exit(1)
-		await(wire.PoolDied, 1, &times.WorkerDied, killNode)
+		await(wire.MemberDied, 1, &times.WorkerDied, killNode)
 	}
 	r := s.Run(size, 2*time.Minute, func(p *Process) {
 		if len(all) == size { // it replaces one
 			p.Exit(0)
 		} else if all = append(all, p); len(all) == size {
-			await(wire.PoolJoined, size, &times.Joined, killWorker)
+			await(wire.MemberJoined, size, &times.Joined, killWorker)
 			for _, p := range all {
-				p.Ask(wire.PoolEvent{Kind: wire.PoolJoined, Host: fmt.Sprint("worker-", p.Member.Rank), Data: "40000"}, nil)
+				p.Ask(wire.MembershipEvent{Kind: wire.MemberJoined, Host: fmt.Sprint("worker-", p.Member.Rank), Data: "40000"}, nil)
 			}
 		}
 	})

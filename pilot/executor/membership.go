@@ -17,27 +17,27 @@ import (
 // variable has a limit.
 const maxProxyNames = 1024
 
-func newPools(a *agent.Agent) *server.Server {
+func newMembershipServer(a *agent.Agent) *server.Server {
 	return server.New(func(job wire.JobID, q membership.Request) {
-		a.Do(func(now time.Duration, n *core.Node) { n.AskPool(now, job, q) })
+		a.Do(func(now time.Duration, n *core.Node) { n.AskMembership(now, job, q) })
 	})
 }
 
-// openPool lets the worker use its job's pool, and returns the variables to add to env for that.
+// openMembership lets the worker use its job's pool, and returns the variables to add to env for that.
 // Sweeps and single workers have no pool.
-func (t *attempt) openPool(id string, env []string) (added []string, err error) {
+func (t *attempt) openMembership(id string, env []string) (added []string, err error) {
 	if t.table == nil {
 		return nil, nil
 	}
 	tokenFile := t.x.Dir.Own("pool-" + id)
-	if t.pool, err = t.x.pools.Add(t.start.Key, t.table.Address(int(t.start.Key.Rank)), tokenFile); err != nil {
+	if t.membership, err = t.x.membership.Add(t.start.Key, t.table.Address(int(t.start.Key.Rank)), tokenFile); err != nil {
 		return nil, err
 	}
 	url, names := "http://zorilla/", []string{"localhost", "127.0.0.1"}
 	if t.net == nil {
-		url, err = t.pool.Listen()
+		url, err = t.membership.Listen()
 	} else {
-		err = t.net.Serve("zorilla", 80, t.pool.Dial)
+		err = t.net.Serve("zorilla", 80, t.membership.Dial)
 		names = append(names, "zorilla", "198.18.0.0/15")
 		for rank := range min(t.start.Size, maxProxyNames) {
 			names = append(names, roster.Name(rank))

@@ -12,23 +12,23 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/host/load"
 )
 
-// A sharing pilot is on a host that others use too, and takes what they leave. Its workers
+// A coexistence pilot is on a host that others use too, and takes what they leave. Its workers
 // finish when others come; new ones wait.
-type sharing struct {
+type coexistence struct {
 	first load.Sample
 	meter load.Meter
 	cores int // of the host
 	offer wire.Offer
 }
 
-// startSharing begins to watch others, where the boot record wants it and the host tells. A
+// startCoexistence begins to watch others, where the boot record wants it and the host tells. A
 // scheduler that started the pilot has seen to it that its cores are nobody else's.
-func startSharing(boot *boot.Record, given allocation) *sharing {
+func startCoexistence(boot *boot.Record, given allocation) *coexistence {
 	if boot.Role != wire.RolePilot.String() || !boot.Free || given.inJob() {
 		return nil
 	}
 	if s, ok := load.Look(); ok {
-		return &sharing{first: s}
+		return &coexistence{first: s}
 	}
 	return nil
 }
@@ -36,9 +36,9 @@ func startSharing(boot *boot.Record, given allocation) *sharing {
 // leastLook is how long the first look takes, so that it means something.
 const leastLook = 200 * time.Millisecond
 
-// share reduces what the pilot offers at first to what is free.
-func (r *daemon) share(cfg *core.Config, cores int, free int64) {
-	s := r.sharing
+// limitOffer reduces what the pilot offers at first to what is free.
+func (r *daemon) limitOffer(cfg *core.Config, cores int, free int64) {
+	s := r.coexistence
 	if s == nil {
 		return
 	}
@@ -57,7 +57,7 @@ func (r *daemon) share(cfg *core.Config, cores int, free int64) {
 }
 
 // slots returns how many of the pilot's slots lack cores when others use so many.
-func (s *sharing) slots(busy int) uint32 {
+func (s *coexistence) slots(busy int) uint32 {
 	lacking := min(int(s.offer.Cores), max(0, int(s.offer.Cores)+busy-s.cores))
 	return uint32(lacking) * s.offer.Slots / max(1, s.offer.Cores)
 }
@@ -71,17 +71,17 @@ func count(set []bool) (n int) {
 	return n
 }
 
-// staySharing gives cores and GPUs to others that come, and takes those that are free again,
+// followLoad gives cores and GPUs to others that come, and takes those that are free again,
 // until ctx ends.
-func (r *daemon) staySharing(ctx context.Context, x *executor.Executor) {
-	for r.sharing != nil && pause(ctx, load.Every) {
+func (r *daemon) followLoad(ctx context.Context, x *executor.Executor) {
+	for r.coexistence != nil && pause(ctx, load.Every) {
 		sample, ok := load.Look()
 		if !ok {
 			continue
 		}
-		slots := r.sharing.slots(r.sharing.meter.Add(sample))
+		slots := r.coexistence.slots(r.coexistence.meter.Add(sample))
 		gpus := load.GPUs(ctx, r.gpus)
-		inUse := x.ShareGPUs(gpus)
+		inUse := x.SetBusyGPUs(gpus)
 		r.agent.Do(func(now time.Duration, n *core.Node) { n.Occupy(now, int(slots), inUse) })
 	}
 }

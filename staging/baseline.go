@@ -10,9 +10,9 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// Snapshot is what was in a sandbox before its program started.
-type Snapshot struct {
-	// Alias is another path under which the program sees the sandbox; mostly empty.
+// Baseline is what was in a working directory before its program started.
+type Baseline struct {
+	// Alias is another path under which the program sees the working directory; mostly empty.
 	Alias string
 	// Umask is that of the program. [ChangesName] lists the new files whose modes exceed it.
 	Umask disk.Umask
@@ -21,7 +21,7 @@ type Snapshot struct {
 	links map[string]string // where those of files that are links lead
 	// dirModes holds the permission bits of the directories among files.
 	dirModes map[string]fs.FileMode
-	// inherited is [fs.ModeSetgid] if the sandbox passes that bit on to new directories.
+	// inherited is [fs.ModeSetgid] if the working directory passes that bit on to new directories.
 	inherited fs.FileMode
 	// opened holds the modes of what [Collect] had to change to read it.
 	opened map[string]fs.FileMode
@@ -47,14 +47,14 @@ func stampOf(fi fs.FileInfo) stamp {
 	return s
 }
 
-// TakeSnapshot records what is in a sandbox, after [Materialize] and before its
+// TakeBaseline records what is in a working directory, after [Materialize] and before its
 // program starts. A change is later seen by type, mode, size and times; on Linux
 // also by what a program cannot set as it likes.
-func TakeSnapshot(ctx context.Context, root *os.Root) (*Snapshot, error) {
-	s := &Snapshot{files: make(map[string]stamp), links: make(map[string]string), dirModes: make(map[string]fs.FileMode)}
+func TakeBaseline(ctx context.Context, root *os.Root) (*Baseline, error) {
+	s := &Baseline{files: make(map[string]stamp), links: make(map[string]string), dirModes: make(map[string]fs.FileMode)}
 	top, err := root.Stat(".")
 	if err != nil {
-		return nil, fmt.Errorf("look at the sandbox: %w", err)
+		return nil, fmt.Errorf("look at the working directory: %w", err)
 	}
 	s.inherited = top.Mode() & fs.ModeSetgid
 	var mu sync.Mutex
@@ -71,7 +71,7 @@ func TakeSnapshot(ctx context.Context, root *os.Root) (*Snapshot, error) {
 		return f.err
 	})
 	if err != nil {
-		return nil, fmt.Errorf("look at the sandbox: %w", err)
+		return nil, fmt.Errorf("look at the working directory: %w", err)
 	}
 	return s, nil
 }

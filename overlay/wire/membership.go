@@ -1,0 +1,126 @@
+package wire
+
+// Kinds of the pool protocol, spoken between a job's primary and its pilots.
+const (
+	KindMembershipRequests Kind = 0x90
+	KindMembershipEvents   Kind = 0x91
+)
+
+// Limits of the pool protocol.
+const (
+	MaxMembershipName       = 128  // bytes in the name of an election or a signal
+	MaxMembershipData       = 1024 // bytes that a member attaches to an event
+	MaxMembershipRecipients = 64   // of a signal that is not for all
+	MaxMembershipRequests   = 64   // in one message
+	MaxMembershipEvents     = 1024 // in one message
+)
+
+// MembershipKind says what happens in a pool.
+type MembershipKind uint8
+
+// What happens in a pool.
+const (
+	MemberJoined MembershipKind = iota + 1
+	MemberLeft
+	MemberDied
+	MemberMaybeDead
+	MemberAlive
+	MemberElected
+	MemberSignal
+	MembershipClosed
+	MembershipTerminated
+)
+
+// String returns the name that programs see.
+func (k MembershipKind) String() string {
+	if k < MemberJoined || k > MembershipTerminated {
+		return "invalid"
+	}
+	return [...]string{"joined", "left", "died", "maybe-dead", "alive", "elected", "signal", "closed", "terminated"}[k-1]
+}
+
+// MembershipEvent is an event of a pool or, as a request, the event that Member asks for.
+type MembershipEvent struct {
+	Kind   MembershipKind `cbor:"1,keyasint"`
+	Member Attempt        `cbor:"2,keyasint"`
+	Name   string         `cbor:"3,keyasint,omitempty"` // of an election or a signal
+	Data   string         `cbor:"4,keyasint,omitempty"`
+	To     []Attempt      `cbor:"5,keyasint,omitempty"` // the recipients of a signal, or whom a request suspects
+	Site   string         `cbor:"6,keyasint,omitempty"` // of a member that joins
+	Host   string         `cbor:"7,keyasint,omitempty"` // by which the others reach it
+	Closed bool           `cbor:"8,keyasint,omitempty"` // it wants a closed world
+}
+
+// Validate reports the first field that is out of its limits.
+func (e *MembershipEvent) Validate() error {
+	if e.Kind < MemberJoined || e.Kind > MembershipTerminated || len(e.To) > MaxMembershipRecipients {
+		return invalidf("pool event %s for %d members", e.Kind, len(e.To))
+	}
+	return firstError(checkText("name", e.Name, MaxMembershipName), checkText("data", e.Data, MaxMembershipData),
+		checkText("site", e.Site, MaxName), checkText("host", e.Host, MaxName))
+}
+
+func checkMembershipEvents(list []MembershipEvent, most int) error {
+	if len(list) > most {
+		return invalidf("%d pool events", len(list))
+	}
+	for i := range list {
+		if err := list[i].Validate(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// MembershipRequests carries a batch of requests from a pilot to the primary. Without requests it is an
+// acknowledgement, or a sign of life.
+type MembershipRequests struct {
+	Job      JobID             `cbor:"1,keyasint"`
+	Life     uint64            `cbor:"2,keyasint,omitempty"` // grows when the pilot has forgotten the job and begins again
+	Have     uint64            `cbor:"3,keyasint,omitempty"` // events that the pilot has
+	Batch    uint64            `cbor:"4,keyasint,omitempty"` // from 1 on
+	Requests []MembershipEvent `cbor:"5,keyasint,omitempty"`
+}
+
+// Kind implements [Message].
+func (*MembershipRequests) Kind() Kind { return KindMembershipRequests }
+
+// Validate implements [Message].
+func (m *MembershipRequests) Validate() error {
+	return checkMembershipEvents(m.Requests, MaxMembershipRequests)
+}
+
+// MembershipAnswer names the event that answers a request, or says why the request is refused.
+type MembershipAnswer struct {
+	Event   uint64 `cbor:"1,keyasint,omitempty"`
+	Refusal string `cbor:"2,keyasint,omitempty"`
+}
+
+// MembershipEvents carries events, or the answers to a batch of requests, from the primary to a pilot.
+type MembershipEvents struct {
+	Job     JobID              `cbor:"1,keyasint"`
+	Life    uint64             `cbor:"2,keyasint,omitempty"`
+	After   uint64             `cbor:"3,keyasint,omitempty"` // the number of the event before these
+	Events  []MembershipEvent  `cbor:"4,keyasint,omitempty"`
+	Batch   uint64             `cbor:"5,keyasint,omitempty"`
+	Answers []MembershipAnswer `cbor:"6,keyasint,omitempty"`
+}
+
+// Kind implements [Message].
+func (*MembershipEvents) Kind() Kind { return KindMembershipEvents }
+
+// Validate implements [Message].
+func (m *MembershipEvents) Validate() error {
+	if len(m.Answers) > MaxMembershipRequests {
+		return invalidf("%d answers", len(m.Answers))
+	}
+	for _, a := range m.Answers {
+		if (a.Event == 0) == (a.Refusal == "") {
+			return invalidf("an answer needs either an event or a refusal")
+		}
+		if err := checkText("refusal", a.Refusal, MaxReason); err != nil {
+			return err
+		}
+	}
+	return checkMembershipEvents(m.Events, MaxMembershipEvents)
+}
