@@ -31,15 +31,15 @@ func able[A any](l Login, what string) (A, error) {
 // process is closed. See [Runner].
 func (s *Site) Run(ctx context.Context, c Command) (Process, error) {
 	if err := c.Validate(); err != nil {
-		return nil, &Error{Class: Invalid, Op: "run", Site: s.cfg.Name, Err: err}
+		return nil, &Error{Class: Invalid, Op: OpRun, Site: s.cfg.Name, Err: err}
 	}
 	var p Process
-	err := s.each(ctx, "run", s.routes, func(ctx context.Context, r *route, l Login) error {
+	err := s.each(ctx, OpRun, s.routes, func(ctx context.Context, r *route, l Login) error {
 		a, err := able[Runner](l, "run commands")
 		if err != nil {
 			return err
 		}
-		o := s.observe(r, "run", c.Text())
+		o := s.observe(r, OpRun, c.Text())
 		inner, err := a.Run(ctx, c)
 		if err != nil {
 			return o.end(err)
@@ -57,12 +57,12 @@ func (s *Site) Run(ctx context.Context, c Command) (Process, error) {
 // the URL in use. See [Forwarder].
 func (s *Site) Forward(ctx context.Context, network, address string) (net.Conn, error) {
 	var conn net.Conn
-	err := s.each(ctx, "forward", s.routes, func(ctx context.Context, r *route, l Login) error {
+	err := s.each(ctx, OpForward, s.routes, func(ctx context.Context, r *route, l Login) error {
 		a, err := able[Forwarder](l, "forward connections")
 		if err != nil {
 			return &finalError{err}
 		}
-		o := s.observe(r, "forward", network+":"+address)
+		o := s.observe(r, OpForward, network+":"+address)
 		if conn, err = a.Forward(ctx, network, address); err != nil {
 			return &finalError{o.end(err)}
 		}
@@ -98,7 +98,7 @@ func (s *Site) Put(ctx context.Context, path string, mode fs.FileMode, r io.Read
 		pos, err := seeker.Seek(0, io.SeekCurrent)
 		start, canSeek = pos, err == nil
 	}
-	return s.each(ctx, "put", s.routes, func(ctx context.Context, r *route, l Login) error {
+	return s.each(ctx, OpPut, s.routes, func(ctx context.Context, r *route, l Login) error {
 		a, err := able[Files](l, "put files")
 		if err != nil {
 			return err
@@ -109,7 +109,7 @@ func (s *Site) Put(ctx context.Context, path string, mode fs.FileMode, r io.Read
 			}
 			src.n.Store(0)
 		}
-		o := s.observe(r, "put", path)
+		o := s.observe(r, OpPut, path)
 		err = a.Put(ctx, path, mode, src)
 		o.moved(src.n.Load(), 0)
 		o.end(err)
@@ -125,12 +125,12 @@ func (s *Site) Put(ctx context.Context, path string, mode fs.FileMode, r io.Read
 // to w. See [Files].
 func (s *Site) Get(ctx context.Context, path string, w io.Writer, limit int64) error {
 	dst := &counter{w: w}
-	return s.each(ctx, "get", s.routes, func(ctx context.Context, r *route, l Login) error {
+	return s.each(ctx, OpGet, s.routes, func(ctx context.Context, r *route, l Login) error {
 		a, err := able[Files](l, "get files")
 		if err != nil {
 			return err
 		}
-		o := s.observe(r, "get", path)
+		o := s.observe(r, OpGet, path)
 		err = a.Get(ctx, path, dst, limit)
 		o.moved(0, dst.n.Load())
 		o.end(err)
@@ -143,12 +143,12 @@ func (s *Site) Get(ctx context.Context, path string, w io.Writer, limit int64) e
 
 // Remove removes files at the site; missing ones are no error. See [Files].
 func (s *Site) Remove(ctx context.Context, paths ...string) error {
-	return s.each(ctx, "remove", s.routes, func(ctx context.Context, r *route, l Login) error {
+	return s.each(ctx, OpRemove, s.routes, func(ctx context.Context, r *route, l Login) error {
 		a, err := able[Files](l, "remove files")
 		if err != nil {
 			return err
 		}
-		return s.observe(r, "remove", strings.Join(paths, " ")).end(a.Remove(ctx, paths...))
+		return s.observe(r, OpRemove, strings.Join(paths, " ")).end(a.Remove(ctx, paths...))
 	})
 }
 

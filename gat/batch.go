@@ -10,12 +10,12 @@ import (
 // that matches [ErrCannot]. See [Describer].
 func (s *Site) Describe(ctx context.Context) (QueueInfo, error) {
 	var info QueueInfo
-	err := s.each(ctx, "describe", s.routes, func(ctx context.Context, r *route, l Login) error {
+	err := s.each(ctx, OpDescribe, s.routes, func(ctx context.Context, r *route, l Login) error {
 		a, err := able[Describer](l, "describe a queueing system")
 		if err != nil {
 			return err
 		}
-		o := s.observe(r, "describe", "")
+		o := s.observe(r, OpDescribe, "")
 		info, err = a.Describe(ctx)
 		return o.end(err)
 	})
@@ -28,12 +28,12 @@ func (s *Site) Describe(ctx context.Context) (QueueInfo, error) {
 // See [Finder].
 func (s *Site) Find(ctx context.Context, name string, since time.Time) ([]JobStatus, error) {
 	var all []JobStatus
-	err := s.each(ctx, "find jobs", s.routes, func(ctx context.Context, r *route, l Login) error {
+	err := s.each(ctx, OpFindJobs, s.routes, func(ctx context.Context, r *route, l Login) error {
 		a, err := able[Finder](l, "find jobs by name")
 		if err != nil {
 			return err
 		}
-		o := s.observe(r, "find jobs", name)
+		o := s.observe(r, OpFindJobs, name)
 		found, err := a.Find(ctx, name, since)
 		if o.end(err) != nil {
 			return err
@@ -54,9 +54,9 @@ func (s *Site) Find(ctx context.Context, name string, since time.Time) ([]JobSta
 // job was submitted by first. See [Insider].
 func (s *Site) Inside(ctx context.Context, id JobID, node int, c Command) (Process, error) {
 	if err := c.ValidateInside(); err != nil {
-		return nil, &Error{Class: Invalid, Op: "run inside", Site: s.cfg.Name, Err: err}
+		return nil, &Error{Class: Invalid, Op: OpRunInside, Site: s.cfg.Name, Err: err}
 	}
-	if err := s.check("run inside", []JobID{id}); err != nil {
+	if err := s.check(OpRunInside, []JobID{id}); err != nil {
 		return nil, err
 	}
 	s.mu.Lock()
@@ -66,12 +66,12 @@ func (s *Site) Inside(ctx context.Context, id JobID, node int, c Command) (Proce
 	}
 	s.mu.Unlock()
 	var p Process
-	err := s.each(ctx, "run inside", s.homeFirst(home), func(ctx context.Context, r *route, l Login) error {
+	err := s.each(ctx, OpRunInside, s.homeFirst(home), func(ctx context.Context, r *route, l Login) error {
 		a, err := able[Insider](l, "run commands inside jobs")
 		if err != nil {
 			return err
 		}
-		o := s.observe(r, "run inside", c.Text()).about([]JobID{id})
+		o := s.observe(r, OpRunInside, c.Text()).about([]JobID{id})
 		inner, err := a.Inside(ctx, id, node, c)
 		if err != nil {
 			return o.end(err)
@@ -111,7 +111,7 @@ func (b head) Check(*url.URL) error { return nil }
 
 func (b head) Open(ctx context.Context, _ Target) (Login, error) {
 	var login Login
-	err := b.outer.once(ctx, "log in", b.via, func(_ context.Context, _ *route, l Login) error {
+	err := b.outer.once(ctx, OpLogIn, b.via, func(_ context.Context, _ *route, l Login) error {
 		a, err := able[Headed](l, "be used without its queueing system: it has none")
 		if err == nil {
 			login = a.Head()

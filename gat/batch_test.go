@@ -49,7 +49,7 @@ func TestHead(t *testing.T) {
 				t.Errorf("%s: status is %v, %v, want %v", test.site.Name(), all, err, test.want)
 			}
 		}
-		if n := m.Calls("log in"); n != 1 || m.Logins() != 1 || head.Name() != "das/head" {
+		if n := m.Calls(gat.OpLogIn); n != 1 || m.Logins() != 1 || head.Name() != "das/head" {
 			t.Errorf("%d logins made, %d open, the head is called %s", n, m.Logins(), head.Name())
 		}
 		m.Break(errors.New("cut"))
@@ -60,8 +60,8 @@ func TestHead(t *testing.T) {
 		if err := head.Close(); err != nil || m.Logins() != 1 {
 			t.Errorf("after the head was closed %d logins are open, %v", m.Logins(), err)
 		}
-		if _, err := s.Describe(t.Context()); err != nil || m.Calls("log in") != 2 {
-			t.Errorf("the site afterwards: %v, %d logins", err, m.Calls("log in"))
+		if _, err := s.Describe(t.Context()); err != nil || m.Calls(gat.OpLogIn) != 2 {
+			t.Errorf("the site afterwards: %v, %d logins", err, m.Calls(gat.OpLogIn))
 		}
 	})
 }
@@ -143,7 +143,7 @@ func TestPace(t *testing.T) {
 			defer cancel()
 			for range s.Watch(ctx, ids...) {
 			}
-			if got := m.Calls("status"); got != test.want {
+			if got := m.Calls(gat.OpStatus); got != test.want {
 				t.Errorf("%d polls in two minutes, want %d", got, test.want)
 			}
 		})

@@ -19,7 +19,7 @@ type finalError struct{ error }
 func (e *finalError) Unwrap() error { return e.error }
 
 // each does an operation over the first of the routes that can.
-func (s *Site) each(ctx context.Context, op string, routes []*route, do step) error {
+func (s *Site) each(ctx context.Context, op Op, routes []*route, do step) error {
 	var tries []*Error
 	for _, r := range routes {
 		err := s.try(ctx, op, r, do)
@@ -39,7 +39,7 @@ func (s *Site) each(ctx context.Context, op string, routes []*route, do step) er
 
 // try does an operation over one route, again while its errors are transient
 // and the retries last.
-func (s *Site) try(ctx context.Context, op string, r *route, do step) error {
+func (s *Site) try(ctx context.Context, op Op, r *route, do step) error {
 	wait := s.cfg.Backoff
 	var login time.Duration // spent on logins that failed
 	for n := 0; ; n++ {
@@ -48,7 +48,7 @@ func (s *Site) try(ctx context.Context, op string, r *route, do step) error {
 		if err == nil {
 			return nil
 		}
-		if e, ok := errors.AsType[*Error](err); ok && e.Op == "log in" && !errors.Is(err, errUnseen) {
+		if e, ok := errors.AsType[*Error](err); ok && e.Op == OpLogIn && !errors.Is(err, errUnseen) {
 			login += time.Since(began)
 		}
 		_, held := errors.AsType[*heldError](err)
@@ -65,10 +65,10 @@ func (s *Site) try(ctx context.Context, op string, r *route, do step) error {
 	}
 }
 
-func (s *Site) once(ctx context.Context, op string, r *route, do step) error {
+func (s *Site) once(ctx context.Context, op Op, r *route, do step) error {
 	login, err := s.acquire(ctx, r)
 	if err != nil {
-		return s.mark(err, "log in", r)
+		return s.mark(err, OpLogIn, r)
 	}
 	if err := do(ctx, r, login); err != nil {
 		_, classified := errors.AsType[*Error](err)
@@ -94,7 +94,7 @@ func (s *Site) passOver(ctx context.Context, r *route, err error) {
 }
 
 // mark fills in an error and keeps its held or final mark.
-func (s *Site) mark(err error, op string, r *route) error {
+func (s *Site) mark(err error, op Op, r *route) error {
 	e := s.fill(err, op, r)
 	if _, ok := errors.AsType[*heldError](err); ok {
 		return &heldError{e}
@@ -106,7 +106,7 @@ func (s *Site) mark(err error, op string, r *route) error {
 }
 
 // fill returns err as an Error that says where and at what it happened.
-func (s *Site) fill(err error, op string, r *route) *Error {
+func (s *Site) fill(err error, op Op, r *route) *Error {
 	for {
 		switch e := err.(type) {
 		case *heldError:
@@ -165,7 +165,7 @@ func (t tries) Unwrap() []error {
 
 // join makes one error of those of all tries. Its class is that of the try
 // that ended the sequence, transient when trying again may help.
-func (s *Site) join(op string, all []*Error) error {
+func (s *Site) join(op Op, all []*Error) error {
 	if len(all) == 1 {
 		return all[0]
 	}

@@ -41,7 +41,7 @@ var ErrForwarding = errors.New("the host forbids forwarding")
 // Error is an error of one operation at one site.
 type Error struct {
 	Class Class
-	Op    string // "log in", "submit", "run", ...
+	Op    Op     // one of the constants, or a verb phrase of the caller's own
 	Site  string // filled in by [Site] when a backend leaves it empty
 	URL   string // without secrets
 	Hint  string // what the user can try, a phrase; may be empty
@@ -53,7 +53,7 @@ func (e *Error) Error() string {
 	if e.Site != "" {
 		fmt.Fprintf(&b, "site %s: ", e.Site)
 	}
-	b.WriteString(e.Op)
+	b.WriteString(string(e.Op))
 	if e.URL != "" {
 		b.WriteString(" " + strings.TrimSuffix(e.URL, ":")) // "local:" is a whole URL
 	}

@@ -27,12 +27,12 @@ type SubmitScripts struct {
 // has no such texts, give an error that matches [ErrCannot]. See [Grower].
 func (s *Site) Grow(ctx context.Context, spec JobSpec, script string) (SubmitScripts, error) {
 	var g SubmitScripts
-	err := s.each(ctx, "render submissions", s.routes, func(ctx context.Context, r *route, l Login) error {
+	err := s.each(ctx, OpRender, s.routes, func(ctx context.Context, r *route, l Login) error {
 		a, err := able[Grower](l, "render submissions for others")
 		if err != nil {
 			return err
 		}
-		o := s.observe(r, "render submissions", script)
+		o := s.observe(r, OpRender, script)
 		g, err = a.Grow(ctx, spec, script)
 		return o.end(err)
 	})

@@ -15,14 +15,14 @@ import (
 // submitted again: that is an error at once, which matches [ErrUnsure].
 func (s *Site) Submit(ctx context.Context, spec JobSpec) ([]JobID, error) {
 	if err := spec.Validate(); err != nil {
-		return nil, &Error{Class: Invalid, Op: "submit", Site: s.cfg.Name, Err: err}
+		return nil, &Error{Class: Invalid, Op: OpSubmit, Site: s.cfg.Name, Err: err}
 	}
 	count := max(spec.Count, 1)
 	var got []JobID
-	err := s.each(ctx, "submit", s.routes, func(ctx context.Context, r *route, l Login) error {
+	err := s.each(ctx, OpSubmit, s.routes, func(ctx context.Context, r *route, l Login) error {
 		rest := spec
 		rest.Count = count - len(got)
-		o := s.observe(r, "submit", spec.text())
+		o := s.observe(r, OpSubmit, spec.text())
 		ids, err := l.Submit(ctx, rest)
 		o.moved(spec.size(), 0)
 		o.about(ids).end(err)
@@ -48,7 +48,7 @@ func (s *Site) Submit(ctx context.Context, spec JobSpec) ([]JobID, error) {
 // Status reports what the site knows of the given jobs, now, in the same order
 // and with states that never move back (see [Site.Watch]).
 func (s *Site) Status(ctx context.Context, ids ...JobID) ([]JobStatus, error) {
-	if err := s.check("status", ids); err != nil {
+	if err := s.check(OpStatus, ids); err != nil {
 		return nil, err
 	}
 	answers, err := s.ask(ctx, ids)
@@ -70,7 +70,7 @@ func (s *Site) Status(ctx context.Context, ids ...JobID) ([]JobStatus, error) {
 // Cancel ends the given jobs with everything they started. Jobs that are
 // finished or unknown are no error.
 func (s *Site) Cancel(ctx context.Context, ids ...JobID) error {
-	if err := s.check("cancel", ids); err != nil {
+	if err := s.check(OpCancel, ids); err != nil {
 		return err
 	}
 	var errs []error
@@ -90,7 +90,7 @@ func either(errs []error) error {
 	return errors.Join(errs...)
 }
 
-func (s *Site) check(op string, ids []JobID) error {
+func (s *Site) check(op Op, ids []JobID) error {
 	for _, id := range ids {
 		if err := id.Validate(); err != nil {
 			return &Error{Class: Invalid, Op: op, Site: s.cfg.Name, Err: err}
@@ -106,10 +106,10 @@ func (s *Site) cancel(ctx context.Context, g group) error {
 	left := g.ids
 	var tried []*Error
 	for _, r := range s.homeFirst(g.home) {
-		err := s.try(ctx, "cancel", r, func(ctx context.Context, r *route, l Login) error {
+		err := s.try(ctx, OpCancel, r, func(ctx context.Context, r *route, l Login) error {
 			here := left
 			if r != g.home {
-				o := s.observe(r, "status", "")
+				o := s.observe(r, OpStatus, "")
 				all, err := l.Status(ctx, left...)
 				if o.end(err) != nil {
 					return err
@@ -119,14 +119,14 @@ func (s *Site) cancel(ctx context.Context, g group) error {
 			if len(here) == 0 {
 				return nil
 			}
-			if err := s.observe(r, "cancel", "").about(here).end(l.Cancel(ctx, here...)); err != nil {
+			if err := s.observe(r, OpCancel, "").about(here).end(l.Cancel(ctx, here...)); err != nil {
 				return err
 			}
 			left = slices.DeleteFunc(slices.Clone(left), func(id JobID) bool { return slices.Contains(here, id) })
 			return nil
 		})
 		if err != nil {
-			tried = append(tried, s.fill(err, "cancel", r))
+			tried = append(tried, s.fill(err, OpCancel, r))
 		}
 		if len(left) == 0 {
 			return nil
@@ -138,7 +138,7 @@ func (s *Site) cancel(ctx context.Context, g group) error {
 	if len(tried) == 0 {
 		return nil // nobody knows them
 	}
-	return s.join("cancel", tried)
+	return s.join(OpCancel, tried)
 }
 
 // known returns the jobs that a middleware knows.
@@ -162,8 +162,8 @@ func (s *Site) ask(ctx context.Context, ids []JobID) (map[JobID]JobStatus, error
 		var tried []*Error
 		for _, r := range s.homeFirst(g.home) {
 			var all []JobStatus
-			err := s.try(ctx, "status", r, func(ctx context.Context, r *route, l Login) error {
-				o := s.observe(r, "status", "")
+			err := s.try(ctx, OpStatus, r, func(ctx context.Context, r *route, l Login) error {
+				o := s.observe(r, OpStatus, "")
 				var err error
 				all, err = l.Status(ctx, left...)
 				return o.end(err)
@@ -171,14 +171,14 @@ func (s *Site) ask(ctx context.Context, ids []JobID) (map[JobID]JobStatus, error
 			if err == nil {
 				left = s.sift(answers, left, all, r, g.home)
 			} else {
-				tried = append(tried, s.fill(err, "status", r))
+				tried = append(tried, s.fill(err, OpStatus, r))
 			}
 			if len(left) == 0 || ctx.Err() != nil {
 				break
 			}
 		}
 		if len(left) > 0 && len(tried) > 0 {
-			errs = append(errs, s.join("status", tried))
+			errs = append(errs, s.join(OpStatus, tried))
 			continue
 		}
 		for _, id := range left {

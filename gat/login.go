@@ -163,7 +163,7 @@ func (s *Site) monitorLocked(r *route, login Login) {
 // open makes one login, within the login timeout.
 func (s *Site) open(ctx context.Context, r *route, d *dial) (Login, error) {
 	limit := s.cfg.LoginTimeout
-	timeout := &Error{Class: Transient, Op: "log in",
+	timeout := &Error{Class: Transient, Op: OpLogIn,
 		Err: fmt.Errorf("no answer within %v", limit), Hint: "is the host up and reachable from here?"}
 	timer := time.AfterFunc(limit, func() { d.cancel(timeout) })
 	defer timer.Stop()

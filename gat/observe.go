@@ -12,6 +12,30 @@ import (
 	"time"
 )
 
+// Op names a kind of operation at a site.
+type Op string
+
+// The operations of a [Site].
+const (
+	OpLogIn     Op = "log in"
+	OpRun       Op = "run"
+	OpRunInside Op = "run inside"
+	OpSubmit    Op = "submit"
+	OpStatus    Op = "status"
+	OpCancel    Op = "cancel"
+	OpFindJobs  Op = "find jobs"
+	OpDescribe  Op = "describe"
+	OpRender    Op = "render submissions"
+	OpPut       Op = "put"
+	OpGet       Op = "get"
+	OpRemove    Op = "remove"
+	OpForward   Op = "forward"
+
+	// OpCommand is a command that a backend ran for one of the others, such as a query to a
+	// queueing system.
+	OpCommand Op = "command"
+)
+
 // Operation is one thing that a [Site] did at its host, or tried to: one try over
 // one URL. It holds no secrets: of what was given to a command's standard input,
 // and of files, only the sizes.
@@ -19,11 +43,7 @@ type Operation struct {
 	Site string // the site's name; "SITE/HOST" for a host behind it
 	URL  string // without secrets
 
-	// Op is what was done: "log in", "run", "run inside", "submit", "status",
-	// "cancel", "find jobs", "describe", "render submissions", "put", "get",
-	// "remove" or "forward"; "command" is a command that a backend ran for one of
-	// these, such as one that asks a queueing system.
-	Op string
+	Op Op
 
 	// Detail is the argument list, the path or the address, at most [MaxDetail]
 	// bytes; of a login, by what right it was made (see [Described]). Arguments of
@@ -77,7 +97,7 @@ type observation struct {
 }
 
 // observe begins an operation over a route.
-func (s *Site) observe(r *route, op, detail string) *observation {
+func (s *Site) observe(r *route, op Op, detail string) *observation {
 	if s.cfg.Observe == nil {
 		return nil
 	}
@@ -284,7 +304,7 @@ func (s *Site) observeLogin(ctx context.Context, r *route, slot *loginSlot, open
 	if s.cfg.Observe == nil || r.borrowed {
 		return open()
 	}
-	o := s.observe(r, "log in", "")
+	o := s.observe(r, OpLogIn, "")
 	login, err := open()
 	if since := slot.acquired(); !since.IsZero() {
 		o.op.At = since

@@ -55,7 +55,7 @@ func TestObserve(t *testing.T) {
 		}
 		s.Get(t.Context(), "/home/none", io.Discard, -1)
 		s.Remove(t.Context(), "/home/file")
-		m.Fault("cancel", 1, gatmem.Fail(gat.Transient, "not now"))
+		m.Fault(gat.OpCancel, 1, gatmem.Fail(gat.Transient, "not now"))
 		if err := s.Cancel(t.Context(), ids[0]); err != nil {
 			t.Fatal(err)
 		}
@@ -68,19 +68,19 @@ func TestObserve(t *testing.T) {
 
 		const das, node, at, there = "das", "das/node1", "mem://me@a", "mem://node1"
 		want := []gat.Operation{
-			{Site: das, URL: at, Op: "log in"},
-			{Site: das, URL: at, Op: "run", Detail: `KEY=... /bin/cat 'it'\''s'`, Going: true},
-			{Site: das, URL: at, Op: "run", Detail: `KEY=... /bin/cat 'it'\''s'`, Up: 6, Down: 6, Told: true},
-			{Site: das, URL: at, Op: "submit", Detail: "zorilla: 2 x /bin/exit 3", Jobs: ids, Up: 6},
-			{Site: das, URL: at, Op: "put", Detail: "/home/file", Up: 7},
-			{Site: das, URL: at, Op: "get", Detail: "/home/file", Down: 3},
-			{Site: das, URL: at, Op: "get", Detail: "/home/none", Err: cmpopts.AnyError},
-			{Site: das, URL: at, Op: "remove", Detail: "/home/file"},
-			{Site: das, URL: at, Op: "cancel", Jobs: ids[:1], Err: cmpopts.AnyError},
-			{Site: das, URL: at, Op: "cancel", Jobs: ids[:1]},
-			{Site: node, URL: there, Op: "log in"},
-			{Site: node, URL: there, Op: "run", Detail: "/bin/exit 4", Going: true},
-			{Site: node, URL: there, Op: "run", Detail: "/bin/exit 4", Told: true, Err: cmpopts.AnyError},
+			{Site: das, URL: at, Op: gat.OpLogIn},
+			{Site: das, URL: at, Op: gat.OpRun, Detail: `KEY=... /bin/cat 'it'\''s'`, Going: true},
+			{Site: das, URL: at, Op: gat.OpRun, Detail: `KEY=... /bin/cat 'it'\''s'`, Up: 6, Down: 6, Told: true},
+			{Site: das, URL: at, Op: gat.OpSubmit, Detail: "zorilla: 2 x /bin/exit 3", Jobs: ids, Up: 6},
+			{Site: das, URL: at, Op: gat.OpPut, Detail: "/home/file", Up: 7},
+			{Site: das, URL: at, Op: gat.OpGet, Detail: "/home/file", Down: 3},
+			{Site: das, URL: at, Op: gat.OpGet, Detail: "/home/none", Err: cmpopts.AnyError},
+			{Site: das, URL: at, Op: gat.OpRemove, Detail: "/home/file"},
+			{Site: das, URL: at, Op: gat.OpCancel, Jobs: ids[:1], Err: cmpopts.AnyError},
+			{Site: das, URL: at, Op: gat.OpCancel, Jobs: ids[:1]},
+			{Site: node, URL: there, Op: gat.OpLogIn},
+			{Site: node, URL: there, Op: gat.OpRun, Detail: "/bin/exit 4", Going: true},
+			{Site: node, URL: there, Op: gat.OpRun, Detail: "/bin/exit 4", Told: true, Err: cmpopts.AnyError},
 		}
 		if diff := cmp.Diff(want, n.all, cmpopts.EquateErrors(), cmpopts.IgnoreFields(gat.Operation{}, "At", "Took")); diff != "" {
 			t.Errorf("operations (-want +got):\n%s", diff)

@@ -29,8 +29,8 @@ func TestNobodyAnswers(t *testing.T) {
 		if gat.ClassOf(err) != gat.Denied || !strings.Contains(err.Error(), "nobody answered within 5m0s") {
 			t.Errorf("got %v (%v), want denied: nobody answered", err, gat.ClassOf(err))
 		}
-		if d := time.Since(began); d != gat.DefaultAskTimeout || m.Calls("log in") != 1 {
-			t.Errorf("gave up after %v and %d logins, want %v and one", d, m.Calls("log in"), gat.DefaultAskTimeout)
+		if d := time.Since(began); d != gat.DefaultAskTimeout || m.Calls(gat.OpLogIn) != 1 {
+			t.Errorf("gave up after %v and %d logins, want %v and one", d, m.Calls(gat.OpLogIn), gat.DefaultAskTimeout)
 		}
 	})
 }
@@ -129,7 +129,7 @@ func TestDetachedStaysDetached(t *testing.T) {
 		}
 		m.Break(errors.New("cable cut"))
 		synctest.Wait()
-		m.Fault("log in", gat.DefaultRetries+1, func(context.Context) error {
+		m.Fault(gat.OpLogIn, gat.DefaultRetries+1, func(context.Context) error {
 			return &gat.Error{Class: gat.Transient, Err: errors.New("no route to the host")}
 		})
 		if err := s.Login(t.Context()); gat.ClassOf(err) != gat.Transient || asked != 1 {

@@ -164,7 +164,7 @@ func TestGateIsLeftWhenLoginsFail(t *testing.T) {
 		b := new(slow)
 		logins := gat.NewSemaphore(1)
 		sites := crowd(t, b, 3, func(m *gatmem.Machine) {
-			m.Fault("log in", -1, gatmem.Fail(gat.Denied, "no"))
+			m.Fault(gat.OpLogIn, -1, gatmem.Fail(gat.Denied, "no"))
 		}, gat.SiteConfig{Logins: logins})
 		for _, s := range sites {
 			if err := s.Login(t.Context()); gat.ClassOf(err) != gat.Denied {

@@ -226,7 +226,7 @@ func (s *Site) Login(ctx context.Context) error {
 	}
 	s.mu.Unlock()
 	ctx = context.WithValue(ctx, explicitKey{}, true)
-	return s.each(ctx, "log in", s.routes, func(context.Context, *route, Login) error { return nil })
+	return s.each(ctx, OpLogIn, s.routes, func(context.Context, *route, Login) error { return nil })
 }
 
 // Via returns the URL that served the last operation, without secrets, or ""

@@ -109,7 +109,7 @@ func TestFallBackInOrder(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		a, b, c := gatmem.New(), gatmem.New(), gatmem.New()
 		a.JobsOnly = true
-		b.Fault("run", -1, gatmem.Fail(gat.Denied, "no shell for you"))
+		b.Fault(gat.OpRun, -1, gatmem.Fail(gat.Denied, "no shell for you"))
 		s := site(t, gat.SiteConfig{}, gatmem.Backend{"a": a, "b": b, "c": c}, "mem://a", "mem://b", "mem://me:secret@c")
 
 		if got, err := output(t.Context(), s, tool("args", "hello")...); err != nil || got != "hello\x00" {
@@ -126,7 +126,7 @@ func TestFallBackInOrder(t *testing.T) {
 			t.Errorf("via %s, want %s", got, want)
 		}
 		for name, m := range map[string]*gatmem.Machine{"a": a, "b": b, "c": c} {
-			if n := m.Calls("log in"); n != 1 {
+			if n := m.Calls(gat.OpLogIn); n != 1 {
 				t.Errorf("%d logins to %s, want 1", n, name)
 			}
 		}
@@ -138,7 +138,7 @@ func TestNestedError(t *testing.T) {
 		a, b, c := gatmem.New(), gatmem.New(), gatmem.New()
 		a.JobsOnly = true
 		b.Password = "x"
-		c.Fault("run", -1, gatmem.Fail(gat.Transient, "too many processes\n(the limit is 5)"))
+		c.Fault(gat.OpRun, -1, gatmem.Fail(gat.Transient, "too many processes\n(the limit is 5)"))
 		s := site(t, gat.SiteConfig{}, gatmem.Backend{"a": a, "b": b, "c": c}, "mem://a", "mem://me:secret@b", "mem://c")
 		_, err := s.Run(t.Context(), gat.Command{Argv: tool("cat")})
 		want := `site das: run: none of 3 ways worked
@@ -158,7 +158,7 @@ func TestNestedError(t *testing.T) {
 		if !errors.Is(err, gat.ErrCannot) {
 			t.Error("the missing ability cannot be recognised")
 		}
-		if got, want := c.Calls("run"), 1+gat.DefaultRetries; got != want {
+		if got, want := c.Calls(gat.OpRun), 1+gat.DefaultRetries; got != want {
 			t.Errorf("%d tries, want %d", got, want)
 		}
 	})
@@ -172,11 +172,11 @@ func TestInvalidStops(t *testing.T) {
 		if want := `site das: get mem://a: path "relative" is not absolute`; err == nil || err.Error() != want {
 			t.Errorf("got %v, want %s", err, want)
 		}
-		if n := b.Calls("log in"); n != 0 {
+		if n := b.Calls(gat.OpLogIn); n != 0 {
 			t.Errorf("our own mistake was tried over %d other URLs", n)
 		}
-		if _, err := s.Submit(t.Context(), gat.JobSpec{}); gat.ClassOf(err) != gat.Invalid || a.Calls("submit") != 0 {
-			t.Errorf("submit of nothing: %v after %d tries", err, a.Calls("submit"))
+		if _, err := s.Submit(t.Context(), gat.JobSpec{}); gat.ClassOf(err) != gat.Invalid || a.Calls(gat.OpSubmit) != 0 {
+			t.Errorf("submit of nothing: %v after %d tries", err, a.Calls(gat.OpSubmit))
 		}
 	})
 }
@@ -185,8 +185,8 @@ func TestRetriesWithBackoff(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		m := gatmem.New()
 		s := site(t, gat.SiteConfig{Retries: 5, Backoff: 4 * time.Second}, gatmem.Backend{"": m}, "mem:")
-		m.Fault("log in", 2, gatmem.Fail(gat.Transient, "busy"))
-		m.Fault("get", 2, gatmem.Fail(gat.Transient, "busy"))
+		m.Fault(gat.OpLogIn, 2, gatmem.Fail(gat.Transient, "busy"))
+		m.Fault(gat.OpGet, 2, gatmem.Fail(gat.Transient, "busy"))
 		m.WriteFile("/home/f", []byte("text"), 0o600)
 		start := time.Now()
 		var b bytes.Buffer
@@ -197,13 +197,13 @@ func TestRetriesWithBackoff(t *testing.T) {
 			t.Errorf("four retries after %v, want %v", got, want)
 		}
 		// A permanent error is not tried again.
-		m.Fault("get", -1, gatmem.Fail(gat.Permanent, "no"))
-		before := m.Calls("get")
-		if err := s.Get(t.Context(), "/home/f", &b, -1); err == nil || m.Calls("get") != before+1 {
-			t.Errorf("%v after %d tries, want an error after one", err, m.Calls("get")-before)
+		m.Fault(gat.OpGet, -1, gatmem.Fail(gat.Permanent, "no"))
+		before := m.Calls(gat.OpGet)
+		if err := s.Get(t.Context(), "/home/f", &b, -1); err == nil || m.Calls(gat.OpGet) != before+1 {
+			t.Errorf("%v after %d tries, want an error after one", err, m.Calls(gat.OpGet)-before)
 		}
 		// Nor is anything when the context ends.
-		m.Fault("get", -1, gatmem.Fail(gat.Transient, "busy"))
+		m.Fault(gat.OpGet, -1, gatmem.Fail(gat.Transient, "busy"))
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
 		start = time.Now()
@@ -218,7 +218,7 @@ func TestSubmitAcrossURLs(t *testing.T) {
 		a, b := gatmem.New(), gatmem.New()
 		// a starts two jobs and then is full.
 		n := 0
-		a.Fault("submit", -1, func(context.Context) error {
+		a.Fault(gat.OpSubmit, -1, func(context.Context) error {
 			if n++; n > 2 {
 				return &gat.Error{Class: gat.Denied, Err: errors.New("full")}
 			}
@@ -256,7 +256,7 @@ func TestSubmitAcrossURLs(t *testing.T) {
 func TestSubmitNotRepeatedWhenConnectionBreaks(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		a, b := gatmem.New(), gatmem.New()
-		a.Fault("submit", 1, func(context.Context) error {
+		a.Fault(gat.OpSubmit, 1, func(context.Context) error {
 			a.Break(errors.New("cable cut"))
 			return errors.New("connection reset")
 		})
@@ -266,7 +266,7 @@ func TestSubmitNotRepeatedWhenConnectionBreaks(t *testing.T) {
 		if err == nil || err.Error() != want || gat.ClassOf(err) != gat.Transient {
 			t.Errorf("got %v, want %s", err, want)
 		}
-		if a.Calls("submit")+b.Calls("submit") != 1 {
+		if a.Calls(gat.OpSubmit)+b.Calls(gat.OpSubmit) != 1 {
 			t.Error("submitted again")
 		}
 	})
@@ -285,8 +285,8 @@ func TestPutRewinds(t *testing.T) {
 			t.Errorf("the second URL got %q", got)
 		}
 		err := s.Put(t.Context(), "/data/g", 0o600, io.MultiReader(strings.NewReader("once only")))
-		if err == nil || b.Calls("put") != 1 {
-			t.Errorf("a source that cannot seek back: %v, second URL tried %d times", err, b.Calls("put")-1)
+		if err == nil || b.Calls(gat.OpPut) != 1 {
+			t.Errorf("a source that cannot seek back: %v, second URL tried %d times", err, b.Calls(gat.OpPut)-1)
 		}
 	})
 }
@@ -295,7 +295,7 @@ func TestOneLoginForAll(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		m := gatmem.New()
 		open := make(chan struct{})
-		m.Fault("log in", -1, func(ctx context.Context) error {
+		m.Fault(gat.OpLogIn, -1, func(ctx context.Context) error {
 			select {
 			case <-open:
 				return nil
@@ -323,7 +323,7 @@ func TestOneLoginForAll(t *testing.T) {
 		synctest.Wait()
 		close(open)
 		wg.Wait()
-		if n := m.Calls("log in"); n != 1 {
+		if n := m.Calls(gat.OpLogIn); n != 1 {
 			t.Errorf("%d logins, want 1", n)
 		}
 	})
@@ -332,7 +332,7 @@ func TestOneLoginForAll(t *testing.T) {
 func TestAbandonedLogin(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		m := gatmem.New()
-		m.Fault("log in", 1, gatmem.Hang)
+		m.Fault(gat.OpLogIn, 1, gatmem.Hang)
 		s := site(t, gat.SiteConfig{}, gatmem.Backend{"": m}, "mem:")
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -348,7 +348,7 @@ func TestAbandonedLogin(t *testing.T) {
 func TestLoginTimeout(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		a, b := gatmem.New(), gatmem.New()
-		a.Fault("log in", -1, gatmem.Hang)
+		a.Fault(gat.OpLogIn, -1, gatmem.Hang)
 		s := site(t, gat.SiteConfig{}, gatmem.Backend{"a": a, "b": b}, "mem://a", "mem://b")
 		start := time.Now()
 		for range 3 { // a dead host costs its time once, not per operation
@@ -360,8 +360,8 @@ func TestLoginTimeout(t *testing.T) {
 			t.Errorf("three operations took %v, want %v", got, gat.DefaultLoginTimeout)
 		}
 		take(t.Context(), time.Minute) // then it gets another chance
-		if _, err := output(t.Context(), s, tool("args")...); err != nil || a.Calls("log in") != 2 {
-			t.Errorf("%v after %d logins, want the second", err, a.Calls("log in"))
+		if _, err := output(t.Context(), s, tool("args")...); err != nil || a.Calls(gat.OpLogIn) != 2 {
+			t.Errorf("%v after %d logins, want the second", err, a.Calls(gat.OpLogIn))
 		}
 	})
 }
@@ -370,7 +370,7 @@ func TestLoginTimeout(t *testing.T) {
 func TestSlowLoginsAreFewer(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		m := gatmem.New()
-		m.Fault("log in", -1, func(ctx context.Context) error {
+		m.Fault(gat.OpLogIn, -1, func(ctx context.Context) error {
 			take(ctx, 10*time.Second)
 			return &gat.Error{Class: gat.Transient, Err: errors.New("timed out")}
 		})
@@ -379,8 +379,8 @@ func TestSlowLoginsAreFewer(t *testing.T) {
 		if err := s.Login(t.Context()); gat.ClassOf(err) != gat.Transient {
 			t.Errorf("login gives %v, want a transient error", err)
 		}
-		if got, want := time.Since(began), 30*time.Second+3*gat.DefaultBackoff; got != want || m.Calls("log in") != 3 {
-			t.Errorf("gave up after %v and %d tries, want %v and 3", got, m.Calls("log in"), want)
+		if got, want := time.Since(began), 30*time.Second+3*gat.DefaultBackoff; got != want || m.Calls(gat.OpLogIn) != 3 {
+			t.Errorf("gave up after %v and %d tries, want %v and 3", got, m.Calls(gat.OpLogIn), want)
 		}
 	})
 }
@@ -462,7 +462,7 @@ func TestRelogin(t *testing.T) {
 			} else if err != nil {
 				t.Fatal(err)
 			}
-			if n := m.Calls("log in"); n != 2 {
+			if n := m.Calls(gat.OpLogIn); n != 2 {
 				t.Errorf("%d logins, want 2", n)
 			}
 			again := s.Broken()
@@ -512,8 +512,8 @@ func TestInner(t *testing.T) {
 		if _, err := output(t.Context(), in, tool("args")...); err != nil {
 			t.Error(err)
 		}
-		if head.Calls("log in") != 2 || node.Calls("log in") != 2 {
-			t.Errorf("%d logins to the head, %d to the node, want 2 each", head.Calls("log in"), node.Calls("log in"))
+		if head.Calls(gat.OpLogIn) != 2 || node.Calls(gat.OpLogIn) != 2 {
+			t.Errorf("%d logins to the head, %d to the node, want 2 each", head.Calls(gat.OpLogIn), node.Calls(gat.OpLogIn))
 		}
 		_, err = s.Inner(t.Context(), "node2", nil)
 		if want := `site das: log in further mem://head: no host "node2"`; err == nil || err.Error() != want {

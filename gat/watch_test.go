@@ -105,18 +105,18 @@ func TestOnePollForAll(t *testing.T) {
 			})
 		}
 		take(t.Context(), 65*time.Second) // in the bubble: polls at 0, 10, ... 60
-		if n := m.Calls("status"); n != 7 {
+		if n := m.Calls(gat.OpStatus); n != 7 {
 			t.Errorf("%d polls in 65 s, want 7", n)
 		}
 		for _, id := range ids {
 			m.Start(id)
 		}
 		wg.Wait()
-		if n := m.Calls("status"); n != 8 {
+		if n := m.Calls(gat.OpStatus); n != 8 {
 			t.Errorf("%d polls in all, want 8", n)
 		}
 		take(t.Context(), time.Hour)
-		if n := m.Calls("status"); n != 8 {
+		if n := m.Calls(gat.OpStatus); n != 8 {
 			t.Errorf("%d polls with nobody watching", n-8)
 		}
 	})
@@ -165,7 +165,7 @@ func TestWatchGoesOnAfterErrors(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		m := gatmem.New()
 		s := site(t, gat.SiteConfig{}, gatmem.Backend{"": m}, "mem:")
-		m.Fault("status", 2, gatmem.Fail(gat.Permanent, "queue server away"))
+		m.Fault(gat.OpStatus, 2, gatmem.Fail(gat.Permanent, "queue server away"))
 		m.Report("j", gat.Running, gat.Done)
 		var got []string
 		for st, err := range s.Watch(t.Context(), "j") {
@@ -191,7 +191,7 @@ func TestStatusAtHome(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		a.Fault("status", 1, gatmem.Fail(gat.Permanent, "away"))
+		a.Fault(gat.OpStatus, 1, gatmem.Fail(gat.Permanent, "away"))
 		if all, err := s.Status(t.Context(), ids...); err == nil {
 			t.Errorf("the home did not answer, and status is %v", all)
 		}
@@ -221,12 +221,12 @@ func TestCancelGoesOn(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		a.Fault("submit", -1, full)
+		a.Fault(gat.OpSubmit, -1, full)
 		onB, err := s.Submit(t.Context(), gat.JobSpec{Argv: tool("sleep")})
 		if err != nil {
 			t.Fatal(err)
 		}
-		a.Fault("cancel", 1, gatmem.Fail(gat.Denied, "not today"))
+		a.Fault(gat.OpCancel, 1, gatmem.Fail(gat.Denied, "not today"))
 		err = s.Cancel(t.Context(), append(onA, onB...)...)
 		if want := "site das: cancel mem://a: not today"; err == nil || err.Error() != want {
 			t.Errorf("got %v, want %s", err, want)

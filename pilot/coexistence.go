@@ -24,7 +24,7 @@ type coexistence struct {
 // startCoexistence begins to watch others, where the boot record wants it and the host tells. A
 // scheduler that started the pilot has seen to it that its cores are nobody else's.
 func startCoexistence(boot *boot.Record, given allocation) *coexistence {
-	if boot.Role != wire.RolePilot.String() || !boot.Free || given.inJob() {
+	if boot.Role != wire.RolePilot || !boot.Free || given.inJob() {
 		return nil
 	}
 	if s, ok := load.Look(); ok {

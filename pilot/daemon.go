@@ -97,7 +97,7 @@ func runDaemon(ctx context.Context, boot *boot.Record, policyFile, self, program
 		return err
 	}
 	var env *executor.Environment
-	if boot.Role == wire.RolePilot.String() {
+	if boot.Role == wire.RolePilot {
 		env, err = executor.FindEnvironment(ctx, boot, given.inJob())
 		if err == nil {
 			defer env.End()
@@ -212,7 +212,7 @@ func (r *daemon) live(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	isHub := r.boot.Role == wire.RoleHub.String()
+	isHub := r.boot.Role == wire.RoleHub
 	// A hub's host is a login node: no port of it is opened for a direct link.
 	cfg := transport.Config{Logger: r.log, Handlers: r.agent.Handlers(), Network: transport.NewHostNetwork(), NoListen: isHub, Limits: r.permit.limits(r.boot)}
 	cfg.Handlers[wire.StreamLog] = r.serveLog

@@ -101,6 +101,6 @@ func requestOf(b *boot.Record) (ca.JoinRequest, error) {
 		Pin:        pin,
 		Token:      b.Token,
 		Secret:     secret,
-		WantSigner: b.Role == wire.RoleHub.String(),
+		WantSigner: b.Role == wire.RoleHub,
 	}, err
 }

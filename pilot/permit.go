@@ -36,7 +36,7 @@ func permission(boot *boot.Record, path string) (*permit, error) {
 		return nil, d
 	}
 	m := &permit{Policy: p, host: host, of: fmt.Sprintf("zorilla-%d%s-", os.Getuid(), path)}
-	if boot.Role == wire.RoleHub.String() {
+	if boot.Role == wire.RoleHub {
 		return m, nil
 	}
 	if d := policy.NoPilots(host, p); d != nil {
@@ -100,7 +100,7 @@ func (m *permit) fit(o wire.Offer) wire.Offer {
 // its boot record.
 func (m *permit) limits(b *boot.Record) throttle.Limits {
 	l := throttle.Limits{Bandwidth: lesser(m.Bandwidth, int64(b.HubBandwidth))}
-	if b.Role == wire.RoleHub.String() {
+	if b.Role == wire.RoleHub {
 		l.CPU, l.CPUTime = lesser(m.CPU, int(b.HubCPU)), cpuTime
 	}
 	return l

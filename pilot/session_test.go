@@ -234,7 +234,7 @@ func (w *world) token(role wire.Role, joins int) (name, secret string) {
 // boot makes the boot record of an agent with a token of its own.
 func (w *world) boot(role wire.Role) boot.Record {
 	w.t.Helper()
-	b := boot.Record{Session: session, Site: "site", Role: role.String(), Pin: w.authority.Pin().String(),
+	b := boot.Record{Session: session, Site: "site", Role: role, Pin: w.authority.Pin().String(),
 		Base: w.base, Name: "there", Lease: boot.Duration(patience)}
 	b.Token, b.Secret = w.token(role, 1)
 	if role == wire.RolePilot {

@@ -161,7 +161,7 @@ func secret() []byte {
 }
 
 func (w *wide) bootOn(h *testbed.Host, site string, role wire.Role, token string, secret []byte) boot.Record {
-	return boot.Record{Session: session, Site: site, Role: role.String(), Pin: w.authority.Pin().String(), Token: token,
+	return boot.Record{Session: session, Site: site, Role: role, Pin: w.authority.Pin().String(), Token: token,
 		Secret: hex.EncodeToString(secret), Base: w.base, Name: h.Name, Lease: boot.Duration(time.Minute), Idle: boot.Duration(core.Forever), Verbose: true}
 }
 

@@ -86,7 +86,7 @@ func (b backend) Over(t gat.Target, head gat.Login) (gat.Login, error) {
 		shown.User = url.User(shown.User.Username())
 	}
 	if _, ok := head.(gat.Runner); !ok {
-		return nil, &gat.Error{Class: gat.Permanent, Op: "log in", Err: fmt.Errorf("%s is spoken through commands, and %w: to run them", b.d.Title, gat.ErrCannot)}
+		return nil, &gat.Error{Class: gat.Permanent, Op: gat.OpLogIn, Err: fmt.Errorf("%s is spoken through commands, and %w: to run them", b.d.Title, gat.ErrCannot)}
 	}
 	l := &login{Login: head, d: b.d, key: shown.String(), polls: t.Polls, every: PollEvery, observe: t.Observe, files: b.files}
 	if t.PollEvery > 0 {
@@ -115,7 +115,7 @@ func (b backend) Render(u *url.URL, spec gat.JobSpec) (gat.Rendering, error) {
 	j := b.d.job(spec, min(n, max(b.d.MaxTasks, 1)), nil)
 	var err error
 	if r.Submit, err = b.d.Submit(j); err != nil {
-		return r, invalid("submit", err)
+		return r, invalid(gat.OpSubmit, err)
 	}
 	r.Script = b.d.script(j, shorten)
 	r.Status = shellWords(b.d.Status(nil))
@@ -126,7 +126,7 @@ func (b backend) Render(u *url.URL, spec gat.JobSpec) (gat.Rendering, error) {
 // shellWords is sh as a command line.
 func shellWords(text string) []string { return []string{"/bin/sh", "-c", strings.TrimSpace(text)} }
 
-func invalid(op string, err error) error {
+func invalid(op gat.Op, err error) error {
 	if e, ok := errors.AsType[*gat.Error](err); ok {
 		return e
 	}
@@ -136,20 +136,20 @@ func invalid(op string, err error) error {
 // valid reports what is wrong with a job by itself.
 func (d *Dialect) valid(spec gat.JobSpec) error {
 	if err := spec.Validate(); err != nil {
-		return invalid("submit", err)
+		return invalid(gat.OpSubmit, err)
 	}
 	if spec.Resources.Shape == gat.Multi && d.Spread == nil && !d.Everywhere {
-		return &gat.Error{Class: gat.Invalid, Op: "submit", Err: fmt.Errorf("%s jobs of several nodes cannot be asked for", d.Title), Hint: `write shape = "array" in the sites file`}
+		return &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: fmt.Errorf("%s jobs of several nodes cannot be asked for", d.Title), Hint: `write shape = "array" in the sites file`}
 	}
 	if spec.Resources.Inside && d.Inside == nil {
-		return &gat.Error{Class: gat.Invalid, Op: "submit", Err: fmt.Errorf("%s has no means to run a command inside a job, by which pilots would be called without a hub: %w", d.Title, gat.ErrCannot), Hint: `leave out hub = "none" in the sites file`}
+		return &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: fmt.Errorf("%s has no means to run a command inside a job, by which pilots would be called without a hub: %w", d.Title, gat.ErrCannot), Hint: `leave out hub = "none" in the sites file`}
 	}
 	if _, err := Native(spec.Resources.Native); err != nil {
-		return &gat.Error{Class: gat.Invalid, Op: "submit", Err: err, Hint: "see the key native of the site in the sites file"}
+		return &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: err, Hint: "see the key native of the site in the sites file"}
 	}
 	if d.Refuse != nil {
 		if err := d.Refuse(spec); err != nil {
-			return invalid("submit", err)
+			return invalid(gat.OpSubmit, err)
 		}
 	}
 	return nil

@@ -236,12 +236,12 @@ func (c *custom) refuse(spec gat.JobSpec) error {
 	r := spec.Resources
 	for _, t := range []struct{ key, value string }{{"queue", r.Queue}, {"account", r.Account}, {"constraint", r.Constraint}} {
 		if !safe.MatchString(t.value) {
-			return &gat.Error{Class: gat.Invalid, Op: "submit", Err: fmt.Errorf("%s %q: the dialect %s takes letters, digits and _.,:/@=+*- only", t.key, t.value, c.Name),
+			return &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: fmt.Errorf("%s %q: the dialect %s takes letters, digits and _.,:/@=+*- only", t.key, t.value, c.Name),
 				Hint: "see the key " + t.key + " of the site in the sites file"}
 		}
 	}
 	if r.Exclusive && len(r.Native) == 0 {
-		return &gat.Error{Class: gat.Invalid, Op: "submit", Err: fmt.Errorf("the dialect %s does not know how to ask for whole nodes", c.Name), Hint: "put the flag into native"}
+		return &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: fmt.Errorf("the dialect %s does not know how to ask for whole nodes", c.Name), Hint: "put the flag into native"}
 	}
 	return nil
 }
@@ -334,7 +334,7 @@ func (c *custom) list(out string) (*Listing, error) {
 		}
 		state, ok := c.states[group("state")]
 		if !ok {
-			return nil, &gat.Error{Class: gat.Permanent, Op: "status", Err: fmt.Errorf("the dialect %s does not know the state %.40q", c.Name, group("state")),
+			return nil, &gat.Error{Class: gat.Permanent, Op: gat.OpStatus, Err: fmt.Errorf("the dialect %s does not know the state %.40q", c.Name, group("state")),
 				Hint: "add it to the table states of the dialect in the sites file"}
 		}
 		st := gat.JobStatus{ID: id, State: state, Exit: -1, Reason: group("reason")}

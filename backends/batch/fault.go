@@ -84,11 +84,11 @@ func refusal(about Subject, spec gat.JobSpec, limit string) error {
 	if limit != "" {
 		what += " (" + limit + ")"
 	}
-	return &gat.Error{Class: gat.Invalid, Op: "submit", Err: errors.New(what), Hint: "see the key " + key + " of the site in the sites file"}
+	return &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: errors.New(what), Hint: "see the key " + key + " of the site in the sites file"}
 }
 
 // fault makes an error of a command that failed.
-func (d *Dialect) fault(op string, spec gat.JobSpec, out, complaint string, status int) error {
+func (d *Dialect) fault(op gat.Op, spec gat.JobSpec, out, complaint string, status int) error {
 	said := d.said(complaint)
 	if said == "" {
 		said = d.said(out)
@@ -102,7 +102,7 @@ func (d *Dialect) fault(op string, spec gat.JobSpec, out, complaint string, stat
 		if !f.Match.MatchString(text) {
 			continue
 		}
-		if f.About != Nothing && op == "submit" {
+		if f.About != Nothing && op == gat.OpSubmit {
 			return refusal(f.About, spec, d.Title+" says: "+said)
 		}
 		return &gat.Error{Class: f.Class, Op: op, Err: fmt.Errorf("%s says: %s", d.Title, said), Hint: f.Hint}
@@ -111,7 +111,7 @@ func (d *Dialect) fault(op string, spec gat.JobSpec, out, complaint string, stat
 		said = fmt.Sprintf("nothing, with status %d", status)
 	}
 	class := gat.Permanent
-	if op == "status" { // a listing that fails is no answer, whatever the reason
+	if op == gat.OpStatus { // a listing that fails is no answer, whatever the reason
 		class = gat.Transient
 	}
 	return &gat.Error{Class: class, Op: op, Err: fmt.Errorf("%s says: %s", d.Title, said)}

@@ -89,7 +89,7 @@ func (l *login) PollEvery() time.Duration {
 }
 
 // usable reports why no operation can begin any more.
-func (l *login) usable(ctx context.Context, op string) error {
+func (l *login) usable(ctx context.Context, op gat.Op) error {
 	select {
 	case <-l.Done():
 		if err := l.Err(); err != nil {
@@ -102,7 +102,7 @@ func (l *login) usable(ctx context.Context, op string) error {
 }
 
 // lacks is the error of an ability that the shell does not have.
-func lacks(op string) error {
+func lacks(op gat.Op) error {
 	return &gat.Error{Class: gat.Permanent, Op: op, Err: fmt.Errorf("%w: to %s", gat.ErrCannot, op)}
 }
 
@@ -234,7 +234,7 @@ func (l *login) run(ctx context.Context, text, in string, args ...string) (answe
 func newSeal() string { return "end-" + rand.Text() + " " }
 
 // ask runs sh whose whole output is an answer, and returns that.
-func (l *login) ask(ctx context.Context, op, text string, args ...string) (string, error) {
+func (l *login) ask(ctx context.Context, op gat.Op, text string, args ...string) (string, error) {
 	seal := newSeal()
 	a, err := l.observed(text, "", args, func() (answer, error) {
 		return l.run(ctx, plain+"(\n"+text+"\n)\nprintf '\\n%s%s\\n' '"+seal+"' \"$?\"\n", "", args...)
@@ -270,7 +270,7 @@ func unseal(out, seal string) (body string, status int, ok bool) {
 
 // transient makes an error of a parser one of class Transient: the answer may be
 // good the next time.
-func (d *Dialect) transient(op string, err error) error {
+func (d *Dialect) transient(op gat.Op, err error) error {
 	if _, ok := errors.AsType[*gat.Error](err); ok {
 		return err
 	}

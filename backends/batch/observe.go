@@ -28,7 +28,7 @@ func (l *login) observed(text, in string, args []string, run func() (answer, err
 	if text = strings.TrimPrefix(text, plain); text != one {
 		c.Argv = append([]string{"sh", "-c", strings.TrimSpace(text), "sh"}, args...)
 	}
-	op := gat.Operation{Op: "command", Detail: c.Text(), Up: int64(len(in)), Down: int64(len(a.out) + len(a.complaint)), At: began, Took: time.Since(began), Err: err}
+	op := gat.Operation{Op: gat.OpCommand, Detail: c.Text(), Up: int64(len(in)), Down: int64(len(a.out) + len(a.complaint)), At: began, Took: time.Since(began), Err: err}
 	if err == nil && a.status != 0 {
 		op.Err = fmt.Errorf("exit status %d", a.status)
 	}

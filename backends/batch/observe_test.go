@@ -23,7 +23,7 @@ func TestCommandsAreTold(t *testing.T) {
 	observe := func(op gat.Operation) {
 		mu.Lock()
 		defer mu.Unlock()
-		if op.Op != "command" {
+		if op.Op != gat.OpCommand {
 			return
 		}
 		if op.Site != "das" || op.URL == "" || op.At.IsZero() || op.Err != nil {

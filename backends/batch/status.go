@@ -12,7 +12,7 @@ import (
 // Status reports what the listing that all share says, and what the accounting
 // knows of jobs that are not listed any more.
 func (l *login) Status(ctx context.Context, ids ...gat.JobID) ([]gat.JobStatus, error) {
-	if err := l.usable(ctx, "status"); err != nil {
+	if err := l.usable(ctx, gat.OpStatus); err != nil {
 		return nil, err
 	}
 	all := make([]gat.JobStatus, len(ids))
@@ -68,12 +68,12 @@ func (l *login) young(ids []gat.JobID) bool {
 func (l *login) list(ctx context.Context, ids []gat.JobID) (*Listing, time.Time, error) {
 	text := l.d.Status(ids)
 	out, when, err := l.polls.Poll(ctx, l.key+" "+text, l.every, func(ctx context.Context) ([]byte, error) {
-		out, err := l.ask(ctx, "status", text)
+		out, err := l.ask(ctx, gat.OpStatus, text)
 		if err != nil {
 			return nil, err
 		}
 		if _, err := l.d.States(out); err != nil {
-			return nil, l.d.transient("status", err)
+			return nil, l.d.transient(gat.OpStatus, err)
 		}
 		return []byte(out), nil
 	})
@@ -83,7 +83,7 @@ func (l *login) list(ctx context.Context, ids []gat.JobID) (*Listing, time.Time,
 	}
 	listing, err := l.d.States(string(out))
 	if err != nil {
-		return nil, when, l.d.transient("status", err)
+		return nil, when, l.d.transient(gat.OpStatus, err)
 	}
 	l.listed(when)
 	return listing, when, nil
@@ -100,7 +100,7 @@ func (l *login) listed(when time.Time) {
 
 // Find returns the jobs of a name that a shared listing holds which is new enough.
 func (l *login) Find(ctx context.Context, name string, since time.Time) ([]gat.JobStatus, error) {
-	if err := l.usable(ctx, "find jobs"); err != nil {
+	if err := l.usable(ctx, gat.OpFindJobs); err != nil {
 		return nil, err
 	}
 	if l.d.Nameless {
@@ -130,7 +130,7 @@ func (l *login) listSince(ctx context.Context, since time.Time) (*Listing, error
 		case <-timer.C:
 		case <-l.Done():
 			timer.Stop()
-			return nil, l.usable(ctx, "find jobs")
+			return nil, l.usable(ctx, gat.OpFindJobs)
 		case <-ctx.Done():
 			timer.Stop()
 			return nil, ctx.Err()
@@ -160,7 +160,7 @@ func (l *login) lookUp(ctx context.Context, listing *Listing, when time.Time, id
 	for len(missing) > 0 {
 		part := missing[:min(len(missing), idsAtOnce)]
 		missing = missing[len(part):]
-		out, err := l.ask(ctx, "status", l.d.Account(part))
+		out, err := l.ask(ctx, gat.OpStatus, l.d.Account(part))
 		if err != nil {
 			if ctx.Err() != nil {
 				return ctx.Err()

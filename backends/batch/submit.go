@@ -74,7 +74,7 @@ func (l *login) script(j *Job) (string, error) {
 	}
 	script := d.script(j, func(data []byte) []byte { return encoded(l.files.squeeze(data)) })
 	if most > 0 && len(script) > most {
-		return "", &gat.Error{Class: gat.Invalid, Op: "submit", Err: fmt.Errorf("the job's script with its files has %d bytes, %s takes %d", len(script), d.Title, most),
+		return "", &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: fmt.Errorf("the job's script with its files has %d bytes, %s takes %d", len(script), d.Title, most),
 			Hint: "name a directory that this host and the nodes share: the key shared of the site in the sites file"}
 	}
 	return script, nil
@@ -93,7 +93,7 @@ func (l *login) submit(ctx context.Context, j *Job, times int) ([]gat.JobID, err
 	d := l.d
 	argv, err := d.Submit(j)
 	if err != nil {
-		return nil, invalid("submit", err)
+		return nil, invalid(gat.OpSubmit, err)
 	}
 	script, err := l.script(j)
 	if err != nil {
@@ -115,7 +115,7 @@ func (l *login) submit(ctx context.Context, j *Job, times int) ([]gat.JobID, err
 		}
 		return ids, err
 	case a.status != 0:
-		err := d.fault("submit", j.Spec, a.out, a.complaint, a.status)
+		err := d.fault(gat.OpSubmit, j.Spec, a.out, a.complaint, a.status)
 		if d.unsure(a) {
 			err = unsure(err)
 		}
@@ -139,7 +139,7 @@ func unsure(err error) error {
 		u.Class, u.Err = gat.Transient, fmt.Errorf("%w: %w", gat.ErrUnsure, e.Err)
 		return &u
 	}
-	return &gat.Error{Class: gat.Transient, Op: "submit", Err: fmt.Errorf("%w: %w", gat.ErrUnsure, err)}
+	return &gat.Error{Class: gat.Transient, Op: gat.OpSubmit, Err: fmt.Errorf("%w: %w", gat.ErrUnsure, err)}
 }
 
 // late matches what commands say that have waited too long for an answer.
@@ -229,7 +229,7 @@ func (f *Facts) widest() gat.QueueState {
 
 // Cancel ends jobs, many with one command.
 func (l *login) Cancel(ctx context.Context, ids ...gat.JobID) error {
-	if err := l.usable(ctx, "cancel"); err != nil {
+	if err := l.usable(ctx, gat.OpCancel); err != nil {
 		return err
 	}
 	var ours []gat.JobID
@@ -278,5 +278,5 @@ func (l *login) cancel(ctx context.Context, ids []gat.JobID) error {
 	if rest.Len() == 0 && a.complaint+a.out != "" {
 		return nil
 	}
-	return l.d.fault("cancel", gat.JobSpec{}, "", rest.String(), a.status)
+	return l.d.fault(gat.OpCancel, gat.JobSpec{}, "", rest.String(), a.status)
 }

@@ -15,10 +15,10 @@ import (
 
 // Put writes to a temporary file beside path and renames it.
 func (l *login) Put(ctx context.Context, path string, mode fs.FileMode, r io.Reader) error {
-	if err := l.fileOp(ctx, "put", path); err != nil {
+	if err := l.fileOp(ctx, gat.OpPut, path); err != nil {
 		return err
 	}
-	return classify("put", put(ctx, path, mode, r))
+	return classify(gat.OpPut, put(ctx, path, mode, r))
 }
 
 func put(ctx context.Context, path string, mode fs.FileMode, r io.Reader) (err error) {
@@ -47,12 +47,12 @@ func put(ctx context.Context, path string, mode fs.FileMode, r io.Reader) (err e
 
 // Get copies a file.
 func (l *login) Get(ctx context.Context, path string, w io.Writer, limit int64) error {
-	if err := l.fileOp(ctx, "get", path); err != nil {
+	if err := l.fileOp(ctx, gat.OpGet, path); err != nil {
 		return err
 	}
 	f, err := os.Open(path)
 	if err != nil {
-		return classify("get", err)
+		return classify(gat.OpGet, err)
 	}
 	defer f.Close()
 	var r io.Reader = reader{ctx, f}
@@ -60,24 +60,24 @@ func (l *login) Get(ctx context.Context, path string, w io.Writer, limit int64) 
 		r = io.LimitReader(r, limit)
 	}
 	_, err = io.Copy(w, r)
-	return classify("get", err)
+	return classify(gat.OpGet, err)
 }
 
 // Remove removes files, and directories that are empty.
 func (l *login) Remove(ctx context.Context, paths ...string) error {
 	var errs []error
 	for _, path := range paths {
-		if err := l.fileOp(ctx, "remove", path); err != nil {
+		if err := l.fileOp(ctx, gat.OpRemove, path); err != nil {
 			return err
 		}
 		if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			errs = append(errs, err)
 		}
 	}
-	return classify("remove", errors.Join(errs...))
+	return classify(gat.OpRemove, errors.Join(errs...))
 }
 
-func (l *login) fileOp(ctx context.Context, op, path string) error {
+func (l *login) fileOp(ctx context.Context, op gat.Op, path string) error {
 	if err := l.usable(ctx, op); err != nil {
 		return err
 	}

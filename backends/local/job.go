@@ -81,19 +81,19 @@ type job struct {
 // Submit starts spec.Count processes, each in a session of its own.
 func (l *login) Submit(ctx context.Context, spec gat.JobSpec) ([]gat.JobID, error) {
 	if err := spec.Validate(); err != nil {
-		return nil, &gat.Error{Class: gat.Invalid, Op: "submit", Err: err}
+		return nil, &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: err}
 	}
 	if len(spec.Files) > 0 {
-		return nil, &gat.Error{Class: gat.Invalid, Op: "submit", Err: errors.New("files do not travel with a job of this machine: put them there first")}
+		return nil, &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: errors.New("files do not travel with a job of this machine: put them there first")}
 	}
 	var ids []gat.JobID
 	for range max(spec.Count, 1) {
-		if err := l.usable(ctx, "submit"); err != nil {
+		if err := l.usable(ctx, gat.OpSubmit); err != nil {
 			return ids, err
 		}
 		id, err := l.submit(spec)
 		if err != nil {
-			return ids, classify("submit", err)
+			return ids, classify(gat.OpSubmit, err)
 		}
 		ids = append(ids, id)
 	}
@@ -182,7 +182,7 @@ func feed(w *os.File, data []byte) []byte {
 // Status asks the operating system for the processes. It tells exit statuses
 // of jobs that this login submitted.
 func (l *login) Status(ctx context.Context, ids ...gat.JobID) ([]gat.JobStatus, error) {
-	if err := l.usable(ctx, "status"); err != nil {
+	if err := l.usable(ctx, gat.OpStatus); err != nil {
 		return nil, err
 	}
 	all := make([]gat.JobStatus, len(ids))
@@ -231,7 +231,7 @@ func exitText(code int) string {
 // Cancel asks the jobs' processes to end, and kills those that have not after
 // a second, or at once when ctx ends.
 func (l *login) Cancel(ctx context.Context, ids ...gat.JobID) error {
-	if err := l.usable(ctx, "cancel"); err != nil {
+	if err := l.usable(ctx, gat.OpCancel); err != nil {
 		return err
 	}
 	var keys []key
@@ -254,7 +254,7 @@ func (l *login) Cancel(ctx context.Context, ids ...gat.JobID) error {
 		return nil
 	}
 	if n := end(context.WithoutCancel(ctx), keys, true, killPatience); n > 0 {
-		return &gat.Error{Class: gat.Transient, Op: "cancel", Err: fmt.Errorf("%d processes do not end", n)}
+		return &gat.Error{Class: gat.Transient, Op: gat.OpCancel, Err: fmt.Errorf("%d processes do not end", n)}
 	}
 	return nil
 }

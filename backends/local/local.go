@@ -52,7 +52,7 @@ func (Backend) Kind() gat.Kind { return gat.Kind{Here: true} }
 // Open returns a login, which costs nothing here.
 func (b Backend) Open(ctx context.Context, _ gat.Target) (gat.Login, error) {
 	if err := ctx.Err(); err != nil {
-		return nil, &gat.Error{Class: gat.Transient, Op: "log in", Err: err}
+		return nil, &gat.Error{Class: gat.Transient, Op: gat.OpLogIn, Err: err}
 	}
 	return &login{
 		whole: b.Whole,
@@ -98,7 +98,7 @@ func (l *login) Close() error {
 }
 
 // usable reports why an operation cannot begin.
-func (l *login) usable(ctx context.Context, op string) error {
+func (l *login) usable(ctx context.Context, op gat.Op) error {
 	select {
 	case <-l.done:
 		return &gat.Error{Class: gat.Permanent, Op: op, Err: gat.ErrClosed}
@@ -111,7 +111,7 @@ func (l *login) usable(ctx context.Context, op string) error {
 }
 
 // classify makes an error of the operating system one of the contract's.
-func classify(op string, err error) error {
+func classify(op gat.Op, err error) error {
 	if err == nil {
 		return nil
 	}

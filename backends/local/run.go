@@ -27,14 +27,14 @@ type process struct {
 // login is closed.
 func (l *login) Run(ctx context.Context, c gat.Command) (gat.Process, error) {
 	if err := c.Validate(); err != nil {
-		return nil, &gat.Error{Class: gat.Invalid, Op: "run", Err: err}
+		return nil, &gat.Error{Class: gat.Invalid, Op: gat.OpRun, Err: err}
 	}
-	if err := l.usable(ctx, "run"); err != nil {
+	if err := l.usable(ctx, gat.OpRun); err != nil {
 		return nil, err
 	}
 	name, err := exec.LookPath(c.Argv[0])
 	if err != nil {
-		return nil, classify("run", err)
+		return nil, classify(gat.OpRun, err)
 	}
 	cmd := &exec.Cmd{
 		Path:        name,
@@ -45,7 +45,7 @@ func (l *login) Run(ctx context.Context, c gat.Command) (gat.Process, error) {
 	}
 	p := &process{cmd: cmd, done: make(chan struct{})}
 	if err := p.start(); err != nil {
-		return nil, classify("run", err)
+		return nil, classify(gat.OpRun, err)
 	}
 
 	l.mu.Lock()
@@ -78,7 +78,7 @@ func (l *login) Run(ctx context.Context, c gat.Command) (gat.Process, error) {
 	}()
 	if closed {
 		p.Close()
-		return nil, &gat.Error{Class: gat.Permanent, Op: "run", Err: gat.ErrClosed}
+		return nil, &gat.Error{Class: gat.Permanent, Op: gat.OpRun, Err: gat.ErrClosed}
 	}
 	return p, nil
 }

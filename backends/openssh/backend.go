@@ -67,7 +67,7 @@ func (b Backend) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 	b.Limits = b.Limits.Complete()
 	l, err := b.open(ctx, t, to)
 	if err != nil {
-		return nil, shell.Classified("log in", t.URL.Redacted(), err)
+		return nil, shell.Classified(gat.OpLogIn, t.URL.Redacted(), err)
 	}
 	return l, nil
 }

@@ -231,7 +231,7 @@ func TestExplain(t *testing.T) {
 		"":                             {gat.Transient, "without a word"},
 		"\x1b[31mwhat\x07 is this\x00": {gat.Transient, "?[31mwhat? is this?"},
 	} {
-		err := shell.Classified("log in", "", openssh.Explain(said, "me@h:2222", true))
+		err := shell.Classified(gat.OpLogIn, "", openssh.Explain(said, "me@h:2222", true))
 		if gat.ClassOf(err) != c.class || !strings.Contains(err.Error(), c.says) {
 			t.Errorf("%q: class %v, %v; want %v, %q", said, gat.ClassOf(err), err, c.class, c.says)
 		}

@@ -52,7 +52,7 @@ var authenticated = lazyregexp.New(`(?m)^Authenticated to .* using "([a-z0-9-]{1
 func (l *login) Forward(ctx context.Context, network, address string) (net.Conn, error) {
 	conn, err := l.forward(ctx, network, address)
 	if err != nil {
-		return nil, l.Fault("forward", l.Lost(err))
+		return nil, l.Fault(gat.OpForward, l.Lost(err))
 	}
 	return conn, nil
 }
@@ -199,7 +199,7 @@ func (l *login) Inner(ctx context.Context, host string, dial gat.DialFunc) (gat.
 			err = l.Gone()
 		default:
 		}
-		return nil, l.Fault("log in", err)
+		return nil, l.Fault(gat.OpLogIn, err)
 	}
 	return in, nil
 }

@@ -95,7 +95,7 @@ func (b Backend) Check(*url.URL) error { return nil }
 func (b Backend) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 	l, err := b.start(ctx)
 	if err != nil {
-		return nil, shell.Classified("log in", "", err)
+		return nil, shell.Classified(gat.OpLogIn, "", err)
 	}
 	g, err := l.greeting(ctx, cmp.Or(b.Start, DefaultStart))
 	if err == nil {

@@ -20,12 +20,12 @@ import (
 // argument under "with", and an answer with its "result".
 type cloud struct{ *login }
 
-func callCloud[Result any](ctx context.Context, c cloud, op string, with any) (r Result, err error) {
+func callCloud[Result any](ctx context.Context, c cloud, op gat.Op, with any) (r Result, err error) {
 	raw, err := json.Marshal(with)
 	if err != nil {
 		return r, err
 	}
-	a, err := c.call(ctx, op, request{Do: op, With: raw}, c.limit)
+	a, err := c.call(ctx, op, request{Do: string(op), With: raw}, c.limit)
 	if err == nil {
 		err = decode(a.Result, &r)
 	}
@@ -33,7 +33,7 @@ func callCloud[Result any](ctx context.Context, c cloud, op string, with any) (r
 }
 
 func (c cloud) Describe(ctx context.Context, q iaas.Query) (iaas.Catalogue, error) {
-	return callCloud[iaas.Catalogue](ctx, c, "describe", q)
+	return callCloud[iaas.Catalogue](ctx, c, gat.OpDescribe, q)
 }
 
 func (c cloud) Admit(ctx context.Context, f iaas.Firewall) (iaas.Firewall, error) {

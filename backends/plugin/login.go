@@ -49,7 +49,7 @@ type login struct {
 // call is a request that has no answer yet.
 type call struct {
 	id      int64
-	op      string
+	op      gat.Op
 	answers chan answer
 	stays   bool // it begins what is to be closed
 	left    bool // nobody waits any more
@@ -235,15 +235,15 @@ func (l *login) greeting(ctx context.Context, limit time.Duration) (greeting, er
 		case <-late.C:
 			l.fail(fmt.Errorf("it wrote no greeting within %v", limit))
 		case <-ctx.Done():
-			return greeting{}, shell.Classified("log in", "", context.Cause(ctx))
+			return greeting{}, shell.Classified(gat.OpLogIn, "", context.Cause(ctx))
 		case <-l.done:
-			return greeting{}, l.endedError("log in")
+			return greeting{}, l.endedError(gat.OpLogIn)
 		}
 	}
 }
 
 // begin makes a call, which is to be exchanged.
-func (l *login) begin(ctx context.Context, op string) (*call, error) {
+func (l *login) begin(ctx context.Context, op gat.Op) (*call, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, shell.Classified(op, "", err)
 	}
@@ -310,7 +310,7 @@ func (l *login) result(c *call, a answer) (answer, error) {
 }
 
 // call makes a request that has one answer.
-func (l *login) call(ctx context.Context, op string, q request, limit time.Duration) (answer, error) {
+func (l *login) call(ctx context.Context, op gat.Op, q request, limit time.Duration) (answer, error) {
 	c, err := l.begin(ctx, op)
 	if err != nil {
 		return answer{}, err
@@ -319,7 +319,7 @@ func (l *login) call(ctx context.Context, op string, q request, limit time.Durat
 }
 
 // endedError is the error of what cannot be done as the login is over.
-func (l *login) endedError(op string) error {
+func (l *login) endedError(op gat.Op) error {
 	if err := l.Err(); err != nil {
 		return shell.Classified(op, "", err)
 	}

@@ -19,14 +19,14 @@ const piece = 256 << 10
 // written. Its context ends with it.
 type stream struct {
 	l     *login
-	op    string
+	op    gat.Op
 	id    int64
 	ctx   context.Context
 	close func()
 }
 
 // stream asks the program to begin a stream.
-func (l *login) stream(ctx context.Context, op string, q request) (*stream, error) {
+func (l *login) stream(ctx context.Context, op gat.Op, q request) (*stream, error) {
 	c, err := l.begin(ctx, op)
 	if err != nil {
 		return nil, err
@@ -204,7 +204,7 @@ func (f files) Remove(ctx context.Context, paths ...string) error {
 	return err
 }
 
-func absolute(op, path string) error {
+func absolute(op gat.Op, path string) error {
 	if strings.HasPrefix(path, "/") || filepath.IsAbs(path) {
 		return nil
 	}

@@ -29,7 +29,7 @@ func Problem(class gat.Class, hint string, err error) error {
 
 // Classified makes err the [gat.Error] of an operation, with the class and hint of
 // the [Problem] in it. Without one it is permanent, unless time or the connection ended.
-func Classified(op, url string, err error) error {
+func Classified(op gat.Op, url string, err error) error {
 	e := &gat.Error{Class: gat.Permanent, Op: op, URL: url, Err: err}
 	if f, ok := errors.AsType[*fault](err); ok {
 		e.Class, e.Hint = f.class, f.hint

@@ -133,11 +133,11 @@ func greetSFTP(ctx context.Context, s Session) (*sftp.Client, error) {
 // from the start, then renamed. On failure the temporary file is removed.
 func (l *Login) Put(ctx context.Context, name string, mode fs.FileMode, r io.Reader) error {
 	if err := checkPath(name); err != nil {
-		return l.Fault("put", err)
+		return l.Fault(gat.OpPut, err)
 	}
 	_, err := within(ctx, leaveTime, func() (struct{}, error) { return struct{}{}, l.put(ctx, name, mode.Perm(), r) }, nil)
 	if err != nil {
-		return l.Fault("put", fileError(name, err))
+		return l.Fault(gat.OpPut, fileError(name, err))
 	}
 	return nil
 }
@@ -293,11 +293,11 @@ func (c *counting) Read(p []byte) (int, error) {
 // Get copies at most limit bytes of a file to w; all when limit is negative.
 func (l *Login) Get(ctx context.Context, name string, w io.Writer, limit int64) error {
 	if err := checkPath(name); err != nil {
-		return l.Fault("get", err)
+		return l.Fault(gat.OpGet, err)
 	}
 	_, err := within(ctx, leaveTime, func() (struct{}, error) { return struct{}{}, l.get(ctx, name, w, limit) }, nil)
 	if err != nil {
-		return l.Fault("get", fileError(name, err))
+		return l.Fault(gat.OpGet, fileError(name, err))
 	}
 	return nil
 }
@@ -401,7 +401,7 @@ func (l *Login) getShell(ctx context.Context, name string, w io.Writer, limit in
 func (l *Login) Remove(ctx context.Context, names ...string) error {
 	for _, n := range names {
 		if err := checkPath(n); err != nil {
-			return l.Fault("remove", err)
+			return l.Fault(gat.OpRemove, err)
 		}
 	}
 	const most = 64 << 10 // bytes of one command's arguments
@@ -412,7 +412,7 @@ func (l *Login) Remove(ctx context.Context, names ...string) error {
 			n++
 		}
 		if _, err := l.sh(ctx, "LC_ALL=C; export LC_ALL; rm -f "+quoteAll(names[:n]), nil); err != nil {
-			return l.Fault("remove", fileError(names[0], err))
+			return l.Fault(gat.OpRemove, fileError(names[0], err))
 		}
 		names = names[n:]
 	}

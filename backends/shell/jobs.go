@@ -34,7 +34,7 @@ var idForm = lazyregexp.New(`^[1-9][0-9]{0,9}\.[A-Za-z0-9_:]{1,64}\.[a-z0-9-]{1,
 func (l *Login) Submit(ctx context.Context, spec gat.JobSpec) ([]gat.JobID, error) {
 	ids, err := l.submit(ctx, spec)
 	if err != nil {
-		return ids, l.Fault("submit", err)
+		return ids, l.Fault(gat.OpSubmit, err)
 	}
 	return ids, nil
 }
@@ -122,11 +122,11 @@ func (l *Login) Status(ctx context.Context, ids ...gat.JobID) ([]gat.JobStatus, 
 		}
 		out, err := l.sh(ctx, jobScript+call, nil)
 		if err != nil {
-			return nil, l.Fault("status", err)
+			return nil, l.Fault(gat.OpStatus, err)
 		}
 		lines := strings.Fields(out)
 		if len(lines) != len(part) {
-			return nil, l.Fault("status", Problem(gat.Transient, "", fmt.Errorf("the host answered %d lines to %d questions", len(lines), len(part))))
+			return nil, l.Fault(gat.OpStatus, Problem(gat.Transient, "", fmt.Errorf("the host answered %d lines to %d questions", len(lines), len(part))))
 		}
 		for j, i := range part {
 			if lines[j] == "R" {
@@ -151,7 +151,7 @@ func (l *Login) Cancel(ctx context.Context, ids ...gat.JobID) error {
 		part := known[:min(len(known), idsAtOnce)]
 		known = known[len(part):]
 		if _, err := l.sh(ctx, jobScript+"cancel "+quoteAll(part), nil); err != nil {
-			return l.Fault("cancel", err)
+			return l.Fault(gat.OpCancel, err)
 		}
 	}
 	return nil

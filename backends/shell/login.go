@@ -138,7 +138,7 @@ func New(line Line, cfg Config) *Login {
 }
 
 // Fault is [Classified] for an operation of this login.
-func (l *Login) Fault(op string, err error) error { return Classified(op, l.cfg.URL, err) }
+func (l *Login) Fault(op gat.Op, err error) error { return Classified(op, l.cfg.URL, err) }
 
 // Done is closed when the login is no longer usable.
 func (l *Login) Done() <-chan struct{} { return l.done }

@@ -18,7 +18,7 @@ import (
 // Run starts a command at the host.
 func (l *Login) Run(ctx context.Context, c gat.Command) (gat.Process, error) {
 	if err := c.Validate(); err != nil {
-		return nil, l.Fault("run", Problem(gat.Invalid, "", err))
+		return nil, l.Fault(gat.OpRun, Problem(gat.Invalid, "", err))
 	}
 	body := "exec " + words(c.Argv, c.Env)
 	if !l.cfg.Signals {
@@ -28,7 +28,7 @@ func (l *Login) Run(ctx context.Context, c gat.Command) (gat.Process, error) {
 	}
 	p, err := within(ctx, lookTime, func() (*process, error) { return l.start(ctx, c.Dir, body) }, func(p *process) { p.Close() })
 	if err != nil {
-		return nil, l.Fault("run", err)
+		return nil, l.Fault(gat.OpRun, err)
 	}
 	return p, nil
 }
@@ -250,15 +250,15 @@ func (p *process) Wait() (int, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.cause != nil {
-		return -1, p.l.Fault("run", p.cause)
+		return -1, p.l.Fault(gat.OpRun, p.cause)
 	}
 	if status, ok := p.s.Status(); ok {
 		return status, nil
 	}
 	if lost := p.l.Lost(p.s.Why()); lost != nil {
-		return -1, p.l.Fault("run", lost)
+		return -1, p.l.Fault(gat.OpRun, lost)
 	}
-	return -1, p.l.Fault("run", Problem(gat.Transient, "", errors.New("the server does not say how the command ended")))
+	return -1, p.l.Fault(gat.OpRun, Problem(gat.Transient, "", errors.New("the server does not say how the command ended")))
 }
 
 // Close ends the conversation and has the server kill the command.

@@ -54,7 +54,7 @@ func (b Backend) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 	b.Limits = b.Limits.Complete()
 	l, err := b.open(ctx, t, a)
 	if err != nil {
-		return nil, classified("log in", redact(t.URL), err)
+		return nil, classified(gat.OpLogIn, redact(t.URL), err)
 	}
 	return l, nil
 }

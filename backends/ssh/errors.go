@@ -24,7 +24,7 @@ var errTimeout = errors.New("timed out")
 func problem(class gat.Class, hint string, err error) error { return shell.Problem(class, hint, err) }
 
 // classified makes err the [gat.Error] of an operation.
-func classified(op, url string, err error) error { return shell.Classified(op, url, err) }
+func classified(op gat.Op, url string, err error) error { return shell.Classified(op, url, err) }
 
 // broken reports whether err says that the connection is gone.
 func broken(err error) bool { return shell.Broken(err) }

@@ -20,7 +20,7 @@ import (
 func (l *login) Inner(ctx context.Context, host string, dial gat.DialFunc) (gat.Login, error) {
 	e, err := parseEndpoint(host)
 	if err != nil {
-		return nil, l.Fault("log in", problem(gat.Invalid, "", fmt.Errorf("inner host %q: %w", host, err)))
+		return nil, l.Fault(gat.OpLogIn, problem(gat.Invalid, "", fmt.Errorf("inner host %q: %w", host, err)))
 	}
 	h, err := l.c.resolve(ctx, e)
 	if err == nil && e.user == "" && h.user == sshconfig.LocalUser() && h.user != l.link.end.user {
@@ -28,7 +28,7 @@ func (l *login) Inner(ctx context.Context, host string, dial gat.DialFunc) (gat.
 		h, err = l.c.resolve(ctx, e)
 	}
 	if err != nil {
-		return nil, l.Fault("log in", fmt.Errorf("%s: %w", e, err))
+		return nil, l.Fault(gat.OpLogIn, fmt.Errorf("%s: %w", e, err))
 	}
 	h.jumps = []endpoint{l.link.end}
 	if dial == nil {
@@ -41,7 +41,7 @@ func (l *login) Inner(ctx context.Context, host string, dial gat.DialFunc) (gat.
 			err = l.Gone()
 		default:
 		}
-		return nil, l.Fault("log in", through(h, l.link.end, err))
+		return nil, l.Fault(gat.OpLogIn, through(h, l.link.end, err))
 	}
 	return newLogin(l.c, "ssh://"+h.String(), []*link{k}), nil
 }
@@ -58,7 +58,7 @@ func (l *login) Forward(ctx context.Context, network, address string) (net.Conn,
 			(refused.Reason == gossh.Prohibited || refused.Reason == gossh.UnknownChannelType) {
 			err = problem(gat.Denied, "its sshd_config forbids forwarding", fmt.Errorf("%w: %w", gat.ErrForwarding, err))
 		}
-		return nil, l.Fault("forward", fmt.Errorf("connect to %s: %w", address, err))
+		return nil, l.Fault(gat.OpForward, fmt.Errorf("connect to %s: %w", address, err))
 	}
 	return conn, nil
 }

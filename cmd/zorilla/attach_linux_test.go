@@ -40,7 +40,7 @@ func detachedRun(t *testing.T, redial func(context.Context, record.AskFunc) erro
 	t.Cleanup(func() { control.Close() })
 	for _, d := range []record.EventData{
 		record.RunStarted{App: "app", Workers: 1, Min: 1, Sites: []string{"das"}},
-		record.SiteChanged{Site: "das", State: "detached", Wanted: 1, Error: `"zorilla attach abcdefgh" brings it back`},
+		record.SiteChanged{Site: "das", State: record.SiteDetached, Wanted: 1, Error: `"zorilla attach abcdefgh" brings it back`},
 	} {
 		run.Journal.Write(record.Event{Time: time.Now(), Run: "abcdefgh", Data: d})
 	}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // psOverlay shows the network of one run.
@@ -126,8 +127,10 @@ func writeOverlay(out io.Writer, o record.Overlay) error {
 	return w.Flush()
 }
 
-// rank orders roles as people think of them.
-func rank(role string) int { return slices.Index([]string{"launcher", "hub", "pilot"}, role) }
+// rank returns the position of a role in the table of nodes.
+func rank(role wire.Role) int {
+	return slices.Index([]wire.Role{wire.RoleLauncher, wire.RoleHub, wire.RolePilot}, role)
+}
 
 // short is the beginning of an identity, enough to tell nodes apart.
 func short(id string) string { return id[:min(len(id), 8)] }

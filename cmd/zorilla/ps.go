@@ -79,7 +79,7 @@ Exit status: 0; 2 when there is no such run; 3 when its launcher does not answer
 					}
 					for _, site := range st.Sites {
 						text := terminal.Waiting(site.SiteChanged)
-						if site.State == "detached" {
+						if site.State == record.SiteDetached {
 							text = fmt.Sprintf("site %s: detached%s", site.Site, terminal.Because(terminal.FirstLine(site.Error)))
 						}
 						if text != "" && r.Session == "" {
@@ -147,11 +147,11 @@ func stateOf(r record.RunInfo) string {
 	case r.Running && r.Name != "":
 		return "up"
 	case r.Running:
-		return "running"
+		return string(record.RunRunning)
 	case r.Ended:
 		return string(r.Status.Outcome)
 	}
-	return "dead"
+	return string(record.RunDead)
 }
 
 // runningOf returns the number of workers of a run that are running.

@@ -70,7 +70,7 @@ func showReceipt(c *cli.Context, stdout *os.File) error {
 		return err
 	}
 	for _, s := range r.Sites {
-		if s.Check == "left" || s.Check == "unknown" {
+		if s.Check == receipt.Left || s.Check == receipt.Unknown {
 			return exitStatus(exitLeft)
 		}
 	}

@@ -107,7 +107,7 @@ func adoptSizes(c *cli.Context, info runner.Info, job *runner.Job) string {
 func (s *runningSession) redial(ask record.AskFunc, say func(string, ...any)) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
-	if slices.ContainsFunc(s.info.Sites, func(c record.SiteChanged) bool { return c.State == "detached" }) && terminal.HaveTerminal() {
+	if slices.ContainsFunc(s.info.Sites, func(c record.SiteChanged) bool { return c.State == record.SiteDetached }) && terminal.HaveTerminal() {
 		wg.Go(func() {
 			state, err := openState()
 			if err != nil {

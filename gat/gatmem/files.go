@@ -107,35 +107,35 @@ func (a appender) Write(b []byte) (int, error) {
 
 // Put writes a file.
 func (l *login) Put(ctx context.Context, name string, mode fs.FileMode, r io.Reader) error {
-	if err := l.fileOp(ctx, "put", name); err != nil {
+	if err := l.fileOp(ctx, gat.OpPut, name); err != nil {
 		return err
 	}
 	data, err := io.ReadAll(reader{ctx, r})
 	if err != nil {
-		return classify("put", err)
+		return classify(gat.OpPut, err)
 	}
-	return classify("put", l.m.WriteFile(name, data, mode))
+	return classify(gat.OpPut, l.m.WriteFile(name, data, mode))
 }
 
 // Get copies a file.
 func (l *login) Get(ctx context.Context, name string, w io.Writer, limit int64) error {
-	if err := l.fileOp(ctx, "get", name); err != nil {
+	if err := l.fileOp(ctx, gat.OpGet, name); err != nil {
 		return err
 	}
 	data, err := l.m.ReadFile(name)
 	if err != nil {
-		return classify("get", err)
+		return classify(gat.OpGet, err)
 	}
 	if limit >= 0 && int64(len(data)) > limit {
 		data = data[:limit]
 	}
 	_, err = w.Write(data)
-	return classify("get", err)
+	return classify(gat.OpGet, err)
 }
 
 // Remove removes files.
 func (l *login) Remove(ctx context.Context, names ...string) error {
-	if err := l.fileOp(ctx, "remove", names...); err != nil {
+	if err := l.fileOp(ctx, gat.OpRemove, names...); err != nil {
 		return err
 	}
 	l.m.mu.Lock()
@@ -146,7 +146,7 @@ func (l *login) Remove(ctx context.Context, names ...string) error {
 	return nil
 }
 
-func (l *login) fileOp(ctx context.Context, op string, names ...string) error {
+func (l *login) fileOp(ctx context.Context, op gat.Op, names ...string) error {
 	if err := l.begin(ctx, op); err != nil {
 		return err
 	}

@@ -45,14 +45,14 @@ func (b Backend) Check(u *url.URL) error {
 func (b Backend) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 	m := b[t.URL.Hostname()]
 	if m == nil {
-		return nil, &gat.Error{Class: gat.NotFound, Op: "log in", Err: errors.New("no such machine")}
+		return nil, &gat.Error{Class: gat.NotFound, Op: gat.OpLogIn, Err: errors.New("no such machine")}
 	}
-	if err := m.begin(ctx, "log in"); err != nil {
+	if err := m.begin(ctx, gat.OpLogIn); err != nil {
 		return nil, err
 	}
 	if m.Password != "" {
 		if t.Ask == nil {
-			return nil, &gat.Error{Class: gat.Denied, Op: "log in", Err: errors.New("a password is needed and nobody can be asked")}
+			return nil, &gat.Error{Class: gat.Denied, Op: gat.OpLogIn, Err: errors.New("a password is needed and nobody can be asked")}
 		}
 		if t.Prompted != nil {
 			t.Prompted(ctx)
@@ -62,7 +62,7 @@ func (b Backend) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 			return nil, refused
 		}
 		if err != nil || answer != m.Password {
-			return nil, &gat.Error{Class: gat.Denied, Op: "log in", Err: errors.New("wrong password"), Hint: "try again"}
+			return nil, &gat.Error{Class: gat.Denied, Op: gat.OpLogIn, Err: errors.New("wrong password"), Hint: "try again"}
 		}
 	}
 	return m.login(), nil
@@ -89,8 +89,8 @@ type Machine struct {
 	lastPid  int
 	jobs     map[gat.JobID]*job
 	logins   map[*login]struct{}
-	faults   map[string]*fault
-	calls    map[string]int
+	faults   map[gat.Op]*fault
+	calls    map[gat.Op]int
 	wg       sync.WaitGroup
 }
 
@@ -104,8 +104,8 @@ func New() *Machine {
 		procs:    make(map[int]*Proc),
 		jobs:     make(map[gat.JobID]*job),
 		logins:   make(map[*login]struct{}),
-		faults:   make(map[string]*fault),
-		calls:    make(map[string]int),
+		faults:   make(map[gat.Op]*fault),
+		calls:    make(map[gat.Op]int),
 	}
 	for name, program := range tools() {
 		m.Install(path.Join("/bin", name), program)
@@ -157,7 +157,7 @@ type fault struct {
 // "run", "put", "get", "remove", "log in further", "describe", "run inside" and
 // "find jobs". do may wait for the
 // context; when it returns nil the operation goes on.
-func (m *Machine) Fault(op string, n int, do func(ctx context.Context) error) {
+func (m *Machine) Fault(op gat.Op, n int, do func(ctx context.Context) error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.faults[op] = &fault{n, do}
@@ -175,7 +175,7 @@ func Hang(ctx context.Context) error {
 }
 
 // Calls returns how many operations of a kind were begun, failed ones included.
-func (m *Machine) Calls(op string) int {
+func (m *Machine) Calls(op gat.Op) int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.calls[op]
@@ -189,7 +189,7 @@ func (m *Machine) Logins() int {
 }
 
 // begin counts an operation and lets it go wrong.
-func (m *Machine) begin(ctx context.Context, op string) error {
+func (m *Machine) begin(ctx context.Context, op gat.Op) error {
 	m.mu.Lock()
 	m.calls[op]++
 	var do func(context.Context) error

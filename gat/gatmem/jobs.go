@@ -23,19 +23,19 @@ type job struct {
 // Submit starts jobs, or queues them where the machine holds jobs.
 func (l *login) Submit(ctx context.Context, spec gat.JobSpec) ([]gat.JobID, error) {
 	if err := spec.Validate(); err != nil {
-		return nil, &gat.Error{Class: gat.Invalid, Op: "submit", Err: err}
+		return nil, &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: err}
 	}
 	if len(spec.Files) > 0 {
-		return nil, &gat.Error{Class: gat.Invalid, Op: "submit", Err: errors.New("a machine in memory carries no files")}
+		return nil, &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: errors.New("a machine in memory carries no files")}
 	}
 	var ids []gat.JobID
 	for range max(spec.Count, 1) {
-		if err := l.begin(ctx, "submit"); err != nil {
+		if err := l.begin(ctx, gat.OpSubmit); err != nil {
 			return ids, err
 		}
 		id, err := l.m.submit(spec)
 		if err != nil {
-			return ids, classify("submit", err)
+			return ids, classify(gat.OpSubmit, err)
 		}
 		ids = append(ids, id)
 	}
@@ -119,7 +119,7 @@ func (m *Machine) Report(id gat.JobID, states ...gat.State) {
 
 // Status tells the states of jobs.
 func (l *login) Status(ctx context.Context, ids ...gat.JobID) ([]gat.JobStatus, error) {
-	if err := l.begin(ctx, "status"); err != nil {
+	if err := l.begin(ctx, gat.OpStatus); err != nil {
 		return nil, err
 	}
 	l.m.mu.Lock()
@@ -144,7 +144,7 @@ func (l *login) Status(ctx context.Context, ids ...gat.JobID) ([]gat.JobStatus, 
 
 // Cancel kills jobs with all their processes.
 func (l *login) Cancel(ctx context.Context, ids ...gat.JobID) error {
-	if err := l.begin(ctx, "cancel"); err != nil {
+	if err := l.begin(ctx, gat.OpCancel); err != nil {
 		return err
 	}
 	l.m.mu.Lock()

@@ -78,7 +78,7 @@ func (l *login) end(reason error) {
 	}
 }
 
-func (l *login) begin(ctx context.Context, op string) error {
+func (l *login) begin(ctx context.Context, op gat.Op) error {
 	if err := l.usable(op); err != nil {
 		return err
 	}
@@ -86,7 +86,7 @@ func (l *login) begin(ctx context.Context, op string) error {
 }
 
 // usable reports why no operation can begin any more.
-func (l *login) usable(op string) error {
+func (l *login) usable(op gat.Op) error {
 	select {
 	case <-l.done:
 		if err := l.Err(); err != nil {
@@ -117,7 +117,7 @@ func (l *login) Inner(ctx context.Context, host string, dial gat.DialFunc) (gat.
 	case l.m.ForbidForwards:
 		return nil, &gat.Error{Class: gat.Denied, Op: op, Err: gat.ErrForwarding}
 	}
-	if err := inner.begin(ctx, "log in"); err != nil {
+	if err := inner.begin(ctx, gat.OpLogIn); err != nil {
 		return nil, err
 	}
 	in := inner.login()
@@ -147,14 +147,14 @@ type process struct {
 // Run starts a program.
 func (l *login) Run(ctx context.Context, c gat.Command) (gat.Process, error) {
 	if err := c.Validate(); err != nil {
-		return nil, &gat.Error{Class: gat.Invalid, Op: "run", Err: err}
+		return nil, &gat.Error{Class: gat.Invalid, Op: gat.OpRun, Err: err}
 	}
-	if err := l.begin(ctx, "run"); err != nil {
+	if err := l.begin(ctx, gat.OpRun); err != nil {
 		return nil, err
 	}
 	dir, err := l.m.chdir(c.Dir)
 	if err != nil {
-		return nil, classify("run", err)
+		return nil, classify(gat.OpRun, err)
 	}
 	p := &process{stdin: newPipe(), stdout: newPipe(), stderr: newPipe(), done: make(chan struct{})}
 	p.proc = &Proc{Args: slices.Clone(c.Argv), Env: slices.Clone(c.Env), Dir: dir,
@@ -163,7 +163,7 @@ func (l *login) Run(ctx context.Context, c gat.Command) (gat.Process, error) {
 	l.mu.Lock()
 	if l.ended {
 		l.mu.Unlock()
-		return nil, l.usable("run")
+		return nil, l.usable(gat.OpRun)
 	}
 	l.procs[p] = struct{}{}
 	l.mu.Unlock()
@@ -184,10 +184,10 @@ func (l *login) Run(ctx context.Context, c gat.Command) (gat.Process, error) {
 		l.mu.Lock()
 		delete(l.procs, p)
 		l.mu.Unlock()
-		if err := cmp.Or(l.usable("run"), ctx.Err()); err != nil { // ended meanwhile
+		if err := cmp.Or(l.usable(gat.OpRun), ctx.Err()); err != nil { // ended meanwhile
 			return nil, err
 		}
-		return nil, classify("run", &fs.PathError{Op: "run", Path: c.Argv[0], Err: fs.ErrNotExist})
+		return nil, classify(gat.OpRun, &fs.PathError{Op: "run", Path: c.Argv[0], Err: fs.ErrNotExist})
 	}
 	return p, nil
 }
@@ -224,7 +224,7 @@ func (m *Machine) chdir(dir string) (string, error) {
 }
 
 // classify makes an error one of the contract's.
-func classify(op string, err error) error {
+func classify(op gat.Op, err error) error {
 	if err == nil {
 		return nil
 	}

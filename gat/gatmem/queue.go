@@ -31,7 +31,7 @@ func (h headed) Submit(ctx context.Context, spec gat.JobSpec) ([]gat.JobID, erro
 
 // Describe returns Machine.Queue.
 func (q queued) Describe(ctx context.Context) (gat.QueueInfo, error) {
-	if err := q.begin(ctx, "describe"); err != nil {
+	if err := q.begin(ctx, gat.OpDescribe); err != nil {
 		return gat.QueueInfo{}, err
 	}
 	return *q.m.Queue, nil
@@ -58,7 +58,7 @@ func (q queued) Inside(ctx context.Context, id gat.JobID, node int, c gat.Comman
 
 // Find returns the jobs of a name that have not ended, as of now.
 func (q queued) Find(ctx context.Context, name string, _ time.Time) ([]gat.JobStatus, error) {
-	if err := q.begin(ctx, "find jobs"); err != nil {
+	if err := q.begin(ctx, gat.OpFindJobs); err != nil {
 		return nil, err
 	}
 	q.m.mu.Lock()

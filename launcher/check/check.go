@@ -208,7 +208,7 @@ func (o *Options) siteOf(site *sites.Site, took *atomic.Int64) (*gat.Site, error
 	cfg := o.config
 	cfg.Name, cfg.URLs, cfg.Retries, cfg.LoginTimeout = site.Name, site.URLs, -1, checkLogin
 	cfg.Observe = func(op gat.Operation) {
-		if op.Op == "log in" && op.Site == site.Name {
+		if op.Op == gat.OpLogIn && op.Site == site.Name {
 			took.Store(int64(op.Took))
 		}
 	}

@@ -150,14 +150,14 @@ func (p *probe) event(e record.Event) {
 			p.site = d
 		}
 	case record.PilotChanged:
-		if d.Role == "pilot" && d.State == "up" && p.check.Waited == 0 {
+		if d.Role == wire.RolePilot && d.State == record.PilotUp && p.check.Waited == 0 {
 			p.check.Waited = e.Time.Sub(p.began).Seconds()
 			p.check.Slots = d.Slots
 			p.late.Reset(probeRun)
 			p.asking.Go(func() { p.ask(p.ctx, e.Run, d.Node) })
 		}
 	case record.OutputWritten:
-		if p.out.Len() < maxProbeOut && d.Stream == "stdout" {
+		if p.out.Len() < maxProbeOut && d.Stream == record.Stdout {
 			p.out.Write(d.Data)
 			p.finish()
 		}
@@ -199,7 +199,7 @@ func (p *probe) ask(ctx context.Context, run, node string) {
 func linkOf(o record.Overlay, node string) (path string, toHub bool) {
 	hubs := make(map[string]bool)
 	for _, n := range o.Nodes {
-		hubs[n.ID] = n.Role == wire.RoleHub.String()
+		hubs[n.ID] = n.Role == wire.RoleHub
 	}
 	for _, l := range o.Links {
 		if hub := hubs[l.A] || hubs[l.B]; (l.A == node || l.B == node) && (hub || path == "") {

@@ -119,11 +119,11 @@ func ready(list []*sites.Site, info runner.Info, hadSlot bool) bool {
 			state = info.Sites[i]
 		}
 		switch {
-		case state.State == "standby", state.State == "" && site.After > 0 && !site.Kind.MakesHosts:
+		case state.State == record.SiteStandby, state.State == "" && site.After > 0 && !site.Kind.MakesHosts:
 			standby = true
-		case state.State == "", state.State == "connecting":
+		case state.State == "", state.State == record.SiteConnecting:
 			return false
-		case state.State != "failed":
+		case state.State != record.SiteFailed:
 			coming = true
 		}
 	}

@@ -126,14 +126,14 @@ func (x *Live) Await(what string, within time.Duration, ok func(record.Event) bo
 }
 
 // Worker waits until an attempt of a rank is in a state.
-func (x *Live) Worker(rank, attempt int, state string, within time.Duration) (record.WorkerChanged, time.Time) {
+func (x *Live) Worker(rank, attempt int, state record.WorkerState, within time.Duration) (record.WorkerChanged, time.Time) {
 	x.B.T.Helper()
 	e := x.Await(fmt.Sprintf("worker %d, attempt %d: %s", rank, attempt, state), within, func(e record.Event) bool {
 		w, ok := e.Data.(record.WorkerChanged)
 		return ok && w.Rank == rank && w.Attempt == attempt && w.State == state
 	})
 	w := e.Data.(record.WorkerChanged)
-	if state == "lost" && w.Site == "" {
+	if state == record.WorkerLost && w.Site == "" {
 		x.B.T.Errorf("worker %d is lost, and its site is not told", rank)
 	}
 	return w, e.Time
@@ -152,9 +152,9 @@ func (x *Live) Running(n int) {
 }
 
 // Site waits until a site is in a state.
-func (x *Live) Site(name, state string, within time.Duration) record.SiteChanged {
+func (x *Live) Site(name string, state record.SiteState, within time.Duration) record.SiteChanged {
 	x.B.T.Helper()
-	return x.Await("site "+name+": "+state, within, func(e record.Event) bool {
+	return x.Await("site "+name+": "+string(state), within, func(e record.Event) bool {
 		s, ok := e.Data.(record.SiteChanged)
 		return ok && s.Site == name && s.State == state
 	}).Data.(record.SiteChanged)
@@ -176,7 +176,7 @@ func (x *Live) Count(ok func(record.Event) bool) (n int) {
 func (x *Live) Again() int {
 	return x.Count(func(e record.Event) bool {
 		w, ok := e.Data.(record.WorkerChanged)
-		return ok && w.State == "granted" && w.Attempt > 1
+		return ok && w.State == record.WorkerGranted && w.Attempt > 1
 	})
 }
 

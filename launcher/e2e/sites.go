@@ -41,7 +41,7 @@ func (b *Bench) NothingHere(run string) {
 
 // Patient is an application that waits until a site is in a state: that it has failed,
 // so that a run that does well without it has heard of it.
-func (b *Bench) Patient(site, state string) (app string, see func(record.Event)) {
+func (b *Bench) Patient(site string, state record.SiteState) (app string, see func(record.Event)) {
 	b.T.Helper()
 	gate := filepath.Join(b.T.TempDir(), "gate")
 	app = b.Script(fmt.Sprintf("i=0; while [ ! -e '%s' ] && [ $i -lt 900 ]; do sleep 0.05; i=$((i+1)); done\necho done\n", gate))

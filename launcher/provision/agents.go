@@ -53,7 +53,7 @@ func (h *siteHost) newHub(ctx context.Context) error {
 	if err := r.admit(t); err != nil {
 		return err
 	}
-	rec := r.bootRecord("hub")
+	rec := r.bootRecord(wire.RoleHub)
 	rec.Socket, rec.Nice, rec.Publish = r.hubSocket(), HubNice, h.publish
 	rec.HubCPU, rec.HubBandwidth = uint32(r.site.HubCPU), uint64(r.site.HubBandwidth)
 	if r.site.PublicPort() != 0 {
@@ -84,7 +84,7 @@ func (h *siteHost) startPilots(ctx context.Context, count int) error {
 func (h *siteHost) startPilot(ctx context.Context) error {
 	r := h.r
 	h.allot()
-	rec := r.bootRecord("pilot")
+	rec := r.bootRecord(wire.RolePilot)
 	rec.Hubs, rec.Walltime = h.hubs, max(rec.Walltime, boot.Duration(h.walltime))
 	if h.Behind != "" && len(h.hubs) > 0 {
 		r.s.Cloud.AwaitPublicHub(ctx, r.site, r.s.Sites)
@@ -138,7 +138,7 @@ func (h *siteHost) recordKept(rec boot.Record) (err error) {
 }
 
 // bootRecord returns the settings that all hubs, or all pilots, of the site start with.
-func (r *Site) bootRecord(role string) boot.Record {
+func (r *Site) bootRecord(role wire.Role) boot.Record {
 	rec := boot.Record{Role: role}
 	site := r.site
 	rec.Session, rec.Site = r.s.ID, site.Name
@@ -149,7 +149,7 @@ func (r *Site) bootRecord(role string) boot.Record {
 	}
 	rec.Lease, rec.Alone = boot.Duration(r.patience()), boot.Duration(r.lease())
 	rec.Verbose = r.s.Verbose
-	if rec.Role == "pilot" {
+	if rec.Role == wire.RolePilot {
 		rec.Setup, rec.SetupAt, rec.Programs = site.Setup, site.SetupAt, r.s.Programs
 		rec.JobNetwork = r.s.JobNetwork
 		rec.Cache, rec.CacheFiles, rec.CachePackages = site.Cache, site.KeepsFiles(), site.KeepsFiles() && r.s.Installed != ""

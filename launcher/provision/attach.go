@@ -52,8 +52,8 @@ func (h *siteHost) stayAttached(ctx context.Context, socket string, up chan<- er
 				}
 			}
 			r.change(func(c *record.SiteChanged) {
-				if c.State == "detached" || c.State == "starting" && socket == r.hubSocket() && c.Submitted == 0 && h.upWithHub {
-					c.State, c.Error = "up", ""
+				if c.State == record.SiteDetached || c.State == record.SiteStarting && socket == r.hubSocket() && c.Submitted == 0 && h.upWithHub {
+					c.State, c.Error = record.SiteUp, ""
 				}
 			})
 			r.kind.nudge()
@@ -228,8 +228,8 @@ func (h *siteHost) agentDied(ctx context.Context, socket string, dead wire.NodeI
 		return err
 	}
 	r.change(func(c *record.SiteChanged) {
-		if c.State == "detached" || c.State == "probing" || c.State == "uploading" {
-			c.State, c.Error = "up", ""
+		if c.State == record.SiteDetached || c.State == record.SiteProbing || c.State == record.SiteUploading {
+			c.State, c.Error = record.SiteUp, ""
 		}
 	})
 	// The pilots behind the hub know the addresses of the dead one.
@@ -264,7 +264,7 @@ func (h *siteHost) hubID() wire.NodeID {
 func (r *Site) hubLinked(h *siteHost) wire.NodeID {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if h == nil || r.status.State == "detached" {
+	if h == nil || r.status.State == record.SiteDetached {
 		return wire.NodeID{}
 	}
 	return h.hub
@@ -291,7 +291,7 @@ func (h *siteHost) hubAddresses() []string {
 // giveUp gives the site up.
 func (r *Site) giveUp(err error) {
 	r.update(func() { r.err = err })
-	r.change(func(c *record.SiteChanged) { c.State, c.Error = "failed", format.OneLine(err) })
+	r.change(func(c *record.SiteChanged) { c.State, c.Error = record.SiteFailed, format.OneLine(err) })
 	r.kind.giveUp(err)
 	r.expect(0)
 }

@@ -45,12 +45,14 @@ func (s *cloudSite) deploy(ctx context.Context) error {
 // finish takes the place of cleaning hosts: they go as a whole.
 func (s *cloudSite) finish(ctx context.Context) {
 	r := s.r
-	if made, err := s.rented.Finish(ctx, func() { r.state("cleaning") }); err != nil {
+	if made, err := s.rented.Finish(ctx, func() { r.state(record.SiteCleaning) }); err != nil {
 		r.update(func() { r.unclean = err })
-		r.change(func(c *record.SiteChanged) { c.State, c.Leftovers, c.Error = "unclean", 1, format.OneLine(err) })
+		r.change(func(c *record.SiteChanged) {
+			c.State, c.Leftovers, c.Error = record.SiteUnclean, 1, format.OneLine(err)
+		})
 	} else if made {
 		r.s.Events.Emit(r.Transferred())
-		r.state("clean")
+		r.state(record.SiteClean)
 	}
 }
 

@@ -48,7 +48,7 @@ func (r *Site) Finish(ctx context.Context) {
 	if r.Failure() != nil || r.s.Jobs.GaveUp() {
 		r.logs.fetch(ctx)
 	}
-	r.state("cleaning")
+	r.state(record.SiteCleaning)
 	// A scheduler that does not answer must not use up the time for removing files.
 	limit := emptyTimeout
 	if r.site.Kind.NoShell {
@@ -89,11 +89,11 @@ func (r *Site) Finish(ctx context.Context) {
 	r.unclean = err
 	r.mu.Unlock()
 	if err == nil {
-		r.state("clean")
+		r.state(record.SiteClean)
 		return
 	}
 	r.change(func(c *record.SiteChanged) {
-		c.State, c.Leftovers, c.Error = "unclean", max(1, len(left)), format.Shortened(format.OneLine(err), maxReason)
+		c.State, c.Leftovers, c.Error = record.SiteUnclean, max(1, len(left)), format.Shortened(format.OneLine(err), maxReason)
 	})
 	if len(left) > 0 && errors.Join(errs[:len(errs)-len(left)]...) == nil {
 		r.warn(fmt.Sprintf("what is named there stays until somebody removes it who may; then \"zorilla gc %s\" looks again", r.s.ID))

@@ -71,9 +71,9 @@ type upkeep interface {
 // An installSite is a site as its installer sees it.
 type installSite struct{ *Site }
 
-func (s installSite) Patience() time.Duration { return s.patience() }
-func (s installSite) State(name string)       { s.state(name) }
-func (s installSite) Sent(bytes int)          { s.moved(bytes, 0) }
+func (s installSite) Patience() time.Duration      { return s.patience() }
+func (s installSite) State(state record.SiteState) { s.state(state) }
+func (s installSite) Sent(bytes int)               { s.moved(bytes, 0) }
 
 func (s installSite) Answered(platform string) {
 	s.heard()

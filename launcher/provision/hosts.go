@@ -42,7 +42,7 @@ type hostsSite struct{ r *Site }
 func (s hostsSite) deploy(ctx context.Context) error {
 	r := s.r
 	r.s.Pilots.Prefetch(host.UsualPlatform)
-	r.state("connecting")
+	r.state(record.SiteConnecting)
 	if err := r.gat.Login(ctx); err != nil {
 		return err
 	}
@@ -50,7 +50,7 @@ func (s hostsSite) deploy(ctx context.Context) error {
 	if err := head.prepare(ctx); err != nil {
 		return err
 	}
-	r.state("starting")
+	r.state(record.SiteStarting)
 	if r.site.NoHub {
 		if len(r.site.Hosts) == 0 {
 			return head.startPilots(ctx, r.site.PilotCount())
@@ -84,7 +84,7 @@ func (s hostsSite) deploy(ctx context.Context) error {
 }
 
 func (s hostsSite) configure(boot *boot.Record) {
-	boot.Free = boot.Role == "pilot" && !s.r.site.UseAll
+	boot.Free = boot.Role == wire.RolePilot && !s.r.site.UseAll
 }
 
 func (s hostsSite) hostOf(p wire.Peer) (name string, cleaned bool) {
@@ -110,7 +110,7 @@ func (s hostsSite) pilotDown(p wire.Peer, reason string) {
 	if started := s.r.starts[p.Start]; started != nil && started.replaced {
 		return
 	}
-	if h := s.r.hostOf(p); h != nil && unneeded && s.r.status.State != "failed" {
+	if h := s.r.hostOf(p); h != nil && unneeded && s.r.status.State != record.SiteFailed {
 		s.r.resting = append(s.r.resting, h)
 	} else {
 		s.r.replacePilot(h, goneText(p, reason))

@@ -21,7 +21,7 @@ type localSite struct{ hostsSite }
 
 func (l localSite) deploy(ctx context.Context) error {
 	r := l.r
-	r.state("starting")
+	r.state(record.SiteStarting)
 	h := &siteHost{r: r, Host: &host.Host{Name: r.site.Name, Gat: r.gat}, upkeep: l}
 	r.heard()
 	h.Hostname, _ = os.Hostname()

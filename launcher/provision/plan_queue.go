@@ -11,6 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 )
@@ -163,7 +164,7 @@ func (run PlanRequest) carry(site *sites.Site, spec *gat.JobSpec) error {
 		spec.Argv = []string{path.Join(dir, "zorilla-pilot"), "agent", "SESSION", path.Join(dir, fmt.Sprintf(BootName, 1))}
 		return nil
 	}
-	boot := boot.Record{Version: 1, Session: run.Session, Site: site.Name, Role: "pilot", Pin: strings.Repeat("0", 64), Token: strings.Repeat("0", 12),
+	boot := boot.Record{Version: 1, Session: run.Session, Site: site.Name, Role: wire.RolePilot, Pin: strings.Repeat("0", 64), Token: strings.Repeat("0", 12),
 		Secret: strings.Repeat("0", 64), Hubs: []string{"tcp:192.0.2.255:65535"}, Scratch: site.Scratch, Slots: site.Slots, Cores: site.Cores,
 		Memory: site.Memory, Disk: site.Disk, GPUs: site.GPUs, Lease: boot.Duration(run.Lease), Walltime: boot.Duration(site.Walltime), StopBefore: boot.Duration(site.StopBefore)}
 	data, err := json.Marshal(boot)

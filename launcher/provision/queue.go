@@ -60,7 +60,7 @@ func (b *queueSite) deploy(ctx context.Context) error {
 	if r.site.NoHub {
 		r.warn(NoHubWarning + `; to change that, remove hub = "none" from the site`)
 	}
-	r.state("connecting")
+	r.state(record.SiteConnecting)
 	if err := r.gat.Login(ctx); err != nil {
 		return err
 	}
@@ -68,7 +68,7 @@ func (b *queueSite) deploy(ctx context.Context) error {
 	r.wg.Go(func() { info() }) // while the head node is prepared
 	if r.site.Kind.NoShell {
 		r.warn(NoHubWarning)
-		r.state("starting")
+		r.state(record.SiteStarting)
 	} else if err := b.deployHead(ctx, info); err != nil {
 		return err
 	}
@@ -134,7 +134,7 @@ func (b *queueSite) fitNodes(info gat.QueueInfo) {
 
 // configure lets the hub serve the pilot's program, and live longer than a pilot's wall time.
 func (b *queueSite) configure(boot *boot.Record) {
-	if boot.Role == "hub" {
+	if boot.Role == wire.RoleHub {
 		boot.Program, boot.StopBefore, boot.Walltime = b.r.s.Program, 0, 0
 	}
 }

@@ -42,7 +42,7 @@ func (b *queueSite) deployHead(ctx context.Context, info func() gat.QueueInfo) (
 		return err
 	}
 	b.platform = b.head.Platform
-	r.state("starting")
+	r.state(record.SiteStarting)
 	if r.site.NoHub {
 		return nil
 	}
@@ -59,7 +59,7 @@ func (b *queueSite) deployHead(ctx context.Context, info func() gat.QueueInfo) (
 func (b *queueSite) prepare(ctx context.Context) error {
 	r, head := b.r, b.head
 	r.add(head)
-	r.state("probing")
+	r.state(record.SiteProbing)
 	if err := r.installer.LookAt(ctx, head.Host, r.site.Scratch); err != nil {
 		// Scratch of the compute nodes need not be there on the head node.
 		if r.site.Scratch == "" || ctx.Err() != nil || gat.ClassOf(err) != gat.Permanent {
@@ -104,7 +104,7 @@ func (b *queueSite) prepare(ctx context.Context) error {
 			c.Files = fetched
 		}
 	})
-	return head.recordKept(r.bootRecord("pilot"))
+	return head.recordKept(r.bootRecord(wire.RolePilot))
 }
 
 // hubsFile is the file in which the hub says where it listens.

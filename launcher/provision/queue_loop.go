@@ -257,11 +257,11 @@ func (l *queueLoop) publish(now time.Time) {
 		}
 		switch {
 		case failed && c.Up == 0 && !growing:
-			s.State, s.Error = "failed", format.OneLine(err)
+			s.State, s.Error = record.SiteFailed, format.OneLine(err)
 		case failed:
 			s.Error = format.OneLine(err)
-		case c.Up == 0 && (c.Queued+c.Starting > 0 || c.Reason != "") && (s.State == "starting" || s.State == "up"):
-			s.State = "queued"
+		case c.Up == 0 && (c.Queued+c.Starting > 0 || c.Reason != "") && (s.State == record.SiteStarting || s.State == record.SiteUp):
+			s.State = record.SiteQueued
 		}
 	})
 	// This comes last: a job that ends for want of pilots must find the reason.

@@ -131,7 +131,7 @@ func (b *queueSite) equip(ctx context.Context, spec *gat.JobSpec, t wire.Token) 
 		return err
 	}
 	spec.Resources.Inside = inside
-	boot := b.r.bootRecord("pilot")
+	boot := b.r.bootRecord(wire.RolePilot)
 	boot.Scratch = b.r.site.Scratch
 	if inside {
 		boot.Socket = insideSocket
@@ -151,7 +151,7 @@ func (b *queueSite) equip(ctx context.Context, spec *gat.JobSpec, t wire.Token) 
 		if !inside {
 			program.Hubs, program.Name = slices.Concat(b.addresses, b.r.programHubs(b.platform)), b.r.s.Program
 			if len(program.Hubs) == 0 {
-				return &gat.Error{Class: gat.Invalid, Op: "submit", Site: b.r.site.Name, Err: fmt.Errorf("no public hub has the pilot for %s", b.platform),
+				return &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Site: b.r.site.Name, Err: fmt.Errorf("no public hub has the pilot for %s", b.platform),
 					Hint: "write public at a site of that platform; a cloud with public_hub needs --max-cost, and a type of that platform"}
 			}
 		}

@@ -73,7 +73,7 @@ func (r *Site) replacePilot(h *siteHost, gone string) bool {
 
 // restartPilot starts a pilot on a host that has had one. The lock is held.
 func (r *Site) restartPilot(h *siteHost) {
-	if r.deploying++; !r.s.OneJob && r.status.State != "failed" {
+	if r.deploying++; !r.s.OneJob && r.status.State != record.SiteFailed {
 		r.err = nil // of an earlier try
 	}
 	r.s.Deploys.Go(func() {
@@ -84,7 +84,7 @@ func (r *Site) restartPilot(h *siteHost) {
 		stays, needsUser := err != nil && !r.s.OneJob, errors.Is(err, gat.ErrDetached)
 		r.update(func() {
 			r.deploying--
-			if stays && (needsUser || r.status.State == "detached") {
+			if stays && (needsUser || r.status.State == record.SiteDetached) {
 				r.resting, r.needsUser = append(r.resting, h), needsUser // until the login is back
 			}
 			if err != nil && !(stays && needsUser) && r.err == nil && r.s.Work.Err() == nil {
@@ -120,7 +120,7 @@ func (s hostsSite) nudge() {
 
 // mayWake reports whether pilots rest at a site that is not known to be out of reach. The lock is held.
 func (r *Site) mayWake() bool {
-	return len(r.resting) > 0 && (r.status.State != "detached" || r.err == nil)
+	return len(r.resting) > 0 && (r.status.State != record.SiteDetached || r.err == nil)
 }
 
 // forgive forgets a host's losses of long ago: a session that stays loses its agents whenever this

@@ -92,7 +92,7 @@ func New(s *Shared, site *sites.Site) (*Site, error) {
 // Look finds out whether the site's host has a queueing system. It must return before any
 // other method is called. Sized gets the site as it was found, and decides what to ask of it.
 func (r *Site) Look(ctx context.Context, sized func(*sites.Site) *sites.Site) {
-	r.state("connecting")
+	r.state(record.SiteConnecting)
 	_, err := r.Record(record.KindLogin, "", record.What{URLs: urlTexts(r.site.URLs)})
 	if err == nil {
 		err = r.gat.Login(ctx)
@@ -146,7 +146,7 @@ func (r *Site) Run(ctx context.Context) {
 		}
 	})
 	if err != nil && ctx.Err() == nil {
-		r.change(func(c *record.SiteChanged) { c.State, c.Error = "failed", err.Error() })
+		r.change(func(c *record.SiteChanged) { c.State, c.Error = record.SiteFailed, err.Error() })
 	}
 }
 
@@ -215,7 +215,9 @@ func (r *Site) warn(text string) { r.s.Events.Emit(record.Warned{Site: r.site.Na
 // needed reports whether the session still has use for the site's pilots.
 func (r *Site) needed() bool { return !r.ending() && !r.s.Jobs.Over() }
 
-func (r *Site) state(name string) { r.change(func(c *record.SiteChanged) { c.State = name }) }
+func (r *Site) state(state record.SiteState) {
+	r.change(func(c *record.SiteChanged) { c.State = state })
+}
 
 // Record writes down what is about to be made.
 func (r *Site) Record(kind record.Kind, host string, what record.What) (int, error) {
@@ -244,7 +246,7 @@ func (r *Site) PilotUp(p wire.Peer) {
 
 // countUp adds a pilot to the status of a site.
 func countUp(c *record.SiteChanged, p wire.Peer) {
-	c.State = "up"
+	c.State = record.SiteUp
 	c.Up++
 	c.Slots += int(p.Offer.Slots)
 }
@@ -298,7 +300,7 @@ func (r *Site) Behind(p wire.Peer) string {
 func (r *Site) showFailure(err error) {
 	r.change(func(c *record.SiteChanged) {
 		if c.Up == 0 {
-			c.State = "failed"
+			c.State = record.SiteFailed
 		}
 		c.Error = err.Error()
 	})
@@ -390,7 +392,7 @@ func (r *Site) detached(err error, lost time.Time) {
 		text = fmt.Sprintf("\"zorilla attach %s\" brings it back, its login needs you; what runs there goes on until %s",
 			r.s.ID, lost.Add(r.lease()).Format("15:04"))
 	}
-	r.changeIfNew(func(c *record.SiteChanged) { c.State, c.Error = "detached", text })
+	r.changeIfNew(func(c *record.SiteChanged) { c.State, c.Error = record.SiteDetached, text })
 }
 
 func urlTexts(urls []*url.URL) []string {

@@ -110,10 +110,10 @@ func (j *job) event(e record.Event) {
 	case record.OutputWritten:
 		j.pool.tell("print", d.Stream, string(d.Data))
 	case record.WorkerChanged:
-		if d.State == "exited" || d.State == "lost" || d.State == "stopped" {
+		if d.State.Ended() && d.State != record.WorkerDone {
 			j.ended(d)
 		}
-		if d.State == "done" { // the job replaces only workers that are lost
+		if d.State == record.WorkerDone { // the job replaces only workers that are lost
 			j.pool.tell("fewer", j.number)
 		}
 	default:

@@ -162,7 +162,7 @@ func (p *Pool) tellStatus(ctx context.Context, others *yielder) {
 	}
 	slots, sites := 0, []string{}
 	for _, site := range info.Sites {
-		if slots += site.Slots; site.State != "failed" {
+		if slots += site.Slots; site.State != record.SiteFailed {
 			sites = append(sites, site.Site)
 		}
 	}

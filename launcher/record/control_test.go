@@ -166,7 +166,7 @@ func TestControlQuestionsEnd(t *testing.T) {
 func TestControlEvents(t *testing.T) {
 	s := openState(t)
 	r, client, server := serve(t, s, new(controls))
-	write(t, r, record.RunStarted{App: "x", Workers: 1}, record.OutputWritten{Stream: "stdout", Data: []byte("before")})
+	write(t, r, record.RunStarted{App: "x", Workers: 1}, record.OutputWritten{Stream: record.Stdout, Data: []byte("before")})
 
 	started := make(chan struct{})
 	var got []string
@@ -183,7 +183,7 @@ func TestControlEvents(t *testing.T) {
 		}, nil)
 	}()
 	<-started
-	write(t, r, record.OutputWritten{Stream: "stdout", Data: []byte("after")}, record.Warned{Text: "w"})
+	write(t, r, record.OutputWritten{Stream: record.Stdout, Data: []byte("after")}, record.Warned{Text: "w"})
 	// The session's end: the socket goes first, the journal last.
 	server.Close()
 	write(t, r, record.RunEnded{Outcome: record.OutcomeOK})
@@ -243,7 +243,7 @@ func TestControlSlowFollower(t *testing.T) {
 	piece := []byte(strings.Repeat("x", 64<<10))
 	const pieces = 96
 	for range pieces {
-		write(t, r, record.OutputWritten{Stream: "stdout", Data: piece})
+		write(t, r, record.OutputWritten{Stream: record.Stdout, Data: piece})
 	}
 	close(release)
 	write(t, r, record.RunEnded{Outcome: record.OutcomeOK})

@@ -1,6 +1,10 @@
 package record
 
-import "time"
+import (
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
 
 // Event is one thing that happened in a run. The Data's type tells which; its
 // JSON form is part of the command line's contract.
@@ -34,18 +38,15 @@ func (RunStarted) EventType() string { return "run" }
 
 // SiteChanged tells how a site does.
 type SiteChanged struct {
-	Site string `json:"site"`
-	// State is "connecting", "probing", "uploading", "starting", "queued" (no
-	// pilot has left the queue yet), "up", "detached" (connection lost, work goes
-	// on), "standby" (a cloud without instances), "failed", "cleaning", "clean" or "unclean".
-	State     string `json:"state"`
-	Wanted    int    `json:"wanted"`             // pilots wanted
-	Submitted int    `json:"submitted"`          // pilots submitted
-	Up        int    `json:"up"`                 // pilots up
-	Slots     int    `json:"slots"`              // slots of the pilots that are up
-	Error     string `json:"error,omitempty"`    // why it failed
-	Platform  string `json:"platform,omitempty"` // such as "linux/amd64"
-	Leftovers int    `json:"leftovers,omitempty"`
+	Site      string    `json:"site"`
+	State     SiteState `json:"state"`
+	Wanted    int       `json:"wanted"`             // pilots wanted
+	Submitted int       `json:"submitted"`          // pilots submitted
+	Up        int       `json:"up"`                 // pilots up
+	Slots     int       `json:"slots"`              // slots of the pilots that are up
+	Error     string    `json:"error,omitempty"`    // why it failed
+	Platform  string    `json:"platform,omitempty"` // such as "linux/amd64"
+	Leftovers int       `json:"leftovers,omitempty"`
 
 	// Of sites with a queueing system.
 	Files     string    `json:"files,omitempty"`         // where nodes get the pilot from: a directory, "fetched from the hub" or "handed over by the scheduler"
@@ -62,14 +63,14 @@ func (SiteChanged) EventType() string { return "site" }
 
 // PilotChanged tells of one pilot or hub.
 type PilotChanged struct {
-	Site   string `json:"site"`
-	Node   string `json:"node"`  // its identity
-	Name   string `json:"name"`  // its host
-	Role   string `json:"role"`  // "pilot" or "hub"
-	State  string `json:"state"` // "up" or "gone"
-	Slots  int    `json:"slots,omitempty"`
-	Cores  int    `json:"cores,omitempty"` // of all slots together
-	Reason string `json:"reason,omitempty"`
+	Site   string     `json:"site"`
+	Node   string     `json:"node"` // its identity
+	Name   string     `json:"name"` // its host
+	Role   wire.Role  `json:"role"`
+	State  PilotState `json:"state"`
+	Slots  int        `json:"slots,omitempty"`
+	Cores  int        `json:"cores,omitempty"` // of all slots together
+	Reason string     `json:"reason,omitempty"`
 }
 
 // EventType implements [EventData].
@@ -77,20 +78,18 @@ func (PilotChanged) EventType() string { return "pilot" }
 
 // WorkerChanged tells of one attempt of one worker.
 type WorkerChanged struct {
-	Rank    int    `json:"rank"`
-	Attempt int    `json:"attempt"`
-	Site    string `json:"site,omitempty"`
-	Node    string `json:"node,omitempty"`
-	Host    string `json:"host,omitempty"`
-	// State is "granted", "staging", "running", "exited" (outputs on their
-	// way home), "done", "lost" or "stopped".
-	State  string `json:"state"`
-	Exit   *int   `json:"exit,omitempty"`   // exit status, once it is known
-	Signal string `json:"signal,omitempty"` // such as "SIGKILL", when one ended it
-	Reason string `json:"reason,omitempty"`
-	GoesOn bool   `json:"goes_on,omitempty"` // when "granted": from what the attempt before had changed when it was told to stop
-	Away   *Away  `json:"away,omitempty"`    // of what it left, when not all of it is here
-	Memory int64  `json:"memory,omitempty"`  // the most that its processes had together, in bytes, under --memory
+	Rank    int         `json:"rank"`
+	Attempt int         `json:"attempt"`
+	Site    string      `json:"site,omitempty"`
+	Node    string      `json:"node,omitempty"`
+	Host    string      `json:"host,omitempty"`
+	State   WorkerState `json:"state"`
+	Exit    *int        `json:"exit,omitempty"`   // exit status, once it is known
+	Signal  string      `json:"signal,omitempty"` // such as "SIGKILL", when one ended it
+	Reason  string      `json:"reason,omitempty"`
+	GoesOn  bool        `json:"goes_on,omitempty"` // when "granted": from what the attempt before had changed when it was told to stop
+	Away    *Away       `json:"away,omitempty"`    // of what it left, when not all of it is here
+	Memory  int64       `json:"memory,omitempty"`  // the most that its processes had together, in bytes, under --memory
 }
 
 // EventType implements [EventData].
@@ -100,8 +99,8 @@ func (WorkerChanged) EventType() string { return "worker" }
 // the call only.
 type OutputWritten struct {
 	Rank    int
-	Attempt int    // a lost one may still be heard after the next was granted
-	Stream  string // "stdout" or "stderr"
+	Attempt int // a lost one may still be heard after the next was granted
+	Stream  Stream
 	Data    []byte
 	Task    bool // Rank is the number of a task, whose output comes whole
 }

@@ -108,10 +108,20 @@ func (b Begun) Owner() string {
 	return b.Run
 }
 
+// ledgerOp is the event that a ledger entry records.
+type ledgerOp string
+
+const (
+	opBegun     ledgerOp = "begun"     // the run started
+	opMade      ledgerOp = "made"      // a thing is about to be created
+	opConfirmed ledgerOp = "confirmed" // the thing was created
+	opRemoved   ledgerOp = "removed"   // the thing is known to be gone
+)
+
 // entry is one line of a ledger.
 type entry struct {
 	V     int       `json:"v"`
-	Op    string    `json:"op"` // "begun", "made", "confirmed" or "removed"
+	Op    ledgerOp  `json:"op"`
 	Seq   int       `json:"seq,omitempty"`
 	Time  time.Time `json:"time,omitzero"`
 	Site  string    `json:"site,omitempty"`
@@ -192,7 +202,7 @@ func (l *Ledger) take(line []byte) error {
 		l.unread++
 		return err
 	}
-	if gap := e.Seq - len(l.made) - 1; e.Op == "made" && gap <= l.unread {
+	if gap := e.Seq - len(l.made) - 1; e.Op == opMade && gap <= l.unread {
 		for range gap {
 			l.made = append(l.made, Made{Seq: len(l.made) + 1})
 			l.unread--
@@ -204,16 +214,16 @@ func (l *Ledger) take(line []byte) error {
 
 func (l *Ledger) apply(e entry) {
 	switch e.Op {
-	case "begun":
+	case opBegun:
 		if e.Begun != nil {
 			l.begun = *e.Begun
 		}
-	case "made":
+	case opMade:
 		if e.Seq != len(l.made)+1 || e.What == nil {
 			return
 		}
 		l.made = append(l.made, Made{Seq: e.Seq, Time: e.Time, Site: e.Site, Host: e.Host, Kind: e.Kind, Local: e.Local, What: *e.What})
-	case "confirmed", "removed":
+	case opConfirmed, opRemoved:
 		if e.Seq < 1 || e.Seq > len(l.made) {
 			return
 		}
@@ -221,8 +231,8 @@ func (l *Ledger) apply(e entry) {
 		if e.What != nil {
 			m.What = *e.What
 		}
-		m.Confirmed = m.Confirmed || e.Op == "confirmed"
-		if e.Op == "removed" && !m.Removed {
+		m.Confirmed = m.Confirmed || e.Op == opConfirmed
+		if e.Op == opRemoved && !m.Removed {
 			m.Removed, m.RemovedAt, m.How = true, e.Time, e.How
 		}
 	}
@@ -256,7 +266,7 @@ func (l *Ledger) append(e entry, sync bool) error {
 func (l *Ledger) Begin(b Begun) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.append(entry{Op: "begun", Begun: &b}, false)
+	return l.append(entry{Op: opBegun, Begun: &b}, false)
 }
 
 // Make records that a thing is about to be made and returns its number. Seq,
@@ -272,7 +282,7 @@ func (l *Ledger) Make(m Made) (int, error) {
 	if m.Time.IsZero() {
 		m.Time = time.Now()
 	}
-	e := entry{Op: "made", Seq: len(l.made) + 1, Time: m.Time.UTC(), Site: m.Site, Host: m.Host, Kind: m.Kind, Local: m.Local, What: &m.What}
+	e := entry{Op: opMade, Seq: len(l.made) + 1, Time: m.Time.UTC(), Site: m.Site, Host: m.Host, Kind: m.Kind, Local: m.Local, What: &m.What}
 	if err := l.append(e, !m.Local); err != nil {
 		return 0, err
 	}
@@ -287,7 +297,7 @@ func (l *Ledger) Confirm(seq int, change func(*What)) error {
 	if seq < 1 || seq > len(l.made) {
 		return fmt.Errorf("write ledger: no entry %d", seq)
 	}
-	e := entry{Op: "confirmed", Seq: seq}
+	e := entry{Op: opConfirmed, Seq: seq}
 	if change != nil {
 		w := l.made[seq-1].What
 		w.URLs, w.Hosts, w.Jobs = slices.Clone(w.URLs), slices.Clone(w.Hosts), slices.Clone(w.Jobs)
@@ -308,7 +318,7 @@ func (l *Ledger) Remove(seq int, how string) error {
 	if l.made[seq-1].Removed {
 		return nil
 	}
-	return l.append(entry{Op: "removed", Seq: seq, Time: time.Now().UTC(), How: how}, false)
+	return l.append(entry{Op: opRemoved, Seq: seq, Time: time.Now().UTC(), How: how}, false)
 }
 
 // Begun returns the head of the ledger.

@@ -28,6 +28,9 @@ const (
 	operationsName   = "operations.jsonl"
 )
 
+// OpListen is the operation of a hub that opens a port.
+const OpListen gat.Op = "listen"
+
 // OperationCount is what was done at one host of a site, equal operations counted
 // together.
 type OperationCount struct {
@@ -35,7 +38,7 @@ type OperationCount struct {
 	Site   string    `json:"site"`
 	Host   string    `json:"host,omitempty"` // behind the site's own; empty for that one
 	URL    string    `json:"url,omitempty"`
-	Op     string    `json:"op"` // see [gat.Operation]; "listen" is a port that a hub opened
+	Op     gat.Op    `json:"op"` // an operation of a [gat.Site], or [OpListen]
 	Detail string    `json:"detail,omitempty"`
 	Jobs   []string  `json:"jobs,omitempty"` // the first of them
 	Count  int       `json:"count"`
@@ -50,7 +53,11 @@ type OperationCount struct {
 }
 
 // operationKey tells operations apart.
-type operationKey struct{ site, host, url, op, detail string }
+type operationKey struct {
+	site, host, url string
+	op              gat.Op
+	detail          string
+}
 
 // operations is the book of what a run did at its sites, kept in a file of the run's
 // state directory. An operation is written down when it begins, or ends at once, for
@@ -87,7 +94,7 @@ func openOperations(dir string) (*operations, error) {
 
 // Observe takes down an operation at a site.
 func (o *operations) Observe(op gat.Operation) {
-	if op.Op == "log in" && op.URL == "local:" {
+	if op.Op == gat.OpLogIn && op.URL == "local:" {
 		return // it is no login: there is nobody to let us in
 	}
 	site, host, _ := strings.Cut(op.Site, "/")
@@ -99,13 +106,13 @@ func (o *operations) Observe(op gat.Operation) {
 
 // Listen takes down a port that a hub opened.
 func (o *operations) Listen(site, host, address string) {
-	o.take(operationKey{site: site, host: host, op: "listen", detail: address}, gat.Operation{At: time.Now()})
+	o.take(operationKey{site: site, host: host, op: OpListen, detail: address}, gat.Operation{At: time.Now()})
 }
 
 // Listening returns the addresses that hubs of a site have listened on for its own pilots.
 func (o *operations) Listening(site string) (list []string) {
 	for _, c := range o.all() {
-		if at, err := netip.ParseAddrPort(c.Detail); err == nil && c.Site == site && c.Op == "listen" && !at.Addr().IsUnspecified() {
+		if at, err := netip.ParseAddrPort(c.Detail); err == nil && c.Site == site && c.Op == OpListen && !at.Addr().IsUnspecified() {
 			list = append(list, c.Detail)
 		}
 	}

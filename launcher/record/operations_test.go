@@ -26,11 +26,11 @@ func TestOperationsAreCounted(t *testing.T) {
 	}
 	at := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	url, inner := "slurm+ssh://me@das", "ssh://node1"
-	bridge := gat.Operation{Site: "das/head", URL: url, Op: "run", Detail: "zorilla-pilot attach", At: at, Going: true}
+	bridge := gat.Operation{Site: "das/head", URL: url, Op: gat.OpRun, Detail: "zorilla-pilot attach", At: at, Going: true}
 	book.Observe(bridge)
-	book.Observe(gat.Operation{Site: "das", URL: url, Op: "submit", Detail: "pilot", Jobs: []gat.JobID{"7", "8"}, At: at, Took: time.Second, Up: 100})
+	book.Observe(gat.Operation{Site: "das", URL: url, Op: gat.OpSubmit, Detail: "pilot", Jobs: []gat.JobID{"7", "8"}, At: at, Took: time.Second, Up: 100})
 	for i := range 3 {
-		op := gat.Operation{Site: "das", URL: url, Op: "status", At: at.Add(time.Duration(i) * time.Minute), Took: time.Second}
+		op := gat.Operation{Site: "das", URL: url, Op: gat.OpStatus, At: at.Add(time.Duration(i) * time.Minute), Took: time.Second}
 		if i == 1 {
 			op.Err = errors.New("squeue:\n  cannot connect")
 		}
@@ -38,16 +38,16 @@ func TestOperationsAreCounted(t *testing.T) {
 	}
 	book.Listen("das", "", "10.0.0.1:4000")
 	bridge.Going, bridge.Told, bridge.Up, bridge.Down, bridge.Took = false, true, 10, 20, time.Minute
-	book.Observe(gat.Operation{Site: "das/node1", URL: inner, Op: "log in", Detail: "key id_ed25519", At: at})
-	book.Observe(gat.Operation{Site: "das/node1", URL: inner, Op: "run", Detail: "ls", At: at, Going: true})
+	book.Observe(gat.Operation{Site: "das/node1", URL: inner, Op: gat.OpLogIn, Detail: "key id_ed25519", At: at})
+	book.Observe(gat.Operation{Site: "das/node1", URL: inner, Op: gat.OpRun, Detail: "ls", At: at, Going: true})
 
 	want := []OperationCount{
-		{Number: 1, Site: "das", URL: url, Op: "run", Detail: "zorilla-pilot attach", Count: 1, Open: 1, First: at, Last: at},
-		{Number: 2, Site: "das", URL: url, Op: "submit", Detail: "pilot", Jobs: []string{"7", "8"}, Count: 1, Up: 100, Took: 1, First: at, Last: at},
-		{Number: 3, Site: "das", URL: url, Op: "status", Count: 3, Failed: 1, Took: 3, First: at, Last: at.Add(2 * time.Minute), Error: "squeue: cannot connect"},
+		{Number: 1, Site: "das", URL: url, Op: gat.OpRun, Detail: "zorilla-pilot attach", Count: 1, Open: 1, First: at, Last: at},
+		{Number: 2, Site: "das", URL: url, Op: gat.OpSubmit, Detail: "pilot", Jobs: []string{"7", "8"}, Count: 1, Up: 100, Took: 1, First: at, Last: at},
+		{Number: 3, Site: "das", URL: url, Op: gat.OpStatus, Count: 3, Failed: 1, Took: 3, First: at, Last: at.Add(2 * time.Minute), Error: "squeue: cannot connect"},
 		{Number: 4, Site: "das", Op: "listen", Detail: "10.0.0.1:4000", Count: 1},
-		{Number: 5, Site: "das", Host: "node1", URL: inner, Op: "log in", Detail: "key id_ed25519", Count: 1, First: at, Last: at},
-		{Number: 6, Site: "das", Host: "node1", URL: inner, Op: "run", Detail: "ls", Count: 1, Open: 1, First: at, Last: at},
+		{Number: 5, Site: "das", Host: "node1", URL: inner, Op: gat.OpLogIn, Detail: "key id_ed25519", Count: 1, First: at, Last: at},
+		{Number: 6, Site: "das", Host: "node1", URL: inner, Op: gat.OpRun, Detail: "ls", Count: 1, Open: 1, First: at, Last: at},
 	}
 	listened := cmpopts.IgnoreFields(OperationCount{}, "First", "Last")
 	if diff := cmp.Diff(want, book.all(), listened); diff != "" {
@@ -92,8 +92,8 @@ not JSON
 	if err != nil {
 		t.Fatal(err)
 	}
-	book.Observe(gat.Operation{Site: "das", Op: "log in", At: time.Now(), Took: time.Second})
-	book.Observe(gat.Operation{Site: "das", Op: "run", Detail: "rm", At: time.Now()})
+	book.Observe(gat.Operation{Site: "das", Op: gat.OpLogIn, At: time.Now(), Took: time.Second})
+	book.Observe(gat.Operation{Site: "das", Op: gat.OpRun, Detail: "rm", At: time.Now()})
 	if err := book.close(); err != nil {
 		t.Fatal(err)
 	}
@@ -102,9 +102,9 @@ not JSON
 		t.Errorf("%d lines are damaged, %v; want 4", damaged.damaged, err)
 	}
 	want := []OperationCount{
-		{Number: 1, Site: "das", Op: "log in", Count: 2, Took: 2},
-		{Number: 3, Site: "das", Op: "run", Detail: "ls", Count: 1, Open: 1},
-		{Number: 4, Site: "das", Op: "run", Detail: "rm", Count: 1},
+		{Number: 1, Site: "das", Op: gat.OpLogIn, Count: 2, Took: 2},
+		{Number: 3, Site: "das", Op: gat.OpRun, Detail: "ls", Count: 1, Open: 1},
+		{Number: 4, Site: "das", Op: gat.OpRun, Detail: "rm", Count: 1},
 	}
 	if diff := cmp.Diff(want, got, cmpopts.IgnoreFields(OperationCount{}, "First", "Last")); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
@@ -121,7 +121,7 @@ func TestOperationsAreBounded(t *testing.T) {
 	}
 	const n = 4 * maxOperations
 	for i := range n {
-		book.Observe(gat.Operation{Site: "das", Op: "run", Detail: fmt.Sprintf("command %d %s", i, strings.Repeat("x", 100)), At: time.Now()})
+		book.Observe(gat.Operation{Site: "das", Op: gat.OpRun, Detail: fmt.Sprintf("command %d %s", i, strings.Repeat("x", 100)), At: time.Now()})
 	}
 	all := book.all()
 	if len(all) > maxOperations+10 {
@@ -136,11 +136,11 @@ func TestOperationsAreBounded(t *testing.T) {
 	}
 	for range 1000 { // many of one kind, each written down
 		book.written = time.Time{}
-		book.Observe(gat.Operation{Site: "das", Op: "run", Detail: strings.Repeat("y", gat.MaxDetail), At: time.Now()})
+		book.Observe(gat.Operation{Site: "das", Op: gat.OpRun, Detail: strings.Repeat("y", gat.MaxDetail), At: time.Now()})
 	}
 	for i := range 5000 {
 		book.written = time.Time{}
-		book.Observe(gat.Operation{Site: "das", Op: "run", Detail: fmt.Sprintf("command %d %s", i%7, strings.Repeat("x", 100)), At: time.Now()})
+		book.Observe(gat.Operation{Site: "das", Op: gat.OpRun, Detail: fmt.Sprintf("command %d %s", i%7, strings.Repeat("x", 100)), At: time.Now()})
 	}
 	if err := book.close(); err != nil {
 		t.Fatal(err)

@@ -289,7 +289,7 @@ func (o *Out) Close() error {
 // SetAside keeps what a worker printed whose next attempt goes on from its files: that one's
 // output begins anew.
 func (o *Out) SetAside(rank int, attempt uint32) error {
-	for _, name := range []string{"stdout", "stderr"} {
+	for _, name := range []string{string(Stdout), string(Stderr)} {
 		path := filepath.Join(WorkerName(rank), name)
 		err := o.Root.Rename(path, fmt.Sprintf("%s.start-%d", path, attempt))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
@@ -17,7 +18,7 @@ type Overlay struct {
 // OverlayNode is a member of the session. An unknown place has no coordinate.
 type OverlayNode struct {
 	ID         string             `json:"id"`
-	Role       string             `json:"role"`
+	Role       wire.Role          `json:"role"`
 	Site       string             `json:"site"`
 	Host       string             `json:"host,omitempty"`
 	Slots      int                `json:"slots,omitempty"`
@@ -46,7 +47,7 @@ type OverlayLink struct {
 func OverlayOf(o core.Overview) Overlay {
 	out := Overlay{Nodes: []OverlayNode{}, Links: []OverlayLink{}}
 	for _, n := range o.Nodes {
-		node := OverlayNode{ID: n.ID.String(), Role: n.Role.String(), Site: n.Site, Host: n.Name, Slots: int(n.Offer.Slots), Lost: n.Lost}
+		node := OverlayNode{ID: n.ID.String(), Role: n.Role, Site: n.Site, Host: n.Name, Slots: int(n.Offer.Slots), Lost: n.Lost}
 		for _, h := range n.Hubs {
 			node.Hubs = append(node.Hubs, h.String())
 		}

@@ -20,8 +20,8 @@ const (
 // A siteQuota is what is left of one site's limits.
 type siteQuota struct {
 	messages, changes bucket
-	state             string // of its last [SiteChanged]
-	warned            bool   // that messages are dropped
+	state             SiteState // from the last [SiteChanged] event
+	warned            bool      // that messages are dropped
 }
 
 // A bucket is a token bucket. The zero value is full.

@@ -58,7 +58,7 @@ type WorkerReport struct {
 	Site    string       `json:"site,omitempty"`
 	Node    string       `json:"node,omitempty"`
 	Host    string       `json:"host,omitempty"`
-	State   string       `json:"state"` // see [WorkerChanged]
+	State   WorkerState  `json:"state"`
 	Exit    *int         `json:"exit,omitempty"`
 	Signal  string       `json:"signal,omitempty"`
 	Reason  string       `json:"reason,omitempty"`
@@ -89,14 +89,14 @@ type FileReport struct {
 
 // SiteReport is how one site went.
 type SiteReport struct {
-	Site     string `json:"site"`
-	State    string `json:"state"`
-	Platform string `json:"platform,omitempty"`
-	Pilots   int    `json:"pilots"`          // submitted
-	Workers  int    `json:"workers"`         // that ended there and counted
-	Tasks    int    `json:"tasks,omitempty"` // of a sweep
-	Sent     int64  `json:"sent"`            // bytes to the site
-	Got      int64  `json:"got"`             // bytes from the site
+	Site     string    `json:"site"`
+	State    SiteState `json:"state"`
+	Platform string    `json:"platform,omitempty"`
+	Pilots   int       `json:"pilots"`          // submitted
+	Workers  int       `json:"workers"`         // that ended there and counted
+	Tasks    int       `json:"tasks,omitempty"` // of a sweep
+	Sent     int64     `json:"sent"`            // bytes to the site
+	Got      int64     `json:"got"`             // bytes from the site
 
 	// CoreHours is what the pilots of a site with a queueing system took, cores times hours.
 	CoreHours float64 `json:"core_hours,omitempty"`

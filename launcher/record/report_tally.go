@@ -50,7 +50,7 @@ type SiteStatus struct {
 func (s Status) Detached() []string {
 	var names []string
 	for _, site := range s.Sites {
-		if site.State == "detached" {
+		if site.State == SiteDetached {
 			names = append(names, site.Site)
 		}
 	}
@@ -103,7 +103,7 @@ func (t *Tally) Add(e Event) {
 		s.Sent, s.Got = d.Up, d.Down
 	case WorkerChanged:
 		t.worker(e.Time, d)
-		if t.tasks != nil && d.State == "running" && t.tasks.first.IsZero() {
+		if t.tasks != nil && d.State == WorkerRunning && t.tasks.first.IsZero() {
 			t.tasks.first = e.Time
 		}
 	case TasksEnded:
@@ -154,13 +154,11 @@ func (t *Tally) worker(at time.Time, d WorkerChanged) {
 	if d.Exit != nil {
 		w.Exit = d.Exit
 	}
-	switch d.State {
-	case "running":
+	switch {
+	case d.State == WorkerRunning:
 		w.Started = at
-	case "exited", "done", "lost", "stopped":
-		if w.Ended.IsZero() {
-			w.Ended = at
-		}
+	case d.State.Ended() && w.Ended.IsZero():
+		w.Ended = at
 	}
 }
 
@@ -193,19 +191,19 @@ func (t *Tally) Status() Status {
 			site = new(SiteStatus)
 		}
 		switch w.State {
-		case "granted", "staging":
+		case WorkerGranted, WorkerStaging:
 			s.Starting++
-		case "running", "exited":
+		case WorkerRunning, WorkerExited:
 			s.Running++
 			site.Running++
-		case "done":
+		case WorkerDone:
 			site.Done++
 			if w.failed() {
 				s.Failed++
 			} else {
 				s.Done++
 			}
-		case "lost", "stopped":
+		case WorkerLost, WorkerStopped:
 			s.Lost++
 		}
 	}
@@ -238,7 +236,7 @@ func (t *Tally) Report() Report {
 		w := *t.workers[rank]
 		if !w.Started.IsZero() && !w.Ended.IsZero() {
 			w.Wall = w.Ended.Sub(w.Started).Seconds()
-			if w.State == "done" {
+			if w.State == WorkerDone {
 				busy += w.Ended.Sub(w.Started)
 			}
 			if first.IsZero() || w.Started.Before(first) {

@@ -21,7 +21,7 @@ func TestTally(t *testing.T) {
 	after := func(s float64, d record.EventData) {
 		tally.Add(record.Event{Time: at.Add(time.Duration(s * float64(time.Second))), Run: "abcdefgh", Data: d})
 	}
-	worker := func(rank, attempt int, site, state string, exit int) record.WorkerChanged {
+	worker := func(rank, attempt int, site string, state record.WorkerState, exit int) record.WorkerChanged {
 		w := record.WorkerChanged{Rank: rank, Attempt: attempt, Site: site, State: state}
 		if exit >= 0 {
 			w.Exit = &exit
@@ -29,28 +29,28 @@ func TestTally(t *testing.T) {
 		return w
 	}
 	after(0, record.RunStarted{App: "x", Workers: 3, Sites: []string{"b", "a"}})
-	after(1, record.SiteChanged{Site: "a", State: "up", Wanted: 1, Submitted: 1, Up: 1})
+	after(1, record.SiteChanged{Site: "a", State: record.SiteUp, Wanted: 1, Submitted: 1, Up: 1})
 	after(1, record.Transferred{Site: "a", Up: 10, Down: 20})
-	after(1, worker(0, 1, "a", "granted", -1))
-	after(2, worker(0, 1, "a", "running", -1))
-	after(2, worker(1, 1, "a", "running", -1))
-	after(2, worker(2, 1, "b", "running", -1))
+	after(1, worker(0, 1, "a", record.WorkerGranted, -1))
+	after(2, worker(0, 1, "a", record.WorkerRunning, -1))
+	after(2, worker(1, 1, "a", record.WorkerRunning, -1))
+	after(2, worker(2, 1, "b", record.WorkerRunning, -1))
 	if st := tally.Status(); st.Running != 3 || st.Sites[1].Running != 2 || st.Sites[0].Site != "b" {
 		t.Errorf("three run: %+v", st)
 	}
-	after(3, worker(2, 1, "b", "lost", -1))
+	after(3, worker(2, 1, "b", record.WorkerLost, -1))
 	if st := tally.Status(); st.Lost != 1 || st.Running != 2 {
 		t.Errorf("one lost: %+v", st)
 	}
-	after(4, worker(2, 2, "a", "running", -1))
-	after(5, worker(2, 1, "b", "running", -1)) // an old attempt that comes late
-	after(12, worker(0, 1, "", "exited", 0))
-	after(12, worker(0, 1, "", "done", 0))
-	after(12, worker(1, 1, "a", "done", 3))
+	after(4, worker(2, 2, "a", record.WorkerRunning, -1))
+	after(5, worker(2, 1, "b", record.WorkerRunning, -1)) // an old attempt that comes late
+	after(12, worker(0, 1, "", record.WorkerExited, 0))
+	after(12, worker(0, 1, "", record.WorkerDone, 0))
+	after(12, worker(1, 1, "a", record.WorkerDone, 3))
 	if st := tally.Status(); st.Done != 1 || st.Failed != 1 || st.Running != 1 || st.Lost != 0 {
 		t.Errorf("one goes on: %+v", st)
 	}
-	after(12, worker(2, 2, "a", "done", 0))
+	after(12, worker(2, 2, "a", record.WorkerDone, 0))
 	after(13, record.RunEnded{Outcome: record.OutcomeApp, Exit: 3, Wall: 13})
 
 	r := tally.Report()
@@ -187,7 +187,7 @@ func TestTallyOfSweep(t *testing.T) {
 		tally.Add(record.Event{Time: at.Add(time.Duration(s * float64(time.Second))), Run: "abcdefgh", Data: d})
 	}
 	after(0, record.RunStarted{App: "x", Workers: 2, Sites: []string{"a"}, Sweep: &record.SweepStarted{Tasks: 10, Done: 2, Again: "bbbbbbbb"}})
-	after(1, record.WorkerChanged{Rank: 0, Attempt: 1, Site: "a", State: "running"})
+	after(1, record.WorkerChanged{Rank: 0, Attempt: 1, Site: "a", State: record.WorkerRunning})
 	after(3, record.TasksEnded{Site: "a", Tasks: []record.TaskEnded{{Task: 1, Seconds: 1}, {Task: 2, Seconds: 1, Exit: 1}}})
 	if got, want := *tally.Status().Sweep, (record.TasksStatus{Tasks: 10, Done: 3, Failed: 1, Left: 6}); got != want {
 		t.Errorf("got %+v, want %+v", got, want)

@@ -26,7 +26,7 @@ type eventHead struct {
 type outputJSON struct {
 	Rank    *int    `json:"rank,omitempty"`
 	Task    *int    `json:"task,omitempty"`
-	Stream  string  `json:"stream"`
+	Stream  Stream  `json:"stream"`
 	Data    *string `json:"data,omitempty"`   // when it is UTF-8
 	Base64  []byte  `json:"base64,omitempty"` // when it is not
 	Attempt int     `json:"attempt,omitempty"`

@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // The JSON form of events is part of the contract with scripts.
@@ -23,19 +24,19 @@ func TestEventJSON(t *testing.T) {
 	}{
 		{record.RunStarted{App: "a.jar", Workers: 2, Min: 1, Out: "/o", Sites: []string{"x"}},
 			`"run","app":"a.jar","workers":2,"min":1,"out":"/o","sites":["x"]}`},
-		{record.SiteChanged{Site: "x", State: "up", Wanted: 2, Submitted: 2, Up: 1, Slots: 4},
+		{record.SiteChanged{Site: "x", State: record.SiteUp, Wanted: 2, Submitted: 2, Up: 1, Slots: 4},
 			`"site","site":"x","state":"up","wanted":2,"submitted":2,"up":1,"slots":4}`},
-		{record.PilotChanged{Site: "x", Node: "n", Name: "h", Role: "hub", State: "up"},
+		{record.PilotChanged{Site: "x", Node: "n", Name: "h", Role: wire.RoleHub, State: record.PilotUp},
 			`"pilot","site":"x","node":"n","name":"h","role":"hub","state":"up"}`},
-		{record.WorkerChanged{Rank: 0, Attempt: 1, Site: "x", Node: "n", State: "done", Exit: &nought},
+		{record.WorkerChanged{Rank: 0, Attempt: 1, Site: "x", Node: "n", State: record.WorkerDone, Exit: &nought},
 			`"worker","rank":0,"attempt":1,"site":"x","node":"n","state":"done","exit":0}`},
-		{record.WorkerChanged{Rank: 7, Attempt: 2, State: "done", Exit: &three, Signal: "SIGKILL"},
+		{record.WorkerChanged{Rank: 7, Attempt: 2, State: record.WorkerDone, Exit: &three, Signal: "SIGKILL"},
 			`"worker","rank":7,"attempt":2,"state":"done","exit":3,"signal":"SIGKILL"}`},
-		{record.OutputWritten{Rank: 1, Stream: "stdout", Data: []byte("a <b> & ü\n")},
+		{record.OutputWritten{Rank: 1, Stream: record.Stdout, Data: []byte("a <b> & ü\n")},
 			`"output","rank":1,"stream":"stdout","data":"a <b> & ü\n"}`},
-		{record.OutputWritten{Rank: 1, Stream: "stderr", Data: []byte{0xff, 0x00}},
+		{record.OutputWritten{Rank: 1, Stream: record.Stderr, Data: []byte{0xff, 0x00}},
 			`"output","rank":1,"stream":"stderr","base64":"/wA="}`},
-		{record.OutputWritten{Rank: 17, Stream: "stdout", Data: []byte("x"), Task: true},
+		{record.OutputWritten{Rank: 17, Stream: record.Stdout, Data: []byte("x"), Task: true},
 			`"output","task":17,"stream":"stdout","data":"x"}`},
 		{record.RunStarted{App: "a", Workers: 2, Min: 1, Out: "/o", Sites: []string{"x"}, Sweep: &record.SweepStarted{Tasks: 3, First: "a 1"}},
 			`"run","app":"a","workers":2,"min":1,"out":"/o","sites":["x"],"sweep":{"tasks":3,"first":"a 1"}}`},
@@ -91,7 +92,7 @@ func TestJournalFile(t *testing.T) {
 	at := time.Now()
 	for i := range 100 {
 		for _, d := range []record.EventData{
-			record.OutputWritten{Stream: "stdout", Data: []byte("x")},
+			record.OutputWritten{Stream: record.Stdout, Data: []byte("x")},
 			record.Transferred{Site: "a", Up: int64(i)},
 		} {
 			if err := j.Write(record.Event{Time: at.Add(time.Duration(i) * time.Second), Run: "r", Data: d}); err != nil {

@@ -113,11 +113,11 @@ func NewOutputs(j *Job) *Outputs {
 	return o
 }
 
-func streamName(fd uint8) string {
+func streamName(fd uint8) record.Stream {
 	if fd == 2 {
-		return "stderr"
+		return record.Stderr
 	}
-	return "stdout"
+	return record.Stdout
 }
 
 // Grant makes an attempt its rank's newest.

@@ -47,7 +47,7 @@ func TestQueueNoShellCancelled(t *testing.T) {
 	public := q.site(1)
 	public.Name, public.Public, public.After = "public", "192.0.2.1:7420", time.Hour
 	x := b.Start(runner.Job{App: b.Script("true\n"), Workers: 1}, e2e.BadURL("local:"), noShell(q, public))
-	x.Site("fake", "queued", time.Minute)
+	x.Site("fake", record.SiteQueued, time.Minute)
 
 	var o runner.Options
 	noShell(q)(&o)

@@ -21,6 +21,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // startIn starts a run whose sites have those queues.
@@ -112,7 +113,7 @@ func TestQueueRemains(t *testing.T) {
 	if r.Outcome != record.OutcomeOK || len(r.Report.Leftovers) != 1 || r.Report.Leftovers[0].Host == "" || !strings.Contains(r.Report.Leftovers[0].Reason, "d/fast") {
 		t.Errorf("%s: left %+v; want the directory on the node, for d/fast", r.Outcome, r.Report.Leftovers)
 	}
-	if s := x.Site("fake", "unclean", time.Second); !strings.Contains(s.Error, "d/fast") {
+	if s := x.Site("fake", record.SiteUnclean, time.Second); !strings.Contains(s.Error, "d/fast") {
 		t.Errorf("the site is told %q", s.Error)
 	}
 	q.empty()
@@ -155,7 +156,7 @@ func TestQueueLate(t *testing.T) {
 	q.arrive = nil
 	wait, open := gateHere(b)
 	x := startWith(b, []*fakeQueue{q}, runner.Job{App: b.Script("echo here\n" + wait), Workers: 2}, q.site(3))
-	s := x.Site("fake", "queued", time.Minute)
+	s := x.Site("fake", record.SiteQueued, time.Minute)
 	if s.Submitted != 3 || s.Queued != 3 {
 		t.Errorf("%+v, want 3 submitted and queued", s)
 	}
@@ -188,10 +189,10 @@ func TestQueueRefused(t *testing.T) {
 	b := localBench(t)
 	q, other := newFakeQueue(t, "fake"), newFakeQueue(t, "other")
 	q.refuse = func(gat.JobSpec) error {
-		return &gat.Error{Class: gat.Invalid, Op: "submit", Err: errors.New("invalid partition specified: fast")}
+		return &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: errors.New("invalid partition specified: fast")}
 	}
 	x := startWith(b, []*fakeQueue{q, other}, runner.Job{App: b.Script("echo here\n"), Workers: 1}, q.site(1), other.site(1))
-	s := x.Site("fake", "failed", time.Minute)
+	s := x.Site("fake", record.SiteFailed, time.Minute)
 	if !strings.Contains(s.Error, "invalid partition specified: fast") {
 		t.Errorf("failed with %q, want the scheduler's words", s.Error)
 	}
@@ -224,7 +225,7 @@ func TestQueueHeld(t *testing.T) {
 		s, ok := e.Data.(record.SiteChanged)
 		return ok && s.Held == 2 && s.Reason == "PartitionNodeLimit"
 	})
-	s := x.Site("fake", "failed", time.Minute)
+	s := x.Site("fake", record.SiteFailed, time.Minute)
 	if !strings.Contains(s.Error, "held") || !strings.Contains(s.Error, "PartitionNodeLimit") {
 		t.Errorf("failed with %q, want why", s.Error)
 	}
@@ -269,7 +270,7 @@ func TestQueueSaysWhy(t *testing.T) {
 		if refused++; refused > 2 {
 			return nil
 		}
-		return &gat.Error{Class: gat.Permanent, Op: "submit", Err: errors.New("every job needs a project"), Hint: "see the key account of the site in the sites file"}
+		return &gat.Error{Class: gat.Permanent, Op: gat.OpSubmit, Err: errors.New("every job needs a project"), Hint: "see the key account of the site in the sites file"}
 	}
 	site := q.site(1)
 	site.File, site.Line, site.Keys = "/home/me/sites.toml", 7, map[string]int{"account": 9}
@@ -293,7 +294,7 @@ func TestQueueLost(t *testing.T) {
 	q.await("another is submitted", func() bool { return len(q.order) == 3 })
 	x.Await("the worker runs again", time.Minute, func(e record.Event) bool {
 		w, ok := e.Data.(record.WorkerChanged)
-		return ok && w.Attempt == 2 && w.State == "running"
+		return ok && w.Attempt == 2 && w.State == record.WorkerRunning
 	})
 	// The scheduler runs the first job again, as after the failure of its node.
 	q.await("the job is known to have ended", func() bool { return q.job(0).State.Final() })
@@ -316,7 +317,7 @@ func TestQueueHangs(t *testing.T) {
 	q.arrive = nil
 	wait, open := gateHere(b)
 	x := startWith(b, []*fakeQueue{q}, runner.Job{App: b.Script("echo here\n" + wait), Workers: 2, Min: 1}, q.site(2))
-	x.Site("fake", "queued", time.Minute)
+	x.Site("fake", record.SiteQueued, time.Minute)
 	q.do(func() { q.job(0).start() })
 	x.Running(1)
 	q.do(func() { q.hang = true; q.job(0).kill(syscall.SIGKILL) })
@@ -370,7 +371,7 @@ func TestQueueInside(t *testing.T) {
 	}
 	if n := x.Count(func(e record.Event) bool {
 		p, ok := e.Data.(record.PilotChanged)
-		return ok && p.Role == "hub"
+		return ok && p.Role == wire.RoleHub
 	}); n > 0 {
 		t.Error("a hub was started")
 	}
@@ -432,7 +433,7 @@ func TestQueueGC(t *testing.T) {
 	wait, _ := gateHere(b)
 	app := b.Script("echo here\n" + wait)
 	x := startWith(b, []*fakeQueue{q}, runner.Job{App: app, Workers: 2}, q.site(3))
-	x.Site("fake", "queued", time.Minute)
+	x.Site("fake", record.SiteQueued, time.Minute)
 	kept := filepath.Join(stateNow(b, x), "runs")
 	ledger, err := record.ReadLedger(filepath.Join(kept, x.Name, "ledger.jsonl"))
 	if err != nil {

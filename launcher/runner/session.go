@@ -82,7 +82,7 @@ func (s *Session) Event(e core.Event) {
 	case core.PeerUp:
 		s.Supply.PeerUp(e.Peer)
 		if e.Peer.Role != wire.RoleLauncher {
-			s.Events.Emit(record.PilotChanged{Site: e.Peer.Site, Node: e.Peer.ID.String(), Name: e.Peer.Name, Role: e.Peer.Role.String(), State: "up", Slots: int(e.Peer.Offer.Slots), Cores: int(e.Peer.Offer.Cores)})
+			s.Events.Emit(record.PilotChanged{Site: e.Peer.Site, Node: e.Peer.ID.String(), Name: e.Peer.Name, Role: e.Peer.Role, State: record.PilotUp, Slots: int(e.Peer.Offer.Slots), Cores: int(e.Peer.Offer.Cores)})
 		}
 	case core.PeersDown:
 		for _, j := range s.all() {
@@ -94,7 +94,7 @@ func (s *Session) Event(e core.Event) {
 			}
 			s.Supply.PeerDown(p, e.Reason)
 			if p.Role != wire.RoleLauncher {
-				s.Events.Emit(record.PilotChanged{Site: p.Site, Node: p.ID.String(), Name: p.Name, Role: p.Role.String(), State: "gone", Reason: e.Reason})
+				s.Events.Emit(record.PilotChanged{Site: p.Site, Node: p.ID.String(), Name: p.Name, Role: p.Role, State: record.PilotGone, Reason: e.Reason})
 			}
 		}
 	case core.Remains:

@@ -91,7 +91,7 @@ func TestSilentScheduler(t *testing.T) {
 	wait, open := gateHere(b)
 	x := startWith(b, []*fakeQueue{q}, runner.Job{App: b.Script("echo hello\n" + wait), Workers: 1}, q.site(1), &here)
 	x.Running(1)
-	x.Site("fake", "starting", time.Minute)
+	x.Site("fake", record.SiteStarting, time.Minute)
 	x.Await("word of the scheduler that does not answer", time.Minute, func(e record.Event) bool {
 		w, ok := e.Data.(record.Warned)
 		return ok && w.Site == "fake" && strings.Contains(w.Text, "the scheduler has not answered for 10s")

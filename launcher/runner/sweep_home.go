@@ -393,13 +393,13 @@ func (s *sweepRun) print(ended []wire.TaskEnd, b *receivedBundle) {
 		}
 		number := s.tasks.Number(int(ended[i].Index))
 		for _, out := range []struct {
-			name string
+			name record.Stream
 			text []byte
-		}{{"stdout", one.Stdout}, {"stderr", one.Stderr}} {
+		}{{record.Stdout, one.Stdout}, {record.Stderr, one.Stderr}} {
 			w := taskWriter{s.j.events, number, out.name}
 			if len(out.text) > 0 {
 				w.Write(out.text) //nolint:errcheck // it never fails
-			} else if f, err := os.Open(filepath.Join(s.j.out.Path, tasks.Name(number), out.name)); err == nil {
+			} else if f, err := os.Open(filepath.Join(s.j.out.Path, tasks.Name(number), string(out.name))); err == nil {
 				io.Copy(w, f) //nolint:errcheck // the user has the file
 				f.Close()
 			}
@@ -411,7 +411,7 @@ func (s *sweepRun) print(ended []wire.TaskEnd, b *receivedBundle) {
 type taskWriter struct {
 	events *record.Emitter
 	task   int
-	stream string
+	stream record.Stream
 }
 
 func (w taskWriter) Write(p []byte) (int, error) {

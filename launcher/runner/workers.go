@@ -74,6 +74,18 @@ func (j *jobRun) dispersed(e core.GangDispersed) {
 		e.Held, e.Held+e.Missing, e.Waited.Round(time.Second), e.Pause.Round(time.Second))})
 }
 
+// workerStates maps the changes that the core reports to the states in events.
+var workerStates = map[job.Change]record.WorkerState{
+	job.Granted: record.WorkerGranted,
+	job.Staging: record.WorkerStaging,
+	job.Running: record.WorkerRunning,
+	job.Exited:  record.WorkerExited,
+	job.Done:    record.WorkerDone,
+	job.Lost:    record.WorkerLost,
+	job.Stopped: record.WorkerStopped,
+	job.Failed:  record.WorkerStopped,
+}
+
 // worker takes what happened to a worker of the job, and tells it.
 func (j *jobRun) worker(e core.WorkerChanged) {
 	if e.Peer.Site != "" {
@@ -134,11 +146,8 @@ func (j *jobRun) worker(e core.WorkerChanged) {
 		Attempt: int(e.Key.Attempt),
 		Site:    e.Peer.Site,
 		Host:    e.Peer.Name,
-		State:   e.Change.String(),
+		State:   workerStates[e.Change],
 		Reason:  e.Reason,
-	}
-	if e.Change == job.Failed {
-		w.State = "stopped"
 	}
 	if e.Peer.Role == wire.RoleHub {
 		w.Host = "" // it ran elsewhere, which was told

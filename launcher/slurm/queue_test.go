@@ -24,7 +24,7 @@ func TestTimes(t *testing.T) {
 		Tell: t.Errorf,
 		Info: func(context.Context) (runner.Info, error) { return runner.Info{}, nil },
 		Run: func(_ context.Context, _ runner.Job, opts runner.Options, stop runner.Stopper) runner.Result {
-			for _, w := range []record.WorkerChanged{{State: "granted"}, {State: "running"}, {State: "exited", Exit: new(0)}} {
+			for _, w := range []record.WorkerChanged{{State: record.WorkerGranted}, {State: record.WorkerRunning}, {State: record.WorkerExited, Exit: new(0)}} {
 				opts.Events(record.Event{Data: w})
 			}
 			exited <- stop

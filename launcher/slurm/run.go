@@ -120,7 +120,7 @@ func (r *run) event(e record.Event) {
 }
 
 func (r *run) workerChanged(name string, w record.WorkerChanged) {
-	if w.State == "running" {
+	if w.State == record.WorkerRunning {
 		r.site = w.Site
 		for _, o := range []*output{r.stdout, r.stderr} {
 			if o.atWorker == "" {
@@ -132,15 +132,15 @@ func (r *run) workerChanged(name string, w record.WorkerChanged) {
 	q, j := r.q, r.job
 	q.change(func() {
 		switch w.State {
-		case "granted":
+		case record.WorkerGranted:
 			j.run, j.granted, j.exited = name, true, false
-		case "running":
+		case record.WorkerRunning:
 			j.Host, j.Start = hostName(cmp.Or(w.Host, w.Site)), int(time.Now().Unix())
 			q.set(j, Running, noReason)
-		case "exited":
+		case record.WorkerExited:
 			j.exited = w.Exit != nil
 			q.nudge()
-		case "lost":
+		case record.WorkerLost:
 			if j.granted, j.exited = false, false; j.unwanted {
 				j.stopAs(Cancelled)
 			} else if j.State == Running && r.script.NoRequeue {
@@ -153,9 +153,9 @@ func (r *run) workerChanged(name string, w record.WorkerChanged) {
 }
 
 // write takes what the job prints.
-func (r *run) write(stream string, data []byte) {
+func (r *run) write(stream record.Stream, data []byte) {
 	o, reply := r.stdout, Reply{Stdout: data}
-	if stream == "stderr" {
+	if stream == record.Stderr {
 		o, reply = r.stderr, Reply{Stderr: data}
 	}
 	switch {

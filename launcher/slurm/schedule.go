@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 )
@@ -126,7 +127,7 @@ func roomOf(info runner.Info) room {
 	}
 	for _, s := range info.Sites {
 		hasQueue := s.Files != "" // whose pilots are replaced only while work waits
-		if s.State != "failed" && (hasQueue || s.Up < max(s.Wanted, 1)) {
+		if s.State != record.SiteFailed && (hasQueue || s.Up < max(s.Wanted, 1)) {
 			r.requests += max(s.Wanted-s.Up, 1)
 		}
 	}

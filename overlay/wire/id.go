@@ -144,6 +144,24 @@ func ParseRole(s string) (Role, error) {
 	return 0, fmt.Errorf("invalid role %q", s)
 }
 
+// MarshalText returns the name of the role, which is its JSON form. The zero Role has an empty name.
+func (r Role) MarshalText() ([]byte, error) {
+	if r == 0 {
+		return nil, nil
+	}
+	return []byte(r.String()), nil
+}
+
+// UnmarshalText is the inverse of MarshalText.
+func (r *Role) UnmarshalText(text []byte) (err error) {
+	if len(text) == 0 {
+		*r = 0
+		return nil
+	}
+	*r, err = ParseRole(string(text))
+	return err
+}
+
 // Address says where a node is found: by its identity, and by the hubs that
 // relay to it. Nobody needs to know every node: whoever wants to reach one is
 // told its address, and only hubs know the ways between hubs.

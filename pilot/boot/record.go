@@ -40,7 +40,7 @@ type Record struct {
 	Version int            `json:"v"` // 1
 	Session wire.SessionID `json:"session"`
 	Site    string         `json:"site"`
-	Role    string         `json:"role"` // "pilot" or "hub"
+	Role    wire.Role      `json:"role"` // a pilot or a hub
 
 	Pin    string `json:"pin"`    // SHA-256 of the CA's public key (SPKI), hexadecimal
 	Token  string `json:"token"`  // the admission token's name
@@ -185,10 +185,6 @@ func (b *Record) Encode() ([]byte, error) {
 }
 
 func (b *Record) validate() error {
-	role, err := wire.ParseRole(b.Role)
-	if err != nil {
-		return err
-	}
 	pin, err := hex.DecodeString(b.Pin)
 	if err != nil || len(pin) != 32 {
 		return errors.New("pin is not 64 hexadecimal digits")
@@ -200,27 +196,29 @@ func (b *Record) validate() error {
 	switch {
 	case b.Version != 1:
 		return fmt.Errorf("version %d", b.Version)
-	case role == wire.RoleLauncher:
+	case b.Role == wire.RoleLauncher:
 		return errors.New("a launcher needs no boot record")
-	case role == wire.RolePilot && len(b.Hubs) == 0 && b.HubsFile == "" && b.Socket == "":
+	case b.Role != wire.RolePilot && b.Role != wire.RoleHub:
+		return errors.New("invalid role")
+	case b.Role == wire.RolePilot && len(b.Hubs) == 0 && b.HubsFile == "" && b.Socket == "":
 		return errors.New("a pilot needs a hub or a socket")
-	case role == wire.RolePilot && len(b.Publish) > 0:
+	case b.Role == wire.RolePilot && len(b.Publish) > 0:
 		return errors.New("a pilot has nothing to publish")
-	case role == wire.RoleHub && (b.Socket == "" || len(b.Hubs) > 0 || b.HubsFile != ""):
+	case b.Role == wire.RoleHub && (b.Socket == "" || len(b.Hubs) > 0 || b.HubsFile != ""):
 		return errors.New("a hub needs a socket, on which it is called, and no hub")
 	case len(b.Hubs) > 64:
 		return fmt.Errorf("%d hubs", len(b.Hubs))
 	case len(b.Publish) > maxPublish:
 		return fmt.Errorf("%d files to publish", len(b.Publish))
-	case b.Program != "" && (role != wire.RoleHub || !isProgramName(b.Program)):
-		return fmt.Errorf("a %v gives its program by the name %.64q", role, b.Program)
-	case role == wire.RolePilot && (b.HubCPU != 0 || b.HubBandwidth != 0):
+	case b.Program != "" && (b.Role != wire.RoleHub || !isProgramName(b.Program)):
+		return fmt.Errorf("a %v gives its program by the name %.64q", b.Role, b.Program)
+	case b.Role == wire.RolePilot && (b.HubCPU != 0 || b.HubBandwidth != 0):
 		return errors.New("bounds of a hub for a pilot")
 	case b.HubCPU != 0 && (b.HubCPU < policy.MinCPU || b.HubCPU > policy.MaxCPU):
 		return fmt.Errorf("a hub with %d thousandths of a core", b.HubCPU)
 	case b.HubBandwidth != 0 && (b.HubBandwidth < policy.MinRate || b.HubBandwidth > policy.MaxRate):
 		return fmt.Errorf("a hub with %d bytes per second", b.HubBandwidth)
-	case b.Base == "" && role == wire.RoleHub:
+	case b.Base == "" && b.Role == wire.RoleHub:
 		return errors.New("a hub needs a base")
 	case b.Base != "" && b.Scratch != "":
 		return errors.New("both base and scratch")

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 )
 
@@ -17,7 +18,7 @@ func validRecord() *boot.Record {
 		Version:  1,
 		Session:  "abcdefgh",
 		Site:     "das5",
-		Role:     "pilot",
+		Role:     wire.RolePilot,
 		Pin:      strings.Repeat("ab", 32),
 		Token:    "token",
 		Secret:   strings.Repeat("cd", 32),
@@ -49,7 +50,7 @@ func queued() *boot.Record {
 // hubBoot is the boot record of a hub.
 func hubBoot() *boot.Record {
 	b := validRecord()
-	b.Role, b.Hubs, b.HangUp, b.Publish = "hub", nil, false, []string{"/shared/boot-1.hubs", "/shared/boot-2.hubs"}
+	b.Role, b.Hubs, b.HangUp, b.Publish = wire.RoleHub, nil, false, []string{"/shared/boot-1.hubs", "/shared/boot-2.hubs"}
 	b.HubCPU, b.HubBandwidth = 100, 10e6
 	return b
 }

@@ -22,11 +22,11 @@ var (
 func facts(out string) (*batch.Facts, error) {
 	s := sections(out)
 	if other := s["other"]; len(other) > 0 {
-		return nil, &gat.Error{Class: gat.Invalid, Op: "describe", Err: fmt.Errorf("this is Grid Engine, not PBS: qstat says %.100q", other[0]), Hint: "begin the URL with sge+"}
+		return nil, &gat.Error{Class: gat.Invalid, Op: gat.OpDescribe, Err: fmt.Errorf("this is Grid Engine, not PBS: qstat says %.100q", other[0]), Hint: "begin the URL with sge+"}
 	}
 	for _, line := range s["version"] {
 		if torqueForm.MatchString(line) {
-			return nil, &gat.Error{Class: gat.Invalid, Op: "describe", Err: errors.New("this is Torque, not PBS Professional: " + strings.TrimSpace(line)),
+			return nil, &gat.Error{Class: gat.Invalid, Op: gat.OpDescribe, Err: errors.New("this is Torque, not PBS Professional: " + strings.TrimSpace(line)),
 				Hint: "describe it with a [dialect.NAME] table in the sites file; there is an example for Torque"}
 		}
 	}

@@ -57,7 +57,7 @@ func refuse(spec gat.JobSpec) error {
 	r := spec.Resources
 	for key, given := range map[string]bool{"account": r.Account != "", "constraint": r.Constraint != "", "gpus": r.GPUs > 0} {
 		if given {
-			return &gat.Error{Class: gat.Invalid, Op: "submit", Err: fmt.Errorf("prun has no flag for the key %s", key), Hint: `use native, such as native = ["-native '-l gpu=1'"], in the sites file`}
+			return &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: fmt.Errorf("prun has no flag for the key %s", key), Hint: `use native, such as native = ["-native '-l gpu=1'"], in the sites file`}
 		}
 	}
 	return nil

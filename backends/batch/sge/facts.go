@@ -75,7 +75,7 @@ func (o siteFacts) environment(r gat.Resources) (name string, slots int, err err
 	if multi {
 		what = fmt.Sprintf("%d slots on each of %d hosts: it needs the allocation rule %d and control_slaves TRUE", cores, nodes, cores)
 	}
-	return "", 0, &gat.Error{Class: gat.Invalid, Op: "submit", Err: fmt.Errorf("no parallel environment gives %s", what),
+	return "", 0, &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: fmt.Errorf("no parallel environment gives %s", what),
 		Hint: `name one yourself: native = ["-pe NAME SLOTS"] in the sites file`}
 }
 
@@ -110,7 +110,7 @@ func (o siteFacts) gpus() (string, error) {
 			return name, nil
 		}
 	}
-	return "", &gat.Error{Class: gat.Invalid, Op: "submit", Err: fmt.Errorf("the site has no resource for GPUs that is known by name"),
+	return "", &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: fmt.Errorf("the site has no resource for GPUs that is known by name"),
 		Hint: `ask for it yourself: native = ["-l NAME=1"] in the sites file`}
 }
 
@@ -123,7 +123,7 @@ func (o siteFacts) exclusive() (string, error) {
 			return r.name, nil
 		}
 	}
-	return "", &gat.Error{Class: gat.Invalid, Op: "submit", Err: fmt.Errorf("the site has no resource for whole hosts (relation EXCL)"),
+	return "", &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: fmt.Errorf("the site has no resource for whole hosts (relation EXCL)"),
 		Hint: "drop the key exclusive of the site in the sites file"}
 }
 
@@ -133,7 +133,7 @@ var versionForm = lazyregexp.New(`^(?:[A-Za-z(]+ ?)*([0-9]+(?:\.[0-9]+)*[a-z0-9_
 func facts(out string) (*batch.Facts, error) {
 	s := batch.Sections(out)
 	if other := s["other"]; len(other) > 0 {
-		return nil, &gat.Error{Class: gat.Invalid, Op: "describe", Err: fmt.Errorf("this is PBS, not Grid Engine: qstat says %.100q", other[0]), Hint: "begin the URL with pbs+"}
+		return nil, &gat.Error{Class: gat.Invalid, Op: gat.OpDescribe, Err: fmt.Errorf("this is PBS, not Grid Engine: qstat says %.100q", other[0]), Hint: "begin the URL with pbs+"}
 	}
 	if s["load"] == nil || s["queues"] == nil || s["end"] == nil {
 		return nil, errParts

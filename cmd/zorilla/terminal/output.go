@@ -39,7 +39,7 @@ type output struct {
 
 type streamKey struct {
 	rank int
-	name string // "stdout" or "stderr"
+	name record.Stream
 }
 
 // stream is one output of one worker.
@@ -77,7 +77,7 @@ func (o *output) Write(e record.OutputWritten) {
 	if bytes.IndexByte(p, '\n') >= 0 {
 		s.next = time.Time{}
 	}
-	if name != "stdout" {
+	if name != record.Stdout {
 		return // who closes the pipe of our own messages does not end a run
 	}
 	o.wrote[rank] = true
@@ -88,9 +88,9 @@ func (o *output) Write(e record.OutputWritten) {
 }
 
 // open returns the stream for one output.
-func (o *output) open(rank int, name string) *stream {
+func (o *output) open(rank int, name record.Stream) *stream {
 	w, tty, people := o.screen.Stdout(), o.screen.OutTTY, o.screen.OutTTY || o.screen.joined
-	if name == "stderr" {
+	if name == record.Stderr {
 		w, tty, people = o.screen.Stderr(), o.screen.ErrTTY, true
 	}
 	if !o.whole {
@@ -163,7 +163,7 @@ func (o *output) Mixed() int {
 func (o *output) Finish(rank int) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	for _, name := range []string{"stdout", "stderr"} {
+	for _, name := range []record.Stream{record.Stdout, record.Stderr} {
 		key := streamKey{rank, name}
 		if s := o.streams[key]; s != nil && s.lines != nil {
 			s.lines.Close()

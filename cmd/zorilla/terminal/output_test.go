@@ -19,10 +19,10 @@ import (
 // wrote to it; else it is told that it has more.
 func TestOutputAgain(t *testing.T) {
 	granted := func(attempt int) record.Event {
-		return record.Event{Data: record.WorkerChanged{Attempt: attempt, State: "granted"}}
+		return record.Event{Data: record.WorkerChanged{Attempt: attempt, State: record.WorkerGranted}}
 	}
 	wrote := func(attempt int, text string) record.Event {
-		return record.Event{Data: record.OutputWritten{Attempt: attempt, Stream: "stdout", Data: []byte(text)}}
+		return record.Event{Data: record.OutputWritten{Attempt: attempt, Stream: record.Stdout, Data: []byte(text)}}
 	}
 	for _, tt := range []struct {
 		name   string
@@ -75,7 +75,7 @@ func TestOutputStates(t *testing.T) {
 		var told strings.Builder
 		p := NewPrinter(&Screen{stdout: io.Discard, stderr: &told}, PrinterOptions{Workers: 2})
 		write := func(text string) {
-			p.Event(record.Event{Data: record.OutputWritten{Rank: 1, Stream: "stderr", Data: []byte(text)}})
+			p.Event(record.Event{Data: record.OutputWritten{Rank: 1, Stream: record.Stderr, Data: []byte(text)}})
 		}
 		write("0%")
 		time.Sleep(50 * time.Millisecond) // so that nothing is written just when a state is shown

@@ -76,7 +76,7 @@ func (p *printer) Event(e record.Event) {
 		p.check(PrintEvent(p.screen.Stdout(), e))
 	}
 	if o, ok := e.Data.(record.OutputWritten); ok {
-		if o.Stream == "stderr" {
+		if o.Stream == record.Stderr {
 			p.mu.Lock()
 			p.complaints.add(o.Data)
 			p.mu.Unlock()
@@ -99,11 +99,11 @@ func (p *printer) Event(e record.Event) {
 	}
 	if w, ok := e.Data.(record.WorkerChanged); ok {
 		switch w.State {
-		case "granted":
+		case record.WorkerGranted:
 			if w.Attempt > 1 && !w.GoesOn {
 				p.output.Again(w.Rank, w.Attempt)
 			}
-		case "done", "lost", "stopped":
+		case record.WorkerDone, record.WorkerLost, record.WorkerStopped:
 			p.output.Finish(w.Rank)
 		}
 	}
@@ -269,20 +269,20 @@ func (p *printer) tell(e record.Event) string {
 func (p *printer) tellSite(d record.SiteChanged, live bool) string {
 	var text string
 	switch d.State {
-	case "failed", "unclean", "detached":
+	case record.SiteFailed, record.SiteUnclean, record.SiteDetached:
 		reason := strings.TrimPrefix(d.Error, "site "+d.Site+": ")
 		text = fmt.Sprintf("site %s: %s%s", d.Site, d.State, Because(reason))
 		if p.remember(reason) {
 			text = fmt.Sprintf("site %s: %s, for the same reason", d.Site, d.State)
 		}
-	case "up":
+	case record.SiteUp:
 		text = fmt.Sprintf("site %s: %d of %d %s up, %d %s", d.Site, d.Up, max(d.Up, d.Wanted), format.Plural(max(d.Up, d.Wanted), "pilot"), d.Slots, format.Plural(d.Slots, "slot"))
 		if d.Queued > 0 && d.Held > 0 {
 			text = Waiting(d)
 		} else if live || p.o.Quiet || d.Up == 0 {
 			return ""
 		}
-	case "queued":
+	case record.SiteQueued:
 		// Jobs that are held or refused are a problem, those that wait their turn are not.
 		text = Waiting(d)
 		if (live || p.o.Quiet) && d.Held == 0 && d.Queued > 0 {
@@ -314,17 +314,17 @@ func (p *printer) tellWorker(d record.WorkerChanged) string {
 		where = " on " + where
 	}
 	switch {
-	case d.State == "done" && strings.HasPrefix(d.Reason, "used "): // more than a limit
+	case d.State == record.WorkerDone && strings.HasPrefix(d.Reason, "used "): // more than a limit
 		return fmt.Sprintf("worker %d %s", d.Rank, d.Reason)
-	case d.State == "done" && d.Signal != "":
+	case d.State == record.WorkerDone && d.Signal != "":
 		return fmt.Sprintf("worker %d%s: killed by %s", d.Rank, where, d.Signal)
-	case d.State == "done" && d.Exit != nil && *d.Exit != 0:
+	case d.State == record.WorkerDone && d.Exit != nil && *d.Exit != 0:
 		return fmt.Sprintf("worker %d%s: exit status %d", d.Rank, where, *d.Exit)
-	case d.State == "stopped" && d.Reason == "" && d.Signal != "": // there are --retries
+	case d.State == record.WorkerStopped && d.Reason == "" && d.Signal != "": // there are --retries
 		return fmt.Sprintf("worker %d%s: killed by %s at start %d", d.Rank, where, d.Signal, d.Attempt)
-	case d.State == "stopped" && d.Reason == "" && d.Exit != nil && *d.Exit != 0:
+	case d.State == record.WorkerStopped && d.Reason == "" && d.Exit != nil && *d.Exit != 0:
 		return fmt.Sprintf("worker %d%s: exit status %d at start %d", d.Rank, where, *d.Exit, d.Attempt)
-	case d.State == "lost":
+	case d.State == record.WorkerLost:
 		if p.remember(d.Reason) {
 			return fmt.Sprintf("worker %d%s: lost, for the same reason", d.Rank, where)
 		}

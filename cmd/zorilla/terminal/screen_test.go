@@ -163,10 +163,10 @@ func TestScreenRedrawsInTime(t *testing.T) {
 func TestView(t *testing.T) {
 	st := record.Status{Workers: 40, Running: 12, Done: 3, Failed: 1, Lost: 2, Started: time.Unix(0, 0)}
 	for i := range 6 {
-		st.Sites = append(st.Sites, record.SiteStatus{SiteChanged: record.SiteChanged{Site: fmt.Sprintf("site%d", i), State: "up", Wanted: 4, Submitted: 3, Up: 2},
+		st.Sites = append(st.Sites, record.SiteStatus{SiteChanged: record.SiteChanged{Site: fmt.Sprintf("site%d", i), State: record.SiteUp, Wanted: 4, Submitted: 3, Up: 2},
 			Running: 5, Done: 1, Sent: 12e6, Got: 3400})
 	}
-	st.Sites[1].State, st.Sites[1].Error = "failed", "connection refused\nand more"
+	st.Sites[1].State, st.Sites[1].Error = record.SiteFailed, "connection refused\nand more"
 	st.Sites[2].Site = "a\x1b[31mevil" // never sent to the terminal as it is
 	now := time.Unix(3725, 0)
 
@@ -208,24 +208,24 @@ func TestQueued(t *testing.T) {
 		plain       string // the line that stays; empty for none
 		quiet, view bool   // it stays also when only problems are told, or beside a live view
 	}{
-		{record.SiteChanged{State: "queued", Wanted: 40, Submitted: 40, Queued: 40}, "queued, 0 of 40 pilots up, 40 queued",
+		{record.SiteChanged{State: record.SiteQueued, Wanted: 40, Submitted: 40, Queued: 40}, "queued, 0 of 40 pilots up, 40 queued",
 			"site big: 0 of 40 pilots up, 40 queued", false, false},
-		{record.SiteChanged{State: "queued", Wanted: 40, Submitted: 40, Queued: 40, Reason: "Priority"}, "queued, 0 of 40 pilots up, 40 queued: Priority",
+		{record.SiteChanged{State: record.SiteQueued, Wanted: 40, Submitted: 40, Queued: 40, Reason: "Priority"}, "queued, 0 of 40 pilots up, 40 queued: Priority",
 			"site big: 0 of 40 pilots up, 40 queued: Priority", false, false},
-		{record.SiteChanged{State: "queued", Wanted: 40, Submitted: 40, Queued: 40, Reason: "Priority"}, "queued, 0 of 40 pilots up, 40 queued: Priority",
+		{record.SiteChanged{State: record.SiteQueued, Wanted: 40, Submitted: 40, Queued: 40, Reason: "Priority"}, "queued, 0 of 40 pilots up, 40 queued: Priority",
 			"", false, false},
-		{record.SiteChanged{State: "queued", Wanted: 40, Reason: "submit: an account is needed"}, "queued, 0 of 40 pilots up (0 submitted): submit: an account is needed",
+		{record.SiteChanged{State: record.SiteQueued, Wanted: 40, Reason: "submit: an account is needed"}, "queued, 0 of 40 pilots up (0 submitted): submit: an account is needed",
 			"site big: 0 of 40 pilots up: submit: an account is needed", true, true},
-		{record.SiteChanged{State: "queued", Wanted: 40, Submitted: 40, Queued: 40, Held: 40, Reason: "JobHeldUser"},
+		{record.SiteChanged{State: record.SiteQueued, Wanted: 40, Submitted: 40, Queued: 40, Held: 40, Reason: "JobHeldUser"},
 			"queued, 0 of 40 pilots up, 40 queued, 40 of them held: JobHeldUser", "site big: 0 of 40 pilots up, 40 queued, 40 of them held: JobHeldUser", true, true},
-		{record.SiteChanged{State: "queued", Wanted: 40, Queued: 40, Since: at, Start: at.Add(time.Hour), Reason: "Resources"},
+		{record.SiteChanged{State: record.SiteQueued, Wanted: 40, Queued: 40, Since: at, Start: at.Add(time.Hour), Reason: "Resources"},
 			"queued, 0 of 40 pilots up, 40 queued since Thu 3 Jan 04:05, to start at Thu 3 Jan 05:05 as the scheduler expects: Resources",
 			"site big: 0 of 40 pilots up, 40 queued since Thu 3 Jan 04:05, to start at Thu 3 Jan 05:05 as the scheduler expects: Resources", false, false},
-		{record.SiteChanged{State: "queued", Wanted: 40, Queued: 40, Since: at, Start: at.Add(2 * time.Hour), Reason: "Resources"},
+		{record.SiteChanged{State: record.SiteQueued, Wanted: 40, Queued: 40, Since: at, Start: at.Add(2 * time.Hour), Reason: "Resources"},
 			"queued, 0 of 40 pilots up, 40 queued since Thu 3 Jan 04:05, to start at Thu 3 Jan 06:05 as the scheduler expects: Resources", "", false, false},
-		{record.SiteChanged{State: "up", Wanted: 40, Submitted: 40, Queued: 10, Up: 30, Slots: 30}, "up, 30 of 40 pilots up, 10 queued",
+		{record.SiteChanged{State: record.SiteUp, Wanted: 40, Submitted: 40, Queued: 10, Up: 30, Slots: 30}, "up, 30 of 40 pilots up, 10 queued",
 			"site big: 30 of 40 pilots up, 30 slots", false, false},
-		{record.SiteChanged{State: "up", Wanted: 40, Submitted: 40, Queued: 10, Held: 2, Up: 30, Slots: 30, Reason: "Eqw"}, "up, 30 of 40 pilots up, 10 queued, 2 of them held: Eqw",
+		{record.SiteChanged{State: record.SiteUp, Wanted: 40, Submitted: 40, Queued: 10, Held: 2, Up: 30, Slots: 30, Reason: "Eqw"}, "up, 30 of 40 pilots up, 10 queued, 2 of them held: Eqw",
 			"site big: 30 of 40 pilots up, 10 queued, 2 of them held: Eqw", true, true},
 	}
 	plain := NewPrinter(&Screen{stdout: io.Discard, stderr: io.Discard}, PrinterOptions{})

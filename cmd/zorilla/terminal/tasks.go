@@ -23,7 +23,7 @@ type taskOutput struct {
 	failed func(error)
 
 	mu      sync.Mutex
-	streams map[string]*taskStream // by name, "stdout" and "stderr"
+	streams map[record.Stream]*taskStream
 }
 
 // taskStream is one output, of the task that printed last.
@@ -39,7 +39,7 @@ func (o *taskOutput) unseen() bool { return o.screen.OutTTY && o.screen.ErrTTY &
 
 func (o *taskOutput) Write(e record.OutputWritten) {
 	w, tty := o.screen.Stdout(), o.screen.OutTTY
-	if e.Stream == "stderr" {
+	if e.Stream == record.Stderr {
 		w, tty = o.screen.Stderr(), o.screen.ErrTTY
 	}
 	if tty && !o.prefix {
@@ -56,12 +56,12 @@ func (o *taskOutput) Write(e record.OutputWritten) {
 			s.Writer = s.lines
 		}
 		if o.streams == nil {
-			o.streams = make(map[string]*taskStream)
+			o.streams = make(map[record.Stream]*taskStream)
 		}
 		o.streams[e.Stream] = s
 	}
 	s.midway = e.Data[len(e.Data)-1] != '\n'
-	if _, err := s.Write(e.Data); err != nil && e.Stream == "stdout" {
+	if _, err := s.Write(e.Data); err != nil && e.Stream == record.Stdout {
 		o.failed(err)
 	}
 }

@@ -1,6 +1,7 @@
 package terminal
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -59,11 +60,7 @@ func workersLine(st record.Status, now time.Time) string {
 func siteLine(s record.SiteStatus, name int) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "  %-*s ", name, s.Site)
-	state := s.State
-	if state == "" {
-		state = "waiting"
-	}
-	b.WriteString(state)
+	b.WriteString(cmp.Or(string(s.State), "waiting"))
 	switch {
 	case s.Wanted == 0:
 	case s.Up == s.Wanted:
@@ -128,13 +125,13 @@ func Waiting(s record.SiteChanged) string {
 }
 
 // stateColour returns the terminal's code for a site's state.
-func stateColour(state string) string {
+func stateColour(state record.SiteState) string {
 	switch state {
-	case "up", "clean":
+	case record.SiteUp, record.SiteClean:
 		return "32"
-	case "failed", "unclean":
+	case record.SiteFailed, record.SiteUnclean:
 		return "31"
-	case "detached", "queued":
+	case record.SiteDetached, record.SiteQueued:
 		return "33"
 	}
 	return ""

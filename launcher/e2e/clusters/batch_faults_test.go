@@ -48,14 +48,14 @@ func TestNodeOfClusterDies(t *testing.T) {
 	c, b := e2e.Cluster(t, e2e.Tulip())
 	x := b.Start(runner.Job{App: b.Script(e2e.Waiting), Workers: 2}, e2e.SiteOf(c, ""), nil)
 	x.Running(2)
-	first, _ := x.Worker(0, 1, "running", 10*time.Second)
+	first, _ := x.Worker(0, 1, record.WorkerRunning, 10*time.Second)
 	victim := b.Host(first.Host)
 	if err := c.Kill(victim); err != nil {
 		t.Fatal(err)
 	}
 	killed := time.Now()
-	_, lost := x.Worker(0, 1, "lost", time.Minute)
-	again, at := x.Worker(0, 2, "running", time.Minute)
+	_, lost := x.Worker(0, 1, record.WorkerLost, time.Minute)
+	again, at := x.Worker(0, 2, record.WorkerRunning, time.Minute)
 	t.Logf("loss seen after %v, replaced on %s after another %v", lost.Sub(killed), again.Host, at.Sub(lost))
 	e2e.Eventually(t, "the scheduler believes that the node is dead", time.Minute, func() bool {
 		jobs, err := c.Jobs(t.Context())
@@ -106,7 +106,7 @@ func TestControllerGoesMeanwhile(t *testing.T) {
 	b.OpenGates()
 	x.Await("a worker is done", time.Minute, func(e record.Event) bool {
 		w, ok := e.Data.(record.WorkerChanged)
-		return ok && w.State == "done"
+		return ok && w.State == record.WorkerDone
 	})
 	if err := c.StartController(t.Context()); err != nil {
 		t.Fatal(err)
@@ -160,7 +160,7 @@ func TestStatusCommandFails(t *testing.T) {
 	b.OpenGates()
 	x.Await("a worker is done", time.Minute, func(e record.Event) bool {
 		w, ok := e.Data.(record.WorkerChanged)
-		return ok && w.State == "done"
+		return ok && w.State == record.WorkerDone
 	})
 	undo()
 	r := x.End(2 * time.Minute)

@@ -39,7 +39,7 @@ func TestJobCancelledByOthers(t *testing.T) {
 	b.Exec(c.Head, "scancel", queued(b, c)[0])
 	x.Await("a worker is lost", time.Minute, func(e record.Event) bool {
 		w, ok := e.Data.(record.WorkerChanged)
-		return ok && w.State == "lost" && w.Attempt == 1
+		return ok && w.State == record.WorkerLost && w.Attempt == 1
 	})
 	b.OpenGates()
 	r := x.End(2 * time.Minute)
@@ -79,7 +79,7 @@ func TestJobRunAgain(t *testing.T) {
 			began := time.Now()
 			x.Await("another worker in the place of the lost one", 3*time.Minute, func(e record.Event) bool {
 				w, ok := e.Data.(record.WorkerChanged)
-				return ok && w.State == "running" && w.Attempt == 2
+				return ok && w.State == record.WorkerRunning && w.Attempt == 2
 			})
 			t.Logf("replaced after %v", time.Since(began))
 			if said, _ := os.ReadFile(log.Name()); !strings.Contains(string(said), `"the scheduler runs a job again" site=`+s.spec.Name+" job="+before[0]) {

@@ -27,10 +27,10 @@ func TestWalltimeOfAQueue(t *testing.T) {
 	c, b := e2e.Cluster(t, e2e.Tulip())
 	x := b.Start(runner.Job{App: b.Script(savesState), Workers: 1},
 		"[site.tulip]\nurl = \""+e2e.QueueURL(c)+"\"\nslots = 1\npilots = 1\nwalltime = \"1m\"\n", nil)
-	x.Worker(0, 1, "running", time.Minute)
+	x.Worker(0, 1, record.WorkerRunning, time.Minute)
 	x.Await("the worker is lost with its pilot's wall time", time.Minute, func(e record.Event) bool {
 		w, ok := e.Data.(record.WorkerChanged)
-		return ok && w.State == "lost" && w.Reason == "walltime"
+		return ok && w.State == record.WorkerLost && w.Reason == "walltime"
 	})
 	r := x.End(2 * time.Minute)
 	e2e.WantOK(t, r)
@@ -80,7 +80,7 @@ func TestKilledJob(t *testing.T) {
 	c, b := e2e.Cluster(t, e2e.Tulip())
 	x := b.Start(runner.Job{App: b.Script(savesState), Workers: 1}, "[site.tulip]\nurl = \""+e2e.QueueURL(c)+"\"\nslots = 1\npilots = 1\nshape = \"single\"\n", e2e.Often)
 	x.Running(1)
-	first, _ := x.Worker(0, 1, "running", time.Minute)
+	first, _ := x.Worker(0, 1, record.WorkerRunning, time.Minute)
 	b.Exec(b.Host(first.Host), "pkill", "-KILL", "-u", c.Head.User)
 	anew := x.Await("the worker begins anew", time.Minute, func(e record.Event) bool {
 		w, ok := e.Data.(record.Warned)

@@ -68,11 +68,11 @@ func TestJobOutlivesItsCluster(t *testing.T) {
 			x := b.Start(training(b, lab), fmt.Sprintf("[defaults]\nslots = 1\n[site.tulip]\nurl = %q\npilots = 1\nkeep_data = %q\n[site.lab]\nurl = %q\n",
 				e2e.QueueURL(c), s.keepData, b.URL(lab)), e2e.Often)
 			rank := train(x, s.safeAt)
-			x.Worker(1-rank, 1, "done", time.Minute)
+			x.Worker(1-rank, 1, record.WorkerDone, time.Minute)
 			undo := c.Wrap(t, c.Head, "sbatch", `echo "closed for maintenance" >&2; exit 1`)
 			cancelled := time.Now()
 			b.Exec(c.Head, append([]string{"scancel"}, queued(b, c)...)...)
-			_, at := x.Worker(rank, 2, "exited", 20*time.Second)
+			_, at := x.Worker(rank, 2, record.WorkerExited, 20*time.Second)
 			t.Logf("it went on after %v", at.Sub(cancelled))
 			r := x.End(2 * time.Minute)
 			undo()

@@ -102,7 +102,7 @@ func TestGRAMStolenToken(t *testing.T) {
 	free := g.cluster.Fill(t, time.Hour)
 	x := g.Start(runner.Job{App: g.Script("echo started; exec sleep 1000"), Workers: 2}, g.sites("slurm")+"pilots = 2\ncores = 2\n",
 		func(o *runner.Options) { o.Poll, o.Verbose = time.Second, true })
-	x.Site("grid", "queued", time.Minute)
+	x.Site("grid", record.SiteQueued, time.Minute)
 	e2e.OnHost(t, head, `for f in /home/alice/.globus/job/*/*/scheduler_slurm_job_script; do n=$((n+1)); cat "$f" >/tmp/stolen$n; done`)
 	free()
 	x.Running(2)
@@ -133,8 +133,8 @@ func BenchmarkGRAMStart(b *testing.B) {
 		for range 5 {
 			free := g.cluster.Fill(b, time.Hour)
 			x := g.Start(runner.Job{App: g.Script("echo $ZORILLA_HOSTNAME"), Workers: 2}, g.sites("slurm"), nil)
-			x.Site("lab", "up", time.Minute)
-			x.Site("grid", "queued", time.Minute)
+			x.Site("lab", record.SiteUp, time.Minute)
+			x.Site("grid", record.SiteQueued, time.Minute)
 			free()
 			output := x.Await("output from the grid", time.Minute, func(e record.Event) bool {
 				o, ok := e.Data.(record.OutputWritten)

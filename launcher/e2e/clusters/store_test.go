@@ -11,6 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 )
 
@@ -51,7 +52,7 @@ func TestStoreOfHost(t *testing.T) {
 	const received = `awk '/:/ && !/lo:/ { n += $2 } END { printf "%d", n }' /proc/net/dev`
 	x := b.Start(readers(b, 2), fmt.Sprintf("[site.plain]\nurl = %q\npilots = 2\nslots = 1\n", b.URL(farm.Plain)),
 		func(o *runner.Options) { o.UploadLimit = storedBytes / 4 })
-	x.Worker(1, 1, "staging", 2*time.Minute)
+	x.Worker(1, 1, record.WorkerStaging, 2*time.Minute)
 	pilots := strings.Join(b.Agents(farm.Plain, x.Name, "pilot"), " ")
 	before := number(fmt.Sprintf(`for i in $(seq 2000); do [ 0$(%s) -lt %d ] || break; sleep 0.05; done; kill -9 %s; %s`, stored, storedBytes/2, pilots, received))
 	r := x.End(2 * time.Minute)

@@ -46,7 +46,7 @@ func TestCutWithinLease(t *testing.T) {
 	at := time.Now()
 	cut(b, farm.Plain, farm.Bastion)
 	for _, site := range []string{"plain", "cluster"} {
-		x.Site(site, "detached", 20*time.Second)
+		x.Site(site, record.SiteDetached, 20*time.Second)
 	}
 	t.Logf("detached after %v", time.Since(at))
 	<-time.After(3 * time.Second)
@@ -73,12 +73,12 @@ func TestCutBeyondLease(t *testing.T) {
 	x := b.Start(runner.Job{App: b.Script(e2e.Waiting), Workers: 2}, b.PairOf(farm.Plain, farm.NoForward), e2e.Impatient(lease))
 	x.Running(2)
 	eventuallyUp(x, 2)
-	first, _ := x.Worker(0, 1, "running", 10*time.Second)
+	first, _ := x.Worker(0, 1, record.WorkerRunning, 10*time.Second)
 	victim := b.Host(first.Host)
 	at := time.Now()
 	cut(b, victim)
-	_, lost := x.Worker(0, 1, "lost", 3*lease)
-	again, replaced := x.Worker(0, 2, "running", 10*time.Second)
+	_, lost := x.Worker(0, 1, record.WorkerLost, 3*lease)
+	again, replaced := x.Worker(0, 2, record.WorkerRunning, 10*time.Second)
 	t.Logf("loss seen after %v, replaced after another %v", lost.Sub(at), replaced.Sub(lost))
 	if again.Host == first.Host {
 		t.Errorf("replaced on %s, which is cut off", again.Host)
@@ -86,7 +86,7 @@ func TestCutBeyondLease(t *testing.T) {
 	leftAlone(b, victim, 2*lease)
 	t.Logf("the host is clean %v after the cut", time.Since(at))
 	b.OpenGates(slices.DeleteFunc(farm.Hosts(), func(h *testbed.Host) bool { return h == victim })...)
-	done, _ := x.Worker(0, 2, "done", 10*time.Second)
+	done, _ := x.Worker(0, 2, record.WorkerDone, 10*time.Second)
 	over := time.Now()
 	r := x.End(30 * time.Second)
 	t.Logf("ended %v after worker %d", time.Since(over), done.Rank)
@@ -131,13 +131,13 @@ func TestInnerHostDies(t *testing.T) {
 	x := b.Start(runner.Job{App: b.Script(e2e.Waiting), Workers: 2}, sites, nil)
 	x.Running(2)
 	eventuallyUp(x, 2)
-	first, _ := x.Worker(0, 1, "running", 10*time.Second)
+	first, _ := x.Worker(0, 1, record.WorkerRunning, 10*time.Second)
 	at := time.Now()
 	if err := b.Host(first.Host).Kill(); err != nil {
 		t.Fatal(err)
 	}
-	_, lost := x.Worker(0, 1, "lost", 60*time.Second)
-	again, replaced := x.Worker(0, 2, "running", 10*time.Second)
+	_, lost := x.Worker(0, 1, record.WorkerLost, 60*time.Second)
+	again, replaced := x.Worker(0, 2, record.WorkerRunning, 10*time.Second)
 	t.Logf("loss seen after %v, replaced on %s after another %v", lost.Sub(at), again.Host, replaced.Sub(lost))
 	if bound := load.Stretch(35 * time.Second); lost.Sub(at) > bound {
 		t.Errorf("the loss was seen after %v, want within %v", lost.Sub(at), bound)

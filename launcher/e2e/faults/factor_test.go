@@ -56,7 +56,7 @@ func detach(b *e2e.Bench, x *e2e.Live, h *testbed.Host) {
 	cut(b, h)
 	s := x.Await("site head: detached, with the cure", time.Minute, func(e record.Event) bool {
 		s, ok := e.Data.(record.SiteChanged)
-		return ok && s.Site == "head" && s.State == "detached" && strings.Contains(s.Error, "zorilla attach "+x.Name)
+		return ok && s.Site == "head" && s.State == record.SiteDetached && strings.Contains(s.Error, "zorilla attach "+x.Name)
 	}).Data.(record.SiteChanged)
 	b.T.Logf("site head: detached: %s", s.Error)
 }
@@ -148,7 +148,7 @@ func TestDetachedCluster(t *testing.T) {
 	})
 	x.Running(2)
 	cutWay(b, c.Head)
-	x.Site("tulip", "detached", time.Minute)
+	x.Site("tulip", record.SiteDetached, time.Minute)
 	b.OpenGates()
 	<-time.After(4 * time.Second) // the workers end while nobody can reach them; some polls would come
 	restoreWay(b, c.Head)
@@ -190,7 +190,7 @@ func TestDetachedHeadDies(t *testing.T) {
 		})
 	x.Running(2)
 	cutWay(b, head)
-	x.Site("head", "detached", time.Minute)
+	x.Site("head", record.SiteDetached, time.Minute)
 	b.Exec(head, append([]string{"kill", "-KILL"}, b.Agents(head, x.Name, "hub")...)...)
 	<-time.After(5 * time.Second) // the pilots miss it
 	for _, h := range []*testbed.Host{farm.Inner1, farm.Inner2} {
@@ -238,7 +238,7 @@ func TestDetachedAtTheEnd(t *testing.T) {
 		})
 	x.Running(2)
 	cutWay(b, head)
-	x.Site("head", "detached", time.Minute)
+	x.Site("head", record.SiteDetached, time.Minute)
 	close(x.Now)
 	r := x.End(40 * time.Second)
 	if r.Outcome != record.OutcomeInterrupted {

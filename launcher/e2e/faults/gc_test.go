@@ -43,7 +43,7 @@ func died(b *e2e.Bench, run, url, scratch, host string, also ...record.Kind) {
 func TestEndsWhileComingUp(t *testing.T) {
 	t.Parallel()
 	farm := testbed.SSH(t)
-	for _, state := range []string{"connecting", "probing", "uploading", "starting"} {
+	for _, state := range []record.SiteState{record.SiteConnecting, record.SiteProbing, record.SiteUploading, record.SiteStarting} {
 		for _, site := range []string{"", "keep = true\n", "hosts = [\"inner1\"]\n"} {
 			b := e2e.NewBench(t, farm)
 			app, see := b.Patient("slow", state)

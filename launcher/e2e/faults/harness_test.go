@@ -11,6 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // ownFarm gives a test hosts that it may damage, and a user of them.
@@ -44,8 +45,8 @@ func eventuallyUp(x *e2e.Live, n int) {
 	x.B.T.Helper()
 	up := make(map[string]bool)
 	x.Await(fmt.Sprintf("%d pilots up", n), time.Minute, func(e record.Event) bool {
-		if p, ok := e.Data.(record.PilotChanged); ok && p.Role == "pilot" {
-			if p.State == "up" {
+		if p, ok := e.Data.(record.PilotChanged); ok && p.Role == wire.RolePilot {
+			if p.State == record.PilotUp {
 				up[p.Node] = true
 			} else {
 				delete(up, p.Node)

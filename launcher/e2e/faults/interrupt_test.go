@@ -103,7 +103,7 @@ func TestInterruptedCutOff(t *testing.T) {
 // TestCancelledEarly ends runs before their sites are up.
 func TestCancelledEarly(t *testing.T) {
 	farm, b := ownFarm(t)
-	for _, state := range []string{"connecting", "probing", "uploading", "starting"} {
+	for _, state := range []record.SiteState{record.SiteConnecting, record.SiteProbing, record.SiteUploading, record.SiteStarting} {
 		x := b.Start(runner.Job{App: b.Script(polite), Workers: 1}, fmt.Sprintf("[site.plain]\nurl = %q\n", b.URL(farm.Plain)), nil)
 		x.Site("plain", state, 20*time.Second)
 		at := time.Now()
@@ -124,7 +124,7 @@ func TestFenced(t *testing.T) {
 	x := b.Start(runner.Job{App: b.Script(body), Workers: 1}, b.PairOf(farm.Plain, farm.NoForward), e2e.Impatient(6*time.Second))
 	x.Running(1)
 	eventuallyUp(x, 2)
-	first, _ := x.Worker(0, 1, "running", 10*time.Second)
+	first, _ := x.Worker(0, 1, record.WorkerRunning, 10*time.Second)
 	victim := b.Host(first.Host)
 	pid := strings.Fields(string(x.Await("its first line", time.Minute, func(e record.Event) bool {
 		_, ok := e.Data.(record.OutputWritten)
@@ -133,8 +133,8 @@ func TestFenced(t *testing.T) {
 	at := time.Now()
 	agents := b.Agents(victim, x.Name, "pilot")
 	b.Exec(victim, append([]string{"kill", "-STOP"}, agents...)...)
-	_, lost := x.Worker(0, 1, "lost", 30*time.Second)
-	again, running := x.Worker(0, 2, "running", 30*time.Second)
+	_, lost := x.Worker(0, 1, record.WorkerLost, 30*time.Second)
+	again, running := x.Worker(0, 2, record.WorkerRunning, 30*time.Second)
 	t.Logf("loss seen after %v, replaced after another %v", lost.Sub(at), running.Sub(lost))
 	if again.Host == first.Host {
 		t.Fatalf("replaced on %s, whose pilot sleeps", again.Host)

@@ -13,6 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 func TestPilotKilledSpareSlots(t *testing.T) {
@@ -20,15 +21,15 @@ func TestPilotKilledSpareSlots(t *testing.T) {
 	x := b.Start(runner.Job{App: b.Script(e2e.Waiting), Workers: 2}, b.PairOf(farm.Plain, farm.NoForward), nil)
 	x.Running(2)
 	for _, name := range []string{"plain", "noforward"} {
-		x.Site(name, "up", 20*time.Second)
+		x.Site(name, record.SiteUp, 20*time.Second)
 	}
 	eventuallyUp(x, 2)
-	first, _ := x.Worker(0, 1, "running", 10*time.Second)
+	first, _ := x.Worker(0, 1, record.WorkerRunning, 10*time.Second)
 	victim := b.Host(first.Host)
 	killed := time.Now()
 	kill(b, victim, b.Agents(victim, x.Name, "pilot")...)
-	_, lost := x.Worker(0, 1, "lost", 20*time.Second)
-	again, at := x.Worker(0, 2, "running", 20*time.Second)
+	_, lost := x.Worker(0, 1, record.WorkerLost, 20*time.Second)
+	again, at := x.Worker(0, 2, record.WorkerRunning, 20*time.Second)
 	t.Logf("loss seen after %v, replaced on %s after another %v", lost.Sub(killed), again.Host, at.Sub(lost))
 	if bound := load.Stretch(10 * time.Second); lost.Sub(killed) > bound {
 		t.Errorf("the loss was seen after %v, want within %v", lost.Sub(killed), bound)
@@ -51,8 +52,8 @@ func TestPilotKilledAlone(t *testing.T) {
 		return b.Exec(farm.Plain, "sh", "-c", "kill -0 "+strings.Join(before, " ")+" 2>/dev/null && echo alive || :") == ""
 	})
 	t.Logf("workers dead after %v", time.Since(killed))
-	_, lost := x.Worker(1, 1, "lost", 20*time.Second)
-	_, at := x.Worker(1, 2, "running", 20*time.Second)
+	_, lost := x.Worker(1, 1, record.WorkerLost, 20*time.Second)
+	_, at := x.Worker(1, 2, record.WorkerRunning, 20*time.Second)
 	t.Logf("loss seen after %v, replaced after another %v", lost.Sub(killed), at.Sub(lost))
 	b.OpenGates()
 	b.WantFinished(x.End(30*time.Second), 2)
@@ -65,8 +66,8 @@ func TestGuardKilled(t *testing.T) {
 	killed := time.Now()
 	kill(b, farm.Plain, strings.Fields(b.Exec(farm.Plain, "pgrep", "-u", "alice", "-f", "pilot guard"))...)
 	for rank := range 2 {
-		_, lost := x.Worker(rank, 1, "lost", 10*time.Second)
-		_, at := x.Worker(rank, 2, "running", 10*time.Second)
+		_, lost := x.Worker(rank, 1, record.WorkerLost, 10*time.Second)
+		_, at := x.Worker(rank, 2, record.WorkerRunning, 10*time.Second)
 		t.Logf("rank %d: loss seen after %v, replaced after another %v", rank, lost.Sub(killed), at.Sub(lost))
 		if bound := load.Stretch(2 * time.Second); lost.Sub(killed) > bound {
 			t.Errorf("the loss was seen after %v, want within %v", lost.Sub(killed), bound)
@@ -90,7 +91,7 @@ func TestWorkerKilled(t *testing.T) {
 	})
 	fmt.Sscanf(string(e.Data.(record.OutputWritten).Data), "rank 1 attempt 1 pid %s on", &pid)
 	kill(b, farm.Plain, pid)
-	w, _ := x.Worker(1, 1, "done", 10*time.Second)
+	w, _ := x.Worker(1, 1, record.WorkerDone, 10*time.Second)
 	if w.Signal != "SIGKILL" || w.Exit == nil || *w.Exit != 137 {
 		t.Errorf("worker 1 ended with %+v, want SIGKILL and 137", w)
 	}
@@ -119,7 +120,7 @@ func TestHubKilled(t *testing.T) {
 	}
 	again := make(map[string]int)
 	e := x.Await("two more hubs", time.Minute, func(e record.Event) bool {
-		if p, ok := e.Data.(record.PilotChanged); ok && p.Role == "hub" && p.State == "up" {
+		if p, ok := e.Data.(record.PilotChanged); ok && p.Role == wire.RoleHub && p.State == record.PilotUp {
 			again[p.Site]++
 		}
 		return again["plain"] == 2 && again["cluster"] == 2
@@ -148,7 +149,7 @@ func TestAllAgentsKilled(t *testing.T) {
 	at := time.Now()
 	// Guards first: they leave by themselves when their pilot is gone.
 	kill(b, farm.Plain, strings.Fields(b.Exec(farm.Plain, "sh", "-c", `pgrep -u alice -f "zorilla-pilot guard"; pgrep -u alice -f "zorilla-pilot agent"`))...)
-	_, running := x.Worker(1, 2, "running", 40*time.Second)
+	_, running := x.Worker(1, 2, record.WorkerRunning, 40*time.Second)
 	t.Logf("replaced after %v", running.Sub(at))
 	if got := b.Exec(farm.Plain, "sh", "-c", "kill -0 "+strings.Join(workers, " ")+" 2>/dev/null && echo alive || :"); got != "" {
 		t.Errorf("workers of the killed pilot live when their successors start")
@@ -165,8 +166,8 @@ func TestPilotKilledNoHub(t *testing.T) {
 	x.Running(2)
 	at := time.Now()
 	kill(b, farm.Plain, b.Agents(farm.Plain, x.Name, "pilot")...)
-	_, lost := x.Worker(0, 1, "lost", 20*time.Second)
-	_, running := x.Worker(0, 2, "running", 20*time.Second)
+	_, lost := x.Worker(0, 1, record.WorkerLost, 20*time.Second)
+	_, running := x.Worker(0, 2, record.WorkerRunning, 20*time.Second)
 	t.Logf("loss seen after %v, replaced after another %v", lost.Sub(at), running.Sub(lost))
 	if bound := load.Stretch(10 * time.Second); lost.Sub(at) > bound {
 		t.Errorf("the loss was seen after %v, want within %v", lost.Sub(at), bound)
@@ -200,8 +201,8 @@ func TestLocalPilotKilled(t *testing.T) {
 	if killed != 1 {
 		t.Fatalf("%d pilots here, want one", killed)
 	}
-	_, lost := x.Worker(0, 1, "lost", 20*time.Second)
-	_, running := x.Worker(0, 2, "running", 20*time.Second)
+	_, lost := x.Worker(0, 1, record.WorkerLost, 20*time.Second)
+	_, running := x.Worker(0, 2, record.WorkerRunning, 20*time.Second)
 	t.Logf("loss seen after %v, replaced after another %v", lost.Sub(at), running.Sub(lost))
 	if bound := load.Stretch(10 * time.Second); lost.Sub(at) > bound {
 		t.Errorf("the loss was seen after %v, want within %v", lost.Sub(at), bound)

@@ -43,7 +43,7 @@ func TestScratchWiped(t *testing.T) {
 			x.Running(2)
 			at := time.Now()
 			reboot(b, farm.Plain)
-			_, running := x.Worker(1, 2, "running", time.Minute)
+			_, running := x.Worker(1, 2, record.WorkerRunning, time.Minute)
 			t.Logf("replaced after %v", running.Sub(at))
 			warned(x, "preparing it again", time.Second)
 			b.OpenGates()
@@ -59,7 +59,7 @@ func TestScratchWipedTwice(t *testing.T) {
 	x := b.Start(runner.Job{App: b.Script(e2e.Waiting), Workers: 1}, fmt.Sprintf("[site.plain]\nurl = %q\n", b.URL(farm.Plain)), nil)
 	x.Running(1)
 	reboot(b, farm.Plain)
-	x.Worker(0, 2, "running", time.Minute)
+	x.Worker(0, 2, record.WorkerRunning, time.Minute)
 	reboot(b, farm.Plain)
 	r := x.End(time.Minute)
 	if r.Outcome != record.OutcomeSites || r.Err == nil || !strings.Contains(r.Err.Error(), "is gone again") {
@@ -77,7 +77,7 @@ func TestVerboseKeepsLog(t *testing.T) {
 	kill(b, farm.Plain, b.Agents(farm.Plain, x.Name, "pilot")...)
 	text := warned(x, "the log of the hub on plain is in ", 30*time.Second)
 	_, path, _ := strings.Cut(text, " is in ")
-	x.Worker(0, 2, "running", 30*time.Second)
+	x.Worker(0, 2, record.WorkerRunning, 30*time.Second)
 	b.OpenGates()
 	b.WantFinished(x.End(30*time.Second), 1)
 	log, err := os.ReadFile(path)
@@ -121,9 +121,12 @@ func TestBrokenWhileComingUp(t *testing.T) {
 	testbed.Require(t)
 	t.Parallel()
 	farm := testbed.SSH(t)
-	for name, fault := range map[string]struct{ state, does string }{
-		"login broken": {"uploading", "until pkill -9 -u alice -x gzip; do sleep 0.01; done; pkill -9 -u alice -x sshd"},
-		"agent killed": {"starting", "until pkill -9 -u alice -f 'zorilla-pilot agent'; do sleep 0.01; done"},
+	for name, fault := range map[string]struct {
+		state record.SiteState
+		does  string
+	}{
+		"login broken": {record.SiteUploading, "until pkill -9 -u alice -x gzip; do sleep 0.01; done; pkill -9 -u alice -x sshd"},
+		"agent killed": {record.SiteStarting, "until pkill -9 -u alice -f 'zorilla-pilot agent'; do sleep 0.01; done"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := e2e.NewBench(t, farm)

@@ -11,6 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // onBothInner runs a worker on each of the two hosts behind the bastion, and returns what
@@ -28,7 +29,7 @@ func onBothInner(b *e2e.Bench, farm *testbed.Farm, more string) (warnings, notes
 		case record.Noted:
 			notes += d.Text + "\n"
 		case record.PilotChanged:
-			if d.Role == "pilot" && d.State == "up" {
+			if d.Role == wire.RolePilot && d.State == record.PilotUp {
 				up = append(up, d.Name)
 			}
 		}

@@ -46,7 +46,7 @@ func TestOccupiedHost(t *testing.T) {
 		n, ok := e.Data.(record.Noted)
 		return ok && n.Site == "plain" && strings.HasPrefix(n.Text, "0 of ") && strings.Contains(n.Text, "it waits until there are more")
 	})
-	x.Site("plain", "up", 20*time.Second)
+	x.Site("plain", record.SiteUp, 20*time.Second)
 	e2e.OnHost(t, farm.Plain, "rm /run/occupied")
 	free := time.Now()
 	r := x.End(2 * time.Minute)

@@ -32,7 +32,7 @@ func TestInputChanges(t *testing.T) {
 			r, _ := attempt(b, job, sites, func(o *runner.Options) {
 				e2e.Also(o, func(e record.Event) {
 					// The pilots are up: the inputs were read long ago.
-					if w, ok := e.Data.(record.WorkerChanged); ok && w.State == "granted" && w.Attempt == 1 && w.Rank == 0 {
+					if w, ok := e.Data.(record.WorkerChanged); ok && w.State == record.WorkerGranted && w.Attempt == 1 && w.Rank == 0 {
 						if err := change(input); err != nil {
 							t.Error(err)
 						}

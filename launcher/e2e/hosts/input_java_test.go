@@ -118,7 +118,7 @@ func TestJar(t *testing.T) {
 	}
 	var lost []string
 	for _, e := range events {
-		if w, ok := e.Data.(record.WorkerChanged); ok && w.State == "lost" {
+		if w, ok := e.Data.(record.WorkerChanged); ok && w.State == record.WorkerLost {
 			lost = append(lost, w.Site+": "+w.Reason)
 		}
 	}

@@ -142,7 +142,7 @@ func TestScratchFills(t *testing.T) {
 			Says: []string{"upload the pilot: cannot write to /fills/zorilla-", "No space left", `scratch = "/path"`},
 			Change: func(o *runner.Options) {
 				e2e.Also(o, func(e record.Event) {
-					if c, ok := e.Data.(record.SiteChanged); ok && c.Site == "bad" && c.State == "uploading" {
+					if c, ok := e.Data.(record.SiteChanged); ok && c.Site == "bad" && c.State == record.SiteUploading {
 						e2e.OnHost(t, farm.Plain, "dd if=/dev/zero of=/fills/fill bs=1M 2>/dev/null; true")
 					}
 				})

@@ -31,7 +31,7 @@ func failsAlone(b *e2e.Bench, c e2e.Bad) {
 // othersSuffice runs a job on the bad site and on this machine.
 func othersSuffice(b *e2e.Bench, c e2e.Bad) {
 	b.T.Helper()
-	app, see := b.Patient("bad", "failed")
+	app, see := b.Patient("bad", record.SiteFailed)
 	r, events := b.Run(runner.Job{App: app, Workers: 1}, e2e.Here+c.Site, func(o *runner.Options) {
 		if c.Change != nil {
 			c.Change(o)

@@ -41,7 +41,7 @@ func TestProgramFails(t *testing.T) {
 			t.Errorf("%s: the other worker's result is %q, error %v", c.name, got, err)
 		}
 		for _, e := range events {
-			if w, ok := e.Data.(record.WorkerChanged); ok && w.State == "done" && w.Rank == 1 && w.Signal != c.signal {
+			if w, ok := e.Data.(record.WorkerChanged); ok && w.State == record.WorkerDone && w.Rank == 1 && w.Signal != c.signal {
 				t.Errorf("%s: signal %q, want %q", c.name, w.Signal, c.signal)
 			}
 			if w, ok := e.Data.(record.WorkerChanged); ok && w.Attempt > 1 {
@@ -64,7 +64,7 @@ func TestDaemon(t *testing.T) {
 		"while [ ! -s daemon.pid ]; do sleep 0.02; done\necho pid $(cat daemon.pid)\n"
 	x := b.Start(runner.Job{App: b.Script(body + "[ $ZORILLA_RANK = 0 ] || {\n" + e2e.GateScript + "}\n"), Workers: 2},
 		fmt.Sprintf("[site.plain]\nurl = %q\nslots = 2\n", b.URL(farm.Plain)), nil)
-	x.Worker(0, 1, "done", 30*time.Second)
+	x.Worker(0, 1, record.WorkerDone, 30*time.Second)
 	x.Running(2)
 	pids := make(map[int]string)
 	x.Await("both daemons", time.Minute, func(e record.Event) bool {

@@ -30,7 +30,7 @@ func outputTime(t testing.TB, r runner.Result, events []record.Event) time.Durat
 	}
 	var first, last time.Time
 	for _, e := range events {
-		if o, ok := e.Data.(record.OutputWritten); ok && o.Stream == "stdout" {
+		if o, ok := e.Data.(record.OutputWritten); ok && o.Stream == record.Stdout {
 			if first.IsZero() {
 				first = e.Time
 			}

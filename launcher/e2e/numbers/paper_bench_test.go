@@ -167,7 +167,7 @@ func (w *paperWorld) up(opts runner.Options) *runner.Session {
 	w.T.Cleanup(func() { s.Down(true) })
 	e2e.Eventually(w.T, "all pilots are up", paperPatience, func() bool {
 		info := s.Info()
-		if slices.ContainsFunc(info.Sites, func(site record.SiteChanged) bool { return site.State == "failed" }) {
+		if slices.ContainsFunc(info.Sites, func(site record.SiteChanged) bool { return site.State == record.SiteFailed }) {
 			w.T.Fatalf("a site has failed: %+v", info.Sites)
 		}
 		return len(info.Pilots) == nodes
@@ -180,7 +180,7 @@ func (w *paperWorld) up(opts runner.Options) *runner.Session {
 // head node. Here all hosts share the processors, so it would yield to all nodes of all sites.
 func usualPriority(t testing.TB, sites map[string]*testbed.Site, e record.Event) {
 	const script = `for p in $(pgrep -u "$0"); do echo 0 >/proc/$p/autogroup; done; renice 0 -u "$0"`
-	if d, ok := e.Data.(record.PilotChanged); ok && sites[d.Site] != nil && d.Role == "hub" && d.State == "up" {
+	if d, ok := e.Data.(record.PilotChanged); ok && sites[d.Site] != nil && d.Role == wire.RoleHub && d.State == record.PilotUp {
 		head := sites[d.Site].Head
 		if _, err := head.Exec(t.Context(), "sh", "-c", script, head.User); err != nil {
 			t.Error(err)
@@ -266,12 +266,12 @@ type lifeLog struct {
 func (l *lifeLog) hear(e record.Event) {
 	switch d := e.Data.(type) {
 	case record.WorkerChanged:
-		if d.State == "lost" {
+		if d.State == record.WorkerLost {
 			l.lost[[2]int{d.Rank, d.Attempt}] = e.Time
 			fmt.Printf("worker %d at %s is lost: %s\n", d.Rank, d.Site, d.Reason)
 		}
 	case record.OutputWritten:
-		if d.Stream != "stdout" {
+		if d.Stream != record.Stdout {
 			fmt.Printf("worker %d: %s", d.Rank, d.Data)
 			return
 		}
@@ -307,9 +307,8 @@ func (l *lifeLog) lives(killed time.Time) map[steal.ID]*paper.Life {
 // picture returns the launcher's view of the overlay, to be drawn.
 func (w *paperWorld) picture(o record.Overlay) *sim.Overlay {
 	p, index := new(sim.Overlay), make(map[string]int)
-	roles := map[string]wire.Role{"launcher": wire.RoleLauncher, "hub": wire.RoleHub, "pilot": wire.RolePilot}
 	for i, n := range o.Nodes {
-		node := sim.OverlayNode{Name: n.Site, Role: roles[n.Role], Site: 1 + slices.IndexFunc(w.x.Sites, func(s paper.Site) bool { return s.Name == n.Site })}
+		node := sim.OverlayNode{Name: n.Site, Role: n.Role, Site: 1 + slices.IndexFunc(w.x.Sites, func(s paper.Site) bool { return s.Name == n.Site })}
 		if node.Role == wire.RoleLauncher {
 			node.Name = "launcher"
 		}

@@ -150,7 +150,7 @@ func (f *fanOut) zorilla() time.Duration {
 			usualPriority(f.b, byName, e)
 			if w, ok := e.Data.(record.WorkerChanged); ok && first.IsZero() {
 				first = f.begin()
-			} else if ok && w.State == "running" {
+			} else if ok && w.State == record.WorkerRunning {
 				last = e.Time
 			}
 		})

@@ -12,9 +12,11 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/check"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/record/receipt"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -107,7 +109,7 @@ func loginsAtOnce(r receipt.Receipt) (all, most int) {
 	var changes []change
 	for _, s := range r.Sites {
 		for _, op := range s.Operations {
-			if op.Op == "log in" {
+			if op.Op == gat.OpLogIn {
 				all += op.Count
 				changes = append(changes, change{op.First, 1}, change{op.Last.Add(time.Duration(op.Took * float64(time.Second))), -1})
 			}
@@ -199,7 +201,7 @@ func TestFiftyHostsBehindOne(t *testing.T) {
 	t.Logf("%d logins, at most %d at a time", logins, most)
 	ports := 0
 	for _, op := range receipt.Sites[0].Operations {
-		if op.Op == "listen" {
+		if op.Op == record.OpListen {
 			ports += op.Count
 		}
 	}

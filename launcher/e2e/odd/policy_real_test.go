@@ -12,6 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // written is a setup that puts a policy on a host.
@@ -152,7 +153,7 @@ func TestHubOnHead(t *testing.T) {
 		t.Errorf("%.0f bytes a second went over a hub that may pass on %d", rate, most)
 	}
 	for _, e := range events {
-		if p, ok := e.Data.(record.PilotChanged); ok && p.Role == "pilot" && p.State == "gone" && p.Reason != "the run is over" && p.Reason != "there is no work" {
+		if p, ok := e.Data.(record.PilotChanged); ok && p.Role == wire.RolePilot && p.State == record.PilotGone && p.Reason != "the run is over" && p.Reason != "there is no work" {
 			t.Errorf("a pilot was lost beside the bulk: %s", p.Reason)
 		}
 	}

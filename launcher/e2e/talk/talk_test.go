@@ -57,7 +57,7 @@ func (w world) start(j runner.Job, patience time.Duration) *e2e.Live {
 	return w.Start(j, w.sites, func(o *runner.Options) {
 		o.Patience = patience
 		e2e.Also(o, func(e record.Event) {
-			if out, ok := e.Data.(record.OutputWritten); ok && out.Stream == "stderr" {
+			if out, ok := e.Data.(record.OutputWritten); ok && out.Stream == record.Stderr {
 				w.T.Logf("[%d] %s", out.Rank, out.Data)
 			}
 		})
@@ -77,7 +77,7 @@ func (w world) want(x *e2e.Live, rank int, text string) {
 func says(rank int, text string) func(record.Event) bool {
 	return func(e record.Event) bool {
 		out, ok := e.Data.(record.OutputWritten)
-		return ok && out.Rank == rank && out.Stream == "stdout" && strings.Contains(string(out.Data), text)
+		return ok && out.Rank == rank && out.Stream == record.Stdout && strings.Contains(string(out.Data), text)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision/cloud/guest"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
@@ -19,7 +20,7 @@ func Configure(rec *boot.Record, site *sites.Site) {
 	if rec.ManyJobs {
 		rec.Idle = boot.Duration(core.Forever) // its instance has an idle clock
 	}
-	if rec.Role == "pilot" {
+	if rec.Role == wire.RolePilot {
 		rec.HubsFile, rec.StopFile, rec.FinishFile = guest.HubsFile, guest.StopFile, guest.FinishFile
 		rec.StopBefore = cmp.Or(rec.StopBefore, boot.Duration(defaultStopBefore))
 	}
@@ -30,10 +31,10 @@ func Show(c *record.SiteChanged, instances int, err error) {
 	switch c.Wanted = max(instances, c.Up); {
 	case c.Up > 0:
 	case instances > 0:
-		c.State, c.Error = "starting", ""
+		c.State, c.Error = record.SiteStarting, ""
 	case err != nil:
-		c.State, c.Error = "failed", format.OneLine(err)
+		c.State, c.Error = record.SiteFailed, format.OneLine(err)
 	default:
-		c.State, c.Error = "standby", ""
+		c.State, c.Error = record.SiteStandby, ""
 	}
 }

@@ -31,14 +31,14 @@ func (e *DeniedError) Unwrap() error {
 // setup line failed, or a program is missing. It returns nil for any other end.
 func Denied(site, host, output string, exit int) error {
 	if e, ok := boot.SetupErrorIn(strings.TrimPrefix(output, ": ")); ok {
-		return &gat.Error{Class: gat.Permanent, Op: "prepare " + host, Site: site, Err: e, Hint: "mend setup in the sites file"}
+		return &gat.Error{Class: gat.Permanent, Op: gat.Op("prepare " + host), Site: site, Err: e, Hint: "mend setup in the sites file"}
 	}
 	if e, ok := boot.MissingErrorIn(strings.TrimPrefix(output, ": ")); ok {
-		return &gat.Error{Class: gat.Permanent, Op: "prepare " + host, Site: site, Err: fmt.Errorf("there is no %s on the PATH", e.Program),
+		return &gat.Error{Class: gat.Permanent, Op: gat.Op("prepare " + host), Site: site, Err: fmt.Errorf("there is no %s on the PATH", e.Program),
 			Hint: command.Cure(e.Program, e.Module, site)}
 	}
 	if text, ok := boot.MissingGPUIn(strings.TrimPrefix(output, ": ")); ok {
-		return &gat.Error{Class: gat.Permanent, Op: "prepare " + host, Site: site, Err: errors.New(text), Hint: "--gpus N asks for GPUs of any model, --gpus 0 for none"}
+		return &gat.Error{Class: gat.Permanent, Op: gat.Op("prepare " + host), Site: site, Err: errors.New(text), Hint: "--gpus N asks for GPUs of any model, --gpus 0 for none"}
 	}
 	d, ok := policy.DenialIn(strings.TrimPrefix(output, ": "))
 	switch {

@@ -105,7 +105,7 @@ func (h *Host) Script(ctx context.Context, text string, stdin io.Reader, args ..
 	case err != nil:
 		return said.Stdout, err
 	case said.Status > 128:
-		return said.Stdout, &gat.Error{Class: gat.Transient, Op: "run", Err: fmt.Errorf("the shell there was killed by signal %d", said.Status-128)}
+		return said.Stdout, &gat.Error{Class: gat.Transient, Op: gat.OpRun, Err: fmt.Errorf("the shell there was killed by signal %d", said.Status-128)}
 	case said.Status != 0:
 		if text := strings.TrimSpace(string(said.Stderr)); text != "" {
 			return said.Stdout, errors.New(text)

@@ -47,7 +47,7 @@ type Site interface {
 	Retry(ctx context.Context, h *Host, what string, do func() error) error
 
 	// These take the progress.
-	State(name string)
+	State(state record.SiteState)
 	Answered(platform string)
 	Sent(bytes int)
 }
@@ -68,7 +68,7 @@ func NewInstaller(session InstallConfig, site Site) *Installer {
 // outlives the session.
 func (in *Installer) Equip(ctx context.Context, h *Host, keep bool) error {
 	if h.Behind == "" {
-		in.site.State("probing")
+		in.site.State(record.SiteProbing)
 	}
 	if err := in.LookAt(ctx, h, in.site.Spec().Scratch); err != nil {
 		return err
@@ -127,7 +127,7 @@ func (in *Installer) Bring(ctx context.Context, h *Host, keep bool) error {
 		}
 	}
 	if h.Behind == "" {
-		in.site.State("uploading")
+		in.site.State(record.SiteUploading)
 	}
 	data, err := readBinary(b)
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // cores follows the events of a run and knows for how long cores were taken and used.
@@ -49,29 +50,25 @@ func (c *cores) add(e record.Event) {
 			c.jobs[site] += seconds
 		}
 	case record.SiteChanged:
-		if d.State == "clean" || d.State == "unclean" || d.State == "failed" {
+		if d.State == record.SiteClean || d.State == record.SiteUnclean || d.State == record.SiteFailed {
 			c.ends[d.Site] = e.Time
 		}
 	case record.PilotChanged:
 		p := c.pilots[d.Node]
 		switch {
-		case d.State == "up" && p == nil && d.Role == "pilot":
+		case d.State == record.PilotUp && p == nil && d.Role == wire.RolePilot:
 			c.pilots[d.Node] = &pilotSpan{site: d.Site, cores: cmp.Or(d.Cores, d.Slots), slots: max(1, d.Slots), from: e.Time}
-		case d.State == "gone" && p != nil && p.to.IsZero():
+		case d.State == record.PilotGone && p != nil && p.to.IsZero():
 			p.to = e.Time
 		}
 	case record.WorkerChanged:
 		id := attemptID{d.Rank, d.Attempt}
 		w := c.workers[id]
-		switch d.State {
-		case "running":
-			if w == nil {
-				c.workers[id] = &workerSpan{site: d.Site, node: d.Node, from: e.Time}
-			}
-		case "exited", "done", "lost", "stopped":
-			if w != nil && w.to.IsZero() {
-				w.to = e.Time
-			}
+		switch {
+		case d.State == record.WorkerRunning && w == nil:
+			c.workers[id] = &workerSpan{site: d.Site, node: d.Node, from: e.Time}
+		case d.State.Ended() && w != nil && w.to.IsZero():
+			w.to = e.Time
 		}
 	}
 }

@@ -6,28 +6,29 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
 // Receipt says what a run did at its sites, for whoever answers for the machines there.
 type Receipt struct {
-	V       int       `json:"v"` // 1
-	Run     string    `json:"run"`
-	State   string    `json:"state"` // "running", "dead" (its launcher ended without recording an end) or the outcome
-	User    string    `json:"user,omitempty"`
-	Machine string    `json:"machine,omitempty"` // from where
-	Command []string  `json:"command,omitempty"`
-	Dir     string    `json:"dir,omitempty"` // working directory of the command
-	Version string    `json:"version,omitempty"`
-	App     string    `json:"app,omitempty"`
-	Workers int       `json:"workers,omitempty"` // wanted
-	Tasks   int       `json:"tasks,omitempty"`   // of a sweep
-	Started time.Time `json:"started,omitzero"`
-	Ended   time.Time `json:"ended,omitzero"`
-	Written time.Time `json:"written"`
-	Exit    int       `json:"exit"`
-	Error   string    `json:"error,omitempty"`
+	V       int             `json:"v"` // 1
+	Run     string          `json:"run"`
+	State   record.RunState `json:"state"`
+	User    string          `json:"user,omitempty"`
+	Machine string          `json:"machine,omitempty"` // from where
+	Command []string        `json:"command,omitempty"`
+	Dir     string          `json:"dir,omitempty"` // working directory of the command
+	Version string          `json:"version,omitempty"`
+	App     string          `json:"app,omitempty"`
+	Workers int             `json:"workers,omitempty"` // wanted
+	Tasks   int             `json:"tasks,omitempty"`   // of a sweep
+	Started time.Time       `json:"started,omitzero"`
+	Ended   time.Time       `json:"ended,omitzero"`
+	Written time.Time       `json:"written"`
+	Exit    int             `json:"exit"`
+	Error   string          `json:"error,omitempty"`
 
 	Sites []Site `json:"sites"`
 	Total Usage  `json:"total"`
@@ -64,10 +65,10 @@ type Usage struct {
 
 // Site is what a run did at one site.
 type Site struct {
-	Site  string   `json:"site"`
-	URLs  []string `json:"urls,omitempty"`
-	State string   `json:"state,omitempty"` // see [record.SiteChanged]
-	Error string   `json:"error,omitempty"`
+	Site  string           `json:"site"`
+	URLs  []string         `json:"urls,omitempty"`
+	State record.SiteState `json:"state,omitempty"`
+	Error string           `json:"error,omitempty"`
 	Usage
 
 	// CoreHours is what its pilots took as the queueing system's jobs tell; 0 without one.
@@ -76,14 +77,24 @@ type Site struct {
 	Operations []record.OperationCount `json:"operations,omitempty"` // in order
 	Things     []Thing                 `json:"things,omitempty"`     // made there, in order
 
-	// Check is what is known of what stayed behind: "running", "nothing made",
-	// "clean", "left" or "unknown".
-	Check   string    `json:"check"`
+	Check   Verdict   `json:"check"`
 	Checked time.Time `json:"checked,omitzero"` // when the last thing was seen to be gone
 
 	// Unchecked is what that check cannot look at, at a site without a login.
 	Unchecked []string `json:"unchecked,omitempty"`
 }
+
+// Verdict states whether a run left anything behind at a site.
+type Verdict string
+
+// The verdicts.
+const (
+	Running     Verdict = "running"      // the run has not ended
+	NothingMade Verdict = "nothing made" // the run created nothing at the site
+	Clean       Verdict = "clean"        // everything was removed
+	Left        Verdict = "left"         // something may remain
+	Unknown     Verdict = "unknown"      // part of the ledger is unreadable
+)
 
 // Thing is one thing that a run made.
 type Thing struct {
@@ -145,11 +156,11 @@ func newReceipt(h record.History, use *cores) Receipt {
 	r.Started, r.HeldIdle, r.Files = begun.Time.UTC(), report.Idle, report.Files
 	switch {
 	case st.Outcome != "":
-		r.State = string(st.Outcome)
+		r.State = record.RunState(st.Outcome)
 	case h.Running:
-		r.State = "running"
+		r.State = record.RunRunning
 	default:
-		r.State = "dead"
+		r.State = record.RunDead
 	}
 	r.sites(h.Made, st, h.Operations, use.seconds(r.now()))
 	for i := range r.Sites {
@@ -160,7 +171,7 @@ func newReceipt(h record.History, use *cores) Receipt {
 
 // now is the time up to which what goes on is counted.
 func (r *Receipt) now() time.Time {
-	if r.State == "running" {
+	if r.State == record.RunRunning {
 		return r.Written
 	}
 	return time.Time{}
@@ -212,7 +223,7 @@ func (r *Receipt) sites(made []record.Made, st record.Status, done []record.Oper
 		s := byName[name]
 		u := used[name]
 		s.Taken, s.Used, s.Idle = u.Taken, u.Used, u.Idle
-		s.judge(r.State == "running", unknown > 0)
+		s.judge(r.State == record.RunRunning, unknown > 0)
 		r.Sites = append(r.Sites, *s)
 	}
 }
@@ -238,13 +249,13 @@ func thingOf(m record.Made) Thing {
 // count adds an operation to what was used.
 func (u *Usage) count(op record.OperationCount) {
 	switch op.Op {
-	case "log in":
+	case gat.OpLogIn:
 		u.Logins += op.Count - op.Failed
 		u.Refused += op.Failed
-	case "run", "run inside", "command":
+	case gat.OpRun, gat.OpRunInside, gat.OpCommand:
 		u.Commands += op.Count
 	}
-	if op.Op != "command" { // its bytes are those of the operation it was run for
+	if op.Op != gat.OpCommand { // its bytes are those of the operation it was run for
 		u.Up, u.Down = u.Up+op.Up, u.Down+op.Down
 	}
 }
@@ -267,15 +278,15 @@ func (s *Site) judge(running, unknown bool) {
 	s.Unchecked = unchecked(s.Things)
 	switch {
 	case running:
-		s.Check = "running"
+		s.Check = Running
 	case left > 0:
-		s.Check = "left"
+		s.Check = Left
 	case unknown:
-		s.Check = "unknown"
+		s.Check = Unknown
 	case len(s.Things) == 0:
-		s.Check = "nothing made"
+		s.Check = NothingMade
 	default:
-		s.Check = "clean"
+		s.Check = Clean
 	}
 }
 

@@ -11,8 +11,10 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
+	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/record/receipt"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // bookkeeping writes the state of a run as its launcher would.
@@ -41,25 +43,25 @@ func TestReceiptCountsCores(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	pilot := func(second int, site, node, state string) {
-		tell(second, record.PilotChanged{Site: site, Node: node, Role: "pilot", State: state, Slots: 2, Cores: 8})
+	pilot := func(second int, site, node string, state record.PilotState) {
+		tell(second, record.PilotChanged{Site: site, Node: node, Role: wire.RolePilot, State: state, Slots: 2, Cores: 8})
 	}
-	worker := func(second, rank, attempt int, site, node, state string) {
+	worker := func(second, rank, attempt int, site, node string, state record.WorkerState) {
 		tell(second, record.WorkerChanged{Rank: rank, Attempt: attempt, Site: site, Node: node, State: state})
 	}
 	tell(0, record.RunStarted{App: "/home/alice/app", Workers: 2, Sites: []string{"das", "lisa"}})
-	tell(1, record.PilotChanged{Site: "das", Node: "hub1", Role: "hub", State: "up"})
-	pilot(10, "das", "n1", "up")
-	pilot(10, "lisa", "n2", "up")
-	worker(20, 0, 1, "das", "n1", "running")
-	worker(20, 1, 1, "lisa", "n2", "running")
-	pilot(30, "lisa", "n2", "gone")
-	worker(30, 1, 1, "lisa", "n2", "lost")
-	worker(40, 1, 2, "das", "n1", "running")
-	worker(60, 0, 1, "das", "n1", "exited")
-	worker(61, 0, 1, "das", "n1", "done")
-	worker(60, 1, 2, "das", "n1", "exited")
-	tell(62, record.SiteChanged{Site: "das", State: "clean"})
+	tell(1, record.PilotChanged{Site: "das", Node: "hub1", Role: wire.RoleHub, State: record.PilotUp})
+	pilot(10, "das", "n1", record.PilotUp)
+	pilot(10, "lisa", "n2", record.PilotUp)
+	worker(20, 0, 1, "das", "n1", record.WorkerRunning)
+	worker(20, 1, 1, "lisa", "n2", record.WorkerRunning)
+	pilot(30, "lisa", "n2", record.PilotGone)
+	worker(30, 1, 1, "lisa", "n2", record.WorkerLost)
+	worker(40, 1, 2, "das", "n1", record.WorkerRunning)
+	worker(60, 0, 1, "das", "n1", record.WorkerExited)
+	worker(61, 0, 1, "das", "n1", record.WorkerDone)
+	worker(60, 1, 2, "das", "n1", record.WorkerExited)
+	tell(62, record.SiteChanged{Site: "das", State: record.SiteClean})
 	tell(70, record.RunEnded{Outcome: record.OutcomeOK, Wall: 70, Idle: 3})
 	seq, err := run.Ledger.Make(record.Made{Site: "das", Kind: record.KindDir, What: record.What{Path: "/tmp/zorilla-1/s-abcdefgh"}})
 	if err != nil {
@@ -92,7 +94,7 @@ func TestReceiptCountsCores(t *testing.T) {
 	if r.State != "ok" || r.User != "alice" || r.HeldIdle != 3 || len(r.Unread) > 0 {
 		t.Errorf("receipt: %+v", r)
 	}
-	if das, lisa := r.Sites[0], r.Sites[1]; das.Check != "clean" || das.Checked.IsZero() || lisa.Check != "nothing made" {
+	if das, lisa := r.Sites[0], r.Sites[1]; das.Check != receipt.Clean || das.Checked.IsZero() || lisa.Check != receipt.NothingMade {
 		t.Errorf("left: das %q, lisa %q", das.Check, lisa.Check)
 	}
 	text := r.Text()
@@ -109,11 +111,11 @@ func TestReceiptTextIsPlain(t *testing.T) {
 	t.Parallel()
 	evil := "a\x1b[2J\r\nb\u0085" + strings.Repeat(" word", 60)
 	r := receipt.Receipt{Run: "abcdefgh", State: "app", User: evil, Machine: evil, Command: []string{evil}, Dir: evil, App: evil, Error: evil, Unread: []string{evil},
-		Sites: []receipt.Site{{Site: "das", URLs: []string{evil}, Error: evil, Check: "left",
+		Sites: []receipt.Site{{Site: "das", URLs: []string{evil}, Error: evil, Check: receipt.Left,
 			Operations: []record.OperationCount{
-				{Op: "log in", URL: evil, Detail: evil, Count: 2, Failed: 1, Error: evil},
-				{Op: "run", Host: evil, Detail: evil, Count: 3, Failed: 2, Error: evil, Open: 1, Jobs: []string{evil}},
-				{Op: "listen", Detail: evil, Count: 1}},
+				{Op: gat.OpLogIn, URL: evil, Detail: evil, Count: 2, Failed: 1, Error: evil},
+				{Op: gat.OpRun, Host: evil, Detail: evil, Count: 3, Failed: 2, Error: evil, Open: 1, Jobs: []string{evil}},
+				{Op: record.OpListen, Detail: evil, Count: 1}},
 			Things: []receipt.Thing{{Kind: record.KindDir, Path: evil, Left: true}, {Kind: record.KindJob, Name: evil, IDs: []string{evil}}},
 		}}}
 	for line := range strings.Lines(r.Text()) {
@@ -159,7 +161,7 @@ func TestReceiptOfDamage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r.State != "dead" || len(r.Sites) != 1 || len(r.Sites[0].Things) != 2 || r.Sites[0].Check != "left" {
+	if r.State != record.RunDead || len(r.Sites) != 1 || len(r.Sites[0].Things) != 2 || r.Sites[0].Check != receipt.Left {
 		t.Errorf("receipt: %+v", r)
 	}
 	told := strings.Join(r.Unread, "\n")

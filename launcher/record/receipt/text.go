@@ -9,6 +9,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -123,7 +124,7 @@ func (w *receiptWriter) clock(t time.Time) string { return t.In(w.zone).Format("
 
 func (w *receiptWriter) period(r Receipt) string {
 	switch {
-	case r.State == "running":
+	case r.State == record.RunRunning:
 		return fmt.Sprintf("since %s (%s); it goes on", w.moment(r.Started), tookText(r.Written.Sub(r.Started)))
 	case r.Ended.IsZero():
 		return fmt.Sprintf("from %s; its end was not recorded", w.moment(r.Started))
@@ -133,11 +134,11 @@ func (w *receiptWriter) period(r Receipt) string {
 
 func outcomeText(r Receipt) string {
 	switch r.State {
-	case "running":
+	case record.RunRunning:
 		return "none yet: what follows is as of now"
-	case "dead":
+	case record.RunDead:
 		return "its launcher was killed before it could clean up"
-	case string(record.OutcomeOK):
+	case record.RunState(record.OutcomeOK):
 		return "all went well"
 	}
 	text := fmt.Sprintf("%s, exit status %d", r.State, r.Exit)
@@ -160,7 +161,7 @@ func (w *receiptWriter) site(r Receipt, s Site) {
 	}
 	w.row(0, "Left", "%s", w.checkText(r, s))
 	for _, t := range s.Things {
-		if t.Left && s.Check != "running" {
+		if t.Left && s.Check != Running {
 			w.item(labelWidth, "%s", thingText(t))
 		}
 	}
@@ -185,10 +186,10 @@ func (w *receiptWriter) site(r Receipt, s Site) {
 	w.list("Rented", w.things(s, record.KindRented))
 	w.list("Queue jobs", w.things(s, record.KindJob))
 	w.list("Processes", w.things(s, record.KindHub, record.KindPilot))
-	w.list("Files", append(w.things(s, record.KindDir, record.KindFile, record.KindBinary, record.KindSocket, record.KindResults, record.KindLocalDir, record.KindFiles, record.KindPackages), w.operations(s, "put", "get", "remove")...))
+	w.list("Files", append(w.things(s, record.KindDir, record.KindFile, record.KindBinary, record.KindSocket, record.KindResults, record.KindLocalDir, record.KindFiles, record.KindPackages), w.operations(s, gat.OpPut, gat.OpGet, gat.OpRemove)...))
 	w.list("Ports", w.ports(s))
-	w.list("Commands", w.operations(s, "run", "run inside", "command"))
-	w.list("Requests", w.operations(s, "submit", "status", "cancel", "find jobs", "describe", "render submissions", "forward"))
+	w.list("Commands", w.operations(s, gat.OpRun, gat.OpRunInside, gat.OpCommand))
+	w.list("Requests", w.operations(s, gat.OpSubmit, gat.OpStatus, gat.OpCancel, gat.OpFindJobs, gat.OpDescribe, gat.OpRender, gat.OpForward))
 }
 
 func money(dollars float64) iaas.Money { return iaas.Money(dollars * float64(iaas.Dollar)) }
@@ -235,7 +236,7 @@ func (w *receiptWriter) logins(s Site) (texts []string) {
 	behind, by := 0, ""
 	for _, op := range s.Operations {
 		good := op.Count - op.Failed
-		if op.Op != "log in" || good <= 0 {
+		if op.Op != gat.OpLogIn || good <= 0 {
 			continue
 		}
 		if op.Host != "" {
@@ -256,7 +257,7 @@ func (w *receiptWriter) logins(s Site) (texts []string) {
 		texts = append(texts, text)
 	}
 	for _, op := range s.Operations {
-		if op.Op == "log in" && op.Failed > 0 {
+		if op.Op == gat.OpLogIn && op.Failed > 0 {
 			texts = append(texts, fmt.Sprintf("%d refused or failed%s: %s", op.Failed, onHost(op.Host), printed(op.Error)))
 		}
 	}
@@ -299,13 +300,13 @@ func (w *receiptWriter) checkText(r Receipt, s Site) string {
 		how = "asked the provider for everything with the run's tag"
 	}
 	switch s.Check {
-	case "running":
+	case Running:
 		return "the run goes on and uses what is listed below"
-	case "nothing made":
+	case NothingMade:
 		return "nothing: nothing was made there"
-	case "clean":
+	case Clean:
 		return fmt.Sprintf("nothing. Checked at %s by %s, which %s", w.clock(s.Checked), who, how)
-	case "unknown":
+	case Unknown:
 		return "not known: part of the ledger cannot be read"
 	}
 	text := "the following may be left"
@@ -370,7 +371,7 @@ func thingText(t Thing) string {
 // ports tells which ports hubs opened.
 func (w *receiptWriter) ports(s Site) (texts []string) {
 	for _, op := range s.Operations {
-		if op.Op == "listen" {
+		if op.Op == record.OpListen {
 			texts = append(texts, fmt.Sprintf("%s of the hub%s, from %s until the hub ended", printed(op.Detail), onHost(op.Host), w.clock(op.First)))
 		}
 	}
@@ -378,7 +379,7 @@ func (w *receiptWriter) ports(s Site) (texts []string) {
 }
 
 // operations tells of what was done, of some kinds.
-func (w *receiptWriter) operations(s Site, ops ...string) (texts []string) {
+func (w *receiptWriter) operations(s Site, ops ...gat.Op) (texts []string) {
 	for _, op := range s.Operations {
 		if !slices.Contains(ops, op.Op) {
 			continue
@@ -388,14 +389,14 @@ func (w *receiptWriter) operations(s Site, ops ...string) (texts []string) {
 			fmt.Fprintf(&b, "%d times ", op.Count)
 		}
 		switch op.Op {
-		case "run", "command":
-		case "run inside":
+		case gat.OpRun, gat.OpCommand:
+		case gat.OpRunInside:
 			b.WriteString("inside a job: ")
 		default:
-			b.WriteString(op.Op + " ")
+			b.WriteString(string(op.Op) + " ")
 		}
 		b.WriteString(cmp.Or(printed(op.Detail), "of jobs"))
-		if len(op.Jobs) > 0 && op.Op != "run inside" {
+		if len(op.Jobs) > 0 && op.Op != gat.OpRunInside {
 			fmt.Fprintf(&b, " (%s)", printed(strings.Join(op.Jobs, ", ")))
 		}
 		fmt.Fprintf(&b, "%s, %s", onHost(op.Host), w.when(op))
@@ -453,7 +454,7 @@ func (w *receiptWriter) total(r Receipt) {
 		}
 	}
 	switch {
-	case r.State == "running":
+	case r.State == record.RunRunning:
 		w.row(0, "Left", "the run goes on")
 	case left > 0:
 		w.row(0, "Left", "%d %s that may be left", left, format.Plural(left, "thing"))
