@@ -100,7 +100,7 @@ func checkSites(c *cli.Context, stdout, stderr *os.File) error {
 		return &usageError{err, ""}
 	}
 	if c.Bool("deep") {
-		opts := runner.Options{Access: o.Access, Pilot: c.String("pilot"), Version: version(),
+		opts := runner.Config{Access: o.Access, Pilot: c.String("pilot"), Version: version(),
 			Command: append([]string{"zorilla"}, os.Args[1:]...)}
 		o.Probe = func(ctx context.Context, site *sites.Site) check.ProbeCheck {
 			return check.ProbeSite(ctx, site, cmp.Or(wait, defaultProbeWait), opts)

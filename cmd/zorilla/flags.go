@@ -34,10 +34,10 @@ const maxCores = 1 << 16
 
 // wanted turns the command line into a job and its options. All its errors are
 // the user's. In is the session that the job runs in, if any.
-func wanted(c *cli.Context, in *runningSession) (runner.Job, runner.Options, error) {
+func wanted(c *cli.Context, in *runningSession) (cfg runner.Config, job runner.Job, opts runner.Options, err error) {
 	onEnd, err := takeOnEnd(c)
 	if err != nil {
-		return runner.Job{}, runner.Options{}, err
+		return cfg, job, opts, err
 	}
 	list, backends, sitesErr := chosenSites(c.String("sites"), c.StringSlice("site")) // mistakes in the command are told first
 	job, script, notes, err := readJob(c, list)
@@ -45,9 +45,10 @@ func wanted(c *cli.Context, in *runningSession) (runner.Job, runner.Options, err
 		if _, ok := errors.AsType[*usageError](err); !ok {
 			err = &usageError{err, ""}
 		}
-		return runner.Job{}, runner.Options{}, err
+		return cfg, job, opts, err
 	}
-	opts, err := optionsOf(c)
+	cfg, err = optionsOf(c)
+	opts.Version, opts.Command = cfg.Version, cfg.Command
 	opts.Out, opts.InPlace, opts.OnEnd = c.String("out"), inplace.Asked(c.String("out")), onEnd
 	if opts.InPlace {
 		opts.Out = ""
@@ -56,12 +57,12 @@ func wanted(c *cli.Context, in *runningSession) (runner.Job, runner.Options, err
 		opts.Out, opts.Saved = job.Record.Out, a.saved
 	}
 	if a, ok := c.Context.Value(againKey{}).(*again); ok && a.session != nil {
-		inKilledSession(c, a.session, &job, &opts)
+		inKilledSession(c, a.session, &job, &cfg)
 	} else if err == nil && in == nil {
-		opts.Sites, opts.Backends, err = list, backends, cmp.Or(sitesErr, checkHere(job, list))
+		cfg.Sites, cfg.Backends, err = list, backends, cmp.Or(sitesErr, checkHere(job, list))
 	}
 	if err != nil {
-		return runner.Job{}, runner.Options{}, &usageError{err, ""}
+		return cfg, job, opts, &usageError{err, ""}
 	}
 	opts.Warnings = notes
 	if script != nil {
@@ -70,7 +71,7 @@ func wanted(c *cli.Context, in *runningSession) (runner.Job, runner.Options, err
 	if in != nil {
 		opts.Remarks = append(opts.Remarks, adoptSizes(c, in.info, &job))
 	}
-	return job, opts, nil
+	return cfg, job, opts, nil
 }
 
 // readJob reads what is to be run, and returns warnings about it. The script is nil unless the
@@ -92,8 +93,8 @@ func readJob(c *cli.Context, list []*sites.Site) (job runner.Job, script *script
 }
 
 // optionsOf reads the options that runs and sessions have in common, but for the sites.
-func optionsOf(c *cli.Context) (opts runner.Options, err error) {
-	opts = runner.Options{Pilot: c.String("pilot"), Version: version(), Command: append([]string{"zorilla"}, os.Args[1:]...), Verbose: c.Bool("verbose")}
+func optionsOf(c *cli.Context) (opts runner.Config, err error) {
+	opts = runner.Config{Pilot: c.String("pilot"), Version: version(), Command: append([]string{"zorilla"}, os.Args[1:]...), Verbose: c.Bool("verbose")}
 	if c.IsSet("max-cost") {
 		if opts.MaxCost, err = iaas.ParseMoney(c.String("max-cost")); err != nil {
 			return opts, fmt.Errorf("--max-cost: %w", err)

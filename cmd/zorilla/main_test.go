@@ -238,7 +238,7 @@ func TestExampleDialects(t *testing.T) {
 				t.Fatalf("%d dialects and %d sites, want one of each", len(file.Dialects), len(file.List))
 			}
 			app := filepath.Join("..", "..", "examples", "hello", "hello.sh")
-			p, err := runner.PlanRun(t.Context(), runner.Job{App: app, Workers: 1}, runner.Options{Sites: file.List, Access: sites.Access{Backends: backends}})
+			p, err := runner.PlanRun(t.Context(), runner.Config{Sites: file.List, Access: sites.Access{Backends: backends}}, runner.Job{App: app, Workers: 1}, runner.Options{})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -48,7 +48,7 @@ func planCommand(stdout *os.File) *cli.Command {
 }
 
 func showPlan(c *cli.Context, stdout *os.File) error {
-	job, opts, err := wanted(c, nil)
+	cfg, job, opts, err := wanted(c, nil)
 	if refused, ok := errors.AsType[*refusedScript](err); ok && !c.Bool("json") {
 		printDirectives(terminal.PlainFile{File: stdout}, refused.directives)
 	}
@@ -60,7 +60,7 @@ func showPlan(c *cli.Context, stdout *os.File) error {
 	} else if in != nil {
 		opts.Remarks = append(opts.Remarks, fmt.Sprintf("it would run in session %s, which has %s; the sites here are those of --new", in.Name, slotsText(in.info)))
 	}
-	p, err := runner.PlanRun(c.Context, job, opts)
+	p, err := runner.PlanRun(c.Context, cfg, job, opts)
 	if err != nil {
 		return &usageError{err, ""}
 	}

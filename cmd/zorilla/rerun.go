@@ -106,7 +106,7 @@ type again struct {
 	paid   bool         // --max-cost was given again
 	attach *cli.Context // the command that takes that run over; nil: this is another run
 
-	session *runner.Options  // of the killed session in which it is taken over
+	session *runner.Config   // of the killed session in which it is taken over
 	saved   *runner.SavedJob // nil: the command is read again
 }
 

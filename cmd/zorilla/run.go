@@ -218,10 +218,11 @@ func run(c *cli.Context, stdout, stderr *os.File) error {
 	}
 	view := viewOf(c)
 	var job runner.Job
+	var cfg runner.Config
 	var opts runner.Options
 	in, err := chosenSession(c)
 	if err == nil {
-		job, opts, err = wanted(c, in)
+		cfg, job, opts, err = wanted(c, in)
 	}
 	if err == nil && !job.Resume {
 		var stdin io.Closer
@@ -250,7 +251,7 @@ func run(c *cli.Context, stdout, stderr *os.File) error {
 		Verbose: view.Bool("verbose"),
 		Gone:    stop.Gone,
 	})
-	opts.Ask = asker.Ask
+	cfg.Ask = asker.Ask
 	opts.Notes = printer.Notes
 	opts.Unseen = printer.HidesTasks()
 	ignored := false
@@ -269,7 +270,9 @@ func run(c *cli.Context, stdout, stderr *os.File) error {
 	}
 	screen.Start()
 
-	launch := runner.Run
+	launch := func(ctx context.Context, job runner.Job, opts runner.Options, stop runner.Stopper) runner.Result {
+		return runner.Run(ctx, cfg, job, opts, stop)
+	}
 	if in != nil {
 		launch = in.Run
 		defer in.redial(asker.Ask, screen.Say)()

@@ -42,8 +42,8 @@ func flagsNamed(flags []cli.Flag, names ...string) []cli.Flag {
 }
 
 // machinesWanted reads [machineFlags]. All its errors are the user's.
-func machinesWanted(c *cli.Context) (size runner.Job, opts runner.Options, err error) {
-	size = runner.Job{Workers: c.Int("workers"), Cores: c.Int("cores"), GPUs: c.Int("gpus")}
+func machinesWanted(c *cli.Context) (opts runner.Config, err error) {
+	size := runner.Job{Workers: c.Int("workers"), Cores: c.Int("cores"), GPUs: c.Int("gpus")}
 	if err = cmp.Or(noEmptyFlags(c), readSize(c, &size)); err == nil {
 		opts, err = optionsOf(c)
 	}
@@ -56,7 +56,15 @@ func machinesWanted(c *cli.Context) (size runner.Job, opts runner.Options, err e
 	if err != nil {
 		err = &usageError{err, ""}
 	}
-	return size, opts, err
+	opts.Size = runner.Size{
+		Workers:  size.Workers,
+		Cores:    size.Cores,
+		GPUs:     size.GPUs,
+		Memory:   size.Memory,
+		Disk:     size.Disk,
+		Walltime: size.Walltime,
+	}
+	return opts, err
 }
 
 // A runningSession is one in the background, with its state at the start of this command.
@@ -147,13 +155,13 @@ func sessionFor(c *cli.Context, stderr *os.File) (*jobSession, error) {
 		}
 		return &jobSession{in.Run, in.Info, in.redial(asker.Ask, screen.Say)}, nil
 	}
-	size, opts, err := machinesWanted(c)
+	opts, err := machinesWanted(c)
 	if err != nil {
 		return nil, err
 	}
 	opts.Ask = asker.Ask
 	opts.Events = terminal.NewPrinter(screen, terminal.PrinterOptions{Quiet: c.Bool("quiet"), Verbose: c.Bool("verbose")}).Event
-	s, err := runner.Up(context.WithoutCancel(c.Context), size, opts)
+	s, err := runner.Up(context.WithoutCancel(c.Context), opts)
 	if err != nil {
 		return nil, err
 	}

@@ -91,16 +91,15 @@ func readSessionCommand(state *record.State, run string, read cli.ActionFunc) er
 }
 
 // killedSession returns the options of a killed session.
-func killedSession(state *record.State, run string) (*runner.Options, error) {
-	var opts runner.Options
-	killed := &runner.KilledSession{Run: run}
+func killedSession(state *record.State, run string) (*runner.Config, error) {
+	var opts runner.Config
 	err := readSessionCommand(state, run, func(c *cli.Context) (err error) {
-		if killed.Size, opts, err = machinesWanted(c); err == nil && opts.Pilot != "" {
+		if opts, err = machinesWanted(c); err == nil && opts.Pilot != "" {
 			opts.Pilot, err = filepath.Abs(opts.Pilot)
 		}
 		return err
 	})
-	opts.Killed = killed
+	opts.Killed = run
 	return &opts, err
 }
 
@@ -132,10 +131,11 @@ func machinesOfKilledSession(c *cli.Context, state *record.State, sweep record.R
 }
 
 // inKilledSession gives a sweep that is taken over the sites and sizes of its session.
-func inKilledSession(c *cli.Context, of *runner.Options, job *runner.Job, opts *runner.Options) {
+func inKilledSession(c *cli.Context, of *runner.Config, job *runner.Job, opts *runner.Config) {
 	opts.Killed, opts.Sites, opts.Backends = of.Killed, of.Sites, of.Backends
+	opts.Size = of.Size
 	opts.Lease, opts.Pilot, opts.UploadLimit = of.Lease, of.Pilot, of.UploadLimit
-	adoptSizes(c, runner.Info{Cores: of.Killed.Size.Cores, GPUs: of.Killed.Size.GPUs}, job)
+	adoptSizes(c, runner.Info{Cores: of.Size.Cores, GPUs: of.Size.GPUs}, job)
 }
 
 // afterKilledSession tells of the other sweeps of a sweep's session, or frees its name after the last one.

@@ -61,7 +61,7 @@ func up(c *cli.Context, stdout, stderr *os.File) error {
 	if err := noArguments(c); err != nil {
 		return err
 	}
-	size, opts, err := machinesWanted(c)
+	opts, err := machinesWanted(c)
 	if err != nil {
 		return err
 	}
@@ -80,12 +80,12 @@ func up(c *cli.Context, stdout, stderr *os.File) error {
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE, syscall.SIGHUP)
 	ctx, stop := signal.NotifyContext(c.Context, os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	daemon.Serve(ctx, size, opts, os.Stdin, stdout)
+	daemon.Serve(ctx, opts, os.Stdin, stdout)
 	return nil
 }
 
 // startSession runs this command again in the background, and shows what happens until a slot is there.
-func startSession(c *cli.Context, opts runner.Options, stdout, stderr *os.File) error {
+func startSession(c *cli.Context, opts runner.Config, stdout, stderr *os.File) error {
 	self, err := os.Executable()
 	if err != nil {
 		return err

@@ -52,10 +52,10 @@ const (
 )
 
 // ProbeSite runs a job of one worker on one pilot of a site and returns what the
-// worker saw. It waits at most that long for a pilot to join. Opts are those of
-// [runner.Run]; Sites, Out and Events are not used. It is a run like others: "zorilla
+// worker saw. It waits at most that long for a pilot to join. The sites and the
+// events of cfg are not used. It is a run like others: "zorilla
 // gc" knows of it, should anything stay behind.
-func ProbeSite(ctx context.Context, site *sites.Site, wait time.Duration, opts runner.Options) ProbeCheck {
+func ProbeSite(ctx context.Context, site *sites.Site, wait time.Duration, cfg runner.Config) ProbeCheck {
 	p := &probe{ctx: ctx, stop: make(chan struct{}), began: time.Now()}
 	dir, err := os.MkdirTemp("", "zorilla-probe-")
 	if err != nil {
@@ -66,12 +66,11 @@ func ProbeSite(ctx context.Context, site *sites.Site, wait time.Duration, opts r
 	if err := os.WriteFile(app, []byte(checkDeepScript+checkNetworkScript+checkJavaScript), 0o700); err != nil {
 		return ProbeCheck{Error: err.Error()}
 	}
-	opts.Sites = []*sites.Site{probed(site)}
-	opts.Out = filepath.Join(dir, "out")
-	opts.Events = p.event
+	cfg.Sites = []*sites.Site{probed(site)}
+	cfg.Events = p.event
 	p.late = time.AfterFunc(wait, p.give)
 	p.overlay = func(run string) (record.Overlay, error) {
-		state, err := record.OpenState(opts.State)
+		state, err := record.OpenState(cfg.State)
 		if err != nil {
 			return record.Overlay{}, err
 		}
@@ -83,7 +82,8 @@ func ProbeSite(ctx context.Context, site *sites.Site, wait time.Duration, opts r
 		defer cancel()
 		return control.Overlay(ctx)
 	}
-	result := runner.Run(ctx, runner.Job{App: app, Workers: 1}, opts, runner.Stopper{Graceful: p.stop, Now: p.stop})
+	opts := runner.Options{Out: filepath.Join(dir, "out")}
+	result := runner.Run(ctx, cfg, runner.Job{App: app, Workers: 1}, opts, runner.Stopper{Graceful: p.stop, Now: p.stop})
 	p.late.Stop()
 	p.asking.Wait()
 	return p.conclude(result, wait)

@@ -80,7 +80,7 @@ func (c *Client) Info(ctx context.Context) (runner.Info, error) {
 	return *m.Info, nil
 }
 
-// Down ends the session, as [runner.Session.Down] does. When ctx ends only the waiting does.
+// Down ends the session, as [runner.Runner.Down] does. When ctx ends only the waiting does.
 func (c *Client) Down(ctx context.Context, now bool) (runner.Result, error) {
 	m, err := c.request(ctx, message{Down: true, Now: now}, &follower{})
 	if err != nil {
@@ -89,7 +89,7 @@ func (c *Client) Down(ctx context.Context, now bool) (runner.Result, error) {
 	return m.Result.decode()
 }
 
-// Run is [runner.Session.RunJob] in the background session. An empty job.Dir is the current directory.
+// Run is [runner.Runner.RunJob] in the background session. An empty job.Dir is the current directory.
 func (c *Client) Run(ctx context.Context, job runner.Job, opts runner.Options, stop runner.Stopper) runner.Result {
 	r, err := c.run(ctx, job, opts, stop)
 	if errors.Is(err, context.Canceled) {

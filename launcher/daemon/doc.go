@@ -2,7 +2,7 @@
 // jobs there.
 //
 //	zorilla up      [Start] ── pipes ──> [Serve], until the first slot is there
-//	zorilla run     [Client.Run] ── socket ──> [runner.Session.RunJob]
+//	zorilla run     [Client.Run] ── socket ──> [runner.Runner.RunJob]
 //	ps, down        [Client.Info], [Client.Down]
 //
 // The socket lies in the user's private state directory. A connection carries one request. While the

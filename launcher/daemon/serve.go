@@ -22,7 +22,7 @@ const maxConnections = 16 << 10
 
 // Serve is the background process. It starts the session that opts.Name names, and takes requests until
 // that has ended. In and out lead to [Start]. When ctx ends the session goes down gracefully.
-func Serve(ctx context.Context, size runner.Job, opts runner.Options, in io.Reader, out io.Writer) {
+func Serve(ctx context.Context, opts runner.Config, in io.Reader, out io.Writer) {
 	up := newCommand(newConn(in, out))
 	go up.listen() // a read of standard input cannot be broken off; it ends with the process
 	fail := func(outcome record.Outcome, exit int, err error) {
@@ -46,7 +46,7 @@ func Serve(ctx context.Context, size runner.Job, opts runner.Options, in io.Read
 		default:
 		}
 	}
-	s, err := runner.Up(context.WithoutCancel(ctx), size, opts)
+	s, err := runner.Up(context.WithoutCancel(ctx), opts)
 	if err != nil {
 		l.Close()
 		fail(record.OutcomeSites, record.ExitSites, err)
@@ -86,7 +86,7 @@ func claim(stateDir, name string) (net.Listener, error) {
 }
 
 // awaitSlot returns when the session can take jobs, or why it never will.
-func awaitSlot(s *runner.Session, up *command, changed <-chan struct{}, hadSlot func() bool) error {
+func awaitSlot(s *runner.Runner, up *command, changed <-chan struct{}, hadSlot func() bool) error {
 	for {
 		_, supplied := s.Supply.Short()
 		if err := s.Supply.Exhausted(); err != nil {
@@ -131,7 +131,7 @@ func ready(list []*sites.Site, info runner.Info, hadSlot bool) bool {
 }
 
 type server struct {
-	session *runner.Session
+	session *runner.Runner
 	version string
 	closed  chan struct{} // the session has ended, and its name is free
 	wg      sync.WaitGroup

@@ -17,7 +17,7 @@ const logName = "stderr"
 // Start runs a command that calls [Serve] with its standard input and output, apart from this terminal.
 // It passes events and questions on to opts, and returns when the session can take jobs. When the
 // session has ended instead, it returns how.
-func Start(cmd *exec.Cmd, opts runner.Options, stop runner.Stopper) (info *runner.Info, end runner.Result, err error) {
+func Start(cmd *exec.Cmd, opts runner.Config, stop runner.Stopper) (info *runner.Info, end runner.Result, err error) {
 	log, err := openLog(opts.State, opts.Name)
 	if err != nil {
 		return nil, end, err

@@ -152,13 +152,12 @@ var pilotBuilt = sync.OnceFunc(func() {
 })
 
 // Run runs a job and returns the result and its events.
-func (b *Bench) Run(job runner.Job, sites string, change func(*runner.Options)) (runner.Result, []record.Event) {
+func (b *Bench) Run(job runner.Job, sites string, change func(*runner.Config)) (runner.Result, []record.Event) {
 	b.T.Helper()
 	var events []record.Event
-	opts := runner.Options{
+	opts := runner.Config{
 		Sites:  b.Sites(sites),
 		Access: b.Access(),
-		Out:    filepath.Join(b.Dir, fmt.Sprintf("out-%d", time.Now().UnixNano())),
 		State:  filepath.Join(b.Dir, "state"),
 		Events: func(e record.Event) {
 			if o, ok := e.Data.(record.OutputWritten); ok {
@@ -174,7 +173,7 @@ func (b *Bench) Run(job runner.Job, sites string, change func(*runner.Options)) 
 	buildPilot(opts.Sites)
 	ctx, cancel := context.WithTimeout(b.T.Context(), 4*time.Minute)
 	defer cancel()
-	r := runner.Run(ctx, job, opts, runner.Stopper{})
+	r := runner.Run(ctx, opts, job, b.JobOptions(), runner.Stopper{})
 	if b.T.Failed() || testing.Verbose() {
 		for _, e := range events {
 			line, _ := record.EncodeEvent(e)
@@ -206,8 +205,8 @@ func WantOK(t testing.TB, r runner.Result) {
 }
 
 // Impatient makes a run see sooner that a connection is dead.
-func Impatient(lease time.Duration) func(*runner.Options) {
-	return func(o *runner.Options) {
+func Impatient(lease time.Duration) func(*runner.Config) {
+	return func(o *runner.Config) {
 		o.Backends = []gat.Backend{local.Backend{}, ssh.Backend{Limits: shell.Limits{Timeout: 2 * time.Second, KeepAlive: time.Second}}}
 		o.Lease = lease
 	}

@@ -51,7 +51,7 @@ func childMain(text string) int {
 		fmt.Fprintln(os.Stderr, err)
 		return 2
 	}
-	o := runner.Options{Sites: takeAll(file.List, c.Sites), Access: sites.Access{Home: c.Home}, Out: c.Out, State: c.State}
+	o := runner.Config{Sites: takeAll(file.List, c.Sites), Access: sites.Access{Home: c.Home}, State: c.State}
 	Impatient(c.Lease)(&o)
 	o.Patience = c.Patience
 	if o.Poll = c.Poll; c.Poll > 0 {
@@ -67,7 +67,7 @@ func childMain(text string) int {
 			os.Stdout.Write(line)
 		}
 	}
-	r := runner.Run(context.Background(), runner.Job{App: c.App, Workers: c.Workers, Min: c.Min, Checkpoint: c.Checkpoint}, o, runner.Stopper{})
+	r := runner.Run(context.Background(), o, runner.Job{App: c.App, Workers: c.Workers, Min: c.Min, Checkpoint: c.Checkpoint}, runner.Options{Out: c.Out}, runner.Stopper{})
 	return r.Exit
 }
 
@@ -95,7 +95,7 @@ func (b *Bench) StartChild(c Child) *Launcher {
 	if err != nil {
 		b.T.Fatal(err)
 	}
-	x := &Launcher{b: b, Out: c.Out, Began: time.Now(), read: make(chan struct{})}
+	x := &Launcher{b: b, Began: time.Now(), read: make(chan struct{})}
 	ctx, cancel := context.WithCancel(context.Background())
 	x.Cmd = b.Net.Command(ctx, self)
 	x.Cmd.Env = append(os.Environ(), childEnv+"="+string(text))

@@ -28,7 +28,7 @@ func Cluster(t *testing.T, spec testbed.Spec) (*testbed.Cluster, *Bench) {
 }
 
 // Often asks for the jobs more often than users are allowed to.
-func Often(o *runner.Options) { o.Poll = time.Second }
+func Often(o *runner.Config) { o.Poll = time.Second }
 
 // CloseGates undoes OpenGates, also on hosts that others use.
 func (b *Bench) CloseGates() {

@@ -36,7 +36,7 @@ type Live struct {
 }
 
 // Start starts a run. It is waited for when the test ends.
-func (b *Bench) Start(job runner.Job, sites string, change func(*runner.Options)) *Live {
+func (b *Bench) Start(job runner.Job, sites string, change func(*runner.Config)) *Live {
 	b.T.Helper()
 	x := &Live{B: b, more: make(chan struct{}), Graceful: make(chan struct{}), Now: make(chan struct{}), result: make(chan runner.Result, 1)}
 	opts := b.Options(sites)
@@ -49,7 +49,7 @@ func (b *Bench) Start(job runner.Job, sites string, change func(*runner.Options)
 	over := make(chan struct{})
 	go func() {
 		defer close(over)
-		x.result <- runner.Run(ctx, job, opts, runner.Stopper{Graceful: x.Graceful, Now: x.Now})
+		x.result <- runner.Run(ctx, opts, job, b.JobOptions(), runner.Stopper{Graceful: x.Graceful, Now: x.Now})
 	}()
 	b.T.Cleanup(func() {
 		cancel()
@@ -64,14 +64,18 @@ func (b *Bench) Start(job runner.Job, sites string, change func(*runner.Options)
 }
 
 // Options are those of a run at the bench.
-func (b *Bench) Options(sites string) runner.Options {
+func (b *Bench) Options(sites string) runner.Config {
 	b.T.Helper()
-	return runner.Options{
+	return runner.Config{
 		Sites:  b.Sites(sites),
 		Access: b.Access(),
-		Out:    filepath.Join(b.Dir, fmt.Sprintf("out-%d", time.Now().UnixNano())),
 		State:  filepath.Join(b.Dir, "state"),
 	}
+}
+
+// JobOptions returns the options of a job with a new output directory.
+func (b *Bench) JobOptions() runner.Options {
+	return runner.Options{Out: filepath.Join(b.Dir, fmt.Sprintf("out-%d", time.Now().UnixNano()))}
 }
 
 func (x *Live) hear(e record.Event) {

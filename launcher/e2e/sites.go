@@ -59,7 +59,7 @@ type Bad struct {
 	Site   string   // its table in the sites file is called "bad"
 	Says   []string // parts of the error
 	Within time.Duration
-	Change func(*runner.Options)
+	Change func(*runner.Config)
 	Job    runner.Job // what is to run there alone; by default something small
 }
 
@@ -92,7 +92,7 @@ func (b *Bench) Fails(c Bad) {
 }
 
 // Also has the events told to one more.
-func Also(o *runner.Options, see func(record.Event)) {
+func Also(o *runner.Config, see func(record.Event)) {
 	first := o.Events
 	o.Events = func(e record.Event) { first(e); see(e) }
 }

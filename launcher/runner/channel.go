@@ -13,7 +13,7 @@ import (
 
 // attemptOf reads the key with which a stream begins. It returns no job unless the stream comes from
 // the pilot that runs this attempt.
-func (s *Session) attemptOf(ctx context.Context, st *transport.Stream) (j *jobRun, key wire.Key) {
+func (s *Runner) attemptOf(ctx context.Context, st *transport.Stream) (j *jobRun, key wire.Key) {
 	late := time.AfterFunc(access.ChannelTimeout, func() { st.Reset() })
 	if err := wire.ReadValue(st, access.MaxChannelFrame, &key); !late.Stop() || err != nil {
 		return nil, key
@@ -29,7 +29,7 @@ func (s *Session) attemptOf(ctx context.Context, st *transport.Stream) (j *jobRu
 }
 
 // serveChannel connects a worker to the program that its job names, see package channel.
-func (s *Session) serveChannel(ctx context.Context, st *transport.Stream) {
+func (s *Runner) serveChannel(ctx context.Context, st *transport.Stream) {
 	defer st.Close()
 	j, key := s.attemptOf(ctx, st)
 	if j == nil || j.job.Channel == "" {

@@ -108,7 +108,7 @@ func (j *jobRun) follow() error {
 }
 
 // depotLease is [checkpoints.Config.Lease]. No instance of a cloud is paid for to hold checkpoints.
-func (s *Session) depotLease(name string) time.Duration {
+func (s *Runner) depotLease(name string) time.Duration {
 	for _, site := range s.Sites {
 		if site.Name == name && !site.Kind.MakesHosts {
 			return min(s.LeaseOf(site), wire.MaxTime)
@@ -118,7 +118,7 @@ func (s *Session) depotLease(name string) time.Duration {
 }
 
 // askNode returns an answer of this machine's node; zero when that has stopped.
-func askNode[T any](ctx context.Context, s *Session, question func(*core.Node) T) (none T) {
+func askNode[T any](ctx context.Context, s *Runner, question func(*core.Node) T) (none T) {
 	var answer T
 	if s.Agent.Call(ctx, func(_ time.Duration, n *core.Node) { answer = question(n) }) != nil {
 		return none
@@ -142,7 +142,7 @@ func (j *jobRun) warnOfFiles(rank uint32, text string) {
 }
 
 // answerVersions answers a pilot about the live files or checkpoints of an attempt that it runs.
-func (s *Session) answerVersions(ctx context.Context, from transport.Peer, m wire.Message) (reply wire.VersionReply, err error) {
+func (s *Runner) answerVersions(ctx context.Context, from transport.Peer, m wire.Message) (reply wire.VersionReply, err error) {
 	pilot := wire.Peer{ID: from.ID, Site: from.Site}
 	running := func(id wire.JobID, a wire.Attempt) bool {
 		return askNode(ctx, s, func(n *core.Node) bool { return n.Runs(id, from.ID, a) })

@@ -13,7 +13,7 @@ import (
 
 // TestWrongKinds has a hub send every kind of message on every kind of stream to the launcher.
 func TestWrongKinds(t *testing.T) {
-	s := newSession(Options{State: filepath.Join(t.TempDir(), "state")})
+	s := newSession(Config{State: filepath.Join(t.TempDir(), "state")})
 	s.OneJob = true
 	s.Keys = &record.Keys{Epoch: 1} // the test needs the session's CA
 	if err := s.Open(t.Context(), ""); err != nil {

@@ -21,7 +21,7 @@ type lateInputs struct {
 }
 
 // serveInputs tells the pilot of such a job which file set it has.
-func (s *Session) serveInputs(ctx context.Context, st *transport.Stream) {
+func (s *Runner) serveInputs(ctx context.Context, st *transport.Stream) {
 	defer st.Close()
 	j, key := s.attemptOf(ctx, st)
 	if j == nil || !j.job.submitted() {

@@ -5,7 +5,6 @@ import (
 	"io/fs"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
@@ -120,74 +119,37 @@ type Input struct {
 	SHA256 string // Src is a URL, of content with this digest
 }
 
-// Options say how to run a job.
+// Options are the settings of one job that do not concern its workers.
 type Options struct {
-	sites.Access
+	Out      string // output directory; empty means ./zorilla-RUN
+	Unlisted bool   // the job is no run of its own: ps and logs do not know it, and it has no report.json
 
-	Sites []*sites.Site // where; at least one
-	Out   string        // output directory; empty means ./zorilla-SESSION
-	State string        // state directory; empty means $XDG_STATE_HOME/zorilla or its default
-
-	// These are for sessions that stay, see [Up].
-	Name     string        // of the session; empty means that of its run
-	Idle     time.Duration // for which a pilot waits for work; 0 means [DefaultIdle]
-	Unlisted bool          // the job is no run of its own: ps and logs do not know it, and it has no report.json
-
-	// Killed is the session of a sweep that is taken over; nil: the sweep had machines of its own.
-	Killed *KilledSession
 	// Saved is the source of a job that is taken over, if it comes from [ReadSavedJob].
 	Saved *SavedJob
 
-	// MaxCost caps what all clouds together may cost, and is the user's yes to spending that.
-	// 0 means that the user is asked about the cap of each site.
-	MaxCost iaas.Money
-
-	// InPlace moves the files that come home from the output directory to where the program would
-	// have put them here, at the end: see package inplace.
+	// InPlace moves the result files from the output directory to where the program would have put
+	// them on this machine, at the end. See package inplace.
 	InPlace bool
-	// OnEnd is a command that is kept in the run's state, for the caller to run: see package onend.
+	// OnEnd is a command that is saved in the run's state, for the caller to run with [RunOnEnd].
 	OnEnd string
 
-	// Lease is how long workers go on when this machine is not heard; 0 means [session.DefaultLease]; a
-	// site's own lease goes first. Results wait for home as [job.Stay] says.
-	Lease time.Duration
-	// Patience is how long everything else at a site lives when this machine is not heard, and how
-	// long a site is waited for that alone is cut off. 0 means 10 minutes, or Lease if
-	// that is shorter.
-	Patience time.Duration
+	Version  string   // of the submitting program; a session in the background refuses other versions
+	Remarks  []string // reported at the start
+	Warnings []string // reported at the start
+	Command  []string // the command line, for ps and the report; in [Run], nil means that of the Config
 
-	// UploadLimit bounds the bytes per second of files and packages that this machine sends; 0 means no bound.
-	UploadLimit int64
-
-	Pilot    string   // explicit pilot binary; empty means the bundle's chain
-	Version  string   // shown in reports
-	Remarks  []string // said at the start
-	Warnings []string // said at the start, with the first events
-	Command  []string // the command line, for ps and the report
-
-	// Poll is how often a queueing system is asked for jobs at most; 0 means what its backend
-	// says, which is once a minute for all runs of the user together.
-	Poll time.Duration
-
-	// Verbose has agents log more, and brings the log of a site's hub into the run's
-	// state directory when a pilot of the site is lost or the site fails.
-	Verbose bool
-
-	// Events takes every event, in order, one call at a time. It must not block for long:
-	// while it does, workers that print are held back. Nil discards them.
+	// Events receives every event of the job, in order, one call at a time. While it blocks,
+	// workers that print are held back. It may be nil.
 	Events func(record.Event)
 
-	// Unseen says that nobody looks at what the tasks of a sweep print: then it is in the
-	// output directory, and no events tell of it.
+	// Unseen suppresses the events with the output of a sweep's tasks. The output is still written
+	// to the output directory.
 	Unseen bool
 
-	// Notes returns what the caller adds to the report. It is called after the last event;
-	// it may be nil.
+	// Notes returns the caller's additions to the report. It is called after the last event.
+	// It may be nil.
 	Notes func() []string
 }
-
-// command is the command line as it may be written down and shared.
-func (o *Options) command() []string { return record.ShortCommand(record.MaskEnv(o.Command)) }
 
 // wanted is what the job wants of its sites.
 func (job *Job) wanted() sites.Wanted {

@@ -32,7 +32,7 @@ import (
 // A jobRun is one job of a session: its program and inputs, the directory where its
 // results go, and how its workers do.
 type jobRun struct {
-	session *Session
+	session *Runner
 	opts    Options
 
 	name  string // of its run
@@ -54,7 +54,7 @@ type jobRun struct {
 
 	work  context.Context // ends when the job is closed
 	halt  context.CancelFunc
-	users sync.WaitGroup // see [Session.with]
+	users sync.WaitGroup // see [Runner.with]
 	meter session.Meter
 
 	sweep    *sweepRun // nil: every worker runs the program once
@@ -91,7 +91,7 @@ type jobRun struct {
 }
 
 // newJob is a job that is to run in the session.
-func (s *Session) newJob(want Job, opts Options) *jobRun {
+func (s *Runner) newJob(want Job, opts Options) *jobRun {
 	want.locate()
 	want.Umask = cmp.Or(want.Umask, disk.ProcessUmask())
 	if want.Resume { // the results belong to the killed command as well
@@ -100,7 +100,7 @@ func (s *Session) newJob(want Job, opts Options) *jobRun {
 	if want.Packages != nil && s.OneJob {
 		s.Installed = want.Packages.Installed()
 	}
-	opts.Command = opts.command()
+	opts.Command = maskedCommand(opts.Command)
 	j := &jobRun{session: s, name: string(s.ID), opts: opts, job: want, began: time.Now(), ended: make(chan core.JobEnded, 1), wishes: newWishes(),
 		lost: make(map[uint32]wire.ExitReason), pilots: make(map[wire.NodeID]wire.Peer)}
 	rand.Read(j.jobID[:])
@@ -404,7 +404,7 @@ func (j *jobRun) conclude(end core.JobEnded, err error) Result {
 	j.events.Emit(over)
 	j.events.Close()
 	r.Report, r.Status, r.State = j.journal.Report(), j.journal.Status(), j.dir
-	r.Report.Command, r.Report.Version = j.opts.Command, j.opts.Version
+	r.Report.Command, r.Report.Version = j.opts.Command, j.session.config.Version
 	if j.last { // else the session's end tells what is left
 		r.Report.Leftovers = record.LeftoversOf(j.session.Run.Ledger.All(), j.session.ReasonOf)
 		j.session.Run.Operations.Flush()

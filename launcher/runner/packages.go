@@ -134,7 +134,7 @@ func (j *jobRun) packageSet(ctx context.Context, want *wire.PackagesWanted) (sta
 const waitEvery = 10 * time.Second
 
 // servePackages tells a pilot which file set has the packages of a job for its platform.
-func (s *Session) servePackages(ctx context.Context, st *transport.Stream) {
+func (s *Runner) servePackages(ctx context.Context, st *transport.Stream) {
 	defer st.Close()
 	want, err := wire.ReadAs[*wire.PackagesWanted](st, 0)
 	if err != nil {
@@ -160,7 +160,7 @@ func (s *Session) servePackages(ctx context.Context, st *transport.Stream) {
 }
 
 // answerWithSet tells a pilot to wait while a file set is made, and then its name.
-func (s *Session) answerWithSet(ctx context.Context, st *transport.Stream, build func() (staging.Name, error)) {
+func (s *Runner) answerWithSet(ctx context.Context, st *transport.Stream, build func() (staging.Name, error)) {
 	answer := make(chan *wire.Packages, 1)
 	go func() {
 		name, err := build()

@@ -29,20 +29,20 @@ func (j *jobRun) copies(set *staging.Built) (n int64) {
 // pilot binaries that are at hand. What is wrong with the job or the options is
 // an error, as in a run; that the sites have too little room is not, see
 // [provision.Plan.Capacity].
-func PlanRun(ctx context.Context, job Job, opts Options) (*provision.Plan, error) {
-	j := newSession(opts).newJob(job, opts)
+func PlanRun(ctx context.Context, cfg Config, job Job, opts Options) (*provision.Plan, error) {
+	j := newSession(cfg).newJob(job, opts)
 	if err := j.check(); err != nil {
 		return nil, err
 	}
 	notes := j.session.Size(j.job.size())
-	opts.Sites = j.session.Sites
+	cfg.Sites = j.session.Sites
 	set, err := staging.Build(ctx, j.inputs(), staging.BuildOptions{LeaveOut: job.Project.LeavesOut})
 	if err != nil {
 		return nil, err
 	}
 	p := &provision.Plan{App: cmp.Or(job.Name, job.App), Kind: j.app.Kind.String(), Workers: j.job.Workers, Min: j.job.Min, Inputs: set.Size(), Copies: j.copies(set), Takes: j.takes(),
 		InPlace: opts.InPlace, OnEnd: opts.OnEnd != "",
-		Capacity: sites.CapacityOf(j.job.wanted(), opts.Sites, nil)}
+		Capacity: sites.CapacityOf(j.job.wanted(), cfg.Sites, nil)}
 	if j.sweep != nil {
 		p.Tasks, p.First = j.sweep.tasks.Count(), j.sweep.first(0)
 	}
@@ -65,14 +65,14 @@ func PlanRun(ctx context.Context, job Job, opts Options) (*provision.Plan, error
 			p.Notes = append(p.Notes, n.Text)
 		}
 	}
-	if n := j.job.network(len(opts.Sites)); n != "" {
+	if n := j.job.network(len(cfg.Sites)); n != "" {
 		p.Notes = append(p.Notes, j.job.describeNetwork(n))
 	}
 	for _, text := range append(j.opts.Warnings, j.inputWarnings(set)...) {
 		p.Notes = append(p.Notes, "warning: "+text)
 	}
 	p.Room, p.AllKnown = p.Capacity.Workers()
-	finder := binary.New(binary.Options{Pilot: opts.Pilot, Go: "none"})
+	finder := binary.New(binary.Options{Pilot: cfg.Pilot, Go: "none"})
 	defer finder.Close()
 	pilotBinary, err := finder.Find(ctx, "linux/amd64")
 	if err == nil {
@@ -80,9 +80,9 @@ func PlanRun(ctx context.Context, job Job, opts Options) (*provision.Plan, error
 	} else if _, ok := errors.AsType[*binary.NotFoundError](err); !ok {
 		return nil, err
 	}
-	for _, site := range opts.Sites {
-		sp, err := provision.PlanSite(site, provision.PlanRequest{Session: j.session.ID, Backends: opts.Backends, Cloud: j.account(), Pilot: p.Pilot, Walltime: j.job.Walltime, Lease: j.session.LeaseOf(site), Patience: j.session.Patience()})
-		if err = cmp.Or(err, provision.CheckPublicHub(opts.Sites, site)); err != nil {
+	for _, site := range cfg.Sites {
+		sp, err := provision.PlanSite(site, provision.PlanRequest{Session: j.session.ID, Backends: cfg.Backends, Cloud: j.account(), Pilot: p.Pilot, Walltime: j.job.Walltime, Lease: j.session.LeaseOf(site), Patience: j.session.Patience()})
+		if err = cmp.Or(err, provision.CheckPublicHub(cfg.Sites, site)); err != nil {
 			return nil, fmt.Errorf("site %s: %w", site.Name, err)
 		}
 		for _, n := range notes {
@@ -100,12 +100,12 @@ func PlanRun(ctx context.Context, job Job, opts Options) (*provision.Plan, error
 		if list := j.programs(); len(list) > 0 && !site.Local() {
 			sp.Step("a pilot without %s on its PATH leaves, and says so", strings.Join(list, ", "))
 		}
-		if j.job.mayHaveNetwork(len(opts.Sites)) {
+		if j.job.mayHaveNetwork(len(cfg.Sites)) {
 			sp.Step("%s", provision.NotedNetwork(site))
 		}
-		sp.PublicHubs(site, opts.Sites)
+		sp.PublicHubs(site, cfg.Sites)
 		p.Sites = append(p.Sites, sp)
 	}
-	p.Scripts = provision.PlanScripts(opts.Sites, j.pathSurvey().Paths())
+	p.Scripts = provision.PlanScripts(cfg.Sites, j.pathSurvey().Paths())
 	return p, nil
 }

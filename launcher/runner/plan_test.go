@@ -27,7 +27,7 @@ func TestPlanNamesScriptsAsReceiptsDo(t *testing.T) {
 		t.Fatal(err)
 	}
 	sites := []*sites.Site{sites.LocalSite(), {Name: "das", URLs: []*url.URL{u}, Hosts: []string{"node1"}, Slots: 1}}
-	plan, err := runner.PlanRun(t.Context(), runner.Job{App: app, Workers: 1}, runner.Options{Sites: sites})
+	plan, err := runner.PlanRun(t.Context(), runner.Config{Sites: sites}, runner.Job{App: app, Workers: 1}, runner.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}

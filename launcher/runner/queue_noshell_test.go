@@ -22,12 +22,12 @@ import (
 func TestQueueNoShellAlone(t *testing.T) {
 	b := localBench(t)
 	q := newFakeQueue(t, "fake")
-	var o runner.Options
+	var o runner.Config
 	noShell(q)(&o)
 	job := runner.Job{App: b.Script("true\n"), Workers: 1}
 	const want = `public = "HOST:PORT"`
 
-	_, err := runner.PlanRun(t.Context(), job, o)
+	_, err := runner.PlanRun(t.Context(), o, job, runner.Options{})
 	e2e.WantError(t, err, "site fake", want)
 	if c := check.Sites(t.Context(), o.Sites, check.Options{Access: o.Access})[0]; len(c.Wrong) != 1 || !strings.Contains(c.Wrong[0], want) {
 		t.Errorf("the check finds %q, want only that a public hub is missing", c.Wrong)
@@ -49,7 +49,7 @@ func TestQueueNoShellCancelled(t *testing.T) {
 	x := b.Start(runner.Job{App: b.Script("true\n"), Workers: 1}, e2e.BadURL("local:"), noShell(q, public))
 	x.Site("fake", record.SiteQueued, time.Minute)
 
-	var o runner.Options
+	var o runner.Config
 	noShell(q)(&o)
 	report, err := cleanup.Run(t.Context(), cleanup.Options{Access: o.Access, Runs: []string{x.Name}, State: stateNow(b, x)})
 	if err != nil || len(report.Runs) != 1 || len(report.Runs[0].Left) > 0 || len(report.Runs[0].Removed) != 1 {
@@ -68,8 +68,8 @@ func TestQueueNoShellCancelled(t *testing.T) {
 }
 
 // noShell makes a run use the queue without a shell, beside other sites.
-func noShell(q *fakeQueue, others ...*sites.Site) func(*runner.Options) {
-	return func(o *runner.Options) {
+func noShell(q *fakeQueue, others ...*sites.Site) func(*runner.Config) {
+	return func(o *runner.Config) {
 		backend, site := e2e.NoShell{Backend: q}, q.site(1)
 		site.Kind = backend.Kind()
 		o.Backends, o.Sites, o.Poll = []gat.Backend{backend}, append(others, site), 50*time.Millisecond

@@ -31,7 +31,7 @@ func startIn(b *e2e.Bench, job runner.Job, sites ...*sites.Site) *e2e.Live {
 
 func startWith(b *e2e.Bench, queues []*fakeQueue, job runner.Job, sites ...*sites.Site) *e2e.Live {
 	b.T.Helper()
-	return b.Start(job, "[site.none]\nurl = \"local:\"\n", func(o *runner.Options) {
+	return b.Start(job, "[site.none]\nurl = \"local:\"\n", func(o *runner.Config) {
 		o.Dial, o.Sites, o.Backends, o.Poll = nil, sites, []gat.Backend{local.Backend{}}, 50*time.Millisecond
 		for _, q := range queues {
 			o.Backends = append(o.Backends, q)

@@ -37,11 +37,24 @@ type Stopper struct {
 
 // Run runs one job in a session of its own and leaves nothing behind. When ctx
 // ends everything is cleaned up as if Stopper.Now were closed.
-func Run(ctx context.Context, job Job, opts Options, stop Stopper) Result {
-	if opts.Unlisted = false; job.Resume {
-		return takeOver(ctx, job, opts, stop)
+func Run(ctx context.Context, cfg Config, job Job, opts Options, stop Stopper) Result {
+	if opts.Command == nil {
+		opts.Command = cfg.Command
 	}
-	s := newSession(opts)
+	if events := cfg.Events; events != nil {
+		jobEvents := opts.Events
+		opts.Events = func(e record.Event) {
+			events(e)
+			if jobEvents != nil {
+				jobEvents(e)
+			}
+		}
+	}
+	cfg.Events = opts.Events
+	if opts.Unlisted = false; job.Resume {
+		return takeOver(ctx, cfg, job, opts, stop)
+	}
+	s := newSession(cfg)
 	s.OneJob = true
 	j := s.newJob(job, opts)
 	if err := j.check(); err != nil {
@@ -70,7 +83,7 @@ func Run(ctx context.Context, job Job, opts Options, stop Stopper) Result {
 }
 
 // dedicate fits a session to its only job, and returns what is to be told of that.
-func (s *Session) dedicate(j *jobRun, size sites.Needs) []record.Noted {
+func (s *Runner) dedicate(j *jobRun, size sites.Needs) []record.Noted {
 	s.Programs, s.Survey = j.programs(), j.pathSurvey()
 	s.JobNetwork = j.job.mayHaveNetwork(len(s.Sites))
 	s.Cloud = j.account()
@@ -78,7 +91,7 @@ func (s *Session) dedicate(j *jobRun, size sites.Needs) []record.Noted {
 }
 
 // endWith cleans the sites after their last job, and says how that ended.
-func (s *Session) endWith(j *jobRun, end core.JobEnded, err error) Result {
+func (s *Runner) endWith(j *jobRun, end core.JobEnded, err error) Result {
 	s.close()
 	j.last = true
 	if j.left = s.Keys != nil && end.Outcome == record.OutcomeSites && s.AgentsLeft(); !j.left {

@@ -17,25 +17,26 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/spool"
 )
 
-// A Session is a [session.Session] with the jobs that run in it. It passes each event and
+// A Runner is a [session.Session] with the jobs that run in it. It passes each event and
 // stream of the network to the job that it is for.
-type Session struct {
+type Runner struct {
 	*session.Session
 	staying // zero when it has one job
+	config  Config
 
 	mu   sync.Mutex
 	jobs map[wire.JobID]*jobRun
 }
 
-func newSession(o Options) *Session {
-	return &Session{jobs: make(map[wire.JobID]*jobRun), Session: session.New(session.Config{
+func newSession(o Config) *Runner {
+	return &Runner{config: o, jobs: make(map[wire.JobID]*jobRun), Session: session.New(session.Config{
 		Access: o.Access, Sites: o.Sites, State: o.State, Lease: o.Lease, Patience: o.Patience, Poll: o.Poll, UploadLimit: o.UploadLimit,
-		Pilot: o.Pilot, Version: o.Version, Command: o.command(), Verbose: o.Verbose, Events: o.Events,
+		Pilot: o.Pilot, Version: o.Version, Command: maskedCommand(o.Command), Verbose: o.Verbose, Events: o.Events,
 	})}
 }
 
 // start makes the network and brings up the sites, which goes on after it returns.
-func (s *Session) start() error {
+func (s *Runner) start() error {
 	err := s.Start(session.Jobs{
 		Home: s, Effects: s.effects, Versions: s.answerVersions, Moved: s.moved, Tick: s.tick,
 		Streams: map[wire.StreamKind]transport.Handler{
@@ -54,14 +55,14 @@ func (s *Session) start() error {
 }
 
 // close cancels the jobs that are left and cleans up at all sites.
-func (s *Session) close() {
+func (s *Runner) close() {
 	s.mu.Lock()
 	ids := slices.Collect(maps.Keys(s.jobs))
 	s.mu.Unlock()
 	s.Close(ids)
 }
 
-func (s *Session) tick() {
+func (s *Runner) tick() {
 	for _, j := range s.all() {
 		s.with(s.Life, j.jobID, func(context.Context, *jobRun) {
 			j.lookAtOut()
@@ -77,7 +78,7 @@ func (s *Session) tick() {
 
 // Event implements [agent.Home]: it turns what the primary tells into what the
 // user is told.
-func (s *Session) Event(e core.Event) {
+func (s *Runner) Event(e core.Event) {
 	switch e := e.(type) {
 	case core.PeerUp:
 		s.Supply.PeerUp(e.Peer)
@@ -130,14 +131,14 @@ func (s *Session) Event(e core.Event) {
 
 // Collect implements [agent.Home]: it waits until all that a worker printed is
 // in its files, and fetches the files it left.
-func (s *Session) Collect(ctx context.Context, c core.Collect) error {
+func (s *Runner) Collect(ctx context.Context, c core.Collect) error {
 	err := results.ErrOver
 	s.with(ctx, c.Key.Job, func(ctx context.Context, j *jobRun) { err = j.sink.Collect(ctx, c) })
 	return err
 }
 
 // output takes one output stream.
-func (s *Session) output(ctx context.Context, st *transport.Stream) {
+func (s *Runner) output(ctx context.Context, st *transport.Stream) {
 	out, err := spool.ReadOutput(ctx, st)
 	if err != nil {
 		st.Reset()
@@ -151,27 +152,27 @@ func (s *Session) output(ctx context.Context, st *transport.Stream) {
 
 // moved has a node send its outputs anew, from where they are, because there is
 // a better path to it now.
-func (s *Session) moved(node wire.NodeID) {
+func (s *Runner) moved(node wire.NodeID) {
 	for _, j := range s.all() {
 		j.sink.Moved(node)
 	}
 }
 
 // jobOf returns a job of the session; nil when there is none of that name.
-func (s *Session) jobOf(id wire.JobID) *jobRun {
+func (s *Runner) jobOf(id wire.JobID) *jobRun {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.jobs[id]
 }
 
 // leads reports whether this machine's node has a job. It does until all pilots know of the job's end.
-func (s *Session) leads(id wire.JobID) bool {
+func (s *Runner) leads(id wire.JobID) bool {
 	return askNode(s.Life, s, func(n *core.Node) bool { _, ok := n.Job(id); return ok })
 }
 
 // with runs f for a job, and reports whether there is one. Closing the job ends f's context and
 // waits for f, so that nothing writes to its results afterwards.
-func (s *Session) with(ctx context.Context, id wire.JobID, f func(context.Context, *jobRun)) bool {
+func (s *Runner) with(ctx context.Context, id wire.JobID, f func(context.Context, *jobRun)) bool {
 	s.mu.Lock()
 	j := s.jobs[id]
 	if j == nil {
@@ -191,21 +192,21 @@ func (s *Session) with(ctx context.Context, id wire.JobID, f func(context.Contex
 }
 
 // all returns the session's jobs.
-func (s *Session) all() []*jobRun {
+func (s *Runner) all() []*jobRun {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Collect(maps.Values(s.jobs))
 }
 
 // cancel ends all jobs, as others may ask for over the control socket.
-func (s *Session) cancel(now bool) {
+func (s *Runner) cancel(now bool) {
 	for _, j := range s.all() {
 		j.cancel(now)
 	}
 }
 
 // serveReversePort answers a pilot about a port that a job shares.
-func (s *Session) serveReversePort(ctx context.Context, st *transport.Stream) {
+func (s *Runner) serveReversePort(ctx context.Context, st *transport.Stream) {
 	ServePilot(ctx, st, st.Peer().ID, func(id wire.JobID) *Gateway {
 		if j := s.jobOf(id); j != nil {
 			return j.gateway
@@ -215,6 +216,6 @@ func (s *Session) serveReversePort(ctx context.Context, st *transport.Stream) {
 }
 
 // openAccess opens a stream into a worker. A job is entered before there is an agent, but has no worker then.
-func (s *Session) openAccess(ctx context.Context, pilot wire.NodeID) (net.Conn, error) {
+func (s *Runner) openAccess(ctx context.Context, pilot wire.NodeID) (net.Conn, error) {
 	return s.Agent.OpenAccess(ctx, pilot)
 }

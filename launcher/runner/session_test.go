@@ -37,7 +37,7 @@ func TestSessionOfJobs(t *testing.T) {
 	var logins atomic.Int32
 	site := sites.LocalSite()
 	site.Slots, site.Cores = 2, 2
-	s, err := Up(t.Context(), Job{}, Options{Sites: []*sites.Site{site}, Access: sites.Access{Backends: []gat.Backend{counted{logins: &logins}}, Home: dir}, State: filepath.Join(dir, "state")})
+	s, err := Up(t.Context(), Config{Sites: []*sites.Site{site}, Access: sites.Access{Backends: []gat.Backend{counted{logins: &logins}}, Home: dir}, State: filepath.Join(dir, "state")})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -117,7 +117,7 @@ func TestSessionOfJobs(t *testing.T) {
 }
 
 // fetchAs asks the session's pilot for a set of files as one of a job's.
-func fetchAs(t *testing.T, job wire.JobID, set staging.Name, s *Session, patience time.Duration) error {
+func fetchAs(t *testing.T, job wire.JobID, set staging.Name, s *Runner, patience time.Duration) error {
 	t.Helper()
 	pilot, ok := s.Supply.PilotOf("local")
 	if !ok {

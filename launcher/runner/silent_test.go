@@ -44,7 +44,7 @@ var silentSite = sites.Site{Name: "silent", URLs: []*url.URL{{Scheme: "silent", 
 func TestSilentSite(t *testing.T) {
 	b := localBench(t)
 	site, here := silentSite, sites.Site{Name: "here", URLs: []*url.URL{{Scheme: "local"}}, Kind: gat.Kind{Here: true}, Pilots: 1, Slots: 1}
-	x := b.Start(runner.Job{App: b.Script("echo hello\n"), Workers: 1}, "[site.none]\nurl = \"local:\"\n", func(o *runner.Options) {
+	x := b.Start(runner.Job{App: b.Script("echo hello\n"), Workers: 1}, "[site.none]\nurl = \"local:\"\n", func(o *runner.Config) {
 		o.Dial, o.Sites, o.Backends = nil, []*sites.Site{&site, &here}, []gat.Backend{local.Backend{}, silent{}}
 	})
 	r := x.End(2 * time.Minute)

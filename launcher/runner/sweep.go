@@ -157,7 +157,7 @@ func (s *sweepRun) spec() *sweep.Spec {
 }
 
 // effects does what the core of this machine's node wants done for sweeps.
-func (s *Session) effects(ctx context.Context, fx core.Effects) {
+func (s *Runner) effects(ctx context.Context, fx core.Effects) {
 	for _, p := range fx.Prepares {
 		s.Agent.Go(func() {
 			var set staging.Name

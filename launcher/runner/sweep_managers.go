@@ -83,7 +83,7 @@ func (m *managers) served(site string, p hub.Packages) {
 }
 
 // serveStock answers a hub that fetches what it needs to manage a sweep.
-func (s *Session) serveStock(ctx context.Context, st *transport.Stream) {
+func (s *Runner) serveStock(ctx context.Context, st *transport.Stream) {
 	hub.ServeQuery(st, func(q *hub.Query) (a hub.Answer, err error) {
 		err = errors.New("this node is no manager of the job")
 		appointed := false

@@ -27,7 +27,7 @@ func TestUncopiedOwnFiles(t *testing.T) {
 				t.Fatal(err)
 			}
 			run := &record.Dir{Path: filepath.Join(state, "runs", "run")}
-			j := &jobRun{out: &record.Out{Path: state}, session: &Session{Session: &session.Session{Run: run}}}
+			j := &jobRun{out: &record.Out{Path: state}, session: &Runner{Session: &session.Session{Run: run}}}
 			c := &ownCopy{Inputs: []staging.Input{{Src: dir, Dst: "data"}}}
 			c.Stamp, _ = stampOf(c.Inputs, j.leaveOut())
 			s := &sweepRun{

@@ -15,12 +15,6 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
 )
 
-// A KilledSession is a session that stayed, and whose process is dead.
-type KilledSession struct {
-	Run  string
-	Size Job // as for [Up]
-}
-
 // A SavedJob is a sweep as its first launcher understood it. Reading the command again could give
 // another job, or none, when the user has edited or removed files.
 type SavedJob struct {
@@ -74,11 +68,11 @@ func ReadSavedJob(run record.RunInfo) *SavedJob {
 type takenRun struct{ *jobRun }
 
 // takeOver is [Run] for a sweep whose launcher was killed: see package resume.
-func takeOver(ctx context.Context, job Job, opts Options, stop Stopper) Result {
+func takeOver(ctx context.Context, cfg Config, job Job, opts Options, stop Stopper) Result {
 	var j takenRun
-	of, id := opts, job.Again
-	if opts.Killed != nil { // the session has a record of its own
-		id, of.Events = opts.Killed.Run, func(e record.Event) {
+	of, id := cfg, job.Again
+	if cfg.Killed != "" { // the session has a record of its own
+		id, of.Events = cfg.Killed, func(e record.Event) {
 			if _, end := e.Data.(record.RunEnded); !end {
 				j.events.Emit(e.Data)
 			}
@@ -96,13 +90,13 @@ func takeOver(ctx context.Context, job Job, opts Options, stop Stopper) Result {
 		return j.refuse(record.OutcomeUsage, record.ExitUsage, err)
 	}
 	defer j.release()
-	if opts.Killed != nil {
+	if cfg.Killed != "" {
 		defer s.closeRecord()
 	}
 	j.announce(notes)
 	j.enter()
 	end, err := j.execute(s.Work, stop, func() (err error) {
-		if err = s.start(); err == nil && opts.Killed != nil { // sites that need the user name the session's run
+		if err = s.start(); err == nil && cfg.Killed != "" { // sites that need the user name the session's run
 			s.control, err = record.ServeControl(s.Run, record.Controls{Cancel: j.cancel, Redial: s.Redial, Overlay: s.Overlay})
 		}
 		return err
@@ -114,7 +108,7 @@ func takeOver(ctx context.Context, job Job, opts Options, stop Stopper) Result {
 		return j.endBeforeOthers(end, err)
 	}
 	r := s.endWith(j.jobRun, end, err)
-	if opts.Killed != nil && !r.Resumable {
+	if cfg.Killed != "" && !r.Resumable {
 		s.tellEnd(nil)
 	}
 	return r
@@ -122,8 +116,8 @@ func takeOver(ctx context.Context, job Job, opts Options, stop Stopper) Result {
 
 // earlierSize is what the earlier launcher has asked of queues.
 func (j takenRun) earlierSize() sites.Needs {
-	if k := j.opts.Killed; k != nil {
-		return k.Size.size()
+	if k := j.session.config; k.Killed != "" {
+		return k.Size.needs()
 	}
 	return j.job.size()
 }
@@ -138,7 +132,7 @@ func (j takenRun) reopen(ctx context.Context) (err error) {
 	j.jobID, j.job.Env, j.job.Stdin, j.job.StdinFrom = saved.Job, saved.Env, saved.Stdin, nil
 	j.secret = saved.Secret
 	j.record, j.events = s.Run, s.Events
-	if j.words, err = j.job.words(); err == nil && j.opts.Killed != nil {
+	if j.words, err = j.job.words(); err == nil && s.config.Killed != "" {
 		if j.record, err = s.State.TakeOver(j.name); err == nil {
 			j.events = record.NewEmitter(j.name, j.record.Journal, j.opts.Events)
 		}

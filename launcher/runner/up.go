@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/launcher/provision/cloud"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/session"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -24,10 +25,8 @@ const (
 	MaxJobs          = 200            // at a time; more wait. A node needs room for ended ones too, see [core.MaxJobs].
 )
 
-// staying is the part of a [Session] that outlives jobs. The session's lock guards the last group.
+// staying is the part of a [Runner] that outlives jobs. The session's lock guards the last group.
 type staying struct {
-	size      Job
-	opts      Options
 	control   *record.ControlServer
 	semaphore chan struct{}  // of jobs
 	running   sync.WaitGroup // calls of RunJob
@@ -41,15 +40,15 @@ type staying struct {
 	lastUse    time.Time // by the wall clock, which runs through suspend
 }
 
-// Up starts a session that stays until [Session.Down], and returns before the first pilot is there.
-// Size says how much to ask of queues and clouds; only its numbers count. When ctx ends the session
+// Up starts a session that stays until [Runner.Down], and returns before the first pilot is there.
+// When ctx ends the session
 // goes down at once.
-func Up(ctx context.Context, size Job, opts Options) (*Session, error) {
+func Up(ctx context.Context, opts Config) (*Runner, error) {
 	if len(opts.Sites) == 0 {
 		return nil, errors.New("no sites")
 	}
-	size.Workers, size.Min = max(size.Workers, 1), 1
-	var s *Session
+	size := opts.Size
+	var s *Runner
 	events := opts.Events
 	opts.Events = func(e record.Event) {
 		if s.tellJobs(e.Data); events != nil {
@@ -57,18 +56,18 @@ func Up(ctx context.Context, size Job, opts Options) (*Session, error) {
 		}
 	}
 	s = newSession(opts)
-	s.staying = staying{size: size, opts: opts, semaphore: make(chan struct{}, MaxJobs), down: newWishes(), done: make(chan struct{}),
+	s.staying = staying{semaphore: make(chan struct{}, MaxJobs), down: newWishes(), done: make(chan struct{}),
 		siteStates: make(map[string]record.SiteChanged), lastUse: time.Now().Round(0)}
 	s.Name, s.Idle = cmp.Or(opts.Name, string(s.ID)), cmp.Or(opts.Idle, DefaultIdle)
 	s.Supply.Stay(cmp.Or(size.Walltime, DefaultPilotTime))
-	s.Cloud = s.newJob(size, opts).account()
+	s.Cloud = &cloud.Account{Cap: opts.MaxCost, Job: cloud.Job{Wanted: size.wanted()}}
 	if cache, err := packages.OpenCache(""); err == nil { // else the first job with packages tells it
 		s.Installed = cache.Installed()
 	}
 	if opts.Name != "" && slices.ContainsFunc(s.Sites, session.Managed) {
 		s.Keys = &record.Keys{Epoch: 1, Command: opts.Command}
 	}
-	notes := s.Size(size.size())
+	notes := s.Size(size.needs())
 	if err := sites.CapacityOf(size.wanted(), s.Sites, nil).Err(); err != nil {
 		return nil, err
 	}
@@ -103,7 +102,7 @@ func Up(ctx context.Context, size Job, opts Options) (*Session, error) {
 }
 
 // Stop has the session cancel its jobs, gracefully or at once, and clean up. It does not wait.
-func (s *Session) Stop(now bool) {
+func (s *Runner) Stop(now bool) {
 	s.mu.Lock()
 	s.down.make(false)
 	s.down.make(now)
@@ -112,22 +111,22 @@ func (s *Session) Stop(now bool) {
 }
 
 // Stopping returns a channel that is closed when the session takes no more jobs.
-func (s *Session) Stopping() <-chan struct{} { return s.down.graceful }
+func (s *Runner) Stopping() <-chan struct{} { return s.down.graceful }
 
 // Wait returns when the session has ended. The report lists what may be left at the sites.
-func (s *Session) Wait() Result {
+func (s *Runner) Wait() Result {
 	<-s.done
 	return s.result
 }
 
 // Down is Stop and Wait.
-func (s *Session) Down(now bool) Result {
+func (s *Runner) Down(now bool) Result {
 	s.Stop(now)
 	return s.Wait()
 }
 
 // finish cleans up after the last job, and closes the session's record.
-func (s *Session) finish(err error) {
+func (s *Runner) finish(err error) {
 	defer close(s.done)
 	s.close()
 	end, dir := s.tellEnd(err), s.Run
@@ -140,7 +139,7 @@ func (s *Session) finish(err error) {
 }
 
 // tellEnd tells the session's last event.
-func (s *Session) tellEnd(err error) record.RunEnded {
+func (s *Runner) tellEnd(err error) record.RunEnded {
 	end := record.RunEnded{Outcome: record.OutcomeOK, Wall: time.Since(s.Run.Ledger.Begun().Time).Seconds()}
 	if err != nil {
 		end.Outcome, end.Exit, end.Error = record.OutcomeSites, record.ExitSites, err.Error()
@@ -150,7 +149,7 @@ func (s *Session) tellEnd(err error) record.RunEnded {
 }
 
 // closeRecord closes a record that the session shares with no job.
-func (s *Session) closeRecord() {
+func (s *Runner) closeRecord() {
 	s.Events.Close()
 	if s.control != nil {
 		s.control.Close()
@@ -160,7 +159,7 @@ func (s *Session) closeRecord() {
 }
 
 // stopUnused ends a session that its user has forgotten, or can no longer reach.
-func (s *Session) stopUnused() {
+func (s *Runner) stopUnused() {
 	s.mu.Lock()
 	unused := s.calls == 0 && time.Since(s.lastUse) > max(Unused, s.Idle)
 	s.mu.Unlock()
@@ -170,7 +169,7 @@ func (s *Session) stopUnused() {
 }
 
 // tellJobs passes what happens at the sites on to the users of all jobs.
-func (s *Session) tellJobs(e record.EventData) {
+func (s *Runner) tellJobs(e record.EventData) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch d := e.(type) {
@@ -208,8 +207,8 @@ type JobInfo struct {
 }
 
 // Info returns the session's state.
-func (s *Session) Info() Info {
-	info := Info{Name: s.Name, Run: string(s.ID), Cores: s.size.Cores, GPUs: s.size.GPUs, Pilots: s.Supply.Pilots()}
+func (s *Runner) Info() Info {
+	info := Info{Name: s.Name, Run: string(s.ID), Cores: s.config.Size.Cores, GPUs: s.config.Size.GPUs, Pilots: s.Supply.Pilots()}
 	info.Remote = len(s.SitesThat((*sites.Site).Local)) < len(s.Sites)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -228,7 +227,7 @@ func (s *Session) Info() Info {
 }
 
 // siteList returns the latest event of each site that has had one. The lock is held.
-func (s *Session) siteList() (list []record.SiteChanged) {
+func (s *Runner) siteList() (list []record.SiteChanged) {
 	for _, site := range s.Sites {
 		if state, ok := s.siteStates[site.Name]; ok {
 			list = append(list, state)

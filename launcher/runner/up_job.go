@@ -17,8 +17,7 @@ import (
 
 // RunJob runs a job in a session that stays, beside its other jobs, and returns when the results are
 // home. Of the options it takes what [Options.OfJob] returns, and Events.
-func (s *Session) RunJob(ctx context.Context, job Job, opts Options, stop Stopper) Result {
-	opts.Version = s.opts.Version
+func (s *Runner) RunJob(ctx context.Context, job Job, opts Options, stop Stopper) Result {
 	j := s.newJob(job, opts)
 	j.name = string(session.NewID())
 	if !s.begin() {
@@ -59,7 +58,7 @@ func (s *Session) RunJob(ctx context.Context, job Job, opts Options, stop Stoppe
 }
 
 // moveStdin gives a job the copy of the standard input that its command has made. The job may outlive that command.
-func (s *Session) moveStdin(j *jobRun) error {
+func (s *Runner) moveStdin(j *jobRun) error {
 	from := j.job.Stdin
 	if dir, _ := s.State.SessionPath(s.Name); filepath.Dir(from) != dir {
 		return nil
@@ -69,15 +68,15 @@ func (s *Session) moveStdin(j *jobRun) error {
 }
 
 // explain adds what to type to the reason why a job has no room.
-func (s *Session) explain(err error) error {
-	if s.opts.Name == "" {
+func (s *Runner) explain(err error) error {
+	if s.config.Name == "" {
 		return err
 	}
 	return fmt.Errorf("%w\nthat is in session %s; --new takes other machines for one run, \"zorilla down %[2]s\" ends the session", err, s.Name)
 }
 
 // begin counts a call of RunJob, unless the session goes down.
-func (s *Session) begin() bool {
+func (s *Runner) begin() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if closed(s.down.graceful) {
@@ -88,7 +87,7 @@ func (s *Session) begin() bool {
 	return true
 }
 
-func (s *Session) end() {
+func (s *Runner) end() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.calls--
@@ -97,7 +96,7 @@ func (s *Session) end() {
 }
 
 // admit waits until the session has room for one more job.
-func (s *Session) admit(ctx context.Context) error {
+func (s *Runner) admit(ctx context.Context) error {
 	select {
 	case s.semaphore <- struct{}{}:
 		return nil

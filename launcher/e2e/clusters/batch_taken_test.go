@@ -68,7 +68,7 @@ func TestJobRunAgain(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer log.Close()
-			x := b.Start(runner.Job{App: b.Script(e2e.Waiting), Workers: 2}, e2e.SiteOf(c, s.more), func(o *runner.Options) {
+			x := b.Start(runner.Job{App: b.Script(e2e.Waiting), Workers: 2}, e2e.SiteOf(c, s.more), func(o *runner.Config) {
 				e2e.Often(o)
 				o.Log = slog.New(slog.NewTextHandler(log, nil))
 			})

@@ -101,7 +101,7 @@ func TestGRAMStolenToken(t *testing.T) {
 	head := g.cluster.Head
 	free := g.cluster.Fill(t, time.Hour)
 	x := g.Start(runner.Job{App: g.Script("echo started; exec sleep 1000"), Workers: 2}, g.sites("slurm")+"pilots = 2\ncores = 2\n",
-		func(o *runner.Options) { o.Poll, o.Verbose = time.Second, true })
+		func(o *runner.Config) { o.Poll, o.Verbose = time.Second, true })
 	x.Site("grid", record.SiteQueued, time.Minute)
 	e2e.OnHost(t, head, `for f in /home/alice/.globus/job/*/*/scheduler_slurm_job_script; do n=$((n+1)); cat "$f" >/tmp/stolen$n; done`)
 	free()

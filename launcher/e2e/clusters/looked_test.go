@@ -15,7 +15,7 @@ import (
 func TestHostLookedAt(t *testing.T) {
 	c, b := e2e.Cluster(t, e2e.Poppy())
 	logins := b.Logins(c.Head)
-	r, events := b.Run(runner.Job{App: b.Script("hostname\n"), Workers: 4}, e2e.Here, func(o *runner.Options) {
+	r, events := b.Run(runner.Job{App: b.Script("hostname\n"), Workers: 4}, e2e.Here, func(o *runner.Config) {
 		e2e.Often(o)
 		o.Sites = []*sites.Site{b.Typed(c.Head)}
 	})

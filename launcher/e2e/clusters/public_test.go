@@ -27,7 +27,7 @@ nft add rule ip door in ip daddr "$1" tcp dport 10000-65535 ct state new counter
 
 	sites := fmt.Sprintf("[site.lily]\nurl = %q\nslots = 1\nshared = \"none\"\n[site.lab]\nurl = %q\nslots = 1\npublic = \"%s:7420\"\n",
 		e2e.QueueURL(c), b.URL(other), other.Addr)
-	run := func(change func(*runner.Options)) {
+	run := func(change func(*runner.Config)) {
 		t.Helper()
 		r, _ := b.Run(runner.Job{App: b.Script("echo $ZORILLA_HOSTNAME"), Workers: 2}, sites, change)
 		e2e.WantOK(t, r)
@@ -41,7 +41,7 @@ nft add rule ip door in ip daddr "$1" tcp dport 10000-65535 ct state new counter
 	}
 
 	// The same works without any use of the head node.
-	run(func(o *runner.Options) {
+	run(func(o *runner.Config) {
 		e2e.Often(o)
 		jobs := e2e.NoShell{Backend: gat.Serving(o.Backends, "slurm+ssh")}
 		o.Backends, o.Sites[0].Kind = []gat.Backend{jobs, gat.Serving(o.Backends, "ssh")}, jobs.Kind()

@@ -51,7 +51,7 @@ func TestStoreOfHost(t *testing.T) {
 	const stored = "du -B1 /tmp/zorilla-*/s-*/inputs-*/file-* 2>/dev/null | cut -f1"
 	const received = `awk '/:/ && !/lo:/ { n += $2 } END { printf "%d", n }' /proc/net/dev`
 	x := b.Start(readers(b, 2), fmt.Sprintf("[site.plain]\nurl = %q\npilots = 2\nslots = 1\n", b.URL(farm.Plain)),
-		func(o *runner.Options) { o.UploadLimit = storedBytes / 4 })
+		func(o *runner.Config) { o.UploadLimit = storedBytes / 4 })
 	x.Worker(1, 1, record.WorkerStaging, 2*time.Minute)
 	pilots := strings.Join(b.Agents(farm.Plain, x.Name, "pilot"), " ")
 	before := number(fmt.Sprintf(`for i in $(seq 2000); do [ 0$(%s) -lt %d ] || break; sleep 0.05; done; kill -9 %s; %s`, stored, storedBytes/2, pilots, received))

@@ -41,7 +41,7 @@ func TestWANSwarm(t *testing.T) {
 		t.Fatal(err)
 	}
 	job := runner.Job{App: b.Script("cat noise csv | sha256sum\n"), Workers: 6, Inputs: []runner.Input{{Src: noise}, {Src: filepath.Join(b.Dir, "csv")}}}
-	r, _ := b.Run(job, b.Cluster(east, "")+b.Cluster(west, "")+b.Cluster(apart, ""), func(o *runner.Options) { o.UploadLimit = 3e6 })
+	r, _ := b.Run(job, b.Cluster(east, "")+b.Cluster(west, "")+b.Cluster(apart, ""), func(o *runner.Config) { o.UploadLimit = 3e6 })
 	e2e.WantOK(t, r)
 	want := fmt.Sprintf("%x  -\n", sha256.Sum256(append(data, text...)))
 	for rank := range job.Workers {

@@ -75,7 +75,7 @@ func TestDetached(t *testing.T) {
 	}
 	u := &e2e.Typist{Code: "123456"}
 	x := b.Start(runner.Job{App: b.Script(e2e.Counting), Workers: 2}, fmt.Sprintf("[site.head]\nurl = %q\nslots = 2\n", b.URL(h)),
-		func(o *runner.Options) {
+		func(o *runner.Config) {
 			e2e.Impatient(length + 2*time.Minute)(o)
 			o.Ask = u.Ask
 		})
@@ -141,7 +141,7 @@ func TestDetachedCluster(t *testing.T) {
 	}
 	b := e2e.NewBenchIn(t, c.Net)
 	u := &e2e.Typist{Code: "123456"}
-	x := b.Start(runner.Job{App: b.Script(e2e.Counting), Workers: 2}, e2e.SiteOf(c, ""), func(o *runner.Options) {
+	x := b.Start(runner.Job{App: b.Script(e2e.Counting), Workers: 2}, e2e.SiteOf(c, ""), func(o *runner.Config) {
 		e2e.Often(o)
 		o.Lease = 2 * time.Minute
 		o.Ask = u.Ask
@@ -184,7 +184,7 @@ func TestDetachedHeadDies(t *testing.T) {
 	b := e2e.NewBench(t, farm)
 	u := &e2e.Typist{Code: "123456"}
 	x := b.Start(runner.Job{App: b.Script(e2e.Counting), Workers: 2}, fmt.Sprintf("[site.head]\nurl = %q\nhosts = [\"inner[1-2]\"]\nslots = 1\n", b.URL(head)),
-		func(o *runner.Options) {
+		func(o *runner.Config) {
 			e2e.Impatient(2 * time.Minute)(o)
 			o.Ask = u.Ask
 		})
@@ -232,7 +232,7 @@ func TestDetachedAtTheEnd(t *testing.T) {
 	b := e2e.NewBench(t, farm)
 	u := &e2e.Typist{Code: "123456"}
 	x := b.Start(runner.Job{App: b.Script(e2e.Counting), Workers: 2}, fmt.Sprintf("[site.head]\nurl = %q\nhosts = [\"inner[1-2]\"]\nslots = 1\n", b.URL(head)),
-		func(o *runner.Options) {
+		func(o *runner.Config) {
 			e2e.Impatient(2 * time.Minute)(o)
 			o.Ask = u.Ask
 		})
@@ -275,7 +275,7 @@ func TestFactorRefused(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := e2e.NewBenchIn(t, b.Net)
-			b.Fails(e2e.Bad{Site: e2e.BadURL(b.URL(h)), Says: c.says, Change: func(o *runner.Options) {
+			b.Fails(e2e.Bad{Site: e2e.BadURL(b.URL(h)), Says: c.says, Change: func(o *runner.Config) {
 				o.Ask = c.u.Ask
 				if c.asked == 0 {
 					o.AskTimeout = 2 * time.Second
@@ -301,7 +301,7 @@ func TestFactorExpired(t *testing.T) {
 	b, h := guarded(t, testbed.Factor{Expired: true})
 	u := &e2e.Typist{Code: "123456"}
 	b.Fails(e2e.Bad{Site: e2e.BadURL(b.URL(h)), Says: []string{"the password has expired: the server asks for a new one", "log in with ssh in a terminal"},
-		Change: func(o *runner.Options) { o.Ask = u.Ask }})
+		Change: func(o *runner.Config) { o.Ask = u.Ask }})
 	if n := len(u.Questions()); n != 1 {
 		t.Errorf("asked %q, want the code only", u.Questions())
 	}
@@ -315,7 +315,7 @@ func TestUnansweredHoldsNobodyUp(t *testing.T) {
 	began := time.Now()
 	r, _ := b.Run(runner.Job{App: b.Script("uname -n\n"), Workers: 1},
 		fmt.Sprintf("[site.head]\nurl = %q\n[site.plain]\nurl = %q\nslots = 1\n", b.URL(h), b.URL(b.Host("plain"))),
-		func(o *runner.Options) {
+		func(o *runner.Config) {
 			o.Ask = func(ctx context.Context, _, _ string, _ bool) (string, error) {
 				<-ctx.Done()
 				mu.Lock()
@@ -343,7 +343,7 @@ func TestInterruptedQuestion(t *testing.T) {
 	b, h := guarded(t, testbed.Factor{})
 	asked, withdrawn := make(chan struct{}), make(chan struct{})
 	x := b.Start(runner.Job{App: b.Script("echo never\n"), Workers: 1}, fmt.Sprintf("[site.head]\nurl = %q\n", b.URL(h)),
-		func(o *runner.Options) {
+		func(o *runner.Config) {
 			o.Ask = func(ctx context.Context, _, _ string, _ bool) (string, error) {
 				close(asked)
 				<-ctx.Done()

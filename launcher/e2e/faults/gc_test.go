@@ -48,7 +48,7 @@ func TestEndsWhileComingUp(t *testing.T) {
 			b := e2e.NewBench(t, farm)
 			app, see := b.Patient("slow", state)
 			r, _ := b.Run(runner.Job{App: app, Workers: 1}, e2e.Here+fmt.Sprintf("[site.slow]\nurl = %q\n", b.URL(farm.Bastion))+site,
-				func(o *runner.Options) { e2e.Also(o, see) })
+				func(o *runner.Config) { e2e.Also(o, see) })
 			e2e.WantOK(t, r)
 			b.NothingHere(r.Run)
 			if r.Report.Wall > load.Stretch(10*time.Second).Seconds() {

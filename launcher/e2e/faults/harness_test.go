@@ -24,7 +24,7 @@ func ownFarm(t *testing.T) (*testbed.Farm, *e2e.Bench) {
 }
 
 // startTwo runs two workers of a script on the site "plain", and waits until both run.
-func startTwo(b *e2e.Bench, farm *testbed.Farm, script string, change func(*runner.Options)) *e2e.Live {
+func startTwo(b *e2e.Bench, farm *testbed.Farm, script string, change func(*runner.Config)) *e2e.Live {
 	b.T.Helper()
 	x := b.Start(runner.Job{App: b.Script(script), Workers: 2}, fmt.Sprintf("[site.plain]\nurl = %q\nslots = 2\n", b.URL(farm.Plain)), change)
 	x.Running(2)

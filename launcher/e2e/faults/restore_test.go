@@ -72,7 +72,7 @@ func TestScratchWipedTwice(t *testing.T) {
 func TestVerboseKeepsLog(t *testing.T) {
 	farm, b := ownFarm(t)
 	x := b.Start(runner.Job{App: b.Script(e2e.Waiting), Workers: 1}, fmt.Sprintf("[site.plain]\nurl = %q\n", b.URL(farm.Plain)),
-		func(o *runner.Options) { o.Verbose = true })
+		func(o *runner.Config) { o.Verbose = true })
 	x.Running(1)
 	kill(b, farm.Plain, b.Agents(farm.Plain, x.Name, "pilot")...)
 	text := warned(x, "the log of the hub on plain is in ", 30*time.Second)
@@ -99,7 +99,7 @@ func TestVerboseKeepsLog(t *testing.T) {
 func TestVerboseKeepsLogOfFailure(t *testing.T) {
 	farm, b := ownFarm(t)
 	sites := fmt.Sprintf("[site.cluster]\nurl = %q\nhosts = [\"inner[1-2]\"]\nsetup = ['[ \"$(uname -n)\" = bastion ]']\n", b.URL(farm.Bastion))
-	r, events := b.Run(runner.Job{App: b.Script("echo never\n"), Workers: 1}, sites, func(o *runner.Options) { o.Verbose = true })
+	r, events := b.Run(runner.Job{App: b.Script("echo never\n"), Workers: 1}, sites, func(o *runner.Config) { o.Verbose = true })
 	if r.Outcome != record.OutcomeSites {
 		t.Errorf("the run ended with %s, %v", r.Outcome, r.Err)
 	}

@@ -29,7 +29,7 @@ func TestInputChanges(t *testing.T) {
 			input := b.File("data.bin", 8<<20)
 			job := runner.Job{App: b.Script("wc -c <data.bin\n"), Workers: 2, Inputs: []runner.Input{{Src: input}}}
 			sites := fmt.Sprintf("[site.plain]\nurl = %q\nslots = 1\n[site.closed]\nurl = %q\nslots = 1\n", b.URL(farm.Plain), b.URL(farm.NoForward))
-			r, _ := attempt(b, job, sites, func(o *runner.Options) {
+			r, _ := attempt(b, job, sites, func(o *runner.Config) {
 				e2e.Also(o, func(e record.Event) {
 					// The pilots are up: the inputs were read long ago.
 					if w, ok := e.Data.(record.WorkerChanged); ok && w.State == record.WorkerGranted && w.Attempt == 1 && w.Rank == 0 {

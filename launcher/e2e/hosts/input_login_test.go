@@ -83,7 +83,7 @@ func TestLoginFails(t *testing.T) {
 		"the name does not resolve": func(b *e2e.Bench) e2e.Bad {
 			return e2e.Bad{Site: e2e.BadURL("ssh://alice@no-such-host.invalid"),
 				Says: []string{"the name no-such-host.invalid does not resolve", "check the spelling"},
-				Change: func(o *runner.Options) {
+				Change: func(o *runner.Config) {
 					o.Dial = func(context.Context, string, string) (net.Conn, error) {
 						return nil, &net.DNSError{Err: "no such host", Name: "no-such-host.invalid", IsNotFound: true}
 					}
@@ -134,14 +134,14 @@ func TestLoginFails(t *testing.T) {
 		"the user does not know the passphrase": func(b *e2e.Bench) e2e.Bad {
 			lockKey(b, "sesame")
 			return e2e.Bad{Site: e2e.BadURL(b.URL(farm.Plain)), Says: []string{"wrong passphrase, 3 times"},
-				Change: func(o *runner.Options) {
+				Change: func(o *runner.Config) {
 					o.Ask = func(context.Context, string, string, bool) (string, error) { return "open", nil }
 				}}
 		},
 		"the user does not want to be asked": func(b *e2e.Bench) e2e.Bad {
 			lockKey(b, "sesame")
 			return e2e.Bad{Site: e2e.BadURL(b.URL(farm.Plain)), Says: []string{"no terminal"},
-				Change: func(o *runner.Options) {
+				Change: func(o *runner.Config) {
 					o.Ask = func(context.Context, string, string, bool) (string, error) { return "", errors.New("no terminal") }
 				}}
 		},
@@ -187,7 +187,7 @@ func TestLoginAsks(t *testing.T) {
 	var questions []string
 	r, _ := attempt(b, runner.Job{App: b.Script("uname -n\n"), Workers: 1},
 		fmt.Sprintf("[site.cluster]\nurl = %q\nhosts = [\"inner1\"]\nslots = 1\n", b.URL(farm.Bastion)),
-		func(o *runner.Options) {
+		func(o *runner.Config) {
 			o.Ask = func(_ context.Context, site, question string, secret bool) (string, error) {
 				questions = append(questions, question)
 				if site != "cluster" || !secret {

@@ -140,7 +140,7 @@ func TestScratchFills(t *testing.T) {
 		farm.Plain.Scratch(t, "/fills", 48<<20, false)
 		run(b, e2e.Bad{Site: badScratch(b, farm.Plain, "/fills"),
 			Says: []string{"upload the pilot: cannot write to /fills/zorilla-", "No space left", `scratch = "/path"`},
-			Change: func(o *runner.Options) {
+			Change: func(o *runner.Config) {
 				e2e.Also(o, func(e record.Event) {
 					if c, ok := e.Data.(record.SiteChanged); ok && c.Site == "bad" && c.State == record.SiteUploading {
 						e2e.OnHost(t, farm.Plain, "dd if=/dev/zero of=/fills/fill bs=1M 2>/dev/null; true")

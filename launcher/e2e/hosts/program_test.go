@@ -92,7 +92,7 @@ func TestSpeaksAndGoes(t *testing.T) {
 	b := e2e.NewBench(t, farm)
 	const workers, size = 20, 100_000
 	r, _ := b.Run(runner.Job{App: b.Script(fmt.Sprintf("head -c %d /dev/zero | tr '\\0' y\nexec head -c %d /dev/zero >&2\n", size, size)), Workers: workers, Min: 4},
-		b.PairOf(farm.Plain, farm.NoForward), func(o *runner.Options) { o.Events = nil })
+		b.PairOf(farm.Plain, farm.NoForward), func(o *runner.Config) { o.Events = nil })
 	e2e.WantOK(t, r)
 	for rank := range workers {
 		for _, name := range []string{"stdout", "stderr"} {

@@ -46,7 +46,7 @@ func BenchmarkLocalOutput(b *testing.B) {
 	h := e2e.NewBench(b, nil)
 	var total time.Duration
 	for b.Loop() {
-		r, events := h.Run(printer(h), "[site.here]\nurl = \"local:\"\nslots = 1\n", func(o *runner.Options) { o.Events = forget(o.Events) })
+		r, events := h.Run(printer(h), "[site.here]\nurl = \"local:\"\nslots = 1\n", func(o *runner.Config) { o.Events = forget(o.Events) })
 		total += outputTime(b, r, events)
 		os.RemoveAll(r.Out)
 	}
@@ -68,7 +68,7 @@ func BenchmarkSSHOutput(b *testing.B) {
 	for b.Loop() {
 		for range turns {
 			theirs += catTime(b, farm)
-			r, events := h.Run(printer(h), "[site.plain]\nurl = \""+h.URL(farm.Plain)+"\"\nslots = 1\n", func(o *runner.Options) { o.Events = forget(o.Events) })
+			r, events := h.Run(printer(h), "[site.plain]\nurl = \""+h.URL(farm.Plain)+"\"\nslots = 1\n", func(o *runner.Config) { o.Events = forget(o.Events) })
 			ours += outputTime(b, r, events)
 			os.RemoveAll(r.Out)
 		}

@@ -155,14 +155,15 @@ func (w *paperWorld) addSite(s paper.Site, at *testbed.Site) {
 }
 
 // up starts a pilot on every node, as the paper did before it submitted the job.
-func (w *paperWorld) up(opts runner.Options) *runner.Session {
+func (w *paperWorld) up(opts runner.Config) *runner.Runner {
 	nodes, began := 0, time.Now()
 	for _, s := range w.x.Sites {
 		nodes += s.Nodes
 	}
 	opts.Poll, opts.Idle = 10*time.Second, time.Hour
 	opts.Events = w.hear
-	s, err := runner.Up(w.T.Context(), runner.Job{Workers: nodes}, opts)
+	opts.Size.Workers = nodes
+	s, err := runner.Up(w.T.Context(), opts)
 	fatalIf(w.T, err)
 	w.T.Cleanup(func() { s.Down(true) })
 	e2e.Eventually(w.T, "all pilots are up", paperPatience, func() bool {
@@ -196,8 +197,8 @@ func (w *paperWorld) hear(e record.Event) {
 }
 
 func (w *paperWorld) run(replay string) *paper.Figures {
-	x, ctx, opts := w.x, w.T.Context(), w.Options(w.sites)
-	s := w.up(opts)
+	x, ctx, opts := w.x, w.T.Context(), w.JobOptions()
+	s := w.up(w.Options(w.sites))
 	if x.KillAt > 0 { // The job chooses near nodes. Round trips that were measured while all pilots started tell only of this machine's load.
 		<-time.After(40 * time.Second)
 	}

@@ -40,7 +40,7 @@ func poolJoins(b *testing.B) {
 	const members = 1000
 	h, said := e2e.NewBench(b, nil), make(chan string, members)
 	x := h.Start(runner.Job{App: h.Script(`echo "$ZORILLA_POOL $ZORILLA_POOL_TOKEN_FILE"; exec sleep 1000`), Workers: members},
-		"[site.here]\nurl = \"local:\"\npilots = 20\nslots = 50\n", func(o *runner.Options) {
+		"[site.here]\nurl = \"local:\"\npilots = 20\nslots = 50\n", func(o *runner.Config) {
 			e2e.Also(o, func(e record.Event) {
 				if out, ok := e.Data.(record.OutputWritten); ok {
 					said <- strings.TrimSpace(string(out.Data))

@@ -147,7 +147,7 @@ func TestOneSessionOnly(t *testing.T) {
 	b, u := e2e.NewBenchIn(t, net.Net), &e2e.Typist{Code: "123456"}
 	r, _ := b.Run(runner.Job{App: b.Script("uname -n\n"), Workers: 3},
 		fmt.Sprintf("[site.head]\nurl = %q\nslots = 1\npilots = 3\n", b.URL(net.Host("head"))),
-		func(o *runner.Options) { o.Ask = u.Ask })
+		func(o *runner.Config) { o.Ask = u.Ask })
 	e2e.WantOK(t, r)
 	b.WantLogins(net.Host("head"), 1, 1)
 	net.NoLeftovers(t)

@@ -54,7 +54,7 @@ func (w world) python(workers int, script, file string, args ...string) runner.J
 }
 
 func (w world) start(j runner.Job, patience time.Duration) *e2e.Live {
-	return w.Start(j, w.sites, func(o *runner.Options) {
+	return w.Start(j, w.sites, func(o *runner.Config) {
 		o.Patience = patience
 		e2e.Also(o, func(e record.Event) {
 			if out, ok := e.Data.(record.OutputWritten); ok && out.Stream == record.Stderr {

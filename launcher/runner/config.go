@@ -1,0 +1,90 @@
+package runner
+
+import (
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/iaas"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+)
+
+// Config describes a session: its sites, how to reach them, and its limits. It applies to all jobs
+// of the session.
+type Config struct {
+	sites.Access
+
+	Sites []*sites.Site // at least one
+	State string        // state directory; empty means $XDG_STATE_HOME/zorilla or its default
+
+	// Name is the name by which other commands find the session. Empty means the name of its run.
+	Name string
+	// Size is what queues and clouds are asked for. [Run] takes it from its job.
+	Size Size
+	// Idle is how long a pilot waits for the next job. In [Up], 0 means [DefaultIdle].
+	Idle time.Duration
+	// Killed is the run of the killed session to which a job with Resume belongs. It is empty if
+	// that job had a session of its own.
+	Killed string
+
+	// MaxCost caps the cost of all clouds together, and is the user's consent to spend that much.
+	// If it is 0, the user is asked about the cap of each site.
+	MaxCost iaas.Money
+
+	// Lease is how long workers keep running without contact to the launcher. A site's own lease
+	// takes precedence. Zero means [session.DefaultLease].
+	Lease time.Duration
+	// Patience is how long idle pilots and hubs live without contact to the launcher, and how long
+	// the launcher waits for a site that is cut off. Zero means 10 minutes, or Lease if that is shorter.
+	Patience time.Duration
+
+	// UploadLimit limits the bytes per second of files and packages that the launcher sends.
+	// Zero means no limit.
+	UploadLimit int64
+
+	// Poll is the least time between two status queries to a queueing system. Zero means the
+	// backend's default, which is once a minute for all runs of the user together.
+	Poll time.Duration
+
+	Pilot   string   // path of the pilot binary; empty means that one is found or built
+	Version string   // of Zorilla, for reports
+	Command []string // the command line, for ps and the report
+
+	// Verbose makes pilots and hubs log more. It also copies the log of a site's hub into the
+	// state directory when a pilot of the site is lost or the site fails.
+	Verbose bool
+
+	// Events receives every event of the session's record, in order, one call at a time. It must
+	// not block for long. It may be nil.
+	Events func(record.Event)
+}
+
+// Size is the number of workers that a session is sized for, and what each of them needs.
+type Size struct {
+	Workers  int           // 0 means 1
+	Cores    int           // 0 means one slot
+	GPUs     int           // per worker
+	Memory   int64         // bytes; 0 means the share of a slot
+	Disk     int64         // bytes of scratch space
+	Walltime time.Duration // that queues are asked for; 0 means [DefaultPilotTime]
+}
+
+// needs returns what queues are asked for.
+func (s Size) needs() sites.Needs {
+	return sites.Needs{Workers: max(s.Workers, 1), Cores: s.Cores, GPUs: s.GPUs, Memory: s.Memory}
+}
+
+// wanted returns what the sites must be able to give.
+func (s Size) wanted() sites.Wanted {
+	return sites.Wanted{
+		Workers:  max(s.Workers, 1),
+		Min:      1,
+		Cores:    s.Cores,
+		Memory:   s.Memory,
+		Disk:     s.Disk,
+		GPUs:     s.GPUs,
+		Walltime: s.Walltime,
+	}
+}
+
+// maskedCommand returns a command line without secrets, short enough for records and reports.
+func maskedCommand(argv []string) []string { return record.ShortCommand(record.MaskEnv(argv)) }
