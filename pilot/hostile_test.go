@@ -149,7 +149,7 @@ func TestRogueMember(t *testing.T) {
 	rand.Read(id[:])
 	w.agent.Library().Add(id, set)
 	home, open := w.ep.ID(), filepath.Join(dir, "open")
-	w.submitSpec(job.Spec{ID: id, Want: 1, Program: wire.Program{Root: set.Root(), Holders: []wire.NodeID{home}, Outputs: []string{"result"},
+	w.submitSpec(job.Spec{ID: id, Want: 1, Program: wire.Program{Root: set.Root(), Holders: []wire.NodeID{home}, WorkerOptions: wire.WorkerOptions{Outputs: []string{"result"}},
 		Argv: []string{"/bin/sh", "-c", `cat secret > result; until [ -e "$0" ]; do sleep 0.05; done; cat secret`, open}}})
 	pilot := wait(w, func(e core.WorkerChanged) bool { return e.Change == job.Running }).Peer.ID
 

@@ -197,7 +197,7 @@ func (w *world) call(f func(now time.Duration, n *core.Node) error) {
 func (w *world) submit(workers int, script string, outputs ...string) wire.JobID {
 	w.t.Helper()
 	return w.submitSpec(job.Spec{Want: workers,
-		Program: wire.Program{Argv: []string{"/bin/sh", "-c", script}, Outputs: outputs, KillGrace: time.Second}})
+		Program: wire.Program{Argv: []string{"/bin/sh", "-c", script}, WorkerOptions: wire.WorkerOptions{Outputs: outputs}, KillGrace: time.Second}})
 }
 
 // submitSpec starts any job; one without identity is given one.

@@ -142,7 +142,7 @@ func (m *world) exchange(size int) (time.Duration, error) {
 	began := time.Now()
 	spec := job.Spec{ID: id, Want: 1, Program: wire.Program{
 		Argv: []string{"/bin/sh", "-c", "cat data; mv data back"}, Root: set.Root(), Holders: []wire.NodeID{m.ep.ID()},
-		Outputs: []string{"back"}, KillGrace: time.Second}}
+		WorkerOptions: wire.WorkerOptions{Outputs: []string{"back"}}, KillGrace: time.Second}}
 	if e := m.launcher.agent.Call(m.t.Context(), func(now time.Duration, n *core.Node) {
 		spec.Mandate, err = n.Mandate(now, m.ep.ID(), spec, time.Hour)
 	}); e != nil || err != nil {

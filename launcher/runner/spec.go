@@ -100,24 +100,18 @@ const stdinName = ".zorilla-stdin"
 func (j *jobRun) spec(set *staging.Set) job.Spec {
 	want := &j.job
 	p := wire.Program{
-		Argv:    append([]string{filepath.Base(want.App)}, want.Args...),
-		Env:     want.Env,
-		Runtime: j.app.Kind.String(),
-		Java:    uint32(j.app.Java),
-		JVM:     want.JVMOpts,
-		Root:    set.Root(),
-		Times:   set.Name().Times,
-		Size:    set.Size(),
-		Holders: []wire.NodeID{j.session.Endpoint.ID()},
-		Swarm:   session.SwarmFrom(j.session.Sites, want.Workers),
-		Outputs: want.Outputs,
-		Memory:  want.Memory,
-		Umask:   uint16(want.Umask),
+		Argv:          append([]string{filepath.Base(want.App)}, want.Args...),
+		WorkerOptions: wire.WorkerOptions{Env: want.Env, JVM: want.JVMOpts, Outputs: want.Outputs, Memory: want.Memory, Walltime: want.Walltime, Live: want.Live, Checkpoint: want.Checkpoint},
+		Runtime:       j.app.Kind.String(),
+		Java:          uint32(j.app.Java),
+		Root:          set.Root(),
+		Times:         set.Name().Times,
+		Size:          set.Size(),
+		Holders:       []wire.NodeID{j.session.Endpoint.ID()},
+		Swarm:         session.SwarmFrom(j.session.Sites, want.Workers),
+		Umask:         uint16(want.Umask),
 
-		Channel:    want.Channel != "",
-		Walltime:   want.Walltime,
-		Live:       want.Live,
-		Checkpoint: want.Checkpoint,
+		Channel: want.Channel != "",
 	}
 	p.Network = want.network(len(j.session.Sites))
 	if want.Resume && len(want.Checkpoint) > 0 { // hubs may have some, too

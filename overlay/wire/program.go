@@ -9,16 +9,14 @@ import (
 // Program is what every worker of a job runs. It is data: nothing of it is
 // ever put into a shell's words.
 type Program struct {
+	WorkerOptions
+
 	Argv      []string      `cbor:"1,keyasint"`            // the program, a path in the manifest or an absolute one, and its arguments
-	Env       []string      `cbor:"2,keyasint,omitempty"`  // K=V
 	Runtime   string        `cbor:"3,keyasint,omitempty"`  // kind of runtime, such as "native" or "jvm"
 	Java      uint32        `cbor:"4,keyasint,omitempty"`  // lowest Java release that will do, such as 17
-	JVM       []string      `cbor:"5,keyasint,omitempty"`  // options for the java command
 	Root      Digest        `cbor:"6,keyasint"`            // of the manifest of the job's files; zero means no files
 	Holders   []NodeID      `cbor:"7,keyasint,omitempty"`  // nodes that have all of them, the origin last
 	Stdin     string        `cbor:"8,keyasint,omitempty"`  // path in the manifest; empty means no input
-	Outputs   []string      `cbor:"9,keyasint,omitempty"`  // globs of files to bring home from each worker; none means all that it made or changed
-	Memory    int64         `cbor:"10,keyasint,omitempty"` // bytes a worker may use; 0 means its slots' share
 	KillGrace time.Duration `cbor:"11,keyasint,omitempty"` // from the polite signal to the other one
 	GPUs      uint32        `cbor:"12,keyasint,omitempty"` // that a worker is given, for itself
 	Times     Digest        `cbor:"13,keyasint,omitzero"`  // of the modification times of the job's files; zero means none are known
@@ -27,8 +25,6 @@ type Program struct {
 	// they are too many for a message: see [Words]. Empty means none.
 	Words string `cbor:"14,keyasint,omitempty"`
 
-	Walltime time.Duration `cbor:"15,keyasint,omitempty"` // a worker that runs for longer is ended; 0 means never
-
 	// Table is a path in the manifest, of the tasks' arguments. Set, it makes the job a sweep: its
 	// workers do not run the program once, but for each task that their pilot is given.
 	Table string `cbor:"18,keyasint,omitempty"`
@@ -36,9 +32,6 @@ type Program struct {
 	// nothing. The primary has it: see [PackagesWanted].
 	Packages Digest `cbor:"17,keyasint,omitzero"`
 
-	// Live and Checkpoint are globs of files that are sent while the program runs: see [NewVersion].
-	Live       []string `cbor:"40,keyasint,omitempty"`
-	Checkpoint []string `cbor:"41,keyasint,omitempty"`
 	// Tasks with an index below ResumeBelow may have a checkpoint of an earlier run.
 	ResumeBelow uint32 `cbor:"42,keyasint,omitempty"`
 
@@ -99,19 +92,8 @@ func (p *Program) Validate() error {
 	if len(p.Argv) == 0 || p.Argv[0] == "" {
 		return invalidf("program without a name")
 	}
-	total := 0
-	for _, l := range [][]string{p.Argv, p.Env, p.JVM, p.Outputs, p.Live, p.Checkpoint} {
-		for _, s := range l {
-			total += len(s)
-		}
-	}
-	if total > MaxProgram {
+	if total := textSize(p.Argv) + p.textSize(); total > MaxProgram {
 		return invalidf("program of %d bytes", total)
-	}
-	for _, s := range p.Env {
-		if i := strings.IndexByte(s, '='); i <= 0 {
-			return invalidf("environment variable %.64q", s)
-		}
 	}
 	if p.Words != "" && (!fs.ValidPath(p.Words) || len(p.Words) > MaxPath) {
 		return invalidf("file of arguments %.64q", p.Words)
@@ -139,25 +121,20 @@ func (p *Program) Validate() error {
 	if p.GPUs > MaxCores {
 		return invalidf("%d GPUs", p.GPUs)
 	}
-	if p.Java > 1000 || p.Memory < 0 || p.Memory > MaxBytes {
-		return invalidf("Java %d, %d bytes of memory", p.Java, p.Memory)
+	if p.Java > 1000 {
+		return invalidf("Java %d", p.Java)
 	}
 	return firstError(
+		p.validate(),
 		p.Script.Validate(),
 		p.ReversePorts.validate(),
 		p.Once.validate(),
 		checkSiteInputs(p.SiteInputs),
 		checkList("arguments", WordsIn("", p.Argv), MaxArgs, MaxText),
-		checkList("environment", p.Env, MaxArgs, MaxText),
-		checkList("JVM options", p.JVM, MaxArgs, MaxText),
-		checkList("outputs", p.Outputs, MaxOutputs, MaxPath),
-		checkList("live files", p.Live, MaxOutputs, MaxPath),
-		checkList("checkpoints", p.Checkpoint, MaxOutputs, MaxPath),
 		checkList("shared inputs", p.ReadOnly, MaxOutputs, MaxPath),
 		checkText("standard input", p.Stdin, MaxPath),
 		checkText("runtime", p.Runtime, 64),
-		checkTime("grace", p.KillGrace),
-		checkTime("wall time", p.Walltime))
+		checkTime("grace", p.KillGrace))
 }
 
 // Limits of what Linux hands to a program: of one argument or variable, and of all together

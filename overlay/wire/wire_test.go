@@ -44,8 +44,8 @@ var (
 	advert = wire.Advert{Job: jobID, Epoch: 1, Seq: 3, Primary: id(1), Order: 9, Open: 40,
 		Needs: wire.Requirements{Cores: 2, Memory: 4 << 30, Disk: 1 << 30, GPUs: 1, Platforms: []string{"linux/amd64", "linux/arm64"}, Runtime: "jvm", Walltime: 2 * time.Hour, Exclusive: true},
 		Lease: 10 * time.Minute, Hubs: []wire.NodeID{id(2)}, To: []wire.Ask{{Node: id(4), Workers: 12}, {Node: id(5)}}, Hops: 3, Author: &author, Mandate: &mandate}
-	program = wire.Program{Argv: []string{"app.jar", "-x", "é"}, Env: []string{"A=b", "C="}, Runtime: "jvm", Java: 17, JVM: []string{"-Xss1m"},
-		Root: digest, Holders: []wire.NodeID{id(2), id(1)}, Stdin: "in/data", Outputs: []string{"*.csv"}, Memory: 1 << 30, KillGrace: 5 * time.Second, GPUs: 2, Times: wire.Digest{4, 5}, Words: "words", Walltime: 3 * time.Hour, Table: "tasks", Packages: digest, Script: &script}
+	program = wire.Program{Argv: []string{"app.jar", "-x", "é"}, WorkerOptions: wire.WorkerOptions{Env: []string{"A=b", "C="}, JVM: []string{"-Xss1m"}, Outputs: []string{"*.csv"}, Memory: 1 << 30, Walltime: 3 * time.Hour}, Runtime: "jvm", Java: 17,
+		Root: digest, Holders: []wire.NodeID{id(2), id(1)}, Stdin: "in/data", KillGrace: 5 * time.Second, GPUs: 2, Times: wire.Digest{4, 5}, Words: "words", Table: "tasks", Packages: digest, Script: &script}
 	script = wire.Script{Scheduler: wire.Slurm, Name: "sim", Path: "sim.sh", SubmitHost: "laptop", Cores: 8, Processes: 4, PerHost: true, ProcessCores: 2, ProcessGPUs: 1, MemoryPerCore: 1 << 30,
 		Exclusive: true, Stdout: "%j.out", Stderr: "%j.err", Join: true, Append: true, Dir: "run", Warning: wire.Warning{Signal: "USR1", Before: time.Minute, Shell: true},
 		Array: wire.Array{First: 2, Last: 10, Step: 2, Count: 5}, Defaults: []string{"LR=1"}, Withheld: []string{"TOKEN"}}
@@ -324,7 +324,7 @@ func TestLargest(t *testing.T) {
 		&wire.PeersChanged{Up: repeat(p, wire.MaxPeers), Down: repeat(id(255), wire.MaxPeers), Why: repeat(strings.Repeat("w", wire.MaxWhy), wire.MaxPeers)},
 		&wire.Tokens{Tokens: repeat(wire.Token{Name: strings.Repeat("t", 64), Secret: make([]byte, 64), Role: wire.RoleHub, Joins: 1 << 31, TTL: wire.MaxTime}, wire.MaxTokens)},
 		&wire.Grant{Job: jobID, Epoch: 1 << 31, Seq: 1 << 63, Lease: wire.MaxTime, Size: wire.MaxRanks, Workers: attempts, Program: wire.Program{
-			Argv: args, Env: repeat("A=", wire.MaxArgs), JVM: repeat("", wire.MaxArgs), Outputs: repeat("", wire.MaxOutputs), Holders: repeat(id(255), wire.MaxHolders),
+			Argv: args, WorkerOptions: wire.WorkerOptions{Env: repeat("A=", wire.MaxArgs), JVM: repeat("", wire.MaxArgs), Outputs: repeat("", wire.MaxOutputs)}, Holders: repeat(id(255), wire.MaxHolders),
 			Stdin: strings.Repeat("s", wire.MaxPath), Runtime: strings.Repeat("r", 64)}},
 		&wire.Report{Job: jobID, Epoch: 1 << 31, Seq: 1 << 63, Workers: status},
 		&wire.Stop{Job: jobID, Workers: attempts, Reason: strings.Repeat("t", wire.MaxReason)},

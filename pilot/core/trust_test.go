@@ -54,7 +54,7 @@ var (
 	evil     = wire.Peer{ID: nodeID("E"), Role: wire.RolePilot, Site: "bad", Offer: wire.Offer{Slots: 4, Cores: 4}}
 	evilHub  = wire.Peer{ID: nodeID("F"), Role: wire.RoleHub, Site: "bad"}
 	session  = members{launcher, hubH, hubI, pilotA, pilotB, evil, evilHub}
-	program  = wire.Program{Argv: []string{"app"}, Env: []string{"A=b"}, Root: wire.Digest{1}}
+	program  = wire.Program{Argv: []string{"app"}, WorkerOptions: wire.WorkerOptions{Env: []string{"A=b"}}, Root: wire.Digest{1}}
 )
 
 // advertOf is a signed advert.

@@ -421,7 +421,7 @@ func TestTasksToldWhileNextRuns(t *testing.T) {
 
 // A task that runs for too long is ended; the next one runs.
 func TestTasksWalltime(t *testing.T) {
-	s := newSweep(t, 1, nil, wire.Program{Argv: []string{"/bin/sh", "-c", "?"}, Walltime: 300 * time.Millisecond}, words("echo on; exec sleep 1000"), words("echo two"))
+	s := newSweep(t, 1, nil, wire.Program{Argv: []string{"/bin/sh", "-c", "?"}, WorkerOptions: wire.WorkerOptions{Walltime: 300 * time.Millisecond}}, words("echo on; exec sleep 1000"), words("echo two"))
 	s.give(false, 0, 2)
 	ends, places := s.ends(2)
 	if got, want := exits(ends), "0:limit:-1 1:exited:0"; got != want || ends[0].Took < 300*time.Millisecond {

@@ -1,0 +1,64 @@
+package wire
+
+import (
+	"strings"
+	"time"
+)
+
+// WorkerOptions are the settings of a job that concern each of its workers. The launcher's job
+// specification and [Program] both embed this struct, and the launcher copies it as a whole. A new
+// setting therefore needs only a field here, a flag, and its effect in the executor.
+//
+// The CBOR keys share their numbers with those of Program. New fields take numbers from 100.
+type WorkerOptions struct {
+	// Env lists environment variables as K=V.
+	Env []string `cbor:"2,keyasint,omitempty" json:"env,omitempty"`
+	// JVM lists options for the java command.
+	JVM []string `cbor:"5,keyasint,omitempty" json:"jvm,omitempty"`
+
+	// Memory is how many bytes a worker may use. Zero means the share of its slots.
+	Memory int64 `cbor:"10,keyasint,omitempty" json:"memory,omitempty"`
+	// Walltime is how long a worker may run. Zero means no limit.
+	Walltime time.Duration `cbor:"15,keyasint,omitempty" json:"walltime,omitempty"`
+
+	// Outputs are globs of the result files. Without any, all new and changed files are results.
+	Outputs []string `cbor:"9,keyasint,omitempty" json:"outputs,omitempty"`
+	// Live are globs of files that are sent to the launcher while the program writes them.
+	Live []string `cbor:"40,keyasint,omitempty" json:"live,omitempty"`
+	// Checkpoint are globs of the files in which the program saves its state. They are restored
+	// when a worker starts again.
+	Checkpoint []string `cbor:"41,keyasint,omitempty" json:"checkpoint,omitempty"`
+}
+
+// textSize returns the bytes of text that count towards [MaxProgram].
+func (o *WorkerOptions) textSize() int {
+	return textSize(o.Env, o.JVM, o.Outputs, o.Live, o.Checkpoint)
+}
+
+func textSize(lists ...[]string) (total int) {
+	for _, list := range lists {
+		for _, s := range list {
+			total += len(s)
+		}
+	}
+	return total
+}
+
+// validate reports the first field that is out of its limits.
+func (o *WorkerOptions) validate() error {
+	for _, s := range o.Env {
+		if strings.IndexByte(s, '=') <= 0 {
+			return invalidf("environment variable %.64q", s)
+		}
+	}
+	if o.Memory < 0 || o.Memory > MaxBytes {
+		return invalidf("%d bytes of memory", o.Memory)
+	}
+	return firstError(
+		checkList("environment", o.Env, MaxArgs, MaxText),
+		checkList("JVM options", o.JVM, MaxArgs, MaxText),
+		checkList("outputs", o.Outputs, MaxOutputs, MaxPath),
+		checkList("live files", o.Live, MaxOutputs, MaxPath),
+		checkList("checkpoints", o.Checkpoint, MaxOutputs, MaxPath),
+		checkTime("wall time", o.Walltime))
+}
