@@ -57,7 +57,7 @@ func (h *siteHost) newHub(ctx context.Context) error {
 	rec.Socket, rec.Nice, rec.Publish = r.hubSocket(), HubNice, h.publish
 	rec.HubCPU, rec.HubBandwidth = uint32(r.site.HubCPU), uint64(r.site.HubBandwidth)
 	if r.site.PublicPort() != 0 {
-		rec.Program = r.s.Program
+		rec.Program = r.cfg.BinaryName
 	}
 	p, err := h.startAgent(ctx, record.KindHub, rec, t)
 	if err == nil {
@@ -87,7 +87,7 @@ func (h *siteHost) startPilot(ctx context.Context) error {
 	rec := r.bootRecord(wire.RolePilot)
 	rec.Hubs, rec.Walltime = h.hubs, max(rec.Walltime, boot.Duration(h.walltime))
 	if h.Behind != "" && len(h.hubs) > 0 {
-		r.s.Cloud.AwaitPublicHub(ctx, r.site, r.s.Sites)
+		r.deps.Cloud.AwaitPublicHub(ctx, r.site, r.p.all())
 		rec.Hubs = r.withPublicHubs(h.hubs)
 	}
 	r.mu.Lock()
@@ -121,7 +121,7 @@ func (h *siteHost) startPilot(ctx context.Context) error {
 		r.wg.Go(func() { s.watch(h.life(), p) })
 	}
 	if len(h.hubs) == 0 {
-		r.wg.Go(func() { h.stayAttached(r.s.Life, rec.Socket, make(chan error, 1)) })
+		r.wg.Go(func() { h.stayAttached(r.p.life, rec.Socket, make(chan error, 1)) })
 	}
 	return nil
 }
@@ -139,37 +139,35 @@ func (h *siteHost) recordKept(rec boot.Record) (err error) {
 
 // bootRecord returns the settings that all hubs, or all pilots, of the site start with.
 func (r *Site) bootRecord(role wire.Role) boot.Record {
-	rec := boot.Record{Role: role}
+	rec := r.cfg.Boot
+	rec.Role, rec.Idle = role, boot.Duration(r.cfg.Idle)
 	site := r.site
-	rec.Session, rec.Site = r.s.ID, site.Name
-	rec.Pin = r.s.Pin
+	rec.Session, rec.Site = r.cfg.Session, site.Name
 	rec.Slots, rec.Cores, rec.Memory, rec.Disk, rec.GPUs = site.Slots, site.Cores, site.Memory, site.Disk, site.GPUs
 	if site.Chosen {
 		rec.Cores = 0 // all that the scheduler grants
 	}
 	rec.Lease, rec.Alone = boot.Duration(r.patience()), boot.Duration(r.lease())
-	rec.Verbose = r.s.Verbose
+	rec.Verbose = r.cfg.Verbose
 	if rec.Role == wire.RolePilot {
-		rec.Setup, rec.SetupAt, rec.Programs = site.Setup, site.SetupAt, r.s.Programs
-		rec.JobNetwork = r.s.JobNetwork
-		rec.Cache, rec.CacheFiles, rec.CachePackages = site.Cache, site.KeepsFiles(), site.KeepsFiles() && r.s.Installed != ""
+		rec.Setup, rec.SetupAt = site.Setup, site.SetupAt
+		rec.Cache, rec.CacheFiles, rec.CachePackages = site.Cache, site.KeepsFiles(), site.KeepsFiles() && r.cfg.PackageDir != ""
 		if !r.gpusChosen.Load() {
 			rec.GPUModel = site.GPUModel
 		}
+	} else {
+		rec.Programs, rec.JobNetwork = nil, false // a hub runs no workers
 	}
 	rec.StopBefore = boot.Duration(site.StopBefore)
 	rec.Walltime = boot.Duration(site.Walltime)
-	if !r.s.OneJob { // else the pilots leave with the job
-		rec.ManyJobs, rec.Idle = true, boot.Duration(r.s.Idle)
-	}
 	r.kind.configure(&rec)
 	return rec
 }
 
 // encodeBoot encodes a boot record with the token that its agent joins by.
-func (s *Shared) encodeBoot(rec boot.Record, t wire.Token) ([]byte, error) {
-	if err := s.Keys.AddToken(rec.Site, t); err != nil {
-		s.Log.Warn("token not saved", "error", err)
+func (r *Site) encodeBoot(rec boot.Record, t wire.Token) ([]byte, error) {
+	if err := r.deps.Keys.AddToken(rec.Site, t); err != nil {
+		r.deps.Log.Warn("token not saved", "error", err)
 	}
 	rec.Token, rec.Secret = t.Name, hex.EncodeToString(t.Secret)
 	return rec.Encode()
@@ -186,15 +184,15 @@ type hostProcess struct {
 func (h *siteHost) startAgent(ctx context.Context, kind record.Kind, rec boot.Record, t wire.Token) (hostProcess, error) {
 	r := h.r
 	rec.Base, rec.Name = h.Base, h.Hostname
-	data, err := r.s.encodeBoot(rec, t)
+	data, err := r.encodeBoot(rec, t)
 	if err != nil {
 		return hostProcess{}, err
 	}
 	r.mu.Lock()
 	h.agents++
-	p := hostProcess{number: h.agents, stderr: path.Join(h.SessionDir(r.s.ID), r.fileName("stderr-%d", h.agents))}
+	p := hostProcess{number: h.agents, stderr: path.Join(h.SessionDir(r.cfg.Session), r.fileName("stderr-%d", h.agents))}
 	r.mu.Unlock()
-	seq, err := r.Record(kind, h.Behind, record.What{Path: h.SessionDir(r.s.ID)})
+	seq, err := r.Record(kind, h.Behind, record.What{Path: h.SessionDir(r.cfg.Session)})
 	if err != nil {
 		return hostProcess{}, err
 	}
@@ -203,8 +201,8 @@ func (h *siteHost) startAgent(ctx context.Context, kind record.Kind, rec boot.Re
 	}
 	err = r.retry(ctx, h.Host, fmt.Sprintf("the start of a %s on %s", kind, h.Hostname), func() error {
 		ids, err := h.Gat.Submit(ctx, gat.JobSpec{
-			Name:   "zorilla-" + string(r.s.ID),
-			Argv:   []string{h.Binary, "agent", string(r.s.ID), "-"},
+			Name:   "zorilla-" + string(r.cfg.Session),
+			Argv:   []string{h.Binary, "agent", string(r.cfg.Session), "-"},
 			Stdin:  data,
 			Stderr: p.stderr,
 		})
@@ -218,7 +216,7 @@ func (h *siteHost) startAgent(ctx context.Context, kind record.Kind, rec boot.Re
 	if err != nil {
 		return hostProcess{}, err
 	}
-	return p, r.s.Run.Ledger.Confirm(seq, func(w *record.What) { w.Job = string(p.id) })
+	return p, r.deps.Run.Ledger.Confirm(seq, func(w *record.What) { w.Job = string(p.id) })
 }
 
 // watchHub reports a hub that ends before the session does.

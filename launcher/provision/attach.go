@@ -66,9 +66,9 @@ func (h *siteHost) stayAttached(ctx context.Context, socket string, up chan<- er
 				return
 			}
 			lost = time.Now()
-			r.s.Log.Info("connection lost", "site", r.site.Name, "host", h.Hostname, "error", err)
+			r.deps.Log.Info("connection lost", "site", r.site.Name, "host", h.Hostname, "error", err)
 		} else {
-			r.s.Log.Info("not attached", "site", r.site.Name, "host", h.Hostname, "error", err)
+			r.deps.Log.Info("not attached", "site", r.site.Name, "host", h.Hostname, "error", err)
 		}
 		if r.ending() || ctx.Err() != nil || r.earlier != nil && !r.needed() {
 			return
@@ -137,8 +137,8 @@ func (r *Site) whileAttached(ctx context.Context, peer transport.Peer, closed <-
 			if peer.Role != wire.RoleHub {
 				continue
 			}
-			if err := r.s.Endpoint.OfferAdmission(ctx, peer.ID); err != nil {
-				r.s.Log.Info("hub not admitted again", "site", r.site.Name, "error", err)
+			if err := r.deps.Links.OfferAdmission(ctx, peer.ID); err != nil {
+				r.deps.Log.Info("hub not admitted again", "site", r.site.Name, "error", err)
 			}
 		}
 	}
@@ -162,7 +162,7 @@ func (h *siteHost) bridge(ctx, tctx context.Context, socket string, o transport.
 	// The command outlives this call: it ends with the connection.
 	cctx, cancel := context.WithCancel(ctx)
 	stop := context.AfterFunc(tctx, cancel)
-	p, err := h.Gat.Run(cctx, gat.Command{Argv: []string{h.Binary, "attach", path.Join(h.SessionDir(r.s.ID), socket)}})
+	p, err := h.Gat.Run(cctx, gat.Command{Argv: []string{h.Binary, "attach", path.Join(h.SessionDir(r.cfg.Session), socket)}})
 	if err != nil {
 		cancel()
 		return transport.Peer{}, err
@@ -175,7 +175,7 @@ func (h *siteHost) bridge(ctx, tctx context.Context, socket string, o transport.
 			onClose(err)
 		}
 	}
-	peer, err := r.s.Endpoint.Connect(tctx, conn, transport.Local, o)
+	peer, err := r.deps.Links.Connect(tctx, conn, transport.Local, o)
 	if err != nil {
 		if conn.NoAgent() {
 			err = errNoAgent
@@ -203,7 +203,7 @@ func broken(h *host.Host) bool {
 func (h *siteHost) agentDied(ctx context.Context, socket string, dead wire.NodeID) error {
 	r := h.r
 	if !dead.IsZero() {
-		r.s.Agent.Do(func(now time.Duration, n *core.Node) { n.Gone(now, dead, "it was killed") })
+		r.deps.Node.Do(func(now time.Duration, n *core.Node) { n.Gone(now, dead, "it was killed") })
 	}
 	if socket != r.hubSocket() {
 		return errNoAgent // PilotDown handles the loss
@@ -244,7 +244,7 @@ func (h *siteHost) agentDied(ctx context.Context, socket string, dead wire.NodeI
 
 // expect gives the site's pilots that cannot be reached a time to come back.
 func (r *Site) expect(within time.Duration) {
-	r.s.Agent.Do(func(now time.Duration, n *core.Node) { n.Expect(now, r.site.Name, within) })
+	r.deps.Node.Do(func(now time.Duration, n *core.Node) { n.Expect(now, r.site.Name, within) })
 }
 
 func (h *siteHost) setHub(id wire.NodeID) {
@@ -305,7 +305,7 @@ func (r *Site) ending() bool {
 // dialThrough opens connections from the host of a hub.
 func (h *siteHost) dialThrough() gat.DialFunc {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
-		return DialThroughHub(ctx, h.r.s.Endpoint, h.hubID(), address)
+		return h.r.deps.Hubs.Dial(ctx, h.hubID(), address)
 	}
 }
 
@@ -316,9 +316,9 @@ func (h *siteHost) listenAt(ctx context.Context, address string) (string, error)
 
 // listenOn has a hub listen where the site's pilots can reach it, and returns where.
 func (h *siteHost) listenOn(ctx context.Context, want wire.Listen) (string, error) {
-	address, err := CallListen(ctx, h.r.s.Endpoint, h.hubID(), want)
+	address, err := h.r.deps.Hubs.Listen(ctx, h.hubID(), want)
 	if err == nil {
-		h.r.s.Run.Operations.Listen(h.r.site.Name, h.Behind, address)
+		h.r.deps.Run.Operations.Listen(h.r.site.Name, h.Behind, address)
 	}
 	return address, err
 }

@@ -13,7 +13,7 @@ import (
 // file, else by the cores of the hosts or of the queue's largest node.
 func (r *Site) bound() (workers int, known bool) {
 	s := r.site
-	needs := &wire.Requirements{Cores: uint32(r.s.Jobs.Cores())} // not asked with the site's lock held
+	needs := &wire.Requirements{Cores: uint32(r.deps.Demand.Workload().Cores)} // not asked with the site's lock held
 	fit := func(slots, cores int) int {
 		take, _ := flood.PerWorker(&wire.Offer{Slots: uint32(slots), Cores: uint32(cores)}, needs)
 		return max(1, slots/max(1, take))
@@ -38,6 +38,6 @@ func (h *siteHost) allot() {
 func (r *Site) TellBound() {
 	if workers, known := r.bound(); known {
 		r.most.Store(int64(workers))
-		r.s.Agent.Do(func(_ time.Duration, n *core.Node) { n.Allot(r.site.Name, workers) })
+		r.deps.Node.Do(func(_ time.Duration, n *core.Node) { n.Allot(r.site.Name, workers) })
 	}
 }

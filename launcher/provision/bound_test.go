@@ -11,19 +11,19 @@ import (
 // jobs want workers of so many cores. Whoever asks must not hold the site's lock: who changes
 // the supply holds that of the jobs, and takes the site's.
 type jobs struct {
-	wanted
+	Demand
 	t    *testing.T
 	site *Site
 	each int
 }
 
-func (j *jobs) Cores() int {
+func (j *jobs) Workload() Workload {
 	if !j.site.mu.TryLock() {
 		j.t.Error("the jobs are asked with the site's lock held")
-		return j.each
+		return Workload{Cores: j.each}
 	}
 	j.site.mu.Unlock()
-	return j.each
+	return Workload{Cores: j.each}
 }
 
 func TestBound(t *testing.T) {
@@ -48,7 +48,8 @@ func TestBound(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			r := &Site{site: &tt.site}
-			r.s = &Shared{Life: t.Context(), Jobs: &jobs{t: t, site: r, each: tt.each}}
+			r.p, r.cfg = &Provisioner{life: t.Context()}, new(Config)
+			r.deps = &Deps{Demand: &jobs{t: t, site: r, each: tt.each}}
 			r.kind = kindOf(r)
 			if b, ok := r.kind.(*queueSite); ok {
 				var info gat.QueueInfo

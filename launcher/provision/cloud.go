@@ -28,7 +28,7 @@ type cloudSite struct {
 
 func newCloudSite(r *Site) *cloudSite {
 	s := &cloudSite{hostsSite: hostsSite{r}, token: newToken(wire.RolePilot, budget.MaxOrders*r.site.PilotCount())}
-	s.rented = r.s.Cloud.Site(cloud.Options{Spec: r.site, Gat: r.s.Gat, Run: r.s.Run, Events: r.s.Events, Hosts: s})
+	s.rented = r.deps.Cloud.Site(cloud.Options{Spec: r.site, Gat: r.deps.Login, Run: r.deps.Run, Events: r.deps.Events, Hosts: s})
 	return s
 }
 
@@ -37,7 +37,7 @@ func (s *cloudSite) deploy(ctx context.Context) error {
 	if err := cmp.Or(s.rented.Start(ctx), r.admitAnywhere(s.token)); err != nil {
 		return fmt.Errorf("site %s: %w", r.site.Name, err)
 	}
-	r.s.Agent.Do(func(now time.Duration, n *core.Node) { n.Admit(now, r.site.Name, []wire.Token{s.token}) })
+	r.deps.Node.Do(func(now time.Duration, n *core.Node) { n.Admit(now, r.site.Name, []wire.Token{s.token}) })
 	r.wg.Go(func() { s.rented.Loop(ctx) })
 	return nil
 }
@@ -51,7 +51,7 @@ func (s *cloudSite) finish(ctx context.Context) {
 			c.State, c.Leftovers, c.Error = record.SiteUnclean, 1, format.OneLine(err)
 		})
 	} else if made {
-		r.s.Events.Emit(r.Transferred())
+		r.deps.Events.Emit(r.Transferred())
 		r.state(record.SiteClean)
 	}
 }
@@ -73,8 +73,8 @@ func (s *cloudSite) room(fit func(cores int) int) (workers int, known bool) {
 }
 
 func (s *cloudSite) Demand(ctx context.Context) (budget.Demand, error) {
-	d := s.r.s.Jobs.Unpaid()
-	if err := s.r.s.Agent.Call(ctx, func(_ time.Duration, n *core.Node) { d.Want, d.Busy = core.HostsOf(n, s.r.site.Name).Load() }); err != nil {
+	d := s.r.deps.Demand.Unpaid()
+	if err := s.r.deps.Node.Call(ctx, func(_ time.Duration, n *core.Node) { d.Want, d.Busy = core.HostsOf(n, s.r.site.Name).Load() }); err != nil {
 		return budget.Demand{}, err
 	}
 	return d, nil
@@ -87,7 +87,7 @@ func (s *cloudSite) Report(instances int, err error) {
 }
 
 func (s *cloudSite) Build(ctx context.Context, platform string) error {
-	b, err := s.r.s.Pilots.Find(ctx, platform)
+	b, err := s.r.deps.Binaries.Find(ctx, platform)
 	if err == nil {
 		_, err = b.Gzip()
 	}
@@ -128,18 +128,18 @@ func (h rentedHost) StartPilot(hub string, life time.Duration) error {
 }
 
 func (h rentedHost) Spare() {
-	h.r.s.Agent.Do(func(now time.Duration, n *core.Node) { core.HostsOf(n, h.r.site.Name).Spare(now, h.Hostname) })
+	h.r.deps.Node.Do(func(now time.Duration, n *core.Node) { core.HostsOf(n, h.r.site.Name).Spare(now, h.Hostname) })
 }
 
 func (h rentedHost) Forget() {
 	r := h.r
-	r.s.Agent.Do(func(now time.Duration, n *core.Node) {
+	r.deps.Node.Do(func(now time.Duration, n *core.Node) {
 		core.HostsOf(n, r.site.Name).Gone(now, h.Hostname, "its instance has ended", returnPatience)
 	})
 	r.update(func() {
 		r.hosts = slices.DeleteFunc(slices.Clone(r.hosts), func(o *siteHost) bool { return o == h.siteHost })
 	})
-	for _, other := range r.s.made {
+	for _, other := range r.p.Sites() {
 		other.Nudge() // it may have had their public hub
 	}
 }

@@ -43,13 +43,13 @@ func (h *siteHost) bypassHub(ctx context.Context) {
 			defer r.mu.Unlock()
 			delete(h.direct, socket)
 		}
-		peer, err := h.connectBulk(r.s.Life, ctx, socket, forget)
+		peer, err := h.connectBulk(r.p.life, ctx, socket, forget)
 		if err != nil {
 			forget(err)
-			r.s.Log.Info("no connection past the hub", "site", r.site.Name, "socket", socket, "error", err)
+			r.deps.Log.Info("no connection past the hub", "site", r.site.Name, "socket", socket, "error", err)
 			continue
 		}
-		r.s.Moved(peer.ID)
+		r.deps.Rerouted(peer.ID)
 	}
 }
 
@@ -60,12 +60,12 @@ func (h *siteHost) bypassHub(ctx context.Context) {
 func (h *siteHost) connectBulk(ctx, tctx context.Context, socket string, closed func(error)) (transport.Peer, error) {
 	r := h.r
 	o := transport.Options{Bulk: true, Path: wire.PathSSH, OnClose: closed, More: h.dialBulk(socket)}
-	conn, err := h.Gat.Forward(tctx, "unix", path.Join(h.SessionDir(r.s.ID), socket))
+	conn, err := h.Gat.Forward(tctx, "unix", path.Join(h.SessionDir(r.cfg.Session), socket))
 	if err != nil {
-		r.s.Log.Debug("not forwarded to a socket", "site", r.site.Name, "error", err)
+		r.deps.Log.Debug("not forwarded to a socket", "site", r.site.Name, "error", err)
 		return h.bridge(ctx, tctx, socket, o)
 	}
-	peer, err := r.s.Endpoint.Connect(tctx, host.Counted(conn, r.moved), transport.Local, o)
+	peer, err := r.deps.Links.Connect(tctx, host.Counted(conn, r.moved), transport.Local, o)
 	if err != nil {
 		conn.Close()
 	}
@@ -81,7 +81,7 @@ const maxBridges = 2
 func (h *siteHost) dialBulk(socket string) func(context.Context) (io.ReadWriteCloser, error) {
 	r := h.r
 	return func(ctx context.Context) (io.ReadWriteCloser, error) {
-		address := path.Join(h.SessionDir(r.s.ID), socket)
+		address := path.Join(h.SessionDir(r.cfg.Session), socket)
 		conn, err := h.Gat.Forward(ctx, "unix", address)
 		if err == nil {
 			return host.Counted(conn, r.moved), nil
@@ -91,7 +91,7 @@ func (h *siteHost) dialBulk(socket string) func(context.Context) (io.ReadWriteCl
 			return nil, err
 		}
 		// The command outlives this call: it ends with the connection.
-		cctx, cancel := context.WithCancel(r.s.Life)
+		cctx, cancel := context.WithCancel(r.p.life)
 		stop := context.AfterFunc(ctx, cancel)
 		p, err := h.Gat.Run(cctx, gat.Command{Argv: []string{h.Binary, "attach", address}})
 		if err == nil && !stop() {

@@ -28,8 +28,8 @@ const (
 	leavePatience = 3 * time.Second  // for agents to leave by themselves
 )
 
-// Finish ends the site's agents and removes everything that the session made there.
-func (r *Site) Finish(ctx context.Context) {
+// finish ends the site's agents and removes everything that the session made there.
+func (r *Site) finish(ctx context.Context, failed bool) {
 	r.mu.Lock()
 	r.finishing = true
 	hosts := r.hosts
@@ -45,7 +45,7 @@ func (r *Site) Finish(ctx context.Context) {
 	if len(hosts) == 0 && len(r.openJobs()) == 0 {
 		return
 	}
-	if r.Failure() != nil || r.s.Jobs.GaveUp() {
+	if r.Failure() != nil || failed {
 		r.logs.fetch(ctx)
 	}
 	r.state(record.SiteCleaning)
@@ -69,7 +69,7 @@ func (r *Site) Finish(ctx context.Context) {
 	for _, behind := range []bool{true, false} {
 		ctx, p := host.WithPatience(ctx, silence, workSilence)
 		if !behind {
-			r.s.Agent.Call(ctx, func(now time.Duration, n *core.Node) { n.Retire(now, r.site.Name, "the run is over") })
+			r.deps.Node.Call(ctx, func(now time.Duration, n *core.Node) { n.Retire(now, r.site.Name, "the run is over") })
 		}
 		l, err := r.cleanHosts(ctx, p, behind)
 		if p.End() {
@@ -78,7 +78,7 @@ func (r *Site) Finish(ctx context.Context) {
 		left = append(left, l...)
 		errs = append(errs, err)
 	}
-	r.s.Events.Emit(r.Transferred())
+	r.deps.Events.Emit(r.Transferred())
 	told, err := r.recordRemains()
 	left, errs = append(left, told...), append(errs, err)
 	for _, text := range left {
@@ -96,11 +96,11 @@ func (r *Site) Finish(ctx context.Context) {
 		c.State, c.Leftovers, c.Error = record.SiteUnclean, max(1, len(left)), format.Shortened(format.OneLine(err), maxReason)
 	})
 	if len(left) > 0 && errors.Join(errs[:len(errs)-len(left)]...) == nil {
-		r.warn(fmt.Sprintf("what is named there stays until somebody removes it who may; then \"zorilla gc %s\" looks again", r.s.ID))
+		r.warn(fmt.Sprintf("what is named there stays until somebody removes it who may; then \"zorilla gc %s\" looks again", r.cfg.Session))
 		return
 	}
 	r.warn(fmt.Sprintf("what may be left there ends by itself within %s, its lease; \"zorilla gc %s\" removes it sooner",
-		format.FormatDuration(r.lease()), r.s.ID))
+		format.FormatDuration(r.lease()), r.cfg.Session))
 }
 
 // NoteRemains takes what a pilot could not remove. On a cluster's node nobody looks after it; at
@@ -127,7 +127,7 @@ func (r *Site) recordRemains() (left []string, err error) {
 		left = append(left, m.Peer.Name+": "+m.What)
 		seq, e := r.Record(record.KindDir, m.Peer.Name, record.What{Path: m.Dir})
 		if e == nil {
-			e = r.s.Run.Ledger.Confirm(seq, nil)
+			e = r.deps.Run.Ledger.Confirm(seq, nil)
 		}
 		err = errors.Join(err, e)
 	}
@@ -165,8 +165,8 @@ func (r *Site) cleanHosts(ctx context.Context, p *host.Patience, behind bool) (l
 	return left, errors.Join(errs...)
 }
 
-// Close ends the logins, and waits for what watched over the site's agents.
-func (r *Site) Close() {
+// close ends the logins, and waits for what watched over the site's agents.
+func (r *Site) close() {
 	for _, h := range r.hosts {
 		if h.Gat != r.gat {
 			h.Gat.Close()
@@ -184,18 +184,18 @@ func (h *siteHost) finish(ctx context.Context) (left []string, err error) {
 		return nil, err
 	}
 	if !clean {
-		if left, err = h.Clean(ctx, r.s.ID, "", leavePatience); err != nil || len(left) > 0 {
+		if left, err = h.Clean(ctx, r.cfg.Session, "", leavePatience); err != nil || len(left) > 0 {
 			return left, err
 		}
 	}
 	if h.store != nil {
-		if left, err = h.store.Clean(ctx, r.s.ID, "", 0); err != nil || len(left) > 0 {
+		if left, err = h.store.Clean(ctx, r.cfg.Session, "", 0); err != nil || len(left) > 0 {
 			return left, err
 		}
 	}
-	for _, m := range r.s.Run.Ledger.Open() {
+	for _, m := range r.deps.Run.Ledger.Open() {
 		if m.Site == r.site.Name && m.Host == h.Behind && m.Leftover() && m.Kind != record.KindJob && m.Kind != record.KindResults {
-			if err := r.s.Run.Ledger.Remove(m.Seq, "clean at the end"); err != nil {
+			if err := r.deps.Run.Ledger.Remove(m.Seq, "clean at the end"); err != nil {
 				return nil, err
 			}
 		}
@@ -207,7 +207,7 @@ func (h *siteHost) finish(ctx context.Context) (left []string, err error) {
 // which is quicker than the clean-up script. Each agent makes a file there when it starts;
 // without any such file the wait is short.
 func (h *siteHost) leftByItself(ctx context.Context) bool {
-	dir := h.SessionDir(h.r.s.ID)
+	dir := h.SessionDir(h.r.cfg.Session)
 	ctx, cancel := context.WithTimeout(ctx, leavePatience)
 	defer cancel()
 	tick := time.NewTicker(2 * time.Millisecond)
@@ -243,7 +243,7 @@ func (h *siteHost) anyRuns(ctx context.Context) bool {
 
 // submitted lists what was started on the host, as the ledger has it.
 func (h *siteHost) submitted() (ids []gat.JobID) {
-	for _, m := range h.r.s.Run.Ledger.Open() {
+	for _, m := range h.r.deps.Run.Ledger.Open() {
 		if m.Site == h.r.site.Name && m.Host == h.Behind && m.What.Job != "" {
 			ids = append(ids, gat.JobID(m.What.Job))
 		}

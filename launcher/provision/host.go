@@ -53,7 +53,7 @@ type siteHost struct {
 }
 
 // life ends when the agents here need no more watching.
-func (h *siteHost) life() context.Context { return cmp.Or(h.rental, h.r.s.Life) }
+func (h *siteHost) life() context.Context { return cmp.Or(h.rental, h.r.p.life) }
 
 // upkeep is how the launcher looks after a host that it has prepared.
 type upkeep interface {

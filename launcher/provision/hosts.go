@@ -41,7 +41,7 @@ type hostsSite struct{ r *Site }
 // deploy logs in, brings the pilot binary, starts the hub and the pilots.
 func (s hostsSite) deploy(ctx context.Context) error {
 	r := s.r
-	r.s.Pilots.Prefetch(host.UsualPlatform)
+	r.deps.Binaries.Prefetch(host.UsualPlatform)
 	r.state(record.SiteConnecting)
 	if err := r.gat.Login(ctx); err != nil {
 		return err
@@ -67,7 +67,7 @@ func (s hostsSite) deploy(ctx context.Context) error {
 		return head.deployInner(ctx)
 	}
 	// The pilots wait for the hub by themselves: start both at once.
-	head.hubs = []string{"unix:" + path.Join(head.SessionDir(r.s.ID), r.hubSocket())}
+	head.hubs = []string{"unix:" + path.Join(head.SessionDir(r.cfg.Session), r.hubSocket())}
 	head.bulk = true
 	if r.gat.Attended() && r.earlier == nil {
 		// There is one connection, on which the server may allow one session only: that
@@ -206,7 +206,7 @@ func (h *siteHost) deployBehind(ctx context.Context, name string, pilots int, re
 		}
 	}
 	if err != nil {
-		r.s.Survey.Failed(r.site.Name)
+		r.survey.Failed(r.site.Name)
 		return err
 	}
 	behind := &siteHost{r: r, Host: &host.Host{Name: inner.Name(), Behind: name, Gat: inner}, upkeep: h.upkeep}
@@ -216,7 +216,7 @@ func (h *siteHost) deployBehind(ctx context.Context, name string, pilots int, re
 	if !h.hubID().IsZero() && behind.From != "" {
 		address, err := h.listenAt(ctx, behind.From)
 		if err != nil {
-			r.s.Log.Info("the hub does not listen", "site", r.site.Name, "address", behind.From, "error", err)
+			r.deps.Log.Info("the hub does not listen", "site", r.site.Name, "address", behind.From, "error", err)
 		} else {
 			behind.hubs = []string{"tcp:" + address}
 			behind.token = h.token
@@ -247,7 +247,7 @@ func (h *siteHost) prepare(ctx context.Context) error {
 	r := h.r
 	r.add(h)
 	if err := r.installer.Equip(ctx, h.Host, r.site.Keep); err != nil {
-		r.s.Survey.Failed(r.site.Name)
+		r.survey.Failed(r.site.Name)
 		return err
 	}
 	return r.installer.HasPaths(ctx, h.Host)
@@ -274,11 +274,11 @@ func (h *siteHost) useTokens(ctx context.Context) error {
 	if err := r.admitAnywhere(t); err != nil {
 		return err
 	}
-	return r.s.Agent.Call(ctx, func(now time.Duration, n *core.Node) { n.Admit(now, r.site.Name, []wire.Token{t}) })
+	return r.deps.Node.Call(ctx, func(now time.Duration, n *core.Node) { n.Admit(now, r.site.Name, []wire.Token{t}) })
 }
 
 func (r *Site) pilotToken() wire.Token {
-	if !r.s.OneJob {
+	if r.waitsForWork() {
 		return newToken(wire.RolePilot, sessionJoins*r.site.PilotCount())
 	}
 	return newToken(wire.RolePilot, 3*r.site.PilotCount()+maxRestarts)
@@ -295,5 +295,5 @@ func newToken(role wire.Role, joins int) wire.Token {
 
 // admit lets this node's own signer admit the site's agents by a token.
 func (r *Site) admit(t wire.Token) error {
-	return r.s.Signer.AddToken(ca.Token{Name: t.Name, Secret: t.Secret, Role: t.Role, Site: r.site.Name, Joins: int(t.Joins)})
+	return r.deps.Signer.AddToken(ca.Token{Name: t.Name, Secret: t.Secret, Role: t.Role, Site: r.site.Name, Joins: int(t.Joins)})
 }

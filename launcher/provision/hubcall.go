@@ -16,9 +16,12 @@ import (
 // maxAgentLog is how many bytes of a log are taken.
 const maxAgentLog = 64 << 10
 
-// DialThroughHub opens a connection from the host of a hub.
-func DialThroughHub(ctx context.Context, ep *transport.Endpoint, hub wire.NodeID, address string) (net.Conn, error) {
-	s, err := ep.OpenStream(ctx, hub, wire.StreamDial)
+// HubClient implements [Hubs] with streams of the overlay.
+type HubClient struct{ Endpoint *transport.Endpoint }
+
+// Dial opens a connection from the host of a hub.
+func (c HubClient) Dial(ctx context.Context, hub wire.NodeID, address string) (net.Conn, error) {
+	s, err := c.Endpoint.OpenStream(ctx, hub, wire.StreamDial)
 	if err != nil {
 		return nil, err
 	}
@@ -34,9 +37,9 @@ func DialThroughHub(ctx context.Context, ep *transport.Endpoint, hub wire.NodeID
 	return s, nil
 }
 
-// CallListen has a hub listen for pilots, and returns where.
-func CallListen(ctx context.Context, ep *transport.Endpoint, hub wire.NodeID, want wire.Listen) (string, error) {
-	s, err := ep.OpenStream(ctx, hub, wire.StreamListen)
+// Listen has a hub listen for pilots, and returns where.
+func (c HubClient) Listen(ctx context.Context, hub wire.NodeID, want wire.Listen) (string, error) {
+	s, err := c.Endpoint.OpenStream(ctx, hub, wire.StreamListen)
 	if err != nil {
 		return "", err
 	}
@@ -51,9 +54,9 @@ func CallListen(ctx context.Context, ep *transport.Endpoint, hub wire.NodeID, wa
 	return answer.Address, nil
 }
 
-// CallGrow gives a hub a grow order, or asks what it has done under the last one.
-func CallGrow(ctx context.Context, ep *transport.Endpoint, hub wire.NodeID, o *wire.GrowOrder) (*wire.Grown, error) {
-	s, err := ep.OpenStream(ctx, hub, wire.StreamGrow)
+// Grow gives a hub a grow order, or asks what it has done under the last one.
+func (c HubClient) Grow(ctx context.Context, hub wire.NodeID, o *wire.GrowOrder) (*wire.Grown, error) {
+	s, err := c.Endpoint.OpenStream(ctx, hub, wire.StreamGrow)
 	if err != nil {
 		return nil, err
 	}
@@ -61,9 +64,9 @@ func CallGrow(ctx context.Context, ep *transport.Endpoint, hub wire.NodeID, o *w
 	return ask[*wire.Grown](ctx, s, o)
 }
 
-// FetchLog fetches the newest part of the log of a hub or a pilot.
-func FetchLog(ctx context.Context, ep *transport.Endpoint, node wire.NodeID) ([]byte, error) {
-	st, err := ep.OpenStream(ctx, node, wire.StreamLog)
+// Log fetches the newest part of the log of a hub or a pilot.
+func (c HubClient) Log(ctx context.Context, node wire.NodeID) ([]byte, error) {
+	st, err := c.Endpoint.OpenStream(ctx, node, wire.StreamLog)
 	if err != nil {
 		return nil, err
 	}

@@ -10,16 +10,17 @@ import (
 
 func TestHostileHub(t *testing.T) {
 	ctx, hub := t.Context(), hostile.NewPeer(t)
+	client := provision.HubClient{Endpoint: hub.Victim}
 	hub.Refuses(t, func() error {
-		_, err := provision.DialThroughHub(ctx, hub.Victim, hub.ID, "node:22")
+		_, err := client.Dial(ctx, hub.ID, "node:22")
 		return err
 	}, wire.KindAccepted)
 	hub.Refuses(t, func() error {
-		_, err := provision.CallListen(ctx, hub.Victim, hub.ID, wire.Listen{Host: "127.0.0.1"})
+		_, err := client.Listen(ctx, hub.ID, wire.Listen{Host: "127.0.0.1"})
 		return err
 	}, wire.KindListening)
 	hub.Refuses(t, func() error {
-		_, err := provision.CallGrow(ctx, hub.Victim, hub.ID, new(wire.GrowOrder))
+		_, err := client.Grow(ctx, hub.ID, new(wire.GrowOrder))
 		return err
 	}, wire.KindGrown)
 }

@@ -32,11 +32,11 @@ func (l localSite) deploy(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if h.Binary, err = r.s.Pilots.Local(h.SessionDir(r.s.ID)); err != nil {
+	if h.Binary, err = r.deps.Binaries.Local(h.SessionDir(r.cfg.Session)); err != nil {
 		return err
 	}
 	t := r.pilotToken()
-	h.token, h.hubs = &t, []string{"unix:" + r.s.Socket}
+	h.token, h.hubs = &t, []string{"unix:" + r.cfg.Socket}
 	if err := r.admit(t); err != nil {
 		return err
 	}
@@ -44,7 +44,7 @@ func (l localSite) deploy(ctx context.Context) error {
 }
 
 func (l localSite) configure(boot *boot.Record) {
-	boot.HangUp, boot.Packages = true, l.r.s.Installed
+	boot.HangUp, boot.Packages = true, l.r.cfg.PackageDir
 }
 
 // room is not known before the pilots are up.
@@ -53,9 +53,9 @@ func (l localSite) room(func(int) int) (int, bool) { return 0, false }
 // restore makes the session's directory again, which the last agent to leave removes with
 // the pilot in it.
 func (l localSite) restore(_ context.Context, h *siteHost) error {
-	err := errors.Join(disk.SafeDir(h.Base), disk.SafeDir(h.SessionDir(l.r.s.ID)))
+	err := errors.Join(disk.SafeDir(h.Base), disk.SafeDir(h.SessionDir(l.r.cfg.Session)))
 	if err == nil {
-		_, err = l.r.s.Pilots.Local(h.SessionDir(l.r.s.ID))
+		_, err = l.r.deps.Binaries.Local(h.SessionDir(l.r.cfg.Session))
 	}
 	return err
 }
@@ -85,21 +85,21 @@ func (h *siteHost) localScratch(ctx context.Context) error {
 			continue
 		}
 		h.Base = filepath.Join(parent, disk.BaseName(os.Getuid()))
-		seq, err := r.Record(record.KindDir, "", record.What{Path: h.SessionDir(r.s.ID)})
+		seq, err := r.Record(record.KindDir, "", record.What{Path: h.SessionDir(r.cfg.Session)})
 		if err != nil {
 			return err
 		}
 		base, err := sessiondir.TryScratch(ctx, parent)
 		if err == nil {
 			h.Base = base
-			err = disk.SafeDir(h.SessionDir(r.s.ID))
+			err = disk.SafeDir(h.SessionDir(r.cfg.Session))
 		}
 		if err == nil {
 			r.add(h)
-			return r.s.Run.Ledger.Confirm(seq, func(w *record.What) { w.Path = h.SessionDir(r.s.ID) })
+			return r.deps.Run.Ledger.Confirm(seq, func(w *record.What) { w.Path = h.SessionDir(r.cfg.Session) })
 		}
 		errs = append(errs, err)
-		if err := r.s.Run.Ledger.Remove(seq, "could not be made"); err != nil {
+		if err := r.deps.Run.Ledger.Remove(seq, "could not be made"); err != nil {
 			return err
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
 // logPatience bounds the fetching of an agent's log.
@@ -25,18 +26,18 @@ type logFetcher struct {
 // run's directory. It is called after a failure, and acts only in verbose runs.
 func (f *logFetcher) fetch(ctx context.Context) {
 	r := f.r
-	if !r.s.Verbose || !f.busy.TryLock() {
+	if !r.cfg.Verbose || !f.busy.TryLock() {
 		return // whoever holds it brings the same log
 	}
 	defer f.busy.Unlock()
-	w, ok := f.source()
+	ctx, cancel := context.WithTimeout(ctx, logPatience)
+	defer cancel()
+	w, ok := f.source(ctx)
 	if !ok {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, logPatience)
-	defer cancel()
-	path := filepath.Join(r.s.Run.Path, "log-"+r.site.Name)
-	data, err := FetchLog(ctx, r.s.Endpoint, w.node)
+	path := filepath.Join(r.deps.Run.Path, "log-"+r.site.Name)
+	data, err := r.deps.Hubs.Log(ctx, w.node)
 	if err == nil {
 		err = os.WriteFile(path, data, 0o600)
 	}
@@ -54,7 +55,7 @@ type logSource struct {
 }
 
 // source returns the site's hub, or else a pilot that is up.
-func (f *logFetcher) source() (logSource, bool) {
+func (f *logFetcher) source(ctx context.Context) (logSource, bool) {
 	r := f.r
 	r.mu.Lock()
 	for _, h := range r.hosts {
@@ -64,8 +65,14 @@ func (f *logFetcher) source() (logSource, bool) {
 		}
 	}
 	r.mu.Unlock()
-	if p, ok := r.s.Jobs.PilotOf(r.site.Name); ok {
-		return logSource{p.ID, "pilot", p.Name}, true
+	var peers []wire.Peer
+	if err := r.deps.Node.Call(ctx, func(_ time.Duration, n *core.Node) { peers = n.Peers() }); err != nil {
+		return logSource{}, false
+	}
+	for _, p := range peers {
+		if p.Role == wire.RolePilot && p.Site == r.site.Name {
+			return logSource{p.ID, "pilot", p.Name}, true
+		}
 	}
 	return logSource{}, false
 }

@@ -24,21 +24,21 @@ func CheckPublicHub(all []*sites.Site, site *sites.Site) error {
 // programHubs returns the public hubs that can give the pilot's program for a
 // platform: each has that of its own host.
 func (r *Site) programHubs(platform string) []string {
-	named := slices.DeleteFunc(r.site.PublicHubs(r.s.Sites), func(address string) bool {
-		return slices.ContainsFunc(r.s.made, func(other *Site) bool {
+	named := slices.DeleteFunc(r.site.PublicHubs(r.p.all()), func(address string) bool {
+		return slices.ContainsFunc(r.p.Sites(), func(other *Site) bool {
 			other.mu.Lock()
 			defer other.mu.Unlock()
 			return other.site.Public == address && other.status.Platform != "" && other.status.Platform != platform
 		})
 	})
-	return append(named, r.s.Cloud.PublicHubs(r.site, platform)...)
+	return append(named, r.deps.Cloud.PublicHubs(r.site, platform)...)
 }
 
 // withPublicHubs returns the addresses of a pilot's boot record: those of its site's hub, and of
 // the public hubs of others.
 func (r *Site) withPublicHubs(own []string) []string {
 	list := append([]string(nil), own...)
-	for _, address := range append(r.site.PublicHubs(r.s.Sites), r.s.Cloud.PublicHubs(r.site, "")...) {
+	for _, address := range append(r.site.PublicHubs(r.p.all()), r.deps.Cloud.PublicHubs(r.site, "")...) {
 		list = append(list, "public:"+address)
 	}
 	return list
@@ -47,7 +47,7 @@ func (r *Site) withPublicHubs(own []string) []string {
 // admitAnywhere has this node admit the site's pilots that come by the public hub of
 // another site.
 func (r *Site) admitAnywhere(t wire.Token) error {
-	if !r.site.HasPublicHub(r.s.Sites) {
+	if !r.site.HasPublicHub(r.p.all()) {
 		return nil
 	}
 	return r.admit(t)
@@ -62,7 +62,7 @@ func (h *siteHost) openToAll(ctx context.Context) {
 		err = fmt.Errorf("the hub on %s cannot listen on port %d for other sites: %w; write another port under public", h.Hostname, port, err)
 	} else if r.site.Public == "" {
 		return // a cloud: the run has opened the port itself
-	} else if err = host.CallPublic(ctx, r.s.Gat.Dial, r.site.Public); errors.Is(err, syscall.ECONNREFUSED) {
+	} else if err = host.CallPublic(ctx, r.deps.Login.Dial, r.site.Public); errors.Is(err, syscall.ECONNREFUSED) {
 		err = fmt.Errorf("%s refuses connections, though the hub on %s listens on port %d: a firewall rejects them, or the name leads to another host", r.site.Public, h.Hostname, port)
 	}
 	if err != nil && ctx.Err() == nil && !r.ending() {

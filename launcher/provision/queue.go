@@ -53,8 +53,8 @@ func newQueueSite(r *Site) *queueSite {
 // until ctx ends.
 func (b *queueSite) deploy(ctx context.Context) error {
 	r := b.r
-	r.s.Pilots.Prefetch(host.UsualPlatform)
-	if err := CheckPublicHub(r.s.Sites, r.site); err != nil {
+	r.deps.Binaries.Prefetch(host.UsualPlatform)
+	if err := CheckPublicHub(r.p.all(), r.site); err != nil {
 		return fmt.Errorf("site %s: %w", r.site.Name, err)
 	}
 	if r.site.NoHub {
@@ -83,7 +83,7 @@ func (b *queueSite) deploy(ctx context.Context) error {
 	}
 	b.call(func(l *queueLoop) { l.phase = active })
 	// The session waits for Deploys before it cleans up. No submission may begin after that.
-	r.s.Deploys.Go(func() {
+	r.p.deploys.Go(func() {
 		<-ctx.Done()
 		b.call(func(l *queueLoop) { l.phase = stopped })
 	})
@@ -105,7 +105,7 @@ func (b *queueSite) describe(ctx context.Context) gat.QueueInfo {
 	defer b.expectAnswer()()
 	info, err := b.r.gat.Describe(ctx)
 	if err != nil {
-		b.r.s.Log.Info("the queueing system does not describe itself", "site", b.r.site.Name, "error", err)
+		b.r.deps.Log.Info("the queueing system does not describe itself", "site", b.r.site.Name, "error", err)
 	}
 	return info
 }
@@ -123,7 +123,7 @@ func (b *queueSite) fitNodes(info gat.QueueInfo) {
 	if site.AllCores {
 		b.resources.Cores = max(b.resources.Cores, most)
 	}
-	pilots, cores, ok := site.OnNodes(most, max(1, b.r.s.Jobs.Cores()))
+	pilots, cores, ok := site.OnNodes(most, max(1, b.r.deps.Demand.Workload().Cores))
 	if !ok {
 		return
 	}
@@ -135,7 +135,7 @@ func (b *queueSite) fitNodes(info gat.QueueInfo) {
 // configure lets the hub serve the pilot's program, and live longer than a pilot's wall time.
 func (b *queueSite) configure(boot *boot.Record) {
 	if boot.Role == wire.RoleHub {
-		boot.Program, boot.StopBefore, boot.Walltime = b.r.s.Program, 0, 0
+		boot.Program, boot.StopBefore, boot.Walltime = b.r.cfg.BinaryName, 0, 0
 	}
 }
 

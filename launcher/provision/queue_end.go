@@ -30,7 +30,7 @@ func (b *queueSite) drain(ctx context.Context) error {
 		cancelled <- err
 	}()
 	// Pilots that are up leave by themselves, and take what they made with them.
-	r.s.Agent.Call(ctx, func(now time.Duration, n *core.Node) { n.Retire(now, r.site.Name, "the run is over") })
+	r.deps.Node.Call(ctx, func(now time.Duration, n *core.Node) { n.Retire(now, r.site.Name, "the run is over") })
 	select {
 	case <-left:
 	case <-time.After(leavePatience):
@@ -49,11 +49,11 @@ func (b *queueSite) drain(ctx context.Context) error {
 	var up, idle []gat.JobID
 	b.call(func(l *queueLoop) { up, idle = l.queue.Unfinished(), l.queue.Idle() })
 	up = slices.DeleteFunc(up, func(id gat.JobID) bool { return slices.Contains(idle, id) })
-	if err := cleanup.CancelQueued(ctx, r.gat, r.s.Polls, open, func(id gat.JobID) bool { return !slices.Contains(up, id) }); err != nil {
+	if err := cleanup.CancelQueued(ctx, r.gat, r.deps.Polls, open, func(id gat.JobID) bool { return !slices.Contains(up, id) }); err != nil {
 		return err
 	}
 	for _, m := range open {
-		if err := r.s.Run.Ledger.Remove(m.Seq, "not in the queue any more"); err != nil {
+		if err := r.deps.Run.Ledger.Remove(m.Seq, "not in the queue any more"); err != nil {
 			return err
 		}
 	}
@@ -62,7 +62,7 @@ func (b *queueSite) drain(ctx context.Context) error {
 
 // openJobs returns the ledger's entries for jobs that may be in the site's queue.
 func (r *Site) openJobs() (open []record.Made) {
-	for _, m := range r.s.Run.Ledger.Open() {
+	for _, m := range r.deps.Run.Ledger.Open() {
 		if m.Site == r.site.Name && m.Kind == record.KindJob {
 			open = append(open, m)
 		}

@@ -83,7 +83,7 @@ func PilotsAlone(r *Site) int {
 func (l *queueLoop) updateOrder(now time.Time) (again time.Time) {
 	b, g := l.b, &l.growth
 	hub := l.r.hubLinked(b.head)
-	if g.never || g.sending || l.r.s.Jobs.Over() || l.inside || hub.IsZero() || l.submissions == 0 {
+	if g.never || g.sending || l.r.deps.Demand.Over() || l.inside || hub.IsZero() || l.submissions == 0 {
 		return time.Time{}
 	}
 	if l.submitting {
@@ -91,7 +91,7 @@ func (l *queueLoop) updateOrder(now time.Time) (again time.Time) {
 	}
 	if g.first.IsZero() {
 		g.first = now
-		if l.r.s.Poll == 0 {
+		if l.r.cfg.Poll == 0 {
 			g.first = now.Add(growFirst)
 		}
 	}
@@ -120,8 +120,8 @@ func (l *queueLoop) updateOrder(now time.Time) (again time.Time) {
 // orderNow is what the hub should do if it were alone now; nil when no order can express that.
 func (l *queueLoop) orderNow() *wire.GrowOrder {
 	o := &wire.GrowOrder{Every: growEvery, Away: growAway, TTL: growLife}
-	if l.r.s.Poll > 0 {
-		o.Every, o.Away = l.r.s.Poll, growAway/2
+	if l.r.cfg.Poll > 0 {
+		o.Every, o.Away = l.r.cfg.Poll, growAway/2
 	}
 	for _, id := range l.queue.Useful() {
 		if !wire.IsGrowJob(string(id)) || len(o.Jobs) == wire.MaxGrowJobs {
@@ -149,9 +149,9 @@ func (l *queueLoop) orderSent(o *wire.GrowOrder, accepted bool, err error) {
 	if g.hub = (wire.NodeID{}); accepted {
 		g.order, g.hub = *o, g.to
 	}
-	if err != nil && l.r.s.Work.Err() == nil {
+	if err != nil && l.r.p.work.Err() == nil {
 		g.again = time.Now().Add(growFirst)
-		l.r.s.Log.Info("no order for the hub", "site", l.r.site.Name, "error", err)
+		l.r.deps.Log.Info("no order for the hub", "site", l.r.site.Name, "error", err)
 	}
 }
 
@@ -185,9 +185,9 @@ func (b *queueSite) sendOrder(ctx context.Context, hub wire.NodeID, o *wire.Grow
 func (b *queueSite) askHub(ctx context.Context, hub wire.NodeID, o *wire.GrowOrder) (*wire.Grown, error) {
 	ctx, cancel := context.WithTimeout(ctx, growTimeout)
 	defer cancel()
-	told, err := CallGrow(ctx, b.r.s.Endpoint, hub, o)
+	told, err := b.r.deps.Hubs.Grow(ctx, hub, o)
 	if err == nil && told.Error != "" {
-		b.r.s.Log.Info("a command of the hub's failed", "site", b.r.site.Name, "error", told.Error)
+		b.r.deps.Log.Info("a command of the hub's failed", "site", b.r.site.Name, "error", told.Error)
 	}
 	return told, err
 }
@@ -238,7 +238,7 @@ func (b *queueSite) growTexts(ctx context.Context, hub wire.NodeID) (*gat.Submit
 	r := b.r
 	s := growScript{spec: b.job(1), hub: hub, made: time.Now().Round(0)}
 	s.spec.Resources.Shape, s.spec.Resources.Nodes = gat.Single, 0
-	file := path.Join(b.head.SessionDir(r.s.ID), r.fileName(growName))
+	file := path.Join(b.head.SessionDir(r.cfg.Session), r.fileName(growName))
 	var err error
 	if walltime := s.spec.Resources.Walltime; old != nil {
 		s = *old

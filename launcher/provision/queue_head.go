@@ -76,7 +76,7 @@ func (b *queueSite) prepare(ctx context.Context) error {
 	switch shared := r.site.Shared; {
 	case shared == "none":
 	case shared != "":
-		store = &host.Host{Name: head.Name, Gat: head.Gat, Beside: head.SessionDir(r.s.ID)}
+		store = &host.Host{Name: head.Name, Gat: head.Gat, Beside: head.SessionDir(r.cfg.Session)}
 		if err := r.installer.LookAt(ctx, store, shared); err != nil {
 			return err
 		}
@@ -109,7 +109,7 @@ func (b *queueSite) prepare(ctx context.Context) error {
 
 // hubsFile is the file in which the hub says where it listens.
 func (b *queueSite) hubsFile() string {
-	return path.Join(b.shared.SessionDir(b.r.s.ID), b.r.fileName(hubsName))
+	return path.Join(b.shared.SessionDir(b.r.cfg.Session), b.r.fileName(hubsName))
 }
 
 // listen has the hub listen toward the compute nodes, or, where nobody can name one, on
@@ -180,5 +180,5 @@ func (b *queueSite) lastOutput(ctx context.Context) string {
 // stderrFile is the file that takes what pilots write to their standard error, in the
 // directory that they share with the head node.
 func (b *queueSite) stderrFile() string {
-	return path.Join(b.shared.SessionDir(b.r.s.ID), b.r.fileName("stderr-pilots"))
+	return path.Join(b.shared.SessionDir(b.r.cfg.Session), b.r.fileName("stderr-pilots"))
 }

@@ -56,7 +56,7 @@ func (b *queueSite) tryInside(ctx context.Context, ids []gat.JobID, script strin
 	ctx, cancel := context.WithTimeout(ctx, attachTimeout)
 	defer cancel()
 	if err := b.runInside(ctx, ids[0], 0, gat.Command{Argv: []string{"/bin/sh", "-c", script}}); err != nil {
-		b.r.s.Log.Info("pilots are not called through the scheduler", "site", b.r.site.Name, "error", err)
+		b.r.deps.Log.Info("pilots are not called through the scheduler", "site", b.r.site.Name, "error", err)
 		return false
 	}
 	b.call(func(l *queueLoop) {
@@ -75,7 +75,7 @@ func (b *queueSite) bringInside(ctx context.Context, id gat.JobID, node int) err
 	}
 	ctx, cancel := context.WithTimeout(ctx, bringTimeout)
 	defer cancel()
-	return b.runInside(ctx, id, node, gat.Command{Argv: []string{"/bin/sh", "-c", InsideScript, "zorilla", string(b.r.s.ID), string(id), "bring"}, Input: b.head.Binary})
+	return b.runInside(ctx, id, node, gat.Command{Argv: []string{"/bin/sh", "-c", InsideScript, "zorilla", string(b.r.cfg.Session), string(id), "bring"}, Input: b.head.Binary})
 }
 
 // runInside runs a command to its end on one of a job's nodes.
@@ -127,7 +127,7 @@ func (b *queueSite) stayInside(ctx context.Context, id gat.JobID, node int) {
 			if err = b.r.whileAttached(ctx, peer, closed); ctx.Err() != nil {
 				return
 			}
-			b.r.s.Log.Info("connection through the scheduler lost", "site", b.r.site.Name, "job", id, "node", node, "error", err)
+			b.r.deps.Log.Info("connection through the scheduler lost", "site", b.r.site.Name, "job", id, "node", node, "error", err)
 			began = time.Now()
 		}
 		switch {
@@ -139,7 +139,7 @@ func (b *queueSite) stayInside(ctx context.Context, id gat.JobID, node int) {
 			})
 			return
 		case errors.Is(err, errNoAgent) && !linked.IsZero():
-			b.r.s.Agent.Do(func(now time.Duration, n *core.Node) { n.Gone(now, linked, "it was killed") })
+			b.r.deps.Node.Do(func(now time.Duration, n *core.Node) { n.Gone(now, linked, "it was killed") })
 			return
 		case !linked.IsZero() && time.Since(began) > b.r.lease():
 			return
@@ -161,13 +161,13 @@ func (b *queueSite) attachInside(ctx context.Context, id gat.JobID, node int, cl
 	// The command outlives this call: it ends with the connection.
 	cctx, cancel := context.WithCancel(ctx)
 	stop := context.AfterFunc(tctx, cancel)
-	p, err := r.gat.Inside(cctx, id, node, gat.Command{Argv: []string{"/bin/sh", "-c", InsideScript, "zorilla", string(r.s.ID), string(id), insideSocket}})
+	p, err := r.gat.Inside(cctx, id, node, gat.Command{Argv: []string{"/bin/sh", "-c", InsideScript, "zorilla", string(r.cfg.Session), string(id), insideSocket}})
 	if err != nil {
 		cancel()
 		return transport.Peer{}, err
 	}
 	conn := host.NewBridgeConn(p, r.moved)
-	peer, err := r.s.Endpoint.Connect(tctx, conn, transport.Local, transport.Options{Admit: true, Path: wire.PathSSH, OnClose: func(err error) {
+	peer, err := r.deps.Links.Connect(tctx, conn, transport.Local, transport.Options{Admit: true, Path: wire.PathSSH, OnClose: func(err error) {
 		cancel()
 		closed <- err
 	}})

@@ -70,7 +70,7 @@ func newQueueLoop(b *queueSite) *queueLoop {
 		Patience: cmp.Or(site.Patience, sites.DefaultPatience),
 		Join:     joinPatience,
 		Setup:    setupPatience(b.r.site),
-		Settle:   b.r.s.Idle,
+		Settle:   b.r.cfg.Idle,
 		Cores:    site.Resources().Cores,
 		CoreTime: time.Duration(site.MaxCoreHours * float64(time.Hour)),
 	}
@@ -92,7 +92,7 @@ func (b *queueSite) call(f func(*queueLoop)) {
 	select {
 	case b.calls <- c:
 		<-c.done
-	case <-b.r.s.Life.Done():
+	case <-b.r.p.life.Done():
 	}
 }
 
@@ -115,7 +115,7 @@ func (l *queueLoop) run() {
 			due = l.step()
 		case <-due:
 			due = l.step()
-		case <-l.r.s.Life.Done():
+		case <-l.r.p.life.Done():
 			return
 		}
 	}
@@ -128,18 +128,12 @@ func (l *queueLoop) step() <-chan time.Time {
 		close(l.left)
 		l.left = nil
 	}
-	if l.phase != active || l.r.s.Work.Err() != nil {
+	if l.phase != active || l.r.p.work.Err() != nil {
 		return nil
 	}
 	now := time.Now()
 	l.checkHubs()
-	if l.r.s.OneJob {
-		l.queue.Full(now, l.r.s.Jobs.Full() && !(l.r.s.Sweep && l.r.s.Cloud.Renting())) // tasks can move here from instances
-	} else {
-		wanted, ending := l.r.s.Jobs.Wants(now, l.r.site.Name)
-		l.queue.Full(now, !wanted && l.submissions > 0 && !l.r.s.Cloud.Renting())
-		l.queue.Ending(ending)
-	}
+	l.updateDemand(now)
 	d := l.queue.Next(now)
 	l.do(d)
 	l.publish(now)
@@ -153,10 +147,24 @@ func (l *queueLoop) step() <-chan time.Time {
 	return time.After(time.Until(next))
 }
 
+// updateDemand tells the queue whether more pilots are wanted.
+func (l *queueLoop) updateDemand(now time.Time) {
+	r := l.r
+	wanted, ending := r.deps.Demand.Wants(now, r.site.Name)
+	if r.waitsForWork() && l.submissions == 0 {
+		wanted = true // the first pilots are submitted ahead of their work
+	}
+	if (r.waitsForWork() || r.runsTasks()) && r.deps.Cloud.Renting() {
+		wanted = true // later jobs and tasks can run here instead of on paid instances
+	}
+	l.queue.Full(now, !wanted)
+	l.queue.Ending(ending)
+}
+
 // spawn does work that may wait on a goroutine of its own.
 func (l *queueLoop) spawn(work func(context.Context)) {
-	s := l.r.s
-	s.Deploys.Go(func() { work(s.Work) })
+	p := l.r.p
+	p.deploys.Go(func() { work(p.work) })
 }
 
 // do starts what the queue has decided.
@@ -179,7 +187,7 @@ func (l *queueLoop) do(d queue.Do) {
 	case l.inside:
 		for _, id := range d.Late {
 			for node := range l.queue.Pilots(id) {
-				r.wg.Go(func() { b.stayInside(r.s.Life, id, node) })
+				r.wg.Go(func() { b.stayInside(r.p.life, id, node) })
 			}
 		}
 	case len(d.Late) > 0:
@@ -204,10 +212,10 @@ func (l *queueLoop) do(d queue.Do) {
 func (l *queueLoop) pilotUp(p wire.Peer) {
 	l.reached = l.reached || !l.inside
 	if l.queue.Up(time.Now(), gat.JobID(p.Job), p.ID, int(p.Offer.Cores)) {
-		l.r.s.Log.Info("the scheduler runs a job again", "site", l.r.site.Name, "job", p.Job, "node", p.Name)
+		l.r.deps.Log.Info("the scheduler runs a job again", "site", l.r.site.Name, "job", p.Job, "node", p.Name)
 	}
 	longest := cmp.Or(l.r.site.Walltime, l.b.maxWalltime)
-	l.r.s.Jobs.Lasts(time.Now(), p, cmp.Or(time.Duration(l.b.asked.Load()), longest), longest)
+	l.r.deps.Observer.Lasts(time.Now(), p, cmp.Or(time.Duration(l.b.asked.Load()), longest), longest)
 	counts := l.queue.Counts()
 	l.r.change(func(c *record.SiteChanged) {
 		countUp(c, p)
@@ -222,15 +230,15 @@ func (l *queueLoop) pilotDown(p wire.Peer, reason string) {
 	}
 	if l.r.unneeded(reason) {
 		why = queue.Unneeded
-		l.r.s.Signer.Revoke(l.ownTokens[gat.JobID(p.Job)])
+		l.r.deps.Signer.Revoke(l.ownTokens[gat.JobID(p.Job)])
 	}
 	switch reason {
 	case "walltime", policy.Ended:
 		why = queue.Expired
-		l.r.s.Signer.Revoke(l.ownTokens[gat.JobID(p.Job)]) // makes room for the token of its successor
+		l.r.deps.Signer.Revoke(l.ownTokens[gat.JobID(p.Job)]) // makes room for the token of its successor
 	case member.RequeuedReason:
 		why = queue.Restarted
-		l.r.s.Log.Info("the scheduler runs a job again", "site", l.r.site.Name, "job", p.Job, "node", p.Name)
+		l.r.deps.Log.Info("the scheduler runs a job again", "site", l.r.site.Name, "job", p.Job, "node", p.Name)
 	}
 	l.queue.Down(time.Now(), p.ID, why)
 }
@@ -266,7 +274,7 @@ func (l *queueLoop) publish(now time.Time) {
 	})
 	// This comes last: a job that ends for want of pilots must find the reason.
 	if l.b.growing.Swap(growing) != growing {
-		r.s.Jobs.Changed()
+		r.deps.Observer.Changed()
 	}
 }
 

@@ -32,7 +32,7 @@ func (b *queueSite) submitApart(ctx, sctx context.Context, n int) (ids []gat.Job
 			}
 			t := newToken(wire.RolePilot, each)
 			if jobs[i], _, err = b.trySubmit(ctx, sctx, each, t); len(jobs[i]) == 0 {
-				b.r.s.Signer.Withdraw(t.Name)
+				b.r.deps.Signer.Withdraw(t.Name)
 			} else {
 				b.call(func(l *queueLoop) { l.ownTokens[jobs[i][0]] = t.Name })
 			}
@@ -47,7 +47,7 @@ func (b *queueSite) submitApart(ctx, sctx context.Context, n int) (ids []gat.Job
 func (l *queueLoop) withdraw(ids []gat.JobID) {
 	for _, id := range ids {
 		if name, ok := l.ownTokens[id]; ok {
-			l.r.s.Signer.Withdraw(name)
+			l.r.deps.Signer.Withdraw(name)
 			delete(l.ownTokens, id)
 		}
 	}

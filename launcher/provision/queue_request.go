@@ -34,7 +34,7 @@ func (b *queueSite) addNames(ctx context.Context) error {
 	}
 	b.r.gpusChosen.Store(slices.ContainsFunc(known, func(n gat.Name) bool { return n.Kind == gat.GPUName }))
 	if text := sites.NamesText(site.Names, known); text != "" {
-		b.r.s.Events.Emit(record.Noted{Site: site.Name, Text: text})
+		b.r.deps.Events.Emit(record.Noted{Site: site.Name, Text: text})
 	}
 	return nil
 }
@@ -53,14 +53,15 @@ func (b *queueSite) chosenQueue(info gat.QueueInfo) gat.QueueState {
 // job is a submission of n pilots, without the command.
 func (b *queueSite) job(n int) gat.JobSpec {
 	site := b.r.site
-	spec := site.PilotJob(b.r.s.ID, n)
+	spec := site.PilotJob(b.r.cfg.Session, n)
 	nodes := spec.Resources.Nodes
 	spec.Resources = b.resources
 	spec.Resources.Nodes = nodes
-	wanted := b.r.s.Jobs.Walltime()
-	if !b.r.s.OneJob && b.maxWalltime > 0 {
+	load := b.r.deps.Demand.Workload()
+	wanted := load.Walltime
+	if load.SoftWalltime && b.maxWalltime > 0 {
 		wanted = min(wanted, b.maxWalltime) // a refusal would cost all jobs the site
 	}
-	spec.Resources.Walltime = site.PilotTime(wanted, b.maxWalltime, b.r.s.Sweep)
+	spec.Resources.Walltime = site.PilotTime(wanted, b.maxWalltime, b.r.runsTasks())
 	return spec
 }

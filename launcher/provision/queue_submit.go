@@ -26,7 +26,7 @@ const (
 
 // submit submits n pilots, unless it finds the jobs of a submission that is in doubt.
 func (b *queueSite) submit(ctx context.Context, n int, d doubt) {
-	b.r.s.Cloud.AwaitPublicHub(ctx, b.r.site, b.r.s.Sites)
+	b.r.deps.Cloud.AwaitPublicHub(ctx, b.r.site, b.r.p.all())
 	// A submission under way may finish when the run ends: its jobs must be known.
 	sctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), submitTimeout)
 	defer cancel()
@@ -58,10 +58,10 @@ func (l *queueLoop) submitted(ids []gat.JobID, each int, err error) {
 	now := time.Now()
 	l.queue.Submitted(now, ids, each)
 	l.follow(ids, each)
-	if err == nil || l.r.s.Work.Err() != nil {
+	if err == nil || l.r.p.work.Err() != nil {
 		return
 	}
-	l.r.s.Log.Info("not submitted", "site", l.r.site.Name, "error", err)
+	l.r.deps.Log.Info("not submitted", "site", l.r.site.Name, "error", err)
 	if errors.Is(err, gat.ErrDetached) || errors.Is(err, gat.ErrClosed) {
 		l.queue.Postpone(now)
 		return
@@ -89,9 +89,9 @@ func (b *queueSite) trySubmit(ctx, sctx context.Context, n int, t wire.Token) (i
 	answered()
 	switch {
 	case len(ids) > 0:
-		err = errors.Join(err, r.s.Run.Ledger.Confirm(seq, func(w *record.What) { w.Jobs = jobTexts(ids) }))
+		err = errors.Join(err, r.deps.Run.Ledger.Confirm(seq, func(w *record.What) { w.Jobs = jobTexts(ids) }))
 	case err != nil && gat.ClassOf(err) != gat.Transient && sctx.Err() == nil:
-		err = errors.Join(err, r.s.Run.Ledger.Remove(seq, "refused by the scheduler"))
+		err = errors.Join(err, r.deps.Run.Ledger.Remove(seq, "refused by the scheduler"))
 	}
 	return ids, each, err
 }
@@ -105,7 +105,7 @@ func (b *queueSite) admit(ctx context.Context, t wire.Token, inside bool) error 
 	if err := b.r.admitAnywhere(t); err != nil || b.head == nil {
 		return err
 	}
-	return b.r.s.Agent.Call(ctx, func(now time.Duration, n *core.Node) {
+	return b.r.deps.Node.Call(ctx, func(now time.Duration, n *core.Node) {
 		// Read here, so that an older list never replaces a newer one.
 		var tokens []wire.Token
 		b.call(func(l *queueLoop) { tokens = slices.Clone(l.tokens) })
@@ -141,21 +141,21 @@ func (b *queueSite) equip(ctx context.Context, spec *gat.JobSpec, t wire.Token) 
 		}
 		boot.Hubs = b.r.withPublicHubs(boot.Hubs)
 	}
-	session := string(b.r.s.ID)
+	session := string(b.r.cfg.Session)
 	if b.shared == nil {
-		binary, err := b.r.s.Pilots.Find(ctx, b.platform)
+		binary, err := b.r.deps.Binaries.Find(ctx, b.platform)
 		if err != nil {
 			return fmt.Errorf("site %s: %w", b.r.site.Name, err)
 		}
 		program := host.Program{Digest: binary.Digest, Wait: b.r.patience()}
 		if !inside {
-			program.Hubs, program.Name = slices.Concat(b.addresses, b.r.programHubs(b.platform)), b.r.s.Program
+			program.Hubs, program.Name = slices.Concat(b.addresses, b.r.programHubs(b.platform)), b.r.cfg.BinaryName
 			if len(program.Hubs) == 0 {
 				return &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Site: b.r.site.Name, Err: fmt.Errorf("no public hub has the pilot for %s", b.platform),
 					Hint: "write public at a site of that platform; a cloud with public_hub needs --max-cost, and a type of that platform"}
 			}
 		}
-		data, err := b.r.s.encodeBoot(boot, t)
+		data, err := b.r.encodeBoot(boot, t)
 		if err != nil {
 			return err
 		}
@@ -169,11 +169,11 @@ func (b *queueSite) equip(ctx context.Context, spec *gat.JobSpec, t wire.Token) 
 	if b.shared == b.head.Host {
 		boot.Scratch = "" // that directory is shared; what a pilot makes is its node's alone
 	}
-	data, err := b.r.s.encodeBoot(boot, t)
+	data, err := b.r.encodeBoot(boot, t)
 	if err != nil {
 		return err
 	}
-	file := path.Join(b.shared.SessionDir(b.r.s.ID), b.r.fileName(BootName, number))
+	file := path.Join(b.shared.SessionDir(b.r.cfg.Session), b.r.fileName(BootName, number))
 	if err := b.head.Gat.Put(ctx, file, 0o600, bytes.NewReader(data)); err != nil {
 		return fmt.Errorf("site %s: %w", b.r.site.Name, err)
 	}
@@ -199,8 +199,8 @@ func (b *queueSite) findLost(ctx context.Context, d doubt) (ids []gat.JobID, err
 	}
 	r := b.r
 	settled := doubtTime
-	if r.s.Poll > 0 {
-		settled = min(settled, r.s.Poll)
+	if r.cfg.Poll > 0 {
+		settled = min(settled, r.cfg.Poll)
 	}
 	found, err := r.gat.Find(ctx, b.jobName(), d.since.Add(settled))
 	if err != nil && !errors.Is(err, gat.ErrCannot) {
@@ -216,7 +216,7 @@ func (b *queueSite) findLost(ctx context.Context, d doubt) (ids []gat.JobID, err
 	if err := b.recordFound(ids); err != nil {
 		return nil, err
 	}
-	r.s.Log.Info("jobs found of a submission whose answer was lost", "site", r.site.Name, "jobs", len(ids))
+	r.deps.Log.Info("jobs found of a submission whose answer was lost", "site", r.site.Name, "jobs", len(ids))
 	return ids, nil
 }
 
@@ -229,11 +229,11 @@ func (b *queueSite) recordFound(ids []gat.JobID) error {
 	if err != nil {
 		return err
 	}
-	return b.r.s.Run.Ledger.Confirm(seq, nil)
+	return b.r.deps.Run.Ledger.Confirm(seq, nil)
 }
 
 // jobName is the name that all jobs of the session have in the queue.
-func (b *queueSite) jobName() string { return b.r.site.PilotJob(b.r.s.ID, 1).Name }
+func (b *queueSite) jobName() string { return b.r.site.PilotJob(b.r.cfg.Session, 1).Name }
 
 func jobTexts(ids []gat.JobID) (texts []string) {
 	for _, id := range ids {

@@ -27,12 +27,12 @@ func (l *queueLoop) follow(ids []gat.JobID, each int) {
 	}
 	b, r := l.b, l.r
 	r.change(func(c *record.SiteChanged) { c.Submitted += each * len(ids) })
-	r.wg.Go(func() { b.watch(r.s.Life, ids) })
+	r.wg.Go(func() { b.watch(r.p.life, ids) })
 }
 
 // watch passes the states that the scheduler reports for jobs to the loop.
 func (b *queueSite) watch(ctx context.Context, ids []gat.JobID) {
-	if b.r.s.Poll == 0 {
+	if b.r.cfg.Poll == 0 {
 		// The next question may be a minute later.
 		select {
 		case <-time.After(firstLook):
@@ -48,7 +48,7 @@ func (b *queueSite) watch(ctx context.Context, ids []gat.JobID) {
 		case err == nil:
 			b.call(func(l *queueLoop) { l.queue.Told(time.Now(), st) })
 		case !silent:
-			b.r.s.Log.Info("the queue does not answer", "site", b.r.site.Name, "error", err)
+			b.r.deps.Log.Info("the queue does not answer", "site", b.r.site.Name, "error", err)
 			b.unanswered("the scheduler does not answer, and is asked again: " + format.Shortened(format.OneLine(err), maxReason))
 		}
 		silent = err != nil
@@ -82,7 +82,7 @@ func (b *queueSite) failed(ctx context.Context, ids []gat.JobID, symptom func(ga
 		for _, id := range ids {
 			st := l.queue.Status(id)
 			err := b.explain(symptom(id), st, output)
-			l.r.s.Log.Info("no pilot", "site", l.r.site.Name, "error", err)
+			l.r.deps.Log.Info("no pilot", "site", l.r.site.Name, "error", err)
 			denied = cmp.Or(denied, host.Denied(l.r.site.Name, "the node of job "+string(id), output, st.Exit))
 			if denied != nil && l.queue.Counts().Up == 0 {
 				l.queue.GiveUp(denied) // it explains more than a count of failed jobs
@@ -120,7 +120,7 @@ func (b *queueSite) cancel(ctx context.Context, ids []gat.JobID) {
 		if err == nil {
 			return
 		}
-		b.r.s.Log.Info("not cancelled", "site", b.r.site.Name, "error", err)
+		b.r.deps.Log.Info("not cancelled", "site", b.r.site.Name, "error", err)
 		select {
 		case <-time.After(cancelAgain):
 		case <-ctx.Done():

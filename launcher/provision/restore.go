@@ -62,7 +62,7 @@ func (r *Site) replacePilot(h *siteHost, gone string) bool {
 	if h == nil {
 		return false
 	}
-	if h.forgive(); h.restarts >= maxRestarts || r.finishing || r.s.Jobs.Over() {
+	if h.forgive(); h.restarts >= maxRestarts || r.finishing || r.deps.Demand.Over() {
 		return false
 	}
 	h.restarts++
@@ -73,21 +73,21 @@ func (r *Site) replacePilot(h *siteHost, gone string) bool {
 
 // restartPilot starts a pilot on a host that has had one. The lock is held.
 func (r *Site) restartPilot(h *siteHost) {
-	if r.deploying++; !r.s.OneJob && r.status.State != record.SiteFailed {
+	if r.deploying++; r.waitsForWork() && r.status.State != record.SiteFailed {
 		r.err = nil // of an earlier try
 	}
-	r.s.Deploys.Go(func() {
-		err := h.revive(r.s.Work, func() error { return h.startPilot(r.s.Work) })
-		if err != nil && r.s.Work.Err() == nil {
+	r.p.deploys.Go(func() {
+		err := h.revive(r.p.work, func() error { return h.startPilot(r.p.work) })
+		if err != nil && r.p.work.Err() == nil {
 			r.warn(format.OneLine(err))
 		}
-		stays, needsUser := err != nil && !r.s.OneJob, errors.Is(err, gat.ErrDetached)
+		stays, needsUser := err != nil && r.waitsForWork(), errors.Is(err, gat.ErrDetached)
 		r.update(func() {
 			r.deploying--
 			if stays && (needsUser || r.status.State == record.SiteDetached) {
 				r.resting, r.needsUser = append(r.resting, h), needsUser // until the login is back
 			}
-			if err != nil && !(stays && needsUser) && r.err == nil && r.s.Work.Err() == nil {
+			if err != nil && !(stays && needsUser) && r.err == nil && r.p.work.Err() == nil {
 				r.err = err
 			}
 		})
@@ -97,9 +97,13 @@ func (r *Site) restartPilot(h *siteHost) {
 // sessionJoins is how often each pilot of a host may come again in a session that stays.
 const sessionJoins = 1000
 
+// waitsForWork reports whether pilots wait for more work, leave when none comes, and are started
+// again on demand.
+func (r *Site) waitsForWork() bool { return r.cfg.Idle > 0 }
+
 // unneeded reports whether a pilot that is gone is no loss: it comes again when there is work.
 func (r *Site) unneeded(reason string) bool {
-	return !r.s.OneJob && (reason == core.NoWork || reason == core.LeaseOver || r.s.Jobs.Unused())
+	return r.waitsForWork() && (reason == core.NoWork || reason == core.LeaseOver || r.deps.Demand.Workload().Jobs == 0)
 }
 
 // nudge starts the pilots again that were not needed, when there is work for them.
@@ -109,11 +113,11 @@ func (s hostsSite) nudge() {
 	some := r.mayWake() && !r.needsUser
 	r.mu.Unlock()
 	if some {
-		some, _ = r.s.Jobs.Wants(time.Now(), r.site.Name)
+		some, _ = r.deps.Demand.Wants(time.Now(), r.site.Name)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for ; some && len(r.resting) > 0 && r.deploying < host.MaxHosts && !r.s.Jobs.Over(); r.resting = r.resting[1:] {
+	for ; some && len(r.resting) > 0 && r.deploying < host.MaxHosts && !r.deps.Demand.Over(); r.resting = r.resting[1:] {
 		r.restartPilot(r.resting[0])
 	}
 }
@@ -126,7 +130,7 @@ func (r *Site) mayWake() bool {
 // forgive forgets a host's losses of long ago: a session that stays loses its agents whenever this
 // machine sleeps. The site's lock is held.
 func (h *siteHost) forgive() {
-	if !h.r.s.OneJob && time.Since(h.forgiven) > h.r.patience() {
+	if h.r.waitsForWork() && time.Since(h.forgiven) > h.r.patience() {
 		h.restarts, h.hubRestarts, h.restores, h.forgiven = 0, 0, 0, time.Now().Round(0)
 	}
 }
@@ -149,7 +153,7 @@ func (h *siteHost) revive(ctx context.Context, start func() error) error {
 }
 
 func (s hostsSite) equipped(ctx context.Context, h *siteHost) (bool, error) {
-	return h.Equipped(ctx, s.r.s.ID)
+	return h.Equipped(ctx, s.r.cfg.Session)
 }
 
 // restore prepares a host again if its files are gone, as after a reboot. It does so only
@@ -168,11 +172,11 @@ func (s hostsSite) restore(ctx context.Context, h *siteHost) error {
 	joined, before := r.joined, h.restores
 	h.restores++
 	r.mu.Unlock()
-	if rested := !r.s.OneJob && r.site.NoHub; !rested && (before > maxRestarts || before > 0 && joined > h.restored) {
+	if rested := r.waitsForWork() && r.site.NoHub; !rested && (before > maxRestarts || before > 0 && joined > h.restored) {
 		return fmt.Errorf("site %s: what was put on %s is gone again (%s is emptied?): %s", h.Name, h.Hostname, h.Base, host.ScratchHint)
 	}
 	h.restored = joined
-	if r.s.OneJob { // else the last agent that left has removed it
+	if !r.waitsForWork() { // else the last agent that left has removed it
 		r.warn(fmt.Sprintf("what was put on %s is gone, as after a reboot; preparing it again", h.Hostname))
 	}
 	// Others read what is known of h: it must stay as it is.
@@ -182,7 +186,7 @@ func (s hostsSite) restore(ctx context.Context, h *siteHost) error {
 	}
 	store := again
 	if h.store != nil {
-		store = &host.Host{Name: h.Name, Gat: h.Gat, Beside: again.SessionDir(r.s.ID)}
+		store = &host.Host{Name: h.Name, Gat: h.Gat, Beside: again.SessionDir(r.cfg.Session)}
 		if err := r.installer.LookAt(ctx, store, h.store.Scratch); err != nil {
 			return err
 		}
@@ -211,7 +215,7 @@ func (h *siteHost) findPilots(ctx context.Context, count int) int {
 	r, started := h.r, h.r.earlier.Pilots[h.Behind]
 	r.update(func() { h.pilots = started })
 	for i := 0; i < started && len(h.hubs) == 0; i++ {
-		r.wg.Go(func() { h.stayAttached(r.s.Life, r.pilotSocket(i), make(chan error, 1)) })
+		r.wg.Go(func() { h.stayAttached(r.p.life, r.pilotSocket(i), make(chan error, 1)) })
 	}
 	if !r.earlier.Wanted(ctx) {
 		return 0
@@ -229,7 +233,7 @@ func (b *queueSite) findJobs(ctx context.Context) bool {
 	}
 	ids, err := b.findLost(ctx, doubt{since: time.Now().Add(-doubtTime)})
 	if err != nil { // their pilots count when they call
-		b.r.s.Log.Info("jobs of the earlier launcher not found", "site", b.r.site.Name, "error", err)
+		b.r.deps.Log.Info("jobs of the earlier launcher not found", "site", b.r.site.Name, "error", err)
 	}
 	each := 1
 	if b.r.site.Shape == gat.Multi {
@@ -237,7 +241,7 @@ func (b *queueSite) findJobs(ctx context.Context) bool {
 	}
 	b.call(func(l *queueLoop) {
 		l.tokens, l.growth.jobs = b.r.earlier.PilotTokens, ids
-		l.submissions = int(b.r.s.Keys.Epoch) << 16 // boot files get new names
+		l.submissions = int(b.r.deps.Keys.Epoch) << 16 // boot files get new names
 		l.submitted(ids, each, nil)
 		if b.r.site.MaxCoreHours > 0 {
 			l.queue.GiveUp(errors.New("how much of max_core_hours is left is not known, so no more pilots are submitted"))

@@ -29,7 +29,10 @@ const (
 // A Site is one site's part in a session: its login, the hosts used there, and
 // how many pilots are wanted, submitted and up.
 type Site struct {
-	s      *Shared
+	p      *Provisioner
+	cfg    *Config
+	deps   *Deps
+	survey *host.Survey
 	site   *sites.Site
 	kind   kind
 	number int // of the site in the session, from 0
@@ -68,30 +71,31 @@ type Site struct {
 	again     chan struct{}  // closed, and replaced, when somebody logged in again
 }
 
-// New makes the next site of a session. All are made before the first one runs.
-func New(s *Shared, site *sites.Site) (*Site, error) {
-	cfg := s.Gat
-	cfg.Name, cfg.URLs = site.Name, site.URLs
-	cfg.PollEvery, cfg.Grace = site.Polling(s.Poll)
-	g, err := gat.NewSite(cfg)
-	if err != nil {
-		return nil, err
-	}
+// newSite returns a site that has not started. Survey is nil if its hosts are not asked for paths.
+func newSite(p *Provisioner, site *sites.Site, number int, login *gat.Site, survey *host.Survey) *Site {
 	r := &Site{
-		s: s, site: site, earlier: s.Earlier[site.Name], number: len(s.made), gat: g, deploying: 1, again: make(chan struct{}),
-		starts: make(map[uint32]*pilotStart),
-		status: record.SiteChanged{Site: site.Name, Wanted: site.PilotCount()},
+		p:         p,
+		cfg:       &p.cfg,
+		deps:      &p.deps,
+		site:      site,
+		earlier:   p.deps.Earlier[site.Name],
+		number:    number,
+		gat:       login,
+		survey:    survey,
+		deploying: 1,
+		again:     make(chan struct{}),
+		starts:    make(map[uint32]*pilotStart),
+		status:    record.SiteChanged{Site: site.Name, Wanted: site.PilotCount()},
 	}
-	r.installer = host.NewInstaller(host.InstallConfig{ID: s.ID, Ledger: s.Run.Ledger, Pilots: s.Pilots, Survey: s.Survey, Log: s.Log}, installSite{r})
+	r.installer = host.NewInstaller(host.InstallConfig{ID: r.cfg.Session, Ledger: r.deps.Run.Ledger, Pilots: r.deps.Binaries, Survey: survey, Log: r.deps.Log}, installSite{r})
 	r.logs.r = r
 	r.kind = kindOf(r)
-	s.made = append(s.made, r)
-	return r, nil
+	return r
 }
 
-// Look finds out whether the site's host has a queueing system. It must return before any
+// look finds out whether the site's host has a queueing system. It must return before any
 // other method is called. Sized gets the site as it was found, and decides what to ask of it.
-func (r *Site) Look(ctx context.Context, sized func(*sites.Site) *sites.Site) {
+func (r *Site) look(ctx context.Context, sized func(*sites.Site) *sites.Site) {
 	r.state(record.SiteConnecting)
 	_, err := r.Record(record.KindLogin, "", record.What{URLs: urlTexts(r.site.URLs)})
 	if err == nil {
@@ -127,18 +131,18 @@ func (r *Site) Paid() bool { return r.site.Kind.MakesHosts }
 func (r *Site) Most() int { return int(r.most.Load()) }
 
 // lease is how long workers at the site go on without a sign of life from us.
-func (r *Site) lease() time.Duration { return cmp.Or(r.site.Lease, r.s.Lease) }
+func (r *Site) lease() time.Duration { return cmp.Or(r.site.Lease, r.cfg.Lease) }
 
 // patience is how long everything else lives there without one.
-func (r *Site) patience() time.Duration { return min(r.lease(), r.s.Patience) }
+func (r *Site) patience() time.Duration { return min(r.lease(), r.cfg.AgentLease) }
 
 // Nudge makes the site check soon whether more pilots are wanted.
 func (r *Site) Nudge() { r.kind.nudge() }
 
-// Run brings the site up and tells how that went.
-func (r *Site) Run(ctx context.Context) {
+// run brings the site up and tells how that went.
+func (r *Site) run(ctx context.Context) {
 	err := r.deploy(ctx)
-	r.s.Survey.Done(r.site.Name)
+	r.survey.Done(r.site.Name)
 	r.update(func() {
 		r.deploying--
 		if err != nil && ctx.Err() == nil && !r.finishing {
@@ -155,7 +159,7 @@ func (r *Site) deploy(ctx context.Context) error {
 	if r.looked != nil {
 		return r.looked
 	}
-	if r.s.Earlier != nil && r.Paid() {
+	if r.deps.Earlier != nil && r.Paid() {
 		return fmt.Errorf("site %s: its cap was for the launcher that died, so nothing more is rented", r.site.Name)
 	}
 	if r.site.After > 0 && r.earlier == nil && !r.site.Kind.MakesHosts { // a cloud asks its questions first, and waits by itself
@@ -165,7 +169,7 @@ func (r *Site) deploy(ctx context.Context) error {
 			return ctx.Err()
 		}
 		for {
-			short, changed := r.s.Jobs.Short()
+			short, changed := r.deps.Demand.Short()
 			if short {
 				break
 			}
@@ -188,7 +192,7 @@ func (r *Site) change(f func(*record.SiteChanged)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	f(&r.status)
-	r.s.Events.Emit(r.status) // under the lock, so that the last event has the latest status
+	r.deps.Events.Emit(r.status) // under the lock, so that the last event has the latest status
 }
 
 // changeIfNew is like change, but emits nothing if the status stays the same.
@@ -197,7 +201,7 @@ func (r *Site) changeIfNew(f func(*record.SiteChanged)) {
 	defer r.mu.Unlock()
 	old := r.status
 	if f(&r.status); r.status != old {
-		r.s.Events.Emit(r.status)
+		r.deps.Events.Emit(r.status)
 	}
 }
 
@@ -207,13 +211,13 @@ func (r *Site) update(f func()) {
 	r.mu.Lock()
 	f()
 	r.mu.Unlock()
-	r.s.Jobs.Changed()
+	r.deps.Observer.Changed()
 }
 
-func (r *Site) warn(text string) { r.s.Events.Emit(record.Warned{Site: r.site.Name, Text: text}) }
+func (r *Site) warn(text string) { r.deps.Events.Emit(record.Warned{Site: r.site.Name, Text: text}) }
 
 // needed reports whether the session still has use for the site's pilots.
-func (r *Site) needed() bool { return !r.ending() && !r.s.Jobs.Over() }
+func (r *Site) needed() bool { return !r.ending() && !r.deps.Demand.Over() }
 
 func (r *Site) state(state record.SiteState) {
 	r.change(func(c *record.SiteChanged) { c.State = state })
@@ -221,7 +225,7 @@ func (r *Site) state(state record.SiteState) {
 
 // Record writes down what is about to be made.
 func (r *Site) Record(kind record.Kind, host string, what record.What) (int, error) {
-	return r.s.Run.Ledger.Make(record.Made{Site: r.site.Name, Host: host, Kind: kind, Local: r.site.Local(), What: what})
+	return r.deps.Run.Ledger.Make(record.Made{Site: r.site.Name, Host: host, Kind: kind, Local: r.site.Local(), What: what})
 }
 
 // PilotUp counts a pilot that joined.
@@ -238,8 +242,8 @@ func (r *Site) PilotUp(p wire.Peer) {
 		r.wg.Go(func() { h.bypassHub(h.life()) })
 	}
 	r.mu.Unlock()
-	if text := r.s.Jobs.FreeText(p.Offer, r.s.Sweep); text != "" {
-		r.s.Events.Emit(record.Noted{Site: r.site.Name, Text: text})
+	if text := freeText(p.Offer, r.deps.Demand.Workload().Cores, r.runsTasks()); text != "" {
+		r.deps.Events.Emit(record.Noted{Site: r.site.Name, Text: text})
 	}
 	r.kind.pilotUp(p)
 }
@@ -265,7 +269,7 @@ func (r *Site) PilotDown(p wire.Peer, reason string) {
 		c.Slots = max(0, c.Slots-int(p.Offer.Slots))
 	})
 	if r.needed() && !r.unneeded(reason) {
-		r.s.Deploys.Go(func() { r.logs.fetch(r.s.Work) })
+		r.p.deploys.Go(func() { r.logs.fetch(r.p.work) })
 	}
 	r.kind.pilotDown(p, reason)
 }
@@ -345,9 +349,9 @@ func (r *Site) Transferred() record.Transferred {
 	return record.Transferred{Site: r.site.Name, Up: r.sent, Down: r.got}
 }
 
-// Redial logs in again to a site that was lost, and to hosts behind it that need
+// redial logs in again to a site that was lost, and to hosts behind it that need
 // the user for it too.
-func (r *Site) Redial(ctx context.Context) error {
+func (r *Site) redial(ctx context.Context) error {
 	lost := r.gat.Detached()
 	select {
 	case <-r.gat.Broken():
@@ -390,7 +394,7 @@ func (r *Site) detached(err error, lost time.Time) {
 	text := format.OneLine(err)
 	if errors.Is(err, gat.ErrDetached) || r.gat.Detached() {
 		text = fmt.Sprintf("\"zorilla attach %s\" brings it back, its login needs you; what runs there goes on until %s",
-			r.s.ID, lost.Add(r.lease()).Format("15:04"))
+			r.cfg.Session, lost.Add(r.lease()).Format("15:04"))
 	}
 	r.changeIfNew(func(c *record.SiteChanged) { c.State, c.Error = record.SiteDetached, text })
 }
@@ -401,4 +405,31 @@ func urlTexts(urls []*url.URL) []string {
 		texts = append(texts, u.String())
 	}
 	return texts
+}
+
+// runsTasks reports whether the workers run the tasks of a sweep. Only sweeps can be taken over.
+func (r *Site) runsTasks() bool { return r.cfg.Needs.Elastic || r.deps.Earlier != nil }
+
+// freeText describes the free part of a host that other users also use, for workers with the
+// given number of cores. It returns "" if the whole host is free.
+func freeText(o wire.Offer, cores int, tasks bool) string {
+	free, all, what := o.Slots-o.Busy, o.Slots, "slots"
+	if o.Slots == o.Cores {
+		what = "cores"
+	}
+	each := uint32(1)
+	if cores > 0 {
+		each = max(1, (uint32(cores)*o.Slots+o.Cores-1)/max(1, o.Cores))
+	}
+	switch {
+	case o.Busy == 0:
+		return ""
+	case free < each:
+		return fmt.Sprintf(`%d of %d %s are free, others use the rest: it waits until there are more; use = "all" in a sites file takes them`, free, all, what)
+	}
+	one := "worker"
+	if tasks {
+		one = "task"
+	}
+	return fmt.Sprintf("%d of %d %s are free: %d %s at a time", free, all, what, free/each, format.Plural(int(free/each), one))
 }

@@ -29,7 +29,7 @@ func setupPatience(site *sites.Site) time.Duration {
 func (r *Site) noteSlowSetup() {
 	if !r.slowSetup.Swap(true) {
 		text := fmt.Sprintf("a pilot has not joined after %v; its lines of setup run first, and may take %v", joinPatience, setupPatience(r.site))
-		r.s.Events.Emit(record.Noted{Site: r.site.Name, Text: text})
+		r.deps.Events.Emit(record.Noted{Site: r.site.Name, Text: text})
 	}
 }
 
@@ -127,7 +127,7 @@ func (h *siteHost) endLate(ctx context.Context, p hostProcess) {
 	ctx, cancel := context.WithTimeout(ctx, attachTimeout)
 	defer cancel()
 	if err := h.Gat.Cancel(ctx, p.id); err != nil {
-		h.r.s.Log.Info("a late pilot was not ended", "site", h.r.site.Name, "host", h.Hostname, "error", err)
+		h.r.deps.Log.Info("a late pilot was not ended", "site", h.r.site.Name, "host", h.Hostname, "error", err)
 	}
 }
 

@@ -106,6 +106,6 @@ func PlanRun(ctx context.Context, cfg Config, job Job, opts Options) (*provision
 		sp.PublicHubs(site, cfg.Sites)
 		p.Sites = append(p.Sites, sp)
 	}
-	p.Scripts = provision.PlanScripts(cfg.Sites, j.pathSurvey().Paths())
+	p.Scripts = provision.PlanScripts(cfg.Sites, j.remotePaths())
 	return p, nil
 }

@@ -84,7 +84,7 @@ func Run(ctx context.Context, cfg Config, job Job, opts Options, stop Stopper) R
 
 // dedicate fits a session to its only job, and returns what is to be told of that.
 func (s *Runner) dedicate(j *jobRun, size sites.Needs) []record.Noted {
-	s.Programs, s.Survey = j.programs(), j.pathSurvey()
+	s.Programs, s.Paths = j.programs(), j.remotePaths()
 	s.JobNetwork = j.job.mayHaveNetwork(len(s.Sites))
 	s.Cloud = j.account()
 	return s.Size(size)

@@ -119,10 +119,11 @@ func TestSessionOfJobs(t *testing.T) {
 // fetchAs asks the session's pilot for a set of files as one of a job's.
 func fetchAs(t *testing.T, job wire.JobID, set staging.Name, s *Runner, patience time.Duration) error {
 	t.Helper()
-	pilot, ok := s.Supply.PilotOf("local")
-	if !ok {
+	pilots := s.Supply.Pilots()
+	if len(pilots) == 0 {
 		t.Fatal("no pilot is up")
 	}
+	pilot := pilots[0]
 	store, err := staging.OpenStore(t.TempDir(), 0)
 	if err != nil {
 		t.Fatal(err)

@@ -72,12 +72,13 @@ func (j *jobRun) programs() (list []string) {
 	return list
 }
 
-// pathSurvey looks for the paths in the command that only sites may have; nil: there are none.
-func (j *jobRun) pathSurvey() *host.Survey {
+// remotePaths returns the paths that the command names and this machine lacks, if there are
+// several hosts to choose from.
+func (j *jobRun) remotePaths() []string {
 	if j.job.Project == nil {
 		return nil
 	}
-	return host.SurveyFor(j.job.Project.Elsewhere(), j.session.Sites)
+	return host.SurveyedPaths(j.job.Project.Elsewhere(), j.session.Sites)
 }
 
 // readOnlyInputs are the paths of those of which a host has one copy.

@@ -38,7 +38,7 @@ func (s *Runner) RunJob(ctx context.Context, job Job, opts Options, stop Stopper
 		return j.refuse(record.OutcomeUsage, record.ExitUsage, err)
 	}
 	defer j.release()
-	if paths := j.pathSurvey().Paths(); len(paths) > 0 {
+	if paths := j.remotePaths(); len(paths) > 0 {
 		j.opts.Warnings = append(slices.Clip(opts.Warnings), fmt.Sprintf("every host of the session must have %s; with --new only those are used that do", some(paths)))
 	}
 	j.announce(nil)

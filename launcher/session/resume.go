@@ -3,7 +3,6 @@ package session
 import (
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -12,9 +11,6 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
-
-// findPatience is for the hosts of an earlier launcher to be found, so that they are cleaned.
-const findPatience = 30 * time.Second
 
 // Managed reports whether a sweep gets managers at a site. This machine needs none, and instances
 // of a cloud end by their own clocks.
@@ -89,16 +85,6 @@ func (s *Session) ForgetSweep(run string) {
 // EarlierSites returns the sites that may have gone on since the earlier launcher died.
 func (s *Session) EarlierSites() []string {
 	return s.SitesThat(func(site *sites.Site) bool { return Managed(site) && s.earlier[site.Name] != nil })
-}
-
-// awaitEarlier lets a resumed session whose job has ended at once find all that it has to clean.
-func (s *Session) awaitEarlier() {
-	found := make(chan struct{})
-	go func() { s.finding.Wait(); close(found) }()
-	select {
-	case <-found:
-	case <-time.After(findPatience):
-	}
 }
 
 // Leave ends this launcher's part in the session. All else goes on as if it had been killed.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	"fmt"
 	"log/slog"
 	"os"
 	"slices"
@@ -15,13 +14,13 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cloud"
-	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
+	"github.com/zorilla-grid/zorilla/pilot/boot"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 	"github.com/zorilla-grid/zorilla/staging/replica"
@@ -29,8 +28,7 @@ import (
 
 // Bounds on the end of a session.
 const (
-	haltPatience = 4 * time.Second // for what is being made to be made no further
-	cleanTimeout = time.Minute     // final clean-up of a site that answers, all in parallel
+	cleanTimeout = time.Minute // final clean-up of a site that answers, all in parallel
 )
 
 // Config describes a session. Package launcher documents the fields that the user sets.
@@ -71,7 +69,7 @@ type Session struct {
 	Name      string        // of one that stays
 	Idle      time.Duration // for which its pilots wait for work
 	Programs  []string      // that pilots must have on their PATH: those of its only job
-	Survey    *host.Survey  // of the paths that this job names
+	Paths     []string      // that this job names and this machine lacks
 	Installed string        // where packages of jobs stay on this machine; empty: they go
 	Cloud     *cloud.Account
 
@@ -103,16 +101,14 @@ type Session struct {
 	program   string // the name by which hubs give theirs to compute nodes
 	earlier   map[string]*record.SavedSite
 
-	deploys   sync.WaitGroup     // bringing up sites
-	finding   sync.WaitGroup     // of them, those where an earlier launcher has made something
 	wg        sync.WaitGroup     // the agent and the listener
 	die, halt context.CancelFunc // end Life and Work
 	closing   atomic.Bool
 	done      atomic.Bool // its only job has ended
 
-	mu       sync.Mutex
-	sites    []*provision.Site
-	redialer record.AskFunc // who logs in again, while somebody does
+	mu          sync.Mutex
+	provisioner *provision.Provisioner // nil before Start
+	redialer    record.AskFunc         // who logs in again, while somebody does
 }
 
 // New returns a session that has made nothing yet.
@@ -197,25 +193,57 @@ func (s *Session) Open(ctx context.Context, out string) error {
 	return nil
 }
 
-// shared is what the session's sites have of it.
-func (s *Session) shared() *provision.Shared {
-	cfg := s.opts.Config()
-	cfg.Ask, cfg.Polls, cfg.Observe = s.ask, s.polls, s.Run.Operations.Observe
-	return &provision.Shared{
-		ID: s.ID, Sites: s.Sites, Lease: s.Lease(), Patience: s.Patience(), Poll: s.opts.Poll, Verbose: s.opts.Verbose, OneJob: s.OneJob, Idle: s.Idle, Sweep: s.needs.Elastic || s.Resumed != "", Programs: s.Programs, Survey: s.Survey,
-		JobNetwork: s.JobNetwork || !s.OneJob,
-		Jobs:       s.Supply, Cloud: s.Cloud, Life: s.Life, Work: s.Work, Deploys: &s.deploys,
-		Gat: cfg, Log: s.Log, Events: s.Events, Run: s.Run, Polls: s.polls,
-		Pin: s.authority.Pin().String(), Signer: s.signer, Agent: s.Agent, Endpoint: s.Endpoint, Socket: s.socket, Moved: s.jobs.Moved,
-		Pilots: s.pilots, Program: s.program, Installed: s.Installed,
+// newProvisioner returns the provisioner of the session's sites.
+func (s *Session) newProvisioner() *provision.Provisioner {
+	login := s.opts.Config()
+	login.Ask, login.Polls, login.Observe = s.ask, s.polls, s.Run.Operations.Observe
+	cfg := provision.Config{
+		Session:    s.ID,
+		Needs:      s.needs,
+		Lease:      s.Lease(),
+		AgentLease: s.Patience(),
+		Idle:       s.Idle,
+		Poll:       s.opts.Poll,
+		Verbose:    s.opts.Verbose,
+		Boot: boot.Record{
+			Pin:        s.authority.Pin().String(),
+			Programs:   s.Programs,
+			JobNetwork: s.JobNetwork || !s.OneJob,
+			ManyJobs:   !s.OneJob,
+		},
+		Paths:      s.Paths,
+		Socket:     s.socket,
+		BinaryName: s.program,
+		PackageDir: s.Installed,
 	}
+	return provision.New(s.Life, cfg, provision.Deps{
+		Demand:   s.Supply,
+		Observer: s.Supply,
+		Node:     s.Agent,
+		Signer:   s.signer,
+		Links:    s.Endpoint,
+		Hubs:     provision.HubClient{Endpoint: s.Endpoint},
+		Binaries: s.pilots,
+		Rerouted: s.jobs.Moved,
+		Login:    login,
+		Cloud:    s.Cloud,
+		Log:      s.Log,
+		Events:   s.Events,
+		Run:      s.Run,
+		Polls:    s.polls,
+		Keys:     s.Keys,
+		Earlier:  s.earlier,
+	})
 }
 
 // Provisioned returns the sites whose kind is known.
 func (s *Session) Provisioned() []*provision.Site {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.Clone(s.sites)
+	if s.provisioner == nil {
+		return nil
+	}
+	return s.provisioner.Sites()
 }
 
 // Site returns the site of a name, nil if there is none.
@@ -226,31 +254,6 @@ func (s *Session) Site(name string) *provision.Site {
 		return nil
 	}
 	return all[i]
-}
-
-// add takes a site among those that pilots come from.
-func (s *Session) add(r *provision.Site) {
-	s.mu.Lock()
-	s.sites = append(s.sites, r)
-	s.mu.Unlock()
-	s.Supply.Add(r)
-}
-
-// look finds out of what kind a site is, and brings it up.
-func (s *Session) look(r *provision.Site, added func()) {
-	r.Look(s.Work, func(site *sites.Site) *sites.Site {
-		if site.Batch() {
-			s.Events.Emit(record.Noted{Site: site.Name, Text: fmt.Sprintf("it has %s, so pilots go through its queue; --site ssh://... means the host itself", site.Kind.Queue)})
-		}
-		site, text := site.Sized(s.needs)
-		if text != "" {
-			s.Events.Emit(record.Noted{Site: site.Name, Text: text})
-		}
-		return site
-	})
-	s.add(r)
-	added()
-	r.Run(s.Work)
 }
 
 // Size decides what queueing systems are to be asked for by a job, where the sites do not say
@@ -284,33 +287,17 @@ func (s *Session) Start(jobs Jobs) error {
 		return err
 	}
 	s.pilots = binary.New(binary.Options{Pilot: s.opts.Pilot, Log: func(text string) { s.Events.Emit(record.Warned{Text: text}) }})
-	common := s.shared()
-	if common.Keys = s.Keys; s.Resumed != "" {
+	if s.Resumed != "" {
 		s.earlier = s.Keys.Earlier(s.Run, s.Resumed, s.Agent, s.over)
-		common.Earlier = s.earlier
 	}
-	var begin []func()
-	for _, site := range s.Sites {
-		r, err := provision.New(common, site)
-		if err != nil {
-			return &SiteError{err}
-		}
-		if site.Look {
-			added := s.Supply.Expect()
-			begin = append(begin, func() { s.look(r, added) })
-			continue
-		}
-		s.add(r)
-		begin = append(begin, func() { r.Run(s.Work) })
+	p := s.newProvisioner()
+	s.mu.Lock()
+	s.provisioner = p
+	s.mu.Unlock()
+	if err := p.Add(s.Sites...); err != nil {
+		return &SiteError{err}
 	}
-	for i, f := range begin {
-		if common.Earlier[s.Sites[i].Name] == nil {
-			s.deploys.Go(f)
-			continue
-		}
-		s.finding.Add(1)
-		s.deploys.Go(func() { defer s.finding.Done(); f() })
-	}
+	context.AfterFunc(s.Work, p.Halt)
 	s.wg.Go(func() { s.tellTransfers(s.Life) })
 	return nil
 }
@@ -353,29 +340,20 @@ func (s *Session) LeaseOf(site *sites.Site) time.Duration { return cmp.Or(site.L
 // Close cancels the given jobs and takes everything down, at every site at once, within bounds.
 func (s *Session) Close(jobs []wire.JobID) {
 	s.closing.Store(true)
-	if s.Resumed != "" {
-		s.awaitEarlier()
+	if s.provisioner != nil {
+		s.provisioner.Stop()
 	}
 	s.halt()
 	ctx, done := context.WithTimeout(context.Background(), cleanTimeout)
 	defer done()
-	// What is being made is made no further, and known, before it is removed.
-	stopped := make(chan struct{})
-	go func() { s.deploys.Wait(); close(stopped) }()
-	select {
-	case <-stopped:
-	case <-time.After(haltPatience):
-	}
 	if s.Agent != nil {
 		for _, id := range jobs {
 			s.Agent.Call(ctx, func(now time.Duration, n *core.Node) { n.Cancel(now, id, job.Interrupted, false) })
 		}
 	}
-	var wg sync.WaitGroup
-	for _, r := range s.Provisioned() {
-		wg.Go(func() { r.Finish(ctx) })
+	if s.provisioner != nil {
+		s.provisioner.Clean(ctx, s.Supply.GaveUp())
 	}
-	wg.Wait()
 	s.disconnect()
 }
 
@@ -389,8 +367,8 @@ func (s *Session) disconnect() {
 		s.pilots.Close()
 	}
 	s.wg.Wait()
-	for _, r := range s.Provisioned() {
-		r.Close()
+	if s.provisioner != nil {
+		s.provisioner.Close()
 	}
 }
 

@@ -2,13 +2,12 @@ package session
 
 import (
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"sync"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -65,6 +64,16 @@ func (u *Supply) Add(r Source) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.sites = append(u.sites, r)
+}
+
+// SiteAdded implements [provision.Observer].
+func (u *Supply) SiteAdded(site *provision.Site) { u.Add(site) }
+
+// Workload implements [provision.Demand].
+func (u *Supply) Workload() provision.Workload {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return provision.Workload{Jobs: len(u.demands), Cores: u.leastCores(), Walltime: u.longestWalltime(), SoftWalltime: u.walltime > 0}
 }
 
 // every returns the sites.
@@ -131,10 +140,8 @@ func (u *Supply) Unpaid() (b budget.Demand) {
 	return b
 }
 
-// Cores returns how many cores the smallest worker needs; 0 means one slot.
-func (u *Supply) Cores() int {
-	u.mu.Lock()
-	defer u.mu.Unlock()
+// leastCores returns how many cores the smallest worker needs; 0 means one slot.
+func (u *Supply) leastCores() int {
 	least := -1
 	for _, d := range u.demands {
 		if !d.over && (least < 0 || d.job.Cores < least) {
@@ -144,10 +151,8 @@ func (u *Supply) Cores() int {
 	return max(0, least)
 }
 
-// Walltime returns for how long the longest worker needs a pilot; 0 means that it is not known.
-func (u *Supply) Walltime() (longest time.Duration) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
+// longestWalltime returns for how long the longest worker needs a pilot; 0 means that it is not known.
+func (u *Supply) longestWalltime() (longest time.Duration) {
 	if u.walltime > 0 {
 		return u.pilotTime()
 	}
@@ -250,18 +255,6 @@ func (u *Supply) update(f func()) {
 	}
 }
 
-// PilotOf returns a pilot of a site that is up.
-func (u *Supply) PilotOf(site string) (wire.Peer, bool) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	for _, id := range slices.SortedFunc(maps.Keys(u.peers), wire.NodeID.Compare) {
-		if u.peers[id].Site == site {
-			return u.peers[id], true
-		}
-	}
-	return wire.Peer{}, false
-}
-
 // Peer returns what is known of a pilot that is up.
 func (u *Supply) Peer(id wire.NodeID) wire.Peer {
 	u.mu.Lock()
@@ -288,27 +281,4 @@ func (u *Supply) Exhausted() error {
 		errs = append(errs, r.Failure())
 	}
 	return errors.Join(errs...)
-}
-
-// FreeText says how much of a host is free that others use too; nothing when all is.
-func (u *Supply) FreeText(o wire.Offer, sweep bool) string {
-	free, all, what := o.Slots-o.Busy, o.Slots, "slots"
-	if o.Slots == o.Cores {
-		what = "cores"
-	}
-	each := uint32(1)
-	if cores := u.Cores(); cores > 0 {
-		each = max(1, (uint32(cores)*o.Slots+o.Cores-1)/max(1, o.Cores))
-	}
-	switch {
-	case o.Busy == 0:
-		return ""
-	case free < each:
-		return fmt.Sprintf(`%d of %d %s are free, others use the rest: it waits until there are more; use = "all" in a sites file takes them`, free, all, what)
-	}
-	one := "worker"
-	if sweep {
-		one = "task"
-	}
-	return fmt.Sprintf("%d of %d %s are free: %d %s at a time", free, all, what, free/each, format.Plural(int(free/each), one))
 }

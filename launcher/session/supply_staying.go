@@ -70,6 +70,9 @@ func (u *Supply) Lasts(now time.Time, p wire.Peer, walltime, longest time.Durati
 // Wants reports whether there is work for more pilots of a site, and how many of those that are up
 // end too soon for that work.
 func (u *Supply) Wants(now time.Time, site string) (wanted bool, ending int) {
+	if u.walltime == 0 {
+		return !u.Full(), 0
+	}
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if len(u.seen) == 0 {
@@ -102,13 +105,6 @@ func (u *Supply) Wants(now time.Time, site string) (wanted bool, ending int) {
 		}
 	}
 	return wanted || lacking && part > 1+1e-9, ending
-}
-
-// Unused reports whether the session has no job.
-func (u *Supply) Unused() bool {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	return len(u.demands) == 0
 }
 
 // pilotTime is [Supply.Walltime] of a session that stays: short, for short jobs leave a queue sooner. A

@@ -3,7 +3,6 @@ package session
 import (
 	"context"
 	"errors"
-	"sync"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
@@ -20,20 +19,17 @@ func (s *Session) Redial(ctx context.Context, ask record.AskFunc) error {
 		return errors.New("somebody else is logging in again")
 	}
 	s.redialer = ask
+	provisioner := s.provisioner
 	s.mu.Unlock()
 	defer func() {
 		s.mu.Lock()
 		s.redialer = nil
 		s.mu.Unlock()
 	}()
-	all := s.Provisioned()
-	errs := make([]error, len(all))
-	var wg sync.WaitGroup
-	for i, r := range all {
-		wg.Go(func() { errs[i] = r.Redial(ctx) })
+	if provisioner == nil {
+		return nil
 	}
-	wg.Wait()
-	return errors.Join(errs...)
+	return provisioner.Redial(ctx)
 }
 
 // ask puts a backend's question to the user: to the one who logs in again, or

@@ -22,14 +22,14 @@ func (s *Site) PublicPort() uint16 {
 // HasPublicHub reports whether another of the sites has a public hub, which this site's pilots
 // call when they do not reach their own.
 func (s *Site) HasPublicHub(all []*Site) bool {
-	return slices.ContainsFunc(all, func(other *Site) bool { return other != s && other.PublicPort() != 0 })
+	return slices.ContainsFunc(all, func(other *Site) bool { return other.Name != s.Name && other.PublicPort() != 0 })
 }
 
 // PublicHubs returns the addresses, HOST:PORT, that the sites file gives to the public hubs of
 // the other sites. The hub of a cloud has none before it runs.
 func (s *Site) PublicHubs(all []*Site) (list []string) {
 	for _, other := range all {
-		if other != s && other.Public != "" {
+		if other.Name != s.Name && other.Public != "" {
 			list = append(list, other.Public)
 		}
 	}

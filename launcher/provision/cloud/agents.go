@@ -17,7 +17,7 @@ import (
 // instance follows.
 func Configure(rec *boot.Record, site *sites.Site) {
 	rec.Lease = min(rec.Lease, boot.Duration(cmp.Or(site.Cloud.Idle, defaultIdle)))
-	if rec.ManyJobs {
+	if rec.Idle > 0 {
 		rec.Idle = boot.Duration(core.Forever) // its instance has an idle clock
 	}
 	if rec.Role == wire.RolePilot {

@@ -101,10 +101,12 @@ type Site struct {
 	reached time.Time // when an instance other than the head last answered
 }
 
-// Site adds a site. All are added before the first one starts.
+// Site adds a site to the account. It may be called while other sites run.
 func (a *Account) Site(o Options) *Site {
 	s := &Site{Options: o, account: a, wake: make(chan struct{}, 1),
 		orders: make(map[*budget.Order]*order), entries: make(map[string]int), instances: make(map[string]*instance)}
+	a.mu.Lock()
+	defer a.mu.Unlock()
 	a.sites, a.budget.Cap = append(a.sites, s), a.Cap
 	return s
 }

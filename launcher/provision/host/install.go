@@ -30,9 +30,14 @@ const maxUploads = 2
 type InstallConfig struct {
 	ID     wire.SessionID
 	Ledger *record.Ledger
-	Pilots *binary.Finder
+	Pilots Finder
 	Survey *Survey // may be nil
 	Log    *slog.Logger
+}
+
+// Finder returns the pilot binary for a platform. See [binary.Finder].
+type Finder interface {
+	Find(ctx context.Context, platform string) (*binary.Binary, error)
 }
 
 // Site is what an installer needs of the site that its hosts belong to.

@@ -10,18 +10,20 @@ import (
 // pathsTimeout bounds the look for paths: a file server may hang.
 const pathsTimeout = 30 * time.Second
 
-// SurveyFor prepares the look for paths at the sites; nil when there is no choice to make.
-func SurveyFor(paths []string, list []*sites.Site) *Survey {
-	if len(paths) == 0 || len(list) == 1 && len(list[0].Hosts) < 2 {
+// SurveyedPaths returns the paths that the hosts of the sites are asked for. It returns nil if
+// there is only one host, since there is no choice to make.
+func SurveyedPaths(paths []string, list []*sites.Site) []string {
+	if len(list) == 1 && len(list[0].Hosts) < 2 {
 		return nil
 	}
-	hosts := make(map[string]int)
-	for _, site := range list {
-		if site.After == 0 {
-			hosts[site.Name] = min(max(1, len(site.Hosts)), MaxHosts)
-		}
+	return paths
+}
+
+// Expect makes the survey wait for the hosts of a site, unless the site starts with a delay.
+func (s *Survey) Expect(site *sites.Site) {
+	if site.After == 0 {
+		s.change(func() { s.awaited[site.Name] = min(max(1, len(site.Hosts)), MaxHosts) })
 	}
-	return NewSurvey(paths, hosts)
 }
 
 // HasPaths returns an error for a host that lacks paths of the command which another one has. A

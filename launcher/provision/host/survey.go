@@ -47,7 +47,9 @@ type answer struct{ host, digits string }
 
 // NewSurvey begins a survey, which waits for so many hosts of each site.
 func NewSurvey(paths []string, hosts map[string]int) *Survey {
-	return &Survey{paths: paths, awaited: maps.Clone(hosts), changed: make(chan struct{})}
+	s := &Survey{paths: paths, awaited: make(map[string]int), changed: make(chan struct{})}
+	maps.Copy(s.awaited, hosts)
+	return s
 }
 
 // Paths are the arguments of [SurveyScript].

@@ -1,0 +1,177 @@
+package provision
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"net"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
+	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
+	"github.com/zorilla-grid/zorilla/launcher/provision/cloud"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/overlay/ca"
+	"github.com/zorilla-grid/zorilla/overlay/transport"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/boot"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+)
+
+// Config holds the settings that apply to all sites of a [Provisioner].
+type Config struct {
+	Session wire.SessionID
+
+	// Needs determines the number and size of pilots where the sites file leaves them open.
+	Needs sites.Needs
+
+	// Lease is how long workers keep running without the launcher. A site can override it.
+	Lease time.Duration
+
+	// AgentLease is how long hubs, idle pilots and their files last without the launcher.
+	AgentLease time.Duration
+
+	// Idle is how long a pilot waits for more work. A pilot that has left after this time is
+	// started again when there is work. With zero, a pilot leaves as soon as its work is done.
+	Idle time.Duration
+
+	// Poll is the minimum time between two queries to a scheduler. Zero selects the backend's default.
+	Poll time.Duration
+
+	// Verbose makes agents log more, and copies their logs to the launcher after a failure.
+	Verbose bool
+
+	// Boot is the template for the boot records of all hubs and pilots. The provisioner adds
+	// the settings above and those of the site and the host, and passes on the rest unchanged.
+	Boot boot.Record
+
+	// Paths are named by the command and do not exist on this machine. A host that lacks one
+	// which another host has gets no pilots.
+	Paths []string
+
+	Socket     string // the launcher's Unix socket, which pilots on this machine dial
+	BinaryName string // the secret name under which hubs serve the pilot binary
+	PackageDir string // where installed packages are cached on this machine; empty disables caching
+}
+
+// Deps are the services that a [Provisioner] uses. All are required unless stated otherwise.
+type Deps struct {
+	Demand   Demand
+	Observer Observer
+	Node     Node
+	Signer   Signer
+	Links    Links
+	Hubs     Hubs
+	Binaries Binaries
+
+	// Rerouted is called when the launcher has got a faster connection to a pilot.
+	Rerouted func(wire.NodeID)
+
+	Login  gat.SiteConfig // the template for all logins, without a site's name and URLs
+	Cloud  *cloud.Account // the budget that all cloud sites share
+	Log    *slog.Logger
+	Events *record.Emitter
+	Run    *record.Dir
+	Polls  *record.PollStore
+
+	// Keys stores join tokens, so that another launcher can take over. It may be nil.
+	Keys *record.Keys
+
+	// Earlier describes, by site name, what a previous launcher of the session has left.
+	// It is nil unless this launcher has taken over.
+	Earlier map[string]*record.SavedSite
+}
+
+// Demand reports what the jobs of a session want, all together. Its methods must not block.
+type Demand interface {
+	// Over reports whether no job is left and none will follow. It is called with a site's lock
+	// held, so it must not take a lock.
+	Over() bool
+
+	// Workload summarizes the current jobs.
+	Workload() Workload
+
+	// Wants reports whether there is work for more pilots of a site, and how many of the
+	// site's running pilots end too soon for that work.
+	Wants(now time.Time, site string) (wanted bool, ending int)
+
+	// Short reports whether more workers are wanted than fit on the running pilots. The channel
+	// is closed when the answer may have changed.
+	Short() (bool, <-chan struct{})
+
+	// Unpaid returns the capacity that the jobs get from sites that cost nothing.
+	Unpaid() budget.Demand
+}
+
+// A Workload summarizes the jobs that pilots are needed for.
+type Workload struct {
+	Jobs     int           // the number of jobs
+	Cores    int           // the cores of the smallest worker; 0 means one slot
+	Walltime time.Duration // how long the longest worker needs a pilot; 0 means unknown
+
+	// SoftWalltime allows pilots to ask for less than Walltime if the queue's limit is lower.
+	SoftWalltime bool
+}
+
+// An Observer is notified of changes in the supply of pilots. No site's lock is held during a call.
+type Observer interface {
+	// Expect announces a site whose kind is still being detected. The returned function is
+	// called after SiteAdded for that site.
+	Expect() (added func())
+
+	// SiteAdded reports a new site before it starts pilots.
+	SiteAdded(*Site)
+
+	// Changed reports that the result of [Site.MayGrow] or [Site.Failure] may have changed.
+	Changed()
+
+	// Lasts reports the wall time of a pilot that has just joined, and the longest wall time
+	// that its site allows. Zero means unknown.
+	Lasts(now time.Time, p wire.Peer, walltime, longest time.Duration)
+}
+
+// Node runs functions on the loop that owns the launcher's node of the overlay.
+type Node interface {
+	// Do schedules f and returns.
+	Do(f func(now time.Duration, n *core.Node))
+
+	// Call returns when f has run. It returns an error if ctx or the loop ends first.
+	Call(ctx context.Context, f func(now time.Duration, n *core.Node)) error
+}
+
+// Signer holds the tokens with which agents join at the launcher. See [ca.Signer].
+type Signer interface {
+	AddToken(ca.Token) error
+	Withdraw(name string)
+	Revoke(name string)
+}
+
+// Links turns connections to agents into links of the overlay. See [transport.Endpoint].
+type Links interface {
+	Connect(ctx context.Context, conn io.ReadWriteCloser, kind transport.CarrierKind, o transport.Options) (transport.Peer, error)
+	OfferAdmission(ctx context.Context, hub wire.NodeID) error
+}
+
+// Hubs sends the requests that hubs accept only from a launcher. See [HubClient].
+type Hubs interface {
+	Dial(ctx context.Context, hub wire.NodeID, address string) (net.Conn, error)
+	Listen(ctx context.Context, hub wire.NodeID, want wire.Listen) (address string, err error)
+	Grow(ctx context.Context, hub wire.NodeID, order *wire.GrowOrder) (*wire.Grown, error)
+	Log(ctx context.Context, node wire.NodeID) ([]byte, error)
+}
+
+// Binaries supplies the pilot binary for each platform. See [binary.Finder].
+type Binaries interface {
+	Prefetch(platform string)
+	Find(ctx context.Context, platform string) (*binary.Binary, error)
+	Local(dir string) (path string, err error)
+}
+
+var (
+	_ Signer   = (*ca.Signer)(nil)
+	_ Links    = (*transport.Endpoint)(nil)
+	_ Hubs     = HubClient{}
+	_ Binaries = (*binary.Finder)(nil)
+)
