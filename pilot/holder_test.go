@@ -185,7 +185,7 @@ func TestTasksAwayFromHome(t *testing.T) {
 	w.agent.Library().Add(id, set)
 	w.call(func(time.Duration, *core.Node) error {
 		w.agent.Handle(func(ctx context.Context, fx core.Effects) {
-			for _, g := range fx.Gathers {
+			for _, g := range fx.BundleCollects {
 				w.agent.Go(func() {
 					text := ""
 					if err := w.gather(ctx, g); err != nil {
@@ -227,7 +227,7 @@ func TestTasksAwayFromHome(t *testing.T) {
 }
 
 // gather brings what tasks left home.
-func (w *away) gather(ctx context.Context, g core.Gather) error {
+func (w *away) gather(ctx context.Context, g core.BundleCollect) error {
 	name := fmt.Sprintf("%s-%d", g.Node.Short(), g.Bundle.Seq)
 	if err := w.out.Mkdir(name, 0o700); err != nil {
 		return err

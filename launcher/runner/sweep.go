@@ -158,7 +158,7 @@ func (s *sweepRun) spec() *sweep.Spec {
 
 // effects does what the core of this machine's node wants done for sweeps.
 func (s *Runner) effects(ctx context.Context, fx core.Effects) {
-	for _, p := range fx.Prepares {
+	for _, p := range fx.InputRequests {
 		s.Agent.Go(func() {
 			var set staging.Name
 			err := results.ErrOver
@@ -172,7 +172,7 @@ func (s *Runner) effects(ctx context.Context, fx core.Effects) {
 			})
 		})
 	}
-	for _, g := range fx.Gathers {
+	for _, g := range fx.BundleCollects {
 		s.Agent.Go(func() {
 			text, err := "", results.ErrOver
 			s.with(ctx, g.Job, func(ctx context.Context, j *jobRun) { err = j.sweep.gather(ctx, g) })

@@ -70,7 +70,7 @@ func (s *sweepRun) numbers(ended []wire.TaskEnd) []wire.TaskNumber {
 
 // gather receives a bundle into a directory of its own. Its tasks are moved to their places later,
 // when it is known which of them count. After an error the tasks run again.
-func (s *sweepRun) gather(ctx context.Context, g core.Gather) error {
+func (s *sweepRun) gather(ctx context.Context, g core.BundleCollect) error {
 	if !g.Bundle.Of.IsZero() {
 		s.j.session.Log.Info("results of tasks come from a hub", "first", s.tasks.Number(int(g.Bundle.Ended[0].Index)), "tasks", len(g.Bundle.Ended))
 	}

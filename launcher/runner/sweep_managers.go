@@ -102,7 +102,7 @@ func (s *sweepRun) answerHub(ctx context.Context, site string, q *hub.Query) (a 
 	j := s.j
 	switch {
 	case len(q.Tasks) > 0:
-		var p core.Prepare
+		var p core.InputRequest
 		for _, i := range q.Tasks {
 			if int(i) >= s.tasks.Count() || !s.hasOwnInputs() {
 				return a, fmt.Errorf("task %d has no files", i)

@@ -181,7 +181,7 @@ func (s *sweepRun) hasOwnInputs() bool {
 
 // prepare makes the file set with the own files of a batch's tasks. A task whose inputs cannot be
 // had as they were gets the reason in place of them, and so fails alone.
-func (s *sweepRun) prepare(ctx context.Context, p core.Prepare) (staging.Name, error) {
+func (s *sweepRun) prepare(ctx context.Context, p core.InputRequest) (staging.Name, error) {
 	var all []staging.Entry
 	for _, r := range p.Batch.Ranges {
 		for index := r.First; index < r.First+r.Count; index++ {

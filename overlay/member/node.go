@@ -182,15 +182,38 @@ func (n *Node) Place() (wire.Coordinate, bool) { return n.coordinates.Place() }
 // one, by identity. A pilot knows those it has links to.
 func (n *Node) Peers() []wire.Peer { return n.peers.Peers() }
 
-// Effects are what a node wants its shell to do.
+// Effects is the work that a node asks of its shell. The shell handles the fields in the order of
+// their declaration. For the lines that list roles, see the Effects type of package pilot/core.
 type Effects struct {
-	Sends        []Send
-	Routes       map[wire.NodeID][]wire.NodeID // to each hub: the hubs to cross, that one last; nil: no change
-	DefaultRoute *wire.NodeID                  // who relays for this node from now on; zero: nobody
-	Locations    []wire.Address                // which hubs relay to nodes
-	Dials        []wire.Address                // nodes to which a direct link is wanted, if possible
-	Unresponsive []wire.NodeID                 // nodes that are silent: connect to a hub again, end a link through hubs
-	Tokens       [][]wire.Token                // a hub's join tokens from now on, the last one counts
+	// Routes replaces the routing table, unless it is nil. It maps each hub to the hubs that
+	// must be crossed to reach it, ending with that hub.
+	// Roles: all.
+	Routes map[wire.NodeID][]wire.NodeID
+
+	// DefaultRoute, if not nil, is the node that relays for this one from now on. The zero ID means none.
+	// Roles: all.
+	DefaultRoute *wire.NodeID
+
+	// Dials are the nodes to which the shell should try to open a direct link.
+	// Roles: all.
+	Dials []wire.Address
+
+	// Locations tell which hubs relay to which nodes.
+	// Roles: all.
+	Locations []wire.Address
+
+	// Unresponsive are the nodes that have stopped answering. The shell closes relayed links
+	// to them. A pilot also connects to its hub again.
+	// Roles: all, pilot.
+	Unresponsive []wire.NodeID
+
+	// Sends are the messages to pass to the transport.
+	// Roles: all.
+	Sends []Send
+
+	// Tokens are lists of join tokens. Each list replaces the tokens with which a hub admits pilots.
+	// Roles: hub.
+	Tokens [][]wire.Token
 }
 
 // Ready returns what is to be done since the last call of Ready.

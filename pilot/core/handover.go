@@ -66,7 +66,7 @@ func (n *Node) Hold(now time.Duration, pilot wire.NodeID, m *wire.Handover) erro
 	return n.holderFor(now, pilot, m, func(c *hostedJob) error { return c.HoldWorker(now, pilot, m, n.jobs.jobEffects()) })
 }
 
-// HoldTasks is Keep for a bundle of a sweep's tasks. It ends in a [Forget] of the number that it returns, or
+// HoldTasks is Keep for a bundle of a sweep's tasks. It ends in a [BundleAck] of the number that it returns, or
 // of a later one, or when the job's files are dropped.
 func (n *Node) HoldTasks(now time.Duration, pilot wire.NodeID, m *wire.Handover) (seq uint64, err error) {
 	err = n.holderFor(now, pilot, m, func(c *hostedJob) error {

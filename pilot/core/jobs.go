@@ -330,24 +330,24 @@ func (js *jobs) absorb(now time.Duration) {
 		js.overlay.Send(s.To, s.Msg)
 	}
 	fx := js.effects()
-	fx.Follows = append(fx.Follows, jx.Follows...)
+	fx.RosterWatches = append(fx.RosterWatches, jx.RosterWatches...)
 	fx.Fetches = append(fx.Fetches, jx.Fetches...)
 	fx.Starts = append(fx.Starts, jx.Starts...)
 	fx.Kills = append(fx.Kills, jx.Kills...)
 	fx.Collects = append(fx.Collects, jx.Collects...)
 	fx.Discards = append(fx.Discards, jx.Discards...)
 	fx.Handovers = append(fx.Handovers, jx.Handovers...)
-	fx.Leads = append(fx.Leads, jx.Leads...)
-	fx.Hands = append(fx.Hands, jx.Hands...)
-	fx.Forgets = append(fx.Forgets, jx.Forgets...)
-	fx.Prepares = append(fx.Prepares, jx.Prepares...)
-	fx.Gathers = append(fx.Gathers, jx.Gathers...)
-	fx.Drops = append(fx.Drops, jx.Drops...)
+	fx.PrimaryChanges = append(fx.PrimaryChanges, jx.PrimaryChanges...)
+	fx.TaskBatches = append(fx.TaskBatches, jx.TaskBatches...)
+	fx.BundleAcks = append(fx.BundleAcks, jx.BundleAcks...)
+	fx.InputRequests = append(fx.InputRequests, jx.InputRequests...)
+	fx.BundleCollects = append(fx.BundleCollects, jx.BundleCollects...)
+	fx.DroppedJobs = append(fx.DroppedJobs, jx.DroppedJobs...)
 	if len(jx.Freed) > 0 {
 		js.slots.own.Free(jx.Freed)
 		js.slots.retry(wire.JobID{})
 	}
-	for _, id := range jx.Drops {
+	for _, id := range jx.DroppedJobs {
 		js.hosted = slices.DeleteFunc(js.hosted, func(c *hostedJob) bool { return c.id == id })
 	}
 	*jx = job.Effects{}

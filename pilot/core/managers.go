@@ -9,13 +9,13 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
-// Lead tells a pilot's executor who manages a sweep from now on.
-type Lead = job.Lead
+// PrimaryChange tells a pilot's executor who manages a sweep from now on.
+type PrimaryChange = job.PrimaryChange
 
-// Office tells the shell of an appointed node what it needs to manage a sweep.
-type Office struct {
+// Appointment tells the shell that this node is, or no longer is, a standby manager of a sweep.
+type Appointment struct {
 	Job         wire.JobID
-	Appointment *wire.Appointment // the newest; nil: the office has ended
+	Appointment *wire.Appointment // the current terms; nil if the appointment has ended
 }
 
 const (
@@ -76,7 +76,7 @@ func (js *jobs) receiveAppointment(now time.Duration, from wire.NodeID, a *wire.
 	o.Appointment, o.heard, o.age = a, now, 0
 	js.resign(m.Job)
 	fx := js.effects()
-	fx.Offices = append(fx.Offices, Office{m.Job, a})
+	fx.Appointments = append(fx.Appointments, Appointment{m.Job, a})
 	js.tickSoon(now)
 }
 
@@ -93,7 +93,7 @@ func (js *jobs) endOffice(id wire.JobID) {
 	js.resign(id)
 	js.offices = slices.DeleteFunc(js.offices, func(o *office) bool { return o.Mandate.Job == id })
 	fx := js.effects()
-	fx.Offices = append(fx.Offices, Office{Job: id})
+	fx.Appointments = append(fx.Appointments, Appointment{Job: id})
 }
 
 // tickOffices takes over the sweeps whose leaders are silent, and returns when to look again.

@@ -90,8 +90,8 @@ func TestPowersOfAManager(t *testing.T) {
 	} {
 		a.Receive(now, hubH.ID, m)
 	}
-	if fx := a.Ready(); len(fx.Hands) != 1 || len(fx.Kills)+len(fx.Forgets)+len(fx.Drops) > 0 {
-		t.Errorf("it takes %v, kills %v, forgets %v, drops %v", fx.Hands, fx.Kills, fx.Forgets, fx.Drops)
+	if fx := a.Ready(); len(fx.TaskBatches) != 1 || len(fx.Kills)+len(fx.BundleAcks)+len(fx.DroppedJobs) > 0 {
+		t.Errorf("it takes %v, kills %v, forgets %v, drops %v", fx.TaskBatches, fx.Kills, fx.BundleAcks, fx.DroppedJobs)
 	}
 	a.Receive(time.Minute, hubH.ID, &wire.Renew{Job: id, Epoch: 1, Seq: 1, Lease: time.Hour})
 	if a.Tick(63 * time.Second); len(a.Ready().Kills) != 1 {

@@ -34,59 +34,137 @@ type Config struct {
 	// ManyJobs is for a session that stays: jobs get slots in turn, see [Quota], and Idle counts
 	// whenever this pilot has no work, whatever others have. A launcher relies less on tables of free slots.
 	ManyJobs bool
-	// Runtimes are the kinds of runtimes that this pilot can serve; nil means
-	// that it takes jobs of any kind and sees.
+	// Runtimes are the names of the runtimes that this pilot supports. It offers no slots to a
+	// job that needs another one. Nil disables the check, which the simulator uses.
 	Runtimes []string
 	// NoNetwork says why a job cannot have a network of its own on this host; empty when it can.
 	NoNetwork string
-	// Blind lets jobs of this node be searched for in rings, without a look at
-	// which slots are known to be free; for comparison.
-	GPUsInUse int // of those offered, by others, when the node starts; see [Node.Occupy]
-	Blind     bool
+	// GPUsInUse is how many of the offered GPUs other users occupy at the start. See [Node.Occupy].
+	GPUsInUse int
+	// Blind makes this node search for slots in rings and ignore the tables of free slots.
+	// It exists to compare the two methods.
+	Blind bool
 }
 
-// The effects that belong to jobs.
+// The effects that concern workers. See [Effects] for their handling.
 type (
-	Send    = member.Send // a message to hand to the transport
-	Fetch   = job.Fetch   // answered with [Node.Fetched]
-	Start   = job.Start   // answered with [Node.Started] and, at the end, [Node.Exited]
-	Kill    = job.Kill    // ends in [Node.Exited]
-	Collect = job.Collect // answered with [Node.Collected] or [Node.Stay]
-	Discard = job.Discard
-
-	Handover = job.Handover // goes on until it is done, or the worker discarded
+	Send     = member.Send
+	Fetch    = job.Fetch
+	Start    = job.Start
+	Kill     = job.Kill
+	Collect  = job.Collect
+	Discard  = job.Discard
+	Handover = job.Handover
 )
 
-// Leave asks the shell to end: what it has to tell others was sent, its
-// workers have ended. Nothing comes after it.
+// Leave asks the shell to stop. The node has sent its last messages, and its workers have exited.
 type Leave struct {
 	Reason string
 }
 
-// Effects are what a Node wants done: first what it says of the network, then the
-// rest in this order.
+// Effects is the work that a [Node] asks of its shell. The shell gets it from [Node.Ready] after
+// each input, and must start all of it before the next input. It must not block: slow work runs
+// in the background and reports its outcome with the method that the field's comment names.
+//
+// The shell handles the fields in the order of their declaration, and the elements of a slice in
+// their order. The one exception is RosterWatches.
+//
+// Each comment ends with the roles whose shell must handle the field. "all" means that package
+// agent handles it for every role. A test in package pilot checks these lines against the code.
 type Effects struct {
+	// The effects of the overlay come first: routes, links and messages.
 	member.Effects
-	Follows    []job.Follow
-	Fetches    []Fetch
-	Starts     []Start
-	Kills      []Kill
-	Collects   []Collect
-	Discards   []Discard
-	Handovers  []Handover
-	Leads      []Lead
-	Offices    []Office
-	Takeovers  []wire.JobID // sweeps that this node manages from now on; for the log
-	Hands      []Hand       // in order
-	Quotas     []Quota
-	Forgets    []Forget
-	Prepares   []Prepare
-	Gathers    []Gather
-	Membership []membership.News // for the workers here, in order
-	Drops      []wire.JobID      // forget these jobs' files
-	Clean      bool              // remove what was made for jobs; answered with [Node.Cleaned]
-	Events     []Event           // for the user of this node
-	Leave      *Leave
+
+	// RosterWatches are the jobs whose roster the node must follow until the job is dropped.
+	// The shell handles them before it sends any message. Only a pilot gets them.
+	// Roles: all.
+	RosterWatches []job.RosterWatch
+
+	// Fetches are the file sets to download for jobs. Each is answered with [Node.Fetched].
+	// Roles: pilot.
+	Fetches []Fetch
+
+	// PrimaryChanges name the nodes that manage a sweep from now on. Later requests for the
+	// sweep's files, packages and reverse ports go to them.
+	// Roles: pilot.
+	PrimaryChanges []PrimaryChange
+
+	// TaskBatches are the tasks to queue for a sweep's workers, or to take back from that queue.
+	// Each queued task is answered once, in a bundle passed to [Node.TasksEnded].
+	// Roles: pilot.
+	TaskBatches []TaskBatch
+
+	// Quotas limit the number of a sweep's workers. Those over the limit exit between two tasks.
+	// Roles: pilot.
+	Quotas []Quota
+
+	// BundleAcks name the bundles of task results that the launcher has stored. The shell removes them.
+	// Roles: pilot, hub.
+	BundleAcks []BundleAck
+
+	// Starts are the workers to start. Each is answered with [Node.Started] if its process
+	// starts, and in any case with [Node.Exited].
+	// Roles: pilot.
+	Starts []Start
+
+	// Kills are the workers to stop. Their exit is reported with [Node.Exited], like any other.
+	// Roles: pilot.
+	Kills []Kill
+
+	// Discards are the exited workers whose files and output are no longer needed.
+	// Roles: pilot, hub.
+	Discards []Discard
+
+	// Handovers are the results to give to the site's hub. The shell retries until the hub has
+	// them or they are discarded. A bundle is answered with [Node.TasksHanded].
+	// Roles: pilot.
+	Handovers []Handover
+
+	// Membership holds the membership events and answers to pass to the workers on this node.
+	// Roles: pilot.
+	Membership []membership.News
+
+	// DroppedJobs are the jobs that have nothing left on this node. The shell removes their files,
+	// packages, ports and roster.
+	// Roles: pilot, hub.
+	DroppedJobs []wire.JobID
+
+	// Clean asks the shell to stop all workers and to remove everything that it made for jobs.
+	// It is answered with [Node.Cleaned].
+	// Roles: pilot.
+	Clean bool
+
+	// Appointments make this node a standby manager of a sweep, or end that. A hub caches the files
+	// that it would have to serve. A pilot is appointed only if it needs no further files, so it
+	// ignores them.
+	// Roles: hub.
+	Appointments []Appointment
+
+	// InputRequests ask for the file set with the inputs of a batch of tasks. Each is answered
+	// with [Node.Prepared].
+	// Roles: launcher, hub.
+	InputRequests []InputRequest
+
+	// BundleCollects are the bundles of task results to download. Each is answered with [Node.Gathered].
+	// Roles: launcher.
+	BundleCollects []BundleCollect
+
+	// Takeovers are the sweeps that this node now manages in place of their launcher. The shell logs them.
+	// Roles: all.
+	Takeovers []wire.JobID
+
+	// Collects are the results of workers to download. Each is answered with [Node.Collected] or
+	// [Node.Stay]. Only the primary of a job gets them.
+	// Roles: all.
+	Collects []Collect
+
+	// Events are to be reported to the user of this node.
+	// Roles: all.
+	Events []Event
+
+	// Leave, if not nil, asks the shell to stop. No further effects follow.
+	// Roles: all.
+	Leave *Leave
 }
 
 // Node is one member of the overlay: a pilot, a hub or a launcher, and the

@@ -354,13 +354,13 @@ func (s *stage) apply(name string, fx core.Effects) {
 	for _, x := range fx.Discards {
 		s.printf("%s: discard %s", name, keyName(x.Key))
 	}
-	for _, x := range fx.Hands {
+	for _, x := range fx.TaskBatches {
 		s.printf("%s: batch of %s: %v, recall=%v", name, jobName(x.Job), x.Batch.Ranges, x.Batch.Recall)
 	}
-	for _, x := range fx.Gathers {
+	for _, x := range fx.BundleCollects {
 		s.printf("%s: gather bundle %d of %s from %s: tasks %v", name, x.Bundle.Seq, jobName(x.Job), nodeName(x.Node), indices(x.Bundle.Ended))
 	}
-	for _, x := range fx.Forgets {
+	for _, x := range fx.BundleAcks {
 		s.printf("%s: forget bundles of %s up to %d", name, jobName(x.Job), x.Bundle)
 	}
 	for _, x := range fx.Handovers {
@@ -370,7 +370,7 @@ func (s *stage) apply(name string, fx core.Effects) {
 		}
 		s.printf("%s: hand %s over to %s", name, keyName(x.Key), nodeName(x.Hub))
 	}
-	for _, x := range fx.Drops {
+	for _, x := range fx.DroppedJobs {
 		s.printf("%s: drop files of %s", name, jobName(x))
 	}
 	for _, e := range fx.Events {

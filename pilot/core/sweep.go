@@ -7,16 +7,16 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
 
-// The effects that belong to the tasks of sweeps; package sweep tells how they go together.
+// The effects that concern the tasks of sweeps. See [Effects] for their handling, and package sweep
+// for the protocol.
 type (
-	Hand   = sweep.Hand   // on a pilot; each of its tasks is answered in a bundle with [Node.TasksEnded]
-	Forget = sweep.Forget // on a pilot
-
-	Prepare = sweep.Prepare // on a launcher, answered with [Node.Prepared]
-	Gather  = sweep.Gather  // on a launcher, answered with [Node.Gathered]
+	TaskBatch     = sweep.TaskBatch
+	BundleAck     = sweep.BundleAck
+	InputRequest  = sweep.InputRequest
+	BundleCollect = sweep.BundleCollect
 )
 
-// TasksEnded tells that tasks of a [Hand] have ended, and what they left.
+// TasksEnded tells that tasks of a [TaskBatch] have ended, and what they left.
 func (n *Node) TasksEnded(now time.Duration, id wire.JobID, b wire.Bundle) {
 	if c := n.jobs.hostedJob(id); c != nil {
 		c.TasksEnded(now, b, n.jobs.jobEffects())
@@ -25,7 +25,7 @@ func (n *Node) TasksEnded(now time.Duration, id wire.JobID, b wire.Bundle) {
 	n.settle(now)
 }
 
-// Prepared answers a [Prepare]: the file set can be fetched from here, or err says why there is none.
+// Prepared answers an [InputRequest]: the file set can be fetched from here, or err says why there is none.
 func (n *Node) Prepared(now time.Duration, id wire.JobID, batch uint64, root, times wire.Digest, err string) {
 	if p := n.jobs.primary(id); p != nil {
 		p.Prepared(now, batch, root, times, clip(err), n.jobs.jobEffects())
@@ -34,7 +34,7 @@ func (n *Node) Prepared(now time.Duration, id wire.JobID, batch uint64, root, ti
 	n.settle(now)
 }
 
-// Gathered answers a [Gather]: all that its tasks left is at home, or err says what could not be had.
+// Gathered answers a [BundleCollect]: all that its tasks left is at home, or err says what could not be had.
 // Then they run again.
 func (n *Node) Gathered(now time.Duration, id wire.JobID, node wire.NodeID, bundle uint64, err string) {
 	if p := n.jobs.primary(id); p != nil {

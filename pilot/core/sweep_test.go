@@ -17,7 +17,7 @@ func TestTasksOfStrangers(t *testing.T) {
 	tasks := &wire.Tasks{Job: id, Term: 1, Batches: []wire.Batch{{Seq: 1, Attempt: 1, Ranges: []wire.Range{{Count: 5}}}}}
 	hands := func(from wire.Peer) int {
 		n.Receive(now, from.ID, tasks)
-		return len(n.Ready().Hands)
+		return len(n.Ready().TaskBatches)
 	}
 	if got := hands(home); got != 0 {
 		t.Errorf("%d batches are taken without a worker", got)

@@ -145,17 +145,17 @@ func (x *Executor) begin(ctx context.Context, fx core.Effects) {
 		fetch := x.files.expect(ctx, f)
 		x.Agent.Go(func() { x.fetch(f, fetch) })
 	}
-	for _, l := range fx.Leads {
+	for _, l := range fx.PrimaryChanges {
 		x.tasksOf(ctx, l.Job).lead.Store(&l)
 		x.reversePorts.Move(l.Job, l.Launcher)
 	}
-	for _, h := range fx.Hands {
+	for _, h := range fx.TaskBatches {
 		x.tasksOf(ctx, h.Job).hand(h, x.files.holders(h.Job))
 	}
 	for _, s := range fx.Quotas {
 		x.tasksOf(ctx, s.Job).bound(s.Workers)
 	}
-	for _, f := range fx.Forgets {
+	for _, f := range fx.BundleAcks {
 		if s := x.tasks[f.Job]; s != nil {
 			x.running.Go(func() { s.results.forget(f.Bundle) })
 		}
@@ -194,7 +194,7 @@ func (x *Executor) begin(ctx context.Context, fx core.Effects) {
 	for _, news := range fx.Membership {
 		x.membership.Tell(news)
 	}
-	for _, id := range fx.Drops {
+	for _, id := range fx.DroppedJobs {
 		x.membership.Drop(id)
 		x.dropTasks(id)
 		x.reversePorts.Drop(id)

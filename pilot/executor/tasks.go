@@ -21,7 +21,7 @@ type tasks struct {
 	results *bundles
 	ctx     context.Context // of what is done for them
 	cancel  context.CancelFunc
-	lead    atomic.Pointer[core.Lead] // nil: the first launcher manages the sweep
+	lead    atomic.Pointer[core.PrimaryChange] // nil: the first launcher manages the sweep
 
 	mu      sync.Mutex
 	waiting []waitingTasks // in the order in which they are to run
@@ -59,17 +59,17 @@ func (x *Executor) tasksOf(ctx context.Context, job wire.JobID) *tasks {
 }
 
 // lead returns who manages the attempt's job now.
-func (t *attempt) lead() core.Lead {
+func (t *attempt) lead() core.PrimaryChange {
 	if t.tasks != nil {
 		if l := t.tasks.lead.Load(); l != nil {
 			return *l
 		}
 	}
-	return core.Lead{Job: t.start.Key.Job, Primary: t.start.Primary, Launcher: t.start.Primary}
+	return core.PrimaryChange{Job: t.start.Key.Job, Primary: t.start.Primary, Launcher: t.start.Primary}
 }
 
 // hand takes a batch, or gives tasks back that have not begun. Holders have the files of the job.
-func (s *tasks) hand(h core.Hand, holders []wire.NodeID) {
+func (s *tasks) hand(h core.TaskBatch, holders []wire.NodeID) {
 	var inputs *taskInputs
 	if !h.Batch.Root.IsZero() {
 		if l := s.lead.Load(); l != nil {

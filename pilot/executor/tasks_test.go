@@ -135,7 +135,7 @@ func (s *sweepTest) key(slot int) wire.Key {
 func (s *sweepTest) give(recall bool, first, count int) {
 	s.batches++
 	b := wire.Batch{Seq: s.batches, Attempt: 1, Recall: recall, Ranges: []wire.Range{{First: uint32(first), Count: uint32(count)}}}
-	s.x.Apply(s.Context(), core.Effects{Hands: []core.Hand{{Job: s.job, Batch: b}}})
+	s.x.Apply(s.Context(), core.Effects{TaskBatches: []core.TaskBatch{{Job: s.job, Batch: b}}})
 }
 
 // ends waits for the ends of n tasks, in the order of their indices, and says where each left its results.
@@ -258,7 +258,7 @@ func TestTasks(t *testing.T) {
 			t.Errorf("task %d left (-want +got):\n%s", i, d)
 		}
 	}
-	s.x.Apply(t.Context(), core.Effects{Drops: []wire.JobID{s.job}})
+	s.x.Apply(t.Context(), core.Effects{DroppedJobs: []wire.JobID{s.job}})
 }
 
 // Tasks that are recalled before they begin are given back, and so is the one that runs when its
@@ -338,7 +338,7 @@ func TestTasksFiles(t *testing.T) {
 	}
 	s.home.Add(s.job, set)
 	own := wire.Batch{Seq: 1, Attempt: 1, Ranges: []wire.Range{{Count: 2}}, Root: set.Name().Root, Times: set.Name().Times}
-	s.x.Apply(t.Context(), core.Effects{Hands: []core.Hand{{Job: s.job, Batch: own}}})
+	s.x.Apply(t.Context(), core.Effects{TaskBatches: []core.TaskBatch{{Job: s.job, Batch: own}}})
 	s.give(false, 2, 1)
 	ends, places := s.ends(3)
 	if got, want := exits(ends), "0:exited:0 1:exited:0 2:exited:0"; got != want {
@@ -444,7 +444,7 @@ func TestTasksWaitForRoom(t *testing.T) {
 		t.Fatalf("with a full disk a task ended: %+v", b)
 	case <-time.After(2 * roomPause): // for something that must not happen
 	}
-	s.x.Apply(t.Context(), core.Effects{Forgets: []core.Forget{{Job: s.job, Bundle: 1}}})
+	s.x.Apply(t.Context(), core.Effects{BundleAcks: []core.BundleAck{{Job: s.job, Bundle: 1}}})
 	s.ends(1)
 }
 

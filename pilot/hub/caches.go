@@ -62,10 +62,10 @@ func (m *Caches) Complete() bool {
 
 // Apply does the part of the core's effects that concerns managers.
 func (m *Caches) Apply(ctx context.Context, fx core.Effects) {
-	for _, o := range fx.Offices {
+	for _, o := range fx.Appointments {
 		m.appoint(ctx, o)
 	}
-	for _, p := range fx.Prepares {
+	for _, p := range fx.InputRequests {
 		m.agent.Go(func() {
 			set, err, text := staging.Name{}, errMissing, ""
 			if s := m.of(p.Job); s != nil {
@@ -81,7 +81,7 @@ func (m *Caches) Apply(ctx context.Context, fx core.Effects) {
 
 var errMissing = errors.New("the launcher went away before the hub had them")
 
-func (m *Caches) appoint(ctx context.Context, o core.Office) {
+func (m *Caches) appoint(ctx context.Context, o core.Appointment) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	s := m.jobs[o.Job]

@@ -338,13 +338,13 @@ func (w *heldWorker) send(k *Holder, home wire.NodeID) {
 func (k *Holder) Apply(_ context.Context, fx core.Effects) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	for _, f := range fx.Forgets {
+	for _, f := range fx.BundleAcks {
 		if j := k.jobs[f.Job]; j != nil {
 			j.delivered = min(f.Bundle, j.last)
 			k.removeIfUnused(j)
 		}
 	}
-	for _, id := range fx.Drops {
+	for _, id := range fx.DroppedJobs {
 		if j := k.jobs[id]; j != nil {
 			j.last, j.delivered = 0, 0 // later bundles are numbered from 1 again
 			k.removeIfUnused(j)
@@ -407,7 +407,7 @@ func (k *Holder) Close() {
 	k.busy.Wait()
 	var all core.Effects
 	for id, j := range k.jobs {
-		all.Drops = append(all.Drops, id)
+		all.DroppedJobs = append(all.DroppedJobs, id)
 		for a := range j.workers {
 			all.Discards = append(all.Discards, core.Discard{Key: wire.Key{Job: id, Rank: a.Rank, Attempt: a.Attempt}})
 		}

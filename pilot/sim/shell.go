@@ -81,7 +81,7 @@ func (w *world) apply(n *node, fx core.Effects) {
 	for _, news := range fx.Membership {
 		w.session.tell(n, news)
 	}
-	for _, id := range fx.Drops {
+	for _, id := range fx.DroppedJobs {
 		delete(n.tasks, id)
 	}
 	for _, e := range fx.Events {

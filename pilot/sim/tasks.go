@@ -46,7 +46,7 @@ type taskRun struct {
 
 // applyTasks does what a node wants done for sweeps.
 func (w *world) applyTasks(n *node, fx core.Effects) {
-	for _, h := range fx.Hands {
+	for _, h := range fx.TaskBatches {
 		w.hand(n, h)
 	}
 	for _, h := range fx.Handovers {
@@ -54,21 +54,21 @@ func (w *world) applyTasks(n *node, fx core.Effects) {
 			w.k.After(0, func() { w.handOver(n, h) })
 		}
 	}
-	for _, f := range fx.Forgets {
+	for _, f := range fx.BundleAcks {
 		t := n.tasksOf(f.Job)
 		if f.Bundle > t.seq {
 			w.violate("%s is to forget bundle %d of %d", n.spot.name(), f.Bundle, t.seq)
 		}
 		t.forgot = f.Bundle
 	}
-	for _, p := range fx.Prepares {
+	for _, p := range fx.InputRequests {
 		w.k.After(w.late(n, time.Millisecond, 50*time.Millisecond), func() {
 			w.input(n, func(n *node) {
 				n.core.Prepared(w.local(n), p.Job, p.Batch.Seq, wire.Digest{2}, wire.Digest{}, "")
 			})
 		})
 	}
-	for _, g := range fx.Gathers {
+	for _, g := range fx.BundleCollects {
 		w.gather(n, g, w.k.Now()+time.Minute)
 	}
 }
@@ -86,7 +86,7 @@ func (s *shell) tasksOf(id wire.JobID) *pilotTasks {
 }
 
 // hand takes tasks for the workers of a job, or gives those back that have not begun.
-func (w *world) hand(n *node, h core.Hand) {
+func (w *world) hand(n *node, h core.TaskBatch) {
 	t := n.tasksOf(h.Job)
 	for _, r := range h.Batch.Ranges {
 		if !h.Batch.Recall {
@@ -196,7 +196,7 @@ func (w *world) closeBundle(n *node, id wire.JobID, t *pilotTasks) {
 }
 
 // gather brings results home, or gives up after a while.
-func (w *world) gather(n *node, g core.Gather, until time.Duration) {
+func (w *world) gather(n *node, g core.BundleCollect, until time.Duration) {
 	o := w.byID[g.Node]
 	_, far := w.way(n, o)
 	w.k.After(far+w.late(n, 5*time.Millisecond, 50*time.Millisecond), func() {

@@ -42,7 +42,7 @@ func (n *Node) Apply(ctx context.Context, ep *transport.Endpoint, fx *core.Effec
 			n.drop(e.Job)
 		}
 	}
-	for _, f := range fx.Follows {
+	for _, f := range fx.RosterWatches {
 		j := n.add(ctx, ep, f.Job)
 		if j.unfollow != nil {
 			if j.Primary() == f.Primary {
@@ -55,7 +55,7 @@ func (n *Node) Apply(ctx context.Context, ep *transport.Endpoint, fx *core.Effec
 		j.unfollow = cancel
 		n.following.Go(func() { j.follow(ctx, f.Primary, n.Host) })
 	}
-	for _, id := range fx.Drops {
+	for _, id := range fx.DroppedJobs {
 		if j := n.Job(id); j != nil && j.Primary() != ep.ID() {
 			n.drop(id)
 		}

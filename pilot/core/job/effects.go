@@ -29,7 +29,7 @@ type Fetch struct {
 // once more when it has ended; a start that fails is answered with its end alone.
 type Start struct {
 	Key     wire.Key
-	Primary wire.NodeID   // where its output goes; never a manager, see [Lead]
+	Primary wire.NodeID   // where its output goes; never a manager, see [PrimaryChange]
 	Slots   []int         // numbers of the slots it takes, ascending
 	Size    int           // workers the job wants in all
 	Program *wire.Program // not to be changed
@@ -100,31 +100,31 @@ type Dispersed struct {
 // Effects are what a machine of this package wants done. Its methods append to
 // the Effects they are given.
 type Effects struct {
-	Sends    []Send
-	Follows  []Follow
-	Fetches  []Fetch
-	Starts   []Start
-	Kills    []Kill
-	Collects []Collect
-	Discards []Discard
-	Drops    []wire.JobID   // jobs whose files to forget
-	Freed    []int          // slots that workers no longer take
-	Adverts  []*wire.Advert // to flood
-	Updates  []Update
-	Shunned  []Shunned
-	Ended    *End
+	Sends         []Send
+	RosterWatches []RosterWatch
+	Fetches       []Fetch
+	Starts        []Start
+	Kills         []Kill
+	Collects      []Collect
+	Discards      []Discard
+	DroppedJobs   []wire.JobID   // jobs whose files to forget
+	Freed         []int          // slots that workers no longer take
+	Adverts       []*wire.Advert // to flood
+	Updates       []Update
+	Shunned       []Shunned
+	Ended         *End
 
 	Dispersed *Dispersed
 	Handovers []Handover
 
 	// Of sweeps.
-	Leads      []Lead
-	Hands      []sweep.Hand
-	Forgets    []sweep.Forget
-	Prepares   []sweep.Prepare
-	Gathers    []sweep.Gather
-	TasksDone  []sweep.Done
-	TasksAgain []sweep.Again
+	PrimaryChanges []PrimaryChange
+	TaskBatches    []sweep.TaskBatch
+	BundleAcks     []sweep.BundleAck
+	InputRequests  []sweep.InputRequest
+	BundleCollects []sweep.BundleCollect
+	TasksDone      []sweep.Done
+	TasksAgain     []sweep.Again
 }
 
 func (fx *Effects) send(to wire.NodeID, m wire.Message) {

@@ -39,8 +39,8 @@ func (l *Latest) News(ad *wire.Advert) bool {
 	return true
 }
 
-// Lead tells the executor who manages a sweep from now on.
-type Lead struct {
+// PrimaryChange tells the executor who manages a sweep from now on.
+type PrimaryChange struct {
 	Job      wire.JobID
 	Primary  wire.NodeID // it has the job's files and packages
 	Launcher wire.NodeID
@@ -81,7 +81,7 @@ func (c *Pilot) Under(l Leader, fx *Effects) {
 	if c.queue != nil {
 		c.leader, c.launcher, c.heard = l, l.By, l.Until-c.lease
 		c.queue.UnderManager()
-		fx.Leads = append(fx.Leads, Lead{c.job, c.primary, c.launcher})
+		fx.PrimaryChanges = append(fx.PrimaryChanges, PrimaryChange{c.job, c.primary, c.launcher})
 	}
 }
 
@@ -114,7 +114,7 @@ func (c *Pilot) Follow(now time.Duration, l Leader, ad *wire.Advert, fx *Effects
 			c.end(now, w, true, wire.ExitKilled, w.grace, "", fx)
 		}
 	}
-	fx.Leads = append(fx.Leads, Lead{c.job, c.primary, c.launcher})
+	fx.PrimaryChanges = append(fx.PrimaryChanges, PrimaryChange{c.job, c.primary, c.launcher})
 	c.backoff = repeatFirst
 	c.rejoin(now, fx)
 }

@@ -70,7 +70,7 @@ func TestKeptTasks(t *testing.T) {
 		p.PilotDown(time.Second, pilot, "gone", fx)
 		p.TaskReport(time.Hour, hub, tt.keeps, &wire.TaskReport{Job: id, Term: 1, Life: 1, Bundles: []wire.Bundle{
 			{Seq: 1, Of: tt.of, Root: wire.Digest{1}, Ended: []wire.TaskEnd{{Attempt: 1, Exit: wire.Exit{Reason: wire.ExitProgram}}}}}}, fx)
-		if taken := len(fx.Gathers) == 1 && fx.Gathers[0].Node == hub; taken != tt.taken {
+		if taken := len(fx.BundleCollects) == 1 && fx.BundleCollects[0].Node == hub; taken != tt.taken {
 			t.Errorf("%s: taken %v, want %v", name, taken, tt.taken)
 		}
 	}

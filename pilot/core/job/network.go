@@ -13,8 +13,8 @@ import (
 // otherSitePause is how long a pilot waits before it claims again, when replacements must come from another site.
 const otherSitePause = 3 * time.Second
 
-// Follow asks a pilot's shell to keep the roster of a job, until the job is dropped.
-type Follow struct {
+// RosterWatch asks a pilot's shell to keep the roster of a job, until the job is dropped.
+type RosterWatch struct {
 	Job     wire.JobID
 	Primary wire.NodeID
 }

@@ -157,7 +157,7 @@ func (c *Pilot) Grant(now time.Duration, g *wire.Grant, slots [][]int, fx *Effec
 		c.program = &g.Program
 	}
 	if c.program.Network != "" {
-		fx.Follows = append(fx.Follows, Follow{c.job, c.primary})
+		fx.RosterWatches = append(fx.RosterWatches, RosterWatch{c.job, c.primary})
 	}
 	for i, a := range g.Workers {
 		if i >= len(slots) {

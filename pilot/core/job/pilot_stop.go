@@ -93,6 +93,6 @@ func (c *Pilot) remove(w *worker, fx *Effects) {
 // drop forgets the job's files once a closing Pilot has no worker left.
 func (c *Pilot) drop(fx *Effects) {
 	if c.closing && len(c.workers) == 0 {
-		fx.Drops = append(fx.Drops, c.job)
+		fx.DroppedJobs = append(fx.DroppedJobs, c.job)
 	}
 }

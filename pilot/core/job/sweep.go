@@ -34,8 +34,8 @@ func (p *Primary) sweeping(now time.Duration, fx *Effects, do func(d *sweep.Disp
 	for _, o := range sx.Orders {
 		fx.send(o.To, o.Msg)
 	}
-	fx.Prepares = append(fx.Prepares, sx.Prepares...)
-	fx.Gathers = append(fx.Gathers, sx.Gathers...)
+	fx.InputRequests = append(fx.InputRequests, sx.InputRequests...)
+	fx.BundleCollects = append(fx.BundleCollects, sx.BundleCollects...)
 	if !p.IsManager() { // the launcher alone counts results
 		fx.TasksAgain = append(fx.TasksAgain, sx.Again...)
 		fx.TasksDone = append(fx.TasksDone, sx.Done...)
@@ -95,13 +95,13 @@ func (p *Primary) TaskReport(now time.Duration, from wire.NodeID, keeps string, 
 	p.finish(now, fx)
 }
 
-// Prepared answers a [sweep.Prepare].
+// Prepared answers a [sweep.InputRequest].
 func (p *Primary) Prepared(now time.Duration, batch uint64, root, times wire.Digest, err string, fx *Effects) {
 	p.sweeping(now, fx, func(d *sweep.Dispatcher, sx *sweep.Effects) { d.Prepared(now, batch, root, times, err, sx) })
 	p.finish(now, fx)
 }
 
-// Gathered answers a [sweep.Gather].
+// Gathered answers a [sweep.BundleCollect].
 func (p *Primary) Gathered(now time.Duration, node wire.NodeID, bundle uint64, err string, fx *Effects) {
 	p.sweeping(now, fx, func(d *sweep.Dispatcher, sx *sweep.Effects) { d.Gathered(now, node, bundle, err, sx) })
 	if p.stopping != nil && err == "" { // after a night there are thousands
@@ -200,8 +200,8 @@ func (c *Pilot) queueing(fx *Effects, do func(sx *sweep.Effects)) {
 	for _, r := range sx.Reports {
 		fx.send(c.primary, r)
 	}
-	fx.Hands = append(fx.Hands, sx.Hands...)
-	fx.Forgets = append(fx.Forgets, sx.Forgets...)
+	fx.TaskBatches = append(fx.TaskBatches, sx.TaskBatches...)
+	fx.BundleAcks = append(fx.BundleAcks, sx.BundleAcks...)
 }
 
 // TasksEnded takes the executor's next bundle.

@@ -35,8 +35,8 @@ type Dispatcher struct {
 	took    time.Duration // by a task, on average; 0: none has ended
 	seq     uint64        // of the newest batch
 
-	asks   []Gather // that wait for others to be answered
-	coming int      // that are not answered
+	asks   []BundleCollect // that wait for others to be answered
+	coming int             // that are not answered
 
 	unrecorded int // bundles of all pilots
 

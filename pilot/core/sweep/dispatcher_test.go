@@ -295,7 +295,7 @@ func TestClaimedResults(t *testing.T) {
 		stranger := wire.NodeID{77}
 		rep := &wire.TaskReport{Job: job, Term: 1, Life: 1, Bundles: []wire.Bundle{{Seq: 1, Ended: lies}}}
 		w.d.Report(w.now, stranger, rep, &fx)
-		if len(fx.Gathers)+len(fx.Done)+len(fx.Orders) > 0 {
+		if len(fx.BundleCollects)+len(fx.Done)+len(fx.Orders) > 0 {
 			t.Errorf("a stranger is heard: %+v", fx)
 		}
 		w.d.Report(w.now, liar.id, rep, &fx)

@@ -5,12 +5,12 @@
 // A sweep is a job whose workers do not run the program once, but task after task. A task has an
 // index, from 0 on, by which messages name it, and the user's number, which the table has.
 //
-//	launcher      Dispatcher (its primary)                    Queue (a pilot's)    executor
-//	Prepare  <───  own inputs of a batch
-//	Prepared ───>  Tasks: batches, recalls          ───>   Hand: a batch      ───>  runs them
-//	               TaskReport: bundles of results   <───   TasksEnded         <───  a bundle
-//	Gather   <───  results that count
-//	Gathered ───>  Tasks: up to which bundle at home ──>   Forget             ───>  removes them
+//	launcher            Dispatcher (its primary)              Queue (a pilot's)  executor
+//	InputRequest  <───  own inputs of a batch
+//	Prepared      ───>  Tasks: batches, recalls         ───>  TaskBatch    ───>  runs them
+//	                    TaskReport: bundles of results  <───  TasksEnded   <───  a bundle
+//	BundleCollect <───  results that count
+//	Gathered      ───>  Tasks: the last stored bundle   ───>  BundleAck    ───>  removes them
 //
 // The one rule to know: each start of a task is an attempt, and one of them counts: the newest or, when its
 // pilot was lost and is back with the result first, the one before. Whatever comes of others is dropped,
@@ -24,15 +24,15 @@
 // task counts, whoever has started it. A manager's Dispatcher gathers nothing; it notes where each result lies,
 // and runs the task again if that node dies.
 //
-// For the executor: a [Hand] is a batch of tasks to run, in order, by the job's workers that are
+// For the executor: a [TaskBatch] is a batch of tasks to run, in order, by the job's workers that are
 // there; with Recall set it takes back those of them that have not begun. Every task that was
 // handed over is answered once, with a [wire.TaskEnd] in some bundle. One that was taken back, or
 // whose worker was told to stop, has [wire.ExitDrained] as its exit's reason: it runs elsewhere, and
 // its answer does not wait for others. Bundles are numbered from 1 on, without a gap, and given to
 // the node's TasksEnded; [BundleWait] and BundleBytes say when. What a bundle holds stays until a
-// [Forget] names it or a later one. The program's wall time is that of a task.
+// [BundleAck] names it or a later one. The program's wall time is that of a task.
 //
-// For the launcher: a [Gather] asks for the results of a bundle, and is answered once. They are put
+// For the launcher: a [BundleCollect] asks for the results of a bundle, and is answered once. They are put
 // into their place when the event TasksDone names their tasks: meanwhile another attempt may
 // have come to count. A task that is done can run again, when its host turns out to be broken; the
 // event TasksAgain tells of that, and what the later attempt leaves replaces what is there. Results that home

@@ -18,26 +18,26 @@ func BundleWait(sinceFirst time.Duration) time.Duration {
 
 const maxBundleWait = 2 * time.Second
 
-// Hand gives the executor a batch of tasks, or takes tasks back.
-type Hand struct {
+// TaskBatch gives the executor a batch of tasks, or takes tasks back.
+type TaskBatch struct {
 	Job   wire.JobID
 	Batch wire.Batch // not to be changed
 }
 
-// Forget says that the bundles up to this one are at home: what they hold can be removed.
-type Forget struct {
+// BundleAck says that the bundles up to this one are at home: what they hold can be removed.
+type BundleAck struct {
 	Job    wire.JobID
 	Bundle uint64
 }
 
-// Prepare asks the launcher for the file set with the own inputs of a batch's tasks.
-type Prepare struct {
+// InputRequest asks the launcher for the file set with the own inputs of a batch's tasks.
+type InputRequest struct {
 	Job   wire.JobID
 	Batch wire.Batch // not to be changed; its Root is what is asked for
 }
 
-// Gather asks the launcher to fetch what tasks left. Its bundle names only those that are wanted.
-type Gather struct {
+// BundleCollect asks the launcher to fetch what tasks left. Its bundle names only those that are wanted.
+type BundleCollect struct {
 	Job    wire.JobID
 	Node   wire.NodeID // where it is
 	Bundle wire.Bundle // not to be changed
@@ -71,14 +71,14 @@ type Order struct {
 // Effects are what a [Dispatcher] or a [Queue] wants done. Their methods append to the Effects they
 // are given.
 type Effects struct {
-	Orders   []Order
-	Prepares []Prepare
-	Gathers  []Gather
-	Done     []Done
-	Again    []Again
-	Broken   []Broken
+	Orders         []Order
+	InputRequests  []InputRequest
+	BundleCollects []BundleCollect
+	Done           []Done
+	Again          []Again
+	Broken         []Broken
 
-	Reports []*wire.TaskReport // to the primary
-	Hands   []Hand
-	Forgets []Forget
+	Reports     []*wire.TaskReport // to the primary
+	TaskBatches []TaskBatch
+	BundleAcks  []BundleAck
 }

@@ -98,7 +98,7 @@ func (d *Dispatcher) feed(now time.Duration, p *pilot, fx *Effects) {
 		n -= count(b.Ranges)
 		p.batches = append(p.batches, batch{Batch: b, preparing: d.spec.Inputs})
 		if d.spec.Inputs {
-			fx.Prepares = append(fx.Prepares, Prepare{d.job, b})
+			fx.InputRequests = append(fx.InputRequests, InputRequest{d.job, b})
 		}
 	}
 }

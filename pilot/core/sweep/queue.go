@@ -95,7 +95,7 @@ func (q *Queue) Tasks(now time.Duration, m *wire.Tasks, fx *Effects) {
 			delete(q.handed, q.home+1)
 			q.bundles[0], q.bundles = wire.Bundle{}, q.bundles[1:]
 		}
-		fx.Forgets = append(fx.Forgets, Forget{q.job, q.home})
+		fx.BundleAcks = append(fx.BundleAcks, BundleAck{q.job, q.home})
 	}
 	q.Tick(now, fx)
 }
@@ -107,7 +107,7 @@ func (q *Queue) take(b wire.Batch, fx *Effects) {
 			q.held = append(q.held, wire.HeldTasks{Tasks: r, Attempt: b.Attempt})
 		}
 	}
-	fx.Hands = append(fx.Hands, Hand{q.job, b})
+	fx.TaskBatches = append(fx.TaskBatches, TaskBatch{q.job, b})
 }
 
 // Ended takes the executor's next bundle.

@@ -176,14 +176,14 @@ func (d *Dispatcher) take(p *pilot, b *wire.Bundle, fx *Effects) {
 		return
 	}
 	at.gathers = append(at.gathers, g)
-	d.asks = append(d.asks, Gather{d.job, at.id, g.bundle})
+	d.asks = append(d.asks, BundleCollect{d.job, at.id, g.bundle})
 	d.ask(fx)
 }
 
 // ask has results fetched, not too many bundles at once: after a night there are thousands.
 func (d *Dispatcher) ask(fx *Effects) {
 	for len(d.asks) > 0 && d.coming < maxComing {
-		fx.Gathers = append(fx.Gathers, d.asks[0])
+		fx.BundleCollects = append(fx.BundleCollects, d.asks[0])
 		d.asks = d.asks[1:]
 		d.coming++
 	}

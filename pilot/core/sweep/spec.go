@@ -17,7 +17,7 @@ const RefusalStatus = 3
 type Spec struct {
 	Tasks    int          // in the table
 	Run      []wire.Range // those to be run, ascending; nil: all; empty: none
-	Inputs   bool         // tasks have files of their own: see [Prepare]
+	Inputs   bool         // tasks have files of their own: see [InputRequest]
 	Retries  int          // how often a task whose program failed is started again
 	MaxFails int          // failed tasks after which no more are started; 0: never
 

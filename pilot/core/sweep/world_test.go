@@ -153,12 +153,12 @@ func (w *world) primary(f func(fx *sweep.Effects)) {
 			w.pilot(m, func(fx *sweep.Effects) { m.q.Tasks(w.now, msg.(*wire.Tasks), fx) })
 		})
 	}
-	for _, p := range fx.Prepares {
+	for _, p := range fx.InputRequests {
 		w.after(time.Millisecond, func() {
 			w.primary(func(fx *sweep.Effects) { w.d.Prepared(w.now, p.Batch.Seq, wire.Digest{1}, wire.Digest{}, "", fx) })
 		})
 	}
-	for _, g := range fx.Gathers {
+	for _, g := range fx.BundleCollects {
 		w.gather(g)
 	}
 	for _, x := range fx.Again {
@@ -180,7 +180,7 @@ func (w *world) primary(f func(fx *sweep.Effects)) {
 	}
 }
 
-func (w *world) gather(g sweep.Gather) {
+func (w *world) gather(g sweep.BundleCollect) {
 	m := w.nodes[int(g.Node[0])+int(g.Node[1])<<8-1]
 	if w.coming++; w.coming > 64 {
 		w.t.Errorf("%v: %d bundles are fetched at once", w.now, w.coming)
@@ -217,7 +217,7 @@ func (w *world) pilot(m *machine, f func(fx *sweep.Effects)) {
 			w.primary(func(fx *sweep.Effects) { w.d.Report(w.now, m.id, msg.(*wire.TaskReport), fx) })
 		})
 	}
-	for _, h := range fx.Hands {
+	for _, h := range fx.TaskBatches {
 		for _, r := range h.Batch.Ranges {
 			if !h.Batch.Recall {
 				for i := r.First; i < r.First+r.Count; i++ {
@@ -236,7 +236,7 @@ func (w *world) pilot(m *machine, f func(fx *sweep.Effects)) {
 			w.after(0, func() { w.flush(m) })
 		}
 	}
-	for _, x := range fx.Forgets {
+	for _, x := range fx.BundleAcks {
 		for seq := range m.kept {
 			if seq <= x.Bundle {
 				delete(m.kept, seq)
