@@ -52,12 +52,13 @@ var rules = []rule{
 		reason: "it gets a small interface, not the session"},
 	{packages: "./...", except: "overlay/wire", never: "github.com/fxamacker/cbor/...",
 		reason: "only overlay/wire knows the encoding"},
-	{packages: pure, only: pure + " gat gat/iaas launcher/format", never: "net net/http/... os/... sync/... log/... syscall crypto/tls golang.org/x/sys/...",
+	{packages: pure, only: pure + " gat gat/iaas launcher/format", never: "net net/http/... os/... sync/... log/... syscall crypto/tls golang.org/x/sys/... gat/filelock gat/procstat",
 		reason: "a pure package has no I/O, lock or log"},
 }
 
-// anywhere is the package that the rules' lists of allowed imports include implicitly.
-const anywhere = "gat/lazyregexp"
+// anywhere lists the small packages that every rule's list of allowed imports includes implicitly.
+// They need only the standard library.
+const anywhere = "gat/bytesize gat/filelock gat/lazyregexp gat/procstat gat/shellquote"
 
 // pure lists the packages that only make decisions. The simulator can run them.
 const pure = `
@@ -271,7 +272,7 @@ func inspectPure(pkg string, f *ast.File, imported map[string]string, say func(s
 // for which own is true, is relative to the module's root.
 func (r rule) forbids(name string, own bool) bool {
 	if own {
-		return matches(name, r.never) || r.only != "" && name != anywhere && !matches(name, r.only)
+		return matches(name, r.never) || r.only != "" && !matches(name, anywhere) && !matches(name, r.only)
 	}
 	first, _, _ := strings.Cut(name, "/")
 	return matches(name, r.never) || r.never == "." && strings.Contains(first, ".")

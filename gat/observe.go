@@ -10,6 +10,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/shellquote"
 )
 
 // Op names a kind of operation at a site.
@@ -164,20 +166,18 @@ func (c Command) Text() string {
 // maxWord is the longest argument that is shown whole, in bytes.
 const maxWord = 160
 
-// word is an argument for people: quoted where it has to be, and one that is long
-// or a whole script as its beginning, size and digest.
+// word formats an argument for display. It abbreviates a long or multi-line argument to its
+// beginning, size and digest.
 func word(arg string) string {
 	if strings.ContainsRune(arg, '\n') || len(arg) > maxWord {
 		first, _, _ := strings.Cut(strings.TrimLeft(arg, "\n"), "\n")
-		return fmt.Sprintf("%s [%d bytes, sha256 %.6x]", quoted(shorten(first, maxWord)), len(arg), sha256.Sum256([]byte(arg)))
+		return fmt.Sprintf("%s [%d bytes, sha256 %.6x]", shellquote.Word(printing(shorten(first, maxWord))), len(arg), sha256.Sum256([]byte(arg)))
 	}
-	if arg == "" || strings.ContainsAny(arg, " \t'\"\\$`;&|<>()*?[]#~!{}") || printing(arg) != arg {
-		return quoted(arg)
+	if shown := printing(arg); shown != arg {
+		return shellquote.Word(shown)
 	}
-	return arg
+	return shellquote.Readable(arg)
 }
-
-func quoted(s string) string { return "'" + strings.ReplaceAll(printing(s), "'", `'\''`) + "'" }
 
 // printing replaces what a terminal would obey.
 func printing(s string) string {

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/procstat"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -83,14 +84,11 @@ func welcome(ep *transport.Endpoint) {
 // cpuOf returns the processor time of a process, to a hundredth of a second.
 func cpuOf(t *testing.T, pid int) time.Duration {
 	t.Helper()
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	p, err := procstat.Read(pid)
 	if err != nil {
 		t.Skip(err)
 	}
-	f := strings.Fields(string(b[strings.LastIndexByte(string(b), ')')+1:]))
-	user, _ := strconv.Atoi(f[11])
-	system, _ := strconv.Atoi(f[12])
-	return time.Duration(user+system) * 10 * time.Millisecond
+	return p.CPU
 }
 
 // residentOf returns the bytes of memory that a process holds.

@@ -10,13 +10,13 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/procstat"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
@@ -253,21 +253,12 @@ func TestStayPermitted(t *testing.T) {
 func nices(t *testing.T, pid int) map[int]int {
 	t.Helper()
 	found := make(map[int]int)
-	stats, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", pid))
-	if err != nil || len(stats) == 0 {
+	threads, err := procstat.List(fmt.Sprintf("/proc/%d/task", pid))
+	if err != nil || len(threads) == 0 {
 		t.Fatalf("no threads of process %d: %v", pid, err)
 	}
-	for _, name := range stats {
-		stat, err := os.ReadFile(name)
-		if err != nil {
-			continue // a thread that has ended
-		}
-		fields := strings.Fields(string(stat[strings.LastIndexByte(string(stat), ')')+1:]))
-		n, err := strconv.Atoi(fields[16])
-		if err != nil {
-			t.Fatal(err)
-		}
-		found[n]++
+	for _, thread := range threads {
+		found[thread.Nice]++
 	}
 	return found
 }

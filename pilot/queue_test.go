@@ -3,7 +3,6 @@
 package pilot
 
 import (
-	"bytes"
 	"fmt"
 	"io"
 	"os"
@@ -17,6 +16,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed/load"
+	"github.com/zorilla-grid/zorilla/gat/procstat"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
@@ -159,20 +159,14 @@ func TestCarried(t *testing.T) {
 // children returns the processes below one.
 func children(t *testing.T, pid int) (list []int) {
 	t.Helper()
-	all, err := filepath.Glob("/proc/[0-9]*/stat")
+	all, err := procstat.List("/proc")
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, path := range all {
-		b, err := os.ReadFile(path)
-		if err != nil {
-			continue
-		}
-		f := bytes.Fields(b[bytes.LastIndexByte(b, ')')+1:])
-		if len(f) > 1 && string(f[1]) == strconv.Itoa(pid) {
-			id, _ := strconv.Atoi(filepath.Base(filepath.Dir(path)))
-			list = append(list, id)
-			list = append(list, children(t, id)...)
+	for _, p := range all {
+		if p.Parent == pid {
+			list = append(list, p.PID)
+			list = append(list, children(t, p.PID)...)
 		}
 	}
 	return list
@@ -221,8 +215,8 @@ func TestGroupKilled(t *testing.T) {
 }
 
 func isZombie(pid int) bool {
-	b, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
-	return err == nil && bytes.Contains(b, []byte(") Z "))
+	p, err := procstat.Read(pid)
+	return err == nil && p.Zombie
 }
 
 // TestShared has two pilots read one boot file, with the program where it is;

@@ -11,6 +11,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/gat/shellquote"
 )
 
 // Limits of a description.
@@ -225,10 +226,7 @@ func (c *custom) values(j *Job) map[string]string {
 		v["walltime_hms"] = HMS(r.Walltime)
 	}
 	words, _ := Native(r.Native) // checked before
-	for i, w := range words {
-		words[i] = "'" + strings.ReplaceAll(w, "'", `'\''`) + "'"
-	}
-	v["native"] = strings.Join(words, " ")
+	v["native"] = shellquote.Join(words)
 	return v
 }
 

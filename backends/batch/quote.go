@@ -4,30 +4,16 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+
+	"github.com/zorilla-grid/zorilla/gat/shellquote"
 )
 
-// Quote makes s one word of a job's script, whatever it contains but NUL bytes.
-// The word is one line, and has no carriage return: some systems read lines of a
-// script that begin with their own mark, wherever they are, and refuse line ends
-// of other systems. It needs the variables gat_nl and gat_cr that every script sets.
+// Quote is like [shellquote.Word] for a job script. It replaces line breaks with the variables
+// gat_nl and gat_cr, which every job script sets. Some schedulers read every line that starts with
+// their directive prefix, even inside quotes, and some reject carriage returns.
 func Quote(s string) string {
-	var b strings.Builder
-	b.Grow(len(s) + 2)
-	b.WriteByte('\'')
-	for i := range len(s) {
-		switch c := s[i]; c {
-		case '\'':
-			b.WriteString(`'\''`)
-		case '\n':
-			b.WriteString(`'"$gat_nl"'`)
-		case '\r':
-			b.WriteString(`'"$gat_cr"'`)
-		default:
-			b.WriteByte(c)
-		}
-	}
-	b.WriteByte('\'')
-	return b.String()
+	word := strings.ReplaceAll(shellquote.Word(s), "\n", `'"$gat_nl"'`)
+	return strings.ReplaceAll(word, "\r", `'"$gat_cr"'`)
 }
 
 // quoteAll makes words of all of list, with spaces between.

@@ -9,6 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/zorilla-grid/zorilla/backends/batch"
+	"github.com/zorilla-grid/zorilla/gat/shellquote"
 )
 
 // hostile are texts that a shell, a scheduler or a terminal would make something of.
@@ -87,7 +88,7 @@ func FuzzWords(f *testing.F) {
 		}
 		var again []string
 		for _, w := range words {
-			again = append(again, "'"+strings.ReplaceAll(w, "'", `'\''`)+"'")
+			again = append(again, shellquote.Word(w))
 		}
 		got, err := batch.Words(strings.Join(again, " "))
 		if err != nil || !cmp.Equal(got, words) {

@@ -5,27 +5,15 @@ import (
 	"os"
 	"strconv"
 	"strings"
+
+	"github.com/zorilla-grid/zorilla/gat/procstat"
 )
 
 // startTime returns the start time of a live process, in clock ticks after the
 // boot. Zombies do not count as alive.
 func startTime(pid int) (uint64, bool) {
-	start, state, ok := stat(pid)
-	return start, ok && state != 'Z' && state != 'X'
-}
-
-func stat(pid int) (start uint64, state byte, ok bool) {
-	text, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
-	if err != nil {
-		return 0, 0, false
-	}
-	// The second field, the name in parentheses, may contain anything.
-	fields := strings.Fields(string(text[bytes.LastIndexByte(text, ')')+1:]))
-	if len(fields) < 20 {
-		return 0, 0, false
-	}
-	start, err = strconv.ParseUint(fields[19], 10, 64) // field 22
-	return start, fields[0][0], err == nil
+	p, err := procstat.Read(pid)
+	return p.Start, err == nil && !p.Zombie
 }
 
 // bootID tells this boot of the machine from others.

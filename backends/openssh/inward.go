@@ -17,6 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/shell"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/gat/shellquote"
 )
 
 // A login is one connection that is shared, and everything done over it.
@@ -275,7 +276,7 @@ func newRelayer(ctx context.Context, dir string, dial gat.DialFunc, host, port s
 
 // command is the ProxyCommand that uses the relayer.
 func (r *relayer) command(self string) string {
-	c := "/usr/bin/env " + relayVariable + "=" + shell.Quote(r.listener.Addr().String()) + " " + shell.Quote(self)
+	c := "/usr/bin/env " + relayVariable + "=" + shellquote.Word(r.listener.Addr().String()) + " " + shellquote.Word(self)
 	return escaped(c)
 }
 

@@ -19,10 +19,10 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/openssh"
-	"github.com/zorilla-grid/zorilla/backends/shell"
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/gattest"
+	"github.com/zorilla-grid/zorilla/gat/shellquote"
 )
 
 func TestMain(m *testing.M) {
@@ -47,7 +47,7 @@ func client(t testing.TB, f *testbed.Farm) openssh.Backend {
 	t.Helper()
 	var words []string
 	for _, w := range f.Command(t.Context(), "ssh").Args {
-		words = append(words, shell.Quote(w))
+		words = append(words, shellquote.Word(w))
 	}
 	path := filepath.Join(t.TempDir(), "ssh")
 	script := "#!/bin/sh\nexec " + strings.Join(words, " ") + ` "$@"` + "\n"

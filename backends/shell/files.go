@@ -17,6 +17,7 @@ import (
 	"github.com/pkg/sftp"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/shellquote"
 )
 
 const (
@@ -250,12 +251,12 @@ func (l *Login) putShell(ctx context.Context, name, tmp string, mode fs.FileMode
 	remove := func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopGrace)
 		defer cancel()
-		l.sh(ctx, "rm -f "+Quote(tmp), nil) // what can be done was done
+		l.sh(ctx, "rm -f "+shellquote.Word(tmp), nil) // what can be done was done
 	}
 	// A broken connection closes standard output too: then printf fails.
 	body := fmt.Sprintf("LC_ALL=C; export LC_ALL; umask 077; t=%s\n"+
 		`trap 'rm -f "$t"; exit 1' HUP INT TERM PIPE`+"\n"+
-		`cat >"$t" && chmod %04o "$t" && n=$(wc -c <"$t") && printf '%%s\n' "$n" || { rm -f "$t"; exit 1; }`, Quote(tmp), mode)
+		`cat >"$t" && chmod %04o "$t" && n=$(wc -c <"$t") && printf '%%s\n' "$n" || { rm -f "$t"; exit 1; }`, shellquote.Word(tmp), mode)
 	out, err := l.sh(ctx, body, sent)
 	if err != nil {
 		if _, ok := errors.AsType[*exitError](err); !ok {
@@ -269,7 +270,7 @@ func (l *Login) putShell(ctx context.Context, name, tmp string, mode fs.FileMode
 	}
 	body = fmt.Sprintf("LC_ALL=C; export LC_ALL; t=%s d=%s\n"+
 		`if [ -d "$d" ]; then echo "Is a directory" >&2; rm -f "$t"; exit 1; fi`+"\n"+
-		`mv -f "$t" "$d" || { rm -f "$t"; exit 1; }`, Quote(tmp), Quote(name))
+		`mv -f "$t" "$d" || { rm -f "$t"; exit 1; }`, shellquote.Word(tmp), shellquote.Word(name))
 	if _, err = l.sh(ctx, body, nil); err != nil {
 		if _, ok := errors.AsType[*exitError](err); !ok {
 			remove()
@@ -361,7 +362,7 @@ func (l *limited) Write(p []byte) (int, error) {
 }
 
 func (l *Login) getShell(ctx context.Context, name string, w io.Writer, limit int64) error {
-	p, err := l.start(ctx, "", fmt.Sprintf("LC_ALL=C; export LC_ALL; exec cat <%s", Quote(name)))
+	p, err := l.start(ctx, "", fmt.Sprintf("LC_ALL=C; export LC_ALL; exec cat <%s", shellquote.Word(name)))
 	if err != nil {
 		return err
 	}
@@ -411,7 +412,7 @@ func (l *Login) Remove(ctx context.Context, names ...string) error {
 			size += len(names[n]) + 8
 			n++
 		}
-		if _, err := l.sh(ctx, "LC_ALL=C; export LC_ALL; rm -f "+quoteAll(names[:n]), nil); err != nil {
+		if _, err := l.sh(ctx, "LC_ALL=C; export LC_ALL; rm -f "+shellquote.Join(names[:n]), nil); err != nil {
 			return l.Fault(gat.OpRemove, fileError(names[0], err))
 		}
 		names = names[n:]

@@ -11,6 +11,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/gat/shellquote"
 )
 
 const (
@@ -52,7 +53,7 @@ func (l *Login) submit(ctx context.Context, spec gat.JobSpec) ([]gat.JobID, erro
 		dir = "./" + dir
 	}
 	call := fmt.Sprintf("submit %d %s %s %s %s %s", count, escape(spec.Stdin),
-		Quote(spec.Stderr), Quote(dir), Quote(spec.Argv[0]), words(spec.Argv, spec.Env))
+		shellquote.Word(spec.Stderr), shellquote.Word(dir), shellquote.Word(spec.Argv[0]), words(spec.Argv, spec.Env))
 	out, err := l.sh(ctx, jobScript+call, nil)
 	var ids []gat.JobID
 	var told error
@@ -118,7 +119,7 @@ func (l *Login) Status(ctx context.Context, ids ...gat.JobID) ([]gat.JobStatus, 
 		at = at[len(part):]
 		call := "status"
 		for _, i := range part {
-			call += " " + Quote(string(ids[i]))
+			call += " " + shellquote.Word(string(ids[i]))
 		}
 		out, err := l.sh(ctx, jobScript+call, nil)
 		if err != nil {
@@ -150,7 +151,7 @@ func (l *Login) Cancel(ctx context.Context, ids ...gat.JobID) error {
 	for len(known) > 0 {
 		part := known[:min(len(known), idsAtOnce)]
 		known = known[len(part):]
-		if _, err := l.sh(ctx, jobScript+"cancel "+quoteAll(part), nil); err != nil {
+		if _, err := l.sh(ctx, jobScript+"cancel "+shellquote.Join(part), nil); err != nil {
 			return l.Fault(gat.OpCancel, err)
 		}
 	}

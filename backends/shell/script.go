@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/shellquote"
 )
 
 // maxScript bounds a script in bytes: systems take no longer argument lists.
@@ -18,23 +19,6 @@ const maxScript = 2 << 20
 // command's own input. A dd that lacks fullblock must read byte by byte for that.
 func Exec(n int) string {
 	return fmt.Sprintf(`exec /bin/sh -c 'eval "$(dd iflag=fullblock bs=%[1]d count=1 2>/dev/null || dd bs=1 count=%[1]d 2>/dev/null)"'`, n)
-}
-
-// Quote makes s one word for a POSIX shell.
-func Quote(s string) string {
-	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
-}
-
-// quoteAll makes each of words one word.
-func quoteAll(words []string) string {
-	var b strings.Builder
-	for i, w := range words {
-		if i > 0 {
-			b.WriteByte(' ')
-		}
-		b.WriteString(Quote(w))
-	}
-	return b.String()
 }
 
 // A nonce marks where a command's own output begins. The script holds its
@@ -64,7 +48,7 @@ func (n nonce) render(dir, body string) (string, error) {
 		if !strings.HasPrefix(dir, "/") {
 			dir = "./" + dir // neither an option nor looked for in CDPATH
 		}
-		fmt.Fprintf(&b, "cd %s >/dev/null 2>&1 || { %s; cd %s >/dev/null; exit 126; }\n", Quote(dir), n.frame("-"), Quote(dir))
+		fmt.Fprintf(&b, "cd %s >/dev/null 2>&1 || { %s; cd %s >/dev/null; exit 126; }\n", shellquote.Word(dir), n.frame("-"), shellquote.Word(dir))
 	}
 	b.WriteString(n.frame(`"$$"`))
 	b.WriteByte('\n')
@@ -87,7 +71,7 @@ func words(argv, env []string) string {
 		dash = dash || strings.HasPrefix(kv, "-")
 	}
 	if len(env) == 0 && !dash {
-		return quoteAll(argv)
+		return shellquote.Join(argv)
 	}
 	// env(1) rather than export: names a shell does not take pass too.
 	w := "env "
@@ -95,10 +79,10 @@ func words(argv, env []string) string {
 		w += "-- "
 	}
 	if len(env) > 0 {
-		w += quoteAll(env) + " "
+		w += shellquote.Join(env) + " "
 	}
 	if strings.Contains(argv[0], "=") { // env would take it for a variable
 		w += `sh -c 'exec "$@"' sh `
 	}
-	return w + quoteAll(argv)
+	return w + shellquote.Join(argv)
 }

@@ -32,9 +32,6 @@ func broken(err error) bool { return shell.Broken(err) }
 // printable makes text from elsewhere fit to show.
 func printable(s string) string { return shell.Printable(s) }
 
-// quote makes s one word for a POSIX shell.
-func quote(s string) string { return shell.Quote(s) }
-
 // dialError says why no connection to e could be made.
 func dialError(ctx context.Context, e endpoint, err error) error {
 	if ctx.Err() != nil {

@@ -18,6 +18,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/ssh/sshconfig"
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/shellquote"
 )
 
 // maxKnownHosts bounds a known_hosts file in bytes.
@@ -323,9 +324,9 @@ func (k *knownHosts) noCommonKey(h *hop, neg *gossh.AlgorithmNegotiationError) e
 func (k *knownHosts) ssh(h *hop) string {
 	command := "ssh "
 	if !k.standard && k.file != "" {
-		command += "-o UserKnownHostsFile=" + word(k.file) + " "
+		command += "-o UserKnownHostsFile=" + shellquote.Readable(k.file) + " "
 		if h.written.host != h.host {
-			command += "-F " + word(filepath.Join(k.home, ".ssh", "config")) + " "
+			command += "-F " + shellquote.Readable(filepath.Join(k.home, ".ssh", "config")) + " "
 		}
 	}
 	if len(h.jumps) > 0 {
@@ -340,24 +341,11 @@ func (k *knownHosts) ssh(h *hop) string {
 
 // keygen renders the command that removes h's keys from a file.
 func (k *knownHosts) keygen(h *hop, file string) string {
-	name := knownhosts.Normalize(h.name())
-	if strings.ContainsAny(name, "[]") {
-		name = quote(name)
-	}
+	name := shellquote.Readable(knownhosts.Normalize(h.name()))
 	if h, err := os.UserHomeDir(); k.standard && err == nil && file == filepath.Join(h, ".ssh", "known_hosts") || file == "" {
 		return "ssh-keygen -R " + name
 	}
-	return "ssh-keygen -f " + word(file) + " -R " + name
-}
-
-// word quotes s for a shell only if it needs it.
-func word(s string) string {
-	if strings.IndexFunc(s, func(r rune) bool {
-		return !(r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("/._-+,:@", r))
-	}) < 0 && s != "" {
-		return s
-	}
-	return quote(s)
+	return "ssh-keygen -f " + shellquote.Readable(file) + " -R " + name
 }
 
 // named is the name a host is known by, as a network address.

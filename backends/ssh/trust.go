@@ -15,6 +15,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/ssh/sshconfig"
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/filelock"
 )
 
 // A verifier decides about the host key that one server shows. A key that has
@@ -146,8 +147,12 @@ func (k *verifier) remember(key gossh.PublicKey) error {
 	if err != nil {
 		return err
 	}
-	defer f.Close()
-	defer lockFile(f)()
+	defer filelock.Release(f)
+	// Go on without the lock if it takes too long or the file system has none. The line is appended
+	// in one write, which is all that ssh itself relies on.
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	filelock.Wait(ctx, f, filelock.Exclusive) //nolint:errcheck // see above
 	line := []byte(knownhosts.Line([]string{name}, key) + "\n")
 	if end, err := f.Stat(); err != nil {
 		return err

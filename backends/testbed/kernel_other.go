@@ -22,7 +22,6 @@ func unmountScratch(path string) error                        { return errLinuxO
 func ownSession(*exec.Cmd)                                    {}
 func asUser(*exec.Cmd, uint32)                                {}
 func terminateGroup(int) error                                { return errLinuxOnly }
-func tryLock(*os.File) (bool, error)                          { return false, errLinuxOnly }
 func ownerOf(fs.FileInfo) uint32                              { return 0 }
 
 func startInit(*os.File, string, string, []disk, *exec.Cmd, func() error) error { return errLinuxOnly }

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/filelock"
 )
 
 // Env is the environment variable that decides whether tests may use the
@@ -108,7 +110,7 @@ func install(ctx context.Context, wanted []string) error {
 		return fmt.Errorf("lock the installation: %w", err)
 	}
 	defer lock.Close()
-	if err := lockFile(ctx, lock); err != nil {
+	if err := filelock.Wait(ctx, lock, filelock.Exclusive); err != nil {
 		return fmt.Errorf("wait for another installation: %w", err)
 	}
 	gone, err := missing(ctx, wanted)
@@ -144,11 +146,6 @@ func tail(f *os.File, n int64) []byte {
 	b := make([]byte, min(n, info.Size()))
 	read, _ := f.ReadAt(b, max(0, info.Size()-n))
 	return b[:read]
-}
-
-// lockFile takes an exclusive lock that other processes respect.
-func lockFile(ctx context.Context, f *os.File) error {
-	return poll(ctx, 200*time.Millisecond, func() (bool, error) { return tryLock(f) })
 }
 
 // poll calls done every interval until it says true, fails, or ctx ends.

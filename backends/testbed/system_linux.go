@@ -29,15 +29,6 @@ func asUser(cmd *exec.Cmd, uid uint32) {
 // terminateGroup asks the process group of a command with [ownSession] to end.
 func terminateGroup(pid int) error { return syscall.Kill(-pid, syscall.SIGTERM) }
 
-// tryLock takes an exclusive lock that other processes respect, if it is free.
-func tryLock(f *os.File) (bool, error) {
-	err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
-	if errors.Is(err, syscall.EWOULDBLOCK) {
-		return false, nil
-	}
-	return err == nil, err
-}
-
 func ownerOf(info fs.FileInfo) uint32 {
 	stat, ok := info.Sys().(*syscall.Stat_t)
 	if !ok {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/gat/bytesize"
 	"github.com/zorilla-grid/zorilla/staging/swarm/swarmsim"
 )
 
@@ -38,7 +38,7 @@ func runSwarm(c *cli.Context, stdout io.Writer) error {
 	if c.Args().Present() {
 		return fmt.Errorf("swarm takes no argument, not %q", c.Args().First())
 	}
-	size, err := format.ParseSize(c.String("size"))
+	size, err := bytesize.Parse(c.String("size"))
 	if err != nil {
 		return fmt.Errorf("--size: %w", err)
 	}

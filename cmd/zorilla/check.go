@@ -17,6 +17,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/help"
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
+	"github.com/zorilla-grid/zorilla/gat/bytesize"
 	"github.com/zorilla-grid/zorilla/launcher/check"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
@@ -275,7 +276,7 @@ func size(n int64) string {
 	if n == 0 {
 		return "-"
 	}
-	return format.FormatSize(n)
+	return bytesize.Format(n)
 }
 
 func loginCell(s check.SiteCheck) string {
@@ -289,7 +290,7 @@ func scratchCell(s check.SiteCheck) string {
 	if s.Scratch == "" {
 		return "-"
 	}
-	text := fmt.Sprintf("%s, %s free", path.Dir(s.Scratch), format.FormatSize(s.Free))
+	text := fmt.Sprintf("%s, %s free", path.Dir(s.Scratch), bytesize.Format(s.Free))
 	if s.Kind != "" {
 		text += ", " + s.Kind
 	}

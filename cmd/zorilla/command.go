@@ -14,6 +14,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
+	"github.com/zorilla-grid/zorilla/gat/shellquote"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload/command"
@@ -106,14 +107,14 @@ func asSubmission(c *cli.Context) string {
 	if line = append(line, "sbatch", "--wait"); c.IsSet("array") {
 		line = append(line, "--array", strings.Join(c.StringSlice("array"), ","))
 	}
-	return terminal.ShellWords(append(line, c.Args().Slice()...))
+	return shellquote.JoinReadable(append(line, c.Args().Slice()...))
 }
 
 // checkMPI refuses a command of which each worker would start all processes, or be alone. Before are
 // the words before the command, typed its own.
 func checkMPI(c *command.Command, workers int, before, typed []string) error {
 	line := func(word string, rest []string) string {
-		return terminal.ShellWords(slices.Concat([]string{"zorilla"}, before, []string{word}, rest))
+		return shellquote.JoinReadable(slices.Concat([]string{"zorilla"}, before, []string{word}, rest))
 	}
 	switch starter, user := c.Starter(), c.MPIUser(); {
 	case starter == "srun":

@@ -13,6 +13,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/all"
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
+	"github.com/zorilla-grid/zorilla/gat/shellquote"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
@@ -225,7 +226,7 @@ func argumentsOf(c *cli.Command, number int) (found candidates) {
 			return found
 		}
 		for _, r := range runs {
-			found.add(stateOf(r)+": "+terminal.CutTo(terminal.ShellWords(r.Begun.Command), 60), r.Begun.Run)
+			found.add(stateOf(r)+": "+terminal.CutTo(shellquote.JoinReadable(r.Begun.Command), 60), r.Begun.Run)
 		}
 	case "completion":
 		if number == 0 {

@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/zorilla-grid/zorilla/gat/shellquote"
 )
 
 // A program is a shell script with the project that it runs in. Both are generated from a seed.
@@ -76,7 +78,7 @@ func generate(seed uint64) *program {
 	// A link with ".." comes last. After a rename, a write through it could leave the project.
 	// The dots are hidden, because a job script that names them takes the parent directory along.
 	if g.oneIn(5) {
-		g.try("ln -s %s %s", `$(printf "\56\56")/`+pick(g, "notes.txt", "missing", "data/../notes.txt", "../outside"), quote("data/"+g.baseName()))
+		g.try("ln -s %s %s", `$(printf "\56\56")/`+pick(g, "notes.txt", "missing", "data/../notes.txt", "../outside"), shellquote.Word("data/"+g.baseName()))
 	}
 	if g.oneIn(3) {
 		g.lines = append(g.lines, pick(g, endings...))
@@ -211,7 +213,7 @@ func (g *generator) step(p *program) {
 	case 17:
 		g.try("ln -fT %s %s", file(), newFile())
 	case 18:
-		target := pick(g, quote(g.oldName(g.files)), file(), local(g.oldName(g.dirs)), `"$PWD"/`+quote(g.oldName(g.files)), "/no/such/file")
+		target := pick(g, shellquote.Word(g.oldName(g.files)), file(), local(g.oldName(g.dirs)), `"$PWD"/`+shellquote.Word(g.oldName(g.files)), "/no/such/file")
 		g.try("ln -sfT -- %s %s", target, pick(g, newFile, newFile, file)())
 	case 19:
 		g.try("chmod -- %s %s", pick(g, fileModes...), file())
@@ -231,11 +233,8 @@ func (g *generator) step(p *program) {
 	}
 }
 
-// quote returns a word for sh.
-func quote(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }
-
 // local returns a word for sh that no command takes for a flag.
-func local(name string) string { return quote("./" + name) }
+func local(name string) string { return shellquote.Word("./" + name) }
 
 // within reports whether name is dir or a path below it.
 func within(dir, name string) bool { return name == dir || strings.HasPrefix(name, dir+"/") }

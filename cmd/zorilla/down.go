@@ -10,6 +10,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
+	"github.com/zorilla-grid/zorilla/gat/shellquote"
 	"github.com/zorilla-grid/zorilla/launcher/daemon"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -137,7 +138,7 @@ func jobLines(info runner.Info) (lines []string) {
 	const most = 10
 	for _, j := range info.Jobs[:min(most, len(info.Jobs))] {
 		lines = append(lines, fmt.Sprintf("%s: in session %s, %d %s, %s: %s", j.Run, info.Name, j.Workers, format.Plural(j.Workers, "worker"),
-			coreTime(j.CoreSeconds), terminal.CutTo(terminal.ShellWords(j.Command), 60)))
+			coreTime(j.CoreSeconds), terminal.CutTo(shellquote.JoinReadable(j.Command), 60)))
 	}
 	if n := len(info.Jobs) - most; n > 0 {
 		lines = append(lines, fmt.Sprintf("and %d more in session %s", n, info.Name))

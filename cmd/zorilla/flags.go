@@ -14,6 +14,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/help"
+	"github.com/zorilla-grid/zorilla/gat/bytesize"
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher/format"
@@ -348,7 +349,7 @@ func sizeFlag(c *cli.Context, name string) (int64, error) {
 	if !c.IsSet(name) {
 		return 0, nil
 	}
-	n, err := format.ParseSize(c.String(name))
+	n, err := bytesize.Parse(c.String(name))
 	if err == nil && n <= 0 {
 		err = errors.New("want more than nothing")
 	}

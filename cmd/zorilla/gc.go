@@ -13,6 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/all"
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/bytesize"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -162,7 +163,7 @@ func gc(c *cli.Context, stderr *os.File) error {
 		}
 	}
 	if dir, size := packages.CacheSize(""); size > 0 {
-		screen.Say("packages of earlier runs are in %s: %s, at most %s; zorilla gc --packages removes them", terminal.ShortPath(dir), format.FormatSize(size), format.FormatSize(packages.MaxCache+packages.MaxInstalled))
+		screen.Say("packages of earlier runs are in %s: %s, at most %s; zorilla gc --packages removes them", terminal.ShortPath(dir), bytesize.Format(size), bytesize.Format(packages.MaxCache+packages.MaxInstalled))
 	}
 	switch {
 	case errors.Is(err, record.ErrRunning):

@@ -12,6 +12,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
+	"github.com/zorilla-grid/zorilla/gat/bytesize"
+	"github.com/zorilla-grid/zorilla/gat/shellquote"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
@@ -98,7 +100,7 @@ func printPlan(out io.Writer, p *provision.Plan, scripts bool) {
 	if p.Tasks == 0 && p.Min < p.Workers {
 		fmt.Fprintf(out, ", from %d on", p.Min)
 	}
-	fmt.Fprintf(out, "; %s of files for each host that runs some\n", format.FormatSize(p.Inputs))
+	fmt.Fprintf(out, "; %s of files for each host that runs some\n", bytesize.Format(p.Inputs))
 	if p.Takes != "" {
 		fmt.Fprintf(out, "%s\n", p.Takes)
 	}
@@ -109,7 +111,7 @@ func printPlan(out io.Writer, p *provision.Plan, scripts bool) {
 		fmt.Fprintln(out, "the command of --on-end runs here when the run has ended")
 	}
 	if p.Copies > leastRoom {
-		fmt.Fprintf(out, "room at a host: %s, and as much as %s for each worker there, unless its file system shares blocks\n", format.FormatSize(p.Inputs), format.FormatSize(p.Copies))
+		fmt.Fprintf(out, "room at a host: %s, and as much as %s for each worker there, unless its file system shares blocks\n", bytesize.Format(p.Inputs), bytesize.Format(p.Copies))
 	}
 	for _, text := range p.Notes {
 		fmt.Fprintln(out, text)
@@ -141,7 +143,7 @@ func printPlan(out io.Writer, p *provision.Plan, scripts bool) {
 				what string
 				argv []string
 			}{{"submit", q.Submit}, {"status", q.Status}, {"cancel", q.Cancel}} {
-				fmt.Fprintf(out, "  %s: %s\n", c.what, strings.ReplaceAll(strings.TrimSpace(terminal.ShellWords(c.argv)), "\n", "\n    "))
+				fmt.Fprintf(out, "  %s: %s\n", c.what, strings.ReplaceAll(strings.TrimSpace(shellquote.JoinReadable(c.argv)), "\n", "\n    "))
 			}
 			if !scripts {
 				fmt.Fprintf(out, "  script: %d lines of sh; --scripts shows it\n", strings.Count(q.Script, "\n")+1)

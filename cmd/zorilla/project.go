@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
+	"github.com/zorilla-grid/zorilla/gat/shellquote"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/workload/command"
@@ -141,7 +141,7 @@ func notSent(j runner.Job, text []byte) (flags []string) {
 			} else if !j.Project.Stayed(name) {
 				continue
 			}
-			if flag := "--input " + terminal.ShellWords([]string{name}); !slices.Contains(flags, flag) && len(flags) < 5 {
+			if flag := "--input " + shellquote.Readable(name); !slices.Contains(flags, flag) && len(flags) < 5 {
 				flags = append(flags, flag)
 			}
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
+	"github.com/zorilla-grid/zorilla/gat/shellquote"
 	"github.com/zorilla-grid/zorilla/launcher/daemon"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
@@ -103,7 +104,7 @@ Exit status: 0; 2 when there is no such run; 3 when its launcher does not answer
 					notes = append(notes, jobLines(info)...)
 				}
 				t.Row(r.Begun.Run, stateOf(r), terminal.Since(r.Begun.Time, time.Now()), done,
-					fmt.Sprint(runningOf(r, st)), fmt.Sprint(left), terminal.CutTo(terminal.ShellWords(r.Begun.Command), 60))
+					fmt.Sprint(runningOf(r, st)), fmt.Sprint(left), terminal.CutTo(shellquote.JoinReadable(r.Begun.Command), 60))
 			}
 			if err := t.Flush(); err != nil {
 				return err

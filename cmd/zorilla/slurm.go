@@ -21,6 +21,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
+	"github.com/zorilla-grid/zorilla/gat/shellquote"
 	"github.com/zorilla-grid/zorilla/launcher/daemon"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -258,7 +259,7 @@ func serveQueue(ctx context.Context, in *runningSession, cfg slurm.Config, start
 		fmt.Fprint(starter, err)
 		return nil
 	}
-	fmt.Fprintf(starter, "export %s=%s PATH=%s:\"$PATH\"\x00", slurm.Variable, terminal.ShellWords([]string{q.Dir()}), terminal.ShellWords([]string{q.Bin()}))
+	fmt.Fprintf(starter, "export %s=%s PATH=%s:\"$PATH\"\x00", slurm.Variable, shellquote.Readable(q.Dir()), shellquote.Readable(q.Bin()))
 	for tick := time.Tick(time.Second); ctx.Err() == nil; <-tick {
 		if info, err := in.Info(ctx); info.Run != in.info.Run && !errors.Is(err, context.DeadlineExceeded) {
 			break

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/shellquote"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -37,7 +38,7 @@ func glanceScript() string {
 		return "echo '== " + name + "'\n(\nset -- " + args + "\n" + text + "\n)\n"
 	}
 	return "# Looks at a host for zorilla sites check; leaves nothing.\n" +
-		part("around", `"$2"`, checkNetworkScript+checkScript) + part("host", `- "$1" 0 ""`, host.ProbeScript) + part("java", `"$3"`, "shell=$(command -v bash) || shell=/bin/sh # as for the pilots\nexec \"$shell\" -c '"+strings.ReplaceAll(checkJavaScript, "'", `'\''`)+"' sh \"$@\"")
+		part("around", `"$2"`, checkNetworkScript+checkScript) + part("host", `- "$1" 0 ""`, host.ProbeScript) + part("java", `"$3"`, "shell=$(command -v bash) || shell=/bin/sh # as for the pilots\nexec \"$shell\" -c "+shellquote.Word(checkJavaScript)+" sh \"$@\"")
 }
 
 // Bounds on looking at sites.

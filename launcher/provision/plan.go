@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/bytesize"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cloud"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
@@ -227,7 +228,7 @@ func pilotText(size int64) string {
 	if size == 0 {
 		return "built first"
 	}
-	return format.FormatSize(size)
+	return bytesize.Format(size)
 }
 
 // hostsText names a few hosts and counts the others.
@@ -251,7 +252,7 @@ func (p *PackagesPlan) String() string {
 	case p.Error != "":
 		return "its hosts cannot have the packages: " + p.Error
 	case p.Bytes > 0:
-		return fmt.Sprintf("the packages of %s (%s) are installed once on each host", p.From, format.FormatSize(p.Bytes))
+		return fmt.Sprintf("the packages of %s (%s) are installed once on each host", p.From, bytesize.Format(p.Bytes))
 	}
 	return fmt.Sprintf("the packages of %s are installed once on each host", p.From)
 }

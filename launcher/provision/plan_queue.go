@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/bytesize"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -120,7 +121,7 @@ func askedText(site *sites.Site, spec gat.JobSpec, each int) string {
 	}{
 		{r.Cores > 0, fmt.Sprintf("%d %s", r.Cores, format.Plural(r.Cores, "core"))},
 		{r.GPUs > 0, fmt.Sprintf("%d %s", r.GPUs, format.Plural(r.GPUs, "GPU"))},
-		{r.Memory > 0, format.FormatSize(r.Memory)},
+		{r.Memory > 0, bytesize.Format(r.Memory)},
 		{r.Exclusive, "whole nodes"},
 		{r.Walltime > 0, format.FormatDuration(r.Walltime)},
 		{r.Queue != "", "queue " + r.Queue},

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/bytesize"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 )
 
@@ -23,9 +24,9 @@ func (FilesSent) EventType() string { return "files" }
 
 // String says how far a transfer is.
 func (f FilesSent) String() string {
-	text := fmt.Sprintf("files for %d %s: %s to go", f.Waiting, format.Plural(f.Waiting, "pilot"), format.FormatSize(f.Missing))
+	text := fmt.Sprintf("files for %d %s: %s to go", f.Waiting, format.Plural(f.Waiting, "pilot"), bytesize.Format(f.Missing))
 	if f.Rate > 0 {
-		text += fmt.Sprintf(" at %s/s, %s left", format.FormatSize(f.Rate), format.FormatDuration(time.Duration(f.Missing/f.Rate+1)*time.Second))
+		text += fmt.Sprintf(" at %s/s, %s left", bytesize.Format(f.Rate), format.FormatDuration(time.Duration(f.Missing/f.Rate+1)*time.Second))
 	}
 	return text
 }

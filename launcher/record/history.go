@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"path/filepath"
 
+	"github.com/zorilla-grid/zorilla/gat/filelock"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 )
 
@@ -28,7 +29,7 @@ func (s *State) History(name string, take func(Event)) (History, error) {
 		return History{}, fmt.Errorf("run %s: state directory %w", name, err)
 	}
 	// The lock first: a run that ends while we read is then seen as running.
-	held, err := lockHeld(filepath.Join(path, lockName))
+	held, err := filelock.Held(filepath.Join(path, lockName))
 	h := readHistory(name, path, held, take)
 	if err != nil {
 		h.Unread = append(h.Unread, err.Error())

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/filelock"
 )
 
 // pollsName is the directory of answers of queueing systems in the state directory.
@@ -80,7 +81,7 @@ func (s *PollStore) Refresh() {
 func (s *PollStore) Poll(ctx context.Context, key string, every time.Duration, ask func(context.Context) ([]byte, error)) ([]byte, time.Time, error) {
 	sum := sha256.Sum256([]byte(key))
 	name := filepath.Join(s.dir, hex.EncodeToString(sum[:16]))
-	f, err := lockWithin(ctx, name)
+	f, err := filelock.WaitPath(ctx, name, filelock.Exclusive)
 	if ctx.Err() != nil {
 		return nil, time.Time{}, ctx.Err()
 	}
@@ -165,20 +166,6 @@ func (s *PollStore) remember(f *os.File, key string, p poll) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.kept[key] = p
-}
-
-// lockWithin opens a file, made if it is not there, and locks it as soon as nobody else
-// has it locked.
-func lockWithin(ctx context.Context, name string) (*os.File, error) {
-	for {
-		f, err := takeLock(name)
-		if !errors.Is(err, ErrRunning) {
-			return f, err
-		}
-		if ctx.Err() != nil {
-			return nil, ctx.Err()
-		}
-	}
 }
 
 var _ gat.Polls = (*PollStore)(nil)

@@ -8,6 +8,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"github.com/zorilla-grid/zorilla/gat/filelock"
 )
 
 // A session that stays for many jobs has a name. The directory sessions/NAME beside the runs holds
@@ -34,7 +36,7 @@ func (s *State) SessionNames() (up, dead []string) {
 		if _, err := os.Lstat(filepath.Join(dir, ControlName)); err != nil {
 			continue
 		}
-		if held, _ := lockHeld(filepath.Join(dir, lockName)); held {
+		if held, _ := filelock.Held(filepath.Join(dir, lockName)); held {
 			up = append(up, d.Name())
 		} else {
 			dead = append(dead, d.Name())
@@ -53,7 +55,7 @@ func (s *State) ClaimSession(name string) (net.Listener, error) {
 	if err != nil {
 		return nil, err
 	}
-	lock, err := takeLock(filepath.Join(dir, lockName))
+	lock, err := Lock(filepath.Join(dir, lockName))
 	if err != nil {
 		return nil, err
 	}
@@ -107,13 +109,6 @@ func (r *Dir) Inner(name string) (inner *Dir, err error) {
 func (c *Control) Inner(name string) *Control {
 	return &Control{dir: filepath.Join(c.dir, SavedPrefix+"job-"+name), name: name}
 }
-
-// Lock holds a lock file until it is closed. The error matches [ErrRunning] when another process
-// has held it for a second.
-func Lock(path string) (*os.File, error) { return takeLock(path) }
-
-// Locked reports whether a process holds a lock file.
-func Locked(path string) (bool, error) { return lockHeld(path) }
 
 // DialIn connects to a socket of [ListenIn].
 func DialIn(ctx context.Context, dir, name string) (net.Conn, error) { return dialIn(ctx, dir, name) }

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/filelock"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
@@ -168,7 +169,7 @@ func (s *State) Create(b Begun) (*Dir, error) {
 
 // openRun takes the lock of a run and opens its files.
 func openRun(name, path string) (*Dir, error) {
-	lock, err := takeLock(filepath.Join(path, lockName))
+	lock, err := Lock(filepath.Join(path, lockName))
 	if err != nil {
 		return nil, err
 	}
@@ -337,7 +338,7 @@ func (s *State) Runs() ([]RunInfo, error) {
 func readRun(name, path string) RunInfo {
 	// The lock first: a run that ends while we read is then seen as running,
 	// not as dead.
-	held, lockErr := lockHeld(filepath.Join(path, lockName))
+	held, lockErr := filelock.Held(filepath.Join(path, lockName))
 	info := RunInfo{Path: path, Running: held}
 	l, ledgerErr := ReadLedger(filepath.Join(path, ledgerName))
 	if ledgerErr == nil {

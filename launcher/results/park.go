@@ -11,8 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/shellquote"
 	"github.com/zorilla-grid/zorilla/launcher/format"
-	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -138,7 +138,7 @@ func (o *Outputs) logLedger(err error) {
 func fetchCommand(site *sites.Site, behind, from, to string) string {
 	u := site.URLs[0]
 	if site.Local() || u.Hostname() == "" && behind == "" { // a queue's head node may be this machine
-		return "cp -a " + shellWord(from) + " " + shellWord(to)
+		return "cp -a " + shellquote.Readable(from) + " " + shellquote.Readable(to)
 	}
 	login := u.Hostname()
 	if name := u.User.Username(); name != "" {
@@ -150,7 +150,7 @@ func fetchCommand(site *sites.Site, behind, from, to string) string {
 			login += ":" + u.Port()
 		}
 		if login != "" {
-			words = append(words, "-J", shellWord(login))
+			words = append(words, "-J", shellquote.Readable(login))
 		}
 		login = behind
 		if name := u.User.Username(); name != "" && !strings.Contains(behind, "@") {
@@ -159,16 +159,5 @@ func fetchCommand(site *sites.Site, behind, from, to string) string {
 	} else if u.Port() != "" {
 		words = append(words, "-P", u.Port())
 	}
-	return strings.Join(append(words, shellWord(login+":"+from), shellWord(to)), " ")
-}
-
-// shellWord quotes a word for a shell if it needs that.
-func shellWord(s string) string {
-	plain := func(r rune) bool {
-		return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("/._-@:%+=,", r)
-	}
-	if s != "" && strings.TrimLeftFunc(s, plain) == "" {
-		return s
-	}
-	return host.Quoted(s)
+	return strings.Join(append(words, shellquote.Readable(login+":"+from), shellquote.Readable(to)), " ")
 }

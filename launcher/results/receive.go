@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"sync"
 
-	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/gat/bytesize"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
@@ -122,7 +122,7 @@ func (o *Outputs) announce(size int64) {
 	before := o.bytes
 	o.bytes += size
 	if before <= muchOutput && o.bytes > muchOutput {
-		o.j.Events.Emit(record.Warned{Text: fmt.Sprintf("%s of files come home now; --output GLOB brings fewer", format.FormatSize(o.bytes))})
+		o.j.Events.Emit(record.Warned{Text: fmt.Sprintf("%s of files come home now; --output GLOB brings fewer", bytesize.Format(o.bytes))})
 	}
 }
 

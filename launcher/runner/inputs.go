@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/bytesize"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -64,7 +65,7 @@ func (j *jobRun) copyInputs(ctx context.Context) (*staging.Built, error) {
 	}
 	if rest.Files > 0 {
 		j.events.Emit(record.Warned{Text: fmt.Sprintf("%s (%s, %d %s in all) is read in place and must stay as it is while the run goes on: a worker that starts after a change is lost",
-			rest.First, format.FormatSize(rest.Bytes), rest.Files, format.Plural(rest.Files, "file"))})
+			rest.First, bytesize.Format(rest.Bytes), rest.Files, format.Plural(rest.Files, "file"))})
 	}
 	return set, nil
 }
@@ -293,7 +294,7 @@ func (job *Job) ReadStdin(ctx context.Context, copyPath string) error {
 		case e.err != nil:
 			return fmt.Errorf("standard input: %w", e.err)
 		case e.n > maxStdin:
-			return fmt.Errorf("standard input has more than %s; write it to a file, and give that with --stdin FILE", format.FormatSize(maxStdin))
+			return fmt.Errorf("standard input has more than %s; write it to a file, and give that with --stdin FILE", bytesize.Format(maxStdin))
 		}
 	case <-ctx.Done():
 		return ctx.Err()

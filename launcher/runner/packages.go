@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/bytesize"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -83,7 +84,7 @@ func (j *jobRun) takesPackages() string {
 	text := j.job.Packages.String()
 	if set := j.job.Packages.Ready(platformOf(j.session.Sites[0])); set != nil {
 		j.packed.told = true
-		text += ", " + format.FormatSize(set.Bytes)
+		text += ", " + bytesize.Format(set.Bytes)
 	}
 	return text
 }

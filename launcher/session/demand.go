@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/bytesize"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/flood"
@@ -187,9 +188,9 @@ func (d *Demand) lacks(p wire.Peer) string {
 	case needs.Cores > has.Cores:
 		return text + fmt.Sprintf("a pilot has %d %s, a worker needs %d; --cores %[1]d asks for what there is", has.Cores, format.Plural(int(has.Cores), "core"), needs.Cores)
 	case needs.Memory > has.Memory:
-		return text + fmt.Sprintf("a pilot has %s of memory, a worker needs %s; --memory asks for less", format.FormatSize(has.Memory), format.FormatSize(needs.Memory))
+		return text + fmt.Sprintf("a pilot has %s of memory, a worker needs %s; --memory asks for less", bytesize.Format(has.Memory), bytesize.Format(needs.Memory))
 	case needs.Disk > has.Disk:
-		return text + fmt.Sprintf("a pilot has %s of scratch, a worker needs %s; --disk asks for less", format.FormatSize(has.Disk), format.FormatSize(needs.Disk))
+		return text + fmt.Sprintf("a pilot has %s of scratch, a worker needs %s; --disk asks for less", bytesize.Format(has.Disk), bytesize.Format(needs.Disk))
 	}
 	return ""
 }

@@ -7,6 +7,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/bytesize"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/overlay/flood"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -74,9 +75,9 @@ func siteCapacity(job Wanted, s *Site, found int) SiteCapacity {
 	case s.Cores > 0 && job.Cores > s.Cores:
 		c.Known, c.Why = true, fmt.Sprintf("a worker needs %d %s, a pilot has %d; --cores %[3]d asks for that", job.Cores, format.Plural(job.Cores, "core"), s.Cores)
 	case s.Memory > 0 && job.Memory > s.Memory:
-		c.Known, c.Why = true, fmt.Sprintf("a worker needs %s of memory, a pilot has %s; --memory asks for less", format.FormatSize(job.Memory), format.FormatSize(s.Memory))
+		c.Known, c.Why = true, fmt.Sprintf("a worker needs %s of memory, a pilot has %s; --memory asks for less", bytesize.Format(job.Memory), bytesize.Format(s.Memory))
 	case s.Disk > 0 && job.Disk > s.Disk:
-		c.Known, c.Why = true, fmt.Sprintf("a worker needs %s of scratch, a pilot has %s", format.FormatSize(job.Disk), format.FormatSize(s.Disk))
+		c.Known, c.Why = true, fmt.Sprintf("a worker needs %s of scratch, a pilot has %s", bytesize.Format(job.Disk), bytesize.Format(s.Disk))
 	case s.Walltime > 0 && job.Walltime > s.Walltime:
 		c.Known, c.Why = true, fmt.Sprintf("the job may take %v, a pilot leaves after %v; --walltime asks for less", job.Walltime, s.Walltime)
 	case s.GPUs > 0 && job.GPUs > s.GPUs:

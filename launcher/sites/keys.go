@@ -16,6 +16,7 @@ import (
 	"unicode"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/bytesize"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/pilot/host/policy"
 )
@@ -176,7 +177,7 @@ func (f *siteField) size() int64 {
 	if !ok {
 		return 0
 	}
-	n, err := format.ParseSize(s)
+	n, err := bytesize.Parse(s)
 	switch {
 	case err != nil:
 		f.wrong("%v", err)
@@ -396,7 +397,7 @@ func (f *siteField) hosts() []string {
 	var out []string
 	seen := make(map[string]bool)
 	for _, p := range f.texts("inner[1-16]", true) {
-		hosts, err := expandHosts(p, MaxHosts-len(out))
+		hosts, err := parseHosts(p, MaxHosts-len(out))
 		if err != nil {
 			f.wrong("%v", err)
 			continue

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/filelock"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
@@ -113,7 +114,7 @@ func queues(all string) (list []queue, err error) {
 			continue
 		}
 		q := queue{dir: filepath.Join(all, e.Name())}
-		alive, lockErr := record.Locked(filepath.Join(q.dir, lockName))
+		alive, lockErr := filelock.Held(filepath.Join(q.dir, lockName))
 		info, err := os.Stat(filepath.Join(q.dir, jobsName))
 		if err = cmp.Or(lockErr, err); errors.Is(err, fs.ErrNotExist) {
 			continue // it is being made or removed

@@ -5,10 +5,10 @@ import (
 	"math"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 
+	"github.com/zorilla-grid/zorilla/gat/bytesize"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/process"
 	"github.com/zorilla-grid/zorilla/staging"
@@ -68,25 +68,12 @@ func leftShared(commands []string) string {
 	return fmt.Sprintf("while it ran something was left in the memory of %s that programs share; if no other one of yours needs that, type there: %s", host, text)
 }
 
-// inGB writes a number of bytes for people, with two decimals.
-func inGB(n int64) string {
-	for _, u := range []struct {
-		size int64
-		name string
-	}{{1e9, "GB"}, {1e6, "MB"}} {
-		if n >= u.size {
-			return strconv.FormatFloat(math.Round(float64(n)/float64(u.size)*100)/100, 'f', -1, 64) + " " + u.name
-		}
-	}
-	return strconv.FormatInt(n, 10) + " bytes"
-}
-
 const memoryNotWatched = "--memory chose its place only: on this system nothing holds a worker to it"
 
 // exitWithin is exitOf for a program that may have a limit of memory.
 func exitWithin(p *wire.Program, e process.Exit) wire.Exit {
 	if p.Memory > 0 && e.OverMemory {
-		return wire.Exit{Reason: wire.ExitProgram, Signal: uint8(syscall.SIGKILL), Text: fmt.Sprintf("used %s of --memory %s", inGB(e.Memory), strings.ReplaceAll(inGB(p.Memory), " ", ""))}
+		return wire.Exit{Reason: wire.ExitProgram, Signal: uint8(syscall.SIGKILL), Text: fmt.Sprintf("used %s of --memory %s", bytesize.FormatPrecise(e.Memory), strings.ReplaceAll(bytesize.FormatPrecise(p.Memory), " ", ""))}
 	}
 	return exitOf(e)
 }

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/zorilla-grid/zorilla/gat/procstat"
 )
 
 const (
@@ -176,7 +178,6 @@ func (g *guardian) killAll() (killed, left uint64) {
 // It returns how many it killed. It does nothing where the kernel does not list children.
 func (g *guardian) killChildren() int {
 	killed := make(map[procKey]bool)
-	buf := make([]byte, 1024)
 	idle := 0
 	for end := time.Now().Add(killTimeout); idle < idleRounds && time.Now().Before(end); {
 		pids := children()
@@ -187,13 +188,16 @@ func (g *guardian) killChildren() int {
 		// We lead our session, so nothing but the worker's is in the groups of our children.
 		stopped := map[int]bool{unix.Getpgrp(): true}
 		for _, pid := range pids {
-			p, ok := readProc(pid, buf)
-			if ok && p.group > 1 && !stopped[p.group] {
-				stopped[p.group] = true
-				unix.Kill(-p.group, unix.SIGSTOP) //nolint:errcheck // gone is as good
+			p, err := procstat.Read(pid)
+			if err != nil {
+				continue
 			}
-			if ok && !p.zombie && unix.Kill(pid, unix.SIGKILL) == nil {
-				killed[p.key()] = true
+			if p.Group > 1 && !stopped[p.Group] {
+				stopped[p.Group] = true
+				unix.Kill(-p.Group, unix.SIGSTOP) //nolint:errcheck // gone is as good
+			}
+			if !p.Zombie && unix.Kill(pid, unix.SIGKILL) == nil {
+				killed[keyOf(p)] = true
 			}
 		}
 		g.reap()
@@ -220,15 +224,15 @@ func children() (pids []int) {
 	return pids
 }
 
-func (g *guardian) descendants() ([]proc, error) {
+func (g *guardian) descendants() ([]procstat.Process, error) {
 	if !g.reap() { // without children there is no need to read all of /proc
 		return nil, nil
 	}
 	// A thousand guards that each read all of /proc keep their workers from the processor that these need to die.
-	self, buf := os.Getpid(), make([]byte, 1024)
-	var living []proc
+	self := os.Getpid()
+	var living []procstat.Process
 	for _, pid := range childrenBelow(self) {
-		if p, ok := readProc(pid, buf); ok && !p.zombie {
+		if p, err := procstat.Read(pid); err == nil && !p.Zombie {
 			living = append(living, p)
 		}
 	}
@@ -239,5 +243,5 @@ func (g *guardian) descendants() ([]proc, error) {
 	if err != nil {
 		return nil, err
 	}
-	return below(all, func(p proc) bool { return p.pid == self }, false), nil
+	return below(all, func(p procstat.Process) bool { return p.PID == self }, false), nil
 }

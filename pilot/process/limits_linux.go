@@ -1,7 +1,6 @@
 package process
 
 import (
-	"bytes"
 	"fmt"
 	"os"
 	"strconv"
@@ -50,26 +49,13 @@ func RoomForAddresses() error {
 	return fmt.Errorf("the limit of address space is %d MB (ulimit -v), and this program needs 2 GB, most of which it never uses; raise it", l.Cur>>20)
 }
 
-// threads counts those of a user that can be seen.
+// threads counts the visible threads of a user.
 func threads(uid int) (n int) {
-	d, err := os.Open("/proc")
-	if err != nil {
-		return 0
-	}
-	defer d.Close()
-	names, _ := d.Readdirnames(-1)
-	for _, name := range names {
-		if _, err := strconv.Atoi(name); err != nil {
-			continue
-		}
+	all, _ := processes() // without /proc none is visible
+	for _, p := range all {
 		var st unix.Stat_t
-		if unix.Stat("/proc/"+name, &st) != nil || int(st.Uid) != uid {
-			continue
-		}
-		b, _ := os.ReadFile("/proc/" + name + "/stat")
-		if f := bytes.Fields(b[bytes.LastIndexByte(b, ')')+1:]); len(f) > 17 {
-			more, _ := strconv.Atoi(string(f[17]))
-			n += more
+		if unix.Stat("/proc/"+strconv.Itoa(p.PID), &st) == nil && int(st.Uid) == uid {
+			n += p.Threads
 		}
 	}
 	return n

@@ -9,11 +9,11 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/procstat"
 	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
@@ -148,15 +148,8 @@ func eventually(t *testing.T, what string, ok func() bool) {
 // alive tells whether a process runs or still holds files; a zombie does not,
 // once all its threads are gone.
 func alive(pid int) bool {
-	b, err := os.ReadFile(filepath.Join("/proc", strconv.Itoa(pid), "stat"))
-	if err != nil {
-		return false
-	}
-	if threads, err := os.ReadDir(filepath.Join("/proc", strconv.Itoa(pid), "task")); err == nil && len(threads) > 1 {
-		return true
-	}
-	rest := string(b[strings.LastIndexByte(string(b), ')')+1:])
-	return !strings.HasPrefix(strings.TrimSpace(rest), "Z")
+	p, err := procstat.Read(pid)
+	return err == nil && (!p.Zombie || p.Threads > 1)
 }
 
 func open(t *testing.T, slots int) *process.Supervisor {

@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"sync"
 	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/procstat"
 )
 
 // A worker's memory is watched, also where a control group bounds it: limits of processes
@@ -27,11 +29,11 @@ var pageSize = int64(os.Getpagesize())
 // listing is the processes of the host, for all watches together.
 type listing struct {
 	mu   sync.Mutex
-	all  []proc
+	all  []procstat.Process
 	next time.Time // to be made anew
 }
 
-func (l *listing) get() []proc {
+func (l *listing) get() []procstat.Process {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if now := time.Now(); now.After(l.next) {
@@ -56,9 +58,9 @@ func (k *spawner) watch(p *Process, guard int, in *group) {
 		}
 		began := time.Now()
 		pids := []int{p.pid}
-		for _, q := range below(k.seen.get(), func(q proc) bool { return q.pid == guard }, false) {
-			if q.pid != p.pid {
-				pids = append(pids, q.pid)
+		for _, q := range below(k.seen.get(), func(q procstat.Process) bool { return q.PID == guard }, false) {
+			if q.PID != p.pid {
+				pids = append(pids, q.PID)
 			}
 		}
 		used, files := memoryOf(pids, p.spec.Memory)

@@ -83,7 +83,7 @@ func filesInUse() []byte {
 	list := []byte("\n")
 	all, _ := processes()
 	for _, p := range all {
-		dir := fmt.Sprintf("/proc/%d/", p.pid)
+		dir := fmt.Sprintf("/proc/%d/", p.PID)
 		maps, _ := os.ReadFile(dir + "maps")
 		for line := range bytes.Lines(maps) {
 			if i := bytes.Index(line, []byte(sharedFiles+"/")); i >= 0 {

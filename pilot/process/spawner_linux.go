@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/zorilla-grid/zorilla/gat/procstat"
 )
 
 const hasGuards = true
@@ -177,7 +179,7 @@ func (k *spawner) killStrays() (killed, left int) {
 	}
 	pid := os.Getpid()
 	var dead []int // zombies among them, for us to reap
-	kl := killer{list: func() ([]proc, error) {
+	kl := killer{list: func() ([]procstat.Process, error) {
 		k.mu.Lock()
 		defer k.mu.Unlock()
 		all, err := processes()
@@ -185,11 +187,11 @@ func (k *spawner) killStrays() (killed, left int) {
 			return nil, err
 		}
 		dead = dead[:0]
-		return below(all, func(p proc) bool {
-			if p.ppid != pid || p.session == self || k.guards[p.pid] != nil {
+		return below(all, func(p procstat.Process) bool {
+			if p.Parent != pid || p.Session == self || k.guards[p.PID] != nil {
 				return false
 			}
-			dead = append(dead, p.pid)
+			dead = append(dead, p.PID)
 			return true
 		}, true), nil
 	}}

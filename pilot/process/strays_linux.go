@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/zorilla-grid/zorilla/gat/procstat"
 )
 
 // scratchVar is the variable by which a worker knows its working directory. Beside the
@@ -24,14 +26,14 @@ func endStrays(root *os.Root) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	list := func() ([]proc, error) {
+	list := func() ([]procstat.Process, error) {
 		all, err := processes()
 		if err != nil {
 			return nil, err
 		}
 		self := os.Getpid()
-		return below(all, func(p proc) bool {
-			return p.pid != self && !p.zombie && marked(p.pid, mark, root.Name())
+		return below(all, func(p procstat.Process) bool {
+			return p.PID != self && !p.Zombie && marked(p.PID, mark, root.Name())
 		}, true), nil
 	}
 	(&killer{list: list}).killAll(killTimeout, func() {})

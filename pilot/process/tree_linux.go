@@ -7,92 +7,32 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/zorilla-grid/zorilla/gat/procstat"
 )
 
-// proc is one process as /proc shows it.
-type proc struct {
-	pid, ppid, group, session int
-	zombie                    bool
-	start                     uint64 // ticks after boot: with pid it names the process
-}
-
+// A procKey identifies a process even after its PID has been reused.
 type procKey struct {
 	pid   int
 	start uint64
 }
 
-func (p proc) key() procKey { return procKey{p.pid, p.start} }
+func keyOf(p procstat.Process) procKey { return procKey{p.PID, p.Start} }
 
-// processes lists all processes that can be seen.
-func processes() ([]proc, error) {
-	d, err := os.Open("/proc")
-	if err != nil {
-		return nil, err
-	}
-	defer d.Close()
-	names, err := d.Readdirnames(-1)
-	if err != nil {
-		return nil, err
-	}
-	list := make([]proc, 0, len(names))
-	buf := make([]byte, 1024)
-	for _, n := range names {
-		pid, err := strconv.Atoi(n)
-		if err != nil {
-			continue
-		}
-		if p, ok := readProc(pid, buf); ok {
-			list = append(list, p)
-		}
-	}
-	return list, nil
-}
-
-func readProc(pid int, buf []byte) (proc, bool) {
-	// An [os.File] would cost as much again as the rest.
-	fd, err := unix.Open("/proc/"+strconv.Itoa(pid)+"/stat", unix.O_RDONLY|unix.O_CLOEXEC, 0)
-	if err != nil {
-		return proc{}, false
-	}
-	defer unix.Close(fd)
-	n, err := unix.Read(fd, buf)
-	if err != nil {
-		return proc{}, false
-	}
-	return parseStat(pid, buf[:n])
-}
-
-// parseStat reads the fields that follow the command name, which itself may
-// contain anything.
-func parseStat(pid int, b []byte) (proc, bool) {
-	i := bytes.LastIndexByte(b, ')')
-	if i < 0 {
-		return proc{}, false
-	}
-	f := bytes.Fields(b[i+1:])
-	if len(f) < 20 || len(f[0]) == 0 {
-		return proc{}, false
-	}
-	p := proc{pid: pid, zombie: f[0][0] == 'Z' || f[0][0] == 'X'}
-	var e1, e2, e3, e4 error
-	p.ppid, e1 = strconv.Atoi(string(f[1]))
-	p.group, e2 = strconv.Atoi(string(f[2]))
-	p.session, e3 = strconv.Atoi(string(f[3]))
-	p.start, e4 = strconv.ParseUint(string(f[19]), 10, 64)
-	return p, e1 == nil && e2 == nil && e3 == nil && e4 == nil
-}
+// processes lists all visible processes.
+func processes() ([]procstat.Process, error) { return procstat.List("/proc") }
 
 // below returns the living processes that descend from those for which root
 // holds; with self, also those themselves. Zombies are left out: they cannot
 // be killed, and whoever must reap them may never do so.
-func below(all []proc, root func(proc) bool, self bool) []proc {
-	children := make(map[int][]proc, len(all))
-	var queue, found []proc
+func below(all []procstat.Process, root func(procstat.Process) bool, self bool) []procstat.Process {
+	children := make(map[int][]procstat.Process, len(all))
+	var queue, found []procstat.Process
 	for _, p := range all {
-		children[p.ppid] = append(children[p.ppid], p)
+		children[p.Parent] = append(children[p.Parent], p)
 		if root(p) {
 			queue = append(queue, p)
-			if self && !p.zombie {
+			if self && !p.Zombie {
 				found = append(found, p)
 			}
 		}
@@ -101,16 +41,16 @@ func below(all []proc, root func(proc) bool, self bool) []proc {
 	for len(queue) > 0 {
 		p := queue[0]
 		queue = queue[1:]
-		if seen[p.pid] {
+		if seen[p.PID] {
 			continue
 		}
-		seen[p.pid] = true
-		for _, c := range children[p.pid] {
-			if seen[c.pid] || root(c) && self {
+		seen[p.PID] = true
+		for _, c := range children[p.PID] {
+			if seen[c.PID] || root(c) && self {
 				continue
 			}
 			queue = append(queue, c)
-			if !c.zombie {
+			if !c.Zombie {
 				found = append(found, c)
 			}
 		}
@@ -121,16 +61,16 @@ func below(all []proc, root func(proc) bool, self bool) []proc {
 // Family returns the processes of a worker, given its main one; none when that has ended. They are
 // all that is below its guard.
 func Family(pid int) (pids []int) {
-	main, ok := readProc(pid, make([]byte, 1024))
-	if !ok || main.zombie {
+	main, err := procstat.Read(pid)
+	if err != nil || main.Zombie {
 		return nil
 	}
-	if pids = childrenBelow(main.ppid); len(pids) > 0 {
+	if pids = childrenBelow(main.Parent); len(pids) > 0 {
 		return pids
 	}
 	all, _ := processes() // the kernel does not list children
-	for _, p := range below(all, func(p proc) bool { return p.pid == main.ppid }, false) {
-		pids = append(pids, p.pid)
+	for _, p := range below(all, func(p procstat.Process) bool { return p.PID == main.Parent }, false) {
+		pids = append(pids, p.PID)
 	}
 	return pids
 }
@@ -153,7 +93,7 @@ func childrenBelow(pid int) (pids []int) {
 // killer ends a changing set of processes: it stops all before it kills any,
 // so that none can replace itself meanwhile.
 type killer struct {
-	list   func() ([]proc, error)
+	list   func() ([]procstat.Process, error)
 	killed map[procKey]bool
 }
 
@@ -169,10 +109,10 @@ func (k *killer) pass() (int, error) {
 		}
 		fresh := false
 		for _, p := range ps {
-			if !stopped[p.key()] {
-				stopped[p.key()] = true
+			if !stopped[keyOf(p)] {
+				stopped[keyOf(p)] = true
 				fresh = true
-				unix.Kill(p.pid, unix.SIGSTOP) //nolint:errcheck // gone is as good
+				unix.Kill(p.PID, unix.SIGSTOP) //nolint:errcheck // gone is as good
 			}
 		}
 		if !fresh {

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/zorilla-grid/zorilla/gat/filelock"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -335,8 +336,11 @@ func lockFile(root *os.Root, name string, create bool) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := flock(f); err != nil {
+	if err := filelock.Try(f, filelock.Exclusive); err != nil {
 		f.Close()
+		if errors.Is(err, filelock.ErrLocked) {
+			return nil, ErrInUse
+		}
 		return nil, err
 	}
 	// A sweep may have removed the file between the two calls.

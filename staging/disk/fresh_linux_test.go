@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/zorilla-grid/zorilla/gat/filelock"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -33,7 +34,7 @@ func TestInUse(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer other.Close()
-	if err := unix.Flock(int(other.Fd()), unix.LOCK_EX|unix.LOCK_NB); err == nil {
+	if err := filelock.Try(other, filelock.Exclusive); err == nil {
 		t.Error("a cleaner gets the lock")
 	}
 
@@ -65,7 +66,7 @@ func TestInUse(t *testing.T) {
 	if err := held.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if err := unix.Flock(int(other.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
+	if err := filelock.Try(other, filelock.Exclusive); err != nil {
 		t.Errorf("the lock stays: %v", err)
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"os"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/zorilla-grid/zorilla/gat/filelock"
 )
 
 // maxFresh is how many files are read in one go.
@@ -20,7 +22,7 @@ func Shield(dir string) (io.Closer, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := unix.Flock(int(f.Fd()), unix.LOCK_SH|unix.LOCK_NB); err != nil {
+	if err := filelock.Try(f, filelock.Shared); err != nil {
 		f.Close()
 		return nil, err
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/zeebo/blake3"
 
+	"github.com/zorilla-grid/zorilla/gat/filelock"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
@@ -60,7 +61,7 @@ func (s *Store) join(ctx context.Context, job wire.JobID) (*holding, *jobDir) {
 			return
 		}
 		d := &jobDir{path: filepath.Join(s.Common, jobName(job)), packs: make(map[string]*segment)}
-		if d.lock = awaitLock(ctx, d.path+lockSuffix, false); d.lock == nil {
+		if d.lock = awaitLock(ctx, d.path+lockSuffix, filelock.Shared); d.lock == nil {
 			return
 		}
 		removeStale(s.Common, d.path)
@@ -79,16 +80,16 @@ func (d *jobDir) leave() error {
 	if d == nil {
 		return nil
 	}
-	unlock(d.lock)
+	filelock.Release(d.lock)
 	return removeUnused(d.path)
 }
 
 func removeUnused(path string) error {
-	f, err := tryLock(path+lockSuffix, true)
+	f, err := filelock.TryPath(path+lockSuffix, filelock.Exclusive)
 	if err != nil {
 		return nil // another store uses it
 	}
-	defer unlock(f)
+	defer filelock.Release(f)
 	return errors.Join(disk.Remove(path), os.Remove(f.Name()))
 }
 

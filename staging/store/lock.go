@@ -4,8 +4,11 @@ import (
 	"context"
 	"errors"
 	"os"
+	"runtime"
 	"sync"
 	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/filelock"
 )
 
 const (
@@ -17,23 +20,24 @@ const (
 	mostPause  = 250 * time.Millisecond
 )
 
-var errLocked = errors.New("another process has the lock")
-
 // awaitLock waits for the lock of a file. It returns nil when the file has content, when the holder
 // shows no sign of life, when the file system has no locks, and when ctx ends.
-func awaitLock(ctx context.Context, path string, exclusive bool) *os.File {
+func awaitLock(ctx context.Context, path string, mode filelock.Mode) *os.File {
+	if runtime.GOOS == "windows" {
+		return nil // stores share no files there, because open files cannot be removed
+	}
 	var renewed time.Time // by the holder's clock
 	heard := time.Now()
 	for pause := firstPause; time.Since(heard) < lockPatience; pause = min(pause*5/4, mostPause) {
-		f, err := tryLock(path, exclusive)
+		f, err := filelock.TryPath(path, mode)
 		info, _ := os.Stat(path)
 		switch {
 		case info != nil && info.Size() > 0:
 			if f != nil {
-				unlock(f)
+				filelock.Release(f)
 			}
 			return nil
-		case !errors.Is(err, errLocked):
+		case !errors.Is(err, filelock.ErrLocked):
 			return f
 		case info != nil && !info.ModTime().Equal(renewed):
 			renewed, heard = info.ModTime(), time.Now()
@@ -50,11 +54,11 @@ func awaitLock(ctx context.Context, path string, exclusive bool) *os.File {
 // oneFirst runs work in one process after the other until it has succeeded, and then in all others at
 // once: they find it done. This only saves effort. The work must be right without the lock, too.
 func oneFirst(ctx context.Context, path string, work func() error) error {
-	f := awaitLock(ctx, path, true)
+	f := awaitLock(ctx, path, filelock.Exclusive)
 	if f == nil {
 		return work()
 	}
-	defer unlock(f)
+	defer filelock.Release(f)
 	var renewing sync.WaitGroup
 	defer renewing.Wait()
 	over := make(chan struct{})

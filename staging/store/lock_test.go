@@ -6,6 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/filelock"
 )
 
 func TestWaitForLiveHolderOnly(t *testing.T) {
@@ -22,11 +24,11 @@ func TestWaitForLiveHolderOnly(t *testing.T) {
 		synctest.Wait()
 		waits(slow, 3*lockPatience)
 
-		f, err := tryLock(stopped, true)
+		f, err := filelock.TryPath(stopped, filelock.Exclusive)
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer unlock(f)
+		defer filelock.Release(f)
 		waits(stopped, lockPatience)
 	})
 }

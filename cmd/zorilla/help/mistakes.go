@@ -9,8 +9,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/gat/shellquote"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 )
 
@@ -57,13 +57,13 @@ func UnknownCommand(word string, commands []*cli.Command) string {
 		}
 	}
 	if info, err := os.Stat(word); err == nil && info.Mode().IsRegular() {
-		return "; to run it write zorilla run " + terminal.ShellWords([]string{word})
+		return "; to run it write zorilla run " + shellquote.Readable(word)
 	}
 	if n := format.Nearest(word, known); n != "" {
 		return "; did you mean " + n + "?"
 	}
 	if _, err := exec.LookPath(word); err == nil {
-		return "; to run it write zorilla run " + terminal.ShellWords([]string{word})
+		return "; to run it write zorilla run " + shellquote.Readable(word)
 	}
 	return ""
 }

@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/bytesize"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
@@ -247,7 +248,7 @@ func (p *printer) tell(e record.Event) string {
 		case d.Doing != "":
 			return fmt.Sprintf("packages of %s: %s", d.From, d.Doing)
 		default:
-			return fmt.Sprintf("packages of %s: %s", d.From, format.FormatSize(d.Bytes))
+			return fmt.Sprintf("packages of %s: %s", d.From, bytesize.Format(d.Bytes))
 		}
 	case record.RunEnded:
 		switch {

@@ -253,9 +253,6 @@ func TestQueued(t *testing.T) {
 }
 
 func TestText(t *testing.T) {
-	if got, want := ShellWords([]string{"zorilla", "a b", "it's", "", "*"}), `zorilla 'a b' 'it'\''s' '' '*'`; got != want {
-		t.Errorf("shellWords = %s, want %s", got, want)
-	}
 	now := time.Unix(1e9, 0)
 	for d, want := range map[time.Duration]string{time.Second: "1 s", time.Minute: "1 min", 90 * time.Minute: "1 h", 47 * time.Hour: "47 h", 72 * time.Hour: "3 d"} {
 		if got := Since(now.Add(-d), now); got != want {

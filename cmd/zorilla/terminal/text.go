@@ -109,18 +109,6 @@ func ShortPath(path string) string {
 	return "." + string(filepath.Separator) + rel
 }
 
-// ShellWords writes a command so that a shell would read it back, for people.
-func ShellWords(args []string) string {
-	words := make([]string, len(args))
-	for i, a := range args {
-		words[i] = a
-		if a == "" || strings.ContainsAny(a, " \t\n\"'\\$`&|;<>()*?[]{}~#!") {
-			words[i] = "'" + strings.ReplaceAll(a, "'", `'\''`) + "'"
-		}
-	}
-	return strings.Join(words, " ")
-}
-
 // Since writes how long ago something was, in two units at most.
 func Since(t, now time.Time) string {
 	d := now.Sub(t)

@@ -7,6 +7,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/zorilla-grid/zorilla/gat/bytesize"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
@@ -77,7 +78,7 @@ func siteLine(s record.SiteStatus, name int) string {
 		fmt.Fprintf(&b, ", %d running, %d done", s.Running, s.Done)
 	}
 	if s.Sent+s.Got > 0 {
-		fmt.Fprintf(&b, ", %s out, %s in", format.FormatSize(s.Sent), format.FormatSize(s.Got))
+		fmt.Fprintf(&b, ", %s out, %s in", bytesize.Format(s.Sent), bytesize.Format(s.Got))
 	}
 	switch {
 	case s.Error != "":

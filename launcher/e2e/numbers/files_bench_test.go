@@ -22,6 +22,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/gat/procstat"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -200,22 +201,18 @@ func (f onWrite) Write(p []byte) (int, error) { f(); return len(p), nil }
 // usage returns the processor seconds of this process and all below it, those of the testbed's hosts too, and for
 // each of our programs the most KiB that a running one has had.
 func usage() (seconds float64, peaks map[string]int64) {
-	const ticks = 100 // a second
 	peaks = make(map[string]int64)
-	for todo := []string{"self"}; len(todo) > 0; todo = todo[1:] {
+	for todo := []string{strconv.Itoa(os.Getpid())}; len(todo) > 0; todo = todo[1:] {
 		dir := "/proc/" + todo[0]
-		stat, _ := os.ReadFile(dir + "/stat")
-		name, rest, ok := strings.Cut(string(stat), ") ")
-		if !ok {
+		pid, _ := strconv.Atoi(todo[0])
+		p, err := procstat.Read(pid)
+		if err != nil {
 			continue
 		}
-		for _, text := range strings.Fields(rest)[11:15] { // its own, and of children that have ended
-			n, _ := strconv.ParseFloat(text, 64)
-			seconds += n / ticks
-		}
-		if _, name, _ = strings.Cut(name, "("); strings.HasPrefix(name, "zorilla") {
+		seconds += (p.CPU + p.ChildCPU).Seconds()
+		if strings.HasPrefix(p.Name, "zorilla") {
 			status, _ := os.ReadFile(dir + "/status")
-			peaks[name] = max(peaks[name], field(string(status), "VmHWM:"))
+			peaks[p.Name] = max(peaks[p.Name], field(string(status), "VmHWM:"))
 		}
 		lists, _ := filepath.Glob(dir + "/task/*/children")
 		for _, list := range lists {

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/gat/procstat"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
 	"github.com/zorilla-grid/zorilla/pilot/process"
@@ -325,16 +326,10 @@ func peaks(ctx context.Context, launcher int) []int64 {
 
 // childAgent finds the agent that a launcher started.
 func childAgent(launcher int) int {
-	dirs, _ := filepath.Glob("/proc/[0-9]*/stat")
-	for _, path := range dirs {
-		stat, err := os.ReadFile(path)
-		if err != nil || !strings.Contains(string(stat), "(zorilla-pilot)") {
-			continue
-		}
-		f := strings.Fields(string(stat[strings.LastIndexByte(string(stat), ')')+1:]))
-		if len(f) > 1 && f[1] == strconv.Itoa(launcher) {
-			pid, _ := strconv.Atoi(filepath.Base(filepath.Dir(path)))
-			return pid
+	all, _ := procstat.List("/proc")
+	for _, p := range all {
+		if p.Name == "zorilla-pilot" && p.Parent == launcher {
+			return p.PID
 		}
 	}
 	return 0

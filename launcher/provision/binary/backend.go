@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
+
+	"github.com/zorilla-grid/zorilla/gat/filelock"
 )
 
 // BackendName returns the file name of the program that serves a URL scheme.
@@ -27,11 +29,11 @@ func (f *Finder) Backend(ctx context.Context, scheme string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	unlock, err := lock(ctx, filepath.Join(filepath.Dir(path), ".lock-"+scheme))
+	lock, err := filelock.WaitPath(ctx, filepath.Join(filepath.Dir(path), ".lock-"+scheme), filelock.Exclusive)
 	if err != nil {
-		return "", err
+		return "", fmt.Errorf("wait for another build: %w", err)
 	}
-	defer unlock()
+	defer filelock.Release(lock)
 	if runnable(path, platform) == nil {
 		touch(path)
 		return path, nil

@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/filelock"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
 
@@ -35,11 +36,11 @@ func (f *Finder) built(ctx context.Context, platform string) (*Binary, error) {
 	if err != nil {
 		return nil, err
 	}
-	unlock, err := lock(ctx, filepath.Join(filepath.Dir(path), ".lock"))
+	lock, err := filelock.WaitPath(ctx, filepath.Join(filepath.Dir(path), ".lock"), filelock.Exclusive)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("wait for another build: %w", err)
 	}
-	defer unlock()
+	defer filelock.Release(lock)
 	if b, err := accept(inspectFile(path, platform)); err == nil {
 		return b, nil
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/bytesize"
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
@@ -93,7 +94,7 @@ func offerOf(site *sites.Site, job Job, cat iaas.Catalogue) (offer, error) {
 		case len(job.Platforms) > 0 && !slices.Contains(job.Platforms, "linux/"+t.Arch):
 			why = fmt.Sprintf("is linux/%s, and the program is for %s", t.Arch, strings.Join(job.Platforms, ", "))
 		case !fits || t.Cores < site.Cores || t.Memory < site.Memory || t.GPUs < gpus:
-			why = fmt.Sprintf("is too small: it has %d cores, %s and %d GPUs", t.Cores, format.FormatSize(t.Memory), t.GPUs)
+			why = fmt.Sprintf("is too small: it has %d cores, %s and %d GPUs", t.Cores, bytesize.Format(t.Memory), t.GPUs)
 		case t.Price <= 0 || t.Price > iaas.MaxMoney:
 			why = "has no known price; write price = its US dollars an hour"
 		default:
@@ -153,7 +154,7 @@ func (o offer) text(q budget.Quote) string {
 		life += " (not " + format.FormatDuration(o.config.Lifetime) + ": the cap, or the head's lifetime, allows no more)"
 	}
 	return fmt.Sprintf("%d %s of %s at up to %v an hour each, with a lifetime of %s and %s of outgoing traffic: at most %v",
-		q.Count, format.Plural(q.Count, "instance"), strings.Join(q.Names(), " or "), q.Hourly(), life, format.FormatSize(q.Traffic), q.Each*iaas.Money(q.Count))
+		q.Count, format.Plural(q.Count, "instance"), strings.Join(q.Names(), " or "), q.Hourly(), life, bytesize.Format(q.Traffic), q.Each*iaas.Money(q.Count))
 }
 
 const withoutFleets = `the cap rests on the clocks inside the instances: one that hangs, or never runs its user-data, costs money until this run or "zorilla gc" ends it`

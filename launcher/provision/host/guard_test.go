@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/procstat"
 )
 
 // A session's directory is removed where nobody comes to use it, or nobody is left who
@@ -27,11 +29,11 @@ func TestGuard(t *testing.T) {
 		}
 		t.Cleanup(func() { agent.Process.Kill(); agent.Wait() })
 		pid := strconv.Itoa(agent.Process.Pid)
-		stat, err := os.ReadFile("/proc/" + pid + "/stat")
+		stat, err := procstat.Read(agent.Process.Pid)
 		if err != nil {
 			t.Fatal(err)
 		}
-		began := strings.Fields(string(stat[strings.LastIndexByte(string(stat), ')')+1:]))[19]
+		began := strconv.FormatUint(stat.Start, 10)
 		if err := os.WriteFile(filepath.Join(dir, "agent-x-"+pid), []byte(began+"\n"+host+"\n"), 0o600); err != nil {
 			t.Fatal(err)
 		}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/shellquote"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 )
@@ -42,7 +43,7 @@ guard() {
 	setsid=$(command -v setsid)
 	printf %s "$guard_text" | $setsid /bin/sh -s zorilla-guard "$1/" "$2" "$3" >/dev/null 2>&1 &
 }
-guard_text=` + Quoted(gat.RemoveScript+guardText) + "\n"
+guard_text=` + shellquote.Word(gat.RemoveScript+guardText) + "\n"
 
 // Bounds on conversations with a host.
 const (
@@ -136,6 +137,3 @@ func (h *Host) Has(ctx context.Context, file string) bool {
 	_, err := h.Script(ctx, `[ -e "$1" ]`, nil, file)
 	return err == nil
 }
-
-// Quoted is a text as a shell's word, in quotation marks.
-func Quoted(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }

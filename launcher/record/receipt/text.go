@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/bytesize"
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -182,7 +183,7 @@ func (w *receiptWriter) site(r Receipt, s Site) {
 	if s.Cost > 0 {
 		w.row(0, "Cost", "at most %v before tax, at the prices on demand", money(s.Cost))
 	}
-	w.row(0, "Bytes", "%s sent there, %s received", format.FormatSize(s.Up), format.FormatSize(s.Down))
+	w.row(0, "Bytes", "%s sent there, %s received", bytesize.Format(s.Up), bytesize.Format(s.Down))
 	w.list("Rented", w.things(s, record.KindRented))
 	w.list("Queue jobs", w.things(s, record.KindJob))
 	w.list("Processes", w.things(s, record.KindHub, record.KindPilot))
@@ -401,7 +402,7 @@ func (w *receiptWriter) operations(s Site, ops ...gat.Op) (texts []string) {
 		}
 		fmt.Fprintf(&b, "%s, %s", onHost(op.Host), w.when(op))
 		if op.Up > 0 || op.Down > 0 {
-			fmt.Fprintf(&b, ", %s up, %s down", format.FormatSize(op.Up), format.FormatSize(op.Down))
+			fmt.Fprintf(&b, ", %s up, %s down", bytesize.Format(op.Up), bytesize.Format(op.Down))
 		}
 		switch {
 		case op.Failed > 0 && op.Failed == op.Count:
@@ -419,13 +420,13 @@ func (w *receiptWriter) operations(s Site, ops ...gat.Op) (texts []string) {
 
 // inputs tells what has crossed each link.
 func (w *receiptWriter) inputs(f *record.FilesSent) {
-	w.row(0, "Inputs", "%s of files and packages went", format.FormatSize(f.Size))
+	w.row(0, "Inputs", "%s of files and packages went", bytesize.Format(f.Size))
 	for _, l := range f.Links {
 		way := fmt.Sprintf("from %s to %s", cmp.Or(l.From, "home"), l.To)
 		if l.From == l.To {
 			way = "within " + l.To
 		}
-		w.item(labelWidth, "%s: %.2f copies in %s", way, l.Copies, format.FormatSize(l.Bytes))
+		w.item(labelWidth, "%s: %.2f copies in %s", way, l.Copies, bytesize.Format(l.Bytes))
 	}
 }
 
@@ -437,7 +438,7 @@ func (w *receiptWriter) total(r Receipt) {
 	w.row(0, "Sites", "%d", len(r.Sites))
 	w.row(0, "Logins", "%d made, %d refused or failed", t.Logins, t.Refused)
 	w.row(0, "Commands", "%d, and %d %s in queues", t.Commands, t.Jobs, format.Plural(t.Jobs, "job"))
-	w.row(0, "Bytes", "%s sent, %s received", format.FormatSize(t.Up), format.FormatSize(t.Down))
+	w.row(0, "Bytes", "%s sent, %s received", bytesize.Format(t.Up), bytesize.Format(t.Down))
 	if r.Files != nil {
 		w.inputs(r.Files)
 	}

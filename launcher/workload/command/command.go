@@ -12,6 +12,7 @@ import (
 	"mvdan.cc/sh/v3/syntax"
 
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/gat/shellquote"
 )
 
 // A Command is a command line that was understood.
@@ -62,7 +63,7 @@ func Read(words []string) (*Command, error) {
 	case !bare && isInterpreter(c.App) && errors.Is(err, os.ErrNotExist): // it may be that of a site
 		c.atSites(filepath.Base(c.App))
 	case variableSet.MatchString(c.App):
-		return nil, fmt.Errorf("%s: a variable is set by a flag before the command: --env %s", c.App, word(c.App))
+		return nil, fmt.Errorf("%s: a variable is set by a flag before the command: --env %s", c.App, shellquote.Readable(c.App))
 	case bare:
 		c.atSites(c.App)
 		if path, err := exec.LookPath(words[0]); err == nil && isInstalled(path) {

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/gat/shellquote"
 )
 
 // moduleName matches what the user can safely copy into a line for the shell.
@@ -22,5 +23,5 @@ func Cure(program, module, site string) string {
 	if err != nil || isInterpreter(program) || readsDirectory(program) || isSystem(path) || strings.HasPrefix(path, "/usr/") {
 		return text
 	}
-	return fmt.Sprintf("to take the one of this machine along write %s; or %s", word(path), text)
+	return fmt.Sprintf("to take the one of this machine along write %s; or %s", shellquote.Readable(path), text)
 }

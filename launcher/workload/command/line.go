@@ -11,6 +11,7 @@ import (
 	"mvdan.cc/sh/v3/syntax"
 
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/gat/shellquote"
 )
 
 // shells take a line with -c.
@@ -282,7 +283,7 @@ func Text(argv []string) string {
 			if k < 1 || k > n {
 				return text
 			}
-			return word(values[k-1])
+			return shellquote.Readable(values[k-1])
 		})
 		argv = slices.Concat(argv[:i], []string{line}, argv[i+1:i+2], values[n:])
 		if i == 2 && len(argv) == 4 && argv[1] == "-c" && argv[3] == argv[0] {
@@ -290,25 +291,10 @@ func Text(argv []string) string {
 		}
 		break
 	}
-	words := make([]string, len(argv))
-	for i, a := range argv {
-		words[i] = word(a)
-	}
-	return strings.Join(words, " ")
+	return shellquote.JoinReadable(argv)
 }
 
 var (
 	begins = regexp.MustCompile(`^` + variable + `1=\$\{1\} .*?&& shift (\d+); (?:case .*? esac; )*`)
 	reads  = regexp.MustCompile(strings.ReplaceAll(`''"V"\$?''|'"V"\$?'|"V"|V`, "V", `\$\{`+variable+`(\d+)\}`))
 )
-
-// word quotes a text for a shell where it has to be.
-func word(text string) string {
-	if text == "" || strings.ContainsAny(text, " \t\n\"'\\$`&|;<>()*?[]{}~#!") {
-		return quote(text)
-	}
-	return text
-}
-
-// quote writes a text so that a shell reads it as one word.
-func quote(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }

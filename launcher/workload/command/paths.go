@@ -8,6 +8,7 @@ import (
 	"mvdan.cc/sh/v3/syntax"
 
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/gat/shellquote"
 )
 
 // Paths gives each word that may name a file to a function, and puts what that returns in its
@@ -32,7 +33,7 @@ func (c *Command) Paths(change func(word string) string) {
 			continue
 		}
 		if to := change(text); to != text {
-			if to = quote(to); isPattern(w) {
+			if to = shellquote.Word(to); isPattern(w) {
 				to = wildcards.ReplaceAllString(to, "'$0'")
 			}
 			line = line[:w.Pos().Offset()] + to + line[w.End().Offset():]

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/bytesize"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -65,7 +66,7 @@ var gridEngineSize = form[int64]{
 		}
 		return parseSize(s, 1, 1024)
 	},
-	sizeText, size(1).want}
+	bytesize.FormatBinary, size(1).want}
 
 // gridEngineResource takes one resource of -l.
 func (r *reader) gridEngineResource(name, value, text string) {

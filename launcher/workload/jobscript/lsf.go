@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/bytesize"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -92,7 +93,7 @@ func lsfMemory(r *reader, to *int64, value, what string) {
 		unit = 1024 * mb
 	}
 	if set(r, to, size(unit), value, what, FlagMemory) && err == nil {
-		r.last().Warning = "LSF's unit of memory differs from cluster to cluster: " + value + " is read as " + sizeText(*to) + "; write a unit, or give --memory"
+		r.last().Warning = "LSF's unit of memory differs from cluster to cluster: " + value + " is read as " + bytesize.FormatBinary(*to) + "; write a unit, or give --memory"
 	}
 }
 

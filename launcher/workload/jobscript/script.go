@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/bytesize"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -172,7 +173,7 @@ func (s *Script) String() string {
 		list = append(list, counted(s.GPUs, strings.TrimSpace(s.GPUModel+" GPU")))
 	}
 	if s.Memory > 0 {
-		list = append(list, sizeText(s.Memory))
+		list = append(list, bytesize.FormatBinary(s.Memory))
 	}
 	if s.Walltime > 0 {
 		list = append(list, timeText(s.Walltime))

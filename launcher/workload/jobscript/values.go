@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/bytesize"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -39,7 +40,7 @@ func least(value, dash string) string {
 
 // size is the form of an amount of memory whose number counts units where no unit follows.
 func size(unit int64) form[int64] {
-	return form[int64]{func(s string) (int64, bool) { return parseSize(s, unit, 1024) }, sizeText, "a size such as 500M or 4G"}
+	return form[int64]{func(s string) (int64, bool) { return parseSize(s, unit, 1024) }, bytesize.FormatBinary, "a size such as 500M or 4G"}
 }
 
 // parseSize reads sizes such as 500, 4G, 1.5gb and 8mw. Kilo is what k stands for.
@@ -55,15 +56,6 @@ func parseSize(s string, unit int64, kilo float64) (int64, bool) {
 		n *= 8
 	}
 	return int64(n), err == nil && n <= float64(wire.MaxBytes) && slices.Contains([]string{"", "b", "ib", "w"}, suffix)
-}
-
-// sizeText writes a size as job scripts do, in powers of 1024.
-func sizeText(n int64) string {
-	value, units := float64(n), []string{"bytes", "KB", "MB", "GB", "TB"}
-	for value >= 1024 && len(units) > 1 {
-		value, units = value/1024, units[1:]
-	}
-	return strconv.FormatFloat(math.Round(value*10)/10, 'f', -1, 64) + " " + units[0]
 }
 
 const day = 24 * time.Hour

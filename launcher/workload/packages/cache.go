@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/filelock"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
@@ -67,9 +68,14 @@ func (c *Cache) at(parts ...string) string {
 // Installed is where the packages of jobs on this machine are kept.
 func (c *Cache) Installed() string { return c.at(treesName) }
 
-// lock keeps two runs from fetching the same at once.
+// lock prevents two runs from downloading the same files at once.
 func (c *Cache) lock(ctx context.Context) (io.Closer, error) {
-	return install.Lock(ctx, c.at("lock"))
+	path := c.at("lock")
+	f, err := filelock.WaitPath(ctx, path, filelock.Exclusive)
+	if err != nil {
+		return nil, fmt.Errorf("%s is held by another run: %w", path, err)
+	}
+	return f, nil
 }
 
 // touch notes that a file is in use, if it is an artefact. The file itself stays as it is: another job

@@ -9,7 +9,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/gat/bytesize"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/gat/shellquote"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 )
 
@@ -65,9 +67,13 @@ func (p *Project) Left() (line string, likely bool) {
 		var names, flags []string
 		for _, e := range list[:min(maxListed, len(list))] {
 			name := p.shown(e.at)
-			flags = append(flags, "--input "+shellWord(name))
+			arg := name
+			if !strings.HasPrefix(name, `"`) { // a name with unprintable characters is quoted already
+				arg = shellquote.Readable(name)
+			}
+			flags = append(flags, "--input "+arg)
 			if e.bytes >= largeLeft {
-				name += " (" + size(e.bytes) + ")"
+				name += " (" + bytesize.FormatCoarse(e.bytes) + ")"
 			}
 			names = append(names, name)
 		}
@@ -88,14 +94,6 @@ func (p *Project) Left() (line string, likely bool) {
 		warnings = append(warnings, text)
 	}
 	return strings.Join(append(parts, warnings...), "; "), likely || len(warnings) > 0
-}
-
-// shellWord quotes a name for a shell if it needs that and has no quotes yet.
-func shellWord(name string) string {
-	if name[0] == '"' || !strings.ContainsAny(name, " '$`&|;<>()*?[]{}#!") {
-		return name
-	}
-	return "'" + strings.ReplaceAll(name, "'", `'\''`) + "'"
 }
 
 // listLeft returns the entries that Left names, the most important first.

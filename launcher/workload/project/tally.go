@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/gat/bytesize"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 )
 
@@ -36,15 +37,7 @@ type amount struct {
 func (a *amount) add(size int64) { a.files, a.bytes = a.files+1, a.bytes+size }
 
 func (a amount) String() string {
-	return fmt.Sprintf("%d %s, %s", a.files, format.Plural(a.files, "file"), size(a.bytes))
-}
-
-// size is a number of bytes for people who do not count them: whole KB at least.
-func size(n int64) string {
-	if n < 999_500 {
-		return fmt.Sprintf("%d KB", (n+999)/1000)
-	}
-	return format.FormatSize(n)
+	return fmt.Sprintf("%d %s, %s", a.files, format.Plural(a.files, "file"), bytesize.FormatCoarse(a.bytes))
 }
 
 func newTally() *tally { return &tally{entries: make(map[string]*amount)} }

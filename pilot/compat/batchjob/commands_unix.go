@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/zorilla-grid/zorilla/pilot/compat/getopt"
+	"github.com/zorilla-grid/zorilla/pilot/compat/hostlist"
 )
 
 var commands = map[string]command{
@@ -53,7 +54,7 @@ func (j *Job) scontrol(args []string) (int, error) {
 	words = append(words, "", "", "")
 	switch verb, what := strings.ToLower(words[0]), strings.ToLower(words[1]); {
 	case verb == "show" && strings.HasPrefix(what, "hostn"):
-		hosts, err := expandHosts(cmp.Or(words[2], os.Getenv("SLURM_JOB_NODELIST"), host()))
+		hosts, err := hostlist.ExpandList(cmp.Or(words[2], os.Getenv("SLURM_JOB_NODELIST"), host()), maxHosts)
 		for _, h := range hosts {
 			fmt.Println(h)
 		}

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
+	"github.com/zorilla-grid/zorilla/pilot/compat/hostlist"
 	"github.com/zorilla-grid/zorilla/pilot/compat/mpi"
 )
 
@@ -50,7 +51,7 @@ func (j *Job) chooseNodes(options map[string]string) (free []int, err error) {
 	lists := make(map[string][]string)
 	for _, option := range []string{"nodelist", "exclude"} {
 		if options[option] != "" {
-			if lists[option], err = expandHosts(options[option]); err != nil {
+			if lists[option], err = hostlist.ExpandList(options[option], maxHosts); err != nil {
 				return nil, err
 			}
 		}

@@ -1,7 +1,6 @@
 package batchjob
 
 import (
-	"errors"
 	"fmt"
 	"path/filepath"
 	"strconv"
@@ -65,37 +64,5 @@ func (j *Job) scriptPath() string {
 	return filepath.Join(j.SubmitDir, j.Path)
 }
 
-// maxHosts is how many names a list of hosts stands for at most.
+// maxHosts limits the number of names that a host list may stand for.
 const maxHosts = 1 << 16
-
-var errHosts = errors.New("invalid list of hosts")
-
-// expandHosts writes out a list such as a,node[01-03,7].
-func expandHosts(list string) (hosts []string, err error) {
-	for list != "" {
-		end := strings.IndexAny(list+",", ",[")
-		prefix, rest := list[:end], list[end:]
-		if !strings.HasPrefix(rest, "[") {
-			hosts, list = append(hosts, prefix), strings.TrimPrefix(rest, ",")
-			continue
-		}
-		ranges, rest, closed := strings.Cut(rest[1:], "]")
-		var suffix string
-		suffix, list, _ = strings.Cut(rest, ",")
-		for one := range strings.SplitSeq(ranges, ",") {
-			from, to, isRange := strings.Cut(one, "-")
-			if !isRange {
-				to = from
-			}
-			first, err1 := strconv.ParseInt(from, 10, 32)
-			last, err2 := strconv.ParseInt(to, 10, 32)
-			if !closed || err1 != nil || err2 != nil || last < first || last-first+int64(len(hosts)) > maxHosts {
-				return nil, errHosts
-			}
-			for n := first; n <= last; n++ {
-				hosts = append(hosts, fmt.Sprintf("%s%0*d%s", prefix, len(from), n, suffix))
-			}
-		}
-	}
-	return hosts, nil
-}

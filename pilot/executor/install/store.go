@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -13,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/filelock"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -65,7 +65,7 @@ func (s *Store) Open(ctx context.Context, name string) (*Place, error) {
 	}
 	p := &Place{store: s, path: filepath.Join(s.Dir, name)}
 	for {
-		if ok, err := p.tryLock(); ok || err != nil {
+		if err := p.tryLock(); !errors.Is(err, filelock.ErrLocked) {
 			return p, err
 		}
 		select {
@@ -86,43 +86,28 @@ func (s *Store) make() error {
 	return nil
 }
 
-// tryLock takes the place: with others if the tree is there, else alone.
-func (p *Place) tryLock() (ok bool, err error) {
-	f, err := os.OpenFile(p.path+lockSuffix, os.O_CREATE|os.O_RDWR|openNoFollow, 0o600)
-	if err != nil {
-		return false, fmt.Errorf("place for packages: %w", err)
-	}
-	defer func() {
-		if !ok {
-			f.Close()
+// tryLock takes a shared lock if the tree is installed, and an exclusive lock if it is not.
+// The error matches [filelock.ErrLocked] if the caller should try again.
+func (p *Place) tryLock() error {
+	for _, mode := range []filelock.Mode{filelock.Shared, filelock.Exclusive} {
+		f, err := filelock.TryPath(p.path+lockSuffix, mode)
+		if err != nil {
+			return fmt.Errorf("place for packages: %w", err)
 		}
-	}()
-	for _, alone := range []bool{false, true} {
-		if got, err := lockFile(f, alone); !got || err != nil {
-			return false, err
-		}
-		if now, err := os.Lstat(p.path + lockSuffix); err != nil || !same(f, now) {
-			return false, nil // somebody has removed it meanwhile
-		}
-		if p.ready = p.read(); p.ready != nil {
-			if alone { // it was made in between
-				if got, err := lockFile(f, false); !got || err != nil {
-					return false, err
-				}
-			}
+		p.ready = p.read()
+		switch {
+		case p.ready != nil && mode == filelock.Shared:
 			now := time.Now()
-			os.Chtimes(filepath.Join(p.path, readyName), now, now) // the last use; best effort
+			os.Chtimes(filepath.Join(p.path, readyName), now, now) // records the last use; best effort
 			p.lock = f
-			return true, nil
+			return nil
+		case p.ready == nil && mode == filelock.Exclusive:
+			p.lock = f
+			return nil
 		}
+		filelock.Release(f)
 	}
-	p.lock = f
-	return true, nil
-}
-
-func same(f *os.File, now fs.FileInfo) bool {
-	info, err := f.Stat()
-	return err == nil && os.SameFile(info, now)
+	return filelock.ErrLocked // another process installed the tree between the two locks
 }
 
 // read returns what is noted of a tree, nil unless that is whole.
@@ -207,8 +192,10 @@ func (p *Place) finish(r *Recipe, files string, more []string) error {
 		return err
 	}
 	p.ready = now
-	_, err = lockFile(p.lock, false)
-	return err
+	if err := filelock.Try(p.lock, filelock.Shared); !errors.Is(err, filelock.ErrLocked) {
+		return err
+	}
+	return nil // another process took the lock while its mode changed; the tree is complete
 }
 
 // protect takes the right to write away from all below a directory, and counts its bytes.
@@ -285,14 +272,14 @@ func (s *Store) Prune(except string) error {
 
 // remove removes a tree that nobody uses.
 func (p *Place) remove() (gone bool, err error) {
-	f, err := os.OpenFile(p.path+lockSuffix, os.O_CREATE|os.O_RDWR|openNoFollow, 0o600)
+	f, err := filelock.TryPath(p.path+lockSuffix, filelock.Exclusive)
+	if errors.Is(err, filelock.ErrLocked) {
+		return false, nil
+	}
 	if err != nil {
 		return false, err
 	}
 	defer f.Close()
-	if got, err := lockFile(f, true); !got || err != nil {
-		return false, err
-	}
 	if err := disk.Remove(p.path); err != nil {
 		return false, err
 	}
@@ -322,28 +309,4 @@ func (s *Store) Clear() (removed []CachedTree, err error) {
 	}
 	os.Remove(s.Dir) // only when it is empty
 	return removed, errors.Join(errs...)
-}
-
-// Lock waits for a lock file and holds it alone until it is closed.
-func Lock(ctx context.Context, path string) (io.Closer, error) {
-	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR|openNoFollow, 0o600)
-	if err != nil {
-		return nil, err
-	}
-	for {
-		got, err := lockFile(f, true)
-		if err == nil && !got {
-			select {
-			case <-time.After(lockEvery):
-				continue
-			case <-ctx.Done():
-				err = context.Cause(ctx)
-			}
-		}
-		if err != nil {
-			f.Close()
-			return nil, fmt.Errorf("%s is held by another run: %w", path, err)
-		}
-		return f, nil
-	}
 }

@@ -1,11 +1,12 @@
 package clock
 
 import (
-	"bytes"
-	"os"
+	"strconv"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/zorilla-grid/zorilla/gat/procstat"
 )
 
 // Now is the core's clock: CLOCK_BOOTTIME, which runs through suspend, so
@@ -18,17 +19,11 @@ func Now() time.Duration {
 	return time.Duration(ts.Nano())
 }
 
-// StartTime is when this process was started, in clock ticks since the machine
-// was: field 22 of proc(5)'s stat.
+// StartTime returns the start time of this process in ticks since boot, or "" if it is unknown.
 func StartTime() string {
-	stat, err := os.ReadFile("/proc/self/stat")
+	self, err := procstat.Self()
 	if err != nil {
 		return ""
 	}
-	// The second field is the program's name in brackets, and may hold anything.
-	fields := bytes.Fields(stat[bytes.LastIndexByte(stat, ')')+1:])
-	if len(fields) < 20 {
-		return ""
-	}
-	return string(fields[19])
+	return strconv.FormatUint(self.Start, 10)
 }

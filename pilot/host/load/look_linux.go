@@ -9,11 +9,9 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/procstat"
 	"github.com/zorilla-grid/zorilla/pilot/host/clock"
 )
-
-// tick is the unit of processor times in /proc.
-const tick = 10 * time.Millisecond
 
 // Look takes a sample on this host. It reports false where the system does not tell.
 func Look() (Sample, bool) { return look("/proc", os.Getuid()) }
@@ -54,29 +52,11 @@ type procEntry struct {
 // ours returns the processes that pilots of a user have started, and the pilots.
 func ours(proc string, uid int) map[int]*procEntry {
 	all := make(map[int]*procEntry)
-	d, err := os.Open(proc)
-	if err != nil {
-		return nil
-	}
-	defer d.Close()
-	names, _ := d.Readdirnames(-1)
-	for _, name := range names {
-		pid, err := strconv.Atoi(name)
-		if err != nil {
-			continue
-		}
-		stat, err := os.ReadFile(filepath.Join(proc, name, "stat"))
-		end := bytes.LastIndexByte(stat, ')')
-		if err != nil || end < 0 {
-			continue
-		}
-		f := strings.Fields(string(stat[end+1:]))
-		if len(f) < 15 {
-			continue
-		}
-		p := &procEntry{used: ticks(f[11]) + ticks(f[12]) + ticks(f[13]) + ticks(f[14])}
-		p.parent, _ = strconv.Atoi(f[1])
-		all[pid] = p
+	list, _ := procstat.List(proc) // without /proc no process counts as ours
+	for _, stat := range list {
+		p := &procEntry{parent: stat.Parent, used: stat.CPU + stat.ChildCPU}
+		all[stat.PID] = p
+		name := strconv.Itoa(stat.PID)
 		if info, err := os.Stat(filepath.Join(proc, name)); err == nil {
 			if st, ok := info.Sys().(*syscall.Stat_t); ok && int(st.Uid) == uid && isPilot(filepath.Join(proc, name, "cmdline")) {
 				p.ours, p.known = true, true
@@ -116,5 +96,5 @@ func isPilot(path string) bool {
 
 func ticks(text string) time.Duration {
 	n, _ := strconv.ParseInt(text, 10, 64)
-	return time.Duration(n) * tick
+	return time.Duration(n) * procstat.Tick
 }

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/filelock"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/host/clock"
 	"github.com/zorilla-grid/zorilla/pilot/process"
@@ -69,7 +70,7 @@ func Enter(base string, session wire.SessionID) (*Dir, error) {
 				d.held = held
 			}
 			return d, nil
-		case !isLocked(err) && !errors.Is(err, fs.ErrNotExist):
+		case !errors.Is(err, filelock.ErrLocked) && !errors.Is(err, fs.ErrNotExist):
 			return nil, fmt.Errorf("session directory: %w", err)
 		case time.Now().After(deadline):
 			return nil, fmt.Errorf("session directory is being removed again and again: %w", err)
@@ -78,8 +79,8 @@ func Enter(base string, session wire.SessionID) (*Dir, error) {
 	}
 }
 
-// tryLock makes the directory and takes its lock. While another process removes the directory the
-// error says that something is locked or missing.
+// tryLock creates the directory and takes a shared lock. While another process is removing the
+// directory, the error matches [filelock.ErrLocked] or [fs.ErrNotExist].
 func (d *Dir) tryLock() (*os.File, error) {
 	if err := disk.SafeDir(d.base); err != nil {
 		return nil, err
@@ -87,20 +88,7 @@ func (d *Dir) tryLock() (*os.File, error) {
 	if err := disk.SafeDir(d.Path); err != nil {
 		return nil, err
 	}
-	name := filepath.Join(d.Path, LockName)
-	f, err := os.OpenFile(name, os.O_CREATE|os.O_RDWR|OpenNoFollow, 0o600)
-	if err != nil {
-		return nil, err
-	}
-	err = lockFile(f, false)
-	if err == nil && !sameFile(f, name) {
-		err = fs.ErrNotExist // removed since it was opened
-	}
-	if err != nil {
-		f.Close()
-		return nil, fmt.Errorf("lock %s: %w", name, err)
-	}
-	return f, nil
+	return filelock.TryPath(filepath.Join(d.Path, LockName), filelock.Shared)
 }
 
 // Own returns the path for a thing in the directory that belongs to this process alone.
@@ -128,7 +116,7 @@ func (d *Dir) Leave() error {
 	if d.held != nil {
 		defer d.held.Close()
 	}
-	if err := lockFile(d.lock, true); err != nil {
+	if err := filelock.Try(d.lock, filelock.Exclusive); err != nil {
 		return nil // others are still here
 	}
 	err := removeHeld(d.Path)
@@ -229,27 +217,14 @@ func removeAbandoned(path string) (bool, error) {
 	if err != nil || time.Since(info.ModTime()) < staleAfter || disk.CheckDir(path) != nil {
 		return false, nil
 	}
-	f, err := os.OpenFile(filepath.Join(path, LockName), os.O_CREATE|os.O_RDWR|OpenNoFollow, 0o600)
+	f, err := filelock.TryPath(filepath.Join(path, LockName), filelock.Exclusive)
 	if err != nil {
 		return false, nil
 	}
 	defer f.Close() // after the removal: whoever comes meanwhile waits
-	if lockFile(f, true) != nil {
-		return false, nil
-	}
 	_, err = process.RemoveStale(filepath.Join(path, LockName))
 	if err := errors.Join(err, removeHeld(path)); err != nil {
 		return false, fmt.Errorf("sweep: %w", err)
 	}
 	return true, nil
-}
-
-// sameFile reports whether the name is still that of the open file.
-func sameFile(f *os.File, name string) bool {
-	a, err := f.Stat()
-	if err != nil {
-		return false
-	}
-	b, err := os.Lstat(name)
-	return err == nil && os.SameFile(a, b)
 }

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/zorilla-grid/zorilla/gat/filelock"
 	"github.com/zorilla-grid/zorilla/pilot/host/clock"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
@@ -121,7 +123,7 @@ func TestComeAndGo(t *testing.T) {
 					t.Error(err)
 					return
 				}
-				if !sameFile(d.lock, filepath.Join(d.Path, LockName)) {
+				if !filelock.IsAt(d.lock, filepath.Join(d.Path, LockName)) {
 					t.Error("the directory went while it was held")
 				}
 				if err := d.Leave(); err != nil {
@@ -219,7 +221,7 @@ func TestSweepHolds(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if !sameFile(d.lock, filepath.Join(d.Path, LockName)) {
+		if !filelock.IsAt(d.lock, filepath.Join(d.Path, LockName)) {
 			t.Fatal("a sweep took the directory of an agent")
 		}
 		leave(t, d)

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/filelock"
 	"github.com/zorilla-grid/zorilla/pilot/process"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
@@ -40,16 +41,16 @@ func ReaperMain(pipe io.Reader, dir, me string) error {
 			err = errors.New("processes of its workers are still there")
 			continue
 		}
-		if err = removeDead(dir, me); err == nil || !isLocked(err) {
+		if err = removeDead(dir, me); !errors.Is(err, filelock.ErrLocked) {
 			return err
 		}
 	}
 	return err
 }
 
-// removeDead removes what a dead agent left in a session's directory, and the directory too if
-// no other agent uses it. An error that isLocked means that one does; it may be the dead agent,
-// which the system has not quite ended yet.
+// removeDead removes the files of a dead agent from a session directory, and the directory too if
+// no other agent uses it. If one does, the error matches [filelock.ErrLocked]. That agent may be the
+// dead one, whose files the kernel has not closed yet.
 func removeDead(dir, me string) error {
 	f, err := os.OpenFile(filepath.Join(dir, LockName), os.O_RDWR|OpenNoFollow, 0o600)
 	if errors.Is(err, os.ErrNotExist) {
@@ -59,7 +60,7 @@ func removeDead(dir, me string) error {
 		return err
 	}
 	defer f.Close()
-	if err := lockFile(f, true); err != nil {
+	if err := filelock.Try(f, filelock.Exclusive); err != nil {
 		own, _ := filepath.Glob(filepath.Join(dir, "*-"+me))
 		own = append(own, filepath.Join(dir, temporaryName(me)))
 		for _, path := range own {

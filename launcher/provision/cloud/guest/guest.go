@@ -15,8 +15,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/shellquote"
 	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
-	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 )
 
 // Script is the boothook without its variables.
@@ -73,7 +73,7 @@ func (b Boot) UserData() []byte {
 		{"run", b.Run}, {"spot", spot}, {"traffic", TrafficUsed}, {"allow", set(b.Allow)}, {"subnets", set(b.Inner)},
 		{"host_key", string(b.Host.private)}, {"user_key", b.User.public},
 	} {
-		text = fmt.Appendf(text, "%s=%s\n", v[0], host.Quoted(v[1]))
+		text = fmt.Appendf(text, "%s=%s\n", v[0], shellquote.Word(v[1]))
 	}
 	return append(text, Script...)
 }

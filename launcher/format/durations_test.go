@@ -7,32 +7,6 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/format"
 )
 
-func TestParseSize(t *testing.T) {
-	for in, want := range map[string]int64{
-		"512MiB": 512 << 20, "4GB": 4e9, "1.5 GB": 15e8, "100B": 100, "2kB": 2000, "2KB": 2000,
-		"1KiB": 1024, "1TiB": 1 << 40, "0B": 0, " 3 PB ": 3e15,
-	} {
-		if got, err := format.ParseSize(in); err != nil || got != want {
-			t.Errorf("ParseSize(%q) = %d, %v; want %d", in, got, err, want)
-		}
-	}
-	for _, in := range []string{"", "4", "4G", "GB", "-4GB", "+4GB", "1e3GB", "NaNGB", "4 G B", "9999999PB", "0x10MB", "1_0MB", "4gb"} {
-		if got, err := format.ParseSize(in); err == nil {
-			t.Errorf("ParseSize(%q) = %d, want an error", in, got)
-		}
-	}
-}
-
-func TestFormatSize(t *testing.T) {
-	for in, want := range map[int64]string{
-		0: "0 B", 999: "999 B", 1000: "1.0 kB", 9949: "9.9 kB", 9960: "10 kB", 999_499: "999 kB", 999_600: "1.0 MB", 5e9: "5.0 GB", 9e18: "9000 PB",
-	} {
-		if got := format.FormatSize(in); got != want {
-			t.Errorf("FormatSize(%d) = %q, want %q", in, got, want)
-		}
-	}
-}
-
 func TestParseDuration(t *testing.T) {
 	const day = 24 * time.Hour
 	for in, want := range map[string]time.Duration{
