@@ -215,9 +215,9 @@ func (r *daemon) live(ctx context.Context) error {
 	isHub := r.boot.Role == wire.RoleHub
 	// A hub's host is a login node: no port of it is opened for a direct link.
 	cfg := transport.Config{Logger: r.log, Handlers: r.agent.Handlers(), Network: transport.NewHostNetwork(), NoListen: isHub, Limits: r.permit.limits(r.boot)}
-	cfg.Handlers[wire.StreamLog] = r.serveLog
+	cfg.Handlers[wire.StreamLog] = transport.Handle(r.serveLog)
 	networks := network.New(r.agent.Rosters(), r.given.notify, r.log)
-	cfg.Handlers[wire.StreamNetwork] = networks.Serve
+	cfg.Handlers[wire.StreamNetwork] = transport.HandleStream(networks.Serve)
 	noNetwork := func() string { return "" }
 	if r.boot.JobNetwork {
 		noNetwork = networks.TryAhead()
@@ -233,25 +233,23 @@ func (r *daemon) live(ctx context.Context) error {
 		cfg.Join = &request
 	}
 	if isHub {
-		cfg.Handlers[wire.StreamDial] = r.serveDial
-		cfg.Handlers[wire.StreamListen] = r.serveListen
-		cfg.Handlers[wire.StreamGrow] = r.serveGrow
+		cfg.Handlers[wire.StreamDial] = transport.HandleStream(r.serveDial)
+		cfg.Handlers[wire.StreamListen] = transport.Handle(r.serveListen)
+		cfg.Handlers[wire.StreamGrow] = transport.Handle(r.serveGrow)
 		exports := hub.NewExports(ctx, r.agent.Swarms(), r.boot.Site)
 		defer exports.Close()
-		cfg.Handlers[wire.StreamExport] = func(ctx context.Context, s *transport.Stream) {
-			if m := requestedUpTo[wire.Export](r, s, wire.MaxFrame); m != nil {
-				wire.WriteFrame(s, exports.Answer(ctx, m)) //nolint:errcheck // the launcher asks again
-			}
-		}
+		cfg.Handlers[wire.StreamExport] = transport.Handle(func(ctx context.Context, _ transport.Peer, m *wire.Export) *wire.Exported {
+			return exports.Answer(ctx, m)
+		})
 		cfg.Request = r.serveProgram
 		kept := hub.NewHolder(ctx, r.agent, r.dir, r.program, r.self, r.log)
 		defer kept.Close()
 		r.agent.Handle(kept.Apply)
 		r.agent.HandleStay(kept.Stay)
-		cfg.Handlers[wire.StreamHandover] = kept.Serve
+		cfg.Handlers[wire.StreamHandover] = transport.HandleStream(kept.Serve)
 		r.stocks = hub.NewCaches(r.agent, r.dir.Path, r.log)
 		r.agent.Handle(r.stocks.Apply)
-		cfg.Handlers[wire.StreamPackages] = r.stocks.ServePackages
+		cfg.Handlers[wire.StreamPackages] = transport.Handle(r.stocks.ServePackages)
 	}
 	if r.ep, err = transport.New(cfg); err != nil {
 		return err

@@ -40,15 +40,12 @@ type grower struct {
 	ticks   sync.WaitGroup
 }
 
-// serveGrow takes a launcher's grow order, or its question, and answers what was done. It
-// waits for a command that runs.
-func (r *daemon) serveGrow(ctx context.Context, s *transport.Stream) {
-	o := requestedUpTo[wire.GrowOrder](r, s, wire.MaxFrame)
-	if o == nil {
-		return
-	}
+// serveGrow accepts a launcher's grow order, if it is new, and reports what the hub has done so far.
+// It first waits for a scheduler command that is running.
+func (r *daemon) serveGrow(ctx context.Context, _ transport.Peer, o *wire.GrowOrder) *wire.Grown {
 	g := &r.grow
 	g.mu.Lock()
+	defer g.mu.Unlock()
 	if o.Seq > 0 && !g.closed && (g.now == nil || o.Seq > g.now.Order.Seq) {
 		first := g.now == nil
 		g.now = grow.New(clock.Now(), *o)
@@ -61,9 +58,7 @@ func (r *daemon) serveGrow(ctx context.Context, s *transport.Stream) {
 	if v, err := r.siteView(ctx); err == nil && g.now != nil {
 		g.now.See(*v)
 	}
-	report := g.now.Report()
-	g.mu.Unlock()
-	wire.WriteFrame(s, report) // a lost answer is asked for again
+	return g.now.Report()
 }
 
 // followOrders runs the commands of orders until the agent leaves.

@@ -252,20 +252,20 @@ func TestOnlyLaunchersAsk(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	for kind, ask := range map[wire.StreamKind]wire.Message{
+	for kind, ask := range map[wire.StreamKind]any{
 		wire.StreamDial:   &wire.Dial{Address: l.Addr().String()},
 		wire.StreamListen: &wire.Listen{Host: "127.0.0.1"},
 		wire.StreamGrow:   &wire.GrowOrder{Seq: 1, Submit: "true", Status: "true", Cancel: "true", Pilots: 1, Most: 1, Every: time.Minute, Away: time.Minute, TTL: time.Hour},
 		wire.StreamExport: &wire.Export{Src: "/nothing", Dst: "x"},
-		wire.StreamLog:    nil,
+		wire.StreamLog:    struct{}{},
 	} {
 		for _, by := range []*transport.Endpoint{r.ep, w.ep} {
-			s, err := by.OpenStream(t.Context(), hub, kind)
-			if err != nil {
+			s, err := transport.Send(t.Context(), by, hub, kind, ask)
+			if err != nil && by == w.ep {
 				t.Fatal(err)
 			}
-			if ask != nil {
-				wire.WriteFrame(s, ask) // an error shows in the answer
+			if err != nil {
+				continue // the hub reset the stream before the request was written
 			}
 			s.SetReadDeadline(time.Now().Add(patience))
 			n, _ := s.Read(make([]byte, 1))

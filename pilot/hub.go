@@ -17,67 +17,26 @@ import (
 
 // Limits of what a hub does for a launcher.
 const (
-	maxListeners  = 8                // addresses a hub listens on
-	dialPatience  = 15 * time.Second // to reach a host of the site
-	halfOpen      = time.Minute      // of a connection of which one end has said all
-	frameDeadline = 10 * time.Second // for a frame, or the log
-	logTail       = 64 << 10         // bytes of a log that are sent
+	maxListeners = 8                // addresses a hub listens on
+	dialPatience = 15 * time.Second // to reach a host of the site
+	halfOpen     = time.Minute      // of a connection of which one end has said all
 )
 
-// serveLog sends the newest part of this agent's log to a launcher.
-func (r *daemon) serveLog(_ context.Context, s *transport.Stream) {
-	if s.Peer().Role != wire.RoleLauncher {
-		r.log.Warn("refused a request that only a launcher may make", "peer", s.Peer().ID.Short())
-		s.Reset()
-		return
-	}
-	s.SetWriteDeadline(time.Now().Add(frameDeadline))
-	s.Write(r.file.tail(logTail)) // the other end sees a broken stream as a short log
-}
-
-// requested reads a launcher's request from a stream; nil when the peer is no launcher or the
-// request is of another kind.
-func requested[M any, P interface {
-	*M
-	wire.Message
-}](r *daemon, s *transport.Stream) P {
-	return requestedUpTo[M, P](r, s, 1024)
-}
-
-// requestedUpTo is requested for requests of up to most bytes.
-func requestedUpTo[M any, P interface {
-	*M
-	wire.Message
-}](r *daemon, s *transport.Stream, most int) P {
-	if s.Peer().Role != wire.RoleLauncher {
-		r.log.Warn("refused a request that only a launcher may make", "peer", s.Peer().ID.Short())
-		s.Reset()
-		return nil
-	}
-	s.SetReadDeadline(time.Now().Add(frameDeadline))
-	want, err := wire.ReadAs[P](s, most)
-	if err != nil {
-		s.Reset()
-		return nil
-	}
-	s.SetReadDeadline(time.Time{})
-	return want
+// serveLog returns the end of this agent's log.
+func (r *daemon) serveLog(context.Context, transport.Peer, *struct{}) *[]byte {
+	return new(r.file.tail(wire.MaxLog))
 }
 
 // serveDial connects a launcher to a host that this one can reach.
-func (r *daemon) serveDial(ctx context.Context, s *transport.Stream) {
-	d := requested[wire.Dial](r, s)
-	if d == nil {
-		return
-	}
+func (r *daemon) serveDial(ctx context.Context, s *transport.Stream, d *wire.Dial) {
 	dialer := net.Dialer{Timeout: dialPatience}
 	conn, err := dialer.DialContext(ctx, "tcp", d.Address)
 	if err != nil {
-		wire.WriteFrame(s, &wire.Accepted{Error: wire.Reason(err.Error())})
+		transport.Reply(s, &wire.Accepted{Error: wire.Reason(err.Error())})
 		return
 	}
 	defer conn.Close()
-	if err := wire.WriteFrame(s, &wire.Accepted{}); err != nil {
+	if !transport.Reply(s, &wire.Accepted{}) {
 		return
 	}
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
@@ -102,11 +61,7 @@ func (r *daemon) serveDial(ctx context.Context, s *transport.Stream) {
 }
 
 // serveListen listens for the site's pilots on an address of this host.
-func (r *daemon) serveListen(ctx context.Context, s *transport.Stream) {
-	l := requested[wire.Listen](r, s)
-	if l == nil {
-		return
-	}
+func (r *daemon) serveListen(ctx context.Context, _ transport.Peer, l *wire.Listen) *wire.Listening {
 	answer := new(wire.Listening)
 	host := l.Host
 	var err error
@@ -114,8 +69,7 @@ func (r *daemon) serveListen(ctx context.Context, s *transport.Stream) {
 		if answer.Address, err = r.listenPublicly(l.Public); err != nil {
 			answer.Error = wire.Reason(err.Error())
 		}
-		wire.WriteFrame(s, answer)
-		return
+		return answer
 	}
 	if l.Toward != "" {
 		var at netip.Addr
@@ -131,7 +85,7 @@ func (r *daemon) serveListen(ctx context.Context, s *transport.Stream) {
 	} else {
 		r.publish(ctx)
 	}
-	wire.WriteFrame(s, answer) // a lost answer is asked for again
+	return answer
 }
 
 // listen makes the hub listen on a host address, if it does not yet, and returns the address

@@ -94,14 +94,13 @@ func TestHub(t *testing.T) {
 		t.Errorf("the pilot ended with %v: %s", pilot.err, said)
 	}
 
-	s, err := w.ep.OpenStream(t.Context(), hub, wire.StreamLog)
+	log, err := transport.Call[[]byte](t.Context(), w.ep, hub, wire.StreamLog, struct{}{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if log, err := io.ReadAll(s); err != nil || !strings.Contains(string(log), "listening for pilots") {
-		t.Errorf("the hub's log is %q, %v", log, err)
+	if !strings.Contains(string(*log), "listening for pilots") {
+		t.Errorf("the hub's log is %q", *log)
 	}
-	s.Close()
 
 	// Another pilot, in this process.
 	conn, err := net.Dial("tcp", listening.Address)

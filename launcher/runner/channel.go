@@ -2,7 +2,6 @@ package runner
 
 import (
 	"context"
-	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -11,27 +10,21 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
-// attemptOf reads the key with which a stream begins. It returns no job unless the stream comes from
-// the pilot that runs this attempt.
-func (s *Runner) attemptOf(ctx context.Context, st *transport.Stream) (j *jobRun, key wire.Key) {
-	late := time.AfterFunc(access.ChannelTimeout, func() { st.Reset() })
-	if err := wire.ReadValue(st, access.MaxChannelFrame, &key); !late.Stop() || err != nil {
-		return nil, key
-	}
+// jobRunBy returns the job of an attempt, or nil if the given pilot does not run that attempt.
+func (s *Runner) jobRunBy(ctx context.Context, pilot wire.NodeID, key *wire.Key) *jobRun {
 	granted := func(n *core.Node) bool {
-		return n.Runs(key.Job, st.Peer().ID, wire.Attempt{Rank: key.Rank, Attempt: key.Attempt})
+		return n.Runs(key.Job, pilot, wire.Attempt{Rank: key.Rank, Attempt: key.Attempt})
 	}
 	if !askNode(ctx, s, granted) {
-		s.Log.Warn("stream of an attempt refused", "peer", st.Peer().ID.Short())
-		return nil, key
+		s.Log.Warn("stream of an attempt refused", "peer", pilot.Short())
+		return nil
 	}
-	return s.jobOf(key.Job), key
+	return s.jobOf(key.Job)
 }
 
-// serveChannel connects a worker to the program that its job names, see package channel.
-func (s *Runner) serveChannel(ctx context.Context, st *transport.Stream) {
-	defer st.Close()
-	j, key := s.attemptOf(ctx, st)
+// serveChannel connects a worker to the program that its job names.
+func (s *Runner) serveChannel(ctx context.Context, st *transport.Stream, key *wire.Key) {
+	j := s.jobRunBy(ctx, st.Peer().ID, key)
 	if j == nil || j.job.Channel == "" {
 		return
 	}

@@ -61,7 +61,7 @@ func TestHostilePilotGetsNoChannel(t *testing.T) {
 	node := func(role wire.Role) *transport.Endpoint {
 		identity, err := authority.Identity(role, "local")
 		check(err)
-		e, err := transport.New(transport.Config{Identity: identity, Handlers: map[wire.StreamKind]transport.Handler{wire.StreamChannel: s.serveChannel}})
+		e, err := transport.New(transport.Config{Identity: identity, Handlers: map[wire.StreamKind]transport.Handler{wire.StreamChannel: transport.HandleStream(s.serveChannel)}})
 		check(err)
 		t.Cleanup(func() { e.Close() })
 		go func() {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 	"github.com/zorilla-grid/zorilla/staging"
 )
@@ -21,9 +22,8 @@ type lateInputs struct {
 }
 
 // serveInputs tells the pilot of such a job which file set it has.
-func (s *Runner) serveInputs(ctx context.Context, st *transport.Stream) {
-	defer st.Close()
-	j, key := s.attemptOf(ctx, st)
+func (s *Runner) serveInputs(ctx context.Context, st *transport.Stream, key *wire.Key) {
+	j := s.jobRunBy(ctx, st.Peer().ID, key)
 	if j == nil || !j.job.submitted() {
 		return
 	}

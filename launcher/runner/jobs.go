@@ -14,7 +14,6 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
-	"github.com/zorilla-grid/zorilla/staging/spool"
 )
 
 // A Runner is a [session.Session] with the jobs that run in it. It passes each event and
@@ -40,12 +39,12 @@ func (s *Runner) start() error {
 	err := s.Start(session.Jobs{
 		Home: s, Effects: s.effects, Versions: s.answerVersions, Moved: s.moved, Tick: s.tick,
 		Streams: map[wire.StreamKind]transport.Handler{
-			wire.StreamChannel:  s.serveChannel,
-			wire.StreamInputs:   s.serveInputs,
-			wire.StreamOutput:   s.output,
-			wire.StreamPackages: s.servePackages,
+			wire.StreamChannel:  transport.HandleStream(s.serveChannel),
+			wire.StreamInputs:   transport.HandleStream(s.serveInputs),
+			wire.StreamOutput:   transport.HandleStream(s.output),
+			wire.StreamPackages: transport.HandleStream(s.servePackages),
 			wire.StreamAccess:   s.serveReversePort,
-			wire.StreamStock:    s.serveStock,
+			wire.StreamStock:    transport.Handle(s.serveStock),
 		},
 	})
 	if _, ok := errors.AsType[*session.SiteError](err); ok {
@@ -137,14 +136,9 @@ func (s *Runner) Collect(ctx context.Context, c core.Collect) error {
 	return err
 }
 
-// output takes one output stream.
-func (s *Runner) output(ctx context.Context, st *transport.Stream) {
-	out, err := spool.ReadOutput(ctx, st)
-	if err != nil {
-		st.Reset()
-		return
-	}
-	if !s.with(ctx, out.Job, func(ctx context.Context, j *jobRun) { j.sink.Serve(ctx, st, out) }) {
+// output receives the stdout or stderr of one worker.
+func (s *Runner) output(ctx context.Context, st *transport.Stream, out *wire.Output) {
+	if !s.with(ctx, out.Job, func(ctx context.Context, j *jobRun) { j.sink.Serve(ctx, st, *out) }) {
 		s.Log.Warn("output of no job refused", "peer", st.Peer().ID.Short())
 		st.Reset()
 	}

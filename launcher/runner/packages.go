@@ -135,19 +135,14 @@ func (j *jobRun) packageSet(ctx context.Context, want *wire.PackagesWanted) (sta
 const waitEvery = 10 * time.Second
 
 // servePackages tells a pilot which file set has the packages of a job for its platform.
-func (s *Runner) servePackages(ctx context.Context, st *transport.Stream) {
-	defer st.Close()
-	want, err := wire.ReadAs[*wire.PackagesWanted](st, 0)
-	if err != nil {
-		return
-	}
+func (s *Runner) servePackages(ctx context.Context, st *transport.Stream, want *wire.PackagesWanted) {
 	shared := false
 	if err := s.Agent.Call(ctx, func(_ time.Duration, n *core.Node) { shared = n.MayRead(want.Job, st.Peer().ID) }); err != nil {
 		return
 	}
 	j := s.jobOf(want.Job)
 	if j == nil || !shared || j.job.Packages == nil {
-		wire.WriteFrame(st, &wire.Packages{Error: "the job has no packages for this node"}) //nolint:errcheck // it asks again
+		transport.Reply(st, &wire.Packages{Error: "the job has no packages for this node"})
 		return
 	}
 	s.answerWithSet(ctx, st, func() (staging.Name, error) {
@@ -182,10 +177,7 @@ func (s *Runner) answerWithSet(ctx context.Context, st *transport.Stream, build 
 		case <-ctx.Done():
 			return
 		}
-		if err := wire.WriteFrame(st, a); err != nil || !a.Wait {
-			if err != nil && !errors.Is(err, context.Canceled) {
-				s.Log.Debug("file set not told", "peer", st.Peer().ID.Short(), "error", err)
-			}
+		if !transport.Reply(st, a) || !a.Wait {
 			return
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -82,20 +81,21 @@ func (m *managers) served(site string, p hub.Packages) {
 	}
 }
 
-// serveStock answers a hub that fetches what it needs to manage a sweep.
-func (s *Runner) serveStock(ctx context.Context, st *transport.Stream) {
-	hub.ServeQuery(st, func(q *hub.Query) (a hub.Answer, err error) {
-		err = errors.New("this node is no manager of the job")
-		appointed := false
-		if s.Agent.Call(ctx, func(_ time.Duration, n *core.Node) { appointed = n.MayRead(q.Job, st.Peer().ID) }) == nil && appointed {
-			s.with(ctx, q.Job, func(ctx context.Context, j *jobRun) {
-				if j.sweep != nil {
-					a, err = j.sweep.answerHub(ctx, st.Peer().Site, q)
-				}
-			})
-		}
-		return a, err
-	})
+// serveStock tells a hub which file sets it needs to manage a sweep.
+func (s *Runner) serveStock(ctx context.Context, from transport.Peer, q *hub.Query) *hub.Answer {
+	var answer hub.Answer
+	err := errors.New("this node is no manager of the job")
+	if askNode(ctx, s, func(n *core.Node) bool { return n.MayRead(q.Job, from.ID) }) {
+		s.with(ctx, q.Job, func(ctx context.Context, j *jobRun) {
+			if j.sweep != nil {
+				answer, err = j.sweep.answerHub(ctx, from.Site, q)
+			}
+		})
+	}
+	if err != nil {
+		return &hub.Answer{Error: wire.Reason(err.Error())}
+	}
+	return &answer
 }
 
 func (s *sweepRun) answerHub(ctx context.Context, site string, q *hub.Query) (a hub.Answer, err error) {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/staging/swarm"
@@ -104,11 +105,9 @@ func (x *Exports) add(ctx context.Context, e *export) {
 }
 
 func (e *export) ask(ctx context.Context) (*wire.Exported, error) {
-	answer, s, err := call[*wire.Exported](ctx, e.agent, e.hub, wire.StreamExport, &e.request)
-	if err == nil {
-		s.Close()
-	}
-	return answer, err
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	return transport.Call[wire.Exported](ctx, e.agent, e.hub, wire.StreamExport, &e.request)
 }
 
 // end has the hub forget the input.

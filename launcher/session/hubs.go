@@ -7,9 +7,9 @@ import (
 	"net"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
-	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -50,24 +50,6 @@ func (h Hubs) await(ctx context.Context, site string) (hub wire.NodeID, err erro
 	return hub, errors.New("the site's hub has not come up")
 }
 
-// call sends a request to a hub. It returns the answer and the stream, which is still open.
-func call[M wire.Message](ctx context.Context, a *agent.Agent, hub wire.NodeID, kind wire.StreamKind, request wire.Message) (answer M, s *transport.Stream, err error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	if s, err = a.OpenStream(ctx, hub, kind); err != nil {
-		return answer, nil, err
-	}
-	defer context.AfterFunc(ctx, s.Reset)()
-	if err = wire.WriteFrame(s, request); err == nil {
-		answer, err = wire.ReadAs[M](s, 0)
-	}
-	if err != nil {
-		s.Reset()
-		return answer, nil, err
-	}
-	return answer, s, nil
-}
-
 // Download returns a file on this machine with the content of a URL. If this machine does not reach the server, the
 // hubs try, one after the other. They only make the connection: TLS and the check of the hash are done here.
 // Begin is told each site that tries, and "" for this machine.
@@ -94,14 +76,8 @@ func (h Hubs) Download(ctx context.Context, url, sha256 string, begin func(site 
 
 func (h Hubs) dialFrom(hub wire.NodeID) packages.Dial {
 	return func(ctx context.Context, _, address string) (net.Conn, error) {
-		answer, s, err := call[*wire.Accepted](ctx, h.Agent, hub, wire.StreamDial, &wire.Dial{Address: address})
-		if err != nil {
-			return nil, err
-		}
-		if answer.Error != "" {
-			s.Close()
-			return nil, errors.New(answer.Error)
-		}
-		return s, nil
+		ctx, cancel := context.WithTimeout(ctx, callTimeout)
+		defer cancel()
+		return provision.HubClient{Endpoint: h.Agent}.Dial(ctx, hub, address)
 	}
 }

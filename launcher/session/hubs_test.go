@@ -23,8 +23,9 @@ func TestHostileHub(t *testing.T) {
 	if err := a.Call(ctx, func(time.Duration, *core.Node) {}); err != nil { // the agent runs
 		t.Fatal(err)
 	}
+	e := &export{agent: a, hub: peer.ID}
 	peer.Refuses(t, func() error {
-		_, _, err := call[*wire.Accepted](ctx, a, peer.ID, wire.StreamDial, &wire.Dial{Address: "node:22"})
+		_, err := e.ask(ctx)
 		return err
-	}, wire.KindAccepted)
+	}, wire.KindExported)
 }

@@ -106,35 +106,49 @@ func Refuses(t testing.TB, read func(wrong wire.Message) error, right ...wire.Ki
 	}
 }
 
-// A Peer is a hostile hub that serves all kinds of stream, and a launcher that is connected to it.
+// A Peer is a hostile node that serves all kinds of stream, and a victim that is connected to it.
 type Peer struct {
-	ID       wire.NodeID         // of the hostile hub
-	Victim   *transport.Endpoint // the launcher
-	Identity *ca.Identity        // of the launcher
+	ID       wire.NodeID // of the hostile node
+	Victim   *transport.Endpoint
+	Identity *ca.Identity // of the victim
 
 	reply atomic.Pointer[wire.Message]
 }
 
-// NewPeer returns a Peer that ends with the test.
+// NewPeer returns a hostile hub whose victim is a launcher. Both end with the test.
 func NewPeer(t testing.TB) *Peer {
+	t.Helper()
+	return newPeer(t, wire.RoleHub, wire.RoleLauncher)
+}
+
+// NewLauncher returns a hostile launcher whose victim is a hub. Both end with the test.
+func NewLauncher(t testing.TB) *Peer {
+	t.Helper()
+	return newPeer(t, wire.RoleLauncher, wire.RoleHub)
+}
+
+func newPeer(t testing.TB, role, victim wire.Role) *Peer {
 	t.Helper()
 	authority, err := ca.NewAuthority("abcdefgh", 0)
 	must(t, err)
 	p := new(Peer)
-	p.Identity, err = authority.Identity(wire.RoleLauncher, "home")
+	p.Identity, err = authority.Identity(victim, "victim")
 	must(t, err)
 	p.Victim, err = transport.New(transport.Config{Identity: p.Identity})
 	must(t, err)
 	t.Cleanup(func() { p.Victim.Close() })
 	handlers := make(map[wire.StreamKind]transport.Handler)
 	for kind := wire.StreamKind(1); kind <= lastStreamKind; kind++ {
+		if !transport.MayOpen(victim, kind) {
+			continue
+		}
 		handlers[kind] = func(_ context.Context, s *transport.Stream) {
 			wire.WriteFrame(s, *p.reply.Load()) //nolint:errcheck // the reader's error shows it
 			s.CloseWrite()                      //nolint:errcheck // as above
 			io.Copy(io.Discard, s)              //nolint:errcheck // until the reader closes
 		}
 	}
-	p.ID = Connect(t, authority, p.Victim, handlers).ID()
+	p.ID = connect(t, authority, role, p.Victim, handlers).ID()
 	return p
 }
 
@@ -150,7 +164,12 @@ func (p *Peer) Refuses(t testing.TB, call func() error, right ...wire.Kind) {
 // Connect returns a new hub of a session, which has a link to the victim and ends with the test.
 func Connect(t testing.TB, authority *ca.Authority, victim *transport.Endpoint, handlers map[wire.StreamKind]transport.Handler) *transport.Endpoint {
 	t.Helper()
-	id, err := authority.Identity(wire.RoleHub, "hostile")
+	return connect(t, authority, wire.RoleHub, victim, handlers)
+}
+
+func connect(t testing.TB, authority *ca.Authority, role wire.Role, victim *transport.Endpoint, handlers map[wire.StreamKind]transport.Handler) *transport.Endpoint {
+	t.Helper()
+	id, err := authority.Identity(role, "hostile")
 	must(t, err)
 	ep, err := transport.New(transport.Config{Identity: id, Handlers: handlers})
 	must(t, err)

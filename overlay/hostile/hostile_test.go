@@ -32,7 +32,7 @@ func TestEveryReaderIsTested(t *testing.T) {
 		"pilot/hub/grow":  "it reads its own file",
 		"launcher/python": "it reads what the launcher has written to its socket",
 	}
-	reads := regexp.MustCompile(`wire\.Read(Frame|As|Value|Answer)\b`)
+	reads := regexp.MustCompile(`wire\.Read(Frame|As|Value|Answer)?\b|transport\.(Call|Exchange|Receive|ReadRequest|Handle|HandleStream)[\[(]`)
 	root := os.DirFS("../..")
 	readers, tested := make(map[string]bool), make(map[string]bool)
 	err := fs.WalkDir(root, ".", func(name string, _ fs.DirEntry, err error) error {

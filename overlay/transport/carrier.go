@@ -426,7 +426,12 @@ func (c *carrier) serveStream(p pipe, o *wire.Open, id *ca.Identity, release fun
 		return err
 	}
 	release()
-	handler(c.e.life, s)
+	if MayOpen(s.peer.Role, o.Stream) {
+		handler(c.e.life, s)
+	} else {
+		c.e.once.warn("stream refused", s, fmt.Errorf("a %v may not open streams of kind %d", s.peer.Role, o.Stream))
+		s.Reset()
+	}
 	_ = s.Close()
 	<-s.gone
 	return nil

@@ -36,10 +36,11 @@ const (
 	Public CarrierKind = 3
 )
 
-// Handler serves one incoming stream, whose opener has proven who it is. It
-// runs in a goroutine of its own; when it returns, the stream is closed. The
-// context ends with the endpoint. What a role may ask for is the handler's to
-// check.
+// A Handler serves one incoming stream. The peer has been authenticated, and its role may open
+// this kind of stream (see [MayOpen]). The handler runs in its own goroutine, and the stream is
+// closed when it returns. The context ends when the endpoint closes.
+//
+// Most handlers are made by [Handle] or [HandleStream].
 type Handler func(ctx context.Context, s *Stream)
 
 // Config makes an endpoint. The zero value is one that waits to be admitted
@@ -137,6 +138,11 @@ type Endpoint struct {
 func New(c Config) (*Endpoint, error) {
 	if c.Signer != nil && c.Identity == nil {
 		return nil, errors.New("an endpoint with a signer needs an identity")
+	}
+	for kind := range c.Handlers {
+		if len(streamRules[kind].callers) == 0 {
+			return nil, fmt.Errorf("no rule states who may open streams of kind %d", kind)
+		}
 	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)

@@ -28,16 +28,6 @@ const (
 	tlsPiece    = 16<<10 - 64      // a TLS record of it fits one frame
 )
 
-// isBulk reports whether a kind of stream carries much: it then uses a carrier
-// for bulk, or takes credit.
-func isBulk(k wire.StreamKind) bool {
-	switch k {
-	case wire.StreamAccess, wire.StreamFetch, wire.StreamSwarm, wire.StreamReplica, wire.StreamOutput, wire.StreamChannel, wire.StreamDial, wire.StreamLog, wire.StreamNetwork, wire.StreamStripe:
-		return true
-	}
-	return false
-}
-
 // ground is what a stream rests on: a pipe, or the flow of several.
 type ground interface {
 	Close() error

@@ -172,6 +172,39 @@ func ReadAs[M Message](r io.Reader, limit int) (M, error) {
 	return m, err
 }
 
+// Read reads one frame of at most limit bytes (0 means [MaxFrame]) and decodes it as a T.
+// If *T is a [Message], Read is like [ReadAs]. If T is Message itself, it accepts any message.
+// Otherwise it is like [ReadValue], and also calls the Validate method of *T if there is one.
+func Read[T any](r io.Reader, limit int) (*T, error) {
+	v := new(T)
+	switch p := any(v).(type) {
+	case Message:
+		m, err := ReadFrame(r, limit)
+		if err != nil {
+			return nil, err
+		}
+		if v, ok := any(m).(*T); ok {
+			return v, nil
+		}
+		return nil, invalidf("got %T, want %T", m, p)
+	case *Message:
+		var err error
+		if *p, err = ReadFrame(r, limit); err != nil {
+			return nil, err
+		}
+		return v, nil
+	}
+	if err := ReadValue(r, limit, v); err != nil {
+		return nil, err
+	}
+	if p, ok := any(v).(interface{ Validate() error }); ok {
+		if err := p.Validate(); err != nil {
+			return nil, err
+		}
+	}
+	return v, nil
+}
+
 func readFrame(r io.Reader, limit int) ([]byte, error) {
 	if limit <= 0 || limit > MaxFrame {
 		limit = MaxFrame

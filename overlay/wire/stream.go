@@ -11,26 +11,26 @@ const (
 // StreamKind says what a stream is for.
 type StreamKind uint8
 
-// The kinds of streams.
+// The kinds of streams. Package transport has the table of who may open each.
 const (
 	StreamLink   StreamKind = 1  // a link between two nodes: control messages
 	StreamJoin   StreamKind = 2  // admission of a node without a certificate
 	StreamFetch  StreamKind = 3  // chunks of files, asked for by the opener
 	StreamOutput StreamKind = 4  // a worker's output, from the pilot to the primary
-	StreamDial   StreamKind = 5  // bytes to host:port seen from the acceptor; launchers only
+	StreamDial   StreamKind = 5  // bytes to host:port seen from the acceptor
 	StreamLog    StreamKind = 6  // the acceptor's own log, newest part
 	StreamAdmit  StreamKind = 7  // admission the other way round: the opener is the signer
 	StreamBulk   StreamKind = 8  // marks a further carrier to a peer as one for bulk; carries nothing
-	StreamListen StreamKind = 9  // asks a hub to listen for its site; launchers only
+	StreamListen StreamKind = 9  // asks a hub to listen for its site
 	StreamStripe StreamKind = 10 // a further connection for the bytes of a stream that is open
 	StreamReach  StreamKind = 11 // how two nodes could be connected without a hub
-	StreamGrow   StreamKind = 12 // gives a hub a grow order; launchers only
+	StreamGrow   StreamKind = 12 // gives a hub a grow order
 
 	StreamHandover StreamKind = 13 // gives a hub what a worker left; pilots of its site only
 	StreamPackages StreamKind = 14 // asks home for a job's packages, for a platform
 	StreamStay     StreamKind = 15 // parks a result set on a host; from the primary, or from a pilot to its hub
 	StreamSwarm    StreamKind = 16 // pieces of a file set, or who has them; a launcher does not relay it
-	StreamExport   StreamKind = 17 // has a hub serve files of its host; launchers only
+	StreamExport   StreamKind = 17 // has a hub serve files of its host
 
 	StreamVersions StreamKind = 18 // one call about live files or checkpoints, to or from a launcher
 	StreamReplica  StreamKind = 19 // as StreamFetch, of the version that a [Ticket] names
@@ -42,6 +42,12 @@ const (
 	StreamInputs  StreamKind = 51 // asks home for the files of a [Submitted] job: a [Key], answered as for packages
 
 	maxStreamKind StreamKind = 63 // hubs relay all kinds; the destination refuses those that it does not serve
+)
+
+// Size limits that both ends of a stream must know, in bytes.
+const (
+	MaxLog         = 64 << 10 // the end of a log that a [StreamLog] carries
+	MaxVersionCall = 64 << 10 // a request on a [StreamVersions]
 )
 
 // MaxHops is the largest number of hubs a stream may cross.

@@ -17,6 +17,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -54,44 +55,39 @@ type Refusal string
 
 func (r Refusal) Error() string { return string(r) }
 
-// RequestTimeout bounds the wait for a request, and for its answer.
+// RequestTimeout is how long [Ask] waits for an answer. Whoever answers must be faster.
 const RequestTimeout = time.Minute
-
-const maxFrame = 4 * wire.MaxReason
 
 // Ask sends a request and waits for the answer. After an error the connection is closed.
 func Ask(ctx context.Context, c net.Conn, r Request) error {
-	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
-	defer cancel()
-	defer context.AfterFunc(ctx, func() { Reset(c) })()
-	var no string
-	err := wire.WriteValue(c, &r)
-	if err == nil {
-		err = wire.ReadValue(c, maxFrame, &no)
-	}
-	if err == nil && no != "" {
-		err = Refusal(wire.Reason(no))
-	}
+	refusal, err := transport.Exchange[string](ctx, c, wire.StreamAccess, &r)
 	if err != nil {
+		return err
+	}
+	if *refusal != "" {
 		c.Close()
+		return Refusal(wire.Reason(*refusal))
 	}
-	return err
+	return nil
 }
 
-// Read reads the request of a connection.
-func Read(c net.Conn) (r Request, err error) {
-	defer time.AfterFunc(RequestTimeout, func() { Reset(c) }).Stop()
-	err = wire.ReadValue(c, maxFrame, &r)
-	return r, err
+// Read reads the request of a connection. After an error the connection is closed.
+func Read(c net.Conn) (Request, error) {
+	r, err := transport.ReadRequest[Request](context.Background(), c, wire.StreamAccess)
+	if err != nil {
+		return Request{}, err
+	}
+	return *r, nil
 }
 
-// Answer says yes to a request, or no with a reason. It reports whether a yes was sent.
-func Answer(c net.Conn, no error) bool {
+// Answer accepts a request if refusal is nil, and refuses it otherwise. It reports whether
+// an acceptance was sent.
+func Answer(c net.Conn, refusal error) bool {
 	text := ""
-	if no != nil {
-		text = wire.Reason(no.Error())
+	if refusal != nil {
+		text = wire.Reason(refusal.Error())
 	}
-	return wire.WriteValue(c, &text) == nil && no == nil
+	return transport.Reply(c, &text) && refusal == nil
 }
 
 // Relay answers a request with the result of a dial, and joins the two connections.

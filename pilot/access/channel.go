@@ -18,7 +18,7 @@ import (
 // is removed when a pilot's last such worker has ended.
 const ChannelDirVariable = "ZORILLA_CHANNEL_DIR"
 
-// ChannelTimeout bounds the wait for the first frame, and for one direction to end after the other.
+// ChannelTimeout bounds the opening of a channel, and the wait for one direction to end after the other.
 const ChannelTimeout = time.Minute
 
 // MaxChannelFrame bounds the first frame.

@@ -91,10 +91,9 @@ func (a *Agent) Handlers() map[wire.StreamKind]transport.Handler {
 	return map[wire.StreamKind]transport.Handler{
 		wire.StreamFetch:  a.serveFetch,
 		wire.StreamSwarm:  a.serveSwarm,
-		wire.StreamStay:   a.serveStay,
+		wire.StreamStay:   transport.Handle(a.serveStay),
 		wire.StreamAccess: a.serveAccess,
-
-		wire.StreamRoster: a.rosters.Serve,
+		wire.StreamRoster: transport.HandleStream(a.rosters.Serve),
 	}
 }
 

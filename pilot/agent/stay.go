@@ -10,7 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// stayTimeout bounds one request that results stay: a hub may have to fetch them first.
+// stayTimeout bounds the work of parking one result set. A hub may have to fetch the set first.
 const stayTimeout = 5 * time.Minute
 
 // stayRedial is how long such a request waits for a way to its node: a login that broke is
@@ -23,41 +23,32 @@ type StayFunc func(ctx context.Context, from wire.NodeID, m *wire.Stay) (wire.St
 // HandleStay says who answers requests to park a result set. Until then they are refused.
 func (a *Agent) HandleStay(f StayFunc) { a.stay.Store(&f) }
 
-func (a *Agent) serveStay(ctx context.Context, s *transport.Stream) {
+func (a *Agent) serveStay(ctx context.Context, from transport.Peer, request *wire.Stay) *wire.Stayed {
+	handle := a.stay.Load()
+	if handle == nil {
+		return nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, stayTimeout)
 	defer cancel()
-	defer context.AfterFunc(ctx, func() { s.Close() })()
-	request, err := wire.ReadAs[*wire.Stay](s, 0)
-	handle := a.stay.Load()
-	if err != nil || handle == nil {
-		s.Reset()
-		return
-	}
-	answer, err := (*handle)(ctx, s.Peer().ID, request)
+	answer, err := (*handle)(ctx, from.ID, request)
 	if err != nil {
 		a.log.Warn("results not parked", "job", request.Job.Short(), "error", err)
 		answer = wire.Stayed{Error: wire.Reason(err.Error())}
 	} else if answer.Host == "" {
 		answer.Host, _ = os.Hostname()
 	}
-	wire.WriteFrame(s, &answer) //nolint:errcheck // the results go with their lease
+	return &answer
 }
 
 // AskToStay asks a node to park a result set, and returns where it is.
 func (a *Agent) AskToStay(ctx context.Context, node wire.NodeID, m *wire.Stay) (wire.Stayed, error) {
 	var none wire.Stayed
-	ctx, cancel := context.WithTimeout(ctx, stayTimeout)
-	defer cancel()
 	s, err := a.openStay(ctx, node)
 	if err != nil {
 		return none, err
 	}
 	defer s.Close()
-	defer context.AfterFunc(ctx, func() { s.Close() })()
-	if err := wire.WriteFrame(s, m); err != nil {
-		return none, err
-	}
-	answer, err := wire.ReadAs[*wire.Stayed](s, 0)
+	answer, err := transport.Exchange[wire.Stayed](ctx, s, wire.StreamStay, m)
 	if err != nil {
 		return none, err
 	}

@@ -63,13 +63,9 @@ func (a *Agent) serveSwarm(ctx context.Context, s *transport.Stream) {
 
 // OpenExport opens a fetch stream for an input that a hub has exported. It does not go through home.
 func (a *Agent) OpenExport(ctx context.Context, in wire.SiteInput) (staging.Stream, error) {
-	s, err := a.ep.OpenStream(ctx, in.Hub, wire.StreamSwarm)
+	s, err := transport.Send(ctx, a.ep, in.Hub, wire.StreamSwarm, &wire.SwarmJoin{Job: in.Key, Root: in.Root, Fetch: true})
 	if err != nil {
 		a.ep.Approach(ctx, in.Hub, 0)
-		return nil, err
-	}
-	if err := wire.WriteFrame(s, &wire.SwarmJoin{Job: in.Key, Root: in.Root, Fetch: true}); err != nil {
-		s.Reset()
 		return nil, err
 	}
 	return s, nil

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"sync"
 
+	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/access"
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -34,12 +35,8 @@ func (t *attempt) openChannel() (*os.File, error) {
 	ctx, cancel := context.WithTimeout(t.starting, access.ChannelTimeout)
 	defer cancel()
 	x := t.x
-	stream, err := x.Agent.OpenStream(ctx, t.start.Primary, wire.StreamChannel)
+	stream, err := transport.Send(ctx, x.Agent, t.start.Primary, wire.StreamChannel, &t.start.Key)
 	if err != nil {
-		return nil, err
-	}
-	if err := wire.WriteValue(stream, &t.start.Key); err != nil {
-		stream.Reset()
 		return nil, err
 	}
 	ours, theirs, err := access.ChannelPair()

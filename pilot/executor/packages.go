@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
@@ -191,30 +192,22 @@ func (t *attempt) installSet(ctx context.Context, place *install.Place, want *wi
 	})
 }
 
-// homePatience is how long home may be silent while it fetches packages.
-const homePatience = time.Minute
-
 // askForPackages asks the job's primary for the packages of this host's platform.
 func (t *attempt) askForPackages(ctx context.Context, want *wire.PackagesWanted) (staging.Name, error) {
-	return t.askForSet(ctx, wire.StreamPackages, func(w io.Writer) error { return wire.WriteFrame(w, want) })
+	return t.askForSet(ctx, wire.StreamPackages, want)
 }
 
-// askForSet asks the job's primary for a file set, and waits while that is made.
-func (t *attempt) askForSet(ctx context.Context, kind wire.StreamKind, ask func(io.Writer) error) (staging.Name, error) {
+// askForSet asks the job's primary for a file set. While the primary builds the set, it sends
+// replies that tell the pilot to wait.
+func (t *attempt) askForSet(ctx context.Context, kind wire.StreamKind, request any) (staging.Name, error) {
 	var none staging.Name
-	s, err := t.x.Agent.OpenStream(ctx, t.lead().Primary, kind)
+	s, err := transport.Send(ctx, t.x.Agent, t.lead().Primary, kind, request)
 	if err != nil {
 		return none, err
 	}
 	defer s.Close()
-	defer context.AfterFunc(ctx, func() { s.Close() })()
-	if err := ask(s); err != nil {
-		return none, err
-	}
 	for {
-		silent := time.AfterFunc(homePatience, func() { s.Close() })
-		answer, err := wire.ReadAs[*wire.Packages](s, 0)
-		silent.Stop()
+		answer, err := transport.Receive[wire.Packages](ctx, s, kind)
 		if ctx.Err() != nil {
 			return none, context.Cause(ctx)
 		}

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
@@ -101,21 +102,18 @@ func (r *resultSet) handOver(h core.Handover, m *wire.Handover, outputs []*outpu
 }
 
 func (r *resultSet) tryHandOver(hub wire.NodeID, m *wire.Handover, outputs []*output) error {
-	s, err := r.x.Agent.OpenStream(r.ctx, hub, wire.StreamHandover)
+	s, err := transport.Send(r.ctx, r.x.Agent, hub, wire.StreamHandover, m)
 	if err != nil {
 		return err
 	}
 	defer s.Close()
 	defer context.AfterFunc(r.ctx, func() { s.Close() })()
-	if err := wire.WriteFrame(s, m); err != nil {
-		return err
-	}
 	for _, o := range outputs {
 		if err := o.spool.HandOver(s); err != nil {
 			return err
 		}
 	}
-	answer, err := wire.ReadAs[*wire.Accepted](s, 0)
+	answer, err := transport.Receive[wire.Accepted](r.ctx, s, wire.StreamHandover)
 	if err != nil {
 		return err
 	}

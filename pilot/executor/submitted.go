@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -37,7 +36,7 @@ func (t *attempt) inputs() (staging.Name, error) {
 	if t.submitted() == nil {
 		return staging.Name{Root: p.Root, Times: p.Times}, nil
 	}
-	set, err := t.askForSet(t.starting, wire.StreamInputs, func(w io.Writer) error { return wire.WriteValue(w, &t.start.Key) })
+	set, err := t.askForSet(t.starting, wire.StreamInputs, &t.start.Key)
 	if err != nil {
 		return set, fmt.Errorf("the job's files: %w", err)
 	}

@@ -13,7 +13,7 @@ import (
 )
 
 func TestHostileLauncher(t *testing.T) {
-	peer := hostile.NewPeer(t)
+	peer := hostile.NewLauncher(t)
 	a := agent.New(nil, nil)
 	ctx, cancel := context.WithCancel(t.Context())
 	var wg sync.WaitGroup

@@ -3,20 +3,15 @@ package hub
 import (
 	"context"
 	"errors"
-	"time"
+	"fmt"
 
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// Limits of a [wire.StreamStock], which carries one Question and its Answer.
-const (
-	frameTimeout  = 10 * time.Second
-	answerTimeout = 10 * time.Minute // the launcher may have to download packages, or read large files
-	maxQuestion   = 8 << 10          // bytes
-	maxTasks      = 64               // in one question
-)
+// maxTasks is the largest number of tasks in one [Query].
+const maxTasks = 64
 
 // A Query asks a launcher for packages or for files of tasks. With neither it tells that the hub
 // has all that it can get.
@@ -25,6 +20,15 @@ type Query struct {
 	Platform string   // the hub's: it asks for the packages that its site needs
 	Tasks    []uint32 // it asks for their own files
 	Trouble  string   // why the hub does not have everything
+}
+
+// Validate checks a query that came from the network.
+func (q *Query) Validate() error {
+	if len(q.Tasks) > maxTasks {
+		return fmt.Errorf("%w: query for %d tasks", wire.ErrInvalid, len(q.Tasks))
+	}
+	wanted := wire.PackagesWanted{Platform: q.Platform}
+	return wanted.Validate()
 }
 
 // An Answer names file sets that the hub may fetch.
@@ -40,38 +44,15 @@ type Packages struct {
 	Set    staging.Name
 }
 
-// ServeQuery answers a hub's question, on a launcher.
-func ServeQuery(st *transport.Stream, answer func(*Query) (Answer, error)) {
-	var q Query
-	st.SetReadDeadline(time.Now().Add(frameTimeout))
-	err := wire.ReadValue(st, maxQuestion, &q)
-	if err != nil || st.Peer().Role != wire.RoleHub || len(q.Tasks) > maxTasks || (&wire.PackagesWanted{Platform: q.Platform}).Validate() != nil {
-		st.Reset()
-		return
-	}
-	a, err := answer(&q)
-	if err != nil {
-		a = Answer{Error: wire.Reason(err.Error())}
-	}
-	st.SetWriteDeadline(time.Now().Add(frameTimeout))
-	wire.WriteValue(st, &a) //nolint:errcheck // the hub asks again
-}
-
-func (s *stock) ask(ctx context.Context, q Query) (a Answer, err error) {
-	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
-	defer cancel()
-	st, err := s.hub.agent.OpenStream(ctx, s.launcher(), wire.StreamStock)
-	if err != nil {
-		return a, err
-	}
-	defer st.Close()
-	defer context.AfterFunc(ctx, func() { st.Close() })()
+// ask sends a query about the job to its launcher.
+func (s *stock) ask(ctx context.Context, q Query) (Answer, error) {
 	q.Job = s.job
-	if err := wire.WriteValue(st, &q); err != nil {
-		return a, err
+	a, err := transport.Call[Answer](ctx, s.hub.agent, s.launcher(), wire.StreamStock, &q)
+	if err != nil {
+		return Answer{}, err
 	}
-	if err := wire.ReadValue(st, 0, &a); err != nil || a.Error == "" {
-		return a, err
+	if a.Error != "" {
+		return Answer{}, errors.New(a.Error)
 	}
-	return a, errors.New(a.Error)
+	return *a, nil
 }

@@ -106,16 +106,10 @@ func (m *Caches) appoint(ctx context.Context, o core.Appointment) {
 }
 
 // ServePackages tells a pilot which set has a job's packages, as the launcher would.
-func (m *Caches) ServePackages(ctx context.Context, st *transport.Stream) {
-	st.SetDeadline(time.Now().Add(frameTimeout))
-	want, err := wire.ReadAs[*wire.PackagesWanted](st, 0)
-	if err != nil {
-		st.Reset()
-		return
-	}
+func (m *Caches) ServePackages(ctx context.Context, from transport.Peer, want *wire.PackagesWanted) *wire.Packages {
 	granted := false
-	if m.agent.Call(ctx, func(_ time.Duration, n *core.Node) { granted = n.MayRead(want.Job, st.Peer().ID) }) != nil {
-		return
+	if m.agent.Call(ctx, func(_ time.Duration, n *core.Node) { granted = n.MayRead(want.Job, from.ID) }) != nil {
+		return nil
 	}
 	answer := &wire.Packages{Error: errMissing.Error()}
 	if s := m.of(want.Job); s != nil && granted {
@@ -123,5 +117,5 @@ func (m *Caches) ServePackages(ctx context.Context, st *transport.Stream) {
 			answer = &wire.Packages{Root: set.Root, Times: set.Times}
 		}
 	}
-	wire.WriteFrame(st, answer) //nolint:errcheck // the pilot sees a broken stream
+	return answer
 }

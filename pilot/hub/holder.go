@@ -28,9 +28,6 @@ const (
 	holdFraction   = 2   // all together take no more than one part in so many of the space that is free
 )
 
-// frameDeadline bounds the wait for a request.
-const frameDeadline = 10 * time.Second
-
 // A Holder is the service of a hub that takes results from pilots that must leave before the
 // results are home. It keeps them in the hub's session directory, which is removed with
 // all that is in it when the hub leaves.
@@ -83,21 +80,14 @@ func NewHolder(ctx context.Context, a *agent.Agent, dir *sessiondir.Dir, program
 		taking: make(chan struct{}, maxTaking), jobs: make(map[wire.JobID]*heldJob)}
 }
 
-// Serve takes what a pilot hands over.
-func (k *Holder) Serve(ctx context.Context, s *transport.Stream) {
-	s.SetReadDeadline(time.Now().Add(frameDeadline))
-	h, err := wire.ReadAs[*wire.Handover](s, 0)
-	if err != nil {
-		s.Reset()
-		return
-	}
-	s.SetReadDeadline(time.Time{}) // it takes as long as the pilot has
+// Serve stores the results that a pilot hands over. The worker's output follows the request on the stream.
+func (k *Holder) Serve(ctx context.Context, s *transport.Stream, h *wire.Handover) {
 	answer := new(wire.Accepted)
 	if err := k.take(ctx, s, h); err != nil {
 		k.log.Warn("results not kept", "job", h.Job.Short(), "rank", h.Worker.Rank, "error", err)
 		answer.Error = wire.Reason(err.Error())
 	}
-	wire.WriteFrame(s, answer) // a lost answer is asked for again
+	transport.Reply(s, answer)
 }
 
 func (k *Holder) take(ctx context.Context, s *transport.Stream, h *wire.Handover) error {

@@ -130,23 +130,24 @@ func TestOnlyWithGrant(t *testing.T) {
 		name string
 		who  *member
 		r    request
-		want byte
+		want bool
 	}{
-		{"its own worker", granted, request{Job: testJob, Kind: kindConnect, From: second}, answerYes},
-		{"a stranger", stranger, request{Job: testJob, Kind: kindConnect, From: second}, answerNo},
-		{"a stranger's datagrams", stranger, request{Job: testJob, Kind: kindDatagrams, From: second}, answerNo},
-		{"another's connection", stranger, request{Job: testJob, Kind: kindResume, From: second}, answerNo},
-		{"a rank that nobody has", stranger, request{Job: testJob, Kind: kindConnect, From: wire.Attempt{Rank: 1 << 31}}, answerNo},
-		{"another's worker", granted, request{Job: testJob, Kind: kindConnect, From: first}, answerNo},
-		{"another job", granted, request{Job: wire.JobID{2}, Kind: kindConnect, From: second}, answerNo},
+		{"its own worker", granted, request{Job: testJob, Kind: kindConnect, From: second}, true},
+		{"a stranger", stranger, request{Job: testJob, Kind: kindConnect, From: second}, false},
+		{"a stranger's datagrams", stranger, request{Job: testJob, Kind: kindDatagrams, From: second}, false},
+		{"another's connection", stranger, request{Job: testJob, Kind: kindResume, From: second}, false},
+		{"a rank that nobody has", stranger, request{Job: testJob, Kind: kindConnect, From: wire.Attempt{Rank: 1 << 31}}, false},
+		{"another's worker", granted, request{Job: testJob, Kind: kindConnect, From: first}, false},
+		{"another job", granted, request{Job: wire.JobID{2}, Kind: kindConnect, From: second}, false},
 	} {
 		s := must(c.who.ep.OpenStream(t.Context(), a.ep.ID(), wire.StreamNetwork))
 		defer s.Reset()
 		c.r.To, c.r.ToPort = first, 7
-		must(0, wire.WriteValue(s, c.r))
-		var got [1]byte
-		if _, err := s.Read(got[:]); err != nil || got[0] != c.want {
-			t.Errorf("%s: answer %d, %v; want %d", c.name, got[0], err, c.want)
+		got, err := transport.Exchange[bool](t.Context(), s, wire.StreamNetwork, &c.r)
+		if err != nil {
+			t.Errorf("%s: %v", c.name, err)
+		} else if *got != c.want {
+			t.Errorf("%s: accepted = %v, want %v", c.name, *got, c.want)
 		}
 	}
 	for who, want := range map[*member]bool{granted: true, stranger: false} {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"net"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -133,7 +132,7 @@ func (j *job) worker(rank int) *Worker {
 	return j.workers[rank]
 }
 
-// A request is the first frame of a stream. The answer is one byte.
+// A request is the first frame of a stream. The reply is a bool: whether the request is accepted.
 type request struct {
 	Job      wire.JobID    `cbor:"1,keyasint"`
 	Kind     uint8         `cbor:"2,keyasint"`
@@ -150,31 +149,17 @@ const (
 	kindConnect = iota + 1
 	kindResume
 	kindDatagrams
-
-	answerNo, answerYes = 0, 1
-
-	maxRequest     = 256 // bytes
-	requestTimeout = 20 * time.Second
 )
 
 // Serve serves a stream of kind [wire.StreamNetwork].
-func (n *Node) Serve(ctx context.Context, s *transport.Stream) {
-	var r request
-	_ = s.SetReadDeadline(time.Now().Add(requestTimeout))
-	if wire.ReadValue(s, maxRequest, &r) != nil {
-		s.Reset()
-		return
-	}
-	_ = s.SetReadDeadline(time.Time{})
+func (n *Node) Serve(ctx context.Context, s *transport.Stream, r *request) {
 	n.mu.Lock()
 	j := n.jobs[n.rosters.Job(r.Job)]
 	n.mu.Unlock()
-	if j == nil || !j.speaksFor(ctx, s.Peer().ID, r.From) || !j.serve(s, r) {
-		answer(s, answerNo)
+	if j == nil || !j.speaksFor(ctx, s.Peer().ID, r.From) || !j.serve(s, *r) {
+		transport.Reply(s, false)
 	}
 }
-
-func answer(s net.Conn, word byte) { _, _ = s.Write([]byte{word}) }
 
 // speaksFor reports whether a pilot was granted an attempt that counts.
 func (j *job) speaksFor(ctx context.Context, pilot wire.NodeID, a wire.Attempt) bool {
@@ -192,7 +177,7 @@ func (j *job) serve(s *transport.Stream, r request) bool {
 	case r.Kind == kindConnect:
 		return w.accept(s, r)
 	case r.Kind == kindDatagrams:
-		answer(s, answerYes)
+		transport.Reply(s, true)
 		w.receiveDatagrams(s, r.From)
 		return true
 	}

@@ -181,18 +181,14 @@ func (j *job) askOnce(ctx context.Context, pilot wire.NodeID, r *request) (*tran
 	if err != nil {
 		return nil, err
 	}
-	defer context.AfterFunc(ctx, s.Reset)()
 	r.Setup = time.Since(began)
-	var word [1]byte
-	if err = wire.WriteValue(s, r); err == nil {
-		_, err = io.ReadFull(s, word[:])
-	}
-	if err == nil && word[0] != answerYes {
-		err = errRefused
-	}
+	accepted, err := transport.Exchange[bool](ctx, s, wire.StreamNetwork, r)
 	if err != nil {
-		s.Reset()
 		return nil, err
+	}
+	if !*accepted {
+		s.Reset()
+		return nil, errRefused
 	}
 	return s, nil
 }
@@ -212,7 +208,7 @@ func (w *Worker) accept(s *transport.Stream, r request) bool {
 		return false
 	}
 	c, end := w.track(connectionID{s.Peer().ID, r.ID}, near, r.From)
-	answer(s, answerYes)
+	transport.Reply(s, true)
 	c.Carry(s, r.Setup)
 	go func() { // other streams may follow
 		<-c.Done()
@@ -245,7 +241,7 @@ func (j *job) resume(s *transport.Stream, r request) bool {
 	if c == nil {
 		return false
 	}
-	answer(s, answerYes)
+	transport.Reply(s, true)
 	c.Carry(s, r.Setup)
 	return true
 }

@@ -111,7 +111,7 @@ func (greeter) Send(uint16, netip.AddrPort, []byte) {}
 func (greeter) Connect(_ uint16, _ netip.AddrPort, p sock.Pending) {
 	defer p.Done()
 	if c, err := p.Accept(); err == nil {
-		answer(c, answerYes)
+		_, _ = c.Write([]byte{1})
 		c.Close()
 	}
 }

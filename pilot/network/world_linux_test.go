@@ -76,8 +76,9 @@ func (w *world) member(role wire.Role) *member {
 	n := New(new(roster.Node), false, slog.New(slog.DiscardHandler))
 	n.chosen = func() (way, error) { return w.way, nil }
 	ep := must(transport.New(transport.Config{Identity: must(w.authority.Identity(role, "site")), Handlers: map[wire.StreamKind]transport.Handler{
-		wire.StreamRoster: n.rosters.Serve, wire.StreamNetwork: n.Serve,
-		wire.StreamFetch: func(_ context.Context, s *transport.Stream) { sink(s) },
+		wire.StreamRoster:  transport.HandleStream(n.rosters.Serve),
+		wire.StreamNetwork: transport.HandleStream(n.Serve),
+		wire.StreamFetch:   func(_ context.Context, s *transport.Stream) { sink(s) },
 	}}))
 	w.t.Cleanup(func() { ep.Close() })
 	go func() {

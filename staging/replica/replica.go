@@ -29,10 +29,8 @@ import (
 )
 
 const (
-	maxCall        = 64 << 10         // bytes
-	maxInline      = maxCall - 1<<10  // of them, for live files
-	requestTimeout = 30 * time.Second // for the message that opens a stream
-	fetchPatience  = 20 * time.Second // without a single chunk
+	maxInline     = wire.MaxVersionCall - 1<<10 // bytes of live files in one request
+	fetchPatience = 20 * time.Second            // without a single chunk
 	// TransferTimeout bounds a call that waits while a version is fetched.
 	TransferTimeout = 6 * time.Hour
 )
@@ -188,7 +186,9 @@ func (n *Node) Handle(handlers map[wire.StreamKind]transport.Handler, answer Ans
 			s.Reset()
 		}
 	}
-	handlers[wire.StreamVersions] = func(ctx context.Context, s *transport.Stream) { serve(ctx, s, answer) }
+	handlers[wire.StreamVersions] = transport.HandleStream(func(ctx context.Context, s *transport.Stream, m *wire.Message) {
+		serve(ctx, s, *m, answer)
+	})
 }
 
 func (n *Node) lookup(ticket wire.JobID) (staging.Source, error) {
@@ -199,42 +199,31 @@ func (n *Node) lookup(ticket wire.JobID) (staging.Source, error) {
 }
 
 // serve answers one call. The work ends when the caller hangs up.
-func serve(ctx context.Context, s *transport.Stream, answer AnswerFunc) {
+func serve(ctx context.Context, s *transport.Stream, m wire.Message, answer AnswerFunc) {
 	ctx, cancel := context.WithTimeout(ctx, TransferTimeout)
 	defer cancel()
 	var reader sync.WaitGroup
 	defer reader.Wait()
-	w := staging.Watch(ctx, s, requestTimeout)
-	defer w.Stop()
-	m, err := wire.ReadFrame(s, maxCall)
-	if err != nil || !w.Pause() {
-		return
-	}
+	defer s.Close()
 	reader.Go(func() {
 		s.Read(make([]byte, 1)) //nolint:errcheck // nothing more may come
 		cancel()
 	})
 	reply, err := answer(ctx, s.Peer(), m)
+	if ctx.Err() != nil {
+		return // an error reply would look like a refusal
+	}
 	if err != nil {
 		reply = wire.VersionReply{Error: wire.Reason(err.Error()), Unknown: errors.Is(err, ErrUnknownAttempt)}
 	}
-	wire.WriteFrame(s, &reply) //nolint:errcheck // the caller asks again
+	transport.Reply(s, &reply)
 }
 
 // Call sends a message to a node and waits for its reply. An error means that none came in time.
 func (n *Node) Call(ctx context.Context, to wire.NodeID, m wire.Message, within time.Duration) (*wire.VersionReply, error) {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
-	s, err := n.Endpoint.OpenStream(ctx, to, wire.StreamVersions)
-	if err != nil {
-		return nil, err
-	}
-	defer s.Close()
-	defer context.AfterFunc(ctx, func() { s.Close() })()
-	if err := wire.WriteFrame(s, m); err != nil {
-		return nil, err
-	}
-	return wire.ReadAs[*wire.VersionReply](s, 0)
+	return transport.Call[wire.VersionReply](ctx, n.Endpoint, to, wire.StreamVersions, m)
 }
 
 // Order is Call for which a refusal is an error, too.

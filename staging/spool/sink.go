@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -93,14 +94,10 @@ func NewSink(job wire.JobID, dir *os.Root, o SinkOptions) *Sink {
 	}
 }
 
-// ReadOutput reads the first message of an output stream, within 30 s: whose
-// output it is. The caller finds the job's sink, checks that the stream's peer
-// holds the rank, and calls [Sink.Accept]; or closes the stream.
+// ReadOutput reads the request of an output stream, which names the worker. The caller then finds
+// the job's sink, checks that the peer runs the worker, and calls [Sink.Accept] or closes the stream.
 func ReadOutput(ctx context.Context, s staging.Stream) (wire.Output, error) {
-	t := time.AfterFunc(greetingLimit, func() { s.Close() })
-	defer t.Stop()
-	defer context.AfterFunc(ctx, func() { s.Close() })()
-	out, err := wire.ReadAs[*wire.Output](s, 1<<10)
+	out, err := transport.ReadRequest[wire.Output](ctx, s, wire.StreamOutput)
 	if err != nil {
 		return wire.Output{}, fmt.Errorf("read whose output it is: %w", err)
 	}

@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
 	"golang.org/x/sync/errgroup"
@@ -18,7 +19,6 @@ const (
 	redialFirst   = 50 * time.Millisecond
 	redialLast    = 5 * time.Second
 	openLimit     = 30 * time.Second
-	greetingLimit = 30 * time.Second
 	farewellLimit = time.Second
 )
 
@@ -84,23 +84,15 @@ func (s *Spool) sendOver(ctx context.Context, open func(context.Context) (stagin
 
 // send speaks the output protocol on one stream: nil when the sink has all.
 func (s *Spool) send(ctx context.Context, stream staging.Stream) error {
-	w := staging.Watch(ctx, stream, greetingLimit)
-	defer w.Stop()
-	if err := wire.WriteFrame(stream, &s.key); err != nil {
-		return w.Cause(err)
-	}
-	resume, err := wire.ReadAs[*wire.Resume](stream, 1<<10)
+	resume, err := transport.Exchange[wire.Resume](ctx, stream, wire.StreamOutput, &s.key)
 	if err != nil {
-		return w.Cause(err)
+		return err
 	}
 	if resume.Refused {
 		return fmt.Errorf("output of worker %d, attempt %d: %w", s.key.Rank, s.key.Attempt, staging.ErrSuperseded)
 	}
 	if err := s.ack(resume.Offset); err != nil {
 		return err
-	}
-	if !w.Pause() {
-		return w.Cause(errors.New("greeting took too long"))
 	}
 
 	limit := int64(math.MaxInt64) // where this stream ends
@@ -156,10 +148,7 @@ func (s *Spool) send(ctx context.Context, stream staging.Stream) error {
 			}
 		}
 	})
-	if err := g.Wait(); err != nil {
-		return w.Cause(err)
-	}
-	return nil
+	return g.Wait()
 }
 
 // farewell lets the sink end the stream, so that closing it here does not take

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
 )
@@ -52,13 +53,12 @@ func New() *Node {
 // Serve answers a swarm stream until it ends, and closes it. Granted reports whether the peer holds a grant of a job
 // that this node manages.
 func (n *Node) Serve(ctx context.Context, s staging.Stream, from Peer, granted func(wire.JobID) bool) error {
-	w := staging.Watch(ctx, s, silence)
-	defer w.Stop()
-	join, err := read[*wire.SwarmJoin](s)
+	defer s.Close()
+	defer context.AfterFunc(ctx, func() { s.Close() })()
+	join, err := transport.ReadRequest[wire.SwarmJoin](ctx, s, wire.StreamSwarm)
 	if err != nil {
 		return err
 	}
-	w.Pause()
 	n.mu.Lock()
 	m, job := n.members[key{join.Job, join.Root}], n.jobs[join.Job]
 	limit, remote := n.limits[from.Site]

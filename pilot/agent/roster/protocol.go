@@ -13,9 +13,7 @@ import (
 )
 
 const (
-	helloTimeout = 20 * time.Second
-	maxHello     = 512 // bytes
-	maxEntries   = 256 // in an update
+	maxEntries = 256 // in an update
 
 	// Updates are apart by some multiple of what it costs to make one for each pilot, so that in a large job
 	// each tells of many changes. New workers wait for them.
@@ -49,18 +47,12 @@ type entry struct {
 }
 
 // Serve sends a pilot the table of a job that this node manages, and its changes.
-func (n *Node) Serve(ctx context.Context, s *transport.Stream) {
+func (n *Node) Serve(ctx context.Context, s *transport.Stream, h *hello) {
 	defer s.Reset()
-	var h hello
-	_ = s.SetReadDeadline(time.Now().Add(helloTimeout))
-	if wire.ReadValue(s, maxHello, &h) != nil {
-		return
-	}
 	j := n.Job(h.Job)
-	if j == nil || j.Primary() != j.Self() || !j.greet(s.Peer().ID, h) {
+	if j == nil || j.Primary() != j.Self() || !j.greet(s.Peer().ID, *h) {
 		return
 	}
-	_ = s.SetReadDeadline(time.Time{})
 	ctx, cancel := context.WithCancel(ctx)
 	defer context.AfterFunc(j.life, s.Reset)()
 	sent := make(chan struct{})
@@ -147,11 +139,10 @@ func (j *Job) follow(ctx context.Context, primary wire.NodeID, host string) {
 		return
 	}
 	for wait := retryFirst; ctx.Err() == nil; wait = min(2*wait, retryMost) {
-		if s, err := j.ep.OpenStream(ctx, primary, wire.StreamRoster); err == nil {
+		s, err := transport.Send(ctx, j.ep, primary, wire.StreamRoster, &h)
+		if err == nil {
 			stop := context.AfterFunc(ctx, s.Reset)
-			if wire.WriteValue(s, h) == nil {
-				j.receive(s)
-			}
+			j.receive(s)
 			stop()
 			s.Reset()
 		}

@@ -1,0 +1,171 @@
+package transport
+
+import (
+	"slices"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// A streamRule states who may open one kind of stream, and the limits of its first exchange.
+type streamRule struct {
+	// callers are the roles that may open the stream. The endpoint resets a stream from any
+	// other role before its handler runs.
+	callers []wire.Role
+	// bulk is set for streams that carry much data. They use a bulk carrier or take credit.
+	bulk bool
+
+	maxRequest     int           // size of the request in bytes; zero means wire.MaxFrame
+	maxReply       int           // size of one reply in bytes; zero means wire.MaxFrame
+	requestTimeout time.Duration // how long the handler waits for the request
+	replyTimeout   time.Duration // how long the caller waits for one reply; zero leaves it to the caller's context
+}
+
+// The groups of callers.
+var (
+	launchers = []wire.Role{wire.RoleLauncher}
+	hubs      = []wire.Role{wire.RoleHub}
+	members   = []wire.Role{wire.RolePilot, wire.RoleHub, wire.RoleLauncher}
+)
+
+// streamRules has a row for every kind of stream that a [Handler] may serve. [New] rejects a
+// handler for any other kind.
+//
+// Where the right to call depends on the request, such as a grant for the job that it names,
+// the row admits all members and its comment names the check that the handler makes.
+var streamRules = map[wire.StreamKind]streamRule{
+	wire.StreamLog: {
+		callers:        launchers,
+		bulk:           true,
+		maxRequest:     16,
+		maxReply:       wire.MaxLog + 16,
+		requestTimeout: 10 * time.Second,
+		replyTimeout:   2 * time.Minute,
+	},
+	wire.StreamDial: {
+		callers:        launchers,
+		bulk:           true,
+		maxRequest:     1 << 10,
+		requestTimeout: 10 * time.Second,
+		replyTimeout:   2 * time.Minute,
+	},
+	wire.StreamListen: {
+		callers:        launchers,
+		maxRequest:     1 << 10,
+		requestTimeout: 10 * time.Second,
+		replyTimeout:   2 * time.Minute,
+	},
+	wire.StreamGrow: {
+		callers:        launchers,
+		requestTimeout: 10 * time.Second,
+		replyTimeout:   5 * time.Minute, // the hub first waits for a running scheduler command
+	},
+	wire.StreamExport: {
+		callers:        launchers,
+		requestTimeout: 10 * time.Second,
+		replyTimeout:   10 * time.Second,
+	},
+	// The hub must be appointed to manage the job.
+	wire.StreamStock: {
+		callers:        hubs,
+		maxRequest:     8 << 10,
+		requestTimeout: 10 * time.Second,
+		replyTimeout:   10 * time.Minute, // the launcher may have to download packages or read large files
+	},
+	// The caller must be a pilot of the hub's site.
+	wire.StreamHandover: {
+		callers:        members,
+		requestTimeout: 10 * time.Second,
+	},
+	// The caller must be the job's primary, or a pilot of the hub's site.
+	wire.StreamStay: {
+		callers:        members,
+		requestTimeout: 5 * time.Minute,
+		replyTimeout:   5 * time.Minute, // a hub may have to fetch the results first
+	},
+	// The caller must have the right to read the job's files. This holds for the next two as well.
+	wire.StreamPackages: {
+		callers:        members,
+		requestTimeout: time.Minute,
+		replyTimeout:   time.Minute,
+	},
+	wire.StreamFetch: {
+		callers: members,
+		bulk:    true,
+	},
+	wire.StreamSwarm: {
+		callers:        members,
+		bulk:           true,
+		maxRequest:     32 << 10,
+		requestTimeout: 30 * time.Second,
+	},
+	// The caller must know the secret ticket of the version.
+	wire.StreamReplica: {
+		callers: members,
+		bulk:    true,
+	},
+	// Only a launcher may give orders. Other requests need a running attempt or a depot's ticket.
+	wire.StreamVersions: {
+		callers:        members,
+		maxRequest:     wire.MaxVersionCall,
+		requestTimeout: 30 * time.Second,
+	},
+	// The caller must have been granted workers of the job.
+	wire.StreamRoster: {
+		callers:        members,
+		maxRequest:     512,
+		requestTimeout: 20 * time.Second,
+	},
+	// The caller must run the attempt that it names. This holds for the next three as well.
+	wire.StreamOutput: {
+		callers:        members,
+		bulk:           true,
+		maxRequest:     1 << 10,
+		maxReply:       1 << 10,
+		requestTimeout: 30 * time.Second,
+		replyTimeout:   30 * time.Second,
+	},
+	wire.StreamNetwork: {
+		callers:        members,
+		bulk:           true,
+		maxRequest:     256,
+		maxReply:       16,
+		requestTimeout: 20 * time.Second,
+	},
+	wire.StreamChannel: {
+		callers:        members,
+		bulk:           true,
+		maxRequest:     4 << 10,
+		requestTimeout: time.Minute,
+	},
+	wire.StreamInputs: {
+		callers:        members,
+		maxRequest:     4 << 10,
+		requestTimeout: time.Minute,
+		replyTimeout:   time.Minute,
+	},
+	// Each operation has its own callers; see package pilot/access.
+	wire.StreamAccess: {
+		callers:        members,
+		bulk:           true,
+		maxRequest:     4 * wire.MaxReason,
+		maxReply:       4 * wire.MaxReason,
+		requestTimeout: time.Minute,
+		replyTimeout:   time.Minute,
+	},
+	// The endpoint serves this kind itself, unless a test replaces the handler.
+	wire.StreamReach: {
+		callers: members,
+	},
+}
+
+// MayOpen reports whether a node with the given role may open a stream of the given kind
+// to a [Handler].
+func MayOpen(role wire.Role, kind wire.StreamKind) bool {
+	return slices.Contains(streamRules[kind].callers, role)
+}
+
+// isBulk reports whether a kind of stream carries much data.
+func isBulk(kind wire.StreamKind) bool {
+	return kind == wire.StreamStripe || streamRules[kind].bulk
+}
