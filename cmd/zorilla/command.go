@@ -15,15 +15,15 @@ import (
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/gat/shellquote"
-	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/command"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
 // setCommand gives a job its program: what the words of COMMAND mean.
-func setCommand(j *runner.Job, words []string, script *scriptFile) (*command.Command, error) {
+func setCommand(j *workload.Job, words []string, script *scriptFile) (*command.Command, error) {
 	if script != nil {
 		return script.setCommand(j, words), nil
 	}
@@ -41,9 +41,9 @@ func setCommand(j *runner.Job, words []string, script *scriptFile) (*command.Com
 }
 
 // useCommand gives a job a command that was read, and the name by which the user knows it.
-func useCommand(j *runner.Job, c *command.Command, name string) {
+func useCommand(j *workload.Job, c *command.Command, name string) {
 	j.App, j.Args, j.Name = c.App, c.Args, name
-	j.JVMOpts = append(c.JVMOpts, j.JVMOpts...)
+	j.JVM = append(c.JVMOpts, j.JVM...)
 	if c.Site {
 		j.Runtime = "command"
 	}
@@ -53,7 +53,7 @@ func useCommand(j *runner.Job, c *command.Command, name string) {
 }
 
 // checkHere finds a program missing that this machine is to have, where no other site is used.
-func checkHere(j runner.Job, list []*sites.Site) error {
+func checkHere(j workload.Job, list []*sites.Site) error {
 	elsewhere := func(s *sites.Site) bool { return !s.Local() || len(s.Setup) > 0 }
 	if j.Runtime != "command" || j.Packages != nil && command.Packaged(j.App) || slices.ContainsFunc(list, elsewhere) {
 		return nil
@@ -65,7 +65,7 @@ func checkHere(j runner.Job, list []*sites.Site) error {
 }
 
 // setOnce decides whether the command runs in worker 0 alone, and starts processes in the others.
-func setOnce(c *cli.Context, j *runner.Job, cmd *command.Command, script *scriptFile) error {
+func setOnce(c *cli.Context, j *workload.Job, cmd *command.Command, script *scriptFile) error {
 	hosts := script != nil && script.Hosts > 1
 	switch {
 	case j.Sweep != nil && hosts && script.Scheduler == wire.Slurm && !c.IsSet("each") && !c.IsSet("grid"):
@@ -131,7 +131,7 @@ func checkMPI(c *command.Command, workers int, before, typed []string) error {
 // for our own, else a regular file that our own comes from. What closes a file that was
 // opened for it is returned. A pipe has to be named: a program started from a script has
 // some pipe or other, which may never end.
-func setStdin(j *runner.Job, name string) (io.Closer, error) {
+func setStdin(j *workload.Job, name string) (io.Closer, error) {
 	nothing := io.NopCloser(nil)
 	if name != "" && name != "-" {
 		if info, err := os.Stat(name); err != nil || info.Mode().IsRegular() {
@@ -157,7 +157,7 @@ func setStdin(j *runner.Job, name string) (io.Closer, error) {
 
 // stdinIgnored reports whether somebody pipes something into this program that the workers
 // are not given.
-func stdinIgnored(j runner.Job) bool {
+func stdinIgnored(j workload.Job) bool {
 	if j.Stdin != "" || j.StdinFrom != nil {
 		return false
 	}

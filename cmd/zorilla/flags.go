@@ -21,6 +21,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/command"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
@@ -35,7 +36,7 @@ const maxCores = 1 << 16
 
 // wanted turns the command line into a job and its options. All its errors are
 // the user's. In is the session that the job runs in, if any.
-func wanted(c *cli.Context, in *runningSession) (cfg runner.Config, job runner.Job, opts runner.Options, err error) {
+func wanted(c *cli.Context, in *runningSession) (cfg runner.Config, job workload.Job, opts runner.Options, err error) {
 	onEnd, err := takeOnEnd(c)
 	if err != nil {
 		return cfg, job, opts, err
@@ -49,13 +50,13 @@ func wanted(c *cli.Context, in *runningSession) (cfg runner.Config, job runner.J
 		return cfg, job, opts, err
 	}
 	cfg, err = optionsOf(c)
-	opts.Version, opts.Command = cfg.Version, cfg.Command
-	opts.Out, opts.InPlace, opts.OnEnd = c.String("out"), inplace.Asked(c.String("out")), onEnd
-	if opts.InPlace {
-		opts.Out = ""
+	opts.Version, job.CommandLine = cfg.Version, cfg.Command
+	job.Out, job.InPlace, job.OnEnd = c.String("out"), inplace.Asked(c.String("out")), onEnd
+	if job.InPlace {
+		job.Out = ""
 	}
 	if a, ok := c.Context.Value(againKey{}).(*again); ok {
-		opts.Out, opts.Saved = job.Record.Out, a.saved
+		job.Out, opts.Saved = job.Record.Out, a.saved
 	}
 	if a, ok := c.Context.Value(againKey{}).(*again); ok && a.session != nil {
 		inKilledSession(c, a.session, &job, &cfg)
@@ -65,19 +66,19 @@ func wanted(c *cli.Context, in *runningSession) (cfg runner.Config, job runner.J
 	if err != nil {
 		return cfg, job, opts, &usageError{err, ""}
 	}
-	opts.Warnings = notes
+	job.Warnings = notes
 	if script != nil {
-		opts.Remarks, opts.Warnings = script.notes, append(opts.Warnings, script.warnings...)
+		job.Remarks, job.Warnings = script.notes, append(job.Warnings, script.warnings...)
 	}
 	if in != nil {
-		opts.Remarks = append(opts.Remarks, adoptSizes(c, in.info, &job))
+		job.Remarks = append(job.Remarks, adoptSizes(c, in.info, &job))
 	}
 	return cfg, job, opts, nil
 }
 
 // readJob reads what is to be run, and returns warnings about it. The script is nil unless the
 // command is a job script. A sweep that is taken over is the job that its first launcher has read.
-func readJob(c *cli.Context, list []*sites.Site) (job runner.Job, script *scriptFile, warnings []string, err error) {
+func readJob(c *cli.Context, list []*sites.Site) (job workload.Job, script *scriptFile, warnings []string, err error) {
 	if a, ok := c.Context.Value(againKey{}).(*again); ok && a.saved != nil {
 		job = a.saved.Job
 		err = readSweep(c, &job, nil)
@@ -123,7 +124,7 @@ func noEmptyFlags(c *cli.Context) error {
 }
 
 // readSize checks the numbers that a job has, and reads the rest of what a worker needs.
-func readSize(c *cli.Context, j *runner.Job) (err error) {
+func readSize(c *cli.Context, j *workload.Job) (err error) {
 	switch {
 	case j.Sweep == nil && (j.Workers < 1 || j.Workers > maxWorkers):
 		return fmt.Errorf("-n %d: want 1 to %d workers", j.Workers, maxWorkers)
@@ -145,21 +146,17 @@ func readSize(c *cli.Context, j *runner.Job) (err error) {
 }
 
 // jobOf reads what is to be run. Script is nil unless that is a job script.
-func jobOf(c *cli.Context, script *scriptFile) (runner.Job, *command.Command, error) {
+func jobOf(c *cli.Context, script *scriptFile) (workload.Job, *command.Command, error) {
 	helpName := c.Command.HelpName
-	j := runner.Job{
-		Workers: c.Int("workers"),
-		Min:     c.Int("min"),
-		Outputs: c.StringSlice("output"),
-		Stdin:   c.String("stdin"),
-		Cores:   c.Int("cores"),
-		GPUs:    c.Int("gpus"),
-		Retries: c.Int("retries"),
-		Runtime: c.String("runtime"),
-		JVMOpts: c.StringSlice("jvm-opt"),
-
-		Live:       c.StringSlice("live"),
-		Checkpoint: c.StringSlice("checkpoint"),
+	j := workload.Job{
+		Workers:       c.Int("workers"),
+		Min:           c.Int("min"),
+		WorkerOptions: wire.WorkerOptions{Outputs: c.StringSlice("output"), JVM: c.StringSlice("jvm-opt"), Live: c.StringSlice("live"), Checkpoint: c.StringSlice("checkpoint")},
+		Stdin:         c.String("stdin"),
+		Cores:         c.Int("cores"),
+		GPUs:          c.Int("gpus"),
+		Retries:       c.Int("retries"),
+		Runtime:       c.String("runtime"),
 	}
 	if err := noEmptyFlags(c); err != nil {
 		return j, nil, err
@@ -241,7 +238,7 @@ func jobOf(c *cli.Context, script *scriptFile) (runner.Job, *command.Command, er
 	} else {
 		j.Stdin = ""
 	}
-	wanted := runner.PackageQuery{Command: append([]string{j.App}, j.Args...), Calls: cmd.Calls(), Starts: append(cmd.Programs(), j.Name), Choice: c.String("packages"), Build: c.Bool("build")}
+	wanted := workload.PackageQuery{Command: append([]string{j.App}, j.Args...), Calls: cmd.Calls(), Starts: append(cmd.Programs(), j.Name), Choice: c.String("packages"), Build: c.Bool("build")}
 	if j.Project != nil {
 		wanted.Root, wanted.Dir = j.Project.Root, filepath.Join(j.Project.Root, filepath.FromSlash(j.Project.Dir))
 	}
@@ -256,7 +253,7 @@ func jobOf(c *cli.Context, script *scriptFile) (runner.Job, *command.Command, er
 }
 
 // inputOf reads SRC[:DST[:ro]].
-func inputOf(s string) (runner.Input, error) {
+func inputOf(s string) (workload.Input, error) {
 	if rest, ok := strings.CutSuffix(s, ":ro"); ok && !exists(s) && !exists(rest) {
 		in, err := inputOf(rest)
 		if in.ReadOnly = true; err == nil && (strings.HasSuffix(in.Dst, "/") || filepath.Clean(in.Dst) == ".") {
@@ -267,7 +264,7 @@ func inputOf(s string) (runner.Input, error) {
 	if name, _, ok := strings.Cut(s, ":/"); ok && name != "" && !strings.ContainsAny(name, "/:") && filepath.VolumeName(s) == "" && !exists(s) && !exists(name) {
 		return awayInputOf(s)
 	}
-	in := runner.Input{Src: s}
+	in := workload.Input{Src: s}
 	if _, err := os.Lstat(s); err != nil {
 		// A colon may be part of the file's name, so that goes first.
 		if i := strings.LastIndexByte(s, ':'); i > 0 {
@@ -292,7 +289,7 @@ func inputOf(s string) (runner.Input, error) {
 var urlInput = lazyregexp.New(`^(https?://[^#]+)#sha256=([0-9a-fA-F]{64})(?::(.+))?$`)
 
 // awayInputOf reads SITE:/PATH[:DST] or URL#sha256=DIGEST[:DST].
-func awayInputOf(s string) (in runner.Input, err error) {
+func awayInputOf(s string) (in workload.Input, err error) {
 	site, rest, _ := strings.Cut(s, ":")
 	var name string
 	switch m := urlInput.FindStringSubmatch(s); {

@@ -4,12 +4,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
 func TestInputsAway(t *testing.T) {
 	sum := strings.Repeat("ab", 32)
-	for typed, want := range map[string]runner.Input{
+	for typed, want := range map[string]workload.Input{
 		"das:/data/x/":                              {Site: "das", Src: "/data/x/", Dst: "x"},
 		"das:/data/x:in/":                           {Site: "das", Src: "/data/x", Dst: "in/x"},
 		"das:/data/x:y:ro":                          {Site: "das", Src: "/data/x", Dst: "y", ReadOnly: true},

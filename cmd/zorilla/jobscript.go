@@ -12,8 +12,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/zorilla-grid/zorilla/launcher/format"
-	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/command"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
@@ -43,7 +43,7 @@ func readScript(c *cli.Context, list []*sites.Site) (*scriptFile, error) {
 	if wantedTasks(c).Any() {
 		flags.Set = append(flags.Set, jobscript.FlagArray)
 	}
-	text := command.ScriptText(locateProgram(&runner.Job{}, []string{file}, c.String("dir"))[0])
+	text := command.ScriptText(locateProgram(&workload.Job{}, []string{file}, c.String("dir"))[0])
 	kinds := jobscript.Read(text, flags)
 	if len(kinds) == 0 || c.String("runtime") != "auto" {
 		return nil, nil
@@ -67,7 +67,7 @@ type refusedScript struct {
 }
 
 // setCommand gives a job the script as its program.
-func (s *scriptFile) setCommand(j *runner.Job, argv []string) *command.Command {
+func (s *scriptFile) setCommand(j *workload.Job, argv []string) *command.Command {
 	c := command.JobScript(argv, s.text, s.Shell)
 	useCommand(j, c, s.file)
 	dir := s.Dir
@@ -84,7 +84,7 @@ func (s *scriptFile) tasksError(err error) error {
 }
 
 // apply gives a job, which has all that the command line says, what the script asks for.
-func (s *scriptFile) apply(c *cli.Context, j *runner.Job) error {
+func (s *scriptFile) apply(c *cli.Context, j *workload.Job) error {
 	j.Script = s.Script
 	j.Cores, j.GPUs = s.Cores, s.GPUs
 	s.Memory, s.Walltime = cmp.Or(j.Memory, s.Memory), cmp.Or(j.Walltime, s.Walltime)
@@ -127,7 +127,7 @@ func arrayOf(sweep *tasks.Sweep) wire.Array {
 
 // placeFiles decides where the script starts and where its output files are. These are always in
 // the worker's directory, from which they come home.
-func (s *scriptFile) placeFiles(j *runner.Job) {
+func (s *scriptFile) placeFiles(j *workload.Job) {
 	start := "." // in the worker's directory
 	inside := func(file string) (string, bool) { return path.Clean(file), filepath.IsLocal(file) && file[0] != '~' }
 	if j.Project != nil {
@@ -172,7 +172,7 @@ func (s *scriptFile) warn(format string, args ...any) {
 }
 
 // sendVariables has the variables go along that the script reads.
-func (s *scriptFile) sendVariables(j *runner.Job) {
+func (s *scriptFile) sendVariables(j *workload.Job) {
 	v := s.Choose(s.used.Variables, func(name string) (string, bool) {
 		if slices.ContainsFunc(j.Env, func(kv string) bool { return strings.HasPrefix(kv, name+"=") }) {
 			return "", false

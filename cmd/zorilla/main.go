@@ -1,7 +1,7 @@
 // Command zorilla makes one computer of the machines you can log in to, for as
 // long as an experiment lasts.
 //
-// It turns flags into a [runner.Job], prints the events of the run, and ends
+// It turns flags into a [workload.Job], prints the events of the run, and ends
 // with the exit status that the run deserves; everything else is done by
 // package launcher. Under the name zorilla-pilot it is the agent that runs on
 // the machines, so that the local site needs no other program.

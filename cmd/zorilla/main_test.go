@@ -26,6 +26,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/slurm/commands"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/pilot"
 )
 
@@ -238,7 +239,7 @@ func TestExampleDialects(t *testing.T) {
 				t.Fatalf("%d dialects and %d sites, want one of each", len(file.Dialects), len(file.List))
 			}
 			app := filepath.Join("..", "..", "examples", "hello", "hello.sh")
-			p, err := runner.PlanRun(t.Context(), runner.Config{Sites: file.List, Access: sites.Access{Backends: backends}}, runner.Job{App: app, Workers: 1}, runner.Options{})
+			p, err := runner.PlanRun(t.Context(), runner.Config{Sites: file.List, Access: sites.Access{Backends: backends}}, workload.Job{App: app, Workers: 1}, runner.Options{})
 			if err != nil {
 				t.Fatal(err)
 			}

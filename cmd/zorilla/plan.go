@@ -60,7 +60,7 @@ func showPlan(c *cli.Context, stdout *os.File) error {
 	if in, err := chosenSession(c); err != nil {
 		return err
 	} else if in != nil {
-		opts.Remarks = append(opts.Remarks, fmt.Sprintf("it would run in session %s, which has %s; the sites here are those of --new", in.Name, slotsText(in.info)))
+		job.Remarks = append(job.Remarks, fmt.Sprintf("it would run in session %s, which has %s; the sites here are those of --new", in.Name, slotsText(in.info)))
 	}
 	p, err := runner.PlanRun(c.Context, cfg, job, opts)
 	if err != nil {

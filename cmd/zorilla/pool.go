@@ -19,6 +19,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
 )
@@ -57,7 +58,7 @@ func servePool(c *cli.Context, stdout, stderr *os.File) error {
 		}
 	}
 	pool := &python.Pool{Run: session.Run, Info: session.Info, Events: poolPrinter(c, stderr, info.Name == info.Run),
-		Job: func(env []string) (runner.Job, error) { return poolJob(c, info, env) }}
+		Job: func(env []string) (workload.Job, error) { return poolJob(c, info, env) }}
 	return pool.Serve(ctx, os.Stdin, stdout)
 }
 
@@ -71,7 +72,7 @@ func askAsForSweep(c *cli.Context) error {
 }
 
 // poolJob returns the job of a pool's workers. Set are the variables that the Python program has set.
-func poolJob(c *cli.Context, info runner.Info, set []string) (runner.Job, error) {
+func poolJob(c *cli.Context, info runner.Info, set []string) (workload.Job, error) {
 	job, _, err := jobOf(c, nil)
 	if err != nil {
 		return job, err

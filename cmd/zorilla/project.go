@@ -9,7 +9,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/shellquote"
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/command"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
@@ -17,7 +17,7 @@ import (
 
 // takeProject decides what of this machine's files goes along with a command. Dir is what
 // --dir says.
-func takeProject(j *runner.Job, c *command.Command, script *scriptFile, dir string) error {
+func takeProject(j *workload.Job, c *command.Command, script *scriptFile, dir string) error {
 	if dir == "none" {
 		takeScript(j, c)
 		return nil
@@ -64,7 +64,7 @@ func takeProject(j *runner.Job, c *command.Command, script *scriptFile, dir stri
 
 // unsentVariables returns the variables of environ, as K=V, that a job neither sends nor
 // withholds on purpose. It omits those that describe this machine.
-func unsentVariables(j *runner.Job, environ []string) []string {
+func unsentVariables(j *workload.Job, environ []string) []string {
 	settled := j.Env
 	if j.Script != nil {
 		settled = slices.Concat(j.Env, j.Script.Defaults, j.Script.Withheld)
@@ -82,7 +82,7 @@ func unsentVariables(j *runner.Job, environ []string) []string {
 
 // locateProgram returns the words of a command so that its program is found: that may be in the
 // directory that --dir names, or differ from task to task.
-func locateProgram(j *runner.Job, words []string, dir string) []string {
+func locateProgram(j *workload.Job, words []string, dir string) []string {
 	if j.Sweep != nil && j.Sweep.HasPlace(words[0]) && !strings.ContainsAny(words[0], " \t\n|;&<>=") {
 		return append([]string{"env"}, words...)
 	}
@@ -99,15 +99,15 @@ func locateProgram(j *runner.Job, words []string, dir string) []string {
 }
 
 // takeScript brings a script along that goes without its directory.
-func takeScript(j *runner.Job, c *command.Command) {
+func takeScript(j *workload.Job, c *command.Command) {
 	i := slices.Index(j.Args, c.Script)
-	if !c.Site || c.Script == "" || i < 0 || slices.ContainsFunc(j.Inputs, func(in runner.Input) bool { return in.Src == c.Script }) {
+	if !c.Site || c.Script == "" || i < 0 || slices.ContainsFunc(j.Inputs, func(in workload.Input) bool { return in.Src == c.Script }) {
 		return
 	}
 	if !filepath.IsLocal(c.Script) {
 		j.Args[i] = filepath.Base(c.Script)
 	}
-	j.Inputs = append(j.Inputs, runner.Input{Src: c.Script, Dst: filepath.Clean(j.Args[i])})
+	j.Inputs = append(j.Inputs, workload.Input{Src: c.Script, Dst: filepath.Clean(j.Args[i])})
 }
 
 // ownDirs returns where zorilla has its state and its cache.
@@ -123,7 +123,7 @@ func ownDirs() (dirs []string) {
 
 // notSent returns the flags that bring the files which are here, which a failed program had
 // named, and which it was not given. Python names a module without its ending.
-func notSent(j runner.Job, text []byte) (flags []string) {
+func notSent(j workload.Job, text []byte) (flags []string) {
 	words := bytes.FieldsFunc(text, func(r rune) bool { return strings.ContainsRune(" \t\r\n\"'`:;,()[]<>=‘’", r) })
 	for _, w := range words {
 		for _, name := range []string{string(w), string(w) + ".py"} {
@@ -150,8 +150,8 @@ func notSent(j runner.Job, text []byte) (flags []string) {
 }
 
 // sent reports whether a file of this directory, or a directory it is in, was an input.
-func sent(j runner.Job, name string) bool {
-	return slices.ContainsFunc(j.Inputs, func(in runner.Input) bool {
+func sent(j workload.Job, name string) bool {
+	return slices.ContainsFunc(j.Inputs, func(in workload.Input) bool {
 		rel, err := filepath.Rel(in.Src, name)
 		return err == nil && filepath.IsLocal(rel)
 	})

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
 func TestNotSent(t *testing.T) {
@@ -20,17 +20,17 @@ func TestNotSent(t *testing.T) {
 	}
 	for _, tt := range []struct {
 		text   string
-		inputs []runner.Input
+		inputs []workload.Input
 		want   []string
 	}{
 		{"cat: data.csv: No such file or directory\ncat: data.csv: No such file or directory\n", nil, []string{"--input data.csv"}},
 		{"File \"./app\", line 2\nModuleNotFoundError: No module named 'helper'\n", nil, []string{"--input helper.py"}},
 		{"open ./in/x: no such file", nil, []string{"--input in/x:in/x"}},
-		{"open in/x, data.csv", []runner.Input{{Src: "in"}, {Src: "data.csv"}}, nil},
-		{"open in/x", []runner.Input{{Src: "."}}, nil},
+		{"open in/x, data.csv", []workload.Input{{Src: "in"}, {Src: "data.csv"}}, nil},
+		{"open in/x", []workload.Input{{Src: "."}}, nil},
 		{". .. / /etc/passwd ../x nothing here", nil, nil},
 	} {
-		if got := notSent(runner.Job{App: "./app", Inputs: tt.inputs}, []byte(tt.text)); !slices.Equal(got, tt.want) {
+		if got := notSent(workload.Job{App: "./app", Inputs: tt.inputs}, []byte(tt.text)); !slices.Equal(got, tt.want) {
 			t.Errorf("notSent(%q) = %q, want %q", tt.text, got, tt.want)
 		}
 	}

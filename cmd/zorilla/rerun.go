@@ -13,6 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
 func rerunCommand(stdout, stderr *os.File) *cli.Command {
@@ -100,7 +101,7 @@ func rerun(c *cli.Context, stdout, stderr *os.File) error {
 // again is the sweep of which a run does the rest.
 type again struct {
 	run    string
-	record *runner.SweepRecord
+	record *workload.SweepRecord
 	same   bool         // with the files that it had
 	onEnd  string       // empty: the one that it had
 	paid   bool         // --max-cost was given again

@@ -14,6 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
@@ -217,7 +218,7 @@ func run(c *cli.Context, stdout, stderr *os.File) error {
 		return showPlan(c, stdout)
 	}
 	view := viewOf(c)
-	var job runner.Job
+	var job workload.Job
 	var cfg runner.Config
 	var opts runner.Options
 	in, err := chosenSession(c)
@@ -253,7 +254,7 @@ func run(c *cli.Context, stdout, stderr *os.File) error {
 	})
 	cfg.Ask = asker.Ask
 	opts.Notes = printer.Notes
-	opts.Unseen = printer.HidesTasks()
+	job.Unseen = printer.HidesTasks()
 	ignored := false
 	tellIgnored := func() {
 		if !ignored && stdinIgnored(job) {
@@ -270,7 +271,7 @@ func run(c *cli.Context, stdout, stderr *os.File) error {
 	}
 	screen.Start()
 
-	launch := func(ctx context.Context, job runner.Job, opts runner.Options, stop runner.Stopper) runner.Result {
+	launch := func(ctx context.Context, job workload.Job, opts runner.Options, stop runner.Stopper) runner.Result {
 		return runner.Run(ctx, cfg, job, opts, stop)
 	}
 	if in != nil {

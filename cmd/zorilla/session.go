@@ -16,6 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/daemon"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
 // ofTheSession are the flags of run that describe machines. A session that is up has its own.
@@ -43,7 +44,7 @@ func flagsNamed(flags []cli.Flag, names ...string) []cli.Flag {
 
 // machinesWanted reads [machineFlags]. All its errors are the user's.
 func machinesWanted(c *cli.Context) (opts runner.Config, err error) {
-	size := runner.Job{Workers: c.Int("workers"), Cores: c.Int("cores"), GPUs: c.Int("gpus")}
+	size := workload.Job{Workers: c.Int("workers"), Cores: c.Int("cores"), GPUs: c.Int("gpus")}
 	if err = cmp.Or(noEmptyFlags(c), readSize(c, &size)); err == nil {
 		opts, err = optionsOf(c)
 	}
@@ -98,7 +99,7 @@ func chosenSession(c *cli.Context) (*runningSession, error) {
 }
 
 // adoptSizes gives a job the sizes of the session that it does not name itself, and returns what to tell of it.
-func adoptSizes(c *cli.Context, info runner.Info, job *runner.Job) string {
+func adoptSizes(c *cli.Context, info runner.Info, job *workload.Job) string {
 	text := fmt.Sprintf("in session %s", info.Name)
 	if job.Script == nil && !c.IsSet("cores") && info.Cores > 0 {
 		job.Cores = info.Cores
@@ -135,7 +136,7 @@ func (s *runningSession) redial(ask record.AskFunc, say func(string, ...any)) (s
 
 // A jobSession runs the jobs of one command.
 type jobSession struct {
-	Run   func(context.Context, runner.Job, runner.Options, runner.Stopper) runner.Result
+	Run   func(context.Context, workload.Job, runner.Options, runner.Stopper) runner.Result
 	Info  func(context.Context) (runner.Info, error)
 	Close func() // ends a session of the command's own
 }

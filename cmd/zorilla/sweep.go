@@ -14,7 +14,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/help"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
-	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/command"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 )
@@ -33,7 +33,7 @@ func sweepFlags() []cli.Flag {
 var parallelPlace = lazyregexp.New(`\{(\.|/|//|/\.)\}`)
 
 // setSweep gives a sweep its command, with places for the values.
-func setSweep(c *cli.Context, j *runner.Job, command *command.Command) error {
+func setSweep(c *cli.Context, j *workload.Job, command *command.Command) error {
 	if j.Sweep == nil {
 		return nil
 	}
@@ -55,7 +55,7 @@ func setSweep(c *cli.Context, j *runner.Job, command *command.Command) error {
 }
 
 // readSweep makes a job a sweep if flags say so, or its job script, which may be nil.
-func readSweep(c *cli.Context, j *runner.Job, script *scriptFile) error {
+func readSweep(c *cli.Context, j *workload.Job, script *scriptFile) error {
 	if a, ok := c.Context.Value(againKey{}).(*again); ok {
 		j.Sweep, j.Record, j.Again, j.Same = a.record.Sweep, *a.record, a.run, a.same
 		j.Resume = a.attach != nil

@@ -14,6 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/daemon"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
 // errTaken says that another terminal was quicker to take a run over.
@@ -131,7 +132,7 @@ func machinesOfKilledSession(c *cli.Context, state *record.State, sweep record.R
 }
 
 // inKilledSession gives a sweep that is taken over the sites and sizes of its session.
-func inKilledSession(c *cli.Context, of *runner.Config, job *runner.Job, opts *runner.Config) {
+func inKilledSession(c *cli.Context, of *runner.Config, job *workload.Job, opts *runner.Config) {
 	opts.Killed, opts.Sites, opts.Backends = of.Killed, of.Sites, of.Backends
 	opts.Size = of.Size
 	opts.Lease, opts.Pilot, opts.UploadLimit = of.Lease, of.Pilot, of.UploadLimit

@@ -16,7 +16,8 @@ import (
 	"github.com/zorilla-grid/zorilla/examples/firstcapture/steal"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/jel"
 )
 
@@ -74,8 +75,8 @@ func TestMixedRunSurvivesItsLeader(t *testing.T) {
 		t.Run(successor, func(t *testing.T) {
 			t.Parallel()
 			b, gates := e2e.NewBench(t, nil), t.TempDir()
-			x := b.Start(runner.Job{App: b.Script(mixedJob), Args: boards, Workers: 3, Retries: 1,
-				Env: []string{"GATES=" + gates, "CLASSES=" + classes, "FIRSTCAPTURE=" + self}}, "[site.here]\nurl = \"local:\"\nslots = 3\n", nil)
+			x := b.Start(workload.Job{App: b.Script(mixedJob), Args: boards, Workers: 3, Retries: 1,
+				WorkerOptions: wire.WorkerOptions{Env: []string{"GATES=" + gates, "CLASSES=" + classes, "FIRSTCAPTURE=" + self}}}, "[site.here]\nurl = \"local:\"\nslots = 3\n", nil)
 			said := x.Await("rank 0's pool", time.Minute, func(e record.Event) bool { _, ok := e.Data.(record.OutputWritten); return ok })
 			url, tokenFile, _ := strings.Cut(strings.TrimSpace(string(said.Data.(record.OutputWritten).Data)), " ")
 			pool, err := jel.OpenAt(url, tokenFile)

@@ -22,6 +22,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/check"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
 // queued is this machine with a queueing system that only describes itself.
@@ -207,7 +208,7 @@ func TestCannotBeAsked(t *testing.T) {
 	}
 	app := filepath.Join(t.TempDir(), "app")
 	writeFile(t, app, "#!/bin/sh\n", 0o700)
-	if _, err := runner.PlanRun(t.Context(), runner.Config{Sites: []*sites.Site{site}, Access: sites.Access{Backends: backends}}, runner.Job{App: app, Workers: 1}, runner.Options{}); err == nil || !strings.Contains(err.Error(), want) {
+	if _, err := runner.PlanRun(t.Context(), runner.Config{Sites: []*sites.Site{site}, Access: sites.Access{Backends: backends}}, workload.Job{App: app, Workers: 1}, runner.Options{}); err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("the plan: %v; want %q", err, want)
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
@@ -82,8 +83,8 @@ func ProbeSite(ctx context.Context, site *sites.Site, wait time.Duration, cfg ru
 		defer cancel()
 		return control.Overlay(ctx)
 	}
-	opts := runner.Options{Out: filepath.Join(dir, "out")}
-	result := runner.Run(ctx, cfg, runner.Job{App: app, Workers: 1}, opts, runner.Stopper{Graceful: p.stop, Now: p.stop})
+	job := workload.Job{App: app, Workers: 1, Out: filepath.Join(dir, "out")}
+	result := runner.Run(ctx, cfg, job, runner.Options{}, runner.Stopper{Graceful: p.stop, Now: p.stop})
 	p.late.Stop()
 	p.asking.Wait()
 	return p.conclude(result, wait)

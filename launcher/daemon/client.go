@@ -13,6 +13,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -90,7 +91,7 @@ func (c *Client) Down(ctx context.Context, now bool) (runner.Result, error) {
 }
 
 // Run is [runner.Runner.RunJob] in the background session. An empty job.Dir is the current directory.
-func (c *Client) Run(ctx context.Context, job runner.Job, opts runner.Options, stop runner.Stopper) runner.Result {
+func (c *Client) Run(ctx context.Context, job workload.Job, opts runner.Options, stop runner.Stopper) runner.Result {
 	r, err := c.run(ctx, job, opts, stop)
 	if errors.Is(err, context.Canceled) {
 		return runner.Result{Outcome: record.OutcomeInterrupted, Exit: record.ExitInterrupted}
@@ -100,7 +101,7 @@ func (c *Client) Run(ctx context.Context, job runner.Job, opts runner.Options, s
 	return r
 }
 
-func (c *Client) run(ctx context.Context, job runner.Job, opts runner.Options, stop runner.Stopper) (r runner.Result, err error) {
+func (c *Client) run(ctx context.Context, job workload.Job, opts runner.Options, stop runner.Stopper) (r runner.Result, err error) {
 	if job.Dir, err = filepath.Abs(job.Dir); err != nil {
 		return r, err
 	}
@@ -114,7 +115,7 @@ func (c *Client) run(ctx context.Context, job runner.Job, opts runner.Options, s
 		}
 	}
 	f := &follower{events: opts.Events, packages: job.Packages, stop: stop, cancelled: ctx.Done()}
-	m, err := c.request(context.WithoutCancel(ctx), message{Run: &runRequest{opts.Version, job, opts.OfJob()}}, f)
+	m, err := c.request(context.WithoutCancel(ctx), message{Run: &runRequest{opts.Version, job}}, f)
 	if err != nil {
 		return r, err
 	}

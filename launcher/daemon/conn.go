@@ -12,6 +12,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
 // patience bounds the wait for a request, for the answer to a simple one, and for a command to take
@@ -41,8 +42,7 @@ type message struct {
 
 type runRequest struct {
 	Version string
-	Job     runner.Job
-	Options runner.JobOptions
+	Job     workload.Job
 }
 
 // output is an event that is too frequent and too large for JSON.

@@ -10,5 +10,5 @@
 // fetch packages with the registries and logins of its environment.
 //
 // The one rule: the background process has the directory and environment of "zorilla up". All that a job
-// needs of its own command is in the [runner.Job], which travels by encoding/gob.
+// needs of its own command is in the [workload.Job], which travels by encoding/gob.
 package daemon

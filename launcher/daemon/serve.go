@@ -184,14 +184,13 @@ func (v *server) run(c *command, q *runRequest) runner.Result {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	if q.Options.Unlisted {
+	if q.Job.Unlisted {
 		v.wg.Go(func() { <-c.gone; cancel() })
 	}
 	if q.Job.Packages != nil {
 		q.Job.Packages.Delegate(c.preparePackages)
 	}
-	opts := q.Options.Options()
-	opts.Events = c.event
+	opts := runner.Options{Events: c.event}
 	return v.session.RunJob(ctx, q.Job, opts, runner.Stopper{Graceful: c.graceful, Now: c.now})
 }
 

@@ -26,6 +26,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/pilot"
 )
 
@@ -152,7 +153,7 @@ var pilotBuilt = sync.OnceFunc(func() {
 })
 
 // Run runs a job and returns the result and its events.
-func (b *Bench) Run(job runner.Job, sites string, change func(*runner.Config)) (runner.Result, []record.Event) {
+func (b *Bench) Run(job workload.Job, sites string, change func(*runner.Config)) (runner.Result, []record.Event) {
 	b.T.Helper()
 	var events []record.Event
 	opts := runner.Config{
@@ -170,10 +171,11 @@ func (b *Bench) Run(job runner.Job, sites string, change func(*runner.Config)) (
 	if change != nil {
 		change(&opts)
 	}
+	job.Out = b.NewOut()
 	buildPilot(opts.Sites)
 	ctx, cancel := context.WithTimeout(b.T.Context(), 4*time.Minute)
 	defer cancel()
-	r := runner.Run(ctx, opts, job, b.JobOptions(), runner.Stopper{})
+	r := runner.Run(ctx, opts, job, runner.Options{}, runner.Stopper{})
 	if b.T.Failed() || testing.Verbose() {
 		for _, e := range events {
 			line, _ := record.EncodeEvent(e)

@@ -17,6 +17,8 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // childEnv makes this test program a launcher: it holds a [child] as JSON.
@@ -67,7 +69,7 @@ func childMain(text string) int {
 			os.Stdout.Write(line)
 		}
 	}
-	r := runner.Run(context.Background(), o, runner.Job{App: c.App, Workers: c.Workers, Min: c.Min, Checkpoint: c.Checkpoint}, runner.Options{Out: c.Out}, runner.Stopper{})
+	r := runner.Run(context.Background(), o, workload.Job{App: c.App, Workers: c.Workers, Min: c.Min, WorkerOptions: wire.WorkerOptions{Checkpoint: c.Checkpoint}, Out: c.Out}, runner.Options{}, runner.Stopper{})
 	return r.Exit
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/testbed/load"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -36,7 +37,7 @@ type Live struct {
 }
 
 // Start starts a run. It is waited for when the test ends.
-func (b *Bench) Start(job runner.Job, sites string, change func(*runner.Config)) *Live {
+func (b *Bench) Start(job workload.Job, sites string, change func(*runner.Config)) *Live {
 	b.T.Helper()
 	x := &Live{B: b, more: make(chan struct{}), Graceful: make(chan struct{}), Now: make(chan struct{}), result: make(chan runner.Result, 1)}
 	opts := b.Options(sites)
@@ -44,12 +45,13 @@ func (b *Bench) Start(job runner.Job, sites string, change func(*runner.Config))
 	if change != nil {
 		change(&opts)
 	}
+	job.Out = b.NewOut()
 	buildPilot(opts.Sites)
 	ctx, cancel := context.WithCancel(context.Background())
 	over := make(chan struct{})
 	go func() {
 		defer close(over)
-		x.result <- runner.Run(ctx, opts, job, b.JobOptions(), runner.Stopper{Graceful: x.Graceful, Now: x.Now})
+		x.result <- runner.Run(ctx, opts, job, runner.Options{}, runner.Stopper{Graceful: x.Graceful, Now: x.Now})
 	}()
 	b.T.Cleanup(func() {
 		cancel()
@@ -73,9 +75,9 @@ func (b *Bench) Options(sites string) runner.Config {
 	}
 }
 
-// JobOptions returns the options of a job with a new output directory.
-func (b *Bench) JobOptions() runner.Options {
-	return runner.Options{Out: filepath.Join(b.Dir, fmt.Sprintf("out-%d", time.Now().UnixNano()))}
+// NewOut returns the path of a new output directory.
+func (b *Bench) NewOut() string {
+	return filepath.Join(b.Dir, fmt.Sprintf("out-%d", time.Now().UnixNano()))
 }
 
 func (x *Live) hear(e record.Event) {

@@ -17,6 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
 // Here is a site on this machine.
@@ -60,7 +61,7 @@ type Bad struct {
 	Says   []string // parts of the error
 	Within time.Duration
 	Change func(*runner.Config)
-	Job    runner.Job // what is to run there alone; by default something small
+	Job    workload.Job // what is to run there alone; by default something small
 }
 
 // Fails runs a job on the bad site only, which has to fail in time and in its words, and
@@ -68,7 +69,7 @@ type Bad struct {
 func (b *Bench) Fails(c Bad) {
 	b.T.Helper()
 	if c.Job.App == "" {
-		c.Job = runner.Job{App: b.Script("echo never\n"), Workers: 1}
+		c.Job = workload.Job{App: b.Script("echo never\n"), Workers: 1}
 	}
 	buildPilot(b.Sites(c.Site))
 	began := time.Now()

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/staging"
 )
@@ -48,7 +48,7 @@ func (p *Pool) tellFiles() {
 //   - the absolute local path, which is empty for a directory that only holds other inputs
 //
 // Complete is false if the list was cut off at maxWatched entries.
-func listFiles(ofProject []staging.Input, given []runner.Input) (list []byte, complete bool) {
+func listFiles(ofProject []staging.Input, given []workload.Input) (list []byte, complete bool) {
 	seen := make(map[string]bool)
 	add := func(kind, at, local string) {
 		if at == "." {

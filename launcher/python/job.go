@@ -77,7 +77,8 @@ func (j *job) run(ctx context.Context, workers int, env []string) error {
 			wg.Go(func() { j.serve(ctx, c) })
 		}
 	})
-	r := p.Run(context.WithoutCancel(ctx), want, runner.Options{Out: out, Unlisted: true, Command: command(), Events: j.event}, runner.Stopper{Graceful: ctx.Done()})
+	want.Out, want.Unlisted, want.CommandLine = out, true, command()
+	r := p.Run(context.WithoutCancel(ctx), want, runner.Options{Events: j.event}, runner.Stopper{Graceful: ctx.Done()})
 	switch r.Outcome {
 	case record.OutcomeOK, record.OutcomeApp: // Python was told of each worker
 		if j.neverConnected() {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
 // mostYieldPause bounds the time between two workers that a pool gives up for a job that still waits.
@@ -24,8 +25,8 @@ const mostYieldPause = time.Minute
 type Pool struct {
 	// Job returns the job of workers, with the files as they are now. Env are the variables, as K=V,
 	// that the Python program has set.
-	Job    func(env []string) (runner.Job, error)
-	Run    func(context.Context, runner.Job, runner.Options, runner.Stopper) runner.Result
+	Job    func(env []string) (workload.Job, error)
+	Run    func(context.Context, workload.Job, runner.Options, runner.Stopper) runner.Result
 	Info   func(context.Context) (runner.Info, error)
 	Events func(record.Event) // takes those of all jobs but output, on several goroutines
 

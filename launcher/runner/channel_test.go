@@ -13,6 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/local"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -34,13 +35,13 @@ func TestHostilePilotGetsNoChannel(t *testing.T) {
 	s, err := Up(t.Context(), Config{Sites: []*sites.Site{sites.LocalSite()}, Access: sites.Access{Backends: []gat.Backend{local.Backend{}}, Home: dir}, State: filepath.Join(dir, "state")})
 	check(err)
 	defer s.Down(true)
-	want := Job{App: "sh", Runtime: "command", Args: []string{"-c", "head -n 1 >&0"}, Workers: 1, Channel: filepath.Join(dir, "channel")}
+	want := workload.Job{App: "sh", Runtime: "command", Args: []string{"-c", "head -n 1 >&0"}, Workers: 1, Out: filepath.Join(dir, "out"), Unlisted: true, Channel: filepath.Join(dir, "channel")}
 	program, err := agent.ListenUnix(want.Channel)
 	check(err)
 	result := make(chan Result, 1)
 	go func() {
 		defer program.Close()
-		result <- s.RunJob(t.Context(), want, Options{Out: filepath.Join(dir, "out"), Unlisted: true}, Stopper{})
+		result <- s.RunJob(t.Context(), want, Options{}, Stopper{})
 	}()
 	honest, err := program.Accept()
 	if err != nil {

@@ -23,17 +23,17 @@ func (j *jobRun) prepareEnd() (err error) {
 		earlier = filepath.Join(filepath.Dir(j.dir), j.job.Again)
 		err = InheritOnEnd(j.dir, earlier)
 	}
-	if err == nil && j.opts.OnEnd != "" {
-		err = SaveOnEnd(j.dir, j.opts.OnEnd)
+	if err == nil && j.job.OnEnd != "" {
+		err = SaveOnEnd(j.dir, j.job.OnEnd)
 	}
-	if err != nil || !j.opts.InPlace {
+	if err != nil || !j.job.InPlace {
 		return err
 	}
 	if j.opts.Saved != nil {
 		j.inPlace, err = inplace.Resume(j.dir)
 		return err
 	}
-	r := inplace.Run{Out: j.out.Path, Umask: j.job.Umask, Watched: j.job.submitted(), Layout: project.Layout{Root: project.Real(filepath.Dir(j.out.Path))}}
+	r := inplace.Run{Out: j.out.Path, Umask: j.job.Umask, Watched: j.job.Submitted(), Layout: project.Layout{Root: project.Real(filepath.Dir(j.out.Path))}}
 	if j.job.Project != nil {
 		r.Layout = j.job.Project.Layout()
 	}
@@ -123,7 +123,7 @@ func (j *jobRun) putInPlace() error {
 			j.events.Emit(record.Noted{Text: l.Text})
 		}
 	})
-	if err != nil && !j.opts.Unlisted {
+	if err != nil && !j.job.Unlisted {
 		return fmt.Errorf("%w; when that is mended: zorilla rerun %s", err, j.name)
 	}
 	return err

@@ -15,6 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/results/checkpoints"
 	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -39,7 +40,7 @@ type followed struct {
 }
 
 // checkFollowed checks the globs of these files, and has them count from where the program starts, too.
-func (job *Job) checkFollowed() error {
+func checkFollowed(job *workload.Job) error {
 	for flag, list := range map[string]*[]string{"--live": &job.Live, "--checkpoint": &job.Checkpoint} {
 		*list = slices.Clone(*list)
 		for i, pattern := range *list {

@@ -2,13 +2,10 @@ package runner
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -23,7 +20,7 @@ import (
 // offerInputs reads the inputs and copies them, so that the run has what it began with, whatever is
 // done to the files later. A submitted job has none yet, see [lateInputs].
 func (j *jobRun) offerInputs(ctx context.Context) (*staging.Set, error) {
-	if j.job.submitted() {
+	if j.job.Submitted() {
 		j.late.failed = make(chan error, 1)
 		return new(staging.Set), nil
 	}
@@ -155,7 +152,7 @@ func (j *jobRun) leaveOut() func(dir string) bool {
 
 // takes says in a phrase what goes along with the program; empty: nothing.
 func (j *jobRun) takes() string {
-	if j.job.Project == nil || j.job.submitted() || j.opts.Saved != nil {
+	if j.job.Project == nil || j.job.Submitted() || j.opts.Saved != nil {
 		return ""
 	}
 	text := j.job.Project.String()
@@ -182,15 +179,15 @@ func (j *jobRun) scanProject() error {
 	if j.sweep != nil {
 		j.sweep.dropShared()
 	}
-	j.opts.Warnings = slices.Clip(j.opts.Warnings)
+	j.job.Warnings = slices.Clip(j.job.Warnings)
 	line, likely := p.Left()
 	if likely {
-		j.opts.Warnings = append(j.opts.Warnings, line)
+		j.job.Warnings = append(j.job.Warnings, line)
 	} else {
 		j.leftOut = line
 	}
 	if names := j.missingVariables(); len(names) > 0 {
-		j.opts.Warnings = append(j.opts.Warnings, fmt.Sprintf("the program may read %s, which is set here but not sent to the workers; --env %s sends it",
+		j.job.Warnings = append(j.job.Warnings, fmt.Sprintf("the program may read %s, which is set here but not sent to the workers; --env %s sends it",
 			strings.Join(names, ", "), strings.Join(names, " --env ")))
 	}
 	return nil
@@ -244,82 +241,5 @@ func some(list []string) string {
 	return strings.Join(list, ", ")
 }
 
-// maxStdin is how much of the workers' standard input is copied, where it is not a whole
-// file of its own.
-const maxStdin = 1_000_000_000
-
-// ReadStdin turns Job.StdinFrom into a file, which all workers can be given, however often
-// they are started. The file is the user's own where that is possible, else a copy that the
-// caller removes.
-func (job *Job) ReadStdin(ctx context.Context, copyPath string) error {
-	f := job.StdinFrom
-	if f == nil {
-		return nil
-	}
-	job.StdinFrom = nil
-	info, err := f.Stat()
-	if err != nil {
-		return fmt.Errorf("standard input: %w", err)
-	}
-	from := io.Reader(f)
-	if info.Mode().IsRegular() {
-		at, err := f.Seek(0, io.SeekCurrent)
-		if err != nil {
-			return fmt.Errorf("standard input: %w", err)
-		}
-		if path := pathOf(f, info); at == 0 && path != "" {
-			job.Stdin = path
-			return nil
-		}
-		// Who shares the file with us, such as a loop of a shell, goes on where it was.
-		from = io.NewSectionReader(f, at, info.Size()-at)
-	}
-	copied, err := os.OpenFile(copyPath, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-	if err != nil {
-		return fmt.Errorf("standard input: %w", err)
-	}
-	type end struct {
-		n   int64
-		err error
-	}
-	done := make(chan end, 1)
-	// Reading a pipe cannot be broken off: when the run is, this ends with the program.
-	go func() {
-		n, err := io.Copy(copied, io.LimitReader(from, maxStdin+1))
-		done <- end{n, errors.Join(err, copied.Close())}
-	}()
-	select {
-	case e := <-done:
-		switch {
-		case e.err != nil:
-			return fmt.Errorf("standard input: %w", e.err)
-		case e.n > maxStdin:
-			return fmt.Errorf("standard input has more than %s; write it to a file, and give that with --stdin FILE", bytesize.Format(maxStdin))
-		}
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-	job.Stdin = copyPath
-	return nil
-}
-
 // stdinCopy is where a copy of the standard input is.
 func (j *jobRun) stdinCopy() string { return filepath.Join(j.dir, "stdin") }
-
-// pathOf returns the path of an open file; empty where that cannot be known, or leads to
-// another one by now.
-func pathOf(f File, info os.FileInfo) string {
-	path, err := os.Readlink("/proc/self/fd/" + strconv.Itoa(int(f.Fd())))
-	if err != nil {
-		return ""
-	}
-	again, err := os.Open(path)
-	if err != nil {
-		return ""
-	}
-	defer again.Close()
-	if now, err := again.Stat(); err != nil || !os.SameFile(info, now) {
-		return ""
-	}
-	return path
-}

@@ -9,11 +9,9 @@ import (
 
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/session"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
-
-// Away reports whether the input is not on this machine.
-func (in Input) Away() bool { return in.Site != "" || in.SHA256 != "" }
 
 // checkAway finds what is wrong with the inputs that lie at sites.
 func (j *jobRun) checkAway() error {
@@ -61,7 +59,7 @@ func (j *jobRun) exportAll(ctx context.Context) error {
 	return nil
 }
 
-func (j *jobRun) export(ctx context.Context, in Input) error {
+func (j *jobRun) export(ctx context.Context, in workload.Input) error {
 	j.events.Emit(record.Noted{Site: in.Site, Text: "reading " + in.Src})
 	outside, err := j.exports.Add(ctx, j.hubs(), in.Site, in.Src, path.Clean(in.Dst))
 	if outside != "" && len(j.session.Sites) > 1 {

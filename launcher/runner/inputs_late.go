@@ -24,7 +24,7 @@ type lateInputs struct {
 // serveInputs tells the pilot of such a job which file set it has.
 func (s *Runner) serveInputs(ctx context.Context, st *transport.Stream, key *wire.Key) {
 	j := s.jobRunBy(ctx, st.Peer().ID, key)
-	if j == nil || !j.job.submitted() {
+	if j == nil || !j.job.Submitted() {
 		return
 	}
 	s.answerWithSet(ctx, st, func() (name staging.Name, err error) {

@@ -18,6 +18,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
 	"github.com/zorilla-grid/zorilla/launcher/session"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -37,7 +38,7 @@ type jobRun struct {
 
 	name  string // of its run
 	jobID wire.JobID
-	job   Job
+	job   workload.Job
 	began time.Time
 	app   runtimes.App
 
@@ -91,8 +92,8 @@ type jobRun struct {
 }
 
 // newJob is a job that is to run in the session.
-func (s *Runner) newJob(want Job, opts Options) *jobRun {
-	want.locate()
+func (s *Runner) newJob(want workload.Job, opts Options) *jobRun {
+	want.Locate()
 	want.Umask = cmp.Or(want.Umask, disk.ProcessUmask())
 	if want.Resume { // the results belong to the killed command as well
 		want.Umask |= want.Record.Umask
@@ -100,7 +101,7 @@ func (s *Runner) newJob(want Job, opts Options) *jobRun {
 	if want.Packages != nil && s.OneJob {
 		s.Installed = want.Packages.Installed()
 	}
-	opts.Command = maskedCommand(opts.Command)
+	want.CommandLine = maskedCommand(want.CommandLine)
 	j := &jobRun{session: s, name: string(s.ID), opts: opts, job: want, began: time.Now(), ended: make(chan core.JobEnded, 1), wishes: newWishes(),
 		lost: make(map[uint32]wire.ExitReason), pilots: make(map[wire.NodeID]wire.Peer)}
 	rand.Read(j.jobID[:])
@@ -142,7 +143,7 @@ func (j *jobRun) check() (err error) {
 	if err := j.checkAway(); err != nil {
 		return err
 	}
-	if err := want.checkNetwork(); err != nil {
+	if err := checkNetwork(want); err != nil {
 		return err
 	}
 	if j.opts.Saved != nil { // its files may be gone, and the rest was checked when it began
@@ -156,15 +157,15 @@ func (j *jobRun) check() (err error) {
 	if j.app, err = runtimes.InspectAs(want.App, kind); err != nil {
 		return err
 	}
-	if j.words, err = want.words(); err != nil {
+	if j.words, err = largeWords(want); err != nil {
 		return err
 	}
-	if want.Project != nil && !want.submitted() {
+	if want.Project != nil && !want.Submitted() {
 		if err := j.scanProject(); err != nil {
 			return err
 		}
 	}
-	if err := want.checkFollowed(); err != nil {
+	if err := checkFollowed(want); err != nil {
 		return err
 	}
 	for _, pattern := range want.Outputs {
@@ -178,9 +179,9 @@ func (j *jobRun) check() (err error) {
 // open makes the job's places on this machine. Record sets j.record and j.events.
 func (j *jobRun) open(writeRecord func() error) (err error) {
 	if j.job.Again != "" {
-		j.out, err = record.OpenOut(j.opts.Out, j.job.Umask)
+		j.out, err = record.OpenOut(j.job.Out, j.job.Umask)
 	} else {
-		j.out, err = record.CreateOutIn(j.job.Dir, j.job.path(j.opts.Out), j.name, j.job.Umask)
+		j.out, err = record.CreateOutIn(j.job.Dir, j.job.Path(j.job.Out), j.name, j.job.Umask)
 	}
 	if err != nil {
 		return err
@@ -219,7 +220,7 @@ func (j *jobRun) release() {
 	os.Remove(j.scriptCopy())
 	j.out.Close()
 	j.record.Close()
-	if j.opts.Unlisted {
+	if j.job.Unlisted {
 		disk.Remove(j.dir) //nolint:errcheck // it goes with the session's directory
 	}
 }
@@ -227,10 +228,10 @@ func (j *jobRun) release() {
 // enter makes the job one of the session's.
 func (j *jobRun) enter() {
 	j.work, j.halt = context.WithCancel(j.session.Work)
-	j.home = &results.Job{Session: j.session.Session, ID: j.jobID, Dir: j.dir, Out: j.out, Events: j.events, Wanted: j.job.Outputs, InPlace: j.opts.InPlace}
+	j.home = &results.Job{Session: j.session.Session, ID: j.jobID, Dir: j.dir, Out: j.out, Events: j.events, Wanted: j.job.Outputs, InPlace: j.job.InPlace}
 	j.sink = results.NewOutputs(j.home)
 	j.gateway = NewGateway(j.job.Workers, j.job.ReversePorts)
-	if !j.opts.Unlisted || j.job.submitted() { // scancel sends signals this way
+	if !j.job.Unlisted || j.job.Submitted() { // scancel sends signals this way
 		if err := j.gateway.Listen(j.dir, j.session.openAccess); err != nil {
 			j.events.Emit(record.Warned{Text: err.Error()})
 		}
@@ -238,7 +239,7 @@ func (j *jobRun) enter() {
 	if j.sweep != nil {
 		j.sweep.wg.Go(j.sweep.tell)
 	}
-	j.demand = j.session.Supply.Demand(j.jobID, j.job.wanted(), j.needs())
+	j.demand = j.session.Supply.Demand(j.jobID, j.job.Wanted(), j.needs())
 	j.session.mu.Lock()
 	defer j.session.mu.Unlock()
 	j.session.jobs[j.jobID] = j
@@ -404,7 +405,7 @@ func (j *jobRun) conclude(end core.JobEnded, err error) Result {
 	j.events.Emit(over)
 	j.events.Close()
 	r.Report, r.Status, r.State = j.journal.Report(), j.journal.Status(), j.dir
-	r.Report.Command, r.Report.Version = j.opts.Command, j.session.config.Version
+	r.Report.Command, r.Report.Version = j.job.CommandLine, j.session.config.Version
 	if j.last { // else the session's end tells what is left
 		r.Report.Leftovers = record.LeftoversOf(j.session.Run.Ledger.All(), j.session.ReasonOf)
 		j.session.Run.Operations.Flush()
@@ -419,7 +420,7 @@ func (j *jobRun) conclude(end core.JobEnded, err error) Result {
 		j.out.Discard()
 		return r
 	}
-	if j.sink.TellFiles(&r.Report); j.opts.Unlisted {
+	if j.sink.TellFiles(&r.Report); j.job.Unlisted {
 		return r
 	}
 	if err := j.writeReport(r.Report); err != nil {

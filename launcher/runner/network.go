@@ -6,12 +6,13 @@ import (
 	"fmt"
 
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
-func (job *Job) checkNetwork() error {
+func checkNetwork(job *workload.Job) error {
 	switch {
 	case job.Network != "" && job.Network != wire.NetworkHost && job.Network != wire.NetworkJob:
 		return fmt.Errorf("--network %q: want host or job", job.Network)
@@ -22,7 +23,7 @@ func (job *Job) checkNetwork() error {
 }
 
 // network returns which network the job's primary is to give to the workers, in a run over so many sites.
-func (job *Job) network(sites int) wire.Network {
+func network(job *workload.Job, sites int) wire.Network {
 	switch {
 	case job.Sweep != nil || job.Workers < 2 || job.Channel != "":
 		return ""
@@ -35,12 +36,12 @@ func (job *Job) network(sites int) wire.Network {
 }
 
 // mayHaveNetwork reports whether the job may get a network of its own.
-func (job *Job) mayHaveNetwork(sites int) bool {
-	return job.network(sites) == wire.NetworkJob || job.network(sites) == wire.NetworkAuto
+func mayHaveNetwork(job *workload.Job, sites int) bool {
+	return network(job, sites) == wire.NetworkJob || network(job, sites) == wire.NetworkAuto
 }
 
 // describeNetwork returns a line for the user.
-func (job *Job) describeNetwork(n wire.Network) string {
+func describeNetwork(job *workload.Job, n wire.Network) string {
 	switch n {
 	case wire.NetworkHost:
 		return "network: host; $ZORILLA_HOSTS lists the workers' addresses"
@@ -55,7 +56,7 @@ func tellNetwork(j *jobRun, e core.WorkerChanged) {
 	switch {
 	case e.Change == job.Granted:
 		if n := e.Placement.Network; n != j.placement.Network {
-			j.events.Emit(record.Noted{Text: j.job.describeNetwork(n)})
+			j.events.Emit(record.Noted{Text: describeNetwork(&j.job, n)})
 		}
 		j.placement = e.Placement
 	case e.Change == job.Lost && j.placement.Bound && len(j.session.Sites) > 1:

@@ -26,21 +26,6 @@ import (
 // usualWheels is the platform that sites are taken for before their pilots tell it.
 const usualWheels = "manylinux_2_28_x86_64"
 
-// A PackageQuery is the part of [install.Options] that comes from a command line, as plain data.
-type PackageQuery struct {
-	Command   []string
-	Calls     [][]string
-	Starts    []string
-	Dir, Root string
-	Choice    string
-	Build     bool
-}
-
-// Find is [install.Find] with these options.
-func (q PackageQuery) Find() (*packages.Packages, error) {
-	return packages.Find(packages.Options{Command: q.Command, Calls: q.Calls, Starts: q.Starts, Dir: q.Dir, Root: q.Root, Choice: q.Choice, Build: q.Build})
-}
-
 // packageSets are the packages of a job, as pilots fetch them: a set for each platform.
 type packageSets struct {
 	mu   sync.Mutex // held while one is made

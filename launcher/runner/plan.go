@@ -11,6 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
@@ -29,24 +30,24 @@ func (j *jobRun) copies(set *staging.Built) (n int64) {
 // pilot binaries that are at hand. What is wrong with the job or the options is
 // an error, as in a run; that the sites have too little room is not, see
 // [provision.Plan.Capacity].
-func PlanRun(ctx context.Context, cfg Config, job Job, opts Options) (*provision.Plan, error) {
+func PlanRun(ctx context.Context, cfg Config, job workload.Job, opts Options) (*provision.Plan, error) {
 	j := newSession(cfg).newJob(job, opts)
 	if err := j.check(); err != nil {
 		return nil, err
 	}
-	notes := j.session.Size(j.job.size())
+	notes := j.session.Size(j.job.Needs())
 	cfg.Sites = j.session.Sites
 	set, err := staging.Build(ctx, j.inputs(), staging.BuildOptions{LeaveOut: job.Project.LeavesOut})
 	if err != nil {
 		return nil, err
 	}
 	p := &provision.Plan{App: cmp.Or(job.Name, job.App), Kind: j.app.Kind.String(), Workers: j.job.Workers, Min: j.job.Min, Inputs: set.Size(), Copies: j.copies(set), Takes: j.takes(),
-		InPlace: opts.InPlace, OnEnd: opts.OnEnd != "",
-		Capacity: sites.CapacityOf(j.job.wanted(), cfg.Sites, nil)}
+		InPlace: job.InPlace, OnEnd: job.OnEnd != "",
+		Capacity: sites.CapacityOf(j.job.Wanted(), cfg.Sites, nil)}
 	if j.sweep != nil {
 		p.Tasks, p.First = j.sweep.tasks.Count(), j.sweep.first(0)
 	}
-	if p.Notes = opts.Remarks; job.Script != nil {
+	if p.Notes = job.Remarks; job.Script != nil {
 		p.Kind, p.Directives = "job script", job.Script.Directives
 	}
 	if job.Once != nil {
@@ -65,10 +66,10 @@ func PlanRun(ctx context.Context, cfg Config, job Job, opts Options) (*provision
 			p.Notes = append(p.Notes, n.Text)
 		}
 	}
-	if n := j.job.network(len(cfg.Sites)); n != "" {
-		p.Notes = append(p.Notes, j.job.describeNetwork(n))
+	if n := network(&j.job, len(cfg.Sites)); n != "" {
+		p.Notes = append(p.Notes, describeNetwork(&j.job, n))
 	}
-	for _, text := range append(j.opts.Warnings, j.inputWarnings(set)...) {
+	for _, text := range append(j.job.Warnings, j.inputWarnings(set)...) {
 		p.Notes = append(p.Notes, "warning: "+text)
 	}
 	p.Room, p.AllKnown = p.Capacity.Workers()
@@ -100,7 +101,7 @@ func PlanRun(ctx context.Context, cfg Config, job Job, opts Options) (*provision
 		if list := j.programs(); len(list) > 0 && !site.Local() {
 			sp.Step("a pilot without %s on its PATH leaves, and says so", strings.Join(list, ", "))
 		}
-		if j.job.mayHaveNetwork(len(cfg.Sites)) {
+		if mayHaveNetwork(&j.job, len(cfg.Sites)) {
 			sp.Step("%s", provision.NotedNetwork(site))
 		}
 		sp.PublicHubs(site, cfg.Sites)

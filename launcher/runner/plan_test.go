@@ -13,6 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
 // A receipt names a script as the plan does.
@@ -27,7 +28,7 @@ func TestPlanNamesScriptsAsReceiptsDo(t *testing.T) {
 		t.Fatal(err)
 	}
 	sites := []*sites.Site{sites.LocalSite(), {Name: "das", URLs: []*url.URL{u}, Hosts: []string{"node1"}, Slots: 1}}
-	plan, err := runner.PlanRun(t.Context(), runner.Config{Sites: sites}, runner.Job{App: app, Workers: 1}, runner.Options{})
+	plan, err := runner.PlanRun(t.Context(), runner.Config{Sites: sites}, workload.Job{App: app, Workers: 1}, runner.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
 // A scheduler without a shell needs a public hub: plan, check and run say so, and submit nothing.
@@ -24,7 +25,7 @@ func TestQueueNoShellAlone(t *testing.T) {
 	q := newFakeQueue(t, "fake")
 	var o runner.Config
 	noShell(q)(&o)
-	job := runner.Job{App: b.Script("true\n"), Workers: 1}
+	job := workload.Job{App: b.Script("true\n"), Workers: 1}
 	const want = `public = "HOST:PORT"`
 
 	_, err := runner.PlanRun(t.Context(), o, job, runner.Options{})
@@ -46,7 +47,7 @@ func TestQueueNoShellCancelled(t *testing.T) {
 	q.arrive = nil
 	public := q.site(1)
 	public.Name, public.Public, public.After = "public", "192.0.2.1:7420", time.Hour
-	x := b.Start(runner.Job{App: b.Script("true\n"), Workers: 1}, e2e.BadURL("local:"), noShell(q, public))
+	x := b.Start(workload.Job{App: b.Script("true\n"), Workers: 1}, e2e.BadURL("local:"), noShell(q, public))
 	x.Site("fake", record.SiteQueued, time.Minute)
 
 	var o runner.Config

@@ -21,15 +21,16 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // startIn starts a run whose sites have those queues.
-func startIn(b *e2e.Bench, job runner.Job, sites ...*sites.Site) *e2e.Live {
+func startIn(b *e2e.Bench, job workload.Job, sites ...*sites.Site) *e2e.Live {
 	return startWith(b, nil, job, sites...)
 }
 
-func startWith(b *e2e.Bench, queues []*fakeQueue, job runner.Job, sites ...*sites.Site) *e2e.Live {
+func startWith(b *e2e.Bench, queues []*fakeQueue, job workload.Job, sites ...*sites.Site) *e2e.Live {
 	b.T.Helper()
 	return b.Start(job, "[site.none]\nurl = \"local:\"\n", func(o *runner.Config) {
 		o.Dial, o.Sites, o.Backends, o.Poll = nil, sites, []gat.Backend{local.Backend{}}, 50*time.Millisecond
@@ -69,7 +70,7 @@ func TestQueue(t *testing.T) {
 			if shared {
 				site.Shared = t.TempDir()
 			}
-			x := startWith(b, []*fakeQueue{q}, runner.Job{App: b.Script("echo rank $ZORILLA_RANK of $ZORILLA_SIZE\n"), Workers: 2}, site)
+			x := startWith(b, []*fakeQueue{q}, workload.Job{App: b.Script("echo rank $ZORILLA_RANK of $ZORILLA_SIZE\n"), Workers: 2}, site)
 			r := x.End(2 * time.Minute)
 			e2e.WantOK(t, r)
 			for rank := range 2 {
@@ -108,7 +109,7 @@ func TestQueueRemains(t *testing.T) {
 			t.Errorf("chattr: %v: %s", err, out)
 		}
 	})
-	x := startWith(b, []*fakeQueue{q}, runner.Job{App: b.Script("echo here; mkdir d; echo x >d/fast; chattr +i d/fast\n"), Workers: 1}, q.site(1))
+	x := startWith(b, []*fakeQueue{q}, workload.Job{App: b.Script("echo here; mkdir d; echo x >d/fast; chattr +i d/fast\n"), Workers: 1}, q.site(1))
 	r := x.End(2 * time.Minute)
 	if r.Outcome != record.OutcomeOK || len(r.Report.Leftovers) != 1 || r.Report.Leftovers[0].Host == "" || !strings.Contains(r.Report.Leftovers[0].Reason, "d/fast") {
 		t.Errorf("%s: left %+v; want the directory on the node, for d/fast", r.Outcome, r.Report.Leftovers)
@@ -133,7 +134,7 @@ func TestQueueClaims(t *testing.T) {
 	// A worker that finds another one fails.
 	alone := filepath.Join(b.Dir, "alone")
 	app := b.Script("mkdir " + alone + " || exit 9\nsleep 1\nrmdir " + alone + "\n")
-	r := startWith(b, []*fakeQueue{q}, runner.Job{App: app, Workers: 2, Min: 1}, site).End(2 * time.Minute)
+	r := startWith(b, []*fakeQueue{q}, workload.Job{App: app, Workers: 2, Min: 1}, site).End(2 * time.Minute)
 	e2e.WantOK(t, r)
 	q.empty()
 }
@@ -155,7 +156,7 @@ func TestQueueLate(t *testing.T) {
 	q := newFakeQueue(t, "fake")
 	q.arrive = nil
 	wait, open := gateHere(b)
-	x := startWith(b, []*fakeQueue{q}, runner.Job{App: b.Script("echo here\n" + wait), Workers: 2}, q.site(3))
+	x := startWith(b, []*fakeQueue{q}, workload.Job{App: b.Script("echo here\n" + wait), Workers: 2}, q.site(3))
 	s := x.Site("fake", record.SiteQueued, time.Minute)
 	if s.Submitted != 3 || s.Queued != 3 {
 		t.Errorf("%+v, want 3 submitted and queued", s)
@@ -191,7 +192,7 @@ func TestQueueRefused(t *testing.T) {
 	q.refuse = func(gat.JobSpec) error {
 		return &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: errors.New("invalid partition specified: fast")}
 	}
-	x := startWith(b, []*fakeQueue{q, other}, runner.Job{App: b.Script("echo here\n"), Workers: 1}, q.site(1), other.site(1))
+	x := startWith(b, []*fakeQueue{q, other}, workload.Job{App: b.Script("echo here\n"), Workers: 1}, q.site(1), other.site(1))
 	s := x.Site("fake", record.SiteFailed, time.Minute)
 	if !strings.Contains(s.Error, "invalid partition specified: fast") {
 		t.Errorf("failed with %q, want the scheduler's words", s.Error)
@@ -202,7 +203,7 @@ func TestQueueRefused(t *testing.T) {
 	}
 
 	b = e2e.NewBenchIn(t, nil)
-	x = startWith(b, []*fakeQueue{q}, runner.Job{App: b.Script("echo here\n"), Workers: 1}, q.site(1))
+	x = startWith(b, []*fakeQueue{q}, workload.Job{App: b.Script("echo here\n"), Workers: 1}, q.site(1))
 	r := x.End(2 * time.Minute)
 	if r.Outcome != record.OutcomeSites || r.Exit != record.ExitSites || !strings.Contains(fmt.Sprint(r.Err), "invalid partition") {
 		t.Errorf("outcome %s, exit %d, error %v; want sites, the scheduler's words", r.Outcome, r.Exit, r.Err)
@@ -220,7 +221,7 @@ func TestQueueHeld(t *testing.T) {
 	other.arrive = nil
 	site := q.site(2)
 	site.Patience = time.Second
-	x := startWith(b, []*fakeQueue{q, other}, runner.Job{App: b.Script("echo here\n"), Workers: 1}, site, other.site(1))
+	x := startWith(b, []*fakeQueue{q, other}, workload.Job{App: b.Script("echo here\n"), Workers: 1}, site, other.site(1))
 	x.Await("pilots are held", time.Minute, func(e record.Event) bool {
 		s, ok := e.Data.(record.SiteChanged)
 		return ok && s.Held == 2 && s.Reason == "PartitionNodeLimit"
@@ -245,7 +246,7 @@ func TestQueueBroken(t *testing.T) {
 	q.program = func(int) []string { return []string{"/bin/sh", "-c", "echo exec format error >&2; exit 126"} }
 	site := q.site(5)
 	site.Shared = t.TempDir()
-	x := startWith(b, []*fakeQueue{q}, runner.Job{App: b.Script("echo here\n"), Workers: 1}, site)
+	x := startWith(b, []*fakeQueue{q}, workload.Job{App: b.Script("echo here\n"), Workers: 1}, site)
 	x.Await("why the first job brought no pilot", time.Minute, func(e record.Event) bool {
 		s, ok := e.Data.(record.SiteChanged)
 		return ok && strings.Contains(s.Reason, "exit status 126") && strings.Contains(s.Reason, "exec format error")
@@ -274,7 +275,7 @@ func TestQueueSaysWhy(t *testing.T) {
 	}
 	site := q.site(1)
 	site.File, site.Line, site.Keys = "/home/me/sites.toml", 7, map[string]int{"account": 9}
-	x := startWith(b, []*fakeQueue{q}, runner.Job{App: b.Script("echo here\n"), Workers: 1}, site)
+	x := startWith(b, []*fakeQueue{q}, workload.Job{App: b.Script("echo here\n"), Workers: 1}, site)
 	x.Await("the scheduler's words", time.Minute, func(e record.Event) bool {
 		s, ok := e.Data.(record.SiteChanged)
 		return ok && strings.Contains(s.Reason, "every job needs a project (change account in sites.toml:9)")
@@ -288,7 +289,7 @@ func TestQueueLost(t *testing.T) {
 	b := localBench(t)
 	q := newFakeQueue(t, "fake")
 	wait, open := gateHere(b)
-	x := startWith(b, []*fakeQueue{q}, runner.Job{App: b.Script("echo here\n" + wait), Workers: 2}, q.site(2))
+	x := startWith(b, []*fakeQueue{q}, workload.Job{App: b.Script("echo here\n" + wait), Workers: 2}, q.site(2))
 	x.Running(2)
 	q.do(func() { q.job(0).kill(9) })
 	q.await("another is submitted", func() bool { return len(q.order) == 3 })
@@ -316,7 +317,7 @@ func TestQueueHangs(t *testing.T) {
 	q := newFakeQueue(t, "fake")
 	q.arrive = nil
 	wait, open := gateHere(b)
-	x := startWith(b, []*fakeQueue{q}, runner.Job{App: b.Script("echo here\n" + wait), Workers: 2, Min: 1}, q.site(2))
+	x := startWith(b, []*fakeQueue{q}, workload.Job{App: b.Script("echo here\n" + wait), Workers: 2, Min: 1}, q.site(2))
 	x.Site("fake", record.SiteQueued, time.Minute)
 	q.do(func() { q.job(0).start() })
 	x.Running(1)
@@ -335,7 +336,7 @@ func TestQueueAnswerLost(t *testing.T) {
 	q := newFakeQueue(t, "fake")
 	q.lose = 1
 	q.arrive = nil // they do not call before they are found
-	x := startWith(b, []*fakeQueue{q}, runner.Job{App: b.Script("echo here\n"), Workers: 2}, q.site(2))
+	x := startWith(b, []*fakeQueue{q}, workload.Job{App: b.Script("echo here\n"), Workers: 2}, q.site(2))
 	x.Await("the jobs are known", time.Minute, func(e record.Event) bool {
 		s, ok := e.Data.(record.SiteChanged)
 		return ok && s.Submitted == 2
@@ -361,7 +362,7 @@ func TestQueueInside(t *testing.T) {
 	q := newFakeQueue(t, "fake")
 	site := q.site(2)
 	site.NoHub = true
-	x := startWith(b, []*fakeQueue{q}, runner.Job{App: b.Script("echo rank $ZORILLA_RANK\n"), Workers: 2}, site)
+	x := startWith(b, []*fakeQueue{q}, workload.Job{App: b.Script("echo rank $ZORILLA_RANK\n"), Workers: 2}, site)
 	r := x.End(2 * time.Minute)
 	e2e.WantOK(t, r)
 	for rank := range 2 {
@@ -392,7 +393,7 @@ func TestQueueCoreHours(t *testing.T) {
 	site := q.site(2)
 	site.MaxCoreHours = 3.0 / 3600
 	wait, _ := gateHere(b)
-	x := startWith(b, []*fakeQueue{q}, runner.Job{App: b.Script("echo here\n" + wait), Workers: 2}, site)
+	x := startWith(b, []*fakeQueue{q}, workload.Job{App: b.Script("echo here\n" + wait), Workers: 2}, site)
 	r := x.End(2 * time.Minute)
 	if r.Outcome != record.OutcomeSites || !strings.Contains(fmt.Sprint(r.Err), "core hours") {
 		t.Errorf("outcome %s, error %v; want sites, core hours", r.Outcome, r.Err)
@@ -432,7 +433,7 @@ func TestQueueGC(t *testing.T) {
 	q.arrive = nil
 	wait, _ := gateHere(b)
 	app := b.Script("echo here\n" + wait)
-	x := startWith(b, []*fakeQueue{q}, runner.Job{App: app, Workers: 2}, q.site(3))
+	x := startWith(b, []*fakeQueue{q}, workload.Job{App: app, Workers: 2}, q.site(3))
 	x.Site("fake", record.SiteQueued, time.Minute)
 	kept := filepath.Join(stateNow(b, x), "runs")
 	ledger, err := record.ReadLedger(filepath.Join(kept, x.Name, "ledger.jsonl"))
@@ -465,7 +466,7 @@ func TestQueueGC(t *testing.T) {
 func refused(b *e2e.Bench, q *fakeQueue) (x *e2e.Live, dir string, mend func()) {
 	b.T.Helper()
 	wait, open := gateHere(b)
-	x = startWith(b, []*fakeQueue{q}, runner.Job{App: b.Script("echo here\n" + wait + "seq 100000 >result\n"), Workers: 1}, q.site(1))
+	x = startWith(b, []*fakeQueue{q}, workload.Job{App: b.Script("echo here\n" + wait + "seq 100000 >result\n"), Workers: 1}, q.site(1))
 	x.Running(1)
 	out := x.Await("the run's directory", time.Second, func(e record.Event) bool { return e.Data.EventType() == "run" }).Data.(record.RunStarted).Out
 	dir, aside := filepath.Join(out, "worker-0"), filepath.Join(out, "aside")

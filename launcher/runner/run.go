@@ -8,6 +8,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
@@ -37,9 +38,9 @@ type Stopper struct {
 
 // Run runs one job in a session of its own and leaves nothing behind. When ctx
 // ends everything is cleaned up as if Stopper.Now were closed.
-func Run(ctx context.Context, cfg Config, job Job, opts Options, stop Stopper) Result {
-	if opts.Command == nil {
-		opts.Command = cfg.Command
+func Run(ctx context.Context, cfg Config, job workload.Job, opts Options, stop Stopper) Result {
+	if job.CommandLine == nil {
+		job.CommandLine = cfg.Command
 	}
 	if events := cfg.Events; events != nil {
 		jobEvents := opts.Events
@@ -51,7 +52,7 @@ func Run(ctx context.Context, cfg Config, job Job, opts Options, stop Stopper) R
 		}
 	}
 	cfg.Events = opts.Events
-	if opts.Unlisted = false; job.Resume {
+	if job.Unlisted = false; job.Resume {
 		return takeOver(ctx, cfg, job, opts, stop)
 	}
 	s := newSession(cfg)
@@ -63,8 +64,8 @@ func Run(ctx context.Context, cfg Config, job Job, opts Options, stop Stopper) R
 	if j.sweep != nil && j.sweep.managed() {
 		s.Keys = &record.Keys{Epoch: 1}
 	}
-	notes := s.dedicate(j, j.job.size())
-	if err := sites.CapacityOf(j.job.wanted(), s.Sites, nil).Err(); err != nil {
+	notes := s.dedicate(j, j.job.Needs())
+	if err := sites.CapacityOf(j.job.Wanted(), s.Sites, nil).Err(); err != nil {
 		return j.refuse(record.OutcomeSites, record.ExitSites, err)
 	}
 	err := j.open(func() error { // the job and its session have one record
@@ -85,7 +86,7 @@ func Run(ctx context.Context, cfg Config, job Job, opts Options, stop Stopper) R
 // dedicate fits a session to its only job, and returns what is to be told of that.
 func (s *Runner) dedicate(j *jobRun, size sites.Needs) []record.Noted {
 	s.Programs, s.Paths = j.programs(), j.remotePaths()
-	s.JobNetwork = j.job.mayHaveNetwork(len(s.Sites))
+	s.JobNetwork = mayHaveNetwork(&j.job, len(s.Sites))
 	s.Cloud = j.account()
 	return s.Size(size)
 }
@@ -109,20 +110,20 @@ func (j *jobRun) announce(notes []record.Noted) {
 		began.Sweep = j.sweep.started()
 	}
 	j.events.Emit(began)
-	for _, text := range j.opts.Remarks {
+	for _, text := range j.job.Remarks {
 		j.events.Emit(record.Noted{Text: text})
 	}
 	for _, n := range notes {
 		j.events.Emit(n)
 	}
-	for _, text := range j.opts.Warnings {
+	for _, text := range j.job.Warnings {
 		j.events.Emit(record.Warned{Text: text})
 	}
 }
 
 // execute submits the job once start has returned, and waits for its end.
 func (j *jobRun) execute(ctx context.Context, stop Stopper, start func() error) (end core.JobEnded, err error) {
-	if s := j.session; !j.opts.Unlisted {
+	if s := j.session; !j.job.Unlisted {
 		if j.control, err = record.ServeControl(j.record, record.Controls{Cancel: j.cancel, Redial: s.Redial, Overlay: s.Overlay}); err != nil {
 			j.events.Emit(record.Warned{Text: err.Error()})
 		}

@@ -214,7 +214,7 @@ func (s *Runner) Info() Info {
 	defer s.mu.Unlock()
 	info.Sites, info.Ended = s.siteList(), s.ended
 	for _, j := range s.jobs {
-		one := JobInfo{Run: j.name, Command: j.opts.Command, Began: j.began, Waits: j.demand.Waits()}
+		one := JobInfo{Run: j.name, Command: j.job.CommandLine, Began: j.began, Waits: j.demand.Waits()}
 		var used map[string]float64
 		one.Workers, used = j.meter.Read(time.Now())
 		for _, seconds := range used {

@@ -12,12 +12,13 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/session"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 )
 
 // RunJob runs a job in a session that stays, beside its other jobs, and returns when the results are
-// home. Of the options it takes what [Options.OfJob] returns, and Events.
-func (s *Runner) RunJob(ctx context.Context, job Job, opts Options, stop Stopper) Result {
+// home.
+func (s *Runner) RunJob(ctx context.Context, job workload.Job, opts Options, stop Stopper) Result {
 	j := s.newJob(job, opts)
 	j.name = string(session.NewID())
 	if !s.begin() {
@@ -31,7 +32,7 @@ func (s *Runner) RunJob(ctx context.Context, job Job, opts Options, stop Stopper
 	if err := j.check(); err != nil {
 		return j.refuse(record.OutcomeUsage, record.ExitUsage, err)
 	}
-	if err := sites.CapacityOf(j.job.wanted(), s.Sites, nil).Err(); err != nil {
+	if err := sites.CapacityOf(j.job.Wanted(), s.Sites, nil).Err(); err != nil {
 		return j.refuse(record.OutcomeSites, record.ExitSites, s.explain(err))
 	}
 	if err := j.open(j.recordBeside); err != nil {
@@ -39,7 +40,7 @@ func (s *Runner) RunJob(ctx context.Context, job Job, opts Options, stop Stopper
 	}
 	defer j.release()
 	if paths := j.remotePaths(); len(paths) > 0 {
-		j.opts.Warnings = append(slices.Clip(opts.Warnings), fmt.Sprintf("every host of the session must have %s; with --new only those are used that do", some(paths)))
+		j.job.Warnings = append(slices.Clip(job.Warnings), fmt.Sprintf("every host of the session must have %s; with --new only those are used that do", some(paths)))
 	}
 	j.announce(nil)
 	j.enter()
@@ -110,55 +111,17 @@ func (s *Runner) admit(ctx context.Context) error {
 // logs, attach, cancel and rerun know it; what it makes at sites is in the session's ledger.
 func (j *jobRun) recordBeside() (err error) {
 	of := j.session.Run
-	if j.opts.Unlisted {
+	if j.job.Unlisted {
 		j.record, err = of.Inner(j.name)
 	} else {
 		b := of.Ledger.Begun()
-		b.Run, b.Session, b.Name, b.Time, b.Command, b.Dir, b.Out = j.name, b.Run, "", j.began, j.opts.Command, cmp.Or(j.job.Dir, b.Dir), j.out.Path
+		b.Run, b.Session, b.Name, b.Time, b.Command, b.Dir, b.Out = j.name, b.Run, "", j.began, j.job.CommandLine, cmp.Or(j.job.Dir, b.Dir), j.out.Path
 		j.record, err = j.session.State.Create(b)
 	}
 	if err == nil {
 		j.events = record.NewEmitter(j.name, j.record.Journal, j.opts.Events)
 	}
 	return err
-}
-
-// OfJob returns the plain data among the options that concerns one job, not its session.
-func (o *Options) OfJob() JobOptions {
-	return JobOptions{o.Out, o.OnEnd, o.InPlace, o.Unseen, o.Unlisted, o.Command, o.Remarks, o.Warnings}
-}
-
-// JobOptions are the fields of [Options] that a command sends to a session.
-type JobOptions struct {
-	Out, OnEnd                 string
-	InPlace, Unseen, Unlisted  bool
-	Command, Remarks, Warnings []string
-}
-
-// Options is the inverse of [Options.OfJob].
-func (o JobOptions) Options() Options {
-	return Options{Out: o.Out, OnEnd: o.OnEnd, InPlace: o.InPlace, Unseen: o.Unseen, Unlisted: o.Unlisted, Command: o.Command, Remarks: o.Remarks, Warnings: o.Warnings}
-}
-
-// path returns how this process finds a file that the user has named.
-func (job *Job) path(name string) string {
-	if job.Dir == "" || name == "" || filepath.IsAbs(name) {
-		return name
-	}
-	return job.Dir + string(filepath.Separator) + name // not cleaned: a final slash or dot has a meaning
-}
-
-// locate applies path to the files of the job.
-func (job *Job) locate() {
-	if job.Runtime != "command" {
-		job.Name, job.App = cmp.Or(job.Name, job.App), job.path(job.App)
-	}
-	job.Stdin, job.Mend, job.Inputs = job.path(job.Stdin), job.path(job.Mend), slices.Clone(job.Inputs)
-	for i, in := range job.Inputs {
-		if !in.Away() {
-			job.Inputs[i].Src = job.path(in.Src)
-		}
-	}
 }
 
 // countTasks tells the sites how much of a sweep is left.

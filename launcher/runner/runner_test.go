@@ -14,6 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
 )
@@ -51,7 +52,7 @@ func TestSessionOfJobs(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		j := s.newJob(Job{App: app, Workers: 1, Inputs: []Input{{Src: input, Dst: "input"}}}, Options{Out: filepath.Join(dir, "out-"+name), Unlisted: true})
+		j := s.newJob(workload.Job{App: app, Workers: 1, Inputs: []workload.Input{{Src: input, Dst: "input"}}, Out: filepath.Join(dir, "out-"+name), Unlisted: true}, Options{})
 		j.name = name
 		if err := j.check(); err != nil {
 			t.Fatal(err)
@@ -155,5 +156,5 @@ func TestJobIsPlainData(t *testing.T) {
 			}
 		}
 	}
-	walk("Job", reflect.TypeFor[Job]())
+	walk("Job", reflect.TypeFor[workload.Job]())
 }

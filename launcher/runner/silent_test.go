@@ -16,6 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
 // silent is a backend that logs in to a host on which no command ever begins.
@@ -44,7 +45,7 @@ var silentSite = sites.Site{Name: "silent", URLs: []*url.URL{{Scheme: "silent", 
 func TestSilentSite(t *testing.T) {
 	b := localBench(t)
 	site, here := silentSite, sites.Site{Name: "here", URLs: []*url.URL{{Scheme: "local"}}, Kind: gat.Kind{Here: true}, Pilots: 1, Slots: 1}
-	x := b.Start(runner.Job{App: b.Script("echo hello\n"), Workers: 1}, "[site.none]\nurl = \"local:\"\n", func(o *runner.Config) {
+	x := b.Start(workload.Job{App: b.Script("echo hello\n"), Workers: 1}, "[site.none]\nurl = \"local:\"\n", func(o *runner.Config) {
 		o.Dial, o.Sites, o.Backends = nil, []*sites.Site{&site, &here}, []gat.Backend{local.Backend{}, silent{}}
 	})
 	r := x.End(2 * time.Minute)
@@ -89,7 +90,7 @@ func TestSilentScheduler(t *testing.T) {
 	q.mute = true
 	here := sites.Site{Name: "here", URLs: []*url.URL{{Scheme: "local"}}, Kind: gat.Kind{Here: true}, Pilots: 1, Slots: 1}
 	wait, open := gateHere(b)
-	x := startWith(b, []*fakeQueue{q}, runner.Job{App: b.Script("echo hello\n" + wait), Workers: 1}, q.site(1), &here)
+	x := startWith(b, []*fakeQueue{q}, workload.Job{App: b.Script("echo hello\n" + wait), Workers: 1}, q.site(1), &here)
 	x.Running(1)
 	x.Site("fake", record.SiteStarting, time.Minute)
 	x.Await("word of the scheduler that does not answer", time.Minute, func(e record.Event) bool {

@@ -10,6 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/results/checkpoints"
 	"github.com/zorilla-grid/zorilla/launcher/session"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/command"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
@@ -38,9 +39,9 @@ func (j *jobRun) inputs() []staging.Input {
 	return list
 }
 
-// words are the arguments and the environment of the program, where they are too many to travel in
-// a message: they go with its files.
-func (job *Job) words() (w wire.Words, err error) {
+// largeWords returns the arguments and the environment if they are too large for a message. They
+// are then sent with the input files.
+func largeWords(job *workload.Job) (w wire.Words, err error) {
 	all := wire.Words{Args: job.Args, Env: job.Env}
 	for i, list := range [][]string{all.Args, all.Env} {
 		for _, text := range list {
@@ -102,7 +103,7 @@ func (j *jobRun) spec(set *staging.Set) job.Spec {
 	want := &j.job
 	p := wire.Program{
 		Argv:          append([]string{filepath.Base(want.App)}, want.Args...),
-		WorkerOptions: wire.WorkerOptions{Env: want.Env, JVM: want.JVMOpts, Outputs: want.Outputs, Memory: want.Memory, Walltime: want.Walltime, Live: want.Live, Checkpoint: want.Checkpoint},
+		WorkerOptions: want.WorkerOptions,
 		Runtime:       j.app.Kind.String(),
 		Java:          uint32(j.app.Java),
 		Root:          set.Root(),
@@ -114,7 +115,7 @@ func (j *jobRun) spec(set *staging.Set) job.Spec {
 
 		Channel: want.Channel != "",
 	}
-	p.Network = want.network(len(j.session.Sites))
+	p.Network = network(want, len(j.session.Sites))
 	if want.Resume && len(want.Checkpoint) > 0 { // hubs may have some, too
 		p.ResumeBelow = uint32(want.Sweep.Count())
 	} else if want.Again != "" {
@@ -166,7 +167,7 @@ func (j *jobRun) needs() wire.Requirements {
 		Disk:      j.job.Disk,
 		GPUs:      uint32(j.job.GPUs),
 		Platforms: platformsOf(j.app),
-		Exclusive: j.job.exclusive(),
+		Exclusive: j.job.Exclusive(),
 		Runtime:   j.app.Kind.String(),
 		Walltime:  max(0, j.job.Walltime-session.WalltimeMargin),
 	}
@@ -174,7 +175,7 @@ func (j *jobRun) needs() wire.Requirements {
 
 // account is what clouds may rent for the job.
 func (j *jobRun) account() *cloud.Account {
-	return &cloud.Account{Cap: j.session.config.MaxCost, Job: cloud.Job{Wanted: j.job.wanted(), Platforms: platformsOf(j.app)}}
+	return &cloud.Account{Cap: j.session.config.MaxCost, Job: cloud.Job{Wanted: j.job.Wanted(), Platforms: platformsOf(j.app)}}
 }
 
 // platformsOf lists the platforms that an application runs on; none means all.

@@ -274,7 +274,7 @@ func (s *sweepRun) commit(list []core.TasksDone) {
 			}
 		}
 		s.j.events.Emit(events[i])
-		if !s.j.opts.Unseen && bundles[i].away == nil {
+		if !s.j.job.Unseen && bundles[i].away == nil {
 			s.print(e.Bundle.Ended, bundles[i])
 		}
 	}

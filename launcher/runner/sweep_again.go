@@ -9,21 +9,8 @@ import (
 	"path/filepath"
 
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
-	"github.com/zorilla-grid/zorilla/staging/disk"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
-
-// A SweepRecord is what a run keeps of its sweep, in its state directory, so that another can do
-// the rest: the command as it was typed, for files may have changed, and the values that globs
-// and lists gave, for these are not read again.
-type SweepRecord struct {
-	Flags   []string     `json:"flags"` // what was typed before the command, such as "run"
-	Command []string     `json:"command"`
-	Dir     string       `json:"dir"` // where it was typed
-	Out     string       `json:"out"` // the directory of the results
-	Sweep   *tasks.Sweep `json:"sweep"`
-	Umask   disk.Umask   `json:"umask"`
-}
 
 // recordName is its file, which nobody else can read: arguments may hold secrets.
 const recordName = "sweep.json"
@@ -46,13 +33,13 @@ func (s *sweepRun) record() error {
 var ErrNoSweep = errors.New("it is no sweep")
 
 // ReadSweep returns what a run has kept of its sweep.
-func ReadSweep(run record.RunInfo) (*SweepRecord, error) {
+func ReadSweep(run record.RunInfo) (*workload.SweepRecord, error) {
 	path := filepath.Join(run.Path, recordName)
 	info, err := os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("run %s: %w", run.Begun.Run, ErrNoSweep)
 	}
-	var r SweepRecord
+	var r workload.SweepRecord
 	var data []byte
 	if err == nil && info.Size() > maxRecord {
 		err = fmt.Errorf("it has %d bytes", info.Size())

@@ -26,7 +26,7 @@ func (s *sweepRun) findFiles() error {
 	}
 	s.files = make(map[string]ownFile)
 	for _, value := range s.tasks.Params[i].Values {
-		switch _, err := os.Stat(s.j.job.path(value)); {
+		switch _, err := os.Stat(s.j.job.Path(value)); {
 		case err == nil:
 			if f := s.ownFile(value); f.at != "" {
 				s.files[value] = f
@@ -43,9 +43,9 @@ func (s *sweepRun) findFiles() error {
 func (s *sweepRun) ownFile(value string) ownFile {
 	if p := s.j.job.Project; p != nil {
 		word, at := p.Apart(value)
-		return ownFile{src: s.j.job.path(value), word: word, at: at}
+		return ownFile{src: s.j.job.Path(value), word: word, at: at}
 	}
-	f := ownFile{src: s.j.job.path(value), word: value, at: path.Clean(filepath.ToSlash(value))}
+	f := ownFile{src: s.j.job.Path(value), word: value, at: path.Clean(filepath.ToSlash(value))}
 	if !filepath.IsLocal(value) {
 		f.word = filepath.Base(value)
 		f.at = f.word

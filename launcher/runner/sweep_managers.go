@@ -64,7 +64,7 @@ func (s *sweepRun) manage(spec *job.Spec) error {
 }
 
 // resumable reports whether another launcher could take the sweep over.
-func (s *sweepRun) resumable() bool { return s.j.session.Keys != nil && !s.j.opts.Unlisted }
+func (s *sweepRun) resumable() bool { return s.j.session.Keys != nil && !s.j.job.Unlisted }
 
 // served notes which packages a pilot of a site got.
 func (m *managers) served(site string, p hub.Packages) {

@@ -129,7 +129,7 @@ func (s *sweepRun) freezeSiteInputs(inputs []wire.SiteInput) {
 			}
 		}
 	}
-	if !s.j.opts.Unlisted {
+	if !s.j.job.Unlisted {
 		s.j.wg.Go(s.saveState)
 	}
 }

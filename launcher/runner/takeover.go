@@ -10,6 +10,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
@@ -18,7 +19,7 @@ import (
 // A SavedJob is a sweep as its first launcher understood it. Reading the command again could give
 // another job, or none, when the user has edited or removed files.
 type SavedJob struct {
-	Job Job // without its Sweep and Record
+	Job workload.Job // without its Sweep and Record
 	App runtimes.App
 
 	inputs *snapshotIndex
@@ -27,8 +28,9 @@ type SavedJob struct {
 // encodeSaved returns the job for [ReadSavedJob].
 func (j *jobRun) encodeSaved() ([]byte, error) {
 	saved := SavedJob{Job: j.job, App: j.app}
-	saved.Job.Sweep, saved.Job.Record = nil, SweepRecord{} // they have a file of their own
-	saved.Job.Unsent = nil
+	saved.Job.Sweep, saved.Job.Record = nil, workload.SweepRecord{} // they have a file of their own
+	saved.Job.Unsent, saved.Job.Remarks, saved.Job.Warnings = nil, nil, nil
+	saved.Job.OnEnd = "" // it may hold a token, and has a file of its own
 	var b bytes.Buffer
 	if err := gob.NewEncoder(&b).Encode(saved); err != nil {
 		return nil, fmt.Errorf("state of the run: %w", err)
@@ -68,7 +70,7 @@ func ReadSavedJob(run record.RunInfo) *SavedJob {
 type takenRun struct{ *jobRun }
 
 // takeOver is [Run] for a sweep whose launcher was killed: see package resume.
-func takeOver(ctx context.Context, cfg Config, job Job, opts Options, stop Stopper) Result {
+func takeOver(ctx context.Context, cfg Config, job workload.Job, opts Options, stop Stopper) Result {
 	var j takenRun
 	of, id := cfg, job.Again
 	if cfg.Killed != "" { // the session has a record of its own
@@ -119,7 +121,7 @@ func (j takenRun) earlierSize() sites.Needs {
 	if k := j.session.config; k.Killed != "" {
 		return k.Size.needs()
 	}
-	return j.job.size()
+	return j.job.Needs()
 }
 
 // reopen opens the records of the earlier launcher, and makes the job the one that it had.
@@ -132,7 +134,7 @@ func (j takenRun) reopen(ctx context.Context) (err error) {
 	j.jobID, j.job.Env, j.job.Stdin, j.job.StdinFrom = saved.Job, saved.Env, saved.Stdin, nil
 	j.secret = saved.Secret
 	j.record, j.events = s.Run, s.Events
-	if j.words, err = j.job.words(); err == nil && s.config.Killed != "" {
+	if j.words, err = largeWords(&j.job); err == nil && s.config.Killed != "" {
 		if j.record, err = s.State.TakeOver(j.name); err == nil {
 			j.events = record.NewEmitter(j.name, j.record.Journal, j.opts.Events)
 		}

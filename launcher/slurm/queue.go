@@ -13,6 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/pilot/access"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
@@ -29,7 +30,7 @@ const (
 // Config says where the jobs of a queue run, and what all of them get.
 type Config struct {
 	// Of the session.
-	Run  func(context.Context, runner.Job, runner.Options, runner.Stopper) runner.Result
+	Run  func(context.Context, workload.Job, runner.Options, runner.Stopper) runner.Result
 	Info func(context.Context) (runner.Info, error)
 
 	Commands []string // names under which this program is to be found

@@ -10,6 +10,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -23,7 +24,7 @@ func TestTimes(t *testing.T) {
 	q, err := Open(t.Context(), Config{
 		Tell: t.Errorf,
 		Info: func(context.Context) (runner.Info, error) { return runner.Info{}, nil },
-		Run: func(_ context.Context, _ runner.Job, opts runner.Options, stop runner.Stopper) runner.Result {
+		Run: func(_ context.Context, _ workload.Job, opts runner.Options, stop runner.Stopper) runner.Result {
 			for _, w := range []record.WorkerChanged{{State: record.WorkerGranted}, {State: record.WorkerRunning}, {State: record.WorkerExited, Exit: new(0)}} {
 				opts.Events(record.Event{Data: w})
 			}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/access"
@@ -51,31 +52,32 @@ func (q *Queue) start(j *job) {
 
 // execute returns when the job's files are in their places.
 func (r *run) execute() runner.Result {
-	opts := runner.Options{InPlace: true, Unlisted: true, Version: r.q.Version, Command: []string{"sbatch", r.job.ID(), r.script.Name}, Events: r.event}
+	opts := runner.Options{Version: r.q.Version, Events: r.event}
 	job, err := r.describe()
 	if err == nil {
-		opts.Out, err = makeArrivals(r.submitted.Root, &r.job.LoggedJob)
+		job.Out, err = makeArrivals(r.submitted.Root, &r.job.LoggedJob)
 	}
 	if err != nil {
 		return runner.Result{Outcome: record.OutcomeUsage, Err: err}
 	}
-	defer tidy(opts.Out, job.Workers)
+	defer tidy(job.Out, job.Workers)
 	return r.q.Run(r.q.life, job, opts, runner.Stopper{Graceful: r.job.stop})
 }
 
 // describe returns the job as a session takes it.
-func (r *run) describe() (job runner.Job, err error) {
+func (r *run) describe() (job workload.Job, err error) {
 	script, submitted := r.script, r.submitted
 	submitted.Number, submitted.ArrayNumber = r.job.Number, r.job.Array
 	script.Submitted, script.Stdout, script.Stderr = &submitted, r.stdout.pattern(), r.stderr.pattern()
 	if script.Join = r.stdout.path != "" && r.stdout.path == r.stderr.path; script.Join {
 		script.Stderr = ""
 	}
-	job = runner.Job{
+	job = workload.Job{
 		Dir: r.dir, App: r.command.App, Args: r.command.Args, Name: script.Name, Runtime: "command", Script: &script,
-		Workers: max(script.Hosts, 1), Cores: script.Cores, Memory: script.Memory, GPUs: script.GPUs, Disk: script.Disk, Walltime: script.Walltime,
-		Project: project.Whole(submitted.Root, r.dir, r.q.Own), Inputs: []runner.Input{{Src: r.file, Dst: scriptName}},
-		Stdin: script.Stdin, Env: r.env, Umask: r.umask, ReversePorts: r.q.ReversePorts,
+		Workers: max(script.Hosts, 1), Cores: script.Cores, WorkerOptions: wire.WorkerOptions{Memory: script.Memory, Walltime: script.Walltime, Env: r.env}, GPUs: script.GPUs, Disk: script.Disk,
+		Project: project.Whole(submitted.Root, r.dir, r.q.Own), Inputs: []workload.Input{{Src: r.file, Dst: scriptName}},
+		Stdin: script.Stdin, Umask: r.umask, ReversePorts: r.q.ReversePorts,
+		InPlace: true, Unlisted: true, CommandLine: []string{"sbatch", r.job.ID(), script.Name},
 	}
 	if job.Workers > 1 {
 		job.Once = new(wire.Once)
@@ -87,7 +89,7 @@ func (r *run) describe() (job runner.Job, err error) {
 		job.Project.Thin(filepath.Dir(filepath.Dir(r.dir)), slices.Clone(r.task))
 	}
 	for _, dir := range r.q.Inputs {
-		in := runner.Input{Src: dir, Dst: wire.InputName(len(submitted.Inputs)), ReadOnly: true}
+		in := workload.Input{Src: dir, Dst: wire.InputName(len(submitted.Inputs)), ReadOnly: true}
 		if _, inside := below(submitted.Root, dir); inside {
 			in.Dst = job.Project.Input(dir, "")
 		} else {

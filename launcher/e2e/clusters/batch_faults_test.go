@@ -11,6 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
 // onNodes checks that all workers ran on nodes of the cluster.
@@ -26,7 +27,7 @@ func onNodes(b *e2e.Bench, c *testbed.Cluster, r runner.Result, workers int) {
 // TestSharedDirectory starts pilots from a directory that nodes and head share.
 func TestSharedDirectory(t *testing.T) {
 	c, b := e2e.Cluster(t, e2e.Tulip())
-	r, _ := b.Run(runner.Job{App: b.Script("hostname\n"), Workers: 2}, e2e.SiteOf(c, `shared = "/shared"`), nil)
+	r, _ := b.Run(workload.Job{App: b.Script("hostname\n"), Workers: 2}, e2e.SiteOf(c, `shared = "/shared"`), nil)
 	e2e.WantOK(t, r)
 	onNodes(b, c, r, 2)
 	c.NoLeftovers(t)
@@ -36,7 +37,7 @@ func TestSharedDirectory(t *testing.T) {
 // through the scheduler.
 func TestWalledCluster(t *testing.T) {
 	c, b := e2e.Cluster(t, testbed.Spec{Name: "iris", System: testbed.Slurm, Nodes: 2, Walled: true})
-	r, _ := b.Run(runner.Job{App: b.Script("hostname\n"), Workers: 2}, e2e.SiteOf(c, `hub = "none"`), e2e.Often)
+	r, _ := b.Run(workload.Job{App: b.Script("hostname\n"), Workers: 2}, e2e.SiteOf(c, `hub = "none"`), e2e.Often)
 	e2e.WantOK(t, r)
 	onNodes(b, c, r, 2)
 	c.NoLeftovers(t)
@@ -46,7 +47,7 @@ func TestWalledCluster(t *testing.T) {
 // what the scheduler would still start of the lost one is taken back.
 func TestNodeOfClusterDies(t *testing.T) {
 	c, b := e2e.Cluster(t, e2e.Tulip())
-	x := b.Start(runner.Job{App: b.Script(e2e.Waiting), Workers: 2}, e2e.SiteOf(c, ""), nil)
+	x := b.Start(workload.Job{App: b.Script(e2e.Waiting), Workers: 2}, e2e.SiteOf(c, ""), nil)
 	x.Running(2)
 	first, _ := x.Worker(0, 1, record.WorkerRunning, 10*time.Second)
 	victim := b.Host(first.Host)
@@ -82,7 +83,7 @@ func TestNoControllerAtSubmit(t *testing.T) {
 	if err := c.StopController(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	r, _ := b.Run(runner.Job{App: b.Script("hostname\n"), Workers: 1},
+	r, _ := b.Run(workload.Job{App: b.Script("hostname\n"), Workers: 1},
 		e2e.SiteOf(c, "")+fmt.Sprintf("[site.plain]\nurl = %q\n", b.URL(c.Grid().Plain)), nil)
 	if err := c.StartController(t.Context()); err != nil {
 		t.Fatal(err)
@@ -98,7 +99,7 @@ func TestNoControllerAtSubmit(t *testing.T) {
 // come back: they do not notice.
 func TestControllerGoesMeanwhile(t *testing.T) {
 	c, b := e2e.Cluster(t, e2e.Tulip())
-	x := b.Start(runner.Job{App: b.Script(e2e.Waiting), Workers: 2}, e2e.SiteOf(c, ""), nil)
+	x := b.Start(workload.Job{App: b.Script(e2e.Waiting), Workers: 2}, e2e.SiteOf(c, ""), nil)
 	x.Running(2)
 	if err := c.StopController(t.Context()); err != nil {
 		t.Fatal(err)
@@ -124,7 +125,7 @@ func TestHeadOfClusterReboots(t *testing.T) {
 	for name, more := range map[string]string{"carried": "", "shared": `shared = "/shared"`} {
 		t.Run(name, func(t *testing.T) {
 			c, b := e2e.Cluster(t, e2e.Tulip())
-			x := b.Start(runner.Job{App: b.Script(e2e.Waiting), Workers: 2}, e2e.SiteOf(c, more), e2e.Often)
+			x := b.Start(workload.Job{App: b.Script(e2e.Waiting), Workers: 2}, e2e.SiteOf(c, more), e2e.Often)
 			x.Running(2)
 			if err := c.Reboot(t.Context(), c.Head); err != nil {
 				t.Fatal(err)
@@ -144,7 +145,7 @@ func TestFullHomes(t *testing.T) {
 	for _, h := range c.Hosts() {
 		c.QuotaFull(t, h)
 	}
-	r, _ := b.Run(runner.Job{App: b.Script("hostname\n"), Workers: 2}, e2e.SiteOf(c, ""), nil)
+	r, _ := b.Run(workload.Job{App: b.Script("hostname\n"), Workers: 2}, e2e.SiteOf(c, ""), nil)
 	e2e.WantOK(t, r)
 	onNodes(b, c, r, 2)
 	c.NoLeftovers(t)
@@ -155,7 +156,7 @@ func TestFullHomes(t *testing.T) {
 func TestStatusCommandFails(t *testing.T) {
 	c, b := e2e.Cluster(t, e2e.Tulip())
 	undo := c.Wrap(t, c.Head, "squeue", `echo "squeue: error: slurm_load_jobs error: Zero Bytes were transmitted or received" >&2; exit 1`)
-	x := b.Start(runner.Job{App: b.Script(e2e.Waiting), Workers: 2}, e2e.SiteOf(c, ""), e2e.Often)
+	x := b.Start(workload.Job{App: b.Script(e2e.Waiting), Workers: 2}, e2e.SiteOf(c, ""), e2e.Often)
 	x.Running(2)
 	b.OpenGates()
 	x.Await("a worker is done", time.Minute, func(e record.Event) bool {

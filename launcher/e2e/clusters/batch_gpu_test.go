@@ -6,14 +6,14 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
-	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
 // TestGPUsOfAQueue asks Slurm for a pilot with two GPUs: each of two workers has
 // one of its own.
 func TestGPUsOfAQueue(t *testing.T) {
 	c, b := e2e.Cluster(t, e2e.Tulip())
-	x := b.Start(runner.Job{
+	x := b.Start(workload.Job{
 		App:     b.Script("echo \"$CUDA_VISIBLE_DEVICES $ROCR_VISIBLE_DEVICES\"\n"),
 		Workers: 2,
 		GPUs:    1,

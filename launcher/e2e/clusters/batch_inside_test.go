@@ -10,7 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
 // TestThroughTheScheduler runs jobs where no hub may be: the links to all pilots, those
@@ -29,7 +29,7 @@ func TestThroughTheScheduler(t *testing.T) {
 		t.Run(fmt.Sprintf("%s %s", test.spec.System, test.shape), func(t *testing.T) {
 			c, b := e2e.Cluster(t, test.spec)
 			began := time.Now()
-			x := b.Start(runner.Job{App: b.Script("hostname\n"), Workers: 2}, e2e.SiteOf(c, fmt.Sprintf("hub = \"none\"\nshape = %q", test.shape)), nil)
+			x := b.Start(workload.Job{App: b.Script("hostname\n"), Workers: 2}, e2e.SiteOf(c, fmt.Sprintf("hub = \"none\"\nshape = %q", test.shape)), nil)
 			x.Await("both pilots are submitted", time.Minute, func(e record.Event) bool {
 				s, ok := e.Data.(record.SiteChanged)
 				return ok && s.Submitted == 2
@@ -62,7 +62,7 @@ func TestSilentPilot(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			c, b := e2e.Cluster(t, test.spec)
-			x := b.Start(runner.Job{App: b.Script("hostname\n"), Workers: 2}, e2e.SiteOf(c, fmt.Sprintf("setup = [%q]", test.setup)), e2e.Often)
+			x := b.Start(workload.Job{App: b.Script("hostname\n"), Workers: 2}, e2e.SiteOf(c, fmt.Sprintf("setup = [%q]", test.setup)), e2e.Often)
 			e2e.WantOK(t, x.End(3*time.Minute))
 			told := func(text string) int {
 				return x.Count(func(e record.Event) bool { return strings.Contains(fmt.Sprint(e.Data), text) })

@@ -8,7 +8,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
 // TestPBS runs jobs through OpenPBS: in an array, in one job of many nodes, and where a line
@@ -18,7 +18,7 @@ func TestPBS(t *testing.T) {
 	for name, more := range map[string]string{"array": "", "multi": "shape = \"multi\"\nshared = \"/shared\""} {
 		t.Run(name, func(t *testing.T) {
 			began := time.Now()
-			r, _ := b.Run(runner.Job{App: b.Script("hostname\n"), Workers: 2}, e2e.SiteOf(c, more), nil)
+			r, _ := b.Run(workload.Job{App: b.Script("hostname\n"), Workers: 2}, e2e.SiteOf(c, more), nil)
 			t.Logf("the run took %v", time.Since(began))
 			e2e.WantOK(t, r)
 			onNodes(b, c, r, 2)
@@ -31,7 +31,7 @@ func TestPBS(t *testing.T) {
 		"queue":   {`queue = "members"`, `the queue "members" is not there or does not take the job`},
 	} {
 		t.Run(name, func(t *testing.T) {
-			x := b.Start(runner.Job{App: b.Script("hostname\n"), Workers: 1}, e2e.SiteOf(c, test.more), e2e.Often)
+			x := b.Start(workload.Job{App: b.Script("hostname\n"), Workers: 1}, e2e.SiteOf(c, test.more), e2e.Often)
 			x.Await("why there is no pilot", time.Minute, func(e record.Event) bool {
 				s, ok := e.Data.(record.SiteChanged)
 				return ok && strings.Contains(s.Reason+s.Error, test.says)

@@ -10,7 +10,8 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // TestOneJobEverywhere runs one job over this machine, a host, a Grid Engine
@@ -25,10 +26,10 @@ func TestOneJobEverywhere(t *testing.T) {
 	tulip, poppy := g.Clusters[0], g.Clusters[1]
 	free := tulip.Fill(t, 5*time.Minute)
 	b := e2e.NewBenchIn(t, g.Net)
-	x := b.Start(runner.Job{
-		App:     b.Script("echo $ZORILLA_HOSTNAME; echo $ZORILLA_SITE >site-$ZORILLA_RANK\n"),
-		Workers: 6,
-		Outputs: []string{"site-*"},
+	x := b.Start(workload.Job{
+		App:           b.Script("echo $ZORILLA_HOSTNAME; echo $ZORILLA_SITE >site-$ZORILLA_RANK\n"),
+		Workers:       6,
+		WorkerOptions: wire.WorkerOptions{Outputs: []string{"site-*"}},
 	}, fmt.Sprintf(`
 [defaults]
 slots = 1
@@ -84,7 +85,7 @@ func TestOneJobOfManyNodes(t *testing.T) {
 	for _, spec := range []testbed.Spec{e2e.Tulip(), e2e.Poppy()} {
 		t.Run(string(spec.System), func(t *testing.T) {
 			c, b := e2e.Cluster(t, spec)
-			r, _ := b.Run(runner.Job{App: b.Script("hostname\n"), Workers: 3},
+			r, _ := b.Run(workload.Job{App: b.Script("hostname\n"), Workers: 3},
 				fmt.Sprintf("[site.%s]\nurl = %q\nslots = 1\npilots = 3\nshape = \"multi\"\n", spec.Name, e2e.QueueURL(c)), nil)
 			e2e.WantOK(t, r)
 			hosts := make(map[string]bool)

@@ -13,6 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
 // queued returns the numbers of the jobs in a cluster's queue, sorted.
@@ -34,7 +35,7 @@ func queued(b *e2e.Bench, c *testbed.Cluster) (ids []string) {
 // before its pilot does: it is not its failure, and another worker takes its place.
 func TestJobCancelledByOthers(t *testing.T) {
 	c, b := e2e.Cluster(t, e2e.Tulip())
-	x := b.Start(runner.Job{App: b.Script(e2e.Waiting), Workers: 2}, e2e.SiteOf(c, `shape = "single"`), e2e.Often)
+	x := b.Start(workload.Job{App: b.Script(e2e.Waiting), Workers: 2}, e2e.SiteOf(c, `shape = "single"`), e2e.Often)
 	x.Running(2)
 	b.Exec(c.Head, "scancel", queued(b, c)[0])
 	x.Await("a worker is lost", time.Minute, func(e record.Event) bool {
@@ -68,7 +69,7 @@ func TestJobRunAgain(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer log.Close()
-			x := b.Start(runner.Job{App: b.Script(e2e.Waiting), Workers: 2}, e2e.SiteOf(c, s.more), func(o *runner.Config) {
+			x := b.Start(workload.Job{App: b.Script(e2e.Waiting), Workers: 2}, e2e.SiteOf(c, s.more), func(o *runner.Config) {
 				e2e.Often(o)
 				o.Log = slog.New(slog.NewTextHandler(log, nil))
 			})

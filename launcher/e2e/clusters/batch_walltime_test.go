@@ -9,7 +9,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
 // savesState is a worker that ends well when it is told to stop, with its state in a file, and
@@ -25,7 +25,7 @@ while :; do sleep 0.1; done
 // which the worker goes on from what it had saved.
 func TestWalltimeOfAQueue(t *testing.T) {
 	c, b := e2e.Cluster(t, e2e.Tulip())
-	x := b.Start(runner.Job{App: b.Script(savesState), Workers: 1},
+	x := b.Start(workload.Job{App: b.Script(savesState), Workers: 1},
 		"[site.tulip]\nurl = \""+e2e.QueueURL(c)+"\"\nslots = 1\npilots = 1\nwalltime = \"1m\"\n", nil)
 	x.Worker(0, 1, record.WorkerRunning, time.Minute)
 	x.Await("the worker is lost with its pilot's wall time", time.Minute, func(e record.Event) bool {
@@ -60,7 +60,7 @@ func TestStateOfTakenJobs(t *testing.T) {
 			if s.spec.System == testbed.SGE {
 				more = "native = [\"-r\", \"y\"]\n" // so that it can run again
 			}
-			x := b.Start(runner.Job{App: b.Script(savesState), Workers: 1},
+			x := b.Start(workload.Job{App: b.Script(savesState), Workers: 1},
 				fmt.Sprintf("[site.%s]\nurl = %q\nslots = 1\npilots = 1\nshape = \"single\"\n%s", s.spec.Name, e2e.QueueURL(c), more), e2e.Often)
 			x.Running(1) // so its trap is set
 			b.Exec(c.Head, append(strings.Fields(s.command), queued(b, c)[0])...)
@@ -78,7 +78,7 @@ func TestStateOfTakenJobs(t *testing.T) {
 // says that the worker begins anew, and what it saves later is of its second start alone.
 func TestKilledJob(t *testing.T) {
 	c, b := e2e.Cluster(t, e2e.Tulip())
-	x := b.Start(runner.Job{App: b.Script(savesState), Workers: 1}, "[site.tulip]\nurl = \""+e2e.QueueURL(c)+"\"\nslots = 1\npilots = 1\nshape = \"single\"\n", e2e.Often)
+	x := b.Start(workload.Job{App: b.Script(savesState), Workers: 1}, "[site.tulip]\nurl = \""+e2e.QueueURL(c)+"\"\nslots = 1\npilots = 1\nshape = \"single\"\n", e2e.Often)
 	x.Running(1)
 	first, _ := x.Worker(0, 1, record.WorkerRunning, time.Minute)
 	b.Exec(b.Host(first.Host), "pkill", "-KILL", "-u", c.Head.User)

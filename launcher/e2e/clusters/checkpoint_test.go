@@ -12,13 +12,14 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // training saves step 1 and, when the gate opens, step 2 and half of step 3. A later start tells
 // what it finds. On the spare host the first start ends at once, and leaves its slot free.
-func training(b *e2e.Bench, spare *testbed.Host) runner.Job {
-	return runner.Job{Workers: 2, Checkpoint: []string{"ckpt"}, Live: []string{"progress"}, App: b.Script(`
+func training(b *e2e.Bench, spare *testbed.Host) workload.Job {
+	return workload.Job{Workers: 2, WorkerOptions: wire.WorkerOptions{Checkpoint: []string{"ckpt"}, Live: []string{"progress"}}, App: b.Script(`
 save() { seq $1 300000 >ckpt/model; echo $1 >step; mv step "$ZORILLA_CHECKPOINT"; }
 if [ $ZORILLA_ATTEMPT != 1 ]; then
 	[ -e ckpt ] || [ -e progress ] || exec echo "anew on $ZORILLA_HOSTNAME"

@@ -16,6 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
 // gramGrid has a gatekeeper before a cluster of one node, which reaches a public hub at the site lab.
@@ -45,7 +46,7 @@ func (g gramGrid) sites(manager string) string {
 // runOn runs a worker on each of the hosts, and checks that nothing of it stays.
 func (g gramGrid) runOn(sites string, hosts ...string) runner.Result {
 	g.T.Helper()
-	job := runner.Job{App: g.Script(`echo $ZORILLA_HOSTNAME; ! grep -qs GAT_SCRIPT= /proc/$$/environ /proc/$PPID/environ`), Workers: len(hosts)}
+	job := workload.Job{App: g.Script(`echo $ZORILLA_HOSTNAME; ! grep -qs GAT_SCRIPT= /proc/$$/environ /proc/$PPID/environ`), Workers: len(hosts)}
 	r, _ := g.Run(job, sites, e2e.Often)
 	e2e.WantOK(g.T, r)
 	var got []string
@@ -100,7 +101,7 @@ func TestGRAMStolenToken(t *testing.T) {
 	g := newGramGrid(t, testbed.Slurm)
 	head := g.cluster.Head
 	free := g.cluster.Fill(t, time.Hour)
-	x := g.Start(runner.Job{App: g.Script("echo started; exec sleep 1000"), Workers: 2}, g.sites("slurm")+"pilots = 2\ncores = 2\n",
+	x := g.Start(workload.Job{App: g.Script("echo started; exec sleep 1000"), Workers: 2}, g.sites("slurm")+"pilots = 2\ncores = 2\n",
 		func(o *runner.Config) { o.Poll, o.Verbose = time.Second, true })
 	x.Site("grid", record.SiteQueued, time.Minute)
 	e2e.OnHost(t, head, `for f in /home/alice/.globus/job/*/*/scheduler_slurm_job_script; do n=$((n+1)); cat "$f" >/tmp/stolen$n; done`)
@@ -132,7 +133,7 @@ func BenchmarkGRAMStart(b *testing.B) {
 		var times []float64
 		for range 5 {
 			free := g.cluster.Fill(b, time.Hour)
-			x := g.Start(runner.Job{App: g.Script("echo $ZORILLA_HOSTNAME"), Workers: 2}, g.sites("slurm"), nil)
+			x := g.Start(workload.Job{App: g.Script("echo $ZORILLA_HOSTNAME"), Workers: 2}, g.sites("slurm"), nil)
 			x.Site("lab", record.SiteUp, time.Minute)
 			x.Site("grid", record.SiteQueued, time.Minute)
 			free()

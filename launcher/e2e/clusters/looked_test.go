@@ -8,6 +8,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
 // TestHostLookedAt types the name of a cluster's head node, and nothing else: the workers run
@@ -15,7 +16,7 @@ import (
 func TestHostLookedAt(t *testing.T) {
 	c, b := e2e.Cluster(t, e2e.Poppy())
 	logins := b.Logins(c.Head)
-	r, events := b.Run(runner.Job{App: b.Script("hostname\n"), Workers: 4}, e2e.Here, func(o *runner.Config) {
+	r, events := b.Run(workload.Job{App: b.Script("hostname\n"), Workers: 4}, e2e.Here, func(o *runner.Config) {
 		e2e.Often(o)
 		o.Sites = []*sites.Site{b.Typed(c.Head)}
 	})

@@ -5,7 +5,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
-	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
 // TestOddAccounts runs jobs for a user who has put something odd into a file that the shell
@@ -27,7 +27,7 @@ func TestOddAccounts(t *testing.T) {
 			cluster, b := e2e.Cluster(t, c.spec)
 			alice := cluster.Head.User
 			e2e.OnHostAs(t, cluster.Head, alice, `cd && { [ ! -e "$1" ] || cp -p "$1" keep; } && printf %s "$2" >>"$1"`, c.file, c.text)
-			r, _ := b.Run(runner.Job{App: b.Script("echo worked\n"), Workers: 2}, e2e.SiteOf(cluster, ""), nil)
+			r, _ := b.Run(workload.Job{App: b.Script("echo worked\n"), Workers: 2}, e2e.SiteOf(cluster, ""), nil)
 			e2e.OnHostAs(t, cluster.Head, alice, `cd && rm -f "$1" && { [ ! -e keep ] || mv keep "$1"; }`, c.file)
 			e2e.WantOK(t, r)
 			if got := b.Stdout(r, 1); got != "worked\n" {

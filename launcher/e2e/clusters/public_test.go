@@ -9,6 +9,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
 // TestPublicHub runs a job on a cluster whose head node lets compute nodes to its scheduler
@@ -29,7 +30,7 @@ nft add rule ip door in ip daddr "$1" tcp dport 10000-65535 ct state new counter
 		e2e.QueueURL(c), b.URL(other), other.Addr)
 	run := func(change func(*runner.Config)) {
 		t.Helper()
-		r, _ := b.Run(runner.Job{App: b.Script("echo $ZORILLA_HOSTNAME"), Workers: 2}, sites, change)
+		r, _ := b.Run(workload.Job{App: b.Script("echo $ZORILLA_HOSTNAME"), Workers: 2}, sites, change)
 		e2e.WantOK(t, r)
 		if got := b.Stdout(r, 0) + b.Stdout(r, 1); !strings.Contains(got, node.Name) || !strings.Contains(got, other.Name) {
 			t.Errorf("workers ran on %q, want %s and %s", got, node.Name, other.Name)

@@ -13,14 +13,15 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
 const storedBytes = 12_000_000
 
 // readers is a job whose workers tell which file their input is, and where they are.
-func readers(b *e2e.Bench, workers int) runner.Job {
-	return runner.Job{App: b.Script("echo $(stat -Lc '%i %s' data) $(cksum <data) on ${ZORILLA_HOSTNAME:-$(uname -n)}\n"), Workers: workers,
-		Inputs: []runner.Input{{Src: b.File("data", storedBytes), Dst: "data", ReadOnly: true}}}
+func readers(b *e2e.Bench, workers int) workload.Job {
+	return workload.Job{App: b.Script("echo $(stat -Lc '%i %s' data) $(cksum <data) on ${ZORILLA_HOSTNAME:-$(uname -n)}\n"), Workers: workers,
+		Inputs: []workload.Input{{Src: b.File("data", storedBytes), Dst: "data", ReadOnly: true}}}
 }
 
 // wantOneFile returns the number of hosts that have read it.

@@ -15,7 +15,8 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // TestWANTwoClusters runs a job on two clusters far apart, whose inner hosts
@@ -35,11 +36,11 @@ func TestWANTwoClusters(t *testing.T) {
 	if err := os.WriteFile(input, data, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	job := runner.Job{
-		App:     b.Script("echo $ZORILLA_HOSTNAME\nsha256sum <data\ncat data data >result-$ZORILLA_RANK\n"),
-		Workers: 4,
-		Inputs:  []runner.Input{{Src: input}},
-		Outputs: []string{"result-*"},
+	job := workload.Job{
+		App:           b.Script("echo $ZORILLA_HOSTNAME\nsha256sum <data\ncat data data >result-$ZORILLA_RANK\n"),
+		Workers:       4,
+		Inputs:        []workload.Input{{Src: input}},
+		WorkerOptions: wire.WorkerOptions{Outputs: []string{"result-*"}},
 	}
 	r, _ := b.Run(job, b.Cluster(east, "")+b.Cluster(west, ""), nil)
 	e2e.WantOK(t, r)
@@ -73,7 +74,7 @@ func TestWANSiteAway(t *testing.T) {
 	east, west := w.Sites[0], w.Sites[1]
 	w.SetRTT(w.Home, west, 80*time.Millisecond)
 	b := e2e.NewBenchIn(t, w.Net)
-	x := b.Start(runner.Job{App: b.Script(e2e.Counting), Workers: 2},
+	x := b.Start(workload.Job{App: b.Script(e2e.Counting), Workers: 2},
 		fmt.Sprintf("[site.east]\nurl = %q\nslots = 1\n", b.URL(east.Head))+b.Cluster(west, ""), nil)
 	x.Running(2)
 	before := b.Logins(west.Head)

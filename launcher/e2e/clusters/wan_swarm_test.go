@@ -18,6 +18,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 )
@@ -40,7 +41,7 @@ func TestWANSwarm(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	job := runner.Job{App: b.Script("cat noise csv | sha256sum\n"), Workers: 6, Inputs: []runner.Input{{Src: noise}, {Src: filepath.Join(b.Dir, "csv")}}}
+	job := workload.Job{App: b.Script("cat noise csv | sha256sum\n"), Workers: 6, Inputs: []workload.Input{{Src: noise}, {Src: filepath.Join(b.Dir, "csv")}}}
 	r, _ := b.Run(job, b.Cluster(east, "")+b.Cluster(west, "")+b.Cluster(apart, ""), func(o *runner.Config) { o.UploadLimit = 3e6 })
 	e2e.WantOK(t, r)
 	want := fmt.Sprintf("%x  -\n", sha256.Sum256(append(data, text...)))
@@ -94,7 +95,7 @@ func TestWANSwarmOfManyPieces(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "data"), data, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	r, _ := b.Run(runner.Job{App: b.Script("tail -n 1 in/data | grep 1029\n"), Workers: 3, Inputs: []runner.Input{{Src: dir, Dst: "in", ReadOnly: true}}},
+	r, _ := b.Run(workload.Job{App: b.Script("tail -n 1 in/data | grep 1029\n"), Workers: 3, Inputs: []workload.Input{{Src: dir, Dst: "in", ReadOnly: true}}},
 		b.Cluster(w.Sites[0], "scratch = \"/tmp\"\n"), nil)
 	e2e.WantOK(t, r)
 	if l := r.Report.Files.Links[0]; l.From != "" || l.Copies > 1.05 {
@@ -111,7 +112,7 @@ func TestWANInputAtSite(t *testing.T) {
 	b := e2e.NewBenchIn(t, w.Net)
 	sites := fmt.Sprintf("[site.east]\nurl = %q\nslots = 1\n", b.URL(east.Head))
 	sum := e2e.OnHost(t, east.Head, "mkdir /var/tmp/data && head -c 6000000 /dev/urandom | tee /var/tmp/data/x | cksum")
-	job := runner.Job{App: b.Script("cksum <in/data/x\n"), Workers: 4, Inputs: []runner.Input{{Site: "east", Src: "/var/tmp/data", Dst: "in/data"}}}
+	job := workload.Job{App: b.Script("cksum <in/data/x\n"), Workers: 4, Inputs: []workload.Input{{Site: "east", Src: "/var/tmp/data", Dst: "in/data"}}}
 	r, _ := b.Run(job, sites+b.Cluster(west, "")+"[site.here]\nurl = \"local:\"\nslots = 1\n", nil)
 	e2e.WantOK(t, r)
 	for rank := range job.Workers {
@@ -127,7 +128,7 @@ func TestWANInputAtSite(t *testing.T) {
 
 	// Each task finds the link, whatever the one before has done to it, and a URL that only the site reaches.
 	page, server := servedAt(t, east.Head)
-	r, _ = b.Run(runner.Job{App: b.Script("test -s in/data/x && rm in/data && grep -q inside page\n"), Inputs: append(job.Inputs, page), Sweep: &tasks.Sweep{Numbers: []int{1, 2}}}, sites, nil)
+	r, _ = b.Run(workload.Job{App: b.Script("test -s in/data/x && rm in/data && grep -q inside page\n"), Inputs: append(job.Inputs, page), Sweep: &tasks.Sweep{Numbers: []int{1, 2}}}, sites, nil)
 	server.Close()
 	e2e.WantOK(t, r)
 	e2e.OnHost(t, east.Head, "rm -r /var/tmp/data")
@@ -140,7 +141,7 @@ func TestWANInputAtSite(t *testing.T) {
 }
 
 // servedAt returns the input "page", from a web server that one host alone can reach.
-func servedAt(t *testing.T, h *testbed.Host) (runner.Input, *http.Server) {
+func servedAt(t *testing.T, h *testbed.Host) (workload.Input, *http.Server) {
 	text := "inside " + rand.Text()
 	sum := fmt.Sprintf("%x", sha256.Sum256([]byte(text)))
 	t.Cleanup(func() { // it is in the user's cache
@@ -153,5 +154,5 @@ func servedAt(t *testing.T, h *testbed.Host) (runner.Input, *http.Server) {
 	}
 	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, text) })}
 	go server.Serve(l)
-	return runner.Input{Src: "http://" + l.Addr().String(), SHA256: sum, Dst: "page"}, server
+	return workload.Input{Src: "http://" + l.Addr().String(), SHA256: sum, Dst: "page"}, server
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/testbed/load"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
 // TestHiccup is a network that is away for a moment: connections bear it.
@@ -40,7 +40,7 @@ func TestHiccup(t *testing.T) {
 func TestCutWithinLease(t *testing.T) {
 	farm, b := ownFarm(t)
 	sites := fmt.Sprintf("[site.plain]\nurl = %q\nslots = 2\n[site.cluster]\nurl = %q\nhosts = [\"inner1\"]\nslots = 1\n", b.URL(farm.Plain), b.URL(farm.Bastion))
-	x := b.Start(runner.Job{App: b.Script(e2e.Counting), Workers: 3}, sites, e2e.Impatient(time.Minute))
+	x := b.Start(workload.Job{App: b.Script(e2e.Counting), Workers: 3}, sites, e2e.Impatient(time.Minute))
 	x.Running(3)
 	before := b.Logins(farm.Plain)
 	at := time.Now()
@@ -70,7 +70,7 @@ func TestCutWithinLease(t *testing.T) {
 func TestCutBeyondLease(t *testing.T) {
 	farm, b := ownFarm(t)
 	const lease = 6 * time.Second
-	x := b.Start(runner.Job{App: b.Script(e2e.Waiting), Workers: 2}, b.PairOf(farm.Plain, farm.NoForward), e2e.Impatient(lease))
+	x := b.Start(workload.Job{App: b.Script(e2e.Waiting), Workers: 2}, b.PairOf(farm.Plain, farm.NoForward), e2e.Impatient(lease))
 	x.Running(2)
 	eventuallyUp(x, 2)
 	first, _ := x.Worker(0, 1, record.WorkerRunning, 10*time.Second)
@@ -128,7 +128,7 @@ func TestCutNoRoom(t *testing.T) {
 func TestInnerHostDies(t *testing.T) {
 	farm, b := ownFarm(t)
 	sites := fmt.Sprintf("[site.cluster]\nurl = %q\nhosts = [\"inner[1-2]\"]\nslots = 2\n", b.URL(farm.Bastion))
-	x := b.Start(runner.Job{App: b.Script(e2e.Waiting), Workers: 2}, sites, nil)
+	x := b.Start(workload.Job{App: b.Script(e2e.Waiting), Workers: 2}, sites, nil)
 	x.Running(2)
 	eventuallyUp(x, 2)
 	first, _ := x.Worker(0, 1, record.WorkerRunning, 10*time.Second)

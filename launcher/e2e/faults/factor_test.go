@@ -17,6 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
 // cutEnv says how long [TestDetached] keeps the network cut.
@@ -74,7 +75,7 @@ func TestDetached(t *testing.T) {
 		}
 	}
 	u := &e2e.Typist{Code: "123456"}
-	x := b.Start(runner.Job{App: b.Script(e2e.Counting), Workers: 2}, fmt.Sprintf("[site.head]\nurl = %q\nslots = 2\n", b.URL(h)),
+	x := b.Start(workload.Job{App: b.Script(e2e.Counting), Workers: 2}, fmt.Sprintf("[site.head]\nurl = %q\nslots = 2\n", b.URL(h)),
 		func(o *runner.Config) {
 			e2e.Impatient(length + 2*time.Minute)(o)
 			o.Ask = u.Ask
@@ -141,7 +142,7 @@ func TestDetachedCluster(t *testing.T) {
 	}
 	b := e2e.NewBenchIn(t, c.Net)
 	u := &e2e.Typist{Code: "123456"}
-	x := b.Start(runner.Job{App: b.Script(e2e.Counting), Workers: 2}, e2e.SiteOf(c, ""), func(o *runner.Config) {
+	x := b.Start(workload.Job{App: b.Script(e2e.Counting), Workers: 2}, e2e.SiteOf(c, ""), func(o *runner.Config) {
 		e2e.Often(o)
 		o.Lease = 2 * time.Minute
 		o.Ask = u.Ask
@@ -183,7 +184,7 @@ func TestDetachedHeadDies(t *testing.T) {
 	}
 	b := e2e.NewBench(t, farm)
 	u := &e2e.Typist{Code: "123456"}
-	x := b.Start(runner.Job{App: b.Script(e2e.Counting), Workers: 2}, fmt.Sprintf("[site.head]\nurl = %q\nhosts = [\"inner[1-2]\"]\nslots = 1\n", b.URL(head)),
+	x := b.Start(workload.Job{App: b.Script(e2e.Counting), Workers: 2}, fmt.Sprintf("[site.head]\nurl = %q\nhosts = [\"inner[1-2]\"]\nslots = 1\n", b.URL(head)),
 		func(o *runner.Config) {
 			e2e.Impatient(2 * time.Minute)(o)
 			o.Ask = u.Ask
@@ -231,7 +232,7 @@ func TestDetachedAtTheEnd(t *testing.T) {
 	}
 	b := e2e.NewBench(t, farm)
 	u := &e2e.Typist{Code: "123456"}
-	x := b.Start(runner.Job{App: b.Script(e2e.Counting), Workers: 2}, fmt.Sprintf("[site.head]\nurl = %q\nhosts = [\"inner[1-2]\"]\nslots = 1\n", b.URL(head)),
+	x := b.Start(workload.Job{App: b.Script(e2e.Counting), Workers: 2}, fmt.Sprintf("[site.head]\nurl = %q\nhosts = [\"inner[1-2]\"]\nslots = 1\n", b.URL(head)),
 		func(o *runner.Config) {
 			e2e.Impatient(2 * time.Minute)(o)
 			o.Ask = u.Ask
@@ -313,7 +314,7 @@ func TestUnansweredHoldsNobodyUp(t *testing.T) {
 	var mu sync.Mutex
 	var withdrawn []error
 	began := time.Now()
-	r, _ := b.Run(runner.Job{App: b.Script("uname -n\n"), Workers: 1},
+	r, _ := b.Run(workload.Job{App: b.Script("uname -n\n"), Workers: 1},
 		fmt.Sprintf("[site.head]\nurl = %q\n[site.plain]\nurl = %q\nslots = 1\n", b.URL(h), b.URL(b.Host("plain"))),
 		func(o *runner.Config) {
 			o.Ask = func(ctx context.Context, _, _ string, _ bool) (string, error) {
@@ -342,7 +343,7 @@ func TestUnansweredHoldsNobodyUp(t *testing.T) {
 func TestInterruptedQuestion(t *testing.T) {
 	b, h := guarded(t, testbed.Factor{})
 	asked, withdrawn := make(chan struct{}), make(chan struct{})
-	x := b.Start(runner.Job{App: b.Script("echo never\n"), Workers: 1}, fmt.Sprintf("[site.head]\nurl = %q\n", b.URL(h)),
+	x := b.Start(workload.Job{App: b.Script("echo never\n"), Workers: 1}, fmt.Sprintf("[site.head]\nurl = %q\n", b.URL(h)),
 		func(o *runner.Config) {
 			o.Ask = func(ctx context.Context, _, _ string, _ bool) (string, error) {
 				close(asked)

@@ -12,6 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
 // died leaves the ledger of a launcher that died while it made something at a site.
@@ -47,7 +48,7 @@ func TestEndsWhileComingUp(t *testing.T) {
 		for _, site := range []string{"", "keep = true\n", "hosts = [\"inner1\"]\n"} {
 			b := e2e.NewBench(t, farm)
 			app, see := b.Patient("slow", state)
-			r, _ := b.Run(runner.Job{App: app, Workers: 1}, e2e.Here+fmt.Sprintf("[site.slow]\nurl = %q\n", b.URL(farm.Bastion))+site,
+			r, _ := b.Run(workload.Job{App: app, Workers: 1}, e2e.Here+fmt.Sprintf("[site.slow]\nurl = %q\n", b.URL(farm.Bastion))+site,
 				func(o *runner.Config) { e2e.Also(o, see) })
 			e2e.WantOK(t, r)
 			b.NothingHere(r.Run)

@@ -11,6 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -26,7 +27,7 @@ func ownFarm(t *testing.T) (*testbed.Farm, *e2e.Bench) {
 // startTwo runs two workers of a script on the site "plain", and waits until both run.
 func startTwo(b *e2e.Bench, farm *testbed.Farm, script string, change func(*runner.Config)) *e2e.Live {
 	b.T.Helper()
-	x := b.Start(runner.Job{App: b.Script(script), Workers: 2}, fmt.Sprintf("[site.plain]\nurl = %q\nslots = 2\n", b.URL(farm.Plain)), change)
+	x := b.Start(workload.Job{App: b.Script(script), Workers: 2}, fmt.Sprintf("[site.plain]\nurl = %q\nslots = 2\n", b.URL(farm.Plain)), change)
 	x.Running(2)
 	return x
 }

@@ -13,6 +13,8 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // polite is a worker that says good-bye when it is asked to end.
@@ -37,7 +39,7 @@ func wantInterrupted(t *testing.T, r runner.Result, leftovers bool) {
 
 func TestInterruptedOnce(t *testing.T) {
 	_, b := ownFarm(t)
-	x := b.Start(runner.Job{App: b.Script(polite), Workers: 3, Outputs: []string{"words.txt"}}, interruptSites(b), nil)
+	x := b.Start(workload.Job{App: b.Script(polite), Workers: 3, WorkerOptions: wire.WorkerOptions{Outputs: []string{"words.txt"}}}, interruptSites(b), nil)
 	x.Running(3)
 	at := time.Now()
 	close(x.Graceful)
@@ -58,7 +60,7 @@ func TestInterruptedOnce(t *testing.T) {
 
 func TestInterruptedTwice(t *testing.T) {
 	_, b := ownFarm(t)
-	x := b.Start(runner.Job{App: b.Script(stubborn), Workers: 3}, interruptSites(b), nil)
+	x := b.Start(workload.Job{App: b.Script(stubborn), Workers: 3}, interruptSites(b), nil)
 	x.Running(3)
 	at := time.Now()
 	close(x.Graceful)
@@ -76,7 +78,7 @@ func TestInterruptedTwice(t *testing.T) {
 // site is named, and nobody waits long.
 func TestInterruptedCutOff(t *testing.T) {
 	farm, b := ownFarm(t)
-	x := b.Start(runner.Job{App: b.Script(stubborn), Workers: 3}, interruptSites(b), e2e.Impatient(10*time.Second))
+	x := b.Start(workload.Job{App: b.Script(stubborn), Workers: 3}, interruptSites(b), e2e.Impatient(10*time.Second))
 	x.Running(3)
 	if err := farm.Plain.Cut(); err != nil {
 		t.Fatal(err)
@@ -104,7 +106,7 @@ func TestInterruptedCutOff(t *testing.T) {
 func TestCancelledEarly(t *testing.T) {
 	farm, b := ownFarm(t)
 	for _, state := range []record.SiteState{record.SiteConnecting, record.SiteProbing, record.SiteUploading, record.SiteStarting} {
-		x := b.Start(runner.Job{App: b.Script(polite), Workers: 1}, fmt.Sprintf("[site.plain]\nurl = %q\n", b.URL(farm.Plain)), nil)
+		x := b.Start(workload.Job{App: b.Script(polite), Workers: 1}, fmt.Sprintf("[site.plain]\nurl = %q\n", b.URL(farm.Plain)), nil)
 		x.Site("plain", state, 20*time.Second)
 		at := time.Now()
 		close(x.Now)
@@ -121,7 +123,7 @@ func TestCancelledEarly(t *testing.T) {
 func TestFenced(t *testing.T) {
 	farm, b := ownFarm(t)
 	body := "trap '' TERM\ni=0\nwhile [ ! -e " + e2e.Gate + " ]; do i=$((i+1)); echo attempt $ZORILLA_ATTEMPT pid $$ line $i; sleep 0.05; done\necho end\n"
-	x := b.Start(runner.Job{App: b.Script(body), Workers: 1}, b.PairOf(farm.Plain, farm.NoForward), e2e.Impatient(6*time.Second))
+	x := b.Start(workload.Job{App: b.Script(body), Workers: 1}, b.PairOf(farm.Plain, farm.NoForward), e2e.Impatient(6*time.Second))
 	x.Running(1)
 	eventuallyUp(x, 2)
 	first, _ := x.Worker(0, 1, record.WorkerRunning, 10*time.Second)

@@ -12,13 +12,13 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/testbed/load"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 func TestPilotKilledSpareSlots(t *testing.T) {
 	farm, b := ownFarm(t)
-	x := b.Start(runner.Job{App: b.Script(e2e.Waiting), Workers: 2}, b.PairOf(farm.Plain, farm.NoForward), nil)
+	x := b.Start(workload.Job{App: b.Script(e2e.Waiting), Workers: 2}, b.PairOf(farm.Plain, farm.NoForward), nil)
 	x.Running(2)
 	for _, name := range []string{"plain", "noforward"} {
 		x.Site(name, record.SiteUp, 20*time.Second)
@@ -112,7 +112,7 @@ func TestWorkerKilled(t *testing.T) {
 func TestHubKilled(t *testing.T) {
 	farm, b := ownFarm(t)
 	sites := fmt.Sprintf("[defaults]\nslots = 1\n[site.plain]\nurl = %q\n[site.cluster]\nurl = %q\nhosts = [\"inner[1-2]\"]\n", b.URL(farm.Plain), b.URL(farm.Bastion))
-	x := b.Start(runner.Job{App: b.Script(e2e.Counting), Workers: 3}, sites, nil)
+	x := b.Start(workload.Job{App: b.Script(e2e.Counting), Workers: 3}, sites, nil)
 	x.Running(3)
 	killed := time.Now()
 	for _, h := range []*testbed.Host{farm.Plain, farm.Bastion} {
@@ -162,7 +162,7 @@ func TestAllAgentsKilled(t *testing.T) {
 // TestPilotKilledNoHub ends a pilot that is called over the login.
 func TestPilotKilledNoHub(t *testing.T) {
 	farm, b := ownFarm(t)
-	x := b.Start(runner.Job{App: b.Script(e2e.Waiting), Workers: 2}, fmt.Sprintf("[site.plain]\nurl = %q\nslots = 2\nhub = \"none\"\n", b.URL(farm.Plain)), nil)
+	x := b.Start(workload.Job{App: b.Script(e2e.Waiting), Workers: 2}, fmt.Sprintf("[site.plain]\nurl = %q\nslots = 2\nhub = \"none\"\n", b.URL(farm.Plain)), nil)
 	x.Running(2)
 	at := time.Now()
 	kill(b, farm.Plain, b.Agents(farm.Plain, x.Name, "pilot")...)
@@ -182,7 +182,7 @@ func TestLocalPilotKilled(t *testing.T) {
 	_, b := ownFarm(t)
 	here := filepath.Join(b.Dir, "gate")
 	body := strings.ReplaceAll(e2e.Waiting, e2e.Gate, here)
-	x := b.Start(runner.Job{App: b.Script(body), Workers: 2}, "[site.here]\nurl = \"local:\"\nslots = 2\n", nil)
+	x := b.Start(workload.Job{App: b.Script(body), Workers: 2}, "[site.here]\nurl = \"local:\"\nslots = 2\n", nil)
 	x.Running(2)
 	at := time.Now()
 	killed := 0

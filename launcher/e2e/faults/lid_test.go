@@ -13,7 +13,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
-	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
 // TestLidClosed stops the launcher and cuts the network, as a lid that is closed does. The pilot
@@ -68,7 +68,7 @@ func TestShortLeaseOfSite(t *testing.T) {
 	farm := testbed.SSH(t)
 	b := e2e.NewBench(t, farm)
 	app := b.Script(`[ "$ZORILLA_ATTEMPT" != 1 ] || sleep 17; echo "attempt $ZORILLA_ATTEMPT"`)
-	r, _ := b.Run(runner.Job{App: app, Workers: 1}, "[site.plain]\nlease = \"15s\"\nurl = \""+b.URL(farm.Plain)+"\"\n", nil)
+	r, _ := b.Run(workload.Job{App: app, Workers: 1}, "[site.plain]\nlease = \"15s\"\nurl = \""+b.URL(farm.Plain)+"\"\n", nil)
 	e2e.WantOK(t, r)
 	if got := b.Stdout(r, 0); got != "attempt 1\n" {
 		t.Errorf("the worker printed %q, want the first attempt", got)

@@ -11,6 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
 // reboot does to a host what a reboot does: nothing runs, and scratch is empty.
@@ -39,7 +40,7 @@ func TestScratchWiped(t *testing.T) {
 			t.Parallel()
 			farm := testbed.SSH(t)
 			b := e2e.NewBench(t, farm)
-			x := b.Start(runner.Job{App: b.Script(e2e.Waiting), Workers: 2}, fmt.Sprintf("[site.plain]\nurl = %q\nslots = 2\n%s", b.URL(farm.Plain), hub), nil)
+			x := b.Start(workload.Job{App: b.Script(e2e.Waiting), Workers: 2}, fmt.Sprintf("[site.plain]\nurl = %q\nslots = 2\n%s", b.URL(farm.Plain), hub), nil)
 			x.Running(2)
 			at := time.Now()
 			reboot(b, farm.Plain)
@@ -56,7 +57,7 @@ func TestScratchWiped(t *testing.T) {
 // TestScratchWipedTwice has the same happen again: the site is given up, and says why.
 func TestScratchWipedTwice(t *testing.T) {
 	farm, b := ownFarm(t)
-	x := b.Start(runner.Job{App: b.Script(e2e.Waiting), Workers: 1}, fmt.Sprintf("[site.plain]\nurl = %q\n", b.URL(farm.Plain)), nil)
+	x := b.Start(workload.Job{App: b.Script(e2e.Waiting), Workers: 1}, fmt.Sprintf("[site.plain]\nurl = %q\n", b.URL(farm.Plain)), nil)
 	x.Running(1)
 	reboot(b, farm.Plain)
 	x.Worker(0, 2, record.WorkerRunning, time.Minute)
@@ -71,7 +72,7 @@ func TestScratchWipedTwice(t *testing.T) {
 // TestVerboseKeepsLog loses a pilot while the user wants to know more.
 func TestVerboseKeepsLog(t *testing.T) {
 	farm, b := ownFarm(t)
-	x := b.Start(runner.Job{App: b.Script(e2e.Waiting), Workers: 1}, fmt.Sprintf("[site.plain]\nurl = %q\n", b.URL(farm.Plain)),
+	x := b.Start(workload.Job{App: b.Script(e2e.Waiting), Workers: 1}, fmt.Sprintf("[site.plain]\nurl = %q\n", b.URL(farm.Plain)),
 		func(o *runner.Config) { o.Verbose = true })
 	x.Running(1)
 	kill(b, farm.Plain, b.Agents(farm.Plain, x.Name, "pilot")...)
@@ -99,7 +100,7 @@ func TestVerboseKeepsLog(t *testing.T) {
 func TestVerboseKeepsLogOfFailure(t *testing.T) {
 	farm, b := ownFarm(t)
 	sites := fmt.Sprintf("[site.cluster]\nurl = %q\nhosts = [\"inner[1-2]\"]\nsetup = ['[ \"$(uname -n)\" = bastion ]']\n", b.URL(farm.Bastion))
-	r, events := b.Run(runner.Job{App: b.Script("echo never\n"), Workers: 1}, sites, func(o *runner.Config) { o.Verbose = true })
+	r, events := b.Run(workload.Job{App: b.Script("echo never\n"), Workers: 1}, sites, func(o *runner.Config) { o.Verbose = true })
 	if r.Outcome != record.OutcomeSites {
 		t.Errorf("the run ended with %s, %v", r.Outcome, r.Err)
 	}
@@ -130,7 +131,7 @@ func TestBrokenWhileComingUp(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := e2e.NewBench(t, farm)
-			x := b.Start(runner.Job{App: b.Script("echo hello\n"), Workers: 1}, fmt.Sprintf("[site.plain]\nurl = %q\n", b.URL(farm.Plain)), nil)
+			x := b.Start(workload.Job{App: b.Script("echo hello\n"), Workers: 1}, fmt.Sprintf("[site.plain]\nurl = %q\n", b.URL(farm.Plain)), nil)
 			x.Site("plain", fault.state, time.Minute)
 			b.Exec(farm.Plain, "timeout", "20", "sh", "-c", fault.does)
 			r := x.End(2 * time.Minute)

@@ -10,7 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -19,7 +19,7 @@ import (
 func onBothInner(b *e2e.Bench, farm *testbed.Farm, more string) (warnings, notes string) {
 	b.T.Helper()
 	sites := fmt.Sprintf("[site.lab]\nurl = %q\nhosts = [\"inner1\", \"inner2\"]\nslots = 1\n%s\n", b.URL(farm.Bastion), more)
-	x := b.Start(runner.Job{App: b.Script("uname -n\n"), Workers: 2, Min: 2}, sites, nil)
+	x := b.Start(workload.Job{App: b.Script("uname -n\n"), Workers: 2, Min: 2}, sites, nil)
 	e2e.WantOK(b.T, x.End(3*time.Minute))
 	var up []string
 	x.Count(func(e record.Event) bool {

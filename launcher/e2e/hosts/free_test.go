@@ -9,7 +9,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
 // occupied has a host say that all its cores are in use as long as /run/occupied is there, and
@@ -41,7 +41,7 @@ func TestOccupiedHost(t *testing.T) {
 	farm := testbed.SSH(t)
 	b := e2e.NewBench(t, farm)
 	e2e.OnHost(t, farm.Plain, occupied)
-	x := b.Start(runner.Job{App: b.Script("echo hello\n"), Workers: 1}, fmt.Sprintf("[site.plain]\nurl = %q\nuse = \"free\"\n", b.URL(farm.Plain)), nil)
+	x := b.Start(workload.Job{App: b.Script("echo hello\n"), Workers: 1}, fmt.Sprintf("[site.plain]\nurl = %q\nuse = \"free\"\n", b.URL(farm.Plain)), nil)
 	x.Await("the run says that the host is in use", time.Minute, func(e record.Event) bool {
 		n, ok := e.Data.(record.Noted)
 		return ok && n.Site == "plain" && strings.HasPrefix(n.Text, "0 of ") && strings.Contains(n.Text, "it waits until there are more")

@@ -12,7 +12,8 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // odd is text that a shell would make something else of.
@@ -46,14 +47,13 @@ cat
 	if err := os.WriteFile(stdin, []byte(odd), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	job := runner.Job{
-		App:     app,
-		Args:    []string{filepath.Base(dir), odd, "", "-n", "--", "$ZORILLA_RANK", "\x01\x7f"},
-		Workers: 3,
-		Inputs:  []runner.Input{{Src: dir}},
-		Stdin:   stdin,
-		Env:     []string{"ODD=" + odd},
-		Outputs: []string{"out put *"},
+	job := workload.Job{
+		App:           app,
+		Args:          []string{filepath.Base(dir), odd, "", "-n", "--", "$ZORILLA_RANK", "\x01\x7f"},
+		Workers:       3,
+		Inputs:        []workload.Input{{Src: dir}},
+		Stdin:         stdin,
+		WorkerOptions: wire.WorkerOptions{Env: []string{"ODD=" + odd}, Outputs: []string{"out put *"}},
 	}
 	sites := e2e.Here + fmt.Sprintf("[site.plain]\nurl = %[1]q\nscratch = %[2]q\nslots = 1\n[site.cluster]\nurl = %[3]q\nhosts = [\"inner1\"]\nscratch = %[2]q\nslots = 1\n",
 		b.URL(farm.Plain), scratch, b.URL(farm.Bastion))
@@ -81,13 +81,13 @@ func TestSetup(t *testing.T) {
 	b := e2e.NewBench(t, farm)
 	site := e2e.BadURL(b.URL(farm.Plain))
 	setup := `setup = ["export GREETING='hi there'", "module load x || true", "cd /", "greet() { echo no; }"]` + "\n"
-	r, _ := attempt(b, runner.Job{App: b.Script("echo $GREETING\n"), Workers: 1}, site+setup, nil)
+	r, _ := attempt(b, workload.Job{App: b.Script("echo $GREETING\n"), Workers: 1}, site+setup, nil)
 	e2e.WantOK(t, r)
 	if got := b.Stdout(r, 0); got != "hi there\n" {
 		t.Errorf("printed %q, want hi there", got)
 	}
 	// What the lines read is not the boot record, and what they print is nobody's output.
-	r, _ = attempt(b, runner.Job{App: b.Script("echo ${STOLEN:-nothing}\n"), Workers: 1},
+	r, _ = attempt(b, workload.Job{App: b.Script("echo ${STOLEN:-nothing}\n"), Workers: 1},
 		site+`setup = ["read STOLEN && export STOLEN; cat", "echo noise", "echo more noise >&2"]`+"\n", nil)
 	e2e.WantOK(t, r)
 	if got := b.Stdout(r, 0); got != "nothing\n" {

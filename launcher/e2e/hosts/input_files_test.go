@@ -12,6 +12,8 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // TestInputChanges has an input change after it was read, and before a worker
@@ -27,7 +29,7 @@ func TestInputChanges(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			b := e2e.NewBench(t, farm)
 			input := b.File("data.bin", 8<<20)
-			job := runner.Job{App: b.Script("wc -c <data.bin\n"), Workers: 2, Inputs: []runner.Input{{Src: input}}}
+			job := workload.Job{App: b.Script("wc -c <data.bin\n"), Workers: 2, Inputs: []workload.Input{{Src: input}}}
 			sites := fmt.Sprintf("[site.plain]\nurl = %q\nslots = 1\n[site.closed]\nurl = %q\nslots = 1\n", b.URL(farm.Plain), b.URL(farm.NoForward))
 			r, _ := attempt(b, job, sites, func(o *runner.Config) {
 				e2e.Also(o, func(e record.Event) {
@@ -57,21 +59,21 @@ func TestInputRefused(t *testing.T) {
 	app := b.Script("true\n")
 	secret := b.File("secret", 10)
 	for name, c := range map[string]struct {
-		job  runner.Job
+		job  workload.Job
 		says []string
 	}{
-		"no such file":               {runner.Job{Inputs: []runner.Input{{Src: filepath.Join(b.Dir, "none")}}}, []string{filepath.Join(b.Dir, "none")}},
-		"a place outside":            {runner.Job{Inputs: []runner.Input{{Src: secret, Dst: "../x"}}}, []string{"../x"}},
-		"an absolute place":          {runner.Job{Inputs: []runner.Input{{Src: secret, Dst: "/tmp/x"}}}, []string{"/tmp/x"}},
-		"two for one place":          {runner.Job{Inputs: []runner.Input{{Src: secret, Dst: "x"}, {Src: app, Dst: "x"}}}, []string{"x"}},
-		"the place of the program":   {runner.Job{Inputs: []runner.Input{{Src: secret, Dst: filepath.Base(app)}}}, []string{filepath.Base(app)}},
-		"no standard input":          {runner.Job{Stdin: filepath.Join(b.Dir, "none")}, []string{filepath.Join(b.Dir, "none")}},
-		"a device":                   {runner.Job{Inputs: []runner.Input{{Src: "/dev/zero"}}}, []string{"/dev/zero"}},
-		"an output outside":          {runner.Job{Outputs: []string{"../*"}}, []string{"../*"}},
-		"an absolute output":         {runner.Job{Outputs: []string{"/etc/*"}}, []string{"/etc/*"}},
-		"an output that is no glob":  {runner.Job{Outputs: []string{"[a"}}, []string{"[a"}},
-		"an environment without a =": {runner.Job{Env: []string{"A"}}, []string{`"A"`}},
-		"a NUL in the environment":   {runner.Job{Env: []string{"A=a\x00b"}}, []string{"NUL"}},
+		"no such file":               {workload.Job{Inputs: []workload.Input{{Src: filepath.Join(b.Dir, "none")}}}, []string{filepath.Join(b.Dir, "none")}},
+		"a place outside":            {workload.Job{Inputs: []workload.Input{{Src: secret, Dst: "../x"}}}, []string{"../x"}},
+		"an absolute place":          {workload.Job{Inputs: []workload.Input{{Src: secret, Dst: "/tmp/x"}}}, []string{"/tmp/x"}},
+		"two for one place":          {workload.Job{Inputs: []workload.Input{{Src: secret, Dst: "x"}, {Src: app, Dst: "x"}}}, []string{"x"}},
+		"the place of the program":   {workload.Job{Inputs: []workload.Input{{Src: secret, Dst: filepath.Base(app)}}}, []string{filepath.Base(app)}},
+		"no standard input":          {workload.Job{Stdin: filepath.Join(b.Dir, "none")}, []string{filepath.Join(b.Dir, "none")}},
+		"a device":                   {workload.Job{Inputs: []workload.Input{{Src: "/dev/zero"}}}, []string{"/dev/zero"}},
+		"an output outside":          {workload.Job{WorkerOptions: wire.WorkerOptions{Outputs: []string{"../*"}}}, []string{"../*"}},
+		"an absolute output":         {workload.Job{WorkerOptions: wire.WorkerOptions{Outputs: []string{"/etc/*"}}}, []string{"/etc/*"}},
+		"an output that is no glob":  {workload.Job{WorkerOptions: wire.WorkerOptions{Outputs: []string{"[a"}}}, []string{"[a"}},
+		"an environment without a =": {workload.Job{WorkerOptions: wire.WorkerOptions{Env: []string{"A"}}}, []string{`"A"`}},
+		"a NUL in the environment":   {workload.Job{WorkerOptions: wire.WorkerOptions{Env: []string{"A=a\x00b"}}}, []string{"NUL"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			before, err := farm.Plain.LoginCount(t.Context())
@@ -108,11 +110,11 @@ func TestInputTree(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	job := runner.Job{
-		App:     b.Script("cd tree\n./run\n[ -d empty ] && [ -L link ] && cat link\n[ -x plain ] || echo no program\nln -s /etc/passwd ../out.link\n"),
-		Workers: 1,
-		Inputs:  []runner.Input{{Src: dir}},
-		Outputs: []string{"nothing-*", "out.*"},
+	job := workload.Job{
+		App:           b.Script("cd tree\n./run\n[ -d empty ] && [ -L link ] && cat link\n[ -x plain ] || echo no program\nln -s /etc/passwd ../out.link\n"),
+		Workers:       1,
+		Inputs:        []workload.Input{{Src: dir}},
+		WorkerOptions: wire.WorkerOptions{Outputs: []string{"nothing-*", "out.*"}},
 	}
 	r, events := attempt(b, job, e2e.BadURL(b.URL(farm.Plain)), nil)
 	e2e.WantOK(t, r)
@@ -138,7 +140,7 @@ func TestTooManyWorkers(t *testing.T) {
 	farm := testbed.SSH(t)
 	b := e2e.NewBench(t, farm)
 	url := b.URL(farm.Plain)
-	r, events := attempt(b, runner.Job{App: b.Script("true\n"), Workers: 100}, e2e.Here+fmt.Sprintf("[site.plain]\nurl = %q\nslots = 3\n", url), nil)
+	r, events := attempt(b, workload.Job{App: b.Script("true\n"), Workers: 100}, e2e.Here+fmt.Sprintf("[site.plain]\nurl = %q\nslots = 3\n", url), nil)
 	if r.Outcome != record.OutcomeSites || r.Exit != record.ExitSites || len(events) > 0 {
 		t.Errorf("outcome %q, exit %d after %d events; want sites, 3 at once", r.Outcome, r.Exit, len(events))
 	}
@@ -146,7 +148,7 @@ func TestTooManyWorkers(t *testing.T) {
 	if n, err := farm.Plain.LoginCount(t.Context()); err != nil || n > 0 {
 		t.Errorf("%d logins, %v; want none", n, err)
 	}
-	r, _ = attempt(b, runner.Job{App: b.Script("true\n"), Workers: 1000}, e2e.Here+fmt.Sprintf("[site.plain]\nurl = %q\n", url), nil)
+	r, _ = attempt(b, workload.Job{App: b.Script("true\n"), Workers: 1000}, e2e.Here+fmt.Sprintf("[site.plain]\nurl = %q\n", url), nil)
 	if r.Outcome != record.OutcomeSites || r.Exit != record.ExitSites || r.Report.Wall > 20*load.Factor() {
 		t.Errorf("outcome %q, exit %d after %.1f s; want sites, 3 soon", r.Outcome, r.Exit, r.Report.Wall)
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
 const helloJava = `public class Hello {
@@ -80,7 +80,7 @@ func TestJar(t *testing.T) {
 	cluster := fmt.Sprintf("[site.cluster]\nurl = %q\nhosts = [\"inner1\"]\nslots = 1\n", b.URL(farm.Bastion))
 	args := []string{"a b", "$HOME"}
 
-	r, _ := attempt(b, runner.Job{App: jar(b, 17), Args: args, Workers: 3}, e2e.Here+plain+cluster, nil)
+	r, _ := attempt(b, workload.Job{App: jar(b, 17), Args: args, Workers: 3}, e2e.Here+plain+cluster, nil)
 	e2e.WantOK(t, r)
 	usual := r.Report.Wall
 	hosts := make(map[string]bool)
@@ -98,7 +98,7 @@ func TestJar(t *testing.T) {
 	}
 
 	// Nobody has it: the run says what it looked for, where, and what it found.
-	r, _ = attempt(b, runner.Job{App: jar(b, 99), Workers: 2}, plain+cluster, nil)
+	r, _ = attempt(b, workload.Job{App: jar(b, 99), Workers: 2}, plain+cluster, nil)
 	if r.Outcome != record.OutcomeSites || r.Exit != record.ExitSites {
 		t.Errorf("outcome %q, exit %d; want sites, 3", r.Outcome, r.Exit)
 	}
@@ -109,7 +109,7 @@ func TestJar(t *testing.T) {
 
 	// Where it is missing the worker moves on.
 	withoutJava(t, farm.Plain)
-	r, events := attempt(b, runner.Job{App: jar(b, 17), Workers: 2}, plain+cluster, nil)
+	r, events := attempt(b, workload.Job{App: jar(b, 17), Workers: 2}, plain+cluster, nil)
 	e2e.WantOK(t, r)
 	for rank := range 2 {
 		if got := b.Stdout(r, rank); !strings.HasPrefix(got, fmt.Sprintf("%d inner1 ", rank)) {
@@ -126,5 +126,5 @@ func TestJar(t *testing.T) {
 		t.Errorf("lost were %q; want that there is no suitable java at plain", text)
 	}
 
-	failsAlone(b, e2e.Bad{Site: e2e.BadURL(b.URL(farm.Plain)), Says: []string{"no suitable java", "17", "module load"}, Job: runner.Job{App: jar(b, 17), Workers: 1}})
+	failsAlone(b, e2e.Bad{Site: e2e.BadURL(b.URL(farm.Plain)), Says: []string{"no suitable java", "17", "module load"}, Job: workload.Job{App: jar(b, 17), Workers: 1}})
 }

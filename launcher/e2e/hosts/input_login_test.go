@@ -14,11 +14,13 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/crypto/ssh"
+	"golang.org/x/crypto/ssh/knownhosts"
+
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
-	"golang.org/x/crypto/ssh"
-	"golang.org/x/crypto/ssh/knownhosts"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
 // newKey returns a fresh key pair, the private half as OpenSSH writes it.
@@ -185,7 +187,7 @@ func TestLoginAsks(t *testing.T) {
 	b := e2e.NewBench(t, farm)
 	lockKey(b, "sesame")
 	var questions []string
-	r, _ := attempt(b, runner.Job{App: b.Script("uname -n\n"), Workers: 1},
+	r, _ := attempt(b, workload.Job{App: b.Script("uname -n\n"), Workers: 1},
 		fmt.Sprintf("[site.cluster]\nurl = %q\nhosts = [\"inner1\"]\nslots = 1\n", b.URL(farm.Bastion)),
 		func(o *runner.Config) {
 			o.Ask = func(_ context.Context, site, question string, secret bool) (string, error) {

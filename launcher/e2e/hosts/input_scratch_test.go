@@ -13,6 +13,8 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // badScratch is a site whose pilots would live in a directory.
@@ -103,7 +105,7 @@ func TestScratchNext(t *testing.T) {
 			b := e2e.NewBench(t, farm)
 			c.make(t, farm.Plain)
 			before := e2e.OnHost(t, farm.Plain, "ls -lanR --time-style=+ /tmp /home/alice")
-			r, _ := b.Run(runner.Job{App: b.Script("pwd\n"), Workers: 1}, e2e.BadURL(b.URL(farm.Plain)), nil)
+			r, _ := b.Run(workload.Job{App: b.Script("pwd\n"), Workers: 1}, e2e.BadURL(b.URL(farm.Plain)), nil)
 			e2e.WantOK(t, r)
 			if got := b.Stdout(r, 0); !strings.HasPrefix(got, c.want+"/zorilla-") {
 				t.Errorf("ran in %q, want a directory in %s", got, c.want)
@@ -172,7 +174,7 @@ func TestScratchFilledByInputs(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.Close()
-	job := runner.Job{App: b.Script("uname -n\n"), Workers: 1, Inputs: []runner.Input{{Src: input}}}
+	job := workload.Job{App: b.Script("uname -n\n"), Workers: 1, Inputs: []workload.Input{{Src: input}}}
 	r, _ := attempt(b, job, badScratch(b, farm.Plain, "/small"), nil)
 	if r.Outcome != record.OutcomeSites || r.Exit != record.ExitSites {
 		t.Errorf("outcome %q, exit %d; want sites, 3", r.Outcome, r.Exit)
@@ -195,10 +197,10 @@ func TestScratchFilledByWorker(t *testing.T) {
 	farm := testbed.SSH(t)
 	farm.Plain.Scratch(t, "/small", 48<<20, false)
 	b := e2e.NewBench(t, farm)
-	r, _ := attempt(b, runner.Job{
-		App:     b.Script("echo kept >kept.txt\ndd if=/dev/zero of=fill bs=1M 2>&1 | grep -c 'No space'\nseq 100000\n"),
-		Workers: 1,
-		Outputs: []string{"*.txt"},
+	r, _ := attempt(b, workload.Job{
+		App:           b.Script("echo kept >kept.txt\ndd if=/dev/zero of=fill bs=1M 2>&1 | grep -c 'No space'\nseq 100000\n"),
+		Workers:       1,
+		WorkerOptions: wire.WorkerOptions{Outputs: []string{"*.txt"}},
 	}, badScratch(b, farm.Plain, "/small"), nil)
 	e2e.WantOK(t, r)
 	var want strings.Builder

@@ -10,7 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
 // cold is more than a run sends that finds the pilot there, and less than one
@@ -28,7 +28,7 @@ func TestKeep(t *testing.T) {
 	// run runs a job and says how many bytes it sent, and what it left.
 	run := func(site string) (sent int64, left string) {
 		t.Helper()
-		r, _ := b.Run(runner.Job{App: b.Script("uname -n\n"), Workers: 1}, site, nil)
+		r, _ := b.Run(workload.Job{App: b.Script("uname -n\n"), Workers: 1}, site, nil)
 		e2e.WantOK(t, r)
 		if got := b.Stdout(r, 0); got != "plain\n" {
 			t.Errorf("printed %q, want plain", got)
@@ -82,10 +82,10 @@ func TestKeepFiles(t *testing.T) {
 	farm := testbed.SSH(t)
 	b := e2e.NewBench(t, farm)
 	site := e2e.BadURL(b.URL(farm.Plain))
-	inputs := []runner.Input{{Src: b.File("data", 3*cold)}}
+	inputs := []workload.Input{{Src: b.File("data", 3*cold)}}
 	run := func(site, script string) (sent int64, printed string) {
 		t.Helper()
-		r, _ := b.Run(runner.Job{App: b.Script(script), Inputs: inputs, Workers: 1}, site, nil)
+		r, _ := b.Run(workload.Job{App: b.Script(script), Inputs: inputs, Workers: 1}, site, nil)
 		e2e.WantOK(t, r)
 		return r.Report.Sites[0].Sent, b.Stdout(r, 0)
 	}
@@ -113,7 +113,7 @@ func TestCache(t *testing.T) {
 	farm := testbed.SSH(t)
 	b := e2e.NewBench(t, farm)
 	site := e2e.BadURL(b.URL(farm.Plain)) + "cache = \"1500kB\"\n"
-	job := runner.Job{App: b.Script("true\n"), Inputs: []runner.Input{{Src: b.File("fits", 200e3)}, {Src: b.File("large", 2e6)}}, Workers: 1}
+	job := workload.Job{App: b.Script("true\n"), Inputs: []workload.Input{{Src: b.File("fits", 200e3)}, {Src: b.File("large", 2e6)}}, Workers: 1}
 	for _, want := range []int64{2.2e6, 2e6} {
 		r, _ := b.Run(job, site, nil)
 		e2e.WantOK(t, r)
@@ -135,11 +135,11 @@ func TestPlantedBinary(t *testing.T) {
 	b := e2e.NewBench(t, farm)
 	farm.Plain.Scratch(t, "/shared", 64<<20, false)
 	site := badScratch(b, farm.Plain, "/shared") + "keep = true\n"
-	r, _ := b.Run(runner.Job{App: b.Script("true\n"), Workers: 1}, site, nil)
+	r, _ := b.Run(workload.Job{App: b.Script("true\n"), Workers: 1}, site, nil)
 	e2e.WantOK(t, r)
 	name := strings.TrimSpace(e2e.OnHost(t, farm.Plain, "cd /shared && echo zorilla-*/pilot-* && rm -r zorilla-*"))
 	e2e.OnHostAs(t, farm.Plain, "bob", `mkdir -m 755 "/shared/${1%/*}" && printf '#!/bin/sh\ntouch /shared/evil\n' >"/shared/$1" && chmod 755 "/shared/$1"`, name)
-	r, _ = b.Run(runner.Job{App: b.Script("true\n"), Workers: 1}, site, nil) // in a directory of another name
+	r, _ = b.Run(workload.Job{App: b.Script("true\n"), Workers: 1}, site, nil) // in a directory of another name
 	e2e.WantOK(t, r)
 	if got := strings.TrimSpace(e2e.OnHost(t, farm.Plain, "cd /shared && echo * zorilla-*/*")); strings.Contains(got, "evil") || strings.Contains(got, "s-") {
 		t.Errorf("the host has %q", got)

@@ -6,10 +6,11 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
 // attempt runs a job and makes sure that it leaves nothing, here or on the farm.
-func attempt(b *e2e.Bench, job runner.Job, sites string, change func(*runner.Config)) (runner.Result, []record.Event) {
+func attempt(b *e2e.Bench, job workload.Job, sites string, change func(*runner.Config)) (runner.Result, []record.Event) {
 	b.T.Helper()
 	r, events := b.Run(job, sites, change)
 	b.NothingHere(r.Run)
@@ -32,7 +33,7 @@ func failsAlone(b *e2e.Bench, c e2e.Bad) {
 func othersSuffice(b *e2e.Bench, c e2e.Bad) {
 	b.T.Helper()
 	app, see := b.Patient("bad", record.SiteFailed)
-	r, events := b.Run(runner.Job{App: app, Workers: 1}, e2e.Here+c.Site, func(o *runner.Config) {
+	r, events := b.Run(workload.Job{App: app, Workers: 1}, e2e.Here+c.Site, func(o *runner.Config) {
 		if c.Change != nil {
 			c.Change(o)
 		}

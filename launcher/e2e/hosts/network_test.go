@@ -7,7 +7,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
 // Two workers talk through firewalls, one by each way. Then a host allows neither.
@@ -16,7 +16,7 @@ func TestJobNetwork(t *testing.T) {
 	w, b, sites := e2e.TwoSites(t, 1)
 	west := w.Sites[1].Head
 	e2e.WithoutSeccomp(t, west)
-	r, events := b.Run(runner.Job{Workers: 2, App: b.Script(`exec perl -MIO::Socket::INET -e '
+	r, events := b.Run(workload.Job{Workers: 2, App: b.Script(`exec perl -MIO::Socket::INET -e '
 $l = IO::Socket::INET->new(LocalPort => 80, Listen => 1) or die $!;
 select undef, undef, undef, 0.05 until $c = IO::Socket::INET->new("worker-" . (1 - $ENV{ZORILLA_RANK}) . ":80");
 print $c qx(uname -n);
@@ -34,7 +34,7 @@ print $in->peerhost, " ", scalar <$in>'`)}, sites, nil)
 	}
 
 	e2e.OnHost(t, west, "rm /usr/bin/nsenter")
-	r, _ = b.Run(runner.Job{Workers: 2, App: b.Script("true")}, sites, nil)
+	r, _ = b.Run(workload.Job{Workers: 2, App: b.Script("true")}, sites, nil)
 	e2e.WantError(t, r.Err, "site west", "it needs Linux 5.9", "namespaces: the command nsenter is missing", "--network host")
 	w.NoLeftovers(t)
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
 )
 
@@ -25,7 +25,7 @@ func TestPackages(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	job := runner.Job{App: command[0], Args: command[1:], Runtime: "command", Workers: 2, Packages: found}
+	job := workload.Job{App: command[0], Args: command[1:], Runtime: "command", Workers: 2, Packages: found}
 	var places []string
 	for _, keep := range []string{"keep = true\n", "keep = true\n", ""} {
 		r, events := b.Run(job, site+keep, nil)

@@ -15,6 +15,8 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // TestProgramFails runs programs that end in their own ways, one after the other, on a host.
@@ -33,7 +35,7 @@ func TestProgramFails(t *testing.T) {
 		{"ended by a signal", "[ $ZORILLA_RANK = 1 ] && kill -SEGV $$\necho result $ZORILLA_RANK > r.txt\n", 139, "SIGSEGV"},
 		{"failures that differ", "[ $ZORILLA_RANK = 1 ] && exit 3\n[ $ZORILLA_RANK = 2 ] && exit 4\necho result $ZORILLA_RANK > r.txt\n", 1, ""},
 	} {
-		r, events := b.Run(runner.Job{App: b.Script(c.body), Workers: 3, Outputs: []string{"r.txt"}}, site, nil)
+		r, events := b.Run(workload.Job{App: b.Script(c.body), Workers: 3, WorkerOptions: wire.WorkerOptions{Outputs: []string{"r.txt"}}}, site, nil)
 		if r.Outcome != record.OutcomeApp || r.Exit != c.exit {
 			t.Errorf("%s: outcome %q, exit %d, error %v; want app, %d", c.name, r.Outcome, r.Exit, r.Err, c.exit)
 		}
@@ -62,7 +64,7 @@ func TestDaemon(t *testing.T) {
 	b := e2e.NewBench(t, farm)
 	body := "(setsid sh -c 'echo $$ > daemon.pid; exec sleep 1000' >/dev/null 2>&1 </dev/null &)\n" +
 		"while [ ! -s daemon.pid ]; do sleep 0.02; done\necho pid $(cat daemon.pid)\n"
-	x := b.Start(runner.Job{App: b.Script(body + "[ $ZORILLA_RANK = 0 ] || {\n" + e2e.GateScript + "}\n"), Workers: 2},
+	x := b.Start(workload.Job{App: b.Script(body + "[ $ZORILLA_RANK = 0 ] || {\n" + e2e.GateScript + "}\n"), Workers: 2},
 		fmt.Sprintf("[site.plain]\nurl = %q\nslots = 2\n", b.URL(farm.Plain)), nil)
 	x.Worker(0, 1, record.WorkerDone, 30*time.Second)
 	x.Running(2)
@@ -91,7 +93,7 @@ func TestSpeaksAndGoes(t *testing.T) {
 	farm := testbed.SSH(t)
 	b := e2e.NewBench(t, farm)
 	const workers, size = 20, 100_000
-	r, _ := b.Run(runner.Job{App: b.Script(fmt.Sprintf("head -c %d /dev/zero | tr '\\0' y\nexec head -c %d /dev/zero >&2\n", size, size)), Workers: workers, Min: 4},
+	r, _ := b.Run(workload.Job{App: b.Script(fmt.Sprintf("head -c %d /dev/zero | tr '\\0' y\nexec head -c %d /dev/zero >&2\n", size, size)), Workers: workers, Min: 4},
 		b.PairOf(farm.Plain, farm.NoForward), func(o *runner.Config) { o.Events = nil })
 	e2e.WantOK(t, r)
 	for rank := range workers {
@@ -215,7 +217,7 @@ func TestCommand(t *testing.T) {
 	b := e2e.NewBench(t, farm)
 	e2e.OnHostAs(t, farm.Plain, farm.Plain.User, `mkdir -p ~/tools && printf '#!/bin/sh\necho tool "$@"\n' > ~/tools/ourtool && chmod +x ~/tools/ourtool`)
 	site := fmt.Sprintf("[site.with]\nurl = %q\nslots = 1\nsetup = ['PATH=$PATH:~/tools']\n[site.without]\nurl = %[1]q\nslots = 1\n", b.URL(farm.Plain))
-	job := runner.Job{App: "ourtool", Args: []string{"a b"}, Runtime: "command", Workers: 1}
+	job := workload.Job{App: "ourtool", Args: []string{"a b"}, Runtime: "command", Workers: 1}
 
 	r, _ := b.Run(job, site, nil)
 	e2e.WantOK(t, r)

@@ -8,7 +8,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
 // TestPublicHub runs a job at two sites. The compute node of one cannot call the hub on its
@@ -34,7 +34,7 @@ nft add rule ip door in ip daddr "$1" tcp dport != 22 ct state new counter drop 
 		}
 	}
 	says("connections get to " + public)
-	r, events := b.Run(runner.Job{App: b.Script("echo $ZORILLA_HOSTNAME"), Workers: 2}, fmt.Sprintf("[site.cluster]\nurl = %q\nhosts = [\"inner1\"]\nslots = 1\n", b.URL(head))+lab, nil)
+	r, events := b.Run(workload.Job{App: b.Script("echo $ZORILLA_HOSTNAME"), Workers: 2}, fmt.Sprintf("[site.cluster]\nurl = %q\nhosts = [\"inner1\"]\nslots = 1\n", b.URL(head))+lab, nil)
 	e2e.WantOK(t, r)
 	if got := b.Stdout(r, 0) + b.Stdout(r, 1); !strings.Contains(got, node.Name) || !strings.Contains(got, other.Name) {
 		t.Errorf("workers ran on %q, want %s and %s", got, node.Name, other.Name)

@@ -10,14 +10,15 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 func TestOneSSHHost(t *testing.T) {
 	testbed.Require(t)
 	farm := testbed.Shared(t)
 	b := e2e.NewBench(t, farm)
-	r, _ := b.Run(runner.Job{App: b.Script("echo rank $ZORILLA_RANK of $ZORILLA_SIZE; id -un; echo oops >&2\n"), Workers: 2},
+	r, _ := b.Run(workload.Job{App: b.Script("echo rank $ZORILLA_RANK of $ZORILLA_SIZE; id -un; echo oops >&2\n"), Workers: 2},
 		"[site.plain]\nurl = \""+b.URL(farm.Plain)+"\"\nslots = 2\n", nil)
 	e2e.WantOK(t, r)
 	for rank := range 2 {
@@ -54,11 +55,11 @@ func TestManySites(t *testing.T) {
 	if err := os.WriteFile(input, []byte(strings.Repeat("zorilla\n", 1000)), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	job := runner.Job{
-		App:     b.Script("wc -l < data.txt\necho $ZORILLA_HOSTNAME\necho $ZORILLA_RANK > result-$ZORILLA_RANK.txt\n"),
-		Workers: 5,
-		Inputs:  []runner.Input{{Src: input}},
-		Outputs: []string{"result-*"},
+	job := workload.Job{
+		App:           b.Script("wc -l < data.txt\necho $ZORILLA_HOSTNAME\necho $ZORILLA_RANK > result-$ZORILLA_RANK.txt\n"),
+		Workers:       5,
+		Inputs:        []workload.Input{{Src: input}},
+		WorkerOptions: wire.WorkerOptions{Outputs: []string{"result-*"}},
 	}
 	r, _ := b.Run(job, everySite(b), nil)
 	e2e.WantOK(t, r)
@@ -87,7 +88,7 @@ func TestInnerWithoutHub(t *testing.T) {
 	testbed.Require(t)
 	farm := testbed.Shared(t)
 	b := e2e.NewBench(t, farm)
-	r, _ := b.Run(runner.Job{App: b.Script("uname -n\n"), Workers: 1},
+	r, _ := b.Run(workload.Job{App: b.Script("uname -n\n"), Workers: 1},
 		fmt.Sprintf("[site.closed]\nurl = %q\nhosts = [\"inner3\"]\nslots = 1\nhub = \"none\"\n", b.URL(farm.NoForward)), nil)
 	e2e.WantOK(t, r)
 	if got := b.Stdout(r, 0); got != "inner3\n" {

@@ -16,14 +16,14 @@ import (
 	"testing"
 	"time"
 
+	gossh "golang.org/x/crypto/ssh"
+
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
-	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-
-	gossh "golang.org/x/crypto/ssh"
 )
 
 // strangersLogin is a login to a host that has nothing to do with a run.
@@ -90,7 +90,7 @@ func TestStrangers(t *testing.T) {
 	t.Parallel()
 	farm := testbed.SSH(t)
 	b := e2e.NewBench(t, farm)
-	x := b.Start(runner.Job{App: b.Script(e2e.Counting), Workers: 1}, fmt.Sprintf("[site.cluster]\nurl = %q\nhosts = [\"inner1\"]\nslots = 1\n", b.URL(farm.Bastion)), nil)
+	x := b.Start(workload.Job{App: b.Script(e2e.Counting), Workers: 1}, fmt.Sprintf("[site.cluster]\nurl = %q\nhosts = [\"inner1\"]\nslots = 1\n", b.URL(farm.Bastion)), nil)
 	x.Running(1)
 	log := b.Exec(farm.Bastion, "sh", "-c", "cat /tmp/zorilla-*/s-"+x.Name+"/log-*")
 	_, rest, _ := strings.Cut(log, `msg="listening for pilots" address=`)

@@ -9,7 +9,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
 // BenchmarkQueueFirstOutput measures the time from when a queue starts a pilot that
@@ -32,7 +32,7 @@ func BenchmarkQueueFirstOutput(b *testing.B) {
 // the worker's output came.
 func firstOutput(b *e2e.Bench, c *testbed.Cluster) time.Duration {
 	free := c.Fill(b.T, 5*time.Minute)
-	x := b.Start(runner.Job{App: b.Script("echo here\n"), Workers: 1},
+	x := b.Start(workload.Job{App: b.Script("echo here\n"), Workers: 1},
 		fmt.Sprintf("[site.%s]\nurl = %q\nslots = 1\n", c.Spec.Name, e2e.QueueURL(c)), nil)
 	x.Await("a pilot waits", time.Minute, func(e record.Event) bool {
 		s, ok := e.Data.(record.SiteChanged)

@@ -12,14 +12,15 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
 // outputSize is what a worker prints in one operation of the benchmarks.
 const outputSize = 512 << 20
 
 // printer is a job with one worker that prints outputSize bytes at full speed.
-func printer(b *e2e.Bench) runner.Job {
-	return runner.Job{App: b.Script("exec head -c 536870912 /dev/zero\n"), Workers: 1}
+func printer(b *e2e.Bench) workload.Job {
+	return workload.Job{App: b.Script("exec head -c 536870912 /dev/zero\n"), Workers: 1}
 }
 
 // outputTime is the time from the first byte of output to its end.

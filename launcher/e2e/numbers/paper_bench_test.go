@@ -22,6 +22,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/sim"
 )
@@ -197,19 +198,18 @@ func (w *paperWorld) hear(e record.Event) {
 }
 
 func (w *paperWorld) run(replay string) *paper.Figures {
-	x, ctx, opts := w.x, w.T.Context(), w.JobOptions()
+	x, ctx := w.x, w.T.Context()
 	s := w.up(w.Options(w.sites))
 	if x.KillAt > 0 { // The job chooses near nodes. Round trips that were measured while all pilots started tell only of this machine's load.
 		<-time.After(40 * time.Second)
 	}
-	job := runner.Job{App: replay, Args: []string{fmt.Sprint(x.Stretch)}, Workers: x.Workers}
+	job := workload.Job{App: replay, Args: []string{fmt.Sprint(x.Stretch)}, Workers: x.Workers, Out: w.NewOut()}
 	for _, site := range x.Sites {
 		job.Args = append(job.Args, fmt.Sprint(site.Name, "=", site.Cores))
 	}
 	log := &lifeLog{want: x.Workers, all: make(chan struct{}), printed: make(map[[2]int]string), lost: make(map[[2]int]time.Time)}
-	opts.Events = log.hear
 	ended := make(chan runner.Result, 1)
-	go func() { ended <- s.RunJob(ctx, job, opts, runner.Stopper{}) }()
+	go func() { ended <- s.RunJob(ctx, job, runner.Options{Events: log.hear}, runner.Stopper{}) }()
 	select {
 	case <-log.all:
 		fmt.Printf("%d workers have joined\n", x.Workers)

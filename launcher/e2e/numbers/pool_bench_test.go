@@ -15,6 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 	"github.com/zorilla-grid/zorilla/pilot/jel"
 	"github.com/zorilla-grid/zorilla/pilot/sim"
@@ -39,7 +40,7 @@ func BenchmarkPool(b *testing.B) {
 func poolJoins(b *testing.B) {
 	const members = 1000
 	h, said := e2e.NewBench(b, nil), make(chan string, members)
-	x := h.Start(runner.Job{App: h.Script(`echo "$ZORILLA_POOL $ZORILLA_POOL_TOKEN_FILE"; exec sleep 1000`), Workers: members},
+	x := h.Start(workload.Job{App: h.Script(`echo "$ZORILLA_POOL $ZORILLA_POOL_TOKEN_FILE"; exec sleep 1000`), Workers: members},
 		"[site.here]\nurl = \"local:\"\npilots = 20\nslots = 50\n", func(o *runner.Config) {
 			e2e.Also(o, func(e record.Event) {
 				if out, ok := e.Data.(record.OutputWritten); ok {
@@ -103,7 +104,7 @@ func poolFaults(b *testing.B) {
 	w.SetRTT(w.Home, far, 100*time.Millisecond)
 	client, err := filepath.Abs("../../../examples/pool/pool.py")
 	fatalIf(b, err)
-	x := h.Start(runner.Job{App: h.Script(poolListener), Inputs: []runner.Input{{Src: client}}, Workers: 4, OnFailure: job.Ignore},
+	x := h.Start(workload.Job{App: h.Script(poolListener), Inputs: []workload.Input{{Src: client}}, Workers: 4, OnFailure: job.Ignore},
 		h.Cluster(w.Sites[0], "")+h.Cluster(far, ""), nil)
 	await := func(line string) time.Time {
 		return x.Await(line, 2*time.Minute, func(e record.Event) bool {

@@ -19,7 +19,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/pilot/sim"
 )
@@ -122,7 +122,7 @@ func sweepFar(b *testing.B) {
 		sweep.Numbers = append(sweep.Numbers, n)
 	}
 	for b.Loop() {
-		r, events := h.Run(runner.Job{App: "sleep", Args: []string{"1"}, Runtime: "command", Sweep: sweep},
+		r, events := h.Run(workload.Job{App: "sleep", Args: []string{"1"}, Runtime: "command", Sweep: sweep},
 			fmt.Sprintf("[site.far]\nurl = %q\nslots = %d\n", h.URL(host), slots), nil)
 		e2e.WantOK(b, r)
 		var first, last time.Time

@@ -17,6 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -145,7 +146,7 @@ func (f *fanOut) zorilla() time.Duration {
 		byName[s.Name] = s
 	}
 	var first, last time.Time
-	r, _ := f.Run(runner.Job{App: f.Script("test -s data\n"), Workers: len(f.hosts), Network: wire.NetworkHost, Inputs: []runner.Input{{Src: f.file, Dst: "data", ReadOnly: true}}}, sites.String(), func(o *runner.Config) {
+	r, _ := f.Run(workload.Job{App: f.Script("test -s data\n"), Workers: len(f.hosts), Network: wire.NetworkHost, Inputs: []workload.Input{{Src: f.file, Dst: "data", ReadOnly: true}}}, sites.String(), func(o *runner.Config) {
 		e2e.Also(o, func(e record.Event) {
 			usualPriority(f.b, byName, e)
 			if w, ok := e.Data.(record.WorkerChanged); ok && first.IsZero() {

@@ -18,6 +18,8 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // skewFile says, on a host, by how many seconds its clock is wrong, to those who look.
@@ -119,11 +121,11 @@ func TestWrongClocks(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	x := b.Start(runner.Job{
-		App:     b.Script(e2e.Waiting + "cksum <data.bin >sum\n"),
-		Workers: 4,
-		Inputs:  []runner.Input{{Src: b.File("data.bin", 8<<20)}},
-		Outputs: []string{"sum"},
+	x := b.Start(workload.Job{
+		App:           b.Script(e2e.Waiting + "cksum <data.bin >sum\n"),
+		Workers:       4,
+		Inputs:        []workload.Input{{Src: b.File("data.bin", 8<<20)}},
+		WorkerOptions: wire.WorkerOptions{Outputs: []string{"sum"}},
 	}, fmt.Sprintf("[defaults]\nslots = 1\n[site.%s]\nurl = %q\npilots = 3\nexclusive = true\n[site.plain]\nurl = %q\n",
 		c.Spec.Name, e2e.QueueURL(c), b.URL(plain)), func(o *runner.Config) { o.Pilot, o.Lease = pilot, lease })
 	x.Running(4)

@@ -20,6 +20,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record/receipt"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
 // defaultStartups gives a host's sshd the bound on connections that have not said who
@@ -149,7 +150,7 @@ func TestFiftySitesOfOneServer(t *testing.T) {
 		}
 	}
 	wantNoneRefused(t, farm.Plain, checked)
-	r, _ := b.Run(runner.Job{App: b.Script("echo here\n"), Workers: n, Min: n}, sites.String(), nil)
+	r, _ := b.Run(workload.Job{App: b.Script("echo here\n"), Workers: n, Min: n}, sites.String(), nil)
 	e2e.WantOK(t, r)
 	wantNoneRefused(t, farm.Plain, checked+n)
 	receipt := receiptOf(t, r)
@@ -179,7 +180,7 @@ func TestFiftyHostsBehindOne(t *testing.T) {
 	}
 	b := e2e.NewBenchIn(t, w.Net)
 	remove := placePilots(t, append(slices.Clone(big.Inner), big.Head))
-	r, _ := b.Run(runner.Job{App: b.Script("uname -n\n"), Workers: n, Min: n}, b.Cluster(big, ""), nil)
+	r, _ := b.Run(workload.Job{App: b.Script("uname -n\n"), Workers: n, Min: n}, b.Cluster(big, ""), nil)
 	if e2e.WantOK(t, r); t.Failed() {
 		t.FailNow() // the hosts go with the test
 	}

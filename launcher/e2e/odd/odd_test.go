@@ -11,6 +11,8 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // elsewhere is a setup in which the keys of alice are not in her home.
@@ -94,7 +96,7 @@ hub = "none"
 url = %q
 `, b.URL(net.Host("arm")), b.URL(net.Host("same")))
 	for _, kept := range []bool{false, true} {
-		r, events := b.Run(runner.Job{App: b.Script("uname -n\n"), Workers: 2, Network: "host"}, sites, nil) // the emulator allows no other
+		r, events := b.Run(workload.Job{App: b.Script("uname -n\n"), Workers: 2, Network: "host"}, sites, nil) // the emulator allows no other
 		e2e.WantOK(t, r)
 		platforms := make(map[string]string)
 		for _, e := range events {
@@ -126,7 +128,7 @@ func TestFewSessionsBehind(t *testing.T) {
 		testbed.Oddity{Name: "closed", SSHD: "MaxSessions 1\nAllowTcpForwarding no\nAllowStreamLocalForwarding no\n"})
 	for _, head := range []string{"open", "closed"} {
 		b := e2e.NewBenchIn(t, net.Net)
-		r, _ := b.Run(runner.Job{App: b.Script("uname -n\n"), Workers: 2},
+		r, _ := b.Run(workload.Job{App: b.Script("uname -n\n"), Workers: 2},
 			fmt.Sprintf("[site.cluster]\nurl = %q\nhosts = [\"behind[1-2]\"]\nslots = 1\n", b.URL(net.Host(head))), nil)
 		e2e.WantOK(t, r)
 		if got := b.Stdout(r, 0) + b.Stdout(r, 1); got != "behind1\nbehind2\n" && got != "behind2\nbehind1\n" {
@@ -145,7 +147,7 @@ func TestOneSessionOnly(t *testing.T) {
 	odd.SSHD += "MaxSessions 1\n"
 	net := testbed.OddHosts(t, odd)
 	b, u := e2e.NewBenchIn(t, net.Net), &e2e.Typist{Code: "123456"}
-	r, _ := b.Run(runner.Job{App: b.Script("uname -n\n"), Workers: 3},
+	r, _ := b.Run(workload.Job{App: b.Script("uname -n\n"), Workers: 3},
 		fmt.Sprintf("[site.head]\nurl = %q\nslots = 1\npilots = 3\n", b.URL(net.Host("head"))),
 		func(o *runner.Config) { o.Ask = u.Ask })
 	e2e.WantOK(t, r)
@@ -160,7 +162,7 @@ func TestFarAway(t *testing.T) {
 	far := w.Sites[0]
 	w.SetRTT(w.Home, far, 100*time.Millisecond)
 	b := e2e.NewBenchIn(t, w.Net)
-	r, events := b.Run(runner.Job{App: b.Script("uname -n\n"), Workers: 2},
+	r, events := b.Run(workload.Job{App: b.Script("uname -n\n"), Workers: 2},
 		fmt.Sprintf("[site.far]\nurl = %q\nslots = 2\n", b.URL(far.Head)), nil)
 	e2e.WantOK(t, r)
 	for rank := range 2 {
@@ -193,7 +195,7 @@ func TestFewStartups(t *testing.T) {
 	for i := range sites {
 		file += fmt.Sprintf("[site.s%d]\nurl = %q\n", i, b.URL(h))
 	}
-	r, _ := b.Run(runner.Job{App: b.Script("echo $ZORILLA_HOSTNAME\n"), Workers: sites}, file, nil)
+	r, _ := b.Run(workload.Job{App: b.Script("echo $ZORILLA_HOSTNAME\n"), Workers: sites}, file, nil)
 	e2e.WantOK(t, r)
 	for rank := range sites {
 		if got := b.Stdout(r, rank); got != "strict\n" {
@@ -217,11 +219,11 @@ func TestOddHosts(t *testing.T) {
 			t.Parallel()
 			b := e2e.NewBenchIn(t, net.Net)
 			h := net.Host(c.Name)
-			job := runner.Job{
-				App:     b.Script("uname -n; wc -c <data; echo $ZORILLA_RANK >result\n"),
-				Inputs:  []runner.Input{{Src: b.File("data", 8000)}},
-				Outputs: []string{"result"},
-				Workers: 2,
+			job := workload.Job{
+				App:           b.Script("uname -n; wc -c <data; echo $ZORILLA_RANK >result\n"),
+				Inputs:        []workload.Input{{Src: b.File("data", 8000)}},
+				WorkerOptions: wire.WorkerOptions{Outputs: []string{"result"}},
+				Workers:       2,
 			}
 			site := fmt.Sprintf("[site.bad]\nurl = %q\n", b.URL(h)) + cmp.Or(c.site, "slots = 2\n")
 			if len(c.says) > 0 {

@@ -8,7 +8,8 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
-	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // A whole run over a queue, every command and file of which goes through one
@@ -24,7 +25,7 @@ func TestQueueOverOpenSSH(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r, _ := b.Run(runner.Job{App: b.Script("hostname; echo done >result-$ZORILLA_RANK\n"), Workers: 2, Outputs: []string{"result-*"}},
+	r, _ := b.Run(workload.Job{App: b.Script("hostname; echo done >result-$ZORILLA_RANK\n"), Workers: 2, WorkerOptions: wire.WorkerOptions{Outputs: []string{"result-*"}}},
 		fmt.Sprintf("[site.aster]\nurl = %q\nslots = 1\npilots = 2\n", strings.Replace(e2e.QueueURL(c), "+ssh:", "+openssh:", 1)), nil)
 	e2e.WantOK(t, r)
 	for rank := range 2 {
@@ -44,7 +45,7 @@ func TestInnerHostsOverOpenSSH(t *testing.T) {
 	f := testbed.SSH(t)
 	needOpenSSH(t)
 	b := e2e.NewBench(t, f)
-	r, _ := b.Run(runner.Job{App: b.Script("hostname\n"), Workers: 2},
+	r, _ := b.Run(workload.Job{App: b.Script("hostname\n"), Workers: 2},
 		fmt.Sprintf("[site.cluster]\nurl = %q\nhosts = [%q, %q]\nslots = 1\n", "open"+b.URL(f.Bastion), f.Inner1.Addr, f.Inner2.Addr), nil)
 	e2e.WantOK(t, r)
 	hosts := b.Stdout(r, 0) + b.Stdout(r, 1)

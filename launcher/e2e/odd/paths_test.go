@@ -7,7 +7,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
-	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 )
 
@@ -21,7 +21,7 @@ func TestPathOfSomeSites(t *testing.T) {
 		t.Fatal(err)
 	}
 	args := []string{"-c", `cat "$0"`, p.Word("/opt/genomes/hg"), p.Word("/data/api/v1")}
-	r, events := b.Run(runner.Job{App: "sh", Runtime: "command", Args: args, Project: p, Workers: 2},
+	r, events := b.Run(workload.Job{App: "sh", Runtime: "command", Args: args, Project: p, Workers: 2},
 		fmt.Sprintf("[defaults]\nslots = 2\n[site.here]\nurl = 'local:'\n[site.lab]\nurl = %q\nhosts = ['lacks', 'has']\n", b.URL(net.Host("lacks"))), nil)
 	e2e.WantOK(t, r)
 	if text := e2e.SiteError(events, "here"); !strings.Contains(text, "there is no /opt/genomes/hg") || !strings.Contains(text, "lab/has") {

@@ -11,7 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -45,7 +45,7 @@ func TestPolicies(t *testing.T) {
 			t.Parallel()
 			b := e2e.NewBenchIn(t, net.Net)
 			h := net.Host(c.host)
-			r, events := b.Run(runner.Job{App: b.Script("echo never\n"), Workers: 1}, fmt.Sprintf("[site.bad]\nurl = %q\nslots = 1\npilots = 2\n", b.URL(h)), nil)
+			r, events := b.Run(workload.Job{App: b.Script("echo never\n"), Workers: 1}, fmt.Sprintf("[site.bad]\nurl = %q\nslots = 1\npilots = 2\n", b.URL(h)), nil)
 			e2e.WantError(t, r.Err, c.says)
 			if gat.ClassOf(r.Err) != gat.Denied && c.host != "mute" {
 				t.Errorf("the error is %v, want one of a denial", gat.ClassOf(r.Err))
@@ -61,7 +61,7 @@ func TestPolicies(t *testing.T) {
 			h.NoLeftovers(t)
 
 			// Others do the job.
-			r, _ = b.Run(runner.Job{App: b.Script("uname -n\n"), Workers: 1}, fmt.Sprintf("[site.bad]\nurl = %q\n[site.good]\nurl = %q\nslots = 1\n", b.URL(h), b.URL(net.Host("free"))), nil)
+			r, _ = b.Run(workload.Job{App: b.Script("uname -n\n"), Workers: 1}, fmt.Sprintf("[site.bad]\nurl = %q\n[site.good]\nurl = %q\nslots = 1\n", b.URL(h), b.URL(net.Host("free"))), nil)
 			e2e.WantOK(t, r)
 			if got := b.Stdout(r, 0); got != "free\n" {
 				t.Errorf("the worker ran on %q", got)
@@ -72,7 +72,7 @@ func TestPolicies(t *testing.T) {
 	t.Run("few", func(t *testing.T) {
 		t.Parallel()
 		b := e2e.NewBenchIn(t, net.Net)
-		r, events := b.Run(runner.Job{App: b.Script("uname -n\n"), Workers: 1}, fmt.Sprintf("[site.few]\nurl = %q\nslots = 1\npilots = 2\n", b.URL(net.Host("few"))), nil)
+		r, events := b.Run(workload.Job{App: b.Script("uname -n\n"), Workers: 1}, fmt.Sprintf("[site.few]\nurl = %q\nslots = 1\npilots = 2\n", b.URL(net.Host("few"))), nil)
 		e2e.WantOK(t, r)
 		up := 0
 		for _, e := range events {
@@ -89,7 +89,7 @@ func TestPolicies(t *testing.T) {
 		t.Parallel()
 		b := e2e.NewBenchIn(t, net.Net)
 		began := time.Now()
-		r, _ := b.Run(runner.Job{App: b.Script("nproc\nwc -c <data\n"), Workers: 1, Inputs: []runner.Input{{Src: b.File("data", 6e6)}}},
+		r, _ := b.Run(workload.Job{App: b.Script("nproc\nwc -c <data\n"), Workers: 1, Inputs: []workload.Input{{Src: b.File("data", 6e6)}}},
 			fmt.Sprintf("[site.small]\nurl = %q\n", b.URL(net.Host("small"))), nil)
 		e2e.WantOK(t, r)
 		if got := b.Stdout(r, 0); got != "1\n6000000\n" {
@@ -115,7 +115,7 @@ func TestPolicyOfNodes(t *testing.T) {
 		}
 		defer b.Exec(h, "rm", "-r", "/etc/zorilla") // others use the cluster after us
 	}
-	r, _ := b.Run(runner.Job{App: b.Script("echo never\n"), Workers: 1}, fmt.Sprintf("[site.tulip]\nurl = %q\nslots = 1\npilots = 2\n", e2e.QueueURL(c)), nil)
+	r, _ := b.Run(workload.Job{App: b.Script("echo never\n"), Workers: 1}, fmt.Sprintf("[site.tulip]\nurl = %q\nslots = 1\npilots = 2\n", e2e.QueueURL(c)), nil)
 	if r.Outcome != record.OutcomeSites {
 		t.Errorf("outcome %q, want %q", r.Outcome, record.OutcomeSites)
 	}
@@ -138,7 +138,7 @@ func TestHubOnHead(t *testing.T) {
 		size, most = 500e6, 25e6
 	}
 	began := time.Now()
-	r, events := b.Run(runner.Job{App: b.Script("wc -c <data\n"), Workers: 2, Inputs: []runner.Input{{Src: b.File("data", size)}}},
+	r, events := b.Run(workload.Job{App: b.Script("wc -c <data\n"), Workers: 2, Inputs: []workload.Input{{Src: b.File("data", size)}}},
 		fmt.Sprintf("[site.das]\nurl = %q\nhosts = [\"inner1\", \"inner2\"]\nslots = 1\nlease = \"20s\"\nhub_cpu = \"50%%\"\nhub_bandwidth = \"%dkB/s\"\n", b.URL(farm.Bastion), most/1000), nil)
 	e2e.WantOK(t, r)
 	for rank := range 2 {

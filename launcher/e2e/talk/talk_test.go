@@ -12,6 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
@@ -46,14 +47,14 @@ func eachWay(t *testing.T, slots int, f func(*testing.T, world)) {
 }
 
 // python is a job that runs a Python file, under a script if one is named.
-func (w world) python(workers int, script, file string, args ...string) runner.Job {
+func (w world) python(workers int, script, file string, args ...string) workload.Job {
 	if script == "" {
 		script = w.Script(`exec "$@"`)
 	}
-	return runner.Job{Workers: workers, App: script, Args: append([]string{"python3", filepath.Base(file)}, args...), Inputs: []runner.Input{{Src: file}}}
+	return workload.Job{Workers: workers, App: script, Args: append([]string{"python3", filepath.Base(file)}, args...), Inputs: []workload.Input{{Src: file}}}
 }
 
-func (w world) start(j runner.Job, patience time.Duration) *e2e.Live {
+func (w world) start(j workload.Job, patience time.Duration) *e2e.Live {
 	return w.Start(j, w.sites, func(o *runner.Config) {
 		o.Patience = patience
 		e2e.Also(o, func(e record.Event) {

@@ -1,0 +1,2 @@
+// Package workload describes what to run.
+package workload

@@ -1,0 +1,183 @@
+package workload
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
+	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+// A Job is ready to run: its command is understood, and its files and packages are found.
+// It is plain data, so it can be sent to a session in another process of this machine.
+type Job struct {
+	// WorkerOptions go to the executor as a whole.
+	wire.WorkerOptions
+
+	// Dir is the base of the job's relative paths. Empty means the current directory.
+	Dir string
+
+	App     string   // path of the program, or its name if Runtime is "command"
+	Args    []string // arguments of the program
+	Name    string   // name shown to the user; empty means App
+	Runtime string   // "auto" or the name of a runtime; empty means "auto"
+	// Mend is the local path of a script that workers get without Windows line ends and
+	// byte order mark. Empty means none.
+	Mend string
+	// Script is set if the program is a job script. The fields of the job include its requests.
+	Script *jobscript.Script
+	// Once is set if only worker 0 runs the program, which starts processes in the other workers.
+	Once *wire.Once
+
+	// Sweep lists the tasks. If it is nil, each worker runs the program once. App and Args
+	// contain the placeholders for the values of a task.
+	Sweep *tasks.Sweep
+	// Record is the request from which the job was made. It is saved with the run.
+	Record SweepRecord
+	// Again names the run whose unfinished tasks this job runs, in the same output directory.
+	Again string
+	// Same gives the tasks the files that run Again had, not the current ones.
+	Same bool
+	// Resume takes over run Again, whose launcher was killed, and starts no new run.
+	Resume bool
+
+	Workers int   // at least 1; in a sweep, 0 means as many as there are slots
+	Min     int   // workers needed to start; 0 means Workers
+	Cores   int   // per worker; 0 means one slot
+	GPUs    int   // per worker
+	Disk    int64 // bytes of scratch space per worker
+
+	// GangWait is how long pilots are held for a job that has fewer than Min slots.
+	// Zero means [job.DefaultGangWait].
+	GangWait  time.Duration
+	OnFailure job.Policy // for lost workers; empty means that they are replaced
+	Retries   int        // restarts of a program that failed by itself
+
+	// Network is host or job. Empty means host if all workers are at one site, else job.
+	Network wire.Network
+	// ReversePorts are ports of this machine that workers reach at their own localhost.
+	ReversePorts []uint16
+
+	// Project holds the local files that the workers get. If it is nil, they get App and Inputs.
+	Project *project.Project
+	Inputs  []Input
+	// Packages are installed for the workers. Nil means none.
+	Packages *packages.Packages
+	// PackagesFrom is the query that found Packages. A launcher that takes over repeats it.
+	PackagesFrom PackageQuery
+	// Unsent lists the user's variables, as K=V, that are not in Env. A warning names those
+	// that the program reads.
+	Unsent []string
+
+	// Stdin is a file that every worker gets as standard input. Empty means none.
+	Stdin string
+	// StdinFrom replaces Stdin. A pipe is read to its end. A regular file is read from its
+	// position, which does not move. The caller closes it.
+	StdinFrom File
+	// Channel is the path of a local Unix socket to which the standard input of each worker is
+	// connected instead.
+	Channel string
+
+	// Umask applies to the workers and to all results. Zero means the umask of this process.
+	Umask disk.Umask
+	// Out is the output directory. Empty means zorilla-RUN in Dir.
+	Out string
+	// InPlace moves the result files, at the end, to where a local run would have put them.
+	InPlace bool
+	// OnEnd is a shell command that is saved in the state of the run, for the caller to run.
+	OnEnd string
+
+	// Unlisted jobs are not runs of their own: ps and logs do not know them, and they have no report.
+	Unlisted bool
+	// Unseen suppresses the events with the output of a sweep's tasks. The output is still
+	// written to the output directory.
+	Unseen bool
+
+	CommandLine []string // shown by ps and in the report
+	Remarks     []string // reported at the start
+	Warnings    []string // reported at the start
+}
+
+// Wanted returns what the sites must be able to give to the job.
+func (j *Job) Wanted() sites.Wanted {
+	return sites.Wanted{
+		Workers:   j.Workers,
+		Min:       j.Min,
+		Cores:     j.Cores,
+		Memory:    j.Memory,
+		Disk:      j.Disk,
+		GPUs:      j.GPUs,
+		Walltime:  j.Walltime,
+		Exclusive: j.Exclusive(),
+		Whole:     j.Once != nil,
+	}
+}
+
+// Needs returns what queues are asked for on behalf of the job.
+func (j *Job) Needs() sites.Needs {
+	return sites.Needs{
+		Workers: j.Workers,
+		Elastic: j.Sweep != nil,
+		MPI:     j.Once != nil && j.Script == nil,
+		Cores:   j.Cores,
+		GPUs:    j.GPUs,
+		Memory:  j.Memory,
+		Script:  j.Script,
+	}
+}
+
+// Exclusive reports whether each worker needs a whole host.
+func (j *Job) Exclusive() bool { return j.Script != nil && j.Script.Exclusive }
+
+// Submitted reports whether the job was given to Zorilla's sbatch.
+func (j *Job) Submitted() bool { return j.Script != nil && j.Script.Submitted != nil }
+
+// Path returns the path by which this process finds a file that the user has named.
+func (j *Job) Path(name string) string { return format.PathIn(j.Dir, name) }
+
+// Locate applies [Job.Path] to the files of the job.
+func (j *Job) Locate() {
+	if j.Runtime != "command" {
+		j.Name = cmp.Or(j.Name, j.App)
+		j.App = j.Path(j.App)
+	}
+	j.Stdin = j.Path(j.Stdin)
+	j.Mend = j.Path(j.Mend)
+	j.Inputs = slices.Clone(j.Inputs)
+	for i, in := range j.Inputs {
+		if !in.Away() {
+			j.Inputs[i].Src = j.Path(in.Src)
+		}
+	}
+}
+
+// A PackageQuery is the part of [packages.Options] that comes from the user's request, as plain data.
+type PackageQuery struct {
+	Command   []string
+	Calls     [][]string
+	Starts    []string
+	Dir, Root string
+	Choice    string
+	Build     bool
+}
+
+// Find calls [packages.Find].
+func (q PackageQuery) Find() (*packages.Packages, error) {
+	return packages.Find(packages.Options{
+		Command: q.Command,
+		Calls:   q.Calls,
+		Starts:  q.Starts,
+		Dir:     q.Dir,
+		Root:    q.Root,
+		Choice:  q.Choice,
+		Build:   q.Build,
+	})
+}
