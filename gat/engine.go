@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 )
 
 // step is one operation over one open login.
@@ -40,7 +42,8 @@ func (s *Site) each(ctx context.Context, op Op, routes []*route, do step) error 
 // try does an operation over one route, again while its errors are transient
 // and the retries last.
 func (s *Site) try(ctx context.Context, op Op, r *route, do step) error {
-	wait := s.cfg.Backoff
+	retry := backoff.Policy{First: s.cfg.Backoff, Max: maxBackoff}
+	wait := retry.First
 	var login time.Duration // spent on logins that failed
 	for n := 0; ; n++ {
 		began := time.Now()
@@ -58,10 +61,10 @@ func (s *Site) try(ctx context.Context, op Op, r *route, do step) error {
 			return err
 		}
 		s.log.Debug("trying again", "op", op, "url", r.text, "wait", wait, "err", err)
-		if err := pause(ctx, wait); err != nil {
-			return s.fill(err, op, r)
+		if !backoff.Sleep(ctx, wait) {
+			return s.fill(ctx.Err(), op, r)
 		}
-		wait = min(2*wait, maxBackoff)
+		wait = retry.Next(wait)
 	}
 }
 
@@ -178,15 +181,4 @@ func (s *Site) join(op Op, all []*Error) error {
 		class = able[len(able)-1].Class
 	}
 	return &Error{Class: class, Op: op, Site: s.cfg.Name, Err: tries(all)}
-}
-
-func pause(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }

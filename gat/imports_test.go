@@ -58,7 +58,7 @@ var rules = []rule{
 
 // anywhere lists the small packages that every rule's list of allowed imports includes implicitly.
 // They need only the standard library.
-const anywhere = "gat/bytesize gat/filelock gat/lazyregexp gat/procstat gat/shellquote"
+const anywhere = "gat/backoff gat/bytesize gat/filelock gat/lazyregexp gat/procstat gat/shellquote"
 
 // pure lists the packages that only make decisions. The simulator can run them.
 const pure = `
@@ -253,6 +253,9 @@ func inspectPure(pkg string, f *ast.File, imported map[string]string, say func(s
 				break
 			}
 			from := imported[x.Name]
+			if strings.HasSuffix(from, "gat/backoff") && n.Sel.Name == "Sleep" {
+				say("%s is pure and uses backoff.Sleep", pkg)
+			}
 			switch strings.TrimSuffix(from, "/v2") {
 			case "time":
 				if slices.Contains(clocks, n.Sel.Name) {

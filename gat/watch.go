@@ -6,6 +6,8 @@ import (
 	"iter"
 	"slices"
 	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 )
 
 // pollLimit bounds one poll, login included.
@@ -145,7 +147,7 @@ func (s *Site) pollLoop() {
 		}
 		wait := s.pollEveryLocked() - time.Since(s.poll.last)
 		s.mu.Unlock()
-		if pause(s.life, wait) != nil {
+		if !backoff.Sleep(s.life, wait) {
 			continue
 		}
 		s.pollOnce()

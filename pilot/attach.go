@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 )
 
@@ -51,7 +52,8 @@ func attach(ctx context.Context, socket string, in io.Reader, out io.Writer) err
 func dialPatiently(ctx context.Context, socket string) (*net.UnixConn, error) {
 	ctx, cancel := context.WithTimeout(ctx, attachPatience)
 	defer cancel()
-	wait := 2 * time.Millisecond
+	retry := backoff.Policy{First: 2 * time.Millisecond, Max: 200 * time.Millisecond, Factor: 1.5}
+	wait := retry.First
 	var refused time.Time // since when
 	for {
 		conn, err := agent.DialUnix(ctx, socket)
@@ -68,10 +70,10 @@ func dialPatiently(ctx context.Context, socket string) (*net.UnixConn, error) {
 		} else if time.Since(refused) > refusedPatience {
 			return nil, fmt.Errorf("attach: %w on %s: %w", errNoAgent, socket, err)
 		}
-		if !pause(ctx, wait) {
+		if !backoff.Sleep(ctx, wait) {
 			return nil, fmt.Errorf("attach: %w on %s: %w", errNoAgent, socket, err)
 		}
-		wait = min(wait*3/2, 200*time.Millisecond)
+		wait = retry.Next(wait)
 	}
 }
 

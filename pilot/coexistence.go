@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -43,7 +44,7 @@ func (r *daemon) limitOffer(cfg *core.Config, cores int, free int64) {
 		return
 	}
 	if wait := s.first.At + leastLook - clock.Now(); wait > 0 {
-		pause(r.ctx, wait)
+		backoff.Sleep(r.ctx, wait)
 	}
 	s.cores, s.offer = cores, cfg.Offer
 	if now, ok := load.Look(); ok {
@@ -74,7 +75,7 @@ func count(set []bool) (n int) {
 // followLoad gives cores and GPUs to others that come, and takes those that are free again,
 // until ctx ends.
 func (r *daemon) followLoad(ctx context.Context, x *executor.Executor) {
-	for r.coexistence != nil && pause(ctx, load.Every) {
+	for r.coexistence != nil && backoff.Sleep(ctx, load.Every) {
 		sample, ok := load.Look()
 		if !ok {
 			continue

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
@@ -34,8 +35,8 @@ func (r *daemon) isHangUp(err error) bool {
 // interrupted, TCP can stay silent for much longer than the interruption, and others take a
 // node that is silent for long for dead.
 func (r *daemon) stayConnected(ctx context.Context) {
-	const first = 10 * time.Millisecond
-	wait := first
+	redial := backoff.Policy{First: 10 * time.Millisecond, Max: 10 * time.Second}
+	wait := redial.First
 	var urgent time.Time // until then
 	var silent net.Conn  // the connection before, if it may be alive
 	for ctx.Err() == nil {
@@ -69,7 +70,7 @@ func (r *daemon) stayConnected(ctx context.Context) {
 				return
 			}
 			if time.Since(since) > steady {
-				wait = first
+				wait = redial.First
 			}
 			r.log.Info("connection to hub ended", "hub", address, "error", err)
 			hubs = slices.DeleteFunc(hubs, func(h string) bool { return h == address })
@@ -80,8 +81,8 @@ func (r *daemon) stayConnected(ctx context.Context) {
 		if time.Now().Before(urgent) {
 			wait = min(wait, urgentPause)
 		}
-		pause(ctx, jitter(wait))
-		wait = min(wait*2, 10*time.Second)
+		backoff.Sleep(ctx, jitter(wait))
+		wait = redial.Next(wait)
 	}
 }
 

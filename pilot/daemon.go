@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -192,13 +193,8 @@ func (r *daemon) removeStale(ctx context.Context) {
 
 // stayFresh renews the times of files in use: hosts remove old files from scratch.
 func (r *daemon) stayFresh(ctx context.Context) {
-	for {
-		select {
-		case <-time.After(freshEvery):
-			disk.Freshen(ctx, r.dir.Path)
-		case <-ctx.Done():
-			return
-		}
+	for backoff.Sleep(ctx, freshEvery) {
+		disk.Freshen(ctx, r.dir.Path)
 	}
 }
 

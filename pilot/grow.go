@@ -16,6 +16,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -66,7 +67,7 @@ func (r *daemon) followOrders(ctx context.Context) {
 	r.stocks.Ordered()
 	for ctx.Err() == nil {
 		every := r.growStep(ctx)
-		if !pause(ctx, min(max(every/8, 50*time.Millisecond), growTick)) {
+		if !backoff.Sleep(ctx, min(max(every/8, 50*time.Millisecond), growTick)) {
 			return
 		}
 	}

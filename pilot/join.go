@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -21,7 +22,8 @@ func (r *daemon) join(ctx context.Context, request ca.JoinRequest, called bool) 
 	if called {
 		return r.agent.Await(ctx, r.ep)
 	}
-	wait := 3 * time.Millisecond
+	retry := backoff.Policy{First: 3 * time.Millisecond, Max: 5 * time.Second, Factor: 1.5}
+	wait := retry.First
 	var last error
 	for {
 		identity, err := r.joinAny(ctx, request)
@@ -36,11 +38,11 @@ func (r *daemon) join(ctx context.Context, request ca.JoinRequest, called bool) 
 		if ctx.Err() == nil || last == nil {
 			last = err // others only say that time is up
 		}
-		if ctx.Err() != nil || !pause(ctx, jitter(wait)) {
+		if ctx.Err() != nil || !backoff.Sleep(ctx, jitter(wait)) {
 			return nil, nil, fmt.Errorf("%w before that: %w", context.Cause(ctx), last)
 		}
 		r.look()
-		wait = min(wait*3/2, 5*time.Second)
+		wait = retry.Next(wait)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
@@ -21,7 +22,7 @@ func (r *daemon) followNotices(ctx context.Context) {
 		text, _ := os.ReadFile(path)
 		return strings.TrimSpace(string(text))
 	}
-	for finishing := false; r.boot.StopFile+r.boot.FinishFile != "" && pause(ctx, noticeEvery); {
+	for finishing := false; r.boot.StopFile+r.boot.FinishFile != "" && backoff.Sleep(ctx, noticeEvery); {
 		if reason := read(r.boot.StopFile); reason != "" {
 			r.vacate(reason, noticeLeft)
 			return

@@ -6,6 +6,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/transport/throttle"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
@@ -118,7 +119,7 @@ func lesser[N int | int64 | time.Duration](a, b N) N {
 // when it denies agents. It ignores a policy that cannot be read: somebody may be
 // writing it. (An agent that starts takes that for a denial.)
 func (r *daemon) stayPermitted(ctx context.Context, path string) {
-	for pause(ctx, policyEvery) {
+	for backoff.Sleep(ctx, policyEvery) {
 		p, err := policy.Read(path)
 		if err == nil && p.Deny {
 			d := policy.DenialOf(r.permit.host, p, nil)

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 )
 
@@ -42,7 +43,7 @@ func TestRace(t *testing.T) {
 				open := 0
 				dial := func(ctx context.Context, address string) (net.Conn, transport.CarrierKind, error) {
 					d := c.answers[address[0]-'a']
-					if !pause(ctx, max(d, -d)) {
+					if !backoff.Sleep(ctx, max(d, -d)) {
 						return nil, 0, ctx.Err()
 					}
 					if d < 0 {

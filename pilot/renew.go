@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 )
 
@@ -15,11 +16,12 @@ import (
 const (
 	renewMost  = 8 * time.Hour    // between renewals of a certificate near its end
 	renewNear  = 24 * time.Hour   // before its end, a certificate is near it
-	renewLeast = time.Minute      // between tries
-	renewRetry = 10 * time.Minute // between tries that failed, at most
 	renewEnded = 15 * time.Second // between tries once it has ended: a launcher that returns waits for the results here
 	renewNap   = 5 * time.Minute  // between looks at the clock, which runs through suspend
 )
+
+// renewBackoff paces the attempts to renew a certificate.
+var renewBackoff = backoff.Policy{First: time.Minute, Max: 10 * time.Minute}
 
 // A renewal keeps a node's certificate good for as long as the node lives.
 type renewal struct {
@@ -33,7 +35,7 @@ type renewal struct {
 // renewed as well as one that has not.
 func (r *renewal) run(ctx context.Context, id *ca.Identity) {
 	wait := renewIn(id.Expires().Sub(id.Now()))
-	retry := renewLeast
+	retry := renewBackoff.First
 	for sleepUntil(ctx, id, id.Now().Add(jitter(wait))) {
 		newer, err := r.join(ctx, id)
 		if err == nil {
@@ -45,13 +47,13 @@ func (r *renewal) run(ctx context.Context, id *ca.Identity) {
 		left := id.Expires().Sub(id.Now())
 		if err != nil {
 			r.log.Warn("certificate not renewed", "left", left.Round(time.Second), "error", err)
-			wait, retry = retry, min(2*retry, renewRetry)
+			wait, retry = retry, renewBackoff.Next(retry)
 			if left <= 0 {
 				wait = renewEnded
 			}
 			continue
 		}
-		id, retry = newer, renewLeast
+		id, retry = newer, renewBackoff.First
 		left = id.Expires().Sub(id.Now())
 		r.log.Info("certificate renewed", "left", left.Round(time.Second))
 		wait = renewIn(left)
@@ -61,7 +63,7 @@ func (r *renewal) run(ctx context.Context, id *ca.Identity) {
 // renewIn returns when to renew a certificate that has so much time left: far
 // from its end nothing is done, near it a third of the time is let pass.
 func renewIn(left time.Duration) time.Duration {
-	return max(min(left/3, renewMost), left-renewNear, renewLeast)
+	return max(min(left/3, renewMost), left-renewNear, renewBackoff.First)
 }
 
 // sleepUntil waits for a moment in the CA's time; false when ctx ends first.
@@ -71,21 +73,9 @@ func sleepUntil(ctx context.Context, id *ca.Identity, at time.Time) bool {
 		if left <= 0 {
 			return ctx.Err() == nil
 		}
-		if !pause(ctx, min(left, renewNap)) {
+		if !backoff.Sleep(ctx, min(left, renewNap)) {
 			return false
 		}
-	}
-}
-
-// pause waits; false when ctx ends first.
-func pause(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
@@ -64,7 +65,7 @@ func reportDenial(ctx context.Context, boot *boot.Record, given allocation, host
 		cancel()
 		return err
 	}
-	pause(ctx, reportPause)
+	backoff.Sleep(ctx, reportPause)
 	r.abandon(wire.Reason(reason.Error()))
 	return nil
 }
@@ -74,14 +75,14 @@ func reportDenial(ctx context.Context, boot *boot.Record, given allocation, host
 func (r *daemon) leaveWith(ctx context.Context, reason error) {
 	peers := r.ep.Peers()
 	for ; len(peers) == 0; peers = r.ep.Peers() {
-		if !pause(ctx, linkPause) {
+		if !backoff.Sleep(ctx, linkPause) {
 			return
 		}
 	}
 	if peers[0].Role == wire.RoleLauncher {
-		pause(ctx, linkPause)
+		backoff.Sleep(ctx, linkPause)
 	} else {
-		pause(ctx, reportPause)
+		backoff.Sleep(ctx, reportPause)
 	}
 	r.abandon(wire.Reason(reason.Error()))
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/zeebo/blake3"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging/compress"
 )
@@ -134,14 +135,8 @@ func (f *fetcher) work(ctx context.Context, i int, take func(wire.Chunk, []byte)
 		if h == nil || err != nil {
 			return err
 		}
-		if wait > 0 {
-			t := time.NewTimer(wait)
-			select {
-			case <-t.C:
-			case <-ctx.Done():
-				t.Stop()
-				return context.Cause(ctx)
-			}
+		if wait > 0 && !backoff.Sleep(ctx, wait) {
+			return context.Cause(ctx)
 		}
 		err = f.drain(ctx, h, take)
 		if err == nil {
@@ -195,7 +190,8 @@ func (f *fetcher) pick(i int) (*holder, time.Duration, error) {
 	if h.fails == 0 {
 		return h, 0, nil
 	}
-	return h, 50 * time.Millisecond << min(h.fails-1, 6), nil
+	retry := backoff.Policy{First: 50 * time.Millisecond, Max: 3200 * time.Millisecond}
+	return h, retry.Delay(h.fails - 1), nil
 }
 
 // useful reports whether a holder may have something that is pending.

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 )
 
 // handOverTime is how long a submission waits for the scheduler to take or refuse the job.
@@ -112,13 +113,12 @@ func (j *job) awaitScheduler(ctx context.Context) error {
 func (j *job) repeat(ctx context.Context, query string, limit time.Duration, early func(reply) bool) reply {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	for wait := 10 * time.Millisecond; ; wait += wait / 2 {
+	retry := backoff.Policy{First: 10 * time.Millisecond, Max: limit, Factor: 1.5}
+	for wait := retry.First; ; wait = retry.Next(wait) {
 		if answer, err := j.l.send(ctx, j.request(query)); err != nil || !early(answer) {
 			return answer
 		}
-		select {
-		case <-time.After(wait):
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, wait) {
 			return reply{}
 		}
 	}

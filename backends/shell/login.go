@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 )
 
 const (
@@ -301,7 +302,8 @@ func (l *Login) open(ctx context.Context) (Session, error) {
 // allows fewer than we do.
 func (l *Login) patiently(ctx context.Context, do func() error) error {
 	end := time.Now().Add(slotPatience)
-	for pause := 50 * time.Millisecond; ; pause = min(2*pause, time.Second) {
+	retry := backoff.Policy{First: 50 * time.Millisecond, Max: time.Second}
+	for pause := retry.First; ; pause = retry.Next(pause) {
 		err := do()
 		if !errors.Is(err, ErrRefused) {
 			return err

@@ -15,6 +15,8 @@ import (
 	"io/fs"
 	"os"
 	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 )
 
 // A Mode says whether a lock admits other locks.
@@ -116,9 +118,7 @@ func poll(ctx context.Context, try func() error) error {
 		if time.Since(began) > time.Second {
 			interval = 100 * time.Millisecond
 		}
-		select {
-		case <-time.After(interval):
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, interval) {
 			return context.Cause(ctx)
 		}
 	}

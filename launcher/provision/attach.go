@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -21,8 +22,6 @@ import (
 // Times of connections to agents over a login.
 const (
 	attachTimeout = 30 * time.Second // from a command's start to a link
-	redialFirst   = 500 * time.Millisecond
-	redialMost    = 10 * time.Second
 
 	// startPatience is for an agent that was just started to answer.
 	startPatience = 15 * time.Second
@@ -32,11 +31,14 @@ const (
 	returnPatience = 15 * time.Second
 )
 
+// redialBackoff paces the attempts to connect to a host again.
+var redialBackoff = backoff.Policy{First: 500 * time.Millisecond, Max: 10 * time.Second}
+
 // stayAttached keeps a connection to an agent's socket over the login to its host. It sends
 // nil to up when the connection is made, or the error that prevents it.
 func (h *siteHost) stayAttached(ctx context.Context, socket string, up chan<- error) {
 	r := h.r
-	began, wait := time.Now(), redialFirst
+	began, wait := time.Now(), redialBackoff.First
 	lost := time.Time{} // when the last connection ended
 	var last wire.NodeID
 	for ctx.Err() == nil {
@@ -44,7 +46,7 @@ func (h *siteHost) stayAttached(ctx context.Context, socket string, up chan<- er
 		closed := make(chan error, 4)
 		peer, err := h.attach(ctx, socket, closed)
 		if err == nil {
-			wait, last = redialFirst, peer.ID
+			wait, last = redialBackoff.First, peer.ID
 			if socket == r.hubSocket() {
 				h.setHub(peer.ID)
 				if r.site.PublicPort() != 0 {
@@ -76,12 +78,10 @@ func (h *siteHost) stayAttached(ctx context.Context, socket string, up chan<- er
 		dead := socket == r.hubSocket() && h.hubEnded.Load() == h.hubStarted.Load()
 		if errors.Is(err, errNoAgent) && last.IsZero() && time.Since(began) < startPatience && !dead {
 			// The previous agent's socket is still there.
-			select {
-			case <-time.After(wait):
-				continue
-			case <-ctx.Done():
+			if !backoff.Sleep(ctx, wait) {
 				return
 			}
+			continue
 		}
 		if !last.IsZero() && socket == r.hubSocket() {
 			r.awayAt.Store(time.Now().Unix())
@@ -109,12 +109,12 @@ func (h *siteHost) stayAttached(ctx context.Context, socket string, up chan<- er
 		select {
 		case <-time.After(wait):
 		case <-again:
-			wait = redialFirst
+			wait = redialBackoff.First
 			continue
 		case <-ctx.Done():
 			return
 		}
-		wait = min(2*wait, redialMost)
+		wait = redialBackoff.Next(wait)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -113,7 +114,7 @@ func (l *queueLoop) callInside(running []gat.JobID) {
 // stayInside keeps a connection, through the scheduler, to the pilot of a job on one of
 // its nodes. The job has failed when there never is one to any of its pilots.
 func (b *queueSite) stayInside(ctx context.Context, id gat.JobID, node int) {
-	wait := redialFirst
+	wait := redialBackoff.First
 	began, linked := time.Now(), wire.NodeID{} // the pilot, once it was
 	for ctx.Err() == nil {
 		closed := make(chan error, 4)
@@ -123,7 +124,7 @@ func (b *queueSite) stayInside(ctx context.Context, id gat.JobID, node int) {
 			peer, err = b.attachInside(ctx, id, node, closed)
 		}
 		if err == nil {
-			wait, linked = redialFirst, peer.ID
+			wait, linked = redialBackoff.First, peer.ID
 			if err = b.r.whileAttached(ctx, peer, closed); ctx.Err() != nil {
 				return
 			}
@@ -144,11 +145,8 @@ func (b *queueSite) stayInside(ctx context.Context, id gat.JobID, node int) {
 		case !linked.IsZero() && time.Since(began) > b.r.lease():
 			return
 		}
-		select {
-		case <-time.After(wait):
-		case <-ctx.Done():
-		}
-		wait = min(2*wait, redialMost)
+		backoff.Sleep(ctx, wait)
+		wait = redialBackoff.Next(wait)
 	}
 }
 

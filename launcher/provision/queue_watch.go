@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -34,9 +35,7 @@ func (l *queueLoop) follow(ids []gat.JobID, each int) {
 func (b *queueSite) watch(ctx context.Context, ids []gat.JobID) {
 	if b.r.cfg.Poll == 0 {
 		// The next question may be a minute later.
-		select {
-		case <-time.After(firstLook):
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, firstLook) {
 			return
 		}
 	}
@@ -121,9 +120,6 @@ func (b *queueSite) cancel(ctx context.Context, ids []gat.JobID) {
 			return
 		}
 		b.r.deps.Log.Info("not cancelled", "site", b.r.site.Name, "error", err)
-		select {
-		case <-time.After(cancelAgain):
-		case <-ctx.Done():
-		}
+		backoff.Sleep(ctx, cancelAgain)
 	}
 }

@@ -19,7 +19,7 @@ import (
 // out at a site that has never answered.
 func (r *Site) retry(ctx context.Context, h *host.Host, what string, do func() error) error {
 	var lost time.Time // when it first failed
-	wait, tries := redialFirst, 0
+	wait, tries := redialBackoff.First, 0
 	for {
 		again := r.loggedIn()
 		err := do()
@@ -52,7 +52,7 @@ func (r *Site) retry(ctx context.Context, h *host.Host, what string, do func() e
 		case <-ctx.Done():
 			return err
 		}
-		wait = min(2*wait, redialMost)
+		wait = redialBackoff.Next(wait)
 	}
 }
 

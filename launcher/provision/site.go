@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -163,9 +164,7 @@ func (r *Site) deploy(ctx context.Context) error {
 		return fmt.Errorf("site %s: its cap was for the launcher that died, so nothing more is rented", r.site.Name)
 	}
 	if r.site.After > 0 && r.earlier == nil && !r.site.Kind.MakesHosts { // a cloud asks its questions first, and waits by itself
-		select {
-		case <-time.After(r.site.After):
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, r.site.After) {
 			return ctx.Err()
 		}
 		for {

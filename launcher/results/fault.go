@@ -9,17 +9,15 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// Pauses between tries to write results.
-const (
-	firstPause   = time.Second // before the second try to write results; it doubles
-	longestPause = 30 * time.Second
-)
+// writeBackoff paces the attempts to write results after a disk error.
+var writeBackoff = backoff.Policy{First: time.Second, Max: 30 * time.Second}
 
 // A Fault makes results wait at their holders while this machine cannot write them. It warns the
 // user once for all results that wait. It is safe for concurrent use.
@@ -49,7 +47,7 @@ func DiskReason(err error) string {
 // a failure it warns the user, and waits until the disk has room for the number of bytes that write
 // returned. It gives up, and returns the last error, if the run is interrupted or ctx ends.
 func (h *Fault) Retry(ctx context.Context, write func() (need int64, err error)) error {
-	for pause := firstPause; ; pause = min(2*pause, longestPause) {
+	for pause := writeBackoff.First; ; pause = writeBackoff.Next(pause) {
 		need, err := write()
 		if err == nil {
 			h.over()
@@ -88,7 +86,7 @@ func (h *Fault) wait(ctx context.Context, err error, need int64, pause time.Dura
 			if err != nil || free >= need {
 				return true
 			}
-			timer.Reset(firstPause)
+			timer.Reset(writeBackoff.First)
 		case <-h.leave:
 			return false
 		case <-ctx.Done():

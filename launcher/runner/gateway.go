@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/access"
@@ -196,9 +197,7 @@ func (g *Gateway) await(ctx context.Context, port uint16) error {
 	ctx, cancel := context.WithTimeout(ctx, access.RequestTimeout/2)
 	defer cancel()
 	for g.listens(port, lookEvery) != nil {
-		select {
-		case <-time.After(lookEvery):
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, lookEvery) {
 			return errClosed
 		}
 	}

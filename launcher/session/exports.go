@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -87,9 +88,7 @@ func (x *Exports) Add(ctx context.Context, h Hubs, site, src, dst string) (outsi
 			x.add(ctx, e)
 			return outside, nil
 		}
-		select {
-		case <-time.After(retryEvery):
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, retryEvery) {
 			return "", ctx.Err()
 		}
 	}
@@ -147,13 +146,8 @@ func (x *Exports) Inputs() (list []wire.SiteInput) {
 
 // follow asks the hubs how far they are, until ctx ends.
 func (x *Exports) follow(ctx context.Context) {
-	for {
-		select {
-		case <-time.After(tellEvery):
-			x.update(ctx)
-		case <-ctx.Done():
-			return
-		}
+	for backoff.Sleep(ctx, tellEvery) {
+		x.update(ctx)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
@@ -41,9 +42,7 @@ func (h Hubs) await(ctx context.Context, site string) (hub wire.NodeID, err erro
 				return p.ID, nil
 			}
 		}
-		select {
-		case <-time.After(retryEvery):
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, retryEvery) {
 			return hub, ctx.Err()
 		}
 	}

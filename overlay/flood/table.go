@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -13,10 +14,10 @@ const (
 
 	TableEvery = 30 * time.Second           // a table is told again, though nothing has changed
 	TableLife  = 3*TableEvery + time.Second // of one that is not
-
-	distrustFirst = 30 * time.Second // doubles each time
-	distrustMax   = 15 * time.Minute
 )
+
+// distrustBackoff is how long a hub is not asked after its table proved wrong.
+var distrustBackoff = backoff.Policy{First: 30 * time.Second, Max: 15 * time.Minute}
 
 // Tables is what a node knows of the free slots at every hub. The zero Tables
 // is empty.
@@ -130,7 +131,7 @@ func (t *Tables) Distrust(now time.Duration, hub wire.NodeID) bool {
 		return false
 	}
 	r := t.rows[i]
-	r.trustAt = now + min(distrustFirst<<min(r.strikes, 8), distrustMax)
+	r.trustAt = now + distrustBackoff.Delay(r.strikes)
 	r.strikes++
 	return r.strikes == 1
 }

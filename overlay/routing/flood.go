@@ -4,20 +4,22 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // Limits of a conversation with one neighbour.
 const (
-	meet      = time.Second // to hear what a new neighbour has, before all is sent
-	again     = time.Second // until what was not acknowledged is sent again, doubled up to againMax
-	againMax  = 8 * time.Second
+	meet      = time.Second            // to hear what a new neighbour has, before all is sent
 	rest      = 100 * time.Millisecond // after a message, to gather what goes into the next one
 	window    = 4 * wire.MaxStates     // statements that are sent and not acknowledged
 	forgeries = 8                      // before a neighbour is not listened to
 	shun      = 30 * time.Second       // for this time
 	maxSeq    = 1 << 61                // of a statement that is believed; there are greater ones on the wire
 )
+
+// resendBackoff paces the retransmission of unacknowledged link states.
+var resendBackoff = backoff.Policy{First: time.Second, Max: 8 * time.Second}
 
 // neighbour is the other end of a link.
 type neighbour struct {
@@ -55,7 +57,7 @@ type sent struct {
 }
 
 // due returns when it is to be sent again.
-func (p sent) due() time.Duration { return p.at + min(again<<min(p.tries-1, 8), againMax) }
+func (p sent) due() time.Duration { return p.at + resendBackoff.Delay(p.tries-1) }
 
 // sample takes a round-trip time in microseconds and reports whether the link
 // should be declared anew.

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -25,10 +26,11 @@ const (
 	sayEvery   = 2 * time.Second        // and one more in this time
 	hearBurst  = 2 * sayBurst           // statements of one origin that are taken at once
 	hearEvery  = sayEvery / 2           // and one more in this time
-	pathPause  = 50 * time.Millisecond  // between computations, doubled up to pathMax while changes go on
-	pathMax    = time.Second
 	forgetEach = time.Minute
 )
+
+// routeBackoff paces the computation of routes while the graph keeps changing.
+var routeBackoff = backoff.Policy{First: 50 * time.Millisecond, Max: time.Second}
 
 // Costs of a route, in microseconds.
 const (

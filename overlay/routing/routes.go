@@ -63,10 +63,10 @@ func (g *Graph) RTT(dst wire.NodeID) (time.Duration, bool) {
 // compute brings all routes up to date and tells what has changed.
 func (g *Graph) compute(now time.Duration) {
 	g.dirty = false
-	if now-g.pathAt > 2*pathMax {
+	if now-g.pathAt > 2*routeBackoff.Max {
 		g.pause = 0
 	}
-	g.pause = min(max(2*g.pause, pathPause), pathMax)
+	g.pause = routeBackoff.Next(g.pause)
 	g.pathAt = now + g.pause
 	g.stats.Computed++
 

@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/transport/mux"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -38,7 +39,7 @@ func (e *Endpoint) Serve(ctx context.Context, l net.Listener, kind CarrierKind) 
 			case ctx.Err() != nil || e.life.Err() != nil:
 				return nil
 			case isTemporary(err):
-				if !pause(ctx, e.life, 50*time.Millisecond) {
+				if !backoff.Sleep(ctx, 50*time.Millisecond) {
 					return nil
 				}
 				continue
@@ -63,19 +64,6 @@ func (e *Endpoint) Serve(ctx context.Context, l net.Listener, kind CarrierKind) 
 			return nil
 		}
 	}
-}
-
-// pause waits; false when either context ends first.
-func pause(a, b context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-a.Done():
-	case <-b.Done():
-	}
-	return false
 }
 
 // isTemporary reports whether accepting may work again: out of descriptors, or
@@ -224,7 +212,7 @@ func (e *Endpoint) serveVisit(v *visit, kind CarrierKind, from *callers) error {
 	if err := v.move(v.stay, from.handshakes); err != nil {
 		return err
 	}
-	if wait := from.rate.take(time.Now()); wait > 0 && !pause(v.stay, e.life, wait) {
+	if wait := from.rate.take(time.Now()); wait > 0 && !backoff.Sleep(v.stay, wait) {
 		from.rate.refund()
 		return context.Cause(v.stay)
 	}

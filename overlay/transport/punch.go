@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/routing"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -158,7 +159,7 @@ func (a *punch) run(ctx context.Context, calls []routing.Call, takes routing.Met
 
 // call makes one call, when its time has come, and shows the secret.
 func (a *punch) call(ctx context.Context, c routing.Call) net.Conn {
-	if !pause(ctx, a.e.life, c.After) {
+	if !backoff.Sleep(ctx, c.After) {
 		return nil
 	}
 	var port uint16
@@ -175,7 +176,7 @@ func (a *punch) call(ctx context.Context, c routing.Call) net.Conn {
 		}
 		// Refused by a translator whose filter the other end has not opened yet.
 		again := errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ECONNRESET)
-		if !c.Bound || !again || !pause(ctx, a.e.life, repeatAfter) {
+		if !c.Bound || !again || !backoff.Sleep(ctx, repeatAfter) {
 			return nil
 		}
 	}
@@ -189,7 +190,7 @@ func (a *punch) take(ctx context.Context, by routing.Method, hand func(net.Conn,
 	for {
 		conn, err := a.listener.Accept()
 		if err != nil {
-			if ctx.Err() == nil && isTemporary(err) && pause(ctx, a.e.life, 50*time.Millisecond) {
+			if ctx.Err() == nil && isTemporary(err) && backoff.Sleep(ctx, 50*time.Millisecond) {
 				continue
 			}
 			return

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/routing"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -36,12 +37,13 @@ const (
 	callBound   = 5 * time.Second  // the calls
 	secureBound = 4 * time.Second  // TLS on a connection that came about
 	maxAgain    = 64               // of them at once, asked for by neighbours
-	firstRetry  = time.Minute      // after a failure; then twice as long each time
-	lastRetry   = 30 * time.Minute
-	answerEvery = 5 * time.Second // punches of one peer that are answered
-	maxReached  = 4096            // peers that are remembered
-	maxDirect   = 128             // carriers made for bulk
+	answerEvery = 5 * time.Second  // punches of one peer that are answered
+	maxReached  = 4096             // peers that are remembered
+	maxDirect   = 128              // carriers made for bulk
 )
+
+// punchBackoff paces the hole punches to one peer.
+var punchBackoff = backoff.Policy{First: time.Minute, Max: 30 * time.Minute}
 
 // A puncher makes direct connections for an endpoint, by hole punches.
 type puncher struct {
@@ -115,11 +117,11 @@ func (r *puncher) done(id wire.NodeID, now time.Time, ok bool) {
 	p := r.peers[id]
 	p.asking = false
 	if ok {
-		p.failures, p.next = 0, now.Add(firstRetry)
+		p.failures, p.next = 0, now.Add(punchBackoff.First)
 		return
 	}
-	p.next = now.Add(min(firstRetry<<p.failures, lastRetry))
-	p.failures = min(p.failures+1, 5)
+	p.next = now.Add(punchBackoff.Delay(p.failures))
+	p.failures++
 }
 
 // mayAnswer reports why a punch of a peer's may not begin, or how to say that
@@ -174,7 +176,7 @@ func (e *Endpoint) Approach(ctx context.Context, id wire.NodeID, wait time.Durat
 	const lookEvery = 10 * time.Millisecond
 	for end := time.Now().Add(wait); e.config.Network != nil && !e.puncher.neighbour(id); {
 		e.puncher.improve(id, Options{Bulk: true})
-		if !time.Now().Before(end) || !pause(ctx, e.life, lookEvery) {
+		if !time.Now().Before(end) || !backoff.Sleep(ctx, lookEvery) || e.life.Err() != nil {
 			return
 		}
 	}
@@ -274,7 +276,7 @@ func (r *puncher) punch(ctx context.Context, id wire.NodeID, o Options) error {
 	if err := wire.WriteFrame(s, &wire.Punch{Go: true, Bound: callBound}); err != nil {
 		return err
 	}
-	if !pause(ctx, r.e.life, rtt/2) {
+	if !backoff.Sleep(ctx, rtt/2) {
 		return ctx.Err()
 	}
 	calling, cancel := context.WithTimeout(ctx, callBound)

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -155,7 +156,7 @@ func (p *port) run(open, life context.Context) {
 	var once sync.Once
 	ready := func(err error) { once.Do(func() { p.err = err; close(p.ready) }) }
 	defer ready(context.Canceled)
-	for ; open.Err() == nil; pause(open) {
+	for ; open.Err() == nil; backoff.Sleep(open, retryPause) {
 		held, err := hold(open, p.home, p.number, func() { ready(nil) })
 		if err != nil {
 			ready(err)
@@ -173,7 +174,7 @@ func (p *port) run(open, life context.Context) {
 			}
 			tell()
 			if listens = p.listensAtHome(open, Await); !listens {
-				pause(open)
+				backoff.Sleep(open, retryPause)
 			}
 		}
 		held.close()
@@ -186,7 +187,7 @@ func (p *port) serve(open, life context.Context, held *heldPort, listening func(
 	defer stop()
 	listeners := held.listen(open)
 	if listening(); len(listeners) == 0 {
-		pause(open)
+		backoff.Sleep(open, retryPause)
 		return
 	}
 	for _, l := range listeners {
@@ -211,10 +212,3 @@ func (p *port) serve(open, life context.Context, held *heldPort, listening func(
 
 // ErrBusy is home's answer when a job has all the connections that it may.
 const ErrBusy = Refusal("too many connections to shared ports")
-
-func pause(ctx context.Context) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(retryPause):
-	}
-}

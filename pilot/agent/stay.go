@@ -6,6 +6,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -66,9 +67,7 @@ func (a *Agent) openStay(ctx context.Context, node wire.NodeID) (*transport.Stre
 		if err == nil || time.Since(began) >= stayRedial {
 			return s, err
 		}
-		select {
-		case <-time.After(time.Second / 2):
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, time.Second/2) {
 			return nil, err
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"sort"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/flood"
 	"github.com/zorilla-grid/zorilla/overlay/member"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -249,7 +250,7 @@ func (ss *slots) tickTables(now time.Duration) {
 		moved := !sameCoordinate(t.own, sum) && now >= t.moveAt
 		if moved || !sameSlots(t.own, sum) || now >= t.sentAt+flood.TableEvery {
 			if moved {
-				t.moved = min(max(2*t.moved, tableLook), flood.TableEvery)
+				t.moved = backoff.Policy{First: tableLook, Max: flood.TableEvery}.Next(t.moved)
 				t.moveAt = now + t.moved
 			}
 			sum.Seq = 1

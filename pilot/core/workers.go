@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/flood"
 	"github.com/zorilla-grid/zorilla/overlay/member"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -14,9 +15,11 @@ import (
 )
 
 const (
-	claimEvery   = time.Second      // a claim is repeated
-	claimBackoff = 30 * time.Second // at most, between claims that nobody answers
+	claimEvery = time.Second // a claim is repeated
 )
+
+// claimBackoff paces the claims that nobody answers.
+var claimBackoff = backoff.Policy{First: claimEvery, Max: 30 * time.Second}
 
 // hostedJob is a job of another node that this pilot has workers of.
 type hostedJob struct {
@@ -278,7 +281,7 @@ func (js *jobs) tickHosted(now time.Duration) {
 			s := js.slots.interest(c.Job)
 			if c.State == flood.Offered {
 				s.retryAt = now + s.backoff + time.Duration(js.overlay.Config.Seed%uint64(s.backoff/4))
-				s.backoff = min(2*s.backoff, claimBackoff)
+				s.backoff = claimBackoff.Next(s.backoff)
 			}
 			js.slots.release(c, "nothing was heard of the claim")
 			js.slots.retry(c.Job)

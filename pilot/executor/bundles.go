@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
@@ -102,9 +103,7 @@ func (s *bundles) awaitRoom(ctx context.Context) {
 		if !told {
 			s.log.Warn("results that wait for home fill the disk; no task begins")
 		}
-		select {
-		case <-time.After(roomPause):
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, roomPause) {
 			return
 		}
 	}

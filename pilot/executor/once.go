@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/access"
@@ -75,10 +76,7 @@ func (o *once) prepare(spec *process.Spec) (err error) {
 		err = o.attend(spec, offer)
 	}
 	if errors.Is(err, mpi.ErrOther) {
-		select {
-		case <-time.After(failPause):
-		case <-t.starting.Done():
-		}
+		backoff.Sleep(t.starting, failPause)
 	}
 	return err
 }
@@ -122,7 +120,8 @@ func (o *once) socket() string { return filepath.Join(o.dir, mpi.SocketName) }
 // reach asks a worker to meet, until its files are there. The job ends the wait if it is lost.
 func (o *once) reach(ctx context.Context, rank int) (net.Conn, error) {
 	heard := time.Now()
-	for pause := 10 * time.Millisecond; ; pause = min(2*pause, time.Second) {
+	retry := backoff.Policy{First: 10 * time.Millisecond, Max: time.Second}
+	for pause := retry.First; ; pause = retry.Next(pause) {
 		c, err := o.ask(ctx, rank, access.Meet)
 		if errors.Is(err, errStaging) {
 			heard = time.Now()
@@ -130,9 +129,7 @@ func (o *once) reach(ctx context.Context, rank int) (net.Conn, error) {
 		if err == nil || time.Since(heard) > access.RequestTimeout {
 			return c, err
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, pause) {
 			return nil, err
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -73,11 +74,8 @@ func unmatchedWarning(pattern string) string {
 	return fmt.Sprintf("--output %s matches no file", pattern)
 }
 
-// Pauses between tries to hand over a result set.
-const (
-	handoverFirst = time.Second // doubles after each try
-	handoverMost  = 10 * time.Second
-)
+// handoverBackoff paces the attempts to hand results over to a hub.
+var handoverBackoff = backoff.Policy{First: time.Second, Max: 10 * time.Second}
 
 // handOver gives the set to a hub, and reports whether the hub has it. It retries until the set is
 // withdrawn. The caller sets the worker or the bundle of m. The outputs follow m on the stream.
@@ -87,16 +85,13 @@ func (r *resultSet) handOver(h core.Handover, m *wire.Handover, outputs []*outpu
 	m.Primary = h.Primary
 	m.Lease = h.Lease
 	m.Room = r.room()
-	for wait := handoverFirst; r.ctx.Err() == nil; wait = min(2*wait, handoverMost) {
+	for wait := handoverBackoff.First; r.ctx.Err() == nil; wait = handoverBackoff.Next(wait) {
 		err := r.tryHandOver(h.Hub, m, outputs)
 		if err == nil {
 			return true
 		}
 		r.log.Warn("the hub does not have the results yet", "error", err)
-		select {
-		case <-time.After(wait):
-		case <-r.ctx.Done():
-		}
+		backoff.Sleep(r.ctx, wait)
 	}
 	return false
 }

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
@@ -19,10 +20,11 @@ import (
 )
 
 const (
-	connectTimeout = 2 * time.Minute       // as the kernel's
-	retryFirst     = 50 * time.Millisecond // it doubles
-	retryMost      = 2 * time.Second
+	connectTimeout = 2 * time.Minute // as the kernel's
 )
+
+// dialBackoff paces the attempts to reach another pilot.
+var dialBackoff = backoff.Policy{First: 50 * time.Millisecond, Max: 2 * time.Second}
 
 var errRefused = errors.New("connection refused")
 
@@ -144,7 +146,7 @@ func (w *Worker) connectFar(ctx context.Context, r request, accept func() (net.C
 func (j *job) ask(ctx context.Context, r *request, patience time.Duration) (*transport.Stream, error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	for wait := retryFirst; ; wait = min(2*wait, retryMost) {
+	for wait := dialBackoff.First; ; wait = dialBackoff.Next(wait) {
 		table, _ := j.roster.Table()
 		m := table.Member(int(r.To.Rank))
 		if !counts(table, r.To) || m.Node == j.roster.Self() || m.State != roster.Live && r.Kind != kindResume {
@@ -154,9 +156,7 @@ func (j *job) ask(ctx context.Context, r *request, patience time.Duration) (*tra
 		if err == nil || errors.Is(err, errRefused) {
 			return s, err
 		}
-		select {
-		case <-time.After(wait):
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, wait) {
 			j.node.log.Debug("a worker is not reached", "rank", r.To.Rank, "error", err)
 			return nil, err
 		}

@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"golang.org/x/sys/unix"
 )
 
@@ -220,9 +221,10 @@ func (g *group) end() (peak int64, over bool) {
 // removeGroups removes groups, which the dead leave a moment after their end. Those in which
 // something lives are left to the next sweep.
 func removeGroups(dirs ...string) {
-	for pause := time.Millisecond; ; pause *= 2 {
+	retry := backoff.Policy{First: time.Millisecond, Max: removePause}
+	for pause := retry.First; ; pause = retry.Next(pause) {
 		dirs = slices.DeleteFunc(dirs, func(dir string) bool { return unix.Rmdir(dir) != unix.EBUSY })
-		if len(dirs) == 0 || pause > removePause {
+		if len(dirs) == 0 || pause == retry.Max {
 			return
 		}
 		time.Sleep(pause)

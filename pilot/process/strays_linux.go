@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/gat/procstat"
 )
 
@@ -39,14 +40,15 @@ func endStrays(root *os.Root) (*os.File, error) {
 	(&killer{list: list}).killAll(killTimeout, func() {})
 	defer newGroups().removeStale()
 	// The kernel closes the files of the dead a moment later.
-	pause := time.Millisecond
+	retry := backoff.Policy{First: time.Millisecond, Max: time.Second}
+	pause := retry.First
 	for end := time.Now().Add(time.Second); ; {
 		f, err := lockFile(root, useLock, true)
 		if !errors.Is(err, ErrInUse) || time.Now().After(end) {
 			return f, err
 		}
 		time.Sleep(pause)
-		pause *= 2
+		pause = retry.Next(pause)
 	}
 }
 

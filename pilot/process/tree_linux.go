@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/gat/procstat"
 )
 
@@ -135,7 +136,8 @@ func (k *killer) pass() (int, error) {
 // left all the same.
 func (k *killer) killAll(limit time.Duration, reap func()) (killed, left int) {
 	end := time.Now().Add(limit)
-	pause := 200 * time.Microsecond
+	poll := backoff.Policy{First: 200 * time.Microsecond, Max: 20 * time.Millisecond}
+	pause := poll.First
 	for {
 		n, err := k.pass()
 		reap()
@@ -146,6 +148,6 @@ func (k *killer) killAll(limit time.Duration, reap func()) (killed, left int) {
 			return max(0, len(k.killed)-n), n
 		}
 		time.Sleep(pause) // they die asynchronously
-		pause = min(2*pause, 20*time.Millisecond)
+		pause = poll.Next(pause)
 	}
 }

@@ -8,8 +8,8 @@ import (
 	"maps"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/staging/snapshot"
 )
 
 const (
@@ -94,7 +94,7 @@ func (f *Follower) watchHome(ctx context.Context) {
 				}
 			})
 		}
-		if f.wakeDepositor(); !snapshot.Sleep(ctx, askEvery+f.pollDelay()) {
+		if f.wakeDepositor(); !backoff.Sleep(ctx, askEvery+f.pollDelay()) {
 			return
 		}
 	}

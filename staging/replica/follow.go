@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/glob"
@@ -23,15 +24,16 @@ const (
 	liveEvery   = time.Second           // at most
 	liveRate    = 1250                  // versions a second from all workers together: each of 10,000 has its turn after 8 s
 	takePause   = 20 * time.Millisecond // between two looks for a checkpoint, at least
-	retryFirst  = 100 * time.Millisecond
-	retryMost   = 3 * time.Second
-	callTimeout = 30 * time.Second // of a call that moves no files
-	lastCall    = 5 * time.Second  // the same when the program has ended
-	lastTimeout = 5 * time.Minute  // for the last checkpoint to become safe
-	rejoinTime  = 15 * time.Second // for a new launcher to learn which tasks run here
-	maxWaiting  = 2                // checkpoints that home has not heard of
-	maxRestores = 4                // checkpoints that a start tries
+	callTimeout = 30 * time.Second      // of a call that moves no files
+	lastCall    = 5 * time.Second       // the same when the program has ended
+	lastTimeout = 5 * time.Minute       // for the last checkpoint to become safe
+	rejoinTime  = 15 * time.Second      // for a new launcher to learn which tasks run here
+	maxWaiting  = 2                     // checkpoints that home has not heard of
+	maxRestores = 4                     // checkpoints that a start tries
 )
+
+// callBackoff paces repeated requests to the launcher.
+var callBackoff = backoff.Policy{First: 100 * time.Millisecond, Max: 3 * time.Second}
 
 // Program is one start of a worker or of a task, whose files are followed.
 type Program struct {
@@ -246,7 +248,7 @@ func (f *Follower) ask(ctx context.Context, m wire.Message, within time.Duration
 	_, wanted := m.(*wire.CheckpointWanted)
 	last := within == lastCall || within == lastTimeout
 	var refused time.Time // when the launcher first did not know the attempt
-	for pause := retryFirst; ; pause = min(2*pause, retryMost) {
+	for pause := callBackoff.First; ; pause = callBackoff.Next(pause) {
 		if _, away := f.Launcher(); away && wanted {
 			return nil, errAway
 		}
@@ -261,7 +263,7 @@ func (f *Follower) ask(ctx context.Context, m wire.Message, within time.Duration
 		case err == nil && !reply.Wait, err != nil && last:
 			return reply, err
 		}
-		if !snapshot.Sleep(ctx, pause+f.pollDelay()) {
+		if !backoff.Sleep(ctx, pause+f.pollDelay()) {
 			return nil, context.Cause(ctx)
 		}
 	}
@@ -275,7 +277,7 @@ func (f *Follower) call(ctx context.Context, m wire.Message, within time.Duratio
 	defer watcher.Wait()
 	defer cancel()
 	watcher.Go(func() {
-		for snapshot.Sleep(ctx, time.Second) {
+		for backoff.Sleep(ctx, time.Second) {
 			if now, away := f.Launcher(); now != to || away && !wasAway {
 				cancel()
 			}
@@ -351,7 +353,7 @@ func (f *Follower) sendLive(ctx context.Context) {
 	turn := time.Duration(f.Workers) * time.Second / liveRate
 	launcher, _ := f.Launcher()
 	// Workers that start together must not call together.
-	for pause, failures := liveEvery+rand.N(turn+1), 0; snapshot.Sleep(ctx, pause); {
+	for pause, failures := liveEvery+rand.N(turn+1), 0; backoff.Sleep(ctx, pause); {
 		if now, _ := f.Launcher(); now != launcher { // the new one has none of the files
 			launcher = now
 			f.live.Forget()
@@ -368,7 +370,8 @@ func (f *Follower) sendLive(ctx context.Context) {
 			pause = max(pause, turn)
 		}
 		if err != nil {
-			pause, failures = pause<<failures, min(failures+1, 6)
+			pause = backoff.Policy{First: pause, Max: 64 * pause}.Delay(failures)
+			failures++
 			continue
 		}
 		failures = 0
@@ -387,7 +390,7 @@ func (f *Follower) takeCheckpoints(ctx context.Context) {
 		f.queue(ctx, v, err)
 		pause := takePause
 		if v == nil { // looks in vain take a small part of a core
-			pause = min(max(pause, 10*time.Since(began)), retryMost)
+			pause = min(max(pause, 10*time.Since(began)), callBackoff.Max)
 		}
 		f.points.Pause(ctx, pause)
 	}

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -107,7 +108,7 @@ func (c *Checkpoints) Wait(ctx context.Context) {
 
 // Pause waits for a time, unless a new marker comes: its files must be copied before they change.
 func (c *Checkpoints) Pause(ctx context.Context, d time.Duration) {
-	for end := time.Now().Add(d); Sleep(ctx, clockTick) && time.Now().Before(end); {
+	for end := time.Now().Add(d); backoff.Sleep(ctx, clockTick) && time.Now().Before(end); {
 		if info, err := os.Lstat(filepath.Join(c.Dir, MarkerName)); err == nil && stampOf(info) != c.marker {
 			return
 		}
@@ -168,7 +169,7 @@ func (c *Checkpoints) takeMarked(ctx context.Context) (v *Version, marked bool, 
 	c.pending.version.Release()
 	c.pending, c.marker = state{}, stampOf(info)
 	if info.Size() == 0 { // it is being written in place, or names no step
-		Sleep(ctx, 10*clockTick)
+		backoff.Sleep(ctx, 10*clockTick)
 	}
 	next, unfinished, err := c.read(ctx, func(list []*entry) {
 		c.events.drain()

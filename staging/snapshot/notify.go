@@ -1,7 +1,6 @@
 package snapshot
 
 import (
-	"context"
 	"path"
 	"time"
 )
@@ -41,13 +40,4 @@ func (h *history) renamed(name string) bool {
 		}
 	}
 	return false
-}
-
-// Sleep waits for a time, and reports false if ctx has ended.
-func Sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
 }

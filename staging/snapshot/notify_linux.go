@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"golang.org/x/sys/unix"
 )
 
@@ -54,7 +55,7 @@ func (n *notifier) add(top, dir string) {
 func (n *notifier) wait(ctx context.Context, most time.Duration) {
 	file := n.file
 	if file == nil || file.SetReadDeadline(time.Now().Add(most)) != nil {
-		Sleep(ctx, min(most, pollEvery))
+		backoff.Sleep(ctx, min(most, pollEvery))
 		return
 	}
 	defer context.AfterFunc(ctx, func() { _ = file.SetReadDeadline(time.Now()) })()
@@ -64,7 +65,7 @@ func (n *notifier) wait(ctx context.Context, most time.Duration) {
 			return
 		}
 		if n.take(n.buf[:size]); !n.news {
-			Sleep(ctx, eventPause)
+			backoff.Sleep(ctx, eventPause)
 		}
 	}
 	n.drain()

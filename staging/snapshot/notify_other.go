@@ -6,6 +6,8 @@ import (
 	"context"
 	"io/fs"
 	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 )
 
 // notifier knows of no events on this system.
@@ -16,7 +18,9 @@ func (n *notifier) add(_, _ string) {}
 func (n *notifier) drain()          {}
 func (n *notifier) close()          {}
 
-func (n *notifier) wait(ctx context.Context, most time.Duration) { Sleep(ctx, min(most, pollEvery)) }
+func (n *notifier) wait(ctx context.Context, most time.Duration) {
+	backoff.Sleep(ctx, min(most, pollEvery))
+}
 
 // beingWritten takes a file for open that was written a moment ago: this system does not tell more.
 func beingWritten(string, []int) func(fs.FileInfo) bool {

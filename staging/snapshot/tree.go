@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -218,7 +219,7 @@ const clockTick = 10 * time.Millisecond
 // findWriters marks the files that the program has open for writing, and all if it does not go on:
 // a program that dies closes its files, too.
 func (t *tree) findWriters(ctx context.Context, list []*entry) {
-	Sleep(ctx, clockTick) // whatever is written from now on changes the stamp
+	backoff.Sleep(ctx, clockTick) // whatever is written from now on changes the stamp
 	pids := t.Processes()
 	written := beingWritten(t.Dir, pids)
 	for _, e := range list {

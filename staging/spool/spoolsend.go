@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
@@ -16,15 +17,16 @@ import (
 )
 
 const (
-	redialFirst   = 50 * time.Millisecond
-	redialLast    = 5 * time.Second
 	openLimit     = 30 * time.Second
 	farewellLimit = time.Second
 )
 
+// redialBackoff paces the attempts to open an output stream.
+var redialBackoff = backoff.Policy{First: 50 * time.Millisecond, Max: 5 * time.Second}
+
 // deliver keeps a stream to the sink until everything is there.
 func (s *Spool) deliver(ctx context.Context, open func(context.Context) (staging.Stream, error)) error {
-	pause := redialFirst
+	pause := redialBackoff.First
 	for {
 		before := s.ackedBytes()
 		err := s.sendOver(ctx, open)
@@ -33,7 +35,7 @@ func (s *Spool) deliver(ctx context.Context, open func(context.Context) (staging
 			close(s.done)
 			return nil
 		case errors.Is(err, errBatchSent):
-			pause, s.nextBatch = redialFirst, time.Now().Add(s.o.Pause)
+			pause, s.nextBatch = redialBackoff.First, time.Now().Add(s.o.Pause)
 			continue
 		case errors.Is(err, staging.ErrSuperseded):
 			s.supersede()
@@ -44,16 +46,13 @@ func (s *Spool) deliver(ctx context.Context, open func(context.Context) (staging
 		}
 		s.o.Log.Debug("output stream broke", "rank", s.key.Rank, "fd", s.key.FD, "error", err)
 		if s.ackedBytes() > before {
-			pause = redialFirst
+			pause = redialBackoff.First
 		}
-		t := time.NewTimer(pause + rand.N(s.o.Pause+1)) // many that were refused together do not come back together
-		select {
-		case <-t.C:
-		case <-ctx.Done():
-			t.Stop()
+		// The jitter keeps senders that were refused together from returning together.
+		if !backoff.Sleep(ctx, pause+rand.N(s.o.Pause+1)) {
 			return context.Cause(ctx)
 		}
-		pause = min(2*pause, redialLast)
+		pause = redialBackoff.Next(pause)
 	}
 }
 

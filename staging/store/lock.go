@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/gat/filelock"
 )
 
@@ -15,10 +16,10 @@ const (
 	// The holder of a lock renews the file's time. Others go on without one that has stopped doing so.
 	renewEvery   = 2 * time.Second
 	lockPatience = 30 * time.Second
-
-	firstPause = 2 * time.Millisecond // between two tries
-	mostPause  = 250 * time.Millisecond
 )
+
+// lockBackoff paces the attempts to take a lock.
+var lockBackoff = backoff.Policy{First: 2 * time.Millisecond, Max: 250 * time.Millisecond, Factor: 1.25}
 
 // awaitLock waits for the lock of a file. It returns nil when the file has content, when the holder
 // shows no sign of life, when the file system has no locks, and when ctx ends.
@@ -28,7 +29,7 @@ func awaitLock(ctx context.Context, path string, mode filelock.Mode) *os.File {
 	}
 	var renewed time.Time // by the holder's clock
 	heard := time.Now()
-	for pause := firstPause; time.Since(heard) < lockPatience; pause = min(pause*5/4, mostPause) {
+	for pause := lockBackoff.First; time.Since(heard) < lockPatience; pause = lockBackoff.Next(pause) {
 		f, err := filelock.TryPath(path, mode)
 		info, _ := os.Stat(path)
 		switch {
@@ -42,9 +43,7 @@ func awaitLock(ctx context.Context, path string, mode filelock.Mode) *os.File {
 		case info != nil && !info.ModTime().Equal(renewed):
 			renewed, heard = info.ModTime(), time.Now()
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, pause) {
 			return nil
 		}
 	}

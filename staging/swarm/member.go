@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/transport/throttle"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
@@ -201,13 +202,12 @@ func (m *Member) serve(ctx context.Context, s staging.Stream, client Peer, join 
 
 // stayTracked keeps a stream to the tracker until the member leaves. The last roster holds while there is none.
 func (m *Member) stayTracked() {
-	for pause := statusEvery; ; pause = min(2*pause, silence) {
+	retry := backoff.Policy{First: statusEvery, Max: silence}
+	for pause := retry.First; ; pause = retry.Next(pause) {
 		if err := m.track(m.life); m.roster == nil && (errors.Is(err, errRefused) || pause > 2*statusEvery) {
 			m.leave(err)
 		}
-		select {
-		case <-time.After(pause):
-		case <-m.life.Done():
+		if !backoff.Sleep(m.life, pause) {
 			return
 		}
 	}

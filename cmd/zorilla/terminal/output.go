@@ -8,15 +8,13 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/staging/spool"
 )
 
-// Times of lines that have no end yet, where several workers are shown.
-const (
-	firstState = time.Second // until it is shown how far such a line is
-	mostState  = time.Minute // between two states of a line, at most; it begins with firstState and doubles
-)
+// partialLineBackoff paces how often the state of an unfinished line is shown.
+var partialLineBackoff = backoff.Policy{First: time.Second, Max: time.Minute}
 
 // output shows what the workers of a run print. The bytes of a single worker are passed on
 // as they come: a file gets what the program wrote, a terminal shows its progress.
@@ -112,7 +110,7 @@ func (o *output) open(rank int, name record.Stream) *stream {
 
 // tellStates shows now and then how far the lines are that have no end yet.
 func (o *output) tellStates() {
-	tick := time.NewTicker(firstState / 2)
+	tick := time.NewTicker(partialLineBackoff.First / 2)
 	defer tick.Stop()
 	for {
 		select {
@@ -132,10 +130,10 @@ func (s *stream) tellState(now time.Time) {
 	switch {
 	case !s.tells || !s.lines.Unfinished():
 	case s.next.IsZero():
-		s.next, s.wait = now.Add(firstState/2), firstState
+		s.next, s.wait = now.Add(partialLineBackoff.First/2), partialLineBackoff.First
 	case !now.Before(s.next):
 		s.lines.Show()
-		s.next, s.wait = now.Add(s.wait), min(2*s.wait, mostState)
+		s.next, s.wait = now.Add(s.wait), partialLineBackoff.Next(s.wait)
 	}
 }
 

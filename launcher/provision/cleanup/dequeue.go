@@ -9,17 +9,15 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
 // This file takes a run's jobs out of a queueing system, at its end or in a later clean-up.
 
-// Times of emptying a queue.
-const (
-	emptyLook   = 500 * time.Millisecond // before the second look; it doubles
-	emptyLookTo = 4 * time.Second
-)
+// queuePollBackoff paces the checks whether cancelled jobs have left the queue.
+var queuePollBackoff = backoff.Policy{First: 500 * time.Millisecond, Max: 4 * time.Second}
 
 // CancelQueued cancels the jobs of the ledger's entries until the queue holds none of them.
 // Going, if not nil, names jobs that are about to end by themselves; the first round spares
@@ -41,7 +39,7 @@ func CancelQueued(ctx context.Context, site *gat.Site, polls *record.PollStore, 
 	if len(ids) == 0 && len(names) == 0 {
 		return nil
 	}
-	for wait := emptyLook; ; wait = min(2*wait, emptyLookTo) {
+	for wait := queuePollBackoff.First; ; wait = queuePollBackoff.Next(wait) {
 		polls.Refresh()
 		live, err := inQueue(ctx, site, ids, names)
 		if err == nil && len(live) == 0 {
@@ -57,10 +55,8 @@ func CancelQueued(ctx context.Context, site *gat.Site, polls *record.PollStore, 
 		if err == nil && len(left) > 0 {
 			err = site.Cancel(ctx, left...)
 		}
-		select {
-		case <-time.After(wait):
+		if backoff.Sleep(ctx, wait) {
 			continue
-		case <-ctx.Done():
 		}
 		if err != nil {
 			return err

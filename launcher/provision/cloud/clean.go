@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -43,7 +44,8 @@ func (c *Client) removeAll(ctx context.Context, w *removal) error {
 	ctx, cancel := context.WithTimeout(ctx, removalTimeout)
 	defer cancel()
 	w.filter.All, w.removed = true, make(map[string]iaas.Thing)
-	for wait, failures := 250*time.Millisecond, 0; ; wait = min(2*wait, 10*time.Second) {
+	poll := backoff.Policy{First: 250 * time.Millisecond, Max: 10 * time.Second}
+	for wait, failures := poll.First, 0; ; wait = poll.Next(wait) {
 		l, listErr := call(ctx, c, iaas.Cloud.List, w.filter)
 		if failures++; listErr == nil {
 			failures = 0
@@ -55,7 +57,7 @@ func (c *Client) removeAll(ctx context.Context, w *removal) error {
 			return nil
 		}
 		err := cmp.Or(listErr, c.removeRound(ctx, w, left))
-		if gat.ClassOf(err) == gat.Denied || failures >= removalFailures || !pause(ctx, wait, nil) {
+		if gat.ClassOf(err) == gat.Denied || failures >= removalFailures || !backoff.Sleep(ctx, wait) {
 			return cmp.Or(err, fmt.Errorf("the provider has not confirmed the end of %s", Describe(left)))
 		}
 	}

@@ -104,8 +104,8 @@ func (c *Client) remove(ctx context.Context, things []iaas.Thing) error {
 	return err
 }
 
-// pause waits, and reports whether ctx lives on.
-func pause(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {
+// awaitSignal waits for a [signal] on wake, for at most d. It returns false if ctx has ended.
+func awaitSignal(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {
 	select {
 	case <-time.After(d):
 	case <-wake:
@@ -114,7 +114,7 @@ func pause(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {
 	return ctx.Err() == nil
 }
 
-// signal wakes a goroutine that pauses on a channel with room for one value.
+// signal wakes a goroutine in [awaitSignal]. The channel must have room for one value.
 func signal(wake chan<- struct{}) {
 	select {
 	case wake <- struct{}{}:

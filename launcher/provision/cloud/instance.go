@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
@@ -115,7 +116,7 @@ func (x *instance) enter(ctx context.Context) (wanted bool) {
 			s.warn(fmt.Sprintf("%s lets nobody in so far: %s", x.ID, format.OneLine(err)))
 		}
 		// Not too often: a new sshd shuts out addresses whose logins keep failing.
-		if !pause(ctx, min(time.Second/2+time.Since(began)/5, 6*time.Second), nil) {
+		if !backoff.Sleep(ctx, min(time.Second/2+time.Since(began)/5, 6*time.Second)) {
 			return false
 		}
 	}
@@ -137,7 +138,7 @@ func (x *instance) serve(ctx context.Context) error {
 	x.host = host
 	told := "" // the hub that the pilot knows
 	var lost time.Time
-	for ok := true; ok; ok = pause(ctx, time.Second, x.wake) {
+	for ok := true; ok; ok = awaitSignal(ctx, time.Second, x.wake) {
 		var head, hub string
 		var reached time.Time
 		down := x.broken()
@@ -162,7 +163,7 @@ func (x *instance) serve(ctx context.Context) error {
 			return errors.New("it has the hub and does not answer, while other instances do")
 		case down:
 			if x.login.Gat.Login(ctx) != nil {
-				pause(ctx, 3*time.Second, nil)
+				backoff.Sleep(ctx, 3*time.Second)
 			}
 		case head == x.ID && hub == "":
 			if told != "" {

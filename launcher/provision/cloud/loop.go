@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
@@ -32,9 +33,9 @@ func (s *Site) Loop(ctx context.Context) {
 	s.running.Lock()
 	defer s.running.Unlock()
 	signal(s.wake)
-	for last := time.Now().Round(0); !s.finished && pause(ctx, time.Second, s.wake); {
+	for last := time.Now().Round(0); !s.finished && awaitSignal(ctx, time.Second, s.wake); {
 		if time.Since(last).Abs() > time.Minute && !s.list(ctx) { // this machine has slept: its times are out of date
-			pause(ctx, 5*time.Second, nil)
+			backoff.Sleep(ctx, 5*time.Second)
 		}
 		last = time.Now().Round(0)
 		d, err := s.Hosts.Demand(ctx)

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
@@ -60,7 +61,7 @@ func (a *Account) AwaitPublicHub(ctx context.Context, caller *sites.Site, all []
 		patience = onlyHubPatience
 	}
 	for callsOut(caller) && a.worthWaiting(patience) {
-		if !pause(ctx, 250*time.Millisecond, nil) {
+		if !backoff.Sleep(ctx, 250*time.Millisecond) {
 			return
 		}
 	}

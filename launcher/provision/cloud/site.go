@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
@@ -185,9 +186,11 @@ func (s *Site) Start(ctx context.Context) (err error) {
 
 // insist repeats a call a few times while its error is transient.
 func insist[With, Result any](ctx context.Context, c *Client, method func(iaas.Cloud, context.Context, With) (Result, error), with With) (Result, error) {
-	for wait := time.Second; ; wait *= 2 {
+	const retries = 3
+	retry := backoff.Policy{First: time.Second, Max: 4 * time.Second}
+	for n := 0; ; n++ {
 		r, err := call(ctx, c, method, with)
-		if gat.ClassOf(err) != gat.Transient || wait > 4*time.Second || !pause(ctx, wait, nil) {
+		if gat.ClassOf(err) != gat.Transient || n == retries || !backoff.Sleep(ctx, retry.Delay(n)) {
 			return r, err
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -20,13 +21,13 @@ const (
 
 // Times of what is decided.
 const (
-	firstPause = 2 * time.Second // after a refused submission or a failed start; it doubles
-	mostPause  = time.Minute
-
 	endGrace = 3 * time.Second // for the call of a pilot whose job has ended by the queue's word
 	settle   = 2 * time.Second // a job has all it wants before what is still queued is surplus
 	fullLife = time.Minute     // a pilot that left at its wall time after this was no failure
 )
+
+// submitBackoff delays the next submission after a refusal or a failed start.
+var submitBackoff = backoff.Policy{First: 2 * time.Second, Max: time.Minute}
 
 // Limits say what is wanted of a queue and what is borne.
 type Limits struct {
@@ -47,17 +48,16 @@ type Queue struct {
 	jobs  map[gat.JobID]*job
 	order []*job // by submission
 
-	submitting int           // pilots of the submission under way
-	asked      int           // pilots of the last submission
-	most       int           // of the next one, after a refusal; 0 means no bound
-	pauseTo    time.Time     // nothing is submitted before
-	pause      time.Duration // the last one's length
-	refused    int           // submissions in a row
-	refusedAt  time.Time     // the first of them
-	failed     int           // jobs that brought no pilot since one did
-	lost       int           // pilots that are replaced, or not any more
-	closed     error         // why nothing is submitted any more
-	trouble    error         // the last refusal or failure since a pilot has called
+	submitting int       // pilots of the submission under way
+	asked      int       // pilots of the last submission
+	most       int       // of the next one, after a refusal; 0 means no bound
+	pauseTo    time.Time // nothing is submitted before
+	refused    int       // submissions in a row
+	refusedAt  time.Time // the first of them
+	failed     int       // jobs that brought no pilot since one did
+	lost       int       // pilots that are replaced, or not any more
+	closed     error     // why nothing is submitted any more
+	trouble    error     // the last refusal or failure since a pilot has called
 
 	ending int       // pilots whose successors are wanted already
 	full   bool      // the application has all the workers it wants
@@ -201,11 +201,7 @@ func (q *Queue) Refused(now time.Time, err error, final bool) {
 
 // backOff has the next submission wait, the longer the more failed in a row.
 func (q *Queue) backOff(now time.Time, times int) {
-	q.pause = firstPause
-	for range min(times-1, 8) {
-		q.pause = min(2*q.pause, mostPause)
-	}
-	q.pauseTo = now.Add(q.pause)
+	q.pauseTo = now.Add(submitBackoff.Delay(times - 1))
 }
 
 // Told takes the queue's word on a job. That it does not know one proves nothing at first.
@@ -376,7 +372,7 @@ func (q *Queue) GiveUp(err error) { q.close(err) }
 // the scheduler's, and may be tried again after a while.
 func (q *Queue) Postpone(now time.Time) {
 	q.submitting = 0
-	q.pauseTo = now.Add(firstPause)
+	q.pauseTo = now.Add(submitBackoff.First)
 }
 
 func (q *Queue) close(err error) {

@@ -9,12 +9,16 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging/replica"
 	"github.com/zorilla-grid/zorilla/staging/snapshot"
 )
+
+// copyBackoff delays the next copy to a node after a failure.
+var copyBackoff = backoff.Policy{First: time.Second, Max: 64 * time.Second}
 
 const (
 	lookEvery   = time.Second // at the peers, and at what the user is to be told
@@ -69,7 +73,7 @@ func (k *Tracker) run(ctx context.Context) {
 		k.startCopies(ctx, peer, maxToPeers)
 		k.prune(began)
 		k.mu.Unlock()
-		snapshot.Sleep(ctx, roundPause+5*time.Since(began))
+		backoff.Sleep(ctx, roundPause+5*time.Since(began))
 	}
 }
 
@@ -189,7 +193,7 @@ func (k *Tracker) copied(rank uint32, u *unit, p *point, to place, name wire.Fil
 	case dropped, errors.Is(err, context.Canceled):
 	case err != nil:
 		p.failures[to]++
-		s.notBefore = time.Now().Add(time.Second << min(s.failures, 6))
+		s.notBefore = time.Now().Add(copyBackoff.Delay(s.failures))
 		if s.failures++; s.failures == maxTries {
 			k.Warn(rank, fmt.Sprintf("checkpoints cannot be copied to %s: %s", cmp.Or(s.node.Site, "this machine"), format.OneLine(err)))
 		}

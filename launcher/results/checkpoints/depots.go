@@ -8,9 +8,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging/replica"
-	"github.com/zorilla-grid/zorilla/staging/snapshot"
 )
 
 const (
@@ -115,7 +115,7 @@ func (k *Tracker) openDepots(ctx context.Context) {
 
 // watchDepot renews a depot's lease, and takes its deposits into the book.
 func (k *Tracker) watchDepot(ctx context.Context, d *depot) {
-	for snapshot.Sleep(ctx, roundPause) {
+	for backoff.Sleep(ctx, roundPause) {
 		asked := wallTime()
 		order := &wire.DepotOrder{Ticket: k.depotTicket, Lease: k.Lease(d.hub.Site), After: d.after}
 		reply, err := k.order(ctx, d.hub.ID, &wire.Replicate{Depot: order}, listTimeout)
@@ -131,7 +131,7 @@ func (k *Tracker) watchDepot(ctx context.Context, d *depot) {
 				d.known, d.awaited = asked, time.Time{}
 			}
 		}
-		if done(); more || err != nil && !snapshot.Sleep(ctx, lookEvery) {
+		if done(); more || err != nil && !backoff.Sleep(ctx, lookEvery) {
 			continue
 		}
 		select {
@@ -178,7 +178,7 @@ func (k *Tracker) awaitDepots(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, depotPatience)
 	defer cancel()
 	since := wallTime().Add(-time.Second)
-	for waits := true; waits; waits = waits && snapshot.Sleep(ctx, 5*roundPause) {
+	for waits := true; waits; waits = waits && backoff.Sleep(ctx, 5*roundPause) {
 		waits = false
 		k.mu.Lock()
 		for _, d := range k.depots {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -20,10 +21,10 @@ const (
 	pausePerPilot = time.Millisecond
 	pausePerRank  = 2 * time.Microsecond // for each pilot
 	maxPause      = 2 * time.Second
-
-	retryFirst = 100 * time.Millisecond // it doubles
-	retryMost  = 3 * time.Second
 )
+
+// followBackoff paces the attempts to open the roster stream to the primary.
+var followBackoff = backoff.Policy{First: 100 * time.Millisecond, Max: 3 * time.Second}
 
 type hello struct {
 	Job     wire.JobID `cbor:"1,keyasint"`
@@ -100,7 +101,7 @@ func (j *Job) send(ctx context.Context, w io.Writer) {
 			list = list[n:]
 		}
 		told = t
-		pause(ctx, j.betweenUpdates())
+		backoff.Sleep(ctx, j.betweenUpdates())
 		select {
 		case <-changed:
 		case <-ctx.Done():
@@ -138,7 +139,7 @@ func (j *Job) follow(ctx context.Context, primary wire.NodeID, host string) {
 		j.greet(primary, h)
 		return
 	}
-	for wait := retryFirst; ctx.Err() == nil; wait = min(2*wait, retryMost) {
+	for wait := followBackoff.First; ctx.Err() == nil; wait = followBackoff.Next(wait) {
 		s, err := transport.Send(ctx, j.ep, primary, wire.StreamRoster, &h)
 		if err == nil {
 			stop := context.AfterFunc(ctx, s.Reset)
@@ -146,7 +147,7 @@ func (j *Job) follow(ctx context.Context, primary wire.NodeID, host string) {
 			stop()
 			s.Reset()
 		}
-		pause(ctx, wait)
+		backoff.Sleep(ctx, wait)
 	}
 }
 
@@ -181,12 +182,5 @@ func (j *Job) receive(r io.Reader) {
 			}
 		})
 		list = nil
-	}
-}
-
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
 	}
 }

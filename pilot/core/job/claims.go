@@ -95,7 +95,7 @@ func (p *Primary) Postpone(now time.Duration, pilot wire.NodeID, c *wire.Claim) 
 	if m == nil || len(m.live) == 0 || p.wanted(now) == 0 || c.Seq <= m.claim || m.early != nil && c.Seq <= m.early.Seq {
 		return false
 	}
-	m.early, m.earlyUntil = c, now+min(c.TTL/2, repeatFirst)
+	m.early, m.earlyUntil = c, now+min(c.TTL/2, repeatBackoff.First)
 	return true
 }
 
@@ -349,7 +349,7 @@ func (p *Primary) places(claims, live bool) []flood.Place {
 // having it look for others at once and lose those, too.
 func (p *Primary) wounded(now time.Duration) {
 	if !p.started {
-		p.woundedTo = now + min(woundFirst<<min(p.wounds, 8), woundMax)
+		p.woundedTo = now + woundBackoff.Delay(p.wounds)
 		p.wounds++
 	}
 }

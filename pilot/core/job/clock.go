@@ -55,7 +55,7 @@ func (p *Primary) flood(now time.Duration, fx *Effects) {
 		every = p.spec.Beat
 	}
 	if w > 0 {
-		every = min(every, repeatMax, 2*time.Second<<min(p.refloods, 8))
+		every = min(every, refloodBackoff.Delay(p.refloods))
 		p.refloods++
 	}
 	p.seq++
@@ -150,7 +150,7 @@ func (p *Primary) refused(now time.Duration, m *member, fx *Effects) {
 func (p *Primary) tend(now time.Duration, m *member, fx *Effects) {
 	if p.waiting(m) && now >= m.due {
 		m.due = now + m.backoff
-		m.backoff = min(2*m.backoff, repeatMax, max(repeatFirst, p.spec.Lease/4))
+		m.backoff = repeatWithin(p.spec.Lease).Next(m.backoff)
 		p.again(m, fx)
 	}
 	if p.end == nil && p.busy(m) && now >= m.renewAt {

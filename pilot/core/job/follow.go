@@ -115,7 +115,7 @@ func (c *Pilot) Follow(now time.Duration, l Leader, ad *wire.Advert, fx *Effects
 		}
 	}
 	fx.PrimaryChanges = append(fx.PrimaryChanges, PrimaryChange{c.job, c.primary, c.launcher})
-	c.backoff = repeatFirst
+	c.backoff = repeatBackoff.First
 	c.rejoin(now, fx)
 }
 

@@ -72,7 +72,7 @@ type worker struct {
 
 // NewPilot returns the Pilot for a job's first grant.
 func NewPilot(now time.Duration, primary wire.NodeID, g *wire.Grant) *Pilot {
-	c := &Pilot{job: g.Job, epoch: g.Epoch, primary: primary, lease: g.Lease, heard: now, renewed: now, first: g.Seq, backoff: repeatFirst, program: &g.Program}
+	c := &Pilot{job: g.Job, epoch: g.Epoch, primary: primary, lease: g.Lease, heard: now, renewed: now, first: g.Seq, backoff: repeatBackoff.First, program: &g.Program}
 	c.leader, c.launcher = Leader{Node: primary, By: primary}, primary
 	c.ledAt = now
 	if c.program.Table != "" {
@@ -327,11 +327,11 @@ func (c *Pilot) Tick(now time.Duration, fx *Effects) {
 	}
 	c.queueing(fx, func(sx *sweep.Effects) { c.queue.Tick(now, sx) })
 	if c.joining() && now >= c.due {
-		c.backoff = min(2*c.backoff, repeatMax)
+		c.backoff = repeatBackoff.Next(c.backoff)
 		c.rejoin(now, fx)
 	}
 	if c.flying != 0 && now >= c.due {
-		c.backoff = min(2*c.backoff, repeatMax, max(repeatFirst, c.lease/4))
+		c.backoff = repeatWithin(c.lease).Next(c.backoff)
 		c.send(now, fx)
 	}
 }

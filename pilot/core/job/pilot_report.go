@@ -18,7 +18,7 @@ func (c *Pilot) touch(w *worker) {
 // report tells the primary what it does not know, one report at a time.
 func (c *Pilot) report(now time.Duration, fx *Effects) {
 	if c.flying == 0 && !c.closing && !c.joining() && c.acked < c.seq {
-		c.backoff = repeatFirst
+		c.backoff = repeatBackoff.First
 		c.send(now, fx)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/flood"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
@@ -15,17 +16,29 @@ const (
 	MaxFails  = 6        // attempts of one rank that may fail through us before the job ends
 	ShunAfter = 3        // failed starts in a row after which a pilot is shunned
 
-	repeatFirst = time.Second
-	repeatMax   = 30 * time.Second
 	floodPause  = 250 * time.Millisecond // between changes of an advert
 	stuckPause  = 10 * time.Second       // with nothing but shunned pilots, before the job ends
 	holdPause   = 400 * time.Millisecond // a gang that is complete by then needs no Hold
 	settleTime  = 100 * time.Millisecond // for claims over a gang's size, so that it can choose
-	woundFirst  = time.Second            // before a wounded gang looks for other slots
-	woundMax    = 16 * time.Second
-	answerTime  = 60 * time.Second // of a pilot that is heard of, to tell of what it was granted
-	collectTime = 30 * time.Second // for outputs, when a job is stopped
+	answerTime  = 60 * time.Second       // of a pilot that is heard of, to tell of what it was granted
+	collectTime = 30 * time.Second       // for outputs, when a job is stopped
 )
+
+// repeatBackoff paces the retransmission of unanswered messages.
+var repeatBackoff = backoff.Policy{First: time.Second, Max: 30 * time.Second}
+
+// refloodBackoff paces the adverts of a job that still needs workers.
+var refloodBackoff = backoff.Policy{First: 2 * time.Second, Max: repeatBackoff.Max}
+
+// repeatWithin returns [repeatBackoff], limited so that a message is sent four times within a lease.
+func repeatWithin(lease time.Duration) backoff.Policy {
+	p := repeatBackoff
+	p.Max = min(p.Max, max(p.First, lease/4))
+	return p
+}
+
+// woundBackoff is how long a wounded gang waits before it looks for other slots.
+var woundBackoff = backoff.Policy{First: time.Second, Max: 16 * time.Second}
 
 // RenewEvery returns how often a primary gives a sign of life under a lease.
 func RenewEvery(lease time.Duration) time.Duration {
@@ -210,7 +223,7 @@ func (p *Primary) member(now time.Duration, id wire.NodeID) *member {
 		if len(p.pilots) >= MaxPilots {
 			return nil
 		}
-		m = &member{id: id, heard: now, backoff: repeatFirst}
+		m = &member{id: id, heard: now, backoff: repeatBackoff.First}
 		p.pilots[id] = m
 		i, _ := slices.BinarySearchFunc(p.list, id, func(m *member, id wire.NodeID) int { return m.id.Compare(id) })
 		p.list = slices.Insert(p.list, i, m)
@@ -232,7 +245,7 @@ func (p *Primary) Heard(now time.Duration, from wire.NodeID) {
 
 // repeat sees to it that what was sent to a pilot is sent again.
 func (p *Primary) repeat(now time.Duration, m *member) {
-	m.backoff = repeatFirst
+	m.backoff = repeatBackoff.First
 	m.due = now + m.backoff
 }
 
@@ -249,7 +262,7 @@ func (p *Primary) update(fx *Effects, i uint32, c Change, reason string) {
 // is repeated at once.
 func (p *Primary) PilotUp(now time.Duration, id wire.NodeID, fx *Effects) {
 	if m := p.pilots[id]; m != nil {
-		m.backoff = repeatFirst
+		m.backoff = repeatBackoff.First
 		m.renewAt = now
 		m.due = now
 		p.tend(now, m, fx)

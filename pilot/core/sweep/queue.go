@@ -4,15 +4,17 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // Rhythms of the messages between a Dispatcher and a Queue.
 const (
-	repeatFirst = 4 * time.Second
-	repeatMax   = 30 * time.Second
-	quietPause  = maxBundleWait + 200*time.Millisecond // for a message that is due anyway, before one tells only what was seen, or is at home
+	quietPause = maxBundleWait + 200*time.Millisecond // for a message that is due anyway, before one tells only what was seen, or is at home
 )
+
+// repeatBackoff paces the retransmission of unanswered orders and reports.
+var repeatBackoff = backoff.Policy{First: 4 * time.Second, Max: 30 * time.Second}
 
 // everything is what a pilot takes back that has to leave.
 var everything = []wire.Range{{Count: wire.MaxTasks}}
@@ -177,9 +179,9 @@ func (q *Queue) Tick(now time.Duration, fx *Effects) {
 	case q.term == 0, q.joining:
 		return
 	case q.flying == 0 && q.known < q.last:
-		q.backoff = repeatFirst
+		q.backoff = repeatBackoff.First
 	case q.flying != 0 && now >= q.due:
-		q.backoff = min(2*q.backoff, repeatMax)
+		q.backoff = repeatBackoff.Next(q.backoff)
 	case q.tellAt == 0 || now < q.tellAt:
 		return
 	}

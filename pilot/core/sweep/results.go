@@ -34,9 +34,9 @@ func (d *Dispatcher) send(now time.Duration, p *pilot, fx *Effects) {
 		m.Batches = append(m.Batches, b.Batch)
 	}
 	if news {
-		p.backoff = repeatFirst
+		p.backoff = repeatBackoff.First
 	} else {
-		p.backoff = min(max(2*p.backoff, repeatFirst), repeatMax)
+		p.backoff = repeatBackoff.Next(p.backoff)
 	}
 	p.due = now + p.backoff
 	p.told, p.tellAt = p.home, 0

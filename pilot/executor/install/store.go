@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/gat/filelock"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
@@ -68,9 +69,7 @@ func (s *Store) Open(ctx context.Context, name string) (*Place, error) {
 		if err := p.tryLock(); !errors.Is(err, filelock.ErrLocked) {
 			return p, err
 		}
-		select {
-		case <-time.After(lockEvery):
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, lockEvery) {
 			return nil, fmt.Errorf("packages are being installed by another pilot in %s: %w", s.Dir, context.Cause(ctx))
 		}
 	}

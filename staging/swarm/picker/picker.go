@@ -160,7 +160,7 @@ func (p *Picker) Got(now time.Duration, id wire.NodeID, piece int) {
 func (p *Picker) Failed(now time.Duration, id wire.NodeID) {
 	if s := p.source(id); s != nil && s.state != banned {
 		p.close(s)
-		s.retry = now + min(firstRetry<<min(s.fails, 8), lastRetry)
+		s.retry = now + sourceBackoff.Delay(s.fails)
 		s.fails++
 		p.Tick(now)
 	}

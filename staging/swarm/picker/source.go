@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -12,13 +13,14 @@ const MaxAsks = 128
 
 // How long a picker waits for a source.
 const (
-	lateFactor = 6                      // times what a piece usually takes: then others are asked for its pieces
-	lateLeast  = 2 * time.Second        // and at least this long
-	stallTime  = 15 * time.Second       // a senior that is late for so long is not relied on
-	firstRetry = 250 * time.Millisecond // after a stream has failed; it doubles
-	lastRetry  = 8 * time.Second
+	lateFactor = 6                    // times what a piece usually takes: then others are asked for its pieces
+	lateLeast  = 2 * time.Second      // and at least this long
+	stallTime  = 15 * time.Second     // a senior that is late for so long is not relied on
 	leastRTT   = 2 * time.Millisecond // a busy host takes this long to answer
 )
+
+// sourceBackoff is how long a source is not used after its stream has failed.
+var sourceBackoff = backoff.Policy{First: 250 * time.Millisecond, Max: 8 * time.Second}
 
 type state uint8
 
