@@ -11,6 +11,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 )
@@ -49,7 +50,7 @@ func (r *daemon) stayConnected(ctx context.Context) {
 			conn, address, closed, err := r.connectAny(ctx, hubs, patience)
 			if err != nil {
 				if r.isHangUp(err) {
-					r.abandon("the launcher is gone")
+					r.abandon(wire.Reason{Code: wire.ReasonLauncherGone})
 					return
 				}
 				r.log.Debug("no hub reached", "error", err)

@@ -37,11 +37,13 @@ const (
 	drainGrace     = 5 * time.Second  // from a wish to end to the end of the workers
 	walltimeMargin = 30 * time.Second // an agent begins to leave this long before its wall time is over, unless its site says otherwise
 	killAfter      = 30 * time.Second // from a scheduler's SIGTERM to its SIGKILL, as most have it
-	walltime       = "walltime"       // the reason that an agent then gives
 	leastThreads   = 24               // that an agent with one worker needs
 	leastPriority  = 19               // of processes that are to disturb nobody
 	freshEvery     = 12 * time.Hour   // between renewals of files that hosts remove by their age, after some days
 )
+
+// errLeaseEnded ends the wait for admission.
+var errLeaseEnded = errors.New("the lease ended")
 
 // A daemon is an agent on a resource: it lives in a session directory, joins
 // the session and stays until it has no more work, is asked to leave, or its
@@ -265,28 +267,29 @@ func (r *daemon) live(ctx context.Context) error {
 	defer stopJoin(nil)
 	taken := executor.NewPreemption()
 	stop := r.told.tell(func(name string, before int) {
-		reason := "told to end by " + name
+		reason := wire.Reason{Code: wire.ReasonSignal, Name: name}
 		taken.Give(reason)
-		stopJoin(errors.New(reason))
+		stopJoin(errors.New("told to end by " + name))
 		if before == 0 && r.given.inJob() {
 			r.vacate(reason, killAfter)
 		} else if before == 0 {
 			r.drain(reason)
 		} else if !r.given.inJob() { // schedulers may repeat themselves, and have set the time
-			r.abandon(reason + " again")
+			r.abandon(wire.Reason{Code: wire.ReasonSecondSignal, Name: name})
 		}
 	}, func(name string) {
 		r.log.Info("warned of the end", "signal", name)
-		taken.Give(walltime)
+		reason := wire.Reason{Code: wire.ReasonWalltime}
+		taken.Give(reason)
 		stopJoin(errors.New("the wall time ended"))
 		left := walltimeMargin
 		if d, _ := r.limit(); d > 0 {
 			left = max(d-time.Since(r.began), 0)
 		}
-		r.vacate(walltime, left)
+		r.vacate(reason, left)
 	})
 	defer stop()
-	late := time.AfterFunc(time.Duration(r.boot.Lease), func() { stopJoin(errors.New(boot.LeaseEnded)) })
+	late := time.AfterFunc(time.Duration(r.boot.Lease), func() { stopJoin(errLeaseEnded) })
 	defer late.Stop()
 	if d, why := r.limit(); d > 0 {
 		tell, left := stopTime(d-time.Since(r.began), time.Duration(r.boot.StopBefore))
@@ -298,7 +301,11 @@ func (r *daemon) live(ctx context.Context) error {
 	}
 	identity, signer, err := r.join(admission, request, called)
 	if err != nil {
-		return fmt.Errorf("join the session: %w", err)
+		err = fmt.Errorf("join the session: %w", err)
+		if errors.Is(context.Cause(admission), errLeaseEnded) {
+			return boot.NotAdmitted(err)
+		}
+		return err
 	}
 	late.Stop()
 	node := r.config(identity)
@@ -368,7 +375,7 @@ func (r *daemon) live(ctx context.Context) error {
 		}
 	}
 	err = r.agent.Run(ctx, r.ep, node)
-	if r.agent.Left() == core.LeaseOver {
+	if r.agent.Left().Code == wire.ReasonLeaseOver {
 		cancel() // what is done under orders ends
 		r.cancelQueued()
 		r.removeShared()
@@ -376,12 +383,12 @@ func (r *daemon) live(ctx context.Context) error {
 	return err
 }
 
-// limit returns how long this agent may live, 0 for ever, and what it says when
-// that is over.
-func (r *daemon) limit() (d time.Duration, why string) {
-	d, why = r.given.limit(r.boot), walltime
+// limit returns how long this agent may live, or 0 for no limit, and the reason that it gives
+// when that time is over.
+func (r *daemon) limit() (d time.Duration, why wire.Reason) {
+	d, why = r.given.limit(r.boot), wire.Reason{Code: wire.ReasonWalltime}
 	if most := r.permit.Lifetime; most > 0 && (d == 0 || most < d) {
-		d, why = most, policy.Ended
+		d, why = most, wire.Reason{Code: wire.ReasonLifetime}
 	}
 	return d, why
 }
@@ -404,20 +411,20 @@ func (r *daemon) serve(l net.Listener, kind transport.CarrierKind) {
 }
 
 // drain has the node refuse new work, stop its workers and leave.
-func (r *daemon) drain(reason string) {
+func (r *daemon) drain(reason wire.Reason) {
 	r.agent.Do(func(now time.Duration, n *core.Node) { n.Drain(now, reason, drainGrace) })
 }
 
 // vacate has the node leave before it is killed. Its workers get half of the time that is
 // left to save their state; most of the rest is for bringing that home.
-func (r *daemon) vacate(reason string, left time.Duration) {
+func (r *daemon) vacate(reason wire.Reason, left time.Duration) {
 	r.agent.Do(func(now time.Duration, n *core.Node) {
 		n.DrainBy(now, reason, max(left/2, time.Second), left-min(left/6, 10*time.Second))
 	})
 }
 
 // abandon has the node kill its workers and leave: nobody waits for their results.
-func (r *daemon) abandon(reason string) {
+func (r *daemon) abandon(reason wire.Reason) {
 	r.agent.Do(func(now time.Duration, n *core.Node) { n.Abandon(now, reason) })
 }
 

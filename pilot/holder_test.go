@@ -52,7 +52,10 @@ func TestKeepsForItsSite(t *testing.T) {
 			t.Errorf("the hub answers %+v", m)
 		}
 	}
-	w.call(func(now time.Duration, n *core.Node) error { n.Retire(now, "", "all is done"); return nil })
+	w.call(func(now time.Duration, n *core.Node) error {
+		n.Retire(now, "", wire.Reason{Code: wire.ReasonRunOver})
+		return nil
+	})
 	w.clean(p)
 }
 
@@ -154,7 +157,10 @@ func TestAwayFromHome(t *testing.T) {
 	if out, result := w.read("worker-0/stdout"), w.read("worker-0/result"); out != "before\nafter\n" || strings.Count(result, "\n") != 1000 {
 		t.Errorf("the worker printed %q and left %d lines", out, strings.Count(result, "\n"))
 	}
-	w.call(func(now time.Duration, n *core.Node) error { n.Retire(now, "", "all is done"); return nil })
+	w.call(func(now time.Duration, n *core.Node) error {
+		n.Retire(now, "", wire.Reason{Code: wire.ReasonRunOver})
+		return nil
+	})
 	w.clean(w.head)
 }
 
@@ -222,7 +228,10 @@ func TestTasksAwayFromHome(t *testing.T) {
 			t.Errorf("task %s printed %q and left %d lines", dir, out, strings.Count(result, "\n"))
 		}
 	}
-	w.call(func(now time.Duration, n *core.Node) error { n.Retire(now, "", "all is done"); return nil })
+	w.call(func(now time.Duration, n *core.Node) error {
+		n.Retire(now, "", wire.Reason{Code: wire.ReasonRunOver})
+		return nil
+	})
 	w.clean(w.head)
 }
 

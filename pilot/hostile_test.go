@@ -177,10 +177,10 @@ func TestRogueMember(t *testing.T) {
 	for _, primary := range []wire.NodeID{self, home} {
 		end := &wire.Closed{Job: id, Epoch: 1, Primary: primary}
 		r.sign(end, &end.Author, wire.RoleLauncher, "home")
-		dead := &wire.Notice{Origin: primary, Seq: 1 << 30, Dead: []wire.NodeID{pilot}, Reason: "it died"}
+		dead := &wire.Notice{Origin: primary, Seq: 1 << 30, Dead: []wire.NodeID{pilot}, Reason: wire.Reason{Code: wire.ReasonKilled}}
 		r.sign(dead, &dead.Author, wire.RoleHub, "bad")
-		r.say(pilot, end, &wire.Stop{Job: id, Epoch: 1, Workers: []wire.Attempt{{Attempt: 1}}, Now: true}, &wire.Retire{Reason: "go"})
-		r.say(home, end, &wire.Notices{List: []*wire.Notice{dead}}, &wire.PeersChanged{Down: []wire.NodeID{pilot}, Why: []string{"it died"}})
+		r.say(pilot, end, &wire.Stop{Job: id, Epoch: 1, Workers: []wire.Attempt{{Attempt: 1}}, Now: true}, &wire.Retire{Reason: wire.Reason{Code: wire.ReasonRunOver}})
+		r.say(home, end, &wire.Notices{List: []*wire.Notice{dead}}, &wire.PeersChanged{Down: []wire.NodeID{pilot}, Why: []wire.Reason{{Code: wire.ReasonKilled}}})
 	}
 	// It wants a command, a terminal or a connection in the worker.
 	for _, op := range []access.Op{access.Dial, access.Shell, access.Meet, access.Command, access.Release} {
@@ -211,7 +211,10 @@ func TestRogueMember(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(dir, "owned")); err == nil {
 		t.Error("its program ran")
 	}
-	w.call(func(now time.Duration, n *core.Node) error { n.Retire(now, "", "all is done"); return nil })
+	w.call(func(now time.Duration, n *core.Node) error {
+		n.Retire(now, "", wire.Reason{Code: wire.ReasonRunOver})
+		return nil
+	})
 	w.clean(p)
 }
 
@@ -234,7 +237,7 @@ func TestOnlyWorkerZeroCommands(t *testing.T) {
 	}
 	w.call(func(now time.Duration, n *core.Node) error {
 		n.Cancel(now, id, job.Interrupted, false)
-		n.Retire(now, "", "all is done")
+		n.Retire(now, "", wire.Reason{Code: wire.ReasonRunOver})
 		return nil
 	})
 	w.clean(p)
@@ -275,6 +278,9 @@ func TestOnlyLaunchersAsk(t *testing.T) {
 			s.Close()
 		}
 	}
-	w.call(func(now time.Duration, n *core.Node) error { n.Retire(now, "", "all is done"); return nil })
+	w.call(func(now time.Duration, n *core.Node) error {
+		n.Retire(now, "", wire.Reason{Code: wire.ReasonRunOver})
+		return nil
+	})
 	w.clean(p)
 }

@@ -32,7 +32,7 @@ func (r *daemon) serveDial(ctx context.Context, s *transport.Stream, d *wire.Dia
 	dialer := net.Dialer{Timeout: dialPatience}
 	conn, err := dialer.DialContext(ctx, "tcp", d.Address)
 	if err != nil {
-		transport.Reply(s, &wire.Accepted{Error: wire.Reason(err.Error())})
+		transport.Reply(s, &wire.Accepted{Error: wire.Text(err.Error())})
 		return
 	}
 	defer conn.Close()
@@ -67,7 +67,7 @@ func (r *daemon) serveListen(ctx context.Context, _ transport.Peer, l *wire.List
 	var err error
 	if l.Public != 0 {
 		if answer.Address, err = r.listenPublicly(l.Public); err != nil {
-			answer.Error = wire.Reason(err.Error())
+			answer.Error = wire.Text(err.Error())
 		}
 		return answer
 	}
@@ -81,7 +81,7 @@ func (r *daemon) serveListen(ctx context.Context, _ transport.Peer, l *wire.List
 		answer.Address, err = r.listen(host)
 	}
 	if err != nil {
-		answer.Error = wire.Reason(err.Error())
+		answer.Error = wire.Text(err.Error())
 	} else {
 		r.publish(ctx)
 	}

@@ -132,7 +132,10 @@ func TestHub(t *testing.T) {
 			t.Errorf("a pilot was answered %+v on a stream of kind %d", answer, kind)
 		}
 	}
-	w.call(func(now time.Duration, n *core.Node) error { n.Retire(now, "", "all is done"); return nil })
+	w.call(func(now time.Duration, n *core.Node) error {
+		n.Retire(now, "", wire.Reason{Code: wire.ReasonRunOver})
+		return nil
+	})
 	other.Close()
 	w.clean(p)
 }

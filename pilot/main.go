@@ -90,7 +90,7 @@ func mainUnder(path string, args []string) int {
 		return 2
 	}
 	if err != nil {
-		fmt.Fprintln(os.Stderr, "zorilla-pilot:", err)
+		boot.WriteFailure(os.Stderr, err)
 		if errors.Is(err, errNoAgent) {
 			return boot.ExitNoAgent
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/backoff"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
@@ -18,18 +19,26 @@ const (
 
 // followNotices has the pilot leave when one of the boot record's two files says so.
 func (r *daemon) followNotices(ctx context.Context) {
-	read := func(path string) string {
-		text, _ := os.ReadFile(path)
-		return strings.TrimSpace(string(text))
-	}
 	for finishing := false; r.boot.StopFile+r.boot.FinishFile != "" && backoff.Sleep(ctx, noticeEvery); {
-		if reason := read(r.boot.StopFile); reason != "" {
+		if reason := readNotice(r.boot.StopFile); !reason.IsZero() {
 			r.vacate(reason, noticeLeft)
 			return
 		}
-		if reason := read(r.boot.FinishFile); reason != "" && !finishing {
+		if reason := readNotice(r.boot.FinishFile); !reason.IsZero() && !finishing {
 			finishing = true
 			r.agent.Do(func(now time.Duration, n *core.Node) { n.Drain(now, reason, finishGrace) })
 		}
 	}
+}
+
+// readNotice returns the reason whose code is in a file. It returns the zero Reason if the file is
+// missing or empty. Content that is not a code becomes the detail of the reason.
+func readNotice(path string) wire.Reason {
+	data, _ := os.ReadFile(path)
+	text := strings.TrimSpace(string(data))
+	reason := wire.Reason{Code: wire.ReasonCode(text)}
+	if reason.Validate() != nil {
+		return wire.ErrorReason(text)
+	}
+	return reason
 }

@@ -77,7 +77,7 @@ func (m *permit) take(kind string, most, want int) (got int) {
 // taken returns the error that other pilots use all that the policy allows.
 func (m *permit) taken(what string) error {
 	m.release()
-	return fmt.Errorf("%s%s allows the pilots of one user no more than %s, which is in use", policy.DeniedBy, m.host, what)
+	return fmt.Errorf("the administrator of %s allows the pilots of one user no more than %s, which is in use", m.host, what)
 }
 
 // release frees what the agent had reserved, for other pilots of this user.
@@ -124,7 +124,7 @@ func (r *daemon) stayPermitted(ctx context.Context, path string) {
 		if err == nil && p.Deny {
 			d := policy.DenialOf(r.permit.host, p, nil)
 			r.log.Warn("not wanted any more", "reason", d)
-			r.drain(d.Error())
+			r.drain(d.Reason())
 			return
 		}
 	}

@@ -73,12 +73,9 @@ func TestDenied(t *testing.T) {
 				if exit, ok := errors.AsType[*exec.ExitError](p.err); !ok || exit.ExitCode() != policy.ExitDenied {
 					t.Errorf("the %v ended with %v, want exit status %d", role, p.err, policy.ExitDenied)
 				}
-				d, ok := policy.DenialIn("setup chatters\n" + said)
-				if !ok || d.Host != "there" || !strings.Contains(d.Message, c.want) || strings.Count(said, "\n") != 1 {
-					t.Errorf("the %v said %q, want one line with %q", role, said, c.want)
-				}
-				if d != nil && !strings.Contains(d.Error(), "the administrator of there denies: ") {
-					t.Errorf("the denial reads %q", d)
+				r, _ := boot.ParseFailure(said)
+				if r.Code != wire.ReasonDenied || r.Name != "there" || !strings.Contains(r.Detail, c.want) || strings.Count(said, "\n") != 1 {
+					t.Errorf("the %v said %q, want one line with a denial and %q", role, said, c.want)
 				}
 			}
 			if _, err := os.Stat(w.base); err == nil {
@@ -86,22 +83,13 @@ func TestDenied(t *testing.T) {
 			}
 			if c.hubRuns {
 				p, _ := w.hub()
-				w.call(func(now time.Duration, n *core.Node) error { n.Retire(now, "", "all is done"); return nil })
+				w.call(func(now time.Duration, n *core.Node) error {
+					n.Retire(now, "", wire.Reason{Code: wire.ReasonRunOver})
+					return nil
+				})
 				w.clean(p)
 			}
 		})
-	}
-}
-
-func TestDenialIn(t *testing.T) {
-	t.Parallel()
-	for _, text := range []string{"", "they say the administrator of x denies: y", "zorilla-pilot: the administrator of x", "zorilla-pilot: boot record"} {
-		if d, ok := policy.DenialIn(text); ok {
-			t.Errorf("%q is taken for %v", text, d)
-		}
-	}
-	if d, ok := policy.DenialIn((&policy.Denial{Host: "x", Message: "y"}).Error()); !ok || *d != (policy.Denial{Host: "x", Message: "y"}) {
-		t.Errorf("a denial is taken for %v", d)
 	}
 }
 
@@ -124,7 +112,7 @@ func TestHerald(t *testing.T) {
 		t.Errorf("a pilot that may not be is %+v", up.Peer)
 	}
 	down := wait(w, func(e core.PeersDown) bool { return e.Peers[0].ID == up.Peer.ID })
-	if d, ok := policy.DenialIn(down.Reason); !ok || *d != (policy.Denial{Host: "there", Message: "nodes are for MPI"}) {
+	if down.Reason != (wire.Reason{Code: wire.ReasonDenied, Name: "there", Detail: "nodes are for MPI"}) {
 		t.Errorf("it left because %q", down.Reason)
 	}
 	t.Log(time.Since(began))
@@ -166,7 +154,10 @@ func TestFewPilots(t *testing.T) {
 	}
 	p := w.start(w.boot(wire.RolePilot))
 	wait(w, func(e core.PeerUp) bool { return e.Peer.Role == wire.RolePilot })
-	w.call(func(now time.Duration, n *core.Node) error { n.Retire(now, "", "all is done"); return nil })
+	w.call(func(now time.Duration, n *core.Node) error {
+		n.Retire(now, "", wire.Reason{Code: wire.ReasonRunOver})
+		return nil
+	})
 	if said := p.end(patience); p.err != nil {
 		t.Errorf("the pilot in the place of a killed one ended with %v: %s", p.err, said)
 	}
@@ -201,16 +192,16 @@ func TestShortLife(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		walltime, lifetime, want time.Duration
-		why                      string
+		why                      wire.ReasonCode
 	}{
-		{0, 0, 0, walltime},
-		{time.Hour, 0, time.Hour, walltime},
-		{0, time.Minute, time.Minute, policy.Ended},
-		{time.Hour, time.Minute, time.Minute, policy.Ended},
-		{time.Minute, time.Hour, time.Minute, walltime},
+		{0, 0, 0, wire.ReasonWalltime},
+		{time.Hour, 0, time.Hour, wire.ReasonWalltime},
+		{0, time.Minute, time.Minute, wire.ReasonLifetime},
+		{time.Hour, time.Minute, time.Minute, wire.ReasonLifetime},
+		{time.Minute, time.Hour, time.Minute, wire.ReasonWalltime},
 	} {
 		r := &daemon{boot: &boot.Record{Walltime: boot.Duration(c.walltime)}, permit: &permit{Policy: policy.Policy{Lifetime: c.lifetime}}}
-		if d, why := r.limit(); d != c.want || d > 0 && why != c.why {
+		if d, why := r.limit(); d != c.want || d > 0 && why.Code != c.why {
 			t.Errorf("wall time %v and a policy of %v: it lives %v and says %q, want %v and %q", c.walltime, c.lifetime, d, why, c.want, c.why)
 		}
 	}

@@ -58,7 +58,10 @@ func TestPublicHub(t *testing.T) {
 	if got := w.read("worker-0/stdout"); got != "through another site\n" {
 		t.Errorf("the worker printed %q", got)
 	}
-	w.call(func(now time.Duration, n *core.Node) error { n.Retire(now, "", "all is done"); return nil })
+	w.call(func(now time.Duration, n *core.Node) error {
+		n.Retire(now, "", wire.Reason{Code: wire.ReasonRunOver})
+		return nil
+	})
 	if said := pilot.end(patience); pilot.err != nil {
 		t.Errorf("the pilot ended with %v: %s", pilot.err, said)
 	}

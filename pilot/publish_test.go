@@ -97,7 +97,10 @@ func TestPublish(t *testing.T) {
 		t.Fatal(err)
 	}
 	second, again := w.publisher(patience, file)
-	w.call(func(now time.Duration, n *core.Node) error { n.Gone(now, hub, "it was killed"); return nil })
+	w.call(func(now time.Duration, n *core.Node) error {
+		n.Gone(now, hub, wire.Reason{Code: wire.ReasonKilled})
+		return nil
+	})
 	until(t, "the file is written again", func() bool {
 		text, err := os.ReadFile(file)
 		return err == nil && strings.HasPrefix(string(text), "tcp:127.0.0.1:") && !strings.Contains(string(text), "nonsense")
@@ -109,7 +112,10 @@ func TestPublish(t *testing.T) {
 	if e := wait(w, func(core.JobEnded) bool { return true }); e.Outcome != job.OK {
 		t.Errorf("the job ended with %+v", e)
 	}
-	w.call(func(now time.Duration, n *core.Node) error { n.Retire(now, "", "all is done"); return nil })
+	w.call(func(now time.Duration, n *core.Node) error {
+		n.Retire(now, "", wire.Reason{Code: wire.ReasonRunOver})
+		return nil
+	})
 	for _, p := range []*pilotProcess{pilot, second} {
 		if said := p.end(patience); p.err != nil {
 			t.Errorf("an agent ended with %v: %s", p.err, said)

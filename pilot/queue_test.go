@@ -257,7 +257,10 @@ func TestShared(t *testing.T) {
 	if e := wait(w, func(core.JobEnded) bool { return true }); e.Outcome != job.OK {
 		t.Errorf("the job ended with %+v", e)
 	}
-	w.call(func(now time.Duration, n *core.Node) error { n.Retire(now, "", "all is done"); return nil })
+	w.call(func(now time.Duration, n *core.Node) error {
+		n.Retire(now, "", wire.Reason{Code: wire.ReasonRunOver})
+		return nil
+	})
 	if said := ps[1].end(patience); ps[1].err != nil {
 		t.Errorf("the pilot ended with %v: %s", ps[1].err, said)
 	}
@@ -275,8 +278,8 @@ func TestTimeLeft(t *testing.T) {
 	w.submit(1, `trap '' TERM; while :; do sleep 1; done`)
 	wait(w, func(e core.WorkerChanged) bool { return e.Change == job.Running })
 	lost := wait(w, func(e core.WorkerChanged) bool { return e.Change == job.Lost })
-	if lost.Reason != walltime {
-		t.Errorf("the worker was lost for %q, want %q", lost.Reason, walltime)
+	if lost.Reason.Code != wire.ReasonWalltime {
+		t.Errorf("the worker was lost for %q, want %q", lost.Reason, wire.ReasonWalltime)
 	}
 	p.end(patience)
 	if took := time.Since(began); took > load.Stretch(20*time.Second) {
@@ -290,10 +293,10 @@ func TestTimeLeft(t *testing.T) {
 // TestWarned sends the warnings of schedulers, more than one.
 func TestWarned(t *testing.T) {
 	t.Parallel()
-	for s, want := range map[syscall.Signal]string{
-		syscall.SIGUSR1: walltime,
-		syscall.SIGXCPU: walltime,
-		syscall.SIGUSR2: "told to end by " + syscall.SIGUSR2.String(),
+	for s, want := range map[syscall.Signal]wire.Reason{
+		syscall.SIGUSR1: {Code: wire.ReasonWalltime},
+		syscall.SIGXCPU: {Code: wire.ReasonWalltime},
+		syscall.SIGUSR2: {Code: wire.ReasonSignal, Name: syscall.SIGUSR2.String()},
 	} {
 		t.Run(s.String(), func(t *testing.T) {
 			t.Parallel()

@@ -66,7 +66,7 @@ func reportDenial(ctx context.Context, boot *boot.Record, given allocation, host
 		return err
 	}
 	backoff.Sleep(ctx, reportPause)
-	r.abandon(wire.Reason(reason.Error()))
+	r.abandon(wire.ReasonOf(reason))
 	return nil
 }
 
@@ -84,5 +84,5 @@ func (r *daemon) leaveWith(ctx context.Context, reason error) {
 	} else {
 		backoff.Sleep(ctx, reportPause)
 	}
-	r.abandon(wire.Reason(reason.Error()))
+	r.abandon(wire.ReasonOf(reason))
 }

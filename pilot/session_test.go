@@ -176,7 +176,7 @@ func wait[E core.Event](w *world, ok func(E) bool) E {
 			}
 			seen = append(seen, fmt.Sprintf("%T", e))
 			if c, is := e.(core.WorkerChanged); is {
-				seen = append(seen, c.Change.String()+" "+c.Reason)
+				seen = append(seen, c.Change.String()+" "+c.Reason.String())
 			}
 		case <-timer.C:
 			var none E
@@ -347,7 +347,10 @@ func TestExitStatus(t *testing.T) {
 			t.Errorf("%q ended the job with %+v, want exit %d", script, e, want)
 		}
 	}
-	w.call(func(now time.Duration, n *core.Node) error { n.Retire(now, "", "all is done"); return nil })
+	w.call(func(now time.Duration, n *core.Node) error {
+		n.Retire(now, "", wire.Reason{Code: wire.ReasonRunOver})
+		return nil
+	})
 	w.clean(p)
 }
 

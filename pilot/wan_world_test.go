@@ -207,7 +207,10 @@ func (w *wide) await(what string, within time.Duration, ok func(core.Event) bool
 // retire asks all agents to leave, waits until they have, and ends the primary.
 func (w *wide) retire(agents ...*pilotProcess) {
 	w.t.Helper()
-	w.call(func(now time.Duration, n *core.Node) error { n.Retire(now, "", "all is done"); return nil })
+	w.call(func(now time.Duration, n *core.Node) error {
+		n.Retire(now, "", wire.Reason{Code: wire.ReasonRunOver})
+		return nil
+	})
 	for _, p := range agents {
 		if said := p.end(patience); p.err != nil {
 			w.t.Errorf("an agent ended with %v: %s", p.err, said)

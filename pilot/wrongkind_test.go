@@ -46,7 +46,10 @@ func TestWrongKinds(t *testing.T) {
 	if end := wait(w, func(core.JobEnded) bool { return true }); end.Exit != 0 {
 		t.Errorf("afterwards a job ends with %+v", end)
 	}
-	w.call(func(now time.Duration, n *core.Node) error { n.Retire(now, "", "all is done"); return nil })
+	w.call(func(now time.Duration, n *core.Node) error {
+		n.Retire(now, "", wire.Reason{Code: wire.ReasonRunOver})
+		return nil
+	})
 	p.end(patience)
 	if p.err != nil {
 		t.Errorf("the pilot ended with %v: %s", p.err, &p.stderr)

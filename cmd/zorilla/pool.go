@@ -113,7 +113,7 @@ func poolPrinter(c *cli.Context, stderr *os.File, ownSession bool) func(record.E
 		case record.Noted:
 			show = d.Site == "" && told.First(d.Text)
 		case record.Warned:
-			show = (!ownSession || d.Site == "" || strings.Contains(d.Text, "gets no more workers")) && told.First(d.Text)
+			show = (!ownSession || d.Site == "" || d.Code == record.WarnPilotShunned) && told.First(d.Text)
 		case record.PackagesFound:
 			show = told.First(fmt.Sprint(d))
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/gat/shellquote"
 	"github.com/zorilla-grid/zorilla/launcher/daemon"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 )
@@ -81,7 +82,7 @@ Exit status: 0; 2 when there is no such run; 3 when its launcher does not answer
 					for _, site := range st.Sites {
 						text := terminal.Waiting(site.SiteChanged)
 						if site.State == record.SiteDetached {
-							text = fmt.Sprintf("site %s: detached%s", site.Site, terminal.Because(terminal.FirstLine(site.Error)))
+							text = fmt.Sprintf("site %s: detached%s", site.Site, format.Because(terminal.FirstLine(site.Error)))
 						}
 						if text != "" && r.Session == "" {
 							notes = append(notes, r.Begun.Run+": "+text)

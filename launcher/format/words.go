@@ -16,6 +16,9 @@ func Plural(n int, word string) string {
 	return word + "s"
 }
 
+// Because returns a reason after a colon, to be appended to a sentence. It returns "" for an empty reason.
+func Because(reason string) string { return optional(": ", reason) }
+
 // OneLine makes an error fit for a line.
 func OneLine(err error) string { return strings.Join(strings.Fields(err.Error()), " ") }
 

@@ -227,11 +227,11 @@ func (h *siteHost) watchHub(ctx context.Context, p hostProcess) {
 		return
 	}
 	h.hubEnded.Store(int32(p.number))
-	text := h.lastOutput(ctx, p.stderr)
-	if err := host.Denied(r.site.Name, h.Hostname, text, status.Exit); err != nil {
+	output := h.lastOutput(ctx, p.stderr)
+	if err := host.Denied(r.site.Name, h.Hostname, output.Reason, status.Exit); err != nil {
 		r.giveUp(err)
-	} else if text != "" {
-		r.warn(fmt.Sprintf("the hub on %s ended%s", h.Hostname, text))
+	} else if output.Text != "" {
+		r.warn(fmt.Sprintf("the hub on %s ended: %s", h.Hostname, output.Text))
 	}
 }
 
@@ -247,20 +247,20 @@ func (h *siteHost) awaitEnd(ctx context.Context, p hostProcess) (gat.JobStatus, 
 	return gat.JobStatus{}, false
 }
 
-// lastOutput returns an agent's error output, or a note that the disk is full, after a colon.
-func (h *siteHost) lastOutput(ctx context.Context, file string) string {
+// lastOutput returns an agent's error output, or a note that the disk is full.
+func (h *siteHost) lastOutput(ctx context.Context, file string) host.AgentOutput {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	var b strings.Builder
 	if err := h.Gat.Get(ctx, file, &b, 4096); err == nil && strings.TrimSpace(b.String()) != "" {
 		if why, ok := process.Crashed(b.String()); ok {
-			return fmt.Sprintf(": %v", why)
+			return host.AgentOutput{Text: why.Error()}
 		}
-		return ": " + strings.TrimSpace(b.String())
+		return host.ParseAgentOutput(b.String())
 	}
 	// Where the disk is full the complaint found no room either.
 	if free, err := h.FreeNow(ctx); err == nil && free < host.MinFree {
-		return fmt.Sprintf(": no space left on device: %s has %d KiB free (%s)", h.Base, free>>10, host.ScratchHint)
+		return host.AgentOutput{Text: fmt.Sprintf("no space left on device: %s has %d KiB free (%s)", h.Base, free>>10, host.ScratchHint)}
 	}
-	return ""
+	return host.AgentOutput{}
 }

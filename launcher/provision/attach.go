@@ -203,7 +203,7 @@ func broken(h *host.Host) bool {
 func (h *siteHost) agentDied(ctx context.Context, socket string, dead wire.NodeID) error {
 	r := h.r
 	if !dead.IsZero() {
-		r.deps.Node.Do(func(now time.Duration, n *core.Node) { n.Gone(now, dead, "it was killed") })
+		r.deps.Node.Do(func(now time.Duration, n *core.Node) { n.Gone(now, dead, wire.Reason{Code: wire.ReasonKilled}) })
 	}
 	if socket != r.hubSocket() {
 		return errNoAgent // PilotDown handles the loss

@@ -56,11 +56,11 @@ func (s *cloudSite) finish(ctx context.Context) {
 	}
 }
 
-func (s *cloudSite) configure(boot *boot.Record)        { cloud.Configure(boot, s.r.site) }
-func (s *cloudSite) mayGrow() bool                      { return s.rented.MayGrow() }
-func (s *cloudSite) giveUp(err error)                   { s.rented.Stop(err) }
-func (s *cloudSite) pilotDenied(_ wire.Peer, err error) { s.rented.Abandon(err) }
-func (s *cloudSite) pilotDown(p wire.Peer, why string)  { s.rented.PilotDown(p.Name, why) }
+func (s *cloudSite) configure(boot *boot.Record)            { cloud.Configure(boot, s.r.site) }
+func (s *cloudSite) mayGrow() bool                          { return s.rented.MayGrow() }
+func (s *cloudSite) giveUp(err error)                       { s.rented.Stop(err) }
+func (s *cloudSite) pilotDenied(_ wire.Peer, err error)     { s.rented.Abandon(err) }
+func (s *cloudSite) pilotDown(p wire.Peer, why wire.Reason) { s.rented.PilotDown(p.Name, why) }
 
 func (s *cloudSite) pilotUp(p wire.Peer) {
 	s.rented.PilotUp(p.Name)
@@ -134,7 +134,7 @@ func (h rentedHost) Spare() {
 func (h rentedHost) Forget() {
 	r := h.r
 	r.deps.Node.Do(func(now time.Duration, n *core.Node) {
-		core.HostsOf(n, r.site.Name).Gone(now, h.Hostname, "its instance has ended", returnPatience)
+		core.HostsOf(n, r.site.Name).Gone(now, h.Hostname, wire.Reason{Code: wire.ReasonInstanceEnded}, returnPatience)
 	})
 	r.update(func() {
 		r.hosts = slices.DeleteFunc(slices.Clone(r.hosts), func(o *siteHost) bool { return o == h.siteHost })

@@ -15,6 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
@@ -69,7 +70,9 @@ func (r *Site) finish(ctx context.Context, failed bool) {
 	for _, behind := range []bool{true, false} {
 		ctx, p := host.WithPatience(ctx, silence, workSilence)
 		if !behind {
-			r.deps.Node.Call(ctx, func(now time.Duration, n *core.Node) { n.Retire(now, r.site.Name, "the run is over") })
+			r.deps.Node.Call(ctx, func(now time.Duration, n *core.Node) {
+				n.Retire(now, r.site.Name, wire.Reason{Code: wire.ReasonRunOver})
+			})
 		}
 		l, err := r.cleanHosts(ctx, p, behind)
 		if p.End() {

@@ -103,7 +103,7 @@ func (s hostsSite) mayGrow() bool {
 
 func (s hostsSite) pilotUp(p wire.Peer) { s.r.change(func(c *record.SiteChanged) { countUp(c, p) }) }
 
-func (s hostsSite) pilotDown(p wire.Peer, reason string) {
+func (s hostsSite) pilotDown(p wire.Peer, reason wire.Reason) {
 	unneeded := s.r.unneeded(reason)
 	s.r.mu.Lock()
 	defer s.r.mu.Unlock()

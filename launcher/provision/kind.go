@@ -35,9 +35,9 @@ type kind interface {
 
 	// These take what happened to pilots. MayGrow is up to date when they return.
 	pilotUp(p wire.Peer)
-	pilotDown(p wire.Peer, reason string) // the kind replaces it while there is work
-	pilotDenied(p wire.Peer, err error)   // its host does not allow it, or cannot run the job
-	giveUp(err error)                     // no more pilots will come
+	pilotDown(p wire.Peer, reason wire.Reason) // the kind replaces it while there is work
+	pilotDenied(p wire.Peer, err error)        // its host does not allow it, or cannot run the job
+	giveUp(err error)                          // no more pilots will come
 }
 
 // kindOf chooses by what the site's backend declares.

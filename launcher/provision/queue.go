@@ -157,7 +157,7 @@ func (b *queueSite) pilotUp(p wire.Peer) {
 	b.call(func(l *queueLoop) { l.pilotUp(p) })
 }
 
-func (b *queueSite) pilotDown(p wire.Peer, reason string) {
+func (b *queueSite) pilotDown(p wire.Peer, reason wire.Reason) {
 	if b.r.needed() && !b.r.unneeded(reason) {
 		b.r.warn(goneText(p, reason))
 	}

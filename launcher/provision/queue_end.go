@@ -8,6 +8,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
@@ -30,7 +31,9 @@ func (b *queueSite) drain(ctx context.Context) error {
 		cancelled <- err
 	}()
 	// Pilots that are up leave by themselves, and take what they made with them.
-	r.deps.Node.Call(ctx, func(now time.Duration, n *core.Node) { n.Retire(now, r.site.Name, "the run is over") })
+	r.deps.Node.Call(ctx, func(now time.Duration, n *core.Node) {
+		n.Retire(now, r.site.Name, wire.Reason{Code: wire.ReasonRunOver})
+	})
 	select {
 	case <-left:
 	case <-time.After(leavePatience):

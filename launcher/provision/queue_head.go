@@ -163,18 +163,18 @@ func (headNode) halt(context.Context, *siteHost) (clean bool, err error) { retur
 
 // lastOutput returns the last line that pilots wrote to their standard error where we can
 // read it.
-func (b *queueSite) lastOutput(ctx context.Context) string {
+func (b *queueSite) lastOutput(ctx context.Context) host.AgentOutput {
 	if b.shared == nil {
-		return ""
+		return host.AgentOutput{}
 	}
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	var text bytes.Buffer
 	if err := b.head.Gat.Get(ctx, b.stderrFile(), &text, 4096); err != nil {
-		return ""
+		return host.AgentOutput{}
 	}
 	lines := strings.Split(strings.TrimSpace(text.String()), "\n")
-	return strings.TrimSpace(lines[len(lines)-1])
+	return host.ParseAgentOutput(lines[len(lines)-1])
 }
 
 // stderrFile is the file that takes what pilots write to their standard error, in the

@@ -140,7 +140,7 @@ func (b *queueSite) stayInside(ctx context.Context, id gat.JobID, node int) {
 			})
 			return
 		case errors.Is(err, errNoAgent) && !linked.IsZero():
-			b.r.deps.Node.Do(func(now time.Duration, n *core.Node) { n.Gone(now, linked, "it was killed") })
+			b.r.deps.Node.Do(func(now time.Duration, n *core.Node) { n.Gone(now, linked, wire.Reason{Code: wire.ReasonKilled}) })
 			return
 		case !linked.IsZero() && time.Since(began) > b.r.lease():
 			return

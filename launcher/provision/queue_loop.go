@@ -14,9 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision/queue"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
-	"github.com/zorilla-grid/zorilla/overlay/member"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/host/policy"
 )
 
 // A queueLoop owns the changing state of a site with a queueing system. One goroutine
@@ -223,7 +221,7 @@ func (l *queueLoop) pilotUp(p wire.Peer) {
 	})
 }
 
-func (l *queueLoop) pilotDown(p wire.Peer, reason string) {
+func (l *queueLoop) pilotDown(p wire.Peer, reason wire.Reason) {
 	why := queue.Lost
 	if l.wasAway() {
 		why = queue.Expired
@@ -232,11 +230,11 @@ func (l *queueLoop) pilotDown(p wire.Peer, reason string) {
 		why = queue.Unneeded
 		l.r.deps.Signer.Revoke(l.ownTokens[gat.JobID(p.Job)])
 	}
-	switch reason {
-	case "walltime", policy.Ended:
+	switch reason.Code {
+	case wire.ReasonWalltime, wire.ReasonLifetime:
 		why = queue.Expired
 		l.r.deps.Signer.Revoke(l.ownTokens[gat.JobID(p.Job)]) // makes room for the token of its successor
-	case member.RequeuedReason:
+	case wire.ReasonRequeued:
 		why = queue.Restarted
 		l.r.deps.Log.Info("the scheduler runs a job again", "site", l.r.site.Name, "job", p.Job, "node", p.Name)
 	}

@@ -80,9 +80,9 @@ func (b *queueSite) failed(ctx context.Context, ids []gat.JobID, symptom func(ga
 	b.call(func(l *queueLoop) {
 		for _, id := range ids {
 			st := l.queue.Status(id)
-			err := b.explain(symptom(id), st, output)
+			err := b.explain(symptom(id), st, output.Text)
 			l.r.deps.Log.Info("no pilot", "site", l.r.site.Name, "error", err)
-			denied = cmp.Or(denied, host.Denied(l.r.site.Name, "the node of job "+string(id), output, st.Exit))
+			denied = cmp.Or(denied, host.Denied(l.r.site.Name, "the node of job "+string(id), output.Reason, st.Exit))
 			if denied != nil && l.queue.Counts().Up == 0 {
 				l.queue.GiveUp(denied) // it explains more than a count of failed jobs
 			}

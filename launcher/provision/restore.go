@@ -11,7 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // retry repeats a step of preparing a host after transient errors: until the lease ends while
@@ -102,8 +102,8 @@ const sessionJoins = 1000
 func (r *Site) waitsForWork() bool { return r.cfg.Idle > 0 }
 
 // unneeded reports whether a pilot that is gone is no loss: it comes again when there is work.
-func (r *Site) unneeded(reason string) bool {
-	return r.waitsForWork() && (reason == core.NoWork || reason == core.LeaseOver || r.deps.Demand.Workload().Jobs == 0)
+func (r *Site) unneeded(reason wire.Reason) bool {
+	return r.waitsForWork() && (reason.Code == wire.ReasonNoWork || reason.Code == wire.ReasonLeaseOver || r.deps.Demand.Workload().Jobs == 0)
 }
 
 // nudge starts the pilots again that were not needed, when there is work for them.

@@ -256,7 +256,7 @@ func countUp(c *record.SiteChanged, p wire.Peer) {
 
 // PilotDown counts a pilot that is gone, and has another one started in its
 // place while the job goes on.
-func (r *Site) PilotDown(p wire.Peer, reason string) {
+func (r *Site) PilotDown(p wire.Peer, reason wire.Reason) {
 	if p.Offer.Slots == 0 {
 		if err := host.Denied(r.site.Name, p.Name, reason, 0); err != nil {
 			r.kind.pilotDenied(p, err)
@@ -273,8 +273,8 @@ func (r *Site) PilotDown(p wire.Peer, reason string) {
 	r.kind.pilotDown(p, reason)
 }
 
-func goneText(p wire.Peer, reason string) string {
-	return fmt.Sprintf("a pilot on %s is gone (%s)", p.Name, cmp.Or(reason, "no reason known"))
+func goneText(p wire.Peer, reason wire.Reason) string {
+	return fmt.Sprintf("a pilot on %s is gone (%s)", p.Name, cmp.Or(format.Reason(reason), "no reason known"))
 }
 
 // hostOf returns the host on which a pilot was started, or nil. The lock is held.

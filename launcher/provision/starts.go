@@ -4,13 +4,13 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"strings"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
-	"github.com/zorilla-grid/zorilla/pilot/boot"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/host/loginenv"
 )
 
@@ -133,13 +133,13 @@ func (h *siteHost) endLate(ctx context.Context, p hostProcess) {
 
 // neverJoined gives the pilot up. It replaces one that was killed or stopped for too long.
 // It does not replace one that printed an error, since the next would fail too.
-func (s *pilotStart) neverJoined(what, output string, exit int) {
+func (s *pilotStart) neverJoined(what string, output host.AgentOutput, exit int) {
 	h, r := s.h, s.h.r
 	what = fmt.Sprintf("a pilot on %s %s", h.Hostname, what)
-	err := host.Denied(r.site.Name, h.Hostname, output, exit)
-	again := err == nil && (output == "" || strings.Contains(output, boot.LeaseEnded))
+	err := host.Denied(r.site.Name, h.Hostname, output.Reason, exit)
+	again := err == nil && (output.Text == "" || output.Reason.Code == wire.ReasonNotAdmitted)
 	if err == nil {
-		err = fmt.Errorf("site %s: %s%s", r.site.Name, what, output)
+		err = fmt.Errorf("site %s: %s%s", r.site.Name, what, format.Because(output.Text))
 	}
 	failed := false
 	r.update(func() {

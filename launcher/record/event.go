@@ -1,6 +1,7 @@
 package record
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -63,14 +64,16 @@ func (SiteChanged) EventType() string { return "site" }
 
 // PilotChanged tells of one pilot or hub.
 type PilotChanged struct {
-	Site   string     `json:"site"`
-	Node   string     `json:"node"` // its identity
-	Name   string     `json:"name"` // its host
-	Role   wire.Role  `json:"role"`
-	State  PilotState `json:"state"`
-	Slots  int        `json:"slots,omitempty"`
-	Cores  int        `json:"cores,omitempty"` // of all slots together
-	Reason string     `json:"reason,omitempty"`
+	Site  string     `json:"site"`
+	Node  string     `json:"node"` // its identity
+	Name  string     `json:"name"` // its host
+	Role  wire.Role  `json:"role"`
+	State PilotState `json:"state"`
+	Slots int        `json:"slots,omitempty"`
+	Cores int        `json:"cores,omitempty"` // of all slots together
+
+	Reason string          `json:"reason,omitempty"` // why it is gone, as a sentence
+	Code   wire.ReasonCode `json:"code,omitempty"`   // the same for programs
 }
 
 // EventType implements [EventData].
@@ -90,6 +93,8 @@ type WorkerChanged struct {
 	GoesOn  bool        `json:"goes_on,omitempty"` // when "granted": from what the attempt before had changed when it was told to stop
 	Away    *Away       `json:"away,omitempty"`    // of what it left, when not all of it is here
 	Memory  int64       `json:"memory,omitempty"`  // the most that its processes had together, in bytes, under --memory
+
+	Code wire.ReasonCode `json:"code,omitempty"` // identifies the Reason for programs
 }
 
 // EventType implements [EventData].
@@ -118,10 +123,31 @@ type Transferred struct {
 // EventType implements [EventData].
 func (Transferred) EventType() string { return "transfer" }
 
-// Warned is something the user should know.
+// Warned is a warning for the user.
 type Warned struct {
-	Site string `json:"site,omitempty"`
-	Text string `json:"text"`
+	Site string      `json:"site,omitempty"`
+	Text string      `json:"text"`
+	Code WarningCode `json:"code,omitempty"` // empty for most warnings
+
+	// Worker and Detail are set for a warning about one worker: its rank, and Text without the rank.
+	Worker *int   `json:"worker,omitempty"`
+	Detail string `json:"detail,omitempty"`
+}
+
+// A WarningCode identifies a warning that programs treat specially.
+type WarningCode string
+
+// WarnPilotShunned is the code of the warning that a job gives a pilot no more workers.
+const WarnPilotShunned WarningCode = "pilot-shunned"
+
+// WorkerWarning returns a warning about one worker.
+func WorkerWarning(site string, rank int, text string) Warned {
+	return Warned{
+		Site:   site,
+		Text:   fmt.Sprintf("worker %d: %s", rank, text),
+		Worker: &rank,
+		Detail: text,
+	}
 }
 
 // EventType implements [EventData].
@@ -154,6 +180,9 @@ type RunEnded struct {
 	Out     string  `json:"out,omitempty"`
 	Wall    float64 `json:"wall_s"`
 	Idle    float64 `json:"held_idle_core_s,omitempty"` // see [Report]
+
+	// Stopped explains why a sweep did not start all its tasks. Error contains it too.
+	Stopped string `json:"stopped,omitempty"`
 }
 
 // EventType implements [EventData].

@@ -55,6 +55,7 @@ func (q quotas) admit(now time.Time, d EventData) EventData {
 	switch d := d.(type) {
 	case Warned:
 		if d.Site != "" {
+			d.Detail = format.Shortened(d.Detail, maxMessage)
 			d.Text = format.Shortened(d.Text, maxMessage)
 			return q.of(d.Site).message(now, d.Site, d)
 		}

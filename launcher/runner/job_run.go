@@ -369,8 +369,8 @@ func (j *jobRun) conclude(end core.JobEnded, err error) Result {
 	} else if end.Outcome == "" {
 		r.Outcome, r.Exit = record.OutcomeSites, record.ExitSites
 	}
-	if r.Err == nil && end.Reason != "" && r.Outcome != record.OutcomeOK {
-		r.Err = errors.New(end.Reason)
+	if r.Err == nil && !end.Reason.IsZero() && r.Outcome != record.OutcomeOK {
+		r.Err = errors.New(format.Reason(end.Reason))
 	}
 	if r.Outcome == record.OutcomeUsage && j.out.Unused() {
 		r.Out = "" // a mistake leaves nothing to clear away before the next try
@@ -396,6 +396,9 @@ func (j *jobRun) conclude(end core.JobEnded, err error) Result {
 	over := record.RunEnded{Outcome: r.Outcome, Exit: r.Exit, Out: r.Out, Wall: time.Since(j.began).Seconds(), Idle: end.Idle.Seconds()}
 	if r.Err != nil {
 		over.Error = r.Err.Error()
+	}
+	if err == nil {
+		over.Stopped = format.SweepStopped(end.Reason)
 	}
 	var away []record.Away
 	if j.sweep != nil {

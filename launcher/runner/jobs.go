@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/launcher/session"
@@ -94,7 +95,7 @@ func (s *Runner) Event(e core.Event) {
 			}
 			s.Supply.PeerDown(p, e.Reason)
 			if p.Role != wire.RoleLauncher {
-				s.Events.Emit(record.PilotChanged{Site: p.Site, Node: p.ID.String(), Name: p.Name, Role: p.Role, State: record.PilotGone, Reason: e.Reason})
+				s.Events.Emit(record.PilotChanged{Site: p.Site, Node: p.ID.String(), Name: p.Name, Role: p.Role, State: record.PilotGone, Reason: format.Reason(e.Reason), Code: e.Reason.Code})
 			}
 		}
 	case core.Remains:

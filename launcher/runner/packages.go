@@ -147,7 +147,7 @@ func (s *Runner) answerWithSet(ctx context.Context, st *transport.Stream, build 
 		name, err := build()
 		a := &wire.Packages{Root: name.Root, Times: name.Times}
 		if err != nil {
-			a = &wire.Packages{Error: wire.Reason(err.Error())}
+			a = &wire.Packages{Error: wire.Text(err.Error())}
 		}
 		answer <- a
 	}()

@@ -168,7 +168,7 @@ func (s *Runner) effects(ctx context.Context, fx core.Effects) {
 				text = err.Error()
 			}
 			s.Agent.Do(func(now time.Duration, n *core.Node) {
-				n.Prepared(now, p.Job, p.Batch.Seq, set.Root, set.Times, wire.Reason(text))
+				n.Prepared(now, p.Job, p.Batch.Seq, set.Root, set.Times, wire.Text(text))
 			})
 		})
 	}
@@ -179,7 +179,7 @@ func (s *Runner) effects(ctx context.Context, fx core.Effects) {
 			if err != nil {
 				text = err.Error()
 			}
-			s.Agent.Do(func(now time.Duration, n *core.Node) { n.Gathered(now, g.Job, g.Node, g.Bundle.Seq, wire.Reason(text)) })
+			s.Agent.Do(func(now time.Duration, n *core.Node) { n.Gathered(now, g.Job, g.Node, g.Bundle.Seq, wire.Text(text)) })
 		})
 	}
 }
@@ -306,7 +306,7 @@ func (s *sweepRun) ended(e core.TasksDone, b *receivedBundle, rows map[int]tasks
 		row := tasks.Row{State: tasks.Done, Exit: exitOf(t.Exit), Seconds: t.Took.Seconds(), Site: told.Site, Host: told.Host, Result: text.result}
 		one := record.TaskEnded{Task: s.tasks.Number(index), Exit: row.Exit, Seconds: row.Seconds, Result: format.Shortened(text.result, maxTold)}
 		for _, text := range t.Warnings {
-			s.j.warnOnce(warning{"task", text}, one.Task, e.Peer.Site)
+			s.j.warnOnce(warning{aboutTask, text}, one.Task, e.Peer.Site)
 		}
 		switch {
 		case !t.Exit.OK():
@@ -314,7 +314,7 @@ func (s *sweepRun) ended(e core.TasksDone, b *receivedBundle, rows map[int]tasks
 			if script := s.j.job.Script; script != nil && script.Join {
 				text.complaint = cmp.Or(text.complaint, text.result)
 			}
-			one.Reason = format.Shortened(cmp.Or(t.Exit.Text, text.complaint), maxTold)
+			one.Reason = format.Shortened(cmp.Or(format.Reason(t.Exit.Why), text.complaint), maxTold)
 			if one.Reason == "" && t.Exit.Signal != 0 {
 				one.Reason = "killed by " + signalName(int(t.Exit.Signal))
 			}
@@ -335,7 +335,7 @@ func (s *sweepRun) ended(e core.TasksDone, b *receivedBundle, rows map[int]tasks
 const maxTold = 200
 
 func (s *sweepRun) again(e core.TasksAgain) {
-	told := record.TasksAgain{Site: e.Peer.Site, Host: e.Peer.Name, Tasks: len(e.Ended), Reason: e.Reason}
+	told := record.TasksAgain{Site: e.Peer.Site, Host: e.Peer.Name, Tasks: len(e.Ended), Reason: format.Reason(e.Reason)}
 	rows := make(map[int]tasks.Row, len(e.Ended))
 	for i := range e.Ended {
 		index := int(e.Ended[i].Index)

@@ -93,7 +93,7 @@ func (s *Runner) serveStock(ctx context.Context, from transport.Peer, q *hub.Que
 		})
 	}
 	if err != nil {
-		return &hub.Answer{Error: wire.Reason(err.Error())}
+		return &hub.Answer{Error: wire.Text(err.Error())}
 	}
 	return &answer
 }
@@ -120,7 +120,7 @@ func (s *sweepRun) answerHub(ctx context.Context, site string, q *hub.Query) (a 
 			a.Packages = append(a.Packages, p)
 		}
 	default:
-		s.tellOfManager(site, wire.Reason(q.Trouble))
+		s.tellOfManager(site, wire.Text(q.Trouble))
 	}
 	return a, err
 }

@@ -190,7 +190,7 @@ func (s *sweepRun) prepare(ctx context.Context, p core.InputRequest) (staging.Na
 				return staging.Name{}, context.Cause(ctx)
 			}
 			if refusal != "" {
-				entries = []staging.Entry{s.j.snapshot.Add(sweep.RefusalName, []byte(wire.Reason(refusal)))}
+				entries = []staging.Entry{s.j.snapshot.Add(sweep.RefusalName, []byte(wire.Text(refusal)))}
 			}
 			if len(entries) == 0 {
 				continue

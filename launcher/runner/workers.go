@@ -18,14 +18,20 @@ import (
 
 // warned shows a warning about a worker.
 func (j *jobRun) warned(rank uint32, site, text string) {
-	j.warnOnce(warning{"worker", text}, int(rank), site)
+	j.warnOnce(warning{aboutWorker, text}, int(rank), site)
 }
 
 // A warning is a text about a worker or a task.
 type warning struct {
-	subject string // "worker" or "task"
+	subject string // aboutWorker or aboutTask
 	text    string
 }
+
+// The subjects of warnings.
+const (
+	aboutWorker = "worker"
+	aboutTask   = "task"
+)
 
 // maxWarnings is how many different warnings about workers and tasks are shown. Sites choose their texts.
 const maxWarnings = 200
@@ -42,7 +48,11 @@ func (j *jobRun) warnOnce(w warning, number int, site string) {
 		return
 	}
 	j.warnings[w]++
-	if j.warnings[w] == 1 {
+	switch {
+	case j.warnings[w] > 1:
+	case w.subject == aboutWorker:
+		j.events.Emit(record.WorkerWarning(site, number, w.text))
+	default:
 		j.events.Emit(record.Warned{Site: site, Text: fmt.Sprintf("%s %d: %s", w.subject, number, w.text)})
 	}
 }
@@ -65,7 +75,11 @@ func (j *jobRun) countWarnings() {
 // shunned tells of a pilot on which workers of the job do not start.
 func (j *jobRun) shunned(e core.PilotShunned) {
 	j.demand.Shun(e.Peer, e.Reason)
-	j.events.Emit(record.Warned{Site: e.Peer.Site, Text: fmt.Sprintf("%s gets no more workers: %s", e.Peer.Name, e.Reason)})
+	j.events.Emit(record.Warned{
+		Site: e.Peer.Site,
+		Text: fmt.Sprintf("%s gets no more workers: %s", e.Peer.Name, format.Reason(e.Reason)),
+		Code: record.WarnPilotShunned,
+	})
 }
 
 // dispersed tells that slots were held in vain.
@@ -137,7 +151,7 @@ func (j *jobRun) worker(e core.WorkerChanged) {
 		away = j.sink.Away(e.Key)
 	}
 	if away != nil {
-		j.events.Emit(record.Warned{Site: e.Peer.Site, Text: fmt.Sprintf("worker %d: not all that it left is here: %v", e.Key.Rank, away)})
+		j.events.Emit(record.WorkerWarning(e.Peer.Site, int(e.Key.Rank), "not all that it left is here: "+away.String()))
 	}
 	w := record.WorkerChanged{
 		GoesOn:  !e.From.Root.IsZero(),
@@ -147,7 +161,6 @@ func (j *jobRun) worker(e core.WorkerChanged) {
 		Site:    e.Peer.Site,
 		Host:    e.Peer.Name,
 		State:   workerStates[e.Change],
-		Reason:  e.Reason,
 	}
 	if e.Peer.Role == wire.RoleHub {
 		w.Host = "" // it ran elsewhere, which was told
@@ -165,9 +178,11 @@ func (j *jobRun) worker(e core.WorkerChanged) {
 	if e.Change >= job.Exited {
 		w.Memory = e.Result.Memory
 	}
-	if w.Reason == "" && e.Change >= job.Exited {
-		w.Reason = e.Result.Exit.Text
+	reason := e.Reason
+	if reason.IsZero() && e.Change >= job.Exited {
+		reason = e.Result.Exit.Why
 	}
+	w.Reason, w.Code = format.Reason(reason), reason.Code
 	j.events.Emit(w)
 }
 

@@ -71,9 +71,9 @@ func (d *Demand) Worker(rank uint32, c job.Change) {
 }
 
 // Shun notes that workers of the job do not start on a pilot.
-func (d *Demand) Shun(p wire.Peer, reason string) {
+func (d *Demand) Shun(p wire.Peer, reason wire.Reason) {
 	d.u.update(func() {
-		d.shunned[p.ID] = fmt.Sprintf("site %s: workers do not start on %s: %s", p.Site, p.Name, reason)
+		d.shunned[p.ID] = fmt.Sprintf("site %s: workers do not start on %s: %s", p.Site, p.Name, format.Reason(reason))
 	})
 }
 

@@ -10,7 +10,6 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
@@ -39,7 +38,7 @@ type Supply struct {
 type Source interface {
 	Name() string
 	PilotUp(p wire.Peer)
-	PilotDown(p wire.Peer, reason string)
+	PilotDown(p wire.Peer, reason wire.Reason)
 	Paid() bool     // its pilots cost money
 	MayGrow() bool  // more pilots may still come up
 	Most() int      // workers that its pilots may have; 0 when no bound is known
@@ -206,7 +205,7 @@ func (u *Supply) PeerUp(p wire.Peer) {
 }
 
 // PeerDown counts a node that is gone.
-func (u *Supply) PeerDown(p wire.Peer, reason string) {
+func (u *Supply) PeerDown(p wire.Peer, reason wire.Reason) {
 	if p.Role != wire.RolePilot {
 		return
 	}
@@ -218,7 +217,7 @@ func (u *Supply) PeerDown(p wire.Peer, reason string) {
 	}
 	u.update(func() {
 		delete(u.peers, p.ID)
-		u.remember(p, reason == core.NoWork)
+		u.remember(p, reason.Code == wire.ReasonNoWork)
 	})
 }
 

@@ -7,7 +7,6 @@ import (
 
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
@@ -40,7 +39,7 @@ func TestWants(t *testing.T) {
 		u.PeerUp(p)
 		u.Lasts(now, p, time.Hour, 4*time.Hour)
 		if c.rested {
-			u.PeerDown(p, core.NoWork)
+			u.PeerDown(p, wire.Reason{Code: wire.ReasonNoWork})
 		}
 		if c.workers > 0 {
 			d := u.Demand(wire.JobID{1}, sites.Wanted{Workers: c.workers, Min: 1, Walltime: c.needs.Walltime}, c.needs)

@@ -115,10 +115,19 @@ func (r *run) event(e record.Event) {
 	case record.OutputWritten:
 		r.write(d.Stream, d.Data)
 	case record.Warned:
-		r.q.warn(r.job.ID(), strings.TrimPrefix(d.Text, "worker 0: "))
+		r.q.warn(r.job.ID(), warningText(d))
 	case record.PackagesFound:
 		r.q.warn("", fmt.Sprintf("packages of %s: %s", d.From, cmp.Or(d.Doing, "they go along")))
 	}
+}
+
+// warningText returns the text of a warning for the log of a job. The job's script runs in
+// worker 0, so that worker is not named.
+func warningText(w record.Warned) string {
+	if w.Worker != nil && *w.Worker == 0 {
+		return w.Detail
+	}
+	return w.Text
 }
 
 func (r *run) workerChanged(name string, w record.WorkerChanged) {

@@ -2,28 +2,24 @@ package liveness
 
 import (
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-const (
-	maxDoubtful = 4096
-	maxReasons  = 3 // in one batch
-)
+const maxDoubtful = 4096
 
 // batches gathers deaths that belong together.
 type batches struct {
-	dead    []wire.NodeID
-	reasons []string
-	since   time.Duration
-	unsure  map[wire.NodeID]time.Duration // suspects that somebody has announced, and when
+	dead   []wire.NodeID
+	reason wire.Reason // of the first death
+	since  time.Duration
+	unsure map[wire.NodeID]time.Duration // suspects that somebody has announced, and when
 }
 
 // decide declares members dead that are this node's to declare, or that
 // enough hubs have accused.
-func (d *Detector) decide(dead, by []wire.NodeID, reason string) {
+func (d *Detector) decide(dead, by []wire.NodeID, reason wire.Reason) {
 	for part := range slices.Chunk(dead, wire.MaxSubjects) {
 		d.publish()
 		d.announce(func(n *wire.Notice) {
@@ -60,21 +56,18 @@ func (d *Detector) told(n *wire.Notice) {
 }
 
 // bury removes the dead and tells of them, all at once.
-func (d *Detector) bury(dead []wire.NodeID, reason string) {
+func (d *Detector) bury(dead []wire.NodeID, reason wire.Reason) {
 	if len(dead) == 0 {
 		return
 	}
 	b := &d.batch
 	if len(b.dead) == 0 {
-		b.since = d.time
+		b.since, b.reason = d.time, reason
 	}
 	for _, id := range dead {
 		d.remove(id)
 	}
 	b.dead = append(b.dead, dead...)
-	if len(b.reasons) < maxReasons && !slices.Contains(b.reasons, reason) {
-		b.reasons = append(b.reasons, reason)
-	}
 	d.tell()
 }
 
@@ -86,8 +79,8 @@ func (d *Detector) tell() {
 	}
 	slices.SortFunc(b.dead, wire.NodeID.Compare)
 	d.stats.Batches++
-	d.fx.Deaths = append(d.fx.Deaths, Batch{Nodes: b.dead, Reason: strings.Join(b.reasons, "; ")})
-	b.dead, b.reasons = nil, nil
+	d.fx.Deaths = append(d.fx.Deaths, Batch{Nodes: b.dead, Reason: b.reason})
+	b.dead = nil
 }
 
 // due returns when there is something to tell; 0: there is nothing.

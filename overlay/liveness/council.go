@@ -182,7 +182,7 @@ func (d *Detector) count(subjects []wire.NodeID) {
 	}
 	if len(dead) > 0 {
 		slices.SortFunc(by, wire.NodeID.Compare)
-		d.decide(dead, by, "most hubs have not heard it for long")
+		d.decide(dead, by, wire.Reason{Code: wire.ReasonAccused})
 	}
 	d.accuse(join)
 }

@@ -97,7 +97,7 @@ type Send struct {
 // Batch is a group of nodes that are dead, as of one change.
 type Batch struct {
 	Nodes  []wire.NodeID // by identity
-	Reason string        // for people
+	Reason wire.Reason   // of the first death
 }
 
 // Effects are what a Detector wants done, and told.

@@ -186,7 +186,7 @@ func TestForeignDeaths(t *testing.T) {
 		for _, by := range []wire.NodeID{id(2), id(4)} {
 			d.Receive(5, id(2), &wire.Notices{List: []*wire.Notice{{Origin: by, Seq: 1, Accuses: []wire.NodeID{id(3)}}}})
 		}
-		tt.notice.Seq, tt.notice.Reason = 2, "so I say"
+		tt.notice.Seq, tt.notice.Reason = 2, wire.Reason{Code: wire.ReasonKilled}
 		for range 3 {
 			d.Receive(10, tt.from, &wire.Notices{List: []*wire.Notice{&tt.notice}})
 		}

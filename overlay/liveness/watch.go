@@ -1,7 +1,6 @@
 package liveness
 
 import (
-	"fmt"
 	"math/bits"
 	"slices"
 	"time"
@@ -366,12 +365,12 @@ func (d *Detector) judge() {
 		return
 	}
 	var dead, accused []wire.NodeID
-	reason := ""
+	var reason wire.Reason
 	for _, m := range ripe {
 		switch {
 		case d.decides(m):
 			dead = append(dead, m.ID)
-			if reason == "" {
+			if reason.IsZero() {
 				reason = d.why(m)
 			}
 		case d.cfg.Role == wire.RoleHub:
@@ -383,12 +382,12 @@ func (d *Detector) judge() {
 	d.accuse(accused)
 }
 
-// why says for people why a member is dead.
-func (d *Detector) why(m *member) string {
+// why returns the reason why a member is considered dead.
+func (d *Detector) why(m *member) wire.Reason {
 	if m.downAt != 0 && !m.linked {
-		return "its connection has ended and it did not come back"
+		return wire.Reason{Code: wire.ReasonDisconnected}
 	}
-	return fmt.Sprintf("it was silent for %v", (d.time - m.heard).Round(100*time.Millisecond))
+	return wire.Reason{Code: wire.ReasonSilent, Time: (d.time - m.heard).Round(100 * time.Millisecond)}
 }
 
 // expire ends the pilots that nobody has joined for their lease.
@@ -409,6 +408,6 @@ func (d *Detector) expire() {
 	}
 	if len(dead) > 0 {
 		slices.SortFunc(dead, wire.NodeID.Compare)
-		d.bury(dead, "its hub is gone and it did not come back")
+		d.bury(dead, wire.Reason{Code: wire.ReasonOrphaned})
 	}
 }

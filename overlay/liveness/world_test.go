@@ -132,7 +132,7 @@ func (n *node) act() {
 		n.w.send(n, s)
 	}
 	for _, b := range fx.Deaths {
-		if !slices.IsSortedFunc(b.Nodes, wire.NodeID.Compare) || b.Reason == "" {
+		if !slices.IsSortedFunc(b.Nodes, wire.NodeID.Compare) || b.Reason.IsZero() {
 			n.w.t.Errorf("%v: batch %v", now, b)
 		}
 		n.batches = append(n.batches, batch{now, b.Nodes})

@@ -14,7 +14,7 @@ type PeerUp struct{ Peer wire.Peer }
 type PeersDown struct {
 	IDs    []wire.NodeID
 	Peers  []wire.Peer // those that were known
-	Reason string
+	Reason wire.Reason
 }
 
 // Remains tells of what a node that leaves could not remove from its host: it is in

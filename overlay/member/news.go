@@ -12,7 +12,7 @@ import (
 type change struct {
 	peer   wire.Peer
 	down   bool
-	why    string
+	why    wire.Reason
 	spread bool // to other hubs
 	from   wire.NodeID
 }
@@ -44,7 +44,7 @@ func (n *Node) sendChanges() {
 			switch {
 			case x.from == l.Peer.ID || x.peer.ID == l.Peer.ID:
 			case x.down && (x.spread || l.Peer.Role == wire.RolePilot):
-				m.Down, m.Why = append(m.Down, x.peer.ID), append(m.Why, wire.Clip(x.why, wire.MaxWhy))
+				m.Down, m.Why = append(m.Down, x.peer.ID), append(m.Why, x.why.Clip(wire.MaxWhy))
 			case up && !x.down && n.peers.own(x.peer.ID):
 				m.Up = append(m.Up, n.peers.withRTT(x.peer))
 			}
@@ -72,7 +72,7 @@ func (n *Node) mayManage(l *Link) bool {
 
 // receive handles what a hub or launcher tells of other nodes. Only launchers keep all
 // of them.
-func (ps *peers) receive(now time.Duration, from wire.NodeID, up []wire.Peer, down []wire.NodeID, why []string) {
+func (ps *peers) receive(now time.Duration, from wire.NodeID, up []wire.Peer, down []wire.NodeID, why []wire.Reason) {
 	for _, p := range up {
 		if ps.wasRequeued(p.ID) {
 			continue
@@ -93,8 +93,8 @@ func (ps *peers) receive(now time.Duration, from wire.NodeID, up []wire.Peer, do
 		}
 	}
 	// Those that are gone for the same reason are one change.
-	var reasons []string
-	gone := make(map[string][]wire.NodeID)
+	var reasons []wire.Reason
+	gone := make(map[wire.Reason][]wire.NodeID)
 	for i, id := range down {
 		if l := ps.Link(id); l != nil && (l.Peer.Role != wire.RolePilot || ps.watch.watched(l)) {
 			continue
@@ -108,8 +108,8 @@ func (ps *peers) receive(now time.Duration, from wire.NodeID, up []wire.Peer, do
 		if i >= len(why) && ps.servedBeside(id, from) {
 			continue
 		}
-		reason := "its hub says that it is gone"
-		if i < len(why) && why[i] != "" {
+		reason := wire.Reason{Code: wire.ReasonReportedGone}
+		if i < len(why) && !why[i].IsZero() {
 			reason = why[i]
 		}
 		if gone[reason] == nil {

@@ -74,7 +74,7 @@ func (ps *peers) linked(now time.Duration, l *Link) {
 }
 
 // Gone notes that the process of a node has ended for certain.
-func (n *Node) Gone(now time.Duration, id wire.NodeID, reason string) {
+func (n *Node) Gone(now time.Duration, id wire.NodeID, reason wire.Reason) {
 	n.watch.detector.Leave(now, id)
 	n.peers.down(now, []wire.NodeID{id}, id, reason, true)
 }
@@ -160,14 +160,14 @@ func (ps *peers) up(now time.Duration, p *wire.Peer, via, from wire.NodeID) {
 
 // down removes nodes that are gone for good. Those that are given together are one
 // event. Spread means that this node tells other hubs of it.
-func (ps *peers) down(now time.Duration, ids []wire.NodeID, from wire.NodeID, reason string, spread bool) {
+func (ps *peers) down(now time.Duration, ids []wire.NodeID, from wire.NodeID, reason wire.Reason, spread bool) {
 	event := PeersDown{Reason: reason}
 	for _, id := range ids {
 		if id == ps.Config.ID {
 			continue
 		}
-		if p := ps.known[id]; p != nil && p.leaveBy != 0 && reason != RequeuedReason {
-			ps.down(now, []wire.NodeID{id}, from, RequeuedReason, spread)
+		if p := ps.known[id]; p != nil && p.leaveBy != 0 && reason.Code != wire.ReasonRequeued {
+			ps.down(now, []wire.NodeID{id}, from, wire.Reason{Code: wire.ReasonRequeued}, spread)
 			continue
 		}
 		event.IDs = append(event.IDs, id)
@@ -250,8 +250,8 @@ func (ps *peers) giveUp(now time.Duration) {
 		slices.SortFunc(list, wire.NodeID.Compare)
 		ps.watch.detector.Leave(now, list...)
 	}
-	ps.down(now, mine, ps.Config.ID, "it cannot be reached", true)
-	ps.down(now, others, ps.Config.ID, "it cannot be reached", false)
+	ps.down(now, mine, ps.Config.ID, wire.Reason{Code: wire.ReasonUnreachable}, true)
+	ps.down(now, others, ps.Config.ID, wire.Reason{Code: wire.ReasonUnreachable}, false)
 }
 
 // remains handles a node's message about what it could not remove from its host. The

@@ -7,11 +7,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// RequeuedReason is why a pilot is gone, or is told to leave, in whose place another one was
-// started.
-const RequeuedReason = "its scheduler has started its job again"
-
-// SaveTime is how long such a pilot has to bring home what its workers save.
+// SaveTime is how long a requeued pilot has to deliver the files that its workers save.
 const SaveTime = 30 * time.Second
 
 // replaceRequeued has an older pilot of the same scheduler's job leave. A scheduler that
@@ -34,7 +30,7 @@ func (ps *peers) replaceRequeued(now time.Duration, p *wire.Peer) {
 	ps.tickRequeued(now)
 	for _, l := range ps.list {
 		if q := ps.known[l.Peer.ID]; q != nil && q.leaveBy != 0 {
-			ps.Send(l.Peer.ID, &wire.Retire{Reason: RequeuedReason, Save: q.leaveBy - now})
+			ps.Send(l.Peer.ID, &wire.Retire{Reason: wire.Reason{Code: wire.ReasonRequeued}, Save: q.leaveBy - now})
 		}
 	}
 }
@@ -59,10 +55,10 @@ func (ps *peers) tickRequeued(now time.Duration) {
 	for _, id := range old {
 		ps.routing.requeued.add(id)
 		if ps.Link(id) != nil {
-			ps.Send(id, &wire.Retire{Reason: RequeuedReason})
+			ps.Send(id, &wire.Retire{Reason: wire.Reason{Code: wire.ReasonRequeued}})
 		}
 		ps.watch.detector.Leave(now, id)
-		ps.down(now, []wire.NodeID{id}, ps.Config.ID, RequeuedReason, true)
+		ps.down(now, []wire.NodeID{id}, ps.Config.ID, wire.Reason{Code: wire.ReasonRequeued}, true)
 	}
 }
 
@@ -77,6 +73,6 @@ func (ps *peers) refuse(l *Link) bool {
 	if !ps.wasRequeued(l.Peer.ID) {
 		return false
 	}
-	ps.Send(l.Peer.ID, &wire.Retire{Reason: RequeuedReason})
+	ps.Send(l.Peer.ID, &wire.Retire{Reason: wire.Reason{Code: wire.ReasonRequeued}})
 	return true
 }

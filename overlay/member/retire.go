@@ -12,7 +12,7 @@ type siteOrders struct {
 	tokens   []wire.Token
 	admitted bool // tokens were set, perhaps to none
 	retired  bool
-	reason   string // why they are to leave
+	reason   wire.Reason // why they are to leave
 }
 
 // order changes the orders of a site.
@@ -43,11 +43,11 @@ func (n *Node) sendTokens(hub wire.NodeID, site string) {
 
 // Retire asks all nodes of a site to leave, now and whenever one connects; site "" means
 // all sites. Only a launcher can.
-func (n *Node) Retire(now time.Duration, site, reason string) {
+func (n *Node) Retire(now time.Duration, site string, reason wire.Reason) {
 	if n.Config.Role != wire.RoleLauncher {
 		return
 	}
-	n.order(site, func(o *siteOrders) { o.retired, o.reason = true, wire.Clip(reason, wire.MaxReason) })
+	n.order(site, func(o *siteOrders) { o.retired, o.reason = true, reason.Clip(wire.MaxReason) })
 	n.sendRetire(now)
 }
 

@@ -42,7 +42,7 @@ func TestRetireOverDeadLink(t *testing.T) {
 	if len(gaveUp) > 0 {
 		t.Fatalf("the launcher has given up the links to %v, which it does not need", gaveUp)
 	}
-	w.do("L", func(n *node) { n.Retire(w.now, "", "the run is over") })
+	w.do("L", func(n *node) { n.Retire(w.now, "", wire.Reason{Code: wire.ReasonRunOver}) })
 	w.run(9 * time.Second)
 	for _, pilot := range []string{"a0", "a1"} {
 		if w.node(pilot) != nil {

@@ -137,7 +137,11 @@ func (t *Table) AppendSigned(b []byte) []byte {
 func (m *Notice) AppendSigned(b []byte) []byte {
 	s := signed(append(b, noticeDomain...))
 	s = append(s, m.Origin[:]...).number(m.Seq).subjects(m.Suspects).subjects(m.Clears)
-	return s.nodes(m.Accuses).nodes(m.Recants).nodes(m.Dead).nodes(m.By).text(m.Reason).author(m.Author)
+	return s.nodes(m.Accuses).nodes(m.Recants).nodes(m.Dead).nodes(m.By).reason(m.Reason).author(m.Author)
+}
+
+func (s signed) reason(r Reason) signed {
+	return s.text(string(r.Code)).text(r.Name).text(r.Detail).number(uint64(r.Number), uint64(r.Total), uint64(r.Time))
 }
 
 // Mandate is a launcher's signed word that another node may manage a job. A

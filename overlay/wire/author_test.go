@@ -16,7 +16,7 @@ var (
 	issuer  = wire.Author{Role: wire.RoleLauncher, Site: "home", Proof: []byte{6}, Signature: author.Signature}
 	mandate = wire.Mandate{Node: id(1), Job: jobID, Program: program.Sum(), Size: 40, Until: 1 << 33, By: id(9), Author: &issuer}
 	notice  = wire.Notice{Origin: id(2), Seq: 5, Suspects: []wire.Subject{{ID: id(7), Incarnation: 3}}, Clears: []wire.Subject{{ID: id(8), Incarnation: 2}},
-		Accuses: []wire.NodeID{id(4)}, Recants: []wire.NodeID{id(5)}, Dead: []wire.NodeID{id(9)}, By: []wire.NodeID{id(2), id(3)}, Reason: "its link ended", Author: &author}
+		Accuses: []wire.NodeID{id(4)}, Recants: []wire.NodeID{id(5)}, Dead: []wire.NodeID{id(9)}, By: []wire.NodeID{id(2), id(3)}, Reason: wire.Reason{Code: wire.ReasonDisconnected}, Author: &author}
 	closed = wire.Closed{Job: jobID, Epoch: 1, Ack: true, Primary: id(1), Author: &author, Mandate: &mandate}
 )
 
@@ -62,7 +62,9 @@ func change(v reflect.Value, name string, told func(field string)) {
 	switch v.Kind() {
 	case reflect.Struct:
 		for i := range v.NumField() {
-			change(v.Field(i), name+"."+v.Type().Field(i).Name, told)
+			if field := v.Type().Field(i); field.Tag.Get("cbor") != "-" {
+				change(v.Field(i), name+"."+field.Name, told)
+			}
 		}
 	case reflect.Pointer:
 		v.SetZero()

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/fxamacker/cbor/v2"
 )
@@ -237,16 +236,5 @@ func Clip(s string, most int) string {
 	return strings.ToValidUTF8(s[:most-3], "") + "..."
 }
 
-// Reason makes a text that fits in a message of anything: valid UTF-8 of at most
-// [MaxReason] bytes.
-func Reason(s string) string {
-	s = strings.ToValidUTF8(s, "?")
-	if len(s) <= MaxReason {
-		return s
-	}
-	cut := MaxReason - len("...")
-	for !utf8.RuneStart(s[cut]) {
-		cut--
-	}
-	return s[:cut] + "..."
-}
+// Text returns s as valid UTF-8 of at most [MaxReason] bytes, so that it fits in a message.
+func Text(s string) string { return Clip(s, MaxReason) }

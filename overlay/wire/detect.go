@@ -95,7 +95,7 @@ type Notice struct {
 	Recants  []NodeID  `cbor:"6,keyasint,omitempty"`  // and those that it no longer does
 	Dead     []NodeID  `cbor:"7,keyasint,omitempty"`  // it is decided
 	By       []NodeID  `cbor:"8,keyasint,omitempty"`  // the hubs that have accused the dead; empty for pilots
-	Reason   string    `cbor:"9,keyasint,omitempty"`  // why the dead are, for people
+	Reason   Reason    `cbor:"9,keyasint,omitzero"`   // why the nodes in Dead are considered dead
 	Author   *Author   `cbor:"10,keyasint,omitempty"` // the origin's signature
 }
 
@@ -108,7 +108,7 @@ func (m *Notice) Validate() error {
 		checkSubjects(m.Suspects, MaxSubjects), checkSubjects(m.Clears, MaxSubjects),
 		checkNodes(m.Accuses, MaxSubjects), checkNodes(m.Recants, MaxSubjects),
 		checkNodes(m.Dead, MaxSubjects), checkNodes(m.By, MaxSubjects),
-		checkText("reason", m.Reason, MaxReason), m.Author.validate())
+		m.Reason.Validate(), m.Author.validate())
 }
 
 // Notices passes notices on, and says which ones the sender has.

@@ -248,7 +248,7 @@ type Release struct {
 	Job    JobID  `cbor:"1,keyasint"`
 	Epoch  uint32 `cbor:"2,keyasint"`
 	Seq    uint64 `cbor:"3,keyasint"` // the claim's
-	Reason string `cbor:"4,keyasint,omitempty"`
+	Reason Reason `cbor:"4,keyasint,omitzero"`
 	// All says that nothing of the job is left here: no claim up to Seq, nor a
 	// worker granted to one.
 	All bool `cbor:"5,keyasint,omitempty"`
@@ -261,7 +261,7 @@ type Release struct {
 func (*Release) Kind() Kind { return KindRelease }
 
 // Validate implements [Message].
-func (m *Release) Validate() error { return checkText("reason", m.Reason, MaxReason) }
+func (m *Release) Validate() error { return m.Reason.Validate() }
 
 // Ack acknowledges a Report to the pilot, and a Renew or a Closed to the primary.
 type Ack struct {
@@ -296,7 +296,7 @@ type Stop struct {
 	// newer one counts.
 	Keep   bool   `cbor:"4,keyasint,omitempty"`
 	Now    bool   `cbor:"5,keyasint,omitempty"` // without grace
-	Reason string `cbor:"6,keyasint,omitempty"`
+	Reason Reason `cbor:"6,keyasint,omitzero"`
 }
 
 // Kind implements [Message].
@@ -307,7 +307,7 @@ func (m *Stop) Validate() error {
 	if len(m.Workers) == 0 {
 		return invalidf("stop of nothing")
 	}
-	return firstError(checkAttempts(m.Workers), checkText("reason", m.Reason, MaxReason))
+	return firstError(checkAttempts(m.Workers), m.Reason.Validate())
 }
 
 // Closed says that a job has ended. It floods like an advert; a node keeps it

@@ -114,7 +114,7 @@ func TestRefusedDetection(t *testing.T) {
 		"too many dead":                notice(wire.Notice{Dead: numbered(wire.MaxSubjects + 1)}),
 		"too many suspects":            notice(wire.Notice{Suspects: subjects(wire.MaxSubjects + 1)}),
 		"a dead without identity":      notice(wire.Notice{Dead: make([]wire.NodeID, 1)}),
-		"a long reason":                notice(wire.Notice{Reason: strings.Repeat("x", wire.MaxReason+1)}),
+		"a long reason":                notice(wire.Notice{Reason: largestReason(wire.MaxReason + 1)}),
 		"notices about too many": &wire.Notices{List: slices.Repeat([]*wire.Notice{{Origin: id(1), Seq: 1,
 			Dead: numbered(wire.MaxSubjects)}}, 5)},
 		"a held notice of nobody":  &wire.Notices{Held: []wire.Held{{Seq: 1}}},
@@ -145,7 +145,7 @@ func TestLargestOverlay(t *testing.T) {
 	for _, id := range numbered(wire.MaxHeld) {
 		held = append(held, wire.Held{Origin: id, Seq: 1 << 62})
 	}
-	reason := strings.Repeat("r", wire.MaxReason)
+	reason := largestReason(wire.MaxReason)
 	notices := slices.Repeat([]*wire.Notice{{Origin: id(1), Seq: 1 << 62, Reason: reason}}, wire.MaxNotices)
 	notices[0] = &wire.Notice{Origin: id(1), Seq: 1 << 62, Reason: reason, Suspects: subjects(wire.MaxSubjects), Clears: subjects(wire.MaxSubjects),
 		Dead: numbered(wire.MaxSubjects), By: numbered(wire.MaxSubjects)}

@@ -171,7 +171,7 @@ func (m *Welcome) Validate() error {
 type PeersChanged struct {
 	Up   []Peer   `cbor:"1,keyasint,omitempty"`
 	Down []NodeID `cbor:"2,keyasint,omitempty"`
-	Why  []string `cbor:"3,keyasint,omitempty"` // for each of Down, or none at all, for people; an empty one is not known
+	Why  []Reason `cbor:"3,keyasint,omitempty"` // one for each of Down, or none at all; a zero Reason is unknown
 }
 
 // Kind implements [Message].
@@ -182,7 +182,12 @@ func (m *PeersChanged) Validate() error {
 	if len(m.Why) > 0 && len(m.Why) != len(m.Down) {
 		return invalidf("%d peers down for %d reasons", len(m.Down), len(m.Why))
 	}
-	return firstError(checkPeers(m.Up, m.Down), checkList("reasons", m.Why, MaxPeers, MaxWhy))
+	for _, why := range m.Why {
+		if err := why.validate(MaxWhy); err != nil {
+			return err
+		}
+	}
+	return checkPeers(m.Up, m.Down)
 }
 
 // Ping is a sign of life, asked to be answered with [Pong]. It carries the
@@ -212,14 +217,14 @@ func (*Pong) Validate() error { return nil }
 
 // Leave is a node's last message on a link: its process ends now.
 type Leave struct {
-	Reason string `cbor:"1,keyasint,omitempty"`
+	Reason Reason `cbor:"1,keyasint,omitzero"`
 }
 
 // Kind implements [Message].
 func (*Leave) Kind() Kind { return KindLeave }
 
 // Validate implements [Message].
-func (m *Leave) Validate() error { return checkText("reason", m.Reason, MaxReason) }
+func (m *Leave) Validate() error { return m.Reason.Validate() }
 
 // Remains tells launchers what a node that leaves has made on its host and could not
 // remove. It comes before the node's [Leave]; its hubs pass it on.
@@ -283,7 +288,7 @@ func (m *Tokens) Validate() error {
 // the pilots of its site first. Only a launcher, or the site's own hub, may
 // send it.
 type Retire struct {
-	Reason string        `cbor:"1,keyasint,omitempty"`
+	Reason Reason        `cbor:"1,keyasint,omitzero"`
 	Save   time.Duration `cbor:"2,keyasint,omitempty"` // for workers to save their state, and for that to come home
 }
 
@@ -292,7 +297,7 @@ func (*Retire) Kind() Kind { return KindRetire }
 
 // Validate implements [Message].
 func (m *Retire) Validate() error {
-	return firstError(checkText("reason", m.Reason, MaxReason), checkTime("time to save", m.Save))
+	return firstError(m.Reason.Validate(), checkTime("time to save", m.Save))
 }
 
 func checkPeers(up []Peer, down []NodeID) error {

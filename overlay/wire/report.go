@@ -67,12 +67,15 @@ func (r ExitReason) String() string {
 	return "invalid"
 }
 
+// Why returns the [Reason] of an attempt about which nothing more is known.
+func (r ExitReason) Why() Reason { return Reason{Code: ReasonExit, Name: r.String()} }
+
 // Exit says how an attempt ended.
 type Exit struct {
 	Reason ExitReason `cbor:"1,keyasint"`
 	Code   int32      `cbor:"2,keyasint,omitempty"` // exit status of the program
 	Signal uint8      `cbor:"3,keyasint,omitempty"` // signal that ended it, as Linux numbers them; 0 means none
-	Text   string     `cbor:"4,keyasint,omitempty"` // for people
+	Why    Reason     `cbor:"4,keyasint,omitzero"`  // the exact reason, if more is known
 }
 
 // OK reports whether the program ended by itself with status 0.
@@ -86,7 +89,7 @@ func (e *Exit) Validate() error {
 	if e.Signal > 64 {
 		return invalidf("signal %d", e.Signal)
 	}
-	return checkText("exit", e.Text, MaxReason)
+	return e.Why.Validate()
 }
 
 // Result is what an attempt that has ended leaves behind, to be collected.

@@ -145,7 +145,7 @@ const warningOverhead = 8
 func (b *Bundle) texts() int {
 	n := len(b.Host)
 	for i := range b.Ended {
-		n += len(b.Ended[i].Exit.Text)
+		n += b.Ended[i].Exit.Why.size()
 		for _, text := range b.Ended[i].Warnings {
 			n += len(text) + warningOverhead
 		}
@@ -157,11 +157,12 @@ func (b *Bundle) texts() int {
 func (b *Bundle) Clip() {
 	left := MaxEndedText - len(b.Host)
 	for i := range b.Ended {
-		t := Clip(b.Ended[i].Exit.Text, MaxReason)
-		if left -= len(t); left < 0 {
-			t, left = "", left+len(t)
+		why := b.Ended[i].Exit.Why.Clip(MaxReason)
+		if why.size() > left {
+			why = Reason{}
 		}
-		b.Ended[i].Exit.Text = t
+		left -= why.size()
+		b.Ended[i].Exit.Why = why
 	}
 	for i := range b.Ended {
 		var warnings []string

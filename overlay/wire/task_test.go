@@ -14,7 +14,7 @@ func largest() *wire.TaskReport {
 	m := &wire.TaskReport{Job: jobID, Term: 1 << 31, Life: 1 << 63, Seen: 1 << 63, Delay: wire.MaxTime}
 	for i := range wire.MaxBundles {
 		b := wire.Bundle{Seq: 1<<63 + uint64(i), Ended: repeat(end, wire.MaxEndedAll/wire.MaxBundles), Root: digest, Times: digest}
-		b.Ended[0].Exit.Text = strings.Repeat("t", wire.MaxReason)
+		b.Ended[0].Exit.Why = largestReason(wire.MaxReason - 48 - 24) // with its numbers and its code
 		b.Ended[0].Warnings = []string{strings.Repeat("w", wire.MaxReason-8)}
 		m.Bundles = append(m.Bundles, b)
 	}
@@ -72,7 +72,7 @@ func TestRefusedTasks(t *testing.T) {
 		"task that took less than 0": bundles(func(m *wire.TaskReport) { m.Bundles[0].Ended[0].Took = -1 }),
 		"one task too many":          bundles(func(m *wire.TaskReport) { m.Bundles[0].Ended = append(m.Bundles[0].Ended, m.Bundles[1].Ended[0]) }),
 		"empty warnings":             bundles(func(m *wire.TaskReport) { m.Bundles[0].Ended[1].Warnings = []string{""} }),
-		"one byte too many":          bundles(func(m *wire.TaskReport) { m.Bundles[0].Ended[1].Exit.Text = "x" }),
+		"one reason too many":        bundles(func(m *wire.TaskReport) { m.Bundles[0].Ended[1].Exit.Why = wire.Reason{Code: "x"} }),
 	} {
 		if err := m.Validate(); !errors.Is(err, wire.ErrInvalid) {
 			t.Errorf("%s: %v", name, err)
@@ -82,10 +82,10 @@ func TestRefusedTasks(t *testing.T) {
 
 // TestClippedBundles holds that whatever texts a pilot has, a bundle of them can be sent.
 func TestClippedBundles(t *testing.T) {
-	b := wire.Bundle{Seq: 1, Ended: repeat(wire.TaskEnd{Attempt: 1, Exit: wire.Exit{Reason: wire.ExitStartFailed, Text: strings.Repeat("x\xff", 1000)}, Warnings: []string{"\x00\xff", "w"}}, wire.MaxEnded)}
+	b := wire.Bundle{Seq: 1, Ended: repeat(wire.TaskEnd{Attempt: 1, Exit: wire.Exit{Reason: wire.ExitStartFailed, Why: wire.Reason{Code: wire.ReasonError, Detail: strings.Repeat("x\xff", 1000)}}, Warnings: []string{"\x00\xff", "w"}}, wire.MaxEnded)}
 	b.Clip()
-	if err := b.Validate(); err != nil || b.Ended[0].Exit.Text == "" {
-		t.Errorf("clipped: %v, text %q", err, b.Ended[0].Exit.Text)
+	if err := b.Validate(); err != nil || b.Ended[0].Exit.Why.IsZero() {
+		t.Errorf("clipped: %v, reason %v", err, b.Ended[0].Exit.Why)
 	}
 	many := repeat(b, 9)
 	if n := new(wire.TaskReport).Fits(many); n != wire.MaxEndedAll/wire.MaxEnded {

@@ -49,7 +49,7 @@ var (
 	script = wire.Script{Scheduler: wire.Slurm, Name: "sim", Path: "sim.sh", SubmitHost: "laptop", Cores: 8, Processes: 4, PerHost: true, ProcessCores: 2, ProcessGPUs: 1, MemoryPerCore: 1 << 30,
 		Exclusive: true, Stdout: "%j.out", Stderr: "%j.err", Join: true, Append: true, Dir: "run", Warning: wire.Warning{Signal: "USR1", Before: time.Minute, Shell: true},
 		Array: wire.Array{First: 2, Last: 10, Step: 2, Count: 5}, Defaults: []string{"LR=1"}, Withheld: []string{"TOKEN"}}
-	exited = wire.Result{Exit: wire.Exit{Reason: wire.ExitProgram, Code: 3, Text: "exit status 3"}, Root: digest, Stdout: 10, Stderr: 1 << 40, Warnings: []string{"*.csv matches nothing"}, Missing: 3, Memory: 1 << 31, Whole: true, Requeued: true, Times: wire.Digest{4, 5}}
+	exited = wire.Result{Exit: wire.Exit{Reason: wire.ExitProgram, Code: 3, Why: wire.Reason{Code: wire.ReasonOverMemory, Name: "n", Detail: "d", Number: 2, Total: 1, Time: time.Second}}, Root: digest, Stdout: 10, Stderr: 1 << 40, Warnings: []string{"*.csv matches nothing"}, Missing: 3, Memory: 1 << 31, Whole: true, Requeued: true, Times: wire.Digest{4, 5}}
 )
 
 var (
@@ -74,25 +74,25 @@ var flooded = func() wire.Advert {
 var samples = []wire.Message{
 	&wire.Hello{Version: 1, Offer: peer.Offer, Platform: "linux/amd64", Name: "node001", Hubs: []wire.NodeID{id(2), id(3)}, Job: "4711_3", Part: 5, Start: 9},
 	&wire.Welcome{Peers: []wire.Peer{peer}, Down: []wire.NodeID{id(9)}, Adverts: []*wire.Advert{&flooded}, Quiet: time.Second, Place: &coordinate},
-	&wire.PeersChanged{Up: []wire.Peer{peer}, Down: []wire.NodeID{id(9)}, Why: []string{"walltime"}},
+	&wire.PeersChanged{Up: []wire.Peer{peer}, Down: []wire.NodeID{id(9)}, Why: []wire.Reason{{Code: wire.ReasonWalltime}}},
 	&wire.Ping{Seq: 5, Quiet: 2 * time.Second},
 	&wire.Pong{Seq: 5},
-	&wire.Leave{Reason: "wall time"},
+	&wire.Leave{Reason: wire.Reason{Code: wire.ReasonWalltime}},
 	&wire.Tokens{Tokens: []wire.Token{{Name: "t1", Secret: bytes.Repeat([]byte{5}, 32), Role: wire.RolePilot, Joins: 3, TTL: time.Hour}}},
-	&wire.Retire{Reason: "done"},
+	&wire.Retire{Reason: wire.Reason{Code: wire.ReasonRunOver}},
 	&wire.Remains{Node: id(7), Dir: "/tmp/zorilla-1000/s-abcdefgh", What: "remove archive: something is mounted there"},
 	&advert,
 	&wire.Claim{Job: jobID, Epoch: 1, Seq: 4, Workers: 8, TTL: 5 * time.Second, Hubs: []wire.NodeID{id(4), id(5)}},
 	&wire.Hold{Job: jobID, Epoch: 1, Seq: 4, Workers: 8, TTL: time.Minute},
 	&wire.Grant{Job: jobID, Epoch: 1, Seq: 4, Lease: time.Minute, Size: 40, Workers: []wire.Attempt{{Rank: 0, Attempt: 1}, {Rank: 7, Attempt: 2}}, Program: program, From: []wire.From{{}, {Root: digest, Times: wire.Digest{4, 5}, Used: time.Hour}}},
 	&wire.Refuse{Job: jobID, Epoch: 1, Seq: 4, Shun: time.Minute},
-	&wire.Release{Job: jobID, Epoch: 1, Seq: 4, Reason: "an older job", All: true, Ask: true},
+	&wire.Release{Job: jobID, Epoch: 1, Seq: 4, Reason: wire.Reason{Code: wire.ReasonOlderJob}, All: true, Ask: true},
 	&wire.Report{Job: jobID, Epoch: 1, Seq: 6, Workers: []wire.Status{
 		{Attempt: wire.Attempt{Rank: 0, Attempt: 1}, State: wire.WorkerRunning, PID: 4711},
 		{Attempt: wire.Attempt{Rank: 7, Attempt: 2}, State: wire.WorkerExited, Result: &exited, Of: id(9)},
 		{Attempt: wire.Attempt{Rank: 8, Attempt: 1}, State: wire.WorkerGone}}},
 	&wire.Ack{Job: jobID, Epoch: 1, Of: wire.KindRenew, Seq: 6, Before: 4},
-	&wire.Stop{Job: jobID, Epoch: 1, Workers: []wire.Attempt{{Rank: 7, Attempt: 2}}, Keep: true, Now: true, Reason: "superseded"},
+	&wire.Stop{Job: jobID, Epoch: 1, Workers: []wire.Attempt{{Rank: 7, Attempt: 2}}, Keep: true, Now: true, Reason: wire.Reason{Code: wire.ReasonSuperseded}},
 	&closed,
 	&wire.Renew{Job: jobID, Epoch: 1, Seq: 2, Lease: time.Minute},
 	&wire.Tasks{Job: jobID, Term: 2, After: 6, Batches: []wire.Batch{
@@ -306,7 +306,7 @@ func TestLargest(t *testing.T) {
 	var status []wire.Status
 	for _, a := range attempts[:wire.MaxWorkers] {
 		status = append(status, wire.Status{Attempt: a, State: wire.WorkerExited, Result: &wire.Result{
-			Exit: wire.Exit{Reason: wire.ExitLost, Code: -1 << 31, Signal: 64, Text: strings.Repeat("t", wire.MaxReason)}, Root: digest, Stdout: 1 << 62, Stderr: 1 << 62,
+			Exit: wire.Exit{Reason: wire.ExitLost, Code: -1 << 31, Signal: 64, Why: largestReason(wire.MaxReason)}, Root: digest, Stdout: 1 << 62, Stderr: 1 << 62,
 			Warnings: repeat(strings.Repeat("w", wire.MaxWarned/wire.MaxWarnings), wire.MaxWarnings)}})
 	}
 	args := repeat("", wire.MaxArgs)
@@ -321,13 +321,13 @@ func TestLargest(t *testing.T) {
 		Classes: repeat(wire.Class{Offer: p.Offer, Platform: long, Pilots: wire.MaxCounted, Slots: wire.MaxCounted * wire.MaxSlots, Left: wire.MaxTime}, wire.MaxClasses)}}, wire.MaxRows)
 	for _, m := range []wire.Message{
 		&wire.Welcome{Peers: repeat(p, wire.MaxPeers), Down: repeat(id(255), wire.MaxPeers), Adverts: repeat(ad, wire.MaxAdverts), Quiet: wire.MaxTime},
-		&wire.PeersChanged{Up: repeat(p, wire.MaxPeers), Down: repeat(id(255), wire.MaxPeers), Why: repeat(strings.Repeat("w", wire.MaxWhy), wire.MaxPeers)},
+		&wire.PeersChanged{Up: repeat(p, wire.MaxPeers), Down: repeat(id(255), wire.MaxPeers), Why: repeat(largestReason(wire.MaxWhy), wire.MaxPeers)},
 		&wire.Tokens{Tokens: repeat(wire.Token{Name: strings.Repeat("t", 64), Secret: make([]byte, 64), Role: wire.RoleHub, Joins: 1 << 31, TTL: wire.MaxTime}, wire.MaxTokens)},
 		&wire.Grant{Job: jobID, Epoch: 1 << 31, Seq: 1 << 63, Lease: wire.MaxTime, Size: wire.MaxRanks, Workers: attempts, Program: wire.Program{
 			Argv: args, WorkerOptions: wire.WorkerOptions{Env: repeat("A=", wire.MaxArgs), JVM: repeat("", wire.MaxArgs), Outputs: repeat("", wire.MaxOutputs)}, Holders: repeat(id(255), wire.MaxHolders),
 			Stdin: strings.Repeat("s", wire.MaxPath), Runtime: strings.Repeat("r", 64)}},
 		&wire.Report{Job: jobID, Epoch: 1 << 31, Seq: 1 << 63, Workers: status},
-		&wire.Stop{Job: jobID, Workers: attempts, Reason: strings.Repeat("t", wire.MaxReason)},
+		&wire.Stop{Job: jobID, Workers: attempts, Reason: largestReason(wire.MaxReason)},
 		&wire.Want{Job: jobID, Digests: repeat(digest, 1024)},
 		&asking,
 		&wire.GrowOrder{Seq: 1 << 63, Submit: strings.Repeat("x", wire.MaxGrowText), Status: strings.Repeat("x", wire.MaxGrowText), Cancel: strings.Repeat("x", wire.MaxGrowText),
@@ -380,7 +380,7 @@ func TestRefused(t *testing.T) {
 		"no advert":                 &wire.Welcome{Adverts: []*wire.Advert{nil}},
 		"negative time":             &wire.Ping{Quiet: -1},
 		"endless time":              &wire.Ping{Quiet: wire.MaxTime + 1},
-		"long reason":               &wire.Leave{Reason: strings.Repeat("x", wire.MaxReason+1)},
+		"long reason":               &wire.Leave{Reason: largestReason(wire.MaxReason + 1)},
 		"token for a launcher":      &wire.Tokens{Tokens: []wire.Token{{Name: "x", Secret: make([]byte, 32), Role: wire.RoleLauncher}}},
 		"short secret":              &wire.Tokens{Tokens: []wire.Token{{Name: "x", Secret: make([]byte, 15), Role: wire.RoleHub}}},
 		"asking of nobody":          &wire.Advert{Primary: id(1), To: make([]wire.Ask, 1)},
@@ -447,8 +447,8 @@ func TestRefused(t *testing.T) {
 		"part of a job too high":    &wire.Hello{Part: wire.MaxPart + 1},
 		"peer's part too high":      &wire.PeersChanged{Up: []wire.Peer{{ID: id(1), Role: wire.RolePilot, Part: wire.MaxPart + 1}}},
 		"negative time left":        &wire.Free{Left: -1},
-		"too few reasons":           &wire.PeersChanged{Down: []wire.NodeID{id(1), id(2)}, Why: []string{"x"}},
-		"long reason of many":       &wire.PeersChanged{Down: []wire.NodeID{id(1)}, Why: []string{strings.Repeat("x", wire.MaxWhy+1)}},
+		"too few reasons":           &wire.PeersChanged{Down: []wire.NodeID{id(1), id(2)}, Why: []wire.Reason{{Code: wire.ReasonKilled}}},
+		"long reason of many":       &wire.PeersChanged{Down: []wire.NodeID{id(1)}, Why: []wire.Reason{largestReason(wire.MaxWhy + 1)}},
 		"class that was":            &wire.Found{Rows: []wire.Row{{Table: &wire.Table{Hub: id(1), Seq: 1, Pilots: 1, Classes: []wire.Class{{Offer: wire.Offer{Slots: 1}, Pilots: 1, Slots: 1, Left: -1}}}}}},
 		"too many GPUs":             grant(func(g *wire.Grant) { g.Program.GPUs = wire.MaxCores + 1 }),
 		"negative wall time":        &wire.Advert{Primary: id(1), Needs: wire.Requirements{Walltime: -1}},

@@ -66,7 +66,7 @@ func Ask(ctx context.Context, c net.Conn, r Request) error {
 	}
 	if *refusal != "" {
 		c.Close()
-		return Refusal(wire.Reason(*refusal))
+		return Refusal(wire.Text(*refusal))
 	}
 	return nil
 }
@@ -85,7 +85,7 @@ func Read(c net.Conn) (Request, error) {
 func Answer(c net.Conn, refusal error) bool {
 	text := ""
 	if refusal != nil {
-		text = wire.Reason(refusal.Error())
+		text = wire.Text(refusal.Error())
 	}
 	return transport.Reply(c, &text) && refusal == nil
 }

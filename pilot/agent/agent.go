@@ -59,7 +59,7 @@ type Agent struct {
 	node     *core.Node // the loop's own
 	calls    chan func(now time.Duration, n *core.Node)
 	done     chan struct{}             // closed when the loop has ended
-	left     string                    // why the node has left; to be read when the loop has ended
+	left     wire.Reason               // why the node has left; to be read when the loop has ended
 	paths    map[wire.NodeID]wire.Path // of the links; the loop's own
 	followAt time.Duration
 	early    []transport.Event // came before the loop was run
@@ -185,7 +185,7 @@ func (a *Agent) Done() <-chan struct{} { return a.done }
 
 // Left returns why the node has left the session; empty when it has not. It is called
 // after Run.
-func (a *Agent) Left() string { return a.left }
+func (a *Agent) Left() wire.Reason { return a.left }
 
 // event tells the core what the network did.
 func (a *Agent) event(now time.Duration, e transport.Event) {
@@ -284,11 +284,11 @@ func (a *Agent) collect(ctx context.Context, c core.Collect) {
 	} else if err := a.home.Collect(ctx, c); err != nil {
 		text = err.Error()
 		if stay, ok := errors.AsType[*StayError](err); ok {
-			a.Do(func(now time.Duration, n *core.Node) { n.Stay(now, c.Key, wire.Reason(stay.Reason)) })
+			a.Do(func(now time.Duration, n *core.Node) { n.Stay(now, c.Key, wire.Text(stay.Reason)) })
 			return
 		}
 	}
-	a.Do(func(now time.Duration, n *core.Node) { n.Collected(now, c.Key, wire.Reason(text)) })
+	a.Do(func(now time.Duration, n *core.Node) { n.Collected(now, c.Key, wire.Text(text)) })
 }
 
 // serveFetch serves the files of a job to the nodes that the core lets have them.

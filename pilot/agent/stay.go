@@ -34,7 +34,7 @@ func (a *Agent) serveStay(ctx context.Context, from transport.Peer, request *wir
 	answer, err := (*handle)(ctx, from.ID, request)
 	if err != nil {
 		a.log.Warn("results not parked", "job", request.Job.Short(), "error", err)
-		answer = wire.Stayed{Error: wire.Reason(err.Error())}
+		answer = wire.Stayed{Error: wire.Text(err.Error())}
 	} else if answer.Host == "" {
 		answer.Host, _ = os.Hostname()
 	}

@@ -1,4 +1,5 @@
-// Package boot is what a launcher and an agent tell each other before there is a
-// link between them, and after: the [Record] that an agent starts with, and what its
-// last words and its exit status mean.
+// Package boot defines what a launcher and an agent exchange while they have no link.
+//
+// The launcher gives the agent a [Record] when it starts it. An agent that cannot start returns
+// an exit status and, on its standard error, a reason: see [WriteFailure] and [ParseFailure].
 package boot

@@ -33,7 +33,7 @@ type WorkerChanged struct {
 	PID    int         // while it runs
 	Result wire.Result // from Exited on
 	From   wire.From   // when Granted: what it goes on from
-	Reason string      // of a loss, or why not everything came home, for people
+	Reason wire.Reason // why the attempt was lost or stopped, or why output files are missing
 
 	Placement job.Placement // when Granted
 }
@@ -43,7 +43,7 @@ type WorkerChanged struct {
 type PilotShunned struct {
 	Job    wire.JobID
 	Peer   wire.Peer
-	Reason string
+	Reason wire.Reason
 }
 
 // GangDispersed tells that slots for a job's first workers were held for as long as
@@ -67,15 +67,15 @@ type TasksAgain struct {
 	Job    wire.JobID
 	Peer   wire.Peer
 	Ended  []wire.TaskEnd
-	Reason string // for people
+	Reason wire.Reason
 }
 
 // JobEnded is the last event of a job.
 type JobEnded struct {
 	Job     wire.JobID
 	Outcome job.Outcome
-	Exit    int    // exit status for the user
-	Reason  string // for people; empty when all went well
+	Exit    int         // exit status for the user
+	Reason  wire.Reason // zero if the job succeeded
 
 	// Idle is the core time for which slots were held for the job while it
 	// waited for others.

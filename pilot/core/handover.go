@@ -31,7 +31,7 @@ func (x *leaving) handOver(now time.Duration) {
 func (n *Node) MayHold(pilot wire.NodeID, m *wire.Handover) error {
 	l, leader := n.overlay.Link(pilot), n.jobs.primaryOf(m.Job)
 	switch {
-	case n.overlay.Config.Role != wire.RoleHub || n.exit.reason != "":
+	case n.overlay.Config.Role != wire.RoleHub || !n.exit.reason.IsZero():
 		return errors.New("this node keeps nothing")
 	case l == nil || l.Peer.Role != wire.RolePilot || l.Peer.Site != n.overlay.Config.Site:
 		return errors.New("it is for pilots of this site")

@@ -46,7 +46,7 @@ func (h Hosts) Spare(now time.Duration, host string) {
 
 // Gone is [Node.Gone] for all nodes of a host. Pilots of other sites that have called a hub
 // there get so much time to reach another.
-func (h Hosts) Gone(now time.Duration, host, reason string, within time.Duration) {
+func (h Hosts) Gone(now time.Duration, host string, reason wire.Reason, within time.Duration) {
 	for _, peer := range h.peers {
 		if peer.Name == host {
 			callers := h.n.overlay.SitesBehind(peer.ID)

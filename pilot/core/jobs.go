@@ -66,7 +66,7 @@ func (js *jobs) receiveJob(now time.Duration, from wire.NodeID, site string, m w
 		return
 	}
 	if js.overlay.WasRequeued(from) {
-		js.overlay.Send(from, &wire.Retire{Reason: member.RequeuedReason})
+		js.overlay.Send(from, &wire.Retire{Reason: wire.Reason{Code: wire.ReasonRequeued}})
 		return
 	}
 	switch m := m.(type) {
@@ -405,7 +405,7 @@ func (n *Node) Collected(now time.Duration, key wire.Key, err string) {
 // their holder to park. The worker does not run again.
 func (n *Node) Stay(now time.Duration, key wire.Key, why string) {
 	if p := n.jobs.primary(key.Job); p != nil {
-		p.Stay(now, key, clip(why), n.jobs.jobEffects())
+		p.Stay(now, key, wire.ErrorReason(why), n.jobs.jobEffects())
 		n.jobs.absorbJob(now, p)
 	}
 	n.settle(now)

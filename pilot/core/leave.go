@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -16,18 +17,12 @@ const (
 	cleanPatience   = time.Minute      // for the shell to remove what was made for jobs
 )
 
-// LeaseOver is why a node leaves that is alone.
-const LeaseOver = "nothing was heard of the session for its lease"
-
-// NoWork is why a pilot leaves whose jobs have ended.
-const NoWork = "there is no work"
-
 // leaving is how far a node is with leaving.
 type leaving struct {
 	overlay *member.Node
 	jobs    *jobs
 
-	reason string // empty: it stays
+	reason wire.Reason // zero while the node stays
 	done   bool
 	idle   time.Duration // see Config.Idle
 	idleAt time.Duration // when a pilot without work leaves; 0: it has some
@@ -56,7 +51,7 @@ type departure struct {
 // Drain lets this node take no new work and leave. Its workers have grace to
 // end by themselves before they are killed; what they left can be collected
 // for a while after. Jobs of which this node is the primary are interrupted.
-func (n *Node) Drain(now time.Duration, reason string, grace time.Duration) {
+func (n *Node) Drain(now time.Duration, reason wire.Reason, grace time.Duration) {
 	n.exit.drain(now, reason, max(grace, 0), collectPatience)
 	n.settle(now)
 }
@@ -65,7 +60,7 @@ func (n *Node) Drain(now time.Duration, reason string, grace time.Duration) {
 // have a grace to save what they have, and are killed then; what they left can be
 // collected until a time after now. What is not collected soon goes to the hub of the site, if
 // there is one.
-func (n *Node) DrainBy(now time.Duration, reason string, grace, until time.Duration) {
+func (n *Node) DrainBy(now time.Duration, reason wire.Reason, grace, until time.Duration) {
 	n.exit.drainBy(now, reason, grace, until)
 	n.settle(now)
 }
@@ -77,9 +72,9 @@ func (x *leaving) begin() {
 	}
 }
 
-func (x *leaving) drainBy(now time.Duration, reason string, grace, until time.Duration) {
+func (x *leaving) drainBy(now time.Duration, reason wire.Reason, grace, until time.Duration) {
 	x.begin()
-	if x.reason == "" || x.killAt > now+until { // or it was waiting for its workers
+	if x.reason.IsZero() || x.killAt > now+until { // or it was waiting for its workers
 		x.grace = grace
 		x.pause = max((until-grace)/4, 1)
 	}
@@ -88,21 +83,18 @@ func (x *leaving) drainBy(now time.Duration, reason string, grace, until time.Du
 
 // Abandon ends this node's work and leaves: those it worked for are known to be
 // gone, so that nobody will collect anything.
-func (n *Node) Abandon(now time.Duration, reason string) {
+func (n *Node) Abandon(now time.Duration, reason wire.Reason) {
 	n.exit.drain(now, reason, 0, 0)
 	n.settle(now)
 }
 
-func (x *leaving) drain(now time.Duration, reason string, grace, patience time.Duration) {
+func (x *leaving) drain(now time.Duration, reason wire.Reason, grace, patience time.Duration) {
 	if x.done {
 		return
 	}
-	if x.reason == "" {
+	if x.reason.IsZero() {
 		x.begin()
-		x.reason = clip(reason)
-		if x.reason == "" {
-			x.reason = "drained"
-		}
+		x.reason = cmp.Or(reason.Clip(wire.MaxReason), wire.Reason{Code: wire.ReasonDrained})
 		x.jobs.slots.leaving = true
 		x.killAt, x.until = now+grace+1, now+grace+patience
 		if x.jobs.slots.own != nil {
@@ -143,8 +135,8 @@ func (x *leaving) checkLease(now time.Duration) {
 	if x.jobs.leads() {
 		x.overlay.ExtendLease(now)
 	}
-	if x.overlay.Config.Role != wire.RoleLauncher && x.reason == "" && x.overlay.Quiet(now) >= x.overlay.Config.Lease && now >= x.neededUntil && !x.needed() {
-		x.drain(now, LeaseOver, 0, 0)
+	if x.overlay.Config.Role != wire.RoleLauncher && x.reason.IsZero() && x.overlay.Quiet(now) >= x.overlay.Config.Lease && now >= x.neededUntil && !x.needed() {
+		x.drain(now, wire.Reason{Code: wire.ReasonLeaseOver}, 0, 0)
 	}
 	idle := x.overlay.Config.Role == wire.RolePilot && x.idle >= 0 && x.jobs.hadJob &&
 		len(x.jobs.hosted) == 0 && len(x.jobs.primaries) == 0
@@ -161,17 +153,17 @@ func (x *leaving) checkLease(now time.Duration) {
 	case x.idleAt == 0:
 		x.idleAt = max(now+x.idle, 1)
 	}
-	if x.idleAt != 0 && now >= x.idleAt && x.reason == "" {
-		x.drain(now, NoWork, 0, 0)
+	if x.idleAt != 0 && now >= x.idleAt && x.reason.IsZero() {
+		x.drain(now, wire.Reason{Code: wire.ReasonNoWork}, 0, 0)
 	}
-	if x.reason != "" {
+	if !x.reason.IsZero() {
 		x.tick(now)
 	}
 }
 
 // tick leaves as soon as everything is in order.
 func (x *leaving) tick(now time.Duration) {
-	if x.reason == "" || x.done {
+	if x.reason.IsZero() || x.done {
 		return
 	}
 	over := now >= x.until
@@ -233,7 +225,7 @@ func (n *Node) Cleaned(now time.Duration, dir, remains string) {
 
 // next returns when tick is wanted.
 func (x *leaving) next(now time.Duration) time.Duration {
-	if x.reason == "" {
+	if x.reason.IsZero() {
 		if x.overlay.Config.Role == wire.RoleLauncher {
 			return now + time.Hour
 		}
@@ -252,7 +244,7 @@ func (x *leaving) next(now time.Duration) time.Duration {
 }
 
 // retire follows the request to leave. A hub passes it on and lets its site go first.
-func (x *leaving) retire(now time.Duration, from wire.NodeID, reason string, save time.Duration) {
+func (x *leaving) retire(now time.Duration, from wire.NodeID, reason wire.Reason, save time.Duration) {
 	l := x.overlay.Link(from)
 	if x.overlay.Config.Role == wire.RoleLauncher || l == nil || l.Peer.Role != wire.RoleLauncher && (l.Peer.Role != wire.RoleHub || l.Peer.Site != x.overlay.Config.Site) {
 		return
@@ -267,9 +259,7 @@ func (x *leaving) retire(now time.Duration, from wire.NodeID, reason string, sav
 			x.waitTo, x.by = now+retirePatience, from
 		}
 	}
-	if reason == "" {
-		reason = "retired"
-	}
+	reason = cmp.Or(reason, wire.Reason{Code: wire.ReasonRetired})
 	if save > 0 {
 		x.drainBy(now, reason, save/2, save-save/6)
 		return

@@ -59,7 +59,7 @@ type (
 
 // Leave asks the shell to stop. The node has sent its last messages, and its workers have exited.
 type Leave struct {
-	Reason string
+	Reason wire.Reason
 }
 
 // Effects is the work that a [Node] asks of its shell. The shell gets it from [Node.Ready] after
@@ -301,7 +301,7 @@ func (n *Node) Receive(now time.Duration, from wire.NodeID, m wire.Message) {
 // Submit makes this node the primary of a new job. One that is no launcher needs
 // a launcher's [Node.Mandate] in the job's Spec.
 func (n *Node) Submit(now time.Duration, spec job.Spec) error {
-	if n.exit.reason != "" {
+	if !n.exit.reason.IsZero() {
 		return fmt.Errorf("submit job %s: the node is leaving: %s", spec.ID.Short(), n.exit.reason)
 	}
 	old := n.overlay.Board.Advert(spec.ID)

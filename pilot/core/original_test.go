@@ -220,7 +220,7 @@ func TestNobodyEndsIt(t *testing.T) {
 	blamed := make(map[*core.Node]int)
 	for range 3 {
 		for _, m := range []wire.Message{
-			&wire.Retire{Reason: "because I say so"},
+			&wire.Retire{Reason: wire.Reason{Code: wire.ReasonRunOver}},
 			&wire.Beat{Dead: true},
 			&wire.Notices{List: []*wire.Notice{{Origin: pilotB.ID, Seq: 1, Dead: []wire.NodeID{pilotA.ID, hubH.ID}}}},
 			&wire.PeersChanged{Down: []wire.NodeID{pilotA.ID, hubH.ID, launcherL.ID}},

@@ -71,7 +71,7 @@ func (js *jobs) absorbEvents(now time.Duration) {
 
 // Gone tells that a peer's process is known to have ended, for instance
 // because this shell started it and saw its end. What it did is lost at once.
-func (n *Node) Gone(now time.Duration, id wire.NodeID, reason string) {
+func (n *Node) Gone(now time.Duration, id wire.NodeID, reason wire.Reason) {
 	n.overlay.Gone(now, id, reason)
 	n.settle(now)
 }
@@ -99,7 +99,7 @@ func (n *Node) Admit(now time.Duration, site string, tokens []wire.Token) {
 
 // Retire asks all hubs and pilots of a site to leave, now and whenever one
 // connects. Site "" means all sites. Only a launcher may.
-func (n *Node) Retire(now time.Duration, site, reason string) {
+func (n *Node) Retire(now time.Duration, site string, reason wire.Reason) {
 	n.overlay.Retire(now, site, reason)
 	n.settle(now)
 }

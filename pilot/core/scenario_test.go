@@ -138,7 +138,7 @@ func (s *stage) command(line string) {
 			}
 		}
 	case "gone": // NAME OTHER
-		n.Gone(s.now, s.peers[arg(1)].ID, "its process ended")
+		n.Gone(s.now, s.peers[arg(1)].ID, wire.Reason{Code: wire.ReasonKilled})
 	case "lose": // KIND...: such messages are lost from now on
 		clear(s.lose)
 		for _, k := range args {
@@ -217,17 +217,17 @@ func (s *stage) command(line string) {
 	case "gathered": // NAME JOB NODE BUNDLE [error=]
 		n.Gathered(s.now, jobID(arg(1)), nodeID(arg(2)), uint64(number(arg(3))), opt["error"])
 	case "drain": // NAME GRACE
-		n.Drain(s.now, "wall time", span(arg(1)))
+		n.Drain(s.now, wire.Reason{Code: wire.ReasonWalltime}, span(arg(1)))
 	case "drainby": // NAME GRACE UNTIL
-		n.DrainBy(s.now, "wall time", span(arg(1)), span(arg(2)))
+		n.DrainBy(s.now, wire.Reason{Code: wire.ReasonWalltime}, span(arg(1)), span(arg(2)))
 	case "expect": // NAME SITE WITHIN
 		n.Expect(s.now, arg(1), span(arg(2)))
 	case "remains": // NAME TEXT: it will not be able to remove this
 		s.remains[arg(0)] = arg(1)
 	case "abandon": // NAME
-		n.Abandon(s.now, "the launcher is gone")
+		n.Abandon(s.now, wire.Reason{Code: wire.ReasonLauncherGone})
 	case "retire": // NAME [SITE]
-		n.Retire(s.now, arg(1), "done")
+		n.Retire(s.now, arg(1), wire.Reason{Code: wire.ReasonRunOver})
 	case "stats": // NAME
 		st := n.Stats(s.now)
 		s.printf("%s: free %d offered %d held %d committed %d, workers %d, jobs %d, leads %d", arg(0), st.Free, st.Offered, st.Held, st.Committed, st.Workers, st.Jobs, st.Leads)
@@ -377,8 +377,8 @@ func (s *stage) apply(name string, fx core.Effects) {
 		switch e := e.(type) {
 		case core.WorkerChanged:
 			why := ""
-			if e.Reason != "" {
-				why = ": " + e.Reason
+			if !e.Reason.IsZero() {
+				why = ": " + e.Reason.String()
 			}
 			s.printf("%s! %s %v on %s%s", name, keyName(e.Key), e.Change, nodeName(e.Peer.ID), why)
 		case core.TasksDone:
@@ -463,9 +463,9 @@ func describe(m wire.Message) string {
 	case *wire.Closed:
 		return jobName(m.Job)
 	case *wire.Leave:
-		return m.Reason
+		return m.Reason.String()
 	case *wire.Retire:
-		return m.Reason
+		return m.Reason.String()
 	case *wire.Remains:
 		return m.What
 	}

@@ -68,7 +68,7 @@ func (ss *slots) claimForJobs(now time.Duration, ads []*wire.Advert) {
 		}
 		for _, c := range ss.own.ToWound(ad, per, int(ad.Open)) {
 			ss.own.Wound(now, c)
-			ss.overlay.Send(c.Primary, &wire.Release{Job: c.Job, Epoch: c.Epoch, Seq: c.Seq, Ask: true, Reason: "an older job wants its slots"})
+			ss.overlay.Send(c.Primary, &wire.Release{Job: c.Job, Epoch: c.Epoch, Seq: c.Seq, Ask: true, Reason: wire.Reason{Code: wire.ReasonOlderJob}})
 		}
 		c := ss.own.Offer(now, ad, per, int(ad.Open))
 		if c == nil {
@@ -108,7 +108,7 @@ func (ss *slots) claimAgain(now time.Duration, id wire.NodeID) {
 }
 
 // release gives up a claim, and tells the job's primary.
-func (ss *slots) release(c *flood.Claim, reason string) {
+func (ss *slots) release(c *flood.Claim, reason wire.Reason) {
 	ss.overlay.Send(c.Primary, &wire.Release{Job: c.Job, Epoch: c.Epoch, Seq: c.Seq, Reason: reason})
 	ss.own.Drop(c)
 	ss.closeOffer(c.Job, c.Seq)

@@ -26,7 +26,7 @@ type Stats struct {
 
 // Stats returns what the node is busy with.
 func (n *Node) Stats(now time.Duration) Stats {
-	s := Stats{Leads: len(n.jobs.primaries), Leaving: n.exit.reason != "", Stats: n.overlay.Stats()}
+	s := Stats{Leads: len(n.jobs.primaries), Leaving: !n.exit.reason.IsZero(), Stats: n.overlay.Stats()}
 	s.Jobs, _ = n.jobs.work()
 	for _, p := range n.jobs.primaries {
 		if p.IsManager() {

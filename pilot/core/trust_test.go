@@ -190,7 +190,7 @@ func TestOnlyThePrimaryEnds(t *testing.T) {
 		"an end that nobody wrote": {evilHub, &wire.Closed{Job: jobID("J"), Epoch: 1, Primary: launcher.ID}, false},
 		"a stop":                   {evil, &wire.Stop{Job: jobID("J"), Epoch: 1, Workers: []wire.Attempt{attempt}, Now: true}, false},
 		"a newer grant":            {evil, &wire.Grant{Job: jobID("J"), Epoch: 2, Seq: 1, Size: 1, Workers: []wire.Attempt{{Rank: 0, Attempt: 2}}, Program: program}, false},
-		"another site's retire":    {evilHub, &wire.Retire{Reason: "go"}, false},
+		"another site's retire":    {evilHub, &wire.Retire{Reason: wire.Reason{Code: wire.ReasonRunOver}}, false},
 		"its primary's end":        {launcher, end(launcher, launcher), true},
 		"the same, passed on":      {evilHub, end(launcher, launcher), true},
 		"its primary's stop":       {launcher, &wire.Stop{Job: jobID("J"), Epoch: 1, Workers: []wire.Attempt{attempt}, Now: true}, true},
@@ -288,11 +288,11 @@ func down(fx core.Effects) (gone []string) {
 func TestWhoTellsOfDeaths(t *testing.T) {
 	now := 2 * time.Second
 	notice := func(by, origin wire.Peer, dead wire.Peer) *wire.Notices {
-		m := &wire.Notice{Origin: origin.ID, Seq: 1, Dead: []wire.NodeID{dead.ID}, Reason: "it died"}
+		m := &wire.Notice{Origin: origin.ID, Seq: 1, Dead: []wire.NodeID{dead.ID}, Reason: wire.Reason{Code: wire.ReasonKilled}}
 		sign(by, m, &m.Author)
 		return &wire.Notices{List: []*wire.Notice{m}}
 	}
-	told := &wire.PeersChanged{Down: []wire.NodeID{pilotA.ID}, Why: []string{"it died"}}
+	told := &wire.PeersChanged{Down: []wire.NodeID{pilotA.ID}, Why: []wire.Reason{{Code: wire.ReasonKilled}}}
 	for name, tt := range map[string]struct {
 		from wire.Peer
 		m    wire.Message

@@ -104,7 +104,7 @@ func (js *jobs) hold(now time.Duration, from wire.NodeID, m *wire.Hold) {
 	c := js.slots.claimOf(from, m.Job, m.Seq)
 	if c == nil {
 		if w := js.hostedJob(m.Job); w == nil || w.Closing() {
-			js.overlay.Send(from, &wire.Release{Job: m.Job, Epoch: m.Epoch, Seq: m.Seq, Reason: "there is no such claim"})
+			js.overlay.Send(from, &wire.Release{Job: m.Job, Epoch: m.Epoch, Seq: m.Seq, Reason: wire.Reason{Code: wire.ReasonUnknownClaim}})
 		}
 		return
 	}
@@ -126,7 +126,7 @@ func (js *jobs) grant(now time.Duration, from wire.NodeID, m *wire.Grant) {
 			if l := js.overlay.Link(from); l != nil {
 				js.overlay.Blame(l, member.ReasonMandate, why)
 			}
-			js.slots.release(c, why)
+			js.slots.release(c, wire.ErrorReason(why))
 			return
 		}
 	}
@@ -135,7 +135,7 @@ func (js *jobs) grant(now time.Duration, from wire.NodeID, m *wire.Grant) {
 			js.slots.own.Drop(c)
 			js.slots.closeOffer(m.Job, m.Seq)
 		}
-		js.overlay.Send(from, &wire.Release{Job: m.Job, Epoch: m.Epoch, Seq: m.Seq, Reason: "there is no such claim"})
+		js.overlay.Send(from, &wire.Release{Job: m.Job, Epoch: m.Epoch, Seq: m.Seq, Reason: wire.Reason{Code: wire.ReasonUnknownClaim}})
 		return
 	}
 	js.slots.closeOffer(m.Job, m.Seq)
@@ -193,7 +193,7 @@ func (js *jobs) renew(now time.Duration, from wire.NodeID, m *wire.Renew) {
 		first(c.First())
 	}
 	if !here {
-		js.overlay.Send(from, &wire.Release{Job: m.Job, Epoch: m.Epoch, Seq: last, All: true, Reason: "nothing of the job is here"})
+		js.overlay.Send(from, &wire.Release{Job: m.Job, Epoch: m.Epoch, Seq: last, All: true, Reason: wire.Reason{Code: wire.ReasonUnknownJob}})
 		return
 	}
 	if c := js.hostedJob(m.Job); c == nil || !c.Managed() {
@@ -245,7 +245,7 @@ func (n *Node) Started(now time.Duration, key wire.Key, pid int) {
 // Exited tells that a worker's process has ended, or could not be started, and
 // what there is to collect of it.
 func (n *Node) Exited(now time.Duration, key wire.Key, r wire.Result) {
-	r.Exit.Text, r.Warnings = clip(r.Exit.Text), clipAll(r.Warnings)
+	r.Exit.Why, r.Warnings = r.Exit.Why.Clip(wire.MaxReason), clipAll(r.Warnings)
 	if c := n.jobs.hostedJob(key.Job); c != nil {
 		c.Exited(now, key, r, n.jobs.jobEffects())
 		n.jobs.absorb(now)
@@ -283,7 +283,7 @@ func (js *jobs) tickHosted(now time.Duration) {
 				s.retryAt = now + s.backoff + time.Duration(js.overlay.Config.Seed%uint64(s.backoff/4))
 				s.backoff = claimBackoff.Next(s.backoff)
 			}
-			js.slots.release(c, "nothing was heard of the claim")
+			js.slots.release(c, wire.Reason{Code: wire.ReasonClaimExpired})
 			js.slots.retry(c.Job)
 		}
 		for _, s := range js.slots.interests {

@@ -110,7 +110,7 @@ func (t *attempt) run() {
 			err = errors.New("stopped before it was started")
 		}
 		t.log.Warn("worker not started", "error", err)
-		result = wire.Result{Exit: wire.Exit{Reason: reason, Text: wire.Reason(err.Error())}}
+		result = wire.Result{Exit: wire.Exit{Reason: reason, Why: wire.ReasonOf(err)}}
 		if u, ok := errors.AsType[unfitError](err); ok {
 			result.Unfit = u.where
 		}

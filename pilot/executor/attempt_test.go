@@ -33,8 +33,8 @@ func TestExitOf(t *testing.T) {
 		"no such signal":  {process.Exit{Code: -1, Signal: 300}, wire.Exit{Reason: wire.ExitProgram}},
 		"killed":          {process.Exit{Code: -1, Signal: syscall.SIGKILL, Killed: true}, wire.Exit{Reason: wire.ExitKilled, Code: -1, Signal: 9}},
 		"killed politely": {process.Exit{Code: 0, Killed: true}, wire.Exit{Reason: wire.ExitKilled}},
-		"lost":            {process.Exit{Code: -1, Err: process.ErrLost}, wire.Exit{Reason: wire.ExitLost, Text: "worker lost"}},
-		"lost and killed": {process.Exit{Code: -1, Err: process.ErrLost, Killed: true}, wire.Exit{Reason: wire.ExitLost, Text: "worker lost"}},
+		"lost":            {process.Exit{Code: -1, Err: process.ErrLost}, wire.Exit{Reason: wire.ExitLost, Why: wire.ReasonOf(process.ErrLost)}},
+		"lost and killed": {process.Exit{Code: -1, Err: process.ErrLost, Killed: true}, wire.Exit{Reason: wire.ExitLost, Why: wire.ReasonOf(process.ErrLost)}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if d := cmp.Diff(c.want, exitOf(c.exit)); d != "" {

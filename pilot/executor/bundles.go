@@ -137,7 +137,7 @@ func (s *bundles) add(end wire.TaskEnd, what taskResult) {
 	if what.dir != "" {
 		if err := b.take(what.dir, end.Index); err != nil {
 			s.log.Warn("results of a task lost", "task", end.Index, "error", err)
-			end.Exit = wire.Exit{Reason: wire.ExitLost, Text: wire.Reason("its results could not be kept: " + err.Error())}
+			end.Exit = wire.Exit{Reason: wire.ExitLost, Why: wire.Reason{Code: wire.ReasonResultsNotStored, Detail: wire.Text(err.Error())}}
 			disk.Remove(what.dir) //nolint:errcheck // the worker will tell, as it wants to make it anew
 		}
 	}
@@ -240,7 +240,7 @@ func (s *bundles) offer(b *bundle) {
 	s.log.Warn("results of tasks lost", "bundle", b.Seq, "error", err)
 	for i := range b.Ended {
 		if e := &b.Ended[i].Exit; e.Reason == wire.ExitProgram {
-			*e = wire.Exit{Reason: wire.ExitLost, Text: wire.Reason("its results could not be read: " + err.Error())}
+			*e = wire.Exit{Reason: wire.ExitLost, Why: wire.Reason{Code: wire.ReasonResultsUnreadable, Detail: wire.Text(err.Error())}}
 		}
 	}
 }

@@ -56,7 +56,7 @@ func FindEnvironment(ctx context.Context, rec *boot.Record, inJob bool) (*Enviro
 		}
 		env, err := s.shells.Environment(ctx, base)
 		if err != nil {
-			s.doubt = wire.Reason(fmt.Sprintf("it may lack what you have after logging in: %v", err))
+			s.doubt = wire.Text(fmt.Sprintf("it may lack what you have after logging in: %v", err))
 		}
 		s.env = env
 		if typed {
@@ -72,7 +72,7 @@ func FindEnvironment(ctx context.Context, rec *boot.Record, inJob bool) (*Enviro
 	env, err := s.shells.Setup(ctx, s.env, rec.Setup)
 	if err != nil {
 		s.End()
-		return nil, &boot.SetupError{At: rec.SetupAt, Err: err}
+		return nil, boot.SetupFailed(rec.SetupAt, err)
 	}
 	s.env = env
 	return s, nil
@@ -106,7 +106,7 @@ func (s *Environment) Check(ctx context.Context, programs []string) error {
 	}
 	for _, name := range programs {
 		if _, err := runtimes.FindProgram(name, s.getenv("PATH")); err != nil {
-			return &boot.MissingError{Program: name, Module: s.shells.ModuleWith(ctx, s.env, name)}
+			return boot.MissingProgram(name, s.shells.ModuleWith(ctx, s.env, name))
 		}
 	}
 	return nil

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 )
 
@@ -59,13 +60,9 @@ func TestSurroundings(t *testing.T) {
 	if err == nil {
 		t.Fatal("a line of setup that fails is no error")
 	}
-	for _, text := range []string{err.Error(), "zorilla-pilot: " + err.Error() + "\n"} {
-		if e, ok := boot.SetupErrorIn(text); !ok || e.Error() != err.Error() {
-			t.Errorf("%q is read as %v, %v", text, e, ok)
-		}
-	}
-	if !strings.Contains(err.Error(), "line 2 of setup (no-such-command)") || !strings.Contains(err.Error(), "sites.toml:7") {
-		t.Errorf("the error is %v", err)
+	r := wire.ReasonOf(err)
+	if r.Code != wire.ReasonSetupFailed || !strings.Contains(r.Detail, "no-such-command") || !strings.Contains(r.Detail, "sites.toml:7") {
+		t.Errorf("the reason is %v", r)
 	}
 }
 
@@ -84,9 +81,7 @@ func TestProgramsMissing(t *testing.T) {
 	if err == nil {
 		t.Fatal("a program that is nowhere was found")
 	}
-	for _, text := range []string{err.Error(), "zorilla-pilot: " + err.Error() + "\n"} {
-		if e, ok := boot.MissingErrorIn(text); !ok || e.Program != "no-such-program" {
-			t.Errorf("%q is read as %v, %v", text, e, ok)
-		}
+	if r := wire.ReasonOf(err); r.Code != wire.ReasonMissingProgram || r.Name != "no-such-program" {
+		t.Errorf("the reason is %v", r)
 	}
 }

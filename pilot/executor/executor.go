@@ -209,7 +209,7 @@ func (x *Executor) begin(ctx context.Context, fx core.Effects) {
 func (x *Executor) fetch(f core.Fetch, fetch func() error) {
 	text := ""
 	if err := fetch(); err != nil {
-		text = wire.Reason(err.Error())
+		text = wire.Text(err.Error())
 		x.Log.Warn("staging in failed", "job", f.Job.Short(), "error", err)
 	}
 	x.Agent.Do(func(now time.Duration, n *core.Node) { n.Fetched(now, f.Job, f.Root, text) })

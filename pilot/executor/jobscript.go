@@ -76,7 +76,7 @@ func (t *attempt) gpusWanted() int {
 // told to stop: its next attempt has its files.
 func (t *attempt) requeue(result *wire.Result) {
 	if t.script.Requeued() && result.Exit.Reason == wire.ExitProgram {
-		result.Exit = wire.Exit{Reason: wire.ExitDrained, Text: "the script has requeued itself"}
+		result.Exit = wire.Exit{Reason: wire.ExitDrained, Why: wire.Reason{Code: wire.ReasonScriptRequeued}}
 		result.Requeued = true
 	}
 }

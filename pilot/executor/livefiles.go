@@ -93,7 +93,7 @@ func (r *taskRunner) runFollowed(k task) (wire.Exit, error) {
 	}
 	defer f.Close()
 	if err = cmp.Or(err, f.Start(r.starting)); err != nil {
-		return wire.Exit{Reason: wire.ExitStagingFailed, Text: wire.Reason(err.Error())}, nil
+		return wire.Exit{Reason: wire.ExitStagingFailed, Why: wire.ReasonOf(err)}, nil
 	}
 	began := time.Now()
 	exit, err := r.runProgram(k)

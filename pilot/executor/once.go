@@ -294,7 +294,7 @@ func (o *once) ended(result *wire.Result) {
 	case o.released.Load():
 		result.Exit = wire.Exit{Reason: wire.ExitProgram}
 	case o.t.start.Key.Rank > 0 && result.Exit.Reason == wire.ExitProgram:
-		result.Exit = wire.Exit{Reason: wire.ExitLost, Text: cmp.Or(result.Exit.Text, "something has killed it")}
+		result.Exit = wire.Exit{Reason: wire.ExitLost, Why: cmp.Or(result.Exit.Why, wire.Reason{Code: wire.ReasonKilledByOther})}
 	case result.Exit.OK():
 		o.t.x.running.Go(o.release)
 	}

@@ -20,14 +20,14 @@ const PreemptionTime = 500 * time.Millisecond
 type Preemption struct {
 	once   sync.Once
 	given  chan struct{} // closed when reason is set
-	reason string
+	reason wire.Reason
 }
 
 // NewPreemption returns one that has not happened.
 func NewPreemption() *Preemption { return &Preemption{given: make(chan struct{})} }
 
 // Give records the preemption and its reason; the first one counts.
-func (n *Preemption) Give(reason string) {
+func (n *Preemption) Give(reason wire.Reason) {
 	n.once.Do(func() {
 		n.reason = reason
 		close(n.given)
@@ -56,7 +56,7 @@ func (n *Preemption) explain(ctx context.Context, e wire.Exit, ended time.Time, 
 	}
 	select {
 	case <-n.given:
-		e.Reason, e.Text = wire.ExitDrained, wire.Reason(n.reason)
+		e.Reason, e.Why = wire.ExitDrained, n.reason
 	default:
 	}
 	return e

@@ -24,7 +24,7 @@ func TestNotice(t *testing.T) {
 		return wire.Exit{Reason: wire.ExitProgram, Code: code, Signal: signal}
 	}
 	taken := func(code int32, signal uint8) wire.Exit {
-		return wire.Exit{Reason: wire.ExitDrained, Code: code, Signal: signal, Text: "told"}
+		return wire.Exit{Reason: wire.ExitDrained, Code: code, Signal: signal, Why: wire.Reason{Code: wire.ReasonSignal}}
 	}
 	for name, c := range map[string]struct {
 		given time.Duration // after the worker's end
@@ -53,7 +53,10 @@ func TestNotice(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				n := NewPreemption()
 				start := max(0, -c.given)
-				time.AfterFunc(start+c.given, func() { n.Give("told"); n.Give("told again") })
+				time.AfterFunc(start+c.given, func() {
+					n.Give(wire.Reason{Code: wire.ReasonSignal})
+					n.Give(wire.Reason{Code: wire.ReasonSecondSignal})
+				})
 				time.Sleep(start) // the bubble's clock
 				ended := time.Now()
 				time.Sleep(c.asked)

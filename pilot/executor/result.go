@@ -8,7 +8,6 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/zorilla-grid/zorilla/gat/bytesize"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/process"
 	"github.com/zorilla-grid/zorilla/staging"
@@ -73,7 +72,8 @@ const memoryNotWatched = "--memory chose its place only: on this system nothing 
 // exitWithin is exitOf for a program that may have a limit of memory.
 func exitWithin(p *wire.Program, e process.Exit) wire.Exit {
 	if p.Memory > 0 && e.OverMemory {
-		return wire.Exit{Reason: wire.ExitProgram, Signal: uint8(syscall.SIGKILL), Text: fmt.Sprintf("used %s of --memory %s", bytesize.FormatPrecise(e.Memory), strings.ReplaceAll(bytesize.FormatPrecise(p.Memory), " ", ""))}
+		why := wire.Reason{Code: wire.ReasonOverMemory, Number: e.Memory, Total: p.Memory}
+		return wire.Exit{Reason: wire.ExitProgram, Signal: uint8(syscall.SIGKILL), Why: why}
 	}
 	return exitOf(e)
 }
@@ -82,7 +82,7 @@ func exitWithin(p *wire.Program, e process.Exit) wire.Exit {
 func exitOf(e process.Exit) wire.Exit {
 	switch {
 	case e.Err != nil:
-		return wire.Exit{Reason: wire.ExitLost, Text: wire.Reason(e.Err.Error())}
+		return wire.Exit{Reason: wire.ExitLost, Why: wire.ReasonOf(e.Err)}
 	case e.Killed:
 		return wire.Exit{Reason: wire.ExitKilled, Code: int32(e.Code), Signal: signalNumber(e.Signal)}
 	case e.Signal != 0:

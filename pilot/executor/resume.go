@@ -46,7 +46,7 @@ func (t *attempt) resume() error {
 		dropped = append(dropped, f.Path)
 	}
 	if len(dropped) > 0 {
-		t.warnings = append(t.warnings, wire.Reason("saved links that lead out of its directory were not restored: "+strings.Join(dropped, ", ")))
+		t.warnings = append(t.warnings, wire.Text("saved links that lead out of its directory were not restored: "+strings.Join(dropped, ", ")))
 	}
 	return nil
 }

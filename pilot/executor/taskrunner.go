@@ -58,7 +58,7 @@ func (t *attempt) runTasks(id string) (wire.Result, error) {
 		if err != nil {
 			result := wire.Result{Exit: wire.Exit{Reason: wire.ExitKilled}}
 			if err == errReversePort {
-				result.Exit.Text = err.Error()
+				result.Exit.Why = wire.ReasonOf(err)
 			}
 			if t.start.Program.Memory > 0 && !process.HasMemoryWatch {
 				result.Warnings = append(result.Warnings, memoryNotWatched)
@@ -93,7 +93,7 @@ func (r *taskRunner) end(k task, exit wire.Exit, took time.Duration, err error) 
 		}
 	}
 	if exit = (wire.Exit{Reason: wire.ExitDrained}); !killed {
-		exit = wire.Exit{Reason: wire.ExitLost, Text: wire.Reason(err.Error())}
+		exit = wire.Exit{Reason: wire.ExitLost, Why: wire.ReasonOf(err)}
 	}
 	r.dropOutputs()
 	r.tasks.ended(k, exit, took, taskResult{})
@@ -148,10 +148,10 @@ func (r *taskRunner) run(k task) (wire.Exit, error) {
 	if k.inputs != nil {
 		err := k.inputs.lend(r.starting, k.index, r.space)
 		if _, ok := errors.AsType[refusal](err); ok {
-			return wire.Exit{Reason: wire.ExitProgram, Code: sweep.RefusalStatus, Text: wire.Reason(err.Error())}, nil
+			return wire.Exit{Reason: wire.ExitProgram, Code: sweep.RefusalStatus, Why: wire.ReasonOf(err)}, nil
 		}
 		if err != nil {
-			return wire.Exit{Reason: wire.ExitStagingFailed, Text: wire.Reason(err.Error())}, nil
+			return wire.Exit{Reason: wire.ExitStagingFailed, Why: wire.ReasonOf(err)}, nil
 		}
 	}
 	return r.runFollowed(k)
@@ -177,7 +177,7 @@ func (r *taskRunner) runProgram(k task) (wire.Exit, error) {
 func (r *taskRunner) runOnce(spec process.Spec) (wire.Exit, error) {
 	process, err := r.begin(spec)
 	if err != nil {
-		return wire.Exit{Reason: wire.ExitStartFailed, Text: wire.Reason(err.Error())}, nil
+		return wire.Exit{Reason: wire.ExitStartFailed, Why: wire.ReasonOf(err)}, nil
 	}
 	var late atomic.Bool
 	if limit := r.start.Program.Walltime; limit > 0 {
@@ -190,7 +190,7 @@ func (r *taskRunner) runOnce(spec process.Spec) (wire.Exit, error) {
 	}
 	exit := exitWithin(r.start.Program, end)
 	if late.Load() && end.Killed {
-		exit.Reason, exit.Text = wire.ExitLimit, "its wall time is over"
+		exit.Reason, exit.Why = wire.ExitLimit, wire.Reason{Code: wire.ReasonOverTime}
 	}
 	return exit, nil
 }

@@ -312,8 +312,8 @@ func TestTasksWithoutProgram(t *testing.T) {
 	s := newSweep(t, 1, nil, wire.Program{Argv: []string{"/bin/true"}}, &sweep.Task{Words: []sweep.Word{{At: 0, Text: "/no/such/program"}}}, &sweep.Task{})
 	s.give(false, 0, 2)
 	ends, places := s.ends(2)
-	if got, want := exits(ends), "0:start-failed:0 1:exited:0"; got != want || !strings.Contains(ends[0].Exit.Text, "/no/such/program") {
-		t.Errorf("tasks ended as %s (%s), want %s", got, ends[0].Exit.Text, want)
+	if got, want := exits(ends), "0:start-failed:0 1:exited:0"; got != want || !strings.Contains(ends[0].Exit.Why.Detail, "/no/such/program") {
+		t.Errorf("tasks ended as %s (%s), want %s", got, ends[0].Exit.Why, want)
 	}
 	if _, err := os.Stat(places[1]); err != nil {
 		t.Error(err)

@@ -70,7 +70,7 @@ func (s *stock) run(ctx context.Context) {
 		now := state{launcher: s.launcher()}
 		if err := s.fill(ctx); err != nil {
 			s.hub.log.Info("files for managing are missing", "job", s.job.Short(), "error", err)
-			now.trouble, again = wire.Reason(err.Error()), time.Now().Add(troublePause)
+			now.trouble, again = wire.Text(err.Error()), time.Now().Add(troublePause)
 		}
 		if s.appointment.Load().Mandate.Pilots > 0 && !s.hub.ordered.Load() && time.Since(began) < orderWait {
 			continue

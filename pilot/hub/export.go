@@ -67,11 +67,11 @@ func (x *Exports) Answer(ctx context.Context, m *wire.Export) *wire.Exported {
 		return new(wire.Exported)
 	}
 	if e.err != nil {
-		return &wire.Exported{Error: wire.Reason(e.err.Error())}
+		return &wire.Exported{Error: wire.Text(e.err.Error())}
 	}
 	p := x.node.Progress(m.Key)
 	a := &wire.Exported{Root: e.set.Root(), Times: e.set.Name().Times, Size: p.Size, Waiting: p.Waiting, Missing: p.Missing}
-	a.Outside = wire.Reason(strings.Join(e.set.Outside, ", "))
+	a.Outside = wire.Text(strings.Join(e.set.Outside, ", "))
 	for _, l := range p.Links[:min(len(p.Links), wire.MaxSiteLinks)] {
 		a.Links = append(a.Links, wire.SiteLink{To: l.To, From: wire.Traffic{Site: l.From, Content: l.Content, Bytes: l.Bytes}})
 	}

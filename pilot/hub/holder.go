@@ -85,7 +85,7 @@ func (k *Holder) Serve(ctx context.Context, s *transport.Stream, h *wire.Handove
 	answer := new(wire.Accepted)
 	if err := k.take(ctx, s, h); err != nil {
 		k.log.Warn("results not kept", "job", h.Job.Short(), "rank", h.Worker.Rank, "error", err)
-		answer.Error = wire.Reason(err.Error())
+		answer.Error = wire.Text(err.Error())
 	}
 	transport.Reply(s, answer)
 }

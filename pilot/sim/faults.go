@@ -48,7 +48,9 @@ func (w *world) fault() {
 	case 6: // a pilot's wall time is over
 		if s := w.anyPilot(); s != nil && w.leads(s.node) == nil {
 			w.logf("%s drains", s.name())
-			w.input(s.node, func(n *node) { n.core.Drain(w.local(n), "wall time", k.Between(0, 10*time.Second)) })
+			w.input(s.node, func(n *node) {
+				n.core.Drain(w.local(n), wire.Reason{Code: wire.ReasonWalltime}, k.Between(0, 10*time.Second))
+			})
 			k.After(k.Between(50*time.Second, 80*time.Second), func() { w.boot(s) })
 		}
 	case 7: // a machine stands still now and then
@@ -77,7 +79,7 @@ func (w *world) fault() {
 // told lets the launcher know that the process of a hub has ended: its login
 // session did.
 func (w *world) told(hub *node) {
-	w.input(w.home(), func(n *node) { n.core.Gone(w.local(n), hub.id, "its login session ended") })
+	w.input(w.home(), func(n *node) { n.core.Gone(w.local(n), hub.id, wire.Reason{Code: wire.ReasonKilled}) })
 }
 
 // cutSite lets nothing into a site or out of it for a time.
@@ -265,7 +267,7 @@ func (w *world) troubled(n *node) bool {
 }
 
 // checkDeath holds that nobody who is alive and can be reached is taken for dead.
-func (w *world) checkDeath(n *node, p wire.Peer, reason string) {
+func (w *world) checkDeath(n *node, p wire.Peer, reason wire.Reason) {
 	o := w.byID[p.ID]
 	if o != nil && !o.leaves {
 		w.deaths++

@@ -133,7 +133,9 @@ func (x *night) replace(n *node) {
 // wallTime ends a pilot as its queue does, which then starts the next one.
 func (x *night) wallTime(s *spot) {
 	x.logf("the wall time of %s ends", s.name())
-	x.input(s.node, func(n *node) { n.core.DrainBy(x.local(n), "walltime", time.Second, 5*time.Second) })
+	x.input(s.node, func(n *node) {
+		n.core.DrainBy(x.local(n), wire.Reason{Code: wire.ReasonWalltime}, time.Second, 5*time.Second)
+	})
 	x.k.After(8*time.Second, func() { x.boot(s) })
 }
 

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
@@ -119,7 +120,7 @@ func TestPilotsTakenForDead(t *testing.T) {
 	x := evening(t, nightLease)
 	for _, p := range x.pilots() {
 		p.spot.trouble = x.k.Now()
-		x.input(x.home(), func(n *node) { n.core.Gone(x.local(n), p.id, "it was silent") })
+		x.input(x.home(), func(n *node) { n.core.Gone(x.local(n), p.id, wire.Reason{Code: wire.ReasonSilent}) })
 	}
 	x.morning(t, eveningTasks)
 }

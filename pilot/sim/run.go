@@ -150,7 +150,7 @@ func (w *world) finish() {
 				}
 			}
 		}
-		w.input(home, func(n *node) { n.core.Retire(w.local(n), "", "the session ends") })
+		w.input(home, func(n *node) { n.core.Retire(w.local(n), "", wire.Reason{Code: wire.ReasonRunOver}) })
 		w.await(told, leaveTime)
 	}
 	if home.alive {

@@ -126,7 +126,7 @@ func (w *world) startWorker(n *node, s core.Start) {
 			return
 		}
 		if n.spot.bad {
-			w.end(n, p, wire.Exit{Reason: wire.ExitStartFailed, Text: "no java here"})
+			w.end(n, p, wire.Exit{Reason: wire.ExitStartFailed, Why: wire.ErrorReason("no java here")})
 			return
 		}
 		p.running = true
@@ -184,7 +184,7 @@ func (w *world) kill(n *node, x core.Kill) {
 	}
 	p.save = x.Save
 	w.k.After(w.k.Between(0, x.Grace)+w.late(n, time.Millisecond, 20*time.Millisecond), func() {
-		w.end(n, p, wire.Exit{Reason: wire.ExitKilled, Signal: 9, Text: x.Reason})
+		w.end(n, p, wire.Exit{Reason: wire.ExitKilled, Signal: 9, Why: x.Reason})
 	})
 }
 

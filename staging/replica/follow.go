@@ -380,7 +380,7 @@ func (f *Follower) sendLive(ctx context.Context) {
 }
 
 func (f *Follower) warning(flag string, err error) *wire.NewVersion {
-	return &wire.NewVersion{Job: f.Job, Of: f.Of, Warning: wire.Reason(flag + ": " + err.Error())}
+	return &wire.NewVersion{Job: f.Job, Of: f.Of, Warning: wire.Text(flag + ": " + err.Error())}
 }
 
 func (f *Follower) takeCheckpoints(ctx context.Context) {

@@ -214,7 +214,7 @@ func serve(ctx context.Context, s *transport.Stream, m wire.Message, answer Answ
 		return // an error reply would look like a refusal
 	}
 	if err != nil {
-		reply = wire.VersionReply{Error: wire.Reason(err.Error()), Unknown: errors.Is(err, ErrUnknownAttempt)}
+		reply = wire.VersionReply{Error: wire.Text(err.Error()), Unknown: errors.Is(err, ErrUnknownAttempt)}
 	}
 	transport.Reply(s, &reply)
 }

@@ -126,7 +126,7 @@ func (u *upload) send(ctx context.Context, n int) error {
 	for _, c := range u.pieces[n].chunks {
 		data, err := u.source.Blob(ctx, c.Digest, rest[:0:c.Size])
 		if err != nil {
-			return wire.WriteFrame(u.out, &wire.Piece{Piece: n, Error: wire.Reason(err.Error())})
+			return wire.WriteFrame(u.out, &wire.Piece{Piece: n, Error: wire.Text(err.Error())})
 		}
 		rest = rest[copy(rest[:c.Size], data):] // it is there already, unless the source has memory of its own
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/bytesize"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // PrinterOptions say what a printer shows and how.
@@ -230,7 +231,7 @@ func (p *printer) tell(e record.Event) string {
 		return p.tellSite(d, live)
 	case record.PilotChanged:
 		if p.o.Verbose {
-			return fmt.Sprintf("%s %s on %s: %s%s", d.Role, d.Name, d.Site, d.State, Because(d.Reason))
+			return fmt.Sprintf("%s %s on %s: %s%s", d.Role, d.Name, d.Site, d.State, format.Because(d.Reason))
 		}
 	case record.WorkerChanged:
 		return p.tellWorker(d)
@@ -272,7 +273,7 @@ func (p *printer) tellSite(d record.SiteChanged, live bool) string {
 	switch d.State {
 	case record.SiteFailed, record.SiteUnclean, record.SiteDetached:
 		reason := strings.TrimPrefix(d.Error, "site "+d.Site+": ")
-		text = fmt.Sprintf("site %s: %s%s", d.Site, d.State, Because(reason))
+		text = fmt.Sprintf("site %s: %s%s", d.Site, d.State, format.Because(reason))
 		if p.remember(reason) {
 			text = fmt.Sprintf("site %s: %s, for the same reason", d.Site, d.State)
 		}
@@ -315,7 +316,7 @@ func (p *printer) tellWorker(d record.WorkerChanged) string {
 		where = " on " + where
 	}
 	switch {
-	case d.State == record.WorkerDone && strings.HasPrefix(d.Reason, "used "): // more than a limit
+	case d.State == record.WorkerDone && d.Code == wire.ReasonOverMemory:
 		return fmt.Sprintf("worker %d %s", d.Rank, d.Reason)
 	case d.State == record.WorkerDone && d.Signal != "":
 		return fmt.Sprintf("worker %d%s: killed by %s", d.Rank, where, d.Signal)
@@ -329,9 +330,9 @@ func (p *printer) tellWorker(d record.WorkerChanged) string {
 		if p.remember(d.Reason) {
 			return fmt.Sprintf("worker %d%s: lost, for the same reason", d.Rank, where)
 		}
-		return fmt.Sprintf("worker %d%s: lost%s", d.Rank, where, Because(d.Reason))
+		return fmt.Sprintf("worker %d%s: lost%s", d.Rank, where, format.Because(d.Reason))
 	case p.o.Verbose:
-		return fmt.Sprintf("worker %d%s: %s%s", d.Rank, where, d.State, Because(d.Reason))
+		return fmt.Sprintf("worker %d%s: %s%s", d.Rank, where, d.State, format.Because(d.Reason))
 	}
 	return ""
 }
@@ -355,13 +356,6 @@ func (p *printer) tellEnd(d record.RunEnded) string {
 		text += "; results in " + ShortPath(d.Out)
 	}
 	return text
-}
-
-func Because(reason string) string {
-	if reason == "" {
-		return ""
-	}
-	return ": " + reason
 }
 
 // brokenPipe reports whether a write failed because nobody reads any more.

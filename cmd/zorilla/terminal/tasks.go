@@ -106,7 +106,7 @@ func (s *sweepPrinter) tell(e record.Event, verbose bool) []string {
 		if d.Done+d.Failed == 0 && !verbose {
 			return nil // nobody knows that they had ended
 		}
-		return []string{fmt.Sprintf("%d %s of %s run again%s", d.Tasks, format.Plural(d.Tasks, "task"), cmp.Or(d.Host, d.Site), Because(d.Reason))}
+		return []string{fmt.Sprintf("%d %s of %s run again%s", d.Tasks, format.Plural(d.Tasks, "task"), cmp.Or(d.Host, d.Site), format.Because(d.Reason))}
 	}
 	return nil
 }
@@ -140,13 +140,13 @@ func (s *sweepPrinter) ended(d record.TasksEnded, verbose bool) (lines []string)
 	for _, t := range d.Tasks {
 		if t.Exit == 0 {
 			if verbose {
-				lines = append(lines, fmt.Sprintf("task %d done at %s in %s%s", t.Task, d.Site, Seconds(t.Seconds), Because(t.Result)))
+				lines = append(lines, fmt.Sprintf("task %d done at %s in %s%s", t.Task, d.Site, Seconds(t.Seconds), format.Because(t.Result)))
 			}
 			continue
 		}
 		s.failures++
 		if s.failures <= maxFailures || verbose {
-			lines = append(lines, fmt.Sprintf("task %d failed at %s, exit %d%s", t.Task, d.Site, t.Exit, Because(t.Reason)))
+			lines = append(lines, fmt.Sprintf("task %d failed at %s, exit %d%s", t.Task, d.Site, t.Exit, format.Because(t.Reason)))
 		}
 		if s.failures == maxFailures+1 && !verbose {
 			lines = append(lines, "further failures are in the table only")
@@ -157,9 +157,8 @@ func (s *sweepPrinter) ended(d record.TasksEnded, verbose bool) (lines []string)
 
 // end returns the last lines about a sweep.
 func (s *sweepPrinter) end(st *record.TasksStatus, d record.RunEnded, run string) (lines []string) {
-	// How many have failed is told below; why no more are started is not.
-	if _, why, ok := strings.Cut(d.Error, " tasks failed, and "); ok {
-		lines = append(lines, why)
+	if d.Stopped != "" {
+		lines = append(lines, d.Stopped)
 	}
 	text := fmt.Sprintf("%d of %d %s done", st.Done, st.Tasks, format.Plural(st.Tasks, "task"))
 	if st.Failed > 0 {

@@ -122,7 +122,7 @@ func Waiting(s record.SiteChanged) string {
 	} else if s.Reason == "" {
 		return ""
 	}
-	return text + Because(FirstLine(s.Reason))
+	return text + format.Because(FirstLine(s.Reason))
 }
 
 // stateColour returns the terminal's code for a site's state.

@@ -15,6 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cloud/guest"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 const (
@@ -184,7 +185,7 @@ func (x *instance) serve(ctx context.Context) error {
 			}
 		case x.finish.Load():
 			host.Spare()
-			x.finish.Store(x.login.Tell(ctx, guest.FinishFile, guest.NotNeeded) != nil)
+			x.finish.Store(x.login.Tell(ctx, guest.FinishFile, string(wire.ReasonNotNeeded)) != nil)
 		}
 	}
 	return nil

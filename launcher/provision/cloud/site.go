@@ -19,7 +19,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision/cloud/guest"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
-	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/host/clock"
 )
 
@@ -223,18 +223,19 @@ func (s *Site) Abandon(err error) { s.tell(func(time.Time) { s.plan.Abandon(err)
 func (s *Site) PilotUp(id string) { s.tell(func(now time.Time) { s.plan.Joined(now, id) }) }
 
 // PilotDown takes the end of an instance's pilot.
-func (s *Site) PilotDown(id, reason string) {
-	switch reason {
-	case guest.TakenBack:
-		s.note("%s: %s", id, reason)
-	case guest.TrafficUsed:
-		s.warn(fmt.Sprintf(`%s: %s; traffic = "..." of the site sets another`, id, reason))
-	case guest.NotNeeded, "walltime", core.NoWork, core.LeaseOver:
+func (s *Site) PilotDown(id string, reason wire.Reason) {
+	text := format.Reason(reason)
+	switch reason.Code {
+	case wire.ReasonSpotReclaimed:
+		s.note("%s: %s", id, text)
+	case wire.ReasonTrafficUsed:
+		s.warn(fmt.Sprintf(`%s: %s; traffic = "..." of the site sets another`, id, text))
+	case wire.ReasonNotNeeded, wire.ReasonWalltime, wire.ReasonNoWork, wire.ReasonLeaseOver:
 	default:
-		s.tell(func(time.Time) { s.plan.Failed(id, "its pilot is gone: "+reason) })
+		s.tell(func(time.Time) { s.plan.Failed(id, "its pilot is gone: "+text) })
 		return
 	}
-	s.tell(func(now time.Time) { s.plan.Left(now, id, reason == guest.TakenBack) })
+	s.tell(func(now time.Time) { s.plan.Left(now, id, reason.Code == wire.ReasonSpotReclaimed) })
 }
 
 // Finish terminates all instances, removes everything else, and verifies that. The context of

@@ -138,7 +138,7 @@ func (j *Job) Refusals() (warnings []string) {
 	}
 	os.Remove(j.file(refusedName))
 	for line := range strings.Lines(string(text)) {
-		line = wire.Reason("refused: " + strings.TrimSpace(line))
+		line = wire.Text("refused: " + strings.TrimSpace(line))
 		if len(warnings) < maxRefusals && !slices.Contains(warnings, line) {
 			warnings = append(warnings, line)
 		}

@@ -1,7 +1,7 @@
 package job
 
 import (
-	"fmt"
+	"cmp"
 	"slices"
 	"time"
 
@@ -37,7 +37,7 @@ func (p *Primary) status(now time.Duration, m *member, s *wire.Status, fx *Effec
 	current := r.attempt == a.Attempt && r.node == m.id && r.state >= rankGranted && r.state <= rankExited
 	if !current {
 		if s.State != wire.WorkerGone {
-			p.stop(now, m, stop{Attempt: a, now: true, reason: "superseded"}, fx)
+			p.stop(now, m, stop{Attempt: a, now: true, reason: wire.Reason{Code: wire.ReasonSuperseded}}, fx)
 		}
 		return
 	}
@@ -48,17 +48,17 @@ func (p *Primary) status(now time.Duration, m *member, s *wire.Status, fx *Effec
 	switch s.State {
 	case wire.WorkerStaging:
 		r.state = rankStaging
-		p.update(fx, a.Rank, Staging, "")
+		p.update(fx, a.Rank, Staging, wire.Reason{})
 	case wire.WorkerRunning:
 		m.fails = 0
 		r.state, r.began = rankRunning, now
-		p.update(fx, a.Rank, Running, "")
+		p.update(fx, a.Rank, Running, wire.Reason{})
 		fx.Updates[len(fx.Updates)-1].PID = int(s.PID)
 	case wire.WorkerExited:
 		m.stops = slices.DeleteFunc(m.stops, func(x stop) bool { return x.Attempt == a && x.keep })
 		p.exited(now, m, a.Rank, s.Result, fx)
 	case wire.WorkerGone:
-		p.lost(now, a.Rank, wire.Exit{Reason: wire.ExitLost, Text: "the pilot does not know it"}, false, fx)
+		p.lost(now, a.Rank, wire.Exit{Reason: wire.ExitLost, Why: wire.Reason{Code: wire.ReasonUnknownAttempt}}, false, fx)
 	}
 }
 
@@ -74,21 +74,21 @@ func (p *Primary) exited(now time.Duration, m *member, i uint32, res *wire.Resul
 	switch {
 	case p.sweep != nil && p.stopping != nil:
 		p.leave(now, i, true, fx)
-		p.settle(i, false, "", fx)
+		p.settle(i, false, wire.Reason{}, fx)
 	case r.saving || res.Exit.Reason == wire.ExitLimit || p.stopping != nil || own && (res.Exit.OK() || int(r.retries) >= p.spec.Retries):
 		r.state = rankExited
-		p.update(fx, i, Exited, "")
+		p.update(fx, i, Exited, wire.Reason{})
 		fx.Collects = append(fx.Collects, Collect{wire.Key{Job: p.spec.ID, Rank: i, Attempt: r.attempt}, m.id, *res, r.saving})
 	case own:
 		r.retries++
-		p.update(fx, i, Failed, "")
+		p.update(fx, i, Failed, wire.Reason{})
 		p.leave(now, i, true, fx)
 		p.reopen(i)
 	default:
 		if res.Unfit != 0 {
 			p.shunUnfit(now, m, res, fx)
 		} else if res.Exit.Reason == wire.ExitStartFailed || res.Exit.Reason == wire.ExitStagingFailed {
-			p.failed(now, m, res.Exit.Text, fx)
+			p.failed(now, m, res.Exit.Why, fx)
 		}
 		count := res.Exit.Reason != wire.ExitDrained && res.Exit.Reason != wire.ExitLease && p.sweep == nil && res.Unfit == 0
 		if res.Exit.Reason == wire.ExitDrained && p.vain(i, res, true) {
@@ -129,11 +129,8 @@ func (p *Primary) lost(now time.Duration, i uint32, exit wire.Exit, count bool, 
 	if r.result == nil {
 		r.result = &wire.Result{Exit: exit}
 	}
-	why := exit.Text
-	if why == "" {
-		why = exit.Reason.String()
-	}
-	p.why = fmt.Sprintf("worker %d: %s", i, why)
+	why := cmp.Or(exit.Why, exit.Reason.Why())
+	p.why = wire.Reason{Code: wire.ReasonAttemptLost, Number: int64(i)}.Because(why)
 	p.update(fx, i, Lost, why)
 	p.leave(now, i, true, fx)
 	if count {

@@ -282,7 +282,7 @@ func (p *Primary) grantAll(now time.Duration, fx *Effects) {
 			r.state, r.confirmed, r.node, r.claim, r.result = rankGranted, false, c.m.id, c.seq, nil
 			c.m.live = insert(c.m.live, i)
 			p.live++
-			p.update(fx, i, Granted, "")
+			p.update(fx, i, Granted, wire.Reason{})
 			u := &fx.Updates[len(fx.Updates)-1]
 			u.From, u.Placement = r.from, p.placement(c.m)
 		}
@@ -387,7 +387,7 @@ func (p *Primary) Release(now time.Duration, from wire.NodeID, rel *wire.Release
 		return
 	}
 	m.earlyUntil = 0
-	why := cmp.Or(rel.Reason, "its claim was released")
+	why := cmp.Or(rel.Reason, wire.Reason{Code: wire.ReasonClaimReleased})
 	switch {
 	case rel.Ask:
 		p.giveUp(now, m, rel.Seq, fx)
@@ -402,7 +402,7 @@ func (p *Primary) Release(now time.Duration, from wire.NodeID, rel *wire.Release
 		p.unhold(now, m, rel.Seq)
 		for _, i := range slices.Clone(m.live) {
 			if r := &p.ranks[i]; r.claim == rel.Seq && !r.confirmed {
-				p.lost(now, i, wire.Exit{Reason: wire.ExitLost, Text: why}, false, fx)
+				p.lost(now, i, wire.Exit{Reason: wire.ExitLost, Why: why}, false, fx)
 			}
 		}
 	}
@@ -432,7 +432,7 @@ func (p *Primary) unhold(now time.Duration, m *member, seq uint64) bool {
 }
 
 // forgotten drops what a pilot had by claims up to seq.
-func (p *Primary) forgotten(now time.Duration, m *member, seq uint64, why string, fx *Effects) {
+func (p *Primary) forgotten(now time.Duration, m *member, seq uint64, why wire.Reason, fx *Effects) {
 	m.claims = slices.DeleteFunc(m.claims, func(h held) bool {
 		if h.seq <= seq {
 			p.untake(now, h)
@@ -442,7 +442,7 @@ func (p *Primary) forgotten(now time.Duration, m *member, seq uint64, why string
 	})
 	for _, i := range slices.Clone(m.live) {
 		if p.ranks[i].claim <= seq {
-			p.lost(now, i, wire.Exit{Reason: wire.ExitLost, Text: why}, false, fx)
+			p.lost(now, i, wire.Exit{Reason: wire.ExitLost, Why: why}, false, fx)
 		}
 	}
 }

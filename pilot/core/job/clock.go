@@ -1,7 +1,6 @@
 package job
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
@@ -84,7 +83,7 @@ func (p *Primary) Tick(now time.Duration, fx *Effects) {
 		case p.end != nil && now >= p.endedAt+p.spec.Lease:
 			m.involved = false
 		case p.busy(m) && now >= p.patience(m):
-			p.PilotDown(now, m.id, fmt.Sprintf("nothing heard of its node for %v", p.spec.Lease), fx)
+			p.PilotDown(now, m.id, wire.Reason{Code: wire.ReasonPilotSilent, Time: p.spec.Lease}, fx)
 		case p.deaf(now, m):
 			p.refused(now, m, fx)
 		default:
@@ -135,12 +134,12 @@ func (p *Primary) unconfirmed(m *member) bool {
 
 // refused takes back what a pilot does not tell of, and shuns it.
 func (p *Primary) refused(now time.Duration, m *member, fx *Effects) {
-	const why = "it does not answer its grants"
+	why := wire.Reason{Code: wire.ReasonGrantIgnored}
 	m.fails = max(m.fails, ShunAfter)
 	p.failed(now, m, why, fx)
 	for _, i := range slices.Clone(m.live) {
 		if !p.ranks[i].confirmed {
-			p.lost(now, i, wire.Exit{Reason: wire.ExitLost, Text: why}, false, fx)
+			p.lost(now, i, wire.Exit{Reason: wire.ExitLost, Why: why}, false, fx)
 		}
 	}
 	p.changed(now)

@@ -41,7 +41,7 @@ type Start struct {
 type Kill struct {
 	Key    wire.Key
 	Grace  time.Duration // from the polite signal to the other one
-	Reason string
+	Reason wire.Reason
 	Save   bool // all that it has changed is wanted, for its next attempt
 }
 
@@ -71,7 +71,7 @@ type Update struct {
 	PID    int         // while it runs
 	Result wire.Result // from Exited on
 	From   wire.From   // when Granted: what it goes on from, see [Start]
-	Reason string      // of a loss, or why not everything came home, for people
+	Reason wire.Reason // why the attempt was lost or stopped, or why output files are missing
 
 	Placement Placement // when Granted
 }
@@ -79,14 +79,14 @@ type Update struct {
 // End says how a job ended.
 type End struct {
 	Outcome Outcome
-	Exit    int    // exit status for the user
-	Reason  string // for people; empty when all went well
+	Exit    int         // exit status for the user
+	Reason  wire.Reason // zero if the job succeeded
 }
 
 // Shunned tells that a job takes no more claims of a pilot.
 type Shunned struct {
 	Node   wire.NodeID
-	Reason string
+	Reason wire.Reason
 }
 
 // Dispersed tells that a gang has let go of what was held for it.

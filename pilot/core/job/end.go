@@ -1,7 +1,7 @@
 package job
 
 import (
-	"fmt"
+	"cmp"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -54,7 +54,8 @@ func (p *Primary) halt(now time.Duration, end End, fx *Effects) {
 		return
 	}
 	p.stopping = &end
-	p.sweeping(now, fx, func(d *sweep.Dispatcher, _ *sweep.Effects) { d.Stop(string(end.Outcome)) })
+	reason := wire.Reason{Code: wire.ReasonJobEnded, Name: string(end.Outcome)}
+	p.sweeping(now, fx, func(d *sweep.Dispatcher, _ *sweep.Effects) { d.Stop(reason) })
 	grace := p.spec.Program.KillGrace
 	if grace == 0 {
 		grace = DefaultKillGrace
@@ -72,7 +73,7 @@ func (p *Primary) halt(now time.Duration, end End, fx *Effects) {
 		m.claims = nil
 		for _, i := range m.live {
 			if r := &p.ranks[i]; r.state < rankExited {
-				p.stop(now, m, stop{Attempt: wire.Attempt{Rank: i, Attempt: r.attempt}, keep: true, reason: string(end.Outcome)}, fx)
+				p.stop(now, m, stop{Attempt: wire.Attempt{Rank: i, Attempt: r.attempt}, keep: true, reason: reason}, fx)
 			}
 		}
 	}
@@ -106,7 +107,7 @@ func (p *Primary) close(now time.Duration, fx *Effects) {
 		for _, i := range m.live {
 			p.ranks[i].state = rankStopped
 			p.live--
-			p.update(fx, i, Stopped, "")
+			p.update(fx, i, Stopped, wire.Reason{})
 		}
 		m.claims, m.live, m.stops = nil, nil, nil
 		if m.involved {
@@ -122,21 +123,19 @@ func (p *Primary) close(now time.Duration, fx *Effects) {
 // verdict is the outcome of a job whose ranks have all come to an end.
 func (p *Primary) verdict() *End {
 	status, failures, done := 0, 0, 0
-	away, limit := "", ""
+	var away, limit wire.Reason
 	for i := range p.ranks {
 		r := &p.ranks[i]
-		if limit == "" {
-			limit = r.limit
-		}
+		limit = cmp.Or(limit, r.limit)
 		if r.state != rankDone {
-			if away == "" && r.away != "" {
-				away = fmt.Sprintf("worker %d is lost: %s", i, r.away)
+			if away.IsZero() && !r.away.IsZero() {
+				away = wire.Reason{Code: wire.ReasonWorkerLost, Number: int64(i)}.Because(r.away)
 			}
 			continue
 		}
 		done++
-		if away == "" && r.away != "" {
-			away = fmt.Sprintf("not all that worker %d left is here: %s", i, r.away)
+		if away.IsZero() && !r.away.IsZero() {
+			away = wire.Reason{Code: wire.ReasonOutputIncomplete, Number: int64(i)}.Because(r.away)
 		}
 		if r.result.Exit.OK() {
 			continue
@@ -155,18 +154,15 @@ func (p *Primary) verdict() *End {
 		failures++
 	}
 	switch {
-	case limit != "":
+	case !limit.IsZero():
 		return &End{Outcome: Limit, Exit: ExitLimit, Reason: limit}
 	case done == 0, p.runsOnce() && done < len(p.ranks):
 		return &End{Outcome: Sites, Exit: ExitSites, Reason: p.why}
 	case failures > 0:
-		workers := "workers"
-		if done == 1 {
-			workers = "worker"
-		}
-		return &End{Outcome: App, Exit: status, Reason: fmt.Sprintf("%d of %d %s failed", failures, done, workers)}
+		reason := wire.Reason{Code: wire.ReasonWorkersFailed, Number: int64(failures), Total: int64(done)}
+		return &End{Outcome: App, Exit: status, Reason: reason}
 	}
-	if away != "" {
+	if !away.IsZero() {
 		return &End{Outcome: Sites, Exit: ExitSites, Reason: away}
 	}
 	return &End{Outcome: OK}

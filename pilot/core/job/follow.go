@@ -111,7 +111,7 @@ func (c *Pilot) Follow(now time.Duration, l Leader, ad *wire.Advert, fx *Effects
 		if w.Rank = noRank; w.state < wire.WorkerExited && w.killed == 0 {
 			c.offered = append(c.offered, w)
 		} else {
-			c.end(now, w, true, wire.ExitKilled, w.grace, "", fx)
+			c.end(now, w, true, wire.ExitKilled, w.grace, wire.Reason{}, fx)
 		}
 	}
 	fx.PrimaryChanges = append(fx.PrimaryChanges, PrimaryChange{c.job, c.primary, c.launcher})
@@ -141,7 +141,7 @@ func (c *Pilot) Rejoined(now time.Duration, m *wire.Rejoined, fx *Effects) {
 		case i < len(m.Workers):
 			fx.send(c.primary, c.gone(m.Workers[i]))
 		case here:
-			c.end(now, w, true, wire.ExitKilled, c.grace(), "the job has enough workers", fx)
+			c.end(now, w, true, wire.ExitKilled, c.grace(), wire.Reason{Code: wire.ReasonEnoughWorkers}, fx)
 		}
 	}
 	c.offered = nil

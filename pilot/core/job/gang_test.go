@@ -85,9 +85,9 @@ func TestIdleCores(t *testing.T) {
 	})
 	claim(p, 0, 1, 2, fx)
 	claim(p, 10*time.Second, 2, 1, fx)
-	p.PilotDown(20*time.Second, node(1), "gone", fx)
+	p.PilotDown(20*time.Second, node(1), wire.Reason{Code: wire.ReasonKilled}, fx)
 	p.Release(25*time.Second, node(2), &wire.Release{Job: id, Epoch: 1, Seq: 1}, fx)
-	p.PilotDown(99*time.Second, node(2), "gone", fx)
+	p.PilotDown(99*time.Second, node(2), wire.Reason{Code: wire.ReasonKilled}, fx)
 	if got, want := p.Counts().Idle, (20*32+15*2)*time.Second; got != time.Duration(want) {
 		t.Errorf("cores were idle for %v in all, want %v", got, time.Duration(want))
 	}
@@ -189,7 +189,7 @@ func TestManyDeaths(t *testing.T) {
 	for i := range 11 {
 		dead = append(dead, node(3*i))
 	}
-	p.PilotsDown(time.Minute, append(dead, node(1000)), "the cluster is gone", fx)
+	p.PilotsDown(time.Minute, append(dead, node(1000)), wire.Reason{Code: wire.ReasonKilled}, fx)
 	if c := p.Counts(); c.Live != 29 || c.Open != 11 || len(fx.Updates) != 11 {
 		t.Errorf("%+v, %d updates", c, len(fx.Updates))
 	}
@@ -206,8 +206,8 @@ func TestManyDeaths(t *testing.T) {
 func TestDeadCalls(t *testing.T) {
 	p, fx := gather(t, spec(2))
 	claim(p, 0, 1, 2, fx)
-	p.PilotDown(time.Second, node(1), "nothing heard", fx)
-	p.PilotDown(time.Second, node(1), "nothing heard", fx)
+	p.PilotDown(time.Second, node(1), wire.Reason{Code: wire.ReasonPilotSilent}, fx)
+	p.PilotDown(time.Second, node(1), wire.Reason{Code: wire.ReasonPilotSilent}, fx)
 	*fx = job.Effects{}
 	p.Ack(2*time.Second, node(1), &wire.Ack{Job: id, Of: wire.KindRenew, Before: 9}, fx)
 	p.Release(2*time.Second, node(1), &wire.Release{Job: id, Seq: 9, All: true}, fx)

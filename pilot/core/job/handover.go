@@ -149,5 +149,5 @@ func (p *Primary) move(now time.Duration, m *member, s *wire.Status, fx *Effects
 	m.live = insert(m.live, s.Attempt.Rank)
 	m.renewAt = now
 	r.node, r.claim, r.confirmed = m.id, 0, true // it has no claim there
-	p.update(fx, s.Attempt.Rank, HeldByHub, "")
+	p.update(fx, s.Attempt.Rank, HeldByHub, wire.Reason{})
 }

@@ -12,7 +12,7 @@ func (p *Primary) Remaining() int {
 		return 0
 	}
 	if p.sweep != nil {
-		if p.sweep.Stopped() != "" {
+		if !p.sweep.Stopped().IsZero() {
 			return 0
 		}
 		s := p.sweep.Summary()

@@ -115,7 +115,7 @@ func (p *Primary) Rejoin(now time.Duration, from wire.NodeID, site string, r *wi
 	}
 	if news {
 		m.gone = true // the node has dropped its old ranks, and needs no Stop
-		p.dismiss(now, m, "it has another rank now", fx)
+		p.dismiss(now, m, wire.Reason{Code: wire.ReasonRankChanged}, fx)
 		m.gone, m.stops, m.adopted = false, nil, nil
 		m.site, m.involved, m.claim = site, true, max(m.claim, r.Claim, 1)
 		if !m.shunned {
@@ -136,7 +136,7 @@ func (p *Primary) adoptWorkers(m *member, claim uint64, n int, fx *Effects) {
 		m.live = insert(m.live, i)
 		m.adopted = append(m.adopted, wire.Attempt{Rank: i, Attempt: r.attempt})
 		p.live++
-		p.update(fx, i, Granted, "")
+		p.update(fx, i, Granted, wire.Reason{})
 	}
 	p.open = slices.Delete(p.open, 0, n)
 }

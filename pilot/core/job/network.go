@@ -49,7 +49,7 @@ func (p *Primary) unreachable(now time.Duration, m *member, fx *Effects) time.Du
 }
 
 func (p *Primary) shunForNetwork(now time.Duration, m *member, fx *Effects) {
-	p.why = "a job cannot have a network of its own there (" + m.noNetwork + "); if the workers do not talk to each other, give --network host"
+	p.why = wire.Reason{Code: wire.ReasonNoNetwork, Detail: m.noNetwork}
 	p.shun(now, m, p.why, fx)
 }
 

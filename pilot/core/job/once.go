@@ -27,7 +27,7 @@ func (p *Primary) onceExited(now time.Duration, m *member, i uint32, fx *Effects
 	case i > 0 || exit.Reason != wire.ExitProgram && exit.Reason != wire.ExitLimit:
 		return false
 	case exit.Reason == wire.ExitProgram && !exit.OK() && p.mayRestart() && p.retry():
-		p.update(fx, i, Failed, "")
+		p.update(fx, i, Failed, wire.Reason{})
 		p.leave(now, i, true, fx)
 		p.reopen(i)
 		p.restart(now, fx)
@@ -36,19 +36,19 @@ func (p *Primary) onceExited(now time.Duration, m *member, i uint32, fx *Effects
 		p.haltAt = 0
 		for other, r := range p.ranks {
 			if m := p.pilots[r.node]; other > 0 && m != nil && r.state < rankExited {
-				p.stop(now, m, stop{Attempt: wire.Attempt{Rank: uint32(other), Attempt: r.attempt}, keep: true, reason: "the command has ended"}, fx)
+				p.stop(now, m, stop{Attempt: wire.Attempt{Rank: uint32(other), Attempt: r.attempt}, keep: true, reason: wire.Reason{Code: wire.ReasonCommandEnded}}, fx)
 			}
 		}
 	}
 	r.state = rankExited
-	p.update(fx, i, Exited, "")
+	p.update(fx, i, Exited, wire.Reason{})
 	fx.Collects = append(fx.Collects, Collect{wire.Key{Job: p.spec.ID, Rank: i, Attempt: r.attempt}, m.id, *r.result, false})
 	return true
 }
 
 // onceLost follows the loss of an attempt, which has left its pilot. Before the program has begun that
 // costs no retry.
-func (p *Primary) onceLost(now time.Duration, i uint32, why string, fx *Effects) {
+func (p *Primary) onceLost(now time.Duration, i uint32, why wire.Reason, fx *Effects) {
 	r := &p.ranks[i]
 	free := p.ranks[0].state < rankRunning || r.result.Requeued
 	r.state = rankOpen
@@ -61,7 +61,7 @@ func (p *Primary) onceLost(now time.Duration, i uint32, why string, fx *Effects)
 	p.left--
 	switch first := p.ranks[0].state; {
 	case r.result.Whole:
-		p.halt(now, End{Outcome: Limit, Exit: ExitLimit, Reason: "the wall time of its pilots has ended the job; give it more, or start it again with --retries and --checkpoint"}, fx)
+		p.halt(now, End{Outcome: Limit, Exit: ExitLimit, Reason: wire.Reason{Code: wire.ReasonPilotsExpired}}, fx)
 	case i == 0 || first < rankRunning:
 		p.halt(now, End{Outcome: Sites, Exit: ExitSites, Reason: p.why}, fx)
 	case first == rankRunning && p.haltAt == 0:
@@ -86,7 +86,7 @@ func (p *Primary) restart(now time.Duration, fx *Effects) {
 	for i := range uint32(len(p.ranks)) {
 		if r := &p.ranks[i]; r.state != rankOpen {
 			r.saving = false
-			p.update(fx, i, Stopped, "all workers start again")
+			p.update(fx, i, Stopped, wire.Reason{Code: wire.ReasonGangRestart})
 			p.leave(now, i, true, fx)
 			p.reopen(i)
 		}

@@ -61,7 +61,7 @@ func TestOnce(t *testing.T) {
 			case step == "wait":
 				p.Tick(11*time.Second, &fx)
 			case step[0] == '-':
-				p.PilotDown(1, wire.NodeID{step[1], step[2]}, "dead", &fx)
+				p.PilotDown(1, wire.NodeID{step[1], step[2]}, wire.Reason{Code: wire.ReasonKilled}, &fx)
 			case step[1:] == ":run":
 				report(0, wire.WorkerRunning, nil)
 			case step[1] == ':':

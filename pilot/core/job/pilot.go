@@ -61,7 +61,7 @@ type worker struct {
 	changed uint64
 
 	killed  wire.ExitReason // why we killed it; 0 means that we did not
-	why     string          // the same for people
+	why     wire.Reason     // the exact reason
 	grace   time.Duration
 	discard bool // goes with its end
 
@@ -118,7 +118,7 @@ func (c *Pilot) alone(now time.Duration, fx *Effects) {
 	c.queueing(fx, func(sx *sweep.Effects) { c.queue.Recall(sx) })
 	for _, w := range slices.Clone(c.workers) {
 		if w.state < wire.WorkerExited {
-			c.end(now, w, true, wire.ExitLease, 0, wire.ExitLease.String(), fx)
+			c.end(now, w, true, wire.ExitLease, 0, wire.ExitLease.Why(), fx)
 		}
 	}
 }
@@ -194,7 +194,7 @@ func (c *Pilot) Grant(now time.Duration, g *wire.Grant, slots [][]int, fx *Effec
 func (c *Pilot) supersede(now time.Duration, a wire.Attempt, fx *Effects) {
 	for _, w := range slices.Clone(c.workers) {
 		if w.Rank == a.Rank && w.Attempt.Attempt < a.Attempt {
-			c.end(now, w, true, wire.ExitKilled, 0, "superseded", fx)
+			c.end(now, w, true, wire.ExitKilled, 0, wire.Reason{Code: wire.ReasonSuperseded}, fx)
 		}
 	}
 }
@@ -247,7 +247,7 @@ func (c *Pilot) Fetched(now time.Duration, root wire.Digest, err string, fx *Eff
 	c.files = filesNone
 	for _, w := range slices.Clone(c.workers) {
 		if !w.started && w.state < wire.WorkerExited {
-			c.exited(w, wire.Result{Exit: wire.Exit{Reason: wire.ExitStagingFailed, Text: err}}, fx)
+			c.exited(w, wire.Result{Exit: wire.Exit{Reason: wire.ExitStagingFailed, Why: wire.ErrorReason(err)}}, fx)
 		}
 	}
 	c.report(now, fx)
@@ -273,7 +273,7 @@ func (c *Pilot) Exited(now time.Duration, key wire.Key, r wire.Result, fx *Effec
 	}
 	if w.killed != 0 && r.Exit.Reason == wire.ExitKilled {
 		r.Exit.Reason = w.killed
-		r.Exit.Text = cmp.Or(r.Exit.Text, w.why)
+		r.Exit.Why = cmp.Or(r.Exit.Why, w.why)
 	}
 	w.ended = now
 	c.exited(w, r, fx)
@@ -322,7 +322,7 @@ func (c *Pilot) Tick(now time.Duration, fx *Effects) {
 	for _, w := range c.workers {
 		if w.ends != 0 && now >= w.ends {
 			w.ends = 0
-			c.end(now, w, false, wire.ExitLimit, c.grace(), "its wall time is over", fx)
+			c.end(now, w, false, wire.ExitLimit, c.grace(), wire.Reason{Code: wire.ReasonOverTime}, fx)
 		}
 	}
 	c.queueing(fx, func(sx *sweep.Effects) { c.queue.Tick(now, sx) })

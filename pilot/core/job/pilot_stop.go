@@ -41,13 +41,13 @@ func (c *Pilot) Close(now time.Duration, why wire.ExitReason, fx *Effects) {
 		return
 	}
 	for _, w := range slices.Clone(c.workers) {
-		c.end(now, w, true, why, 0, why.String(), fx)
+		c.end(now, w, true, why, 0, why.Why(), fx)
 	}
 }
 
 // Drain ends the workers that run, for the pilot leaves. They have a grace, or when
 // that is 0 the program's own, to save what they have.
-func (c *Pilot) Drain(now time.Duration, reason string, grace time.Duration, fx *Effects) {
+func (c *Pilot) Drain(now time.Duration, reason wire.Reason, grace time.Duration, fx *Effects) {
 	c.Recall(fx)
 	for _, w := range slices.Clone(c.workers) {
 		if w.state < wire.WorkerExited {
@@ -58,7 +58,7 @@ func (c *Pilot) Drain(now time.Duration, reason string, grace time.Duration, fx 
 }
 
 // end ends a worker in whatever state it is.
-func (c *Pilot) end(now time.Duration, w *worker, discard bool, why wire.ExitReason, grace time.Duration, reason string, fx *Effects) {
+func (c *Pilot) end(now time.Duration, w *worker, discard bool, why wire.ExitReason, grace time.Duration, reason wire.Reason, fx *Effects) {
 	w.discard = w.discard || discard
 	switch {
 	case w.state >= wire.WorkerExited:
@@ -66,13 +66,13 @@ func (c *Pilot) end(now time.Duration, w *worker, discard bool, why wire.ExitRea
 			c.remove(w, fx)
 		}
 	case !w.started:
-		c.exited(w, wire.Result{Exit: wire.Exit{Reason: why, Text: reason}}, fx)
+		c.exited(w, wire.Result{Exit: wire.Exit{Reason: why, Why: reason}}, fx)
 	case w.killed == 0 || grace < w.grace:
 		if w.killed == 0 {
 			w.killed, w.why = why, reason
 		}
 		w.grace = grace
-		fx.Kills = append(fx.Kills, Kill{c.key(w), grace, cmp.Or(reason, why.String()), why == wire.ExitDrained && !w.discard})
+		fx.Kills = append(fx.Kills, Kill{c.key(w), grace, cmp.Or(reason, why.Why()), why == wire.ExitDrained && !w.discard})
 	}
 }
 

@@ -93,15 +93,15 @@ type Primary struct {
 	refloods int
 	stuckAt  time.Duration // 0: not stuck
 
-	unfit  map[string]string // sites that get no workers, and why
-	haltAt time.Duration     // see [Primary.onceLost]; 0: never
+	unfit  map[string]wire.Reason // sites that get no workers, and why
+	haltAt time.Duration          // see [Primary.onceLost]; 0: never
 
 	starved  bool // no more pilots come: the sweep ends when the results that there are have come
 	stopping *End
 	deadline time.Duration
 	end      *End
 	endedAt  time.Duration
-	why      string // the latest failure, for people
+	why      wire.Reason // the latest failure
 }
 
 type rankState uint8
@@ -127,7 +127,7 @@ type rank struct {
 	site      string // of the newest attempt
 	claim     uint64
 	result    *wire.Result
-	away      string // why not all it left is at home
+	away      wire.Reason // why not all it left is at home
 
 	began  time.Duration // when its process ran
 	saving bool          // it was told to stop: what it changed is on its way here
@@ -135,8 +135,8 @@ type rank struct {
 	wholes int           // attempts that a pilot's wall time ended
 	moves  int           // attempts that began anew because the saved files were from another site
 
-	fruitless int    // of them, the last ones in a row, of which the next had no use
-	limit     string // why it is not started again, by a limit
+	fruitless int         // of them, the last ones in a row, of which the next had no use
+	limit     wire.Reason // why it is not started again, by a limit
 }
 
 // member is a pilot, as one job's primary knows it.
@@ -179,7 +179,7 @@ type held struct {
 type stop struct {
 	wire.Attempt
 	keep, now bool
-	reason    string
+	reason    wire.Reason
 }
 
 // NewPrimary returns the primary of a new job. Order is the job's age, see
@@ -249,7 +249,7 @@ func (p *Primary) repeat(now time.Duration, m *member) {
 	m.due = now + m.backoff
 }
 
-func (p *Primary) update(fx *Effects, i uint32, c Change, reason string) {
+func (p *Primary) update(fx *Effects, i uint32, c Change, reason wire.Reason) {
 	r := &p.ranks[i]
 	u := Update{Key: wire.Key{Job: p.spec.ID, Rank: i, Attempt: r.attempt}, Change: c, Node: r.node, Reason: reason}
 	if r.result != nil {
@@ -271,13 +271,13 @@ func (p *Primary) PilotUp(now time.Duration, id wire.NodeID, fx *Effects) {
 }
 
 // PilotDown tells that a pilot is no more: its attempts are lost.
-func (p *Primary) PilotDown(now time.Duration, id wire.NodeID, reason string, fx *Effects) {
+func (p *Primary) PilotDown(now time.Duration, id wire.NodeID, reason wire.Reason, fx *Effects) {
 	p.PilotsDown(now, []wire.NodeID{id}, reason, fx)
 }
 
 // PilotsDown tells that pilots are no more, all at once: it is one change to
 // the job, and one new advert asks for what they had.
-func (p *Primary) PilotsDown(now time.Duration, ids []wire.NodeID, reason string, fx *Effects) {
+func (p *Primary) PilotsDown(now time.Duration, ids []wire.NodeID, reason wire.Reason, fx *Effects) {
 	some := false
 	for _, id := range ids {
 		if m := p.pilots[id]; m != nil {
@@ -291,14 +291,14 @@ func (p *Primary) PilotsDown(now time.Duration, ids []wire.NodeID, reason string
 	}
 }
 
-func (p *Primary) down(now time.Duration, m *member, reason string, fx *Effects) {
+func (p *Primary) down(now time.Duration, m *member, reason wire.Reason, fx *Effects) {
 	for _, h := range m.claims {
 		p.untake(now, h)
 	}
 	m.claims, m.stops = nil, nil
 	m.gone = true
 	for _, i := range slices.Clone(m.live) {
-		p.lost(now, i, wire.Exit{Reason: wire.ExitLost, Text: reason}, false, fx)
+		p.lost(now, i, wire.Exit{Reason: wire.ExitLost, Why: reason}, false, fx)
 	}
 	p.sweeping(now, fx, func(d *sweep.Dispatcher, _ *sweep.Effects) { d.Lost(m.id) })
 	m.gone = false
@@ -316,7 +316,7 @@ func (p *Primary) Ack(now time.Duration, from wire.NodeID, a *wire.Ack, fx *Effe
 	case a.Of == wire.KindClosed && p.end != nil:
 		m.involved = false
 	case a.Of == wire.KindRenew && p.end == nil && a.Before > 1:
-		p.forgotten(now, m, a.Before-1, "its pilot has forgotten it", fx)
+		p.forgotten(now, m, a.Before-1, wire.Reason{Code: wire.ReasonClaimForgotten}, fx)
 		p.changed(now)
 		p.finish(now, fx)
 	}

@@ -103,7 +103,7 @@ func TestCancelBound(t *testing.T) {
 // Stop and counts for nothing.
 func TestOldAttempt(t *testing.T) {
 	p, fx := start(t, spec(1))
-	p.PilotDown(time.Second, pilot, "gone", fx)
+	p.PilotDown(time.Second, pilot, wire.Reason{Code: wire.ReasonKilled}, fx)
 	other := wire.NodeID{9}
 	p.Claim(2*time.Second, other, "site", &wire.Claim{Job: id, Seq: 1, Workers: 1}, fx)
 	*fx = job.Effects{}
@@ -131,11 +131,11 @@ func TestEndless(t *testing.T) {
 			t.Fatalf("%d attempts", attempt)
 		}
 		n := wire.NodeID{2, byte(attempt)}
-		p.Report(now, lastGranted(t, fx), &wire.Report{Job: id, Seq: 1, Workers: []wire.Status{status(0, attempt, wire.Exit{Reason: wire.ExitKilled, Text: "over its memory"})}}, fx)
+		p.Report(now, lastGranted(t, fx), &wire.Report{Job: id, Seq: 1, Workers: []wire.Status{status(0, attempt, wire.Exit{Reason: wire.ExitKilled, Why: wire.Reason{Code: wire.ReasonOverMemory}})}}, fx)
 		now += time.Second
 		p.Claim(now, n, "site", &wire.Claim{Job: id, Seq: 1, Workers: 1}, fx)
 	}
-	if end := p.Ended(); end.Outcome != job.Sites || end.Exit != job.ExitSites || end.Reason == "" {
+	if end := p.Ended(); end.Outcome != job.Sites || end.Exit != job.ExitSites || end.Reason.Code != wire.ReasonAttemptLost {
 		t.Errorf("ended %+v", end)
 	}
 }

@@ -1,7 +1,6 @@
 package job
 
 import (
-	"fmt"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -22,10 +21,10 @@ func (p *Primary) Collected(now time.Duration, key wire.Key, err string, fx *Eff
 		p.saved(now, key.Rank, err, fx)
 	} else if err != "" && p.stopping == nil {
 		r.result = nil
-		p.lost(now, key.Rank, wire.Exit{Reason: wire.ExitLost, Text: "collect outputs: " + err}, true, fx)
+		p.lost(now, key.Rank, wire.Exit{Reason: wire.ExitLost, Why: wire.Reason{Code: wire.ReasonCollectFailed, Detail: err}}, true, fx)
 	} else {
 		p.leave(now, key.Rank, true, fx)
-		p.settle(key.Rank, err == "", err, fx)
+		p.settle(key.Rank, err == "", wire.ErrorReason(err), fx)
 	}
 	p.changed(now)
 	p.finish(now, fx)
@@ -33,7 +32,7 @@ func (p *Primary) Collected(now time.Duration, key wire.Key, err string, fx *Eff
 
 // Stay reports that the launcher could not store all results of an attempt, and why. The shell
 // has already asked the holder to park them, see [wire.Stay]. The program does not run again.
-func (p *Primary) Stay(now time.Duration, key wire.Key, why string, fx *Effects) {
+func (p *Primary) Stay(now time.Duration, key wire.Key, why wire.Reason, fx *Effects) {
 	if int(key.Rank) >= len(p.ranks) {
 		return
 	}
@@ -50,7 +49,7 @@ func (p *Primary) Stay(now time.Duration, key wire.Key, why string, fx *Effects)
 
 // settle ends a rank whose program has ended by itself or, when it was stopped or
 // its files were lost, by our doing.
-func (p *Primary) settle(i uint32, known bool, reason string, fx *Effects) {
+func (p *Primary) settle(i uint32, known bool, reason wire.Reason, fx *Effects) {
 	r := &p.ranks[i]
 	change := Stopped
 	r.state = rankStopped
@@ -58,7 +57,7 @@ func (p *Primary) settle(i uint32, known bool, reason string, fx *Effects) {
 		change, r.state = Done, rankDone
 	}
 	if r.result.Exit.Reason == wire.ExitLimit {
-		r.limit = fmt.Sprintf("worker %d ran for %v, all that it may", i, p.spec.Program.Walltime)
+		r.limit = wire.Reason{Code: wire.ReasonWorkerOverTime, Number: int64(i), Time: p.spec.Program.Walltime}
 	}
 	p.left--
 	p.update(fx, i, change, reason)

@@ -1,7 +1,6 @@
 package job
 
 import (
-	"fmt"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -33,7 +32,7 @@ func (p *Primary) saved(now time.Duration, i uint32, err string, fx *Effects) {
 	}
 	exit := res.Exit
 	if err != "" {
-		exit.Text = fmt.Sprintf("%s; what it had changed could not be had: %s", exit.Text, err)
+		exit.Why = wire.Reason{Code: wire.ReasonSaveLost, Detail: err}.Because(exit.Why)
 	}
 	p.lost(now, i, exit, false, fx)
 }
@@ -63,11 +62,9 @@ func (p *Primary) vain(i uint32, res *wire.Result, got bool) bool {
 // giveUpRank ends a rank that would run for ever. The others go on.
 func (p *Primary) giveUpRank(now time.Duration, i uint32, fx *Effects) {
 	r := &p.ranks[i]
-	r.limit = fmt.Sprintf("worker %d is not started again: %d times the wall time of its pilot ended it, the last time without a changed or new file that its next start could use; "+
-		"give its site a longer walltime, or have the program save its state when it gets SIGTERM", i, r.wholes)
+	r.limit = wire.Reason{Code: wire.ReasonNoProgress, Number: int64(i), Total: int64(r.wholes)}
 	if r.moves >= maxMoves {
-		r.limit = fmt.Sprintf("worker %d is not started again: it moved to another site %d times, and began anew each time; "+
-			"name its state files with --checkpoint, or run it at one site", i, r.moves)
+		r.limit = wire.Reason{Code: wire.ReasonTooManyMoves, Number: int64(i), Total: int64(r.moves)}
 	}
 	p.leave(now, i, true, fx)
 	r.state = rankStopped

@@ -38,7 +38,7 @@ func TestEndlessWalltimes(t *testing.T) {
 			attempt := uint32(1)
 			for ; attempt <= most; attempt++ {
 				r := tt.result(attempt)
-				r.Exit = wire.Exit{Reason: wire.ExitDrained, Text: "walltime"}
+				r.Exit = wire.Exit{Reason: wire.ExitDrained, Why: wire.Reason{Code: wire.ReasonWalltime}}
 				from := lastGranted(t, fx)
 				fx.Collects = nil
 				p.Report(now, from, &wire.Report{Job: id, Seq: uint64(attempt), Workers: []wire.Status{

@@ -7,7 +7,7 @@ import (
 )
 
 // failed counts a failed start against a pilot.
-func (p *Primary) failed(now time.Duration, m *member, why string, fx *Effects) {
+func (p *Primary) failed(now time.Duration, m *member, why wire.Reason, fx *Effects) {
 	m.fails++
 	if m.fails >= ShunAfter {
 		p.shun(now, m, why, fx)
@@ -15,7 +15,7 @@ func (p *Primary) failed(now time.Duration, m *member, why string, fx *Effects) 
 }
 
 // shun takes no more claims of a pilot.
-func (p *Primary) shun(now time.Duration, m *member, why string, fx *Effects) {
+func (p *Primary) shun(now time.Duration, m *member, why wire.Reason, fx *Effects) {
 	if m.shunned {
 		return
 	}
@@ -30,17 +30,17 @@ func (p *Primary) shun(now time.Duration, m *member, why string, fx *Effects) {
 
 // shunUnfit shuns a pilot, or all of its site, after a start that would always fail there.
 func (p *Primary) shunUnfit(now time.Duration, m *member, res *wire.Result, fx *Effects) {
-	p.shun(now, m, res.Exit.Text, fx)
+	p.shun(now, m, res.Exit.Why, fx)
 	if res.Unfit != wire.UnfitSite {
 		return
 	}
 	if p.unfit == nil {
-		p.unfit = make(map[string]string)
+		p.unfit = make(map[string]wire.Reason)
 	}
-	p.unfit[m.site] = res.Exit.Text
+	p.unfit[m.site] = res.Exit.Why
 	for _, other := range p.list {
 		if other.site == m.site {
-			p.shun(now, other, res.Exit.Text, fx)
+			p.shun(now, other, res.Exit.Why, fx)
 		}
 	}
 }

@@ -2,7 +2,6 @@ package job
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"time"
 
@@ -64,7 +63,7 @@ func (p *Primary) offerWorkers(now time.Duration, m *member, fx *Effects) {
 }
 
 // dismiss ends the workers of a pilot, for which there are no tasks.
-func (p *Primary) dismiss(now time.Duration, m *member, why string, fx *Effects) {
+func (p *Primary) dismiss(now time.Duration, m *member, why wire.Reason, fx *Effects) {
 	for _, i := range slices.Clone(m.live) {
 		p.update(fx, i, Stopped, why)
 		p.leave(now, i, true, fx)
@@ -142,7 +141,7 @@ func (p *Primary) tickSweep(now time.Duration, fx *Effects) {
 	}
 	for _, id := range p.sweep.Unused(now) {
 		if m := p.pilots[id]; m != nil {
-			p.dismiss(now, m, "there are no more tasks for it", fx)
+			p.dismiss(now, m, wire.Reason{Code: wire.ReasonNoMoreTasks}, fx)
 		}
 	}
 }
@@ -156,7 +155,7 @@ func (p *Primary) busy(m *member) bool {
 func (p *Primary) finishSweep(now time.Duration, fx *Effects) {
 	switch {
 	case p.IsManager():
-	case p.stopping == nil && p.sweep.Stopped() != "":
+	case p.stopping == nil && !p.sweep.Stopped().IsZero():
 		p.halt(now, *p.sweepVerdict(), fx)
 	case p.sweep.Ended() && (p.stopping == nil || p.left == 0):
 		p.close(now, fx)
@@ -170,15 +169,13 @@ func (p *Primary) finishSweep(now time.Duration, fx *Effects) {
 func (p *Primary) sweepVerdict() *End {
 	s := p.sweep.Summary()
 	status, limit := p.sweep.Status()
-	reason := fmt.Sprintf("%d of %d tasks failed", s.Failed, s.Tasks)
-	if why := p.sweep.Stopped(); why != "" {
-		reason += ", and no more are started: " + why
-	}
+	reason := wire.Reason{Code: wire.ReasonTasksFailed, Number: int64(s.Failed), Total: int64(s.Tasks)}.Because(p.sweep.Stopped())
 	switch {
 	case s.Failed == 0:
 		return &End{Outcome: OK}
 	case limit:
-		return &End{Outcome: Limit, Exit: ExitLimit, Reason: reason + "; a task ran for " + p.spec.Program.Walltime.String() + ", all that it may"}
+		reason.Time = p.spec.Program.Walltime
+		return &End{Outcome: Limit, Exit: ExitLimit, Reason: reason}
 	case status == 0: // none by its program
 		return &End{Outcome: Sites, Exit: ExitSites, Reason: reason}
 	}

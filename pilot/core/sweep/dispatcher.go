@@ -46,7 +46,7 @@ type Dispatcher struct {
 	roll      rollCall
 	moved     int // tasks that were given since the shares were made
 
-	stopped string // why no more tasks are given; empty: they are
+	stopped wire.Reason // why no more tasks are handed out; zero while they are
 }
 
 type taskState uint8
@@ -172,7 +172,7 @@ func (d *Dispatcher) Slots(now time.Duration, id wire.NodeID, host string, slots
 	p.slots = slots
 	switch {
 	case more && p.host.broken:
-		fx.Broken = append(fx.Broken, Broken{id, "tasks fail on its host"})
+		fx.Broken = append(fx.Broken, Broken{id, wire.Reason{Code: wire.ReasonHostBroken}})
 	case more:
 		if d.feed(now, p, fx); p.unsent() {
 			d.send(now, p, fx)
@@ -309,7 +309,7 @@ func (d *Dispatcher) Up(now time.Duration, id wire.NodeID) {
 
 // Wanted returns for how many more workers there are tasks, up to a number.
 func (d *Dispatcher) Wanted(most int) int {
-	if d.stopped != "" {
+	if !d.stopped.IsZero() {
 		return 0
 	}
 	n := d.wait.n
@@ -324,7 +324,7 @@ func (d *Dispatcher) Wanted(most int) int {
 func (d *Dispatcher) Unused(now time.Duration) (list []wire.NodeID) {
 	for _, p := range d.pilots {
 		switch {
-		case p.slots == 0 || p.given > 0 || d.stopped == "" && (d.wait.n > 0 || p.host.suspect()):
+		case p.slots == 0 || p.given > 0 || d.stopped.IsZero() && (d.wait.n > 0 || p.host.suspect()):
 			p.idleAt = 0
 		case p.idleAt == 0:
 			p.idleAt = now + unusedPause
@@ -336,20 +336,20 @@ func (d *Dispatcher) Unused(now time.Duration) (list []wire.NodeID) {
 }
 
 // Stop gives no more tasks, and takes those back that have not begun.
-func (d *Dispatcher) Stop(reason string) {
+func (d *Dispatcher) Stop(reason wire.Reason) {
 	d.stopped = cmp.Or(d.stopped, reason)
 	d.AwaitNoSites()
 }
 
 // Stopped returns why no more tasks are given; empty when they are.
-func (d *Dispatcher) Stopped() string { return d.stopped }
+func (d *Dispatcher) Stopped() wire.Reason { return d.stopped }
 
 // Ended reports whether nothing is left to be done, or to come home.
 func (d *Dispatcher) Ended() bool {
 	if d.unrecorded > 0 {
 		return false
 	}
-	if d.stopped == "" {
+	if d.stopped.IsZero() {
 		return d.left == 0
 	}
 	for _, p := range d.pilots {

@@ -156,7 +156,7 @@ func TestMaxFails(t *testing.T) {
 	}
 	w.add("a", 2)
 	w.run(time.Hour)
-	if w.runs > 25 || w.d.Stopped() == "" || w.d.Summary().Failed < 10 {
+	if w.runs > 25 || w.d.Stopped().IsZero() || w.d.Summary().Failed < 10 {
 		t.Errorf("%d tasks ran, %q, %+v", w.runs, w.d.Stopped(), w.d.Summary())
 	}
 }
@@ -224,7 +224,7 @@ func TestBrokenHost(t *testing.T) {
 		w.exit, w.took = at("bad"), quick("bad")
 		w.add("bad", 2)
 		w.run(time.Hour)
-		if s := w.d.Summary(); s.Failed < 20 || s.Failed > 24 || w.d.Stopped() == "" {
+		if s := w.d.Summary(); s.Failed < 20 || s.Failed > 24 || w.d.Stopped().IsZero() {
 			t.Errorf("%+v, stopped: %q", s, w.d.Stopped())
 		}
 	})
@@ -250,7 +250,7 @@ func TestBrokenHost(t *testing.T) {
 		w.add("b", 2)
 		w.add("c", 2)
 		w.run(time.Hour)
-		if s := w.d.Summary(); s.Failed < 15 || s.Failed > 25 || w.d.Stopped() == "" {
+		if s := w.d.Summary(); s.Failed < 15 || s.Failed > 25 || w.d.Stopped().IsZero() {
 			t.Errorf("%+v, stopped: %q", s, w.d.Stopped())
 		}
 	})
@@ -368,7 +368,7 @@ func TestGivenUp(t *testing.T) {
 	w.fetch = func(*machine) string { return "no room" }
 	w.add("a", 2)
 	w.run(time.Hour)
-	if s := w.d.Summary(); s.GivenUp != 10 || s.Failed != 10 || !strings.Contains(w.done[1].Exit.Text, "no room") {
+	if s := w.d.Summary(); s.GivenUp != 10 || s.Failed != 10 || !strings.Contains(w.done[1].Exit.Why.Detail, "no room") {
 		t.Errorf("%+v, %+v", s, w.done[1])
 	}
 }

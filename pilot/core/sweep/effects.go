@@ -53,13 +53,13 @@ type Done struct {
 type Again struct {
 	Node   wire.NodeID
 	Ended  []wire.TaskEnd
-	Reason string // for people
+	Reason wire.Reason
 }
 
 // Broken tells that a host gets no more tasks.
 type Broken struct {
 	Node   wire.NodeID
-	Reason string // for people
+	Reason wire.Reason
 }
 
 // Order is a message to a pilot.

@@ -81,7 +81,7 @@ func (d *Dispatcher) prefetch(now time.Duration, p *pilot) (most, least int) {
 
 // feed gives a pilot the tasks that it should have.
 func (d *Dispatcher) feed(now time.Duration, p *pilot, fx *Effects) {
-	if d.wait.n == 0 || d.Calling() || d.stopped != "" || len(p.gathers) >= maxGathers || !d.open(p) {
+	if d.wait.n == 0 || d.Calling() || !d.stopped.IsZero() || len(p.gathers) >= maxGathers || !d.open(p) {
 		return
 	}
 	most, least := d.prefetch(now, p)
@@ -167,7 +167,7 @@ func (d *Dispatcher) recall(now time.Duration) {
 			p.void = slices.DeleteFunc(slices.Compact(p.void), func(i uint32) bool { return d.has(p, i) })
 			p.void = p.void[:len(p.void)-len(d.callBack(p, p.void))]
 		}
-		if d.stopped != "" || !d.open(p) {
+		if !d.stopped.IsZero() || !d.open(p) {
 			d.takeBack(now, p, p.given-p.back)
 			continue
 		}

@@ -1,7 +1,6 @@
 package sweep
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -54,7 +53,7 @@ func (h *host) wellAt() { h.well, h.failed = true, nil }
 
 // judge decides on hosts that are suspect.
 func (d *Dispatcher) judge(fx *Effects) {
-	if !d.doubts || d.Calling() || d.stopped != "" {
+	if !d.doubts || d.Calling() || !d.stopped.IsZero() {
 		return
 	}
 	well, suspects, slots := false, 0, 0
@@ -75,7 +74,7 @@ func (d *Dispatcher) judge(fx *Effects) {
 			}
 		}
 	case slots == d.slots && slots > 0 && (suspects > 1 || d.failedAlone()):
-		d.Stop("the first tasks of every host have failed")
+		d.Stop(wire.Reason{Code: wire.ReasonAllHostsFailed})
 	}
 }
 
@@ -107,7 +106,7 @@ func (d *Dispatcher) breakHost(p *pilot, fx *Effects) {
 		d.queue(i)
 	}
 	h.failed = nil
-	why := fmt.Sprintf("its first %d tasks have all failed, and elsewhere they do not", max(len(again), suspectAfter))
+	why := wire.Reason{Code: wire.ReasonFirstTasksFailed, Number: int64(max(len(again), suspectAfter))}
 	if len(again) > 0 {
 		slices.SortFunc(again, func(a, b wire.TaskEnd) int { return int(a.Index) - int(b.Index) })
 		fx.Again = append(fx.Again, Again{p.id, again, why})
@@ -122,7 +121,7 @@ func (d *Dispatcher) breakHost(p *pilot, fx *Effects) {
 // checkFails stops the sweep when as many tasks have failed as may. Those of a host that may be broken
 // do not count, as long as there is another.
 func (d *Dispatcher) checkFails() {
-	if d.spec.MaxFails == 0 || d.fails < d.spec.MaxFails || d.stopped != "" {
+	if d.spec.MaxFails == 0 || d.fails < d.spec.MaxFails || !d.stopped.IsZero() {
 		return
 	}
 	n := d.fails
@@ -136,6 +135,6 @@ func (d *Dispatcher) checkFails() {
 		}
 	}
 	if n >= d.spec.MaxFails {
-		d.Stop(fmt.Sprintf("%d tasks have failed", n))
+		d.Stop(wire.Reason{Code: wire.ReasonMaxFails, Number: int64(n)})
 	}
 }

@@ -30,7 +30,7 @@ func (d *Dispatcher) mayHave(p *pilot, t *task) bool { return d.successor || t.s
 func (d *Dispatcher) Partitions(names []string, weights []int, near []string) [][]wire.Range {
 	d.moved = 0
 	shares := make([][]wire.Range, len(weights))
-	if d.stopped != "" {
+	if !d.stopped.IsZero() {
 		return shares
 	}
 	const sleeps = -2

@@ -164,7 +164,7 @@ func (d *Dispatcher) take(p *pilot, b *wire.Bundle, fx *Effects) {
 		want = append(want, e)
 	}
 	if len(again) > 0 {
-		fx.Again = append(fx.Again, Again{p.id, again, "it failed, and is tried again"})
+		fx.Again = append(fx.Again, Again{p.id, again, wire.Reason{Code: wire.ReasonRetry}})
 	}
 	if len(want) == 0 {
 		return
@@ -239,7 +239,7 @@ func (d *Dispatcher) Prepared(now time.Duration, seq uint64, root, times wire.Di
 		b := &p.batches[i]
 		b.preparing, b.Root, b.Times = false, root, times
 		if err != "" {
-			d.giveUp(p, b.Batch, err, fx)
+			d.giveUp(p, b.Batch, wire.ErrorReason(err), fx)
 			p.batches = slices.Delete(p.batches, i, i+1)
 		}
 		return
@@ -247,7 +247,7 @@ func (d *Dispatcher) Prepared(now time.Duration, seq uint64, root, times wire.Di
 }
 
 // giveUp ends the tasks of a batch that was never sent.
-func (d *Dispatcher) giveUp(p *pilot, b wire.Batch, why string, fx *Effects) {
+func (d *Dispatcher) giveUp(p *pilot, b wire.Batch, why wire.Reason, fx *Effects) {
 	var ended []wire.TaskEnd
 	for _, r := range b.Ranges {
 		for i := r.First; i < r.First+r.Count; i++ {
@@ -258,7 +258,7 @@ func (d *Dispatcher) giveUp(p *pilot, b wire.Batch, why string, fx *Effects) {
 				if !d.spec.Manager { // else the launcher runs it later
 					d.fails++
 				}
-				ended = append(ended, wire.TaskEnd{Index: i, Attempt: t.attempt, Exit: wire.Exit{Reason: t.reason, Text: why}})
+				ended = append(ended, wire.TaskEnd{Index: i, Attempt: t.attempt, Exit: wire.Exit{Reason: t.reason, Why: why}})
 			}
 		}
 	}
@@ -285,7 +285,7 @@ func (d *Dispatcher) Gathered(now time.Duration, node wire.NodeID, seq uint64, e
 func (d *Dispatcher) gathered(p *pilot, g *gather, err string, fx *Effects) {
 	g.ended = true
 	ran := d.ranBy(p, &g.bundle)
-	why := "what it left could not be had: " + err
+	why := wire.Reason{Code: wire.ReasonResultsLost, Detail: wire.Text(err)}
 	var done, again []wire.TaskEnd
 	for _, e := range g.bundle.Ended {
 		t := &d.tasks[e.Index]
@@ -304,7 +304,7 @@ func (d *Dispatcher) gathered(p *pilot, g *gather, err string, fx *Effects) {
 				continue
 			}
 			t.state, t.reason = taskGivenUp, wire.ExitLost
-			e.Exit = wire.Exit{Reason: wire.ExitLost, Text: wire.Reason(why)}
+			e.Exit = wire.Exit{Reason: wire.ExitLost, Why: why}
 			d.fails++
 		}
 		d.left--

@@ -1,40 +1,25 @@
 package policy
 
-import "strings"
+import "github.com/zorilla-grid/zorilla/overlay/wire"
 
 // ExitDenied is the exit status of an agent that the host's administrator does not
 // want: EX_NOPERM of sysexits(3).
 const ExitDenied = 77
 
-// Ended is the reason that agents give which leave because the host's policy
-// bounds their life.
-const Ended = "policy"
+// A Denial is the error of a host whose policy forbids an agent. The launcher gets one when it
+// reads the policy before it starts an agent, and the agent gets one when it reads the policy itself.
+type Denial struct {
+	Host    string
+	Message string // the administrator's message, or the rule that applies
+}
 
-// A Denial is why no agent may run on a host. Where it is seen before an agent
-// was started, and when an agent was, it reads the same.
-type Denial struct{ Host, Message string }
+func (d *Denial) Error() string {
+	return "the administrator of " + d.Host + " denies: " + d.Message
+}
 
-// Texts of denials, as agents write them to their standard error: before the host, and
-// between the host and the message.
-const (
-	DeniedBy = "the administrator of "
-	denies   = " denies: "
-)
-
-func (d *Denial) Error() string { return DeniedBy + d.Host + denies + d.Message }
-
-// DenialIn finds a denial in what an agent wrote to its standard error, or in the
-// reason with which a pilot left.
-func DenialIn(text string) (*Denial, bool) {
-	for line := range strings.Lines(text) {
-		line = strings.TrimPrefix(strings.TrimSpace(line), "zorilla-pilot: ")
-		if rest, ok := strings.CutPrefix(line, DeniedBy); ok {
-			if host, message, ok := strings.Cut(rest, denies); ok {
-				return &Denial{host, message}, true
-			}
-		}
-	}
-	return nil, false
+// Reason implements [wire.ReasonedError].
+func (d *Denial) Reason() wire.Reason {
+	return wire.Reason{Code: wire.ReasonDenied, Name: d.Host, Detail: d.Message}
 }
 
 // DenialOf returns why a host's policy, or an error of reading it, lets no agent run

@@ -147,7 +147,7 @@ func (g *Growth) polled() bool {
 func (g *Growth) Ran(s growStep, out string, err error) {
 	g.Done.Commands++
 	if err != nil {
-		g.Done.Error = wire.Reason(err.Error())
+		g.Done.Error = wire.Text(err.Error())
 	}
 	switch {
 	case s.Submit > 0:

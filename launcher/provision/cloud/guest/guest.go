@@ -17,6 +17,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/shellquote"
 	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // Script is the boothook without its variables.
@@ -27,16 +28,9 @@ var Script string
 // Paths on an instance.
 const (
 	Scratch    = "/var/lib/zorilla/scratch" // on its disk: /tmp may be memory
-	StopFile   = "/run/zorilla/stop"        // root writes there why workers must stop
-	FinishFile = "/run/zorilla/ask/finish"  // the launcher writes there why the pilot is to leave
+	StopFile   = "/run/zorilla/stop"        // root writes a [wire.ReasonCode] there to stop the workers
+	FinishFile = "/run/zorilla/ask/finish"  // the launcher writes a [wire.ReasonCode] there to make the pilot leave
 	HubsFile   = "/run/zorilla/ask/hubs"
-)
-
-// Reasons in these files, which a pilot gives when it leaves.
-const (
-	TakenBack   = "the provider takes the spot instance back"
-	TrafficUsed = "the traffic quota is nearly used up"
-	NotNeeded   = "the instance is no longer needed"
 )
 
 const (
@@ -64,13 +58,13 @@ type Boot struct {
 func (b Boot) UserData() []byte {
 	spot := ""
 	if b.Spot {
-		spot = TakenBack
+		spot = string(wire.ReasonSpotReclaimed)
 	}
 	text := fmt.Appendf(nil, "#cloud-boothook\n#!/bin/sh\nexpires=%d lifetime=%d login=%d join=%d idle=%d out=%d inner=%d last=%d hub=%d\n",
 		b.Expires.Unix(), b.Lifetime/time.Second, budget.LoginPatience/time.Second, budget.JoinPatience/time.Second, agentless/time.Second,
 		b.Traffic, budget.InnerTraffic*b.Traffic, lastBytes, b.Port)
 	for _, v := range [][2]string{
-		{"run", b.Run}, {"spot", spot}, {"traffic", TrafficUsed}, {"allow", set(b.Allow)}, {"subnets", set(b.Inner)},
+		{"run", b.Run}, {"spot", spot}, {"traffic", string(wire.ReasonTrafficUsed)}, {"allow", set(b.Allow)}, {"subnets", set(b.Inner)},
 		{"host_key", string(b.Host.private)}, {"user_key", b.User.public},
 	} {
 		text = fmt.Appendf(text, "%s=%s\n", v[0], shellquote.Word(v[1]))

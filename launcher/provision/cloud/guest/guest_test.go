@@ -14,6 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cloud/guest"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // A bench is a host that is to run the boothook.
@@ -165,7 +166,7 @@ func TestTrafficQuota(t *testing.T) {
 	b.must(flood("203.0.113.7", "2700")) // results still get home
 	b.await("the notice", func() bool {
 		text, _ := b.host.ReadFile(guest.StopFile)
-		return strings.Contains(string(text), guest.TrafficUsed)
+		return strings.Contains(string(text), string(wire.ReasonTrafficUsed))
 	})
 	out, inner, err := l.Seal(t.Context())
 	if err != nil || out < 3.7e6 || out > 4e6 || inner < 5e6 || inner > 6e6 {

@@ -1,0 +1,63 @@
+package format_test
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+var rewrite = flag.Bool("rewrite", false, "rewrite testdata/reasons.txt")
+
+// TestReasons checks that every code of package wire is valid and has a sentence. It compares
+// the sentences with a golden file.
+func TestReasons(t *testing.T) {
+	t.Parallel()
+	source, err := os.ReadFile("../../overlay/wire/reason.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got strings.Builder
+	for _, match := range regexp.MustCompile(`ReasonCode = "(.*?)"`).FindAllStringSubmatch(string(source), -1) {
+		r := wire.Reason{
+			Code:   wire.ReasonCode(match[1]),
+			Name:   "NAME",
+			Detail: "DETAIL",
+			Number: 2,
+			Total:  3,
+			Time:   time.Minute,
+			Cause:  &wire.Reason{Code: wire.ReasonError, Detail: "CAUSE"},
+		}
+		if err := r.Validate(); err != nil {
+			t.Errorf("%s: %v", r.Code, err)
+		}
+		if format.Reason(r) == r.String() {
+			t.Errorf("%s has no sentence", r.Code)
+		}
+		fmt.Fprintf(&got, "%-20s%s\n", r.Code, format.Reason(r))
+	}
+	const golden = "testdata/reasons.txt"
+	if *rewrite {
+		if err := os.WriteFile(golden, []byte(got.String()), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	want, err := os.ReadFile(golden)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if diff := cmp.Diff(string(want), got.String()); diff != "" {
+		t.Errorf("the sentences differ from %s (-want +got); -rewrite updates it:\n%s", golden, diff)
+	}
+	if text := format.Reason(wire.Reason{}); text != "" {
+		t.Errorf("the zero Reason has the sentence %q", text)
+	}
+}

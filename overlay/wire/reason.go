@@ -1,0 +1,221 @@
+package wire
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+)
+
+// A Reason explains why a node left, or why an attempt or a job ended. Programs decide by its
+// Code only. The launcher turns a Reason into a sentence, in package launcher/format.
+//
+// The comment of each code names the other fields that it uses. The zero Reason means that there
+// is nothing to explain.
+type Reason struct {
+	Code   ReasonCode    `cbor:"1,keyasint,omitempty" json:"code"`
+	Name   string        `cbor:"2,keyasint,omitempty" json:"name,omitempty"`   // of a host, a program or a signal, for example
+	Detail string        `cbor:"3,keyasint,omitempty" json:"detail,omitempty"` // free text, which is shown and never parsed
+	Number int64         `cbor:"4,keyasint,omitempty" json:"number,omitempty"`
+	Total  int64         `cbor:"5,keyasint,omitempty" json:"total,omitempty"`
+	Time   time.Duration `cbor:"6,keyasint,omitempty" json:"time,omitempty"`
+
+	// Cause is the reason behind this one. Only a job's primary sets it, for its own launcher.
+	// It is never encoded, so a peer cannot send a chain of reasons.
+	Cause *Reason `cbor:"-" json:"-"`
+}
+
+// ErrorReason returns a Reason with the text of an error, cut to fit in a message.
+// It returns the zero Reason for an empty text.
+func ErrorReason(text string) Reason {
+	if text == "" {
+		return Reason{}
+	}
+	return Reason{Code: ReasonError, Detail: Text(text)}
+}
+
+// A ReasonedError is an error that has a [Reason] with a code of its own.
+type ReasonedError interface {
+	error
+	Reason() Reason
+}
+
+// ReasonOf returns the Reason of the first [ReasonedError] in err's tree, or else a Reason with
+// err's text. The result fits in a message. Err must not be nil.
+func ReasonOf(err error) Reason {
+	if e, ok := errors.AsType[ReasonedError](err); ok {
+		return e.Reason().Clip(MaxReason)
+	}
+	return ErrorReason(err.Error())
+}
+
+// IsZero reports whether r is the zero Reason.
+func (r Reason) IsZero() bool { return r == Reason{} }
+
+// Because returns r with the given cause. A zero cause is ignored.
+func (r Reason) Because(cause Reason) Reason {
+	if !cause.IsZero() {
+		r.Cause = &cause
+	}
+	return r
+}
+
+// Clip returns r with a Name and a Detail that are valid UTF-8 and have at most the given number of
+// bytes together. The Name gets at most half of them.
+func (r Reason) Clip(most int) Reason {
+	r.Name = Clip(r.Name, most/2)
+	r.Detail = Clip(r.Detail, most-len(r.Name))
+	return r
+}
+
+// String returns the code and the fields that are set. It is meant for logs.
+func (r Reason) String() string {
+	var b strings.Builder
+	b.WriteString(string(r.Code))
+	if r.Name != "" {
+		b.WriteString(" " + r.Name)
+	}
+	if r.Number != 0 || r.Total != 0 {
+		fmt.Fprintf(&b, " %d", r.Number)
+	}
+	if r.Total != 0 {
+		fmt.Fprintf(&b, "/%d", r.Total)
+	}
+	if r.Time != 0 {
+		b.WriteString(" " + r.Time.String())
+	}
+	if r.Detail != "" {
+		b.WriteString(": " + r.Detail)
+	}
+	if r.Cause != nil {
+		b.WriteString(" (" + r.Cause.String() + ")")
+	}
+	return b.String()
+}
+
+// Validate reports the first field that is out of its limits.
+func (r Reason) Validate() error { return r.validate(MaxReason) }
+
+// validate is Validate with another limit for the bytes in Name and Detail together.
+func (r Reason) validate(most int) error {
+	if r.Code == "" && !r.IsZero() {
+		return invalidf("reason without a code")
+	}
+	if len(r.Code) > maxReasonCode || strings.Trim(string(r.Code), "abcdefghijklmnopqrstuvwxyz-") != "" {
+		return invalidf("reason code %.32q", r.Code)
+	}
+	return firstError(checkText("reason", r.Name, most), checkText("reason", r.Detail, most-len(r.Name)))
+}
+
+// size returns an upper bound for the bytes that r takes in a message.
+func (r Reason) size() int {
+	if r.IsZero() {
+		return 0
+	}
+	const keysAndNumbers = 48
+	return keysAndNumbers + len(r.Code) + len(r.Name) + len(r.Detail)
+}
+
+// A ReasonCode identifies the kind of a [Reason]. It consists of lower-case letters and hyphens.
+// Codes appear in logs and in events, so they do not change.
+type ReasonCode string
+
+// maxReasonCode is the length of the longest valid code.
+const maxReasonCode = 24
+
+// General reasons.
+const (
+	ReasonError ReasonCode = "error" // Detail is the text of an error that has no code of its own
+	ReasonExit  ReasonCode = "exit"  // Name is the [ExitReason]; nothing more is known
+)
+
+// Reasons why an agent cannot start on a host.
+const (
+	ReasonDenied         ReasonCode = "denied"          // the policy of host Name forbids it; Detail is the administrator's message
+	ReasonSetupFailed    ReasonCode = "setup-failed"    // a setup line of the site failed; Detail is its error
+	ReasonMissingProgram ReasonCode = "missing-program" // the program Name is not on the PATH; Detail is a module that provides it, if any
+	ReasonMissingGPU     ReasonCode = "missing-gpu"     // the host has no GPU of model Name; Detail lists the models that it has
+	ReasonNotAdmitted    ReasonCode = "not-admitted"    // no hub admitted it within its lease; Detail is the error
+)
+
+// Reasons why a node leaves the session.
+const (
+	ReasonWalltime      ReasonCode = "walltime"       // the wall time of the pilot is nearly over
+	ReasonLifetime      ReasonCode = "policy"         // the host's policy limits the lifetime of agents
+	ReasonSignal        ReasonCode = "signal"         // it received the signal Name
+	ReasonSecondSignal  ReasonCode = "second-signal"  // it received the signal Name while it was leaving
+	ReasonNoWork        ReasonCode = "no-work"        // its jobs have ended
+	ReasonLeaseOver     ReasonCode = "lease-over"     // it was cut off from the session for a whole lease
+	ReasonRequeued      ReasonCode = "requeued"       // the scheduler has restarted the pilot's batch job
+	ReasonRunOver       ReasonCode = "run-over"       // the launcher closes the session
+	ReasonLauncherGone  ReasonCode = "launcher-gone"  // the connection that the launcher started it with has closed
+	ReasonDrained       ReasonCode = "drained"        // it was drained without a reason
+	ReasonRetired       ReasonCode = "retired"        // it was retired without a reason
+	ReasonSpotReclaimed ReasonCode = "spot-reclaimed" // the cloud provider reclaims the instance
+	ReasonTrafficUsed   ReasonCode = "traffic-used"   // the instance has nearly used its traffic quota
+	ReasonNotNeeded     ReasonCode = "not-needed"     // the launcher releases the instance
+)
+
+// Reasons why a node is considered dead.
+const (
+	ReasonKilled        ReasonCode = "killed"         // the launcher saw its process end
+	ReasonInstanceEnded ReasonCode = "instance-ended" // its cloud instance has ended
+	ReasonDisconnected  ReasonCode = "disconnected"   // its connection closed, and it did not reconnect
+	ReasonSilent        ReasonCode = "silent"         // it sent no heartbeat for Time
+	ReasonAccused       ReasonCode = "accused"        // a majority of the hubs cannot hear it
+	ReasonOrphaned      ReasonCode = "orphaned"       // its hub died, and it found no other
+	ReasonUnreachable   ReasonCode = "unreachable"    // the launcher has no route to it
+	ReasonReportedGone  ReasonCode = "reported-gone"  // its hub reported it gone without a reason
+)
+
+// Reasons why an attempt of a worker or a task ends, or a pilot gets no more of them.
+const (
+	ReasonPilotSilent       ReasonCode = "pilot-silent"       // the pilot did not renew the job's lease, which lasts Time
+	ReasonGrantIgnored      ReasonCode = "grant-ignored"      // the pilot does not answer grants
+	ReasonUnknownAttempt    ReasonCode = "unknown-attempt"    // the pilot reports that it has no such attempt
+	ReasonClaimForgotten    ReasonCode = "claim-forgotten"    // the pilot no longer has the claim of the attempt
+	ReasonClaimReleased     ReasonCode = "claim-released"     // the pilot released the claim without a reason
+	ReasonUnknownClaim      ReasonCode = "unknown-claim"      // the pilot has no claim with that number
+	ReasonUnknownJob        ReasonCode = "unknown-job"        // the pilot has no claim or worker of the job
+	ReasonClaimExpired      ReasonCode = "claim-expired"      // the primary did not use or renew the claim in time
+	ReasonOlderJob          ReasonCode = "older-job"          // an older job needs the slots
+	ReasonSuperseded        ReasonCode = "superseded"         // a newer attempt has replaced it
+	ReasonJobEnded          ReasonCode = "job-ended"          // the job ends with the outcome Name
+	ReasonEnoughWorkers     ReasonCode = "enough-workers"     // the job does not need it
+	ReasonCommandEnded      ReasonCode = "command-ended"      // the command that runs in worker 0 has ended
+	ReasonGangRestart       ReasonCode = "gang-restart"       // all workers restart together
+	ReasonRankChanged       ReasonCode = "rank-changed"       // a new primary has given the worker another rank
+	ReasonNoMoreTasks       ReasonCode = "no-more-tasks"      // the sweep has no tasks left for the worker
+	ReasonOverTime          ReasonCode = "over-time"          // it ran for its whole wall time
+	ReasonOverMemory        ReasonCode = "over-memory"        // it used Number bytes, and its limit is Total
+	ReasonScriptRequeued    ReasonCode = "script-requeued"    // the job script asked to run again
+	ReasonKilledByOther     ReasonCode = "killed-by-other"    // something other than the pilot killed it
+	ReasonNoNetwork         ReasonCode = "no-network"         // the host cannot give the job its own network; Detail is the error
+	ReasonCollectFailed     ReasonCode = "collect-failed"     // the worker's output files could not be fetched; Detail is the error
+	ReasonSaveLost          ReasonCode = "save-lost"          // it was stopped for Cause, and its saved files could not be fetched; Detail is the error
+	ReasonResultsNotStored  ReasonCode = "results-not-stored" // the pilot could not store the task's results; Detail is the error
+	ReasonResultsUnreadable ReasonCode = "results-unreadable" // the pilot could not read the task's results; Detail is the error
+	ReasonResultsLost       ReasonCode = "results-lost"       // the task's results could not be fetched; Detail is the error
+	ReasonRetry             ReasonCode = "retry"              // the task failed and has a retry left
+	ReasonHostBroken        ReasonCode = "host-broken"        // tasks have failed on the pilot's host before
+	ReasonFirstTasksFailed  ReasonCode = "first-tasks-failed" // the first Number tasks failed on this host, but not on others
+)
+
+// Reasons why a sweep starts no more tasks.
+const (
+	ReasonAllHostsFailed ReasonCode = "all-hosts-failed" // the first tasks failed on every host
+	ReasonMaxFails       ReasonCode = "max-fails"        // Number tasks have failed, which reaches the limit
+)
+
+// Reasons why a job fails.
+const (
+	ReasonAttemptLost      ReasonCode = "attempt-lost"      // the latest attempt to be lost had rank Number, and was lost for Cause
+	ReasonWorkerLost       ReasonCode = "worker-lost"       // worker Number was given up for Cause
+	ReasonOutputIncomplete ReasonCode = "output-incomplete" // some output files of worker Number are missing for Cause
+	ReasonWorkersFailed    ReasonCode = "workers-failed"    // Number of Total workers failed
+	ReasonWorkerOverTime   ReasonCode = "worker-over-time"  // worker Number ran for the job's wall time, Time
+	ReasonNoProgress       ReasonCode = "no-progress"       // worker Number outlived Total pilots, and saved nothing the last time
+	ReasonTooManyMoves     ReasonCode = "too-many-moves"    // worker Number moved to another site Total times, and lost its state each time
+	ReasonPilotsExpired    ReasonCode = "pilots-expired"    // the wall time of the pilots ended a job that cannot restart
+	ReasonTasksFailed      ReasonCode = "tasks-failed"      // Number of Total tasks failed; Cause stopped the sweep, if set; a task reached the wall time Time, if set
+)
