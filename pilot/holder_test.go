@@ -247,10 +247,10 @@ func (w *away) gather(ctx context.Context, g core.BundleCollect) error {
 	}
 	defer root.Close()
 	var set staging.Gathered
-	if _, err = set.Fetch(ctx, staging.Request{Job: g.Job, Set: staging.Name{Root: g.Bundle.Root, Times: g.Bundle.Times}, Holders: []wire.NodeID{g.Node},
+	if _, err = set.Fetch(ctx, staging.ResultRequest{Request: staging.Request{Job: g.Job, Set: staging.Name{Root: g.Bundle.Root, Times: g.Bundle.Times}, Holders: []wire.NodeID{g.Node},
 		Open: func(ctx context.Context, holder wire.NodeID) (staging.Stream, error) {
 			return w.ep.OpenStream(ctx, holder, wire.StreamFetch)
-		}}, root); err != nil {
+		}}}, root); err != nil {
 		return err
 	}
 	pack, err := root.ReadFile(sweep.PackName)

@@ -137,10 +137,10 @@ func (w *world) Collect(ctx context.Context, c core.Collect) error {
 		w.files[c.Key.Job] = files
 	}
 	w.mu.Unlock()
-	_, err := files.Fetch(ctx, staging.Request{Job: c.Key.Job, Set: staging.Name{Root: c.Result.Root, Times: c.Result.Times}, Holders: []wire.NodeID{c.Node},
+	_, err := files.Fetch(ctx, staging.ResultRequest{Request: staging.Request{Job: c.Key.Job, Set: staging.Name{Root: c.Result.Root, Times: c.Result.Times}, Holders: []wire.NodeID{c.Node},
 		Open: func(ctx context.Context, holder wire.NodeID) (staging.Stream, error) {
 			return w.ep.OpenStream(ctx, holder, wire.StreamFetch)
-		}}, c.Key.Rank, c.Key.Attempt)
+		}}}, c.Key.Rank, c.Key.Attempt)
 	return err
 }
 

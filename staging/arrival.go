@@ -35,7 +35,7 @@ type arrival struct {
 	globs   []*glob.Glob // one of which a file must match, if there are any
 	budget  budget
 	umask   disk.Umask
-	limited func(string, fs.FileMode) // see [Request.Limited]; may be nil
+	limited func(string, fs.FileMode) // see [ResultRequest.Limited]; may be nil
 	recent  recentDirs
 	linked  map[linkedFile]string // the first path here of each; empty until its manifest is complete
 
@@ -73,8 +73,8 @@ type chunkTarget struct {
 }
 
 // bring gets what is missing and writes it below root.
-func (a *arrival) bring(ctx context.Context, r *Request, root *os.Root) error {
-	f := newFetcher(r)
+func (a *arrival) bring(ctx context.Context, r *ResultRequest, root *os.Root) error {
+	f := newFetcher(&r.Request)
 	defer f.close()
 	defer a.recent.close()
 	if err := a.bound(r); err != nil {
@@ -153,7 +153,7 @@ func (a *arrival) bring(ctx context.Context, r *Request, root *os.Root) error {
 }
 
 // bound takes what a request allows.
-func (a *arrival) bound(r *Request) error {
+func (a *arrival) bound(r *ResultRequest) error {
 	a.umask, a.limited, a.globs = r.Umask, r.Limited, nil
 	for _, pattern := range r.Wanted {
 		g, err := glob.Parse(pattern)
@@ -432,7 +432,7 @@ func (a *arrival) fileMode(f *wire.File) fs.FileMode {
 
 // take writes a verified chunk to all its targets. Chunks come from several
 // goroutines, each once.
-func (a *arrival) take(r *Request, root *os.Root, d wire.Digest, data []byte) error {
+func (a *arrival) take(r *ResultRequest, root *os.Root, d wire.Digest, data []byte) error {
 	a.mu.Lock()
 	targets := a.leaf.targets[d]
 	a.mu.Unlock()

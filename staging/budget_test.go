@@ -50,7 +50,7 @@ func TestHostileSizes(t *testing.T) {
 			_, src := manifestOf("")
 			src[oneByte.Digest] = []byte{1}
 			set := src.set(&c.manifest)
-			r := request(serving(t, src), set)
+			r := resultRequest(serving(t, src), set)
 			r.Room = c.room
 			home := t.TempDir()
 			results := staging.NewResults(openRoot(t, home))
@@ -63,7 +63,7 @@ func TestHostileSizes(t *testing.T) {
 			if left, _ := os.ReadDir(home + "/worker-0"); c.want != nil && len(left) > 0 {
 				t.Errorf("%d entries were placed", len(left))
 			}
-			if err := openStore(t, 0).Fetch(t.Context(), r); !errors.Is(err, c.want) {
+			if err := openStore(t, 0).FetchWith(t.Context(), r.Request, staging.FetchOptions{Room: r.Room}); !errors.Is(err, c.want) {
 				t.Errorf("as saved files: got %v, want %v", err, c.want)
 			}
 		})
@@ -78,7 +78,7 @@ func TestSparseOutputOfATask(t *testing.T) {
 	fetch := func(files ...wire.File) (string, error) {
 		_, src := manifestOf("")
 		set := src.set(&wire.Manifest{Files: files})
-		r := request(serving(t, src), set)
+		r := resultRequest(serving(t, src), set)
 		r.Room = 1 << 20
 		home := t.TempDir()
 		_, err := (&staging.Gathered{Nested: true}).Fetch(t.Context(), r, openRoot(t, home))

@@ -144,15 +144,14 @@ func TestHardLinks(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := request(serving(t, found.Set), found.Set.Name())
+	r := resultRequest(serving(t, found.Set), found.Set.Name())
 	r.Room = 3*staging.BlockSize + 1024 // a block each for a, copy and d, and none for the other names
 	arrived, materialized := t.TempDir(), t.TempDir()
 	if _, err := new(staging.Gathered).Fetch(t.Context(), r, openRoot(t, arrived)); err != nil {
 		t.Fatal(err)
 	}
-	r.Room = 0
 	store := openStore(t, 0)
-	if err := store.Fetch(t.Context(), r); err != nil {
+	if err := store.Fetch(t.Context(), r.Request); err != nil {
 		t.Fatal(err)
 	}
 	if err := staging.Materialize(t.Context(), r.Set, store, openRoot(t, materialized)); err != nil {

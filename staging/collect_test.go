@@ -227,7 +227,7 @@ func TestHostileManifests(t *testing.T) {
 			p := serving(t, src)
 			home := openRoot(t, t.TempDir())
 			results := staging.NewResults(home)
-			if _, err := results.Fetch(t.Context(), request(p, set), 0, 1); err == nil {
+			if _, err := results.Fetch(t.Context(), resultRequest(p, set), 0, 1); err == nil {
 				t.Error("brought home")
 			}
 			if err := results.Close(); err != nil {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"iter"
 	"log/slog"
 	"slices"
@@ -13,46 +12,35 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// Request says what to fetch for whom, and from whom.
+// A Request names a set of files and the nodes to fetch it from.
 type Request struct {
 	Job     wire.JobID
 	Set     Name
-	Holders []wire.NodeID // who should have it, nearest first, the origin last
-	// Open opens a fetch stream to a holder. It may be called from several
-	// goroutines at once, and must end with its context.
+	Holders []wire.NodeID // nodes that should have the set; the nearest comes first, the origin last
+	// Open opens a fetch stream to a holder. It may be called from several goroutines at once, and
+	// must return when its context ends.
 	Open func(context.Context, wire.NodeID) (Stream, error)
-	// Progress is told bytes of file content that are there, of all; what was
-	// there before counts. For results, holes do not. One call at a time; it must not
-	// block.
+	// Progress, if not nil, reports how many bytes of file content are present, including those
+	// that were present before. For results, holes are not counted. Calls are not concurrent and
+	// must not block.
 	Progress func(done, total int64)
-	// Swarm, if it is not nil, is asked before the holders when a store lacks Large bytes of a set or more.
+	Streams  int           // streams that are open at once; 0 means 2
+	Stall    time.Duration // silence after which a stream is closed; 0 means 30 s
+	Timeout  time.Duration // time without any blob after which the fetch fails; 0 means 2 min
+	Log      *slog.Logger  // nil discards
+}
+
+// FetchOptions are the options of [Store.FetchWith]. The zero value fetches from the holders only,
+// within the limit of the store.
+type FetchOptions struct {
+	// Swarm, if not nil, is asked before the holders when the store lacks at least Large bytes.
 	Swarm Swarm
 	Large int64
-	Size  int64 // of the set's files, if that is known beforehand
-	// Wanted, for results, are the globs that a worker's files were asked for by;
-	// without any, all may come. Whoever sends another file is refused.
-	Wanted []string
-	// Seen, for results, has content that need not be sent again; it may be nil. With it,
-	// Place returns the path that a file of the set will have here in the end.
-	Seen  *Seen
-	Place func(name string) string
-	// Whole, if it is set, is called when all files of a worker have come, before they get their places.
-	Whole func() error
-	// Umask, for results, limits the modes of files and directories. Limited, if it is set, is called with
-	// the path and the original mode of each regular file that loses a permission.
-	Umask   disk.Umask
-	Limited func(name string, mode fs.FileMode)
-	// Room, for results, is how many bytes of them home can take from now on; 0 is
-	// not known. More are not begun, however small the worker's chunks are. Directories
-	// and partly used blocks count, holes do not. [MaxEntries] and its neighbours apply as well.
-	Room     int64
-	Streams  int           // open at once; 0 means 2
-	Stall    time.Duration // silence after which a stream is given up; 0 means 30 s
-	Patience time.Duration // how long to go on without a single blob; 0 means 2 min
-	Log      *slog.Logger  // nil discards
+	Size  int64 // bytes in the set's files, if known in advance
+	// Room, if not 0, applies the limits of results to the set: see [ResultRequest.Room].
+	Room int64
 }
 
 // A Swarm is the other nodes that fetch the same set. It puts what it can get from them into the store. One
@@ -72,7 +60,7 @@ type Swarm interface {
 	Leave()
 }
 
-// A manifest is worth a swarm when it has this part of [Request.Large]: its files have many times as much.
+// A manifest is worth a swarm when it has this part of [FetchOptions.Large]: its files have many times as much.
 const listPart = 16
 
 func (r *Request) validate() error {
@@ -85,8 +73,8 @@ func (r *Request) validate() error {
 	if r.Stall <= 0 {
 		r.Stall = 30 * time.Second
 	}
-	if r.Patience <= 0 {
-		r.Patience = 2 * time.Minute
+	if r.Timeout <= 0 {
+		r.Timeout = 2 * time.Minute
 	}
 	if r.Log == nil {
 		r.Log = slog.New(slog.DiscardHandler)
@@ -118,13 +106,16 @@ func (c *call) report(done, total int64) {
 	}
 }
 
-// Fetch gets a set for a job: its manifests and every chunk that the store does
-// not have yet, each verified before it is kept. Breaks of a stream, absent
-// blobs and silent holders are met by the next holder; one that sends wrong
-// bytes is not asked again. What has arrived stays, so that a later Fetch
-// resumes. Workers that want the same set for the same job at once share one
-// fetch: the first one's request is used for all.
+// Fetch downloads the manifests of a set and every chunk that the store lacks, and verifies each.
+// If a stream breaks, or a holder is silent or lacks a blob, Fetch asks the next holder. A holder
+// that sends wrong bytes is not asked again. Blobs that have arrived stay in the store, so a later
+// call resumes. Concurrent calls for the same job and set share the first call's download.
 func (s *Store) Fetch(ctx context.Context, r Request) error {
+	return s.FetchWith(ctx, r, FetchOptions{})
+}
+
+// FetchWith is like [Store.Fetch], with options.
+func (s *Store) FetchWith(ctx context.Context, r Request, opts FetchOptions) error {
 	if err := r.validate(); err != nil {
 		return fmt.Errorf("fetch %s: %w", r.Set.Root, err)
 	}
@@ -139,9 +130,9 @@ func (s *Store) Fetch(ctx context.Context, r Request) error {
 		go func() { // owned by its waiters: the last one ends it and waits
 			defer close(c.done)
 			defer c.cancel()
-			c.err = s.fetchShared(callCtx, r, c.report)
-			if c.err != nil && r.Swarm != nil {
-				r.Swarm.Leave()
+			c.err = s.fetchShared(callCtx, r, opts, c.report)
+			if c.err != nil && opts.Swarm != nil {
+				opts.Swarm.Leave()
 			}
 			s.mu.Lock()
 			defer s.mu.Unlock()
@@ -186,20 +177,20 @@ const ownPrefix = ".zorilla-"
 func isOwn(path string) bool { return strings.HasPrefix(path, ownPrefix) }
 
 // fetch gets one manifest after the other, each with its files.
-func (s *Store) fetch(ctx context.Context, r Request, report func(done, total int64)) error {
+func (s *Store) fetch(ctx context.Context, r Request, opts FetchOptions, report func(done, total int64)) error {
 	f := newFetcher(&r)
 	defer f.close()
-	if r.Swarm != nil && r.Size >= r.Large {
-		r.Swarm.Enter() // while the manifests come
+	if opts.Swarm != nil && opts.Size >= opts.Large {
+		opts.Swarm.Enter() // while the manifests come
 	}
 	l, err := openInputs(ctx, r.Set, func(ctx context.Context, digests ...wire.Digest) ([][]byte, error) {
-		return s.fetchLists(ctx, f, digests)
+		return s.fetchLists(ctx, f, opts, digests)
 	})
 	if err != nil {
 		return err
 	}
-	if r.Swarm == nil || l.bytes() < r.Large && !f.longLists {
-		return s.fetchFiles(ctx, f, l, report)
+	if opts.Swarm == nil || l.bytes() < opts.Large && !f.longLists {
+		return s.fetchFiles(ctx, f, l, opts.Room, report)
 	}
 	missing, err := s.expectAll(ctx, r.Job, *l)
 	if err != nil {
@@ -212,25 +203,25 @@ func (s *Store) fetch(ctx context.Context, r Request, report func(done, total in
 			}
 		}
 	}
-	if missing >= r.Large {
-		r.Swarm.Chunks(ctx, files, l.bytes())
-		return s.fetchFiles(ctx, f, l, report)
+	if missing >= opts.Large {
+		opts.Swarm.Chunks(ctx, files, l.bytes())
+		return s.fetchFiles(ctx, f, l, opts.Room, report)
 	}
-	if err = s.fetchFiles(ctx, f, l, report); err == nil {
-		r.Swarm.Seed(files, l.bytes())
+	if err = s.fetchFiles(ctx, f, l, opts.Room, report); err == nil {
+		opts.Swarm.Seed(files, l.bytes())
 	}
 	return err
 }
 
 // fetchFiles gets from the holders what the store lacks of a listing.
-func (s *Store) fetchFiles(ctx context.Context, f *fetcher, l *listing, report func(done, total int64)) error {
+func (s *Store) fetchFiles(ctx context.Context, f *fetcher, l *listing, room int64, report func(done, total int64)) error {
 	r, total := f.r, l.bytes()
 	var mu sync.Mutex
 	var done int64
 	var limits *budget // for results only
-	if r.Room > 0 {
+	if room > 0 {
 		limits = new(budget)
-		if err := limits.open(l, "", r.Room); err != nil { // a store does not need an inode for each entry
+		if err := limits.open(l, "", room); err != nil { // a store does not need an inode for each entry
 			return err
 		}
 	}
@@ -311,31 +302,31 @@ func (s *Store) lists(ctx context.Context, digests ...wire.Digest) ([][]byte, er
 }
 
 // fetchLists is lists for what may have to be fetched first.
-func (s *Store) fetchLists(ctx context.Context, f *fetcher, digests []wire.Digest) ([][]byte, error) {
+func (s *Store) fetchLists(ctx context.Context, f *fetcher, opts FetchOptions, digests []wire.Digest) ([][]byte, error) {
 	r, missing := f.r, slices.Clone(digests)
 	lacks := func() bool {
 		missing = slices.DeleteFunc(missing, func(d wire.Digest) bool { return s.Hold(r.Job, d) })
 		return len(missing) > 0
 	}
 	put := func(c wire.Chunk, data []byte) error { return s.Put(r.Job, c.Digest, data) }
-	if r.Swarm != nil && !f.longLists && lacks() { // only a holder knows how long they are
-		f.most = uint32(min(r.Large/listPart+1, wire.MaxManifest))
+	if opts.Swarm != nil && !f.longLists && lacks() { // only a holder knows how long they are
+		f.most = uint32(min(opts.Large/listPart+1, wire.MaxManifest))
 		err := f.get(ctx, unsized(missing), put)
 		if f.most = 0; err != nil {
 			return nil, err
 		}
 	}
-	if r.Swarm != nil && lacks() {
+	if opts.Swarm != nil && lacks() {
 		f.longLists = true
-		r.Swarm.Lists(ctx, missing)
+		opts.Swarm.Lists(ctx, missing)
 	}
 	if lacks() {
 		if err := f.get(ctx, unsized(missing), put); err != nil {
 			return nil, err
 		}
 	}
-	if r.Swarm != nil {
-		r.Swarm.Listed(digests)
+	if opts.Swarm != nil {
+		opts.Swarm.Listed(digests)
 	}
 	return s.lists(ctx, digests...)
 }

@@ -178,7 +178,7 @@ func TestFetchSilentHolder(t *testing.T) {
 	if err := openStore(t, 0).Fetch(t.Context(), r); err != nil {
 		t.Error(err)
 	}
-	r.Holders, r.Patience = r.Holders[:1], 100*time.Millisecond
+	r.Holders, r.Timeout = r.Holders[:1], 100*time.Millisecond
 	if err := openStore(t, 0).Fetch(t.Context(), r); err == nil || !strings.Contains(err.Error(), "nothing moved") {
 		t.Errorf("got %v", err)
 	}

@@ -183,7 +183,7 @@ func (f *fetcher) pick(i int) (*holder, time.Duration, error) {
 		}
 	}
 	silence := time.Since(f.last)
-	if len(best) == 0 || silence > f.r.Patience {
+	if len(best) == 0 || silence > f.r.Timeout {
 		return nil, 0, f.whyNot(len(best) > 0, silence)
 	}
 	h := best[i%len(best)]

@@ -41,7 +41,7 @@ func BenchmarkFiles(b *testing.B) {
 				if err != nil {
 					b.Fatal(err)
 				}
-				if _, err := staging.NewResults(openRoot(b, b.TempDir())).Fetch(b.Context(), request(serving(b, c.Set), c.Set.Name()), 0, 1); err != nil {
+				if _, err := staging.NewResults(openRoot(b, b.TempDir())).Fetch(b.Context(), resultRequest(serving(b, c.Set), c.Set.Name()), 0, 1); err != nil {
 					b.Fatal(err)
 				}
 			}

@@ -96,7 +96,7 @@ func FuzzMaterialize(f *testing.F) {
 				return staging.Materialize(t.Context(), set, store, root)
 			},
 			func(root *os.Root) error {
-				_, err := staging.NewResults(root).Fetch(t.Context(), request(serving(t, src), set), 1, 1)
+				_, err := staging.NewResults(root).Fetch(t.Context(), resultRequest(serving(t, src), set), 1, 1)
 				return err
 			},
 		} {

@@ -105,7 +105,7 @@ func TestGroupsAreShared(t *testing.T) {
 // Home would write a whole chunk for each file, more than it has counted.
 func TestResultsHaveNoGroups(t *testing.T) {
 	set := newGroupedProject(t).build()
-	_, err := staging.NewResults(openRoot(t, t.TempDir())).Fetch(t.Context(), request(serving(t, set), set.Name()), 0, 1)
+	_, err := staging.NewResults(openRoot(t, t.TempDir())).Fetch(t.Context(), resultRequest(serving(t, set), set.Name()), 0, 1)
 	if !errors.Is(err, wire.ErrInvalid) {
 		t.Errorf("got %v", err)
 	}

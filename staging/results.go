@@ -40,6 +40,30 @@ func NewResults(dir *os.Root) *Results {
 	return &Results{dir: dir, ranks: make(map[uint32]*homeRank)}
 }
 
+// A ResultRequest is a [Request] for files that a program wrote. The holder is not trusted, and
+// the files are written straight to a directory.
+type ResultRequest struct {
+	Request
+	// Wanted are the output globs of the job. A set with any other file is refused. Without globs
+	// every file is accepted.
+	Wanted []string
+	// Room is the number of bytes that the disk can still take, or 0 if that is not known. A file
+	// that does not fit is not started. Directories and partly used blocks count, holes do not.
+	// [MaxEntries] and the limits beside it apply as well.
+	Room int64
+	// Umask limits the modes of files and directories. Limited, if not nil, is called with the path
+	// and the original mode of each regular file that loses a permission.
+	Umask   disk.Umask
+	Limited func(name string, mode fs.FileMode)
+	// Seen, if not nil, finds chunks in files that have arrived before. It needs Place, which
+	// returns the final path of a file of the set.
+	Seen  *Seen
+	Place func(name string) string
+	// Whole, if not nil, is called by [Results.Fetch] when all files have arrived, before they are
+	// moved into the worker's directory.
+	Whole func() error
+}
+
 // Arrived is what [Results.Fetch] brought.
 type Arrived struct {
 	Files int   // regular files
@@ -91,7 +115,7 @@ func (a *Arrived) skip(f *wire.File, why wire.Absence) {
 // a link. Links that lead outside are not made, but listed. A name that home
 // cannot hold gets another one, as does what would hide the worker's output
 // streams: see [ResultName].
-func (h *Results) Fetch(ctx context.Context, r Request, rank, attempt uint32) (*Arrived, error) {
+func (h *Results) Fetch(ctx context.Context, r ResultRequest, rank, attempt uint32) (*Arrived, error) {
 	out, err := h.fetch(ctx, r, rank, attempt)
 	if err != nil {
 		return nil, fmt.Errorf("fetch files of worker %d: %w", rank, err)
@@ -99,7 +123,7 @@ func (h *Results) Fetch(ctx context.Context, r Request, rank, attempt uint32) (*
 	return out, nil
 }
 
-func (h *Results) fetch(ctx context.Context, r Request, rank, attempt uint32) (*Arrived, error) {
+func (h *Results) fetch(ctx context.Context, r ResultRequest, rank, attempt uint32) (*Arrived, error) {
 	if err := r.validate(); err != nil && !r.Set.Root.IsZero() {
 		return nil, err
 	}
@@ -281,7 +305,7 @@ type Gathered struct {
 // Fetch brings what is missing of the set into an empty directory, with the same care as
 // [Results.Fetch]. After an error, which matches [ErrHome] when the fault is at home, another call
 // with the same directory goes on from there.
-func (g *Gathered) Fetch(ctx context.Context, r Request, into *os.Root) (*Arrived, error) {
+func (g *Gathered) Fetch(ctx context.Context, r ResultRequest, into *os.Root) (*Arrived, error) {
 	err := r.validate()
 	if err == nil {
 		g.arrival.set, g.arrival.whole, g.arrival.nested = r.Set, true, g.Nested

@@ -76,7 +76,7 @@ func TestResults(t *testing.T) {
 	p := serving(t, c.Set)
 	p.wrap = func(s staging.Stream) staging.Stream { return &cutting{s, 1<<20 + 2000} }
 	results := staging.NewResults(openRoot(t, home))
-	got, err := results.Fetch(t.Context(), request(p, c.Set.Name()), 3, 1)
+	got, err := results.Fetch(t.Context(), resultRequest(p, c.Set.Name()), 3, 1)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -122,7 +122,7 @@ func TestResultsGoOn(t *testing.T) {
 	})
 	home := t.TempDir()
 	results := staging.NewResults(openRoot(t, home))
-	r := request(serving(t, c.Set), c.Set.Name())
+	r := resultRequest(serving(t, c.Set), c.Set.Name())
 	r.Streams = 1
 	var there int64
 	for try := int64(1); ; try++ {
@@ -166,7 +166,7 @@ func TestResultsOfOneAttempt(t *testing.T) {
 				write(t, dir+"/"+name, []byte(name), 0o644)
 			}
 		})
-		_, err := results.Fetch(t.Context(), request(serving(t, c.Set), c.Set.Name()), 0, attempt)
+		_, err := results.Fetch(t.Context(), resultRequest(serving(t, c.Set), c.Set.Name()), 0, attempt)
 		return err
 	}
 	if err := fetch(1, "both", "old/x", "first"); err != nil {
@@ -184,7 +184,7 @@ func TestResultsOfOneAttempt(t *testing.T) {
 		t.Errorf("an older attempt: %v", err)
 	}
 	// The newest left nothing.
-	if _, err := results.Fetch(t.Context(), staging.Request{}, 0, 3); err != nil {
+	if _, err := results.Fetch(t.Context(), staging.ResultRequest{}, 0, 3); err != nil {
 		t.Error(err)
 	}
 	if diff := cmp.Diff(map[string]string{"notes": "-rw-r--r-- notes"}, tree(t, home+"/worker-0")); diff != "" {
@@ -197,7 +197,7 @@ func TestResultsTellWhoseFault(t *testing.T) {
 	c := collect(t, nil, func(dir string) { write(t, dir+"/a", []byte("a"), 0o644) })
 	home := t.TempDir()
 	results := staging.NewResults(openRoot(t, home))
-	r := request(serving(t, c.Set), c.Set.Name())
+	r := resultRequest(serving(t, c.Set), c.Set.Name())
 	write(t, home+"/worker-0", nil, 0o644)
 	if _, err := results.Fetch(t.Context(), r, 0, 1); !errors.Is(err, staging.ErrHome) {
 		t.Errorf("a file in the place of the directory: %v", err)
@@ -225,7 +225,7 @@ func TestResultsAreBounded(t *testing.T) {
 	})
 	home := t.TempDir()
 	results := staging.NewResults(openRoot(t, home))
-	r := request(serving(t, c.Set), c.Set.Name())
+	r := resultRequest(serving(t, c.Set), c.Set.Name())
 	r.Wanted = []string{"*.csv", "d/*"}
 	if _, err := results.Fetch(t.Context(), r, 0, 1); !errors.Is(err, wire.ErrInvalid) || errors.Is(err, staging.ErrHome) {
 		t.Errorf("a file that nobody asked for: %v, want an error of the worker's node", err)
@@ -241,7 +241,7 @@ func TestResultsAreBounded(t *testing.T) {
 	block := random(1 << 20)
 	c = collect(t, nil, func(dir string) { write(t, dir+"/bomb", bytes.Repeat(block, 16), 0o644) })
 	p := serving(t, c.Set)
-	r = request(p, c.Set.Name())
+	r = resultRequest(p, c.Set.Name())
 	r.Room = 8 << 20
 	if _, err := results.Fetch(t.Context(), r, 1, 1); !errors.Is(err, staging.ErrHome) || !errors.Is(err, staging.ErrFull) {
 		t.Errorf("more than there is room for: %v, want a full disk", err)

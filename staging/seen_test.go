@@ -32,7 +32,7 @@ func TestSameFileIsSentOnce(t *testing.T) {
 	source := &meteredSource{Source: c.Set}
 	home := t.TempDir()
 	results := staging.NewResults(openRoot(t, home))
-	common := request(serving(t, source), c.Set.Name())
+	common := resultRequest(serving(t, source), c.Set.Name())
 	common.Seen = new(staging.Seen)
 	place := func(rank uint32, name string) string { return fmt.Sprintf("%s/worker-%d/%s", home, rank, name) }
 	fetch := func(rank uint32) {

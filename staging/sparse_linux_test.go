@@ -64,7 +64,7 @@ func TestHugeHoles(t *testing.T) {
 			if out.Set.Root() != in.Root() {
 				t.Error("the worker has another file")
 			}
-			r := request(serving(t, out.Set), out.Set.Name())
+			r := resultRequest(serving(t, out.Set), out.Set.Name())
 			r.Room = 16 << 20
 			var done, total int64
 			r.Progress = func(d, t int64) { done, total = d, t }

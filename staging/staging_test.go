@@ -67,7 +67,11 @@ func serving(t testing.TB, src staging.Source) *peer {
 }
 
 func request(p *peer, set staging.Name) staging.Request {
-	return staging.Request{Job: testJob, Set: set, Holders: []wire.NodeID{{1}}, Open: p.open, Patience: 2 * time.Second}
+	return staging.Request{Job: testJob, Set: set, Holders: []wire.NodeID{{1}}, Open: p.open, Timeout: 2 * time.Second}
+}
+
+func resultRequest(p *peer, set staging.Name) staging.ResultRequest {
+	return staging.ResultRequest{Request: request(p, set)}
 }
 
 func write(t testing.TB, name string, data []byte, mode os.FileMode) string {

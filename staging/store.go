@@ -30,8 +30,8 @@ func OpenStore(dir string, maxBytes int64) (*Store, error) {
 }
 
 // fetchShared is fetch for a store that may have a directory in common with others.
-func (s *Store) fetchShared(ctx context.Context, r Request, report func(done, total int64)) error {
-	err := s.Together(ctx, r.Job, r.Set.Root, func() error { return cmp.Or(s.fetch(ctx, r, report), s.Flush(r.Job)) })
+func (s *Store) fetchShared(ctx context.Context, r Request, opts FetchOptions, report func(done, total int64)) error {
+	err := s.Together(ctx, r.Job, r.Set.Root, func() error { return cmp.Or(s.fetch(ctx, r, opts, report), s.Flush(r.Job)) })
 	if err == nil {
 		s.mu.Lock()
 		defer s.mu.Unlock()

@@ -190,7 +190,7 @@ func (o *Outputs) Collect(ctx context.Context, c core.Collect) error {
 		Files:  staging.Name{Root: c.Result.Root, Times: c.Result.Times},
 		Worker: &wire.Attempt{Rank: c.Key.Rank, Attempt: c.Key.Attempt},
 	}
-	err := o.Receive(ctx, set, func(ctx context.Context, request staging.Request) error {
+	err := o.Receive(ctx, set, func(ctx context.Context, request staging.ResultRequest) error {
 		if err := o.printed(ctx, c); err != nil {
 			return err
 		}
@@ -240,7 +240,7 @@ func (o *Outputs) printed(ctx context.Context, c core.Collect) error {
 const maxFetching = 64
 
 // files fetches a worker's output files.
-func (o *Outputs) files(ctx context.Context, c core.Collect, request staging.Request) error {
+func (o *Outputs) files(ctx context.Context, c core.Collect, request staging.ResultRequest) error {
 	site, _ := o.fetching.LoadOrStore(o.siteOf(c.Key.Rank), semaphore.NewWeighted(maxFetching))
 	if err := site.(*semaphore.Weighted).Acquire(ctx, 1); err != nil {
 		return err

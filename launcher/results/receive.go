@@ -37,7 +37,7 @@ var (
 // to which store adds Wanted and Place. While store fails because this machine cannot write,
 // Receive waits and calls it again. If the run ends first, the set is parked, and the error is a
 // [*ParkedError]. It is safe for concurrent use.
-func (o *Outputs) Receive(ctx context.Context, set *ResultSet, store func(context.Context, staging.Request) error) error {
+func (o *Outputs) Receive(ctx context.Context, set *ResultSet, store func(context.Context, staging.ResultRequest) error) error {
 	receiving, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	o.mu.Lock()
@@ -53,7 +53,7 @@ func (o *Outputs) Receive(ctx context.Context, set *ResultSet, store func(contex
 	}()
 
 	missing := int64(-1) // bytes; negative until the size is known
-	request := staging.Request{
+	source := staging.Request{
 		Job:     o.j.ID,
 		Set:     set.Files,
 		Holders: []wire.NodeID{o.holder(set)},
@@ -66,10 +66,13 @@ func (o *Outputs) Receive(ctx context.Context, set *ResultSet, store func(contex
 			}
 			missing = total - done
 		},
+		Log: o.j.Session.Log,
+	}
+	request := staging.ResultRequest{
+		Request: source,
 		Umask:   o.j.Out.Umask,
 		Limited: o.Limited,
 		Seen:    &o.Seen,
-		Log:     o.j.Session.Log,
 	}
 	err := o.Fault.Retry(receiving, func() (int64, error) {
 		for receiving.Err() == nil {

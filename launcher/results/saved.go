@@ -39,7 +39,7 @@ type savedSet struct {
 }
 
 // fetch brings home what a worker had changed.
-func (v *Saves) fetch(ctx context.Context, c core.Collect, request staging.Request) error {
+func (v *Saves) fetch(ctx context.Context, c core.Collect, request staging.ResultRequest) error {
 	defer v.j.Checkpoints.Saving()()
 	site, ok := v.outputs.siteOfAttempt(c.Key)
 	if !ok {
@@ -51,7 +51,7 @@ func (v *Saves) fetch(ctx context.Context, c core.Collect, request staging.Reque
 		return err
 	}
 	saved := savedSet{set: request.Set, attempt: c.Key.Attempt, site: site, store: store}
-	err = store.Fetch(ctx, request)
+	err = store.FetchWith(ctx, request.Request, staging.FetchOptions{Room: request.Room})
 	for f, e := range store.Files(ctx, saved.set) {
 		if err = errors.Join(err, e); err != nil {
 			break
@@ -126,8 +126,11 @@ func (v *Saves) export(saved savedSet, dir string) error {
 		return err
 	}
 	defer root.Close()
-	request := v.request(ctx, saved)
-	request.Room = v.outputs.Room()
+	request := staging.ResultRequest{
+		Request: v.request(ctx, saved),
+		Room:    v.outputs.Room(),
+		Umask:   v.j.Out.Umask,
+	}
 	_, err = new(staging.Gathered).Fetch(ctx, request, root)
 	return err
 }
@@ -139,7 +142,6 @@ func (v *Saves) request(ctx context.Context, saved savedSet) staging.Request {
 		Set:     saved.set,
 		Holders: []wire.NodeID{v.j.Session.Endpoint.ID()},
 		Log:     v.j.Session.Log,
-		Umask:   v.j.Out.Umask,
 		Open: func(context.Context, wire.NodeID) (staging.Stream, error) {
 			here, there := newPipe()
 			go staging.Serve(ctx, there, func(wire.JobID) (staging.Source, error) { return saved.store, nil }) //nolint:errcheck // the other end knows
@@ -182,8 +184,11 @@ func (v *Saves) Close() {
 	defer v.mu.Unlock()
 	for rank, sets := range v.sets {
 		last := sets[len(sets)-1]
-		request := v.request(ctx, last)
-		request.Whole = func() error { return v.j.Live.Clear(rank) }
+		request := staging.ResultRequest{
+			Request: v.request(ctx, last),
+			Umask:   v.j.Out.Umask,
+			Whole:   func() error { return v.j.Live.Clear(rank) },
+		}
 		_, err := v.outputs.sets.Fetch(ctx, request, rank, last.attempt)
 		switch {
 		case errors.Is(err, staging.ErrSuperseded): // what a later start left is there

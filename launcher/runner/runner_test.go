@@ -130,7 +130,7 @@ func fetchAs(t *testing.T, job wire.JobID, set staging.Name, s *Runner, patience
 		t.Fatal(err)
 	}
 	defer store.Close()
-	return store.Fetch(t.Context(), staging.Request{Job: job, Set: set, Holders: []wire.NodeID{pilot.ID}, Patience: patience,
+	return store.Fetch(t.Context(), staging.Request{Job: job, Set: set, Holders: []wire.NodeID{pilot.ID}, Timeout: patience,
 		Open: func(ctx context.Context, id wire.NodeID) (staging.Stream, error) {
 			return s.Endpoint.OpenStream(ctx, id, wire.StreamFetch)
 		}})

@@ -84,7 +84,7 @@ func (s *sweepRun) gather(ctx context.Context, g core.BundleCollect) error {
 		Tasks:  s.numbers(g.Bundle.Ended),
 	}}
 	b.fetched.Nested = true
-	err := s.j.sink.Receive(ctx, &b.set, func(ctx context.Context, request staging.Request) error { return s.fetch(ctx, b, request) })
+	err := s.j.sink.Receive(ctx, &b.set, func(ctx context.Context, request staging.ResultRequest) error { return s.fetch(ctx, b, request) })
 	if err != nil {
 		s.removePart(b)
 		parked, ok := errors.AsType[*results.ParkedError](err)
@@ -108,7 +108,7 @@ func (s *sweepRun) gather(ctx context.Context, g core.BundleCollect) error {
 }
 
 // fetch brings the missing part of a bundle. Its error matches [staging.ErrHome] if the fault is here.
-func (s *sweepRun) fetch(ctx context.Context, b *receivedBundle, request staging.Request) (err error) {
+func (s *sweepRun) fetch(ctx context.Context, b *receivedBundle, request staging.ResultRequest) (err error) {
 	if b.part == "" {
 		if b.part, err = s.dir.Part(); err != nil {
 			return staging.AtHome(err)

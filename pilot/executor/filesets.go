@@ -76,12 +76,13 @@ func (s *fileSets) fetch(j *jobFiles, f core.Fetch, open opener) error {
 		}
 	}
 	set := staging.Name{Root: f.Root, Times: f.Times}
-	request := staging.Request{Job: f.Job, Set: set, Holders: f.From, Open: open, Log: s.log, Large: f.Swarm, Size: f.Size}
+	request := staging.Request{Job: f.Job, Set: set, Holders: f.From, Open: open, Log: s.log}
+	opts := staging.FetchOptions{Large: f.Swarm, Size: f.Size}
 	if f.Swarm > 0 && len(f.From) > 0 {
 		// The pilot serves the others in turn, until the job is dropped.
-		request.Swarm = s.join(j.ctx, swarm.Config{Job: f.Job, Root: f.Root, Store: s.store, Origin: f.From[len(f.From)-1], Site: s.site, Go: j.fetching.Go})
+		opts.Swarm = s.join(j.ctx, swarm.Config{Job: f.Job, Root: f.Root, Store: s.store, Origin: f.From[len(f.From)-1], Site: s.site, Go: j.fetching.Go})
 	}
-	if err := s.store.Fetch(j.ctx, request); err != nil {
+	if err := s.store.FetchWith(j.ctx, request, opts); err != nil {
 		return err
 	}
 	j.cacheInputs.Do(func() {

@@ -61,7 +61,8 @@ func (in *taskInputs) fetch(ctx context.Context, s *bundles, b *wire.Batch, hold
 	files := staging.NewResults(root)
 	defer files.Close() //nolint:errcheck // all goes with the batch
 	set := staging.Name{Root: b.Root, Times: b.Times}
-	_, err = files.Fetch(ctx, staging.Request{Job: s.job, Set: set, Holders: holders, Open: s.x.files.open, Log: s.log}, 0, 1)
+	request := staging.Request{Job: s.job, Set: set, Holders: holders, Open: s.x.files.open, Log: s.log}
+	_, err = files.Fetch(ctx, staging.ResultRequest{Request: request}, 0, 1)
 	return err
 }
 

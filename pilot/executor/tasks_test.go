@@ -180,7 +180,7 @@ func (s *sweepTest) fetch(b wire.Bundle) string {
 		go staging.Serve(s.Context(), pipeStream{theirs}, s.x.Agent.Library().Lookup)
 		return pipeStream{ours}, nil
 	}
-	if _, err := new(staging.Gathered).Fetch(s.Context(), request, root); err != nil {
+	if _, err := new(staging.Gathered).Fetch(s.Context(), staging.ResultRequest{Request: request}, root); err != nil {
 		s.Fatal(err)
 	}
 	pack, err := root.ReadFile(sweep.PackName)

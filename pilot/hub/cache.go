@@ -244,8 +244,7 @@ func (s *stock) fetchTasks(ctx context.Context, tasks []uint32) error {
 		if err != nil {
 			return err
 		}
-		request := s.request(answer.Inputs)
-		request.Room = max(free-s.reserve, 1)
+		request := staging.ResultRequest{Request: s.request(answer.Inputs), Room: max(free-s.reserve, 1)}
 		_, err = new(staging.Gathered).Fetch(ctx, request, root)
 		if err := errors.Join(err, root.Close()); err != nil {
 			return err

@@ -50,8 +50,7 @@ func (k *Holder) Stay(ctx context.Context, from wire.NodeID, m *wire.Stay) (wire
 	if from == m.Primary {
 		err = staging.Materialize(ctx, set, j.store, root)
 	} else {
-		request := k.request(m.Job, set, from)
-		request.Room = max(m.Room, 1)
+		request := staging.ResultRequest{Request: k.request(m.Job, set, from), Room: max(m.Room, 1)}
 		_, err = new(staging.Gathered).Fetch(ctx, request, root)
 	}
 	if err := errors.Join(err, root.Close()); err != nil {

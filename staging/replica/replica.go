@@ -87,11 +87,11 @@ func (n *Node) Held(t wire.Ticket) *snapshot.Version {
 }
 
 func (n *Node) request(name wire.FileVersion, from []wire.Address) staging.Request {
-	r := staging.Request{Job: wire.JobID(name.Ticket), Set: staging.Name{Root: name.Root, Times: name.Times}, Streams: 1, Patience: fetchPatience,
+	r := staging.Request{Job: wire.JobID(name.Ticket), Set: staging.Name{Root: name.Root, Times: name.Times}, Streams: 1, Timeout: fetchPatience,
 		Open: func(ctx context.Context, id wire.NodeID) (staging.Stream, error) {
 			return n.Endpoint.OpenStream(ctx, id, wire.StreamReplica)
 		}}
-	r.Patience *= time.Duration(len(from)) // a silent one must leave time for the next
+	r.Timeout *= time.Duration(len(from)) // a silent one must leave time for the next
 	r.Stall = fetchPatience
 	for _, at := range from {
 		if at.ID == n.Endpoint.ID() {

@@ -59,7 +59,7 @@ func (m *Member) listsFrom(ctx context.Context, from wire.Neighbour, digests []w
 		}
 		return &meter{Stream: s, far: from.Site != m.Site, read: func(n int) error { return m.received(from, count, n) }}, nil
 	}
-	source, err := staging.OpenBlobs(staging.Request{Job: m.Job, Holders: []wire.NodeID{from.ID}, Open: open, Stall: silence, Patience: listPatience})
+	source, err := staging.OpenBlobs(staging.Request{Job: m.Job, Holders: []wire.NodeID{from.ID}, Open: open, Stall: silence, Timeout: listPatience})
 	if err != nil {
 		return err
 	}

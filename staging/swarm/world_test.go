@@ -132,7 +132,8 @@ func (w *world) open(from *node, id wire.NodeID) (staging.Stream, error) {
 
 // fetch gets the set as a pilot does.
 func (w *world) fetch(n *node) error {
-	r := staging.Request{Job: job, Set: w.set.Name(), Holders: []wire.NodeID{w.home.ID}, Large: w.large, Size: w.set.Size()}
+	r := staging.Request{Job: job, Set: w.set.Name(), Holders: []wire.NodeID{w.home.ID}}
+	opts := staging.FetchOptions{Large: w.large, Size: w.set.Size()}
 	r.Open = func(context.Context, wire.NodeID) (staging.Stream, error) {
 		here, there := net.Pipe()
 		w.wg.Go(func() {
@@ -140,10 +141,10 @@ func (w *world) fetch(n *node) error {
 		})
 		return &pipe{Conn: here}, nil
 	}
-	r.Swarm = n.Join(n.life, Config{Job: job, Root: w.set.Root(), Store: n.store, Origin: w.home.ID, Site: n.Site, Go: w.wg.Go, Log: slog.New(slog.DiscardHandler),
+	opts.Swarm = n.Join(n.life, Config{Job: job, Root: w.set.Root(), Store: n.store, Origin: w.home.ID, Site: n.Site, Go: w.wg.Go, Log: slog.New(slog.DiscardHandler),
 		Hub:  func(context.Context) wire.NodeID { return wire.NodeID{} },
 		Open: func(_ context.Context, to wire.Neighbour) (staging.Stream, error) { return w.open(n, to.ID) }})
-	return n.store.Fetch(n.life, r)
+	return n.store.FetchWith(n.life, r, opts)
 }
 
 // A plainSource counts the chunks that a node fetches without the swarm.
