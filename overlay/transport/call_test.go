@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
-	"net/netip"
+	"net"
 	"os"
 	"strings"
 	"testing"
@@ -14,7 +14,6 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
-	"github.com/zorilla-grid/zorilla/overlay/transport/memnet"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -22,25 +21,14 @@ import (
 type server struct {
 	*testNode
 	authority *ca.Authority
-	lan       *memnet.Network
-	address   netip.AddrPort
-	last      netip.Addr // of the newest host
+	dial      func() net.Conn
 }
 
 func newServer(t *testing.T, handlers map[wire.StreamKind]transport.Handler) *server {
 	t.Helper()
-	s := &server{
-		authority: authority(t),
-		lan:       memnet.New(time.Millisecond),
-		address:   netip.MustParseAddrPort("198.51.100.1:4000"),
-	}
-	s.last = s.address.Addr()
+	s := &server{authority: authority(t)}
 	s.testNode = start(t, transport.Config{Identity: identity(t, s.authority, wire.RoleHub, "lab"), Handlers: handlers})
-	l, err := s.lan.Host(s.last, memnet.Rules{}).Listen(s.address.Port())
-	if err != nil {
-		t.Fatal(err)
-	}
-	go s.Serve(t.Context(), l, transport.TCP)
+	s.dial = listenInMemory(t, s.testNode, transport.TCP)
 	return s
 }
 
@@ -48,12 +36,7 @@ func newServer(t *testing.T, handlers map[wire.StreamKind]transport.Handler) *se
 func (s *server) caller(t *testing.T, role wire.Role) *testNode {
 	t.Helper()
 	n := start(t, transport.Config{Identity: identity(t, s.authority, role, "lab")})
-	s.last = s.last.Next()
-	conn, err := s.lan.Host(s.last, memnet.Rules{}).Dial(t.Context(), 0, s.address)
-	if err != nil {
-		t.Fatal(err)
-	}
-	connect(t, n, conn, transport.TCP, transport.Options{})
+	connect(t, n, s.dial(), transport.TCP, transport.Options{})
 	return n
 }
 

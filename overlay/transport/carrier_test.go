@@ -141,62 +141,64 @@ func closed(c chan struct{}) bool {
 }
 
 func TestSilentCarrier(t *testing.T) {
-	t.Parallel()
-	quick := transport.Config{Keepalive: 100 * time.Millisecond, DeadAfter: time.Second}
-	x, y := pair(t, quick, transport.Config{})
-	c := &silentConn{listen(t, y, transport.Local)(), make(chan struct{})}
-	ended := make(chan error, 1)
-	connect(t, x, c, transport.Local, transport.Options{OnClose: func(err error) { ended <- err }})
-	timer := time.NewTimer(3 * quick.DeadAfter)
-	defer timer.Stop()
-	select { // idle is not dead
-	case err := <-ended:
-		t.Fatalf("an idle carrier was closed: %v", err)
-	case <-timer.C:
-	}
-	close(c.silent)
-	wantError(t, <-ended, transport.ErrSilent, "")
-	x.waitDown(y.ID(), 0)
-	y.waitDown(x.ID(), 0)
+	bubble(t, func(t *testing.T) {
+		quick := transport.Config{Keepalive: 100 * time.Millisecond, DeadAfter: time.Second}
+		x, y := pair(t, quick, transport.Config{})
+		c := &silentConn{listenInMemory(t, y, transport.Local)(), make(chan struct{})}
+		ended := make(chan error, 1)
+		connect(t, x, c, transport.Local, transport.Options{OnClose: func(err error) { ended <- err }})
+		timer := time.NewTimer(3 * quick.DeadAfter)
+		defer timer.Stop()
+		select { // idle is not dead
+		case err := <-ended:
+			t.Fatalf("an idle carrier was closed: %v", err)
+		case <-timer.C:
+		}
+		close(c.silent)
+		wantError(t, <-ended, transport.ErrSilent, "")
+		x.waitDown(y.ID(), 0)
+		y.waitDown(x.ID(), 0)
+	})
 }
 
 // TestHangUp gives up a link through a hub that nothing comes from any more,
 // long before the carrier to the hub is found silent; one over a way that works
 // is made again with the next message, and a direct link stays.
 func TestHangUp(t *testing.T) {
-	t.Parallel()
-	var c *silentConn
-	w := newNetwork(t, transport.Config{}, transport.Config{}, func(conn net.Conn) net.Conn {
-		c = &silentConn{conn, make(chan struct{})}
-		return c
-	})
-	l, p := w.launcher, w.pilot(t, transport.Config{})
-	l.HangUp(p.ID()) // nothing to hang up
-	if err := l.Send(p.ID(), message(1)); err != nil {
-		t.Fatal(err)
-	}
-	p.waitMessage(l.ID(), 1)
-	l.HangUp(p.ID())
-	_, next := l.waitDown(p.ID(), 0)
-	p.waitDown(l.ID(), 0)
-	l.HangUp(w.hub.ID())
-	if err := errors.Join(l.Send(w.hub.ID(), message(2)), l.Send(p.ID(), message(3))); err != nil {
-		t.Fatal(err)
-	}
-	w.hub.waitMessage(l.ID(), 2)
-	p.waitMessage(l.ID(), 3)
-	for _, e := range l.eventsSeen() {
-		if e, ok := e.(transport.LinkDown); ok && e.ID == w.hub.ID() {
-			t.Errorf("the direct link to the hub has ended: %v", e.Err)
+	bubble(t, func(t *testing.T) {
+		var c *silentConn
+		w := newNetworkOn(t, listenInMemory, transport.Config{}, transport.Config{}, func(conn net.Conn) net.Conn {
+			c = &silentConn{conn, make(chan struct{})}
+			return c
+		})
+		l, p := w.launcher, w.pilot(t, transport.Config{})
+		l.HangUp(p.ID()) // nothing to hang up
+		if err := l.Send(p.ID(), message(1)); err != nil {
+			t.Fatal(err)
 		}
-	}
-	close(c.silent)
-	began := time.Now()
-	l.HangUp(p.ID())
-	l.waitDown(p.ID(), next)
-	if took := time.Since(began); took > 10*time.Second {
-		t.Errorf("the dead link has ended after %v, with its carrier", took)
-	}
+		p.waitMessage(l.ID(), 1)
+		l.HangUp(p.ID())
+		_, next := l.waitDown(p.ID(), 0)
+		p.waitDown(l.ID(), 0)
+		l.HangUp(w.hub.ID())
+		if err := errors.Join(l.Send(w.hub.ID(), message(2)), l.Send(p.ID(), message(3))); err != nil {
+			t.Fatal(err)
+		}
+		w.hub.waitMessage(l.ID(), 2)
+		p.waitMessage(l.ID(), 3)
+		for _, e := range l.eventsSeen() {
+			if e, ok := e.(transport.LinkDown); ok && e.ID == w.hub.ID() {
+				t.Errorf("the direct link to the hub has ended: %v", e.Err)
+			}
+		}
+		close(c.silent)
+		began := time.Now()
+		l.HangUp(p.ID())
+		l.waitDown(p.ID(), next)
+		if took := time.Since(began); took > 10*time.Second {
+			t.Errorf("the dead link has ended after %v, with its carrier", took)
+		}
+	})
 }
 
 func TestGoodbye(t *testing.T) {
@@ -276,7 +278,7 @@ func TestStalledReader(t *testing.T) {
 	runtime.ReadMemStats(&before)
 	block := make([]byte, 64<<10)
 	var sent int64
-	_ = s.SetWriteDeadline(time.Now().Add(2 * time.Second))
+	_ = s.SetWriteDeadline(time.Now().Add(time.Second))
 	for {
 		n, err := s.Write(block)
 		sent += int64(n)

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -230,35 +231,36 @@ func TestHostileFrames(t *testing.T) {
 // TestGatherIsBounded sends all but the first frame, endlessly: a reader holds
 // what it may and no more, and gives up after a while.
 func TestGatherIsBounded(t *testing.T) {
-	t.Parallel()
-	f := spreadPair(t, 2)
-	sent := make(chan uint64, 1)
-	go func() {
-		_ = f.a.stripes[0].send(frame{frameTurn, 1, 0}, nil)
-		_ = f.a.stripes[1].send(frame{frameSpread, 0, 0}, nil)
-		var offset uint64 = spreadPiece
-		var wg sync.WaitGroup
-		var total atomic.Uint64
-		for i := 1; i <= 2; i++ {
-			at := offset + uint64(i)<<40
-			wg.Go(func() {
-				for f.a.stripes[i].send(frame{frameData, spreadPiece, at}, make([]byte, spreadPiece)) == nil {
-					at += spreadPiece
-					total.Add(spreadPiece)
-				}
-			})
+	synctest.Test(t, func(t *testing.T) {
+		f := spreadPair(t, 2)
+		sent := make(chan uint64, 1)
+		go func() {
+			_ = f.a.stripes[0].send(frame{frameTurn, 1, 0}, nil)
+			_ = f.a.stripes[1].send(frame{frameSpread, 0, 0}, nil)
+			var offset uint64 = spreadPiece
+			var wg sync.WaitGroup
+			var total atomic.Uint64
+			for i := 1; i <= 2; i++ {
+				at := offset + uint64(i)<<40
+				wg.Go(func() {
+					for f.a.stripes[i].send(frame{frameData, spreadPiece, at}, make([]byte, spreadPiece)) == nil {
+						at += spreadPiece
+						total.Add(spreadPiece)
+					}
+				})
+			}
+			wg.Wait()
+			sent <- total.Load()
+		}()
+		_, err := f.b.Read(make([]byte, 1))
+		if !errors.Is(err, wire.ErrInvalid) {
+			t.Errorf("got %v, want an error that matches %v", err, wire.ErrInvalid)
 		}
-		wg.Wait()
-		sent <- total.Load()
-	}()
-	_, err := f.b.Read(make([]byte, 1))
-	if !errors.Is(err, wire.ErrInvalid) {
-		t.Errorf("got %v, want an error that matches %v", err, wire.ErrInvalid)
-	}
-	f.b.Reset()
-	if n := <-sent; n < maxGather-spreadPiece || n > maxGather+4*spreadPiece {
-		t.Errorf("%d bytes were taken ahead of a hole, want about %d", n, maxGather)
-	}
+		f.b.Reset()
+		if n := <-sent; n < maxGather-spreadPiece || n > maxGather+4*spreadPiece {
+			t.Errorf("%d bytes were taken ahead of a hole, want about %d", n, maxGather)
+		}
+	})
 }
 
 // TestFlowDeadline reads with deadlines from a flow on one stripe and on two.

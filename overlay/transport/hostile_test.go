@@ -32,8 +32,7 @@ const unverified = "bad certificate|connection reset|broken pipe|closed pipe|EOF
 // TestHostileConnections throws things at a hub and looks that it throws them
 // out, says so once, and still works.
 func TestHostileConnections(t *testing.T) {
-	t.Parallel()
-	a, other := authority(t), authority(t)
+	var other *ca.Authority // of another session; each bubble needs its own
 	junk := make([]byte, 64<<10)
 	rand.Read(junk)
 	junk[0] = 1
@@ -106,24 +105,26 @@ func TestHostileConnections(t *testing.T) {
 		}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			t.Parallel()
-			id := identity(t, a, wire.RoleHub, "das5")
-			hub := start(t, transport.Config{Identity: id})
-			dial := listen(t, hub, test.kind)
-			test.do(t, dial())
-			test.do(t, dial())
-			good := start(t, transport.Config{Identity: identity(t, a, wire.RolePilot, "das5")})
-			connect(t, good, dial(), test.kind, transport.Options{})
-			if test.text == "" {
-				return
-			}
-			texts := strings.Split(test.text, "|")
-			hub.log.wait(t, texts...)
-			for _, text := range texts {
-				if n := strings.Count(hub.log.String(), text); n > 1 {
-					t.Errorf("hub says %q %d times, want once:\n%s", text, n, hub.log)
+			bubble(t, func(t *testing.T) {
+				a := authority(t)
+				other = authority(t)
+				hub := start(t, transport.Config{Identity: identity(t, a, wire.RoleHub, "das5")})
+				dial := listenInMemory(t, hub, test.kind)
+				test.do(t, dial())
+				test.do(t, dial())
+				good := start(t, transport.Config{Identity: identity(t, a, wire.RolePilot, "das5")})
+				connect(t, good, dial(), test.kind, transport.Options{})
+				if test.text == "" {
+					return
 				}
-			}
+				texts := strings.Split(test.text, "|")
+				hub.log.wait(t, texts...)
+				for _, text := range texts {
+					if n := strings.Count(hub.log.String(), text); n > 1 {
+						t.Errorf("hub says %q %d times, want once:\n%s", text, n, hub.log)
+					}
+				}
+			})
 		})
 	}
 }

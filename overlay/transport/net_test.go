@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"net/netip"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
+	"github.com/zorilla-grid/zorilla/overlay/transport/memnet"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -209,15 +211,7 @@ func listen(t testing.TB, n *testNode, kind transport.CarrierKind) func() net.Co
 	if err != nil {
 		t.Fatal(err)
 	}
-	done := make(chan struct{})
-	ctx, cancel := context.WithCancel(context.Background())
-	go func() {
-		defer close(done)
-		if err := n.Serve(ctx, l, kind); err != nil {
-			t.Errorf("serve: %v", err)
-		}
-	}()
-	t.Cleanup(func() { cancel(); <-done })
+	serve(t, n, l, kind)
 	return func() net.Conn {
 		t.Helper()
 		c, err := net.Dial(network, l.Addr().String())
@@ -226,6 +220,43 @@ func listen(t testing.TB, n *testNode, kind transport.CarrierKind) func() net.Co
 		}
 		return c
 	}
+}
+
+// listenInMemory is like listen, for a test in a [bubble].
+func listenInMemory(t testing.TB, n *testNode, kind transport.CarrierKind) func() net.Conn {
+	t.Helper()
+	lan := memnet.New(time.Millisecond)
+	address := netip.MustParseAddrPort("198.51.100.1:4000")
+	l, err := lan.Host(address.Addr(), memnet.Rules{}).Listen(address.Port())
+	if err != nil {
+		t.Fatal(err)
+	}
+	serve(t, n, l, kind)
+	client := lan.Host(address.Addr().Next(), memnet.Rules{})
+	return func() net.Conn {
+		t.Helper()
+		c, err := client.Dial(t.Context(), 0, address)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return c
+	}
+}
+
+// serve accepts carriers from a listener until the test ends.
+func serve(t testing.TB, n *testNode, l net.Listener, kind transport.CarrierKind) {
+	done := make(chan struct{})
+	ctx, cancel := context.WithCancel(context.Background())
+	go func() {
+		defer close(done)
+		if err := n.Serve(ctx, l, kind); err != nil {
+			t.Errorf("serve: %v", err)
+		}
+	}()
+	t.Cleanup(func() {
+		cancel()
+		<-done
+	})
 }
 
 func connect(t testing.TB, n *testNode, conn io.ReadWriteCloser, kind transport.CarrierKind, o transport.Options) transport.Peer {
@@ -251,6 +282,14 @@ type network struct {
 
 // onConn lets a test stand between the launcher and the hub.
 func newNetwork(t testing.TB, launcher, hub transport.Config, onConn func(net.Conn) net.Conn) *network {
+	t.Helper()
+	return newNetworkOn(t, listen, launcher, hub, onConn)
+}
+
+// A listenFunc is [listen] or [listenInMemory].
+type listenFunc func(testing.TB, *testNode, transport.CarrierKind) func() net.Conn
+
+func newNetworkOn(t testing.TB, listen listenFunc, launcher, hub transport.Config, onConn func(net.Conn) net.Conn) *network {
 	t.Helper()
 	w := &network{authority: authority(t)}
 	id := identity(t, w.authority, wire.RoleLauncher, "home")

@@ -536,6 +536,9 @@ func TestIdle(t *testing.T) {
 // not move.
 func TestFurtherConnections(t *testing.T) {
 	t.Parallel()
+	// The cases mostly wait, so they run together and take only one of the -parallel slots.
+	var wg sync.WaitGroup
+	defer wg.Wait()
 	for _, test := range []struct {
 		name     string
 		from, to place
@@ -546,34 +549,35 @@ func TestFurtherConnections(t *testing.T) {
 		{"reverse", place{}, place{filter: apdf}, wire.PathReverse, true},
 		{"simultaneous", place{mapping: indep, filter: apdf}, place{mapping: indep, filter: apdf}, wire.PathSimultaneous, false},
 	} {
-		t.Run(test.name, func(t *testing.T) {
-			t.Parallel()
-			w := newPlanet(t)
-			defer w.close()
-			a, _ := w.place(test.from)
-			b, _ := w.place(test.to)
-			roundTrip(t, open(t, a, b.ID(), wire.StreamFetch))
-			if got, _ := waitPath(a, b); got != test.path {
-				t.Fatalf("%v, want %v", got, test.path)
-			}
-			before := w.calls()
-			for range 3 {
-				s := open(t, a, b.ID(), wire.StreamFetch)
-				defer s.Close()
-				data := make([]byte, 2<<20)
-				errs := make(chan error, 1)
-				go func() {
-					_, err := s.Write(data)
-					errs <- errors.Join(err, s.CloseWrite())
-				}()
-				got, err := io.ReadAll(s)
-				if err := errors.Join(err, <-errs); err != nil || len(got) != len(data) {
-					t.Errorf("%d bytes back, %v", len(got), err)
+		wg.Go(func() {
+			t.Run(test.name, func(t *testing.T) {
+				w := newPlanet(t)
+				defer w.close()
+				a, _ := w.place(test.from)
+				b, _ := w.place(test.to)
+				roundTrip(t, open(t, a, b.ID(), wire.StreamFetch))
+				if got, _ := waitPath(a, b); got != test.path {
+					t.Fatalf("%v, want %v", got, test.path)
 				}
-			}
-			if got := w.calls() - before; (got > 0) != test.want {
-				t.Errorf("%d further connections, want some: %v", got, test.want)
-			}
+				before := w.calls()
+				for range 3 {
+					s := open(t, a, b.ID(), wire.StreamFetch)
+					defer s.Close()
+					data := make([]byte, 2<<20)
+					errs := make(chan error, 1)
+					go func() {
+						_, err := s.Write(data)
+						errs <- errors.Join(err, s.CloseWrite())
+					}()
+					got, err := io.ReadAll(s)
+					if err := errors.Join(err, <-errs); err != nil || len(got) != len(data) {
+						t.Errorf("%d bytes back, %v", len(got), err)
+					}
+				}
+				if got := w.calls() - before; (got > 0) != test.want {
+					t.Errorf("%d further connections, want some: %v", got, test.want)
+				}
+			})
 		})
 	}
 }

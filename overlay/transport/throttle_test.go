@@ -63,7 +63,7 @@ func keeps(t *testing.T, read *atomic.Int64, rate float64) {
 // by the kernel, within its bandwidth; control is not late for that.
 func TestHubLimits(t *testing.T) {
 	t.Parallel()
-	const most = 4e6
+	const most = 8e6
 	var read atomic.Int64
 	sink := transport.Config{Handlers: handle(wire.StreamOutput, counter(&read))}
 	w := newNetwork(t, sink, transport.Config{Limits: throttle.Limits{Bandwidth: most}}, nil)
@@ -88,7 +88,7 @@ func TestHubLimits(t *testing.T) {
 // TestOwnLimits has a node keep to its limits in what it sends and receives itself.
 func TestOwnLimits(t *testing.T) {
 	t.Parallel()
-	const most = 4e6
+	const most = 8e6
 	for name, limited := range map[string]int{"sender": 0, "receiver": 1} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
