@@ -11,6 +11,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
+	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
@@ -76,7 +77,7 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 			return err
 		}
 	}
-	control, err := state.Control(info.Begun.Run)
+	launcher, err := control.OpenRun(state, info.Begun.Run)
 	if err != nil {
 		return err
 	}
@@ -84,12 +85,12 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 	asker := terminal.NewAsker(screen)
 	ctx, stop := interruptible(c.Context, screen, asker, fmt.Sprintf("run %s goes on", info.Begun.Run))
 	defer stop()
-	st, err := control.Status(ctx)
+	st, err := launcher.Status(ctx)
 	// A launcher that has just taken the run over may not answer yet.
 	for end := time.Now().Add(launcherStart); errors.Is(err, record.ErrNotRunning) && (info.Running || taken && !info.Ended) && !info.Elsewhere() && time.Now().Before(end); {
 		time.Sleep(50 * time.Millisecond)
 		if info, err = state.Run(info.Begun.Run); err == nil {
-			st, err = control.Status(ctx)
+			st, err = launcher.Status(ctx)
 		}
 	}
 	if errors.Is(err, record.ErrNotRunning) {
@@ -120,13 +121,13 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 		if !c.Bool("quiet") {
 			screen.Say("logging in again to %s", strings.Join(lost, ", "))
 		}
-		if err := control.Redial(ctx, asker.Ask); err != nil && ctx.Err() == nil {
+		if err := launcher.Redial(ctx, asker.Ask); err != nil && ctx.Err() == nil {
 			screen.Say("%v", err)
 			screen.Say("the run goes on; \"zorilla attach %s\" tries again", info.Begun.Run)
 		}
 	}()
 	var end *record.RunEnded
-	err = control.Events(ctx, true, func(e record.Event) {
+	err = launcher.Events(ctx, func(e record.Event) {
 		if d, ok := e.Data.(record.RunEnded); ok {
 			end = &d
 		}

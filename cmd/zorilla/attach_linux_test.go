@@ -17,12 +17,14 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal/terminaltest"
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
 // detachedRun is a run that goes on in this process, with a site whose login needs the
 // user. Redial is what attaching does.
-func detachedRun(t *testing.T, redial func(context.Context, record.AskFunc) error) (stateHome string, run *record.Dir) {
+func detachedRun(t *testing.T, redial func(context.Context, gat.Asker) error) (stateHome string, run *record.Dir) {
 	t.Helper()
 	stateHome = t.TempDir()
 	state, err := record.OpenState(filepath.Join(stateHome, "zorilla"))
@@ -33,11 +35,11 @@ func detachedRun(t *testing.T, redial func(context.Context, record.AskFunc) erro
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { run.Close() })
-	control, err := record.ServeControl(run, record.Controls{Cancel: func(bool) {}, Redial: redial})
+	server, err := control.ServeRun(run, control.RunActions{Cancel: func(bool) {}, Redial: redial})
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { control.Close() })
+	t.Cleanup(func() { server.Close() })
 	for _, d := range []record.EventData{
 		record.RunStarted{App: "app", Workers: 1, Min: 1, Sites: []string{"das"}},
 		record.SiteChanged{Site: "das", State: record.SiteDetached, Wanted: 1, Error: `"zorilla attach abcdefgh" brings it back`},
@@ -61,7 +63,7 @@ func zorilla(stateHome string, args ...string) *exec.Cmd {
 func TestAttachAsks(t *testing.T) {
 	t.Parallel()
 	got := make(chan string, 1)
-	stateHome, run := detachedRun(t, func(ctx context.Context, ask record.AskFunc) error {
+	stateHome, run := detachedRun(t, func(ctx context.Context, ask gat.Asker) error {
 		code, err := ask(ctx, "das", "(me@das) Verification code:", true)
 		got <- code
 		return err
@@ -117,7 +119,7 @@ func TestAttachAsks(t *testing.T) {
 func TestAttachInterrupted(t *testing.T) {
 	t.Parallel()
 	refused := make(chan error, 1)
-	stateHome, _ := detachedRun(t, func(ctx context.Context, ask record.AskFunc) error {
+	stateHome, _ := detachedRun(t, func(ctx context.Context, ask gat.Asker) error {
 		_, err := ask(ctx, "das", "(me@das) Verification code:", true)
 		refused <- err
 		return err
@@ -151,7 +153,7 @@ func TestAttachInterrupted(t *testing.T) {
 // TestAttachNoTerminal: without a terminal the launcher is told so at once.
 func TestAttachNoTerminal(t *testing.T) {
 	t.Parallel()
-	stateHome, run := detachedRun(t, func(ctx context.Context, ask record.AskFunc) error {
+	stateHome, run := detachedRun(t, func(ctx context.Context, ask gat.Asker) error {
 		_, err := ask(ctx, "das", "(me@das) Verification code:", true)
 		return err
 	})

@@ -9,6 +9,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
@@ -31,13 +32,13 @@ run; 3 when its launcher is dead: "zorilla gc" removes what it left.`,
 			&cli.BoolFlag{Name: "now", DisableDefaultText: true, Usage: "only clean up"},
 		},
 		Action: func(c *cli.Context) error {
-			info, control, err := controlOf(c)
+			info, launcher, err := controlOf(c)
 			if err != nil {
 				return err
 			}
 			ctx, cancel := context.WithTimeout(c.Context, 10*time.Second)
 			defer cancel()
-			err = control.Cancel(ctx, c.Bool("now"))
+			err = launcher.Cancel(ctx, c.Bool("now"))
 			if errors.Is(err, record.ErrNotRunning) {
 				return tellEnded(stderr, info, false)
 			}
@@ -51,7 +52,7 @@ run; 3 when its launcher is dead: "zorilla gc" removes what it left.`,
 
 // controlOf returns the one run that the arguments name, and the means to
 // speak to its launcher.
-func controlOf(c *cli.Context) (record.RunInfo, *record.Control, error) {
+func controlOf(c *cli.Context) (record.RunInfo, *control.RunClient, error) {
 	if c.NArg() != 1 {
 		return record.RunInfo{}, nil, usage(c.Command.HelpName, "want one RUN; zorilla ps lists them")
 	}
@@ -59,7 +60,7 @@ func controlOf(c *cli.Context) (record.RunInfo, *record.Control, error) {
 }
 
 // namedControl is controlOf for a command that has more arguments.
-func namedControl(c *cli.Context) (record.RunInfo, *record.Control, error) {
+func namedControl(c *cli.Context) (record.RunInfo, *control.RunClient, error) {
 	var info record.RunInfo
 	state, err := openState()
 	if err != nil {
@@ -68,8 +69,8 @@ func namedControl(c *cli.Context) (record.RunInfo, *record.Control, error) {
 	if info, err = findRun(c, state, c.Args().First()); err != nil {
 		return info, nil, err
 	}
-	control, err := state.Control(info.Begun.Run)
-	return info, control, err
+	launcher, err := control.OpenRun(state, info.Begun.Run)
+	return info, launcher, err
 }
 
 // tellEnded tells that a run has no launcher any more. It returns the error

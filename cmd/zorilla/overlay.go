@@ -16,6 +16,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
+	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -33,13 +34,13 @@ func psOverlay(c *cli.Context, stdout *os.File) error {
 	if err != nil {
 		return err
 	}
-	control, err := state.Control(name)
+	launcher, err := control.OpenRun(state, name)
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(c.Context, 10*time.Second)
 	defer cancel()
-	o, err := control.Overlay(ctx)
+	o, err := launcher.Overlay(ctx)
 	if err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/gat/shellquote"
+	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/daemon"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -134,11 +135,11 @@ func sessionNow(ctx context.Context, r record.RunInfo) (info runner.Info, ok boo
 func statusNow(ctx context.Context, s *record.State, run string) (record.Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	control, err := s.Control(run)
+	launcher, err := control.OpenRun(s, run)
 	if err != nil {
 		return record.Status{}, err
 	}
-	return control.Status(ctx)
+	return launcher.Status(ctx)
 }
 
 // stateOf names the state of a run.

@@ -13,6 +13,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/daemon"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
@@ -113,7 +115,7 @@ func adoptSizes(c *cli.Context, info runner.Info, job *workload.Job) string {
 }
 
 // redial logs in again, beside the command's work, to the sites that need the user for it.
-func (s *runningSession) redial(ask record.AskFunc, say func(string, ...any)) (stop func()) {
+func (s *runningSession) redial(ask gat.Asker, say func(string, ...any)) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	if slices.ContainsFunc(s.info.Sites, func(c record.SiteChanged) bool { return c.State == record.SiteDetached }) && terminal.HaveTerminal() {
@@ -122,9 +124,9 @@ func (s *runningSession) redial(ask record.AskFunc, say func(string, ...any)) (s
 			if err != nil {
 				return
 			}
-			control, err := state.Control(s.info.Run)
+			launcher, err := control.OpenRun(state, s.info.Run)
 			if err == nil {
-				err = control.Redial(ctx, ask)
+				err = launcher.Redial(ctx, ask)
 			}
 			if err != nil && ctx.Err() == nil {
 				say("%v; \"zorilla attach %s\" tries again", err, s.info.Run)

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
@@ -75,13 +76,13 @@ func ProbeSite(ctx context.Context, site *sites.Site, wait time.Duration, cfg ru
 		if err != nil {
 			return record.Overlay{}, err
 		}
-		control, err := state.Control(run)
+		launcher, err := control.OpenRun(state, run)
 		if err != nil {
 			return record.Overlay{}, err
 		}
-		ctx, cancel := context.WithTimeout(ctx, record.ControlPatience)
+		ctx, cancel := context.WithTimeout(ctx, control.RunTimeout)
 		defer cancel()
-		return control.Overlay(ctx)
+		return launcher.Overlay(ctx)
 	}
 	job := workload.Job{App: app, Workers: 1, Out: filepath.Join(dir, "out")}
 	result := runner.Run(ctx, cfg, job, runner.Options{}, runner.Stopper{Graceful: p.stop, Now: p.stop})

@@ -10,60 +10,81 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
+	"time"
 
+	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // DefaultName is the name of a session that the user has not named.
 const DefaultName = "default"
 
-// Errors of [Find] match these.
+// Errors of [Find].
 var (
 	ErrNone = errors.New("no session is up")
 	ErrDead = errors.New("its process was killed")
 )
 
-// A Client speaks to a session in the background. It is safe for concurrent use.
+// ErrOldVersion is returned for a session of a version that does not have the control API.
+var ErrOldVersion = errors.New("an older version of zorilla has started it")
+
+// A Client talks to a background session. It is safe for concurrent use.
 type Client struct {
-	Name  string
-	state *record.State
+	Name string
+
+	state   *record.State
+	dir     string // of the session's name
+	control *control.Client
 }
 
-// Find returns the session of a name. Without a name that is the only one, or of several the one
-// with the [DefaultName]. An empty stateDir is the user's own. With [ErrDead] there is a client too,
-// for [Client.Forget].
+// Find returns the session with the given name. If name is empty, it returns the only session, or the
+// one with the [DefaultName] if there are several. An empty stateDir means the user's state directory.
+// With [ErrDead], Find also returns a client, for [Client.Forget].
 func Find(stateDir, name string) (*Client, error) {
 	state, err := record.OpenState(stateDir)
 	if err != nil {
 		return nil, err
 	}
 	up, dead := state.SessionNames()
+	all := slices.Concat(up, dead)
 	switch {
 	case name != "":
 	case len(up) > 1 && !slices.Contains(up, DefaultName):
 		return nil, fmt.Errorf("several sessions are up: %s", strings.Join(up, ", "))
 	case len(up) > 1:
 		name = DefaultName
-	case len(up)+len(dead) == 0:
+	case len(all) == 0:
 		return nil, ErrNone
 	default:
-		name = slices.Concat(up, dead)[0]
+		name = all[0]
 	}
-	switch c := (&Client{name, state}); {
-	case slices.Contains(up, name):
-		return c, nil
-	case slices.Contains(dead, name):
+	if !slices.Contains(all, name) {
+		return nil, fmt.Errorf("%w with the name %q; zorilla ps lists them", ErrNone, name)
+	}
+	dir, err := state.SessionPath(name)
+	if err != nil {
+		return nil, err
+	}
+	c := &Client{
+		Name:    name,
+		state:   state,
+		dir:     dir,
+		control: &control.Client{Dial: control.Socket(filepath.Join(dir, record.ControlSocket))},
+	}
+	if slices.Contains(dead, name) {
 		return c, fmt.Errorf("session %s: %w; \"zorilla down %[1]s\" forgets it", name, ErrDead)
 	}
-	return nil, fmt.Errorf("%w with the name %q; zorilla ps lists them", ErrNone, name)
+	return c, nil
 }
 
 // Forget frees the name of a session whose process was killed.
 func (c *Client) Forget() error {
-	l, err := c.state.ClaimSession(c.Name)
+	l, err := listen(c.state, c.Name)
 	if err != nil {
 		return err
 	}
@@ -72,74 +93,130 @@ func (c *Client) Forget() error {
 
 // Info returns the session's state.
 func (c *Client) Info(ctx context.Context) (runner.Info, error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	m, err := c.request(ctx, message{Status: true}, &follower{})
-	if m.Info == nil {
-		return runner.Info{}, cmp.Or(err, errors.New("the session tells no state"))
-	}
-	return *m.Info, nil
+	info, err := infoRoute.Call(ctx, c.control, control.None{})
+	return info, c.explain(ctx, err)
 }
 
-// Down ends the session, as [runner.Runner.Down] does. When ctx ends only the waiting does.
+// Down ends the session and waits for its cleanup. If ctx ends, Down returns and the cleanup goes on.
 func (c *Client) Down(ctx context.Context, now bool) (runner.Result, error) {
-	m, err := c.request(ctx, message{Down: true, Now: now}, &follower{})
-	if err != nil {
-		return runner.Result{}, err
-	}
-	return m.Result.decode()
+	end, err := downRoute.Call(ctx, c.control, control.StopRequest{Now: now})
+	return end.decode(), c.explain(ctx, err)
 }
 
-// Run is [runner.Runner.RunJob] in the background session. An empty job.Dir is the current directory.
+// Run is [runner.Runner.RunJob] in the background session. An empty job.Dir means the current directory.
+// The end of ctx has the same effect as stop.Now.
 func (c *Client) Run(ctx context.Context, job workload.Job, opts runner.Options, stop runner.Stopper) runner.Result {
-	r, err := c.run(ctx, job, opts, stop)
-	if errors.Is(err, context.Canceled) {
+	end, err := c.run(ctx, job, opts, stop)
+	switch {
+	case errors.Is(err, context.Canceled):
 		return runner.Result{Outcome: record.OutcomeInterrupted, Exit: record.ExitInterrupted}
-	} else if err != nil {
-		return runner.Result{Outcome: record.OutcomeSites, Exit: record.ExitSites, Err: err}
+	case err != nil:
+		return sitesResult(err)
 	}
-	return r
+	return end.decode()
 }
 
-func (c *Client) run(ctx context.Context, job workload.Job, opts runner.Options, stop runner.Stopper) (r runner.Result, err error) {
-	if job.Dir, err = filepath.Abs(job.Dir); err != nil {
-		return r, err
+func (c *Client) run(ctx context.Context, job workload.Job, opts runner.Options, stop runner.Stopper) (end result, err error) {
+	job.Dir, err = filepath.Abs(job.Dir)
+	if err != nil {
+		return end, err
 	}
 	job.Umask = cmp.Or(job.Umask, disk.ProcessUmask())
 	if job.StdinFrom != nil {
-		dir, _ := c.state.SessionPath(c.Name) // it was found
-		copied := filepath.Join(dir, "stdin-"+rand.Text())
+		copied := filepath.Join(c.dir, "stdin-"+rand.Text())
 		defer os.Remove(copied)
 		if err := stop.During(ctx, func(ctx context.Context) error { return job.ReadStdin(ctx, copied) }); err != nil {
-			return r, err
+			return end, err
 		}
 	}
-	f := &follower{events: opts.Events, packages: job.Packages, stop: stop, cancelled: ctx.Done()}
-	m, err := c.request(context.WithoutCancel(ctx), message{Run: &runRequest{opts.Version, job}}, f)
+	encoded, err := encodeJob(job)
 	if err != nil {
-		return r, err
+		return end, err
 	}
-	return m.Result.decode()
+
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	stopNow, cancel := context.WithCancel(ctx)
+	defer cancel()
+	wg.Go(func() {
+		select {
+		case <-stop.Now:
+			cancel()
+		case <-stopNow.Done():
+		}
+	})
+	j := &submittedJob{events: opts.Events, packages: job.Packages}
+	follower := control.Follower{Event: j.event, Stop: stop.Graceful, StopNow: stopNow.Done()}
+	if job.Packages != nil {
+		follower.PreparePackages = j.preparePackages
+	}
+	ctx = context.WithoutCancel(ctx) // a job that is stopped still has a result
+	end, err = submitRoute.Follow(ctx, c.control, submission{Version: opts.Version, Job: encoded}, follower)
+	return end, c.explain(ctx, err)
 }
 
-// request returns the session's last message.
-func (c *Client) request(ctx context.Context, q message, f *follower) (last message, err error) {
-	socket, err := c.state.DialSession(ctx, c.Name)
-	if err != nil {
-		return last, fmt.Errorf("session %s does not answer; was it started on another machine? %w", c.Name, err)
-	}
-	defer socket.Close()
-	defer context.AfterFunc(ctx, func() { socket.Close() })()
-	f.conn = newConn(socket, socket)
-	if err = f.send(q); err == nil {
-		last, err = f.follow()
-	}
+// explain turns the error of a request into one for the user.
+func (c *Client) explain(ctx context.Context, err error) error {
+	_, unreachable := errors.AsType[*control.DialError](err)
+	_, refused := errors.AsType[*control.Error](err)
 	switch {
 	case err == nil:
+		return nil
+	case unreachable:
+		return fmt.Errorf("session %s does not answer; was it started on another machine? %w", c.Name, err)
 	case ctx.Err() != nil:
-		err = fmt.Errorf("session %s does not answer: %w", c.Name, ctx.Err())
-	default:
-		err = fmt.Errorf("session %s has gone away (%w); zorilla ps tells what is left", c.Name, err)
+		return fmt.Errorf("session %s does not answer: %w", c.Name, ctx.Err())
+	case refused, errors.Is(err, control.ErrProtocol):
+		return fmt.Errorf("session %s: %w", c.Name, err)
+	case errors.Is(err, control.ErrNoReply):
+		// An older session hangs up on a request that it cannot decode, and goes on running.
+		if pid, ok := c.process(); ok {
+			return fmt.Errorf("session %s: %w; end it with \"zorilla down\" of that version, or with: kill %d", c.Name, ErrOldVersion, pid)
+		}
 	}
-	return last, err
+	return fmt.Errorf("session %s has gone away (%w); zorilla ps tells what is left", c.Name, err)
+}
+
+// process returns the ID of the session's process, if the session is up.
+func (c *Client) process() (pid int, ok bool) {
+	up, _ := c.state.SessionNames()
+	if !slices.Contains(up, c.Name) {
+		return 0, false
+	}
+	runs, _ := c.state.Runs() // without them there is no ID to report
+	for _, run := range slices.Backward(runs) {
+		if run.Name == c.Name && run.Running {
+			return run.PID, true
+		}
+	}
+	return 0, false
+}
+
+// A submittedJob is the command's side of a job that runs in the session.
+type submittedJob struct {
+	events   func(record.Event) // may be nil
+	packages *packages.Packages
+
+	mu  sync.Mutex // serializes the calls of events
+	run string     // the name in the first event
+}
+
+// event passes on an event of the session or of preparePackages.
+func (j *submittedJob) event(e record.Event) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.run = cmp.Or(j.run, e.Run)
+	e.Run = j.run
+	if j.events != nil {
+		j.events(e)
+	}
+}
+
+func (j *submittedJob) preparePackages(ctx context.Context, platform string, lacks []string) error {
+	_, err := j.packages.Prepare(ctx, platform, lacks, func(doing string) {
+		j.event(record.Event{Time: time.Now(), Data: record.PackagesFound{From: j.packages.From(), Doing: doing}})
+	})
+	return err
 }

@@ -1,14 +1,18 @@
-// Package daemon keeps a session in a background process, and lets other commands of its user run
-// jobs there.
+// Package daemon runs a session in a background process, so that later commands of the same user can
+// run jobs in it.
 //
-//	zorilla up      [Start] ── pipes ──> [Serve], until the first slot is there
-//	zorilla run     [Client.Run] ── socket ──> [runner.Runner.RunJob]
+//	zorilla up      [Start] ── pipes ──► [Serve], until the session can take jobs
+//	zorilla run     [Client.Run] ── socket ──► [runner.Runner.RunJob]
 //	ps, down        [Client.Info], [Client.Down]
 //
-// The socket lies in the user's private state directory. A connection carries one request. While the
-// session works on it, it sends events, and calls back for what only the command can do: ask the user, and
-// fetch packages with the registries and logins of its environment.
+// The socket is in the user's private state directory and serves the session routes of package control.
+// While a job runs, the session streams its events to the command. It also asks the command to download
+// packages, because only the command has the user's registry settings and logins. The pipes carry the
+// same kind of stream, with the questions of the first logins.
 //
-// The one rule: the background process has the directory and environment of "zorilla up". All that a job
-// needs of its own command is in the [workload.Job], which travels by encoding/gob.
+// The background process has the directory and the environment of "zorilla up". Everything that a job
+// needs from its own command must therefore be in the [workload.Job].
+//
+// A job goes on if its command dies, unless it is unlisted. A command that stops reading holds back the
+// output of its own job. It delays the end of the session only by a few seconds.
 package daemon

@@ -6,87 +6,105 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"os"
+	"path/filepath"
 	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
 
+	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
 
-// maxConnections bounds the commands that are served at a time; more wait to be accepted.
-const maxConnections = 16 << 10
-
-// Serve is the background process. It starts the session that opts.Name names, and takes requests until
-// that has ended. In and out lead to [Start]. When ctx ends the session goes down gracefully.
-func Serve(ctx context.Context, opts runner.Config, in io.Reader, out io.Writer) {
-	up := newCommand(newConn(in, out))
-	go up.listen() // a read of standard input cannot be broken off; it ends with the process
-	fail := func(outcome record.Outcome, exit int, err error) {
-		up.tell(resultOf(runner.Result{Outcome: outcome, Exit: exit, Err: err}))
-	}
-	l, err := claim(opts.State, opts.Name)
+// Serve is the background process. It starts the session that cfg.Name names and serves requests until
+// the session has ended. In and out lead to [Start]. When ctx ends, the session stops gracefully.
+func Serve(ctx context.Context, cfg runner.Config, in io.Reader, out io.Writer) {
+	starterCtx, starter := control.NewPipeStream(in, out)
+	fail := func(end runner.Result) { starter.Finish(startResult{End: encodeResult(end)}, nil) }
+	l, err := claim(cfg.State, cfg.Name)
 	if err != nil {
-		fail(record.OutcomeUsage, record.ExitUsage, err)
+		fail(usageResult(err))
 		return
 	}
 	changed := make(chan struct{}, 1)
-	var hadSlot atomic.Bool // its pilot may have left again while another login took long
-	opts.Ask = up.ask
-	opts.Events = func(e record.Event) {
+	var hadSlot atomic.Bool // the first pilot may leave again while another login takes long
+	cfg.Ask = starter.Ask
+	cfg.Events = func(e record.Event) {
 		if c, ok := e.Data.(record.SiteChanged); ok && c.Slots > 0 {
 			hadSlot.Store(true)
 		}
-		up.event(e)
+		starter.Event(e)
 		select {
 		case changed <- struct{}{}:
 		default:
 		}
 	}
-	s, err := runner.Up(context.WithoutCancel(ctx), opts)
+	s, err := runner.Up(context.WithoutCancel(ctx), cfg)
 	if err != nil {
 		l.Close()
-		fail(record.OutcomeSites, record.ExitSites, err)
+		fail(sitesResult(err))
 		return
 	}
 	defer context.AfterFunc(ctx, func() { s.Stop(false) })()
-	v := &server{session: s, version: opts.Version, closed: make(chan struct{})}
-	v.wg.Go(func() { v.accept(l) })
-	defer v.wg.Wait()
+	srv := startServer(s, cfg.Version, l)
 
-	if err = awaitSlot(s, up, changed, hadSlot.Load); err == nil {
-		up.tell(message{Info: new(s.Info())})
-	} else {
-		s.Stop(true)
+	err = awaitSlot(starterCtx, s, starter, changed, hadSlot.Load)
+	if err == nil {
+		starter.Finish(startResult{Info: new(s.Info())}, nil)
+		srv.wait()
+		return
 	}
-	end := s.Wait()
-	l.Close()
-	close(v.closed)
+	s.Stop(true)
+	end := srv.wait()
 	if errors.Is(err, context.Canceled) {
 		end.Outcome, end.Exit = record.OutcomeInterrupted, record.ExitInterrupted
-	} else if err != nil {
+	} else {
 		end.Outcome, end.Exit, end.Err = record.OutcomeSites, record.ExitSites, err
 	}
-	up.tell(resultOf(end))
+	fail(end)
 }
 
+// claim takes the name of a session and opens its socket. Closing the listener frees the name.
 func claim(stateDir, name string) (net.Listener, error) {
 	state, err := record.OpenState(stateDir)
 	if err != nil {
 		return nil, err
 	}
-	l, err := state.ClaimSession(name)
+	l, err := listen(state, name)
 	if errors.Is(err, record.ErrRunning) {
 		err = fmt.Errorf("session %s is up already; \"zorilla down %[1]s\" ends it, --name starts another beside it", name)
 	}
 	return l, err
 }
 
-// awaitSlot returns when the session can take jobs, or why it never will.
-func awaitSlot(s *runner.Runner, up *command, changed <-chan struct{}, hadSlot func() bool) error {
+func listen(state *record.State, name string) (net.Listener, error) {
+	dir, err := state.SessionPath(name)
+	if err != nil {
+		return nil, err
+	}
+	lock, err := state.LockSession(name)
+	if err != nil {
+		return nil, err
+	}
+	l, err := control.Listen(filepath.Join(dir, record.ControlSocket))
+	if err != nil {
+		return nil, errors.Join(err, lock.Close())
+	}
+	return &lockedListener{Listener: l, unlock: sync.OnceValue(lock.Close)}, nil
+}
+
+// A lockedListener holds the lock on a session's name for as long as the socket exists.
+type lockedListener struct {
+	net.Listener
+	unlock func() error
+}
+
+func (l *lockedListener) Close() error { return errors.Join(l.Listener.Close(), l.unlock()) }
+
+// awaitSlot waits until the session can take jobs. It returns [context.Canceled] if the user interrupts
+// it or ctx ends, and the sites' errors if no slot can come.
+func awaitSlot(ctx context.Context, s *runner.Runner, starter *control.Stream, changed <-chan struct{}, hadSlot func() bool) error {
 	for {
 		_, supplied := s.Supply.Short()
 		if err := s.Supply.Exhausted(); err != nil {
@@ -100,17 +118,17 @@ func awaitSlot(s *runner.Runner, up *command, changed <-chan struct{}, hadSlot f
 			continue
 		case <-supplied:
 			continue
-		case <-up.graceful:
-		case <-up.now:
-		case <-up.gone:
+		case <-starter.Stop():
+		case <-starter.StopNow():
+		case <-ctx.Done():
 		case <-s.Stopping():
 		}
 		return context.Canceled
 	}
 }
 
-// ready reports whether the user has nothing to wait for: no login may still ask something, and
-// a slot has come, or the sites that are left bring pilots only when there is work.
+// ready reports whether "zorilla up" can return. No login may be in progress, because it could still
+// ask a question. Also, a slot must have arrived, unless all remaining sites start pilots only for a job.
 func ready(list []*sites.Site, info runner.Info, hadSlot bool) bool {
 	coming, standby := false, false
 	for _, site := range list {
@@ -128,92 +146,4 @@ func ready(list []*sites.Site, info runner.Info, hadSlot bool) bool {
 		}
 	}
 	return hadSlot || standby && !coming
-}
-
-type server struct {
-	session *runner.Runner
-	version string
-	closed  chan struct{} // the session has ended, and its name is free
-	wg      sync.WaitGroup
-}
-
-func (v *server) accept(l net.Listener) {
-	semaphore := make(chan struct{}, maxConnections)
-	for {
-		c, err := l.Accept()
-		if errors.Is(err, net.ErrClosed) {
-			return
-		} else if err != nil {
-			time.Sleep(100 * time.Millisecond) // out of descriptors
-			continue
-		}
-		semaphore <- struct{}{}
-		v.wg.Go(func() {
-			defer func() { <-semaphore }()
-			defer c.Close()
-			v.serve(c)
-		})
-	}
-}
-
-func (v *server) serve(socket net.Conn) {
-	c := newCommand(newConn(socket, impatient{socket, v.session.Stopping()}))
-	late := time.AfterFunc(patience, func() { socket.Close() })
-	m, err := c.receive()
-	if !late.Stop() || err != nil {
-		return
-	}
-	v.wg.Go(c.listen)
-	switch {
-	case m.Status:
-		c.tell(message{Info: new(v.session.Info())})
-	case m.Down:
-		v.session.Stop(m.Now)
-		<-v.closed
-		c.tell(resultOf(v.session.Wait()))
-	case m.Run != nil:
-		c.tell(resultOf(v.run(c, m.Run)))
-	}
-}
-
-// run runs a job. It goes on when its command dies, unless it is unlisted: then nobody could find it.
-func (v *server) run(c *command, q *runRequest) runner.Result {
-	if q.Version != "" && q.Version != v.version {
-		return runner.Result{Outcome: record.OutcomeUsage, Exit: record.ExitUsage,
-			Err: fmt.Errorf("session %s is of zorilla %s, and this is %s; end it with \"zorilla down %[1]s\", or write --new", v.session.Name, v.version, q.Version)}
-	}
-	ctx, cancel := context.WithCancel(context.Background())
-	defer cancel()
-	if q.Job.Unlisted {
-		v.wg.Go(func() { <-c.gone; cancel() })
-	}
-	if q.Job.Packages != nil {
-		q.Job.Packages.Delegate(c.preparePackages)
-	}
-	opts := runner.Options{Events: c.event}
-	return v.session.RunJob(ctx, q.Job, opts, runner.Stopper{Graceful: c.graceful, Now: c.now})
-}
-
-// impatient writes to a command. One that does not read, for it is suspended, holds back its own
-// job, but not the end of the session.
-type impatient struct {
-	socket   net.Conn
-	stopping <-chan struct{}
-}
-
-func (w impatient) Write(p []byte) (written int, err error) {
-	for {
-		if err := w.socket.SetWriteDeadline(time.Now().Add(patience)); err != nil {
-			return written, err
-		}
-		n, err := w.socket.Write(p[written:])
-		if written += n; !errors.Is(err, os.ErrDeadlineExceeded) {
-			return written, err
-		}
-		select {
-		case <-w.stopping:
-			return written, err
-		default:
-		}
-	}
 }

@@ -7,18 +7,19 @@ import (
 	"os/exec"
 	"path/filepath"
 
+	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 )
 
-// logName is the file in a session's directory that gets what its process says when it crashes.
+// logName is the file in a session's directory that receives the standard error of its process.
 const logName = "stderr"
 
-// Start runs a command that calls [Serve] with its standard input and output, apart from this terminal.
-// It passes events and questions on to opts, and returns when the session can take jobs. When the
-// session has ended instead, it returns how.
-func Start(cmd *exec.Cmd, opts runner.Config, stop runner.Stopper) (info *runner.Info, end runner.Result, err error) {
-	log, err := openLog(opts.State, opts.Name)
+// Start runs cmd detached from the terminal. The command must call [Serve] with its standard input and
+// output. Start passes events and questions to cfg, and returns the session's state when it can take
+// jobs. If the session ends before that, Start returns a nil state and the session's result.
+func Start(cmd *exec.Cmd, cfg runner.Config, stop runner.Stopper) (info *runner.Info, end runner.Result, err error) {
+	log, err := openLog(cfg.State, cfg.Name)
 	if err != nil {
 		return nil, end, err
 	}
@@ -37,17 +38,21 @@ func Start(cmd *exec.Cmd, opts runner.Config, stop runner.Stopper) (info *runner
 	if err := cmd.Start(); err != nil {
 		return nil, end, err
 	}
-	m, err := (&follower{conn: newConn(out, in), events: opts.Events, ask: opts.Ask, stop: stop}).follow()
-	if m.Info != nil {
-		return m.Info, end, cmd.Process.Release()
+	started, err := control.FollowPipe[startResult](out, in, control.Follower{
+		Event:   cfg.Events,
+		Ask:     cfg.Ask,
+		Stop:    stop.Graceful,
+		StopNow: stop.Now,
+	})
+	if started.Info != nil {
+		return started.Info, end, cmd.Process.Release()
 	}
-	in.Close()
 	out.Close()
-	if exit := cmd.Wait(); err != nil {
-		return nil, end, fmt.Errorf("the process of session %s has ended (%w); see %s", opts.Name, cmp.Or(exit, err), log.Name())
+	exit := cmd.Wait()
+	if err != nil {
+		return nil, end, fmt.Errorf("the process of session %s has ended (%w); see %s", cfg.Name, cmp.Or(exit, err), log.Name())
 	}
-	end, err = m.Result.decode()
-	return nil, end, err
+	return nil, started.End.decode(), nil
 }
 
 func openLog(stateDir, name string) (*os.File, error) {

@@ -17,7 +17,7 @@ type Typist struct {
 	asked []string
 }
 
-// Ask implements [record.AskFunc].
+// Ask implements [gat.Asker].
 func (u *Typist) Ask(_ context.Context, site, question string, secret bool) (string, error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()

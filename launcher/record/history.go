@@ -21,7 +21,7 @@ type History struct {
 // History reads the record of a run and passes its events to take. The error matches
 // [ErrNoRun] when there is no such run.
 func (s *State) History(name string, take func(Event)) (History, error) {
-	path, err := s.path(name)
+	path, err := s.RunPath(name)
 	if err != nil {
 		return History{}, err
 	}

@@ -1,10 +1,6 @@
 package record
 
 import (
-	"context"
-	"errors"
-	"fmt"
-
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
@@ -67,55 +63,3 @@ func OverlayOf(o core.Overview) Overlay {
 
 // rounded keeps the microseconds of a number of milliseconds.
 func rounded(x float32) float64 { return float64(int64(float64(x)*1000)) / 1000 }
-
-// overlayPart is how much of an overlay goes into one line of an answer.
-const overlayPart = 256
-
-// parts cuts an overlay into such pieces; there is at least one.
-func (o Overlay) parts() []Overlay {
-	var list []Overlay
-	for first := true; first || len(o.Nodes)+len(o.Links) > 0; first = false {
-		n, l := min(len(o.Nodes), overlayPart), min(len(o.Links), overlayPart)
-		list = append(list, Overlay{Nodes: o.Nodes[:n], Links: o.Links[:l]})
-		o.Nodes, o.Links = o.Nodes[n:], o.Links[l:]
-	}
-	return list
-}
-
-// Overlay asks for the network of the run's session. See [Control.Status] for
-// its errors.
-func (c *Control) Overlay(ctx context.Context) (Overlay, error) {
-	var o Overlay
-	got := false
-	err := c.talk(ctx, controlRequest{Do: "overlay"}, func(r controlReply, _ func(controlRequest) error) error {
-		if r.Overlay != nil {
-			got = true
-			o.Nodes = append(o.Nodes, r.Overlay.Nodes...)
-			o.Links = append(o.Links, r.Overlay.Links...)
-		}
-		return nil
-	}, nil)
-	if err == nil && !got {
-		err = fmt.Errorf("run %s: no overlay in the answer", c.name)
-	}
-	return o, err
-}
-
-// tellOverlay answers on the control socket.
-func (s *ControlServer) tellOverlay(c *conversation) error {
-	ctx, cancel := context.WithTimeout(s.ctx, ControlPatience)
-	defer cancel()
-	if s.controls.Overlay == nil {
-		return errors.New("this run has no overlay")
-	}
-	o, err := s.controls.Overlay(ctx)
-	if err != nil {
-		return err
-	}
-	for _, part := range o.parts() {
-		if err := c.send(controlReply{Type: "overlay", Overlay: &part}); err != nil {
-			return err
-		}
-	}
-	return nil
-}

@@ -1,10 +1,8 @@
 package record
 
 import (
-	"context"
-	"errors"
 	"fmt"
-	"net"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -33,7 +31,7 @@ func (s *State) SessionNames() (up, dead []string) {
 	list, _ := os.ReadDir(s.sessions()) // most users have none
 	for _, d := range list {
 		dir := filepath.Join(s.sessions(), d.Name())
-		if _, err := os.Lstat(filepath.Join(dir, ControlName)); err != nil {
+		if _, err := os.Lstat(filepath.Join(dir, ControlSocket)); err != nil {
 			continue
 		}
 		if held, _ := filelock.Held(filepath.Join(dir, lockName)); held {
@@ -45,45 +43,21 @@ func (s *State) SessionNames() (up, dead []string) {
 	return up, dead
 }
 
-// ClaimSession takes a name until the listener is closed. The error matches [ErrRunning] when
-// another process has it.
-func (s *State) ClaimSession(name string) (net.Listener, error) {
+// LockSession takes the name of a session until the returned lock is closed. The error matches
+// [ErrRunning] if another process has the name.
+func (s *State) LockSession(name string) (io.Closer, error) {
 	dir, err := s.SessionPath(name)
-	if err == nil {
-		err = os.MkdirAll(dir, 0o700)
-	}
 	if err != nil {
+		return nil, err
+	}
+	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
 	lock, err := Lock(filepath.Join(dir, lockName))
 	if err != nil {
 		return nil, err
 	}
-	l, err := ListenIn(dir, ControlName)
-	if err != nil {
-		lock.Close()
-		return nil, err
-	}
-	return &claimed{l, dir, lock}, nil
-}
-
-type claimed struct {
-	net.Listener
-	dir  string
-	lock *os.File
-}
-
-func (c *claimed) Close() error {
-	return errors.Join(os.Remove(filepath.Join(c.dir, ControlName)), c.Listener.Close(), c.lock.Close())
-}
-
-// DialSession connects to the session of a name.
-func (s *State) DialSession(ctx context.Context, name string) (net.Conn, error) {
-	dir, err := s.SessionPath(name)
-	if err != nil {
-		return nil, err
-	}
-	return dialIn(ctx, dir, ControlName)
+	return lock, nil
 }
 
 // JobCounted is the event of a session for a job that has ended.
@@ -98,17 +72,12 @@ func (JobCounted) EventType() string { return "job" }
 // Inner makes a record inside a session's, for a job that is no run of its own. It has a journal only.
 // The caller removes it.
 func (r *Dir) Inner(name string) (inner *Dir, err error) {
-	inner = &Dir{Name: name, Path: filepath.Join(r.Path, SavedPrefix+"job-"+name)}
+	inner = &Dir{Name: name, Path: InnerPath(r.Path, name)}
 	if err = os.Mkdir(inner.Path, 0o700); err == nil {
 		inner.Journal, err = OpenJournal(filepath.Join(inner.Path, eventsName))
 	}
 	return inner, err
 }
 
-// Inner returns the means to reach the workers of such a job.
-func (c *Control) Inner(name string) *Control {
-	return &Control{dir: filepath.Join(c.dir, SavedPrefix+"job-"+name), name: name}
-}
-
-// DialIn connects to a socket of [ListenIn].
-func DialIn(ctx context.Context, dir, name string) (net.Conn, error) { return dialIn(ctx, dir, name) }
+// InnerPath returns the directory that [Dir.Inner] creates in the directory of a session's run.
+func InnerPath(run, name string) string { return filepath.Join(run, SavedPrefix+"job-"+name) }

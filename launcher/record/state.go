@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/filelock"
@@ -29,13 +28,13 @@ var (
 
 // Names in a run's directory.
 const (
-	ledgerName   = "ledger.jsonl"
-	eventsName   = "events.jsonl"
-	ControlName  = "control.sock"
-	NodeSocket   = "node.sock"   // of this machine's node
-	AccessSocket = "access.sock" // for forward and shell
-	SavedPrefix  = "saved-"      // begins directories with what workers had changed that were told to stop
-	lockName     = "lock"
+	ledgerName    = "ledger.jsonl"
+	eventsName    = "events.jsonl"
+	ControlSocket = "control.sock" // for package control
+	NodeSocket    = "node.sock"    // of this machine's node
+	AccessSocket  = "access.sock"  // for forward and shell
+	SavedPrefix   = "saved-"       // begins directories with what workers had changed that were told to stop
+	lockName      = "lock"
 )
 
 // KeepRuns is how long the state of a run that ended and left nothing behind is
@@ -98,8 +97,7 @@ type Dir struct {
 
 	Operations *operations // what was done at the sites
 	lock       *os.File
-	followers  sync.WaitGroup // those who follow the journal over the control socket
-	beat       func()         // ends the signs of life; nil without any
+	beat       func() // ends the signs of life; nil without any
 }
 
 // beatEvery is how often a launcher gives a sign of life that other machines see.
@@ -191,7 +189,7 @@ func openRun(name, path string) (*Dir, error) {
 // to clean up after it. The error matches [ErrRunning] when it is not, or may not be, and
 // [ErrNoRun] when there is no such run.
 func (s *State) Adopt(name string) (*Dir, error) {
-	path, err := s.path(name)
+	path, err := s.RunPath(name)
 	if err != nil {
 		return nil, err
 	}
@@ -232,7 +230,6 @@ func (r *Dir) Close() error {
 	}
 	if r.Journal != nil {
 		errs = append(errs, r.Journal.Close())
-		r.followers.Wait() // for the end to be told; each write is bounded
 	}
 	if r.Ledger != nil {
 		errs = append(errs, r.Ledger.Close())
@@ -245,8 +242,8 @@ func (r *Dir) Close() error {
 	return errors.Join(errs...)
 }
 
-// path returns the directory of a run that exists.
-func (s *State) path(name string) (string, error) {
+// RunPath returns the directory of a run. The error matches [ErrNoRun] if the run does not exist.
+func (s *State) RunPath(name string) (string, error) {
 	if err := wire.SessionID(name).Validate(); err != nil {
 		return "", fmt.Errorf("%w: %w", ErrNoRun, err)
 	}
@@ -309,7 +306,7 @@ func mayLive(b Begun, path string) time.Time {
 // Run returns what is known of one run. The error matches [ErrNoRun] when
 // there is no such run.
 func (s *State) Run(name string) (RunInfo, error) {
-	path, err := s.path(name)
+	path, err := s.RunPath(name)
 	if err != nil {
 		return RunInfo{}, err
 	}

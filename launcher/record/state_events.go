@@ -3,10 +3,12 @@ package record
 import (
 	"bytes"
 	"cmp"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 	"time"
 	"unicode/utf8"
 )
@@ -35,7 +37,13 @@ type outputJSON struct {
 // EncodeEvent returns the JSON form of an event: one line, with its end.
 // {"v":1, "time":..., "run":..., "type":...} comes first, the event's own
 // fields follow. Output is "data" when it is UTF-8, else "base64".
-func EncodeEvent(e Event) ([]byte, error) {
+func EncodeEvent(e Event) ([]byte, error) { return encodeEvent(e, true) }
+
+// EncodeEventBase64 is like [EncodeEvent], but writes all output as "base64". That form is many times
+// faster to decode.
+func EncodeEventBase64(e Event) ([]byte, error) { return encodeEvent(e, false) }
+
+func encodeEvent(e Event, readable bool) ([]byte, error) {
 	head, err := json.Marshal(eventHead{1, e.Time.UTC(), e.Run, e.Data.EventType()})
 	if err != nil {
 		return nil, fmt.Errorf("encode event: %w", err)
@@ -43,7 +51,7 @@ func EncodeEvent(e Event) ([]byte, error) {
 	var data any = e.Data
 	if o, ok := e.Data.(OutputWritten); ok {
 		j := outputJSON{Rank: &o.Rank, Attempt: o.Attempt, Stream: o.Stream, Base64: o.Data}
-		if utf8.Valid(o.Data) {
+		if readable && utf8.Valid(o.Data) {
 			text := string(o.Data)
 			j.Data, j.Base64 = &text, nil
 		}
@@ -73,6 +81,7 @@ var errUnknownEvent = errors.New("event of an unknown type")
 
 // DecodeEvent is the inverse of [EncodeEvent].
 func DecodeEvent(line []byte) (Event, error) {
+	line, output := cutBase64(line)
 	var h eventHead
 	if err := json.Unmarshal(line, &h); err != nil {
 		return Event{}, fmt.Errorf("decode event: %w", err)
@@ -117,6 +126,9 @@ func DecodeEvent(line []byte) (Event, error) {
 		var o outputJSON
 		if err = json.Unmarshal(line, &o); err == nil {
 			data := o.Base64
+			if output != nil {
+				data = output
+			}
 			if o.Data != nil {
 				data = []byte(*o.Data)
 			}
@@ -133,6 +145,21 @@ func DecodeEvent(line []byte) (Event, error) {
 		return Event{}, fmt.Errorf("decode event of type %q: %w", h.Type, err)
 	}
 	return e, nil
+}
+
+// cutBase64 removes the "base64" field, which only output events have, and decodes it. Package json
+// would scan its value four times. If the line has no such field, output is nil.
+func cutBase64(line []byte) (rest, output []byte) {
+	before, value, _ := bytes.Cut(line, []byte(`,"base64":"`))
+	value, after, found := bytes.Cut(value, []byte(`"`))
+	if !found {
+		return line, nil
+	}
+	output, err := base64.StdEncoding.AppendDecode(nil, value)
+	if err != nil {
+		return line, nil
+	}
+	return slices.Concat(before, after), output
 }
 
 func decodeAs[T EventData](line []byte) (EventData, error) {

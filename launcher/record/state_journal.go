@@ -8,9 +8,6 @@ import (
 )
 
 const (
-	// followQueue is how many bytes of events a follower may be behind before
-	// output is withheld from it.
-	followQueue = 4 << 20
 	// transferEvery is how often the bytes moved are written to the file.
 	transferEvery = 10 * time.Second
 	// maxOptional is how many bytes the file takes of events that sites can repeat without end.
@@ -111,74 +108,4 @@ func (j *Journal) Close() error {
 		f.end()
 	}
 	return j.file.close()
-}
-
-// follow returns a follower that gets every event from now on, output only if
-// wanted, and the number of bytes of the file that came before.
-func (j *Journal) follow(output bool) (*follower, int64, error) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	if j.closed {
-		return nil, 0, ErrNotRunning
-	}
-	f := &follower{ready: make(chan struct{}, 1), mute: !output}
-	j.followers[f] = true
-	return f, j.file.size, nil
-}
-
-func (j *Journal) unfollow(f *follower) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	delete(j.followers, f)
-}
-
-// follower is the bounded queue of one who follows a journal.
-type follower struct {
-	mu      sync.Mutex
-	mute    bool // wants no output
-	queue   []byte
-	skipped int64 // output events withheld
-	ended   bool
-	ready   chan struct{}
-}
-
-func (f *follower) offer(line []byte, output bool) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	switch {
-	case f.ended, output && f.mute:
-		return
-	case output && len(f.queue)+len(line) > followQueue:
-		f.skipped++
-		return
-	case len(f.queue) > 2*followQueue:
-		f.ended = true // too slow even for the rest
-	default:
-		f.queue = append(f.queue, line...)
-	}
-	f.wake()
-}
-
-func (f *follower) end() {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.ended = true
-	f.wake()
-}
-
-func (f *follower) wake() {
-	select {
-	case f.ready <- struct{}{}:
-	default:
-	}
-}
-
-// take returns what is queued, how many output events were withheld since the last call, and
-// whether that was all.
-func (f *follower) take() (lines []byte, skipped int64, ended bool) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	lines, f.queue = f.queue, nil
-	skipped, f.skipped = f.skipped, 0
-	return lines, skipped, f.ended
 }

@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
 	"path/filepath"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/backoff"
+	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/access"
@@ -38,7 +38,7 @@ type Gateway struct {
 	semaphore chan struct{}
 	life      context.Context
 	end       context.CancelFunc
-	socket    string
+	listener  net.Listener // nil until Listen
 
 	mu      sync.Mutex
 	workers map[uint32]worker
@@ -85,12 +85,11 @@ func (g *Gateway) Changed(e core.WorkerChanged) {
 // Listen serves forward and shell at a socket in the run's state directory. Open opens a stream of
 // [wire.StreamAccess].
 func (g *Gateway) Listen(dir string, open func(context.Context, wire.NodeID) (net.Conn, error)) error {
-	l, err := record.ListenIn(dir, record.AccessSocket)
+	l, err := control.Listen(filepath.Join(dir, record.AccessSocket))
 	if err != nil {
 		return fmt.Errorf("zorilla forward and shell will not reach this run: %w", err)
 	}
-	g.socket = filepath.Join(dir, record.AccessSocket)
-	context.AfterFunc(g.life, func() { l.Close() })
+	g.listener = l
 	go access.Serve(l, maxClients, func(c net.Conn) {
 		defer context.AfterFunc(g.life, func() { c.Close() })()
 		switch r, err := access.Read(c); {
@@ -132,8 +131,9 @@ func (g *Gateway) Close() {
 	if g == nil {
 		return
 	}
-	if g.end(); g.socket != "" {
-		os.Remove(g.socket)
+	g.end()
+	if g.listener != nil {
+		_ = g.listener.Close() // gc removes a socket that remains
 	}
 }
 

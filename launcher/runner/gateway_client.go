@@ -7,14 +7,14 @@ import (
 	"net"
 	"strconv"
 
-	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/access"
 )
 
 // DialWorker asks the gateway of a run for something of a worker.
-func DialWorker(ctx context.Context, run *record.Control, op access.Op, rank uint32, port uint16) (net.Conn, error) {
-	c, err := run.Dial(ctx, record.AccessSocket)
+func DialWorker(ctx context.Context, run *control.RunClient, op access.Op, rank uint32, port uint16) (net.Conn, error) {
+	c, err := run.DialAccess(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -23,7 +23,7 @@ func DialWorker(ctx context.Context, run *record.Control, op access.Op, rank uin
 
 // Forward makes a port of a worker one of localhost, for this user, until the context or the run ends.
 // It calls opened with the port here, and failed for each connection that does not reach the worker.
-func Forward(ctx context.Context, run *record.Control, rank uint32, port uint16, opened func(here int), failed func(error)) error {
+func Forward(ctx context.Context, run *control.RunClient, rank uint32, port uint16, opened func(here int), failed func(error)) error {
 	watch, err := DialWorker(ctx, run, access.Watch, rank, port)
 	if err != nil {
 		return err

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/record/receipt"
@@ -51,7 +52,7 @@ type jobRun struct {
 	events  *record.Emitter
 	journal *record.Journal
 	record  *record.Dir
-	control *record.ControlServer // nil: it has none
+	control *control.Server // nil: it has none
 
 	work  context.Context // ends when the job is closed
 	halt  context.CancelFunc

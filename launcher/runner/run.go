@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
@@ -124,7 +125,7 @@ func (j *jobRun) announce(notes []record.Noted) {
 // execute submits the job once start has returned, and waits for its end.
 func (j *jobRun) execute(ctx context.Context, stop Stopper, start func() error) (end core.JobEnded, err error) {
 	if s := j.session; !j.job.Unlisted {
-		if j.control, err = record.ServeControl(j.record, record.Controls{Cancel: j.cancel, Redial: s.Redial, Overlay: s.Overlay}); err != nil {
+		if j.control, err = control.ServeRun(j.record, control.RunActions{Cancel: j.cancel, Redial: s.Redial, Overlay: s.Overlay}); err != nil {
 			j.events.Emit(record.Warned{Text: err.Error()})
 		}
 	}

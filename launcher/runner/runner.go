@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cloud"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/session"
@@ -27,7 +28,7 @@ const (
 
 // staying is the part of a [Runner] that outlives jobs. The session's lock guards the last group.
 type staying struct {
-	control   *record.ControlServer
+	control   *control.Server
 	semaphore chan struct{}  // of jobs
 	running   sync.WaitGroup // calls of RunJob
 	down      *wishes
@@ -83,7 +84,7 @@ func Up(ctx context.Context, opts Config) (*Runner, error) {
 	}
 	err := s.start()
 	if err == nil {
-		s.control, err = record.ServeControl(s.Run, record.Controls{Cancel: s.Stop, Redial: s.Redial, Overlay: s.Overlay})
+		s.control, err = control.ServeRun(s.Run, control.RunActions{Cancel: s.Stop, Redial: s.Redial, Overlay: s.Overlay})
 	}
 	if err != nil {
 		s.finish(err)

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
@@ -99,7 +100,7 @@ func takeOver(ctx context.Context, cfg Config, job workload.Job, opts Options, s
 	j.enter()
 	end, err := j.execute(s.Work, stop, func() (err error) {
 		if err = s.start(); err == nil && cfg.Killed != "" { // sites that need the user name the session's run
-			s.control, err = record.ServeControl(s.Run, record.Controls{Cancel: j.cancel, Redial: s.Redial, Overlay: s.Overlay})
+			s.control, err = control.ServeRun(s.Run, control.RunActions{Cancel: j.cancel, Redial: s.Redial, Overlay: s.Overlay})
 		}
 		return err
 	})

@@ -12,7 +12,7 @@ import (
 
 // Redial logs in again to the sites that were lost. Questions go to whoever
 // wanted it.
-func (s *Session) Redial(ctx context.Context, ask record.AskFunc) error {
+func (s *Session) Redial(ctx context.Context, ask gat.Asker) error {
 	s.mu.Lock()
 	if s.redialer != nil {
 		s.mu.Unlock()

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cloud"
@@ -108,7 +109,7 @@ type Session struct {
 
 	mu          sync.Mutex
 	provisioner *provision.Provisioner // nil before Start
-	redialer    record.AskFunc         // who logs in again, while somebody does
+	redialer    gat.Asker              // who logs in again, while somebody does
 }
 
 // New returns a session that has made nothing yet.

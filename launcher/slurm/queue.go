@@ -10,11 +10,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/format"
-	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
-	"github.com/zorilla-grid/zorilla/pilot/access"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -22,9 +21,8 @@ import (
 const Settle = 2 * time.Second
 
 const (
-	maxJobs     = 200_000 // that have not ended
-	maxCommands = 4096    // that are answered at a time
-	maxTold     = 10_000  // texts that are remembered, to tell each once
+	maxJobs = 200_000 // that have not ended
+	maxTold = 10_000  // texts that are remembered, to tell each once
 )
 
 // Config says where the jobs of a queue run, and what all of them get.
@@ -53,13 +51,13 @@ type Queue struct {
 
 	session  runner.Info // as it was at the start
 	listener net.Listener
+	server   *control.Server
 	wake     chan struct{}
 	life     context.Context // its end stops all jobs at once
 	halt     context.CancelFunc
 	closing  context.Context // ends when the queue takes no more jobs
 	refuse   context.CancelFunc
 	wg       sync.WaitGroup
-	serving  sync.RWMutex // held for reading while a command is answered
 	found    foundPackages
 
 	tellMu sync.Mutex
@@ -118,7 +116,7 @@ func Open(ctx context.Context, cfg Config) (_ *Queue, err error) {
 		return nil, fmt.Errorf("record of jobs: %w", err)
 	}
 	if err = q.install(); err == nil {
-		q.listener, err = record.ListenIn(q.Dir(), socketName)
+		q.listener, err = control.Listen(filepath.Join(q.Dir(), socketName))
 	}
 	if err != nil {
 		return nil, errors.Join(err, q.log.Close())
@@ -126,7 +124,7 @@ func Open(ctx context.Context, cfg Config) (_ *Queue, err error) {
 	q.life, q.halt = context.WithCancel(ctx)
 	q.closing, q.refuse = context.WithCancel(q.life)
 	q.wg.Go(q.loop)
-	q.wg.Go(func() { access.Serve(q.listener, maxCommands, q.serve) })
+	q.server = q.api().Serve(q.listener)
 	return q, nil
 }
 
@@ -172,14 +170,13 @@ func (q *Queue) CancelAll() {
 func (q *Queue) Close() error {
 	q.CancelAll()
 	q.halt()
-	q.listener.Close()
+	_ = q.listener.Close() // the server's Close returns the same error
 	q.wg.Wait()
-	q.serving.Lock()
-	defer q.serving.Unlock()
+	err := q.server.Close()
 	for root := range q.roots {
 		removeArrivals(root)
 	}
-	return errors.Join(os.Remove(filepath.Join(q.Dir(), socketName)), disk.Remove(filepath.Join(q.Dir(), scriptsName)), q.log.Close())
+	return errors.Join(err, disk.Remove(filepath.Join(q.Dir(), scriptsName)), q.log.Close())
 }
 
 // change calls f with the lock, and writes the record.

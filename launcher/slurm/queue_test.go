@@ -47,7 +47,7 @@ func TestTimes(t *testing.T) {
 	if after := time.Since(began); after < Settle {
 		t.Errorf("the files are taken %v after sbatch", after)
 	}
-	if _, err := Ask(q.Dir(), Request{Action: Cancel, Jobs: []int{j.Number}}, nil); err != nil || j.State != Running {
+	if err := NewClient(q.Dir()).Cancel(t.Context(), []int{j.Number}); err != nil || j.State != Running {
 		t.Errorf("the job is %s after scancel: %v", j.State, err)
 	}
 	select {

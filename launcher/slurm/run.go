@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
@@ -113,7 +114,7 @@ func (r *run) event(e record.Event) {
 			r.workerChanged(e.Run, d)
 		}
 	case record.OutputWritten:
-		r.write(d.Stream, d.Data)
+		r.write(d)
 	case record.Warned:
 		r.q.warn(r.job.ID(), warningText(d))
 	case record.PackagesFound:
@@ -163,18 +164,18 @@ func (r *run) workerChanged(name string, w record.WorkerChanged) {
 	})
 }
 
-// write takes what the job prints.
-func (r *run) write(stream record.Stream, data []byte) {
-	o, reply := r.stdout, Reply{Stdout: data}
-	if stream == record.Stderr {
-		o, reply = r.stderr, Reply{Stderr: data}
+// write passes a piece of the job's output to its file or to srun.
+func (r *run) write(piece record.OutputWritten) {
+	o := r.stdout
+	if piece.Stream == record.Stderr {
+		o = r.stderr
 	}
 	switch {
 	case o.path == "":
-		r.caller(reply)
+		r.caller(piece)
 	case o.atWorker == "" && r.err == nil:
 		if r.err = o.open(r.site, !r.script.Append); r.err == nil {
-			_, r.err = o.file.Write(data)
+			_, r.err = o.file.Write(piece.Data)
 		}
 	}
 }
@@ -224,11 +225,11 @@ func (q *Queue) signal(numbers []int, options []string) error {
 	if err != nil {
 		return err
 	}
-	session, err := state.Control(q.session.Run)
+	session, err := control.OpenRun(state, q.session.Run)
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(q.life, patience/2)
+	ctx, cancel := context.WithTimeout(q.life, requestTimeout/2)
 	defer cancel()
 	var errs []error
 	for number, name := range names {
@@ -240,7 +241,7 @@ func (q *Queue) signal(numbers []int, options []string) error {
 	return errors.Join(errs...)
 }
 
-func atWorker(ctx context.Context, job *record.Control, argv []string) error {
+func atWorker(ctx context.Context, job *control.RunClient, argv []string) error {
 	conn, err := runner.DialWorker(ctx, job, access.Shell, 0, 0)
 	if err != nil {
 		return err

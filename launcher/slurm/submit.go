@@ -13,6 +13,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload/command"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
@@ -36,19 +37,21 @@ type template struct {
 	command   *command.Command
 	env       []string
 	umask     disk.Umask
-	task      []string    // see nextflowTask
-	caller    func(Reply) // takes its output; mostly nil
+	task      []string                   // see nextflowTask
+	caller    func(record.OutputWritten) // sends output to srun; nil for a job of sbatch
 }
 
-// submit records a job. It reads none of the project, and asks no site.
-func (q *Queue) submit(s *Submission, send func(Reply)) (*batch, error) {
+// submit adds a job to the queue. It neither reads the project nor contacts a site.
+// Caller receives the output of an srun job, and is nil for sbatch.
+func (q *Queue) submit(s *Submission, caller func(record.OutputWritten)) (*batch, error) {
 	t, err := q.templateOf(s)
 	if err != nil {
 		return nil, err
 	}
 	b := &batch{template: t, begin: time.Now().Add(Settle), done: make(chan struct{})}
-	if s.Attached { // who waits for srun writes no more files
-		t.caller, b.begin = send, time.Now()
+	if caller != nil { // a program that waits for srun writes no more files
+		t.caller = caller
+		b.begin = time.Now()
 	}
 	if s.Begin.After(b.begin) {
 		b.begin = s.Begin
@@ -98,7 +101,7 @@ func (q *Queue) add(b *batch, s *Submission, indexes []int) (err error) {
 		q.set(j, Pending, noReason)
 		q.jobs[j.Number], b.jobs = j, append(b.jobs, j)
 	}
-	if len(q.pending) == 0 || s.Attached { // else the loop looks soon
+	if len(q.pending) == 0 || b.caller != nil { // else the loop looks soon
 		q.nudge()
 	}
 	q.pending, q.left = append(q.pending, b.jobs...), q.left+len(b.jobs)

@@ -13,8 +13,8 @@ import (
 // system (sun_path of 104 bytes with its final NUL on some).
 const maxSocketPath = 103
 
-// ListenUnix listens on a unix socket of mode 0600. Unlike [net.Listen] it
-// takes paths of any length on Linux, and removes a dead socket that is in the way.
+// ListenUnix listens on a Unix socket of mode 0600. Unlike [net.Listen], it accepts a directory path of
+// any length and replaces a stale socket. Closing the listener does not remove the socket.
 func ListenUnix(path string) (*net.UnixListener, error) {
 	short, done, err := shortSocket(path)
 	if err != nil {
@@ -51,18 +51,41 @@ func DialUnix(ctx context.Context, path string) (*net.UnixConn, error) {
 	return conn.(*net.UnixConn), nil
 }
 
-// shortSocket returns another name for a socket whose path is too long for the
-// socket interface. The name is good until done is called.
+// shortSocket returns a path for a socket that is short enough to bind or connect to.
+// The path is valid until done is called.
 func shortSocket(path string) (short string, done func(), err error) {
 	if len(path) <= maxSocketPath {
 		return path, func() {}, nil
 	}
 	if runtime.GOOS != "linux" {
-		return "", nil, fmt.Errorf("the path of socket %s is longer than %d bytes: use a shorter directory", path, maxSocketPath)
+		return linkedSocket(path)
 	}
 	dir, err := os.Open(filepath.Dir(path))
 	if err != nil {
 		return "", nil, err
 	}
 	return fmt.Sprintf("/proc/self/fd/%d/%s", dir.Fd(), filepath.Base(path)), func() { dir.Close() }, nil
+}
+
+// linkedSocket is shortSocket for systems without /proc. It makes a temporary symbolic link to the
+// socket's directory.
+func linkedSocket(path string) (short string, done func(), err error) {
+	dir, err := filepath.Abs(filepath.Dir(path))
+	if err != nil {
+		return "", nil, err
+	}
+	tmp, err := os.MkdirTemp("", "z")
+	if err != nil {
+		return "", nil, err
+	}
+	link := filepath.Join(tmp, "s")
+	done = func() {
+		os.Remove(link)
+		os.Remove(tmp)
+	}
+	if err := os.Symlink(dir, link); err != nil {
+		done()
+		return "", nil, fmt.Errorf("the path of socket %s is longer than %d bytes: %w", path, maxSocketPath, err)
+	}
+	return filepath.Join(link, filepath.Base(path)), done, nil
 }

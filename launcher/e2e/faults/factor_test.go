@@ -12,6 +12,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/backends/testbed/load"
+	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -44,11 +45,11 @@ func attachFor(b *e2e.Bench, ctx context.Context, x *e2e.Live, u *e2e.Typist) er
 	if err != nil {
 		b.T.Fatal(err)
 	}
-	control, err := state.Control(x.Name)
+	launcher, err := control.OpenRun(state, x.Name)
 	if err != nil {
 		b.T.Fatal(err)
 	}
-	return control.Redial(ctx, u.Ask)
+	return launcher.Redial(ctx, u.Ask)
 }
 
 // detach cuts the head off the network until its site is detached.

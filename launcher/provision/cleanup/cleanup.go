@@ -219,7 +219,7 @@ func cleanRun(ctx context.Context, o Options, state *record.State, name string) 
 	if err := dropSaved(run); err != nil {
 		return report, err
 	}
-	os.Remove(filepath.Join(run.Path, record.ControlName))
+	os.Remove(filepath.Join(run.Path, record.ControlSocket))
 	os.Remove(filepath.Join(run.Path, record.NodeSocket))
 	os.Remove(filepath.Join(run.Path, record.AccessSocket))
 	left := slices.DeleteFunc(run.Ledger.All(), func(m record.Made) bool { return kept[m.Seq] })

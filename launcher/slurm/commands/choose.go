@@ -2,6 +2,7 @@ package commands
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -60,11 +61,11 @@ func (c *call) read(since time.Time) ([]*slurm.LoggedJob, error) {
 		}
 		return slurm.ReadLogs(all, since, nil)
 	}
-	r, err := slurm.Ask(c.queue, slurm.Request{Action: slurm.Flush}, nil)
+	unwritten, err := slurm.NewClient(c.queue).Flush(context.Background())
 	if err != nil && !errors.Is(err, slurm.ErrEnded) {
 		return nil, err
 	}
-	return slurm.ReadLogs(filepath.Dir(c.queue), since, map[string]string{c.queue: r.Unwritten})
+	return slurm.ReadLogs(filepath.Dir(c.queue), since, map[string]string{c.queue: unwritten})
 }
 
 // An idSet has jobs and whole arrays, and ranges of tasks by the numbers of their arrays.

@@ -2,6 +2,7 @@ package commands
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -10,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/slurm"
 	"github.com/zorilla-grid/zorilla/launcher/workload/command"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
@@ -49,14 +51,22 @@ func (c *call) sbatch(args []string) error {
 		fmt.Fprintf(c.stderr, "sbatch: the job would ask for %v\n", &s.Script)
 		return nil
 	}
-	s.Args, s.Wait = args[min(1, len(args)):], queue.has("wait")
-	return c.submit(s, func(r slurm.Reply) {
-		if queue.has("parsable") {
-			fmt.Fprintln(c.stdout, r.Number)
-		} else if !queue.has("quiet") {
-			fmt.Fprintln(c.stdout, "Submitted batch job", r.Number)
-		}
-	})
+	s.Args = args[min(1, len(args)):]
+	client := slurm.NewClient(c.queue)
+	number, err := client.Submit(context.Background(), *s)
+	if err != nil {
+		return err
+	}
+	if queue.has("parsable") {
+		fmt.Fprintln(c.stdout, number)
+	} else if !queue.has("quiet") {
+		fmt.Fprintln(c.stdout, "Submitted batch job", number)
+	}
+	if queue.has("wait") {
+		_ = c.stdout.Flush() // Main reports the error
+		c.status, err = client.Wait(context.Background(), number)
+	}
+	return err
 }
 
 func operands(args []string) []string {
@@ -117,15 +127,6 @@ func (c *call) submission(name, text string, list []getopt.Option) (*slurm.Submi
 	return s, queue, errors.Join(errs...)
 }
 
-func (c *call) submit(s *slurm.Submission, each func(slurm.Reply)) error {
-	last, err := slurm.Ask(c.queue, slurm.Request{Action: slurm.Submit, Submission: s}, func(r slurm.Reply) {
-		each(r)
-		c.stdout.Flush() //nolint:errcheck // Main tells
-	})
-	c.status = last.Exit
-	return err
-}
-
 // stepOptions are those of srun that the srun at the worker gets. Sbatch has none of them.
 const stepOptions = "label|l unbuffered|u mpi= cpu-bind|cpu_bind= kill-on-bad-exit|K overlap exact preserve-env|E pty"
 
@@ -155,9 +156,17 @@ func (c *call) srun(args []string) error {
 	if err != nil {
 		return err
 	}
-	s.Args, s.Wait, s.Attached = slices.Concat(step, []string{"--"}, args), true, true
-	return c.submit(s, func(r slurm.Reply) {
-		c.stdout.Write(r.Stdout) //nolint:errcheck // Main tells
-		c.stderr.Write(r.Stderr) //nolint:errcheck // there is no place to tell it
-	})
+	s.Args = slices.Concat(step, []string{"--"}, args)
+	c.status, err = slurm.NewClient(c.queue).Run(context.Background(), *s, c.writeOutput)
+	return err
+}
+
+// writeOutput shows a piece of the output of srun's job. Main reports a failed write to standard output.
+func (c *call) writeOutput(piece record.OutputWritten) {
+	if piece.Stream == record.Stderr {
+		_, _ = c.stderr.Write(piece.Data)
+		return
+	}
+	_, _ = c.stdout.Write(piece.Data)
+	_ = c.stdout.Flush()
 }

@@ -2,6 +2,7 @@ package commands
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -28,20 +29,25 @@ func (c *call) scancel(args []string) error {
 	if err != nil && (!o.has("quiet") || !errors.Is(err, errNoJob)) {
 		return err
 	}
-	request := slurm.Request{Action: slurm.Cancel}
-	if signal := strings.TrimPrefix(strings.ToUpper(o.last("signal")), "SIG"); signal != "" && signal != "KILL" && signal != "9" {
-		request = slurm.Request{Action: slurm.Signal, Signal: []string{"--signal=" + signal}}
-		for _, name := range []string{"batch", "full"} {
-			if o.has(name) {
-				request.Signal = append(request.Signal, "--"+name)
-			}
+	signal := strings.TrimPrefix(strings.ToUpper(o.last("signal")), "SIG")
+	if signal == "" || signal == "KILL" || signal == "9" {
+		return eachQueue(jobs, func(queue *slurm.Client, numbers []int) error {
+			return queue.Cancel(context.Background(), numbers)
+		})
+	}
+	atWorker := []string{"--signal=" + signal}
+	for _, name := range []string{"batch", "full"} {
+		if o.has(name) {
+			atWorker = append(atWorker, "--"+name)
 		}
 	}
-	return order(request, jobs)
+	return eachQueue(jobs, func(queue *slurm.Client, numbers []int) error {
+		return queue.Signal(context.Background(), numbers, atWorker)
+	})
 }
 
-// order sends a request to the queues of the jobs that have not ended.
-func order(request slurm.Request, jobs []job) error {
+// eachQueue groups the jobs that have not ended by their queue, and calls f for each queue.
+func eachQueue(jobs []job, f func(queue *slurm.Client, numbers []int) error) error {
 	numbers := make(map[string][]int)
 	for _, j := range jobs {
 		if !j.State.Final() {
@@ -50,9 +56,7 @@ func order(request slurm.Request, jobs []job) error {
 	}
 	var errs []error
 	for queue := range numbers {
-		request.Jobs = numbers[queue]
-		_, err := slurm.Ask(queue, request, nil)
-		errs = append(errs, err)
+		errs = append(errs, f(slurm.NewClient(queue), numbers[queue]))
 	}
 	return errors.Join(errs...)
 }
@@ -75,12 +79,10 @@ func (c *call) scontrol(args []string) error {
 		}
 		return err
 	case words[0] == "hold" || words[0] == "release":
-		request := slurm.Request{Action: slurm.Release}
-		if words[0] == "hold" {
-			request.Action = slurm.Hold
-		}
 		jobs, err := c.choose(words[1:], c.now, nil)
-		return errors.Join(err, order(request, jobs))
+		return errors.Join(err, eachQueue(jobs, func(queue *slurm.Client, numbers []int) error {
+			return queue.Hold(context.Background(), numbers, words[0] == "hold")
+		}))
 	}
 	return errors.New(`under zorilla it knows "show config", "show job", "hold" and "release"`)
 }
@@ -119,7 +121,7 @@ func (c *call) sinfo(args []string) error {
 	if err != nil {
 		return err
 	}
-	r, err := slurm.Ask(c.queue, slurm.Request{Action: slurm.ListHosts}, nil)
+	all, err := slurm.NewClient(c.queue).Hosts(context.Background())
 	if err != nil {
 		return err
 	}
@@ -154,9 +156,9 @@ func (c *call) sinfo(args []string) error {
 			return strings.Join(names, ",")
 		}},
 	}.columns(o, "%9P %.5a %.10l %.6D %.5c %N")
-	rows := []row{r.Hosts}
+	rows := []row{all}
 	if o.has("Node") {
-		rows = slices.Collect(slices.Chunk(r.Hosts, 1))
+		rows = slices.Collect(slices.Chunk(all, 1))
 	}
 	if !o.has("noheader") {
 		printTitles(c.stdout, columns)

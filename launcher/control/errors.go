@@ -1,0 +1,78 @@
+package control
+
+import (
+	"errors"
+	"net/http"
+)
+
+// Code classifies an [Error].
+type Code string
+
+// The codes.
+const (
+	CodeFailed       Code = "failed"        // the operation itself failed
+	CodeBadRequest   Code = "bad_request"   // the request is malformed or has an unknown field
+	CodeTooLarge     Code = "too_large"     // the request exceeds [Limits].MaxRequest
+	CodeUnknownRoute Code = "unknown_route" // the server does not have the route
+	CodeBusy         Code = "busy"          // the server has reached a limit
+	CodeEnded        Code = "ended"         // the run has ended
+)
+
+// Error is an error that the server reports. A handler may return an *Error to choose the code.
+// Any other error reaches the client with [CodeFailed].
+type Error struct {
+	Code    Code   `json:"code"`
+	Message string `json:"message"`
+}
+
+func (e *Error) Error() string { return e.Message }
+
+// HasCode reports whether err is or wraps an [Error] with the given code.
+func HasCode(err error, code Code) bool {
+	e, ok := errors.AsType[*Error](err)
+	return ok && e.Code == code
+}
+
+// asError returns err in the form that is sent to a client.
+func asError(err error) *Error {
+	reply := &Error{Code: CodeFailed, Message: err.Error()}
+	if e, ok := errors.AsType[*Error](err); ok {
+		reply.Code = e.Code
+	}
+	return reply
+}
+
+func (c Code) httpStatus() int {
+	switch c {
+	case CodeBadRequest:
+		return http.StatusBadRequest
+	case CodeTooLarge:
+		return http.StatusRequestEntityTooLarge
+	case CodeUnknownRoute:
+		return http.StatusNotFound
+	case CodeBusy:
+		return http.StatusServiceUnavailable
+	case CodeEnded:
+		return http.StatusGone
+	}
+	return http.StatusInternalServerError
+}
+
+// A DialError reports that a client could not connect. The server has not seen the request.
+type DialError struct{ Err error }
+
+func (e *DialError) Error() string { return e.Err.Error() }
+func (e *DialError) Unwrap() error { return e.Err }
+
+var (
+	// ErrNoReply is returned if the server closes the connection without sending anything.
+	// It has just ended, or it is of a version that does not have this API.
+	ErrNoReply = errors.New("it hung up without a reply")
+	// ErrHungUp is returned if the server closes the connection in the middle of its reply.
+	ErrHungUp = errors.New("it hung up")
+	// ErrProtocol is returned if the reply is not a reply of this API.
+	ErrProtocol = errors.New("it speaks another protocol; another version of zorilla has started it")
+
+	// ErrClientGone is returned for a question that the client can no longer answer.
+	ErrClientGone = errors.New("the command that could answer has ended")
+)

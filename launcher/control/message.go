@@ -1,0 +1,48 @@
+package control
+
+import "encoding/json"
+
+// A message is a line of a stream that is not an event. Its type says which fields are set.
+type message struct {
+	Type messageType `json:"type"`
+
+	ID       int             `json:"id,omitempty"` // of a question, from 1; an answer and a withdrawal repeat it
+	Prompt   *prompt         `json:"prompt,omitempty"`
+	Packages *packageRequest `json:"packages,omitempty"`
+	Answer   string          `json:"answer,omitempty"`
+	Skipped  int64           `json:"skipped,omitempty"`
+	Now      bool            `json:"now,omitempty"` // a stop that only cleans up
+	Result   json.RawMessage `json:"result,omitempty"`
+	Error    *Error          `json:"error,omitempty"` // of the whole request, or in place of an answer
+}
+
+// messageType is the "type" of a line. No event may have one of these types.
+type messageType string
+
+// Messages from the server.
+const (
+	typeQuestion  messageType = "question" // has a Prompt or Packages
+	typeWithdrawn messageType = "withdrawn"
+	typeSkipped   messageType = "skipped"
+	typeResult    messageType = "result"
+	typeError     messageType = "error"
+)
+
+// Messages from the client.
+const (
+	typeAnswer messageType = "answer"
+	typeStop   messageType = "stop"
+)
+
+// A prompt is a question for the user. The fields are the arguments of a [gat.Asker].
+type prompt struct {
+	Site   string `json:"site,omitempty"`
+	Text   string `json:"text"`
+	Secret bool   `json:"secret,omitempty"`
+}
+
+// A packageRequest asks the client to put a job's packages for one platform into the package cache.
+type packageRequest struct {
+	Platform string   `json:"platform"`
+	Lacks    []string `json:"lacks,omitempty"`
+}

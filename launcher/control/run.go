@@ -1,0 +1,122 @@
+package control
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"sync/atomic"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+)
+
+// The routes of a run.
+const (
+	statusRoute  Route[None, record.Status]  = "GET /v1/run/status"
+	overlayRoute Route[None, record.Overlay] = "GET /v1/run/overlay"
+	eventsRoute  StreamRoute[None, None]     = "GET /v1/run/events"
+	cancelRoute  Route[StopRequest, None]    = "POST /v1/run/cancel"
+	redialRoute  StreamRoute[None, None]     = "POST /v1/run/redial"
+)
+
+// A StopRequest asks to end a run or a session.
+type StopRequest struct {
+	Now bool `json:"now,omitempty"` // only clean up, and do not wait for workers and their files
+}
+
+// RunTimeout bounds the wait for a request to a run, for its overlay, and for each write to a client.
+const RunTimeout = 5 * time.Second
+
+const (
+	maxRunRequest = 64 << 10
+	maxRunConns   = record.MaxFollowers + 64 // followers cannot lock other requests out
+
+	redialTimeout = 30 * time.Minute // for a whole redial; each question has its own timeout too
+	maxQuestions  = 256              // in one redial
+	maxRefusal    = 200              // characters quoted from a client's reason for not answering
+)
+
+// RunActions are the operations of a run that its record cannot answer. They may be called concurrently.
+type RunActions struct {
+	// Cancel ends the run gracefully, or at once if now is set. It does not wait.
+	Cancel func(now bool)
+	// Redial logs in again to the detached sites and puts questions to ask. It returns when it has
+	// tried all of them.
+	Redial func(ctx context.Context, ask gat.Asker) error
+	// Overlay returns the current nodes and links of the session.
+	Overlay func(ctx context.Context) (record.Overlay, error)
+}
+
+// ServeRun serves the routes of a run on the socket in its directory. The caller closes the server after
+// the run's last event and before it closes dir. Followers receive all events up to that moment.
+func ServeRun(dir *record.Dir, actions RunActions) (*Server, error) {
+	l, err := Listen(filepath.Join(dir.Path, record.ControlSocket))
+	if err != nil {
+		return nil, fmt.Errorf("control socket of run %s: %w", dir.Name, err)
+	}
+	return runAPI(dir, actions).Serve(l), nil
+}
+
+func runAPI(dir *record.Dir, actions RunActions) *API {
+	h := &runHandlers{dir: dir, actions: actions}
+	api := NewAPI(Limits{MaxConns: maxRunConns, MaxRequest: maxRunRequest, Timeout: RunTimeout})
+	statusRoute.Handle(api, h.status)
+	overlayRoute.Handle(api, h.overlay)
+	eventsRoute.Handle(api, h.events)
+	cancelRoute.Handle(api, h.cancel)
+	redialRoute.Handle(api, h.redial)
+	return api
+}
+
+type runHandlers struct {
+	dir     *record.Dir
+	actions RunActions
+}
+
+func (h *runHandlers) status(context.Context, None) (record.Status, error) {
+	return h.dir.Journal.Status(), nil
+}
+
+func (h *runHandlers) overlay(ctx context.Context, _ None) (record.Overlay, error) {
+	ctx, cancel := context.WithTimeout(ctx, RunTimeout)
+	defer cancel()
+	return h.actions.Overlay(ctx)
+}
+
+func (h *runHandlers) cancel(_ context.Context, request StopRequest) (None, error) {
+	h.actions.Cancel(request.Now)
+	return None{}, nil
+}
+
+func (h *runHandlers) events(ctx context.Context, _ None, s *Stream) (None, error) {
+	s.LimitWrites(RunTimeout)
+	skipped := func(n int64) error { return s.send(message{Type: typeSkipped, Skipped: n}) }
+	err := h.dir.Follow(ctx, s.write, skipped)
+	switch {
+	case errors.Is(err, record.ErrNotRunning):
+		err = &Error{Code: CodeEnded, Message: err.Error()}
+	case errors.Is(err, record.ErrTooManyFollowers):
+		err = &Error{Code: CodeBusy, Message: err.Error()}
+	}
+	return None{}, err
+}
+
+func (h *runHandlers) redial(ctx context.Context, _ None, s *Stream) (None, error) {
+	ctx, cancel := context.WithTimeout(ctx, redialTimeout)
+	defer cancel()
+	s.LimitWrites(RunTimeout)
+	var asked atomic.Int32
+	ask := func(ctx context.Context, site, question string, secret bool) (string, error) {
+		if asked.Add(1) > maxQuestions {
+			return "", errors.New("too many questions")
+		}
+		answer, err := s.Ask(ctx, site, question, secret)
+		if refusal, ok := errors.AsType[*Error](err); ok {
+			return "", fmt.Errorf("nobody answered: %.*q", maxRefusal, refusal.Message)
+		}
+		return answer, err
+	}
+	return None{}, h.actions.Redial(ctx, ask)
+}

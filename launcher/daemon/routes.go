@@ -1,0 +1,86 @@
+package daemon
+
+import (
+	"bytes"
+	"encoding/gob"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/control"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
+)
+
+// The routes of a session. Package control lists them with those of runs and queues.
+const (
+	infoRoute   control.Route[control.None, runner.Info]   = "GET /v1/session"
+	submitRoute control.StreamRoute[submission, result]    = "POST /v1/session/jobs"
+	downRoute   control.Route[control.StopRequest, result] = "POST /v1/session/down"
+)
+
+// timeout bounds the wait for a request, for the session's state, and for a command to read an event
+// after its session has begun to stop.
+const timeout = 10 * time.Second
+
+// A submission is the request to run a job.
+type submission struct {
+	Version string `json:"version"` // of the command; empty means that any session may run the job
+	// Job is a [workload.Job] in the encoding of package gob. Its project and its packages have
+	// private state, which they pass on only through GobEncode.
+	Job []byte `json:"job"`
+}
+
+func encodeJob(job workload.Job) ([]byte, error) {
+	var b bytes.Buffer
+	if err := gob.NewEncoder(&b).Encode(job); err != nil {
+		return nil, fmt.Errorf("encode the job: %w", err)
+	}
+	return b.Bytes(), nil
+}
+
+func decodeJob(data []byte) (workload.Job, error) {
+	var job workload.Job
+	if err := gob.NewDecoder(bytes.NewReader(data)).Decode(&job); err != nil {
+		text := fmt.Sprintf("it cannot read the job (%v); another version of zorilla may have started it", err)
+		return job, &control.Error{Code: control.CodeBadRequest, Message: text}
+	}
+	return job, nil
+}
+
+// A result is a [runner.Result] with a JSON form.
+type result struct {
+	Result runner.Result `json:"result"` // without Err
+	Error  string        `json:"error,omitempty"`
+}
+
+func encodeResult(r runner.Result) result {
+	encoded := result{Result: r}
+	if r.Err != nil {
+		encoded.Error = r.Err.Error()
+		encoded.Result.Err = nil
+	}
+	return encoded
+}
+
+func (r result) decode() runner.Result {
+	if r.Error != "" {
+		r.Result.Err = errors.New(r.Error)
+	}
+	return r.Result
+}
+
+func usageResult(err error) runner.Result {
+	return runner.Result{Outcome: record.OutcomeUsage, Exit: record.ExitUsage, Err: err}
+}
+
+func sitesResult(err error) runner.Result {
+	return runner.Result{Outcome: record.OutcomeSites, Exit: record.ExitSites, Err: err}
+}
+
+// startResult is the last line that [Serve] sends to [Start].
+type startResult struct {
+	Info *runner.Info `json:"info,omitempty"` // set if the session is up
+	End  result       `json:"end"`            // otherwise, how it has ended
+}

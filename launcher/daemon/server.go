@@ -1,0 +1,102 @@
+package daemon
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"sync"
+
+	"github.com/zorilla-grid/zorilla/launcher/control"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
+)
+
+const (
+	maxConns   = 16 << 10
+	maxRequest = 1 << 30 // a sweep's request has the values of all its tasks
+)
+
+// session is what the server needs of a [runner.Runner].
+type session interface {
+	Info() runner.Info
+	RunJob(context.Context, workload.Job, runner.Options, runner.Stopper) runner.Result
+	Stop(now bool)
+	Stopping() <-chan struct{}
+	Wait() runner.Result
+}
+
+// A server serves the routes of one session.
+type server struct {
+	session  session
+	version  string
+	listener net.Listener
+	control  *control.Server
+	ended    chan struct{} // closed when the session has ended and its name is free
+}
+
+// startServer serves a session on l. The caller must call wait.
+func startServer(s session, version string, l net.Listener) *server {
+	srv := &server{session: s, version: version, listener: l, ended: make(chan struct{})}
+	api := control.NewAPI(control.Limits{MaxConns: maxConns, MaxRequest: maxRequest, Timeout: timeout})
+	infoRoute.Handle(api, srv.info)
+	submitRoute.Handle(api, srv.submit)
+	downRoute.Handle(api, srv.down)
+	srv.control = api.Serve(l)
+	return srv
+}
+
+// wait returns the session's result when the session has ended and all replies are sent.
+func (srv *server) wait() runner.Result {
+	end := srv.session.Wait()
+	// The listener frees the name. That comes first, so that "zorilla down && zorilla up" works.
+	_ = srv.listener.Close() // a socket that remains is reported as a dead session
+	close(srv.ended)
+	_ = srv.control.Close() // it only repeats the listener's error
+	return end
+}
+
+func (srv *server) info(context.Context, control.None) (runner.Info, error) {
+	return srv.session.Info(), nil
+}
+
+func (srv *server) down(_ context.Context, request control.StopRequest) (result, error) {
+	srv.session.Stop(request.Now)
+	<-srv.ended
+	return encodeResult(srv.session.Wait()), nil
+}
+
+func (srv *server) submit(ctx context.Context, request submission, stream *control.Stream) (result, error) {
+	if request.Version != "" && request.Version != srv.version {
+		name := srv.session.Info().Name
+		err := fmt.Errorf("session %s is of zorilla %s, and this is %s; end it with \"zorilla down %[1]s\", or write --new", name, srv.version, request.Version)
+		return encodeResult(usageResult(err)), nil
+	}
+	job, err := decodeJob(request.Job)
+	if err != nil {
+		return result{}, err
+	}
+	if job.Packages != nil {
+		job.Packages.Delegate(stream.PreparePackages)
+	}
+	// Nobody could find an unlisted job again, so only that kind ends with its command.
+	if !job.Unlisted {
+		ctx = context.WithoutCancel(ctx)
+	}
+
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	done := make(chan struct{})
+	defer close(done)
+	wg.Go(func() {
+		select {
+		case <-srv.session.Stopping():
+			stream.LimitWrites(timeout)
+		case <-done:
+		}
+	})
+	opts := runner.Options{Events: stream.Event}
+	stop := runner.Stopper{Graceful: stream.Stop(), Now: stream.StopNow()}
+	return encodeResult(srv.session.RunJob(ctx, job, opts, stop)), nil
+}
+
+var _ session = (*runner.Runner)(nil)

@@ -1,0 +1,35 @@
+package slurm
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/launcher/record"
+)
+
+// Variable is the environment variable with the directory of the queue that the commands use.
+const Variable = "ZORILLA_SLURM"
+
+// Names in the directory of a queue.
+const (
+	binName     = "bin"
+	socketName  = "queue.sock"
+	scriptsName = "scripts"
+)
+
+// Records returns the directory that contains the directories of all queues.
+func Records() (string, error) {
+	state, err := record.StateDir()
+	return filepath.Join(state, "slurm"), err
+}
+
+// LeavePath removes our commands from the PATH of this process, so that a site's scheduler is the real one.
+func LeavePath() {
+	if dir := os.Getenv(Variable); dir != "" {
+		ours := func(bin string) bool { return filepath.Dir(filepath.Dir(bin)) == filepath.Dir(dir) }
+		os.Setenv("PATH", strings.Join(slices.DeleteFunc(filepath.SplitList(os.Getenv("PATH")), ours), string(os.PathListSeparator)))
+		os.Unsetenv(Variable)
+	}
+}
