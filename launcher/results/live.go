@@ -114,7 +114,7 @@ func (h *Mirrors) Receive(ctx context.Context, from wire.NodeID, m *wire.NewVers
 // version returns the one that a message names. The caller releases it.
 func (h *Mirrors) version(ctx context.Context, from wire.NodeID, m *wire.NewVersion, filter snapshot.Filter) (*snapshot.Version, error) {
 	if len(m.Blobs) > 0 {
-		return h.Node.Store.FromBlobs(m.Blobs, filter)
+		return snapshot.FromBlobs(h.Node.Store, m.Blobs, filter)
 	}
 	return h.Node.Fetch(ctx, m.Version, []wire.Address{{ID: from}}, filter)
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/snapshot"
+	"github.com/zorilla-grid/zorilla/staging/store"
 )
 
 type files map[string]string
@@ -23,7 +24,7 @@ type files map[string]string
 type bench struct {
 	*testing.T
 	mirror
-	store *snapshot.Store
+	store *store.Store
 	room  int64
 }
 
@@ -33,12 +34,12 @@ func newBench(t *testing.T) *bench {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { out.Close() })
-	return &bench{T: t, mirror: newMirror(out, 0, "w"), store: snapshot.NewStore(filepath.Join(t.TempDir(), "chunks"), disk.Free)}
+	return &bench{T: t, mirror: newMirror(out, 0, "w"), store: store.OpenLazy(filepath.Join(t.TempDir(), "chunks"), disk.Free)}
 }
 
 // send sends files in chunks of four bytes: those that the mirror lacks.
 func (b *bench) send(all files) (sent int, err error) {
-	v, here := b.store.New(), b.index()
+	v, here := snapshot.New(b.store), b.index()
 	defer v.Release()
 	for name, text := range all {
 		f := snapshot.File{File: wire.File{Path: name, Mode: 0o644, Size: int64(len(text))}, Modified: 1e18}

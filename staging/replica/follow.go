@@ -209,7 +209,7 @@ func (f *Follower) sendRest(ctx context.Context) {
 	}
 	v, err := f.rest.TakeAll(ctx)
 	if v != nil {
-		m := &wire.NewVersion{Job: f.Job, Of: f.Of, Version: f.node.Hold(v), Blobs: v.Blobs(maxInline)}
+		m := &wire.NewVersion{Job: f.Job, Of: f.Of, Version: f.node.Hold(v), Blobs: v.Blobs(ctx, maxInline)}
 		defer f.node.Drop(m.Version.Ticket)
 		_, err = f.ask(ctx, m, lastTimeout)
 	}
@@ -301,7 +301,7 @@ func (f *Follower) restore(ctx context.Context) (err error) {
 		if refused != nil {
 			return errors.Join(refused, err)
 		}
-		v := f.node.Store.New()
+		v := snapshot.New(f.node.Store)
 		if err = nil; !reply.Version.Root.IsZero() {
 			v, err = f.fetch(ctx, reply)
 		}
@@ -342,12 +342,12 @@ func (f *Follower) fetch(ctx context.Context, at *wire.VersionReply) (*snapshot.
 // sendLive sends one version after the other. A slow link gets fewer versions, and holds up nothing.
 func (f *Follower) sendLive(ctx context.Context) {
 	send := func(v *snapshot.Version) error {
-		m := &wire.NewVersion{Job: f.Job, Of: f.Of, Version: f.node.Hold(v), Blobs: v.Blobs(maxInline)}
+		m := &wire.NewVersion{Job: f.Job, Of: f.Of, Version: f.node.Hold(v), Blobs: v.Blobs(ctx, maxInline)}
 		defer f.node.Drop(m.Version.Ticket)
 		_, err := f.ask(ctx, m, TransferTimeout)
 		return err
 	}
-	if none := f.node.Store.New(); f.Of.Attempt > 1 && none.Seal() == nil {
+	if none := snapshot.New(f.node.Store); f.Of.Attempt > 1 && none.Seal() == nil {
 		send(none) //nolint:errcheck // any later version removes the files of the last attempt, too
 	}
 	turn := time.Duration(f.Workers) * time.Second / liveRate

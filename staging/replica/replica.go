@@ -26,6 +26,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/snapshot"
+	"github.com/zorilla-grid/zorilla/staging/store"
 )
 
 const (
@@ -37,7 +38,7 @@ const (
 
 // A Node is the part of an agent that holds versions. It is safe for concurrent use.
 type Node struct {
-	Store *snapshot.Store
+	Store *store.Store
 	// Endpoint is set before the first stream comes.
 	Endpoint *transport.Endpoint
 	// Needed is told how long the node has to stay for its depots, whether or not it hears of the launcher.
@@ -53,7 +54,7 @@ type Node struct {
 
 // New returns a node that has its chunks in a directory, which it makes when it needs it.
 func New(dir string) *Node {
-	return &Node{Store: snapshot.NewStore(dir, disk.Free), held: make(map[wire.Ticket]*snapshot.Version),
+	return &Node{Store: store.OpenLazy(dir, disk.Free), held: make(map[wire.Ticket]*snapshot.Version),
 		Needed: func(time.Duration) {}, depositing: make(chan struct{}, maxDepositing), depots: make(map[wire.Ticket]*depot), homes: make(map[wire.JobID]home)}
 }
 
@@ -109,7 +110,7 @@ func (n *Node) Fetch(ctx context.Context, name wire.FileVersion, from []wire.Add
 	if v := n.Held(name.Ticket); v != nil && v.Intact(ctx, filter) {
 		return v.Clone(), nil
 	}
-	return n.Store.Fetch(ctx, n.request(name, from), filter)
+	return snapshot.Fetch(ctx, n.Store, n.request(name, from), filter)
 }
 
 // Decrypt is Fetch from an encrypted copy.
@@ -119,7 +120,7 @@ func (n *Node) Decrypt(ctx context.Context, name wire.FileVersion, c *wire.Encry
 		return v.Decrypt(ctx, c.Key, plain, v.Chunks, filter)
 	}
 	r := n.request(c.Version, []wire.Address{c.At})
-	list, err := n.Store.Fetch(ctx, r, snapshot.Filter{Has: func(wire.Digest) bool { return true }})
+	list, err := snapshot.Fetch(ctx, n.Store, r, snapshot.Filter{Has: func(wire.Digest) bool { return true }})
 	if err != nil {
 		return nil, err
 	}

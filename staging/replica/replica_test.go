@@ -10,11 +10,12 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/snapshot"
 )
 
 func TestStrangers(t *testing.T) {
 	n := New(filepath.Join(t.TempDir(), "chunks"))
-	held := n.Hold(n.Store.New()).Ticket
+	held := n.Hold(snapshot.New(n.Store)).Ticket
 	if _, err := n.lookup(wire.JobID{1}); !errors.Is(err, staging.ErrNotHeld) {
 		t.Errorf("without the ticket: %v", err)
 	}
@@ -36,7 +37,7 @@ func TestDepot(t *testing.T) {
 	pilot.ID, other.ID = wire.NodeID{1}, wire.NodeID{2}
 	give := func(from transport.Peer, count int) {
 		for range count {
-			if err := n.addDeposit(from.ID, &wire.Deposit{Depot: ticket}, n.Store.New()); err != nil {
+			if err := n.addDeposit(from.ID, &wire.Deposit{Depot: ticket}, snapshot.New(n.Store)); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -7,32 +7,33 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/store"
 )
 
 func TestSmallVersionTravelsAsBlobs(t *testing.T) {
-	store := func() *Store {
-		return NewStore(filepath.Join(t.TempDir(), "chunks"), func(string) (int64, error) { return 1 << 20, nil })
+	newStore := func() *store.Store {
+		return store.OpenLazy(filepath.Join(t.TempDir(), "chunks"), func(string) (int64, error) { return 1 << 20, nil })
 	}
-	v, text := store().New(), []byte("step 7")
+	v, text := New(newStore()), []byte("step 7")
 	c := staging.ChunkOf(text)
 	v.Files = []File{{File: wire.File{Path: "log", Mode: 0o644, Size: int64(c.Size), Chunks: []wire.Chunk{c}}}}
-	if err := errors.Join(v.Put(c.Digest, text), v.Seal()); err != nil || v.Blobs(20) != nil {
+	if err := errors.Join(v.Put(c.Digest, text), v.Seal()); err != nil || v.Blobs(t.Context(), 20) != nil {
 		t.Fatalf("%v, or it fits into 20 bytes", err)
 	}
-	blobs := v.Blobs(1000)
-	got, err := store().FromBlobs(blobs, Filter{})
+	blobs := v.Blobs(t.Context(), 1000)
+	got, err := FromBlobs(newStore(), blobs, Filter{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if data, err := Read(t.Context(), got, c); string(data) != string(text) || got.Name != v.Name {
 		t.Errorf("%q, %v", data, err)
 	}
-	if _, err := store().FromBlobs(blobs, Filter{Allows: func(string) bool { return false }}); !errors.Is(err, wire.ErrInvalid) {
+	if _, err := FromBlobs(newStore(), blobs, Filter{Allows: func(string) bool { return false }}); !errors.Is(err, wire.ErrInvalid) {
 		t.Errorf("a file that nobody asked for: %v", err)
 	}
 	blobs[2][0]++
 	for n := range len(blobs) + 1 {
-		if _, err := store().FromBlobs(blobs[:n], Filter{}); err == nil {
+		if _, err := FromBlobs(newStore(), blobs[:n], Filter{}); err == nil {
 			t.Errorf("%d blobs without the right chunk were taken", n)
 		}
 	}

@@ -70,7 +70,7 @@ func NewCheckpoints(cfg Config) (*Checkpoints, error) {
 		return nil, err
 	}
 	t.listen()
-	c := &Checkpoints{tree: t, last: state{version: cfg.Store.New()}}
+	c := &Checkpoints{tree: t, last: state{version: New(cfg.Store)}}
 	if _, err := t.scan(); err != nil {
 		c.Close()
 		return nil, err
@@ -212,7 +212,7 @@ func (c *Checkpoints) read(ctx context.Context, judge func([]*entry)) (next stat
 	if err != nil {
 		return state{}, "", err
 	}
-	next = state{c.Store.New(), make(map[string]taken)}
+	next = state{New(c.Store), make(map[string]taken)}
 	keep := func(old taken) bool {
 		if slices.ContainsFunc(old.Chunks, func(c wire.Chunk) bool { return !next.version.Claim(c) }) {
 			return false

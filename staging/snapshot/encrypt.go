@@ -37,12 +37,15 @@ func crypt(key wire.Secret, plain wire.Digest, dst, src []byte) []byte {
 }
 
 // encrypted returns the encrypted form of a plain blob.
-func (v *Version) encrypted(plain wire.Digest, buf []byte) ([]byte, error) {
+func (v *Version) encrypted(ctx context.Context, plain wire.Digest, buf []byte) ([]byte, error) {
 	if list, ok := v.encryption.lists[plain]; ok {
 		return crypt(v.encryption.key, plain, make([]byte, len(list)), list), nil
 	}
-	data, err := v.chunk(plain, buf)
-	return crypt(v.encryption.key, plain, data, data), err
+	data, err := v.chunks.Blob(ctx, plain, buf)
+	if err != nil {
+		return nil, err
+	}
+	return crypt(v.encryption.key, plain, data, data), nil
 }
 
 // content returns the chunks of all files, but for holes.
@@ -64,7 +67,7 @@ func (v *Version) Encrypt(ctx context.Context, key wire.Secret) (*Version, error
 	var buf []byte
 	var err error
 	for _, c := range append([]wire.Chunk{{Digest: v.Name.Root}, {Digest: v.Name.Times}}, v.content()...) {
-		if buf, err = e.encrypted(c.Digest, buf); err != nil || ctx.Err() != nil {
+		if buf, err = e.encrypted(ctx, c.Digest, buf); err != nil || ctx.Err() != nil {
 			break
 		}
 		d := wire.Digest(blake3.Sum256(buf))
@@ -113,7 +116,7 @@ func (v *Version) Decrypt(ctx context.Context, key wire.Secret, name staging.Nam
 		lists[d] = data
 		return nil
 	})
-	plain := v.store.New()
+	plain := New(v.store)
 	plain.Name, plain.manifest, plain.times = name, lists[name.Root], lists[name.Times]
 	if err = cmp.Or(err, plain.decode(filter)); err != nil {
 		return nil, err

@@ -102,7 +102,7 @@ func (l *Live) Take(ctx context.Context, now time.Time) (*Version, error) {
 			changed = append(changed, name)
 		}
 	}
-	v := l.Store.New()
+	v := New(l.Store)
 	err = l.update(ctx, now, v, files, changed)
 	same := maps.EqualFunc(files, l.sent, func(a, b taken) bool { return a.Equal(&b.File) })
 	if err == nil && !same {

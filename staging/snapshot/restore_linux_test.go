@@ -16,7 +16,7 @@ import (
 
 // forge returns a version with files of some content; "->" begins the target of a link.
 func (p *program) forge(entries map[string]string) *snapshot.Version {
-	v := p.Store.New()
+	v := snapshot.New(p.Store)
 	for name, text := range entries {
 		f := wire.File{Path: name, Mode: wire.ModeLink | 0o777}
 		if target, ok := strings.CutPrefix(text, "->"); ok {

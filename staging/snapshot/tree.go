@@ -18,13 +18,14 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/glob"
+	"github.com/zorilla-grid/zorilla/staging/store"
 )
 
 // Config says which files are watched.
 type Config struct {
 	Dir   string
 	Globs glob.List
-	Store *Store
+	Store *store.Store
 	// Processes returns those of the program; none when it does not run, or was told to stop.
 	Processes func() []int
 	// Poll does without inotify.

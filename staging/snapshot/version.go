@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"iter"
-	"maps"
 	"os"
 	"path"
 	"slices"
@@ -18,22 +17,23 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
+	"github.com/zorilla-grid/zorilla/staging/store"
 )
 
 // MaxFiles is how many entries a version has at most.
 const MaxFiles = 100_000
 
-// A Version is files as they were at one moment. Its maker adds files and chunks, and seals it.
-// Its owner releases it.
+// A Version is a list of files as they were at one moment, with references to their chunks in a
+// store. Its creator adds files and chunks and then seals it. Its owner must release it.
 type Version struct {
 	Name  staging.Name
-	Files []File // in the order of [wire.ComparePaths]; directories on the way need not be listed
+	Files []File // in the order of [wire.ComparePaths]; parent directories need not be listed
 
 	manifest, times []byte
-	store           *Store
-	chunks          map[wire.Digest]*chunk // guarded by the store's mutex
-	inMemory        map[wire.Digest][]byte // see [Store.FromBlobs]
-	encryption      *encryption            // nil: the chunks are served as they are
+	store           *store.Store
+	chunks          *store.Refs
+	inMemory        map[wire.Digest][]byte // chunks from [FromBlobs]
+	encryption      *encryption            // nil if the chunks are served as they are
 }
 
 // File is an entry of a version.
@@ -73,8 +73,8 @@ func Stored(files ...File) (n int64) {
 	return n
 }
 
-// New returns an empty version.
-func (s *Store) New() *Version { return &Version{store: s, chunks: make(map[wire.Digest]*chunk)} }
+// New returns an empty version whose chunks will be in s.
+func New(s *store.Store) *Version { return &Version{store: s, chunks: s.NewRefs()} }
 
 // Seal sorts the files and gives the version its name.
 func (v *Version) Seal() error {
@@ -140,8 +140,8 @@ type Filter struct {
 	Has    func(wire.Digest) bool // chunks that the caller has elsewhere
 }
 
-// Fetch gets the version that a request names. Chunks that the store has are not sent.
-func (s *Store) Fetch(ctx context.Context, r staging.Request, filter Filter) (*Version, error) {
+// Fetch downloads the version that r names into s. Chunks that s has are not sent.
+func Fetch(ctx context.Context, s *store.Store, r staging.Request, filter Filter) (*Version, error) {
 	blobs, err := staging.OpenBlobs(r)
 	if err != nil {
 		return nil, err
@@ -151,7 +151,7 @@ func (s *Store) Fetch(ctx context.Context, r staging.Request, filter Filter) (*V
 	if err != nil {
 		return nil, err
 	}
-	v := s.New()
+	v := New(s)
 	v.Name, v.manifest, v.times = r.Set, lists[0], lists[len(lists)-1]
 	if err := v.decode(filter); err != nil {
 		return nil, err
@@ -163,23 +163,21 @@ func (s *Store) Fetch(ctx context.Context, r staging.Request, filter Filter) (*V
 	return v, nil
 }
 
-// Blobs returns the lists of a sealed version and the chunks that it has, if all fit into so many bytes of a
-// message; else nil.
-func (v *Version) Blobs(room int) [][]byte {
-	const header = 5 // of each blob
+// Blobs returns the manifest, times and chunks of a sealed version if they fit into room bytes of
+// a message. Otherwise, or if a chunk cannot be read, it returns nil.
+func (v *Version) Blobs(ctx context.Context, room int) [][]byte {
+	const header = 5 // bytes before each blob
 	blobs := [][]byte{v.manifest, v.times}
 	room -= len(v.manifest) + len(v.times) + 2*header
-	v.store.mu.Lock()
-	chunks := maps.Clone(v.chunks)
-	v.store.mu.Unlock()
+	chunks := v.chunks.Chunks()
 	for _, c := range chunks {
-		room -= int(c.size) + header
+		room -= int(c.Size) + header
 	}
 	if room < 0 {
 		return nil
 	}
-	for d, c := range chunks {
-		data, err := v.store.read(d, c, nil)
+	for _, c := range chunks {
+		data, err := v.chunks.Blob(ctx, c.Digest, nil)
 		if err != nil {
 			return nil
 		}
@@ -188,12 +186,12 @@ func (v *Version) Blobs(room int) [][]byte {
 	return blobs
 }
 
-// FromBlobs is Fetch for what [Version.Blobs] has returned elsewhere. The chunks stay in memory.
-func (s *Store) FromBlobs(blobs [][]byte, filter Filter) (*Version, error) {
+// FromBlobs is like [Fetch] for the result of [Version.Blobs] on another node. The chunks stay in memory.
+func FromBlobs(s *store.Store, blobs [][]byte, filter Filter) (*Version, error) {
 	if len(blobs) < 2 {
 		return nil, fmt.Errorf("%w: a version without lists", wire.ErrInvalid)
 	}
-	v := s.New()
+	v := New(s)
 	v.manifest, v.times, v.inMemory = blobs[0], blobs[1], make(map[wire.Digest][]byte)
 	v.Name = staging.Name{Root: blake3.Sum256(v.manifest), Times: blake3.Sum256(v.times)}
 	if err := v.decode(filter); err != nil {

@@ -17,6 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/snapshot"
+	"github.com/zorilla-grid/zorilla/staging/store"
 )
 
 // holder serves any blobs, and counts the bytes.
@@ -47,7 +48,7 @@ type pipe struct{ net.Conn }
 
 func (p pipe) CloseWrite() error { return p.Close() }
 
-func (h *holder) fetch(t *testing.T, s *snapshot.Store, files ...wire.File) (*snapshot.Version, error) {
+func (h *holder) fetch(t *testing.T, s *store.Store, files ...wire.File) (*snapshot.Version, error) {
 	r := staging.Request{Holders: []wire.NodeID{{1}}}
 	r.Set.Root = h.add(wire.EncodeManifest(&wire.Manifest{Files: files})).Digest
 	r.Set.Times = h.add(wire.EncodeTimes(&wire.Times{Of: make([]int64, len(files))})).Digest
@@ -61,13 +62,13 @@ func (h *holder) fetch(t *testing.T, s *snapshot.Store, files ...wire.File) (*sn
 		return pipe{a}, nil
 	}
 	h.sent.Store(0)
-	return s.Fetch(t.Context(), r, snapshot.Filter{Allows: func(name string) bool { return name != "run.sh" }})
+	return snapshot.Fetch(t.Context(), s, r, snapshot.Filter{Allows: func(name string) bool { return name != "run.sh" }})
 }
 
 // newStore returns one with room for three files, and a function that lists its chunks.
-func newStore(t *testing.T) (*snapshot.Store, func() []string) {
+func newStore(t *testing.T) (*store.Store, func() []string) {
 	dir := filepath.Join(t.TempDir(), "chunks")
-	return snapshot.NewStore(dir, func(string) (int64, error) { return 3000, nil }), func() []string {
+	return store.OpenLazy(dir, func(string) (int64, error) { return 3000, nil }), func() []string {
 		names, _ := filepath.Glob(filepath.Join(dir, "*"))
 		return names
 	}
@@ -131,8 +132,8 @@ func TestHostileVersions(t *testing.T) {
 
 func TestEncrypted(t *testing.T) {
 	ctx, key := t.Context(), wire.Secret{1}
-	empty := func() *snapshot.Store {
-		return snapshot.NewStore(filepath.Join(t.TempDir(), "chunks"), func(string) (int64, error) { return 1 << 30, nil })
+	empty := func() *store.Store {
+		return store.OpenLazy(filepath.Join(t.TempDir(), "chunks"), func(string) (int64, error) { return 1 << 30, nil })
 	}
 	var origin, peer holder
 	files := []wire.File{origin.file("secret")}

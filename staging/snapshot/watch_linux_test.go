@@ -14,6 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/glob"
 	"github.com/zorilla-grid/zorilla/staging/snapshot"
+	"github.com/zorilla-grid/zorilla/staging/store"
 )
 
 // program is this process, as one that writes files.
@@ -31,7 +32,7 @@ func bothWays(t *testing.T, test func(*program)) {
 			p := &program{T: t, now: time.Now()}
 			p.Dir, p.Poll = t.TempDir(), poll
 			p.Globs, _ = glob.ParseList([]string{"d/**"})
-			p.Store = snapshot.NewStore(filepath.Join(t.TempDir(), "chunks"), disk.Free)
+			p.Store = store.OpenLazy(filepath.Join(t.TempDir(), "chunks"), disk.Free)
 			p.Processes = func() []int {
 				if p.dead {
 					return nil

@@ -18,22 +18,27 @@ import (
 // packBuffer is how many bytes of small blobs are written at once.
 const packBuffer = 256 << 10
 
-// A segment is one file in a store's directory: a whole file, or a pack. Its store's mutex guards what changes.
+// A segment is one file in a store's directory: a whole file, a pack or a single blob. The store's
+// mutex guards the fields that change.
 type segment struct {
-	path      string
-	chunks    []wire.Chunk // what it consists of, in order
-	size      int64        // with holes, and with what is not written
-	reserved  int64        // of the store's limit
-	users     int          // jobs, and readers
-	cacheable bool         // of a whole file: it may go to a cache, and is not there
-	missing   int          // of a whole file: chunks that have not come
-	stamp     stamp        // of a whole file, when it was last known to be right
-	damaged   bool         // a blob of it was
+	path     string
+	chunks   []wire.Chunk // its content, in order
+	size     int64        // including holes and unwritten bytes
+	reserved int64        // bytes counted against the store's limit
+	users    int          // reference count: each [Refs] and each read in progress
+	damaged  bool         // a blob failed verification
+	single   bool         // the segment is in [Store.singles]
 
-	file      *os.File // of a pack: it stays open
-	unwritten []byte   // of a pack: its end
-	index     string   // of a pack that other stores read: the file that lists its blobs
-	indexed   int      // blobs in that file
+	// Whole files only.
+	cacheable bool  // the file may be added to a cache, and has not been yet
+	missing   int   // chunks that have not arrived
+	stamp     stamp // from the last time that the content was known to be right
+
+	// Packs only.
+	file      *os.File // stays open
+	unwritten []byte   // the end of the pack, which is still in memory
+	index     string   // path of the list of blobs, if other stores read the pack
+	indexed   int      // blobs in that list
 }
 
 // maxBlob bounds what an index may say of a blob's size.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -32,53 +33,95 @@ const DefaultBytes = 64 << 30
 // segmentPrefix begins the names of all files in a store's directory.
 const segmentPrefix = "new-"
 
-// Store keeps blobs in a directory for as long as a job refers to them. It is safe for concurrent use.
+// A Store holds blobs in a directory for as long as a job or a [Refs] refers to them. It is safe
+// for concurrent use.
 type Store struct {
-	// Cache is asked for what is missing, and takes what [Store.AddToCache] keeps; nil: there is none. It is on the
-	// same file system, and is set before the store is used.
+	// Cache, if not nil, is searched for missing blobs and filled by [Store.AddToCache]. It must be
+	// on the same file system. Set it before the store is used.
 	Cache *Cache
-	// Common is a private directory on the same file system. Stores that name the same one fetch and keep a
-	// job's files once for all of them. It may be empty, and is set before the store is used.
+	// Common, if not empty, is a private directory on the same file system. Stores with the same
+	// Common fetch and store a job's files only once. Set it before the store is used.
 	Common string
 
 	dir   string
-	limit int64
+	limit func() int64 // bytes that the store may hold now
 
-	mu   sync.Mutex
-	jobs map[wire.JobID]*holding
-	used int64
-	made uint64 // segments so far
+	mu      sync.Mutex
+	jobs    map[wire.JobID]*holding
+	singles map[wire.Digest]*segment // segments of one blob, from [Refs.Put]
+	used    int64                    // bytes written or reserved
+	made    uint64                   // segments created so far
+	hasDir  bool
+	closed  bool
 }
 
-// holding is what a store has for one job.
+// A holding is the state of one job in a store.
 type holding struct {
-	blobs    map[wire.Digest]extent   // that are here
-	awaited  map[wire.Digest][]extent // parts of whole files that are not
-	files    map[string]*segment      // whole files, complete or not, by their names in a cache
-	segments map[*segment]bool        // all that it refers to
-	pack     *segment                 // that takes its small blobs; nil: there is none yet
-	cached   *cacheView               // nil: the cache was not asked yet
+	*Refs
+	awaited map[wire.Digest][]extent // parts of whole files whose chunks have not arrived
+	files   map[string]*segment      // whole files, complete or not, by their names in a cache
+	pack    *segment                 // receives the job's small blobs; nil before the first
+	cached  *cacheView               // nil until the cache is searched
 
 	join    sync.Once
-	common  *jobDir    // nil: nothing is shared
-	filling sync.Mutex // the job's tree
+	common  *jobDir    // nil if nothing is shared with other stores
+	filling sync.Mutex // held while the job's tree is written
 }
 
-// Open opens a store in a directory, which it makes (0700) when absent, and which must be for the store
-// alone. What an earlier process left there is removed. maxBytes bounds all that the store writes; 0
-// means [DefaultBytes].
+// Open opens a store in dir, which nothing else may use. It creates the directory with mode 0700
+// if necessary, and removes the blobs of an earlier process. The store writes at most maxBytes;
+// 0 means [DefaultBytes].
 func Open(dir string, maxBytes int64) (*Store, error) {
-	s := &Store{dir: dir, limit: cmp.Or(max(maxBytes, 0), DefaultBytes), jobs: make(map[wire.JobID]*holding)}
+	if maxBytes <= 0 {
+		maxBytes = DefaultBytes
+	}
+	s := newStore(dir, func() int64 { return maxBytes })
 	if err := os.Mkdir(dir, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 		return nil, s.failed(err)
 	}
+	s.hasDir = true
 	if err := s.removeSegments(); err != nil {
 		return nil, s.failed(err)
 	}
 	return s, nil
 }
 
-// failed says which store an error is of. Nil stays nil.
+// OpenLazy returns a store that creates dir when it writes its first blob; dir must not exist.
+// The store never holds more bytes than free reports for its disk, so it takes at most half of the
+// space that was available to it.
+func OpenLazy(dir string, free func(dir string) (int64, error)) *Store {
+	return newStore(dir, func() int64 {
+		n, err := free(dir)
+		if err != nil {
+			return math.MaxInt64 // a write fails if the disk is full
+		}
+		return n
+	})
+}
+
+func newStore(dir string, limit func() int64) *Store {
+	return &Store{
+		dir:     dir,
+		limit:   limit,
+		jobs:    make(map[wire.JobID]*holding),
+		singles: make(map[wire.Digest]*segment),
+	}
+}
+
+// makeDir creates the directory of a lazy store. The mutex is held.
+func (s *Store) makeDir() error {
+	if s.closed {
+		return fs.ErrClosed
+	}
+	if s.hasDir {
+		return nil
+	}
+	err := os.Mkdir(s.dir, 0o700)
+	s.hasDir = err == nil
+	return err
+}
+
+// failed adds the store's directory to an error. It returns nil for nil.
 func (s *Store) failed(err error) error {
 	if err == nil {
 		return nil
@@ -92,36 +135,27 @@ func (s *Store) removeSegments() error {
 		return nil
 	}
 	for _, e := range entries {
-		if strings.HasPrefix(e.Name(), segmentPrefix) {
-			err = cmp.Or(err, disk.Remove(filepath.Join(s.dir, e.Name())))
+		path := filepath.Join(s.dir, e.Name())
+		// Most entries are files, for which os.Remove is cheaper. The others are the trees of jobs.
+		if strings.HasPrefix(e.Name(), segmentPrefix) && os.Remove(path) != nil {
+			err = cmp.Or(err, disk.Remove(path))
 		}
 	}
 	return err
 }
 
-// holdingOf returns what the store has for a job. The mutex is held.
+// holdingOf returns the state of a job, creating it if necessary. The mutex is held.
 func (s *Store) holdingOf(job wire.JobID) *holding {
 	h := s.jobs[job]
 	if h == nil {
-		h = &holding{blobs: make(map[wire.Digest]extent), awaited: make(map[wire.Digest][]extent),
-			files: make(map[string]*segment), segments: make(map[*segment]bool)}
+		h = &holding{
+			Refs:    s.NewRefs(),
+			awaited: make(map[wire.Digest][]extent),
+			files:   make(map[string]*segment),
+		}
 		s.jobs[job] = h
 	}
 	return h
-}
-
-// use has a segment stay for as long as the job does.
-func (h *holding) use(seg *segment) {
-	if !h.segments[seg] {
-		h.segments[seg] = true
-		seg.users++
-	}
-}
-
-// add notes where a verified blob is.
-func (h *holding) add(d wire.Digest, at extent) {
-	h.blobs[d] = at
-	h.use(at.segment)
 }
 
 // newSegment returns a segment that has no file yet. The mutex is held.
@@ -130,34 +164,37 @@ func (s *Store) newSegment() *segment {
 	return &segment{path: filepath.Join(s.dir, segmentPrefix+strconv.FormatUint(s.made, 36))}
 }
 
-// reserve counts bytes that will be written to a segment. The mutex is held.
+// reserve counts bytes that will be written to a segment against the limit. The mutex is held.
 func (s *Store) reserve(seg *segment, n int64) error {
-	if s.used+n > s.limit {
-		return fmt.Errorf("%w for %d bytes: it holds %d of %d", disk.ErrFull, n, s.used, s.limit)
+	if err := s.makeDir(); err != nil {
+		return err
+	}
+	if limit := s.limit(); s.used+n > limit {
+		return fmt.Errorf("%w for %d bytes: it holds %d of %d", disk.ErrFull, n, s.used, limit)
 	}
 	s.used += n
 	seg.reserved += n
 	return nil
 }
 
-// find looks for a blob of any job. The mutex is held.
+// find looks for an undamaged blob anywhere in the store. The mutex is held.
 func (s *Store) find(d wire.Digest) (extent, bool) {
+	if seg := s.singles[d]; seg != nil && !seg.damaged {
+		return extent{segment: seg, size: seg.size}, true
+	}
 	for _, h := range s.jobs {
-		if at, ok := h.blobs[d]; ok {
+		if at, ok := h.find(d); ok {
 			return at, true
 		}
 	}
 	return extent{}, false
 }
 
-// Hold has a job refer to a blob that the store or its cache has. It reports whether one of them does.
+// Hold adds a job's reference to a blob if the store or its cache has it, and reports whether it does.
 func (s *Store) Hold(job wire.JobID, d wire.Digest) bool {
 	s.mu.Lock()
 	h := s.holdingOf(job)
-	at, ok := s.find(d)
-	if ok {
-		h.add(d, at)
-	}
+	ok := h.hold(d)
 	s.mu.Unlock()
 	return ok || s.Cache != nil && s.takeCachedBlob(h, d)
 }
@@ -179,13 +216,15 @@ func (s *Store) Put(job wire.JobID, d wire.Digest, data []byte) error {
 	return s.failed(s.putInFiles(h, d, data, parts))
 }
 
-// putInPack appends a blob to a job's pack, unless it is here. The mutex is held.
+// putInPack appends a blob to a job's pack, unless the store has it. The mutex is held.
 func (s *Store) putInPack(h *holding, d wire.Digest, data []byte) (err error) {
-	if at, ok := s.find(d); ok {
-		h.add(d, at)
+	if h.hold(d) {
 		return nil
 	}
 	if h.pack == nil {
+		if err := s.makeDir(); err != nil {
+			return err
+		}
 		pack := s.newSegment()
 		if pack.file, err = os.OpenFile(pack.path, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600); err != nil {
 			return err
@@ -204,6 +243,30 @@ func (s *Store) putInPack(h *holding, d wire.Digest, data []byte) (err error) {
 	}
 	h.add(d, h.pack.append(d, data))
 	return nil
+}
+
+// putSingle writes a blob to a segment of its own. If a damaged segment has the blob, putSingle
+// rewrites that one, which repairs the older references too. The mutex is held.
+func (s *Store) putSingle(d wire.Digest, data []byte) (extent, error) {
+	seg := s.singles[d]
+	if seg == nil {
+		seg = s.newSegment()
+		seg.single = true
+		seg.size = int64(len(data))
+		seg.chunks = []wire.Chunk{{Digest: d, Size: uint32(len(data))}}
+		if err := s.reserve(seg, seg.size); err != nil {
+			return extent{}, err
+		}
+	}
+	if err := os.WriteFile(seg.path, data, 0o600); err != nil {
+		if seg.users == 0 {
+			s.discard(seg) //nolint:errcheck // Close tries again and reports the error
+		}
+		return extent{}, err
+	}
+	seg.damaged = false
+	s.singles[d] = seg
+	return extent{segment: seg, size: seg.size}, nil
 }
 
 // Flush ends a series of calls for a job: it writes the small blobs that wait in memory, and frees what
@@ -234,15 +297,21 @@ func (s *Store) Holds(job wire.JobID, d wire.Digest) bool {
 	return h != nil && h.blobs[d].segment != nil
 }
 
-// Blob returns a blob of any job, in buf if that is large enough. It is verified again: disks of
-// strangers are not trusted with what is passed on. A damaged one is missing from then on.
+// Blob returns a blob, in buf if that is large enough. It verifies the blob again, because the disk
+// of a host is not trusted. If the blob is damaged, the error matches [ErrWrongBytes] and the store
+// treats the blob as missing from then on.
 func (s *Store) Blob(_ context.Context, d wire.Digest, buf []byte) ([]byte, error) {
 	return s.read(d, buf)
 }
 
 func (s *Store) read(d wire.Digest, buf []byte) ([]byte, error) {
+	return s.readFrom(s.find, d, buf)
+}
+
+// readFrom reads and verifies a blob. It calls find with the mutex held.
+func (s *Store) readFrom(find func(wire.Digest) (extent, bool), d wire.Digest, buf []byte) ([]byte, error) {
 	s.mu.Lock()
-	at, ok := s.find(d)
+	at, ok := find(d)
 	if !ok {
 		s.mu.Unlock()
 		return nil, ErrNotHeld
@@ -251,11 +320,11 @@ func (s *Store) read(d wire.Digest, buf []byte) ([]byte, error) {
 		defer s.mu.Unlock()
 		return append(buf[:0], at.segment.unwritten[skip:skip+at.size]...), nil
 	}
-	at.segment.users++ // it may be another job's, which is dropped meanwhile
+	at.segment.users++ // the last reference may be released during the read
 	s.mu.Unlock()
 	defer s.done(at.segment)
 	buf, err := at.verified(d, buf)
-	if errors.Is(err, ErrWrongBytes) {
+	if errors.Is(err, ErrWrongBytes) || err != nil && at.segment.single {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		at.segment.damaged = true
@@ -275,12 +344,21 @@ func (s *Store) done(seg *segment) {
 	s.release(seg) //nolint:errcheck // Close tries again, and tells
 }
 
-// release takes a user from a segment, and removes it with the last one. The mutex is held.
+// release drops one reference to a segment, and removes the segment with the last. The mutex is held.
 func (s *Store) release(seg *segment) error {
-	if seg.users--; seg.users > 0 {
+	seg.users--
+	if seg.users > 0 {
 		return nil
 	}
+	return s.discard(seg)
+}
+
+// discard removes a segment that nothing refers to. The mutex is held.
+func (s *Store) discard(seg *segment) error {
 	s.used -= seg.reserved
+	if seg.single {
+		delete(s.singles, seg.chunks[0].Digest)
+	}
 	return seg.remove()
 }
 
@@ -293,25 +371,30 @@ func (s *Store) Used() int64 {
 
 // Drop ends a job's references and removes the segments that no job refers to. All other calls for the
 // job must have ended.
-func (s *Store) Drop(job wire.JobID) (err error) {
+func (s *Store) Drop(job wire.JobID) error {
 	s.mu.Lock()
 	h := s.holdingOf(job)
-	for seg := range h.segments {
-		err = cmp.Or(err, s.release(seg))
-	}
+	err := h.release()
 	delete(s.jobs, job)
 	common := h.common
 	s.mu.Unlock()
 	return s.failed(cmp.Or(err, common.leave(), disk.Remove(s.ownTree(job))))
 }
 
-// Close removes all blobs, and the directory when nothing else is in it.
+// Close removes all blobs, and the directory if nothing else is in it. Afterwards the store
+// accepts no blobs.
 func (s *Store) Close() error {
 	s.mu.Lock()
 	jobs := slices.Collect(maps.Keys(s.jobs))
+	hadDir := s.hasDir
+	s.hasDir = false
+	s.closed = true
 	s.mu.Unlock()
 	for _, job := range jobs {
-		s.Drop(job) //nolint:errcheck // what resists is tried again: below, or with the common directory
+		s.Drop(job) //nolint:errcheck // the files are removed again below, or with the common directory
+	}
+	if !hadDir {
+		return nil
 	}
 	return s.failed(errors.Join(s.removeSegments(), os.Remove(s.dir)))
 }

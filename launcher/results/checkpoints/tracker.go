@@ -172,7 +172,7 @@ func (k *Tracker) Saved(ctx context.Context, key wire.Key, site string, store *s
 	if k == nil {
 		return nil
 	}
-	v, wanted := k.Node.Store.New(), snapshot.InCheckpoint(k.Globs)
+	v, wanted := snapshot.New(k.Node.Store), snapshot.InCheckpoint(k.Globs)
 	defer v.Release()
 	err := store.Walk(ctx, set, func(f *wire.File, mtime int64) {
 		if f.Absent == 0 && wanted(f.Path) {

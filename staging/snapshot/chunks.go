@@ -1,0 +1,71 @@
+package snapshot
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// ErrStore matches errors that occur when a chunk is written to the local store.
+var ErrStore = errors.New("cannot store files here")
+
+// Claim adds a chunk to the version if the store has it, and reports whether it does. A hole is
+// always present.
+func (v *Version) Claim(c wire.Chunk) bool { return c.IsHole() || v.chunks.Hold(c.Digest) }
+
+// Put adds a chunk to the version. The caller must have computed the digest.
+func (v *Version) Put(d wire.Digest, data []byte) error {
+	if err := v.chunks.Put(d, data); err != nil {
+		return fmt.Errorf("%w: %w", ErrStore, err)
+	}
+	return nil
+}
+
+// Clone returns a copy of the version that must be released separately.
+func (v *Version) Clone() *Version {
+	clone := *v
+	clone.chunks = v.chunks.Clone()
+	return &clone
+}
+
+// Release gives up the version's chunks. Its list of files remains valid. The version may be nil.
+func (v *Version) Release() {
+	if v != nil {
+		v.chunks.Release()
+	}
+}
+
+// Blob implements [staging.Source]. It returns only the manifest, times and chunks of this version.
+func (v *Version) Blob(ctx context.Context, d wire.Digest, buf []byte) ([]byte, error) {
+	switch d {
+	case v.Name.Root:
+		return v.manifest, nil
+	case v.Name.Times:
+		return v.times, nil
+	}
+	if data := v.inMemory[d]; data != nil {
+		return data, nil
+	}
+	if v.encryption != nil {
+		return v.encrypted(ctx, v.encryption.plain[d], buf)
+	}
+	return v.chunks.Blob(ctx, d, buf)
+}
+
+// Intact reads all chunks. It reports whether none is damaged and the filter allows every file.
+func (v *Version) Intact(ctx context.Context, filter Filter) bool {
+	intact := true
+	for _, f := range v.Files {
+		if filter.Allows != nil && !filter.Allows(f.Path) {
+			return false
+		}
+		for _, c := range f.Data() {
+			if _, err := Read(ctx, v, c); err != nil {
+				intact = false // go on, so that the store learns of all damaged chunks
+			}
+		}
+	}
+	return intact
+}

@@ -1,0 +1,121 @@
+package store
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+// Refs is a set of references to the blobs of a [Store]. A blob stays on the disk until the last
+// reference to its segment is released. Each job has one set, which the store manages. Snapshots
+// of files have sets of their own, from [Store.NewRefs]. Refs is safe for concurrent use.
+type Refs struct {
+	store *Store
+
+	// The store's mutex guards the maps.
+	blobs    map[wire.Digest]extent
+	segments map[*segment]bool // each counts as one of [segment.users]
+}
+
+// NewRefs returns an empty set of references. The caller must release it.
+func (s *Store) NewRefs() *Refs {
+	return &Refs{store: s, blobs: make(map[wire.Digest]extent), segments: make(map[*segment]bool)}
+}
+
+// Hold adds a reference to a blob if the store has it, and reports whether it does.
+func (r *Refs) Hold(d wire.Digest) bool {
+	r.store.mu.Lock()
+	defer r.store.mu.Unlock()
+	return r.hold(d)
+}
+
+// Put is like [Refs.Hold], but stores the blob if it is missing or damaged. The caller must have
+// computed the digest. The blob gets a segment of its own, so that its space is freed with its
+// last reference. The error matches [disk.ErrFull] if the store or its disk is full.
+func (r *Refs) Put(d wire.Digest, data []byte) error {
+	r.store.mu.Lock()
+	defer r.store.mu.Unlock()
+	if r.hold(d) {
+		return nil
+	}
+	at, err := r.store.putSingle(d, data)
+	if err != nil {
+		return disk.Error(err)
+	}
+	r.add(d, at)
+	return nil
+}
+
+// Blob is like [Store.Blob], but returns only the blobs that r refers to.
+func (r *Refs) Blob(_ context.Context, d wire.Digest, buf []byte) ([]byte, error) {
+	return r.store.readFrom(r.find, d, buf)
+}
+
+// Chunks returns the digests and sizes of the blobs that r refers to, in no particular order.
+func (r *Refs) Chunks() []wire.Chunk {
+	r.store.mu.Lock()
+	defer r.store.mu.Unlock()
+	chunks := make([]wire.Chunk, 0, len(r.blobs))
+	for d, at := range r.blobs {
+		chunks = append(chunks, wire.Chunk{Digest: d, Size: uint32(at.size)})
+	}
+	return chunks
+}
+
+// Clone returns an independent set with the same references.
+func (r *Refs) Clone() *Refs {
+	clone := r.store.NewRefs()
+	r.store.mu.Lock()
+	defer r.store.mu.Unlock()
+	for d, at := range r.blobs {
+		clone.add(d, at)
+	}
+	return clone
+}
+
+// Release empties the set, and removes the segments that nothing else refers to.
+func (r *Refs) Release() {
+	r.store.mu.Lock()
+	defer r.store.mu.Unlock()
+	r.release() //nolint:errcheck // Store.Close tries again and reports the error
+}
+
+// The following methods require the store's mutex.
+
+func (r *Refs) find(d wire.Digest) (extent, bool) {
+	at, ok := r.blobs[d]
+	return at, ok
+}
+
+func (r *Refs) hold(d wire.Digest) bool {
+	at, ok := r.store.find(d)
+	if ok {
+		r.add(d, at)
+	}
+	return ok
+}
+
+// add records where a verified blob is.
+func (r *Refs) add(d wire.Digest, at extent) {
+	r.blobs[d] = at
+	r.use(at.segment)
+}
+
+// use adds a reference to a segment.
+func (r *Refs) use(seg *segment) {
+	if !r.segments[seg] {
+		r.segments[seg] = true
+		seg.users++
+	}
+}
+
+func (r *Refs) release() (err error) {
+	for seg := range r.segments {
+		err = cmp.Or(err, r.store.release(seg))
+	}
+	clear(r.blobs)
+	clear(r.segments)
+	return err
+}
