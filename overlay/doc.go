@@ -1,81 +1,100 @@
-// Package overlay is the network of a session: the folders below it hold its
-// parts, this text its words, and who may do what to whom in it. A test holds that
-// the tests which are named here exist.
+// Package overlay is the peer-to-peer network of a session. The code is in the packages below it:
+//
+//	wire       messages and identities
+//	ca         certificates and admission
+//	transport  sockets, TLS, streams, and requests on streams
+//	member     one node's view of the session; it composes the next five
+//	routing    routes over hubs
+//	liveness   the failure detector
+//	gossip     peer sampling
+//	vivaldi    network coordinates
+//	flood      the search for free slots
+//	sim        the simulation kernel
+//	hostile    a hostile peer for tests
+//
+// This comment has the glossary and the security model of the whole system. Each rule is followed
+// by the tests that check it, and a test verifies that they exist.
 //
 // # Glossary
 //
-// One word means one thing, in code, flags, events and prose:
+// Each term has one meaning in code, flags, events and prose:
 //
-//	site          a place to get resources, reached by one login or API
-//	backend       the adapter for one kind of middleware; a dialect knows one queueing system's texts
-//	session       an overlay with one CA, its members, its jobs, and the ledger of what was made for it
-//	node, peer    any member of the overlay: launcher, hub or pilot
-//	launcher      the node on the user's machine; it has the user's logins
-//	hub           a node that relays for others, usually on a site's head node
-//	public hub    a hub that pilots of other sites may call, at an address in the sites file
-//	pilot         our agent process on a resource; it offers slots
-//	slot          room for one worker on a pilot
-//	command       what a user wants run: a file of theirs, or a program that each site has
-//	job           a program with its files, wanted size and policy
-//	project       the directory that a command is run from, which goes along with it
-//	worker        one process of a job; it has a rank, from 0 on
-//	sweep         a job whose workers run independent tasks, one after another
-//	task          one run of a sweep's program, with arguments of its own; it has an index, from 0 on
-//	job script    a script with directives, lines such as #SBATCH; what Slurm calls its tasks are processes
-//	number        what the user calls a task by: the one given to --array, or its place from 1 on
-//	batch         tasks that a pilot is given together
-//	bundle        what some tasks left that ended at about the same time
-//	attempt       one start of a rank, or of a task; only the newest counts
-//	primary       the node that manages a job
-//	manager       a node that is the primary of a sweep at its own site, while the launcher is silent
-//	mandate       a launcher's signed word that a node may manage a job
-//	share         the tasks that a site's manager hands out
-//	advert        a primary's message that it looks for slots
-//	claim, grant  a pilot's answer to an advert; the primary's answer to a claim
-//	roster        the table of where each worker of a job is
-//	pool          the members of a job as its program sees them
-//	packages      what a job's lock file names, installed once on each host
-//	artefact      a file that packages are installed from, such as a wheel
-//	manifest      the list of a file set, with digests
-//	chunk         a part of a file, named by its digest
-//	swarm         the pilots that fetch one file set from each other; its origin has all of it
-//	piece         the chunks that travel together in a swarm
-//	importer      a member of a swarm that fetches pieces from outside its site
-//	home          the user's machine, where results go
-//	ledger        the record of everything made anywhere, written before it is made
-//	lease         how long a remote thing lives without a sign of life
-//	carrier       one connection between two processes, with many streams on it
-//	link          the control conversation of two nodes
-//	stream        bytes between two nodes, over as many hubs as it takes
-//	lane          a connection of its own for one stream that carries much
-//	ticket        the secret that opens a lane, good once
-//	hole punch    two nodes call each other at once, to connect without a hub
-//	datagram      a small message that hubs pass on and may lose
-//	flood         to send a message to all neighbours, each of which does the same
-//	probe         a measurement of the round-trip time to a node
-//	card          what a node says of itself, signed
-//	place         a hub with its pilots, where workers can be
-//	token         what a process shows to join; the session's CA makes it
-//	guard         the process that ends a worker's processes
-//	keeper        the part of a hub that holds results of pilots that had to leave
-//	growth        the submission of more pilots to a site's queue by its hub
-//	semaphore     a bound on how many do something at once
+//	site            a source of machines, reached by one login or API
+//	backend         the adapter for one kind of middleware; a dialect knows the commands of one batch scheduler
+//	session         one overlay with its certificate authority (CA), sites, jobs and ledger
+//	node, peer      any member of the overlay: launcher, hub or pilot
+//	launcher        the node on the user's machine; it has the user's logins
+//	hub             a node that relays for others, usually on a site's login node
+//	public hub      a hub that pilots of other sites may connect to, at an address in the sites file
+//	pilot           our agent on a remote machine; it offers slots
+//	slot            room for one worker on a pilot
+//	command         what the user runs: one of the user's files, or a program that each site has
+//	job             a program with its files and resource request
+//	project         the directory in which a command is started; it is sent with the job
+//	worker          one process of a job; it has a rank, starting at 0
+//	work directory  the directory in which a worker runs; it does not confine the worker
+//	sweep           a job whose workers run independent tasks, one after another
+//	task            one run of a sweep's program with its own arguments; it has an index, starting at 0
+//	number          the user's name for a task: the value from --array, or its position, starting at 1
+//	job script      a script with directives such as #SBATCH; what Slurm calls its tasks are processes
+//	batch           tasks that are assigned to a pilot together
+//	bundle          the results of tasks that ended at about the same time on one pilot
+//	result set      the files of one bundle or one worker, on their way to the launcher
+//	attempt         one start of a worker or task; only the newest counts
+//	primary         the node that manages a job, normally the launcher
+//	manager         a hub that acts as the primary of a sweep at its own site while the launcher is away
+//	mandate         a launcher's signed permission for a node to manage a job
+//	partition       the tasks that one site's manager may assign
+//	quota           the number of a pilot's slots that one job may use
+//	advert          a primary's request for slots
+//	claim, grant    a pilot's answer to an advert; the primary's answer to a claim
+//	roster          the table of where each worker of a job runs
+//	membership      the workers of a job as its program sees them, with elections and signals
+//	pool            the Python executor that runs function calls on workers
+//	reverse port    a port of the user's machine that workers reach at localhost (--share)
+//	packages        the dependencies in a job's lock file, installed once on each host
+//	artefact        a file that packages are installed from, such as a wheel
+//	manifest        the list of a file set, with digests
+//	chunk           a part of a file, named by its digest
+//	snapshot        a copy of a job's inputs, or of a running program's files, at one moment
+//	swarm           the pilots that fetch one file set from each other; its origin has all of it
+//	piece           the chunks that travel together in a swarm
+//	importer        a member of a swarm that fetches pieces from outside its site
+//	home            the user's machine, in older comments and names
+//	ledger          the record of every remote resource, written before the resource is created
+//	lease           how long a remote resource lives without contact
+//	carrier         one connection between two processes, with many streams on it
+//	link            the control channel between two nodes
+//	stream          a byte stream between two nodes, over any number of hubs
+//	lane            a separate connection for one stream that carries much data
+//	ticket          a secret that opens one lane, or gives access to one snapshot
+//	hole punch      two nodes connect to each other at the same time, to get a path without a hub
+//	datagram        a small message that hubs forward and may lose
+//	flood           to send a message to all neighbours, each of which does the same
+//	probe           a measurement of the round-trip time to a node
+//	card            a node's signed description of itself
+//	place           a hub with its pilots, as a location for workers
+//	token           the secret with which a process joins a session
+//	guard           the process that kills a worker's processes when the worker or its pilot ends
+//	holder          a node that has a file set; a hub holds the results of pilots that had to leave
+//	growth          the submission of more pilots to a site's queue by its hub
 //
-// # Who there is
+// # Trust
 //
-// A launcher runs on the user's own machine and has the user's logins. A hub runs
-// on a site's head node and relays; a pilot runs on a host of a site and starts
-// workers there. Beside them live the programs of workers, other users of the
-// same hosts, and strangers in the network. A session is for one user. Each site
-// is trusted with what it was given, and with nothing of the other sites: whoever is root on one
-// cluster node must not get further than that site.
+// A launcher runs on the user's machine and has the user's logins. A hub runs on a site's login
+// node and relays. A pilot runs on a host of a site and starts workers there. The other parties are
+// the workers' programs, other users of the same hosts, and strangers in the network.
+//
+// A session belongs to one user. Each site is trusted with the data that it was given, and with
+// nothing that belongs to other sites. An attacker who is root on a cluster node must not get
+// beyond that site.
 //
 // # Rules
 //
-// Nobody joins a session without a token, and everybody checks the certificate of
-// whom they talk to: role and site are what the session's CA says, at the CA's
-// time. A hub can admit pilots to its own site and nobody else. The public address of
-// a hub is open to those only whom the launcher itself has admitted, and to their joins.
+// A node needs a token to join a session. Every node checks the certificate of each peer, and takes
+// the peer's role and site from it. Certificates are checked against the CA's clock. A hub can
+// admit only pilots, and only to its own site. The public address of a hub accepts only nodes that
+// the launcher itself has admitted, and join requests for the launcher.
 //
 //	overlay/ca TestJoinRefused
 //	overlay/ca TestReplayedJoin
@@ -85,11 +104,10 @@
 //	overlay/transport TestPublicHubCrowded
 //	launcher/e2e/hosts TestStrangers
 //
-// Streams through hubs are encrypted from end to end. What floods, or is passed on
-// otherwise, carries its author's signature: adverts, ends of jobs, tables of
-// free slots, notices of deaths, links between hubs, cards. A hub can hold them
-// back, and change nothing but whom they go to next. A peer that makes up
-// signatures has one of them verified each second.
+// Streams through hubs are encrypted end to end. Every flooded or forwarded message is signed by
+// its author: adverts, ends of jobs, tables of free slots, death notices, links between hubs, and
+// cards. A hub can drop these messages, but can change only their next recipient. A peer that
+// forges signatures gets at most one verified per second.
 //
 //	overlay/transport TestMeddlingHub
 //	overlay/ca TestRefusedCards
@@ -97,20 +115,23 @@
 //	pilot/core TestForgeriesCostLittle
 //	pilot/core TestForgedTables
 //
-// A pilot runs programs for a launcher, or for the node that a launcher's signed
-// mandate names: with that command, environment and files, for that job, up to
-// that many workers and until that time. No other member can have anything run.
+// A pilot runs programs only for a launcher, or for the node named in a launcher's signed mandate.
+// The mandate fixes the job, its command, environment and files, the number of workers and the
+// expiry time.
 //
 //	pilot/core TestOnlyLaunchersLead
 //	pilot/core TestGrantsAreBound
 //	pilot TestRogueMember
 //
-// A manager has no key, agent or proxy of the user, and nothing that a cloud would take. Its mandate
-// counts at its own site only. It can have tasks of the job's table run there, and stop them, until the
-// lease ends; a hub submits pilots by the launcher's own script, up to the number in the mandate. It cannot end
-// the job, extend the lease or have results removed. Its hub gets the job's inputs before the site has
-// workers. Afterwards a site can answer for the tasks that it was given or had in its share. A launcher that
-// takes over from a dead one does not know these, and takes any site's result for an open task.
+// A manager has none of the user's keys, SSH agents, proxies or cloud credentials. Its mandate is
+// valid only at its own site. Until the lease ends, it can start and stop tasks from the job's
+// table there. A hub submits pilots with the launcher's own script, up to the number in the
+// mandate. A manager cannot end the job, extend the lease or have results removed. Its hub receives
+// the job's inputs before the site has workers.
+//
+// Afterwards a site can report results for the tasks that it was assigned or had in its partition.
+// A launcher that takes over from a dead one does not know these tasks, and accepts any site's
+// result for an open task.
 //
 //	pilot/core TestWhoAppoints
 //	pilot/core TestWhomPilotsFollow
@@ -118,48 +139,50 @@
 //	pilot/core/sweep TestResultsOutsideTheShare
 //	pilot/hub/grow TestMandatedPilots
 //
-// Only who may start workers can stop them, renew their lease and end their job.
-// That a node is gone is its own word, its hub's, its site's or a launcher's; a
-// hub is gone when several others have not heard it.
+// Only a node that may start workers can stop them, renew their lease and end their job. The
+// departure of a node can be reported by the node itself, its hub, its site or a launcher. A hub is
+// dead when several other hubs no longer hear it.
 //
 //	pilot/core TestOnlyThePrimaryEnds
 //	pilot/core TestEndBeforeTheJob
 //	pilot/core TestWhoTellsOfDeaths
 //	overlay/liveness TestForeignDeaths
 //
-// A site gets slots' worth of workers for what the launcher has asked for there,
-// else for the cores that its first look has seen, or that the largest node has by its
-// scheduler's word, whatever pilots offer.
+// The number of workers at a site is limited, whatever its pilots offer. The limit is the number of
+// slots that the launcher requested there. Without a request it is the number of cores found by the
+// first survey of the host, or that the scheduler reports for its largest node.
 //
 //	pilot/core TestAllotted
 //	pilot/core TestLyingPilot
 //	launcher/runner TestQueueClaims
 //
-// A pilot can end those tasks of a sweep that it was given, and no others; it takes tasks
-// from the primary of a job that it has workers of.
+// A pilot can report results only for the tasks that it was assigned. It accepts tasks only from
+// the primary of a job for which it has workers.
 //
 //	pilot/core/sweep TestClaimedResults
 //	pilot/core TestTasksOfStrangers
 //
-// Inputs of a job go to pilots that were granted workers of it, and what workers
-// leave goes to its primary. At home an output is taken from the node that has
-// the rank, files as far as --output names them and there is room, and nothing
-// is written outside the worker's directory or through a link.
+// The inputs of a job go only to pilots that were granted workers of it. The workers' results go
+// only to the job's primary. The launcher accepts a worker's output only from the node that runs
+// that rank. It accepts files as far as --output names them and the disk has room. It writes
+// nothing outside the worker's directory or through a link.
 //
 //	pilot TestRogueMember
 //	staging/swarm TestPiecesOnlyWithGrant
 //	staging TestResultsAreBounded
 //	staging TestResults
 //
-// The roster of a job goes to pilots that were granted workers of it. Only these connect to its
-// workers, each in the name of its own, and only to ports that a worker has bound.
+// The roster of a job goes only to pilots that were granted workers of it. Only these pilots can
+// connect to the job's workers. A pilot connects only on behalf of its own workers, and only to
+// ports that a worker has bound.
 //
 //	pilot/network TestOnlyWithGrant
 //	pilot/network TestSockets
 //
-// Live files and checkpoints are taken from the node that runs their attempt, as far as the job's
-// globs name them. Only a launcher has a node hold a checkpoint, or take deposits from the pilots of a job.
-// Such a node gets them encrypted; the key goes to pilots with a grant.
+// Live files and checkpoints are accepted only from the node that runs their attempt, and only if
+// the job's globs match them. Only a launcher can order a node to hold a checkpoint, or to accept
+// deposits from the pilots of a job. Such a node gets the files encrypted. The key goes only to
+// pilots with a grant.
 //
 //	staging/snapshot TestEncrypted
 //	launcher/results/checkpoints TestWhoseDepositsCount
@@ -175,21 +198,23 @@
 //	staging/snapshot TestRestoreHostileCheckpoint
 //	staging TestShareConfined
 //
-// A pilot that must leave can give what its workers left to the hub of its site, and to no
-// other; a primary takes the word of a hub of the pilot's site for that.
+// A pilot that must leave can hand its workers' results only to the hub of its own site. A primary
+// accepts such results only from a hub of that pilot's site.
 //
 //	pilot TestKeepsForItsSite
 //	pilot/core/job TestKept
 //
-// Only a launcher can have a hub listen, connect to other hosts, submit jobs to
-// the site's scheduler, show its log, or serve files of its host. These go to whoever knows a
-// secret key, which is in the grants of their job.
+// Each kind of stream has a list of the roles that may open it, in package transport. Only a
+// launcher can make a hub listen, connect to other hosts, submit jobs to the site's scheduler, send
+// its log, or export files of its host. Exported files go to any node that knows a secret key,
+// which is in the grants of their job.
 //
+//	overlay/transport TestWhoMayOpen
 //	pilot TestOnlyLaunchersAsk
 //
-// Only a launcher gets a shell beside a worker, or a connection to its ports. In a job whose command
-// runs once, the pilot of worker 0 can run commands in the other workers. A pilot reaches those
-// ports at home that a job shares which has granted it workers.
+// Only a launcher can open a shell beside a worker, or connect to its ports. In a job whose command
+// runs once, the pilot of worker 0 can run commands in the other workers. A pilot can reach only
+// the reverse ports of jobs that have granted it workers.
 //
 //	pilot TestRogueMember
 //	pilot TestOnlyWorkerZeroCommands
@@ -238,13 +263,15 @@
 //
 // The sites of one MPI job must trust each other: mpirun and its daemons start what they are told to.
 //
-// A program may do what its account may do on its host: read the files there, and
-// the keys of the pilots and hubs that run there under the same account. So it has
-// the powers of its site, and so has whoever is root there. These are: to return
-// wrong results for the workers it was given; to read the inputs of jobs that have
-// workers there; to say that nodes of its site are dead, or have free slots; to
-// hold back what only its hub can relay; to keep pilots that its hub serves from
-// ending with their lease.
+// A program can do whatever its account may do on its host. It can read the files there, including
+// the keys of pilots and hubs that run under the same account. It therefore has the powers of its
+// site, as does root on that host. A site can:
+//
+//   - return wrong results for the workers that it was assigned,
+//   - read the inputs of jobs that have workers there,
+//   - report that its own nodes are dead, or have free slots,
+//   - drop traffic that only its hub can relay,
+//   - keep the pilots that its hub serves alive beyond their lease.
 //
 // The flag --checkpoint trusts the sites with the files that it names: each site of the job can
 // choose their content for a later start at any other, the user's machine included. A program
@@ -259,13 +286,14 @@
 // program that evaluates it. "--out ." therefore trusts the sites with the files that it puts in place.
 // "zorilla slurm" puts code in place too, and so trusts the sites with the user's machine.
 //
-// A pool in Python (launcher/python) is the exception to all of this: results are pickles, which run
-// code where they are read. Who opens a pool trusts each of its sites with home, and so with all others.
+// A Python pool (launcher/python) is the exception to all these rules. Its results are pickles,
+// which run code when they are read. A user who opens a pool trusts each of its sites with the
+// user's machine, and therefore with all other sites.
 //
-// Where neither the sites file nor the scheduler says how many cores a pilot in a queue
-// can have, it gets as many workers as it says to have slots for.
+// If neither the sites file nor the scheduler limits the cores of a pilot in a queue, the pilot
+// gets a worker for every slot that it offers.
 //
-// Nothing protects a session from its launcher, or from who can read the files of
-// the user on the machine that it runs on. While a sweep runs elsewhere these include the key of
-// the session's CA, so that another launcher can take over.
+// Nothing protects a session from its launcher, or from anyone who can read the user's files on the
+// launcher's machine. While a sweep runs remotely, these files include the key of the session's CA,
+// so that another launcher can take over.
 package overlay

@@ -1,7 +1,6 @@
-// Package flood brings jobs and slots together. [Tables] hold where slots are
-// free, as hubs say; a [Search] takes a job's adverts there, or in rings, or
-// everywhere; a [Board] holds the adverts a node knows; [Slots] says to whom a
-// pilot's slots belong.
+// Package flood matches jobs with free slots. [Tables] hold the free slots that hubs report. A
+// [Search] sends a job's adverts to those hubs, in growing rings, or to all hubs. A [Board] stores
+// the adverts that a node has received. [Slots] records which job has each slot of a pilot.
 //
 // The flow:
 //
@@ -15,19 +14,17 @@
 //	Hold   ────────────> Slots.Hold                offered -> held
 //	Grant  ────────────> Slots.Commit                 held -> committed
 //
-// An advert that asks goes to the hubs that are to give slots, and from them to
-// as many pilots as it takes. One that is open goes to every pilot of the hubs
-// it is for, is kept there, and told to those that come later: that is a job's
-// place in every pilot's queue.
+// An advert that asks for a number of slots goes to selected hubs, and from them to as many pilots
+// as needed. An open advert goes to every pilot of its hubs. It is stored there and sent to pilots
+// that join later, so it is the job's place in each pilot's queue.
 //
-// The one rule to know: a slot that was promised comes back. An offer expires,
-// a held claim has a lease, a committed slot is freed when its worker's process
-// has ended. Held claims of a younger job can be wounded by an older one, and
-// committed slots never (wound-wait: Rosenkrantz, Stearns and Lewis, 1978), so
-// that gangs that gather at the same time cannot wait for each other in a circle.
+// Every reserved slot is eventually freed. An offer expires, a held claim has a lease, and a
+// committed slot is freed when its worker exits. An older job can take the held claims of a younger
+// one, but never committed slots (wound-wait; Rosenkrantz, Stearns and Lewis, 1978). Gangs that
+// gather at the same time therefore cannot deadlock.
 //
-// Nothing that a node says of its slots is relied on: a hub or pilot that has
-// less than it says costs time that is bounded, and is then left alone.
+// Reports of free slots are not trusted. A hub or pilot that has fewer slots than it reports causes
+// a bounded delay, and is then skipped.
 //
 // The package is pure. It does not know what a job does with its slots, nor
 // how messages travel.

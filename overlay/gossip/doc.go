@@ -6,27 +6,22 @@
 //	every Period    A -> B  Exchange{A's card, some of A's entries}
 //	                B -> A  ExchangeReply{B's card, some of B's entries}
 //
-// The one rule to know: an entry is its subject's own word. Cards are signed
-// by those they describe, nobody passes on a card whose signature it has not
-// verified, and whoever does is not listened to for a while. What is not
-// signed is a card's age, because clocks differ; the first age a node is told
-// of a card is the one it counts from.
+// Each entry is a card that is signed by the node that it describes. A node verifies a card before
+// it forwards it, and ignores a peer that sends an invalid card for a while. A card's age is not
+// signed, because clocks differ. A node counts from the first age that it received for the card.
 //
-// Exchanges run over links that are open already or through hubs, as the
-// caller's [Config].Reach says; a Sampler never asks for a new link. A partner
-// that does not answer stays in the view, since a lost message is no death:
-// the exchange is tried once more with one of the latest partners that did
-// answer, kept in a cache of their own. Entries leave by age.
+// Exchanges use existing links or go through hubs, as [Config].Reach decides. A Sampler never
+// requests a new link. A partner that does not answer stays in the view, because the message may
+// have been lost. The Sampler then retries once with a partner from its cache of recent partners
+// that did answer. Entries expire by age.
 //
-// The view has two halves. The moving half is ARRG's: it takes what comes, in
-// exchange for what was just given away where it can (so that as many copies
-// of a card exist after an exchange as before, and all nodes are known to
-// about equally many others; Jelasity et al., TOCS 2007). The steady
-// half keeps the peers that rank lowest by a hash that only this node
-// knows, of all it has heard of: a uniform sample, however often somebody's
-// name is dropped (Brahms; Bortnikov et al., Computer Networks 2009). Floods of entries can fill
-// the one half, never the other.
+// The view has two halves. The moving half follows ARRG: received entries replace the ones that
+// were just sent, where possible. This preserves the number of copies of each card, so all nodes
+// are about equally well known (Jelasity et al., TOCS 2007). The steady half holds the peers with
+// the lowest values of a hash that only this node knows. It is a uniform sample, however often an
+// attacker repeats an entry (Brahms; Bortnikov et al., Computer Networks 2009). A flood of entries
+// can therefore fill only the moving half.
 //
-// It is not a membership list, nor a failure detector, and it opens no
-// connection. It is pure: no clock, lock or I/O, and chance only from its seed.
+// The package is neither a membership list nor a failure detector, and opens no connection. It is
+// pure: it has no clock, lock or I/O, and its randomness comes from a seed.
 package gossip

@@ -1,5 +1,5 @@
-// Package liveness finds out which nodes have died, and tells of those that died
-// together as one change. A [Detector] is one node's part in it.
+// Package liveness is the failure detector. It finds dead nodes, and reports nodes that died
+// together as one change. Each node has one [Detector].
 //
 //	pilot  -> its hub   Beat                     every Period; any message will do
 //	hub    -> pilot     Beat{Ask, Suspected}     you are suspected, say something
@@ -7,59 +7,49 @@
 //	pilot  -> hub       Finding{alive, silent}
 //	hub   <-> all hubs  Notices{suspects, clears, accuses, dead}   flooded, acknowledged
 //
-// The one rule to know: somebody is responsible. A pilot's hub decides alone
-// whether the pilot is dead, since it is the one that hears it; all others
-// believe that hub. So no two nodes can see different decisions, no quorum is
-// needed, and a session of one hub works like one of a hundred. A hub is
-// watched by K others, the next ones on K hashed rings (Rapid; Suresh et al.,
-// USENIX ATC 2018, section 4.1), and is dead when more than half of all hubs
-// hold it for dead.
+// A pilot's hub alone decides whether the pilot is dead, and all other nodes accept that decision.
+// Decisions therefore never conflict, no quorum is needed, and a session works the same with one
+// hub or a hundred. A hub is watched by K other hubs, its successors on K hashed rings (Rapid;
+// Suresh et al., USENIX ATC 2018, section 4.1). It is dead when more than half of all hubs accuse
+// it.
 //
-// Rapid goes on to a consensus (section 4.3), because its views are numbered
-// and must be the same everywhere, one after the other. Here a death is a fact
-// that comes and never goes: there is no second value that anybody could
-// decide, and the order does not matter. Once a majority has accused a hub,
-// whoever knows it says so to all, and all believe it. It takes a majority, so
-// that of a network in two parts at most one can give up the other's hubs.
-// With two hubs neither can, and time does it ([Config].Lease). A node that
-// was declared dead by mistake is dead all the same, and must come back under
-// another identity ([Effects].Condemned).
+// Rapid then runs a consensus (section 4.3), because its views are numbered and must have the same
+// order everywhere. That is unnecessary here: a death is never undone, and the order of deaths does
+// not matter. Any node that sees a majority of accusations announces the death to all. The majority
+// ensures that at most one side of a network partition declares the other side's hubs dead. With
+// two hubs neither has a majority, and [Config].Lease decides. A node that was declared dead by
+// mistake stays dead, and must join again with a new identity ([Effects].Condemned).
 //
-// The pilots of a dead hub are not dead. They look for another one, and
-// whoever has such a pilot on a link joins it as its own. Those that nobody
-// has joined for a lease are dead, in one batch: they have ended by themselves
-// by then.
+// The pilots of a dead hub are not dead. They look for another hub, and a hub that has a link to
+// such a pilot adopts it. Pilots that no hub has adopted within a lease are declared dead in one
+// batch. They have exited by then.
 //
-// Suspicion is not death. The end of a connection is suspicion at once, and so
-// is silence of six Periods. Every question tells the suspect that it is one
-// (Lifeguard; Dadgar et al., DSN 2018, section IV-C, the buddy system), others
-// are asked whether they hear it, and any word of its own clears it, which
-// carries a greater incarnation when it comes by way of others (SWIM; Das et
-// al., DSN 2002, section 4.2). Others that have lost their connection to it
-// too confirm the suspicion and make it shorter, by the logarithm of their
-// number (Lifeguard, IV-B).
+// A node becomes a suspect when its connection ends, or after six Periods of silence. Every probe
+// tells the suspect that it is suspected (Lifeguard; Dadgar et al., DSN 2018, section IV-C), and
+// other nodes are asked whether they hear it. Any message from the suspect clears it. If that
+// message is forwarded, it must carry a higher incarnation number (SWIM; Das et al., DSN 2002,
+// section 4.2). Nodes that have also lost their connection confirm the suspicion, which shortens
+// its timeout by the logarithm of their number (Lifeguard, IV-B).
 //
-// Nodes starve: the program they run takes the processor, or the host sleeps.
-// A subject that starves is given [Config].Pause. An observer that starves
-// must not blame others, and knows that it does: its timers fire late. Time
-// during which a Detector did not run does not count as silence. Besides, lateness,
-// suspicions of itself and missing answers add up to its local health, from 0
-// (well) to [wire.MaxHealth], which stretches how long silence must last
-// (Lifeguard, IV-A). Nodes that are not well confirm nothing. The end of a
-// connection is stronger than silence: however unwell its observer, a node that
-// does not come back within 8 seconds, or its own longest silence if that is
-// more, is dead.
+// A node can starve, because its workers use the whole processor or its host sleeps. A starving
+// subject is allowed [Config].Pause. A starving observer notices that its timers fire late, and
+// does not count that time as the silence of others. Late timers, suspicions against the node
+// itself and missing answers also raise its local health score, from 0 (healthy) to
+// [wire.MaxHealth]. A higher score lengthens its timeouts (Lifeguard, IV-A), and an unhealthy node
+// confirms no suspicions.
 //
-// Deaths come in groups: a rack, a cluster. Whoever decides waits for those
-// suspects whose time is about to come, and whoever tells waits for suspects
-// that other hubs have announced, both for a moment only. This is Rapid's
-// almost-everywhere agreement (section 4.2), whose watermarks count observers;
-// here one observer is enough, so they are in time.
+// A closed connection is stronger evidence than silence. Whatever the observer's health, the node
+// is dead unless it returns within 8 seconds, or within its own longest silence if that is more.
 //
-// What a bad node can do: a pilot can keep a dead one alive for a minute by
-// saying that it hears it; a hub can declare its own pilots dead, and false
-// notices in other hubs' names are believed when a hub passes them on.
+// Nodes often die in groups, such as a rack or a cluster. Before a hub declares a death, it waits
+// briefly for other suspects whose timeout is near. Before a node reports a death, it waits briefly
+// for suspects that other hubs have announced. This is Rapid's almost-everywhere agreement (section
+// 4.2), with watermarks in time and not in numbers of observers.
 //
-// It is not a membership list: who exists is told by [Detector.Join]. It is
-// pure: no clock, lock or I/O, and chance only from its seed.
+// A hostile pilot can keep a dead one alive for a minute by claiming to hear it. A hostile hub can
+// declare its own pilots dead. Unless notices are signed (see [Notary]), it can also forge the
+// notices of other hubs.
+//
+// A Detector does not discover nodes; the caller adds them with [Detector.Join]. The package is
+// pure: it has no clock, lock or I/O, and its randomness comes from a seed.
 package liveness

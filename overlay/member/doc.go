@@ -1,29 +1,29 @@
-// Package member is one node's membership of the overlay: its links, the other
-// nodes that it knows, and the ways to them. It knows nothing of jobs.
+// Package member tracks one node's view of the overlay: its links, the other nodes that it knows,
+// and the routes to them. It runs no jobs.
 //
-// A [Node] is made of parts, each of which uses those before it:
+// A [Node] consists of these parts. Each uses the ones above it:
 //
-//	links        the open links, and what is to be sent over them
-//	routing      the hubs that relay to this node, routes over hubs, datagrams
-//	cards        what other nodes say of themselves (package gossip)
-//	coordinates  where nodes are in the network (package vivaldi)
-//	watch        which nodes are not heard any more (package detect)
-//	peers        who belongs to the session, and who is gone
+//	links        the open links, and the messages to send on them
+//	routing      the hubs that relay to this node, routes over hubs, datagrams (package routing)
+//	cards        other nodes' descriptions of themselves (package gossip)
+//	coordinates  the positions of nodes in the network (package vivaldi)
+//	watch        the nodes that have become silent (package liveness)
+//	peers        the members of the session, and those that have left
 //
-// Launchers know every pilot, hubs the pilots that they serve, pilots the nodes
-// that they have links to. Everybody else is found by address: an identity with
-// the hubs that relay to it.
+// A launcher knows every pilot. A hub knows the pilots that it serves. A pilot knows the nodes that
+// it has links to. Any other node is reached by its address: its identity and the hubs that relay
+// to it.
 //
-// The user of a Node tells it what has happened, then calls [Node.Settle], and does
-// what [Node.Ready] and [Node.Events] return:
+// The caller passes events to the Node, calls [Node.Settle], and then carries out the effects that
+// [Node.Ready] and [Node.Events] return:
 //
 //	n.Receive(now, n.Link(from), msg)
 //	n.Settle(now)
 //	for _, s := range n.Ready().Sends { transport.Send(s.To, s.Msg) }
 //	timer.Reset(n.Next(now) - now)
 //
-// The one rule to know: effects may fail. A message that cannot be sent is dropped,
-// and everything that matters is sent again until the other side answers.
+// Effects may fail. The caller drops a message that it cannot send, and the Node repeats every
+// important message until the peer answers.
 //
-// A Node has no goroutine, lock, socket, clock or source of randomness of its own.
+// The package is pure: a Node has no goroutine, lock, socket, clock or global randomness.
 package member

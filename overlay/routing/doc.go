@@ -1,44 +1,40 @@
-// Package routing is the network of hubs: who relays to whom, which way a stream
-// goes, what pilots do when their hub is gone, and how two nodes try to get a
-// connection without any.
+// Package routing computes the routes of streams over hubs. It also decides how pilots replace a
+// hub that is gone, and how two nodes try to connect without a hub.
 //
-// A [Graph] is one node's picture of all nodes that relay. Each of them
-// declares its links in a statement ([wire.LinkState]), which its neighbours
-// pass on to theirs, each until it is acknowledged:
+// A [Graph] is one node's view of all nodes that relay. Each of these declares its links in a
+// statement ([wire.LinkState]). Neighbours forward a statement, and repeat it until it is
+// acknowledged:
 //
 //	A -> B  LinksHeld{what A has of whom}     both ways, when a link is new
 //	A -> B  LinkStates{what B lacks}
 //	B -> A  LinksHeld{what came}
 //
-// A neighbour is told the first thing at once and what follows within a tenth of
-// a second together. A statement that two neighbours send each other at the same
-// time is its own acknowledgement.
+// The first change is sent to a neighbour at once. Changes within the next 100 ms are sent
+// together. If two neighbours send each other the same statement at the same time, neither
+// acknowledges it.
 //
-// From the statements each node computes for itself, for every other one, the
-// hubs to cross: least round-trip time, at most [wire.MaxHops]. The origin of
-// a stream puts the whole route into it (source routing), so that hubs whose
-// pictures differ for a moment cannot send it in circles.
+// From the statements, each node computes its route to every other node: the one with the least
+// round-trip time, over at most [wire.MaxHops] hubs. The opener of a stream puts the whole route
+// into it (source routing), so hubs whose views differ for a moment cannot send it in circles.
 //
-// The one rule to know: a link counts only when both ends declare it, at the
-// greater of their two round-trip times. So a hub can lie about itself only:
-// it can hide a link, look farther away, and drop or delay what is sent
-// through it, whose bytes it can neither read nor change, since the streams
-// inside are encrypted from end to end. When statements are signed
-// ([Config].Sign and Verify) this holds for those who pass them on too. When
-// they are not, a hub can put words into others' mouths; they answer once they
-// hear of it. Only nodes with a certificate as hub or launcher are listened
-// to, and pilots about themselves; nothing is routed across a pilot.
+// A link counts only if both ends declare it, and with the greater of their two round-trip times. A
+// hub can therefore lie only about itself: it can hide a link, appear farther away, and drop or
+// delay traffic. It cannot read or change that traffic, because streams are encrypted end to end.
 //
-// There is no refreshing. A statement holds until its origin replaces it, the
-// acknowledged flooding makes sure that a replacement arrives, and a dead
-// node's neighbours withdraw their links to it. A node that nobody has reached
-// for [Forget] is forgotten. A hub that starts again is another node.
+// If statements are signed ([Config].Sign and Verify), a hub cannot change those that it forwards
+// either. Without signatures it can forge them, and the real origin corrects a forgery when it
+// receives it. Statements are accepted from hubs and launchers, and from pilots about themselves.
+// No route crosses a pilot.
 //
-// [Choose] picks the hubs a node should hold links to, [Substitute] is the
-// pilots' agreement on one of them that relays when their hub is gone, and
-// [End] is what two nodes need to know of each other to try a direct
-// connection.
+// Statements are not refreshed. A statement is valid until its origin replaces it, and
+// acknowledgements ensure that the replacement arrives. The neighbours of a dead node withdraw
+// their links to it. A node that has been unreachable for [Forget] is removed. A restarted hub is a
+// new node.
 //
-// It is not a failure detector (package detect is), and opens no connection.
-// It is pure: no clock, lock or I/O.
+// [Choose] picks the hubs to which a node should have links. With [Substitute], pilots agree on one
+// of them to relay when their hub is gone. An [End] describes one of two nodes that try to connect
+// directly.
+//
+// The package opens no connection and detects no failures (see package liveness). It is pure: it
+// has no clock, lock or I/O.
 package routing

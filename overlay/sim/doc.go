@@ -1,11 +1,9 @@
-// Package sim is a simulation kernel: a virtual clock with an event heap
-// ([Kernel]) and models of the ways between places ([Network], [Lane], [Queue]).
-// It knows no protocol.
+// Package sim is a simulation kernel. It has a virtual clock with an event heap ([Kernel]) and
+// models of network paths ([Network], [Lane], [Queue]). It knows no protocol.
 //
-// The one rule to know: everything comes from the seed. Whoever simulates
-// draws chance from [Kernel.Rand] only, reads time from [Kernel.Now] only, and
-// iterates over no map whose order can be seen; then the same seed gives the
-// same [Kernel.Digest], bit for bit.
+// The same seed gives the same [Kernel.Digest], bit for bit, if the simulated code follows three
+// rules. It takes random numbers only from [Kernel.Rand]. It reads the time only from [Kernel.Now].
+// Its behaviour does not depend on the iteration order of a map.
 //
-// It is not for real time, nor for more than one goroutine.
+// A Kernel is not safe for concurrent use.
 package sim

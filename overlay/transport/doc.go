@@ -1,17 +1,14 @@
-// Package transport is the shell of the peer-to-peer network: sockets, TLS,
-// multiplexing, admission and relaying. It moves the messages of package wire
-// between nodes and knows nothing about what they mean.
+// Package transport is the I/O layer of the overlay: sockets, TLS, multiplexing, admission and
+// relaying. It moves the messages of package wire between nodes without interpreting them.
 //
-// Three words matter. A carrier is one byte pipe between two processes (a TCP
-// connection, a unix socket, an SSH channel behind a bridge) with many streams
-// on it. A link is the authenticated control conversation of two nodes; at most
-// one is in use between any two. A stream is a byte stream between two nodes,
-// over as many hubs as it takes.
+// A carrier is one connection between two processes, with many streams on it: a TCP connection, a
+// Unix socket, or an SSH channel. A link is the authenticated control channel of two nodes. At most
+// one link is in use between any two nodes. A stream is a byte stream between two nodes, over any
+// number of hubs.
 //
-// The one rule: whoever is named by [Stream.Peer] or [Event] has proven it with
-// a key certified by the session's CA. Everything that is not a direct TCP
-// neighbour proves it inside the stream, end to end, so a hub passes on bytes
-// that it can neither read nor alter.
+// The peer named by [Stream.Peer] or an [Event] has always proven its identity with a key that the
+// session's CA certified. A peer that is not a direct TCP neighbour proves it with TLS inside the
+// stream, so a hub can neither read nor change the bytes that it relays.
 //
 //	launcher --- SSH stdio --- hub --- TCP ----- pilot
 //	   |                        |                  |
@@ -20,55 +17,65 @@
 //	   [ TLS 1.3, ALPN names the stream's kind    ]      end to end
 //	   [ frames of package wire, or raw bytes     ]
 //
-// Bulk (files, output) begins on such a stream and leaves it once it has carried
-// much. Then each two neighbours on the way make a lane: a connection of its
-// own for this one stream, presented with a ticket that is good once and was
-// agreed over the carrier. A lane carries the end-to-end TLS and nothing around
-// it, so that a hub splices it in the kernel; where no lane can be made, the hop
-// goes on over the carrier. Lanes within a machine or a cluster are not paced,
-// whatever the system does by itself: pacing costs a hub more than the bytes
-// do. What is sent is cut into frames with offsets (a
-// flow), which is how it changes from one connection to another, and how it is
-// spread over up to eight of them, its stripes, where a long path loses packets.
-// The ticket keeps strangers from using a hub. It does not protect the bytes
-// behind it: TLS does, end to end.
+// [New] makes a node. [Endpoint.Connect] and [Endpoint.Serve] add carriers, and [Endpoint.Events]
+// reports links and messages. A process without an identity gets one by calling [Join]. If the
+// signer has to connect to the process instead, the process sets [Config].Join and waits in Serve.
 //
-// A node may be a guest on somebody's login node: [throttle.Limits] bound the bulk that it
-// moves, by bytes per second and by processor time. Streams then take turns for a
-// common rate, in pieces that the kernel may still splice; links, joins and all
-// other control are counted and go first.
+// The package does not compute routes. The caller provides them with [Endpoint.SetRoutes],
+// [Endpoint.SetHubs] and [Endpoint.SetDefaultRoute].
 //
-// Nothing is encrypted twice. Directly between two nodes, streams on a TCP carrier
-// rest on the carrier's TLS and its lanes on their own; lanes of a local carrier
-// rest, as the carrier does, on what it runs over: the unix socket of one user
-// and the SSH connection behind it. As soon as a hub is between them, the two
-// ends speak TLS.
+// # Requests
 //
-// A node is made by [New], gives and takes carriers with [Endpoint.Connect] and
-// [Endpoint.Serve], and is told what happens on [Endpoint.Events]. A process
-// without an identity gets one from a [Signer], by [Join] or, when the signer
-// has to come to it, by waiting in Serve with a [JoinRequest].
+// Most streams begin with a request. [Call] sends one and returns the reply, and [Handle] makes the
+// handler for the other end:
 //
-// Two nodes that meet through hubs find a direct path by themselves when they
-// exchange bulk, or when [Endpoint.Improve] asks, if [Config].Network is set.
-// Nobody waits for it: the stream through the hubs is handed over at once, and
-// later ones use what has been found meanwhile.
+//	handlers[wire.StreamListen] = transport.Handle(serveListen)
+//	reply, err := transport.Call[wire.Listening](ctx, endpoint, hub, wire.StreamListen, request)
+//
+// A stream that continues after the request uses [Send] or [Exchange] on the caller's side, and
+// [HandleStream] and [Reply] on the other.
+//
+// One table, streamRules, states for each kind of stream which roles may open it, how large a
+// request and a reply may be, and how long each side waits. The endpoint checks the role before it
+// runs a handler, and [New] rejects a handler for a kind that is not in the table. Checks that
+// depend on the request, such as a grant for the job that it names, are left to the handler.
+//
+// # Bulk data
+//
+// Files and output begin on an ordinary stream. When the stream has carried much data, each pair of
+// neighbours on its path opens a lane: a separate connection for this one stream. The lane is
+// opened with a ticket that the neighbours agreed on over their carrier, and that is valid once.
+// The ticket keeps strangers from using a hub; the data is protected by the end-to-end TLS. A lane
+// carries nothing but that TLS, so a hub can splice it in the kernel. A hop that cannot open a lane
+// stays on its carrier. Kernel pacing is turned off for lanes within a machine or a cluster,
+// because it costs a hub more processor time than the data does.
+//
+// The data of a bulk stream is cut into frames with offsets, called a flow. The offsets let a flow
+// move from one connection to another. On a long path that loses packets, they also let it use up
+// to eight more connections, its stripes.
+//
+// A node may be a guest on a login node, so [throttle.Limits] can bound its bulk data in bytes per
+// second and in processor time. Bulk streams then take turns within the common rate. Links, joins
+// and other control traffic count towards the limits, but are never delayed.
+//
+// Nothing is encrypted twice. Between direct neighbours, streams on a TCP carrier rely on the
+// carrier's TLS, and lanes have their own. The lanes of a local carrier rely on the user's Unix
+// socket and the SSH connection behind it. The two ends of a stream use TLS whenever a hub is
+// between them.
+//
+// # Direct connections
+//
+// If [Config].Network is set, two nodes that are connected through hubs look for a direct path when
+// they exchange bulk data, or when [Endpoint.Improve] is called. Streams do not wait for that: they
+// go through the hubs until the direct path exists. [NewHostNetwork] returns the real network, and
+// package memnet has one in memory.
 //
 //	A                                   B
-//	Reach{secret, port, addresses} <->  Reach     at once, both having asked the
-//	Punch                           ->            acceptors they know as what
-//	                                <-  Punch     they are seen (Observed)
+//	Reach{secret, port, addresses} <->  Reach     addresses as their neighbours observe them
+//	Punch                           ->
+//	                                <-  Punch     measures the round-trip time
 //	Punch{go}                       ->
-//	calls, as routing.Calls says       <->  calls     for 5 seconds
+//	dials as routing.Calls lists   <->  dials     for 5 seconds
 //	secret, method                 <->  secret, method
-//	TLS, and a carrier like any other
-//
-// The package is not a router: which hub leads where is decided elsewhere and
-// told by [Endpoint.SetRoutes], [Endpoint.SetHubs] and
-// [Endpoint.SetDefaultRoute].
-//
-// # The host's network
-//
-// [NewHostNetwork] is the network of this host, as package transport needs it to connect two
-// nodes directly: package memnet has one in memory.
+//	TLS, then an ordinary carrier
 package transport

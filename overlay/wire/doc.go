@@ -1,14 +1,13 @@
-// Package wire holds every message that crosses a link and the identities in
-// them, one file per protocol: overlay, job, stream, join, staging.
+// Package wire defines the messages that nodes exchange, and the identities in them. Each protocol
+// has its own file.
 //
-// The one rule: a decoded message is within its limits. [Decode] bounds every
-// length, count and number before anybody else sees the message, never panics
-// on hostile bytes, and refuses what it does not know.
+// A decoded message is always within its limits. [Decode] checks every length, count and number
+// before it returns the message. It rejects unknown kinds and fields, and never panics on hostile
+// input.
 //
-// On a link a message is a frame: a big-endian uint32 length of the rest, one
-// byte [Kind], and a CBOR (RFC 8949) map with small integer keys. Encoding is
-// deterministic (core deterministic order), so that golden bytes can be held
-// by tests and the bytes of a [Manifest] can be hashed.
+// A message is sent as a frame: a big-endian uint32 with the length of the rest, one byte for the
+// [Kind], and a CBOR map (RFC 8949) with small integer keys. The encoding is deterministic, so
+// tests can compare it with golden bytes and a [Manifest] can be hashed.
 //
-// The package is pure, and the only one that imports a CBOR library.
+// The package is pure. It is the only one that imports a CBOR library.
 package wire

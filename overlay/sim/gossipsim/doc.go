@@ -6,6 +6,6 @@
 // nodes can be reached through those hubs only. A message is lost with the
 // same probability on any way.
 //
-// The one rule to know: the same [Config] gives the same [Result]. Signatures
-// are keyed hashes here, of the same size as real ones.
+// The same [Config] always gives the same [Result]. Signatures are simulated by keyed hashes of the
+// same size.
 package gossipsim

@@ -1,3 +1,3 @@
-// Package throttle bounds the bulk data that a process moves, by bytes per second and by
-// processor time. Control messages count, and never wait.
+// Package throttle limits the bulk data that a process transfers, in bytes per second and in
+// processor time. Control messages count towards the limits, but are never delayed.
 package throttle
