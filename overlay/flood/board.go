@@ -49,7 +49,7 @@ func (b *Board) Post(now time.Duration, ad *wire.Advert) bool {
 	} else if len(b.posts) >= MaxOpen || b.of(ad.Primary) >= MaxOwn {
 		return false
 	}
-	i, _ := slices.BinarySearchFunc(b.posts, p, func(x, y post) int { return Older(x.ad, y.ad) })
+	i, _ := slices.BinarySearchFunc(b.posts, p, func(x, y post) int { return compareAge(x.ad, y.ad) })
 	b.posts = slices.Insert(b.posts, i, p)
 	return true
 }
@@ -66,8 +66,8 @@ func (b *Board) News(ad *wire.Advert) bool {
 	return old == nil || cmp.Or(cmp.Compare(ad.Epoch, old.Epoch), cmp.Compare(ad.Seq, old.Seq)) > 0
 }
 
-// Older orders adverts by the age of their jobs: negative when a's is older.
-func Older(a, b *wire.Advert) int {
+// compareAge orders adverts by the age of their jobs: negative when a's is older.
+func compareAge(a, b *wire.Advert) int {
 	return cmp.Or(cmp.Compare(a.Order, b.Order), a.Job.Compare(b.Job))
 }
 

@@ -18,8 +18,8 @@ const (
 	maxSwaps   = 256 // improvements of one start
 )
 
-// Unknown is how far everything is from a place without a coordinate.
-const Unknown = 500 * time.Millisecond
+// unknownRTT is how far everything is from a place without a coordinate.
+const unknownRTT = 500 * time.Millisecond
 
 // Place is a hub with its pilots, and how many workers can be, or are, there.
 type Place struct {
@@ -44,7 +44,7 @@ func Between(a, b *Place) time.Duration {
 		return d + vivaldi.SiteDistance // the way to the hubs: two sites are never closer than one
 	}
 	if a.Coordinate == nil || b.Coordinate == nil {
-		return Unknown
+		return unknownRTT
 	}
 	return max(vivaldi.Distance(*a.Coordinate, *b.Coordinate), vivaldi.SiteDistance)
 }

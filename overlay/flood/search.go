@@ -195,7 +195,7 @@ func (s *Search) ask(now time.Duration, want int, v View, step *Step) bool {
 			far = max(far, Between(&v.From, &places[i]))
 		}
 	}
-	s.until = now + askTime + min(2*far, 2*Unknown)
+	s.until = now + askTime + min(2*far, 2*unknownRTT)
 	step.Spare, step.Until = spare, s.until
 	return true
 }
@@ -223,7 +223,7 @@ func (s *Search) ring(now time.Duration, want int, v View) Step {
 		step.To = append(step.To, wire.Ask{Node: p.Hub})
 		far = max(far, Between(&v.From, &p))
 	}
-	s.until = now + ringTime + min(2*far, 2*Unknown)
+	s.until = now + ringTime + min(2*far, 2*unknownRTT)
 	step.Until = s.until
 	return step
 }

@@ -11,7 +11,7 @@ import (
 // Limits of a Seen.
 const (
 	MaxSeen  = 4096            // adverts; the ones not heard of for the longest time give way
-	SeenTime = 2 * time.Minute // longer than any advert is on its way
+	seenTime = 2 * time.Minute // longer than any advert is on its way
 )
 
 // Query names one state of one job's advert, in 128 bits: whatever way and
@@ -42,7 +42,7 @@ func (s *Seen) First(now time.Duration, q Query) bool {
 	if s.at == nil {
 		s.at = make(map[Query]time.Duration)
 	}
-	if t, ok := s.at[q]; ok && now < t+SeenTime {
+	if t, ok := s.at[q]; ok && now < t+seenTime {
 		return false
 	} else if ok {
 		s.at[q] = now // its place in the ring is the old one: it gives way early

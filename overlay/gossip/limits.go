@@ -13,16 +13,16 @@ import (
 const (
 	// Gap is the least time between two exchanges that one peer may begin.
 	Gap = Period / 2
-	// Answers is how many exchanges of others are answered in a Period.
-	Answers = 128
-	// Takes is how many entries of one exchange may enter the moving half: a
+	// maxAnswers is how many exchanges of others are answered in a Period.
+	maxAnswers = 128
+	// maxTakes is how many entries of one exchange may enter the moving half: a
 	// quarter of it when it is of the default size, and the same on both
 	// sides, so that what one side gives up for room the other has taken.
-	Takes = 4
-	// Crowd is how many exchanges of others in a Period are too many to be
+	maxTakes = 4
+	// crowdLimit is how many exchanges of others in a Period are too many to be
 	// true, since every node begins one on average; from then on one entry
 	// of all that nobody asked for may enter the moving half in a Period.
-	Crowd = 2
+	crowdLimit = 2
 	// Budget is how many cards that nobody asked for are verified in a Period.
 	Budget = 32
 	// Shun is how long a peer is not listened to after it passed on a card
@@ -83,8 +83,8 @@ func (l *stamps) expire(now, length time.Duration) {
 // round gives everybody new quotas.
 func (g *limits) round(now time.Duration) {
 	g.crowd += (float32(g.served) - g.crowd) / 8
-	g.takes, g.verifications, g.served = Takes, Budget, 0
-	if g.crowd > Crowd {
+	g.takes, g.verifications, g.served = maxTakes, Budget, 0
+	if g.crowd > crowdLimit {
 		g.takes = 1
 	}
 	g.callers.expire(now, Gap)
@@ -94,11 +94,11 @@ func (g *limits) round(now time.Duration) {
 
 // admit reports whether an exchange of a peer is to be answered.
 func (g *limits) admit(now time.Duration, id wire.NodeID) bool {
-	if g.callers.has(now, id, Gap) || len(g.callers) >= Answers {
+	if g.callers.has(now, id, Gap) || len(g.callers) >= maxAnswers {
 		return false
 	}
 	g.served++
-	g.callers.put(now, id, Answers)
+	g.callers.put(now, id, maxAnswers)
 	return true
 }
 

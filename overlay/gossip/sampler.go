@@ -22,7 +22,7 @@ const (
 const (
 	DefaultView     = 32 // entries in a view
 	DefaultExchange = 10 // entries in a message, the own card included
-	Fallback        = 8  // latest partners that answered
+	fallbackSize    = 8  // latest partners that answered
 )
 
 // Path says how a peer can be reached without a new link.
@@ -276,7 +276,7 @@ func (s *Sampler) Receive(now time.Duration, from wire.NodeID, m wire.Message) [
 		given := s.pending[i].sent
 		s.pending = slices.Delete(s.pending, i, i+1)
 		s.stats.Answered++
-		quota, budget := Takes, len(m.Entries)
+		quota, budget := maxTakes, len(m.Entries)
 		if slices.Contains(s.links, from) {
 			// Many have links to one hub: were its view copied to all of
 			// them, some subjects would be everywhere.
@@ -300,10 +300,10 @@ func (s *Sampler) remember(id wire.NodeID) {
 	switch {
 	case i >= 0:
 		s.fallback[i] = h.card
-	case len(s.fallback) < Fallback:
+	case len(s.fallback) < fallbackSize:
 		s.fallback = append(s.fallback, h.card)
 	default:
-		s.fallback[s.rand.IntN(Fallback)] = h.card
+		s.fallback[s.rand.IntN(fallbackSize)] = h.card
 	}
 }
 

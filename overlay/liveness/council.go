@@ -47,14 +47,14 @@ func (c *council) leave(id wire.NodeID) bool {
 // majority returns how many hubs decide: more than half of them.
 func (c *council) majority() int { return len(c.ids)/2 + 1 }
 
-// observers returns the hubs that watch one, at most [Observers]: all when
+// observers returns the hubs that watch one, at most [observerCount]: all when
 // there are no more. The first of them are as good as any.
 func (c *council) observers(subject wire.NodeID) []wire.NodeID {
-	if len(c.ids) <= Observers+1 {
+	if len(c.ids) <= observerCount+1 {
 		return slices.DeleteFunc(slices.Clone(c.ids), func(id wire.NodeID) bool { return id == subject })
 	}
 	if c.rings == nil {
-		c.rings = make([][]wire.NodeID, Observers)
+		c.rings = make([][]wire.NodeID, observerCount)
 		for r := range c.rings {
 			ring := slices.Clone(c.ids)
 			slices.SortFunc(ring, func(a, b wire.NodeID) int { return along(uint64(r), a, b) })
@@ -172,7 +172,7 @@ func (d *Detector) count(subjects []wire.NodeID) {
 			// An observer without a link, who asks seldom, believes two that have
 			// waited longer than anybody may pause, when it has done so too.
 			believes := len(list) >= 2 && slices.Contains(watching, d.cfg.ID) && d.time-m.heard >= d.cfg.Pause
-			if accusing*Observers >= enough*len(watching) || believes {
+			if accusing*observerCount >= enough*len(watching) || believes {
 				join = append(join, id)
 				if m.suspect != nil {
 					m.suspect.accused = true

@@ -18,16 +18,16 @@ const (
 	DefaultLease     = 10 * time.Minute
 )
 
-// Observers is how many nodes are asked about a pilot that is suspected, and
+// observerCount is how many nodes are asked about a pilot that is suspected, and
 // how many hubs watch a hub: K of the paper, and enough is H of it, for every 8.
 const (
-	Observers = 8
-	enough    = 6
+	observerCount = 8
+	enough        = 6
 )
 
 // Limits of a Detector.
 const (
-	MaxMembers = 64 << 10
+	maxMembers = 64 << 10
 	maxGone    = 1024 // nodes remembered to be gone
 	maxEnded   = 64   // links remembered to have ended
 )

@@ -53,7 +53,7 @@ func (d *Detector) inquireOf(m *member) {
 		}
 	}
 	var asked []wire.NodeID
-	for ring := uint64(0); len(asked) < min(Observers, len(able)); ring++ {
+	for ring := uint64(0); len(asked) < min(observerCount, len(able)); ring++ {
 		i := int(mix(m.ID, ring) % uint64(len(able)))
 		for slices.Contains(asked, able[i].ID) {
 			i = (i + 1) % len(able)

@@ -57,7 +57,7 @@ func (d *Detector) join(x Member) {
 	d.gone.remove(x.ID)
 	m := d.member(x.ID)
 	if m == nil {
-		if len(d.members) >= MaxMembers {
+		if len(d.members) >= maxMembers {
 			return
 		}
 		m = &member{Member: x, linked: d.links.role(x.ID) != 0, heard: d.time, spoken: d.time}

@@ -87,7 +87,7 @@ func (n *Node) welcome(now time.Duration, l *Link) {
 	m := &wire.Welcome{Adverts: n.Board.Open(wire.MaxAdverts), Quiet: n.Quiet(now), Place: n.coordinates.current()}
 	list := n.peers.reached(l)
 	if list != nil {
-		m.Down = n.peers.departed.latest(MaxDown)
+		m.Down = n.peers.departed.latest(maxDown)
 	}
 	k := min(len(list), wire.MaxPeers)
 	m.Peers = list[:k:k]

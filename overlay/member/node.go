@@ -12,9 +12,9 @@ import (
 
 // Limits of what a node knows, and how often it tells others.
 const (
-	MaxKnown  = 64 << 10 // peers that a hub or launcher knows
-	MaxDown   = 64       // nodes that are gone, in a Welcome
-	maxRecent = MaxKnown // nodes that are remembered as gone: all may leave at once
+	maxKnown  = 64 << 10 // peers that a hub or launcher knows
+	maxDown   = 64       // nodes that are gone, in a Welcome
+	maxRecent = maxKnown // nodes that are remembered as gone: all may leave at once
 
 	maxChanges = 4 * wire.MaxPeers // changes told at once
 	fewLinks   = 16                // with more there is an index

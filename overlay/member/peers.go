@@ -137,7 +137,7 @@ func (ps *peers) up(now time.Duration, p *wire.Peer, via, from wire.NodeID) {
 	}
 	old := ps.known[p.ID]
 	if old == nil {
-		if len(ps.known) >= MaxKnown {
+		if len(ps.known) >= maxKnown {
 			return
 		}
 		ps.replaceRequeued(now, p)

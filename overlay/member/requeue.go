@@ -7,12 +7,12 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// SaveTime is how long a requeued pilot has to deliver the files that its workers save.
-const SaveTime = 30 * time.Second
+// saveTime is how long a requeued pilot has to deliver the files that its workers save.
+const saveTime = 30 * time.Second
 
 // replaceRequeued has an older pilot of the same scheduler's job leave. A scheduler that
 // starts a job again has given up the host it ran on: a pilot that cannot be reached is gone
-// at once, and any other after [SaveTime]. Only a pilot of the same site can replace one, for the
+// at once, and any other after [saveTime]. Only a pilot of the same site can replace one, for the
 // site's scheduler gives the names.
 func (ps *peers) replaceRequeued(now time.Duration, p *wire.Peer) {
 	if p.Job == "" || p.Role != wire.RolePilot {
@@ -22,7 +22,7 @@ func (ps *peers) replaceRequeued(now time.Duration, p *wire.Peer) {
 		if q.Job == p.Job && q.Part == p.Part && q.Site == p.Site && q.Role == p.Role && id != p.ID && q.leaveBy == 0 {
 			q.leaveBy = max(now, 1)
 			if q.lostAt == 0 {
-				q.leaveBy += SaveTime
+				q.leaveBy += saveTime
 			}
 			ps.leaveAt = sooner(ps.leaveAt, q.leaveBy)
 		}

@@ -182,7 +182,7 @@ func (g *Graph) room(now time.Duration, n *neighbour, v *vertex, s *wire.LinkSta
 			serving++
 		}
 	}
-	return serving < MaxServing
+	return serving < maxServing
 }
 
 func (g *Graph) forgery(now time.Duration, n *neighbour) {

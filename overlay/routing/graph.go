@@ -11,7 +11,7 @@ import (
 // Limits of a graph.
 const (
 	MaxVertices = 1024             // nodes that relay, this one included
-	MaxServing  = 16               // neighbours that are pilots and relay
+	maxServing  = 16               // neighbours that are pilots and relay
 	pilotLinks  = 8                // links that such a pilot declares
 	Forget      = 10 * time.Minute // how long a node that cannot be reached is remembered
 )

@@ -86,9 +86,6 @@ func (k *Kernel) Run(until time.Duration) {
 // Events returns how many events have happened.
 func (k *Kernel) Events() uint64 { return k.ran }
 
-// Planned returns how many events are still to happen.
-func (k *Kernel) Planned() int { return len(k.heap) }
-
 // The constants of the digest: of FNV-1a, with words for bytes, and the golden
 // ratio.
 const (

@@ -9,7 +9,7 @@ import (
 
 // What a node remembers of others takes little room, because a machine may
 // simulate ten thousand nodes that each remember a hundred. All of it is finer
-// than what it holds is worth: a node says where it is to within [Settled],
+// than what it holds is worth: a node says where it is to within [settledLimit],
 // and no two measurements of one path are the same.
 
 // spot is a coordinate: its position to a sixteenth of a millisecond, its

@@ -113,8 +113,8 @@ func TestLocalities(t *testing.T) {
 		}
 		shared[p.At] = want.Site
 	}
-	if found != Remembered+Candidates {
-		t.Errorf("%d peers are known, want %d", found, Remembered+Candidates)
+	if found != Remembered+maxCandidates {
+		t.Errorf("%d peers are known, want %d", found, Remembered+maxCandidates)
 	}
 	sites := make(map[string]bool)
 	for _, site := range shared {

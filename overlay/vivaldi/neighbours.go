@@ -62,7 +62,7 @@ func (n *Node) neighbourLimit() span {
 		all = append(all, n.samples[i].span())
 	}
 	slices.Sort(all)
-	return all[min(Neighbours, len(all))-1]
+	return all[min(nearestCount, len(all))-1]
 }
 
 // Next proposes whom to probe, within the budget: seldom a neighbour whose
@@ -124,7 +124,7 @@ const (
 func (n *Node) oldNeighbour(now time.Time) (id wire.NodeID, ok bool) {
 	oldest := 32 * n.every
 	order := n.nearest()
-	for _, i := range order[:min(Neighbours, len(order))] {
+	for _, i := range order[:min(nearestCount, len(order))] {
 		if age := n.age(now, n.samples[i].measured); age > oldest {
 			id, ok, oldest = n.samples[i].id, true, age
 		}
@@ -137,7 +137,7 @@ func (n *Node) oldNeighbour(now time.Time) (id wire.NodeID, ok bool) {
 // a random peer: those tell most about where the node is.
 func (n *Node) nearestCandidate() (id wire.NodeID, ok bool) {
 	best := math.Inf(1)
-	if len(n.samples) >= Neighbours {
+	if len(n.samples) >= nearestCount {
 		best = hope * n.neighbourLimit().milliseconds()
 	}
 	here := n.here()
@@ -199,8 +199,8 @@ func (n *Node) consider(c candidate, at *wire.Locality) {
 		return
 	}
 	c.at = n.number(at)
-	if len(n.others) < Candidates {
-		n.others = append(room(n.others, Candidates), c)
+	if len(n.others) < maxCandidates {
+		n.others = append(room(n.others, maxCandidates), c)
 		return
 	}
 	here := n.here()

@@ -14,11 +14,11 @@ import (
 
 // Limits of what a node keeps, about 6 KiB when all are reached.
 const (
-	Remembered = 72  // peers with measurements
-	Candidates = 32  // peers heard of, not measured
-	Neighbours = 8   // nearest measured peers, never forgotten for others
-	MaxHints   = 16  // in one message
-	tried      = 256 // latest measured peers, not proposed again as candidates
+	Remembered    = 72  // peers with measurements
+	maxCandidates = 32  // peers heard of, not measured
+	nearestCount  = 8   // nearest measured peers, never forgotten for others
+	MaxHints      = 16  // in one message
+	tried         = 256 // latest measured peers, not proposed again as candidates
 )
 
 // Every is the default of Options.Every.
@@ -120,13 +120,13 @@ func New(o Options) (*Node, error) {
 	return n, nil
 }
 
-// Coordinate returns where the node is, to within [Settled]. It is always
+// Coordinate returns where the node is, to within [settledLimit]. It is always
 // valid, and changes only when the node has moved by more than that or is much
 // surer or less sure than it was.
 func (n *Node) Coordinate() wire.Coordinate { return n.said }
 
-// Settled is how far a node moves without saying so, in milliseconds.
-const Settled = 2.0
+// settledLimit is how far a node moves without saying so, in milliseconds.
+const settledLimit = 2.0
 
 // say publishes where the node is, when it is worth it.
 func (n *Node) say() {
@@ -137,7 +137,7 @@ func (n *Node) say() {
 		sum += d * d
 	}
 	moved := math.Sqrt(sum) + math.Abs(float64(c.Height-n.said.Height))
-	if r := c.Error / n.said.Error; moved > Settled || r < 0.75 || r > 1.5 {
+	if r := c.Error / n.said.Error; moved > settledLimit || r < 0.75 || r > 1.5 {
 		n.said = c
 		n.version++
 	}

@@ -107,8 +107,8 @@ const (
 	KindPlaced     Kind = 0x57
 )
 
-// MaxHints is the largest number of hints in one message.
-const MaxHints = 16
+// maxHints is the largest number of hints in one message.
+const maxHints = 16
 
 // Hint tells of a third node where it is. Nothing is believed because of it
 // but that the node may be worth a probe.
@@ -165,7 +165,7 @@ func (*Placed) Kind() Kind { return KindPlaced }
 func (m *Placed) Validate() error { return checkPlace(m.At, &m.Coordinate, nil) }
 
 func checkPlace(at *Locality, c *Coordinate, hints []Hint) error {
-	if len(hints) > MaxHints {
+	if len(hints) > maxHints {
 		return invalidf("%d hints", len(hints))
 	}
 	for i := range hints {

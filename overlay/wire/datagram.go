@@ -3,9 +3,9 @@ package wire
 // KindDatagram is the kind of [Datagram].
 const KindDatagram Kind = 0x54
 
-// MaxBody bounds the message in a datagram, in bytes: the largest exchange of
+// maxBody bounds the message in a datagram, in bytes: the largest exchange of
 // cards fits.
-const MaxBody = 32 << 10
+const maxBody = 32 << 10
 
 // Datagram carries one small message between two nodes that need no link for
 // it, over as many hubs as it takes. It may be lost, and nobody is told.
@@ -35,12 +35,12 @@ func (m *Datagram) Validate() error {
 	case m.Hops > MaxHops:
 		return invalidf("%d hops", m.Hops)
 	}
-	return firstError(checkHubs(m.Src, m.SrcHubs), checkHubs(m.Dst, m.Hubs), CheckRoute(m.Route), m.Body.validate())
+	return firstError(checkHubs(m.Src, m.SrcHubs), checkHubs(m.Dst, m.Hubs), checkHubRoute(m.Route), m.Body.validate())
 }
 
-// CheckRoute bounds a list of hubs to cross: at most [MaxHops], none of them
+// checkHubRoute bounds a list of hubs to cross: at most [MaxHops], none of them
 // twice.
-func CheckRoute(route []NodeID) error {
+func checkHubRoute(route []NodeID) error {
 	if len(route) > MaxHops {
 		return invalidf("route over %d hubs", len(route))
 	}
@@ -110,7 +110,7 @@ func (b Body) bytes() []byte {
 
 func (b Body) validate() error {
 	switch {
-	case b.msg == nil && (len(b.raw) == 0 || len(b.raw) > MaxBody):
+	case b.msg == nil && (len(b.raw) == 0 || len(b.raw) > maxBody):
 		return invalidf("body of %d bytes", len(b.raw))
 	case b.msg != nil && !Carried(b.msg.Kind()):
 		return invalidf("body that is a %v", b.msg.Kind())

@@ -19,16 +19,6 @@ func NodeIDOf(pkix []byte) NodeID {
 	return NodeID(sum[:16])
 }
 
-// ParseNodeID is the inverse of String.
-func ParseNodeID(s string) (NodeID, error) {
-	var id NodeID
-	b, err := hex.DecodeString(s)
-	if err != nil || len(b) != len(id) {
-		return id, fmt.Errorf("invalid node id %q", s)
-	}
-	return NodeID(b), nil
-}
-
 // String returns the identity as 32 hexadecimal digits.
 func (id NodeID) String() string { return hex.EncodeToString(id[:]) }
 
@@ -46,16 +36,6 @@ func (id NodeID) Compare(other NodeID) int { return bytes.Compare(id[:], other[:
 
 // JobID identifies a job within the world: 16 random bytes.
 type JobID [16]byte
-
-// ParseJobID is the inverse of String.
-func ParseJobID(s string) (JobID, error) {
-	var id JobID
-	b, err := hex.DecodeString(s)
-	if err != nil || len(b) != len(id) {
-		return id, fmt.Errorf("invalid job id %q", s)
-	}
-	return JobID(b), nil
-}
 
 // String returns the identity as 32 hexadecimal digits.
 func (id JobID) String() string { return hex.EncodeToString(id[:]) }

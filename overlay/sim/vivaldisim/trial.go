@@ -2,9 +2,8 @@
 // many [vivaldi.Node] as the matrix has rows probe each other in rounds, and
 // are judged by the matrix.
 //
-// The one rule to know: a round is one probe of each node, whatever it is for.
-// All else that travels is words: the hints in a probe's messages, and the
-// coordinates told to those that remember another. Scores count both.
+// In one round, each node makes one probe. Nodes also exchange hints in the probe's messages, and
+// send coordinates to the peers that remember them. Scores count both probes and these messages.
 //
 // It is pure, and a trial is repeatable from its seed. It models neither time
 // within a round nor loss, and is no part of a pilot.
@@ -20,8 +19,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// MaxTold is how many peers a node tells its new coordinate in a round.
-const MaxTold = 16
+// maxTold is how many peers a node tells its new coordinate in a round.
+const maxTold = 16
 
 // Options of a trial. The zero value is a trial of all nodes of the matrix,
 // honest and without sites.
@@ -147,7 +146,7 @@ func (t *Trial) Round() {
 		if n == nil {
 			continue
 		}
-		for _, id := range n.Tell(MaxTold) {
+		for _, id := range n.Tell(maxTold) {
 			t.told++
 			t.nodes[t.index[id]].Hear(t.now, t.ids[i], []vivaldi.Hint{{Peer: t.Peer(i)}})
 		}
