@@ -50,3 +50,14 @@ type CustomDialect struct {
 	// GAT_CORES, GAT_MEMORY, GAT_GPUS, GAT_LEFT.
 	Env map[string]string
 }
+
+// A DialectError reports a mistake in one field of a [CustomDialect].
+type DialectError struct {
+	Key string // the name of the field in lower case
+	Err error
+}
+
+func (e *DialectError) Error() string { return e.Key + ": " + e.Err.Error() }
+
+// Unwrap returns the cause.
+func (e *DialectError) Unwrap() error { return e.Err }

@@ -45,23 +45,44 @@ type Error struct {
 	Site  string // filled in by [Site] when a backend leaves it empty
 	URL   string // without secrets
 	Hint  string // what the user can try, a phrase; may be empty
+	Key   string // the key of the site's configuration that the user should change; may be empty
 	Err   error
 }
 
 func (e *Error) Error() string {
 	var b strings.Builder
 	if e.Site != "" {
-		fmt.Fprintf(&b, "site %s: ", e.Site)
+		b.WriteString(siteLabel(e.Site))
 	}
 	b.WriteString(string(e.Op))
 	if e.URL != "" {
 		b.WriteString(" " + strings.TrimSuffix(e.URL, ":")) // "local:" is a whole URL
 	}
 	fmt.Fprintf(&b, ": %v", e.Err)
-	if e.Hint != "" {
-		fmt.Fprintf(&b, " (%s)", e.Hint)
+	if advice := e.Advice(); advice != "" {
+		fmt.Fprintf(&b, " (%s)", advice)
 	}
 	return b.String()
+}
+
+// Advice returns the Hint and the Key as one phrase, or "" if the error has neither.
+func (e *Error) Advice() string {
+	if e.Key == "" {
+		return e.Hint
+	}
+	return e.WithKeyHint("see the key " + e.Key + " of the site in the sites file").Hint
+}
+
+// WithKeyHint returns a copy of e in which a hint takes the place of the Key. It is for callers that
+// know where the key is set.
+func (e *Error) WithKeyHint(hint string) *Error {
+	c := *e
+	c.Key = ""
+	if c.Hint != "" {
+		c.Hint += ": "
+	}
+	c.Hint += hint
+	return &c
 }
 
 // Unwrap returns the cause.
@@ -74,4 +95,51 @@ func ClassOf(err error) Class {
 		return e.Class
 	}
 	return Permanent
+}
+
+// KeyOf returns the first Key of an [Error] in err's tree, or "" if there is none.
+func KeyOf(err error) string {
+	e, ok := errors.AsType[*Error](err)
+	if !ok {
+		return ""
+	}
+	if e.Key != "" {
+		return e.Key
+	}
+	return KeyOf(e.Err)
+}
+
+// siteLabel returns the prefix of every error message about a site.
+func siteLabel(site string) string { return "site " + site + ": " }
+
+// siteError is an error at a site that belongs to no single operation.
+type siteError struct {
+	site string
+	err  error
+}
+
+func (e *siteError) Error() string { return siteLabel(e.site) + e.err.Error() }
+func (e *siteError) Unwrap() error { return e.err }
+
+// SiteErrorf is like [fmt.Errorf], but the message begins with the name of a site.
+func SiteErrorf(site, format string, args ...any) error {
+	return &siteError{site, fmt.Errorf(format, args...)}
+}
+
+// AtSite returns err with the name of a site before its message. It returns err itself if an
+// error in its tree already names that site.
+func AtSite(site string, err error) error {
+	if e, ok := errors.AsType[*Error](err); ok && e.Site == site {
+		return err
+	}
+	if e, ok := errors.AsType[*siteError](err); ok && e.site == site {
+		return err
+	}
+	return &siteError{site, err}
+}
+
+// TrimSite removes the name of a site from the beginning of an error message. It is for output that
+// already shows the name, such as a row of a table.
+func TrimSite(site, message string) string {
+	return strings.TrimPrefix(message, siteLabel(site))
 }

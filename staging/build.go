@@ -231,13 +231,17 @@ func (b *builder) open(input uint32, at string) (*os.File, error) {
 	return os.OpenFile(b.local(input, at), disk.ReadFlags, 0)
 }
 
-func (b *builder) name(input uint32, at string) string {
+// name returns the subject of an error message about a file of an input.
+func (b *builder) name(input uint32, at string) string { return "input " + b.userPath(input, at) }
+
+// userPath returns the path of a file of an input, beginning with the path that the user gave.
+func (b *builder) userPath(input uint32, at string) string {
 	t := &b.inputs[input]
 	rest := strings.TrimPrefix(at[min(len(t.dst), len(at)):], "/")
 	if !t.info.IsDir() || rest == "" {
-		return "input " + t.name
+		return t.name
 	}
-	return "input " + filepath.Join(t.name, filepath.FromSlash(rest))
+	return filepath.Join(t.name, filepath.FromSlash(rest))
 }
 
 // given is an entry with what is known of its origin.
@@ -340,14 +344,14 @@ func (b *builder) entry(n uint32, f *found) (*given, error) {
 		}
 		to, inside := b.target(n, f.path, target)
 		if !inside && len(b.out.Outside) < MaxSkipped {
-			b.out.Outside = append(b.out.Outside, strings.TrimPrefix(b.name(n, f.path), "input ")+" -> "+to)
+			b.out.Outside = append(b.out.Outside, b.userPath(n, f.path)+" -> "+to)
 		}
 		return &given{entry: entry{file: wire.File{Path: f.path, Mode: wire.ModeLink | 0o777, Link: to}, input: n}, info: f.info}, nil
 	case f.info.Mode()&fs.ModeNamedPipe != 0: // a program that opens it would wait for ever
 		return nil, fmt.Errorf("%s: it is a named pipe, whose other end is on this machine; remove it, or put a file in its place", b.name(n, f.path))
 	case !f.info.Mode().IsRegular():
 		if len(b.out.Skipped) < MaxSkipped {
-			b.out.Skipped = append(b.out.Skipped, fmt.Sprintf("%s (%s)", strings.TrimPrefix(b.name(n, f.path), "input "), absenceOf(f.info.Mode())))
+			b.out.Skipped = append(b.out.Skipped, fmt.Sprintf("%s (%s)", b.userPath(n, f.path), absenceOf(f.info.Mode())))
 		}
 		return nil, nil
 	}

@@ -1,6 +1,7 @@
 package all_test
 
 import (
+	"errors"
 	"net/url"
 	"path/filepath"
 	"runtime"
@@ -81,7 +82,8 @@ func TestCustom(t *testing.T) {
 		t.Errorf("schemes are %q, want %q", schemes, want)
 	}
 	cfg.Job = "("
-	if _, err := all.Custom(all.Registry(), cfg); err == nil || !strings.HasPrefix(err.Error(), "job: ") {
+	_, err = all.Custom(all.Registry(), cfg)
+	if e, ok := errors.AsType[*gat.DialectError](err); !ok || e.Key != "job" {
 		t.Errorf("a bad pattern: %v", err)
 	}
 }

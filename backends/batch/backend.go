@@ -145,7 +145,7 @@ func (d *Dialect) valid(spec gat.JobSpec) error {
 		return &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: fmt.Errorf("%s has no means to run a command inside a job, by which pilots would be called without a hub: %w", d.Title, gat.ErrCannot), Hint: `leave out hub = "none" in the sites file`}
 	}
 	if _, err := Native(spec.Resources.Native); err != nil {
-		return &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: err, Hint: "see the key native of the site in the sites file"}
+		return &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: err, Key: "native"}
 	}
 	if d.Refuse != nil {
 		if err := d.Refuse(spec); err != nil {

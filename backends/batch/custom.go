@@ -40,8 +40,7 @@ type custom struct {
 	states  map[string]gat.State
 }
 
-// Custom makes a dialect of a description. Errors begin with the name of the field
-// that is wrong in lower case and a colon.
+// Custom makes a dialect of a description. The error is a [gat.DialectError].
 func Custom(cfg gat.CustomDialect) (*Dialect, error) {
 	c, err := readCustom(cfg)
 	if err != nil {
@@ -80,49 +79,49 @@ func Custom(cfg gat.CustomDialect) (*Dialect, error) {
 func readCustom(cfg gat.CustomDialect) (*custom, error) {
 	c := &custom{CustomDialect: cfg, states: make(map[string]gat.State)}
 	if !customName.MatchString(cfg.Name) {
-		return nil, fmt.Errorf("name: %q is not one: 1 to 32 of a-z, 0-9 and -, a letter first", cfg.Name)
+		return nil, keyErrorf("name", "%q is not one: 1 to 32 of a-z, 0-9 and -, a letter first", cfg.Name)
 	}
 	for _, t := range []struct{ key, text string }{{"submit", cfg.Submit}, {"status", cfg.Status}, {"cancel", cfg.Cancel}} {
 		if strings.TrimSpace(t.text) == "" {
-			return nil, fmt.Errorf("%s: is empty", t.key)
+			return nil, keyErrorf(t.key, "is empty")
 		}
 		if err := checkPlaceholders(t.text); err != nil {
-			return nil, fmt.Errorf("%s: %w", t.key, err)
+			return nil, keyErrorf(t.key, "%w", err)
 		}
 	}
 	if !strings.Contains(cfg.Cancel, "{ids") {
-		return nil, errors.New("cancel: has no {ids}")
+		return nil, keyErrorf("cancel", "has no {ids}")
 	}
 	if len(cfg.Directives) > maxDirectives {
-		return nil, fmt.Errorf("directives: %d lines, at most %d", len(cfg.Directives), maxDirectives)
+		return nil, keyErrorf("directives", "%d lines, at most %d", len(cfg.Directives), maxDirectives)
 	}
 	for _, line := range cfg.Directives {
 		if err := checkPlaceholders(line); err != nil {
-			return nil, fmt.Errorf("directives: %w", err)
+			return nil, keyErrorf("directives", "%w", err)
 		}
 		if !strings.HasPrefix(line, "#") || strings.ContainsAny(line, "\r\n") {
-			return nil, fmt.Errorf("directives: %.80q is not one line that begins with #", line)
+			return nil, keyErrorf("directives", "%.80q is not one line that begins with #", line)
 		}
 	}
 	var err error
 	if c.id, err = pattern(cfg.ID); err != nil {
-		return nil, fmt.Errorf("id: %w", err)
+		return nil, keyErrorf("id", "%w", err)
 	}
 	if c.job, err = pattern(cfg.Job); err != nil {
-		return nil, fmt.Errorf("job: %w", err)
+		return nil, keyErrorf("job", "%w", err)
 	}
 	for _, group := range []string{"id", "state"} {
 		if c.job.SubexpIndex(group) < 0 {
-			return nil, fmt.Errorf("job: has no group (?P<%s>...)", group)
+			return nil, keyErrorf("job", "has no group (?P<%s>...)", group)
 		}
 	}
 	if len(cfg.States) == 0 {
-		return nil, errors.New("states: is empty")
+		return nil, keyErrorf("states", "is empty")
 	}
 	for _, word := range slices.Sorted(maps.Keys(cfg.States)) {
 		i := slices.IndexFunc(stateNames, func(s gat.State) bool { return s.String() == cfg.States[word] })
 		if i < 0 {
-			return nil, fmt.Errorf("states: %s is %q, want one of unknown, queued, held, running, done, failed, cancelled", word, cfg.States[word])
+			return nil, keyErrorf("states", "%s is %q, want one of unknown, queued, held, running, done, failed, cancelled", word, cfg.States[word])
 		}
 		c.states[word] = stateNames[i]
 	}
@@ -130,20 +129,25 @@ func readCustom(cfg gat.CustomDialect) (*custom, error) {
 		c.Task = defaultTask
 	}
 	if c.Array && (!strings.Contains(c.Task, "{id}") || !strings.Contains(c.Task, "{index")) {
-		return nil, fmt.Errorf("task: %q wants {id} and {index} or {index0}", c.Task)
+		return nil, keyErrorf("task", "%q wants {id} and {index} or {index0}", c.Task)
 	}
 	if c.Array && !strings.Contains(cfg.Submit+strings.Join(cfg.Directives, ""), "{count") {
-		return nil, errors.New("array: neither submit nor directives have {count}")
+		return nil, keyErrorf("array", "neither submit nor directives have {count}")
 	}
 	for _, name := range slices.Sorted(maps.Keys(cfg.Env)) {
 		if !slices.Contains(variables, name) {
-			return nil, fmt.Errorf("env: %q is none of %s", name, strings.Join(variables, ", "))
+			return nil, keyErrorf("env", "%q is none of %s", name, strings.Join(variables, ", "))
 		}
 		if strings.ContainsAny(cfg.Env[name], "\"\r\n") {
-			return nil, fmt.Errorf("env: %s holds a double quote or is more than one line", name)
+			return nil, keyErrorf("env", "%s holds a double quote or is more than one line", name)
 		}
 	}
 	return c, nil
+}
+
+// keyErrorf returns the error for a mistake in one field of a description.
+func keyErrorf(key, format string, args ...any) error {
+	return &gat.DialectError{Key: key, Err: fmt.Errorf(format, args...)}
 }
 
 func pattern(text string) (*regexp.Regexp, error) {
@@ -235,7 +239,7 @@ func (c *custom) refuse(spec gat.JobSpec) error {
 	for _, t := range []struct{ key, value string }{{"queue", r.Queue}, {"account", r.Account}, {"constraint", r.Constraint}} {
 		if !safe.MatchString(t.value) {
 			return &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: fmt.Errorf("%s %q: the dialect %s takes letters, digits and _.,:/@=+*- only", t.key, t.value, c.Name),
-				Hint: "see the key " + t.key + " of the site in the sites file"}
+				Key: t.key}
 		}
 	}
 	if r.Exclusive && len(r.Native) == 0 {

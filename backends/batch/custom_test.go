@@ -1,6 +1,7 @@
 package batch_test
 
 import (
+	"errors"
 	"maps"
 	"net/url"
 	"os"
@@ -73,8 +74,10 @@ func TestCustomMistakes(t *testing.T) {
 	} {
 		cfg := homemade()
 		change(&cfg)
-		if _, err := batch.Custom(cfg); err == nil || !strings.HasPrefix(err.Error(), want) {
-			t.Errorf("error %v, want one that begins with %q", err, want)
+		_, err := batch.Custom(cfg)
+		key, _, _ := strings.Cut(want, ":")
+		if e, ok := errors.AsType[*gat.DialectError](err); !ok || e.Key != key {
+			t.Errorf("%s: error %v, want one about the key %q", want, err, key)
 		}
 	}
 }

@@ -15,6 +15,7 @@ type Fault struct {
 	Class gat.Class
 	About Subject // what of the job it is about
 	Hint  string  // what the user can try, where About does not say it
+	Key   string  // of the site, that the hint is about; may be empty
 }
 
 // Subject is what of a job is refused.
@@ -84,7 +85,7 @@ func refusal(about Subject, spec gat.JobSpec, limit string) error {
 	if limit != "" {
 		what += " (" + limit + ")"
 	}
-	return &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: errors.New(what), Hint: "see the key " + key + " of the site in the sites file"}
+	return &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: errors.New(what), Key: key}
 }
 
 // fault makes an error of a command that failed.
@@ -105,7 +106,7 @@ func (d *Dialect) fault(op gat.Op, spec gat.JobSpec, out, complaint string, stat
 		if f.About != Nothing && op == gat.OpSubmit {
 			return refusal(f.About, spec, d.Title+" says: "+said)
 		}
-		return &gat.Error{Class: f.Class, Op: op, Err: fmt.Errorf("%s says: %s", d.Title, said), Hint: f.Hint}
+		return &gat.Error{Class: f.Class, Op: op, Err: fmt.Errorf("%s says: %s", d.Title, said), Hint: f.Hint, Key: f.Key}
 	}
 	if said == "" {
 		said = fmt.Sprintf("nothing, with status %d", status)

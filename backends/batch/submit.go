@@ -75,7 +75,7 @@ func (l *login) script(j *Job) (string, error) {
 	script := d.script(j, func(data []byte) []byte { return encoded(l.files.squeeze(data)) })
 	if most > 0 && len(script) > most {
 		return "", &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: fmt.Errorf("the job's script with its files has %d bytes, %s takes %d", len(script), d.Title, most),
-			Hint: "name a directory that this host and the nodes share: the key shared of the site in the sites file"}
+			Hint: "name a directory that this host and the nodes share", Key: "shared"}
 	}
 	return script, nil
 }

@@ -30,7 +30,7 @@ type authentication struct {
 	tried   []string // what became of each key
 	allowed []string // methods the server would take
 	partial bool     // the server took a key and wants more
-	signed  string   // the key that signed last
+	signed  *key     // the key that signed last; nil if none has
 	factors
 }
 
@@ -96,7 +96,7 @@ func (o *offer) SignWithAlgorithm(rand io.Reader, data []byte, algorithm string)
 		return nil, err
 	}
 	o.t.tried[o.at] += ": taken by the server, but its signature was refused"
-	o.t.signed = o.k.name
+	o.t.signed = o.k
 	return sig, nil
 }
 
@@ -132,7 +132,7 @@ func (t *authentication) failure(ctx context.Context, timedOut bool, err error) 
 	switch {
 	case strings.Contains(text, "ssh: disconnect"):
 		return problem(gat.Denied, tooMany, fmt.Errorf("%s: %s: %w", at, tried, err))
-	case broken(err) && len(t.tried) >= manyKeys && t.signed == "":
+	case broken(err) && len(t.tried) >= manyKeys && t.signed == nil:
 		return problem(gat.Denied, tooMany, fmt.Errorf("%s: the connection was closed after %d keys: %s: %w", at, len(t.tried), tried, err))
 	case broken(err) || !strings.Contains(text, "unable to authenticate") && len(t.allowed) == 0:
 		return problem(gat.Transient, "the server may refuse this user or be overloaded", fmt.Errorf("%s: the connection was closed: %s: %w", at, tried, err))
@@ -183,11 +183,11 @@ func (t *authentication) offered() string {
 func (t *authentication) how(h *hop, k *verifier) string {
 	var parts []string
 	switch {
-	case t.signed == "":
-	case strings.HasPrefix(t.signed, "agent key"), strings.HasPrefix(t.signed, "certificate"):
-		parts = append(parts, t.signed)
+	case t.signed == nil:
+	case t.signed.path == "": // a certificate or a key of the agent, whose name says so
+		parts = append(parts, t.signed.name)
 	default:
-		parts = append(parts, "key "+t.signed)
+		parts = append(parts, "key "+t.signed.name)
 	}
 	if t.answered {
 		parts = append(parts, "password or code")

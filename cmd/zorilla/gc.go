@@ -252,5 +252,5 @@ func leftText(l record.Leftover, last string) string {
 	if l.Reason != "" && l.Reason == last {
 		return text + ", for the same reason"
 	}
-	return text + format.Because(strings.TrimPrefix(l.Reason, "site "+l.Site+": "))
+	return text + format.Because(gat.TrimSite(l.Site, l.Reason))
 }

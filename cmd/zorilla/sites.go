@@ -130,8 +130,8 @@ func checkQueue(backends []gat.Backend, s *sites.Site) error {
 		spec.Argv = []string{"/bin/true"}
 		_, err := r.Render(u, spec)
 		if e, ok := errors.AsType[*gat.Error](err); ok {
-			if e.Hint != "" {
-				return fmt.Errorf("%w (%s)", e.Err, e.Hint)
+			if e.Advice() != "" {
+				return fmt.Errorf("%w (%s)", e.Err, e.Advice())
 			}
 			return e.Err
 		}

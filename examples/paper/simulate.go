@@ -85,7 +85,7 @@ func (s *simulation) start(p *sim.Process) {
 	w := &worker{run: s, process: p, Life: Life{Site: row.Name, Joined: s.session.Now()}}
 	portAndSecret := strings.Repeat("x", 32) // as long as the real ones
 	p.Ask(wire.MembershipEvent{Kind: wire.MemberJoined, Host: fmt.Sprint("worker-", p.Member.Rank), Data: portAndSecret}, func(a wire.MembershipAnswer) {
-		if a.Refusal != "" {
+		if a.Refusal != 0 {
 			p.Exit(0)
 			return
 		}

@@ -234,14 +234,14 @@ func checkSite(ctx context.Context, site *sites.Site, o Options) (c SiteCheck) {
 	}
 	defer g.Close()
 	if err := g.Login(ctx); err != nil {
-		c.wrong("%s", strings.TrimPrefix(err.Error(), "site "+site.Name+": "))
+		c.wrong("%s", gat.TrimSite(site.Name, err.Error()))
 		return c
 	}
 	c.URL, c.By = g.Via(), g.How()
 	c.Login = time.Duration(took.Load()).Seconds()
 	if site.Look {
 		if site, err = site.Looked(ctx, g); err != nil {
-			c.wrong("%s", strings.TrimPrefix(err.Error(), "site "+c.Site+": "))
+			c.wrong("%s", gat.TrimSite(c.Site, err.Error()))
 			return c
 		}
 		if c.URL = site.URLs[0].Redacted(); site.Batch() {
@@ -366,7 +366,7 @@ func (c *SiteCheck) facts(site *sites.Site, f host.Facts, err error) {
 		}
 	}
 	if err != nil {
-		text := strings.TrimPrefix(err.Error(), "site "+site.Name+": ")
+		text := gat.TrimSite(site.Name, err.Error())
 		if site.Batch() { // the pilots run, and look for scratch, elsewhere
 			c.note("on its own host: %s", text)
 			return

@@ -21,7 +21,7 @@ func (c *SiteCheck) queue(site *sites.Site, info gat.QueueInfo, err error, f hos
 		c.Queue = &QueueCheck{Scheduler: site.Kind.Queue}
 		c.note("the queueing system cannot be asked about itself; a job tells")
 	case err != nil:
-		c.wrong("%s", strings.TrimPrefix(err.Error(), "site "+site.Name+": "))
+		c.wrong("%s", gat.TrimSite(site.Name, err.Error()))
 		return
 	default:
 		c.Queue = queueOf(info)

@@ -101,7 +101,7 @@ func (h *siteHost) stayAttached(ctx context.Context, socket string, up chan<- er
 		}
 		if !lost.IsZero() {
 			if time.Since(lost) > r.lease() {
-				r.giveUp(fmt.Errorf("site %s: the connection was lost for longer than the lease of %v: %w", r.site.Name, r.lease(), err))
+				r.giveUp(gat.SiteErrorf(r.site.Name, "the connection was lost for longer than the lease of %v: %w", r.lease(), err))
 				return
 			}
 			r.detached(err, lost)
@@ -182,7 +182,7 @@ func (h *siteHost) bridge(ctx, tctx context.Context, socket string, o transport.
 		}
 		conn.Close()
 		cancel()
-		return peer, fmt.Errorf("site %s: attach to %s: %w", r.site.Name, socket, err)
+		return peer, gat.SiteErrorf(r.site.Name, "attach to %s: %w", socket, err)
 	}
 	stop()
 	return peer, nil
@@ -217,7 +217,7 @@ func (h *siteHost) agentDied(ctx context.Context, socket string, dead wire.NodeI
 	h.hubRestarts++
 	r.mu.Unlock()
 	if !again {
-		err := fmt.Errorf("site %s: the hub on %s died %d times", r.site.Name, h.Hostname, maxRestarts+1)
+		err := gat.SiteErrorf(r.site.Name, "the hub on %s died %d times", h.Hostname, maxRestarts+1)
 		r.giveUp(err)
 		return err
 	}

@@ -3,7 +3,6 @@ package provision
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
@@ -35,7 +34,7 @@ func newCloudSite(r *Site) *cloudSite {
 func (s *cloudSite) deploy(ctx context.Context) error {
 	r := s.r
 	if err := cmp.Or(s.rented.Start(ctx), r.admitAnywhere(s.token)); err != nil {
-		return fmt.Errorf("site %s: %w", r.site.Name, err)
+		return gat.AtSite(r.site.Name, err)
 	}
 	r.deps.Node.Do(func(now time.Duration, n *core.Node) { n.Admit(now, r.site.Name, []wire.Token{s.token}) })
 	r.wg.Go(func() { s.rented.Loop(ctx) })

@@ -91,7 +91,7 @@ func (p *Provisioner) register(list []*sites.Site) ([]*Site, error) {
 	var logins []*gat.Site
 	for _, site := range list {
 		if slices.Contains(sites.Names(all), site.Name) {
-			return nil, fmt.Errorf("site %s: %w", site.Name, ErrDuplicate)
+			return nil, gat.AtSite(site.Name, ErrDuplicate)
 		}
 		cfg := p.deps.Login
 		cfg.Name, cfg.URLs = site.Name, site.URLs

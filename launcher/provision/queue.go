@@ -2,7 +2,6 @@ package provision
 
 import (
 	"context"
-	"fmt"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -55,7 +54,7 @@ func (b *queueSite) deploy(ctx context.Context) error {
 	r := b.r
 	r.deps.Binaries.Prefetch(host.UsualPlatform)
 	if err := CheckPublicHub(r.p.all(), r.site); err != nil {
-		return fmt.Errorf("site %s: %w", r.site.Name, err)
+		return gat.AtSite(r.site.Name, err)
 	}
 	if r.site.NoHub {
 		r.warn(NoHubWarning + `; to change that, remove hub = "none" from the site`)

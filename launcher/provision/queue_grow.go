@@ -260,7 +260,7 @@ func (b *queueSite) growTexts(ctx context.Context, hub wire.NodeID) (*gat.Submit
 		return nil, err
 	}
 	if err := b.head.Gat.Put(ctx, file, 0o600, bytes.NewReader(s.texts.Script)); err != nil {
-		return nil, fmt.Errorf("site %s: %w", r.site.Name, err)
+		return nil, gat.AtSite(r.site.Name, err)
 	}
 	b.call(func(l *queueLoop) { l.growth.script = &s })
 	return &s.texts, nil

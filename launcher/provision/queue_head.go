@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"net/netip"
 	"path"
 	"slices"
@@ -132,7 +131,7 @@ func (b *queueSite) listen(ctx context.Context, nodes []string) (list []string, 
 	}
 	out, err := b.head.Script(ctx, privateScript, nil)
 	if err != nil {
-		return nil, fmt.Errorf("site %s: look for an address that compute nodes reach: %w", b.r.site.Name, errors.Join(append(errs, err)...))
+		return nil, gat.SiteErrorf(b.r.site.Name, "look for an address that compute nodes reach: %w", errors.Join(append(errs, err)...))
 	}
 	for _, address := range strings.Fields(string(out)) {
 		if len(list) < MaxListen && private(address) {

@@ -175,7 +175,7 @@ func (b *queueSite) attachInside(ctx context.Context, id gat.JobID, node int, cl
 		}
 		conn.Close()
 		cancel()
-		return peer, fmt.Errorf("site %s: attach to job %s: %w", r.site.Name, id, err)
+		return peer, gat.SiteErrorf(r.site.Name, "attach to job %s: %w", id, err)
 	}
 	stop()
 	return peer, nil

@@ -249,15 +249,13 @@ func (l *queueLoop) publish(now time.Time) {
 	failed := err != nil && !l.toldFailure
 	if failed {
 		l.toldFailure = true
-		if !strings.Contains(err.Error(), "site "+r.site.Name+":") {
-			err = fmt.Errorf("site %s: %w", r.site.Name, err)
-		}
+		err = gat.AtSite(r.site.Name, err)
 		r.update(func() { r.err = err })
 	}
 	r.changeIfNew(func(s *record.SiteChanged) {
 		s.Queued, s.Held = c.Queued, c.Held
 		s.Since, s.Start = c.Since.Round(0), c.Start.Round(0)
-		s.Reason = strings.TrimPrefix(strings.Join(strings.Fields(c.Reason), " "), "site "+r.site.Name+": ")
+		s.Reason = gat.TrimSite(r.site.Name, strings.Join(strings.Fields(c.Reason), " "))
 		if math.Abs(hours-s.CoreHours) >= 0.1 {
 			s.CoreHours = rounded3(hours)
 		}

@@ -145,7 +145,7 @@ func (b *queueSite) equip(ctx context.Context, spec *gat.JobSpec, t wire.Token) 
 	if b.shared == nil {
 		binary, err := b.r.deps.Binaries.Find(ctx, b.platform)
 		if err != nil {
-			return fmt.Errorf("site %s: %w", b.r.site.Name, err)
+			return gat.AtSite(b.r.site.Name, err)
 		}
 		program := host.Program{Digest: binary.Digest, Wait: b.r.patience()}
 		if !inside {
@@ -175,7 +175,7 @@ func (b *queueSite) equip(ctx context.Context, spec *gat.JobSpec, t wire.Token) 
 	}
 	file := path.Join(b.shared.SessionDir(b.r.cfg.Session), b.r.fileName(BootName, number))
 	if err := b.head.Gat.Put(ctx, file, 0o600, bytes.NewReader(data)); err != nil {
-		return fmt.Errorf("site %s: %w", b.r.site.Name, err)
+		return gat.AtSite(b.r.site.Name, err)
 	}
 	spec.Argv = []string{b.shared.Binary, "agent", session, file}
 	spec.Stderr = b.stderrFile()

@@ -173,7 +173,7 @@ func (s hostsSite) restore(ctx context.Context, h *siteHost) error {
 	h.restores++
 	r.mu.Unlock()
 	if rested := r.waitsForWork() && r.site.NoHub; !rested && (before > maxRestarts || before > 0 && joined > h.restored) {
-		return fmt.Errorf("site %s: what was put on %s is gone again (%s is emptied?): %s", h.Name, h.Hostname, h.Base, host.ScratchHint)
+		return gat.SiteErrorf(h.Name, "what was put on %s is gone again (%s is emptied?): %s", h.Hostname, h.Base, host.ScratchHint)
 	}
 	h.restored = joined
 	if !r.waitsForWork() { // else the last agent that left has removed it
@@ -196,7 +196,7 @@ func (s hostsSite) restore(ctx context.Context, h *siteHost) error {
 	}
 	again.Binary = store.Binary
 	if again.Binary != h.Binary {
-		return fmt.Errorf("site %s: the pilot was at %s and is now at %s: not going on there", h.Name, h.Binary, again.Binary)
+		return gat.SiteErrorf(h.Name, "the pilot was at %s and is now at %s: not going on there", h.Binary, again.Binary)
 	}
 	return nil
 }

@@ -161,7 +161,7 @@ func (r *Site) deploy(ctx context.Context) error {
 		return r.looked
 	}
 	if r.deps.Earlier != nil && r.Paid() {
-		return fmt.Errorf("site %s: its cap was for the launcher that died, so nothing more is rented", r.site.Name)
+		return gat.SiteErrorf(r.site.Name, "its cap was for the launcher that died, so nothing more is rented")
 	}
 	if r.site.After > 0 && r.earlier == nil && !r.site.Kind.MakesHosts { // a cloud asks its questions first, and waits by itself
 		if !backoff.Sleep(ctx, r.site.After) {

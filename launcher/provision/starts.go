@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -139,7 +140,7 @@ func (s *pilotStart) neverJoined(what string, output host.AgentOutput, exit int)
 	err := host.Denied(r.site.Name, h.Hostname, output.Reason, exit)
 	again := err == nil && (output.Text == "" || output.Reason.Code == wire.ReasonNotAdmitted)
 	if err == nil {
-		err = fmt.Errorf("site %s: %s%s", r.site.Name, what, format.Because(output.Text))
+		err = gat.SiteErrorf(r.site.Name, "%s%s", what, format.Because(output.Text))
 	}
 	failed := false
 	r.update(func() {

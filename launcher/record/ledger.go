@@ -79,6 +79,10 @@ type Made struct {
 	How       string
 }
 
+// RemovedByGC is the value of [Made].How for a thing that zorilla gc has removed. Other values are
+// free text.
+const RemovedByGC = "gc"
+
 // Begun is the head of a ledger.
 type Begun struct {
 	Run     string    `json:"run"`

@@ -44,8 +44,9 @@ func checkFollowed(job *workload.Job) error {
 	for flag, list := range map[string]*[]string{"--live": &job.Live, "--checkpoint": &job.Checkpoint} {
 		*list = slices.Clone(*list)
 		for i, pattern := range *list {
-			if err := glob.Check(pattern); err != nil {
-				return errors.New(flag + strings.TrimPrefix(err.Error(), "output"))
+			if err, ok := errors.AsType[*glob.SyntaxError](glob.Check(pattern)); ok {
+				err.Role = flag
+				return err
 			}
 			if job.Project != nil {
 				(*list)[i] = glob.AlsoIn(job.Project.Dir, pattern)

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -84,7 +85,7 @@ func PlanRun(ctx context.Context, cfg Config, job workload.Job, opts Options) (*
 	for _, site := range cfg.Sites {
 		sp, err := provision.PlanSite(site, provision.PlanRequest{Session: j.session.ID, Backends: cfg.Backends, Cloud: j.account(), Pilot: p.Pilot, Walltime: j.job.Walltime, Lease: j.session.LeaseOf(site), Patience: j.session.Patience()})
 		if err = cmp.Or(err, provision.CheckPublicHub(cfg.Sites, site)); err != nil {
-			return nil, fmt.Errorf("site %s: %w", site.Name, err)
+			return nil, gat.AtSite(site.Name, err)
 		}
 		for _, n := range notes {
 			if n.Site == site.Name {

@@ -271,7 +271,7 @@ func TestQueueSaysWhy(t *testing.T) {
 		if refused++; refused > 2 {
 			return nil
 		}
-		return &gat.Error{Class: gat.Permanent, Op: gat.OpSubmit, Err: errors.New("every job needs a project"), Hint: "see the key account of the site in the sites file"}
+		return &gat.Error{Class: gat.Permanent, Op: gat.OpSubmit, Err: errors.New("every job needs a project"), Key: "account"}
 	}
 	site := q.site(1)
 	site.File, site.Line, site.Keys = "/home/me/sites.toml", 7, map[string]int{"account": 9}

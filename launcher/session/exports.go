@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
@@ -20,7 +21,9 @@ import (
 // A Refusal is a hub's word that it cannot read an input.
 type Refusal struct{ Site, Reason string }
 
-func (e *Refusal) Error() string { return fmt.Sprintf("site %s: %s", e.Site, e.Reason) }
+func (e *Refusal) Error() string {
+	return gat.SiteErrorf(e.Site, "%s", e.Reason).Error()
+}
 
 // CheckSource says why inputs cannot come from a site.
 func CheckSource(list []*sites.Site, name string) error {

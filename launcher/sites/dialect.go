@@ -1,6 +1,7 @@
 package sites
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -84,8 +85,8 @@ func (r *sitesReader) dialect(path []string, name string, t map[string]any) gat.
 		return d
 	}
 	if err := r.rules.Dialect(d); err != nil {
-		if key, _, ok := strings.Cut(err.Error(), ":"); ok && dialectKeys[key] != nil {
-			path = append(path, key)
+		if e, ok := errors.AsType[*gat.DialectError](err); ok && dialectKeys[e.Key] != nil {
+			path = append(path, e.Key)
 		}
 		r.errorf(path, "", "dialect %q: %v", name, err)
 	}

@@ -135,12 +135,9 @@ func Parse(name string, data []byte, rules Rules) (*File, error) {
 	data = format.UTF8(data)
 	var tree map[string]any
 	if err := toml.Unmarshal(data, &tree); err != nil {
-		e := &FileError{File: name, Text: "not TOML: " + strings.TrimPrefix(err.Error(), "toml: ")}
+		e := &FileError{File: name, Text: tomlProblem(err)}
 		if d, ok := errors.AsType[*toml.DecodeError](err); ok {
 			e.Line, e.Col = d.Position()
-		}
-		if strings.Contains(e.Text, "already exists") || strings.Contains(e.Text, "already defined") {
-			e.Text = strings.TrimPrefix(e.Text, "not TOML: ") + "; every site needs a name of its own, every key comes once"
 		}
 		return nil, e
 	}
@@ -403,4 +400,13 @@ func (r *sitesReader) notBatch(path []string, t map[string]any, s *Site) {
 	}
 	s.Queue, s.Account, s.Constraint, s.Shape, s.Shared = "", "", "", gat.Array, ""
 	s.Exclusive, s.Native, s.Patience, s.MaxCoreHours = false, nil, 0, 0
+}
+
+// tomlProblem describes an error of the TOML library, which has no type for a duplicate key.
+func tomlProblem(err error) string {
+	text := strings.TrimPrefix(err.Error(), "toml: ")
+	if strings.Contains(text, "already exists") || strings.Contains(text, "already defined") {
+		return text + "; every site needs a name of its own, every key comes once"
+	}
+	return "not TOML: " + text
 }

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 )
 
@@ -125,48 +124,43 @@ type Site struct {
 	Keys map[string]int // the line of each key that is set, which may be in [defaults]
 }
 
-// inFile matches how errors speak of a key of the sites file, or of the file.
-var inFile = lazyregexp.New(`(?:see )?the key ([a-z_]+) of the site in the sites file|the sites file`)
-
-// Located is an error with the line to change in the place of "the sites file".
+// Located adds to an error the place where the user can fix it: the line of the key that
+// [gat.KeyOf] names, or else the site's table in the sites file. It returns nil for nil.
 func (s *Site) Located(err error) error {
 	if err == nil {
 		return nil
 	}
-	if m := inFile.FindStringSubmatch(err.Error()); m != nil && s.Scripted && s.Keys[m[1]] == 0 && slices.Contains([]string{"cores", "memory", "gpus", "walltime"}, m[1]) {
-		return &locatedError{err, strings.Replace(err.Error(), m[0], "--"+m[1]+" asks for less than the script does", 1)}
-	}
-	if s.File == "" {
+	key := gat.KeyOf(err)
+	place := s.placeOf(key)
+	if place == "" {
 		return err
 	}
-	file := filepath.Base(s.File)
-	table := fmt.Sprintf("[site.%s], %s:%d", s.Name, file, s.Line)
-	text := err.Error()
-	found := false
-	text = inFile.ReplaceAllStringFunc(text, func(m string) string {
-		found = true
-		key := inFile.FindStringSubmatch(m)[1]
-		switch line := s.Keys[key]; {
-		case line > 0:
-			return fmt.Sprintf("change %s in %s:%d", key, file, line)
-		case key != "":
-			return fmt.Sprintf("write %s = ... under %s", key, table)
-		}
-		return table
-	})
-	if !found {
-		text += " (" + table + ")"
+	if e, ok := err.(*gat.Error); ok && e.Key != "" { //nolint:errorlint // a wrapped error cannot be replaced
+		return e.WithKeyHint(place)
 	}
-	return &locatedError{err, text}
+	return fmt.Errorf("%w (%s)", err, place)
 }
 
-type locatedError struct {
-	error
-	text string
-}
+// scriptKeys are the keys that a job script can set for a site. Each has a flag of the same name.
+var scriptKeys = []string{"cores", "memory", "gpus", "walltime"}
 
-func (e *locatedError) Error() string { return e.text }
-func (e *locatedError) Unwrap() error { return e.error }
+// placeOf returns a hint that says where to change a key, or where the site is defined if the key
+// is empty. It returns "" if there is no such place.
+func (s *Site) placeOf(key string) string {
+	file, line := filepath.Base(s.File), s.Keys[key]
+	table := fmt.Sprintf("[site.%s], %s:%d", s.Name, file, s.Line)
+	switch {
+	case s.Scripted && line == 0 && slices.Contains(scriptKeys, key):
+		return "--" + key + " asks for less than the script does"
+	case s.File == "":
+		return ""
+	case line > 0:
+		return fmt.Sprintf("change %s in %s:%d", key, file, line)
+	case key != "":
+		return fmt.Sprintf("write %s = ... under %s", key, table)
+	}
+	return table
+}
 
 // DefaultPatience is the patience of a site that says nothing about it.
 const DefaultPatience = 10 * time.Minute

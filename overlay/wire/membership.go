@@ -90,10 +90,25 @@ func (m *MembershipRequests) Validate() error {
 	return checkMembershipEvents(m.Requests, MaxMembershipRequests)
 }
 
+// A MembershipRefusal is the reason why a request is refused. Zero means that it is not.
+type MembershipRefusal uint8
+
+// The refusals.
+const (
+	RefusedNotJoined    MembershipRefusal = iota + 1 // the worker has not joined
+	RefusedEnded                                     // the worker has left, or was declared dead
+	RefusedClosed                                    // the membership admits no more workers
+	RefusedOtherWorld                                // the worker and the members disagree on a closed world
+	RefusedTerminated                                // the membership has terminated
+	RefusedNoSuchMember                              // the request names an unknown member
+	RefusedFull                                      // the registry has reached its size limit
+	RefusedNotRequest                                // members cannot request this kind of event
+)
+
 // MembershipAnswer names the event that answers a request, or says why the request is refused.
 type MembershipAnswer struct {
-	Event   uint64 `cbor:"1,keyasint,omitempty"`
-	Refusal string `cbor:"2,keyasint,omitempty"`
+	Event   uint64            `cbor:"1,keyasint,omitempty"`
+	Refusal MembershipRefusal `cbor:"2,keyasint,omitempty"`
 }
 
 // MembershipEvents carries events, or the answers to a batch of requests, from the primary to a pilot.
@@ -115,11 +130,11 @@ func (m *MembershipEvents) Validate() error {
 		return invalidf("%d answers", len(m.Answers))
 	}
 	for _, a := range m.Answers {
-		if (a.Event == 0) == (a.Refusal == "") {
+		if (a.Event == 0) == (a.Refusal == 0) {
 			return invalidf("an answer needs either an event or a refusal")
 		}
-		if err := checkText("refusal", a.Refusal, MaxReason); err != nil {
-			return err
+		if a.Refusal > RefusedNotRequest {
+			return invalidf("refusal %d", a.Refusal)
 		}
 	}
 	return checkMembershipEvents(m.Events, MaxMembershipEvents)

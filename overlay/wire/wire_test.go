@@ -164,7 +164,7 @@ var samples = []wire.Message{
 	&wire.Serve{Hub: id(2), Term: 3, Answer: true, Serves: true},
 	&wire.MembershipRequests{Job: jobID, Life: 2, Have: 9, Batch: 3, Requests: []wire.MembershipEvent{
 		{Kind: wire.MemberJoined, Member: wire.Attempt{Rank: 7, Attempt: 2}, Data: "4000", Site: "das5", Host: "worker-7", Closed: true}}},
-	&wire.MembershipEvents{Job: jobID, Life: 2, After: 9, Batch: 3, Answers: []wire.MembershipAnswer{{Event: 10}, {Refusal: "closed"}}, Events: []wire.MembershipEvent{
+	&wire.MembershipEvents{Job: jobID, Life: 2, After: 9, Batch: 3, Answers: []wire.MembershipAnswer{{Event: 10}, {Refusal: wire.RefusedClosed}}, Events: []wire.MembershipEvent{
 		{Kind: wire.MemberSignal, Member: wire.Attempt{Rank: 7, Attempt: 2}, Name: "stop", To: []wire.Attempt{{Attempt: 1}}}}},
 	&wire.Beat{Incarnation: 4, Ask: 7, Answer: 6, Suspected: 4, Dead: true, Health: 2},
 	&wire.Inquiry{Seq: 9, Subjects: []wire.Subject{{ID: id(7), Incarnation: 3}}},

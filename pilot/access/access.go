@@ -50,7 +50,30 @@ type Request struct {
 	Port   uint16
 }
 
-// A Refusal is the reason that the other end has given for a no.
+// answer is the reply to a [Request]. The zero value grants the request.
+type answer struct {
+	Error string // the text of a refusal that has no code
+	Code  refusalCode
+}
+
+// A refusalCode identifies a refusal on which the caller acts. It is zero for all others.
+type refusalCode uint8
+
+const (
+	codeBusy refusalCode = iota + 1
+	codeNotStarted
+)
+
+// The errors of [Ask] that a caller can test for.
+var (
+	// ErrBusy is the launcher's answer when a job has reached its limit of connections.
+	ErrBusy = errors.New("too many connections to shared ports")
+
+	// ErrNotStarted is a pilot's answer for a worker whose files have not arrived yet.
+	ErrNotStarted = errors.New("the worker has not started yet")
+)
+
+// A Refusal is the error that the other end has returned for a request.
 type Refusal string
 
 func (r Refusal) Error() string { return string(r) }
@@ -60,15 +83,21 @@ const RequestTimeout = time.Minute
 
 // Ask sends a request and waits for the answer. After an error the connection is closed.
 func Ask(ctx context.Context, c net.Conn, r Request) error {
-	refusal, err := transport.Exchange[string](ctx, c, wire.StreamAccess, &r)
+	a, err := transport.Exchange[answer](ctx, c, wire.StreamAccess, &r)
 	if err != nil {
 		return err
 	}
-	if *refusal != "" {
-		c.Close()
-		return Refusal(wire.Text(*refusal))
+	if *a == (answer{}) {
+		return nil
 	}
-	return nil
+	c.Close()
+	switch a.Code {
+	case codeBusy:
+		return ErrBusy
+	case codeNotStarted:
+		return ErrNotStarted
+	}
+	return Refusal(wire.Text(a.Error))
 }
 
 // Read reads the request of a connection. After an error the connection is closed.
@@ -83,11 +112,16 @@ func Read(c net.Conn) (Request, error) {
 // Answer accepts a request if refusal is nil, and refuses it otherwise. It reports whether
 // an acceptance was sent.
 func Answer(c net.Conn, refusal error) bool {
-	text := ""
-	if refusal != nil {
-		text = wire.Text(refusal.Error())
+	var a answer
+	switch {
+	case errors.Is(refusal, ErrBusy):
+		a.Code = codeBusy
+	case errors.Is(refusal, ErrNotStarted):
+		a.Code = codeNotStarted
+	case refusal != nil:
+		a.Error = wire.Text(refusal.Error())
 	}
-	return transport.Reply(c, &text) && refusal == nil
+	return transport.Reply(c, &a) && refusal == nil
 }
 
 // Relay answers a request with the result of a dial, and joins the two connections.

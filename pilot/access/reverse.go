@@ -209,6 +209,3 @@ func (p *port) serve(open, life context.Context, held *heldPort, listening func(
 	}
 	<-open.Done()
 }
-
-// ErrBusy is home's answer when a job has all the connections that it may.
-const ErrBusy = Refusal("too many connections to shared ports")

@@ -84,9 +84,6 @@ func (x *Executor) mayAsk(ctx context.Context, from transport.Peer, r access.Req
 	return may
 }
 
-// errStaging says that a worker's files are not here yet.
-const errStaging = access.Refusal("the worker has not started yet")
-
 // attemptOf returns an attempt that has not ended. It may wait some time for that to have started.
 func (x *Executor) attemptOf(ctx context.Context, key wire.Key, started bool) (*attempt, error) {
 	var t *attempt
@@ -94,14 +91,14 @@ func (x *Executor) attemptOf(ctx context.Context, key wire.Key, started bool) (*
 		return nil, err
 	}
 	if t == nil {
-		return nil, errStaging
+		return nil, access.ErrNotStarted
 	}
 	if started {
 		select {
 		case <-t.started:
 		case <-t.alive.Done():
 		case <-time.After(access.RequestTimeout / 2):
-			return nil, errStaging
+			return nil, access.ErrNotStarted
 		}
 	}
 	if t.alive.Err() != nil {

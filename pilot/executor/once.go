@@ -123,7 +123,7 @@ func (o *once) reach(ctx context.Context, rank int) (net.Conn, error) {
 	retry := backoff.Policy{First: 10 * time.Millisecond, Max: time.Second}
 	for pause := retry.First; ; pause = retry.Next(pause) {
 		c, err := o.ask(ctx, rank, access.Meet)
-		if errors.Is(err, errStaging) {
+		if errors.Is(err, access.ErrNotStarted) {
 			heard = time.Now()
 		}
 		if err == nil || time.Since(heard) > access.RequestTimeout {

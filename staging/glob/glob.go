@@ -36,19 +36,35 @@ type Glob struct {
 // positions in it.
 type choice []string
 
+// A SyntaxError reports an invalid pattern.
+type SyntaxError struct {
+	Role    string // what the pattern is for, such as "output"; a caller may replace it
+	Pattern string
+	Err     error
+}
+
+func (e *SyntaxError) Error() string {
+	if len(e.Pattern) > wire.MaxPath {
+		return fmt.Sprintf("%s %.64q...: %v", e.Role, e.Pattern, e.Err)
+	}
+	return fmt.Sprintf("%s %q: %v", e.Role, e.Pattern, e.Err)
+}
+
+// Parse parses a pattern; see [Check] for the syntax. The error is a [SyntaxError].
 func Parse(pattern string) (*Glob, error) {
+	invalid := func(err error) error { return &SyntaxError{Role: "output", Pattern: pattern, Err: err} }
 	if len(pattern) > wire.MaxPath {
-		return nil, fmt.Errorf("output %.64q...: the pattern is longer than %d bytes", pattern, wire.MaxPath)
+		return nil, invalid(fmt.Errorf("the pattern is longer than %d bytes", wire.MaxPath))
 	}
 	g := &Glob{Pattern: pattern}
 	texts, ok := unbrace(pattern, maxGlobChoices)
 	if !ok {
-		return nil, fmt.Errorf("output %q: the braces stand for more than %d patterns", pattern, maxGlobChoices)
+		return nil, invalid(fmt.Errorf("the braces stand for more than %d patterns", maxGlobChoices))
 	}
 	for _, text := range texts {
 		c, err := parseChoice(text)
 		if err != nil {
-			return nil, fmt.Errorf("output %q: %w", pattern, err)
+			return nil, invalid(err)
 		}
 		g.choices = append(g.choices, c)
 	}

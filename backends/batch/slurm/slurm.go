@@ -246,7 +246,7 @@ var faults = []batch.Fault{
 	{Match: lazyregexp.New(`(?i)invalid generic resource|invalid gres|gpus`), About: batch.GPUs},
 	{Match: lazyregexp.New(`(?i)requested node configuration is not available|more processors requested`), About: batch.Size},
 	{Match: lazyregexp.New(`(?i)unrecognized option|invalid option|unknown option|requires an argument|invalid qos|invalid license|invalid reservation|requested reservation`), About: batch.NativeFlags},
-	{Match: lazyregexp.New(`(?i)script.*too (large|long|big)|other parameter too long`), Class: gat.Invalid, Hint: "name a directory that this host and the nodes share: the key shared of the site in the sites file"},
+	{Match: lazyregexp.New(`(?i)script.*too (large|long|big)|other parameter too long`), Class: gat.Invalid, Hint: "name a directory that this host and the nodes share", Key: "shared"},
 	{Match: lazyregexp.New(`(?i)invalid job array specification`), Class: gat.Invalid, Hint: `ask for fewer pilots, or write shape = "single" in the sites file`},
 	{Match: lazyregexp.New(`(?i)violates accounting/qos policy|MaxSubmit|submit limit`), Class: gat.Transient, Hint: "the user's limit of jobs is reached: ask for fewer pilots"},
 	{Match: lazyregexp.New(`(?i)invalid user id|access/permission denied|group not permitted`), Class: gat.Denied},

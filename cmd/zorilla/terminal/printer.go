@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/bytesize"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -221,7 +222,7 @@ func (p *printer) tell(e record.Event) string {
 		}
 	case record.Warned:
 		if d.Site != "" {
-			text := strings.TrimPrefix(d.Text, "site "+d.Site+": ")
+			text := gat.TrimSite(d.Site, d.Text)
 			short := p.brief(text)
 			p.remember(text)
 			return fmt.Sprintf("warning: site %s: %s", d.Site, short)
@@ -272,7 +273,7 @@ func (p *printer) tellSite(d record.SiteChanged, live bool) string {
 	var text string
 	switch d.State {
 	case record.SiteFailed, record.SiteUnclean, record.SiteDetached:
-		reason := strings.TrimPrefix(d.Error, "site "+d.Site+": ")
+		reason := gat.TrimSite(d.Site, d.Error)
 		text = fmt.Sprintf("site %s: %s%s", d.Site, d.State, format.Because(reason))
 		if p.remember(reason) {
 			text = fmt.Sprintf("site %s: %s, for the same reason", d.Site, d.State)

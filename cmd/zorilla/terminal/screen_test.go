@@ -123,8 +123,6 @@ func TestSayPlain(t *testing.T) {
 
 func TestPlain(t *testing.T) {
 	for in, want := range map[string]string{
-		"run: site a: site a: site a: log in: site b: refused": "run: site a: log in: site b: refused",
-		"site a":                     "site a",
 		"a\tb\n\tc\n":                "a  b\n    c",
 		"Zoë → 日本":                   "Zoë → 日本",
 		strings.Repeat("é", maxSaid): strings.Repeat("é", maxSaid),

@@ -26,30 +26,9 @@ func shown(r rune) rune {
 func Plain(s string) string {
 	lines := strings.Split(strings.TrimRight(s, "\n"), "\n")
 	for i, l := range lines {
-		lines[i] = shorten(siteOnce(strings.Map(shown, strings.ReplaceAll(l, "\t", "  "))))
+		lines[i] = shorten(strings.Map(shown, strings.ReplaceAll(l, "\t", "  ")))
 	}
 	return strings.Join(lines, "\n  ")
-}
-
-// siteOnce writes "site das: site das: " once: who hands an error on does not know whether
-// it names its site.
-func siteOnce(s string) string {
-	for from := 0; ; {
-		at := strings.Index(s[from:], "site ")
-		if at < 0 {
-			return s
-		}
-		from += at
-		end := strings.Index(s[from:], ": ")
-		if end < 0 {
-			return s
-		}
-		name := s[from : from+end+2]
-		for strings.HasPrefix(s[from+len(name):], name) {
-			s = s[:from] + s[from+len(name):]
-		}
-		from += len("site ")
-	}
 }
 
 // maxSaid is how many characters a line of ours has at most: a value that somebody gave may

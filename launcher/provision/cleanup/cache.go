@@ -70,7 +70,7 @@ func (c *caches) emptyOf(ctx context.Context, run *record.Dir) (err error) {
 			}
 		}
 		if c.removed[key] {
-			e = run.Ledger.Remove(m.Seq, "gc")
+			e = run.Ledger.Remove(m.Seq, record.RemovedByGC)
 		}
 		if e != nil {
 			err = errors.Join(err, fmt.Errorf("empty the cache of site %s: %w", m.Site, e))

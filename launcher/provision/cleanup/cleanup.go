@@ -175,7 +175,7 @@ func cleanRun(ctx context.Context, o Options, state *record.State, name string) 
 			}
 			if err != nil {
 				reasons[p] = format.OneLine(err)
-			} else if err := run.Ledger.Remove(m.Seq, "gc"); err != nil {
+			} else if err := run.Ledger.Remove(m.Seq, record.RemovedByGC); err != nil {
 				reasons[p] = format.OneLine(err)
 			} else {
 				report.Removed = append(report.Removed, m)

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cloud"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -48,7 +49,7 @@ func Clouds(ctx context.Context, o Options, list []*sites.Site) ([]string, error
 			asked[u] = true
 			wg.Go(func() {
 				if found[i], errs[i] = reap(ctx, o, site); errs[i] != nil {
-					errs[i] = fmt.Errorf("site %s: %w", site.Name, errs[i])
+					errs[i] = gat.AtSite(site.Name, errs[i])
 				}
 			})
 		}

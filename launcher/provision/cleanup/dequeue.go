@@ -61,7 +61,7 @@ func CancelQueued(ctx context.Context, site *gat.Site, polls *record.PollStore, 
 		if err != nil {
 			return err
 		}
-		return fmt.Errorf("site %s: %s still in the queue", site.Name(), jobNames(live))
+		return gat.SiteErrorf(site.Name(), "%s still in the queue", jobNames(live))
 	}
 }
 

@@ -118,7 +118,7 @@ func (s *rescue) removeParked(ctx context.Context, h *host.Host, made []record.M
 		_, err = h.Script(removing, gat.RemoveScript+script, nil, m.What.Path)
 		cancel()
 		if err != nil {
-			return fmt.Errorf("site %s: remove %s: %w", h.Name, m.What.Path, err)
+			return gat.SiteErrorf(h.Name, "remove %s: %w", m.What.Path, err)
 		}
 	}
 	return nil

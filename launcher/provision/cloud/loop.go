@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
@@ -70,12 +69,11 @@ func (s *Site) report(count int, err error) {
 		err = nil
 	}
 	if err != nil {
-		prefix := "site " + s.Spec.Name + ": "
-		text := strings.TrimPrefix(format.OneLine(err), prefix)
+		text := gat.TrimSite(s.Spec.Name, format.OneLine(err))
 		if count > 0 && text != s.reported {
 			s.warn("no more instances come: " + text)
 		}
-		s.reported, err = text, errors.New(prefix+text)
+		s.reported, err = text, gat.SiteErrorf(s.Spec.Name, "%s", text)
 	}
 	s.Hosts.Report(count, err)
 }

@@ -3,12 +3,12 @@ package host
 import (
 	"context"
 	"errors"
-	"fmt"
 	"path"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 )
@@ -35,7 +35,7 @@ func (h *Host) cleanBase(ctx context.Context, base string, session wire.SessionI
 	out, err := h.Script(ctx, CleanScript, nil, base, sessiondir.Name(session), binary,
 		strconv.Itoa(int(patience/(100*time.Millisecond))))
 	if err != nil {
-		return nil, fmt.Errorf("site %s: clean up: %w", h.Name, err)
+		return nil, gat.SiteErrorf(h.Name, "clean up: %w", err)
 	}
 	var left []string
 	for line := range strings.Lines(string(out)) {
@@ -44,7 +44,7 @@ func (h *Host) cleanBase(ctx context.Context, base string, session wire.SessionI
 		}
 	}
 	if !strings.Contains(string(out), "end\n") {
-		return left, fmt.Errorf("site %s: clean up: unexpected answer %q", h.Name, firstLine(out))
+		return left, gat.SiteErrorf(h.Name, "clean up: unexpected answer %q", firstLine(out))
 	}
 	return left, nil
 }
@@ -54,10 +54,10 @@ func (h *Host) cleanBase(ctx context.Context, base string, session wire.SessionI
 func (h *Host) find(ctx context.Context, session wire.SessionID) ([]string, error) {
 	out, err := h.Script(ctx, FindScript, nil, sessiondir.Name(session), h.Scratch)
 	if err != nil {
-		return nil, fmt.Errorf("site %s: look for what was made: %w", h.Name, err)
+		return nil, gat.SiteErrorf(h.Name, "look for what was made: %w", err)
 	}
 	if !strings.HasSuffix(string(out), "end\n") {
-		return nil, fmt.Errorf("site %s: look for what was made: unexpected answer %q", h.Name, firstLine(out))
+		return nil, gat.SiteErrorf(h.Name, "look for what was made: unexpected answer %q", firstLine(out))
 	}
 	var bases []string
 	for line := range strings.Lines(string(out)) {

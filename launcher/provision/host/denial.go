@@ -20,7 +20,7 @@ type DeniedError struct {
 	Denial *policy.Denial
 }
 
-func (e *DeniedError) Error() string { return fmt.Sprintf("site %s: %v", e.Site, e.Denial) }
+func (e *DeniedError) Error() string { return gat.AtSite(e.Site, e.Denial).Error() }
 
 // Unwrap returns the error with its class.
 func (e *DeniedError) Unwrap() error {

@@ -1,9 +1,9 @@
 package host
 
 import (
+	"cmp"
 	"context"
 	_ "embed"
-	"errors"
 	"fmt"
 	"io"
 	"path"
@@ -108,10 +108,7 @@ func (h *Host) Script(ctx context.Context, text string, stdin io.Reader, args ..
 	case said.Status > 128:
 		return said.Stdout, &gat.Error{Class: gat.Transient, Op: gat.OpRun, Err: fmt.Errorf("the shell there was killed by signal %d", said.Status-128)}
 	case said.Status != 0:
-		if text := strings.TrimSpace(string(said.Stderr)); text != "" {
-			return said.Stdout, errors.New(text)
-		}
-		return said.Stdout, fmt.Errorf("exit status %d", said.Status)
+		return said.Stdout, &scriptError{status: said.Status, stderr: strings.TrimSpace(string(said.Stderr))}
 	}
 	return said.Stdout, nil
 }
@@ -136,4 +133,14 @@ func (h *Host) Has(ctx context.Context, file string) bool {
 	defer cancel()
 	_, err := h.Script(ctx, `[ -e "$1" ]`, nil, file)
 	return err == nil
+}
+
+// scriptError reports that a script ended with a status other than 0.
+type scriptError struct {
+	status int
+	stderr string
+}
+
+func (e *scriptError) Error() string {
+	return cmp.Or(e.stderr, fmt.Sprintf("exit status %d", e.status))
 }

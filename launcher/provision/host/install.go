@@ -2,12 +2,12 @@ package host
 
 import (
 	"context"
-	"fmt"
 	"io"
 	"log/slog"
 	"path"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -113,7 +113,7 @@ func (in *Installer) Bring(ctx context.Context, h *Host, keep bool) error {
 	}
 	b, err := in.session.Pilots.Find(ctx, h.Platform)
 	if err != nil {
-		return fmt.Errorf("site %s: %w", h.Name, err)
+		return gat.AtSite(h.Name, err)
 	}
 	if keep && h.Platform != UsualPlatform {
 		// Whether this one is kept there has not been asked yet.

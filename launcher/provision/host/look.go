@@ -43,11 +43,11 @@ func (h *Host) Look(ctx context.Context, session wire.SessionID, lease time.Dura
 	defer cancel()
 	out, err := h.Script(ctx, ProbeScript, nil, args...)
 	if err != nil {
-		return fmt.Errorf("site %s: look at the host: %w", h.Name, err)
+		return gat.SiteErrorf(h.Name, "look at the host: %w", err)
 	}
 	f, err := ParseFacts(out)
 	if err != nil {
-		return fmt.Errorf("site %s: look at the host: %w", h.Name, err)
+		return gat.SiteErrorf(h.Name, "look at the host: %w", err)
 	}
 	if err := f.ScratchError(h.Name); err != nil {
 		return err

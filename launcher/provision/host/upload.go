@@ -3,7 +3,7 @@ package host
 import (
 	"bytes"
 	"context"
-	"fmt"
+	"errors"
 	"io"
 	"path"
 	"strconv"
@@ -43,22 +43,21 @@ func (h *Host) Put(ctx context.Context, session wire.SessionID, lease time.Durat
 		return uploadError(h.Name, err)
 	}
 	if strings.TrimSpace(string(out)) != "ok" {
-		return fmt.Errorf("site %s: upload the pilot: unexpected answer %q", h.Name, firstLine(out))
+		return gat.SiteErrorf(h.Name, "upload the pilot: unexpected answer %q", firstLine(out))
 	}
 	h.Binary = path.Join(dir, name)
 	return nil
 }
 
-// uploadError says why the binary did not arrive. The host's own words end in
-// what the system said.
+// exitDiskFull is the exit status of the upload script when the binary does not fit.
+const exitDiskFull = 28
+
+// uploadError returns the error of a failed upload, with a hint if the disk is full.
 func uploadError(site string, err error) error {
-	text := err.Error()
-	for _, full := range []string{"No space left", "quota exceeded", "bytes arrived"} {
-		if strings.Contains(text, full) {
-			return &gat.Error{Class: gat.Permanent, Op: "upload the pilot", Site: site, Err: err, Hint: ScratchHint}
-		}
+	if e, ok := errors.AsType[*scriptError](err); ok && e.status == exitDiskFull {
+		return &gat.Error{Class: gat.Permanent, Op: "upload the pilot", Site: site, Err: err, Hint: ScratchHint}
 	}
-	return fmt.Errorf("site %s: upload the pilot: %w", site, err)
+	return gat.SiteErrorf(site, "upload the pilot: %w", err)
 }
 
 // Equipped reports whether the session's directory and the pilot binary are
@@ -68,10 +67,10 @@ func (h *Host) Equipped(ctx context.Context, session wire.SessionID) (bool, erro
 	defer cancel()
 	out, err := h.Script(ctx, `[ -d "$1" ] && [ -x "$2" ] && echo there; echo end`, nil, h.SessionDir(session), h.Binary)
 	if err != nil {
-		return false, fmt.Errorf("site %s: look at the host: %w", h.Name, err)
+		return false, gat.SiteErrorf(h.Name, "look at the host: %w", err)
 	}
 	if !strings.HasSuffix(string(out), "end\n") {
-		return false, fmt.Errorf("site %s: look at the host: unexpected answer %q", h.Name, firstLine(out))
+		return false, gat.SiteErrorf(h.Name, "look at the host: unexpected answer %q", firstLine(out))
 	}
 	return strings.HasPrefix(string(out), "there"), nil
 }

@@ -2,7 +2,7 @@
 # Arguments: directory, file name, "gzip" or "raw", the binary's size in bytes, the
 # session's directory, which goes with the session whatever becomes of the upload, the
 # lease in seconds, a directory that the session's goes with (may be empty). guard comes
-# before it.
+# before it. The exit status is 28 if the disk is full.
 umask 077
 dir=$1 name=$2 mode=$3 size=$4 session=$5 lease=$6 beside=$7
 mkdir "${session%/*}" 2>/dev/null
@@ -17,10 +17,11 @@ esac
 new=$session/.new.$$
 trap 'rm -f "$new"' 0
 trap 'exit 143' HUP INT PIPE TERM
-fail() { # WHY STATUS
+fail() { # WHY STATUS [EXIT]
 	[ "$2" -le 128 ] || exit "$2" # what writes was killed
 	echo "cannot write to $dir: ${1##*: }" >&2
-	exit 1
+	case $1 in *"No space left"* | *"quota exceeded"*) exit 28 ;; esac
+	exit "${3:-1}"
 }
 if [ "$mode" = gzip ]; then
 	why=$(LC_ALL=C gzip -dc 2>&1 >"$new") || fail "$why" $?
@@ -29,7 +30,7 @@ else
 fi
 got=$(wc -c <"$new")
 if [ "$got" -ne "$size" ]; then
-	fail "only $got of $size bytes arrived" 1
+	fail "only $got of $size bytes arrived" 1 28
 fi
 chmod 700 "$new" && mv -f "$new" "$dir/$name" || exit 1
 echo ok

@@ -287,7 +287,7 @@ func (w *receiptWriter) when(op record.OperationCount) string {
 func (w *receiptWriter) checkText(r Receipt, s Site) string {
 	who, how := "the final clean-up", "looked for the run's directory and processes"
 	for _, t := range s.Things {
-		if t.How == "gc" {
+		if t.How == record.RemovedByGC {
 			who = "zorilla gc"
 		}
 		if t.Kind == record.KindJob {

@@ -120,7 +120,7 @@ func (c *call) submission(name, text string, list []getopt.Option) (*slurm.Submi
 	s.Begin, errs[1] = parseTime(values["begin"], c.now, true)
 	for _, d := range script.Directives {
 		if d.Effect == jobscript.Refused {
-			why, _, _ := strings.Cut(d.Meaning, ", or give --") // a flag of zorilla run
+			why := cmp.Or(d.Problem, d.Meaning) // sbatch has no flags of zorilla run
 			errs = append(errs, fmt.Errorf("%s: %s", d.Text, why))
 		}
 	}

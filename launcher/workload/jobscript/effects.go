@@ -62,10 +62,11 @@ func set[T any](r *reader, to *T, f form[T], value, what, flag string) bool {
 	v, ok := f.parse(value)
 	if !ok {
 		why := cmp.Or(unfilled(value), "want "+f.want)
+		d := r.note(Refused, why)
 		if flag != "" {
-			why += ", or give --" + flag
+			d.Problem = why
+			d.Meaning += ", or give --" + flag
 		}
-		r.refuse("%s", why)
 		return false
 	}
 	*to = v

@@ -52,6 +52,9 @@ type Directive struct {
 	// Warning is what the user is told at each run; mostly empty.
 	Warning string `json:"warning,omitempty"`
 
+	// Problem is set if Meaning suggests a flag of zorilla run. It is Meaning without that suggestion.
+	Problem string `json:"-"`
+
 	key  string // what it sets: a later directive with the same key replaces it
 	flag string // of zorilla run, that replaces it
 }

@@ -216,7 +216,7 @@ func TestFullPoolTellsOfDeaths(t *testing.T) {
 	w.kill(0)
 	w.run(time.Second)
 	p := w.pilots[1]
-	refused := slices.ContainsFunc(p.answers, func(a membership.Answer) bool { return a.Refusal == membership.Full })
+	refused := slices.ContainsFunc(p.answers, func(a membership.Answer) bool { return a.Refusal == wire.RefusedFull })
 	if last := p.events[len(p.events)-1]; !refused || last != "elected 1a" {
 		t.Errorf("signals refused: %v; the last event is %q", refused, last)
 	}

@@ -10,18 +10,6 @@ import (
 // pilot keeps all events until the job ends.
 const maxBytes = 8 << 20
 
-// The reasons for which a request is refused.
-const (
-	NotJoined    = "this worker has not joined the pool"
-	Ended        = "this worker has left the pool, or was declared dead"
-	Closed       = "the pool is closed"
-	OtherWorld   = "all members must ask for a closed world, or none"
-	Terminated   = "the pool has terminated"
-	NoSuchMember = "there is no such member"
-	Full         = "the pool has had as many signals, candidates and suspicions as it keeps"
-	notRequest   = "no member can ask for that event"
-)
-
 // registry decides which events happen. Events are numbered from 1; 0 is none.
 type registry struct {
 	size      int // ranks of the job
@@ -67,26 +55,26 @@ func (r *registry) add(e wire.MembershipEvent) uint64 {
 }
 
 // request handles a valid request of a worker on a node.
-func (r *registry) request(node wire.NodeID, q *wire.MembershipEvent) (event uint64, refusal string) {
+func (r *registry) request(node wire.NodeID, q *wire.MembershipEvent) (event uint64, refusal wire.MembershipRefusal) {
 	m := r.members[q.Member]
 	switch {
 	case r.terminated && (q.Kind == wire.MemberLeft || q.Kind == wire.MembershipTerminated):
-		return r.last(), ""
+		return r.last(), 0
 	case r.terminated:
-		return 0, Terminated
+		return 0, wire.RefusedTerminated
 	case m == nil && q.Kind == wire.MemberJoined:
 		return r.join(node, q)
 	case m == nil || m.node != node:
-		return 0, NotJoined
+		return 0, wire.RefusedNotJoined
 	case q.Kind == wire.MemberLeft || q.Kind == wire.MemberDied:
 		r.end([]wire.MembershipEvent{*q})
-		return m.ended, ""
+		return m.ended, 0
 	case m.ended != 0:
-		return 0, Ended
+		return 0, wire.RefusedEnded
 	}
 	switch q.Kind {
 	case wire.MemberJoined:
-		return m.joined, ""
+		return m.joined, 0
 	case wire.MemberElected:
 		return r.elect(m, q)
 	case wire.MemberSignal:
@@ -96,17 +84,17 @@ func (r *registry) request(node wire.NodeID, q *wire.MembershipEvent) (event uin
 	case wire.MembershipTerminated:
 		event = r.add(wire.MembershipEvent{Kind: q.Kind, Member: m.id, Data: q.Data})
 		r.terminated = true
-		return event, ""
+		return event, 0
 	}
-	return 0, notRequest
+	return 0, wire.RefusedNotRequest
 }
 
-func (r *registry) join(node wire.NodeID, q *wire.MembershipEvent) (event uint64, refusal string) {
+func (r *registry) join(node wire.NodeID, q *wire.MembershipEvent) (event uint64, refusal wire.MembershipRefusal) {
 	switch {
 	case r.closed:
-		return 0, Closed
+		return 0, wire.RefusedClosed
 	case len(r.members) > 0 && q.Closed != r.closedWorld:
-		return 0, OtherWorld
+		return 0, wire.RefusedOtherWorld
 	}
 	event = r.add(wire.MembershipEvent{Kind: q.Kind, Member: q.Member, Site: q.Site, Host: q.Host, Data: q.Data})
 	r.members[q.Member] = &member{id: q.Member, node: node, joined: event}
@@ -115,7 +103,7 @@ func (r *registry) join(node wire.NodeID, q *wire.MembershipEvent) (event uint64
 		r.closed = true
 		r.add(wire.MembershipEvent{Kind: wire.MembershipClosed})
 	}
-	return event, ""
+	return event, 0
 }
 
 // end takes members out that have left or died at one time. None of them succeeds another.
@@ -142,13 +130,13 @@ func (r *registry) spend(q *wire.MembershipEvent) bool {
 	return true
 }
 
-func (r *registry) elect(m *member, q *wire.MembershipEvent) (event uint64, refusal string) {
+func (r *registry) elect(m *member, q *wire.MembershipEvent) (event uint64, refusal wire.MembershipRefusal) {
 	e := r.elections[q.Name]
 	if m.candidacies[q.Name] {
-		return e.elected, ""
+		return e.elected, 0
 	}
 	if !r.spend(q) {
-		return 0, Full
+		return 0, wire.RefusedFull
 	}
 	if e == nil {
 		e = &election{name: q.Name}
@@ -161,7 +149,7 @@ func (r *registry) elect(m *member, q *wire.MembershipEvent) (event uint64, refu
 	if e.candidates = append(e.candidates, m); e.elected == 0 {
 		r.decide(e)
 	}
-	return e.elected, ""
+	return e.elected, 0
 }
 
 // decide gives an election to its oldest candidate, if possible to one that is not suspected.
@@ -176,30 +164,30 @@ func (r *registry) decide(e *election) {
 	e.elected = r.add(wire.MembershipEvent{Kind: wire.MemberElected, Member: m.id, Name: e.name})
 }
 
-func (r *registry) signal(q *wire.MembershipEvent) (event uint64, refusal string) {
+func (r *registry) signal(q *wire.MembershipEvent) (event uint64, refusal wire.MembershipRefusal) {
 	if slices.ContainsFunc(q.To, func(id wire.Attempt) bool { return r.members[id] == nil }) {
-		return 0, NoSuchMember
+		return 0, wire.RefusedNoSuchMember
 	}
 	if !r.spend(q) {
-		return 0, Full
+		return 0, wire.RefusedFull
 	}
-	return r.add(wire.MembershipEvent{Kind: q.Kind, Member: q.Member, Name: q.Name, Data: q.Data, To: q.To}), ""
+	return r.add(wire.MembershipEvent{Kind: q.Kind, Member: q.Member, Name: q.Name, Data: q.Data, To: q.To}), 0
 }
 
 // doubt handles one member's suspicion of another.
-func (r *registry) doubt(q *wire.MembershipEvent) (event uint64, refusal string) {
+func (r *registry) doubt(q *wire.MembershipEvent) (event uint64, refusal wire.MembershipRefusal) {
 	if len(q.To) != 1 || r.members[q.To[0]] == nil {
-		return 0, NoSuchMember
+		return 0, wire.RefusedNoSuchMember
 	}
 	m := r.members[q.To[0]]
 	if m.ended != 0 {
-		return m.ended, ""
+		return m.ended, 0
 	}
 	if m.suspected == 0 && !r.spend(q) {
-		return 0, Full
+		return 0, wire.RefusedFull
 	}
 	r.suspect(m)
-	return m.suspected, ""
+	return m.suspected, 0
 }
 
 func (r *registry) suspect(m *member) {

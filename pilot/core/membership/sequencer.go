@@ -115,7 +115,7 @@ func (s *Sequencer) Receive(from wire.NodeID, site string, m *wire.MembershipReq
 func (s *Sequencer) answer(f *follower, q wire.MembershipEvent) (a wire.MembershipAnswer) {
 	stranger := s.reg.members[q.Member] == nil
 	if stranger && !s.job.Runs(f.node, q.Member) {
-		return wire.MembershipAnswer{Refusal: Ended}
+		return wire.MembershipAnswer{Refusal: wire.RefusedEnded}
 	}
 	q.Site = f.site
 	a.Event, a.Refusal = s.reg.request(f.node, &q)

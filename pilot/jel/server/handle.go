@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/core/membership"
 )
 
 const (
@@ -75,7 +74,7 @@ func (w *Worker) route(c net.Conn, r *request) *response {
 			return refusal(statusBad, "after wants the number of an event")
 		}
 		if !w.joined.Load() {
-			return refusal(statusConflict, membership.NotJoined)
+			return refused(wire.RefusedNotJoined)
 		}
 		w.stream(c, after)
 		return nil
@@ -96,16 +95,14 @@ func (w *Worker) ask(kind wire.MembershipKind, body []byte) *response {
 	w.asked.Store(true)
 	a := w.server.call(w.ctx.Done(), w.key.Job, e)
 	switch {
-	case a.Refusal == membership.Terminated:
-		return refusal(statusGone, membership.Terminated)
-	case a.Refusal != "":
-		return refusal(statusConflict, "%s", a.Refusal)
+	case a.Refusal != 0:
+		return refused(a.Refusal)
 	case kind == wire.MemberJoined:
 		w.joined.Store(true)
 	}
 	entries, _ := w.server.read(w.history)
 	if a.Event > uint64(len(entries)) { // the pilot has dropped the job, and taken it up again
-		return refusal(statusConflict, membership.Ended)
+		return refused(wire.RefusedEnded)
 	}
 	return &response{statusOK, entries[a.Event-1].line}
 }
@@ -141,4 +138,25 @@ func (w *Worker) stream(c net.Conn, after int) {
 			return
 		}
 	}
+}
+
+// refusalTexts are the sentences that a worker gets for the primary's refusals.
+var refusalTexts = map[wire.MembershipRefusal]string{
+	wire.RefusedNotJoined:    "this worker has not joined the pool",
+	wire.RefusedEnded:        "this worker has left the pool, or was declared dead",
+	wire.RefusedClosed:       "the pool is closed",
+	wire.RefusedOtherWorld:   "all members must ask for a closed world, or none",
+	wire.RefusedTerminated:   "the pool has terminated",
+	wire.RefusedNoSuchMember: "there is no such member",
+	wire.RefusedFull:         "the pool has had as many signals, candidates and suspicions as it keeps",
+	wire.RefusedNotRequest:   "no member can ask for that event",
+}
+
+// refused returns the response to a request that the primary has refused.
+func refused(why wire.MembershipRefusal) *response {
+	status := statusConflict
+	if why == wire.RefusedTerminated {
+		status = statusGone
+	}
+	return refusal(status, "%s", refusalTexts[why])
 }

@@ -110,6 +110,6 @@ func (s *Server) call(ended <-chan struct{}, job wire.JobID, e wire.MembershipEv
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		delete(s.waiting, ticket)
-		return wire.MembershipAnswer{Refusal: membership.Ended}
+		return wire.MembershipAnswer{Refusal: wire.RefusedEnded}
 	}
 }
