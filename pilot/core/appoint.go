@@ -10,29 +10,33 @@ import (
 
 // appointer is a launcher's choice of the managers of one sweep.
 type appointer struct {
+	sweep    *job.Sweep
 	terms    func(site string) job.Terms
 	hubsOnly bool // tasks have files of their own, of which only hubs get a copy
-	sites    []job.Site
+	sites    []job.ManagedSite
 	managers map[string][]wire.NodeID // by site, in the order of succession
-	last     time.Duration            // when they got their shares
+	last     time.Duration            // when they got their partitions
 	next     time.Duration
 }
 
 // newAppointer returns nil for a job without managers.
-func newAppointer(now time.Duration, spec *job.Spec, beat time.Duration) *appointer {
-	if spec.Managers == nil || beat == 0 {
+func newAppointer(now time.Duration, spec *job.Spec, sweep *job.Sweep) *appointer {
+	if spec.Managers == nil || sweep == nil {
 		return nil
 	}
-	a := &appointer{terms: spec.Managers, hubsOnly: spec.Sweep.Inputs, managers: make(map[string][]wire.NodeID)}
-	a.postpone(now, beat)
+	a := &appointer{sweep: sweep, terms: spec.Managers, hubsOnly: spec.Sweep.Inputs, managers: make(map[string][]wire.NodeID)}
+	a.postpone(now)
 	return a
 }
 
-// postpone makes no shares for a while: the sweep may be a short one, or news may be on their way.
-func (a *appointer) postpone(now, beat time.Duration) { a.last, a.next = now+beat/2, now+beat/2 }
+// postpone delays the next partitions. The sweep may be short, or reports may be in transit.
+func (a *appointer) postpone(now time.Duration) {
+	a.next = now + a.sweep.Beat()/2
+	a.last = a.next
+}
 
 // choose brings the managers up to date. A site has its hub, and then pilots that work for the job.
-// Those stay as long as they live, so that no other node is left with an old share.
+// Those stay as long as they live, so that no other node is left with an old partition.
 func (a *appointer) choose(peers []wire.Peer, works, reached func(wire.NodeID) bool) {
 	hubs, pilots := make(map[string][]wire.NodeID), make(map[string][]wire.NodeID)
 	for _, p := range peers {
@@ -47,7 +51,7 @@ func (a *appointer) choose(peers []wire.Peer, works, reached func(wire.NodeID) b
 			continue
 		}
 		if t := a.terms(p.Site); t.Lease > 0 && (t.Later() || works(p.ID)) {
-			a.sites, a.managers[p.Site] = append(a.sites, job.Site{Name: p.Site}), nil
+			a.sites, a.managers[p.Site] = append(a.sites, job.ManagedSite{Name: p.Site}), nil
 		}
 	}
 	for i := range a.sites {
@@ -68,23 +72,23 @@ func (a *appointer) choose(peers []wire.Peer, works, reached func(wire.NodeID) b
 	}
 }
 
-// appoint sends the managers of a sweep their mandates and shares, when it is time.
+// appoint sends the managers of a sweep their mandates and partitions, when it is time.
 func (js *jobs) appoint(now time.Duration, p *primary) {
 	a := p.appointer
-	if a == nil || now < a.next && (now < a.last+p.Beat()/10 || !p.PartitionsStale()) {
+	if a == nil || now < a.next && (now < a.last+a.sweep.Beat()/10 || !a.sweep.PartitionsStale()) {
 		return
 	}
-	if p.Ended() != nil || p.Calling() || js.overlay.Away(now) {
-		a.postpone(now, p.Beat())
+	if p.Ended() != nil || a.sweep.Calling() || js.overlay.Away(now) {
+		a.postpone(now)
 		return
 	}
-	a.last, a.next = now, now+p.Beat()/2
-	a.choose(js.overlay.Peers(), p.Works, func(id wire.NodeID) bool { return js.overlay.Link(id) != nil })
-	for i, share := range p.Appointments(a.sites, js.overlay.Config.Near) {
+	a.last, a.next = now, now+a.sweep.Beat()/2
+	a.choose(js.overlay.Peers(), a.sweep.Works, func(id wire.NodeID) bool { return js.overlay.Link(id) != nil })
+	for i, appointment := range a.sweep.Appointments(a.sites, js.overlay.Config.Near) {
 		for place, id := range a.managers[a.sites[i].Name] {
-			one := share
+			one := appointment
 			m := &one.Mandate
-			m.Node, m.Place, m.Until = id, uint8(place+1), js.overlay.Date(now+share.Alone)
+			m.Node, m.Place, m.Until = id, uint8(place+1), js.overlay.Date(now+appointment.Alone)
 			js.overlay.Sign(m, &m.Author)
 			js.overlay.Send(id, &one)
 		}

@@ -36,8 +36,8 @@ func (h Hosts) Load() (workers int, busy map[string]bool) {
 func (h Hosts) Spare(now time.Duration, host string) {
 	for _, peer := range h.peers {
 		for _, p := range h.n.jobs.primaries {
-			if peer.Name == host {
-				p.Spare(now, peer.ID)
+			if peer.Name == host && p.Sweep() != nil {
+				p.Sweep().Spare(now, peer.ID)
 			}
 		}
 	}

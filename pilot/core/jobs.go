@@ -51,6 +51,9 @@ type primary struct {
 	membership *membership.Sequencer // nil until a worker uses it
 }
 
+// isManager reports whether this node manages the job in place of its launcher.
+func (p *primary) isManager() bool { return p.Sweep() != nil && p.Sweep().IsManager() }
+
 func (js *jobs) primary(id wire.JobID) *primary {
 	for _, p := range js.primaries {
 		if p.id == id {
@@ -127,12 +130,12 @@ func (js *jobs) receiveJob(now time.Duration, from wire.NodeID, site string, m w
 			js.absorbJob(now, p)
 		}
 	case *wire.TaskReport:
-		if p := js.openPrimary(from, m.Job, 0); p != nil {
-			keeps := ""
+		if p := js.openPrimary(from, m.Job, 0); p != nil && p.Sweep() != nil {
+			hubSite := ""
 			if js.overlay.RoleOf(from) == wire.RoleHub {
-				keeps = site
+				hubSite = site
 			}
-			p.TaskReport(now, from, keeps, m, js.jobEffects())
+			p.Sweep().Report(now, from, hubSite, m, js.jobEffects())
 			js.absorbJob(now, p)
 		}
 	case *wire.Ack:
@@ -211,7 +214,7 @@ func (js *jobs) openPrimary(from wire.NodeID, id wire.JobID, epoch uint32) *prim
 
 // receiveClosed handles the end of another node's job.
 func (js *jobs) receiveClosed(now time.Duration, from wire.NodeID, m *wire.Closed) {
-	if p := js.primary(m.Job); p != nil && p.Ended() == nil && !p.IsManager() {
+	if p := js.primary(m.Job); p != nil && p.Ended() == nil && !p.isManager() {
 		return // nobody else can know
 	}
 	if m.Mandate.ForSite() || from == js.overlay.Config.ID && js.primaryOf(m.Job) != from {
@@ -394,8 +397,8 @@ func (n *Node) Cancel(now time.Duration, id wire.JobID, outcome job.Outcome, gra
 // Collected answers a [Collect]: everything is home, or err says what could
 // not be had. Then the worker counts as lost.
 func (n *Node) Collected(now time.Duration, key wire.Key, err string) {
-	if p := n.jobs.primary(key.Job); p != nil {
-		p.Collected(now, key, clip(err), n.jobs.jobEffects())
+	if p := n.jobs.primary(key.Job); p != nil && p.Gang() != nil {
+		p.Gang().Collected(now, key, clip(err), n.jobs.jobEffects())
 		n.jobs.absorbJob(now, p)
 	}
 	n.settle(now)
@@ -404,8 +407,8 @@ func (n *Node) Collected(now time.Duration, key wire.Key, err string) {
 // Stay answers a [Collect] whose results the launcher could not store completely, and has asked
 // their holder to park. The worker does not run again.
 func (n *Node) Stay(now time.Duration, key wire.Key, why string) {
-	if p := n.jobs.primary(key.Job); p != nil {
-		p.Stay(now, key, wire.ErrorReason(why), n.jobs.jobEffects())
+	if p := n.jobs.primary(key.Job); p != nil && p.Gang() != nil {
+		p.Gang().Stay(now, key, wire.ErrorReason(why), n.jobs.jobEffects())
 		n.jobs.absorbJob(now, p)
 	}
 	n.settle(now)

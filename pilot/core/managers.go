@@ -82,7 +82,7 @@ func (js *jobs) receiveAppointment(now time.Duration, from wire.NodeID, a *wire.
 
 // resign stops managing a sweep. Its pilots go on, and follow the next leader that they hear.
 func (js *jobs) resign(id wire.JobID) {
-	js.primaries = slices.DeleteFunc(js.primaries, func(p *primary) bool { return p.id == id && p.IsManager() })
+	js.primaries = slices.DeleteFunc(js.primaries, func(p *primary) bool { return p.id == id && p.isManager() })
 	js.overlay.Board.Withdraw(id, js.overlay.Config.ID)
 }
 
@@ -194,9 +194,9 @@ func (js *jobs) postAtSite(now time.Duration, from wire.NodeID, ad *wire.Advert)
 
 // receiveRejoin takes over a node that has worked for another primary.
 func (js *jobs) receiveRejoin(now time.Duration, from wire.NodeID, site string, m *wire.Rejoin) {
-	if p := js.openPrimary(from, m.Job, 0); p != nil {
+	if p := js.openPrimary(from, m.Job, 0); p != nil && p.Sweep() != nil {
 		room := func() int { return int(js.limitClaim(from, site, p, &wire.Claim{Workers: m.Workers}).Workers) }
-		p.Rejoin(now, from, site, m, room, js.jobEffects())
+		p.Sweep().Rejoin(now, from, site, m, room, js.jobEffects())
 		js.absorbJob(now, p)
 	}
 }

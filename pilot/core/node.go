@@ -325,17 +325,21 @@ func (n *Node) Submit(now time.Duration, spec job.Spec) error {
 
 // lead makes this node the primary of a job.
 func (js *jobs) lead(now time.Duration, spec job.Spec) error {
-	p, err := job.NewPrimary(now, spec, js.overlay.Config.ID, js.overlay.Board.NextOrder())
+	p, err := job.NewPrimary(now, spec, job.View{
+		Self:  js.overlay.Config.ID,
+		Order: js.overlay.Board.NextOrder(),
+		Host:  js.hostOf,
+		Cores: func(pilot wire.NodeID) int { return js.coresOf(pilot, &spec.Needs) },
+		Place: js.slots.placeOf,
+	})
 	if err != nil {
 		return fmt.Errorf("submit job %s: %w", spec.ID.Short(), err)
 	}
-	p.Weigh(func(pilot wire.NodeID) int { return js.coresOf(pilot, &spec.Needs) })
-	p.Hosts(js.hostOf)
-	js.primaries = append(js.primaries, &primary{Primary: p, id: spec.ID, mandate: spec.Mandate, appointer: newAppointer(now, &spec, p.Beat())})
+	js.primaries = append(js.primaries, &primary{Primary: p, id: spec.ID, mandate: spec.Mandate, appointer: newAppointer(now, &spec, p.Sweep())})
 	return nil
 }
 
 // leads reports whether this node is the primary of a job in its own right, which extends its lease.
 func (js *jobs) leads() bool {
-	return slices.ContainsFunc(js.primaries, func(p *primary) bool { return !p.IsManager() })
+	return slices.ContainsFunc(js.primaries, func(p *primary) bool { return !p.isManager() })
 }

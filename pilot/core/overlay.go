@@ -26,7 +26,7 @@ func (n *Node) connect(now time.Duration, p wire.Peer, routed bool) {
 		j.Heard(now, p.ID)
 		j.PilotUp(now, p.ID, n.jobs.jobEffects())
 		if j.appointer != nil && p.Role == wire.RoleHub { // a manager may be at work there
-			j.appointer.postpone(now, j.Beat())
+			j.appointer.postpone(now)
 			j.Advertise(now, n.jobs.jobEffects())
 		}
 		n.jobs.absorbJob(now, j)

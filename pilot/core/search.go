@@ -16,14 +16,13 @@ func (js *jobs) advertise(now time.Duration, p *primary, ad *wire.Advert) {
 	if p.floodAt == 0 {
 		p.floodAt = now + ad.Lease/4
 	}
-	p.Locate(js.slots.placeOf)
 	hub := js.slots.freeHub()
 	ad.Mandate = p.mandate
-	if p.IsManager() {
+	if p.isManager() {
 		ad.Lease = advertBeats * ad.Beat
 	}
 	js.overlay.Sign(ad, &ad.Author)
-	if p.IsManager() {
+	if p.isManager() {
 		js.postAtSite(now, js.overlay.Config.ID, ad)
 		return
 	}
@@ -46,7 +45,8 @@ func (js *jobs) advertise(now time.Duration, p *primary, ad *wire.Advert) {
 		p.question = js.slots.tables.question
 		js.overlay.Send(hub.Peer.ID, &wire.Find{Seq: p.question, Needs: ad.Needs, Workers: ad.Open})
 	case len(step.To) > 0:
-		if p.Open(); !p.search.Open() {
+		p.Open()
+		if !p.search.Open() {
 			p.Invite(step.Spare)
 		}
 		for part := range slices.Chunk(step.To, wire.MaxAsks) {

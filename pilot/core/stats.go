@@ -29,7 +29,7 @@ func (n *Node) Stats(now time.Duration) Stats {
 	s := Stats{Leads: len(n.jobs.primaries), Leaving: !n.exit.reason.IsZero(), Stats: n.overlay.Stats()}
 	s.Jobs, _ = n.jobs.work()
 	for _, p := range n.jobs.primaries {
-		if p.IsManager() {
+		if p.isManager() {
 			s.Manages++
 			s.Pilots = max(s.Pilots, int(p.mandate.Pilots))
 		}

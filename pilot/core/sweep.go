@@ -27,8 +27,8 @@ func (n *Node) TasksEnded(now time.Duration, id wire.JobID, b wire.Bundle) {
 
 // Prepared answers an [InputRequest]: the file set can be fetched from here, or err says why there is none.
 func (n *Node) Prepared(now time.Duration, id wire.JobID, batch uint64, root, times wire.Digest, err string) {
-	if p := n.jobs.primary(id); p != nil {
-		p.Prepared(now, batch, root, times, clip(err), n.jobs.jobEffects())
+	if p := n.jobs.primary(id); p != nil && p.Sweep() != nil {
+		p.Sweep().Prepared(now, batch, root, times, clip(err), n.jobs.jobEffects())
 		n.jobs.absorbJob(now, p)
 	}
 	n.settle(now)
@@ -37,8 +37,8 @@ func (n *Node) Prepared(now time.Duration, id wire.JobID, batch uint64, root, ti
 // Gathered answers a [BundleCollect]: all that its tasks left is at home, or err says what could not be had.
 // Then they run again.
 func (n *Node) Gathered(now time.Duration, id wire.JobID, node wire.NodeID, bundle uint64, err string) {
-	if p := n.jobs.primary(id); p != nil {
-		p.Gathered(now, node, bundle, clip(err), n.jobs.jobEffects())
+	if p := n.jobs.primary(id); p != nil && p.Sweep() != nil {
+		p.Sweep().Gathered(now, node, bundle, clip(err), n.jobs.jobEffects())
 		n.jobs.absorbJob(now, p)
 	}
 	n.settle(now)
@@ -46,8 +46,8 @@ func (n *Node) Gathered(now time.Duration, id wire.JobID, node wire.NodeID, bund
 
 // Recorded answers a [TasksDone]: the results are on the launcher's disk.
 func (n *Node) Recorded(now time.Duration, e TasksDone) {
-	if p := n.jobs.primary(e.Job); p != nil {
-		p.Recorded(now, e.Peer.ID, e.Bundle.Seq, n.jobs.jobEffects())
+	if p := n.jobs.primary(e.Job); p != nil && p.Sweep() != nil {
+		p.Sweep().Recorded(now, e.Peer.ID, e.Bundle.Seq, n.jobs.jobEffects())
 		n.jobs.absorbJob(now, p)
 	}
 	n.settle(now)
@@ -55,8 +55,8 @@ func (n *Node) Recorded(now time.Duration, e TasksDone) {
 
 // Sweep says where the tasks of a sweep are of which this node is the primary.
 func (n *Node) Sweep(id wire.JobID) (sweep.Summary, bool) {
-	if p := n.jobs.primary(id); p != nil {
-		return p.Tasks()
+	if p := n.jobs.primary(id); p != nil && p.Sweep() != nil {
+		return p.Sweep().Summary(), true
 	}
 	return sweep.Summary{}, false
 }

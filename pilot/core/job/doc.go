@@ -1,23 +1,25 @@
-// Package job is one job as its primary sees it ([Primary]) and as a pilot
-// that works for it sees it ([Pilot]).
+// Package job contains the two state machines of a job: the [Primary], which manages it, and the
+// [Pilot], which runs some of its workers.
 //
-// A job wants workers with ranks 0 to Want-1. Each start of a rank is an
-// attempt; the one rule to know: only a rank's newest attempt counts. Whatever
-// is heard of an older one is answered with a Stop, so that a rank's outputs
-// come from one attempt only, however the network behaves.
+// A job has workers with the ranks 0 to Want-1. Each start of a rank is an attempt. Only the
+// newest attempt of a rank counts. The primary answers a report about an older attempt with a
+// Stop, so the outputs of a rank always come from one attempt.
 //
 //	            claim             report         collected
 //	(no attempt) ───> granted ─┬─> staging ─> running ─> exited ─> done
 //	      ^                    └──────┴──────────┴─────────┐
 //	      └──── replace, retry: a newer attempt <──────── lost
 //
-// An attempt that was told to stop, because its pilot has to leave, is lost whatever its
-// exit status: what it had changed comes home, and the next attempt starts with it.
+// The Primary itself only turns claims into attempts and tracks those. One of two policies decides
+// how many workers are wanted, what follows when an attempt ends, and when the job is over:
 //
-// Both machines are level-triggered: messages state facts that only grow
-// (claim numbers, attempts, worker states), they may be lost, doubled and
-// reordered, and are repeated until the other side shows that it knows.
+//   - In a [Gang], each worker runs the program once, and its outputs are the job's results.
+//   - In a [Sweep], the workers run tasks, and the job ends when the last task has ended.
 //
-// The package is pure. It is not the scheduler of slots, which is
-// [github.com/zorilla-grid/zorilla/overlay/flood], and it moves no bytes.
+// Both state machines are level-triggered. Messages carry values that only grow (claim numbers,
+// attempts, worker states). They may be lost, duplicated and reordered, and they are repeated
+// until the other side acknowledges them.
+//
+// The package is pure and transfers no files. Slots are found by
+// [github.com/zorilla-grid/zorilla/overlay/flood].
 package job

@@ -19,7 +19,13 @@ func node(i int) wire.NodeID { return wire.NodeID{7, byte(i >> 8), byte(i)} }
 // gather makes a gang's primary, which has said that it looks for workers.
 func gather(t *testing.T, s job.Spec) (*job.Primary, *job.Effects) {
 	t.Helper()
-	p, err := job.NewPrimary(0, s, self, 1)
+	return gatherWith(t, s, job.View{})
+}
+
+func gatherWith(t *testing.T, s job.Spec, view job.View) (*job.Primary, *job.Effects) {
+	t.Helper()
+	view.Self, view.Order = self, 1
+	p, err := job.NewPrimary(0, s, view)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -76,18 +82,17 @@ func TestGangWait(t *testing.T) {
 // TestIdleCores: what is held idle is counted in cores, as many as a worker
 // takes on the pilot that holds them.
 func TestIdleCores(t *testing.T) {
-	p, fx := gather(t, spec(8))
-	p.Weigh(func(n wire.NodeID) int {
+	p, fx := gatherWith(t, spec(8), job.View{Cores: func(n wire.NodeID) int {
 		if n == node(1) {
 			return 16
 		}
 		return 2
-	})
+	}})
 	claim(p, 0, 1, 2, fx)
 	claim(p, 10*time.Second, 2, 1, fx)
-	p.PilotDown(20*time.Second, node(1), wire.Reason{Code: wire.ReasonKilled}, fx)
+	p.PilotsDown(20*time.Second, []wire.NodeID{node(1)}, wire.Reason{Code: wire.ReasonKilled}, fx)
 	p.Release(25*time.Second, node(2), &wire.Release{Job: id, Epoch: 1, Seq: 1}, fx)
-	p.PilotDown(99*time.Second, node(2), wire.Reason{Code: wire.ReasonKilled}, fx)
+	p.PilotsDown(99*time.Second, []wire.NodeID{node(2)}, wire.Reason{Code: wire.ReasonKilled}, fx)
 	if got, want := p.Counts().Idle, (20*32+15*2)*time.Second; got != time.Duration(want) {
 		t.Errorf("cores were idle for %v in all, want %v", got, time.Duration(want))
 	}
@@ -96,10 +101,9 @@ func TestIdleCores(t *testing.T) {
 // TestSurplus: of the claims that were invited beyond its size a gang takes those
 // that are close together, whoever came first, and refuses the others.
 func TestSurplus(t *testing.T) {
-	p, fx := gather(t, spec(20))
-	p.Locate(func(h wire.NodeID, site string) flood.Place {
+	p, fx := gatherWith(t, spec(20), job.View{Place: func(h wire.NodeID, site string) flood.Place {
 		return flood.Place{Hub: h, Coordinate: &wire.Coordinate{Position: wire.Position{float32(h[1]) * 50}, Error: 0.1}}
-	})
+	}})
 	p.Invite(2)
 	claim(p, 0, 90, 1, fx) // from far away
 	claim(p, 0, 91, 1, fx)
@@ -206,8 +210,8 @@ func TestManyDeaths(t *testing.T) {
 func TestDeadCalls(t *testing.T) {
 	p, fx := gather(t, spec(2))
 	claim(p, 0, 1, 2, fx)
-	p.PilotDown(time.Second, node(1), wire.Reason{Code: wire.ReasonPilotSilent}, fx)
-	p.PilotDown(time.Second, node(1), wire.Reason{Code: wire.ReasonPilotSilent}, fx)
+	p.PilotsDown(time.Second, []wire.NodeID{node(1)}, wire.Reason{Code: wire.ReasonPilotSilent}, fx)
+	p.PilotsDown(time.Second, []wire.NodeID{node(1)}, wire.Reason{Code: wire.ReasonPilotSilent}, fx)
 	*fx = job.Effects{}
 	p.Ack(2*time.Second, node(1), &wire.Ack{Job: id, Of: wire.KindRenew, Before: 9}, fx)
 	p.Release(2*time.Second, node(1), &wire.Release{Job: id, Seq: 9, All: true}, fx)

@@ -39,11 +39,11 @@ func TestKept(t *testing.T) {
 			t.Errorf("%s: taken %v, the hub was told to forget it %v; want %v, %v", name, taken, stopped, tt.taken, !tt.taken)
 		}
 		// The pilot's end takes nothing with it that a hub has.
-		p.PilotDown(2*time.Second, pilot, wire.Reason{Code: wire.ReasonKilled}, fx)
+		p.PilotsDown(2*time.Second, []wire.NodeID{pilot}, wire.Reason{Code: wire.ReasonKilled}, fx)
 		if c := p.Counts(); (c.Live == 1) != tt.taken {
 			t.Errorf("%s: %+v when the pilot is gone", name, c)
 		}
-		p.PilotDown(3*time.Second, hub, wire.Reason{Code: wire.ReasonKilled}, fx)
+		p.PilotsDown(3*time.Second, []wire.NodeID{hub}, wire.Reason{Code: wire.ReasonKilled}, fx)
 		if c := p.Counts(); c.Live != 0 || c.Open != 1 {
 			t.Errorf("%s: %+v when the hub is gone, want the worker to start again", name, c)
 		}
@@ -67,8 +67,8 @@ func TestKeptTasks(t *testing.T) {
 		s := spec(1)
 		s.Sweep, s.Program.Table = &sweep.Spec{Tasks: 2}, "tasks"
 		p, fx := start(t, s)
-		p.PilotDown(time.Second, pilot, wire.Reason{Code: wire.ReasonKilled}, fx)
-		p.TaskReport(time.Hour, hub, tt.keeps, &wire.TaskReport{Job: id, Term: 1, Life: 1, Bundles: []wire.Bundle{
+		p.PilotsDown(time.Second, []wire.NodeID{pilot}, wire.Reason{Code: wire.ReasonKilled}, fx)
+		p.Sweep().Report(time.Hour, hub, tt.keeps, &wire.TaskReport{Job: id, Term: 1, Life: 1, Bundles: []wire.Bundle{
 			{Seq: 1, Of: tt.of, Root: wire.Digest{1}, Ended: []wire.TaskEnd{{Attempt: 1, Exit: wire.Exit{Reason: wire.ExitProgram}}}}}}, fx)
 		if taken := len(fx.BundleCollects) == 1 && fx.BundleCollects[0].Node == hub; taken != tt.taken {
 			t.Errorf("%s: taken %v, want %v", name, taken, tt.taken)

@@ -7,13 +7,10 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// The workers of a job that live at the same time all have the same network. The primary chooses it
-// when it grants slots while no worker lives.
-
-// otherSitePause is how long a pilot waits before it claims again, when replacements must come from another site.
+// otherSitePause is how long a pilot waits before it claims again, if replacements must come from another site.
 const otherSitePause = 3 * time.Second
 
-// RosterWatch asks a pilot's shell to keep the roster of a job, until the job is dropped.
+// RosterWatch asks a pilot's shell to maintain the roster of a job until the job is dropped.
 type RosterWatch struct {
 	Job     wire.JobID
 	Primary wire.NodeID
@@ -21,74 +18,67 @@ type RosterWatch struct {
 
 // Placement says where an attempt was granted, and how it reaches the other workers.
 type Placement struct {
-	Network wire.Network // host or job; empty: the workers do not know of each other
+	Network wire.Network // host or job; empty if the workers do not know of each other
 	Size    int          // workers of the job
-	Hub     wire.NodeID  // that relays to its pilot
-	Bound   bool         // replacements come from its site while a worker lives
+	Hub     wire.NodeID  // the hub that relays to its pilot
+	Bound   bool         // replacements come from the same site while any worker runs
 }
 
-func (p *Primary) placement(m *member) Placement {
-	return Placement{Network: p.network, Size: p.spec.Want, Hub: m.hub, Bound: p.onlySite != ""}
+// A networkChoice is the network of a job's workers. Workers that run at the same time have the same
+// network, so it is chosen only when slots are granted while no worker runs.
+type networkChoice struct {
+	kind     wire.Network
+	onlySite string // the site that replacements must come from; empty means any
 }
 
-// someLives reports whether a worker has slots and has not ended.
-func (p *Primary) someLives() bool {
-	return slices.ContainsFunc(p.ranks, func(r rank) bool { return r.state >= rankGranted && r.state < rankExited })
+func (n *networkChoice) placement(m *member, size int) Placement {
+	return Placement{Network: n.kind, Size: size, Hub: m.hub, Bound: n.onlySite != ""}
 }
 
-// unreachable returns how long a pilot is not to claim, because its workers would not reach the others; 0 when they would.
-func (p *Primary) unreachable(now time.Duration, m *member, fx *Effects) time.Duration {
-	switch {
-	case m.noNetwork != "" && p.room(now) > 0 && (p.spec.Program.Network == wire.NetworkJob || p.network == wire.NetworkJob && p.someLives()):
-		p.shunForNetwork(now, m, fx)
-		return p.spec.Lease
-	case p.onlySite != "" && p.onlySite != m.site && p.someLives():
-		return otherSitePause
-	}
-	return 0
+// needsJobNetwork reports whether a new worker must join a private network of the job.
+func (n *networkChoice) needsJobNetwork(spec *Spec, running func() bool) bool {
+	return spec.Program.Network == wire.NetworkJob || n.kind == wire.NetworkJob && running()
 }
 
-func (p *Primary) shunForNetwork(now time.Duration, m *member, fx *Effects) {
-	p.why = wire.Reason{Code: wire.ReasonNoNetwork, Detail: m.noNetwork}
-	p.shun(now, m, p.why, fx)
-}
+// excludes reports whether a worker at a site could not reach the running workers.
+func (n *networkChoice) excludes(site string) bool { return n.onlySite != "" && n.onlySite != site }
 
-// chooseNetwork decides by the claims that are about to be granted. It returns false when it has
-// shunned some of their pilots instead.
-func (p *Primary) chooseNetwork(now time.Duration, shares []allotment, fx *Effects) bool {
-	wanted := p.spec.Program.Network
-	if wanted == "" || p.someLives() {
-		return true
+// choose selects the network for the claims that are about to be granted. If they need a private
+// network that some of their pilots cannot provide, it changes nothing and returns those pilots.
+func (n *networkChoice) choose(wanted wire.Network, list []allotment, open int, started bool) (unable []*member) {
+	if wanted == "" {
+		return nil
 	}
 	var sites []string
-	var unable []*member
 	workers := 0
-	for _, s := range shares {
-		if s.workers == 0 {
+	for _, a := range list {
+		if a.workers == 0 {
 			continue
 		}
-		workers += s.workers
-		sites = append(sites, s.m.site)
-		if s.m.noNetwork != "" {
-			unable = append(unable, s.m)
+		workers += a.workers
+		sites = append(sites, a.pilot.site)
+		if a.pilot.noNetwork != "" {
+			unable = append(unable, a.pilot)
 		}
 	}
 	sites = slices.Compact(sites)
-	// After the start claims come one by one. The rest is expected from the same site if the
-	// job was there before, or could not be there otherwise.
-	together := len(sites) == 1 && (workers == len(p.open) || p.started && (sites[0] == p.onlySite || unable != nil))
+	// After the start, claims arrive one by one. The remaining ones are expected from the same site
+	// if the job was there before, or if it could not run there with a private network.
+	oneSite := len(sites) == 1 && (workers == open || started && (sites[0] == n.onlySite || unable != nil))
 	switch {
-	case together && wanted != wire.NetworkJob:
-		p.network, p.onlySite = wire.NetworkHost, sites[0]
+	case oneSite && wanted != wire.NetworkJob:
+		*n = networkChoice{kind: wire.NetworkHost, onlySite: sites[0]}
 	case wanted == wire.NetworkHost:
-		p.network, p.onlySite = wire.NetworkHost, ""
+		*n = networkChoice{kind: wire.NetworkHost}
 	case unable == nil:
-		p.network, p.onlySite = wire.NetworkJob, ""
+		*n = networkChoice{kind: wire.NetworkJob}
 	default:
-		for _, m := range unable {
-			p.shunForNetwork(now, m, fx)
-		}
-		return false
+		return unable
 	}
-	return true
+	return nil
+}
+
+func (p *Primary) shunForNetwork(now time.Duration, m *member, fx *Effects) {
+	p.lastFailure = wire.Reason{Code: wire.ReasonNoNetwork, Detail: m.noNetwork}
+	p.shun(now, m, p.lastFailure, fx)
 }

@@ -30,7 +30,7 @@ func TestNetworkChoice(t *testing.T) {
 	} {
 		s := spec(2)
 		s.Program.Network = c.wanted
-		p, err := job.NewPrimary(0, s, self, 1)
+		p, err := job.NewPrimary(0, s, job.View{Self: self, Order: 1})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -38,7 +38,7 @@ func TestNetworkChoice(t *testing.T) {
 		for step := range strings.FieldsSeq(c.steps) {
 			var fx job.Effects
 			if step[0] == '-' {
-				p.PilotDown(1, wire.NodeID{step[1], step[2]}, wire.Reason{Code: wire.ReasonKilled}, &fx)
+				p.PilotsDown(1, []wire.NodeID{{step[1], step[2]}}, wire.Reason{Code: wire.ReasonKilled}, &fx)
 				continue
 			}
 			p.Claim(1, wire.NodeID{step[0], step[1]}, step[:1], &wire.Claim{Job: id, Epoch: 1, Seq: 1, Workers: 1, NoNetwork: step[2:]}, &fx)

@@ -41,7 +41,7 @@ func TestOnce(t *testing.T) {
 	} {
 		s := spec(4)
 		s.Program.Once, s.Retries = new(wire.Once), c.retries
-		p, err := job.NewPrimary(0, s, self, 1)
+		p, err := job.NewPrimary(0, s, job.View{Self: self, Order: 1})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -53,7 +53,7 @@ func TestOnce(t *testing.T) {
 		}
 		collect := func() {
 			for _, c := range fx.Collects {
-				p.Collected(1, c.Key, "", &fx)
+				p.Gang().Collected(1, c.Key, "", &fx)
 			}
 		}
 		for i, step := range strings.Fields(c.steps) {
@@ -61,7 +61,7 @@ func TestOnce(t *testing.T) {
 			case step == "wait":
 				p.Tick(11*time.Second, &fx)
 			case step[0] == '-':
-				p.PilotDown(1, wire.NodeID{step[1], step[2]}, wire.Reason{Code: wire.ReasonKilled}, &fx)
+				p.PilotsDown(1, []wire.NodeID{{step[1], step[2]}}, wire.Reason{Code: wire.ReasonKilled}, &fx)
 			case step[1:] == ":run":
 				report(0, wire.WorkerRunning, nil)
 			case step[1] == ':':

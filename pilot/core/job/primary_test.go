@@ -20,7 +20,7 @@ func spec(want int) job.Spec {
 
 func start(t *testing.T, s job.Spec) (*job.Primary, *job.Effects) {
 	t.Helper()
-	p, err := job.NewPrimary(0, s, self, 1)
+	p, err := job.NewPrimary(0, s, job.View{Self: self, Order: 1})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -62,7 +62,7 @@ func TestVerdict(t *testing.T) {
 			p.Report(time.Second, pilot, &wire.Report{Job: id, Epoch: 1, Seq: uint64(rank + 1), Workers: []wire.Status{status(uint32(rank), 1, exit)}}, fx)
 		}
 		for _, c := range fx.Collects {
-			p.Collected(2*time.Second, c.Key, "", fx)
+			p.Gang().Collected(2*time.Second, c.Key, "", fx)
 		}
 		if end := p.Ended(); end == nil || end.Outcome != tt.outcome || end.Exit != tt.status {
 			t.Errorf("%s: %+v, want %v with exit status %d", name, end, tt.outcome, tt.status)
@@ -103,7 +103,7 @@ func TestCancelBound(t *testing.T) {
 // Stop and counts for nothing.
 func TestOldAttempt(t *testing.T) {
 	p, fx := start(t, spec(1))
-	p.PilotDown(time.Second, pilot, wire.Reason{Code: wire.ReasonKilled}, fx)
+	p.PilotsDown(time.Second, []wire.NodeID{pilot}, wire.Reason{Code: wire.ReasonKilled}, fx)
 	other := wire.NodeID{9}
 	p.Claim(2*time.Second, other, "site", &wire.Claim{Job: id, Seq: 1, Workers: 1}, fx)
 	*fx = job.Effects{}
@@ -166,7 +166,7 @@ func TestSpec(t *testing.T) {
 	} {
 		s := spec(2)
 		change(&s)
-		if _, err := job.NewPrimary(0, s, self, 1); err == nil {
+		if _, err := job.NewPrimary(0, s, job.View{Self: self, Order: 1}); err == nil {
 			t.Errorf("%s is taken", name)
 		}
 	}

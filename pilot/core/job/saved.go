@@ -6,96 +6,73 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// An attempt that was told to stop is never done, whatever its exit status: its pilot
-// had to leave. What it had changed by then comes home as one set, and the rank's next
-// attempt starts with it if that runs at the same site. What an attempt changed whose pilot died is never used.
-
 // maxMoves is how often a rank may lose its saved files by a move to another site
 // before the end of a pilot's wall time ends the rank too.
 const maxMoves = 3
 
-// saved takes the news that what an attempt had changed is here or, when err is not
-// empty, is lost. Either way the rank wants another attempt.
-func (p *Primary) saved(now time.Duration, i uint32, err string, fx *Effects) {
-	r := &p.ranks[i]
-	res := r.result
-	vain := p.vain(i, res, err == "")
-	if err == "" {
-		r.from = wire.From{Root: res.Root, Times: res.Times, Used: r.from.Used + now - r.began}
-	}
-	if res.Requeued {
-		r.from.Used = 0
-	}
-	if vain {
-		p.giveUpRank(now, i, fx)
-		return
-	}
-	exit := res.Exit
-	if err != "" {
-		exit.Why = wire.Reason{Code: wire.ReasonSaveLost, Detail: err}.Because(exit.Why)
-	}
-	p.lost(now, i, exit, false, fx)
+// savedFiles are the files that a rank's next attempt starts with. When a pilot has to leave, it stops
+// its workers, and the launcher collects the files that each has changed. Such an attempt is never done,
+// whatever its exit status. The files of an attempt whose pilot died are never used.
+type savedFiles struct {
+	from wire.From
+	site string // of the newest attempt
+
+	moves     int // attempts that began anew because the files were from another site
+	timeouts  int // attempts that used the whole wall time of a pilot
+	fruitless int // the latest consecutive timeouts that left nothing new for the next attempt
 }
 
-// vain reports whether another attempt would do what this one did. It had the whole wall
-// time of a pilot, as one before, and has changed nothing; or what it changed did not get
-// here, for the second time in a row.
-func (p *Primary) vain(i uint32, res *wire.Result, got bool) bool {
-	r := &p.ranks[i]
+// moveTo records the site of the rank's next attempt. Saved files are restored only at the site that
+// wrote them, because any of them could be run as a program. A job with checkpoints continues from
+// those, and so keeps its used wall time.
+func (s *savedFiles) moveTo(site string, checkpoints bool) {
+	switch {
+	case s.site == site:
+	case checkpoints:
+		s.from = wire.From{Used: s.from.Used}
+	case !s.from.Root.IsZero():
+		s.from = wire.From{}
+		s.moves++
+	}
+	s.site = site
+}
+
+// record notes the result of a stopped attempt that ran for some time. Collected says whether
+// its changed files have reached the launcher.
+func (s *savedFiles) record(res *wire.Result, ran time.Duration, collected bool) {
+	if collected {
+		s.from = wire.From{Root: res.Root, Times: res.Times, Used: s.from.Used + ran}
+	}
+	if res.Requeued {
+		s.from.Used = 0
+	}
+}
+
+// futile counts a stopped attempt, and reports whether another one would only repeat it. That is so
+// if the attempt used a whole wall time, was not the first to do so, and has changed nothing. It is also
+// so after two consecutive such attempts whose changes did not arrive. Call it before record.
+func (s *savedFiles) futile(res *wire.Result, collected bool) bool {
 	if !res.Whole {
 		return false
 	}
-	r.wholes++
-	if r.moves >= maxMoves {
+	s.timeouts++
+	if s.moves >= maxMoves {
 		return true
 	}
-	got = got && res.Missing == 0
-	idle := got && (res.Root == r.from.Root || res.Root.IsZero())
-	if got && !idle {
-		r.fruitless = 0
+	complete := collected && res.Missing == 0
+	unchanged := complete && (res.Root == s.from.Root || res.Root.IsZero())
+	if complete && !unchanged {
+		s.fruitless = 0
 		return false
 	}
-	r.fruitless++
-	return r.fruitless > 1 || idle && r.wholes > 1
+	s.fruitless++
+	return s.fruitless > 1 || unchanged && s.timeouts > 1
 }
 
-// giveUpRank ends a rank that would run for ever. The others go on.
-func (p *Primary) giveUpRank(now time.Duration, i uint32, fx *Effects) {
-	r := &p.ranks[i]
-	r.limit = wire.Reason{Code: wire.ReasonNoProgress, Number: int64(i), Total: int64(r.wholes)}
-	if r.moves >= maxMoves {
-		r.limit = wire.Reason{Code: wire.ReasonTooManyMoves, Number: int64(i), Total: int64(r.moves)}
+// whyFutile explains why rank i is not started again.
+func (s *savedFiles) whyFutile(i uint32) wire.Reason {
+	if s.moves >= maxMoves {
+		return wire.Reason{Code: wire.ReasonTooManyMoves, Number: int64(i), Total: int64(s.moves)}
 	}
-	p.leave(now, i, true, fx)
-	r.state = rankStopped
-	p.left--
-	p.update(fx, i, Stopped, r.limit)
-}
-
-// Runs reports whether a pilot has the newest attempt of a rank, or in a sweep of a task, and has
-// not ended it.
-func (p *Primary) Runs(node wire.NodeID, a wire.Attempt) bool {
-	if p.sweep != nil {
-		return p.sweep.Runs(node, a.Rank, a.Attempt)
-	}
-	if int(a.Rank) >= len(p.ranks) {
-		return false
-	}
-	r := &p.ranks[a.Rank]
-	return r.node == node && r.attempt == a.Attempt && r.state >= rankGranted && r.state <= rankRunning
-}
-
-// moveTo records the site of a rank's next attempt. Saved files are restored only
-// at the site that wrote them, because any of them could be run as a program.
-// A job with checkpoints continues from those, and so keeps its used wall time.
-func (p *Primary) moveTo(r *rank, site string) {
-	switch {
-	case r.site == site:
-	case len(p.spec.Program.Checkpoint) > 0:
-		r.from = wire.From{Used: r.from.Used}
-	case !r.from.Root.IsZero():
-		r.from = wire.From{}
-		r.moves++
-	}
-	r.site = site
+	return wire.Reason{Code: wire.ReasonNoProgress, Number: int64(i), Total: int64(s.timeouts)}
 }

@@ -9,206 +9,234 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
 
-// The workers of a sweep are like those of any job, but that none of them is ever done: one that has
-// ended is lost, and its rank starts again as long as there are tasks. Which tasks they run is the
-// matter of a [sweep.Dispatcher], and when the job ends is, too.
+// A Sweep is the policy of a job whose workers run tasks. No rank is ever done: a worker that ends is
+// lost, and its rank is started again while tasks remain. A [sweep.Dispatcher] assigns the tasks.
+type Sweep struct {
+	p     *Primary
+	tasks *sweep.Dispatcher
 
-// Hosts says how the primary finds out on which host a pilot is.
-func (p *Primary) Hosts(name func(pilot wire.NodeID) string) { p.host = name }
-
-func (p *Primary) hostOf(pilot wire.NodeID) string {
-	if p.host == nil {
-		return pilot.String()
-	}
-	return cmp.Or(p.host(pilot), pilot.String())
+	// starved is set when no more pilots will come. The job then ends once the results in transit have arrived.
+	starved bool
 }
 
-// sweeping does something with the tasks of a sweep, and what follows from it.
-func (p *Primary) sweeping(now time.Duration, fx *Effects, do func(d *sweep.Dispatcher, sx *sweep.Effects)) {
-	if p.sweep == nil || p.end != nil {
+func newSweep(now time.Duration, p *Primary) (*Sweep, error) {
+	tasks, err := sweep.New(p.spec.ID, *p.spec.Sweep, p.spec.Lease)
+	if err != nil {
+		return nil, err
+	}
+	s := &Sweep{p: p, tasks: tasks}
+	if s.IsManager() || p.epoch > 1 {
+		tasks.TakeOver(now)
+	}
+	return s, nil
+}
+
+// Summary returns the number of tasks in each state.
+func (s *Sweep) Summary() sweep.Summary { return s.tasks.Summary() }
+
+// Spare gives a pilot no more tasks.
+func (s *Sweep) Spare(now time.Duration, id wire.NodeID) {
+	s.tasks.Spare(id)
+	s.p.replan(now)
+}
+
+// Report handles a report about tasks. If a hub reports for pilots that had to leave, hubSite is
+// the hub's site. If a pilot reports for itself, hubSite is empty.
+func (s *Sweep) Report(now time.Duration, from wire.NodeID, hubSite string, rep *wire.TaskReport, fx *Effects) {
+	s.dispatch(now, fx, func(sx *sweep.Effects) {
+		managed := s.Beat() > 0
+		if managed && hubSite != "" {
+			s.tasks.Locate(from, hubSite)
+			s.tasks.AddHolder(from, true)
+		}
+		for i := range rep.Bundles {
+			b := &rep.Bundles[i]
+			if hubSite != "" && s.tasks.Site(b.Of) == hubSite {
+				s.tasks.AddHolder(from, managed)
+			} else {
+				b.Of = wire.NodeID{} // only the hub of a pilot's site may report its tasks
+			}
+		}
+		s.tasks.Report(now, from, rep, sx)
+	})
+	s.p.advance(now, fx)
+}
+
+// Prepared answers a [sweep.InputRequest].
+func (s *Sweep) Prepared(now time.Duration, batch uint64, root, times wire.Digest, err string, fx *Effects) {
+	s.dispatch(now, fx, func(sx *sweep.Effects) { s.tasks.Prepared(now, batch, root, times, err, sx) })
+	s.p.finish(now, fx)
+}
+
+// Gathered answers a [sweep.BundleCollect].
+func (s *Sweep) Gathered(now time.Duration, node wire.NodeID, bundle uint64, err string, fx *Effects) {
+	s.dispatch(now, fx, func(sx *sweep.Effects) { s.tasks.Gathered(now, node, bundle, err, sx) })
+	if s.p.stopping != nil && err == "" {
+		// Thousands of bundles may have accumulated while the launcher was away.
+		s.p.stopDeadline = max(s.p.stopDeadline, now+collectTimeout)
+	}
+	s.p.advance(now, fx)
+}
+
+// Recorded answers a [sweep.Done].
+func (s *Sweep) Recorded(now time.Duration, node wire.NodeID, bundle uint64, fx *Effects) {
+	s.dispatch(now, fx, func(*sweep.Effects) { s.tasks.Recorded(now, node, bundle) })
+	s.p.finish(now, fx)
+}
+
+// dispatch calls the dispatcher through do, unless the job has ended, and applies its effects.
+func (s *Sweep) dispatch(now time.Duration, fx *Effects, do func(*sweep.Effects)) {
+	p := s.p
+	if p.end != nil {
 		return
 	}
 	var sx sweep.Effects
-	do(p.sweep, &sx)
+	do(&sx)
 	for _, o := range sx.Orders {
 		fx.send(o.To, o.Msg)
 	}
 	fx.InputRequests = append(fx.InputRequests, sx.InputRequests...)
 	fx.BundleCollects = append(fx.BundleCollects, sx.BundleCollects...)
-	if !p.IsManager() { // the launcher alone counts results
+	if !s.IsManager() { // only the launcher records results
 		fx.TasksAgain = append(fx.TasksAgain, sx.Again...)
 		fx.TasksDone = append(fx.TasksDone, sx.Done...)
 	}
 	for _, b := range sx.Broken {
-		if m := p.pilots[b.Node]; m != nil {
+		if m := p.pilots.byID[b.Node]; m != nil {
 			p.shun(now, m, b.Reason, fx)
-			p.dismiss(now, m, b.Reason, fx)
+			s.dismiss(now, m, b.Reason, fx)
 		}
 	}
 }
 
-// offerWorkers tells how many workers a pilot has for tasks.
-func (p *Primary) offerWorkers(now time.Duration, m *member, fx *Effects) {
-	if p.sweep == nil || p.stopping != nil {
-		return
-	}
-	n := 0
-	for _, i := range m.live {
-		if p.ranks[i].state < rankExited {
-			n++
-		}
-	}
-	p.sweep.Locate(m.id, m.site)
-	p.sweeping(now, fx, func(d *sweep.Dispatcher, sx *sweep.Effects) { d.Slots(now, m.id, p.hostOf(m.id), n, sx) })
-}
-
-// dismiss ends the workers of a pilot, for which there are no tasks.
-func (p *Primary) dismiss(now time.Duration, m *member, why wire.Reason, fx *Effects) {
+// dismiss ends all workers of a pilot.
+func (s *Sweep) dismiss(now time.Duration, m *member, why wire.Reason, fx *Effects) {
 	for _, i := range slices.Clone(m.live) {
-		p.update(fx, i, Stopped, why)
-		p.leave(now, i, true, fx)
-		p.reopen(i)
+		s.p.restart(now, i, Stopped, why, fx)
 	}
 }
 
-// TaskReport takes what a pilot tells of its tasks, or the hub of a site of those of pilots that had to leave.
-// Keeps is that site; it is empty when a pilot reports.
-func (p *Primary) TaskReport(now time.Duration, from wire.NodeID, keeps string, rep *wire.TaskReport, fx *Effects) {
-	p.sweeping(now, fx, func(d *sweep.Dispatcher, sx *sweep.Effects) {
-		managers := p.spec.Beat > 0
-		if managers && keeps != "" {
-			d.Locate(from, keeps)
-			d.AddHolder(from, true)
-		}
-		for i := range rep.Bundles {
-			b := &rep.Bundles[i]
-			if keeps != "" && d.Site(b.Of) == keeps {
-				d.AddHolder(from, managers)
-			} else {
-				b.Of = wire.NodeID{} // nobody else's word counts for a pilot's tasks
-			}
-		}
-		d.Report(now, from, rep, sx)
-	})
-	p.changed(now)
-	p.finish(now, fx)
-}
-
-// Prepared answers a [sweep.InputRequest].
-func (p *Primary) Prepared(now time.Duration, batch uint64, root, times wire.Digest, err string, fx *Effects) {
-	p.sweeping(now, fx, func(d *sweep.Dispatcher, sx *sweep.Effects) { d.Prepared(now, batch, root, times, err, sx) })
-	p.finish(now, fx)
-}
-
-// Gathered answers a [sweep.BundleCollect].
-func (p *Primary) Gathered(now time.Duration, node wire.NodeID, bundle uint64, err string, fx *Effects) {
-	p.sweeping(now, fx, func(d *sweep.Dispatcher, sx *sweep.Effects) { d.Gathered(now, node, bundle, err, sx) })
-	if p.stopping != nil && err == "" { // after a night there are thousands
-		p.deadline = max(p.deadline, now+collectTime)
+// hostOf returns the name of a pilot's host.
+func (s *Sweep) hostOf(pilot wire.NodeID) string {
+	host := s.p.view.Host
+	if host == nil {
+		return pilot.String()
 	}
-	p.changed(now)
-	p.finish(now, fx)
+	return cmp.Or(host(pilot), pilot.String())
 }
 
-// Recorded answers a [sweep.Done].
-func (p *Primary) Recorded(now time.Duration, node wire.NodeID, bundle uint64, fx *Effects) {
-	p.sweeping(now, fx, func(d *sweep.Dispatcher, _ *sweep.Effects) { d.Recorded(now, node, bundle) })
-	p.finish(now, fx)
-}
+func (s *Sweep) wanted() int { return s.tasks.Wanted(len(s.p.ranks.open)) }
 
-// Tasks says how many tasks of a sweep are where; false means that the job is none.
-func (p *Primary) Tasks() (sweep.Summary, bool) {
-	if p.sweep == nil {
-		return sweep.Summary{}, false
+// acceptsClaims returns false during a roll call, so that running workers get their ranks first.
+func (s *Sweep) acceptsClaims() bool { return !s.tasks.Calling() }
+
+func (s *Sweep) remaining() int {
+	if !s.tasks.Stopped().IsZero() {
+		return 0
 	}
-	return p.sweep.Summary(), true
+	sum := s.tasks.Summary()
+	return min(s.p.spec.Want, sum.Waiting+sum.Given)
 }
 
-// tickSweep lets time pass for the tasks, and ends workers that have nothing to do any more.
-func (p *Primary) tickSweep(now time.Duration, fx *Effects) {
-	p.sweeping(now, fx, func(d *sweep.Dispatcher, sx *sweep.Effects) {
-		for _, m := range p.list {
-			// It answers each Renew. Time alone says nothing: this machine may have slept.
-			if silent := time.Duration(m.unheard)*RenewEvery(p.spec.Shortest) > 3*RenewEvery(p.spec.Lease); silent != m.silent {
-				m.silent = silent
-				d.Silent(m.id, silent)
-			}
-		}
-		d.Tick(now, sx)
-	})
-	if p.sweep == nil || p.stopping != nil || p.end != nil {
+func (s *Sweep) uses(node wire.NodeID) bool { return s.tasks.Busy(node) }
+
+func (s *Sweep) runs(node wire.NodeID, a wire.Attempt) bool {
+	return s.tasks.Runs(node, a.Rank, a.Attempt)
+}
+
+func (s *Sweep) exited(now time.Duration, m *member, i uint32, fx *Effects) {
+	p := s.p
+	if p.stopping != nil {
+		p.unassign(now, i, fx)
+		p.ranks.finish(i, rankStopped)
+		p.update(fx, i, Stopped, wire.Reason{})
 		return
 	}
-	for _, id := range p.sweep.Unused(now) {
-		if m := p.pilots[id]; m != nil {
-			p.dismiss(now, m, wire.Reason{Code: wire.ReasonNoMoreTasks}, fx)
+	res := p.ranks.all[i].result
+	p.checkStart(now, m, res, fx)
+	p.lose(now, i, res.Exit, fx)
+}
+
+func (s *Sweep) lost(_ time.Duration, i uint32, _ wire.Exit, _ *Effects) { s.p.ranks.reopen(i) }
+
+func (s *Sweep) workersChanged(now time.Duration, m *member, fx *Effects) {
+	if s.p.stopping != nil {
+		return
+	}
+	workers := s.p.ranks.occupying(m)
+	s.tasks.Locate(m.id, m.site)
+	s.dispatch(now, fx, func(sx *sweep.Effects) { s.tasks.Slots(now, m.id, s.hostOf(m.id), workers, sx) })
+}
+
+func (s *Sweep) pilotUp(now time.Duration, m *member) { s.tasks.Up(now, m.id) }
+func (s *Sweep) pilotLost(m *member)                  { s.tasks.Lost(m.id) }
+func (s *Sweep) stop(why wire.Reason)                 { s.tasks.Stop(why) }
+func (s *Sweep) next() (time.Duration, bool)          { return s.tasks.Next() }
+
+// tick also ends the workers for which no tasks are left.
+func (s *Sweep) tick(now time.Duration, fx *Effects) {
+	p := s.p
+	for _, m := range p.pilots.sorted {
+		// Silence is measured in unanswered renewals and not in time, because this machine may have slept.
+		silence := time.Duration(m.unanswered) * RenewEvery(p.spec.Shortest)
+		silent := silence > 3*RenewEvery(p.spec.Lease)
+		if silent != m.silent {
+			m.silent = silent
+			s.tasks.Silent(m.id, silent)
+		}
+	}
+	s.dispatch(now, fx, func(sx *sweep.Effects) { s.tasks.Tick(now, sx) })
+	if !p.active() {
+		return
+	}
+	for _, id := range s.tasks.Unused(now) {
+		if m := p.pilots.byID[id]; m != nil {
+			s.dismiss(now, m, wire.Reason{Code: wire.ReasonNoMoreTasks}, fx)
 		}
 	}
 }
 
-// busy reports whether the job has something at a pilot.
-func (p *Primary) busy(m *member) bool {
-	return len(m.live) > 0 || len(m.claims) > 0 || len(m.stops) > 0 || p.sweep != nil && p.sweep.Busy(m.id)
+// waitsForPilots returns true once a task has succeeded, because the program then works on some host.
+func (s *Sweep) waitsForPilots() bool { return s.IsManager() || s.tasks.Well() }
+
+// postponeFailure returns true while hubs may still deliver results: some are in transit, or the
+// launcher has only just woken up.
+func (s *Sweep) postponeFailure(now time.Duration) bool {
+	justWoke := s.p.wokeAt != 0 && now < s.p.wokeAt+3*s.Beat()
+	if s.Beat() == 0 || !s.tasks.Gathering() && !justWoke {
+		return false
+	}
+	s.starved = true
+	s.tasks.AwaitNoSites()
+	return true
 }
 
-// finishSweep ends a sweep when nothing is left to be done.
-func (p *Primary) finishSweep(now time.Duration, fx *Effects) {
+func (s *Sweep) finish(now time.Duration, fx *Effects) {
+	p := s.p
 	switch {
-	case p.IsManager():
-	case p.stopping == nil && !p.sweep.Stopped().IsZero():
-		p.halt(now, *p.sweepVerdict(), fx)
-	case p.sweep.Ended() && (p.stopping == nil || p.left == 0):
-		p.close(now, fx)
-	case p.starved && p.stopping == nil:
+	case s.IsManager(): // only the launcher ends the job
+	case p.stopping == nil && !s.tasks.Stopped().IsZero():
+		p.halt(now, s.verdict(), fx)
+	case s.tasks.Ended() && (p.stopping == nil || p.ranks.unfinished == 0):
+		p.close(now, s.verdict(), fx)
+	case s.starved && p.stopping == nil:
 		p.Cancel(now, Sites, false, fx)
 	}
 }
 
-// sweepVerdict is the outcome of a sweep whose tasks have all come to an end, or no more of which
-// are started.
-func (p *Primary) sweepVerdict() *End {
-	s := p.sweep.Summary()
-	status, limit := p.sweep.Status()
-	reason := wire.Reason{Code: wire.ReasonTasksFailed, Number: int64(s.Failed), Total: int64(s.Tasks)}.Because(p.sweep.Stopped())
+// verdict returns the outcome of a sweep that starts no more tasks.
+func (s *Sweep) verdict() End {
+	sum := s.tasks.Summary()
+	status, limit := s.tasks.Status()
+	reason := wire.Reason{Code: wire.ReasonTasksFailed, Number: int64(sum.Failed), Total: int64(sum.Tasks)}.Because(s.tasks.Stopped())
 	switch {
-	case s.Failed == 0:
-		return &End{Outcome: OK}
+	case sum.Failed == 0:
+		return End{Outcome: OK}
 	case limit:
-		reason.Time = p.spec.Program.Walltime
-		return &End{Outcome: Limit, Exit: ExitLimit, Reason: reason}
-	case status == 0: // none by its program
-		return &End{Outcome: Sites, Exit: ExitSites, Reason: reason}
+		reason.Time = s.p.spec.Program.Walltime
+		return End{Outcome: Limit, Exit: ExitLimit, Reason: reason}
+	case status == 0: // no task failed because of its program
+		return End{Outcome: Sites, Exit: ExitSites, Reason: reason}
 	}
-	return &End{Outcome: App, Exit: status, Reason: reason}
-}
-
-// Tasks takes a primary's message about the tasks of a sweep.
-func (c *Pilot) Tasks(now time.Duration, m *wire.Tasks, fx *Effects) {
-	c.queueing(fx, func(sx *sweep.Effects) { c.queue.Tasks(now, m, sx) })
-}
-
-// queueing does something with the tasks of a sweep, if the job is one.
-func (c *Pilot) queueing(fx *Effects, do func(sx *sweep.Effects)) {
-	if c.queue == nil {
-		return
-	}
-	var sx sweep.Effects
-	do(&sx)
-	for _, r := range sx.Reports {
-		fx.send(c.primary, r)
-	}
-	fx.TaskBatches = append(fx.TaskBatches, sx.TaskBatches...)
-	fx.BundleAcks = append(fx.BundleAcks, sx.BundleAcks...)
-}
-
-// TasksEnded takes the executor's next bundle.
-func (c *Pilot) TasksEnded(now time.Duration, b wire.Bundle, fx *Effects) {
-	c.queueing(fx, func(sx *sweep.Effects) { c.queue.Ended(now, b, sx) })
-}
-
-// Recall takes back the tasks that have not begun, for the pilot leaves. It reports whether that was all
-// that the workers had to do.
-func (c *Pilot) Recall(fx *Effects) bool {
-	c.queueing(fx, func(sx *sweep.Effects) { c.queue.Drain(sx) })
-	return c.queue != nil && c.queue.Idle()
+	return End{Outcome: App, Exit: status, Reason: reason}
 }

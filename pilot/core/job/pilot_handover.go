@@ -118,36 +118,3 @@ func (c *Pilot) HoldTasks(now time.Duration, pilot wire.NodeID, m *wire.Handover
 	c.queueing(fx, func(sx *sweep.Effects) { seq = c.queue.Hold(now, pilot, *m.Bundle, sx) })
 	return seq, nil
 }
-
-// HeldByHub takes the report of a hub of a site: it has what attempts left whose pilots had to leave,
-// and stands in their place from now on.
-func (p *Primary) HeldByHub(now time.Duration, hub wire.NodeID, site string, rep *wire.Report, fx *Effects) {
-	m := p.member(now, hub)
-	if m == nil {
-		return
-	}
-	m.site, m.hub = site, hub
-	for i := range rep.Workers {
-		if s := &rep.Workers[i]; !s.Of.IsZero() {
-			p.move(now, m, s, fx)
-		}
-	}
-	p.Report(now, hub, rep, fx)
-}
-
-// move gives a rank's attempt from its pilot to a hub of the pilot's site. Attempts that do not
-// count any more stay where they are, and the hub is told so as any pilot is.
-func (p *Primary) move(now time.Duration, m *member, s *wire.Status, fx *Effects) {
-	if int(s.Attempt.Rank) >= len(p.ranks) {
-		return
-	}
-	r, old := &p.ranks[s.Attempt.Rank], p.pilots[s.Of]
-	if r.attempt != s.Attempt.Attempt || r.node != s.Of || r.state < rankGranted || r.state > rankExited || old == nil || old.site != m.site {
-		return
-	}
-	old.live = slices.DeleteFunc(old.live, func(i uint32) bool { return i == s.Attempt.Rank })
-	m.live = insert(m.live, s.Attempt.Rank)
-	m.renewAt = now
-	r.node, r.claim, r.confirmed = m.id, 0, true // it has no claim there
-	p.update(fx, s.Attempt.Rank, HeldByHub, wire.Reason{})
-}

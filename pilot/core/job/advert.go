@@ -1,0 +1,76 @@
+package job
+
+import (
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/backoff"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// advertGap is the shortest time between two adverts that announce a change.
+const advertGap = 250 * time.Millisecond
+
+// advertBackoff paces the adverts of a job that still needs workers.
+var advertBackoff = backoff.Policy{First: 2 * time.Second, Max: repeatBackoff.Max}
+
+// An advertiser schedules the adverts of a job.
+type advertiser struct {
+	seq     uint64
+	open    int // workers wanted in the latest advert
+	sentAt  time.Duration
+	due     time.Duration
+	repeats int // adverts since the number of wanted workers last grew
+}
+
+// replan brings the next advert forward if the job wants more workers than it has advertised, or none at all.
+func (p *Primary) replan(now time.Duration) {
+	a := &p.advert
+	wanted := p.Wanted(now)
+	if wanted > a.open || (wanted == 0) != (a.open == 0) {
+		a.repeats = 0
+		a.due = min(a.due, max(now, a.sentAt+advertGap, p.gathering.woundedUntil))
+	}
+}
+
+// Advertise sends a new advert as soon as possible. It is for a job whose last advert has not
+// reached enough free slots.
+func (p *Primary) Advertise(now time.Duration, fx *Effects) {
+	p.advert.due = min(p.advert.due, max(now, p.gathering.woundedUntil))
+	p.advertiseIfDue(now, fx)
+}
+
+// advertiseIfDue renews the advert. That happens often while workers are wanted, because a message
+// may be lost. Otherwise it happens just often enough that nodes do not forget the job.
+func (p *Primary) advertiseIfDue(now time.Duration, fx *Effects) {
+	a := &p.advert
+	if now < a.due || p.end != nil {
+		return
+	}
+	wanted := p.Wanted(now)
+	every := p.spec.Lease / 3
+	if p.spec.Beat > 0 {
+		every = p.spec.Beat
+	}
+	if wanted > 0 {
+		every = min(every, advertBackoff.Delay(a.repeats))
+		a.repeats++
+	}
+	a.seq++
+	a.open = wanted
+	a.sentAt = now
+	a.due = now + every
+	if wanted == 0 && now < p.gathering.pausedUntil {
+		a.due = min(a.due, p.gathering.pausedUntil)
+	}
+	fx.Adverts = append(fx.Adverts, &wire.Advert{
+		Job:     p.spec.ID,
+		Epoch:   p.epoch,
+		Seq:     a.seq,
+		Primary: p.view.Self,
+		Order:   p.view.Order,
+		Open:    uint32(wanted),
+		Needs:   p.spec.Needs,
+		Lease:   p.spec.Lease,
+		Beat:    p.spec.Beat,
+	})
+}

@@ -1,0 +1,263 @@
+package job
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// A Gang is the policy of a job whose workers each run the program once. A rank is done when its
+// outputs have been collected, and the job ends when every rank has a final state. Lost workers are
+// handled as [Spec].OnFailure says.
+type Gang struct {
+	p       *Primary
+	history []history // by rank
+	once    *once     // nil unless only worker 0 runs the program
+}
+
+// history is what a gang remembers of a rank across attempts.
+type history struct {
+	retries int         // attempts in which the program failed
+	losses  int         // lost attempts that count towards [MaxFails]
+	saving  bool        // the attempt was stopped, and its changed files are being collected
+	missing wire.Reason // why its outputs are missing or incomplete
+	limit   wire.Reason // why a limit keeps it from starting again
+}
+
+func newGang(p *Primary) *Gang {
+	g := &Gang{p: p, history: make([]history, p.spec.Want)}
+	if p.spec.Program.Once != nil {
+		g.once = &once{gang: g, p: p}
+	}
+	return g
+}
+
+func (g *Gang) wanted() int                { return len(g.p.ranks.open) }
+func (g *Gang) acceptsClaims() bool        { return true }
+func (g *Gang) remaining() int             { return g.p.ranks.count(rankOpen, rankRunning) }
+func (g *Gang) uses(node wire.NodeID) bool { return g.p.Granted(node) }
+
+func (g *Gang) runs(node wire.NodeID, a wire.Attempt) bool {
+	r := g.p.ranks.current(node, a)
+	return r != nil && r.state <= rankRunning
+}
+
+// A gang has no state at its pilots besides the attempts, which the Primary tracks.
+func (g *Gang) workersChanged(time.Duration, *member, *Effects) {}
+func (g *Gang) pilotUp(time.Duration, *member)                  {}
+func (g *Gang) pilotLost(*member)                               {}
+func (g *Gang) stop(wire.Reason)                                {}
+func (g *Gang) waitsForPilots() bool                            { return false }
+func (g *Gang) postponeFailure(time.Duration) bool              { return false }
+
+func (g *Gang) tick(now time.Duration, fx *Effects) {
+	if at, ok := g.next(); ok && now >= at {
+		g.once.haltAt = 0
+		g.p.halt(now, g.p.sitesFailed(), fx)
+	}
+}
+
+func (g *Gang) next() (time.Duration, bool) {
+	if g.once == nil || g.once.haltAt == 0 {
+		return 0, false
+	}
+	return g.once.haltAt, true
+}
+
+func (g *Gang) exited(now time.Duration, m *member, i uint32, fx *Effects) {
+	if g.once != nil && g.once.exited(now, i, fx) {
+		return
+	}
+	p, h := g.p, &g.history[i]
+	r := &p.ranks.all[i]
+	res := r.result
+	reason := res.Exit.Reason
+	h.saving = p.stopping == nil && reason == wire.ExitDrained && !res.Root.IsZero() && p.spec.OnFailure == Replace
+	switch {
+	case h.saving || reason == wire.ExitLimit || p.stopping != nil:
+		g.collect(i, h.saving, fx)
+	case reason == wire.ExitProgram && (res.Exit.OK() || h.retries >= p.spec.Retries):
+		g.collect(i, false, fx)
+	case reason == wire.ExitProgram:
+		h.retries++
+		p.restart(now, i, Failed, wire.Reason{}, fx)
+	default:
+		p.checkStart(now, m, res, fx)
+		if reason == wire.ExitDrained && r.saved.futile(res, true) {
+			g.giveUp(now, i, fx)
+			return
+		}
+		if reason != wire.ExitDrained && reason != wire.ExitLease && res.Unfit == 0 {
+			h.losses++
+		}
+		p.lose(now, i, res.Exit, fx)
+	}
+}
+
+// collect asks the shell to fetch the outputs of rank i.
+func (g *Gang) collect(i uint32, save bool, fx *Effects) {
+	r := &g.p.ranks.all[i]
+	r.state = rankExited
+	key := g.p.update(fx, i, Exited, wire.Reason{}).Key
+	fx.Collects = append(fx.Collects, Collect{Key: key, Node: r.node, Result: *r.result, Save: save})
+}
+
+// collecting returns the rank of an attempt whose outputs are being collected, or nil.
+func (g *Gang) collecting(key wire.Key) *rank {
+	r := g.p.ranks.get(key.Rank)
+	if r == nil || r.attempt != key.Attempt || r.state != rankExited {
+		return nil
+	}
+	return r
+}
+
+// Collected answers a [Collect]. If err is not empty, the outputs could not be fetched and the attempt is lost.
+func (g *Gang) Collected(now time.Duration, key wire.Key, err string, fx *Effects) {
+	r := g.collecting(key)
+	if r == nil {
+		return
+	}
+	p, h := g.p, &g.history[key.Rank]
+	switch {
+	case h.saving && p.stopping == nil:
+		h.saving = false
+		g.saved(now, key.Rank, err, fx)
+	case err != "" && p.stopping == nil:
+		r.result = nil
+		h.losses++
+		p.lose(now, key.Rank, wire.Exit{Reason: wire.ExitLost, Why: wire.Reason{Code: wire.ReasonCollectFailed, Detail: err}}, fx)
+	default:
+		g.settle(now, key.Rank, err == "", wire.ErrorReason(err), fx)
+	}
+	p.advance(now, fx)
+}
+
+// Stay answers a [Collect] whose results the launcher could not store completely. The shell has
+// already asked the holder to park them, see [wire.Stay]. The program does not run again.
+func (g *Gang) Stay(now time.Duration, key wire.Key, why wire.Reason, fx *Effects) {
+	if g.collecting(key) == nil {
+		return
+	}
+	g.history[key.Rank].missing = why
+	g.settle(now, key.Rank, true, why, fx)
+	g.p.advance(now, fx)
+}
+
+// settle gives rank i its final state after its outputs were collected. The rank is done only if its
+// program ended by itself and its result counts.
+func (g *Gang) settle(now time.Duration, i uint32, counts bool, reason wire.Reason, fx *Effects) {
+	p := g.p
+	exit := p.ranks.all[i].result.Exit
+	p.unassign(now, i, fx)
+	if exit.Reason == wire.ExitLimit {
+		g.history[i].limit = wire.Reason{Code: wire.ReasonWorkerOverTime, Number: int64(i), Time: p.spec.Program.Walltime}
+	}
+	if counts && exit.Reason == wire.ExitProgram {
+		p.ranks.finish(i, rankDone)
+		p.update(fx, i, Done, reason)
+		return
+	}
+	p.ranks.finish(i, rankStopped)
+	p.update(fx, i, Stopped, reason)
+}
+
+// saved continues a stopped attempt's rank after its changed files have arrived or, if err is not empty, were lost.
+func (g *Gang) saved(now time.Duration, i uint32, err string, fx *Effects) {
+	r := &g.p.ranks.all[i]
+	futile := r.saved.futile(r.result, err == "")
+	r.saved.record(r.result, now-r.began, err == "")
+	if futile {
+		g.giveUp(now, i, fx)
+		return
+	}
+	exit := r.result.Exit
+	if err != "" {
+		exit.Why = wire.Reason{Code: wire.ReasonSaveLost, Detail: err}.Because(exit.Why)
+	}
+	g.p.lose(now, i, exit, fx)
+}
+
+// giveUp ends a rank that would be restarted for ever. The other ranks continue.
+func (g *Gang) giveUp(now time.Duration, i uint32, fx *Effects) {
+	p := g.p
+	why := p.ranks.all[i].saved.whyFutile(i)
+	g.history[i].limit = why
+	p.unassign(now, i, fx)
+	p.ranks.finish(i, rankStopped)
+	p.update(fx, i, Stopped, why)
+}
+
+func (g *Gang) lost(now time.Duration, i uint32, exit wire.Exit, fx *Effects) {
+	p, h := g.p, &g.history[i]
+	onFailure := p.spec.OnFailure
+	switch {
+	case g.once != nil:
+		g.once.lost(now, i, exit, fx)
+	case p.ranks.all[i].result.Unfit != 0: // nothing has run
+		p.ranks.reopen(i)
+	case onFailure == Ignore:
+		p.ranks.finish(i, rankIgnored)
+	case exit.Reason == wire.ExitStagingFailed && h.losses >= MaxFails && onFailure != Cancel && p.ranks.has(rankRunning, rankDone):
+		// An input has changed during the run. That ends only the workers that do not have it yet.
+		h.missing = whyEnded(exit)
+		p.ranks.finish(i, rankStopped)
+	case onFailure == Cancel || h.losses >= MaxFails:
+		p.ranks.finish(i, rankStopped)
+		p.halt(now, p.sitesFailed(), fx)
+	default:
+		p.ranks.reopen(i)
+	}
+}
+
+func (g *Gang) finish(now time.Duration, fx *Effects) {
+	if g.p.ranks.unfinished == 0 {
+		g.p.close(now, g.verdict(), fx)
+	}
+}
+
+// verdict returns the outcome of a job whose ranks all have a final state. The exit status is that of
+// the failed workers if they agree, and 1 otherwise.
+func (g *Gang) verdict() End {
+	var status, failures, done int
+	var missing, limit wire.Reason
+	for i, r := range g.p.ranks.all {
+		h := &g.history[i]
+		limit = cmp.Or(limit, h.limit)
+		if r.state != rankDone {
+			if missing.IsZero() && !h.missing.IsZero() {
+				missing = wire.Reason{Code: wire.ReasonWorkerLost, Number: int64(i)}.Because(h.missing)
+			}
+			continue
+		}
+		done++
+		if missing.IsZero() && !h.missing.IsZero() {
+			missing = wire.Reason{Code: wire.ReasonOutputIncomplete, Number: int64(i)}.Because(h.missing)
+		}
+		exit := r.result.Exit
+		if exit.OK() {
+			continue
+		}
+		s := int(exit.Code)
+		if exit.Signal != 0 {
+			s = 128 + int(exit.Signal)
+		}
+		if failures > 0 && s != status {
+			s = 1
+		}
+		status = s
+		failures++
+	}
+	switch {
+	case !limit.IsZero():
+		return End{Outcome: Limit, Exit: ExitLimit, Reason: limit}
+	case done == 0, g.once != nil && done < len(g.history):
+		return g.p.sitesFailed()
+	case failures > 0:
+		why := wire.Reason{Code: wire.ReasonWorkersFailed, Number: int64(failures), Total: int64(done)}
+		return End{Outcome: App, Exit: status, Reason: why}
+	case !missing.IsZero():
+		return End{Outcome: Sites, Exit: ExitSites, Reason: missing}
+	}
+	return End{Outcome: OK}
+}

@@ -1,0 +1,206 @@
+package job
+
+import (
+	"slices"
+	"sort"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/backoff"
+	"github.com/zorilla-grid/zorilla/overlay/flood"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// Intervals and limits of a gathering.
+const (
+	holdDelay  = 400 * time.Millisecond // invited claims get no Hold if the job starts within this time
+	settleTime = 100 * time.Millisecond // to wait for spare claims, so that the job can choose
+	maxPlaces  = 1024                   // bounds the work of choosing among claims
+)
+
+// woundBackoff is how long a job that has lost slots to an older one waits before it looks for others.
+var woundBackoff = backoff.Policy{First: time.Second, Max: 16 * time.Second}
+
+// A gathering counts the claims that are held until there are enough for the job to start.
+// Once the job has started, each claim is granted at once.
+type gathering struct {
+	started bool
+
+	workers   int           // in held claims
+	cores     int           // of those workers
+	changedAt time.Duration // when workers last changed
+	idle      time.Duration // core time for which slots have been held
+
+	since       time.Duration // when the first held claim arrived; 0 if there is none
+	holdAt      time.Duration // when waiting claims get a Hold; 0 if all have one
+	settleAt    time.Duration // when the job stops waiting for spare claims; 0 if it does not wait
+	pausedUntil time.Duration // no claims are wanted before this time
+
+	invited bool // see [Primary.Invite]
+	spare   int  // invited claims beyond those that are needed
+
+	wounds       int           // claims given up to older jobs during this gathering
+	woundedUntil time.Duration // no advert is sent before this time
+}
+
+// hold adds a pilot's claim.
+func (g *gathering) hold(now time.Duration, m *member, h heldClaim) {
+	m.claims = append(m.claims, h)
+	g.count(now, h.workers, h.cores)
+	if g.since == 0 {
+		g.since = max(now, 1)
+	}
+}
+
+// drop removes a pilot's claims with numbers from first to last, and reports whether there was one.
+func (g *gathering) drop(now time.Duration, m *member, first, last uint64) bool {
+	before := len(m.claims)
+	m.claims = slices.DeleteFunc(m.claims, func(h heldClaim) bool {
+		if h.seq < first || h.seq > last {
+			return false
+		}
+		g.count(now, -h.workers, -h.cores)
+		return true
+	})
+	return len(m.claims) < before
+}
+
+// dropAll removes all claims of a pilot.
+func (g *gathering) dropAll(now time.Duration, m *member) { g.drop(now, m, 0, m.claim) }
+
+// count changes the held workers and cores by the given amounts.
+func (g *gathering) count(now time.Duration, workers, cores int) {
+	g.idle += time.Duration(g.cores) * (now - g.changedAt)
+	g.workers += workers
+	g.cores += cores
+	g.changedAt = now
+}
+
+// reset stops the timers, after all held claims were granted or refused.
+func (g *gathering) reset() {
+	g.since = 0
+	g.holdAt = 0
+	g.settleAt = 0
+	g.wounds = 0
+}
+
+// complete reports whether the held claims can be granted. A job that needs all its workers waits
+// briefly for the spare claims that it has invited.
+func (g *gathering) complete(now time.Duration, spec *Spec, open int) bool {
+	switch {
+	case g.started:
+		return true
+	case g.workers < spec.Min:
+		g.settleAt = 0
+		return false
+	case spec.Min < spec.Want || g.workers >= open+g.spare:
+		return true
+	case g.settleAt == 0:
+		g.settleAt = now + settleTime
+	}
+	return now >= g.settleAt
+}
+
+// wound delays the next advert after an older job has taken slots. Without the delay the job would
+// claim other slots at once, and lose those too.
+func (g *gathering) wound(now time.Duration) {
+	if !g.started {
+		g.woundedUntil = now + woundBackoff.Delay(g.wounds)
+		g.wounds++
+	}
+}
+
+// Invite records that only as many pilots were asked as the job needs, plus spare workers.
+// Their claims should arrive in a moment, so the job delays its Holds and chooses among the claims.
+func (p *Primary) Invite(spare int) {
+	p.gathering.invited = true
+	p.gathering.spare = max(0, spare)
+}
+
+// Open records that claims may come from any pilot at any time. It undoes [Primary.Invite].
+func (p *Primary) Open() {
+	p.gathering.invited = false
+	p.gathering.spare = 0
+}
+
+// disperse refuses the held claims and pauses, so that other jobs can use the slots.
+func (p *Primary) disperse(now time.Duration, fx *Effects) {
+	g := &p.gathering
+	fx.Dispersed = &Dispersed{
+		Held:    g.workers,
+		Missing: p.spec.Min - g.workers,
+		Waited:  now - g.since,
+		Pause:   min(max(p.spec.GangWait/4, 2*time.Second), time.Minute),
+	}
+	for _, m := range p.pilots.sorted {
+		p.refuseHeld(now, m, 0, fx)
+	}
+	g.reset()
+	g.pausedUntil = now + fx.Dispersed.Pause
+	p.replan(now)
+}
+
+// An allotment is the number of workers that a held claim will get.
+type allotment struct {
+	pilot   *member
+	seq     uint64
+	workers int
+}
+
+// allot divides the open ranks among the held claims, in the order of sites and pilots, so that
+// neighbouring ranks are at the same site. Of surplus claims it takes those that are near each other.
+func (p *Primary) allot() []allotment {
+	var list []allotment
+	for _, m := range p.pilots.sorted {
+		for _, h := range m.claims {
+			list = append(list, allotment{m, h.seq, h.workers})
+		}
+	}
+	sort.SliceStable(list, func(i, j int) bool { return list[i].pilot.site < list[j].pilot.site })
+
+	open := len(p.ranks.open)
+	surplus := make(map[wire.NodeID]int) // workers to leave out, by hub
+	if p.gathering.workers > open {
+		places := p.pilots.places(p.view, (*member).claimed)
+		if len(places) > 0 && len(places) <= maxPlaces {
+			for i, n := range flood.Trim(places, open) {
+				surplus[places[i].Hub] = n
+			}
+		}
+	}
+	for i := range list {
+		a := &list[i]
+		left := min(surplus[a.pilot.hub], a.workers)
+		surplus[a.pilot.hub] -= left
+		a.workers = min(a.workers-left, open)
+		open -= a.workers
+	}
+	return list
+}
+
+// Places returns the job's claims and attempts by hub.
+func (p *Primary) Places() []flood.Place {
+	return p.pilots.places(p.view, func(m *member) int { return m.claimed() + len(m.live) })
+}
+
+// places adds up the workers of the pilots by hub. It returns nil if the view has no positions.
+func (s *pilotSet) places(view View, workers func(*member) int) []flood.Place {
+	if view.Place == nil {
+		return nil
+	}
+	index := make(map[wire.NodeID]int)
+	var list []flood.Place
+	for _, m := range s.sorted {
+		n := workers(m)
+		if n == 0 {
+			continue
+		}
+		i, ok := index[m.hub]
+		if !ok {
+			i = len(list)
+			index[m.hub] = i
+			list = append(list, view.Place(m.hub, m.site))
+		}
+		list[i].Workers += n
+	}
+	return list
+}

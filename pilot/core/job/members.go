@@ -1,0 +1,206 @@
+package job
+
+import (
+	"slices"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// A member is a pilot as one job's primary knows it.
+type member struct {
+	id        wire.NodeID
+	site      string
+	hub       wire.NodeID // the hub that relays to it; zero if unknown
+	noNetwork string      // as in [wire.Claim]
+
+	claim   uint64         // the highest claim number seen
+	claims  []heldClaim    // not granted yet
+	live    []uint32       // its ranks, ascending
+	stops   []stop         // not acknowledged yet, sorted by attempt
+	adopted []wire.Attempt // the ranks that it got when it rejoined a sweep
+
+	early      *wire.Claim // see [Primary.Postpone]
+	earlyUntil time.Duration
+
+	involved     bool // it must be notified of the job's end
+	failedStarts int  // consecutive
+	shunned      bool // it gets no more workers
+	silent       bool // it has stopped answering renewals
+	gone         bool // no Stop must be sent to it
+
+	heardAt    time.Duration
+	grantedAt  time.Duration // its oldest unconfirmed grant, or its latest report
+	repeatAt   time.Duration // when unanswered messages are repeated
+	backoff    time.Duration
+	renewAt    time.Duration
+	renewals   uint64
+	unanswered int // renewals since its last message
+}
+
+// A heldClaim is a claim for which the pilot reserves slots until the primary answers.
+type heldClaim struct {
+	seq      uint64
+	workers  int
+	cores    int  // of all its workers together
+	holdSent bool // the pilot knows that it has to wait
+}
+
+// A stop is a [wire.Stop] that is repeated until the pilot has obeyed it.
+type stop struct {
+	wire.Attempt
+	keep, now bool
+	reason    wire.Reason
+}
+
+// claimed returns the number of workers in the pilot's held claims.
+func (m *member) claimed() int {
+	n := 0
+	for _, h := range m.claims {
+		n += h.workers
+	}
+	return n
+}
+
+// remove takes a rank from the pilot.
+func (m *member) remove(rank uint32) {
+	m.live = slices.DeleteFunc(m.live, func(i uint32) bool { return i == rank })
+}
+
+// expectAnswer restarts the timer after which messages to the pilot are repeated.
+func (m *member) expectAnswer(now time.Duration) {
+	m.backoff = repeatBackoff.First
+	m.repeatAt = now + m.backoff
+}
+
+// A pilotSet holds the pilots of a job.
+type pilotSet struct {
+	byID       map[wire.NodeID]*member
+	sorted     []*member              // by ID, so that effects have a deterministic order
+	unfitSites map[string]wire.Reason // sites that get no workers, with the reason
+}
+
+// add returns the pilot with an ID, and adds it if it is new. It returns nil if the set is full.
+func (s *pilotSet) add(now time.Duration, id wire.NodeID) *member {
+	if m := s.byID[id]; m != nil {
+		return m
+	}
+	if len(s.byID) >= MaxPilots {
+		return nil
+	}
+	m := &member{id: id, heardAt: now, backoff: repeatBackoff.First}
+	s.byID[id] = m
+	i, _ := slices.BinarySearchFunc(s.sorted, id, func(m *member, id wire.NodeID) int { return m.id.Compare(id) })
+	s.sorted = slices.Insert(s.sorted, i, m)
+	return m
+}
+
+func (s *pilotSet) remove(m *member) {
+	delete(s.byID, m.id)
+	s.sorted = slices.DeleteFunc(s.sorted, func(x *member) bool { return x == m })
+}
+
+// allShunned reports whether the set has pilots, and all that have ever claimed are shunned.
+func (s *pilotSet) allShunned() bool {
+	usable := func(m *member) bool { return !m.shunned && m.claim > 0 }
+	return len(s.sorted) > 0 && !slices.ContainsFunc(s.sorted, usable)
+}
+
+// Heard records that a message has arrived from a node.
+func (p *Primary) Heard(now time.Duration, from wire.NodeID) {
+	if m := p.pilots.byID[from]; m != nil {
+		m.heardAt = now
+		m.unanswered = 0
+	}
+}
+
+// PilotUp records that a pilot can be reached again, and repeats its unanswered messages at once.
+func (p *Primary) PilotUp(now time.Duration, id wire.NodeID, fx *Effects) {
+	m := p.pilots.byID[id]
+	if m == nil {
+		return
+	}
+	m.backoff = repeatBackoff.First
+	m.renewAt = now
+	m.repeatAt = now
+	p.sendDue(now, m, fx)
+	if p.end == nil {
+		p.policy.pilotUp(now, m)
+	}
+}
+
+// PilotsDown records that pilots have died, which loses their attempts. One advert asks for all replacements.
+func (p *Primary) PilotsDown(now time.Duration, ids []wire.NodeID, reason wire.Reason, fx *Effects) {
+	known := false
+	for _, id := range ids {
+		m := p.pilots.byID[id]
+		if m == nil {
+			continue
+		}
+		known = true
+		p.gathering.dropAll(now, m)
+		m.stops = nil
+		m.gone = true
+		p.loseWhere(now, m, reason, fx, func(*rank) bool { return true })
+		if p.end == nil {
+			p.policy.pilotLost(m)
+		}
+		m.gone = false
+		m.involved = false
+		if !m.shunned {
+			p.pilots.remove(m)
+		}
+	}
+	if known {
+		p.advance(now, fx)
+	}
+}
+
+// Ack handles the acknowledgement of a Renew or a Closed.
+func (p *Primary) Ack(now time.Duration, from wire.NodeID, a *wire.Ack, fx *Effects) {
+	m := p.pilots.byID[from]
+	switch {
+	case m == nil:
+	case a.Of == wire.KindClosed && p.end != nil:
+		m.involved = false
+	case a.Of == wire.KindRenew && p.end == nil && a.Before > 1:
+		p.forgotten(now, m, a.Before-1, wire.Reason{Code: wire.ReasonClaimForgotten}, fx)
+		p.advance(now, fx)
+	}
+}
+
+// shun refuses a pilot's held claims, and all later ones.
+func (p *Primary) shun(now time.Duration, m *member, why wire.Reason, fx *Effects) {
+	if m.shunned {
+		return
+	}
+	m.shunned = true
+	fx.Shunned = append(fx.Shunned, Shunned{m.id, why})
+	p.refuseHeld(now, m, p.spec.Lease, fx)
+}
+
+// checkStart shuns a pilot whose starts fail repeatedly. A failure that would recur shuns the
+// pilot, or its whole site, at once.
+func (p *Primary) checkStart(now time.Duration, m *member, res *wire.Result, fx *Effects) {
+	why := res.Exit.Why
+	switch {
+	case res.Unfit == wire.UnfitSite:
+		p.shun(now, m, why, fx)
+		if p.pilots.unfitSites == nil {
+			p.pilots.unfitSites = make(map[string]wire.Reason)
+		}
+		p.pilots.unfitSites[m.site] = why
+		for _, other := range p.pilots.sorted {
+			if other.site == m.site {
+				p.shun(now, other, why, fx)
+			}
+		}
+	case res.Unfit != 0:
+		p.shun(now, m, why, fx)
+	case res.Exit.Reason == wire.ExitStartFailed || res.Exit.Reason == wire.ExitStagingFailed:
+		m.failedStarts++
+		if m.failedStarts >= ShunAfter {
+			p.shun(now, m, why, fx)
+		}
+	}
+}

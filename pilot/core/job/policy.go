@@ -1,0 +1,76 @@
+package job
+
+import (
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// A policy makes the decisions in which gangs and sweeps differ.
+type policy interface {
+	demand
+	recovery
+	pilotObserver
+	lifetime
+}
+
+// demand says how much work a job has, and where.
+type demand interface {
+	// wanted returns how many of the open ranks should get a worker.
+	wanted() int
+	// acceptsClaims reports whether claims may be granted now.
+	acceptsClaims() bool
+	// remaining, uses and runs implement the methods of [Primary] with these names.
+	remaining() int
+	uses(node wire.NodeID) bool
+	runs(node wire.NodeID, a wire.Attempt) bool
+}
+
+// recovery decides what follows the end of an attempt.
+type recovery interface {
+	// exited is called when pilot m has reported the result of rank i, which is stored in the rank.
+	exited(now time.Duration, m *member, i uint32, fx *Effects)
+	// lost is called when the attempt of rank i has been taken from its pilot, unless the job is
+	// being stopped. It must reopen or finish the rank.
+	lost(now time.Duration, i uint32, exit wire.Exit, fx *Effects)
+}
+
+// A pilotObserver is notified of changes at the job's pilots.
+type pilotObserver interface {
+	// workersChanged is called when a pilot has gained or lost workers.
+	workersChanged(now time.Duration, m *member, fx *Effects)
+	// pilotUp is called when a pilot can be reached again.
+	pilotUp(now time.Duration, m *member)
+	// pilotLost is called when a pilot has died or has forgotten the job.
+	pilotLost(m *member)
+}
+
+// lifetime decides when and how a job ends.
+type lifetime interface {
+	// tick is called by [Primary.Tick].
+	tick(now time.Duration, fx *Effects)
+	// next returns when tick is due, and false if it is not.
+	next() (time.Duration, bool)
+	// finish calls [Primary.halt] or [Primary.close] if the job has nothing more to do.
+	finish(now time.Duration, fx *Effects)
+	// waitsForPilots reports whether the job continues although all its pilots are shunned.
+	waitsForPilots() bool
+	// postponeFailure is called when no site can supply pilots any more. If it returns true, the
+	// policy ends the job later.
+	postponeFailure(now time.Duration) bool
+	// stop is called when the job begins to stop its workers.
+	stop(why wire.Reason)
+}
+
+// newPolicy returns the policy for p's job.
+func newPolicy(now time.Duration, p *Primary) (policy, error) {
+	if p.spec.Sweep != nil {
+		return newSweep(now, p)
+	}
+	return newGang(p), nil
+}
+
+var (
+	_ policy = (*Gang)(nil)
+	_ policy = (*Sweep)(nil)
+)

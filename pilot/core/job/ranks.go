@@ -1,0 +1,151 @@
+package job
+
+import (
+	"slices"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// A rankState is the state of a rank's newest attempt. States only grow during one attempt.
+type rankState uint8
+
+const (
+	rankOpen    rankState = 0 // it needs an attempt
+	rankGranted           = rankState(wire.WorkerGranted)
+	rankStaging           = rankState(wire.WorkerStaging)
+	rankRunning           = rankState(wire.WorkerRunning)
+	rankExited            = rankState(wire.WorkerExited)
+	rankDone    rankState = 10 // final: its outputs were collected
+	rankIgnored rankState = 11 // final: it was lost, and the job goes on without it
+	rankStopped rankState = 12 // final: it has no result
+)
+
+// between reports whether s is one of the states from first to last.
+func (s rankState) between(first, last rankState) bool { return first <= s && s <= last }
+
+// A rank is one worker of a job, with its newest attempt.
+type rank struct {
+	attempt   uint32
+	state     rankState
+	confirmed bool // the pilot has reported the attempt
+	node      wire.NodeID
+	claim     uint64        // the pilot's claim that the attempt was granted to
+	began     time.Duration // when its process started
+	result    *wire.Result  // nil until it has ended
+	saved     savedFiles
+}
+
+// A rankTable holds the ranks of a job.
+type rankTable struct {
+	all        []rank
+	open       []uint32 // ranks that need an attempt, ascending
+	live       int      // attempts that are assigned to a pilot
+	unfinished int      // ranks that are not in a final state
+}
+
+func newRankTable(n int) rankTable {
+	t := rankTable{all: make([]rank, n), open: make([]uint32, n), unfinished: n}
+	for i := range t.open {
+		t.open[i] = uint32(i)
+	}
+	return t
+}
+
+// get returns a rank, or nil if the job has none with that number.
+func (t *rankTable) get(i uint32) *rank {
+	if int(i) >= len(t.all) {
+		return nil
+	}
+	return &t.all[i]
+}
+
+// current returns the rank of a if a is its newest attempt and is assigned to node. Otherwise it returns nil.
+func (t *rankTable) current(node wire.NodeID, a wire.Attempt) *rank {
+	r := t.get(a.Rank)
+	if r == nil || r.attempt != a.Attempt || r.node != node || !r.state.between(rankGranted, rankExited) {
+		return nil
+	}
+	return r
+}
+
+// newest returns the newest attempt of rank i.
+func (t *rankTable) newest(i uint32) wire.Attempt {
+	return wire.Attempt{Rank: i, Attempt: t.all[i].attempt}
+}
+
+// assign starts new attempts of the first n open ranks on a pilot, and returns those ranks.
+func (t *rankTable) assign(n int, m *member, claim uint64) []uint32 {
+	assigned := slices.Clone(t.open[:n])
+	t.open = slices.Delete(t.open, 0, n)
+	t.live += n
+	for _, i := range assigned {
+		r := &t.all[i]
+		r.attempt++
+		r.state = rankGranted
+		r.confirmed = false
+		r.node = m.id
+		r.claim = claim
+		r.result = nil
+		m.live = insert(m.live, i)
+	}
+	return assigned
+}
+
+// reopen marks a rank as needing another attempt.
+func (t *rankTable) reopen(i uint32) {
+	t.all[i].state = rankOpen
+	t.open = insert(t.open, i)
+}
+
+// finish gives a rank a final state.
+func (t *rankTable) finish(i uint32, state rankState) {
+	t.all[i].state = state
+	t.unfinished--
+}
+
+// has reports whether some rank is in one of the states from first to last.
+func (t *rankTable) has(first, last rankState) bool {
+	return slices.ContainsFunc(t.all, func(r rank) bool { return r.state.between(first, last) })
+}
+
+// count returns the number of ranks in the states from first to last.
+func (t *rankTable) count(first, last rankState) int {
+	n := 0
+	for i := range t.all {
+		if t.all[i].state.between(first, last) {
+			n++
+		}
+	}
+	return n
+}
+
+// occupying returns the number of a pilot's workers that still occupy their slots.
+func (t *rankTable) occupying(m *member) int {
+	n := 0
+	for _, i := range m.live {
+		if t.all[i].state < rankExited {
+			n++
+		}
+	}
+	return n
+}
+
+// unconfirmed reports whether a pilot has been granted an attempt that it has not reported yet.
+func (t *rankTable) unconfirmed(m *member) bool {
+	return slices.ContainsFunc(m.live, func(i uint32) bool { return !t.all[i].confirmed })
+}
+
+// grantedTo reports whether a pilot has an attempt that was granted to the claim with number seq.
+func (t *rankTable) grantedTo(m *member, seq uint64) bool {
+	return slices.ContainsFunc(m.live, func(i uint32) bool { return t.all[i].claim == seq })
+}
+
+// insert adds v to a sorted set.
+func insert(list []uint32, v uint32) []uint32 {
+	i, found := slices.BinarySearch(list, v)
+	if found {
+		return list
+	}
+	return slices.Insert(list, i, v)
+}

@@ -1,0 +1,186 @@
+package job
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
+)
+
+// Terms say what the managers of a site may do. A manager is a node that continues its site's
+// partition of a sweep while the launcher is away. With the zero Terms a site gets no managers.
+type Terms struct {
+	Lease  time.Duration // how long they continue without the launcher
+	Queue  bool          // the site's pilots come from a batch queue
+	Pilots int           // how many pilots its hub may submit meanwhile
+	Shared bool          // its pilots could run the sweep, but may be busy with other jobs of the session
+}
+
+// Later reports whether a site without workers of the sweep may get some while the launcher is away.
+func (t Terms) Later() bool { return t.Queue || t.Shared }
+
+// A ManagedSite is a site that has managers.
+type ManagedSite struct {
+	Name string
+	Terms
+	Reached bool // a manager can be sent a new partition now
+}
+
+// Beat returns the longest time between two adverts of a sweep that has managers, and otherwise 0.
+func (s *Sweep) Beat() time.Duration { return s.p.spec.Beat }
+
+// IsManager reports whether this primary stands in for a launcher. A manager never ends the job.
+func (s *Sweep) IsManager() bool { return s.p.spec.Sweep.Manager }
+
+// Calling reports whether a roll call is in progress, in which nodes report their work for another primary.
+func (s *Sweep) Calling() bool { return s.tasks.Calling() }
+
+// PartitionsStale reports whether the sites should get new partitions soon.
+func (s *Sweep) PartitionsStale() bool { return s.tasks.Stale() }
+
+// Works reports whether a worker runs on a pilot, which therefore has the job's files and packages.
+func (s *Sweep) Works(pilot wire.NodeID) bool {
+	m := s.p.pilots.byID[pilot]
+	return m != nil && slices.ContainsFunc(m.live, func(i uint32) bool { return s.p.ranks.all[i].state == rankRunning })
+}
+
+// Appointments divides the open tasks and the workers among sites, which must have the same order in
+// every call. The pilots of the near sites stop when the launcher does. The caller completes the mandates.
+func (s *Sweep) Appointments(sites []ManagedSite, near []string) []wire.Appointment {
+	spec := &s.p.spec
+	var names []string
+	for _, site := range sites {
+		names = append(names, site.Name)
+	}
+	workers := make([]int, len(sites))
+	spare := spec.Want
+	for _, m := range s.p.pilots.sorted {
+		if i := slices.Index(names, m.site); i >= 0 {
+			workers[i] += len(m.live)
+		}
+		if !slices.Contains(near, m.site) {
+			spare -= len(m.live)
+		}
+	}
+	weights := weigh(sites, workers)
+	working := slices.Clone(workers)
+	for i, more := range sweep.Divide(spare, weights) {
+		workers[i] += more
+		if workers[i] == 0 {
+			weights[i] = 0
+		}
+	}
+	sum := spec.Program.Sum()
+	var list []wire.Appointment
+	for i, partition := range s.tasks.Partitions(names, weights, near) {
+		list = append(list, wire.Appointment{
+			Mandate: wire.Mandate{
+				Job:     spec.ID,
+				Program: sum,
+				Size:    uint32(max(1, workers[i])),
+				By:      s.p.view.Self,
+				Site:    sites[i].Name,
+				Pilots:  uint32(sites[i].Pilots),
+			},
+			Program:   spec.Program,
+			Needs:     spec.Needs,
+			Lease:     spec.Lease,
+			Alone:     sites[i].Lease,
+			Beat:      spec.Beat,
+			Queue:     sites[i].Queue || working[i] == 0 && weights[i] > 0,
+			Tasks:     uint32(spec.Sweep.Tasks),
+			Partition: wire.TaskSetOf(partition),
+			Inputs:    spec.Sweep.Inputs,
+			Retries:   uint32(spec.Sweep.Retries),
+			MaxFails:  uint32(s.tasks.FailsLeft()),
+		})
+	}
+	return list
+}
+
+// weigh weighs sites by their workers. A site whose pilots are all queued or busy counts as an average one.
+func weigh(sites []ManagedSite, workers []int) []int {
+	sum, working := 0, 0
+	for i, n := range workers {
+		if sites[i].Reached && n > 0 {
+			sum += n
+			working++
+		}
+	}
+	weights := make([]int, len(sites))
+	for i, s := range sites {
+		if s.Reached && (workers[i] > 0 || s.Later()) {
+			weights[i] = cmp.Or(workers[i], sum/max(1, working), 1)
+		}
+	}
+	return weights
+}
+
+// ManagerSpec returns the job that an appointed node manages.
+func ManagerSpec(a *wire.Appointment) Spec {
+	program := a.Program
+	program.Holders = []wire.NodeID{a.Mandate.Node}
+	return Spec{
+		ID:      a.Mandate.Job,
+		Want:    int(a.Mandate.Size),
+		Needs:   a.Needs,
+		Program: program,
+		Mandate: &a.Mandate,
+		Lease:   a.Lease,
+		Alone:   a.Alone,
+		Beat:    a.Beat,
+		Sweep: &sweep.Spec{
+			Tasks:    int(a.Tasks),
+			Run:      a.Partition.Ranges(),
+			Inputs:   a.Inputs,
+			Retries:  int(a.Retries),
+			MaxFails: int(a.MaxFails),
+			Manager:  true,
+		},
+	}
+}
+
+// Rejoin takes over a node that has worked for another primary. At most room() of its workers continue.
+func (s *Sweep) Rejoin(now time.Duration, from wire.NodeID, site string, r *wire.Rejoin, room func() int, fx *Effects) {
+	p := s.p
+	if s.Beat() == 0 {
+		return
+	}
+	m := p.pilots.add(now, from)
+	if m == nil {
+		return
+	}
+	s.tasks.Locate(from, site)
+	term, isNew := s.tasks.Rejoin(now, from, s.hostOf(from), r)
+	if term == 0 {
+		return
+	}
+	if isNew {
+		m.gone = true // the node has dropped its old ranks and needs no Stop
+		s.dismiss(now, m, wire.Reason{Code: wire.ReasonRankChanged}, fx)
+		m.gone = false
+		m.stops = nil
+		m.adopted = nil
+		m.site = site
+		m.involved = true
+		m.claim = max(m.claim, r.Claim, 1)
+		if !m.shunned {
+			s.adopt(m, r.Claim, min(int(r.Workers), room(), len(p.ranks.open)), fx)
+		}
+	}
+	fx.send(from, &wire.Rejoined{Job: p.spec.ID, Life: r.Life, Term: term, Workers: m.adopted})
+	s.workersChanged(now, m, fx)
+	p.replan(now)
+}
+
+// adopt gives ranks to n workers that are already running on a pilot.
+func (s *Sweep) adopt(m *member, claim uint64, n int, fx *Effects) {
+	ranks := &s.p.ranks
+	for _, i := range ranks.assign(n, m, claim) {
+		ranks.all[i].confirmed = true
+		m.adopted = append(m.adopted, ranks.newest(i))
+		s.p.update(fx, i, Granted, wire.Reason{})
+	}
+}
