@@ -48,7 +48,7 @@ var rules = []rule{
 	{packages: "launcher/format launcher/sites launcher/workload/... launcher/record/...",
 		never:  "launcher launcher/provision/... launcher/session launcher/results/... launcher/runner launcher/daemon/...",
 		reason: "descriptions and records do not depend on a running session"},
-	{packages: "launcher/provision/...", never: "launcher launcher/session launcher/runner launcher/daemon/...",
+	{packages: "launcher/provision/... launcher/results/...", never: "launcher launcher/session launcher/runner launcher/daemon/...",
 		reason: "it gets a small interface, not the session"},
 	{packages: "./...", except: "overlay/wire", never: "github.com/fxamacker/cbor/...",
 		reason: "only overlay/wire knows the encoding"},

@@ -324,7 +324,7 @@ func (r *daemon) live(ctx context.Context) error {
 		workers.Networks = networks
 		if r.boot.CacheFiles {
 			workers.Cache = sessiondir.Files(r.boot.Base, cmp.Or(r.boot.Cache, sessiondir.MaxFiles))
-		} else if r.boot.ManyJobs {
+		} else if r.boot.Idle != 0 { // later jobs may need the same files
 			workers.Cache = sessiondir.Files(r.dir.Path, sessiondir.MaxFiles)
 		}
 		workers.Site, workers.Queue, workers.Account = r.boot.Site, r.given.queue, r.given.account
@@ -434,7 +434,7 @@ func (r *daemon) config(id *ca.Identity) core.Config {
 	cfg := agent.Member(id)
 	cfg.Name = b.Name
 	cfg.Platform = runtime.GOOS + "/" + runtime.GOARCH
-	cfg.ManyJobs = b.ManyJobs
+	cfg.TakeTurns = b.Idle != 0
 	cfg.Lease, cfg.Alone, cfg.Idle = time.Duration(b.Lease), time.Duration(b.Alone), time.Duration(b.Idle)
 	if cfg.Name == "" {
 		cfg.Name, _ = os.Hostname()

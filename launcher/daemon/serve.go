@@ -106,11 +106,11 @@ func (l *lockedListener) Close() error { return errors.Join(l.Listener.Close(), 
 // it or ctx ends, and the sites' errors if no slot can come.
 func awaitSlot(ctx context.Context, s *runner.Runner, starter *control.Stream, changed <-chan struct{}, hadSlot func() bool) error {
 	for {
-		_, supplied := s.Supply.Short()
-		if err := s.Supply.Exhausted(); err != nil {
+		supplied, err := s.Exhausted()
+		if err != nil {
 			return err
 		}
-		if ready(s.Sites, s.Info(), hadSlot()) {
+		if ready(s.Sites(), s.Info(), hadSlot()) {
 			return nil
 		}
 		select {

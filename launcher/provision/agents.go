@@ -87,7 +87,7 @@ func (h *siteHost) startPilot(ctx context.Context) error {
 	rec := r.bootRecord(wire.RolePilot)
 	rec.Hubs, rec.Walltime = h.hubs, max(rec.Walltime, boot.Duration(h.walltime))
 	if h.Behind != "" && len(h.hubs) > 0 {
-		r.deps.Cloud.AwaitPublicHub(ctx, r.site, r.p.all())
+		r.deps.Cloud.AwaitPublicHub(ctx, r.site, r.p.Configs())
 		rec.Hubs = r.withPublicHubs(h.hubs)
 	}
 	r.mu.Lock()

@@ -171,8 +171,8 @@ func (p *Provisioner) Site(name string) *Site {
 	return nil
 }
 
-// all returns the configurations of all added sites.
-func (p *Provisioner) all() []*sites.Site {
+// Configs returns the configurations of all added sites, in order. The caller must not change them.
+func (p *Provisioner) Configs() []*sites.Site {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.configs

@@ -24,7 +24,7 @@ func CheckPublicHub(all []*sites.Site, site *sites.Site) error {
 // programHubs returns the public hubs that can give the pilot's program for a
 // platform: each has that of its own host.
 func (r *Site) programHubs(platform string) []string {
-	named := slices.DeleteFunc(r.site.PublicHubs(r.p.all()), func(address string) bool {
+	named := slices.DeleteFunc(r.site.PublicHubs(r.p.Configs()), func(address string) bool {
 		return slices.ContainsFunc(r.p.Sites(), func(other *Site) bool {
 			other.mu.Lock()
 			defer other.mu.Unlock()
@@ -38,7 +38,7 @@ func (r *Site) programHubs(platform string) []string {
 // the public hubs of others.
 func (r *Site) withPublicHubs(own []string) []string {
 	list := append([]string(nil), own...)
-	for _, address := range append(r.site.PublicHubs(r.p.all()), r.deps.Cloud.PublicHubs(r.site, "")...) {
+	for _, address := range append(r.site.PublicHubs(r.p.Configs()), r.deps.Cloud.PublicHubs(r.site, "")...) {
 		list = append(list, "public:"+address)
 	}
 	return list
@@ -47,7 +47,7 @@ func (r *Site) withPublicHubs(own []string) []string {
 // admitAnywhere has this node admit the site's pilots that come by the public hub of
 // another site.
 func (r *Site) admitAnywhere(t wire.Token) error {
-	if !r.site.HasPublicHub(r.p.all()) {
+	if !r.site.HasPublicHub(r.p.Configs()) {
 		return nil
 	}
 	return r.admit(t)

@@ -53,7 +53,7 @@ func newQueueSite(r *Site) *queueSite {
 func (b *queueSite) deploy(ctx context.Context) error {
 	r := b.r
 	r.deps.Binaries.Prefetch(host.UsualPlatform)
-	if err := CheckPublicHub(r.p.all(), r.site); err != nil {
+	if err := CheckPublicHub(r.p.Configs(), r.site); err != nil {
 		return gat.AtSite(r.site.Name, err)
 	}
 	if r.site.NoHub {

@@ -26,7 +26,7 @@ const (
 
 // submit submits n pilots, unless it finds the jobs of a submission that is in doubt.
 func (b *queueSite) submit(ctx context.Context, n int, d doubt) {
-	b.r.deps.Cloud.AwaitPublicHub(ctx, b.r.site, b.r.p.all())
+	b.r.deps.Cloud.AwaitPublicHub(ctx, b.r.site, b.r.p.Configs())
 	// A submission under way may finish when the run ends: its jobs must be known.
 	sctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), submitTimeout)
 	defer cancel()

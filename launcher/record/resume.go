@@ -1,6 +1,8 @@
 package record
 
 import (
+	"bytes"
+	"encoding/gob"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -10,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -39,6 +42,7 @@ type Keys struct {
 	Authority []byte   // the CA, as PEM
 	Program   string   // the name by which hubs give theirs to compute nodes
 	Sites     []string // in their order, which the names of their sockets depend on
+	Added     [][]byte // the sites that were added later, see [Keys.AddSite]
 	Command   []string // that started a session that stays
 	Tokens    map[string][]wire.Token
 	Sweeps    map[string]SavedSweep // by the names of their runs
@@ -152,6 +156,37 @@ func (k *Keys) AddToken(site string, t wire.Token) error {
 	}
 	k.Tokens[key] = append(list[max(0, len(list)+1-maxTokens):], t)
 	return k.write()
+}
+
+// AddSite saves a site that was added to the running session. The next launcher cannot find it in
+// the session's configuration. It does nothing on nil Keys.
+func (k *Keys) AddSite(site *sites.Site) error {
+	if k == nil {
+		return nil
+	}
+	var b bytes.Buffer
+	if err := gob.NewEncoder(&b).Encode(site); err != nil { // JSON would drop the user name of a URL
+		return fmt.Errorf("keys of the run: %w", err)
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.Added = append(k.Added, b.Bytes())
+	return k.write()
+}
+
+// AddedSites returns the sites that [Keys.AddSite] has saved, in order.
+func (k *Keys) AddedSites() ([]*sites.Site, error) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	var list []*sites.Site
+	for _, data := range k.Added {
+		site := new(sites.Site)
+		if err := gob.NewDecoder(bytes.NewReader(data)).Decode(site); err != nil {
+			return nil, fmt.Errorf("keys of the run: %w", err)
+		}
+		list = append(list, site)
+	}
+	return list, nil
 }
 
 func tokensKey(site string, role wire.Role) string { return site + " " + role.String() }

@@ -1,18 +1,7 @@
-// Package results keeps at home what the tasks of a sweep leave:
-//
-//	DIR/task-17/stdout     what task 17 printed, byte for byte
-//	DIR/task-17/stderr
-//	DIR/task-17/...        files that it made or changed
-//	DIR/tasks.csv          what became of each task
-//	DIR/outputs            of sweeps of many tasks: what those printed that have no directory
-//
-// The one rule: results of a task are replaced only when the new ones are whole, in one step.
-// Whoever is killed in the middle leaves them as they were, and the next [Open] goes on from
-// there: what is in the table is in its directory too.
+// Package results receives the results of a job and stores them in its output directory. It reaches
+// pilots and hubs only through [Holders].
 //
 // # Receiving results
-//
-// [Outputs] brings the results of one job to this machine.
 //
 // The results of a worker, and those of a bundle of tasks, are a [ResultSet]. All sets take the same path:
 //
@@ -25,4 +14,24 @@
 //
 // The stdout and stderr of a worker arrive while it runs. [Outputs] accepts them only from the pilot
 // that has the rank's newest attempt. [Saves] stores the files of a stopped worker for its next attempt.
+//
+// # Live files
+//
+// [Mirrors] keeps copies of files that programs are still writing (--live). A live file is only a
+// preview. It is stored where the result will be, and is removed when the result is complete or the
+// next attempt starts. The result reuses the unchanged parts. An attempt that continues from a
+// checkpoint does not write the files again, so [Mirrors.MoveAside] preserves them first.
+//
+// # The directory of a sweep
+//
+// A [Dir] stores the results of a sweep's tasks, and a [Reader] reads them:
+//
+//	DIR/task-17/stdout     the output of task 17, byte for byte
+//	DIR/task-17/stderr
+//	DIR/task-17/...        the files that it created or changed
+//	DIR/tasks.csv          the state of each task
+//	DIR/outputs            in large sweeps, the output of the tasks that have no directory
+//
+// The results of a task are replaced in one step, and only when the new ones are complete. If the
+// launcher is killed, the next [Open] finds the results of every task that the table lists as done.
 package results

@@ -20,13 +20,6 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/snapshot"
 )
 
-// This file keeps copies at home of files that programs are still writing: it is --live.
-//
-// The one rule: a live file is a preview, never a result. It lies where the result will be, and goes
-// when the result is whole, or when the next attempt starts. The result then takes from it what has
-// not changed. Only an attempt that continues from a checkpoint will not write the files again, so
-// they are moved aside before it starts: see [Mirrors.MoveAside].
-
 // How many workers have their live files taken at once. The others ask again.
 const (
 	maxMirrorFetches = 32

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"path"
 	"path/filepath"
 	"strings"
@@ -17,7 +18,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results/checkpoints"
-	"github.com/zorilla-grid/zorilla/launcher/session"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
@@ -27,29 +28,55 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/spool"
 )
 
-// Job is what this package needs of a job.
-type Job struct {
-	Session *session.Session
-	ID      wire.JobID
-	Dir     string // for what is kept while it runs
+// Config describes the job whose results an [Outputs] receives.
+type Config struct {
+	Session wire.SessionID
+	Job     wire.JobID
+	Self    wire.NodeID // the launcher's node
+
+	Dir     string // the job's state directory
 	Out     *record.Out
-	Events  *record.Emitter
-	Wanted  []string // globs of the files to bring; none means all
+	Wanted  []string // globs of the files to fetch; none means all
 	InPlace bool     // the results go to the user's directory, by --out .
 
-	// These are set, if at all, before the first worker starts.
-	Live        *Mirrors
-	Checkpoints *checkpoints.Tracker
+	Holders Holders
+	Library *staging.Library // serves saved files to the next attempt of a worker
+	Ledger  *record.Ledger   // records where results are parked
+	Events  *record.Emitter
+	Log     *slog.Logger
 }
 
-// Outputs brings home what workers print and leave behind, from the pilot
-// that a rank's newest attempt was granted to and from nobody else.
+// Holders reaches the pilots and hubs that hold results. Its methods are called concurrently.
+type Holders interface {
+	// OpenFetch opens a stream on which a node serves files.
+	OpenFetch(ctx context.Context, node wire.NodeID) (staging.Stream, error)
+
+	// Locate returns where a node runs. It returns [ErrNodeGone] if that is no longer known.
+	Locate(ctx context.Context, node wire.NodeID) (Location, error)
+
+	// AskToStay asks a node to park a result set, and returns the place.
+	AskToStay(ctx context.Context, node wire.NodeID, m *wire.Stay) (wire.Stayed, error)
+}
+
+// A Location says where a pilot or hub runs.
+type Location struct {
+	Role   wire.Role
+	Site   *sites.Site
+	Behind string        // the node's host; empty for the host that the launcher logs in to
+	Lease  time.Duration // of the workers at the site
+}
+
+// Outputs receives the stdout, stderr and files of a job's workers. It accepts them only from the
+// pilot that has a rank's newest attempt. It is safe for concurrent use.
 type Outputs struct {
 	Fault *Fault
 	Saves *Saves
 	Seen  staging.Seen
 
-	j    *Job
+	cfg         Config
+	live        *Mirrors             // nil without live files
+	checkpoints *checkpoints.Tracker // nil without checkpoints
+
 	sink *spool.Sink
 	sets *staging.Results
 	// fetching has a semaphore for each site, by its name: one that is cut off holds up no other.
@@ -78,9 +105,9 @@ type grantee struct {
 }
 
 // NewOutputs returns the outputs of a job. The caller closes them.
-func NewOutputs(j *Job) *Outputs {
+func NewOutputs(cfg Config) *Outputs {
 	o := &Outputs{
-		j:         j,
+		cfg:       cfg,
 		parking:   parking{asked: make(map[wire.NodeID]int), places: make(map[place]time.Time)},
 		granted:   make(map[uint32]grantee),
 		receiving: make(map[*ResultSet]context.CancelCauseFunc),
@@ -89,28 +116,35 @@ func NewOutputs(j *Job) *Outputs {
 		told:      make(map[string]bool),
 		away:      make(map[wire.Key]*record.Away),
 	}
-	o.Fault = &Fault{events: j.Events, dir: j.Out.Path, gone: j.Out.Removed, leave: make(chan struct{})}
-	o.Saves = &Saves{j: j, outputs: o, sets: make(map[uint32][]savedSet)}
-	o.sets = staging.NewResults(j.Out.Root)
-	o.sink = spool.NewSink(j.ID, j.Out.Root, spool.SinkOptions{
+	o.Fault = &Fault{events: cfg.Events, dir: cfg.Out.Path, gone: cfg.Out.Removed, leave: make(chan struct{})}
+	o.Saves = &Saves{cfg: &o.cfg, outputs: o, sets: make(map[uint32][]savedSet)}
+	o.sets = staging.NewResults(cfg.Out.Root)
+	o.sink = spool.NewSink(cfg.Job, cfg.Out.Root, spool.SinkOptions{
 		Tee: func(out wire.Output, p []byte) {
-			j.Events.Output(record.OutputWritten{Rank: int(out.Rank), Attempt: int(out.Attempt), Stream: streamName(out.FD), Data: p})
+			cfg.Events.Output(record.OutputWritten{Rank: int(out.Rank), Attempt: int(out.Attempt), Stream: streamName(out.FD), Data: p})
 		},
 		Failed: func(rank uint32, fd uint8, err error) {
-			if j.Out.Removed() {
+			if cfg.Out.Removed() {
 				return // which is told elsewhere
 			}
 			o.mu.Lock()
 			defer o.mu.Unlock()
 			if why := DiskReason(err); !o.told[why] {
 				o.told[why] = true
-				j.Events.Emit(record.Warned{Text: fmt.Sprintf("the %s of worker %d cannot be written: %s; it waits where it is, as that of others will", streamName(fd), rank, why)})
+				cfg.Events.Emit(record.Warned{Text: fmt.Sprintf("the %s of worker %d cannot be written: %s; it waits where it is, as that of others will", streamName(fd), rank, why)})
 			}
 		},
-		Umask: j.Out.Umask,
-		Log:   j.Session.Log,
+		Umask: cfg.Out.Umask,
+		Log:   cfg.Log,
 	})
 	return o
+}
+
+// Follow connects the job's live files and checkpoints, which a result replaces. Either may be nil.
+// It must be called before the first worker is granted.
+func (o *Outputs) Follow(live *Mirrors, tracker *checkpoints.Tracker) {
+	o.live = live
+	o.checkpoints = tracker
 }
 
 func streamName(fd uint8) record.Stream {
@@ -126,7 +160,7 @@ func (o *Outputs) Grant(key wire.Key, pilot wire.Peer) {
 	o.granted[key.Rank] = grantee{key.Attempt, pilot.ID, pilot.Site}
 	o.mu.Unlock()
 	if err := o.sink.Advance(key.Rank, key.Attempt); err != nil {
-		o.j.Session.Log.Warn("output of an older attempt", "rank", key.Rank, "error", err)
+		o.cfg.Log.Warn("output of an older attempt", "rank", key.Rank, "error", err)
 	}
 }
 
@@ -172,12 +206,12 @@ func (o *Outputs) Serve(ctx context.Context, st *transport.Stream, out wire.Outp
 		o.mu.Unlock()
 	}()
 	if !ok || g.attempt < out.Attempt || g.attempt == out.Attempt && g.node != st.Peer().ID {
-		o.j.Session.Log.Warn("output refused", "rank", out.Rank, "attempt", out.Attempt, "peer", st.Peer().ID.Short())
+		o.cfg.Log.Warn("output refused", "rank", out.Rank, "attempt", out.Attempt, "peer", st.Peer().ID.Short())
 		st.Reset()
 		return
 	}
 	if err := o.sink.Accept(ctx, st, out); err != nil && ctx.Err() == nil {
-		o.j.Session.Log.Debug("output stream ended", "rank", out.Rank, "fd", out.FD, "error", err)
+		o.cfg.Log.Debug("output stream ended", "rank", out.Rank, "fd", out.FD, "error", err)
 		st.Reset()
 	}
 }
@@ -200,8 +234,8 @@ func (o *Outputs) Collect(ctx context.Context, c core.Collect) error {
 	if parked, ok := errors.AsType[*ParkedError](err); ok {
 		away = parked.Away
 	} else if err != nil {
-		if ctx.Err() == nil && !errors.Is(err, errNodeGone) && !errors.Is(err, staging.ErrSuperseded) {
-			o.j.Events.Emit(record.Warned{Text: fmt.Sprintf("output files of worker %d: %v", c.Key.Rank, err)})
+		if ctx.Err() == nil && !errors.Is(err, ErrNodeGone) && !errors.Is(err, staging.ErrSuperseded) {
+			o.cfg.Events.Emit(record.Warned{Text: fmt.Sprintf("output files of worker %d: %v", c.Key.Rank, err)})
 		}
 		return err
 	} else if err := o.Sync(record.WorkerName(int(c.Key.Rank))); err != nil {
@@ -246,10 +280,12 @@ func (o *Outputs) files(ctx context.Context, c core.Collect, request staging.Res
 		return err
 	}
 	defer site.(*semaphore.Weighted).Release(1)
-	o.j.Live.Ended(c.Key.Rank)
-	request.Whole = func() error { return o.j.Live.Clear(c.Key.Rank) }
-	request.Wanted = o.j.Wanted
-	request.Place = func(name string) string { return filepath.Join(o.j.Out.Path, record.WorkerName(int(c.Key.Rank)), name) }
+	o.live.Ended(c.Key.Rank)
+	request.Whole = func() error { return o.live.Clear(c.Key.Rank) }
+	request.Wanted = o.cfg.Wanted
+	request.Place = func(name string) string {
+		return filepath.Join(o.cfg.Out.Path, record.WorkerName(int(c.Key.Rank)), name)
+	}
 	if c.Save {
 		return o.Saves.fetch(ctx, c, request)
 	}
@@ -260,7 +296,7 @@ func (o *Outputs) files(ctx context.Context, c core.Collect, request staging.Res
 	o.mu.Lock()
 	o.arrived[c.Key.Rank] = files
 	o.mu.Unlock()
-	o.j.Live.Placed(c.Key.Rank)
+	o.live.Placed(c.Key.Rank)
 	o.WarnSkipped(files, func(name string) string { return record.WorkerName(int(c.Key.Rank)) + "/" + name })
 	return nil
 }
@@ -281,9 +317,9 @@ func (o *Outputs) WarnSkipped(files *staging.Arrived, place func(name string) st
 		}
 		switch n := o.skipped.Add(1); {
 		case n <= maxSkippedWarnings:
-			o.j.Events.Emit(record.Warned{Text: fmt.Sprintf("%s is left out of the results: %s", format.Shown(format.Shortened(place(s.Name), 200)), what)})
+			o.cfg.Events.Emit(record.Warned{Text: fmt.Sprintf("%s is left out of the results: %s", format.Shown(format.Shortened(place(s.Name), 200)), what)})
 		case n == maxSkippedWarnings+1:
-			o.j.Events.Emit(record.Warned{Text: "more links and special files are left out of the results"})
+			o.cfg.Events.Emit(record.Warned{Text: "more links and special files are left out of the results"})
 		}
 	}
 }
@@ -291,19 +327,19 @@ func (o *Outputs) WarnSkipped(files *staging.Arrived, place func(name string) st
 // Limited warns, once for a job, that the umask has removed permissions from a result file.
 // With --out . the modes are decided and reported when the files are put in place.
 func (o *Outputs) Limited(name string, mode fs.FileMode) {
-	if o.j.InPlace {
+	if o.cfg.InPlace {
 		return
 	}
 	o.limited.Do(func() {
-		umask := o.j.Out.Umask
-		o.j.Events.Emit(record.Warned{Text: fmt.Sprintf("the umask %v limits the permissions of results: %q has %v here, and had %v at its worker",
+		umask := o.cfg.Out.Umask
+		o.cfg.Events.Emit(record.Warned{Text: fmt.Sprintf("the umask %v limits the permissions of results: %q has %v here, and had %v at its worker",
 			umask, path.Base(name), umask.Limit(mode), mode)})
 	})
 }
 
 // Room returns how many bytes this machine can take; 0 when it does not say.
 func (o *Outputs) Room() int64 {
-	free, err := disk.Free(o.j.Out.Path)
+	free, err := disk.Free(o.cfg.Out.Path)
 	if err != nil {
 		return 0
 	}
@@ -329,7 +365,7 @@ func (o *Outputs) Lost(node wire.NodeID) {
 	defer o.mu.Unlock()
 	for set, cancel := range o.receiving {
 		if set.Holder == node && set.Worker != nil {
-			cancel(errNodeGone)
+			cancel(ErrNodeGone)
 		}
 	}
 }
@@ -338,7 +374,7 @@ func (o *Outputs) Lost(node wire.NodeID) {
 func (o *Outputs) Close() {
 	o.sink.Close()
 	if err := o.sets.Close(); err != nil {
-		o.j.Session.Log.Warn("half a result is left", "error", err)
+		o.cfg.Log.Warn("half a result is left", "error", err)
 	}
 }
 

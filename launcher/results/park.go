@@ -16,7 +16,6 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 )
@@ -58,24 +57,21 @@ func (o *Outputs) Park(ctx context.Context, set *ResultSet, why error) record.Aw
 	}
 }
 
+// parkAt parks a set at one holder.
 func (o *Outputs) parkAt(ctx context.Context, holder wire.NodeID, set *ResultSet) (record.Away, error) {
 	var none record.Away
-	session := o.j.Session
-	var peer wire.Peer
-	if err := session.Agent.Call(ctx, func(_ time.Duration, n *core.Node) { peer = n.Describe(holder) }); err != nil {
+	cfg := &o.cfg
+	where, err := cfg.Holders.Locate(ctx, holder)
+	if err != nil {
 		return none, err
 	}
-	site := session.Site(peer.Site)
-	if site == nil {
-		return none, errNodeGone
-	}
-	if set.Incomplete && peer.Role == wire.RoleHub {
+	if set.Incomplete && where.Role == wire.RoleHub {
 		return none, errors.New("its pilot has ended")
 	}
 	m := &wire.Stay{
-		Job:     o.j.ID,
-		Primary: session.Endpoint.ID(),
-		Lease:   job.Stay(session.LeaseOf(site.Spec())),
+		Job:     cfg.Job,
+		Primary: cfg.Self,
+		Lease:   job.Stay(where.Lease),
 		Root:    set.Files.Root,
 		Times:   set.Files.Times,
 		Worker:  set.Worker,
@@ -86,50 +82,55 @@ func (o *Outputs) parkAt(ctx context.Context, holder wire.NodeID, set *ResultSet
 	p := &o.parking
 	p.mu.Lock()
 	if _, ok := p.asked[holder]; !ok {
-		seq, err := site.Record(record.KindResults, site.Behind(peer), record.What{})
+		seq, err := cfg.Ledger.Make(where.entry(record.What{}))
 		p.asked[holder] = seq
 		o.logLedger(err)
 	}
 	p.mu.Unlock()
-	answer, err := session.Agent.AskToStay(ctx, holder, m)
+	answer, err := cfg.Holders.AskToStay(ctx, holder, m)
 	if err != nil {
 		return none, err
 	}
-	if !sessiondir.IsPlace(answer.Place, session.ID) { // gc would remove it
+	if !sessiondir.IsPlace(answer.Place, cfg.Session) { // gc would remove it
 		return none, errors.New("its node names a directory that is not for results")
 	}
-	behind := ""
-	if !answer.AtHub {
-		behind = site.Behind(peer)
+	if answer.AtHub {
+		where.Behind = ""
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	at := place{peer.Site, answer.Host, answer.Place}
+	at := place{where.Site.Name, answer.Host, answer.Place}
 	if _, ok := p.places[at]; !ok {
 		p.places[at] = until
-		seq, err := site.Record(record.KindResults, behind, record.What{Path: path.Dir(filepath.ToSlash(at.path)), Out: o.j.Out.Path, Until: until})
+		what := record.What{Path: path.Dir(filepath.ToSlash(at.path)), Out: cfg.Out.Path, Until: until}
+		seq, err := cfg.Ledger.Make(where.entry(what))
 		if err == nil {
-			err = session.Run.Ledger.Confirm(seq, nil)
+			err = cfg.Ledger.Confirm(seq, nil)
 		}
 		o.logLedger(err)
 	}
 	if seq := p.asked[holder]; seq != 0 {
 		p.asked[holder] = 0
-		o.logLedger(session.Run.Ledger.Remove(seq, "its place is known"))
+		o.logLedger(cfg.Ledger.Remove(seq, "its place is known"))
 	}
 	away := record.Away{Host: at.host, Path: at.path, Until: p.places[at]}
 	if set.Worker != nil {
 		away.Path += "/" + sessiondir.WorkerName(*set.Worker)
 	}
-	away.Fetch = fetchCommand(site.Spec(), behind, away.Path, o.j.Out.Path)
+	away.Fetch = fetchCommand(where.Site, where.Behind, away.Path, cfg.Out.Path)
 	return away, nil
+}
+
+// entry returns the ledger entry for results that are parked at the location.
+func (l Location) entry(what record.What) record.Made {
+	return record.Made{Site: l.Site.Name, Host: l.Behind, Kind: record.KindResults, Local: l.Site.Local(), What: what}
 }
 
 // logLedger logs an error of the ledger, which may be on the full disk. Parked results have their
 // lease without it.
 func (o *Outputs) logLedger(err error) {
 	if err != nil {
-		o.j.Session.Log.Warn("ledger", "error", err)
+		o.cfg.Log.Warn("ledger", "error", err)
 	}
 }
 

@@ -29,7 +29,7 @@ type ResultSet struct {
 
 // Reasons to stop receiving a result set.
 var (
-	errNodeGone = errors.New("its node is gone")
+	ErrNodeGone = errors.New("its node is gone")
 	ErrOver     = errors.New("the run was ended before all had come")
 )
 
@@ -54,11 +54,11 @@ func (o *Outputs) Receive(ctx context.Context, set *ResultSet, store func(contex
 
 	missing := int64(-1) // bytes; negative until the size is known
 	source := staging.Request{
-		Job:     o.j.ID,
+		Job:     o.cfg.Job,
 		Set:     set.Files,
 		Holders: []wire.NodeID{o.holder(set)},
 		Open: func(ctx context.Context, _ wire.NodeID) (staging.Stream, error) {
-			return o.j.Session.Endpoint.OpenStream(ctx, o.holder(set), wire.StreamFetch)
+			return o.cfg.Holders.OpenFetch(ctx, o.holder(set))
 		},
 		Progress: func(done, total int64) {
 			if missing < 0 {
@@ -66,11 +66,11 @@ func (o *Outputs) Receive(ctx context.Context, set *ResultSet, store func(contex
 			}
 			missing = total - done
 		},
-		Log: o.j.Session.Log,
+		Log: o.cfg.Log,
 	}
 	request := staging.ResultRequest{
 		Request: source,
-		Umask:   o.j.Out.Umask,
+		Umask:   o.cfg.Out.Umask,
 		Limited: o.Limited,
 		Seen:    &o.Seen,
 	}
@@ -125,7 +125,7 @@ func (o *Outputs) announce(size int64) {
 	before := o.bytes
 	o.bytes += size
 	if before <= muchOutput && o.bytes > muchOutput {
-		o.j.Events.Emit(record.Warned{Text: fmt.Sprintf("%s of files come home now; --output GLOB brings fewer", bytesize.Format(o.bytes))})
+		o.cfg.Events.Emit(record.Warned{Text: fmt.Sprintf("%s of files come home now; --output GLOB brings fewer", bytesize.Format(o.bytes))})
 	}
 }
 
@@ -149,7 +149,7 @@ func (o *Outputs) Sync(names ...string) error {
 	}
 	batch := s.next
 	for _, name := range names {
-		batch.paths = append(batch.paths, filepath.Join(o.j.Out.Path, name))
+		batch.paths = append(batch.paths, filepath.Join(o.cfg.Out.Path, name))
 	}
 	s.mu.Unlock()
 
@@ -165,7 +165,7 @@ func (o *Outputs) Sync(names ...string) error {
 		batch.err = disk.SyncTrees(batch.paths...)
 		if batch.err == nil && !s.named {
 			s.named = true
-			disk.Sync(filepath.Dir(o.j.Out.Path)) //nolint:errcheck // the parent need not be readable
+			disk.Sync(filepath.Dir(o.cfg.Out.Path)) //nolint:errcheck // the parent need not be readable
 		}
 	}
 	return batch.err

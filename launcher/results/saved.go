@@ -21,7 +21,7 @@ const SaveTime = 10 * time.Minute
 // Saves keeps what workers had changed when they were told to stop, and serves it to their
 // next attempts. What is left of it at the end goes to the output directory.
 type Saves struct {
-	j       *Job
+	cfg     *Config
 	outputs *Outputs
 	wg      sync.WaitGroup // of removing sets
 
@@ -40,12 +40,12 @@ type savedSet struct {
 
 // fetch brings home what a worker had changed.
 func (v *Saves) fetch(ctx context.Context, c core.Collect, request staging.ResultRequest) error {
-	defer v.j.Checkpoints.Saving()()
+	defer v.outputs.checkpoints.Saving()()
 	site, ok := v.outputs.siteOfAttempt(c.Key)
 	if !ok {
 		return staging.ErrSuperseded
 	}
-	dir := filepath.Join(v.j.Dir, fmt.Sprintf("%s%d-%d", record.SavedPrefix, c.Key.Rank, c.Key.Attempt))
+	dir := filepath.Join(v.cfg.Dir, fmt.Sprintf("%s%d-%d", record.SavedPrefix, c.Key.Rank, c.Key.Attempt))
 	store, err := staging.OpenStore(dir, 0)
 	if err != nil {
 		return err
@@ -64,13 +64,13 @@ func (v *Saves) fetch(ctx context.Context, c core.Collect, request staging.Resul
 		}
 	}
 	if err == nil {
-		err = v.j.Checkpoints.Saved(ctx, c.Key, site, store, saved.set)
+		err = v.outputs.checkpoints.Saved(ctx, c.Key, site, store, saved.set)
 	}
 	if err != nil {
 		store.Close()
 		return err
 	}
-	v.j.Session.Agent.Library().Add(v.j.ID, store)
+	v.cfg.Library.Add(v.cfg.Job, store)
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.sets[c.Key.Rank] = append(v.sets[c.Key.Rank], saved)
@@ -108,7 +108,7 @@ func (v *Saves) Export(rank uint32, dir string, done func(error)) {
 	if n == 0 {
 		delete(v.sets, rank)
 	}
-	v.j.Session.Agent.Library().Remove(v.j.ID, saved.store)
+	v.cfg.Library.Remove(v.cfg.Job, saved.store)
 	v.wg.Go(func() {
 		defer saved.store.Close()
 		done(v.export(saved, dir))
@@ -118,10 +118,10 @@ func (v *Saves) Export(rank uint32, dir string, done func(error)) {
 func (v *Saves) export(saved savedSet, dir string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), SaveTime)
 	defer cancel()
-	if err := v.j.Out.Umask.MkdirAll(v.j.Out.Root, dir, 0o777); err != nil {
+	if err := v.cfg.Out.Umask.MkdirAll(v.cfg.Out.Root, dir, 0o777); err != nil {
 		return err
 	}
-	root, err := v.j.Out.Root.OpenRoot(dir)
+	root, err := v.cfg.Out.Root.OpenRoot(dir)
 	if err != nil {
 		return err
 	}
@@ -129,7 +129,7 @@ func (v *Saves) export(saved savedSet, dir string) error {
 	request := staging.ResultRequest{
 		Request: v.request(ctx, saved),
 		Room:    v.outputs.Room(),
-		Umask:   v.j.Out.Umask,
+		Umask:   v.cfg.Out.Umask,
 	}
 	_, err = new(staging.Gathered).Fetch(ctx, request, root)
 	return err
@@ -138,10 +138,10 @@ func (v *Saves) export(saved savedSet, dir string) error {
 // request returns a request that reads a saved set from its store.
 func (v *Saves) request(ctx context.Context, saved savedSet) staging.Request {
 	return staging.Request{
-		Job:     v.j.ID,
+		Job:     v.cfg.Job,
 		Set:     saved.set,
-		Holders: []wire.NodeID{v.j.Session.Endpoint.ID()},
-		Log:     v.j.Session.Log,
+		Holders: []wire.NodeID{v.cfg.Self},
+		Log:     v.cfg.Log,
 		Open: func(context.Context, wire.NodeID) (staging.Stream, error) {
 			here, there := newPipe()
 			go staging.Serve(ctx, there, func(wire.JobID) (staging.Source, error) { return saved.store, nil }) //nolint:errcheck // the other end knows
@@ -163,7 +163,7 @@ func (v *Saves) Keep(rank uint32, root wire.Digest) (files int, names []string) 
 			kept = append(kept, one)
 			continue
 		}
-		v.j.Session.Agent.Library().Remove(v.j.ID, one.store)
+		v.cfg.Library.Remove(v.cfg.Job, one.store)
 		v.wg.Go(func() { one.store.Close() }) // what cannot be removed goes with the run's directory
 	}
 	if len(kept) == 0 {
@@ -186,17 +186,17 @@ func (v *Saves) Close() {
 		last := sets[len(sets)-1]
 		request := staging.ResultRequest{
 			Request: v.request(ctx, last),
-			Umask:   v.j.Out.Umask,
-			Whole:   func() error { return v.j.Live.Clear(rank) },
+			Umask:   v.cfg.Out.Umask,
+			Whole:   func() error { return v.outputs.live.Clear(rank) },
 		}
 		_, err := v.outputs.sets.Fetch(ctx, request, rank, last.attempt)
 		switch {
 		case errors.Is(err, staging.ErrSuperseded): // what a later start left is there
 		case err != nil:
-			v.j.Events.Emit(record.Warned{Text: fmt.Sprintf("what worker %d had saved when it was told to stop is lost: %v", rank, err)})
+			v.cfg.Events.Emit(record.Warned{Text: fmt.Sprintf("what worker %d had saved when it was told to stop is lost: %v", rank, err)})
 		default:
-			v.j.Events.Emit(record.Warned{Text: fmt.Sprintf("worker %d is not done; what it had saved when it was told to stop is in %s", rank, filepath.Join(v.j.Out.Path, record.WorkerName(int(rank))))})
-			v.j.Out.Root.Remove(filepath.Join(record.WorkerName(int(rank)), snapshot.MarkerName)) //nolint:errcheck // most have none
+			v.cfg.Events.Emit(record.Warned{Text: fmt.Sprintf("worker %d is not done; what it had saved when it was told to stop is in %s", rank, filepath.Join(v.cfg.Out.Path, record.WorkerName(int(rank))))})
+			v.cfg.Out.Root.Remove(filepath.Join(record.WorkerName(int(rank)), snapshot.MarkerName)) //nolint:errcheck // most have none
 		}
 		for _, set := range sets {
 			set.store.Close()

@@ -11,20 +11,20 @@ import (
 )
 
 // jobRunBy returns the job of an attempt, or nil if the given pilot does not run that attempt.
-func (s *Runner) jobRunBy(ctx context.Context, pilot wire.NodeID, key *wire.Key) *jobRun {
+func (r *Runner) jobRunBy(ctx context.Context, pilot wire.NodeID, key *wire.Key) *jobRun {
 	granted := func(n *core.Node) bool {
 		return n.Runs(key.Job, pilot, wire.Attempt{Rank: key.Rank, Attempt: key.Attempt})
 	}
-	if !askNode(ctx, s, granted) {
-		s.Log.Warn("stream of an attempt refused", "peer", pilot.Short())
+	if !askNode(ctx, r.session.Agent, granted) {
+		r.log.Warn("stream of an attempt refused", "peer", pilot.Short())
 		return nil
 	}
-	return s.jobOf(key.Job)
+	return r.jobs.get(key.Job)
 }
 
 // serveChannel connects a worker to the program that its job names.
-func (s *Runner) serveChannel(ctx context.Context, st *transport.Stream, key *wire.Key) {
-	j := s.jobRunBy(ctx, st.Peer().ID, key)
+func (r *Runner) serveChannel(ctx context.Context, st *transport.Stream, key *wire.Key) {
+	j := r.jobRunBy(ctx, st.Peer().ID, key)
 	if j == nil || j.job.Channel == "" {
 		return
 	}
@@ -34,7 +34,7 @@ func (s *Runner) serveChannel(ctx context.Context, st *transport.Stream, key *wi
 		return // it has ended
 	}
 	defer program.Close()
-	if wire.WriteValue(program, &access.ChannelWorker{Rank: int(key.Rank), Attempt: int(key.Attempt), Site: from.Site, Host: s.Supply.Peer(from.ID).Name}) == nil {
+	if wire.WriteValue(program, &access.ChannelWorker{Rank: int(key.Rank), Attempt: int(key.Attempt), Site: from.Site, Host: r.session.Supply.Peer(from.ID).Name}) == nil {
 		access.JoinChannel(ctx, st, program)
 	}
 }

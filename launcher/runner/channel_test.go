@@ -57,7 +57,7 @@ func TestHostilePilotGetsNoChannel(t *testing.T) {
 		}
 	}()
 
-	authority, err := ca.NewAuthority(s.ID, 0)
+	authority, err := ca.NewAuthority(s.session.ID(), 0)
 	check(err)
 	node := func(role wire.Role) *transport.Endpoint {
 		identity, err := authority.Identity(role, "local")
@@ -83,7 +83,7 @@ func TestHostilePilotGetsNoChannel(t *testing.T) {
 	_, err = hostile.Connect(ctx, conn, transport.TCP, transport.Options{})
 	check(err)
 
-	id, attempt := s.all()[0].jobID, uint32(who.Attempt)
+	id, attempt := s.jobs.all()[0].jobID, uint32(who.Attempt)
 	for name, first := range map[string]any{
 		"the worker's key": wire.Key{Job: id, Attempt: attempt},
 		"its next attempt": wire.Key{Job: id, Attempt: attempt + 1},

@@ -1,10 +1,12 @@
 package runner
 
 import (
+	"slices"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/session"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
 
@@ -20,7 +22,8 @@ type Config struct {
 	Name string
 	// Size is what queues and clouds are asked for. [Run] takes it from its job.
 	Size Size
-	// Idle is how long a pilot waits for the next job. In [Up], 0 means [DefaultIdle].
+	// Idle is how long a pilot waits for the next job. Zero means [DefaultIdle]. The pilots of
+	// [Run] do not wait.
 	Idle time.Duration
 	// Killed is the run of the killed session to which a job with Resume belongs. It is empty if
 	// that job had a session of its own.
@@ -84,6 +87,26 @@ func (s Size) wanted() sites.Wanted {
 		GPUs:     s.GPUs,
 		Walltime: s.Walltime,
 	}
+}
+
+func (cfg *Config) leases() session.Leases { return session.NewLeases(cfg.Lease, cfg.Patience) }
+
+// sizeSites replaces the sites with copies that say what their queues are asked for, where the sites
+// file leaves that open. It completes needs, and returns notes on the choices for the user.
+func (cfg *Config) sizeSites(needs *sites.Needs) (notes []record.Noted) {
+	if text := sites.UnknownEverywhere(needs.Script, cfg.Sites); text != "" {
+		notes = append(notes, record.Noted{Text: text})
+	}
+	needs.Unpaid = slices.ContainsFunc(cfg.Sites, func(site *sites.Site) bool { return !site.Kind.MakesHosts })
+	cfg.Sites = slices.Clone(cfg.Sites)
+	for i, site := range cfg.Sites {
+		sized, text := site.Sized(*needs)
+		cfg.Sites[i] = sized
+		if text != "" {
+			notes = append(notes, record.Noted{Site: site.Name, Text: text})
+		}
+	}
+	return notes
 }
 
 // maskedCommand returns a command line without secrets, short enough for records and reports.

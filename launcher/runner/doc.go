@@ -1,23 +1,24 @@
-// Package runner is the laptop side of Zorilla: it turns sites and an
-// application into one session, and a session into results.
+// Package runner runs jobs in a session and brings their results to this machine. It reports
+// everything as events to the caller, and prints nothing.
 //
-// [Run] opens the record of a new run, logs in to each site, brings a pilot binary
-// there, starts hubs and pilots, becomes the primary of the job, and collects what
-// the workers make. It tells everything that happens as events to the caller's
-// function; the package prints nothing. [PlanRun] tells what a run would do without
-// doing it; package cleanup finishes what a run could not.
+// A [session.Session] has the network, the sites and their pilots. A job has a program, inputs, an
+// output directory and workers. A [Runner] connects the two: it owns one session, and passes each
+// event and stream of the network to the job that it belongs to.
 //
-// A session has the network, its CA, the sites and the record of all that is made, from
-// the first login to the clean-up. A job has a program, inputs, an output directory and
-// workers. [Run] is a session with one job; [Up] starts one that stays for many, and package
-// daemon keeps that in the background. Sites know of jobs only how much they want,
-// all together.
+// [Up] starts a Runner that takes jobs until it is stopped. Each job has a record of its own.
+// [Run] starts a Runner, gives it one job and takes it down again. That job shares the session's
+// record, so the run has one directory, one ledger and one receipt. [PlanRun] describes what Run
+// would do.
 //
-// Package session holds what outlives a job, and package home brings one job's results here.
-// Package sites reads the sites file. Package provision gets pilots to the sites and cleans
-// up there, and package plan describes that beforehand. Package supply compares those pilots
-// with what the jobs want. Package runs keeps the records, and package receipt sums them up.
+// Every job goes through the same steps:
 //
-// The one rule: nothing is made anywhere before the ledger says so, so that
-// package cleanup can always finish what a run could not.
+//	check      find mistakes; nothing has been created yet
+//	open       create the output directory and the record
+//	enter      join the session, and register the demand for pilots
+//	execute    send the inputs, submit the job to the launcher's node, and wait for its end
+//	remove     leave the session, and write the last results
+//	conclude   emit the last event, and write the report
+//
+// Nothing is created at a site before the ledger records it, so that package cleanup can always
+// finish what a run could not.
 package runner

@@ -44,7 +44,7 @@ func (j *jobRun) prepareEnd() (err error) {
 		r.Each = j.sweep.ownSources()
 	}
 	r.Outputs = j.job.Outputs[:max(0, len(j.job.Outputs)-len(j.job.Live))] // without the globs of --live, see checkFollowed
-	r.AllLocal = len(j.session.SitesThat((*sites.Site).Local)) == len(j.session.Sites)
+	r.AllLocal = !hasRemoteSite(j.cfg.Sites)
 	j.inPlace, err = inplace.Begin(r, j.dir, earlier)
 	return err
 }
@@ -77,7 +77,7 @@ func (s *sweepRun) ownSources() map[string]string {
 // localDirs returns the directories of the tasks that this run has run on this machine. The workers
 // of a parallel job can send each other files, so they count only if all of them ran here.
 func (j *jobRun) localDirs() map[string]bool {
-	local := j.session.SitesThat((*sites.Site).Local)
+	local := sites.NamesOf(j.session.Sites(), (*sites.Site).Local)
 	dirs := make(map[string]bool)
 	if s := j.sweep; s != nil {
 		for _, r := range s.run {
@@ -87,7 +87,7 @@ func (j *jobRun) localDirs() map[string]bool {
 		}
 		return dirs
 	}
-	for _, pilot := range j.pilots {
+	for _, pilot := range j.history.pilots {
 		if !slices.Contains(local, pilot.Site) {
 			return nil
 		}

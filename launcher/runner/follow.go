@@ -14,11 +14,11 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/launcher/results/checkpoints"
 	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
-	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -29,7 +29,9 @@ import (
 
 // followed is what a job has here of files that are sent while its programs run.
 type followed struct {
-	preview     *inplace.Preview // nil without --live and --out .
+	live        *results.Mirrors     // nil without --live and --checkpoint
+	checkpoints *checkpoints.Tracker // nil without --checkpoint
+	preview     *inplace.Preview     // nil without --live and --out .
 	layout      checkpoints.Layout
 	toldOfFiles format.Once
 	secret      wire.Secret // see [checkpoints.Config]
@@ -59,7 +61,7 @@ func checkFollowed(job *workload.Job) error {
 	return nil
 }
 
-// follow prepares for these files. It is the loop's own.
+// follow prepares to receive live files and checkpoints. It runs on the node's loop.
 func (j *jobRun) follow() error {
 	if len(j.job.Live)+len(j.job.Checkpoint) == 0 {
 		return nil
@@ -72,13 +74,13 @@ func (j *jobRun) follow() error {
 	if len(liveGlobs) > 0 {
 		j.preview = j.inPlace.Preview()
 	}
-	j.home.Live = results.NewMirrors(results.MirrorConfig{
+	j.live = results.NewMirrors(results.MirrorConfig{
 		Out:    j.out.Root,
 		Umask:  j.job.Umask,
 		Name:   j.dirOf,
 		Tasks:  j.sweep != nil,
 		Allows: allows,
-		Node:   j.session.Replicas,
+		Node:   j.replicas,
 		Seen:   &j.sink.Seen,
 		Room:   j.sink.Room,
 		Changed: func(dir string, names []string) {
@@ -87,42 +89,57 @@ func (j *jobRun) follow() error {
 			}))
 		},
 	})
-	if len(j.job.Checkpoint) == 0 {
-		return nil
+	if len(j.job.Checkpoint) > 0 {
+		j.checkpoints, err = j.trackCheckpoints()
 	}
-	cfg := checkpoints.Config{Name: j.dirOf, Node: j.session.Replicas, Local: j.session.SitesThat((*sites.Site).Local), DataStaysAt: j.session.DataStaysAt(), Emit: j.events.Emit, Warn: j.warnOfFiles}
-	cfg.Peers = func(ctx context.Context) []wire.Peer { return askNode(ctx, j.session, (*core.Node).Peers) }
-	cfg.Out, cfg.Lease = j.out.Root, j.session.depotLease
-	cfg.Umask = j.job.Umask
+	j.sink.Follow(j.live, j.checkpoints)
+	return err
+}
+
+// trackCheckpoints starts the tracker of the job's checkpoints.
+func (j *jobRun) trackCheckpoints() (*checkpoints.Tracker, error) {
+	globs, err := glob.ParseList(j.job.Checkpoint)
+	if err != nil {
+		return nil, err
+	}
+	cfg := checkpoints.Config{
+		Secret: j.secret,
+		Sites:  j.session.Sites,
+		Out:    j.out.Root,
+		Umask:  j.job.Umask,
+		Name:   j.dirOf,
+		Globs:  globs,
+		Node:   j.replicas,
+		Peers:  func(ctx context.Context) []wire.Peer { return askNode(ctx, j.agent, (*core.Node).Peers) },
+		Lease:  j.depotLease,
+		Emit:   j.events.Emit,
+		Warn:   j.warnOfFiles,
+	}
 	if j.sweep == nil {
 		cfg.Ranks = j.job.Workers
 	} else {
 		cfg.Tasks = j.job.Sweep.Count()
 	}
-	cfg.Secret, cfg.Sites = j.secret, sites.Names(j.session.Sites)
 	if j.job.Again != "" {
 		cfg.Earlier = &checkpoints.Earlier{TakenOver: j.job.Resume, Index: j.job.Sweep.Index, Done: j.sweep.isDone}
 	}
-	if cfg.Globs, err = glob.ParseList(j.job.Checkpoint); err == nil {
-		j.home.Checkpoints = checkpoints.New(j.work, cfg)
-	}
-	return err
+	return checkpoints.New(j.work, cfg), nil
 }
 
 // depotLease is [checkpoints.Config.Lease]. No instance of a cloud is paid for to hold checkpoints.
-func (s *Runner) depotLease(name string) time.Duration {
-	for _, site := range s.Sites {
+func (j *jobRun) depotLease(name string) time.Duration {
+	for _, site := range j.session.Sites() {
 		if site.Name == name && !site.Kind.MakesHosts {
-			return min(s.LeaseOf(site), wire.MaxTime)
+			return min(j.cfg.leases().At(site), wire.MaxTime)
 		}
 	}
 	return 0
 }
 
 // askNode returns an answer of this machine's node; zero when that has stopped.
-func askNode[T any](ctx context.Context, s *Runner, question func(*core.Node) T) (none T) {
+func askNode[T any](ctx context.Context, a *agent.Agent, question func(*core.Node) T) (none T) {
 	var answer T
-	if s.Agent.Call(ctx, func(_ time.Duration, n *core.Node) { answer = question(n) }) != nil {
+	if a.Call(ctx, func(_ time.Duration, n *core.Node) { answer = question(n) }) != nil {
 		return none
 	}
 	return answer
@@ -144,26 +161,26 @@ func (j *jobRun) warnOfFiles(rank uint32, text string) {
 }
 
 // answerVersions answers a pilot about the live files or checkpoints of an attempt that it runs.
-func (s *Runner) answerVersions(ctx context.Context, from transport.Peer, m wire.Message) (reply wire.VersionReply, err error) {
+func (r *Runner) answerVersions(ctx context.Context, from transport.Peer, m wire.Message) (reply wire.VersionReply, err error) {
 	pilot := wire.Peer{ID: from.ID, Site: from.Site}
 	running := func(id wire.JobID, a wire.Attempt) bool {
-		return askNode(ctx, s, func(n *core.Node) bool { return n.Runs(id, from.ID, a) })
+		return askNode(ctx, r.session.Agent, func(n *core.Node) bool { return n.Runs(id, from.ID, a) })
 	}
 	switch m := m.(type) {
 	case *wire.CheckpointWanted:
-		if j := s.jobOf(m.Job); j != nil && running(m.Job, m.Of) && j.home.Checkpoints != nil {
-			reply, err = j.home.Checkpoints.Wanted(ctx, pilot, m)
+		if j := r.jobs.get(m.Job); j != nil && running(m.Job, m.Of) && j.checkpoints != nil {
+			reply, err = j.checkpoints.Wanted(ctx, pilot, m)
 			if !reply.Version.Root.IsZero() {
 				j.keepEarlierStart(m.Of)
 			}
 			return reply, err
 		}
 	case *wire.DepotsWanted:
-		if j := s.jobOf(m.Job); j != nil && running(m.Job, m.Of) && j.home.Checkpoints != nil {
-			return wire.VersionReply{Depots: j.home.Checkpoints.Depots(pilot, m.Of)}, nil
+		if j := r.jobs.get(m.Job); j != nil && running(m.Job, m.Of) && j.checkpoints != nil {
+			return wire.VersionReply{Depots: j.checkpoints.Depots(pilot, m.Of)}, nil
 		}
 	case *wire.NewVersion:
-		j := s.jobOf(m.Job)
+		j := r.jobs.get(m.Job)
 		if j == nil || !running(m.Job, m.Of) {
 			break
 		}
@@ -172,10 +189,10 @@ func (s *Runner) answerVersions(ctx context.Context, from transport.Peer, m wire
 		}
 		switch {
 		case m.Version.Root.IsZero():
-		case m.Checkpoint > 0 && j.home.Checkpoints != nil:
-			reply.Wait = j.home.Checkpoints.Announced(pilot, m)
-		case m.Checkpoint == 0 && j.home.Live != nil:
-			reply.Wait, err = j.home.Live.Receive(ctx, from.ID, m, func() bool { return running(m.Job, m.Of) })
+		case m.Checkpoint > 0 && j.checkpoints != nil:
+			reply.Wait = j.checkpoints.Announced(pilot, m)
+		case m.Checkpoint == 0 && j.live != nil:
+			reply.Wait, err = j.live.Receive(ctx, from.ID, m, func() bool { return running(m.Job, m.Of) })
 			if results.IsMirrorFault(err) {
 				j.warnOfFiles(m.Of.Rank, "--live: files cannot be written here: "+results.DiskReason(err))
 			}
@@ -189,22 +206,20 @@ func (s *Runner) answerVersions(ctx context.Context, from transport.Peer, m wire
 func (j *jobRun) endFollowing() {
 	ctx, cancel := context.WithTimeout(context.Background(), results.SaveTime)
 	defer cancel()
-	if j.home.Checkpoints.Close(ctx); !j.session.OneJob {
-		j.home.Checkpoints.Release(ctx)
+	j.checkpoints.Close(ctx)
+	if !j.session.Closing() { // hubs and pilots that stay must drop their copies
+		j.checkpoints.Release(ctx)
 	}
-	if dirs := j.home.Live.Close(); len(dirs) > 0 {
+	if dirs := j.live.Close(); len(dirs) > 0 {
 		j.events.Emit(record.Warned{Text: "these have live files only, and no result: " + format.Shortened(strings.Join(dirs, ", "), maxTold)})
 	}
 	if j.job.Again != "" {
 		if err := results.TidyMirrors(j.out.Root, j.sweep.isDoneDir); err != nil {
-			j.session.Log.Warn("live files of an earlier launcher not removed", "error", err)
+			j.log.Warn("live files of an earlier launcher not removed", "error", err)
 		}
 	}
 	if err := j.preview.Close(); err != nil {
-		j.session.Log.Warn("state of the run", "error", err)
-	}
-	if j.session.OneJob && j.session.Replicas != nil {
-		j.session.Replicas.Store.Close() // what cannot be removed goes with the run's directory
+		j.log.Warn("state of the run", "error", err)
 	}
 }
 

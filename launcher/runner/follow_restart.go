@@ -29,7 +29,7 @@ func (j *jobRun) keepEarlierStart(a wire.Attempt) {
 		return
 	}
 	dir := j.earlierStartDir(a.Rank, a.Attempt-1)
-	moved, err := j.home.Live.MoveAside(a.Rank, dir, func(name string) bool {
+	moved, err := j.live.MoveAside(a.Rank, dir, func(name string) bool {
 		stream, _, _ := strings.Cut(name, ".start-") // those of a worker are renamed when it is granted
 		return j.sweep == nil && (stream == "stdout" || stream == "stderr")
 	})

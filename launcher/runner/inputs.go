@@ -46,7 +46,7 @@ func (j *jobRun) offerInputs(ctx context.Context) (*staging.Set, error) {
 			return nil, err
 		}
 	}
-	j.session.Agent.Offer(j.jobID, set)
+	j.agent.Offer(j.jobID, set)
 	return set, nil
 }
 
@@ -108,7 +108,7 @@ func (j *jobRun) readInputs(ctx context.Context) (*staging.Built, error) {
 
 // digests returns what earlier runs know of the files here, for one set.
 func (j *jobRun) digests() *staging.DigestCache {
-	return staging.OpenDigestCache(filepath.Join(j.session.Run.Path, "..", "..", "digests"), time.Now())
+	return staging.OpenDigestCache(filepath.Join(j.runsDir, "..", "digests"), time.Now())
 }
 
 // mended makes the mended copy of a script, and says which file it is to replace. The set is
@@ -139,7 +139,7 @@ func (j *jobRun) scriptCopy() string { return filepath.Join(j.dir, "script") }
 // results of runs, and the state of all runs, which has their keys.
 func (j *jobRun) leaveOut() func(dir string) bool {
 	var ours []os.FileInfo // under whatever name
-	for _, path := range []string{j.out.Path, filepath.Dir(j.session.Run.Path)} {
+	for _, path := range []string{j.out.Path, j.runsDir} {
 		if fi, err := os.Stat(path); err == nil {
 			ours = append(ours, fi)
 		}
@@ -197,7 +197,7 @@ func (j *jobRun) scanProject() error {
 // that some workers do not get. Workers on this machine inherit the environment of this process,
 // which in a session is that of another terminal.
 func (j *jobRun) missingVariables() []string {
-	remote := j.hasRemoteSite()
+	remote := hasRemoteSite(j.cfg.Sites)
 	var names []string
 	for _, kv := range j.job.Unsent {
 		name, value, _ := strings.Cut(kv, "=")
@@ -211,8 +211,9 @@ func (j *jobRun) missingVariables() []string {
 	return j.job.Project.Variables(names)
 }
 
-func (j *jobRun) hasRemoteSite() bool {
-	return slices.ContainsFunc(j.session.Sites, func(s *sites.Site) bool { return !s.Local() })
+// hasRemoteSite reports whether some site is another machine.
+func hasRemoteSite(list []*sites.Site) bool {
+	return slices.ContainsFunc(list, func(s *sites.Site) bool { return !s.Local() })
 }
 
 // inputWarnings describes the entries of a file set that the workers do not get as they are here.
@@ -220,7 +221,7 @@ func (j *jobRun) inputWarnings(set *staging.Built) (list []string) {
 	if len(set.Skipped) > 0 {
 		list = append(list, fmt.Sprintf("inputs that cannot be sent are left out: %s", some(set.Skipped)))
 	}
-	if j.hasRemoteSite() && len(set.Outside) > 0 {
+	if hasRemoteSite(j.cfg.Sites) && len(set.Outside) > 0 {
 		list = append(list, fmt.Sprintf("inputs are links to places that are not sent, and must be there at each site: %s; to send what a link leads to, name that with --input", some(set.Outside)))
 	}
 	return list
@@ -228,7 +229,7 @@ func (j *jobRun) inputWarnings(set *staging.Built) (list []string) {
 
 // tellSent tells how far the job's files have come, if that is due.
 func (j *jobRun) tellSent(last bool) {
-	if e, due := j.sent.Look(time.Now(), j.exports.With(j.session.Agent.Swarms().Progress(j.jobID)), last); due {
+	if e, due := j.sent.Look(time.Now(), j.exports.With(j.agent.Swarms().Progress(j.jobID)), last); due {
 		j.events.Emit(e)
 	}
 }

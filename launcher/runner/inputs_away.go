@@ -20,7 +20,7 @@ func (j *jobRun) checkAway() error {
 		if in.Site == "" {
 			continue
 		}
-		if err := session.CheckSource(j.session.Sites, in.Site); err != nil {
+		if err := session.CheckSource(j.cfg.Sites, in.Site); err != nil {
 			return fmt.Errorf("input %s:%s: %w", in.Site, in.Src, err)
 		}
 		if n++; n > wire.MaxSiteInputs {
@@ -37,7 +37,7 @@ func (j *jobRun) download(ctx context.Context) error {
 		if in.SHA256 == "" {
 			continue
 		}
-		file, err := j.hubs().Download(ctx, in.Src, in.SHA256, func(site string) { j.events.Emit(record.Noted{Site: site, Text: "downloading " + path.Base(in.Dst)}) })
+		file, err := j.session.Hubs().Download(ctx, in.Src, in.SHA256, func(site string) { j.events.Emit(record.Noted{Site: site, Text: "downloading " + path.Base(in.Dst)}) })
 		if err != nil {
 			return &usageError{fmt.Errorf("input %s: %w", in.Src, err)}
 		}
@@ -61,21 +61,12 @@ func (j *jobRun) exportAll(ctx context.Context) error {
 
 func (j *jobRun) export(ctx context.Context, in workload.Input) error {
 	j.events.Emit(record.Noted{Site: in.Site, Text: "reading " + in.Src})
-	outside, err := j.exports.Add(ctx, j.hubs(), in.Site, in.Src, path.Clean(in.Dst))
-	if outside != "" && len(j.session.Sites) > 1 {
+	outside, err := j.exports.Add(ctx, j.session.Hubs(), in.Site, in.Src, path.Clean(in.Dst))
+	if outside != "" && len(j.cfg.Sites) > 1 {
 		j.events.Emit(record.Warned{Site: in.Site, Text: fmt.Sprintf("workers at other sites do not get the links that lead out of %s: %s; name their targets with --input", in.Src, outside)})
 	}
 	if _, ok := errors.AsType[*session.Refusal](err); ok {
 		return &usageError{err}
 	}
 	return err
-}
-
-func (j *jobRun) hubs() session.Hubs {
-	return session.Hubs{Agent: j.session.Agent, Sites: j.session.Sites, Failure: func(site string) error {
-		if r := j.session.Site(site); r != nil {
-			return r.Failure()
-		}
-		return nil
-	}}
 }

@@ -22,13 +22,13 @@ type lateInputs struct {
 }
 
 // serveInputs tells the pilot of such a job which file set it has.
-func (s *Runner) serveInputs(ctx context.Context, st *transport.Stream, key *wire.Key) {
-	j := s.jobRunBy(ctx, st.Peer().ID, key)
+func (r *Runner) serveInputs(ctx context.Context, st *transport.Stream, key *wire.Key) {
+	j := r.jobRunBy(ctx, st.Peer().ID, key)
 	if j == nil || !j.job.Submitted() {
 		return
 	}
-	s.answerWithSet(ctx, st, func() (name staging.Name, err error) {
-		if !s.with(s.Work, key.Job, func(ctx context.Context, j *jobRun) { name, err = j.late.get(ctx, j, key.Attempt) }) {
+	answerWithSet(ctx, st, func() (name staging.Name, err error) {
+		if !r.jobs.with(context.Background(), key.Job, func(ctx context.Context, j *jobRun) { name, err = j.late.get(ctx, j, key.Attempt) }) {
 			err = results.ErrOver
 		}
 		return name, err
@@ -54,7 +54,7 @@ func (l *lateInputs) get(ctx context.Context, j *jobRun, attempt uint32) (stagin
 func (l *lateInputs) read(ctx context.Context, j *jobRun) error {
 	again := l.set != nil
 	if again {
-		j.session.Agent.Library().Remove(j.jobID, l.set)
+		j.agent.Library().Remove(j.jobID, l.set)
 		j.snapshot.Close()
 	} else if err := j.inPlace.StartsNow(); err != nil {
 		return err
@@ -74,7 +74,7 @@ func (l *lateInputs) read(ctx context.Context, j *jobRun) error {
 	}
 	if err == nil {
 		l.set = built.Set
-		j.session.Agent.Offer(j.jobID, l.set)
+		j.agent.Offer(j.jobID, l.set)
 	}
 	return err
 }

@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"sync"
@@ -19,111 +20,136 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
 	"github.com/zorilla-grid/zorilla/launcher/session"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/core"
-	"github.com/zorilla-grid/zorilla/pilot/core/job"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
 	"github.com/zorilla-grid/zorilla/pilot/process"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/glob"
+	"github.com/zorilla-grid/zorilla/staging/replica"
 )
 
-// A jobRun is one job of a session: its program and inputs, the directory where its
-// results go, and how its workers do.
+// A jobRun is one job on its way through the steps in the package comment.
 type jobRun struct {
-	session *Runner
-	opts    Options
+	cfg       *Config // of the session, with the sites that it had when the job came
+	sessionID string
+	name      string // of its run
+	jobID     wire.JobID
+	job       workload.Job
+	opts      Options
+	began     time.Time
 
-	name  string // of its run
-	jobID wire.JobID
-	job   workload.Job
-	began time.Time
-	app   runtimes.App
+	// Set by check.
+	app     runtimes.App
+	words   wire.Words // the arguments and environment, if they travel with the inputs
+	leftOut string     // describes the files that are not sent, unless a warning does
+	sweep   *sweepRun  // nil if every worker runs the program once
 
-	leftOut string // the files that are not sent, unless a warning names them
-
-	dir     string // for what the job keeps while it runs
-	out     *record.Out
-	outGone bool         // it was removed, and that was told
-	inPlace *inplace.Run // nil: results stay in out
-	events  *record.Emitter
-	journal *record.Journal
-	record  *record.Dir
-	control *control.Server // nil: it has none
-
-	work  context.Context // ends when the job is closed
-	halt  context.CancelFunc
-	users sync.WaitGroup // see [Runner.with]
-	meter session.Meter
-
-	sweep    *sweepRun // nil: every worker runs the program once
-	demand   *session.Demand
-	home     *results.Job
-	sink     *results.Outputs
-	snapshot *staging.InputSnapshot // the inputs as they were when the job began
-	words    wire.Words             // arguments and environment, where they travel with the inputs
-	wg       sync.WaitGroup         // of copying inputs
-
+	jobFiles   // set by open
+	attachment // set by [Runner.enter]
+	jobInputs
 	followed
-	gateway *Gateway
 
-	ended    chan core.JobEnded // takes one value
-	isOver   atomic.Bool        // the job has ended
-	wishes   *wishes
-	packed   packageSets
-	late     lateInputs
+	history  workerHistory
+	meter    session.Meter
+	warnings warningCounts
 	managers managers
-	left     bool // to the next launcher
-	last     bool // its session has ended with it
-	sent     session.Watch
-	exports  session.Exports
 
-	warningsMu   sync.Mutex
-	warnings     map[warning]int // how often each one came
-	warningsOver int             // how many came after the map was full
-
-	// The loop's own.
-	lost   map[uint32]wire.ExitReason // why the last attempt of a rank was lost
-	pilots map[wire.NodeID]wire.Peer  // that have had workers
-
-	placement job.Placement // of the newest grant
+	requests  stopRequests
+	ended     chan core.JobEnded // receives one value
+	isOver    atomic.Bool        // the job has ended
+	resumable bool               // the job is left to another launcher
 }
 
-// newJob is a job that is to run in the session.
-func (s *Runner) newJob(want workload.Job, opts Options) *jobRun {
+// jobFiles are a job's directories and record on this machine.
+type jobFiles struct {
+	dir     string // the job's state directory
+	out     *record.Out
+	outGone bool         // the output directory was removed, and the user was warned
+	inPlace *inplace.Run // nil if the results stay in out
+	record  *record.Dir
+	events  *record.Emitter
+	control *control.Server // nil if the job has no control socket
+}
+
+// An attachment connects a job to its session.
+type attachment struct {
+	session  *session.Session
+	agent    *agent.Agent
+	log      *slog.Logger
+	replicas *replica.Node
+	keys     *record.Keys // nil if no other launcher can take over
+	runsDir  string       // holds the state directories of all runs
+
+	demand  *session.Demand
+	sink    *results.Outputs
+	gateway *Gateway
+
+	work context.Context // bounds the job's background work
+	halt context.CancelFunc
+}
+
+// jobInputs are the files that a job serves to its pilots.
+type jobInputs struct {
+	snapshot *staging.InputSnapshot // the inputs as they were when the job began
+	saving   sync.WaitGroup         // of writing the snapshot to the disk
+	late     lateInputs
+	packed   packageSets
+	exports  session.Exports
+	sent     session.Watch
+}
+
+// newJobRun returns a job that has not been checked yet. It shares the record of its session if
+// name equals sessionID.
+func newJobRun(cfg *Config, sessionID, name string, want workload.Job, opts Options) *jobRun {
 	want.Locate()
 	want.Umask = cmp.Or(want.Umask, disk.ProcessUmask())
-	if want.Resume { // the results belong to the killed command as well
+	if want.Resume { // the results also belong to the killed command
 		want.Umask |= want.Record.Umask
 	}
-	if want.Packages != nil && s.OneJob {
-		s.Installed = want.Packages.Installed()
-	}
 	want.CommandLine = maskedCommand(want.CommandLine)
-	j := &jobRun{session: s, name: string(s.ID), opts: opts, job: want, began: time.Now(), ended: make(chan core.JobEnded, 1), wishes: newWishes(),
-		lost: make(map[uint32]wire.ExitReason), pilots: make(map[wire.NodeID]wire.Peer)}
+	j := &jobRun{
+		cfg:       cfg,
+		sessionID: sessionID,
+		name:      name,
+		job:       want,
+		opts:      opts,
+		began:     time.Now(),
+		history:   newWorkerHistory(),
+		requests:  newStopRequests(),
+		ended:     make(chan core.JobEnded, 1),
+	}
 	rand.Read(j.jobID[:])
 	rand.Read(j.secret[:])
 	return j
 }
 
+// sharesRecord reports whether the job and its session are one run.
+func (j *jobRun) sharesRecord() bool { return j.name == j.sessionID }
+
 // over reports whether the job has ended.
 func (j *jobRun) over() bool { return j.isOver.Load() || j.session.Closing() }
 
-// leastThreads is how many this program has while a run goes on, at least.
+// leastThreads is the least number of threads that the launcher has while a session runs.
 const leastThreads = 24
 
-// check finds what is wrong with the job before anything is made.
+// checkWithLimits is check for a job whose session has yet to start. It also checks that the limits
+// of this process leave room for a session.
+func (j *jobRun) checkWithLimits() error {
+	if err := errors.Join(process.RoomForProcesses(leastThreads), process.RoomForAddresses()); err != nil {
+		return err
+	}
+	return j.check()
+}
+
+// check finds mistakes in the job before anything is created.
 func (j *jobRun) check() (err error) {
 	want := &j.job
-	if j.session.Agent == nil { // else it has its threads
-		if err := errors.Join(process.RoomForProcesses(leastThreads), process.RoomForAddresses()); err != nil {
-			return err
-		}
-	}
 	if want.Sweep != nil {
 		if err := j.checkSweep(); err != nil {
 			return err
@@ -138,7 +164,7 @@ func (j *jobRun) check() (err error) {
 	if want.Min < 1 || want.Min > want.Workers {
 		return fmt.Errorf("at least %d of %d workers wanted: give a number from 1 to %d", want.Min, want.Workers, want.Workers)
 	}
-	if len(j.session.Sites) == 0 {
+	if len(j.cfg.Sites) == 0 {
 		return errors.New("no sites")
 	}
 	if err := j.checkAway(); err != nil {
@@ -177,7 +203,7 @@ func (j *jobRun) check() (err error) {
 	return nil
 }
 
-// open makes the job's places on this machine. Record sets j.record and j.events.
+// open creates the job's output directory. Then it calls writeRecord, which must set j.record and j.events.
 func (j *jobRun) open(writeRecord func() error) (err error) {
 	if j.job.Again != "" {
 		j.out, err = record.OpenOut(j.job.Out, j.job.Umask)
@@ -201,7 +227,7 @@ func (j *jobRun) open(writeRecord func() error) (err error) {
 		j.out.Close()
 		return err
 	}
-	j.dir, j.journal = j.record.Path, j.record.Journal
+	j.dir = j.record.Path
 	if j.sweep != nil {
 		if err := j.sweep.record(); err != nil {
 			j.events.Emit(record.Warned{Text: fmt.Sprintf("zorilla rerun will not know this sweep: %v", err)})
@@ -210,12 +236,12 @@ func (j *jobRun) open(writeRecord func() error) (err error) {
 	return nil
 }
 
-// release undoes open, but for the results and the record of a run.
+// release closes what open has opened. The results and the record of a listed job remain.
 func (j *jobRun) release() {
 	if j.control != nil {
 		j.control.Close()
 	}
-	if !j.left {
+	if !j.resumable {
 		os.Remove(j.stdinCopy())
 	}
 	os.Remove(j.scriptCopy())
@@ -226,33 +252,33 @@ func (j *jobRun) release() {
 	}
 }
 
-// enter makes the job one of the session's.
-func (j *jobRun) enter() {
-	j.work, j.halt = context.WithCancel(j.session.Work)
-	j.home = &results.Job{Session: j.session.Session, ID: j.jobID, Dir: j.dir, Out: j.out, Events: j.events, Wanted: j.job.Outputs, InPlace: j.job.InPlace}
-	j.sink = results.NewOutputs(j.home)
-	j.gateway = NewGateway(j.job.Workers, j.job.ReversePorts)
-	if !j.job.Unlisted || j.job.Submitted() { // scancel sends signals this way
-		if err := j.gateway.Listen(j.dir, j.session.openAccess); err != nil {
-			j.events.Emit(record.Warned{Text: err.Error()})
-		}
+// announce emits the first events of the job.
+func (j *jobRun) announce(notes []record.Noted) {
+	began := record.RunStarted{
+		App:     cmp.Or(j.job.Name, j.job.App),
+		Workers: j.job.Workers,
+		Min:     j.job.Min,
+		Cores:   j.job.Cores,
+		Out:     j.out.Path,
+		Sites:   sites.Names(j.cfg.Sites),
+		Takes:   j.takes(),
 	}
 	if j.sweep != nil {
-		j.sweep.wg.Go(j.sweep.tell)
+		began.Sweep = j.sweep.started()
 	}
-	j.demand = j.session.Supply.Demand(j.jobID, j.job.Wanted(), j.needs())
-	j.session.mu.Lock()
-	defer j.session.mu.Unlock()
-	j.session.jobs[j.jobID] = j
-	for _, state := range j.session.siteList() {
-		j.events.Emit(state)
+	j.events.Emit(began)
+	for _, text := range j.job.Remarks {
+		j.events.Emit(record.Noted{Text: text})
 	}
-	if down := j.session.down; down != nil && closed(down.graceful) {
-		j.wishes.make(true)
+	for _, n := range notes {
+		j.events.Emit(n)
+	}
+	for _, text := range j.job.Warnings {
+		j.events.Emit(record.Warned{Text: text})
 	}
 }
 
-// submit reads the inputs and gives the job to this machine's node.
+// submit reads the inputs and gives the job to the launcher's node.
 func (j *jobRun) submit(ctx context.Context) error {
 	if err := j.job.ReadStdin(ctx, j.stdinCopy()); err != nil {
 		return &usageError{err}
@@ -280,7 +306,7 @@ func (j *jobRun) submit(ctx context.Context) error {
 		}
 	}
 	answer := make(chan error, 1)
-	if err := j.session.Agent.Call(ctx, func(now time.Duration, n *core.Node) { answer <- errors.Join(j.follow(), n.Submit(now, spec)) }); err != nil {
+	if err := j.agent.Call(ctx, func(now time.Duration, n *core.Node) { answer <- errors.Join(j.follow(), n.Submit(now, spec)) }); err != nil {
 		return err
 	}
 	if err := <-answer; err != nil {
@@ -288,22 +314,33 @@ func (j *jobRun) submit(ctx context.Context) error {
 	}
 	j.countTasks()
 	j.demand.Open()
-	j.session.Supply.Nudge()
 	return nil
 }
 
-// end notes that the job has ended. It is the loop's own.
+// countTasks reports to the sites how many tasks of a sweep are left.
+func (j *jobRun) countTasks() {
+	if j.sweep == nil {
+		return
+	}
+	dir := j.sweep.dir
+	left := dir.Count(tasks.Waiting)
+	if j.job.Again != "" { // the table lists the failures of the previous run until they have run again
+		left += dir.Count(tasks.Failed)
+	}
+	j.demand.Tasks(left)
+}
+
+// end records that the job has ended. It runs on the node's loop.
 func (j *jobRun) end(e core.JobEnded) {
 	if j.isOver.Swap(true) {
 		return
 	}
-	j.session.JobEnded()
 	j.demand.End()
 	j.ended <- e
 }
 
-// lookAtOut ends the job when there is no place for its results any more.
-func (j *jobRun) lookAtOut() {
+// checkOutDir cancels the job if its output directory was removed.
+func (j *jobRun) checkOutDir() {
 	if j.outGone || !j.out.Removed() {
 		return
 	}
@@ -312,48 +349,33 @@ func (j *jobRun) lookAtOut() {
 	j.cancel(false)
 }
 
-// close ends what this machine does for the job.
+// close stops serving the job's inputs and writes its last results. The job has left the session.
 func (j *jobRun) close() {
-	if !j.over() && j.session.leads(j.jobID) { // the session goes on without it
-		j.stop(job.Interrupted, false)
-		select {
-		case <-j.ended:
-		case <-time.After(haltPatience):
-		}
-	}
-	j.session.mu.Lock()
-	delete(j.session.jobs, j.jobID)
-	j.session.ended++
-	j.session.mu.Unlock()
-	j.halt()
-	if !j.session.OneJob {
-		j.users.Wait()
-	}
-	j.session.Supply.Forget(j.demand)
-	if j.session.Agent != nil {
-		j.exports.End(j.session.Work)
-		j.tellSent(true)
-		j.session.Agent.Swarms().Withdraw(j.jobID)
-		j.session.Agent.Library().Drop(j.jobID)
-	}
-	if j.sweep != nil {
-		j.sweep.close()
-	}
-	j.wg.Wait()
+	j.exports.End(context.Background())
+	j.tellSent(true)
+	j.agent.Swarms().Withdraw(j.jobID)
+	j.agent.Library().Drop(j.jobID)
+	j.closeSweep()
+	j.saving.Wait()
 	if j.snapshot != nil {
 		if err := j.snapshot.Close(); err != nil {
-			j.session.Log.Warn("copy of the inputs not removed", "error", err)
+			j.log.Warn("copy of the inputs not removed", "error", err)
 		}
 		if j.sweep != nil {
 			j.sweep.removeSnapshot()
 		}
 	}
-	if j.session.Endpoint != nil {
-		j.sink.Saves.Close()
-	}
+	j.sink.Saves.Close()
 	j.gateway.Close()
 	j.endFollowing()
 	j.sink.Close()
+}
+
+// closeSweep writes and closes the table of tasks, if the job is a sweep.
+func (j *jobRun) closeSweep() {
+	if j.sweep != nil {
+		j.sweep.close()
+	}
 }
 
 // A usageError is an error in what the user gave.
@@ -362,9 +384,10 @@ type usageError struct{ err error }
 func (e *usageError) Error() string { return e.err.Error() }
 func (e *usageError) Unwrap() error { return e.err }
 
-// conclude writes the report and says how the run ended.
-func (j *jobRun) conclude(end core.JobEnded, err error) Result {
-	r := Result{Run: j.name, Session: string(j.session.ID), Resumable: j.left, Out: j.out.Path, Outcome: end.Outcome, Exit: end.Exit, Err: err}
+// conclude emits the last event, writes the report and returns the result. Leftovers is nil if the
+// job's session goes on.
+func (j *jobRun) conclude(end core.JobEnded, err error, leftovers []record.Leftover) Result {
+	r := Result{Run: j.name, Session: j.sessionID, Resumable: j.resumable, Out: j.out.Path, Outcome: end.Outcome, Exit: end.Exit, Err: err}
 	if _, ok := errors.AsType[*usageError](err); ok {
 		r.Outcome, r.Exit = record.OutcomeUsage, record.ExitUsage
 	} else if end.Outcome == "" {
@@ -405,14 +428,17 @@ func (j *jobRun) conclude(end core.JobEnded, err error) Result {
 	if j.sweep != nil {
 		away = j.sweep.reportParked()
 	}
-	j.countWarnings()
+	j.warnings.summarize(j.events)
 	j.events.Emit(over)
 	j.events.Close()
-	r.Report, r.Status, r.State = j.journal.Report(), j.journal.Status(), j.dir
-	r.Report.Command, r.Report.Version = j.job.CommandLine, j.session.config.Version
-	if j.last { // else the session's end tells what is left
-		r.Report.Leftovers = record.LeftoversOf(j.session.Run.Ledger.All(), j.session.ReasonOf)
-		j.session.Run.Operations.Flush()
+	journal := j.record.Journal
+	r.Report, r.Status, r.State = journal.Report(), journal.Status(), j.dir
+	r.Report.Command, r.Report.Version = j.job.CommandLine, j.cfg.Version
+	if leftovers != nil {
+		r.Report.Leftovers = leftovers
+	}
+	if j.sharesRecord() {
+		j.record.Operations.Flush()
 	}
 	if r.Report.Sweep != nil {
 		r.Report.Sweep.Away = away
@@ -424,17 +450,20 @@ func (j *jobRun) conclude(end core.JobEnded, err error) Result {
 		j.out.Discard()
 		return r
 	}
-	if j.sink.TellFiles(&r.Report); j.job.Unlisted {
+	if j.sink != nil { // nil if the session did not start
+		j.sink.TellFiles(&r.Report)
+	}
+	if j.job.Unlisted {
 		return r
 	}
 	if err := j.writeReport(r.Report); err != nil {
 		r.fail(err)
 		return r
 	}
-	if j.record != j.session.Run || j.out.Removed() {
+	if !j.sharesRecord() || j.out.Removed() {
 		return r
 	}
-	if err := receipt.Write(j.out, j.session.Run); err != nil {
+	if err := receipt.Write(j.out, j.record); err != nil {
 		r.fail(err)
 	}
 	return r
@@ -469,5 +498,5 @@ func (j *jobRun) writeReport(report record.Report) error {
 
 // refuse ends a run before it began.
 func (j *jobRun) refuse(outcome record.Outcome, exit int, err error) Result {
-	return Result{Run: j.name, Session: string(j.session.ID), Outcome: outcome, Exit: exit, Err: err}
+	return Result{Run: j.name, Session: j.sessionID, Outcome: outcome, Exit: exit, Err: err}
 }

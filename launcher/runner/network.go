@@ -55,12 +55,12 @@ func describeNetwork(job *workload.Job, n wire.Network) string {
 func tellNetwork(j *jobRun, e core.WorkerChanged) {
 	switch {
 	case e.Change == job.Granted:
-		if n := e.Placement.Network; n != j.placement.Network {
+		if n := e.Placement.Network; n != j.history.placement.Network {
 			j.events.Emit(record.Noted{Text: describeNetwork(&j.job, n)})
 		}
-		j.placement = e.Placement
-	case e.Change == job.Lost && j.placement.Bound && len(j.session.Sites) > 1:
-		j.placement.Bound = false // once is enough
+		j.history.placement = e.Placement
+	case e.Change == job.Lost && j.history.placement.Bound && len(j.cfg.Sites) > 1:
+		j.history.placement.Bound = false // once is enough
 		j.events.Emit(record.Noted{Site: e.Peer.Site, Text: "while a worker lives here, replacements come from this site too; with --network job they come from any"})
 	}
 }

@@ -40,7 +40,7 @@ func (j *jobRun) preparePackages(ctx context.Context) error {
 		return nil
 	}
 	wanted := make(map[string]bool)
-	for _, site := range j.session.Sites {
+	for _, site := range j.cfg.Sites {
 		wanted[platformOf(site)] = true
 	}
 	var errs []error
@@ -67,7 +67,7 @@ func (j *jobRun) takesPackages() string {
 		return ""
 	}
 	text := j.job.Packages.String()
-	if set := j.job.Packages.Ready(platformOf(j.session.Sites[0])); set != nil {
+	if set := j.job.Packages.Ready(platformOf(j.cfg.Sites[0])); set != nil {
 		j.packed.told = true
 		text += ", " + bytesize.Format(set.Bytes)
 	}
@@ -108,7 +108,7 @@ func (j *jobRun) packageSet(ctx context.Context, want *wire.PackagesWanted) (sta
 	if err != nil {
 		return staging.Name{}, err
 	}
-	j.session.Agent.Offer(j.jobID, set.Set)
+	j.agent.Offer(j.jobID, set.Set)
 	if j.packed.sets == nil {
 		j.packed.sets = make(map[string]staging.Name)
 	}
@@ -120,17 +120,17 @@ func (j *jobRun) packageSet(ctx context.Context, want *wire.PackagesWanted) (sta
 const waitEvery = 10 * time.Second
 
 // servePackages tells a pilot which file set has the packages of a job for its platform.
-func (s *Runner) servePackages(ctx context.Context, st *transport.Stream, want *wire.PackagesWanted) {
+func (r *Runner) servePackages(ctx context.Context, st *transport.Stream, want *wire.PackagesWanted) {
 	shared := false
-	if err := s.Agent.Call(ctx, func(_ time.Duration, n *core.Node) { shared = n.MayRead(want.Job, st.Peer().ID) }); err != nil {
+	if err := r.session.Agent.Call(ctx, func(_ time.Duration, n *core.Node) { shared = n.MayRead(want.Job, st.Peer().ID) }); err != nil {
 		return
 	}
-	j := s.jobOf(want.Job)
+	j := r.jobs.get(want.Job)
 	if j == nil || !shared || j.job.Packages == nil {
 		transport.Reply(st, &wire.Packages{Error: "the job has no packages for this node"})
 		return
 	}
-	s.answerWithSet(ctx, st, func() (staging.Name, error) {
+	answerWithSet(ctx, st, func() (staging.Name, error) {
 		name, err := j.packageSet(j.work, want)
 		if err != nil {
 			return name, cmp.Or(context.Cause(j.work), err)
@@ -141,7 +141,7 @@ func (s *Runner) servePackages(ctx context.Context, st *transport.Stream, want *
 }
 
 // answerWithSet tells a pilot to wait while a file set is made, and then its name.
-func (s *Runner) answerWithSet(ctx context.Context, st *transport.Stream, build func() (staging.Name, error)) {
+func answerWithSet(ctx context.Context, st *transport.Stream, build func() (staging.Name, error)) {
 	answer := make(chan *wire.Packages, 1)
 	go func() {
 		name, err := build()

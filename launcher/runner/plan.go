@@ -11,6 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
+	"github.com/zorilla-grid/zorilla/launcher/session"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/staging"
@@ -32,12 +33,13 @@ func (j *jobRun) copies(set *staging.Built) (n int64) {
 // an error, as in a run; that the sites have too little room is not, see
 // [provision.Plan.Capacity].
 func PlanRun(ctx context.Context, cfg Config, job workload.Job, opts Options) (*provision.Plan, error) {
-	j := newSession(cfg).newJob(job, opts)
-	if err := j.check(); err != nil {
+	id := session.NewID()
+	j := newJobRun(&cfg, string(id), string(id), job, opts)
+	if err := j.checkWithLimits(); err != nil {
 		return nil, err
 	}
-	notes := j.session.Size(j.job.Needs())
-	cfg.Sites = j.session.Sites
+	needs, leases := j.job.Needs(), cfg.leases()
+	notes := cfg.sizeSites(&needs)
 	set, err := staging.Build(ctx, j.inputs(), staging.BuildOptions{LeaveOut: job.Project.LeavesOut})
 	if err != nil {
 		return nil, err
@@ -83,7 +85,7 @@ func PlanRun(ctx context.Context, cfg Config, job workload.Job, opts Options) (*
 		return nil, err
 	}
 	for _, site := range cfg.Sites {
-		sp, err := provision.PlanSite(site, provision.PlanRequest{Session: j.session.ID, Backends: cfg.Backends, Cloud: j.account(), Pilot: p.Pilot, Walltime: j.job.Walltime, Lease: j.session.LeaseOf(site), Patience: j.session.Patience()})
+		sp, err := provision.PlanSite(site, provision.PlanRequest{Session: id, Backends: cfg.Backends, Cloud: j.account(), Pilot: p.Pilot, Walltime: j.job.Walltime, Lease: leases.At(site), Patience: leases.Agent})
 		if err = cmp.Or(err, provision.CheckPublicHub(cfg.Sites, site)); err != nil {
 			return nil, gat.AtSite(site.Name, err)
 		}

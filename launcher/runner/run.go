@@ -1,13 +1,10 @@
 package runner
 
 import (
-	"cmp"
 	"context"
-	"errors"
-	"fmt"
 
-	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/session"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -37,41 +34,37 @@ type Stopper struct {
 	Now <-chan struct{}
 }
 
-// Run runs one job in a session of its own and leaves nothing behind. When ctx
-// ends everything is cleaned up as if Stopper.Now were closed.
+// Run runs one job in a session of its own, and cleans up at all sites before it returns. The job
+// and the session share one record. When ctx ends, Run acts as if Stopper.Now were closed.
 func Run(ctx context.Context, cfg Config, job workload.Job, opts Options, stop Stopper) Result {
+	job.Unlisted = false
 	if job.CommandLine == nil {
 		job.CommandLine = cfg.Command
 	}
-	if events := cfg.Events; events != nil {
-		jobEvents := opts.Events
-		opts.Events = func(e record.Event) {
-			events(e)
-			if jobEvents != nil {
-				jobEvents(e)
-			}
-		}
-	}
-	cfg.Events = opts.Events
-	if job.Unlisted = false; job.Resume {
+	opts.Events = bothOf(cfg.Events, opts.Events)
+	if job.Resume {
 		return takeOver(ctx, cfg, job, opts, stop)
 	}
-	s := newSession(cfg)
-	s.OneJob = true
-	j := s.newJob(job, opts)
-	if err := j.check(); err != nil {
+	id := string(session.NewID())
+	j := newJobRun(&cfg, id, id, job, opts)
+	if err := j.checkWithLimits(); err != nil {
 		return j.refuse(record.OutcomeUsage, record.ExitUsage, err)
 	}
-	if j.sweep != nil && j.sweep.managed() {
-		s.Keys = &record.Keys{Epoch: 1}
-	}
-	notes := s.dedicate(j, j.job.Needs())
-	if err := sites.CapacityOf(j.job.Wanted(), s.Sites, nil).Err(); err != nil {
+	pilots := j.pilotsOfItsOwn()
+	notes := cfg.sizeSites(&pilots.Needs)
+	if err := sites.CapacityOf(j.job.Wanted(), cfg.Sites, nil).Err(); err != nil {
 		return j.refuse(record.OutcomeSites, record.ExitSites, err)
 	}
-	err := j.open(func() error { // the job and its session have one record
-		err := s.Open(ctx, j.out.Path)
-		j.record, j.events = s.Run, s.Events
+	var keys *record.Keys
+	if j.sweep != nil && j.sweep.managed() {
+		keys = new(record.Keys)
+	}
+	var rec *sessionRecord
+	err := j.open(func() (err error) {
+		rec, err = createRecord(&cfg, record.Begun{Run: id, Time: j.began, Out: j.out.Path}, keys, opts.Events)
+		if err == nil {
+			j.record, j.events = rec.dir, rec.events
+		}
 		return err
 	})
 	if err != nil {
@@ -79,73 +72,60 @@ func Run(ctx context.Context, cfg Config, job workload.Job, opts Options, stop S
 	}
 	defer j.release()
 	j.announce(notes)
-	j.enter()
-	end, err := j.execute(s.Work, stop, s.start)
-	return s.endWith(j, end, err)
+
+	r, err := newRunner(ctx, cfg, pilots, rec, newJobTable())
+	if err != nil {
+		j.closeSweep()
+		return j.conclude(core.JobEnded{}, err, nil)
+	}
+	end, err := r.executeLast(ctx, j, stop)
+	return r.downAfter(j, end, err)
 }
 
-// dedicate fits a session to its only job, and returns what is to be told of that.
-func (s *Runner) dedicate(j *jobRun, size sites.Needs) []record.Noted {
-	s.Programs, s.Paths = j.programs(), j.remotePaths()
-	s.JobNetwork = mayHaveNetwork(&j.job, len(s.Sites))
-	s.Cloud = j.account()
-	return s.Size(size)
+// pilotsOfItsOwn returns the pilots of a session that is made for the job. They have no idle time,
+// so they leave with it.
+func (j *jobRun) pilotsOfItsOwn() session.Pilots {
+	pilots := session.Pilots{
+		Needs:      j.job.Needs(),
+		Programs:   j.programs(),
+		Paths:      j.remotePaths(),
+		JobNetwork: mayHaveNetwork(&j.job, len(j.cfg.Sites)),
+		Cloud:      j.account(),
+	}
+	if j.job.Packages != nil {
+		pilots.PackageDir = j.job.Packages.Installed()
+	}
+	return pilots
 }
 
-// endWith cleans the sites after their last job, and says how that ended.
-func (s *Runner) endWith(j *jobRun, end core.JobEnded, err error) Result {
-	s.close()
-	j.last = true
-	if j.left = s.Keys != nil && end.Outcome == record.OutcomeSites && s.AgentsLeft(); !j.left {
-		s.ForgetSweep(j.name)
-	}
-	j.close()
-	return j.conclude(end, err)
+// executeLast adds a job that no other will follow, and waits for its end.
+func (r *Runner) executeLast(ctx context.Context, j *jobRun, stop Stopper) (core.JobEnded, error) {
+	r.enter(ctx, j)
+	r.session.Supply.Drain()
+	return r.execute(ctx, j, stop)
 }
 
-// announce tells the first events of a job.
-func (j *jobRun) announce(notes []record.Noted) {
-	job := &j.job
-	began := record.RunStarted{App: cmp.Or(job.Name, job.App), Workers: job.Workers, Min: job.Min, Cores: job.Cores, Out: j.out.Path, Sites: sites.Names(j.session.Sites), Takes: j.takes()}
-	if j.sweep != nil {
-		began.Sweep = j.sweep.started()
+// downAfter takes the session down after its last job. It concludes the job afterwards, so that
+// the job's report lists what is left at the sites.
+func (r *Runner) downAfter(j *jobRun, end core.JobEnded, err error) Result {
+	r.down()
+	j.resumable = r.record.keys != nil && end.Outcome == record.OutcomeSites && r.session.AgentsLeft()
+	if !j.resumable {
+		r.forgetSweep(j.name)
 	}
-	j.events.Emit(began)
-	for _, text := range j.job.Remarks {
-		j.events.Emit(record.Noted{Text: text})
-	}
-	for _, n := range notes {
-		j.events.Emit(n)
-	}
-	for _, text := range j.job.Warnings {
-		j.events.Emit(record.Warned{Text: text})
-	}
+	return j.conclude(end, err, r.session.Leftovers())
 }
 
-// execute submits the job once start has returned, and waits for its end.
-func (j *jobRun) execute(ctx context.Context, stop Stopper, start func() error) (end core.JobEnded, err error) {
-	if s := j.session; !j.job.Unlisted {
-		if j.control, err = control.ServeRun(j.record, control.RunActions{Cancel: j.cancel, Redial: s.Redial, Overlay: s.Overlay}); err != nil {
-			j.events.Emit(record.Warned{Text: err.Error()})
-		}
+// bothOf returns a function that passes each event to two others. Either may be nil.
+func bothOf(first, second func(record.Event)) func(record.Event) {
+	if first == nil {
+		return second
 	}
-	err = j.interruptible(ctx, stop, func(ctx context.Context) error {
-		if err := j.prepareEnd(); err != nil {
-			return fmt.Errorf("state of the run: %w", err)
-		}
-		if err := start(); err != nil {
-			return err
-		}
-		return j.submit(ctx)
-	})
-	switch {
-	case err == nil:
-		if end, err = j.wait(ctx, stop); len(j.late.failed) > 0 {
-			err = <-j.late.failed
-		}
-		j.exports.End(ctx) // while the hubs are there
-	case errors.Is(err, errInterrupted):
-		end, err = interrupted, nil
+	if second == nil {
+		return first
 	}
-	return end, err
+	return func(e record.Event) {
+		first(e)
+		second(e)
+	}
 }

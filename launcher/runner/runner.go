@@ -4,197 +4,220 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"os"
+	"fmt"
+	"log/slog"
+	"path/filepath"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/control"
-	"github.com/zorilla-grid/zorilla/launcher/provision/cloud"
+	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/session"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
-	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
+	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+	"github.com/zorilla-grid/zorilla/staging/replica"
 )
 
-// Defaults and bounds of a session that stays.
-const (
-	DefaultIdle      = 10 * time.Minute
-	DefaultPilotTime = time.Hour      // that queues are asked for
-	Unused           = 24 * time.Hour // without a job, after which a session ends by itself
-	MaxJobs          = 200            // at a time; more wait. A node needs room for ended ones too, see [core.MaxJobs].
-)
+// MaxJobs is the number of jobs that run in a session at a time; more wait. It is lower than
+// [core.MaxJobs], because a node also needs room for jobs that have ended.
+const MaxJobs = 200
 
-// staying is the part of a [Runner] that outlives jobs. The session's lock guards the last group.
-type staying struct {
-	control   *control.Server
-	semaphore chan struct{}  // of jobs
-	running   sync.WaitGroup // calls of RunJob
-	down      *wishes
-	done      chan struct{} // closed when result is set
-	result    Result
+// A Runner runs jobs in one session. Its methods are safe for concurrent use.
+type Runner struct {
+	cfg      Config
+	needs    sites.Needs // what queues are asked for
+	log      *slog.Logger
+	record   *sessionRecord
+	session  *session.Session
+	jobs     *jobTable
+	replicas *replica.Node // holds checkpoints and live files; jobs read it after the session has closed
 
-	siteStates map[string]record.SiteChanged
-	calls      int       // of RunJob that have not returned
-	ended      int       // jobs
-	lastUse    time.Time // by the wall clock, which runs through suspend
+	// startSites adds the sites of cfg to the session. Only the first call has an effect.
+	startSites func() error
+	adding     sync.Mutex // keeps the sites in the keys in the same order as in the session
+
+	slots    chan struct{}  // a semaphore of jobs
+	calls    sync.WaitGroup // of RunJob
+	stopping chan struct{}  // closed when no more jobs are accepted
+	done     chan struct{}  // closed when result is set
+	result   Result
+
+	mu      sync.Mutex
+	active  int       // calls of RunJob that have not returned
+	lastUse time.Time // by the wall clock, which also advances while the machine sleeps
 }
 
-// Up starts a session that stays until [Runner.Down], and returns before the first pilot is there.
-// When ctx ends the session
-// goes down at once.
-func Up(ctx context.Context, opts Config) (*Runner, error) {
-	if len(opts.Sites) == 0 {
-		return nil, errors.New("no sites")
-	}
-	size := opts.Size
-	var s *Runner
-	events := opts.Events
-	opts.Events = func(e record.Event) {
-		if s.tellJobs(e.Data); events != nil {
-			events(e)
+// newRunner opens a session that writes to rec. It does not log in anywhere before the first job
+// executes or startSites is called. The caller ends with down or leave, and then closes rec.
+func newRunner(ctx context.Context, cfg Config, pilots session.Pilots, rec *sessionRecord, jobs *jobTable) (*Runner, error) {
+	versions := filepath.Join(rec.dir.Path, record.SavedPrefix+"versions")
+	if rec.resumed != "" { // only the killed launcher knew which files these chunks belong to
+		if err := disk.Remove(versions); err != nil {
+			return nil, err
 		}
 	}
-	s = newSession(opts)
-	s.staying = staying{semaphore: make(chan struct{}, MaxJobs), down: newWishes(), done: make(chan struct{}),
-		siteStates: make(map[string]record.SiteChanged), lastUse: time.Now().Round(0)}
-	s.Name, s.Idle = cmp.Or(opts.Name, string(s.ID)), cmp.Or(opts.Idle, DefaultIdle)
-	s.Supply.Stay(cmp.Or(size.Walltime, DefaultPilotTime))
-	s.Cloud = &cloud.Account{Cap: opts.MaxCost, Job: cloud.Job{Wanted: size.wanted()}}
-	if cache, err := packages.OpenCache(""); err == nil { // else the first job with packages tells it
-		s.Installed = cache.Installed()
+	r := &Runner{
+		cfg:      cfg,
+		needs:    pilots.Needs,
+		log:      cmp.Or(cfg.Log, slog.New(slog.DiscardHandler)),
+		record:   rec,
+		jobs:     jobs,
+		replicas: replica.New(versions),
+		slots:    make(chan struct{}, MaxJobs),
+		stopping: make(chan struct{}),
+		done:     make(chan struct{}),
+		lastUse:  time.Now().Round(0),
 	}
-	if opts.Name != "" && slices.ContainsFunc(s.Sites, session.Managed) {
-		s.Keys = &record.Keys{Epoch: 1, Command: opts.Command}
-	}
-	notes := s.Size(size.needs())
-	if err := sites.CapacityOf(size.wanted(), s.Sites, nil).Err(); err != nil {
-		return nil, err
-	}
-	if err := s.Open(ctx, ""); err != nil {
-		return nil, err
-	}
-	s.Events.Emit(record.RunStarted{App: "session " + s.Name, Sites: sites.Names(s.Sites)})
-	if size.Walltime == 0 && slices.ContainsFunc(s.Sites, func(site *sites.Site) bool { return (site.Batch() || site.Look) && site.Walltime == 0 }) {
-		notes = append(notes, record.Noted{Text: "queues are asked for an hour at a time; give --walltime to a run that must not be cut off, or here"})
-	}
-	for _, n := range notes {
-		s.Events.Emit(n)
-	}
-	err := s.start()
-	if err == nil {
-		s.control, err = control.ServeRun(s.Run, control.RunActions{Cancel: s.Stop, Redial: s.Redial, Overlay: s.Overlay})
-	}
+	pilots.Binary = cfg.Pilot
+	s, err := session.Open(ctx, session.Config{
+		Access:      cfg.Access,
+		Record:      rec.dir,
+		Events:      rec.events,
+		Polls:       rec.polls,
+		Keys:        rec.keys,
+		Resumed:     rec.resumed,
+		Leases:      cfg.leases(),
+		Pilots:      pilots,
+		Poll:        cfg.Poll,
+		UploadLimit: cfg.UploadLimit,
+		Verbose:     cfg.Verbose,
+	}, jobs, r.streams())
 	if err != nil {
-		s.finish(err)
 		return nil, err
 	}
-	go func() { // Wait waits for it
-		select {
-		case <-s.Stopping():
-		case <-ctx.Done():
-			s.Stop(true)
+	r.session = s
+	r.replicas.Endpoint = s.Endpoint
+	r.startSites = sync.OnceValue(func() error {
+		err := s.AddSite(cfg.Sites...)
+		if _, ok := errors.AsType[*session.SiteError](err); ok {
+			return &usageError{err}
 		}
-		s.running.Wait()
-		s.finish(nil)
-	}()
-	return s, nil
+		return err
+	})
+	return r, nil
 }
 
-// Stop has the session cancel its jobs, gracefully or at once, and clean up. It does not wait.
-func (s *Runner) Stop(now bool) {
-	s.mu.Lock()
-	s.down.make(false)
-	s.down.make(now)
-	s.mu.Unlock()
-	s.cancel(now)
-}
-
-// Stopping returns a channel that is closed when the session takes no more jobs.
-func (s *Runner) Stopping() <-chan struct{} { return s.down.graceful }
-
-// Wait returns when the session has ended. The report lists what may be left at the sites.
-func (s *Runner) Wait() Result {
-	<-s.done
-	return s.result
-}
-
-// Down is Stop and Wait.
-func (s *Runner) Down(now bool) Result {
-	s.Stop(now)
-	return s.Wait()
-}
-
-// finish cleans up after the last job, and closes the session's record.
-func (s *Runner) finish(err error) {
-	defer close(s.done)
-	s.close()
-	end, dir := s.tellEnd(err), s.Run
-	if s.Replicas != nil {
-		s.Replicas.Store.Close() // what cannot be removed goes with the run's directory
+// streams returns the handlers of the streams that pilots and hubs open for jobs.
+func (r *Runner) streams() session.Streams {
+	streams := session.Streams{
+		wire.StreamChannel:  transport.HandleStream(r.serveChannel),
+		wire.StreamInputs:   transport.HandleStream(r.serveInputs),
+		wire.StreamOutput:   transport.HandleStream(r.serveOutput),
+		wire.StreamPackages: transport.HandleStream(r.servePackages),
+		wire.StreamAccess:   r.serveReversePort,
+		wire.StreamStock:    transport.Handle(r.serveStock),
 	}
-	s.closeRecord()
-	s.result = Result{Run: dir.Name, Session: dir.Name, Outcome: end.Outcome, Exit: end.Exit, Err: err, State: dir.Path, Report: dir.Journal.Report(), Status: dir.Journal.Status()}
-	s.result.Report.Leftovers = record.LeftoversOf(dir.Ledger.All(), s.ReasonOf)
+	r.replicas.Handle(streams, r.answerVersions)
+	return streams
 }
 
-// tellEnd tells the session's last event.
-func (s *Runner) tellEnd(err error) record.RunEnded {
-	end := record.RunEnded{Outcome: record.OutcomeOK, Wall: time.Since(s.Run.Ledger.Begun().Time).Seconds()}
-	if err != nil {
-		end.Outcome, end.Exit, end.Error = record.OutcomeSites, record.ExitSites, err.Error()
-	}
-	s.Events.Emit(end)
-	return end
-}
-
-// closeRecord closes a record that the session shares with no job.
-func (s *Runner) closeRecord() {
-	s.Events.Close()
-	if s.control != nil {
-		s.control.Close()
-	}
-	s.Run.Operations.Flush()
-	s.Run.Close()
-}
-
-// stopUnused ends a session that its user has forgotten, or can no longer reach.
-func (s *Runner) stopUnused() {
-	s.mu.Lock()
-	unused := s.calls == 0 && time.Since(s.lastUse) > max(Unused, s.Idle)
-	s.mu.Unlock()
-	if _, err := os.Stat(s.Run.Path); unused || errors.Is(err, os.ErrNotExist) {
-		s.Stop(false)
+// serveOutput receives the stdout or stderr of one worker.
+func (r *Runner) serveOutput(ctx context.Context, st *transport.Stream, out *wire.Output) {
+	if !r.jobs.with(ctx, out.Job, func(ctx context.Context, j *jobRun) { j.sink.Serve(ctx, st, *out) }) {
+		r.log.Warn("output of no job refused", "peer", st.Peer().ID.Short())
+		st.Reset()
 	}
 }
 
-// tellJobs passes what happens at the sites on to the users of all jobs.
-func (s *Runner) tellJobs(e record.EventData) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	switch d := e.(type) {
-	case record.SiteChanged:
-		d.CoreHours = 0 // they are the session's
-		s.siteStates[d.Site], e = d, d
-	case record.PilotChanged, record.Warned, record.Noted:
-	default:
-		return
+// serveReversePort answers a pilot about a port that a job shares.
+func (r *Runner) serveReversePort(ctx context.Context, st *transport.Stream) {
+	ServePilot(ctx, st, st.Peer().ID, func(id wire.JobID) *Gateway {
+		if j := r.jobs.get(id); j != nil {
+			return j.gateway
+		}
+		return nil
+	})
+}
+
+// AddSite adds a site to the session and starts pilots there in the background. Jobs that are
+// already running can use it. The error matches [provision.ErrDuplicate] if the name is taken, and
+// [provision.ErrStopped] if the session is going down.
+func (r *Runner) AddSite(site *sites.Site) error {
+	if closed(r.stopping) {
+		return provision.ErrStopped
 	}
-	for _, j := range s.jobs {
-		j.events.Emit(e)
+	// Running jobs renew their leases at a fixed pace, and the ledger has recorded the longest lease.
+	leases := r.cfg.leases()
+	if lease := leases.At(site); lease < min(leases.Agent, leases.Worker) || lease > leases.Worker {
+		return fmt.Errorf("site %s: the lease of an added site must be from %v to %v", site.Name, min(leases.Agent, leases.Worker), leases.Worker)
+	}
+	site, note := site.Sized(r.needs)
+	r.adding.Lock()
+	defer r.adding.Unlock()
+	if err := r.session.AddSite(site); err != nil {
+		return err
+	}
+	if note != "" {
+		r.record.events.Emit(record.Noted{Site: site.Name, Text: note})
+	}
+	if err := r.record.keys.AddSite(site); err != nil {
+		r.record.events.Emit(record.Warned{Site: site.Name, Text: fmt.Sprintf("zorilla attach will not know this site: %v", err)})
+	}
+	return nil
+}
+
+// Name returns the name of the session.
+func (r *Runner) Name() string { return cmp.Or(r.cfg.Name, r.record.dir.Name) }
+
+// Sites returns the sites of the session. The caller must not change them.
+func (r *Runner) Sites() []*sites.Site { return r.session.Sites() }
+
+// Overlay returns the overlay network as the launcher sees it.
+func (r *Runner) Overlay(ctx context.Context) (record.Overlay, error) { return r.session.Overlay(ctx) }
+
+// Exhausted returns an error if no pilot is up and no site can provide one. The channel is closed
+// when the answer may have changed.
+func (r *Runner) Exhausted() (changed <-chan struct{}, err error) {
+	supply := r.session.Supply
+	_, changed = supply.Short()
+	return changed, supply.Exhausted()
+}
+
+// serveControl opens the control socket of a record.
+func (r *Runner) serveControl(dir *record.Dir, cancel func(now bool)) (*control.Server, error) {
+	return control.ServeRun(dir, control.RunActions{Cancel: cancel, Redial: r.session.Redial, Overlay: r.session.Overlay})
+}
+
+// down cleans up at all sites, and removes the jobs that are still in the session.
+func (r *Runner) down() { r.disconnect(r.session.Close) }
+
+// leave is down without the clean-up. The sites continue until another launcher takes over.
+func (r *Runner) leave() { r.disconnect(r.session.Leave) }
+
+// disconnect ends the session with closeSession. Jobs are removed afterwards, so that they receive
+// the last output of their workers.
+func (r *Runner) disconnect(closeSession func()) {
+	jobs := r.jobs.all()
+	for _, j := range jobs {
+		j.halt()
+	}
+	closeSession()
+	for _, j := range jobs {
+		r.remove(j)
+	}
+	r.replicas.Store.Close() // what cannot be removed goes with the run's directory
+}
+
+// forgetSweep records that no other launcher may take over a run.
+func (r *Runner) forgetSweep(run string) {
+	if err := r.record.keys.Forget(run); err != nil {
+		r.log.Warn("keys not removed", "error", err)
 	}
 }
 
-// Info is the state of a session that stays.
+// Info is the state of a session.
 type Info struct {
 	Name, Run   string
-	Cores, GPUs int  // of a worker, as the session was asked for
+	Cores, GPUs int  // of a worker, from the session's [Size]
 	Remote      bool // some site is another machine
 	Sites       []record.SiteChanged
-	Pilots      []wire.Peer // that are up
-	Jobs        []JobInfo   // that have not ended, oldest first
-	Ended       int         // jobs
+	Pilots      []wire.Peer // the pilots that are up
+	Jobs        []JobInfo   // the jobs that have not ended, oldest first
+	Ended       int         // the number of jobs that have ended
 }
 
 // JobInfo is the state of one job of a session.
@@ -202,37 +225,43 @@ type JobInfo struct {
 	Run         string
 	Command     []string
 	Began       time.Time
-	Workers     int  // that run
-	Waits       bool // for more slots
+	Workers     int  // the number of running workers
+	Waits       bool // the job waits for more slots
 	CoreSeconds float64
 }
 
-// Info returns the session's state.
-func (s *Runner) Info() Info {
-	info := Info{Name: s.Name, Run: string(s.ID), Cores: s.config.Size.Cores, GPUs: s.config.Size.GPUs, Pilots: s.Supply.Pilots()}
-	info.Remote = len(s.SitesThat((*sites.Site).Local)) < len(s.Sites)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	info.Sites, info.Ended = s.siteList(), s.ended
-	for _, j := range s.jobs {
-		one := JobInfo{Run: j.name, Command: j.job.CommandLine, Began: j.began, Waits: j.demand.Waits()}
-		var used map[string]float64
-		one.Workers, used = j.meter.Read(time.Now())
-		for _, seconds := range used {
-			one.CoreSeconds += seconds
-		}
-		info.Jobs = append(info.Jobs, one)
+// Info returns the state of the session.
+func (r *Runner) Info() Info {
+	list, supply := r.Sites(), r.session.Supply
+	info := Info{
+		Name:   r.Name(),
+		Run:    r.record.dir.Name,
+		Cores:  r.cfg.Size.Cores,
+		GPUs:   r.cfg.Size.GPUs,
+		Remote: hasRemoteSite(list),
+		Pilots: supply.Pilots(),
+	}
+	var jobs []*jobRun
+	jobs, info.Ended, info.Sites = r.jobs.state(list)
+	for _, j := range jobs {
+		info.Jobs = append(info.Jobs, j.info())
 	}
 	slices.SortFunc(info.Jobs, func(a, b JobInfo) int { return a.Began.Compare(b.Began) })
 	return info
 }
 
-// siteList returns the latest event of each site that has had one. The lock is held.
-func (s *Runner) siteList() (list []record.SiteChanged) {
-	for _, site := range s.Sites {
-		if state, ok := s.siteStates[site.Name]; ok {
-			list = append(list, state)
-		}
+// info returns the state of the job.
+func (j *jobRun) info() JobInfo {
+	workers, used := j.meter.Read(time.Now())
+	info := JobInfo{
+		Run:     j.name,
+		Command: j.job.CommandLine,
+		Began:   j.began,
+		Workers: workers,
+		Waits:   j.demand.Waits(),
 	}
-	return list
+	for _, seconds := range used {
+		info.CoreSeconds += seconds
+	}
+	return info
 }

@@ -3,6 +3,7 @@ package runner
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -10,32 +11,33 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/launcher/session"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
-	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
+	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
-// RunJob runs a job in a session that stays, beside its other jobs, and returns when the results are
-// home.
-func (s *Runner) RunJob(ctx context.Context, job workload.Job, opts Options, stop Stopper) Result {
-	j := s.newJob(job, opts)
-	j.name = string(session.NewID())
-	if !s.begin() {
-		return j.refuse(record.OutcomeSites, record.ExitSites, fmt.Errorf("session %s goes down and takes no more jobs", s.Name))
+// RunJob runs a job beside the session's other jobs, and returns when its results are on this machine.
+func (r *Runner) RunJob(ctx context.Context, job workload.Job, opts Options, stop Stopper) Result {
+	cfg := r.cfg
+	cfg.Sites = r.Sites()
+	j := newJobRun(&cfg, r.record.dir.Name, string(session.NewID()), job, opts)
+	if !r.beginCall() {
+		return j.refuse(record.OutcomeSites, record.ExitSites, fmt.Errorf("session %s goes down and takes no more jobs", r.Name()))
 	}
-	defer s.end()
-	if err := j.interruptible(ctx, stop, s.admit); err != nil {
+	defer r.endCall()
+	if err := stop.During(ctx, r.admit); err != nil {
 		return j.refuse(record.OutcomeInterrupted, record.ExitInterrupted, nil)
 	}
-	defer func() { <-s.semaphore }()
+	defer func() { <-r.slots }()
 	if err := j.check(); err != nil {
 		return j.refuse(record.OutcomeUsage, record.ExitUsage, err)
 	}
-	if err := sites.CapacityOf(j.job.Wanted(), s.Sites, nil).Err(); err != nil {
-		return j.refuse(record.OutcomeSites, record.ExitSites, s.explain(err))
+	if err := sites.CapacityOf(j.job.Wanted(), cfg.Sites, nil).Err(); err != nil {
+		return j.refuse(record.OutcomeSites, record.ExitSites, r.addHint(err))
 	}
-	if err := j.open(j.recordBeside); err != nil {
+	if err := j.open(func() error { return r.createJobRecord(j) }); err != nil {
 		return j.refuse(record.OutcomeUsage, record.ExitUsage, err)
 	}
 	defer j.release()
@@ -43,94 +45,179 @@ func (s *Runner) RunJob(ctx context.Context, job workload.Job, opts Options, sto
 		j.job.Warnings = append(slices.Clip(job.Warnings), fmt.Sprintf("every host of the session must have %s; with --new only those are used that do", some(paths)))
 	}
 	j.announce(nil)
-	j.enter()
-	for _, r := range s.Provisioned() {
-		r.TellBound()
-	}
-	end, err := j.execute(ctx, stop, func() error { return s.moveStdin(j) })
+
+	r.enter(ctx, j)
+	r.session.UpdateLimits()
+	end, err := r.execute(ctx, j, stop)
+	r.remove(j)
+	r.forgetSweep(j.name)
+
 	if err != nil && end.Outcome == record.OutcomeSites {
-		err = s.explain(err)
+		err = r.addHint(err)
 	}
-	j.close()
-	s.ForgetSweep(j.name)
 	_, used := j.meter.Read(time.Now())
-	s.Events.Emit(record.JobCounted{Job: j.name, Used: used})
-	return j.conclude(end, err)
+	r.record.events.Emit(record.JobCounted{Job: j.name, Used: used})
+	return j.conclude(end, err, nil)
 }
 
-// moveStdin gives a job the copy of the standard input that its command has made. The job may outlive that command.
-func (s *Runner) moveStdin(j *jobRun) error {
+// beginCall counts a call of RunJob. It reports false if the session is going down.
+func (r *Runner) beginCall() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if closed(r.stopping) {
+		return false
+	}
+	r.active++
+	r.calls.Add(1)
+	return true
+}
+
+func (r *Runner) endCall() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.active--
+	r.lastUse = time.Now().Round(0)
+	r.calls.Done()
+}
+
+// admit waits until the session has room for one more job.
+func (r *Runner) admit(ctx context.Context) error {
+	select {
+	case r.slots <- struct{}{}:
+		return nil
+	case <-r.stopping:
+	case <-ctx.Done():
+	}
+	return errInterrupted
+}
+
+// addHint adds the user's alternatives to the reason why a named session has no room for a job.
+func (r *Runner) addHint(err error) error {
+	if r.cfg.Name == "" {
+		return err
+	}
+	return fmt.Errorf("%w\nthat is in session %s; --new takes other machines for one run, \"zorilla down %[2]s\" ends the session", err, r.cfg.Name)
+}
+
+// createJobRecord gives a job a record of its own, so that ps, logs, attach, cancel and rerun know
+// it. The resources that it creates at sites are in the session's ledger.
+func (r *Runner) createJobRecord(j *jobRun) (err error) {
+	parent := r.record.dir
+	if j.job.Unlisted {
+		j.record, err = parent.Inner(j.name)
+	} else {
+		begun := parent.Ledger.Begun()
+		begun.Session = begun.Run
+		begun.Run = j.name
+		begun.Name = ""
+		begun.Time = j.began
+		begun.Command = j.job.CommandLine
+		begun.Dir = cmp.Or(j.job.Dir, begun.Dir)
+		begun.Out = j.out.Path
+		j.record, err = r.record.state.Create(begun)
+	}
+	if err != nil {
+		return err
+	}
+	j.events = record.NewEmitter(j.name, j.record.Journal, j.opts.Events)
+	return nil
+}
+
+// enter adds a job to the session. From then on the sites count its demand, and it receives events.
+// The job's background work ends with ctx.
+func (r *Runner) enter(ctx context.Context, j *jobRun) {
+	s := r.session
+	j.attachment = attachment{
+		session:  s,
+		agent:    s.Agent,
+		log:      r.log,
+		replicas: r.replicas,
+		keys:     r.record.keys,
+		runsDir:  filepath.Dir(r.record.dir.Path),
+		gateway:  NewGateway(j.job.Workers, j.job.ReversePorts),
+		demand:   s.Supply.Demand(j.jobID, j.job.Wanted(), j.needs()),
+	}
+	j.work, j.halt = context.WithCancel(ctx)
+	j.sink = results.NewOutputs(results.Config{
+		Session: s.ID(),
+		Job:     j.jobID,
+		Self:    s.NodeID(),
+		Dir:     j.dir,
+		Out:     j.out,
+		Wanted:  j.job.Outputs,
+		InPlace: j.job.InPlace,
+		Holders: holders{s.Agent, s, r.cfg.leases()},
+		Library: j.agent.Library(),
+		Ledger:  r.record.dir.Ledger,
+		Events:  j.events,
+		Log:     r.log,
+	})
+	if !j.job.Unlisted || j.job.Submitted() { // scancel sends signals through the gateway
+		if err := j.gateway.Listen(j.dir, j.agent.OpenAccess); err != nil {
+			j.events.Emit(record.Warned{Text: err.Error()})
+		}
+	}
+	if j.sweep != nil {
+		j.sweep.wg.Go(j.sweep.tell)
+	}
+	r.jobs.add(j, r.Sites())
+	if closed(r.stopping) { // Stop may have missed it
+		j.cancel(true)
+	}
+}
+
+// execute submits a job that has entered the session, and waits for its end.
+func (r *Runner) execute(ctx context.Context, j *jobRun, stop Stopper) (end core.JobEnded, err error) {
+	if !j.job.Unlisted {
+		j.control, err = r.serveControl(j.record, j.cancel)
+		if err != nil {
+			j.events.Emit(record.Warned{Text: err.Error()})
+		}
+	}
+	err = j.interruptible(ctx, stop, func(ctx context.Context) error {
+		if err := j.prepareEnd(); err != nil {
+			return fmt.Errorf("state of the run: %w", err)
+		}
+		if err := r.moveStdin(j); err != nil {
+			return err
+		}
+		if err := r.startSites(); err != nil {
+			return err
+		}
+		return j.submit(ctx)
+	})
+	if errors.Is(err, errInterrupted) {
+		return interrupted, nil
+	}
+	if err != nil {
+		return end, err
+	}
+	end, err = j.wait(ctx, stop)
+	if len(j.late.failed) > 0 {
+		err = <-j.late.failed
+	}
+	j.exports.End(ctx) // while the hubs are still there
+	return end, err
+}
+
+// moveStdin takes over the copy of the standard input that a client has left in the directory of a
+// named session. The job may outlive that client.
+func (r *Runner) moveStdin(j *jobRun) error {
 	from := j.job.Stdin
-	if dir, _ := s.State.SessionPath(s.Name); filepath.Dir(from) != dir {
+	dir, _ := r.record.state.SessionPath(r.Name()) // an invalid name has no directory
+	if filepath.Dir(from) != dir {
 		return nil
 	}
 	j.job.Stdin = j.stdinCopy()
 	return os.Rename(from, j.job.Stdin)
 }
 
-// explain adds what to type to the reason why a job has no room.
-func (s *Runner) explain(err error) error {
-	if s.config.Name == "" {
-		return err
-	}
-	return fmt.Errorf("%w\nthat is in session %s; --new takes other machines for one run, \"zorilla down %[2]s\" ends the session", err, s.Name)
-}
-
-// begin counts a call of RunJob, unless the session goes down.
-func (s *Runner) begin() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if closed(s.down.graceful) {
-		return false
-	}
-	s.calls++
-	s.running.Add(1)
-	return true
-}
-
-func (s *Runner) end() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.calls--
-	s.lastUse = time.Now().Round(0)
-	s.running.Done()
-}
-
-// admit waits until the session has room for one more job.
-func (s *Runner) admit(ctx context.Context) error {
-	select {
-	case s.semaphore <- struct{}{}:
-		return nil
-	case <-s.Stopping():
-	case <-ctx.Done():
-	}
-	return errInterrupted
-}
-
-// recordBeside makes the record of a job of a session that stays. It is a run of its own, so that ps,
-// logs, attach, cancel and rerun know it; what it makes at sites is in the session's ledger.
-func (j *jobRun) recordBeside() (err error) {
-	of := j.session.Run
-	if j.job.Unlisted {
-		j.record, err = of.Inner(j.name)
-	} else {
-		b := of.Ledger.Begun()
-		b.Run, b.Session, b.Name, b.Time, b.Command, b.Dir, b.Out = j.name, b.Run, "", j.began, j.job.CommandLine, cmp.Or(j.job.Dir, b.Dir), j.out.Path
-		j.record, err = j.session.State.Create(b)
-	}
-	if err == nil {
-		j.events = record.NewEmitter(j.name, j.record.Journal, j.opts.Events)
-	}
-	return err
-}
-
-// countTasks tells the sites how much of a sweep is left.
-func (j *jobRun) countTasks() {
-	if s := j.sweep; s != nil && !j.session.OneJob {
-		left := s.dir.Count(tasks.Waiting)
-		if j.job.Again != "" { // the table shows the failures of the run before until they have run again
-			left += s.dir.Count(tasks.Failed)
-		}
-		j.demand.Tasks(left)
-	}
+// remove takes a job out of the session, and writes its last results. It cancels the job first if
+// that is still running.
+func (r *Runner) remove(j *jobRun) {
+	j.interrupt()
+	j.halt()
+	r.jobs.remove(j)
+	j.demand.Forget()
+	j.close()
 }

@@ -52,15 +52,14 @@ func TestSessionOfJobs(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		j := s.newJob(workload.Job{App: app, Workers: 1, Inputs: []workload.Input{{Src: input, Dst: "input"}}, Out: filepath.Join(dir, "out-"+name), Unlisted: true}, Options{})
-		j.name = name
+		j := newJobRun(&s.cfg, s.Info().Run, name, workload.Job{App: app, Workers: 1, Inputs: []workload.Input{{Src: input, Dst: "input"}}, Out: filepath.Join(dir, "out-"+name), Unlisted: true}, Options{})
 		if err := j.check(); err != nil {
 			t.Fatal(err)
 		}
-		if err := j.open(j.recordBeside); err != nil {
+		if err := j.open(func() error { return s.createJobRecord(j) }); err != nil {
 			t.Fatal(err)
 		}
-		j.enter()
+		s.enter(t.Context(), j)
 		if err := j.submit(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -69,8 +68,8 @@ func TestSessionOfJobs(t *testing.T) {
 	end := func(name string, j *jobRun) {
 		t.Helper()
 		over, err := j.wait(t.Context(), Stopper{})
-		j.close()
-		r := j.conclude(over, err)
+		s.remove(j)
+		r := j.conclude(over, err, nil)
 		j.release()
 		got, readErr := os.ReadFile(filepath.Join(r.Out, record.WorkerName(0), "stdout"))
 		if r.Err != nil || r.Outcome != record.OutcomeOK || readErr != nil || string(got) != "the text of "+name {
@@ -120,7 +119,7 @@ func TestSessionOfJobs(t *testing.T) {
 // fetchAs asks the session's pilot for a set of files as one of a job's.
 func fetchAs(t *testing.T, job wire.JobID, set staging.Name, s *Runner, patience time.Duration) error {
 	t.Helper()
-	pilots := s.Supply.Pilots()
+	pilots := s.Info().Pilots
 	if len(pilots) == 0 {
 		t.Fatal("no pilot is up")
 	}
@@ -132,7 +131,7 @@ func fetchAs(t *testing.T, job wire.JobID, set staging.Name, s *Runner, patience
 	defer store.Close()
 	return store.Fetch(t.Context(), staging.Request{Job: job, Set: set, Holders: []wire.NodeID{pilot.ID}, Timeout: patience,
 		Open: func(ctx context.Context, id wire.NodeID) (staging.Stream, error) {
-			return s.Endpoint.OpenStream(ctx, id, wire.StreamFetch)
+			return s.session.Endpoint.OpenStream(ctx, id, wire.StreamFetch)
 		}})
 }
 

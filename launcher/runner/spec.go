@@ -79,7 +79,7 @@ func (j *jobRun) remotePaths() []string {
 	if j.job.Project == nil {
 		return nil
 	}
-	return host.SurveyedPaths(j.job.Project.Elsewhere(), j.session.Sites)
+	return host.SurveyedPaths(j.job.Project.Elsewhere(), j.cfg.Sites)
 }
 
 // readOnlyInputs are the paths of those of which a host has one copy.
@@ -109,13 +109,13 @@ func (j *jobRun) spec(set *staging.Set) job.Spec {
 		Root:          set.Root(),
 		Times:         set.Name().Times,
 		Size:          set.Size(),
-		Holders:       []wire.NodeID{j.session.Endpoint.ID()},
-		Swarm:         session.SwarmFrom(j.session.Sites, want.Workers),
+		Holders:       []wire.NodeID{j.session.NodeID()},
+		Swarm:         session.SwarmFrom(j.cfg.Sites, want.Workers),
 		Umask:         uint16(want.Umask),
 
 		Channel: want.Channel != "",
 	}
-	p.Network = network(want, len(j.session.Sites))
+	p.Network = network(want, len(j.cfg.Sites))
 	if want.Resume && len(want.Checkpoint) > 0 { // hubs may have some, too
 		p.ResumeBelow = uint32(want.Sweep.Count())
 	} else if want.Again != "" {
@@ -136,15 +136,13 @@ func (j *jobRun) spec(set *staging.Set) job.Spec {
 	if want.Script != nil {
 		p.Script = &want.Script.Script
 	}
-	p.ReversePorts, p.Once = j.gateway.ReversePorts(j.session.Endpoint.ID()), want.Once
+	p.ReversePorts, p.Once = j.gateway.ReversePorts(j.session.NodeID()), want.Once
 	p.ReadOnly, p.SiteInputs = j.readOnlyInputs(), j.exports.Inputs()
 	if want.Stdin != "" {
 		p.Stdin = stdinName
 	}
-	shortest := j.session.Lease()
-	for _, site := range j.session.Sites {
-		shortest = min(shortest, j.session.LeaseOf(site))
-	}
+	leases := j.cfg.leases()
+	shortest, _ := leases.Range(j.cfg.Sites)
 	return job.Spec{
 		ID:        j.jobID,
 		Want:      want.Workers,
@@ -153,8 +151,8 @@ func (j *jobRun) spec(set *staging.Set) job.Spec {
 		Program:   p,
 		OnFailure: want.OnFailure,
 		Retries:   want.Retries,
-		Lease:     j.session.Patience(),
-		Alone:     j.session.Lease(),
+		Lease:     leases.Agent,
+		Alone:     leases.Worker,
 		Shortest:  shortest,
 		GangWait:  want.GangWait,
 	}
@@ -175,7 +173,7 @@ func (j *jobRun) needs() wire.Requirements {
 
 // account is what clouds may rent for the job.
 func (j *jobRun) account() *cloud.Account {
-	return &cloud.Account{Cap: j.session.config.MaxCost, Job: cloud.Job{Wanted: j.job.Wanted(), Platforms: platformsOf(j.app)}}
+	return &cloud.Account{Cap: j.cfg.MaxCost, Job: cloud.Job{Wanted: j.job.Wanted(), Platforms: platformsOf(j.app)}}
 }
 
 // platformsOf lists the platforms that an application runs on; none means all.

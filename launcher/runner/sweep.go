@@ -18,6 +18,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload/command"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 	"github.com/zorilla-grid/zorilla/staging"
@@ -156,30 +157,30 @@ func (s *sweepRun) spec() *sweep.Spec {
 	return &sweep.Spec{Tasks: s.tasks.Count(), Inputs: s.hasOwnInputs(), Run: s.run, MaxFails: s.tasks.MaxFails, Retries: s.j.job.Retries, AwaitRecord: true}
 }
 
-// effects does what the core of this machine's node wants done for sweeps.
-func (s *Runner) effects(ctx context.Context, fx core.Effects) {
+// Effects implements [session.Jobs]. It prepares the inputs of tasks and gathers their results.
+func (t *jobTable) Effects(ctx context.Context, a *agent.Agent, fx core.Effects) {
 	for _, p := range fx.InputRequests {
-		s.Agent.Go(func() {
+		a.Go(func() {
 			var set staging.Name
 			err := results.ErrOver
-			s.with(ctx, p.Job, func(ctx context.Context, j *jobRun) { set, err = j.sweep.prepare(ctx, p) })
+			t.with(ctx, p.Job, func(ctx context.Context, j *jobRun) { set, err = j.sweep.prepare(ctx, p) })
 			text := ""
 			if err != nil {
 				text = err.Error()
 			}
-			s.Agent.Do(func(now time.Duration, n *core.Node) {
+			a.Do(func(now time.Duration, n *core.Node) {
 				n.Prepared(now, p.Job, p.Batch.Seq, set.Root, set.Times, wire.Text(text))
 			})
 		})
 	}
 	for _, g := range fx.BundleCollects {
-		s.Agent.Go(func() {
+		a.Go(func() {
 			text, err := "", results.ErrOver
-			s.with(ctx, g.Job, func(ctx context.Context, j *jobRun) { err = j.sweep.gather(ctx, g) })
+			t.with(ctx, g.Job, func(ctx context.Context, j *jobRun) { err = j.sweep.gather(ctx, g) })
 			if err != nil {
 				text = err.Error()
 			}
-			s.Agent.Do(func(now time.Duration, n *core.Node) { n.Gathered(now, g.Job, g.Node, g.Bundle.Seq, wire.Text(text)) })
+			a.Do(func(now time.Duration, n *core.Node) { n.Gathered(now, g.Job, g.Node, g.Bundle.Seq, wire.Text(text)) })
 		})
 	}
 }
@@ -239,7 +240,7 @@ func (s *sweepRun) tell() {
 // logTable logs an error of writing the table. The next write repeats it, and the last one counts.
 func (s *sweepRun) logTable(err error) {
 	if err != nil {
-		s.j.session.Log.Warn("table of tasks not written", "error", err)
+		s.j.log.Warn("table of tasks not written", "error", err)
 	}
 }
 
@@ -267,10 +268,10 @@ func (s *sweepRun) commit(list []core.TasksDone) {
 	}
 	s.setRows(rows)
 	for i, e := range list {
-		s.j.session.Agent.Do(func(now time.Duration, n *core.Node) { n.Recorded(now, e) })
+		s.j.agent.Do(func(now time.Duration, n *core.Node) { n.Recorded(now, e) })
 		for _, t := range e.Bundle.Ended {
 			if rows[int(t.Index)].State == tasks.Done {
-				s.j.home.Checkpoints.Done(t.Index)
+				s.j.checkpoints.Done(t.Index)
 			}
 		}
 		s.j.events.Emit(events[i])
@@ -306,7 +307,7 @@ func (s *sweepRun) ended(e core.TasksDone, b *receivedBundle, rows map[int]tasks
 		row := tasks.Row{State: tasks.Done, Exit: exitOf(t.Exit), Seconds: t.Took.Seconds(), Site: told.Site, Host: told.Host, Result: text.result}
 		one := record.TaskEnded{Task: s.tasks.Number(index), Exit: row.Exit, Seconds: row.Seconds, Result: format.Shortened(text.result, maxTold)}
 		for _, text := range t.Warnings {
-			s.j.warnOnce(warning{aboutTask, text}, one.Task, e.Peer.Site)
+			s.j.warnings.add(s.j.events, warning{aboutTask, text}, one.Task, e.Peer.Site)
 		}
 		switch {
 		case !t.Exit.OK():

@@ -29,7 +29,7 @@ const maxSitePackages = 16
 
 // managed reports whether the job goes on at some site without this machine.
 func (s *sweepRun) managed() bool {
-	return slices.ContainsFunc(s.j.session.Sites, session.Managed)
+	return slices.ContainsFunc(s.j.cfg.Sites, session.Managed)
 }
 
 // manage gives the job managers, and saves what the next launcher could not read from the command.
@@ -41,7 +41,7 @@ func (s *sweepRun) manage(spec *job.Spec) error {
 	if !s.resumable() {
 		return nil
 	}
-	keys := j.session.Keys
+	keys := j.keys
 	spec.Epoch, spec.Sweep.Earlier = keys.Epoch, j.session.EarlierSites()
 	if !j.job.Resume {
 		command, err := j.encodeSaved()
@@ -64,7 +64,7 @@ func (s *sweepRun) manage(spec *job.Spec) error {
 }
 
 // resumable reports whether another launcher could take the sweep over.
-func (s *sweepRun) resumable() bool { return s.j.session.Keys != nil && !s.j.job.Unlisted }
+func (s *sweepRun) resumable() bool { return s.j.keys != nil && s.managed() && !s.j.job.Unlisted }
 
 // served notes which packages a pilot of a site got.
 func (m *managers) served(site string, p hub.Packages) {
@@ -82,11 +82,11 @@ func (m *managers) served(site string, p hub.Packages) {
 }
 
 // serveStock tells a hub which file sets it needs to manage a sweep.
-func (s *Runner) serveStock(ctx context.Context, from transport.Peer, q *hub.Query) *hub.Answer {
+func (r *Runner) serveStock(ctx context.Context, from transport.Peer, q *hub.Query) *hub.Answer {
 	var answer hub.Answer
 	err := errors.New("this node is no manager of the job")
-	if askNode(ctx, s, func(n *core.Node) bool { return n.MayRead(q.Job, from.ID) }) {
-		s.with(ctx, q.Job, func(ctx context.Context, j *jobRun) {
+	if askNode(ctx, r.session.Agent, func(n *core.Node) bool { return n.MayRead(q.Job, from.ID) }) {
+		r.jobs.with(ctx, q.Job, func(ctx context.Context, j *jobRun) {
 			if j.sweep != nil {
 				answer, err = j.sweep.answerHub(ctx, from.Site, q)
 			}

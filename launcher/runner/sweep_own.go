@@ -210,7 +210,7 @@ func (s *sweepRun) prepare(ctx context.Context, p core.InputRequest) (staging.Na
 	if err != nil {
 		return staging.Name{}, err
 	}
-	s.j.session.Agent.Offer(s.j.jobID, set)
+	s.j.agent.Offer(s.j.jobID, set)
 	return set.Name(), nil
 }
 

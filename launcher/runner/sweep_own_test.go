@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/session"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/staging"
 )
@@ -27,7 +26,8 @@ func TestUncopiedOwnFiles(t *testing.T) {
 				t.Fatal(err)
 			}
 			run := &record.Dir{Path: filepath.Join(state, "runs", "run")}
-			j := &jobRun{out: &record.Out{Path: state}, session: &Runner{Session: &session.Session{Run: run}}}
+			j := new(jobRun)
+			j.out, j.runsDir = &record.Out{Path: state}, filepath.Dir(run.Path)
 			c := &ownCopy{Inputs: []staging.Input{{Src: dir, Dst: "data"}}}
 			c.Stamp, _ = stampOf(c.Inputs, j.leaveOut())
 			s := &sweepRun{

@@ -72,10 +72,10 @@ func (s *sweepRun) numbers(ended []wire.TaskEnd) []wire.TaskNumber {
 // when it is known which of them count. After an error the tasks run again.
 func (s *sweepRun) gather(ctx context.Context, g core.BundleCollect) error {
 	if !g.Bundle.Of.IsZero() {
-		s.j.session.Log.Info("results of tasks come from a hub", "first", s.tasks.Number(int(g.Bundle.Ended[0].Index)), "tasks", len(g.Bundle.Ended))
+		s.j.log.Info("results of tasks come from a hub", "first", s.tasks.Number(int(g.Bundle.Ended[0].Index)), "tasks", len(g.Bundle.Ended))
 	}
 	for _, t := range g.Bundle.Ended {
-		s.j.home.Live.Ended(t.Index)
+		s.j.live.Ended(t.Index)
 	}
 	b := &receivedBundle{set: results.ResultSet{
 		Holder: g.Node,
@@ -291,12 +291,12 @@ func (s *sweepRun) place(e core.TasksDone) *receivedBundle {
 	err := s.j.sink.Fault.Retry(s.j.work, func() (int64, error) {
 		for ; len(rest) > 0; rest = rest[1:] {
 			t := rest[0]
-			s.j.home.Live.Clear(t.Index) //nolint:errcheck // the whole directory is replaced
+			s.j.live.Clear(t.Index) //nolint:errcheck // the whole directory is replaced
 			hasDir, err := s.placeTask(b, t)
 			if err != nil {
 				return 0, staging.AtHome(err)
 			}
-			s.j.home.Live.Placed(t.Index)
+			s.j.live.Placed(t.Index)
 			if hasDir {
 				b.placed = append(b.placed, tasks.Name(int(t.Number)))
 			}
@@ -324,7 +324,7 @@ func (s *sweepRun) removePart(b *receivedBundle) {
 		return
 	}
 	if err := disk.Remove(b.part); err != nil {
-		s.j.session.Log.Warn("directory of a bundle not removed", "error", err)
+		s.j.log.Warn("directory of a bundle not removed", "error", err)
 	}
 }
 

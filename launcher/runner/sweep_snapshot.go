@@ -108,7 +108,7 @@ func (s *sweepRun) freeze(ctx context.Context, built *staging.Built) (set *stagi
 	}
 	s.snapshot = kept
 	if err := s.compare(set); err != nil {
-		s.j.session.Log.Warn("which files have changed is not known", "error", err)
+		s.j.log.Warn("which files have changed is not known", "error", err)
 	}
 	return set, nil
 }
@@ -130,7 +130,7 @@ func (s *sweepRun) freezeSiteInputs(inputs []wire.SiteInput) {
 		}
 	}
 	if !s.j.job.Unlisted {
-		s.j.wg.Go(s.saveState)
+		s.j.saving.Go(s.saveState)
 	}
 }
 
@@ -152,7 +152,7 @@ func (s *sweepRun) saveState() {
 		err = disk.WriteFile(filepath.Join(s.j.dir, snapshotIndexName), index.Bytes(), 0o600)
 	}
 	if err := errors.Join(err, disk.SyncTrees(s.j.dir)); err != nil {
-		s.j.session.Log.Warn("state of the sweep not saved", "error", err)
+		s.j.log.Warn("state of the sweep not saved", "error", err)
 	}
 }
 
@@ -171,7 +171,7 @@ func (s *sweepRun) removeSnapshot() {
 	for _, dir := range dirs {
 		for _, name := range []string{snapshotIndexName, snapshotDataName} {
 			if err := os.Remove(filepath.Join(dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-				s.j.session.Log.Warn("copy of the files not removed", "error", err)
+				s.j.log.Warn("copy of the files not removed", "error", err)
 			}
 		}
 	}

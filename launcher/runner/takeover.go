@@ -2,6 +2,7 @@ package runner
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/gob"
 	"fmt"
@@ -10,9 +11,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
-	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
 )
@@ -67,92 +66,101 @@ func ReadSavedJob(run record.RunInfo) *SavedJob {
 	return saved
 }
 
-// A takenRun is a sweep that an earlier launcher has begun.
-type takenRun struct{ *jobRun }
-
-// takeOver is [Run] for a sweep whose launcher was killed: see package resume.
+// takeOver is [Run] for a sweep whose launcher was killed. It reopens the sweep's session, whose
+// hubs and pilots may still be running. When ctx ends, it leaves them running again.
 func takeOver(ctx context.Context, cfg Config, job workload.Job, opts Options, stop Stopper) Result {
-	var j takenRun
-	of, id := cfg, job.Again
-	if cfg.Killed != "" { // the session has a record of its own
-		id, of.Events = cfg.Killed, func(e record.Event) {
+	j := newJobRun(&cfg, cmp.Or(cfg.Killed, job.Again), job.Again, job, opts)
+	if err := j.checkWithLimits(); err != nil {
+		return j.refuse(record.OutcomeUsage, record.ExitUsage, err)
+	}
+	pilots := j.pilotsOfItsOwn()
+	if !j.sharesRecord() {
+		pilots.Needs = cfg.Size.needs() // as the previous launcher has asked of the queues
+	}
+	notes := cfg.sizeSites(&pilots.Needs)
+	var rec *sessionRecord
+	err := j.open(func() (err error) {
+		rec, err = j.reopenRecords()
+		return err
+	})
+	if err != nil {
+		return j.refuse(record.OutcomeUsage, record.ExitUsage, err)
+	}
+	defer j.release()
+	var server *control.Server
+	if !j.sharesRecord() {
+		defer func() { rec.close(server) }()
+	}
+	j.announce(notes)
+
+	r, err := newRunner(ctx, cfg, pilots, rec, newJobTable())
+	if err != nil {
+		j.closeSweep()
+		return j.abandon(err)
+	}
+	if !j.sharesRecord() { // a site that needs a new login names the session's run
+		server, err = r.serveControl(rec.dir, j.cancel)
+		if err != nil {
+			r.leave()
+			j.closeSweep()
+			return j.abandon(err)
+		}
+	}
+	end, err := r.executeLast(ctx, j, stop)
+	switch {
+	case ctx.Err() != nil && !j.isOver.Load(), end.Outcome == "":
+		r.leave()
+		return j.abandon(err)
+	case len(rec.keys.Sweeps) > 1:
+		return r.leaveAfter(j, end, err)
+	}
+	result := r.downAfter(j, end, err)
+	if !j.sharesRecord() && !result.Resumable {
+		rec.emitEnd(nil)
+	}
+	return result
+}
+
+// reopenRecords opens the previous launcher's records of the session and of the job. It restores the
+// identity of the job, and the sites that were added to the session.
+func (j *jobRun) reopenRecords() (*sessionRecord, error) {
+	events := j.opts.Events
+	if !j.sharesRecord() {
+		events = func(e record.Event) {
 			if _, end := e.Data.(record.RunEnded); !end {
 				j.events.Emit(e.Data)
 			}
 		}
 	}
-	s := newSession(of)
-	s.OneJob, s.ID, s.Resumed = true, wire.SessionID(id), job.Again
-	j.jobRun = s.newJob(job, opts)
-	j.name = job.Again
-	if err := j.check(); err != nil {
-		return j.refuse(record.OutcomeUsage, record.ExitUsage, err)
+	rec, added, err := reopenRecord(j.cfg, j.sessionID, j.name, events)
+	if err != nil {
+		return nil, err
 	}
-	notes := s.dedicate(j.jobRun, j.earlierSize())
-	if err := j.open(func() error { return j.reopen(ctx) }); err != nil {
-		return j.refuse(record.OutcomeUsage, record.ExitUsage, err)
-	}
-	defer j.release()
-	if cfg.Killed != "" {
-		defer s.closeRecord()
-	}
-	j.announce(notes)
-	j.enter()
-	end, err := j.execute(s.Work, stop, func() (err error) {
-		if err = s.start(); err == nil && cfg.Killed != "" { // sites that need the user name the session's run
-			s.control, err = control.ServeRun(s.Run, control.RunActions{Cancel: j.cancel, Redial: s.Redial, Overlay: s.Overlay})
-		}
-		return err
-	})
-	switch {
-	case ctx.Err() != nil && !j.isOver.Load(), end.Outcome == "":
-		return j.leave(err)
-	case len(s.Keys.Sweeps) > 1:
-		return j.endBeforeOthers(end, err)
-	}
-	r := s.endWith(j.jobRun, end, err)
-	if cfg.Killed != "" && !r.Resumable {
-		s.tellEnd(nil)
-	}
-	return r
-}
-
-// earlierSize is what the earlier launcher has asked of queues.
-func (j takenRun) earlierSize() sites.Needs {
-	if k := j.session.config; k.Killed != "" {
-		return k.Size.needs()
-	}
-	return j.job.Needs()
-}
-
-// reopen opens the records of the earlier launcher, and makes the job the one that it had.
-func (j takenRun) reopen(ctx context.Context) (err error) {
-	s := j.session
-	if err := s.Open(ctx, j.out.Path); err != nil {
-		return err
-	}
-	saved := s.Keys.Sweeps[j.name]
-	j.jobID, j.job.Env, j.job.Stdin, j.job.StdinFrom = saved.Job, saved.Env, saved.Stdin, nil
+	j.cfg.Sites = append(j.cfg.Sites, added...)
+	saved := rec.keys.Sweeps[j.name]
+	j.jobID = saved.Job
 	j.secret = saved.Secret
-	j.record, j.events = s.Run, s.Events
-	if j.words, err = largeWords(&j.job); err == nil && s.config.Killed != "" {
-		if j.record, err = s.State.TakeOver(j.name); err == nil {
+	j.job.Env = saved.Env
+	j.job.Stdin, j.job.StdinFrom = saved.Stdin, nil
+	j.record, j.events = rec.dir, rec.events
+	j.words, err = largeWords(&j.job)
+	if err == nil && !j.sharesRecord() {
+		j.record, err = rec.state.TakeOver(j.name)
+		if err == nil {
 			j.events = record.NewEmitter(j.name, j.record.Journal, j.opts.Events)
 		}
 	}
 	if err != nil {
-		s.closeRecord()
-		return err
+		rec.close(nil)
+		return nil, err
 	}
-	return nil
+	return rec, nil
 }
 
-// leave ends a launcher that has taken a run over and cannot, or is not to, finish it. The sites keep
-// their results.
-func (j takenRun) leave(err error) Result {
-	j.left = true
-	j.session.Leave()
-	j.close()
+// abandon returns the result of a take-over that was interrupted or has failed. The sites keep their
+// results for the next launcher.
+func (j *jobRun) abandon(err error) Result {
+	j.resumable = true
 	j.events.Close()
 	if err == nil {
 		return j.refuse(record.OutcomeInterrupted, record.ExitInterrupted, nil)
@@ -160,19 +168,19 @@ func (j takenRun) leave(err error) Result {
 	return j.refuse(record.OutcomeSites, record.ExitSites, err)
 }
 
-// endBeforeOthers ends a sweep of a killed session, and leaves the sites to its other sweeps.
-func (j takenRun) endBeforeOthers(end core.JobEnded, err error) Result {
-	s := j.session
-	j.stop(record.OutcomeInterrupted, false) // unless it has ended
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for late := time.Now().Add(haltPatience); s.leads(j.jobID) && time.Now().Before(late); {
-		<-tick.C
+// leaveAfter ends one sweep of a killed session, and leaves the sites to the session's other sweeps.
+func (r *Runner) leaveAfter(j *jobRun, end core.JobEnded, err error) Result {
+	j.stop(record.OutcomeInterrupted, false) // has no effect if it has ended
+	ticker := time.NewTicker(20 * time.Millisecond)
+	defer ticker.Stop()
+	deadline := time.Now().Add(haltTimeout)
+	for j.atNode() && time.Now().Before(deadline) {
+		<-ticker.C
 	}
-	s.Leave()
-	if j.left = end.Outcome == record.OutcomeSites; !j.left {
-		s.ForgetSweep(j.name)
+	r.leave()
+	j.resumable = end.Outcome == record.OutcomeSites
+	if !j.resumable {
+		r.forgetSweep(j.name)
 	}
-	j.close()
-	return j.conclude(end, err)
+	return j.conclude(end, err, nil)
 }

@@ -3,6 +3,7 @@ package runner
 import (
 	"context"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -10,24 +11,24 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
-// Bounds on the end of a job.
+// Timeouts for the end of a job.
 const (
-	haltPatience = 4 * time.Second  // for a job that was cancelled at once to end
-	stopPatience = 30 * time.Second // for a job that was cancelled gracefully to end
-	stayPatience = 5 * time.Second  // after it, for results that are not home to be left where they are
+	haltTimeout = 4 * time.Second  // for a job that was canceled at once
+	stopTimeout = 30 * time.Second // for a job that was canceled gracefully
+	parkTimeout = 5 * time.Second  // after that, for parking the results that have not arrived
 )
 
-// interrupted is the end of a job that the user wanted ended at once.
+// interrupted is the end of a job that the user has canceled at once.
 var interrupted = core.JobEnded{Outcome: job.Interrupted, Exit: record.ExitInterrupted}
 
-// wait waits for the end of the job, by itself or by the user's wish.
+// wait waits until the job ends, or is canceled at once.
 func (j *jobRun) wait(ctx context.Context, stop Stopper) (core.JobEnded, error) {
-	var patience <-chan time.Time
+	var timeout <-chan time.Time
 	late := false
-	graceful, asked := stop.Graceful, j.wishes.graceful
+	graceful, requested := stop.Graceful, j.requests.Graceful
 	end := func() {
-		if patience == nil {
-			patience = time.After(stopPatience)
+		if timeout == nil {
+			timeout = time.After(stopTimeout)
 			j.stop(job.Interrupted, true)
 			j.sink.Fault.StayNow()
 		}
@@ -39,20 +40,20 @@ func (j *jobRun) wait(ctx context.Context, stop Stopper) (core.JobEnded, error) 
 		case <-graceful:
 			graceful = nil
 			end()
-		case <-asked:
-			asked = nil
+		case <-requested:
+			requested = nil
 			end()
-		case <-patience:
+		case <-timeout:
 			if !late || j.sink.Parking() {
 				late = true
 				j.sink.Stay()
-				patience = time.After(stayPatience)
+				timeout = time.After(parkTimeout)
 				continue
 			}
 			j.stop(job.Interrupted, false)
 		case <-stop.Now:
 			return interrupted, nil
-		case <-j.wishes.now:
+		case <-j.requests.Now:
 			return interrupted, nil
 		case <-ctx.Done():
 			return interrupted, nil
@@ -60,7 +61,28 @@ func (j *jobRun) wait(ctx context.Context, stop Stopper) (core.JobEnded, error) 
 	}
 }
 
-// During runs f with a context that ends with either wish to stop. If f fails then, the error matches
+// interrupt cancels the job if it is still running, and waits briefly for its end.
+func (j *jobRun) interrupt() {
+	if j.over() || !j.atNode() {
+		return
+	}
+	j.stop(job.Interrupted, false)
+	select {
+	case <-j.ended:
+	case <-time.After(haltTimeout):
+	}
+}
+
+// atNode reports whether the launcher's node has the job. It does from the submission until all
+// pilots know of the job's end.
+func (j *jobRun) atNode() bool {
+	return askNode(context.Background(), j.agent, func(n *core.Node) bool {
+		_, ok := n.Job(j.jobID)
+		return ok
+	})
+}
+
+// During runs f with a context that ends with either request to stop. If f fails then, the error matches
 // [context.Canceled].
 func (stop Stopper) During(ctx context.Context, f func(context.Context) error) error {
 	ctx, cancel := context.WithCancel(ctx)
@@ -80,33 +102,31 @@ func (stop Stopper) During(ctx context.Context, f func(context.Context) error) e
 	return err
 }
 
-// interruptible runs f with a context that ends with any wish to stop: there
-// are no workers yet that could be stopped gracefully.
+// interruptible runs f with a context that ends with any request to stop. It is for the time before
+// there are workers that could be stopped gracefully.
 func (j *jobRun) interruptible(ctx context.Context, stop Stopper, f func(context.Context) error) error {
-	return stop.During(ctx, func(ctx context.Context) error { return Stopper{j.wishes.graceful, j.wishes.now}.During(ctx, f) })
+	return stop.During(ctx, func(ctx context.Context) error { return j.requests.During(ctx, f) })
 }
 
 var errInterrupted = fmt.Errorf("interrupted: %w", context.Canceled)
 
 // stop ends the job with an outcome.
 func (j *jobRun) stop(outcome job.Outcome, graceful bool) {
-	j.session.Agent.Do(func(now time.Duration, n *core.Node) { n.Cancel(now, j.jobID, outcome, graceful) })
+	j.agent.Do(func(now time.Duration, n *core.Node) { n.Cancel(now, j.jobID, outcome, graceful) })
 }
 
-// wishes are what others want over the control socket: channels that are
-// closed once.
-type wishes struct{ graceful, now chan struct{} }
+// stopRequests are the requests to stop a job that come from its session or its control socket.
+type stopRequests struct {
+	Stopper
+	stopGracefully, stopNow func() // close the channels; they may be called repeatedly
+}
 
-func newWishes() *wishes { return &wishes{make(chan struct{}), make(chan struct{})} }
-
-// make closes one of the channels. The session's lock is held.
-func (w *wishes) make(now bool) {
-	wish := w.graceful
-	if now {
-		wish = w.now
-	}
-	if !closed(wish) {
-		close(wish)
+func newStopRequests() stopRequests {
+	graceful, now := make(chan struct{}), make(chan struct{})
+	return stopRequests{
+		Stopper:        Stopper{Graceful: graceful, Now: now},
+		stopGracefully: sync.OnceFunc(func() { close(graceful) }),
+		stopNow:        sync.OnceFunc(func() { close(now) }),
 	}
 }
 
@@ -119,9 +139,11 @@ func closed(c <-chan struct{}) bool {
 	}
 }
 
-// cancel has the job end.
+// cancel requests the end of the job, gracefully or at once. It does not wait.
 func (j *jobRun) cancel(now bool) {
-	j.session.mu.Lock()
-	defer j.session.mu.Unlock()
-	j.wishes.make(now)
+	if now {
+		j.requests.stopNow()
+	} else {
+		j.requests.stopGracefully()
+	}
 }

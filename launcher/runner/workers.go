@@ -1,9 +1,7 @@
 package runner
 
 import (
-	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -11,6 +9,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results/checkpoints"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
@@ -18,58 +17,18 @@ import (
 
 // warned shows a warning about a worker.
 func (j *jobRun) warned(rank uint32, site, text string) {
-	j.warnOnce(warning{aboutWorker, text}, int(rank), site)
+	j.warnings.add(j.events, warning{aboutWorker, text}, int(rank), site)
 }
 
-// A warning is a text about a worker or a task.
-type warning struct {
-	subject string // aboutWorker or aboutTask
-	text    string
+// workerHistory is what a job remembers of its workers. Only the node's loop uses it.
+type workerHistory struct {
+	lost      map[uint32]wire.ExitReason // why the last attempt of a rank was lost
+	pilots    map[wire.NodeID]wire.Peer  // the pilots that have had workers
+	placement job.Placement              // of the newest grant
 }
 
-// The subjects of warnings.
-const (
-	aboutWorker = "worker"
-	aboutTask   = "task"
-)
-
-// maxWarnings is how many different warnings about workers and tasks are shown. Sites choose their texts.
-const maxWarnings = 200
-
-// warnOnce shows the first warning with a text at once. Repeats are counted, and reported at the end.
-func (j *jobRun) warnOnce(w warning, number int, site string) {
-	j.warningsMu.Lock()
-	defer j.warningsMu.Unlock()
-	if j.warnings == nil {
-		j.warnings = make(map[warning]int)
-	}
-	if j.warnings[w] == 0 && len(j.warnings) >= maxWarnings {
-		j.warningsOver++
-		return
-	}
-	j.warnings[w]++
-	switch {
-	case j.warnings[w] > 1:
-	case w.subject == aboutWorker:
-		j.events.Emit(record.WorkerWarning(site, number, w.text))
-	default:
-		j.events.Emit(record.Warned{Site: site, Text: fmt.Sprintf("%s %d: %s", w.subject, number, w.text)})
-	}
-}
-
-// countWarnings reports how many warnings were not shown.
-func (j *jobRun) countWarnings() {
-	j.warningsMu.Lock()
-	defer j.warningsMu.Unlock()
-	byText := func(a, b warning) int { return cmp.Or(cmp.Compare(a.text, b.text), cmp.Compare(a.subject, b.subject)) }
-	for _, w := range slices.SortedFunc(maps.Keys(j.warnings), byText) {
-		if n := j.warnings[w] - 1; n > 0 {
-			j.events.Emit(record.Warned{Text: fmt.Sprintf("%d more %s: %s", n, format.Plural(n, w.subject), w.text)})
-		}
-	}
-	if n := j.warningsOver; n > 0 {
-		j.events.Emit(record.Warned{Text: fmt.Sprintf("%d more %s not shown", n, format.Plural(n, "warning"))})
-	}
+func newWorkerHistory() workerHistory {
+	return workerHistory{lost: make(map[uint32]wire.ExitReason), pilots: make(map[wire.NodeID]wire.Peer)}
 }
 
 // shunned tells of a pilot on which workers of the job do not start.
@@ -103,8 +62,8 @@ var workerStates = map[job.Change]record.WorkerState{
 // worker takes what happened to a worker of the job, and tells it.
 func (j *jobRun) worker(e core.WorkerChanged) {
 	if e.Peer.Site != "" {
-		j.pilots[e.Peer.ID] = e.Peer
-	} else if known, ok := j.pilots[e.Peer.ID]; ok { // the overlay has forgotten it: it is gone
+		j.history.pilots[e.Peer.ID] = e.Peer
+	} else if known, ok := j.history.pilots[e.Peer.ID]; ok { // the overlay has forgotten it: it is gone
 		e.Peer = known
 	}
 	tellNetwork(j, e)
@@ -123,9 +82,9 @@ func (j *jobRun) worker(e core.WorkerChanged) {
 		if j.job.Once != nil && len(j.job.Checkpoint) > 0 && j.layout.Granted(e.Key.Rank, e.Peer.Site, e.Peer.Name) {
 			j.warnOfFiles(e.Key.Rank, checkpoints.LayoutChanged)
 		}
-		if !e.From.Root.IsZero() || e.Key.Attempt > 1 && j.sweep == nil && j.home.Checkpoints.Has(e.Key.Rank) {
+		if !e.From.Root.IsZero() || e.Key.Attempt > 1 && j.sweep == nil && j.checkpoints.Has(e.Key.Rank) {
 			if err := j.out.SetAside(int(e.Key.Rank), e.Key.Attempt-1); err != nil {
-				j.session.Log.Warn("output of an earlier start", "rank", e.Key.Rank, "error", err)
+				j.log.Warn("output of an earlier start", "rank", e.Key.Rank, "error", err)
 			}
 		}
 		j.sink.Grant(e.Key, e.Peer)
@@ -134,11 +93,11 @@ func (j *jobRun) worker(e core.WorkerChanged) {
 		}
 		j.demand.Granted()
 	case job.Lost:
-		j.lost[e.Key.Rank] = e.Result.Exit.Reason
+		j.history.lost[e.Key.Rank] = e.Result.Exit.Reason
 	case job.Done:
 		j.sink.Saves.Keep(e.Key.Rank, wire.Digest{})
 		if j.sweep == nil && e.Result.Exit.OK() {
-			j.home.Checkpoints.Done(e.Key.Rank)
+			j.checkpoints.Done(e.Key.Rank)
 		}
 	case job.Exited:
 		for _, text := range e.Result.Warnings {
@@ -196,12 +155,12 @@ func (j *jobRun) again(e core.WorkerChanged) {
 	if j.sink.Saves.Attempt(e.Key.Rank) == e.Key.Attempt-1 {
 		j.carried.Store(wire.Attempt{Rank: e.Key.Rank, Attempt: e.Key.Attempt}, true)
 	}
-	if savedAt != "" && e.From.Root.IsZero() && j.home.Checkpoints.Has(e.Key.Rank) {
+	if savedAt != "" && e.From.Root.IsZero() && j.checkpoints.Has(e.Key.Rank) {
 		j.keepSavedFiles(e.Key.Rank)
 	}
 	files, first := j.sink.Saves.Keep(e.Key.Rank, e.From.Root)
 	why := ""
-	switch j.lost[e.Key.Rank] {
+	switch j.history.lost[e.Key.Rank] {
 	case wire.ExitDrained:
 		why = "it had saved nothing when it was told to stop"
 	case wire.ExitLost:
@@ -211,13 +170,13 @@ func (j *jobRun) again(e core.WorkerChanged) {
 			return
 		}
 	}
-	delete(j.lost, e.Key.Rank)
-	if j.home.Checkpoints.Has(e.Key.Rank) {
+	delete(j.history.lost, e.Key.Rank)
+	if j.checkpoints.Has(e.Key.Rank) {
 		return // it is told when its pilot asks for one
 	}
 	switch {
 	case savedAt == "" || savedAt == e.Peer.Site:
-	case slices.Contains(j.session.DataStaysAt(), savedAt):
+	case j.keepsData(savedAt):
 		why = fmt.Sprintf(`what it had saved must not go from site %s to %s (keep_data = "here")`, savedAt, e.Peer.Site)
 	default:
 		why = fmt.Sprintf("the files that it saved at site %s are not restored at site %s; name its state files with --checkpoint to let them move", savedAt, e.Peer.Site)
@@ -231,4 +190,9 @@ func (j *jobRun) again(e core.WorkerChanged) {
 		text = fmt.Sprintf("start %d: it goes on from what it had changed when it was told to stop: %s", e.Key.Attempt, names)
 	}
 	j.warned(e.Key.Rank, "", text)
+}
+
+// keepsData reports whether the files of a site's workers must not go to other sites.
+func (j *jobRun) keepsData(name string) bool {
+	return slices.ContainsFunc(j.session.Sites(), func(s *sites.Site) bool { return s.Name == name && s.DataStaysAtSite })
 }

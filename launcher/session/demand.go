@@ -36,7 +36,7 @@ type Demand struct {
 	content     time.Time // when it last had all the workers that it wanted
 }
 
-// Demand notes a job that is to come.
+// Demand registers a job that is about to be submitted. The caller ends with [Demand.Forget].
 func (u *Supply) Demand(id wire.JobID, j sites.Wanted, needs wire.Requirements) *Demand {
 	d := &Demand{u: u, id: id, job: j, needs: needs, shunned: make(map[wire.NodeID]string), ranks: make(map[uint32]job.Change)}
 	u.mu.Lock()
@@ -45,17 +45,38 @@ func (u *Supply) Demand(id wire.JobID, j sites.Wanted, needs wire.Requirements) 
 	return d
 }
 
-// Open says that the job is there.
-func (d *Demand) Open() { d.u.update(func() { d.opened = true }) }
+// Open reports that the job was submitted. From now on it can be given up.
+func (d *Demand) Open() {
+	d.u.update(func() { d.opened = true })
+	d.u.nudge()
+}
 
-// Granted says that the job has got workers.
+// Granted reports that the job has got workers.
 func (d *Demand) Granted() { d.u.update(func() { d.began = true }) }
 
-// End says that the job has ended.
+// End reports that the job has ended.
 func (d *Demand) End() {
 	d.u.mu.Lock()
 	defer d.u.mu.Unlock()
 	d.over = true
+	d.u.checkDrained()
+}
+
+// Forget removes the job from the supply.
+func (d *Demand) Forget() {
+	u := d.u
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.demands = slices.DeleteFunc(u.demands, func(other *Demand) bool { return other == d })
+	u.checkDrained()
+}
+
+// alone reports whether no other job can compete for the pilots.
+func (d *Demand) alone() bool {
+	u := d.u
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return u.draining && len(u.demands) == 1
 }
 
 // Worker takes what happened to the newest attempt of a rank.
@@ -67,7 +88,7 @@ func (d *Demand) Worker(rank uint32, c job.Change) {
 		d.ranks[rank] = c
 		d.u.mu.Unlock()
 	}
-	d.u.Nudge()
+	d.u.nudge()
 }
 
 // Shun notes that workers of the job do not start on a pilot.

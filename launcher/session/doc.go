@@ -1,15 +1,19 @@
-// Package session holds what outlives a job: the CA, this machine's node, the sites with
-// their pilots, and the record of everything made for them.
+// Package session provides the machines that jobs run on. A [Session] consists of a certificate
+// authority, the launcher's node of the overlay, and a set of sites with their pilots.
 //
-// A [Session] is used in this order: [New], Size, Open, Start, Close. It knows nothing of programs,
-// inputs or results: package launcher runs the jobs, and gets what concerns them through [Jobs].
+// [Open] returns a working session without sites. [Session.AddSite] adds sites at any time, and
+// [Session.Close] cleans up at all of them. The session does not know programs, inputs or results.
+// It passes everything that concerns a job to the caller's [Jobs]; package runner implements that.
+// The caller also owns the record that the session writes to, so a job can share it.
 //
 // # Supply and demand
 //
-// [Supply] compares what the jobs of a session want with the pilots that its
-// sites give.
+// The [Supply] compares what the jobs want with the pilots that the sites provide. Each job keeps its
+// [Demand] up to date, and the sites ask for the sum. When no site can provide more pilots and a
+// job does not fit on the running ones, the supply ends the job and explains why.
 //
-// Sites ask the [Supply] how much is wanted, summed over all jobs. Each job keeps its
-// [Demand] up to date. When no site can give more pilots and a job does not fit on those
-// that are up, the supply ends the job and explains why.
+// # Input files
+//
+// [SwarmFrom] decides when pilots pass input files to each other. [Exports] are inputs that a hub
+// serves from its site, and [Hubs] downloads through a hub. A [Watch] reports the progress.
 package session

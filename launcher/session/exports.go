@@ -58,7 +58,7 @@ type export struct {
 // Add has the hub of a site export a path, and waits until it has read the files. It returns a
 // description of the symbolic links that lead out of them, which other sites do not get.
 func (x *Exports) Add(ctx context.Context, h Hubs, site, src, dst string) (outside string, err error) {
-	e := &export{agent: h.Agent, site: site, request: wire.Export{Src: src, Dst: dst, Sites: Bandwidths(h.Sites)}}
+	e := &export{agent: h.agent, site: site, request: wire.Export{Src: src, Dst: dst, Sites: bandwidths(h.sites)}}
 	rand.Read(e.request.Key[:])
 	for _, s := range e.request.Sites {
 		if s.Site == site {
@@ -79,7 +79,7 @@ func (x *Exports) Add(ctx context.Context, h Hubs, site, src, dst string) (outsi
 		}
 		switch {
 		case err != nil:
-			if failed := h.Failure(site); failed != nil || time.Since(heard) > hubPatience {
+			if failed := h.failure(site); failed != nil || time.Since(heard) > hubPatience {
 				return "", fmt.Errorf("input %s:%s: %w", site, src, cmp.Or(failed, err))
 			}
 		case e.last.Error != "":

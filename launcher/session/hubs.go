@@ -23,18 +23,18 @@ const (
 	retryEvery  = 50 * time.Millisecond
 )
 
-// Hubs are those of a session's sites.
+// Hubs gives access to the hubs of a session. See [Session.Hubs].
 type Hubs struct {
-	Agent   *agent.Agent
-	Sites   []*sites.Site
-	Failure func(site string) error // why it will not come up, or nil
+	agent   *agent.Agent
+	sites   []*sites.Site
+	failure func(site string) error // returns why the hub of a site will not come up, or nil
 }
 
 // await returns the hub of a site, when it is up.
 func (h Hubs) await(ctx context.Context, site string) (hub wire.NodeID, err error) {
 	for began := time.Now(); time.Since(began) < hubPatience; {
 		var known []wire.Peer
-		if err := errors.Join(h.Failure(site), h.Agent.Call(ctx, func(_ time.Duration, n *core.Node) { known = n.Peers() })); err != nil {
+		if err := errors.Join(h.failure(site), h.agent.Call(ctx, func(_ time.Duration, n *core.Node) { known = n.Peers() })); err != nil {
 			return hub, err
 		}
 		for _, p := range known {
@@ -57,8 +57,8 @@ func (h Hubs) Download(ctx context.Context, url, sha256 string, begin func(site 
 	if !errors.Is(failed, packages.ErrUnreachable) {
 		return file, failed
 	}
-	for _, s := range h.Sites {
-		if CheckSource(h.Sites, s.Name) != nil || ctx.Err() != nil {
+	for _, s := range h.sites {
+		if CheckSource(h.sites, s.Name) != nil || ctx.Err() != nil {
 			continue
 		}
 		hub, err := h.await(ctx, s.Name)
@@ -77,6 +77,6 @@ func (h Hubs) dialFrom(hub wire.NodeID) packages.Dial {
 	return func(ctx context.Context, _, address string) (net.Conn, error) {
 		ctx, cancel := context.WithTimeout(ctx, callTimeout)
 		defer cancel()
-		return provision.HubClient{Endpoint: h.Agent}.Dial(ctx, hub, address)
+		return provision.HubClient{Endpoint: h.agent}.Dial(ctx, hub, address)
 	}
 }

@@ -5,66 +5,133 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"time"
 
+	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
-	"github.com/zorilla-grid/zorilla/staging/disk"
-	"github.com/zorilla-grid/zorilla/staging/replica"
+	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
-// launcherSite is the site of the launcher itself.
+// launcherSite is the site name in the launcher's certificate.
 const launcherSite = "launcher"
 
-// network makes the session's CA and this machine's node.
-func (s *Session) network(ctx context.Context) (err error) {
-	if err := s.makeAuthority(); err != nil {
-		return err
-	}
-	identity, err := s.authority.Identity(wire.RoleLauncher, launcherSite)
-	if err != nil {
-		return err
-	}
-	s.signer = s.authority.Signer(identity)
-	s.Agent = agent.New(s.jobs.Home, s.Log)
-	s.Agent.Handle(s.jobs.Effects)
-	s.Agent.Swarms().SetSites(ctx, Bandwidths(s.Sites), s.opts.UploadLimit, "")
-	cfg := transport.Config{Identity: identity, Signer: s.signer, Logger: s.Log, Handlers: s.Agent.Handlers(), Network: transport.NewHostNetwork(), NoListen: true}
-	maps.Copy(cfg.Handlers, s.jobs.Streams)
-	versions := filepath.Join(s.Run.Path, record.SavedPrefix+"versions")
-	if s.Resumed != "" { // only the killed launcher knew what its chunks were part of
-		if err := disk.Remove(versions); err != nil {
-			return err
-		}
-	}
-	s.Replicas = replica.New(versions)
-	s.Replicas.Handle(cfg.Handlers, s.jobs.Versions)
-	if s.Endpoint, err = transport.New(cfg); err != nil {
-		return err
-	}
-	s.Replicas.Endpoint = s.Endpoint
-	s.socket = filepath.Join(s.Run.Path, record.NodeSocket)
-	l, err := agent.ListenUnix(s.socket)
-	if err != nil {
-		return err
-	}
-	s.wg.Go(func() {
-		if err := s.Endpoint.Serve(ctx, l, transport.Local); err != nil && ctx.Err() == nil {
-			s.Log.Error("listening ended", "error", err)
-		}
-		l.Close()
-		os.Remove(s.socket)
+// newNode creates the agent and the endpoint of the launcher's node.
+func (s *Session) newNode(identity *ca.Identity, signer *ca.Signer, streams Streams) (err error) {
+	s.Agent = agent.New(home{s}, s.log)
+	s.Agent.Handle(func(ctx context.Context, fx core.Effects) { s.jobs.Effects(ctx, s.Agent, fx) })
+	handlers := s.Agent.Handlers()
+	maps.Copy(handlers, streams)
+	s.Endpoint, err = transport.New(transport.Config{
+		Identity: identity,
+		Signer:   signer,
+		Logger:   s.log,
+		Handlers: handlers,
+		Network:  transport.NewHostNetwork(),
+		NoListen: true,
 	})
+	return err
+}
+
+// runNode runs the launcher's node until the session ends.
+func (s *Session) runNode(identity *ca.Identity) {
 	node := agent.Member(identity)
-	node.Lease, node.Alone = s.Patience(), s.Lease()
-	node.ManyJobs = !s.OneJob
 	node.Name, _ = os.Hostname()
-	for _, site := range s.Sites {
-		if site.Local() {
-			node.Near = append(node.Near, site.Name)
+	node.Lease = s.cfg.Leases.Agent
+	node.Alone = s.cfg.Leases.Worker
+	node.TakeTurns = s.cfg.Pilots.Idle > 0
+	if err := s.Agent.Run(s.life, s.Endpoint, node); err != nil && s.life.Err() == nil {
+		s.log.Error("the launcher's node has stopped", "error", err)
+	}
+}
+
+// NodeID returns the identity of the launcher's node.
+func (s *Session) NodeID() wire.NodeID { return s.Endpoint.ID() }
+
+// socketPath returns the socket at which the pilots on this machine reach the launcher.
+func (s *Session) socketPath() string { return filepath.Join(s.cfg.Record.Path, record.NodeSocket) }
+
+// listen accepts the pilots on this machine until the session ends. The caller holds s.adding.
+func (s *Session) listen() error {
+	if s.listening {
+		return nil
+	}
+	l, err := agent.ListenUnix(s.socketPath())
+	if err != nil {
+		return err
+	}
+	s.listening = true
+	s.wg.Go(func() {
+		if err := s.Endpoint.Serve(s.life, l, transport.Local); err != nil && s.life.Err() == nil {
+			s.log.Error("listening ended", "error", err)
+		}
+		os.Remove(s.socketPath())
+	})
+	return nil
+}
+
+// Overlay returns the overlay network as the launcher's node sees it.
+func (s *Session) Overlay(ctx context.Context) (record.Overlay, error) {
+	var o core.Overview
+	if err := s.Agent.Call(ctx, func(_ time.Duration, n *core.Node) { o = n.Overview() }); err != nil {
+		return record.Overlay{}, err
+	}
+	return record.OverlayOf(o), nil
+}
+
+// home is the session's [agent.Home]. It handles the events about pilots and hubs, and passes all
+// events on to the jobs.
+type home struct{ *Session }
+
+func (h home) Collect(ctx context.Context, c core.Collect) error { return h.jobs.Collect(ctx, c) }
+
+func (h home) Event(e core.Event) {
+	h.jobs.Event(e)
+	switch e := e.(type) {
+	case core.PeerUp:
+		h.peerUp(e.Peer)
+	case core.PeersDown:
+		for _, p := range e.Peers {
+			h.peerDown(p, e.Reason)
+		}
+	case core.Remains:
+		if site := h.Site(e.Peer.Site); site != nil {
+			site.NoteRemains(e)
 		}
 	}
-	s.wg.Go(func() { s.Agent.Run(ctx, s.Endpoint, node) })
-	return nil
+}
+
+func (s *Session) peerUp(p wire.Peer) {
+	s.Supply.peerUp(p)
+	if p.Role == wire.RoleLauncher {
+		return
+	}
+	s.cfg.Events.Emit(record.PilotChanged{
+		Site:  p.Site,
+		Node:  p.ID.String(),
+		Name:  p.Name,
+		Role:  p.Role,
+		State: record.PilotUp,
+		Slots: int(p.Offer.Slots),
+		Cores: int(p.Offer.Cores),
+	})
+}
+
+func (s *Session) peerDown(p wire.Peer, reason wire.Reason) {
+	s.Supply.peerDown(p, reason)
+	if p.Role == wire.RoleLauncher {
+		return
+	}
+	s.cfg.Events.Emit(record.PilotChanged{
+		Site:   p.Site,
+		Node:   p.ID.String(),
+		Name:   p.Name,
+		Role:   p.Role,
+		State:  record.PilotGone,
+		Reason: format.Reason(reason),
+		Code:   reason.Code,
+	})
 }

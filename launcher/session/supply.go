@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/provision"
@@ -13,60 +14,95 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
-// A Supply knows what pilots there are and what may still come, and ends a job
-// that cannot get what it needs any more: a user waits for a queue, but never
-// for nothing.
+// A Supply tracks the pilots that are up and the sites that may provide more. It ends a job that can
+// no longer get its pilots, so that the user never waits for nothing. It is safe for concurrent use.
 type Supply struct {
-	over   func() bool
-	giveUp func(wire.JobID)
+	idle     time.Duration // see [Pilots]
+	walltime time.Duration // see [Pilots]
+	giveUp   func(wire.JobID)
+	over     atomic.Bool
 
-	mu      sync.Mutex
-	sites   []Source
-	looks   int                       // sites whose kind is not known yet
-	peers   map[wire.NodeID]wire.Peer // pilots that are up
-	demands []*Demand                 // of the session's jobs, those that ended included
-	changed chan struct{}             // closed and replaced whenever something changed
-
-	// These are zero unless the session stays.
-	walltime time.Duration
-	seen     map[string]history // by site
+	mu       sync.Mutex
+	sites    []source
+	looks    int                       // the number of sites whose kind is not known yet
+	peers    map[wire.NodeID]wire.Peer // the pilots that are up
+	demands  []*Demand                 // includes jobs that have ended, until Forget
+	draining bool                      // no more jobs will come
+	changed  chan struct{}             // closed and replaced after each change
+	seen     map[string]history        // by site
 	lives    map[wire.NodeID]life
 }
 
-// A Source is a site that gives pilots. The supply holds its lock while it calls Name, MayGrow,
+// A source is a site that provides pilots. The supply holds its lock while it calls Name, MayGrow,
 // Paid, Most and Failure, so these must not wait or call the supply.
-type Source interface {
+type source interface {
 	Name() string
 	PilotUp(p wire.Peer)
 	PilotDown(p wire.Peer, reason wire.Reason)
 	Paid() bool     // its pilots cost money
 	MayGrow() bool  // more pilots may still come up
-	Most() int      // workers that its pilots may have; 0 when no bound is known
-	Failure() error // why it gave less than it should
-	Nudge()         // has it look soon whether more pilots are wanted
+	Most() int      // the limit on the workers of its pilots; 0 if none is known
+	Failure() error // why it provided fewer pilots than it should
+	Nudge()         // makes it check soon whether more pilots are wanted
 }
 
-// NewSupply returns the supply of a session. Over reports whether the session wants nothing
-// more of its sites. GiveUp ends a job for want of pilots, on a goroutine of its own.
-func NewSupply(over func() bool, giveUp func(wire.JobID)) *Supply {
-	return &Supply{over: over, giveUp: giveUp, peers: make(map[wire.NodeID]wire.Peer), changed: make(chan struct{})}
+// newSupply returns an empty supply. It calls giveUp on a new goroutine to end a job that lacks pilots.
+func newSupply(pilots Pilots, giveUp func(wire.JobID)) *Supply {
+	return &Supply{
+		idle:     pilots.Idle,
+		walltime: pilots.Walltime,
+		giveUp:   giveUp,
+		peers:    make(map[wire.NodeID]wire.Peer),
+		changed:  make(chan struct{}),
+		seen:     make(map[string]history),
+		lives:    make(map[wire.NodeID]life),
+	}
 }
 
-// Expect says that a site is still to be added. No job is given up before added is called.
+// Drain declares that no job will follow the current ones. As soon as these have ended, the sites
+// stop starting and replacing pilots.
+func (u *Supply) Drain() {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.draining = true
+	u.checkDrained()
+}
+
+// checkDrained ends all demand for pilots after the last job. The lock is held.
+func (u *Supply) checkDrained() {
+	if u.draining && !slices.ContainsFunc(u.demands, func(d *Demand) bool { return !d.over }) {
+		u.close()
+	}
+}
+
+// close ends all demand for pilots.
+func (u *Supply) close() { u.over.Store(true) }
+
+// jobs returns the jobs that have a demand.
+func (u *Supply) jobs() (ids []wire.JobID) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	for _, d := range u.demands {
+		ids = append(ids, d.id)
+	}
+	return ids
+}
+
+// Expect implements [provision.Observer]. No job is given up before added is called.
 func (u *Supply) Expect() (added func()) {
 	u.update(func() { u.looks++ })
 	return func() { u.update(func() { u.looks-- }) }
 }
 
-// Add adds a site.
-func (u *Supply) Add(r Source) {
+// add adds a site.
+func (u *Supply) add(r source) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.sites = append(u.sites, r)
 }
 
 // SiteAdded implements [provision.Observer].
-func (u *Supply) SiteAdded(site *provision.Site) { u.Add(site) }
+func (u *Supply) SiteAdded(site *provision.Site) { u.add(site) }
 
 // Workload implements [provision.Demand].
 func (u *Supply) Workload() provision.Workload {
@@ -76,18 +112,17 @@ func (u *Supply) Workload() provision.Workload {
 }
 
 // every returns the sites.
-func (u *Supply) every() []Source {
+func (u *Supply) every() []source {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return u.sites[:len(u.sites):len(u.sites)]
 }
 
-// Over reports whether no job is left, and none comes.
-func (u *Supply) Over() bool { return u.over() }
+// Over reports whether no job is left and none will follow. It takes no lock.
+func (u *Supply) Over() bool { return u.over.Load() }
 
-// Full reports whether the jobs have all the workers that they want, so that they have
-// no use for more pilots.
-func (u *Supply) Full() bool {
+// full reports whether the jobs have all the workers that they want.
+func (u *Supply) full() bool {
 	if u.Over() {
 		return true
 	}
@@ -120,7 +155,7 @@ func (u *Supply) Short() (bool, <-chan struct{}) {
 func (u *Supply) Unpaid() (b budget.Demand) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	b.More = u.looks > 0 || slices.ContainsFunc(u.sites, func(r Source) bool { return !r.Paid() && r.MayGrow() })
+	b.More = u.looks > 0 || slices.ContainsFunc(u.sites, func(r source) bool { return !r.Paid() && r.MayGrow() })
 	for _, d := range u.demands {
 		if d.over {
 			continue
@@ -167,33 +202,26 @@ func (u *Supply) longestWalltime() (longest time.Duration) {
 	return longest
 }
 
-// GaveUp reports whether a job was ended because it could not be had.
-func (u *Supply) GaveUp() bool {
+// gaveUp reports whether a job was ended for lack of pilots.
+func (u *Supply) gaveUp() bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return slices.ContainsFunc(u.demands, func(d *Demand) bool { return d.failed != nil })
 }
 
-// Forget takes a job that is over out of the account.
-func (u *Supply) Forget(d *Demand) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	u.demands = slices.DeleteFunc(u.demands, func(e *Demand) bool { return e == d })
-}
-
-// Nudge has sites look whether more pilots are wanted.
-func (u *Supply) Nudge() {
+// nudge makes the sites check whether more pilots are wanted.
+func (u *Supply) nudge() {
 	for _, r := range u.every() {
 		r.Nudge()
 	}
 }
 
-// PeerUp counts a node that has joined.
-func (u *Supply) PeerUp(p wire.Peer) {
+// peerUp counts a node that has joined.
+func (u *Supply) peerUp(p wire.Peer) {
 	if p.Role != wire.RolePilot {
 		return
 	}
-	// It is here before it is no more to come: others may look in between.
+	// Count the pilot before its site stops expecting it. Otherwise a job could be given up in between.
 	u.mu.Lock()
 	u.peers[p.ID] = p
 	u.remember(p, false)
@@ -204,8 +232,8 @@ func (u *Supply) PeerUp(p wire.Peer) {
 	u.Changed()
 }
 
-// PeerDown counts a node that is gone.
-func (u *Supply) PeerDown(p wire.Peer, reason wire.Reason) {
+// peerDown counts a node that is gone.
+func (u *Supply) peerDown(p wire.Peer, reason wire.Reason) {
 	if p.Role != wire.RolePilot {
 		return
 	}
@@ -221,9 +249,9 @@ func (u *Supply) PeerDown(p wire.Peer, reason wire.Reason) {
 	})
 }
 
-func (u *Supply) site(name string) Source { return named(u.every(), name) }
+func (u *Supply) site(name string) source { return named(u.every(), name) }
 
-func named(sites []Source, name string) Source {
+func named(sites []source, name string) source {
 	for _, r := range sites {
 		if r.Name() == name {
 			return r
@@ -232,7 +260,7 @@ func named(sites []Source, name string) Source {
 	return nil
 }
 
-// Changed says that a site has less or more to offer.
+// Changed implements [provision.Observer].
 func (u *Supply) Changed() { u.update(func() {}) }
 
 // update runs f under the lock, and then ends the jobs that can no longer get their pilots.
@@ -246,9 +274,9 @@ func (u *Supply) update(f func()) {
 	if u.looks > 0 || !slices.ContainsFunc(u.demands, waiting) {
 		return
 	}
-	growing := slices.DeleteFunc(slices.Clone(u.sites), func(r Source) bool { return !r.MayGrow() })
+	growing := slices.DeleteFunc(slices.Clone(u.sites), func(r source) bool { return !r.MayGrow() })
 	for _, d := range u.demands {
-		if waiting(d) && !slices.ContainsFunc(growing, func(r Source) bool { return d.mayFit(r.Name()) }) {
+		if waiting(d) && !slices.ContainsFunc(growing, func(r source) bool { return d.mayFit(r.Name()) }) {
 			d.judge()
 		}
 	}
@@ -272,7 +300,7 @@ func (u *Supply) Pilots() []wire.Peer {
 func (u *Supply) Exhausted() error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if u.looks > 0 || len(u.peers) > 0 || slices.ContainsFunc(u.sites, Source.MayGrow) {
+	if u.looks > 0 || len(u.peers) > 0 || slices.ContainsFunc(u.sites, source.MayGrow) {
 		return nil
 	}
 	errs := []error{errors.New("no site gave a pilot")}

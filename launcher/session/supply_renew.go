@@ -10,33 +10,37 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
-// In a session that stays, pilots leave when they are idle or their wall time ends. A site brings
-// them back only for work that they can do, and that the pilots which are up cannot.
-
 const (
-	renewAhead = 10 * time.Minute // before a pilot's wall time ends, the next one is asked for
-	longWait   = 5 * time.Second  // of a job, after which slots that look free are not believed
-	sweepTimes = 4                // tasks that a pilot should have time for, one after another
-	maxKinds   = 64               // of pilots that are remembered of one site
+	renewAhead = 10 * time.Minute // how long before the end of a pilot's wall time its successor is requested
+	longWait   = 5 * time.Second  // after a job has waited this long, slots that appear free do not count
+	sweepTimes = 4                // the number of tasks that a pilot should have time for, one after another
+	maxKinds   = 64               // the number of different pilots that are remembered for one site
 )
 
-// history is what is known of the pilots that a site has had.
+// history describes the pilots that a site has had.
 type history struct {
-	kinds   []wire.Peer   // with different offers or platforms
-	rested  bool          // one has left for want of work: by then all kinds have shown up
-	longest time.Duration // wall time that a pilot can have; 0: not known
+	kinds   []wire.Peer   // one pilot for each combination of offer and platform
+	rested  bool          // a pilot has left for lack of work, so all kinds have had time to join
+	longest time.Duration // the longest wall time that the site allows; 0 if unknown
 }
 
+// life holds when a pilot's wall time ends, and when its successor is due.
 type life struct{ end, renew time.Time }
 
-// Stay makes the supply that of a session that stays. Its pilots should last for the given time at least.
-func (u *Supply) Stay(walltime time.Duration) {
-	u.walltime, u.seen, u.lives = walltime, make(map[string]history), make(map[wire.NodeID]life)
+// renews reports whether pilots outlive jobs. Such pilots leave when they have been idle or their
+// wall time ends. A site starts them again only for work that they can do and the running ones cannot.
+func (u *Supply) renews() bool { return u.idle > 0 }
+
+// tick lets the sites notice that wall times come to an end and that jobs have waited for long.
+func (u *Supply) tick() {
+	if u.renews() {
+		u.nudge()
+	}
 }
 
-// remember notes a pilot that comes or goes. The lock is held.
+// remember adds a pilot that joins or leaves to the history of its site. The lock is held.
 func (u *Supply) remember(p wire.Peer, rested bool) {
-	if u.seen == nil || p.Offer.Slots == 0 {
+	if !u.renews() || p.Offer.Slots == 0 {
 		return
 	}
 	h := u.seen[p.Site]
@@ -56,7 +60,7 @@ func (u *Supply) remember(p wire.Peer, rested bool) {
 func (u *Supply) Lasts(now time.Time, p wire.Peer, walltime, longest time.Duration) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if u.seen == nil {
+	if !u.renews() {
 		return
 	}
 	h := u.seen[p.Site]
@@ -70,8 +74,8 @@ func (u *Supply) Lasts(now time.Time, p wire.Peer, walltime, longest time.Durati
 // Wants reports whether there is work for more pilots of a site, and how many of those that are up
 // end too soon for that work.
 func (u *Supply) Wants(now time.Time, site string) (wanted bool, ending int) {
-	if u.walltime == 0 {
-		return !u.Full(), 0
+	if !u.renews() {
+		return !u.full(), 0
 	}
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -107,8 +111,8 @@ func (u *Supply) Wants(now time.Time, site string) (wanted bool, ending int) {
 	return wanted || lacking && part > 1+1e-9, ending
 }
 
-// pilotTime is [Supply.Walltime] of a session that stays: short, for short jobs leave a queue sooner. A
-// program of unknown length that outlasts one pilot gets the queue's own limit for the next.
+// pilotTime returns the wall time for pilots that have a least one. It is short, because short jobs
+// leave a queue sooner. It is 0, the queue's own limit, while a program of unknown length is running.
 func (u *Supply) pilotTime() time.Duration {
 	longest := u.walltime
 	for _, d := range u.demands {
@@ -147,8 +151,8 @@ func (d *Demand) work() int {
 	return d.job.Workers - d.count(job.Exited, job.Done)
 }
 
-// FitsAt reports whether a worker fits on a pilot of a site that is up, and whether it may on those to come.
-func (d *Demand) FitsAt(site string) (now, later bool) {
+// fitsAt reports whether a worker fits on a pilot of a site that is up, and whether it may on those to come.
+func (d *Demand) fitsAt(site string) (now, later bool) {
 	d.u.mu.Lock()
 	defer d.u.mu.Unlock()
 	for id, p := range d.u.peers {

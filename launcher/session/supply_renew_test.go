@@ -33,13 +33,12 @@ func TestWants(t *testing.T) {
 		{name: "it would not end in time", workers: 1, needs: wire.Requirements{Walltime: 2 * time.Hour}, want: "true 1"},
 		{name: "no pilot has that time", workers: 1, needs: wire.Requirements{Walltime: 5 * time.Hour}, want: "false 0"},
 	} {
-		u := NewSupply(func() bool { return false }, func(wire.JobID) {})
-		u.Stay(time.Hour)
+		u := newSupply(Pilots{Idle: time.Minute, Walltime: time.Hour}, func(wire.JobID) {})
 		now, p := time.Now(), wire.Peer{ID: wire.NodeID{1}, Role: wire.RolePilot, Site: "das", Offer: wire.Offer{Slots: 2}}
-		u.PeerUp(p)
+		u.peerUp(p)
 		u.Lasts(now, p, time.Hour, 4*time.Hour)
 		if c.rested {
-			u.PeerDown(p, wire.Reason{Code: wire.ReasonNoWork})
+			u.peerDown(p, wire.Reason{Code: wire.ReasonNoWork})
 		}
 		if c.workers > 0 {
 			d := u.Demand(wire.JobID{1}, sites.Wanted{Workers: c.workers, Min: 1, Walltime: c.needs.Walltime}, c.needs)

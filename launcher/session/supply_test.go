@@ -12,16 +12,16 @@ import (
 // last pilot comes up: at no time there is neither a pilot nor one to come.
 func TestPilotComes(t *testing.T) {
 	t.Parallel()
-	u := NewSupply(func() bool { return false }, func(wire.JobID) {})
+	u := newSupply(Pilots{}, func(wire.JobID) {})
 	r := &slowSource{counting: make(chan struct{}), more: true}
-	u.Add(r)
+	u.add(r)
 	want := u.Demand(wire.JobID{1}, sites.Wanted{Workers: 1, Min: 1}, wire.Requirements{})
 	want.Open()
 
 	counted := make(chan struct{})
 	go func() {
 		defer close(counted)
-		u.PeerUp(wire.Peer{ID: wire.NodeID{1}, Role: wire.RolePilot, Site: "here", Offer: wire.Offer{Slots: 1, Cores: 1}})
+		u.peerUp(wire.Peer{ID: wire.NodeID{1}, Role: wire.RolePilot, Site: "here", Offer: wire.Offer{Slots: 1, Cores: 1}})
 	}()
 	room := func() int {
 		u.mu.Lock()
@@ -36,14 +36,14 @@ func TestPilotComes(t *testing.T) {
 	}
 	close(r.counting)
 	<-counted
-	if u.GaveUp() {
+	if u.gaveUp() {
 		t.Error("the job was given up")
 	}
 }
 
 // slowSource is a site whose one pilot is counted when the test says so.
 type slowSource struct {
-	Source
+	source
 	counting chan struct{}
 	more     bool
 }
@@ -51,6 +51,7 @@ type slowSource struct {
 func (r *slowSource) Name() string   { return "here" }
 func (r *slowSource) MayGrow() bool  { return r.more }
 func (r *slowSource) Paid() bool     { return false }
+func (r *slowSource) Nudge()         {}
 func (r *slowSource) Most() int      { return 0 }
 func (r *slowSource) Failure() error { return nil }
 func (r *slowSource) PilotUp(wire.Peer) {

@@ -12,8 +12,6 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/swarm"
 )
 
-// This file says how the files of a job are to get to its sites, and tells how far they have come.
-
 // A swarm takes some ten round trips to begin. It pays when home would otherwise send more than homeBytes,
 // and the set is larger than what joining costs.
 const (
@@ -39,8 +37,8 @@ func SwarmFrom(list []*sites.Site, workers int) int64 {
 	return max(homeBytes/int64(pilots), leastSet)
 }
 
-// Bandwidths returns the sites on other machines, as [swarm.Node.SetSites] takes them.
-func Bandwidths(list []*sites.Site) (rates []wire.SiteRate) {
+// bandwidths returns the limits of the sites on other machines.
+func bandwidths(list []*sites.Site) (rates []wire.SiteRate) {
 	for _, s := range list {
 		if !s.Local() {
 			rates = append(rates, wire.SiteRate{Site: s.Name, Rate: s.Bandwidth, Metered: s.Kind.MakesHosts})

@@ -277,6 +277,16 @@ func validSiteName(s string) bool {
 	return true
 }
 
+// NamesOf returns the names of the sites for which match reports true.
+func NamesOf(list []*Site, match func(*Site) bool) (names []string) {
+	for _, s := range list {
+		if match(s) {
+			names = append(names, s.Name)
+		}
+	}
+	return names
+}
+
 // Names returns the names of sites.
 func Names(list []*Site) (names []string) {
 	for _, s := range list {

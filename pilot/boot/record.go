@@ -107,11 +107,10 @@ type Record struct {
 	Disk   int64  `json:"disk,omitempty"`   // bytes of scratch offered; 0 means what is free
 	GPUs   int    `json:"gpus,omitempty"`   // GPUs offered, at most; 0 means all there are for us
 
-	Lease    Duration `json:"lease"`               // life without a sign of life
-	Alone    Duration `json:"alone,omitempty"`     // of workers, without a sign of life; 0 means what their job says
-	Idle     Duration `json:"idle,omitempty"`      // life without a job after the last one
-	ManyJobs bool     `json:"many_jobs,omitempty"` // its session stays: jobs take turns, and their files are kept
-	Walltime Duration `json:"walltime,omitempty"`  // the agent leaves before this much time has passed; 0 means never
+	Lease    Duration `json:"lease"`              // life without a sign of life
+	Alone    Duration `json:"alone,omitempty"`    // of workers, without a sign of life; 0 means what their job says
+	Idle     Duration `json:"idle,omitempty"`     // how long a pilot waits for more work; unless it is 0, jobs take turns and files are cached
+	Walltime Duration `json:"walltime,omitempty"` // the agent leaves before this much time has passed; 0 means never
 	// StopBefore is how long before its wall time ends workers are told to stop; 0
 	// means the usual time.
 	StopBefore Duration `json:"stop_before,omitempty"`

@@ -31,7 +31,7 @@ type jobs struct {
 	hosted    []*hostedJob  // in the order in which they came
 	turnAt    time.Duration // when takeTurns is due; 0: never
 	offices   []*office
-	many      bool // see Config.ManyJobs
+	inTurn    bool // see Config.TakeTurns
 	hadJob    bool
 	blind     bool           // see Config.Blind
 	allotted  map[string]int // workers of one job, by site, see [Node.Allot]

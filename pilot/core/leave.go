@@ -144,7 +144,7 @@ func (x *leaving) checkLease(now time.Duration) {
 		jobs, _ := x.jobs.work()
 		idle = jobs == 0
 	}
-	if x.jobs.many {
+	if x.jobs.inTurn {
 		idle = x.idle >= 0 && x.jobs.unused()
 	}
 	switch {

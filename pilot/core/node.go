@@ -31,9 +31,10 @@ type Config struct {
 	// Idle is how long a pilot lives without a job once it has had one; 0
 	// means that it leaves with its last job, [Forever] that it stays.
 	Idle time.Duration
-	// ManyJobs is for a session that stays: jobs get slots in turn, see [Quota], and Idle counts
-	// whenever this pilot has no work, whatever others have. A launcher relies less on tables of free slots.
-	ManyJobs bool
+	// TakeTurns gives slots to jobs in turn (see [Quota]), and not to the oldest job first. Idle then
+	// counts whenever this pilot has no work, whatever other pilots have. A launcher relies less on
+	// tables of free slots.
+	TakeTurns bool
 	// Runtimes are the names of the runtimes that this pilot supports. It offers no slots to a
 	// job that needs another one. Nil disables the check, which the simulator uses.
 	Runtimes []string
@@ -186,7 +187,7 @@ func New(cfg Config, now time.Duration) *Node {
 	n.slots.jobs = &n.jobs
 	n.slots.until, n.slots.runtimes, n.jobs.blind, n.exit.idle = cfg.Until, cfg.Runtimes, cfg.Blind, cfg.Idle
 	n.slots.noNetwork = clip(cfg.NoNetwork)
-	n.jobs.next, n.jobs.many = now+time.Hour, cfg.ManyJobs
+	n.jobs.next, n.jobs.inTurn = now+time.Hour, cfg.TakeTurns
 	if cfg.Offer.Slots > 0 {
 		n.slots.own = flood.NewSlots(cfg.Offer)
 		n.slots.own.Withhold(int(cfg.Offer.Busy))

@@ -97,6 +97,13 @@ func (n *Node) Admit(now time.Duration, site string, tokens []wire.Token) {
 	n.settle(now)
 }
 
+// AddNear adds a site whose pilots run on the launcher's own machine. It must be called before the
+// first of them connects.
+func (n *Node) AddNear(site string) {
+	cfg := &n.overlay.Config
+	cfg.Near = append(cfg.Near, site)
+}
+
 // Retire asks all hubs and pilots of a site to leave, now and whenever one
 // connects. Site "" means all sites. Only a launcher may.
 func (n *Node) Retire(now time.Duration, site string, reason wire.Reason) {

@@ -26,7 +26,7 @@ func (js *jobs) advertise(now time.Duration, p *primary, ad *wire.Advert) {
 		js.postAtSite(now, js.overlay.Config.ID, ad)
 		return
 	}
-	step := p.search.Next(now, int(ad.Open), flood.View{Tables: &js.slots.tables.known, Blind: js.blind, Stale: js.many, Needs: &ad.Needs,
+	step := p.search.Next(now, int(ad.Open), flood.View{Tables: &js.slots.tables.known, Blind: js.blind, Stale: js.inTurn, Needs: &ad.Needs,
 		Links: js.overlay.HubLinks, There: p.Places(), From: js.slots.ownPlace(hub), Asks: !js.overlay.Relaying() && hub != nil})
 	for _, id := range step.Liars {
 		js.tell(Misbehaved{Peer: js.overlay.Describe(id), Reason: "it says to have free slots that are not to be had"})

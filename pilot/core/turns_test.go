@@ -25,7 +25,7 @@ type sharedPilot struct {
 func newSharedPilot(t *testing.T, slots uint32, until time.Duration) *sharedPilot {
 	t.Parallel()
 	p := &sharedPilot{t: t, now: time.Second, launcher: wire.Peer{ID: nodeID("l"), Role: wire.RoleLauncher, Site: "home"}, ranks: map[wire.JobID]uint32{}}
-	p.Node = met(t, core.Config{ManyJobs: true, Idle: time.Minute, Until: until,
+	p.Node = met(t, core.Config{TakeTurns: true, Idle: time.Minute, Until: until,
 		Config: member.Config{ID: nodeID("p"), Role: wire.RolePilot, Site: "a", Offer: wire.Offer{Slots: slots}}}, p.launcher)
 	return p
 }

@@ -12,7 +12,7 @@ import (
 func TestShortJobsInASession(t *testing.T) {
 	t.Parallel()
 	cfg := SweepConfig{Sites: 1, Slots: 1, Cores: 1, RTT: 2 * time.Millisecond}
-	w := newWorld(worldConfig{Seed: 1, Layout: cfg.layout(), ManyJobs: true})
+	w := newWorld(worldConfig{Seed: 1, Layout: cfg.layout(), TakeTurns: true})
 	w.build(time.Second)
 	w.k.Run(10 * time.Second)
 	for i := range 50 {

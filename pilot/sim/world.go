@@ -15,7 +15,7 @@ import (
 
 // worldConfig describes a world.
 type worldConfig struct {
-	ManyJobs bool // see [core.Config]
+	TakeTurns bool // see [core.Config]
 
 	Seed   uint64
 	Layout layout
@@ -225,7 +225,7 @@ func (w *world) boot(s *spot) {
 
 func (w *world) coreConfig(n *node) core.Config {
 	s := n.spot
-	return core.Config{Config: member.Config{ID: n.id, Role: s.role, Site: s.site.name, Name: s.name(), Offer: s.offer, Platform: "linux/amd64", Lease: cmp.Or(w.cfg.Lease, nodeLease), Alone: w.cfg.Alone, Job: w.queueJob(s), Sign: n.sign, Verify: verifier{w}, Epoch: -int64(s.origin / time.Second), Seed: w.k.Rand().Uint64()}, Idle: core.Forever, Blind: w.cfg.Blind, ManyJobs: w.cfg.ManyJobs}
+	return core.Config{Config: member.Config{ID: n.id, Role: s.role, Site: s.site.name, Name: s.name(), Offer: s.offer, Platform: "linux/amd64", Lease: cmp.Or(w.cfg.Lease, nodeLease), Alone: w.cfg.Alone, Job: w.queueJob(s), Sign: n.sign, Verify: verifier{w}, Epoch: -int64(s.origin / time.Second), Seed: w.k.Rand().Uint64()}, Idle: core.Forever, Blind: w.cfg.Blind, TakeTurns: w.cfg.TakeTurns}
 }
 
 func (n *node) peer() wire.Peer {

@@ -3,6 +3,7 @@ package swarm
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -17,16 +18,28 @@ import (
 // to swarms. Waiting for a limit ends with ctx. Pilots of metered sites serve no other site. Those of the
 // node's own site, if it has one, keep to themselves too, and have no limit.
 func (n *Node) SetSites(ctx context.Context, sites []wire.SiteRate, upload int64, own string) {
-	home := throttle.New(throttle.Limits{Bandwidth: upload}, ctx.Done())
+	n.mu.Lock()
+	n.upload = throttle.New(throttle.Limits{Bandwidth: upload}, ctx.Done())
+	n.own = own
+	n.limits = nil
+	n.mu.Unlock()
+	n.AddSites(ctx, sites)
+}
+
+// AddSites adds sites after [Node.SetSites]. Their pilots do not join the swarms of jobs whose files
+// are already on offer. They fetch those files from this node, within the limits.
+func (n *Node) AddSites(ctx context.Context, sites []wire.SiteRate) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.limits = make(map[string]limit)
+	limits := make(map[string]limit)
+	maps.Copy(limits, n.limits) // jobs read the old map without the lock
 	for _, s := range sites {
-		n.limits[s.Site] = limit{s, throttle.New(throttle.Limits{Bandwidth: s.Rate}, ctx.Done()), home}
-		if s.Site == own {
-			n.limits[own] = limit{SiteRate: wire.SiteRate{Site: own, Metered: true}}
+		limits[s.Site] = limit{s, throttle.New(throttle.Limits{Bandwidth: s.Rate}, ctx.Done()), n.upload}
+		if s.Site == n.own {
+			limits[s.Site] = limit{SiteRate: wire.SiteRate{Site: s.Site, Metered: true}}
 		}
 	}
+	n.limits = limits
 }
 
 // A homeJob is what home knows of the files of one job.

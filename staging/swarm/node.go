@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/transport"
+	"github.com/zorilla-grid/zorilla/overlay/transport/throttle"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
 )
@@ -37,7 +38,9 @@ type Node struct {
 	mu      sync.Mutex
 	members map[key]*Member
 	jobs    map[wire.JobID]*homeJob
-	limits  map[string]limit // by site
+	limits  map[string]limit   // by site
+	upload  *throttle.Throttle // limits all sites together
+	own     string             // the site of this node, if it has one
 }
 
 type key struct {
@@ -61,7 +64,6 @@ func (n *Node) Serve(ctx context.Context, s staging.Stream, from Peer, granted f
 	}
 	n.mu.Lock()
 	m, job := n.members[key{join.Job, join.Root}], n.jobs[join.Job]
-	limit, remote := n.limits[from.Site]
 	n.mu.Unlock()
 	if m != nil && !join.Tracker {
 		return m.serve(ctx, s, from, join)
@@ -74,6 +76,7 @@ func (n *Node) Serve(ctx context.Context, s staging.Stream, from Peer, granted f
 		return n.ServeFetch(ctx, s, from, func(wire.JobID) (staging.Source, error) { return export, nil })
 	}
 	allowed := func() bool { return export != nil || granted(join.Job) }
+	limit, remote := job.sites[from.Site]
 	if join.Fetch || !remote || !allowed() {
 		return staging.ErrNotHeld
 	}

@@ -56,7 +56,7 @@ func (k *Tracker) run(ctx context.Context) {
 		case <-tick.C:
 			peers := k.Peers(ctx)
 			k.mu.Lock()
-			k.peers = slices.DeleteFunc(peers, func(p wire.Peer) bool { return p.Role == wire.RoleLauncher || slices.Contains(k.Local, p.Site) })
+			k.peers = slices.DeleteFunc(peers, func(p wire.Peer) bool { return p.Role == wire.RoleLauncher || k.isLocal(p.Site) })
 			slices.SortFunc(k.peers, func(a, b wire.Peer) int { return a.ID.Compare(b.ID) })
 			k.findDepots()
 			k.tell()
@@ -82,7 +82,7 @@ func (k *Tracker) run(ctx context.Context) {
 func (k *Tracker) hosts(site string) (list [3][]wire.Peer) {
 	for _, p := range k.peers {
 		switch {
-		case p.Site == site || slices.Contains(k.DataStaysAt, site):
+		case p.Site == site || k.keepsData(site):
 		case p.Role == wire.RoleHub:
 			list[2] = append(list[2], p)
 		case p.Job != "":

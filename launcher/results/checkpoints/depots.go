@@ -5,10 +5,10 @@ import (
 	"context"
 	"crypto/hmac"
 	"crypto/sha256"
-	"slices"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/backoff"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging/replica"
 )
@@ -53,7 +53,7 @@ func (k *Tracker) noteKey(pilot wire.NodeID, site string) wire.Secret {
 
 // openNote returns the note of a deposit, and the site of its author.
 func (k *Tracker) openNote(x wire.Deposited) (note replica.Note, site string, ok bool) {
-	for _, site := range k.Sites {
+	for _, site := range sites.Names(k.Sites()) {
 		if note, err := replica.OpenNote(k.noteKey(x.From, site), x.Note); err == nil {
 			return note, site, true
 		}
@@ -73,7 +73,7 @@ func (k *Tracker) findDepots() {
 // Depots tells the pilot that runs an attempt where its checkpoints go while this machine is away: to a hub
 // of another site, or else to its own, which outlives the jobs of a queue.
 func (k *Tracker) Depots(from wire.Peer, of wire.Attempt) *wire.Depots {
-	if slices.Contains(k.Local, from.Site) {
+	if k.isLocal(from.Site) {
 		return nil
 	}
 	defer k.change()()
@@ -84,7 +84,7 @@ func (k *Tracker) Depots(from wire.Peer, of wire.Attempt) *wire.Depots {
 		case p.Role != wire.RoleHub || k.Lease(p.Site) == 0:
 		case p.Site == from.Site:
 			own = []wire.Peer{p}
-		case len(far) < farDepots && !slices.Contains(k.DataStaysAt, from.Site):
+		case len(far) < farDepots && !k.keepsData(from.Site):
 			far = append(far, p)
 		}
 	}

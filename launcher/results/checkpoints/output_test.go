@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -28,6 +29,7 @@ func TestCheckpointsOfKilledLauncher(t *testing.T) {
 	}
 	defer out.Close()
 	k := New(t.Context(), Config{
+		Sites: func() []*sites.Site { return nil },
 		Tasks: 3,
 		Out:   out,
 		Name:  func(rank uint32) string { return fmt.Sprint("task-", rank+1) },

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -40,19 +41,17 @@ type Config struct {
 	Earlier *Earlier
 	// Secret is the source of all keys. A keeper that takes over needs that of the one before, to
 	// read what was deposited in between.
-	Secret      wire.Secret
-	Sites       []string // the names of all sites
-	Out         *os.Root
-	Umask       disk.Umask               // limits the modes of what is written to Out
-	Name        func(rank uint32) string // such as "worker-0"; in a sweep of a task, by its index
-	Globs       glob.List
-	Node        *replica.Node
-	Peers       func(context.Context) []wire.Peer // that are up
-	Local       []string                          // the sites on this machine
-	DataStaysAt []string                          // the sites whose checkpoints go to no other
-	Lease       func(site string) time.Duration   // for which its hub may be a depot without this machine; 0: it may not
-	Emit        func(record.EventData)
-	Warn        func(rank uint32, text string)
+	Secret wire.Secret
+	Sites  func() []*sites.Site // returns the current sites of the session
+	Out    *os.Root
+	Umask  disk.Umask               // limits the modes of what is written to Out
+	Name   func(rank uint32) string // such as "worker-0"; in a sweep of a task, by its index
+	Globs  glob.List
+	Node   *replica.Node
+	Peers  func(context.Context) []wire.Peer // that are up
+	Lease  func(site string) time.Duration   // for which its hub may be a depot without this machine; 0: it may not
+	Emit   func(record.EventData)
+	Warn   func(rank uint32, text string)
 }
 
 // Earlier describes the run whose checkpoints a sweep continues from.
@@ -265,7 +264,7 @@ func (k *Tracker) choose(rank uint32, u *unit, site string) error {
 	if u.inGang {
 		why = "no step is safe for all ranks that save"
 	}
-	if p := u.newest(func(p *point) bool { return p.site != site && slices.Contains(k.DataStaysAt, p.site) }); p != nil {
+	if p := u.newest(func(p *point) bool { return p.site != site && k.keepsData(p.site) }); p != nil {
 		why = fmt.Sprintf(`its checkpoint must not go from site %s to %s (keep_data = "here")`, p.site, site)
 		for _, other := range k.units {
 			if u.inGang && other.inGang && other != u { // that would go on from its own
@@ -375,4 +374,14 @@ func (k *Tracker) Close(ctx context.Context) {
 	if written {
 		k.Emit(record.Noted{Text: "the last checkpoints of what is not done are in " + filepath.Join(k.Out.Name(), DirName)})
 	}
+}
+
+// isLocal reports whether a site is on this machine.
+func (k *Tracker) isLocal(name string) bool {
+	return slices.ContainsFunc(k.Sites(), func(s *sites.Site) bool { return s.Name == name && s.Local() })
+}
+
+// keepsData reports whether the checkpoints of a site must not go to other sites.
+func (k *Tracker) keepsData(name string) bool {
+	return slices.ContainsFunc(k.Sites(), func(s *sites.Site) bool { return s.Name == name && s.DataStaysAtSite })
 }

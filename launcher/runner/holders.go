@@ -1,0 +1,43 @@
+package runner
+
+import (
+	"context"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/results"
+	"github.com/zorilla-grid/zorilla/launcher/session"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/agent"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/staging"
+)
+
+// holders implements [results.Holders] with the pilots and hubs of a session.
+type holders struct {
+	*agent.Agent
+	session *session.Session
+	leases  session.Leases
+}
+
+func (h holders) OpenFetch(ctx context.Context, node wire.NodeID) (staging.Stream, error) {
+	return h.OpenStream(ctx, node, wire.StreamFetch)
+}
+
+func (h holders) Locate(ctx context.Context, node wire.NodeID) (results.Location, error) {
+	var peer wire.Peer
+	if err := h.Call(ctx, func(_ time.Duration, n *core.Node) { peer = n.Describe(node) }); err != nil {
+		return results.Location{}, err
+	}
+	site := h.session.Site(peer.Site)
+	if site == nil {
+		return results.Location{}, results.ErrNodeGone
+	}
+	return results.Location{
+		Role:   peer.Role,
+		Site:   site.Spec(),
+		Behind: site.Behind(peer),
+		Lease:  h.leases.At(site.Spec()),
+	}, nil
+}
+
+var _ results.Holders = holders{}

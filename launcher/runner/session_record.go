@@ -1,0 +1,121 @@
+package runner
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/control"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// A sessionRecord is the open record of a session in the state directory.
+type sessionRecord struct {
+	state  *record.State
+	polls  *record.PollStore
+	dir    *record.Dir
+	events *record.Emitter
+
+	keys    *record.Keys // nil if no other launcher can take over
+	resumed string       // the run of the sweep that this launcher takes over, if any
+}
+
+// openState returns a record that has only the parts which all runs share.
+func openState(cfg *Config) (*sessionRecord, error) {
+	state, err := record.OpenState(cfg.State)
+	if err != nil {
+		return nil, err
+	}
+	polls, err := state.Polls()
+	if err != nil {
+		return nil, err
+	}
+	return &sessionRecord{state: state, polls: polls}, nil
+}
+
+// createRecord creates the record of a new session. It completes begun, which needs only the name
+// of the run and the start time. The keys may be nil.
+func createRecord(cfg *Config, begun record.Begun, keys *record.Keys, events func(record.Event)) (*sessionRecord, error) {
+	rec, err := openState(cfg)
+	if err != nil {
+		return nil, err
+	}
+	machine := record.OnThisMachine()
+	_, lease := cfg.leases().Range(cfg.Sites)
+	begun.Command = maskedCommand(cfg.Command)
+	begun.Dir, _ = os.Getwd()
+	begun.PID = os.Getpid()
+	begun.Version = cfg.Version
+	begun.User = record.UserName()
+	begun.Machine = machine.Name
+	begun.On = &machine
+	begun.Lease = lease.Seconds()
+	rec.dir, err = rec.state.Create(begun)
+	if err != nil {
+		return nil, err
+	}
+	if keys != nil {
+		keys.Epoch = 1
+		keys.Sites = sites.Names(cfg.Sites)
+	}
+	rec.keys = keys
+	rec.events = record.NewEmitter(begun.Run, rec.dir.Journal, events)
+	return rec, nil
+}
+
+// reopenRecord opens the record of a session whose launcher is dead, to take over one of its sweeps.
+// It also returns the sites that were added to the session after its start.
+func reopenRecord(cfg *Config, id, sweep string, events func(record.Event)) (rec *sessionRecord, added []*sites.Site, err error) {
+	rec, err = openState(cfg)
+	if err != nil {
+		return nil, nil, err
+	}
+	rec.dir, err = rec.state.TakeOver(id)
+	if err != nil {
+		return nil, nil, err
+	}
+	rec.keys, err = record.ReadKeys(rec.dir.Path)
+	names := sites.Names(cfg.Sites)
+	switch {
+	case err != nil:
+	case rec.keys.Sweeps[sweep].Job == wire.JobID{}:
+		err = fmt.Errorf("another launcher has finished run %s", sweep)
+	case !slices.Equal(rec.keys.Sites, names):
+		err = fmt.Errorf("run %s had the sites %q, its command now gives %q: restore the sites file", id, rec.keys.Sites, names)
+	default:
+		added, err = rec.keys.AddedSites()
+	}
+	if err != nil {
+		rec.dir.Close()
+		return nil, nil, err
+	}
+	rec.resumed = sweep
+	rec.events = record.NewEmitter(id, rec.dir.Journal, events)
+	return rec, added, nil
+}
+
+// emitEnd emits and returns the last event of a record that no job shares.
+func (rec *sessionRecord) emitEnd(err error) record.RunEnded {
+	begun := rec.dir.Ledger.Begun()
+	end := record.RunEnded{Outcome: record.OutcomeOK, Wall: time.Since(begun.Time).Seconds()}
+	if err != nil {
+		end.Outcome = record.OutcomeSites
+		end.Exit = record.ExitSites
+		end.Error = err.Error()
+	}
+	rec.events.Emit(end)
+	return end
+}
+
+// close closes a record that no job shares. The server may be nil.
+func (rec *sessionRecord) close(server *control.Server) {
+	rec.events.Close()
+	if server != nil {
+		server.Close()
+	}
+	rec.dir.Operations.Flush()
+	rec.dir.Close()
+}

@@ -1,0 +1,171 @@
+package runner
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/control"
+	"github.com/zorilla-grid/zorilla/launcher/provision/cloud"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/session"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
+)
+
+// Defaults and limits of [Up].
+const (
+	DefaultIdle      = 10 * time.Minute // how long a pilot waits for the next job
+	DefaultPilotTime = time.Hour        // the wall time that queues are asked for
+	Unused           = 24 * time.Hour   // a session ends by itself after this time without a job
+)
+
+// Up starts a session that takes jobs until [Runner.Stop]. It returns before the first pilot is up.
+// When ctx ends, the session goes down at once.
+func Up(ctx context.Context, cfg Config) (*Runner, error) {
+	if len(cfg.Sites) == 0 {
+		return nil, errors.New("no sites")
+	}
+	id := string(session.NewID())
+	begun := record.Begun{Run: id, Name: cmp.Or(cfg.Name, id), Time: time.Now()}
+	pilots := pilotsForAnyJob(&cfg)
+	notes := cfg.sizeSites(&pilots.Needs)
+	if err := sites.CapacityOf(cfg.Size.wanted(), cfg.Sites, nil).Err(); err != nil {
+		return nil, err
+	}
+	var keys *record.Keys
+	if cfg.Name != "" {
+		keys = &record.Keys{Command: cfg.Command}
+	}
+	jobs := newJobTable()
+	rec, err := createRecord(&cfg, begun, keys, bothOf(jobs.forward, cfg.Events))
+	if err != nil {
+		return nil, err
+	}
+	rec.events.Emit(record.RunStarted{App: "session " + begun.Name, Sites: sites.Names(cfg.Sites)})
+	for _, n := range notes {
+		rec.events.Emit(n)
+	}
+	if cfg.Size.Walltime == 0 && slices.ContainsFunc(cfg.Sites, getsDefaultWalltime) {
+		rec.events.Emit(record.Noted{Text: "queues are asked for an hour at a time; give --walltime to a run that must not be cut off, or here"})
+	}
+
+	r, err := newRunner(ctx, cfg, pilots, rec, jobs)
+	if err != nil {
+		rec.emitEnd(err)
+		rec.close(nil)
+		return nil, err
+	}
+	var server *control.Server
+	err = r.startSites()
+	if err == nil {
+		server, err = r.serveControl(rec.dir, r.Stop)
+	}
+	if err != nil {
+		r.finish(nil, err)
+		return nil, err
+	}
+	go func() { // Wait waits for it
+		r.awaitStop(ctx)
+		r.calls.Wait()
+		r.finish(server, nil)
+	}()
+	return r, nil
+}
+
+// pilotsForAnyJob returns the pilots of a session whose jobs are not known in advance.
+func pilotsForAnyJob(cfg *Config) session.Pilots {
+	pilots := session.Pilots{
+		Needs:      cfg.Size.needs(),
+		Idle:       cmp.Or(cfg.Idle, DefaultIdle),
+		Walltime:   cmp.Or(cfg.Size.Walltime, DefaultPilotTime),
+		JobNetwork: true,
+		Cloud:      &cloud.Account{Cap: cfg.MaxCost, Job: cloud.Job{Wanted: cfg.Size.wanted()}},
+	}
+	if cache, err := packages.OpenCache(""); err == nil { // the first job with packages reports the error
+		pilots.PackageDir = cache.Installed()
+	}
+	return pilots
+}
+
+// getsDefaultWalltime reports whether a site may have a queue, and sets no wall time itself.
+func getsDefaultWalltime(site *sites.Site) bool {
+	return (site.Batch() || site.Look) && site.Walltime == 0
+}
+
+// awaitStop returns when the session accepts no more jobs. It stops a session that its user has
+// forgotten, or can no longer reach.
+func (r *Runner) awaitStop(ctx context.Context) {
+	ticker := time.NewTicker(time.Second)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-r.stopping:
+			return
+		case <-ctx.Done():
+			r.Stop(true)
+		case <-ticker.C:
+			_, err := os.Stat(r.record.dir.Path)
+			if errors.Is(err, os.ErrNotExist) || r.unused() {
+				r.Stop(false)
+			}
+		}
+	}
+}
+
+// unused reports whether the session has had no job for a long time.
+func (r *Runner) unused() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.active == 0 && time.Since(r.lastUse) > max(Unused, r.cfg.Idle)
+}
+
+// finish cleans up after the last job, closes the record and sets the result.
+func (r *Runner) finish(server *control.Server, err error) {
+	defer close(r.done)
+	r.down()
+	end := r.record.emitEnd(err)
+	r.record.close(server)
+	dir := r.record.dir
+	r.result = Result{
+		Run:     dir.Name,
+		Session: dir.Name,
+		Outcome: end.Outcome,
+		Exit:    end.Exit,
+		Err:     err,
+		State:   dir.Path,
+		Report:  dir.Journal.Report(),
+		Status:  dir.Journal.Status(),
+	}
+	r.result.Report.Leftovers = r.session.Leftovers()
+}
+
+// Stop cancels all jobs, gracefully or at once, and then takes the session down. It does not wait.
+func (r *Runner) Stop(now bool) {
+	r.mu.Lock()
+	if !closed(r.stopping) {
+		close(r.stopping)
+	}
+	r.mu.Unlock()
+	for _, j := range r.jobs.all() {
+		j.cancel(now)
+	}
+}
+
+// Stopping returns a channel that is closed when the session accepts no more jobs.
+func (r *Runner) Stopping() <-chan struct{} { return r.stopping }
+
+// Wait returns when the session has ended. The report lists what may be left at the sites.
+func (r *Runner) Wait() Result {
+	<-r.done
+	return r.result
+}
+
+// Down calls Stop and Wait.
+func (r *Runner) Down(now bool) Result {
+	r.Stop(now)
+	return r.Wait()
+}

@@ -1,0 +1,106 @@
+package session
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/provision/cloud"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/overlay/transport"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/agent"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+)
+
+// Config describes a session.
+type Config struct {
+	sites.Access
+
+	// Record is the state directory and ledger of the session, and gives it its name. The caller
+	// closes Record and Events after the session.
+	Record *record.Dir
+	Events *record.Emitter
+	Polls  *record.PollStore // caches the answers of queueing systems
+
+	// Keys stores the secrets that another launcher needs to take over. If it is nil, none can.
+	Keys *record.Keys
+	// Resumed is the run of the sweep that this launcher takes over. Record and Keys are then those
+	// of the previous launcher. It is empty for a new session.
+	Resumed string
+
+	Leases Leases
+	Pilots Pilots
+
+	Poll        time.Duration // least time between two queries to a scheduler; 0 means the backend's default
+	UploadLimit int64         // bytes per second that the launcher sends; 0 means no limit
+	Verbose     bool          // agents log more, and their logs are copied here after a failure
+}
+
+// Pilots describes the pilots that a session asks its sites for.
+type Pilots struct {
+	Binary string      // path of the pilot binary; empty means that one is found or built
+	Needs  sites.Needs // determines their number and size where a site leaves these open
+
+	// Idle is how long a pilot waits for more work. Jobs take turns on pilots that wait, and a pilot
+	// that has left is started again when there is work. With zero, pilots leave with their last job.
+	Idle time.Duration
+	// Walltime is the least wall time that queues are asked for. With zero, they are asked for
+	// exactly the time that the current jobs need.
+	Walltime time.Duration
+
+	Programs   []string // a pilot leaves unless all of these are on its PATH
+	Paths      []string // a host gets no pilots if it lacks one of these and another host has it
+	JobNetwork bool     // pilots check that they can give a job a network of its own
+	PackageDir string   // where pilots on this machine cache installed packages; empty disables that
+
+	Cloud *cloud.Account // the budget of all cloud sites; nil means no overall cap
+}
+
+// Jobs receives everything that concerns the jobs of a session. Its methods are called concurrently.
+type Jobs interface {
+	// Home receives all events of the launcher's node, and collects the results of workers.
+	agent.Home
+
+	// Effects is called on the node's loop with all that the node wants done. It must not block.
+	Effects(context.Context, *agent.Agent, core.Effects)
+
+	// Rerouted reports that there is a better path to a node.
+	Rerouted(wire.NodeID)
+
+	// Tick is called once a second.
+	Tick()
+}
+
+// Streams are the handlers of the streams that pilots and hubs open for jobs. No stream arrives
+// before the first site is added.
+type Streams = map[wire.StreamKind]transport.Handler
+
+// DefaultLease is how long workers keep running without the launcher. It covers a night.
+const DefaultLease = 16 * time.Hour
+
+// Leases say how long the processes at the sites live without contact to the launcher.
+type Leases struct {
+	Worker time.Duration // of workers, unless their site has its own
+	Agent  time.Duration // of hubs and idle pilots
+}
+
+// NewLeases returns leases with the defaults in place of zero.
+func NewLeases(worker, agent time.Duration) Leases {
+	worker = cmp.Or(worker, DefaultLease)
+	return Leases{Worker: worker, Agent: cmp.Or(agent, min(worker, core.DefaultLease))}
+}
+
+// At returns the lease of the workers at a site.
+func (l Leases) At(site *sites.Site) time.Duration { return cmp.Or(site.Lease, l.Worker) }
+
+// Range returns the shortest and the longest of Worker and the leases at some sites.
+func (l Leases) Range(list []*sites.Site) (shortest, longest time.Duration) {
+	shortest, longest = l.Worker, l.Worker
+	for _, site := range list {
+		shortest = min(shortest, l.At(site))
+		longest = max(longest, l.At(site))
+	}
+	return shortest, longest
+}

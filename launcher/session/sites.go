@@ -1,0 +1,84 @@
+package session
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/provision"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+)
+
+// A SiteError reports that a site was refused because of its description.
+type SiteError struct{ Err error }
+
+func (e *SiteError) Error() string { return e.Err.Error() }
+func (e *SiteError) Unwrap() error { return e.Err }
+
+// AddSite adds sites and starts pilots there in the background. Jobs that are already running can use
+// them. It adds either all sites or none. The error matches [provision.ErrDuplicate] if a name is
+// taken, and [provision.ErrStopped] if the session is closing.
+func (s *Session) AddSite(list ...*sites.Site) error {
+	s.adding.Lock()
+	defer s.adding.Unlock()
+	if s.Closing() {
+		return provision.ErrStopped
+	}
+	names := sites.Names(s.Sites())
+	for _, site := range list {
+		if slices.Contains(names, site.Name) {
+			return &SiteError{fmt.Errorf("site %s: %w", site.Name, provision.ErrDuplicate)}
+		}
+		names = append(names, site.Name)
+	}
+	if len(names) > sites.MaxSites {
+		return &SiteError{fmt.Errorf("a session has at most %d sites", sites.MaxSites)}
+	}
+	// The launcher's node must know a site before its first pilot joins.
+	for _, site := range list {
+		if !site.Local() {
+			continue
+		}
+		if err := s.listen(); err != nil {
+			return err
+		}
+		if err := s.Agent.Call(s.life, func(_ time.Duration, n *core.Node) { n.AddNear(site.Name) }); err != nil {
+			return err
+		}
+	}
+	s.Agent.Swarms().AddSites(s.life, bandwidths(list))
+	err := s.provisioner.Add(list...)
+	if err != nil && !errors.Is(err, provision.ErrStopped) {
+		return &SiteError{err}
+	}
+	return err
+}
+
+// Sites returns the descriptions of all sites, in the order in which they were added. The caller
+// must not change them.
+func (s *Session) Sites() []*sites.Site { return s.provisioner.Configs() }
+
+// Site returns the state of a site. It returns nil if there is no such site, or if the kind of
+// the site is still being detected.
+func (s *Session) Site(name string) *provision.Site { return s.provisioner.Site(name) }
+
+// UpdateLimits recomputes and reports how many workers fit at each site. The answer depends on the
+// size of the workers, so it can change with each new job.
+func (s *Session) UpdateLimits() {
+	for _, site := range s.provisioner.Sites() {
+		site.TellBound()
+	}
+}
+
+// Hubs returns access to the hubs of the current sites.
+func (s *Session) Hubs() Hubs {
+	failure := func(name string) error {
+		if site := s.Site(name); site != nil {
+			return site.Failure()
+		}
+		return nil
+	}
+	return Hubs{agent: s.Agent, sites: s.Sites(), failure: failure}
+}
