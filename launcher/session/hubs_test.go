@@ -23,7 +23,7 @@ func TestHostileHub(t *testing.T) {
 	if err := a.Call(ctx, func(time.Duration, *core.Node) {}); err != nil { // the agent runs
 		t.Fatal(err)
 	}
-	e := &export{agent: a, hub: peer.ID}
+	e := &export{agent: a, hub: peer.ID, request: *hostile.Message[*wire.Export](t)}
 	peer.Refuses(t, func() error {
 		_, err := e.ask(ctx)
 		return err
