@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log"
 	"net/url"
+	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/gatmem"
@@ -16,9 +17,10 @@ func ExampleSite() {
 	machine := gatmem.New()
 	defer machine.Close()
 	site, err := gat.NewSite(gat.SiteConfig{
-		Name:     "das",
-		URLs:     []*url.URL{{Scheme: "mem"}},
-		Backends: []gat.Backend{gatmem.Backend{"": machine}},
+		Name:      "das",
+		URLs:      []*url.URL{{Scheme: "mem"}},
+		Backends:  []gat.Backend{gatmem.Backend{"": machine}},
+		PollEvery: 10 * time.Millisecond,
 	})
 	if err != nil {
 		log.Fatal(err)

@@ -3,14 +3,13 @@ package testbed
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"os"
-	"runtime"
 	"slices"
-	"strconv"
 	"sync"
 	"testing"
+
+	"github.com/zorilla-grid/zorilla/backends/testbed/load"
 )
 
 // shared is the farm and the clusters of this test process. A process-wide farm is
@@ -128,13 +127,9 @@ func idleCluster(spec Spec) (*Cluster, error) {
 //
 //	func TestMain(m *testing.M) { os.Exit(testbed.Main(m)) }
 //
-// Where there are real daemons three times as many parallel tests run at once, unless the
-// flag -parallel says how many: they wait for daemons, for deaths to be noticed and for
-// leases to end more than they work.
+// It calls [load.Oversubscribe], because these tests wait for daemons and timeouts more than they work.
 func Main(m *testing.M) int {
-	if os.Getenv(Env) != "" {
-		flag.Set("test.parallel", strconv.Itoa(3*runtime.GOMAXPROCS(0))) //nolint:errcheck // flags that are given come later
-	}
+	load.Oversubscribe()
 	code := m.Run()
 	if err := Close(); err != nil {
 		fmt.Fprintln(os.Stderr, "close shared testbed:", err)

@@ -9,6 +9,7 @@ import (
 	"runtime/debug"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -73,6 +74,9 @@ func run(c *cli.Context, stdout, stderr io.Writer) error {
 	return errors.Join(err, trace.close())
 }
 
+// idleBytes is the memory of an idle node. Measuring it takes a second or two.
+var idleBytes = sync.OnceValue(func() int64 { return sim.IdleBytes(100) })
+
 func runSeeds(c *cli.Context, stdout, stderr io.Writer, log func(time.Duration, string), trace *trace) error {
 	cfg := sim.Config{Nodes: c.Int("nodes"), Seconds: c.Int("seconds"), Calm: c.Bool("calm"), Log: log, Trace: trace.message()}
 	if c.String("rtt") != "" {
@@ -82,7 +86,6 @@ func runSeeds(c *cli.Context, stdout, stderr io.Writer, log func(time.Duration, 
 		}
 		cfg.RTT, cfg.RTTFlags = m, fmt.Sprintf("--rtt %s --unit %s", c.String("rtt"), c.String("unit"))
 	}
-	bytes := sim.IdleBytes(100)
 	var failed error
 	for i := range c.Uint64("seeds") {
 		cfg.Seed = c.Uint64("seed") + i
@@ -91,7 +94,7 @@ func runSeeds(c *cli.Context, stdout, stderr io.Writer, log func(time.Duration, 
 		if err != nil {
 			return err
 		}
-		m := measured{time.Since(began).Seconds(), bytes}
+		m := measured{time.Since(began).Seconds(), idleBytes()}
 		if c.Bool("json") {
 			err = json.NewEncoder(stdout).Encode(struct {
 				sim.Result
@@ -134,10 +137,9 @@ func play(c *cli.Context, stdout, stderr io.Writer, log func(time.Duration, stri
 	if c.IsSet("seed") {
 		s.Override(c.Uint64("seed"))
 	}
-	bytes := sim.IdleBytes(100)
 	began := time.Now()
 	out := s.Play(log, trace.message())
-	m := measured{time.Since(began).Seconds(), bytes}
+	m := measured{time.Since(began).Seconds(), idleBytes()}
 	if c.Bool("json") {
 		err = json.NewEncoder(stdout).Encode(struct {
 			sim.Outcome

@@ -22,6 +22,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/zorilla-grid/zorilla/backends/batch/batchtest"
+	"github.com/zorilla-grid/zorilla/backends/testbed/load"
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -36,6 +37,7 @@ func TestMain(m *testing.M) {
 	if strings.TrimSuffix(filepath.Base(os.Args[0]), ".exe") == "zorilla" || pilot.Answers(os.Args[0]) || commands.Answers(os.Args[0]) {
 		os.Exit(Main(os.Args, os.Stdout, os.Stderr))
 	}
+	load.Oversubscribe()
 	testscript.Main(m, map[string]func(){"zorilla": func() {}})
 }
 

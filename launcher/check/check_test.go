@@ -172,6 +172,7 @@ func TestCheckSitesQueue(t *testing.T) {
 		{"cannot be asked", sites.Site{}, info, gat.ErrCannot, "", "the queueing system cannot be asked about itself; a job tells"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
+			t.Parallel() // each check measures the host's load for a second
 			site := tt.site
 			site.Name, site.URLs, site.Kind = "big", []*url.URL{{Scheme: "q+local"}}, queued{}.Kind()
 			got := check.Sites(t.Context(), []*sites.Site{&site}, check.Options{

@@ -128,7 +128,7 @@ func TestSameDigestElsewhere(t *testing.T) {
 func TestIdleNode(t *testing.T) {
 	long(t)
 	const limit = 16 << 10
-	b := sim.IdleBytes(300)
+	b := sim.IdleBytes(150)
 	t.Logf("%d bytes", b)
 	if b <= 0 || b > limit {
 		t.Errorf("an idle node takes %d bytes, want at most %d", b, limit)

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/plugin"
+	"github.com/zorilla-grid/zorilla/backends/testbed/load"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/gattest"
 )
@@ -26,6 +27,7 @@ func TestMain(m *testing.M) {
 		serve()
 		return
 	}
+	load.Oversubscribe()
 	os.Exit(m.Run())
 }
 
