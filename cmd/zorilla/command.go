@@ -15,6 +15,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/gat/shellquote"
+	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/command"
@@ -54,7 +55,7 @@ func useCommand(j *workload.Job, c *command.Command, name string) {
 
 // checkHere finds a program missing that this machine is to have, where no other site is used.
 func checkHere(j workload.Job, list []*sites.Site) error {
-	elsewhere := func(s *sites.Site) bool { return !s.Local() || len(s.Setup) > 0 }
+	elsewhere := func(s *sites.Site) bool { return provision.IsRemote(s) || len(s.Setup) > 0 }
 	if j.Runtime != "command" || j.Packages != nil && command.Packaged(j.App) || slices.ContainsFunc(list, elsewhere) {
 		return nil
 	}

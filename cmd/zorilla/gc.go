@@ -15,6 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/bytesize"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -114,7 +115,8 @@ func gc(c *cli.Context, stderr *os.File) error {
 	var rented []string
 	if len(opts.Runs) == 0 {
 		var failed error
-		rented, failed = cleanup.Clouds(ctx, opts, list)
+		clouds := slices.DeleteFunc(slices.Clone(list), func(s *sites.Site) bool { return !provision.TraitsOf(s).Paid })
+		rented, failed = cleanup.Clouds(ctx, opts, clouds)
 		err = errors.Join(err, failed)
 	}
 	asker.Close()

@@ -12,6 +12,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/command"
@@ -50,7 +51,7 @@ func readScript(c *cli.Context, list []*sites.Site) (*scriptFile, error) {
 	}
 	var schedulers []string
 	for _, site := range list {
-		schedulers = append(schedulers, site.Kind.Queue)
+		schedulers = append(schedulers, provision.TraitsOf(site).Scheduler)
 	}
 	s := &scriptFile{Script: jobscript.Prefer(kinds, schedulers), file: file, text: text}
 	s.warnings = s.Warnings(file)

@@ -15,10 +15,10 @@ import (
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/python"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
-	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
@@ -66,7 +66,7 @@ func servePool(c *cli.Context, stdout, stderr *os.File) error {
 // unless the user has given a number.
 func askAsForSweep(c *cli.Context) error {
 	if list, _, err := chosenSites(c.String("sites"), c.StringSlice("site")); err == nil && !list[0].Unnamed && !c.IsSet("workers") {
-		return c.Set("workers", strconv.Itoa(max(1, sites.MostCores/max(1, c.Int("cores")))))
+		return c.Set("workers", strconv.Itoa(max(1, provision.MaxElasticCores/max(1, c.Int("cores")))))
 	}
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/all"
 	"github.com/zorilla-grid/zorilla/backends/plugin"
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
 
@@ -126,9 +127,7 @@ func checkQueue(backends []gat.Backend, s *sites.Site) error {
 		if !ok {
 			continue
 		}
-		spec := s.PilotJob("", s.PilotCount())
-		spec.Argv = []string{"/bin/true"}
-		_, err := r.Render(u, spec)
+		_, err := r.Render(u, provision.SampleJob(s))
 		if e, ok := errors.AsType[*gat.Error](err); ok {
 			if e.Advice() != "" {
 				return fmt.Errorf("%w (%s)", e.Err, e.Advice())

@@ -170,9 +170,10 @@ func Sites(ctx context.Context, sites []*sites.Site, o Options) []SiteCheck {
 			if err := provision.CheckPublicHub(sites, site); err != nil {
 				checks[i].wrong("%v", err)
 			}
-			if o.Probe != nil && site.Kind.NoShell {
+			traits := provision.TraitsOf(site)
+			if o.Probe != nil && traits.NeedsPublicHub {
 				checks[i].note("no job was sent: the site cannot run one without another site's hub")
-			} else if o.Probe != nil && site.Kind.MakesHosts {
+			} else if o.Probe != nil && traits.Paid {
 				checks[i].note("no job was sent: that would cost money")
 			} else if checks[i].Usable && o.Probe != nil {
 				probes <- struct{}{}
@@ -218,11 +219,12 @@ func (o *Options) siteOf(site *sites.Site, took *atomic.Int64) (*gat.Site, error
 
 func checkSite(ctx context.Context, site *sites.Site, o Options) (c SiteCheck) {
 	c = SiteCheck{Site: site.Name, Usable: true}
-	if site.Local() && runtime.GOOS == "windows" { // no shell to ask
+	traits := provision.TraitsOf(site)
+	if !traits.Remote && runtime.GOOS == "windows" { // no shell to ask
 		c.URL, c.Platform, c.Cores = site.URLs[0].String(), runtime.GOOS+"/"+runtime.GOARCH, runtime.NumCPU()
 		return c
 	}
-	if site.Kind.MakesHosts {
+	if traits.Paid {
 		c.cloud(ctx, site, o)
 		return c
 	}
@@ -244,16 +246,17 @@ func checkSite(ctx context.Context, site *sites.Site, o Options) (c SiteCheck) {
 			c.wrong("%s", gat.TrimSite(c.Site, err.Error()))
 			return c
 		}
-		if c.URL = site.URLs[0].Redacted(); site.Batch() {
-			c.note("it has %s, so pilots go through its queue; ssh://%s means the host itself", site.Kind.Queue, site.URLs[0].Host)
+		c.URL, traits = site.URLs[0].Redacted(), provision.TraitsOf(site)
+		if traits.Scheduler != "" {
+			c.note("it has %s, so pilots go through its queue; ssh://%s means the host itself", traits.Scheduler, site.URLs[0].Host)
 		}
-	} else if !site.Batch() && !site.Local() && len(site.Hosts) == 0 {
+	} else if traits.Remote && traits.LoginRunsPilots {
 		defer c.unqueued(ctx, g, site)
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	if site.Kind.NoShell {
+	if !traits.Shell {
 		info, err := g.Describe(ctx)
 		c.queue(site, info, err, host.Facts{}, surroundings{})
 		return c
@@ -269,10 +272,10 @@ func checkSite(ctx context.Context, site *sites.Site, o Options) (c SiteCheck) {
 		saw, sawErr = look(ctx, head, site)
 		patience.Answered()
 	})
-	if site.Batch() {
+	if traits.Scheduler != "" {
 		wg.Go(func() { info, queueErr = g.Describe(ctx) })
 	}
-	if !site.Local() {
+	if traits.Remote {
 		wg.Go(func() { c.Forwarding = forwarding(ctx, g) })
 	}
 	wg.Go(func() { c.Behind = checkBehind(ctx, g, site) })
@@ -302,11 +305,9 @@ func checkSite(ctx context.Context, site *sites.Site, o Options) (c SiteCheck) {
 	default:
 		c.note("public: %v", public)
 	}
-	if site.Batch() {
+	if traits.Scheduler != "" {
 		c.queue(site, info, queueErr, saw.facts, saw.around)
-		spec := site.PilotJob("SESSION", site.PilotCount())
-		spec.Argv = []string{"/bin/true"}
-		if _, err := provision.Rendered(o.Backends, site, spec); err != nil {
+		if _, err := provision.Render(o.Backends, site, provision.SampleJob(site)); err != nil {
 			c.wrong("%v", err)
 		}
 	}
@@ -356,9 +357,10 @@ const lookOnly = "-"
 
 // facts takes over what the look at the site's host told.
 func (c *SiteCheck) facts(site *sites.Site, f host.Facts, err error) {
+	traits := provision.TraitsOf(site)
 	c.Host, c.Platform, c.Cores = f.Hostname, f.Platform, f.Cores
 	if f.Platform != "" {
-		if d := f.Denial(site.AtLogin()); d != nil {
+		if d := f.Denial(traits.Hub, traits.LoginRunsPilots); d != nil {
 			c.Policy = "denied"
 			c.wrong("%v", d)
 		} else if c.Policy = f.Policy.Bounds(); c.Policy != "" {
@@ -367,7 +369,7 @@ func (c *SiteCheck) facts(site *sites.Site, f host.Facts, err error) {
 	}
 	if err != nil {
 		text := gat.TrimSite(site.Name, err.Error())
-		if site.Batch() { // the pilots run, and look for scratch, elsewhere
+		if traits.Scheduler != "" { // the pilots run, and look for scratch, elsewhere
 			c.note("on its own host: %s", text)
 			return
 		}
@@ -375,7 +377,7 @@ func (c *SiteCheck) facts(site *sites.Site, f host.Facts, err error) {
 		return
 	}
 	c.Scratch, c.Free, c.Kind = f.Base, f.Free, f.FS
-	if !site.Local() && f.Platform != "linux/amd64" && f.Platform != "linux/arm64" {
+	if traits.Remote && f.Platform != "linux/amd64" && f.Platform != "linux/arm64" {
 		c.wrong("it is %s; pilots run on linux/amd64 and linux/arm64: name hosts of these in hosts = [...], or leave the site out", f.Platform)
 	}
 	for _, r := range f.Refused {

@@ -16,6 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -98,7 +99,7 @@ func probed(site *sites.Site) *sites.Site {
 	if len(one.Hosts) > 1 {
 		one.Hosts = one.Hosts[:1]
 	}
-	if one.Batch() && (one.Walltime == 0 || one.Walltime > probeWall) {
+	if provision.TraitsOf(site).Scheduler != "" && (one.Walltime == 0 || one.Walltime > probeWall) {
 		one.Walltime = probeWall
 	}
 	if one.Shape == gat.Multi {

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
@@ -34,7 +35,8 @@ func (c *SiteCheck) surroundings(s surroundings) {
 // inUse tells what of a host is in use, which runs leave to who uses it.
 func (c *SiteCheck) inUse(site *sites.Site, s surroundings) {
 	c.Busy = float64(s.busy) / 1000
-	if site.Local() || site.Batch() || len(site.Hosts) > 0 {
+	traits := provision.TraitsOf(site)
+	if !traits.Remote || !traits.LoginRunsPilots {
 		return
 	}
 	left := `; runs leave them to others, use = "all" takes them`
@@ -187,7 +189,7 @@ func (e *setupError) Unwrap() error { return e.err }
 func (c *SiteCheck) java(site *sites.Site, err error) {
 	_, failed := errors.AsType[*setupError](err)
 	switch {
-	case failed && !site.Batch() && len(site.Hosts) == 0:
+	case failed && provision.TraitsOf(site).LoginRunsPilots:
 		c.wrong("%v", err)
 	case failed:
 		c.note("%v; where the pilots run it may work", err)
@@ -200,7 +202,7 @@ func (c *SiteCheck) java(site *sites.Site, err error) {
 			text = fmt.Sprintf(`java: none in JAVA_HOME, PATH and /usr/lib/jvm; setup = ["module load %s"] brings it`, c.JavaModules[0])
 		}
 		// Start files may leave an agent behind that only a pilot would end, so they are not run here.
-		if !site.Local() {
+		if provision.IsRemote(site) {
 			text += "; workers also have what your start files there (~/.bashrc) add, which sites check --deep sees"
 		}
 		c.note("%s", text)

@@ -18,7 +18,7 @@ import (
 func (c *SiteCheck) queue(site *sites.Site, info gat.QueueInfo, err error, f host.Facts, about surroundings) {
 	switch {
 	case errors.Is(err, gat.ErrCannot):
-		c.Queue = &QueueCheck{Scheduler: site.Kind.Queue}
+		c.Queue = &QueueCheck{Scheduler: provision.TraitsOf(site).Scheduler}
 		c.note("the queueing system cannot be asked about itself; a job tells")
 	case err != nil:
 		c.wrong("%s", gat.TrimSite(site.Name, err.Error()))
@@ -69,8 +69,8 @@ func (c *SiteCheck) choice(site *sites.Site, info gat.QueueInfo) {
 		c.wrong("the queue %s cannot be used: %s", q.Name, cmp.Or(q.Why, q.State, "the scheduler says so"))
 	case q.MaxWalltime > 0 && site.Walltime > q.MaxWalltime:
 		c.wrong("walltime is %s, the queue %s ends jobs after %s", format.FormatDuration(site.Walltime), q.Name, format.FormatDuration(q.MaxWalltime))
-	case q.Nodes > 0 && site.Shape == gat.Multi && site.PilotCount() > q.Nodes:
-		c.wrong("a job of %d nodes is asked for, the queue %s has %d", site.PilotCount(), q.Name, q.Nodes)
+	case q.Nodes > 0 && site.Shape == gat.Multi && site.Pilots > q.Nodes:
+		c.wrong("a job of %d nodes is asked for, the queue %s has %d", site.Pilots, q.Name, q.Nodes)
 	}
 	if ok && q.MaxWalltime > 0 && site.Walltime == 0 {
 		c.note("walltime is not set: the queue's default counts; %s ends jobs after %s", q.Name, format.FormatDuration(q.MaxWalltime))

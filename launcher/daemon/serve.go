@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 
 	"github.com/zorilla-grid/zorilla/launcher/control"
+	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -137,7 +138,7 @@ func ready(list []*sites.Site, info runner.Info, hadSlot bool) bool {
 			state = info.Sites[i]
 		}
 		switch {
-		case state.State == record.SiteStandby, state.State == "" && site.After > 0 && !site.Kind.MakesHosts:
+		case state.State == record.SiteStandby, state.State == "" && provision.TraitsOf(site).Deferred:
 			standby = true
 		case state.State == "", state.State == record.SiteConnecting:
 			return false

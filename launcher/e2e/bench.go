@@ -22,6 +22,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/ssh"
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
@@ -141,7 +142,7 @@ func (b *Bench) URL(h *testbed.Host) string { return "ssh://" + h.User + "@" + h
 // buildPilot has the pilot built that hosts of sites need. On a busy machine that takes minutes,
 // which are not to count for what a test waits for.
 func buildPilot(list []*sites.Site) {
-	if slices.ContainsFunc(list, func(s *sites.Site) bool { return !s.Local() }) {
+	if slices.ContainsFunc(list, provision.IsRemote) {
 		pilotBuilt()
 	}
 }

@@ -18,9 +18,6 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
-// HubNice is the priority that hubs take: the lowest.
-const HubNice = 19
-
 // startHub starts the hub on the host and keeps a connection to it. With wait it
 // returns when the hub is part of the session.
 func (h *siteHost) startHub(ctx context.Context, wait bool) error {
@@ -54,11 +51,7 @@ func (h *siteHost) newHub(ctx context.Context) error {
 		return err
 	}
 	rec := r.bootRecord(wire.RoleHub)
-	rec.Socket, rec.Nice, rec.Publish = r.hubSocket(), HubNice, h.publish
-	rec.HubCPU, rec.HubBandwidth = uint32(r.site.HubCPU), uint64(r.site.HubBandwidth)
-	if r.site.PublicPort() != 0 {
-		rec.Program = r.cfg.BinaryName
-	}
+	rec.Socket, rec.Publish = r.hubSocket(), h.publish
 	p, err := h.startAgent(ctx, record.KindHub, rec, t)
 	if err == nil {
 		r.wg.Go(func() { h.watchHub(h.life(), p) })
@@ -87,7 +80,7 @@ func (h *siteHost) startPilot(ctx context.Context) error {
 	rec := r.bootRecord(wire.RolePilot)
 	rec.Hubs, rec.Walltime = h.hubs, max(rec.Walltime, boot.Duration(h.walltime))
 	if h.Behind != "" && len(h.hubs) > 0 {
-		r.deps.Cloud.AwaitPublicHub(ctx, r.site, r.p.Configs())
+		r.awaitRentedHub(ctx)
 		rec.Hubs = r.withPublicHubs(h.hubs)
 	}
 	r.mu.Lock()
@@ -138,31 +131,7 @@ func (h *siteHost) recordKept(rec boot.Record) (err error) {
 }
 
 // bootRecord returns the settings that all hubs, or all pilots, of the site start with.
-func (r *Site) bootRecord(role wire.Role) boot.Record {
-	rec := r.cfg.Boot
-	rec.Role, rec.Idle = role, boot.Duration(r.cfg.Idle)
-	site := r.site
-	rec.Session, rec.Site = r.cfg.Session, site.Name
-	rec.Slots, rec.Cores, rec.Memory, rec.Disk, rec.GPUs = site.Slots, site.Cores, site.Memory, site.Disk, site.GPUs
-	if site.Chosen {
-		rec.Cores = 0 // all that the scheduler grants
-	}
-	rec.Lease, rec.Alone = boot.Duration(r.patience()), boot.Duration(r.lease())
-	rec.Verbose = r.cfg.Verbose
-	if rec.Role == wire.RolePilot {
-		rec.Setup, rec.SetupAt = site.Setup, site.SetupAt
-		rec.Cache, rec.CacheFiles, rec.CachePackages = site.Cache, site.KeepsFiles(), site.KeepsFiles() && r.cfg.PackageDir != ""
-		if !r.gpusChosen.Load() {
-			rec.GPUModel = site.GPUModel
-		}
-	} else {
-		rec.Programs, rec.JobNetwork = nil, false // a hub runs no workers
-	}
-	rec.StopBefore = boot.Duration(site.StopBefore)
-	rec.Walltime = boot.Duration(site.Walltime)
-	r.kind.configure(&rec)
-	return rec
-}
+func (r *Site) bootRecord(role wire.Role) boot.Record { return r.cfg.bootRecord(&r.request, role) }
 
 // encodeBoot encodes a boot record with the token that its agent joins by.
 func (r *Site) encodeBoot(rec boot.Record, t wire.Token) ([]byte, error) {
@@ -201,7 +170,7 @@ func (h *siteHost) startAgent(ctx context.Context, kind record.Kind, rec boot.Re
 	}
 	err = r.retry(ctx, h.Host, fmt.Sprintf("the start of a %s on %s", kind, h.Hostname), func() error {
 		ids, err := h.Gat.Submit(ctx, gat.JobSpec{
-			Name:   "zorilla-" + string(r.cfg.Session),
+			Name:   jobName(r.cfg.Session),
 			Argv:   []string{h.Binary, "agent", string(r.cfg.Session), "-"},
 			Stdin:  data,
 			Stderr: p.stderr,

@@ -49,7 +49,7 @@ func (h *siteHost) stayAttached(ctx context.Context, socket string, up chan<- er
 			wait, last = redialBackoff.First, peer.ID
 			if socket == r.hubSocket() {
 				h.setHub(peer.ID)
-				if r.site.PublicPort() != 0 {
+				if r.request.PublicPort != 0 {
 					r.wg.Go(func() { h.openToAll(ctx) })
 				}
 			}
@@ -58,7 +58,7 @@ func (h *siteHost) stayAttached(ctx context.Context, socket string, up chan<- er
 					c.State, c.Error = record.SiteUp, ""
 				}
 			})
-			r.kind.nudge()
+			r.driver.nudge()
 			select {
 			case up <- nil:
 			default:
@@ -292,7 +292,7 @@ func (h *siteHost) hubAddresses() []string {
 func (r *Site) giveUp(err error) {
 	r.update(func() { r.err = err })
 	r.change(func(c *record.SiteChanged) { c.State, c.Error = record.SiteFailed, format.OneLine(err) })
-	r.kind.giveUp(err)
+	r.driver.giveUp(err)
 	r.expect(0)
 }
 

@@ -12,16 +12,16 @@ import (
 // bound returns how many workers the site's pilots may run at a time. It goes by the sites
 // file, else by the cores of the hosts or of the queue's largest node.
 func (r *Site) bound() (workers int, known bool) {
-	s := r.site
+	s := &r.request
 	needs := &wire.Requirements{Cores: uint32(r.deps.Demand.Workload().Cores)} // not asked with the site's lock held
 	fit := func(slots, cores int) int {
 		take, _ := flood.PerWorker(&wire.Offer{Slots: uint32(slots), Cores: uint32(cores)}, needs)
 		return max(1, slots/max(1, take))
 	}
 	if slots := cmp.Or(s.Slots, s.Cores); slots > 0 {
-		return s.PilotCount() * fit(slots, s.Cores), true
+		return s.Count() * fit(slots, s.Cores), true
 	}
-	return r.kind.room(func(cores int) int { return fit(cores, cores) })
+	return r.driver.room(func(cores int) int { return fit(cores, cores) })
 }
 
 // allot adds the host's cores to the site's bound, before a pilot starts there.

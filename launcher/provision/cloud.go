@@ -3,6 +3,7 @@ package provision
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -13,10 +14,56 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision/cloud/guest"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
+
+// cloudKind is a provider from which hosts are rented.
+type cloudKind struct{}
+
+func (cloudKind) traits(*sites.Site) Traits {
+	return Traits{Remote: true, Paid: true, Shell: true, Hub: true, LoginRunsPilots: true}
+}
+
+// Defaults at a cloud, where the sites file gives no value.
+const (
+	defaultBurstAfter   = 2 * time.Minute // how long unpaid sites are tried first
+	defaultMaxInstances = 64
+)
+
+func (cloudKind) size(r *sites.PilotRequest, job sizing) {
+	if !job.hasUnpaid {
+		r.PublicPort = 0 // no pilot of another site would call
+	} else if _, set := r.Site.Keys["after"]; !set {
+		r.After = defaultBurstAfter
+	}
+	if r.Pilots == 0 {
+		r.Pilots = min(max(1, job.Workers), defaultMaxInstances)
+		if job.Elastic {
+			r.MaxWorkers = max(1, MaxElasticCores/max(1, job.Cores))
+		}
+	}
+}
+
+func (cloudKind) configure(rec *boot.Record, _ *Config, site *sites.Site) { cloud.Configure(rec, site) }
+
+func (cloudKind) describe(p *sitePlanner) error {
+	p.Cloud = p.opts.Cloud.Plan(p.request, p.opts.Backends)
+	p.Steps = append(p.Steps, p.Cloud.Steps...)
+	p.Pilots = cmp.Or(p.Cloud.Count, p.Pilots)
+	p.hub(1)
+	if port := p.request.PublicPort; port != 0 {
+		p.Hub.Public = fmt.Sprint("INSTANCE:", port)
+	}
+	p.port("SSH on each instance, for this machine's address or those under allow; all ports among the instances")
+	p.runs(bootScriptName)
+	p.runs(loginScripts...)
+	return nil
+}
+
+func (cloudKind) newDriver(s *Site) driver { return newCloudSite(s) }
 
 // A cloudSite is hosts that package cloud rents. It is that package's [cloud.Hosts].
 type cloudSite struct {
@@ -26,8 +73,8 @@ type cloudSite struct {
 }
 
 func newCloudSite(r *Site) *cloudSite {
-	s := &cloudSite{hostsSite: hostsSite{r}, token: newToken(wire.RolePilot, budget.MaxOrders*r.site.PilotCount())}
-	s.rented = r.deps.Cloud.Site(cloud.Options{Spec: r.site, Gat: r.deps.Login, Run: r.deps.Run, Events: r.deps.Events, Hosts: s})
+	s := &cloudSite{hostsSite: hostsSite{r}, token: newToken(wire.RolePilot, budget.MaxOrders*r.request.Count())}
+	s.rented = r.deps.Cloud.Site(cloud.Options{Request: &r.request, Gat: r.deps.Login, Run: r.deps.Run, Events: r.deps.Events, Hosts: s})
 	return s
 }
 
@@ -55,7 +102,6 @@ func (s *cloudSite) finish(ctx context.Context) {
 	}
 }
 
-func (s *cloudSite) configure(boot *boot.Record)            { cloud.Configure(boot, s.r.site) }
 func (s *cloudSite) mayGrow() bool                          { return s.rented.MayGrow() }
 func (s *cloudSite) giveUp(err error)                       { s.rented.Stop(err) }
 func (s *cloudSite) pilotDenied(_ wire.Peer, err error)     { s.rented.Abandon(err) }
@@ -68,7 +114,7 @@ func (s *cloudSite) pilotUp(p wire.Peer) {
 
 func (s *cloudSite) room(fit func(cores int) int) (workers int, known bool) {
 	workers, known = s.hostsSite.room(fit)
-	return workers / s.r.site.PilotCount(), known // each host has one pilot
+	return workers / s.r.request.Count(), known // each host has one pilot
 }
 
 func (s *cloudSite) Demand(ctx context.Context) (budget.Demand, error) {

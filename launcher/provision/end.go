@@ -39,7 +39,7 @@ func (r *Site) finish(ctx context.Context, failed bool) {
 		silence = max(leastSilence, silence-time.Since(r.asked))
 	}
 	r.mu.Unlock()
-	if s, ok := r.kind.(*cloudSite); ok {
+	if s, ok := r.driver.(*cloudSite); ok {
 		s.finish(ctx)
 		return
 	}
@@ -52,11 +52,11 @@ func (r *Site) finish(ctx context.Context, failed bool) {
 	r.state(record.SiteCleaning)
 	// A scheduler that does not answer must not use up the time for removing files.
 	limit := emptyTimeout
-	if r.site.Kind.NoShell {
+	if !r.traits.Shell {
 		limit = emptyNoShell
 	}
 	draining, cancel := context.WithTimeout(ctx, limit)
-	emptied := r.kind.drain(draining)
+	emptied := r.driver.drain(draining)
 	cancel()
 	if emptied != nil {
 		silence = min(silence, cleanSilence/2) // it may be the head node that is silent
@@ -109,7 +109,7 @@ func (r *Site) finish(ctx context.Context, failed bool) {
 // NoteRemains takes what a pilot could not remove. On a cluster's node nobody looks after it; at
 // other sites the host is looked at when the run ends.
 func (r *Site) NoteRemains(e core.Remains) {
-	if _, cleaned := r.kind.hostOf(e.Peer); !cleaned {
+	if _, cleaned := r.driver.hostOf(e.Peer); !cleaned {
 		r.mu.Lock()
 		if len(r.remains) < maxRemains {
 			r.remains = append(r.remains, e)

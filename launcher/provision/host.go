@@ -75,6 +75,8 @@ func (s installSite) Patience() time.Duration      { return s.patience() }
 func (s installSite) State(state record.SiteState) { s.state(state) }
 func (s installSite) Sent(bytes int)               { s.moved(bytes, 0) }
 
+func (s installSite) AtLogin() (hub, pilots bool) { return s.traits.Hub, s.traits.LoginRunsPilots }
+
 func (s installSite) Answered(platform string) {
 	s.heard()
 	s.change(func(c *record.SiteChanged) { c.Platform = platform })

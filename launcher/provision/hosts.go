@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"strings"
 	"sync"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
@@ -35,6 +37,79 @@ func (r *Site) hubSocket() string { return r.fileName("hub.sock") }
 // pilotSocket is the name of the socket of one of a host's pilots.
 func (r *Site) pilotSocket(number int) string { return r.fileName("pilot-%d.sock", number) }
 
+// hostsKind is a host that the launcher logs in to, or several hosts behind it.
+type hostsKind struct{}
+
+func (hostsKind) traits(site *sites.Site) Traits {
+	return Traits{
+		Remote:          true,
+		Shell:           true,
+		MayQueue:        site.Look,
+		Hub:             !site.NoHub,
+		HubFromStart:    !site.NoHub && site.After == 0,
+		LoginRunsPilots: len(site.Hosts) == 0,
+		Managed:         true,
+		Deferred:        site.After > 0,
+		pollEvery:       hostsPollEvery(site),
+		pollGrace:       1,
+	}
+}
+
+// hostsPollEvery returns how often a shell is asked for the states of agents. If the login may
+// find a scheduler, the backend's slower default applies.
+func hostsPollEvery(site *sites.Site) time.Duration {
+	if site.Look {
+		return 0
+	}
+	return 5 * time.Second
+}
+
+// size changes nothing: pilots offer what their hosts have.
+func (hostsKind) size(*sites.PilotRequest, sizing) {}
+
+func (hostsKind) configure(rec *boot.Record, _ *Config, site *sites.Site) {
+	rec.Free = rec.Role == wire.RolePilot && !site.UseAll
+}
+
+func (hostsKind) describe(p *sitePlanner) error {
+	p.step("log in by %s", p.logins())
+	if p.traits.MayQueue {
+		p.step("see whether it has a queueing system: then pilots go through that, and all below is for a host without")
+	}
+	if !p.traits.LoginRunsPilots {
+		p.step("log in from there to %s", hostsText(p.Hosts))
+		p.runs(relayScriptName)
+	}
+	p.step("bring %s to %s of each host, removed at the end%s", p.binaryText(), p.scratch(), p.keptText())
+	p.runs(loginScripts...)
+	switch {
+	case !p.traits.Hub:
+		p.step("no hub; %s that wait to be called over the login", p.pilotsText())
+		p.port("none that stays open: sockets in that directory")
+	case !p.traits.LoginRunsPilots:
+		p.step("a hub on the host logged in to, at the lowest priority, and %s on the hosts", p.pilotsText())
+		p.port("one TCP port of the hub, on the address that leads to the hosts, for them")
+		p.hub(1)
+	default:
+		p.step("a hub, at the lowest priority, and %s there", p.pilotsText())
+		p.port("none that stays open: sockets in that directory, reached over the login")
+		p.hub(0)
+	}
+	p.port("%s", directPort)
+	p.leases()
+	return nil
+}
+
+// hostsText names up to four hosts, and abbreviates a longer list.
+func hostsText(hosts []string) string {
+	if len(hosts) <= 4 {
+		return strings.Join(hosts, ", ")
+	}
+	return fmt.Sprintf("%s, %s ... %s (%d hosts)", hosts[0], hosts[1], hosts[len(hosts)-1], len(hosts))
+}
+
+func (hostsKind) newDriver(s *Site) driver { return hostsSite{s} }
+
 // A hostsSite is hosts over a login: the one logged in to, or those behind it.
 type hostsSite struct{ r *Site }
 
@@ -51,16 +126,16 @@ func (s hostsSite) deploy(ctx context.Context) error {
 		return err
 	}
 	r.state(record.SiteStarting)
-	if r.site.NoHub {
-		if len(r.site.Hosts) == 0 {
-			return head.startPilots(ctx, r.site.PilotCount())
+	if !r.traits.Hub {
+		if r.traits.LoginRunsPilots {
+			return head.startPilots(ctx, r.request.Count())
 		}
 		return head.deployInner(ctx)
 	}
 	if err := head.useTokens(ctx); err != nil {
 		return err
 	}
-	if len(r.site.Hosts) > 0 {
+	if !r.traits.LoginRunsPilots {
 		if err := head.startHub(ctx, true); err != nil {
 			return err
 		}
@@ -72,19 +147,15 @@ func (s hostsSite) deploy(ctx context.Context) error {
 	if r.gat.Attended() && r.earlier == nil {
 		// There is one connection, on which the server may allow one session only: that
 		// to the hub, which stays.
-		if err := head.startPilots(ctx, r.site.PilotCount()); err != nil {
+		if err := head.startPilots(ctx, r.request.Count()); err != nil {
 			return err
 		}
 		return head.startHub(ctx, false)
 	}
 	hub := make(chan error, 1)
 	go func() { hub <- head.startHub(ctx, false) }()
-	err := head.startPilots(ctx, r.site.PilotCount())
+	err := head.startPilots(ctx, r.request.Count())
 	return errors.Join(<-hub, err)
-}
-
-func (s hostsSite) configure(boot *boot.Record) {
-	boot.Free = boot.Role == wire.RolePilot && !s.r.site.UseAll
 }
 
 func (s hostsSite) hostOf(p wire.Peer) (name string, cleaned bool) {
@@ -145,7 +216,7 @@ func (hostsSite) drain(context.Context) error { return nil }
 // room counts the cores that the hosts reported when they were probed.
 func (s hostsSite) room(fit func(cores int) int) (workers int, known bool) {
 	r := s.r
-	each := r.site.PilotCount() / max(1, len(r.site.Hosts))
+	each := r.request.Count() / max(1, len(r.site.Hosts))
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, h := range r.hosts {
@@ -170,7 +241,7 @@ func (s hostsSite) halt(ctx context.Context, h *siteHost) (clean bool, err error
 // deployInner brings up the pilots on the hosts behind the site's own.
 func (h *siteHost) deployInner(ctx context.Context) error {
 	r := h.r
-	per := max(1, r.site.PilotCount()/len(r.site.Hosts))
+	per := max(1, r.request.Count()/len(r.site.Hosts))
 	var wg sync.WaitGroup
 	var mu sync.Mutex
 	var errs []error
@@ -279,9 +350,9 @@ func (h *siteHost) useTokens(ctx context.Context) error {
 
 func (r *Site) pilotToken() wire.Token {
 	if r.waitsForWork() {
-		return newToken(wire.RolePilot, sessionJoins*r.site.PilotCount())
+		return newToken(wire.RolePilot, sessionJoins*r.request.Count())
 	}
-	return newToken(wire.RolePilot, 3*r.site.PilotCount()+maxRestarts)
+	return newToken(wire.RolePilot, 3*r.request.Count()+maxRestarts)
 }
 
 // tokenLife is how long a join token is good for at most; it ends with the run.

@@ -1,60 +1,149 @@
 package provision
 
 import (
-	"context"
+	"cmp"
+	"slices"
+	"time"
 
-	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 )
 
-// A kind is what differs between sites: how pilots get there, and how they go. A new kind of
-// site is a type with these methods and a line in [kindOf].
+// A kind makes all decisions that differ between kinds of sites. It has no state and does no
+// remote work, so a plan uses the same kind as a run. To add a kind of site, implement this
+// interface in a new file and add a case to [kindOf].
 type kind interface {
-	// deploy starts pilots, or asks for them. They may come later.
-	deploy(ctx context.Context) error
+	// traits returns the properties that the rest of the launcher depends on.
+	traits(site *sites.Site) Traits
 
-	// drain ends the pilots that cleaning the site's hosts would not end.
-	drain(ctx context.Context) error
+	// size fills in the parts of a request that the sites file leaves open.
+	size(r *sites.PilotRequest, job sizing)
 
 	// configure adds the kind's own settings to the boot record of a hub or pilot.
-	configure(boot *boot.Record)
+	configure(rec *boot.Record, cfg *Config, site *sites.Site)
 
-	// mayGrow reports whether more pilots may still come up. The site's lock is held.
-	mayGrow() bool
+	// describe adds to a plan what the kind's driver would do.
+	describe(p *sitePlanner) error
 
-	// room returns how many workers fit on the site's pilots where the sites file does not
-	// say. Fit gives the workers for a number of cores.
-	room(fit func(cores int) int) (workers int, known bool)
-
-	// hostOf returns the name of a pilot's host, empty for the host that is logged in to,
-	// and whether [Site.Finish] cleans that host.
-	hostOf(p wire.Peer) (name string, cleaned bool)
-
-	// nudge says that the jobs' demand or the site's hub has changed. It does not wait.
-	nudge()
-
-	// These take what happened to pilots. MayGrow is up to date when they return.
-	pilotUp(p wire.Peer)
-	pilotDown(p wire.Peer, reason wire.Reason) // the kind replaces it while there is work
-	pilotDenied(p wire.Peer, err error)        // its host does not allow it, or cannot run the job
-	giveUp(err error)                          // no more pilots will come
+	// newDriver returns the driver for a site of a running session.
+	newDriver(s *Site) driver
 }
 
-// kindOf chooses by what the site's backend declares.
-func kindOf(r *Site) kind {
-	switch {
-	case r.site.Local():
-		return localSite{hostsSite{r}}
-	case r.site.Kind.MakesHosts:
-		return newCloudSite(r)
-	case r.site.Batch():
-		return newQueueSite(r)
+// kindOf chooses the kind by what the site's backend declares.
+func kindOf(site *sites.Site) kind {
+	switch declared := site.Kind; {
+	case declared.Here && declared.Queue == "":
+		return localKind{}
+	case declared.MakesHosts:
+		return cloudKind{}
+	case declared.Queue != "" && declared.NoShell:
+		return noShellKind{}
+	case declared.Queue != "":
+		return queueKind{}
 	}
-	return hostsSite{r}
+	return hostsKind{}
 }
 
-var (
-	_ kind = localSite{}
-	_ kind = hostsSite{}
-	_ kind = (*queueSite)(nil)
-)
+// Traits are the properties of a site that code outside this package may depend on. They are
+// known without a login.
+type Traits struct {
+	// Remote is set if pilots may run on another machine, so that files must be sent to them.
+	Remote bool
+
+	// Paid is set if the site's hosts are rented from a provider.
+	Paid bool
+
+	// Shell is set if the launcher can run commands at the site.
+	Shell bool
+
+	// Scheduler names the queueing system that starts the pilots, if one is known.
+	Scheduler string
+
+	// MayQueue is set if pilots wait in a queue, or if the first login may still find one.
+	// The job then determines their number and wall time.
+	MayQueue bool
+
+	// Hub is set if the site has a hub of its own, through which its pilots reach each other.
+	Hub bool
+
+	// HubFromStart is set if that hub starts with the session, so that it can serve input files.
+	HubFromStart bool
+
+	// LoginRunsPilots is set if pilots run on the host that the launcher logs in to.
+	LoginRunsPilots bool
+
+	// Managed is set if a sweep gets managers at the site, which continue without the launcher.
+	Managed bool
+
+	// Deferred is set if the launcher does not contact the site until a job is short of workers.
+	Deferred bool
+
+	// NeedsPublicHub is set if the site's pilots can join only at the public hub of another site.
+	NeedsPublicHub bool
+
+	// pollEvery is the interval between queries for the states of jobs. pollGrace is the number
+	// of answers from which a job may be missing. Zero selects the backend's default.
+	pollEvery time.Duration
+	pollGrace int
+}
+
+// TraitsOf returns the properties of a site.
+func TraitsOf(site *sites.Site) Traits { return kindOf(site).traits(site) }
+
+// IsRemote reports whether a site has the trait Remote. It suits the functions of package slices.
+func IsRemote(site *sites.Site) bool { return TraitsOf(site).Remote }
+
+// polling returns the poll settings for the site's login. The override applies only to schedulers.
+func (t Traits) polling(override time.Duration) (every time.Duration, grace int) {
+	if t.MayQueue {
+		return cmp.Or(override, t.pollEvery), 0
+	}
+	return t.pollEvery, t.pollGrace
+}
+
+// MaxElasticCores limits the cores that are requested at one site for a job that can do with
+// fewer, unless the sites file asks for more.
+const MaxElasticCores = 64
+
+// sizing is the input for choosing the number and size of pilots.
+type sizing struct {
+	sites.Needs
+	hasUnpaid bool // the session has a site that costs nothing
+}
+
+// Requests returns the pilots to request at each site for a job.
+func Requests(list []*sites.Site, needs sites.Needs) []sites.PilotRequest {
+	job := sizing{
+		Needs:     needs,
+		hasUnpaid: slices.ContainsFunc(list, func(s *sites.Site) bool { return !TraitsOf(s).Paid }),
+	}
+	requests := make([]sites.PilotRequest, len(list))
+	for i, site := range list {
+		r := site.Request()
+		if script := needs.Script; script != nil {
+			r.FromScript, r.GPUModel = true, script.GPUModel
+			r.StopBefore = cmp.Or(r.StopBefore, 2*max(0, script.Warning.Before)) // half of it is for the worker
+		}
+		kindOf(site).size(&r, job)
+		requests[i] = r
+	}
+	return requests
+}
+
+// SizeNotes returns the notes that explain the result of [Requests] to the user.
+func SizeNotes(list []*sites.Site, needs sites.Needs) []record.Noted {
+	var notes []record.Noted
+	hasScheduler := slices.ContainsFunc(list, func(s *sites.Site) bool { return TraitsOf(s).MayQueue })
+	if needs.Script != nil && !hasScheduler {
+		if text := namesText(needs.Script.Names, nil); text != "" {
+			notes = append(notes, record.Noted{Text: text})
+		}
+	}
+	for _, r := range Requests(list, needs) {
+		if r.Note != "" {
+			notes = append(notes, record.Noted{Site: r.Site.Name, Text: r.Note})
+		}
+	}
+	return notes
+}

@@ -1,19 +1,85 @@
 package provision
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
+	"github.com/zorilla-grid/zorilla/pilot/host/policy"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
+
+// localKind is this machine.
+type localKind struct{}
+
+func (localKind) traits(site *sites.Site) Traits {
+	return Traits{
+		Shell:           true,
+		LoginRunsPilots: true,
+		Deferred:        site.After > 0,
+		pollEvery:       time.Second,
+		pollGrace:       1,
+	}
+}
+
+// maxWorkersPerCore limits how many workers share one core of this machine.
+const maxWorkersPerCore = 8
+
+// size lets workers share cores if the user has named no site, so that any parallel program
+// and any single task can run.
+func (localKind) size(r *sites.PilotRequest, job sizing) {
+	if !r.Site.Unnamed {
+		return
+	}
+	workers, cores := job.Workers, r.Cores
+	if job.Elastic {
+		workers = 1
+	}
+	slots := min(workers*max(1, job.Cores), cores*maxWorkersPerCore)
+	if slots <= r.Slots || slots < job.Cores {
+		return
+	}
+	r.Slots = slots
+	if job.Cores == 0 {
+		r.Note = fmt.Sprintf("%d workers share the %d %s of this machine", slots, cores, format.Plural(cores, "core"))
+		return
+	}
+	r.Cores = slots
+	r.Note = fmt.Sprintf("%d cores are asked of this machine, which has %d", slots, cores)
+}
+
+func (localKind) configure(rec *boot.Record, cfg *Config, _ *sites.Site) {
+	rec.HangUp, rec.Packages = true, cfg.PackageDir
+}
+
+func (localKind) describe(p *sitePlanner) error {
+	p.step("%s on this machine, in %s, removed at the end", p.pilotsText(), cmp.Or(p.site.Scratch, "$TMPDIR or /tmp"))
+	p.port("none")
+	p.runs(cleanScriptName)
+	var facts host.Facts
+	facts.Hostname, _ = os.Hostname()
+	facts.Policy, facts.PolicyErr = policy.Read(policy.Path)
+	if denial := facts.Denial(p.traits.Hub, p.traits.LoginRunsPilots); denial != nil {
+		p.Policy = denial.Error()
+	} else {
+		p.Policy = facts.Policy.Bounds()
+	}
+	return nil
+}
+
+func (localKind) newDriver(s *Site) driver { return localSite{hostsSite{s}} }
 
 // A localSite is this machine. Its pilots dial this node's own socket; nothing is copied
 // and nothing listens.
@@ -40,11 +106,7 @@ func (l localSite) deploy(ctx context.Context) error {
 	if err := r.admit(t); err != nil {
 		return err
 	}
-	return h.startPilots(ctx, r.site.PilotCount())
-}
-
-func (l localSite) configure(boot *boot.Record) {
-	boot.HangUp, boot.Packages = true, l.r.cfg.PackageDir
+	return h.startPilots(ctx, r.request.Count())
 }
 
 // room is not known before the pilots are up.

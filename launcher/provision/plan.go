@@ -3,7 +3,6 @@ package provision
 import (
 	"cmp"
 	"fmt"
-	"os"
 	"strings"
 	"time"
 
@@ -109,134 +108,179 @@ func (h *HubPlan) String() string {
 	return text
 }
 
-// hubPlan is the hub of a site that has one.
-func hubPlan(site *sites.Site, ports int) *HubPlan {
-	return &HubPlan{Nice: HubNice, CPU: float64(site.HubCPU) / 10, Bandwidth: site.HubBandwidth, Ports: ports, Public: site.Public}
+// PlanOptions are the inputs of [Describe] that a running session gets from its [Deps].
+type PlanOptions struct {
+	Backends   []gat.Backend
+	Cloud      *cloud.Account
+	BinarySize int64         // the size of the pilot binary in bytes; 0 if it must be built first
+	Walltime   time.Duration // the wall time of a worker; 0 means no limit
+
+	// Packages describes the job's packages at a site. It is nil if the job has none.
+	Packages func(*sites.Site) *PackagesPlan
 }
 
-// PlanRequest is what the plan of a site depends on.
-type PlanRequest struct {
-	Session  wire.SessionID
-	Backends []gat.Backend
-	Cloud    *cloud.Account
-	Pilot    int64         // bytes of the pilot binary; 0 when it has to be built first
-	Walltime time.Duration // of a worker; 0: no limit
-	Lease    time.Duration // how long workers at the site go on without the launcher
-	Patience time.Duration // how long everything else there does
+// placeholderSession stands for the session's ID in a plan.
+const placeholderSession wire.SessionID = "SESSION"
+
+// Describe returns what a provisioner with the given configuration would do at each site, and
+// the scripts that it would run. It does not contact the sites.
+func Describe(cfg Config, list []*sites.Site, opts PlanOptions) ([]SitePlan, []ScriptPlan, error) {
+	var plans []SitePlan
+	requests := Requests(list, cfg.Needs)
+	paths := host.SurveyedPaths(cfg.Paths, list)
+	scripts := make(map[scriptName][]string)
+	for i, site := range list {
+		p := &sitePlanner{
+			cfg:     &cfg,
+			opts:    opts,
+			site:    site,
+			traits:  TraitsOf(site),
+			request: &requests[i],
+			scripts: scripts,
+		}
+		if err := p.describe(requests); err != nil {
+			return nil, nil, gat.AtSite(site.Name, err)
+		}
+		if len(paths) > 0 && p.traits.Shell {
+			p.runs(pathsScriptName)
+		}
+		plans = append(plans, p.SitePlan)
+	}
+	return plans, planScripts(scripts, paths), nil
 }
 
-// PlanSite says what a run would do at a site.
-func PlanSite(site *sites.Site, run PlanRequest) (SitePlan, error) {
-	p := SitePlan{Site: site.Name, Hosts: site.Hosts, Pilots: site.PilotCount(), After: site.After.Seconds()}
+// A sitePlanner builds the plan of one site.
+type sitePlanner struct {
+	SitePlan
+
+	cfg     *Config
+	opts    PlanOptions
+	site    *sites.Site
+	traits  Traits
+	request *sites.PilotRequest
+	scripts map[scriptName][]string // the sites at which each script runs
+}
+
+// describe adds the steps that all kinds have in common to those of the site's kind.
+func (p *sitePlanner) describe(all []sites.PilotRequest) error {
+	site, r := p.site, p.request
+	p.SitePlan = SitePlan{Site: site.Name, Hosts: site.Hosts, Pilots: r.Count(), After: r.After.Seconds()}
 	for _, u := range site.URLs {
 		p.URLs = append(p.URLs, u.Redacted())
 	}
-	if site.After > 0 {
-		p.Step("nothing before the job has been short of workers for %s", format.FormatDuration(site.After))
+	if r.After > 0 {
+		p.step("nothing before the job has been short of workers for %s", format.FormatDuration(r.After))
 	}
-	pilots := fmt.Sprintf("%d %s", p.Pilots, format.Plural(p.Pilots, "pilot"))
-	alone := run.Lease
-	lease := fmt.Sprintf("without this machine workers go on for %s, what they leave waits for %s, and all else ends after %s",
-		format.FormatDuration(alone), format.FormatDuration(runjob.Stay(alone)), format.FormatDuration(min(alone, run.Patience)))
-	switch {
-	case site.Local():
-		p.Step("%s on this machine, in %s, removed at the end", pilots, scratchOf(site, "$TMPDIR or /tmp"))
-		p.port("none")
-		p.ownPolicy()
-		return p, nil
-	case site.Kind.MakesHosts:
-		p.Cloud = cloud.PlanOf(site, run.Cloud.Job, run.Cloud.Cap, run.Backends)
-		p.Steps, p.Hub, p.Pilots = append(p.Steps, p.Cloud.Steps...), hubPlan(site, 1), cmp.Or(p.Cloud.Count, p.Pilots)
-		if port := site.PublicPort(); port != 0 {
-			p.Hub.Public = fmt.Sprint("INSTANCE:", port)
-		}
-		p.port("SSH on each instance, for this machine's address or those under allow; all ports among the instances")
-		return p, nil
-	case site.Batch():
-		if err := run.planQueue(site, &p); err != nil {
-			return p, err
-		}
-		p.Step("%s", lease)
-		return p, nil
+	if err := kindOf(site).describe(p); err != nil {
+		return err
 	}
-	p.Step("log in by %s", strings.Join(p.URLs, ", else "))
-	if site.Look {
-		p.Step("see whether it has a queueing system: then pilots go through that, and all below is for a host without")
+	if err := checkPublicHub(all, site); err != nil {
+		return err
 	}
-	if len(site.Hosts) > 0 {
-		p.Step("log in from there to %s", hostsText(site.Hosts))
+	if r.Note != "" {
+		p.step("%s", r.Note)
 	}
-	p.Step("bring the pilot (%s) to %s of each host, removed at the end%s", pilotText(run.Pilot), scratchOf(site, "$TMPDIR, /tmp or another scratch directory"), keptText(site))
-	switch {
-	case site.NoHub:
-		p.Step("no hub; %s that wait to be called over the login", pilots)
-		p.port("none that stays open: sockets in that directory")
-	case len(site.Hosts) > 0:
-		p.Step("a hub on the host logged in to, at the lowest priority, and %s on the hosts", pilots)
-		p.port("one TCP port of the hub, on the address that leads to the hosts, for them")
-		p.Hub = hubPlan(site, 1)
-	default:
-		p.Step("a hub, at the lowest priority, and %s there", pilots)
-		p.Hub = hubPlan(site, 0)
-		p.port("none that stays open: sockets in that directory, reached over the login")
+	if len(site.Setup) > 0 {
+		p.step("before its workers a pilot runs: %s", strings.Join(site.Setup, "; "))
 	}
-	p.port("%s", briefly)
-	p.Step("%s", lease)
-	return p, nil
+	if p.opts.Packages != nil {
+		p.Packages = p.opts.Packages(site)
+		p.step("%s", p.Packages)
+	}
+	pilot := p.cfg.bootRecord(r, wire.RolePilot)
+	if len(pilot.Programs) > 0 && p.traits.Remote {
+		p.step("a pilot without %s on its PATH leaves, and says so", strings.Join(pilot.Programs, ", "))
+	}
+	if pilot.JobNetwork {
+		p.step("%s", describeNetwork(site))
+	}
+	p.publicHubs(all)
+	return nil
 }
 
-// briefly is the port that direct connections between nodes need.
-const briefly = "a TCP port of a pilot, for seconds, whenever another node is to connect to it directly; it takes members of the session only"
+// publicHubs describes the site's own public hub, and those of other sites that its pilots use.
+func (p *sitePlanner) publicHubs(all []sites.PilotRequest) {
+	if port := p.request.PublicPort; port != 0 {
+		p.port("TCP port %d of the hub, on all addresses of its host, for pilots of other sites that this machine admits", port)
+	}
+	list := fixedPublicHubs(all, p.site)
+	for _, other := range all {
+		if other.PublicPort != 0 && other.Site.Public == "" && !p.traits.Paid {
+			list = append(list, "the first instance of site "+other.Site.Name)
+		}
+	}
+	if p.traits.NeedsPublicHub {
+		p.step("pilots join at %s", strings.Join(list, " or "))
+	} else if len(list) > 0 && p.Hub != nil && p.Hub.Ports > 0 {
+		p.step("a pilot that does not reach the hub there joins at %s", strings.Join(list, " or "))
+	}
+}
 
-// Step adds a sentence to Steps.
-func (p *SitePlan) Step(format string, args ...any) {
+// directPort describes the port that direct connections between nodes need.
+const directPort = "a TCP port of a pilot, for seconds, whenever another node is to connect to it directly; it takes members of the session only"
+
+func (p *sitePlanner) step(format string, args ...any) {
 	p.Steps = append(p.Steps, fmt.Sprintf(format, args...))
 }
 
-func (p *SitePlan) port(format string, args ...any) {
+func (p *sitePlanner) port(format string, args ...any) {
 	p.Ports = append(p.Ports, fmt.Sprintf(format, args...))
 }
 
-// ownPolicy tells of the policy of this machine.
-func (p *SitePlan) ownPolicy() {
-	allowed, err := policy.Read(policy.Path)
-	name, _ := os.Hostname()
-	f := host.Facts{Hostname: name, Policy: allowed, PolicyErr: err}
-	if d := f.Denial(false, true); d != nil {
-		p.Policy = d.Error()
-	} else {
-		p.Policy = allowed.Bounds()
+// runs records that the scripts run at the site.
+func (p *sitePlanner) runs(scripts ...scriptName) {
+	for _, name := range scripts {
+		p.scripts[name] = append(p.scripts[name], p.Site)
 	}
 }
 
-func scratchOf(site *sites.Site, otherwise string) string { return cmp.Or(site.Scratch, otherwise) }
+// hub describes the site's hub from its boot record. The hub opens up to the given number of inner ports.
+func (p *sitePlanner) hub(ports int) {
+	rec := p.cfg.bootRecord(p.request, wire.RoleHub)
+	p.Hub = &HubPlan{
+		Nice:      rec.Nice,
+		CPU:       float64(rec.HubCPU) / 10,
+		Bandwidth: int64(rec.HubBandwidth),
+		Ports:     ports,
+		Public:    p.site.Public,
+	}
+}
 
-func keptText(site *sites.Site) string {
-	if site.Keep && !site.Batch() {
+// leases describes how long the site continues without the launcher.
+func (p *sitePlanner) leases() {
+	workers := p.cfg.leaseAt(p.site)
+	p.step("without this machine workers go on for %s, what they leave waits for %s, and all else ends after %s",
+		format.FormatDuration(workers), format.FormatDuration(runjob.Stay(workers)), format.FormatDuration(p.cfg.agentLeaseAt(p.site)))
+}
+
+func (p *sitePlanner) logins() string { return strings.Join(p.URLs, ", else ") }
+
+func (p *sitePlanner) scratch() string {
+	return cmp.Or(p.site.Scratch, "$TMPDIR, /tmp or another scratch directory")
+}
+
+func (p *sitePlanner) pilotsText() string {
+	return fmt.Sprintf("%d %s", p.Pilots, format.Plural(p.Pilots, "pilot"))
+}
+
+func (p *sitePlanner) binaryText() string {
+	if p.opts.BinarySize == 0 {
+		return "the pilot (built first)"
+	}
+	return "the pilot (" + bytesize.Format(p.opts.BinarySize) + ")"
+}
+
+// keptText names the files that are not removed at the end, as a clause that starts with a comma.
+func (p *sitePlanner) keptText() string {
+	switch site := p.site; {
+	case site.Keep && p.traits.Scheduler == "":
 		return ", but for the pilot, files and packages, which are kept for the next run"
-	}
-	if site.Cache > 0 && site.KeepsFiles() {
+	case site.Cache > 0 && site.KeepsFiles():
 		return ", but for files and packages, which are kept until zorilla gc"
-	}
-	if site.Keep {
+	case site.Keep:
 		return ", but for the pilot, which is kept for the next run"
 	}
 	return ""
-}
-
-func pilotText(size int64) string {
-	if size == 0 {
-		return "built first"
-	}
-	return bytesize.Format(size)
-}
-
-// hostsText names a few hosts and counts the others.
-func hostsText(hosts []string) string {
-	if len(hosts) <= 4 {
-		return strings.Join(hosts, ", ")
-	}
-	return fmt.Sprintf("%s, %s ... %s (%d hosts)", hosts[0], hosts[1], hosts[len(hosts)-1], len(hosts))
 }
 
 // PackagesPlan is what a site would get of the job's packages.
@@ -255,22 +299,4 @@ func (p *PackagesPlan) String() string {
 		return fmt.Sprintf("the packages of %s (%s) are installed once on each host", p.From, bytesize.Format(p.Bytes))
 	}
 	return fmt.Sprintf("the packages of %s are installed once on each host", p.From)
-}
-
-// PublicHubs adds what the site does with the public hubs of all sites.
-func (p *SitePlan) PublicHubs(site *sites.Site, all []*sites.Site) {
-	if port := site.PublicPort(); port != 0 {
-		p.port("TCP port %d of the hub, on all addresses of its host, for pilots of other sites that this machine admits", port)
-	}
-	list := site.PublicHubs(all)
-	for _, other := range all {
-		if other.Cloud.PublicHub && !site.Kind.MakesHosts {
-			list = append(list, "the first instance of site "+other.Name)
-		}
-	}
-	if site.Kind.NoShell {
-		p.Step("pilots join at %s", strings.Join(list, " or "))
-	} else if len(list) > 0 && p.Hub != nil && p.Hub.Ports > 0 {
-		p.Step("a pilot that does not reach the hub there joins at %s", strings.Join(list, " or "))
-	}
 }

@@ -11,16 +11,12 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/network"
 )
 
-// NotedNetwork tells whether a job can have a network of its own at a site. A plan logs in nowhere, so of
-// another machine it knows what [NoteNetwork] has kept.
-func NotedNetwork(site *sites.Site) string {
+// describeNetwork describes whether a job can have a network of its own at a site. A plan does not
+// log in, so for a remote site it relies on the result that [NoteNetwork] has cached.
+func describeNetwork(site *sites.Site) string {
 	const tried = "compute nodes may differ, and each host is tried"
-	if site.Local() {
-		text := "the job's own network on this machine: " + network.Allowed()
-		if site.Batch() {
-			text += "; " + tried
-		}
-		return text
+	if !IsRemote(site) {
+		return "the job's own network on this machine: " + network.Allowed()
 	}
 	file := networkFile(site)
 	way, _ := os.ReadFile(file)
@@ -40,10 +36,14 @@ func describeWay(way string) string {
 	return ""
 }
 
-// NoteNetwork keeps, in the user's cache, the way that a check has found on a site's login node.
+// NoteNetwork caches how a site's login node can give a job its own network, for later plans.
 func NoteNetwork(site *sites.Site, way string) {
-	if file := networkFile(site); !site.Local() && file != "" && describeWay(way) != "" && os.MkdirAll(filepath.Dir(file), 0o700) == nil {
-		os.WriteFile(file, []byte(way), 0o600) //nolint:errcheck // then plans do not know
+	file := networkFile(site)
+	if !IsRemote(site) || file == "" || describeWay(way) == "" {
+		return
+	}
+	if os.MkdirAll(filepath.Dir(file), 0o700) == nil {
+		os.WriteFile(file, []byte(way), 0o600) //nolint:errcheck // without the file, plans say that it is unknown
 	}
 }
 

@@ -43,8 +43,8 @@ type Provisioner struct {
 
 	mu       sync.Mutex
 	stopping bool
-	configs  []*sites.Site // all added sites in order, including those that are being detected
-	sites    []*Site       // the sites whose kind is known
+	requests []sites.PilotRequest // for all added sites in order, including those that are being detected
+	sites    []*Site              // the sites whose kind is known
 }
 
 // New returns a provisioner without sites. Its connections to agents last until ctx ends, so
@@ -87,7 +87,10 @@ func (p *Provisioner) register(list []*sites.Site) ([]*Site, error) {
 	if p.stopping {
 		return nil, ErrStopped
 	}
-	all := slices.Clone(p.configs)
+	var all []*sites.Site
+	for _, r := range p.requests {
+		all = append(all, r.Site)
+	}
 	var logins []*gat.Site
 	for _, site := range list {
 		if slices.Contains(sites.Names(all), site.Name) {
@@ -95,7 +98,7 @@ func (p *Provisioner) register(list []*sites.Site) ([]*Site, error) {
 		}
 		cfg := p.deps.Login
 		cfg.Name, cfg.URLs = site.Name, site.URLs
-		cfg.PollEvery, cfg.Grace = site.Polling(p.cfg.Poll)
+		cfg.PollEvery, cfg.Grace = TraitsOf(site).polling(p.cfg.Poll)
 		login, err := gat.NewSite(cfg)
 		if err != nil {
 			return nil, err
@@ -103,6 +106,7 @@ func (p *Provisioner) register(list []*sites.Site) ([]*Site, error) {
 		all = append(all, site)
 		logins = append(logins, login)
 	}
+	requests := Requests(all, p.cfg.Needs)[len(p.requests):]
 	var added []*Site
 	for i, site := range list {
 		var survey *host.Survey
@@ -110,14 +114,14 @@ func (p *Provisioner) register(list []*sites.Site) ([]*Site, error) {
 			survey = p.survey
 			survey.Expect(site)
 		}
-		s := newSite(p, site, len(p.configs)+i, logins[i], survey)
+		s := newSite(p, requests[i], len(p.requests)+i, logins[i], survey)
 		p.deploys.Add(1)
 		if s.earlier != nil {
 			p.rediscoveries.Add(1)
 		}
 		added = append(added, s)
 	}
-	p.configs = all
+	p.requests = slices.Concat(p.requests, requests)
 	return added, nil
 }
 
@@ -129,15 +133,15 @@ func (p *Provisioner) announce(s *Site) (start func()) {
 	}
 	added := p.deps.Observer.Expect()
 	return func() {
-		s.look(p.work, func(site *sites.Site) *sites.Site {
-			if site.Batch() {
-				p.deps.Events.Emit(record.Noted{Site: site.Name, Text: fmt.Sprintf("it has %s, so pilots go through its queue; --site ssh://... means the host itself", site.Kind.Queue)})
+		s.look(p.work, func(site *sites.Site) sites.PilotRequest {
+			if scheduler := TraitsOf(site).Scheduler; scheduler != "" {
+				p.deps.Events.Emit(record.Noted{Site: site.Name, Text: fmt.Sprintf("it has %s, so pilots go through its queue; --site ssh://... means the host itself", scheduler)})
 			}
-			site, text := site.Sized(p.cfg.Needs)
-			if text != "" {
-				p.deps.Events.Emit(record.Noted{Site: site.Name, Text: text})
+			request := Requests([]*sites.Site{site}, p.cfg.Needs)[0]
+			if request.Note != "" {
+				p.deps.Events.Emit(record.Noted{Site: site.Name, Text: request.Note})
 			}
-			return site
+			return request
 		})
 		p.publish(s)
 		added()
@@ -171,11 +175,12 @@ func (p *Provisioner) Site(name string) *Site {
 	return nil
 }
 
-// Configs returns the configurations of all added sites, in order. The caller must not change them.
-func (p *Provisioner) Configs() []*sites.Site {
+// Requests returns the pilots that were requested for each added site, in order, before the kind of
+// any site was detected. The caller must not change the result.
+func (p *Provisioner) Requests() []sites.PilotRequest {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.configs
+	return p.requests
 }
 
 // Redial logs in again to all sites and hosts whose login was lost.

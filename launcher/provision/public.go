@@ -13,32 +13,73 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// CheckPublicHub returns an error if a site needs the public hub of another, and none has one.
+// CheckPublicHub returns an error if a site needs the public hub of another site and none of
+// the given sites has one.
 func CheckPublicHub(all []*sites.Site, site *sites.Site) error {
-	if site.Kind.NoShell && !site.HasPublicHub(all) {
-		return errors.New(`it has no head node, so its pilots need a public hub: use it together with a site that they can reach, and write public = "HOST:PORT" there, or public_hub = true at a cloud`)
+	return checkPublicHub(Requests(all, sites.Needs{}), site)
+}
+
+func checkPublicHub(all []sites.PilotRequest, site *sites.Site) error {
+	if TraitsOf(site).NeedsPublicHub && !hasPublicHub(all, site) {
+		return errNoPublicHub
 	}
 	return nil
 }
 
-// programHubs returns the public hubs that can give the pilot's program for a
-// platform: each has that of its own host.
-func (r *Site) programHubs(platform string) []string {
-	named := slices.DeleteFunc(r.site.PublicHubs(r.p.Configs()), func(address string) bool {
-		return slices.ContainsFunc(r.p.Sites(), func(other *Site) bool {
-			other.mu.Lock()
-			defer other.mu.Unlock()
-			return other.site.Public == address && other.status.Platform != "" && other.status.Platform != platform
-		})
-	})
-	return append(named, r.deps.Cloud.PublicHubs(r.site, platform)...)
+var errNoPublicHub = errors.New(`it has no head node, so its pilots need a public hub: use it together with a site that they can reach, and write public = "HOST:PORT" there, or public_hub = true at a cloud`)
+
+// hasPublicHub reports whether a site other than the given one has a public hub.
+func hasPublicHub(all []sites.PilotRequest, site *sites.Site) bool {
+	return slices.ContainsFunc(all, func(r sites.PilotRequest) bool { return r.Site.Name != site.Name && r.PublicPort != 0 })
 }
 
-// withPublicHubs returns the addresses of a pilot's boot record: those of its site's hub, and of
-// the public hubs of others.
+// fixedPublicHubs returns the addresses, HOST:PORT, that the sites file gives for the public hubs
+// of the other sites. A hub on a rented host has no address before it runs.
+func fixedPublicHubs(all []sites.PilotRequest, site *sites.Site) []string {
+	var list []string
+	for _, r := range all {
+		if other := r.Site; other.Name != site.Name && other.Public != "" {
+			list = append(list, other.Public)
+		}
+	}
+	return list
+}
+
+// mayUseRentedHub reports whether the site's pilots may need the public hub of a cloud. Rented
+// hosts always reach their own hub.
+func (r *Site) mayUseRentedHub() bool { return !r.traits.Paid && !r.site.NoHub }
+
+// publicHubs returns the addresses of the other sites' public hubs. If platform is not empty, it
+// returns only hubs that can serve the pilot binary for it: each hub has only its own.
+func (r *Site) publicHubs(platform string) []string {
+	list := fixedPublicHubs(r.p.Requests(), r.site)
+	for _, other := range r.p.Sites() {
+		other.mu.Lock()
+		has := other.status.Platform
+		other.mu.Unlock()
+		if platform != "" && has != "" && has != platform {
+			list = slices.DeleteFunc(list, func(address string) bool { return address == other.site.Public })
+		}
+	}
+	if r.mayUseRentedHub() {
+		list = append(list, r.deps.Cloud.PublicHubs(platform)...)
+	}
+	return list
+}
+
+// awaitRentedHub waits while a cloud is about to start a public hub. A pilot learns the address
+// only when it is started.
+func (r *Site) awaitRentedHub(ctx context.Context) {
+	if r.mayUseRentedHub() {
+		onlyHub := r.traits.NeedsPublicHub && len(fixedPublicHubs(r.p.Requests(), r.site)) == 0
+		r.deps.Cloud.AwaitPublicHub(ctx, onlyHub)
+	}
+}
+
+// withPublicHubs returns the hubs for a pilot's boot record: its site's own, then the public ones.
 func (r *Site) withPublicHubs(own []string) []string {
-	list := append([]string(nil), own...)
-	for _, address := range append(r.site.PublicHubs(r.p.Configs()), r.deps.Cloud.PublicHubs(r.site, "")...) {
+	list := slices.Clone(own)
+	for _, address := range r.publicHubs("") {
 		list = append(list, "public:"+address)
 	}
 	return list
@@ -47,7 +88,7 @@ func (r *Site) withPublicHubs(own []string) []string {
 // admitAnywhere has this node admit the site's pilots that come by the public hub of
 // another site.
 func (r *Site) admitAnywhere(t wire.Token) error {
-	if !r.site.HasPublicHub(r.p.Configs()) {
+	if !hasPublicHub(r.p.Requests(), r.site) {
 		return nil
 	}
 	return r.admit(t)
@@ -56,7 +97,7 @@ func (r *Site) admitAnywhere(t wire.Token) error {
 // openToAll has the site's hub listen for pilots of all sites, and finds out whether it
 // can be called from here.
 func (h *siteHost) openToAll(ctx context.Context) {
-	r, port := h.r, h.r.site.PublicPort()
+	r, port := h.r, h.r.request.PublicPort
 	_, err := h.listenOn(ctx, wire.Listen{Public: port})
 	if err != nil {
 		err = fmt.Errorf("the hub on %s cannot listen on port %d for other sites: %w; write another port under public", h.Hostname, port, err)
@@ -66,6 +107,6 @@ func (h *siteHost) openToAll(ctx context.Context) {
 		err = fmt.Errorf("%s refuses connections, though the hub on %s listens on port %d: a firewall rejects them, or the name leads to another host", r.site.Public, h.Hostname, port)
 	}
 	if err != nil && ctx.Err() == nil && !r.ending() {
-		r.warn(format.OneLine(r.site.Located(err)))
+		r.warn(format.OneLine(r.request.Located(err)))
 	}
 }

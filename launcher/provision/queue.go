@@ -1,6 +1,7 @@
 package provision
 
 import (
+	"cmp"
 	"context"
 	"strings"
 	"sync"
@@ -10,9 +11,49 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 )
+
+// queueKind is a queueing system with a head node that the launcher logs in to.
+type queueKind struct{}
+
+func (queueKind) traits(site *sites.Site) Traits {
+	return Traits{
+		Remote:       true,
+		Shell:        true,
+		Scheduler:    site.Kind.Queue,
+		MayQueue:     true,
+		Hub:          !site.NoHub,
+		HubFromStart: !site.NoHub && site.After == 0,
+		Managed:      true,
+		Deferred:     site.After > 0,
+	}
+}
+
+// configure lets the hub serve the pilot binary and outlive the wall time of pilots.
+func (queueKind) configure(rec *boot.Record, cfg *Config, _ *sites.Site) {
+	if rec.Role == wire.RoleHub {
+		rec.Program, rec.StopBefore, rec.Walltime = cfg.BinaryName, 0, 0
+	}
+}
+
+func (queueKind) newDriver(s *Site) driver { return newQueueSite(s) }
+
+// sharedNone is the value of the key shared for compute nodes that share no directory with the head node.
+const sharedNone = "none"
+
+// sharedDir returns the shared directory that the sites file names, or "".
+func sharedDir(site *sites.Site) string {
+	if site.Shared == sharedNone {
+		return ""
+	}
+	return site.Shared
+}
+
+// holdTimeout returns how long the scheduler may hold or refuse pilots before the site is given up.
+func holdTimeout(site *sites.Site) time.Duration { return cmp.Or(site.Patience, sites.DefaultPatience) }
 
 // describeTimeout is how long a queueing system may take to describe itself; one that does not is
 // used all the same.
@@ -33,6 +74,7 @@ type queueSite struct {
 	addresses []string   // on which the hub listens for pilots, HOST:PORT
 
 	resources   gat.Resources // of each pilot
+	gpusChosen  bool          // the scheduler grants GPUs of the requested model, so pilots need not check
 	maxWalltime time.Duration // of its queue; 0: none, or not known
 
 	// These are for callers that must not wait for the loop.
@@ -53,11 +95,11 @@ func newQueueSite(r *Site) *queueSite {
 func (b *queueSite) deploy(ctx context.Context) error {
 	r := b.r
 	r.deps.Binaries.Prefetch(host.UsualPlatform)
-	if err := CheckPublicHub(r.p.Configs(), r.site); err != nil {
+	if err := checkPublicHub(r.p.Requests(), r.site); err != nil {
 		return gat.AtSite(r.site.Name, err)
 	}
 	if r.site.NoHub {
-		r.warn(NoHubWarning + `; to change that, remove hub = "none" from the site`)
+		r.warn(noHubWarning + noHubHint)
 	}
 	r.state(record.SiteConnecting)
 	if err := r.gat.Login(ctx); err != nil {
@@ -65,8 +107,8 @@ func (b *queueSite) deploy(ctx context.Context) error {
 	}
 	info := sync.OnceValue(func() gat.QueueInfo { return b.describe(ctx) })
 	r.wg.Go(func() { info() }) // while the head node is prepared
-	if r.site.Kind.NoShell {
-		r.warn(NoHubWarning)
+	if !r.traits.Shell {
+		r.warn(noHubWarning)
 		r.state(record.SiteStarting)
 	} else if err := b.deployHead(ctx, info); err != nil {
 		return err
@@ -92,7 +134,7 @@ func (b *queueSite) deploy(ctx context.Context) error {
 // hubText names the hubs that pilots try first, for messages.
 func (b *queueSite) hubText() string {
 	if b.head == nil {
-		return strings.Join(b.r.programHubs(b.platform), ", ")
+		return strings.Join(b.r.publicHubs(b.platform), ", ")
 	}
 	return strings.Join(b.addresses, ", ")
 }
@@ -111,7 +153,7 @@ func (b *queueSite) describe(ctx context.Context) gat.QueueInfo {
 
 // fitNodes makes pilots smaller if we chose their size and it exceeds a node.
 func (b *queueSite) fitNodes(info gat.QueueInfo) {
-	site, most, largest := b.r.site, b.chosenQueue(info).NodeCores, 0
+	request, most, largest := &b.r.request, b.chosenQueue(info).NodeCores, 0
 	for _, q := range info.Queues {
 		largest = max(largest, q.NodeCores)
 	}
@@ -119,23 +161,16 @@ func (b *queueSite) fitNodes(info gat.QueueInfo) {
 	if most == 0 {
 		most = largest // the scheduler chooses
 	}
-	if site.AllCores {
+	if request.AllCores {
 		b.resources.Cores = max(b.resources.Cores, most)
 	}
-	pilots, cores, ok := site.OnNodes(most, max(1, b.r.deps.Demand.Workload().Cores))
+	pilots, cores, ok := fitToNodes(request, most, max(1, b.r.deps.Demand.Workload().Cores))
 	if !ok {
 		return
 	}
 	b.resources.Cores = cores
 	b.call(func(l *queueLoop) { l.queue.Resize(pilots, cores) })
 	b.r.change(func(c *record.SiteChanged) { c.Wanted = pilots })
-}
-
-// configure lets the hub serve the pilot's program, and live longer than a pilot's wall time.
-func (b *queueSite) configure(boot *boot.Record) {
-	if boot.Role == wire.RoleHub {
-		boot.Program, boot.StopBefore, boot.Walltime = b.r.cfg.BinaryName, 0, 0
-	}
 }
 
 // hostOf returns a compute node. The launcher has no login there.
@@ -149,7 +184,7 @@ func (b *queueSite) room(fit func(cores int) int) (workers int, known bool) {
 	if cores == 0 {
 		return 0, false
 	}
-	return b.r.site.PilotCount() * fit(cores), true
+	return b.r.request.Count() * fit(cores), true
 }
 
 func (b *queueSite) pilotUp(p wire.Peer) {

@@ -2,6 +2,7 @@ package provision
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -69,13 +70,28 @@ func (b *queueSite) current(s *growScript) bool {
 	return s != nil && s.spec.Resources.Walltime == b.job(1).Resources.Walltime
 }
 
-// PilotsAlone returns how many pilots a site's hub may submit while it manages a sweep.
-func PilotsAlone(r *Site) int {
-	b, ok := r.kind.(*queueSite)
-	if !ok {
-		return 0
+// HubPilots returns how many pilots the site's hub may submit while it manages a sweep without
+// the launcher. It returns false if the hub cannot submit pilots.
+func (r *Site) HubPilots() (n int, ok bool) {
+	d, ok := r.driver.(hubSubmitter)
+	if !ok || !r.traits.Hub {
+		return 0, false
 	}
-	return r.site.PilotsAlone(r.lease(), time.Duration(b.asked.Load()))
+	return d.hubPilots(), true
+}
+
+// A hubSubmitter is a driver whose hub can submit pilots.
+type hubSubmitter interface{ hubPilots() int }
+
+// hubPilots allows, for each pilot, its successors during the lease and three losses. A wall time
+// that the sites file does not fix may change, so it counts as one hour at most.
+func (b *queueSite) hubPilots() int {
+	r := b.r
+	if r.site.MaxCoreHours > 0 || r.site.Shape == gat.Multi {
+		return 0 // a hub counts neither core hours nor the pilots of a job
+	}
+	walltime := cmp.Or(r.site.Walltime, min(time.Duration(b.asked.Load()), time.Hour), time.Hour)
+	return min(wire.MaxGrowJobs, r.request.Count()*(3+int(r.lease()/walltime)))
 }
 
 // updateOrder sends the hub a new order if it needs one. If it is too early for that, it
@@ -250,7 +266,7 @@ func (b *queueSite) growTexts(ctx context.Context, hub wire.NodeID) (*gat.Submit
 		if _, err := r.gat.Grow(ctx, probe, file); err != nil {
 			return nil, err
 		}
-		token := newToken(wire.RolePilot, joinsPerPilot*(most+PilotsAlone(r)))
+		token := newToken(wire.RolePilot, joinsPerPilot*(most+b.hubPilots()))
 		if err := b.equip(ctx, &s.spec, token); err != nil {
 			return nil, err
 		}

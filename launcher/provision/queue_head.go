@@ -19,8 +19,9 @@ import (
 
 // Files of pilots in the directory that head node and compute nodes share.
 const (
-	BootName = "boot-%d" // of one submission
-	hubsName = "hubs"    // the hub's addresses, which the hub keeps
+	bootName   = "boot-%d"       // of one submission
+	stderrName = "stderr-pilots" // the standard error of all pilots
+	hubsName   = "hubs"          // the hub's addresses, which the hub keeps
 )
 
 // Where compute nodes get the pilot from, as SiteChanged.Files tells it, when it is no
@@ -30,8 +31,8 @@ const (
 	handed  = "handed over by the scheduler"
 )
 
-// MaxListen is on how many addresses a hub listens for the pilots in a queue.
-const MaxListen = 3
+// maxListen is on how many addresses a hub listens for the pilots in a queue.
+const maxListen = 3
 
 // deployHead prepares the head node and starts a hub there that compute nodes can reach.
 func (b *queueSite) deployHead(ctx context.Context, info func() gat.QueueInfo) (err error) {
@@ -73,7 +74,7 @@ func (b *queueSite) prepare(ctx context.Context) error {
 	}
 	store := head.Host
 	switch shared := r.site.Shared; {
-	case shared == "none":
+	case shared == sharedNone:
 	case shared != "":
 		store = &host.Host{Name: head.Name, Gat: head.Gat, Beside: head.SessionDir(r.cfg.Session)}
 		if err := r.installer.LookAt(ctx, store, shared); err != nil {
@@ -123,7 +124,7 @@ func (b *queueSite) listen(ctx context.Context, nodes []string) (list []string, 
 			list = append(list, address)
 		}
 	}
-	for _, node := range nodes[:min(len(nodes), MaxListen)] {
+	for _, node := range nodes[:min(len(nodes), maxListen)] {
 		add(wire.Listen{Toward: node})
 	}
 	if len(list) > 0 {
@@ -134,7 +135,7 @@ func (b *queueSite) listen(ctx context.Context, nodes []string) (list []string, 
 		return nil, gat.SiteErrorf(b.r.site.Name, "look for an address that compute nodes reach: %w", errors.Join(append(errs, err)...))
 	}
 	for _, address := range strings.Fields(string(out)) {
-		if len(list) < MaxListen && private(address) {
+		if len(list) < maxListen && private(address) {
 			add(wire.Listen{Host: address})
 		}
 	}
@@ -179,5 +180,5 @@ func (b *queueSite) lastOutput(ctx context.Context) host.AgentOutput {
 // stderrFile is the file that takes what pilots write to their standard error, in the
 // directory that they share with the head node.
 func (b *queueSite) stderrFile() string {
-	return path.Join(b.shared.SessionDir(b.r.cfg.Session), b.r.fileName("stderr-pilots"))
+	return path.Join(b.shared.SessionDir(b.r.cfg.Session), b.r.fileName(stderrName))
 }

@@ -18,7 +18,7 @@ import (
 )
 
 //go:embed inside.sh
-var InsideScript string
+var insideScript string
 
 // insideSocket is the name of the socket of a pilot that is called through the
 // scheduler; the pilot adds its process id.
@@ -76,7 +76,7 @@ func (b *queueSite) bringInside(ctx context.Context, id gat.JobID, node int) err
 	}
 	ctx, cancel := context.WithTimeout(ctx, bringTimeout)
 	defer cancel()
-	return b.runInside(ctx, id, node, gat.Command{Argv: []string{"/bin/sh", "-c", InsideScript, "zorilla", string(b.r.cfg.Session), string(id), "bring"}, Input: b.head.Binary})
+	return b.runInside(ctx, id, node, gat.Command{Argv: []string{"/bin/sh", "-c", insideScript, "zorilla", string(b.r.cfg.Session), string(id), "bring"}, Input: b.head.Binary})
 }
 
 // runInside runs a command to its end on one of a job's nodes.
@@ -96,14 +96,17 @@ func (b *queueSite) runInside(ctx context.Context, id gat.JobID, node int, c gat
 	return err
 }
 
-// NoHubWarning is the warning for a queue without a hub.
-const NoHubWarning = "what is not home when a pilot must leave is lost, for no hub is there to keep it"
+// The warning for a queue without a hub, and the hint for a site that has switched its hub off.
+const (
+	noHubWarning = "what is not home when a pilot must leave is lost, for no hub is there to keep it"
+	noHubHint    = `; to change that, remove hub = "none" from the site`
+)
 
 // callInside switches to calling pilots through the scheduler. Jobs that run already cannot
 // be called: they are cancelled and do not count as failures.
 func (l *queueLoop) callInside(running []gat.JobID) {
 	if !l.inside {
-		l.r.warn("the compute nodes do not reach the head node: pilots are submitted again and called through the scheduler; " + NoHubWarning)
+		l.r.warn("the compute nodes do not reach the head node: pilots are submitted again and called through the scheduler; " + noHubWarning)
 	}
 	l.inside = true
 	l.queue.Drop(running)
@@ -159,7 +162,7 @@ func (b *queueSite) attachInside(ctx context.Context, id gat.JobID, node int, cl
 	// The command outlives this call: it ends with the connection.
 	cctx, cancel := context.WithCancel(ctx)
 	stop := context.AfterFunc(tctx, cancel)
-	p, err := r.gat.Inside(cctx, id, node, gat.Command{Argv: []string{"/bin/sh", "-c", InsideScript, "zorilla", string(r.cfg.Session), string(id), insideSocket}})
+	p, err := r.gat.Inside(cctx, id, node, gat.Command{Argv: []string{"/bin/sh", "-c", insideScript, "zorilla", string(r.cfg.Session), string(id), insideSocket}})
 	if err != nil {
 		cancel()
 		return transport.Peer{}, err

@@ -13,7 +13,6 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/queue"
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -63,13 +62,13 @@ const (
 func newQueueLoop(b *queueSite) *queueLoop {
 	site := b.r.site
 	limits := queue.Limits{
-		Pilots:   site.PilotCount(),
-		Lost:     maxRestarts * site.PilotCount(),
-		Patience: cmp.Or(site.Patience, sites.DefaultPatience),
+		Pilots:   b.r.request.Count(),
+		Lost:     maxRestarts * b.r.request.Count(),
+		Patience: holdTimeout(site),
 		Join:     joinPatience,
 		Setup:    setupPatience(b.r.site),
 		Settle:   b.r.cfg.Idle,
-		Cores:    site.Resources().Cores,
+		Cores:    pilotResources(&b.r.request).Cores,
 		CoreTime: time.Duration(site.MaxCoreHours * float64(time.Hour)),
 	}
 	if site.NoHub {

@@ -8,8 +8,33 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
+
+// noShellKind is a queueing system that only takes jobs, such as GRAM. It has no head node and
+// therefore no hub.
+type noShellKind struct{ queueKind }
+
+func (noShellKind) traits(site *sites.Site) Traits {
+	return Traits{
+		Remote:         true,
+		Scheduler:      site.Kind.Queue,
+		MayQueue:       true,
+		Managed:        true,
+		Deferred:       site.After > 0,
+		NeedsPublicHub: true,
+		pollEvery:      time.Minute,
+	}
+}
+
+func (noShellKind) describe(p *sitePlanner) error {
+	p.step("connect to the scheduler by %s; there is no head node", p.logins())
+	p.step("%s", DescribeUpload(p.site, p.binaryText()))
+	p.step("%s", noHubWarning)
+	p.port("%s", directPort)
+	return describeSubmission(p)
+}
 
 // Bounds at a site without a shell.
 const (

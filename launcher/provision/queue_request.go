@@ -9,7 +9,6 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
 
 // namesTimeout is how long a queueing system may take to say which names it knows. Without an answer
@@ -19,22 +18,23 @@ const namesTimeout = 2 * time.Minute
 // addNames asks the queueing system which of a job script's names it knows, has the pilots ask for
 // these, and tells the user.
 func (b *queueSite) addNames(ctx context.Context) error {
-	site := b.r.site
-	if b.resources = site.Resources(); len(site.Names) == 0 {
+	request := &b.r.request
+	b.resources = pilotResources(request)
+	if len(request.Names) == 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, namesTimeout)
 	defer cancel()
 	defer b.expectAnswer()()
-	resources, known, err := b.r.gat.AddNames(ctx, b.resources, site.Names)
+	resources, known, err := b.r.gat.AddNames(ctx, b.resources, request.Names)
 	if err == nil {
 		b.resources = resources
 	} else if !errors.Is(err, gat.ErrCannot) {
 		return err
 	}
-	b.r.gpusChosen.Store(slices.ContainsFunc(known, func(n gat.Name) bool { return n.Kind == gat.GPUName }))
-	if text := sites.NamesText(site.Names, known); text != "" {
-		b.r.deps.Events.Emit(record.Noted{Site: site.Name, Text: text})
+	b.gpusChosen = slices.ContainsFunc(known, func(n gat.Name) bool { return n.Kind == gat.GPUName })
+	if text := namesText(request.Names, known); text != "" {
+		b.r.deps.Events.Emit(record.Noted{Site: b.r.site.Name, Text: text})
 	}
 	return nil
 }
@@ -52,16 +52,12 @@ func (b *queueSite) chosenQueue(info gat.QueueInfo) gat.QueueState {
 
 // job is a submission of n pilots, without the command.
 func (b *queueSite) job(n int) gat.JobSpec {
-	site := b.r.site
-	spec := site.PilotJob(b.r.cfg.Session, n)
-	nodes := spec.Resources.Nodes
-	spec.Resources = b.resources
-	spec.Resources.Nodes = nodes
+	spec := pilotJob(b.r.cfg.Session, b.resources, n)
 	load := b.r.deps.Demand.Workload()
 	wanted := load.Walltime
 	if load.SoftWalltime && b.maxWalltime > 0 {
 		wanted = min(wanted, b.maxWalltime) // a refusal would cost all jobs the site
 	}
-	spec.Resources.Walltime = site.PilotTime(wanted, b.maxWalltime, b.r.runsTasks())
+	spec.Resources.Walltime = pilotWalltime(&b.r.request, wanted, b.maxWalltime, b.r.runsTasks())
 	return spec
 }

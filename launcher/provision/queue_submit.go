@@ -26,7 +26,7 @@ const (
 
 // submit submits n pilots, unless it finds the jobs of a submission that is in doubt.
 func (b *queueSite) submit(ctx context.Context, n int, d doubt) {
-	b.r.deps.Cloud.AwaitPublicHub(ctx, b.r.site, b.r.p.Configs())
+	b.r.awaitRentedHub(ctx)
 	// A submission under way may finish when the run ends: its jobs must be known.
 	sctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), submitTimeout)
 	defer cancel()
@@ -49,7 +49,7 @@ func (b *queueSite) submit(ctx context.Context, n int, d doubt) {
 	}
 	b.call(func(l *queueLoop) {
 		l.submitting, l.doubt = false, d
-		l.submitted(ids, each, b.r.site.Located(err))
+		l.submitted(ids, each, b.r.request.Located(err))
 	})
 }
 
@@ -133,6 +133,9 @@ func (b *queueSite) equip(ctx context.Context, spec *gat.JobSpec, t wire.Token) 
 	spec.Resources.Inside = inside
 	boot := b.r.bootRecord(wire.RolePilot)
 	boot.Scratch = b.r.site.Scratch
+	if b.gpusChosen {
+		boot.GPUModel = ""
+	}
 	if inside {
 		boot.Socket = insideSocket
 	} else {
@@ -141,7 +144,6 @@ func (b *queueSite) equip(ctx context.Context, spec *gat.JobSpec, t wire.Token) 
 		}
 		boot.Hubs = b.r.withPublicHubs(boot.Hubs)
 	}
-	session := string(b.r.cfg.Session)
 	if b.shared == nil {
 		binary, err := b.r.deps.Binaries.Find(ctx, b.platform)
 		if err != nil {
@@ -149,7 +151,7 @@ func (b *queueSite) equip(ctx context.Context, spec *gat.JobSpec, t wire.Token) 
 		}
 		program := host.Program{Digest: binary.Digest, Wait: b.r.patience()}
 		if !inside {
-			program.Hubs, program.Name = slices.Concat(b.addresses, b.r.programHubs(b.platform)), b.r.cfg.BinaryName
+			program.Hubs, program.Name = slices.Concat(b.addresses, b.r.publicHubs(b.platform)), b.r.cfg.BinaryName
 			if len(program.Hubs) == 0 {
 				return &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Site: b.r.site.Name, Err: fmt.Errorf("no public hub has the pilot for %s", b.platform),
 					Hint: "write public at a site of that platform; a cloud with public_hub needs --max-cost, and a type of that platform"}
@@ -159,8 +161,7 @@ func (b *queueSite) equip(ctx context.Context, spec *gat.JobSpec, t wire.Token) 
 		if err != nil {
 			return err
 		}
-		spec.Files = []gat.JobFile{program.File(), {Name: "boot", Mode: 0o600, Data: data}}
-		spec.Argv = []string{"./" + host.StartName, "agent", session, "boot"}
+		startFromFiles(spec, b.r.cfg.Session, program, data)
 		return nil
 	}
 	if boot.Keep = true; boot.Socket == "" {
@@ -173,13 +174,24 @@ func (b *queueSite) equip(ctx context.Context, spec *gat.JobSpec, t wire.Token) 
 	if err != nil {
 		return err
 	}
-	file := path.Join(b.shared.SessionDir(b.r.cfg.Session), b.r.fileName(BootName, number))
+	file := path.Join(b.shared.SessionDir(b.r.cfg.Session), b.r.fileName(bootName, number))
 	if err := b.head.Gat.Put(ctx, file, 0o600, bytes.NewReader(data)); err != nil {
 		return gat.AtSite(b.r.site.Name, err)
 	}
-	spec.Argv = []string{b.shared.Binary, "agent", session, file}
-	spec.Stderr = b.stderrFile()
+	startFromShared(spec, b.r.cfg.Session, b.shared.Binary, file, b.stderrFile())
 	return nil
+}
+
+// startFromFiles makes a job carry its boot record and a small script that fetches the pilot binary.
+func startFromFiles(spec *gat.JobSpec, session wire.SessionID, program host.Program, bootRecord []byte) {
+	spec.Files = []gat.JobFile{program.File(), {Name: "boot", Mode: 0o600, Data: bootRecord}}
+	spec.Argv = []string{"./" + host.StartName, "agent", string(session), "boot"}
+}
+
+// startFromShared makes a job start the pilot from files in a shared directory.
+func startFromShared(spec *gat.JobSpec, session wire.SessionID, binary, bootFile, stderrFile string) {
+	spec.Argv = []string{binary, "agent", string(session), bootFile}
+	spec.Stderr = stderrFile
 }
 
 // doubtTime is how long a scheduler may still be at a submission whose answer was lost.
@@ -202,7 +214,7 @@ func (b *queueSite) findLost(ctx context.Context, d doubt) (ids []gat.JobID, err
 	if r.cfg.Poll > 0 {
 		settled = min(settled, r.cfg.Poll)
 	}
-	found, err := r.gat.Find(ctx, b.jobName(), d.since.Add(settled))
+	found, err := r.gat.Find(ctx, jobName(b.r.cfg.Session), d.since.Add(settled))
 	if err != nil && !errors.Is(err, gat.ErrCannot) {
 		return nil, fmt.Errorf("look for jobs of a submission whose answer was lost: %w", err)
 	}
@@ -225,15 +237,12 @@ func (b *queueSite) recordFound(ids []gat.JobID) error {
 	if len(ids) == 0 {
 		return nil
 	}
-	seq, err := b.r.Record(record.KindJob, "", record.What{Name: b.jobName(), Jobs: jobTexts(ids)})
+	seq, err := b.r.Record(record.KindJob, "", record.What{Name: jobName(b.r.cfg.Session), Jobs: jobTexts(ids)})
 	if err != nil {
 		return err
 	}
 	return b.r.deps.Run.Ledger.Confirm(seq, nil)
 }
-
-// jobName is the name that all jobs of the session have in the queue.
-func (b *queueSite) jobName() string { return b.r.site.PilotJob(b.r.cfg.Session, 1).Name }
 
 func jobTexts(ids []gat.JobID) (texts []string) {
 	for _, id := range ids {

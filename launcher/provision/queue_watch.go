@@ -107,7 +107,7 @@ func (b *queueSite) explain(err error, st gat.JobStatus, output string) error {
 	if output != "" {
 		err = fmt.Errorf("%w: %s", err, output)
 	}
-	return b.r.site.Located(err)
+	return b.r.request.Located(err)
 }
 
 // cancel ends jobs that are not wanted any more. It tries until it succeeds or ctx ends.

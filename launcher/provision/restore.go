@@ -237,7 +237,7 @@ func (b *queueSite) findJobs(ctx context.Context) bool {
 	}
 	each := 1
 	if b.r.site.Shape == gat.Multi {
-		each = b.r.site.PilotCount()
+		each = b.r.request.Count()
 	}
 	b.call(func(l *queueLoop) {
 		l.tokens, l.growth.jobs = b.r.earlier.PilotTokens, ids

@@ -30,15 +30,17 @@ const (
 // A Site is one site's part in a session: its login, the hosts used there, and
 // how many pilots are wanted, submitted and up.
 type Site struct {
-	p      *Provisioner
-	cfg    *Config
-	deps   *Deps
-	survey *host.Survey
-	site   *sites.Site
-	kind   kind
-	number int // of the site in the session, from 0
-	gat    *gat.Site
-	wg     sync.WaitGroup // what was started for the site beside Run
+	p       *Provisioner
+	cfg     *Config
+	deps    *Deps
+	survey  *host.Survey
+	site    *sites.Site
+	traits  Traits
+	request sites.PilotRequest
+	driver  driver
+	number  int // of the site in the session, from 0
+	gat     *gat.Site
+	wg      sync.WaitGroup // what was started for the site beside Run
 
 	earlier *record.SavedSite // nil: no earlier launcher has made anything here
 	awayAt  atomic.Int64      // see wasAway; seconds since 1970
@@ -46,9 +48,8 @@ type Site struct {
 	installer *host.Installer
 	logs      logFetcher
 
-	most       atomic.Int64 // workers that its pilots may have, see TellBound; 0: no bound is known
-	slowSetup  atomic.Bool  // see noteSlowSetup
-	gpusChosen atomic.Bool  // the scheduler gives pilots GPUs of the wanted model
+	most      atomic.Int64 // workers that its pilots may have, see TellBound; 0: no bound is known
+	slowSetup atomic.Bool  // see noteSlowSetup
 
 	// mu guards what follows. Its holder waits for nothing: see the package comment.
 	mu        sync.Mutex
@@ -73,12 +74,15 @@ type Site struct {
 }
 
 // newSite returns a site that has not started. Survey is nil if its hosts are not asked for paths.
-func newSite(p *Provisioner, site *sites.Site, number int, login *gat.Site, survey *host.Survey) *Site {
+func newSite(p *Provisioner, request sites.PilotRequest, number int, login *gat.Site, survey *host.Survey) *Site {
+	site := request.Site
 	r := &Site{
 		p:         p,
 		cfg:       &p.cfg,
 		deps:      &p.deps,
 		site:      site,
+		traits:    TraitsOf(site),
+		request:   request,
 		earlier:   p.deps.Earlier[site.Name],
 		number:    number,
 		gat:       login,
@@ -86,17 +90,17 @@ func newSite(p *Provisioner, site *sites.Site, number int, login *gat.Site, surv
 		deploying: 1,
 		again:     make(chan struct{}),
 		starts:    make(map[uint32]*pilotStart),
-		status:    record.SiteChanged{Site: site.Name, Wanted: site.PilotCount()},
+		status:    record.SiteChanged{Site: site.Name, Wanted: request.Count()},
 	}
 	r.installer = host.NewInstaller(host.InstallConfig{ID: r.cfg.Session, Ledger: r.deps.Run.Ledger, Pilots: r.deps.Binaries, Survey: survey, Log: r.deps.Log}, installSite{r})
 	r.logs.r = r
-	r.kind = kindOf(r)
+	r.driver = kindOf(r.site).newDriver(r)
 	return r
 }
 
 // look finds out whether the site's host has a queueing system. It must return before any
 // other method is called. Sized gets the site as it was found, and decides what to ask of it.
-func (r *Site) look(ctx context.Context, sized func(*sites.Site) *sites.Site) {
+func (r *Site) look(ctx context.Context, sized func(*sites.Site) sites.PilotRequest) {
 	r.state(record.SiteConnecting)
 	_, err := r.Record(record.KindLogin, "", record.What{URLs: urlTexts(r.site.URLs)})
 	if err == nil {
@@ -111,11 +115,11 @@ func (r *Site) look(ctx context.Context, sized func(*sites.Site) *sites.Site) {
 		r.looked = err
 		return
 	}
-	site = sized(site)
+	request := sized(site)
 	r.mu.Lock() // other sites read r.site
-	r.site = site
-	r.status.Wanted = r.site.PilotCount()
-	r.kind = kindOf(r)
+	r.site, r.traits, r.request = site, TraitsOf(site), request
+	r.status.Wanted = r.request.Count()
+	r.driver = kindOf(r.site).newDriver(r)
 	r.mu.Unlock()
 }
 
@@ -126,19 +130,25 @@ func (r *Site) Spec() *sites.Site { return r.site }
 func (r *Site) Name() string { return r.site.Name }
 
 // Paid reports whether the site's pilots cost money.
-func (r *Site) Paid() bool { return r.site.Kind.MakesHosts }
+func (r *Site) Paid() bool { return r.traits.Paid }
+
+// Traits returns the properties of the site as it was detected.
+func (r *Site) Traits() Traits { return r.traits }
+
+// Request returns the pilots that are requested at the site.
+func (r *Site) Request() sites.PilotRequest { return r.request }
 
 // Most is how many workers the site's pilots may have; 0 when no bound is known.
-func (r *Site) Most() int { return int(r.most.Load()) }
+func (r *Site) MaxWorkers() int { return int(r.most.Load()) }
 
 // lease is how long workers at the site go on without a sign of life from us.
-func (r *Site) lease() time.Duration { return cmp.Or(r.site.Lease, r.cfg.Lease) }
+func (r *Site) lease() time.Duration { return r.cfg.leaseAt(r.site) }
 
 // patience is how long everything else lives there without one.
-func (r *Site) patience() time.Duration { return min(r.lease(), r.cfg.AgentLease) }
+func (r *Site) patience() time.Duration { return r.cfg.agentLeaseAt(r.site) }
 
 // Nudge makes the site check soon whether more pilots are wanted.
-func (r *Site) Nudge() { r.kind.nudge() }
+func (r *Site) Nudge() { r.driver.nudge() }
 
 // run brings the site up and tells how that went.
 func (r *Site) run(ctx context.Context) {
@@ -163,7 +173,7 @@ func (r *Site) deploy(ctx context.Context) error {
 	if r.deps.Earlier != nil && r.Paid() {
 		return gat.SiteErrorf(r.site.Name, "its cap was for the launcher that died, so nothing more is rented")
 	}
-	if r.site.After > 0 && r.earlier == nil && !r.site.Kind.MakesHosts { // a cloud asks its questions first, and waits by itself
+	if r.traits.Deferred && r.earlier == nil {
 		if !backoff.Sleep(ctx, r.site.After) {
 			return ctx.Err()
 		}
@@ -183,7 +193,7 @@ func (r *Site) deploy(ctx context.Context) error {
 	if _, err := r.Record(record.KindLogin, "", record.What{URLs: urlTexts(r.site.URLs), Hosts: r.site.Hosts, Path: r.site.Scratch}); err != nil {
 		return err
 	}
-	return r.kind.deploy(ctx)
+	return r.driver.deploy(ctx)
 }
 
 // change changes the site's status and emits it.
@@ -224,7 +234,7 @@ func (r *Site) state(state record.SiteState) {
 
 // Record writes down what is about to be made.
 func (r *Site) Record(kind record.Kind, host string, what record.What) (int, error) {
-	return r.deps.Run.Ledger.Make(record.Made{Site: r.site.Name, Host: host, Kind: kind, Local: r.site.Local(), What: what})
+	return r.deps.Run.Ledger.Make(record.Made{Site: r.site.Name, Host: host, Kind: kind, Local: !r.traits.Remote, What: what})
 }
 
 // PilotUp counts a pilot that joined.
@@ -244,7 +254,7 @@ func (r *Site) PilotUp(p wire.Peer) {
 	if text := freeText(p.Offer, r.deps.Demand.Workload().Cores, r.runsTasks()); text != "" {
 		r.deps.Events.Emit(record.Noted{Site: r.site.Name, Text: text})
 	}
-	r.kind.pilotUp(p)
+	r.driver.pilotUp(p)
 }
 
 // countUp adds a pilot to the status of a site.
@@ -259,7 +269,7 @@ func countUp(c *record.SiteChanged, p wire.Peer) {
 func (r *Site) PilotDown(p wire.Peer, reason wire.Reason) {
 	if p.Offer.Slots == 0 {
 		if err := host.Denied(r.site.Name, p.Name, reason, 0); err != nil {
-			r.kind.pilotDenied(p, err)
+			r.driver.pilotDenied(p, err)
 		}
 		return
 	}
@@ -270,7 +280,7 @@ func (r *Site) PilotDown(p wire.Peer, reason wire.Reason) {
 	if r.needed() && !r.unneeded(reason) {
 		r.p.deploys.Go(func() { r.logs.fetch(r.p.work) })
 	}
-	r.kind.pilotDown(p, reason)
+	r.driver.pilotDown(p, reason)
 }
 
 func goneText(p wire.Peer, reason wire.Reason) string {
@@ -295,7 +305,7 @@ func (r *Site) Behind(p wire.Peer) string {
 	if p.Role == wire.RoleHub {
 		return ""
 	}
-	name, _ := r.kind.hostOf(p)
+	name, _ := r.driver.hostOf(p)
 	return name
 }
 
@@ -313,7 +323,7 @@ func (r *Site) showFailure(err error) {
 func (r *Site) MayGrow() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return !r.finishing && (r.deploying > 0 || r.kind.mayGrow())
+	return !r.finishing && (r.deploying > 0 || r.driver.mayGrow())
 }
 
 // Failure is why the site gave less than it should.

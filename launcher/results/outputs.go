@@ -62,6 +62,7 @@ type Holders interface {
 type Location struct {
 	Role   wire.Role
 	Site   *sites.Site
+	Local  bool          // the site is the launcher's machine
 	Behind string        // the node's host; empty for the host that the launcher logs in to
 	Lease  time.Duration // of the workers at the site
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/shellquote"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
@@ -117,13 +116,13 @@ func (o *Outputs) parkAt(ctx context.Context, holder wire.NodeID, set *ResultSet
 	if set.Worker != nil {
 		away.Path += "/" + sessiondir.WorkerName(*set.Worker)
 	}
-	away.Fetch = fetchCommand(where.Site, where.Behind, away.Path, cfg.Out.Path)
+	away.Fetch = fetchCommand(where, away.Path, cfg.Out.Path)
 	return away, nil
 }
 
 // entry returns the ledger entry for results that are parked at the location.
 func (l Location) entry(what record.What) record.Made {
-	return record.Made{Site: l.Site.Name, Host: l.Behind, Kind: record.KindResults, Local: l.Site.Local(), What: what}
+	return record.Made{Site: l.Site.Name, Host: l.Behind, Kind: record.KindResults, Local: l.Local, What: what}
 }
 
 // logLedger logs an error of the ledger, which may be on the full disk. Parked results have their
@@ -136,9 +135,9 @@ func (o *Outputs) logLedger(err error) {
 
 // fetchCommand returns the shell command that copies a directory from a site's host, or from
 // a host behind it, to this machine.
-func fetchCommand(site *sites.Site, behind, from, to string) string {
-	u := site.URLs[0]
-	if site.Local() || u.Hostname() == "" && behind == "" { // a queue's head node may be this machine
+func fetchCommand(where Location, from, to string) string {
+	u, behind := where.Site.URLs[0], where.Behind
+	if where.Local || u.Hostname() == "" && behind == "" { // a queue's head node may be this machine
 		return "cp -a " + shellquote.Readable(from) + " " + shellquote.Readable(to)
 	}
 	login := u.Hostname()

@@ -1,7 +1,6 @@
 package runner
 
 import (
-	"slices"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/iaas"
@@ -90,24 +89,6 @@ func (s Size) wanted() sites.Wanted {
 }
 
 func (cfg *Config) leases() session.Leases { return session.NewLeases(cfg.Lease, cfg.Patience) }
-
-// sizeSites replaces the sites with copies that say what their queues are asked for, where the sites
-// file leaves that open. It completes needs, and returns notes on the choices for the user.
-func (cfg *Config) sizeSites(needs *sites.Needs) (notes []record.Noted) {
-	if text := sites.UnknownEverywhere(needs.Script, cfg.Sites); text != "" {
-		notes = append(notes, record.Noted{Text: text})
-	}
-	needs.Unpaid = slices.ContainsFunc(cfg.Sites, func(site *sites.Site) bool { return !site.Kind.MakesHosts })
-	cfg.Sites = slices.Clone(cfg.Sites)
-	for i, site := range cfg.Sites {
-		sized, text := site.Sized(*needs)
-		cfg.Sites[i] = sized
-		if text != "" {
-			notes = append(notes, record.Noted{Site: site.Name, Text: text})
-		}
-	}
-	return notes
-}
 
 // maskedCommand returns a command line without secrets, short enough for records and reports.
 func maskedCommand(argv []string) []string { return record.ShortCommand(record.MaskEnv(argv)) }

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
@@ -77,7 +78,7 @@ func (s *sweepRun) ownSources() map[string]string {
 // localDirs returns the directories of the tasks that this run has run on this machine. The workers
 // of a parallel job can send each other files, so they count only if all of them ran here.
 func (j *jobRun) localDirs() map[string]bool {
-	local := sites.NamesOf(j.session.Sites(), (*sites.Site).Local)
+	local := sites.NamesOf(j.session.Sites(), func(s *sites.Site) bool { return !provision.IsRemote(s) })
 	dirs := make(map[string]bool)
 	if s := j.sweep; s != nil {
 		for _, r := range s.run {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/launcher/results/checkpoints"
@@ -105,6 +106,7 @@ func (j *jobRun) trackCheckpoints() (*checkpoints.Tracker, error) {
 	cfg := checkpoints.Config{
 		Secret: j.secret,
 		Sites:  j.session.Sites,
+		Remote: provision.IsRemote,
 		Out:    j.out.Root,
 		Umask:  j.job.Umask,
 		Name:   j.dirOf,
@@ -129,7 +131,7 @@ func (j *jobRun) trackCheckpoints() (*checkpoints.Tracker, error) {
 // depotLease is [checkpoints.Config.Lease]. No instance of a cloud is paid for to hold checkpoints.
 func (j *jobRun) depotLease(name string) time.Duration {
 	for _, site := range j.session.Sites() {
-		if site.Name == name && !site.Kind.MakesHosts {
+		if site.Name == name && !provision.TraitsOf(site).Paid {
 			return min(j.cfg.leases().At(site), wire.MaxTime)
 		}
 	}

@@ -35,6 +35,7 @@ func (h holders) Locate(ctx context.Context, node wire.NodeID) (results.Location
 	return results.Location{
 		Role:   peer.Role,
 		Site:   site.Spec(),
+		Local:  !site.Traits().Remote,
 		Behind: site.Behind(peer),
 		Lease:  h.leases.At(site.Spec()),
 	}, nil

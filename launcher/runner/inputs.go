@@ -11,6 +11,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/bytesize"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload/command"
@@ -213,7 +214,7 @@ func (j *jobRun) missingVariables() []string {
 
 // hasRemoteSite reports whether some site is another machine.
 func hasRemoteSite(list []*sites.Site) bool {
-	return slices.ContainsFunc(list, func(s *sites.Site) bool { return !s.Local() })
+	return slices.ContainsFunc(list, provision.IsRemote)
 }
 
 // inputWarnings describes the entries of a file set that the workers do not get as they are here.

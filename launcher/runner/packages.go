@@ -180,7 +180,7 @@ func planPackages(ctx context.Context, p *packages.Packages, site *sites.Site) *
 
 // platformOf is the platform that a site is taken for before its pilots tell it.
 func platformOf(site *sites.Site) string {
-	if site.Local() {
+	if !provision.IsRemote(site) {
 		return packages.Here()
 	}
 	return usualWheels

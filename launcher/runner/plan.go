@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
 	"github.com/zorilla-grid/zorilla/launcher/session"
@@ -38,15 +37,14 @@ func PlanRun(ctx context.Context, cfg Config, job workload.Job, opts Options) (*
 	if err := j.checkWithLimits(); err != nil {
 		return nil, err
 	}
-	needs, leases := j.job.Needs(), cfg.leases()
-	notes := cfg.sizeSites(&needs)
+	pilots := j.pilotsOfItsOwn()
 	set, err := staging.Build(ctx, j.inputs(), staging.BuildOptions{LeaveOut: job.Project.LeavesOut})
 	if err != nil {
 		return nil, err
 	}
 	p := &provision.Plan{App: cmp.Or(job.Name, job.App), Kind: j.app.Kind.String(), Workers: j.job.Workers, Min: j.job.Min, Inputs: set.Size(), Copies: j.copies(set), Takes: j.takes(),
 		InPlace: job.InPlace, OnEnd: job.OnEnd != "",
-		Capacity: sites.CapacityOf(j.job.Wanted(), cfg.Sites, nil)}
+		Capacity: sites.CapacityOf(j.job.Wanted(), provision.Requests(cfg.Sites, pilots.Needs))}
 	if j.sweep != nil {
 		p.Tasks, p.First = j.sweep.tasks.Count(), j.sweep.first(0)
 	}
@@ -64,7 +62,7 @@ func PlanRun(ctx context.Context, cfg Config, job workload.Job, opts Options) (*
 			p.Notes = append(p.Notes, "the input "+in.Dst+" is not on this machine, and its size is not counted")
 		}
 	}
-	for _, n := range notes {
+	for _, n := range provision.SizeNotes(cfg.Sites, pilots.Needs) {
 		if n.Site == "" {
 			p.Notes = append(p.Notes, n.Text)
 		}
@@ -84,32 +82,13 @@ func PlanRun(ctx context.Context, cfg Config, job workload.Job, opts Options) (*
 	} else if _, ok := errors.AsType[*binary.NotFoundError](err); !ok {
 		return nil, err
 	}
-	for _, site := range cfg.Sites {
-		sp, err := provision.PlanSite(site, provision.PlanRequest{Session: id, Backends: cfg.Backends, Cloud: j.account(), Pilot: p.Pilot, Walltime: j.job.Walltime, Lease: leases.At(site), Patience: leases.Agent})
-		if err = cmp.Or(err, provision.CheckPublicHub(cfg.Sites, site)); err != nil {
-			return nil, gat.AtSite(site.Name, err)
-		}
-		for _, n := range notes {
-			if n.Site == site.Name {
-				sp.Step("%s", n.Text)
-			}
-		}
-		if len(site.Setup) > 0 {
-			sp.Step("before its workers a pilot runs: %s", strings.Join(site.Setup, "; "))
-		}
-		if job.Packages != nil {
-			sp.Packages = planPackages(ctx, job.Packages, site)
-			sp.Step("%s", sp.Packages)
-		}
-		if list := j.programs(); len(list) > 0 && !site.Local() {
-			sp.Step("a pilot without %s on its PATH leaves, and says so", strings.Join(list, ", "))
-		}
-		if mayHaveNetwork(&j.job, len(cfg.Sites)) {
-			sp.Step("%s", provision.NotedNetwork(site))
-		}
-		sp.PublicHubs(site, cfg.Sites)
-		p.Sites = append(p.Sites, sp)
+	planOpts := provision.PlanOptions{Backends: cfg.Backends, Cloud: pilots.Cloud, BinarySize: p.Pilot, Walltime: j.job.Walltime}
+	if job.Packages != nil {
+		planOpts.Packages = func(site *sites.Site) *provision.PackagesPlan { return planPackages(ctx, job.Packages, site) }
 	}
-	p.Scripts = provision.PlanScripts(cfg.Sites, j.remotePaths())
+	p.Sites, p.Scripts, err = provision.Describe(pilots.Settings(id, cfg.leases()), cfg.Sites, planOpts)
+	if err != nil {
+		return nil, err
+	}
 	return p, nil
 }

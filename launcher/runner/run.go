@@ -3,6 +3,7 @@ package runner
 import (
 	"context"
 
+	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/session"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -51,8 +52,8 @@ func Run(ctx context.Context, cfg Config, job workload.Job, opts Options, stop S
 		return j.refuse(record.OutcomeUsage, record.ExitUsage, err)
 	}
 	pilots := j.pilotsOfItsOwn()
-	notes := cfg.sizeSites(&pilots.Needs)
-	if err := sites.CapacityOf(j.job.Wanted(), cfg.Sites, nil).Err(); err != nil {
+	notes := provision.SizeNotes(cfg.Sites, pilots.Needs)
+	if err := sites.CapacityOf(j.job.Wanted(), provision.Requests(cfg.Sites, pilots.Needs)).Err(); err != nil {
 		return j.refuse(record.OutcomeSites, record.ExitSites, err)
 	}
 	var keys *record.Keys

@@ -29,7 +29,6 @@ const MaxJobs = 200
 // A Runner runs jobs in one session. Its methods are safe for concurrent use.
 type Runner struct {
 	cfg      Config
-	needs    sites.Needs // what queues are asked for
 	log      *slog.Logger
 	record   *sessionRecord
 	session  *session.Session
@@ -62,7 +61,6 @@ func newRunner(ctx context.Context, cfg Config, pilots session.Pilots, rec *sess
 	}
 	r := &Runner{
 		cfg:      cfg,
-		needs:    pilots.Needs,
 		log:      cmp.Or(cfg.Log, slog.New(slog.DiscardHandler)),
 		record:   rec,
 		jobs:     jobs,
@@ -145,12 +143,13 @@ func (r *Runner) AddSite(site *sites.Site) error {
 	if lease := leases.At(site); lease < min(leases.Agent, leases.Worker) || lease > leases.Worker {
 		return fmt.Errorf("site %s: the lease of an added site must be from %v to %v", site.Name, min(leases.Agent, leases.Worker), leases.Worker)
 	}
-	site, note := site.Sized(r.needs)
 	r.adding.Lock()
 	defer r.adding.Unlock()
 	if err := r.session.AddSite(site); err != nil {
 		return err
 	}
+	requests := r.session.Requests()
+	note := requests[len(requests)-1].Note
 	if note != "" {
 		r.record.events.Emit(record.Noted{Site: site.Name, Text: note})
 	}

@@ -34,7 +34,7 @@ func (r *Runner) RunJob(ctx context.Context, job workload.Job, opts Options, sto
 	if err := j.check(); err != nil {
 		return j.refuse(record.OutcomeUsage, record.ExitUsage, err)
 	}
-	if err := sites.CapacityOf(j.job.Wanted(), cfg.Sites, nil).Err(); err != nil {
+	if err := sites.CapacityOf(j.job.Wanted(), r.session.Requests()).Err(); err != nil {
 		return j.refuse(record.OutcomeSites, record.ExitSites, r.addHint(err))
 	}
 	if err := j.open(func() error { return r.createJobRecord(j) }); err != nil {

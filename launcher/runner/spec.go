@@ -110,7 +110,7 @@ func (j *jobRun) spec(set *staging.Set) job.Spec {
 		Times:         set.Name().Times,
 		Size:          set.Size(),
 		Holders:       []wire.NodeID{j.session.NodeID()},
-		Swarm:         session.SwarmFrom(j.cfg.Sites, want.Workers),
+		Swarm:         session.SwarmFrom(j.session.Requests(), want.Workers),
 		Umask:         uint16(want.Umask),
 
 		Channel: want.Channel != "",

@@ -8,8 +8,9 @@ import (
 	"sync"
 
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/session"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -29,7 +30,7 @@ const maxSitePackages = 16
 
 // managed reports whether the job goes on at some site without this machine.
 func (s *sweepRun) managed() bool {
-	return slices.ContainsFunc(s.j.cfg.Sites, session.Managed)
+	return slices.ContainsFunc(s.j.cfg.Sites, func(site *sites.Site) bool { return provision.TraitsOf(site).Managed })
 }
 
 // manage gives the job managers, and saves what the next launcher could not read from the command.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/control"
+	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -77,7 +78,7 @@ func takeOver(ctx context.Context, cfg Config, job workload.Job, opts Options, s
 	if !j.sharesRecord() {
 		pilots.Needs = cfg.Size.needs() // as the previous launcher has asked of the queues
 	}
-	notes := cfg.sizeSites(&pilots.Needs)
+	notes := provision.SizeNotes(cfg.Sites, pilots.Needs)
 	var rec *sessionRecord
 	err := j.open(func() (err error) {
 		rec, err = j.reopenRecords()

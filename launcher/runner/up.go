@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/control"
+	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cloud"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/session"
@@ -32,8 +33,8 @@ func Up(ctx context.Context, cfg Config) (*Runner, error) {
 	id := string(session.NewID())
 	begun := record.Begun{Run: id, Name: cmp.Or(cfg.Name, id), Time: time.Now()}
 	pilots := pilotsForAnyJob(&cfg)
-	notes := cfg.sizeSites(&pilots.Needs)
-	if err := sites.CapacityOf(cfg.Size.wanted(), cfg.Sites, nil).Err(); err != nil {
+	notes := provision.SizeNotes(cfg.Sites, pilots.Needs)
+	if err := sites.CapacityOf(cfg.Size.wanted(), provision.Requests(cfg.Sites, pilots.Needs)).Err(); err != nil {
 		return nil, err
 	}
 	var keys *record.Keys
@@ -93,7 +94,7 @@ func pilotsForAnyJob(cfg *Config) session.Pilots {
 
 // getsDefaultWalltime reports whether a site may have a queue, and sets no wall time itself.
 func getsDefaultWalltime(site *sites.Site) bool {
-	return (site.Batch() || site.Look) && site.Walltime == 0
+	return provision.TraitsOf(site).MayQueue && site.Walltime == 0
 }
 
 // awaitStop returns when the session accepts no more jobs. It stops a session that its user has

@@ -5,12 +5,14 @@ import (
 	"context"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cloud"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
+	"github.com/zorilla-grid/zorilla/pilot/boot"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
@@ -56,6 +58,21 @@ type Pilots struct {
 	PackageDir string   // where pilots on this machine cache installed packages; empty disables that
 
 	Cloud *cloud.Account // the budget of all cloud sites; nil means no overall cap
+}
+
+// Settings returns the provisioner's configuration as far as it is known before the session opens.
+// A plan uses it to describe the same pilots that a session would start.
+func (p *Pilots) Settings(id wire.SessionID, leases Leases) provision.Config {
+	return provision.Config{
+		Session:    id,
+		Needs:      p.Needs,
+		Lease:      leases.Worker,
+		AgentLease: leases.Agent,
+		Idle:       p.Idle,
+		Boot:       boot.Record{Programs: p.Programs, JobNetwork: p.JobNetwork},
+		Paths:      p.Paths,
+		PackageDir: p.PackageDir,
+	}
 }
 
 // Jobs receives everything that concerns the jobs of a session. Its methods are called concurrently.

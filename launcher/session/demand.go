@@ -137,7 +137,7 @@ func (d *Demand) room() (n int) {
 	}
 	for name, room := range sites {
 		if r := named(d.u.sites, name); r != nil {
-			if most := r.Most(); most > 0 {
+			if most := r.MaxWorkers(); most > 0 {
 				room = min(room, most)
 			}
 		}

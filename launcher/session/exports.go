@@ -11,6 +11,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/backoff"
+	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -31,9 +32,9 @@ func CheckSource(list []*sites.Site, name string) error {
 	switch {
 	case i < 0:
 		return fmt.Errorf("there is no such file, and the run has no site %s; add it with --site", name)
-	case list[i].Local():
+	case !provision.IsRemote(list[i]):
 		return fmt.Errorf("site %s is this machine; write the path alone", name)
-	case list[i].NoHub || list[i].Kind.NoShell || list[i].Kind.MakesHosts || list[i].After > 0:
+	case !provision.TraitsOf(list[i]).HubFromStart:
 		return fmt.Errorf("a site's hub sends its files, and site %s has none when the run begins; copy them here", name)
 	}
 	return nil

@@ -18,7 +18,6 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
-	"github.com/zorilla-grid/zorilla/pilot/boot"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
@@ -109,24 +108,12 @@ func (s *Session) newProvisioner(authority *ca.Authority, signer *ca.Signer) *pr
 	login.Ask = s.ask
 	login.Polls = cfg.Polls
 	login.Observe = cfg.Record.Operations.Observe
-	settings := provision.Config{
-		Session:    s.ID(),
-		Needs:      pilots.Needs,
-		Lease:      cfg.Leases.Worker,
-		AgentLease: cfg.Leases.Agent,
-		Idle:       pilots.Idle,
-		Poll:       cfg.Poll,
-		Verbose:    cfg.Verbose,
-		Boot: boot.Record{
-			Pin:        authority.Pin().String(),
-			Programs:   pilots.Programs,
-			JobNetwork: pilots.JobNetwork,
-		},
-		Paths:      pilots.Paths,
-		Socket:     s.socketPath(),
-		BinaryName: s.binaryName,
-		PackageDir: pilots.PackageDir,
-	}
+	settings := pilots.Settings(s.ID(), cfg.Leases)
+	settings.Poll = cfg.Poll
+	settings.Verbose = cfg.Verbose
+	settings.Boot.Pin = authority.Pin().String()
+	settings.Socket = s.socketPath()
+	settings.BinaryName = s.binaryName
 	return provision.New(s.life, settings, provision.Deps{
 		Demand:   s.Supply,
 		Observer: s.Supply,

@@ -38,7 +38,7 @@ func (s *Session) AddSite(list ...*sites.Site) error {
 	}
 	// The launcher's node must know a site before its first pilot joins.
 	for _, site := range list {
-		if !site.Local() {
+		if provision.IsRemote(site) {
 			continue
 		}
 		if err := s.listen(); err != nil {
@@ -58,7 +58,16 @@ func (s *Session) AddSite(list ...*sites.Site) error {
 
 // Sites returns the descriptions of all sites, in the order in which they were added. The caller
 // must not change them.
-func (s *Session) Sites() []*sites.Site { return s.provisioner.Configs() }
+func (s *Session) Sites() []*sites.Site {
+	var list []*sites.Site
+	for _, r := range s.Requests() {
+		list = append(list, r.Site)
+	}
+	return list
+}
+
+// Requests returns the pilots that the session requests at each site. The caller must not change them.
+func (s *Session) Requests() []sites.PilotRequest { return s.provisioner.Requests() }
 
 // Site returns the state of a site. It returns nil if there is no such site, or if the kind of
 // the site is still being detected.

@@ -34,16 +34,16 @@ type Supply struct {
 }
 
 // A source is a site that provides pilots. The supply holds its lock while it calls Name, MayGrow,
-// Paid, Most and Failure, so these must not wait or call the supply.
+// Paid, MaxWorkers and Failure, so these must not wait or call the supply.
 type source interface {
 	Name() string
 	PilotUp(p wire.Peer)
 	PilotDown(p wire.Peer, reason wire.Reason)
-	Paid() bool     // its pilots cost money
-	MayGrow() bool  // more pilots may still come up
-	Most() int      // the limit on the workers of its pilots; 0 if none is known
-	Failure() error // why it provided fewer pilots than it should
-	Nudge()         // makes it check soon whether more pilots are wanted
+	Paid() bool      // its pilots cost money
+	MayGrow() bool   // more pilots may still come up
+	MaxWorkers() int // the limit on the workers of its pilots; 0 if none is known
+	Failure() error  // why it provided fewer pilots than it should
+	Nudge()          // makes it check soon whether more pilots are wanted
 }
 
 // newSupply returns an empty supply. It calls giveUp on a new goroutine to end a job that lacks pilots.

@@ -48,12 +48,12 @@ type slowSource struct {
 	more     bool
 }
 
-func (r *slowSource) Name() string   { return "here" }
-func (r *slowSource) MayGrow() bool  { return r.more }
-func (r *slowSource) Paid() bool     { return false }
-func (r *slowSource) Nudge()         {}
-func (r *slowSource) Most() int      { return 0 }
-func (r *slowSource) Failure() error { return nil }
+func (r *slowSource) Name() string    { return "here" }
+func (r *slowSource) MayGrow() bool   { return r.more }
+func (r *slowSource) Paid() bool      { return false }
+func (r *slowSource) Nudge()          {}
+func (r *slowSource) MaxWorkers() int { return 0 }
+func (r *slowSource) Failure() error  { return nil }
 func (r *slowSource) PilotUp(wire.Peer) {
 	<-r.counting
 	r.more = false

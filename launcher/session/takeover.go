@@ -10,32 +10,28 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
-// Managed reports whether a site gets managers, which continue a sweep without the launcher. This
-// machine needs none, and cloud instances end by their own clocks.
-func Managed(site *sites.Site) bool { return !site.Local() && !site.Kind.MakesHosts }
-
 // Terms returns what the managers of a site may do for a sweep.
 func (s *Session) Terms(name string, sweep *Demand) job.Terms {
 	site := s.Site(name)
-	if site == nil || !Managed(site.Spec()) {
+	if site == nil || !site.Traits().Managed {
 		return job.Terms{}
 	}
-	spec := site.Spec()
-	noHub := spec.NoHub || spec.Kind.NoShell
-	if noHub && spec.PilotCount() > 1 {
+	request, hub := site.Request(), site.Traits().Hub
+	if !hub && request.Count() > 1 {
 		return job.Terms{} // its pilots cannot reach each other
 	}
+	pilots, submits := site.HubPilots()
 	terms := job.Terms{
-		Lease: s.cfg.Leases.At(spec),
-		Queue: spec.Batch() && !noHub && site.Failure() == nil,
+		Lease: s.cfg.Leases.At(request.Site),
+		Queue: submits && site.Failure() == nil,
 	}
-	if !noHub && !sweep.alone() {
+	if hub && !sweep.alone() {
 		now, later := sweep.fitsAt(name)
 		terms.Shared = now
 		terms.Queue = terms.Queue && later
 	}
 	if terms.Queue {
-		terms.Pilots = provision.PilotsAlone(site)
+		terms.Pilots = pilots
 	}
 	return terms
 }
@@ -64,7 +60,7 @@ func (s *Session) openAuthority() (authority *ca.Authority, err error) {
 // EarlierSites returns the names of the sites that may have continued a sweep since the previous
 // launcher died.
 func (s *Session) EarlierSites() []string {
-	return sites.NamesOf(s.Sites(), func(site *sites.Site) bool { return Managed(site) && s.earlier[site.Name] != nil })
+	return sites.NamesOf(s.Sites(), func(site *sites.Site) bool { return provision.TraitsOf(site).Managed && s.earlier[site.Name] != nil })
 }
 
 // AgentsLeft reports whether hubs or pilots may have outlived the clean-up.

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -19,16 +20,18 @@ const (
 	leastSet  = 64 << 10
 )
 
-// SwarmFrom returns from how many bytes on the pilots of a job fetch a set from each other; 0 means never.
-func SwarmFrom(list []*sites.Site, workers int) int64 {
+// SwarmFrom returns the size in bytes from which the pilots of a job fetch a file set from each
+// other. Zero means never.
+func SwarmFrom(requests []sites.PilotRequest, workers int) int64 {
 	pilots := 0
-	for _, s := range list {
+	for _, r := range requests {
+		traits := provision.TraitsOf(r.Site)
 		switch {
-		case s.Local():
-		case s.Pilots == 0 && (s.Look || s.Batch()): // it may give as many as are needed
+		case !traits.Remote:
+		case r.Pilots == 0 && traits.MayQueue: // it may give as many as are needed
 			pilots += workers
 		default:
-			pilots += max(s.Pilots, len(s.Hosts), 1)
+			pilots += r.Count()
 		}
 	}
 	if pilots = min(pilots, workers); pilots < 2 {
@@ -40,8 +43,9 @@ func SwarmFrom(list []*sites.Site, workers int) int64 {
 // bandwidths returns the limits of the sites on other machines.
 func bandwidths(list []*sites.Site) (rates []wire.SiteRate) {
 	for _, s := range list {
-		if !s.Local() {
-			rates = append(rates, wire.SiteRate{Site: s.Name, Rate: s.Bandwidth, Metered: s.Kind.MakesHosts})
+		traits := provision.TraitsOf(s)
+		if traits.Remote {
+			rates = append(rates, wire.SiteRate{Site: s.Name, Rate: s.Bandwidth, Metered: traits.Paid})
 		}
 	}
 	return rates

@@ -48,56 +48,53 @@ type SiteCapacity struct {
 	Why     string // why fewer workers fit than there are slots, may be empty
 }
 
-// CapacityOf says how many workers of a job fit on the sites. Found holds, by
-// the name of the site, the slots of a pilot there where they are known from asking;
-// it may be nil. What is not declared is taken for unlimited.
-func CapacityOf(job Wanted, sites []*Site, found map[string]int) Capacity {
+// CapacityOf returns how many workers of a job fit on the requested pilots. A resource whose size
+// is not declared counts as unlimited.
+func CapacityOf(job Wanted, requests []PilotRequest) Capacity {
 	c := Capacity{Want: job.Workers, Min: job.Min, whole: job.Whole}
 	if c.Min == 0 {
 		c.Min = c.Want
 	}
-	for _, s := range sites {
-		c.Sites = append(c.Sites, siteCapacity(job, s, found[s.Name]))
+	for _, r := range requests {
+		c.Sites = append(c.Sites, siteCapacity(job, r))
 	}
 	return c
 }
 
-func siteCapacity(job Wanted, s *Site, found int) SiteCapacity {
-	c := SiteCapacity{Site: s.Name, Pilots: s.PilotCount(), Slots: s.Slots, Granted: s.Batch()}
+func siteCapacity(job Wanted, r PilotRequest) SiteCapacity {
+	s := r.Site
+	c := SiteCapacity{Site: s.Name, Pilots: r.Count(), Slots: r.Slots, Granted: r.Scheduled}
 	if c.Slots == 0 {
-		c.Slots = found
-	}
-	if c.Slots == 0 {
-		c.Slots = s.Cores
+		c.Slots = r.Cores
 	}
 	// What cannot be whatever the slots are.
 	switch {
-	case s.Cores > 0 && job.Cores > s.Cores:
-		c.Known, c.Why = true, fmt.Sprintf("a worker needs %d %s, a pilot has %d; --cores %[3]d asks for that", job.Cores, format.Plural(job.Cores, "core"), s.Cores)
-	case s.Memory > 0 && job.Memory > s.Memory:
-		c.Known, c.Why = true, fmt.Sprintf("a worker needs %s of memory, a pilot has %s; --memory asks for less", bytesize.Format(job.Memory), bytesize.Format(s.Memory))
+	case r.Cores > 0 && job.Cores > r.Cores:
+		c.Known, c.Why = true, fmt.Sprintf("a worker needs %d %s, a pilot has %d; --cores %[3]d asks for that", job.Cores, format.Plural(job.Cores, "core"), r.Cores)
+	case r.Memory > 0 && job.Memory > r.Memory:
+		c.Known, c.Why = true, fmt.Sprintf("a worker needs %s of memory, a pilot has %s; --memory asks for less", bytesize.Format(job.Memory), bytesize.Format(r.Memory))
 	case s.Disk > 0 && job.Disk > s.Disk:
 		c.Known, c.Why = true, fmt.Sprintf("a worker needs %s of scratch, a pilot has %s", bytesize.Format(job.Disk), bytesize.Format(s.Disk))
 	case s.Walltime > 0 && job.Walltime > s.Walltime:
 		c.Known, c.Why = true, fmt.Sprintf("the job may take %v, a pilot leaves after %v; --walltime asks for less", job.Walltime, s.Walltime)
-	case s.GPUs > 0 && job.GPUs > s.GPUs:
-		c.Known, c.Why = true, fmt.Sprintf("a worker needs %d %s, a pilot has %d; --gpus %[3]d asks for that", job.GPUs, format.Plural(job.GPUs, "GPU"), s.GPUs)
-	case job.GPUs > 0 && s.GPUs == 0 && s.Batch() && !s.Exclusive && len(s.Native) == 0:
+	case r.GPUs > 0 && job.GPUs > r.GPUs:
+		c.Known, c.Why = true, fmt.Sprintf("a worker needs %d %s, a pilot has %d; --gpus %[3]d asks for that", job.GPUs, format.Plural(job.GPUs, "GPU"), r.GPUs)
+	case job.GPUs > 0 && r.GPUs == 0 && r.Scheduled && !r.Exclusive && len(r.Native) == 0:
 		c.Known, c.Why = true, fmt.Sprintf("no GPUs are asked of the queueing system; write gpus = %d under [site.%s]", job.GPUs, s.Name)
 	}
 	if c.Known || c.Slots == 0 {
 		return c
 	}
-	if job.GPUs > 0 && s.GPUs == 0 {
+	if job.GPUs > 0 && r.GPUs == 0 {
 		c.Why = "which GPUs a pilot finds is seen there"
 		return c
 	}
 	c.Known = true
 	// A worker takes as many slots of one pilot as it needs. What is not declared
 	// is taken for enough.
-	offer := wire.Offer{Slots: uint32(c.Slots), Cores: uint32(s.Cores), Memory: s.Memory, Disk: s.Disk, GPUs: uint32(s.GPUs)}
+	offer := wire.Offer{Slots: uint32(c.Slots), Cores: uint32(r.Cores), Memory: r.Memory, Disk: s.Disk, GPUs: uint32(r.GPUs)}
 	needs := wire.Requirements{Memory: job.Memory, Disk: job.Disk, GPUs: uint32(job.GPUs), Exclusive: job.Exclusive}
-	if s.Cores > 0 {
+	if r.Cores > 0 {
 		needs.Cores = uint32(job.Cores)
 	}
 	take, _ := flood.PerWorker(&offer, &needs)

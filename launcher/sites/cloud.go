@@ -23,7 +23,6 @@ type Cloud struct {
 	Lifetime time.Duration
 	Idle     time.Duration
 	Traffic  int64 // bytes that an instance may send to the internet
-	Workers  int   // at a time, by [Site.Sized]; 0 means no bound
 
 	PublicHub bool // pilots of other sites may call the hub on its first instance
 
@@ -31,11 +30,7 @@ type Cloud struct {
 	Endpoint, Profile string
 }
 
-const (
-	burstAfter   = 2 * time.Minute
-	maxInstances = 64 // where the sites file does not say
-	maxLifetime  = 30 * 24 * time.Hour
-)
+const maxLifetime = 30 * 24 * time.Hour
 
 // cloudKeys make sense only at a cloud.
 var cloudKeys = map[string]func(f *siteField, c *Cloud){
@@ -128,20 +123,4 @@ func (r *sitesReader) cloud(path []string, t map[string]any, s *Site) {
 			r.errorf(append(path, "endpoint"), s.Name, "%v", err)
 		}
 	}
-}
-
-// rented is Sized for a cloud.
-func (s *Site) rented(n Needs) *Site {
-	sized := *s
-	sized.Cloud.PublicHub = s.Cloud.PublicHub && n.Unpaid // else nobody would call
-	if _, set := s.Keys["after"]; !set && n.Unpaid {
-		sized.After = burstAfter
-	}
-	if s.Pilots == 0 {
-		sized.Pilots = min(max(1, n.Workers), maxInstances)
-		if n.Elastic {
-			sized.Cloud.Workers = max(1, MostCores/max(1, n.Cores))
-		}
-	}
-	return &sized
 }

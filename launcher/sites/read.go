@@ -311,7 +311,7 @@ func (r *sitesReader) whole(path []string, t map[string]any, s *Site) {
 		if r.rules.Kind != nil {
 			other.Kind = r.rules.Kind(u)
 		}
-		if other.Local() != s.Local() {
+		if other.isLocal() != s.isLocal() {
 			r.errorf(append(path, "urls"), s.Name, "%q is this machine and the others are not; make two sites of them", "local:")
 			break
 		}
@@ -329,18 +329,18 @@ func (r *sitesReader) whole(path []string, t map[string]any, s *Site) {
 	}
 	r.cloud(path, t, s)
 	r.hub(path, t, s)
-	if s.Batch() {
+	if s.hasQueue() {
 		r.batch(path, s)
 	} else {
 		r.notBatch(path, t, s)
 	}
-	if _, here := t["use"]; here && (s.Local() || s.Batch()) {
+	if _, here := t["use"]; here && (s.isLocal() || s.hasQueue()) {
 		r.errorf(append(path, "use"), s.Name, `"use" is for hosts that others use too: a queueing system gives what nobody else has, and this machine what is asked`)
 	}
-	if _, here := t["cache"]; here && (s.Local() || s.Batch()) && !s.KeepsFiles() {
+	if _, here := t["cache"]; here && (s.isLocal() || s.hasQueue()) && !s.KeepsFiles() {
 		r.errorf(append(path, "cache"), s.Name, `"cache" is for hosts that you log in to, and for a queue whose "scratch" and "shared" name the same directory; remove it, or set these`)
 	}
-	if s.Local() && len(s.Hosts) > 0 {
+	if s.isLocal() && len(s.Hosts) > 0 {
 		r.errorf(append(path, "hosts"), s.Name, `"hosts" are reached through a site's host; a "local:" site has none, give those hosts sites of their own`)
 	}
 	if len(s.Hosts) > 0 && s.Pilots > 0 && s.Pilots < len(s.Hosts) {
@@ -354,7 +354,7 @@ func (r *sitesReader) whole(path []string, t map[string]any, s *Site) {
 // hub checks what is said of a hub where there is none. What [defaults] say of
 // hubs does not concern such a site.
 func (r *sitesReader) hub(path []string, t map[string]any, s *Site) {
-	if !s.NoHub && !s.Local() {
+	if !s.NoHub && !s.isLocal() {
 		return
 	}
 	for _, key := range hubKeys {
@@ -362,7 +362,7 @@ func (r *sitesReader) hub(path []string, t map[string]any, s *Site) {
 		_, none := t["hub"]
 		switch at := append(path, key); {
 		case !here:
-		case s.Local():
+		case s.isLocal():
 			r.errorf(at, s.Name, `%q is about a hub, and a "local:" site has none`, key)
 		case none:
 			r.errorf(at, s.Name, `%q is about a hub, and hub = "none" says that there is none; keep one of them`, key)

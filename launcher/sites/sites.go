@@ -20,7 +20,8 @@ type File struct {
 	Dialects map[string]gat.CustomDialect // the queueing systems that the file itself defines, by name
 }
 
-// Site is a place to get resources: one table of the sites file.
+// A Site is one table of the sites file. It does not change after it is read: the number and size
+// of pilots for a particular job are in a [PilotRequest].
 type Site struct {
 	Name string // [a-z0-9-], at most 32 bytes, usable as a host label
 
@@ -41,10 +42,8 @@ type Site struct {
 	Hosts []string
 
 	// Pilots is the number of pilots. 0 means one for each of Hosts, or one; of a queueing
-	// system as many as the job needs, see [Site.Sized].
+	// system as many as the job needs, see [PilotRequest].
 	Pilots int
-	Chosen bool // Pilots and Cores are by Sized: they suit the nodes, and a pilot offers all that it is granted
-	Large  bool // and they are to be as few as the nodes allow
 
 	// What each pilot offers. 0 means what the site turns out to have: all
 	// cores that may be used, a slot per core, nine tenths of the memory, the
@@ -91,13 +90,7 @@ type Site struct {
 
 	Unnamed bool // nobody has named a site: it is [LocalSite]
 
-	// What a job script wants of the site, see [Site.Sized].
-	Scripted bool       // the size of pilots is the script's, where no key says it
-	Names    []gat.Name // to be used as far as its scheduler knows them
-	GPUModel string     // only GPUs of that name count
-	AllCores bool       // a pilot asks for all cores of a node
-
-	// What only a site with a queueing system has (see [Site.Batch]).
+	// What only a site with a queueing system has.
 	Queue      string    // queue or partition; empty means the default one
 	Account    string    // account or project that pays
 	Constraint string    // features that the nodes must have, as the scheduler writes them
@@ -124,44 +117,6 @@ type Site struct {
 	Keys map[string]int // the line of each key that is set, which may be in [defaults]
 }
 
-// Located adds to an error the place where the user can fix it: the line of the key that
-// [gat.KeyOf] names, or else the site's table in the sites file. It returns nil for nil.
-func (s *Site) Located(err error) error {
-	if err == nil {
-		return nil
-	}
-	key := gat.KeyOf(err)
-	place := s.placeOf(key)
-	if place == "" {
-		return err
-	}
-	if e, ok := err.(*gat.Error); ok && e.Key != "" { //nolint:errorlint // a wrapped error cannot be replaced
-		return e.WithKeyHint(place)
-	}
-	return fmt.Errorf("%w (%s)", err, place)
-}
-
-// scriptKeys are the keys that a job script can set for a site. Each has a flag of the same name.
-var scriptKeys = []string{"cores", "memory", "gpus", "walltime"}
-
-// placeOf returns a hint that says where to change a key, or where the site is defined if the key
-// is empty. It returns "" if there is no such place.
-func (s *Site) placeOf(key string) string {
-	file, line := filepath.Base(s.File), s.Keys[key]
-	table := fmt.Sprintf("[site.%s], %s:%d", s.Name, file, s.Line)
-	switch {
-	case s.Scripted && line == 0 && slices.Contains(scriptKeys, key):
-		return "--" + key + " asks for less than the script does"
-	case s.File == "":
-		return ""
-	case line > 0:
-		return fmt.Sprintf("change %s in %s:%d", key, file, line)
-	case key != "":
-		return fmt.Sprintf("write %s = ... under %s", key, table)
-	}
-	return table
-}
-
 // DefaultPatience is the patience of a site that says nothing about it.
 const DefaultPatience = 10 * time.Minute
 
@@ -170,7 +125,7 @@ const (
 	MaxSites     = 256     // sites in a file
 	MaxHosts     = 4096    // hosts of a site, after expansion
 	maxSiteName  = 32      // bytes of a site's name
-	maxPilots    = 4096    // pilots of a site
+	MaxPilots    = 4096    // pilots of a site
 	maxSlots     = 4096    // slots of a pilot
 	maxURLs      = 16      // URLs of a site
 	MaxGPUs      = 64      // GPUs of a pilot
@@ -178,38 +133,22 @@ const (
 	MaxSitesFile = 1 << 20 // bytes of a sites file
 )
 
-// Local reports whether the site is this machine.
-func (s *Site) Local() bool {
+// isLocal reports whether the site is this machine.
+func (s *Site) isLocal() bool {
 	return s.Kind.Here && s.Kind.Queue == ""
 }
 
 // KeepsFiles reports whether the site's pilots leave the files of jobs for later runs.
 func (s *Site) KeepsFiles() bool {
-	if s.Batch() { // only there can zorilla gc reach them
+	if s.hasQueue() { // only there can zorilla gc reach them
 		return s.Cache > 0 && s.Scratch != "" && s.Scratch == s.Shared && !s.Kind.NoShell
 	}
-	return !s.Local() && (s.Keep || s.Cache > 0)
+	return !s.isLocal() && (s.Keep || s.Cache > 0)
 }
 
-// Batch reports whether the site's pilots go through a queueing system.
-func (s *Site) Batch() bool {
+// hasQueue reports whether the site's pilots go through a queueing system.
+func (s *Site) hasQueue() bool {
 	return s.Kind.Queue != ""
-}
-
-// AtLogin reports what runs on the host that is logged in to.
-func (s *Site) AtLogin() (hub, pilots bool) {
-	return !s.NoHub && !s.Local(), !s.Batch() && len(s.Hosts) == 0
-}
-
-// PilotCount returns how many pilots the site is to have.
-func (s *Site) PilotCount() int {
-	switch {
-	case s.Pilots > 0:
-		return s.Pilots
-	case len(s.Hosts) > 0:
-		return len(s.Hosts)
-	}
-	return 1
 }
 
 // LocalSite returns the site that is used without a sites file: this machine,

@@ -112,10 +112,11 @@ url = "local:"
 	if d := cmp.Diff(want, got, cmp.Comparer(func(a, b *url.URL) bool { return a.String() == b.String() }), cmpopts.IgnoreFields(sites.Site{}, "Keys")); d != "" {
 		t.Errorf("sites (-want +got):\n%s", d)
 	}
-	if n := got.List[0].PilotCount(); n != 8 {
+	request := got.List[0].Request()
+	if n := request.Count(); n != 8 {
 		t.Errorf("PilotCount = %d, want 8: one for each host", n)
 	}
-	if got.List[0].Local() || !got.List[1].Local() {
+	if got.List[0].Kind.Here || !got.List[1].Kind.Here {
 		t.Error("only the second site is this machine")
 	}
 }
@@ -324,7 +325,7 @@ url = "ssh://me@d"
 	if d := cmp.Diff(want, got, cmp.Comparer(func(a, b *url.URL) bool { return a.String() == b.String() }), cmpopts.IgnoreFields(sites.Site{}, "Keys")); d != "" {
 		t.Errorf("sites (-want +got):\n%s", d)
 	}
-	if !got.List[1].Batch() || got.List[2].Batch() || sites.LocalSite().Batch() {
+	if got.List[1].Kind.Queue == "" || got.List[2].Kind.Queue != "" || sites.LocalSite().Kind.Queue != "" {
 		t.Error("only the sites whose kind has a queue have a queueing system")
 	}
 }
@@ -343,7 +344,7 @@ func FuzzParseSites(f *testing.F) {
 			t.Error("neither sites nor an error")
 		}
 		for _, s := range parsed.List {
-			if !s.Batch() && (s.Queue+s.Shared != "" || len(s.Native) > 0) || s.MaxCoreHours < 0 || s.Patience < 0 {
+			if s.Kind.Queue == "" && (s.Queue+s.Shared != "" || len(s.Native) > 0) || s.MaxCoreHours < 0 || s.Patience < 0 {
 				t.Errorf("what is a queueing system's is at another site: %+v", s)
 			}
 			if len(s.URLs) == 0 || len(s.Hosts) > sites.MaxHosts || s.Lease < 0 || s.Memory < 0 {

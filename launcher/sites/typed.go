@@ -34,7 +34,7 @@ func FromURL(text string, rules Rules) (*Site, error) {
 	if rules.Kind != nil {
 		s.Kind = rules.Kind(u)
 	}
-	if s.Local() {
+	if s.isLocal() {
 		own := LocalSite()
 		own.URLs = s.URLs
 		return own, nil

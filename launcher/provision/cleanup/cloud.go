@@ -38,14 +38,15 @@ func cleanCloud(ctx context.Context, o Options, run *record.Dir, site string, lo
 	return c.Clean(ctx, run)
 }
 
-// Clouds asks each cloud among the sites for what any run has there, and removes what is past its
-// lifetime. It needs no ledger. It returns a sentence for each run that it has found.
+// Clouds lists the resources of all runs at the given sites, which must be clouds, and removes those
+// that are past their lifetime. It needs no ledger. It returns a sentence for each run that it has found.
 func Clouds(ctx context.Context, o Options, list []*sites.Site) ([]string, error) {
 	found, errs := make([][]string, len(list)), make([]error, len(list))
 	asked := make(map[string]bool)
 	var wg sync.WaitGroup
 	for i, site := range list {
-		if u := site.URLs[0].String(); site.Kind.MakesHosts && !asked[u] {
+		u := site.URLs[0].String()
+		if !asked[u] {
 			asked[u] = true
 			wg.Go(func() {
 				if found[i], errs[i] = reap(ctx, o, site); errs[i] != nil {

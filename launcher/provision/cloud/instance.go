@@ -47,7 +47,7 @@ func (s *Site) connect(ctx context.Context, in *budget.Instance) {
 		return
 	}
 	cfg := s.Gat
-	cfg.Name, cfg.Home = s.Spec.Name+"/"+id, filepath.Join(keysDir(s.Run, s.Spec.Name), id)
+	cfg.Name, cfg.Home = s.config.Name+"/"+id, filepath.Join(keysDir(s.Run, s.config.Name), id)
 	// Each has a server of its own, and one that still boots must not hold up other logins.
 	cfg.Logins, cfg.PollEvery, cfg.Grace = nil, 30*time.Second, 1
 	login, err := guest.NewLogin(cfg, in.Public, kept.boot)
@@ -194,7 +194,7 @@ func (x *instance) serve(ctx context.Context) error {
 // announce makes the instance's hub that of the site.
 func (x *instance) announce(address string) {
 	s, h := x.s, hub{instance: x.ID, platform: "linux/" + x.order.Types[0].Arch, address: address}
-	if port := s.Spec.PublicPort(); port != 0 {
+	if port := s.Request.PublicPort; port != 0 {
 		h.public = netip.AddrPortFrom(x.Public, port).String()
 		s.note("%s has the public hub, at %s, until %s at most", x.ID, h.public, time.Now().Add(s.left(x.order)).Format("Mon 15:04"))
 	}

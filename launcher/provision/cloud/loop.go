@@ -69,11 +69,11 @@ func (s *Site) report(count int, err error) {
 		err = nil
 	}
 	if err != nil {
-		text := gat.TrimSite(s.Spec.Name, format.OneLine(err))
+		text := gat.TrimSite(s.config.Name, format.OneLine(err))
 		if count > 0 && text != s.reported {
 			s.warn("no more instances come: " + text)
 		}
-		s.reported, err = text, gat.SiteErrorf(s.Spec.Name, "%s", text)
+		s.reported, err = text, gat.SiteErrorf(s.config.Name, "%s", text)
 	}
 	s.Hosts.Report(count, err)
 }
@@ -112,7 +112,7 @@ func (s *Site) do(ctx context.Context, fx budget.Effects) {
 }
 
 func (s *Site) list(ctx context.Context) bool {
-	l, err := call(ctx, s.client, iaas.Cloud.List, iaas.Filter{Run: s.Run.Name, Site: s.Spec.Name})
+	l, err := call(ctx, s.client, iaas.Cloud.List, iaas.Filter{Run: s.Run.Name, Site: s.config.Name})
 	if !s.failed(err) {
 		s.listed(l)
 	}
@@ -134,7 +134,7 @@ func (s *Site) record(things ...iaas.Thing) {
 		if s.entries[t.ID] != 0 {
 			continue
 		}
-		entry, err := s.Run.Ledger.Make(record.Made{Site: s.Spec.Name, Kind: record.KindRented, What: record.What{Name: string(t.Kind), ID: t.ID}})
+		entry, err := s.Run.Ledger.Make(record.Made{Site: s.config.Name, Kind: record.KindRented, What: record.What{Name: string(t.Kind), ID: t.ID}})
 		if !s.failed(err) {
 			s.entries[t.ID] = entry
 			s.failed(s.Run.Ledger.Confirm(entry, nil))
@@ -170,14 +170,14 @@ func (s *Site) terminate(ctx context.Context, list []*budget.Instance) {
 
 func (s *Site) tags(order int, expires time.Time) iaas.Tags {
 	begun := s.Run.Ledger.Begun()
-	return iaas.Tags{Run: s.Run.Name, Site: s.Spec.Name, Owner: begun.User + "@" + begun.Machine, Order: order, Expires: expires}
+	return iaas.Tags{Run: s.Run.Name, Site: s.config.Name, Owner: begun.User + "@" + begun.Machine, Order: order, Expires: expires}
 }
 
 // admit sees to it that the firewall exists and lets this machine in.
 func (s *Site) admit(ctx context.Context, expires time.Time) error {
-	want := iaas.Firewall{Tags: s.tags(0, expires), Network: s.offer.Network, Allow: s.Spec.Cloud.Allow, Port: s.Spec.PublicPort()}
+	want := iaas.Firewall{Tags: s.tags(0, expires), Network: s.offer.Network, Allow: s.config.Cloud.Allow, Port: s.Request.PublicPort}
 	if s.firewall.Run == "" {
-		entry, err := s.Run.Ledger.Make(record.Made{Site: s.Spec.Name, Kind: record.KindOrder, What: record.What{Name: want.Name(), Account: s.client.account}})
+		entry, err := s.Run.Ledger.Make(record.Made{Site: s.config.Name, Kind: record.KindOrder, What: record.What{Name: want.Name(), Account: s.client.account}})
 		if err != nil {
 			return err
 		}
@@ -213,14 +213,14 @@ func (s *Site) prepare(ctx context.Context, o *budget.Order) error {
 		return err
 	}
 	kept := &order{boot: guest.Boot{Run: s.Run.Name, Expires: o.Expires, Lifetime: o.Lifetime, Traffic: o.Traffic, Spot: o.Spot,
-		Port: s.Spec.PublicPort(), Allow: s.firewall.Allow, Inner: s.offer.Inner, Host: key, User: s.user}}
+		Port: s.Request.PublicPort, Allow: s.firewall.Allow, Inner: s.offer.Inner, Host: key, User: s.user}}
 	kept.sent = iaas.Order{Tags: s.tags(o.Number, o.Expires), Count: o.Count, Types: o.Names(), Spot: o.Spot, Fleet: s.offer.Fleets,
 		Image: s.offer.Images[arch], GiB: s.offer.gib, Subnets: s.offer.Subnets, Firewall: s.firewall.ID, UserData: kept.boot.UserData()}
 	if err := errors.Join(kept.sent.Validate(), ctx.Err()); err != nil {
 		return err
 	}
 	what := record.What{Name: kept.sent.Name(), Cost: (o.Each * iaas.Money(o.Count)).Dollars()}
-	if kept.entry, err = s.Run.Ledger.Make(record.Made{Site: s.Spec.Name, Kind: record.KindOrder, What: what}); err != nil {
+	if kept.entry, err = s.Run.Ledger.Make(record.Made{Site: s.config.Name, Kind: record.KindOrder, What: what}); err != nil {
 		return err
 	}
 	market := "the provider"
@@ -286,7 +286,7 @@ func (s *Site) close(ctx context.Context, o *budget.Order) error {
 	if kept == nil {
 		return nil // it was never sent
 	}
-	l, err := call(ctx, s.client, iaas.Cloud.List, iaas.Filter{Run: s.Run.Name, Site: s.Spec.Name, All: true})
+	l, err := call(ctx, s.client, iaas.Cloud.List, iaas.Filter{Run: s.Run.Name, Site: s.config.Name, All: true})
 	if err != nil {
 		return err
 	}

@@ -52,11 +52,21 @@ type offer struct {
 }
 
 // offerOf chooses the types that suit a job. Images are not looked at if the catalogue has none.
-func offerOf(site *sites.Site, job Job, cat iaas.Catalogue) (offer, error) {
+func offerOf(r *sites.PilotRequest, job Job, cat iaas.Catalogue) (offer, error) {
+	site := r.Site
 	c := site.Cloud
 	o := offer{Catalogue: cat, gib: systemGiB, config: budget.Config{
-		Fees: cat.Fees, Cap: c.MaxCost, Instances: site.PilotCount(), Workers: c.Workers, Lifetime: cmp.Or(c.Lifetime, defaultLifetime),
-		Traffic: c.Traffic, After: site.After, Idle: cmp.Or(c.Idle, defaultIdle), Spot: c.Spot, Fleets: cat.Fleets, PublicHub: c.PublicHub,
+		Fees:      cat.Fees,
+		Cap:       c.MaxCost,
+		Instances: r.Count(),
+		Workers:   r.MaxWorkers,
+		Lifetime:  cmp.Or(c.Lifetime, defaultLifetime),
+		Traffic:   c.Traffic,
+		After:     r.After,
+		Idle:      cmp.Or(c.Idle, defaultIdle),
+		Spot:      c.Spot,
+		Fleets:    cat.Fleets,
+		PublicHub: r.PublicPort != 0,
 	}}
 	cfg := &o.config
 	if cfg.Least = min(cfg.Lifetime, spareTime); job.Walltime > 0 {
@@ -176,8 +186,9 @@ type Plan struct {
 	Steps []string `json:"-"`
 }
 
-// PlanOf makes the plan of a site from the prices on this machine. All is the run's cap, if any.
-func PlanOf(site *sites.Site, job Job, all iaas.Money, backends []gat.Backend) *Plan {
+// Plan describes what a site would rent, using the price list on this machine.
+func (a *Account) Plan(r *sites.PilotRequest, backends []gat.Backend) *Plan {
+	site, job, all := r.Site, a.Job, a.Cap
 	limit := limitOf(site, all)
 	p := &Plan{Cap: limit.Dollars()}
 	step := func(format string, args ...any) { p.Steps = append(p.Steps, fmt.Sprintf(format, args...)) }
@@ -193,7 +204,7 @@ func PlanOf(site *sites.Site, job Job, all iaas.Money, backends []gat.Backend) *
 	if b, ok := gat.Serving(backends, site.URLs[0].Scheme).(iaas.Priced); ok {
 		cat = b.Prices(site.URLs[0])
 	}
-	o, err := offerOf(site, job, cat)
+	o, err := offerOf(r, job, cat)
 	if limit == 0 { // show what the job would need
 		limit, o.config.Traffic = iaas.MaxMoney, cmp.Or(o.config.Traffic, 1e9)
 	}
@@ -206,7 +217,7 @@ func PlanOf(site *sites.Site, job Job, all iaas.Money, backends []gat.Backend) *
 		step("%s", o.text(q))
 		step("prices are from %s, with %d GiB of disk and a public address", o.Source, o.gib)
 	}
-	if site.Cloud.PublicHub {
+	if r.PublicPort != 0 {
 		step("one instance starts at once and stays while the job runs: it has the public hub, and what it relays counts as its traffic")
 	}
 	step("an instance ends when it has had no work for %s, and at the end of its lifetime, with results that are not home by then", format.FormatDuration(o.config.Idle))
@@ -226,7 +237,8 @@ func (c *Client) Check(ctx context.Context, site *sites.Site) (notes []string, e
 	if err != nil {
 		return nil, err
 	}
-	o, err := offerOf(site, Job{}, cat)
+	request := site.Request()
+	o, err := offerOf(&request, Job{}, cat)
 	if err != nil {
 		return nil, err
 	}

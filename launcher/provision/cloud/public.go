@@ -7,7 +7,6 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
-	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
 
 // For how long other sites wait for the public hub of a cloud.
@@ -33,34 +32,30 @@ func (s *Site) publicHub() string {
 
 // publicHubComes reports whether waiting for it may help. The account's lock is held.
 func (s *Site) publicHubComes() bool {
-	return s.Spec.Cloud.PublicHub && (!s.started || s.plan != nil && (s.plan.Head() != "" || s.plan.MayGrow()))
+	return s.Request.PublicPort != 0 && (!s.started || s.plan != nil && (s.plan.Head() != "" || s.plan.MayGrow()))
 }
 
-// callsOut reports whether the pilots of a site may need the public hub of a cloud. Instances
-// always reach their own.
-func callsOut(site *sites.Site) bool { return !site.Kind.MakesHosts && !site.NoHub }
-
-// PublicHubs returns the addresses, HOST:PORT, of the clouds' hubs that a site's pilots can call
-// now. With a platform it returns those that have the pilot's program for it.
-func (a *Account) PublicHubs(caller *sites.Site, platform string) (list []string) {
+// PublicHubs returns the addresses, HOST:PORT, of the clouds' public hubs that are up. If platform
+// is not empty, it returns only hubs that have the pilot binary for it.
+func (a *Account) PublicHubs(platform string) (list []string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, s := range a.sites {
-		if at := s.publicHub(); at != "" && callsOut(caller) && (platform == "" || platform == s.hub.platform) {
+		if at := s.publicHub(); at != "" && (platform == "" || platform == s.hub.platform) {
 			list = append(list, at)
 		}
 	}
 	return list
 }
 
-// AwaitPublicHub waits while no cloud has a public hub and one is about to: a pilot learns the
-// address when it is submitted, and not later.
-func (a *Account) AwaitPublicHub(ctx context.Context, caller *sites.Site, all []*sites.Site) {
-	patience := spareHubPatience
-	if caller.Kind.NoShell && len(caller.PublicHubs(all)) == 0 {
-		patience = onlyHubPatience
+// AwaitPublicHub waits while no cloud has a public hub and one is about to start. It waits longer
+// if that would be the caller's only hub.
+func (a *Account) AwaitPublicHub(ctx context.Context, onlyHub bool) {
+	timeout := spareHubPatience
+	if onlyHub {
+		timeout = onlyHubPatience
 	}
-	for callsOut(caller) && a.worthWaiting(patience) {
+	for a.worthWaiting(timeout) {
 		if !backoff.Sleep(ctx, 250*time.Millisecond) {
 			return
 		}

@@ -64,16 +64,17 @@ type Host interface {
 
 // Options are what a site is made of.
 type Options struct {
-	Spec   *sites.Site
-	Gat    gat.SiteConfig
-	Run    *record.Dir
-	Events *record.Emitter
-	Hosts  Hosts
+	Request *sites.PilotRequest
+	Gat     gat.SiteConfig
+	Run     *record.Dir
+	Events  *record.Emitter
+	Hosts   Hosts
 }
 
 // A Site is one cloud's part in a run.
 type Site struct {
 	Options
+	config  *sites.Site
 	account *Account
 	wake    chan struct{}
 	running sync.Mutex // held by Start, Loop and Finish in turn
@@ -104,8 +105,15 @@ type Site struct {
 
 // Site adds a site to the account. It may be called while other sites run.
 func (a *Account) Site(o Options) *Site {
-	s := &Site{Options: o, account: a, wake: make(chan struct{}, 1),
-		orders: make(map[*budget.Order]*order), entries: make(map[string]int), instances: make(map[string]*instance)}
+	s := &Site{
+		Options:   o,
+		config:    o.Request.Site,
+		account:   a,
+		wake:      make(chan struct{}, 1),
+		orders:    make(map[*budget.Order]*order),
+		entries:   make(map[string]int),
+		instances: make(map[string]*instance),
+	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.sites, a.budget.Cap = append(a.sites, s), a.Cap
@@ -127,10 +135,10 @@ func (s *Site) tell(f func(now time.Time)) {
 }
 
 func (s *Site) note(format string, args ...any) {
-	s.Events.Emit(record.Noted{Site: s.Spec.Name, Text: fmt.Sprintf(format, args...)})
+	s.Events.Emit(record.Noted{Site: s.config.Name, Text: fmt.Sprintf(format, args...)})
 }
 
-func (s *Site) warn(text string) { s.Events.Emit(record.Warned{Site: s.Spec.Name, Text: text}) }
+func (s *Site) warn(text string) { s.Events.Emit(record.Warned{Site: s.config.Name, Text: text}) }
 
 // Start finds out what the provider has, and gets the user's yes. It creates nothing.
 func (s *Site) Start(ctx context.Context) (err error) {
@@ -138,18 +146,18 @@ func (s *Site) Start(ctx context.Context) (err error) {
 	defer s.running.Unlock()
 	defer s.locked(func(time.Time) { s.started = true })
 	a := s.account
-	limit := limitOf(s.Spec, a.Cap)
+	limit := limitOf(s.config, a.Cap)
 	if limit == 0 {
 		return errNoCap
 	}
-	if s.client, err = Open(ctx, s.Gat, s.Spec.Name, s.Spec.URLs[0], s.warn); err != nil {
+	if s.client, err = Open(ctx, s.Gat, s.config.Name, s.config.URLs[0], s.warn); err != nil {
 		return err
 	}
-	cat, err := insist(ctx, s.client, iaas.Cloud.Describe, queryOf(s.Spec))
+	cat, err := insist(ctx, s.client, iaas.Cloud.Describe, queryOf(s.config))
 	if err != nil {
 		return err
 	}
-	if s.offer, err = offerOf(s.Spec, a.Job, cat); err != nil {
+	if s.offer, err = offerOf(s.Request, a.Job, cat); err != nil {
 		return err
 	}
 	q, err := s.offer.quote(limit, a.Job)
@@ -157,7 +165,7 @@ func (s *Site) Start(ctx context.Context) (err error) {
 		return err
 	}
 	// Whoever may not list what was made could not clean up.
-	l, err := insist(ctx, s.client, iaas.Cloud.List, iaas.Filter{Run: s.Run.Name, Site: s.Spec.Name, All: true})
+	l, err := insist(ctx, s.client, iaas.Cloud.List, iaas.Filter{Run: s.Run.Name, Site: s.config.Name, All: true})
 	if err != nil {
 		return err
 	}
@@ -202,7 +210,7 @@ func (s *Site) consent(ctx context.Context, limit iaas.Money, q budget.Quote) er
 	defer cancel()
 	answer, err := "", errors.New("nobody can be asked")
 	if s.Gat.Ask != nil {
-		answer, err = s.Gat.Ask(ctx, s.Spec.Name, fmt.Sprintf("it may start %s. Spend up to %v there? (yes/no)", s.offer.text(q), limit), false)
+		answer, err = s.Gat.Ask(ctx, s.config.Name, fmt.Sprintf("it may start %s. Spend up to %v there? (yes/no)", s.offer.text(q), limit), false)
 	}
 	if answer = strings.ToLower(strings.TrimSpace(answer)); err != nil || answer != "yes" && answer != "y" {
 		return fmt.Errorf("no instance starts, since nobody has agreed to its max_cost; --max-cost %v agrees", limit.Dollars())
@@ -279,7 +287,7 @@ func (s *Site) Finish(ctx context.Context, cleaning func()) (made bool, err erro
 // strike writes into the ledger that things of the site are gone.
 func (s *Site) strike(which func(record.Made) bool) (err error) {
 	for _, m := range s.Run.Ledger.Open() {
-		if m.Site == s.Spec.Name && m.Leftover() && which(m) {
+		if m.Site == s.config.Name && m.Leftover() && which(m) {
 			if m.Kind == record.KindResults {
 				s.warn(fmt.Sprintf("the results in %s could not come home, and are gone with their instance", m.What.Path))
 			}

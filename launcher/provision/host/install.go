@@ -43,7 +43,8 @@ type Finder interface {
 // Site is what an installer needs of the site that its hosts belong to.
 type Site interface {
 	Spec() *sites.Site
-	Patience() time.Duration // how long what is made there stays without a sign of life
+	AtLogin() (hub, pilots bool) // which agents run on the host that is logged in to
+	Patience() time.Duration     // how long what is made there stays without a sign of life
 
 	// Record writes into the ledger what is about to be made.
 	Record(kind record.Kind, host string, what record.What) (int, error)
@@ -175,7 +176,7 @@ func readBinary(b *binary.Binary) (PilotBinary, error) {
 // permitted returns an error if a host's policy forbids the hub or pilots that would run
 // there.
 func (in *Installer) permitted(h *Host) error {
-	hub, pilots := in.site.Spec().AtLogin()
+	hub, pilots := in.site.AtLogin()
 	if h.Behind != "" {
 		hub, pilots = false, true
 	}

@@ -60,12 +60,15 @@ func uploadError(site string, err error) error {
 	return gat.SiteErrorf(site, "upload the pilot: %w", err)
 }
 
+// EquippedScript prints "there" if the directory $1 and the program $2 exist, and then "end".
+const EquippedScript = `[ -d "$1" ] && [ -x "$2" ] && echo there; echo end`
+
 // Equipped reports whether the session's directory and the pilot binary are
 // still there.
 func (h *Host) Equipped(ctx context.Context, session wire.SessionID) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	out, err := h.Script(ctx, `[ -d "$1" ] && [ -x "$2" ] && echo there; echo end`, nil, h.SessionDir(session), h.Binary)
+	out, err := h.Script(ctx, EquippedScript, nil, h.SessionDir(session), h.Binary)
 	if err != nil {
 		return false, gat.SiteErrorf(h.Name, "look at the host: %w", err)
 	}

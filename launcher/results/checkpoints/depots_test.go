@@ -26,7 +26,7 @@ func TestWhoseDepositsCount(t *testing.T) {
 		"another's task":             {5, b, b, 0, 2, false},
 		"no such task":               {5, b, b, 5, 1, false},
 	} {
-		k := &Tracker{Config: Config{Tasks: c.tasks, Sites: func() []*sites.Site { return []*sites.Site{{Name: "lab"}, {Name: "das"}} }}, book: *newBook(0), tickets: make(map[wire.Ticket]*point), runners: map[uint32]runner{0: {2, a}}}
+		k := &Tracker{Config: Config{Tasks: c.tasks, Remote: func(*sites.Site) bool { return true }, Sites: func() []*sites.Site { return []*sites.Site{{Name: "lab"}, {Name: "das"}} }}, book: *newBook(0), tickets: make(map[wire.Ticket]*point), runners: map[uint32]runner{0: {2, a}}}
 		note := replica.Note{Checkpoint: wire.NewVersion{Of: wire.Attempt{Rank: c.rank, Attempt: c.attempt}, Checkpoint: 1, Step: 7}}
 		taken := k.takeDeposit(somewhere, wire.Deposited{From: c.from, Note: note.Seal(k.noteKey(c.author, "das"))})
 		if taken && k.unit(c.rank).points[0].site != "das" {

@@ -42,7 +42,8 @@ type Config struct {
 	// Secret is the source of all keys. A keeper that takes over needs that of the one before, to
 	// read what was deposited in between.
 	Secret wire.Secret
-	Sites  func() []*sites.Site // returns the current sites of the session
+	Sites  func() []*sites.Site   // returns the current sites of the session
+	Remote func(*sites.Site) bool // reports whether a site is on another machine
 	Out    *os.Root
 	Umask  disk.Umask               // limits the modes of what is written to Out
 	Name   func(rank uint32) string // such as "worker-0"; in a sweep of a task, by its index
@@ -378,7 +379,7 @@ func (k *Tracker) Close(ctx context.Context) {
 
 // isLocal reports whether a site is on this machine.
 func (k *Tracker) isLocal(name string) bool {
-	return slices.ContainsFunc(k.Sites(), func(s *sites.Site) bool { return s.Name == name && s.Local() })
+	return slices.ContainsFunc(k.Sites(), func(s *sites.Site) bool { return s.Name == name && !k.Remote(s) })
 }
 
 // keepsData reports whether the checkpoints of a site must not go to other sites.

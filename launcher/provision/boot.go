@@ -1,0 +1,58 @@
+package provision
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/boot"
+)
+
+// hubNice is the scheduling priority of hubs, which is the lowest.
+const hubNice = 19
+
+// leaseAt returns how long workers at a site keep running without the launcher.
+func (c *Config) leaseAt(site *sites.Site) time.Duration { return cmp.Or(site.Lease, c.Lease) }
+
+// agentLeaseAt returns how long hubs, idle pilots and their files last at a site without the launcher.
+func (c *Config) agentLeaseAt(site *sites.Site) time.Duration {
+	return min(c.leaseAt(site), c.AgentLease)
+}
+
+// bootRecord returns the settings that all hubs, or all pilots, of a site start with. The caller
+// adds addresses, paths and a token.
+func (c *Config) bootRecord(r *sites.PilotRequest, role wire.Role) boot.Record {
+	site := r.Site
+	rec := c.Boot
+	rec.Role = role
+	rec.Session = c.Session
+	rec.Site = site.Name
+	rec.Verbose = c.Verbose
+	rec.Slots, rec.Cores, rec.GPUs = r.Slots, r.Cores, r.GPUs
+	rec.Memory, rec.Disk = r.Memory, site.Disk
+	if r.AutoSized {
+		rec.Cores = 0 // all that the scheduler grants
+	}
+	rec.Idle = boot.Duration(c.Idle)
+	rec.Lease = boot.Duration(c.agentLeaseAt(site))
+	rec.Alone = boot.Duration(c.leaseAt(site))
+	rec.StopBefore = boot.Duration(r.StopBefore)
+	rec.Walltime = boot.Duration(site.Walltime)
+	if role == wire.RolePilot {
+		rec.Setup, rec.SetupAt = site.Setup, site.SetupAt
+		rec.GPUModel = r.GPUModel
+		rec.Cache = site.Cache
+		rec.CacheFiles = site.KeepsFiles()
+		rec.CachePackages = site.KeepsFiles() && c.PackageDir != ""
+	} else {
+		rec.Programs, rec.JobNetwork = nil, false // a hub runs no workers
+		rec.Nice = hubNice
+		rec.HubCPU, rec.HubBandwidth = uint32(site.HubCPU), uint64(site.HubBandwidth)
+		if r.PublicPort != 0 {
+			rec.Program = c.BinaryName
+		}
+	}
+	kindOf(site).configure(&rec, c, site)
+	return rec
+}

@@ -1,0 +1,199 @@
+package provision
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"path"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/bytesize"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/provision/host"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
+)
+
+// QueuePlan describes what a run would request from a queueing system.
+type QueuePlan struct {
+	Jobs   int    `json:"jobs"`             // the number of jobs in the first submission
+	Nodes  int    `json:"nodes"`            // nodes per job
+	Shared string `json:"shared,omitempty"` // the directory that pilots start from, if the sites file names one
+
+	Cores     int     `json:"cores"`                // the cores of all pilots together, as far as known
+	CoreHours float64 `json:"core_hours,omitempty"` // the most that the run can use; 0 means no known limit
+
+	Submit []string `json:"submit,omitempty"` // the command lines
+	Status []string `json:"status,omitempty"`
+	Cancel []string `json:"cancel,omitempty"`
+	Script string   `json:"script,omitempty"` // the job script, without secrets and large data
+}
+
+func (queueKind) describe(p *sitePlanner) error {
+	site := p.site
+	p.step("log in to the head node by %s", p.logins())
+	if site.NoHub {
+		p.step("bring the pilot to %s on the head node, removed at the end%s", p.scratch(), p.keptText())
+		p.step("no hub on the head node: links to the pilots run through the scheduler's own commands")
+		p.step("%s", noHubWarning+noHubHint)
+		p.port("none on the head node")
+	} else {
+		p.step("a hub on the head node, at the lowest priority, in %s there, removed at the end", p.scratch())
+		p.step("what is not home when a pilot must leave waits with the hub, in half of what is free there at most")
+		p.port("a TCP port of the hub on each address of the head node that leads to compute nodes, at most %d, for them", maxListen)
+		p.hub(maxListen)
+	}
+	p.port("%s", directPort)
+	switch {
+	case sharedDir(site) != "":
+		p.step("bring %s to %s, from where the compute nodes start it, removed at the end%s", p.binaryText(), site.Shared, p.keptText())
+	case site.Shared == sharedNone:
+		p.step("%s", DescribeUpload(site, p.binaryText()))
+	default:
+		p.step("%s, unless scratch on the head node turns out to be on a network file system: then they are put and started there", DescribeUpload(site, p.binaryText()))
+	}
+	p.runs(loginScripts...)
+	p.runs(insideScriptName)
+	return describeSubmission(p)
+}
+
+// DescribeUpload describes how the pilot binary gets to compute nodes that share no directory
+// with the head node. The text uses the given phrase for the binary.
+func DescribeUpload(site *sites.Site, binary string) string {
+	token, from := "the token travels in the script body", "fetches "+binary+" from the hub"
+	switch traits := TraitsOf(site); {
+	case traits.NeedsPublicHub:
+		token, from = "a token that is good once travels in the job's description", "fetches "+binary+" from a public hub"
+	case !traits.Hub:
+		from = "gets " + binary + " from the head node through the scheduler's own commands"
+	}
+	return token + ", with a small start that " + from + " and checks its SHA-256"
+}
+
+// describeSubmission builds the first submission as the driver does, and has the backend render it.
+func describeSubmission(p *sitePlanner) error {
+	site := p.site
+	spec := pilotJob(placeholderSession, pilotResources(p.request), p.Pilots)
+	spec.Resources.Walltime = pilotWalltime(p.request, p.opts.Walltime, 0, p.cfg.Needs.Elastic)
+	q := &QueuePlan{
+		Jobs:   spec.Count,
+		Nodes:  p.Pilots / spec.Count,
+		Shared: sharedDir(site),
+		Cores:  p.Pilots * max(1, spec.Resources.Cores),
+	}
+	p.Queue = q
+	p.step("submit %s, and cancel those that still wait when the job has what it wants", submissionText(spec, p.traits.Shell))
+	p.step("a pilot finds scratch on its own node: %s", cmp.Or(site.Scratch, "$TMPDIR, /local, /scratch/$USER, /var/tmp, /tmp or /dev/shm"))
+	if p.traits.Shell {
+		p.step("ask the queue at most once in 60 s, for all runs of yours together")
+	} else {
+		p.step("ask the queue at most once in 60 s")
+	}
+	p.step("give the site up when the scheduler holds pilots, or takes none, for %s", format.FormatDuration(holdTimeout(site)))
+	describeCost(p)
+	p.leases()
+	if err := addPlaceholderCommand(p, &spec); err != nil {
+		return err
+	}
+	out, err := Render(p.opts.Backends, site, spec)
+	q.Script, q.Submit, q.Status, q.Cancel = out.Script, out.Submit, out.Status, out.Cancel
+	return err
+}
+
+// submissionText describes the jobs of a submission and their resources. Arrays is false where
+// each job is submitted separately.
+func submissionText(spec gat.JobSpec, arrays bool) string {
+	r := spec.Resources
+	var text string
+	switch {
+	case r.Nodes > 1:
+		text = fmt.Sprintf("one job of %d nodes, a pilot on each", r.Nodes)
+	case spec.Count > 1 && r.Shape != gat.Single && arrays:
+		text = fmt.Sprintf("%d jobs, a pilot each, as an array where the system has them", spec.Count)
+	default:
+		text = fmt.Sprintf("%d %s, a pilot each", spec.Count, format.Plural(spec.Count, "job"))
+	}
+	for _, part := range []struct {
+		set  bool
+		text string
+	}{
+		{r.Cores > 0, fmt.Sprintf("%d %s", r.Cores, format.Plural(r.Cores, "core"))},
+		{r.GPUs > 0, fmt.Sprintf("%d %s", r.GPUs, format.Plural(r.GPUs, "GPU"))},
+		{r.Memory > 0, bytesize.Format(r.Memory)},
+		{r.Exclusive, "whole nodes"},
+		{r.Walltime > 0, format.FormatDuration(r.Walltime)},
+		{r.Queue != "", "queue " + r.Queue},
+		{r.Account != "", "account " + r.Account},
+		{r.Constraint != "", "constraint " + r.Constraint},
+	} {
+		if part.set {
+			text += ", " + part.text
+		}
+	}
+	return text
+}
+
+// describeCost adds an upper limit of the core hours that the site's pilots use.
+func describeCost(p *sitePlanner) {
+	r, q, limit := p.request, p.Queue, p.site.MaxCoreHours
+	note := ""
+	switch {
+	case r.Cores == 0 && r.Slots == 0:
+		note = ", counting one core where the site says nothing, and not whole nodes"
+	case r.Exclusive:
+		note = ", not counting the rest of whole nodes"
+	}
+	q.CoreHours = float64(q.Cores) * p.opts.Walltime.Hours()
+	if limit > 0 && (q.CoreHours == 0 || limit < q.CoreHours) {
+		q.CoreHours = limit
+	}
+	if q.CoreHours > 0 {
+		p.step("at most %.4g core hours%s", q.CoreHours, note)
+		return
+	}
+	p.step("%d core hours for each hour that all pilots are up%s; --walltime of the job or max_core_hours of the site bounds it", q.Cores, note)
+}
+
+// addPlaceholderCommand completes a submission like [queueDriver.equip]. It uses placeholders of
+// the right length for secrets and for values that only the site can supply.
+func addPlaceholderCommand(p *sitePlanner, spec *gat.JobSpec) error {
+	const address = "192.0.2.255:65535"
+	site := p.site
+	if shared := sharedDir(site); shared != "" {
+		dir := path.Join(shared, "zorilla-UID", sessiondir.Name(placeholderSession))
+		startFromShared(spec, placeholderSession, path.Join(dir, "zorilla-pilot"), path.Join(dir, fmt.Sprintf(bootName, 1)), path.Join(dir, stderrName))
+		return nil
+	}
+	p.runs(startScriptName)
+	rec := p.cfg.bootRecord(p.request, wire.RolePilot)
+	rec.Version = 1
+	rec.Pin, rec.Token, rec.Secret = strings.Repeat("0", 64), strings.Repeat("0", 12), strings.Repeat("0", 64)
+	rec.Hubs, rec.Scratch = []string{"tcp:" + address}, site.Scratch
+	data, err := json.Marshal(rec)
+	if err != nil {
+		return err
+	}
+	program := host.Program{Digest: strings.Repeat("0", 64), Wait: p.cfg.agentLeaseAt(site)}
+	if !site.NoHub {
+		program.Hubs, program.Name = []string{address}, strings.Repeat("A", 26)
+	}
+	startFromFiles(spec, placeholderSession, program, data)
+	return nil
+}
+
+// Render returns the commands that a site's backend would run for a submission. The result is
+// empty if the backend cannot render them. An error means that the scheduler would refuse the job.
+func Render(backends []gat.Backend, site *sites.Site, spec gat.JobSpec) (gat.Rendering, error) {
+	u := site.URLs[0]
+	b := gat.Serving(backends, u.Scheme)
+	if b == nil {
+		return gat.Rendering{}, fmt.Errorf("unknown scheme %q", u.Scheme)
+	}
+	r, ok := b.(gat.Renderer)
+	if !ok {
+		return gat.Rendering{}, nil
+	}
+	return r.Render(u, spec)
+}
