@@ -5,33 +5,34 @@ import (
 	"time"
 )
 
-// An emitter tells a run's events to its journal and its user, in order, on a
-// goroutine of its own: nobody but who brings output waits for a slow user.
+// An Emitter delivers a run's events to its journal and to the user, in order. It has its own
+// goroutine, so a slow user blocks only the callers of [Emitter.Output].
 type Emitter struct {
 	run     string
 	journal *Journal
 	user    func(Event)
 
 	mu     sync.Mutex
-	queue  []told
+	queue  []queuedEvent
 	quotas quotas
 	wake   chan struct{} // takes one value
 	over   chan struct{} // closed by close
-	done   chan struct{} // closed when everything was told
+	done   chan struct{} // closed when all events are delivered
 }
 
-type told struct {
+type queuedEvent struct {
 	event Event
-	heard chan struct{} // closed once the user has heard it; may be nil
+	heard chan struct{} // closed once the event is delivered; may be nil
 }
 
+// NewEmitter returns an Emitter that calls user for each event. User may be nil.
 func NewEmitter(run string, journal *Journal, user func(Event)) *Emitter {
 	if user == nil {
 		user = func(Event) {}
 	}
 	e := &Emitter{run: run, journal: journal, user: user, quotas: make(quotas),
 		wake: make(chan struct{}, 1), over: make(chan struct{}), done: make(chan struct{})}
-	go e.tell()
+	go e.deliver()
 	return e
 }
 
@@ -42,21 +43,21 @@ func (e *Emitter) Emit(d EventData) {
 	d = e.quotas.admit(now, d)
 	e.mu.Unlock()
 	if d != nil {
-		e.put(told{event: Event{Time: now, Run: e.run, Data: d}})
+		e.put(queuedEvent{event: Event{Time: now, Run: e.run, Data: d}})
 	}
 }
 
-// Output tells a piece of output and waits until it was heard.
+// Output queues a piece of output and waits until it is delivered.
 func (e *Emitter) Output(d OutputWritten) {
 	heard := make(chan struct{})
-	e.put(told{event: Event{Time: time.Now(), Run: e.run, Data: d}, heard: heard})
+	e.put(queuedEvent{event: Event{Time: time.Now(), Run: e.run, Data: d}, heard: heard})
 	select {
 	case <-heard:
 	case <-e.done:
 	}
 }
 
-func (e *Emitter) put(t told) {
+func (e *Emitter) put(t queuedEvent) {
 	e.mu.Lock()
 	e.queue = append(e.queue, t)
 	e.mu.Unlock()
@@ -66,7 +67,7 @@ func (e *Emitter) put(t told) {
 	}
 }
 
-func (e *Emitter) tell() {
+func (e *Emitter) deliver() {
 	defer close(e.done)
 	for {
 		over := false
@@ -80,7 +81,7 @@ func (e *Emitter) tell() {
 		e.queue = nil
 		e.mu.Unlock()
 		for _, t := range list {
-			e.journal.Write(t.event) // its error was told with the first event that could not be written
+			e.journal.Write(t.event) // the first error was already reported
 			e.user(t.event)
 			if t.heard != nil {
 				close(t.heard)
@@ -92,7 +93,7 @@ func (e *Emitter) tell() {
 	}
 }
 
-// Close tells what is queued and ends.
+// Close delivers the queued events and stops the goroutine.
 func (e *Emitter) Close() {
 	close(e.over)
 	<-e.done

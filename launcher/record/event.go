@@ -37,7 +37,7 @@ type RunStarted struct {
 // EventType implements [EventData].
 func (RunStarted) EventType() string { return "run" }
 
-// SiteChanged tells how a site does.
+// SiteChanged reports the state of a site.
 type SiteChanged struct {
 	Site      string    `json:"site"`
 	State     SiteState `json:"state"`
@@ -62,7 +62,7 @@ type SiteChanged struct {
 // EventType implements [EventData].
 func (SiteChanged) EventType() string { return "site" }
 
-// PilotChanged tells of one pilot or hub.
+// PilotChanged reports that a pilot or a hub has joined or left.
 type PilotChanged struct {
 	Site  string     `json:"site"`
 	Node  string     `json:"node"` // its identity
@@ -79,7 +79,7 @@ type PilotChanged struct {
 // EventType implements [EventData].
 func (PilotChanged) EventType() string { return "pilot" }
 
-// WorkerChanged tells of one attempt of one worker.
+// WorkerChanged reports the state of one attempt of a worker.
 type WorkerChanged struct {
 	Rank    int         `json:"rank"`
 	Attempt int         `json:"attempt"`
@@ -90,9 +90,9 @@ type WorkerChanged struct {
 	Exit    *int        `json:"exit,omitempty"`   // exit status, once it is known
 	Signal  string      `json:"signal,omitempty"` // such as "SIGKILL", when one ended it
 	Reason  string      `json:"reason,omitempty"`
-	GoesOn  bool        `json:"goes_on,omitempty"` // when "granted": from what the attempt before had changed when it was told to stop
-	Away    *Away       `json:"away,omitempty"`    // of what it left, when not all of it is here
-	Memory  int64       `json:"memory,omitempty"`  // the most that its processes had together, in bytes, under --memory
+	GoesOn  bool        `json:"goes_on,omitempty"` // with WorkerGranted: it resumes from the files that the previous attempt saved
+	Away    *Away       `json:"away,omitempty"`    // set if some of its output files were not delivered
+	Memory  int64       `json:"memory,omitempty"`  // peak use of all its processes in bytes; measured only with --memory
 
 	Code wire.ReasonCode `json:"code,omitempty"` // identifies the Reason for programs
 }

@@ -2,17 +2,15 @@ package record
 
 import "os"
 
-// This file tells machines apart that share a home directory.
+// A MachineID identifies a machine between two boots.
 //
-// The login nodes of a cluster see the same files, and not always the same locks. A process
-// id, a lock that is free or a directory in /tmp means something on one of them only, and until
-// that one starts anew. Names do not tell them apart: containers may all be called localhost.
-
-// An MachineID is a machine between two starts.
+// The login nodes of a cluster share a home directory, but not always its locks. A process ID, a
+// free lock or a directory in /tmp is meaningful on one machine only, and only until it reboots.
+// Host names are not enough to tell machines apart: many containers are called localhost.
 type MachineID struct {
-	Name string `json:"name"`           // for people
-	Key  string `json:"key,omitempty"`  // what the system knows itself by; copies of a system may have the same
-	Boot string `json:"boot,omitempty"` // its last start, which no other machine has
+	Name string `json:"name"`           // the host name
+	Key  string `json:"key,omitempty"`  // the system's machine ID; clones of a system may share it
+	Boot string `json:"boot,omitempty"` // the ID of the last boot, which is unique
 }
 
 // OnThisMachine returns the machine that this program runs on.
@@ -21,8 +19,5 @@ func OnThisMachine() MachineID {
 	return MachineID{Name: name, Key: key(), Boot: boot()}
 }
 
-// Same reports whether both are one machine that has not been started anew in between.
-func (m MachineID) Same(o MachineID) bool { return m == o }
-
-// MayBe reports whether both may be one machine, started anew or not.
+// MayBe reports whether m and o may be the same machine, which may have rebooted.
 func (m MachineID) MayBe(o MachineID) bool { return m.Name == o.Name && m.Key == o.Key }

@@ -21,8 +21,8 @@ func boot() string {
 	return strings.TrimSpace(string(text))
 }
 
-// Networked reports whether other machines most likely see a directory too.
-func Networked(dir string) bool {
+// networked reports whether other machines most likely see a directory too.
+func networked(dir string) bool {
 	var st unix.Statfs_t
 	if unix.Statfs(dir, &st) != nil {
 		return true

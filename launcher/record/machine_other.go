@@ -7,5 +7,5 @@ package record
 func key() string  { return "" }
 func boot() string { return "" }
 
-// Networked reports whether other machines most likely see a directory too.
-func Networked(string) bool { return false }
+// networked reports whether other machines most likely see a directory too.
+func networked(string) bool { return false }

@@ -35,13 +35,10 @@ type Out struct {
 // LastOut is the link to the newest output directory that got its name from its run.
 const LastOut = "zorilla-last"
 
-// CreateOut makes the output directory at path, or ./zorilla-RUN if path is
-// empty. A directory that exists must be empty, or have nothing but the report of a run in
-// which no worker ran: results of two runs are never mixed.
-func CreateOut(path, run string) (*Out, error) { return CreateOutIn("", path, run, 0) }
-
-// CreateOutIn is [CreateOut] with zorilla-RUN in the given directory, for a command with the given umask.
-func CreateOutIn(dir, path, run string, umask disk.Umask) (*Out, error) {
+// CreateOut creates the output directory at path, or dir/zorilla-RUN if path is empty. Files in it
+// get the given umask. An existing directory must be empty, or hold only the report of a run in
+// which no worker ran, so that the results of two runs are never mixed.
+func CreateOut(dir, path, run string, umask disk.Umask) (*Out, error) {
 	named := path != ""
 	if !named {
 		path = filepath.Join(dir, "zorilla-"+run)
@@ -182,35 +179,6 @@ func checkEmpty(path string) error {
 // WorkerName returns the name of a worker's directory within the output
 // directory.
 func WorkerName(rank int) string { return "worker-" + strconv.Itoa(rank) }
-
-// Worker returns the directory of one worker; it is made if it does not exist.
-// The caller closes it.
-func (o *Out) Worker(rank int) (*os.Root, error) {
-	name := WorkerName(rank)
-	if err := o.Umask.Mkdir(o.Root, name, 0o777); err != nil && !errors.Is(err, os.ErrExist) {
-		return nil, fmt.Errorf("output directory: %w", err)
-	}
-	r, err := o.Root.OpenRoot(name)
-	if err != nil {
-		return nil, fmt.Errorf("output directory: %w", err)
-	}
-	return r, nil
-}
-
-// Create opens the file that takes one stream, "stdout" or "stderr", of a
-// worker. What an earlier attempt wrote there is dropped.
-func (o *Out) Create(rank int, stream string) (*os.File, error) {
-	r, err := o.Worker(rank)
-	if err != nil {
-		return nil, err
-	}
-	defer r.Close()
-	f, err := o.Umask.OpenFile(r, stream, os.O_RDWR|os.O_TRUNC, 0o666)
-	if err != nil {
-		return nil, fmt.Errorf("output directory: %w", err)
-	}
-	return f, nil
-}
 
 // WriteReport writes report.json in one step.
 func (o *Out) WriteReport(r Report) error {

@@ -16,6 +16,5 @@ const (
 
 	ExitUsage       = job.ExitUsage
 	ExitSites       = job.ExitSites
-	ExitLimit       = job.ExitLimit
 	ExitInterrupted = job.ExitInterrupted
 )

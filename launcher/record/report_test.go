@@ -71,21 +71,13 @@ func TestTally(t *testing.T) {
 
 func TestOut(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "a", "out")
-	o, err := record.CreateOut(dir, "abcdefgh")
+	o, err := record.CreateOut("", dir, "abcdefgh", 0)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer o.Close()
-	for range 2 { // the second attempt's output replaces that of the first
-		f, err := o.Create(3, "stdout")
-		if err != nil {
-			t.Fatal(err)
-		}
-		f.WriteString("hi")
-		f.Close()
-	}
-	if data, err := os.ReadFile(filepath.Join(dir, "worker-3", "stdout")); err != nil || string(data) != "hi" {
-		t.Errorf("stdout %q, %v", data, err)
+	if err := o.WriteFile("results", []byte("hi")); err != nil {
+		t.Fatal(err)
 	}
 	exit := 0
 	want := record.Report{V: 1, Run: "abcdefgh", Outcome: record.OutcomeOK, Workers: []record.WorkerReport{{Exit: &exit}},
@@ -141,11 +133,11 @@ func TestCreateOut(t *testing.T) {
 		"old":   "holds the results of an earlier run; remove it or give another --out",
 		"file":  "is not a directory",
 	} {
-		if _, err := record.CreateOut(path, "abcdefgh"); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := record.CreateOut("", path, "abcdefgh", 0); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("CreateOut(%q) = %v, want %q", path, err, want)
 		}
 	}
-	again, err := record.CreateOut("again", "abcdefgh")
+	again, err := record.CreateOut("", "again", "abcdefgh", 0)
 	if err != nil {
 		t.Fatalf("after a run in which nothing ran: %v", err)
 	}
@@ -153,11 +145,11 @@ func TestCreateOut(t *testing.T) {
 	if err := os.Mkdir("empty", 0o755); err != nil {
 		t.Fatal(err)
 	}
-	o, err := record.CreateOut("empty", "abcdefgh")
+	o, err := record.CreateOut("", "empty", "abcdefgh", 0)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := record.CreateOut("empty", "hgfedcba"); runtime.GOOS != "windows" && (err == nil || !strings.Contains(err.Error(), "another run brings its results there")) {
+	if _, err := record.CreateOut("", "empty", "hgfedcba", 0); runtime.GOOS != "windows" && (err == nil || !strings.Contains(err.Error(), "another run brings its results there")) {
 		t.Errorf("two runs have one directory: %v", err)
 	}
 	o.Discard()
@@ -165,7 +157,7 @@ func TestCreateOut(t *testing.T) {
 	if _, err := os.Stat("empty"); err != nil {
 		t.Errorf("a directory of the user's was removed: %v", err)
 	}
-	o, err = record.CreateOut("", "abcdefgh")
+	o, err = record.CreateOut("", "", "abcdefgh", 0)
 	if err != nil {
 		t.Fatal(err)
 	}

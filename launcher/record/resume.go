@@ -18,25 +18,24 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// This file lets a launcher take over the sweep of one that was killed.
-//
-// While a sweep runs at other machines, its state directory holds the session's [Keys]. The next
-// launcher opens the same record, certifies itself with the same CA, logs in again and finds the hubs
-// and pilots that are still there. They follow it because its epoch is higher (see package core), and
-// tell it what they have done.
-//
-// A session that stays may have had several sweeps. They are taken over one at a time, while the others
-// go on under their managers. The launcher of the last one cleans the sites.
-//
-// The keys are the whole session. Their file has mode 0600, and exists only while there is such a sweep.
-
 // fileName begins as those do that package cleanup removes.
 const fileName = SavedPrefix + "keys"
 
 // maxTokens is how many of a site's newest tokens are kept, for each role.
 const maxTokens = 64
 
-// Keys are what the next launcher needs of a session. AddToken and Forget do nothing on nil Keys.
+// Keys let a launcher take over the sweep of a launcher that was killed.
+//
+// While a sweep runs on other machines, its state directory holds the session's Keys. The next
+// launcher opens the same record, certifies itself with the same CA, logs in again, and finds the hubs
+// and pilots that still run. They follow it because its epoch is higher (see package core), and
+// report their finished tasks to it.
+//
+// A long-lived session may have several sweeps. They are taken over one at a time, while the others
+// continue under their managers. The launcher of the last sweep cleans up the sites.
+//
+// Keys give full control of the session. Their file has mode 0600, and exists only while such a
+// sweep runs. AddToken and Forget do nothing on nil Keys.
 type Keys struct {
 	Epoch     uint32   // 1 for the first launcher
 	Authority []byte   // the CA, as PEM
@@ -98,7 +97,7 @@ func WaitingSites(run RunInfo) []string {
 	}
 	k, err := ReadKeys(filepath.Join(filepath.Dir(run.Path), run.Owner()))
 	lease := time.Duration(run.Lease * float64(time.Second))
-	if err != nil || time.Since(run.LastAlive()) >= lease+job.Stay(lease) {
+	if err != nil || time.Since(run.lastAlive()) >= lease+job.Stay(lease) {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(k.Sweeps)), func(name string) bool { return run.Session != "" && name != run.Begun.Run })

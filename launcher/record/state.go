@@ -212,8 +212,8 @@ func (s *State) TakeOver(name string) (*Dir, error) {
 	return r, err
 }
 
-// LastAlive returns when the run's launcher gave its last sign of life; zero when that is not known.
-func (r RunInfo) LastAlive() time.Time {
+// lastAlive returns when the run's launcher gave its last sign of life; zero when that is not known.
+func (r RunInfo) lastAlive() time.Time {
 	info, err := os.Stat(filepath.Join(r.Path, lockName))
 	if err != nil {
 		return time.Time{}
@@ -293,7 +293,7 @@ const beatSlack = beatEvery + time.Minute
 // proves its death. The lock's file has its last sign of life.
 func mayLive(b Begun, path string) time.Time {
 	here := OnThisMachine()
-	if b.On == nil || b.On.Same(here) || b.On.MayBe(here) && !Networked(path) {
+	if b.On == nil || *b.On == here || b.On.MayBe(here) && !networked(path) {
 		return time.Time{}
 	}
 	info, err := os.Stat(filepath.Join(path, lockName))

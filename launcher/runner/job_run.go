@@ -208,7 +208,7 @@ func (j *jobRun) open(writeRecord func() error) (err error) {
 	if j.job.Again != "" {
 		j.out, err = record.OpenOut(j.job.Out, j.job.Umask)
 	} else {
-		j.out, err = record.CreateOutIn(j.job.Dir, j.job.Path(j.job.Out), j.name, j.job.Umask)
+		j.out, err = record.CreateOut(j.job.Dir, j.job.Path(j.job.Out), j.name, j.job.Umask)
 	}
 	if err != nil {
 		return err

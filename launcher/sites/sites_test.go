@@ -42,7 +42,7 @@ var rules = sites.Rules{
 	},
 	Dialect: func(d gat.CustomDialect) error {
 		if _, err := regexp.Compile(d.Job); err != nil {
-			return fmt.Errorf("job: %w", err)
+			return &gat.DialectError{Key: "job", Err: err}
 		}
 		if d.Name == "slurm" {
 			return errors.New("there is one already")

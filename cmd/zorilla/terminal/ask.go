@@ -56,8 +56,8 @@ func (a *Asker) Ask(ctx context.Context, site, question string, secret bool) (st
 		in.Close()
 		return "", errNoTerminal
 	}
-	a.screen.Pause()
-	defer a.screen.Resume()
+	a.screen.pause()
+	defer a.screen.resume()
 	if site != "" {
 		question = "site " + site + ": " + question
 	}

@@ -29,21 +29,21 @@ type PrinterOptions struct {
 	Gone    func() // called once when nobody reads standard output any more
 }
 
-// printer shows the events of a run: the workers' output, and what happens,
-// as a live view or as plain lines.
-type printer struct {
+// A Printer shows the events of a run: the output of the workers, and the progress, either as a
+// live view or as plain lines.
+type Printer struct {
 	screen *Screen
 	o      PrinterOptions
 	output *output
 	tasks  *taskOutput
 	sweep  sweepPrinter
 
-	mu         sync.Mutex
-	tally      record.Tally
-	complaints complaints
-	said       map[string]string // last line about each site
-	told       []string          // reasons that were told, each once
-	ended      bool              // the end of the run was shown
+	mu           sync.Mutex
+	tally        record.Tally
+	complaints   complaints
+	lastLine     map[string]string // the last line shown, by site
+	shownReasons []string          // to avoid repeating them
+	ended        bool              // the end of the run was shown
 
 	session   bool  // the events are those of a session, not of a job
 	unwritten error // why standard output cannot be written; nil while it can
@@ -51,11 +51,12 @@ type printer struct {
 	filesMissing int64 // bytes, when a transfer was told last
 }
 
-func NewPrinter(s *Screen, o PrinterOptions) *printer {
-	p := &printer{screen: s, o: o, said: make(map[string]string)}
+// NewPrinter returns a Printer that writes to s and draws its live view.
+func NewPrinter(s *Screen, o PrinterOptions) *Printer {
+	p := &Printer{screen: s, o: o, lastLine: make(map[string]string)}
 	p.output = newOutput(s, o.Workers, o.Prefix, p.check)
 	p.tasks = &taskOutput{screen: s, prefix: o.Prefix, failed: p.check}
-	s.SetView(func() []string {
+	s.setView(func() []string {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		w, h := s.size()
@@ -74,7 +75,7 @@ func PrintEvent(w io.Writer, e record.Event) error {
 }
 
 // Event shows one event.
-func (p *printer) Event(e record.Event) {
+func (p *Printer) Event(e record.Event) {
 	if p.o.JSON {
 		p.check(PrintEvent(p.screen.Stdout(), e))
 	}
@@ -110,32 +111,32 @@ func (p *printer) Event(e record.Event) {
 			p.output.Finish(w.Rank)
 		}
 	}
-	if text := p.tell(e); text != "" {
+	if text := p.line(e); text != "" {
 		p.screen.Say("%s", text)
 	}
-	for _, text := range p.sweep.tell(e, p.o.Verbose) {
+	for _, text := range p.sweep.lines(e, p.o.Verbose) {
 		p.screen.Say("%s", text)
 	}
 }
 
-// maxTold is how many reasons are remembered.
-const maxTold = 100
+// maxShownReasons limits the reasons that a Printer remembers.
+const maxShownReasons = 100
 
-// remember notes that a reason was told, and reports whether it was also the last one.
-func (p *printer) remember(reason string) bool {
-	if n := len(p.told); reason == "" || n > 0 && p.told[n-1] == reason {
+// remember records that a reason is shown. It reports whether the previous reason was the same.
+func (p *Printer) remember(reason string) bool {
+	if n := len(p.shownReasons); reason == "" || n > 0 && p.shownReasons[n-1] == reason {
 		return reason != ""
 	}
-	p.told = append(p.told, reason)
-	if len(p.told) > maxTold {
-		p.told = p.told[1:]
+	p.shownReasons = append(p.shownReasons, reason)
+	if len(p.shownReasons) > maxShownReasons {
+		p.shownReasons = p.shownReasons[1:]
 	}
 	return false
 }
 
-// brief leaves out of a text the reason at its end when that was told before.
-func (p *printer) brief(text string) string {
-	for _, r := range p.told {
+// brief removes the reason from the end of a text if that reason was shown before.
+func (p *Printer) brief(text string) string {
+	for _, r := range p.shownReasons {
 		if short, ok := strings.CutSuffix(text, ": "+r); ok {
 			return short
 		}
@@ -143,8 +144,8 @@ func (p *printer) brief(text string) string {
 	return text
 }
 
-// Failed says why the run failed. Of a site whose reason was told there is nothing to add.
-func (p *printer) Failed(err error) {
+// Failed shows why the run failed. It omits the lines about sites whose errors were already shown.
+func (p *Printer) Failed(err error) {
 	var lines []string
 	for line := range strings.Lines(err.Error()) {
 		line = strings.TrimSuffix(line, "\n")
@@ -156,7 +157,7 @@ func (p *printer) Failed(err error) {
 }
 
 // check deals with standard output that cannot be written.
-func (p *printer) check(err error) {
+func (p *Printer) check(err error) {
 	if err == nil || p.unwritten != nil {
 		return
 	}
@@ -173,7 +174,7 @@ func (p *printer) check(err error) {
 
 // Close shows what is left of all output. It returns an error when standard output is not
 // what the workers wrote.
-func (p *printer) Close() error {
+func (p *Printer) Close() error {
 	p.output.Close()
 	p.tasks.Close()
 	for _, text := range p.Notes() {
@@ -186,15 +187,15 @@ func (p *printer) Close() error {
 }
 
 // Notes says what is to be known about our own standard output.
-func (p *printer) Notes() []string {
+func (p *Printer) Notes() []string {
 	if n := p.output.Mixed(); n > 0 {
 		return []string{fmt.Sprintf("standard output has more than one attempt of %d %s; worker-RANK/stdout has the last one alone", n, format.Plural(n, "worker"))}
 	}
 	return nil
 }
 
-// tell returns the line that stays about an event, or nothing.
-func (p *printer) tell(e record.Event) string {
+// line returns the permanent line for an event, or "" if it has none.
+func (p *Printer) line(e record.Event) string {
 	live := p.screen.live
 	switch d := e.Data.(type) {
 	case record.RunStarted:
@@ -229,13 +230,13 @@ func (p *printer) tell(e record.Event) string {
 		}
 		return "warning: " + d.Text
 	case record.SiteChanged:
-		return p.tellSite(d, live)
+		return p.siteLine(d, live)
 	case record.PilotChanged:
 		if p.o.Verbose {
 			return fmt.Sprintf("%s %s on %s: %s%s", d.Role, d.Name, d.Site, d.State, format.Because(d.Reason))
 		}
 	case record.WorkerChanged:
-		return p.tellWorker(d)
+		return p.workerLine(d)
 	case record.FilesSent:
 		// A long transfer is told each time that a quarter of its rest has gone.
 		if d.Waiting == 0 {
@@ -263,13 +264,13 @@ func (p *printer) tell(e record.Event) string {
 				p.screen.Say("%s", text)
 			}
 		default:
-			return p.tellEnd(d)
+			return p.endLine(d)
 		}
 	}
 	return ""
 }
 
-func (p *printer) tellSite(d record.SiteChanged, live bool) string {
+func (p *Printer) siteLine(d record.SiteChanged, live bool) string {
 	var text string
 	switch d.State {
 	case record.SiteFailed, record.SiteUnclean, record.SiteDetached:
@@ -301,14 +302,14 @@ func (p *printer) tellSite(d record.SiteChanged, live bool) string {
 	if !d.Start.IsZero() { // which the scheduler reckons anew all the time
 		same = strings.Replace(text, hour(d.Start), "then", 1)
 	}
-	if p.said[d.Site] == same {
+	if p.lastLine[d.Site] == same {
 		return ""
 	}
-	p.said[d.Site] = same
+	p.lastLine[d.Site] = same
 	return text
 }
 
-func (p *printer) tellWorker(d record.WorkerChanged) string {
+func (p *Printer) workerLine(d record.WorkerChanged) string {
 	if p.sweep.started != nil && !p.o.Verbose {
 		return "" // what becomes of its tasks is told
 	}
@@ -338,7 +339,7 @@ func (p *printer) tellWorker(d record.WorkerChanged) string {
 	return ""
 }
 
-func (p *printer) tellEnd(d record.RunEnded) string {
+func (p *Printer) endLine(d record.RunEnded) string {
 	p.mu.Lock()
 	st := p.tally.Status()
 	p.mu.Unlock()
@@ -379,14 +380,14 @@ func (c *complaints) add(p []byte) {
 }
 
 // Complaints returns the end of what the workers wrote to standard error.
-func (p *printer) Complaints() []byte {
+func (p *Printer) Complaints() []byte {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return slices.Clone(p.complaints)
 }
 
 // Ended reports whether the end of the run was shown.
-func (p *printer) Ended() bool { return p.ended }
+func (p *Printer) Ended() bool { return p.ended }
 
 // HidesTasks reports whether the output of a sweep's tasks is not shown.
-func (p *printer) HidesTasks() bool { return p.tasks.unseen() && !p.o.JSON }
+func (p *Printer) HidesTasks() bool { return p.tasks.unseen() && !p.o.JSON }

@@ -93,8 +93,8 @@ func (s *Screen) Start() {
 	})
 }
 
-// SetView says what the live view shows.
-func (s *Screen) SetView(view func() []string) {
+// setView says what the live view shows.
+func (s *Screen) setView(view func() []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.view, s.dirty = view, true
@@ -196,16 +196,16 @@ func (s *Screen) draw() {
 	s.drawn, s.dirty, s.last = len(lines), false, time.Now()
 }
 
-// Pause takes the live view away until Resume is called as often.
-func (s *Screen) Pause() {
+// pause takes the live view away until Resume is called as often.
+func (s *Screen) pause() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.clear()
 	s.paused++
 }
 
-// Resume ends a Pause.
-func (s *Screen) Resume() {
+// resume ends a Pause.
+func (s *Screen) resume() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.paused--

@@ -66,7 +66,7 @@ func liveScreen() (*Screen, *emulator) {
 func TestScreen(t *testing.T) {
 	s, term := liveScreen()
 	view := []string{"view 1", "view 2"}
-	s.SetView(func() []string { return view })
+	s.setView(func() []string { return view })
 	want := func(lines ...string) {
 		t.Helper()
 		if d := cmp.Diff(strings.Join(lines, "\n"), term.String()); d != "" {
@@ -99,10 +99,10 @@ func TestScreen(t *testing.T) {
 	s.draw()
 	want("from a worker", "zorilla: hello 3", " 20%", "zorilla: hello again", "one")
 
-	s.Pause()
+	s.pause()
 	s.draw()
 	want("from a worker", "zorilla: hello 3", " 20%", "zorilla: hello again")
-	s.Resume()
+	s.resume()
 	s.draw()
 	want("from a worker", "zorilla: hello 3", " 20%", "zorilla: hello again", "one")
 	s.Close()
@@ -125,13 +125,13 @@ func TestPlain(t *testing.T) {
 	for in, want := range map[string]string{
 		"a\tb\n\tc\n":                "a  b\n    c",
 		"Zoë → 日本":                   "Zoë → 日本",
-		strings.Repeat("é", maxSaid): strings.Repeat("é", maxSaid),
+		strings.Repeat("é", maxLine): strings.Repeat("é", maxLine),
 	} {
 		if got := Plain(in); got != want {
 			t.Errorf("plain(%q) = %q, want %q", in, got, want)
 		}
 	}
-	if got := Plain("--env " + strings.Repeat("x", 70_000) + ": no"); len(got) > maxSaid+100 || !strings.HasSuffix(got, "x: no") {
+	if got := Plain("--env " + strings.Repeat("x", 70_000) + ": no"); len(got) > maxLine+100 || !strings.HasSuffix(got, "x: no") {
 		t.Errorf("a long value is told in %d bytes", len(got))
 	}
 }
@@ -139,7 +139,7 @@ func TestPlain(t *testing.T) {
 func TestScreenRedrawsInTime(t *testing.T) {
 	s, _ := liveScreen()
 	drawn := make(chan struct{}, 1)
-	s.SetView(func() []string {
+	s.setView(func() []string {
 		select {
 		case drawn <- struct{}{}:
 		default:
@@ -235,7 +235,7 @@ func TestQueued(t *testing.T) {
 			t.Errorf("the live view has %q, want %q", got, "  big  "+s.live)
 		}
 		for _, p := range []struct {
-			printer *printer
+			printer *Printer
 			stays   bool
 			name    string
 		}{{plain, true, "plain"}, {quiet, s.quiet, "quiet"}, {live, s.view, "beside a live view"}} {
@@ -243,7 +243,7 @@ func TestQueued(t *testing.T) {
 			if p.stays {
 				want = s.plain
 			}
-			if got := p.printer.tell(record.Event{Data: s.site}); got != want {
+			if got := p.printer.line(record.Event{Data: s.site}); got != want {
 				t.Errorf("%s: %q, want %q", p.name, got, want)
 			}
 		}
@@ -261,7 +261,7 @@ func TestText(t *testing.T) {
 	end.tally.Add(record.Event{Data: record.RunStarted{Workers: 1, Sites: []string{"a", "b"}}})
 	end.tally.Add(record.Event{Data: record.SiteChanged{Site: "a", CoreHours: 1.25}})
 	end.tally.Add(record.Event{Data: record.SiteChanged{Site: "b", CoreHours: 10}})
-	if got, want := end.tell(record.Event{Data: record.RunEnded{Outcome: record.OutcomeOK, Wall: 2}}), "0 of 1 worker done in 2.0 s, 11.2 core hours of queues"; got != want {
+	if got, want := end.line(record.Event{Data: record.RunEnded{Outcome: record.OutcomeOK, Wall: 2}}), "0 of 1 worker done in 2.0 s, 11.2 core hours of queues"; got != want {
 		t.Errorf("the end: %q, want %q", got, want)
 	}
 	if got := Seconds(0.25) + " " + Seconds(3725); got != "0.2 s 1h2m5s" {

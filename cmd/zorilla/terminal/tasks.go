@@ -95,8 +95,8 @@ type sweepPrinter struct {
 	failures int                  // that happened
 }
 
-// tell returns the lines that stay about an event.
-func (s *sweepPrinter) tell(e record.Event, verbose bool) []string {
+// lines returns the permanent lines for an event.
+func (s *sweepPrinter) lines(e record.Event, verbose bool) []string {
 	switch d := e.Data.(type) {
 	case record.TasksEnded:
 		return s.ended(d, verbose)

@@ -31,20 +31,19 @@ func Plain(s string) string {
 	return strings.Join(lines, "\n  ")
 }
 
-// maxSaid is how many characters a line of ours has at most: a value that somebody gave may
-// be in it.
-const maxSaid = 2000
+// maxLine limits the characters in a line of a message, which may quote a value of any length.
+const maxLine = 2000
 
 // shorten takes out the middle of a line that is too long.
 func shorten(s string) string {
-	if len(s) <= maxSaid {
+	if len(s) <= maxLine {
 		return s
 	}
 	r := []rune(s)
-	if len(r) <= maxSaid {
+	if len(r) <= maxLine {
 		return s
 	}
-	return fmt.Sprintf("%s ... (%d characters) ... %s", string(r[:maxSaid/2]), len(r)-maxSaid, string(r[len(r)-maxSaid/2:]))
+	return fmt.Sprintf("%s ... (%d characters) ... %s", string(r[:maxLine/2]), len(r)-maxLine, string(r[len(r)-maxLine/2:]))
 }
 
 // PlainFile is a file, mostly a terminal, for documents of many lines in which others had a

@@ -1,4 +1,4 @@
-// Package receipt tells the administrator of a machine what a run did there: its
-// logins, commands and jobs, the cores it took, and whether everything that it made
-// is gone. It reads the run's record ([record.History]) and asks no site.
+// Package receipt reports to the administrator of a machine what a run did there: its logins,
+// commands and jobs, the cores that it used, and whether everything that it created is gone.
+// It reads only the run's record ([record.History]), and contacts no site.
 package receipt

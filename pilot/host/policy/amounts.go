@@ -14,8 +14,8 @@ const (
 	MaxCPU  = 1024 * 1000 // more cores than hosts have
 	MinRate = 64 << 10    // bytes per second: less would hardly carry what nodes say to each other
 	MaxRate = 1e12
-	MinTime = time.Minute
-	MaxTime = 10 * 365 * 24 * time.Hour
+	minTime = time.Minute
+	maxTime = 10 * 365 * 24 * time.Hour
 )
 
 // ParseCPU reads a share of one core, such as "10%" or "250%", which is two and
@@ -90,8 +90,8 @@ func FormatRate(n int64) string {
 	return strconv.FormatFloat(math.Round(v*10)/10, 'f', -1, 64) + " " + unit
 }
 
-// ParseTime reads a time such as "90m", "12h" or "7d".
-func ParseTime(s string) (time.Duration, error) {
+// parseTime reads a time such as "90m", "12h" or "7d".
+func parseTime(s string) (time.Duration, error) {
 	t := strings.TrimSpace(s)
 	wrong := fmt.Errorf(`%q is not a time; write a number and a unit, such as "90m", "12h" or "7d"`, shorten(s))
 	var d time.Duration
@@ -107,19 +107,19 @@ func ParseTime(s string) (time.Duration, error) {
 		if err != nil || strings.ContainsAny(t, "+-") {
 			return 0, wrong
 		}
-		d += min(rest, 2*MaxTime)
+		d += min(rest, 2*maxTime)
 	}
 	switch {
-	case d < MinTime:
+	case d < minTime:
 		return 0, fmt.Errorf("%q is less than a minute; to allow nothing write deny = true", shorten(s))
-	case d > MaxTime:
+	case d > maxTime:
 		return 0, fmt.Errorf("%q is more than ten years", shorten(s))
 	}
 	return d, nil
 }
 
-// FormatTime writes a time as [ParseTime] reads it, to the second.
-func FormatTime(d time.Duration) string {
+// formatTime writes a time as [parseTime] reads it, to the second.
+func formatTime(d time.Duration) string {
 	d = d.Round(time.Second)
 	var b strings.Builder
 	for _, u := range [...]struct {

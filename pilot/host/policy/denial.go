@@ -2,8 +2,8 @@ package policy
 
 import "github.com/zorilla-grid/zorilla/overlay/wire"
 
-// ExitDenied is the exit status of an agent that the host's administrator does not
-// want: EX_NOPERM of sysexits(3).
+// ExitDenied is the exit status of an agent that the host's policy forbids. It is EX_NOPERM
+// of sysexits(3).
 const ExitDenied = 77
 
 // A Denial is the error of a host whose policy forbids an agent. The launcher gets one when it
@@ -22,8 +22,8 @@ func (d *Denial) Reason() wire.Reason {
 	return wire.Reason{Code: wire.ReasonDenied, Name: d.Host, Detail: d.Message}
 }
 
-// DenialOf returns why a host's policy, or an error of reading it, lets no agent run
-// there at all; nil when it lets some.
+// DenialOf returns the Denial of a host that allows no agent at all, and otherwise nil.
+// P and err are the results of [Read].
 func DenialOf(host string, p Policy, err error) *Denial {
 	switch {
 	case err != nil:
@@ -36,7 +36,7 @@ func DenialOf(host string, p Policy, err error) *Denial {
 	return nil
 }
 
-// NoPilots returns why a policy that lets hubs run lets no pilot; nil when it does.
+// NoPilots returns the Denial of a host that allows hubs but no pilots, and otherwise nil.
 func NoPilots(host string, p Policy) *Denial {
 	said := ""
 	if p.Message != "" {

@@ -15,8 +15,8 @@ const keys = "deny, message, max_cpu, max_bandwidth, max_pilots, max_lifetime"
 func Parse(data []byte) (Policy, error) {
 	var p Policy
 	switch {
-	case len(data) > MaxSize:
-		return p, fmt.Errorf("more than %d KiB", MaxSize>>10)
+	case len(data) > maxSize:
+		return p, fmt.Errorf("more than %d KiB", maxSize>>10)
 	case !utf8.Valid(data):
 		return p, fmt.Errorf("not UTF-8 text")
 	}
@@ -54,8 +54,8 @@ func (p *Policy) set(key, value string) (err error) {
 		return nil
 	case "max_pilots":
 		n, err := strconv.ParseUint(value, 10, 32)
-		if err != nil || n > mostPilots || len(value) > 1 && value[0] == '0' {
-			return fmt.Errorf("max_pilots is %s; write a whole number from 0 to %d, such as max_pilots = 2", shorten(value), mostPilots)
+		if err != nil || n > maxPilots || len(value) > 1 && value[0] == '0' {
+			return fmt.Errorf("max_pilots is %s; write a whole number from 0 to %d, such as max_pilots = 2", shorten(value), maxPilots)
 		}
 		p.Pilots, p.NoPilots = int(n), n == 0
 		return nil
@@ -75,7 +75,7 @@ func (p *Policy) set(key, value string) (err error) {
 	case "max_bandwidth":
 		p.Bandwidth, err = ParseRate(text)
 	case "max_lifetime":
-		p.Lifetime, err = ParseTime(text)
+		p.Lifetime, err = parseTime(text)
 	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", key, err)

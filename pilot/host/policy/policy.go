@@ -15,9 +15,9 @@ const Path = "/etc/zorilla/policy.toml"
 
 // Limits of a policy.
 const (
-	MaxSize    = 16 << 10 // bytes of the file
+	maxSize    = 16 << 10 // bytes of the file
 	MaxMessage = 400      // bytes of the message that are kept
-	mostPilots = 1 << 16
+	maxPilots  = 1 << 16
 )
 
 // Policy is what is allowed on a host. The zero value allows everything.
@@ -49,7 +49,7 @@ func Read(path string) (Policy, error) {
 	if info, err := f.Stat(); err != nil || !info.Mode().IsRegular() {
 		return Policy{}, fmt.Errorf("%s: not a file", path)
 	}
-	data, err := io.ReadAll(io.LimitReader(f, MaxSize+1))
+	data, err := io.ReadAll(io.LimitReader(f, maxSize+1))
 	if err != nil {
 		return Policy{}, err
 	}
@@ -83,7 +83,7 @@ func (p Policy) Bounds() string {
 		add(fmt.Sprintf("%d pilots of a user", p.Pilots))
 	}
 	if p.Lifetime > 0 {
-		add("each for " + FormatTime(p.Lifetime))
+		add("each for " + formatTime(p.Lifetime))
 	}
 	if len(parts) == 0 {
 		return ""
