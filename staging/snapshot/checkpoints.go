@@ -49,7 +49,7 @@ func StepOf(ctx context.Context, v *Version) int64 {
 
 // Checkpoints takes the complete states of a program's files. One goroutine uses it.
 type Checkpoints struct {
-	*tree
+	*scanner
 	last    state // the newest complete one
 	pending state // complete if the program still runs at due
 	due     time.Time
@@ -65,12 +65,12 @@ type state struct {
 
 // NewCheckpoints is called when the directory has the job's inputs, and nothing else.
 func NewCheckpoints(cfg Config) (*Checkpoints, error) {
-	t, err := newTree(cfg, InCheckpoint(cfg.Globs))
+	t, err := newScanner(cfg, InCheckpoint(cfg.Globs))
 	if err != nil {
 		return nil, err
 	}
 	t.listen()
-	c := &Checkpoints{tree: t, last: state{version: New(cfg.Store)}}
+	c := &Checkpoints{scanner: t, last: state{version: New(cfg.Store)}}
 	if _, err := t.scan(); err != nil {
 		c.Close()
 		return nil, err

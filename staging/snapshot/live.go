@@ -24,7 +24,7 @@ const (
 // Live takes versions of files for a copy elsewhere. A version lists all files, and has only the
 // chunks that the one before lacked. One goroutine uses it.
 type Live struct {
-	*tree
+	*scanner
 	listening bool
 	ended     bool // the program has ended, so no file is waited for
 	sent      map[string]taken
@@ -33,8 +33,8 @@ type Live struct {
 
 // NewLive is called before the program starts: what is there then is not taken unless it changes.
 func NewLive(cfg Config) (*Live, error) {
-	t, err := newTree(cfg, func(name string) bool { return cfg.Globs.Match(name) && !isOurs(name) })
-	return &Live{tree: t, open: make(map[string]time.Time)}, err
+	t, err := newScanner(cfg, func(name string) bool { return cfg.Globs.Match(name) && !isOurs(name) })
+	return &Live{scanner: t, open: make(map[string]time.Time)}, err
 }
 
 // NewRest is [NewLive] for the files that match anywhere in the directory, and are taken once by
@@ -44,8 +44,8 @@ func NewRest(cfg Config, matches func(name string) bool) (l *Live, err error) {
 		return nil, err
 	}
 	cfg.Poll = true
-	t, err := newTree(cfg, func(name string) bool { return matches(name) && !isOurs(name) })
-	return &Live{tree: t, open: make(map[string]time.Time)}, err
+	t, err := newScanner(cfg, func(name string) bool { return matches(name) && !isOurs(name) })
+	return &Live{scanner: t, open: make(map[string]time.Time)}, err
 }
 
 // Previewed returns which paths a pilot may send before an attempt has a result: the live files and,

@@ -34,8 +34,8 @@ type Config struct {
 	Umask disk.Umask
 }
 
-// tree finds and reads the files that a program has made or changed.
-type tree struct {
+// scanner finds and reads the files that a program has made or changed.
+type scanner struct {
 	Config
 	matches func(name string) bool
 	inputs  map[string]stamp // what was there before the program
@@ -69,18 +69,18 @@ type taken struct {
 // isOurs reports whether a path is none of the program's files.
 func isOurs(name string) bool { return strings.HasPrefix(name, ".zorilla-") }
 
-func newTree(cfg Config, matches func(string) bool) (t *tree, err error) {
+func newScanner(cfg Config, matches func(string) bool) (t *scanner, err error) {
 	if cfg.Dir, err = filepath.EvalSymlinks(cfg.Dir); err != nil {
 		return nil, err
 	}
-	t = &tree{Config: cfg, matches: matches}
+	t = &scanner{Config: cfg, matches: matches}
 	t.events.matters = func(name string, isDir bool) bool { return matches(name) || isDir && cfg.Globs.Enters(name) }
 	t.inputs, err = t.scan()
 	return t, err
 }
 
 // listen has the next scan begin to watch the directories.
-func (t *tree) listen() {
+func (t *scanner) listen() {
 	if !t.Poll {
 		t.events.open()
 	}
@@ -88,7 +88,7 @@ func (t *tree) listen() {
 
 // scan lists the files, links and directories that match and are no unchanged inputs. It follows
 // no link, and enters no mounted file system.
-func (t *tree) scan() (map[string]stamp, error) {
+func (t *scanner) scan() (map[string]stamp, error) {
 	found := make(map[string]stamp)
 	var device uint64
 	err := filepath.WalkDir(t.Dir, func(at string, d fs.DirEntry, err error) error {
@@ -132,7 +132,7 @@ const maxOpen = 128
 
 // each opens paths, some at a time, and leaves out what is gone. The program may replace or remove
 // a file that is open here.
-func (t *tree) each(names []string, visit func([]*entry) error) error {
+func (t *scanner) each(names []string, visit func([]*entry) error) error {
 	root, err := os.OpenRoot(t.Dir)
 	if err != nil {
 		return err
@@ -219,7 +219,7 @@ const clockTick = 10 * time.Millisecond
 
 // findWriters marks the files that the program has open for writing, and all if it does not go on:
 // a program that dies closes its files, too.
-func (t *tree) findWriters(ctx context.Context, list []*entry) {
+func (t *scanner) findWriters(ctx context.Context, list []*entry) {
 	backoff.Sleep(ctx, clockTick) // whatever is written from now on changes the stamp
 	pids := t.Processes()
 	written := beingWritten(t.Dir, pids)
