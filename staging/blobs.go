@@ -7,6 +7,7 @@ import (
 	"github.com/zeebo/blake3"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // Blobs fetches single blobs from the holders of a request, for callers that keep them in a way of
@@ -58,7 +59,7 @@ func (s *Store) Walk(ctx context.Context, set Name, visit func(f *wire.File, mti
 
 // ChunkOf names some bytes of a file. Zeros are a hole.
 func ChunkOf(data []byte) wire.Chunk {
-	if isZero(data) {
+	if disk.IsZero(data) {
 		return wire.Chunk{Size: uint32(len(data))}
 	}
 	return wire.Chunk{Digest: blake3.Sum256(data), Size: uint32(len(data))}

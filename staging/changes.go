@@ -140,7 +140,7 @@ func (s *Baseline) WriteChanges(ctx context.Context, root *os.Root) error {
 // Root has the inputs of that snapshot. The inputs that the set lists as removed are removed first.
 func MaterializeChanges(ctx context.Context, set Name, store *Store, root *os.Root) error {
 	isList := func(f *wire.File) bool { return f.Path == ChangesName }
-	if err := materialize(ctx, set, store, root, isList); err != nil {
+	if err := store.materialize(ctx, set, root, inputPolicy(), isList); err != nil {
 		return err
 	}
 	list, err := root.OpenFile(ChangesName, disk.ReadFlags, 0)
@@ -162,7 +162,7 @@ func MaterializeChanges(ctx context.Context, set Name, store *Store, root *os.Ro
 			return fmt.Errorf("%s: %w", ChangesName, err)
 		}
 	}
-	if err := materialize(ctx, set, store, root, func(f *wire.File) bool { return !isList(f) }); err != nil {
+	if err := store.materialize(ctx, set, root, inputPolicy(), func(f *wire.File) bool { return !isList(f) }); err != nil {
 		return err
 	}
 	for _, c := range slices.Backward(modes) {

@@ -1,7 +1,6 @@
 package staging
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -57,19 +56,20 @@ func Collect(ctx context.Context, root *os.Root, globs []string, before *Baselin
 	if before == nil {
 		before = new(Baseline)
 	}
-	c := &collector{root: root, recent: new(recentDirs), before: before}
-	defer func() {
-		c.recent.close()
-		c.recent = nil
-	}()
-	for _, pattern := range globs {
-		g, err := glob.Parse(pattern)
-		if err != nil {
-			return nil, err
-		}
-		c.globs = append(c.globs, g)
+	list, err := glob.ParseList(globs)
+	if err != nil {
+		return nil, err
 	}
-	c.matched = make([]bool, len(globs))
+	c := &collector{
+		root:     root,
+		dirCache: new(disk.DirCache),
+		before:   before,
+		outputs:  newOutputGlobs(list),
+	}
+	defer func() {
+		c.dirCache.Close()
+		c.dirCache = nil
+	}()
 	c.make = newMaker(ctx, c, root)
 	c.make.failed = c.failed
 	if err := c.walk(ctx); err != nil {
@@ -79,27 +79,28 @@ func Collect(ctx context.Context, root *os.Root, globs []string, before *Baselin
 	if err != nil {
 		return nil, fmt.Errorf("collect outputs: %w", err)
 	}
-	out := &Collected{Set: set, Skipped: c.skipped.list, SkippedCount: c.skipped.count, Lost: c.skipped.lost}
-	for i, g := range c.globs {
-		if !c.matched[i] {
-			out.Unmatched = append(out.Unmatched, g.Pattern)
-		}
-	}
-	return out, nil
+	return &Collected{
+		Set:          set,
+		Unmatched:    c.outputs.unmatched(),
+		Skipped:      c.skipped.list,
+		SkippedCount: c.skipped.count,
+		Lost:         c.skipped.lost,
+	}, nil
 }
 
+// A collector lists the results in a directory, and leaves them where they are. It is also the
+// [origin] of their set.
 type collector struct {
-	root    *os.Root
-	recent  *recentDirs // while files are collected; nil when they are served
-	names   []string    // of the root
-	before  *Baseline
-	globs   []*glob.Glob
-	matched []bool
-	device  uint64 // of the working directory
-	make    *maker
-	dirs    []inDir // that the walk is in
-	skipped skippedList
-	inodes  inodeNumbers
+	root     *os.Root
+	dirCache *disk.DirCache // nil once the set is complete
+	names    []string       // absolute paths of the root
+	before   *Baseline
+	outputs  *outputGlobs
+	device   uint64 // the file system of the root
+	make     *maker
+	dirs     []inDir // the directories that contain the current entry
+	skipped  skippedList
+	inodes   inodeNumbers
 }
 
 // inDir is a directory on the way to where a walk is.
@@ -126,14 +127,14 @@ func (l *skippedList) add(name string, why wire.Absence, detail string) {
 }
 
 func (c *collector) open(_ uint32, path string) (*os.File, error) {
-	if c.recent == nil {
+	if c.dirCache == nil {
 		return c.root.OpenFile(path, disk.ReadFlags, 0)
 	}
-	dir, err := c.recent.get(c.root, cmp.Or(parent(path), "."))
+	dir, err := c.dirCache.Open(c.root, parent(path))
 	if err != nil {
 		return nil, err
 	}
-	defer c.recent.put(dir)
+	defer dir.Release()
 	return dir.OpenFile(path[strings.LastIndexByte(path, '/')+1:], disk.ReadFlags, 0)
 }
 
@@ -172,21 +173,6 @@ func (c *collector) walk(ctx context.Context) error {
 	return w.walk(ctx, c.root, "")
 }
 
-// wanted reports whether a name is asked for.
-func (c *collector) wanted(name string, matched func(glob int)) bool {
-	if name == ChangesName {
-		return true
-	}
-	hit := len(c.globs) == 0
-	for i, g := range c.globs {
-		if g.Match(name) {
-			hit = true
-			matched(i)
-		}
-	}
-	return hit
-}
-
 func (c *collector) visit(f *found) error {
 	for n := len(c.dirs); n > 0 && !isBelow(f.path, c.dirs[n-1].file.Path); n-- {
 		c.dirs = c.dirs[:n-1]
@@ -198,8 +184,7 @@ func (c *collector) visit(f *found) error {
 		e.file.Mode |= wire.ModeDir
 		c.dirs = append(c.dirs, inDir{entry: e})
 	}
-	var hits []int
-	if !c.wanted(f.path, func(i int) { hits = append(hits, i) }) {
+	if f.path != ChangesName && !c.outputs.selects(f.path) {
 		return nil
 	}
 	if old, ok := c.before.files[f.path]; ok && old == stampOf(f.info) {
@@ -212,7 +197,7 @@ func (c *collector) visit(f *found) error {
 	case f.err != nil:
 		return c.absent(f, wire.AbsentRefused, errorText(f.err))
 	case isDir:
-		c.hit(hits)
+		c.outputs.record(f.path)
 		return c.sendDirs()
 	case f.info.IsDir():
 		return c.absent(f, wire.AbsentMount, "")
@@ -232,17 +217,13 @@ func (c *collector) visit(f *found) error {
 	default:
 		return c.absent(f, absenceOf(f.info.Mode()), "")
 	}
-	c.hit(hits)
+	if f.path != ChangesName {
+		c.outputs.record(f.path)
+	}
 	if err := c.sendDirs(); err != nil {
 		return err
 	}
 	return c.make.add(e)
-}
-
-func (c *collector) hit(globs []int) {
-	for _, i := range globs {
-		c.matched[i] = true
-	}
 }
 
 // absent lists what cannot travel, in the result and in the set.

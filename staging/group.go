@@ -4,6 +4,7 @@ import (
 	"github.com/zeebo/blake3"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // A chunk costs much the same to hash, find, send and store, whether it has 3 KB or 30. So where a manifest lists
@@ -51,7 +52,7 @@ func (m *maker) hashGroup(group []*entry, h *hasher) (rest []*entry) {
 			rest = append(rest, e)
 		}
 	}
-	if len(read) == 0 || isZero(data) {
+	if len(read) == 0 || disk.IsZero(data) {
 		return group
 	}
 	kept := []int64{m.set.snapshot.add(data)}

@@ -1,7 +1,6 @@
 package staging
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -192,7 +191,7 @@ func (m *maker) pieces(e *entry) ([]int64, error) {
 func (m *maker) hashRange(ctx context.Context, e *entry, first int64, h *hasher) error {
 	if m.local != nil && len(e.file.Chunks) == 1 {
 		buf := h.buffer(e.file.Size)
-		if h.small.Read(m.local(e.input, e.file.Path), buf, e.mtime) && !isZero(buf) {
+		if h.small.Read(m.local(e.input, e.file.Path), buf, e.mtime) && !disk.IsZero(buf) {
 			if e.file.Chunks[0].Digest = blake3.Sum256(buf); m.set.snapshot != nil {
 				e.snapshotOffsets = []int64{m.set.snapshot.add(buf)}
 			}
@@ -225,7 +224,7 @@ func (m *maker) hashRange(ctx context.Context, e *entry, first int64, h *hasher)
 			return readError(name, err)
 		}
 		// The same content has the same name, however it is stored.
-		if isZero(b) {
+		if disk.IsZero(b) {
 			continue
 		}
 		chunk.Digest = blake3.Sum256(b)
@@ -245,18 +244,4 @@ func (e *entry) unchanged(f *os.File, name func() string) error {
 		return nil
 	}
 	return unchanged(f, e.file.Size, e.mtime, name)
-}
-
-var zeros [64 << 10]byte
-
-// isZero reports whether there is nothing but zeros.
-func isZero(b []byte) bool {
-	for len(b) > 0 {
-		n := min(len(b), len(zeros))
-		if !bytes.Equal(b[:n], zeros[:n]) {
-			return false
-		}
-		b = b[n:]
-	}
-	return true
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/staging/disk"
+	"github.com/zorilla-grid/zorilla/staging/tree"
 )
 
 // inodeNumbers numbers the files of a set that have several names. The zero value is ready.
@@ -33,7 +34,7 @@ func (n *inodeNumbers) number(info fs.FileInfo) uint32 {
 func (b *builder) target(n uint32, at, target string) (to string, inside bool) {
 	local := b.local(n, at)
 	real, err := filepath.EvalSymlinks(local)
-	if slashed := filepath.ToSlash(target); !filepath.IsAbs(target) && staysInside(at, slashed) {
+	if slashed := filepath.ToSlash(target); !filepath.IsAbs(target) && tree.IsInnerLink(at, slashed) {
 		place := path.Join(parent(at), slashed)
 		if err != nil && b.isSent(place) || b.hasPlace(n, place) {
 			return slashed, true
@@ -129,7 +130,7 @@ func relative(from, to string) string {
 
 // target returns where a link leads: relative to it when that is in the working directory.
 func (c *collector) target(name, target string) (to string, inside bool) {
-	if slashed := filepath.ToSlash(target); staysInside(name, slashed) && !filepath.IsAbs(target) {
+	if slashed := filepath.ToSlash(target); tree.IsInnerLink(name, slashed) && !filepath.IsAbs(target) {
 		return slashed, true
 	}
 	if filepath.IsAbs(target) {
@@ -152,28 +153,4 @@ func below(dir, name string) (string, bool) {
 		rel = ""
 	}
 	return rel, true
-}
-
-// staysInside reports whether a link leads nowhere but into the set, also when
-// it leads through other links for which the same is true: its target is
-// relative, and every ".." comes before its other elements. So it goes up from a
-// real directory, and then down.
-func staysInside(name, target string) bool {
-	depth := strings.Count(name, "/")
-	down := false
-	if target == "" || target[0] == '/' || strings.ContainsAny(target, "\\\x00") {
-		return false
-	}
-	for elem := range strings.SplitSeq(target, "/") {
-		switch elem {
-		case "", ".":
-		case "..":
-			if depth--; down || depth < 0 {
-				return false
-			}
-		default:
-			down = true
-		}
-	}
-	return true
 }

@@ -3,63 +3,52 @@ package staging
 import (
 	"context"
 	"errors"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/tree"
 )
 
-// ReadOnlyTree returns a directory with those entries of a job's set that are at some paths, or below them, for all
-// workers of a host: nobody has the right to write there.
+// ReadOnlyTree returns a directory with the entries of a job's set that are at or below the given
+// paths. All workers of a host share the directory, and nothing in it is writable.
 func (s *Store) ReadOnlyTree(ctx context.Context, job wire.JobID, set Name, paths []string) (string, error) {
-	return s.readOnlyTree(ctx, job, set, paths, false)
+	return s.readOnlyTree(ctx, job, set, paths, tree.AllLinks)
 }
 
 // ConfinedReadOnlyTree is [Store.ReadOnlyTree] for a set that another site has made. It leaves out
 // the links that lead out of the set.
 func (s *Store) ConfinedReadOnlyTree(ctx context.Context, job wire.JobID, set Name, paths []string) (string, error) {
-	return s.readOnlyTree(ctx, job, set, paths, true)
+	return s.readOnlyTree(ctx, job, set, paths, tree.InnerLinks)
 }
 
-func (s *Store) readOnlyTree(ctx context.Context, job wire.JobID, set Name, paths []string, confined bool) (string, error) {
+func (s *Store) readOnlyTree(ctx context.Context, job wire.JobID, set Name, paths []string, links tree.LinkRule) (string, error) {
 	if !s.Holds(job, set.Root) {
 		return "", errors.New("the job's files are not here")
 	}
-	return s.Tree(ctx, job, func(dir string) error { return s.fillReadOnly(ctx, set, dir, paths, confined) })
-}
-
-func (s *Store) fillReadOnly(ctx context.Context, set Name, dir string, paths []string, confined bool) error {
-	root, err := os.OpenRoot(dir)
-	if err != nil {
-		return err
-	}
-	defer root.Close()
+	policy := inputPolicy()
+	policy.Links = links
+	policy.HardLinks = false // large files are linked to the store's copies instead
+	policy.ReadOnly = true
 	wanted := func(f *wire.File) bool {
-		if confined && f.Mode&wire.ModeLink != 0 && !staysInside(f.Path, f.Link) {
-			return false
-		}
 		return isReadOnly(f.Path, paths) || slices.ContainsFunc(paths, func(p string) bool { return isBelow(p, f.Path) })
 	}
-	if err := (tree{top: root, store: s, readOnly: true, wanted: wanted}).materialize(ctx, set); err != nil {
-		return err
-	}
-	for f, err := range s.Files(ctx, set) { // files have their modes already
-		if err == nil && f.Mode&wire.ModeDir != 0 && wanted(f) {
-			err = root.Chmod(filepath.FromSlash(f.Path), fs.FileMode(f.Mode&0o555|0o500))
-		}
+	return s.Tree(ctx, job, func(dir string) error {
+		root, err := os.OpenRoot(dir)
 		if err != nil {
 			return err
 		}
-	}
-	return nil
+		defer root.Close()
+		return s.materialize(ctx, set, root, policy, wanted)
+	})
 }
 
-// MaterializeWithReadOnly is [Materialize] where what is at some paths has been shared in the directory
-// dir: links lead there.
+// MaterializeWithReadOnly is like [Materialize], but for each of the paths it creates a symbolic
+// link into dir, which is the result of [Store.ReadOnlyTree].
 func MaterializeWithReadOnly(ctx context.Context, set Name, store *Store, root *os.Root, paths []string, dir string) error {
-	if err := materialize(ctx, set, store, root, func(f *wire.File) bool { return !isReadOnly(f.Path, paths) }); err != nil {
+	writable := func(f *wire.File) bool { return !isReadOnly(f.Path, paths) }
+	if err := store.materialize(ctx, set, root, inputPolicy(), writable); err != nil {
 		return err
 	}
 	for _, p := range paths {

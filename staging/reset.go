@@ -13,6 +13,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging/disk"
+	"github.com/zorilla-grid/zorilla/staging/tree"
 )
 
 // cacheName is the directory in which Python stores compiled modules. It is not a result. It must not
@@ -20,18 +21,21 @@ import (
 // second of its last change are the same.
 const cacheName = "__pycache__"
 
-// A reset puts a workspace in order once.
+// A reset moves the results of one task out of a workspace, and restores the inputs.
+//
+// It shares the [walker] and [outputGlobs] with the collector, but not its decisions. The collector
+// lists each new file and changes nothing. A reset moves a whole new directory with one rename, must
+// remove everything that is not a result, and cannot skip an entry that it cannot read.
 type reset struct {
 	*Workspace
-	to     string
-	device uint64
+	to      string // the directory that receives the results
+	device  uint64 // the file system of the workspace
+	outputs *outputGlobs
 
-	take    []string        // goes to the other directory
-	remove  []string        // in the order of the walk
-	back    map[string]bool // originals that are missing
+	take    []string        // paths to move to the other directory
+	remove  []string        // paths to remove, in the order of the walk
+	back    map[string]bool // inputs to restore
 	made    map[string]bool // directories that exist in the other directory
-	matched []bool          // beside globs
-
 	changes changeList
 }
 
@@ -142,14 +146,11 @@ func (r *reset) visit(f *found) error {
 	if known {
 		r.back[f.path] = true
 	}
-	wanted := len(r.globs) == 0 && !(f.base == cacheName && f.info.IsDir())
-	for i, g := range r.globs {
-		if g.Match(f.path) {
-			wanted, r.matched[i] = true, true
-		}
-	}
+	r.outputs.record(f.path)
+	isCache := len(r.globs) == 0 && f.base == cacheName && f.info.IsDir()
+	wanted := r.outputs.selects(f.path) && !isCache
 	isMount := f.info.IsDir() && disk.DeviceOf(f.info) != r.device
-	if isMount || len(r.globs) == 0 && !wanted {
+	if isMount || isCache {
 		if err := disk.Remove(r.path(f.path)); err != nil {
 			return err
 		}
@@ -235,21 +236,14 @@ func (r *reset) removeAll() error {
 	return nil
 }
 
-// restore brings originals back.
+// restore puts the original files back.
 func (r *reset) restore(ctx context.Context) error {
-	names := slices.Sorted(maps.Keys(r.back))
-	for _, name := range names { // those that may be of no set
-		base, err := localPath(name)
-		if target, ok := r.before.links[name]; ok && err == nil {
-			err = replacing(r.root, base, func() error { return r.root.Symlink(target, base) })
-		} else if r.before.files[name].mode.IsDir() && err == nil {
-			err = makeDir(r.root, base, 0o700)
-		}
-		if err != nil {
-			return err
-		}
+	names := slices.SortedFunc(maps.Keys(r.back), wire.ComparePaths)
+	if err := r.restoreFromBaseline(names); err != nil {
+		return err
 	}
-	if err := materialize(ctx, r.set, r.store, r.root, func(f *wire.File) bool { return r.back[f.Path] }); err != nil {
+	missing := func(f *wire.File) bool { return r.back[f.Path] }
+	if err := r.store.materialize(ctx, r.set, r.root, inputPolicy(), missing); err != nil {
 		return err
 	}
 	for _, name := range names {
@@ -260,4 +254,26 @@ func (r *reset) restore(ctx context.Context) error {
 		r.before.files[name] = stampOf(fi)
 	}
 	return nil
+}
+
+// restoreFromBaseline recreates the directories and links among names. The set may not list them,
+// because the pilot adds some of its own to a workspace.
+func (r *reset) restoreFromBaseline(names []string) error {
+	w := &tree.Writer{Root: r.root, Policy: inputPolicy()}
+	defer w.Close()
+	for _, name := range names {
+		f := &wire.File{Path: name, Link: r.before.links[name]}
+		switch {
+		case f.Link != "":
+			f.Mode = wire.ModeLink
+		case r.before.files[name].mode.IsDir():
+			f.Mode = wire.ModeDir
+		default:
+			continue
+		}
+		if _, err := w.Add(f, 0); err != nil {
+			return err
+		}
+	}
+	return w.Flush(nil)
 }

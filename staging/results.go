@@ -153,14 +153,14 @@ func (h *Results) fetch(ctx context.Context, r ResultRequest, rank, attempt uint
 		if err := h.dir.Mkdir(part, 0o700); err != nil {
 			return nil, AtHome(err)
 		}
-		k.arrival = &arrival{attempt: attempt, set: r.Set}
+		k.arrival = &arrival{attempt: attempt, set: r.Set, topName: ResultName}
 	}
 	root, err := h.dir.OpenRoot(part)
 	if err != nil {
 		return nil, AtHome(err)
 	}
 	defer root.Close()
-	if err := k.arrival.bring(ctx, &r, root); err != nil {
+	if err := k.arrival.fetch(ctx, &r, root); err != nil {
 		return nil, err
 	}
 	if err := k.clear(worker, attempt, r.Whole); err != nil {
@@ -308,8 +308,8 @@ type Gathered struct {
 func (g *Gathered) Fetch(ctx context.Context, r ResultRequest, into *os.Root) (*Arrived, error) {
 	err := r.validate()
 	if err == nil {
-		g.arrival.set, g.arrival.whole, g.arrival.nested = r.Set, true, g.Nested
-		err = g.arrival.bring(ctx, &r, into)
+		g.arrival.set, g.arrival.nested = r.Set, g.Nested
+		err = g.arrival.fetch(ctx, &r, into)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("fetch results: %w", err)

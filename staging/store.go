@@ -40,9 +40,9 @@ func (s *Store) fetchShared(ctx context.Context, r Request, opts FetchOptions, r
 	return err
 }
 
-// mending calls use, which reads a set. If something of that was altered on the disk, it fetches this part
-// again, and calls use once more.
-func (s *Store) mending(ctx context.Context, set Name, use func() error) error {
+// withRepair calls use, which reads a set. If the set turns out to be damaged on the disk,
+// withRepair fetches the damaged blobs again and calls use once more.
+func (s *Store) withRepair(ctx context.Context, set Name, use func() error) error {
 	err := use()
 	if !errors.Is(err, ErrWrongBytes) && !errors.Is(err, ErrNotHeld) {
 		return err
@@ -53,7 +53,8 @@ func (s *Store) mending(ctx context.Context, set Name, use func() error) error {
 	for _, r := range fetched {
 		if r.Set == set {
 			r.Log.Warn("files were damaged on this host, and are fetched again", "error", err)
-			if s.Verify(ctx, r.Job); s.Fetch(ctx, r) == nil {
+			s.Verify(ctx, r.Job)
+			if s.Fetch(ctx, r) == nil {
 				return use()
 			}
 		}

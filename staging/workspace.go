@@ -24,7 +24,7 @@ type Workspace struct {
 	top    *os.File // the same, to be listed
 	set    Name
 	store  *Store
-	globs  []*glob.Glob
+	globs  glob.List
 	before *Baseline
 	lent   map[string]stamp // what the next program alone has
 }
@@ -33,15 +33,12 @@ type Workspace struct {
 // starts. What it has besides, such as links, is put back too, but for the content of files. Where there
 // are globs only what one of them matches is taken away; the rest of what programs leave is removed.
 func NewWorkspace(ctx context.Context, dir string, globs []string, set Name, store *Store) (*Workspace, error) {
-	w := &Workspace{dir: dir, set: set, store: store}
-	for _, pattern := range globs {
-		g, err := glob.Parse(pattern)
-		if err != nil {
-			return nil, err
-		}
-		w.globs = append(w.globs, g)
+	list, err := glob.ParseList(globs)
+	if err != nil {
+		return nil, err
 	}
-	err := w.open()
+	w := &Workspace{dir: dir, set: set, store: store, globs: list}
+	err = w.open()
 	if err == nil {
 		w.mode = w.is.Mode()
 		w.before, err = TakeBaseline(ctx, w.root)
@@ -121,17 +118,14 @@ func (w *Workspace) path(name string) string { return filepath.Join(w.dir, filep
 //
 // After an error the workspace cannot be used.
 func (w *Workspace) Reset(ctx context.Context, to string) (Taken, error) {
-	r := &reset{Workspace: w, to: to, back: make(map[string]bool), matched: make([]bool, len(w.globs))}
+	r := &reset{Workspace: w, to: to, back: make(map[string]bool), outputs: newOutputGlobs(w.globs)}
 	if err := r.run(ctx); err != nil {
 		return Taken{}, fmt.Errorf("put %s in order: %w", w.dir, disk.Error(err))
 	}
-	taken := Taken{Any: len(r.take)+len(r.made)+len(r.changes.list) > 0}
-	for i, g := range w.globs {
-		if !r.matched[i] {
-			taken.Unmatched = append(taken.Unmatched, g.Pattern)
-		}
-	}
-	return taken, nil
+	return Taken{
+		Any:       len(r.take)+len(r.made)+len(r.changes.list) > 0,
+		Unmatched: r.outputs.unmatched(),
+	}, nil
 }
 
 // Taken describes what [Workspace.Reset] has moved.

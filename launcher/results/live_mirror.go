@@ -15,12 +15,12 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/snapshot"
+	"github.com/zorilla-grid/zorilla/staging/tree"
 )
 
 // partPrefix begins the name of the directory in which the new files of a version are written.
@@ -111,7 +111,9 @@ func (m *mirror) read(name string, off, size int64) []byte {
 // changed. All is written before any file is replaced: a log that was rotated is made of the old one.
 func (m *mirror) update(ctx context.Context, v *snapshot.Version, here index, room int64) (changed []string, err error) {
 	from, part := source{m, v, here}, partPrefix+m.dir
-	defer disk.Remove(filepath.Join(m.out.Name(), part)) //nolint:errcheck // the next update tells
+	defer disk.Remove(filepath.Join(m.out.Name(), part)) //nolint:errcheck // the next update fails if files remain
+	w := snapshot.NewWriter(m.out, m.umask)
+	defer w.Close()
 	gone, left := maps.Clone(m.files), room
 	var written []*snapshot.File
 	for i := range v.Files {
@@ -129,9 +131,9 @@ func (m *mirror) update(ctx context.Context, v *snapshot.Version, here index, ro
 		case room > 0 && left < 0:
 			err = disk.ErrFull
 		case grows:
-			changed, err = append(changed, name), from.append(ctx, f, old.Size)
+			changed, err = append(changed, name), from.append(ctx, w, f, old.Size)
 		default:
-			err = f.Write(ctx, from, m.out, path.Join(part, strconv.Itoa(len(written))), m.umask)
+			err = from.stage(ctx, w, f, path.Join(part, strconv.Itoa(len(written))))
 			written = append(written, f)
 		}
 		if err != nil {
@@ -142,7 +144,7 @@ func (m *mirror) update(ctx context.Context, v *snapshot.Version, here index, ro
 		changed, err = append(changed, name), cmp.Or(err, m.remove(name))
 	}
 	for i, f := range written { // a name that this machine cannot hold keeps no other away
-		changed, err = append(changed, staging.ResultName(f.Path)), cmp.Or(err, m.install(f, path.Join(part, strconv.Itoa(i))))
+		changed, err = append(changed, staging.ResultName(f.Path)), cmp.Or(err, m.install(w, f, path.Join(part, strconv.Itoa(i))))
 	}
 	if err != nil {
 		err = staging.AtHome(err)
@@ -171,42 +173,48 @@ func (s source) extends(ctx context.Context, f *snapshot.File, old *mirrored) bo
 	return true
 }
 
-func (s source) append(ctx context.Context, f *snapshot.File, start int64) error {
-	name := path.Join(s.dir, staging.ResultName(f.Path))
-	out, err := s.out.OpenFile(name, os.O_WRONLY, 0)
-	if err != nil {
-		s.files[staging.ResultName(f.Path)] = mirrored{}
-		return err
+// append extends a mirrored file that has start bytes.
+func (s source) append(ctx context.Context, w *tree.Writer, f *snapshot.File, start int64) error {
+	name := staging.ResultName(f.Path)
+	err := w.Append(path.Join(s.dir, name), &f.File, f.Modified, f.Content(ctx, s, start))
+	if err == nil {
+		return s.note(f)
 	}
-	if err := cmp.Or(f.Fill(ctx, s, out, start), out.Close(), s.out.Chtimes(name, time.Time{}, time.Unix(0, f.Modified))); err != nil {
-		return err
+	if !errors.Is(disk.Error(err), disk.ErrFull) {
+		s.files[name] = mirrored{} // the user may have made it read-only, so the next update replaces it
 	}
-	return s.note(f)
+	return err
 }
 
-// install moves a file that is whole to its place.
-func (m *mirror) install(f *snapshot.File, part string) error {
+// stage writes a file under a temporary name.
+func (s source) stage(ctx context.Context, w *tree.Writer, f *snapshot.File, temp string) error {
+	file := f.File
+	file.Path = temp
+	e, err := w.Add(&file, f.Modified)
+	if err != nil {
+		return err
+	}
+	return w.Write(e, f.Content(ctx, s, 0))
+}
+
+// install moves a staged file to its place. It does not replace a file that the user has put there.
+func (m *mirror) install(w *tree.Writer, f *snapshot.File, temp string) error {
 	name := staging.ResultName(f.Path)
 	if runtime.GOOS == "windows" && strings.ContainsAny(name, `\:`) {
-		return nil // it gets another name at the end
+		return nil // the file arrives with the results, under an escaped name
 	}
-	at := m.dir
-	for elem := range strings.SplitSeq(name, "/") {
-		if err := m.umask.Mkdir(m.out, at, 0o777); err != nil {
-			if info, _ := m.out.Lstat(at); info == nil || !info.IsDir() { // nothing is written through a link
-				return err
-			}
-		} else if path.Dir(at) == m.dir {
-			m.tops[at] = true
-		}
-		at += "/" + elem
-	}
-	if _, ours := m.files[name]; !ours {
-		if _, err := m.out.Lstat(at); err == nil {
-			return nil // somebody has put it there
+	if top, _, nested := strings.Cut(name, "/"); nested {
+		top = path.Join(m.dir, top)
+		if _, err := m.out.Lstat(top); errors.Is(err, fs.ErrNotExist) {
+			m.tops[top] = true
 		}
 	}
-	if err := m.out.Rename(part, at); err != nil {
+	_, ours := m.files[name]
+	err := w.Move(temp, path.Join(m.dir, name), ours)
+	if !ours && errors.Is(err, fs.ErrExist) {
+		return nil
+	}
+	if err != nil {
 		return err
 	}
 	return m.note(f)

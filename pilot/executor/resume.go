@@ -10,6 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/tree"
 )
 
 // resume writes the files that an earlier attempt at this site saved over the job's
@@ -37,7 +38,7 @@ func (t *attempt) resume() error {
 		if err != nil {
 			return err
 		}
-		if f.Mode&wire.ModeLink == 0 || !staging.LinkEscapes(root, f.Path) {
+		if f.Mode&wire.ModeLink == 0 || !tree.LinkEscapes(root, f.Path) {
 			continue
 		}
 		if err := root.Remove(f.Path); err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -50,47 +51,52 @@ func (r *SmallReader) Read(path string, buf []byte, mtime int64) bool {
 		st.Mode&unix.S_IFMT == unix.S_IFREG && st.Size == int64(n) && st.Mtim.Nano() == mtime
 }
 
-// A SmallWriter makes small files in one directory, for one goroutine.
-type SmallWriter struct {
-	dir     *os.File // nil: it cannot be opened
-	fd      int
-	allowed uint32 // permissions that new files were seen to get: neither umask nor ACL takes them away
+// A smallWriter implements [CachedDir.WriteSmall].
+type smallWriter struct {
+	dir *os.File
+	fd  int
+	// allowed holds the permissions that a new file was seen to get. Neither the umask nor an ACL
+	// removes them, so they need no chmod.
+	allowed atomic.Uint32
 }
 
-// NewSmallWriter returns a writer, which is to be closed.
-func NewSmallWriter(dir *os.Root) *SmallWriter {
-	d, _ := dir.Open(".")
-	return &SmallWriter{dir: d, fd: int(d.Fd())}
+// newSmallWriter returns nil if it cannot open the directory.
+func newSmallWriter(root *os.Root) *smallWriter {
+	dir, err := root.Open(".")
+	if err != nil {
+		return nil
+	}
+	return &smallWriter{dir: dir, fd: int(dir.Fd())}
 }
 
-// Close closes the directory.
-func (w *SmallWriter) Close() { w.dir.Close() }
+func (w *smallWriter) close() { w.dir.Close() }
 
-// Write makes a file under a name without slashes that nothing has yet. It leaves no file when it fails.
-func (w *SmallWriter) Write(base string, data []byte, perm fs.FileMode, mtime int64) bool {
+func (w *smallWriter) write(base string, data []byte, perm fs.FileMode, mtime int64) bool {
 	fd, err := unix.Openat(w.fd, base, CreateFlags|unix.O_CLOEXEC, uint32(perm))
 	if err != nil {
 		return false
 	}
 	n, _ := unix.Write(fd, data)
-	ok := n == len(data) && w.setMode(fd, uint32(perm)) && setTime(fd, mtime)
-	if ok = unix.Close(fd) == nil && ok; !ok {
-		unix.Unlinkat(w.fd, base, 0) //nolint:errcheck // the general way replaces it
+	written := n == len(data) && w.setMode(fd, uint32(perm)) && (mtime == 0 || setTime(fd, mtime))
+	closed := unix.Close(fd) == nil
+	if !written || !closed {
+		unix.Unlinkat(w.fd, base, 0) //nolint:errcheck // the caller's next attempt reports the problem
+		return false
 	}
-	return ok
+	return true
 }
 
-func (w *SmallWriter) setMode(fd int, perm uint32) bool {
+func (w *smallWriter) setMode(fd int, perm uint32) bool {
 	var st unix.Stat_t
-	if w.allowed == 0 && unix.Fstat(fd, &st) == nil && st.Mode&0o777&^perm == 0 {
-		w.allowed = st.Mode & 0o777
+	if w.allowed.Load() == 0 && unix.Fstat(fd, &st) == nil && st.Mode&0o777&^perm == 0 {
+		w.allowed.Store(st.Mode & 0o777)
 	}
-	return perm&^w.allowed == 0 || unix.Fchmod(fd, perm) == nil
+	return perm&^w.allowed.Load() == 0 || unix.Fchmod(fd, perm) == nil
 }
 
-// setTime is futimens(3), which package unix lacks.
+// setTime sets the modification time with futimens(3), which package unix lacks.
 func setTime(fd int, nanos int64) bool {
-	times := [2]unix.Timespec{unix.NsecToTimespec(nanos), unix.NsecToTimespec(nanos)}
+	times := [2]unix.Timespec{{Nsec: unix.UTIME_OMIT}, unix.NsecToTimespec(nanos)}
 	_, _, errno := unix.Syscall6(unix.SYS_UTIMENSAT, uintptr(fd), 0, uintptr(unsafe.Pointer(&times)), 0, 0, 0)
 	return errno == 0
 }

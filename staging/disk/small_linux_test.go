@@ -18,13 +18,18 @@ func TestSmallFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer dir.Close()
-	w := disk.NewSmallWriter(dir)
-	defer w.Close()
+	var cache disk.DirCache
+	defer cache.Close()
+	w, err := cache.Open(dir, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer w.Release()
 	var r disk.SmallReader
 	defer r.Close()
 	for _, perm := range []fs.FileMode{0o644, 0o640, 0o400, 0o777} {
 		path, buf := filepath.Join(dir.Name(), perm.String()), make([]byte, 4)
-		if !w.Write(perm.String(), []byte("abc"), perm, mtime) || !r.Read(path, buf[:3], mtime) || string(buf[:3]) != "abc" {
+		if !w.WriteSmall(perm.String(), []byte("abc"), perm, mtime) || !r.Read(path, buf[:3], mtime) || string(buf[:3]) != "abc" {
 			t.Fatalf("%v: it is not written, or read as %q", perm, buf)
 		}
 		if info, _ := os.Stat(path); info.Mode() != perm {
@@ -34,7 +39,7 @@ func TestSmallFiles(t *testing.T) {
 			t.Error("a file of another size or time is taken")
 		}
 	}
-	if dir.Symlink("target", "link") != nil || w.Write("link", nil, 0o600, mtime) {
+	if dir.Symlink("target", "link") != nil || w.WriteSmall("link", nil, 0o600, mtime) {
 		t.Error("a file is written through a link")
 	}
 }

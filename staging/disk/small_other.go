@@ -16,14 +16,11 @@ func (*SmallReader) Close() {}
 // Read returns false: small files go the general way here.
 func (*SmallReader) Read(path string, buf []byte, mtime int64) bool { return false }
 
-// A SmallWriter makes no files here.
-type SmallWriter struct{}
+// A smallWriter exists only on Linux.
+type smallWriter struct{}
 
-// NewSmallWriter returns nil.
-func NewSmallWriter(*os.Root) *SmallWriter { return nil }
+func newSmallWriter(*os.Root) *smallWriter { return nil }
 
-// Close does nothing.
-func (*SmallWriter) Close() {}
+func (*smallWriter) close() {}
 
-// Write returns false.
-func (*SmallWriter) Write(base string, data []byte, perm fs.FileMode, mtime int64) bool { return false }
+func (*smallWriter) write(string, []byte, fs.FileMode, int64) bool { return false }

@@ -55,3 +55,34 @@ func CopySparse(out, in *os.File, size int64) error {
 	}
 	return out.Truncate(size)
 }
+
+var zeros [64 << 10]byte
+
+// IsZero reports whether b contains only zeros.
+func IsZero(b []byte) bool {
+	for len(b) > 0 {
+		n := min(len(b), len(zeros))
+		if !bytes.Equal(b[:n], zeros[:n]) {
+			return false
+		}
+		b = b[n:]
+	}
+	return true
+}
+
+// WriteSparse writes data to a part of a file that is a hole. It skips each 64 KiB of zeros.
+func WriteSparse(out *os.File, data []byte, off int64) error {
+	from := 0
+	for at := 0; at < len(data); at += len(zeros) {
+		end := min(at+len(zeros), len(data))
+		if !IsZero(data[at:end]) {
+			continue
+		}
+		if _, err := out.WriteAt(data[from:at], off+int64(from)); err != nil {
+			return err
+		}
+		from = end
+	}
+	_, err := out.WriteAt(data[from:], off+int64(from))
+	return err
+}

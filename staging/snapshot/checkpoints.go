@@ -13,9 +13,8 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/staging"
-	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/glob"
+	"github.com/zorilla-grid/zorilla/staging/tree"
 )
 
 // MarkerName is the file that a program renames into place when its checkpoint is complete.
@@ -325,12 +324,12 @@ func (c *Checkpoints) Restore(ctx context.Context, v *Version, replaceInputs boo
 	for _, f := range v.Files {
 		switch {
 		case there[f.Path]:
-		case staging.IsBelowLink(root, f.Path):
+		case tree.IsBelowLink(root, f.Path):
 			r.Links = append(r.Links, f.Path)
 		case !replaceInputs && c.replacesInput(root, &f):
 			r.Inputs = append(r.Inputs, f.Path)
 		default:
-			root.Remove(f.Path) //nolint:errcheck // an input may have the name; Write tells if it stays
+			root.Remove(f.Path) //nolint:errcheck // an input may have the name; WriteFiles fails if it stays
 			missing = append(missing, f)
 		}
 	}
@@ -364,39 +363,4 @@ func (c *Checkpoints) replacesInput(root *os.Root, f *File) bool {
 		s, ok = stampOf(info), true
 	}
 	return ok && !(s.mode.IsDir() && f.Mode&wire.ModeDir != 0)
-}
-
-// WriteFiles writes some entries of a version below root, where their names must be free. It
-// returns the names of the links that it left out: those that lead out of root, by themselves
-// or through other links, and those below another link.
-func WriteFiles(ctx context.Context, v *Version, files []File, root *os.Root, umask disk.Umask) (skipped []string, err error) {
-	var links []File // made last, so that no file is written through one
-	for _, f := range files {
-		if f.Mode&wire.ModeLink != 0 {
-			links = append(links, f)
-		} else if err := f.Write(ctx, v, root, f.Path, umask); err != nil {
-			return nil, err
-		}
-	}
-	var made []string
-	for _, f := range links {
-		if !staging.IsInnerLink(f.Path, f.Link) || staging.IsBelowLink(root, f.Path) {
-			skipped = append(skipped, f.Path)
-			continue
-		}
-		if err := f.Write(ctx, v, root, f.Path, umask); err != nil {
-			return nil, err
-		}
-		made = append(made, f.Path)
-	}
-	for _, name := range made {
-		if !staging.LinkEscapes(root, name) {
-			continue
-		}
-		if err := root.Remove(name); err != nil {
-			return nil, err
-		}
-		skipped = append(skipped, name)
-	}
-	return skipped, nil
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/glob"
 	"github.com/zorilla-grid/zorilla/staging/store"
+	"github.com/zorilla-grid/zorilla/staging/tree"
 )
 
 // Config says which files are watched.
@@ -190,9 +191,9 @@ func openEntry(root *os.Root, name string) (e *entry, err error) {
 }
 
 // portableTarget rewrites the target of a link that stays in dir so that it also works in
-// the directory of the next start, and passes [staging.IsInnerLink]. Dir is a path without links.
+// the directory of the next start, and passes [tree.IsInnerLink]. Dir is a path without links.
 func portableTarget(dir, name, target string) string {
-	if staging.IsInnerLink(name, target) {
+	if tree.IsInnerLink(name, target) {
 		return target
 	}
 	abs := target

@@ -4,13 +4,10 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"io/fs"
 	"iter"
 	"os"
-	"path"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/zeebo/blake3"
 
@@ -18,6 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/store"
+	"github.com/zorilla-grid/zorilla/staging/tree"
 )
 
 // MaxFiles is how many entries a version has at most.
@@ -247,44 +245,62 @@ func (v *Version) Missing(filter Filter) (missing []wire.Chunk) {
 	return missing
 }
 
-// Write makes the entry below root, under a name that is free, and the directories on the way.
-func (f *File) Write(ctx context.Context, from staging.Source, root *os.Root, name string, umask disk.Umask) error {
-	mode := fs.FileMode(f.Mode & 0o777)
-	switch err := umask.MkdirAll(root, path.Dir(name), 0o777); {
-	case err != nil:
-		return err
-	case f.Mode&wire.ModeDir != 0:
-		return umask.MkdirAll(root, name, mode|0o700)
-	case f.Mode&wire.ModeLink != 0:
-		return root.Symlink(f.Link, name)
+// Content returns the part of a regular file that begins at offset start, for a [tree.Writer].
+func (f *File) Content(ctx context.Context, from staging.Source, start int64) tree.Content {
+	return func(out *os.File) error {
+		for off, c := range f.Data() {
+			if off+int64(c.Size) <= start {
+				continue
+			}
+			data, err := Read(ctx, from, c)
+			if err != nil {
+				return err
+			}
+			skip := max(start-off, 0)
+			if _, err := out.WriteAt(data[skip:], off+skip); err != nil {
+				return err
+			}
+		}
+		return nil
 	}
-	out, err := umask.OpenFile(root, name, disk.CreateFlags, mode|0o600)
-	if err != nil {
-		return err
-	}
-	err = cmp.Or(f.Fill(ctx, from, out, 0), out.Close(), root.Chtimes(name, time.Time{}, time.Unix(0, f.Modified)))
-	if err != nil {
-		root.Remove(name) //nolint:errcheck // the first error tells more
-	}
-	return disk.Error(err)
 }
 
-// Fill writes the content from an offset on into a file that ends there.
-func (f *File) Fill(ctx context.Context, from staging.Source, out *os.File, start int64) error {
-	for off, c := range f.Data() {
-		if off+int64(c.Size) <= start {
-			continue
+// NewWriter returns a writer with the policy for the files of versions: it overwrites nothing, and
+// the owner can read and write each file. A zero umask means the umask of this process.
+func NewWriter(root *os.Root, umask disk.Umask) *tree.Writer {
+	policy := tree.Policy{
+		Conflict:  tree.Fail,
+		Links:     tree.ResolvedLinks, // a worker's directory may have links among its inputs
+		Umask:     cmp.Or(umask, disk.ProcessUmask()),
+		OwnerBits: 0o600,
+	}
+	return &tree.Writer{Root: root, Policy: policy}
+}
+
+// WriteFiles writes some entries of a version, in their order, below root. Their names must be
+// free. It returns the names of the symbolic links that it left out because they lead out of root,
+// directly or through other links.
+func WriteFiles(ctx context.Context, v *Version, files []File, root *os.Root, umask disk.Umask) (skipped []string, err error) {
+	w := NewWriter(root, umask)
+	defer w.Close()
+	w.Skipped = func(f *wire.File) { skipped = append(skipped, f.Path) }
+	for i := range files {
+		f := &files[i]
+		e, err := w.Add(&f.File, f.Modified)
+		if e != nil {
+			err = w.Write(e, f.Content(ctx, v, 0))
 		}
-		data, err := Read(ctx, from, c)
 		if err != nil {
-			return err
-		}
-		skip := max(start-off, 0)
-		if _, err := out.WriteAt(data[skip:], off+skip); err != nil {
-			return err
+			return nil, fmt.Errorf("%q: %w", f.Path, disk.Error(err))
 		}
 	}
-	return out.Truncate(f.Size)
+	if err := w.Flush(nil); err != nil {
+		return nil, disk.Error(err)
+	}
+	if err := w.Finish(); err != nil {
+		return nil, err
+	}
+	return skipped, nil
 }
 
 // Read returns a chunk that is no hole.

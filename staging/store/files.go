@@ -176,20 +176,17 @@ func (s *Store) LinkTo(path string, f *wire.File) bool {
 	return err == nil && info.Mode() == 0o600 && !seg.hasHoles() && os.Link(seg.path, path) == nil && os.Chmod(path, 0o400) == nil
 }
 
-// CopyTo writes the content of a file into an empty one, which shares the store's blocks where the file
-// system can. Holes stay holes. Small files go through buf, of [SmallFile] bytes. The error matches
-// [ErrWrongBytes] or [ErrNotHeld] when the store's copy was altered: then it is to be fetched again.
-func (s *Store) CopyTo(out *os.File, f *wire.File, buf []byte) (err error) {
-	if whole := s.useFile(f); whole != nil {
-		defer s.done(whole)
-		err = whole.copyTo(out)
-	} else {
-		err = s.copyChunks(out, f, buf)
+// CopyTo writes the chunks of f to their offsets in the empty file out, and skips the holes. The
+// copy shares the store's blocks if the file system supports that. Chunks are read through buf if
+// it is large enough. A grouped file needs a [SmallReader] instead. If the store's copy is damaged, the error matches
+// [ErrWrongBytes] or [ErrNotHeld], and the caller should fetch the file again.
+func (s *Store) CopyTo(out *os.File, f *wire.File, buf []byte) error {
+	whole := s.useFile(f)
+	if whole == nil {
+		return s.copyChunks(out, f, buf)
 	}
-	if n := len(f.Chunks); err == nil && n > 0 && f.Chunks[n-1].IsHole() {
-		err = out.Truncate(f.Size)
-	}
-	return err
+	defer s.done(whole)
+	return whole.copyTo(out)
 }
 
 // useFile returns the segment that is a large file, or nil. It stays until done is called. One that somebody
@@ -274,13 +271,6 @@ func (r *SmallReader) Read(f *wire.File) (_ []byte, err error) {
 }
 
 func (s *Store) copyChunks(out *os.File, f *wire.File, buf []byte) error {
-	if f.Grouped() {
-		data, err := (&SmallReader{store: s, data: buf}).Read(f)
-		if err == nil {
-			_, err = out.WriteAt(data, 0)
-		}
-		return err
-	}
 	for d, at := range (&segment{chunks: f.Chunks}).extents() {
 		data, err := s.read(d, buf)
 		if err == nil && int64(len(data)) != at.size {

@@ -18,8 +18,8 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
-	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
+	"github.com/zorilla-grid/zorilla/staging/tree"
 )
 
 // Results describes results of which a host has the only copy: results that were parked, or the
@@ -226,7 +226,7 @@ func extract(archive io.Reader, dir string) (skipped int, err error) {
 			err = extractFile(root, name, mode|0o400, h.ModTime, entries)
 		case h.Typeflag == tar.TypeLink && isRegular(root, path.Clean(h.Linkname)):
 			err = root.Link(path.Clean(h.Linkname), name)
-		case h.Typeflag == tar.TypeSymlink && staging.IsInnerLink(name, h.Linkname):
+		case h.Typeflag == tar.TypeSymlink && tree.IsInnerLink(name, h.Linkname):
 			links[name] = true
 			err = root.Symlink(h.Linkname, name)
 		default:

@@ -1,24 +1,44 @@
-package staging
+package tree
 
 import (
 	"errors"
 	"io/fs"
 	"os"
 	"path"
+	"strings"
 	"syscall"
 )
 
-// IsInnerLink reports whether the target of the link with a slash-separated name
-// stays in the tree, provided that all other links of the tree do. The target
-// must be relative, and may have ".." only at its beginning.
-func IsInnerLink(name, target string) bool { return staysInside(name, target) }
+// IsInnerLink reports whether the target of the link with a slash-separated name stays in the tree,
+// provided that all other links of the tree do. The target must be relative, and may have ".." only
+// at its beginning, where the path still leads through real directories.
+func IsInnerLink(name, target string) bool {
+	depth := strings.Count(name, "/")
+	down := false
+	if target == "" || target[0] == '/' || strings.ContainsAny(target, "\\\x00") {
+		return false
+	}
+	for elem := range strings.SplitSeq(target, "/") {
+		switch elem {
+		case "", ".":
+		case "..":
+			depth--
+			if down || depth < 0 {
+				return false
+			}
+		default:
+			down = true
+		}
+	}
+	return true
+}
 
 // LinkEscapes reports whether the link with a slash-separated name leads out of
 // root, by itself or through other links. A link that cannot be examined counts
 // as one that does. A link whose target does not exist is judged by its text.
 func LinkEscapes(root *os.Root, name string) bool {
 	target, err := root.Readlink(name)
-	if err != nil || !staysInside(name, target) {
+	if err != nil || !IsInnerLink(name, target) {
 		return true
 	}
 	_, err = root.Stat(name)

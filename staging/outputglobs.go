@@ -1,0 +1,34 @@
+package staging
+
+import "github.com/zorilla-grid/zorilla/staging/glob"
+
+// outputGlobs selects the result files of a program, and records which globs have matched.
+type outputGlobs struct {
+	globs   glob.List
+	matched []bool // by index in globs
+}
+
+func newOutputGlobs(globs glob.List) *outputGlobs {
+	return &outputGlobs{globs: globs, matched: make([]bool, len(globs))}
+}
+
+// selects reports whether a path is a result. Without globs, every path is.
+func (o *outputGlobs) selects(name string) bool { return len(o.globs) == 0 || o.globs.Match(name) }
+
+// record marks the globs that match a path as matched.
+func (o *outputGlobs) record(name string) {
+	for i, g := range o.globs {
+		o.matched[i] = o.matched[i] || g.Match(name)
+	}
+}
+
+// unmatched returns the patterns that match no recorded path.
+func (o *outputGlobs) unmatched() []string {
+	var patterns []string
+	for i, g := range o.globs {
+		if !o.matched[i] {
+			patterns = append(patterns, g.Pattern)
+		}
+	}
+	return patterns
+}

@@ -1,0 +1,36 @@
+package staging
+
+import "strings"
+
+// escapeSuffix is added to a name that would collide with a worker's output streams.
+const escapeSuffix = ".file"
+
+// isReserved reports whether a name at the top is that of a worker's output streams, such as
+// stdout or stderr.start-1, followed by any number of [escapeSuffix]. It ignores case, as some file systems do.
+func isReserved(top string) bool {
+	top = strings.ToLower(top)
+	for strings.HasSuffix(top, escapeSuffix) {
+		top = strings.TrimSuffix(top, escapeSuffix)
+	}
+	stream, _, _ := strings.Cut(top, ".start-")
+	return stream == "stdout" || stream == "stderr"
+}
+
+// ResultName returns the path that a program's file has among the results, where it lies beside
+// the output streams: stdout becomes stdout.file, and stdout.file becomes stdout.file.file.
+func ResultName(name string) string {
+	top, _, _ := strings.Cut(name, "/")
+	if !isReserved(top) {
+		return name
+	}
+	return top + escapeSuffix + name[len(top):]
+}
+
+// OriginalName is the inverse of [ResultName].
+func OriginalName(name string) string {
+	top, _, _ := strings.Cut(name, "/")
+	if !isReserved(top) {
+		return name
+	}
+	return strings.TrimSuffix(top, escapeSuffix) + name[len(top):]
+}

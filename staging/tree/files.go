@@ -1,0 +1,187 @@
+package tree
+
+import (
+	"cmp"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+// Content writes the data of a regular file to out, at their offsets. It skips the holes.
+type Content func(out *os.File) error
+
+// Write creates a regular file with its content, mode and time. Content may be nil if the file has
+// only holes.
+func (w *Writer) Write(e *Entry, content Content) error {
+	return w.createFile(e, e.modified, func(out *os.File) error {
+		if err := fill(out, e.File, content); err != nil {
+			return err
+		}
+		return out.Chmod(w.Policy.FileMode(e.File))
+	})
+}
+
+// WriteBytes is like [Writer.Write] for content that is in memory. On Linux it needs half as many
+// system calls, which are most of the cost of a small file.
+func (w *Writer) WriteBytes(e *Entry, data []byte) error {
+	written := false
+	err := w.in(e.dir, func(dir *disk.CachedDir) error {
+		written = dir.WriteSmall(e.base, data, w.Policy.FileMode(e.File), e.modified)
+		return nil
+	})
+	switch {
+	case err != nil:
+		return err
+	case written:
+		w.named(e, e.base)
+		return nil
+	}
+	return w.Write(e, func(out *os.File) error {
+		_, err := out.Write(data)
+		return err
+	})
+}
+
+// Adopt lets link make the file as a hard link to a file outside the tree, and then sets its mode
+// and time. Link gets the full path and reports whether it has made the link. If it has not, Adopt
+// returns false and the caller must write the file in another way.
+func (w *Writer) Adopt(e *Entry, link func(path string) bool) (adopted bool, err error) {
+	err = w.in(e.dir, func(dir *disk.CachedDir) error {
+		path := filepath.Join(w.Root.Name(), filepath.FromSlash(join(e.dir, e.base)))
+		adopted = checkName(e.base) == nil && link(path)
+		if adopted {
+			w.named(e, e.base)
+		}
+		return nil
+	})
+	if !adopted {
+		return false, err
+	}
+	return true, w.Complete(e)
+}
+
+// Allocate creates a regular file as one hole of its final size. The caller then passes its chunks
+// to [Writer.WriteAt], in any order, and calls [Writer.Complete].
+func (w *Writer) Allocate(e *Entry) error {
+	return w.createFile(e, 0, func(out *os.File) error { return out.Truncate(e.File.Size) })
+}
+
+// WriteAt writes a chunk of an allocated file. Long runs of zeros remain holes.
+func (w *Writer) WriteAt(e *Entry, data []byte, off int64) error {
+	parent, base := split(e.Name)
+	return w.in(parent, func(dir *disk.CachedDir) error {
+		return update(dir, base, func(out *os.File) error { return disk.WriteSparse(out, data, off) })
+	})
+}
+
+// Complete sets the mode and time of an allocated file.
+func (w *Writer) Complete(e *Entry) error {
+	parent, base := split(e.Name)
+	return w.in(parent, func(dir *disk.CachedDir) error {
+		if err := dir.Chmod(base, w.Policy.FileMode(e.File)); err != nil {
+			return err
+		}
+		return setTime(dir, base, e.modified)
+	})
+}
+
+// Append extends the existing file name, which holds the beginning of f, and sets its time. Content
+// writes the rest. The file stays the same file, so that readers such as tail -f can follow it.
+func (w *Writer) Append(name string, f *wire.File, modified int64, content Content) error {
+	parent, base := split(name)
+	return w.in(parent, func(dir *disk.CachedDir) error {
+		info, err := dir.Lstat(base)
+		if err != nil {
+			return err
+		}
+		if !info.Mode().IsRegular() {
+			return &fs.PathError{Op: "append", Path: name, Err: fs.ErrInvalid}
+		}
+		err = update(dir, base, func(out *os.File) error { return fill(out, f, content) })
+		if err != nil {
+			return err
+		}
+		return setTime(dir, base, modified)
+	})
+}
+
+// Move renames a complete file, and creates the parent directories of its new name. If replace is
+// true, it replaces an existing file atomically. Otherwise the error matches [fs.ErrExist].
+func (w *Writer) Move(from, to string, replace bool) error {
+	parent, base := split(to)
+	if err := cmp.Or(checkName(base), w.makeParents(parent)); err != nil {
+		return err
+	}
+	if !replace {
+		if _, err := w.Root.Lstat(to); err == nil {
+			return &fs.PathError{Op: "rename", Path: to, Err: fs.ErrExist}
+		}
+	}
+	return w.Root.Rename(from, to)
+}
+
+// createFile creates a regular file with mode 0600 under the name that the policy chooses, calls
+// write and sets the time. After an error it removes the file.
+func (w *Writer) createFile(e *Entry, modified int64, write func(out *os.File) error) error {
+	return w.in(e.dir, func(dir *disk.CachedDir) error {
+		var out *os.File
+		base, err := w.Policy.Conflict.claim(dir.Root, e.base, func(base string) (err error) {
+			out, err = dir.OpenFile(base, disk.CreateFlags, 0o600)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		err = writeAndClose(out, write)
+		if err == nil {
+			err = setTime(dir, base, modified)
+		}
+		if err != nil {
+			dir.Remove(base) //nolint:errcheck // the first error is the cause
+			return err
+		}
+		w.named(e, base)
+		return nil
+	})
+}
+
+// update calls write with an existing file.
+func update(dir *disk.CachedDir, base string, write func(out *os.File) error) error {
+	out, err := dir.OpenFile(base, os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	return writeAndClose(out, write)
+}
+
+// writeAndClose also returns the error of Close, which is where NFS reports a full quota.
+func writeAndClose(out *os.File, write func(out *os.File) error) error {
+	err := write(out)
+	return cmp.Or(err, out.Close())
+}
+
+// fill writes the content of f, and extends the file if f ends with a hole.
+func fill(out *os.File, f *wire.File, content Content) error {
+	if content != nil {
+		if err := content(out); err != nil {
+			return err
+		}
+	}
+	if n := len(f.Chunks); n > 0 && f.Chunks[n-1].IsHole() {
+		return out.Truncate(f.Size)
+	}
+	return nil
+}
+
+// setTime sets a modification time, unless it is 0. The access time stays the current time, because
+// the cleaners of scratch directories remove files whose access time is old.
+func setTime(dir *disk.CachedDir, base string, modified int64) error {
+	if modified == 0 {
+		return nil
+	}
+	return dir.Chtimes(base, time.Time{}, time.Unix(0, modified))
+}

@@ -1,0 +1,8 @@
+//go:build unix
+
+package tree
+
+import "syscall"
+
+// badName is the error of a file system that rejects a name.
+const badName = syscall.EILSEQ

@@ -1,0 +1,73 @@
+package tree
+
+import (
+	"io/fs"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+// A Policy holds the rules by which a [Writer] names files and sets their modes. The zero value
+// overwrites nothing, creates only links that stay in the tree, and uses the modes of the manifest.
+type Policy struct {
+	Conflict Conflict
+	// TopName, if not nil, maps the names of the entries at the top of the tree.
+	TopName func(name string) string
+
+	Links LinkRule
+	// HardLinks makes hard links of entries with the same [wire.File.Inode]. Otherwise each is a copy.
+	HardLinks bool
+
+	// Umask limits the modes of files and directories. With the zero value they get exactly the
+	// modes of the manifest, whatever the umask of this process is.
+	Umask disk.Umask
+	// OwnerBits are added to the mode of each regular file. Directories always get 0700.
+	OwnerBits fs.FileMode
+	// ReadOnly removes all write permissions from files and from finished directories.
+	ReadOnly bool
+
+	// DefaultTime is the modification time of files for which the manifest has none, in nanoseconds
+	// since 1970. If it is 0, such files keep the time at which they were written.
+	DefaultTime int64
+}
+
+// A Conflict says what happens to an entry whose name exists already.
+type Conflict int
+
+const (
+	// Fail returns an error that matches [fs.ErrExist]. An existing directory is used as it is.
+	Fail Conflict = iota
+	// Replace removes the existing file, link or empty directory. If the entry is a directory, an
+	// existing directory is used and gets the entry's mode.
+	Replace
+	// Rename gives the entry the first free name of NAME~2, NAME~3 and so on. It also escapes a
+	// name that the file system rejects, which is an error under the other rules.
+	Rename
+)
+
+// A LinkRule says which symbolic links are created.
+type LinkRule int
+
+const (
+	// InnerLinks are those for which [IsInnerLink] is true. This rule is for a new directory.
+	InnerLinks LinkRule = iota
+	// ResolvedLinks is for a directory that may contain other links already. It is like InnerLinks,
+	// but [Writer.Finish] also removes the new links for which [LinkEscapes] is true.
+	ResolvedLinks
+	// AllLinks creates every link. This rule is for the user's own inputs.
+	AllLinks
+)
+
+// FileMode returns the permissions that a regular file gets.
+func (p *Policy) FileMode(f *wire.File) fs.FileMode {
+	mode := p.Umask.Limit(fs.FileMode(f.Mode)) | p.OwnerBits
+	if p.ReadOnly {
+		mode &= 0o555
+	}
+	return mode
+}
+
+// dirMode returns the permissions that a directory has while it is being filled.
+func (p *Policy) dirMode(f *wire.File) fs.FileMode {
+	return p.Umask.Limit(fs.FileMode(f.Mode)) | 0o700
+}
