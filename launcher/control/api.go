@@ -114,7 +114,7 @@ func readRequest[Request any](r *http.Request, body *bufio.Reader, limit int) (R
 	if r.Method != http.MethodPost {
 		return request, nil
 	}
-	line, err := readLine(body, limit)
+	line, err := readLine(body, nil, limit)
 	if errors.Is(err, errLongLine) {
 		return request, &Error{Code: CodeTooLarge, Message: fmt.Sprintf("the request is larger than %d bytes", limit)}
 	}

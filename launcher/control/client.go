@@ -32,7 +32,7 @@ type Client struct {
 func (route Route[Request, Reply]) Call(ctx context.Context, c *Client, request Request) (Reply, error) {
 	var reply Reply
 	err := roundTrip(ctx, c, string(route), request, nil, func(body *bufio.Reader) error {
-		line, err := readLine(body, maxReply)
+		line, err := readLine(body, nil, maxReply)
 		if err != nil {
 			return err
 		}
@@ -150,7 +150,7 @@ func readReply(conn net.Conn, req *http.Request, timeout time.Duration, read fun
 
 // readError returns the error in the body of a reply.
 func readError(body *bufio.Reader) error {
-	line, readErr := readLine(body, maxReply)
+	line, readErr := readLine(body, nil, maxReply)
 	e, err := unmarshal[Error](line, false)
 	if err != nil || e.Code == "" {
 		return cmp.Or(readErr, ErrProtocol)

@@ -62,8 +62,10 @@ type conversation struct {
 
 // receive returns the JSON form of the stream's result. It ignores lines of unknown types.
 func (c *conversation) receive(ctx context.Context, lines *bufio.Reader) ([]byte, error) {
+	var line []byte
 	for {
-		line, err := readLine(lines, maxReply)
+		var err error
+		line, err = readLine(lines, line, maxReply)
 		if err != nil {
 			return nil, err
 		}

@@ -140,8 +140,9 @@ func mapInPlace(v reflect.Value, f func(string) string) {
 var errLongLine = errors.New("the line is too long")
 
 // readLine returns the next line of at most limit bytes. The last line needs no newline.
-func readLine(r *bufio.Reader, limit int) ([]byte, error) {
-	var line []byte
+// The line overwrites buf, which may be nil.
+func readLine(r *bufio.Reader, buf []byte, limit int) ([]byte, error) {
+	line := buf[:0]
 	for {
 		part, err := r.ReadSlice('\n')
 		line = append(line, part...)

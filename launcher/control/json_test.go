@@ -69,7 +69,8 @@ func FuzzOutputIsExact(f *testing.F) {
 		f.Add([]byte(s))
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
-		for _, encode := range []func(record.Event) ([]byte, error){record.EncodeEvent, record.EncodeEventBase64} {
+		appendEvent := func(e record.Event) ([]byte, error) { return record.AppendEvent(nil, e) }
+		for _, encode := range []func(record.Event) ([]byte, error){record.EncodeEvent, appendEvent} {
 			line, err := encode(record.Event{Data: record.OutputWritten{Attempt: 2, Stream: record.Stdout, Data: data}})
 			if err != nil {
 				t.Fatal(err)

@@ -22,6 +22,7 @@ type Stream struct {
 
 	writing sync.Mutex // held during a write; taken before mu
 	out     io.Writer
+	line    []byte // the buffer for events
 
 	mu           sync.Mutex
 	setDeadline  func(time.Time) error
@@ -56,9 +57,12 @@ func NewPipeStream(in io.Reader, out io.Writer) (context.Context, *Stream) {
 
 // Event sends an event. It drops the event if the client is gone.
 func (s *Stream) Event(e record.Event) {
-	line, err := record.EncodeEventBase64(e)
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	var err error
+	s.line, err = record.AppendEvent(s.line[:0], e)
 	if err == nil {
-		_ = s.write(line)
+		_ = s.writeLocked(s.line)
 	}
 }
 
@@ -154,7 +158,7 @@ func (s *Stream) receive(in *bufio.Reader, maxLine int) error {
 	stop := sync.OnceFunc(func() { close(s.stop) })
 	stopNow := sync.OnceFunc(func() { close(s.stopNow) })
 	for {
-		line, err := readLine(in, maxLine)
+		line, err := readLine(in, nil, maxLine)
 		if err != nil {
 			return err
 		}

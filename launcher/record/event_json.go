@@ -37,13 +37,7 @@ type outputJSON struct {
 // EncodeEvent returns the JSON form of an event: one line, with its end.
 // {"v":1, "time":..., "run":..., "type":...} comes first, the event's own
 // fields follow. Output is "data" when it is UTF-8, else "base64".
-func EncodeEvent(e Event) ([]byte, error) { return encodeEvent(e, true) }
-
-// EncodeEventBase64 is like [EncodeEvent], but writes all output as "base64". That form is many times
-// faster to decode.
-func EncodeEventBase64(e Event) ([]byte, error) { return encodeEvent(e, false) }
-
-func encodeEvent(e Event, readable bool) ([]byte, error) {
+func EncodeEvent(e Event) ([]byte, error) {
 	head, err := json.Marshal(eventHead{1, e.Time.UTC(), e.Run, e.Data.EventType()})
 	if err != nil {
 		return nil, fmt.Errorf("encode event: %w", err)
@@ -51,7 +45,7 @@ func encodeEvent(e Event, readable bool) ([]byte, error) {
 	var data any = e.Data
 	if o, ok := e.Data.(OutputWritten); ok {
 		j := outputJSON{Rank: &o.Rank, Attempt: o.Attempt, Stream: o.Stream, Base64: o.Data}
-		if readable && utf8.Valid(o.Data) {
+		if utf8.Valid(o.Data) {
 			text := string(o.Data)
 			j.Data, j.Base64 = &text, nil
 		}
@@ -74,6 +68,28 @@ func encodeEvent(e Event, readable bool) ([]byte, error) {
 		line = append(line, "}\n"...)
 	}
 	return line, nil
+}
+
+// base64Field begins the field with the bytes of an output event. No other event has this field.
+const base64Field = `,"base64":"`
+
+// AppendEvent appends the JSON form of an event to buf. Unlike [EncodeEvent], it writes all output as
+// "base64", which is several times faster to encode and to decode.
+func AppendEvent(buf []byte, e Event) ([]byte, error) {
+	output, _ := e.Data.(OutputWritten)
+	data := output.Data
+	if len(data) == 0 {
+		line, err := EncodeEvent(e)
+		return append(buf, line...), err
+	}
+	output.Data = nil
+	e.Data = output
+	line, err := EncodeEvent(e)
+	before, after, _ := bytes.Cut(line, []byte(`,"data":"`))
+	buf = append(buf, before...)
+	buf = append(buf, base64Field...)
+	buf = base64.StdEncoding.AppendEncode(buf, data)
+	return append(buf, after...), err
 }
 
 // errUnknownEvent is returned by DecodeEvent for a type of a later version.
@@ -147,10 +163,10 @@ func DecodeEvent(line []byte) (Event, error) {
 	return e, nil
 }
 
-// cutBase64 removes the "base64" field, which only output events have, and decodes it. Package json
-// would scan its value four times. If the line has no such field, output is nil.
+// cutBase64 removes the "base64" field from a line and decodes it. Package json would scan its value
+// four times. If the line has no such field, output is nil.
 func cutBase64(line []byte) (rest, output []byte) {
-	before, value, _ := bytes.Cut(line, []byte(`,"base64":"`))
+	before, value, _ := bytes.Cut(line, []byte(base64Field))
 	value, after, found := bytes.Cut(value, []byte(`"`))
 	if !found {
 		return line, nil
