@@ -30,8 +30,8 @@ var (
 	ErrDead = errors.New("its process was killed")
 )
 
-// ErrOldVersion is returned for a session of a version that does not have the control API.
-var ErrOldVersion = errors.New("an older version of zorilla has started it")
+// errOldVersion is returned for a session of a version that does not have the control API.
+var errOldVersion = errors.New("an older version of zorilla has started it")
 
 // A Client talks to a background session. It is safe for concurrent use.
 type Client struct {
@@ -173,7 +173,7 @@ func (c *Client) explain(ctx context.Context, err error) error {
 	case errors.Is(err, control.ErrNoReply):
 		// An older session hangs up on a request that it cannot decode, and goes on running.
 		if pid, ok := c.process(); ok {
-			return fmt.Errorf("session %s: %w; end it with \"zorilla down\" of that version, or with: kill %d", c.Name, ErrOldVersion, pid)
+			return fmt.Errorf("session %s: %w; end it with \"zorilla down\" of that version, or with: kill %d", c.Name, errOldVersion, pid)
 		}
 	}
 	return fmt.Errorf("session %s has gone away (%w); zorilla ps tells what is left", c.Name, err)

@@ -1,0 +1,126 @@
+package daemon
+
+import (
+	"context"
+	"encoding/gob"
+	"errors"
+	"os"
+	"path/filepath"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/control"
+	"github.com/zorilla-grid/zorilla/launcher/control/controltest"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
+)
+
+func openState(t *testing.T) (dir string, state *record.State) {
+	t.Helper()
+	dir = filepath.Join(t.TempDir(), "state")
+	state, err := record.OpenState(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return dir, state
+}
+
+// takeName makes a session look as if it were up.
+func takeName(t *testing.T, state *record.State, name string) {
+	t.Helper()
+	l, err := listen(state, name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = l.Close() })
+}
+
+func TestFind(t *testing.T) {
+	dir, state := openState(t)
+	want := func(asked, found string, wantErr error) *Client {
+		t.Helper()
+		c, err := Find(dir, asked)
+		name := ""
+		if c != nil {
+			name = c.Name
+		}
+		if name != found || !errors.Is(err, wantErr) {
+			t.Fatalf("Find(%q) = %q, %v; want %q, %v", asked, name, err, found, wantErr)
+		}
+		return c
+	}
+	want("", "", ErrNone)
+
+	// A process that is killed leaves its socket, but not its lock.
+	killed, _ := state.SessionPath("killed")
+	if err := errors.Join(os.MkdirAll(killed, 0o700), os.WriteFile(filepath.Join(killed, record.ControlSocket), nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	dead := want("", "killed", ErrDead)
+	takeName(t, state, "first")
+	want("", "first", nil)
+	if err := dead.Forget(); err != nil {
+		t.Error(err)
+	}
+	want("killed", "", ErrNone)
+
+	takeName(t, state, "second")
+	if c, err := Find(dir, ""); err == nil {
+		t.Errorf("of two sessions, Find chose %s", c.Name)
+	}
+	want("second", "second", nil)
+	takeName(t, state, DefaultName)
+	want("", DefaultName, nil)
+}
+
+// Sessions of earlier versions read a gob message, and hang up if they cannot decode it.
+func TestSessionWithOldProtocol(t *testing.T) {
+	dir, state := openState(t)
+	run, err := state.Create(record.Begun{Run: "abcdefgh", Name: "old"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = run.Close() })
+	l, err := listen(state, "old")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer func() { _ = l.Close() }()
+	wg.Go(func() {
+		for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
+			_ = gob.NewDecoder(conn).Decode(new(struct{ Status bool }))
+			conn.Close()
+		}
+	})
+
+	c, err := Find(dir, "old")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, infoErr := c.Info(t.Context())
+	_, downErr := c.Down(t.Context(), false)
+	runErr := c.Run(t.Context(), workload.Job{}, runner.Options{}, runner.Stopper{}).Err
+	for request, err := range map[string]error{"Info": infoErr, "Down": downErr, "Run": runErr} {
+		if !errors.Is(err, errOldVersion) {
+			t.Errorf("%s = %v, want errOldVersion", request, err)
+		}
+	}
+}
+
+func TestSuspendedSession(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := controltest.NewListener()
+		go func() { _, _ = l.Accept() }()
+		c := &Client{Name: "test", control: &control.Client{Dial: l.Dial}}
+		start := time.Now()
+		// The queue of "zorilla slurm" tells this error from the end of the session.
+		if _, err := c.Info(t.Context()); !errors.Is(err, context.DeadlineExceeded) || time.Since(start) != timeout {
+			t.Errorf("Info = %v after %v; want DeadlineExceeded after %v", err, time.Since(start), timeout)
+		}
+	})
+}
