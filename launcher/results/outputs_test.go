@@ -1,0 +1,376 @@
+package results
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net/url"
+	"os"
+	"path"
+	"path/filepath"
+	"sync"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/agent"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/staging"
+)
+
+const testSession = "aaaaaaaa"
+
+var (
+	testJob       = wire.JobID{1}
+	pilotA        = wire.Peer{ID: wire.NodeID{1}, Role: wire.RolePilot, Site: "lab"}
+	pilotB        = wire.Peer{ID: wire.NodeID{2}, Role: wire.RolePilot, Site: "lab"}
+	hub           = wire.Peer{ID: wire.NodeID{3}, Role: wire.RoleHub, Site: "lab"}
+	parkingPlace  = "/scratch/results-" + testSession + "/job/parked-" + testSession
+	errConnection = errors.New("connection lost")
+)
+
+// A world is the outputs of one job, with holders in memory. It runs in a synctest bubble, and
+// implements [Holders].
+type world struct {
+	t       *testing.T
+	outputs *Outputs
+	out     *record.Out
+	ledger  *record.Ledger
+	serving sync.WaitGroup
+
+	mu       sync.Mutex
+	sets     map[wire.NodeID]*staging.Set  // the files that each node serves
+	stalled  map[wire.NodeID]chan struct{} // a node with an entry answers only after it is closed
+	gone     map[wire.NodeID]bool
+	place    string        // the answer to AskToStay
+	parkedAt []wire.NodeID // the nodes that were asked to park
+	warnings int
+}
+
+func inWorld(t *testing.T, test func(t *testing.T, w *world)) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := &world{
+			t:       t,
+			sets:    make(map[wire.NodeID]*staging.Set),
+			stalled: make(map[wire.NodeID]chan struct{}),
+			gone:    make(map[wire.NodeID]bool),
+			place:   parkingPlace,
+		}
+		state, err := record.OpenState(filepath.Join(t.TempDir(), "state"))
+		w.must(err)
+		dir, err := state.Create(record.Begun{Run: testSession, Time: time.Now()})
+		w.must(err)
+		defer dir.Close()
+		w.ledger = dir.Ledger
+		w.out, err = record.CreateOut("", filepath.Join(t.TempDir(), "out"), testSession, 0)
+		w.must(err)
+		defer w.out.Close()
+		events := record.NewEmitter(testSession, dir.Journal, func(e record.Event) {
+			if _, ok := e.Data.(record.Warned); ok {
+				w.locked(func() { w.warnings++ })
+			}
+		})
+		defer events.Close()
+		w.outputs = NewOutputs(Config{
+			Session: testSession,
+			Job:     testJob,
+			Dir:     dir.Path,
+			Out:     w.out,
+			Holders: w,
+			Library: new(staging.Library),
+			Ledger:  dir.Ledger,
+			Events:  events,
+			Log:     slog.New(slog.DiscardHandler),
+		})
+		defer w.serving.Wait()
+		defer w.outputs.Close()
+		test(t, w)
+	})
+}
+
+func (w *world) must(err error) {
+	w.t.Helper()
+	if err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+func (w *world) locked(f func()) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	f()
+}
+
+func (w *world) OpenFetch(ctx context.Context, node wire.NodeID) (staging.Stream, error) {
+	var stalled chan struct{}
+	w.locked(func() { stalled = w.stalled[node] })
+	if stalled != nil {
+		select {
+		case <-stalled:
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+	var set *staging.Set
+	w.locked(func() { set = w.sets[node] })
+	if set == nil {
+		return nil, errConnection
+	}
+	here, there := newPipe()
+	w.serving.Go(func() {
+		staging.Serve(context.Background(), there, func(wire.JobID) (staging.Source, error) { return set, nil })
+	})
+	return here, nil
+}
+
+func (w *world) Locate(_ context.Context, node wire.NodeID) (Location, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.gone[node] {
+		return Location{}, ErrNodeGone
+	}
+	site := &sites.Site{Name: "lab", URLs: []*url.URL{{Scheme: "ssh", Host: "head"}}}
+	if node == hub.ID {
+		return Location{Role: wire.RoleHub, Site: site, Lease: time.Hour}, nil
+	}
+	return Location{Role: wire.RolePilot, Site: site, Behind: "node1", Lease: time.Hour}, nil
+}
+
+func (w *world) AskToStay(_ context.Context, node wire.NodeID, _ *wire.Stay) (wire.Stayed, error) {
+	if len(w.ledger.Open()) == 0 {
+		w.t.Error("a node was asked to park results before the ledger had an entry")
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.parkedAt = append(w.parkedAt, node)
+	return wire.Stayed{Place: w.place, Host: "node1"}, nil
+}
+
+// finish grants an attempt of a rank to a pilot, where it leaves a file "result" with some text.
+func (w *world) finish(pilot wire.Peer, rank, attempt uint32, text string) core.Collect {
+	w.t.Helper()
+	file := filepath.Join(w.t.TempDir(), "result")
+	w.must(os.WriteFile(file, []byte(text), 0o600))
+	built, err := staging.Build(w.t.Context(), []staging.Input{{Src: file, Dst: "result"}}, staging.BuildOptions{})
+	w.must(err)
+	w.locked(func() { w.sets[pilot.ID] = built.Set })
+	key := wire.Key{Job: testJob, Rank: rank, Attempt: attempt}
+	w.outputs.Grant(key, pilot)
+	name := built.Name()
+	return core.Collect{Key: key, Node: pilot.ID, Result: wire.Result{Root: name.Root, Times: name.Times}}
+}
+
+// stall makes a node answer no fetch until resume is called.
+func (w *world) stall(node wire.Peer) (resume func()) {
+	c := make(chan struct{})
+	w.locked(func() { w.stalled[node.ID] = c })
+	return func() { close(c) }
+}
+
+// start runs f until it blocks. Wait returns its error.
+func start(f func() error) (wait func() error) {
+	done := make(chan error, 1)
+	go func() { done <- f() }()
+	synctest.Wait()
+	return func() error { return <-done }
+}
+
+func (w *world) collect(c core.Collect) (wait func() error) {
+	return start(func() error { return w.outputs.Collect(w.t.Context(), c) })
+}
+
+// wantResult checks the file of a rank. An empty text means that there must be none.
+func (w *world) wantResult(rank int, want string) {
+	w.t.Helper()
+	got, err := os.ReadFile(filepath.Join(w.out.Path, record.WorkerName(rank), "result"))
+	if string(got) != want {
+		w.t.Errorf("result of worker %d: %q (%v), want %q", rank, got, err, want)
+	}
+}
+
+func (w *world) wantWarnings(want int) {
+	w.t.Helper()
+	synctest.Wait()
+	w.locked(func() {
+		if w.warnings != want {
+			w.t.Errorf("%d warnings, want %d", w.warnings, want)
+		}
+	})
+}
+
+// A fullDisk fails every write until it is freed.
+type fullDisk struct {
+	mu     sync.Mutex
+	freed  bool
+	writes int
+}
+
+func (d *fullDisk) store(context.Context, staging.ResultRequest) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.writes++
+	if d.freed {
+		return nil
+	}
+	return staging.AtHome(syscall.ENOSPC)
+}
+
+func (w *world) receive(holder wire.Peer, rank uint32, d *fullDisk) (wait func() error) {
+	set := &ResultSet{Holder: holder.ID, Worker: &wire.Attempt{Rank: rank, Attempt: 1}}
+	return start(func() error { return w.outputs.Receive(w.t.Context(), set, d.store) })
+}
+
+func TestResultArrivesTwice(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		c := w.finish(pilotA, 0, 1, "once")
+		resume := w.stall(pilotA)
+		first, second := w.collect(c), w.collect(c)
+		resume()
+		errs := []error{first(), second(), w.collect(c)()}
+		stored := false
+		for _, err := range errs {
+			stored = stored || err == nil
+			if err != nil && !errors.Is(err, staging.ErrSuperseded) {
+				t.Errorf("Collect: %v", err)
+			}
+		}
+		if !stored {
+			t.Errorf("no Collect has succeeded: %v", errs)
+		}
+		w.wantResult(0, "once")
+		w.wantWarnings(0)
+	})
+}
+
+func TestOlderAttemptArrivesLast(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		older := w.finish(pilotA, 0, 1, "older")
+		w.must(w.collect(w.finish(pilotB, 0, 2, "newer"))())
+		if err := w.collect(older)(); !errors.Is(err, staging.ErrSuperseded) {
+			t.Errorf("Collect of the older attempt: %v, want ErrSuperseded", err)
+		}
+		w.wantResult(0, "newer")
+		w.wantWarnings(0)
+	})
+}
+
+func TestHolderDies(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.stall(pilotA)
+		resume := w.stall(pilotB)
+		lost := w.collect(w.finish(pilotA, 0, 1, "lost"))
+		other := w.collect(w.finish(pilotB, 1, 1, "other"))
+		w.outputs.Lost(pilotA.ID)
+		if err := lost(); !errors.Is(err, ErrNodeGone) {
+			t.Errorf("Collect: %v, want ErrNodeGone", err)
+		}
+		resume()
+		w.must(other())
+		w.wantResult(0, "")
+		w.wantResult(1, "other")
+		w.wantWarnings(0)
+	})
+}
+
+func TestHubTakesOverFromADyingPilot(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		resume := w.stall(pilotA)
+		c := w.finish(pilotA, 0, 1, "handed over")
+		wait := w.collect(c)
+		w.locked(func() {
+			w.sets[hub.ID] = w.sets[pilotA.ID]
+			delete(w.sets, pilotA.ID)
+		})
+		w.outputs.HeldByHub(c.Key, hub)
+		w.outputs.Lost(pilotA.ID)
+		resume()
+		w.must(wait())
+		w.wantResult(0, "handed over")
+	})
+}
+
+// Results wait for as long as the disk is full. The user gets one warning at the start and one at
+// the end, however many results wait.
+func TestFullDiskIsFreed(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		var d fullDisk
+		first, second := w.receive(pilotA, 0, &d), w.receive(pilotB, 1, &d)
+		<-time.After(time.Hour + time.Second/2)
+		w.wantWarnings(1)
+		d.mu.Lock()
+		d.freed = true
+		writes := d.writes
+		d.mu.Unlock()
+		w.must(errors.Join(first(), second()))
+		w.wantWarnings(2)
+		if writes > 300 || len(w.parkedAt) > 0 {
+			t.Errorf("%d writes in an hour, and %d sets parked; want two a minute for each set, and none", writes, len(w.parkedAt))
+		}
+	})
+}
+
+// An interrupt parks the results that wait for the disk. Sets in one place share one ledger entry.
+func TestFullDiskAtTheEnd(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		var d fullDisk
+		waits := []func() error{w.receive(pilotA, 0, &d), w.receive(pilotA, 1, &d)}
+		w.outputs.Fault.StayNow()
+		for _, wait := range waits {
+			err := wait()
+			parked, ok := errors.AsType[*ParkedError](err)
+			if !ok || path.Dir(parked.Away.Path) != parkingPlace || parked.Away.Fetch == "" || !parked.Away.Until.After(time.Now()) {
+				t.Errorf("Receive: %#v, want a set that is parked in %s under a lease", err, parkingPlace)
+			}
+		}
+		open := w.ledger.Open()
+		if len(open) != 1 || open[0].Kind != record.KindResults || open[0].Host != "node1" || open[0].What.Path != path.Dir(parkingPlace) {
+			t.Errorf("the ledger has %+v, want one entry for the place on node1", open)
+		}
+	})
+}
+
+func TestStayParksTransfers(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.stall(pilotA)
+		running := w.finish(pilotA, 0, 1, "slow")
+		wait := w.collect(running)
+		w.outputs.Stay()
+		later := w.finish(pilotB, 1, 1, "late")
+		for key, err := range map[wire.Key]error{running.Key: wait(), later.Key: w.collect(later)()} {
+			away := w.outputs.Away(key)
+			if _, ok := errors.AsType[*agent.StayError](err); !ok || away == nil || away.Path == "" {
+				t.Errorf("worker %d: error %v, away %+v; want a StayError and a place", key.Rank, err, away)
+			}
+		}
+		if !w.outputs.Parking() || w.outputs.Parking() {
+			t.Error("Parking does not report the parked sets exactly once")
+		}
+	})
+}
+
+func TestParkingFails(t *testing.T) {
+	for name, change := range map[string]func(*world){
+		"the holder is gone":        func(w *world) { w.gone[pilotA.ID] = true },
+		"it names a home directory": func(w *world) { w.place = "/home/user/thesis" },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *world) {
+				change(w)
+				away := w.outputs.Park(t.Context(), &ResultSet{Holder: pilotA.ID}, ErrOver)
+				if away.Path != "" || away.Why == "" {
+					t.Errorf("Park = %+v, want a reason and no place", away)
+				}
+				for _, m := range w.ledger.All() {
+					if m.What.Path != "" {
+						t.Errorf("gc would remove %s", m.What.Path)
+					}
+				}
+			})
+		})
+	}
+}
