@@ -1,3 +1,4 @@
+# Configuration of golangci-lint v2. The import rules are in gat/imports_test.go.
 version: "2"
 linters:
   default: none
@@ -17,15 +18,36 @@ linters:
   settings:
     errcheck:
       exclude-functions:
-        # Closing what was only read, and removing what may be gone, cannot fail in a way that matters.
-        - (io.Closer).Close
-        - (*os.File).Close
-        - (net.Conn).Close
+        # The file may be gone already.
         - os.Remove
         - os.RemoveAll
+        - (*os.Root).Remove
+        # These print messages, and their failure cannot be reported anywhere.
+        - fmt.Fprint
+        - fmt.Fprintf
+        - fmt.Fprintln
+    staticcheck:
+      # The QF checks are refactorings that an editor offers, not defects.
+      checks: [all, -QF*, -ST1000, -ST1003, -ST1016, -ST1020, -ST1021, -ST1022]
     forbidigo:
       forbid:
         - pattern: ^time\.Sleep$
-          msg: wait for a condition, with a bound
+          msg: wait for a condition, with a timeout
+    nolintlint:
+      require-specific: true
+      require-explanation: true
+  exclusions:
+    rules:
+      # Code that writes a file checks Close, or syncs the file first. Everywhere else
+      # Close only releases a resource. A deadline cannot be set only on a closed
+      # connection, whose next read or write fails.
+      - linters: [errcheck]
+        text: '\.(Close|Set(Read|Write)?Deadline)` is not checked'
+      # Tests and their fake peers ignore errors that their assertions would reveal.
+      - linters: [errcheck]
+        path: _test\.go$
+issues:
+  max-issues-per-linter: 0
+  max-same-issues: 0
 formatters:
   enable: [gofmt]
