@@ -6,9 +6,9 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 	"github.com/zorilla-grid/zorilla/pilot/core"
-	"github.com/zorilla-grid/zorilla/pilot/executor"
 	"github.com/zorilla-grid/zorilla/pilot/host/clock"
 	"github.com/zorilla-grid/zorilla/pilot/host/load"
 )
@@ -34,55 +34,36 @@ func startCoexistence(boot *boot.Record, given allocation) *coexistence {
 	return nil
 }
 
-// leastLook is how long the first look takes, so that it means something.
-const leastLook = 200 * time.Millisecond
+// minFirstSample is the shortest interval over which the first load is measured.
+const minFirstSample = 200 * time.Millisecond
 
-// limitOffer reduces what the pilot offers at first to what is free.
-func (r *daemon) limitOffer(cfg *core.Config, cores int, free int64) {
-	s := r.coexistence
-	if s == nil {
-		return
+// busyAtStart returns how many of the pilot's slots other users occupy when it starts.
+func (c *coexistence) busyAtStart(ctx context.Context) uint32 {
+	if wait := c.first.At + minFirstSample - clock.Now(); wait > 0 {
+		backoff.Sleep(ctx, wait)
 	}
-	if wait := s.first.At + leastLook - clock.Now(); wait > 0 {
-		backoff.Sleep(r.ctx, wait)
+	sample, ok := load.Look()
+	if !ok {
+		return 0
 	}
-	s.cores, s.offer = cores, cfg.Offer
-	if now, ok := load.Look(); ok {
-		cfg.Offer.Busy = s.slots(s.meter.Start(s.first, now, load.Load()))
-	}
-	if free > 0 && r.boot.Memory == 0 {
-		cfg.Offer.Memory = min(cfg.Offer.Memory, free)
-	}
-	r.gpusInUse = load.GPUs(r.ctx, r.gpus)
-	cfg.GPUsInUse = count(r.gpusInUse)
+	return c.busySlots(c.meter.Start(c.first, sample, load.Load()))
 }
 
-// slots returns how many of the pilot's slots lack cores when others use so many.
-func (s *coexistence) slots(busy int) uint32 {
-	lacking := min(int(s.offer.Cores), max(0, int(s.offer.Cores)+busy-s.cores))
-	return uint32(lacking) * s.offer.Slots / max(1, s.offer.Cores)
+// busySlots returns how many of the pilot's slots lack cores if other users use that many cores.
+func (c *coexistence) busySlots(cores int) uint32 {
+	lacking := min(int(c.offer.Cores), max(0, int(c.offer.Cores)+cores-c.cores))
+	return uint32(lacking) * c.offer.Slots / max(1, c.offer.Cores)
 }
 
-func count(set []bool) (n int) {
-	for _, is := range set {
-		if is {
-			n++
-		}
-	}
-	return n
-}
-
-// followLoad gives cores and GPUs to others that come, and takes those that are free again,
-// until ctx ends.
-func (r *daemon) followLoad(ctx context.Context, x *executor.Executor) {
-	for r.coexistence != nil && backoff.Sleep(ctx, load.Every) {
+// follow reports the cores and GPUs that other users occupy to the core, until ctx ends.
+func (c *coexistence) follow(ctx context.Context, a *agent.Agent, w *workers) {
+	for backoff.Sleep(ctx, load.Every) {
 		sample, ok := load.Look()
 		if !ok {
 			continue
 		}
-		slots := r.coexistence.slots(r.coexistence.meter.Add(sample))
-		gpus := load.GPUs(ctx, r.gpus)
-		inUse := x.SetBusyGPUs(gpus)
-		r.agent.Do(func(now time.Duration, n *core.Node) { n.Occupy(now, int(slots), inUse) })
+		slots := c.busySlots(c.meter.Add(sample))
+		gpus := w.executor.SetBusyGPUs(load.GPUs(ctx, w.gpus))
+		a.Do(func(now time.Duration, n *core.Node) { n.Occupy(now, int(slots), gpus) })
 	}
 }

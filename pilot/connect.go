@@ -14,53 +14,54 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
+	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
 // Times of connections to hubs.
 const (
-	steady         = 10 * time.Second       // a connection to a hub that held this long was a good one
-	callPatience   = 10 * time.Second       // for a connection to a hub
-	urgentPatience = time.Second            // the same, after the hub fell silent
-	urgentPause    = 300 * time.Millisecond // between such calls
-	urgency        = 10 * time.Second       // for how long after that calls are urgent
+	steady        = 10 * time.Second       // a connection to a hub that held this long was a good one
+	callTimeout   = 10 * time.Second       // for a connection to a hub
+	urgentTimeout = time.Second            // the same, after the hub fell silent
+	urgentPause   = 300 * time.Millisecond // between such calls
+	urgency       = 10 * time.Second       // for how long after that calls are urgent
 )
 
 // isHangUp reports whether an error of calling the one hub means that the hub, a program on
 // this machine, has ended for good.
-func (r *daemon) isHangUp(err error) bool {
-	return r.boot.HangUp && (isRefused(err) || errors.Is(err, os.ErrNotExist))
+func (d *daemon) isHangUp(err error) bool {
+	return d.boot.HangUp && (isRefused(err) || errors.Is(err, os.ErrNotExist))
 }
 
 // stayConnected keeps a connection to one of the hubs until ctx ends. When nothing comes
 // over it, the agent calls the hub again, in short intervals: after the network was
 // interrupted, TCP can stay silent for much longer than the interruption, and others take a
 // node that is silent for long for dead.
-func (r *daemon) stayConnected(ctx context.Context) {
+func (d *daemon) stayConnected(ctx context.Context) {
 	redial := backoff.Policy{First: 10 * time.Millisecond, Max: 10 * time.Second}
 	wait := redial.First
 	var urgent time.Time // until then
 	var silent net.Conn  // the connection before, if it may be alive
 	for ctx.Err() == nil {
 		reached := false
-		for hubs := slices.Clone(r.hubs.list()); len(hubs) > 0 && ctx.Err() == nil; {
-			patience := callPatience
+		for hubs := slices.Clone(d.hubs.list()); len(hubs) > 0 && ctx.Err() == nil; {
+			timeout := callTimeout
 			if time.Now().Before(urgent) {
-				patience = urgentPatience
+				timeout = urgentTimeout
 			}
-			conn, address, closed, err := r.connectAny(ctx, hubs, patience)
+			conn, address, closed, err := d.connectAny(ctx, hubs, timeout)
 			if err != nil {
-				if r.isHangUp(err) {
-					r.abandon(wire.Reason{Code: wire.ReasonLauncherGone})
+				if d.isHangUp(err) {
+					d.abandon(wire.Reason{Code: wire.ReasonLauncherGone})
 					return
 				}
-				r.log.Debug("no hub reached", "error", err)
+				d.log.Debug("no hub reached", "error", err)
 				break
 			}
 			since := time.Now()
 			reached = true
 			select {
 			case err = <-closed:
-			case <-r.silent:
+			case <-d.unresponsive:
 				err = errSilent
 				if silent != nil {
 					silent.Close() // two at a time are enough
@@ -73,11 +74,11 @@ func (r *daemon) stayConnected(ctx context.Context) {
 			if time.Since(since) > steady {
 				wait = redial.First
 			}
-			r.log.Info("connection to hub ended", "hub", address, "error", err)
+			d.log.Info("connection to hub ended", "hub", address, "error", err)
 			hubs = slices.DeleteFunc(hubs, func(h string) bool { return h == address })
 		}
 		if !reached {
-			r.look()
+			d.reloadHubs()
 		}
 		if time.Now().Before(urgent) {
 			wait = min(wait, urgentPause)
@@ -87,13 +88,24 @@ func (r *daemon) stayConnected(ctx context.Context) {
 	}
 }
 
+// reconnectIfUnresponsive makes stayConnected open a new connection when the core reports a silent peer.
+func (d *daemon) reconnectIfUnresponsive(_ context.Context, fx core.Effects) {
+	if len(fx.Unresponsive) == 0 {
+		return
+	}
+	select {
+	case d.unresponsive <- struct{}{}:
+	default:
+	}
+}
+
 // errSilent is why the agent gives up a connection that is still open.
 var errSilent = errors.New("nothing comes over it")
 
-// connectAny connects to the first hub that answers within patience. The channel gets a
+// connectAny connects to the first hub that answers within timeout. The channel gets a
 // value when the connection ends.
-func (r *daemon) connectAny(ctx context.Context, hubs []string, patience time.Duration) (conn net.Conn, address string, closed <-chan error, err error) {
-	ctx, stop := context.WithTimeout(ctx, patience)
+func (d *daemon) connectAny(ctx context.Context, hubs []string, timeout time.Duration) (conn net.Conn, address string, closed <-chan error, err error) {
+	ctx, stop := context.WithTimeout(ctx, timeout)
 	defer stop()
 	var errs []error
 	for hubs = slices.Clone(hubs); len(hubs) > 0; {
@@ -103,7 +115,7 @@ func (r *daemon) connectAny(ctx context.Context, hubs []string, patience time.Du
 			break
 		}
 		ended := make(chan error, 1)
-		if _, err = r.ep.Connect(ctx, c.conn, c.kind, transport.Options{OnClose: func(err error) { ended <- err }}); err == nil {
+		if _, err = d.ep.Connect(ctx, c.conn, c.kind, transport.Options{OnClose: func(err error) { ended <- err }}); err == nil {
 			return c.conn, c.address, ended, nil
 		}
 		errs = append(errs, fmt.Errorf("%s: %w", c.address, err))

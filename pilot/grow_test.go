@@ -3,7 +3,6 @@
 package pilot
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -169,36 +168,5 @@ func TestGrowRefused(t *testing.T) {
 	up := wait(w, func(e core.PeerUp) bool { return e.Peer.Role == wire.RolePilot })
 	if _, m, err := ask(t.Context(), w.ep, up.Peer.ID, wire.StreamGrow, &wire.GrowOrder{}); err == nil {
 		t.Errorf("a pilot answered %+v", m)
-	}
-}
-
-func TestRunText(t *testing.T) {
-	t.Parallel()
-	for name, c := range map[string]struct {
-		text string
-		args []string
-		out  string
-		err  string
-	}{
-		"arguments":   {`printf '<%s>' "$@"`, []string{"-x", "a b"}, "<-x><a b>", ""},
-		"fails":       {"echo some; echo why not >&2; exit 3", nil, "some\n", "exit status 3: why not"},
-		"cannot be":   {"if", nil, "", "exit status"},
-		"too much":    {"head -c 300000 /dev/zero", nil, strings.Repeat("\x00", maxGrowOut), "printed too much"},
-		"leaves some": {"sleep 100 & echo x", nil, "x\n", "WaitDelay"},
-	} {
-		out, err := runScript(t.Context(), c.text, c.args)
-		if out != c.out || (err == nil) != (c.err == "") || err != nil && !strings.Contains(err.Error(), c.err) {
-			t.Errorf("%s: %.80q, %v; want %.80q and %q", name, out, err, c.out, c.err)
-		}
-	}
-	ctx, stop := context.WithCancel(t.Context())
-	mark := filepath.Join(t.TempDir(), "mark")
-	go func() {
-		until(t, "it runs", func() bool { return !isGone(mark) })
-		stop()
-	}()
-	began := time.Now()
-	if _, err := runScript(ctx, fmt.Sprintf("(trap '' TERM; echo > %s; sleep 100) & wait", mark), nil); err == nil || time.Since(began) > 20*time.Second {
-		t.Errorf("a text that was ended: %v after %v", err, time.Since(began))
 	}
 }

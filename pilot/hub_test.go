@@ -167,6 +167,7 @@ func TestHubListens(t *testing.T) {
 			t.Errorf("listen on %q: got %+v, want an error that says %q", host, got, want)
 		}
 	}
+	const maxListeners = 8
 	for i := 2; i <= maxListeners; i++ {
 		if got := w.listen(hub, fmt.Sprintf("127.0.0.%d", i)); got.Error != "" {
 			t.Errorf("listener %d: %+v", i, got)

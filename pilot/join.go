@@ -16,23 +16,26 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 )
 
-// join gets an identity. An agent that is called waits for a launcher to come, others ask
-// their hubs. The error has the cause of ctx when that ends first.
-func (r *daemon) join(ctx context.Context, request ca.JoinRequest, called bool) (*ca.Identity, *ca.Signer, error) {
-	if called {
-		return r.agent.Await(ctx, r.ep)
+// passive reports whether the node knows no hub, and so waits for a launcher to connect to its socket.
+func (d *daemon) passive() bool { return len(d.boot.Hubs) == 0 && d.boot.HubsFile == "" }
+
+// join obtains the node's identity: from a launcher if the node is passive, and from a hub otherwise.
+// If ctx ends first, the error wraps its cause.
+func (d *daemon) join(ctx context.Context, request ca.JoinRequest) (*ca.Identity, *ca.Signer, error) {
+	if d.passive() {
+		return d.agent.Await(ctx, d.ep)
 	}
 	retry := backoff.Policy{First: 3 * time.Millisecond, Max: 5 * time.Second, Factor: 1.5}
 	wait := retry.First
 	var last error
 	for {
-		identity, err := r.joinAny(ctx, request)
+		identity, err := d.joinAny(ctx, request)
 		if err == nil {
-			r.log.Info("joined", "id", identity.ID)
+			d.log.Info("joined", "id", identity.ID)
 			return identity, nil, nil
 		}
-		r.log.Debug("not admitted yet", "error", err)
-		if r.isHangUp(err) {
+		d.log.Debug("not admitted yet", "error", err)
+		if d.isHangUp(err) {
 			return nil, nil, fmt.Errorf("the launcher is gone: %w", err)
 		}
 		if ctx.Err() == nil || last == nil {
@@ -41,24 +44,24 @@ func (r *daemon) join(ctx context.Context, request ca.JoinRequest, called bool) 
 		if ctx.Err() != nil || !backoff.Sleep(ctx, jitter(wait)) {
 			return nil, nil, fmt.Errorf("%w before that: %w", context.Cause(ctx), last)
 		}
-		r.look()
+		d.reloadHubs()
 		wait = retry.Next(wait)
 	}
 }
 
-// look reads the addresses of the hubs again, after none could be reached.
-func (r *daemon) look() {
-	if err := r.hubs.look(); err != nil {
-		r.log.Debug("hubs not known", "error", err)
+// reloadHubs reads the addresses of the hubs again, after none could be reached.
+func (d *daemon) reloadHubs() {
+	if err := d.hubs.reload(); err != nil {
+		d.log.Debug("hubs not known", "error", err)
 	}
 }
 
 // joinAny joins by the first hub that admits this agent, and calls that hub first from then
 // on.
-func (r *daemon) joinAny(ctx context.Context, request ca.JoinRequest) (*ca.Identity, error) {
-	hubs := slices.Clone(r.hubs.list())
+func (d *daemon) joinAny(ctx context.Context, request ca.JoinRequest) (*ca.Identity, error) {
+	hubs := slices.Clone(d.hubs.list())
 	if len(hubs) == 0 {
-		return nil, fmt.Errorf("no hub is known yet: %s", r.boot.HubsFile)
+		return nil, fmt.Errorf("no hub is known yet: %s", d.boot.HubsFile)
 	}
 	var errs []error
 	for len(hubs) > 0 {
@@ -70,7 +73,7 @@ func (r *daemon) joinAny(ctx context.Context, request ca.JoinRequest) (*ca.Ident
 		request.ByLauncher = strings.HasPrefix(c.address, boot.Public+":")
 		identity, _, err := transport.Join(ctx, c.conn, c.kind, request)
 		if err == nil {
-			r.hubs.prefer(c.address)
+			d.hubs.prefer(c.address)
 			return identity, nil
 		}
 		errs = append(errs, fmt.Errorf("%s: %w", c.address, err))
@@ -80,14 +83,14 @@ func (r *daemon) joinAny(ctx context.Context, request ca.JoinRequest) (*ca.Ident
 }
 
 // stayAdmitted renews this agent's certificate, at any of its hubs.
-func (r *daemon) stayAdmitted(ctx context.Context, request ca.JoinRequest, id *ca.Identity) {
+func (d *daemon) stayAdmitted(ctx context.Context, request ca.JoinRequest, id *ca.Identity) {
 	again := renewal{
-		log: r.log,
+		log: d.log,
 		join: func(ctx context.Context, id *ca.Identity) (*ca.Identity, error) {
 			request.Renew = id
-			return r.joinAny(ctx, request)
+			return d.joinAny(ctx, request)
 		},
-		admit: func(id *ca.Identity) error { return r.agent.Renew(r.ep, id) },
+		admit: func(id *ca.Identity) error { return d.agent.Renew(d.ep, id) },
 	}
 	again.run(ctx, id)
 }

@@ -16,11 +16,11 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 	"github.com/zorilla-grid/zorilla/pilot/compat/batchjob"
 	"github.com/zorilla-grid/zorilla/pilot/compat/mpi"
+	"github.com/zorilla-grid/zorilla/pilot/enter"
 	"github.com/zorilla-grid/zorilla/pilot/host/policy"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 	"github.com/zorilla-grid/zorilla/pilot/network"
 	"github.com/zorilla-grid/zorilla/pilot/process"
-	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
 )
 
 const usage = `zorilla-pilot is started by zorilla on the machines it uses.
@@ -40,7 +40,7 @@ func Main(args []string) int { return mainUnder(policy.Path, args) }
 // Answers reports whether a binary that is started under a name is to call [Main]: the name is
 // zorilla-pilot, or that of a command for job scripts, such as srun.
 func Answers(argv0 string) bool {
-	return strings.TrimSuffix(filepath.Base(argv0), ".exe") == "zorilla-pilot" || commandNamed(argv0) != nil || network.IsProgram(argv0)
+	return strings.TrimSuffix(filepath.Base(argv0), ".exe") == "zorilla-pilot" || commandNamed(argv0) != nil || enter.IsProgram(argv0)
 }
 
 // commandNamed returns the main function of a command that runs inside workers, or nil.
@@ -48,8 +48,6 @@ func commandNamed(argv0 string) func([]string) int {
 	switch name := filepath.Base(argv0); {
 	case name == mpi.AgentName:
 		return mpi.AgentMain
-	case name == mountns.Name:
-		return mountns.Main
 	case batchjob.IsCommand(name):
 		return batchjob.Main
 	}
@@ -69,6 +67,8 @@ func mainUnder(path string, args []string) int {
 	switch command, rest := args[1], args[2:]; {
 	case command == "guard":
 		return process.GuardMain(rest)
+	case command == enter.Subcommand:
+		return enter.Main(rest)
 	case command == network.Command:
 		return network.Main(rest)
 	case command == "reaper" && len(rest) == 2:
@@ -78,9 +78,8 @@ func mainUnder(path string, args []string) int {
 		err = sessiondir.ResultsMain(rest[0], rest[1])
 	case command == "agent" && len(rest) == 2:
 		err = agentMain(path, args[0], rest[0], rest[1])
-	case command == "commands" && len(rest) >= 2:
-		binds := mountns.Pairs(rest)
-		err = access.ShellMain(binds[0], binds[1:]...)
+	case command == access.ServerSubcommand && len(rest) == 1:
+		err = access.ServerMain(rest[0])
 	case command == "attach" && len(rest) == 1:
 		err = attach(context.Background(), rest[0], os.Stdin, os.Stdout)
 	case command == "version" && len(rest) == 0:
@@ -132,18 +131,11 @@ func readBootFrom(name string) (*boot.Record, error) {
 	if name == "-" {
 		return readBootSoon(os.Stdin)
 	}
-	f, err := os.OpenFile(name, os.O_RDONLY|sessiondir.OpenNoFollow|openNoWait, 0)
+	f, err := sessiondir.OpenOwn(name, 0o077)
 	if err != nil {
 		return nil, fmt.Errorf("boot file: %w", err)
 	}
 	defer f.Close()
-	info, err := f.Stat()
-	if err != nil {
-		return nil, fmt.Errorf("boot file: %w", err)
-	}
-	if uid, ok := ownerOf(info); !info.Mode().IsRegular() || ok && uid != os.Getuid() || canCheckMode && info.Mode().Perm()&0o077 != 0 {
-		return nil, fmt.Errorf("boot file %s is not a file of ours alone (mode %04o)", name, info.Mode().Perm())
-	}
 	boot, err := boot.Read(f)
 	if err == nil && boot.Keep {
 		return boot, nil
@@ -154,8 +146,8 @@ func readBootFrom(name string) (*boot.Record, error) {
 	return boot, err
 }
 
-// bootPatience is how long an agent waits for its boot record on a pipe.
-const bootPatience = time.Minute
+// bootTimeout is how long an agent waits for its boot record on a pipe.
+const bootTimeout = time.Minute
 
 // readBootSoon reads the boot record from a pipe and closes it. After an error the
 // program is expected to end: a read may still be waiting.
@@ -173,8 +165,8 @@ func readBootSoon(pipe io.ReadCloser) (*boot.Record, error) {
 	select {
 	case r := <-read:
 		return r.boot, r.err
-	case <-time.After(bootPatience):
-		return nil, fmt.Errorf("read boot record: nothing came for %v", bootPatience)
+	case <-time.After(bootTimeout):
+		return nil, fmt.Errorf("read boot record: nothing came for %v", bootTimeout)
 	}
 }
 

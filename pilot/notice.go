@@ -18,15 +18,15 @@ const (
 )
 
 // followNotices has the pilot leave when one of the boot record's two files says so.
-func (r *daemon) followNotices(ctx context.Context) {
-	for finishing := false; r.boot.StopFile+r.boot.FinishFile != "" && backoff.Sleep(ctx, noticeEvery); {
-		if reason := readNotice(r.boot.StopFile); !reason.IsZero() {
-			r.vacate(reason, noticeLeft)
+func (d *daemon) followNotices(ctx context.Context) {
+	for finishing := false; d.boot.StopFile+d.boot.FinishFile != "" && backoff.Sleep(ctx, noticeEvery); {
+		if reason := readNotice(d.boot.StopFile); !reason.IsZero() {
+			d.vacate(reason, noticeLeft)
 			return
 		}
-		if reason := readNotice(r.boot.FinishFile); !reason.IsZero() && !finishing {
+		if reason := readNotice(d.boot.FinishFile); !reason.IsZero() && !finishing {
 			finishing = true
-			r.agent.Do(func(now time.Duration, n *core.Node) { n.Drain(now, reason, finishGrace) })
+			d.agent.Do(func(now time.Duration, n *core.Node) { n.Drain(now, reason, finishGrace) })
 		}
 	}
 }

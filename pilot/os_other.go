@@ -4,18 +4,9 @@ package pilot
 
 import (
 	"errors"
-	"io/fs"
 	"os"
-	"os/exec"
 	"syscall"
 )
-
-const (
-	openNoWait   = 0
-	canCheckMode = false
-)
-
-func ownerOf(fs.FileInfo) (uid int, ok bool) { return 0, false }
 
 // isRefused reports whether nobody listens on a socket that is there.
 func isRefused(err error) bool {
@@ -25,5 +16,3 @@ func isRefused(err error) bool {
 
 func endings() []os.Signal  { return []os.Signal{syscall.SIGTERM, os.Interrupt} }
 func warnings() []os.Signal { return nil }
-
-func inGroup(*exec.Cmd) {}

@@ -118,13 +118,13 @@ func lesser[N int | int64 | time.Duration](a, b N) N {
 // stayPermitted reads the policy again each minute until ctx ends, and has the agent leave
 // when it denies agents. It ignores a policy that cannot be read: somebody may be
 // writing it. (An agent that starts takes that for a denial.)
-func (r *daemon) stayPermitted(ctx context.Context, path string) {
+func (d *daemon) stayPermitted(ctx context.Context, path string) {
 	for backoff.Sleep(ctx, policyEvery) {
 		p, err := policy.Read(path)
 		if err == nil && p.Deny {
-			d := policy.DenialOf(r.permit.host, p, nil)
-			r.log.Warn("not wanted any more", "reason", d)
-			r.drain(d.Reason())
+			denial := policy.DenialOf(d.permit.host, p, nil)
+			d.log.Warn("not wanted any more", "reason", denial)
+			d.drain(denial.Reason())
 			return
 		}
 	}

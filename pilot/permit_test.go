@@ -259,9 +259,9 @@ func nices(t *testing.T, pid int) map[int]int {
 func TestNice(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	w.brief = func(b *boot.Record) { b.Nice = leastPriority }
+	w.brief = func(b *boot.Record) { b.Nice = lowestPriority }
 	p, _ := w.hub()
-	if got := nices(t, p.cmd.Process.Pid); len(got) != 1 || got[leastPriority] == 0 {
+	if got := nices(t, p.cmd.Process.Pid); len(got) != 1 || got[lowestPriority] == 0 {
 		t.Errorf("the threads of a hub by priority: %v", got)
 	}
 	until(t, "the session of the hub has a low priority", func() bool {
@@ -285,7 +285,7 @@ func TestNice(t *testing.T) {
 	defer in.Close()
 	in.Write([]byte("no carrier begins like this"))
 	deadline := time.Now().Add(patience)
-	for got := nices(t, bridge.Process.Pid); len(got) != 1 || got[leastPriority] == 0; got = nices(t, bridge.Process.Pid) {
+	for got := nices(t, bridge.Process.Pid); len(got) != 1 || got[lowestPriority] == 0; got = nices(t, bridge.Process.Pid) {
 		if time.Now().After(deadline) {
 			t.Errorf("the threads of a bridge by priority: %v", got)
 			break

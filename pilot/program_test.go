@@ -47,7 +47,7 @@ func TestProgramGiven(t *testing.T) {
 	}
 	for _, request := range []string{
 		"GET / HTTP/1.0\r\n\r\n", "GET /" + name[1:] + " HTTP/1.0\r\n\r\n", "GET /../" + name + " HTTP/1.0\r\n\r\n",
-		"GARBAGE\r\n\r\n", "GET /" + strings.Repeat("A", 2*maxRequest),
+		"GARBAGE\r\n\r\n", "GET /" + strings.Repeat("A", 2048),
 	} {
 		if answer := ask(request); len(answer) > 100 || strings.Contains(string(answer), " 200 ") {
 			t.Errorf("%.40q is answered by %d bytes: %.60q", request, len(answer), answer)

@@ -13,12 +13,14 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
+	"github.com/zorilla-grid/zorilla/pilot/hub"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -186,23 +188,23 @@ func TestReadHubs(t *testing.T) {
 		"not there":      {"/no/such/file", -1},
 		"others read it": {write("tcp:h:1\n", 0o644), 1},
 	} {
-		got, err := readHubs(c.path)
+		got, err := hub.ReadAddresses(c.path)
 		if (err != nil) != (c.want < 0) || err == nil && len(got) != c.want {
 			t.Errorf("%s: %q, %v; want %d", name, got, err, c.want)
 		}
 	}
-	h := hubList{told: []string{"tcp:a:1", "tcp:b:2"}, file: write("tcp:c:3\ntcp:b:2\n", 0o600)}
+	h := hubList{initial: []string{"tcp:a:1", "tcp:b:2"}, file: write("tcp:c:3\ntcp:b:2\n", 0o600)}
 	if d := cmp.Diff([]string{"tcp:a:1", "tcp:b:2"}, h.list()); d != "" {
 		t.Errorf("at first (-want +got):\n%s", d)
 	}
-	if err := h.look(); err != nil {
+	if err := h.reload(); err != nil {
 		t.Error(err)
 	}
 	if d := cmp.Diff([]string{"tcp:c:3", "tcp:b:2", "tcp:a:1"}, h.list()); d != "" {
 		t.Errorf("after a look (-want +got):\n%s", d)
 	}
 	os.Remove(h.file)
-	if err := h.look(); err == nil || len(h.list()) != 3 {
+	if err := h.reload(); err == nil || len(h.list()) != 3 {
 		t.Errorf("without the file: %v, %q", err, h.list())
 	}
 }

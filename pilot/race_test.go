@@ -77,7 +77,7 @@ func TestRace(t *testing.T) {
 
 func TestPreferredHub(t *testing.T) {
 	t.Parallel()
-	h := hubList{told: []string{"tcp:a:1", "tcp:b:2", "tcp:c:3"}}
+	h := hubList{initial: []string{"tcp:a:1", "tcp:b:2", "tcp:c:3"}}
 	h.prefer("tcp:c:3")
 	if got := strings.Join(h.list(), " "); got != "tcp:c:3 tcp:a:1 tcp:b:2" {
 		t.Errorf("the hubs are called in the order %s", got)

@@ -18,9 +18,9 @@ import (
 
 // Times of a report.
 const (
-	reportPatience = 15 * time.Second       // for all of it
-	linkPause      = 50 * time.Millisecond  // between two looks whether somebody is linked
-	reportPause    = 500 * time.Millisecond // from joining to leaving: others must know of a node before they hear that it left
+	reportTimeout = 15 * time.Second       // for all of it
+	linkPause     = 50 * time.Millisecond  // between two looks whether somebody is linked
+	reportPause   = 500 * time.Millisecond // from joining to leaving: others must know of a node before they hear that it left
 )
 
 // reportDenial tells the session why no pilot can run on this host. Nobody may ever read what
@@ -28,26 +28,29 @@ const (
 // So a node that offers no slots joins the session and leaves it again with the reason. It
 // makes no file and starts no process.
 func reportDenial(ctx context.Context, boot *boot.Record, given allocation, host string, reason error) error {
-	if len(boot.Hubs) == 0 && boot.HubsFile == "" {
+	d := &daemon{
+		boot: boot,
+		log:  slog.New(slog.DiscardHandler),
+		hubs: hubList{initial: boot.Hubs, file: boot.HubsFile},
+	}
+	if d.passive() {
 		return errors.New("no hub to tell")
 	}
-	ctx, cancel := context.WithTimeout(ctx, reportPatience)
+	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
-	r := &daemon{boot: boot, log: slog.New(slog.DiscardHandler)}
-	r.hubs.told, r.hubs.file = boot.Hubs, boot.HubsFile
 	request, err := requestOf(boot)
 	if err != nil {
 		return err
 	}
-	identity, _, err := r.join(ctx, request, false)
+	identity, _, err := d.join(ctx, request)
 	if err != nil {
 		return err
 	}
-	r.agent = agent.New(nil, nil)
-	if r.ep, err = transport.New(transport.Config{Identity: identity}); err != nil {
+	d.agent = agent.New(nil, nil)
+	if d.ep, err = transport.New(transport.Config{Identity: identity}); err != nil {
 		return err
 	}
-	defer r.ep.Close()
+	defer d.ep.Close()
 	node := agent.Member(identity)
 	node.Name, node.Platform = host, runtime.GOOS+"/"+runtime.GOARCH
 	if host == "" {
@@ -59,22 +62,22 @@ func reportDenial(ctx context.Context, boot *boot.Record, given allocation, host
 	defer running.Wait()
 	running.Go(func() {
 		defer cancel()
-		r.agent.Run(ctx, r.ep, node) //nolint:errcheck // why it ended does not matter any more
+		d.agent.Run(ctx, d.ep, node) //nolint:errcheck // why it ended does not matter any more
 	})
-	if _, _, _, err := r.connectAny(ctx, r.hubs.list(), callPatience); err != nil {
+	if _, _, _, err := d.connectAny(ctx, d.hubs.list(), callTimeout); err != nil {
 		cancel()
 		return err
 	}
 	backoff.Sleep(ctx, reportPause)
-	r.abandon(wire.ReasonOf(reason))
+	d.abandon(wire.ReasonOf(reason))
 	return nil
 }
 
 // leaveWith leaves with a reason, once somebody is there to hear it. A launcher knows of us as
 // soon as it is linked.
-func (r *daemon) leaveWith(ctx context.Context, reason error) {
-	peers := r.ep.Peers()
-	for ; len(peers) == 0; peers = r.ep.Peers() {
+func (d *daemon) leaveWith(ctx context.Context, reason error) {
+	peers := d.ep.Peers()
+	for ; len(peers) == 0; peers = d.ep.Peers() {
 		if !backoff.Sleep(ctx, linkPause) {
 			return
 		}
@@ -84,5 +87,5 @@ func (r *daemon) leaveWith(ctx context.Context, reason error) {
 	} else {
 		backoff.Sleep(ctx, reportPause)
 	}
-	r.abandon(wire.ReasonOf(reason))
+	d.abandon(wire.ReasonOf(reason))
 }

@@ -11,13 +11,6 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// This file runs a command at the other end of a connection, with its input, output, signals and
-// exit status, on a terminal or without one. It serves "zorilla shell", and mpirun in place of ssh.
-//
-// The server ([ShellMain]) is a process that a pilot starts as it starts a worker. So its commands have that
-// worker's environment and network, and the guard ends whatever they leave. It trusts all that reaches
-// its socket: the pilot decides who does.
-
 // A ShellCommand is what a client wants run.
 type ShellCommand struct {
 	Argv     []string      // none means the user's shell

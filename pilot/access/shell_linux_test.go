@@ -10,14 +10,12 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-
-	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
 )
 
 func run(t *testing.T, argv ...string) *ShellClient {
 	c, other := net.Pipe()
 	served := make(chan struct{})
-	go func() { defer close(served); (&server{root: mountns.Bind{Path: "/", Real: "/"}}).serve(other) }()
+	go func() { defer close(served); (&server{root: "/"}).serve(other) }()
 	t.Cleanup(func() { c.Close(); <-served })
 	client, err := StartShell(c, ShellCommand{Argv: argv, Dir: "/"})
 	if err != nil {

@@ -9,34 +9,39 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
-	"path/filepath"
 	"strings"
 	"sync"
 	"syscall"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
+	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
+// ServerSubcommand is the first argument with which the pilot's binary must call [ServerMain].
+const ServerSubcommand = "commands"
+
 type server struct {
-	root     mountns.Bind   // the job's directory, as commands name it and as it is here
-	binds    []mountns.Bind // all that a namespace has
-	stopping chan struct{}
-	running  sync.RWMutex // held for reading by each command
+	root     string        // the job's directory, as commands name it
+	stopping chan struct{} // closed after SIGTERM
+	running  sync.RWMutex  // each command holds a read lock
 }
 
-// ShellMain is the server. Its standard input is a listening socket, and PWD its directory. Commands see
-// root.Real at root.Path, in a namespace if they do not anyway. SIGTERM goes to the commands, and the
-// server ends when they have. The namespace also has the further binds.
-func ShellMain(root mountns.Bind, more ...mountns.Bind) error {
+// ServerMain is the command server. Its standard input is a listening socket, and $PWD is the
+// default directory of its commands. Root is the job's directory.
+//
+// The pilot starts the server as it starts a worker. So the commands inherit the worker's
+// environment, network and mounts, and the guard kills what they leave behind. The server trusts
+// every client; the pilot decides who may connect. After SIGTERM the server forwards the signal
+// to its commands, and returns when they have exited.
+func ServerMain(root string) error {
 	stop := make(chan os.Signal, 1)
 	signal.Notify(stop, syscall.SIGTERM)
 	l, err := net.FileListener(os.Stdin)
 	if err != nil {
 		return err
 	}
-	s := &server{root: root, binds: append(more, root), stopping: make(chan struct{})}
+	s := &server{root: root, stopping: make(chan struct{})}
 	go Serve(l, wire.MaxSlots, s.serve)
 	<-stop
 	close(s.stopping)
@@ -68,13 +73,14 @@ func (s *server) serve(conn net.Conn) {
 	}
 }
 
-type process struct {
+// A child is a command that the server has started.
+type child struct {
 	cmd      *exec.Cmd
 	stdin    io.WriteCloser
 	terminal *terminal // nil: it has pipes
 }
 
-func (s *server) start(l *link, first *start) (*process, error) {
+func (s *server) start(l *link, first *start) (*child, error) {
 	words, err := wire.DecodeWords(first.Words)
 	if err != nil {
 		return nil, err
@@ -89,7 +95,7 @@ func (s *server) start(l *link, first *start) (*process, error) {
 	cmd := exec.Command("/usr/bin/env", words.Args...)
 	cmd.Dir = s.directory(string(first.Dir))
 	cmd.Env = append(changed(words.Env), "PWD="+cmd.Dir)
-	p := &process{cmd: cmd}
+	p := &child{cmd: cmd}
 	if ownGroup(cmd); first.Terminal == nil {
 		cmd.Stdout, cmd.Stderr = output{l, false}, output{l, true}
 		p.stdin, err = cmd.StdinPipe()
@@ -99,9 +105,6 @@ func (s *server) start(l *link, first *start) (*process, error) {
 	if err != nil {
 		return nil, err
 	}
-	if !s.root.Holds() {
-		mountns.Wrap(cmd, s.binds...)
-	}
 	if err := cmd.Start(); err != nil {
 		p.terminal.finish()
 		return nil, err
@@ -109,10 +112,10 @@ func (s *server) start(l *link, first *start) (*process, error) {
 	return p, nil
 }
 
-// directory returns where a command starts. One that a script has made in the job's directory on
-// another host is made here too.
+// directory returns the working directory for a command. A script may have created a directory
+// inside the job's directory on another host, so such a directory is created here too.
 func (s *server) directory(wanted string) string {
-	if rest, ok := strings.CutPrefix(wanted+"/", s.root.Path+"/"); ok && os.MkdirAll(filepath.Join(s.root.Real, rest), 0o777) == nil {
+	if strings.HasPrefix(wanted+"/", s.root+"/") && os.MkdirAll(wanted, 0o777) == nil {
 		return wanted
 	}
 	if info, err := os.Stat(wanted); err == nil && info.IsDir() {
@@ -122,7 +125,7 @@ func (s *server) directory(wanted string) string {
 }
 
 // follow does what the client says, until it has gone. P is nil if the command did not start.
-func follow(l *link, p *process) {
+func follow(l *link, p *child) {
 	input := make(chan frame, window)
 	defer close(input)
 	go func() {
@@ -156,7 +159,7 @@ func follow(l *link, p *process) {
 // end their ranks in it.
 const killWait = 3 * time.Second
 
-func (p *process) wait(stopping, gone <-chan struct{}) uint8 {
+func (p *child) wait(stopping, gone <-chan struct{}) uint8 {
 	ended := make(chan error, 1)
 	go func() { ended <- p.cmd.Wait() }()
 	var kill <-chan time.Time
@@ -182,10 +185,7 @@ func statusOf(err error) uint8 {
 	if !ok {
 		return 0 // or the output did not reach the client, and neither will this
 	}
-	if s, ok := exit.Sys().(syscall.WaitStatus); ok && s.Signaled() {
-		return 128 + uint8(s.Signal())
-	}
-	return uint8(exit.ExitCode())
+	return uint8(process.ShellStatus(exit.ProcessState))
 }
 
 // output sends what a command prints, in pieces of at most maxData as io.Copy makes them.

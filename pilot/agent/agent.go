@@ -5,7 +5,6 @@ import (
 	"errors"
 	"log/slog"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/transport"
@@ -52,13 +51,12 @@ type Agent struct {
 	library staging.Library
 	swarms  *swarm.Node
 	rosters roster.Node
-	stay    atomic.Pointer[StayFunc]
-	access  atomic.Pointer[AccessFunc]
+	ctx     context.Context // see Context
+	stopped context.CancelFunc
 
 	ep       *transport.Endpoint
 	node     *core.Node // the loop's own
 	calls    chan func(now time.Duration, n *core.Node)
-	done     chan struct{}             // closed when the loop has ended
 	left     wire.Reason               // why the node has left; to be read when the loop has ended
 	paths    map[wire.NodeID]wire.Path // of the links; the loop's own
 	followAt time.Duration
@@ -75,13 +73,15 @@ func New(home Home, log *slog.Logger) *Agent {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
+	ctx, stopped := context.WithCancel(context.Background())
 	return &Agent{
-		log:    log,
-		home:   home,
-		swarms: swarm.New(),
-		calls:  make(chan func(time.Duration, *core.Node), 64),
-		done:   make(chan struct{}),
-		paths:  make(map[wire.NodeID]wire.Path),
+		log:     log,
+		home:    home,
+		swarms:  swarm.New(),
+		calls:   make(chan func(time.Duration, *core.Node), 64),
+		ctx:     ctx,
+		stopped: stopped,
+		paths:   make(map[wire.NodeID]wire.Path),
 	}
 }
 
@@ -91,8 +91,6 @@ func (a *Agent) Handlers() map[wire.StreamKind]transport.Handler {
 	return map[wire.StreamKind]transport.Handler{
 		wire.StreamFetch:  a.serveFetch,
 		wire.StreamSwarm:  a.serveSwarm,
-		wire.StreamStay:   transport.Handle(a.serveStay),
-		wire.StreamAccess: a.serveAccess,
 		wire.StreamRoster: transport.HandleStream(a.rosters.Serve),
 	}
 }
@@ -122,7 +120,7 @@ func (a *Agent) Run(ctx context.Context, ep *transport.Endpoint, cfg core.Config
 	ctx, cancel := context.WithCancel(ctx)
 	defer a.tasks.Wait()
 	defer a.rosters.Wait()
-	defer close(a.done) // before the wait: tasks that answer must not wait for the loop
+	defer a.stopped() // before the wait: tasks that answer must not wait for the loop
 	defer cancel()
 
 	a.ep, a.rosters.Host = ep, cfg.Name
@@ -162,7 +160,7 @@ func (a *Agent) Run(ctx context.Context, ep *transport.Endpoint, cfg core.Config
 func (a *Agent) Do(f func(now time.Duration, n *core.Node)) {
 	select {
 	case a.calls <- f:
-	case <-a.done:
+	case <-a.ctx.Done():
 	}
 }
 
@@ -173,7 +171,7 @@ func (a *Agent) Call(ctx context.Context, f func(now time.Duration, n *core.Node
 	select {
 	case <-ran:
 		return nil
-	case <-a.done:
+	case <-a.ctx.Done():
 		return ErrStopped
 	case <-ctx.Done():
 		return ctx.Err()
@@ -181,7 +179,11 @@ func (a *Agent) Call(ctx context.Context, f func(now time.Duration, n *core.Node
 }
 
 // Done is closed when the agent's loop has ended.
-func (a *Agent) Done() <-chan struct{} { return a.done }
+func (a *Agent) Done() <-chan struct{} { return a.ctx.Done() }
+
+// Context returns a context that ends when the agent's loop has stopped. It is for work that
+// outlives the effect or request that has started it.
+func (a *Agent) Context() context.Context { return a.ctx }
 
 // Left returns why the node has left the session; empty when it has not. It is called
 // after Run.

@@ -18,27 +18,24 @@ const stayTimeout = 5 * time.Minute
 // back within seconds.
 const stayRedial = 10 * time.Second
 
-// A StayFunc does what a node asks for with a [wire.Stay].
-type StayFunc func(ctx context.Context, from wire.NodeID, m *wire.Stay) (wire.Stayed, error)
+// A ParkFunc moves a result set to a directory that outlives the node, and returns its location.
+type ParkFunc func(ctx context.Context, from wire.NodeID, m *wire.Stay) (wire.Stayed, error)
 
-// HandleStay says who answers requests to park a result set. Until then they are refused.
-func (a *Agent) HandleStay(f StayFunc) { a.stay.Store(&f) }
-
-func (a *Agent) serveStay(ctx context.Context, from transport.Peer, request *wire.Stay) *wire.Stayed {
-	handle := a.stay.Load()
-	if handle == nil {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, stayTimeout)
-	defer cancel()
-	answer, err := (*handle)(ctx, from.ID, request)
-	if err != nil {
-		a.log.Warn("results not parked", "job", request.Job.Short(), "error", err)
-		answer = wire.Stayed{Error: wire.Text(err.Error())}
-	} else if answer.Host == "" {
-		answer.Host, _ = os.Hostname()
-	}
-	return &answer
+// StayHandler returns the handler for streams of kind [wire.StreamStay], which calls park.
+func (a *Agent) StayHandler(park ParkFunc) transport.Handler {
+	return transport.Handle(func(ctx context.Context, from transport.Peer, request *wire.Stay) *wire.Stayed {
+		ctx, cancel := context.WithTimeout(ctx, stayTimeout)
+		defer cancel()
+		answer, err := park(ctx, from.ID, request)
+		if err != nil {
+			a.log.Warn("results not parked", "job", request.Job.Short(), "error", err)
+			return &wire.Stayed{Error: wire.Text(err.Error())}
+		}
+		if answer.Host == "" {
+			answer.Host, _ = os.Hostname()
+		}
+		return &answer
+	})
 }
 
 // AskToStay asks a node to park a result set, and returns where it is.

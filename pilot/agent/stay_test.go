@@ -32,16 +32,17 @@ func TestStayWaitsForLink(t *testing.T) {
 				t.Fatal(err)
 			}
 			a := New(nil, nil)
-			if a.ep, err = transport.New(transport.Config{Identity: id, Handlers: a.Handlers()}); err != nil {
+			handlers := a.Handlers()
+			handlers[wire.StreamStay] = a.StayHandler(func(context.Context, wire.NodeID, *wire.Stay) (wire.Stayed, error) {
+				return wire.Stayed{Place: "/tmp/results"}, nil
+			})
+			if a.ep, err = transport.New(transport.Config{Identity: id, Handlers: handlers}); err != nil {
 				t.Fatal(err)
 			}
 			t.Cleanup(func() { a.ep.Close() })
 			return a
 		}
 		home, hub := node(wire.RoleLauncher), node(wire.RoleHub)
-		hub.HandleStay(func(context.Context, wire.NodeID, *wire.Stay) (wire.Stayed, error) {
-			return wire.Stayed{Place: "/tmp/results"}, nil
-		})
 		request := &wire.Stay{Job: wire.JobID{1}, Primary: home.ep.ID(), Lease: time.Hour, Bundle: 1, Tasks: []wire.TaskNumber{{Number: 7}}}
 
 		began := time.Now()

@@ -5,115 +5,84 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"os"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
-	"github.com/zorilla-grid/zorilla/pilot/compat/batchjob"
 	"github.com/zorilla-grid/zorilla/pilot/core"
-	"github.com/zorilla-grid/zorilla/pilot/executor/install"
-	"github.com/zorilla-grid/zorilla/pilot/jel/server"
-	"github.com/zorilla-grid/zorilla/pilot/network"
+	"github.com/zorilla-grid/zorilla/pilot/enter"
 	"github.com/zorilla-grid/zorilla/pilot/process"
-	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
-	"github.com/zorilla-grid/zorilla/staging"
-	"github.com/zorilla-grid/zorilla/staging/disk"
-	"github.com/zorilla-grid/zorilla/staging/replica"
 )
 
-// An attempt is one start of one worker, from its directory to its results.
+// An attempt is one start of a worker. It lives from the core's Start until its Discard, and so
+// outlives the worker's launch and process.
 type attempt struct {
-	x     *Executor
-	start core.Start
-	log   *slog.Logger
-
-	agent       context.Context // of the pilot's agent
-	ctx         context.Context // of everything done for it
-	cancel      context.CancelFunc
-	starting    context.Context // of what is done before it has a process
-	cancelStart context.CancelFunc
-
-	alive   context.Context // ends with its process
-	die     context.CancelFunc
-	started chan struct{} // closed when env is set
-	env     []string      // that it has started with
-	once    *once         // nil: every worker runs the program
-
-	mu      sync.Mutex
-	process *process.Process
-	killed  bool
-	save    bool // it is told to stop, and its next attempt wants all that it has changed
-
-	roster *roster.Job     // nil: the workers do not know of each other
-	table  *roster.Table   // as it was when the worker started
-	hosts  string          // the file that ZORILLA_HOSTS names
-	net    *network.Worker // nil: it has the host's network
-
-	tasks      *tasks // of its job, if that is a sweep
-	gpus       []int  // its devices, by number
-	temp       string // directory for temporary files; "" if it has none
-	workDir    *process.WorkDir
-	installed  *install.Place // nil: no packages
+	x          *Executor
+	start      core.Start
+	log        *slog.Logger
+	tasks      *tasks // the job's queue of tasks; nil unless the job is a sweep
 	siteInputs []*siteInput
-	script     *batchjob.Job     // nil: the program is no job script
-	binds      []mountns.Bind    // of a submitted job
-	follower   *replica.Follower // nil: no files are sent while it runs
-	membership *server.Worker    // nil: the job has none
-	results    *resultSet
-	collected  atomic.Bool // results is complete
-	printed    []*output
-	warnings   []string      // about the files that it started with
-	over       chan struct{} // closed when run has returned
+
+	ctx    context.Context // ends when the attempt is discarded
+	cancel context.CancelFunc
+	done   chan struct{} // closed when run has returned
+	killer killer
+	gate   gate
+
+	// These remain after the worker has exited.
+	workDir   *process.WorkDir
+	outputs   []*output // stdout and stderr
+	results   *resultSet
+	collected atomic.Bool // results is complete
 }
 
-func newAttempt(ctx context.Context, x *Executor, s core.Start) *attempt {
+// newAttempt returns an attempt and the context for its run method, which ends if the worker is
+// killed before it has started.
+func newAttempt(ctx context.Context, x *Executor, s core.Start) (*attempt, context.Context) {
 	t := &attempt{
 		x:     x,
 		start: s,
 		log:   x.Log.With("job", s.Key.Job.Short(), "rank", s.Key.Rank, "attempt", s.Key.Attempt),
-		over:  make(chan struct{}),
-		agent: ctx,
+		done:  make(chan struct{}),
 	}
 	t.ctx, t.cancel = context.WithCancel(ctx)
-	t.starting, t.cancelStart = context.WithCancel(t.ctx)
-	t.alive, t.die = context.WithCancel(t.ctx)
-	t.started = make(chan struct{})
+	t.gate = newGate(t.ctx)
 	t.results = x.newResultSet(t.ctx, s.Key.Job, t.log)
-	if s.Program.Once != nil {
-		t.once = &once{t: t, meetings: make(chan net.Conn), met: make(chan struct{})}
-	}
-	return t
+	starting, cancelStart := context.WithCancel(t.ctx)
+	t.killer.cancelStart = cancelStart
+	return t, starting
 }
 
-// run starts the worker, waits for its end, and tells the core of each step.
-func (t *attempt) run() {
-	defer close(t.over)
-	defer t.cancelStart()
-	defer t.die()
-	defer t.once.close()
-	gpus, err := t.x.gpus.take(t.gpusWanted())
-	var result wire.Result
-	if err == nil {
-		t.gpus = gpus
-		result, err = t.live()
-		t.membership.Close(result.Exit) // if it was not started
-		t.x.gpus.put(gpus)              // before the slots are free
+// newLaunch returns the launch of the attempt's worker, before any stage has run.
+func (t *attempt) newLaunch() *launch {
+	key := t.start.Key
+	l := &launch{
+		kind:    kindWorker,
+		x:       t.x,
+		attempt: t,
+		program: t.start.Program,
+		spec: process.Spec{
+			Slot: t.start.Slots[0],
+			ID:   fmt.Sprintf("%s-%d-%d", key.Job.Short(), key.Rank, key.Attempt),
+		},
+		entry: enter.Spec{Shielded: t.x.Shielded},
 	}
+	if t.tasks != nil {
+		l.kind = kindSweep
+	}
+	return l
+}
+
+// run runs the worker and reports its exit to the core.
+func (t *attempt) run(ctx context.Context) {
+	defer close(t.done)
+	defer t.killer.cancelStart()
+	defer t.gate.close()
+	result, err := t.execute(ctx)
 	if err != nil {
-		reason := wire.ExitStartFailed
-		if t.wasKilled() {
-			reason = wire.ExitKilled
-			err = errors.New("stopped before it was started")
-		}
-		t.log.Warn("worker not started", "error", err)
-		result = wire.Result{Exit: wire.Exit{Reason: reason, Why: wire.ReasonOf(err)}}
-		if u, ok := errors.AsType[unfitError](err); ok {
-			result.Unfit = u.where
-		}
+		result = t.startFailure(err)
 	}
 	t.collected.Store(true)
 	if result.Exit.Reason == wire.ExitProgram && !result.Root.IsZero() {
@@ -122,177 +91,56 @@ func (t *attempt) run() {
 	t.x.Agent.Do(func(now time.Duration, n *core.Node) { n.Exited(now, t.start.Key, result) })
 }
 
-// live runs the worker. An error means that it could not be started.
-func (t *attempt) live() (wire.Result, error) {
-	var none wire.Result
-	p := t.start.Program
-	key := t.start.Key
-	id := fmt.Sprintf("%s-%d-%d", key.Job.Short(), key.Rank, key.Attempt)
-	slot := t.start.Slots[0]
-
-	workDir, err := t.x.supervisor.NewWorkDir(slot, id)
+// execute prepares the worker's launch, runs it, and undoes the preparation. An error means that
+// the worker could not start, or that a sweep's worker cannot run further tasks.
+func (t *attempt) execute(ctx context.Context) (wire.Result, error) {
+	l := t.newLaunch()
+	undo, err := t.x.pipeline.prepare(ctx, l)
 	if err != nil {
-		return none, err
+		return wire.Result{}, err
 	}
-	t.workDir = workDir
-	t.results.dir = workDir
-	set, err := t.inputs()
-	if err != nil {
-		return none, err
+	defer undo.run()
+	if l.kind == kindSweep {
+		return t.runTasks(ctx, l)
 	}
-	if !set.Root.IsZero() {
-		if !t.x.files.has(key.Job, set) {
-			return none, errors.New("the job's files are not here")
-		}
-		if len(p.ReadOnly) == 0 {
-			err = staging.Materialize(t.starting, set, t.x.files.store, workDir.Root())
-		} else if dir, serr := t.x.files.store.ReadOnlyTree(t.starting, key.Job, set, p.ReadOnly); serr != nil {
-			err = serr
-		} else {
-			err = staging.MaterializeWithReadOnly(t.starting, set, t.x.files.store, workDir.Root(), p.ReadOnly, dir)
-		}
-		if err != nil {
-			return none, err
-		}
-	}
-	if err := t.linkSiteInputs(workDir.Root()); err != nil {
-		return none, err
-	}
-	if p.Words != "" {
-		if err := t.readWords(); err != nil {
-			return none, err
-		}
-	}
-	if t.installed, err = t.packages(); err != nil {
-		return none, err
-	}
-	if t.tasks != nil {
-		return t.runTasks(id)
-	}
-	if err := t.linkPackages(workDir.Root()); err != nil {
-		return none, err
-	}
-	hide, err := t.showPaths()
-	if err != nil {
-		return none, err
-	}
-	defer hide()
-	before, err := staging.TakeBaseline(t.starting, workDir.Root())
-	if err != nil {
-		return none, err
-	}
-	before.Umask = disk.Umask(t.start.Program.Umask)
-	if s := t.submitted(); s != nil {
-		before.Alias = s.Root
-	}
-	if t.follower, err = t.follow(key.Rank, key.Attempt); err != nil {
-		return none, err
-	}
-	defer t.follower.Close()
-	if !t.start.From.Root.IsZero() { // after the snapshot: it all counts as changed
-		if err := t.resume(); err != nil {
-			return none, err
-		}
-	}
-	if err := t.follower.Start(t.starting); err != nil {
-		return none, err
-	}
-	leave, err := t.meet(id)
-	if err != nil {
-		return none, err
-	}
-	defer leave()
-	if err := t.joinNetwork(); err != nil {
-		return none, err
-	}
-	defer t.net.Close()
-	shared := process.SeeSharedMemory()
-	began := time.Now()
-	proc, err := t.launch(slot, id)
-	if err != nil {
-		return none, err
-	}
-	t.x.Agent.Do(func(now time.Duration, n *core.Node) { n.Started(now, key, proc.PID()) })
-
-	stdout := t.output(1, proc.Stdout)
-	stderr := t.output(2, proc.Stderr)
-	exit := proc.Exit()
-	t.die()
-	ended := time.Now()
-	result := wire.Result{Exit: exitWithin(p, exit), Memory: exit.Memory, Warnings: t.warnings}
-	t.membership.Close(result.Exit)
-	if p.Memory > 0 && !process.HasMemoryWatch {
-		result.Warnings = append(result.Warnings, memoryNotWatched)
-	}
-	if err := t.x.temps.clear(slot); err != nil {
-		t.log.Warn("temporary files not removed", "error", err)
-	}
-	if left := shared.Left(); len(left) > 0 {
-		result.Warnings = append(result.Warnings, leftShared(left))
-	}
-	ran := ended.Sub(began)
-	if t.x.Preemption != nil {
-		result.Exit = t.x.Preemption.explain(t.ctx, result.Exit, ended, ran)
-	}
-	result.Warnings = append(result.Warnings, t.script.Refusals()...)
-	t.requeue(&result)
-	t.once.ended(&result)
-	save := result.Exit.Reason == wire.ExitDrained || result.Exit.Reason == wire.ExitKilled && t.isSaved()
-	result.Whole = save && t.x.Most > 0 && ran >= t.x.Most/5*4
-	t.follower.End(save, result.Exit)
-	if !save {
-		t.follower.Finish(t.ctx, !result.Exit.OK() && !t.wasKilled())
-	}
-	t.printed = []*output{stdout, stderr}
-	for _, o := range t.printed {
-		if !o.rest(t.ctx, holdProbe) {
-			t.log.Warn("output held open by a process that outlives the worker", "fd", o.fd)
-		}
-	}
-	result.Stdout, _ = stdout.spool.Size()
-	result.Stderr, _ = stderr.spool.Size()
-	if t.x.Environment.doubt != "" {
-		result.Warnings = append(result.Warnings, t.x.Environment.doubt)
-	}
-	if result.Exit.OK() {
-		t.net.Flush(t.ctx)
-	}
-	t.gather(before, save, &result)
-	return result, nil
+	return t.runWorker(ctx, l)
 }
 
-// kill ends the worker and does not wait for that. A worker without a process is not started
-// any more. Save says that the next attempt wants what this one has changed.
+// startFailure returns the result for an error of execute.
+func (t *attempt) startFailure(err error) wire.Result {
+	reason := wire.ExitStartFailed
+	if t.killer.wasKilled() {
+		reason = wire.ExitKilled
+		err = errors.New("stopped before it was started")
+	}
+	t.log.Warn("worker not started", "error", err)
+	result := wire.Result{Exit: wire.Exit{Reason: reason, Why: wire.ReasonOf(err)}}
+	if u, ok := errors.AsType[unfitError](err); ok {
+		result.Unfit = u.where
+	}
+	return result
+}
+
+// started lets shells and forwarded ports into the worker, and reports its start to the core.
+func (t *attempt) started(l *launch, pid int) {
+	t.gate.open(l)
+	t.x.Agent.Do(func(now time.Duration, n *core.Node) { n.Started(now, t.start.Key, pid) })
+}
+
+// kill stops the worker, or cancels its start, and does not wait. If save is set, all files that
+// the worker has changed are collected for its next attempt.
 func (t *attempt) kill(grace time.Duration, save bool) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.killed = true
-	t.save = save
-	if t.process != nil {
-		t.process.Kill(grace)
+	hadProcess := t.killer.kill(grace, save)
+	if !hadProcess || t.tasks != nil { // a sweep's worker must not start another task
+		t.killer.cancelStart()
 	}
-	if t.process == nil || t.tasks != nil {
-		t.cancelStart()
-	}
-}
-
-func (t *attempt) isSaved() bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.save
-}
-
-func (t *attempt) wasKilled() bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.killed
 }
 
 // discard removes all files of the attempt.
 func (t *attempt) discard() {
 	t.kill(0, false)
 	t.cancel()
-	<-t.over
+	<-t.done
 	t.results.withdraw()
 	os.Remove(t.x.Dir.Finished(t.start.Key))
 	if t.workDir != nil {
@@ -305,12 +153,76 @@ func (t *attempt) discard() {
 // handOver gives the attempt's results to a hub.
 func (t *attempt) handOver(h core.Handover) {
 	select {
-	case <-t.over:
+	case <-t.done:
 	case <-t.ctx.Done():
 		return
 	}
 	m := &wire.Handover{Worker: wire.Attempt{Rank: h.Key.Rank, Attempt: h.Key.Attempt}, Result: h.Result}
-	if t.results.handOver(h, m, t.printed) {
+	if t.results.handOver(h, m, t.outputs) {
 		t.log.Info("the hub has the results")
 	}
+}
+
+// A killer connects a request to stop a worker with the worker's current process. Either may come first.
+type killer struct {
+	cancelStart context.CancelFunc
+
+	mu      sync.Mutex
+	process *process.Process // the most recently started one, or nil
+	killed  bool
+	save    bool // the next attempt needs all files that this one has changed
+}
+
+// track records a process that has started, and kills it if the worker has been killed meanwhile.
+func (k *killer) track(p *process.Process) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.process = p
+	if k.killed {
+		p.Kill(0)
+	}
+}
+
+// kill kills the current process and all later ones. It reports whether there was a process.
+func (k *killer) kill(grace time.Duration, save bool) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.killed = true
+	k.save = save
+	if k.process != nil {
+		k.process.Kill(grace)
+	}
+	return k.process != nil
+}
+
+// release stops the current process without marking the worker as killed.
+func (k *killer) release(grace time.Duration) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.process != nil {
+		k.process.Kill(grace)
+	}
+}
+
+func (k *killer) wasKilled() bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.killed
+}
+
+func (k *killer) mustSave() bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.save
+}
+
+// pids returns the current process and its descendants, or nil if the worker has been killed.
+func (k *killer) pids() []int {
+	k.mu.Lock()
+	p, killed := k.process, k.killed
+	k.mu.Unlock()
+	if p == nil || killed {
+		return nil
+	}
+	return process.Family(p.PID())
 }

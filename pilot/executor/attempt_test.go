@@ -13,7 +13,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
 	"github.com/zorilla-grid/zorilla/pilot/process"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/spool"
@@ -41,15 +40,6 @@ func TestExitOf(t *testing.T) {
 				t.Errorf("exit of %+v (-want +got):\n%s", c.exit, d)
 			}
 		})
-	}
-}
-
-func TestKindOf(t *testing.T) {
-	t.Parallel()
-	for word, want := range map[string]runtimes.Kind{"native": runtimes.Native, "script": runtimes.Script, "jvm": runtimes.JVM, "": runtimes.Native, "cobol": runtimes.Native} {
-		if got := kindOf(word); got != want {
-			t.Errorf("%q is %v, want %v", word, got, want)
-		}
 	}
 }
 
@@ -82,7 +72,7 @@ func TestOutputHeldOpen(t *testing.T) {
 	t.Parallel()
 	o, w := startOutput(t, 0)
 	w.WriteString("last words")
-	if o.rest(t.Context(), probe) {
+	if o.drain(t.Context(), probe) {
 		t.Error("an output that is held open came to rest by itself")
 	}
 	if n, ended := o.spool.Size(); n != 10 || !ended {
@@ -98,9 +88,9 @@ func TestOutputNotRead(t *testing.T) {
 	if _, err := w.Write(make([]byte, 12<<10)); err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), (holdPatience+5)*probe)
+	ctx, cancel := context.WithTimeout(t.Context(), (maxHoldProbes+5)*probe)
 	defer cancel()
-	o.rest(ctx, probe)
+	o.drain(ctx, probe)
 	if ctx.Err() == nil {
 		n, ended := o.spool.Size()
 		t.Errorf("the output was given up with %d of %d bytes read, ended %v", n, 12<<10, ended)
@@ -112,7 +102,7 @@ func TestOutputEnds(t *testing.T) {
 	o, w := startOutput(t, 0)
 	w.WriteString("all")
 	w.Close()
-	if !o.rest(t.Context(), probe) {
+	if !o.drain(t.Context(), probe) {
 		t.Error("an output that ended was taken for one that is held open")
 	}
 	if n, ended := o.spool.Size(); n != 3 || !ended {

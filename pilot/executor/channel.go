@@ -29,10 +29,10 @@ func (c *channels) add(n int, dir string) {
 
 func (x *Executor) channelDir() string { return filepath.Join(x.Dir.Path, "channels") }
 
-// openChannel returns the worker's end of its channel to home. The channel outlives the attempt, so
-// that the last bytes arrive.
-func (t *attempt) openChannel() (*os.File, error) {
-	ctx, cancel := context.WithTimeout(t.starting, access.ChannelTimeout)
+// openChannel returns the worker's end of its channel to the launcher. The channel outlives the
+// attempt, so that the last bytes arrive.
+func (t *attempt) openChannel(ctx context.Context) (*os.File, error) {
+	ctx, cancel := context.WithTimeout(ctx, access.ChannelTimeout)
 	defer cancel()
 	x := t.x
 	stream, err := transport.Send(ctx, x.Agent, t.start.Primary, wire.StreamChannel, &t.start.Key)
@@ -46,7 +46,7 @@ func (t *attempt) openChannel() (*os.File, error) {
 	}
 	x.channels.add(1, x.channelDir())
 	x.Agent.Go(func() {
-		access.JoinChannel(t.agent, ours, stream)
+		access.JoinChannel(x.Agent.Context(), ours, stream)
 		x.channels.add(-1, x.channelDir())
 	})
 	return theirs, nil

@@ -1,7 +1,12 @@
-// Package executor runs the workers that a pilot's core wants: it fetches their files,
-// makes their directories, starts their processes, sends home what they print, and
-// finds the files that they have changed.
+// Package executor runs the workers of a pilot. It downloads their files, starts their processes,
+// streams their output to the launcher, and collects their result files.
 //
-// An [Executor] takes the effects of a core from its agent. Each start of a worker has a
-// goroutine, which tells the core of each step.
+// An [Executor] receives the effects of the core from the agent's loop. Each start of a worker is
+// an attempt, which has its own goroutine and reports every step to the core. The attempt keeps
+// the worker's results until the core discards them.
+//
+// Workers, the tasks of a sweep and the command servers behind "zorilla shell" all start through
+// one pipeline, which pipeline.go lists. Each stage prepares one aspect of a launch and returns a
+// function that undoes it. To add a feature to workers, add a stage. Whatever a process has to
+// apply to itself, such as a namespace or a filter, goes into the launch's [enter.Spec].
 package executor

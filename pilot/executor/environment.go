@@ -22,13 +22,13 @@ const terminal = "GAT_TERMINAL"
 // Environment is what a pilot's workers start from: what a program has that the user
 // types at this host. It never leaves the host.
 type Environment struct {
-	shells  loginenv.Shells
-	stop    context.CancelFunc
-	known   chan struct{} // closed when the rest is set
-	env     []string
-	typed   bool   // it comes from the terminal
-	desktop bool   // it is that of the terminal, on the same machine
-	doubt   string // why it is not the user's; empty when it is
+	shells       loginenv.Shells
+	stop         context.CancelFunc
+	known        chan struct{} // closed when the fields below are set
+	env          []string
+	fromTerminal bool     // env comes from the user's terminal
+	desktop      bool     // env comes from a terminal on this machine
+	warnings     []string // why env may differ from the user's login environment
 }
 
 // FindEnvironment begins to find the environment, which a worker waits for. InJob says that
@@ -39,7 +39,8 @@ func FindEnvironment(ctx context.Context, rec *boot.Record, inJob bool) (*Enviro
 	s := &Environment{stop: stop, known: make(chan struct{})}
 	typed := os.Getenv(terminal) != ""
 	base := environ()
-	s.typed, s.desktop = typed, typed && !inJob
+	s.fromTerminal = typed
+	s.desktop = typed && !inJob
 	if s.desktop && len(rec.Setup) == 0 {
 		s.env = base
 		close(s.known)
@@ -56,7 +57,7 @@ func FindEnvironment(ctx context.Context, rec *boot.Record, inJob bool) (*Enviro
 		}
 		env, err := s.shells.Environment(ctx, base)
 		if err != nil {
-			s.doubt = wire.Text(fmt.Sprintf("it may lack what you have after logging in: %v", err))
+			s.warnings = []string{wire.Text(fmt.Sprintf("it may lack what you have after logging in: %v", err))}
 		}
 		s.env = env
 		if typed {

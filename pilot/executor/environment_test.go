@@ -46,8 +46,8 @@ func TestSurroundings(t *testing.T) {
 			}
 			defer s.End()
 			env, err := s.get(t.Context())
-			if err != nil || !slices.Contains(env, "WHO="+tt.who) || s.doubt != "" {
-				t.Errorf("%q, %v, %s; want WHO=%s", env, err, s.doubt, tt.who)
+			if err != nil || !slices.Contains(env, "WHO="+tt.who) || s.warnings != nil {
+				t.Errorf("%q, %v, %s; want WHO=%s", env, err, s.warnings, tt.who)
 			}
 			for _, kv := range env {
 				if strings.HasPrefix(kv, "PMI_") || strings.HasPrefix(kv, "GAT_") {

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/access"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
@@ -25,122 +26,153 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/store"
 )
 
-// closePatience bounds the wait for workers to end when an agent does.
-const closePatience = 15 * time.Second
+// closeTimeout bounds the wait for workers to exit when the executor closes.
+const closeTimeout = 15 * time.Second
 
-// Config says for whom and with what an [Executor] works.
+// Config configures an [Executor].
 type Config struct {
 	Agent       *agent.Agent
 	Replicas    *replica.Node
 	Networks    *network.Node
 	Dir         *sessiondir.Dir
-	Program     string // a path that this program can be started by
-	Name        string // that its processes are listed under
+	Program     string // a path by which this process can execute its own binary
+	Name        string // argv[0] for those processes
 	Offer       wire.Offer
 	GPUs        []process.GPU
 	Environment *Environment
-	Preemption  *Preemption   // by the scheduler that started the pilot; nil if none did
-	Shielded    bool          // workers; see [process.Config]
-	Most        time.Duration // that a worker can have here; 0: no bound
-	Packages    install.Store // for what jobs have installed
-	Cache       *store.Cache  // keeps the files of jobs for later pilots; nil: they go with their job
+	Preemption  *Preemption   // nil unless a scheduler has started the pilot
+	Shielded    bool          // see [process.Config]
+	MaxRunTime  time.Duration // the longest time that a worker can run on this pilot; 0 means no limit
+	Packages    install.Store // where the packages of jobs are installed
+	Cache       *store.Cache  // caches the files of jobs for later pilots; nil disables it
 	Log         *slog.Logger
 
-	// Job scripts are told these. Queue and Account are those of the pilot's own job, if it has one.
+	// Job scripts see these in their variables. Queue and Account are those of the pilot's own
+	// batch job, if it has one.
 	Site, Queue, Account string
 }
 
-// An Executor runs the workers of one pilot: it does what the core wants done with
-// files and processes. Its maps belong to the agent's loop; everything slow
-// runs on goroutines that answer through [Agent.Do].
+// An Executor is the service of a pilot that runs its workers. Its maps belong to the agent's
+// loop. Slow work runs on other goroutines, which report with [agent.Agent.Do].
 type Executor struct {
 	Config
-	results    *sessiondir.Results
-	temps      temporaries
-	memory     int64 // bytes a slot may use
+	pipeline   pipeline
 	supervisor *process.Supervisor
-	gpus       *gpuAllocator
-	files      fileSets
-	finder     *runtimes.Finder
-	installs   installs
-	membership *server.Server
+	running    sync.WaitGroup // goroutines that Close waits for
 
+	// Resources that the stages of all attempts share.
+	slotMemory   int64 // bytes per slot
+	gpus         *gpuAllocator
+	temps        temporaries
+	files        fileSets
+	finder       *runtimes.Finder
+	installs     installs
+	membership   *server.Server
 	reversePorts access.ReversePorts
-	shells       chan int               // free slots for them
-	programFile  func() (string, error) // see keepProgram
-	paths        samePaths
+	submitPaths  submitPaths
+	channels     channels
+	shellSlots   chan int               // the free slots for shells
+	programFile  func() (string, error) // copyProgram, called once
+	parked       *sessiondir.Results
 
+	attempts   map[wire.Key]*attempt
+	tasks      map[wire.JobID]*tasks
 	siteInputs map[wire.JobID][]*siteInput
 
-	channels channels
-	attempts map[wire.Key]*attempt
-	tasks    map[wire.JobID]*tasks
-	diskFree func(path string) (int64, error)
-	// tasksEnded tells the core of a bundle.
-	tasksEnded func(wire.JobID, wire.Bundle)
-	running    sync.WaitGroup
+	// Tests replace these.
+	diskFree   func(path string) (int64, error)
+	tasksEnded func(wire.JobID, wire.Bundle) // reports a bundle to the core
 
-	ended   chan struct{} // closed when everything is removed; nil until the executor is to end
-	remains string        // what could not be
+	cleaned  chan struct{} // nil until the cleanup starts; closed when it is done
+	cleanErr error         // what the cleanup could not remove
 }
 
-// New makes the directories of a pilot's workers in the session's.
+// New returns an executor, and creates its directories in the session's directory.
 func New(cfg Config) (*Executor, error) {
-	supervisor, err := process.Open(process.Config{Root: cfg.Dir.Own("workers"), Slots: min(int(cfg.Offer.Slots)+maxShells, process.MaxSlots),
-		Guard: []string{cfg.Name, "guard"}, Program: cfg.Program, Shielded: cfg.Shielded, Logger: cfg.Log})
+	supervisor, err := process.Open(process.Config{
+		Root:     cfg.Dir.Own("workers"),
+		Slots:    min(int(cfg.Offer.Slots)+maxShells, process.MaxSlots),
+		Guard:    []string{cfg.Name, "guard"},
+		Program:  cfg.Program,
+		Shielded: cfg.Shielded,
+		Logger:   cfg.Log,
+	})
 	if err != nil {
 		return nil, fmt.Errorf("workers' directory: %w", err)
 	}
 	files, err := staging.OpenStore(cfg.Dir.Own("files"), max(cfg.Offer.Disk, store.DefaultBytes))
 	if err != nil {
-		supervisor.Close()
-		return nil, fmt.Errorf("files' directory: %w", err)
+		return nil, errors.Join(fmt.Errorf("files' directory: %w", err), supervisor.Close())
 	}
-	files.Cache, files.Common = cfg.Cache, cfg.Dir.Path
-	open := func(ctx context.Context, holder wire.NodeID) (staging.Stream, error) {
-		return cfg.Agent.OpenStream(ctx, holder, wire.StreamFetch)
-	}
+	files.Cache = cfg.Cache
+	files.Common = cfg.Dir.Path
 	x := &Executor{
 		Config:     cfg,
-		results:    sessiondir.NewResults(cfg.Dir, cfg.Program, cfg.Name),
-		temps:      temporaries{cfg.Dir.Temporary()},
-		memory:     cfg.Offer.Memory / int64(max(cfg.Offer.Slots, 1)),
+		pipeline:   newPipeline(),
 		supervisor: supervisor,
+		slotMemory: cfg.Offer.Memory / int64(max(cfg.Offer.Slots, 1)),
 		gpus:       newGPUAllocator(cfg.GPUs),
-		files:      fileSets{store: files, library: cfg.Agent.Library(), open: open, site: cfg.Site, join: cfg.Agent.JoinSwarm, log: cfg.Log},
-		finder:     &runtimes.Finder{Getenv: cfg.Environment.getenv},
-		installs:   installs{store: &cfg.Packages, most: install.MaxTime, room: install.LeastFree, ask: (*attempt).askForPackages},
-		siteInputs: make(map[wire.JobID][]*siteInput),
-		attempts:   make(map[wire.Key]*attempt),
-		tasks:      make(map[wire.JobID]*tasks),
-		membership: newMembershipServer(cfg.Agent),
-		diskFree:   disk.Free,
+		temps:      temporaries{cfg.Dir.Temporary()},
+		files: fileSets{
+			store:   files,
+			library: cfg.Agent.Library(),
+			open: func(ctx context.Context, holder wire.NodeID) (staging.Stream, error) {
+				return cfg.Agent.OpenStream(ctx, holder, wire.StreamFetch)
+			},
+			site: cfg.Site,
+			join: cfg.Agent.JoinSwarm,
+			log:  cfg.Log,
+		},
+		finder: &runtimes.Finder{Getenv: cfg.Environment.getenv},
+		installs: installs{
+			store: &cfg.Packages,
+			most:  install.MaxTime,
+			room:  install.LeastFree,
+			ask:   (*attempt).askForPackages,
+		},
+		membership:   newMembershipServer(cfg.Agent),
+		reversePorts: access.ReversePorts{Open: cfg.Agent.OpenAccess},
+		submitPaths:  submitPaths{linked: make(chan struct{}, 1)},
+		shellSlots:   newShellSlots(int(cfg.Offer.Slots)),
+		parked:       sessiondir.NewResults(cfg.Dir, cfg.Program, cfg.Name),
+		attempts:     make(map[wire.Key]*attempt),
+		tasks:        make(map[wire.JobID]*tasks),
+		siteInputs:   make(map[wire.JobID][]*siteInput),
+		diskFree:     disk.Free,
 		tasksEnded: func(job wire.JobID, b wire.Bundle) {
 			cfg.Agent.Do(func(now time.Duration, n *core.Node) { n.TasksEnded(now, job, b) })
 		},
 	}
-	x.shells, x.programFile = shellSlots(int(cfg.Offer.Slots)), sync.OnceValues(x.keepProgram)
-	x.paths.semaphore = make(chan struct{}, 1)
-	x.reversePorts.Open = cfg.Agent.OpenAccess
+	x.programFile = sync.OnceValues(x.copyProgram)
 	return x, nil
 }
 
-// Apply does the part of the core's effects that is the executor's.
+// Handlers returns the handlers of the streams that a pilot serves for its workers.
+func (x *Executor) Handlers() map[wire.StreamKind]transport.Handler {
+	return map[wire.StreamKind]transport.Handler{
+		wire.StreamAccess: func(ctx context.Context, s *transport.Stream) { x.serveAccess(ctx, s, s.Peer()) },
+		wire.StreamStay:   x.Agent.StayHandler(x.park),
+	}
+}
+
+// Apply handles the effects that concern a pilot's workers. It is called on the agent's loop.
 func (x *Executor) Apply(ctx context.Context, fx core.Effects) {
-	if x.ended == nil {
-		x.begin(ctx, fx)
+	if x.cleaned == nil {
+		x.applyToJobs(ctx, fx)
 	}
 	if fx.Clean {
-		x.end()
+		x.startCleanup()
 		x.Agent.Go(func() {
-			remains := x.Close()
+			remains := ""
+			if err := x.Close(); err != nil {
+				remains = strings.ReplaceAll(err.Error(), "\n", "; ")
+			}
 			x.Agent.Do(func(now time.Duration, n *core.Node) { n.Cleaned(now, x.Dir.Path, remains) })
 		})
 	}
 }
 
-// begin starts, stops and removes workers and files.
-func (x *Executor) begin(ctx context.Context, fx core.Effects) {
+func (x *Executor) applyToJobs(ctx context.Context, fx core.Effects) {
 	for _, f := range fx.Fetches {
 		fetch := x.files.expect(ctx, f)
 		x.Agent.Go(func() { x.fetch(f, fetch) })
@@ -161,13 +193,13 @@ func (x *Executor) begin(ctx context.Context, fx core.Effects) {
 		}
 	}
 	for _, s := range fx.Starts {
-		t := newAttempt(ctx, x, s)
+		t, starting := newAttempt(ctx, x, s)
 		t.siteInputs = x.fetchSiteInputs(ctx, s)
 		if s.Program.Table != "" {
 			t.tasks = x.tasksOf(ctx, s.Key.Job)
 		}
 		x.attempts[s.Key] = t
-		x.running.Go(t.run)
+		x.running.Go(func() { t.run(starting) })
 	}
 	for _, k := range fx.Kills {
 		if t := x.attempts[k.Key]; t != nil {
@@ -215,13 +247,13 @@ func (x *Executor) fetch(f core.Fetch, fetch func() error) {
 	x.Agent.Do(func(now time.Duration, n *core.Node) { n.Fetched(now, f.Job, f.Root, text) })
 }
 
-// end tells all workers to end, and has everything removed that the executor made. It is called
-// on the agent's loop, or when that has ended; calling it again does nothing.
-func (x *Executor) end() {
-	if x.ended != nil {
+// startCleanup kills all workers, and starts to remove everything that the executor has created.
+// It is called on the agent's loop, or after that has stopped. Further calls do nothing.
+func (x *Executor) startCleanup() {
+	if x.cleaned != nil {
 		return
 	}
-	x.ended = make(chan struct{})
+	x.cleaned = make(chan struct{})
 	for job := range x.siteInputs {
 		x.dropSiteInputs(job)
 	}
@@ -230,32 +262,35 @@ func (x *Executor) end() {
 		t.kill(0, false)
 	}
 	go func() {
-		defer close(x.ended)
-		x.remains = x.clean()
+		defer close(x.cleaned)
+		x.cleanErr = x.clean()
 	}()
 }
 
-// Close waits for what [Executor.end] has begun, and returns what could not be removed, for
-// people.
-func (x *Executor) Close() (remains string) {
-	x.end()
-	<-x.ended
-	return x.remains
+// Close kills all workers and removes their files. The error lists what could not be removed.
+// The agent's loop must not be running, unless the core has asked for the cleanup.
+func (x *Executor) Close() error {
+	x.startCleanup()
+	<-x.cleaned
+	return x.cleanErr
 }
 
-func (x *Executor) clean() (remains string) {
-	rested := make(chan struct{})
-	go func() { x.running.Wait(); close(rested) }()
+func (x *Executor) clean() error {
+	stopped := make(chan struct{})
+	go func() {
+		x.running.Wait()
+		close(stopped)
+	}()
 	select {
-	case <-rested:
-	case <-time.After(closePatience):
+	case <-stopped:
+	case <-time.After(closeTimeout):
 		x.Log.Warn("workers do not come to rest")
 	}
 	x.installs.close()
-	x.Environment.End() // before the supervisor kills what it finds
-	if err := errors.Join(x.supervisor.Close(), x.temps.close(), disk.Remove(x.scriptsDir()), x.files.store.Close()); err != nil {
+	x.Environment.End() // before the supervisor kills the login shells as strays
+	err := errors.Join(x.supervisor.Close(), x.temps.close(), disk.Remove(x.scriptsDir()), x.files.store.Close())
+	if err != nil {
 		x.Log.Warn("not everything could be removed", "error", err)
-		return strings.ReplaceAll(err.Error(), "\n", "; ")
 	}
-	return ""
+	return err
 }

@@ -1,6 +1,7 @@
 package executor
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -8,6 +9,27 @@ import (
 
 	"github.com/zorilla-grid/zorilla/pilot/process"
 )
+
+// reserveGPUs reserves the worker's GPUs. A job script that asks for a whole host gets all that are free.
+func reserveGPUs(_ context.Context, l *launch) (func(), error) {
+	allocator, p := l.x.gpus, l.program
+	want := int(p.GPUs)
+	if p.Script != nil && p.Script.Exclusive {
+		want = max(want, allocator.free())
+	}
+	gpus, err := allocator.take(want)
+	if err != nil {
+		return nil, err
+	}
+	l.gpus = gpus
+	return func() { allocator.put(gpus) }, nil
+}
+
+// exposeGPUs sets the variables that restrict the worker to its own GPUs.
+func exposeGPUs(_ context.Context, l *launch) (func(), error) {
+	l.spec.Env = l.x.gpus.environ(l.spec.Env, l.gpus)
+	return nil, nil
+}
 
 // A gpuAllocator holds the GPUs of one pilot. Each GPU belongs to one worker at a time, from
 // before its process starts until all of its processes have ended.

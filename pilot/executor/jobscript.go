@@ -1,6 +1,8 @@
 package executor
 
 import (
+	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -9,74 +11,110 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/compat/batchjob"
-	"github.com/zorilla-grid/zorilla/pilot/process"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// scriptsDir holds a directory for each slot that runs a job script, and what else our own commands in workers need.
+// scriptsDir returns the directory for the commands that zorilla provides inside workers. It has a
+// subdirectory for each slot that runs a job script.
 func (x *Executor) scriptsDir() string { return x.Dir.Own("scripts") }
 
-// asScript changes what is started, so that a job script finds what it expects of its scheduler.
-func (t *attempt) asScript(spec process.Spec) (process.Spec, error) {
-	p, root := t.start.Program, t.workDir.Path()
-	if p.Script == nil {
-		return spec, nil
+// installJobScript gives a job script the commands and variables of its scheduler. The slot's next
+// job script, or the executor's Close, removes the files.
+func installJobScript(_ context.Context, l *launch) (func(), error) {
+	if l.program.Script == nil {
+		return nil, nil
 	}
+	x := l.x
+	dir := filepath.Join(x.scriptsDir(), strconv.Itoa(l.spec.Slot))
+	if err := disk.Remove(dir); err != nil {
+		return nil, err
+	}
+	program, err := l.pilotProgram()
+	if err != nil {
+		return nil, err
+	}
+	job := l.describeJobScript()
+	starter, variable, err := job.Install(dir, program)
+	if err != nil {
+		return nil, err
+	}
+	l.spec.Argv = slices.Insert(l.spec.Argv, 0, starter)
+	l.spec.Env = append(l.spec.Env, variable)
+	l.script = job
+	if l.kind == kindWorker { // a sweep checks these after each task
+		l.onExit(func(o *outcome) {
+			o.Warnings = append(o.Warnings, job.Refusals()...)
+			if job.Requeued() && o.Exit.Reason == wire.ExitProgram {
+				// The next attempt gets the files of this one, as after a drain.
+				o.Exit = wire.Exit{Reason: wire.ExitDrained, Why: wire.Reason{Code: wire.ReasonScriptRequeued}}
+				o.Requeued = true
+			}
+		})
+	}
+	return nil, nil
+}
+
+func (l *launch) describeJobScript() *batchjob.Job {
+	p, x, start := l.program, l.x, l.attempt.start
+	root := l.dir.Path()
 	job := &batchjob.Job{
 		Script:    *p.Script,
-		ID:        t.start.Key.Job,
-		Site:      t.x.Site,
-		Queue:     t.x.Queue,
-		Account:   t.x.Account,
+		ID:        start.Key.Job,
+		Site:      x.Site,
+		Queue:     x.Queue,
+		Account:   x.Account,
 		Root:      root,
-		SubmitDir: filepath.Join(root, filepath.FromSlash(p.Dir)),
-		Temp:      t.temp,
+		SubmitDir: l.startDir(),
+		Temp:      l.tempDir,
 		Memory:    p.Memory,
-		GPUs:      len(t.gpus),
-		Walltime:  max(0, p.Walltime-t.start.From.Used),
-		Resumed:   !t.start.From.Root.IsZero(),
-		Shielded:  t.x.Shielded,
+		GPUs:      len(l.gpus),
+		Walltime:  max(0, p.Walltime-start.From.Used),
+		Resumed:   !start.From.Root.IsZero(),
+		Shielded:  x.Shielded,
 	}
 	job.Path = strings.ReplaceAll(job.Path, wire.DirMark, root)
 	if s := job.Submitted; s != nil {
-		job.SubmitDir, job.WorkDir, job.Binds = s.From, filepath.Join(s.Root, p.Dir), t.binds
+		job.SubmitDir = s.From
+		job.WorkDir = filepath.Join(s.Root, p.Dir)
 	}
 	if job.Exclusive {
-		job.Cores = max(job.Cores, int(t.x.Offer.Cores))
+		job.Cores = max(job.Cores, int(x.Offer.Cores))
 	}
-	dir := filepath.Join(t.x.scriptsDir(), strconv.Itoa(spec.Slot))
-	if err := disk.Remove(dir); err != nil { // of the worker before
-		return spec, err
-	}
-	// The path by which we start ourselves means another program to another process.
-	program := strings.Replace(t.x.Program, "/proc/self/", "/proc/"+strconv.Itoa(os.Getpid())+"/", 1)
-	program = t.net.Program(program)
-	if t.once != nil || job.Submitted != nil {
-		var err error
-		if program, err = t.x.programFile(); err != nil {
-			return spec, err
-		}
-	}
-	starter, variable, err := job.Install(dir, program)
-	spec.Argv, spec.Env = slices.Insert(spec.Argv, 0, starter), append(spec.Env, variable)
-	t.script = job
-	return spec, err
+	return job
 }
 
-// gpusWanted is how many GPUs the worker gets: with a whole host, all that are free.
-func (t *attempt) gpusWanted() int {
-	p := t.start.Program
-	if p.Script != nil && p.Script.Exclusive {
-		return max(int(p.GPUs), t.x.gpus.free())
+// pilotProgram returns a path by which the worker's processes can execute the pilot's binary.
+func (l *launch) pilotProgram() (string, error) {
+	switch {
+	case l.program.Once != nil || l.submitted() != nil: // the worker may get a mount namespace
+		return l.x.programFile()
+	case strings.HasPrefix(l.x.Program, "/proc/self/"): // in a worker, that is another program
+		return l.entry.Program(), nil
 	}
-	return int(p.GPUs)
+	return l.x.Program, nil
 }
 
-// requeue makes the end of a script that wants to start again one like that of a worker that was
-// told to stop: its next attempt has its files.
-func (t *attempt) requeue(result *wire.Result) {
-	if t.script.Requeued() && result.Exit.Reason == wire.ExitProgram {
-		result.Exit = wire.Exit{Reason: wire.ExitDrained, Why: wire.Reason{Code: wire.ReasonScriptRequeued}}
-		result.Requeued = true
+// copyProgram returns the path of a file with the pilot's binary, which exists until the executor
+// closes. The original file may have been removed, and a process in a new user namespace cannot
+// follow the pilot's link in /proc.
+func (x *Executor) copyProgram() (string, error) {
+	if err := os.MkdirAll(x.scriptsDir(), 0o700); err != nil {
+		return "", err
 	}
+	path := filepath.Join(x.scriptsDir(), "zorilla-pilot")
+	original, err := filepath.EvalSymlinks(x.Program)
+	if err == nil && os.Link(original, path) == nil {
+		return path, nil
+	}
+	from, err := os.Open(x.Program)
+	if err != nil {
+		return "", err
+	}
+	defer from.Close()
+	to, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o700)
+	if err != nil {
+		return "", err
+	}
+	_, err = to.ReadFrom(from)
+	return path, errors.Join(err, to.Close())
 }

@@ -1,107 +1,83 @@
 package executor
 
 import (
-	"cmp"
-	"path/filepath"
-	"time"
+	"context"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/process"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/replica"
-	"github.com/zorilla-grid/zorilla/staging/snapshot"
 )
 
-// follow prepares to send the live files and checkpoints of a worker or a task. It returns nil for
-// a job that has none.
-func (t *attempt) follow(rank, attempt uint32) (*replica.Follower, error) {
-	p := t.start.Program
-	if len(p.Live)+len(p.Checkpoint) == 0 {
+// restoreAndFollowFiles restores the saved files and the checkpoint of a worker's previous attempt.
+// It then starts to send the worker's live files and checkpoints.
+func restoreAndFollowFiles(ctx context.Context, l *launch) (func(), error) {
+	start := l.attempt.start
+	if err := l.newFollower(start.Key.Rank, start.Key.Attempt); err != nil {
+		return nil, err
+	}
+	if !start.From.Root.IsZero() {
+		if err := l.restoreSavedFiles(ctx); err != nil {
+			return l.follower.Close, err
+		}
+	}
+	return l.follower.Close, l.follower.Start(ctx)
+}
+
+// followTaskFiles restores a task's checkpoint, and starts to send its live files and checkpoints.
+func followTaskFiles(ctx context.Context, l *launch) (func(), error) {
+	if err := l.newFollower(l.task.index, l.task.attempt); err != nil {
+		return nil, stagingFailure(err)
+	}
+	if l.follower == nil {
 		return nil, nil
 	}
-	// A pilot that has outlived the first launcher has that one's program, which knows nothing of the checkpoints since.
-	takenOver := t.lead().Launcher != t.firstLauncher()
-	return t.x.Replicas.Follow(replica.Program{
+	if err := l.follower.Start(ctx); err != nil {
+		return l.follower.Close, stagingFailure(err)
+	}
+	return l.follower.Close, nil
+}
+
+// maxFollowedTasks bounds the estimate of how many tasks send files at a time. The size of a sweep
+// is only an upper limit for its workers.
+const maxFollowedTasks = 1000
+
+// newFollower sets l.follower for a worker or task, if the job has live files or checkpoints.
+func (l *launch) newFollower(rank, attempt uint32) (err error) {
+	t, p := l.attempt, l.program
+	if len(p.Live)+len(p.Checkpoint) == 0 {
+		return nil
+	}
+	workers := t.start.Size
+	if l.kind == kindTask {
+		workers = min(workers, maxFollowedTasks)
+	}
+	// After a takeover, the program of the first launcher does not know of the newer checkpoints.
+	takenOver := t.primary().Launcher != t.firstLauncher()
+	l.follower, err = l.x.Replicas.Follow(replica.Program{
 		Job:        t.start.Key.Job,
 		Of:         wire.Attempt{Rank: rank, Attempt: attempt},
-		Workers:    t.atOnce(),
-		Task:       t.tasks != nil,
+		Workers:    workers,
+		Task:       l.kind == kindTask,
 		Resume:     rank < p.ResumeBelow || takenOver,
-		Dir:        t.workDir.Path(),
+		Dir:        l.dir.Path(),
 		Umask:      disk.Umask(p.Umask),
 		Live:       p.Live,
 		Checkpoint: p.Checkpoint,
 		Outputs:    p.Outputs,
-		Processes:  t.processes,
+		Processes:  t.killer.pids,
 		Launcher: func() (wire.NodeID, bool) {
-			l := t.lead()
-			return l.Launcher, l.Primary != l.Launcher
+			current := t.primary()
+			return current.Launcher, current.Primary != current.Launcher
 		},
 	})
+	return err
 }
 
-// firstLauncher returns the launcher that has made the attempt's program, unless a manager has
-// granted it: then it returns that manager.
+// firstLauncher returns the launcher that created the attempt's program. If a manager has granted
+// the attempt, it returns that manager.
 func (t *attempt) firstLauncher() wire.NodeID {
 	if holders := t.start.Program.Holders; t.tasks != nil && len(holders) > 0 {
 		return holders[len(holders)-1]
 	}
 	return t.start.Primary
-}
-
-// atOnce returns how many workers share home's time with one. The size of a sweep is only a bound.
-func (t *attempt) atOnce() int {
-	if t.tasks != nil {
-		return min(t.start.Size, 1000)
-	}
-	return t.start.Size
-}
-
-// processes returns those of a program that runs and was not told to stop.
-func (t *attempt) processes() []int {
-	t.mu.Lock()
-	proc, killed := t.process, t.killed
-	t.mu.Unlock()
-	if proc == nil || killed {
-		return nil
-	}
-	return process.Family(proc.PID())
-}
-
-// markerVariable names the file by which a program says that its checkpoint is complete.
-func (t *attempt) markerVariable() []string {
-	if len(t.start.Program.Checkpoint) == 0 {
-		return nil
-	}
-	return []string{"ZORILLA_CHECKPOINT=" + filepath.Join(t.workDir.Path(), snapshot.MarkerName)}
-}
-
-// completeCheckpoint sees to it that the next attempt gets no file of a checkpoint half-written.
-func (t *attempt) completeCheckpoint(result *wire.Result) error {
-	removed, err := t.follower.Complete(t.ctx)
-	if removed {
-		result.Warnings = append(result.Warnings, "a signal killed it before its newest checkpoint was complete: the one before counts")
-	}
-	return err
-}
-
-// runFollowed runs a task whose own files are there, from its checkpoint if it has one.
-func (r *taskRunner) runFollowed(k task) (wire.Exit, error) {
-	f, err := r.follow(k.index, k.attempt)
-	if f == nil && err == nil {
-		return r.runProgram(k)
-	}
-	defer f.Close()
-	if err = cmp.Or(err, f.Start(r.starting)); err != nil {
-		return wire.Exit{Reason: wire.ExitStagingFailed, Why: wire.ReasonOf(err)}, nil
-	}
-	began := time.Now()
-	exit, err := r.runProgram(k)
-	if r.x.Preemption != nil {
-		exit = r.x.Preemption.explain(r.ctx, exit, time.Now(), time.Since(began))
-	}
-	told := r.wasKilled() || exit.Reason == wire.ExitDrained || exit.Reason == wire.ExitLimit
-	f.End(told && err == nil, exit)
-	f.Finish(r.ctx, told || !exit.OK())
-	return exit, err
 }

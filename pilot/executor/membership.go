@@ -2,6 +2,7 @@ package executor
 
 import (
 	"cmp"
+	"context"
 	"strings"
 	"time"
 
@@ -23,27 +24,34 @@ func newMembershipServer(a *agent.Agent) *server.Server {
 	})
 }
 
-// openMembership lets the worker use its job's pool, and returns the variables to add to env for that.
-// Sweeps and single workers have no pool.
-func (t *attempt) openMembership(id string, env []string) (added []string, err error) {
-	if t.table == nil {
+// joinMembership gives the worker access to its job's membership service. Only jobs whose workers
+// know of each other have one.
+func joinMembership(_ context.Context, l *launch) (func(), error) {
+	if l.peers == nil {
 		return nil, nil
 	}
-	tokenFile := t.x.Dir.Own("pool-" + id)
-	if t.membership, err = t.x.membership.Add(t.start.Key, t.table.Address(int(t.start.Key.Rank)), tokenFile); err != nil {
+	start := l.attempt.start
+	tokenFile := l.x.Dir.Own("pool-" + l.spec.ID)
+	member, err := l.x.membership.Add(start.Key, l.peers.table.Address(int(start.Key.Rank)), tokenFile)
+	if err != nil {
 		return nil, err
 	}
+	l.onExit(func(o *outcome) { member.Close(o.Exit) })
+	undo := func() { member.Close(wire.Exit{}) } // has an effect only if the worker has not started
+
 	url, names := "http://zorilla/", []string{"localhost", "127.0.0.1"}
-	if t.net == nil {
-		url, err = t.membership.Listen()
+	if l.network == nil {
+		url, err = member.Listen()
 	} else {
-		err = t.net.Serve("zorilla", 80, t.membership.Dial)
+		err = l.network.Serve("zorilla", 80, member.Dial)
 		names = append(names, "zorilla", "198.18.0.0/15")
-		for rank := range min(t.start.Size, maxProxyNames) {
+		for rank := range min(start.Size, maxProxyNames) {
 			names = append(names, roster.Name(rank))
 		}
 	}
-	return append(noProxy(env, names), "ZORILLA_POOL="+url, "ZORILLA_POOL_TOKEN_FILE="+tokenFile), err
+	own := []string{"ZORILLA_POOL=" + url, "ZORILLA_POOL_TOKEN_FILE=" + tokenFile}
+	l.spec.Env = mergeEnv(l.spec.Env, noProxy(l.spec.Env, names), own)
+	return undo, err
 }
 
 // noProxy returns both spellings of no_proxy with more names. Programs prefer the one or the other,

@@ -8,51 +8,61 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/access"
 	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
-	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
-// meet waits until the job's roster tells of this attempt and the others. The job's lease bounds that.
-// The caller calls leave when the worker's process has ended.
-func (t *attempt) meet(id string) (leave func(), err error) {
-	key := t.start.Key
-	if t.start.Program.Network == "" {
-		return func() {}, nil
-	}
-	if t.roster = t.x.Agent.Rosters().Job(key.Job); t.roster == nil {
-		return nil, errors.New("the job has ended")
-	}
-	if _, err := t.roster.Wait(t.starting, func(r *roster.Table) bool { return r.Member(int(key.Rank)).Attempt >= key.Attempt }); err != nil {
-		return nil, err
-	}
-	t.table, _ = t.roster.Soon(t.starting, (*roster.Table).Complete) // a silent pilot holds nobody up for long
-	t.hosts = t.x.Dir.Own("hosts-" + id)
-	return t.maintainHostsFile()
+// peers describes the other workers of a job whose workers know of each other.
+type peers struct {
+	roster    *roster.Job
+	table     *roster.Table // the roster when the worker started
+	hostsFile string        // the file that $ZORILLA_HOSTS names
 }
 
-// maintainHostsFile writes the file with the workers' addresses, and keeps it true until stop removes it.
-func (t *attempt) maintainHostsFile() (stop func(), err error) {
-	text, draft := t.table.Hosts(), t.hosts+".new"
-	if err := os.WriteFile(t.hosts, text, 0o600); err != nil {
+// awaitRoster waits until the job's roster lists this attempt, and briefly for the other workers.
+// The job's lease bounds the wait. The stage then maintains the file with the workers' addresses.
+func awaitRoster(ctx context.Context, l *launch) (func(), error) {
+	if l.program.Network == "" {
+		return nil, nil
+	}
+	key, rosters := l.attempt.start.Key, l.x.Agent.Rosters()
+	job := rosters.Job(key.Job)
+	if job == nil {
+		return nil, errors.New("the job has ended")
+	}
+	listed := func(r *roster.Table) bool { return r.Member(int(key.Rank)).Attempt >= key.Attempt }
+	if _, err := job.Wait(ctx, listed); err != nil {
+		return nil, err
+	}
+	table, _ := job.Soon(ctx, (*roster.Table).Complete) // an unresponsive pilot must not delay the others for long
+	l.peers = &peers{roster: job, table: table, hostsFile: l.x.Dir.Own("hosts-" + l.spec.ID)}
+	return l.attempt.maintainHostsFile(job, l.peers.hostsFile, table.Hosts())
+}
+
+// maintainHostsFile writes text to a file, and rewrites the file whenever the roster changes.
+// Stop removes the file.
+func (t *attempt) maintainHostsFile(job *roster.Job, path string, text []byte) (stop func(), err error) {
+	if err := os.WriteFile(path, text, 0o600); err != nil {
 		return nil, fmt.Errorf("the list of hosts: %w", err)
 	}
 	ctx, stop := context.WithCancel(t.ctx)
 	t.x.running.Go(func() {
-		defer os.Remove(t.hosts)
+		draft := path + ".new"
+		defer os.Remove(path)
 		defer os.Remove(draft)
 		for {
-			table, err := t.roster.Wait(ctx, func(r *roster.Table) bool { return !bytes.Equal(r.Hosts(), text) })
+			table, err := job.Wait(ctx, func(r *roster.Table) bool { return !bytes.Equal(r.Hosts(), text) })
 			if err != nil {
 				return
 			}
 			text = table.Hosts()
-			if err = os.WriteFile(draft, text, 0o600); err == nil {
-				err = os.Rename(draft, t.hosts)
+			err = os.WriteFile(draft, text, 0o600)
+			if err == nil {
+				err = os.Rename(draft, path)
 			}
 			if err != nil {
 				t.log.Warn("the list of hosts is out of date", "error", err)
@@ -62,60 +72,98 @@ func (t *attempt) maintainHostsFile() (stop func(), err error) {
 	return stop, nil
 }
 
-// rosterVariables tell a program how it reaches the other workers.
-func (t *attempt) rosterVariables() []string {
-	if t.table == nil {
+// variables returns the variables that tell a program how to reach the other workers. P may be nil.
+func (p *peers) variables() []string {
+	if p == nil {
 		return nil
 	}
 	host, _ := os.Hostname()
-	return []string{"ZORILLA_NETWORK=" + string(t.table.Network), "ZORILLA_HOSTS=" + t.hosts, "ZORILLA_HOSTNAME=" + host}
-}
-
-// joinNetwork gives the attempt its place in the job's own network, if that has one.
-func (t *attempt) joinNetwork() (err error) {
-	if t.table != nil && t.table.Network == wire.NetworkJob {
-		t.net, err = t.x.Networks.Join(t.roster, wire.Attempt{Rank: t.start.Key.Rank, Attempt: t.start.Key.Attempt})
+	return []string{
+		"ZORILLA_NETWORK=" + string(p.table.Network),
+		"ZORILLA_HOSTS=" + p.hostsFile,
+		"ZORILLA_HOSTNAME=" + host,
 	}
-	return err
 }
 
-// inNetwork changes what is started, so that it runs in the attempt's network.
-func (t *attempt) inNetwork(spec process.Spec) (process.Spec, error) {
-	if t.net == nil {
-		return spec, nil
+// joinNetwork adds the worker to the job's private network, if the job has one.
+func joinNetwork(_ context.Context, l *launch) (func(), error) {
+	if l.peers == nil || l.peers.table.Network != wire.NetworkJob {
+		return nil, nil
 	}
-	// Behind the wrapper a start that fails would look like a failure of the program.
-	err := process.Startable(spec.Argv[0], filepath.Join(t.workDir.Path(), spec.Dir), spec.Env)
-	spec.Argv = t.net.Wrap(spec.Argv)
-	return spec, err
+	key := l.attempt.start.Key
+	w, err := l.x.Networks.Join(l.peers.roster, wire.Attempt{Rank: key.Rank, Attempt: key.Attempt})
+	if err != nil {
+		return nil, err
+	}
+	entry := w.Entry()
+	l.entry.Namespaces = entry.Namespaces
+	l.entry.NetworkFilter = entry.NetworkFilter
+	l.network = w
+	return w.Close, nil
 }
 
-// torchPort is PyTorch's usual port. It is free in a job's own network.
+// openReversePorts makes the ports of --share reachable at the worker's localhost. In a private
+// network they close with that network. On the host's network they close when the job is dropped.
+func openReversePorts(_ context.Context, l *launch) (func(), error) {
+	if l.program.ReversePorts == nil {
+		return nil, nil
+	}
+	t, x := l.attempt, l.x
+	job, ports := t.start.Key.Job, *l.program.ReversePorts
+	if t.tasks != nil { // another launcher may have taken the sweep over
+		ports.Home = t.primary().Launcher
+	}
+	if l.network == nil {
+		if err := x.reversePorts.Add(x.Agent.Context(), job, &ports); err != nil {
+			return nil, unfit(err)
+		}
+		return nil, nil
+	}
+	var errs []error
+	for _, port := range ports.Ports {
+		errs = append(errs, l.network.Serve("localhost", port, func(ctx context.Context) (net.Conn, error) {
+			return x.reversePorts.Ask(ctx, ports.Home, access.DialHome, job, port)
+		}))
+	}
+	return nil, errors.Join(errs...)
+}
+
+// torchPort is PyTorch's default port. It is always free in a job's private network.
 const torchPort = "29500"
 
-// torchVariables are those by which torch.distributed, torchrun and their like find the other workers.
-// They are defaults: env is what the user has set.
-func (t *attempt) torchVariables(env []string) []string {
-	if t.table == nil || t.once != nil {
+// torchVariables returns defaults for the variables with which torch.distributed, torchrun and
+// similar programs find the other workers. Env holds the user's settings.
+func (l *launch) torchVariables(env []string) []string {
+	if l.peers == nil || l.program.Once != nil {
 		return nil
 	}
-	rank, size := strconv.Itoa(int(t.start.Key.Rank)), strconv.Itoa(t.start.Size)
-	address, port := t.table.Address(0), torchPort
-	list := []string{"RANK=" + rank, "NODE_RANK=" + rank, "PET_NODE_RANK=" + rank, "WORLD_SIZE=" + size, "PET_NNODES=" + size, "LOCAL_RANK=0", "LOCAL_WORLD_SIZE=1"}
-	if t.table.Network == wire.NetworkHost {
-		if free := t.table.Member(0).Port; free != 0 {
+	table, start := l.peers.table, l.attempt.start
+	rank, size := strconv.Itoa(int(start.Key.Rank)), strconv.Itoa(start.Size)
+	list := []string{
+		"RANK=" + rank,
+		"NODE_RANK=" + rank,
+		"PET_NODE_RANK=" + rank,
+		"WORLD_SIZE=" + size,
+		"PET_NNODES=" + size,
+		"LOCAL_RANK=0",
+		"LOCAL_WORLD_SIZE=1",
+	}
+	port := torchPort
+	if table.Network == wire.NetworkHost {
+		if free := table.Member(0).Port; free != 0 {
 			port = strconv.Itoa(int(free))
 		}
-		// Gloo would take the address of the host's name, which often is one of loopback.
-		if name := interfaceOf(t.table.Address(int(t.start.Key.Rank))); name != "" {
+		// Gloo would use the address of the host's name, which is often a loopback address.
+		if name := interfaceOf(table.Address(int(start.Key.Rank))); name != "" {
 			list = append(list, "GLOO_SOCKET_IFNAME="+name)
 		}
 	}
-	address, port = cmp.Or(valueOf(env, "MASTER_ADDR"), address), cmp.Or(valueOf(env, "MASTER_PORT"), port)
+	address := cmp.Or(valueOf(env, "MASTER_ADDR"), table.Address(0))
+	port = cmp.Or(valueOf(env, "MASTER_PORT"), port)
 	return append(list, "MASTER_ADDR="+address, "PET_MASTER_ADDR="+address, "MASTER_PORT="+port, "PET_MASTER_PORT="+port)
 }
 
-// interfaceOf returns the name of the interface that has an address; empty if none has.
+// interfaceOf returns the name of the interface that has an address, or "" if there is none.
 func interfaceOf(address string) string {
 	all, _ := net.Interfaces()
 	for _, one := range all {

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -23,101 +22,128 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
 	"github.com/zorilla-grid/zorilla/pilot/compat/mpi"
+	"github.com/zorilla-grid/zorilla/pilot/enter"
 	"github.com/zorilla-grid/zorilla/pilot/process"
 	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// once is an attempt's part in a job whose command runs in worker 0 alone: see package mpi. The process of
-// each other worker is a server for commands.
+// once is a worker's part in a job whose command runs only in worker 0; see package mpi. The
+// process of every other worker is a command server.
 type once struct {
-	t        *attempt
-	meetings chan net.Conn // from worker 0
-	met      chan struct{} // closed when that connection is of no more use
-	released atomic.Bool   // the command has ended well
-
-	dir      string // for its socket and mpirun's files
-	root     mountns.Bind
-	undo     []func()
+	l        *launch
+	dir      string      // holds the socket and mpirun's files
+	released atomic.Bool // worker 0 has reported that the command succeeded
 	warnings []string
+	undo     undoList
 }
 
-// failPause lets the worker that has the reason report first, when a meeting fails.
-const failPause = 10 * time.Second
+// A meeting is a connection on which worker 0 tells another worker its place in the job.
+type meeting struct {
+	conn net.Conn
+	done chan struct{} // closed when conn is no longer used
+}
 
-// prepare meets the other workers, and changes what is started.
-func (o *once) prepare(spec *process.Spec) (err error) {
-	t, key := o.t, o.t.start.Key
-	if t.roster == nil {
-		return errors.New("the workers of this job do not know of each other")
+const (
+	// meetingFailureDelay is how long a worker waits after another one has made the meeting fail.
+	// That worker then reports the real cause first.
+	meetingFailureDelay = 10 * time.Second
+	// releaseGrace is the kill grace for processes that still run when the command has exited.
+	releaseGrace = 5 * time.Second
+)
+
+// meetWorkers exchanges hosts, directories and devices with the other workers, in a job whose
+// command runs only in worker 0.
+func meetWorkers(ctx context.Context, l *launch) (func(), error) {
+	if l.program.Once == nil {
+		return nil, nil
 	}
-	// All workers start anew together, so their attempts have one number.
-	if t.table, err = t.roster.Wait(t.starting, func(r *roster.Table) bool {
+	if l.peers == nil {
+		return nil, errors.New("the workers of this job do not know of each other")
+	}
+	o := &once{l: l, dir: filepath.Join(l.x.scriptsDir(), l.spec.ID)}
+	l.once = o
+	l.onExit(o.exited)
+	err := o.meet(ctx)
+	if errors.Is(err, mpi.ErrOther) {
+		backoff.Sleep(ctx, meetingFailureDelay)
+	}
+	return o.undo.run, err
+}
+
+func (o *once) meet(ctx context.Context) error {
+	l := o.l
+	key, peers := l.attempt.start.Key, l.peers
+	// All workers restart together, so their attempts have the same number.
+	table, err := peers.roster.Wait(ctx, func(r *roster.Table) bool {
 		return r.Complete() && !slices.ContainsFunc(r.Members, func(m roster.Member) bool { return m.Attempt != key.Attempt })
-	}); err != nil {
+	})
+	if err != nil {
 		return err
 	}
-	o.dir = filepath.Join(t.x.scriptsDir(), spec.ID)
-	o.undo = append(o.undo, func() { disk.Remove(o.dir) })
+	peers.table = table
+	o.undo = append(o.undo, func() { _ = disk.Remove(o.dir) }) // the executor's Close tries again
+	if err := os.MkdirAll(o.dir, 0o700); err != nil {
+		return err
+	}
 	offer := mpi.Offer{CPUs: mpi.AllowedCPUs()}
-	for _, i := range t.gpus {
-		offer.GPUs = append(offer.GPUs, cmp.Or(t.x.GPUs[i].CUDA, t.x.GPUs[i].ROCR))
-	}
-	offer.Dir, err = filepath.EvalSymlinks(t.workDir.Path())
-	if err = cmp.Or(err, os.MkdirAll(o.dir, 0o700)); err != nil {
+	offer.Dir, err = filepath.EvalSymlinks(l.dir.Path())
+	if err != nil {
 		return err
 	}
-	if slices.ContainsFunc(mpi.Hosts(t.table), func(ranks []int) bool { return ranks[0] == int(key.Rank) }) {
-		offer.MPI = mpi.Find(t.starting, cmp.Or(t.start.Program.Once.MPI, "mpirun"), spec.Env)
+	for _, i := range l.gpus {
+		gpu := l.x.GPUs[i]
+		offer.GPUs = append(offer.GPUs, cmp.Or(gpu.CUDA, gpu.ROCR))
+	}
+	if slices.ContainsFunc(mpi.Hosts(table), func(ranks []int) bool { return ranks[0] == int(key.Rank) }) {
+		offer.MPI = mpi.Find(ctx, cmp.Or(l.program.Once.MPI, "mpirun"), l.spec.Env)
 	}
 	if key.Rank == 0 {
-		err = o.lead(spec, offer)
-	} else {
-		err = o.attend(spec, offer)
+		return o.lead(ctx, offer)
 	}
-	if errors.Is(err, mpi.ErrOther) {
-		backoff.Sleep(t.starting, failPause)
-	}
-	return err
+	return o.attend(ctx, offer)
 }
 
-// lead gives the command its hosts and its agent.
-func (o *once) lead(spec *process.Spec, offer mpi.Offer) error {
-	t, p := o.t, o.t.start.Program
-	program, err := t.x.programFile()
+// lead holds the meeting in worker 0. It then gives the command its host files, and the agent
+// with which the command starts processes in other workers.
+func (o *once) lead(ctx context.Context, offer mpi.Offer) error {
+	l := o.l
+	program, err := l.x.programFile()
 	if err != nil {
 		return err
 	}
-	plan, place, err := mpi.Meet(t.starting, t.table, offer, o.reach)
+	plan, place, err := mpi.Meet(ctx, l.peers.table, offer, o.reach)
 	if err != nil {
 		return err
 	}
-	o.take(spec, place)
+	o.applyPlace(place)
 	o.warnings = plan.Warnings()
-	fixed, defaults, err := plan.Install(o.dir, program, t.script.Slots(t.start.Size))
+	fixed, defaults, err := plan.Install(o.dir, program, l.script.Slots(l.attempt.start.Size))
 	if err != nil {
 		return err
 	}
-	for i, kv := range fixed { // --env wins
+	for i, kv := range fixed { // --env overrides them
 		name, value, _ := strings.Cut(kv, "=")
-		fixed[i] = name + "=" + cmp.Or(valueOf(p.Env, name), value)
+		fixed[i] = name + "=" + cmp.Or(valueOf(l.program.Env, name), value)
 	}
-	spec.Env = (&exec.Cmd{Env: slices.Concat(defaults, spec.Env, fixed)}).Environ()
+	spec := &l.spec
+	spec.Env = mergeEnv(defaults, spec.Env, fixed)
 	if path, err := process.Find(spec.Argv[0], place.Dir, spec.Env); err == nil {
 		spec.Argv = slices.Insert(spec.Argv, 1, mpi.Options(path)...)
 	}
-	l, err := agent.ListenUnix(o.socket())
+	listener, err := agent.ListenUnix(o.socket())
 	if err != nil {
 		return err
 	}
-	o.undo = append(o.undo, func() { l.Close() })
-	go access.Serve(l, wire.MaxSlots, o.passOn)
+	o.undo = append(o.undo, func() { _ = listener.Close() })
+	go access.Serve(listener, wire.MaxSlots, o.relayAgent)
 	return mpi.Begin(o.dir, spec.Env)
 }
 
 func (o *once) socket() string { return filepath.Join(o.dir, mpi.SocketName) }
 
-// reach asks a worker to meet, until its files are there. The job ends the wait if it is lost.
+// reach asks a worker to meet, and retries while that worker's files are being prepared. If the
+// worker is lost, the job ends the wait.
 func (o *once) reach(ctx context.Context, rank int) (net.Conn, error) {
 	heard := time.Now()
 	retry := backoff.Policy{First: 10 * time.Millisecond, Max: time.Second}
@@ -135,189 +161,203 @@ func (o *once) reach(ctx context.Context, rank int) (net.Conn, error) {
 	}
 }
 
-// ask puts a request to another worker.
+// ask sends a request to the pilot of another worker.
 func (o *once) ask(ctx context.Context, rank int, op access.Op) (c net.Conn, err error) {
-	t, key := o.t, o.t.start.Key
-	key.Rank = uint32(rank)
-	switch node := t.table.Member(rank).Node; {
-	case node == t.roster.Self():
+	l := o.l
+	x, peers := l.x, l.peers
+	switch node := peers.table.Member(rank).Node; {
+	case node == peers.roster.Self():
 		var other net.Conn
 		c, other = net.Pipe()
-		go t.x.Access(t.agent, other, transport.Peer{ID: node})
-	case op == access.Command && t.net != nil: // the command ends with this connection, so that must outlast an outage
-		c, err = t.net.DialPilot(ctx, rank)
+		go x.serveAccess(x.Agent.Context(), other, transport.Peer{ID: node})
+	case op == access.Command && l.network != nil: // the command ends with its connection, which must survive an outage
+		c, err = l.network.DialPilot(ctx, rank)
 	default:
-		c, err = t.roster.Open(ctx, node, wire.StreamAccess)
+		c, err = peers.roster.Open(ctx, node, wire.StreamAccess)
 	}
 	if err != nil {
 		return nil, err
 	}
+	key := l.attempt.start.Key
+	key.Rank = uint32(rank)
 	return c, access.Ask(ctx, c, access.Request{Op: op, Worker: key})
 }
 
-// passOn connects the agent to a worker, for as long as that is not lost.
-func (o *once) passOn(c net.Conn) {
+// relayAgent connects mpirun's agent to the command server of a worker, until that worker is lost.
+func (o *once) relayAgent(c net.Conn) {
+	t, job := o.l.attempt, o.l.peers.roster
 	r, err := access.Read(c)
 	rank := int(r.Worker.Rank)
-	if err != nil || rank >= o.t.start.Size {
+	if err != nil || rank >= t.start.Size {
 		return
 	}
-	ctx, cancel := context.WithCancel(o.t.alive)
+	ctx, cancel := context.WithCancel(t.gate.alive)
 	defer cancel()
 	go func() {
 		defer cancel()
-		o.t.roster.Wait(ctx, func(r *roster.Table) bool { return r.Member(rank).State == roster.Lost }) //nolint:errcheck // either ends it
+		_, _ = job.Wait(ctx, func(r *roster.Table) bool { return r.Member(rank).State == roster.Lost }) // an error also ends the relay
 	}()
 	to, err := o.ask(ctx, rank, access.Command)
 	access.Relay(ctx, c, to, err)
 }
 
-// answer serves a request of worker 0.
-func (o *once) answer(c net.Conn, op access.Op) {
-	switch op {
-	case access.Meet:
-		if access.Answer(c, nil) {
-			select {
-			case o.meetings <- c:
-				<-o.met
-			case <-o.t.alive.Done():
-			}
+// serveFirstWorker serves a request of worker 0 to this worker.
+func (t *attempt) serveFirstWorker(c net.Conn, op access.Op) {
+	g := &t.gate
+	if op == access.Meet {
+		if !access.Answer(c, nil) {
+			return
 		}
-	case access.Command:
-		to, err := agent.DialUnix(o.t.alive, o.socket())
-		access.Relay(o.t.ctx, c, to, err)
-	case access.Release:
+		m := meeting{conn: c, done: make(chan struct{})}
+		select {
+		case g.meetings <- m:
+			<-m.done
+		case <-g.alive.Done():
+		}
+		return
+	}
+	switch o := g.launch.once; {
+	case o != nil && op == access.Command:
+		to, err := agent.DialUnix(g.alive, o.socket())
+		access.Relay(t.ctx, c, to, err)
+	case o != nil && op == access.Release:
 		o.released.Store(true)
-		o.t.process.Kill(releaseGrace)
+		t.killer.release(releaseGrace)
 		access.Answer(c, nil)
 	default:
 		access.Answer(c, errNoAccess)
 	}
 }
 
-// releaseGrace is how long processes have that still run when the command has ended.
-const releaseGrace = 5 * time.Second
-
-// attend waits for worker 0, and makes this worker's process a server.
-func (o *once) attend(spec *process.Spec, offer mpi.Offer) error {
-	defer close(o.met)
-	t := o.t
-	if t.net != nil {
-		t.net.ServePilots(func(c net.Conn, from transport.Peer) { t.x.Access(t.agent, c, from) })
+// attend waits for the meeting with worker 0, and makes this worker's process a command server.
+func (o *once) attend(ctx context.Context, offer mpi.Offer) error {
+	l := o.l
+	if l.network != nil {
+		x := l.x
+		l.network.ServePilots(func(c net.Conn, from transport.Peer) { x.serveAccess(x.Agent.Context(), c, from) })
 	}
-	var c net.Conn
+	var m meeting
 	select {
-	case c = <-o.meetings:
-	case <-t.starting.Done():
-		return t.starting.Err()
+	case m = <-l.attempt.gate.meetings:
+	case <-ctx.Done():
+		return ctx.Err()
 	}
-	defer context.AfterFunc(t.starting, func() { c.Close() })()
-	return mpi.Attend(c, offer, func(place mpi.Place) error {
-		if place.Dir == offer.Dir && t.start.Program.Once.MPI != "" && place.MPI != "" && place.MPI != offer.MPI.Version {
-			return o.otherMPI(cmp.Or(offer.MPI.Version, "no MPI"), place.MPI)
+	defer close(m.done)
+	defer context.AfterFunc(ctx, func() { m.conn.Close() })()
+	return mpi.Attend(m.conn, offer, func(place mpi.Place) error {
+		if place.Dir == offer.Dir && l.program.Once.MPI != "" && place.MPI != "" && place.MPI != offer.MPI.Version {
+			return o.mpiMismatch(cmp.Or(offer.MPI.Version, "no MPI"), place.MPI)
 		}
-		o.take(spec, place)
-		if err := o.showDirectory(); err != nil {
+		o.applyPlace(place)
+		if err := o.showDirectory(ctx, mountns.Bind{Path: l.root, Real: place.Dir}); err != nil {
 			return unfit(fmt.Errorf("its directory cannot have the path of worker 0's: %w; give all sites the same scratch", err))
 		}
-		return t.asServer(spec, o.socket(), o.root)
+		return l.serveCommandsAt(o.socket())
 	})
 }
 
-func (o *once) atFirstSite() bool { return o.t.table.Member(0).Site == o.t.x.Site }
+// firstSite returns the site of worker 0, and whether it is this pilot's.
+func (o *once) firstSite() (name string, here bool) {
+	l := o.l
+	name = l.peers.table.Member(0).Site
+	return name, name == l.x.Site
+}
 
-func (o *once) otherMPI(own, first string) error {
-	err := fmt.Errorf("it has %s, but worker 0 at %s has %s; load the same MPI by the site's setup", own, o.t.table.Member(0).Site, first)
-	if o.atFirstSite() {
+// mpiMismatch returns the error for a host whose MPI is not that of worker 0.
+func (o *once) mpiMismatch(own, first string) error {
+	site, here := o.firstSite()
+	err := fmt.Errorf("it has %s, but worker 0 at %s has %s; load the same MPI by the site's setup", own, site, first)
+	if here {
 		return unfit(err)
 	}
 	return unfitError{err, wire.UnfitSite}
 }
 
-// take gives the worker's process what its place has.
-func (o *once) take(spec *process.Spec, place mpi.Place) {
-	t, p := o.t, o.t.start.Program
-	if s := t.submitted(); s != nil {
-		place.Path = s.Root
+// applyPlace gives the launch the directory, memory and GPUs that the meeting has assigned to it.
+func (o *once) applyPlace(place mpi.Place) {
+	l := o.l
+	p := l.program
+	l.root = place.Path
+	if s := l.submitted(); s != nil {
+		l.root = s.Root
 	}
-	o.root = mountns.Bind{Path: place.Path, Real: place.Dir}
-	spec.Memory *= int64(place.Workers)
-	env := append(spec.Env, "PWD="+filepath.Join(place.Path, filepath.FromSlash(p.Dir)))
+	l.spec.Memory *= int64(place.Workers)
+	env := []string{"PWD=" + filepath.Join(l.root, filepath.FromSlash(p.Dir))}
 	for _, name := range []string{"CUDA_VISIBLE_DEVICES", "ROCR_VISIBLE_DEVICES"} {
-		if len(t.gpus) > 0 && valueOf(env, name) != "" {
+		if len(l.gpus) > 0 && valueOf(l.spec.Env, name) != "" {
 			env = append(env, name+"="+strings.Join(place.GPUs, ","))
 		}
 	}
-	if place.Beside { // in /dev/shm the ranks of two daemons would take the same files
+	if place.Beside { // in /dev/shm the ranks of two daemons would use the same files
 		env = append(env, "OMPI_MCA_btl_vader_backing_directory="+o.dir)
 	}
 	if p.Once.Threads > 0 && valueOf(p.Env, "OMP_NUM_THREADS") == "" {
 		env = append(env, fmt.Sprint("OMP_NUM_THREADS=", p.Once.Threads))
 	}
-	spec.Env = (&exec.Cmd{Env: env}).Environ()
+	l.spec.Env = mergeEnv(l.spec.Env, env)
 }
 
-// showDirectory finds a way to have the host's directory at the path of worker 0's. It prefers a link
-// in the session's directory, which goes with that; the server makes a namespace where there is no link.
-func (o *once) showDirectory() error {
+// showDirectory makes the host's job directory appear at the path that it has in worker 0. It
+// prefers a link inside the session's directory, which is removed with that directory. The
+// second choice is a mount, and the last is a link elsewhere.
+func (o *once) showDirectory(ctx context.Context, root mountns.Bind) error {
+	l := o.l
 	link := func() error {
-		remove, err := mountns.Link(o.root)
+		remove, err := mountns.Link(root)
 		if err == nil {
 			o.undo = append(o.undo, remove)
 		}
 		return err
 	}
-	session, err := filepath.EvalSymlinks(o.t.x.Dir.Path)
-	if o.root.Holds() || err == nil && strings.HasPrefix(o.root.Path, session+"/") && link() == nil {
+	session, err := filepath.EvalSymlinks(l.x.Dir.Path)
+	if err == nil && strings.HasPrefix(root.Path, session+"/") && !root.Holds() {
+		_ = link() // another worker of this host may make the link first
+	}
+	if root.Holds() {
 		return nil
 	}
-	noNamespace := mountns.Check(o.t.starting, o.root)
+	noNamespace := enter.CheckBinds(ctx, root)
 	if noNamespace == nil {
+		// A submitted job has a bind of the worker's own directory at this path.
+		others := slices.DeleteFunc(l.entry.Binds, func(b mountns.Bind) bool { return b.Path == root.Path })
+		l.entry.Binds = append(others, root)
 		return nil
 	}
-	if err = link(); errors.Is(err, os.ErrExist) && o.atFirstSite() { // the hosts share their scratch
-		o.root.Real = o.root.Path
-	} else if err != nil {
-		return fmt.Errorf("%w, and %w", noNamespace, err)
+	err = link()
+	_, atFirstSite := o.firstSite()
+	if err == nil || errors.Is(err, os.ErrExist) && atFirstSite { // the hosts of a site may share their scratch
+		return nil
 	}
-	return nil
+	return fmt.Errorf("%w, and %w", noNamespace, err)
 }
 
-// ended takes the end of the worker's process. Worker 0 tells the others of a good end itself, so that
-// their slots are free also while home is away.
-func (o *once) ended(result *wire.Result) {
-	if o == nil {
-		return
-	}
+// exited translates the exit of the worker's process. After a success, worker 0 releases the
+// others itself, so that their slots become free even while the launcher is offline.
+func (o *once) exited(result *outcome) {
+	t := o.l.attempt
 	result.Warnings = append(result.Warnings, o.warnings...)
 	switch {
 	case o.released.Load():
 		result.Exit = wire.Exit{Reason: wire.ExitProgram}
-	case o.t.start.Key.Rank > 0 && result.Exit.Reason == wire.ExitProgram:
+	case t.start.Key.Rank > 0 && result.Exit.Reason == wire.ExitProgram:
 		result.Exit = wire.Exit{Reason: wire.ExitLost, Why: cmp.Or(result.Exit.Why, wire.Reason{Code: wire.ReasonKilledByOther})}
 	case result.Exit.OK():
-		o.t.x.running.Go(o.release)
+		t.x.running.Go(o.releaseOthers)
 	}
 }
 
-func (o *once) release() {
+func (o *once) releaseOthers() {
+	t := o.l.attempt
 	var group errgroup.Group
 	group.SetLimit(32)
-	for rank := 1; rank < o.t.start.Size; rank++ {
+	for rank := 1; rank < t.start.Size; rank++ {
 		group.Go(func() error {
-			c, err := o.ask(o.t.ctx, rank, access.Release)
+			c, err := o.ask(t.ctx, rank, access.Release)
 			if err != nil {
 				return err
 			}
 			return c.Close()
 		})
 	}
-	group.Wait() //nolint:errcheck // the primary stops the others too
-}
-
-func (o *once) close() {
-	for o != nil && len(o.undo) > 0 {
-		o.undo[0]()
-		o.undo = o.undo[1:]
-	}
+	_ = group.Wait() // the primary stops the other workers too
 }

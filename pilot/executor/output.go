@@ -14,8 +14,8 @@ import (
 // How long another process may hold the empty pipe of an ended worker open: one that could
 // not be killed, or one that got the pipe and is no descendant of the worker.
 const (
-	holdProbe    = time.Second
-	holdPatience = 5 // probes in a row
+	holdProbe     = time.Second
+	maxHoldProbes = 5 // probes in a row
 )
 
 // An output sends home what a worker prints on one descriptor.
@@ -26,8 +26,8 @@ type output struct {
 	over  chan struct{} // closed when the spool has nothing more to do
 }
 
-// output begins to send one of the worker's outputs home.
-func (t *attempt) output(fd uint8, pipe *os.File) *output {
+// streamOutput starts to send the worker's stdout or stderr to the launcher.
+func (t *attempt) streamOutput(fd uint8, pipe *os.File) *output {
 	key := t.start.Key
 	o := &output{fd: fd, pipe: pipe, over: make(chan struct{})}
 	o.spool = spool.New(wire.Output{Job: key.Job, Rank: key.Rank, Attempt: key.Attempt, FD: fd}, pipe,
@@ -44,28 +44,28 @@ func (t *attempt) output(fd uint8, pipe *os.File) *output {
 	return o
 }
 
-// rest waits until all that an ended worker had printed was read. If another process holds
-// the empty pipe open for holdPatience looks in a row, rest closes the pipe and returns false.
-// It waits on while output is not read because home cannot be reached.
-func (o *output) rest(ctx context.Context, every time.Duration) bool {
+// drain waits until all output of an exited worker has been read. If another process keeps the
+// empty pipe open for maxHoldProbes probes in a row, drain closes the pipe and returns false.
+// It keeps waiting while output is not read because the launcher is unreachable.
+func (o *output) drain(ctx context.Context, every time.Duration) bool {
 	probe := time.NewTicker(every)
 	defer probe.Stop()
 	held := 0
 	for {
 		select {
 		case <-o.spool.Ended():
-			return held < holdPatience
+			return held < maxHoldProbes
 		case <-o.over:
-			return held < holdPatience
+			return held < maxHoldProbes
 		case <-ctx.Done():
 			return true
 		case <-probe.C:
 			switch {
-			case held == holdPatience: // closed: what was read may still wait for memory
+			case held == maxHoldProbes: // closed: what was read may still wait for memory
 			case !isDrained(o.pipe):
 				held = 0
 			default:
-				if held++; held == holdPatience {
+				if held++; held == maxHoldProbes {
 					o.pipe.Close()
 				}
 			}

@@ -79,8 +79,40 @@ func (s *installs) close() {
 	clear(s.jobs)
 }
 
-// packages returns the installed packages of the attempt's job; nil when it has none.
-func (t *attempt) packages() (*install.Place, error) {
+// installPackages installs the job's packages, and makes the links by which programs find them in
+// the worker's directory. The packages remain until the job is dropped.
+func installPackages(ctx context.Context, l *launch) (func(), error) {
+	place, err := l.attempt.packages(ctx)
+	if place == nil || err != nil {
+		return nil, err
+	}
+	l.packages = place
+	root := l.dir.Root()
+	for from, to := range place.Links() {
+		_ = root.Remove(from) // the job's files may have an empty placeholder directory here
+		if err := root.MkdirAll(filepath.Dir(from), 0o777); err != nil {
+			return nil, fmt.Errorf("packages: %w", err)
+		}
+		if err := root.Symlink(to, from); err != nil && !errors.Is(err, fs.ErrExist) {
+			return nil, fmt.Errorf("packages: %w", err)
+		}
+	}
+	return nil, nil
+}
+
+// activatePackages adds the job's packages to the environment.
+func activatePackages(_ context.Context, l *launch) (func(), error) {
+	if l.packages != nil {
+		l.spec.Env = l.packages.Environ(l.spec.Env)
+	} else if s := l.submitted(); s != nil && s.Environment != "" { // the host has the Python environment itself
+		l.spec.Env = install.Environ(l.spec.Env, []string{"PATH=" + s.Environment + "/bin:{PATH}"})
+	}
+	return nil, nil
+}
+
+// packages returns the installed packages of the attempt's job, or nil if it has none. The job's
+// first worker installs them, while the others wait.
+func (t *attempt) packages(ctx context.Context) (*install.Place, error) {
 	name := t.start.Program.Packages
 	if name.IsZero() {
 		return nil, nil
@@ -89,17 +121,17 @@ func (t *attempt) packages() (*install.Place, error) {
 	select {
 	case i.turn <- struct{}{}:
 		defer func() { <-i.turn }()
-	case <-t.starting.Done():
-		return nil, context.Cause(t.starting)
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
 	}
-	if i.place != nil || i.err != nil && i.asked == t.lead().Primary {
+	if i.place != nil || i.err != nil && i.asked == t.primary().Primary {
 		return i.place, i.err
 	}
-	i.asked, i.err = t.lead().Primary, nil
-	place, err := t.install(name)
+	i.asked, i.err = t.primary().Primary, nil
+	place, err := t.install(ctx, name)
 	if err != nil {
 		err = fmt.Errorf("packages: %w", err)
-		if t.starting.Err() == nil {
+		if ctx.Err() == nil {
 			i.err = err
 		}
 		return nil, err
@@ -108,26 +140,9 @@ func (t *attempt) packages() (*install.Place, error) {
 	return place, nil
 }
 
-// linkPackages makes the links in a worker's directory by which programs find packages.
-func (t *attempt) linkPackages(root *os.Root) error {
-	if t.installed == nil {
-		return nil
-	}
-	for from, to := range t.installed.Links() {
-		root.Remove(from) //nolint:errcheck // an empty directory that stands for one that stayed at home
-		if err := root.MkdirAll(filepath.Dir(from), 0o777); err != nil {
-			return fmt.Errorf("packages: %w", err)
-		}
-		if err := root.Symlink(to, from); err != nil && !errors.Is(err, fs.ErrExist) {
-			return fmt.Errorf("packages: %w", err)
-		}
-	}
-	return nil
-}
-
-// install has packages installed, unless they are.
-func (t *attempt) install(name wire.Digest) (_ *install.Place, err error) {
-	ctx, cancel := context.WithTimeoutCause(t.starting, t.x.installs.most, fmt.Errorf("they were not installed within %v", t.x.installs.most))
+// install installs a set of packages, unless this host has them already.
+func (t *attempt) install(ctx context.Context, name wire.Digest) (_ *install.Place, err error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, t.x.installs.most, fmt.Errorf("they were not installed within %v", t.x.installs.most))
 	defer cancel()
 	platform := install.Platform()
 	place, err := t.x.installs.store.Open(ctx, name.String()[:24]+"-"+platform)
@@ -156,11 +171,11 @@ func (t *attempt) installSet(ctx context.Context, place *install.Place, want *wi
 	if err != nil {
 		return err
 	}
-	lead, swarm := t.lead(), t.start.Program.Swarm
+	lead, swarm := t.primary(), t.start.Program.Swarm
 	if lead.Primary != lead.Launcher { // only a launcher leads a swarm
 		swarm = 0
 	}
-	fetch := t.x.files.expect(t.agent, core.Fetch{Job: want.Job, Root: set.Root, Times: set.Times, From: []wire.NodeID{lead.Primary}, Swarm: swarm})
+	fetch := t.x.files.expect(t.x.Agent.Context(), core.Fetch{Job: want.Job, Root: set.Root, Times: set.Times, From: []wire.NodeID{lead.Primary}, Swarm: swarm})
 	if err := fetch(); err != nil {
 		return err
 	}
@@ -201,7 +216,7 @@ func (t *attempt) askForPackages(ctx context.Context, want *wire.PackagesWanted)
 // replies that tell the pilot to wait.
 func (t *attempt) askForSet(ctx context.Context, kind wire.StreamKind, request any) (staging.Name, error) {
 	var none staging.Name
-	s, err := transport.Send(ctx, t.x.Agent, t.lead().Primary, kind, request)
+	s, err := transport.Send(ctx, t.x.Agent, t.primary().Primary, kind, request)
 	if err != nil {
 		return none, err
 	}

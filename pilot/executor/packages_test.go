@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"io/fs"
-	"log/slog"
 	"net"
 	"os"
 	"path/filepath"
@@ -16,10 +15,8 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
-	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
@@ -46,29 +43,7 @@ func newPackagesTest(t *testing.T, steps ...install.Step) *packagesTest {
 	}
 	home := new(staging.Library)
 	home.Add(wire.JobID{7}, set)
-	exe, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
-	dir, err := sessiondir.Enter(filepath.Join(t.TempDir(), "base"), "abcdefgh")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { dir.Leave() })
-	known := make(chan struct{})
-	close(known)
-	p := &packagesTest{T: t}
-	p.x, err = New(Config{Agent: agent.New(nil, nil), Dir: dir, Program: exe, Name: exe, Offer: wire.Offer{Slots: 2, Memory: 1 << 30},
-		Packages:    install.Store{Dir: filepath.Join(dir.Path, "packages")},
-		Environment: &Environment{stop: func() {}, known: known, env: []string{"PATH=/usr/bin:/bin"}}, Log: slog.New(slog.DiscardHandler)})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if remains := p.x.Close(); remains != "" {
-			t.Errorf("remains: %s", remains)
-		}
-	})
+	p := &packagesTest{T: t, x: newExecutor(t, 2)}
 	p.x.installs.ask = func(_ *attempt, _ context.Context, want *wire.PackagesWanted) (staging.Name, error) {
 		p.asked = append(p.asked, strings.Join(want.Lacks, ","))
 		return set.Name(), nil
@@ -84,8 +59,8 @@ func newPackagesTest(t *testing.T, steps ...install.Step) *packagesTest {
 // worker has a worker of the job get its packages, in a slot.
 func (p *packagesTest) worker(slot int) (*install.Place, error) {
 	program := &wire.Program{Argv: []string{"x"}, Packages: wire.Digest{9}}
-	t := newAttempt(p.Context(), p.x, core.Start{Key: wire.Key{Job: wire.JobID{7}, Rank: uint32(slot), Attempt: 1}, Slots: []int{slot}, Program: program, Primary: wire.NodeID{1}})
-	return t.packages()
+	t, ctx := newAttempt(p.Context(), p.x, core.Start{Key: wire.Key{Job: wire.JobID{7}, Rank: uint32(slot), Attempt: 1}, Slots: []int{slot}, Program: program, Primary: wire.NodeID{1}})
+	return t.packages(ctx)
 }
 
 // gone fails the test if anything of an installation is left.

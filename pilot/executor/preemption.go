@@ -34,6 +34,14 @@ func (n *Preemption) Give(reason wire.Reason) {
 	})
 }
 
+// detectPreemption reports an exit that the scheduler has caused as a drain, not as a failure of the program.
+func detectPreemption(_ context.Context, l *launch) (func(), error) {
+	if preemption := l.x.Preemption; preemption != nil {
+		l.onExit(func(o *outcome) { o.Exit = preemption.explain(l.attempt.ctx, o.Exit, o.ended, o.ran) })
+	}
+	return nil, nil
+}
+
 // explain returns the exit of a worker whose process ended at a time, after it had run for
 // another. An end that came less than [PreemptionTime] before the preemption, or after it, counts
 // as the pilot's leaving, whatever its status: a program that saves its state when it is told

@@ -13,26 +13,30 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// gather finds the files to bring home and offers them to the primary. With all it takes
-// everything that the attempt has changed, for the next attempt; if a part of that cannot be
-// had it takes nothing.
-func (t *attempt) gather(before *staging.Baseline, all bool, result *wire.Result) {
+// collect finds the worker's result files and offers them to the primary. If all is set, it takes
+// every changed file, for the next attempt, or none if any of them cannot be read.
+func (t *attempt) collect(l *launch, all bool, result *wire.Result) {
 	if t.ctx.Err() != nil {
 		return
 	}
-	globs := t.start.Program.Outputs
-	err := t.workDir.Renew()
+	globs := l.program.Outputs
+	err := l.dir.Renew()
 	if err == nil {
-		err = before.WriteChanges(t.ctx, t.workDir.Root())
+		err = l.baseline.WriteChanges(t.ctx, l.dir.Root())
 	}
 	if all && err == nil {
 		globs = nil
-		// This may remove an input that was half overwritten. It is not listed as removed, so it comes back as it was.
-		err = t.completeCheckpoint(result)
+		// This may remove an input that was partly overwritten. The input is not listed as removed,
+		// so the next attempt gets the original.
+		var removed bool
+		removed, err = l.follower.Complete(t.ctx)
+		if removed {
+			result.Warnings = append(result.Warnings, "a signal killed it before its newest checkpoint was complete: the one before counts")
+		}
 	}
 	var found *staging.Collected
 	if err == nil {
-		found, err = staging.Collect(t.ctx, t.workDir.Root(), globs, before)
+		found, err = staging.Collect(t.ctx, l.dir.Root(), globs, l.baseline)
 	}
 	if err != nil {
 		t.log.Warn("outputs not collected", "error", err)
@@ -55,8 +59,8 @@ func (t *attempt) gather(before *staging.Baseline, all bool, result *wire.Result
 	}
 }
 
-// leftShared tells of what came into the host's shared memory while a worker ran, and stays.
-// It may be of another program of the user's: so we do not remove it.
+// leftShared returns the warning about shared memory objects that appeared while a worker ran and
+// still exist. The pilot does not remove them, because they may belong to another program of the user.
 func leftShared(commands []string) string {
 	slices.Sort(commands)
 	host, _ := os.Hostname()

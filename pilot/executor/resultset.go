@@ -118,10 +118,10 @@ func (r *resultSet) tryHandOver(hub wire.NodeID, m *wire.Handover, outputs []*ou
 	return nil
 }
 
-// Stay parks a result set that the launcher cannot store. A pilot in a queue gives the set to its
+// park parks a result set that the launcher cannot store. A pilot in a queue gives the set to its
 // hub, because the user cannot log in to a compute node after the job has ended. The set is parked
 // on this host if the hub refuses it, or if it has files that cannot be sent.
-func (x *Executor) Stay(ctx context.Context, from wire.NodeID, m *wire.Stay) (wire.Stayed, error) {
+func (x *Executor) park(ctx context.Context, from wire.NodeID, m *wire.Stay) (wire.Stayed, error) {
 	var (
 		set     *resultSet
 		hub     wire.NodeID
@@ -147,7 +147,7 @@ func (x *Executor) Stay(ctx context.Context, from wire.NodeID, m *wire.Stay) (wi
 		}
 		set.log.Warn("the hub does not park the results", "error", err)
 	}
-	place, err := x.results.Park(set.dir, m)
+	place, err := x.parked.Park(set.dir, m)
 	return wire.Stayed{Place: place}, err
 }
 

@@ -13,28 +13,28 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/tree"
 )
 
-// resume writes the files that an earlier attempt at this site saved over the job's
-// files. It leaves out links that lead out of the worker's directory.
-func (t *attempt) resume() error {
-	p := t.start.Program
+// restoreSavedFiles writes the files that an earlier attempt at this site has saved over the job's
+// files. It omits links that lead out of the worker's directory.
+func (l *launch) restoreSavedFiles(ctx context.Context) error {
+	t, files := l.attempt, &l.x.files
 	set := staging.Name{Root: t.start.From.Root, Times: t.start.From.Times}
-	fetch := t.x.files.expect(t.ctx, core.Fetch{Job: t.start.Key.Job, Root: set.Root, Times: set.Times, From: p.Holders})
+	fetch := files.expect(t.ctx, core.Fetch{Job: t.start.Key.Job, Root: set.Root, Times: set.Times, From: l.program.Holders})
 	fetched := make(chan error, 1)
-	go func() { fetched <- fetch() }() // the file sets wait for it
+	go func() { fetched <- fetch() }() // dropping the job waits for it
 	select {
 	case err := <-fetched:
 		if err != nil {
 			return fmt.Errorf("what the earlier start had changed: %w", err)
 		}
-	case <-t.starting.Done():
-		return context.Cause(t.starting)
+	case <-ctx.Done():
+		return context.Cause(ctx)
 	}
-	root := t.workDir.Root()
-	if err := staging.MaterializeChanges(t.starting, set, t.x.files.store, root); err != nil {
+	root := l.dir.Root()
+	if err := staging.MaterializeChanges(ctx, set, files.store, root); err != nil {
 		return err
 	}
 	var dropped []string
-	for f, err := range t.x.files.store.Files(t.starting, set) {
+	for f, err := range files.store.Files(ctx, set) {
 		if err != nil {
 			return err
 		}
@@ -47,7 +47,8 @@ func (t *attempt) resume() error {
 		dropped = append(dropped, f.Path)
 	}
 	if len(dropped) > 0 {
-		t.warnings = append(t.warnings, wire.Text("saved links that lead out of its directory were not restored: "+strings.Join(dropped, ", ")))
+		warning := wire.Text("saved links that lead out of its directory were not restored: " + strings.Join(dropped, ", "))
+		l.onExit(func(o *outcome) { o.Warnings = append(o.Warnings, warning) })
 	}
 	return nil
 }

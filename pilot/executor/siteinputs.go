@@ -3,7 +3,6 @@ package executor
 import (
 	"context"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 
@@ -68,25 +67,26 @@ func (x *Executor) dropSiteInputs(job wire.JobID) {
 	delete(x.siteInputs, job)
 }
 
-// linkSiteInputs waits for them, and makes links to them in a worker's directory.
-func (t *attempt) linkSiteInputs(root *os.Root) error {
-	for _, in := range t.siteInputs {
+// linkSiteInputs waits for the job's site inputs, and links to them from the worker's directory.
+func linkSiteInputs(ctx context.Context, l *launch) (func(), error) {
+	root := l.dir.Root()
+	for _, in := range l.attempt.siteInputs {
 		select {
 		case <-in.done:
-		case <-t.starting.Done():
-			return context.Cause(t.starting)
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
 		}
 		name, err := filepath.FromSlash(in.Path), in.err
 		if err == nil {
-			root.Remove(name) //nolint:errcheck // such as an empty directory that stands for one that stayed at home
+			_ = root.Remove(name) // the job's files may have an empty placeholder directory here
 			err = root.MkdirAll(filepath.Dir(name), 0o777)
 		}
 		if err == nil {
 			err = root.Symlink(filepath.Join(in.dir, name), name)
 		}
 		if err != nil {
-			return fmt.Errorf("input %s: %w", in.Path, err)
+			return nil, fmt.Errorf("input %s: %w", in.Path, err)
 		}
 	}
-	return nil
+	return nil, nil
 }

@@ -2,131 +2,130 @@ package executor
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/enter"
 	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// samePaths is what a pilot keeps for submitted jobs, which see the paths of home.
-type samePaths struct {
-	checked   sync.Map      // the projects for which a mount namespace has worked
-	semaphore chan struct{} // for links: a path leads to one job's directory at a time
+// submitPaths is a pilot's state for submitted jobs, which see their files at the paths that these
+// have on the submitting machine.
+type submitPaths struct {
+	checked sync.Map      // the project paths for which a mount namespace has worked
+	linked  chan struct{} // a semaphore for links, since a path can lead to only one job's directory
 }
 
-// submitted is nil unless the job was given to our own sbatch.
-func (t *attempt) submitted() *wire.Submitted {
-	if s := t.start.Program.Script; s != nil {
-		return s.Submitted
-	}
-	return nil
-}
-
-// inputs returns the attempt's file set. That of a submitted job is fetched here: home reads it only now.
-func (t *attempt) inputs() (staging.Name, error) {
-	p := t.start.Program
-	if t.submitted() == nil {
-		return staging.Name{Root: p.Root, Times: p.Times}, nil
-	}
-	set, err := t.askForSet(t.starting, wire.StreamInputs, &t.start.Key)
+// fetchSubmittedInputs downloads the files of a submitted job. The launcher reads them only now,
+// as a scheduler would.
+func (t *attempt) fetchSubmittedInputs(ctx context.Context) (staging.Name, error) {
+	set, err := t.askForSet(ctx, wire.StreamInputs, &t.start.Key)
 	if err != nil {
 		return set, fmt.Errorf("the job's files: %w", err)
 	}
-	fetch := t.x.files.expect(t.agent, core.Fetch{Job: t.start.Key.Job, Root: set.Root, Times: set.Times, From: p.Holders, Swarm: p.Swarm})
+	x, p := t.x, t.start.Program
+	fetch := x.files.expect(x.Agent.Context(), core.Fetch{
+		Job:   t.start.Key.Job,
+		Root:  set.Root,
+		Times: set.Times,
+		From:  p.Holders,
+		Swarm: p.Swarm,
+	})
 	done := make(chan error, 1)
-	t.x.Agent.Go(func() { done <- fetch() }) // it ends with the job
+	x.Agent.Go(func() { done <- fetch() }) // it ends when the job is dropped
 	select {
 	case err = <-done:
-	case <-t.starting.Done():
-		err = t.starting.Err()
+	case <-ctx.Done():
+		err = ctx.Err()
 	}
 	return set, err
 }
 
-// showPaths finds a way for a submitted job to see its files at the paths that they have at home. It
-// sets t.binds, or makes links, which hide removes.
-func (t *attempt) showPaths() (hide func(), err error) {
-	s := t.submitted()
+// showSubmitPaths makes a submitted job's files appear at their paths on the submitting machine.
+// It uses mounts, or symbolic links if the host forbids mounts and the user allows links.
+func showSubmitPaths(ctx context.Context, l *launch) (func(), error) {
+	s := l.submitted()
 	if s == nil {
-		return func() {}, nil
+		return nil, nil
 	}
-	binds, err := t.bindsFor(s)
+	binds, err := l.submitBinds(s)
 	if err != nil {
 		return nil, err
 	}
 	for _, b := range binds {
-		if strings.HasPrefix(t.x.Dir.Path, b.Path+"/") {
+		if strings.HasPrefix(l.x.Dir.Path, b.Path+"/") {
 			return nil, unfit(fmt.Errorf("its scratch directory lies in %s, which the job's copy would cover; give the site another scratch", b.Path))
 		}
 	}
-	if _, ok := t.x.paths.checked.Load(s.Root); !ok {
-		err = mountns.Check(t.starting, binds...)
+	paths := &l.x.submitPaths
+	if _, ok := paths.checked.Load(s.Root); !ok {
+		err = enter.CheckBinds(ctx, binds...)
 	}
 	switch {
 	case err == nil:
-		t.x.paths.checked.Store(s.Root, true)
-		t.binds = binds
-		return func() {}, nil
-	case t.starting.Err() != nil:
+		paths.checked.Store(s.Root, true)
+		l.entry.Binds = binds
+		return nil, nil
+	case ctx.Err() != nil:
 		return nil, err
-	case t.once != nil:
+	case l.program.Once != nil:
 		return nil, unfit(fmt.Errorf("it cannot show the project at %s: %w", s.Root, err))
 	case !s.Link:
 		return nil, unfit(fmt.Errorf("it cannot show the project at %s: %w; zorilla slurm --link allows a symbolic link there", s.Root, err))
 	}
-	return t.linkPaths(binds)
+	undo, err := paths.link(ctx, binds)
+	return undo.run, err
 }
 
-// bindsFor lists what the job is to see. The project is last: it may lie in the environment.
-func (t *attempt) bindsFor(s *wire.Submitted) (binds []mountns.Bind, err error) {
+// submitBinds lists the directories that a submitted job must see. The project comes last, because
+// it may be inside the Python environment.
+func (l *launch) submitBinds(s *wire.Submitted) (binds []mountns.Bind, err error) {
+	dir := l.dir.Path()
 	for i, path := range s.Inputs {
-		binds = append(binds, mountns.Bind{Path: path, Real: filepath.Join(t.workDir.Path(), wire.InputName(i))})
+		binds = append(binds, mountns.Bind{Path: path, Real: filepath.Join(dir, wire.InputName(i))})
 	}
-	if t.installed != nil && s.Environment != "" {
-		env := t.installed.Environ(nil)
+	if l.packages != nil && s.Environment != "" {
+		env := l.packages.Environ(nil)
 		prefix := cmp.Or(valueOf(env, "VIRTUAL_ENV"), valueOf(env, "CONDA_PREFIX"))
-		if at, inside := strings.CutPrefix(s.Environment, s.Root+"/"); prefix != "" && inside {
-			root := t.workDir.Root()
-			err = errors.Join(root.MkdirAll(filepath.Dir(at), 0o777), root.Symlink(prefix, at))
-		} else if prefix != "" {
+		relative, inProject := strings.CutPrefix(s.Environment, s.Root+"/")
+		switch {
+		case prefix == "":
+		case inProject:
+			root := l.dir.Root()
+			err = errors.Join(root.MkdirAll(filepath.Dir(relative), 0o777), root.Symlink(prefix, relative))
+		default:
 			binds = append(binds, mountns.Bind{Path: s.Environment, Real: prefix})
 		}
 	}
-	return append(binds, mountns.Bind{Path: s.Root, Real: t.workDir.Path()}), err
+	return append(binds, mountns.Bind{Path: s.Root, Real: dir}), err
 }
 
-// linkPaths waits until no other job of this pilot has links, and makes this one's.
-func (t *attempt) linkPaths(binds []mountns.Bind) (hide func(), err error) {
+// link waits until no other job of this pilot has links, and makes a link for each bind. The
+// caller must run the returned list, also after an error.
+func (p *submitPaths) link(ctx context.Context, binds []mountns.Bind) (undoList, error) {
 	select {
-	case t.x.paths.semaphore <- struct{}{}:
-	case <-t.starting.Done():
-		return nil, t.starting.Err()
+	case p.linked <- struct{}{}:
+	case <-ctx.Done():
+		return nil, ctx.Err()
 	}
-	var removes []func()
-	hide = func() {
-		for _, remove := range slices.Backward(removes) {
-			remove()
-		}
-		<-t.x.paths.semaphore
-	}
+	undo := undoList{func() { <-p.linked }}
 	for _, b := range binds {
 		remove, err := mountns.Link(b)
 		if link, ok := errors.AsType[*os.LinkError](err); ok {
-			err = link.Err // the same text for each job
+			err = link.Err // without the worker's directory, all jobs report the same error
 		}
 		if err != nil {
-			hide()
-			return nil, unfit(fmt.Errorf("it allows no mount namespace, and no link at %s: %w", b.Path, err))
+			return undo, unfit(fmt.Errorf("it allows no mount namespace, and no link at %s: %w", b.Path, err))
 		}
-		removes = append(removes, remove)
+		undo = append(undo, remove)
 	}
-	return hide, nil
+	return undo, nil
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -15,230 +14,267 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/compat/batchjob"
-	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 	"github.com/zorilla-grid/zorilla/pilot/process"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// taskVariables are those that tell a program its task.
+// taskVariables are the names of the variables that identify a task.
 var taskVariables = []string{"ZORILLA_TASK", "SLURM_ARRAY_TASK_ID", "SGE_TASK_ID", "PBS_ARRAY_INDEX", "ZORILLA_RANK", "ZORILLA_SIZE", "ZORILLA_ATTEMPT"}
 
-// taskRunner runs tasks in the slot of one worker. All that tasks have in common is made once.
-type taskRunner struct {
-	*attempt
+// A taskSlot holds what the successive tasks of one sweep worker reuse.
+type taskSlot struct {
 	table   *sweep.Table
-	base    process.Spec // of the program, without what a task has of its own
 	space   *staging.Workspace
-	tmp     taskTemp
+	temp    taskTemp
 	outputs *taskOutputs
 }
 
-// runTasks runs one task after another until the worker is killed.
-func (t *attempt) runTasks(id string) (wire.Result, error) {
-	var none wire.Result
-	r := &taskRunner{attempt: t}
-	if err := r.prepareSlot(id); err != nil {
-		return none, err
+// openTaskSlot does the work that all tasks of a worker have in common, so that a task only adds
+// its own arguments, variables and files.
+func openTaskSlot(ctx context.Context, l *launch) (func(), error) {
+	t, p := l.attempt, l.program
+	table, err := t.tasks.open(filepath.Join(l.dir.Path(), filepath.FromSlash(p.Table)))
+	if err != nil {
+		return nil, err
 	}
-	defer func() {
-		r.space.Close()
-		if err := r.workDir.Renew(); err != nil {
-			t.log.Warn("the worker's directory", "error", err)
-		}
-		r.dropOutputs()
-	}()
-	t.admit(r.base.Common)
-	shared := process.SeeSharedMemory()
-	t.x.Agent.Do(func(now time.Duration, n *core.Node) { n.Started(now, t.start.Key, os.Getpid()) })
-	defer t.tasks.leave(t.start.Key)
-	for {
-		next, err := t.tasks.next(t.starting, t.start.Key)
-		if err != nil {
-			result := wire.Result{Exit: wire.Exit{Reason: wire.ExitKilled}}
-			if err == errReversePort {
-				result.Exit.Why = wire.ReasonOf(err)
-			}
-			if t.start.Program.Memory > 0 && !process.HasMemoryWatch {
-				result.Warnings = append(result.Warnings, memoryNotWatched)
-			}
-			if left := shared.Left(); len(left) > 0 {
-				result.Warnings = append(result.Warnings, leftShared(left))
-			}
-			return result, nil
-		}
-		began := time.Now()
-		exit, err := r.run(next)
-		if err := r.end(next, exit, time.Since(began), err); err != nil {
-			return none, err
-		}
+	bundles := t.tasks.results
+	if err := bundles.ready(); err != nil {
+		return nil, err
 	}
-}
-
-// end puts the slot in order after a task, and tells of the task and what it has left. Err is that of
-// running it; an error that is returned means that the worker cannot go on.
-func (r *taskRunner) end(k task, exit wire.Exit, took time.Duration, err error) error {
-	files, resetErr := r.reset()
-	killed := r.wasKilled()
-	if err = errors.Join(err, resetErr); err == nil && !killed {
-		var what taskResult
-		if what, err = r.outputs.take(k, files); err == nil {
-			what.warnings = append(what.warnings, r.script.Refusals()...)
-			if doubt := r.x.Environment.doubt; doubt != "" {
-				what.warnings = append(what.warnings, doubt)
-			}
-			r.tasks.ended(k, exit, took, what)
-			return nil
-		}
+	space, err := staging.NewWorkspace(ctx, l.dir.Path(), p.Outputs, staging.Name{Root: p.Root, Times: p.Times}, l.x.files.store)
+	if err != nil {
+		return nil, err
 	}
-	if exit = (wire.Exit{Reason: wire.ExitDrained}); !killed {
-		exit = wire.Exit{Reason: wire.ExitLost, Why: wire.ReasonOf(err)}
+	umask := disk.Umask(p.Umask)
+	space.SetUmask(umask)
+	l.slot = &taskSlot{
+		table:   table,
+		space:   space,
+		temp:    taskTemp{path: l.tempDir},
+		outputs: newTaskOutputs(filepath.Join(bundles.dir, "of-"+l.spec.ID), umask),
 	}
-	r.dropOutputs()
-	r.tasks.ended(k, exit, took, taskResult{})
-	return err
-}
-
-// dropOutputs removes outputs that nobody wants.
-func (r *taskRunner) dropOutputs() {
-	if err := r.outputs.discard(); err != nil {
-		r.log.Warn("outputs of a task not removed", "error", err)
-	}
-}
-
-// prepareSlot makes what all tasks find.
-func (r *taskRunner) prepareSlot(id string) (err error) {
-	t, root := r.attempt, r.workDir.Root()
-	if r.table, err = t.tasks.open(filepath.Join(t.workDir.Path(), filepath.FromSlash(t.start.Program.Table))); err != nil {
-		return err
-	}
-	if err := t.linkPackages(root); err != nil {
-		return err
-	}
-	if err := t.tasks.results.ready(); err != nil {
-		return err
-	}
-	r.outputs = newTaskOutputs(filepath.Join(t.tasks.results.dir, "of-"+id), disk.Umask(t.start.Program.Umask))
-	if r.base, err = t.spec(t.start.Slots[0], id); err != nil {
-		return err
-	}
-	r.tmp.path = t.temp
-	r.base.Env = slices.DeleteFunc(r.base.Env, func(kv string) bool {
+	l.spec.Common = slices.DeleteFunc(l.spec.Env, func(kv string) bool {
 		name, _, _ := strings.Cut(kv, "=")
 		return slices.Contains(taskVariables, name)
 	})
-	r.base.Common, r.base.Env = r.base.Env, nil
-	// Whether it is there is told for each task.
-	r.base.Program, _ = process.Find(r.base.Argv[0], filepath.Join(t.workDir.Path(), filepath.FromSlash(r.base.Dir)), r.base.Common)
-	p := t.start.Program
-	r.space, err = staging.NewWorkspace(t.starting, t.workDir.Path(), p.Outputs, staging.Name{Root: p.Root, Times: p.Times}, t.x.files.store)
-	if err != nil {
-		return err
-	}
-	r.space.SetUmask(disk.Umask(p.Umask))
-	return nil
+	l.spec.Env = nil
+	l.spec.Program, _ = process.Find(l.spec.Argv[0], l.startDir(), l.spec.Common) // each task reports a missing program
+	return func() {
+		space.Close()
+		if err := l.dir.Renew(); err != nil {
+			t.log.Warn("the worker's directory", "error", err)
+		}
+		t.discardTaskOutput(l.slot)
+	}, nil
 }
 
-// run runs a task. An error means that the worker cannot go on.
-func (r *taskRunner) run(k task) (wire.Exit, error) {
-	if err := r.outputs.open(); err != nil {
-		return wire.Exit{}, err
-	}
-	if k.inputs != nil {
-		err := k.inputs.lend(r.starting, k.index, r.space)
-		if _, ok := errors.AsType[refusal](err); ok {
-			return wire.Exit{Reason: wire.ExitProgram, Code: sweep.RefusalStatus, Why: wire.ReasonOf(err)}, nil
-		}
+// runTasks runs one task after another, until the worker is killed or exceeds its job's quota.
+// An error means that the worker cannot run further tasks.
+func (t *attempt) runTasks(ctx context.Context, worker *launch) (wire.Result, error) {
+	t.started(worker, os.Getpid())
+	defer t.tasks.leave(t.start.Key)
+	l := new(launch) // reused, to save an allocation for each task
+	for {
+		next, err := t.tasks.next(ctx, t.start.Key)
 		if err != nil {
-			return wire.Exit{Reason: wire.ExitStagingFailed, Why: wire.ReasonOf(err)}, nil
+			o := outcome{Result: wire.Result{Exit: wire.Exit{Reason: wire.ExitKilled}}}
+			if errors.Is(err, errOverQuota) {
+				o.Exit.Why = wire.ReasonOf(err)
+			}
+			worker.runExitHooks(&o)
+			return o.Result, nil
+		}
+		l.initTask(worker, next)
+		began := time.Now()
+		exit, err := t.runTask(ctx, l)
+		if err := t.finishTask(ctx, l, exit, time.Since(began), err); err != nil {
+			return wire.Result{}, err
 		}
 	}
-	return r.runFollowed(k)
 }
 
-// runProgram runs the program of a task, and again while it asks for that.
-func (r *taskRunner) runProgram(k task) (wire.Exit, error) {
-	spec, err := r.specOf(k)
+// initTask makes l the launch of a task, which inherits everything that its worker has prepared.
+func (l *launch) initTask(worker *launch, k task) {
+	*l = *worker
+	l.kind = kindTask
+	l.task = k
+	l.exitHooks = nil
+}
+
+// A taskFailure is an error of a stage that ends only the task. After any other error the worker stops.
+type taskFailure struct{ exit wire.Exit }
+
+func (f taskFailure) Error() string { return "task failed: " + f.exit.Reason.String() }
+
+func stagingFailure(err error) error {
+	return taskFailure{wire.Exit{Reason: wire.ExitStagingFailed, Why: wire.ReasonOf(err)}}
+}
+
+// runTask prepares and runs one task. An error means that the worker cannot run further tasks.
+func (t *attempt) runTask(ctx context.Context, l *launch) (wire.Exit, error) {
+	undo, err := t.x.pipeline.prepare(ctx, l)
+	if failure, ok := errors.AsType[taskFailure](err); ok {
+		return failure.exit, nil
+	}
 	if err != nil {
 		return wire.Exit{}, err
 	}
-	env := slices.Clip(spec.Env)
+	defer undo.run()
+	if l.follower == nil {
+		return t.runTaskProgram(ctx, l)
+	}
+	began := time.Now()
+	exit, err := t.runTaskProgram(ctx, l)
+	if preemption := t.x.Preemption; preemption != nil {
+		exit = preemption.explain(t.ctx, exit, time.Now(), time.Since(began))
+	}
+	stopped := t.killer.wasKilled() || exit.Reason == wire.ExitDrained || exit.Reason == wire.ExitLimit
+	l.follower.End(stopped && err == nil, exit)
+	l.follower.Finish(t.ctx, stopped || !exit.OK())
+	return exit, err
+}
+
+// runTaskProgram runs a task's program, and runs it again while it is a job script that requeues itself.
+func (t *attempt) runTaskProgram(ctx context.Context, l *launch) (wire.Exit, error) {
+	env := slices.Clip(l.spec.Env)
 	for restarts := 1; ; restarts++ {
-		exit, err := r.runOnce(spec)
-		if !r.script.Requeued() || err != nil || exit.Reason != wire.ExitProgram {
+		exit, err := t.runTaskProcess(ctx, l)
+		if !l.script.Requeued() || err != nil || exit.Reason != wire.ExitProgram {
 			return exit, err
 		}
-		spec.Env = append(env, batchjob.RestartsVariable+"="+strconv.Itoa(restarts))
+		l.spec.Env = append(env, batchjob.RestartsVariable+"="+strconv.Itoa(restarts))
 	}
 }
 
-// runOnce starts the process of a task and waits for its end.
-func (r *taskRunner) runOnce(spec process.Spec) (wire.Exit, error) {
-	process, err := r.begin(spec)
+// runTaskProcess starts a task's process and waits until it exits or exceeds its wall time.
+func (t *attempt) runTaskProcess(ctx context.Context, l *launch) (wire.Exit, error) {
+	proc, err := l.start(ctx)
 	if err != nil {
 		return wire.Exit{Reason: wire.ExitStartFailed, Why: wire.ReasonOf(err)}, nil
 	}
-	var late atomic.Bool
-	if limit := r.start.Program.Walltime; limit > 0 {
-		timer := time.AfterFunc(limit, func() { late.Store(true); process.Kill(-1) })
+	t.killer.track(proc)
+	var timedOut atomic.Bool
+	if limit := l.program.Walltime; limit > 0 {
+		timer := time.AfterFunc(limit, func() {
+			timedOut.Store(true)
+			proc.Kill(-1)
+		})
 		defer timer.Stop()
 	}
-	end := process.Exit()
+	end := proc.Exit()
 	if end.Left > 0 {
 		return wire.Exit{}, errors.New("processes that a task has left do not end")
 	}
-	exit := exitWithin(r.start.Program, end)
-	if late.Load() && end.Killed {
-		exit.Reason, exit.Why = wire.ExitLimit, wire.Reason{Code: wire.ReasonOverTime}
+	exit := exitWithin(l.program, end)
+	if timedOut.Load() && end.Killed {
+		exit.Reason = wire.ExitLimit
+		exit.Why = wire.Reason{Code: wire.ReasonOverTime}
 	}
 	return exit, nil
 }
 
-// specOf returns what is to be started for a task.
-func (r *taskRunner) specOf(k task) (process.Spec, error) {
-	spec := r.base
-	spec.Stdout, spec.Stderr = &r.outputs.stdout, &r.outputs.stderr
-	task, err := r.table.Task(int(k.index))
-	if err != nil {
-		return spec, err
-	}
-	p := r.start.Program
-	argv := wire.WordsIn(r.workDir.Path(), task.Argv(p.Argv))
-	if argv[0] != p.Argv[0] {
-		launch, err := r.prepare(argv)
-		if err != nil {
-			return spec, err
+// finishTask resets the slot after a task, and adds the task's exit and results to a bundle.
+// RunErr is the error of runTask. An error means that the worker cannot run further tasks.
+func (t *attempt) finishTask(ctx context.Context, l *launch, exit wire.Exit, took time.Duration, runErr error) error {
+	files, err := l.resetSlot(ctx)
+	err = errors.Join(runErr, err)
+	killed := t.killer.wasKilled()
+	if err == nil && !killed {
+		var result taskResult
+		result, err = l.slot.outputs.take(l.task, files)
+		if err == nil {
+			result.warnings = append(result.warnings, l.script.Refusals()...)
+			result.warnings = append(result.warnings, t.x.Environment.warnings...)
+			t.tasks.ended(l.task, exit, took, result)
+			return nil
 		}
-		spec.Argv, spec.Program = launch.Argv, ""
-	} else {
-		own := len(r.base.Argv) - len(p.Argv) + 1 // what the runtime has in front of the arguments
-		spec.Argv = append(slices.Clip(r.base.Argv[:own]), argv[1:]...)
 	}
-	number, index := strconv.FormatUint(task.Number, 10), strconv.FormatUint(uint64(k.index), 10)
-	env := make([]string, 0, len(taskVariables))
-	for i, value := range []string{number, number, number, number, index, strconv.Itoa(r.table.Len()), strconv.FormatUint(uint64(k.attempt), 10)} {
-		env = append(env, taskVariables[i]+"="+value)
+	exit = wire.Exit{Reason: wire.ExitDrained}
+	if !killed {
+		exit = wire.Exit{Reason: wire.ExitLost, Why: wire.ReasonOf(err)}
 	}
-	if len(task.Env) > 0 { // they win over what is there
-		env = (&exec.Cmd{Env: slices.Concat(spec.Common, env, task.Env)}).Environ()
-		spec.Common = nil
-		spec.Program = ""
-	}
-	spec.Env = env
-	return spec, nil
+	t.discardTaskOutput(l.slot)
+	t.tasks.ended(l.task, exit, took, taskResult{})
+	return err
 }
 
-// reset puts the slot in order for the next task: what the last one has left in its directory goes
-// to its results.
-func (r *taskRunner) reset() (staging.Taken, error) {
-	if err := r.tmp.clear(); err != nil {
+func (t *attempt) discardTaskOutput(slot *taskSlot) {
+	if err := slot.outputs.discard(); err != nil {
+		t.log.Warn("outputs of a task not removed", "error", err)
+	}
+}
+
+// resetSlot moves the files that a task has written to its results, and restores the directory for
+// the next task. It does so even if ctx has ended.
+func (l *launch) resetSlot(ctx context.Context) (staging.Taken, error) {
+	slot := l.slot
+	if err := slot.temp.clear(); err != nil {
 		return staging.Taken{}, fmt.Errorf("directory for temporary files: %w", err)
 	}
-	if r.start.Program.Stdin != "" {
-		if err := r.workDir.Renew(); err != nil {
+	if l.program.Stdin != "" {
+		if err := l.dir.Renew(); err != nil {
 			return staging.Taken{}, err
 		}
 	}
-	return r.space.Reset(context.WithoutCancel(r.starting), r.outputs.dir)
+	return slot.space.Reset(context.WithoutCancel(ctx), slot.outputs.dir)
+}
+
+// captureTaskOutput directs a task's stdout and stderr to the slot's buffers.
+func captureTaskOutput(_ context.Context, l *launch) (func(), error) {
+	outputs := l.slot.outputs
+	l.spec.Stdout = &outputs.stdout
+	l.spec.Stderr = &outputs.stderr
+	return nil, outputs.open()
+}
+
+// lendTaskInputs puts a task's own input files into the directory. resetSlot removes them.
+func lendTaskInputs(ctx context.Context, l *launch) (func(), error) {
+	inputs := l.task.inputs
+	if inputs == nil {
+		return nil, nil
+	}
+	err := inputs.lend(ctx, l.task.index, l.slot.space)
+	if _, ok := errors.AsType[refusal](err); ok {
+		return nil, taskFailure{wire.Exit{Reason: wire.ExitProgram, Code: sweep.RefusalStatus, Why: wire.ReasonOf(err)}}
+	}
+	if err != nil {
+		return nil, stagingFailure(err)
+	}
+	return nil, nil
+}
+
+// buildTaskCommand adds a task's arguments and variables to the command of its worker.
+func buildTaskCommand(ctx context.Context, l *launch) (func(), error) {
+	p, spec, table := l.program, &l.spec, l.slot.table
+	row, err := table.Task(int(l.task.index))
+	if err != nil {
+		return nil, err
+	}
+	argv := wire.WordsIn(l.dir.Path(), row.Argv(p.Argv))
+	if argv[0] == p.Argv[0] {
+		prefix := len(spec.Argv) - len(p.Argv) + 1 // the program, and what its runtime puts before it
+		spec.Argv = append(slices.Clip(spec.Argv[:prefix]), argv[1:]...)
+	} else {
+		_, command, err := l.resolve(ctx, argv)
+		if err != nil {
+			return nil, err
+		}
+		spec.Argv = command.Argv
+		spec.Program = ""
+	}
+	number := strconv.FormatUint(row.Number, 10)
+	index := strconv.FormatUint(uint64(l.task.index), 10)
+	attempt := strconv.FormatUint(uint64(l.task.attempt), 10)
+	spec.Env = make([]string, 0, len(taskVariables))
+	for i, value := range []string{number, number, number, number, index, strconv.Itoa(table.Len()), attempt} {
+		spec.Env = append(spec.Env, taskVariables[i]+"="+value)
+	}
+	if len(row.Env) > 0 { // the task's variables override all others, including PATH
+		spec.Env = mergeEnv(spec.Common, spec.Env, row.Env)
+		spec.Common = nil
+		spec.Program = ""
+	}
+	return nil, nil
 }

@@ -58,8 +58,8 @@ func (x *Executor) tasksOf(ctx context.Context, job wire.JobID) *tasks {
 	return s
 }
 
-// lead returns who manages the attempt's job now.
-func (t *attempt) lead() core.PrimaryChange {
+// primary returns the nodes that currently manage the attempt's job.
+func (t *attempt) primary() core.PrimaryChange {
 	if t.tasks != nil {
 		if l := t.tasks.lead.Load(); l != nil {
 			return *l
@@ -135,7 +135,8 @@ func (s *tasks) recall(ranges []wire.Range) (taken []task) {
 	return taken
 }
 
-var errReversePort = errors.New("it is the turn of another job")
+// errOverQuota means that a worker must exit, because its job has more workers than its quota.
+var errOverQuota = errors.New("it is the turn of another job")
 
 // next waits for a task to run, until ctx ends or the job has more workers than its share. A new
 // worker takes one that waits all the same, or jobs with slow starts would only take turns.
@@ -149,7 +150,7 @@ func (s *tasks) next(ctx context.Context, worker wire.Key) (task, error) {
 			delete(s.workers, worker)
 			s.mu.Unlock()
 			s.results.idle()
-			return task{}, errReversePort
+			return task{}, errOverQuota
 		}
 		if len(s.waiting) > 0 {
 			w := &s.waiting[0]

@@ -25,6 +25,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
+	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 	"github.com/zorilla-grid/zorilla/pilot/process"
 	"github.com/zorilla-grid/zorilla/staging"
@@ -35,6 +36,42 @@ func TestMain(m *testing.M) {
 		syscall.Exit(process.GuardMain(os.Args[2:]))
 	}
 	os.Exit(m.Run())
+}
+
+// newExecutor returns an executor whose agent does not run. A process can have only one at a time,
+// so tests that call it are not parallel.
+func newExecutor(t testing.TB, slots int) *Executor {
+	t.Helper()
+	exe, err := os.Executable()
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir, err := sessiondir.Enter(filepath.Join(t.TempDir(), "base"), "abcdefgh")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { dir.Leave() })
+	known := make(chan struct{})
+	close(known)
+	x, err := New(Config{
+		Agent:       agent.New(nil, nil),
+		Dir:         dir,
+		Program:     exe,
+		Name:        exe,
+		Offer:       wire.Offer{Slots: uint32(slots), Memory: 1 << 30},
+		Packages:    install.Store{Dir: filepath.Join(dir.Path, "packages")},
+		Environment: &Environment{stop: func() {}, known: known, env: []string{"PATH=/usr/bin:/bin", "ZORILLA_TASK=wrong"}},
+		Log:         slog.New(slog.DiscardHandler),
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := x.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+	return x
 }
 
 // sweepTest has one sweep at an executor whose core and primary are the test.
@@ -87,28 +124,7 @@ func newSweep(t testing.TB, slots int, files map[string]string, program wire.Pro
 	home := new(staging.Library)
 	home.Add(job, set)
 
-	exe, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
-	dir, err := sessiondir.Enter(filepath.Join(t.TempDir(), "base"), "abcdefgh")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { dir.Leave() })
-	known := make(chan struct{})
-	close(known)
-	s := &sweepTest{TB: t, home: home, job: job, program: program, bundles: make(chan wire.Bundle, 100)}
-	s.x, err = New(Config{Agent: agent.New(nil, nil), Dir: dir, Program: exe, Name: exe, Offer: wire.Offer{Slots: uint32(slots), Memory: 1 << 30},
-		Environment: &Environment{stop: func() {}, known: known, env: []string{"PATH=/usr/bin:/bin", "ZORILLA_TASK=wrong"}}, Log: slog.New(slog.DiscardHandler)})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if remains := s.x.Close(); remains != "" {
-			t.Errorf("remains: %s", remains)
-		}
-	})
+	s := &sweepTest{TB: t, x: newExecutor(t, slots), home: home, job: job, program: program, bundles: make(chan wire.Bundle, 100)}
 	s.x.tasksEnded = func(_ wire.JobID, b wire.Bundle) { s.bundles <- b }
 	s.x.files.open = func(context.Context, wire.NodeID) (staging.Stream, error) {
 		ours, theirs := net.Pipe()

@@ -1,11 +1,14 @@
 package executor
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -15,6 +18,23 @@ import (
 // Programs make Unix sockets there, whose paths end at 107: PyTorch's take 32 of them,
 // Open MPI's some 40.
 const MaxTemporary = 66
+
+// makeTempDir gives the worker an empty directory for temporary files.
+func makeTempDir(_ context.Context, l *launch) (func(), error) {
+	temps, slot, log := l.x.temps, l.spec.Slot, l.attempt.log
+	path, err := temps.take(slot)
+	if err != nil {
+		return nil, fmt.Errorf("directory for temporary files: %w", err)
+	}
+	l.tempDir = path
+	empty := sync.OnceFunc(func() {
+		if err := temps.clear(slot); err != nil {
+			log.Warn("temporary files not removed", "error", err)
+		}
+	})
+	l.onExit(func(*outcome) { empty() }) // collecting the results may need the disk space
+	return empty, nil
+}
 
 // temporaries are the directories for temporary files of a pilot's workers, one for each
 // slot. Programs that are killed leave such files, and nobody else would remove them.

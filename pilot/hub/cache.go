@@ -26,9 +26,9 @@ const (
 	nearHolders  = 2           // pilots that are asked before the launcher
 )
 
-// A stock is the files of one sweep.
-type stock struct {
-	hub         *Caches
+// A sweepCache is the files of one sweep.
+type sweepCache struct {
+	hub         *caches
 	job         wire.JobID
 	end         context.CancelFunc
 	appointment atomic.Pointer[wire.Appointment]
@@ -47,10 +47,10 @@ type stock struct {
 	served   []staging.Source
 }
 
-func (s *stock) launcher() wire.NodeID { return s.appointment.Load().Mandate.By }
+func (s *sweepCache) launcher() wire.NodeID { return s.appointment.Load().Mandate.By }
 
-// run keeps the stock up to date until ctx ends, and removes it then.
-func (s *stock) run(ctx context.Context) {
+// run keeps the sweepCache up to date until ctx ends, and removes it then.
+func (s *sweepCache) run(ctx context.Context) {
 	defer s.remove()
 	type state struct {
 		launcher wire.NodeID
@@ -84,7 +84,7 @@ func (s *stock) run(ctx context.Context) {
 }
 
 // fill fetches what is missing.
-func (s *stock) fill(ctx context.Context) error {
+func (s *sweepCache) fill(ctx context.Context) error {
 	a := s.appointment.Load()
 	if !a.Queue && !a.Inputs {
 		return nil // the pilots have all
@@ -116,7 +116,7 @@ func (s *stock) fill(ctx context.Context) error {
 	return nil
 }
 
-func (s *stock) open() (err error) {
+func (s *sweepCache) open() (err error) {
 	if s.store != nil {
 		return nil
 	}
@@ -134,14 +134,14 @@ func (s *stock) open() (err error) {
 	return err
 }
 
-func (s *stock) serve(src staging.Source) {
+func (s *sweepCache) serve(src staging.Source) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.served = append(s.served, src)
 	s.hub.agent.Library().Add(s.job, src)
 }
 
-func (s *stock) request(set staging.Name, holders ...wire.NodeID) staging.Request {
+func (s *sweepCache) request(set staging.Name, holders ...wire.NodeID) staging.Request {
 	return staging.Request{Job: s.job, Set: set, Holders: append(holders, s.launcher()), Log: s.hub.log,
 		Open: func(ctx context.Context, holder wire.NodeID) (staging.Stream, error) {
 			return s.hub.agent.OpenStream(ctx, holder, wire.StreamFetch)
@@ -149,7 +149,7 @@ func (s *stock) request(set staging.Name, holders ...wire.NodeID) staging.Reques
 }
 
 // fetchProgram fetches the job's files and packages.
-func (s *stock) fetchProgram(ctx context.Context, p *wire.Program) error {
+func (s *sweepCache) fetchProgram(ctx context.Context, p *wire.Program) error {
 	if err := s.fetch(ctx, staging.Name{Root: p.Root, Times: p.Times}); err != nil || p.Packages.IsZero() {
 		return err
 	}
@@ -169,7 +169,7 @@ func (s *stock) fetchProgram(ctx context.Context, p *wire.Program) error {
 }
 
 // fetch brings a set into the store, from pilots of the site if they have it.
-func (s *stock) fetch(ctx context.Context, set staging.Name) error {
+func (s *sweepCache) fetch(ctx context.Context, set staging.Name) error {
 	if s.sets[set] {
 		return nil
 	}
@@ -188,7 +188,7 @@ func (s *stock) fetch(ctx context.Context, set staging.Name) error {
 	return err
 }
 
-func (s *stock) packagesFor(want *wire.PackagesWanted) (staging.Name, bool) {
+func (s *sweepCache) packagesFor(want *wire.PackagesWanted) (staging.Name, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, p := range s.packages {
@@ -203,7 +203,7 @@ func taskName(index uint32) string { return strconv.FormatUint(uint64(index), 10
 
 // missing removes the files of tasks that have left the share, and returns the tasks whose files are not
 // here. The last ones come first, since the launcher works from the other end.
-func (s *stock) missing(share []wire.Range) (list []uint32, err error) {
+func (s *sweepCache) missing(share []wire.Range) (list []uint32, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i := range s.tasks {
@@ -225,7 +225,7 @@ func (s *stock) missing(share []wire.Range) (list []uint32, err error) {
 }
 
 // fetchTasks fetches the own files of some tasks.
-func (s *stock) fetchTasks(ctx context.Context, tasks []uint32) error {
+func (s *sweepCache) fetchTasks(ctx context.Context, tasks []uint32) error {
 	free, err := disk.Free(s.dir)
 	if err != nil {
 		return err
@@ -238,7 +238,7 @@ func (s *stock) fetchTasks(ctx context.Context, tasks []uint32) error {
 	if err != nil {
 		return err
 	}
-	defer disk.Remove(part) //nolint:errcheck // it goes with the stock
+	defer disk.Remove(part) //nolint:errcheck // it goes with the sweepCache
 	if !answer.Inputs.Root.IsZero() {
 		root, err := os.OpenRoot(part)
 		if err != nil {
@@ -262,7 +262,7 @@ func (s *stock) fetchTasks(ctx context.Context, tasks []uint32) error {
 }
 
 // prepare makes the file set with the own files of a batch's tasks.
-func (s *stock) prepare(ctx context.Context, batch []wire.Range) (staging.Name, error) {
+func (s *sweepCache) prepare(ctx context.Context, batch []wire.Range) (staging.Name, error) {
 	var inputs []staging.Input
 	for _, r := range batch {
 		for i := r.First; i < r.First+r.Count; i++ {
@@ -289,7 +289,7 @@ func (s *stock) prepare(ctx context.Context, batch []wire.Range) (staging.Name, 
 	return built.Name(), nil
 }
 
-func (s *stock) remove() {
+func (s *sweepCache) remove() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, src := range s.served {

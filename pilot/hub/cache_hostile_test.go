@@ -23,7 +23,7 @@ func TestHostileLauncher(t *testing.T) {
 	if err := a.Call(ctx, func(time.Duration, *core.Node) {}); err != nil { // the agent runs
 		t.Fatal(err)
 	}
-	s := &stock{hub: &Caches{agent: a}}
+	s := &sweepCache{hub: &caches{agent: a}}
 	s.appointment.Store(&wire.Appointment{Mandate: wire.Mandate{By: peer.ID}})
 	peer.Refuses(t, func() error {
 		_, err := s.ask(ctx, Query{})

@@ -45,7 +45,7 @@ type Packages struct {
 }
 
 // ask sends a query about the job to its launcher.
-func (s *stock) ask(ctx context.Context, q Query) (Answer, error) {
+func (s *sweepCache) ask(ctx context.Context, q Query) (Answer, error) {
 	q.Job = s.job
 	a, err := transport.Call[Answer](ctx, s.hub.agent, s.launcher(), wire.StreamStock, &q)
 	if err != nil {

@@ -15,41 +15,38 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// This file keeps, on a hub, the files that the hub needs when it manages a sweep in the place of
-// its launcher: the job's files and packages for pilots that come later, and the own files of the tasks
-// in its share. Package core decides when the hub manages, and does it.
+// caches holds the files that a hub needs to manage sweeps in place of their launcher: each job's
+// files and packages, for pilots that start later, and the inputs of the tasks in the hub's partition.
+// Package core decides when the hub manages a sweep.
 //
-// The hub fetches while the launcher is there, from the pilots of its site where they have the files.
-// A sweep takes half of the free space at most. All is removed when the mandate or the job ends.
-
-// Caches are the files of all sweeps that a hub is appointed for.
-type Caches struct {
+// The hub downloads while the launcher is online, from the pilots of its site if they have the files.
+// A sweep uses at most half of the free space. Its files are removed when the appointment ends.
+type caches struct {
 	agent *agent.Agent
-	dir   string // in which each has a directory
+	dir   string // the parent of the sweeps' directories
 	log   *slog.Logger
 
-	ordered atomic.Bool
+	ordered atomic.Bool // see growOrdered
 
 	mu   sync.Mutex
-	jobs map[wire.JobID]*stock
+	jobs map[wire.JobID]*sweepCache
 }
 
-// NewCaches returns the stocks of a hub. They end with its agent.
-func NewCaches(a *agent.Agent, dir string, log *slog.Logger) *Caches {
-	return &Caches{agent: a, dir: dir, log: log, jobs: make(map[wire.JobID]*stock)}
+func newCaches(a *agent.Agent, dir string, log *slog.Logger) *caches {
+	return &caches{agent: a, dir: dir, log: log, jobs: make(map[wire.JobID]*sweepCache)}
 }
 
-func (m *Caches) of(job wire.JobID) *stock {
+func (m *caches) of(job wire.JobID) *sweepCache {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.jobs[job]
 }
 
-// Ordered tells that the hub has a grow order, and so can replace pilots.
-func (m *Caches) Ordered() { m.ordered.Store(true) }
+// growOrdered records that the hub has a grow order, and so can replace pilots.
+func (m *caches) growOrdered() { m.ordered.Store(true) }
 
-// Complete reports whether a pilot that comes now would find the files of a sweep here.
-func (m *Caches) Complete() bool {
+// anyComplete reports whether a new pilot would find all files of at least one sweep here.
+func (m *caches) anyComplete() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, s := range m.jobs {
@@ -60,8 +57,8 @@ func (m *Caches) Complete() bool {
 	return false
 }
 
-// Apply does the part of the core's effects that concerns managers.
-func (m *Caches) Apply(ctx context.Context, fx core.Effects) {
+// apply handles the effects that concern the manager of a sweep.
+func (m *caches) apply(ctx context.Context, fx core.Effects) {
 	for _, o := range fx.Appointments {
 		m.appoint(ctx, o)
 	}
@@ -81,7 +78,7 @@ func (m *Caches) Apply(ctx context.Context, fx core.Effects) {
 
 var errMissing = errors.New("the launcher went away before the hub had them")
 
-func (m *Caches) appoint(ctx context.Context, o core.Appointment) {
+func (m *caches) appoint(ctx context.Context, o core.Appointment) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	s := m.jobs[o.Job]
@@ -93,7 +90,7 @@ func (m *Caches) appoint(ctx context.Context, o core.Appointment) {
 		return
 	}
 	if s == nil {
-		s = &stock{hub: m, job: o.Job, news: make(chan struct{}, 1), sets: make(map[staging.Name]bool), tasks: make(map[uint32]bool)}
+		s = &sweepCache{hub: m, job: o.Job, news: make(chan struct{}, 1), sets: make(map[staging.Name]bool), tasks: make(map[uint32]bool)}
 		ctx, s.end = context.WithCancel(ctx)
 		m.jobs[o.Job] = s
 		m.agent.Go(func() { s.run(ctx) })
@@ -105,8 +102,8 @@ func (m *Caches) appoint(ctx context.Context, o core.Appointment) {
 	}
 }
 
-// ServePackages tells a pilot which set has a job's packages, as the launcher would.
-func (m *Caches) ServePackages(ctx context.Context, from transport.Peer, want *wire.PackagesWanted) *wire.Packages {
+// servePackages tells a pilot which set has a job's packages, as the launcher would.
+func (m *caches) servePackages(ctx context.Context, from transport.Peer, want *wire.PackagesWanted) *wire.Packages {
 	granted := false
 	if m.agent.Call(ctx, func(_ time.Duration, n *core.Node) { granted = n.MayRead(want.Job, from.ID) }) != nil {
 		return nil

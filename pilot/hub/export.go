@@ -6,21 +6,20 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/swarm"
 )
 
-// This file makes a hub the origin of inputs that lie on its host.
-//
-// Only a launcher can name a path. The hub reads the files where they are, writes nothing, and serves them
-// until the job ends, to whoever knows the key that the launcher has put into the job's grants.
-
-// answerWithin is how long an answer waits for the files to be read.
+// answerWithin is how long a reply waits for the input's files to be read. The launcher then asks again.
 const answerWithin = 2 * time.Second
 
-// Exports are those of one hub. They are safe for concurrent use.
-type Exports struct {
+// exports makes a hub the origin of inputs that are stored on its host. It is safe for concurrent use.
+//
+// Only a launcher can name a path. The hub reads the files in place and writes nothing. Until the job
+// ends, it serves them to every node that knows the key from the job's grants.
+type exports struct {
 	node    *swarm.Node
 	site    string
 	sites   sync.Once // of a session do not change
@@ -39,28 +38,33 @@ type export struct {
 	err  error
 }
 
-// NewExports returns exports that a node at a site serves.
-func NewExports(ctx context.Context, node *swarm.Node, site string) *Exports {
-	x := &Exports{node: node, site: site, all: make(map[wire.JobID]*export)}
+// newExports returns exports that a node at a site serves.
+func newExports(ctx context.Context, node *swarm.Node, site string) *exports {
+	x := &exports{node: node, site: site, all: make(map[wire.JobID]*export)}
 	x.life, x.end = context.WithCancel(ctx)
 	return x
 }
 
-// Close ends the reading of files. No call of Answer may be under way.
-func (x *Exports) Close() {
+// close cancels the reading of files and waits for it. Later exports fail.
+func (x *exports) close() {
+	x.mu.Lock()
 	x.end()
+	x.mu.Unlock()
 	x.reading.Wait()
 }
 
-// Answer begins an export if it is new, and says how far it is.
-func (x *Exports) Answer(ctx context.Context, m *wire.Export) *wire.Exported {
+// serveExport starts an export if it is new, and reports its progress.
+func (x *exports) serveExport(ctx context.Context, _ transport.Peer, m *wire.Export) *wire.Exported {
 	ctx, cancel := context.WithTimeout(ctx, answerWithin)
 	defer cancel()
 	if m.End {
 		x.forget(m.Key)
 		return new(wire.Exported)
 	}
-	e := x.begin(m)
+	e, err := x.begin(m)
+	if err != nil {
+		return nil // the hub is closing
+	}
 	select {
 	case <-e.read:
 	case <-ctx.Done():
@@ -78,11 +82,14 @@ func (x *Exports) Answer(ctx context.Context, m *wire.Export) *wire.Exported {
 	return a
 }
 
-func (x *Exports) begin(m *wire.Export) *export {
+func (x *exports) begin(m *wire.Export) (*export, error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if e := x.all[m.Key]; e != nil {
-		return e
+		return e, nil
+	}
+	if err := x.life.Err(); err != nil {
+		return nil, err
 	}
 	x.sites.Do(func() { x.node.SetSites(x.life, m.Sites, m.Rate, x.site) })
 	ctx, stop := context.WithCancel(x.life)
@@ -94,10 +101,10 @@ func (x *Exports) begin(m *wire.Export) *export {
 			x.node.Export(m.Key, e.set.Set)
 		}
 	})
-	return e
+	return e, nil
 }
 
-func (x *Exports) forget(key wire.JobID) {
+func (x *exports) forget(key wire.JobID) {
 	x.mu.Lock()
 	e := x.all[key]
 	delete(x.all, key)

@@ -1,25 +1,25 @@
-package hub_test
+package hub
 
 import (
 	"testing"
 
+	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/hub"
 	"github.com/zorilla-grid/zorilla/staging/swarm"
 )
 
 func TestEndsWithItsJob(t *testing.T) {
 	node := swarm.New()
-	x := hub.NewExports(t.Context(), node, "das")
-	defer x.Close()
+	x := newExports(t.Context(), node, "das")
+	defer x.close()
 	m := &wire.Export{Key: wire.JobID{1}, Src: t.TempDir(), Dst: "data"}
 	for a := new(wire.Exported); a.Size == 0; {
-		if a = x.Answer(t.Context(), m); a.Error != "" {
+		if a = x.serveExport(t.Context(), transport.Peer{}, m); a.Error != "" {
 			t.Fatal(a.Error)
 		}
 	}
 	m.End = true
-	if x.Answer(t.Context(), m); node.Progress(m.Key).Size != 0 {
+	if x.serveExport(t.Context(), transport.Peer{}, m); node.Progress(m.Key).Size != 0 {
 		t.Error("the input is still served")
 	}
 }

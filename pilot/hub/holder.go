@@ -1,4 +1,3 @@
-// Package hub holds results on a hub for pilots that must leave before the results are home.
 package hub
 
 import (
@@ -21,31 +20,29 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/spool"
 )
 
-// Limits of what a hub keeps for pilots that had to leave.
+// Limits of the results that a hub holds.
 const (
-	maxHeldWorkers = 512 // workers; each takes up to two open files
-	maxTaking      = 16  // at once
-	holdFraction   = 2   // all together take no more than one part in so many of the space that is free
+	maxHeldWorkers = 512 // each needs up to two open files
+	maxTaking      = 16  // result sets that may be arriving at a time
+	holdFraction   = 2   // the arriving sets may use at most 1/holdFraction of the free space
 )
 
-// A Holder is the service of a hub that takes results from pilots that must leave before the
-// results are home. It keeps them in the hub's session directory, which is removed with
-// all that is in it when the hub leaves.
-type Holder struct {
+// A holder stores the results of pilots that must exit before the launcher has fetched them. The
+// results are in the hub's session directory, and so are removed when the hub exits.
+type holder struct {
 	agent  *agent.Agent
-	ctx    context.Context // ends when the hub leaves
-	stop   context.CancelFunc
+	ctx    context.Context // ends when the hub closes
 	dir    string
 	link   func(wire.Key) string // see [sessiondir.Dir.Finished]
-	stays  *sessiondir.Results
+	parked *sessiondir.Results
 	log    *slog.Logger
-	taking chan struct{} // holds one for each that is on its way here
+	taking chan struct{} // a semaphore for arriving result sets
 
 	mu      sync.Mutex
 	jobs    map[wire.JobID]*heldJob
-	workers int   // in all jobs
+	workers int   // the number of held workers of all jobs
 	room    int64 // bytes reserved for the sets that are arriving
-	limit   int64 // bytes that a new store may take
+	limit   int64 // bytes that a new store may use
 	busy    sync.WaitGroup
 }
 
@@ -56,7 +53,7 @@ type heldJob struct {
 	dir   string
 	store *staging.Store
 
-	// These are guarded by Keeper.mu.
+	// These are guarded by holder.mu.
 	users     int // requests in progress
 	workers   map[wire.Attempt]*heldWorker
 	last      uint64 // the newest bundle, as the core numbers them
@@ -70,18 +67,24 @@ type heldWorker struct {
 	ctx     context.Context // of sending the output
 	cancel  context.CancelFunc
 	sending sync.WaitGroup
-	here    bool // the handover is complete; guarded by Keeper.mu
+	here    bool // the handover is complete; guarded by holder.mu
 }
 
-// NewHolder returns the keeper of a hub. Program and name start the reaper of results that outlive the hub.
-func NewHolder(ctx context.Context, a *agent.Agent, dir *sessiondir.Dir, program, name string, log *slog.Logger) *Holder {
-	ctx, stop := context.WithCancel(ctx)
-	return &Holder{agent: a, ctx: ctx, stop: stop, dir: dir.Own("kept"), link: dir.Finished, stays: sessiondir.NewResults(dir, program, name), log: log,
-		taking: make(chan struct{}, maxTaking), jobs: make(map[wire.JobID]*heldJob)}
+func newHolder(ctx context.Context, cfg Config) *holder {
+	return &holder{
+		agent:  cfg.Agent,
+		ctx:    ctx,
+		dir:    cfg.Dir.Own("kept"),
+		link:   cfg.Dir.Finished,
+		parked: sessiondir.NewResults(cfg.Dir, cfg.Program, cfg.Name),
+		log:    cfg.Log,
+		taking: make(chan struct{}, maxTaking),
+		jobs:   make(map[wire.JobID]*heldJob),
+	}
 }
 
-// Serve stores the results that a pilot hands over. The worker's output follows the request on the stream.
-func (k *Holder) Serve(ctx context.Context, s *transport.Stream, h *wire.Handover) {
+// serveHandover stores the results that a pilot hands over. The worker's output follows the request on the stream.
+func (k *holder) serveHandover(ctx context.Context, s *transport.Stream, h *wire.Handover) {
 	answer := new(wire.Accepted)
 	if err := k.take(ctx, s, h); err != nil {
 		k.log.Warn("results not kept", "job", h.Job.Short(), "rank", h.Worker.Rank, "error", err)
@@ -90,7 +93,7 @@ func (k *Holder) Serve(ctx context.Context, s *transport.Stream, h *wire.Handove
 	transport.Reply(s, answer)
 }
 
-func (k *Holder) take(ctx context.Context, s *transport.Stream, h *wire.Handover) error {
+func (k *holder) take(ctx context.Context, s *transport.Stream, h *wire.Handover) error {
 	pilot := s.Peer().ID
 	may := errors.New("this hub leaves")
 	if err := k.agent.Call(ctx, func(_ time.Duration, n *core.Node) { may = n.MayHold(pilot, h) }); err != nil || may != nil {
@@ -125,7 +128,7 @@ func (k *Holder) take(ctx context.Context, s *transport.Stream, h *wire.Handover
 }
 
 // takeBundle fetches the results of tasks, and passes them to the core.
-func (k *Holder) takeBundle(ctx context.Context, j *heldJob, pilot wire.NodeID, h *wire.Handover) error {
+func (k *holder) takeBundle(ctx context.Context, j *heldJob, pilot wire.NodeID, h *wire.Handover) error {
 	if err := k.fetch(ctx, j, staging.Name{Root: h.Bundle.Root, Times: h.Bundle.Times}, pilot); err != nil {
 		return err
 	}
@@ -139,7 +142,7 @@ func (k *Holder) takeBundle(ctx context.Context, j *heldJob, pilot wire.NodeID, 
 }
 
 // takeWorker reads a worker's output from the stream, fetches its files, and passes it to the core.
-func (k *Holder) takeWorker(ctx context.Context, j *heldJob, w *heldWorker, s *transport.Stream, h *wire.Handover) error {
+func (k *holder) takeWorker(ctx context.Context, j *heldJob, w *heldWorker, s *transport.Stream, h *wire.Handover) error {
 	for i, size := range []int64{h.Result.Stdout, h.Result.Stderr} {
 		key := wire.Output{Job: h.Job, Rank: h.Worker.Rank, Attempt: h.Worker.Attempt, FD: uint8(i + 1)}
 		o, err := spool.TakeOver(s, key, size, j.dir, k.log)
@@ -161,7 +164,7 @@ func (k *Holder) takeWorker(ctx context.Context, j *heldJob, w *heldWorker, s *t
 
 // expose writes a worker's output files to a directory in the background, and links to that as a
 // pilot does. If the launcher is dead, "zorilla gc" finds and fetches the files by the link.
-func (k *Holder) expose(j *heldJob, w *heldWorker, h *wire.Handover) {
+func (k *holder) expose(j *heldJob, w *heldWorker, h *wire.Handover) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	j.users++
@@ -199,7 +202,7 @@ func materialize(ctx context.Context, set staging.Name, store *staging.Store, di
 }
 
 // fetch copies a result set from a pilot to the job's store.
-func (k *Holder) fetch(ctx context.Context, j *heldJob, set staging.Name, pilot wire.NodeID) error {
+func (k *holder) fetch(ctx context.Context, j *heldJob, set staging.Name, pilot wire.NodeID) error {
 	if set.Root.IsZero() {
 		return nil
 	}
@@ -208,7 +211,7 @@ func (k *Holder) fetch(ctx context.Context, j *heldJob, set staging.Name, pilot 
 
 // announce calls f on the agent's loop with the mutex held. It does not use the context of the
 // request: the pilot may be killed now, and a set that the core has accepted must stay.
-func (k *Holder) announce(f func(time.Duration, *core.Node) error) error {
+func (k *holder) announce(f func(time.Duration, *core.Node) error) error {
 	result := make(chan error, 1)
 	err := k.agent.Call(k.ctx, func(now time.Duration, n *core.Node) {
 		k.mu.Lock()
@@ -223,7 +226,7 @@ func (k *Holder) announce(f func(time.Duration, *core.Node) error) error {
 
 // admit waits until fewer than maxTaking results are on their way here. The context that it returns
 // also ends when the hub leaves.
-func (k *Holder) admit(ctx context.Context) (_ context.Context, done func(), err error) {
+func (k *holder) admit(ctx context.Context) (_ context.Context, done func(), err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	stop := context.AfterFunc(k.ctx, cancel)
 	select {
@@ -236,7 +239,7 @@ func (k *Holder) admit(ctx context.Context) (_ context.Context, done func(), err
 }
 
 // request asks a pilot for a set of files.
-func (k *Holder) request(job wire.JobID, set staging.Name, pilot wire.NodeID) staging.Request {
+func (k *holder) request(job wire.JobID, set staging.Name, pilot wire.NodeID) staging.Request {
 	return staging.Request{Job: job, Set: set, Holders: []wire.NodeID{pilot}, Log: k.log,
 		Open: func(ctx context.Context, holder wire.NodeID) (staging.Stream, error) {
 			return k.agent.OpenStream(ctx, holder, wire.StreamFetch)
@@ -244,7 +247,7 @@ func (k *Holder) request(job wire.JobID, set staging.Name, pilot wire.NodeID) st
 }
 
 // reserve reserves room for a result set of a job. The job's store exists until release is called.
-func (k *Holder) reserve(id wire.JobID, room int64) (j *heldJob, release func(), err error) {
+func (k *holder) reserve(id wire.JobID, room int64) (j *heldJob, release func(), err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if err := k.fits(room); err != nil {
@@ -275,7 +278,7 @@ func (k *Holder) reserve(id wire.JobID, room int64) (j *heldJob, release func(),
 }
 
 // addWorker registers a worker whose handover begins. Again reports that it is here already.
-func (k *Holder) addWorker(j *heldJob, a wire.Attempt, pilot wire.NodeID) (w *heldWorker, again bool, err error) {
+func (k *holder) addWorker(j *heldJob, a wire.Attempt, pilot wire.NodeID) (w *heldWorker, again bool, err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if old := j.workers[a]; old != nil {
@@ -295,7 +298,7 @@ func (k *Holder) addWorker(j *heldJob, a wire.Attempt, pilot wire.NodeID) (w *he
 }
 
 // fits says why there is no room for results. It makes the directory.
-func (k *Holder) fits(room int64) error {
+func (k *holder) fits(room int64) error {
 	if err := os.Mkdir(k.dir, 0o700); err != nil && !errors.Is(err, os.ErrExist) {
 		return err
 	}
@@ -311,7 +314,7 @@ func (k *Holder) fits(room int64) error {
 }
 
 // send sends home what the worker printed.
-func (w *heldWorker) send(k *Holder, home wire.NodeID) {
+func (w *heldWorker) send(k *holder, home wire.NodeID) {
 	for _, o := range w.printed {
 		w.sending.Go(func() {
 			err := o.Deliver(w.ctx, func(ctx context.Context) (staging.Stream, error) {
@@ -324,8 +327,8 @@ func (w *heldWorker) send(k *Holder, home wire.NodeID) {
 	}
 }
 
-// Apply removes the results that the core no longer needs.
-func (k *Holder) Apply(_ context.Context, fx core.Effects) {
+// apply removes the results that the core no longer needs.
+func (k *holder) apply(fx core.Effects) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for _, f := range fx.BundleAcks {
@@ -348,7 +351,7 @@ func (k *Holder) Apply(_ context.Context, fx core.Effects) {
 }
 
 // removeWorker removes a worker's output. Its files are removed with the job's store.
-func (k *Holder) removeWorker(j *heldJob, a wire.Attempt) {
+func (k *holder) removeWorker(j *heldJob, a wire.Attempt) {
 	k.mu.Lock()
 	w := j.workers[a]
 	k.mu.Unlock()
@@ -371,7 +374,7 @@ func (k *Holder) removeWorker(j *heldJob, a wire.Attempt) {
 }
 
 // removeIfUnused removes a job's store if all its sets have been delivered. The mutex is held.
-func (k *Holder) removeIfUnused(j *heldJob) {
+func (k *holder) removeIfUnused(j *heldJob) {
 	if j.users > 0 || len(j.workers) > 0 || j.delivered != j.last || k.jobs[j.id] != j {
 		return
 	}
@@ -388,11 +391,10 @@ func (k *Holder) removeIfUnused(j *heldJob) {
 	})
 }
 
-// Close removes everything. The agent's loop has ended.
-func (k *Holder) Close() {
-	k.stop()
+// close removes all results. The agent's loop has stopped, and k.ctx has ended.
+func (k *holder) close() {
 	for range maxTaking {
-		k.taking <- struct{}{} // those on their way end, and no others begin
+		k.taking <- struct{}{} // waits for the arriving sets, and blocks new ones
 	}
 	k.busy.Wait()
 	var all core.Effects
@@ -402,6 +404,6 @@ func (k *Holder) Close() {
 			all.Discards = append(all.Discards, core.Discard{Key: wire.Key{Job: id, Rank: a.Rank, Attempt: a.Attempt}})
 		}
 	}
-	k.Apply(k.ctx, all)
+	k.apply(all)
 	k.busy.Wait()
 }

@@ -13,9 +13,9 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// Stay parks a result set in a directory that outlives this hub. The launcher asks this for a set
+// park parks a result set in a directory that outlives this hub. The launcher asks this for a set
 // that was handed over, and a pilot of the site for a set of its own.
-func (k *Holder) Stay(ctx context.Context, from wire.NodeID, m *wire.Stay) (wire.Stayed, error) {
+func (k *holder) park(ctx context.Context, from wire.NodeID, m *wire.Stay) (wire.Stayed, error) {
 	var none wire.Stayed
 	var refused error
 	if err := k.agent.Call(ctx, func(_ time.Duration, n *core.Node) { _, refused = n.MayStay(from, m) }); err != nil {
@@ -56,6 +56,6 @@ func (k *Holder) Stay(ctx context.Context, from wire.NodeID, m *wire.Stay) (wire
 	if err := errors.Join(err, root.Close()); err != nil {
 		return none, err
 	}
-	place, err := k.stays.Park(sessiondir.Folder(dir), m)
+	place, err := k.parked.Park(sessiondir.Folder(dir), m)
 	return wire.Stayed{Place: place, AtHub: true}, err
 }

@@ -12,7 +12,7 @@ import (
 
 // TestKeepsWithinRoom: results on their way to a hub take half of its free space at most, all together.
 func TestKeepsWithinRoom(t *testing.T) {
-	k := &Holder{ctx: t.Context(), dir: t.TempDir(), agent: agent.New(nil, nil), jobs: make(map[wire.JobID]*heldJob)}
+	k := &holder{ctx: t.Context(), dir: t.TempDir(), agent: agent.New(nil, nil), jobs: make(map[wire.JobID]*heldJob)}
 	free, err := disk.Free(k.dir)
 	if err != nil {
 		t.Fatal(err)

@@ -22,11 +22,10 @@ const (
 
 // A Node is a pilot's part in the networks of its jobs.
 type Node struct {
-	rosters  *roster.Node
-	shielded bool
-	log      *slog.Logger
-	ways     []way
-	chosen   func() (way, error)
+	rosters *roster.Node
+	log     *slog.Logger
+	ways    []way
+	chosen  func() (way, error)
 
 	buffers     tunnel.Buffers
 	connections chan struct{} // a semaphore
@@ -38,9 +37,9 @@ type Node struct {
 	jobs map[*roster.Job]*job
 }
 
-// New returns a node. Shielded workers start with SIGUSR1 and SIGUSR2 ignored.
-func New(rosters *roster.Node, shielded bool, log *slog.Logger) *Node {
-	n := &Node{rosters: rosters, shielded: shielded, log: log, ways: ways(), jobs: make(map[*roster.Job]*job)}
+// New returns a node that takes the members of jobs from rosters.
+func New(rosters *roster.Node, log *slog.Logger) *Node {
+	n := &Node{rosters: rosters, log: log, ways: ways(), jobs: make(map[*roster.Job]*job)}
 	n.connections = make(chan struct{}, min(maxConnections, maxFiles()/4*3))
 	n.chosen = sync.OnceValues(n.choose)
 	return n
@@ -90,7 +89,7 @@ func (n *Node) job(r *roster.Job) (*job, error) {
 	}
 	j := &job{node: n, roster: r, size: len(table.Members), search: searchDomains(),
 		workers: make(map[int]*Worker), connections: make(map[connectionID]*connection), opening: make(map[wire.NodeID]chan struct{})}
-	if j.attach, err = way.open(r.Context(), j.size, n.shielded); err != nil {
+	if j.attach, err = way.open(r.Context(), j.size); err != nil {
 		return nil, err
 	}
 	n.jobs[r] = j

@@ -109,7 +109,7 @@ func BenchmarkStart(b *testing.B) {
 					in = must(p.Join(p.rosters.Job(testJob), self))
 					b.Cleanup(in.Close)
 				}
-				argv := in.Wrap([]string{"true"})
+				argv := in.Entry().Command([]string{"true"})
 				must(0, exec.Command(argv[0], argv[1:]...).Run())
 				return time.Since(began).Seconds() * 1000
 			}

@@ -10,13 +10,12 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"os/exec"
 	"runtime"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
+	"github.com/zorilla-grid/zorilla/pilot/enter"
 	"github.com/zorilla-grid/zorilla/pilot/network/sock"
 )
 
@@ -24,15 +23,14 @@ import (
 type way struct {
 	name string
 	// open prepares for the workers of a job, until ctx ends.
-	open func(ctx context.Context, size int, shielded bool) (attachFunc, error)
+	open func(ctx context.Context, size int) (attachFunc, error)
 }
 
 type attachFunc func(ctx context.Context, rank int, r sock.Router) (attachment, error)
 
 // An attachment is a way's part of one worker. Packages seccomp and netns describe the methods.
 type attachment interface {
-	Wrap(argv []string) []string
-	Program() string
+	Entry() enter.Spec
 	Dial(ctx context.Context, from netip.AddrPort, port uint16) (net.Conn, error)
 	DialOwn(ctx context.Context, port uint16) (net.Conn, error)
 	Deliver(from netip.AddrPort, port uint16, data []byte)
@@ -64,7 +62,7 @@ func (n *Node) TryAhead() (wait func() string) {
 
 // Allowed tries this host, and returns the result for people.
 func Allowed() string {
-	name, err := New(nil, false, slog.New(slog.DiscardHandler)).Try()
+	name, err := New(nil, slog.New(slog.DiscardHandler)).Try()
 	if err != nil {
 		return "not possible: " + err.Error()
 	}
@@ -78,7 +76,7 @@ func (n *Node) choose() (way, error) {
 		if err == nil {
 			return w, nil
 		}
-		reasons = append(reasons, w.name+": "+strings.Join(strings.Fields(strings.TrimPrefix(err.Error(), complaint)), " "))
+		reasons = append(reasons, w.name+": "+strings.Join(strings.Fields(err.Error()), " "))
 		n.log.Info("no way into the networks of jobs", "way", w.name, "error", err)
 	}
 	return way{}, errors.New(cmp.Or(strings.Join(reasons, "; "), "it needs Linux on amd64 or arm64, and this is "+runtime.GOOS+"/"+runtime.GOARCH))
@@ -87,7 +85,7 @@ func (n *Node) choose() (way, error) {
 func (w way) try() error {
 	ctx, cancel := context.WithTimeout(context.Background(), tryTimeout)
 	defer cancel()
-	attach, err := w.open(ctx, 2, false)
+	attach, err := w.open(ctx, 2)
 	if err != nil {
 		return err
 	}
@@ -96,11 +94,8 @@ func (w way) try() error {
 		return err
 	}
 	defer a.Close()
-	argv := a.Wrap([]string{a.Program(), Command, "trial"})
-	if said, err := exec.CommandContext(ctx, argv[0], argv[1:]...).CombinedOutput(); err != nil {
-		return errors.New(cmp.Or(string(said), err.Error()))
-	}
-	return nil
+	entry := a.Entry()
+	return entry.Try(ctx, entry.Program(), Command, "trial")
 }
 
 // A greeter is the router of a trial: it says one byte on each connection.
@@ -136,17 +131,6 @@ func trial() error {
 // Command is the first argument with which the pilot's program calls [Main].
 const Command = "network"
 
-const complaint = "zorilla-pilot: "
-
-// ownProgram is a path of this program that other processes can use, also when its file is removed.
-func ownProgram() string { return "/proc/" + strconv.Itoa(os.Getpid()) + "/exe" }
-
-// IsProgram reports whether this package starts the pilot's program under a name.
-func IsProgram(argv0 string) bool {
-	_, err := strconv.Atoi(strings.TrimSuffix(strings.TrimPrefix(argv0, "/proc/"), "/exe"))
-	return err == nil && strings.HasPrefix(argv0, "/proc/")
-}
-
 // Main is the life of the processes that this package starts. Without arguments it prints what this host allows.
 func Main(args []string) (status int) {
 	var err error
@@ -159,7 +143,7 @@ func Main(args []string) (status int) {
 		err = wayMain(args)
 	}
 	if err != nil {
-		fmt.Fprintln(os.Stderr, complaint+err.Error())
+		fmt.Fprintln(os.Stderr, enter.ErrorPrefix+err.Error())
 		return 127
 	}
 	return 0

@@ -16,6 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
+	"github.com/zorilla-grid/zorilla/pilot/enter"
 	"github.com/zorilla-grid/zorilla/pilot/network/sock"
 )
 
@@ -99,22 +100,12 @@ func (w *Worker) Close() {
 	w.cancel()
 }
 
-// Wrap returns a command that runs another in the worker's network, as the same process. It must
-// be started by the pilot or a descendant of it that is in no such network.
-func (w *Worker) Wrap(argv []string) []string {
+// Entry returns the description with which a program enters the worker's network.
+func (w *Worker) Entry() enter.Spec {
 	if w == nil {
-		return argv
+		return enter.Spec{}
 	}
-	return w.way.Wrap(argv)
-}
-
-// Program returns a path by which the worker's processes can start the pilot's program, given
-// the one that other processes of the host use.
-func (w *Worker) Program(path string) string {
-	if w == nil {
-		return path
-	}
-	return w.way.Program()
+	return w.way.Entry()
 }
 
 // Environ returns an environment with what programs need in the worker's network. What it has already stays.

@@ -18,10 +18,14 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	jobs "github.com/zorilla-grid/zorilla/pilot/core/job"
+	"github.com/zorilla-grid/zorilla/pilot/enter"
 )
 
 func TestMain(m *testing.M) {
-	if IsProgram(os.Args[0]) {
+	if enter.IsProgram(os.Args[0]) {
+		if os.Args[1] == enter.Subcommand {
+			os.Exit(enter.Main(os.Args[2:]))
+		}
 		os.Exit(Main(os.Args[2:]))
 	}
 	if len(os.Args) > 1 && os.Args[1] == "pump" {
@@ -73,7 +77,7 @@ func newWorld(t testing.TB, way way) *world {
 }
 
 func (w *world) member(role wire.Role) *member {
-	n := New(new(roster.Node), false, slog.New(slog.DiscardHandler))
+	n := New(new(roster.Node), slog.New(slog.DiscardHandler))
 	n.chosen = func() (way, error) { return w.way, nil }
 	ep := must(transport.New(transport.Config{Identity: must(w.authority.Identity(role, "site")), Handlers: map[wire.StreamKind]transport.Handler{
 		wire.StreamRoster:  transport.HandleStream(n.rosters.Serve),
@@ -134,7 +138,7 @@ func (w *world) start(in *Worker, argv ...string) process {
 	if _, err := exec.LookPath(argv[0]); err != nil {
 		w.t.Skip(err)
 	}
-	argv = in.Wrap(argv)
+	argv = in.Entry().Command(argv)
 	ctx, cancel := context.WithTimeout(w.t.Context(), 5*time.Minute)
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
 	p := process{w.t, must(cmd.StdinPipe()), bufio.NewReader(must(cmd.StdoutPipe()))}

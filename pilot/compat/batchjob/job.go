@@ -17,7 +17,6 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/compat/mpi"
 	"github.com/zorilla-grid/zorilla/pilot/host/loginenv"
-	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
 )
 
 // A Job is a job script with what one worker has for it. The tasks of a sweep that follow each
@@ -39,9 +38,9 @@ type Job struct {
 	Resumed  bool          // the output files have what an earlier start printed
 	Shielded bool          // a real scheduler sends SIGUSR1 and SIGUSR2 to all processes
 
-	// Of a submitted job.
-	WorkDir string         // where it starts, by the path that it sees
-	Binds   []mountns.Bind // for its mount namespace; none when links do their work
+	// WorkDir is the directory in which a submitted job starts, by the path that the job sees.
+	// It is empty for other jobs.
+	WorkDir string
 
 	dir  string    // that Install has made
 	plan *mpi.Plan // of a job on several hosts, in worker 0

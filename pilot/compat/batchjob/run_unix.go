@@ -17,7 +17,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
+	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
 // Orders of the control pipe. Each is a line with the number of a signal behind it.
@@ -46,7 +46,7 @@ func (j *Job) run(argv []string) (int, error) {
 	if err := j.setVariables(); err != nil {
 		return 1, err
 	}
-	if err := j.enter(argv); err != nil {
+	if err := j.changeDir(argv); err != nil {
 		return 1, err
 	}
 	orders, err := j.listen()
@@ -57,11 +57,9 @@ func (j *Job) run(argv []string) (int, error) {
 	cmd := exec.Command(argv[0], argv[1:]...)
 	cmd.Stdin = os.Stdin
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: ownGroup}
-	if cmd.Dir = j.WorkDir; cmd.Dir != "" {
-		setenv("PWD", cmd.Dir)
-	}
-	if len(j.Binds) > 0 {
-		mountns.Wrap(cmd, j.Binds...)
+	if j.WorkDir != "" {
+		cmd.Dir = j.WorkDir
+		setenv("PWD", j.WorkDir)
 	}
 	flush, err := j.redirect(cmd)
 	if err != nil {
@@ -79,8 +77,9 @@ func (j *Job) run(argv []string) (int, error) {
 	return status, cmp.Or(flush(), err)
 }
 
-// enter goes to the directory that the script starts in, and makes its path in argv absolute for that.
-func (j *Job) enter(argv []string) error {
+// changeDir changes to the directory that the script's directives name. It makes the script's path
+// in argv absolute, so that the script is still found.
+func (j *Job) changeDir(argv []string) error {
 	if j.Dir == "" {
 		return nil
 	}
@@ -264,13 +263,11 @@ func (r *running) signal(o order) (sent bool) {
 	return sent
 }
 
-// waitFor returns the exit status of a command as a shell does.
+// waitFor waits for a command and returns its exit status as a shell reports it.
 func waitFor(cmd *exec.Cmd) int {
-	if cmd.Wait(); cmd.ProcessState == nil { //nolint:errcheck // the state tells it
+	_ = cmd.Wait() // ProcessState has the outcome
+	if cmd.ProcessState == nil {
 		return 1
 	}
-	if s, ok := cmd.ProcessState.Sys().(syscall.WaitStatus); ok && s.Signaled() {
-		return 128 + int(s.Signal())
-	}
-	return cmd.ProcessState.ExitCode()
+	return process.ShellStatus(cmd.ProcessState)
 }

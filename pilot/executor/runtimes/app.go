@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 )
 
@@ -34,6 +35,23 @@ func (k Kind) String() string {
 		return fmt.Sprintf("kind %d", int(k))
 	}
 	return kinds[k]
+}
+
+// ErrNoRuntime is returned by [Lookup] for a runtime that this build cannot run.
+var ErrNoRuntime = errors.New("unknown runtime")
+
+// Names returns the names of the runtimes that [Finder.Prepare] supports.
+func Names() []string { return slices.Clone(kinds[Native:]) }
+
+// Lookup returns the runtime that a job's program names. The empty name means [Native].
+func Lookup(name string) (Kind, error) {
+	if name == "" {
+		return Native, nil
+	}
+	if i := slices.Index(kinds[Native:], name); i >= 0 {
+		return Native + Kind(i), nil
+	}
+	return Auto, fmt.Errorf("%w %q; this pilot supports %s", ErrNoRuntime, name, strings.Join(Names(), ", "))
 }
 
 // ParseKind reads what a user may write after --runtime: auto, command, native (which

@@ -3,6 +3,8 @@
 package sessiondir
 
 import (
+	"io/fs"
+	"os"
 	"os/exec"
 	"syscall"
 )
@@ -12,3 +14,11 @@ const OpenNoFollow = syscall.O_NOFOLLOW
 
 // apart keeps a command from being ended with the group of whoever starts it.
 func apart(cmd *exec.Cmd) { cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} }
+
+const openNonBlock = syscall.O_NONBLOCK
+
+// isOwn reports whether a file belongs to the current user and has none of the forbidden permission bits.
+func isOwn(info fs.FileInfo, forbidden fs.FileMode) bool {
+	stat, ok := info.Sys().(*syscall.Stat_t)
+	return ok && int(stat.Uid) == os.Getuid() && info.Mode().Perm()&forbidden == 0
+}

@@ -13,5 +13,5 @@
 // each packet.
 //
 // A Go program has threads and so cannot enter a user namespace. A helper process ([Helper]) holds the
-// namespaces and makes sockets in them, and workers enter by nsenter(1).
+// namespaces and makes sockets in them, and package enter has workers join them.
 package netns

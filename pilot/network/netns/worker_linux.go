@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
+	"github.com/zorilla-grid/zorilla/pilot/enter"
 	"github.com/zorilla-grid/zorilla/pilot/network/sock"
 )
 
@@ -115,14 +116,10 @@ func (w *Worker) Close() {
 	}
 }
 
-// Wrap returns a command that runs another in the namespaces.
-func (w *Worker) Wrap(argv []string) []string {
-	ns := w.proc + "/ns/"
-	return append([]string{w.nsenter, "--user=" + ns + "user", "--net=" + ns + "net", "--uts=" + ns + "uts", "--preserve-credentials", "--no-fork", "--"}, argv...)
+// Entry returns the description with which a program joins the namespaces.
+func (w *Worker) Entry() enter.Spec {
+	return enter.Spec{Namespaces: &enter.Namespaces{Proc: w.proc, NSEnter: w.nsenter}}
 }
-
-// Program returns a path of this program that works inside the namespaces.
-func (w *Worker) Program() string { return w.proc + "/exe" }
 
 func (w *Worker) outerSocket() (int, error) {
 	fd, err := w.outer.socket()

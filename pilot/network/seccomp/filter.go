@@ -6,9 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"runtime"
-	"syscall"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -16,14 +14,9 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/network/sock"
 )
 
-// Enter puts the filter on this process, has the pilot behind a socket take it over, and becomes
-// the command. It returns only with an error.
-func Enter(socket string, argv []string) error {
-	path, err := exec.LookPath(argv[0])
-	if err != nil && !errors.Is(err, exec.ErrDot) {
-		return err
-	}
-	runtime.LockOSThread() // the filter is this thread's
+// Install puts the filter on the calling thread and hands it to the pilot that listens on socket.
+// The caller must be locked to its thread, and must execute the worker's program next.
+func Install(socket string) error {
 	pilot, err := unix.Socket(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err == nil {
 		err = unix.Connect(pilot, &unix.SockaddrUnix{Name: socket})
@@ -34,7 +27,7 @@ func Enter(socket string, argv []string) error {
 	if peer, err := unix.GetsockoptUcred(pilot, unix.SOL_SOCKET, unix.SO_PEERCRED); err != nil || int(peer.Uid) != os.Geteuid() {
 		return errors.New("the worker's network is gone")
 	}
-	listener, err := install()
+	listener, err := loadFilter()
 	if err != nil {
 		return fmt.Errorf("the kernel takes no filter with notification: %w", err)
 	}
@@ -44,14 +37,13 @@ func Enter(socket string, argv []string) error {
 	if n, _ := conn.Read(answer); string(answer[:n]) != taken {
 		return fmt.Errorf("the pilot cannot take over the filter: %s", answer[:n])
 	}
-	_ = unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(unix.SIGKILL), 0, 0, 0) // the guard has set it for the first thread only
-	return fmt.Errorf("%s: %w", argv[0], syscall.Exec(path, argv, os.Environ()))
+	return nil
 }
 
 // taken is the pilot's answer when all is well.
 const taken = "taken"
 
-func install() (listener int, err error) {
+func loadFilter() (listener int, err error) {
 	if err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil {
 		return 0, err
 	}

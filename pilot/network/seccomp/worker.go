@@ -70,7 +70,7 @@ func (n *Network) Add(ctx context.Context, rank int, router sock.Router) (*Worke
 	return w, nil
 }
 
-// Socket returns the name that [Enter] needs.
+// Socket returns the name that [Install] needs.
 func (w *Worker) Socket() string { return w.entry.Addr().String() }
 
 // Close ends the worker's network. Calls of its processes fail from now on.

@@ -2,85 +2,36 @@ package mountns
 
 import (
 	"cmp"
-	"context"
-	"errors"
 	"fmt"
 	"io/fs"
 	"maps"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 
 	"golang.org/x/sys/unix"
 )
 
-// Wrap changes a command so that it runs in a namespace with the binds, as the same user and
-// process, without capabilities. Its directory must be absolute; it and its path may lie in a bind.
-func Wrap(cmd *exec.Cmd, binds ...Bind) {
-	args := []string{Name}
-	for _, b := range binds {
-		args = append(args, b.Path, b.Real)
-	}
-	cmd.Args = append(append(args, "--", cmp.Or(cmd.Dir, "/"), cmd.Path), cmd.Args...)
-	cmd.Path, cmd.Dir = "/proc/self/exe", ""
-	if cmd.SysProcAttr == nil {
-		cmd.SysProcAttr = new(syscall.SysProcAttr)
-	}
-	attr := cmd.SysProcAttr
-	attr.Cloneflags |= unix.CLONE_NEWUSER | unix.CLONE_NEWNS
-	attr.UidMappings = []syscall.SysProcIDMap{{ContainerID: os.Getuid(), HostID: os.Getuid(), Size: 1}}
-	attr.GidMappings = []syscall.SysProcIDMap{{ContainerID: os.Getgid(), HostID: os.Getgid(), Size: 1}}
-	attr.AmbientCaps = []uintptr{unix.CAP_SYS_ADMIN}
-}
-
-// Check tries whether this host allows [Wrap] with the binds.
-func Check(ctx context.Context, binds ...Bind) error {
-	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", ":")
-	Wrap(cmd, binds...)
-	said, err := cmd.CombinedOutput()
-	switch {
-	case err == nil:
-		return nil
-	case len(said) > 0:
-		return errors.New(strings.TrimSpace(strings.TrimPrefix(string(said), Name+":")))
-	}
-	return fmt.Errorf("the host allows no user namespace: %w", cmp.Or(errors.Unwrap(err), err))
-}
-
-// Main makes the binds and becomes the command. It returns only when that fails.
-func Main(args []string) int {
-	fmt.Fprintf(os.Stderr, "%s: %v\n", Name, become(args[1:]))
-	return 126
-}
-
-func become(args []string) error {
-	runtime.LockOSThread() // capabilities belong to a thread
-	// One bind may hide the directory of the next: all are opened first.
-	var binds []Bind
-	for ; len(args) > 2 && args[0] != "--"; args = args[2:] {
-		held, err := hold(args[1])
+// Mount makes the binds in this order. The calling process must have its own mount namespace, and
+// CAP_SYS_ADMIN in it.
+func Mount(binds []Bind) error {
+	// One bind may hide the directory of the next, so all are opened first.
+	held := slices.Clone(binds)
+	for i, b := range binds {
+		path, err := hold(b.Real)
 		if err != nil {
 			return err
 		}
-		binds = append(binds, Bind{args[0], held})
+		held[i].Real = path
 	}
-	if len(args) < 4 {
-		return errors.New("only a pilot starts this")
-	}
-	for _, b := range binds {
+	for _, b := range held {
 		if err := b.mount(); err != nil {
 			return fmt.Errorf("mount %s: %w", b.Path, err)
 		}
 	}
-	if err := cmp.Or(os.Chdir(args[1]), unix.Prctl(unix.PR_CAP_AMBIENT, unix.PR_CAP_AMBIENT_CLEAR_ALL, 0, 0, 0)); err != nil {
-		return err
-	}
-	return fmt.Errorf("%s: %w", args[2], unix.Exec(args[2], args[3:], os.Environ()))
+	return nil
 }
 
 // hold returns a path of a directory that stays good when something is mounted over it.

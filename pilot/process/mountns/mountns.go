@@ -1,8 +1,8 @@
-// Package mountns shows a directory at the absolute path that it has on another host, without root.
+// Package mountns makes a directory appear at another absolute path, without root.
 //
-// There are two ways. [Wrap] gives one command a user and mount namespace: any path is possible, and
-// nothing on the host changes, but setuid programs fail there and some hosts forbid it. [Link] makes
-// a symbolic link, where the user may write.
+// There are two methods. [Mount] works in a user and mount namespace, which package enter creates.
+// It can use any path and changes nothing on the host, but some hosts forbid such namespaces.
+// [Link] makes a symbolic link, and so needs a place where the user may write.
 package mountns
 
 import (
@@ -10,19 +10,8 @@ import (
 	"path/filepath"
 )
 
-// Name is the name under which this binary must call [Main].
-const Name = "zorilla-samepath"
-
-// A Bind says that the directory Real is to be seen at Path. Both are absolute.
+// A Bind makes the directory Real appear at Path. Both paths are absolute.
 type Bind struct{ Path, Real string }
-
-// Pairs reads binds from words: a path, then its directory.
-func Pairs(words []string) (binds []Bind) {
-	for ; len(words) >= 2; words = words[2:] {
-		binds = append(binds, Bind{words[0], words[1]})
-	}
-	return binds
-}
 
 // Holds reports whether the path leads to the directory already.
 func (b Bind) Holds() bool {

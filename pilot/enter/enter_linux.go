@@ -1,0 +1,101 @@
+package enter
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"os/signal"
+	"runtime"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/zorilla-grid/zorilla/pilot/network/seccomp"
+	"github.com/zorilla-grid/zorilla/pilot/process"
+	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
+)
+
+const supported = true
+
+// run performs steps 2 to 5 of the package comment.
+func run(args []string) (status int, err error) {
+	r, err := parse(args)
+	if err != nil {
+		return 0, err
+	}
+	runtime.LockOSThread() // capabilities, filters and the parent death signal belong to a thread
+	if len(r.spec.Binds) > 0 {
+		if !r.cloned {
+			return runInNewNamespaces(args)
+		}
+		if err := mountns.Mount(r.spec.Binds); err != nil {
+			return 0, err
+		}
+		if err := unix.Prctl(unix.PR_CAP_AMBIENT, unix.PR_CAP_AMBIENT_CLEAR_ALL, 0, 0, 0); err != nil {
+			return 0, fmt.Errorf("drop capabilities: %w", err)
+		}
+	}
+	if r.spec.NetworkFilter != "" {
+		if err := seccomp.Install(r.spec.NetworkFilter); err != nil {
+			return 0, err
+		}
+	}
+	if r.spec.Shielded {
+		signal.Ignore(unix.SIGUSR1, unix.SIGUSR2)
+	}
+	return 0, execute(r.argv)
+}
+
+// execute replaces this process by a program. It returns only if that fails.
+func execute(argv []string) error {
+	path, err := exec.LookPath(argv[0])
+	if err != nil && !errors.Is(err, exec.ErrDot) {
+		return err
+	}
+	// The parent has set this for our first thread only. The call cannot fail for a valid signal.
+	_ = unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(unix.SIGKILL), 0, 0, 0)
+	return fmt.Errorf("%s: %w", argv[0], syscall.Exec(path, argv, os.Environ()))
+}
+
+// runInNewNamespaces runs the helper again, as a child in a new user and mount namespace, and
+// returns the child's exit status as a shell reports it.
+//
+// The child has its own process group. So a signal for this process's group reaches it only once,
+// when this process forwards it.
+func runInNewNamespaces(args []string) (status int, err error) {
+	child := &exec.Cmd{
+		Path:   "/proc/self/exe",
+		Args:   append([]string{os.Args[0], Subcommand, optionCloned}, args...),
+		Stdin:  os.Stdin,
+		Stdout: os.Stdout,
+		Stderr: os.Stderr,
+		SysProcAttr: &syscall.SysProcAttr{
+			Cloneflags:  unix.CLONE_NEWUSER | unix.CLONE_NEWNS,
+			UidMappings: []syscall.SysProcIDMap{{ContainerID: os.Getuid(), HostID: os.Getuid(), Size: 1}},
+			GidMappings: []syscall.SysProcIDMap{{ContainerID: os.Getgid(), HostID: os.Getgid(), Size: 1}},
+			AmbientCaps: []uintptr{unix.CAP_SYS_ADMIN},
+			Setpgid:     true,
+			Pdeathsig:   unix.SIGKILL,
+		},
+	}
+	signals := make(chan os.Signal, 8)
+	signal.Notify(signals, unix.SIGTERM, unix.SIGINT, unix.SIGHUP, unix.SIGQUIT, unix.SIGCONT)
+	if err := child.Start(); err != nil {
+		return 0, fmt.Errorf("the host allows no user namespace: %w", cmp.Or(errors.Unwrap(err), err))
+	}
+	exited := make(chan error, 1)
+	go func() { exited <- child.Wait() }()
+	for {
+		select {
+		case s := <-signals:
+			_ = unix.Kill(-child.Process.Pid, s.(syscall.Signal)) // the child may have exited
+		case err := <-exited:
+			if child.ProcessState == nil {
+				return 0, err
+			}
+			return process.ShellStatus(child.ProcessState), nil
+		}
+	}
+}

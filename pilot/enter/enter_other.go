@@ -1,0 +1,7 @@
+//go:build !linux
+
+package enter
+
+const supported = false
+
+func run([]string) (int, error) { return 0, errUnsupported }

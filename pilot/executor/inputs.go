@@ -1,0 +1,118 @@
+package executor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/access"
+	"github.com/zorilla-grid/zorilla/pilot/process"
+	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+// makeWorkDir creates the worker's directory. The directory holds the results, so the attempt
+// removes it when they are discarded, and the stage has no undo.
+func makeWorkDir(_ context.Context, l *launch) (func(), error) {
+	dir, err := l.x.supervisor.NewWorkDir(l.spec.Slot, l.spec.ID)
+	if err != nil {
+		return nil, err
+	}
+	l.dir = dir
+	l.root = dir.Path()
+	t := l.attempt
+	t.workDir = dir
+	t.results.dir = dir
+	return nil, nil
+}
+
+// writeInputs writes the job's files into the worker's directory.
+func writeInputs(ctx context.Context, l *launch) (func(), error) {
+	p := l.program
+	set := staging.Name{Root: p.Root, Times: p.Times}
+	if l.submitted() != nil {
+		var err error
+		set, err = l.attempt.fetchSubmittedInputs(ctx)
+		if err != nil {
+			return nil, err
+		}
+	}
+	if set.Root.IsZero() {
+		return nil, nil
+	}
+	job, files := l.attempt.start.Key.Job, &l.x.files
+	if !files.has(job, set) {
+		return nil, errors.New("the job's files are not here")
+	}
+	if len(p.ReadOnly) == 0 {
+		return nil, staging.Materialize(ctx, set, files.store, l.dir.Root())
+	}
+	readOnly, err := files.store.ReadOnlyTree(ctx, job, set, p.ReadOnly)
+	if err != nil {
+		return nil, err
+	}
+	return nil, staging.MaterializeWithReadOnly(ctx, set, files.store, l.dir.Root(), p.ReadOnly, readOnly)
+}
+
+// readLongArguments adds the arguments and variables that were too long for a message, and so came as a file.
+func readLongArguments(_ context.Context, l *launch) (func(), error) {
+	if l.program.Words == "" {
+		return nil, nil
+	}
+	p, root := *l.program, l.dir.Root()
+	data, err := root.ReadFile(p.Words)
+	if err == nil {
+		err = root.Remove(p.Words)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("arguments: %w", err)
+	}
+	words, err := wire.DecodeWords(data)
+	if err != nil {
+		return nil, err
+	}
+	p.Argv = slices.Concat(p.Argv, words.Args)
+	p.Env = slices.Concat(p.Env, words.Env)
+	l.program = &p
+	return nil, nil
+}
+
+// takeBaseline records the state of the worker's directory. Files that differ from it afterwards are results.
+func takeBaseline(ctx context.Context, l *launch) (func(), error) {
+	baseline, err := staging.TakeBaseline(ctx, l.dir.Root())
+	if err != nil {
+		return nil, err
+	}
+	baseline.Umask = disk.Umask(l.program.Umask)
+	if s := l.submitted(); s != nil {
+		baseline.Alias = s.Root
+	}
+	l.baseline = baseline
+	return nil, nil
+}
+
+// connectStdin connects the standard input to one of the job's files, or to a channel to the launcher.
+func connectStdin(_ context.Context, l *launch) (func(), error) {
+	switch name := l.program.Stdin; {
+	case name != "":
+		l.openStdin = func(_ context.Context, spec *process.Spec) (err error) {
+			spec.Stdin, err = l.dir.Root().Open(name)
+			if err != nil {
+				return fmt.Errorf("standard input: %w", err)
+			}
+			return nil
+		}
+	case l.program.Channel:
+		l.openStdin = func(ctx context.Context, spec *process.Spec) (err error) {
+			spec.Stdin, err = l.attempt.openChannel(ctx)
+			if err != nil {
+				return fmt.Errorf("channel to home: %w", err)
+			}
+			spec.Env = append(slices.Clip(spec.Env), access.ChannelDirVariable+"="+l.x.channelDir())
+			return nil
+		}
+	}
+	return nil, nil
+}

@@ -1,0 +1,115 @@
+package executor
+
+import (
+	"context"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/compat/batchjob"
+	"github.com/zorilla-grid/zorilla/pilot/enter"
+	"github.com/zorilla-grid/zorilla/pilot/executor/install"
+	"github.com/zorilla-grid/zorilla/pilot/network"
+	"github.com/zorilla-grid/zorilla/pilot/process"
+	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/replica"
+)
+
+// A launch describes a process that is about to start. The stages of the pipeline fill it in.
+// It holds only what one stage passes to another; all other state stays inside its stage.
+type launch struct {
+	kind    launchKind
+	x       *Executor
+	attempt *attempt
+	program *wire.Program // shared with other workers, so a stage may replace but not change it
+	task    task          // set for kindTask
+
+	// The process.
+	spec      process.Spec
+	entry     enter.Spec
+	openStdin func(context.Context, *process.Spec) error // sets Stdin before each start; nil means no input
+	exitHooks []func(*outcome)                           // see onExit
+
+	// The results of stages. Each is zero if the job does not use the feature.
+	gpus     []int // indexes into Config.GPUs
+	dir      *process.WorkDir
+	root     string // the job's directory, by the path that commands use for it
+	packages *install.Place
+	baseline *staging.Baseline
+	follower *replica.Follower
+	peers    *peers
+	network  *network.Worker
+	tempDir  string
+	script   *batchjob.Job
+	once     *once
+	slot     *taskSlot
+}
+
+// An outcome is the result of a worker whose process has exited.
+type outcome struct {
+	wire.Result
+	ended time.Time
+	ran   time.Duration
+}
+
+// onExit registers a function that runs as soon as a worker has exited, before its files are
+// collected. The function may change the outcome. Unlike undo functions, hooks run in the order
+// of the stages, and do not run after a failed start.
+func (l *launch) onExit(hook func(*outcome)) {
+	l.exitHooks = append(l.exitHooks, hook)
+}
+
+func (l *launch) runExitHooks(o *outcome) {
+	for _, hook := range l.exitHooks {
+		hook(o)
+	}
+}
+
+// start starts the process of a prepared launch, inside its namespaces, mounts and filters.
+// It may be called again when the process has exited.
+func (l *launch) start(ctx context.Context) (*process.Process, error) {
+	spec := l.spec
+	if !l.entry.Empty() {
+		// Behind the helper, a failed start would look like a failure of the program.
+		if err := process.Startable(spec.Argv[0], l.startDir(), slices.Concat(spec.Common, spec.Env)); err != nil {
+			return nil, err
+		}
+		spec.Argv = l.entry.Command(spec.Argv)
+		spec.Program = ""
+	}
+	if l.openStdin != nil {
+		opened := spec // only launches with an input pay for the allocation
+		if err := l.openStdin(ctx, &opened); err != nil {
+			return nil, err
+		}
+		defer opened.Stdin.Close()
+		spec = opened
+	}
+	return l.x.supervisor.Start(ctx, spec)
+}
+
+// startDir returns the absolute path of the directory in which the process starts.
+func (l *launch) startDir() string {
+	return filepath.Join(l.dir.Path(), filepath.FromSlash(l.spec.Dir))
+}
+
+// submitted returns nil unless the job was submitted with zorilla's sbatch.
+func (l *launch) submitted() *wire.Submitted {
+	if s := l.program.Script; s != nil {
+		return s.Submitted
+	}
+	return nil
+}
+
+// An unfitError is a failure of a stage that would recur for every worker of the job on this pilot,
+// or on this site.
+type unfitError struct {
+	error
+	where wire.Unfit
+}
+
+func (e unfitError) Unwrap() error { return e.error }
+
+// unfit marks err as a failure that would recur on this pilot.
+func unfit(err error) error { return unfitError{err, wire.UnfitPilot} }

@@ -1,0 +1,100 @@
+//go:build linux
+
+package executor
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
+	"github.com/zorilla-grid/zorilla/pilot/process"
+	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
+)
+
+// runWorker runs one worker of a program to its end.
+func runWorker(t *testing.T, x *Executor, p wire.Program) (wire.Result, error) {
+	t.Helper()
+	start := core.Start{Key: wire.Key{Job: wire.JobID{1}, Rank: uint32(len(x.attempts)), Attempt: 1}, Slots: []int{0}, Size: 1, Program: &p}
+	a, ctx := newAttempt(t.Context(), x, start)
+	x.attempts[start.Key] = a
+	return a.execute(ctx)
+}
+
+func TestUnknownRuntime(t *testing.T) {
+	x := newExecutor(t, 1)
+	marker := filepath.Join(t.TempDir(), "ran")
+	for _, name := range []string{"oci", "auto", "Native"} {
+		_, err := runWorker(t, x, wire.Program{Runtime: name, Argv: []string{"/bin/sh", "-c", `: >"$0"`, marker}})
+		if _, isUnfit := errors.AsType[unfitError](err); !errors.Is(err, runtimes.ErrNoRuntime) || !isUnfit {
+			t.Errorf("runtime %q: got %v, want ErrNoRuntime, with the pilot marked as unfit", name, err)
+		}
+	}
+	if _, err := os.Stat(marker); err == nil {
+		t.Error("the program was started as a native one")
+	}
+}
+
+// A pilot offers exactly the runtimes that it can look up.
+func TestOfferedRuntimes(t *testing.T) {
+	for _, name := range runtimes.Names() {
+		if kind, err := runtimes.Lookup(name); err != nil || kind.String() != name {
+			t.Errorf("Lookup(%q) = %v, %v", name, kind, err)
+		}
+	}
+}
+
+// The real stages release what they hold when a later one fails.
+func TestFailedStartReleasesGPUs(t *testing.T) {
+	x := newExecutor(t, 1)
+	x.gpus = newGPUAllocator([]process.GPU{{CUDA: "0"}})
+	for range 2 {
+		_, err := runWorker(t, x, wire.Program{Runtime: "command", Argv: []string{"no-such-command"}, GPUs: 1})
+		if !errors.Is(err, fs.ErrNotExist) {
+			t.Errorf("got %v, want a missing program", err)
+		}
+	}
+	if free := x.gpus.free(); free != 1 {
+		t.Errorf("%d GPUs are free, want 1", free)
+	}
+}
+
+// A shell and a task must not escape what their worker has entered.
+func TestShellsAndTasksEnter(t *testing.T) {
+	x := newExecutor(t, 1)
+	a, ctx := newAttempt(t.Context(), x, core.Start{Slots: []int{0}, Program: &wire.Program{Argv: []string{"/bin/true"}}})
+	worker := a.newLaunch()
+	undo, err := x.pipeline.prepare(ctx, worker)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer undo.run()
+	worker.entry.Binds = []mountns.Bind{{Path: "/a", Real: "/b"}}
+	worker.entry.NetworkFilter = "@filter"
+
+	shell := newShellLaunch(worker)
+	undoShell, err := x.pipeline.prepare(ctx, shell)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if free := len(x.shellSlots); free != maxShells-1 {
+		t.Errorf("%d shell slots are free while a shell is prepared", free)
+	}
+	undoShell.run()
+	if free := len(x.shellSlots); free != maxShells {
+		t.Errorf("%d shell slots are free after the undo", free)
+	}
+	var taskLaunch launch
+	taskLaunch.initTask(worker, task{})
+	for name, l := range map[string]*launch{"shell": shell, "task": &taskLaunch} {
+		if diff := cmp.Diff(worker.entry, l.entry); diff != "" {
+			t.Errorf("%s (-worker +got):\n%s", name, diff)
+		}
+	}
+}

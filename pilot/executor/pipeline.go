@@ -1,0 +1,115 @@
+package executor
+
+import (
+	"context"
+	"slices"
+)
+
+// newPipeline returns the stages that prepare a launch, in the order in which they run.
+func newPipeline() pipeline {
+	const (
+		worker = kindWorker
+		sweep  = kindSweep
+		task   = kindTask
+		shell  = kindShell
+	)
+	return pipeline{
+		// Resources of the host.
+		{worker | sweep, checkRuntime},
+		{worker | sweep, reserveGPUs},
+		{worker | sweep, makeWorkDir},
+		{shell, reserveShellSlot},
+
+		// Files.
+		{worker | sweep, writeInputs},
+		{worker | sweep, linkSiteInputs},
+		{worker | sweep, readLongArguments},
+		{worker | sweep, installPackages},
+		{worker, showSubmitPaths},
+		{worker, takeBaseline}, // files that later stages write count as results
+		{worker, restoreAndFollowFiles},
+
+		// Network.
+		{worker, awaitRoster},
+		{worker, joinNetwork},
+		{worker | sweep, openReversePorts},
+
+		// Environment and command line.
+		{worker | sweep, makeTempDir},
+		{worker | sweep, buildEnvironment},
+		{worker, joinMembership},
+		{worker | sweep, activatePackages},
+		{worker | sweep, buildCommand},
+		{worker | sweep, exposeGPUs},
+		{worker | sweep, connectStdin},
+
+		// The exit hooks of these four stages change a worker's result, in this order.
+		{worker | sweep, watchMemory},
+		{worker, detectPreemption},
+		{worker | sweep, installJobScript},
+		{worker, meetWorkers}, // may replace the command by a command server
+
+		{shell, runCommandServer},
+		{sweep, openTaskSlot}, // records what all tasks have in common
+
+		// These run for every task, so they must be cheap.
+		{task, captureTaskOutput},
+		{task, lendTaskInputs},
+		{task, followTaskFiles},
+		{task, buildTaskCommand},
+	}
+}
+
+// A launchKind is a set of the kinds of launches.
+type launchKind uint8
+
+const (
+	kindWorker launchKind = 1 << iota // a worker that runs the job's program once
+	kindSweep                         // a worker of a sweep; it starts no process itself
+	kindTask                          // one task; it begins as a copy of its sweep worker's launch
+	kindShell                         // a command server beside a running worker of either kind
+)
+
+// A stage prepares one aspect of a launch.
+type stage struct {
+	kinds launchKind // the launches to which the stage applies
+
+	// prepare changes the launch, and returns a function that releases what it has acquired, or
+	// nil. That function is called even if prepare also returns an error. Ctx ends when the launch
+	// is cancelled; it does not bound what continues after prepare has returned.
+	prepare func(ctx context.Context, l *launch) (undo func(), err error)
+}
+
+// A pipeline is an ordered list of stages.
+type pipeline []stage
+
+// prepare runs the stages that apply to l. The caller runs the returned undoList when the
+// launch's processes have exited. If a stage fails, prepare runs no later one, undoes all that
+// have run, and returns the error.
+func (p pipeline) prepare(ctx context.Context, l *launch) (undoList, error) {
+	var list undoList
+	for _, s := range p {
+		if s.kinds&l.kind == 0 {
+			continue
+		}
+		undo, err := s.prepare(ctx, l)
+		if undo != nil {
+			list = append(list, undo)
+		}
+		if err != nil {
+			list.run()
+			return nil, err
+		}
+	}
+	return list, nil
+}
+
+// An undoList holds functions that release resources, in the order of acquisition.
+type undoList []func()
+
+// run calls the functions in reverse order.
+func (u undoList) run() {
+	for _, undo := range slices.Backward(u) {
+		undo()
+	}
+}

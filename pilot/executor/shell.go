@@ -1,0 +1,115 @@
+package executor
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"net"
+	"path/filepath"
+	"slices"
+
+	"github.com/zorilla-grid/zorilla/pilot/access"
+	"github.com/zorilla-grid/zorilla/pilot/agent"
+	"github.com/zorilla-grid/zorilla/pilot/process"
+)
+
+// maxShells is how many shells a pilot runs at a time. Each has a slot of the supervisor, after
+// the slots of the workers.
+const maxShells = 16
+
+// newShellSlots returns a channel that holds the numbers of all slots for shells.
+func newShellSlots(first int) chan int {
+	free := make(chan int, maxShells)
+	for slot := first; slot < min(first+maxShells, process.MaxSlots); slot++ {
+		free <- slot
+	}
+	return free
+}
+
+// serveShell starts a command server beside the running worker, and connects c to it until either
+// side ends. It returns an error only if it has not answered the request.
+func (t *attempt) serveShell(c net.Conn) error {
+	ctx := t.gate.alive
+	l := newShellLaunch(t.gate.launch)
+	undo, err := t.x.pipeline.prepare(ctx, l)
+	if err != nil {
+		return err
+	}
+	defer undo.run()
+	server, err := l.start(ctx)
+	if err != nil {
+		return err
+	}
+	defer func() {
+		server.Kill(0)
+		<-server.Done()
+		server.Stdout.Close()
+		server.Stderr.Close()
+	}()
+	to, err := agent.DialUnix(ctx, l.shellSocket())
+	access.Relay(ctx, c, struct{ net.Conn }{to}, err) // hides CloseWrite, so that all ends when the user disconnects
+	return nil
+}
+
+// newShellLaunch returns a launch with the environment, namespaces, mounts and filters of a worker.
+func newShellLaunch(worker *launch) *launch {
+	return &launch{
+		kind:    kindShell,
+		x:       worker.x,
+		attempt: worker.attempt,
+		program: worker.program,
+		spec: process.Spec{
+			ID:    "shell-" + rand.Text()[:8],
+			Env:   slices.Concat(worker.spec.Common, worker.spec.Env),
+			Umask: worker.spec.Umask,
+		},
+		entry: worker.entry,
+		root:  worker.root,
+	}
+}
+
+func (l *launch) shellSocket() string { return filepath.Join(l.dir.Path(), "socket") }
+
+// reserveShellSlot gives a shell a slot, and a directory for the socket of its server.
+func reserveShellSlot(_ context.Context, l *launch) (func(), error) {
+	select {
+	case l.spec.Slot = <-l.x.shellSlots:
+	default:
+		return nil, fmt.Errorf("the worker's pilot has %d shells; close one", maxShells)
+	}
+	release := func() { l.x.shellSlots <- l.spec.Slot }
+	dir, err := l.x.supervisor.NewWorkDir(l.spec.Slot, l.spec.ID)
+	if err != nil {
+		return release, err
+	}
+	l.dir = dir
+	return func() {
+		_ = dir.Remove() // the supervisor tries again when it closes
+		release()
+	}, nil
+}
+
+// runCommandServer makes a shell's process a command server.
+func runCommandServer(_ context.Context, l *launch) (func(), error) {
+	return nil, l.serveCommandsAt(l.shellSocket())
+}
+
+// serveCommandsAt replaces the launch's command by the command server of package access, which
+// gets a listening socket as its standard input.
+func (l *launch) serveCommandsAt(socket string) error {
+	program, err := l.x.programFile()
+	if err != nil {
+		return err
+	}
+	l.spec.Argv = []string{program, access.ServerSubcommand, l.root}
+	l.openStdin = func(_ context.Context, spec *process.Spec) error {
+		listener, err := agent.ListenUnix(socket)
+		if err != nil {
+			return err
+		}
+		defer listener.Close()
+		spec.Stdin, err = listener.File()
+		return err
+	}
+	return nil
+}

@@ -1,0 +1,68 @@
+package executor
+
+import (
+	"context"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/process"
+)
+
+// runWorker starts the process of a prepared launch, waits for its exit, and collects its results.
+// An error means that the process could not be started.
+func (t *attempt) runWorker(ctx context.Context, l *launch) (wire.Result, error) {
+	began := time.Now()
+	proc, err := l.start(ctx)
+	if err != nil {
+		return wire.Result{}, err
+	}
+	t.killer.track(proc)
+	t.started(l, proc.PID())
+	stdout := t.streamOutput(1, proc.Stdout)
+	stderr := t.streamOutput(2, proc.Stderr)
+	t.outputs = []*output{stdout, stderr}
+
+	exit := proc.Exit()
+	t.gate.close()
+	o := outcome{
+		Result: wire.Result{Exit: exitWithin(l.program, exit), Memory: exit.Memory},
+		ended:  time.Now(),
+		ran:    time.Since(began),
+	}
+	l.runExitHooks(&o)
+
+	save := o.Exit.Reason == wire.ExitDrained || o.Exit.Reason == wire.ExitKilled && t.killer.mustSave()
+	o.Whole = save && t.x.MaxRunTime > 0 && o.ran >= t.x.MaxRunTime/5*4
+	l.follower.End(save, o.Exit)
+	if !save {
+		l.follower.Finish(t.ctx, !o.Exit.OK() && !t.killer.wasKilled())
+	}
+	for _, out := range t.outputs {
+		if !out.drain(t.ctx, holdProbe) {
+			t.log.Warn("output held open by a process that outlives the worker", "fd", out.fd)
+		}
+	}
+	o.Stdout, _ = stdout.spool.Size()
+	o.Stderr, _ = stderr.spool.Size()
+	o.Warnings = append(o.Warnings, t.x.Environment.warnings...)
+	if o.Exit.OK() {
+		l.network.Flush(t.ctx)
+	}
+	t.collect(l, save, &o.Result)
+	return o.Result, nil
+}
+
+// watchMemory warns about a memory limit that this system cannot enforce, and about shared memory
+// that the worker leaves behind.
+func watchMemory(_ context.Context, l *launch) (func(), error) {
+	before := process.SeeSharedMemory()
+	l.onExit(func(o *outcome) {
+		if l.program.Memory > 0 && !process.HasMemoryWatch {
+			o.Warnings = append(o.Warnings, memoryNotWatched)
+		}
+		if left := before.Left(); len(left) > 0 {
+			o.Warnings = append(o.Warnings, leftShared(left))
+		}
+	})
+	return nil, nil
+}

@@ -1,0 +1,210 @@
+package hub
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"log/slog"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/backoff"
+	"github.com/zorilla-grid/zorilla/overlay/transport"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/agent"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/host/clock"
+	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
+	"github.com/zorilla-grid/zorilla/pilot/hub/grow"
+)
+
+const (
+	maxGrowPoll     = 5 * time.Second      // the longest time between two checks of the site
+	maxGrowFileSize = 2*wire.MaxFrame + 64 // bytes
+)
+
+// A grower runs the scheduler commands of the launcher's grow order on the hub's host.
+//
+// It saves the order and its progress in a file beside the hub's socket. After a crash, the next
+// hub continues from that file.
+type grower struct {
+	ctx    context.Context // ends when the hub closes
+	agent  *agent.Agent
+	caches *caches
+	site   string
+	lease  time.Duration
+	file   string // empty if the hub has no socket
+	log    *slog.Logger
+
+	mu      sync.Mutex   // held while a command runs, so that a report includes its outcome
+	growth  *grow.Growth // nil until the first order
+	managed bool         // the hub has managed a sweep since it last heard the launcher
+	closed  bool         // no further orders are accepted
+	running sync.WaitGroup
+}
+
+func newGrower(ctx context.Context, cfg Config, caches *caches) *grower {
+	g := &grower{
+		ctx:    ctx,
+		agent:  cfg.Agent,
+		caches: caches,
+		site:   cfg.Boot.Site,
+		lease:  time.Duration(cfg.Boot.Lease),
+		log:    cfg.Log,
+	}
+	if cfg.Boot.Socket != "" {
+		g.file = filepath.Join(cfg.Dir.Path, cfg.Boot.Socket+".grow")
+	}
+	return g
+}
+
+// serveOrder accepts a launcher's grow order, if it is new, and reports what the hub has done so far.
+// It first waits for a scheduler command that is running.
+func (g *grower) serveOrder(ctx context.Context, _ transport.Peer, o *wire.GrowOrder) *wire.Grown {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if o.Seq > 0 && !g.closed && (g.growth == nil || o.Seq > g.growth.Order.Seq) {
+		if g.growth == nil {
+			g.running.Go(g.run)
+		}
+		g.growth = grow.New(clock.Now(), *o)
+		g.save()
+		g.log.Info("grow order", "seq", o.Seq, "pilots", o.Pilots, "most", o.Most, "jobs", len(o.Jobs))
+	}
+	if v, err := g.view(ctx); err == nil && g.growth != nil {
+		g.growth.See(*v)
+	}
+	return g.growth.Report()
+}
+
+// run follows the current order until the hub closes.
+func (g *grower) run() {
+	g.caches.growOrdered()
+	for g.ctx.Err() == nil {
+		interval := g.step(g.ctx)
+		backoff.Sleep(g.ctx, min(max(interval/8, 50*time.Millisecond), maxGrowPoll))
+	}
+}
+
+// view returns the current state of the site.
+func (g *grower) view(ctx context.Context) (*grow.View, error) {
+	v := &grow.View{Joined: make(map[string]bool)}
+	err := g.agent.Call(ctx, func(now time.Duration, n *core.Node) {
+		stats := n.Stats(now)
+		v.Now = now
+		v.Quiet = n.LauncherQuiet(now)
+		v.Work = stats.Jobs > 0
+		v.Manages = stats.Manages > 0
+		if g.caches.anyComplete() {
+			v.Mandated = stats.Pilots
+		}
+		for _, p := range n.Peers() {
+			if p.Role == wire.RolePilot && p.Site == g.site {
+				v.Pilots++
+				v.Joined[p.Job] = true
+			}
+		}
+	})
+	return v, err
+}
+
+// step runs the next scheduler command, if one is due. It returns the order's polling interval.
+func (g *grower) step(ctx context.Context) time.Duration {
+	v, err := g.view(ctx)
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	order := &g.growth.Order
+	if err != nil {
+		return order.Every
+	}
+	if v.Quiet >= g.lease && !v.Manages {
+		if !g.managed {
+			return order.Every // more pilots would find no work
+		}
+		v.Work = false // the mandate has ended
+	}
+	g.managed = v.Manages || g.managed && v.Quiet >= order.Away
+	step := g.growth.Next(*v)
+	var out string
+	switch {
+	case step.Submit > 0:
+		// Interrupting the command could lose the IDs of jobs that it has submitted.
+		out, err = runScript(context.WithoutCancel(ctx), order.Submit, []string{strconv.Itoa(step.Submit)})
+	case len(step.Cancel) > 0:
+		out, err = runScript(ctx, order.Cancel, step.Cancel)
+	case len(step.Status) > 0:
+		out, err = runScript(ctx, order.Status, step.Status)
+	default:
+		return order.Every
+	}
+	g.growth.Ran(step, out, err)
+	g.save()
+	if step.Submit > 0 || len(step.Cancel) > 0 || err != nil {
+		g.log.Info("grow command", "submit", step.Submit, "cancel", step.Cancel, "status", len(step.Status), "error", err)
+	}
+	return order.Every
+}
+
+// cancelAll cancels the session's remaining batch jobs. The grower's context must have ended.
+func (g *grower) cancelAll() {
+	g.mu.Lock()
+	g.closed = true
+	g.mu.Unlock()
+	g.running.Wait()
+	if g.growth == nil {
+		return
+	}
+	for jobs := range slices.Chunk(g.growth.Rest(), grow.MaxBatch) {
+		if _, err := runScript(context.Background(), g.growth.Order.Cancel, jobs); err != nil {
+			g.log.Warn("jobs not cancelled", "jobs", jobs, "error", err)
+		}
+	}
+}
+
+// save writes the order and its progress to the file. The caller holds g.mu.
+func (g *grower) save() {
+	if g.file == "" {
+		return
+	}
+	var text bytes.Buffer
+	err := g.growth.Write(&text, clock.Now(), time.Now())
+	if err == nil {
+		err = replaceFile(g.file, text.Bytes())
+	}
+	if err != nil {
+		g.log.Warn("grow order not saved", "error", err)
+	}
+}
+
+// resume continues the order that an earlier hub has saved, unless a newer one has arrived.
+func (g *grower) resume() {
+	if g.file == "" {
+		return
+	}
+	f, err := sessiondir.OpenOwn(g.file, 0)
+	if errors.Is(err, fs.ErrNotExist) {
+		return
+	}
+	var old *grow.Growth
+	if err == nil {
+		old, err = grow.Read(io.LimitReader(f, maxGrowFileSize), clock.Now(), time.Now())
+		f.Close()
+	}
+	if err != nil {
+		g.log.Warn("grow order not read", "error", err)
+		return
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.growth != nil || g.closed {
+		return
+	}
+	g.growth = old
+	g.running.Go(g.run)
+	g.log.Info("grow order of an earlier hub", "seq", old.Order.Seq, "submitted", old.Done.Submitted, "cancelled", old.Done.Cancelled)
+}

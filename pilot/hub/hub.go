@@ -1,0 +1,124 @@
+// Package hub implements the services of a hub: the node that runs on a site's login host and
+// outlives the site's pilots. Relaying itself is done by the transport.
+//
+// A [Hub] does the following:
+//
+//   - It listens for the site's pilots, publishes its addresses in files, and admits pilots with
+//     the launcher's join tokens.
+//   - It sends the pilot's binary to compute nodes, and connects the launcher to hosts of the site.
+//   - It submits and cancels batch jobs while the launcher is offline. Package grow decides when.
+//   - It holds the results of pilots that must exit before the launcher has stored them.
+//   - It caches the files that it needs to manage a sweep in place of the launcher.
+//   - It serves inputs that are stored on its host.
+package hub
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"os"
+
+	"github.com/zorilla-grid/zorilla/overlay/ca"
+	"github.com/zorilla-grid/zorilla/overlay/transport"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/agent"
+	"github.com/zorilla-grid/zorilla/pilot/boot"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
+)
+
+// Config configures a [Hub].
+type Config struct {
+	Agent   *agent.Agent
+	Boot    *boot.Record
+	Dir     *sessiondir.Dir
+	Program string // a path by which this process can read and execute its own binary
+	Name    string // argv[0] for the processes that it starts from that binary
+	Log     *slog.Logger
+
+	// Serve accepts connections of other nodes in the background, until ctx ends.
+	Serve func(ctx context.Context, l net.Listener, kind transport.CarrierKind)
+	// SendFile copies a file to a connection, within the node's bandwidth limit.
+	SendFile func(net.Conn, *os.File) error
+}
+
+// A Hub is the set of services that only a hub provides.
+type Hub struct {
+	agent *agent.Agent
+	stop  context.CancelFunc // ends the background work of all services
+
+	listeners *listeners
+	program   *programServer
+	tokens    *tokens
+	grower    *grower
+	holder    *holder
+	caches    *caches
+	exports   *exports
+}
+
+// New returns a hub. Its background work continues until Close is called or ctx ends.
+func New(ctx context.Context, cfg Config) *Hub {
+	ctx, stop := context.WithCancel(ctx)
+	caches := newCaches(cfg.Agent, cfg.Dir.Path, cfg.Log)
+	return &Hub{
+		agent:     cfg.Agent,
+		stop:      stop,
+		listeners: newListeners(ctx, cfg),
+		program:   newProgramServer(cfg),
+		tokens:    &tokens{site: cfg.Boot.Site, log: cfg.Log},
+		grower:    newGrower(ctx, cfg, caches),
+		holder:    newHolder(ctx, cfg),
+		caches:    caches,
+		exports:   newExports(ctx, cfg.Agent.Swarms(), cfg.Boot.Site),
+	}
+}
+
+// Handlers returns the handlers of the streams that a hub serves.
+func (h *Hub) Handlers() map[wire.StreamKind]transport.Handler {
+	return map[wire.StreamKind]transport.Handler{
+		wire.StreamDial:     transport.HandleStream(serveDial),
+		wire.StreamListen:   transport.Handle(h.listeners.serveListen),
+		wire.StreamGrow:     transport.Handle(h.grower.serveOrder),
+		wire.StreamHandover: transport.HandleStream(h.holder.serveHandover),
+		wire.StreamStay:     h.agent.StayHandler(h.holder.park),
+		wire.StreamPackages: transport.Handle(h.caches.servePackages),
+		wire.StreamExport:   transport.Handle(h.exports.serveExport),
+	}
+}
+
+// ServeProgram answers an HTTP request for the pilot's binary. See [transport.Config.Request].
+func (h *Hub) ServeProgram(conn net.Conn) error { return h.program.serve(conn) }
+
+// Start is called when the node has been admitted, before the agent runs. It takes over the
+// addresses and the grow order of an earlier hub of the session, if one has crashed.
+func (h *Hub) Start(identity *ca.Identity, signer *ca.Signer) {
+	h.tokens.signer = signer
+	h.tokens.now = identity.Now
+	h.listeners.resume()
+	h.grower.resume()
+}
+
+// Apply handles the effects that concern a hub. It is called on the agent's loop.
+func (h *Hub) Apply(ctx context.Context, fx core.Effects) {
+	for _, list := range fx.Tokens {
+		h.tokens.replace(list)
+	}
+	h.holder.apply(fx)
+	h.caches.apply(ctx, fx)
+}
+
+// Close stops the services and removes the results that the hub holds. The agent's loop must have
+// stopped. If the lease has expired, the launcher will not return. Close then also cancels the
+// session's batch jobs and removes its directories on shared file systems.
+//
+// Failures are logged, and the error is always nil.
+func (h *Hub) Close() error {
+	h.stop()
+	if h.agent.Left().Code == wire.ReasonLeaseOver {
+		h.grower.cancelAll()
+		h.listeners.removePublished()
+	}
+	h.holder.close()
+	h.exports.close()
+	return nil
+}

@@ -1,0 +1,158 @@
+package hub
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/transport"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// maxListeners is the largest number of addresses on which a hub listens for its site's pilots.
+const maxListeners = 8
+
+// resolveTimeout bounds the lookup of a host name.
+const resolveTimeout = 5 * time.Second
+
+// listeners are the TCP ports on which a hub accepts pilots.
+type listeners struct {
+	ctx     context.Context // the ports close when it ends
+	serve   func(context.Context, net.Listener, transport.CarrierKind)
+	files   []string // where the addresses are published
+	session wire.SessionID
+	log     *slog.Logger
+
+	publishing sync.Mutex // held while the files are written
+
+	mu     sync.Mutex
+	site   []net.Listener // for the pilots of the hub's site
+	public net.Listener   // for the pilots of all sites; nil unless the hub is public
+}
+
+func newListeners(ctx context.Context, cfg Config) *listeners {
+	return &listeners{
+		ctx:     ctx,
+		serve:   cfg.Serve,
+		files:   cfg.Boot.Publish,
+		session: cfg.Boot.Session,
+		log:     cfg.Log,
+	}
+}
+
+// serveListen opens the port that a launcher asks for.
+func (ls *listeners) serveListen(ctx context.Context, _ transport.Peer, request *wire.Listen) *wire.Listening {
+	address, err := ls.open(ctx, request)
+	if err != nil {
+		return &wire.Listening{Error: wire.Text(err.Error())}
+	}
+	return &wire.Listening{Address: address}
+}
+
+func (ls *listeners) open(ctx context.Context, request *wire.Listen) (address string, err error) {
+	if request.Public != 0 {
+		return ls.listenPublicly(request.Public)
+	}
+	host := request.Host
+	if request.Toward != "" {
+		ip, err := localAddressToward(ctx, request.Toward)
+		if err != nil {
+			return "", err
+		}
+		host = ip.String()
+	}
+	address, err = ls.listen(host)
+	if err != nil {
+		return "", err
+	}
+	ls.publish(ctx)
+	return address, nil
+}
+
+// listen listens on an IP address of this host, unless the hub does so already. Host may include a
+// port. The returned address always does.
+func (ls *listeners) listen(host string) (string, error) {
+	want, err := netip.ParseAddrPort(host)
+	if err != nil {
+		ip, err := netip.ParseAddr(host)
+		if err != nil {
+			return "", err
+		}
+		want = netip.AddrPortFrom(ip, 0)
+	}
+	ip := want.Addr().Unmap()
+	if ip.IsUnspecified() || ip.IsMulticast() {
+		return "", fmt.Errorf("listen on %s: not the address of one interface", ip)
+	}
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	for _, l := range ls.site {
+		a := l.Addr().(*net.TCPAddr).AddrPort()
+		if a.Addr().Unmap() == ip && (want.Port() == 0 || want.Port() == a.Port()) {
+			return a.String(), nil
+		}
+	}
+	if len(ls.site) >= maxListeners {
+		return "", fmt.Errorf("this hub listens on %d addresses already", maxListeners)
+	}
+	l, err := net.Listen("tcp", want.String())
+	if err != nil {
+		return "", err
+	}
+	ls.site = append(ls.site, l)
+	ls.serve(ls.ctx, l, transport.TCP)
+	ls.log.Info("listening for pilots", "address", l.Addr())
+	return l.Addr().String(), nil
+}
+
+// listenPublicly makes the hub public. It listens on a port of all addresses of the host, for
+// nodes that the launcher has admitted, and returns the address.
+func (ls *listeners) listenPublicly(port uint16) (string, error) {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	if ls.public != nil {
+		address := ls.public.Addr().(*net.TCPAddr)
+		if address.Port != int(port) {
+			return "", fmt.Errorf("this hub is public on port %d already", address.Port)
+		}
+		return address.String(), nil
+	}
+	l, err := net.Listen("tcp", fmt.Sprintf(":%d", port))
+	if err != nil {
+		return "", err
+	}
+	ls.public = l
+	ls.serve(ls.ctx, l, transport.Public)
+	ls.log.Info("listening for pilots of all sites", "address", l.Addr())
+	return l.Addr().String(), nil
+}
+
+// localAddressToward returns the source address that this host would use to reach another host.
+// It sends no packet to that host.
+func localAddressToward(ctx context.Context, host string) (netip.Addr, error) {
+	ctx, stop := context.WithTimeout(ctx, resolveTimeout)
+	defer stop()
+	ips, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
+	if err != nil {
+		return netip.Addr{}, err
+	}
+	slices.SortStableFunc(ips, func(a, b netip.Addr) int { return a.Unmap().BitLen() - b.Unmap().BitLen() }) // IPv4 first
+	var errs []error
+	for _, ip := range ips {
+		conn, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(ip.Unmap(), 9)))
+		if err != nil {
+			errs = append(errs, err)
+			continue
+		}
+		local := conn.LocalAddr().(*net.UDPAddr).AddrPort()
+		_ = conn.Close() // nothing was written
+		return local.Addr().Unmap(), nil
+	}
+	return netip.Addr{}, fmt.Errorf("no way to %s: %w", host, errors.Join(errs...))
+}

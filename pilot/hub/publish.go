@@ -1,0 +1,142 @@
+package hub
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/pilot/boot"
+	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+// Limits of the files in which hubs publish their addresses.
+const (
+	maxAddressFileSize = 16 << 10 // bytes
+	maxAddresses       = 64
+	publishTimeout     = 5 * time.Second // a network file system can block for ever
+)
+
+// publish writes the hub's addresses to the files in which pilots look them up. It waits for at most
+// publishTimeout. A hub without an address leaves the files unchanged, because it may get its old
+// address back.
+func (ls *listeners) publish(ctx context.Context) {
+	var text []byte
+	ls.mu.Lock()
+	for _, l := range ls.site {
+		text = fmt.Appendf(text, "tcp:%s\n", l.Addr())
+	}
+	ls.mu.Unlock()
+	if len(text) == 0 || len(ls.files) == 0 {
+		return
+	}
+	written := make(chan struct{})
+	go func() {
+		defer close(written)
+		ls.publishing.Lock()
+		defer ls.publishing.Unlock()
+		for _, path := range ls.files {
+			if err := replaceFile(path, text); err != nil {
+				ls.log.Warn("addresses not published", "error", err)
+			}
+		}
+	}()
+	select {
+	case <-written:
+	case <-time.After(publishTimeout):
+		ls.log.Warn("publishing addresses takes long", "files", ls.files)
+	case <-ctx.Done():
+	}
+}
+
+// replaceFile atomically replaces a file by one with mode 0600. The directory must exist.
+func replaceFile(path string, data []byte) (err error) {
+	temp := filepath.Join(filepath.Dir(path), "."+filepath.Base(path)+"."+rand.Text()[:8])
+	f, err := os.OpenFile(temp, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	defer func() {
+		if err != nil {
+			os.Remove(temp)
+		}
+	}()
+	_, err = f.Write(data)
+	if err := errors.Join(err, f.Close()); err != nil {
+		return err
+	}
+	return os.Rename(temp, path)
+}
+
+// ReadAddresses returns the addresses that a hub has published in a file. It refuses a file that
+// other users could have written, and skips lines that are not TCP addresses.
+func ReadAddresses(path string) ([]string, error) {
+	f, err := sessiondir.OpenOwn(path, 0o022)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	data, err := io.ReadAll(io.LimitReader(f, maxAddressFileSize))
+	if err != nil {
+		return nil, err
+	}
+	var addresses []string
+	for line := range strings.Lines(string(data)) {
+		line = strings.TrimSpace(line)
+		network, _, err := boot.SplitAddress(line)
+		if err == nil && network == "tcp" && len(addresses) < maxAddresses && !slices.Contains(addresses, line) {
+			addresses = append(addresses, line)
+		}
+	}
+	return addresses, nil
+}
+
+// resume listens on the addresses that an earlier hub of the session has published, because its
+// pilots still connect to them. If a port is taken, it uses another port of the same IP address.
+func (ls *listeners) resume() {
+	for _, path := range ls.files {
+		addresses, err := ReadAddresses(path)
+		if err != nil {
+			continue
+		}
+		for _, address := range addresses {
+			old, err := netip.ParseAddrPort(strings.TrimPrefix(address, "tcp:"))
+			if err != nil {
+				continue
+			}
+			if _, err := ls.listen(old.String()); err != nil {
+				ls.log.Info("cannot listen on an earlier address", "address", old, "error", err)
+				if _, err := ls.listen(old.Addr().String()); err != nil {
+					ls.log.Info("cannot listen on another port of it", "address", old.Addr(), "error", err)
+				}
+			}
+		}
+		ls.publish(ls.ctx)
+		return
+	}
+}
+
+// removePublished removes the session directories that contain the published files. Normally the
+// launcher does that.
+func (ls *listeners) removePublished() {
+	for _, path := range ls.files {
+		dir := filepath.Dir(path)
+		if filepath.Base(dir) != sessiondir.Name(ls.session) || disk.CheckDir(dir) != nil {
+			continue
+		}
+		if err := disk.Remove(dir); err != nil {
+			ls.log.Warn("shared files not removed", "error", err)
+		}
+		if base := filepath.Dir(dir); disk.IsBase(base) {
+			os.Remove(base) // fails unless it is empty
+		}
+	}
+}

@@ -1,0 +1,97 @@
+package pilot
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+)
+
+const (
+	drainGrace     = 5 * time.Second  // how long workers have between SIGTERM and SIGKILL in a drain
+	walltimeMargin = 30 * time.Second // by default, a node starts to leave this long before its wall time ends
+	killAfter      = 30 * time.Second // the usual time between a scheduler's SIGTERM and its SIGKILL
+)
+
+var errWalltimeEnded = errors.New("the wall time ended")
+
+// watchForEnd makes the node leave when it gets a signal, or when its wall time is nearly over.
+// If the node is still waiting to be admitted, stopJoin ends that wait.
+func (n *node) watchForEnd(stopJoin context.CancelCauseFunc) (stop func()) {
+	limit, why := n.limit()
+	terminated := func(signal string, earlier int) {
+		reason := wire.Reason{Code: wire.ReasonSignal, Name: signal}
+		n.preemption.Give(reason)
+		stopJoin(errors.New("told to end by " + signal))
+		switch {
+		case earlier == 0 && n.given.inJob():
+			n.vacate(reason, killAfter)
+		case earlier == 0:
+			n.drain(reason)
+		case !n.given.inJob(): // a scheduler may repeat its signal without changing its deadline
+			n.abandon(wire.Reason{Code: wire.ReasonSecondSignal, Name: signal})
+		}
+	}
+	warned := func(signal string) {
+		n.log.Info("warned of the end", "signal", signal)
+		reason := wire.Reason{Code: wire.ReasonWalltime}
+		n.preemption.Give(reason)
+		stopJoin(errWalltimeEnded)
+		left := walltimeMargin
+		if limit > 0 {
+			left = max(limit-time.Since(n.began), 0)
+		}
+		n.vacate(reason, left)
+	}
+	stopSignals := n.signals.tell(terminated, warned)
+	if limit == 0 {
+		return stopSignals
+	}
+	after, left := stopTime(limit-time.Since(n.began), time.Duration(n.boot.StopBefore))
+	timer := time.AfterFunc(after, func() {
+		stopJoin(errWalltimeEnded)
+		n.vacate(why, left)
+	})
+	return func() {
+		timer.Stop()
+		stopSignals()
+	}
+}
+
+// limit returns how long the daemon may run, or 0 for no limit, and the reason that it reports
+// when that time is over.
+func (d *daemon) limit() (time.Duration, wire.Reason) {
+	walltime, lifetime := d.given.limit(d.boot), d.permit.Lifetime
+	if lifetime > 0 && (walltime == 0 || lifetime < walltime) {
+		return lifetime, wire.Reason{Code: wire.ReasonLifetime}
+	}
+	return walltime, wire.Reason{Code: wire.ReasonWalltime}
+}
+
+// stopTime returns after what time a node with a wall time stops its workers, and how much time is
+// left then. Margin is the site's setting for that remainder; 0 means walltimeMargin.
+func stopTime(walltime, margin time.Duration) (after, left time.Duration) {
+	left = min(cmp.Or(margin, walltimeMargin), walltime/2)
+	return walltime - left, left
+}
+
+// drain makes the node refuse new work, stop its workers and leave.
+func (d *daemon) drain(reason wire.Reason) {
+	d.agent.Do(func(now time.Duration, n *core.Node) { n.Drain(now, reason, drainGrace) })
+}
+
+// vacate makes the node leave before it is killed. Its workers get half of the remaining time to
+// save their state. Most of the other half is for delivering that state.
+func (d *daemon) vacate(reason wire.Reason, left time.Duration) {
+	d.agent.Do(func(now time.Duration, n *core.Node) {
+		n.DrainBy(now, reason, max(left/2, time.Second), left-min(left/6, 10*time.Second))
+	})
+}
+
+// abandon makes the node kill its workers and leave without delivering their results.
+func (d *daemon) abandon(reason wire.Reason) {
+	d.agent.Do(func(now time.Duration, n *core.Node) { n.Abandon(now, reason) })
+}

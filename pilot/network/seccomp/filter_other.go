@@ -1,0 +1,8 @@
+//go:build linux && !(amd64 || arm64)
+
+package seccomp
+
+import "errors"
+
+// Install fails, because the filter exists only for amd64 and arm64.
+func Install(string) error { return errors.ErrUnsupported }

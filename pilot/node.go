@@ -1,0 +1,259 @@
+package pilot
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"os"
+	"path/filepath"
+	"runtime"
+	"sync"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/ca"
+	"github.com/zorilla-grid/zorilla/overlay/transport"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/agent"
+	"github.com/zorilla-grid/zorilla/pilot/boot"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/executor"
+	"github.com/zorilla-grid/zorilla/pilot/hub"
+	"github.com/zorilla-grid/zorilla/pilot/network"
+	"github.com/zorilla-grid/zorilla/staging/replica"
+)
+
+// errLeaseEnded ends the wait for admission.
+var errLeaseEnded = errors.New("the lease ended")
+
+// A service is what makes a node a hub or a pilot: a [hub.Hub] or an [executor.Executor].
+type service interface {
+	// Handlers returns the handlers of the streams that the service answers.
+	Handlers() map[wire.StreamKind]transport.Handler
+	// Apply handles the effects of the core for the service's role. It runs on the agent's loop
+	// and must not block.
+	Apply(context.Context, core.Effects)
+	// Close stops the service and removes its files, after the agent's loop has stopped.
+	Close() error
+}
+
+// A node is the daemon's member of the overlay.
+type node struct {
+	*daemon
+	request    ca.JoinRequest
+	preemption *executor.Preemption
+
+	// open sets these.
+	networks *network.Node
+	replicas *replica.Node
+	service  service
+	hub      *hub.Hub // the service of a hub; nil for a pilot
+	workers  *workers // the service of a pilot, with its offer; nil for a hub
+	socket   net.Listener
+
+	noNetwork      func() string // waits for the trial of the job network, and returns why there is none
+	background     sync.WaitGroup
+	stopBackground context.CancelFunc
+}
+
+// runNode joins the session and runs the node until it leaves.
+func (d *daemon) runNode(ctx context.Context) error {
+	request, err := requestOf(d.boot)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	n := &node{
+		daemon:         d,
+		request:        request,
+		preemption:     executor.NewPreemption(),
+		noNetwork:      func() string { return "" },
+		stopBackground: cancel,
+	}
+	defer n.shutdown()
+	if err := n.open(ctx); err != nil {
+		return err
+	}
+	// This starts after open, or it could take the executor's new, still unlocked directory for a stale one.
+	n.background.Go(func() { d.removeStale(ctx) })
+
+	admission, stopJoin := context.WithCancelCause(ctx)
+	defer stopJoin(nil)
+	stopWatching := n.watchForEnd(stopJoin)
+	defer stopWatching()
+	identity, signer, err := n.joinWithinLease(admission, stopJoin)
+	if err != nil {
+		return err
+	}
+	cfg, err := n.start(ctx, identity, signer)
+	if err != nil {
+		return err
+	}
+	return n.agent.Run(ctx, n.ep, cfg)
+}
+
+// open creates the node's service and its endpoint, and listens on its socket.
+func (n *node) open(ctx context.Context) (err error) {
+	n.networks = network.New(n.agent.Rosters(), n.log)
+	if n.boot.JobNetwork {
+		n.noNetwork = n.networks.TryAhead()
+	}
+	n.replicas = replica.New(n.dir.Own("versions"))
+	n.replicas.Needed = func(d time.Duration) {
+		n.agent.Do(func(now time.Duration, c *core.Node) { c.NeededUntil(now + d) })
+	}
+	cfg := transport.Config{
+		Logger:   n.log,
+		Handlers: n.agent.Handlers(),
+		Network:  transport.NewHostNetwork(),
+		Limits:   n.permit.limits(n.boot),
+	}
+	if n.passive() {
+		cfg.Join = &n.request
+	}
+
+	if n.boot.Role == wire.RoleHub {
+		n.hub = n.newHub(ctx)
+		n.service = n.hub
+		cfg.NoListen = true // a login node opens no port for direct links
+		cfg.Request = n.hub.ServeProgram
+	} else {
+		n.workers, err = n.newWorkers(ctx)
+		if err != nil {
+			return err
+		}
+		n.service = n.workers.executor
+		n.agent.Handle(n.reconnectIfUnresponsive)
+	}
+	n.agent.Handle(n.service.Apply)
+	maps.Copy(cfg.Handlers, n.service.Handlers())
+	cfg.Handlers[wire.StreamLog] = transport.Handle(n.serveLog)
+	cfg.Handlers[wire.StreamNetwork] = transport.HandleStream(n.networks.Serve)
+	n.replicas.Handle(cfg.Handlers, n.replicas.Orders)
+
+	n.ep, err = transport.New(cfg)
+	if err != nil {
+		return err
+	}
+	n.replicas.Endpoint = n.ep
+	if n.boot.Socket == "" {
+		return nil
+	}
+	socket, err := agent.ListenUnix(filepath.Join(n.dir.Path, n.boot.Socket))
+	if err != nil {
+		return err
+	}
+	n.socket = socket
+	n.serve(ctx, socket, transport.Local)
+	return nil
+}
+
+// shutdown releases what open and start have created, also if they failed halfway. The order matters.
+// Its errors are ignored: the service logs its own, and the daemon then removes the session's directory.
+func (n *node) shutdown() {
+	// Stop everything that makes new connections or uses the service.
+	n.stopBackground()
+	n.background.Wait()
+
+	// Remove workers and files while the links are still up. A launcher may take a closed link
+	// as a sign that the host is clean.
+	if n.service != nil {
+		_ = n.service.Close()
+	}
+
+	// Close the links. This waits for the stream handlers.
+	if n.socket != nil {
+		_ = n.socket.Close()
+	}
+	if n.ep != nil {
+		_ = n.ep.Close()
+	}
+
+	// Release what the handlers have used, and wait for the processes of the network trial.
+	_ = n.replicas.Store.Close()
+	n.noNetwork()
+}
+
+func (n *node) newHub(ctx context.Context) *hub.Hub {
+	return hub.New(ctx, hub.Config{
+		Agent:    n.agent,
+		Boot:     n.boot,
+		Dir:      n.dir,
+		Program:  n.program,
+		Name:     n.self,
+		Log:      n.log,
+		Serve:    n.serve,
+		SendFile: func(conn net.Conn, f *os.File) error { return n.ep.SendFile(conn, f) },
+	})
+}
+
+// joinWithinLease waits until the node is admitted, for at most its lease. Cancel cancels ctx.
+func (n *node) joinWithinLease(ctx context.Context, cancel context.CancelCauseFunc) (*ca.Identity, *ca.Signer, error) {
+	lease := time.AfterFunc(time.Duration(n.boot.Lease), func() { cancel(errLeaseEnded) })
+	defer lease.Stop()
+	identity, signer, err := n.join(ctx, n.request)
+	if err == nil {
+		return identity, signer, nil
+	}
+	err = fmt.Errorf("join the session: %w", err)
+	if errors.Is(context.Cause(ctx), errLeaseEnded) {
+		err = boot.NotAdmitted(err)
+	}
+	return nil, nil, err
+}
+
+// start starts the background work of an admitted node, and returns the configuration of its core.
+func (n *node) start(ctx context.Context, identity *ca.Identity, signer *ca.Signer) (core.Config, error) {
+	cfg := n.coreConfig(identity)
+	if n.hub != nil {
+		n.hub.Start(identity, signer)
+	} else {
+		n.startPilot(ctx, &cfg)
+	}
+	cfg.NoNetwork = n.noNetwork()
+	if !n.passive() {
+		if err := n.ep.Admit(identity, nil); err != nil {
+			return cfg, err
+		}
+		n.background.Go(func() { n.stayConnected(ctx) })
+		n.background.Go(func() { n.stayAdmitted(ctx, n.request, identity) })
+	}
+	if n.workers != nil && !n.given.inJob() { // a pilot in a batch job has checked before it joined
+		if err := n.given.check(ctx, n.boot, n.env); err != nil {
+			cfg.Offer = wire.Offer{} // the node runs only to report the error
+			n.agent.Go(func() { n.leaveWith(ctx, err) })
+		}
+	}
+	return cfg, nil
+}
+
+// coreConfig returns the part of the core's configuration that hubs and pilots have in common.
+func (n *node) coreConfig(identity *ca.Identity) core.Config {
+	b := n.boot
+	cfg := agent.Member(identity)
+	cfg.Name = b.Name
+	if cfg.Name == "" {
+		cfg.Name, _ = os.Hostname()
+	}
+	cfg.Platform = runtime.GOOS + "/" + runtime.GOARCH
+	cfg.TakeTurns = b.Idle != 0
+	cfg.Lease = time.Duration(b.Lease)
+	cfg.Alone = time.Duration(b.Alone)
+	cfg.Idle = time.Duration(b.Idle)
+	return cfg
+}
+
+// serve accepts connections in the background, until ctx ends or the listener is closed.
+func (n *node) serve(ctx context.Context, l net.Listener, kind transport.CarrierKind) {
+	go func() {
+		if err := n.ep.Serve(ctx, l, kind); err != nil && ctx.Err() == nil && !errors.Is(err, net.ErrClosed) {
+			n.log.Error("listening ended", "address", l.Addr(), "error", err)
+		}
+	}()
+}
+
+// serveLog returns the end of the daemon's log.
+func (d *daemon) serveLog(context.Context, transport.Peer, *struct{}) *[]byte {
+	return new(d.file.tail(wire.MaxLog))
+}

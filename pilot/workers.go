@@ -1,0 +1,122 @@
+package pilot
+
+import (
+	"cmp"
+	"context"
+	"path/filepath"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/executor"
+	"github.com/zorilla-grid/zorilla/pilot/executor/install"
+	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
+	"github.com/zorilla-grid/zorilla/pilot/host/clock"
+	"github.com/zorilla-grid/zorilla/pilot/host/load"
+	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
+	"github.com/zorilla-grid/zorilla/pilot/process"
+	"github.com/zorilla-grid/zorilla/staging/store"
+)
+
+// workers is a pilot's executor, with the resources that the pilot offers.
+type workers struct {
+	executor *executor.Executor
+	offer    wire.Offer
+	gpus     []process.GPU
+}
+
+// newWorkers measures the host and creates the executor.
+func (n *node) newWorkers(ctx context.Context) (*workers, error) {
+	capacity, err := process.MeasureCapacity(n.dir.Path)
+	if err != nil {
+		n.log.Warn("capacity not known", "error", err)
+	}
+	gpus, _ := n.given.gpus(ctx, n.boot) // allocation.check reports the error
+	offer := n.permit.fit(n.given.offer(n.boot, capacity, len(gpus)))
+	if n.coexistence != nil {
+		n.coexistence.cores = capacity.Cores
+		n.coexistence.offer = offer
+		if capacity.MemoryFree > 0 && n.boot.Memory == 0 {
+			offer.Memory = min(offer.Memory, capacity.MemoryFree)
+		}
+	}
+	cfg := executor.Config{
+		Agent:       n.agent,
+		Replicas:    n.replicas,
+		Networks:    n.networks,
+		Dir:         n.dir,
+		Program:     n.program,
+		Name:        n.self,
+		Offer:       offer,
+		GPUs:        gpus,
+		Environment: n.env,
+		Shielded:    n.given.notify,
+		Packages:    n.packageStore(),
+		Cache:       n.fileCache(),
+		Log:         n.log,
+		Site:        n.boot.Site,
+		Queue:       n.given.queue,
+		Account:     n.given.account,
+	}
+	if n.given.inJob() {
+		cfg.Preemption = n.preemption
+	}
+	if limit, _ := n.limit(); limit > 0 {
+		cfg.MaxRunTime, _ = stopTime(limit, time.Duration(n.boot.StopBefore))
+	}
+	x, err := executor.New(cfg)
+	if err != nil {
+		return nil, err
+	}
+	return &workers{executor: x, offer: offer, gpus: gpus}, nil
+}
+
+// startPilot adds the pilot's offer to cfg. It starts to watch the host's load and the files that
+// ask the pilot to leave.
+func (n *node) startPilot(ctx context.Context, cfg *core.Config) {
+	w := n.workers
+	cfg.Offer = w.offer
+	cfg.Runtimes = runtimes.Names()
+	cfg.Job = n.given.job
+	cfg.Part = n.given.part
+	cfg.Start = n.boot.Start
+	if limit, _ := n.limit(); limit > 0 {
+		cfg.Until = clock.Now() + limit - time.Since(n.began)
+	}
+	if c := n.coexistence; c != nil {
+		cfg.Offer.Busy = c.busyAtStart(ctx)
+		cfg.GPUsInUse = w.executor.SetBusyGPUs(load.GPUs(ctx, w.gpus))
+		n.background.Go(func() { c.follow(ctx, n.agent, w) })
+	}
+	n.background.Go(func() { n.followNotices(ctx) })
+}
+
+// maxPackageAge is how long packages that are cached in scratch are assumed to be complete. Hosts
+// remove old files from scratch one by one, starting after about ten days.
+const maxPackageAge = 7 * 24 * time.Hour
+
+// packageStore returns where the pilot installs the packages of jobs.
+func (d *daemon) packageStore() install.Store {
+	switch {
+	case d.boot.Packages != "":
+		return install.Store{Dir: d.boot.Packages, Most: install.MaxCacheBytes}
+	case d.boot.CachePackages:
+		return install.Store{
+			Dir:  filepath.Join(d.boot.Base, "packages"),
+			Most: cmp.Or(d.boot.Cache, install.MaxCacheBytes),
+			Age:  maxPackageAge,
+		}
+	}
+	return install.Store{Dir: filepath.Join(d.dir.Path, "packages")}
+}
+
+// fileCache returns the cache for the files of jobs, or nil if they are not cached.
+func (d *daemon) fileCache() *store.Cache {
+	switch {
+	case d.boot.CacheFiles:
+		return sessiondir.Files(d.boot.Base, cmp.Or(d.boot.Cache, sessiondir.MaxFiles))
+	case d.boot.Idle != 0: // later jobs may need the same files
+		return sessiondir.Files(d.dir.Path, sessiondir.MaxFiles)
+	}
+	return nil
+}
