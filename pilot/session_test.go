@@ -483,7 +483,8 @@ func TestLease(t *testing.T) {
 	b.Hubs = []string{"tcp:127.0.0.1:1"}
 	calling := w.start(b)
 	for p, want := range map[*pilotProcess]string{called: "no launcher came", calling: "connection refused"} {
-		if said := p.end(20 * time.Second); !strings.Contains(said, want) || !strings.Contains(said, "the lease ended") {
+		said := p.end(20 * time.Second)
+		if r, _ := boot.ParseFailure(said); r.Code != wire.ReasonNotAdmitted || !strings.Contains(r.Detail, want) {
 			t.Errorf("got %q, want %q", said, want)
 		}
 	}

@@ -88,7 +88,7 @@ func TestCustomHostileValues(t *testing.T) {
 	d := custom(t, homemade())
 	for _, hostile := range []string{"a b", "a;b", "$(x)", "`x`", "a'b", `a"b`, "a\\b", "a|b", "a>b", "ä"} {
 		for key, r := range map[string]gat.Resources{"queue": {Queue: hostile}, "account": {Account: hostile}, "constraint": {Constraint: hostile}} {
-			if err := d.Refuse(gat.JobSpec{Resources: r}); gat.ClassOf(err) != gat.Invalid || !strings.Contains(err.Error(), "the key "+key) {
+			if err := d.Refuse(gat.JobSpec{Resources: r}); gat.ClassOf(err) != gat.Invalid || gat.KeyOf(err) != key {
 				t.Errorf("%s %q: %v, want an error of class invalid that names the key", key, hostile, err)
 			}
 		}

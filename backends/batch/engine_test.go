@@ -297,7 +297,7 @@ func TestRefusals(t *testing.T) {
 		"a flag or resource is not known":           {Native: []string{"--nonsense"}},
 	} {
 		ids, err := q.Submit(t.Context(), gat.JobSpec{Argv: []string{"/bin/true"}, Resources: r})
-		if gat.ClassOf(err) != gat.Invalid || len(ids) > 0 || !strings.Contains(fmt.Sprint(err), want) || !strings.Contains(err.Error(), "sites file") {
+		if gat.ClassOf(err) != gat.Invalid || len(ids) > 0 || !strings.Contains(fmt.Sprint(err), want) || gat.KeyOf(err) == "" {
 			t.Errorf("%+v: %q, %v, want class invalid and %q", r, ids, err, want)
 		}
 	}

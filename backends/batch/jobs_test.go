@@ -207,7 +207,7 @@ func TestLongScript(t *testing.T) {
 	data := make([]byte, 4<<20)
 	rand.Read(data)
 	_, err := q.Submit(t.Context(), gat.JobSpec{Argv: []string{"./f"}, Files: []gat.JobFile{{Name: "f", Mode: 0o700, Data: data}}})
-	if gat.ClassOf(err) != gat.Invalid || !strings.Contains(err.Error(), "the key shared") {
+	if gat.ClassOf(err) != gat.Invalid || gat.KeyOf(err) != "shared" {
 		t.Errorf("a long script: %v", err)
 	}
 }
@@ -225,7 +225,7 @@ func TestSiteScriptLimit(t *testing.T) {
 		}
 		rand.Read(data)
 		ids, err := q.Submit(t.Context(), gat.JobSpec{Argv: []string{"./f"}, Files: []gat.JobFile{{Name: "f", Mode: 0o700, Data: data}}})
-		if taken && (err != nil || len(ids) != 1) || !taken && (gat.ClassOf(err) != gat.Invalid || !strings.Contains(err.Error(), "the key shared")) {
+		if taken && (err != nil || len(ids) != 1) || !taken && (gat.ClassOf(err) != gat.Invalid || gat.KeyOf(err) != "shared") {
 			t.Errorf("%d bytes, and a script may have %s: %v", len(data), limit, err)
 		}
 		q.Cancel(t.Context(), ids...)

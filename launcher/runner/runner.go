@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -141,7 +142,7 @@ func (r *Runner) AddSite(site *sites.Site) error {
 	// Running jobs renew their leases at a fixed pace, and the ledger has recorded the longest lease.
 	leases := r.cfg.leases()
 	if lease := leases.At(site); lease < min(leases.Agent, leases.Worker) || lease > leases.Worker {
-		return fmt.Errorf("site %s: the lease of an added site must be from %v to %v", site.Name, min(leases.Agent, leases.Worker), leases.Worker)
+		return gat.SiteErrorf(site.Name, "the lease of an added site must be from %v to %v", min(leases.Agent, leases.Worker), leases.Worker)
 	}
 	r.adding.Lock()
 	defer r.adding.Unlock()

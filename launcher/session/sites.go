@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -29,7 +30,7 @@ func (s *Session) AddSite(list ...*sites.Site) error {
 	names := sites.Names(s.Sites())
 	for _, site := range list {
 		if slices.Contains(names, site.Name) {
-			return &SiteError{fmt.Errorf("site %s: %w", site.Name, provision.ErrDuplicate)}
+			return &SiteError{gat.AtSite(site.Name, provision.ErrDuplicate)}
 		}
 		names = append(names, site.Name)
 	}

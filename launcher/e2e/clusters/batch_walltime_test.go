@@ -10,6 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // savesState is a worker that ends well when it is told to stop, with its state in a file, and
@@ -30,7 +31,7 @@ func TestWalltimeOfAQueue(t *testing.T) {
 	x.Worker(0, 1, record.WorkerRunning, time.Minute)
 	x.Await("the worker is lost with its pilot's wall time", time.Minute, func(e record.Event) bool {
 		w, ok := e.Data.(record.WorkerChanged)
-		return ok && w.State == record.WorkerLost && w.Reason == "walltime"
+		return ok && w.State == record.WorkerLost && w.Code == wire.ReasonWalltime
 	})
 	r := x.End(2 * time.Minute)
 	e2e.WantOK(t, r)

@@ -153,7 +153,7 @@ func TestHubOnHead(t *testing.T) {
 		t.Errorf("%.0f bytes a second went over a hub that may pass on %d", rate, most)
 	}
 	for _, e := range events {
-		if p, ok := e.Data.(record.PilotChanged); ok && p.Role == wire.RolePilot && p.State == record.PilotGone && p.Reason != "the run is over" && p.Reason != "there is no work" {
+		if p, ok := e.Data.(record.PilotChanged); ok && p.Role == wire.RolePilot && p.State == record.PilotGone && p.Code != wire.ReasonRunOver && p.Code != wire.ReasonNoWork {
 			t.Errorf("a pilot was lost beside the bulk: %s", p.Reason)
 		}
 	}
