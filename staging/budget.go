@@ -12,10 +12,10 @@ import (
 // Limits of one set of results. The sender chooses these numbers, and they cost the receiver
 // memory or time even if the disk has room.
 const (
-	MaxEntries = 5_000_000        // files, directories and links
+	maxEntries = 5_000_000        // files, directories and links
 	MaxDepth   = 256              // directories above an entry
 	MaxHoles   = wire.MaxFileSize // bytes in the holes of all sparse files
-	maxChunks  = 2 * MaxEntries
+	maxChunks  = 2 * maxEntries
 	maxNames   = 512 << 20 // bytes in all paths
 )
 
@@ -25,7 +25,7 @@ const (
 	entrySize = 256  // an empty file or a link
 )
 
-// ErrTooLarge matches the error for results that exceed a limit such as [MaxEntries].
+// ErrTooLarge matches the error for results with too many entries, chunks or holes, or too long names.
 var ErrTooLarge = errors.New("the results exceed a limit")
 
 // A budget counts what a set of results takes of the limits and of the disk.
@@ -42,8 +42,8 @@ func (b *budget) open(l *listing, dir string, room int64) error {
 		b.room = room
 	}
 	entries := l.entries()
-	if entries > MaxEntries {
-		return tooLarge("%d files and directories, more than %d; put them into an archive", entries, MaxEntries)
+	if entries > maxEntries {
+		return tooLarge("%d files and directories, more than %d; put them into an archive", entries, maxEntries)
 	}
 	if free, ok := disk.FreeInodes(dir); ok && entries-b.entries > free {
 		return AtHome(fmt.Errorf("%w for %d files and directories", ErrFull, entries-b.entries))

@@ -133,7 +133,7 @@ func Build(ctx context.Context, inputs []Input, o BuildOptions) (*Built, error) 
 	m.set.snapshot = o.Snapshot
 	m.failed, m.local, m.groups = b.failed, b.local, o.Group
 	if m.set.digests = o.Digests; o.Digests != nil {
-		m.known = func(input uint32) *DigestList { return o.Digests.Of(b.inputs[input].src) }
+		m.known = func(input uint32) *digestList { return o.Digests.listOf(b.inputs[input].src) }
 	}
 	var inodes inodeNumbers
 	add := func(e entry) error {
@@ -147,7 +147,7 @@ func Build(ctx context.Context, inputs []Input, o BuildOptions) (*Built, error) 
 	}
 	var err error
 	if b.out.Set, err = m.finish(); err == nil {
-		o.Digests.Save()
+		o.Digests.save()
 	}
 	return b.out, err
 }

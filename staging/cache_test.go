@@ -99,9 +99,19 @@ func (p *cachedProject) live(meanwhile ...func()) (sent int64) {
 		if got, err := os.ReadFile(filepath.Join(workDir, name)); !bytes.Equal(got, want) {
 			t.Errorf("the worker's %s differs: %v", name, err)
 		}
-		write(t, filepath.Join(workDir, name), []byte("spoilt"), 0o644)
+		spoil(t, filepath.Join(workDir, name))
 	}
 	return src.bytes.Load()
+}
+
+// spoil overwrites the beginning of a file. It does not truncate the file, because ext4 would then
+// write it to the disk at once.
+func spoil(t *testing.T, path string) {
+	t.Helper()
+	f, err := os.OpenFile(path, os.O_WRONLY, 0)
+	must(t, err)
+	_, err = f.WriteString("spoilt")
+	must(t, err, f.Close())
 }
 
 // each does something to every file of the cache.

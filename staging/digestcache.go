@@ -16,15 +16,6 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// This file remembers the chunks of files at home, so that a later run does not read a file whose
-// size, times and inode are the same.
-//
-// There is a list for each input that is worth one. Lists only save time: one that is missing or damaged, or
-// that cannot be written, is no error.
-//
-// The one rule: a file that had changed just before it was read is not remembered. It may have changed
-// again within the same tick of the file system's clock.
-
 const (
 	settleTime = 2 * time.Second // the tick of the coarsest file systems
 	leastRead  = 16 << 20        // bytes of an input; fewer are not worth a new list
@@ -62,20 +53,27 @@ func cacheKey(name string, s Stamp) key {
 	return key(sum[:])
 }
 
-// A DigestCache is a directory of lists, as one goroutine uses it for one set of files.
+// A DigestCache remembers the chunks of the launcher's files, so that a later run need not read a
+// file whose size, times and inode are unchanged. It is a directory with one list for each large
+// input. A list that is missing or damaged, or that cannot be written, is not an error.
+//
+// A file that changed just before it was read is not remembered, because it may have changed again
+// within the same tick of the file system's clock.
+//
+// A DigestCache is for one set of files, and is not safe for concurrent use.
 type DigestCache struct {
 	dir   string
 	began time.Time
-	lists map[string]*DigestList
+	lists map[string]*digestList
 }
 
 // OpenDigestCache is called before the files are looked at. It makes the directory when it needs it.
 func OpenDigestCache(dir string, now time.Time) *DigestCache {
-	return &DigestCache{dir: dir, began: now, lists: make(map[string]*DigestList)}
+	return &DigestCache{dir: dir, began: now, lists: make(map[string]*digestList)}
 }
 
-// A DigestList has the files of one input.
-type DigestList struct {
+// A digestList holds the chunks of the files of one input.
+type digestList struct {
 	path    string
 	settled int64          // files that have changed since are not added
 	old     map[key][]byte // their chunks
@@ -83,19 +81,19 @@ type DigestList struct {
 	read    int64 // bytes of the files that are in next only
 }
 
-// Of returns the list of a file or directory.
-func (c *DigestCache) Of(input string) *DigestList {
+// listOf returns the list of a file or directory.
+func (c *DigestCache) listOf(input string) *digestList {
 	l := c.lists[input]
 	if l == nil {
 		abs, _ := filepath.Abs(input)
-		l = &DigestList{path: filepath.Join(c.dir, fmt.Sprintf("%x", blake3.Sum256([]byte(abs)))), settled: c.began.Add(-settleTime).UnixNano()}
+		l = &digestList{path: filepath.Join(c.dir, fmt.Sprintf("%x", blake3.Sum256([]byte(abs)))), settled: c.began.Add(-settleTime).UnixNano()}
 		l.load()
 		c.lists[input] = l
 	}
 	return l
 }
 
-func (l *DigestList) load() {
+func (l *digestList) load() {
 	b, _ := os.ReadFile(l.path)
 	end := len(b) - digestSize
 	if end < 0 || blake3.Sum256(b[:end]) != [digestSize]byte(b[end:]) {
@@ -111,15 +109,15 @@ func (l *DigestList) load() {
 }
 
 // Find returns the chunks that a file had when it had this stamp, or nil.
-func (l *DigestList) Find(name string, s Stamp) (chunks []wire.Chunk) {
+func (l *digestList) Find(name string, s Stamp) (chunks []wire.Chunk) {
 	for r := range slices.Chunk(l.old[cacheKey(name, s)], chunkSize) {
 		chunks = append(chunks, wire.Chunk{Digest: wire.Digest(r), Size: binary.LittleEndian.Uint32(r[digestSize:])})
 	}
 	return chunks
 }
 
-// Add remembers a file. Those that are not added again are forgotten.
-func (l *DigestList) Add(name string, s Stamp, chunks []wire.Chunk) {
+// add remembers a file. Those that are not added again are forgotten.
+func (l *digestList) add(name string, s Stamp, chunks []wire.Chunk) {
 	if max(s.modified, s.changed) > l.settled || len(l.next) > maxList {
 		return
 	}
@@ -133,8 +131,8 @@ func (l *DigestList) Add(name string, s Stamp, chunks []wire.Chunk) {
 	}
 }
 
-// Save writes the lists that have changed. It does nothing on nil.
-func (c *DigestCache) Save() {
+// save writes the lists that have changed. It does nothing on nil.
+func (c *DigestCache) save() {
 	if c == nil {
 		return
 	}
@@ -152,7 +150,7 @@ func (c *DigestCache) Save() {
 	}
 }
 
-func (c *DigestCache) write(l *DigestList) error {
+func (c *DigestCache) write(l *digestList) error {
 	sum := blake3.Sum256(l.next)
 	return errors.Join(os.MkdirAll(c.dir, 0o700), os.WriteFile(l.path, append(l.next, sum[:]...), 0o600))
 }

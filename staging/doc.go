@@ -1,52 +1,55 @@
-// Package staging moves files between peers: input sets to workers, and collected
-// outputs home.
+// Package staging moves sets of files between nodes: inputs to the workers, and results back to
+// the launcher.
 //
-// The one rule: bytes are trusted by their digest, never by who sent them.
-// Whoever holds chunks can serve them; whoever fetches them verifies each before
-// it keeps it.
+// Content is trusted because of its digest, never because of its sender. Any node that has a chunk
+// may serve it, and the receiver verifies each chunk before it writes it.
 //
-//	home                                 pilot
+//	launcher                           pilot
 //	Build ──► Set ── Serve ══stream══► Store.Fetch ──► Store ──► Materialize ──► working directory
 //	                                                                               │
 //	Results ◄════════stream══════ Serve ◄── Set ◄────────── Collect ◄──────────────┘
 //
-// # What a file set is
+// The tasks of a sweep run one after the other in a [Workspace]. It moves the results of each task
+// away and restores the inputs that the task has changed.
 //
-// A set has a [Name]: the BLAKE3 digest of its root manifest, which stands for
-// its content, and the digest of its files' modification times, which are a blob
-// of their own. So the same content has the same name whatever its times are.
+// # File sets
 //
-//	root manifest ── lists ──► files                       up to some 10,000 entries
-//	root manifest ── lists ──► manifests ── list ──► files    some millions
+// The [Name] of a set has two BLAKE3 digests: one of its root manifest, which stands for the
+// content, and one of the modification times. The same content therefore has the same manifests
+// whatever its times are.
+//
+//	root manifest ── lists ──► files                          up to about 10,000 entries
+//	root manifest ── lists ──► manifests ── list ──► files    several million entries
 //	times         ── lists ──► times of each manifest
 //
-// A [wire.Manifest] has at most 16 MiB. Entries are in the order of a walk, see
-// [wire.ComparePaths], so that sets are made, checked, fetched and written one
-// manifest after the other: nobody holds a long list in memory. Manifests end at
-// names that say so, and a set that changed in one place has the others in
-// common with what it was.
+// A [wire.Manifest] has at most 16 MiB. Entries are in the order of a directory walk, see
+// [wire.ComparePaths]. A set is built, checked, fetched and written one manifest at a time, so no
+// node holds the whole list in memory. A hash of the names decides where a manifest ends, so a
+// change in one place leaves the other manifests as they were.
 //
-//   - A name is bytes, of any encoding. Home may not be able to hold it: then
-//     [Results] changes it there, and says so.
-//   - A file is a list of chunks of 64 KiB to 16 MiB, each with its digest. Zeros are
-//     holes: they are not sent, and take no room where they arrive. Where the file
-//     system tells of holes they are not read either.
-//   - Among many inputs, small neighbours share a chunk of some 32 KiB: see [BuildOptions].Group.
-//   - A link that stays in the set is relative. Among inputs, others lead to the
-//     absolute place that they lead to here. Among results they are not made, but
-//     listed.
-//   - Files that are hard links to each other arrive as hard links.
-//   - The inputs that a program removed are listed in a result file, see [ChangesName].
-//   - What a worker left and cannot travel is listed in the set, with a
-//     [wire.Absence], so that home knows of it.
+//   - A name is a string of bytes in any encoding. If the launcher's file system rejects a name,
+//     [Results] changes it and reports the change.
+//   - A file is a list of chunks of 64 KiB to 16 MiB, each with its digest. Chunks of zeros are
+//     holes. They are not sent and take no space at the receiver.
+//   - In a large set of inputs, neighbouring small files share a chunk: see [BuildOptions.Group].
+//   - A symbolic link to a file in the set is made relative. Any other link among inputs points to
+//     the absolute path that it resolves to on the launcher. Among results it is only reported.
+//   - Hard links are preserved.
+//   - The inputs that a program removed are listed in a result file: see [ChangesName].
+//   - A result that cannot be sent, such as a socket, is listed with a [wire.Absence].
 //
-// How content lies on a host, and outlives a pilot there, is in package store.
-// Package digests spares home the reading of files that have not changed.
-// Pilots pass large sets on to each other: see packages peers and swarm.
-// Files that travel while their program runs are in packages watch and versions.
-// What a worker prints travels differently: see package spool.
+// # Packages below
 //
-// The package knows no network and no scheduling: it speaks over a [Stream]
-// that its caller opened, to a peer that its caller authenticated. Every path
-// that came from elsewhere is used through an [os.Root].
+//	store      chunks on a host, with reference counts and a cache between runs
+//	tree       writes manifests to a directory
+//	disk       safe removal, private directories, holes, umasks, durable writes
+//	swarm      pilots pass large sets on to each other
+//	snapshot   files of a running program: checkpoints and live copies
+//	replica    moves snapshots between nodes
+//	spool      stdout and stderr of workers
+//	compress   compression for slow links
+//	glob       the patterns of --output
+//
+// The package does not open connections or schedule work. It uses a [Stream] that its caller has
+// opened to an authenticated peer. Every path from another node is used through an [os.Root].
 package staging

@@ -20,7 +20,7 @@ import (
 
 // Limits of what one stream asks for ahead.
 const (
-	aheadBlobs = MaxOutstanding - wire.MaxWanted // small files must fill a long path, too
+	aheadBlobs = maxOutstanding - wire.MaxWanted // small files must fill a long path, too
 	aheadBytes = 8 << 20
 	manyBytes  = 2 << 20 // less than this does not need a second stream
 )

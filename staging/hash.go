@@ -134,7 +134,7 @@ func (m *maker) settle(e *entry) error {
 		n++
 	}
 	if e.file.Chunks = e.file.Chunks[:n]; e.known != nil {
-		e.known.Add(e.file.Path, e.stamp, e.file.Chunks)
+		e.known.add(e.file.Path, e.stamp, e.file.Chunks)
 	}
 	return nil
 }
@@ -172,7 +172,7 @@ func (m *maker) pieces(e *entry) ([]int64, error) {
 	}
 	defer f.Close()
 	var pieces []int64
-	tells := disk.TellsHoles(f)
+	tells := disk.ReportsHoles(f)
 	for first := int64(0); first < total; first += hashBatch {
 		if tells {
 			data := disk.NextData(f, first, total)
@@ -209,7 +209,7 @@ func (m *maker) hashRange(ctx context.Context, e *entry, first int64, h *hasher)
 	if e.file.Size <= hashBatch && m.set.snapshot != nil { // it is read in one piece, here
 		kept = make([]int64, len(e.file.Chunks))
 	}
-	tells := e.file.Size > size && disk.TellsHoles(f)
+	tells := e.file.Size > size && disk.ReportsHoles(f)
 	for off := first; off < min(first+hashBatch, e.file.Size); off += size {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)

@@ -12,8 +12,8 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// TellsHoles is disk.TellsHoles, for tests from outside.
-var TellsHoles = disk.TellsHoles
+// ReportsHoles is disk.ReportsHoles, for external tests.
+var ReportsHoles = disk.ReportsHoles
 
 // filled is a file in whose hole somebody writes when it is opened for the nth time.
 type filled struct {

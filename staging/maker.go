@@ -31,7 +31,7 @@ type entry struct {
 	grows           bool    // somebody writes it all the time: what is read of it counts
 	err             error
 	stamp           Stamp
-	known           *DigestList // that is to remember its chunks; nil: none
+	known           *digestList // that is to remember its chunks; nil: none
 
 	linked fs.FileInfo // set for an input that has several names
 }
@@ -49,7 +49,7 @@ type maker struct {
 	// again, or else to take it as it now is; an error ends all. Without a path it
 	// is left out.
 	failed func(e *entry, tries int) (again bool, err error)
-	known  func(input uint32) *DigestList         // nil: all files are read
+	known  func(input uint32) *digestList         // nil: all files are read
 	local  func(input uint32, path string) string // where a file is; nil: only the origin may open it
 	groups bool                                   // small files may share chunks
 	hashed bool                                   // the entries come with their chunks

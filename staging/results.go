@@ -14,30 +14,29 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// Results brings home the files that workers leave, to DIR/worker-RANK: whole,
-// and from one attempt. What comes is first written into a directory of the
-// attempt's own, beside it, and moved when all is there; then the files of an
-// older attempt go. Other things in worker-RANK are left alone. It is safe for
-// concurrent use.
+// Results fetches the output files of a job's workers into the directories DIR/worker-RANK. Each
+// directory gets the complete files of one attempt. The files are first written to a temporary
+// directory beside it. When all have arrived, they replace the files of the older attempt. Other
+// files in worker-RANK are left alone. Results is safe for concurrent use.
 type Results struct {
 	dir *os.Root
 
 	mu    sync.Mutex
-	ranks map[uint32]*homeRank
+	ranks map[uint32]*rankDir
 }
 
-// homeRank is what is known of one worker's directory.
-type homeRank struct {
-	busy    chan struct{} // holds one while files are brought
-	attempt uint32        // the newest that was asked for
-	arrival *arrival      // what is not whole yet; nil: nothing
+// A rankDir is the state of one worker's directory.
+type rankDir struct {
+	busy    chan struct{} // a lock, held during a fetch
+	attempt uint32        // the newest attempt that was requested
+	arrival *arrival      // the incomplete fetch, or nil
 	placed  uint32        // the attempt whose files are in the directory
-	names   []string      // of these, at its top
+	names   []string      // the top-level names of those files
 }
 
-// NewResults makes the place of a job's results. dir must stay open until Close.
+// NewResults returns a Results that writes to dir, which must stay open until Close.
 func NewResults(dir *os.Root) *Results {
-	return &Results{dir: dir, ranks: make(map[uint32]*homeRank)}
+	return &Results{dir: dir, ranks: make(map[uint32]*rankDir)}
 }
 
 // A ResultRequest is a [Request] for files that a program wrote. The holder is not trusted, and
@@ -49,7 +48,7 @@ type ResultRequest struct {
 	Wanted []string
 	// Room is the number of bytes that the disk can still take, or 0 if that is not known. A file
 	// that does not fit is not started. Directories and partly used blocks count, holes do not.
-	// [MaxEntries] and the limits beside it apply as well.
+	// The limits that cause [ErrTooLarge] apply as well.
 	Room int64
 	// Umask limits the modes of files and directories. Limited, if not nil, is called with the path
 	// and the original mode of each regular file that loses a permission.
@@ -64,31 +63,29 @@ type ResultRequest struct {
 	Whole func() error
 }
 
-// Arrived is what [Results.Fetch] brought.
+// Arrived describes a set of results that has been fetched.
 type Arrived struct {
 	Files int   // regular files
-	Bytes int64 // in them
-	// Changed are files whose names or modes home cannot hold; at most
-	// [MaxSkipped]. ChangedCount counts all.
+	Bytes int64 // their total size
+	// Changed lists the first [MaxSkipped] entries that got another name or mode.
 	Changed      []Changed
 	ChangedCount int
-	// Skipped is what the worker left and does not travel; at most [MaxSkipped].
-	// SkippedCount counts all.
+	// Skipped lists the first [MaxSkipped] entries that were not sent or not created.
 	Skipped      []Skipped
 	SkippedCount int
 }
 
-// Changed is a file or directory that is not at home as its worker left it.
+// Changed describes a result whose local name or mode differs from the worker's.
 type Changed struct {
-	Name string // its path in the worker's directory; any bytes
-	Mode uint32 // its permission bits there
-	Home string // its path below worker-RANK
+	Name  string // the path in the worker's directory; may contain any bytes
+	Mode  uint32 // the permission bits in the worker's directory
+	Local string // the path below worker-RANK
 }
 
-func (a *Arrived) changed(f *wire.File, home string) {
+func (a *Arrived) changed(f *wire.File, local string) {
 	a.ChangedCount++
 	if len(a.Changed) < MaxSkipped {
-		a.Changed = append(a.Changed, Changed{f.Path, f.Mode & 0o777, home})
+		a.Changed = append(a.Changed, Changed{f.Path, f.Mode & 0o777, local})
 	}
 }
 
@@ -99,22 +96,17 @@ func (a *Arrived) skip(f *wire.File, why wire.Absence) {
 	}
 }
 
-// Fetch brings home the files of an attempt. Without a set, because the attempt
-// left nothing, only the files of an older one go. It returns an error that
-// matches
+// Fetch downloads the files of an attempt. If the request has no set, because the attempt wrote no
+// files, Fetch only removes the files of an older attempt. Its error matches
 //
-//   - [ErrHome] when the fault is at home: a disk that is full, which matches
-//     [ErrFull] as well, or that cannot be written. The worker's files are as
-//     good as before.
-//   - [ErrSuperseded] when a newer attempt was asked for.
+//   - [ErrHome] if the local directory cannot be written, and also [ErrFull] if the disk is full.
+//     The holder still has the files.
+//   - [ErrSuperseded] if a newer attempt has been requested.
 //
-// After an error, another call for the same attempt goes on from there: nothing
-// is fetched twice.
+// After an error, another call for the same attempt resumes the download.
 //
-// Nothing is written anywhere else, whatever the set says, and nothing through
-// a link. Links that lead outside are not made, but listed. A name that home
-// cannot hold gets another one, as does what would hide the worker's output
-// streams: see [ResultName].
+// Symbolic links that lead out of the set are reported and not created. A file gets another name if
+// the file system rejects its own, or if it would hide stdout or stderr: see [ResultName].
 func (h *Results) Fetch(ctx context.Context, r ResultRequest, rank, attempt uint32) (*Arrived, error) {
 	out, err := h.fetch(ctx, r, rank, attempt)
 	if err != nil {
@@ -175,11 +167,11 @@ func (h *Results) fetch(ctx context.Context, r ResultRequest, rank, attempt uint
 }
 
 // enter waits until nobody else brings files of a rank.
-func (h *Results) enter(ctx context.Context, rank, attempt uint32) (*homeRank, error) {
+func (h *Results) enter(ctx context.Context, rank, attempt uint32) (*rankDir, error) {
 	h.mu.Lock()
 	k := h.ranks[rank]
 	if k == nil {
-		k = &homeRank{busy: make(chan struct{}, 1)}
+		k = &rankDir{busy: make(chan struct{}, 1)}
 		h.ranks[rank] = k
 	}
 	k.attempt = max(k.attempt, attempt)
@@ -199,7 +191,7 @@ func (h *Results) enter(ctx context.Context, rank, attempt uint32) (*homeRank, e
 }
 
 // clear removes the files of an older attempt, and has the caller remove its own.
-func (k *homeRank) clear(worker *os.Root, attempt uint32, whole func() error) error {
+func (k *rankDir) clear(worker *os.Root, attempt uint32, whole func() error) error {
 	if whole != nil {
 		if err := whole(); err != nil {
 			return AtHome(err)
@@ -220,7 +212,7 @@ func (k *homeRank) clear(worker *os.Root, attempt uint32, whole func() error) er
 }
 
 // install moves what is whole into the worker's directory.
-func (k *homeRank) install(dir, root, worker *os.Root, part, to string) error {
+func (k *rankDir) install(dir, root, worker *os.Root, part, to string) error {
 	names, err := list(root)
 	if err != nil {
 		return err
@@ -292,8 +284,8 @@ func WorkerDir(dir *os.Root, rank uint32, umask disk.Umask) (*os.Root, error) {
 // AtHome makes an error match [ErrHome].
 func AtHome(err error) error { return fmt.Errorf("%w: %w", ErrHome, disk.Error(err)) }
 
-// A Gathered is a whole set on its way home, into a directory of its own, such as the results of
-// many tasks.
+// A Gathered fetches one set of results into a directory of its own, for example the results of
+// many tasks. The zero value is ready for use.
 type Gathered struct {
 	// Nested means that each directory at the top of the set belongs to another program. A link
 	// that leaves such a directory is not made, but listed.
@@ -302,9 +294,8 @@ type Gathered struct {
 	arrival arrival
 }
 
-// Fetch brings what is missing of the set into an empty directory, with the same care as
-// [Results.Fetch]. After an error, which matches [ErrHome] when the fault is at home, another call
-// with the same directory goes on from there.
+// Fetch is like [Results.Fetch], but writes straight into an empty directory. After an error, another
+// call with the same directory resumes the download.
 func (g *Gathered) Fetch(ctx context.Context, r ResultRequest, into *os.Root) (*Arrived, error) {
 	err := r.validate()
 	if err == nil {

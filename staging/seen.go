@@ -17,8 +17,8 @@ import (
 const (
 	leastSeen = 4 << 10   // bytes; a smaller chunk is sent faster than it is looked for
 	maxSeen   = 128 << 10 // chunks
-	// seenPatience is how long a fetch waits for a chunk that another one brings.
-	seenPatience = 15 * time.Second
+	// seenTimeout is how long a fetch waits for a chunk that another one brings.
+	seenTimeout = 15 * time.Second
 )
 
 // Seen knows which chunks of a job's results are at home, or on their way, so that content which
@@ -79,9 +79,9 @@ func (s *Seen) get(ctx context.Context, f *fetcher, chunks []wire.Chunk, take fu
 	}
 	var missing []wire.Chunk
 	var buf []byte
-	patient := true
+	waiting := true
 	for _, c := range others {
-		patient = patient && s.await(ctx, c.Digest)
+		waiting = waiting && s.await(ctx, c.Digest)
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
@@ -135,7 +135,7 @@ func (s *Seen) await(ctx context.Context, d wire.Digest) bool {
 	select {
 	case <-coming:
 		return true
-	case <-time.After(seenPatience):
+	case <-time.After(seenTimeout):
 	case <-ctx.Done():
 	}
 	return false

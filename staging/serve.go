@@ -18,9 +18,9 @@ import (
 
 // Limits of a fetch stream.
 const (
-	// MaxOutstanding is how many blobs a peer may have asked for on one
+	// maxOutstanding is how many blobs a peer may have asked for on one
 	// stream and not yet received.
-	MaxOutstanding = 4096
+	maxOutstanding = 4096
 	// ServeIdle is how long a stream on which nothing moves is kept open.
 	ServeIdle = 2 * time.Minute
 )
@@ -50,7 +50,7 @@ func Serve(ctx context.Context, s Stream, lookup func(wire.JobID) (Source, error
 		most     uint32
 	}
 	var outstanding atomic.Int64
-	wants := make(chan want, MaxOutstanding)
+	wants := make(chan want, maxOutstanding)
 	g, ctx := errgroup.WithContext(ctx)
 	w := Watch(ctx, s, ServeIdle)
 	defer w.Stop()
@@ -67,7 +67,7 @@ func Serve(ctx context.Context, s Stream, lookup func(wire.JobID) (Source, error
 				return w.Cause(fmt.Errorf("read wants: %w", err))
 			}
 			w.Touch()
-			if n := outstanding.Add(int64(len(m.Digests))); n > MaxOutstanding {
+			if n := outstanding.Add(int64(len(m.Digests))); n > maxOutstanding {
 				return fmt.Errorf("read wants: %w: %d at once", wire.ErrInvalid, n)
 			}
 			for _, d := range m.Digests {

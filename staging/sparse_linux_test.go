@@ -44,7 +44,7 @@ func TestHugeHoles(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer disk.Close()
-			if !staging.TellsHoles(disk) {
+			if !staging.ReportsHoles(disk) {
 				t.Skip("this file system is not asked where holes are")
 			}
 			before := moved(t)

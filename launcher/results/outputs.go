@@ -390,7 +390,7 @@ func (o *Outputs) TellFiles(r *record.Report) {
 		}
 		f := &record.FilesReport{More: a.ChangedCount - len(a.Changed) + a.SkippedCount - len(a.Skipped)}
 		for _, c := range a.Changed {
-			f.Changed = append(f.Changed, fileNamed(c.Name, record.FileReport{Home: c.Home, Mode: fmt.Sprintf("%04o", c.Mode)}))
+			f.Changed = append(f.Changed, fileNamed(c.Name, record.FileReport{Home: c.Local, Mode: fmt.Sprintf("%04o", c.Mode)}))
 		}
 		for _, s := range a.Skipped {
 			one := record.FileReport{Why: s.Reason.String()}

@@ -1,5 +1,3 @@
-// Package disk has the operations on files that differ between systems: holes, shared blocks,
-// stamps of change, durable writes, and the meaning of errors.
 package disk
 
 import (

@@ -1,8 +1,16 @@
-// Package disk knows how to use a directory on a machine that is not ours.
+// Package disk has the file operations that need care on a shared machine, or that differ between
+// operating systems:
 //
-// [Remove] is the one way in which this project removes a directory with what is
-// in it. Programs mount things in their directories: an archive, a container's
-// volume, the home of another machine. What is mounted in a directory does not
-// belong to it. So a removal unmounts it, or leaves it as it is and says so;
-// it never goes in. Symbolic links are removed, not followed.
+//   - Removal. [Remove] is the only way in which this module removes a directory tree. A program
+//     may have mounted something in its directory, such as an archive or a remote home directory.
+//     Remove unmounts it or reports it, but never enters it. It does not follow symbolic links.
+//   - Private directories in places such as /tmp: [OwnDir], [SafeDir] and [CheckParent].
+//   - Protection from the cleaners of such places: [Shield] and [Freshen].
+//   - Files that are created on behalf of another process: [Umask].
+//   - Durable writes: [WriteFile] and [SyncTrees].
+//   - Sparse files and shared blocks: [CopySparse], [WriteSparse] and [ShareBlocks].
+//   - Many small files with few system calls: [DirCache] and [SmallReader].
+//   - Free space, and errors of a full disk: [Free] and [ErrFull].
+//
+// File locks are in package gat/filelock, because the backends need them too.
 package disk

@@ -7,10 +7,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TellsHoles reports whether a file is on a file system that tells where its holes
+// ReportsHoles reports whether a file is on a file system that tells where its holes
 // are. Only those count that have always told it right: some others, such as ZFS,
 // had versions that took for a hole what had just been written.
-func TellsHoles(f *os.File) bool {
+func ReportsHoles(f *os.File) bool {
 	var st unix.Statfs_t
 	if unix.Fstatfs(int(f.Fd()), &st) != nil {
 		return false

@@ -10,8 +10,8 @@ import (
 // that was to be removed, and could not be unmounted. It was not touched.
 var ErrMounted = errors.New("something is mounted there, and we may not unmount it")
 
-// maxTold is how many of the paths that could not be removed an error names.
-const maxTold = 8
+// maxListed is how many of the paths that could not be removed an error names.
+const maxListed = 8
 
 // A Leftover is the error that says what a removal has left.
 type Leftover struct {
@@ -37,7 +37,7 @@ func (l *Leftover) Error() string {
 func (l *Leftover) Unwrap() []error { return l.Errs }
 
 func (l *Leftover) add(err error) {
-	if len(l.Errs) == maxTold {
+	if len(l.Errs) == maxListed {
 		l.More++
 		return
 	}

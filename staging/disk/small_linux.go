@@ -11,10 +11,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Package os takes twice as many system calls for a small file as it needs. The functions here are short cuts
-// for the usual case. When one returns false its caller goes the general way, which also names the error.
-
-// A SmallReader reads small files, for one goroutine. It keeps the last directory open, and is to be closed.
+// A SmallReader reads small files with half the system calls that package os needs. It handles only
+// the usual case: if Read returns false, the caller must use package os, which also names the error.
+// It is not safe for concurrent use. It keeps the last directory open, and must be closed.
 type SmallReader struct {
 	dir string // empty: none is open
 	fd  int

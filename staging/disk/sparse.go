@@ -11,7 +11,7 @@ const sparseStep = 256 << 10
 
 // dataFinder returns a function that gives the offset of a file's next data, from an offset on.
 func dataFinder(f *os.File, size int64) func(off int64) int64 {
-	if size <= sparseStep || !TellsHoles(f) {
+	if size <= sparseStep || !ReportsHoles(f) {
 		return func(off int64) int64 { return off }
 	}
 	return func(off int64) int64 { return NextData(f, off, size) }

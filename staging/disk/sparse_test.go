@@ -22,7 +22,7 @@ func TestSparse(t *testing.T) {
 	}
 	original, copied := files[0], files[1]
 	const size = 1 << 40
-	if !disk.TellsHoles(original) || original.Truncate(size) != nil {
+	if !disk.ReportsHoles(original) || original.Truncate(size) != nil {
 		t.Skip("this file system has no such sparse files")
 	}
 	for _, off := range []int64{3, 1<<30 - 2, size - 100} {

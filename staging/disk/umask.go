@@ -30,15 +30,15 @@ var processUmask = readUmask()
 // ProcessUmask returns the umask with which this process was started.
 func ProcessUmask() Umask { return NewUmask(processUmask) }
 
-// Bits returns the permission bits that u removes.
-func (u Umask) Bits() fs.FileMode { return fs.FileMode(u) & 0o077 }
+// bits returns the permission bits that u removes.
+func (u Umask) bits() fs.FileMode { return fs.FileMode(u) & 0o077 }
 
 // String returns the umask as a shell prints it.
-func (u Umask) String() string { return fmt.Sprintf("%04o", uint32(u.Bits())) }
+func (u Umask) String() string { return fmt.Sprintf("%04o", uint32(u.bits())) }
 
 // Limit returns the permission bits of mode that u allows. The result has no
 // setuid, setgid or sticky bit.
-func (u Umask) Limit(mode fs.FileMode) fs.FileMode { return mode.Perm() &^ u.Bits() }
+func (u Umask) Limit(mode fs.FileMode) fs.FileMode { return mode.Perm() &^ u.bits() }
 
 // A Dir is where a [Umask] creates files: an [os.Root], or [Paths].
 type Dir interface {

@@ -16,7 +16,7 @@ import (
 // any number of elements. Of "{a,b}" either will do, as in a shell. A glob that
 // matches a directory means everything below it.
 func Check(pattern string) error {
-	_, err := Parse(pattern)
+	_, err := parse(pattern)
 	return err
 }
 
@@ -50,8 +50,8 @@ func (e *SyntaxError) Error() string {
 	return fmt.Sprintf("%s %q: %v", e.Role, e.Pattern, e.Err)
 }
 
-// Parse parses a pattern; see [Check] for the syntax. The error is a [SyntaxError].
-func Parse(pattern string) (*Glob, error) {
+// parse parses a pattern; see [Check] for the syntax. The error is a [SyntaxError].
+func parse(pattern string) (*Glob, error) {
 	invalid := func(err error) error { return &SyntaxError{Role: "output", Pattern: pattern, Err: err} }
 	if len(pattern) > wire.MaxPath {
 		return nil, invalid(fmt.Errorf("the pattern is longer than %d bytes", wire.MaxPath))

@@ -42,7 +42,7 @@ func TestGlobAgainstRecursion(t *testing.T) {
 		rec(nil)
 	}
 	combine([]string{"a", "*", "**", "?b"}, 4, func(pattern []string) {
-		g, err := Parse(strings.Join(pattern, "/"))
+		g, err := parse(strings.Join(pattern, "/"))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -13,7 +13,7 @@ type List []*Glob
 func ParseList(patterns []string) (List, error) {
 	var l List
 	for _, pattern := range patterns {
-		g, err := Parse(pattern)
+		g, err := parse(pattern)
 		if err != nil {
 			return nil, err
 		}

@@ -13,10 +13,10 @@ import (
 )
 
 const (
-	askEvery     = 3 * time.Second // whether home is there
-	probeTimeout = 5 * time.Second // whoever does not answer by then is away
-	retryDepot   = time.Minute     // after it has not taken a checkpoint
-	forgetHome   = 24 * time.Hour  // of a job that has no program here
+	askEvery         = 3 * time.Second // whether home is there
+	probeTimeout     = 5 * time.Second // whoever does not answer by then is away
+	retryDepot       = time.Minute     // after it has not taken a checkpoint
+	launcherStateTTL = 24 * time.Hour  // of a job that has no program here
 )
 
 // A Note tells home what a deposit is. The hub that passes it on can neither read nor alter it.
@@ -51,34 +51,36 @@ func OpenNote(key wire.Secret, sealed []byte) (n Note, err error) {
 	return n, err
 }
 
-// home is what the followers of a job on one node know of its launcher.
-type home struct {
+// A launcherState is the state of a job's launcher, shared by the job's followers on one node.
+type launcherState struct {
 	asked  time.Time
 	away   bool
 	depots *wire.Depots // nil: it has named none
 }
 
-// updateHome changes that, and returns it.
-func (f *Follower) updateHome(change func(*home)) home {
+// updateLauncherState applies change to the state of the job's launcher, and returns the result.
+func (f *Follower) updateLauncherState(change func(*launcherState)) launcherState {
 	n := f.node
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	h, known := n.homes[f.Job]
+	h, known := n.launchers[f.Job]
 	if !known {
-		maps.DeleteFunc(n.homes, func(_ wire.JobID, h home) bool { return time.Since(h.asked) > forgetHome })
+		maps.DeleteFunc(n.launchers, func(_ wire.JobID, h launcherState) bool { return time.Since(h.asked) > launcherStateTTL })
 	}
 	change(&h)
-	n.homes[f.Job] = h
+	n.launchers[f.Job] = h
 	return h
 }
 
-func (f *Follower) home() home { return f.updateHome(func(*home) {}) }
+func (f *Follower) launcherState() launcherState {
+	return f.updateLauncherState(func(*launcherState) {})
+}
 
-// watchHome asks for the depots again and again, and so notices when home is away. Tasks may be
-// many and short: one of them asks for all.
-func (f *Follower) watchHome(ctx context.Context) {
+// watchLauncher asks the launcher for the depots at intervals, and so notices when it is unreachable.
+// Tasks may be many and short, so one follower asks for all.
+func (f *Follower) watchLauncher(ctx context.Context) {
 	for due := !f.Task; ; due = false {
-		f.updateHome(func(h *home) {
+		f.updateLauncherState(func(h *launcherState) {
 			if due = due || time.Since(h.asked) >= askEvery+f.pollDelay(); due {
 				h.asked = time.Now()
 			}
@@ -88,7 +90,7 @@ func (f *Follower) watchHome(ctx context.Context) {
 			if ctx.Err() != nil {
 				return
 			}
-			f.updateHome(func(h *home) {
+			f.updateLauncherState(func(h *launcherState) {
 				if h.away = err != nil; err == nil && reply.Depots != nil {
 					h.depots = reply.Depots
 				}
@@ -111,7 +113,7 @@ func (f *Follower) depositWhileAway(ctx context.Context) {
 	for ctx.Err() == nil {
 		select {
 		case <-f.changed:
-			if f.home().away {
+			if f.launcherState().away {
 				f.deposit(ctx)
 			}
 		case <-ctx.Done():
@@ -127,7 +129,7 @@ type depotUse struct {
 
 // deposit gives the newest checkpoint to the first depot that takes it.
 func (f *Follower) deposit(ctx context.Context) {
-	m, depots := f.latest.Load(), f.home().depots
+	m, depots := f.latest.Load(), f.launcherState().depots
 	if m == nil || depots == nil {
 		return
 	}
@@ -174,7 +176,7 @@ func (f *Follower) depositAt(ctx context.Context, hub wire.Address, depots *wire
 func (f *Follower) withdraw(ctx context.Context) {
 	for hub, use := range f.deposited {
 		if use.has > 0 {
-			f.node.Call(ctx, hub, &wire.Deposit{Depot: f.home().depots.Ticket, Rank: f.Of.Rank, Done: true}, probeTimeout) //nolint:errcheck // else home has them dropped
+			f.node.Call(ctx, hub, &wire.Deposit{Depot: f.launcherState().depots.Ticket, Rank: f.Of.Rank, Done: true}, probeTimeout) //nolint:errcheck // else home has them dropped
 		}
 	}
 }

@@ -129,7 +129,7 @@ func (f *Follower) Start(ctx context.Context) error {
 	if f.points != nil {
 		f.running.Go(func() { f.takeCheckpoints(ctx) })
 		f.running.Go(func() { f.tellCheckpoints(ctx) })
-		f.running.Go(func() { f.watchHome(ctx) })
+		f.running.Go(func() { f.watchLauncher(ctx) })
 		f.running.Go(func() { f.depositWhileAway(ctx) })
 	}
 	return nil
@@ -178,7 +178,7 @@ func (f *Follower) Finish(ctx context.Context, again bool) {
 		take = f.points.TakeRest
 	}
 	v, err := take(ctx)
-	if f.queue(ctx, v, err); f.home().away {
+	if f.queue(ctx, v, err); f.launcherState().away {
 		f.deposit(ctx)
 	}
 	for len(f.waiting) > 0 {
@@ -204,7 +204,7 @@ func (f *Follower) Finish(ctx context.Context, again bool) {
 // sendRest sends the files of a program that has ended as its last live files. It does not wait for a
 // launcher that is away.
 func (f *Follower) sendRest(ctx context.Context) {
-	if _, away := f.Launcher(); away || f.home().away {
+	if _, away := f.Launcher(); away || f.launcherState().away {
 		return
 	}
 	v, err := f.rest.TakeAll(ctx)

@@ -1,17 +1,3 @@
-// Package replica holds versions of files on a node, and moves them between nodes.
-//
-//	pilot ── NewVersion ──► launcher ── Replicate ──► a node of another site
-//	  ▲                        │                              │
-//	  └────────── fetch ───────┴──────────── fetch ───────────┘
-//
-// While the launcher is away, pilots give their checkpoints to hubs that it has named before. These depots
-// keep the newest ones, and tell the launcher of them when it is back:
-//
-//	pilot ── Deposit ──► a hub ◄── DepotOrder ── launcher
-//
-// The one rule: a version is served to whoever knows its ticket, and only the launcher and pilots with a
-// grant learn the ticket of one that is not encrypted. A node holds a version until the launcher has it
-// dropped, or until the node leaves.
 package replica
 
 import (
@@ -30,8 +16,8 @@ import (
 )
 
 const (
-	maxInline     = wire.MaxVersionCall - 1<<10 // bytes of live files in one request
-	fetchPatience = 20 * time.Second            // without a single chunk
+	maxInline    = wire.MaxVersionCall - 1<<10 // bytes of live files in one request
+	fetchTimeout = 20 * time.Second            // without a single chunk
 	// TransferTimeout bounds a call that waits while a version is fetched.
 	TransferTimeout = 6 * time.Hour
 )
@@ -46,16 +32,16 @@ type Node struct {
 
 	depositing chan struct{} // a semaphore
 
-	mu     sync.Mutex
-	depots map[wire.Ticket]*depot
-	homes  map[wire.JobID]home
-	held   map[wire.Ticket]*snapshot.Version
+	mu        sync.Mutex
+	depots    map[wire.Ticket]*depot
+	launchers map[wire.JobID]launcherState
+	held      map[wire.Ticket]*snapshot.Version
 }
 
 // New returns a node that has its chunks in a directory, which it makes when it needs it.
 func New(dir string) *Node {
 	return &Node{Store: store.OpenLazy(dir, disk.Free), held: make(map[wire.Ticket]*snapshot.Version),
-		Needed: func(time.Duration) {}, depositing: make(chan struct{}, maxDepositing), depots: make(map[wire.Ticket]*depot), homes: make(map[wire.JobID]home)}
+		Needed: func(time.Duration) {}, depositing: make(chan struct{}, maxDepositing), depots: make(map[wire.Ticket]*depot), launchers: make(map[wire.JobID]launcherState)}
 }
 
 // Hold takes a version over, and serves it under a new ticket.
@@ -88,12 +74,12 @@ func (n *Node) Held(t wire.Ticket) *snapshot.Version {
 }
 
 func (n *Node) request(name wire.FileVersion, from []wire.Address) staging.Request {
-	r := staging.Request{Job: wire.JobID(name.Ticket), Set: staging.Name{Root: name.Root, Times: name.Times}, Streams: 1, Timeout: fetchPatience,
+	r := staging.Request{Job: wire.JobID(name.Ticket), Set: staging.Name{Root: name.Root, Times: name.Times}, Streams: 1, Timeout: fetchTimeout,
 		Open: func(ctx context.Context, id wire.NodeID) (staging.Stream, error) {
 			return n.Endpoint.OpenStream(ctx, id, wire.StreamReplica)
 		}}
 	r.Timeout *= time.Duration(len(from)) // a silent one must leave time for the next
-	r.Stall = fetchPatience
+	r.Stall = fetchTimeout
 	for _, at := range from {
 		if at.ID == n.Endpoint.ID() {
 			continue // the store has what it has

@@ -213,7 +213,7 @@ func (c *Checkpoints) read(ctx context.Context, judge func([]*entry)) (next stat
 	}
 	next = state{New(c.Store), make(map[string]taken)}
 	keep := func(old taken) bool {
-		if slices.ContainsFunc(old.Chunks, func(c wire.Chunk) bool { return !next.version.Claim(c) }) {
+		if slices.ContainsFunc(old.Chunks, func(c wire.Chunk) bool { return !next.version.claim(c) }) {
 			return false
 		}
 		next.files[old.Path] = old

@@ -11,9 +11,9 @@ import (
 // ErrStore matches errors that occur when a chunk is written to the local store.
 var ErrStore = errors.New("cannot store files here")
 
-// Claim adds a chunk to the version if the store has it, and reports whether it does. A hole is
+// claim adds a chunk to the version if the store has it, and reports whether it does. A hole is
 // always present.
-func (v *Version) Claim(c wire.Chunk) bool { return c.IsHole() || v.chunks.Hold(c.Digest) }
+func (v *Version) claim(c wire.Chunk) bool { return c.IsHole() || v.chunks.Hold(c.Digest) }
 
 // Put adds a chunk to the version. The caller must have computed the digest.
 func (v *Version) Put(d wire.Digest, data []byte) error {

@@ -1,22 +1,15 @@
-// Package snapshot keeps files as they were at some moments while their program ran.
+// Package snapshot copies the files of a program while it runs.
 //
-// A [Version] is a list of files, and a claim on their chunks in a [Store]. Versions that follow
-// each other have most chunks in common: these lie on the disk once, are not fetched again, and go
-// with the last version that has them.
+// A [Version] is a list of files with references to their chunks in a [store.Store]. Successive
+// versions share most chunks. A shared chunk is stored once, is not fetched again, and is removed
+// with the last version that refers to it. A version never changes once it is sealed or fetched.
 //
-// The one rule: a version that was sealed or fetched never changes, whatever the program does next.
+// [Live] takes versions for the user to look at. [Checkpoints] takes versions from which the
+// program can restart, and restores them. [Version.Encrypt] makes a copy for a node that must hold
+// a version without being able to read it. Package replica moves versions between nodes.
 //
-// A node that is to hold a version without reading it gets it from [Version.Encrypt].
-// Package watch makes versions, and package staging/replica moves them between nodes.
-//
-// # Taking snapshots
-//
-// The package takes versions of files while a program writes them: [Live] for the user to look
-// at, [Checkpoints] for the program's next start.
-//
-// The one rule: the program is never stopped or locked out. So a file counts as whole when no
-// process of the program had it open for writing, and it did not change while it was read.
-//
-// Inotify says when to look, and in which order things happened. Where there is none, or its
-// watches have run out, the directory is looked at once a second.
+// The program is never stopped, and its files are never locked. A file therefore counts as complete
+// only if no process of the program had it open for writing, and it did not change while it was
+// read. Inotify reports when to look and in which order files were written. Without inotify, or
+// when its watches have run out, the directory is polled once a second.
 package snapshot

@@ -13,10 +13,10 @@ import (
 )
 
 const (
-	// openPatience is how long a file may stay open before it is taken as it is: it is a log.
-	openPatience = 5 * time.Second
-	// rewritePatience is the same for a file that replaces one which was taken whole.
-	rewritePatience = 10 * time.Minute
+	// openTimeout is how long a file may stay open before it is taken as it is: it is a log.
+	openTimeout = 5 * time.Second
+	// rewriteTimeout is the same for a file that replaces one which was taken whole.
+	rewriteTimeout = 10 * time.Minute
 	// largeFile is the size from which only the end of an open file that has grown is read.
 	largeFile = 32 << 20
 )
@@ -135,11 +135,11 @@ func (l *Live) update(ctx context.Context, now time.Time, v *Version, files map[
 			if l.open[e.Path].IsZero() {
 				l.open[e.Path] = now
 			}
-			grown, patience := e.extends(&old), openPatience
+			grown, timeout := e.extends(&old), openTimeout
 			if old.whole && old.Size > 0 && !grown {
-				patience = rewritePatience
+				timeout = rewriteTimeout
 			}
-			due := now.Sub(l.open[e.Path]) >= patience
+			due := now.Sub(l.open[e.Path]) >= timeout
 			if e.file == nil || !e.whole && (!due || e.stamp == old.stamp) {
 				continue
 			}

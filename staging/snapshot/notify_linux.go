@@ -90,7 +90,7 @@ func (n *notifier) take(b []byte) {
 		name := path.Join(n.dirs[wd], unix.ByteSliceToString(b[unix.SizeofInotifyEvent:end]))
 		b = b[end:]
 		switch {
-		case mask&unix.IN_Q_OVERFLOW != 0, len(n.last) > 2*MaxFiles:
+		case mask&unix.IN_Q_OVERFLOW != 0, len(n.last) > 2*maxFiles:
 			clear(n.last)
 		case mask&unix.IN_IGNORED != 0:
 			delete(n.dirs, wd)

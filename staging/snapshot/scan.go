@@ -35,7 +35,7 @@ type Config struct {
 	Umask disk.Umask
 }
 
-// scanner finds and reads the files that a program has made or changed.
+// A scanner finds and reads the files that a program has created or changed.
 type scanner struct {
 	Config
 	matches func(name string) bool
@@ -108,8 +108,8 @@ func (t *scanner) scan() (map[string]stamp, error) {
 		case d.IsDir() && (info == nil || disk.DeviceOf(info) != device):
 			return fs.SkipDir
 		case info == nil || !t.matches(name) || info.Mode().Type()&^(fs.ModeDir|fs.ModeSymlink) != 0:
-		case len(found) == MaxFiles:
-			return fmt.Errorf("more than %d files match: name fewer", MaxFiles)
+		case len(found) == maxFiles:
+			return fmt.Errorf("more than %d files match: name fewer", maxFiles)
 		case t.inputs[name] != stampOf(info):
 			found[name] = stampOf(info)
 		}
@@ -240,7 +240,7 @@ func (e *entry) read(ctx context.Context, v *Version, skip map[wire.Digest]bool,
 	}
 	size := wire.ChunkSize(e.Size)
 	buf := make([]byte, min(size, e.Size))
-	holes := e.Size > size && disk.TellsHoles(e.file)
+	holes := e.Size > size && disk.ReportsHoles(e.file)
 	for off := size * int64(len(e.Chunks)); off < e.Size; off += size {
 		if grows && e.Size-off < size {
 			size = tailPiece

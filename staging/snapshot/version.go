@@ -18,8 +18,8 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/tree"
 )
 
-// MaxFiles is how many entries a version has at most.
-const MaxFiles = 100_000
+// maxFiles is how many entries a version has at most.
+const maxFiles = 100_000
 
 // A Version is a list of files as they were at one moment, with references to their chunks in a
 // store. Its creator adds files and chunks and then seals it. Its owner must release it.
@@ -96,7 +96,7 @@ func (v *Version) Seal() error {
 // check refuses an entry below a file or a link: it would be written somewhere else. It also
 // bounds the directories and the holes, which take no room in a store.
 func (v *Version) check() error {
-	if len(v.Files) > MaxFiles {
+	if len(v.Files) > maxFiles {
 		return fmt.Errorf("%w: %d files", wire.ErrInvalid, len(v.Files))
 	}
 	var holes int64
@@ -113,8 +113,8 @@ func (v *Version) check() error {
 			}
 			dirs[dir] = true
 		}
-		if len(dirs) > MaxFiles {
-			return fmt.Errorf("%w: %w: more than %d directories", wire.ErrInvalid, staging.ErrTooLarge, MaxFiles)
+		if len(dirs) > maxFiles {
+			return fmt.Errorf("%w: %w: more than %d directories", wire.ErrInvalid, staging.ErrTooLarge, maxFiles)
 		}
 		if f.Absent != 0 || i > 0 && v.Files[i-1].Mode&wire.ModeDir == 0 && strings.HasPrefix(f.Path, v.Files[i-1].Path+"/") {
 			return fmt.Errorf("%w: entry %q", wire.ErrInvalid, f.Path)
@@ -236,7 +236,7 @@ func (v *Version) Missing(filter Filter) (missing []wire.Chunk) {
 	listed := make(map[wire.Digest]bool)
 	for i := range v.Files {
 		for _, c := range v.Files[i].Data() {
-			if !listed[c.Digest] && !v.Claim(c) && (filter.Has == nil || !filter.Has(c.Digest)) {
+			if !listed[c.Digest] && !v.claim(c) && (filter.Has == nil || !filter.Has(c.Digest)) {
 				listed[c.Digest] = true
 				missing = append(missing, c)
 			}

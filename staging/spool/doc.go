@@ -1,13 +1,12 @@
-// Package spool brings home what workers print, while they print it.
+// Package spool sends the stdout and stderr of workers to the launcher while they are written.
 //
 //	worker ── pipe ──► Spool ══stream══► Sink ──► worker-RANK/stdout, Lines ──► terminal
 //
-// A [Spool] reads a worker's pipe and a [Sink] writes it to a file at home, byte for
-// byte, over any number of broken streams: the sink says how much it has, and the spool goes
-// on from there. While home cannot be reached the spool keeps what it reads, first in memory,
-// then in a file up to a limit; after that the worker waits. [Lines] prepares outputs
-// for a display.
+// A [Spool] reads a worker's pipe, and a [Sink] writes the same bytes to a file on the launcher.
+// After a stream breaks, the sink reports how many bytes it has and the spool resumes there. While
+// the launcher is unreachable, the spool buffers its input in memory and then in a file. When the
+// file reaches its limit, the worker's writes block. [Lines] prepares output for display.
 //
-// The spools of a large job send batches and close their streams in between, so that home has few
-// streams open however many workers there are.
+// The spools of a large job send batches and close their streams in between, so that the launcher
+// has few open streams however many workers there are.
 package spool

@@ -29,7 +29,7 @@ func (s *Spool) HandOver(w io.Writer) error {
 	if _, ended := s.Size(); !ended {
 		return errors.New("the output has not ended")
 	}
-	buf := make([]byte, handoverHead+MaxBlock)
+	buf := make([]byte, handoverHead+maxBlock)
 	for off := int64(0); ; {
 		off = max(off, s.ackedBytes())
 		n, _, err := s.next(buf[handoverHead:], off)
@@ -73,7 +73,7 @@ func TakeOver(r io.Reader, key wire.Output, size int64, dir string, log *slog.Lo
 
 // takeBlocks returns the offset from which on everything is in the file.
 func takeBlocks(r io.Reader, f *os.File, size int64) (from int64, err error) {
-	buf := make([]byte, MaxBlock)
+	buf := make([]byte, maxBlock)
 	for next, sum := int64(0), int64(0); ; {
 		var head [handoverHead]byte
 		if _, err := io.ReadFull(r, head[:]); err != nil {
@@ -81,7 +81,7 @@ func takeBlocks(r io.Reader, f *os.File, size int64) (from int64, err error) {
 		}
 		off, n := int64(binary.BigEndian.Uint64(head[:])), int64(binary.BigEndian.Uint32(head[8:]))
 		sum += n
-		if off < next || n > MaxBlock || sum > maxHandover || off > size-n || n == 0 && off != size {
+		if off < next || n > maxBlock || sum > maxHandover || off > size-n || n == 0 && off != size {
 			return 0, fmt.Errorf("%w: %d bytes at %d of an output of %d", wire.ErrInvalid, n, off, size)
 		}
 		if off > next {

@@ -14,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/spool"
@@ -163,14 +165,16 @@ func TestOutputIsPrompt(t *testing.T) {
 // Streams break after every number of bytes, in both directions.
 func TestOutputResumesAtEveryBoundary(t *testing.T) {
 	data := random(300)
-	for part := range 12 {
-		t.Run(fmt.Sprint(part), func(t *testing.T) {
-			t.Parallel()
-			for at := part; at < 420; at += 12 {
-				resumeAt(t, data, at)
-			}
+	// Each case mostly waits for the redial, so run more at once than t.Parallel would.
+	var cases errgroup.Group
+	cases.SetLimit(42)
+	for at := range 420 {
+		cases.Go(func() error {
+			t.Run(fmt.Sprint(at), func(t *testing.T) { resumeAt(t, data, at) })
+			return nil
 		})
 	}
+	cases.Wait()
 }
 
 // resumeAt passes data over a stream that breaks once.
@@ -199,6 +203,7 @@ func resumeAt(t *testing.T, data []byte, at int) {
 }
 
 func TestOutputSurvivesManyBreaks(t *testing.T) {
+	t.Parallel()
 	h := newHome(t, spool.SinkOptions{})
 	n := 0
 	h.wrap = func(s staging.Stream) staging.Stream { n++; return &cutting{s, 600<<10 + n*7919} }
@@ -222,6 +227,7 @@ func TestOutputSurvivesManyBreaks(t *testing.T) {
 // While home is away the spool takes memory and spill, then the worker waits;
 // when home is back, nothing is lost.
 func TestOutputSpillsThenBlocks(t *testing.T) {
+	t.Parallel()
 	h := newHome(t, spool.SinkOptions{})
 	dir := t.TempDir()
 	const memory, spill = 512 << 10, 1 << 20

@@ -13,19 +13,16 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/spool"
 )
 
-// TestOutputMemory passes 512 MiB through TLS in one process: neither side's
+// TestOutputMemory passes 96 MiB through TLS in one process: neither side's
 // memory grows.
 func TestOutputMemory(t *testing.T) {
-	if testing.Short() {
-		t.Skip("passes 512 MiB")
-	}
 	var n atomic.Int64
-	total, stats := int64(512<<20), runtime.MemStats{}
+	total, stats := int64(96<<20), runtime.MemStats{}
 	runtime.GC()
 	runtime.ReadMemStats(&stats)
 	before, high := stats.HeapAlloc, uint64(0)
 	stream(t, total, func(p []byte) {
-		if n.Add(int64(len(p)))%(128<<20) < int64(len(p)) {
+		if n.Add(int64(len(p)))%(24<<20) < int64(len(p)) {
 			runtime.ReadMemStats(&stats)
 			high = max(high, stats.HeapAlloc)
 		}

@@ -14,6 +14,6 @@ func widenPipe(f *os.File) {
 		return
 	}
 	_ = raw.Control(func(fd uintptr) {
-		_, _ = unix.FcntlInt(fd, unix.F_SETPIPE_SZ, MaxBlock) // refused beyond the user's share: the default will do
+		_, _ = unix.FcntlInt(fd, unix.F_SETPIPE_SZ, maxBlock) // refused beyond the user's share: the default will do
 	})
 }

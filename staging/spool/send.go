@@ -190,8 +190,8 @@ func (s *Spool) sendBlocks(ctx context.Context, stream staging.Stream, off, limi
 		if end {
 			return off, nil
 		}
-		if 4+n == len(buf) && n < MaxBlock {
-			buf = make([]byte, 4+min(2*n, MaxBlock)) // a busy worker earns larger blocks
+		if 4+n == len(buf) && n < maxBlock {
+			buf = make([]byte, 4+min(2*n, maxBlock)) // a busy worker earns larger blocks
 		}
 	}
 }

@@ -244,7 +244,7 @@ func (k *Sink) receive(ctx context.Context, s staging.Stream, out wire.Output, o
 				return err
 			}
 			n := binary.BigEndian.Uint32(head[:])
-			if n > MaxBlock {
+			if n > maxBlock {
 				return fmt.Errorf("%w: block of %d bytes", wire.ErrInvalid, n)
 			}
 			if n == 0 {

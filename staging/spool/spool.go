@@ -19,8 +19,8 @@ import (
 
 // Limits of an output stream.
 const (
-	// MaxBlock is the largest block on an output stream, in bytes.
-	MaxBlock = 256 << 10
+	// maxBlock is the largest block on an output stream, in bytes.
+	maxBlock = 256 << 10
 
 	firstRing  = 16 << 10 // a quiet worker costs no more
 	spillPiece = 1 << 20
@@ -139,7 +139,7 @@ func (s *Spool) fill(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		n, err := s.pipe.Read(room[:min(len(room), MaxBlock)])
+		n, err := s.pipe.Read(room[:min(len(room), maxBlock)])
 		s.mu.Lock()
 		if s.gone {
 			n = 0

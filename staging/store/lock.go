@@ -13,23 +13,24 @@ import (
 )
 
 const (
-	// The holder of a lock renews the file's time. Others go on without one that has stopped doing so.
-	renewEvery   = 2 * time.Second
-	lockPatience = 30 * time.Second
+	// The holder of a lock updates the file's modification time every renewEvery. The others stop
+	// waiting for a holder that has not done so for lockTimeout.
+	renewEvery  = 2 * time.Second
+	lockTimeout = 30 * time.Second
 )
 
 // lockBackoff paces the attempts to take a lock.
 var lockBackoff = backoff.Policy{First: 2 * time.Millisecond, Max: 250 * time.Millisecond, Factor: 1.25}
 
-// awaitLock waits for the lock of a file. It returns nil when the file has content, when the holder
-// shows no sign of life, when the file system has no locks, and when ctx ends.
+// awaitLock waits for the lock on a file. It returns nil if the file is not empty, which marks the
+// work as done, if the holder has timed out, if the file system has no locks, or if ctx ends.
 func awaitLock(ctx context.Context, path string, mode filelock.Mode) *os.File {
 	if runtime.GOOS == "windows" {
 		return nil // stores share no files there, because open files cannot be removed
 	}
 	var renewed time.Time // by the holder's clock
 	heard := time.Now()
-	for pause := lockBackoff.First; time.Since(heard) < lockPatience; pause = lockBackoff.Next(pause) {
+	for pause := lockBackoff.First; time.Since(heard) < lockTimeout; pause = lockBackoff.Next(pause) {
 		f, err := filelock.TryPath(path, mode)
 		info, _ := os.Stat(path)
 		switch {

@@ -20,15 +20,15 @@ func TestWaitForLiveHolderOnly(t *testing.T) {
 			}
 		}
 		slow, stopped := t.TempDir()+"/slow", t.TempDir()+"/stopped"
-		go oneFirst(t.Context(), slow, func() error { time.Sleep(3 * lockPatience); return nil })
+		go oneFirst(t.Context(), slow, func() error { time.Sleep(3 * lockTimeout); return nil })
 		synctest.Wait()
-		waits(slow, 3*lockPatience)
+		waits(slow, 3*lockTimeout)
 
 		f, err := filelock.TryPath(stopped, filelock.Exclusive)
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer filelock.Release(f)
-		waits(stopped, lockPatience)
+		waits(stopped, lockTimeout)
 	})
 }

@@ -29,8 +29,8 @@ func (n *Node) ServeFetch(ctx context.Context, s staging.Stream, from Peer, look
 	})
 }
 
-// A loneFetch is what home can tell of a pilot that fetches without a swarm. The job's mutex guards it.
-type loneFetch struct {
+// A directFetch is what home can tell of a pilot that fetches without a swarm. The job's mutex guards it.
+type directFetch struct {
 	streams int
 	root    wire.Digest // of the set whose manifest it was sent last
 	missing int64       // at most: it may have parts from an earlier run
@@ -40,12 +40,12 @@ type loneFetch struct {
 type countedSource struct {
 	staging.Source
 	to    Peer
-	job   *homeJob
+	job   *offeredJob
 	count *counter
 }
 
 // turnTo makes the stream one of a job, or of none.
-func (c *countedSource) turnTo(j *homeJob) {
+func (c *countedSource) turnTo(j *offeredJob) {
 	if j != nil {
 		c.count = j.counter("", c.to.Site)
 		j.addStreams(c.to.ID, 1)
@@ -56,11 +56,11 @@ func (c *countedSource) turnTo(j *homeJob) {
 	c.job = j
 }
 
-func (j *homeJob) addStreams(id wire.NodeID, n int) {
+func (j *offeredJob) addStreams(id wire.NodeID, n int) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if j.alone[id] == nil {
-		j.alone[id] = new(loneFetch)
+		j.alone[id] = new(directFetch)
 	}
 	if j.alone[id].streams += n; j.alone[id].streams == 0 {
 		delete(j.alone, id)

@@ -1,18 +1,21 @@
-// Package swarm moves large file sets between the pilots of a job, as package swarm decides.
+// Package swarm lets the pilots of a job pass a large file set on to each other, so that its origin
+// sends it only about once. Package picker makes the decisions, and this package moves the bytes.
 //
-//	home: Node.Offer ◄── status ─── Node.Join: a pilot ◄── pieces ──► its neighbours
-//	                 ─── roster ──►
-//	                 ─── pieces ──►
+//	origin: Node.Offer ◄── status ─── Node.Join: a pilot ◄── pieces ──► its neighbours
+//	                   ─── roster ──►
+//	                   ─── pieces ──►
 //
-// Home is tracker and origin. It admits a pilot only while that holds a grant of the job, and a pilot serves
-// only the neighbours that home has named. Home also keeps to the user's limits of bandwidth, and counts what
-// crosses each link between two sites. For an input that lies at a site, the hub there takes the place of home.
+// The origin is the launcher, or the hub of a site for an input that is stored at that site. It is
+// also the tracker: it admits a pilot only while the pilot holds a grant of the job, and a pilot
+// serves only the neighbours that the origin has named. The origin observes the user's bandwidth
+// limits, and counts the traffic between each pair of sites.
 //
-// The one rule: a swarm is a short cut, never a precondition. [Member.Chunks] may end with any part of the set
-// in the store, and package staging fetches the rest from the origin. That also reports a file that has changed, or a
-// disk that is full. A pilot that has the set already, from its cache, joins as a source.
+// A swarm is only an optimisation. [Member.Chunks] may return with any part of the set in the
+// store, and package staging then fetches the rest from the origin. That fetch also reports a
+// changed file or a full disk. A pilot that has the set in its cache joins as a source.
 //
-// Pieces are cut by the manifests, so these travel first: short ones from the origin, long ones from a member's seniors.
+// The manifests define the pieces, so they are fetched first: short ones from the origin, and long
+// ones from the members that joined earlier.
 //
-// The package opens no connection: it is given streams to peers that its caller has authenticated.
+// The package opens no connections. Its caller provides streams to authenticated peers.
 package swarm

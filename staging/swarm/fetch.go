@@ -65,8 +65,8 @@ func (m *Member) fetch(ctx context.Context) error {
 				e.do(f.now())
 			}
 		case <-tick.C:
-			if f.now()-f.lastPiece > patience {
-				return fmt.Errorf("no piece came for %v", patience)
+			if f.now()-f.lastPiece > pieceTimeout {
+				return fmt.Errorf("no piece came for %v", pieceTimeout)
 			}
 			f.picker.Tick(f.now())
 		case <-ctx.Done():

@@ -12,8 +12,8 @@ import (
 // A member asks its seniors for manifests, and these answer as soon as they have them. Nobody waits for a junior,
 // so there is no cycle.
 const (
-	listTries    = 3                      // seniors that may fail before the origin is asked
-	listPatience = 500 * time.Millisecond // for one that cannot be reached
+	listTries   = 3                      // seniors that may fail before the origin is asked
+	listTimeout = 500 * time.Millisecond // for a senior that cannot be reached
 )
 
 // Lists implements [staging.Swarm].
@@ -59,7 +59,7 @@ func (m *Member) listsFrom(ctx context.Context, from wire.Neighbour, digests []w
 		}
 		return &meter{Stream: s, far: from.Site != m.Site, read: func(n int) error { return m.received(from, count, n) }}, nil
 	}
-	source, err := staging.OpenBlobs(staging.Request{Job: m.Job, Holders: []wire.NodeID{from.ID}, Open: open, Stall: silence, Timeout: listPatience})
+	source, err := staging.OpenBlobs(staging.Request{Job: m.Job, Holders: []wire.NodeID{from.ID}, Open: open, Stall: silence, Timeout: listTimeout})
 	if err != nil {
 		return err
 	}

@@ -15,11 +15,11 @@ import (
 
 // Bounds on waiting.
 const (
-	beatEvery   = 5 * time.Second  // an idle source gives a sign of life
-	silence     = 30 * time.Second // after which a source is given up
-	rosterWait  = 5 * time.Second  // for the tracker's word on a client, which may have heard it first
-	patience    = 2 * time.Minute  // without a piece, after which a member leaves the swarm
-	statusEvery = time.Second
+	beatEvery    = 5 * time.Second  // an idle source gives a sign of life
+	silence      = 30 * time.Second // after which a source is given up
+	rosterWait   = 5 * time.Second  // for the tracker's word on a client, which may have heard it first
+	pieceTimeout = 2 * time.Minute  // a member leaves the swarm after this long without a piece
+	statusEvery  = time.Second
 )
 
 // maxFrame bounds the messages of a swarm.
@@ -37,7 +37,7 @@ type Node struct {
 
 	mu      sync.Mutex
 	members map[key]*Member
-	jobs    map[wire.JobID]*homeJob
+	jobs    map[wire.JobID]*offeredJob
 	limits  map[string]limit   // by site
 	upload  *throttle.Throttle // limits all sites together
 	own     string             // the site of this node, if it has one
@@ -50,7 +50,7 @@ type key struct {
 
 // New returns a node that is in no swarm.
 func New() *Node {
-	return &Node{sending: newBuffers(), receiving: newBuffers(), members: make(map[key]*Member), jobs: make(map[wire.JobID]*homeJob)}
+	return &Node{sending: newBuffers(), receiving: newBuffers(), members: make(map[key]*Member), jobs: make(map[wire.JobID]*offeredJob)}
 }
 
 // Serve answers a swarm stream until it ends, and closes it. Granted reports whether the peer holds a grant of a job

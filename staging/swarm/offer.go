@@ -42,8 +42,8 @@ func (n *Node) AddSites(ctx context.Context, sites []wire.SiteRate) {
 	n.limits = limits
 }
 
-// A homeJob is what home knows of the files of one job.
-type homeJob struct {
+// An offeredJob is the origin's state for the file sets of one job.
+type offeredJob struct {
 	life   context.Context
 	end    context.CancelFunc
 	sites  map[string]limit
@@ -54,7 +54,7 @@ type homeJob struct {
 	sets    map[wire.Digest]*staging.Set
 	origins map[wire.Digest]*origin // of the sets that a pilot has come for
 	links   map[[2]string]*counter  // from, to
-	alone   map[wire.NodeID]*loneFetch
+	alone   map[wire.NodeID]*directFetch
 }
 
 // Offer makes this node the origin of a set of a job, until [Node.Withdraw].
@@ -62,7 +62,7 @@ func (n *Node) Offer(job wire.JobID, set *staging.Set) {
 	n.mu.Lock()
 	j := n.jobs[job]
 	if j == nil {
-		j = &homeJob{sites: n.limits, alone: make(map[wire.NodeID]*loneFetch), sets: make(map[wire.Digest]*staging.Set), origins: make(map[wire.Digest]*origin), links: make(map[[2]string]*counter)}
+		j = &offeredJob{sites: n.limits, alone: make(map[wire.NodeID]*directFetch), sets: make(map[wire.Digest]*staging.Set), origins: make(map[wire.Digest]*origin), links: make(map[[2]string]*counter)}
 		j.life, j.end = context.WithCancel(context.Background())
 		n.jobs[job] = j
 	}
@@ -81,7 +81,7 @@ func (n *Node) Export(key wire.JobID, set *staging.Set) {
 	n.job(key).export.Store(set)
 }
 
-// Withdraw forgets a job at home.
+// Withdraw stops offering the sets of a job.
 func (n *Node) Withdraw(job wire.JobID) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -91,14 +91,14 @@ func (n *Node) Withdraw(job wire.JobID) {
 	}
 }
 
-func (n *Node) job(id wire.JobID) *homeJob {
+func (n *Node) job(id wire.JobID) *offeredJob {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.jobs[id]
 }
 
 // origin returns the origin of a set, or nil.
-func (j *homeJob) origin(root wire.Digest) *origin {
+func (j *offeredJob) origin(root wire.Digest) *origin {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if set := j.sets[root]; set != nil && j.origins[root] == nil {
@@ -107,7 +107,7 @@ func (j *homeJob) origin(root wire.Digest) *origin {
 	return j.origins[root]
 }
 
-func (j *homeJob) counter(from, to string) *counter {
+func (j *offeredJob) counter(from, to string) *counter {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	ends := [2]string{from, to}

@@ -14,7 +14,7 @@ import (
 
 // An origin is home's part in the swarm of one set.
 type origin struct {
-	job    *homeJob
+	job    *offeredJob
 	set    *staging.Set
 	pieces []piece
 
@@ -31,7 +31,7 @@ type tracked struct {
 	missing atomic.Int64
 }
 
-func newOrigin(j *homeJob, set *staging.Set) *origin {
+func newOrigin(j *offeredJob, set *staging.Set) *origin {
 	pieces := cut(set.All(), set.Size())
 	var sites []wire.SiteRate
 	for _, l := range j.sites {

@@ -1,10 +1,11 @@
-// Package swarmsim runs the tracker, the seeder and the pickers of package swarm over a model of bandwidth.
+// Package swarmsim runs the tracker, the seeder and the pickers of package picker over a model of
+// bandwidth.
 //
-// Every node has a card of 1 Gbit/s each way. Every site, home too, has one line each way to the others. Pieces
-// that are under way share cards and lines fairly. Messages take 1 ms within a site and 10 ms between sites, and
-// wait behind the piece that is on their stream; their own bytes, and those of manifests, are not counted,
-// nor is the pause of 0.1 s in which a real tracker waits for further members.
-// Everything that is left to chance comes from the seed.
+// Every node has a network card of 1 Gbit/s in each direction. Every site, including the launcher's,
+// has one link in each direction to the other sites. Pieces in transit share cards and links fairly.
+// A message takes 1 ms within a site and 10 ms between sites, and waits behind the piece on its
+// stream. The model ignores the size of messages and manifests, and the 0.1 s for which a real
+// tracker waits for more members. All random choices come from the seed.
 package swarmsim
 
 import (
