@@ -8,7 +8,7 @@
 //	pilot ─────────────────► [Outputs.Receive] ──► [Outputs.Sync] ──► the holder drops its copy
 //	  └──► hub (handover) ──┘        └──► [Outputs.Park]
 //
-// While this machine cannot write ([Fault]), a set waits at its holder. If the job ends first, or if
+// While this machine cannot write (see Outputs.Retry), a set waits at its holder. If the job ends first, or if
 // the pilot cannot send some files, the set is parked on a host under a lease, and the ledger records
 // where.
 //

@@ -70,7 +70,8 @@ type Location struct {
 // Outputs receives the stdout, stderr and files of a job's workers. It accepts them only from the
 // pilot that has a rank's newest attempt. It is safe for concurrent use.
 type Outputs struct {
-	Fault *Fault
+	*diskWaiter
+
 	Saves *Saves
 	Seen  staging.Seen
 
@@ -81,9 +82,9 @@ type Outputs struct {
 	sink *spool.Sink
 	sets *staging.Results
 	// fetching has a semaphore for each site, by its name: one that is cut off holds up no other.
-	fetching sync.Map
-	skipped  atomic.Int64 // files that WarnSkipped has counted
-	limited  sync.Once    // warns that the umask has changed a mode
+	fetching    sync.Map
+	skipped     atomic.Int64 // files that WarnSkipped has counted
+	limitedOnce sync.Once    // warns that the umask has changed a mode
 
 	syncer  syncer
 	parking parking
@@ -117,7 +118,7 @@ func NewOutputs(cfg Config) *Outputs {
 		told:      make(map[string]bool),
 		away:      make(map[wire.Key]*record.Away),
 	}
-	o.Fault = &Fault{events: cfg.Events, dir: cfg.Out.Path, gone: cfg.Out.Removed, leave: make(chan struct{})}
+	o.diskWaiter = &diskWaiter{events: cfg.Events, dir: cfg.Out.Path, gone: cfg.Out.Removed, leave: make(chan struct{})}
 	o.Saves = &Saves{cfg: &o.cfg, outputs: o, sets: make(map[uint32][]savedSet)}
 	o.sets = staging.NewResults(cfg.Out.Root)
 	o.sink = spool.NewSink(cfg.Job, cfg.Out.Root, spool.SinkOptions{
@@ -325,13 +326,13 @@ func (o *Outputs) WarnSkipped(files *staging.Arrived, place func(name string) st
 	}
 }
 
-// Limited warns, once for a job, that the umask has removed permissions from a result file.
+// warnLimited warns, once for a job, that the umask has removed permissions from a result file.
 // With --out . the modes are decided and reported when the files are put in place.
-func (o *Outputs) Limited(name string, mode fs.FileMode) {
+func (o *Outputs) warnLimited(name string, mode fs.FileMode) {
 	if o.cfg.InPlace {
 		return
 	}
-	o.limited.Do(func() {
+	o.limitedOnce.Do(func() {
 		umask := o.cfg.Out.Umask
 		o.cfg.Events.Emit(record.Warned{Text: fmt.Sprintf("the umask %v limits the permissions of results: %q has %v here, and had %v at its worker",
 			umask, path.Base(name), umask.Limit(mode), mode)})

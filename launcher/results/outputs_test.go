@@ -319,7 +319,7 @@ func TestFullDiskAtTheEnd(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		var d fullDisk
 		waits := []func() error{w.receive(pilotA, 0, &d), w.receive(pilotA, 1, &d)}
-		w.outputs.Fault.StayNow()
+		w.outputs.StayNow()
 		for _, wait := range waits {
 			err := wait()
 			parked, ok := errors.AsType[*ParkedError](err)

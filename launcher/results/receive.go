@@ -71,10 +71,10 @@ func (o *Outputs) Receive(ctx context.Context, set *ResultSet, store func(contex
 	request := staging.ResultRequest{
 		Request: source,
 		Umask:   o.cfg.Out.Umask,
-		Limited: o.Limited,
+		Limited: o.warnLimited,
 		Seen:    &o.Seen,
 	}
-	err := o.Fault.Retry(receiving, func() (int64, error) {
+	err := o.Retry(receiving, func() (int64, error) {
 		for receiving.Err() == nil {
 			request.Room = o.Room()
 			holder := o.holder(set)

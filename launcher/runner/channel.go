@@ -15,7 +15,7 @@ func (r *Runner) jobRunBy(ctx context.Context, pilot wire.NodeID, key *wire.Key)
 	granted := func(n *core.Node) bool {
 		return n.Runs(key.Job, pilot, wire.Attempt{Rank: key.Rank, Attempt: key.Attempt})
 	}
-	if !askNode(ctx, r.session.Agent, granted) {
+	if !askNode(ctx, r.agent, granted) {
 		r.log.Warn("stream of an attempt refused", "peer", pilot.Short())
 		return nil
 	}
@@ -34,7 +34,7 @@ func (r *Runner) serveChannel(ctx context.Context, st *transport.Stream, key *wi
 		return // it has ended
 	}
 	defer program.Close()
-	if wire.WriteValue(program, &access.ChannelWorker{Rank: int(key.Rank), Attempt: int(key.Attempt), Site: from.Site, Host: r.session.Supply.Peer(from.ID).Name}) == nil {
+	if wire.WriteValue(program, &access.ChannelWorker{Rank: int(key.Rank), Attempt: int(key.Attempt), Site: from.Site, Host: r.supply.Peer(from.ID).Name}) == nil {
 		access.JoinChannel(ctx, st, program)
 	}
 }

@@ -166,7 +166,7 @@ func (j *jobRun) warnOfFiles(rank uint32, text string) {
 func (r *Runner) answerVersions(ctx context.Context, from transport.Peer, m wire.Message) (reply wire.VersionReply, err error) {
 	pilot := wire.Peer{ID: from.ID, Site: from.Site}
 	running := func(id wire.JobID, a wire.Attempt) bool {
-		return askNode(ctx, r.session.Agent, func(n *core.Node) bool { return n.Runs(id, from.ID, a) })
+		return askNode(ctx, r.agent, func(n *core.Node) bool { return n.Runs(id, from.ID, a) })
 	}
 	switch m := m.(type) {
 	case *wire.CheckpointWanted:

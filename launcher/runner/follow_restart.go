@@ -40,8 +40,8 @@ func (j *jobRun) keepEarlierStart(a wire.Attempt) {
 
 // keepSavedFiles does the same with the saved files of a worker that continues at another site.
 func (j *jobRun) keepSavedFiles(rank uint32) {
-	dir := j.earlierStartDir(rank, j.sink.Saves.Attempt(rank))
-	j.sink.Saves.Export(rank, dir, func(err error) { j.keptEarlierStart(rank, dir, err) })
+	dir := j.earlierStartDir(rank, j.saves.Attempt(rank))
+	j.saves.Export(rank, dir, func(err error) { j.keptEarlierStart(rank, dir, err) })
 }
 
 // earlierStartDir returns an unused path in the output for the files of an attempt. Each run of

@@ -20,7 +20,7 @@ func TestWrongKinds(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer rec.close(nil)
+	defer rec.closeRecord(nil)
 	r, err := newRunner(t.Context(), cfg, session.Pilots{}, rec, newJobTable())
 	if err != nil {
 		t.Fatal(err)

@@ -88,6 +88,7 @@ type attachment struct {
 
 	demand  *session.Demand
 	sink    *results.Outputs
+	saves   *results.Saves
 	gateway *Gateway
 
 	work context.Context // bounds the job's background work
@@ -365,7 +366,7 @@ func (j *jobRun) close() {
 			j.sweep.removeSnapshot()
 		}
 	}
-	j.sink.Saves.Close()
+	j.saves.Close()
 	j.gateway.Close()
 	j.endFollowing()
 	j.sink.Close()

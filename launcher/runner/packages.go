@@ -122,7 +122,7 @@ const waitEvery = 10 * time.Second
 // servePackages tells a pilot which file set has the packages of a job for its platform.
 func (r *Runner) servePackages(ctx context.Context, st *transport.Stream, want *wire.PackagesWanted) {
 	shared := false
-	if err := r.session.Agent.Call(ctx, func(_ time.Duration, n *core.Node) { shared = n.MayRead(want.Job, st.Peer().ID) }); err != nil {
+	if err := r.agent.Call(ctx, func(_ time.Duration, n *core.Node) { shared = n.MayRead(want.Job, st.Peer().ID) }); err != nil {
 		return
 	}
 	j := r.jobs.get(want.Job)

@@ -102,7 +102,7 @@ func (j *jobRun) pilotsOfItsOwn() session.Pilots {
 // executeLast adds a job that no other will follow, and waits for its end.
 func (r *Runner) executeLast(ctx context.Context, j *jobRun, stop Stopper) (core.JobEnded, error) {
 	r.enter(ctx, j)
-	r.session.Supply.Drain()
+	r.supply.Drain()
 	return r.execute(ctx, j, stop)
 }
 
@@ -110,7 +110,7 @@ func (r *Runner) executeLast(ctx context.Context, j *jobRun, stop Stopper) (core
 // the job's report lists what is left at the sites.
 func (r *Runner) downAfter(j *jobRun, end core.JobEnded, err error) Result {
 	r.down()
-	j.resumable = r.record.keys != nil && end.Outcome == record.OutcomeSites && r.session.AgentsLeft()
+	j.resumable = r.keys != nil && end.Outcome == record.OutcomeSites && r.session.AgentsLeft()
 	if !j.resumable {
 		r.forgetSweep(j.name)
 	}

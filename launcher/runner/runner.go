@@ -19,6 +19,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/replica"
 )
@@ -29,10 +30,13 @@ const MaxJobs = 200
 
 // A Runner runs jobs in one session. Its methods are safe for concurrent use.
 type Runner struct {
+	*sessionRecord
+
 	cfg      Config
 	log      *slog.Logger
-	record   *sessionRecord
 	session  *session.Session
+	agent    *agent.Agent
+	supply   *session.Supply
 	jobs     *jobTable
 	replicas *replica.Node // holds checkpoints and live files; jobs read it after the session has closed
 
@@ -61,15 +65,15 @@ func newRunner(ctx context.Context, cfg Config, pilots session.Pilots, rec *sess
 		}
 	}
 	r := &Runner{
-		cfg:      cfg,
-		log:      cmp.Or(cfg.Log, slog.New(slog.DiscardHandler)),
-		record:   rec,
-		jobs:     jobs,
-		replicas: replica.New(versions),
-		slots:    make(chan struct{}, MaxJobs),
-		stopping: make(chan struct{}),
-		done:     make(chan struct{}),
-		lastUse:  time.Now().Round(0),
+		cfg:           cfg,
+		log:           cmp.Or(cfg.Log, slog.New(slog.DiscardHandler)),
+		sessionRecord: rec,
+		jobs:          jobs,
+		replicas:      replica.New(versions),
+		slots:         make(chan struct{}, MaxJobs),
+		stopping:      make(chan struct{}),
+		done:          make(chan struct{}),
+		lastUse:       time.Now().Round(0),
 	}
 	pilots.Binary = cfg.Pilot
 	s, err := session.Open(ctx, session.Config{
@@ -88,7 +92,7 @@ func newRunner(ctx context.Context, cfg Config, pilots session.Pilots, rec *sess
 	if err != nil {
 		return nil, err
 	}
-	r.session = s
+	r.session, r.agent, r.supply = s, s.Agent, s.Supply
 	r.replicas.Endpoint = s.Endpoint
 	r.startSites = sync.OnceValue(func() error {
 		err := s.AddSite(cfg.Sites...)
@@ -152,16 +156,16 @@ func (r *Runner) AddSite(site *sites.Site) error {
 	requests := r.session.Requests()
 	note := requests[len(requests)-1].Note
 	if note != "" {
-		r.record.events.Emit(record.Noted{Site: site.Name, Text: note})
+		r.events.Emit(record.Noted{Site: site.Name, Text: note})
 	}
-	if err := r.record.keys.AddSite(site); err != nil {
-		r.record.events.Emit(record.Warned{Site: site.Name, Text: fmt.Sprintf("zorilla attach will not know this site: %v", err)})
+	if err := r.keys.AddSite(site); err != nil {
+		r.events.Emit(record.Warned{Site: site.Name, Text: fmt.Sprintf("zorilla attach will not know this site: %v", err)})
 	}
 	return nil
 }
 
 // Name returns the name of the session.
-func (r *Runner) Name() string { return cmp.Or(r.cfg.Name, r.record.dir.Name) }
+func (r *Runner) Name() string { return cmp.Or(r.cfg.Name, r.dir.Name) }
 
 // Sites returns the sites of the session. The caller must not change them.
 func (r *Runner) Sites() []*sites.Site { return r.session.Sites() }
@@ -172,9 +176,8 @@ func (r *Runner) Overlay(ctx context.Context) (record.Overlay, error) { return r
 // Exhausted returns an error if no pilot is up and no site can provide one. The channel is closed
 // when the answer may have changed.
 func (r *Runner) Exhausted() (changed <-chan struct{}, err error) {
-	supply := r.session.Supply
-	_, changed = supply.Short()
-	return changed, supply.Exhausted()
+	_, changed = r.supply.Short()
+	return changed, r.supply.Exhausted()
 }
 
 // serveControl opens the control socket of a record.
@@ -204,7 +207,7 @@ func (r *Runner) disconnect(closeSession func()) {
 
 // forgetSweep records that no other launcher may take over a run.
 func (r *Runner) forgetSweep(run string) {
-	if err := r.record.keys.Forget(run); err != nil {
+	if err := r.keys.Forget(run); err != nil {
 		r.log.Warn("keys not removed", "error", err)
 	}
 }
@@ -232,14 +235,14 @@ type JobInfo struct {
 
 // Info returns the state of the session.
 func (r *Runner) Info() Info {
-	list, supply := r.Sites(), r.session.Supply
+	list := r.Sites()
 	info := Info{
 		Name:   r.Name(),
-		Run:    r.record.dir.Name,
+		Run:    r.dir.Name,
 		Cores:  r.cfg.Size.Cores,
 		GPUs:   r.cfg.Size.GPUs,
 		Remote: hasRemoteSite(list),
-		Pilots: supply.Pilots(),
+		Pilots: r.supply.Pilots(),
 	}
 	var jobs []*jobRun
 	jobs, info.Ended, info.Sites = r.jobs.state(list)

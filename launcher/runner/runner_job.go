@@ -22,7 +22,7 @@ import (
 func (r *Runner) RunJob(ctx context.Context, job workload.Job, opts Options, stop Stopper) Result {
 	cfg := r.cfg
 	cfg.Sites = r.Sites()
-	j := newJobRun(&cfg, r.record.dir.Name, string(session.NewID()), job, opts)
+	j := newJobRun(&cfg, r.dir.Name, string(session.NewID()), job, opts)
 	if !r.beginCall() {
 		return j.refuse(record.OutcomeSites, record.ExitSites, fmt.Errorf("session %s goes down and takes no more jobs", r.Name()))
 	}
@@ -56,7 +56,7 @@ func (r *Runner) RunJob(ctx context.Context, job workload.Job, opts Options, sto
 		err = r.addHint(err)
 	}
 	_, used := j.meter.Read(time.Now())
-	r.record.events.Emit(record.JobCounted{Job: j.name, Used: used})
+	r.events.Emit(record.JobCounted{Job: j.name, Used: used})
 	return j.conclude(end, err, nil)
 }
 
@@ -102,7 +102,7 @@ func (r *Runner) addHint(err error) error {
 // createJobRecord gives a job a record of its own, so that ps, logs, attach, cancel and rerun know
 // it. The resources that it creates at sites are in the session's ledger.
 func (r *Runner) createJobRecord(j *jobRun) (err error) {
-	parent := r.record.dir
+	parent := r.dir
 	if j.job.Unlisted {
 		j.record, err = parent.Inner(j.name)
 	} else {
@@ -114,7 +114,7 @@ func (r *Runner) createJobRecord(j *jobRun) (err error) {
 		begun.Command = j.job.CommandLine
 		begun.Dir = cmp.Or(j.job.Dir, begun.Dir)
 		begun.Out = j.out.Path
-		j.record, err = r.record.state.Create(begun)
+		j.record, err = r.state.Create(begun)
 	}
 	if err != nil {
 		return err
@@ -126,32 +126,32 @@ func (r *Runner) createJobRecord(j *jobRun) (err error) {
 // enter adds a job to the session. From then on the sites count its demand, and it receives events.
 // The job's background work ends with ctx.
 func (r *Runner) enter(ctx context.Context, j *jobRun) {
-	s := r.session
 	j.attachment = attachment{
-		session:  s,
-		agent:    s.Agent,
+		session:  r.session,
+		agent:    r.agent,
 		log:      r.log,
 		replicas: r.replicas,
-		keys:     r.record.keys,
-		runsDir:  filepath.Dir(r.record.dir.Path),
+		keys:     r.keys,
+		runsDir:  filepath.Dir(r.dir.Path),
 		gateway:  NewGateway(j.job.Workers, j.job.ReversePorts),
-		demand:   s.Supply.Demand(j.jobID, j.job.Wanted(), j.needs()),
+		demand:   r.supply.Demand(j.jobID, j.job.Wanted(), j.needs()),
 	}
 	j.work, j.halt = context.WithCancel(ctx)
 	j.sink = results.NewOutputs(results.Config{
-		Session: s.ID(),
+		Session: r.session.ID(),
 		Job:     j.jobID,
-		Self:    s.NodeID(),
+		Self:    r.session.NodeID(),
 		Dir:     j.dir,
 		Out:     j.out,
 		Wanted:  j.job.Outputs,
 		InPlace: j.job.InPlace,
-		Holders: holders{s.Agent, s, r.cfg.leases()},
+		Holders: holders{r.agent, r.session, r.cfg.leases()},
 		Library: j.agent.Library(),
-		Ledger:  r.record.dir.Ledger,
+		Ledger:  r.dir.Ledger,
 		Events:  j.events,
 		Log:     r.log,
 	})
+	j.saves = j.sink.Saves
 	if !j.job.Unlisted || j.job.Submitted() { // scancel sends signals through the gateway
 		if err := j.gateway.Listen(j.dir, j.agent.OpenAccess); err != nil {
 			j.events.Emit(record.Warned{Text: err.Error()})
@@ -204,7 +204,7 @@ func (r *Runner) execute(ctx context.Context, j *jobRun, stop Stopper) (end core
 // named session. The job may outlive that client.
 func (r *Runner) moveStdin(j *jobRun) error {
 	from := j.job.Stdin
-	dir, _ := r.record.state.SessionPath(r.Name()) // an invalid name has no directory
+	dir, _ := r.state.SessionPath(r.Name()) // an invalid name has no directory
 	if filepath.Dir(from) != dir {
 		return nil
 	}

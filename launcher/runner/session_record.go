@@ -110,8 +110,8 @@ func (rec *sessionRecord) emitEnd(err error) record.RunEnded {
 	return end
 }
 
-// close closes a record that no job shares. The server may be nil.
-func (rec *sessionRecord) close(server *control.Server) {
+// closeRecord closes a record that no job shares. The server may be nil.
+func (rec *sessionRecord) closeRecord(server *control.Server) {
 	rec.events.Close()
 	if server != nil {
 		server.Close()

@@ -31,7 +31,7 @@ func TestReopenRecordWithAddedSite(t *testing.T) {
 	u, err := url.Parse(address)
 	check(err)
 	check(keys.AddSite(&sites.Site{Name: "second", URLs: []*url.URL{u}, DataStaysAtSite: true}))
-	rec.close(nil)
+	rec.closeRecord(nil)
 
 	other := Config{State: cfg.State, Sites: []*sites.Site{{Name: "other"}}}
 	if _, _, err := reopenRecord(&other, id, sweep, nil); err == nil {
@@ -39,7 +39,7 @@ func TestReopenRecordWithAddedSite(t *testing.T) {
 	}
 	rec, added, err := reopenRecord(&cfg, id, sweep, nil)
 	check(err)
-	defer rec.close(nil)
+	defer rec.closeRecord(nil)
 	if len(added) != 1 || added[0].URLs[0].String() != address || !added[0].DataStaysAtSite {
 		t.Errorf("added sites: %+v, want the second one as it was saved", added)
 	}

@@ -286,7 +286,7 @@ func (s *sweepRun) setRows(rows map[int]tasks.Row) {
 	if len(rows) == 0 {
 		return
 	}
-	s.logTable(s.j.sink.Fault.Retry(s.j.work, func() (int64, error) { return 0, atHome(s.dir.Set(rows)) }))
+	s.logTable(s.j.sink.Retry(s.j.work, func() (int64, error) { return 0, atHome(s.dir.Set(rows)) }))
 }
 
 // ended adds the rows of a bundle's tasks to rows, and returns the event that reports them. Tasks

@@ -86,7 +86,7 @@ func (m *managers) served(site string, p hub.Packages) {
 func (r *Runner) serveStock(ctx context.Context, from transport.Peer, q *hub.Query) *hub.Answer {
 	var answer hub.Answer
 	err := errors.New("this node is no manager of the job")
-	if askNode(ctx, r.session.Agent, func(n *core.Node) bool { return n.MayRead(q.Job, from.ID) }) {
+	if askNode(ctx, r.agent, func(n *core.Node) bool { return n.MayRead(q.Job, from.ID) }) {
 		r.jobs.with(ctx, q.Job, func(ctx context.Context, j *jobRun) {
 			if j.sweep != nil {
 				answer, err = j.sweep.answerHub(ctx, from.Site, q)

@@ -288,7 +288,7 @@ func (s *sweepRun) place(e core.TasksDone) *receivedBundle {
 	defer s.removePart(b)
 	b.set.Tasks = s.numbers(e.Bundle.Ended)
 	rest := b.set.Tasks
-	err := s.j.sink.Fault.Retry(s.j.work, func() (int64, error) {
+	err := s.j.sink.Retry(s.j.work, func() (int64, error) {
 		for ; len(rest) > 0; rest = rest[1:] {
 			t := rest[0]
 			s.j.live.Clear(t.Index) //nolint:errcheck // the whole directory is replaced

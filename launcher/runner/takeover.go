@@ -90,7 +90,7 @@ func takeOver(ctx context.Context, cfg Config, job workload.Job, opts Options, s
 	defer j.release()
 	var server *control.Server
 	if !j.sharesRecord() {
-		defer func() { rec.close(server) }()
+		defer func() { rec.closeRecord(server) }()
 	}
 	j.announce(notes)
 
@@ -152,7 +152,7 @@ func (j *jobRun) reopenRecords() (*sessionRecord, error) {
 		}
 	}
 	if err != nil {
-		rec.close(nil)
+		rec.closeRecord(nil)
 		return nil, err
 	}
 	return rec, nil

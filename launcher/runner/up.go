@@ -57,7 +57,7 @@ func Up(ctx context.Context, cfg Config) (*Runner, error) {
 	r, err := newRunner(ctx, cfg, pilots, rec, jobs)
 	if err != nil {
 		rec.emitEnd(err)
-		rec.close(nil)
+		rec.closeRecord(nil)
 		return nil, err
 	}
 	var server *control.Server
@@ -109,7 +109,7 @@ func (r *Runner) awaitStop(ctx context.Context) {
 		case <-ctx.Done():
 			r.Stop(true)
 		case <-ticker.C:
-			_, err := os.Stat(r.record.dir.Path)
+			_, err := os.Stat(r.dir.Path)
 			if errors.Is(err, os.ErrNotExist) || r.unused() {
 				r.Stop(false)
 			}
@@ -128,9 +128,9 @@ func (r *Runner) unused() bool {
 func (r *Runner) finish(server *control.Server, err error) {
 	defer close(r.done)
 	r.down()
-	end := r.record.emitEnd(err)
-	r.record.close(server)
-	dir := r.record.dir
+	end := r.emitEnd(err)
+	r.closeRecord(server)
+	dir := r.dir
 	r.result = Result{
 		Run:     dir.Name,
 		Session: dir.Name,

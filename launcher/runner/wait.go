@@ -30,7 +30,7 @@ func (j *jobRun) wait(ctx context.Context, stop Stopper) (core.JobEnded, error) 
 		if timeout == nil {
 			timeout = time.After(stopTimeout)
 			j.stop(job.Interrupted, true)
-			j.sink.Fault.StayNow()
+			j.sink.StayNow()
 		}
 	}
 	for {

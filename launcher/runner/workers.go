@@ -95,7 +95,7 @@ func (j *jobRun) worker(e core.WorkerChanged) {
 	case job.Lost:
 		j.history.lost[e.Key.Rank] = e.Result.Exit.Reason
 	case job.Done:
-		j.sink.Saves.Keep(e.Key.Rank, wire.Digest{})
+		j.saves.Keep(e.Key.Rank, wire.Digest{})
 		if j.sweep == nil && e.Result.Exit.OK() {
 			j.checkpoints.Done(e.Key.Rank)
 		}
@@ -151,14 +151,14 @@ func (j *jobRun) again(e core.WorkerChanged) {
 	if j.sweep != nil {
 		return // its workers have nothing of their own: tasks that were lost run again
 	}
-	savedAt := j.sink.Saves.Site(e.Key.Rank)
-	if j.sink.Saves.Attempt(e.Key.Rank) == e.Key.Attempt-1 {
+	savedAt := j.saves.Site(e.Key.Rank)
+	if j.saves.Attempt(e.Key.Rank) == e.Key.Attempt-1 {
 		j.carried.Store(wire.Attempt{Rank: e.Key.Rank, Attempt: e.Key.Attempt}, true)
 	}
 	if savedAt != "" && e.From.Root.IsZero() && j.checkpoints.Has(e.Key.Rank) {
 		j.keepSavedFiles(e.Key.Rank)
 	}
-	files, first := j.sink.Saves.Keep(e.Key.Rank, e.From.Root)
+	files, first := j.saves.Keep(e.Key.Rank, e.From.Root)
 	why := ""
 	switch j.history.lost[e.Key.Rank] {
 	case wire.ExitDrained:

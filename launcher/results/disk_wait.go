@@ -19,17 +19,17 @@ import (
 // writeBackoff paces the attempts to write results after a disk error.
 var writeBackoff = backoff.Policy{First: time.Second, Max: 30 * time.Second}
 
-// A Fault makes results wait at their holders while this machine cannot write them. It warns the
+// A diskWaiter makes results wait at their holders while this machine cannot write them. It warns the
 // user once for all results that wait. It is safe for concurrent use.
-type Fault struct {
+type diskWaiter struct {
 	events *record.Emitter
 	dir    string
 	gone   func() bool // reports whether the output directory was removed, which has its own warning
 
 	mu      sync.Mutex
-	told    bool
+	warned  bool
 	waiting int           // calls of wait
-	leave   chan struct{} // closed by [Fault.StayNow]
+	leave   chan struct{} // closed by StayNow
 }
 
 // DiskReason returns the system's message of an error from writing a file, without the path.
@@ -46,7 +46,7 @@ func DiskReason(err error) string {
 // Retry calls write until it returns an error that does not match [staging.ErrHome], or nil. After
 // a failure it warns the user, and waits until the disk has room for the number of bytes that write
 // returned. It gives up, and returns the last error, if the run is interrupted or ctx ends.
-func (h *Fault) Retry(ctx context.Context, write func() (need int64, err error)) error {
+func (h *diskWaiter) Retry(ctx context.Context, write func() (need int64, err error)) error {
 	for pause := writeBackoff.First; ; pause = writeBackoff.Next(pause) {
 		need, err := write()
 		if err == nil {
@@ -60,14 +60,14 @@ func (h *Fault) Retry(ctx context.Context, write func() (need int64, err error))
 
 // wait warns of an error, pauses, and then waits until the disk has room for need bytes.
 // It reports whether the caller should try again.
-func (h *Fault) wait(ctx context.Context, err error, need int64, pause time.Duration) bool {
+func (h *diskWaiter) wait(ctx context.Context, err error, need int64, pause time.Duration) bool {
 	if h.gone() {
 		return false
 	}
 	h.mu.Lock()
 	h.waiting++
-	if !h.told {
-		h.told = true
+	if !h.warned {
+		h.warned = true
 		h.events.Emit(record.Warned{Text: fmt.Sprintf("results cannot be written to %s: %s; they wait where they are, the program is not run again; "+
 			"make room, or interrupt the run to leave them there", h.dir, DiskReason(err))})
 	}
@@ -96,17 +96,17 @@ func (h *Fault) wait(ctx context.Context, err error, need int64, pause time.Dura
 }
 
 // over reports that results can be written again, once no call is waiting.
-func (h *Fault) over() {
+func (h *diskWaiter) over() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.told && h.waiting == 0 {
-		h.told = false
+	if h.warned && h.waiting == 0 {
+		h.warned = false
 		h.events.Emit(record.Warned{Text: "results can be written again"})
 	}
 }
 
 // StayNow ends all waiting. From now on, results that cannot be written are parked.
-func (h *Fault) StayNow() {
+func (h *diskWaiter) StayNow() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	select {
