@@ -37,30 +37,30 @@ func (t *tally) add(s State, n int) {
 // A dependency is the value of --dependency. The zero value is satisfied.
 type dependency struct {
 	text       string
-	any        bool // one condition is enough
+	anyOf      bool // one condition is enough
 	conditions []condition
 }
 
 type condition struct {
 	kind  string // such as "afterok"
 	batch *batch
-	job   *job // nil: all of the batch
+	job   *queuedJob // nil means all jobs of the batch
 }
 
 // check judges the dependency for a job. Oldest says that no earlier job of its name is left.
-func (d *dependency) check(j *job, oldest bool) verdict {
+func (d *dependency) check(j *queuedJob, oldest bool) verdict {
 	least, most := satisfied, never
 	for _, c := range d.conditions {
 		v := c.check(j, oldest)
 		least, most = min(least, v), max(most, v)
 	}
-	if d.any {
+	if d.anyOf {
 		return most
 	}
 	return least
 }
 
-func (c condition) check(j *job, oldest bool) verdict {
+func (c condition) check(j *queuedJob, oldest bool) verdict {
 	when := func(yes bool, otherwise verdict) verdict {
 		if yes {
 			return satisfied
@@ -90,8 +90,8 @@ func (c condition) check(j *job, oldest bool) verdict {
 }
 
 // task returns the task of an array that has an index, or nil.
-func (b *batch) task(index int) *job {
-	if i, ok := slices.BinarySearchFunc(b.jobs, index, func(j *job, index int) int { return j.Task - index }); ok {
+func (b *batch) task(index int) *queuedJob {
+	if i, ok := slices.BinarySearchFunc(b.jobs, index, func(j *queuedJob, index int) int { return j.Task - index }); ok {
 		return b.jobs[i]
 	}
 	return nil
@@ -99,8 +99,8 @@ func (b *batch) task(index int) *job {
 
 // readDependency reads a list such as afterok:17:18_2,singleton. The lock is held.
 func (q *Queue) readDependency(text string) (dependency, error) {
-	d := dependency{text: text, any: strings.Contains(text, "?")}
-	if d.any && strings.Contains(text, ",") {
+	d := dependency{text: text, anyOf: strings.Contains(text, "?")}
+	if d.anyOf && strings.Contains(text, ",") {
 		return d, fmt.Errorf("--dependency=%s: write either , or ? between its parts", text)
 	}
 	for part := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == ',' || r == '?' }) {
@@ -132,7 +132,7 @@ func (q *Queue) conditionOn(id string) (c condition, err error) {
 	first, task, isTask := strings.Cut(strings.TrimSuffix(id, "_*"), "_")
 	number, _ := strconv.Atoi(first)
 	if q.jobs[number] == nil {
-		if err := q.recall(number); err != nil {
+		if err := q.loadFromLogs(number); err != nil {
 			return c, err
 		}
 	}
@@ -149,14 +149,14 @@ func (q *Queue) conditionOn(id string) (c condition, err error) {
 	return c, fmt.Errorf("there is no job %q", id)
 }
 
-// recall takes a job or an array of another queue from the record, if it is there.
-func (q *Queue) recall(number int) error {
+// loadFromLogs adds an ended job or array of another queue to q.jobs, if the logs have it.
+func (q *Queue) loadFromLogs(number int) error {
 	all, err := ReadLogs(filepath.Dir(q.Dir()), time.Time{}, nil)
 	b := new(batch)
 	for _, old := range all {
 		if old.Array == number {
 			b.count.add(old.State, 1)
-			b.jobs = append(b.jobs, &job{LoggedJob: *old, batch: b})
+			b.jobs = append(b.jobs, &queuedJob{LoggedJob: *old, batch: b})
 		}
 	}
 	if b.count.open > 0 {

@@ -1,20 +1,20 @@
-// Package slurm is the queue behind our own sbatch, squeue and their like, so that a program which
-// submits to Slurm by itself can use the machines of a session.
+// Package slurm is the queue behind Zorilla's own sbatch, squeue and related commands. It lets a
+// program that submits to Slurm by itself use the machines of a session.
 //
-//	sbatch, srun, scancel ── socket ──► Queue ──► session: one job for each job or task
-//	squeue, sacct ◄─────── record ◄───────┘
+//	sbatch, srun, scancel ── [Client] ──► [Queue] ──► session: one job for each job or array task
+//	squeue, sacct ◄──────── [ReadLogs] ◄──── [Log]
 //
-// The commands are in package commands, the record in package record. What a job finds at its worker
-// is in pilot/compat/batchjob.
+// The commands are in package commands. They reach the queue through the queue routes of package
+// control. Package pilot/compat/batchjob provides the Slurm environment at the worker.
 //
-// These programs expect a shared file system. Three rules stand in for it:
+// Programs that submit to Slurm expect a shared file system. Three rules replace it:
 //
 //   - The project and the Python environment have the same absolute paths at the worker as here.
-//   - A job's files are taken when it has got its slots, and never within [Settle] of sbatch: submitit
-//     writes a job's input after it has got the job's number.
-//   - A job is RUNNING until the files that it made or changed are in their places, and those that it
-//     removed are gone: package inplace.
+//   - A job's files are copied when the job gets its slots, and at the earliest two seconds after
+//     sbatch. The delay is for submitit, which writes a job's input after it has the job's number.
+//   - A job is RUNNING until the files that it created or changed are in place here, and the files that
+//     it removed are gone. See package inplace.
 //
-// Jobs that run at the same time do not see each other's files. Jobs may return code, and later
-// jobs run it, so the queue trusts the sites with this machine.
+// Jobs that run at the same time do not see each other's files. A job can return code that later jobs
+// run, so the queue trusts the sites with this machine.
 package slurm

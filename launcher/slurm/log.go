@@ -24,30 +24,39 @@ const (
 	lockName    = "lock"
 	lastName    = "last"
 
-	keepFor = 7 * 24 * time.Hour
+	logRetention = 7 * 24 * time.Hour
 
-	// Numbers are above those of Slurm, which counts to 67,043,328: one that is given to the real
-	// scancel by mistake ends no job.
+	// Job numbers start above Slurm's maximum of 67,043,328. If a user gives one to the real scancel
+	// by mistake, it ends no job.
 	numbersAbove = 70_000_000
 )
 
-// A Log is the record of one queue, open for writing. It is not safe for concurrent use.
+// A Log is the job log of one queue, open for writing. It is not safe for concurrent use.
+//
+// The logs of all queues are in one directory:
+//
+//	slurm/last           the last job number that was assigned
+//	slurm/q-NAME/jobs    one line for each change of a job; a job's last line counts
+//	slurm/q-NAME/lock    held while the queue's process runs
+//
+// [ReadLogs] needs no running queue. It reports a job as NODE_FAIL if the job had not ended when its
+// queue's process died. A queue's directory is removed a week after its last change.
 type Log struct {
-	Dir string // in which the queue may keep other files
+	Dir string // the queue's directory, which may hold other files
 
 	file, lock *os.File
 	size       int64
 	unwritten  []byte
 }
 
-// CreateLog begins the record of a new queue in the directory of all, and removes old ones.
+// CreateLog creates the log of a new queue below the directory all, and removes expired logs there.
 func CreateLog(all string) (_ *Log, err error) {
 	if err := os.MkdirAll(all, 0o700); err != nil {
 		return nil, err
 	}
-	old, _ := queues(all) // Read tells what is wrong
+	old, _ := queueDirs(all) // ReadLogs reports the error
 	for _, q := range old {
-		if !q.alive && time.Since(q.changed) > keepFor {
+		if !q.alive && time.Since(q.changed) > logRetention {
 			disk.Remove(q.dir)
 		}
 	}
@@ -65,8 +74,8 @@ func CreateLog(all string) (_ *Log, err error) {
 	return l, nil
 }
 
-// Numbers returns the first of n job numbers in a row that no queue has had.
-func (l *Log) Numbers(n int) (first int, err error) {
+// reserveNumbers returns the first of n consecutive job numbers that no queue has used.
+func (l *Log) reserveNumbers(n int) (first int, err error) {
 	f, err := record.Lock(filepath.Join(filepath.Dir(l.Dir), lastName))
 	if err != nil {
 		return 0, err
@@ -80,10 +89,10 @@ func (l *Log) Numbers(n int) (first int, err error) {
 	return last + 1, err
 }
 
-// Add notes the state of a job, for the next Flush.
+// Add buffers the state of a job until the next Flush.
 func (l *Log) Add(j *LoggedJob) { l.unwritten = j.appendLine(l.unwritten) }
 
-// Flush writes what was added. What a full disk does not take stays for the next call.
+// Flush writes the buffered lines. If the disk is full, they stay buffered for the next call.
 func (l *Log) Flush() error {
 	_, err := l.file.WriteAt(l.unwritten, l.size)
 	if err == nil {
@@ -92,19 +101,20 @@ func (l *Log) Flush() error {
 	return err
 }
 
-// Unwritten returns what Flush could not write, for [ReadLogs].
-func (l *Log) Unwritten() string { return string(l.unwritten) }
+// unwrittenLines returns the lines that Flush could not write.
+func (l *Log) unwrittenLines() string { return string(l.unwritten) }
 
-// Close tells readers that the queue has ended.
+// Close flushes the log and releases its lock, which shows readers that the queue has ended.
 func (l *Log) Close() error { return errors.Join(l.Flush(), l.file.Close(), l.lock.Close()) }
 
-type queue struct {
+// A queueDir is the directory of one queue, which may have ended.
+type queueDir struct {
 	dir     string
 	alive   bool
 	changed time.Time
 }
 
-func queues(all string) (list []queue, err error) {
+func queueDirs(all string) (list []queueDir, err error) {
 	entries, err := os.ReadDir(all)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -113,11 +123,11 @@ func queues(all string) (list []queue, err error) {
 		if !strings.HasPrefix(e.Name(), queuePrefix) {
 			continue
 		}
-		q := queue{dir: filepath.Join(all, e.Name())}
+		q := queueDir{dir: filepath.Join(all, e.Name())}
 		alive, lockErr := filelock.Held(filepath.Join(q.dir, lockName))
 		info, err := os.Stat(filepath.Join(q.dir, jobsName))
 		if err = cmp.Or(lockErr, err); errors.Is(err, fs.ErrNotExist) {
-			continue // it is being made or removed
+			continue // the directory is being created or removed
 		} else if err != nil {
 			return nil, err
 		}
@@ -127,10 +137,10 @@ func queues(all string) (list []queue, err error) {
 	return list, err
 }
 
-// ReadLogs returns the jobs of all queues that had not ended before a time, by their numbers. Unwritten
-// has [Log.Unwritten] of some queues, by their directories.
+// ReadLogs returns the jobs of all queues that had not ended before since, sorted by number.
+// Unwritten maps the directory of a queue to the result of its [Client.Flush].
 func ReadLogs(all string, since time.Time, unwritten map[string]string) (jobs []*LoggedJob, err error) {
-	list, err := queues(all)
+	list, err := queueDirs(all)
 	if err != nil {
 		return nil, err
 	}
@@ -151,7 +161,7 @@ func ReadLogs(all string, since time.Time, unwritten map[string]string) (jobs []
 }
 
 // appendJobs parses the last good line of each job. A crash of the machine may leave bad ones.
-func (q queue) appendJobs(jobs []*LoggedJob, text string) []*LoggedJob {
+func (q queueDir) appendJobs(jobs []*LoggedJob, text string) []*LoggedJob {
 	seen := make(map[int]bool)
 	for _, line := range slices.Backward(strings.Split(text, "\n")) {
 		first, _, _ := strings.Cut(line, "\t")

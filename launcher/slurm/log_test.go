@@ -18,8 +18,8 @@ func TestLog(t *testing.T) {
 		return l
 	}
 	l := create()
-	first, _ := l.Numbers(3)
-	if next, err := create().Numbers(1); next != first+3 {
+	first, _ := l.reserveNumbers(3)
+	if next, err := create().reserveNumbers(1); next != first+3 {
 		t.Errorf("after 3 numbers from %d another queue gets %d, %v", first, next, err)
 	}
 	j := LoggedJob{Number: first, State: Pending, Name: "a\tb\n\xff"}
@@ -40,12 +40,12 @@ func TestLog(t *testing.T) {
 	if l.file.Close(); l.Flush() == nil {
 		t.Error("a write that failed is not reported")
 	}
-	want("when the disk took half a line", Completed, l.Unwritten())
+	want("when the disk took half a line", Completed, l.unwrittenLines())
 
 	l.lock.Close()
 	want("when the queue has died", NodeFail, "")
 
-	os.Chtimes(filepath.Join(l.Dir, jobsName), time.Time{}, time.Now().Add(-keepFor-time.Hour))
+	os.Chtimes(filepath.Join(l.Dir, jobsName), time.Time{}, time.Now().Add(-logRetention-time.Hour))
 	create()
 	if _, err := os.Stat(l.Dir); err == nil {
 		t.Error("an old record stays")

@@ -6,16 +6,7 @@ import (
 	"time"
 )
 
-// This file keeps what squeue and sacct tell of jobs.
-//
-//	slurm/last           the last job number that was given out
-//	slurm/q-NAME/jobs    one line for each change of a job of one queue; a job's last line counts
-//	slurm/q-NAME/lock    held while the queue's process lives
-//
-// Readers need no process to answer. A job that had not ended when its queue's process died reads as
-// NODE_FAIL. A queue's directory is removed a week after its last change.
-
-// State is one of the states that all programs know.
+// State is the state of a job. Only the Slurm states that all programs know are used.
 type State string
 
 // The states.
@@ -37,21 +28,21 @@ func (s State) Short() string { return shortStates[s] }
 // Final reports whether a job in this state has ended.
 func (s State) Final() bool { return s != Pending && s != Running }
 
-// A LoggedJob is a job, or one task of an array.
+// A LoggedJob is the entry of a job, or of one array task, in a [Log].
 type LoggedJob struct {
 	Number int
-	Array  int // the number that sbatch has printed
-	Task   int // -1: it is no task of an array
+	Array  int // the number that sbatch printed
+	Task   int // the index in the array; -1 if the job is not an array
 
-	Submit, Start, End int // Unix times; 0: not yet
+	Submit, Start, End int // Unix times; 0 means not yet
 	Exit               int
 
 	Nodes, Cores int
-	Megabytes    int // of memory; 0: not asked for
-	Limit        int // seconds; 0: none
+	Megabytes    int // requested memory; 0 means no request
+	Limit        int // time limit in seconds; 0 means none
 
 	State                         State
-	Reason                        string // one of Slurm's words
+	Reason                        string // one of Slurm's reason codes
 	Host                          string
 	Name, Partition, Comment, Dir string
 	Stdout, Stderr                string // absolute paths
@@ -78,7 +69,7 @@ func (j *LoggedJob) Elapsed(now time.Time) int {
 	return max(0, j.End-j.Start)
 }
 
-// fields lists the columns of a line. Lines are no JSON, which takes ten times as long to read.
+// fields lists the columns of a line. Lines are not JSON, because that takes ten times as long to read.
 func (j *LoggedJob) fields() ([11]*int, [9]*string) {
 	return [...]*int{&j.Number, &j.Array, &j.Task, &j.Submit, &j.Start, &j.End, &j.Exit, &j.Nodes, &j.Cores, &j.Megabytes, &j.Limit},
 		[...]*string{(*string)(&j.State), &j.Reason, &j.Host, &j.Name, &j.Partition, &j.Comment, &j.Dir, &j.Stdout, &j.Stderr}

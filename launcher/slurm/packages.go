@@ -35,7 +35,7 @@ func (q *Queue) environmentOf(script, path, root string) string {
 
 func isEnvironment(dir string) bool { return exists(dir, "pyvenv.cfg") || exists(dir, "conda-meta") }
 
-// foundPackages are the packages of the latest job, which the next one mostly has too.
+// foundPackages caches the packages of the latest job, because the next job usually has the same.
 type foundPackages struct {
 	mu                sync.Mutex
 	root, environment string
@@ -49,10 +49,10 @@ func (q *Queue) packagesOf(s *wire.Submitted) (*packages.Packages, error) {
 	if _, covered := below(s.Root, s.Environment); !q.session.Remote && !covered && q.Packages == "" {
 		return nil, nil // this machine has them
 	}
-	f := &q.found
+	f := &q.packageCache
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.root != s.Root || f.environment != s.Environment || time.Since(f.at) > Settle {
+	if f.root != s.Root || f.environment != s.Environment || time.Since(f.at) > settleTime {
 		f.packages, f.err = packages.Find(packages.Options{Command: []string{"sh"}, Dir: s.Root, Prefix: s.Environment, Choice: q.Packages, Build: q.Build})
 		f.root, f.environment, f.at = s.Root, s.Environment, time.Now()
 	}

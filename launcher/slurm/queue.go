@@ -17,27 +17,27 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// Settle is how long after sbatch a job's files are taken at the earliest.
-const Settle = 2 * time.Second
+// settleTime is the least time between sbatch and the copying of the job's files.
+const settleTime = 2 * time.Second
 
 const (
-	maxJobs = 200_000 // that have not ended
-	maxTold = 10_000  // texts that are remembered, to tell each once
+	maxJobs     = 200_000 // jobs that have not ended
+	maxWarnings = 10_000  // warnings that are remembered, so that each is shown once
 )
 
-// Config says where the jobs of a queue run, and what all of them get.
+// Config holds the session of a queue, and the settings for all its jobs.
 type Config struct {
-	// Of the session.
+	// Run and Info reach the session.
 	Run  func(context.Context, workload.Job, runner.Options, runner.Stopper) runner.Result
 	Info func(context.Context) (runner.Info, error)
 
-	Commands []string // names under which this program is to be found
-	Version  string   // of this program
-	Tell     func(format string, args ...any)
+	Commands []string                         // the names under which this program is linked into [Queue.Bin]
+	Version  string                           // the version of this program
+	Tell     func(format string, args ...any) // shows a line to the user
 
-	Root         string   // the project of jobs that start in it; may be empty. Others have that of their directory.
+	Root         string   // the project of jobs that start inside it; other jobs use the project of their directory
 	Own          []string // see [project.Options]
-	Inputs       []string // directories that jobs only read, by absolute paths
+	Inputs       []string // absolute paths of directories that jobs only read
 	Env          []string // K=V
 	ReversePorts []uint16
 	Packages     string // see [install.Options]
@@ -49,64 +49,74 @@ type Config struct {
 type Queue struct {
 	Config
 
-	session  runner.Info // as it was at the start
-	listener net.Listener
-	server   *control.Server
-	wake     chan struct{}
-	life     context.Context // its end stops all jobs at once
-	halt     context.CancelFunc
-	closing  context.Context // ends when the queue takes no more jobs
-	refuse   context.CancelFunc
-	wg       sync.WaitGroup
-	found    foundPackages
+	session      runner.Info // the session's state when the queue was opened
+	listener     net.Listener
+	server       *control.Server
+	wake         chan struct{}
+	life         context.Context // all jobs stop at once when it ends
+	halt         context.CancelFunc
+	closing      context.Context // ends when the queue takes no more jobs
+	refuse       context.CancelFunc
+	wg           sync.WaitGroup
+	packageCache foundPackages
 
-	tellMu sync.Mutex
-	told   map[string]bool
+	warnMu sync.Mutex
+	warned map[string]bool
 
 	mu       sync.Mutex
 	log      *Log
-	jobs     map[int]*job
-	pending  []*job          // oldest first; some may have been cancelled
-	active   map[*job]bool   // those that the session has
-	left     int             // jobs that have not ended
-	roots    map[string]bool // projects that have had jobs
-	draining chan struct{}   // closed when no job is left; nil: nobody waits for that
+	jobs     map[int]*queuedJob
+	pending  []*queuedJob        // oldest first; may include cancelled jobs
+	active   map[*queuedJob]bool // jobs that were submitted to the session
+	left     int                 // jobs that have not ended
+	roots    map[string]bool     // projects that have had jobs
+	draining chan struct{}       // closed when no job is left; nil until Drain
 }
 
-// A batch is the jobs of one submission. The queue's lock guards the last group.
+// A batch is the jobs of one submission. The queue's lock guards the last group of fields.
 type batch struct {
-	*template // nil when all have ended
-	jobs      []*job
-	most      int // that may run at a time; 0: all
+	*template // nil when all jobs have ended
+	jobs      []*queuedJob
+	maxActive int // jobs that may run at a time; 0 means all
 	begin     time.Time
 	after     dependency
-	done      chan struct{} // closed when all have ended
+	done      chan struct{} // closed when all jobs have ended
 
 	active int
 	count  tally
-	exit   int // the highest
+	exit   int // the highest exit status so far
 }
 
-// A job is a job or a task. The queue's lock guards it.
-type job struct {
+// A queuedJob is a job or an array task. The queue's lock guards it.
+type queuedJob struct {
 	LoggedJob
 	batch *batch
 	held  bool
 
-	run       string        // its name in the session
-	stop      chan struct{} // closed to stop it; nil until the session has it
-	stoppedAs State         // how it ends, once stop is closed
-	granted   bool          // it has slots
-	exited    bool          // its files are on their way home
-	unwanted  bool          // it was cancelled meanwhile, and must not start again
+	run       string        // the job's name in the session
+	stop      chan struct{} // closed to stop the job; nil until it is submitted to the session
+	stoppedAs State         // the final state, once stop is closed
+	granted   bool          // the job has slots
+	exited    bool          // the script has ended, and its files are being copied here
+	unwanted  bool          // the job was cancelled after it exited, and must not start again
 }
 
 // Open starts a queue.
-func Open(ctx context.Context, cfg Config) (_ *Queue, err error) {
-	q := &Queue{Config: cfg, wake: make(chan struct{}, 1), told: make(map[string]bool),
-		jobs: make(map[int]*job), active: make(map[*job]bool), roots: make(map[string]bool)}
-	if q.session, err = q.Info(ctx); err != nil {
+func Open(ctx context.Context, cfg Config) (*Queue, error) { return open(ctx, cfg, control.Listen) }
+
+func open(ctx context.Context, cfg Config, listen func(path string) (net.Listener, error)) (*Queue, error) {
+	session, err := cfg.Info(ctx)
+	if err != nil {
 		return nil, err
+	}
+	q := &Queue{
+		Config:  cfg,
+		session: session,
+		wake:    make(chan struct{}, 1),
+		warned:  make(map[string]bool),
+		jobs:    make(map[int]*queuedJob),
+		active:  make(map[*queuedJob]bool),
+		roots:   make(map[string]bool),
 	}
 	all, err := Records()
 	if err == nil {
@@ -116,14 +126,14 @@ func Open(ctx context.Context, cfg Config) (_ *Queue, err error) {
 		return nil, fmt.Errorf("record of jobs: %w", err)
 	}
 	if err = q.install(); err == nil {
-		q.listener, err = control.Listen(filepath.Join(q.Dir(), socketName))
+		q.listener, err = listen(filepath.Join(q.Dir(), socketName))
 	}
 	if err != nil {
 		return nil, errors.Join(err, q.log.Close())
 	}
 	q.life, q.halt = context.WithCancel(ctx)
 	q.closing, q.refuse = context.WithCancel(q.life)
-	q.wg.Go(q.loop)
+	q.wg.Go(q.runScheduler)
 	q.server = q.api().Serve(q.listener)
 	return q, nil
 }
@@ -145,18 +155,18 @@ func (q *Queue) install() error {
 	return err
 }
 
-// Drain returns how many jobs have not ended, and a channel that is closed when all have. From now on
-// jobs that are held are cancelled. It is to be called once.
+// Drain returns the number of jobs that have not ended, and a channel that is closed when all have.
+// From now on, held jobs are cancelled. Drain must be called at most once.
 func (q *Queue) Drain() (left int, done <-chan struct{}) {
 	q.change(func() {
 		q.draining = make(chan struct{})
 		left, done = q.left, q.draining
 	})
-	q.nudge()
+	q.wakeScheduler()
 	return left, done
 }
 
-// CancelAll cancels all jobs, and refuses new ones. Those that run bring their files home.
+// CancelAll cancels all jobs and refuses new ones. Running jobs still return their files.
 func (q *Queue) CancelAll() {
 	q.change(func() {
 		q.refuse()
@@ -166,7 +176,7 @@ func (q *Queue) CancelAll() {
 	})
 }
 
-// Close ends the queue, and at once the jobs that are left. Its record stays.
+// Close stops the remaining jobs at once and ends the queue. Its log remains.
 func (q *Queue) Close() error {
 	q.CancelAll()
 	q.halt()
@@ -179,7 +189,7 @@ func (q *Queue) Close() error {
 	return errors.Join(err, disk.Remove(filepath.Join(q.Dir(), scriptsName)), q.log.Close())
 }
 
-// change calls f with the lock, and writes the record.
+// change calls f with the lock held, and then flushes the log.
 func (q *Queue) change(f func()) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -193,8 +203,8 @@ func (q *Queue) change(f func()) {
 	}
 }
 
-// each calls f with the lock for the jobs that have some numbers.
-func (q *Queue) each(numbers []int, f func(*job)) {
+// each calls f, with the lock held, for each existing job with one of the numbers.
+func (q *Queue) each(numbers []int, f func(*queuedJob)) {
 	q.change(func() {
 		for _, n := range numbers {
 			if j := q.jobs[n]; j != nil {
@@ -202,34 +212,35 @@ func (q *Queue) each(numbers []int, f func(*job)) {
 			}
 		}
 	})
-	q.nudge()
+	q.wakeScheduler()
 }
 
-func (q *Queue) nudge() {
+func (q *Queue) wakeScheduler() {
 	select {
 	case q.wake <- struct{}{}:
 	default:
 	}
 }
 
-// warn tells each text once, however many jobs have it. The job's ID may be empty.
+// warn shows a warning once, however many jobs cause it. The job's ID may be empty.
 func (q *Queue) warn(id, text string) {
-	q.tellMu.Lock()
-	defer q.tellMu.Unlock()
-	if q.told[text] {
+	q.warnMu.Lock()
+	defer q.warnMu.Unlock()
+	if q.warned[text] {
 		return
 	}
-	if len(q.told) >= maxTold {
-		clear(q.told)
+	if len(q.warned) >= maxWarnings {
+		clear(q.warned)
 	}
-	if q.told[text] = true; id != "" {
+	q.warned[text] = true
+	if id != "" {
 		text = "job " + id + ": " + text
 	}
 	q.Tell("%s", format.Shortened(text, 4000))
 }
 
-// cancel has a job end. One whose files are coming home has done its work, and ends as it would have.
-func (q *Queue) cancel(j *job) {
+// cancel ends a job. A job whose script has exited keeps its result and still returns its files.
+func (q *Queue) cancel(j *queuedJob) {
 	switch {
 	case j.State.Final():
 	case j.exited:
@@ -241,15 +252,15 @@ func (q *Queue) cancel(j *job) {
 	}
 }
 
-func (j *job) stopAs(state State) {
+func (j *queuedJob) stopAs(state State) {
 	if j.stoppedAs == "" {
 		j.stoppedAs = state
 		close(j.stop)
 	}
 }
 
-// set gives a job a state.
-func (q *Queue) set(j *job, state State, reason string) {
+// setState changes the state of a job and adds the change to the log.
+func (q *Queue) setState(j *queuedJob, state State, reason string) {
 	if j.State == state && j.Reason == reason {
 		return
 	}
@@ -259,10 +270,10 @@ func (q *Queue) set(j *job, state State, reason string) {
 	q.log.Add(&j.LoggedJob)
 }
 
-// end gives a job its last state.
-func (q *Queue) end(j *job, state State, reason string, exit int) {
+// end sets the final state of a job.
+func (q *Queue) end(j *queuedJob, state State, reason string, exit int) {
 	j.End, j.Exit = int(time.Now().Unix()), exit
-	q.set(j, state, reason)
+	q.setState(j, state, reason)
 	q.left--
 	b := j.batch
 	if state != Completed {

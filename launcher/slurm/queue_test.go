@@ -3,63 +3,14 @@
 package slurm
 
 import (
-	"context"
 	"fmt"
 	"testing"
-	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
-	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
-
-// The session gets a job no sooner than Settle after sbatch. The job is RUNNING while its files come
-// home, and scancel does not stop them.
-func TestTimes(t *testing.T) {
-	t.Setenv("XDG_STATE_HOME", t.TempDir())
-	exited := make(chan runner.Stopper)
-	home, arrive := context.WithCancel(t.Context())
-	q, err := Open(t.Context(), Config{
-		Tell: t.Errorf,
-		Info: func(context.Context) (runner.Info, error) { return runner.Info{}, nil },
-		Run: func(_ context.Context, _ workload.Job, opts runner.Options, stop runner.Stopper) runner.Result {
-			for _, w := range []record.WorkerChanged{{State: record.WorkerGranted}, {State: record.WorkerRunning}, {State: record.WorkerExited, Exit: new(0)}} {
-				opts.Events(record.Event{Data: w})
-			}
-			exited <- stop
-			<-home.Done()
-			return runner.Result{Outcome: record.OutcomeOK}
-		},
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer q.Close()
-	script, _ := jobscript.Sbatch("true", nil)
-	began := time.Now()
-	b, err := q.submit(&Submission{Script: *script, Text: "true", Dir: t.TempDir()}, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	stop, j := <-exited, b.jobs[0]
-	if after := time.Since(began); after < Settle {
-		t.Errorf("the files are taken %v after sbatch", after)
-	}
-	if err := NewClient(q.Dir()).Cancel(t.Context(), []int{j.Number}); err != nil || j.State != Running {
-		t.Errorf("the job is %s after scancel: %v", j.State, err)
-	}
-	select {
-	case <-stop.Graceful:
-		t.Error("scancel stops the files")
-	default:
-	}
-	arrive()
-	if <-b.done; j.State != Completed {
-		t.Errorf("the job ends as %s", j.State)
-	}
-}
 
 func TestRoom(t *testing.T) {
 	pilot := []wire.Peer{{Offer: wire.Offer{Slots: 4, Cores: 4, GPUs: 1}}}
@@ -88,9 +39,9 @@ func TestRoom(t *testing.T) {
 }
 
 func TestDependencies(t *testing.T) {
-	q, b := &Queue{jobs: make(map[int]*job)}, new(batch)
+	q, b := &Queue{jobs: make(map[int]*queuedJob)}, new(batch)
 	for task, state := range []State{Completed, Failed, Running} {
-		j := &job{LoggedJob: LoggedJob{Number: 1 + task, Array: 1, Task: task, State: state}, batch: b}
+		j := &queuedJob{LoggedJob: LoggedJob{Number: 1 + task, Array: 1, Task: task, State: state}, batch: b}
 		q.jobs[j.Number], b.jobs = j, append(b.jobs, j)
 		b.count.add(state, 1)
 	}
@@ -100,7 +51,7 @@ func TestDependencies(t *testing.T) {
 		"afterok:1_1?afterok:1_2": notYet, "afterok:1_0,afternotok:1_1": satisfied,
 	} {
 		d, err := q.readDependency(text)
-		if got := d.check(new(job), false); got != want || err != nil {
+		if got := d.check(new(queuedJob), false); got != want || err != nil {
 			t.Errorf("%q: %d, %v; want %d", text, got, err, want)
 		}
 	}

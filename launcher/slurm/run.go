@@ -25,7 +25,7 @@ import (
 type run struct {
 	*template
 	q   *Queue
-	job *job // needs the queue's lock, but for the numbers and paths
+	job *queuedJob // needs the queue's lock, but for the numbers and paths
 
 	stdout, stderr *output
 	site           string // where it has started; empty: nowhere
@@ -34,10 +34,10 @@ type run struct {
 }
 
 // start gives a job to the session. The lock is held.
-func (q *Queue) start(j *job) {
+func (q *Queue) start(j *queuedJob) {
 	j.stop, q.active[j] = make(chan struct{}), true
 	j.batch.active++
-	q.set(j, Pending, forResources)
+	q.setState(j, Pending, forResources)
 	r := &run{template: j.batch.template, q: q, job: j}
 	q.wg.Go(func() {
 		r.stdout, r.stderr = newOutput(r.submitted.Root, j.Stdout, r.umask), newOutput(r.submitted.Root, j.Stderr, r.umask)
@@ -47,7 +47,7 @@ func (q *Queue) start(j *job) {
 			j.batch.active--
 			q.end(j, state, reason, exit)
 		})
-		q.nudge()
+		q.wakeScheduler()
 	})
 }
 
@@ -148,17 +148,17 @@ func (r *run) workerChanged(name string, w record.WorkerChanged) {
 			j.run, j.granted, j.exited = name, true, false
 		case record.WorkerRunning:
 			j.Host, j.Start = hostName(cmp.Or(w.Host, w.Site)), int(time.Now().Unix())
-			q.set(j, Running, noReason)
+			q.setState(j, Running, noReason)
 		case record.WorkerExited:
 			j.exited = w.Exit != nil
-			q.nudge()
+			q.wakeScheduler()
 		case record.WorkerLost:
 			if j.granted, j.exited = false, false; j.unwanted {
 				j.stopAs(Cancelled)
 			} else if j.State == Running && r.script.NoRequeue {
 				j.stopAs(NodeFail)
 			} else {
-				q.set(j, Pending, forResources)
+				q.setState(j, Pending, forResources)
 			}
 		}
 	})
@@ -216,7 +216,7 @@ func (r *run) conclude(result runner.Result) (state State, reason string, exit i
 // signal runs scancel with some options at the workers of the jobs that run.
 func (q *Queue) signal(numbers []int, options []string) error {
 	names := make(map[int]string)
-	q.each(numbers, func(j *job) {
+	q.each(numbers, func(j *queuedJob) {
 		if j.State == Running && !j.exited {
 			names[j.Number] = j.run
 		}

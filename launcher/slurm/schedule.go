@@ -9,7 +9,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 )
 
-// Why a job waits or has ended, in Slurm's words: some programs know no others.
+// The reasons why a job waits or has ended. They are Slurm's own, because some programs accept no others.
 const (
 	noReason       = "None"
 	forResources   = "Resources"
@@ -23,11 +23,11 @@ const (
 	timeLimit      = "TimeLimit"
 )
 
-// lookEvery is how often the clock and the session's pilots are looked at while jobs wait.
-const lookEvery = 250 * time.Millisecond
+// pollInterval is how often the scheduler checks the clock and the pilots while jobs wait.
+const pollInterval = 250 * time.Millisecond
 
-// loop gives jobs to the session.
-func (q *Queue) loop() {
+// runScheduler submits pending jobs to the session until the queue is closed.
+func (q *Queue) runScheduler() {
 	var info runner.Info
 	var asked time.Time
 	var timer <-chan time.Time
@@ -38,14 +38,15 @@ func (q *Queue) loop() {
 		case <-q.life.Done():
 			return
 		}
-		if time.Since(asked) >= lookEvery {
-			info, _ = q.Info(q.life) // a session that has gone fails each job, with the reason
+		if time.Since(asked) >= pollInterval {
+			info, _ = q.Info(q.life) // if the session is gone, each job fails with that error
 			asked = time.Now()
 		}
 		q.change(func() {
 			q.schedule(time.Now(), roomOf(info))
-			if timer = nil; len(q.pending) > 0 {
-				timer = time.After(lookEvery)
+			timer = nil
+			if len(q.pending) > 0 {
+				timer = time.After(pollInterval)
 			}
 		})
 	}
@@ -54,20 +55,22 @@ func (q *Queue) loop() {
 // schedule starts the jobs that can, oldest first.
 func (q *Queue) schedule(now time.Time, free room) {
 	oldest := make(map[string]int) // for each name the first batch that has not ended
-	note := func(j *job) {
+	note := func(j *queuedJob) {
 		if first, ok := oldest[j.Name]; !ok || j.Array < first {
 			oldest[j.Name] = j.Array
 		}
 	}
 	for j := range q.active {
-		if note(j); j.exited {
-			continue // its slots are free while its files come home
+		note(j)
+		if j.exited {
+			continue // its slots are free while its files are copied here
 		}
-		if free.use(&j.batch.script); !j.granted {
+		free.use(&j.batch.script)
+		if !j.granted {
 			free.requests--
 		}
 	}
-	q.pending = slices.DeleteFunc(q.pending, func(j *job) bool {
+	q.pending = slices.DeleteFunc(q.pending, func(j *queuedJob) bool {
 		if j.State.Final() {
 			return true
 		}
@@ -75,7 +78,8 @@ func (q *Queue) schedule(now time.Time, free room) {
 		b, reason := j.batch, forResources
 		switch verdict := b.after.check(j, oldest[j.Name] == j.Array); {
 		case verdict == never:
-			if q.end(j, Cancelled, neverSatisfied, 0); b.count.open == 0 {
+			q.end(j, Cancelled, neverSatisfied, 0)
+			if b.count.open == 0 {
 				q.Tell("job %d is cancelled: its dependency %s can never be satisfied", j.Array, b.after.text)
 			}
 			return true
@@ -87,17 +91,17 @@ func (q *Queue) schedule(now time.Time, free room) {
 			reason = forUser
 		case verdict == notYet:
 			reason = forDependency
-		case b.begin.Sub(now) > Settle:
+		case b.begin.Sub(now) > settleTime:
 			reason = forBeginTime
 		case b.begin.After(now):
 			return false
-		case b.most > 0 && b.active >= b.most:
+		case b.maxActive > 0 && b.active >= b.maxActive:
 			reason = forTaskLimit
 		case len(q.active) < runner.MaxJobs && free.admit(&b.script):
 			q.start(j)
 			return true
 		}
-		q.set(j, Pending, reason)
+		q.setState(j, Pending, reason)
 		return false
 	})
 }

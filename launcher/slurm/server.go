@@ -90,13 +90,13 @@ func (q *Queue) handleSignal(_ context.Context, request signalRequest) (control.
 }
 
 func (q *Queue) handleHold(_ context.Context, request holdRequest) (control.None, error) {
-	q.each(request.Jobs, func(j *job) { j.held = request.Hold })
+	q.each(request.Jobs, func(j *queuedJob) { j.held = request.Hold })
 	return control.None{}, nil
 }
 
 func (q *Queue) handleFlush(context.Context, control.None) (flushed, error) {
 	var reply flushed
-	q.change(func() { reply.Unwritten = q.log.Unwritten() })
+	q.change(func() { reply.Unwritten = q.log.unwrittenLines() })
 	return reply, nil
 }
 

@@ -4,7 +4,11 @@ package slurm
 
 import (
 	"context"
+	"errors"
+	"net"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
@@ -20,6 +24,7 @@ import (
 // Every field and every byte of a submission arrives unchanged.
 func TestSubmissionIsExact(t *testing.T) {
 	want := controltest.Filled[Submission](controltest.Awkward)
+	want.Script.Directives[0].Problem = "" // sbatch refuses such a script itself
 	api := control.NewAPI(control.Limits{MaxConns: 1, MaxRequest: maxRequest, Timeout: requestTimeout})
 	submitRoute.Handle(api, func(_ context.Context, got Submission) (accepted, error) {
 		if d := cmp.Diff(want, got, cmpopts.IgnoreUnexported(jobscript.Directive{})); d != "" {
@@ -36,25 +41,30 @@ func TestSubmissionIsExact(t *testing.T) {
 	}
 }
 
-// openTestQueue opens a queue whose jobs print one piece of output and run until they are stopped.
-// The returned channel receives a value for each job that is stopped.
-func openTestQueue(t *testing.T) (*Queue, <-chan struct{}) {
+type runFunc = func(context.Context, workload.Job, runner.Options, runner.Stopper) runner.Result
+
+// openTestQueue opens a queue that runs jobs by calling run, and a client that reaches it in memory.
+// The caller closes the queue.
+func openTestQueue(t *testing.T, run runFunc) (*Queue, *Client) {
 	t.Setenv("XDG_STATE_HOME", t.TempDir())
-	stopped := make(chan struct{}, 1)
-	q, err := Open(t.Context(), Config{
+	l := controltest.NewListener()
+	cfg := Config{
 		Tell: t.Errorf,
 		Info: func(context.Context) (runner.Info, error) { return runner.Info{}, nil },
-		Run: func(_ context.Context, _ workload.Job, opts runner.Options, stop runner.Stopper) runner.Result {
-			opts.Events(record.Event{Data: record.OutputWritten{Stream: record.Stderr, Data: []byte(controltest.Awkward)}})
-			<-stop.Graceful
-			stopped <- struct{}{}
-			return runner.Result{Outcome: record.OutcomeInterrupted}
-		},
-	})
+		Run:  run,
+	}
+	q, err := open(t.Context(), cfg, func(string) (net.Listener, error) { return l, nil })
 	if err != nil {
 		t.Fatal(err)
 	}
-	return q, stopped
+	return q, &Client{&control.Client{Dial: l.Dial, Timeout: requestTimeout}}
+}
+
+func closeQueue(t *testing.T, q *Queue) {
+	t.Helper()
+	if err := q.Close(); err != nil {
+		t.Error(err)
+	}
 }
 
 func testSubmission(t *testing.T) Submission {
@@ -62,36 +72,111 @@ func testSubmission(t *testing.T) Submission {
 	return Submission{Script: *script, Text: "true", Dir: t.TempDir()}
 }
 
-func TestJobOfSrunEndsWithIt(t *testing.T) {
-	q, stopped := openTestQueue(t)
-	ctx, die := context.WithCancel(t.Context())
-	defer die()
-	_, err := NewClient(q.Dir()).Run(ctx, testSubmission(t), func(piece record.OutputWritten) {
-		if piece.Stream != record.Stderr || string(piece.Data) != controltest.Awkward {
-			t.Errorf("output = %+v", piece)
+// The session gets a job no sooner than settleTime after sbatch. The job is RUNNING while its files are
+// copied here, and scancel does not stop that. The timeout of requests does not apply to sbatch --wait.
+func TestLifeOfAJob(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		exited := make(chan runner.Stopper)
+		q, client := openTestQueue(t, func(_ context.Context, _ workload.Job, opts runner.Options, stop runner.Stopper) runner.Result {
+			opts.Events(record.Event{Data: record.WorkerChanged{State: record.WorkerGranted}})
+			opts.Events(record.Event{Data: record.WorkerChanged{State: record.WorkerRunning}})
+			opts.Events(record.Event{Data: record.WorkerChanged{State: record.WorkerExited, Exit: new(0)}})
+			exited <- stop
+			<-time.After(2 * requestTimeout)
+			return runner.Result{Outcome: record.OutcomeOK}
+		})
+		defer closeQueue(t, q)
+		start := time.Now()
+		number, err := client.Submit(t.Context(), testSubmission(t))
+		if err != nil {
+			t.Fatal(err)
 		}
-		die()
+		wantState := func(want State) {
+			t.Helper()
+			q.each([]int{number}, func(j *queuedJob) {
+				if j.State != want {
+					t.Errorf("the job is %s, want %s", j.State, want)
+				}
+			})
+		}
+		stop := <-exited
+		if d := time.Since(start); d < settleTime {
+			t.Errorf("the files are copied %v after sbatch", d)
+		}
+		if err := client.Cancel(t.Context(), []int{number}); err != nil {
+			t.Error(err)
+		}
+		wantState(Running)
+		select {
+		case <-stop.Graceful:
+			t.Error("scancel stops the copying of the files")
+		default:
+		}
+		if exit, err := client.Wait(t.Context(), number); exit != 0 || err != nil {
+			t.Errorf("Wait = %d, %v", exit, err)
+		}
+		wantState(Completed)
 	})
-	if ctx.Err() == nil {
-		t.Fatalf("Run returned %v before any output", err)
-	}
-	<-stopped
-	if err := q.Close(); err != nil {
-		t.Error(err)
+}
+
+// printUntilStopped is a job that prints every second until it is stopped.
+func printUntilStopped(_ context.Context, _ workload.Job, opts runner.Options, stop runner.Stopper) runner.Result {
+	for {
+		opts.Events(record.Event{Data: record.OutputWritten{Stream: record.Stderr, Data: []byte(controltest.Awkward)}})
+		select {
+		case <-stop.Graceful:
+			return runner.Result{Outcome: record.OutcomeInterrupted}
+		case <-time.After(time.Second):
+		}
 	}
 }
 
-// A queue that closes first sends the exit status of the cancelled job to the srun that waits for it.
-func TestCloseAnswersSrun(t *testing.T) {
-	q, _ := openTestQueue(t)
-	closed := make(chan error, 1)
-	exit, err := NewClient(q.Dir()).Run(t.Context(), testSubmission(t), func(record.OutputWritten) {
-		go func() { closed <- q.Close() }()
+func TestJobOfSrunEndsWithIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q, client := openTestQueue(t, printUntilStopped)
+		defer closeQueue(t, q)
+		ctx, die := context.WithCancel(t.Context())
+		defer die()
+		_, _ = client.Run(ctx, testSubmission(t), func(piece record.OutputWritten) {
+			if piece.Stream != record.Stderr || string(piece.Data) != controltest.Awkward {
+				t.Errorf("output = %+v", piece)
+			}
+			die()
+		})
+		synctest.Wait()
+		if left, _ := q.Drain(); left != 0 || ctx.Err() == nil {
+			t.Errorf("%d jobs are left; srun got output: %v", left, ctx.Err() != nil)
+		}
 	})
-	if exit != 1 || err != nil {
-		t.Fatalf("Run = %d, %v; want exit status 1", exit, err)
-	}
-	if err := <-closed; err != nil {
-		t.Error(err)
+}
+
+// A queue that closes sends srun the exit status of its cancelled job, but does not wait long for an
+// srun that is suspended.
+func TestCloseWithSrun(t *testing.T) {
+	for name, suspended := range map[string]bool{"reading": false, "suspended": true} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				q, client := openTestQueue(t, printUntilStopped)
+				closed := make(chan struct{})
+				go func() {
+					defer close(closed)
+					<-time.After(time.Minute)
+					start := time.Now()
+					closeQueue(t, q)
+					if d := time.Since(start); d > closingWriteTimeout {
+						t.Errorf("Close took %v", d)
+					}
+				}()
+				exit, err := client.Run(t.Context(), testSubmission(t), func(record.OutputWritten) {
+					if suspended {
+						<-closed
+					}
+				})
+				<-closed
+				if suspended && !errors.Is(err, control.ErrHungUp) || !suspended && (exit != 1 || err != nil) {
+					t.Errorf("Run = %d, %v", exit, err)
+				}
+			})
+		})
 	}
 }

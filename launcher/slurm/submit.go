@@ -48,7 +48,7 @@ func (q *Queue) submit(s *Submission, caller func(record.OutputWritten)) (*batch
 	if err != nil {
 		return nil, err
 	}
-	b := &batch{template: t, begin: time.Now().Add(Settle), done: make(chan struct{})}
+	b := &batch{template: t, begin: time.Now().Add(settleTime), done: make(chan struct{})}
 	if caller != nil { // a program that waits for srun writes no more files
 		t.caller = caller
 		b.begin = time.Now()
@@ -62,7 +62,7 @@ func (q *Queue) submit(s *Submission, caller func(record.OutputWritten)) (*batch
 		if err != nil {
 			return nil, err
 		}
-		indexes, b.most = slices.Sorted(slices.Values(sweep.Numbers)), sweep.Most
+		indexes, b.maxActive = slices.Sorted(slices.Values(sweep.Numbers)), sweep.Most
 		t.script.Array = jobscript.ArrayOf(indexes)
 	}
 	if err = os.WriteFile(t.file, []byte(s.Text), 0o700); err == nil {
@@ -86,23 +86,23 @@ func (q *Queue) add(b *batch, s *Submission, indexes []int) (err error) {
 	if b.after, err = q.readDependency(s.Dependency); err != nil {
 		return err
 	}
-	first, err := q.log.Numbers(len(indexes))
+	first, err := q.log.reserveNumbers(len(indexes))
 	if err != nil {
 		return fmt.Errorf("number of the job: %w", err)
 	}
 	hosts := max(b.script.Hosts, 1)
 	for i, index := range indexes {
-		j := &job{batch: b, held: s.Hold, LoggedJob: LoggedJob{
+		j := &queuedJob{batch: b, held: s.Hold, LoggedJob: LoggedJob{
 			Number: first + i, Array: first, Task: index, Submit: int(time.Now().Unix()),
 			Nodes: hosts, Cores: hosts * b.script.Cores, Megabytes: int(b.script.Memory >> 20), Limit: int(b.script.Walltime.Seconds()),
 			Name: b.script.Name, Partition: cmp.Or(s.Partition, Partition), Comment: s.Comment, Dir: b.dir,
 		}}
 		j.Stdout, j.Stderr = b.outputPaths(&j.LoggedJob)
-		q.set(j, Pending, noReason)
+		q.setState(j, Pending, noReason)
 		q.jobs[j.Number], b.jobs = j, append(b.jobs, j)
 	}
 	if len(q.pending) == 0 || b.caller != nil { // else the loop looks soon
-		q.nudge()
+		q.wakeScheduler()
 	}
 	q.pending, q.left = append(q.pending, b.jobs...), q.left+len(b.jobs)
 	q.roots[b.submitted.Root] = true
@@ -137,7 +137,7 @@ func (q *Queue) templateOf(s *Submission) (t *template, err error) {
 	t.command = command.JobScript(append([]string{script.Path}, s.Args...), s.Text, "")
 	t.task = nextflowTask(s, t.dir)
 	q.chooseVariables(t, s.Text, env)
-	q.tellOfOptions(script)
+	q.warnAboutOptions(script)
 	script.Directives, script.Names = nil, nil
 	return t, nil
 }
@@ -161,7 +161,7 @@ func (q *Queue) chooseVariables(t *template, text string, env map[string]string)
 	}
 }
 
-func (q *Queue) tellOfOptions(s *jobscript.Script) {
+func (q *Queue) warnAboutOptions(s *jobscript.Script) {
 	for _, n := range s.Names {
 		if n.Kind == gat.OptionName {
 			q.warn("", fmt.Sprintf("the option %s is not known, and is left out", n.Value[:strings.IndexAny(n.Value+"=", "= ")]))

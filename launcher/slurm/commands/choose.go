@@ -20,7 +20,7 @@ var errNoJob = errors.New("Invalid job id specified") //nolint:staticcheck // se
 
 // choose returns the jobs that have one of some IDs, or without IDs those that had not ended before a
 // time; of these, the ones that the options name, partition, nodelist and states allow. All are the user's.
-func (c *call) choose(ids []string, since time.Time, o options) ([]*slurm.LoggedJob, error) {
+func (c *invocation) choose(ids []string, since time.Time, o options) ([]*slurm.LoggedJob, error) {
 	wanted, err := parseIDs(strings.Join(ids, ","))
 	if err != nil {
 		return nil, err
@@ -53,7 +53,7 @@ func (c *call) choose(ids []string, since time.Time, o options) ([]*slurm.Logged
 	return jobs, nil
 }
 
-func (c *call) read(since time.Time) ([]*slurm.LoggedJob, error) {
+func (c *invocation) read(since time.Time) ([]*slurm.LoggedJob, error) {
 	if c.queue == "" {
 		all, err := slurm.Records()
 		if err != nil {

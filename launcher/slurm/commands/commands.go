@@ -1,12 +1,12 @@
-// Package commands is sbatch, squeue and the other commands of Slurm, as far as programs that submit by
-// themselves use them. They are this program under other names; package slurm is their queue.
+// Package commands implements sbatch, squeue and the other Slurm commands, as far as programs that
+// submit jobs use them. Each command is this program under another name. Package slurm is their queue.
 //
-// Programs parse what these commands print, so:
+// Programs parse the output of these commands, so it follows these rules:
 //
-//   - sbatch prints one line and nothing else. Warnings are told by the queue.
-//   - "I do not know" is exit status 1, never an empty list, which means "ended".
-//   - Each task of an array has a line of its own, and a state is one word.
-//   - No account is named: Snakemake would check it.
+//   - sbatch prints one line and nothing else. The queue shows the warnings.
+//   - If the state of a job is unknown, the exit status is 1. An empty list would mean "ended".
+//   - Each task of an array has its own line, and a state is one word.
+//   - No account is named, because Snakemake would check it.
 package commands
 
 import (
@@ -26,29 +26,29 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/compat/getopt"
 )
 
-// A call is one start of a command.
-type call struct {
-	queue  string // its directory; empty: there is none
+// An invocation is one start of a command.
+type invocation struct {
+	queue  string // the queue's directory; empty if there is no queue
 	now    time.Time
 	stdin  io.Reader
 	stdout *bufio.Writer
 	stderr io.Writer
-	status int // to end with, if there is no error
+	status int // the exit status if there is no error
 }
 
-var commands = map[string]func(*call, []string) error{
-	"sbatch":   (*call).sbatch,
-	"srun":     (*call).srun,
-	"squeue":   (*call).squeue,
-	"sacct":    (*call).sacct,
-	"scancel":  (*call).scancel,
-	"scontrol": (*call).scontrol,
-	"sinfo":    (*call).sinfo,
+var commands = map[string]func(*invocation, []string) error{
+	"sbatch":   (*invocation).sbatch,
+	"srun":     (*invocation).srun,
+	"squeue":   (*invocation).squeue,
+	"sacct":    (*invocation).sacct,
+	"scancel":  (*invocation).scancel,
+	"scontrol": (*invocation).scontrol,
+	"sinfo":    (*invocation).sinfo,
 	"sacctmgr": noAccounts,
 	"sshare":   noAccounts,
 }
 
-func noAccounts(*call, []string) error { return nil }
+func noAccounts(*invocation, []string) error { return nil }
 
 // Names lists the commands.
 func Names() []string { return slices.Sorted(maps.Keys(commands)) }
@@ -68,7 +68,7 @@ func NeedsNoQueue(name string) bool {
 // Main runs the command that args[0] names, and returns its exit status.
 func Main(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	name := filepath.Base(args[0])
-	c := &call{queue: os.Getenv(slurm.Variable), now: time.Now(), stdin: stdin, stdout: bufio.NewWriterSize(stdout, 64<<10), stderr: stderr}
+	c := &invocation{queue: os.Getenv(slurm.Variable), now: time.Now(), stdin: stdin, stdout: bufio.NewWriterSize(stdout, 64<<10), stderr: stderr}
 	var err error
 	switch strings.Join(args[1:], " ") {
 	case "--version", "-V":

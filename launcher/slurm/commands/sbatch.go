@@ -22,7 +22,7 @@ import (
 // maxScript is Slurm's own limit.
 const maxScript = 4 << 20
 
-func (c *call) sbatch(args []string) error {
+func (c *invocation) sbatch(args []string) error {
 	table := jobscript.SbatchOptions()
 	var list []getopt.Option
 	for len(args) > 0 && getopt.IsOption(args[0]) {
@@ -77,7 +77,7 @@ func operands(args []string) []string {
 }
 
 // script reads the script now: its file may be gone in a moment.
-func (c *call) script(list []getopt.Option, args []string) (name, text string, err error) {
+func (c *invocation) script(list []getopt.Option, args []string) (name, text string, err error) {
 	for _, o := range slices.Backward(list) {
 		if o.Name == "wrap" && len(args) > 0 {
 			return "", "", fmt.Errorf("--wrap takes no script and no arguments, such as %q; put the whole command in quotes", args[0])
@@ -106,7 +106,7 @@ func (c *call) script(list []getopt.Option, args []string) (name, text string, e
 }
 
 // submission reads what a job asks for. It also returns the options that concern the queue.
-func (c *call) submission(name, text string, list []getopt.Option) (*slurm.Submission, options, error) {
+func (c *invocation) submission(name, text string, list []getopt.Option) (*slurm.Submission, options, error) {
 	script, values := jobscript.Sbatch(text, list)
 	queue := make(options)
 	for name, value := range values {
@@ -131,7 +131,7 @@ func (c *call) submission(name, text string, list []getopt.Option) (*slurm.Submi
 const stepOptions = "label|l unbuffered|u mpi= cpu-bind|cpu_bind= kill-on-bad-exit|K overlap exact preserve-env|E pty"
 
 // srun submits a job of one step, shows its output, and waits for its files.
-func (c *call) srun(args []string) error {
+func (c *invocation) srun(args []string) error {
 	ofStep, ofJob := getopt.New(stepOptions), jobscript.SbatchOptions()
 	var list []getopt.Option
 	var step []string
@@ -162,7 +162,7 @@ func (c *call) srun(args []string) error {
 }
 
 // writeOutput shows a piece of the output of srun's job. Main reports a failed write to standard output.
-func (c *call) writeOutput(piece record.OutputWritten) {
+func (c *invocation) writeOutput(piece record.OutputWritten) {
 	if piece.Stream == record.Stderr {
 		_, _ = c.stderr.Write(piece.Data)
 		return

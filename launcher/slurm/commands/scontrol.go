@@ -13,7 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/compat/batchjob"
 )
 
-func (c *call) scancel(args []string) error {
+func (c *invocation) scancel(args []string) error {
 	o, ids, err := readOptions("signal|s= batch|b full|f name|jobname|n= states|state|t= partition|p= nodelist|w= user|u= me quiet|Q verbose|v clusters|M= ctld hurry|H", args)
 	switch {
 	case err != nil:
@@ -61,7 +61,7 @@ func eachQueue(jobs []job, f func(queue *slurm.Client, numbers []int) error) err
 	return errors.Join(errs...)
 }
 
-func (c *call) scontrol(args []string) error {
+func (c *invocation) scontrol(args []string) error {
 	o, words, err := readOptions("oneliner|o details|d all|a quiet|Q clusters|M=", args)
 	if err != nil {
 		return err
@@ -90,7 +90,7 @@ func (c *call) scontrol(args []string) error {
 // shownLines are the fields that "show job" prints below its first line.
 var shownLines = []string{"UserId", "JobState Reason", "ExitCode", "RunTime TimeLimit", "SubmitTime", "StartTime EndTime", "Partition", "BatchHost", "NumNodes NumCPUs", "WorkDir", "StdErr", "StdOut"}
 
-func (c *call) showJobs(jobs []job, oneLine bool) {
+func (c *invocation) showJobs(jobs []job, oneLine bool) {
 	between, end := "\n  ", "\n\n"
 	if oneLine {
 		between, end = "", "\n"
@@ -116,7 +116,7 @@ func (c *call) showJobs(jobs []job, oneLine bool) {
 }
 
 // sinfo prints one line for the partition, with the sizes of its largest host, or one for each host.
-func (c *call) sinfo(args []string) error {
+func (c *invocation) sinfo(args []string) error {
 	o, _, err := readOptions("noheader|h format|o= Format|O= Node|N all|a summarize|s exact|e long|l partition|p= states|t= clusters|M=", args)
 	if err != nil {
 		return err

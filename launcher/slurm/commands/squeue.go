@@ -19,7 +19,7 @@ const minJobAge = 5 * time.Minute
 type job = *slurm.LoggedJob
 
 // jobFields are those of squeue, or with long those of sacct and scontrol, which write times in another way.
-func (c *call) jobFields(long bool) fields[job] {
+func (c *invocation) jobFields(long bool) fields[job] {
 	unknown, noHost := "N/A", ""
 	if long {
 		unknown, noHost = "Unknown", "None assigned"
@@ -88,7 +88,7 @@ func clock(s int, long bool) string {
 	return fmt.Sprintf("%d:%02d", s/60, s%60)
 }
 
-func (c *call) squeue(args []string) error {
+func (c *invocation) squeue(args []string) error {
 	o, _, err := readOptions(`noheader|h format|o= Format|O= jobs|j= states|t= name|n= partition|p= nodelist|w= long|l
 		user|users|u= me array|r all|a account|A= clusters|M= qos|q= sort|S=`, args)
 	if err != nil {
@@ -117,7 +117,7 @@ func (c *call) squeue(args []string) error {
 // for ten steps of a job that has failed, and shows each answer.
 var laterStep = lazyregexp.New(`^[\d_]+\.[1-9]\d*$`)
 
-func (c *call) sacct(args []string) error {
+func (c *invocation) sacct(args []string) error {
 	o, _, err := readOptions(`noheader|n parsable|p parsable2|P delimiter= format|fields|o= brief|b helpformat|e jobs|j= name= states|state|s=
 		starttime|S= endtime|E= partition|r= nodelist|N= allocations|X user|uid|u= allusers|a allclusters|L duplicates|D clusters|M= accounts|A= units=`, args)
 	if err != nil {
@@ -154,7 +154,7 @@ func (c *call) sacct(args []string) error {
 // sacctWidths are those other than 10. Below 0 a value stands at the left.
 var sacctWidths = map[string]int{"JobID": -16, "JobIDRaw": -16, "ExitCode": 8, "NodeList": 15, "Submit": 19, "Start": 19, "End": 19, "Reason": 24, "WorkDir": 20}
 
-func (c *call) sacctColumns(o options) (columns []column[job]) {
+func (c *invocation) sacctColumns(o options) (columns []column[job]) {
 	names := o.list("format")
 	if len(names) == 0 {
 		if names = strings.Fields("JobID JobName Partition Account AllocCPUS State ExitCode"); o.has("brief") {
