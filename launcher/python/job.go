@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"net"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -15,11 +14,11 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/access"
-	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -63,11 +62,10 @@ func (j *job) run(ctx context.Context, workers int, env []string) error {
 	// at the end, so the pattern matches only an empty file that each worker creates.
 	want.Outputs = []string{ownDir + "/started"}
 	defer disk.Remove(out) //nolint:errcheck // it is among the temporary files
-	l, err := agent.ListenUnix(want.Channel)
+	l, err := control.Listen(want.Channel)
 	if err != nil {
 		return err
 	}
-	defer os.Remove(want.Channel)
 	j.attempts = make(map[[2]int]*attempt)
 	var wg sync.WaitGroup
 	defer wg.Wait()
