@@ -83,7 +83,7 @@ func (a *arrival) fetch(ctx context.Context, r *ResultRequest, root *os.Root) er
 		a.leaf = nil
 	}
 	if err := a.writer.Finish(); err != nil {
-		return AtHome(err)
+		return DestinationError(err)
 	}
 	return nil
 }
@@ -158,12 +158,14 @@ func (a *arrival) fetchLeaf(ctx context.Context, f *fetcher) error {
 		return err
 	}
 	if err := a.writer.Flush(a.writeCopy); err != nil {
-		return AtHome(err)
+		return DestinationError(err)
 	}
 	return nil
 }
 
-func writeError(f *wire.File, err error) error { return fmt.Errorf("%q: %w", f.Path, AtHome(err)) }
+func writeError(f *wire.File, err error) error {
+	return fmt.Errorf("%q: %w", f.Path, DestinationError(err))
+}
 
 // add checks entry i of the current manifest and passes it to the writer.
 func (a *arrival) add(i int) error {

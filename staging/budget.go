@@ -46,13 +46,13 @@ func (b *budget) open(l *listing, dir string, room int64) error {
 		return tooLarge("%d files and directories, more than %d; put them into an archive", entries, maxEntries)
 	}
 	if free, ok := disk.FreeInodes(dir); ok && entries-b.entries > free {
-		return AtHome(fmt.Errorf("%w for %d files and directories", ErrFull, entries-b.entries))
+		return DestinationError(fmt.Errorf("%w for %d files and directories", ErrFull, entries-b.entries))
 	}
 	return nil
 }
 
 // take counts one entry. If dense is true, its holes need room too. After an error, nothing was
-// counted. The error matches [ErrTooLarge], or [ErrHome] if the disk lacks room.
+// counted. The error matches [ErrTooLarge], or [ErrDestination] if the disk lacks room.
 func (b *budget) take(f *wire.File, dense bool) error {
 	next := *b
 	next.entries++
@@ -90,7 +90,7 @@ func (b *budget) reserve(bytes int64) error {
 	case b.room < 0:
 		return nil
 	case bytes > b.room:
-		return AtHome(fmt.Errorf("%w for %d bytes of files", ErrFull, bytes))
+		return DestinationError(fmt.Errorf("%w for %d bytes of files", ErrFull, bytes))
 	}
 	b.room -= bytes
 	return nil

@@ -99,7 +99,7 @@ func (a *Arrived) skip(f *wire.File, why wire.Absence) {
 // Fetch downloads the files of an attempt. If the request has no set, because the attempt wrote no
 // files, Fetch only removes the files of an older attempt. Its error matches
 //
-//   - [ErrHome] if the local directory cannot be written, and also [ErrFull] if the disk is full.
+//   - [ErrDestination] if the local directory cannot be written, and also [ErrFull] if the disk is full.
 //     The holder still has the files.
 //   - [ErrSuperseded] if a newer attempt has been requested.
 //
@@ -130,12 +130,12 @@ func (h *Results) fetch(ctx context.Context, r ResultRequest, rank, attempt uint
 	}
 	if k.arrival == nil {
 		if err := removeIn(h.dir, part); err != nil {
-			return nil, AtHome(err)
+			return nil, DestinationError(err)
 		}
 	}
 	worker, err := WorkerDir(h.dir, rank, r.Umask)
 	if err != nil {
-		return nil, AtHome(err)
+		return nil, DestinationError(err)
 	}
 	defer worker.Close()
 	if r.Set.Root.IsZero() {
@@ -143,13 +143,13 @@ func (h *Results) fetch(ctx context.Context, r ResultRequest, rank, attempt uint
 	}
 	if k.arrival == nil {
 		if err := h.dir.Mkdir(part, 0o700); err != nil {
-			return nil, AtHome(err)
+			return nil, DestinationError(err)
 		}
 		k.arrival = &arrival{attempt: attempt, set: r.Set, topName: ResultName}
 	}
 	root, err := h.dir.OpenRoot(part)
 	if err != nil {
-		return nil, AtHome(err)
+		return nil, DestinationError(err)
 	}
 	defer root.Close()
 	if err := k.arrival.fetch(ctx, &r, root); err != nil {
@@ -159,7 +159,7 @@ func (h *Results) fetch(ctx context.Context, r ResultRequest, rank, attempt uint
 		return nil, err
 	}
 	if err := k.install(h.dir, root, worker, part, workerName(rank)); err != nil {
-		return nil, AtHome(err)
+		return nil, DestinationError(err)
 	}
 	out := &k.arrival.out
 	k.arrival = nil
@@ -194,7 +194,7 @@ func (h *Results) enter(ctx context.Context, rank, attempt uint32) (*rankDir, er
 func (k *rankDir) clear(worker *os.Root, attempt uint32, whole func() error) error {
 	if whole != nil {
 		if err := whole(); err != nil {
-			return AtHome(err)
+			return DestinationError(err)
 		}
 	}
 	if k.placed == attempt {
@@ -203,7 +203,7 @@ func (k *rankDir) clear(worker *os.Root, attempt uint32, whole func() error) err
 	for len(k.names) > 0 {
 		n := len(k.names) - 1
 		if err := removeIn(worker, k.names[n]); err != nil {
-			return AtHome(err)
+			return DestinationError(err)
 		}
 		k.names = k.names[:n]
 	}
@@ -281,8 +281,9 @@ func WorkerDir(dir *os.Root, rank uint32, umask disk.Umask) (*os.Root, error) {
 	return dir.OpenRoot(name)
 }
 
-// AtHome makes an error match [ErrHome].
-func AtHome(err error) error { return fmt.Errorf("%w: %w", ErrHome, disk.Error(err)) }
+// DestinationError wraps an error of the local disk so that it matches [ErrDestination], and also
+// [ErrFull] if the disk is full.
+func DestinationError(err error) error { return fmt.Errorf("%w: %w", ErrDestination, disk.Error(err)) }
 
 // A Gathered fetches one set of results into a directory of its own, for example the results of
 // many tasks. The zero value is ready for use.

@@ -199,14 +199,14 @@ func TestResultsTellWhoseFault(t *testing.T) {
 	results := staging.NewResults(openRoot(t, home))
 	r := resultRequest(serving(t, c.Set), c.Set.Name())
 	write(t, home+"/worker-0", nil, 0o644)
-	if _, err := results.Fetch(t.Context(), r, 0, 1); !errors.Is(err, staging.ErrHome) {
+	if _, err := results.Fetch(t.Context(), r, 0, 1); !errors.Is(err, staging.ErrDestination) {
 		t.Errorf("a file in the place of the directory: %v", err)
 	}
 	if err := os.Remove(home + "/worker-0"); err != nil {
 		t.Fatal(err)
 	}
 	r.Set.Root[0]++
-	if _, err := results.Fetch(t.Context(), r, 0, 1); err == nil || errors.Is(err, staging.ErrHome) {
+	if _, err := results.Fetch(t.Context(), r, 0, 1); err == nil || errors.Is(err, staging.ErrDestination) {
 		t.Errorf("a set that the peer has not: %v", err)
 	}
 	r.Set = c.Set.Name()
@@ -227,7 +227,7 @@ func TestResultsAreBounded(t *testing.T) {
 	results := staging.NewResults(openRoot(t, home))
 	r := resultRequest(serving(t, c.Set), c.Set.Name())
 	r.Wanted = []string{"*.csv", "d/*"}
-	if _, err := results.Fetch(t.Context(), r, 0, 1); !errors.Is(err, wire.ErrInvalid) || errors.Is(err, staging.ErrHome) {
+	if _, err := results.Fetch(t.Context(), r, 0, 1); !errors.Is(err, wire.ErrInvalid) || errors.Is(err, staging.ErrDestination) {
 		t.Errorf("a file that nobody asked for: %v, want an error of the worker's node", err)
 	}
 	if got := tree(t, home+"/worker-0"); len(got) > 0 {
@@ -243,7 +243,7 @@ func TestResultsAreBounded(t *testing.T) {
 	p := serving(t, c.Set)
 	r = resultRequest(p, c.Set.Name())
 	r.Room = 8 << 20
-	if _, err := results.Fetch(t.Context(), r, 1, 1); !errors.Is(err, staging.ErrHome) || !errors.Is(err, staging.ErrFull) {
+	if _, err := results.Fetch(t.Context(), r, 1, 1); !errors.Is(err, staging.ErrDestination) || !errors.Is(err, staging.ErrFull) {
 		t.Errorf("more than there is room for: %v, want a full disk", err)
 	}
 	if got := tree(t, home); got[".part-worker-1/bomb"] != "" {

@@ -22,8 +22,8 @@ var (
 	ErrWrongBytes = store.ErrWrongBytes
 	// ErrFull says that a store has reached its limit or its disk is full.
 	ErrFull = disk.ErrFull
-	// ErrHome says that results cannot be written where they are brought to.
-	ErrHome = errors.New("cannot write at home")
+	// ErrDestination means that results cannot be written to the receiver's directory.
+	ErrDestination = errors.New("cannot write at home")
 	// ErrSuperseded says that a newer attempt of the rank counts.
 	ErrSuperseded = errors.New("a newer attempt counts")
 )

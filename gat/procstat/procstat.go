@@ -69,7 +69,7 @@ func readFile(path string) (Process, error) {
 	if err != nil {
 		return Process{}, &fs.PathError{Op: "open", Path: path, Err: err}
 	}
-	defer syscall.Close(fd) //nolint:errcheck // the file was only read
+	defer syscall.Close(fd)
 	var buf [1024]byte
 	n, err := syscall.Read(fd, buf[:])
 	if err != nil {

@@ -43,7 +43,7 @@ func DiskReason(err error) string {
 	return format.OneLine(err)
 }
 
-// Retry calls write until it returns an error that does not match [staging.ErrHome], or nil. After
+// Retry calls write until it returns an error that does not match [staging.ErrDestination], or nil. After
 // a failure it warns the user, and waits until the disk has room for the number of bytes that write
 // returned. It gives up, and returns the last error, if the run is interrupted or ctx ends.
 func (h *diskWaiter) Retry(ctx context.Context, write func() (need int64, err error)) error {
@@ -52,7 +52,7 @@ func (h *diskWaiter) Retry(ctx context.Context, write func() (need int64, err er
 		if err == nil {
 			h.over()
 		}
-		if !errors.Is(err, staging.ErrHome) || ctx.Err() != nil || !h.wait(ctx, err, need, pause) {
+		if !errors.Is(err, staging.ErrDestination) || ctx.Err() != nil || !h.wait(ctx, err, need, pause) {
 			return err
 		}
 	}

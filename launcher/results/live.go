@@ -88,7 +88,7 @@ func (h *Mirrors) Receive(ctx context.Context, from wire.NodeID, m *wire.NewVers
 	before := c.names()
 	if c.attempt != m.Of.Attempt {
 		if err := h.begin(c); err != nil {
-			return false, staging.AtHome(err)
+			return false, staging.DestinationError(err)
 		}
 		c.attempt = m.Of.Attempt
 		h.Changed(c.dir, before)
@@ -254,5 +254,5 @@ func (h *Mirrors) Close() (dirs []string) {
 
 // IsMirrorFault reports whether the user is to hear of an error of Receive. Broken links mend by themselves.
 func IsMirrorFault(err error) bool {
-	return !errors.Is(err, context.Canceled) && (errors.Is(err, staging.ErrHome) || errors.Is(err, snapshot.ErrStore) || errors.Is(err, wire.ErrInvalid))
+	return !errors.Is(err, context.Canceled) && (errors.Is(err, staging.ErrDestination) || errors.Is(err, snapshot.ErrStore) || errors.Is(err, wire.ErrInvalid))
 }

@@ -137,7 +137,7 @@ func (m *mirror) update(ctx context.Context, v *snapshot.Version, here index, ro
 			written = append(written, f)
 		}
 		if err != nil {
-			return changed, fmt.Errorf("%q: %w", f.Path, staging.AtHome(err))
+			return changed, fmt.Errorf("%q: %w", f.Path, staging.DestinationError(err))
 		}
 	}
 	for name := range gone {
@@ -147,7 +147,7 @@ func (m *mirror) update(ctx context.Context, v *snapshot.Version, here index, ro
 		changed, err = append(changed, staging.ResultName(f.Path)), cmp.Or(err, m.install(w, f, path.Join(part, strconv.Itoa(i))))
 	}
 	if err != nil {
-		err = staging.AtHome(err)
+		err = staging.DestinationError(err)
 	}
 	return changed, err
 }

@@ -217,7 +217,7 @@ func (d *fullDisk) store(context.Context, staging.ResultRequest) error {
 	if d.freed {
 		return nil
 	}
-	return staging.AtHome(syscall.ENOSPC)
+	return staging.DestinationError(syscall.ENOSPC)
 }
 
 func (w *world) receive(holder wire.Peer, rank uint32, d *fullDisk) (wait func() error) {

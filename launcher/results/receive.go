@@ -92,7 +92,7 @@ func (o *Outputs) Receive(ctx context.Context, set *ResultSet, store func(contex
 		return &ParkedError{o.Park(ctx, set, ErrOver)}
 	case receiving.Err() != nil:
 		return errors.Join(err, context.Cause(receiving))
-	case errors.Is(err, staging.ErrHome):
+	case errors.Is(err, staging.ErrDestination):
 		return &ParkedError{o.Park(ctx, set, NotWritten(err))}
 	case errors.Is(err, staging.ErrTooLarge):
 		return &ParkedError{o.Park(ctx, set, err)}

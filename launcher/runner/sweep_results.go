@@ -51,12 +51,12 @@ type said struct {
 	sweep.Output        // its packed outputs; Attempt is 0 if the bundle has none
 }
 
-// atHome makes an error of this machine's disk match [staging.ErrHome]. Nil stays nil.
+// atHome makes an error of this machine's disk match [staging.ErrDestination]. Nil stays nil.
 func atHome(err error) error {
 	if err == nil {
 		return nil
 	}
-	return staging.AtHome(err)
+	return staging.DestinationError(err)
 }
 
 // numbers returns the indices and the numbers of tasks.
@@ -107,16 +107,16 @@ func (s *sweepRun) gather(ctx context.Context, g core.BundleCollect) error {
 	return nil
 }
 
-// fetch brings the missing part of a bundle. Its error matches [staging.ErrHome] if the fault is here.
+// fetch brings the missing part of a bundle. Its error matches [staging.ErrDestination] if the fault is here.
 func (s *sweepRun) fetch(ctx context.Context, b *receivedBundle, request staging.ResultRequest) (err error) {
 	if b.part == "" {
 		if b.part, err = s.dir.Part(); err != nil {
-			return staging.AtHome(err)
+			return staging.DestinationError(err)
 		}
 	}
 	root, err := os.OpenRoot(b.part)
 	if err != nil {
-		return staging.AtHome(err)
+		return staging.DestinationError(err)
 	}
 	defer root.Close()
 	request.Wanted = s.wanted()
@@ -147,7 +147,7 @@ func readOutputs(b *receivedBundle) (map[uint32]said, error) {
 	}
 	entries, err := os.ReadDir(b.part)
 	if err != nil {
-		return nil, staging.AtHome(err)
+		return nil, staging.DestinationError(err)
 	}
 	var dirs []uint32
 	for _, e := range entries {
@@ -184,7 +184,7 @@ func readOutputs(b *receivedBundle) (map[uint32]said, error) {
 func readPack(path string, all map[uint32]said) error {
 	f, err := os.Open(path)
 	if err != nil {
-		return staging.AtHome(err)
+		return staging.DestinationError(err)
 	}
 	defer os.Remove(path) // a nearly full disk needs its room
 	defer f.Close()
@@ -294,7 +294,7 @@ func (s *sweepRun) place(e core.TasksDone) *receivedBundle {
 			s.j.live.Clear(t.Index) //nolint:errcheck // the whole directory is replaced
 			hasDir, err := s.placeTask(b, t)
 			if err != nil {
-				return 0, staging.AtHome(err)
+				return 0, staging.DestinationError(err)
 			}
 			s.j.live.Placed(t.Index)
 			if hasDir {

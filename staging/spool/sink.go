@@ -392,7 +392,7 @@ func (k *Sink) failed(out wire.Output, err error) {
 
 // Wait waits until the first size bytes of an output are in its file and were
 // shown. There is a file then also when nothing was printed, without what an older attempt
-// did. The error matches [ErrSuperseded] when a newer attempt begins, and [ErrHome] when
+// did. The error matches [ErrSuperseded] when a newer attempt begins, and [ErrDestination] when
 // that file cannot be made.
 func (k *Sink) Wait(ctx context.Context, out wire.Output, size int64) error {
 	if err := out.Validate(); err != nil {
@@ -438,7 +438,7 @@ func (k *Sink) Wait(ctx context.Context, out wire.Output, size int64) error {
 			}
 			<-token
 			if err != nil && !errors.Is(err, staging.ErrSuperseded) {
-				return fmt.Errorf("output of worker %d: %w", out.Rank, staging.AtHome(err))
+				return fmt.Errorf("output of worker %d: %w", out.Rank, staging.DestinationError(err))
 			}
 		case <-wake:
 		case <-ctx.Done():

@@ -141,7 +141,7 @@ func (w *Writer) createFile(e *Entry, modified int64, write func(out *os.File) e
 			err = setTime(dir, base, modified)
 		}
 		if err != nil {
-			dir.Remove(base) //nolint:errcheck // the first error is the cause
+			dir.Remove(base) // best effort
 			return err
 		}
 		w.named(e, base)

@@ -188,7 +188,7 @@ func (k *Tracker) Saved(ctx context.Context, key wire.Key, site string, store *s
 			return err
 		}
 		if err := v.Put(c.Digest, data); err != nil {
-			return staging.AtHome(err)
+			return staging.DestinationError(err)
 		}
 	}
 	p := &point{order: orderOf(key.Attempt, math.MaxUint32), step: snapshot.StepOf(ctx, v), site: site, heard: time.Now(), atStop: true, volatile: true}

@@ -97,7 +97,7 @@ func (p *Place) tryLock() error {
 		switch {
 		case p.ready != nil && mode == filelock.Shared:
 			now := time.Now()
-			os.Chtimes(filepath.Join(p.path, readyName), now, now) // records the last use; best effort
+			os.Chtimes(filepath.Join(p.path, readyName), now, now) //nolint:errcheck // records the last use; best effort
 			p.lock = f
 			return nil
 		case p.ready == nil && mode == filelock.Exclusive:
