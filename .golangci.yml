@@ -46,6 +46,10 @@ linters:
       # Tests and their fake peers ignore errors that their assertions would reveal.
       - linters: [errcheck]
         path: _test\.go$
+      # A reader signals a clean end with io.EOF itself. An error that wraps io.EOF is a failure.
+      - linters: [errorlint]
+        source: '[!=]= io\.EOF\b'
+        text: comparing with
 issues:
   max-issues-per-linter: 0
   max-same-issues: 0

@@ -112,7 +112,7 @@ func (s *Site) Put(ctx context.Context, path string, mode fs.FileMode, r io.Read
 		o := s.observe(r, OpPut, path)
 		err = a.Put(ctx, path, mode, src)
 		o.moved(src.n.Load(), 0)
-		o.end(err)
+		o.finish(err)
 		if err != nil && src.n.Load() > 0 && !canSeek {
 			return &finalError{err}
 		}
@@ -133,7 +133,7 @@ func (s *Site) Get(ctx context.Context, path string, w io.Writer, limit int64) e
 		o := s.observe(r, OpGet, path)
 		err = a.Get(ctx, path, dst, limit)
 		o.moved(0, dst.n.Load())
-		o.end(err)
+		o.finish(err)
 		if err != nil && dst.n.Load() > 0 {
 			return &finalError{err}
 		}

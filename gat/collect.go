@@ -28,7 +28,7 @@ func Collect(ctx context.Context, p Process, stdin io.Reader, stdout, stderr int
 	got := make(chan result, 1)
 	go func() { // nothing can interrupt the reader, so nobody waits for it
 		if stdin != nil {
-			io.Copy(p.Stdin(), stdin) // a broken pipe shows in the exit status
+			_, _ = io.Copy(p.Stdin(), stdin) // a broken pipe shows in the exit status
 		}
 		p.Stdin().Close()
 	}()
@@ -37,7 +37,7 @@ func Collect(ctx context.Context, p Process, stdin io.Reader, stdout, stderr int
 		said := make(chan []byte, 1)
 		go func() {
 			text, _ := io.ReadAll(io.LimitReader(p.Stderr(), stderr))
-			io.Copy(io.Discard, p.Stderr())
+			_, _ = io.Copy(io.Discard, p.Stderr())
 			said <- text
 		}()
 		r.Stdout, r.err = io.ReadAll(io.LimitReader(p.Stdout(), stdout+1))

@@ -111,7 +111,7 @@ func (s *Site) mark(err error, op Op, r *route) error {
 // fill returns err as an Error that says where and at what it happened.
 func (s *Site) fill(err error, op Op, r *route) *Error {
 	for {
-		switch e := err.(type) {
+		switch e := err.(type) { //nolint:errorlint // only the outermost wrappers are removed
 		case *heldError:
 			err = e.error
 			continue
@@ -122,7 +122,7 @@ func (s *Site) fill(err error, op Op, r *route) *Error {
 		break
 	}
 	var filled Error
-	if e, ok := err.(*Error); ok {
+	if e, ok := err.(*Error); ok { //nolint:errorlint // unwrapping would lose the text of the wrapper
 		filled = *e
 	} else {
 		filled = Error{Class: ClassOf(err), Err: err}

@@ -25,7 +25,7 @@ func (s *Site) Submit(ctx context.Context, spec JobSpec) ([]JobID, error) {
 		o := s.observe(r, OpSubmit, spec.text())
 		ids, err := l.Submit(ctx, rest)
 		o.moved(spec.size(), 0)
-		o.about(ids).end(err)
+		o.about(ids).finish(err)
 		got = append(got, ids...)
 		s.submitted(r, ids)
 		switch {

@@ -217,7 +217,7 @@ func (s *Site) open(ctx context.Context, r *route, d *dial) (Login, error) {
 		err = ctx.Err()
 	}
 	if err != nil {
-		if context.Cause(ctx) == error(timeout) {
+		if context.Cause(ctx) == error(timeout) { //nolint:errorlint // only the timeout of this login counts
 			return nil, &heldError{timeout}
 		}
 		if e, ok := errors.AsType[*Error](err); ok && waited.Load() {

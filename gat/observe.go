@@ -115,8 +115,14 @@ func (o *observation) last() {
 	}
 }
 
-// end tells the operation, once, and returns the error.
+// end calls finish and returns err.
 func (o *observation) end(err error) error {
+	o.finish(err)
+	return err
+}
+
+// finish reports the operation and its error to the observer. Only the first call has an effect.
+func (o *observation) finish(err error) {
 	if o != nil {
 		o.once.Do(func() {
 			o.op.Up, o.op.Down = o.op.Up+o.up.Load(), o.op.Down+o.down.Load()
@@ -124,7 +130,6 @@ func (o *observation) end(err error) error {
 			o.tell(o.op)
 		})
 	}
-	return err
 }
 
 // about notes which jobs the operation is about.
@@ -225,13 +230,13 @@ func (p *observedProcess) Wait() (int, error) {
 	if err == nil && code != 0 {
 		told = fmt.Errorf("exit status %d", code)
 	}
-	p.o.end(told)
+	p.o.finish(told)
 	return code, err
 }
 
 func (p *observedProcess) Close() error {
 	err := p.Process.Close()
-	p.o.end(nil)
+	p.o.finish(nil)
 	return err
 }
 
@@ -262,7 +267,7 @@ func (c *observedConn) Write(p []byte) (int, error) {
 }
 
 func (c *observedConn) Close() error {
-	defer c.o.end(nil)
+	defer c.o.finish(nil)
 	return c.Conn.Close()
 }
 

@@ -37,7 +37,7 @@ func (s *Site) put(ctx context.Context, site, question string, secret bool) (str
 		return answer, nil
 	}
 	refusal := &Error{Class: Denied, Err: err}
-	if context.Cause(asking) == ErrUnanswered {
+	if context.Cause(asking) == ErrUnanswered { //nolint:errorlint // the parent's cause may wrap the timeout of another question
 		refusal.Err = fmt.Errorf("%w within %v", ErrUnanswered, limit)
 		refusal.Hint = "start again when somebody is there to answer"
 	}

@@ -115,7 +115,7 @@ func (p *loginSlot) aside(ctx context.Context, wait func()) {
 	}
 	release()
 	wait()
-	p.acquire(ctx) // its error is that of the context, which whoever waits looks at
+	_ = p.acquire(ctx) // it fails only if ctx has ended, which the caller checks
 }
 
 // prompted notes that the login needs the user, who may have to confirm it elsewhere.

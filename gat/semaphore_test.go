@@ -37,7 +37,7 @@ func (b *slow) during(d time.Duration) func() {
 	b.now++
 	b.most = max(b.most, b.now)
 	b.mu.Unlock()
-	time.Sleep(d)
+	advance(d)
 	return func() {
 		b.mu.Lock()
 		defer b.mu.Unlock()
@@ -142,7 +142,7 @@ func TestGateIsFreeWhileTheUserIsAsked(t *testing.T) {
 		asked := make(chan error, 1)
 		go func() { asked <- sites[0].Login(t.Context()) }()
 		synctest.Wait()
-		time.Sleep(time.Minute) // longer than a login may take
+		advance(time.Minute) // longer than a login may take
 		if err := sites[1].Login(t.Context()); err != nil {
 			t.Errorf("while another one is asked: %v", err)
 		}
@@ -229,4 +229,9 @@ func (b *queueing) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 	t.Pause(ctx, func() { b.turn <- struct{}{} })
 	defer func() { <-b.turn }()
 	return b.slow.Open(ctx, t)
+}
+
+// advance lets d pass on the fake clock of a synctest bubble.
+func advance(d time.Duration) {
+	time.Sleep(d) //nolint:forbidigo // no real time passes
 }

@@ -61,7 +61,7 @@ func (s *Site) Watch(ctx context.Context, ids ...JobID) iter.Seq2[JobStatus, err
 		}
 		defer s.unwatch(w, ids)
 		for {
-			news, err, left := s.take(w)
+			news, left, err := s.take(w)
 			for _, st := range news {
 				if !yield(st, nil) {
 					return
@@ -119,8 +119,9 @@ func (s *Site) unwatch(w *watcher, ids []JobID) {
 	s.poll.watchers = slices.DeleteFunc(s.poll.watchers, func(o *watcher) bool { return o == w })
 }
 
-// take returns what is to be told to w, and how many of its jobs go on.
-func (s *Site) take(w *watcher) (news []JobStatus, err error, left int) {
+// take returns the statuses that w has not seen yet, the number of its unfinished jobs, and
+// its pending error.
+func (s *Site) take(w *watcher) (news []JobStatus, left int, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	w.open = slices.DeleteFunc(w.open, func(id JobID) bool {
@@ -133,7 +134,7 @@ func (s *Site) take(w *watcher) (news []JobStatus, err error, left int) {
 	})
 	clear(w.news)
 	err, w.err = w.err, nil
-	return news, err, len(w.open)
+	return news, len(w.open), err
 }
 
 // pollLoop polls while there are watchers.

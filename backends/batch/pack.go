@@ -27,7 +27,7 @@ func encoded(packed []byte) []byte {
 func squeeze(data []byte) []byte {
 	var out bytes.Buffer
 	z, _ := gzip.NewWriterLevel(&out, gzip.BestCompression)
-	z.Write(data) // neither can fail: the buffer takes everything
+	_, _ = z.Write(data) // writing to a bytes.Buffer cannot fail
 	z.Close()
 	return out.Bytes()
 }

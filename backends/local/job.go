@@ -145,7 +145,7 @@ func (l *login) submit(spec gat.JobSpec) (gat.JobID, error) {
 	// The job outlives the login, and so does the wait for it: it ends with
 	// the job or with this program.
 	go func() {
-		cmd.Wait()
+		_ = cmd.Wait() // the exit status is in cmd.ProcessState
 		if input != nil {
 			input.Close() // ends the feeding, should it go on
 		}
@@ -155,7 +155,7 @@ func (l *login) submit(spec gat.JobSpec) (gat.JobID, error) {
 	if len(rest) > 0 {
 		go func() { // ends with the job at the latest
 			input.SetWriteDeadline(time.Time{})
-			input.Write(rest)
+			_, _ = input.Write(rest) // the job need not read its input
 			input.Close()
 		}()
 	}

@@ -41,7 +41,7 @@ func (Backend) Check(u *url.URL) error {
 	v := *u
 	v.Scheme = ""
 	if rest := v.String(); rest != "" && rest != "/" && rest != "//" && rest != "///" {
-		return fmt.Errorf("local: takes no host, path or option (%q): write local:", rest)
+		return fmt.Errorf("local: takes no host, path or option (%q): write local:", rest) //nolint:staticcheck // the colon is part of the URL
 	}
 	return nil
 }

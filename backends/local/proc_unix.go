@@ -11,7 +11,7 @@ import (
 func detached() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setsid: true} }
 
 // killGroup kills a process that leads a group, with its group.
-func killGroup(p *os.Process) { syscall.Kill(-p.Pid, syscall.SIGKILL) }
+func killGroup(p *os.Process) { _ = syscall.Kill(-p.Pid, syscall.SIGKILL) }
 
 // signal asks a process to end, or kills it. A negative number means a group.
 func signal(pid int, kill bool) {
@@ -19,7 +19,7 @@ func signal(pid int, kill bool) {
 	if kill {
 		sig = syscall.SIGKILL
 	}
-	syscall.Kill(pid, sig)
+	_ = syscall.Kill(pid, sig) // the process may have ended
 }
 
 // exitCode returns the exit status, 128+n for signal n.

@@ -57,7 +57,7 @@ func (l *login) Run(ctx context.Context, c gat.Command) (gat.Process, error) {
 	l.mu.Unlock()
 	stop := context.AfterFunc(ctx, func() { p.Close() })
 	go func() { // the login waits for it in Close
-		cmd.Wait()
+		_ = cmd.Wait() // the exit status is in cmd.ProcessState
 		if l.whole {
 			// While there is anybody in the group, its number is no other's; and
 			// numbers are given out in turn, so that a free one is not yet, either.

@@ -86,12 +86,12 @@ func (a *asks) answer(conn net.Conn) {
 	ctx, cancel := context.WithCancel(a.ctx)
 	defer cancel()
 	go func() { // ssh withdraws its prompt when it ends the program that asks
-		io.Copy(io.Discard, conn)
+		_, _ = io.Copy(io.Discard, conn)
 		cancel()
 	}()
 	answer, err := a.put(ctx, head[0], strings.Join(shell.Lines(string(prompt)), "\n"))
 	if err == nil {
-		conn.Write(append([]byte{'y'}, answer...))
+		_, _ = conn.Write(append([]byte{'y'}, answer...)) // ssh may have withdrawn the prompt
 	}
 }
 

@@ -29,7 +29,6 @@ type user struct {
 	asked    []string
 	secret   []bool
 	prompted int
-	busy     bool
 }
 
 func (u *user) ask(_ context.Context, site, question string, secret bool) (string, error) {

@@ -267,7 +267,7 @@ func FuzzMaster(f *testing.F) {
 	f.Add(packet(1, 5))
 	f.Add([]byte{0xff, 0xff, 0xff, 0xff})
 	f.Fuzz(func(t *testing.T, says []byte) {
-		dir, err := os.MkdirTemp("", "mux")
+		dir, err := os.MkdirTemp("", "mux") //nolint:usetesting // t.TempDir is too long for a socket path
 		if err != nil {
 			t.Fatal(err)
 		}

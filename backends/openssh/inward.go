@@ -264,10 +264,10 @@ func newRelayer(ctx context.Context, dir string, dial gat.DialFunc, host, port s
 		back := make(chan struct{})
 		go func() {
 			defer close(back)
-			io.Copy(conn, far)
+			_, _ = io.Copy(conn, far)
 			conn.Close()
 		}()
-		io.Copy(far, conn)
+		_, _ = io.Copy(far, conn)
 		far.Close()
 		<-back
 	}()

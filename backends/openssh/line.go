@@ -61,7 +61,7 @@ func (n *line) further(ctx context.Context, again func(context.Context) (*line, 
 	}
 	go func() { // ends with the connection, which Wait waits for
 		defer n.wg.Done()
-		more.Wait()
+		_ = more.Wait()
 	}()
 	return more, nil
 }
@@ -70,7 +70,7 @@ func (n *line) further(ctx context.Context, again func(context.Context) (*line, 
 // it lives, and one with nothing said in it keeps a master of the user's from
 // ending for want of use.
 func (n *line) Wait() error {
-	io.Copy(io.Discard, n.watch.conn)
+	_, _ = io.Copy(io.Discard, n.watch.conn)
 	n.Cut()
 	n.mu.Lock()
 	n.over = true

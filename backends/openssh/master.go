@@ -81,7 +81,7 @@ func (m *master) start(program string, args, env []string) error {
 	}
 	m.life = life
 	go func() { // ends with the master
-		m.cmd.Wait()
+		_ = m.cmd.Wait()
 		close(m.done)
 	}()
 	return nil

@@ -84,7 +84,7 @@ func (p program) run(ctx context.Context, env []string, args ...string) (out, er
 	cmd.Cancel = func() error { killAll(cmd); return nil }
 	err = cmd.Run()
 	switch cause := context.Cause(ctx); {
-	case err != nil && cause == errHung:
+	case err != nil && errors.Is(cause, errHung):
 		err = problem(gat.Transient, "does a command of its configuration (Match exec) hang?", fmt.Errorf("%w within %v", cause, p.limit))
 	case err != nil && cause != nil:
 		err = cause

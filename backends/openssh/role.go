@@ -83,8 +83,8 @@ func relay(path string, in io.Reader, out io.Writer) error {
 	}
 	defer conn.Close()
 	go func() { // ends with the process
-		io.Copy(conn, in)
-		conn.(*net.UnixConn).CloseWrite()
+		_, _ = io.Copy(conn, in)
+		_ = conn.(*net.UnixConn).CloseWrite()
 	}()
 	_, err = io.Copy(out, conn)
 	return err

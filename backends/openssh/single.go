@@ -67,7 +67,7 @@ func (n *singleLine) login(ctx context.Context, b Backend, t gat.Target) (gat.Lo
 	unwatch := context.AfterFunc(ctx, func() { first.Close() })
 	err = first.Exec("exit", false)
 	if err == nil {
-		first.CloseWrite()
+		_ = first.CloseWrite()
 		first.Wait()
 		err = first.Why()
 	}
@@ -149,7 +149,7 @@ func (s *singleSession) begin(command string, flags ...string) error {
 	}
 	s.streams, s.cmd, s.closed = ours, cmd, false
 	go func() { // ends with ssh
-		cmd.Wait()
+		_ = cmd.Wait()
 		said, _ := os.ReadFile(s.log)
 		os.Remove(s.log)
 		s.mu.Lock()
@@ -204,6 +204,6 @@ func (s *singleSession) Close() error {
 		return nil
 	}
 	s.streams.close()
-	s.cmd.Process.Kill()
+	_ = s.cmd.Process.Kill()
 	return nil
 }

@@ -146,7 +146,7 @@ func hostOf(alias string, h *testbed.Host, lines ...string) string {
 // master opens a connection as a user does, and returns its configuration.
 func master(t testing.TB, f *testbed.Farm, alias string, h *testbed.Host) (config, path string) {
 	t.Helper()
-	dir, err := os.MkdirTemp("", "cm")
+	dir, err := os.MkdirTemp("", "cm") //nolint:usetesting // t.TempDir is too long for a socket path
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -237,7 +237,7 @@ func TestOpenMaster(t *testing.T) {
 // A socket that nobody answers on is no connection: one of our own is made.
 func TestDeafMaster(t *testing.T) {
 	f := testbed.Shared(t)
-	dir, err := os.MkdirTemp("", "cm")
+	dir, err := os.MkdirTemp("", "cm") //nolint:usetesting // t.TempDir is too long for a socket path
 	if err != nil {
 		t.Fatal(err)
 	}

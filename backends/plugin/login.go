@@ -87,7 +87,10 @@ func (l *login) follow() {
 	over := make(chan struct{})
 	defer close(over)
 	heard := make(chan struct{})
-	l.wg.Go(func() { io.Copy(&l.words, l.process.Stderr()); close(heard) })
+	l.wg.Go(func() {
+		_, _ = io.Copy(&l.words, l.process.Stderr())
+		close(heard)
+	})
 	l.wg.Go(func() {
 		l.status, _ = l.process.Wait()
 		close(l.exited)
@@ -99,7 +102,7 @@ func (l *login) follow() {
 	greeted, err := l.read()
 	// It ends by itself, and what it runs with it, unless it hangs.
 	l.process.Stdin().Close()
-	l.wg.Go(func() { io.Copy(io.Discard, l.process.Stdout()) })
+	l.wg.Go(func() { _, _ = io.Copy(io.Discard, l.process.Stdout()) })
 	ended := wait(l.exited, leave)
 	wait(heard, last)
 	if errors.Is(err, io.EOF) {

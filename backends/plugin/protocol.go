@@ -175,7 +175,7 @@ var errNoJSON = errors.New("standard output is for the protocol: one JSON object
 
 func decode(line []byte, to any) error {
 	if err := json.Unmarshal(line, to); err != nil {
-		return fmt.Errorf("it wrote %q: %w (%v, in a line of %d bytes)", shown(string(bytes.TrimSpace(line))), errNoJSON, err, len(line))
+		return fmt.Errorf("it wrote %q: %w (%w, in a line of %d bytes)", shown(string(bytes.TrimSpace(line))), errNoJSON, err, len(line))
 	}
 	return nil
 }

@@ -50,7 +50,7 @@ func (l *login) stream(ctx context.Context, op gat.Op, q request) (*stream, erro
 // there of a file that is not whole.
 func (l *login) drop(id int64) {
 	const op = "close"
-	l.call(context.Background(), op, request{Do: op, Of: id}, l.limit)
+	_, _ = l.call(context.Background(), op, request{Do: op, Of: id}, l.limit)
 }
 
 // read returns the next piece, empty at the end.

@@ -121,7 +121,7 @@ func greetSFTP(ctx context.Context, s Session) (*sftp.Client, error) {
 	err := s.Subsystem("sftp")
 	var client *sftp.Client
 	if err == nil {
-		go io.Copy(io.Discard, s.Stderr()) // ends with the session
+		go io.Copy(io.Discard, s.Stderr()) //nolint:errcheck // it only drains the stream, and ends with the session
 		client, err = sftp.NewClientPipe(s, s, sftp.UseConcurrentWrites(true))
 	}
 	if !unwatch() && err == nil {
@@ -173,7 +173,7 @@ func (l *Login) putSFTP(ctx context.Context, c *sftp.Client, name, tmp string, m
 		if err != nil {
 			f.Close()
 			err = diskFull(c, tmp, err)
-			c.Remove(tmp)
+			_ = c.Remove(tmp) // best effort: the first error is reported
 			if ctx.Err() != nil {
 				err = context.Cause(ctx)
 			}
@@ -251,7 +251,7 @@ func (l *Login) putShell(ctx context.Context, name, tmp string, mode fs.FileMode
 	remove := func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopGrace)
 		defer cancel()
-		l.sh(ctx, "rm -f "+shellquote.Word(tmp), nil) // what can be done was done
+		_, _ = l.sh(ctx, "rm -f "+shellquote.Word(tmp), nil) // best effort: the caller reports the first error
 	}
 	// A broken connection closes standard output too: then printf fails.
 	body := fmt.Sprintf("LC_ALL=C; export LC_ALL; umask 077; t=%s\n"+
@@ -326,7 +326,7 @@ func (l *Login) getSFTP(ctx context.Context, c *sftp.Client, name string, w io.W
 		return errors.New("is a directory")
 	}
 	_, err = f.WriteTo(&limited{ctx, w, limit})
-	if err == errEnough {
+	if errors.Is(err, errEnough) {
 		return nil
 	}
 	if err != nil && ctx.Err() != nil {
@@ -373,7 +373,7 @@ func (l *Login) getShell(ctx context.Context, name string, w io.Writer, limit in
 	if !l.Spawn(func() {
 		text, _ := io.ReadAll(io.LimitReader(stderr, 4096))
 		said <- lastLine(text)
-		io.Copy(io.Discard, stderr)
+		_, _ = io.Copy(io.Discard, stderr)
 	}) {
 		return l.Gone()
 	}
@@ -382,7 +382,7 @@ func (l *Login) getShell(ctx context.Context, name string, w io.Writer, limit in
 		w, limit = io.Discard, 1
 	}
 	_, err = io.Copy(&limited{ctx, w, limit}, p.Stdout())
-	if err == errEnough {
+	if errors.Is(err, errEnough) {
 		return nil
 	}
 	if err != nil {

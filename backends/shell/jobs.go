@@ -184,7 +184,7 @@ func (l *Login) run(ctx context.Context, body string, in io.Reader) (string, err
 	if !l.Spawn(func() {
 		defer close(said)
 		text, _ = io.ReadAll(io.LimitReader(p.Stderr(), 4096))
-		io.Copy(io.Discard, p.Stderr())
+		_, _ = io.Copy(io.Discard, p.Stderr())
 	}) {
 		return "", l.Gone()
 	}

@@ -93,7 +93,7 @@ func (l *Login) begin(ctx context.Context, s Session, release func(), n nonce, d
 	began := l.Spawn(func() {
 		var f frame
 		_, p.stderr, f.noise, f.err = awaitFrame(s.Stderr(), n)
-		if f.err != nil && f.err != errNoFrame {
+		if f.err != nil && !errors.Is(f.err, errNoFrame) {
 			p.end(f.err) // else the other stream would wait for ever
 		}
 		stderr <- f
@@ -103,7 +103,7 @@ func (l *Login) begin(ctx context.Context, s Session, release func(), n nonce, d
 	}
 	var out frame
 	out.word, p.stdout, out.noise, out.err = awaitFrame(s, n)
-	cut := out.err == errNoFrame && p.cutOff()
+	cut := errors.Is(out.err, errNoFrame) && p.cutOff()
 	if out.err != nil {
 		p.end(out.err)
 	}
@@ -140,7 +140,7 @@ func (p *process) cutOff() bool {
 // unframed says why a command did not begin.
 func (l *Login) unframed(ctx context.Context, cut bool, why, out, errs error, noise []byte) error {
 	err := out
-	if err == nil || err == errNoFrame && errs != nil {
+	if err == nil || errors.Is(err, errNoFrame) && errs != nil {
 		err = errs
 	}
 	said := ""
@@ -150,9 +150,9 @@ func (l *Login) unframed(ctx context.Context, cut bool, why, out, errs error, no
 	switch {
 	case ctx.Err() != nil:
 		return fmt.Errorf("the command has not begun%s: %w", said, context.Cause(ctx))
-	case err == errNoise:
+	case errors.Is(err, errNoise):
 		return Problem(gat.Permanent, "look at ~/.bashrc, ~/.profile or their like there", err)
-	case err == errNoFrame:
+	case errors.Is(err, errNoFrame):
 		if lost := l.Lost(why); lost != nil {
 			return lost
 		}
@@ -170,16 +170,6 @@ func (l *Login) unframed(ctx context.Context, cut bool, why, out, errs error, no
 		return Problem(gat.Denied, "does the account have a login shell, and /bin/sh and dd?", fmt.Errorf("%w%s", err, said))
 	}
 	return l.Lost(err)
-}
-
-// lost is err, or why the login ended when that is behind it.
-func (l *Login) lost(err error) error {
-	select {
-	case <-l.done:
-		return l.Gone()
-	default:
-		return err
-	}
 }
 
 // lastLine is the last line of text that says something, fit to show.
@@ -322,6 +312,6 @@ func (l *Login) kill(pid int) {
 		return
 	}
 	if p, err := l.begin(ctx, s, func() {}, n, "", script); err == nil {
-		p.Wait()
+		_, _ = p.Wait()
 	}
 }

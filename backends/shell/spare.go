@@ -86,7 +86,7 @@ func (s *Spares[C]) Use(ctx context.Context, refused error, use func(C) error) e
 	err = use(c)
 	if errors.Is(err, ErrBroken) {
 		s.drop(c)
-		return fmt.Errorf("%w, and a further connection broke: %v", refused, err)
+		return fmt.Errorf("%w, and a further connection broke: %v", refused, err) //nolint:errorlint // callers must not see ErrBroken: the login itself still works
 	}
 	return err
 }

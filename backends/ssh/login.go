@@ -186,7 +186,7 @@ func (s *session) follow(reqs <-chan *gossh.Request) {
 		}
 		s.mu.Unlock()
 		if r.WantReply {
-			r.Reply(false, nil)
+			_ = r.Reply(false, nil)
 		}
 	}
 	s.Close()

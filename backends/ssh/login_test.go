@@ -179,7 +179,7 @@ func TestHostCertificate(t *testing.T) {
 // serveAgent serves keys as an agent does and returns the socket's path.
 func serveAgent(t *testing.T, handle func(net.Conn)) string {
 	t.Helper()
-	dir, err := os.MkdirTemp("", "agent") // a socket's path must be short
+	dir, err := os.MkdirTemp("", "agent") //nolint:usetesting // t.TempDir is too long for a socket path
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -399,7 +399,7 @@ func TestSlowUser(t *testing.T) {
 		}
 		lockKey(t, tg.Home, "pw", true)
 		tg.Ask = func(context.Context, string, string, bool) (string, error) {
-			time.Sleep(100 * time.Second)
+			advance(100 * time.Second)
 			return "pw", nil
 		}
 		l := login(t, ssh.Backend{}, tg)
@@ -458,7 +458,7 @@ func TestGreeting(t *testing.T) {
 				if _, err := io.WriteString(c, "welcome to this fine host\r\n"); err != nil {
 					return
 				}
-				time.Sleep(time.Second)
+				advance(time.Second)
 			}
 		}, gat.Transient, "no SSH greeting", 10 * time.Second},
 		"then garbage": {func(c net.Conn) { io.WriteString(c, "SSH-2.0-x\r\n"+strings.Repeat("garbage ", 9000)) }, gat.Permanent, "no SSH server", 0},
@@ -524,7 +524,7 @@ func TestKeepAlive(t *testing.T) {
 		}
 		l := login(t, ssh.Backend{}, tg)
 		defer l.Close()
-		time.Sleep(10 * time.Minute) // quiet, but the server answers
+		advance(10 * time.Minute) // quiet, but the server answers
 		select {
 		case <-l.Done():
 			t.Fatalf("a quiet login died: %v", l.Err())
@@ -601,4 +601,9 @@ func TestInner(t *testing.T) {
 	if _, err := l.Inner(t.Context(), "bad host", nil); gat.ClassOf(err) != gat.Invalid {
 		t.Errorf("a bad name: %v", err)
 	}
+}
+
+// advance lets d pass on the fake clock of a synctest bubble.
+func advance(d time.Duration) {
+	time.Sleep(d) //nolint:forbidigo // no real time passes
 }

@@ -97,11 +97,11 @@ func (h *Host) boot(ctx context.Context, lifeline *os.File, m *machine) error {
 	}
 	l := &life{init: init, ended: make(chan struct{})}
 	go func() {
-		init.Wait()
+		_ = init.Wait()
 		close(l.ended)
 	}()
 	if l.pidfd, err = openPidfd(init.Process.Pid); err != nil {
-		init.Process.Kill()
+		_ = init.Process.Kill()
 		<-l.ended
 		return err
 	}
@@ -112,7 +112,7 @@ func (h *Host) boot(ctx context.Context, lifeline *os.File, m *machine) error {
 		stdout.SetReadDeadline(deadline)
 	}
 	if line, _ := bufio.NewReader(stdout).ReadString('\n'); line != "up\n" {
-		init.Process.Kill()
+		_ = init.Process.Kill()
 		<-l.ended
 		return fmt.Errorf("process 1 ended: %s", strings.TrimSpace(stderr.String()))
 	}

@@ -47,7 +47,7 @@ func (m *Machine) submit(spec gat.JobSpec) (gat.JobID, error) {
 	if err != nil {
 		return "", err
 	}
-	var out io.Writer = io.Discard
+	out := io.Discard
 	if spec.Stderr != "" {
 		out = appender{m, spec.Stderr}
 		if _, err := out.Write(nil); err != nil {

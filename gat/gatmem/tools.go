@@ -35,7 +35,7 @@ func tools() map[string]Program {
 			if !ok {
 				value = "unset"
 			}
-			io.WriteString(p.Stdout, value)
+			fmt.Fprint(p.Stdout, value)
 			return 0
 		},
 		"pwd": func(_ context.Context, p *Proc) int {
@@ -49,8 +49,8 @@ func tools() map[string]Program {
 			return 0
 		},
 		"split": func(_ context.Context, p *Proc) int {
-			io.WriteString(p.Stdout, p.Args[1])
-			io.WriteString(p.Stderr, p.Args[2])
+			fmt.Fprint(p.Stdout, p.Args[1])
+			fmt.Fprint(p.Stderr, p.Args[2])
 			return 0
 		},
 		"exit": func(_ context.Context, p *Proc) int {

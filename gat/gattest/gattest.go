@@ -186,7 +186,7 @@ func (s *site) run(c gat.Command, input []byte) (result, error) {
 	}
 	defer p.Close()
 	go func() { // ends with the process, which Close ends
-		p.Stdin().Write(input)
+		_, _ = p.Stdin().Write(input)
 		p.Stdin().Close()
 	}()
 	errs := make(chan []byte, 1)

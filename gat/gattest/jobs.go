@@ -246,7 +246,7 @@ func testJobOutlivesLogin(s *site, again func() *site) {
 func (s *site) submit(spec gat.JobSpec) []gat.JobID {
 	s.Helper()
 	ids, err := s.Submit(s.ctx, spec)
-	s.Cleanup(func() { s.Cancel(s.ctx, ids...) })
+	s.Cleanup(func() { _ = s.Cancel(s.ctx, ids...) })
 	if err != nil {
 		s.Fatalf("submit %q: %v", spec.Argv, err)
 	}

@@ -158,7 +158,7 @@ func testUnread(s *site) {
 	written := make(chan struct{})
 	go func() { // ends with the process
 		defer close(written)
-		p.Stdin().Write(make([]byte, bulk))
+		_, _ = p.Stdin().Write(make([]byte, bulk))
 	}()
 	if r := s.mustRun(ToolSplit, "meanwhile", ""); string(r.out) != "meanwhile" {
 		s.Errorf("a second command prints %q", r.out)
@@ -205,8 +205,8 @@ func (s *site) over(p gat.Process) {
 	read := make(chan struct{})
 	go func() {
 		defer close(read)
-		io.Copy(io.Discard, p.Stdout())
-		io.Copy(io.Discard, p.Stderr())
+		_, _ = io.Copy(io.Discard, p.Stdout())
+		_, _ = io.Copy(io.Discard, p.Stderr())
 	}()
 	select {
 	case <-read:

@@ -142,14 +142,14 @@ func TestProofExpires(t *testing.T) {
 		if !good(pilot) || !good(hub) {
 			t.Error("not good at first")
 		}
-		time.Sleep(25 * time.Hour)
+		advance(25 * time.Hour)
 		if good(pilot) {
 			t.Error("a pilot's proof outlives the day of its hub's signer")
 		}
 		if !good(hub) {
 			t.Error("a hub's own proof is the CA's")
 		}
-		time.Sleep(48 * time.Hour)
+		advance(48 * time.Hour)
 		if good(hub) {
 			t.Error("a hub's proof outlives the session")
 		}
@@ -201,4 +201,9 @@ func BenchmarkVerifyCard(b *testing.B) {
 			}
 		}
 	})
+}
+
+// advance lets d pass on the fake clock of a synctest bubble.
+func advance(d time.Duration) {
+	time.Sleep(d) //nolint:forbidigo // no real time passes
 }

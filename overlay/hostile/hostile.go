@@ -232,8 +232,9 @@ func Requests(t testing.TB, from *transport.Endpoint, to wire.NodeID, obeyed map
 func Send(s *transport.Stream, m wire.Message) error {
 	defer s.Close()
 	s.SetDeadline(time.Now().Add(timeout)) //nolint:errcheck // the handler may have reset the stream already
-	wire.WriteFrame(s, m)                  //nolint:errcheck // as above
-	s.CloseWrite()                         //nolint:errcheck // as above
+	// The handler may have reset the stream already.
+	_ = wire.WriteFrame(s, m)
+	_ = s.CloseWrite()
 	if _, err := io.Copy(io.Discard, s); os.IsTimeout(err) {
 		return err
 	}

@@ -87,7 +87,7 @@ func TestHubAdmitsForDays(t *testing.T) {
 
 		first := joined.Signer.Expires()
 		for hour := range 72 {
-			time.Sleep(time.Hour)
+			advance(time.Hour)
 			if err := l.OfferAdmission(t.Context(), peer.ID); err != nil {
 				t.Fatalf("after %d hours: %v", hour+1, err)
 			}
@@ -138,4 +138,9 @@ func TestAdmitKeepsIdentity(t *testing.T) {
 	if err := n.Admit(identity(t, a, wire.RolePilot, "das5"), nil); err == nil {
 		t.Error("a node became another one")
 	}
+}
+
+// advance lets d pass on the fake clock of a synctest bubble.
+func advance(d time.Duration) {
+	time.Sleep(d) //nolint:forbidigo // no real time passes
 }

@@ -9,7 +9,6 @@ import (
 	"encoding/binary"
 	"encoding/pem"
 	"io"
-	"log/slog"
 	"net"
 	"net/url"
 	"strings"
@@ -22,8 +21,6 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
-
-func logger(w io.Writer) *slog.Logger { return slog.New(slog.NewTextHandler(w, nil)) }
 
 // unverified is what a hub says of a peer that does not trust it: the peer's alert, or
 // that the peer hung up, when that is seen first.

@@ -38,7 +38,7 @@ func TestPublicHub(t *testing.T) {
 
 	// Nor does what the signer of another site has made.
 	ours, theirs := net.Pipe()
-	go other.ServeJoin(t.Context(), theirs) //nolint:errcheck // the other end tells
+	go other.ServeJoin(t.Context(), theirs)
 	id, _, err := ca.Join(t.Context(), ours, ca.JoinRequest{Pin: w.authority.Pin(), Token: "das6", Secret: secret})
 	if err != nil {
 		t.Fatal(err)
@@ -75,7 +75,7 @@ func TestPublicHub(t *testing.T) {
 func signerOf(t *testing.T, by *ca.Signer, a *ca.Authority, site string) (*ca.Signer, error) {
 	addToken(t, by, ca.Token{Name: "hub", Role: wire.RoleHub, Site: site})
 	ours, theirs := net.Pipe()
-	go by.ServeJoin(t.Context(), theirs) //nolint:errcheck // the other end tells
+	go by.ServeJoin(t.Context(), theirs)
 	_, s, err := ca.Join(t.Context(), ours, ca.JoinRequest{Pin: a.Pin(), Token: "hub", Secret: secret, WantSigner: true})
 	return s, err
 }

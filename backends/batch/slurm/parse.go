@@ -219,7 +219,9 @@ func accounts(out string) (*batch.Listing, error) {
 			}
 			code, signal, _ := strings.Cut(f["ExitCode"], ":")
 			if idForm.MatchString(id) {
-				add(&l, id, cluster, "", ended(state(f["JobState"], f["Reason"]), code, signal))
+				if err := add(&l, id, cluster, "", ended(state(f["JobState"], f["Reason"]), code, signal)); err != nil {
+					return nil, err
+				}
 			}
 		}
 	}

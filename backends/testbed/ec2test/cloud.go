@@ -93,14 +93,14 @@ func Start(t testing.TB, grid *testbed.Grid, ways Ways) *Cloud {
 	c.Ask("DescribeVpcs") // moto sets up the account
 	server := &http.Server{Handler: c, ReadHeaderTimeout: time.Minute}
 	var wg sync.WaitGroup
-	wg.Go(func() { server.Serve(l) })
+	wg.Go(func() { _ = server.Serve(l) })
 	wg.Go(func() {
 		for tick := time.Tick(200 * time.Millisecond); t.Context().Err() == nil; <-tick {
 			c.step()
 		}
 	})
 	t.Cleanup(func() {
-		server.Shutdown(context.Background())
+		_ = server.Shutdown(context.Background())
 		wg.Wait()
 		for _, in := range c.instances {
 			in.end("the test")
@@ -230,5 +230,5 @@ func (c *Cloud) Interrupt(in Instance) {
 	if err = errors.Join(err, in.Host.Start("root", cmd)); err != nil {
 		c.t.Fatal(err)
 	}
-	go cmd.Wait() // it ends with its host
+	go cmd.Wait() //nolint:errcheck // it is killed with its host
 }

@@ -67,7 +67,10 @@ var moto = sync.OnceValues(func() (string, error) {
 	address := regexp.MustCompile(`http://127\.0\.0\.1:\d+`)
 	for lines := bufio.NewScanner(out); lines.Scan(); {
 		if url := address.FindString(lines.Text()); url != "" {
-			go func() { io.Copy(io.Discard, out); cmd.Wait() }()
+			go func() {
+				_, _ = io.Copy(io.Discard, out)
+				_ = cmd.Wait()
+			}()
 			return url, nil
 		}
 	}

@@ -71,7 +71,10 @@ func (c *Cloud) Left() (left []string) {
 
 // ServeHTTP is the proxy.
 func (c *Cloud) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	r.ParseForm()
+	if err := r.ParseForm(); err != nil {
+		http.Error(w, err.Error(), http.StatusBadRequest)
+		return
+	}
 	q := r.Form
 	if strings.HasSuffix(r.Header.Get("X-Amz-Target"), ".GetProducts") {
 		q.Set("Action", "GetProducts")
@@ -92,7 +95,7 @@ func (c *Cloud) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	w.Header().Set("Date", time.Now().Add(c.ways.Ahead).UTC().Format(http.TimeFormat))
 	w.WriteHeader(a.status)
-	io.WriteString(w, a.body)
+	_, _ = io.WriteString(w, a.body)
 }
 
 const product = `{"product":{"attributes":{"instanceType":"c7i.large","vcpu":"2","memory":"4 GiB"}},` +

@@ -19,7 +19,7 @@ func testRefused(s *site) {
 		s.refused(err, gat.Invalid, r.Says, name)
 		if len(ids) > 0 {
 			s.Errorf("%s: jobs %q are in the queue", name, ids)
-			s.login.Cancel(s.ctx, ids...)
+			_ = s.login.Cancel(s.ctx, ids...)
 		}
 	}
 }

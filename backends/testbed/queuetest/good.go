@@ -176,7 +176,7 @@ func testEachNode(s *site) {
 			s.Fatal(err)
 		}
 		p.Stdin().Close()
-		go io.Copy(io.Discard, p.Stderr())
+		go io.Copy(io.Discard, p.Stderr()) //nolint:errcheck // it only drains the stream
 		out, _ := io.ReadAll(p.Stdout())
 		code, err := p.Wait()
 		p.Close()

@@ -36,7 +36,7 @@ func Grow(t *testing.T, h Harness) {
 		}
 		defer p.Close()
 		go func() {
-			io.WriteString(p.Stdin(), text)
+			_, _ = io.WriteString(p.Stdin(), text)
 			p.Stdin().Close()
 		}()
 		said := make(chan string, 1)
@@ -98,7 +98,7 @@ func Grow(t *testing.T, h Harness) {
 	run(g.Cancel, ids...) // the one that is over does no harm
 	wait("both are over", over, over)
 	run(g.Cancel, string(h.Foreign))
-	s.login.(gat.Files).Remove(s.ctx, file, out)
+	_ = s.login.(gat.Files).Remove(s.ctx, file, out)
 	s.login.Close()
 	h.Cluster.NoLeftovers(t)
 }

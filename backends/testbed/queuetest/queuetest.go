@@ -178,7 +178,7 @@ func (s *site) submit(spec gat.JobSpec) []gat.JobID {
 	ids, err := s.login.Submit(s.ctx, spec)
 	s.Cleanup(func() { // the login of then may be gone
 		if l, err := s.Backend.Open(context.Background(), s.target()); err == nil {
-			l.Cancel(context.Background(), ids...)
+			_ = l.Cancel(context.Background(), ids...)
 			l.Close()
 		}
 	})

@@ -30,14 +30,14 @@ func Submit(b *testing.B, c *testbed.Cluster, backend gat.Backend, scheme, nativ
 		b.Fatal(err)
 	}
 	var ids []gat.JobID
-	defer func() { l.Cancel(context.WithoutCancel(b.Context()), ids...) }()
+	defer func() { _ = l.Cancel(context.WithoutCancel(b.Context()), ids...) }()
 	bare := func() {
 		p, err := l.(gat.Headed).Head().(gat.Runner).Run(b.Context(), gat.Command{Argv: r.Submit})
 		if err != nil {
 			b.Fatal(err)
 		}
 		defer p.Close()
-		io.WriteString(p.Stdin(), r.Script)
+		_, _ = io.WriteString(p.Stdin(), r.Script)
 		p.Stdin().Close()
 		out, err := io.ReadAll(p.Stdout())
 		if err != nil {

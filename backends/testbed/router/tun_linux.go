@@ -100,7 +100,7 @@ func (t *Cards) end() {
 // end. It has a thread of its own that sleeps to the point: one goroutine woken
 // by another comes up to a millisecond late.
 func (r *Router) run(fds []int, stop int) {
-	unix.Prctl(unix.PR_SET_TIMERSLACK, 1, 0, 0, 0)
+	_ = unix.Prctl(unix.PR_SET_TIMERSLACK, 1, 0, 0, 0) // it only makes the delays more exact
 	started := time.Now()
 	polls := make([]unix.PollFd, 0, len(fds)+1)
 	for _, fd := range append([]int{stop}, fds...) {
@@ -114,7 +114,7 @@ func (r *Router) run(fds []int, stop int) {
 				break
 			}
 			// A site whose card is down, or too busy, loses it.
-			unix.Write(fds[p.to], p.data[:p.size])
+			_, _ = unix.Write(fds[p.to], p.data[:p.size])
 			r.put(p)
 		}
 		var timeout *unix.Timespec

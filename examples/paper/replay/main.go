@@ -63,7 +63,7 @@ func run(tasks []trace.Task, cores map[string]int) error {
 		},
 		Solve: func(task int) (int64, time.Duration) {
 			due := time.Now().Add(tasks[task].Took)
-			time.Sleep(tasks[task].Took)
+			time.Sleep(tasks[task].Took) //nolint:forbidigo // the sleep stands in for the work of the task
 			overslept.Add(int64(time.Since(due)))
 			worked.Add(int64(tasks[task].Took))
 			return tasks[task].Value, tasks[task].Took

@@ -117,12 +117,12 @@ type Stream struct {
 func (s *Stream) Read(p []byte) (int, error) {
 	s.mux.Pipe.calls.enter(s)
 	n, err := s.Stream.Read(p)
-	if !s.mux.Pipe.calls.leave(s) || err != yamux.ErrTimeout {
+	if !s.mux.Pipe.calls.leave(s) || err != yamux.ErrTimeout { //nolint:errorlint // yamux does not wrap it
 		return n, err
 	}
 	<-s.mux.Session.CloseChan() // the last frames are delivered by then
 	s.expire()
-	if n, err = s.Stream.Read(p); err == yamux.ErrTimeout {
+	if n, err = s.Stream.Read(p); err == yamux.ErrTimeout { //nolint:errorlint // yamux does not wrap it
 		err = io.EOF
 	}
 	return n, err
@@ -144,7 +144,7 @@ func (s *Stream) Write(p []byte) (int, error) {
 		}
 		s.mux.Pipe.calls.enter(s)
 		n, err := s.Stream.Write(piece)
-		if done += n; s.mux.Pipe.calls.leave(s) && err == yamux.ErrTimeout {
+		if done += n; s.mux.Pipe.calls.leave(s) && err == yamux.ErrTimeout { //nolint:errorlint // yamux does not wrap it
 			err = ErrCarrierClosed
 		}
 		if err != nil {

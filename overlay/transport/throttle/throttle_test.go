@@ -2,6 +2,7 @@ package throttle
 
 import (
 	"bytes"
+	"errors"
 	"io"
 	"sync"
 	"sync/atomic"
@@ -52,7 +53,7 @@ func TestBandwidth(t *testing.T) {
 				const long = 10 * time.Second
 				control := 0.0
 				for range int(long / time.Millisecond) {
-					time.Sleep(time.Millisecond)
+					advance(time.Millisecond)
 					if c.control > 0 {
 						l.spend(c.control) // never waits
 						control += float64(c.control)
@@ -87,13 +88,13 @@ func TestBandwidthBursts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		done := make(chan struct{})
 		l := New(Limits{Bandwidth: 1e6}, done)
-		time.Sleep(time.Hour)
+		advance(time.Hour)
 		var moved atomic.Int64
 		var wg sync.WaitGroup
 		wg.Go(mover(l, 16<<10, &moved))
 		last := int64(0)
 		for range 5 {
-			time.Sleep(time.Second)
+			advance(time.Second)
 			n := moved.Load()
 			if !within(float64(n-last), 1e6, 0.1) {
 				t.Errorf("%d bytes in one second, 1,000,000 are allowed", n-last)
@@ -153,7 +154,7 @@ func TestCPU(t *testing.T) {
 						later.Store(true)
 						bytes = moved.Load()
 					}
-					time.Sleep(time.Second)
+					advance(time.Second)
 					took := used() - last
 					last = used()
 					want := time.Duration(c.share) * time.Millisecond
@@ -187,15 +188,15 @@ func TestCPUStarved(t *testing.T) {
 		l := New(Limits{CPU: 100, CPUTime: func() time.Duration { return busy() + time.Duration(moved.Load()*5) }}, done)
 		var wg sync.WaitGroup
 		wg.Go(mover(l, 4<<10, &moved))
-		time.Sleep(5 * time.Second)
+		advance(5 * time.Second)
 		before := moved.Load()
-		time.Sleep(5 * time.Second)
+		advance(5 * time.Second)
 		if n := moved.Load() - before; n < 4*cpuTrickle || n > 6*cpuTrickle {
 			t.Errorf("%d bytes in five seconds without processor time, want %d a second", n, cpuTrickle)
 		}
-		time.Sleep(5 * time.Second)
+		advance(5 * time.Second)
 		before = moved.Load()
-		time.Sleep(time.Second)
+		advance(time.Second)
 		if n := moved.Load() - before; !within(float64(n), 20e6, 0.1) {
 			t.Errorf("%d bytes a second afterwards, want 20,000,000", n)
 		}
@@ -217,7 +218,7 @@ func TestThrottleEnds(t *testing.T) {
 				}
 			})
 		}
-		time.Sleep(time.Minute)
+		advance(time.Minute)
 		close(done)
 		wg.Wait()
 	})
@@ -243,7 +244,7 @@ func TestThrottleCopies(t *testing.T) {
 		if took := time.Since(began); !within(took.Seconds(), 3, 0.1) {
 			t.Errorf("3 MB at 1 MB/s took %v", took)
 		}
-		if err := l.Copy(brokenWriter{}, bytes.NewReader(want)); err != io.ErrClosedPipe {
+		if err := l.Copy(brokenWriter{}, bytes.NewReader(want)); !errors.Is(err, io.ErrClosedPipe) {
 			t.Errorf("copying to what is closed: %v", err)
 		}
 	})
@@ -252,3 +253,8 @@ func TestThrottleCopies(t *testing.T) {
 type brokenWriter struct{}
 
 func (brokenWriter) Write([]byte) (int, error) { return 0, io.ErrClosedPipe }
+
+// advance lets d pass on the fake clock of a synctest bubble.
+func advance(d time.Duration) {
+	time.Sleep(d) //nolint:forbidigo // no real time passes
+}
