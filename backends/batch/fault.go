@@ -143,7 +143,8 @@ func (d *Dialect) said(text string) string {
 		if line == "" || len(lines) > 0 && lines[len(lines)-1] == line {
 			continue
 		}
-		if n += len(line); n > maxSaid {
+		n += len(line)
+		if n > maxSaid {
 			break
 		}
 		lines = append(lines, line)

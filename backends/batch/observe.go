@@ -25,7 +25,8 @@ func (l *login) observed(text, in string, args []string, run func() (answer, err
 		return a, err
 	}
 	c := gat.Command{Argv: args}
-	if text = strings.TrimPrefix(text, plain); text != one {
+	text = strings.TrimPrefix(text, plain)
+	if text != one {
 		c.Argv = append([]string{"sh", "-c", strings.TrimSpace(text), "sh"}, args...)
 	}
 	op := gat.Operation{Op: gat.OpCommand, Detail: c.Text(), Up: int64(len(in)), Down: int64(len(a.out) + len(a.complaint)), At: began, Took: time.Since(began), Err: err}

@@ -54,7 +54,8 @@ func Words(text string) ([]string, error) {
 				w.WriteByte(text[i])
 			}
 		case '\\':
-			if i++; i >= len(text) {
+			i++
+			if i >= len(text) {
 				return nil, errors.New("a backslash at the end of " + text)
 			}
 			inside = true

@@ -53,7 +53,8 @@ func (Backend) At(path string) gat.Backend { return Backend{Path: path} }
 // Open starts the program, which looks for the user's credentials.
 func (b Backend) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 	if b.Path == "" {
-		if b.Path = plugin.Locate(scheme); b.Path == "" {
+		b.Path = plugin.Locate(scheme)
+		if b.Path == "" {
 			return nil, fmt.Errorf("%s%s is neither on PATH nor beside this program", plugin.Prefix, scheme)
 		}
 	}

@@ -82,7 +82,8 @@ func (l *login) Status(ctx context.Context, ids ...gat.JobID) ([]gat.JobStatus, 
 		all[i] = gat.JobStatus{ID: ids[i], Exit: -1}
 		return l.with(ctx, ids[i], func(j *job) error {
 			err := j.update(ctx, queryStatus)
-			if all[i] = j.status; err == nil && !j.over {
+			all[i] = j.status
+			if err == nil && !j.over {
 				j.renew(ctx)
 			}
 			return err
@@ -160,11 +161,13 @@ func (j *job) note(ctx context.Context, answer reply) {
 	case stateSuspended:
 		st.State, st.Reason = gat.Held, "suspended"
 	case stateDone:
-		if st.State, st.Exit = gat.Done, answer.exit; st.Exit > 0 {
+		st.State, st.Exit = gat.Done, answer.exit
+		if st.Exit > 0 {
 			st.State = gat.Failed
 		}
 	case stateFailed:
-		if st.State = gat.Failed; answer.jobFailure == codeCancelled {
+		st.State = gat.Failed
+		if answer.jobFailure == codeCancelled {
 			st.State = gat.Cancelled
 		} else if answer.jobFailure != 0 {
 			st.Reason = answer.jobFailure.Error()
@@ -172,7 +175,8 @@ func (j *job) note(ctx context.Context, answer reply) {
 	default:
 		st.State, st.Reason = gat.Held, fmt.Sprintf("unknown GRAM state %d", answer.status)
 	}
-	if j.status, j.over = st, st.State.Final(); j.over {
+	j.status, j.over = st, st.State.Final()
+	if j.over {
 		// If this fails the site removes the job after commitTime.
 		j.repeat(ctx, queryCommitEnd, endTime, func(r reply) bool { return r.failure == codeWrongState })
 	}

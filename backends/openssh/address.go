@@ -70,7 +70,8 @@ func parseURL(u *url.URL) (address, error) {
 		if _, has := u.User.Password(); has {
 			return a, errors.New("a password has no place in a URL: ssh asks for it, and " + form)
 		}
-		if a.user = u.User.Username(); a.user == "" {
+		a.user = u.User.Username()
+		if a.user == "" {
 			return a, errors.New("the user before @ is empty: " + form)
 		}
 	}

@@ -98,7 +98,8 @@ func lineWith(said, text string) string {
 // lineOf prefers a line that names a key's fingerprint, or tells what a command said.
 func lineOf(said, line string) string {
 	for l := range strings.Lines(said) {
-		if l = strings.TrimSpace(l); strings.HasPrefix(l, "SHA256:") {
+		l = strings.TrimSpace(l)
+		if strings.HasPrefix(l, "SHA256:") {
 			return "the host shows " + printable(strings.TrimSuffix(l, "."))
 		}
 	}

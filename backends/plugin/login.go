@@ -370,7 +370,8 @@ func (w *words) last() string {
 	const most = 3
 	var lines []string
 	for line := range strings.Lines(string(w.text)) {
-		if line = strings.TrimSpace(line); line != "" {
+		line = strings.TrimSpace(line)
+		if line != "" {
 			lines = append(lines, shell.Printable(line))
 		}
 	}

@@ -62,7 +62,8 @@ func (l *Login) sftp(ctx context.Context) (*sftp.Client, func(), error) {
 	return client, func() {
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		if t.users--; t.users == 0 && t.client == client {
+		t.users--
+		if t.users == 0 && t.client == client {
 			t.idle = time.AfterFunc(sftpIdle, func() { t.drop(client, true) })
 		}
 	}, nil

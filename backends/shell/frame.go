@@ -30,7 +30,8 @@ func awaitFrame(r io.Reader, n nonce) (word string, rest io.Reader, noise []byte
 			tail := buf[i+len(marker):]
 			if j := bytes.IndexByte(tail, '\n'); j >= 0 && j <= maxWord {
 				word := string(bytes.TrimPrefix(tail[:j], []byte(" ")))
-				if tail = tail[j+1:]; len(tail) == 0 {
+				tail = tail[j+1:]
+				if len(tail) == 0 {
 					return word, r, nil, nil
 				}
 				return word, &prefixed{tail, r}, nil, nil

@@ -19,13 +19,15 @@ const (
 func Lines(text string) []string {
 	var list []string
 	for l := range strings.Lines(text) {
-		if l = strings.TrimSpace(strings.Map(shown, strings.ToValidUTF8(l, "?"))); l == "" {
+		l = strings.TrimSpace(strings.Map(shown, strings.ToValidUTF8(l, "?")))
+		if l == "" {
 			continue
 		}
 		if r := []rune(l); len(r) > maxLine {
 			l = string(r[:maxLine]) + "..."
 		}
-		if list = append(list, l); len(list) > maxLines {
+		list = append(list, l)
+		if len(list) > maxLines {
 			break
 		}
 	}

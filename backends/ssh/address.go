@@ -71,7 +71,8 @@ func parseURL(u *url.URL) (address, error) {
 	var err error
 	name := ""
 	if u.User != nil {
-		if name = u.User.Username(); name == "" {
+		name = u.User.Username()
+		if name == "" {
 			return a, errors.New("the user before @ is empty: " + form)
 		}
 	}
@@ -130,7 +131,8 @@ func parseEndpoint(s string) (endpoint, error) {
 		}
 		host = rest[1:end]
 		if tail := rest[end+1:]; tail != "" {
-			if port = strings.TrimPrefix(tail, ":"); port == tail || port == "" {
+			port = strings.TrimPrefix(tail, ":")
+			if port == tail || port == "" {
 				return endpoint{}, errors.New("after the bracket ] a port must follow: write [address]:port")
 			}
 		}

@@ -79,7 +79,8 @@ func (t *authentication) factor(c *gossh.ClientAuthContext) (gossh.AuthMethod, e
 func (t *authentication) challenge(name, instruction string, questions []string, echos []bool) ([]string, error) {
 	f := &t.factors
 	t.prompted()
-	if f.rounds++; f.rounds > maxRounds || len(questions) > maxQuestions {
+	f.rounds++
+	if f.rounds > maxRounds || len(questions) > maxQuestions {
 		return nil, t.stop(problem(gat.Denied, "", errors.New("the server asks without end")))
 	}
 	if expired(append([]string{name, instruction}, questions...)...) {

@@ -90,7 +90,8 @@ func (s *Shared) readKey(path, name string) (*key, error) {
 	if missing, ok := errors.AsType[*gossh.PassphraseMissingError](err); ok {
 		return s.lockedKey(path, name, data, missing.PublicKey), nil
 	}
-	if k.pub = parsePublic(data); k.pub == nil {
+	k.pub = parsePublic(data)
+	if k.pub == nil {
 		// Hardware keys have a file that only their public half can be taken from.
 		k.pub = readPublic(path + ".pub")
 	}

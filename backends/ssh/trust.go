@@ -68,7 +68,8 @@ func (k *verifier) first(key gossh.PublicKey, unknown *unknownHost, refusal erro
 	if err != nil {
 		return err
 	}
-	switch k.known = known; {
+	k.known = known
+	switch {
 	case d.trusted || known.check(k.h, key) == nil:
 		return nil
 	case strict == sshconfig.Yes, strict == sshconfig.Ask && ask == nil, strict != sshconfig.Ask && unknown.bad:
@@ -119,7 +120,8 @@ func (k *verifier) ask(key gossh.PublicKey, unknown *unknownHost) error {
 		if err != nil {
 			return plainly(err)
 		}
-		switch answer = strings.TrimSpace(answer); {
+		answer = strings.TrimSpace(answer)
+		switch {
 		case strings.EqualFold(answer, "yes") || answer == print:
 			return nil
 		case strings.EqualFold(answer, "no") || answer == "":

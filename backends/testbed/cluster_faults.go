@@ -249,7 +249,8 @@ func (c *Cluster) NoLeftovers(t testing.TB) {
 func nonEmptyLines(b []byte) []string {
 	var lines []string
 	for line := range strings.Lines(string(b)) {
-		if line = strings.TrimSpace(line); line != "" {
+		line = strings.TrimSpace(line)
+		if line != "" {
 			lines = append(lines, line)
 		}
 	}

@@ -62,7 +62,8 @@ func runBurst(c *cli.Context, stdout io.Writer) (err error) {
 			err = fmt.Errorf("%+v; replay: zorilla-sim burst --faults 1 --seed %d", r, seed)
 		}
 	}
-	if t.Seconds = time.Since(began).Seconds(); c.Bool("json") {
+	t.Seconds = time.Since(began).Seconds()
+	if c.Bool("json") {
 		return errors.Join(err, json.NewEncoder(stdout).Encode(t))
 	}
 	fmt.Fprintf(stdout, "%d runs, %d instances, %d faults in %.1f s: %d over the cap (the closest spent %.1f %%), %d above their receipt, %d instances after their lifetime\n",

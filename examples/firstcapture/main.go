@@ -19,7 +19,8 @@ import (
 func main() {
 	depth := flag.Int("depth", 3, "each position after so many moves is a task")
 	threads := flag.Int("threads", 1, "tasks that a worker runs at a time")
-	if flag.Parse(); flag.NArg() == 0 || *depth < 0 || *threads < 1 {
+	flag.Parse()
+	if flag.NArg() == 0 || *depth < 0 || *threads < 1 {
 		fmt.Fprintln(os.Stderr, "usage: firstcapture [-depth N] [-threads N] BOARD...")
 		os.Exit(2)
 	}

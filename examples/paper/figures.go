@@ -78,7 +78,8 @@ func (x *Experiment) Measure(scale int, lives map[steal.ID]*Life, results []stea
 				nodes, used, had = nodes+1, used+counted[id], had+time.Duration(s.Cores)*(l.Ended-l.Joined)
 			}
 		}
-		if allUsed, allHad = allUsed+used, allHad+had; had > 0 {
+		allUsed, allHad = allUsed+used, allHad+had
+		if had > 0 {
 			f.Sites = append(f.Sites, SiteFigures{s.Name, nodes, nodes * s.Cores, used.Seconds() / had.Seconds()})
 		}
 	}

@@ -16,7 +16,8 @@ func TestCloud(t *testing.T, open func() iaas.Cloud, q iaas.Query, f iaas.Firewa
 	defer cancel()
 	first, second := open(), open()
 	must := func(what string, err error) {
-		if t.Helper(); err != nil {
+		t.Helper()
+		if err != nil {
 			t.Fatalf("%s: %v", what, err)
 		}
 	}

@@ -101,7 +101,8 @@ var fileTests = map[string]func(*site){
 		// The context ends in the middle of an endless source.
 		n := 0
 		source := readerFunc(func(b []byte) (int, error) {
-			if n += len(b); n > 1<<20 {
+			n += len(b)
+			if n > 1<<20 {
 				cancel()
 			}
 			clear(b)

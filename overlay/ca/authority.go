@@ -105,7 +105,8 @@ func ParseAuthority(b []byte) (*Authority, error) {
 	var key ed25519.PrivateKey
 	for {
 		var block *pem.Block
-		if block, b = pem.Decode(b); block == nil {
+		block, b = pem.Decode(b)
+		if block == nil {
 			break
 		}
 		switch block.Type {

@@ -102,7 +102,8 @@ func Choose(places []Place, there []Place, want int) []int {
 	best, cost := []int(nil), 0.0
 	for _, centre := range centres(places, there, want) {
 		s := newSet(places, there, centre, want)
-		if s.improve(); best == nil || s.cost() < cost {
+		s.improve()
+		if best == nil || s.cost() < cost {
 			best, cost = s.counts(len(places)), s.cost()
 		}
 	}

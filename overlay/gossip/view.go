@@ -163,7 +163,8 @@ func (s *Sampler) move(h held, given []wire.NodeID) {
 	}
 	out := -1
 	for _, id := range given {
-		if out = slices.IndexFunc(v.moving, func(h held) bool { return h.card.ID == id }); out >= 0 {
+		out = slices.IndexFunc(v.moving, func(h held) bool { return h.card.ID == id })
+		if out >= 0 {
 			break
 		}
 	}
@@ -180,7 +181,8 @@ func (s *Sampler) move(h held, given []wire.NodeID) {
 func (s *Sampler) partner(now time.Duration) (wire.NodeID, []wire.NodeID, bool) {
 	if len(s.met) > 0 {
 		id := s.met[0]
-		if s.met = slices.Delete(s.met, 0, 1); len(s.met) == 0 {
+		s.met = slices.Delete(s.met, 0, 1)
+		if len(s.met) == 0 {
 			s.met = nil
 		}
 		return id, nil, true
@@ -244,7 +246,8 @@ func (s *Sampler) fallbackPartner(now time.Duration, not wire.NodeID) (wire.Node
 		if c.ID == not || !s.open(now, c) {
 			continue
 		}
-		if n++; s.rand.IntN(n) == 0 {
+		n++
+		if s.rand.IntN(n) == 0 {
 			best = c
 		}
 	}

@@ -222,7 +222,8 @@ func (d *Detector) greet(m *member, beat *wire.Beat) {
 		every = routedEvery
 		d.send(m.ID, &wire.Beat{Incarnation: d.inc, Health: uint8(d.health), Ask: d.ask()})
 	}
-	if m.beatAt += every; m.beatAt <= d.time || m.beatAt > d.time+every {
+	m.beatAt += every
+	if m.beatAt <= d.time || m.beatAt > d.time+every {
 		m.beatAt = d.time + every
 	}
 }

@@ -187,7 +187,8 @@ func (g *Graph) room(now time.Duration, n *neighbour, v *vertex, s *wire.LinkSta
 
 func (g *Graph) forgery(now time.Duration, n *neighbour) {
 	g.stats.Forged++
-	if n.forged++; n.forged%forgeries == 0 {
+	n.forged++
+	if n.forged%forgeries == 0 {
 		n.shunned = now + shun
 	}
 }
@@ -254,7 +255,8 @@ func (g *Graph) acknowledged(n *neighbour, v *vertex, seq uint64) bool {
 	if !found || seq < max(p.seq, v.state.Seq) {
 		return false // or what it has is older than what it will be sent
 	}
-	if delete(n.pending, v.ID); len(n.pending) == 0 {
+	delete(n.pending, v.ID)
+	if len(n.pending) == 0 {
 		n.pending, n.queue = nil, nil
 	}
 	if p.seq == 0 {

@@ -316,7 +316,8 @@ func (e *Endpoint) connect(ctx context.Context, conn io.ReadWriteCloser, kind Ca
 		return Peer{}, err
 	}
 	e.mu.Lock()
-	if c.reached = !o.want.IsZero(); kind == TCP && !c.reached {
+	c.reached = !o.want.IsZero()
+	if kind == TCP && !c.reached {
 		c.acceptor = endpointOf(from)
 	}
 	e.mu.Unlock()

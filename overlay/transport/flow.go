@@ -265,8 +265,11 @@ func (f *flow) widen(begin time.Time) error {
 		}
 		f.nextAsk = 4 * f.sent
 		want = 1
-	} else if want = f.look(begin); want == 0 {
-		return nil
+	} else {
+		want = f.look(begin)
+		if want == 0 {
+			return nil
+		}
 	}
 	if f.opener {
 		f.ask(want)

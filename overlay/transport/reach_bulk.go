@@ -64,7 +64,8 @@ func (e *Endpoint) retire(c *carrier) {
 			return
 		}
 		e.mu.Lock()
-		if idle++; c.mux.Session.NumStreams() > 0 || len(c.lanes) > 0 {
+		idle++
+		if c.mux.Session.NumStreams() > 0 || len(c.lanes) > 0 {
 			idle = 0
 		}
 		if n := e.nodes[c.peer.ID]; idle == looks && n != nil {

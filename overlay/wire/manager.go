@@ -84,7 +84,8 @@ func (m *Rejoin) Validate() error {
 		if err := CheckRanges([]Range{h.Tasks}); err != nil {
 			return err
 		}
-		if tasks += int(h.Tasks.Count); tasks > 2*MaxTasks || h.Attempt == 0 {
+		tasks += int(h.Tasks.Count)
+		if tasks > 2*MaxTasks || h.Attempt == 0 {
 			return invalidf("attempt %d of %d held tasks", h.Attempt, tasks)
 		}
 	}

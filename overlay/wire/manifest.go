@@ -220,7 +220,8 @@ func ValidPath(p string) bool {
 	}
 	for more := true; more; {
 		var elem string
-		if elem, p, more = strings.Cut(p, "/"); elem == "" || elem == "." || elem == ".." {
+		elem, p, more = strings.Cut(p, "/")
+		if elem == "" || elem == "." || elem == ".." {
 			return false
 		}
 	}
@@ -243,7 +244,8 @@ func DecodeManifest(b []byte) (*Manifest, error) {
 		return nil, invalidf("manifest of more than %d files and chunks", maxElements)
 	}
 	m := new(Manifest)
-	if m.Files = decodeFiles(b); m.Files == nil {
+	m.Files = decodeFiles(b)
+	if m.Files == nil {
 		if err := decodeList(b, m); err != nil {
 			return nil, err
 		}
@@ -295,7 +297,8 @@ func decodeFiles(b []byte) []File {
 	for i := range files {
 		f := &files[i]
 		for left, key := r.head(majorMap, 8), uint64(0); left > 0; left-- {
-			switch key = r.key(key, 8); key {
+			key = r.key(key, 8)
+			switch key {
 			case 1:
 				f.Path = string(r.bytes())
 			case 2:
@@ -364,14 +367,16 @@ func (r *itemReader) head(major byte, most uint64) uint64 {
 	}
 	n, width := uint64(r.rest[0]&31), 0
 	if n >= 24 {
-		if n, width = 0, 1<<(n-24); width > 8 || width >= len(r.rest) {
+		n, width = 0, 1<<(n-24)
+		if width > 8 || width >= len(r.rest) {
 			return r.fail()
 		}
 	}
 	for _, b := range r.rest[1 : 1+width] {
 		n = n<<8 | uint64(b)
 	}
-	if r.rest = r.rest[1+width:]; n > most {
+	r.rest = r.rest[1+width:]
+	if n > most {
 		return r.fail()
 	}
 	return n
@@ -404,7 +409,8 @@ func (r *itemReader) chunks() []Chunk {
 	chunks := make([]Chunk, r.length())
 	for i := range chunks {
 		for left, key := r.head(majorMap, 2), uint64(0); left > 0; left-- {
-			if key = r.key(key, 2); key == 2 {
+			key = r.key(key, 2)
+			if key == 2 {
 				chunks[i].Size = uint32(r.head(majorUint, math.MaxUint32))
 			} else if chunks[i].Digest.UnmarshalBinary(r.bytes()) != nil {
 				r.fail()

@@ -56,7 +56,8 @@ func ReadAnswer(r io.Reader) (size uint32, missing *Missing, err error) {
 		return 0, nil, err
 	}
 	if n := binary.BigEndian.Uint32(head[:]); n&blobFlag != 0 {
-		if size = n &^ blobFlag; size > MaxManifest {
+		size = n &^ blobFlag
+		if size > MaxManifest {
 			return 0, nil, invalidf("blob of %d bytes", size)
 		}
 		return size, nil, nil

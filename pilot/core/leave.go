@@ -255,7 +255,8 @@ func (x *leaving) retire(now time.Duration, from wire.NodeID, reason wire.Reason
 				x.overlay.Send(l.Peer.ID, &wire.Retire{Reason: reason})
 			}
 		}
-		if x.begin(); x.waitTo == 0 {
+		x.begin()
+		if x.waitTo == 0 {
 			x.waitTo, x.by = now+retirePatience, from
 		}
 	}

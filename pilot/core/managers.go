@@ -179,7 +179,8 @@ func (js *jobs) postAtSite(now time.Duration, from wire.NodeID, ad *wire.Advert)
 		js.overlay.Board.Post(now, ad)
 	}
 	on := *ad
-	if on.Hops = managerHops; from != js.overlay.Config.ID {
+	on.Hops = managerHops
+	if from != js.overlay.Config.ID {
 		if !js.overlay.Relaying() || ad.Hops == 0 {
 			return
 		}

@@ -60,7 +60,8 @@ func (js *jobs) takeTurns(now time.Duration) []*wire.Advert {
 		return cmp.Or(cmp.Compare(x.slots, y.slots), cmp.Compare(x.since, y.since))
 	})
 	sweeps := slices.DeleteFunc(slices.Clone(js.hosted), func(c *hostedJob) bool { return !c.Use().Sweep || turns[c.id] == nil })
-	if js.turnAt = 0; len(sweeps) == 0 {
+	js.turnAt = 0
+	if len(sweeps) == 0 {
 		return ads
 	}
 	js.turnAt = now + time.Second // turns and wall times end by the clock alone
@@ -77,7 +78,8 @@ func (js *jobs) takeTurns(now time.Duration) []*wire.Advert {
 		if missing <= 0 {
 			break
 		}
-		if keep = makeRoom(now, sweeps, turns, s, per, missing); keep != nil {
+		keep = makeRoom(now, sweeps, turns, s, per, missing)
+		if keep != nil {
 			ads = ads[:i+1] // slots that become free wait for it
 			break
 		}
@@ -115,7 +117,8 @@ func makeRoom(now time.Duration, sweeps []*hostedJob, turns map[wire.JobID]*inte
 		}
 		if give := min(use.Workers-least, (missing+each-1)/each); give > 0 {
 			keep[c.id] = use.Workers - give
-			if missing -= give * each; missing <= 0 {
+			missing -= give * each
+			if missing <= 0 {
 				return keep
 			}
 		}

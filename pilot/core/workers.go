@@ -262,7 +262,8 @@ func clipAll(list []string) []string {
 	left := wire.MaxWarned
 	for _, s := range list {
 		s = strings.ReplaceAll(clip(s), "\x00", "?")
-		if left -= len(s); left < 0 || len(out) == wire.MaxWarnings {
+		left -= len(s)
+		if left < 0 || len(out) == wire.MaxWarnings {
 			break
 		}
 		out = append(out, s)

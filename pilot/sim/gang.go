@@ -117,7 +117,8 @@ func RunGang(cfg GangConfig) (Gang, error) {
 		g.judge(w, j, idle)
 	}
 	g.Digest = fmt.Sprintf("%016x", w.k.Digest())
-	if g.Violations = w.violations; g.Violations == nil {
+	g.Violations = w.violations
+	if g.Violations == nil {
 		g.Violations = []string{}
 	}
 	return g, nil

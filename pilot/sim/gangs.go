@@ -95,7 +95,8 @@ func RunGangs(cfg GangsConfig) (Gangs, error) {
 	r.Makespan = last.Seconds()
 	r.Ratio = r.Makespan / r.Ideal
 	r.Idle = idle.Seconds() / (float64(cfg.Jobs*cfg.Want) * cfg.Runs.Seconds())
-	if r.Violations = w.violations; r.Violations == nil {
+	r.Violations = w.violations
+	if r.Violations == nil {
 		r.Violations = []string{}
 	}
 	return r, nil

@@ -95,7 +95,8 @@ func (l *layout) complete() {
 		l.WAN[i] = make([]time.Duration, n)
 		for j := range n {
 			if i != j {
-				if l.WAN[i][j] = max(at(i, j), at(j, i)); l.WAN[i][j] > 0 {
+				l.WAN[i][j] = max(at(i, j), at(j, i))
+				if l.WAN[i][j] > 0 {
 					sum, known = sum+l.WAN[i][j], known+1
 				}
 			}

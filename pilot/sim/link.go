@@ -340,7 +340,8 @@ func (w *world) send(n *node, s core.Send) {
 	msg, size := s.Msg, w.traffic.estimate(s.Msg)
 	w.net.sent++
 	if w.net.sent%w.codec == 0 {
-		if msg, size = w.recode(n, msg); msg == nil {
+		msg, size = w.recode(n, msg)
+		if msg == nil {
 			return
 		}
 	}

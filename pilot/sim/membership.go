@@ -46,7 +46,8 @@ func RunMembership(seed uint64, pilots int) (times MembershipTimes, err error) {
 					return
 				}
 				p.Hear = nil
-				if missing--; missing == 0 {
+				missing--
+				if missing == 0 {
 					*took = s.Now() - began
 					s.After(time.Second, then)
 				}
@@ -70,7 +71,10 @@ func RunMembership(seed uint64, pilots int) (times MembershipTimes, err error) {
 	r := s.Run(size, 2*time.Minute, func(p *Process) {
 		if len(all) == size { // it replaces one
 			p.Exit(0)
-		} else if all = append(all, p); len(all) == size {
+			return
+		}
+		all = append(all, p)
+		if len(all) == size {
 			await(wire.MemberJoined, size, &times.Joined, killWorker)
 			for _, p := range all {
 				p.Ask(wire.MembershipEvent{Kind: wire.MemberJoined, Host: fmt.Sprint("worker-", p.Member.Rank), Data: "40000"}, nil)

@@ -224,7 +224,8 @@ func (p *parser) event() error {
 	}
 	e.what = p.word()
 	if e.what != "noise" {
-		if e.place = p.word(); e.place == "" {
+		e.place = p.word()
+		if e.place == "" {
 			return fmt.Errorf("%s whom?", e.what)
 		}
 	}
@@ -238,7 +239,8 @@ func (p *parser) event() error {
 	}
 	switch e.what {
 	case "kill":
-		if e.machine = len(p.words) > 0; e.machine {
+		e.machine = len(p.words) > 0
+		if e.machine {
 			_, err = p.choice("machine", "machine")
 		}
 	case "boot", "break":
@@ -276,7 +278,8 @@ func (p *parser) expectation(text string) error {
 	}
 	switch e.what {
 	case "job", "lost":
-		if e.job = p.word(); p.s.job(e.job) < 0 {
+		e.job = p.word()
+		if p.s.job(e.job) < 0 {
 			return fmt.Errorf("no job %q above", e.job)
 		}
 		if e.what == "lost" {

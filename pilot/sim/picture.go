@@ -104,7 +104,8 @@ func project(points [][]float64) [][2]float64 {
 			for _, x := range next {
 				norm += x * x
 			}
-			if norm = math.Sqrt(norm); norm < 1e-12 {
+			norm = math.Sqrt(norm)
+			if norm < 1e-12 {
 				break
 			}
 			for i := range next {

@@ -239,7 +239,8 @@ func (w *world) places(name string) ([]*spot, error) {
 func span(text string) (lo, hi int, ok bool) {
 	a, b, two := strings.Cut(text, "-")
 	lo, err := strconv.Atoi(a)
-	if hi = lo; two && err == nil {
+	hi = lo
+	if two && err == nil {
 		hi, err = strconv.Atoi(b)
 	}
 	return lo, hi, err == nil && lo >= 0 && hi >= lo && hi < MaxNodes

@@ -82,7 +82,8 @@ func (r *recoveries) result() []Recovery {
 		k.FirstSeen, k.Seen = extent(seen, k.Workers)
 		_, k.Replaced = extent(again, k.Workers)
 		k.Half = -1
-		if slices.Sort(again); len(again) > k.Workers/2 {
+		slices.Sort(again)
+		if len(again) > k.Workers/2 {
 			k.Half = again[k.Workers/2].Seconds()
 		}
 		list = append(list, *k)

@@ -27,7 +27,8 @@ func (r *routes) learn(fx *core.Effects) {
 		if r.locations == nil {
 			r.locations = make(map[wire.NodeID][]wire.NodeID)
 		}
-		if r.locations[a.ID] = a.Hubs; len(a.Hubs) == 0 {
+		r.locations[a.ID] = a.Hubs
+		if len(a.Hubs) == 0 {
 			delete(r.locations, a.ID)
 		}
 	}
@@ -54,7 +55,8 @@ func (w *world) way(a, b *node) (hops []hop, delay time.Duration) {
 		s.been = append(s.been, x)
 		hops = append(hops, hop{l, l.side(x)})
 		delay += l.delay
-		if x = l.end[1-l.side(x)]; x == b {
+		x = l.end[1-l.side(x)]
+		if x == b {
 			return hops, max(delay, 1)
 		}
 		if len(s.hubs) == 0 && len(hops) == 1 {

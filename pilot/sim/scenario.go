@@ -116,7 +116,8 @@ func ParseScenario(file, text string) (*Scenario, error) {
 	for i, line := range strings.Split(text, "\n") {
 		p.line = i + 1
 		line, _, _ = strings.Cut(line, "#")
-		if p.words = strings.Fields(line); len(p.words) > 0 {
+		p.words = strings.Fields(line)
+		if len(p.words) > 0 {
 			if err := p.statement(strings.Join(p.words, " ")); err != nil {
 				return nil, fmt.Errorf("%s:%d: %w", file, p.line, err)
 			}

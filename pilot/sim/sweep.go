@@ -120,7 +120,8 @@ func RunSweep(cfg SweepConfig, clock func() time.Duration) (Sweep, error) {
 	r.Busy = j.sweep.busy.Seconds() / (float64(cfg.Slots) * r.Seconds)
 	r.Each, r.Rate = float64(r.Messages)/float64(cfg.Tasks), float64(cfg.Tasks)/r.Wall
 	r.Digest = fmt.Sprintf("%016x", w.k.Digest())
-	if r.Violations = w.violations; r.Violations == nil {
+	r.Violations = w.violations
+	if r.Violations == nil {
 		r.Violations = []string{}
 	}
 	return r, nil

@@ -103,7 +103,8 @@ func (w *world) recode(n *node, m wire.Message) (wire.Message, int) {
 // count counts a message, and traces it.
 func (w *world) count(n, o *node, m wire.Message) {
 	k := m.Kind()
-	if w.traffic.kinds[k]++; w.traffic.kinds[k] == 1 {
+	w.traffic.kinds[k]++
+	if w.traffic.kinds[k] == 1 {
 		w.traffic.names[k] = messageName(m)
 	}
 	if w.cfg.Trace != nil {

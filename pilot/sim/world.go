@@ -159,7 +159,8 @@ func newWorld(cfg worldConfig) *world {
 		for range s.Hubs {
 			h := w.addSpot(wire.RoleHub, w.sites[i], s.Reach)
 			w.sites[i].hubs = append(w.sites[i].hubs, h)
-			if h.parents = []*spot{launcher}; s.Behind >= 0 {
+			h.parents = []*spot{launcher}
+			if s.Behind >= 0 {
 				h.parents = w.sites[s.Behind].hubs
 			}
 			w.hubs++

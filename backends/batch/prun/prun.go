@@ -79,7 +79,8 @@ func submit(j *batch.Job) ([]string, error) {
 func ids(out string, _ *batch.Job) []gat.JobID {
 	var found []gat.JobID
 	for line := range strings.Lines(out) {
-		if line = strings.TrimSpace(line); idForm.MatchString(line) {
+		line = strings.TrimSpace(line)
+		if idForm.MatchString(line) {
 			found = append(found, gat.JobID(line))
 		}
 	}

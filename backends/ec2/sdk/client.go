@@ -194,7 +194,8 @@ func pages[Page, Options any](ctx context.Context, p paginator[Page, Options], e
 		if err != nil {
 			return err
 		}
-		if each(page); !p.HasMorePages() {
+		each(page)
+		if !p.HasMorePages() {
 			return nil
 		}
 	}

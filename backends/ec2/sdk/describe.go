@@ -44,7 +44,8 @@ func (c *Client) Describe(ctx context.Context, q iaas.Query) (iaas.Catalogue, er
 
 func (c *Client) fleets(ctx context.Context, _ iaas.Query, cat *iaas.Catalogue) error {
 	_, err := c.api.DescribeFleets(ctx, &api.DescribeFleetsInput{MaxResults: aws.Int32(5)})
-	if cat.Fleets = err == nil; c.lacks(err) {
+	cat.Fleets = err == nil
+	if c.lacks(err) {
 		return nil
 	}
 	return err
@@ -129,7 +130,8 @@ func (c *Client) types(ctx context.Context, q iaas.Query, cat *iaas.Catalogue) e
 			c.at.Keep(list) //nolint:errcheck // then the next run asks again
 		}
 	}
-	if cat.Source = known.Source; len(q.Types) == 0 {
+	cat.Source = known.Source
+	if len(q.Types) == 0 {
 		cat.Types = known.Types
 		return nil
 	}

@@ -133,7 +133,8 @@ func oneLine(s string) string {
 			}
 			return r
 		}, strings.ToValidUTF8(line, "?"))
-		if line = strings.TrimSpace(line); line != "" {
+		line = strings.TrimSpace(line)
+		if line != "" {
 			lines = append(lines, line)
 		}
 	}

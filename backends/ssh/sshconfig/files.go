@@ -75,7 +75,8 @@ func (q query) read() (Host, error) {
 	if err != nil {
 		return Host{}, &Error{Hint: "mend ~/.ssh/config", Err: fmt.Errorf("the ssh configuration of %s: %w", q.host, err)}
 	}
-	if h.Source = strings.Join(sources, ", "); h.Source == "" {
+	h.Source = strings.Join(sources, ", ")
+	if h.Source == "" {
 		h.Source = "no configuration"
 	}
 	return h, nil

@@ -32,7 +32,8 @@ func Names(home string) []string {
 }
 
 func namesOf(file, home string, seen map[string]bool, all *[]string) {
-	if file = filepath.Clean(file); seen[file] || len(seen) == maxFiles {
+	file = filepath.Clean(file)
+	if seen[file] || len(seen) == maxFiles {
 		return
 	}
 	seen[file] = true

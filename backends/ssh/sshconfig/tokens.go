@@ -62,7 +62,8 @@ func (t tokens) percent(s, only string) (string, error) {
 			b.WriteByte(s[i])
 			continue
 		}
-		if i++; i == len(s) {
+		i++
+		if i == len(s) {
 			return "", errors.New("it ends in a single %")
 		}
 		v, ok := t.of[s[i]]

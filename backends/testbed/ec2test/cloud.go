@@ -121,7 +121,8 @@ func (c *Cloud) Instances() (all []Instance, running int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, in := range c.instances {
-		if all = append(all, *in); in.Ended == "" {
+		all = append(all, *in)
+		if in.Ended == "" {
 			running++
 		}
 	}
@@ -137,7 +138,8 @@ func (c *Cloud) Calls(action string) []url.Values {
 
 func (in *Instance) end(by string) {
 	if in.Ended == "" {
-		if in.Ended = by; in.remove != nil {
+		in.Ended = by
+		if in.remove != nil {
 			in.remove()
 		}
 	}

@@ -110,7 +110,8 @@ func (r *Router) run(fds []int, stop int) {
 		var next time.Duration
 		for {
 			var p *packet
-			if p, next = r.due(time.Since(started)); p == nil {
+			p, next = r.due(time.Since(started))
+			if p == nil {
 				break
 			}
 			// A site whose card is down, or too busy, loses it.

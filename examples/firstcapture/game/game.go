@@ -52,7 +52,8 @@ func Parse(text string) (p Position, err error) {
 		}
 		for x, c := range row {
 			point := uint64(1) << (8*y + x)
-			switch p.board |= point; c {
+			p.board |= point
+			switch c {
 			case 'x':
 				p.mine |= point
 			case 'o':
@@ -73,7 +74,8 @@ func around(points uint64) uint64 { return points<<1 | points>>1 | points<<8 | p
 // breathes reports whether every group of stones has a liberty.
 func breathes(stones, empty uint64) bool {
 	for reached := empty; stones != 0; stones &^= reached {
-		if reached = around(reached) & stones; reached == 0 {
+		reached = around(reached) & stones
+		if reached == 0 {
 			return false
 		}
 	}

@@ -101,7 +101,8 @@ func (k *caller) swap(id ID, c *conn) *conn {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	old := k.idle[id]
-	if delete(k.idle, id); c == nil {
+	delete(k.idle, id)
+	if c == nil {
 		return old
 	}
 	if len(k.idle) == maxIdle {

@@ -132,7 +132,8 @@ func (w *Worker) Results() (_ []Result, complete bool) {
 func (w *Worker) Finished(r Result) {
 	w.running = slices.DeleteFunc(w.running, func(task int) bool { return task == r.Task })
 	r.By = w.me
-	if w.record(r); len(w.queue) == 0 {
+	w.record(r)
+	if len(w.queue) == 0 {
 		w.reportAt, w.near.at = 0, 0 // it may have been the last task of all
 	}
 }
@@ -174,7 +175,8 @@ func (w *Worker) give(now time.Duration, n int) (given []Range) {
 	for n > 0 {
 		last := &w.queue[len(w.queue)-1]
 		r := Range{max(last.First, last.End-n), last.End}
-		if last.End = r.First; last.First == last.End {
+		last.End = r.First
+		if last.First == last.End {
 			w.queue = w.queue[:len(w.queue)-1]
 		}
 		n -= r.End - r.First
@@ -192,7 +194,8 @@ func (w *Worker) Returned(now time.Duration, c *Call, reply *Message) {
 		if t.call != c {
 			continue
 		}
-		if t.pause = min(max(2*t.pause, firstPause), t.most); len(w.queue) > 0 {
+		t.pause = min(max(2*t.pause, firstPause), t.most)
+		if len(w.queue) > 0 {
 			t.pause = 0
 		}
 		t.call, t.at = nil, now+t.pause
@@ -200,8 +203,10 @@ func (w *Worker) Returned(now time.Duration, c *Call, reply *Message) {
 	if w.report != c {
 		return
 	}
-	if w.report = nil; reply != nil {
-		if w.reported += len(c.Message.Results); c.Message.Kind == ReportPart {
+	w.report = nil
+	if reply != nil {
+		w.reported += len(c.Message.Results)
+		if c.Message.Kind == ReportPart {
 			w.reportAt = now
 		}
 	}
@@ -214,7 +219,8 @@ func (w *Worker) Step(now time.Duration) (start []int, calls []*Call, next time.
 	}
 	for len(w.running) < w.cores && len(w.queue) > 0 {
 		task := w.queue[0].First
-		if w.queue[0].First++; task+1 == w.queue[0].End {
+		w.queue[0].First++
+		if task+1 == w.queue[0].End {
 			w.queue = w.queue[1:]
 		}
 		if !w.done.has(task) && !slices.Contains(w.running, task) {
@@ -224,7 +230,8 @@ func (w *Worker) Step(now time.Duration) (start []int, calls []*Call, next time.
 	if c := w.beginReport(now); c != nil {
 		calls = append(calls, c)
 	}
-	if next = now + reportEvery; w.reportAt > now {
+	next = now + reportEvery
+	if w.reportAt > now {
 		next = w.reportAt
 	}
 	kind := StealAhead
@@ -299,7 +306,8 @@ func (w *Worker) audit(now time.Duration) {
 	}
 	clear(w.held)
 	missing := w.missing(held)
-	if w.doubts++; len(missing) == 0 || w.doubts >= maxDoubts || count(held) <= fewTasks*(others+1) {
+	w.doubts++
+	if len(missing) == 0 || w.doubts >= maxDoubts || count(held) <= fewTasks*(others+1) {
 		w.queue, w.doubts = append(w.queue, missing...), 0
 	}
 }

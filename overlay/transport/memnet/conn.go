@@ -105,7 +105,8 @@ func (c *Conn) Read(b []byte) (int, error) {
 				return 0, io.EOF
 			}
 			n := copy(b, first.bytes)
-			if first.bytes = first.bytes[n:]; len(first.bytes) == 0 {
+			first.bytes = first.bytes[n:]
+			if len(first.bytes) == 0 {
 				c.queue = c.queue[1:]
 			}
 			c.unread -= n
@@ -125,7 +126,8 @@ func (c *Conn) Write(b []byte) (int, error) {
 	var done int
 	for {
 		n, err := c.writeSome(b[done:])
-		if done += n; err != nil || done == len(b) {
+		done += n
+		if err != nil || done == len(b) {
 			return done, err
 		}
 	}

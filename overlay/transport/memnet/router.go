@@ -82,7 +82,8 @@ func (r *router) out(p *packet) bool {
 	m := r.flows[through]
 	if m == nil {
 		key := flow{p.src, r.Mapping.part(p.dst)}
-		if m = r.made[key]; m == nil {
+		m = r.made[key]
+		if m == nil {
 			m = &mapping{inner: p.src, outer: r.endpoint(p.src), sent: make(map[netip.AddrPort]bool)}
 			r.made[key] = m
 			r.outer[m.outer] = m

@@ -21,7 +21,8 @@ func (c *calls) enter(s *Stream) {
 	if c.streams == nil {
 		c.streams = make(map[*Stream]int)
 	}
-	if c.streams[s]++; c.ended {
+	c.streams[s]++
+	if c.ended {
 		s.expire()
 	}
 }
@@ -30,7 +31,8 @@ func (c *calls) enter(s *Stream) {
 func (c *calls) leave(s *Stream) (ended bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.streams[s]--; c.streams[s] == 0 {
+	c.streams[s]--
+	if c.streams[s] == 0 {
 		delete(c.streams, s)
 	}
 	return c.ended

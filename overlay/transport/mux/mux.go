@@ -144,7 +144,8 @@ func (s *Stream) Write(p []byte) (int, error) {
 		}
 		s.mux.Pipe.calls.enter(s)
 		n, err := s.Stream.Write(piece)
-		if done += n; s.mux.Pipe.calls.leave(s) && err == yamux.ErrTimeout { //nolint:errorlint // yamux does not wrap it
+		done += n
+		if s.mux.Pipe.calls.leave(s) && err == yamux.ErrTimeout { //nolint:errorlint // yamux does not wrap it
 			err = ErrCarrierClosed
 		}
 		if err != nil {

@@ -92,7 +92,8 @@ func (c *Pilot) Closing() bool { return c.closing }
 
 // Heard tells that something came from the primary. A manager does not extend the lease.
 func (c *Pilot) Heard(now time.Duration) {
-	if c.ledAt = now; !c.Managed() {
+	c.ledAt = now
+	if !c.Managed() {
 		c.heard, c.ended = now, false
 	}
 }

@@ -96,7 +96,8 @@ func (c *Pilot) Follow(now time.Duration, l Leader, ad *wire.Advert, fx *Effects
 	}
 	change := !same || l.Place > 0 && l.Order > c.leader.Order
 	c.leader, c.primary = l, l.Node
-	if c.Heard(now); l.Place == 0 {
+	c.Heard(now)
+	if l.Place == 0 {
 		c.launcher = l.Node
 	} else {
 		c.heard = max(c.heard, l.Until-c.lease)
@@ -108,7 +109,8 @@ func (c *Pilot) Follow(now time.Duration, l Leader, ad *wire.Advert, fx *Effects
 	c.offered, c.flying = nil, 0
 	c.queue.Follow(now, c.Managed())
 	for _, w := range slices.Clone(c.workers) {
-		if w.Rank = noRank; w.state < wire.WorkerExited && w.killed == 0 {
+		w.Rank = noRank
+		if w.state < wire.WorkerExited && w.killed == 0 {
 			c.offered = append(c.offered, w)
 		} else {
 			c.end(now, w, true, wire.ExitKilled, w.grace, wire.Reason{}, fx)

@@ -99,7 +99,8 @@ func (r *registry) join(node wire.NodeID, q *wire.MembershipEvent) (event uint64
 	event = r.add(wire.MembershipEvent{Kind: q.Kind, Member: q.Member, Site: q.Site, Host: q.Host, Data: q.Data})
 	r.members[q.Member] = &member{id: q.Member, node: node, joined: event}
 	r.closedWorld = q.Closed
-	if r.present++; r.closedWorld && r.present == r.size {
+	r.present++
+	if r.closedWorld && r.present == r.size {
 		r.closed = true
 		r.add(wire.MembershipEvent{Kind: wire.MembershipClosed})
 	}
@@ -146,7 +147,8 @@ func (r *registry) elect(m *member, q *wire.MembershipEvent) (event uint64, refu
 		m.candidacies = make(map[string]bool)
 	}
 	m.candidacies[q.Name] = true
-	if e.candidates = append(e.candidates, m); e.elected == 0 {
+	e.candidates = append(e.candidates, m)
+	if e.elected == 0 {
 		r.decide(e)
 	}
 	return e.elected, 0

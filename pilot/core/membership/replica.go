@@ -49,7 +49,8 @@ func NewReplica(id wire.JobID, life uint64) *Replica { return &Replica{id: id, l
 
 // Ask takes a valid request. The caller bounds how many are open at a time.
 func (r *Replica) Ask(now time.Duration, q Request) *wire.MembershipRequests {
-	if r.queue = append(r.queue, q); r.sent > 0 {
+	r.queue = append(r.queue, q)
+	if r.sent > 0 {
 		return nil
 	}
 	return r.send(now)

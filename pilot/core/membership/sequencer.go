@@ -181,7 +181,8 @@ func (s *Sequencer) Tick(now time.Duration) (sends []Send) {
 func (s *Sequencer) countRound() {
 	for _, f := range s.queue {
 		f.members = slices.DeleteFunc(f.members, func(m *member) bool { return m.ended != 0 })
-		if f.silence++; f.silence == suspectRounds {
+		f.silence++
+		if f.silence == suspectRounds {
 			for _, m := range f.members {
 				s.reg.suspect(m)
 			}
@@ -189,7 +190,8 @@ func (s *Sequencer) countRound() {
 		if f.flying == 0 {
 			continue
 		}
-		if f.age++; f.age >= f.patience {
+		f.age++
+		if f.age >= f.patience {
 			f.patience = min(2*f.patience, lastRepeat)
 			s.release(f)
 		}

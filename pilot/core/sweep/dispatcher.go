@@ -174,7 +174,8 @@ func (d *Dispatcher) Slots(now time.Duration, id wire.NodeID, host string, slots
 	case more && p.host.broken:
 		fx.Broken = append(fx.Broken, Broken{id, wire.Reason{Code: wire.ReasonHostBroken}})
 	case more:
-		if d.feed(now, p, fx); p.unsent() {
+		d.feed(now, p, fx)
+		if p.unsent() {
 			d.send(now, p, fx)
 		}
 	}

@@ -46,7 +46,8 @@ func (d *Dispatcher) look(now time.Duration) {
 		if p.since == 0 {
 			p.since = max(now, 1)
 		}
-		if p.pace = cmp.Or(p.took, d.took); p.pace == 0 && now-p.since >= trialTime {
+		p.pace = cmp.Or(p.took, d.took)
+		if p.pace == 0 && now-p.since >= trialTime {
 			p.pace = now - p.since // at least
 		}
 		if p.pace > 0 {
@@ -73,7 +74,8 @@ func (d *Dispatcher) prefetch(now time.Duration, p *pilot) (most, least int) {
 	if d.spec.Inputs {
 		most = min(most, 4*p.slots+n(p.turn()+maxBundleWait)) // with files that have to get there
 	}
-	if least = n(p.turn() + maxBundleWait); !long {
+	least = n(p.turn() + maxBundleWait)
+	if !long {
 		least = max(least+1, p.slots)
 	}
 	return most, min(least, most)
@@ -127,12 +129,14 @@ func (d *Dispatcher) next(p *pilot, n int) wire.Batch {
 		if t.newest+1 != b.Attempt {
 			continue
 		}
-		if b.Ranges = appendIndex(b.Ranges, i); len(b.Ranges) > batchRanges {
+		b.Ranges = appendIndex(b.Ranges, i)
+		if len(b.Ranges) > batchRanges {
 			b.Ranges = b.Ranges[:batchRanges]
 			break
 		}
 		d.wait.remove(i)
-		if t.earlier = 0; t.lost {
+		t.earlier = 0
+		if t.lost {
 			t.earlier, t.owner = t.attempt, t.pilot
 		}
 		t.state, t.pilot, t.attempt, t.newest, t.recalled, t.lost, t.heldByHub = taskGiven, p.index, b.Attempt, b.Attempt, false, false, false

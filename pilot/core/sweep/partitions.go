@@ -36,7 +36,8 @@ func (d *Dispatcher) Partitions(names []string, weights []int, near []string) []
 	const sleeps = -2
 	sites, free := make([]int, len(d.pilots)), d.wait.n
 	for i, p := range d.pilots {
-		if sites[i] = slices.Index(names, d.sites[p.id]); slices.Contains(near, d.sites[p.id]) {
+		sites[i] = slices.Index(names, d.sites[p.id])
+		if slices.Contains(near, d.sites[p.id]) {
 			sites[i] = sleeps
 			free += p.given
 		}

@@ -25,7 +25,8 @@ func (r *record) answered(e wire.TaskEnd) {
 			continue
 		}
 		rest := wire.Range{First: e.Index + 1, Count: h.First + h.Count - e.Index - 1}
-		switch h.Count = e.Index - h.First; {
+		h.Count = e.Index - h.First
+		switch {
 		case h.Count == 0 && rest.Count == 0:
 			r.held = slices.Delete(r.held, i, i+1)
 		case h.Count == 0:

@@ -106,7 +106,8 @@ func mean(old, v time.Duration) time.Duration {
 func (d *Dispatcher) take(p *pilot, b *wire.Bundle, fx *Effects) {
 	var want, again []wire.TaskEnd
 	at := p // where the results are
-	if p = d.ranBy(at, b); p == nil {
+	p = d.ranBy(at, b)
+	if p == nil {
 		return
 	}
 	for _, e := range b.Ended {
@@ -213,7 +214,8 @@ func statusOf(e wire.Exit) int32 {
 // settle finds out up to which bundle all is at home, and sees to the pilot being told.
 func (p *pilot) settle(now time.Duration) {
 	p.gathers = slices.DeleteFunc(p.gathers, func(g gather) bool { return g.ended })
-	if p.home = p.known; len(p.gathers) > 0 {
+	p.home = p.known
+	if len(p.gathers) > 0 {
 		p.home = p.gathers[0].bundle.Seq - 1
 	}
 	if len(p.unrecorded) > 0 {

@@ -102,7 +102,8 @@ func (s *Shells) Setup(ctx context.Context, env, lines []string) ([]string, erro
 		number, _ = strconv.Atoi(strings.TrimSpace(string(line)))
 	}
 	failed.Said = words
-	if number -= before; len(lines) == 1 {
+	number -= before
+	if len(lines) == 1 {
 		number = 1
 	}
 	if number >= 1 && number <= len(lines) {
@@ -135,7 +136,8 @@ func complaint(text string) (number int, rest string) {
 		return 0, text
 	}
 	digits, rest, ok := strings.Cut(strings.TrimPrefix(strings.TrimPrefix(rest, "-c: "), "line "), ": ")
-	if number, _ = strconv.Atoi(digits); !ok || number <= 0 {
+	number, _ = strconv.Atoi(digits)
+	if !ok || number <= 0 {
 		return 0, text
 	}
 	return number, rest

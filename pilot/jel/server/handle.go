@@ -89,7 +89,8 @@ func (w *Worker) ask(kind wire.MembershipKind, body []byte) *response {
 	if err != nil {
 		return refusal(statusBad, "%v", err)
 	}
-	if e.Member = w.member(); kind == wire.MemberJoined {
+	e.Member = w.member()
+	if kind == wire.MemberJoined {
 		e.Host = wire.Clip(w.host, wire.MaxName)
 	}
 	w.asked.Store(true)

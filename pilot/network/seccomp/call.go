@@ -197,7 +197,8 @@ func (c *call) wait(b *blocked) error {
 	for began, unhandled := time.Now(), 0; ; {
 		pause := lookEvery
 		if limit.Nano() > 0 {
-			if pause = min(pause, time.Duration(limit.Nano())-time.Since(began)); pause <= 0 {
+			pause = min(pause, time.Duration(limit.Nano())-time.Since(began))
+			if pause <= 0 {
 				return b.late
 			}
 		}
@@ -211,7 +212,8 @@ func (c *call) wait(b *blocked) error {
 			return err
 		}
 		own, shared := signals(int(c.thread))
-		if unhandled++; !shared {
+		unhandled++
+		if !shared {
 			unhandled = 0
 		}
 		switch {

@@ -48,7 +48,8 @@ func (c *call) message() (m message, ok bool) {
 		return m, false
 	}
 	m = message{header: c.args[1], name: field(nameAt), nameSize: field(nameSizeAt), control: field(controlAt), controlSize: field(controlSizeAt), flags: int(int32(c.args[2]))}
-	if m.several = c.number == unix.SYS_SENDMMSG || c.number == unix.SYS_RECVMMSG; m.several {
+	m.several = c.number == unix.SYS_SENDMMSG || c.number == unix.SYS_RECVMMSG
+	if m.several {
 		m.flags = int(int32(c.args[3])) &^ unix.MSG_WAITFORONE
 	}
 	if c.number == unix.SYS_RECVMSG || c.number == unix.SYS_RECVMMSG {
@@ -69,7 +70,8 @@ func (m *message) add(at, size uint64) {
 
 // moved sets the call's result for a message of n bytes.
 func (c *call) moved(m message, n int) error {
-	if c.value = n; !m.several {
+	c.value = n
+	if !m.several {
 		return nil
 	}
 	c.value = 1

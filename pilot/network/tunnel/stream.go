@@ -115,7 +115,8 @@ func (t *Tunnel) send(s Stream) {
 		t.mu.Unlock()
 		_, err := s.Write(f)
 		t.mu.Lock()
-		if f = nil; err != nil {
+		f = nil
+		if err != nil {
 			return
 		}
 	}

@@ -190,7 +190,8 @@ func (t *Tunnel) written(f frame, err error) {
 	t.buffers.queued.Add(-int64(f.cost()))
 	t.delivered++
 	t.untold += f.cost()
-	if t.got = f.kind(); t.got != kindData {
+	t.got = f.kind()
+	if t.got != kindData {
 		t.untold = ackAfter
 	}
 	if t.untold >= ackAfter {
