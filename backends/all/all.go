@@ -1,4 +1,4 @@
-// Package all lists the backends, one explicit line each. Only the programs'
+// Package all lists the backends, one explicit line each. Only package launcher and the
 // main packages import it, so that nothing else depends on every backend's
 // libraries.
 package all
@@ -29,14 +29,18 @@ import (
 // first of all.
 func Role() (status int, played bool) { return openssh.Role() }
 
-// Registry returns all backends, each serving URL schemes of its own. Those of one
-// registry share the keys that the user unlocks: a session has one.
+// Registry returns all backends, each serving its own URL schemes. The backends of one registry
+// share the keys that the user unlocks, so a session should use only one. The ssh program may execute
+// the calling program as its helper; see [Role].
 func Registry() []gat.Backend {
-	self, err := os.Executable()
-	if err != nil {
-		self = "" // then ssh can ask nobody
-	}
-	all := []gat.Backend{local.Backend{}, ssh.Backend{Shared: ssh.NewShared()}, openssh.Backend{Self: self}, gram.New()}
+	self, _ := os.Executable() // without a helper, ssh cannot ask the user
+	return RegistryWith(self)
+}
+
+// RegistryWith is like [Registry], with the path of another program that calls [Role]. If that is
+// empty, the openssh backend has no helper: it cannot ask the user, or log in through another host.
+func RegistryWith(helper string) []gat.Backend {
+	all := []gat.Backend{local.Backend{}, ssh.Backend{Shared: ssh.NewShared()}, openssh.Backend{Self: helper}, gram.New()}
 	shells := slices.DeleteFunc(slices.Clone(all), func(b gat.Backend) bool { return !isShell(b) })
 	for _, d := range []*batch.Dialect{slurm.Dialect(), sge.Dialect(), pbs.Dialect(), prun.Dialect()} {
 		for _, shell := range shells {

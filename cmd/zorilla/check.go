@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -22,7 +21,6 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
 
@@ -82,11 +80,12 @@ func checkSites(c *cli.Context, stdout, stderr *os.File) error {
 	if err := noArguments(c); err != nil {
 		return err
 	}
-	chosen, backends, err := chosenSites(c.String("sites"), c.StringSlice("site"))
+	catalog := newCatalog()
+	chosen, err := sites.Choose(provision.RulesOf(catalog), "", c.String("sites"), c.StringSlice("site"))
 	if err != nil {
 		return &usageError{err, ""}
 	}
-	o := check.Options{Access: sites.Access{Backends: backends}}
+	o := check.Options{Access: sites.Access{Backends: catalog.Backends()}}
 	screen := terminal.NewScreen(stdout, stderr, false)
 	asker := terminal.NewAsker(screen)
 	o.Ask, o.Say = asker.Ask, func(text string) { screen.Say("%s", text) }
@@ -96,15 +95,22 @@ func checkSites(c *cli.Context, stdout, stderr *os.File) error {
 	}
 	ctx, stop := interruptible(c.Context, screen, asker, `left at once; "zorilla gc" removes what is left`)
 	defer stop()
-	wait, err := timeFlag(c, "wait", time.Second)
-	if err != nil {
-		return &usageError{err, ""}
+	wait := defaultProbeWait
+	if c.IsSet("wait") {
+		if wait, err = atLeast(time.Second)(c.String("wait")); err != nil {
+			return usage("", "--wait: %w", err)
+		}
 	}
 	if c.Bool("deep") {
-		opts := runner.Config{Access: o.Access, Pilot: c.String("pilot"), Version: version(),
-			Command: append([]string{"zorilla"}, os.Args[1:]...)}
+		opts := check.ProbeOptions{
+			Access:    o.Access,
+			Pilot:     c.String("pilot"),
+			SelfPilot: true,
+			Version:   version(),
+			Command:   commandLine(),
+		}
 		o.Probe = func(ctx context.Context, site *sites.Site) check.ProbeCheck {
-			return check.ProbeSite(ctx, site, cmp.Or(wait, defaultProbeWait), opts)
+			return check.ProbeSite(ctx, site, wait, opts)
 		}
 	}
 	var found []check.SiteCheck // in the order in which they answered

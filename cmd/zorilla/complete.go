@@ -14,7 +14,9 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/all"
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/gat/shellquote"
+	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
@@ -190,7 +192,7 @@ func valuesOf(f cli.Flag, given map[string]string) (found candidates) {
 	case "sites", "input", "out", "stdin", "pilot", "dir", "packages":
 		found.files = true
 	case "site":
-		list, _, err := chosenSites(given["sites"], nil)
+		list, err := sites.Choose(provision.RulesOf(newCatalog()), "", given["sites"], nil)
 		if err != nil {
 			return found // running the command tells what is wrong
 		}

@@ -11,11 +11,11 @@ import (
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/gat/shellquote"
+	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/daemon"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/record/receipt"
-	"github.com/zorilla-grid/zorilla/launcher/runner"
 )
 
 func downCommand(stdout, stderr *os.File) *cli.Command {
@@ -87,7 +87,8 @@ func down(c *cli.Context, stdout, stderr *os.File) error {
 	}
 	jobs := info.Ended + len(info.Jobs)
 	screen.Say("session %s is down after %d %s%s; zorilla receipt %s tells what it did", info.Name, jobs, format.Plural(jobs, "job"), costText(info.Run), info.Run)
-	if tellLeftovers(screen, end); len(end.Report.Leftovers) > 0 {
+	tellLeftovers(screen, end.Session, end.Report.Leftovers)
+	if len(end.Report.Leftovers) > 0 {
 		return exitStatus(exitLeft)
 	}
 	return nil
@@ -134,7 +135,7 @@ func coreTime(seconds float64) string {
 }
 
 // jobLines describes the first running jobs of a session.
-func jobLines(info runner.Info) (lines []string) {
+func jobLines(info launcher.Info) (lines []string) {
 	const most = 10
 	for _, j := range info.Jobs[:min(most, len(info.Jobs))] {
 		lines = append(lines, fmt.Sprintf("%s: in session %s, %d %s, %s: %s", j.Run, info.Name, j.Workers, format.Plural(j.Workers, "worker"),

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
-	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -15,8 +14,6 @@ import (
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/runner"
-	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 func forwardCommand(stdout, stderr *os.File) *cli.Command {
@@ -58,7 +55,7 @@ func forward(c *cli.Context, stdout, stderr *os.File) error {
 	ctx, stop := signal.NotifyContext(c.Context, os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	var told format.Once
-	err = runner.Forward(ctx, control, rank, port, func(here int) {
+	err = control.Forward(ctx, rank, port, func(here int) {
 		fmt.Fprintf(stderr, "zorilla: until Ctrl-C, port %d of worker %d of run %s is at\n", port, rank, info.Begun.Run)
 		fmt.Fprintf(stdout, "http://localhost:%d\n", here)
 	}, func(err error) {
@@ -95,22 +92,4 @@ func portOf(s string) (uint16, error) {
 		return 0, fmt.Errorf("%q is no port: want a number from 1 to 65535", s)
 	}
 	return uint16(n), nil
-}
-
-// reversePorts reads the values of --share.
-func reversePorts(lists []string) (ports []uint16, err error) {
-	for _, list := range lists {
-		for s := range strings.SplitSeq(list, ",") {
-			port, err := portOf(strings.TrimSpace(s))
-			if err != nil {
-				return nil, fmt.Errorf("--share: %w", err)
-			}
-			ports = append(ports, port)
-		}
-	}
-	slices.Sort(ports)
-	if ports = slices.Compact(ports); len(ports) > wire.MaxReversePorts {
-		return nil, fmt.Errorf("--share: %d ports; at most %d are possible", len(ports), wire.MaxReversePorts)
-	}
-	return ports, nil
 }

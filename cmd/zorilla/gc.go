@@ -61,12 +61,12 @@ func gc(c *cli.Context, stderr *os.File) error {
 	screen := terminal.NewScreen(stderr, stderr, false)
 	opts := cleanup.Options{Access: sites.Access{Backends: all.Registry()}}
 	var list []*sites.Site
-	path, err := sites.Find(c.String("sites"))
+	path, err := sites.Find("", c.String("sites"))
 	if err == nil && path != "" {
-		var backends []gat.Backend
+		catalog := newCatalog()
 		var file *sites.File
-		if file, backends, err = readSites(path); err == nil {
-			opts.Backends, list = backends, file.List
+		if file, err = sites.Read(path, provision.RulesOf(catalog)); err == nil {
+			opts.Backends, list = catalog.Backends(), file.List
 		}
 	}
 	switch {

@@ -1,10 +1,9 @@
 // Command zorilla makes one computer of the machines you can log in to, for as
 // long as an experiment lasts.
 //
-// It turns flags into a [workload.Job], prints the events of the run, and ends
-// with the exit status that the run deserves; everything else is done by
-// package launcher. Under the name zorilla-pilot it is the agent that runs on
-// the machines, so that the local site needs no other program.
+// It binds flags to a [launcher.Spec], prints the events of the run, and exits with
+// the run's status. Package launcher does everything else. Under the name
+// zorilla-pilot this program is a pilot, so the local site needs no other program.
 package main
 
 import (
@@ -17,13 +16,12 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/zorilla-grid/zorilla/backends/all"
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/help"
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
+	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/slurm"
 	"github.com/zorilla-grid/zorilla/launcher/slurm/commands"
-	"github.com/zorilla-grid/zorilla/pilot"
 	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
@@ -34,14 +32,11 @@ func Main(args []string, stdout, stderr *os.File) int {
 	if commands.Answers(args[0]) {
 		return commands.Main(args, os.Stdin, stdout, stderr)
 	}
-	if pilot.Answers(args[0]) {
-		return pilot.Main(args)
+	if status, ran := launcher.RunRole(args); ran {
+		return status
 	}
 	if err := process.RoomToBegin(); err != nil {
 		return tell(&usageError{err: err}, stderr)
-	}
-	if status, played := all.Role(); played {
-		return status
 	}
 	slurm.LeavePath()
 	return tell(newApp(stdout, stderr).Run(args), stderr)
@@ -60,6 +55,9 @@ func tell(err error, stderr io.Writer) int {
 		if u.help != "" {
 			fmt.Fprintf(stderr, "Try: %s --help\n", u.help)
 		}
+		return record.ExitUsage
+	}
+	if _, ok := errors.AsType[*launcher.UsageError](err); ok {
 		return record.ExitUsage
 	}
 	if f, ok := errors.AsType[*failure](err); ok {

@@ -23,6 +23,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/batch/batchtest"
 	"github.com/zorilla-grid/zorilla/backends/testbed/load"
+	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -233,7 +234,8 @@ func TestExampleDialects(t *testing.T) {
 	}
 	for _, path := range files {
 		t.Run(filepath.Base(path), func(t *testing.T) {
-			file, backends, err := readSites(path)
+			catalog := newCatalog()
+			file, err := sites.Read(path, provision.RulesOf(catalog))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -241,7 +243,7 @@ func TestExampleDialects(t *testing.T) {
 				t.Fatalf("%d dialects and %d sites, want one of each", len(file.Dialects), len(file.List))
 			}
 			app := filepath.Join("..", "..", "examples", "hello", "hello.sh")
-			p, err := runner.PlanRun(t.Context(), runner.Config{Sites: file.List, Access: sites.Access{Backends: backends}}, workload.Job{App: app, Workers: 1}, runner.Options{})
+			p, err := runner.PlanRun(t.Context(), runner.Config{Sites: file.List, Access: sites.Access{Backends: catalog.Backends()}}, workload.Job{App: app, Workers: 1}, runner.Options{})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -7,42 +7,74 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"runtime"
 	"strings"
 	"syscall"
+	"unsafe"
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/runner"
 )
 
-// takeOnEnd returns the command of --on-end and takes it out of os.Args, which are written down
-// in several places. It is called once, before they are.
-func takeOnEnd(c *cli.Context) (string, error) {
-	if a, ok := c.Context.Value(againKey{}).(*again); ok {
-		return a.onEnd, nil
-	}
-	if !c.IsSet(runner.OnEndFlag) {
-		return "", nil
-	}
-	command := strings.Clone(c.String(runner.OnEndFlag))
-	runner.HideOnEnd(len(os.Args) - c.NArg())
-	if strings.TrimSpace(command) == "" {
-		return "", &usageError{errors.New("--on-end: the command is empty"), ""}
-	}
-	return command, nil
+const (
+	onEndFlag = "on-end"
+	// onEndHidden replaces the command wherever a command line is shown or saved. It may hold a token.
+	onEndHidden = "..."
+)
+
+// bindOnEnd binds --on-end, and hides its value in os.Args. The flag must be applied only once, and
+// before os.Args is copied.
+func bindOnEnd(field *string, f *cli.StringFlag) boundFlag {
+	return boundFlag{f, func(c *cli.Context) error {
+		*field = strings.Clone(c.String(f.Name)) // hideOnEnd overwrites the original
+		hideOnEnd(os.Args[:len(os.Args)-c.NArg()])
+		if strings.TrimSpace(*field) == "" {
+			return errors.New("--on-end: the command is empty")
+		}
+		return nil
+	}}
 }
 
-// runOnEnd runs the command of --on-end for a run that this process has ended. What it returns
-// tells how that went: the command does not wait for a terminal that is stopped.
-func runOnEnd(r runner.Result) (tell func(io.Writer)) {
+// hideOnEnd replaces the value of --on-end in the arguments of this process, also where ps reads them.
+func hideOnEnd(args []string) {
+	for i := 1; i < len(args); i++ {
+		name, value, joined := strings.Cut(args[i], "=")
+		switch {
+		case name != "-"+onEndFlag && name != "--"+onEndFlag:
+		case joined:
+			args[i] = name + "=" + onEndHidden
+			wipe(value)
+		case i+1 < len(args) && args[i+1] != onEndHidden:
+			i++
+			wipe(args[i])
+			args[i] = onEndHidden
+		}
+	}
+}
+
+// wipe overwrites an argument of this process. On Unix, the strings of os.Args are the memory that ps
+// reads. On Windows, other users cannot see the arguments.
+func wipe(arg string) {
+	if runtime.GOOS == "windows" {
+		return
+	}
+	b := unsafe.Slice(unsafe.StringData(arg), len(arg))
+	for i := range b {
+		b[i] = '.'
+	}
+}
+
+// runOnEnd runs the command of --on-end for a run that this process has ended. It returns the text to
+// show, so that the command does not have to wait for a terminal that is stopped.
+func runOnEnd(submission *launcher.Submission, result launcher.Result) []byte {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	dir, _ := os.Getwd()
-	return onEnd(ctx, record.RunInfo{Begun: record.Begun{Run: r.Run, Dir: dir}, Path: r.State, Status: r.Status})
+	return onEndText(submission.RunOnEnd(ctx, result))
 }
 
-// runMissedOnEnd does it for a run of this machine whose launcher was killed.
+// runMissedOnEnd runs the command of --on-end for a run of this machine whose launcher was killed.
 func runMissedOnEnd(ctx context.Context, run record.RunInfo, stderr io.Writer) {
 	if run.Running || run.On == nil || !run.On.MayBe(record.OnThisMachine()) {
 		return
@@ -50,26 +82,18 @@ func runMissedOnEnd(ctx context.Context, run record.RunInfo, stderr io.Writer) {
 	if !run.Ended {
 		run.Status.Outcome, run.Status.Exit = record.OutcomeInterrupted, record.ExitInterrupted
 	}
-	onEnd(ctx, run)(stderr)
+	showOnEnd(stderr, onEndText(record.RunOnEnd(ctx, run)))
 }
 
-func onEnd(ctx context.Context, run record.RunInfo) (tell func(io.Writer)) {
-	if run.Path == "" { // it was refused before it began
-		return func(io.Writer) {}
-	}
-	st := run.Status
-	end := runner.End{Run: run.Begun.Run, Dir: run.Dir, Out: st.Out, Outcome: string(st.Outcome), Exit: st.Exit, Took: max(0, st.Ended.Sub(st.Started)),
-		Total: st.Workers, Done: st.Done, Failed: st.Failed}
-	if s := st.Sweep; s != nil {
-		end.Sweep, end.Total, end.Done, end.Failed = true, s.Tasks, s.Done, s.Failed
-	}
-	output, err := runner.RunOnEnd(ctx, run.Path, end)
+func onEndText(output []byte, err error) []byte {
 	if err != nil {
-		output = fmt.Appendf(output, "zorilla: warning: the command of --on-end of run %s failed: %v\n", end.Run, err)
+		return fmt.Appendf(output, "zorilla: warning: %v\n", err)
 	}
-	return func(w io.Writer) {
-		if len(output) > 0 {
-			w.Write(output) //nolint:errcheck // nobody may watch any more
-		}
+	return output
+}
+
+func showOnEnd(w io.Writer, text []byte) {
+	if len(text) > 0 {
+		_, _ = w.Write(text) // the terminal may be closed
 	}
 }

@@ -14,9 +14,10 @@ import (
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/gat/bytesize"
 	"github.com/zorilla-grid/zorilla/gat/shellquote"
+	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
-	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 )
 
@@ -36,35 +37,36 @@ Exit status: 0; 2 for a mistake on the command line or in the sites file; 3 when
 sites have no room for the job.`
 
 func planCommand(stdout *os.File) *cli.Command {
+	var r workload.Request
+	flags := jobFlags(&r)
 	return &cli.Command{
 		Name:        "plan",
 		Usage:       "tell what run would do, and where, without doing any of it",
 		UsageText:   "[flags] COMMAND [ARG...]",
 		Description: planHelp,
-		Flags: append(jobFlags(),
+		Flags: flags.definitions(
 			&cli.BoolFlag{Name: "json", DisableDefaultText: true, Usage: "print it as one line of JSON"},
 			&cli.BoolFlag{Name: "scripts", DisableDefaultText: true, Usage: "print the scripts of jobs, and those that are run at hosts, too"},
 		),
-		Action: func(c *cli.Context) error { return showPlan(c, stdout) },
+		Action: func(c *cli.Context) error {
+			r.Spec.Command = c.Args().Slice()
+			if err := flags.apply(c); err != nil {
+				return err
+			}
+			return showPlan(c, r, stdout)
+		},
 	}
 }
 
-func showPlan(c *cli.Context, stdout *os.File) error {
-	cfg, job, opts, err := wanted(c, nil)
-	if refused, ok := errors.AsType[*refusedScript](err); ok && !c.Bool("json") {
-		printDirectives(terminal.PlainFile{File: stdout}, refused.directives)
+func showPlan(c *cli.Context, r workload.Request, stdout *os.File) error {
+	cfg := configOf(r)
+	cfg.Stdin = os.Stdin
+	p, err := launcher.Plan(c.Context, cfg, r.Spec)
+	if refused, ok := errors.AsType[*workload.ScriptError](err); ok && !c.Bool("json") {
+		printDirectives(terminal.PlainFile{File: stdout}, refused.Directives)
 	}
 	if err != nil {
-		return err
-	}
-	if in, err := chosenSession(c); err != nil {
-		return err
-	} else if in != nil {
-		job.Remarks = append(job.Remarks, fmt.Sprintf("it would run in session %s, which has %s; the sites here are those of --new", in.Name, slotsText(in.info)))
-	}
-	p, err := runner.PlanRun(c.Context, cfg, job, opts)
-	if err != nil {
-		return &usageError{err, ""}
+		return addHints(c, r, err)
 	}
 	if c.Bool("json") {
 		line, err := json.Marshal(struct {

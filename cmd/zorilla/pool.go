@@ -1,13 +1,11 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"os/signal"
-	"path/filepath"
 	"slices"
-	"strconv"
-	"strings"
 	"sync"
 	"syscall"
 
@@ -15,84 +13,57 @@ import (
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/launcher/format"
-	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/python"
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
-	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
 )
 
 // poolCommand is the process behind an Executor of the Python package. Its arguments are the command
 // of a worker.
 func poolCommand(stdout, stderr *os.File) *cli.Command {
+	var r workload.Request
+	flags := slices.Concat(jobFlags(&r), viewFlags(&r), machineFlags(&r).only("idle"))
 	return &cli.Command{
 		Name:   "__pool",
 		Hidden: true,
-		Flags: slices.Concat(jobFlags(), viewFlags(), flagsNamed(machineFlags(), "idle"),
-			[]cli.Flag{&cli.StringFlag{Name: "python", Usage: "the `PROGRAM` that the pool runs in"}}),
-		Action: func(c *cli.Context) error { return servePool(c, stdout, stderr) },
+		Flags:  flags.definitions(&cli.StringFlag{Name: "python", Usage: "the `PROGRAM` that the pool runs in"}),
+		Action: func(c *cli.Context) error {
+			r.Spec.Command = c.Args().Slice()
+			sizes := machineFlags(&r).only("workers", "cores", "gpus", "memory", "disk", "walltime")
+			if err := cmp.Or(flags.apply(c), sizes.apply(c)); err != nil {
+				return err
+			}
+			r.Spec.Walltime = 0 // here the flag means the time of the pilots
+			return servePool(c, r, stdout, stderr)
+		},
 	}
 }
 
-func servePool(c *cli.Context, stdout, stderr *os.File) error {
+func servePool(c *cli.Context, r workload.Request, stdout, stderr *os.File) error {
 	signal.Notify(make(chan os.Signal, 1), os.Interrupt, syscall.SIGHUP, syscall.SIGPIPE) // Python decides what they mean
 	ctx, stop := signal.NotifyContext(c.Context, syscall.SIGTERM)
 	defer stop()
-	if err := askAsForSweep(c); err != nil {
-		return err
-	}
-	session, err := sessionFor(c, stderr)
+	sizeForManyJobs(&r.Machines)
+	session, closeSession, err := openSession(c.Context, r, stderr)
 	if err != nil {
 		return err
 	}
-	defer session.Close()
+	defer closeSession()
 	info, err := session.Info(ctx)
 	if err != nil {
 		return err
 	}
-	if !info.Remote && !c.IsSet("packages") { // workers run in the pool's own environment
-		if err := c.Set("packages", packages.None); err != nil {
-			return err
-		}
+	if !info.Remote && r.Spec.Packages == "" { // workers run in the pool's own environment
+		r.Spec.Packages = packages.None
 	}
-	pool := &python.Pool{Run: session.Run, Info: session.Info, Events: poolPrinter(c, stderr, info.Name == info.Run),
-		Job: func(env []string) (workload.Job, error) { return poolJob(c, info, env) }}
+	pool := &python.Pool{
+		Session: session,
+		Spec:    r.Spec,
+		Python:  c.String("python"),
+		Events:  poolPrinter(c, stderr, info.Name == info.Run),
+	}
 	return pool.Serve(ctx, os.Stdin, stdout)
-}
-
-// askAsForSweep has a session of the command's own ask queues for as many workers as a sweep does,
-// unless the user has given a number.
-func askAsForSweep(c *cli.Context) error {
-	if list, _, err := chosenSites(c.String("sites"), c.StringSlice("site")); err == nil && !list[0].Unnamed && !c.IsSet("workers") {
-		return c.Set("workers", strconv.Itoa(max(1, provision.MaxElasticCores/max(1, c.Int("cores")))))
-	}
-	return nil
-}
-
-// poolJob returns the job of a pool's workers. Set are the variables that the Python program has set.
-func poolJob(c *cli.Context, info runner.Info, set []string) (workload.Job, error) {
-	job, _, err := jobOf(c, nil)
-	if err != nil {
-		return job, err
-	}
-	adoptSizes(c, info, &job)
-	job.App, job.Walltime = "python3", 0 // the worker looks for the right version; the time is that of pilots
-	env := []string{"OMP_NUM_THREADS=" + strconv.Itoa(max(1, job.Cores))}
-	if dir, name := filepath.Split(c.String("python")); !info.Remote && job.Packages == nil {
-		job.App, env = name, append(env, "PATH="+dir+string(os.PathListSeparator)+os.Getenv("PATH"))
-	}
-	for _, kv := range set {
-		name, value, _ := strings.Cut(kv, "=")
-		// Libraries set variables to their own files, which other sites do not have there.
-		if !jobscript.OfHost(name) && (!info.Remote || !jobscript.IsSecret(name, value) && !filepath.IsAbs(value)) {
-			env = append(env, kv)
-		}
-	}
-	job.Env = append(env, job.Env...)
-	job.Unsent = unsentVariables(&job, append(os.Environ(), set...))
-	return job, nil
 }
 
 // poolPrinter shows what the user of a pool wants to know of its jobs, each thing once. A session of

@@ -10,11 +10,11 @@ import (
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/gat/shellquote"
+	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/daemon"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/runner"
 )
 
 func psCommand(stdout, stderr *os.File) *cli.Command {
@@ -120,7 +120,7 @@ Exit status: 0; 2 when there is no such run; 3 when its launcher does not answer
 }
 
 // sessionNow asks a run that is a session in the background for its state.
-func sessionNow(ctx context.Context, r record.RunInfo) (info runner.Info, ok bool) {
+func sessionNow(ctx context.Context, r record.RunInfo) (info launcher.Info, ok bool) {
 	if !r.Running || r.Name == "" {
 		return info, false
 	}

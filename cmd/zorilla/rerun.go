@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -10,9 +9,10 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/zorilla-grid/zorilla/launcher"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
-	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
@@ -39,26 +39,20 @@ Examples:
 
 Exit status: as that of run; 2 when there is no such sweep, or nothing to do.`,
 		Flags: slices.Concat(
-			[]cli.Flag{&cli.BoolFlag{Name: sameFlag, DisableDefaultText: true, Usage: "give the tasks the files that this run had"}},
-			slices.DeleteFunc(jobFlags(), func(f cli.Flag) bool { return slices.Contains(ofTheSweep, f.Names()[0]) }),
-			viewFlags()),
+			[]cli.Flag{&cli.BoolFlag{Name: "same", DisableDefaultText: true, Usage: "give the tasks the files that this run had"}},
+			rerunFlags(new(workload.Request)).definitions()),
 		Action: func(c *cli.Context) error { return rerun(c, stdout, stderr) },
 	}
 }
 
-// sameFlag is the one flag that run does not have.
-const sameFlag = "same"
-
-// ofTheSweep are the flags that stay as they were.
-var ofTheSweep = []string{"array", "each", "grid", "workers", "min", "out"}
+// rerunFlags are the flags of run, except those that define the tasks and the output directory.
+func rerunFlags(r *workload.Request) boundFlags {
+	return slices.Concat(jobFlags(r).without("array", "each", "grid", "workers", "min", "out"), viewFlags(r))
+}
 
 func rerun(c *cli.Context, stdout, stderr *os.File) error {
 	if c.NArg() > 1 {
 		return usage(c.Command.HelpName, "unexpected argument %q; the command is that of the sweep", c.Args().Get(1))
-	}
-	onEnd, err := takeOnEnd(c)
-	if err != nil {
-		return err
 	}
 	state, err := openState()
 	if err != nil {
@@ -77,42 +71,58 @@ func rerun(c *cli.Context, stdout, stderr *os.File) error {
 	if put, err := putRest(c, info, stderr); put || err != nil {
 		return err
 	}
-	record, err := runner.ReadSweep(info)
+	r, err := readSweep(info)
 	if err != nil {
-		return &usageError{err, ""}
+		return err
 	}
-	machines, err := machinesOfKilledSession(c, state, info)
-	if err != nil {
-		return usage("", "the session of run %s: %w; --new takes other machines", info.Begun.Run, err)
+	if !slices.ContainsFunc([]string{"in", "new", "site", "sites"}, c.IsSet) {
+		if err := useSitesOfKilledSession(&r.Machines, state, info); err != nil {
+			return usage("", "the session of run %s: %w; --new takes other machines", info.Begun.Run, err)
+		}
 	}
-	// Paths of the command are seen from where it was typed.
-	if err := os.Chdir(record.Dir); err != nil {
-		return &usageError{fmt.Errorf("the directory that the sweep was started in: %w", err), ""}
+	r.Spec.Earlier.Same = c.Bool("same")
+	r.Machines.MaxCost = 0 // that consent was for the first run
+	if err := rerunFlags(&r).apply(c); err != nil {
+		return refuse(err, r.Spec.View.JSON || c.Bool("json"), stdout)
 	}
-	added := slices.DeleteFunc(slices.Clone(os.Args[2:len(os.Args)-c.NArg()]), func(w string) bool {
-		return strings.TrimLeft(w, "-") == sameFlag || w == "--"
-	})
-	record.Flags = slices.Concat(record.Flags, machines, added)
-	args := slices.Concat([]string{"zorilla"}, record.Flags, []string{"--"}, record.Command)
-	a := &again{run: info.Begun.Run, record: record, same: c.Bool(sameFlag), onEnd: onEnd, paid: c.IsSet("max-cost")}
-	return newApp(stdout, stderr).RunContext(context.WithValue(c.Context, againKey{}, a), args)
+	if r.Machines.New { // it overrides an earlier --in
+		r.Machines.Session = ""
+	}
+	return run(c, r, r.Spec.View, stdout, stderr)
 }
 
-// again is the sweep of which a run does the rest.
-type again struct {
-	run    string
-	record *workload.SweepRecord
-	same   bool         // with the files that it had
-	onEnd  string       // empty: the one that it had
-	paid   bool         // --max-cost was given again
-	attach *cli.Context // the command that takes that run over; nil: this is another run
-
-	session *runner.Config   // of the killed session in which it is taken over
-	saved   *runner.SavedJob // nil: the command is read again
+// readSweep returns the saved request of a sweep.
+func readSweep(info record.RunInfo) (workload.Request, error) {
+	r, err := workload.ReadSweep(info.Path)
+	if err != nil {
+		return r, &usageError{err: err}
+	}
+	if _, err := os.Stat(r.Spec.Dir); err != nil {
+		return r, usage("", "the directory that the sweep was started in: %w", err)
+	}
+	return r, nil
 }
 
-// againKey is that of an [again] in a command's context.
-type againKey struct{}
+// useSitesOfKilledSession gives the rerun of a sweep new machines at the sites of its session, if that
+// session was killed and has other sweeps that wait for a launcher.
+func useSitesOfKilledSession(m *workload.Machines, state *record.State, sweep record.RunInfo) error {
+	session, err := state.Run(sweep.Session)
+	if err != nil || !record.Resumable(session) {
+		return nil
+	}
+	saved, err := workload.ReadRequest(session.Path)
+	if err != nil {
+		return err
+	}
+	killed := saved.Machines
+	m.New = true
+	m.Sites = killed.Sites
+	m.SitesFile = format.PathIn(killed.Dir, killed.SitesFile)
+	m.Pilot = format.PathIn(killed.Dir, killed.Pilot)
+	m.Lease = killed.Lease
+	m.UploadLimit = killed.UploadLimit
+	return nil
+}
 
 func anyRun(record.RunInfo) bool { return true }
 
@@ -129,7 +139,7 @@ func hasRest(r record.RunInfo) bool {
 
 // putRest finishes a run with --out . of which nothing has to run again.
 func putRest(c *cli.Context, info record.RunInfo, stderr *os.File) (bool, error) {
-	put, err := runner.PutRest(info, func(l inplace.Line) {
+	put, err := launcher.FinishInPlace(info, func(l inplace.Line) {
 		if l.Warning {
 			fmt.Fprintf(stderr, "zorilla: warning: %s\n", l.Text)
 		} else if !c.Bool("quiet") {

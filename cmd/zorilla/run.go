@@ -2,7 +2,8 @@ package main
 
 import (
 	"context"
-	"io"
+	"errors"
+	"io/fs"
 	"os"
 	"slices"
 	"strings"
@@ -11,11 +12,11 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
-	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/shellquote"
+	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
-	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
 const runHelp = `COMMAND is what you would type without zorilla: a file here (a program, a script, a
@@ -152,170 +153,119 @@ Exit status:
    tells them apart: ok, app, usage, sites, limit, interrupted.`
 
 func runCommand(stdout, stderr *os.File) *cli.Command {
+	var r workload.Request
+	flags := slices.Concat(jobFlags(&r), viewFlags(&r))
 	return &cli.Command{
 		Name:        "run",
 		Usage:       "get machines, run a program on them, bring its results home, leave nothing",
 		UsageText:   "[flags] COMMAND [ARG...]",
 		Description: runHelp,
-		Flags: append(append(jobFlags(), viewFlags()...),
-			&cli.BoolFlag{Name: "dry-run", DisableDefaultText: true, Usage: "only tell what would be done, as zorilla plan does"}),
-		Action: func(c *cli.Context) error { return run(c, stdout, stderr) },
+		Flags:       flags.definitions(&cli.BoolFlag{Name: "dry-run", DisableDefaultText: true, Usage: "only tell what would be done, as zorilla plan does"}),
+		Action: func(c *cli.Context) error {
+			r.Spec.Command = c.Args().Slice()
+			err := flags.apply(c)
+			switch {
+			case c.Bool("dry-run") && err == nil:
+				return showPlan(c, r, stdout)
+			case err != nil:
+				return refuse(err, c.Bool("json") && !c.Bool("dry-run"), stdout)
+			}
+			return run(c, r, r.Spec.View, stdout, stderr)
+		},
 	}
 }
 
-// viewFlags say what is told of a run.
-func viewFlags() []cli.Flag {
-	return []cli.Flag{
-		&cli.BoolFlag{Name: "json", DisableDefaultText: true, Usage: "write events to standard output, one JSON object per line"},
-		&cli.BoolFlag{Name: "prefix", DisableDefaultText: true, Usage: "write [RANK] before the workers' lines even if nobody watches"},
-		&cli.BoolFlag{Name: "quiet", Aliases: []string{"q"}, DisableDefaultText: true, Usage: "tell about problems only"},
-		&cli.BoolFlag{Name: "verbose", Aliases: []string{"v"}, DisableDefaultText: true, Usage: "tell about every worker and pilot, and keep the log of a site that loses one"},
+// configOf returns the configuration of this program's sessions.
+func configOf(r workload.Request) launcher.Config {
+	cfg := launcher.Config{
+		Machines:    r.Machines,
+		Self:        true,
+		Version:     version(),
+		CommandLine: commandLine(),
 	}
+	cfg.Verbose = r.Spec.View.Verbose
+	return cfg
 }
 
-// jobFlags say what is to be run, and where.
-func jobFlags() []cli.Flag {
-	return append(sweepFlags(), []cli.Flag{
-		&cli.StringFlag{Name: "sites", Usage: "the sites are in `FILE`", DefaultText: "see below"},
-		&cli.StringSliceFlag{Name: "site", Usage: "use only `SITE`: one of the file by its name, or a URL such as ssh://me@host; may be repeated"},
-		&cli.StringFlag{Name: "in", Usage: "use the session `NAME`, see zorilla up", DefaultText: "the one that is up"},
-		&cli.BoolFlag{Name: "new", DisableDefaultText: true, Usage: "take machines of its own, though a session is up"},
-		&cli.IntFlag{Name: "workers", Aliases: []string{"n"}, Value: 1, Usage: "start `N` workers"},
-		&cli.IntFlag{Name: "min", Usage: "start as soon as `N` workers have a place", DefaultText: "all"},
-		&cli.BoolFlag{Name: "once", DisableDefaultText: true, Usage: "run COMMAND in worker 0 alone; mpirun in it starts a rank in each worker"},
-		&cli.StringSliceFlag{Name: "share", Usage: "workers reach `PORT[,PORT]` of this machine at their own localhost"},
-		&cli.StringFlag{Name: "dir", Usage: "bring `DIR` in place of the current directory, or none", DefaultText: "that of the project"},
-		&cli.StringSliceFlag{Name: "input", Usage: "bring `SRC[:DST]`, a file or directory, to each worker, or with SRC:DST:ro one copy for all of a host, to be read only; SRC may be SITE:/PATH or URL#sha256=DIGEST; may be repeated"},
-		&cli.StringSliceFlag{Name: "output", Usage: "bring files that match `GLOB` home, and no others; may be repeated"},
-		&cli.StringSliceFlag{Name: "live", Usage: "bring files that match `GLOB` home while they are written; may be repeated"},
-		&cli.StringSliceFlag{Name: "checkpoint", Usage: "keep files that match `GLOB` safe at another site and here, and start again with them; may be repeated"},
-		&cli.StringFlag{Name: "out", Usage: "output `DIR`, new or empty; with . files go where the program would have put them here", DefaultText: "./zorilla-RUN, to which zorilla-last leads"},
-		&cli.StringFlag{Name: runner.OnEndFlag, Usage: "run `COMMAND`, a line for the shell, on this machine when the run has ended"},
-		&cli.StringSliceFlag{Name: "env", Usage: "set `K=V` for the workers, or K to its value here; may be repeated"},
-		&cli.StringFlag{Name: "stdin", Usage: "give `FILE`, or with - what is piped in, to each worker as standard input"},
-		&cli.IntFlag{Name: "cores", Usage: "`CORES` for each worker", DefaultText: "those of a slot"},
-		&cli.StringFlag{Name: "memory", Usage: "`SIZE` of memory for each worker, such as 4GB; one whose processes use more together is ended", DefaultText: "that of a slot, no limit"},
-		&cli.IntFlag{Name: "gpus", Usage: "`N` GPUs for each worker", DefaultText: "none"},
-		&cli.StringFlag{Name: "disk", Usage: "`SIZE` of scratch space for each worker"},
-		&cli.StringFlag{Name: "walltime", Usage: "end a worker that runs for longer than `TIME`, such as 1h30m or 01:30:00"},
-		&cli.StringFlag{Name: "max-cost", Usage: "spend up to `DOLLARS` at clouds, without being asked", DefaultText: "nothing unasked"},
-		&cli.StringFlag{Name: "gang-wait", Usage: "hold pilots at most `TIME` for a job that still lacks others", DefaultText: "10m"},
-		&cli.StringFlag{Name: "network", Usage: "host or job: `WHICH` network several workers have; in job they are worker-0, worker-1, ... across sites", DefaultText: "host at one site, else job"},
-		&cli.StringFlag{Name: "on-failure", Value: string(job.Replace), Usage: "replace, ignore, or cancel: `WHAT` to do when a worker is lost with its machine"},
-		&cli.IntFlag{Name: "retries", Usage: "start a program that failed by itself up to `N` times again"},
-		&cli.BoolFlag{Name: "build", DisableDefaultText: true, Usage: "build packages that have no wheel, and run install scripts"},
-		&cli.StringFlag{Name: "packages", Usage: "install what `FILE` names for the workers, none, or conda: the active environment", DefaultText: "what the directory has"},
-		&cli.StringFlag{Name: "runtime", Value: "auto", Usage: "auto, command, native or jvm: `HOW` to run COMMAND; command is a program that the sites have"},
-		&cli.StringSliceFlag{Name: "jvm-opt", Usage: "`OPTION` for the java command; may be repeated"},
-		&cli.StringFlag{Name: "upload-limit", Usage: "send files and packages from this machine at `RATE` at most, such as 5MB/s"},
-		&cli.StringFlag{Name: "lease", Usage: "workers elsewhere go on for `TIME` without this machine; what they leave waits for three days", DefaultText: "16h"},
-		&cli.StringFlag{Name: "pilot", Usage: "use `FILE` as the pilot binary", DefaultText: "$ZORILLA_PILOT, else found or built"},
-	}...)
-}
+// commandLine returns the command line of this process as it is shown and recorded.
+func commandLine() []string { return append([]string{"zorilla"}, os.Args[1:]...) }
 
-func run(c *cli.Context, stdout, stderr *os.File) error {
-	if c.Bool("dry-run") {
-		return showPlan(c, stdout)
-	}
-	view := viewOf(c)
-	var job workload.Job
-	var cfg runner.Config
-	var opts runner.Options
-	in, err := chosenSession(c)
-	if err == nil {
-		cfg, job, opts, err = wanted(c, in)
-	}
-	if err == nil && !job.Resume {
-		var stdin io.Closer
-		if stdin, err = setStdin(&job, c.String("stdin")); err != nil {
-			err = &usageError{err, ""}
-		}
-		defer stdin.Close()
-	}
-	if err != nil {
-		if view.Bool("json") {
-			// Scripts get the reason where they look for it.
-			terminal.PrintEvent(stdout, record.Event{Time: time.Now(), Data: record.RunEnded{
-				Outcome: record.OutcomeUsage, Exit: record.ExitUsage, Error: err.Error()}})
-		}
+// run runs a job and displays it. It serves run, rerun, and attach when that takes a sweep over.
+func run(c *cli.Context, r workload.Request, view workload.View, stdout, stderr *os.File) error {
+	screen := terminal.NewScreen(stdout, stderr, !view.Quiet)
+	asker := terminal.NewAsker(screen)
+	submission, session, err := prepare(c.Context, r, asker.Ask)
+	if errors.Is(err, errTaken) {
 		return err
 	}
-	screen := terminal.NewScreen(stdout, stderr, !view.Bool("quiet"))
-	asker := terminal.NewAsker(screen)
+	if err != nil {
+		return refuse(addHints(c, r, err), view.JSON, stdout)
+	}
+	job := submission.Resolved()
 	stop := interrupts(screen, asker)
 	defer stop.Close()
 	printer := terminal.NewPrinter(screen, terminal.PrinterOptions{
 		Workers: job.Workers,
-		JSON:    view.Bool("json"),
-		Prefix:  view.Bool("prefix"),
-		Quiet:   view.Bool("quiet"),
-		Verbose: view.Bool("verbose"),
+		JSON:    view.JSON,
+		Prefix:  view.Prefix,
+		Quiet:   view.Quiet,
+		Verbose: view.Verbose,
 		Gone:    stop.Gone,
 	})
-	cfg.Ask = asker.Ask
-	opts.Notes = printer.Notes
-	job.Unseen = printer.HidesTasks()
-	ignored := false
-	tellIgnored := func() {
-		if !ignored && stdinIgnored(job) {
-			ignored = true
+	warned := false
+	warnOfPipe := func() {
+		if !warned && job.Stdin == "" && job.StdinFrom == nil && hasPipedInput() {
+			warned = true
 			screen.Say("warning: what is piped into this command is not read; --stdin - gives it to the workers")
 		}
 	}
-	opts.Events = func(e record.Event) {
-		if _, ok := e.Data.(record.RunStarted); ok {
-			stop.Began(e.Run)
-			tellIgnored()
-		}
-		printer.Event(e)
+	hooks := launcher.Hooks{
+		Events: func(e record.Event) {
+			if _, ok := e.Data.(record.RunStarted); ok {
+				stop.Began(e.Run)
+				warnOfPipe()
+			}
+			printer.Event(e)
+		},
+		HideTaskOutput: printer.HidesTasks(),
+		Notes:          printer.Notes,
+		Stop:           stop.Stopper(),
 	}
 	screen.Start()
 
-	launch := func(ctx context.Context, job workload.Job, opts runner.Options, stop runner.Stopper) runner.Result {
-		return runner.Run(ctx, cfg, job, opts, stop)
-	}
-	if in != nil {
-		launch = in.Run
-		defer in.redial(asker.Ask, screen.Say)()
+	if session != nil {
+		defer redial(session, asker.Ask, screen.Say)()
 	}
 	ctx := context.Background()
 	if job.Resume {
 		ctx = stop.Detaches(ctx)
 	}
-	result := launch(ctx, job, opts, stop.Stopper())
+	result := submission.Run(ctx, hooks)
 	if job.Resume && result.State == "" {
 		asker.Close()
 		printer.Close()
 		screen.Close()
 		return notFinished(result, screen.Say)
 	}
-	tellOnEnd := runOnEnd(result)
-	defer tellOnEnd(stderr)
+	defer showOnEnd(stderr, runOnEnd(submission, result))
 
 	asker.Close()
-	if view.Bool("json") && !printer.Ended() {
-		// It was refused before it began.
-		end := record.RunEnded{Outcome: result.Outcome, Exit: result.Exit}
-		if result.Err != nil {
-			end.Error = result.Err.Error()
-		}
-		terminal.PrintEvent(stdout, record.Event{Time: time.Now(), Run: result.Run, Data: end})
+	if view.JSON && !printer.Ended() { // the job was refused before it began
+		printEnd(stdout, result)
 	}
-	tellIgnored() // who writes may have been slow
+	warnOfPipe() // the writer may have been slow
 	unwritten := printer.Close()
 	screen.Close()
-	if result.Err != nil && (job.Sweep == nil || result.Outcome != record.OutcomeApp) { // each failure was told
+	if result.Err != nil && (job.Sweep == nil || result.Outcome != record.OutcomeApp) { // each failed task was reported
 		printer.Failed(result.Err)
 	}
 	if result.Outcome == record.OutcomeApp {
-		if flags := notSent(job, printer.Complaints()); len(flags) > 0 {
-			screen.Say("the program named what stayed here; to take it along write: %s", strings.Join(flags, " "))
-		}
+		suggestInputs(screen, job.MissingInputs(printer.Complaints()))
 	}
 	if result.Resumable {
 		screen.Say("run %s: %s", result.Run, goesOnAlone(result.Run, result.Session))
 	} else {
-		tellLeftovers(screen, result)
+		tellLeftovers(screen, result.Session, result.Report.Leftovers)
 	}
 	if unwritten != nil && result.Exit == 0 {
 		screen.Say("standard output is not complete: %v; see %s", unwritten, terminal.ShortPath(result.Out))
@@ -324,10 +274,95 @@ func run(c *cli.Context, stdout, stderr *os.File) error {
 	return statusOf(result.Exit)
 }
 
-func tellLeftovers(screen *terminal.Screen, result runner.Result) {
-	if slices.ContainsFunc(result.Report.Leftovers, func(l record.Leftover) bool { return l.Kind == record.KindResults }) {
-		screen.Say("to fetch the results that wait at a site, and to clean up there: zorilla gc --fetch %s", result.Session)
-	} else if n := len(result.Report.Leftovers); n > 0 {
-		screen.Say("%d %s may be left behind; remove with: zorilla gc %s", n, format.Plural(n, "thing"), result.Session)
+// prepare returns the job of a request, and the session in the background that it runs in. That
+// session is nil if the job gets machines of its own.
+func prepare(ctx context.Context, r workload.Request, ask gat.Asker) (*launcher.Submission, *launcher.Session, error) {
+	cfg := configOf(r)
+	cfg.Ask = ask
+	cfg.Stdin = os.Stdin
+	spec := r.Spec
+	spec.CommandLine = cfg.CommandLine
+	if spec.Earlier != nil && spec.Earlier.Resume {
+		submission, err := launcher.Prepare(cfg, spec)
+		if err != nil && finishedMeanwhile(spec.Earlier.Run) {
+			err = errTaken
+		}
+		return submission, nil, err
+	}
+	session, err := launcher.Connect(ctx, cfg)
+	if errors.Is(err, launcher.ErrNoSession) {
+		submission, err := launcher.Prepare(cfg, spec)
+		return submission, nil, err
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	submission, err := session.Prepare(spec)
+	return submission, session, err
+}
+
+// addHints completes the error about a request with the parts that depend on the command line.
+func addHints(c *cli.Context, r workload.Request, err error) error {
+	if errors.Is(err, workload.ErrNoCommand) {
+		return &usageError{err, c.Command.HelpName}
+	}
+	rewrite, ok := errors.AsType[*workload.RewriteError](err)
+	if !ok {
+		return err
+	}
+	before := commandLine()[:len(os.Args)-c.NArg()]
+	if rewrite.Sbatch {
+		before = []string{"zorilla", "slurm"}
+		if r.Machines.SitesFile != "" {
+			before = append(before, "--sites", r.Machines.SitesFile)
+		}
+		for _, site := range r.Machines.Sites {
+			before = append(before, "--site", site)
+		}
+	}
+	return &usageError{err: &workload.RewriteError{Problem: rewrite.Problem, Words: append(before, rewrite.Words...)}}
+}
+
+// refuse returns the error of a run that does not begin. With asJSON it also prints an end event, where
+// scripts look for the reason.
+func refuse(err error, asJSON bool, stdout *os.File) error {
+	if asJSON {
+		printEnd(stdout, launcher.Result{Outcome: record.OutcomeUsage, Exit: record.ExitUsage, Err: err})
+	}
+	return err
+}
+
+// printEnd prints the end event of a run that had no events.
+func printEnd(stdout *os.File, result launcher.Result) {
+	end := record.RunEnded{Outcome: result.Outcome, Exit: result.Exit}
+	if result.Err != nil {
+		end.Error = result.Err.Error()
+	}
+	terminal.PrintEvent(stdout, record.Event{Time: time.Now(), Run: result.Run, Data: end})
+}
+
+// hasPipedInput reports whether standard input is a pipe or a socket with unread data.
+func hasPipedInput() bool {
+	info, err := os.Stdin.Stat()
+	return err == nil && info.Mode()&(fs.ModeNamedPipe|fs.ModeSocket) != 0 && terminal.Unread(os.Stdin)
+}
+
+// suggestInputs shows the flags that send the files which a failed program did not find.
+func suggestInputs(screen *terminal.Screen, missing []workload.Input) {
+	var flags []string
+	for _, in := range missing {
+		flags = append(flags, "--input "+shellquote.Readable(in.String()))
+	}
+	if len(flags) > 0 {
+		screen.Say("the program named what stayed here; to take it along write: %s", strings.Join(flags, " "))
+	}
+}
+
+// tellLeftovers shows how to remove what a session may have left at its sites.
+func tellLeftovers(screen *terminal.Screen, session string, leftovers []record.Leftover) {
+	if slices.ContainsFunc(leftovers, func(l record.Leftover) bool { return l.Kind == record.KindResults }) {
+		screen.Say("to fetch the results that wait at a site, and to clean up there: zorilla gc --fetch %s", session)
+	} else if len(leftovers) > 0 {
+		screen.Say("%v", &launcher.LeftoverError{Session: session, Leftovers: leftovers})
 	}
 }

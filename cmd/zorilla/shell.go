@@ -13,7 +13,6 @@ import (
 	"golang.org/x/term"
 
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/pilot/access"
 )
 
@@ -48,7 +47,7 @@ func openShell(c *cli.Context, stdout, stderr *os.File) error {
 	if err != nil {
 		return err
 	}
-	conn, err := runner.DialWorker(c.Context, control, access.Shell, rank, 0)
+	conn, err := control.DialWorker(c.Context, access.Shell, rank, 0)
 	if err != nil {
 		return notReached(stderr, info, err)
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
+	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/runner"
 )
 
 // What signals mean, in every command that does something elsewhere:
@@ -169,9 +169,9 @@ func interrupts(s *terminal.Screen, a *terminal.Asker) *stopper {
 	return st
 }
 
-// Stopper returns what runner.Run wants.
-func (st *stopper) Stopper() runner.Stopper {
-	return runner.Stopper{Graceful: st.graceful, Now: st.now}
+// Stopper returns the channels that the signals close.
+func (st *stopper) Stopper() launcher.Stopper {
+	return launcher.Stopper{Graceful: st.graceful, Now: st.now}
 }
 
 // Detaches has signals end the context that it returns, and leave the run alone.

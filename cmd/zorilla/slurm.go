@@ -10,7 +10,6 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
-	"path/filepath"
 	"runtime"
 	"slices"
 	"strings"
@@ -22,12 +21,13 @@ import (
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/gat/shellquote"
+	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/daemon"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/slurm"
 	"github.com/zorilla-grid/zorilla/launcher/slurm/commands"
-	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
 const slurmHelp = `COMMAND runs here, and finds our sbatch, squeue, sacct, scancel, srun, scontrol, sinfo,
@@ -62,34 +62,43 @@ Exit status: that of COMMAND; 2 for a mistake; 3 when there is no session; 130 f
 Ctrl-C, which cancels all its jobs.`
 
 func slurmCommand(stdout, stderr *os.File) *cli.Command {
+	var r workload.Request
+	var cfg slurm.Config
+	flags := slices.Concat(sessionFlags(&r), boundFlags{
+		bindName(&cfg.Root, &cli.StringFlag{Name: "dir", Usage: "the project is `DIR`", DefaultText: "that of the current directory"}),
+		bindList(&cfg.Inputs, &cli.StringSliceFlag{Name: "input", Usage: "jobs only read `DIR`, in the project or outside: a host has one copy for all; may be repeated"}),
+		bindBool(&cfg.Link, &cli.BoolFlag{Name: "link", Usage: "hosts without user namespaces may make symbolic links at these paths, for one job at a time"}),
+	}, jobFlags(&r).only("env", "share", "packages", "build"), viewFlags(&r).only("quiet", "verbose"))
 	return &cli.Command{
 		Name:        "slurm",
 		Usage:       "let a program that submits to Slurm use your machines",
 		UsageText:   "[flags] [COMMAND [ARG...]]",
 		Description: slurmHelp,
-		Flags: slices.Concat(sessionFlags(), []cli.Flag{
-			&cli.StringFlag{Name: "dir", Usage: "the project is `DIR`", DefaultText: "that of the current directory"},
-			&cli.StringSliceFlag{Name: "input", Usage: "jobs only read `DIR`, in the project or outside: a host has one copy for all; may be repeated"},
-			&cli.BoolFlag{Name: "link", DisableDefaultText: true, Usage: "hosts without user namespaces may make symbolic links at these paths, for one job at a time"},
-		}, flagsNamed(jobFlags(), "env", "share", "packages", "build"), flagsNamed(viewFlags(), "quiet", "verbose")),
-		Action: func(c *cli.Context) error { return runSlurm(c, stdout, stderr) },
+		Flags:       flags.definitions(),
+		Action: func(c *cli.Context) error {
+			if err := flags.apply(c); err != nil {
+				return err
+			}
+			cfg.Spec = r.Spec
+			return runSlurm(c, r, cfg, stdout, stderr)
+		},
 	}
 }
 
-func runSlurm(c *cli.Context, stdout, stderr *os.File) error {
+func runSlurm(c *cli.Context, r workload.Request, cfg slurm.Config, stdout, stderr *os.File) error {
 	if runtime.GOOS == "windows" {
 		return usage("", "no host can have the paths of Windows, which jobs would name; use zorilla slurm in WSL")
 	}
 	if commands.NeedsNoQueue(c.Args().First()) {
 		return statusOf(commands.Main(c.Args().Slice(), os.Stdin, stdout, stderr))
 	}
-	cfg, err := queueConfig(c)
-	if err != nil {
+	cfg.Commands = commands.Names()
+	if err := cfg.Complete(); err != nil {
 		return &usageError{err, ""}
 	}
 	cfg.Tell = terminal.NewScreen(stderr, stderr, false).Say
 	if !c.Args().Present() {
-		return queueForShell(c, cfg, stdout, stderr)
+		return queueForShell(c, r, cfg, stdout, stderr)
 	}
 	if _, err := exec.LookPath(c.Args().First()); err != nil && !slices.Contains(cfg.Commands, c.Args().First()) {
 		return usage("", "%s: %w", c.Args().First(), errors.Unwrap(err))
@@ -101,15 +110,13 @@ func runSlurm(c *cli.Context, stdout, stderr *os.File) error {
 		signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
 	}
 	if !slices.Contains(cfg.Commands, c.Args().First()) { // a program submits many jobs
-		if err := askAsForSweep(c); err != nil {
-			return err
-		}
+		sizeForManyJobs(&r.Machines)
 	}
-	session, err := sessionFor(c, stderr)
+	session, closeSession, err := openSession(c.Context, r, stderr)
 	if err != nil {
 		return err
 	}
-	defer session.Close()
+	defer closeSession()
 	cfg.Run, cfg.Info = session.Run, session.Info
 	q, err := slurm.Open(c.Context, cfg)
 	if err != nil {
@@ -120,51 +127,6 @@ func runSlurm(c *cli.Context, stdout, stderr *os.File) error {
 	cmd.Env = append(os.Environ(), slurm.Variable+"="+q.Dir(), "PATH="+q.Bin()+":"+os.Getenv("PATH"))
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, stdout, stderr
 	return cmp.Or(runWithQueue(q, cmd, signals, c.Bool("quiet")), q.Close())
-}
-
-// queueConfig reads the flags that concern all jobs.
-func queueConfig(c *cli.Context) (cfg slurm.Config, err error) {
-	opts, err := optionsOf(c)
-	if err != nil {
-		return cfg, err
-	}
-	cfg = slurm.Config{Commands: commands.Names(), Version: opts.Version, Own: ownDirs(), Packages: c.String("packages"), Build: c.Bool("build"), Link: c.Bool("link")}
-	if strings.Contains(cfg.Packages, ".") { // a file
-		cfg.Packages, _ = filepath.Abs(cfg.Packages)
-	}
-	if cfg.Root, err = directory(cmp.Or(c.String("dir"), ".")); err != nil {
-		return cfg, fmt.Errorf("--dir: %w", err)
-	}
-	if cfg.Root = project.Real(cfg.Root); !c.IsSet("dir") {
-		cfg.Root, _ = project.RootFor(cfg.Root) // sbatch tells it, if it is called here
-	}
-	for _, name := range c.StringSlice("input") {
-		dir, err := directory(name)
-		if err == nil && strings.HasPrefix(cfg.Root+"/", strings.TrimSuffix(project.Real(dir), "/")+"/") {
-			err = fmt.Errorf("%s holds the project, in which jobs write", name)
-		}
-		if err != nil {
-			return cfg, fmt.Errorf("--input: %w", err)
-		}
-		cfg.Inputs = append(cfg.Inputs, dir)
-	}
-	for _, s := range c.StringSlice("env") {
-		kv, err := envOf(s)
-		if err != nil {
-			return cfg, fmt.Errorf("--env %q: %w", s, err)
-		}
-		cfg.Env = append(cfg.Env, kv)
-	}
-	cfg.ReversePorts, err = reversePorts(c.StringSlice("share"))
-	return cfg, err
-}
-
-// directory returns the absolute path of one.
-func directory(name string) (string, error) {
-	if info, err := os.Stat(name); err != nil || !info.IsDir() {
-		return "", fmt.Errorf("%s is no directory", name)
-	}
-	return filepath.Abs(name)
 }
 
 // runWithQueue runs a command, and waits for the jobs that it leaves.
@@ -214,15 +176,16 @@ func runWithQueue(q *slurm.Queue, cmd *exec.Cmd, signals <-chan os.Signal, quiet
 
 // queueForShell runs this command again in the background, where it is the queue until the session ends,
 // and prints the line that this gives.
-func queueForShell(c *cli.Context, cfg slurm.Config, stdout, stderr *os.File) error {
-	in, err := chosenSession(c)
-	if err != nil {
-		return err
-	} else if in == nil {
+func queueForShell(c *cli.Context, r workload.Request, cfg slurm.Config, stdout, stderr *os.File) error {
+	session, err := launcher.Connect(c.Context, configOf(r))
+	if errors.Is(err, launcher.ErrNoSession) {
 		return usage(c.Command.HelpName, `without COMMAND it needs a session that is up, and no sites of its own: type "zorilla up" first`)
 	}
+	if err != nil {
+		return err
+	}
 	if os.Getenv(backgroundVariable) != "" {
-		return serveQueue(c.Context, in, cfg, stdout)
+		return serveQueue(c.Context, session, cfg, stdout)
 	}
 	self, err := os.Executable()
 	if err != nil {
@@ -248,12 +211,12 @@ func queueForShell(c *cli.Context, cfg slurm.Config, stdout, stderr *os.File) er
 }
 
 // serveQueue writes the line for the shell, or an error, and stays until the session has ended.
-func serveQueue(ctx context.Context, in *runningSession, cfg slurm.Config, starter io.Writer) error {
+func serveQueue(ctx context.Context, session *launcher.Session, cfg slurm.Config, starter io.Writer) error {
 	os.Unsetenv(backgroundVariable)
 	signal.Ignore(syscall.SIGPIPE, syscall.SIGHUP)
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	cfg.Run, cfg.Info = in.Run, in.Info
+	cfg.Run, cfg.Info = session.Run, session.Info
 	q, err := slurm.Open(ctx, cfg)
 	if err != nil {
 		fmt.Fprint(starter, err)
@@ -261,7 +224,7 @@ func serveQueue(ctx context.Context, in *runningSession, cfg slurm.Config, start
 	}
 	fmt.Fprintf(starter, "export %s=%s PATH=%s:\"$PATH\"\x00", slurm.Variable, shellquote.Readable(q.Dir()), shellquote.Readable(q.Bin()))
 	for tick := time.Tick(time.Second); ctx.Err() == nil; <-tick {
-		if info, err := in.Info(ctx); info.Run != in.info.Run && !errors.Is(err, context.DeadlineExceeded) {
+		if info, err := session.Info(ctx); info.Run != q.SessionRun() && !errors.Is(err, context.DeadlineExceeded) {
 			break
 		}
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"os/exec"
@@ -11,10 +12,11 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
+	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/daemon"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
 const upHelp = `It takes sites and sizes as run does, returns when the first slot is there, and stays
@@ -45,6 +47,8 @@ already; 3 when no site gave resources; 130 for Ctrl-C, which ends the session.`
 const backgroundVariable = "ZORILLA_IN_BACKGROUND"
 
 func upCommand(stdout, stderr *os.File) *cli.Command {
+	var r workload.Request
+	flags := slices.Concat(machineFlags(&r), viewFlags(&r).without("prefix"))
 	return &cli.Command{
 		Name:        "up",
 		Usage:       "get machines that stay for many runs",
@@ -52,74 +56,70 @@ func upCommand(stdout, stderr *os.File) *cli.Command {
 		Description: upHelp,
 		Flags: slices.Concat([]cli.Flag{
 			&cli.StringFlag{Name: "name", Value: daemon.DefaultName, Usage: "call the session `NAME`"},
-		}, machineFlags(), flagsNamed(viewFlags(), "json", "quiet", "verbose")),
-		Action: func(c *cli.Context) error { return up(c, stdout, stderr) },
+		}, flags.definitions()),
+		Action: func(c *cli.Context) error {
+			if err := cmp.Or(noArguments(c), flags.apply(c)); err != nil {
+				return err
+			}
+			return up(c, r, stdout, stderr)
+		},
 	}
 }
 
-func up(c *cli.Context, stdout, stderr *os.File) error {
-	if err := noArguments(c); err != nil {
-		return err
-	}
-	opts, err := machinesWanted(c)
-	if err != nil {
-		return err
-	}
+func up(c *cli.Context, r workload.Request, stdout, stderr *os.File) error {
 	state, err := openState()
 	if err != nil {
 		return err
 	}
-	opts.Name = c.String("name")
-	if _, err := state.SessionPath(opts.Name); err != nil {
+	name := c.String("name")
+	if _, err := state.SessionPath(name); err != nil {
 		return usage("", "--name: %w", err)
 	}
 	if os.Getenv(backgroundVariable) == "" {
-		return startSession(c, opts, stdout, stderr)
+		return startSession(r, name, stdout, stderr)
 	}
 	os.Unsetenv(backgroundVariable)
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE, syscall.SIGHUP)
 	ctx, stop := signal.NotifyContext(c.Context, os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	daemon.Serve(ctx, opts, os.Stdin, stdout)
-	return nil
+	return launcher.ServeBackground(ctx, configOf(r), name, os.Stdin, stdout)
 }
 
 // startSession runs this command again in the background, and shows what happens until a slot is there.
-func startSession(c *cli.Context, opts runner.Config, stdout, stderr *os.File) error {
+func startSession(r workload.Request, name string, stdout, stderr *os.File) error {
 	self, err := os.Executable()
 	if err != nil {
 		return err
 	}
+	cfg, view := configOf(r), r.Spec.View
 	screen := terminal.NewScreen(stdout, stderr, false)
 	defer screen.Close()
 	asker := terminal.NewAsker(screen)
 	defer asker.Close()
 	stop := interrupts(screen, asker)
 	defer stop.Close()
-	printer := terminal.NewPrinter(screen, terminal.PrinterOptions{JSON: c.Bool("json"), Quiet: c.Bool("quiet"), Verbose: c.Bool("verbose"), Gone: stop.Gone})
-	opts.Ask = asker.Ask
-	opts.Events = func(e record.Event) {
+	printer := terminal.NewPrinter(screen, terminal.PrinterOptions{JSON: view.JSON, Quiet: view.Quiet, Verbose: view.Verbose, Gone: stop.Gone})
+	cfg.Ask = asker.Ask
+	cfg.Events = func(e record.Event) {
 		stop.Began(e.Run)
 		printer.Event(e)
 	}
 	screen.Start()
-	info, end, err := daemon.Start(&exec.Cmd{Path: self, Args: os.Args, Env: append(os.Environ(), backgroundVariable+"=1")}, opts, stop.Stopper())
+	cmd := &exec.Cmd{Path: self, Args: os.Args, Env: append(os.Environ(), backgroundVariable+"=1")}
+	info, end, err := launcher.StartBackground(cmd, cfg, name, stop.Stopper())
 	switch {
 	case err != nil:
 		return err
 	case end.Err != nil:
 		printer.Failed(end.Err)
-	case info != nil && !c.Bool("quiet"):
+	case info != nil && !view.Quiet:
 		screen.Say("session %s is up, with %s; zorilla run uses it, zorilla down ends it", info.Name, slotsText(*info))
 	}
-	tellLeftovers(screen, end)
+	tellLeftovers(screen, end.Session, end.Report.Leftovers)
 	return statusOf(end.Exit)
 }
 
-func slotsText(info runner.Info) string {
-	slots := 0
-	for _, p := range info.Pilots {
-		slots += int(p.Offer.Slots)
-	}
+func slotsText(info launcher.Info) string {
+	slots := info.Slots()
 	return fmt.Sprintf("%d %s", slots, format.Plural(slots, "slot"))
 }

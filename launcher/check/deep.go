@@ -54,11 +54,20 @@ const (
 	maxProbeOut = 64 << 10 // bytes of its answer that are read
 )
 
+// ProbeOptions configure the session of a probe. The fields are those of [runner.Config].
+type ProbeOptions struct {
+	sites.Access
+	State     string
+	Pilot     string
+	SelfPilot bool
+	Version   string
+	Command   []string
+}
+
 // ProbeSite runs a job of one worker on one pilot of a site and returns what the
-// worker saw. It waits at most that long for a pilot to join. The sites and the
-// events of cfg are not used. It is a run like others: "zorilla
-// gc" knows of it, should anything stay behind.
-func ProbeSite(ctx context.Context, site *sites.Site, wait time.Duration, cfg runner.Config) ProbeCheck {
+// worker saw. It waits at most that long for a pilot to join. It is a run like
+// others: "zorilla gc" knows of it, should anything stay behind.
+func ProbeSite(ctx context.Context, site *sites.Site, wait time.Duration, o ProbeOptions) ProbeCheck {
 	p := &probe{ctx: ctx, stop: make(chan struct{}), began: time.Now()}
 	dir, err := os.MkdirTemp("", "zorilla-probe-")
 	if err != nil {
@@ -69,8 +78,16 @@ func ProbeSite(ctx context.Context, site *sites.Site, wait time.Duration, cfg ru
 	if err := os.WriteFile(app, []byte(checkDeepScript+checkNetworkScript+checkJavaScript), 0o700); err != nil {
 		return ProbeCheck{Error: err.Error()}
 	}
-	cfg.Sites = []*sites.Site{probed(site)}
-	cfg.Events = p.event
+	cfg := runner.Config{
+		Access:    o.Access,
+		Sites:     []*sites.Site{probed(site)},
+		State:     o.State,
+		Pilot:     o.Pilot,
+		SelfPilot: o.SelfPilot,
+		Version:   o.Version,
+		Command:   o.Command,
+		Events:    p.event,
+	}
 	p.late = time.AfterFunc(wait, p.give)
 	p.overlay = func(run string) (record.Overlay, error) {
 		state, err := record.OpenState(cfg.State)

@@ -9,6 +9,8 @@ import (
 	"net/http"
 	"sync"
 	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/format"
 )
 
 // Content types of replies.
@@ -62,7 +64,7 @@ func (route Route[Request, Reply]) Handle(a *API, f func(context.Context, Reques
 			a.replyError(w, err)
 			return
 		}
-		data, err := marshal(reply)
+		data, err := format.MarshalJSON(reply)
 		if err != nil {
 			a.replyError(w, err)
 			return
@@ -120,7 +122,7 @@ func readRequest[Request any](r *http.Request, body *bufio.Reader, limit int) (R
 	}
 	if err == nil {
 		// Ignoring an unknown field would silently do something else than the client asked for.
-		request, err = unmarshal[Request](line, true)
+		request, err = format.UnmarshalJSON[Request](line, true)
 	}
 	if err != nil {
 		text := fmt.Sprintf("it cannot read the request (%v); another version of zorilla may have started it", err)
@@ -131,7 +133,7 @@ func readRequest[Request any](r *http.Request, body *bufio.Reader, limit int) (R
 
 func (a *API) replyError(w http.ResponseWriter, err error) {
 	e := asError(err)
-	data, _ := marshal(e) // two strings always have a JSON form
+	data, _ := format.MarshalJSON(e) // two strings always have a JSON form
 	a.reply(w, e.Code.httpStatus(), data)
 }
 

@@ -13,6 +13,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/format"
 )
 
 // maxReply bounds a reply, and each line of a stream. The largest is the report of a finished job.
@@ -36,7 +38,7 @@ func (route Route[Request, Reply]) Call(ctx context.Context, c *Client, request 
 		if err != nil {
 			return err
 		}
-		reply, err = unmarshal[Reply](line, false)
+		reply, err = format.UnmarshalJSON[Reply](line, false)
 		return err
 	})
 	return reply, err
@@ -101,7 +103,7 @@ func newRequest[Request any](route string, request Request, rest *io.PipeReader)
 	method, path, _ := strings.Cut(route, " ")
 	var body io.Reader
 	if method == http.MethodPost {
-		line, err := marshal(request)
+		line, err := format.MarshalJSON(request)
 		if err != nil {
 			return nil, err
 		}
@@ -151,7 +153,7 @@ func readReply(conn net.Conn, req *http.Request, timeout time.Duration, read fun
 // readError returns the error in the body of a reply.
 func readError(body *bufio.Reader) error {
 	line, readErr := readLine(body, nil, maxReply)
-	e, err := unmarshal[Error](line, false)
+	e, err := format.UnmarshalJSON[Error](line, false)
 	if err != nil || e.Code == "" {
 		return cmp.Or(readErr, ErrProtocol)
 	}

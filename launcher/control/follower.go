@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
@@ -47,7 +48,7 @@ func follow[Result any](ctx context.Context, lines *bufio.Reader, toServer io.Wr
 		var none Result
 		return none, err
 	}
-	return unmarshal[Result](data, false)
+	return format.UnmarshalJSON[Result](data, false)
 }
 
 // A conversation is a follower at work.
@@ -75,7 +76,7 @@ func (c *conversation) receive(ctx context.Context, lines *bufio.Reader) ([]byte
 			}
 			continue
 		}
-		m, err := unmarshal[message](line, false)
+		m, err := format.UnmarshalJSON[message](line, false)
 		switch {
 		case err != nil:
 			// A run's history may contain a line that was damaged on the disk.
@@ -134,7 +135,7 @@ func (c *conversation) forwardStop(ctx context.Context) {
 
 // send ignores errors. If the server is gone, receive finds out.
 func (c *conversation) send(m message) {
-	line, _ := marshal(m) // a message of a client always has a JSON form
+	line, _ := format.MarshalJSON(m) // a message of a client always has a JSON form
 	c.writing.Lock()
 	defer c.writing.Unlock()
 	_, _ = c.toServer.Write(line)

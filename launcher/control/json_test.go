@@ -11,6 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/zorilla-grid/zorilla/launcher/control/controltest"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
@@ -41,11 +42,11 @@ func FuzzStringsAreExact(f *testing.F) {
 			return v
 		}
 		sent := build()
-		line, err := marshal(sent)
+		line, err := format.MarshalJSON(sent)
 		if err != nil || !utf8.Valid(line) || bytes.Count(line, []byte("\n")) != 1 {
 			t.Fatalf("marshal = %q, %v; want one line of UTF-8", line, err)
 		}
-		got, err := unmarshal[everyKind](line, true)
+		got, err := format.UnmarshalJSON[everyKind](line, true)
 		if d := cmp.Diff(build(), got, cmp.AllowUnexported(got)); err != nil || d != "" {
 			t.Errorf("round trip of %q: %v (-want +got):\n%s", s, err, d)
 		}
@@ -58,8 +59,8 @@ func FuzzStringsAreExact(f *testing.F) {
 // A client in another language may send U+FFFD without knowing about the escapes.
 func TestLoneEscapeMark(t *testing.T) {
 	for _, s := range []string{"\uFFFD", "\uFFFDa", "a\uFFFDxyz\uFFFD"} {
-		if got := unescape(s); got != s {
-			t.Errorf("unescape(%q) = %q", s, got)
+		if got, err := format.UnmarshalJSON[string]([]byte(`"`+s+`"`), true); err != nil || got != s {
+			t.Errorf("UnmarshalJSON(%q) = %q, %v", s, got, err)
 		}
 	}
 }

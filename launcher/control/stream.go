@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
@@ -98,12 +99,12 @@ func (s *Stream) LimitWrites(timeout time.Duration) {
 func (s *Stream) Finish(result any, err error) {
 	last := message{Type: typeResult}
 	if err == nil {
-		last.Result, err = marshal(result)
+		last.Result, err = format.MarshalJSON(result)
 	}
 	if err != nil {
 		last = message{Type: typeError, Error: asError(err)}
 	}
-	line, _ := marshal(last) // the result has been checked
+	line, _ := format.MarshalJSON(last) // the result has been checked
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	_ = s.writeLocked(line) // the client is gone
@@ -162,7 +163,7 @@ func (s *Stream) receive(in *bufio.Reader, maxLine int) error {
 		if err != nil {
 			return err
 		}
-		m, err := unmarshal[message](line, false)
+		m, err := format.UnmarshalJSON[message](line, false)
 		switch {
 		case err != nil:
 			return asError(err)
@@ -189,7 +190,7 @@ func (s *Stream) failQuestions() {
 }
 
 func (s *Stream) send(m message) error {
-	line, err := marshal(m)
+	line, err := format.MarshalJSON(m)
 	if err != nil {
 		return err
 	}

@@ -158,9 +158,10 @@ func (b *Bench) Run(job workload.Job, sites string, change func(*runner.Config))
 	b.T.Helper()
 	var events []record.Event
 	opts := runner.Config{
-		Sites:  b.Sites(sites),
-		Access: b.Access(),
-		State:  filepath.Join(b.Dir, "state"),
+		SelfPilot: true,
+		Sites:     b.Sites(sites),
+		Access:    b.Access(),
+		State:     filepath.Join(b.Dir, "state"),
 		Events: func(e record.Event) {
 			if o, ok := e.Data.(record.OutputWritten); ok {
 				o.Data = append([]byte(nil), o.Data...)

@@ -53,7 +53,7 @@ func childMain(text string) int {
 		fmt.Fprintln(os.Stderr, err)
 		return 2
 	}
-	o := runner.Config{Sites: takeAll(file.List, c.Sites), Access: sites.Access{Home: c.Home}, State: c.State}
+	o := runner.Config{Sites: takeAll(file.List, c.Sites), Access: sites.Access{Home: c.Home}, State: c.State, SelfPilot: true}
 	Impatient(c.Lease)(&o)
 	o.Patience = c.Patience
 	if o.Poll = c.Poll; c.Poll > 0 {

@@ -69,9 +69,10 @@ func (b *Bench) Start(job workload.Job, sites string, change func(*runner.Config
 func (b *Bench) Options(sites string) runner.Config {
 	b.T.Helper()
 	return runner.Config{
-		Sites:  b.Sites(sites),
-		Access: b.Access(),
-		State:  filepath.Join(b.Dir, "state"),
+		SelfPilot: true,
+		Sites:     b.Sites(sites),
+		Access:    b.Access(),
+		State:     filepath.Join(b.Dir, "state"),
 	}
 }
 

@@ -166,7 +166,7 @@ type Hubs interface {
 type Binaries interface {
 	Prefetch(platform string)
 	Find(ctx context.Context, platform string) (*binary.Binary, error)
-	Local(dir string) (path string, err error)
+	Local(ctx context.Context, dir string) (path string, err error)
 }
 
 var (

@@ -98,7 +98,7 @@ func (l localSite) deploy(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if h.Binary, err = r.deps.Binaries.Local(h.SessionDir(r.cfg.Session)); err != nil {
+	if h.Binary, err = r.deps.Binaries.Local(ctx, h.SessionDir(r.cfg.Session)); err != nil {
 		return err
 	}
 	t := r.pilotToken()
@@ -114,10 +114,10 @@ func (l localSite) room(func(int) int) (int, bool) { return 0, false }
 
 // restore makes the session's directory again, which the last agent to leave removes with
 // the pilot in it.
-func (l localSite) restore(_ context.Context, h *siteHost) error {
+func (l localSite) restore(ctx context.Context, h *siteHost) error {
 	err := errors.Join(disk.SafeDir(h.Base), disk.SafeDir(h.SessionDir(l.r.cfg.Session)))
 	if err == nil {
-		_, err = l.r.deps.Binaries.Local(h.SessionDir(l.r.cfg.Session))
+		_, err = l.r.deps.Binaries.Local(ctx, h.SessionDir(l.r.cfg.Session))
 	}
 	return err
 }

@@ -21,11 +21,12 @@ const ownDir = ".zorilla-pool"
 
 // tellFiles sends Python the list of the files that new workers would get now.
 func (p *Pool) tellFiles() {
-	job, err := p.Job(nil)
+	submission, err := p.Session.Prepare(p.workerSpec(nil))
 	if err != nil {
 		p.tell("failure", err.Error())
 		return
 	}
+	job := submission.Resolved()
 	inputs := []staging.Input{{Src: ".", Dst: ".", Part: func(string) staging.Part { return staging.None }}}
 	if job.Project != nil {
 		job.Project.Scan() //nolint:errcheck // the next job reports it; the running workers can go on

@@ -14,9 +14,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/access"
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -48,21 +48,24 @@ type attempt struct {
 // run returns when the workers have ended. When ctx ends they are stopped.
 func (j *job) run(ctx context.Context, workers int, env []string) error {
 	p := j.pool
-	want, err := p.Job(env)
-	root := ""
-	if want.Project != nil {
-		root = want.Project.Root
-	}
-	if p.tell("started", j.number, cmp.Or(root, p.dir)); err != nil {
+	out := filepath.Join(p.dir, strconv.Itoa(j.number))
+	channel := out + ".sock"
+	spec := p.workerSpec(env)
+	spec.Workers, spec.Min = workers, 1
+	spec.Out = out
+	spec.Pool.Channel = channel
+	submission, err := p.Session.Prepare(spec)
+	if err != nil {
+		p.tell("started", j.number, p.dir)
 		return err
 	}
-	out := filepath.Join(p.dir, strconv.Itoa(j.number))
-	want.Workers, want.Min, want.Channel = workers, 1, out+".sock"
-	// The files that calls write return over the channel. Without a pattern they would return again
-	// at the end, so the pattern matches only an empty file that each worker creates.
-	want.Outputs = []string{ownDir + "/started"}
+	root := p.dir
+	if project := submission.Resolved().Project; project != nil {
+		root = project.Root
+	}
+	p.tell("started", j.number, root)
 	defer disk.Remove(out) //nolint:errcheck // it is among the temporary files
-	l, err := control.Listen(want.Channel)
+	l, err := control.Listen(channel)
 	if err != nil {
 		return err
 	}
@@ -75,8 +78,7 @@ func (j *job) run(ctx context.Context, workers int, env []string) error {
 			wg.Go(func() { j.serve(ctx, c) })
 		}
 	})
-	want.Out, want.Unlisted, want.CommandLine = out, true, command()
-	r := p.Run(context.WithoutCancel(ctx), want, runner.Options{Events: j.event}, runner.Stopper{Graceful: ctx.Done()})
+	r := submission.Run(context.WithoutCancel(ctx), launcher.Hooks{Events: j.event, Stop: launcher.Stopper{Graceful: ctx.Done()}})
 	switch r.Outcome {
 	case record.OutcomeOK, record.OutcomeApp: // Python was told of each worker
 		if j.neverConnected() {

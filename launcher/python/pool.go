@@ -13,8 +13,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
@@ -23,11 +23,11 @@ const mostYieldPause = time.Minute
 
 // A Pool serves one Executor.
 type Pool struct {
-	// Job returns the job of workers, with the files as they are now. Env are the variables, as K=V,
-	// that the Python program has set.
-	Job    func(env []string) (workload.Job, error)
-	Run    func(context.Context, workload.Job, runner.Options, runner.Stopper) runner.Result
-	Info   func(context.Context) (runner.Info, error)
+	Session *launcher.Session
+	// Spec describes the workers. The pool sets their number, their output and Spec.Pool.
+	Spec launcher.Spec
+	// Python is the path of the interpreter in which the Executor runs.
+	Python string
 	Events func(record.Event) // takes those of all jobs but output, on several goroutines
 
 	dir string // for sockets and output
@@ -70,6 +70,20 @@ func (p *Pool) Serve(ctx context.Context, in io.Reader, out io.Writer) (err erro
 			return nil
 		}
 	}
+}
+
+// workerSpec returns the Spec of workers. Env lists the variables that the Python program has set, as K=V.
+func (p *Pool) workerSpec(env []string) launcher.Spec {
+	spec := p.Spec
+	spec.Pool = &workload.Pool{Python: p.Python, Env: env}
+	spec.Unlisted = true
+	spec.CommandLine = command()
+	spec.Stdin = ""
+	spec.OnEnd = ""
+	// The files that calls write return over the channel. Without a pattern they would return again
+	// at the end, so the pattern matches only an empty file that each worker creates.
+	spec.Outputs = []string{ownDir + "/started"}
+	return spec
 }
 
 type request struct {
@@ -157,7 +171,7 @@ func (p *Pool) tell(message ...any) {
 func command() []string { return []string{"python", "pool", strconv.Itoa(os.Getpid())} }
 
 func (p *Pool) tellStatus(ctx context.Context, others *yielder) {
-	info, err := p.Info(ctx)
+	info, err := p.Session.Info(ctx)
 	if err != nil {
 		return // the jobs tell why
 	}
@@ -178,7 +192,7 @@ type yielder struct {
 	next   time.Time
 }
 
-func (y *yielder) due(now time.Time, jobs []runner.JobInfo) bool {
+func (y *yielder) due(now time.Time, jobs []launcher.JobInfo) bool {
 	own := 0
 	workers, waiting := make(map[string]int), make(map[string]bool) // by command: another pool has many jobs
 	for _, j := range jobs {

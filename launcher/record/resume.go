@@ -42,7 +42,6 @@ type Keys struct {
 	Program   string   // the name by which hubs give theirs to compute nodes
 	Sites     []string // in their order, which the names of their sockets depend on
 	Added     [][]byte // the sites that were added later, see [Keys.AddSite]
-	Command   []string // that started a session that stays
 	Tokens    map[string][]wire.Token
 	Sweeps    map[string]SavedSweep // by the names of their runs
 

@@ -32,7 +32,7 @@ func TestHostilePilotGetsNoChannel(t *testing.T) {
 		}
 	}
 	dir := t.TempDir()
-	s, err := Up(t.Context(), Config{Sites: []*sites.Site{sites.LocalSite()}, Access: sites.Access{Backends: []gat.Backend{local.Backend{}}, Home: dir}, State: filepath.Join(dir, "state")})
+	s, err := Up(t.Context(), Config{SelfPilot: true, Sites: []*sites.Site{sites.LocalSite()}, Access: sites.Access{Backends: []gat.Backend{local.Backend{}}, Home: dir}, State: filepath.Join(dir, "state")})
 	check(err)
 	defer s.Down(true)
 	want := workload.Job{App: "sh", Runtime: "command", Args: []string{"-c", "head -n 1 >&0"}, Workers: 1, Out: filepath.Join(dir, "out"), Unlisted: true, Channel: filepath.Join(dir, "channel")}

@@ -7,6 +7,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/session"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
 // Config describes a session: its sites, how to reach them, and its limits. It applies to all jobs
@@ -17,10 +18,13 @@ type Config struct {
 	Sites []*sites.Site // at least one
 	State string        // state directory; empty means $XDG_STATE_HOME/zorilla or its default
 
+	// Request is what the user asked for. [Up] saves it for a launcher that takes the session over.
+	Request workload.Machines
+
 	// Name is the name by which other commands find the session. Empty means the name of its run.
 	Name string
 	// Size is what queues and clouds are asked for. [Run] takes it from its job.
-	Size Size
+	Size workload.Size
 	// Idle is how long a pilot waits for the next job. Zero means [DefaultIdle]. The pilots of
 	// [Run] do not wait.
 	Idle time.Duration
@@ -47,7 +51,11 @@ type Config struct {
 	// backend's default, which is once a minute for all runs of the user together.
 	Poll time.Duration
 
-	Pilot   string   // path of the pilot binary; empty means that one is found or built
+	// Pilot is the path of the pilot binary. Empty means that one is found or built.
+	Pilot string
+	// SelfPilot allows this program to be executed as the pilot.
+	SelfPilot bool
+
 	Version string   // of Zorilla, for reports
 	Command []string // the command line, for ps and the report
 
@@ -58,34 +66,6 @@ type Config struct {
 	// Events receives every event of the session's record, in order, one call at a time. It must
 	// not block for long. It may be nil.
 	Events func(record.Event)
-}
-
-// Size is the number of workers that a session is sized for, and what each of them needs.
-type Size struct {
-	Workers  int           // 0 means 1
-	Cores    int           // 0 means one slot
-	GPUs     int           // per worker
-	Memory   int64         // bytes; 0 means the share of a slot
-	Disk     int64         // bytes of scratch space
-	Walltime time.Duration // that queues are asked for; 0 means [DefaultPilotTime]
-}
-
-// needs returns what queues are asked for.
-func (s Size) needs() sites.Needs {
-	return sites.Needs{Workers: max(s.Workers, 1), Cores: s.Cores, GPUs: s.GPUs, Memory: s.Memory}
-}
-
-// wanted returns what the sites must be able to give.
-func (s Size) wanted() sites.Wanted {
-	return sites.Wanted{
-		Workers:  max(s.Workers, 1),
-		Min:      1,
-		Cores:    s.Cores,
-		Memory:   s.Memory,
-		Disk:     s.Disk,
-		GPUs:     s.GPUs,
-		Walltime: s.Walltime,
-	}
 }
 
 func (cfg *Config) leases() session.Leases { return session.NewLeases(cfg.Lease, cfg.Patience) }

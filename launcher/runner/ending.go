@@ -13,6 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 )
@@ -22,10 +23,10 @@ func (j *jobRun) prepareEnd() (err error) {
 	earlier := ""
 	if j.job.Again != "" {
 		earlier = filepath.Join(filepath.Dir(j.dir), j.job.Again)
-		err = InheritOnEnd(j.dir, earlier)
+		err = record.InheritOnEnd(j.dir, earlier)
 	}
 	if err == nil && j.job.OnEnd != "" {
-		err = SaveOnEnd(j.dir, j.job.OnEnd)
+		err = record.SaveOnEnd(j.dir, j.job.OnEnd)
 	}
 	if err != nil || !j.job.InPlace {
 		return err
@@ -139,13 +140,13 @@ func PutRest(run record.RunInfo, tell func(inplace.Line)) (bool, error) {
 	} else if err != nil {
 		return false, err
 	}
-	if sweepRecord, err := ReadSweep(run); err == nil {
+	if request, err := workload.ReadSweep(run.Path); err == nil {
 		out, err := record.OpenOut(r.Out, r.Umask) // no other run uses it meanwhile
 		if err != nil {
 			return false, err
 		}
 		defer out.Close()
-		dir, err := results.Open(r.Out, sweepRecord.Sweep, r.Umask)
+		dir, err := results.Open(r.Out, request.Spec.Earlier.Sweep, r.Umask)
 		if err != nil {
 			return false, err
 		}
@@ -153,7 +154,7 @@ func PutRest(run record.RunInfo, tell func(inplace.Line)) (bool, error) {
 			return false, err
 		}
 		tidyFinished(out)
-	} else if !errors.Is(err, ErrNoSweep) {
+	} else if !errors.Is(err, workload.ErrNoSweep) {
 		return false, err
 	}
 	return true, r.Put(nil, tell)

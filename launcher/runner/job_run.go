@@ -110,9 +110,6 @@ type jobInputs struct {
 func newJobRun(cfg *Config, sessionID, name string, want workload.Job, opts Options) *jobRun {
 	want.Locate()
 	want.Umask = cmp.Or(want.Umask, disk.ProcessUmask())
-	if want.Resume { // the results also belong to the killed command
-		want.Umask |= want.Record.Umask
-	}
 	want.CommandLine = maskedCommand(want.CommandLine)
 	j := &jobRun{
 		cfg:       cfg,
@@ -229,10 +226,12 @@ func (j *jobRun) open(writeRecord func() error) (err error) {
 		return err
 	}
 	j.dir = j.record.Path
-	if j.sweep != nil {
-		if err := j.sweep.record(); err != nil {
-			j.events.Emit(record.Warned{Text: fmt.Sprintf("zorilla rerun will not know this sweep: %v", err)})
-		}
+	if j.job.Unlisted {
+		return nil
+	}
+	// Only a sweep depends on its saved request.
+	if err := j.job.SaveRequest(j.dir, j.name, j.out.Path); err != nil && j.sweep != nil {
+		j.events.Emit(record.Warned{Text: fmt.Sprintf("zorilla rerun will not know this sweep: %v", err)})
 	}
 	return nil
 }

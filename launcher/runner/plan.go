@@ -74,7 +74,7 @@ func PlanRun(ctx context.Context, cfg Config, job workload.Job, opts Options) (*
 		p.Notes = append(p.Notes, "warning: "+text)
 	}
 	p.Room, p.AllKnown = p.Capacity.Workers()
-	finder := binary.New(binary.Options{Pilot: cfg.Pilot, Go: "none"})
+	finder := binary.New(binary.Options{Pilot: cfg.Pilot, Self: cfg.SelfPilot, Go: "none"})
 	defer finder.Close()
 	pilotBinary, err := finder.Find(ctx, "linux/amd64")
 	if err == nil {

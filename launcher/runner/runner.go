@@ -14,6 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
+	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/session"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -75,7 +76,7 @@ func newRunner(ctx context.Context, cfg Config, pilots session.Pilots, rec *sess
 		done:          make(chan struct{}),
 		lastUse:       time.Now().Round(0),
 	}
-	pilots.Binary = cfg.Pilot
+	pilots.Binary = binary.Options{Pilot: cfg.Pilot, Self: cfg.SelfPilot}
 	s, err := session.Open(ctx, session.Config{
 		Access:      cfg.Access,
 		Record:      rec.dir,
@@ -215,12 +216,20 @@ func (r *Runner) forgetSweep(run string) {
 // Info is the state of a session.
 type Info struct {
 	Name, Run   string
-	Cores, GPUs int  // of a worker, from the session's [Size]
+	Cores, GPUs int  // of a worker, from the session's size
 	Remote      bool // some site is another machine
 	Sites       []record.SiteChanged
 	Pilots      []wire.Peer // the pilots that are up
 	Jobs        []JobInfo   // the jobs that have not ended, oldest first
 	Ended       int         // the number of jobs that have ended
+}
+
+// Slots returns the number of slots of all pilots that are up.
+func (info *Info) Slots() (n int) {
+	for _, pilot := range info.Pilots {
+		n += int(pilot.Offer.Slots)
+	}
+	return n
 }
 
 // JobInfo is the state of one job of a session.

@@ -38,7 +38,7 @@ func TestSessionOfJobs(t *testing.T) {
 	var logins atomic.Int32
 	site := sites.LocalSite()
 	site.Slots, site.Cores = 2, 2
-	s, err := Up(t.Context(), Config{Sites: []*sites.Site{site}, Access: sites.Access{Backends: []gat.Backend{counted{logins: &logins}}, Home: dir}, State: filepath.Join(dir, "state")})
+	s, err := Up(t.Context(), Config{SelfPilot: true, Sites: []*sites.Site{site}, Access: sites.Access{Backends: []gat.Backend{counted{logins: &logins}}, Home: dir}, State: filepath.Join(dir, "state")})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -3,6 +3,7 @@ package runner
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -46,7 +47,7 @@ func createRecord(cfg *Config, begun record.Begun, keys *record.Keys, events fun
 	machine := record.OnThisMachine()
 	_, lease := cfg.leases().Range(cfg.Sites)
 	begun.Command = maskedCommand(cfg.Command)
-	begun.Dir, _ = os.Getwd()
+	begun.Dir, _ = filepath.Abs(cfg.Request.Dir)
 	begun.PID = os.Getpid()
 	begun.Version = cfg.Version
 	begun.User = record.UserName()

@@ -116,8 +116,9 @@ func (s *sweepRun) open() (err error) {
 
 // first returns the command of a task as the user would have typed it.
 func (s *sweepRun) first(index int) string {
-	words := s.tasks.Command(s.j.job.Record.Command).Words(index)
-	if len(s.j.job.Record.Command) == 1 { // it may be a line for the shell
+	typed := s.j.job.TypedCommand()
+	words := s.tasks.Command(typed).Words(index)
+	if len(typed) == 1 { // it may be a line for the shell
 		return strings.Join(words, " ")
 	}
 	return command.Text(words)

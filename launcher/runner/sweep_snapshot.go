@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
@@ -59,7 +60,19 @@ func (s *sweepRun) openSnapshot() (*staging.InputSnapshot, error) {
 			return nil, &usageError{fmt.Errorf("--same: run %s has kept no copy of its files; without --same the tasks get them as they are now", j.job.Again)}
 		}
 	}
+	if s.earlier != nil {
+		s.earlier.locate(&j.job)
+	}
 	return staging.OpenInputSnapshot(data)
+}
+
+// locate makes the paths of the files of --each independent of this launcher's current directory.
+func (index *snapshotIndex) locate(job *workload.Job) {
+	for _, own := range index.Own {
+		for i, in := range own.Inputs {
+			own.Inputs[i].Src = job.Path(in.Src)
+		}
+	}
 }
 
 func linkOrMove(from, to string) error {

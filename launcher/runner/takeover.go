@@ -20,7 +20,7 @@ import (
 // A SavedJob is a sweep as its first launcher understood it. Reading the command again could give
 // another job, or none, when the user has edited or removed files.
 type SavedJob struct {
-	Job workload.Job // without its Sweep and Record
+	Job workload.Job // without its Sweep and Request
 	App runtimes.App
 
 	inputs *snapshotIndex
@@ -29,7 +29,7 @@ type SavedJob struct {
 // encodeSaved returns the job for [ReadSavedJob].
 func (j *jobRun) encodeSaved() ([]byte, error) {
 	saved := SavedJob{Job: j.job, App: j.app}
-	saved.Job.Sweep, saved.Job.Record = nil, workload.SweepRecord{} // they have a file of their own
+	saved.Job.Sweep, saved.Job.Request = nil, workload.Request{} // they have a file of their own
 	saved.Job.Unsent, saved.Job.Remarks, saved.Job.Warnings = nil, nil, nil
 	saved.Job.OnEnd = "" // it may hold a token, and has a file of its own
 	var b bytes.Buffer
@@ -76,7 +76,7 @@ func takeOver(ctx context.Context, cfg Config, job workload.Job, opts Options, s
 	}
 	pilots := j.pilotsOfItsOwn()
 	if !j.sharesRecord() {
-		pilots.Needs = cfg.Size.needs() // as the previous launcher has asked of the queues
+		pilots.Needs = cfg.Size.Needs() // as the previous launcher has asked of the queues
 	}
 	notes := provision.SizeNotes(cfg.Sites, pilots.Needs)
 	var rec *sessionRecord
@@ -142,7 +142,7 @@ func (j *jobRun) reopenRecords() (*sessionRecord, error) {
 	j.jobID = saved.Job
 	j.secret = saved.Secret
 	j.job.Env = saved.Env
-	j.job.Stdin, j.job.StdinFrom = saved.Stdin, nil
+	j.job.Stdin, j.job.StdinFrom = j.job.Path(saved.Stdin), nil
 	j.record, j.events = rec.dir, rec.events
 	j.words, err = largeWords(&j.job)
 	if err == nil && !j.sharesRecord() {

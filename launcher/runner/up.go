@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"slices"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/session"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
 )
 
@@ -34,12 +36,12 @@ func Up(ctx context.Context, cfg Config) (*Runner, error) {
 	begun := record.Begun{Run: id, Name: cmp.Or(cfg.Name, id), Time: time.Now()}
 	pilots := pilotsForAnyJob(&cfg)
 	notes := provision.SizeNotes(cfg.Sites, pilots.Needs)
-	if err := sites.CapacityOf(cfg.Size.wanted(), provision.Requests(cfg.Sites, pilots.Needs)).Err(); err != nil {
+	if err := sites.CapacityOf(cfg.Size.Wanted(), provision.Requests(cfg.Sites, pilots.Needs)).Err(); err != nil {
 		return nil, err
 	}
 	var keys *record.Keys
 	if cfg.Name != "" {
-		keys = &record.Keys{Command: cfg.Command}
+		keys = new(record.Keys)
 	}
 	jobs := newJobTable()
 	rec, err := createRecord(&cfg, begun, keys, bothOf(jobs.forward, cfg.Events))
@@ -47,6 +49,9 @@ func Up(ctx context.Context, cfg Config) (*Runner, error) {
 		return nil, err
 	}
 	rec.events.Emit(record.RunStarted{App: "session " + begun.Name, Sites: sites.Names(cfg.Sites)})
+	if err := (workload.Request{Machines: cfg.Request}).Save(rec.dir.Path); err != nil && keys != nil {
+		rec.events.Emit(record.Warned{Text: fmt.Sprintf("zorilla attach will not know the sites of this session: %v", err)})
+	}
 	for _, n := range notes {
 		rec.events.Emit(n)
 	}
@@ -80,11 +85,11 @@ func Up(ctx context.Context, cfg Config) (*Runner, error) {
 // pilotsForAnyJob returns the pilots of a session whose jobs are not known in advance.
 func pilotsForAnyJob(cfg *Config) session.Pilots {
 	pilots := session.Pilots{
-		Needs:      cfg.Size.needs(),
+		Needs:      cfg.Size.Needs(),
 		Idle:       cmp.Or(cfg.Idle, DefaultIdle),
 		Walltime:   cmp.Or(cfg.Size.Walltime, DefaultPilotTime),
 		JobNetwork: true,
-		Cloud:      &cloud.Account{Cap: cfg.MaxCost, Job: cloud.Job{Wanted: cfg.Size.wanted()}},
+		Cloud:      &cloud.Account{Cap: cfg.MaxCost, Job: cloud.Job{Wanted: cfg.Size.Wanted()}},
 	}
 	if cache, err := packages.OpenCache(""); err == nil { // the first job with packages reports the error
 		pilots.PackageDir = cache.Installed()

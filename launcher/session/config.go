@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/provision"
+	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cloud"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -42,8 +43,8 @@ type Config struct {
 
 // Pilots describes the pilots that a session asks its sites for.
 type Pilots struct {
-	Binary string      // path of the pilot binary; empty means that one is found or built
-	Needs  sites.Needs // determines their number and size where a site leaves these open
+	Binary binary.Options // says where to find the pilot binary; the session sets its Log
+	Needs  sites.Needs    // determines their number and size where a site leaves these open
 
 	// Idle is how long a pilot waits for more work. Jobs take turns on pilots that wait, and a pilot
 	// that has left is started again when there is work. With zero, pilots leave with their last job.

@@ -87,10 +87,9 @@ func Open(ctx context.Context, cfg Config, jobs Jobs, streams Streams) (*Session
 
 	s.life, s.disconnect = context.WithCancel(context.WithoutCancel(ctx))
 	s.Agent.Swarms().SetSites(s.life, nil, cfg.UploadLimit, "")
-	s.binaries = binary.New(binary.Options{
-		Pilot: cfg.Pilots.Binary,
-		Log:   func(text string) { cfg.Events.Emit(record.Warned{Text: text}) },
-	})
+	binaries := cfg.Pilots.Binary
+	binaries.Log = func(text string) { cfg.Events.Emit(record.Warned{Text: text}) }
+	s.binaries = binary.New(binaries)
 	if cfg.Resumed != "" {
 		s.earlier = cfg.Keys.Earlier(cfg.Record, cfg.Resumed, s.Agent, s.Supply.Over)
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/gatmem"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
+	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -62,7 +63,7 @@ func inWorld(t *testing.T, test func(t *testing.T, w *world)) {
 			Events: events,
 			Polls:  polls,
 			Leases: NewLeases(0, 0),
-			Pilots: Pilots{Binary: filepath.Join(dir.Path, "no-pilot")}, // so that none is built
+			Pilots: Pilots{Binary: binary.Options{Pilot: filepath.Join(dir.Path, "no-pilot")}}, // so that none is built
 		}
 		defer w.close()
 		test(t, w)

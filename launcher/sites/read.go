@@ -127,6 +127,13 @@ type Rules struct {
 
 	// Site says what is wrong with a site whose keys are each all right.
 	Site func(*Site) error
+
+	// The next two are required by [Choose] and unused otherwise.
+
+	// Serves reports whether a backend for a URL scheme is known without the sites file.
+	Serves func(scheme string) bool
+	// IsHost reports whether the user's ssh configuration has a host of that name.
+	IsHost func(name string) bool
 }
 
 // Parse is [Read] for a file that was read already; name is used in

@@ -165,19 +165,20 @@ func LocalSite() *Site {
 //
 // A sites file has commands that run as the user. So ./sites.toml is an error when
 // others can have put it there; see package ownership.
-func Find(flag string) (path string, err error) {
+func Find(dir, flag string) (path string, err error) {
 	if flag != "" {
-		return flag, nil
+		return format.PathIn(dir, flag), nil
 	}
-	const here = "sites.toml"
+	const name = "sites.toml"
+	here := format.PathIn(dir, name)
 	if _, err := os.Lstat(here); err == nil {
 		if err := CheckOwnership(here); err != nil {
 			return "", fmt.Errorf("%s was not read, because it has commands that would run as you: %w; if you trust it, write --sites %s", here, err, here)
 		}
 		return here, nil
 	}
-	if dir, err := os.UserConfigDir(); err == nil {
-		path := filepath.Join(dir, "zorilla", here)
+	if config, err := os.UserConfigDir(); err == nil {
+		path := filepath.Join(config, "zorilla", name)
 		if _, err := os.Lstat(path); err == nil {
 			return path, nil
 		}

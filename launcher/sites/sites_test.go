@@ -399,10 +399,10 @@ func TestFindSites(t *testing.T) {
 	t.Chdir(dir)
 	t.Setenv("XDG_CONFIG_HOME", config)
 	t.Setenv("HOME", config)
-	if p, err := sites.Find(""); p != "" || err != nil {
+	if p, err := sites.Find("", ""); p != "" || err != nil {
 		t.Errorf("found %q, %v where there is none", p, err)
 	}
-	if p, err := sites.Find("x.toml"); err != nil || p != "x.toml" {
+	if p, err := sites.Find("", "x.toml"); err != nil || p != "x.toml" {
 		t.Errorf("the flag was not taken: %q, %v", p, err)
 	}
 	user, err := os.UserConfigDir()
@@ -420,11 +420,11 @@ func TestFindSites(t *testing.T) {
 	}
 	own := filepath.Join(user, "zorilla", "sites.toml")
 	write(own)
-	if p, err := sites.Find(""); err != nil || p != own {
+	if p, err := sites.Find("", ""); err != nil || p != own {
 		t.Errorf("got %q, %v; want the user's file %q", p, err, own)
 	}
 	write("sites.toml")
-	if p, err := sites.Find(""); err != nil || p != "sites.toml" {
+	if p, err := sites.Find("", ""); err != nil || p != "sites.toml" {
 		t.Errorf("got %q, %v; want ./sites.toml before the user's", p, err)
 	}
 	if runtime.GOOS == "windows" {
@@ -433,10 +433,10 @@ func TestFindSites(t *testing.T) {
 	if err := os.Chmod("sites.toml", 0o666); err != nil {
 		t.Fatal(err)
 	}
-	if p, err := sites.Find(""); err == nil || !strings.Contains(err.Error(), "write --sites sites.toml") {
+	if p, err := sites.Find("", ""); err == nil || !strings.Contains(err.Error(), "write --sites sites.toml") {
 		t.Errorf("got %q, %v; want a file that all may write refused", p, err)
 	}
-	if p, err := sites.Find("sites.toml"); err != nil || p != "sites.toml" {
+	if p, err := sites.Find("", "sites.toml"); err != nil || p != "sites.toml" {
 		t.Errorf("got %q, %v; want what is named", p, err)
 	}
 }

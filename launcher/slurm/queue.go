@@ -10,10 +10,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/format"
-	"github.com/zorilla-grid/zorilla/launcher/runner"
-	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -25,40 +24,19 @@ const (
 	maxWarnings = 10_000  // warnings that are remembered, so that each is shown once
 )
 
-// Config holds the session of a queue, and the settings for all its jobs.
-type Config struct {
-	// Run and Info reach the session.
-	Run  func(context.Context, workload.Job, runner.Options, runner.Stopper) runner.Result
-	Info func(context.Context) (runner.Info, error)
-
-	Commands []string                         // the names under which this program is linked into [Queue.Bin]
-	Version  string                           // the version of this program
-	Tell     func(format string, args ...any) // shows a line to the user
-
-	Root         string   // the project of jobs that start inside it; other jobs use the project of their directory
-	Own          []string // see [project.Options]
-	Inputs       []string // absolute paths of directories that jobs only read
-	Env          []string // K=V
-	ReversePorts []uint16
-	Packages     string // see [install.Options]
-	Build        bool
-	Link         bool // see [wire.Submitted]
-}
-
 // A Queue holds jobs until the session has room for them. It is safe for concurrent use.
 type Queue struct {
 	Config
 
-	session      runner.Info // the session's state when the queue was opened
-	listener     net.Listener
-	server       *control.Server
-	wake         chan struct{}
-	life         context.Context // all jobs stop at once when it ends
-	halt         context.CancelFunc
-	closing      context.Context // ends when the queue takes no more jobs
-	refuse       context.CancelFunc
-	wg           sync.WaitGroup
-	packageCache foundPackages
+	session  launcher.Info // the session's state when the queue was opened
+	listener net.Listener
+	server   *control.Server
+	wake     chan struct{}
+	life     context.Context // all jobs stop at once when it ends
+	halt     context.CancelFunc
+	closing  context.Context // ends when the queue takes no more jobs
+	refuse   context.CancelFunc
+	wg       sync.WaitGroup
 
 	warnMu sync.Mutex
 	warned map[string]bool
@@ -100,6 +78,9 @@ type queuedJob struct {
 	exited    bool          // the script has ended, and its files are being copied here
 	unwanted  bool          // the job was cancelled after it exited, and must not start again
 }
+
+// SessionRun returns the name of the run of the session that the queue was opened in.
+func (q *Queue) SessionRun() string { return q.session.Run }
 
 // Open starts a queue.
 func Open(ctx context.Context, cfg Config) (*Queue, error) { return open(ctx, cfg, control.Listen) }

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -16,14 +16,14 @@ func TestRoom(t *testing.T) {
 	pilot := []wire.Peer{{Offer: wire.Offer{Slots: 4, Cores: 4, GPUs: 1}}}
 	for _, c := range []struct {
 		name string
-		info runner.Info
+		info launcher.Info
 		jobs [][2]int // cores and GPUs
 		want string
 	}{
-		{"small jobs do not overtake", runner.Info{Pilots: pilot}, [][2]int{{2}, {4}, {1}}, "[0]"},
-		{"but for those that wait for a GPU", runner.Info{Pilots: pilot}, [][2]int{{1, 1}, {1, 1}, {3}, {1}}, "[0 2]"},
-		{"the session judges what is too large", runner.Info{Pilots: pilot}, [][2]int{{8}, {8}, {4}}, "[0 2]"},
-		{"pilots are asked for", runner.Info{Sites: []record.SiteChanged{{Wanted: 2}}}, [][2]int{{1}, {1}, {1}, {1}}, "[0 1 2]"},
+		{"small jobs do not overtake", launcher.Info{Pilots: pilot}, [][2]int{{2}, {4}, {1}}, "[0]"},
+		{"but for those that wait for a GPU", launcher.Info{Pilots: pilot}, [][2]int{{1, 1}, {1, 1}, {3}, {1}}, "[0 2]"},
+		{"the session judges what is too large", launcher.Info{Pilots: pilot}, [][2]int{{8}, {8}, {4}}, "[0 2]"},
+		{"pilots are asked for", launcher.Info{Sites: []record.SiteChanged{{Wanted: 2}}}, [][2]int{{1}, {1}, {1}, {1}}, "[0 1 2]"},
 	} {
 		r := roomOf(c.info)
 		var got []int

@@ -12,12 +12,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
-	"github.com/zorilla-grid/zorilla/launcher/workload/project"
-	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/access"
 )
 
@@ -51,60 +49,55 @@ func (q *Queue) start(j *queuedJob) {
 	})
 }
 
-// execute returns when the job's files are in their places.
-func (r *run) execute() runner.Result {
-	opts := runner.Options{Version: r.q.Version, Events: r.event}
-	job, err := r.describe()
-	if err == nil {
-		job.Out, err = makeArrivals(r.submitted.Root, &r.job.LoggedJob)
-	}
+// execute runs the job, and returns when its files are in their places.
+func (r *run) execute() launcher.Result {
+	out, err := makeArrivals(r.submitted.Root, &r.job.LoggedJob)
 	if err != nil {
-		return runner.Result{Outcome: record.OutcomeUsage, Err: err}
+		return launcher.Result{Outcome: record.OutcomeUsage, Err: err}
 	}
-	defer tidy(job.Out, job.Workers)
-	return r.q.Run(r.q.life, job, opts, runner.Stopper{Graceful: r.job.stop})
+	defer tidy(out, max(r.script.Hosts, 1))
+	hooks := launcher.Hooks{Events: r.event, Stop: launcher.Stopper{Graceful: r.job.stop}}
+	return r.q.Run(r.q.life, r.spec(out), hooks)
 }
 
-// describe returns the job as a session takes it.
-func (r *run) describe() (job workload.Job, err error) {
-	script, submitted := r.script, r.submitted
-	submitted.Number, submitted.ArrayNumber = r.job.Number, r.job.Array
-	script.Submitted, script.Stdout, script.Stderr = &submitted, r.stdout.pattern(), r.stderr.pattern()
-	if script.Join = r.stdout.path != "" && r.stdout.path == r.stderr.path; script.Join {
-		script.Stderr = ""
-	}
-	job = workload.Job{
-		Dir: r.dir, App: r.command.App, Args: r.command.Args, Name: script.Name, Runtime: "command", Script: &script,
-		Workers: max(script.Hosts, 1), Cores: script.Cores, WorkerOptions: wire.WorkerOptions{Memory: script.Memory, Walltime: script.Walltime, Env: r.env}, GPUs: script.GPUs, Disk: script.Disk,
-		Project: project.Whole(submitted.Root, r.dir, r.q.Own), Inputs: []workload.Input{{Src: r.file, Dst: scriptName}},
-		Stdin: script.Stdin, Umask: r.umask, ReversePorts: r.q.ReversePorts,
-		InPlace: true, Unlisted: true, CommandLine: []string{"sbatch", r.job.ID(), script.Name},
-	}
-	if job.Workers > 1 {
-		job.Once = new(wire.Once)
-	}
-	if task := r.job.Task; task >= 0 {
-		job.Env = append(slices.Clip(job.Env), fmt.Sprint("ZORILLA_TASK=", task), fmt.Sprint("SLURM_ARRAY_TASK_ID=", task))
+// spec describes the job to the session. Out is its output directory.
+func (r *run) spec(out string) launcher.Spec {
+	submitted := r.submitted
+	submitted.Number = r.job.Number
+	submitted.ArrayNumber = r.job.Array
+	batch := &workload.Batch{Script: r.script, ReadOnly: r.q.Inputs}
+	script := &batch.Script
+	script.Submitted = &submitted
+	script.Stdout = r.stdout.pattern()
+	script.Join = r.stdout.path != "" && r.stdout.path == r.stderr.path
+	script.Stderr = ""
+	if !script.Join {
+		script.Stderr = r.stderr.pattern()
 	}
 	if r.task != nil {
-		job.Project.Thin(filepath.Dir(filepath.Dir(r.dir)), slices.Clone(r.task))
+		batch.ThinDir = filepath.Dir(filepath.Dir(r.dir))
+		batch.ThinPaths = r.task
 	}
-	for _, dir := range r.q.Inputs {
-		in := workload.Input{Src: dir, Dst: wire.InputName(len(submitted.Inputs)), ReadOnly: true}
-		if _, inside := below(submitted.Root, dir); inside {
-			in.Dst = job.Project.Input(dir, "")
-		} else {
-			submitted.Inputs = append(submitted.Inputs, dir)
-		}
-		job.Inputs = append(job.Inputs, in)
+
+	spec := r.q.Spec
+	spec.Batch = batch
+	spec.Dir = r.dir
+	spec.Command = append([]string{r.command.App}, r.command.Args...)
+	spec.Inputs = []launcher.Input{{Src: r.file, Dst: scriptName}}
+	spec.Env = r.env
+	spec.Umask = r.umask
+	spec.Out = out
+	spec.Unlisted = true
+	spec.CommandLine = []string{"sbatch", r.job.ID(), script.Name}
+	if task := r.job.Task; task >= 0 {
+		spec.Env = append(slices.Clip(spec.Env), fmt.Sprint("ZORILLA_TASK=", task), fmt.Sprint("SLURM_ARRAY_TASK_ID=", task))
 	}
 	for _, at := range slices.Compact([]string{r.stdout.atWorker, r.stderr.atWorker}) {
 		if at != "" && !strings.ContainsAny(at, `*?[]{}\!`) {
-			job.Live = append(job.Live, strings.ReplaceAll(at, "%N", "*"))
+			spec.Live = append(slices.Clip(spec.Live), strings.ReplaceAll(at, "%N", "*"))
 		}
 	}
-	job.Packages, err = r.q.packagesOf(&submitted)
-	return job, err
+	return spec
 }
 
 func (r *run) event(e record.Event) {
@@ -182,7 +175,7 @@ func (r *run) write(piece record.OutputWritten) {
 
 // conclude returns how the job has ended. What went wrong outside of its script is told, and is added
 // to its output, where programs look for it.
-func (r *run) conclude(result runner.Result) (state State, reason string, exit int) {
+func (r *run) conclude(result launcher.Result) (state State, reason string, exit int) {
 	var stoppedAs State
 	r.q.change(func() { stoppedAs = r.job.stoppedAs })
 	err := cmp.Or(result.Err, r.err)
@@ -242,7 +235,7 @@ func (q *Queue) signal(numbers []int, options []string) error {
 }
 
 func atWorker(ctx context.Context, job *control.RunClient, argv []string) error {
-	conn, err := runner.DialWorker(ctx, job, access.Shell, 0, 0)
+	conn, err := job.DialWorker(ctx, access.Shell, 0, 0)
 	if err != nil {
 		return err
 	}

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 )
 
@@ -28,7 +28,7 @@ const pollInterval = 250 * time.Millisecond
 
 // runScheduler submits pending jobs to the session until the queue is closed.
 func (q *Queue) runScheduler() {
-	var info runner.Info
+	var info launcher.Info
 	var asked time.Time
 	var timer <-chan time.Time
 	for {
@@ -97,7 +97,7 @@ func (q *Queue) schedule(now time.Time, free room) {
 			return false
 		case b.maxActive > 0 && b.active >= b.maxActive:
 			reason = forTaskLimit
-		case len(q.active) < runner.MaxJobs && free.admit(&b.script):
+		case len(q.active) < launcher.MaxJobs && free.admit(&b.script):
 			q.start(j)
 			return true
 		}
@@ -121,7 +121,7 @@ type room struct {
 	reserved  bool // the next slots are for an older job
 }
 
-func roomOf(info runner.Info) room {
+func roomOf(info launcher.Info) room {
 	var r room
 	for _, p := range info.Pilots {
 		r.all.slots += int64(p.Offer.Slots)

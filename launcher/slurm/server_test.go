@@ -13,11 +13,10 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
+	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/control/controltest"
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/runner"
-	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 )
 
@@ -41,7 +40,7 @@ func TestSubmissionIsExact(t *testing.T) {
 	}
 }
 
-type runFunc = func(context.Context, workload.Job, runner.Options, runner.Stopper) runner.Result
+type runFunc = func(context.Context, launcher.Spec, launcher.Hooks) launcher.Result
 
 // openTestQueue opens a queue that runs jobs by calling run, and a client that reaches it in memory.
 // The caller closes the queue.
@@ -50,7 +49,7 @@ func openTestQueue(t *testing.T, run runFunc) (*Queue, *Client) {
 	l := controltest.NewListener()
 	cfg := Config{
 		Tell: t.Errorf,
-		Info: func(context.Context) (runner.Info, error) { return runner.Info{}, nil },
+		Info: func(context.Context) (launcher.Info, error) { return launcher.Info{}, nil },
 		Run:  run,
 	}
 	q, err := open(t.Context(), cfg, func(string) (net.Listener, error) { return l, nil })
@@ -76,14 +75,14 @@ func testSubmission(t *testing.T) Submission {
 // copied here, and scancel does not stop that. The timeout of requests does not apply to sbatch --wait.
 func TestLifeOfAJob(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		exited := make(chan runner.Stopper)
-		q, client := openTestQueue(t, func(_ context.Context, _ workload.Job, opts runner.Options, stop runner.Stopper) runner.Result {
-			opts.Events(record.Event{Data: record.WorkerChanged{State: record.WorkerGranted}})
-			opts.Events(record.Event{Data: record.WorkerChanged{State: record.WorkerRunning}})
-			opts.Events(record.Event{Data: record.WorkerChanged{State: record.WorkerExited, Exit: new(0)}})
-			exited <- stop
+		exited := make(chan launcher.Stopper)
+		q, client := openTestQueue(t, func(_ context.Context, _ launcher.Spec, hooks launcher.Hooks) launcher.Result {
+			hooks.Events(record.Event{Data: record.WorkerChanged{State: record.WorkerGranted}})
+			hooks.Events(record.Event{Data: record.WorkerChanged{State: record.WorkerRunning}})
+			hooks.Events(record.Event{Data: record.WorkerChanged{State: record.WorkerExited, Exit: new(0)}})
+			exited <- hooks.Stop
 			<-time.After(2 * requestTimeout)
-			return runner.Result{Outcome: record.OutcomeOK}
+			return launcher.Result{Outcome: record.OutcomeOK}
 		})
 		defer closeQueue(t, q)
 		start := time.Now()
@@ -120,12 +119,12 @@ func TestLifeOfAJob(t *testing.T) {
 }
 
 // printUntilStopped is a job that prints every second until it is stopped.
-func printUntilStopped(_ context.Context, _ workload.Job, opts runner.Options, stop runner.Stopper) runner.Result {
+func printUntilStopped(_ context.Context, _ launcher.Spec, hooks launcher.Hooks) launcher.Result {
 	for {
-		opts.Events(record.Event{Data: record.OutputWritten{Stream: record.Stderr, Data: []byte(controltest.Awkward)}})
+		hooks.Events(record.Event{Data: record.OutputWritten{Stream: record.Stderr, Data: []byte(controltest.Awkward)}})
 		select {
-		case <-stop.Graceful:
-			return runner.Result{Outcome: record.OutcomeInterrupted}
+		case <-hooks.Stop.Graceful:
+			return launcher.Result{Outcome: record.OutcomeInterrupted}
 		case <-time.After(time.Second):
 		}
 	}

@@ -134,7 +134,7 @@ func (q *Queue) templateOf(s *Submission) (t *template, err error) {
 	script.Path, script.Dir = filepath.Join(root, scriptName), ""
 	script.Name = strings.ToValidUTF8(format.Shortened(script.Name, wire.MaxName/2), "_")
 	script.SubmitHost, _ = os.Hostname()
-	t.command = command.JobScript(append([]string{script.Path}, s.Args...), s.Text, "")
+	t.command = command.JobScript("", append([]string{script.Path}, s.Args...), s.Text, "")
 	t.task = nextflowTask(s, t.dir)
 	q.chooseVariables(t, s.Text, env)
 	q.warnAboutOptions(script)
@@ -144,7 +144,7 @@ func (q *Queue) templateOf(s *Submission) (t *template, err error) {
 
 // chooseVariables has those go along that the script reads, and those that the program which submits has set.
 func (q *Queue) chooseVariables(t *template, text string, env map[string]string) {
-	for _, kv := range q.Env {
+	for _, kv := range q.Spec.Env {
 		name, _, _ := strings.Cut(kv, "=")
 		delete(env, name)
 	}
@@ -155,7 +155,7 @@ func (q *Queue) chooseVariables(t *template, text string, env map[string]string)
 		}
 	}
 	v := t.script.Choose(names, func(name string) (string, bool) { value, ok := env[name]; return value, ok })
-	t.env, t.script.Defaults, t.script.Withheld = slices.Concat(q.Env, v.Set), v.Defaults, v.Withheld
+	t.env, t.script.Defaults, t.script.Withheld = slices.Concat(q.Spec.Env, v.Set), v.Defaults, v.Withheld
 	for _, name := range v.NeedFlag {
 		q.warn("", fmt.Sprintf("jobs do not get %s, which may be secret or is too long; to send it write zorilla slurm --env %[1]s", name))
 	}

@@ -1,5 +1,18 @@
 package workload
 
+import (
+	"errors"
+	"fmt"
+	"net/url"
+	"os"
+	"path"
+	"path/filepath"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+)
+
 // An Input is a file or directory that each worker gets.
 type Input struct {
 	Src string `json:"src"`           // local path
@@ -18,3 +31,110 @@ type Input struct {
 
 // Away reports whether the input is not on this machine.
 func (in Input) Away() bool { return in.Site != "" || in.SHA256 != "" }
+
+// String returns the source and the destination in the syntax of --input.
+func (in Input) String() string {
+	if in.Dst == "" {
+		return in.Src
+	}
+	return in.Src + ":" + in.Dst
+}
+
+// ParseInput parses a value of --input: SRC[:DST[:ro]], where SRC may be SITE:/PATH or
+// URL#sha256=DIGEST. A colon may also be part of a file name, so the result depends on the files in
+// directory dir.
+func ParseInput(dir, text string) (Input, error) {
+	isFile := func(name string) bool { return exists(format.PathIn(dir, name)) }
+	rest, readOnly := strings.CutSuffix(text, ":ro")
+	if readOnly && !isFile(text) && !isFile(rest) {
+		in, err := ParseInput(dir, rest)
+		if err != nil {
+			return in, err
+		}
+		in.ReadOnly = true
+		if strings.HasSuffix(in.Dst, "/") || filepath.Clean(in.Dst) == "." {
+			return in, errors.New("what is only read needs a name of its own: write SRC:NAME:ro")
+		}
+		return in, nil
+	}
+	site, _, remote := strings.Cut(text, ":/")
+	if remote && site != "" && !strings.ContainsAny(site, "/:") && filepath.VolumeName(text) == "" && !isFile(text) && !isFile(site) {
+		return parseRemoteInput(text)
+	}
+	in := Input{Src: text}
+	if _, err := os.Lstat(format.PathIn(dir, text)); err != nil {
+		if i := strings.LastIndexByte(text, ':'); i > 0 {
+			in.Src, in.Dst = text[:i], text[i+1:]
+		}
+	}
+	if err := in.check(dir); err != nil {
+		return in, err
+	}
+	if in.Dst == "" && in.Src != text {
+		return in, errors.New("no destination after the colon")
+	}
+	return in, nil
+}
+
+var urlInput = lazyregexp.New(`^(https?://[^#]+)#sha256=([0-9a-fA-F]{64})(?::(.+))?$`)
+
+// parseRemoteInput parses SITE:/PATH[:DST] or URL#sha256=DIGEST[:DST].
+func parseRemoteInput(text string) (in Input, err error) {
+	site, rest, _ := strings.Cut(text, ":")
+	var name string
+	switch m := urlInput.FindStringSubmatch(text); {
+	case m != nil:
+		u, err := url.Parse(m[1])
+		if err != nil {
+			return in, errors.Unwrap(err)
+		}
+		in = Input{Src: m[1], SHA256: m[2], Dst: m[3]}
+		name = path.Base(u.Path)
+	case strings.HasPrefix(rest, "//"):
+		return in, errors.New("write https://HOST/PATH#sha256=DIGEST, with the digest that sha256sum prints for the file")
+	default:
+		in.Site = site
+		in.Src, in.Dst, _ = strings.Cut(rest, ":")
+		name = path.Base(in.Src)
+	}
+	if in.Dst == "" || strings.HasSuffix(in.Dst, "/") {
+		in.Dst += name
+	}
+	return in, in.check("")
+}
+
+// check returns an error if the source is missing from directory dir, or the destination is not
+// inside the worker's directory.
+func (in Input) check(dir string) error {
+	inside := filepath.IsLocal(filepath.FromSlash(in.Dst))
+	if in.SHA256 != "" {
+		if u, err := url.Parse(in.Src); err == nil && u.User != nil {
+			return errors.New("a login in a URL would be written into reports; put it into ~/.netrc")
+		}
+	}
+	if in.Away() {
+		if !inside || path.Clean(in.Dst) == "." {
+			return errors.New("it needs a name below the worker's directory: write SRC:NAME")
+		}
+		return nil
+	}
+	if in.Src == "" {
+		return errors.New("no source; write SRC or SRC:DST")
+	}
+	if _, err := os.Stat(format.PathIn(dir, in.Src)); err != nil {
+		return errors.Unwrap(err)
+	}
+	if in.Dst != "" && !inside {
+		return fmt.Errorf("the destination %q leads out of the worker's directory", in.Dst)
+	}
+	return nil
+}
+
+func (r *resolver) checkInputs() error {
+	for _, in := range r.job.Inputs {
+		if err := in.check(r.job.Dir); err != nil {
+			return fmt.Errorf("--input %q: %w", in, err)
+		}
+	}
+	return nil
+}

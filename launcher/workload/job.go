@@ -16,11 +16,14 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// A Job is ready to run: its command is understood, and its files and packages are found.
+// A Job is the result of [Resolve], and ready to run: its command is understood, and its files and packages are found.
 // It is plain data, so it can be sent to a session in another process of this machine.
 type Job struct {
 	// WorkerOptions go to the executor as a whole.
 	wire.WorkerOptions
+
+	// Request is what the job was made from. It is saved with the run.
+	Request Request
 
 	// Dir is the base of the job's relative paths. Empty means the current directory.
 	Dir string
@@ -40,8 +43,6 @@ type Job struct {
 	// Sweep lists the tasks. If it is nil, each worker runs the program once. App and Args
 	// contain the placeholders for the values of a task.
 	Sweep *tasks.Sweep
-	// Record is the request from which the job was made. It is saved with the run.
-	Record SweepRecord
 	// Again names the run whose unfinished tasks this job runs, in the same output directory.
 	Again string
 	// Same gives the tasks the files that run Again had, not the current ones.
@@ -94,6 +95,8 @@ type Job struct {
 	InPlace bool
 	// OnEnd is a shell command that is saved in the state of the run, for the caller to run.
 	OnEnd string
+	// HasOnEnd is set if the job has such a command, or inherits that of run Again.
+	HasOnEnd bool
 
 	// Unlisted jobs are not runs of their own: ps and logs do not know them, and they have no report.
 	Unlisted bool
@@ -133,6 +136,9 @@ func (j *Job) Needs() sites.Needs {
 		Script:  j.Script,
 	}
 }
+
+// TypedCommand returns the command as the user wrote it.
+func (j *Job) TypedCommand() []string { return j.Request.Spec.Command }
 
 // Exclusive reports whether each worker needs a whole host.
 func (j *Job) Exclusive() bool { return j.Script != nil && j.Script.Exclusive }

@@ -9,6 +9,8 @@ import (
 	"os"
 	"strconv"
 
+	"golang.org/x/term"
+
 	"github.com/zorilla-grid/zorilla/gat/bytesize"
 )
 
@@ -92,4 +94,54 @@ func pathOf(f File, info os.FileInfo) string {
 		return ""
 	}
 	return path
+}
+
+// checkStdin leaves Job.Stdin set only if it names a regular file. [Job.OpenStdin] handles the other
+// sources, because a plan must not read a pipe.
+func (r *resolver) checkStdin() error {
+	j := r.job
+	if j.Stdin == "" || j.Stdin == "-" {
+		j.Stdin = ""
+		return nil
+	}
+	info, err := os.Stat(j.Path(j.Stdin))
+	switch {
+	case err != nil:
+		return fmt.Errorf("--stdin: %w", err)
+	case info.IsDir():
+		return fmt.Errorf("--stdin %s: is a directory", j.Stdin)
+	case !info.Mode().IsRegular():
+		j.Stdin = ""
+	}
+	return nil
+}
+
+// OpenStdin sets StdinFrom if the workers' standard input is not a named regular file. Name is
+// Spec.Stdin. Own is the standard input of the caller, and may be nil. If OpenStdin returns a file,
+// the caller closes it when the job has ended.
+//
+// Without a name, own is used only if it is a regular file. A pipe has to be named, because a
+// program that a script starts often has a pipe that never ends.
+func (j *Job) OpenStdin(name string, own *os.File) (opened *os.File, err error) {
+	if j.Stdin != "" {
+		return nil, nil
+	}
+	info, err := own.Stat() // fails for nil
+	switch name {
+	case "":
+		if err == nil && info.Mode().IsRegular() && info.Size() > 0 {
+			j.StdinFrom = own
+		}
+	case "-":
+		if err != nil || term.IsTerminal(int(own.Fd())) {
+			return nil, errors.New("--stdin -: there is nothing to read; write COMMAND | zorilla run --stdin - ..., or zorilla run ... < FILE")
+		}
+		j.StdinFrom = own
+	default: // such as the pipe of a shell's <(...)
+		if opened, err = os.Open(j.Path(name)); err != nil {
+			return nil, fmt.Errorf("--stdin: %w", err)
+		}
+		j.StdinFrom = opened
+	}
+	return opened, nil
 }

@@ -1,11 +1,8 @@
 package help
 
 import (
-	"fmt"
 	"slices"
 	"strings"
-
-	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
 // otherTools has the flags of sbatch, qsub, GNU parallel, xargs, hq, docker and mpirun that
@@ -56,21 +53,3 @@ func insteadOf(name string) string {
 	}
 	return ""
 }
-
-// CheckOthers finds what another tool understands by the words and flags of a command.
-func CheckOthers(words, outputs []string) error {
-	for i, w := range words {
-		if (w == ":::" || w == "::::") && i > 0 {
-			return fmt.Errorf("%s is GNU parallel's; write the values before the command: --each 'GLOB', --each @FILE, --array 1-100 or --grid NAME=VALUES", w)
-		}
-	}
-	for _, o := range outputs {
-		if ofScheduler.MatchString(o) {
-			return fmt.Errorf("--output %s: it says which files come home; what is printed is in the directory of --out DIR, as worker-0/stdout or task-1/stdout", o)
-		}
-	}
-	return nil
-}
-
-// ofScheduler matches the name of a file for what a job prints, as sbatch has it.
-var ofScheduler = lazyregexp.New(`%[0-9]*[jJAaxNnut]`)

@@ -33,7 +33,7 @@ func NewAsker(s *Screen) *Asker {
 	return a
 }
 
-// Ask puts one question, see [runner.Config]. It is withdrawn when ctx ends.
+// Ask puts one question, as a [gat.Asker]. It is withdrawn when ctx ends.
 func (a *Asker) Ask(ctx context.Context, site, question string, secret bool) (string, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -3,6 +3,7 @@ package hosts_test
 import (
 	"context"
 	"fmt"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -19,7 +20,7 @@ func look(b *e2e.Bench, file string, probe bool) map[string]check.SiteCheck {
 	o := check.Options{Access: b.Access()}
 	if probe {
 		o.Probe = func(ctx context.Context, site *sites.Site) check.ProbeCheck {
-			return check.ProbeSite(ctx, site, 2*time.Minute, b.Options("[site.none]\nurl = \"local:\"\n"))
+			return check.ProbeSite(ctx, site, 2*time.Minute, check.ProbeOptions{Access: b.Access(), State: filepath.Join(b.Dir, "state"), SelfPilot: true})
 		}
 	}
 	found := make(map[string]check.SiteCheck)

@@ -1,12 +1,13 @@
 // Package binary finds or makes a pilot binary for a platform.
 //
-// The ways are tried in a fixed order: a path given by the user, a binary
-// embedded in this program by a release, the user's cache, a build from the
-// source with the Go toolchain, a zorilla-pilot that lies beside this program, and
-// this program itself where it can play the pilot. Whatever a way comes up with is
-// inspected before it is accepted: an executable for the wanted platform, static
-// (it must run on machines whose C library we do not know), and of a sane size.
-// When every way fails the error lists each of them with its reason.
+// It tries these sources in order: a path that the user has given, a binary that a release has
+// embedded in this program, the user's cache, a build from source with the Go toolchain, and an
+// installed zorilla-pilot or zorilla. The calling program is never the pilot, unless it sets Options.Self.
+// Such a program ignores the PATH, and its last resorts are a zorilla-pilot beside it and itself.
+//
+// Each candidate is inspected: it must be an executable for the wanted platform, of a sane size, and
+// static, because the C library of a site is unknown. If all sources fail, the error lists each with
+// its reason.
 //
 // The one rule: a binary in the cache or in a release belongs to exactly one
 // build of this program. Pilots and launchers of different builds are never
@@ -46,6 +47,10 @@ type Options struct {
 	Cache string // cache directory; empty means zorilla/pilots in the user's cache directory
 	Go    string // go command; empty means the one in PATH or in GOROOT, "none" means no builds
 	Dir   string // directory of the module's source; empty means to look for it
+
+	// Self allows this program to be the pilot. Its main must run the pilot when it is started
+	// under the name [LocalName].
+	Self bool
 
 	// Log is told in one line, for people, that something slow begins; nil
 	// discards that.
@@ -212,13 +217,4 @@ func (f *Finder) Close() {
 	}
 	f.mu.Unlock()
 	f.wg.Wait()
-}
-
-// Local returns the path of a program that plays the pilot on this machine, at
-// once: a pilot binary when one is at hand without a build, else this very
-// program under the name zorilla-pilot, by which its main knows what to be. In
-// that case a link of that name is made in dir, which must be the caller's
-// own; removing it is up to the caller. The program need not be static.
-func (f *Finder) Local(dir string) (path string, err error) {
-	return f.local(dir)
 }

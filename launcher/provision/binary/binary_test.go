@@ -162,7 +162,7 @@ func TestDynamicRefused(t *testing.T) {
 // The error tells of each way why it did not lead to a binary.
 func TestNotFound(t *testing.T) {
 	cache := hermetic(t)
-	_, err := find(t, binary.Options{Cache: cache, Go: "none"}, "plan9/mips")
+	_, err := find(t, binary.Options{Cache: cache, Go: "none", Self: true}, "plan9/mips")
 	e, ok := errors.AsType[*binary.NotFoundError](err)
 	if !ok || len(e.Tries) != 6 {
 		t.Fatalf("got %v, want six tries", err)
@@ -281,10 +281,10 @@ func TestLocal(t *testing.T) {
 	}
 	cache := hermetic(t)
 	dir := t.TempDir()
-	f := binary.New(binary.Options{Cache: cache, Go: "none"})
+	f := binary.New(binary.Options{Cache: cache, Go: "none", Self: true})
 	defer f.Close()
 	for range 2 { // the second time the link is there already
-		path, err := f.Local(dir)
+		path, err := f.Local(t.Context(), dir)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -298,7 +298,7 @@ func TestLocal(t *testing.T) {
 	}
 	explicit := binary.New(binary.Options{Pilot: filepath.Join(dir, "none"), Cache: cache})
 	defer explicit.Close()
-	if path, err := explicit.Local(dir); err == nil {
+	if path, err := explicit.Local(t.Context(), dir); err == nil {
 		t.Errorf("a pilot that is not there was replaced by %q", path)
 	}
 }

@@ -171,18 +171,19 @@ func (f *Finder) source(ctx context.Context, gocmd string) (string, error) {
 	if dir, err := sourceHere(ctx, gocmd); dir != "" || err != nil {
 		return dir, err
 	}
-	// The version this program was installed from.
-	info, ok := debug.ReadBuildInfo()
-	if !ok || info.Main.Path != modulePath || info.Main.Version == "" || info.Main.Version == "(devel)" || strings.Contains(info.Main.Version, "+dirty") {
+	// The version that this program was built with is mostly in the module cache.
+	info, _ := debug.ReadBuildInfo()
+	version := moduleVersion(info)
+	if version == "" {
 		return "", errors.New("the source of this program is not at hand")
 	}
-	out, err := run(ctx, os.TempDir(), nil, gocmd, "mod", "download", "-json", modulePath+"@"+info.Main.Version)
+	out, err := run(ctx, os.TempDir(), nil, gocmd, "mod", "download", "-json", modulePath+"@"+version)
 	if err != nil {
 		return "", err
 	}
 	var m struct{ Dir string }
 	if err := json.Unmarshal(out, &m); err != nil || !isModule(m.Dir) {
-		return "", fmt.Errorf("go mod download gave no source of %s %s", modulePath, info.Main.Version)
+		return "", fmt.Errorf("go mod download gave no source of %s %s", modulePath, version)
 	}
 	return m.Dir, nil
 }

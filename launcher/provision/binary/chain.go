@@ -42,16 +42,7 @@ func (f *Finder) search(ctx context.Context, platform string) (*Binary, error) {
 		return b, nil
 	}
 	tries := []Try{{"given by --pilot or $" + EnvPilot, errors.New("not given")}}
-	for _, way := range []struct {
-		name string
-		find func(context.Context, string) (*Binary, error)
-	}{
-		{"embedded in this program", f.embedded},
-		{"cache", f.cached},
-		{"build from source", f.built},
-		{"beside this program", f.beside},
-		{"this program itself", f.self},
-	} {
+	for _, way := range f.ways() {
 		b, err := accept(way.find(ctx, platform))
 		if err == nil {
 			b.Source = way.name
@@ -63,6 +54,25 @@ func (f *Finder) search(ctx context.Context, platform string) (*Binary, error) {
 		}
 	}
 	return nil, &NotFoundError{platform, tries}
+}
+
+// A way is one source of pilot binaries.
+type way struct {
+	name string
+	find func(ctx context.Context, platform string) (*Binary, error)
+}
+
+// ways returns the sources to try after an explicit path, in order.
+func (f *Finder) ways() []way {
+	ways := []way{
+		{"embedded in this program", f.embedded},
+		{"cache", f.cached},
+		{"build from source", f.built},
+	}
+	if f.opts.Self {
+		return append(ways, way{"beside this program", f.beside}, way{"this program itself", f.self})
+	}
+	return append(ways, way{"beside this program or on the PATH", f.installed})
 }
 
 // accept refuses a binary that would not run where it is to be shipped.
@@ -186,8 +196,12 @@ func (f *Finder) self(_ context.Context, platform string) (*Binary, error) {
 	return inspectFile(path, platform)
 }
 
-// local implements [Finder.Local].
-func (f *Finder) local(dir string) (string, error) {
+// Local returns the path of a pilot for this machine. The pilot need not be static. Unlike
+// [Finder.Find], Local builds one only as a last resort, and never with Options.Self.
+//
+// A program acts as the pilot only under the name zorilla-pilot, so Local may create a link of that
+// name in dir. That directory must be the caller's own, and the caller removes the link.
+func (f *Finder) Local(ctx context.Context, dir string) (string, error) {
 	platform := runtime.GOOS + "/" + runtime.GOARCH
 	if path, from := f.explicit(); path != "" {
 		path, err := filepath.Abs(path)
@@ -205,7 +219,7 @@ func (f *Finder) local(dir string) (string, error) {
 		if runnable(path, platform) == nil {
 			return path, nil
 		}
-		if b, err := f.embedded(context.Background(), platform); err == nil {
+		if b, err := f.embedded(ctx, platform); err == nil {
 			if err := store(path, func(w io.Writer) error {
 				_, err := io.Copy(w, bytes.NewReader(b.data))
 				return err
@@ -214,21 +228,40 @@ func (f *Finder) local(dir string) (string, error) {
 			}
 		}
 	}
-	self, err := os.Executable()
+	program, err := f.localProgram(ctx, platform)
 	if err != nil {
-		return "", &NotFoundError{platform, []Try{{"this program itself", err}}}
+		return "", err
 	}
 	link := filepath.Join(dir, LocalName)
 	if runtime.GOOS == "windows" {
 		link += ".exe"
-		err = os.Link(self, link) // symbolic links need a privilege there
+		err = os.Link(program, link) // symbolic links need a privilege there
 	} else {
-		err = os.Symlink(self, link)
+		err = os.Symlink(program, link)
 	}
 	if err != nil && !errors.Is(err, fs.ErrExist) {
-		return "", &NotFoundError{platform, []Try{{"this program itself", err}}}
+		return "", &NotFoundError{platform, []Try{{"link to " + program, err}}}
 	}
 	return link, nil
+}
+
+// localProgram returns the path of a program that can be the pilot on this machine.
+func (f *Finder) localProgram(ctx context.Context, platform string) (string, error) {
+	if f.opts.Self {
+		return os.Executable()
+	}
+	path, err := firstInstalled(func(path string) (string, error) { return path, runnable(path, platform) })
+	if err == nil {
+		return path, nil
+	}
+	b, err := f.Find(ctx, platform)
+	if err != nil {
+		return "", fmt.Errorf("%w\n  hint: install zorilla or Go on the PATH, or set $%s", err, EnvPilot)
+	}
+	if b.Path == "" {
+		return "", errors.New("the embedded pilot cannot be written to the cache; set XDG_CACHE_HOME")
+	}
+	return b.Path, nil
 }
 
 // runnable looks at the head of a program only.

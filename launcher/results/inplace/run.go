@@ -61,9 +61,6 @@ type Placed struct {
 // recordName is the file of a [Run]. It is no JSON, since names of files are any bytes.
 const recordName = "inplace.gob"
 
-// Asked reports whether the value of --out is the current directory.
-func Asked(out string) bool { return sameFile(out, ".") }
-
 // Begin notes in a run's state directory that it starts now, before its inputs are read. Earlier
 // is the state directory of the run whose rest it does, if there is one.
 func Begin(r Run, state, earlier string) (*Run, error) {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/gat/shellquote"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 )
 
 // A Command is a command line that was understood.
@@ -39,24 +40,32 @@ type Command struct {
 	// Notes say what was understood otherwise than it is written.
 	Notes []string
 
+	dir   string // base of relative paths; empty means the current directory
 	line  int    // index in Args of a line for a shell; 0: none
 	shell string // that reads it
 	own   bool   // it was the only word
 }
 
-// Read says what the words of a command mean. Its errors are the user's.
-func Read(words []string) (*Command, error) {
+// Literal returns a command whose first word is taken as it is: the name of a program of the sites
+// if atSites is set, else the path of a file.
+func Literal(dir string, words []string, atSites bool) *Command {
+	return &Command{App: words[0], Args: slices.Clone(words[1:]), Site: atSites, dir: dir}
+}
+
+// Read interprets the words of a command that is typed in directory dir. An empty dir is the
+// current directory. Its errors are mistakes of the user.
+func Read(dir string, words []string) (*Command, error) {
 	if len(words) == 0 || words[0] == "" {
 		return nil, errors.New(`the command is empty: "" names no program`)
 	}
-	c := &Command{App: words[0], Args: slices.Clone(words[1:])}
-	info, err := os.Stat(c.App)
+	c := Literal(dir, words, false)
+	info, err := os.Stat(c.path(c.App))
 	bare := !strings.ContainsAny(c.App, `/`+string(filepath.Separator))
 	switch {
-	case err == nil && info.Mode().IsRegular() && isInterpreter(c.App) && !bare, err == nil && (isSystem(c.App) || isInstalled(c.App)):
+	case err == nil && info.Mode().IsRegular() && isInterpreter(c.App) && !bare, err == nil && (isSystem(c.App) || isInstalled(c.path(c.App))):
 		c.atSites(filepath.Base(c.App))
-		c.Reads = c.Reads || isInstalled(words[0])
-	case err == nil && info.Mode().IsRegular() && !(bare && isData(c.App, info)):
+		c.Reads = c.Reads || isInstalled(c.path(words[0]))
+	case err == nil && info.Mode().IsRegular() && !(bare && c.isData(info)):
 		return c, c.file(info)
 	case len(words) == 1 && strings.ContainsAny(c.App, " \t\n|;&<>"):
 		return c, c.setLine(c.App)
@@ -78,6 +87,9 @@ func Read(words []string) (*Command, error) {
 	}
 	return c, nil
 }
+
+// path returns the path by which this process finds a file that the command names.
+func (c *Command) path(name string) string { return format.PathIn(c.dir, name) }
 
 // variableSet matches what sets a variable for a command of a shell.
 var variableSet = lazyregexp.New(`^[A-Za-z_][A-Za-z0-9_]*=`)
@@ -121,7 +133,7 @@ func (c *Command) findScript() {
 		if a == "-c" || a == "-e" || a == "-m" || a == "--eval" {
 			return
 		}
-		if info, err := os.Stat(a); err == nil && info.Mode().IsRegular() {
+		if info, err := os.Stat(c.path(a)); err == nil && info.Mode().IsRegular() {
 			c.Script = a
 			return
 		}
@@ -135,7 +147,7 @@ func (c *Command) findJar() {
 	if i < 0 || i+1 >= len(c.Args) {
 		return
 	}
-	if info, err := os.Stat(c.Args[i+1]); err != nil || !info.Mode().IsRegular() {
+	if info, err := os.Stat(c.path(c.Args[i+1])); err != nil || !info.Mode().IsRegular() {
 		return
 	}
 	c.App, c.Site, c.Reads = c.Args[i+1], false, false

@@ -71,7 +71,7 @@ func TestRead(t *testing.T) {
 		{[]string{"A=1", "sim.py"}, "!A=1: a variable is set by a flag before the command: --env A=1", ""},
 		{[]string{""}, "!the command is empty", ""},
 	} {
-		c, err := command.Read(tt.words)
+		c, err := command.Read("", tt.words)
 		if text, bad := strings.CutPrefix(tt.want, "!"); bad {
 			if err == nil || !strings.HasPrefix(err.Error(), text) {
 				t.Errorf("%q: got %v, want %s", tt.words, err, text)
@@ -113,7 +113,7 @@ func TestLinkedToMPI(t *testing.T) {
 		t.Fatalf("%v: %s", err, out)
 	}
 	for line, want := range map[string]string{"./sim": "./sim", "nice -n 5 ./sim > log": "./sim", "ls ./sim": ""} {
-		c, err := command.Read([]string{line})
+		c, err := command.Read("", []string{line})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -134,7 +134,7 @@ func TestMPIInScripts(t *testing.T) {
 		"a.py": "a.py", "python3,-u,a.py": "a.py", "uv,run,a.py": "a.py", "python3,-m,mpi4py,x": "python3", "may.py": "", "wc,a.py": "",
 		"srun,hostname": "srun", "env,A=b,mpirun,x": "mpirun", "cd x && srun y": "srun", "job.sh": "mpiexec", "which,mpirun": "",
 	} {
-		c, err := command.Read(strings.Split(words, ","))
+		c, err := command.Read("", strings.Split(words, ","))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -14,7 +14,7 @@ import (
 
 // file finds out how a file here is started.
 func (c *Command) file(info fs.FileInfo) error {
-	head, err := beginning(c.App)
+	head, err := beginning(c.path(c.App))
 	if err != nil {
 		return err
 	}
@@ -58,13 +58,14 @@ func namesOwnInterpreter(line string) bool {
 	return len(words) > 0 && isInterpreter(words[0]) && !(isSystem(words[0]) && strings.HasSuffix(words[0], "sh"))
 }
 
-// isData reports whether a file that has the name of a program of this machine is none itself:
-// a note called make, say.
-func isData(name string, info fs.FileInfo) bool {
+// isData reports whether the file App only has the name of a program on the PATH, and is not a
+// program itself. An example is a text file called make.
+func (c *Command) isData(info fs.FileInfo) bool {
+	name := c.App
 	if _, err := exec.LookPath(name); err != nil || info.Mode()&0o111 != 0 || byEnding[filepath.Ext(name)] != "" {
 		return false
 	}
-	head, err := beginning(name)
+	head, err := beginning(c.path(name))
 	return err == nil && !isProgram(head) && !bytes.HasPrefix(head, []byte("#!"))
 }
 

@@ -26,8 +26,8 @@ func ScriptText(path string) string {
 // JobScript is [Read] for a command that begins with a job script, whose text is given. As for
 // sbatch and qsub it need not be executable. It is run by shell if that is not empty, else by what
 // its first line or the ending of its name says, else by sh.
-func JobScript(words []string, text, shell string) *Command {
-	c := &Command{Script: words[0], Args: slices.Clone(words[1:]), Reads: true}
+func JobScript(dir string, words []string, text, shell string) *Command {
+	c := &Command{Script: words[0], Args: slices.Clone(words[1:]), Reads: true, dir: dir}
 	c.look()
 	first, _, _ := strings.Cut(text, "\n")
 	var interpreter []string

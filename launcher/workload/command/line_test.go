@@ -41,7 +41,7 @@ func TestSeparate(t *testing.T) {
 			if err != nil {
 				continue
 			}
-			c, err := command.Read([]string{shell, "-c", tt.line})
+			c, err := command.Read("", []string{shell, "-c", tt.line})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -84,7 +84,7 @@ func TestSeparateText(t *testing.T) {
 		{[]string{"echo", "sh", "-c", "echo {}"}, nil, "echo sh -c 'echo {}'"},
 		{[]string{"cat <<'END'\n{}\nEND"}, nil, "!{} is in a here-document whose end is quoted"},
 	} {
-		c, err := command.Read(tt.words)
+		c, err := command.Read("", tt.words)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -119,7 +119,7 @@ func TestPaths(t *testing.T) {
 		{[]string{`cat /data/x "b c" | tr a b > $(echo o) >/out`}, `cat '[/data/x]' '[b c]' | tr '[a]' '[b]' > $(echo '[o]') >'[/out]'`},
 		{[]string{`x=/a; /bin/ls "$x/b" it\'s`}, `x='[/a]'; '[/bin/ls]' "$x/b" '[it'\''s]'`},
 	} {
-		c, err := command.Read(tt.words)
+		c, err := command.Read("", tt.words)
 		if err != nil {
 			t.Fatal(err)
 		}

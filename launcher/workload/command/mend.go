@@ -14,11 +14,11 @@ const maxScript = 16 << 20
 // look finds out whether the script needs to be mended. A system takes the end of a line of
 // Windows for a part of what is in the line: of the interpreter's name, or of an argument.
 func (c *Command) look() {
-	info, err := os.Stat(c.Script)
+	info, err := os.Stat(c.path(c.Script))
 	if err != nil || info.Size() > maxScript {
 		return
 	}
-	data, err := os.ReadFile(c.Script)
+	data, err := os.ReadFile(c.path(c.Script))
 	if err != nil || isProgram(data) {
 		return
 	}

@@ -38,7 +38,7 @@ func (c *Command) MPIRun() string {
 			if slices.Contains(mpiStarters, filepath.Base(w)) {
 				return w
 			}
-			if w == "srun" && slices.ContainsFunc(words, usesMPI) {
+			if w == "srun" && slices.ContainsFunc(words, c.usesMPI) {
 				return "mpirun"
 			}
 		}
@@ -53,16 +53,17 @@ func (c *Command) MPIUser() string {
 		if importsMPI.MatchString(program) || program == "mpi4py" || program == "mpi4py.futures" {
 			return c.App
 		}
-		if usesMPI(program) {
+		if c.usesMPI(program) {
 			return program
 		}
 	}
 	return ""
 }
 
-// usesMPI reports whether a word names a program or script that does.
-func usesMPI(path string) bool {
-	if found, err := exec.LookPath(path); err == nil {
+// usesMPI reports whether a word names a program or script that uses MPI.
+func (c *Command) usesMPI(word string) bool {
+	path := c.path(word)
+	if found, err := exec.LookPath(word); err == nil && filepath.Base(word) == word {
 		path = found
 	}
 	info, err := os.Stat(path)

@@ -36,7 +36,7 @@ func (c *Command) Calls() [][]string {
 	if c.line > 0 {
 		text = c.Args[c.line]
 	} else if c.Script != "" {
-		text = scriptText(c.Script)
+		text = scriptText(c.path(c.Script))
 		if line, _, _ := strings.Cut(text, "\n"); strings.HasPrefix(line, "#!") {
 			list = append(list, append(strings.Fields(line[2:]), c.Script))
 		}

@@ -56,6 +56,9 @@ func (o *Options) language() (language string) {
 // runsFrom reports whether a program of the command is, here, one of the environment in a directory.
 func (o *Options) runsFrom(dir string) bool {
 	return slices.ContainsFunc(append([]string{o.Command[0]}, o.Starts...), func(program string) bool {
+		if filepath.Base(program) != program {
+			program = absolute(o.Dir, program)
+		}
 		path, err := exec.LookPath(program)
 		return err == nil && strings.HasPrefix(absolute(o.Dir, path), dir+string(filepath.Separator))
 	})

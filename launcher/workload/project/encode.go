@@ -26,7 +26,7 @@ func (p *Project) GobEncode() ([]byte, error) {
 
 // GobDecode is the inverse of GobEncode.
 func (p *Project) GobDecode(data []byte) error {
-	*p = *newProject("", false)
+	*p = *newProject("", "", false)
 	dec := gob.NewDecoder(bytes.NewReader(data))
 	for _, field := range p.fields() {
 		if err := dec.Decode(field); err != nil {

@@ -1,18 +1,24 @@
 package project
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path"
 	"path/filepath"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
 // Options say which command is run from where.
 type Options struct {
-	Dir string // the directory that goes along; empty: the current one
+	// WorkDir is where the command was typed, and the base of relative paths. Empty means the
+	// current directory.
+	WorkDir string
+	// Dir is the directory that is sent. Empty means WorkDir.
+	Dir string
 	// Script says that the command is a script or an interpreter, which may need any file
 	// of its directory. [Project.Program] implies it for a program that is a file here.
 	Script bool
@@ -62,10 +68,11 @@ type Project struct {
 
 // New finds the directory of a command.
 func New(o Options) (*Project, error) {
-	start, err := filepath.Abs(o.Dir)
-	if err == nil {
-		start, err = filepath.EvalSymlinks(start)
+	workDir, err := filepath.Abs(o.WorkDir)
+	if err != nil {
+		return nil, fmt.Errorf("directory of the command: %w", err)
 	}
+	start, err := filepath.EvalSymlinks(filepath.Clean(cmp.Or(format.PathIn(workDir, o.Dir), workDir)))
 	if err != nil {
 		return nil, fmt.Errorf("directory of the command: %w", err)
 	}
@@ -73,7 +80,7 @@ func New(o Options) (*Project, error) {
 		return nil, fmt.Errorf("%s is no directory", o.Dir)
 	}
 	o.Script = o.Script || o.Dir != "" // who names it wants it
-	p := newProject(start, o.Script)
+	p := newProject(workDir, start, o.Script)
 	p.own, p.command = o.Own, o.Command
 	if p.few = isShared(start); p.few {
 		return p, nil
@@ -86,7 +93,7 @@ func New(o Options) (*Project, error) {
 		p.note = fmt.Sprintf("the directory alone, for %s, which it is a part of, holds more", Shown(start, root))
 		return p, nil
 	}
-	whole := newProject(start, true)
+	whole := newProject(workDir, start, true)
 	whole.own, whole.command = o.Own, o.Command
 	whole.Root, whole.Dir = root, slashed(root, start)
 	if err := whole.scanOnce(); err != nil {
@@ -97,11 +104,10 @@ func New(o Options) (*Project, error) {
 	return whole, nil
 }
 
-func newProject(dir string, script bool) *Project {
-	here, _ := os.Getwd()
+func newProject(workDir, dir string, script bool) *Project {
 	return &Project{
 		Root:      dir,
-		typedIn:   Real(here),
+		typedIn:   Real(workDir),
 		start:     dir,
 		script:    script,
 		named:     make(map[string]bool),
@@ -131,7 +137,7 @@ func (p *Project) Program(file string) error {
 		return nil
 	}
 	p.script = true
-	abs, err := located(file)
+	abs, err := located(format.PathIn(p.typedIn, file))
 	if err != nil {
 		return err
 	}
@@ -152,7 +158,7 @@ func (p *Project) Input(src, dst string) string {
 		}
 		return at
 	}
-	abs, err := located(src)
+	abs, err := located(format.PathIn(p.typedIn, src))
 	if err != nil {
 		return dst
 	}

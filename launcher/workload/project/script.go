@@ -101,7 +101,7 @@ func (p *Project) raise(root string) {
 	if root == p.Root {
 		return
 	}
-	wider := newProject(p.start, p.script)
+	wider := newProject(p.typedIn, p.start, p.script)
 	wider.Root, wider.Dir, wider.few = root, slashed(root, p.start), true
 	wider.own, wider.command = p.own, p.command
 	wider.hold(wider.Dir)

@@ -24,7 +24,8 @@ func RootFor(dir string) (string, error) {
 // goes along, and there is no limit on size. What is private, or in .zorillaignore, stays. Workers start in
 // dir, which lies in root; own is [Options.Own].
 func Whole(root, dir string, own []string) *Project {
-	p := newProject(dir, true)
+	workDir, _ := os.Getwd() // only for the paths in messages
+	p := newProject(workDir, dir, true)
 	p.Root, p.Dir, p.own, p.all = root, slashed(root, dir), own, true
 	p.hold(p.Dir)
 	return p

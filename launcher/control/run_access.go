@@ -1,4 +1,4 @@
-package runner
+package control
 
 import (
 	"context"
@@ -7,24 +7,26 @@ import (
 	"net"
 	"strconv"
 
-	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/access"
 )
 
-// DialWorker asks the gateway of a run for something of a worker.
-func DialWorker(ctx context.Context, run *control.RunClient, op access.Op, rank uint32, port uint16) (net.Conn, error) {
-	c, err := run.DialAccess(ctx)
+// maxForwarded limits the connections to one forwarded port. It is half of what the gateway accepts.
+const maxForwarded = 512
+
+// DialWorker asks the gateway of the run for a shell in a worker, or a connection to one of its ports.
+func (c *RunClient) DialWorker(ctx context.Context, op access.Op, rank uint32, port uint16) (net.Conn, error) {
+	conn, err := c.DialAccess(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return c, access.Ask(ctx, c, access.Request{Op: op, Worker: wire.Key{Rank: rank}, Port: port})
+	return conn, access.Ask(ctx, conn, access.Request{Op: op, Worker: wire.Key{Rank: rank}, Port: port})
 }
 
-// Forward makes a port of a worker one of localhost, for this user, until the context or the run ends.
-// It calls opened with the port here, and failed for each connection that does not reach the worker.
-func Forward(ctx context.Context, run *control.RunClient, rank uint32, port uint16, opened func(here int), failed func(error)) error {
-	watch, err := DialWorker(ctx, run, access.Watch, rank, port)
+// Forward forwards a port of localhost to a worker, for this user only, until ctx or the run ends.
+// It calls opened with the local port, and failed for each connection that does not reach the worker.
+func (c *RunClient) Forward(ctx context.Context, rank uint32, port uint16, opened func(here int), failed func(error)) error {
+	watch, err := c.DialWorker(ctx, access.Watch, rank, port)
 	if err != nil {
 		return err
 	}
@@ -35,19 +37,19 @@ func Forward(ctx context.Context, run *control.RunClient, rank uint32, port uint
 		return err
 	}
 	opened(listeners[0].Addr().(*net.TCPAddr).Port)
-	handle := func(c net.Conn) {
-		if !access.FromOwnUser(c) {
-			access.Reset(c)
-		} else if to, err := DialWorker(ctx, run, access.Dial, rank, port); err != nil {
+	handle := func(conn net.Conn) {
+		if !access.FromOwnUser(conn) {
+			access.Reset(conn)
+		} else if to, err := c.DialWorker(ctx, access.Dial, rank, port); err != nil {
 			failed(err)
-			access.Reset(c)
+			access.Reset(conn)
 		} else {
-			access.Join(ctx, c, to)
+			access.Join(ctx, conn, to)
 		}
 	}
 	for _, l := range listeners {
 		defer l.Close()
-		go access.Serve(l, maxClients/2, handle)
+		go access.Serve(l, maxForwarded, handle)
 	}
 	watch.Read(make([]byte, 1)) //nolint:errcheck // it waits for either end
 	return nil

@@ -1,4 +1,4 @@
-package main
+package workload_test
 
 import (
 	"strings"
@@ -16,7 +16,7 @@ func TestInputsAway(t *testing.T) {
 		"https://h:8443/a.tar?v=1#sha256=" + sum:    {Src: "https://h:8443/a.tar?v=1", SHA256: sum, Dst: "a.tar"},
 		"https://h/a.tar#sha256=" + sum + ":b/c:ro": {Src: "https://h/a.tar", SHA256: sum, Dst: "b/c", ReadOnly: true},
 	} {
-		if got, err := inputOf(typed); err != nil || got != want {
+		if got, err := workload.ParseInput("", typed); err != nil || got != want {
 			t.Errorf("%s: %+v, %v; want %+v", typed, got, err, want)
 		}
 	}
@@ -29,7 +29,7 @@ func TestInputsAway(t *testing.T) {
 		"das:/":                           "a name",
 		"das:/data:../x":                  "a name",
 	} {
-		if _, err := inputOf(typed); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := workload.ParseInput("", typed); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", typed, err, want)
 		}
 	}

@@ -1,0 +1,59 @@
+package all
+
+import (
+	"errors"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/backends/plugin"
+	"github.com/zorilla-grid/zorilla/gat"
+)
+
+// A Catalog is a list of backends that grows by the queueing systems which a sites file describes,
+// and by the plugins which URLs need. It is not safe for concurrent use.
+type Catalog struct {
+	backends []gat.Backend
+}
+
+// NewCatalog returns a catalog that begins with the given backends, such as those of [Registry].
+func NewCatalog(backends []gat.Backend) *Catalog {
+	return &Catalog{backends: slices.Clone(backends)}
+}
+
+// Backends returns the backends that the catalog has so far.
+func (c *Catalog) Backends() []gat.Backend { return slices.Clip(c.backends) }
+
+// AddDialect adds the backends for a queueing system that is described in texts. See [Custom].
+func (c *Catalog) AddDialect(d gat.CustomDialect) error {
+	if gat.Serving(c.backends, d.Name+"+ssh") != nil {
+		return errors.New("there is a dialect of that name already; write another")
+	}
+	more, err := Custom(c.backends, d)
+	c.backends = append(c.backends, more...)
+	return err
+}
+
+// CheckURL returns an error if no backend accepts the URL. For an unknown scheme it first looks for
+// a plugin, and adds it.
+func (c *Catalog) CheckURL(u *url.URL) error {
+	if b := gat.Serving(c.backends, u.Scheme); b != nil {
+		return b.Check(u)
+	}
+	if b, ok := Program(c.backends, u.Scheme); ok {
+		c.backends = append(c.backends, b)
+		return b.Check(u)
+	}
+	var known []string
+	for _, b := range c.backends {
+		known = append(known, b.Schemes()...)
+	}
+	slices.Sort(known)
+	name := u.Scheme[strings.LastIndex(u.Scheme, "+")+1:]
+	return fmt.Errorf("%q has the unknown scheme %q; known are %s; another one needs a program %s%s on PATH",
+		u.Redacted(), u.Scheme, strings.Join(known, ", "), plugin.Prefix, name)
+}
+
+// IsHost reports whether the user's ssh configuration has a host of that name.
+func (*Catalog) IsHost(name string) bool { return IsHost(name) }

@@ -1,0 +1,167 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/zorilla-grid/zorilla/gat/bytesize"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
+)
+
+// A boundFlag is a flag with the function that stores its value.
+type boundFlag struct {
+	cli.Flag
+	store func(*cli.Context) error
+}
+
+func (f boundFlag) name() string { return f.Names()[0] }
+
+type boundFlags []boundFlag
+
+// apply stores the values of the flags that are given. All other fields keep their values, and lists
+// grow. A rerun can thus apply its flags to the saved request.
+func (flags boundFlags) apply(c *cli.Context) error {
+	for _, f := range flags {
+		if !c.IsSet(f.name()) {
+			continue
+		}
+		if err := f.store(c); err != nil {
+			return &usageError{err: err}
+		}
+	}
+	return nil
+}
+
+// definitions returns the flags for a [cli.Command].
+func (flags boundFlags) definitions(more ...cli.Flag) (list []cli.Flag) {
+	for _, f := range flags {
+		list = append(list, f.Flag)
+	}
+	return append(list, more...)
+}
+
+// only returns the flags with the given names.
+func (flags boundFlags) only(names ...string) boundFlags {
+	return slices.DeleteFunc(slices.Clone(flags), func(f boundFlag) bool { return !slices.Contains(names, f.name()) })
+}
+
+// without returns the flags with other names.
+func (flags boundFlags) without(names ...string) boundFlags {
+	return slices.DeleteFunc(slices.Clone(flags), func(f boundFlag) bool { return slices.Contains(names, f.name()) })
+}
+
+func bindBool(field *bool, f *cli.BoolFlag) boundFlag {
+	f.DisableDefaultText = true
+	return boundFlag{f, func(c *cli.Context) error {
+		*field = c.Bool(f.Name)
+		return nil
+	}}
+}
+
+func bindString[T ~string](field *T, f *cli.StringFlag) boundFlag {
+	return boundFlag{f, func(c *cli.Context) error {
+		*field = T(c.String(f.Name))
+		return nil
+	}}
+}
+
+// bindName binds a flag whose value is a name or a path, and cannot be empty.
+func bindName(field *string, f *cli.StringFlag) boundFlag { return notEmpty(bindString(field, f)) }
+
+// notEmpty makes a flag refuse an empty value.
+func notEmpty(f boundFlag) boundFlag {
+	return boundFlag{f.Flag, func(c *cli.Context) error {
+		if c.String(f.name()) == "" {
+			return fmt.Errorf("--%s has no value; is a variable of your shell empty?", f.name())
+		}
+		return f.store(c)
+	}}
+}
+
+func bindList(field *[]string, f *cli.StringSliceFlag) boundFlag {
+	return boundFlag{f, func(c *cli.Context) error {
+		*field = slices.Concat(*field, c.StringSlice(f.Name))
+		return nil
+	}}
+}
+
+// bindInt binds a number that passes check.
+func bindInt(field *int, check func(int) error, f *cli.IntFlag) boundFlag {
+	return boundFlag{f, func(c *cli.Context) error {
+		*field = c.Int(f.Name)
+		return check(*field)
+	}}
+}
+
+// bindIntOrNone is like bindInt, but stores an explicit 0 as [workload.None].
+func bindIntOrNone(field *int, check func(int) error, f *cli.IntFlag) boundFlag {
+	return boundFlag{f, func(c *cli.Context) error {
+		n := c.Int(f.Name)
+		*field = cmp.Or(n, workload.None)
+		return check(n)
+	}}
+}
+
+func bindParsed[T any](field *T, parse func(string) (T, error), f *cli.StringFlag) boundFlag {
+	return boundFlag{f, func(c *cli.Context) (err error) {
+		if *field, err = parse(c.String(f.Name)); err != nil {
+			return fmt.Errorf("--%s: %w", f.Name, err)
+		}
+		return nil
+	}}
+}
+
+// bindPorts binds a flag whose values are lists of ports, separated by commas.
+func bindPorts(field *[]uint16, f *cli.StringSliceFlag) boundFlag {
+	return boundFlag{f, func(c *cli.Context) error {
+		for text := range strings.SplitSeq(strings.Join(c.StringSlice(f.Name), ","), ",") {
+			port, err := portOf(strings.TrimSpace(text))
+			if err != nil {
+				return fmt.Errorf("--%s: %w", f.Name, err)
+			}
+			*field = append(*field, port)
+		}
+		return workload.CheckReversePorts(*field)
+	}}
+}
+
+// bindInputs binds a flag to the inputs of a Spec, whose Dir is the base of their paths.
+func bindInputs(s *workload.Spec, f *cli.StringSliceFlag) boundFlag {
+	return boundFlag{f, func(c *cli.Context) error {
+		for _, text := range c.StringSlice(f.Name) {
+			in, err := workload.ParseInput(s.Dir, text)
+			if err != nil {
+				return fmt.Errorf("--%s %q: %w", f.Name, text, err)
+			}
+			s.Inputs = append(s.Inputs, in)
+		}
+		return nil
+	}}
+}
+
+// parseSize parses a size that is more than zero.
+func parseSize(text string) (int64, error) {
+	n, err := bytesize.Parse(text)
+	if err == nil && n <= 0 {
+		err = errors.New("want more than nothing")
+	}
+	return n, err
+}
+
+// atLeast returns a parser for durations that are not shorter than least.
+func atLeast(least time.Duration) func(string) (time.Duration, error) {
+	return func(text string) (time.Duration, error) {
+		d, err := format.ParseDuration(text)
+		if err == nil && d < least {
+			err = fmt.Errorf("%q is too short; want at least %v", text, least)
+		}
+		return d, err
+	}
+}

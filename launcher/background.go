@@ -1,0 +1,88 @@
+package launcher
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os/exec"
+
+	"github.com/zorilla-grid/zorilla/launcher/daemon"
+)
+
+// ErrNoSession is the error of [Connect] if the Config means new machines.
+var ErrNoSession = errors.New("no session in the background is selected")
+
+// Connect returns the session in the background that cfg selects: the one that cfg.Session names,
+// else the one that is up. It returns [ErrNoSession] if cfg.Session is empty and no session is up, or
+// cfg asks for sites or new machines.
+func Connect(ctx context.Context, cfg Config) (*Session, error) {
+	named := cfg.Session != ""
+	switch {
+	case !named && (cfg.New || cfg.SitesFile != "" || len(cfg.Sites) > 0):
+		return nil, ErrNoSession
+	case cfg.New:
+		return nil, &UsageError{errors.New("--in and --new exclude each other")}
+	}
+	client, err := daemon.Find(cfg.StateDir, cfg.Session)
+	if errors.Is(err, daemon.ErrNone) && !named {
+		return nil, ErrNoSession
+	}
+	if err != nil {
+		return nil, &UsageError{fmt.Errorf("%w; --in NAME chooses a session, --new takes other machines", err)}
+	}
+	if flag := sessionSetting(&cfg.Machines); flag != "" {
+		return nil, &UsageError{fmt.Errorf("session %s has its own %s; leave that out, or take other machines with --new", client.Name, flag)}
+	}
+	info, err := client.Info(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("%w; --new takes other machines", err)
+	}
+	return &Session{cfg: cfg, client: client, first: info, running: make(map[*Job]bool)}, nil
+}
+
+// sessionSetting returns the flag of the first setting in m that a running session cannot change.
+func sessionSetting(m *Machines) string {
+	switch {
+	case m.SitesFile != "":
+		return "--sites"
+	case len(m.Sites) > 0:
+		return "--site"
+	case m.MaxCost != 0:
+		return "--max-cost"
+	case m.UploadLimit != 0:
+		return "--upload-limit"
+	case m.Lease != 0:
+		return "--lease"
+	case m.Pilot != "":
+		return "--pilot"
+	}
+	return ""
+}
+
+// StartBackground starts a session that outlives this process. It runs cmd, which must call
+// [ServeBackground] with the same Config and name. Until the session can take jobs, its events and
+// questions go to cfg.Events and cfg.Ask, and stop can end it.
+//
+// StartBackground returns the state of the session. If the session has ended instead, the state is nil
+// and the result says why.
+func StartBackground(cmd *exec.Cmd, cfg Config, name string, stop Stopper) (*Info, Result, error) {
+	session, err := cfg.forRunner()
+	if err != nil {
+		return nil, Result{}, &UsageError{err}
+	}
+	session.Name = name
+	return daemon.Start(cmd, session, stop)
+}
+
+// ServeBackground is the process that [StartBackground] runs. In and out are its standard input and
+// output. It returns when the session has ended. When ctx ends, the session goes down gracefully.
+func ServeBackground(ctx context.Context, cfg Config, name string, in io.Reader, out io.Writer) error {
+	session, err := cfg.forRunner()
+	if err != nil {
+		return &UsageError{err}
+	}
+	session.Name = name
+	daemon.Serve(ctx, session, in, out)
+	return nil
+}

@@ -1,0 +1,143 @@
+package launcher
+
+import (
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/zorilla-grid/zorilla/backends/all"
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/provision"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/pilot"
+)
+
+// Config describes a session. The zero value uses all sites of the user's sites file, or this
+// machine if there is no such file.
+type Config struct {
+	Machines
+
+	// Ask gets passwords, one-time codes and the consent to spend money from the user. If it is
+	// nil, a site that needs an answer fails.
+	Ask gat.Asker
+	// Events receives the events of the session itself, such as [SiteChanged], one call at a time.
+	// It must not block for long. It may be nil.
+	Events func(Event)
+	// Stdin is what "-" means in Spec.Stdin and Spec.Each. If it is a regular file, it is also the
+	// default for Spec.Stdin. It may be nil.
+	Stdin *os.File
+
+	// Backends are the kinds of middleware that sites may use. Nil means all that Zorilla has.
+	Backends []gat.Backend
+	// StateDir holds the records of runs. Empty means that of the zorilla command.
+	StateDir string
+	// Log receives messages for developers. It may be nil.
+	Log *slog.Logger
+
+	// Self allows the session to execute this program, as a pilot and as a helper of ssh. A program
+	// that sets it must call [RunRole] at the start of main. Without Self, an openssh:// site cannot
+	// ask for a password.
+	Self bool
+
+	// Version is the version of the calling program, for reports. If it is set, a session in the
+	// background takes jobs only from the same version.
+	Version string
+	// CommandLine is what "zorilla ps" shows for the session.
+	CommandLine []string
+}
+
+// RunRole does the work of a pilot or of an ssh helper, if a session with Config.Self has started
+// this process as one. The program must then exit with the returned status. Args is [os.Args].
+func RunRole(args []string) (status int, ran bool) {
+	if pilot.Answers(args[0]) {
+		return pilot.Main(args), true
+	}
+	return all.Role()
+}
+
+// newCatalog returns the backends that the sites can use.
+func (cfg *Config) newCatalog() *all.Catalog {
+	switch {
+	case cfg.Backends != nil:
+		return all.NewCatalog(cfg.Backends)
+	case cfg.Self:
+		return all.NewCatalog(all.Registry())
+	}
+	return all.NewCatalog(all.RegistryWith(""))
+}
+
+// forRunner reads the sites, and returns the configuration of a new session. Its errors are the user's.
+func (cfg *Config) forRunner() (runner.Config, error) {
+	m := cfg.Machines
+	if err := m.Check(); err != nil {
+		return runner.Config{}, err
+	}
+	catalog := cfg.newCatalog()
+	list, err := sites.Choose(provision.RulesOf(catalog), m.Dir, m.SitesFile, m.Sites)
+	if err != nil {
+		return runner.Config{}, err
+	}
+	if m.Dir, err = filepath.Abs(m.Dir); err != nil {
+		return runner.Config{}, err
+	}
+	return runner.Config{
+		Access:      sites.Access{Backends: catalog.Backends(), Ask: cfg.Ask, Log: cfg.Log},
+		Sites:       list,
+		State:       cfg.StateDir,
+		Request:     m,
+		Size:        m.Size,
+		Idle:        m.Idle,
+		MaxCost:     m.MaxCost,
+		Lease:       m.Lease,
+		UploadLimit: m.UploadLimit,
+		Pilot:       format.PathIn(cfg.Dir, m.Pilot),
+		SelfPilot:   cfg.Self,
+		Version:     cfg.Version,
+		Command:     cfg.CommandLine,
+		Verbose:     m.Verbose,
+		Events:      cfg.Events,
+	}, nil
+}
+
+// target describes some sites to [workload.Resolve].
+func (cfg *Config) target(list []*sites.Site) workload.Target {
+	hasSetup := func(s *sites.Site) bool { return len(s.Setup) > 0 }
+	t := workload.Target{
+		Machines:   cfg.Machines,
+		Schedulers: func() []string { return schedulersOf(list) },
+		Remote:     slices.ContainsFunc(list, provision.IsRemote),
+		OwnDirs:    cfg.ownDirs(),
+		Packages:   new(workload.PackageCache),
+	}
+	t.SamePath = len(list) > 0 && !t.Remote && !slices.ContainsFunc(list, hasSetup)
+	if cfg.Stdin != nil {
+		t.Stdin = cfg.Stdin
+	}
+	return t
+}
+
+func schedulersOf(list []*sites.Site) (names []string) {
+	for _, site := range list {
+		names = append(names, provision.TraitsOf(site).Scheduler)
+	}
+	return names
+}
+
+// ownDirs returns Zorilla's state and cache directories.
+func (cfg *Config) ownDirs() (dirs []string) {
+	if dir, err := filepath.Abs(cfg.StateDir); err == nil && cfg.StateDir != "" {
+		dirs = append(dirs, dir)
+	}
+	if dir, err := record.StateDir(); err == nil {
+		dirs = append(dirs, dir)
+	}
+	if dir, err := os.UserCacheDir(); err == nil {
+		dirs = append(dirs, filepath.Join(dir, "zorilla"))
+	}
+	return dirs
+}

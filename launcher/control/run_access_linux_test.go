@@ -1,0 +1,33 @@
+package control
+
+import (
+	"net"
+	"testing"
+)
+
+// A forwarded port is ours on both loopback addresses, for as long as it is forwarded.
+func TestListenFromHoldsBothAddresses(t *testing.T) {
+	neighbour, err := net.Listen("tcp", "[::1]:0")
+	if err != nil {
+		t.Skipf("no IPv6: %v", err)
+	}
+	defer neighbour.Close()
+	taken := neighbour.Addr().(*net.TCPAddr).Port
+	listeners, err := listenFrom(t.Context(), taken)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, l := range listeners {
+		defer l.Close()
+	}
+	port := listeners[0].Addr().(*net.TCPAddr).Port
+	if port == taken {
+		t.Errorf("got port %d, which a neighbour has on ::1", port)
+	}
+	for _, ip := range []string{"127.0.0.1", "::1"} {
+		if l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.ParseIP(ip), Port: port}); err == nil {
+			l.Close()
+			t.Errorf("a neighbour can listen at port %d of %s", port, ip)
+		}
+	}
+}

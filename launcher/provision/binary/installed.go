@@ -1,0 +1,81 @@
+package binary
+
+import (
+	"context"
+	"debug/buildinfo"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime/debug"
+	"slices"
+	"strings"
+)
+
+// commandPackage is the package of the zorilla command, which can also be the pilot.
+const commandPackage = modulePath + "/cmd/zorilla"
+
+// installed returns an installed pilot or zorilla command for a platform.
+func (f *Finder) installed(_ context.Context, platform string) (*Binary, error) {
+	return firstInstalled(func(path string) (*Binary, error) { return accept(inspectFile(path, platform)) })
+}
+
+// firstInstalled returns the result of inspect for the first program that passes it. It tries
+// zorilla-pilot and zorilla, next to this program and then on the PATH. It executes none of them.
+func firstInstalled[T any](inspect func(path string) (T, error)) (result T, err error) {
+	names := []string{LocalName, "zorilla"}
+	if self, err := os.Executable(); err == nil {
+		dir := filepath.Dir(self)
+		names = slices.Insert(names, 0, filepath.Join(dir, LocalName), filepath.Join(dir, "zorilla"))
+	}
+	var errs []error
+	for _, name := range names {
+		path, err := exec.LookPath(name)
+		if err != nil {
+			continue
+		}
+		if err = checkCompatible(path); err == nil {
+			result, err = inspect(path)
+		}
+		if err == nil {
+			return result, nil
+		}
+		errs = append(errs, fmt.Errorf("%s: %w", path, err))
+	}
+	if len(errs) == 0 {
+		return result, errors.New("neither zorilla-pilot nor zorilla is there")
+	}
+	return result, errors.Join(errs...)
+}
+
+// checkCompatible returns an error unless a file is one of Zorilla's programs, of the version that
+// this program uses. A build that has not recorded its version is trusted.
+func checkCompatible(path string) error {
+	info, err := buildinfo.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	if info.Path != PilotPackage && info.Path != commandPackage {
+		return fmt.Errorf("is the program %s", info.Path)
+	}
+	own, _ := debug.ReadBuildInfo()
+	if ours, theirs := moduleVersion(own), moduleVersion(info); ours != "" && theirs != "" && ours != theirs {
+		return fmt.Errorf("is of version %s, and this program uses %s", theirs, ours)
+	}
+	return nil
+}
+
+// moduleVersion returns the version of Zorilla in a build, as its main module or as a dependency. It is
+// empty if no published source is known to match. Info may be nil.
+func moduleVersion(info *debug.BuildInfo) string {
+	if info == nil {
+		return ""
+	}
+	for _, m := range append([]*debug.Module{&info.Main}, info.Deps...) {
+		if m.Path == modulePath && m.Replace == nil && m.Version != "(devel)" && !strings.Contains(m.Version, "+dirty") {
+			return m.Version
+		}
+	}
+	return ""
+}

@@ -1,0 +1,55 @@
+package provision
+
+import (
+	"errors"
+	"fmt"
+	"net/url"
+
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+)
+
+// A Catalog is the set of backends that sites can use. It grows while sites are read.
+type Catalog interface {
+	// Backends returns the backends that the catalog has so far.
+	Backends() []gat.Backend
+	// AddDialect adds the backends for a queueing system that a sites file describes.
+	AddDialect(gat.CustomDialect) error
+	// CheckURL returns an error if no backend accepts the URL. It may add a plugin for the scheme.
+	CheckURL(*url.URL) error
+	// IsHost reports whether the user's ssh configuration has a host of that name.
+	IsHost(name string) bool
+}
+
+// RulesOf returns the rules for sites that are reached with the backends of a catalog.
+func RulesOf(catalog Catalog) sites.Rules {
+	return sites.Rules{
+		Serves:  func(scheme string) bool { return gat.Serving(catalog.Backends(), scheme) != nil },
+		IsHost:  catalog.IsHost,
+		Dialect: catalog.AddDialect,
+		URL:     catalog.CheckURL,
+		Kind:    func(u *url.URL) gat.Kind { return gat.KindOf(gat.Serving(catalog.Backends(), u.Scheme)) },
+		Site:    func(s *sites.Site) error { return checkQueue(catalog.Backends(), s) },
+	}
+}
+
+// checkQueue returns an error if the queueing system of a site cannot be asked for its pilots.
+func checkQueue(backends []gat.Backend, s *sites.Site) error {
+	for _, u := range s.URLs {
+		renderer, ok := gat.Serving(backends, u.Scheme).(gat.Renderer)
+		if !ok {
+			continue
+		}
+		_, err := renderer.Render(u, SampleJob(s))
+		if e, ok := errors.AsType[*gat.Error](err); ok {
+			if e.Advice() != "" {
+				return fmt.Errorf("%w (%s)", e.Err, e.Advice())
+			}
+			return e.Err
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

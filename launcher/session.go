@@ -1,0 +1,197 @@
+package launcher
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/launcher/daemon"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/provision"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
+)
+
+// ErrClosed is returned by a session after [Session.Close].
+var ErrClosed = errors.New("the session is closed")
+
+// A Session is a set of sites with pilots, on which jobs run. It is safe for concurrent use.
+type Session struct {
+	cfg Config
+
+	// Exactly one of these is set.
+	runner *runner.Runner // the session is in this process
+	client *daemon.Client // the session is in the background
+
+	backends []gat.Backend // of runner
+	first    Info          // the state when Open or Connect returned
+	packages workload.PackageCache
+
+	mu      sync.Mutex
+	closed  bool
+	running map[*Job]bool
+}
+
+// Open starts a session in this process. It returns while the logins go on, and jobs may be
+// submitted at once. The caller must call [Session.Close]. When ctx ends, the session stops all jobs
+// and cleans up.
+func Open(ctx context.Context, cfg Config) (*Session, error) {
+	rc, err := cfg.forRunner()
+	if err != nil {
+		return nil, &UsageError{err}
+	}
+	r, err := runner.Up(ctx, rc)
+	if err != nil {
+		return nil, err
+	}
+	return &Session{cfg: cfg, runner: r, backends: rc.Backends, first: r.Info(), running: make(map[*Job]bool)}, nil
+}
+
+// Name returns the name of the session.
+func (s *Session) Name() string { return s.first.Name }
+
+// Info returns the current state of the session.
+func (s *Session) Info(ctx context.Context) (Info, error) {
+	if s.client != nil {
+		return s.client.Info(ctx)
+	}
+	return s.runner.Info(), nil
+}
+
+// Submit starts a job and returns without waiting for it. It returns a [*UsageError] for a mistake
+// that is visible before the job starts. [Job.Wait] reports all other failures.
+//
+// When ctx ends, the job ends at once and its results are not collected. [Job.Cancel] is gentler.
+func (s *Session) Submit(ctx context.Context, spec Spec) (*Job, error) {
+	submission, err := s.Prepare(spec)
+	if err != nil {
+		return nil, err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closed {
+		submission.closeStdin()
+		return nil, ErrClosed
+	}
+	j := newJob()
+	s.running[j] = true
+	go func() { // Job.Wait and Close wait for it
+		j.run(ctx, submission)
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		delete(s.running, j)
+	}()
+	return j, nil
+}
+
+// Prepare checks a Spec and finds its files and packages. It starts nothing. Its errors are of type
+// [*UsageError].
+func (s *Session) Prepare(spec Spec) (*Submission, error) {
+	if spec.Earlier != nil && spec.Earlier.Resume {
+		return nil, &UsageError{errors.New("a run can only be taken over with the session that it had")}
+	}
+	job, err := workload.Resolve(spec, s.target())
+	if err != nil {
+		return nil, &UsageError{err}
+	}
+	if s.client != nil {
+		return newSubmission(&s.cfg, spec, job, s.client.Run)
+	}
+	return newSubmission(&s.cfg, spec, job, s.runner.RunJob)
+}
+
+// Run is [Session.Prepare] followed by [Submission.Run]. It reports a mistake in the Spec as a result
+// with [OutcomeUsage].
+func (s *Session) Run(ctx context.Context, spec Spec, hooks Hooks) Result {
+	submission, err := s.Prepare(spec)
+	if err != nil {
+		return Result{Outcome: OutcomeUsage, Exit: record.ExitUsage, Err: err}
+	}
+	return submission.Run(ctx, hooks)
+}
+
+// target describes the session to [workload.Resolve].
+func (s *Session) target() workload.Target {
+	var t workload.Target
+	if s.client == nil {
+		t = s.cfg.target(s.runner.Sites())
+	} else {
+		t = s.cfg.target(nil)
+		t.Session = s.first.Name
+		t.Remote = s.first.Remote
+		t.Schedulers = func() []string { // a session does not report them, so the sites file stands in
+			list, _ := sites.Choose(provision.RulesOf(s.cfg.newCatalog()), s.cfg.Dir, "", nil)
+			return schedulersOf(list)
+		}
+	}
+	t.Cores = s.first.Cores
+	t.GPUs = s.first.GPUs
+	t.Packages = &s.packages
+	return t
+}
+
+// AddSite adds a site to a session from [Open], and logs in there in the background. Jobs that are
+// already running can use it. The site is given as in Config.Sites: by its name in the sites file, by
+// a URL, or by a host name.
+func (s *Session) AddSite(site string) error {
+	if s.client != nil {
+		return fmt.Errorf("add a site to session %s in the background: %w", s.Name(), errors.ErrUnsupported)
+	}
+	s.mu.Lock()
+	closed := s.closed
+	s.mu.Unlock()
+	if closed {
+		return ErrClosed
+	}
+	list, err := sites.Choose(provision.RulesOf(s.cfg.newCatalog()), s.cfg.Dir, s.cfg.SitesFile, []string{site})
+	if err != nil {
+		return &UsageError{err}
+	}
+	for _, u := range list[0].URLs {
+		if gat.Serving(s.backends, u.Scheme) == nil {
+			return &UsageError{fmt.Errorf("site %s: the session was opened without a backend for %s", list[0].Name, u.Scheme)}
+		}
+	}
+	return s.runner.AddSite(list[0])
+}
+
+// Close cancels the jobs that [Session.Submit] has started, and waits for their results. It then
+// removes everything that a session from [Open] has created at its sites. If something may be left,
+// the error is a [*LeftoverError]. A session from [Connect] stays up.
+func (s *Session) Close() error {
+	s.mu.Lock()
+	s.closed = true
+	jobs := slices.Collect(maps.Keys(s.running))
+	s.mu.Unlock()
+	for _, j := range jobs {
+		j.Cancel()
+	}
+	for _, j := range jobs {
+		<-j.done
+	}
+	if s.client != nil {
+		return nil
+	}
+	end := s.runner.Down(false)
+	if len(end.Report.Leftovers) > 0 {
+		return &LeftoverError{Session: end.Session, Leftovers: end.Report.Leftovers}
+	}
+	return end.Err
+}
+
+// A LeftoverError reports that a session could not remove everything from its sites.
+type LeftoverError struct {
+	Session   string // the argument for "zorilla gc"
+	Leftovers []record.Leftover
+}
+
+func (e *LeftoverError) Error() string {
+	n := len(e.Leftovers)
+	return fmt.Sprintf("%d %s may be left behind; remove with: zorilla gc %s", n, format.Plural(n, "thing"), e.Session)
+}

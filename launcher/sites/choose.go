@@ -1,0 +1,72 @@
+package sites
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Choose returns the sites that the user has selected in directory dir.
+//
+// Each word is the name of a site in the sites file, a URL, or a host name of ssh. Without words the
+// result is all sites of the file, and without a file it is this machine. [Find] locates the file.
+func Choose(rules Rules, dir, file string, words []string) ([]*Site, error) {
+	// The file may have a site of that name, or describe the queueing system of a URL.
+	needsFile := func(word string) bool {
+		scheme, _, _ := strings.Cut(word, ":")
+		return !IsURL(word) || !rules.Serves(scheme)
+	}
+	listed := []*Site{LocalSite()}
+	var path string
+	var err error
+	if file != "" || len(words) == 0 || slices.ContainsFunc(words, needsFile) {
+		if path, err = Find(dir, file); err != nil {
+			return nil, err
+		}
+	}
+	if path != "" {
+		f, err := Read(path, rules)
+		if err != nil {
+			return nil, err
+		}
+		listed = f.List
+	}
+	if len(words) == 0 {
+		return listed, nil
+	}
+
+	var names []string
+	var typed []*Site
+	for i, word := range words {
+		if slices.Contains(words[:i], word) {
+			continue
+		}
+		isListed := slices.ContainsFunc(listed, func(s *Site) bool { return s.Name == word })
+		var site *Site
+		switch {
+		case IsURL(word):
+			site, err = FromURL(word, rules)
+		case !isListed && (strings.ContainsAny(word, ".@:") || rules.IsHost(word)):
+			site, err = FromHost(word, rules)
+		default:
+			names = append(names, word)
+			continue
+		}
+		if err != nil {
+			return nil, fmt.Errorf("--site: %w", err)
+		}
+		typed = append(typed, site)
+	}
+	var named []*Site
+	if len(names) > 0 {
+		named, err = Select(listed, names)
+	}
+	if err != nil {
+		if path != "" {
+			err = fmt.Errorf("%s: %w", path, err)
+		}
+		return nil, fmt.Errorf("%w; a host that is not in ~/.ssh/config is written as a URL, such as ssh://me@host", err)
+	}
+	NameTyped(typed, named)
+	return append(named, typed...), nil
+}

@@ -1,0 +1,75 @@
+package slurm
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/launcher"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+)
+
+// Config says where the jobs of a queue run, and what all of them get.
+type Config struct {
+	// Run and Info are the methods of a [launcher.Session].
+	Run  func(context.Context, launcher.Spec, launcher.Hooks) launcher.Result
+	Info func(context.Context) (launcher.Info, error)
+
+	// Commands are the names under which this program acts as a command of Slurm.
+	Commands []string
+	// Tell shows a line to the user.
+	Tell func(format string, args ...any)
+
+	// Spec has the settings that all jobs share, such as variables, ports and packages.
+	Spec launcher.Spec
+	// Root is the project of the jobs that start in it. Other jobs have the project of their directory.
+	Root string
+	// Inputs are directories that jobs only read.
+	Inputs []string
+	// Link allows symbolic links in place of a mount namespace. See [wire.Submitted].
+	Link bool
+}
+
+// Complete checks the settings that come from the user. It makes their paths absolute and gives
+// each variable a value, because jobs are submitted from other directories and environments. An empty
+// Root becomes the project of the current directory.
+func (cfg *Config) Complete() (err error) {
+	if strings.Contains(cfg.Spec.Packages, ".") { // a file
+		if cfg.Spec.Packages, err = filepath.Abs(cfg.Spec.Packages); err != nil {
+			return err
+		}
+	}
+	root, err := absoluteDir(cmp.Or(cfg.Root, "."))
+	if err != nil {
+		return fmt.Errorf("--dir: %w", err)
+	}
+	root = project.Real(root)
+	if cfg.Root == "" {
+		root, _ = project.RootFor(root) // sbatch reports the error if it is called here
+	}
+	cfg.Root = root
+	for i, name := range cfg.Inputs {
+		dir, err := absoluteDir(name)
+		if err != nil {
+			return fmt.Errorf("--input: %w", err)
+		}
+		if strings.HasPrefix(root+"/", strings.TrimSuffix(project.Real(dir), "/")+"/") {
+			return fmt.Errorf("--input: %s holds the project, in which jobs write", name)
+		}
+		cfg.Inputs[i] = dir
+	}
+	cfg.Spec.Env, err = workload.ExpandEnv(cfg.Spec.Env)
+	return err
+}
+
+// absoluteDir returns the absolute path of an existing directory.
+func absoluteDir(name string) (string, error) {
+	if info, err := os.Stat(name); err != nil || !info.IsDir() {
+		return "", fmt.Errorf("%s is no directory", name)
+	}
+	return filepath.Abs(name)
+}

@@ -1,0 +1,196 @@
+package launcher
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/provision"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
+)
+
+// A Submission is a job that is checked and ready to run, once.
+type Submission struct {
+	job     *workload.Job
+	run     runFunc
+	version string
+	stdin   *os.File // opened for Spec.Stdin; may be nil
+}
+
+// A runFunc runs a job in some session.
+type runFunc func(context.Context, workload.Job, runner.Options, Stopper) Result
+
+// Hooks connect a running job to its caller. All fields are optional.
+type Hooks struct {
+	// Events receives every event of the job, in order, one call at a time. While it blocks, workers
+	// that print are held back. The Data of an [OutputWritten] is valid only during the call.
+	Events func(Event)
+	// HideTaskOutput suppresses the events with the output of a sweep's tasks.
+	HideTaskOutput bool
+	// Notes returns the caller's additions to the report. It is called after the last event.
+	Notes func() []string
+	// Stop ends the job early.
+	Stop Stopper
+}
+
+func newSubmission(cfg *Config, spec Spec, job *workload.Job, run runFunc) (*Submission, error) {
+	s := &Submission{job: job, run: run, version: cfg.Version}
+	if job.Resume || job.Submitted() { // the earlier launcher or sbatch has settled the standard input
+		return s, nil
+	}
+	var err error
+	if s.stdin, err = job.OpenStdin(spec.Stdin, cfg.Stdin); err != nil {
+		return nil, &UsageError{err}
+	}
+	return s, nil
+}
+
+// Prepare checks a Spec for a job that gets a session of its own. That session asks queues and clouds
+// for what this job needs, and ends with it. Prepare starts nothing. Its errors are of type
+// [*UsageError].
+//
+// If spec.Earlier.Resume is set, the job takes over the sweep of a killed launcher, with its session.
+func Prepare(cfg Config, spec Spec) (*Submission, error) {
+	job, err := resolveAlone(cfg, spec)
+	if err != nil {
+		return nil, &UsageError{err}
+	}
+	return newSubmission(&cfg, spec, job.Job, func(ctx context.Context, j workload.Job, opts runner.Options, stop Stopper) Result {
+		opts.Saved = job.saved
+		return runner.Run(ctx, job.session, j, opts, stop)
+	})
+}
+
+// Run runs the job and returns when its results are in the output directory. The end of ctx has the
+// effect of Stop.Now, except in a take-over: the sweep then keeps running at its sites.
+// Run does not run the OnEnd command; see [Submission.RunOnEnd].
+func (s *Submission) Run(ctx context.Context, hooks Hooks) Result {
+	defer s.closeStdin()
+	job := *s.job
+	job.Unseen = hooks.HideTaskOutput
+	opts := runner.Options{Version: s.version, Events: hooks.Events, Notes: hooks.Notes}
+	return s.run(ctx, job, opts, hooks.Stop)
+}
+
+func (s *Submission) closeStdin() {
+	if s.stdin != nil {
+		_ = s.stdin.Close() // it was only read
+	}
+}
+
+// RunOnEnd runs the job's OnEnd command, if it has one, and returns what that has printed.
+func (s *Submission) RunOnEnd(ctx context.Context, result Result) (output []byte, err error) {
+	if !s.job.HasOnEnd || result.State == "" {
+		return nil, nil
+	}
+	run := record.RunInfo{Path: result.State, Status: result.Status}
+	run.Begun.Run = result.Run
+	run.Begun.Dir = s.job.Request.Spec.Dir
+	return record.RunOnEnd(ctx, run)
+}
+
+// Resolved returns the job as the session gets it. The caller must not change it. Its type is not
+// part of the stable API.
+func (s *Submission) Resolved() *workload.Job { return s.job }
+
+// Plan describes what [Prepare] and [Submission.Run] would do. It only reads local files, and does not
+// read a pipe. The type of its result is not part of the stable API.
+func Plan(ctx context.Context, cfg Config, spec Spec) (*provision.Plan, error) {
+	job, err := resolveAlone(cfg, spec)
+	if err != nil {
+		return nil, &UsageError{err}
+	}
+	switch s, err := Connect(ctx, cfg); {
+	case err == nil:
+		slots := s.first.Slots()
+		job.Remarks = append(job.Remarks, fmt.Sprintf("it would run in session %s, which has %d %s; the sites here are those of --new",
+			s.Name(), slots, format.Plural(slots, "slot")))
+	case !errors.Is(err, ErrNoSession):
+		return nil, err
+	}
+	plan, err := runner.PlanRun(ctx, job.session, *job.Job, runner.Options{})
+	if err != nil {
+		return nil, &UsageError{err}
+	}
+	return plan, nil
+}
+
+// A soleJob is a job with the configuration of its own session.
+type soleJob struct {
+	*workload.Job
+	session runner.Config
+	saved   *runner.SavedJob // the source of Job in a take-over; may be nil
+}
+
+// resolveAlone resolves a job that gets a session of its own.
+func resolveAlone(cfg Config, spec Spec) (job soleJob, err error) {
+	if spec.Earlier != nil && spec.Earlier.Resume {
+		return resolveTakeOver(cfg, spec)
+	}
+	session, sitesErr := cfg.forRunner()
+	job.session = session
+	job.Job, err = workload.Resolve(spec, cfg.target(session.Sites))
+	return job, cmp.Or(err, sitesErr) // a mistake in the command is reported first
+}
+
+// resolveTakeOver restores a sweep whose launcher was killed, and the session that it ran in.
+func resolveTakeOver(cfg Config, spec Spec) (job soleJob, err error) {
+	state, err := record.OpenState(cfg.StateDir)
+	if err != nil {
+		return job, err
+	}
+	run, err := state.Run(spec.Earlier.Run)
+	if err != nil {
+		return job, err
+	}
+	if run.Session == "" {
+		job.session, err = cfg.forRunner()
+	} else if job.session, err = killedSession(cfg, state, run.Session); err != nil {
+		err = fmt.Errorf("the session of run %s: %w", spec.Earlier.Run, err)
+	}
+	if err != nil {
+		return job, err
+	}
+	job.session.MaxCost = 0 // that consent was for the first launcher
+	target := cfg.target(job.session.Sites)
+	target.SamePath = false
+	target.Cores = job.session.Size.Cores
+	target.GPUs = job.session.Size.GPUs
+	job.saved = runner.ReadSavedJob(run)
+	if job.saved == nil {
+		job.Job, err = workload.Resolve(spec, target)
+		return job, err
+	}
+	job.Job = &job.saved.Job
+	return job, job.Restore(spec, target)
+}
+
+// killedSession returns the configuration that a killed session was started with.
+func killedSession(cfg Config, state *record.State, name string) (runner.Config, error) {
+	run, err := state.Run(name)
+	if err != nil {
+		return runner.Config{}, err
+	}
+	saved, err := workload.ReadRequest(run.Path)
+	if err != nil {
+		return runner.Config{}, err
+	}
+	saved.Machines.Verbose = cfg.Verbose
+	cfg.Machines = saved.Machines
+	session, err := cfg.forRunner()
+	session.Killed = name
+	return session, err
+}
+
+// FinishInPlace puts the result files of an earlier run with "--out ." in their places, if that run
+// was killed or found the disk full. It reports false, and does nothing, if there is nothing to do
+// or tasks have to run first. Its parameters are not part of the stable API.
+func FinishInPlace(run record.RunInfo, report func(inplace.Line)) (bool, error) {
+	return runner.PutRest(run, report)
+}

@@ -1,0 +1,115 @@
+package workload
+
+import (
+	"errors"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
+	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// Batch is the part of a [Spec] for a job of Zorilla's sbatch. Such a job gets its whole project at
+// the same absolute path as here, and its result files are put in place.
+//
+// The other fields of the Spec are taken literally: Command begins with the name of the script's
+// interpreter, every entry of Env has a value, and Dir is absolute.
+type Batch struct {
+	// Script has the sizes of the job. Its Submitted must be set.
+	Script jobscript.Script `json:"script"`
+	// ReadOnly lists directories, by absolute paths, of which each host gets one copy.
+	ReadOnly []string `json:"read_only,omitempty"`
+	// ThinDir is a directory of the project of which only ThinPaths are sent. It may be empty.
+	ThinDir   string   `json:"thin_dir,omitempty"`
+	ThinPaths []string `json:"thin_paths,omitempty"`
+}
+
+// resolveBatch is [Resolve] for a Spec with Batch.
+func (r *resolver) resolveBatch() (err error) {
+	j, batch := r.job, r.spec.Batch
+	if len(r.spec.Command) == 0 || batch.Script.Submitted == nil {
+		return errors.New("a batch job needs a command and Script.Submitted")
+	}
+	script := batch.Script
+	submitted := *script.Submitted
+	script.Submitted = &submitted
+
+	j.App, j.Args, j.Name = r.spec.Command[0], r.spec.Command[1:], script.Name
+	j.Runtime = "command"
+	j.InPlace = true
+	j.useScript(&script)
+	j.Workers = max(script.Hosts, 1)
+	if j.Workers > 1 {
+		j.Once = new(wire.Once)
+	}
+	j.Project = project.Whole(submitted.Root, j.Dir, r.target.OwnDirs)
+	if batch.ThinDir != "" {
+		j.Project.Thin(batch.ThinDir, slices.Clone(batch.ThinPaths))
+	}
+	for _, dir := range batch.ReadOnly {
+		in := Input{Src: dir, ReadOnly: true}
+		if isBelow(submitted.Root, dir) {
+			in.Dst = j.Project.Input(dir, "")
+		} else {
+			in.Dst = wire.InputName(len(submitted.Inputs))
+			submitted.Inputs = append(slices.Clip(submitted.Inputs), dir)
+		}
+		j.Inputs = append(j.Inputs, in)
+	}
+	// Local workers see this machine's environment, unless their copy of the project hides it.
+	if !r.target.Remote && !isBelow(submitted.Root, submitted.Environment) && r.spec.Packages == "" {
+		return nil
+	}
+	j.Packages, err = r.target.Packages.find(packageKey{
+		root:        submitted.Root,
+		environment: submitted.Environment,
+		choice:      r.spec.Packages,
+		build:       r.spec.Build,
+	})
+	return err
+}
+
+func isBelow(dir, path string) bool {
+	rel, err := filepath.Rel(dir, path)
+	return err == nil && filepath.IsLocal(rel)
+}
+
+// packageCacheTime is how long a [PackageCache] trusts its entry. It equals the time for which
+// sbatch lets a project settle.
+const packageCacheTime = 2 * time.Second
+
+// A PackageCache holds the packages of the latest batch job, because the next job mostly has the
+// same. The zero value is empty. It is safe for concurrent use.
+type PackageCache struct {
+	mu       sync.Mutex
+	key      packageKey
+	found    time.Time
+	packages *packages.Packages
+	err      error
+}
+
+type packageKey struct {
+	root, environment, choice string
+	build                     bool
+}
+
+func (c *PackageCache) find(key packageKey) (*packages.Packages, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.key != key || time.Since(c.found) > packageCacheTime {
+		c.packages, c.err = packages.Find(packages.Options{
+			Command: []string{"sh"},
+			Dir:     key.root,
+			Prefix:  key.environment,
+			Choice:  key.choice,
+			Build:   key.build,
+		})
+		c.key = key
+		c.found = time.Now()
+	}
+	return c.packages, c.err
+}

@@ -1,0 +1,192 @@
+package workload
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/gat/shellquote"
+	"github.com/zorilla-grid/zorilla/launcher/workload/command"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
+)
+
+// A RewriteError reports a command that has to be written in another way.
+type RewriteError struct {
+	// Problem is the text before the new command.
+	Problem string
+	// Words is the new command. It may begin with flags.
+	Words []string
+	// Sbatch is set if the words are for "zorilla slurm", and not for the same zorilla command.
+	Sbatch bool
+}
+
+func (e *RewriteError) Error() string {
+	return e.Problem + " write: " + shellquote.JoinReadable(e.Words)
+}
+
+// readCommand gives the job its program and arguments.
+func (r *resolver) readCommand() (err error) {
+	if len(r.spec.Command) == 0 {
+		return ErrNoCommand
+	}
+	if err := checkForeignSyntax(r.spec.Command, r.spec.Outputs); err != nil {
+		return err
+	}
+	j := r.job
+	words := r.locateProgram(r.spec.Command)
+	name := words[0]
+	switch {
+	case r.script != nil:
+		r.command = r.script.command(j.Dir, words)
+		name = r.script.file
+	case !r.detectsRuntime():
+		r.command = command.Literal(j.Dir, words, j.Runtime == "command")
+		name = ""
+	default:
+		if r.command, err = command.Read(j.Dir, words); err != nil {
+			return err
+		}
+	}
+	c := r.command
+	j.App, j.Args, j.Name = c.App, c.Args, name
+	j.JVM = slices.Concat(c.JVMOpts, j.JVM)
+	if c.Site {
+		j.Runtime = "command"
+	}
+	if c.Mend {
+		j.Mend = c.Script
+	}
+	return nil
+}
+
+func (r *resolver) detectsRuntime() bool { return r.spec.Runtime == "" || r.spec.Runtime == "auto" }
+
+// schedulerPattern matches a placeholder in the name of an output file of sbatch.
+var schedulerPattern = lazyregexp.New(`%[0-9]*[jJAaxNnut]`)
+
+// checkForeignSyntax refuses the syntax of GNU parallel and of sbatch, which means something else here.
+func checkForeignSyntax(words, outputs []string) error {
+	for _, word := range words[1:] {
+		if word == ":::" || word == "::::" {
+			return fmt.Errorf("%s is GNU parallel's; write the values before the command: --each 'GLOB', --each @FILE, --array 1-100 or --grid NAME=VALUES", word)
+		}
+	}
+	for _, output := range outputs {
+		if schedulerPattern.MatchString(output) {
+			return fmt.Errorf("--output %s: it says which files come home; what is printed is in the directory of --out DIR, as worker-0/stdout or task-1/stdout", output)
+		}
+	}
+	return nil
+}
+
+// locateProgram returns the words of a command in a form in which its program can be found. The
+// program may differ from task to task, or be in the directory that Spec.Project names.
+func (r *resolver) locateProgram(words []string) []string {
+	j := r.job
+	if j.Sweep != nil && j.Sweep.HasPlace(words[0]) && !strings.ContainsAny(words[0], " \t\n|;&<>=") {
+		return append([]string{"env"}, words...)
+	}
+	if r.spec.Project == "" || r.spec.Project == NoProject {
+		return words
+	}
+	for _, file := range []string{words[0], filepath.Join(r.spec.Project, words[0])} {
+		if info, err := os.Stat(j.Path(file)); err == nil && info.Mode().IsRegular() {
+			abs, _ := filepath.Abs(j.Path(file))
+			return append([]string{abs}, words[1:]...)
+		}
+	}
+	return words
+}
+
+// checkProgram refuses a program that is not on the PATH, if the workers have the same PATH.
+func (r *resolver) checkProgram() error {
+	j := r.job
+	if !r.target.SamePath || j.Runtime != "command" || j.Packages != nil && command.Packaged(j.App) {
+		return nil
+	}
+	program := j.App
+	if filepath.Base(program) != program {
+		program = j.Path(program)
+	}
+	if _, err := exec.LookPath(program); err != nil {
+		return fmt.Errorf("%s: no such file here, and no program of that name on the PATH", j.App)
+	}
+	return nil
+}
+
+// decideOnce decides whether only worker 0 runs the command, which then starts processes in the others.
+func (r *resolver) decideOnce() error {
+	j, spec, script := r.job, &r.spec, r.script
+	manyHosts := script != nil && script.Hosts > 1
+	switch {
+	case j.Sweep != nil && manyHosts:
+		return r.sweepOnManyHosts()
+	case j.Sweep != nil && spec.Once:
+		return errors.New("--once is for -n N; each task of a sweep runs the command by itself")
+	case manyHosts && spec.Workers != 0 && j.Workers != script.Hosts:
+		return fmt.Errorf("%s asks for %d hosts, each of which is a worker; leave -n out, or change the script", script.file, script.Hosts)
+	case manyHosts:
+		j.Workers = script.Hosts
+	case j.Sweep != nil || j.Workers < 2:
+		return nil
+	case script != nil && (spec.Once || r.command.Starter() != ""):
+		return fmt.Errorf("%s asks for one host; leave -n out, and ask for %d nodes in its directives", script.file, j.Workers)
+	case !spec.Once && !r.command.IsMPIRun():
+		return r.checkMPI()
+	}
+	if j.Min != 0 && j.Min < j.Workers || j.OnFailure == job.Ignore {
+		return errors.New("a command that runs once needs all its workers: leave out --min and --on-failure ignore")
+	}
+	j.Once = &wire.Once{MPI: r.command.MPIRun()}
+	if script == nil {
+		j.Once.Threads = uint32(max(j.Cores, 1))
+	}
+	return nil
+}
+
+// sweepOnManyHosts returns the error for a sweep whose job script asks for several hosts.
+func (r *resolver) sweepOnManyHosts() error {
+	spec, script := &r.spec, r.script
+	problem := fmt.Sprintf("%s asks for %d hosts, but each task of a sweep has one", script.file, script.Hosts)
+	if script.Scheduler != wire.Slurm || len(spec.Each)+len(spec.Grid) > 0 {
+		return errors.New(problem + "; ask for one node, or run the tasks one by one")
+	}
+	words := []string{"sbatch", "--wait"}
+	if len(spec.Array) > 0 {
+		words = append(words, "--array", strings.Join(spec.Array, ","))
+	}
+	return &RewriteError{
+		Problem: problem + "; to make a job of each task,",
+		Words:   append(words, spec.Command...),
+		Sbatch:  true,
+	}
+}
+
+// checkMPI refuses an MPI command whose processes would all be started by every worker, or would
+// not find each other.
+func (r *resolver) checkMPI() error {
+	c, workers := r.command, r.job.Workers
+	switch starter := c.Starter(); starter {
+	case "":
+	case "srun":
+		return fmt.Errorf("each of %d workers would start all processes of srun; leave srun out: -n %[1]d starts %[1]d processes itself, and for MPI write -n %[1]d mpirun PROGRAM", workers)
+	default:
+		return &RewriteError{
+			Problem: fmt.Sprintf("each of %d workers would start all processes of %s; to run it once, with a rank in each worker,", workers, starter),
+			Words:   append([]string{"--once"}, r.spec.Command...),
+		}
+	}
+	if user := c.MPIUser(); user != "" {
+		return &RewriteError{
+			Problem: user + " uses MPI: its processes find each other only when mpirun starts them;",
+			Words:   append([]string{"mpirun", c.App}, c.Args...),
+		}
+	}
+	return nil
+}

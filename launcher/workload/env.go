@@ -1,0 +1,68 @@
+package workload
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
+)
+
+func (r *resolver) expandEnv() (err error) {
+	r.job.Env, err = ExpandEnv(r.spec.Env)
+	return err
+}
+
+// ExpandEnv checks the entries of Spec.Env and returns them as K=V. An entry that is only a name
+// gets the value of that variable in this process.
+func ExpandEnv(entries []string) (env []string, err error) {
+	for _, entry := range entries {
+		kv, err := expandVariable(entry)
+		if err != nil {
+			return nil, fmt.Errorf("--env %q: %w", entry, err)
+		}
+		env = append(env, kv)
+	}
+	return env, nil
+}
+
+var variableName = lazyregexp.New(`^[A-Za-z_][A-Za-z0-9_]*$`)
+
+func expandVariable(entry string) (string, error) {
+	name, value, hasValue := strings.Cut(entry, "=")
+	switch {
+	case !variableName.MatchString(name):
+		return "", errors.New("want K=V or K, where K is made of letters, digits and _ and does not begin with a digit")
+	case strings.HasPrefix(name, "ZORILLA_"):
+		return "", errors.New("names that begin with ZORILLA_ are ours")
+	case strings.ContainsRune(value, 0):
+		return "", errors.New("the value holds a NUL")
+	case hasValue:
+		return entry, nil
+	}
+	value, isSet := os.LookupEnv(name)
+	if !isSet {
+		return "", fmt.Errorf("%s is not set here; write %[1]s=VALUE", name)
+	}
+	return name + "=" + value, nil
+}
+
+// unsentVariables returns the variables of environ, as K=V, that a job neither sends nor
+// withholds on purpose. It omits those that describe this machine.
+func unsentVariables(j *Job, environ []string) []string {
+	settled := j.Env
+	if j.Script != nil {
+		settled = slices.Concat(j.Env, j.Script.Defaults, j.Script.Withheld)
+	}
+	isSettled := make(map[string]bool)
+	for _, name := range variableNames(settled) {
+		isSettled[name] = true
+	}
+	return slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(environ))), func(kv string) bool {
+		name, _, _ := strings.Cut(kv, "=")
+		return isSettled[name] || jobscript.OfHost(name)
+	})
+}

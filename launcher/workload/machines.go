@@ -1,0 +1,82 @@
+package workload
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/iaas"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+)
+
+// Machines says which machines to use, and within which limits. The zero value means all sites of
+// the user's sites file, or this machine if there is no such file.
+type Machines struct {
+	// Dir is the base of relative paths, and is searched for sites.toml. Empty means the current
+	// directory.
+	Dir string `json:"dir,omitempty"`
+	// SitesFile is the path of the sites file. Empty means sites.toml in Dir, else
+	// zorilla/sites.toml in the user's configuration directory.
+	SitesFile string `json:"sites_file,omitempty"`
+	// Sites selects sites by their names in the file, by URLs such as "local:" or
+	// "slurm+ssh://me@host", or by the host names of ssh. Empty means all sites of the file.
+	Sites []string `json:"sites,omitempty"`
+
+	// Session names a session that "zorilla up" has started. Empty means the one that is up.
+	Session string `json:"session,omitempty"`
+	// New asks for new machines even if a session is up.
+	New bool `json:"new,omitempty"`
+
+	// Size is what a session for many jobs asks of queues and clouds.
+	Size Size `json:"size,omitzero"`
+	// Idle is how long a pilot of such a session waits for work. Zero means 10 minutes.
+	Idle time.Duration `json:"idle,omitempty"`
+
+	// MaxCost is how much all clouds together may cost. If it is zero, the user is asked.
+	MaxCost iaas.Money `json:"max_cost,omitempty"`
+	// Lease is how long workers keep running without contact to this machine. Zero means 16 hours.
+	Lease time.Duration `json:"lease,omitempty"`
+	// UploadLimit limits the bytes per second of files and packages that this machine sends.
+	UploadLimit int64 `json:"upload_limit,omitempty"`
+
+	// Pilot is the path of the pilot binary. Empty means $ZORILLA_PILOT, else one is found or built.
+	Pilot string `json:"pilot,omitempty"`
+	// Verbose makes pilots log more, and saves the log of a site that loses a pilot.
+	Verbose bool `json:"verbose,omitempty"`
+}
+
+// Size is the number of workers that a session is sized for, and what each of them needs.
+type Size struct {
+	Workers  int           `json:"workers,omitempty"`  // 0 means 1
+	Cores    int           `json:"cores,omitempty"`    // 0 means one slot
+	GPUs     int           `json:"gpus,omitempty"`     // per worker
+	Memory   int64         `json:"memory,omitempty"`   // bytes; 0 means the share of a slot
+	Disk     int64         `json:"disk,omitempty"`     // bytes of scratch space
+	Walltime time.Duration `json:"walltime,omitempty"` // that queues are asked for; 0 means an hour
+}
+
+// Needs returns what queues are asked for.
+func (s Size) Needs() sites.Needs {
+	return sites.Needs{Workers: max(s.Workers, 1), Cores: s.Cores, GPUs: s.GPUs, Memory: s.Memory}
+}
+
+// Wanted returns what the sites must be able to give.
+func (s Size) Wanted() sites.Wanted {
+	return sites.Wanted{
+		Workers:  max(s.Workers, 1),
+		Min:      1,
+		Cores:    s.Cores,
+		Memory:   s.Memory,
+		Disk:     s.Disk,
+		GPUs:     s.GPUs,
+		Walltime: s.Walltime,
+	}
+}
+
+// Check returns an error if a number is out of its range.
+func (m *Machines) Check() error {
+	if m.Lease != 0 && m.Lease < sites.MinLease {
+		return fmt.Errorf("--lease: %v is too short; want at least %v", m.Lease, sites.MinLease)
+	}
+	return cmp.Or(CheckWorkers(cmp.Or(m.Size.Workers, 1)), CheckCores(cmp.Or(m.Size.Cores, 1)), CheckGPUs(m.Size.GPUs))
+}

@@ -1,0 +1,43 @@
+package workload
+
+import (
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
+)
+
+// Pool is the part of a [Spec] for the workers of a Python pool.
+type Pool struct {
+	// Python is the path of the interpreter in which the pool runs.
+	Python string `json:"python"`
+	// Env lists the variables that the Python program has set, as K=V.
+	Env []string `json:"env,omitempty"`
+	// Channel is the path of the Unix socket to which each worker's standard input is connected.
+	Channel string `json:"channel,omitempty"`
+}
+
+// resolvePool chooses the interpreter and the environment of a pool's workers.
+func (r *resolver) resolvePool() {
+	j, pool, remote := r.job, r.spec.Pool, r.target.Remote
+	j.Channel = pool.Channel
+	j.App = "python3" // the worker script looks for the right version
+	env := []string{"OMP_NUM_THREADS=" + strconv.Itoa(max(1, j.Cores))}
+	if !remote && j.Packages == nil {
+		dir, name := filepath.Split(pool.Python)
+		j.App = name
+		env = append(env, "PATH="+dir+string(os.PathListSeparator)+os.Getenv("PATH"))
+	}
+	for _, kv := range pool.Env {
+		name, value, _ := strings.Cut(kv, "=")
+		// Libraries set variables to the paths of their own files, which other sites do not have.
+		localOnly := jobscript.IsSecret(name, value) || filepath.IsAbs(value)
+		if !jobscript.OfHost(name) && !(remote && localOnly) {
+			env = append(env, kv)
+		}
+	}
+	j.Env = append(env, j.Env...)
+	j.Unsent = unsentVariables(j, append(os.Environ(), pool.Env...))
+}

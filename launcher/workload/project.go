@@ -1,0 +1,123 @@
+package workload
+
+import (
+	"bytes"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/launcher/workload/command"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+)
+
+// findProject decides which local files the workers get. It rewrites the paths in the command for
+// the workers' directories.
+func (r *resolver) findProject() error {
+	j, c := r.job, r.command
+	if r.spec.Project == NoProject {
+		r.sendScriptAlone()
+		return nil
+	}
+	p, err := project.New(project.Options{
+		WorkDir: j.Dir,
+		Dir:     r.spec.Project,
+		Script:  c.Reads,
+		Command: slices.Clone(c.Args),
+		Own:     r.target.OwnDirs,
+	})
+	if err != nil {
+		return err
+	}
+	if r.script != nil {
+		p.Script(r.script.used.Reads, r.script.used.Writes)
+	}
+	if j.Sweep != nil && j.Sweep.Each() < 0 {
+		r.nameFilesOfFirstTask(p)
+	}
+	c.Paths(func(word string) string {
+		if j.Sweep != nil && j.Sweep.HasPlace(word) {
+			return word // it differs from task to task
+		}
+		return p.Word(word)
+	})
+	j.Args = c.Args
+	program := j.App
+	if c.Site {
+		program = ""
+	}
+	if err := p.Program(program); err != nil {
+		return err
+	}
+	for i, in := range j.Inputs {
+		j.Inputs[i].Dst = p.Input(in.Src, in.Dst)
+	}
+	j.Project = p
+	return nil
+}
+
+// nameFilesOfFirstTask lets the arguments of the first task decide whether the directory is sent.
+func (r *resolver) nameFilesOfFirstTask(p *project.Project) {
+	words := r.job.Sweep.Command(r.spec.Command).Words(0)
+	first, err := command.Read(r.job.Dir, words)
+	if err != nil {
+		return // the task fails and reports it
+	}
+	first.Paths(func(word string) string {
+		if filepath.IsLocal(word) {
+			p.Word(word)
+		}
+		return word
+	})
+}
+
+// sendScriptAlone makes the script of an interpreter an input, for a job without a project.
+func (r *resolver) sendScriptAlone() {
+	j, script := r.job, r.command.Script
+	i := slices.Index(j.Args, script)
+	isScript := func(in Input) bool { return in.Src == script }
+	if !r.command.Site || script == "" || i < 0 || slices.ContainsFunc(j.Inputs, isScript) {
+		return
+	}
+	if !filepath.IsLocal(script) {
+		j.Args[i] = filepath.Base(script)
+	}
+	j.Inputs = append(j.Inputs, Input{Src: script, Dst: filepath.Clean(j.Args[i])})
+}
+
+// maxMissingInputs limits the result of [Job.MissingInputs].
+const maxMissingInputs = 5
+
+// MissingInputs searches the error output of a failed program for the names of local files that were
+// not sent. It returns the inputs that would send them.
+func (j *Job) MissingInputs(output []byte) (missing []Input) {
+	words := bytes.FieldsFunc(output, func(r rune) bool { return strings.ContainsRune(" \t\r\n\"'`:;,()[]<>=‘’", r) })
+	for _, word := range words {
+		// Python names a module without its extension.
+		for _, name := range []string{string(word), string(word) + ".py"} {
+			in, ok := j.missingInput(filepath.Clean(name))
+			if ok && !slices.Contains(missing, in) && len(missing) < maxMissingInputs {
+				missing = append(missing, in)
+			}
+		}
+	}
+	return missing
+}
+
+// missingInput returns the input that sends a file, if the file exists and was not sent.
+func (j *Job) missingInput(name string) (Input, bool) {
+	contains := func(in Input) bool {
+		rel, err := filepath.Rel(in.Src, name)
+		return err == nil && filepath.IsLocal(rel)
+	}
+	if !filepath.IsLocal(name) || name == "." || name == filepath.Clean(j.App) || slices.ContainsFunc(j.Inputs, contains) {
+		return Input{}, false
+	}
+	in := Input{Src: name}
+	if j.Project != nil {
+		return in, j.Project.Stayed(name)
+	}
+	if name != filepath.Base(name) {
+		in.Dst = filepath.ToSlash(name)
+	}
+	return in, exists(j.Path(name))
+}

@@ -1,0 +1,39 @@
+package workload_test
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/zorilla-grid/zorilla/launcher/workload"
+)
+
+func TestMissingInputs(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.Mkdir(filepath.Join(dir, "in"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{"app", "data.csv", "helper.py", "in/a b", "in/x"} {
+		if err := os.WriteFile(filepath.Join(dir, name), nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, tt := range []struct {
+		text   string
+		inputs []workload.Input
+		want   []workload.Input
+	}{
+		{"cat: data.csv: No such file or directory\ncat: data.csv: No such file or directory\n", nil, []workload.Input{{Src: "data.csv"}}},
+		{"File \"./app\", line 2\nModuleNotFoundError: No module named 'helper'\n", nil, []workload.Input{{Src: "helper.py"}}},
+		{"open ./in/x: no such file", nil, []workload.Input{{Src: filepath.FromSlash("in/x"), Dst: "in/x"}}},
+		{"open in/x, data.csv", []workload.Input{{Src: "in"}, {Src: "data.csv"}}, nil},
+		{"open in/x", []workload.Input{{Src: "."}}, nil},
+		{". .. / /etc/passwd ../x nothing here", nil, nil},
+	} {
+		job := workload.Job{Dir: dir, App: "./app", Inputs: tt.inputs}
+		if got := job.MissingInputs([]byte(tt.text)); !slices.Equal(got, tt.want) {
+			t.Errorf("MissingInputs(%q) = %q, want %q", tt.text, got, tt.want)
+		}
+	}
+}

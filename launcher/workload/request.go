@@ -1,0 +1,102 @@
+package workload
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/launcher/format"
+)
+
+// A Request is everything that the user asked for. It is saved in the state directory of each run.
+// The request of a session for many jobs has only Machines.
+type Request struct {
+	Spec     Spec     `json:"spec,omitzero"`
+	Machines Machines `json:"machines,omitzero"`
+}
+
+const (
+	requestFile    = "spec.json"
+	maxRequestSize = 1 << 30
+)
+
+// ErrNoSweep matches the error of [ReadSweep] for a run that is not a sweep.
+var ErrNoSweep = errors.New("it is no sweep")
+
+// Save writes the request to a state directory. Only the user can read the file, because arguments
+// and variables may be secret.
+func (r Request) Save(stateDir string) error {
+	data, err := format.MarshalJSON(r)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(filepath.Join(stateDir, requestFile), data, 0o600)
+}
+
+// SaveRequest saves the request of the job in the state directory of its run. Out is the absolute
+// path of the output directory.
+//
+// The saved Spec of a sweep describes its rerun: Earlier is set. Other jobs cannot be run again, so
+// the values of their variables are left out. The OnEnd command is never saved here.
+func (j *Job) SaveRequest(stateDir, run, out string) error {
+	r := j.Request
+	if j.Sweep == nil {
+		r.Spec.Env = variableNames(r.Spec.Env)
+		return r.Save(stateDir)
+	}
+	r.Spec.Earlier = &Earlier{
+		Run:      run,
+		Sweep:    j.Sweep,
+		Out:      out,
+		Umask:    j.Umask,
+		HasOnEnd: j.HasOnEnd,
+	}
+	return r.Save(stateDir)
+}
+
+// ReadRequest returns the request in a state directory.
+func ReadRequest(stateDir string) (Request, error) {
+	path := filepath.Join(stateDir, requestFile)
+	info, err := os.Stat(path)
+	if err != nil {
+		return Request{}, err
+	}
+	if info.Size() > maxRequestSize {
+		return Request{}, fmt.Errorf("%s has %d bytes", path, info.Size())
+	}
+	data, err := os.ReadFile(path)
+	if err != nil {
+		return Request{}, err
+	}
+	return format.UnmarshalJSON[Request](data, false)
+}
+
+// ReadSweep returns the request that runs the unfinished tasks of the sweep in a state directory.
+// Its Spec has Earlier set.
+func ReadSweep(stateDir string) (Request, error) {
+	run := filepath.Base(stateDir)
+	r, err := ReadRequest(stateDir)
+	earlier := r.Spec.Earlier
+	if errors.Is(err, fs.ErrNotExist) || err == nil && (earlier == nil || earlier.Sweep == nil) {
+		return Request{}, fmt.Errorf("run %s: %w", run, ErrNoSweep)
+	}
+	if err == nil {
+		err = earlier.Sweep.Check()
+	}
+	if err != nil {
+		return Request{}, fmt.Errorf("run %s: its saved sweep: %w", run, err)
+	}
+	return r, nil
+}
+
+// variableNames returns the names in a list of K=V.
+func variableNames(env []string) (names []string) {
+	for _, kv := range env {
+		name, _, _ := strings.Cut(kv, "=")
+		names = append(names, name)
+	}
+	return names
+}

@@ -1,0 +1,257 @@
+package workload
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/zorilla-grid/zorilla/launcher/workload/command"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
+)
+
+// A Target describes where a job is to run, as far as that changes the meaning of a [Spec].
+type Target struct {
+	// Machines are saved with the run.
+	Machines Machines
+	// Schedulers returns the queueing system of each site. That selects among the directives of a
+	// job script which has some for several systems. It may be nil.
+	Schedulers func() []string
+	// Remote is set if some site is another machine.
+	Remote bool
+	// SamePath is set if all workers have the PATH of this process. A missing program is then an
+	// error of Resolve.
+	SamePath bool
+
+	// Session is the name of the session in the background, if the job runs in one.
+	Session string
+	// Cores and GPUs are those of the session. They are the defaults of the job.
+	Cores, GPUs int
+
+	// OwnDirs are Zorilla's state and cache directories. They are never sent to workers.
+	OwnDirs []string
+	// Stdin is read if Spec.Each contains "-". It may be nil.
+	Stdin io.Reader
+	// Packages caches the packages of jobs with Spec.Batch. It is needed only for such jobs.
+	Packages *PackageCache
+}
+
+// ErrNoCommand is the error of [Resolve] for a Spec without a command.
+var ErrNoCommand = errors.New("no COMMAND: write what is to run, as you would without zorilla")
+
+// Resolve makes the job that a Spec describes. All its errors are mistakes of the user. Some are an
+// [ErrNoCommand], a [*ScriptError] or a [*RewriteError].
+func Resolve(spec Spec, target Target) (*Job, error) {
+	r := &resolver{spec: spec, target: target}
+	if err := r.begin(); err != nil {
+		return nil, err
+	}
+	if spec.Batch != nil {
+		return r.job, r.resolveBatch()
+	}
+	// Each step may use the results of those before it.
+	for _, step := range []func() error{
+		r.readScript,
+		r.checkExpansion,
+		r.readSweep,
+		r.readCommand,
+		r.placeValues,
+		r.checkNumbers,
+		r.decideOnce,
+		r.checkInputs,
+		r.findProject,
+		r.expandEnv,
+		r.applyScript,
+		r.checkStdin,
+		r.findPackages,
+	} {
+		if err := step(); err != nil {
+			return nil, err
+		}
+	}
+	r.adoptSessionSize()
+	if spec.Pool != nil {
+		r.resolvePool()
+		return r.job, nil
+	}
+	if err := r.checkProgram(); err != nil {
+		return nil, err
+	}
+	r.job.Unsent = unsentVariables(r.job, os.Environ())
+	r.job.Warnings = r.command.Notes
+	if r.script != nil {
+		r.job.Warnings = append(r.job.Warnings, r.script.warnings...)
+	}
+	return r.job, nil
+}
+
+// A resolver is the state of one call of [Resolve]. It never changes the slices of the Spec.
+type resolver struct {
+	spec   Spec
+	target Target
+
+	job     *Job
+	script  *scriptFile // nil unless the command is a job script
+	command *command.Command
+}
+
+// begin makes a job of the fields that need no interpretation.
+func (r *resolver) begin() error {
+	spec := &r.spec
+	r.job = &Job{
+		WorkerOptions: spec.WorkerOptions,
+		Dir:           spec.Dir,
+		Runtime:       spec.Runtime,
+		Workers:       cmp.Or(spec.Workers, 1),
+		Min:           spec.Min,
+		Cores:         spec.Cores,
+		GPUs:          count(spec.GPUs),
+		Disk:          spec.Disk,
+		GangWait:      spec.GangWait,
+		OnFailure:     spec.OnFailure,
+		Retries:       count(spec.Retries),
+		Network:       spec.Network,
+		ReversePorts:  slices.Compact(slices.Sorted(slices.Values(spec.ReversePorts))),
+		Inputs:        slices.Clone(spec.Inputs),
+		Stdin:         spec.Stdin,
+		Umask:         spec.Umask,
+		Out:           spec.Out,
+		Unlisted:      spec.Unlisted,
+	}
+	if spec.Dir != "" {
+		dir, err := filepath.Abs(spec.Dir)
+		if err != nil {
+			return err
+		}
+		r.job.Dir = dir
+	}
+	if spec.Out != "" && sameFile(r.job.Path(spec.Out), r.job.Path(".")) {
+		r.job.Out = ""
+		r.job.InPlace = true
+	}
+	return r.job.adopt(r.spec, r.target.Machines)
+}
+
+// adopt gives the job the parts of a request that describe the run and not its program.
+func (j *Job) adopt(spec Spec, machines Machines) (err error) {
+	j.OnEnd = spec.OnEnd
+	j.HasOnEnd = spec.OnEnd != "" || spec.Earlier != nil && spec.Earlier.HasOnEnd
+	j.CommandLine = spec.CommandLine
+	if j.CommandLine == nil {
+		j.CommandLine = spec.Command
+	}
+	if spec.Batch != nil {
+		return nil // such a job is not saved, and there may be very many
+	}
+	// The first two may hold secrets that are stored elsewhere, or masked there.
+	spec.OnEnd = ""
+	spec.CommandLine = nil
+	spec.Earlier = nil
+	if spec.Dir, err = filepath.Abs(spec.Dir); err != nil {
+		return err
+	}
+	if machines.Dir, err = filepath.Abs(machines.Dir); err != nil {
+		return err
+	}
+	j.Request = Request{Spec: spec, Machines: machines}
+	return nil
+}
+
+// Restore completes a sweep that its first launcher has saved, for a launcher that takes it over.
+// It replaces [Resolve], which could give another job, or none, after the user has edited files.
+// Spec.Earlier must be set.
+func (j *Job) Restore(spec Spec, target Target) error {
+	j.Dir = spec.Dir
+	j.continueSweep(&spec)
+	r := &resolver{spec: spec, target: target, job: j}
+	r.adoptSessionSize()
+	return j.adopt(spec, target.Machines)
+}
+
+// checkNumbers checks the ranges of the job's numbers, and its policy.
+func (r *resolver) checkNumbers() error {
+	j := r.job
+	var errs []error
+	if j.Sweep == nil {
+		errs = append(errs, CheckWorkers(j.Workers))
+	}
+	errs = append(errs, CheckCores(cmp.Or(j.Cores, 1)), CheckGPUs(j.GPUs))
+	if j.Min != 0 {
+		errs = append(errs, CheckMin(j.Min, j.Workers))
+	}
+	errs = append(errs, CheckRetries(j.Retries), CheckReversePorts(j.ReversePorts))
+	if err := cmp.Or(errs...); err != nil {
+		return err
+	}
+	policy, err := job.ParsePolicy(string(cmp.Or(j.OnFailure, job.Replace)))
+	if err != nil {
+		return fmt.Errorf("--on-failure %w", err)
+	}
+	j.OnFailure = policy
+	return nil
+}
+
+// CheckReversePorts returns an error if a job cannot share so many different ports.
+func CheckReversePorts(ports []uint16) error {
+	if n := len(slices.Compact(slices.Sorted(slices.Values(ports)))); n > wire.MaxReversePorts {
+		return fmt.Errorf("--share: %d ports; at most %d are possible", n, wire.MaxReversePorts)
+	}
+	return nil
+}
+
+// findPackages finds the packages that the command needs.
+func (r *resolver) findPackages() (err error) {
+	j := r.job
+	query := PackageQuery{
+		Command: append([]string{j.App}, j.Args...),
+		Calls:   r.command.Calls(),
+		Starts:  append(r.command.Programs(), j.Name),
+		Dir:     j.Request.Spec.Dir,
+		Choice:  r.spec.Packages,
+		Build:   r.spec.Build,
+	}
+	if j.Project != nil {
+		query.Root = j.Project.Root
+		query.Dir = filepath.Join(j.Project.Root, filepath.FromSlash(j.Project.Dir))
+	}
+	j.PackagesFrom = query
+	if j.Packages, err = query.Find(); err != nil {
+		return fmt.Errorf("packages: %w", err)
+	}
+	if j.Packages != nil && j.Project != nil && j.Packages.Archive() != "" {
+		j.Project.Apart(j.Packages.Archive()) // the archive is sent with the packages
+	}
+	return nil
+}
+
+// adoptSessionSize gives the job the cores and GPUs of the session, unless it has its own.
+func (r *resolver) adoptSessionSize() {
+	j, target := r.job, &r.target
+	remark := "in session " + target.Session
+	if j.Script == nil && r.spec.Cores == 0 && target.Cores > 0 {
+		j.Cores = target.Cores
+		remark += fmt.Sprintf(", with its --cores %d", j.Cores)
+	}
+	if j.Script == nil && r.spec.GPUs == 0 && target.GPUs > 0 {
+		j.GPUs = target.GPUs
+		remark += fmt.Sprintf(", with its --gpus %d", j.GPUs)
+	}
+	if target.Session != "" && !j.Unlisted {
+		j.Remarks = append(j.Remarks, remark+"; --new takes other machines")
+	}
+}
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
+}
+
+func sameFile(a, b string) bool {
+	x, errA := os.Stat(a)
+	y, errB := os.Stat(b)
+	return errA == nil && errB == nil && os.SameFile(x, y)
+}

@@ -1,0 +1,228 @@
+package workload
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/workload/command"
+	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/compat/batchjob"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
+)
+
+// A scriptFile is the job script that a command begins with. Its directives fill in the fields that
+// the Spec leaves zero.
+type scriptFile struct {
+	*jobscript.Script
+	file     string // as the user wrote it
+	text     string
+	used     jobscript.Used
+	warnings []string
+}
+
+// A ScriptError reports a job script with directives that cannot be obeyed.
+type ScriptError struct {
+	Err        error
+	Directives []jobscript.Directive // all directives of the script
+}
+
+func (e *ScriptError) Error() string { return e.Err.Error() }
+func (e *ScriptError) Unwrap() error { return e.Err }
+
+// readScript reads the directives, if the command begins with a job script.
+func (r *resolver) readScript() error {
+	words := r.spec.Command
+	if len(words) == 0 || r.spec.Pool != nil {
+		return nil
+	}
+	file := words[0]
+	if len(words) > 1 && slices.Contains([]string{"sbatch", "qsub", "bsub"}, file) {
+		if jobscript.Read(command.ScriptText(r.job.Path(words[1])), jobscript.Flags{}) != nil {
+			return fmt.Errorf("leave %s out: zorilla reads the directives of %s itself", file, words[1])
+		}
+	}
+	if !r.detectsRuntime() {
+		return nil
+	}
+	text := command.ScriptText(r.job.Path(r.locateProgram(words)[0]))
+	kinds := jobscript.Read(text, r.spec.overrides())
+	if len(kinds) == 0 {
+		return nil
+	}
+	var schedulers []string
+	if r.target.Schedulers != nil {
+		schedulers = r.target.Schedulers()
+	}
+	script := jobscript.Prefer(kinds, schedulers)
+	if err := script.Err(file); err != nil {
+		return &ScriptError{Err: err, Directives: script.Directives}
+	}
+	r.script = &scriptFile{Script: script, file: file, text: text, warnings: script.Warnings(file)}
+	return nil
+}
+
+// overrides returns the settings of the Spec that take precedence over directives.
+func (s *Spec) overrides() jobscript.Flags {
+	flags := jobscript.Flags{Cores: s.Cores, GPUs: count(s.GPUs)}
+	for name, isSet := range map[string]bool{
+		jobscript.FlagCores:    s.Cores != 0,
+		jobscript.FlagMemory:   s.Memory != 0,
+		jobscript.FlagDisk:     s.Disk != 0,
+		jobscript.FlagGPUs:     s.GPUs != 0,
+		jobscript.FlagWalltime: s.Walltime != 0,
+		jobscript.FlagArray:    s.wantedTasks().Any(),
+		jobscript.FlagRetries:  s.Retries != 0,
+		jobscript.FlagStdin:    s.Stdin != "",
+	} {
+		if isSet {
+			flags.Set = append(flags.Set, name)
+		}
+	}
+	return flags
+}
+
+// command returns the command that runs the script, and finds the files and variables that it uses.
+func (s *scriptFile) command(workDir string, words []string) *command.Command {
+	c := command.JobScript(workDir, words, s.text, s.Shell)
+	dir := s.Dir
+	if path.IsAbs(dir) {
+		dir = "."
+	}
+	s.used = jobscript.Uses(s.text, dir, c.InShell(), os.Getenv)
+	return c
+}
+
+// applyScript gives the job what its script asks for.
+func (r *resolver) applyScript() error {
+	j, spec, s := r.job, &r.spec, r.script
+	if s == nil {
+		return nil
+	}
+	s.Memory = cmp.Or(j.Memory, s.Memory)
+	s.Walltime = cmp.Or(j.Walltime, s.Walltime)
+	j.useScript(s.Script)
+	if s.Requeue {
+		j.Retries = 1
+	}
+	if s.NoRequeue && spec.OnFailure == "" {
+		j.OnFailure = job.Cancel
+	}
+	s.Name = strings.ToValidUTF8(format.Shortened(cmp.Or(s.Name, filepath.Base(s.file)), wire.MaxName/2), "_")
+	s.SubmitHost, _ = os.Hostname()
+	s.Array = arrayOf(j.Sweep)
+	s.Path = j.Args[len(j.Args)-len(spec.Command)] // after the interpreter's own arguments
+
+	source := s.Prefix
+	if spec.Cores != 0 || spec.GPUs != 0 || spec.Memory != 0 || spec.Walltime != 0 {
+		source += " and your flags"
+	}
+	j.Remarks = append(j.Remarks, fmt.Sprintf("%s asks for %v (%s)", s.file, s.Script, source))
+	if s.Mail && !j.HasOnEnd {
+		j.Remarks = append(j.Remarks, s.file+" asks for mail, which is not sent; --on-end COMMAND runs a command here when the run ends")
+	}
+	s.placeFiles(j)
+	s.sendVariables(j)
+	return s.Validate()
+}
+
+// useScript gives the job the sizes and the standard input of a script. The job's own disk space
+// and standard input take precedence.
+func (j *Job) useScript(s *jobscript.Script) {
+	j.Script = s
+	j.Cores = s.Cores
+	j.GPUs = s.GPUs
+	j.Memory = s.Memory
+	j.Walltime = s.Walltime
+	j.Disk = cmp.Or(j.Disk, s.Disk)
+	j.Stdin = cmp.Or(j.Stdin, s.Stdin)
+}
+
+// arrayOf describes the numbers of a sweep's tasks.
+func arrayOf(sweep *tasks.Sweep) wire.Array {
+	switch {
+	case sweep == nil:
+		return wire.Array{}
+	case sweep.Numbers == nil:
+		return wire.Array{First: 1, Last: sweep.Count(), Step: 1, Count: sweep.Count()}
+	}
+	return jobscript.ArrayOf(slices.Sorted(slices.Values(sweep.Numbers)))
+}
+
+// placeFiles decides where the script starts and where its output files are. Output files are
+// always inside the worker's directory, so that they become results.
+func (s *scriptFile) placeFiles(j *Job) {
+	start := "." // relative to the worker's directory
+	inside := func(file string) (string, bool) { return path.Clean(file), filepath.IsLocal(file) && file[0] != '~' }
+	if j.Project != nil {
+		start = cmp.Or(j.Project.Dir, ".")
+		inside = j.Project.Inside
+	}
+	dir := "."
+	if s.Dir != "" {
+		at, ok := inside(s.Dir)
+		rel, err := filepath.Rel(start, cmp.Or(at, "."))
+		switch {
+		case ok && err == nil:
+			dir = filepath.ToSlash(rel)
+			s.Dir = dir
+		case path.IsAbs(s.Dir):
+			s.warn("it starts in %s on hosts that have that directory, and what it writes there stays there; elsewhere it starts in its copy of this one", s.Dir)
+		default:
+			s.warn("%s does not go along: it starts in its copy of this directory", s.Dir)
+			s.Dir = ""
+		}
+	}
+	place := func(file, defaultName string) string {
+		if file == "" || strings.HasPrefix(file, "/dev/") {
+			return ""
+		}
+		if !path.IsAbs(file) && file[0] != '~' {
+			file = path.Join(dir, file)
+		}
+		if info, err := os.Stat(j.Path(file)); err == nil && info.IsDir() {
+			file = path.Join(file, defaultName)
+		}
+		at, ok := inside(file)
+		if !ok {
+			at = path.Join(start, path.Base(file))
+			s.warn("%s lies outside of the results: the file is %s in them", file, path.Base(file))
+		}
+		if len(j.Outputs) > 0 {
+			j.Outputs = append(slices.Clip(j.Outputs), batchjob.Expand(at, func(byte, int) string { return "*" }))
+		}
+		return at
+	}
+	s.Stdout = place(s.Stdout, jobscript.StdoutName)
+	s.Stderr = place(s.Stderr, jobscript.StderrName)
+}
+
+func (s *scriptFile) warn(format string, args ...any) {
+	s.warnings = append(s.warnings, s.file+": "+fmt.Sprintf(format, args...))
+}
+
+// sendVariables gives the job the variables that the script reads.
+func (s *scriptFile) sendVariables(j *Job) {
+	given := variableNames(j.Env)
+	v := s.Choose(s.used.Variables, func(name string) (string, bool) {
+		if slices.Contains(given, name) {
+			return "", false
+		}
+		return os.LookupEnv(name)
+	})
+	j.Env = append(v.Set, j.Env...)
+	s.Defaults, s.Withheld = v.Defaults, v.Withheld
+	if names := variableNames(v.Defaults); len(names) > 0 {
+		j.Remarks = append(j.Remarks, fmt.Sprintf("takes the %s %s along, which %s reads", format.Plural(len(names), "variable"), strings.Join(names, ", "), s.file))
+	}
+	if len(v.NeedFlag) > 0 {
+		s.warn("it reads %s, which may be secret and stays here; to send it write --env %s", strings.Join(v.NeedFlag, ", "), strings.Join(v.NeedFlag, " --env "))
+	}
+}

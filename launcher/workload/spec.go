@@ -1,0 +1,187 @@
+package workload
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+// A Spec describes a job as the user asks for it. Only Command is required. Most fields correspond
+// to a flag of "zorilla run", whose help has the details.
+type Spec struct {
+	// Dir is the directory in which the command would run locally, and the base of all relative
+	// paths. Empty means the current directory.
+	Dir string `json:"dir,omitempty"`
+	// Command is the program and its arguments, a job script and its arguments, or a single line
+	// for the shell.
+	Command []string `json:"command,omitempty"`
+	// Runtime is "command", "native" or "jvm". If it is empty or "auto", it is detected.
+	Runtime string `json:"runtime,omitempty"`
+
+	// WorkerOptions reach the executor of each worker. Here an entry of Env may also be only a
+	// name, which stands for the value of that variable in this process.
+	wire.WorkerOptions
+
+	// Workers is the number of processes of a parallel job. Zero means 1.
+	Workers int `json:"workers,omitempty"`
+	// Min is the number of workers that must have a slot before the job starts. Zero means all.
+	Min int `json:"min,omitempty"`
+	// Once runs the command only in worker 0, from where it starts processes in the others.
+	Once bool `json:"once,omitempty"`
+
+	// Cores is the number of cores of each worker. Zero means what the job script or the session
+	// asks for, else one slot.
+	Cores int `json:"cores,omitempty"`
+	// GPUs is the number of GPUs of each worker. Zero means what the job script or the session
+	// asks for. [None] means no GPU.
+	GPUs int `json:"gpus,omitempty"`
+	// Disk is the scratch space of each worker, in bytes.
+	Disk int64 `json:"disk,omitempty"`
+
+	// Array, Each and Grid make the job a sweep. They take the values of the flags of these
+	// names, such as "1-100", "data/*.csv" and "lr=0.1,0.01".
+	Array []string `json:"array,omitempty"`
+	Each  []string `json:"each,omitempty"`
+	Grid  []string `json:"grid,omitempty"`
+	// Jobs limits the number of tasks that run at once. Zero means the limit in Array, if any.
+	// [None] means no limit.
+	Jobs int `json:"jobs,omitempty"`
+	// MaxFails ends a sweep when that many tasks have failed. Zero means never.
+	MaxFails int `json:"max_fails,omitempty"`
+
+	// Retries is how often a program that failed is started again. Zero means what the job script
+	// asks for. [None] means never.
+	Retries int `json:"retries,omitempty"`
+	// OnFailure is "replace", "ignore" or "cancel": what to do when a worker is lost with its
+	// machine. Empty means what the job script asks for, else "replace".
+	OnFailure job.Policy `json:"on_failure,omitempty"`
+	// GangWait is how long pilots are held for a job that lacks others. Zero means 10 minutes.
+	GangWait time.Duration `json:"gang_wait,omitempty"`
+
+	// Network is "host" or "job". Empty means "host" if all workers are at one site, else "job".
+	Network wire.Network `json:"network,omitempty"`
+	// ReversePorts are ports of this machine that workers reach at their own localhost.
+	ReversePorts []uint16 `json:"reverse_ports,omitempty"`
+
+	// Project is the directory that the workers get, or [NoProject]. Empty means the project that
+	// Dir belongs to, if the command needs it.
+	Project string `json:"project,omitempty"`
+	// Inputs are further files and directories for each worker.
+	Inputs []Input `json:"inputs,omitempty"`
+	// Stdin is a file that each worker gets as standard input. "-" is the caller's standard input.
+	Stdin string `json:"stdin,omitempty"`
+	// Packages is a file that lists the packages to install, "conda" or "none". Empty means the
+	// packages of the project.
+	Packages string `json:"packages,omitempty"`
+	// Build allows packages to be built from source and to run their install scripts.
+	Build bool `json:"build,omitempty"`
+
+	// Out is the output directory, which must be new or empty. Empty means zorilla-RUN in Dir. If
+	// Out is Dir itself, result files go where a local run would have put them.
+	Out string `json:"out,omitempty"`
+	// Umask applies to the workers and to all results. Zero means the umask of this process.
+	Umask disk.Umask `json:"umask,omitempty"`
+	// OnEnd is a shell command that runs on this machine when the job has ended.
+	OnEnd string `json:"on_end,omitempty"`
+
+	// CommandLine is what "zorilla ps" and the report show. Nil means Command.
+	CommandLine []string `json:"command_line,omitempty"`
+	// Unlisted hides the job from "zorilla ps". It gets no report and cannot be run again.
+	Unlisted bool `json:"unlisted,omitempty"`
+	// View is saved for the zorilla command. It has no effect on the job.
+	View View `json:"view,omitzero"`
+
+	// Earlier is set if the job finishes the sweep of an earlier run. See [ReadRequest].
+	Earlier *Earlier `json:"earlier,omitempty"`
+	// Batch is set by Zorilla's sbatch.
+	Batch *Batch `json:"batch,omitempty"`
+	// Pool is set by the Python pool.
+	Pool *Pool `json:"pool,omitempty"`
+}
+
+// None is an explicit zero, for the fields of [Spec] in which zero means a default.
+const None = -1
+
+// NoProject is the value of Spec.Project that sends only the program and the inputs.
+const NoProject = "none"
+
+// View says how the zorilla command displays a run.
+type View struct {
+	JSON    bool `json:"json,omitempty"`
+	Prefix  bool `json:"prefix,omitempty"`
+	Quiet   bool `json:"quiet,omitempty"`
+	Verbose bool `json:"verbose,omitempty"`
+}
+
+// Earlier describes the sweep of an earlier run.
+type Earlier struct {
+	Run string `json:"run"`
+	// Sweep has the tasks of that run. Its globs and lists are not read again.
+	Sweep *tasks.Sweep `json:"sweep"`
+	Out   string       `json:"out"` // absolute path of its output directory
+	Umask disk.Umask   `json:"umask"`
+	// HasOnEnd is set if that run has an OnEnd command, which the next run inherits.
+	HasOnEnd bool `json:"has_on_end,omitempty"`
+
+	// Same gives the tasks the files that the earlier run had, not the current ones.
+	Same bool `json:"same,omitempty"`
+	// Resume takes over the earlier run, whose launcher was killed, and starts no new run.
+	Resume bool `json:"resume,omitempty"`
+}
+
+// Limits of a job.
+const (
+	maxWorkers = 100_000
+	maxCores   = 1 << 16
+	maxRetries = 1000
+)
+
+// CheckWorkers returns an error if a job cannot have n workers.
+func CheckWorkers(n int) error {
+	if n < 1 || n > maxWorkers {
+		return fmt.Errorf("-n %d: want 1 to %d workers", n, maxWorkers)
+	}
+	return nil
+}
+
+// CheckMin returns an error if a job with the given workers cannot start with n of them.
+func CheckMin(n, workers int) error {
+	if n < 1 || n > workers {
+		return fmt.Errorf("--min %d: want 1 to %d, the number of workers", n, workers)
+	}
+	return nil
+}
+
+// CheckCores returns an error if a worker cannot have n cores.
+func CheckCores(n int) error { return checkRange("--cores", n, 1, maxCores) }
+
+// CheckGPUs returns an error if a worker cannot have n GPUs.
+func CheckGPUs(n int) error { return checkRange("--gpus", n, 0, sites.MaxGPUs) }
+
+// CheckRetries returns an error if a program cannot be started n more times.
+func CheckRetries(n int) error { return checkRange("--retries", n, 0, maxRetries) }
+
+func checkRange(flag string, n, least, most int) error {
+	if n < least || n > most {
+		return fmt.Errorf("%s %d: want %d to %d", flag, n, least, most)
+	}
+	return nil
+}
+
+// count returns the number that a field with [None] stands for.
+func count(n int) int {
+	if n == None {
+		return 0
+	}
+	return n
+}
+
+// wantedTasks returns the fields that describe a sweep.
+func (s *Spec) wantedTasks() tasks.Wanted {
+	return tasks.Wanted{Array: s.Array, Each: s.Each, Grid: s.Grid, Most: count(s.Jobs)}
+}

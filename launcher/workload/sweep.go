@@ -1,0 +1,219 @@
+package workload
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/bmatcuk/doublestar/v4"
+
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+// readSweep lists the tasks, if the Spec or its job script asks for a sweep.
+func (r *resolver) readSweep() error {
+	spec, script := &r.spec, r.script
+	if spec.Earlier != nil {
+		r.job.continueSweep(spec)
+		return nil
+	}
+	wanted := spec.wantedTasks()
+	fromScript := script != nil && script.Tasks != ""
+	if fromScript {
+		if spec.Jobs != 0 {
+			script.Tasks, _, _ = strings.Cut(script.Tasks, "%")
+		}
+		wanted.Array = []string{script.Tasks}
+	}
+	switch {
+	case !wanted.Any() && spec.Jobs != 0:
+		return errors.New("--jobs is for tasks; say which with --array, --each or --grid")
+	case !wanted.Any() && spec.MaxFails != 0:
+		return errors.New("--max-fails is for tasks; say which with --array, --each or --grid")
+	case !wanted.Any():
+		return nil
+	case spec.Workers != 0, spec.Min != 0:
+		return errors.New("-n starts one parallel program; a sweep takes as many places as there are, or -j N at most")
+	case slices.Contains(wanted.Each, "-") && spec.Stdin == "-":
+		return errors.New("--each - and --stdin - would read the same pipe")
+	}
+	sweep, err := tasks.Parse(wanted, tasks.Files{Read: r.readList, Glob: r.glob})
+	if err != nil && fromScript {
+		return fmt.Errorf("%s:%d: %w", script.file, script.Setting(jobscript.FlagArray).Line, err)
+	}
+	if err != nil {
+		return err
+	}
+	sweep.MaxFails = max(spec.MaxFails, 0)
+	r.job.Sweep = sweep
+	return nil
+}
+
+// continueSweep makes the job the rest of the sweep in spec.Earlier.
+func (j *Job) continueSweep(spec *Spec) {
+	earlier := spec.Earlier
+	sweep := *earlier.Sweep
+	sweep.MaxFails = max(spec.MaxFails, 0)
+	if spec.Jobs != 0 {
+		sweep.Most = max(spec.Jobs, 0)
+	}
+	j.Sweep = &sweep
+	j.Out = earlier.Out
+	j.Again = earlier.Run
+	j.Same = earlier.Same
+	j.Resume = earlier.Resume
+	if j.Resume { // the results also belong to the killed command
+		j.Umask = cmp.Or(j.Umask, disk.ProcessUmask()) | earlier.Umask
+	}
+}
+
+// parallelPlaceholder matches the placeholders of GNU parallel that cut a value.
+var parallelPlaceholder = lazyregexp.New(`\{(\.|/|//|/\.)\}`)
+
+// placeValues checks the placeholders in the command of a sweep, and prepares it for the values.
+func (r *resolver) placeValues() error {
+	j, c, words := r.job, r.command, r.spec.Command
+	if j.Sweep == nil {
+		return nil
+	}
+	if err := j.Sweep.CheckPlaces(words); err != nil {
+		return err
+	}
+	j.Workers = 0
+	for _, name := range j.Sweep.Command(words).Unused() {
+		c.Notes = append(c.Notes, fmt.Sprintf("the command has no {%s}, so it does not get the values of --grid %[1]s", name))
+	}
+	if found := parallelPlaceholder.FindString(strings.Join(words, " ")); found != "" {
+		c.Notes = append(c.Notes, found+` is GNU parallel's, and stays as it is; a line for the shell can cut a value: 'f={}; echo "${f%.*}" "${f##*/}"'`)
+	}
+	if err := c.Separate(j.Sweep.IsPlace, j.Sweep.Each() >= 0); err != nil {
+		return err
+	}
+	j.Args = c.Args
+	return nil
+}
+
+// maxListSize is the largest list of values, in bytes.
+const maxListSize = 256 << 20
+
+// readList reads a list of values from a file, or from standard input if the name is "-".
+func (r *resolver) readList(name string) ([]byte, error) {
+	from := r.target.Stdin
+	if name != "-" {
+		f, err := os.Open(r.job.Path(name))
+		if err != nil {
+			return nil, err
+		}
+		defer f.Close()
+		from = f
+	}
+	if from == nil {
+		return nil, errors.New("there is no standard input")
+	}
+	data, err := io.ReadAll(io.LimitReader(from, maxListSize+1))
+	if err == nil && len(data) > maxListSize {
+		err = fmt.Errorf("%s: a list has at most %d MB", name, maxListSize>>20)
+	}
+	return data, err
+}
+
+// glob finds files as a shell does: sorted, and without hidden files.
+func (r *resolver) glob(pattern string) ([]string, error) {
+	if home, err := os.UserHomeDir(); err == nil && strings.HasPrefix(pattern, "~/") {
+		pattern = home + pattern[1:]
+	}
+	if r.job.Dir == "" || filepath.IsAbs(pattern) {
+		found, err := doublestar.FilepathGlob(pattern, doublestar.WithNoHidden())
+		slices.Sort(found)
+		return found, err
+	}
+	// The name of Dir may contain wildcards, so it must not become part of the pattern.
+	base, rest := doublestar.SplitPattern(filepath.ToSlash(filepath.Clean(pattern)))
+	found, err := doublestar.Glob(os.DirFS(r.job.Path(base)), rest, doublestar.WithNoHidden())
+	for i, name := range found {
+		found[i] = filepath.Join(base, name)
+	}
+	slices.Sort(found)
+	return found, err
+}
+
+// checkExpansion detects a glob or a list that the user's shell has expanded. The first value then
+// belongs to the flag, and the others look like the beginning of the command.
+func (r *resolver) checkExpansion() error {
+	spec := &r.spec
+	isFile := func(name string) bool { return exists(r.job.Path(name)) }
+	for _, first := range spec.Each {
+		if strings.ContainsAny(first, "*?[{@") || first == "-" {
+			continue
+		}
+		more := leadingWords(spec.Command, func(word string) bool { return r.likelySameGlob(first, word) && isFile(word) })
+		if len(more) > 0 && isFile(first) {
+			return fmt.Errorf("--each: your shell has written out the pattern before we saw it; put it in quotes: --each '%s'", commonPattern(first, more))
+		}
+	}
+	for _, first := range spec.Grid {
+		name, value, _ := strings.Cut(first, "=")
+		values := []string{value}
+		for _, word := range leadingWords(spec.Command, func(word string) bool { return strings.HasPrefix(word, name+"=") }) {
+			values = append(values, strings.TrimPrefix(word, name+"="))
+		}
+		if len(values) > 1 {
+			return fmt.Errorf("--grid: your shell has written out the braces before we saw them; write --grid %s=%s", name, strings.Join(values, ","))
+		}
+	}
+	for _, first := range spec.Array {
+		more := leadingWords(spec.Command, func(word string) bool { return word != "" && strings.Trim(word, "0123456789") == "" && !isFile(word) })
+		if len(more) == 1 {
+			return fmt.Errorf("--array: the numbers have to be one word: --array %s,%s", first, more[0])
+		}
+		if len(more) > 1 {
+			return fmt.Errorf("--array: the numbers have to be one word: --array %s-%s", first, more[len(more)-1])
+		}
+	}
+	return nil
+}
+
+// leadingWords returns the words at the beginning of a command that match. It never includes the last word.
+func leadingWords(words []string, match func(string) bool) []string {
+	n := 0
+	for n < len(words)-1 && match(words[n]) {
+		n++
+	}
+	return words[:n]
+}
+
+// likelySameGlob reports whether two files are in one directory and have the same extension. Without
+// an extension, the second file must not be executable.
+func (r *resolver) likelySameGlob(a, b string) bool {
+	if filepath.Dir(a) != filepath.Dir(b) || filepath.Ext(a) != filepath.Ext(b) {
+		return false
+	}
+	info, err := os.Stat(r.job.Path(b))
+	return filepath.Ext(b) != "" || err == nil && info.Mode()&0o111 == 0
+}
+
+// commonPattern returns a glob with the directory and the extension that some file names share.
+func commonPattern(first string, more []string) string {
+	prefix, suffix := first, first
+	for _, name := range more {
+		for !strings.HasPrefix(name, prefix) {
+			prefix = prefix[:len(prefix)-1]
+		}
+		for !strings.HasSuffix(name, suffix) {
+			suffix = suffix[1:]
+		}
+	}
+	extension := ""
+	if i := strings.LastIndex(suffix, "."); i >= 0 {
+		extension = suffix[i:]
+	}
+	return prefix[:strings.LastIndex(prefix, "/")+1] + "*" + extension
+}
