@@ -316,13 +316,15 @@ func TestDownWithJobs(t *testing.T) {
 		// Ctrl-C ends only the waiting of the first "zorilla down".
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if _, err := s.client.Down(ctx, true); !errors.Is(err, context.DeadlineExceeded) || !s.now {
+		_, err := s.client.Down(ctx, true)
+		synctest.Wait()
+		if !errors.Is(err, context.DeadlineExceeded) || !s.now {
 			t.Errorf("the interrupted Down = %v, with now = %v", err, s.now)
 		}
 		if end, err := s.client.Down(t.Context(), true); err != nil || end.Run != "session" {
 			t.Errorf("Down = %+v, %v", end, err)
 		}
-		_, err := s.client.Info(t.Context())
+		_, err = s.client.Info(t.Context())
 		if _, ok := errors.AsType[*control.DialError](err); !ok {
 			t.Errorf("Info after Down = %v, want a DialError", err)
 		}
