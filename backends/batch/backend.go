@@ -11,9 +11,9 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// PollEvery is how often a queueing system is asked for a user's jobs at most,
+// pollEvery is how often a queueing system is asked for a user's jobs at most,
 // unless [gat.Target] says otherwise.
-const PollEvery = 60 * time.Second
+const pollEvery = 60 * time.Second
 
 // New returns the backend that speaks a dialect over a shell: a backend whose
 // logins are [gat.Runner]s. It serves the shell's schemes with the dialect's name
@@ -88,7 +88,7 @@ func (b backend) Over(t gat.Target, head gat.Login) (gat.Login, error) {
 	if _, ok := head.(gat.Runner); !ok {
 		return nil, &gat.Error{Class: gat.Permanent, Op: gat.OpLogIn, Err: fmt.Errorf("%s is spoken through commands, and %w: to run them", b.d.Title, gat.ErrCannot)}
 	}
-	l := &login{Login: head, d: b.d, key: shown.String(), polls: t.Polls, every: PollEvery, observe: t.Observe, files: b.files}
+	l := &login{Login: head, d: b.d, key: shown.String(), polls: t.Polls, every: pollEvery, observe: t.Observe, files: b.files}
 	if t.PollEvery > 0 {
 		// A shared answer is a little younger than the interval: each poll gets a new one.
 		l.every, l.paced = t.PollEvery*4/5, t.PollEvery

@@ -148,8 +148,8 @@ type Node struct {
 	Memory int64 // bytes
 }
 
-// Queue returns what is known of the queue that a job would go to.
-func (f *Facts) Queue(name string) (gat.QueueState, bool) {
+// queue returns what is known of the queue that a job would go to.
+func (f *Facts) queue(name string) (gat.QueueState, bool) {
 	if f == nil {
 		return gat.QueueState{}, false
 	}

@@ -69,7 +69,7 @@ func (l *login) Head() gat.Login { return l.Login }
 // a free node has started them by then.
 func (l *login) settle() time.Duration { return min(5*time.Second, l.every/12) }
 
-// PollEvery is a little longer than answers are shared, so that whoever keeps to it
+// pollEvery is a little longer than answers are shared, so that whoever keeps to it
 // gets a new one each time. After a submission it is shorter where a listing is due:
 // the one that tells that the jobs started.
 func (l *login) PollEvery() time.Duration {

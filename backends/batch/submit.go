@@ -176,7 +176,7 @@ func (f *Facts) allow(spec gat.JobSpec) error {
 		return nil
 	}
 	if r.Queue != "" && !strings.ContainsAny(r.Queue, ",@*") {
-		if _, ok := f.Queue(r.Queue); !ok {
+		if _, ok := f.queue(r.Queue); !ok {
 			var names []string
 			for _, q := range f.Info.Queues {
 				names = append(names, q.Name)
@@ -187,7 +187,7 @@ func (f *Facts) allow(spec gat.JobSpec) error {
 	if f.Info.AccountNeeded && r.Account == "" && len(r.Native) == 0 && len(f.Info.Accounts) != 1 {
 		return refusal(Account, spec, strings.Join(f.Info.Accounts, ", "))
 	}
-	q, ok := f.Queue(r.Queue)
+	q, ok := f.queue(r.Queue)
 	if !ok {
 		q = f.widest()
 	}

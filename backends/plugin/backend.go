@@ -21,8 +21,8 @@ const Prefix = "zorilla-backend-"
 
 // The defaults of [Backend].
 const (
-	DefaultStart  = 10 * time.Second
-	DefaultAnswer = time.Minute
+	defaultStart  = 10 * time.Second
+	defaultAnswer = time.Minute
 )
 
 // maxQuestions is how much one login may ask the user.
@@ -33,8 +33,8 @@ type Backend struct {
 	Scheme string
 	Path   string // of the program
 
-	Start  time.Duration // for its first line; 0 means DefaultStart
-	Answer time.Duration // for any answer but those to open, read, write and wait; 0 means DefaultAnswer
+	Start  time.Duration // for its first line; 0 means defaultStart
+	Answer time.Duration // for any answer but those to open, read, write and wait; 0 means defaultAnswer
 
 	kind gat.Kind
 }
@@ -72,7 +72,7 @@ func (b Backend) askKind() gat.Kind {
 		return gat.Kind{}
 	}
 	defer l.Close()
-	g, err := l.greeting(context.Background(), DefaultStart)
+	g, err := l.greeting(context.Background(), defaultStart)
 	if err != nil || slices.Contains(g.Can, canRun) {
 		return gat.Kind{}
 	}
@@ -97,7 +97,7 @@ func (b Backend) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 	if err != nil {
 		return nil, shell.Classified(gat.OpLogIn, "", err)
 	}
-	g, err := l.greeting(ctx, cmp.Or(b.Start, DefaultStart))
+	g, err := l.greeting(ctx, cmp.Or(b.Start, defaultStart))
 	if err == nil {
 		err = l.open(ctx, t)
 	}

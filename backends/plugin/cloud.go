@@ -137,7 +137,7 @@ func serveCloud(ctx context.Context, c iaas.Cloud, q request) answer {
 }
 
 func serveCall[With, Result any](ctx context.Context, q request, call func(context.Context, With) (Result, error)) answer {
-	ctx, cancel := context.WithTimeout(ctx, DefaultAnswer*9/10) // an error is better than the end of the login
+	ctx, cancel := context.WithTimeout(ctx, defaultAnswer*9/10) // an error is better than the end of the login
 	defer cancel()
 	var with With
 	var result Result

@@ -73,7 +73,7 @@ func (b Backend) start(ctx context.Context) (*login, error) {
 		calls: make(map[int64]*call),
 	}
 	if l.limit == 0 {
-		l.limit = DefaultAnswer
+		l.limit = defaultAnswer
 	}
 	go l.follow()
 	return l, nil

@@ -34,8 +34,8 @@ var (
 	// ErrNoExec matches errors of [Session.Exec] at servers that execute nothing.
 	ErrNoExec = errors.New("the server refuses to execute commands")
 
-	// ErrClosed is the cause of what ends because our own side closed it.
-	ErrClosed = errors.New("the process was closed")
+	// errClosed is the cause of what ends because our own side closed it.
+	errClosed = errors.New("the process was closed")
 )
 
 // A Line is an authenticated connection to a host. Its methods may be called
@@ -158,7 +158,7 @@ func (l *Login) Close() error {
 	procs := slices.Collect(maps.Keys(l.procs))
 	l.mu.Unlock()
 	for _, p := range procs {
-		p.end(ErrClosed)
+		p.end(errClosed)
 	}
 	timer := time.NewTimer(killTime)
 	defer timer.Stop()

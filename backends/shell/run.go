@@ -253,7 +253,7 @@ func (p *process) Wait() (int, error) {
 
 // Close ends the conversation and has the server kill the command.
 func (p *process) Close() error {
-	p.end(ErrClosed)
+	p.end(errClosed)
 	return nil
 }
 

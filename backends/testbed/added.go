@@ -7,15 +7,15 @@ import (
 	"net/netip"
 )
 
-// MaxAdded is how many hosts [Grid.Add] can start.
-const MaxAdded = 40
+// maxAdded is how many hosts [Grid.Add] can start.
+const maxAdded = 40
 
 // Add starts a further host, as a cloud does; number counts them from 0. Its Addr is in the
 // client's network, its InnerAddr in 192.168.0.0/24, which has its default route. The
 // caller calls remove before the grid ends.
 func (g *Grid) Add(ctx context.Context, number int) (h *Host, remove func(), err error) {
-	if number >= MaxAdded {
-		return nil, nil, fmt.Errorf("at most %d hosts can be added", MaxAdded)
+	if number >= maxAdded {
+		return nil, nil, fmt.Errorf("at most %d hosts can be added", maxAdded)
 	}
 	name, last := fmt.Sprint("added", number), byte(20+number)
 	public := subnet(g.clientPort.addr.Addr()).on(outer, "eth1", name+"o", last)

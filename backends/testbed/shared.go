@@ -131,16 +131,16 @@ func idleCluster(spec Spec) (*Cluster, error) {
 func Main(m *testing.M) int {
 	load.Oversubscribe()
 	code := m.Run()
-	if err := Close(); err != nil {
+	if err := closeShared(); err != nil {
 		fmt.Fprintln(os.Stderr, "close shared testbed:", err)
 		code = max(code, 1)
 	}
 	return code
 }
 
-// Close closes the shared farm and clusters, if there are any; [Main] calls it.
+// closeShared closes the shared farm and clusters, if there are any; [Main] calls it.
 // The next call of [Shared] or [SharedCluster] starts others.
-func Close() error {
+func closeShared() error {
 	shared.Lock()
 	defer shared.Unlock()
 	farm, grids := shared.farm, shared.grids

@@ -52,7 +52,7 @@ func release(ctx context.Context, out string, platforms []string) error {
 	if err != nil {
 		return err
 	}
-	defer disk.Remove(tmp)
+	defer disk.Remove(tmp) //nolint:errcheck // a leftover temporary directory does not spoil the release
 	overlay, err := embedPilots(ctx, tmp)
 	if err != nil {
 		return err

@@ -8,6 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/overlay/member"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
@@ -17,13 +18,13 @@ func TestOverlayOf(t *testing.T) {
 	for i := range 4 {
 		var id wire.NodeID
 		binary.BigEndian.PutUint32(id[:], uint32(i+1))
-		v := core.NodeView{Peer: wire.Peer{ID: id, Role: wire.RolePilot, Site: "das5", Name: "node", Offer: wire.Offer{Slots: 8}}, Hubs: []wire.NodeID{{9}}}
+		v := member.NodeView{Peer: wire.Peer{ID: id, Role: wire.RolePilot, Site: "das5", Name: "node", Offer: wire.Offer{Slots: 8}}, Hubs: []wire.NodeID{{9}}}
 		if i%2 == 0 {
 			v.Place = &wire.Coordinate{Position: wire.Position{1.5, -2}, Height: 0.25, Error: 0.5}
 		}
 		o.Nodes = append(o.Nodes, v)
 		if i < 3 {
-			o.Links = append(o.Links, core.LinkView{A: wire.NodeID{9}, B: id, Path: wire.PathSSH, RTT: 1500 * time.Microsecond})
+			o.Links = append(o.Links, member.LinkView{A: wire.NodeID{9}, B: id, Path: wire.PathSSH, RTT: 1500 * time.Microsecond})
 		}
 	}
 	got := record.OverlayOf(o)

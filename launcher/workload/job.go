@@ -57,7 +57,7 @@ type Job struct {
 	Disk    int64 // bytes of scratch space per worker
 
 	// GangWait is how long pilots are held for a job that has fewer than Min slots.
-	// Zero means [job.DefaultGangWait].
+	// Zero means [job.defaultGangWait].
 	GangWait  time.Duration
 	OnFailure job.Policy // for lost workers; empty means that they are replaced
 	Retries   int        // restarts of a program that failed by itself

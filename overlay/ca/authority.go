@@ -140,9 +140,6 @@ func (a *Authority) MarshalPEM() ([]byte, error) {
 // Pin returns the digest by which others know the session.
 func (a *Authority) Pin() Pin { return pinOf(a.issuer.cert) }
 
-// Session returns the session's name.
-func (a *Authority) Session() wire.SessionID { return a.session }
-
 // Identity makes a key in this process and certifies it: the launcher's own
 // way in.
 func (a *Authority) Identity(role wire.Role, site string) (*Identity, error) {

@@ -52,9 +52,6 @@ type Identity struct {
 	proof []byte
 }
 
-// Pin returns the digest of the key of the session's CA.
-func (id *Identity) Pin() Pin { return pinOf(id.ca) }
-
 // Now returns the CA's time as learned when the node was admitted: what
 // certificates are verified against, however wrong this machine's clock is.
 func (id *Identity) Now() time.Time { return id.clock.now() }

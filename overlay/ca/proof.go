@@ -87,20 +87,6 @@ func appendProof(b []byte, pub ed25519.PublicKey, end uint64, signature []byte) 
 // changed. A renewed identity has another one.
 func (id *Identity) Proof() []byte { return id.proof }
 
-// VerifyCard reports whether a card's subject is a member of the session in
-// the card's role and site now, by the CA's time, and has signed these bytes,
-// which are the card's [wire.Card.AppendSigned]. A pilot may have been
-// admitted by a hub of its own site, all others only by the CA. It takes at
-// most three verifications of a signature, whatever the card. Errors match
-// [ErrUntrusted].
-func (id *Identity) VerifyCard(c *wire.Card, signed []byte) error {
-	key, _, err := id.verifyProof(c)
-	if err != nil {
-		return err
-	}
-	return verifySigned(key, c, signed)
-}
-
 func verifySigned(key ed25519.PublicKey, c *wire.Card, signed []byte) error {
 	if !ed25519.Verify(key, signed, c.Signature) {
 		return fmt.Errorf("%w: %s has not signed its card", ErrUntrusted, c.ID.Short())
@@ -167,9 +153,8 @@ func (id *Identity) checkProof() error {
 // remembers.
 const maxProven = 256
 
-// A Verifier verifies cards as [Identity.VerifyCard] does, and remembers whose
-// proofs were good: nodes sign new cards all the time, with the same proof. It
-// is for one goroutine at a time, as gossip is.
+// A Verifier verifies cards. It caches valid proofs, because nodes often sign new cards with the
+// same proof. It is not safe for concurrent use.
 type Verifier struct {
 	id       *Identity
 	now, old map[proven]provenKey
@@ -188,8 +173,10 @@ func (id *Identity) Verifier() *Verifier {
 	return &Verifier{id: id, now: make(map[proven]provenKey)}
 }
 
-// Verify reports whether the card is its subject's word; see
-// [Identity.VerifyCard].
+// Verify reports whether the card's subject has signed the bytes, which are the card's
+// [wire.Card.AppendSigned], and is a member of the session in the card's role and site at the
+// CA's current time. A pilot may have been admitted by a hub of its own site, other nodes only by
+// the CA. Verify checks at most three signatures.
 func (v *Verifier) Verify(c *wire.Card, signed []byte) bool {
 	name := proofName(c)
 	known, ok := v.now[name]

@@ -88,7 +88,7 @@ func (s *Search) Next(now time.Duration, want int, v View) Step {
 	if want == 0 {
 		for _, a := range s.asks {
 			if a.got >= a.workers {
-				v.Tables.Trust(a.hub)
+				v.Tables.trust(a.hub)
 			}
 		}
 		step.To, step.Flood = s.frontier(), s.all
@@ -153,7 +153,7 @@ func (s *Search) judge(now time.Duration, v View) []wire.NodeID {
 		t := v.Tables.Get(a.hub)
 		switch {
 		case a.got >= a.workers:
-			v.Tables.Trust(a.hub)
+			v.Tables.trust(a.hub)
 		case 2*a.got < a.workers && t != nil && Fit(t, v.Needs) >= a.workers-a.got:
 			if v.Tables.Distrust(now, a.hub) {
 				liars = append(liars, a.hub)

@@ -65,13 +65,6 @@ func (t *Tables) Expire(now time.Duration) {
 	t.rows = slices.DeleteFunc(t.rows, func(r *row) bool { return now-r.written >= TableLife })
 }
 
-// Forget drops what is known of a hub that is gone.
-func (t *Tables) Forget(hub wire.NodeID) {
-	if i, found := t.index(hub); found {
-		t.rows = slices.Delete(t.rows, i, i+1)
-	}
-}
-
 // Get returns a hub's table, or nil.
 func (t *Tables) Get(hub wire.NodeID) *wire.Table {
 	if i, found := t.index(hub); found {
@@ -136,8 +129,8 @@ func (t *Tables) Distrust(now time.Duration, hub wire.NodeID) bool {
 	return r.strikes == 1
 }
 
-// Trust notes that a hub had what it said.
-func (t *Tables) Trust(hub wire.NodeID) {
+// trust notes that a hub had what it said.
+func (t *Tables) trust(hub wire.NodeID) {
 	if i, found := t.index(hub); found {
 		t.rows[i].strikes, t.rows[i].trustAt = 0, 0
 	}

@@ -372,15 +372,5 @@ func (s *Sampler) Card(id wire.NodeID) *wire.Card {
 	return nil
 }
 
-// Sample returns up to n different peers of the view, by chance.
-func (s *Sampler) Sample(now time.Duration, n int) []*wire.Card {
-	s.view.expire(now)
-	var list []*wire.Card
-	for _, i := range s.rand.Perm(s.view.len())[:min(max(n, 0), s.view.len())] {
-		list = append(list, s.view.at(i).card)
-	}
-	return list
-}
-
 // Stats returns the counts.
 func (s *Sampler) Stats() Stats { return s.stats }

@@ -11,11 +11,11 @@ import (
 
 // Defaults of a Config.
 const (
-	DefaultPeriod    = 400 * time.Millisecond
-	DefaultPause     = 8 * time.Second
-	DefaultRedial    = 4 * time.Second
-	DefaultConfirmed = 2500 * time.Millisecond
-	DefaultLease     = 10 * time.Minute
+	defaultPeriod    = 400 * time.Millisecond
+	defaultPause     = 8 * time.Second
+	defaultRedial    = 4 * time.Second
+	defaultConfirmed = 2500 * time.Millisecond
+	defaultLease     = 10 * time.Minute
 )
 
 // observerCount is how many nodes are asked about a pilot that is suspected, and
@@ -59,18 +59,18 @@ type Config struct {
 	Site string
 
 	// Period is the time between a pilot's beats to its hub, and between hubs.
-	// 0 means [DefaultPeriod].
+	// 0 means defaultPeriod.
 	Period time.Duration
 	// Pause is how long a living node may say nothing at all. Silence of Pause
-	// and three Periods is death. 0 means [DefaultPause].
+	// and three Periods is death. 0 means defaultPause.
 	Pause time.Duration
 	// Redial is how long a node whose connection has ended is given to come
 	// back, and Confirmed how long when others have lost theirs too; each is
 	// more for those that were silent for long before. 0 means
-	// [DefaultRedial], [DefaultConfirmed].
+	// defaultRedial, defaultConfirmed.
 	Redial, Confirmed time.Duration
 	// Lease is how long pilots without a hub live on, see [Detector.Join].
-	// 0 means [DefaultLease].
+	// 0 means defaultLease.
 	Lease time.Duration
 
 	Seed uint64 // keeps nodes from doing the same things at the same time; any number
@@ -208,11 +208,11 @@ type ended struct {
 
 // New returns a detector that knows of no node.
 func New(cfg Config, now time.Duration) *Detector {
-	cfg.Period = cmp.Or(cfg.Period, DefaultPeriod)
-	cfg.Pause = cmp.Or(cfg.Pause, DefaultPause)
-	cfg.Redial = cmp.Or(cfg.Redial, DefaultRedial)
-	cfg.Confirmed = cmp.Or(cfg.Confirmed, DefaultConfirmed)
-	cfg.Lease = cmp.Or(cfg.Lease, DefaultLease)
+	cfg.Period = cmp.Or(cfg.Period, defaultPeriod)
+	cfg.Pause = cmp.Or(cfg.Pause, defaultPause)
+	cfg.Redial = cmp.Or(cfg.Redial, defaultRedial)
+	cfg.Confirmed = cmp.Or(cfg.Confirmed, defaultConfirmed)
+	cfg.Lease = cmp.Or(cfg.Lease, defaultLease)
 	d := &Detector{
 		cfg:  cfg,
 		time: 1, real: 1, last: now, due: now,
@@ -298,13 +298,6 @@ func (d *Detector) Ready() Effects {
 	d.fx = Effects{}
 	return fx
 }
-
-// Stats returns the counters.
-func (d *Detector) Stats() Stats { return d.stats }
-
-// Health returns this node's opinion of itself: 0 is well, [wire.MaxHealth] is
-// the worst.
-func (d *Detector) Health() int { return int(d.health) }
 
 // LinkUp tells of a link to a node, whether it is a member or not. Its role
 // must be proven.

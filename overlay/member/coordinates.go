@@ -85,8 +85,8 @@ func (co *coordinates) current() *wire.Coordinate {
 	return &c
 }
 
-// Place returns where the node is in the network; false when it does not know.
-func (co *coordinates) Place() (wire.Coordinate, bool) {
+// place returns where the node is in the network; false when it does not know.
+func (co *coordinates) place() (wire.Coordinate, bool) {
 	if co.own == nil {
 		return wire.Coordinate{}, false
 	}

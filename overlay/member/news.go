@@ -157,7 +157,7 @@ func (ps *peers) reached(l *Link) []wire.Peer {
 	if l.Peer.Role != wire.RoleLauncher || ps.Config.Role != wire.RoleHub {
 		return nil
 	}
-	list := slices.DeleteFunc(ps.Peers(), func(p wire.Peer) bool {
+	list := slices.DeleteFunc(ps.peers(), func(p wire.Peer) bool {
 		return p.ID == l.Peer.ID || p.Role == wire.RoleLauncher || !ps.own(p.ID)
 	})
 	for i := range list {

@@ -176,11 +176,11 @@ func (n *Node) WasRequeued(id wire.NodeID) bool { return n.peers.wasRequeued(id)
 func (n *Node) Explore(now time.Duration, known *flood.Tables) { n.coordinates.explore(now, known) }
 
 // Place returns where the node is in the network; false when it does not know.
-func (n *Node) Place() (wire.Coordinate, bool) { return n.coordinates.Place() }
+func (n *Node) Place() (wire.Coordinate, bool) { return n.coordinates.place() }
 
 // Peers returns the nodes known to be part of the session, other than this
 // one, by identity. A pilot knows those it has links to.
-func (n *Node) Peers() []wire.Peer { return n.peers.Peers() }
+func (n *Node) Peers() []wire.Peer { return n.peers.peers() }
 
 // Effects is the work that a node asks of its shell. The shell handles the fields in the order of
 // their declaration. For the lines that list roles, see the Effects type of package pilot/core.

@@ -57,7 +57,7 @@ func (n *Node) Overview() Overview {
 		}
 		o.link(n.Config.ID, l.Peer.ID, path, l.rtt())
 	}
-	for _, p := range n.peers.Peers() {
+	for _, p := range n.peers.peers() {
 		o.peer(p)
 	}
 	if n.routing.graph != nil {

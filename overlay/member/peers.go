@@ -102,9 +102,9 @@ func (n *Node) Expect(now time.Duration, site string, within time.Duration) {
 	}
 }
 
-// Peers returns the nodes known to be part of the session, other than this
+// peers returns the nodes known to be part of the session, other than this
 // one, by identity. A pilot knows those it has links to.
-func (ps *peers) Peers() []wire.Peer {
+func (ps *peers) peers() []wire.Peer {
 	var list []wire.Peer
 	for _, p := range ps.known {
 		list = append(list, *p.Peer)

@@ -59,7 +59,7 @@ func (n *Node) toRetire(site string) bool {
 // no hub of their own site serves.
 func (n *Node) sendRetire(now time.Duration) {
 	n.retireAt = 0
-	for _, p := range n.peers.Peers() {
+	for _, p := range n.peers.peers() {
 		if !n.toRetire(p.Site) || p.Role == wire.RoleLauncher || p.Role == wire.RolePilot && n.servedAtHome(p) {
 			continue
 		}

@@ -69,7 +69,8 @@ type Send struct {
 // Effects are what a Graph wants done, and told.
 type Effects struct {
 	Sends []Send
-	// Routes are all routes, when one of them has changed; nil otherwise. See [Graph.Routes].
+	// Routes is nil unless a route has changed. It maps each reachable node to the hubs to cross
+	// after this one, with that node last. Neither the map nor its slices are modified later.
 	Routes map[wire.NodeID][]wire.NodeID
 	Up     []Peer // nodes that can be reached since
 	Down   []Peer // and that cannot; they may be alive
@@ -273,9 +274,6 @@ func (g *Graph) Ready() Effects {
 	g.fx = Effects{}
 	return fx
 }
-
-// Stats returns the counters.
-func (g *Graph) Stats() Stats { return g.stats }
 
 // settle ends every input: it says what is due, computes, sends, and plans the
 // next Tick.

@@ -108,12 +108,6 @@ func TestFailover(t *testing.T) {
 	if got := g.Routes()[nodeID(4)]; !slices.Equal(got, ids(1, 2, 3, 4)) {
 		t.Fatalf("route to 4: %v", got)
 	}
-	if got := g.Route(nodeID(4), nodeID(2)); !slices.Equal(got, ids(20, 3, 4)) {
-		t.Errorf("route to 4 without 2: %v", got)
-	}
-	if got := g.Route(nodeID(4), nodeID(3)); got != nil {
-		t.Errorf("route to 4 without 3: %v", got)
-	}
 	g.Ready()
 	g.LinkDown(now+5*time.Second, nodeID(1))
 	if fx := g.Ready(); !slices.Equal(fx.Routes[nodeID(4)], ids(20, 3, 4)) || !slices.Equal(fx.Routes[nodeID(1)], ids(20, 3, 2, 1)) {

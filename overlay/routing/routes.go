@@ -31,25 +31,6 @@ type edge struct {
 
 const unreached = math.MaxUint32
 
-// Routes returns, for each node that can be reached, the hubs to cross after this one,
-// that node last. The map and what is in it never change; a new one
-// takes its place.
-func (g *Graph) Routes() map[wire.NodeID][]wire.NodeID { return g.routes }
-
-// Route returns the best route to a node that crosses none of some others, as
-// the statements are now; nil when there is none. It costs a whole
-// computation.
-func (g *Graph) Route(dst wire.NodeID, avoiding ...wire.NodeID) []wire.NodeID {
-	v := g.vertices[dst]
-	if v == nil || v == g.self || slices.Contains(avoiding, dst) {
-		return nil
-	}
-	g.edges()
-	g.search(avoiding)
-	route, _ := g.scratch.route(g, v)
-	return route
-}
-
 // RTT returns the round-trip time to a node along its route, the hubs' own
 // time not counted; false when it cannot be reached.
 func (g *Graph) RTT(dst wire.NodeID) (time.Duration, bool) {
@@ -71,7 +52,7 @@ func (g *Graph) compute(now time.Duration) {
 	g.stats.Computed++
 
 	g.edges()
-	g.search(nil)
+	g.search()
 	changed := false
 	for _, v := range g.order {
 		if v == g.self {
@@ -156,7 +137,7 @@ func (v *vertex) word(to *vertex) uint32 {
 // search computes the cheapest ways from this node. Of two that cost the same
 // it takes the one with fewer links, then the one whose last but one node has
 // the lower identity.
-func (g *Graph) search(avoiding []wire.NodeID) {
+func (g *Graph) search() {
 	p := &g.scratch
 	size := len(g.order)
 	p.best = slices.Grow(p.best[:0], size)[:size]
@@ -187,7 +168,7 @@ func (g *Graph) search(avoiding []wire.NodeID) {
 			for _, e := range p.edges[p.first[u]:p.first[u+1]] {
 				c := base + e.rtt
 				fresh := p.best[e.to] != int8(h)
-				if c > cost[e.to] || c == cost[e.to] && (fresh || u >= prev[e.to]) || slices.Contains(avoiding, g.order[e.to].ID) {
+				if c > cost[e.to] || c == cost[e.to] && (fresh || u >= prev[e.to]) {
 					continue
 				}
 				if fresh {

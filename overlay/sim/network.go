@@ -43,8 +43,8 @@ func (n *Network) Heal(place int) { delete(n.cut, place) }
 // Partition lets messages pass only between places of the same group; nil ends it.
 func (n *Network) Partition(group func(place int) int) { n.group = group }
 
-// Connected reports whether a message could pass now.
-func (n *Network) Connected(from, to int) bool {
+// connected reports whether a message could pass now.
+func (n *Network) connected(from, to int) bool {
 	return !n.cut[from] && !n.cut[to] && (n.group == nil || n.group(from) == n.group(to))
 }
 
@@ -53,7 +53,7 @@ func (n *Network) Connected(from, to int) bool {
 func (n *Network) Send(from, to int, deliver func()) {
 	n.Sent++
 	p := n.path(from, to)
-	if !n.Connected(from, to) || n.k.Chance(p.Loss) {
+	if !n.connected(from, to) || n.k.Chance(p.Loss) {
 		n.Lost++
 		return
 	}
@@ -73,7 +73,7 @@ func (n *Network) carry(from, to int, p Path, deliver func()) {
 	n.Queued = max(n.Queued, l.queued)
 	n.k.At(l.Arrive(n.k, p), func() {
 		l.queued--
-		if n.Connected(from, to) {
+		if n.connected(from, to) {
 			deliver()
 		} else {
 			n.Lost++

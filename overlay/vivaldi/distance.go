@@ -34,18 +34,6 @@ func peerAt(id wire.NodeID, at *wire.Locality, c wire.Coordinate) Peer {
 	return p
 }
 
-// Between estimates the round-trip time between two peers. Inside a site the
-// label decides, not the coordinates.
-func Between(a, b Peer) time.Duration {
-	switch {
-	case a.ID == b.ID:
-		return 0
-	case a.site() != "" && a.site() == b.site():
-		return SiteDistance
-	}
-	return Distance(a.Coordinate, b.Coordinate)
-}
-
 // Distance estimates the round-trip time between two nodes from their
 // coordinates alone. It is never negative; of coordinates that are not valid
 // it is meaningless.

@@ -22,7 +22,7 @@
 // node measures round-trip times itself, so a liar can appear farther away but not nearer.
 //
 // Peers of the node's own site count as near. They are neither measured nor candidates; see
-// [Between].
+// [SiteDistance].
 //
 // The package is pure: the caller brings time, randomness and messages. A Node
 // is not safe for concurrent use.

@@ -12,7 +12,7 @@ const (
 	MaxMembershipData       = 1024 // bytes that a member attaches to an event
 	MaxMembershipRecipients = 64   // of a signal that is not for all
 	MaxMembershipRequests   = 64   // in one message
-	MaxMembershipEvents     = 1024 // in one message
+	maxMembershipEvents     = 1024 // in one message
 )
 
 // MembershipKind says what happens in a pool.
@@ -137,5 +137,5 @@ func (m *MembershipEvents) Validate() error {
 			return invalidf("refusal %d", a.Refusal)
 		}
 	}
-	return checkMembershipEvents(m.Events, MaxMembershipEvents)
+	return checkMembershipEvents(m.Events, maxMembershipEvents)
 }

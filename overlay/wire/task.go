@@ -16,8 +16,8 @@ const (
 	MaxBundles    = 32       // bundles in one message
 	MaxEnded      = 1024     // tasks in a bundle
 	MaxEndedAll   = 4096     // tasks in all bundles of a message
-	MaxEndedText  = 16 << 10 // bytes of all texts of a bundle
-	MaxEndedTexts = 64 << 10 // and of all bundles of a message
+	maxEndedText  = 16 << 10 // bytes of all texts of a bundle
+	maxEndedTexts = 64 << 10 // and of all bundles of a message
 )
 
 // Range is a number of tasks whose indices follow each other.
@@ -133,13 +133,13 @@ func (b *Bundle) Validate() error {
 			}
 		}
 	}
-	if n := b.texts(); n > MaxEndedText {
+	if n := b.texts(); n > maxEndedText {
 		return invalidf("texts of %d bytes in a bundle", n)
 	}
 	return checkText("host", b.Host, MaxName)
 }
 
-// warningOverhead is added to the length of each warning, so that [MaxEndedText] also limits their number.
+// warningOverhead is added to the length of each warning, so that maxEndedText also limits their number.
 const warningOverhead = 8
 
 func (b *Bundle) texts() int {
@@ -155,7 +155,7 @@ func (b *Bundle) texts() int {
 
 // Clip shortens or drops texts until the bundle is within its limits. Warnings are dropped first.
 func (b *Bundle) Clip() {
-	left := MaxEndedText - len(b.Host)
+	left := maxEndedText - len(b.Host)
 	for i := range b.Ended {
 		why := b.Ended[i].Exit.Why.Clip(MaxReason)
 		if why.size() > left {
@@ -209,7 +209,7 @@ func (m *TaskReport) Validate() error {
 		}
 		ended, texts = ended+len(b.Ended), texts+b.texts()
 	}
-	if ended > MaxEndedAll || texts > MaxEndedTexts {
+	if ended > MaxEndedAll || texts > maxEndedTexts {
 		return invalidf("%d tasks and texts of %d bytes", ended, texts)
 	}
 	return checkTime("delay", m.Delay)
@@ -220,7 +220,7 @@ func (*TaskReport) Fits(list []Bundle) int {
 	ended, texts := 0, 0
 	for i := range list {
 		ended, texts = ended+len(list[i].Ended), texts+list[i].texts()
-		if i == MaxBundles || ended > MaxEndedAll || texts > MaxEndedTexts {
+		if i == MaxBundles || ended > MaxEndedAll || texts > maxEndedTexts {
 			return i
 		}
 	}

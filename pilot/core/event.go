@@ -16,8 +16,6 @@ type Event any
 // What a node knows of the overlay, and the events there.
 type (
 	Overview = member.Overview
-	NodeView = member.NodeView
-	LinkView = member.LinkView
 
 	PeerUp     = member.PeerUp
 	PeersDown  = member.PeersDown

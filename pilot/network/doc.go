@@ -7,7 +7,7 @@
 //	                    └─ the host's network
 //
 // A way gets the traffic out of unchanged programs: package seccomp where the host allows that, else
-// package netns. [Node.Try] finds out which. This package routes it. Each TCP connection has a
+// package netns. Node.try finds out which. This package routes it. Each TCP connection has a
 // stream of its own, and outlives it (package tunnel); the datagrams from one worker to another share one.
 //
 // The one rule to know: a stream counts only if the job's roster says that the pilot at its other

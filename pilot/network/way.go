@@ -41,9 +41,9 @@ type attachment interface {
 // tryTimeout bounds the trial of one way, which takes milliseconds.
 const tryTimeout = 20 * time.Second
 
-// Try returns the name of the way by which workers on this host get into a job's network, or why there
+// try returns the name of the way by which workers on this host get into a job's network, or why there
 // is none. The first call finds that out, with a real process and a real connection.
-func (n *Node) Try() (string, error) {
+func (n *Node) try() (string, error) {
 	way, err := n.chosen()
 	return way.name, err
 }
@@ -51,9 +51,9 @@ func (n *Node) Try() (string, error) {
 // TryAhead begins Try beside other work. The function that it returns waits for that, and returns why
 // there is no way; nothing if there is one.
 func (n *Node) TryAhead() (wait func() string) {
-	go n.Try() //nolint:errcheck // wait gets the same answer
+	go n.try() //nolint:errcheck // wait gets the same answer
 	return func() string {
-		if _, err := n.Try(); err != nil {
+		if _, err := n.try(); err != nil {
 			return err.Error()
 		}
 		return ""
@@ -62,7 +62,7 @@ func (n *Node) TryAhead() (wait func() string) {
 
 // Allowed tries this host, and returns the result for people.
 func Allowed() string {
-	name, err := New(nil, slog.New(slog.DiscardHandler)).Try()
+	name, err := New(nil, slog.New(slog.DiscardHandler)).try()
 	if err != nil {
 		return "not possible: " + err.Error()
 	}

@@ -286,7 +286,6 @@ type anneal struct {
 	used     []int // sites with room
 	room, at []int
 	sums     []float64 // from a site to all nodes of the set
-	cost     float64   // of all pairs
 }
 
 func newAnneal(w *gangs, used, room, at []int) *anneal {

@@ -148,8 +148,8 @@ func (l *layout) validate() error {
 			return fmt.Errorf("two sites have the name %s", s.Name)
 		}
 	}
-	if n := l.nodes(); n < MinNodes || n > MaxNodes {
-		return fmt.Errorf("%d nodes: want %d to %d", n, MinNodes, MaxNodes)
+	if n := l.nodes(); n < minNodes || n > MaxNodes {
+		return fmt.Errorf("%d nodes: want %d to %d", n, minNodes, MaxNodes)
 	}
 	return nil
 }

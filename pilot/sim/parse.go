@@ -37,7 +37,7 @@ func (p *parser) statement(text string) error {
 	case "pilots":
 		err = p.pilots()
 	case "grid":
-		p.s.grid, err = p.number("nodes", MinNodes, MaxNodes)
+		p.s.grid, err = p.number("nodes", minNodes, MaxNodes)
 	case "wan":
 		x := wan{line: p.line, a: p.word(), b: p.word()}
 		x.rtt, err = p.time("round trip", time.Microsecond, time.Minute)

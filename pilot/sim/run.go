@@ -12,7 +12,7 @@ import (
 
 // Limits of a simulation.
 const (
-	MinNodes = 4
+	minNodes = 4
 	MaxNodes = 100_000
 
 	nodeLease = 60 * time.Second
@@ -84,8 +84,8 @@ func (c Config) Command() string {
 }
 
 func (c Config) validate() error {
-	if c.Nodes < MinNodes || c.Nodes > MaxNodes {
-		return fmt.Errorf("%d nodes: want %d to %d", c.Nodes, MinNodes, MaxNodes)
+	if c.Nodes < minNodes || c.Nodes > MaxNodes {
+		return fmt.Errorf("%d nodes: want %d to %d", c.Nodes, minNodes, MaxNodes)
 	}
 	if c.Seconds < 1 || c.Seconds > 24*3600 {
 		return fmt.Errorf("%d seconds: want 1 to 86400", c.Seconds)

@@ -31,7 +31,6 @@ type sweepState struct {
 	busy    time.Duration // of workers, all together
 	runs    int
 	done    int
-	bytes   int64
 }
 
 type taskState struct {

@@ -18,7 +18,7 @@ const (
 	maxComplaint = 4 << 10 // bytes kept of what it complains of
 )
 
-// A Resolver resolves configurations. The zero value is what [Resolve] uses; it
+// A Resolver resolves configurations. The zero value is ready to use. A Resolver
 // is safe for concurrent use.
 type Resolver struct {
 	// Program is the path of ssh; "none" means to read the files without it. Empty
@@ -36,11 +36,6 @@ type Resolver struct {
 //
 // When home is not the one the user's account has, only its own .ssh/config is read and
 // the machine's configuration is not, as with `ssh -F`. Errors are of type [*Error].
-func Resolve(ctx context.Context, home, host, user, port string) (Host, error) {
-	return Resolver{}.Resolve(ctx, home, host, user, port)
-}
-
-// Resolve is as the function of that name.
 func (r Resolver) Resolve(ctx context.Context, home, host, user, port string) (Host, error) {
 	if home == "" {
 		h, err := os.UserHomeDir()

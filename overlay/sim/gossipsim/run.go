@@ -45,7 +45,7 @@ func Run(p Plan) (Result, error) {
 		w.Run(p.Rounds)
 	}
 	r := Result{Seed: p.Seed, Nodes: w.Alive(), Degrees: w.Degrees(), DeadEntries: w.Dead(), RoundsToClean: clean,
-		Digest: fmt.Sprintf("%016x", w.Digest())}
+		Digest: fmt.Sprintf("%016x", w.digest())}
 	r.Components, r.Strong = w.Components()
 	r.Messages, r.Bytes = w.Messages()
 	return r, nil

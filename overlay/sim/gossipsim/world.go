@@ -334,5 +334,5 @@ func (w *World) Split(apart func(i int) bool) {
 	}
 }
 
-// Digest returns a digest of all messages that arrived, with their times.
-func (w *World) Digest() uint64 { return w.k.Digest() }
+// digest returns a digest of all messages that arrived, with their times.
+func (w *World) digest() uint64 { return w.k.Digest() }

@@ -188,7 +188,11 @@ func TestSites(t *testing.T) {
 	}
 	for i := range nodes {
 		for j := range i {
-			got := vivaldi.Between(tr.Peer(i), tr.Peer(j))
+			a, b := tr.Peer(i), tr.Peer(j)
+			if a.Site != "" && a.Site == b.Site {
+				continue // nodes of one site do not measure each other
+			}
+			got := vivaldi.Distance(a.Coordinate, b.Coordinate)
 			if off := math.Abs(float64(got-m[i][j])) / float64(m[i][j]); off > 0.05 {
 				t.Fatalf("from %d to %d: %v, want %v", i, j, got, m[i][j])
 			}

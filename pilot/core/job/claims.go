@@ -49,7 +49,7 @@ func (p *Primary) Claim(now time.Duration, from wire.NodeID, site string, c *wir
 	}
 
 	if len(m.claims) == 0 && len(m.live) == 0 {
-		m.renewAt = now + RenewEvery(p.spec.Shortest)
+		m.renewAt = now + renewEvery(p.spec.Shortest)
 	}
 	m.involved = true
 	cores := max(1, int(p.spec.Needs.Cores))

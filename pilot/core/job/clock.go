@@ -86,7 +86,7 @@ func (p *Primary) sendDue(now time.Duration, m *member, fx *Effects) {
 	if p.end == nil && p.busy(m) && now >= m.renewAt {
 		m.renewals++
 		m.unanswered++
-		m.renewAt = now + RenewEvery(p.spec.Shortest)
+		m.renewAt = now + renewEvery(p.spec.Shortest)
 		fx.send(m.id, &wire.Renew{Job: p.spec.ID, Epoch: p.epoch, Seq: m.renewals, Lease: p.spec.Alone})
 	}
 }

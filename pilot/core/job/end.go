@@ -65,7 +65,7 @@ func (p *Primary) halt(now time.Duration, end End, fx *Effects) {
 		return
 	}
 	p.stopping = &end
-	p.stopDeadline = now + cmp.Or(p.spec.Program.KillGrace, DefaultKillGrace) + collectTimeout
+	p.stopDeadline = now + cmp.Or(p.spec.Program.KillGrace, defaultKillGrace) + collectTimeout
 	why := wire.Reason{Code: wire.ReasonJobEnded, Name: string(end.Outcome)}
 	p.policy.stop(why)
 	for _, i := range p.ranks.open {

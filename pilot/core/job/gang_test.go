@@ -93,8 +93,8 @@ func TestIdleCores(t *testing.T) {
 	p.PilotsDown(20*time.Second, []wire.NodeID{node(1)}, wire.Reason{Code: wire.ReasonKilled}, fx)
 	p.Release(25*time.Second, node(2), &wire.Release{Job: id, Epoch: 1, Seq: 1}, fx)
 	p.PilotsDown(99*time.Second, []wire.NodeID{node(2)}, wire.Reason{Code: wire.ReasonKilled}, fx)
-	if got, want := p.Counts().Idle, (20*32+15*2)*time.Second; got != time.Duration(want) {
-		t.Errorf("cores were idle for %v in all, want %v", got, time.Duration(want))
+	if got, want := p.Counts().Idle, (20*32+15*2)*time.Second; got != want {
+		t.Errorf("cores were idle for %v in all, want %v", got, want)
 	}
 }
 

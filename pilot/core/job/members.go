@@ -85,7 +85,7 @@ func (s *pilotSet) add(now time.Duration, id wire.NodeID) *member {
 	if m := s.byID[id]; m != nil {
 		return m
 	}
-	if len(s.byID) >= MaxPilots {
+	if len(s.byID) >= maxPilots {
 		return nil
 	}
 	m := &member{id: id, heardAt: now, backoff: repeatBackoff.First}
@@ -199,7 +199,7 @@ func (p *Primary) checkStart(now time.Duration, m *member, res *wire.Result, fx 
 		p.shun(now, m, why, fx)
 	case res.Exit.Reason == wire.ExitStartFailed || res.Exit.Reason == wire.ExitStagingFailed:
 		m.failedStarts++
-		if m.failedStarts >= ShunAfter {
+		if m.failedStarts >= shunAfter {
 			p.shun(now, m, why, fx)
 		}
 	}

@@ -76,7 +76,7 @@ func (c *Pilot) end(now time.Duration, w *worker, discard bool, why wire.ExitRea
 	}
 }
 
-func (c *Pilot) grace() time.Duration { return cmp.Or(c.program.KillGrace, DefaultKillGrace) }
+func (c *Pilot) grace() time.Duration { return cmp.Or(c.program.KillGrace, defaultKillGrace) }
 
 // remove forgets a worker that has ended, and tells the primary.
 func (c *Pilot) remove(w *worker, fx *Effects) {

@@ -10,9 +10,9 @@ import (
 
 // Limits and intervals of a Primary.
 const (
-	MaxPilots = 64 << 10 // pilots that may claim for one job
+	maxPilots = 64 << 10 // pilots that may claim for one job
 	MaxFails  = 6        // attempts of one rank that may be lost before the job ends
-	ShunAfter = 3        // consecutive failed starts after which a pilot gets no more workers
+	shunAfter = 3        // consecutive failed starts after which a pilot gets no more workers
 
 	stuckTimeout   = 10 * time.Second // a job ends if it has only shunned pilots for this long
 	grantTimeout   = 60 * time.Second // for a reachable pilot to confirm a grant
@@ -29,8 +29,8 @@ func repeatWithin(lease time.Duration) backoff.Policy {
 	return p
 }
 
-// RenewEvery returns how often a primary renews a lease of the given length.
-func RenewEvery(lease time.Duration) time.Duration {
+// renewEvery returns how often a primary renews a lease of the given length.
+func renewEvery(lease time.Duration) time.Duration {
 	return min(max(lease/6, 2*time.Second), 30*time.Second, lease/3)
 }
 

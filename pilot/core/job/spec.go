@@ -13,8 +13,8 @@ import (
 const (
 	MaxRetries       = 1000
 	DefaultLease     = 10 * time.Minute
-	DefaultGangWait  = 10 * time.Minute
-	DefaultKillGrace = 5 * time.Second
+	defaultGangWait  = 10 * time.Minute
+	defaultKillGrace = 5 * time.Second
 )
 
 // Policy says what happens when a worker is lost: its node died, its pilot
@@ -74,7 +74,7 @@ type Spec struct {
 	Shortest time.Duration
 	// GangWait is the longest time for which claims are held while there are
 	// fewer than Min; then they are refused and the job starts to gather again.
-	// 0 means [DefaultGangWait].
+	// 0 means defaultGangWait.
 	GangWait time.Duration
 }
 
@@ -124,7 +124,7 @@ func (s Spec) Complete() (Spec, error) {
 		s.Beat = max(wire.MinBeat, min(maxBeat, s.Shortest/10))
 	}
 	if s.GangWait == 0 {
-		s.GangWait = DefaultGangWait
+		s.GangWait = defaultGangWait
 	}
 	if s.OnFailure == "" {
 		s.OnFailure = Replace

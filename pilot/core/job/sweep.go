@@ -178,8 +178,8 @@ func (s *Sweep) tick(now time.Duration, fx *Effects) {
 	p := s.p
 	for _, m := range p.pilots.sorted {
 		// Silence is measured in unanswered renewals and not in time, because this machine may have slept.
-		silence := time.Duration(m.unanswered) * RenewEvery(p.spec.Shortest)
-		silent := silence > 3*RenewEvery(p.spec.Lease)
+		silence := time.Duration(m.unanswered) * renewEvery(p.spec.Shortest)
+		silent := silence > 3*renewEvery(p.spec.Lease)
 		if silent != m.silent {
 			m.silent = silent
 			s.tasks.Silent(m.id, silent)

@@ -7,8 +7,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// MaxLosses is how often a task may be lost through us, and not by its program, before it is given up.
-const MaxLosses = 6
+// maxLosses is how often a task may be lost through us, and not by its program, before it is given up.
+const maxLosses = 6
 
 const unusedPause = 10 * time.Second // a task may be lost, and want another worker
 

@@ -98,7 +98,7 @@ func (d *Dispatcher) breakHost(p *pilot, fx *Effects) {
 		if d.pilots[t.pilot].host != h || t.state != taskComing && t.state != taskDone && t.state != taskGivenUp {
 			continue
 		}
-		again = append(again, wire.TaskEnd{Index: i, Attempt: t.attempt, Exit: wire.Exit{Reason: t.reason, Code: int32(t.status)}})
+		again = append(again, wire.TaskEnd{Index: i, Attempt: t.attempt, Exit: wire.Exit{Reason: t.reason, Code: t.status}})
 		if t.state != taskComing {
 			d.left++
 		}

@@ -200,7 +200,7 @@ func (d *Dispatcher) retry(t *task, why wire.ExitReason) bool {
 		return int(t.retries) <= d.spec.Retries
 	}
 	t.losses++
-	return t.losses < MaxLosses
+	return t.losses < maxLosses
 }
 
 // statusOf is the exit status that a shell would show.

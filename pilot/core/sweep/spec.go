@@ -32,15 +32,15 @@ type Spec struct {
 	Manager bool
 }
 
-// MaxRetries bounds how often a task is started again because its program failed.
-const MaxRetries = 1000
+// maxRetries bounds how often a task is started again because its program failed.
+const maxRetries = 1000
 
 // Validate reports the first field that is out of its limits.
 func (s *Spec) Validate() error {
 	if s.Tasks < 1 || s.Tasks > wire.MaxTasks {
 		return fmt.Errorf("sweep of %d tasks: want 1 to %d", s.Tasks, wire.MaxTasks)
 	}
-	if s.Retries < 0 || s.Retries > MaxRetries || s.MaxFails < 0 {
+	if s.Retries < 0 || s.Retries > maxRetries || s.MaxFails < 0 {
 		return fmt.Errorf("sweep with %d retries, at most %d failures", s.Retries, s.MaxFails)
 	}
 	if len(s.Run) == 0 {

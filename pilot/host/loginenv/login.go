@@ -190,7 +190,7 @@ func (s *Shells) run(ctx context.Context, cmd *exec.Cmd, a *answer) error {
 // tidies up when its terminal closes may start programs for that.
 func end(cmd *exec.Cmd, over func(*exec.Cmd) bool) {
 	for _, signal := range endings {
-		for late := time.Now().Add(endTime); !over(cmd); time.Sleep(overEvery) {
+		for late := time.Now().Add(endTime); !over(cmd); time.Sleep(overEvery) { //nolint:forbidigo // a process group can only be polled; endTime bounds it
 			if signal != nil {
 				signal(cmd)
 				signal = nil

@@ -33,15 +33,15 @@ const (
 const Functions = modules + `declare -F conda >/dev/null || ` + conda +
 	`[ -x "$MAMBA_EXE" ] && ! declare -F "${MAMBA_EXE##*/}" >/dev/null && eval "$("$MAMBA_EXE" shell hook --shell bash)"`
 
-// A SetupError says which line of a site's setup failed, and how.
-type SetupError struct {
+// A setupError says which line of a site's setup failed, and how.
+type setupError struct {
 	Number int    // of the line, from 1; 0 is not known
 	Line   string // itself
 	Status int    // exit status
 	Said   string // the last that was printed as an error
 }
 
-func (e *SetupError) Error() string {
+func (e *setupError) Error() string {
 	what := "a line of setup"
 	if e.Number > 0 {
 		what = fmt.Sprintf("line %d of setup (%s)", e.Number, e.Line)
@@ -91,7 +91,7 @@ func (s *Shells) Setup(ctx context.Context, env, lines []string) ([]string, erro
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return nil, fmt.Errorf("the lines of setup did not end within %v", SetupPatience)
 	}
-	failed := &SetupError{}
+	failed := &setupError{}
 	if e, ok := errors.AsType[*exec.ExitError](err); ok {
 		failed.Status = e.ExitCode()
 	} else if err != nil {

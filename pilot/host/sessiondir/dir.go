@@ -75,7 +75,7 @@ func Enter(base string, session wire.SessionID) (*Dir, error) {
 		case time.Now().After(deadline):
 			return nil, fmt.Errorf("session directory is being removed again and again: %w", err)
 		}
-		time.Sleep(enterPause)
+		time.Sleep(enterPause) //nolint:forbidigo // it polls another process until the deadline
 	}
 }
 

@@ -15,7 +15,7 @@ const FilesName = "files"
 // Bounds of that directory. Every agent that comes to the host holds it to the lease, and whoever adds to it
 // to the size.
 const (
-	FilesLease = 7 * 24 * time.Hour // after a file's last use
+	filesLease = 7 * 24 * time.Hour // after a file's last use
 	MaxFiles   = 10e9               // bytes, unless the site says otherwise
 )
 
@@ -25,5 +25,5 @@ func Files(base string, most int64) *store.Cache {
 	if free, err := disk.Free(base); err == nil {
 		most = min(most, free/2)
 	}
-	return &store.Cache{Dir: filepath.Join(base, FilesName), Most: most, Lease: FilesLease}
+	return &store.Cache{Dir: filepath.Join(base, FilesName), Most: most, Lease: filesLease}
 }

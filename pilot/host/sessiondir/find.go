@@ -129,7 +129,7 @@ func tryProgram(ctx context.Context, base string) error {
 		if err = cmd.Run(); !errors.Is(err, syscall.ETXTBSY) {
 			break
 		}
-		time.Sleep(5 * time.Millisecond)
+		time.Sleep(5 * time.Millisecond) //nolint:forbidigo // no event reports that the fork has closed the file
 	}
 	var exit *exec.ExitError
 	if errors.As(err, &exit) && exit.ExitCode() == 7 {

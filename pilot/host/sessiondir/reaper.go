@@ -35,7 +35,7 @@ func ReaperMain(pipe io.Reader, dir, me string) error {
 		return errors.New("this command is run by agents, not by hand")
 	}
 	var err error
-	for deadline := time.Now().Add(reaperTime); time.Now().Before(deadline); time.Sleep(reaperPause) {
+	for deadline := time.Now().Add(reaperTime); time.Now().Before(deadline); time.Sleep(reaperPause) { //nolint:forbidigo // it polls other processes until the deadline
 		if _, err = os.Lstat(filepath.Join(dir, "workers-"+me)); err == nil {
 			process.RemoveStale(filepath.Join(dir, LockName)) //nolint:errcheck // it is looked at again
 			err = errors.New("processes of its workers are still there")

@@ -129,7 +129,7 @@ func (s *Results) reserve(name string) (release func(), err error) {
 			release()
 			return nil, err
 		}
-		time.Sleep(enterPause)
+		time.Sleep(enterPause) //nolint:forbidigo // it polls another process until the deadline
 	}
 }
 
@@ -164,10 +164,11 @@ func ResultsMain(path, lease string) error {
 	}
 	signal.Ignore(syscall.SIGHUP, syscall.SIGINT, syscall.SIGTERM) // they are meant for the agent that started this process
 	// The clock that runs while the machine sleeps.
-	for end := clock.Now() + d; clock.Now() < end; time.Sleep(min(max(end-clock.Now(), 0), time.Minute)) {
+	for end := clock.Now() + d; clock.Now() < end; {
 		if _, err := os.Lstat(dir); errors.Is(err, os.ErrNotExist) {
 			return nil // somebody has removed it
 		}
+		time.Sleep(min(max(end-clock.Now(), 0), time.Minute)) //nolint:forbidigo // this process only waits for the lease to end
 	}
 	err = disk.Remove(path)
 	os.Remove(dir)               // only when it is empty

@@ -58,7 +58,7 @@ func TestTakeBesideASweep(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer dir.Leave() //nolint:errcheck // the test's directory is removed
+	defer dir.Leave()
 	place, err := NewResults(dir, program, "true").take(swept{Folder(t.TempDir())}, "worker-0-1", time.Hour)
 	if err != nil {
 		t.Fatal(err)

@@ -79,7 +79,7 @@ func (w *Worker) Listen() (url string, err error) {
 			case errors.Is(err, net.ErrClosed):
 				return
 			default:
-				time.Sleep(acceptPause)
+				time.Sleep(acceptPause) //nolint:forbidigo // no event reports that a descriptor is free again
 			}
 		}
 	})

@@ -122,7 +122,7 @@ func (s socket) connect(to netip.AddrPort) error {
 func ready(fd int, events int16, wait int) int16 {
 	list := []unix.PollFd{{Fd: int32(fd), Events: events}}
 	for {
-		if _, err := unix.Poll(list, wait); err != unix.EINTR { //nolint:errorlint // an errno
+		if _, err := unix.Poll(list, wait); err != unix.EINTR {
 			return list[0].Revents
 		}
 	}

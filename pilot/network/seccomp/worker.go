@@ -103,7 +103,7 @@ func (w *Worker) admit() {
 		if errors.Is(err, net.ErrClosed) {
 			return
 		} else if err != nil { // no descriptor is free
-			time.Sleep(lookEvery)
+			time.Sleep(lookEvery) //nolint:forbidigo // no event reports that a descriptor is free again
 			continue
 		}
 		var peer *unix.Ucred

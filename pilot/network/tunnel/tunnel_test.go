@@ -55,7 +55,7 @@ func TestStreamsBreak(t *testing.T) {
 		p := newPair(t)
 		go func() {
 			for r := rand.New(rand.NewPCG(1, 2)); !p.carry(r.IntN(3 * largeFrame)); {
-				time.Sleep(20 * time.Second)
+				time.Sleep(20 * time.Second) //nolint:forbidigo // it advances the fake clock
 			}
 		}()
 		var wg sync.WaitGroup
@@ -77,7 +77,7 @@ func TestStreamsBreak(t *testing.T) {
 		if n := p.buffers.Held(); n != 0 {
 			t.Errorf("%d bytes are held after the end", n)
 		}
-		time.Sleep(Patience)
+		time.Sleep(Patience) //nolint:forbidigo // it advances the fake clock
 	})
 }
 
