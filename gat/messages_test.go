@@ -27,7 +27,6 @@ var foreignText = []string{
 	"cmd/zorilla/help.FlagMistake",       // the flag parser
 	"launcher/sites.tomlProblem",         // the TOML parser
 	"launcher/workload/packages.compile", // uv
-	"pilot/network.choose",               // only removes the program name from a helper's output
 }
 
 var (
