@@ -195,14 +195,13 @@ func (r *running) wait(stop <-chan os.Signal, orders <-chan order) (int, error) 
 				r.signal(o)
 			} else if endedBy == "" {
 				endedBy, kill = o.what, time.After(killWait)
-				r.signal(order{orderAll, syscall.SIGTERM})
-				r.stopping = true
+				r.terminateAll()
 			}
 		case status = <-ended:
 			// A shell ends at once by SIGTERM, while its programs may be saving their state.
 			over, poll = !r.stopping || !ownGroup, time.Tick(20*time.Millisecond)
 		case <-poll:
-			over = syscall.Kill(-r.cmd.Process.Pid, 0) != nil
+			over = r.groupExited()
 		case <-kill:
 			over = true // the guard kills what is left
 		}
@@ -237,12 +236,33 @@ func (r *running) warn() bool {
 	return r.signal(order{orderTasks, signalOf(r.Warning.Signal)})
 }
 
-// terminate passes on, once, the SIGTERM that this process has got.
+// terminate forwards the SIGTERM that this process has received, at most once.
 func (r *running) terminate() {
 	if !r.stopping && ownGroup {
-		r.signal(order{orderAll, syscall.SIGTERM})
+		r.terminateAll()
 	}
 	r.stopping = true
+}
+
+// terminateAll sends SIGTERM to all processes of the script.
+func (r *running) terminateAll() {
+	// The shell usually exits before its children. The guard would reap them only seconds later,
+	// and until then they would count as members of the group.
+	_ = process.AdoptOrphans() // without it the job only ends later
+	r.signal(order{orderAll, syscall.SIGTERM})
+	r.stopping = true
+}
+
+// groupExited reaps the orphans in the script's process group, and reports whether the group is
+// empty. The script's own process must have been waited for.
+func (r *running) groupExited() bool {
+	group := -r.cmd.Process.Pid
+	for {
+		pid, _ := syscall.Wait4(group, nil, syscall.WNOHANG, nil)
+		if pid <= 0 {
+			return syscall.Kill(group, 0) != nil
+		}
+	}
 }
 
 // signal reports whether there was a process to get a signal.
