@@ -273,7 +273,7 @@ func TestTimeLeft(t *testing.T) {
 	w := newWorld(t)
 	b, place := w.queued()
 	b.Walltime = boot.Duration(time.Hour)
-	p := w.run(w.carry(b, "GAT_JOB=1", "GAT_LEFT=20"))
+	p := w.run(w.carry(b, "GAT_JOB=1", "GAT_LEFT=12"))
 	began := time.Now()
 	w.submit(1, `trap '' TERM; while :; do sleep 1; done`)
 	wait(w, func(e core.WorkerChanged) bool { return e.Change == job.Running })
@@ -282,8 +282,8 @@ func TestTimeLeft(t *testing.T) {
 		t.Errorf("the worker was lost for %q, want %q", lost.Reason, wire.ReasonWalltime)
 	}
 	p.end(patience)
-	if took := time.Since(began); took > load.Stretch(20*time.Second) {
-		t.Errorf("a pilot with 20 s left took %v", took)
+	if took := time.Since(began); took > load.Stretch(12*time.Second) {
+		t.Errorf("a pilot with 12 s left took %v", took)
 	}
 	if left := names(t, place); len(left) > 0 {
 		t.Errorf("there is left %q", left)

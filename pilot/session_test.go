@@ -19,6 +19,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/backends/testbed/load"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -452,13 +453,13 @@ func TestWalltime(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	b := w.boot(wire.RolePilot)
-	b.Walltime = boot.Duration(16 * time.Second)
+	b.Walltime = boot.Duration(12 * time.Second)
 	began := time.Now()
 	p := w.start(b)
 	w.submit(1, `trap '' TERM; while :; do sleep 1; done`)
 	wait(w, func(e core.WorkerChanged) bool { return e.Change == job.Running })
 	w.clean(p)
-	if took := time.Since(began); took > time.Duration(b.Walltime) {
+	if took := time.Since(began); took > load.Stretch(time.Duration(b.Walltime)) {
 		t.Errorf("a pilot with a wall time of %v took %v", time.Duration(b.Walltime), took)
 	}
 

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -96,5 +97,20 @@ func TestShellsAndTasksEnter(t *testing.T) {
 		if diff := cmp.Diff(worker.entry, l.entry); diff != "" {
 			t.Errorf("%s (-worker +got):\n%s", name, diff)
 		}
+	}
+}
+
+// A job script's warning signal is timed from the wall time that earlier attempts have left.
+func TestJobScriptWalltime(t *testing.T) {
+	x := newExecutor(t, 1)
+	p := &wire.Program{Script: &wire.Script{Scheduler: wire.Slurm}}
+	p.Walltime = time.Hour
+	a, ctx := newAttempt(t.Context(), x, core.Start{Slots: []int{0}, Program: p, From: wire.From{Used: time.Minute}})
+	l := a.newLaunch()
+	if _, err := makeWorkDir(ctx, l); err != nil {
+		t.Fatal(err)
+	}
+	if got, want := l.describeJobScript().Walltime, 59*time.Minute; got != want {
+		t.Errorf("the script has %v, want %v", got, want)
 	}
 }

@@ -458,7 +458,7 @@ func TestTasksWaitForRoom(t *testing.T) {
 	select {
 	case b := <-s.bundles:
 		t.Fatalf("with a full disk a task ended: %+v", b)
-	case <-time.After(2 * roomPause): // for something that must not happen
+	case <-time.After(roomPause / 4): // a task that is not held back ends within milliseconds
 	}
 	s.x.Apply(t.Context(), core.Effects{BundleAcks: []core.BundleAck{{Job: s.job, Bundle: 1}}})
 	s.ends(1)

@@ -12,7 +12,7 @@ import (
 
 const mib = 1 << 20
 
-// memoryMain takes memory of a kind, in MiB, and keeps it for a moment.
+// memoryMain takes memory of a kind, in MiB, and holds it for the duration in $HOLD.
 func memoryMain(kind, file, size string) int {
 	n, _ := strconv.Atoi(size)
 	n *= mib
@@ -37,7 +37,8 @@ func memoryMain(kind, file, size string) int {
 		}
 		sum += b[i]
 	}
-	time.Sleep(time.Second)
+	hold, _ := time.ParseDuration(os.Getenv("HOLD"))
+	<-time.After(hold)
 	fmt.Println("kept", sum&0)
 	return 0
 }
@@ -70,7 +71,11 @@ func TestMemory(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			sup := open(t, 1)
 			sup.OnlyWatch()
-			s := sh("w", tt.script)
+			hold := "250ms" // enough for several measurements
+			if tt.over {
+				hold = "20s" // the supervisor kills it much sooner
+			}
+			s := sh("w", "export HOLD="+hold+"; "+tt.script)
 			s.Argv, s.Memory = append(s.Argv, self()), tt.limit*mib
 			p := start(t, sup, s)
 			out, serr := drain(p)
