@@ -229,8 +229,8 @@ func exits(ends []wire.TaskEnd) string {
 	return strings.Join(list, " ")
 }
 
-// tree lists the files below a directory with what is in them.
-func tree(t testing.TB, dir string) map[string]string {
+// readTree lists the files below a directory with what is in them.
+func readTree(t testing.TB, dir string) map[string]string {
 	t.Helper()
 	files := make(map[string]string)
 	err := filepath.WalkDir(dir, func(path string, d os.DirEntry, err error) error {
@@ -270,7 +270,7 @@ func TestTasks(t *testing.T) {
 	}
 	left := map[string]string{"stdout": "", "stderr": "oops\n", "new/file": "data\n", "stdout.file": "mine\n"}
 	for i, want := range []map[string]string{{"stdout": "10 10 10 10 0 4 b c\n", "stderr": ""}, left, left, {"stdout": "left\n", "stderr": ""}} {
-		if d := gocmp.Diff(want, tree(t, places[uint32(i)])); d != "" {
+		if d := gocmp.Diff(want, readTree(t, places[uint32(i)])); d != "" {
 			t.Errorf("task %d left (-want +got):\n%s", i, d)
 		}
 	}
@@ -365,7 +365,7 @@ func TestTasksFiles(t *testing.T) {
 		{"stdout": "all\nown\nfirst\nb", "stderr": "", "log": "first\nin/b\n", ".zorilla-changes": "removed \"data/own\"\n"},
 		{"stdout": "all\nfirst\n", "stderr": "cat: in/b: No such file or directory\n", "log": "first\nin/b\n"},
 	} {
-		if d := gocmp.Diff(want, tree(t, places[uint32(i)])); d != "" {
+		if d := gocmp.Diff(want, readTree(t, places[uint32(i)])); d != "" {
 			t.Errorf("task %d left (-want +got):\n%s", i, d)
 		}
 	}
@@ -393,7 +393,7 @@ func TestTaskStreams(t *testing.T) {
 	s.give(false, 0, len(list))
 	_, places := s.ends(len(list))
 	for i, c := range scripts {
-		if got := tree(t, places[uint32(i)]); len(got) != 2 || got["stdout"] != c.stdout || got["stderr"] != c.stderr {
+		if got := readTree(t, places[uint32(i)]); len(got) != 2 || got["stdout"] != c.stdout || got["stderr"] != c.stderr {
 			t.Errorf("%s: got %.40q, with %d and %d bytes", c.script, got, len(got["stdout"]), len(got["stderr"]))
 		}
 	}
@@ -426,7 +426,7 @@ func TestTasksToldWhileNextRuns(t *testing.T) {
 	s.give(false, 0, 2)
 	for i, want := range []string{"one\n", "two\n"} {
 		_, places := s.ends(1)
-		if d := gocmp.Diff(map[string]string{"stdout": want, "stderr": ""}, tree(t, places[uint32(i)])); d != "" {
+		if d := gocmp.Diff(map[string]string{"stdout": want, "stderr": ""}, readTree(t, places[uint32(i)])); d != "" {
 			t.Errorf("task %d left (-want +got):\n%s", i, d)
 		}
 		if err := os.WriteFile(flag, nil, 0o600); err != nil {
@@ -443,7 +443,7 @@ func TestTasksWalltime(t *testing.T) {
 	if got, want := exits(ends), "0:limit:-1 1:exited:0"; got != want || ends[0].Took < 300*time.Millisecond {
 		t.Errorf("tasks ended as %s after %v, want %s", got, ends[0].Took, want)
 	}
-	if d := gocmp.Diff(map[string]string{"stdout": "on\n", "stderr": ""}, tree(t, places[0])); d != "" {
+	if d := gocmp.Diff(map[string]string{"stdout": "on\n", "stderr": ""}, readTree(t, places[0])); d != "" {
 		t.Errorf("the task that was ended left (-want +got):\n%s", d)
 	}
 }
