@@ -53,6 +53,11 @@
 // replies and questions, a byte that is not valid UTF-8 is therefore written as U+FFFD and two
 // hexadecimal digits. Output is written in base64. Both arrive byte for byte.
 //
+// # Connections to workers
+//
+// [RunClient.DialWorker] and [RunClient.Forward] use a second socket of the run, access.sock, which does
+// not speak HTTP. It carries the protocol of package pilot/access, which the launcher only relays to a pilot.
+//
 // # Access
 //
 // The API has no authentication. [Listen] gives the socket mode 0600, and all sockets are in private

@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"math"
 	"net"
+	"path/filepath"
 	"strconv"
 
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/access"
 )
@@ -16,9 +18,9 @@ const maxForwarded = 512
 
 // DialWorker asks the gateway of the run for a shell in a worker, or a connection to one of its ports.
 func (c *RunClient) DialWorker(ctx context.Context, op access.Op, rank uint32, port uint16) (net.Conn, error) {
-	conn, err := c.DialAccess(ctx)
+	conn, err := Socket(filepath.Join(c.dir, record.AccessSocket))(ctx)
 	if err != nil {
-		return nil, err
+		return nil, c.explain(ctx, err)
 	}
 	return conn, access.Ask(ctx, conn, access.Request{Op: op, Worker: wire.Key{Rank: rank}, Port: port})
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net"
 	"path/filepath"
 	"syscall"
 
@@ -39,7 +38,7 @@ func newRunClient(name, dir string) *RunClient {
 	}
 }
 
-// Inner returns a client for an unlisted job of this session. Such a job serves only [RunClient.DialAccess].
+// Inner returns a client for an unlisted job of this session. Such a job serves only [RunClient.DialWorker].
 func (c *RunClient) Inner(name string) *RunClient {
 	return newRunClient(name, record.InnerPath(c.dir, name))
 }
@@ -87,13 +86,6 @@ func (c *RunClient) Events(ctx context.Context, f func(record.Event), skipped fu
 		return fmt.Errorf("run %s: %w: it went away before the end", c.name, record.ErrNotRunning)
 	}
 	return c.explain(ctx, err)
-}
-
-// DialAccess connects to the socket that leads to the run's workers. That socket does not speak HTTP.
-// The launcher relays the protocol of package access from it to the pilots.
-func (c *RunClient) DialAccess(ctx context.Context) (net.Conn, error) {
-	conn, err := Socket(filepath.Join(c.dir, record.AccessSocket))(ctx)
-	return conn, c.explain(ctx, err)
 }
 
 // explain adds the run's name to an error, and recognizes a launcher that is gone.

@@ -27,8 +27,9 @@ const timeout = 10 * time.Second
 // A submission is the request to run a job.
 type submission struct {
 	Version string `json:"version"` // of the command; empty means that any session may run the job
-	// Job is a [workload.Job] in the encoding of package gob. Its project and its packages have
-	// private state, which they pass on only through GobEncode.
+	// Job is a [workload.Job] in the encoding of package gob. The command has resolved it from a
+	// [workload.Spec], because that needs the command's own environment. The job's project and packages
+	// have private state, which they pass on only through GobEncode.
 	Job []byte `json:"job"`
 }
 
