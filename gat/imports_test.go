@@ -50,6 +50,8 @@ var rules = []rule{
 		reason: "descriptions and records do not depend on a running session"},
 	{packages: "launcher/provision/... launcher/results/...", never: "launcher launcher/session launcher/runner launcher/daemon/...",
 		reason: "it gets a small interface, not the session"},
+	{packages: "cmd/... examples/... launcher/slurm/... launcher/python", never: "launcher/runner launcher/session",
+		reason: "a front end submits jobs only through package launcher"},
 	{packages: "./...", except: "overlay/wire", never: "github.com/fxamacker/cbor/...",
 		reason: "only overlay/wire knows the encoding"},
 	{packages: pure, only: pure + " gat gat/iaas launcher/format", never: "net net/http/... os/... sync/... log/... syscall crypto/tls golang.org/x/sys/... gat/filelock gat/procstat",
@@ -121,11 +123,13 @@ func TestImportsSeesMistakes(t *testing.T) {
 		"internal/a.go":               {Data: []byte("package internal\n")},
 		"launcher/runner/a.go":        {Data: []byte("package runner\nimport _ \"example.org/m/backends/all\"\n")},
 		"launcher/testdata/x/a.go":    {Data: []byte("package nothing\nimport _ \"example.org/m/backends/all\"\n")},
+		"cmd/zorilla/b.go":            {Data: []byte("package main\nimport _ \"example.org/m/launcher/runner\"\n")},
 		"cmd/zorilla/a.go":            {Data: []byte("package main\nimport _ \"example.org/m/backends/all\"\n")},
 		"pilot/executor/runtime/a.go": {Data: []byte("package runtime\nimport \"time\"\nvar _ = time.Now\n")},
 	}
 	want := []string{
 		"backends/ssh must not import pilot: a backend knows only the site API",
+		"cmd/zorilla must not import launcher/runner: a front end submits jobs only through package launcher",
 		"gat calls RemoveAll, which empties what is mounted in a directory: use staging/disk",
 		"gat must not import golang.org/x/sys/unix: it needs only the standard library",
 		"internal is outside the fixed top-level folders",

@@ -1,0 +1,35 @@
+package main
+
+import (
+	"flag"
+	"reflect"
+	"slices"
+	"testing"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/zorilla-grid/zorilla/launcher/workload"
+)
+
+// Each flag stores its value in the request, and no two flags have the same effect.
+func TestFlagsAreBound(t *testing.T) {
+	for _, flagsOf := range []func(*workload.Request) boundFlags{jobFlags, viewFlags, machineFlags} {
+		seen := []workload.Request{{}}
+		for _, f := range flagsOf(new(workload.Request)).without(onEndFlag) { // that one overwrites os.Args
+			var r workload.Request
+			accepts := func(value string) bool {
+				r = workload.Request{}
+				one := flagsOf(&r).only(f.name())
+				set := flag.NewFlagSet("", flag.ContinueOnError)
+				return one[0].Apply(set) == nil && set.Set(f.name(), value) == nil && one.apply(cli.NewContext(nil, set, nil)) == nil
+			}
+			if !slices.ContainsFunc([]string{"1", "1h", "1GB", "1MB/s", "."}, accepts) {
+				t.Errorf("--%s accepts none of the sample values", f.name())
+			}
+			if slices.ContainsFunc(seen, func(other workload.Request) bool { return reflect.DeepEqual(r, other) }) {
+				t.Errorf("--%s has no field of its own", f.name())
+			}
+			seen = append(seen, r)
+		}
+	}
+}

@@ -1,0 +1,42 @@
+//go:build unix
+
+package launcher_test
+
+import (
+	"log"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/zorilla-grid/zorilla/launcher"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+// TestMain runs the tests and examples in an empty project, with a home directory of their own.
+// The test binary stands in for an installed pilot, so that none has to be built.
+func TestMain(m *testing.M) {
+	if status, ran := launcher.RunRole(os.Args); ran {
+		os.Exit(status)
+	}
+	must := func(err error) {
+		if err != nil {
+			log.Fatal(err)
+		}
+	}
+	self, err := os.Executable()
+	must(err)
+	home, err := os.MkdirTemp("", "launcher-test-")
+	must(err)
+	pilot, project := filepath.Join(home, "zorilla-pilot"), filepath.Join(home, "project")
+	must(os.Symlink(self, pilot))
+	must(os.Mkdir(project, 0o700))
+	must(os.Chdir(project))
+	must(os.WriteFile("sites.toml", []byte("[site.here]\nurl = \"local:\"\nslots = 2\n"), 0o600))
+	must(os.Setenv("ZORILLA_PILOT", pilot))
+	for _, name := range []string{"HOME", "XDG_STATE_HOME", "XDG_CACHE_HOME", "XDG_CONFIG_HOME"} {
+		must(os.Setenv(name, home))
+	}
+	status := m.Run()
+	must(disk.Remove(home))
+	os.Exit(status)
+}

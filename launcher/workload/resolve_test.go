@@ -1,0 +1,214 @@
+package workload_test
+
+import (
+	"bytes"
+	"errors"
+	"os"
+	"path/filepath"
+	"reflect"
+	"runtime"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
+
+	"github.com/zorilla-grid/zorilla/launcher/control/controltest"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// newProject returns a directory with some files. It is not the current directory, and its name has
+// wildcards.
+func newProject(t *testing.T) string {
+	t.Helper()
+	if runtime.GOOS == "windows" {
+		t.Skip("the project has scripts for sh")
+	}
+	dir := filepath.Join(t.TempDir(), "[a]*")
+	for name, text := range map[string]string{
+		"app.sh":     "#!/bin/sh\n",
+		"job.slurm":  "#!/bin/sh\n#SBATCH --gpus=2\n#SBATCH --requeue\n#SBATCH --mem=1G\n",
+		"data/a.csv": "",
+		"data/b.csv": "",
+		"list":       "x\ny\n",
+	} {
+		path := filepath.Join(dir, name)
+		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(text), 0o700)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return dir
+}
+
+func resolve(t *testing.T, spec workload.Spec, target workload.Target) *workload.Job {
+	t.Helper()
+	job, err := workload.Resolve(spec, target)
+	if err != nil {
+		t.Fatalf("Resolve(%+v): %v", spec, err)
+	}
+	return job
+}
+
+// sameJob compares what two jobs do, and ignores what they were made from.
+var sameJob = cmp.Options{
+	cmpopts.IgnoreFields(workload.Job{}, "Request"),
+	cmp.Exporter(func(reflect.Type) bool { return true }),
+}
+
+// Every field of a Spec must change the job. A new field needs a sample here.
+func TestResolveUsesEveryField(t *testing.T) {
+	dir := newProject(t)
+	samples := workload.Spec{
+		Dir:          filepath.Join(dir, "data"),
+		Command:      []string{"false"},
+		Runtime:      "command",
+		Workers:      3,
+		Min:          1,
+		Once:         true,
+		Cores:        2,
+		GPUs:         1,
+		Disk:         1,
+		Array:        []string{"3"},
+		Each:         []string{"@list"},
+		Grid:         []string{"x=1"},
+		Jobs:         1,
+		MaxFails:     1,
+		Retries:      1,
+		OnFailure:    "cancel",
+		GangWait:     time.Second,
+		Network:      wire.NetworkJob,
+		ReversePorts: []uint16{80},
+		Project:      workload.NoProject,
+		Inputs:       []workload.Input{{Src: "list"}},
+		Stdin:        "list",
+		Packages:     "none",
+		Build:        true,
+		Out:          "out",
+		Umask:        0o77,
+		OnEnd:        "true",
+		CommandLine:  []string{"name"},
+		Unlisted:     true,
+		Earlier:      &workload.Earlier{Run: "run", Sweep: &tasks.Sweep{Numbers: []int{1}}},
+		Batch:        &workload.Batch{Script: jobscript.Script{Script: wire.Script{Submitted: &wire.Submitted{Root: dir}}}},
+		Pool:         &workload.Pool{Python: "python3"},
+	}
+	samples.WorkerOptions = controltest.Filled[wire.WorkerOptions]("A=b")
+	for field, sample := range reflect.ValueOf(samples).Fields() {
+		base := workload.Spec{Dir: dir, Command: []string{"true"}, Workers: 2}
+		switch field.Name {
+		case "View": // it is only saved
+			continue
+		case "Array", "Each", "Grid":
+			base.Workers = 0
+		case "Jobs", "MaxFails":
+			base.Workers, base.Array = 0, []string{"1-2"}
+		}
+		changed := base
+		reflect.ValueOf(&changed).Elem().FieldByIndex(field.Index).Set(sample)
+		if cmp.Equal(resolve(t, base, workload.Target{}), resolve(t, changed, workload.Target{}), sameJob) {
+			t.Errorf("Spec.%s has no effect on the job, or no sample in this test", field.Name)
+		}
+	}
+}
+
+// Every field and every byte of a request is saved, in a private file.
+func TestRequestIsExact(t *testing.T) {
+	dir := t.TempDir()
+	want := controltest.Filled[workload.Request](controltest.Awkward)
+	want.Spec.Batch.Script.Directives = nil // sbatch has evaluated them, and passes none on
+	if err := want.Save(dir); err != nil {
+		t.Fatal(err)
+	}
+	got, err := workload.ReadRequest(dir)
+	if d := cmp.Diff(want, got); err != nil || d != "" {
+		t.Errorf("ReadRequest: %v (-want +got):\n%s", err, d)
+	}
+	info, err := os.Stat(filepath.Join(dir, "spec.json"))
+	if err != nil || runtime.GOOS != "windows" && info.Mode().Perm() != 0o600 {
+		t.Errorf("the file is %v, %v; want mode 0600", info, err)
+	}
+}
+
+// The first run, a rerun and a take-over have the same options for their workers, whatever fields those
+// have. They also have the same tasks, even if the files that a glob matched are gone.
+func TestRerunAndTakeOverLoseNothing(t *testing.T) {
+	dir, state := newProject(t), t.TempDir()
+	spec := workload.Spec{
+		Dir:           dir,
+		Command:       []string{"./app.sh"},
+		Each:          []string{"data/*.csv"},
+		WorkerOptions: controltest.Filled[wire.WorkerOptions]("A=b"),
+		View:          workload.View{JSON: true},
+	}
+	target := workload.Target{Machines: workload.Machines{Dir: dir, Sites: []string{"lab"}, Lease: time.Hour}}
+	first := resolve(t, spec, target)
+	if err := errors.Join(first.SaveRequest(state, "run", "/out"), os.Remove(filepath.Join(dir, "data", "a.csv"))); err != nil {
+		t.Fatal(err)
+	}
+	saved, err := workload.ReadSweep(state)
+	if err != nil {
+		t.Fatal(err)
+	}
+	rerun := resolve(t, saved.Spec, workload.Target{Machines: saved.Machines})
+	takenOver := *first
+	takenOver.Sweep, takenOver.Request = nil, workload.Request{} // as the first launcher saves it
+	if err := takenOver.Restore(saved.Spec, workload.Target{Machines: saved.Machines}); err != nil {
+		t.Fatal(err)
+	}
+	for name, job := range map[string]*workload.Job{"first run": first, "rerun": rerun, "take-over": &takenOver} {
+		if d := cmp.Diff(spec.WorkerOptions, job.WorkerOptions); d != "" {
+			t.Errorf("%s: options of the workers (-want +got):\n%s", name, d)
+		}
+		if d := cmp.Diff(workload.Request{Spec: spec, Machines: target.Machines}, job.Request); d != "" {
+			t.Errorf("%s: request (-want +got):\n%s", name, d)
+		}
+		if got, want := job.Sweep.Params[0].Values, []string{"data/a.csv", "data/b.csv"}; !slices.Equal(got, want) {
+			t.Errorf("%s: values %q, want %q", name, got, want)
+		}
+		if job != first && (job.Again != "run" || job.Out != "/out") {
+			t.Errorf("%s: continues run %q in %q", name, job.Again, job.Out)
+		}
+	}
+}
+
+func TestSecretsAreNotSaved(t *testing.T) {
+	state := t.TempDir()
+	spec := workload.Spec{Dir: newProject(t), Command: []string{"true"}, OnEnd: "notify secret", CommandLine: []string{"--env", "TOKEN=secret"}}
+	spec.Env = []string{"TOKEN=secret"}
+	if err := resolve(t, spec, workload.Target{}).SaveRequest(state, "run", "/out"); err != nil {
+		t.Fatal(err)
+	}
+	data, err := os.ReadFile(filepath.Join(state, "spec.json"))
+	if err != nil || bytes.Contains(data, []byte("secret")) {
+		t.Errorf("saved %s, %v", data, err)
+	}
+	if _, err := workload.ReadSweep(state); !errors.Is(err, workload.ErrNoSweep) {
+		t.Errorf("ReadSweep: %v, want ErrNoSweep", err)
+	}
+}
+
+// A zero field takes its value from the job script or the session, and None does not.
+func TestDefaults(t *testing.T) {
+	dir := newProject(t)
+	for _, tt := range []struct {
+		program               string
+		given                 int
+		wantGPUs, wantRetries int
+	}{
+		{"./app.sh", 0, 4, 0},
+		{"./app.sh", workload.None, 0, 0},
+		{"job.slurm", 0, 2, 1},
+		{"job.slurm", workload.None, 0, 0},
+		{"job.slurm", 3, 3, 3},
+	} {
+		spec := workload.Spec{Dir: dir, Command: []string{tt.program}, GPUs: tt.given, Retries: tt.given}
+		job := resolve(t, spec, workload.Target{GPUs: 4})
+		if job.GPUs != tt.wantGPUs || job.Retries != tt.wantRetries {
+			t.Errorf("%+v: got %d GPUs and %d retries", tt, job.GPUs, job.Retries)
+		}
+	}
+}
