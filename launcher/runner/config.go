@@ -25,7 +25,7 @@ type Config struct {
 	Name string
 	// Size is what queues and clouds are asked for. [Run] takes it from its job.
 	Size workload.Size
-	// Idle is how long a pilot waits for the next job. Zero means [DefaultIdle]. The pilots of
+	// Idle is how long a pilot waits for the next job. Zero means 10 minutes. The pilots of
 	// [Run] do not wait.
 	Idle time.Duration
 	// Killed is the run of the killed session to which a job with Resume belongs. It is empty if
@@ -37,7 +37,7 @@ type Config struct {
 	MaxCost iaas.Money
 
 	// Lease is how long workers keep running without contact to the launcher. A site's own lease
-	// takes precedence. Zero means [session.DefaultLease].
+	// takes precedence. Zero means 16 hours.
 	Lease time.Duration
 	// Patience is how long idle pilots and hubs live without contact to the launcher, and how long
 	// the launcher waits for a site that is cut off. Zero means 10 minutes, or Lease if that is shorter.

@@ -19,20 +19,18 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
-// This file is home's part of the ways into a job's workers and out of them: forward, shell and
-// --share. Package access has the protocol.
-//
-// It keeps nothing between connections but where each worker runs. So all works again as soon as a
-// site can be reached again, and a forwarded port follows a worker that starts anew elsewhere.
-
 const (
 	maxClients      = 1024 // connections of forward and shell
 	maxReverseConns = 2048 // connections to shared ports: half of a node's streams, so that results still come
 	lookEvery       = 200 * time.Millisecond
 )
 
-// A Gateway serves one job.
-type Gateway struct {
+// A gateway is the launcher's end of the connections into and out of a job's workers: forward, shell
+// and --share. Package access defines the protocol.
+//
+// Between connections it remembers only where each worker runs. So it works again as soon as a site
+// is reachable again, and a forwarded port follows a worker that is restarted elsewhere.
+type gateway struct {
 	size      int
 	reverse   []uint16
 	semaphore chan struct{}
@@ -56,16 +54,16 @@ type worker struct {
 	state job.Change
 }
 
-// NewGateway returns the gateway of a job with so many workers, which shares some ports.
-func NewGateway(size int, shared []uint16) *Gateway {
-	g := &Gateway{size: size, reverse: shared, semaphore: make(chan struct{}, maxReverseConns),
+// newGateway returns the gateway of a job with size workers, which can reach the shared ports.
+func newGateway(size int, shared []uint16) *gateway {
+	g := &gateway{size: size, reverse: shared, semaphore: make(chan struct{}, maxReverseConns),
 		workers: make(map[uint32]worker), pilots: make(map[wire.NodeID]bool), closed: make(map[uint16]time.Time)}
 	g.life, g.end = context.WithCancel(context.Background())
 	return g
 }
 
 // ReversePorts is what pilots are told of the shared ports; nil when there are none.
-func (g *Gateway) ReversePorts(home wire.NodeID) *wire.ReversePorts {
+func (g *gateway) ReversePorts(home wire.NodeID) *wire.ReversePorts {
 	if len(g.reverse) == 0 {
 		return nil
 	}
@@ -73,7 +71,7 @@ func (g *Gateway) ReversePorts(home wire.NodeID) *wire.ReversePorts {
 }
 
 // Changed takes what has happened to a worker.
-func (g *Gateway) Changed(e core.WorkerChanged) {
+func (g *gateway) Changed(e core.WorkerChanged) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.workers[e.Key.Rank] = worker{e.Key, e.Peer.ID, e.Peer.Site, e.Change}
@@ -84,7 +82,7 @@ func (g *Gateway) Changed(e core.WorkerChanged) {
 
 // Listen serves forward and shell at a socket in the run's state directory. Open opens a stream of
 // [wire.StreamAccess].
-func (g *Gateway) Listen(dir string, open func(context.Context, wire.NodeID) (net.Conn, error)) error {
+func (g *gateway) Listen(dir string, open func(context.Context, wire.NodeID) (net.Conn, error)) error {
 	l, err := control.Listen(filepath.Join(dir, record.AccessSocket))
 	if err != nil {
 		return fmt.Errorf("zorilla forward and shell will not reach this run: %w", err)
@@ -108,7 +106,7 @@ func (g *Gateway) Listen(dir string, open func(context.Context, wire.NodeID) (ne
 }
 
 // reach passes a request on to the pilot of its worker.
-func (g *Gateway) reach(r access.Request, open func(context.Context, wire.NodeID) (net.Conn, error)) (net.Conn, error) {
+func (g *gateway) reach(r access.Request, open func(context.Context, wire.NodeID) (net.Conn, error)) (net.Conn, error) {
 	g.mu.Lock()
 	w := g.workers[r.Worker.Rank]
 	g.mu.Unlock()
@@ -127,7 +125,7 @@ func (g *Gateway) reach(r access.Request, open func(context.Context, wire.NodeID
 }
 
 // Close ends all connections of forward and shell. A nil gateway has none.
-func (g *Gateway) Close() {
+func (g *gateway) Close() {
 	if g == nil {
 		return
 	}
@@ -137,8 +135,8 @@ func (g *Gateway) Close() {
 	}
 }
 
-// ServePilot answers a pilot about a shared port. Of returns the gateway of a job, or nil.
-func ServePilot(ctx context.Context, c net.Conn, from wire.NodeID, of func(wire.JobID) *Gateway) {
+// servePilot answers a pilot about a shared port. Of returns the gateway of a job, or nil.
+func servePilot(ctx context.Context, c net.Conn, from wire.NodeID, of func(wire.JobID) *gateway) {
 	r, err := access.Read(c)
 	if err != nil {
 		return
@@ -168,7 +166,7 @@ func ServePilot(ctx context.Context, c net.Conn, from wire.NodeID, of func(wire.
 	}
 }
 
-func (g *Gateway) granted(node wire.NodeID) bool {
+func (g *gateway) granted(node wire.NodeID) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.pilots[node]
@@ -177,7 +175,7 @@ func (g *Gateway) granted(node wire.NodeID) bool {
 var errClosed = errors.New("nothing listens there")
 
 // listens looks at a port, unless that was closed a while ago: all hosts ask.
-func (g *Gateway) listens(port uint16, while time.Duration) error {
+func (g *gateway) listens(port uint16, while time.Duration) error {
 	g.looking.Lock()
 	defer g.looking.Unlock()
 	if time.Since(g.closed[port]) < while {
@@ -193,7 +191,7 @@ func (g *Gateway) listens(port uint16, while time.Duration) error {
 	return errClosed
 }
 
-func (g *Gateway) await(ctx context.Context, port uint16) error {
+func (g *gateway) await(ctx context.Context, port uint16) error {
 	ctx, cancel := context.WithTimeout(ctx, access.RequestTimeout/2)
 	defer cancel()
 	for g.listens(port, lookEvery) != nil {

@@ -27,14 +27,14 @@ func TestServePilot(t *testing.T) {
 	}
 	const closed = 1
 	id, pilot, shared := wire.JobID{1}, wire.NodeID{1}, ports[0]
-	g := NewGateway(1, []uint16{shared, closed})
+	g := newGateway(1, []uint16{shared, closed})
 	defer g.Close()
 	g.Changed(core.WorkerChanged{Change: job.Granted, Peer: wire.Peer{ID: pilot}})
 	ask := func(from wire.NodeID, op access.Op, of wire.JobID, port uint16) (string, error) {
 		c, home := net.Pipe()
 		go func() {
 			defer home.Close()
-			ServePilot(context.Background(), home, from, func(of wire.JobID) *Gateway { return map[wire.JobID]*Gateway{id: g}[of] })
+			servePilot(context.Background(), home, from, func(of wire.JobID) *gateway { return map[wire.JobID]*gateway{id: g}[of] })
 		}()
 		err := access.Ask(t.Context(), c, access.Request{Op: op, Worker: wire.Key{Job: of}, Port: port})
 		text, _ := io.ReadAll(c)

@@ -8,15 +8,12 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/control"
-	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/record/receipt"
 	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
 	"github.com/zorilla-grid/zorilla/launcher/session"
@@ -89,7 +86,7 @@ type attachment struct {
 	demand  *session.Demand
 	sink    *results.Outputs
 	saves   *results.Saves
-	gateway *Gateway
+	gateway *gateway
 
 	work context.Context // bounds the job's background work
 	halt context.CancelFunc
@@ -376,127 +373,4 @@ func (j *jobRun) closeSweep() {
 	if j.sweep != nil {
 		j.sweep.close()
 	}
-}
-
-// A usageError is an error in what the user gave.
-type usageError struct{ err error }
-
-func (e *usageError) Error() string { return e.err.Error() }
-func (e *usageError) Unwrap() error { return e.err }
-
-// conclude emits the last event, writes the report and returns the result. Leftovers is nil if the
-// job's session goes on.
-func (j *jobRun) conclude(end core.JobEnded, err error, leftovers []record.Leftover) Result {
-	r := Result{Run: j.name, Session: j.sessionID, Resumable: j.resumable, Out: j.out.Path, Outcome: end.Outcome, Exit: end.Exit, Err: err}
-	if _, ok := errors.AsType[*usageError](err); ok {
-		r.Outcome, r.Exit = record.OutcomeUsage, record.ExitUsage
-	} else if end.Outcome == "" {
-		r.Outcome, r.Exit = record.OutcomeSites, record.ExitSites
-	}
-	if r.Err == nil && !end.Reason.IsZero() && r.Outcome != record.OutcomeOK {
-		r.Err = errors.New(format.Reason(end.Reason))
-	}
-	if r.Outcome == record.OutcomeUsage && j.out.Unused() {
-		r.Out = "" // a mistake leaves nothing to clear away before the next try
-	}
-	if r.Exit == 0 && j.out.Removed() {
-		r.Outcome, r.Exit = record.OutcomeSites, record.ExitSites
-		r.Err = fmt.Errorf("the output directory %s was removed, with the results that had come", j.out.Path)
-	}
-	if r.Exit == 0 && j.sweep != nil {
-		if n := j.sweep.tasks.Count() - j.sweep.dir.Count(tasks.Done); n > 0 {
-			r.Outcome, r.Exit, r.Err = record.OutcomeSites, record.ExitSites, fmt.Errorf("the results of %d %s are not here", n, format.Plural(n, "task"))
-		}
-	}
-	if j.sweep != nil && j.sweep.tableErr != nil && !j.out.Removed() {
-		r.fail(fmt.Errorf("%s cannot be written: %s; make room, then: zorilla rerun %s",
-			filepath.Join(j.out.Path, tasks.TableName), results.DiskReason(j.sweep.tableErr), j.name))
-	}
-	if err := j.putInPlace(); err != nil && r.Exit == 0 {
-		r.Outcome, r.Exit, r.Err = record.OutcomeSites, record.ExitSites, err
-	} else if err != nil {
-		j.events.Emit(record.Warned{Text: err.Error()})
-	}
-	over := record.RunEnded{Outcome: r.Outcome, Exit: r.Exit, Out: r.Out, Wall: time.Since(j.began).Seconds(), Idle: end.Idle.Seconds()}
-	if r.Err != nil {
-		over.Error = r.Err.Error()
-	}
-	if err == nil {
-		over.Stopped = format.SweepStopped(end.Reason)
-	}
-	var away []record.Away
-	if j.sweep != nil {
-		away = j.sweep.reportParked()
-	}
-	j.warnings.summarize(j.events)
-	j.events.Emit(over)
-	j.events.Close()
-	journal := j.record.Journal
-	r.Report, r.Status, r.State = journal.Report(), journal.Status(), j.dir
-	r.Report.Command, r.Report.Version = j.job.CommandLine, j.cfg.Version
-	if leftovers != nil {
-		r.Report.Leftovers = leftovers
-	}
-	if j.sharesRecord() {
-		j.record.Operations.Flush()
-	}
-	if r.Report.Sweep != nil {
-		r.Report.Sweep.Away = away
-	}
-	if j.opts.Notes != nil {
-		r.Report.Notes = j.opts.Notes()
-	}
-	if r.Out == "" {
-		j.out.Discard()
-		return r
-	}
-	if j.sink != nil { // nil if the session did not start
-		j.sink.TellFiles(&r.Report)
-	}
-	if j.job.Unlisted {
-		return r
-	}
-	if err := j.writeReport(r.Report); err != nil {
-		r.fail(err)
-		return r
-	}
-	if !j.sharesRecord() || j.out.Removed() {
-		return r
-	}
-	if err := receipt.Write(j.out, j.record); err != nil {
-		r.fail(err)
-	}
-	return r
-}
-
-// fail records that a file of the output directory is missing. The run cannot be a success then.
-func (r *Result) fail(err error) {
-	r.Err = errors.Join(r.Err, err)
-	if r.Exit == 0 {
-		r.Outcome, r.Exit = record.OutcomeSites, record.ExitSites
-	}
-}
-
-// writeReport writes report.json. When the output directory does not take it, it goes beside the
-// run's ledger: it says how to fetch the results that did not come home either.
-func (j *jobRun) writeReport(report record.Report) error {
-	err := j.out.WriteReport(report)
-	if err == nil {
-		return nil
-	}
-	if root, rerr := os.OpenRoot(j.dir); rerr == nil {
-		defer root.Close()
-		if (&record.Out{Root: root}).WriteReport(report) == nil {
-			err = fmt.Errorf("%w; it is in %s", err, filepath.Join(j.dir, "report.json"))
-		}
-	}
-	if j.out.Removed() {
-		return nil // that was told
-	}
-	return err
-}
-
-// refuse ends a run before it began.
-func (j *jobRun) refuse(outcome record.Outcome, exit int, err error) Result {
-	return Result{Run: j.name, Session: j.sessionID, Outcome: outcome, Exit: exit, Err: err}
 }

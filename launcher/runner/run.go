@@ -11,27 +11,28 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
-// Result is how a run ended.
+// Result describes how a run has ended.
 type Result struct {
-	Run     string // its name
-	Session string // the run whose ledger has what was made at the sites; it may be the same
+	Run     string // the name of the run
+	Session string // the run whose ledger lists the resources at the sites; it may equal Run
 	Out     string // the output directory
 	Outcome record.Outcome
-	Exit    int   // the exit status the command should end with
-	Err     error // what went wrong, for people; nil when all went well
+	Exit    int   // the exit status for the command
+	Err     error // the failure, for the user; nil after a success
 	Report  record.Report
-	Status  record.Status // at its end
-	State   string        // its state directory; empty: it was refused before it began, or left to its sites
+	Status  record.Status // the final status
+	State   string        // the state directory; empty if the run was refused, or left to its sites
 
-	// Resumable says that a site which was not reached may have results of the sweep: see [Job].Resume.
+	// Resumable reports that a site which could not be reached may hold results of the sweep.
+	// Another launcher can take the run over.
 	Resumable bool
 }
 
 // Stopper lets the caller end a run early.
 type Stopper struct {
-	// Graceful is closed to stop the workers, collect what there is, and clean up.
+	// Graceful is closed to stop the workers, collect their results, and clean up.
 	Graceful <-chan struct{}
-	// Now is closed to only clean up.
+	// Now is closed to clean up without waiting for results.
 	Now <-chan struct{}
 }
 

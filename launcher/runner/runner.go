@@ -129,7 +129,7 @@ func (r *Runner) serveOutput(ctx context.Context, st *transport.Stream, out *wir
 
 // serveReversePort answers a pilot about a port that a job shares.
 func (r *Runner) serveReversePort(ctx context.Context, st *transport.Stream) {
-	ServePilot(ctx, st, st.Peer().ID, func(id wire.JobID) *Gateway {
+	servePilot(ctx, st, st.Peer().ID, func(id wire.JobID) *gateway {
 		if j := r.jobs.get(id); j != nil {
 			return j.gateway
 		}
@@ -146,8 +146,9 @@ func (r *Runner) AddSite(site *sites.Site) error {
 	}
 	// Running jobs renew their leases at a fixed pace, and the ledger has recorded the longest lease.
 	leases := r.cfg.leases()
-	if lease := leases.At(site); lease < min(leases.Agent, leases.Worker) || lease > leases.Worker {
-		return gat.SiteErrorf(site.Name, "the lease of an added site must be from %v to %v", min(leases.Agent, leases.Worker), leases.Worker)
+	lease, least := leases.At(site), min(leases.Agent, leases.Worker)
+	if lease < least || lease > leases.Worker {
+		return gat.SiteErrorf(site.Name, "the lease of an added site must be from %v to %v", least, leases.Worker)
 	}
 	r.adding.Lock()
 	defer r.adding.Unlock()

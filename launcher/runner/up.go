@@ -21,9 +21,9 @@ import (
 
 // Defaults and limits of [Up].
 const (
-	DefaultIdle      = 10 * time.Minute // how long a pilot waits for the next job
-	DefaultPilotTime = time.Hour        // the wall time that queues are asked for
-	Unused           = 24 * time.Hour   // a session ends by itself after this time without a job
+	defaultIdle      = 10 * time.Minute // how long a pilot waits for the next job
+	defaultPilotTime = time.Hour        // the wall time that queues are asked for
+	unusedTimeout    = 24 * time.Hour   // a session ends by itself after this time without a job
 )
 
 // Up starts a session that takes jobs until [Runner.Stop]. It returns before the first pilot is up.
@@ -86,8 +86,8 @@ func Up(ctx context.Context, cfg Config) (*Runner, error) {
 func pilotsForAnyJob(cfg *Config) session.Pilots {
 	pilots := session.Pilots{
 		Needs:      cfg.Size.Needs(),
-		Idle:       cmp.Or(cfg.Idle, DefaultIdle),
-		Walltime:   cmp.Or(cfg.Size.Walltime, DefaultPilotTime),
+		Idle:       cmp.Or(cfg.Idle, defaultIdle),
+		Walltime:   cmp.Or(cfg.Size.Walltime, defaultPilotTime),
 		JobNetwork: true,
 		Cloud:      &cloud.Account{Cap: cfg.MaxCost, Job: cloud.Job{Wanted: cfg.Size.Wanted()}},
 	}
@@ -126,7 +126,7 @@ func (r *Runner) awaitStop(ctx context.Context) {
 func (r *Runner) unused() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.active == 0 && time.Since(r.lastUse) > max(Unused, r.cfg.Idle)
+	return r.active == 0 && time.Since(r.lastUse) > max(unusedTimeout, r.cfg.Idle)
 }
 
 // finish cleans up after the last job, closes the record and sets the result.

@@ -95,8 +95,8 @@ type Jobs interface {
 // before the first site is added.
 type Streams = map[wire.StreamKind]transport.Handler
 
-// DefaultLease is how long workers keep running without the launcher. It covers a night.
-const DefaultLease = 16 * time.Hour
+// defaultLease is how long workers keep running without the launcher. It covers a night.
+const defaultLease = 16 * time.Hour
 
 // Leases say how long the processes at the sites live without contact to the launcher.
 type Leases struct {
@@ -106,7 +106,7 @@ type Leases struct {
 
 // NewLeases returns leases with the defaults in place of zero.
 func NewLeases(worker, agent time.Duration) Leases {
-	worker = cmp.Or(worker, DefaultLease)
+	worker = cmp.Or(worker, defaultLease)
 	return Leases{Worker: worker, Agent: cmp.Or(agent, min(worker, core.DefaultLease))}
 }
 

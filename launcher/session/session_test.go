@@ -235,6 +235,26 @@ func TestCloseDuringLogin(t *testing.T) {
 	})
 }
 
+// Close gives up on a host that has stopped answering, and lists what may be left there.
+func TestCloseWithASilentHost(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		s := w.open(t.Context())
+		site, _ := w.site("silent")
+		w.machines["silent"] = gatmem.New()
+		w.machines["silent"].Fault(gat.OpRun, -1, gatmem.Hang)
+		must(t, s.AddSite(site))
+		synctest.Wait()
+		began := time.Now()
+		s.Close()
+		if took := time.Since(began); took > 10*time.Second {
+			t.Errorf("Close took %v", took)
+		}
+		if left := s.Leftovers(); len(left) != 1 || left[0].Site != "silent" || left[0].Reason == "" {
+			t.Errorf("leftovers: %+v, want the directory at the silent site, with a reason", left)
+		}
+	})
+}
+
 func TestLeaveCancelsNoJob(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		s := w.open(t.Context())
@@ -366,6 +386,29 @@ func TestAddSiteRacesWithClose(t *testing.T) {
 		wg.Wait()
 		if err := s.AddSite(&sites.Site{Name: "late"}); !errors.Is(err, provision.ErrStopped) {
 			t.Errorf("AddSite after Close: %v, want ErrStopped", err)
+		}
+	})
+}
+
+// Without an idle time, more pilots are wanted exactly while some worker does not run.
+func TestSurplusPilotsAreNotWanted(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		supply := w.open(t.Context()).Supply
+		w.addSite("lab")
+		d := w.submit(2)
+		for _, step := range []struct {
+			rank   uint32
+			change job.Change
+			wanted bool
+		}{
+			{0, job.Running, true},
+			{1, job.Running, false},
+			{0, job.Lost, true},
+		} {
+			d.Worker(step.rank, step.change)
+			if wanted, _ := supply.Wants(time.Now(), "lab"); wanted != step.wanted {
+				t.Errorf("after worker %d is %v: wanted is %t", step.rank, step.change, wanted)
+			}
 		}
 	})
 }

@@ -1,0 +1,179 @@
+package runner
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/record/receipt"
+	"github.com/zorilla-grid/zorilla/launcher/results"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+)
+
+// A usageError is a mistake in the user's input.
+type usageError struct{ err error }
+
+func (e *usageError) Error() string { return e.err.Error() }
+func (e *usageError) Unwrap() error { return e.err }
+
+// conclude emits the last event, writes the report and returns the result. Leftovers is nil if the
+// job's session goes on.
+func (j *jobRun) conclude(end core.JobEnded, err error, leftovers []record.Leftover) Result {
+	r := j.judge(end, err)
+	if err := j.putInPlace(); err != nil && r.Exit == 0 {
+		r.fail(err)
+	} else if err != nil {
+		j.events.Emit(record.Warned{Text: err.Error()})
+	}
+
+	last := record.RunEnded{
+		Outcome: r.Outcome,
+		Exit:    r.Exit,
+		Out:     r.Out,
+		Wall:    time.Since(j.began).Seconds(),
+		Idle:    end.Idle.Seconds(),
+	}
+	if r.Err != nil {
+		last.Error = r.Err.Error()
+	}
+	if err == nil {
+		last.Stopped = format.SweepStopped(end.Reason)
+	}
+	var away []record.Away
+	if j.sweep != nil {
+		away = j.sweep.reportParked()
+	}
+	j.warnings.summarize(j.events)
+	j.events.Emit(last)
+	j.events.Close()
+
+	dir := j.record
+	if j.sharesRecord() {
+		dir.Operations.Flush()
+	}
+	r.State = dir.Path
+	r.Status = dir.Journal.Status()
+	r.Report = j.report(away, leftovers)
+	if r.Out == "" {
+		j.out.Discard()
+	} else if err := j.writeSummaries(r.Report); err != nil {
+		r.fail(err)
+	}
+	return r
+}
+
+// judge returns the outcome of a job that has ended, or has failed with err. A job is no success
+// unless all its results are in the output directory.
+func (j *jobRun) judge(end core.JobEnded, err error) Result {
+	r := Result{
+		Run:       j.name,
+		Session:   j.sessionID,
+		Resumable: j.resumable,
+		Out:       j.out.Path,
+		Outcome:   end.Outcome,
+		Exit:      end.Exit,
+		Err:       err,
+	}
+	if _, ok := errors.AsType[*usageError](err); ok {
+		r.Outcome, r.Exit = record.OutcomeUsage, record.ExitUsage
+	} else if end.Outcome == "" {
+		r.Outcome, r.Exit = record.OutcomeSites, record.ExitSites
+	}
+	if r.Err == nil && !end.Reason.IsZero() && r.Outcome != record.OutcomeOK {
+		r.Err = errors.New(format.Reason(end.Reason))
+	}
+	if r.Outcome == record.OutcomeUsage && j.out.Unused() {
+		r.Out = "" // so that the user has nothing to remove before the next try
+	}
+	removed := j.out.Removed()
+	if r.Exit == 0 && removed {
+		r.fail(fmt.Errorf("the output directory %s was removed, with the results that had come", j.out.Path))
+	}
+	s := j.sweep
+	if s == nil {
+		return r
+	}
+	missing := s.tasks.Count() - s.dir.Count(tasks.Done)
+	if r.Exit == 0 && missing > 0 {
+		r.fail(fmt.Errorf("the results of %d %s are not here", missing, format.Plural(missing, "task")))
+	}
+	if s.tableErr != nil && !removed {
+		r.fail(fmt.Errorf("%s cannot be written: %s; make room, then: zorilla rerun %s",
+			filepath.Join(j.out.Path, tasks.TableName), results.DiskReason(s.tableErr), j.name))
+	}
+	return r
+}
+
+// fail records that a file is missing from the output directory. The run cannot be a success then.
+func (r *Result) fail(err error) {
+	r.Err = errors.Join(r.Err, err)
+	if r.Exit == 0 {
+		r.Outcome, r.Exit = record.OutcomeSites, record.ExitSites
+	}
+}
+
+// report returns the report of a job whose last event is in its journal.
+func (j *jobRun) report(away []record.Away, leftovers []record.Leftover) record.Report {
+	journal := j.record.Journal
+	report := journal.Report()
+	report.Command = j.job.CommandLine
+	report.Version = j.cfg.Version
+	if leftovers != nil {
+		report.Leftovers = leftovers
+	}
+	if report.Sweep != nil {
+		report.Sweep.Away = away
+	}
+	if j.opts.Notes != nil {
+		report.Notes = j.opts.Notes()
+	}
+	if j.sink != nil { // nil if the session did not start
+		j.sink.TellFiles(&report)
+	}
+	return report
+}
+
+// writeSummaries writes the report of a listed job, and the receipt if the job's record has the ledger.
+func (j *jobRun) writeSummaries(report record.Report) error {
+	if j.job.Unlisted {
+		return nil
+	}
+	if err := j.writeReport(report); err != nil {
+		return err
+	}
+	if !j.sharesRecord() || j.out.Removed() {
+		return nil
+	}
+	return receipt.Write(j.out, j.record)
+}
+
+// writeReport writes report.json. If that fails, it writes the report to the run's state directory,
+// because the report says how to fetch the results that could not be written either.
+func (j *jobRun) writeReport(report record.Report) error {
+	err := j.out.WriteReport(report)
+	if err == nil {
+		return nil
+	}
+	root, openErr := os.OpenRoot(j.dir)
+	if openErr == nil {
+		defer root.Close()
+		state := &record.Out{Root: root}
+		if state.WriteReport(report) == nil {
+			err = fmt.Errorf("%w; it is in %s", err, filepath.Join(j.dir, "report.json"))
+		}
+	}
+	if j.out.Removed() {
+		return nil // the user has been warned
+	}
+	return err
+}
+
+// refuse returns the result of a job that has not begun.
+func (j *jobRun) refuse(outcome record.Outcome, exit int, err error) Result {
+	return Result{Run: j.name, Session: j.sessionID, Outcome: outcome, Exit: exit, Err: err}
+}
