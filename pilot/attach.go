@@ -16,8 +16,8 @@ import (
 
 // How long a bridge waits for an agent that does not answer.
 const (
-	attachPatience  = 15 * time.Second // for its socket to appear; whoever runs the bridge waits longer for a first word
-	refusedPatience = time.Second      // for a socket that is there to be listened on, its agent may just be starting, and for its directory
+	attachTimeout  = 15 * time.Second // for its socket to appear; whoever runs the bridge waits longer for a first word
+	refusedTimeout = time.Second      // for a socket that is there to be listened on, its agent may just be starting, and for its directory
 )
 
 // errNoAgent matches errors that say that nobody listens on an agent's socket.
@@ -50,7 +50,7 @@ func attach(ctx context.Context, socket string, in io.Reader, out io.Writer) err
 
 // dialPatiently connects to a unix socket that may not be there yet.
 func dialPatiently(ctx context.Context, socket string) (*net.UnixConn, error) {
-	ctx, cancel := context.WithTimeout(ctx, attachPatience)
+	ctx, cancel := context.WithTimeout(ctx, attachTimeout)
 	defer cancel()
 	retry := backoff.Policy{First: 2 * time.Millisecond, Max: 200 * time.Millisecond, Factor: 1.5}
 	wait := retry.First
@@ -67,7 +67,7 @@ func dialPatiently(ctx context.Context, socket string) (*net.UnixConn, error) {
 			refused = time.Time{}
 		} else if refused.IsZero() {
 			refused = time.Now()
-		} else if time.Since(refused) > refusedPatience {
+		} else if time.Since(refused) > refusedTimeout {
 			return nil, fmt.Errorf("attach: %w on %s: %w", errNoAgent, socket, err)
 		}
 		if !backoff.Sleep(ctx, wait) {

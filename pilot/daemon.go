@@ -159,7 +159,7 @@ func runDaemon(ctx context.Context, boot *boot.Record, policyFile, self, program
 
 // run runs the node, and the housekeeping of the host beside it.
 func (d *daemon) run(ctx context.Context, policyFile string) error {
-	d.log.Info("agent starts", "version", Version(), "role", d.boot.Role, "site", d.boot.Site, "session", d.boot.Session, "pid", os.Getpid(), "base", d.boot.Base, "job", d.given.job)
+	d.log.Info("agent starts", "version", version(), "role", d.boot.Role, "site", d.boot.Site, "session", d.boot.Session, "pid", os.Getpid(), "base", d.boot.Base, "job", d.given.job)
 	d.agent = agent.New(nil, d.log)
 	housekeeping, stop := context.WithCancel(ctx)
 	var wg sync.WaitGroup

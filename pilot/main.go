@@ -83,7 +83,7 @@ func mainUnder(path string, args []string) int {
 	case command == "attach" && len(rest) == 1:
 		err = attach(context.Background(), rest[0], os.Stdin, os.Stdout)
 	case command == "version" && len(rest) == 0:
-		fmt.Println("zorilla-pilot", Version())
+		fmt.Println("zorilla-pilot", version())
 	default:
 		fmt.Fprint(os.Stderr, usage)
 		return 2
@@ -170,8 +170,8 @@ func readBootSoon(pipe io.ReadCloser) (*boot.Record, error) {
 	}
 }
 
-// Version is the version of this program, as the build recorded it.
-func Version() string {
+// version is the version of this program, as the build recorded it.
+func version() string {
 	info, ok := debug.ReadBuildInfo()
 	if !ok || info.Main.Version == "" {
 		return "(devel)"

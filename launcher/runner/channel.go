@@ -35,6 +35,6 @@ func (r *Runner) serveChannel(ctx context.Context, st *transport.Stream, key *wi
 	}
 	defer program.Close()
 	if wire.WriteValue(program, &access.ChannelWorker{Rank: int(key.Rank), Attempt: int(key.Attempt), Site: from.Site, Host: r.supply.Peer(from.ID).Name}) == nil {
-		access.JoinChannel(ctx, st, program)
+		access.CopyChannel(ctx, st, program)
 	}
 }

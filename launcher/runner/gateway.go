@@ -154,7 +154,7 @@ func servePilot(ctx context.Context, c net.Conn, from wire.NodeID, of func(wire.
 		return
 	}
 	switch r.Op {
-	case access.DialHome:
+	case access.DialLauncher:
 		to, err := access.DialLocal(ctx, r.Port)
 		access.Relay(ctx, c, to, err)
 	case access.Listens:

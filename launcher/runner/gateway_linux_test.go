@@ -40,7 +40,7 @@ func TestServePilot(t *testing.T) {
 		text, _ := io.ReadAll(c)
 		return string(text), err
 	}
-	if text, err := ask(pilot, access.DialHome, id, shared); text != "hello" {
+	if text, err := ask(pilot, access.DialLauncher, id, shared); text != "hello" {
 		t.Errorf("the shared port says %q, %v", text, err)
 	}
 	if _, err := ask(pilot, access.Await, id, shared); err != nil {
@@ -52,7 +52,7 @@ func TestServePilot(t *testing.T) {
 			t.Errorf("not refused: %q, %v", text, err)
 		}
 	}
-	for _, op := range []access.Op{access.DialHome, access.Listens} {
+	for _, op := range []access.Op{access.DialLauncher, access.Listens} {
 		refused(ask(pilot, op, id, ports[1]))
 		refused(ask(pilot, op, id, closed))
 		refused(ask(pilot, op, wire.JobID{2}, shared))
@@ -62,7 +62,7 @@ func TestServePilot(t *testing.T) {
 	for range maxReverseConns {
 		g.semaphore <- struct{}{}
 	}
-	if _, err := ask(pilot, access.DialHome, id, shared); !errors.Is(err, access.ErrBusy) {
+	if _, err := ask(pilot, access.DialLauncher, id, shared); !errors.Is(err, access.ErrBusy) {
 		t.Errorf("a connection too many: %v", err)
 	}
 }

@@ -79,7 +79,7 @@ func (p *Pilots) Settings(id wire.SessionID, leases Leases) provision.Config {
 // Jobs receives everything that concerns the jobs of a session. Its methods are called concurrently.
 type Jobs interface {
 	// Home receives all events of the launcher's node, and collects the results of workers.
-	agent.Home
+	agent.Receiver
 
 	// Effects is called on the node's loop with all that the node wants done. It must not block.
 	Effects(context.Context, *agent.Agent, core.Effects)

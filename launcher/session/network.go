@@ -21,7 +21,7 @@ const launcherSite = "launcher"
 
 // newNode creates the agent and the endpoint of the launcher's node.
 func (s *Session) newNode(identity *ca.Identity, signer *ca.Signer, streams Streams) (err error) {
-	s.Agent = agent.New(home{s}, s.log)
+	s.Agent = agent.New(receiver{s}, s.log)
 	s.Agent.Handle(func(ctx context.Context, fx core.Effects) { s.jobs.Effects(ctx, s.Agent, fx) })
 	handlers := s.Agent.Handlers()
 	maps.Copy(handlers, streams)
@@ -82,13 +82,13 @@ func (s *Session) Overlay(ctx context.Context) (record.Overlay, error) {
 	return record.OverlayOf(o), nil
 }
 
-// home is the session's [agent.Home]. It handles the events about pilots and hubs, and passes all
+// receiver is the session's [agent.Receiver]. It handles the events about pilots and hubs, and passes all
 // events on to the jobs.
-type home struct{ *Session }
+type receiver struct{ *Session }
 
-func (h home) Collect(ctx context.Context, c core.Collect) error { return h.jobs.Collect(ctx, c) }
+func (h receiver) Collect(ctx context.Context, c core.Collect) error { return h.jobs.Collect(ctx, c) }
 
-func (h home) Event(e core.Event) {
+func (h receiver) Event(e core.Event) {
 	h.jobs.Event(e)
 	switch e := e.(type) {
 	case core.PeerUp:

@@ -147,7 +147,7 @@ func (w *world) submit(workers int) *Demand {
 func (w *world) join(site string, slots uint32) wire.Peer {
 	w.nextID++
 	p := wire.Peer{ID: wire.NodeID{w.nextID}, Role: wire.RolePilot, Site: site, Offer: wire.Offer{Slots: slots, Cores: slots}}
-	home{w.session}.Event(core.PeerUp{Peer: p})
+	receiver{w.session}.Event(core.PeerUp{Peer: p})
 	synctest.Wait()
 	return p
 }

@@ -1,11 +1,23 @@
-// Package access is the protocol that leads into a running worker, and out of it to home.
+// Package access connects the user's machine to running workers, and workers to each other's
+// command servers. It has three protocols.
 //
-//	zorilla forward, shell ── socket ── launcher ── stream ──▶ pilot ── a port, or package rsh
-//	mpirun's agent ── socket ── pilot of worker 0 ── stream ──▶ pilot ── package rsh
-//	a worker ── localhost ── its pilot ── stream ──▶ launcher ── a shared port
+// Requests open ports and shells. Each socket and each stream of kind [wire.StreamAccess] begins
+// with one [Request] and its answer, and then carries the requested bytes. The node that answers
+// decides who may ask; see [Op].
 //
-// Each socket and each stream ([wire.StreamAccess]) begins with one [Request] and its answer; then it
-// carries the bytes of what was asked for. The node that answers decides who may ask: see [Op].
+//	zorilla forward, shell ── socket ── launcher ── stream ──▶ pilot ── a port, or a command server
+//	mpirun's agent ── socket ── pilot of worker 0 ── stream ──▶ pilot ── a command server
+//	a worker ── localhost ── its pilot ── stream ──▶ launcher ── a port of --share ([ReversePorts])
+//
+// The shell protocol runs one command, with its input, output, signals and exit status, and
+// optionally a terminal. [StartShell] is its client and [ServerMain] its server.
+//
+// A channel connects the standard input of a worker to a program on the user's machine, in both
+// directions. The stream begins with the worker's key, and the launcher accepts it only from the
+// pilot that runs that attempt. The program's connection begins with a [ChannelWorker]. A broken
+// channel is not reconnected; both ends read EOF.
+//
+//	worker ── socket pair ── pilot ── stream ──▶ launcher ── Unix socket ──▶ the program
 package access
 
 import (
@@ -34,10 +46,10 @@ const (
 	Command // a command in the worker
 	Release // the end of the worker
 
-	// A pilot that was granted workers may ask home for these, about a port that their job shares.
-	DialHome // a connection
-	Listens  // whether something listens there
-	Await    // the same, but a no comes only after a while
+	// A pilot that was granted workers may ask the launcher for these, about a reverse port of their job.
+	DialLauncher // a connection
+	Listens      // whether something listens there
+	Await        // the same, but a no comes only after a while
 
 	// The user may ask the launcher for this.
 	Watch // nothing; the connection ends when the job does
@@ -46,7 +58,7 @@ const (
 // A Request is the first frame of a connection.
 type Request struct {
 	Op     Op
-	Worker wire.Key // of a request to home only the job counts
+	Worker wire.Key // a request to the launcher sets only the job
 	Port   uint16
 }
 
@@ -143,7 +155,7 @@ func Join(ctx context.Context, a, b net.Conn) {
 		if _, err := io.Copy(struct{ io.Writer }{to}, source); source.broken {
 			reset()
 		} else if err != nil {
-			time.AfterFunc(lastWords, reset)
+			time.AfterFunc(lingerTimeout, reset)
 		} else if half, ok := to.(interface{ CloseWrite() error }); ok {
 			half.CloseWrite() //nolint:errcheck // the other direction sees it
 		} else {
@@ -168,9 +180,9 @@ func (r *reader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// lastWords is how long a connection is read after a write to it has failed: a server may answer and
-// close without reading all.
-const lastWords = 5 * time.Second
+// lingerTimeout is how long a connection is still read after a write to it has failed. A server may
+// answer and close without reading the whole request.
+const lingerTimeout = 5 * time.Second
 
 // Reset closes a connection so that the other end sees an error, where its kind can do that.
 func Reset(c net.Conn) {

@@ -6,14 +6,6 @@ import (
 	"time"
 )
 
-// This file connects the standard input of each worker of a job to a program at home.
-//
-//	worker ── socket pair ── pilot ── stream ──> launcher ── Unix socket ──> the program
-//
-// Bytes flow both ways. The stream begins with the worker's key. The launcher takes it only from the
-// pilot that runs this attempt, and begins the program's connection with a [ChannelWorker]. A broken channel
-// is not mended: both ends read its end.
-
 // ChannelDirVariable names a directory that the workers of a host with a channel may make and share. It
 // is removed when a pilot's last such worker has ended.
 const ChannelDirVariable = "ZORILLA_CHANNEL_DIR"
@@ -36,8 +28,9 @@ type ChannelConn interface {
 	CloseWrite() error
 }
 
-// JoinChannel copies between two connections and closes them. What one end wrote before it died still arrives.
-func JoinChannel(ctx context.Context, a, b ChannelConn) {
+// CopyChannel copies between the two ends of a channel, and closes them. Unlike [Join], it never
+// resets a connection, so the bytes that a process wrote before it died still arrive.
+func CopyChannel(ctx context.Context, a, b ChannelConn) {
 	closeBoth := func() { a.Close(); b.Close() }
 	defer closeBoth()
 	defer context.AfterFunc(ctx, closeBoth)()

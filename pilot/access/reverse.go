@@ -13,23 +13,19 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// This file makes ports of the user's machine appear at localhost of a pilot's host: --share.
-//
-// A shared port behaves as the one at home does. While nothing listens there it is bound here but
-// does not listen, so programs are refused and try again. Connections of other users are reset.
-//
-// One pilot of a host has the port, for all workers of the session there. The others wait at an
-// abstract socket that it holds, and one of them takes over when it lets go.
-
 const (
-	// MaxConnections is how many connections a port has at a time on one address. More wait.
-	MaxConnections = 1024
-
-	firstAnswer = 10 * time.Second // how long a worker's start waits for home
-	retryPause  = time.Second
+	maxPortConnections = 1024             // at a time, for each address of a port; further ones wait
+	firstAnswer        = 10 * time.Second // how long a worker's start waits for the launcher
+	retryPause         = time.Second
 )
 
-// ReversePorts are the shared ports of one pilot.
+// ReversePorts makes ports of the user's machine appear at localhost of a pilot's host, for --share.
+//
+// A reverse port behaves like the original. While nothing listens on the user's machine, the port is
+// bound but does not listen, so programs are refused and can retry. Connections of other users are reset.
+//
+// One pilot of a host owns the port for all workers of the session there. The other pilots wait
+// at an abstract socket that the owner holds, and one of them takes over when it is closed.
 type ReversePorts struct {
 	// Open opens a stream of [wire.StreamAccess].
 	Open func(ctx context.Context, home wire.NodeID) (net.Conn, error)
@@ -192,12 +188,12 @@ func (p *port) serve(open, life context.Context, held *heldPort, listening func(
 	}
 	for _, l := range listeners {
 		defer l.Close()
-		go Serve(l, MaxConnections, func(c net.Conn) {
+		go Serve(l, maxPortConnections, func(c net.Conn) {
 			if !FromOwnUser(c) {
 				Reset(c)
 				return
 			}
-			home, err := p.ask(life, DialHome)
+			home, err := p.ask(life, DialLauncher)
 			if err == nil {
 				Join(life, c, home)
 				return

@@ -44,7 +44,7 @@ func (h *home) pilot(name string) *ReversePorts {
 			defer c.Close()
 			if r, _ := Read(c); !h.listens.Load() {
 				Answer(c, errors.New("closed"))
-			} else if Answer(c, nil) && r.Op == DialHome {
+			} else if Answer(c, nil) && r.Op == DialLauncher {
 				h.open.Add(1)
 				io.WriteString(c, name)
 				io.Copy(io.Discard, c)
@@ -112,7 +112,7 @@ func TestManyConnections(t *testing.T) {
 		t.Fatal(err)
 	}
 	var conns []net.Conn
-	for range MaxConnections + 100 {
+	for range maxPortConnections + 100 {
 		c, err := net.Dial("tcp", h.address)
 		if err != nil {
 			t.Fatal(err)
@@ -120,11 +120,11 @@ func TestManyConnections(t *testing.T) {
 		defer c.Close()
 		conns = append(conns, c)
 	}
-	await(t, func() bool { return h.open.Load() == MaxConnections })
+	await(t, func() bool { return h.open.Load() == maxPortConnections })
 	for _, c := range conns[:50] {
 		c.Close()
 	}
-	await(t, func() bool { return h.open.Load() == MaxConnections+50 })
+	await(t, func() bool { return h.open.Load() == maxPortConnections+50 })
 }
 
 func TestWhoConnects(t *testing.T) {

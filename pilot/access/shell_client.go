@@ -14,7 +14,7 @@ import (
 // A ShellCommand is what a client wants run.
 type ShellCommand struct {
 	Argv     []string      // none means the user's shell
-	Env      []string      // changes to the server's environment: K=V, K to remove it, or those of [SizeChanges]
+	Env      []string      // changes to the server's environment: K=V, K to remove it, or those of [EnvChanges]
 	Dir      string        // absolute; where there is no such directory it is the server's
 	Terminal *TerminalSize // nil: the command has pipes
 }

@@ -9,10 +9,11 @@ import (
 // mark encloses the name of a variable whose value the server puts in. No value has a NUL.
 const mark = "\x00"
 
-// SizeChanges returns what a script has done to its environment, for [ShellCommand.Env] on a host whose own is
-// another. What was added to a list such as PATH is added to that host's list. Dirs name variables that
-// hold a directory which each host has for itself: paths below it become that host's.
-func SizeChanges(before, now []string, dirs ...string) (changes []string) {
+// EnvChanges returns the changes that a script has made to its environment, as a [ShellCommand.Env]
+// for a host with a different environment. An addition to a list such as PATH becomes an addition
+// to that host's list. Dirs are the names of variables that hold a directory which differs between
+// hosts; paths below such a directory are translated.
+func EnvChanges(before, now []string, dirs ...string) (changes []string) {
 	old := make(map[string]string)
 	for _, kv := range before {
 		name, value, _ := strings.Cut(kv, "=")
@@ -42,8 +43,8 @@ func SizeChanges(before, now []string, dirs ...string) (changes []string) {
 	return changes
 }
 
-// changed returns this process's environment with changes.
-func changed(changes []string) []string {
+// applyEnvChanges returns this process's environment with the changes of [EnvChanges] applied.
+func applyEnvChanges(changes []string) []string {
 	env := os.Environ()
 	for _, change := range changes {
 		name, value, set := strings.Cut(change, "=")

@@ -66,12 +66,12 @@ func TestCommandThatDoesNotRead(t *testing.T) {
 }
 
 func TestChanges(t *testing.T) {
-	changes := SizeChanges(strings.Fields("Z_SAME=a Z_LIST=/a:/b Z_ONLY=/a Z_DIR=/tmp/a Z_GONE=a"),
+	changes := EnvChanges(strings.Fields("Z_SAME=a Z_LIST=/a:/b Z_ONLY=/a Z_DIR=/tmp/a Z_GONE=a"),
 		strings.Fields("Z_SAME=a Z_LIST=/new:/a:/b Z_ONLY=/new:/a Z_DIR=/tmp/a Z_FILE=/tmp/a/f"), "Z_DIR")
 	for name, value := range map[string]string{"Z_SAME": "b", "Z_LIST": "/c", "Z_DIR": "/b", "Z_GONE": "b"} {
 		t.Setenv(name, value)
 	}
-	got := slices.DeleteFunc(changed(changes), func(kv string) bool { return !strings.HasPrefix(kv, "Z_") })
+	got := slices.DeleteFunc(applyEnvChanges(changes), func(kv string) bool { return !strings.HasPrefix(kv, "Z_") })
 	if slices.Sort(got); strings.Join(got, " ") != "Z_DIR=/b Z_FILE=/b/f Z_LIST=/new:/c Z_ONLY=/new Z_SAME=b" {
 		t.Error(got)
 	}

@@ -94,7 +94,7 @@ func (s *server) start(l *link, first *start) (*child, error) {
 	// env looks for the program with the command's own PATH, directory and namespace.
 	cmd := exec.Command("/usr/bin/env", words.Args...)
 	cmd.Dir = s.directory(string(first.Dir))
-	cmd.Env = append(changed(words.Env), "PWD="+cmd.Dir)
+	cmd.Env = append(applyEnvChanges(words.Env), "PWD="+cmd.Dir)
 	p := &child{cmd: cmd}
 	if ownGroup(cmd); first.Terminal == nil {
 		cmd.Stdout, cmd.Stderr = output{l, false}, output{l, true}

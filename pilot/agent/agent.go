@@ -26,14 +26,13 @@ const followEvery = time.Second
 // ErrStopped is returned for calls to an agent whose loop has ended.
 var ErrStopped = errors.New("the agent has stopped")
 
-// Home receives the events and the results of the jobs that an agent manages. The launcher
-// implements it.
-type Home interface {
-	// Collect brings the results of a worker home. It is called on a goroutine of its
-	// own and returns when all of them are there. After a [StayError] the worker does not
-	// run again; after any other error the worker counts as lost.
+// A Receiver gets the events and results of the jobs that an agent manages. The launcher implements it.
+type Receiver interface {
+	// Collect downloads the results of a worker. It is called on its own goroutine, and returns
+	// when all results are stored. After a [StayError] the worker does not run again. After any
+	// other error the worker counts as lost.
 	Collect(ctx context.Context, c core.Collect) error
-	// Event is called on the agent's loop, in order; it must not block.
+	// Event is called on the agent's loop, in order. It must not block.
 	Event(e core.Event)
 }
 
@@ -45,14 +44,14 @@ func (e *StayError) Error() string { return e.Reason }
 // An Agent is one node at work: a core driven by real time, links and
 // processes. Its methods may be called from any goroutine.
 type Agent struct {
-	log     *slog.Logger
-	home    Home // nil: never a primary
-	others  []func(context.Context, core.Effects)
-	library staging.Library
-	swarms  *swarm.Node
-	rosters roster.Node
-	ctx     context.Context // see Context
-	stopped context.CancelFunc
+	log      *slog.Logger
+	receiver Receiver // nil: never a primary
+	handlers []func(context.Context, core.Effects)
+	library  staging.Library
+	swarms   *swarm.Node
+	rosters  roster.Node
+	ctx      context.Context // see Context
+	stopped  context.CancelFunc
 
 	ep       *transport.Endpoint
 	node     *core.Node // the loop's own
@@ -67,21 +66,20 @@ type Agent struct {
 	blamed []string       // who was named in the log, and why; the loop's own
 }
 
-// New returns an agent that is yet to be run. Home may be nil for nodes
-// that manage no job.
-func New(home Home, log *slog.Logger) *Agent {
+// New returns an agent that does not run yet. The receiver may be nil if the node manages no job.
+func New(receiver Receiver, log *slog.Logger) *Agent {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
 	ctx, stopped := context.WithCancel(context.Background())
 	return &Agent{
-		log:     log,
-		home:    home,
-		swarms:  swarm.New(),
-		calls:   make(chan func(time.Duration, *core.Node), 64),
-		ctx:     ctx,
-		stopped: stopped,
-		paths:   make(map[wire.NodeID]wire.Path),
+		log:      log,
+		receiver: receiver,
+		swarms:   swarm.New(),
+		calls:    make(chan func(time.Duration, *core.Node), 64),
+		ctx:      ctx,
+		stopped:  stopped,
+		paths:    make(map[wire.NodeID]wire.Path),
 	}
 }
 
@@ -101,9 +99,9 @@ func (a *Agent) Rosters() *roster.Node { return &a.rosters }
 // Library returns the files that the agent serves to other nodes.
 func (a *Agent) Library() *staging.Library { return &a.library }
 
-// Handle has f called, on the agent's loop, with all that the core wants done: for
-// what an agent does not do itself, such as running workers. F must not block.
-func (a *Agent) Handle(f func(context.Context, core.Effects)) { a.others = append(a.others, f) }
+// Handle registers a function that is called on the agent's loop with all effects of the core.
+// The function must not block. Handle must be called before Run.
+func (a *Agent) Handle(f func(context.Context, core.Effects)) { a.handlers = append(a.handlers, f) }
 
 // Go runs f on a goroutine of its own, which Run waits for.
 func (a *Agent) Go(f func()) { a.tasks.Go(f) }
@@ -254,7 +252,7 @@ func (a *Agent) apply(ctx context.Context, fx core.Effects) (leave bool) {
 			a.log.Debug("message not sent", "to", s.To.Short(), "kind", s.Msg.Kind(), "error", err)
 		}
 	}
-	for _, f := range a.others {
+	for _, f := range a.handlers {
 		f(ctx, fx)
 	}
 	for _, id := range fx.Takeovers {
@@ -267,8 +265,8 @@ func (a *Agent) apply(ctx context.Context, fx core.Effects) (leave bool) {
 		if m, ok := e.(core.Misbehaved); ok {
 			a.misbehaved(m)
 		}
-		if a.home != nil {
-			a.home.Event(e)
+		if a.receiver != nil {
+			a.receiver.Event(e)
 		}
 	}
 	if fx.Leave != nil {
@@ -281,9 +279,9 @@ func (a *Agent) apply(ctx context.Context, fx core.Effects) (leave bool) {
 
 func (a *Agent) collect(ctx context.Context, c core.Collect) {
 	text := ""
-	if a.home == nil {
+	if a.receiver == nil {
 		text = "this node collects nothing"
-	} else if err := a.home.Collect(ctx, c); err != nil {
+	} else if err := a.receiver.Collect(ctx, c); err != nil {
 		text = err.Error()
 		if stay, ok := errors.AsType[*StayError](err); ok {
 			a.Do(func(now time.Duration, n *core.Node) { n.Stay(now, c.Key, wire.Text(stay.Reason)) })

@@ -1,9 +1,9 @@
-// Package agent drives a node: it gives a [core.Node], the pure machine that decides
-// everything, real time, real links and real streams in one select loop.
+// Package agent runs a node. It drives a [core.Node], the pure state machine that makes all
+// decisions, with real time and real connections, in one select loop.
 //
-// What happens outside goes in as a call on the loop's goroutine ([Agent.Do]); what
-// the node wants done comes out as effects. An [Agent] sends messages and opens links
-// by itself. Others do the rest: a pilot's executor runs workers, a hub's services
-// admit pilots, and the launcher, as a [Home], brings results to the user. Bulk bytes
-// never pass through the loop: files and output move on streams of their own.
+// Other goroutines pass inputs to the core with [Agent.Do]. After each input the core returns
+// [core.Effects]. The [Agent] handles those that concern the network. It passes all of them to the
+// functions registered with [Agent.Handle]: the executor on a pilot, the hub's services on a hub,
+// and the job runner on a launcher. Files and output never pass through the loop; they have their
+// own streams.
 package agent

@@ -46,7 +46,7 @@ func (t *attempt) openChannel(ctx context.Context) (*os.File, error) {
 	}
 	x.channels.add(1, x.channelDir())
 	x.Agent.Go(func() {
-		access.JoinChannel(x.Agent.Context(), ours, stream)
+		access.CopyChannel(x.Agent.Context(), ours, stream)
 		x.channels.add(-1, x.channelDir())
 	})
 	return theirs, nil

@@ -54,10 +54,10 @@ func installJobScript(_ context.Context, l *launch) (func(), error) {
 	return nil, nil
 }
 
-func (l *launch) describeJobScript() *batchjob.Job {
+func (l *launch) describeJobScript() *batchjob.Allocation {
 	p, x, start := l.program, l.x, l.attempt.start
 	root := l.dir.Path()
-	job := &batchjob.Job{
+	job := &batchjob.Allocation{
 		Script:    *p.Script,
 		ID:        start.Key.Job,
 		Site:      x.Site,

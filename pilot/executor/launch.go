@@ -41,7 +41,7 @@ type launch struct {
 	peers    *peers
 	network  *network.Worker
 	tempDir  string
-	script   *batchjob.Job
+	script   *batchjob.Allocation
 	once     *once
 	slot     *taskSlot
 }

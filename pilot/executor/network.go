@@ -18,7 +18,7 @@ import (
 
 // peers describes the other workers of a job whose workers know of each other.
 type peers struct {
-	roster    *roster.Job
+	roster    *roster.Roster
 	table     *roster.Table // the roster when the worker started
 	hostsFile string        // the file that $ZORILLA_HOSTS names
 }
@@ -45,7 +45,7 @@ func awaitRoster(ctx context.Context, l *launch) (func(), error) {
 
 // maintainHostsFile writes text to a file, and rewrites the file whenever the roster changes.
 // Stop removes the file.
-func (t *attempt) maintainHostsFile(job *roster.Job, path string, text []byte) (stop func(), err error) {
+func (t *attempt) maintainHostsFile(job *roster.Roster, path string, text []byte) (stop func(), err error) {
 	if err := os.WriteFile(path, text, 0o600); err != nil {
 		return nil, fmt.Errorf("the list of hosts: %w", err)
 	}
@@ -122,7 +122,7 @@ func openReversePorts(_ context.Context, l *launch) (func(), error) {
 	var errs []error
 	for _, port := range ports.Ports {
 		errs = append(errs, l.network.Serve("localhost", port, func(ctx context.Context) (net.Conn, error) {
-			return x.reversePorts.Ask(ctx, ports.Home, access.DialHome, job, port)
+			return x.reversePorts.Ask(ctx, ports.Home, access.DialLauncher, job, port)
 		}))
 	}
 	return nil, errors.Join(errs...)

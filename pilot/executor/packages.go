@@ -248,7 +248,7 @@ func (t *attempt) runStep(ctx context.Context, spec process.Spec, tree string) e
 	if err != nil {
 		return err
 	}
-	var out [2]lastWords
+	var out [2]outputTail
 	var reading sync.WaitGroup
 	for i, f := range []*os.File{p.Stdout, p.Stderr} {
 		reading.Go(func() {
@@ -290,10 +290,10 @@ func (t *attempt) runStep(ctx context.Context, spec process.Spec, tree string) e
 	return fmt.Errorf("%s: %v: %s", spec.Argv[0], exit, said)
 }
 
-// lastWords keeps the end of what a command prints.
-type lastWords struct{ text []byte }
+// outputTail keeps the end of what a command prints.
+type outputTail struct{ text []byte }
 
-func (l *lastWords) Write(p []byte) (int, error) {
+func (l *outputTail) Write(p []byte) (int, error) {
 	l.text = append(l.text, p...)
 	if over := len(l.text) - wire.MaxReason/2; over > 0 {
 		l.text = append(l.text[:0], l.text[over:]...)
@@ -301,4 +301,4 @@ func (l *lastWords) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func (l *lastWords) String() string { return strings.Join(strings.Fields(string(l.text)), " ") }
+func (l *outputTail) String() string { return strings.Join(strings.Fields(string(l.text)), " ") }

@@ -51,11 +51,11 @@ func (n *Preemption) explain(ctx context.Context, e wire.Exit, ended time.Time, 
 	if e.Reason != wire.ExitProgram {
 		return e
 	}
-	patience := PreemptionTime
+	wait := PreemptionTime
 	if e.OK() {
-		patience = min(patience, ran/50)
+		wait = min(wait, ran/50)
 	}
-	late := time.NewTimer(patience - time.Since(ended))
+	late := time.NewTimer(wait - time.Since(ended))
 	defer late.Stop()
 	select {
 	case <-n.given:

@@ -34,12 +34,12 @@ type Node struct {
 	lastID      atomic.Uint64
 
 	mu   sync.Mutex
-	jobs map[*roster.Job]*job
+	jobs map[*roster.Roster]*job
 }
 
 // New returns a node that takes the members of jobs from rosters.
 func New(rosters *roster.Node, log *slog.Logger) *Node {
-	n := &Node{rosters: rosters, log: log, ways: ways(), jobs: make(map[*roster.Job]*job)}
+	n := &Node{rosters: rosters, log: log, ways: ways(), jobs: make(map[*roster.Roster]*job)}
 	n.connections = make(chan struct{}, min(maxConnections, maxFiles()/4*3))
 	n.chosen = sync.OnceValues(n.choose)
 	return n
@@ -62,7 +62,7 @@ func (n *Node) release() { <-n.connections }
 // worker has sent still arrives when the worker has ended. All its goroutines end with it.
 type job struct {
 	node   *Node
-	roster *roster.Job
+	roster *roster.Roster
 	size   int
 	attach attachFunc
 	search []string // the domains that the host's resolver appends to names
@@ -73,7 +73,7 @@ type job struct {
 	opening     map[wire.NodeID]chan struct{} // semaphores
 }
 
-func (n *Node) job(r *roster.Job) (*job, error) {
+func (n *Node) job(r *roster.Roster) (*job, error) {
 	way, err := n.chosen()
 	if err != nil {
 		return nil, err

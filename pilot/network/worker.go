@@ -46,7 +46,7 @@ type Worker struct {
 type Service = func(context.Context) (net.Conn, error)
 
 // Join gives an attempt its place in the network of its job.
-func (n *Node) Join(r *roster.Job, self wire.Attempt) (*Worker, error) {
+func (n *Node) Join(r *roster.Roster, self wire.Attempt) (*Worker, error) {
 	if table, _ := r.Table(); !counts(table, self) {
 		return nil, errors.New("a newer attempt has its place")
 	}

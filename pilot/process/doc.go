@@ -1,39 +1,32 @@
-// Package process runs the worker processes of a pilot and makes sure that
-// nothing of them stays behind.
+// Package process starts, limits and kills the processes of a pilot's workers, and ensures that
+// none of their processes or files remain.
 //
-// A [Supervisor] owns one directory and a fixed number of slots. Each slot has, from
-// its first use on, one long-lived guard process which forks the successive
-// workers of that slot:
+// A [Supervisor] owns one directory and a fixed number of slots. From its first use, each slot has
+// one long-lived guard process, which forks the slot's successive workers:
 //
 //	pilot ──orders, replies── guard of slot 0 ── worker ── whatever it forks
 //	      └─orders, replies── guard of slot 1 ── worker ── …
 //
-// The guard copies no bytes: a worker's standard output and error are pipes
-// whose read ends are in the pilot. What the guard is there for is the end:
+// A worker's stdout and stderr are pipes that the pilot reads directly. The guard exists for the
+// cleanup:
 //
-//   - The worker's main process ends: the guard, a child subreaper, kills
-//     everything the worker left running, daemons in sessions of their own
-//     included, and only then reports the [Exit].
-//   - The pilot dies, however: the guard sees the end of its orders, kills
-//     everything below it, removes the slot's working directories and goes.
-//   - The guard dies: the kernel kills the worker's main process, hands the
-//     rest to the pilot (a child subreaper too), which kills it, reports the
-//     worker as [ErrLost] and starts a new guard for the next worker.
-//   - Both die at once: the main process is killed by the kernel; [RemoveStale], which
-//     the next pilot on that machine calls, ends the rest and removes the
-//     directories.
+//   - When the worker's main process exits, the guard, a child subreaper, kills all remaining
+//     descendants, including daemons in other sessions. Only then does it report the [Exit].
+//   - When the pilot dies, the guard reads EOF. It kills all its descendants, removes the slot's
+//     working directories and exits.
+//   - When the guard dies, the kernel kills the worker's main process and reparents the others to
+//     the pilot. The pilot kills them, reports [ErrLost] and starts a new guard.
+//   - When both die at once, the kernel kills the main process. The next pilot on the host calls
+//     [RemoveStale], which kills the others and removes the directories.
 //
-// The one rule to know: the process that opens a Supervisor becomes a child
-// subreaper, and every child of it that is not in its own session and is not
-// one of its guards counts as a stray and may be killed. So it must not start
-// children of its own with Setsid, and must not have two supervisors open at a time.
+// The process that opens a Supervisor becomes a child subreaper. It treats each child that is in
+// another session and is not a guard as a stray, and may kill it. So that process must not start
+// children with Setsid, and must not have two supervisors open at a time.
 //
-// It is not a confinement: a worker may do whatever the user may do. It knows
-// nothing of jobs, ranks or the network, and what to run is the business of
-// [github.com/zorilla-grid/zorilla/pilot/executor/runtimes].
+// The package does not confine a worker, and knows nothing of jobs, ranks or the network. Package
+// executor decides what to run, and package enter applies namespaces and filters.
 //
-// The guards need Linux. On other systems a worker is a plain child in a
-// process group (Windows: a job object) of its own which is killed as a whole
-// when the worker ends; the death of the pilot itself is covered on Windows
-// only.
+// Guards need Linux. On other systems a worker is a plain child in its own process group (on Windows,
+// a job object), which is killed as a whole when the worker exits. Only Windows also covers the
+// death of the pilot.
 package process

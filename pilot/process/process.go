@@ -33,7 +33,7 @@ var (
 // Limits of a supervisor.
 const (
 	MaxSlots     = 4096             // slots of one supervisor
-	MaxID        = 128              // bytes of a worker's ID
+	maxID        = 128              // bytes of a worker's ID
 	maxFrame     = 8 << 20          // bytes of argv and environment together, with framing
 	killTimeout  = 5 * time.Second  // to kill what one worker left running
 	closeLimit   = 10 * time.Second // for all guards to go after Close, beyond the grace

@@ -154,8 +154,8 @@ func removeTree(root *os.Root, name string) error {
 }
 
 func validID(id string) error {
-	if id == "" || len(id) > MaxID || id[0] == '.' || id[0] == '-' {
-		return fmt.Errorf("worker id %q: want 1 to %d bytes, the first not '.' or '-'", id, MaxID)
+	if id == "" || len(id) > maxID || id[0] == '.' || id[0] == '-' {
+		return fmt.Errorf("worker id %q: want 1 to %d bytes, the first not '.' or '-'", id, maxID)
 	}
 	if i := strings.IndexFunc(id, func(r rune) bool {
 		return !('a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' || '0' <= r && r <= '9' || r == '.' || r == '_' || r == '-')

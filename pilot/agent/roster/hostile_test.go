@@ -11,7 +11,7 @@ import (
 func TestHostilePrimary(t *testing.T) {
 	for _, m := range hostile.Messages(t) {
 		c := hostile.NewConn(m, m)
-		new(Job).receive(c)
+		new(Roster).receive(c)
 		if _, err := wire.ReadFrame(c, 0); err != nil {
 			t.Errorf("the stream is read on after a %T", m)
 		}

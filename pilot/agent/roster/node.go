@@ -17,12 +17,12 @@ type Node struct {
 	Host string // the name of this one; it is set before the first Apply
 
 	mu        sync.Mutex
-	jobs      map[wire.JobID]*Job
+	jobs      map[wire.JobID]*Roster
 	following sync.WaitGroup
 }
 
 // Job returns the roster of a job; nil when there is none here.
-func (n *Node) Job(id wire.JobID) *Job {
+func (n *Node) Job(id wire.JobID) *Roster {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.jobs[id]
@@ -65,15 +65,15 @@ func (n *Node) Apply(ctx context.Context, ep *transport.Endpoint, fx *core.Effec
 // Wait waits for the goroutines of Apply, whose context has ended.
 func (n *Node) Wait() { n.following.Wait() }
 
-func (n *Node) add(ctx context.Context, ep *transport.Endpoint, id wire.JobID) *Job {
+func (n *Node) add(ctx context.Context, ep *transport.Endpoint, id wire.JobID) *Roster {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.jobs == nil {
-		n.jobs = make(map[wire.JobID]*Job)
+		n.jobs = make(map[wire.JobID]*Roster)
 	}
 	j := n.jobs[id]
 	if j == nil {
-		j = &Job{id: id, ep: ep, primary: ep.ID(), pilots: make(map[wire.NodeID]*Pilot), approached: make(map[wire.NodeID]time.Time)}
+		j = &Roster{id: id, ep: ep, primary: ep.ID(), pilots: make(map[wire.NodeID]*Pilot), approached: make(map[wire.NodeID]time.Time)}
 		j.life, j.cancel = context.WithCancel(ctx)
 		n.jobs[id] = j
 	}
@@ -90,7 +90,7 @@ func (n *Node) drop(id wire.JobID) {
 }
 
 // granted enters a new attempt, on the primary.
-func (j *Job) granted(e core.WorkerChanged) {
+func (j *Roster) granted(e core.WorkerChanged) {
 	j.change(func() {
 		j.network = e.Placement.Network
 		j.grow(e.Placement.Size)
@@ -114,7 +114,7 @@ func hostName(name string) string {
 }
 
 // ended enters the end of an attempt, on the primary.
-func (j *Job) ended(e core.WorkerChanged) {
+func (j *Roster) ended(e core.WorkerChanged) {
 	j.change(func() {
 		switch m := &j.members[e.Key.Rank]; {
 		case m.State != Live || m.Attempt != e.Key.Attempt:

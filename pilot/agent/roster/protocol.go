@@ -68,7 +68,7 @@ func (n *Node) Serve(ctx context.Context, s *transport.Stream, h *hello) {
 }
 
 // greet enters what a pilot tells of itself. It returns false for one that was never granted a worker.
-func (j *Job) greet(node wire.NodeID, h hello) (known bool) {
+func (j *Roster) greet(node wire.NodeID, h hello) (known bool) {
 	if a, err := netip.ParseAddr(h.Address); err != nil || a.Zone() != "" {
 		return false
 	}
@@ -89,7 +89,7 @@ func (j *Job) greet(node wire.NodeID, h hello) (known bool) {
 	return known
 }
 
-func (j *Job) send(ctx context.Context, w io.Writer) {
+func (j *Roster) send(ctx context.Context, w io.Writer) {
 	told := new(Table)
 	for {
 		t, changed := j.Table()
@@ -110,7 +110,7 @@ func (j *Job) send(ctx context.Context, w io.Writer) {
 	}
 }
 
-func (j *Job) betweenUpdates() time.Duration {
+func (j *Roster) betweenUpdates() time.Duration {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return min(time.Duration(len(j.pilots))*(pausePerPilot+time.Duration(len(j.members))*pausePerRank), maxPause)
@@ -133,7 +133,7 @@ func difference(from, to *Table) (list []entry) {
 }
 
 // follow keeps the table the same as the primary's, until ctx ends.
-func (j *Job) follow(ctx context.Context, primary wire.NodeID, host string) {
+func (j *Roster) follow(ctx context.Context, primary wire.NodeID, host string) {
 	h := hello{j.id, ownAddress(j.ep).String(), freePort(), wire.Clip(host, wire.MaxName)}
 	if primary == j.Self() {
 		j.greet(primary, h)
@@ -152,7 +152,7 @@ func (j *Job) follow(ctx context.Context, primary wire.NodeID, host string) {
 }
 
 // receive takes updates until the stream ends or one is invalid.
-func (j *Job) receive(r io.Reader) {
+func (j *Roster) receive(r io.Reader) {
 	var list []entry
 	for {
 		var u update

@@ -10,7 +10,7 @@ import (
 
 // Two pilots of one host must be known as that, or MPI starts daemons there that take each other's memory.
 func TestPilotWithoutNameAtItsGrant(t *testing.T) {
-	j := &Job{pilots: make(map[wire.NodeID]*Pilot)}
+	j := &Roster{pilots: make(map[wire.NodeID]*Pilot)}
 	for rank, name := range []string{"node1", ""} {
 		pilot := wire.Peer{ID: wire.NodeID{byte(rank + 1)}, Site: "das", Name: name}
 		j.granted(core.WorkerChanged{Key: wire.Key{Rank: uint32(rank), Attempt: 1}, Peer: pilot, Placement: job.Placement{Network: wire.NetworkHost, Size: 2}})

@@ -19,20 +19,20 @@ import (
 )
 
 var commands = map[string]command{
-	jobCommand:  (*Job).run,
-	taskCommand: (*Job).runTask,
-	"srun":      (*Job).srun,
-	"scontrol":  (*Job).scontrol,
-	"scancel":   (*Job).scancel,
-	"qdel":      (*Job).qdel,
-	"bkill":     (*Job).qdel,
+	jobCommand:  (*Allocation).run,
+	taskCommand: (*Allocation).runTask,
+	"srun":      (*Allocation).srun,
+	"scontrol":  (*Allocation).scontrol,
+	"scancel":   (*Allocation).scancel,
+	"qdel":      (*Allocation).qdel,
+	"bkill":     (*Allocation).qdel,
 	"sbatch":    refuseSubmit,
 	"salloc":    refuseSubmit,
 	"qsub":      refuseSubmit,
 	"bsub":      refuseSubmit,
 }
 
-func refuseSubmit(j *Job, _ []string) (int, error) {
+func refuseSubmit(j *Allocation, _ []string) (int, error) {
 	hint := "run the next script after this one: zorilla run --out . FIRST && zorilla run NEXT"
 	if j.Submitted != nil {
 		hint = "submit the next job from your machine, with sbatch --dependency=afterok:JOB"
@@ -40,7 +40,7 @@ func refuseSubmit(j *Job, _ []string) (int, error) {
 	return 1, refusal{errors.New("a job script that zorilla runs cannot submit jobs; " + hint)}
 }
 
-func (j *Job) scontrol(args []string) (int, error) {
+func (j *Allocation) scontrol(args []string) (int, error) {
 	var words []string
 	for _, a := range args {
 		if a == "--version" || a == "-V" {
@@ -70,7 +70,7 @@ func (j *Job) scontrol(args []string) (int, error) {
 	return 1, refusal{errors.New(`under zorilla it knows "show hostnames", "show job", "show config" and "requeue"`)}
 }
 
-func (j *Job) showJob(id string) error {
+func (j *Allocation) showJob(id string) error {
 	if err := j.checkOwn(id); err != nil {
 		return err
 	}
@@ -95,7 +95,7 @@ func (j *Job) showJob(id string) error {
 // maxRestarts is how often a script may have itself started again.
 const maxRestarts = 100
 
-func (j *Job) requeue(id string) error {
+func (j *Allocation) requeue(id string) error {
 	if err := j.checkOwn(id); err != nil {
 		return err
 	}
@@ -108,7 +108,7 @@ func (j *Job) requeue(id string) error {
 	return j.end(orderRequeue)
 }
 
-func (j *Job) scancel(args []string) (int, error) {
+func (j *Allocation) scancel(args []string) (int, error) {
 	table := getopt.New("signal|s= batch|b full|f name|jobname|n= user|u= me account|A= partition|p= qos|q= state|t= quiet|Q verbose|v")
 	options, ids, err := readOptions(table, args)
 	if err != nil {
@@ -138,7 +138,7 @@ func (j *Job) scancel(args []string) (int, error) {
 	return 0, j.order(order, signal)
 }
 
-func (j *Job) qdel(args []string) (int, error) {
+func (j *Allocation) qdel(args []string) (int, error) {
 	_, ids, err := readOptions(getopt.New("W= m= s= t="), args)
 	if err = cmp.Or(err, j.checkOwn(ids...)); err != nil {
 		return 1, err
@@ -163,7 +163,7 @@ func readOptions(table *getopt.Table, args []string) (options map[string]string,
 
 // checkOwn returns an error unless one of some identifiers means this job: NUMBER, or the number
 // of its array with or without its task, each with or without the site.
-func (j *Job) checkOwn(ids ...string) error {
+func (j *Allocation) checkOwn(ids ...string) error {
 	own, array, index := strconv.Itoa(j.number()), strconv.Itoa(j.arrayNumber()), strconv.Itoa(task())
 	for _, id := range ids {
 		switch strings.TrimSuffix(id, "."+j.Site) {
@@ -175,7 +175,7 @@ func (j *Job) checkOwn(ids ...string) error {
 }
 
 // end has the job ended, and waits for that: the script must not go on meanwhile.
-func (j *Job) end(order string) error {
+func (j *Allocation) end(order string) error {
 	if err := j.order(order, syscall.SIGTERM); err != nil {
 		return err
 	}
@@ -184,7 +184,7 @@ func (j *Job) end(order string) error {
 }
 
 // order writes to the process that runs the script.
-func (j *Job) order(order string, signal syscall.Signal) error {
+func (j *Allocation) order(order string, signal syscall.Signal) error {
 	pipe, err := os.OpenFile(j.file(controlName), os.O_WRONLY|syscall.O_NONBLOCK, 0)
 	if err != nil {
 		return err

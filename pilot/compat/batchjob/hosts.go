@@ -13,7 +13,7 @@ import (
 // A script that asks for several hosts has a worker for each, which it sees as a node. It runs in worker 0.
 
 // nodes returns the names of the job's nodes.
-func (j *Job) nodes() (names []string) {
+func (j *Allocation) nodes() (names []string) {
 	if j.plan == nil {
 		return []string{host()}
 	}
@@ -24,10 +24,10 @@ func (j *Job) nodes() (names []string) {
 }
 
 // allProcesses is how many processes the script has asked for on all nodes; 0 when it has not.
-func (j *Job) allProcesses() int { return cmp.Or(j.AllProcesses, j.Processes*max(j.Hosts, 1)) }
+func (j *Allocation) allProcesses() int { return cmp.Or(j.AllProcesses, j.Processes*max(j.Hosts, 1)) }
 
 // Slots returns how many ranks mpirun starts in each of so many workers. Without a job that is one.
-func (j *Job) Slots(workers int) []int {
+func (j *Allocation) Slots(workers int) []int {
 	if j == nil {
 		return blocks(workers, workers)
 	}
@@ -61,7 +61,7 @@ func countsText(counts []int) string {
 }
 
 // hostLists returns the name of a node for each process, and for each node its name and their number.
-func (j *Job) hostLists() (each, counted []string) {
+func (j *Allocation) hostLists() (each, counted []string) {
 	nodes := j.nodes()
 	for i, n := range j.Slots(len(nodes)) {
 		each = append(each, slices.Repeat(nodes[i:i+1], n)...)
@@ -71,7 +71,7 @@ func (j *Job) hostLists() (each, counted []string) {
 }
 
 // writeHosts writes the files in which schedulers list a job's nodes.
-func (j *Job) writeHosts() error {
+func (j *Allocation) writeHosts() error {
 	each, _ := j.hostLists()
 	var slots []byte
 	for _, name := range j.nodes() {

@@ -25,7 +25,7 @@ type stepNode struct {
 
 // spread gives the processes of a step to the job's nodes, in blocks. Nodes, processes and perNode are
 // what srun was told, or 0. It returns the most that one node has.
-func (j *Job) spread(s *step, options map[string]string, nodes, processes, perNode int) (most int, err error) {
+func (j *Allocation) spread(s *step, options map[string]string, nodes, processes, perNode int) (most int, err error) {
 	free, err := j.chooseNodes(options)
 	if err != nil {
 		return 0, err
@@ -47,7 +47,7 @@ func (j *Job) spread(s *step, options map[string]string, nodes, processes, perNo
 }
 
 // chooseNodes returns the nodes that --nodelist, --exclude and --relative leave.
-func (j *Job) chooseNodes(options map[string]string) (free []int, err error) {
+func (j *Allocation) chooseNodes(options map[string]string) (free []int, err error) {
 	lists := make(map[string][]string)
 	for _, option := range []string{"nodelist", "exclude"} {
 		if options[option] != "" {
@@ -96,7 +96,7 @@ func (s *step) enterNode(process int) (local int) {
 }
 
 // onNode returns the command that runs another in the worker of a process.
-func (j *Job) onNode(s *step, process int, argv []string) []string {
+func (j *Allocation) onNode(s *step, process int, argv []string) []string {
 	if s.Nodes == nil {
 		return argv
 	}
@@ -105,7 +105,7 @@ func (j *Job) onNode(s *step, process int, argv []string) []string {
 }
 
 // setStepHosts gives mpirun the nodes of a step.
-func (j *Job) setStepHosts(s *step) error {
+func (j *Allocation) setStepHosts(s *step) error {
 	ranks := make([]int, len(j.plan.Workers))
 	for _, n := range s.Nodes {
 		ranks[n.Index] = n.Processes
@@ -119,7 +119,7 @@ func (j *Job) setStepHosts(s *step) error {
 }
 
 // reserveFor gives a step the first nodes that have so many cores and GPUs free.
-func (j *Job) reserveFor(s *step, cores, gpus int) error {
+func (j *Allocation) reserveFor(s *step, cores, gpus int) error {
 	if s.Nodes == nil {
 		return j.reserve([]int{0}, 1, cores, gpus, len(s.Devices), func(_, _ int, own []int) { s.Devices = pick(s.Devices, own) })
 	}

@@ -19,9 +19,9 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/host/loginenv"
 )
 
-// A Job is a job script with what one worker has for it. The tasks of a sweep that follow each
-// other in a worker share one.
-type Job struct {
+// An Allocation is a job script together with the resources of the worker that runs it. The
+// successive tasks of one sweep worker use the same Allocation.
+type Allocation struct {
 	wire.Script
 
 	ID        wire.JobID
@@ -64,7 +64,7 @@ const (
 // dirVariable tells our commands where the directory of their job is.
 const dirVariable = "ZORILLA_BATCH"
 
-// RestartsVariable counts how often a task was started again in its directory, see [Job.Requeued].
+// RestartsVariable counts how often a task was started again in its directory, see [Allocation.Requeued].
 const RestartsVariable = "ZORILLA_RESTARTS"
 
 //go:embed start.bash
@@ -73,7 +73,7 @@ var startText string
 // Install makes the directory of a job, which the caller removes when the worker has ended. Program
 // is a path by which other processes can start this binary. It returns the program that is to be
 // started with the script's command as its arguments, and a variable that this needs.
-func (j *Job) Install(dir, program string) (starter, variable string, err error) {
+func (j *Allocation) Install(dir, program string) (starter, variable string, err error) {
 	if len(commands) == 0 {
 		return "", "", errors.New("job scripts do not run on this system; name a site with Linux: --site ssh://HOST")
 	}
@@ -101,7 +101,7 @@ func (j *Job) Install(dir, program string) (starter, variable string, err error)
 
 // Requeued reports whether the script that has just ended wants to start again, as after
 // "scontrol requeue". It reports that once. A nil job never does.
-func (j *Job) Requeued() bool { return j != nil && os.Remove(j.file(requeueName)) == nil }
+func (j *Allocation) Requeued() bool { return j != nil && os.Remove(j.file(requeueName)) == nil }
 
 // Limits of the list of refused commands.
 const (
@@ -110,11 +110,11 @@ const (
 )
 
 // A refusal is the error of a command that a real scheduler would have carried out. A script rarely
-// checks for it, and its output goes to a file, so the user gets a warning too: see [Job.Refusals].
+// checks for it, and its output goes to a file, so the user gets a warning too: see [Allocation.Refusals].
 type refusal struct{ error }
 
 // noteRefusal appends a line to the list of refused commands, unless that is full.
-func (j *Job) noteRefusal(line string) {
+func (j *Allocation) noteRefusal(line string) {
 	f, err := os.OpenFile(j.file(refusedName), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 	if err != nil {
 		return
@@ -127,7 +127,7 @@ func (j *Job) noteRefusal(line string) {
 
 // Refusals returns warnings about the commands that the script which has just ended was refused.
 // It returns them once. A nil job has none.
-func (j *Job) Refusals() (warnings []string) {
+func (j *Allocation) Refusals() (warnings []string) {
 	if j == nil {
 		return nil
 	}
@@ -145,9 +145,9 @@ func (j *Job) Refusals() (warnings []string) {
 	return warnings
 }
 
-func (j *Job) file(name string) string { return filepath.Join(j.dir, name) }
+func (j *Allocation) file(name string) string { return filepath.Join(j.dir, name) }
 
-func (j *Job) command(name string) string { return filepath.Join(j.dir, binName, name) }
+func (j *Allocation) command(name string) string { return filepath.Join(j.dir, binName, name) }
 
 // Names of this binary that scripts do not call.
 const (
@@ -165,7 +165,7 @@ MinJobAge               = 300 sec
 `
 
 // A command returns its exit status, or an error for status 1.
-type command func(j *Job, args []string) (int, error)
+type command func(j *Allocation, args []string) (int, error)
 
 // IsCommand reports whether this binary is one of the commands when it is started under a name.
 func IsCommand(argv0 string) bool { return commands[filepath.Base(argv0)] != nil }
@@ -192,8 +192,8 @@ func Main(args []string) int {
 }
 
 // load reads the job that this process is a part of.
-func load() (*Job, error) {
-	j := &Job{dir: os.Getenv(dirVariable)}
+func load() (*Allocation, error) {
+	j := &Allocation{dir: os.Getenv(dirVariable)}
 	if j.dir == "" {
 		return nil, errors.New("this command is zorilla's, and needs the variable " + dirVariable + " of its job script")
 	}
@@ -215,7 +215,7 @@ const (
 )
 
 // arrayNumber is the job number that all tasks of an array share.
-func (j *Job) arrayNumber() int {
+func (j *Allocation) arrayNumber() int {
 	if j.Submitted != nil {
 		return j.Submitted.ArrayNumber
 	}
@@ -223,7 +223,7 @@ func (j *Job) arrayNumber() int {
 }
 
 // number is the job number of this worker or task. It is the same at each start.
-func (j *Job) number() int {
+func (j *Allocation) number() int {
 	if j.Submitted != nil {
 		return j.Submitted.Number
 	}
@@ -242,7 +242,7 @@ func numberIn(variable string) int {
 }
 
 // hostSlots is how many processes mpirun starts on a node when nobody tells it.
-func (j *Job) hostSlots() int {
+func (j *Allocation) hostSlots() int {
 	if j.Scheduler == wire.GridEngine {
 		return j.Cores
 	}
@@ -250,7 +250,7 @@ func (j *Job) hostSlots() int {
 }
 
 // pathWithCommands returns this process's PATH with our commands first.
-func (j *Job) pathWithCommands() string {
+func (j *Allocation) pathWithCommands() string {
 	bin := j.file(binName)
 	rest := slices.DeleteFunc(filepath.SplitList(os.Getenv("PATH")), func(dir string) bool { return dir == bin })
 	return strings.Join(append([]string{bin}, rest...), string(os.PathListSeparator))

@@ -29,7 +29,7 @@ func TestMain(m *testing.M) {
 
 // A worker runs job scripts as the executor does.
 type worker struct {
-	*batchjob.Job
+	*batchjob.Allocation
 	t       *testing.T
 	starter string
 	env     []string
@@ -37,7 +37,7 @@ type worker struct {
 
 // newWorker installs a job. Without other settings it is a Slurm job with two cores. PATH has only
 // the system's basic tools, so that srun finds no mpirun.
-func newWorker(t *testing.T, job batchjob.Job, env ...string) *worker {
+func newWorker(t *testing.T, job batchjob.Allocation, env ...string) *worker {
 	t.Helper()
 	self, err := os.Executable()
 	if err != nil {
@@ -64,7 +64,7 @@ func newWorker(t *testing.T, job batchjob.Job, env ...string) *worker {
 		t.Fatal(err)
 	}
 	base := []string{variable, "PATH=" + tools, "HOME=" + t.TempDir(), "USER=alice"}
-	return &worker{Job: &job, t: t, starter: starter, env: append(base, env...)}
+	return &worker{Allocation: &job, t: t, starter: starter, env: append(base, env...)}
 }
 
 // A run is a job script that has been started.
@@ -131,13 +131,13 @@ func TestVariables(t *testing.T) {
 	t.Parallel()
 	array := wire.Array{First: 1, Last: 9, Step: 2, Count: 5}
 	for name, test := range map[string]struct {
-		job   batchjob.Job
+		job   batchjob.Allocation
 		env   []string
 		words string
 		want  string
 	}{
 		"slurm": {
-			job:   batchjob.Job{Script: wire.Script{Cores: 4, Processes: 2, ProcessCores: 2}, Memory: 1 << 30, Queue: "short"},
+			job:   batchjob.Allocation{Script: wire.Script{Cores: 4, Processes: 2, ProcessCores: 2}, Memory: 1 << 30, Queue: "short"},
 			words: "$SLURM_JOB_ID $SLURM_JOB_NAME $SLURM_JOB_PARTITION $SLURM_NTASKS $SLURM_CPUS_PER_TASK $SLURM_CPUS_ON_NODE $SLURM_MEM_PER_NODE",
 			want:  number + " test short 2 2 4 1024",
 		},
@@ -146,23 +146,23 @@ func TestVariables(t *testing.T) {
 			want:  "unset unset unset unset",
 		},
 		"slurm array": {
-			job:   batchjob.Job{Script: wire.Script{Array: array}},
+			job:   batchjob.Allocation{Script: wire.Script{Array: array}},
 			env:   []string{"ZORILLA_RANK=3", "ZORILLA_ATTEMPT=2", batchjob.RestartsVariable + "=1"},
 			words: "$SLURM_ARRAY_JOB_ID $SLURM_JOB_ID $SLURM_ARRAY_TASK_MAX $SLURM_ARRAY_TASK_COUNT $SLURM_RESTART_COUNT",
 			want:  number + " 1100000003 9 5 2",
 		},
 		"pbs": {
-			job:   batchjob.Job{Script: wire.Script{Scheduler: wire.PBS, Cores: 4, Processes: 2}},
+			job:   batchjob.Allocation{Script: wire.Script{Scheduler: wire.PBS, Cores: 4, Processes: 2}},
 			words: "$PBS_JOBID $PBS_QUEUE $PBS_NP $NCPUS $(n=0; while read host; do n=$((n+1)); done <$PBS_NODEFILE; echo $n)",
 			want:  number + ".lab lab 4 2 2",
 		},
 		"grid engine": {
-			job:   batchjob.Job{Script: wire.Script{Scheduler: wire.GridEngine}},
+			job:   batchjob.Allocation{Script: wire.Script{Scheduler: wire.GridEngine}},
 			words: "$JOB_ID $NSLOTS $SGE_TASK_ID $RESTARTED ${SLURM_JOB_ID-unset}",
 			want:  number + " 2 undefined 0 unset",
 		},
 		"lsf": {
-			job:   batchjob.Job{Script: wire.Script{Scheduler: wire.LSF, Array: array}},
+			job:   batchjob.Allocation{Script: wire.Script{Scheduler: wire.LSF, Array: array}},
 			env:   []string{"ZORILLA_TASK=7"},
 			words: "$LSB_JOBID $LSB_JOBINDEX $LSB_JOBINDEX_END $LSB_DJOB_NUMPROC",
 			want:  number + " 7 9 2",
@@ -190,7 +190,7 @@ func TestBase(t *testing.T) {
 
 func TestOutputFiles(t *testing.T) {
 	t.Parallel()
-	w := newWorker(t, batchjob.Job{Script: wire.Script{Stdout: "logs/%x-%j.out", Stderr: "err"}})
+	w := newWorker(t, batchjob.Allocation{Script: wire.Script{Stdout: "logs/%x-%j.out", Stderr: "err"}})
 	w.start("echo first").wantEnd(0, "first")
 	w.start("echo out; echo err >&2; exit 3").wantEnd(3, "out")
 	w.wantFile("logs/test-"+number+".out", "out\n")
@@ -203,7 +203,7 @@ func TestOutputFiles(t *testing.T) {
 
 func TestCommandsStayFirstInPath(t *testing.T) {
 	t.Parallel()
-	w := newWorker(t, batchjob.Job{})
+	w := newWorker(t, batchjob.Allocation{})
 	if err := os.WriteFile(filepath.Join(w.Root, "srun"), []byte("#!/bin/sh\necho the real srun\n"), 0o700); err != nil {
 		t.Fatal(err)
 	}
@@ -212,7 +212,7 @@ func TestCommandsStayFirstInPath(t *testing.T) {
 
 func TestScontrol(t *testing.T) {
 	t.Parallel()
-	w := newWorker(t, batchjob.Job{Walltime: 90 * time.Minute})
+	w := newWorker(t, batchjob.Allocation{Walltime: 90 * time.Minute})
 	w.start(`
 		scontrol show hostnames 'n[08-10],x'
 		[ "$(scontrol show hostnames)" = "$SLURMD_NODENAME" ] && echo own host
@@ -226,7 +226,7 @@ func TestScontrol(t *testing.T) {
 func TestRefusals(t *testing.T) {
 	t.Parallel()
 	for _, command := range []string{"sbatch next.sh", "qsub next.sh", "scancel 17", "qdel 17", "scontrol requeue 17", "scontrol update job 1", "srun --multi-prog x"} {
-		w := newWorker(t, batchjob.Job{})
+		w := newWorker(t, batchjob.Allocation{})
 		w.start(command+"; "+command+"; echo $?").wantEnd(0, "1")
 		if warnings := w.Refusals(); len(warnings) != 1 {
 			t.Errorf("%s: got warnings %q, want one", command, warnings)

@@ -38,7 +38,7 @@ func lockByte(fd uintptr, command int, kind int16, at int) error {
 }
 
 // registerTask makes this process one that gets the signals for the processes of srun.
-func (j *Job) registerTask() error {
+func (j *Allocation) registerTask() error {
 	fd, err := openForLocks(filepath.Join(j.file(tasksName), strconv.Itoa(os.Getpid())))
 	if err != nil {
 		return err
@@ -47,7 +47,7 @@ func (j *Job) registerTask() error {
 }
 
 // taskProcesses lists the processes of srun that run now.
-func (j *Job) taskProcesses() (pids []int) {
+func (j *Allocation) taskProcesses() (pids []int) {
 	list, _ := os.ReadDir(j.file(tasksName))
 	for _, entry := range list {
 		f, err := os.Open(filepath.Join(j.file(tasksName), entry.Name()))
@@ -69,7 +69,7 @@ const reserveEvery = 50 * time.Millisecond
 // reserve waits until other steps leave so many cores and GPUs free on enough of the allowed nodes, each
 // of which has so many devices. It keeps them until this process ends, and calls got for each node in
 // order. A core or device is one byte of a file; byte 0 lets one step wait at a time.
-func (j *Job) reserve(allowed []int, nodes, cores, gpus, devices int, got func(i, node int, gpus []int)) error {
+func (j *Allocation) reserve(allowed []int, nodes, cores, gpus, devices int, got func(i, node int, gpus []int)) error {
 	fd, err := openForLocks(j.file("reserved"))
 	if err == nil {
 		err = lockByte(fd, unix.F_SETLKW, unix.F_WRLCK, 0)

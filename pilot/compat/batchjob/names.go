@@ -31,7 +31,7 @@ func Expand(pattern string, value func(letter byte, width int) string) string {
 }
 
 // fileName returns the name of an output file for a process of a step; the script's step is "batch".
-func (j *Job) fileName(pattern, step string, process int) string {
+func (j *Allocation) fileName(pattern, step string, process int) string {
 	return Expand(pattern, func(letter byte, width int) string {
 		n := 0
 		switch letter {
@@ -57,7 +57,7 @@ func (j *Job) fileName(pattern, step string, process int) string {
 }
 
 // scriptPath is the absolute path of the script.
-func (j *Job) scriptPath() string {
+func (j *Allocation) scriptPath() string {
 	if filepath.IsAbs(j.Path) {
 		return j.Path
 	}

@@ -15,7 +15,7 @@ import (
 
 // redirect has what a script prints go to the worker's own output, as that of any program, and
 // to the files that the script names. Flush is to be called when the script has ended.
-func (j *Job) redirect(cmd *exec.Cmd) (flush func() error, err error) {
+func (j *Allocation) redirect(cmd *exec.Cmd) (flush func() error, err error) {
 	var tees []*tee
 	through := func(pattern string, out *os.File) *os.File {
 		if pattern == "" || err != nil {
@@ -50,7 +50,7 @@ type tee struct {
 }
 
 // newTee makes a file below the worker's directory, and the directories that it is in.
-func (j *Job) newTee(name string, out *os.File) (*tee, error) {
+func (j *Allocation) newTee(name string, out *os.File) (*tee, error) {
 	root, err := os.OpenRoot(j.Root)
 	if err != nil {
 		return nil, err

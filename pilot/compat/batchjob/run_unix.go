@@ -42,7 +42,7 @@ const killWait = 30 * time.Second
 const ownGroup = runtime.GOOS == "linux"
 
 // run runs the script, whose command is argv, and returns its exit status.
-func (j *Job) run(argv []string) (int, error) {
+func (j *Allocation) run(argv []string) (int, error) {
 	if err := j.setVariables(); err != nil {
 		return 1, err
 	}
@@ -73,13 +73,13 @@ func (j *Job) run(argv []string) (int, error) {
 	if err := cmd.Start(); err != nil {
 		return 126, err
 	}
-	status, err := (&running{Job: j, cmd: cmd}).wait(stop, orders)
+	status, err := (&running{Allocation: j, cmd: cmd}).wait(stop, orders)
 	return status, cmp.Or(flush(), err)
 }
 
 // changeDir changes to the directory that the script's directives name. It makes the script's path
 // in argv absolute, so that the script is still found.
-func (j *Job) changeDir(argv []string) error {
+func (j *Allocation) changeDir(argv []string) error {
 	if j.Dir == "" {
 		return nil
 	}
@@ -104,7 +104,7 @@ func (j *Job) changeDir(argv []string) error {
 
 // forBash has every bash of the job read start.bash, and returns the command to run. A script for
 // sh is run by bash where there is one: that is what sh is on most clusters.
-func (j *Job) forBash(argv []string) []string {
+func (j *Allocation) forBash(argv []string) []string {
 	setenv("ZORILLA_BASH_ENV", os.Getenv("BASH_ENV"))
 	setenv("BASH_ENV", j.file(startName))
 	if filepath.Base(argv[0]) == "sh" {
@@ -129,7 +129,7 @@ func (j *Job) forBash(argv []string) []string {
 }
 
 // listen returns what our commands write to the control pipe.
-func (j *Job) listen() (<-chan order, error) {
+func (j *Allocation) listen() (<-chan order, error) {
 	path := j.file(controlName)
 	if err := syscall.Mkfifo(path, 0o600); err != nil && !errors.Is(err, fs.ErrExist) {
 		return nil, fmt.Errorf("make %s: %w", path, err)
@@ -153,7 +153,7 @@ func (j *Job) listen() (<-chan order, error) {
 
 // running is a script that was started.
 type running struct {
-	*Job
+	*Allocation
 	cmd      *exec.Cmd
 	warned   bool
 	stopping bool // all its processes have got SIGTERM
@@ -219,7 +219,7 @@ func (r *running) wait(stop <-chan os.Signal, orders <-chan order) (int, error) 
 const slowProfile = 30 * time.Second
 
 // inProfile reports whether a login shell has begun to read the user's profile and has not finished.
-func (j *Job) inProfile() bool {
+func (j *Allocation) inProfile() bool {
 	info, err := os.Stat(j.file(profileName))
 	return err == nil && info.Size() > 0
 }

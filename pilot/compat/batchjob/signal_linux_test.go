@@ -22,18 +22,18 @@ func (r *run) terminate() {
 func TestCancelItself(t *testing.T) {
 	t.Parallel()
 	for _, command := range []string{"scancel $SLURM_JOB_ID", "scancel --name test", "qdel $SLURM_JOB_ID.lab"} {
-		newWorker(t, batchjob.Job{}).start(command + "; echo goes on").wantEnd(143)
+		newWorker(t, batchjob.Allocation{}).start(command + "; echo goes on").wantEnd(143)
 	}
 }
 
 func TestCancelOtherJobsByFilter(t *testing.T) {
 	t.Parallel()
-	newWorker(t, batchjob.Job{}).start("scancel --name other; scancel --me --state PENDING; echo goes on").wantEnd(0, "goes on")
+	newWorker(t, batchjob.Allocation{}).start("scancel --name other; scancel --me --state PENDING; echo goes on").wantEnd(0, "goes on")
 }
 
 func TestRequeue(t *testing.T) {
 	t.Parallel()
-	w := newWorker(t, batchjob.Job{})
+	w := newWorker(t, batchjob.Allocation{})
 	w.start("scontrol requeue $SLURM_JOB_ID; echo goes on").wantEnd(143)
 	if !w.Requeued() || w.Requeued() {
 		t.Error("Requeued must report the request exactly once")
@@ -49,14 +49,14 @@ func TestRequeue(t *testing.T) {
 func TestScancelSignal(t *testing.T) {
 	t.Parallel()
 	const traps = `trap "echo script; exit" USR2; `
-	newWorker(t, batchjob.Job{}).start(traps+`scancel -b -s USR2 $SLURM_JOB_ID; `+idle).wantEnd(0, "script")
-	newWorker(t, batchjob.Job{}).start(traps+`srun -n 1 bash -c 'trap "echo step; exit" USR2; scancel -s USR2 $SLURM_JOB_ID; `+idle+`'; echo end`).wantEnd(0, "step", "end")
+	newWorker(t, batchjob.Allocation{}).start(traps+`scancel -b -s USR2 $SLURM_JOB_ID; `+idle).wantEnd(0, "script")
+	newWorker(t, batchjob.Allocation{}).start(traps+`srun -n 1 bash -c 'trap "echo step; exit" USR2; scancel -s USR2 $SLURM_JOB_ID; `+idle+`'; echo end`).wantEnd(0, "step", "end")
 }
 
 // The job waits for a step that saves its state, although the shell exits at once.
 func TestTerminateReachesSteps(t *testing.T) {
 	t.Parallel()
-	w := newWorker(t, batchjob.Job{})
+	w := newWorker(t, batchjob.Allocation{})
 	r := w.start(`srun -n 1 bash -c 'trap "sleep 0.1; echo >saved; exit" TERM; echo ready; exec >/dev/null; ` + idle + `'; echo goes on`)
 	r.wantLine("ready")
 	r.terminate()
@@ -68,7 +68,7 @@ func TestTerminateReachesSteps(t *testing.T) {
 func TestWarningReplacesTerminate(t *testing.T) {
 	t.Parallel()
 	warning := wire.Warning{Signal: "USR1", Before: time.Hour, Shell: true}
-	r := newWorker(t, batchjob.Job{Script: wire.Script{Warning: warning}}).start(`trap 'echo warned; exit 0' USR1; echo ready; ` + idle)
+	r := newWorker(t, batchjob.Allocation{Script: wire.Script{Warning: warning}}).start(`trap 'echo warned; exit 0' USR1; echo ready; ` + idle)
 	r.wantLine("ready")
 	r.terminate()
 	r.wantEnd(0, "warned")
@@ -79,12 +79,12 @@ func TestWarningReplacesTerminate(t *testing.T) {
 func TestWarningBeforeWalltime(t *testing.T) {
 	t.Parallel()
 	warning := wire.Warning{Signal: "KILL", Before: time.Hour, Shell: true}
-	job := batchjob.Job{Script: wire.Script{Warning: warning}, Walltime: time.Hour + 50*time.Millisecond}
+	job := batchjob.Allocation{Script: wire.Script{Warning: warning}, Walltime: time.Hour + 50*time.Millisecond}
 	newWorker(t, job).start(idle).wantEnd(137)
 }
 
 // A real scheduler's warnings to all processes must not end a script that does not expect them.
 func TestShielded(t *testing.T) {
 	t.Parallel()
-	newWorker(t, batchjob.Job{Shielded: true}).start("kill -USR1 $$; kill -USR2 $$; echo alive").wantEnd(0, "alive")
+	newWorker(t, batchjob.Allocation{Shielded: true}).start("kill -USR1 $$; kill -USR2 $$; echo alive").wantEnd(0, "alive")
 }

@@ -50,7 +50,7 @@ type step struct {
 const stepVariable = "ZORILLA_STEP"
 
 // srun starts a program once, or once for each process that the script has asked for.
-func (j *Job) srun(args []string) (int, error) {
+func (j *Allocation) srun(args []string) (int, error) {
 	table, options := getopt.New(srunOptions), make(map[string]string)
 	for len(args) > 0 && getopt.IsOption(args[0]) {
 		o, rest, err := table.Next(args)
@@ -111,7 +111,7 @@ func (j *Job) srun(args []string) (int, error) {
 }
 
 // newStep reads how many processes there are to be, and what each has.
-func (j *Job) newStep(options map[string]string) (s *step, err error) {
+func (j *Allocation) newStep(options map[string]string) (s *step, err error) {
 	number := func(name string) int {
 		if options[name] == "" {
 			return 0
@@ -164,7 +164,7 @@ func (j *Job) newStep(options map[string]string) (s *step, err error) {
 }
 
 // prepareStep does what is done once for all processes.
-func (j *Job) prepareStep(s *step, options map[string]string) error {
+func (j *Allocation) prepareStep(s *step, options map[string]string) error {
 	for kv := range strings.SplitSeq(options["export"], ",") {
 		if name, value, ok := strings.Cut(kv, "="); ok {
 			setenv(name, value)
@@ -191,7 +191,7 @@ func (j *Job) prepareStep(s *step, options map[string]string) error {
 }
 
 // becomeMPI replaces this process by mpirun.
-func (j *Job) becomeMPI(s *step, mpirun string, argv []string) error {
+func (j *Allocation) becomeMPI(s *step, mpirun string, argv []string) error {
 	// srun has checked that the processes fit, and starts them for root too.
 	setDefault("OMPI_MCA_rmaps_base_oversubscribe OMPI_ALLOW_RUN_AS_ROOT OMPI_ALLOW_RUN_AS_ROOT_CONFIRM", 1)
 	setDefault("PRTE_MCA_rmaps_default_mapping_policy", "slot:oversubscribe")
@@ -205,7 +205,7 @@ func (j *Job) becomeMPI(s *step, mpirun string, argv []string) error {
 }
 
 // startTasks starts the processes of a step and returns their highest exit status.
-func (j *Job) startTasks(s *step, argv []string, killOnFailure bool) (int, error) {
+func (j *Allocation) startTasks(s *step, argv []string, killOnFailure bool) (int, error) {
 	argv = j.taskArgs(argv)
 	var cmds []*exec.Cmd
 	for process := range s.Processes {

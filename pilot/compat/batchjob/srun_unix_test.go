@@ -33,7 +33,7 @@ func TestSrun(t *testing.T) {
 		"missing program":        {`srun no-such-program; echo $?`, []string{"2"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newWorker(t, batchjob.Job{Script: wire.Script{Processes: 2}, GPUs: 2}, "CUDA_VISIBLE_DEVICES=4,7")
+			w := newWorker(t, batchjob.Allocation{Script: wire.Script{Processes: 2}, GPUs: 2}, "CUDA_VISIBLE_DEVICES=4,7")
 			w.start(test.script).wantEnd(0, test.want...)
 		})
 	}
@@ -42,7 +42,7 @@ func TestSrun(t *testing.T) {
 // Exclusive steps that need all cores run one after another. A second mkdir would fail.
 func TestExclusiveStepsWait(t *testing.T) {
 	t.Parallel()
-	newWorker(t, batchjob.Job{}).start(`
+	newWorker(t, batchjob.Allocation{}).start(`
 		for i in 1 2 3; do
 			srun --exclusive -n 1 -c 2 sh -c 'mkdir busy && sleep 0.05 && rmdir busy && echo alone' &
 		done
@@ -54,7 +54,7 @@ func TestExclusiveStepsWait(t *testing.T) {
 // until the other has opened it.
 func TestExclusiveStepsShare(t *testing.T) {
 	t.Parallel()
-	newWorker(t, batchjob.Job{GPUs: 2}, "CUDA_VISIBLE_DEVICES=4,7").start(`
+	newWorker(t, batchjob.Allocation{GPUs: 2}, "CUDA_VISIBLE_DEVICES=4,7").start(`
 		mkfifo pipe
 		srun --exclusive -n 1 --gpus 1 sh -c 'echo $CUDA_VISIBLE_DEVICES >pipe' &
 		srun --exclusive -n 1 --gpus 1 sh -c 'cat pipe; echo $CUDA_VISIBLE_DEVICES' | sort
@@ -65,7 +65,7 @@ func TestExclusiveStepsShare(t *testing.T) {
 // A step that is killed releases its cores.
 func TestKilledStepReleasesCores(t *testing.T) {
 	t.Parallel()
-	newWorker(t, batchjob.Job{}).start(`
+	newWorker(t, batchjob.Allocation{}).start(`
 		srun --exclusive -n 1 -c 2 sh -c 'kill -9 $$'
 		srun --exclusive -n 1 -c 2 sh -c 'echo next'
 	`).wantEnd(0, "next")

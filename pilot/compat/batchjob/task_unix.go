@@ -22,7 +22,7 @@ import (
 const argumentMark = "+"
 
 // taskArgs is the command that starts one process of a step.
-func (j *Job) taskArgs(argv []string) []string {
+func (j *Allocation) taskArgs(argv []string) []string {
 	args := []string{j.command(taskCommand)}
 	if j.plan != nil { // each host has it at a path of its own
 		args = []string{"/bin/sh", "-c", `exec "$` + dirVariable + "/" + binName + `/$0" "$@"`, taskCommand}
@@ -34,7 +34,7 @@ func (j *Job) taskArgs(argv []string) []string {
 }
 
 // runTask is one process of a step.
-func (j *Job) runTask(argv []string) (int, error) {
+func (j *Allocation) runTask(argv []string) (int, error) {
 	var s step
 	if err := json.Unmarshal([]byte(os.Getenv(stepVariable)), &s); err != nil || len(argv) == 0 {
 		return 1, errors.New("only srun starts this")
@@ -54,7 +54,7 @@ func (j *Job) runTask(argv []string) (int, error) {
 }
 
 // becomeTask replaces this process by the program, with the variables and files of one process of a step.
-func (j *Job) becomeTask(s *step, process int, argv []string) (int, error) {
+func (j *Allocation) becomeTask(s *step, process int, argv []string) (int, error) {
 	// SLURM_STEP_ID is not set: by it MPI libraries would call Slurm's daemon.
 	setenv("SLURM_PROCID SLURM_LOCALID", process)
 	setenv("SLURM_NTASKS SLURM_NPROCS SLURM_STEP_NUM_TASKS SLURM_TASKS_PER_NODE SLURM_STEP_TASKS_PER_NODE", s.Processes)
@@ -109,7 +109,7 @@ func findProgram(name string) (string, error) {
 }
 
 // redirectTask gives this process the files that srun was told to.
-func (j *Job) redirectTask(s *step, process int) error {
+func (j *Allocation) redirectTask(s *step, process int) error {
 	for fd, pattern := range []string{s.Stdin, s.Stdout, cmp.Or(s.Stderr, s.Stdout)} {
 		flags := os.O_WRONLY | os.O_CREATE | os.O_APPEND
 		if fd == 0 {
@@ -129,7 +129,7 @@ func (j *Job) redirectTask(s *step, process int) error {
 	return nil
 }
 
-func (j *Job) openForTask(s *step, pattern string, process, flags int) (*os.File, error) {
+func (j *Allocation) openForTask(s *step, pattern string, process, flags int) (*os.File, error) {
 	name := j.fileName(pattern, strconv.Itoa(s.ID), process)
 	if name == "none" {
 		name = os.DevNull

@@ -17,13 +17,13 @@ import (
 func Base(env []string, s *wire.Script, typed bool) []string {
 	env = slices.DeleteFunc(env, func(kv string) bool {
 		name, _, _ := strings.Cut(kv, "=")
-		return OfJob(name) || typed && slices.Contains(s.Withheld, name)
+		return isJobVariable(name) || typed && slices.Contains(s.Withheld, name)
 	})
 	return slices.Concat(s.Defaults, env) // the last of two counts
 }
 
-// OfJob reports whether a variable is one that a scheduler sets for a job.
-func OfJob(name string) bool {
+// isJobVariable reports whether a variable is one that a scheduler sets for a job.
+func isJobVariable(name string) bool {
 	begins := func(list string) bool {
 		return slices.ContainsFunc(strings.Fields(list), func(prefix string) bool { return strings.HasPrefix(name+"=", prefix) })
 	}
@@ -56,7 +56,7 @@ func setDefault(names string, value any) {
 }
 
 // setVariables gives this process the variables of the script's scheduler.
-func (j *Job) setVariables() error {
+func (j *Allocation) setVariables() error {
 	setenv("PATH", j.pathWithCommands())
 	if err := j.writeHosts(); err != nil {
 		return err
@@ -77,7 +77,7 @@ func (j *Job) setVariables() error {
 	return nil
 }
 
-func (j *Job) setSlurm() {
+func (j *Allocation) setSlurm() {
 	setenv("SLURM_JOB_ID SLURM_JOBID", j.number())
 	setenv("SLURM_JOB_NAME", j.Name)
 	setenv("SLURM_JOB_USER", user())
@@ -123,7 +123,7 @@ func (j *Job) setSlurm() {
 	}
 }
 
-func (j *Job) setPBS() error {
+func (j *Allocation) setPBS() error {
 	setenv("PBS_JOBID", fmt.Sprintf("%d.%s", j.number(), j.Site))
 	setenv("PBS_JOBNAME", j.Name)
 	setenv("PBS_ENVIRONMENT", "PBS_BATCH")
@@ -157,7 +157,7 @@ func (j *Job) setPBS() error {
 	return os.WriteFile(j.file(gpusName), []byte(gpus.String()), 0o600)
 }
 
-func (j *Job) setGridEngine() {
+func (j *Allocation) setGridEngine() {
 	setenv("JOB_ID", j.number())
 	setenv("JOB_NAME REQUEST", j.Name)
 	setenv("JOB_SCRIPT", j.scriptPath())
@@ -180,7 +180,7 @@ func (j *Job) setGridEngine() {
 	}
 }
 
-func (j *Job) setLSF() {
+func (j *Allocation) setLSF() {
 	setenv("LSB_JOBID", j.number())
 	setenv("LSB_JOBNAME", j.Name)
 	setenv("LSB_JOBINDEX", task())
@@ -199,7 +199,7 @@ func (j *Job) setLSF() {
 
 // setOrigin sets the variables by which PBS and Grid Engine tell where a job was submitted. Their
 // paths are those of this host.
-func (j *Job) setOrigin(prefix string) {
+func (j *Allocation) setOrigin(prefix string) {
 	setenv(prefix+"WORKDIR", j.SubmitDir)
 	setenv(prefix+"HOST", j.SubmitHost)
 	setenv(prefix+"LOGNAME", user())
@@ -210,7 +210,7 @@ func (j *Job) setOrigin(prefix string) {
 
 // setMPI has mpirun start its processes on this host. OMPI_ is for Open MPI 4, PRTE_ for 5, HYDRA_
 // for MPICH and I_MPI_ for Intel's.
-func (j *Job) setMPI() {
+func (j *Allocation) setMPI() {
 	setenv("HYDRA_LAUNCHER HYDRA_BOOTSTRAP I_MPI_HYDRA_BOOTSTRAP", "fork")
 	if !j.Exclusive { // each worker of a host would bind its processes to the first cores
 		setDefault("OMPI_MCA_hwloc_base_binding_policy PRTE_MCA_hwloc_default_binding_policy", "none")
@@ -228,14 +228,14 @@ func (j *Job) setMPI() {
 var gpuVariables = []string{"CUDA_VISIBLE_DEVICES", "ROCR_VISIBLE_DEVICES"}
 
 // devices returns the GPUs of this process.
-func (j *Job) devices() []string {
+func (j *Allocation) devices() []string {
 	if j.GPUs == 0 {
 		return nil
 	}
 	return strings.Split(cmp.Or(os.Getenv(gpuVariables[0]), os.Getenv(gpuVariables[1])), ",")
 }
 
-func (j *Job) queue() string { return cmp.Or(j.Queue, j.Site) }
+func (j *Allocation) queue() string { return cmp.Or(j.Queue, j.Site) }
 
 // task is the number of this task of an array; 0 without one.
 func task() int { return numberIn("ZORILLA_TASK") }

@@ -108,7 +108,7 @@ func runIn(rank int, argv []string) (int, error) {
 		return 0, err
 	}
 	cwd, _ := syscall.Getwd()
-	changes := access.SizeChanges(strings.Split(string(before), "\x00"), os.Environ(), "ZORILLA_BATCH", "TMPDIR")
+	changes := access.EnvChanges(strings.Split(string(before), "\x00"), os.Environ(), "ZORILLA_BATCH", "TMPDIR")
 	client, err := access.StartShell(conn, access.ShellCommand{Argv: argv, Env: changes, Dir: cwd})
 	if err != nil {
 		return 0, err

@@ -1,16 +1,15 @@
-// Package mpi lets one command, mpirun above all, start processes in all workers of a job.
+// Package mpi lets one command, usually mpirun, start processes in all workers of a job.
 //
-//	worker 0:  mpirun ── zorilla-rsh ── its pilot ══ stream ══╗
-//	worker 4:  ranks 4, 5 ── MPI's daemon ── package rsh ── its pilot
-//	worker 5:  (on the same host: it keeps a core for rank 5)
+//	worker 0:  mpirun ── zorilla-rsh ── its pilot ══ stream ═══════╗
+//	worker 4:  ranks 4, 5 ── MPI's daemon ── command server ── its pilot
+//	worker 5:  (on the same host; it reserves a core for rank 5)
 //
 // Before the command starts, the pilot of worker 0 meets all workers ([Meet], [Attend]). The lowest
-// worker of each host leads it: it gets the daemon, the memory and the GPUs of the host's workers, and
-// its directory appears there at the path that worker 0's has. Then the command's environment tells
-// Open MPI 4 and 5, MPICH and Intel MPI of hosts, slots and agent ([Plan.Install]).
+// worker of each host leads that host. It runs MPI's daemon with the memory and GPUs of all the host's
+// workers, and its directory appears at the path that worker 0's has. [Plan.Install] then describes the
+// hosts, the slots and the agent to Open MPI 4 and 5, MPICH and Intel MPI. If a scheduler confines
+// the pilots of one host to different cores, each pilot gets its own daemon.
 //
-// Where a scheduler confines the pilots of one host to different cores, each of them gets a daemon.
-//
-// The one rule to know: each host uses its own MPI and its own environment. Only what the command has
-// changed in the environment travels, and paths in worker 0's MPI become those of the host's.
+// Each host uses its own MPI and its own environment. Only the command's changes to the environment
+// are sent along, and paths in worker 0's MPI are translated to those of the host's MPI.
 package mpi

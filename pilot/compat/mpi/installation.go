@@ -18,7 +18,7 @@ type Installation struct {
 	Prefix  string // the directory with its bin and lib
 }
 
-const versionPatience = time.Minute
+const versionTimeout = time.Minute
 
 // Find asks the mpirun of an environment what it is.
 func Find(ctx context.Context, mpirun string, env []string) (none Installation) {
@@ -30,7 +30,7 @@ func Find(ctx context.Context, mpirun string, env []string) (none Installation) 
 	if err != nil {
 		return none
 	}
-	ctx, cancel := context.WithTimeout(ctx, versionPatience)
+	ctx, cancel := context.WithTimeout(ctx, versionTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, path, "--version")
 	cmd.Env, cmd.WaitDelay = env, time.Second

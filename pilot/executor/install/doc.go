@@ -1,16 +1,16 @@
-// Package install installs the packages of a job on a host: once, for all workers there.
+// Package install installs the packages of a job on a host, once for all workers there.
 //
-// Home sends artefacts (wheels, archives, the installer itself) and a [Recipe]: the commands
-// that make a tree of them, and the variables by which a program finds what is in it. This
-// package knows no language and no installer; it sees to the place:
+// The launcher sends artifacts (wheels, archives, the installer itself) and a [Recipe]. The recipe
+// has the commands that build a tree from the artifacts, and the variables with which a program
+// finds the tree. This package knows no language or installer. It manages the directories:
 //
-//	DIR/NAME.lock     held by who uses the tree, alone by who makes it
-//	DIR/NAME/tree     what the commands have made, read-only afterwards
-//	DIR/NAME/ready    says that it is whole, and what workers get of it
+//	DIR/NAME.lock     shared lock while in use, exclusive lock while installing
+//	DIR/NAME/tree     the output of the commands; read-only afterwards
+//	DIR/NAME/ready    marks the tree as complete, and has the variables and links for workers
 //
-// A tree is made at its final path, for programs in it hold that path. One that was not
-// finished is removed by the next who comes. A [Store] that outlives its session has a bound:
-// the trees that nobody has used for longest go first.
+// A tree is built at its final path, because installed programs contain that path. The next user of
+// an unfinished tree removes it. A [Store] that outlives its session has a size limit, and evicts
+// the least recently used trees.
 //
-// The package starts no process: its caller does, and bounds it.
+// The package starts no process. The caller runs the commands and limits their time.
 package install

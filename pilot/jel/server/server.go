@@ -1,4 +1,4 @@
-// Package server lets the workers of a pilot use the pools of their jobs (package pool), by HTTP
+// Package server lets the workers of a pilot use the pools of their jobs (package membership), by HTTP
 // and JSON lines. examples/pool/README.md describes the protocol.
 //
 // The one rule to know: each worker has an address and a token of its own, and no other token

@@ -11,14 +11,14 @@ import (
 )
 
 const (
-	// latePatience is how long news may take to reach this pilot after it has reached another.
-	latePatience = 5 * time.Second
+	// lateTimeout is how much later than another pilot this one may receive an update.
+	lateTimeout = 5 * time.Second
 	// directWait is how long the first stream to a pilot of the same site waits for a direct connection.
 	directWait = time.Second
 )
 
-// A Job is the roster of one job on one node. Its methods may be called from any goroutine.
-type Job struct {
+// A Roster tracks the workers of one job, on one node. Its methods may be called from any goroutine.
+type Roster struct {
 	id     wire.JobID
 	ep     *transport.Endpoint
 	life   context.Context
@@ -37,23 +37,23 @@ type Job struct {
 }
 
 // ID returns the job's identity.
-func (j *Job) ID() wire.JobID { return j.id }
+func (j *Roster) ID() wire.JobID { return j.id }
 
 // Self returns this node's identity.
-func (j *Job) Self() wire.NodeID { return j.ep.ID() }
+func (j *Roster) Self() wire.NodeID { return j.ep.ID() }
 
 // Context ends when the job does, on this node.
-func (j *Job) Context() context.Context { return j.life }
+func (j *Roster) Context() context.Context { return j.life }
 
 // Primary returns the node that manages the job.
-func (j *Job) Primary() wire.NodeID {
+func (j *Roster) Primary() wire.NodeID {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return j.primary
 }
 
 // Table returns the table, and a channel that is closed when there is a newer one.
-func (j *Job) Table() (*Table, <-chan struct{}) {
+func (j *Roster) Table() (*Table, <-chan struct{}) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if j.table == nil {
@@ -64,7 +64,7 @@ func (j *Job) Table() (*Table, <-chan struct{}) {
 }
 
 // change runs f, which changes the table, under the lock.
-func (j *Job) change(f func()) {
+func (j *Roster) change(f func()) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	f()
@@ -75,14 +75,14 @@ func (j *Job) change(f func()) {
 }
 
 // grow makes room for the members of a job of a size.
-func (j *Job) grow(size int) {
+func (j *Roster) grow(size int) {
 	if more := size - len(j.members); more > 0 {
 		j.members = append(j.members, slices.Repeat([]Member{{Pilot: new(Pilot)}}, more)...)
 	}
 }
 
 // Wait returns the first table that is ok. When ctx or the job ends it returns the newest one, with an error.
-func (j *Job) Wait(ctx context.Context, ok func(*Table) bool) (*Table, error) {
+func (j *Roster) Wait(ctx context.Context, ok func(*Table) bool) (*Table, error) {
 	for {
 		t, changed := j.Table()
 		if t.Network != "" && ok(t) {
@@ -99,15 +99,15 @@ func (j *Job) Wait(ctx context.Context, ok func(*Table) bool) (*Table, error) {
 }
 
 // Soon is Wait for what another pilot may know already. It waits for some seconds at most.
-func (j *Job) Soon(ctx context.Context, ok func(*Table) bool) (*Table, bool) {
-	ctx, cancel := context.WithTimeout(ctx, latePatience)
+func (j *Roster) Soon(ctx context.Context, ok func(*Table) bool) (*Table, bool) {
+	ctx, cancel := context.WithTimeout(ctx, lateTimeout)
 	defer cancel()
 	t, err := j.Wait(ctx, ok)
 	return t, err == nil
 }
 
 // Granted reports whether a node has a live worker of the job. Nobody has one of a nil Job.
-func (j *Job) Granted(ctx context.Context, node wire.NodeID) bool {
+func (j *Roster) Granted(ctx context.Context, node wire.NodeID) bool {
 	if j == nil {
 		return false
 	}
@@ -116,7 +116,7 @@ func (j *Job) Granted(ctx context.Context, node wire.NodeID) bool {
 }
 
 // Open opens a stream to another pilot of the job, or to its primary.
-func (j *Job) Open(ctx context.Context, node wire.NodeID, kind wire.StreamKind) (*transport.Stream, error) {
+func (j *Roster) Open(ctx context.Context, node wire.NodeID, kind wire.StreamKind) (*transport.Stream, error) {
 	self := j.Self()
 	j.mu.Lock()
 	from, to := j.pilots[self], j.pilots[node]
