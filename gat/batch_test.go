@@ -215,7 +215,7 @@ func TestJobSpecOfQueues(t *testing.T) {
 	} {
 		err := spec.Validate()
 		if (want == "") != (err == nil) || !strings.Contains(fmt.Sprint(err), want) {
-			t.Errorf("%+.80v: %v, want %q", spec, err, want)
+			t.Errorf("got %v, want %q", err, want)
 		}
 	}
 	for _, s := range []gat.Shape{gat.Array, gat.Single, gat.Multi} {
