@@ -6,11 +6,11 @@ import (
 	"strconv"
 )
 
-// Oversubscribe lets four parallel tests run on each core, unless the -parallel flag says otherwise.
+// Oversubscribe lets three parallel tests run on each core, unless the -parallel flag says otherwise.
 // It is for packages whose tests mostly wait for other processes. Call it in TestMain, before m.Run.
 func Oversubscribe() {
 	// The command line is parsed later and overrides this value.
-	if err := flag.Set("test.parallel", strconv.Itoa(4*runtime.GOMAXPROCS(0))); err != nil {
+	if err := flag.Set("test.parallel", strconv.Itoa(3*runtime.GOMAXPROCS(0))); err != nil {
 		panic("load.Oversubscribe called outside of TestMain")
 	}
 }
