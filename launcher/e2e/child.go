@@ -97,7 +97,7 @@ func (b *Bench) StartChild(c Child) *Launcher {
 	if err != nil {
 		b.T.Fatal(err)
 	}
-	x := &Launcher{b: b, Began: time.Now(), read: make(chan struct{})}
+	x := &Launcher{b: b, Out: c.Out, Began: time.Now(), read: make(chan struct{})}
 	ctx, cancel := context.WithCancel(context.Background())
 	x.Cmd = b.Net.Command(ctx, self)
 	x.Cmd.Env = append(os.Environ(), childEnv+"="+string(text))
