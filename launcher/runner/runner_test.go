@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -139,7 +140,7 @@ func fetchAs(t *testing.T, job wire.JobID, set staging.Name, s *Runner, patience
 func TestJobIsPlainData(t *testing.T) {
 	var walk func(path string, of reflect.Type)
 	walk = func(path string, of reflect.Type) {
-		if _, ok := reflect.PointerTo(of).MethodByName("GobEncode"); ok || path == "Job.StdinFrom" || path == "Job.Script.Directives" {
+		if _, ok := reflect.PointerTo(of).MethodByName("GobEncode"); ok || path == "Job.StdinFrom" || strings.HasSuffix(path, ".Script.Directives") {
 			return // it encodes itself, or only the command reads it
 		}
 		switch of.Kind() {
