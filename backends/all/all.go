@@ -51,7 +51,7 @@ func RegistryWith(helper string) []gat.Backend {
 }
 
 // Program returns the backend for a scheme that a program of the user's own serves, by itself
-// or below a queueing system of the registry (see package program).
+// or below a queueing system of the registry (see package plugin).
 func Program(registry []gat.Backend, scheme string) (gat.Backend, bool) {
 	_, name, queue := strings.Cut(scheme, "+")
 	if !queue {
