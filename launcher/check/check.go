@@ -43,7 +43,7 @@ func glanceScript() string {
 
 // Bounds on looking at sites.
 const (
-	checkSites   = 64               // at a time; their logins are made sites.MaxLogins at a time
+	checkSites   = 64               // at a time; their logins are made sites.maxLogins at a time
 	checkProbes  = 32               // probes at a time, which may wait in queues
 	checkHosts   = 10               // hosts behind a site's own, at a time
 	checkLogin   = 20 * time.Second // for one login
@@ -261,8 +261,8 @@ func checkSite(ctx context.Context, site *sites.Site, o Options) (c SiteCheck) {
 		c.queue(site, info, err, host.Facts{}, surroundings{})
 		return c
 	}
-	ctx, patience := host.WithPatience(ctx, checkSilence, checkWork)
-	defer patience.End()
+	ctx, watchdog := host.WithWatchdog(ctx, checkSilence, checkWork)
+	defer watchdog.Stop()
 	head := &host.Host{Name: site.Name, Gat: g, Scratch: site.Scratch}
 	var saw glance
 	var info gat.QueueInfo
@@ -270,7 +270,7 @@ func checkSite(ctx context.Context, site *sites.Site, o Options) (c SiteCheck) {
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		saw, sawErr = look(ctx, head, site)
-		patience.Answered()
+		watchdog.Answered()
 	})
 	if traits.Scheduler != "" {
 		wg.Go(func() { info, queueErr = g.Describe(ctx) })

@@ -1,4 +1,4 @@
-// Package check logs in to sites and tells what works there and what does not:
-// the login, scratch space, Java, the hosts behind, the queueing system. It leaves
-// nothing behind. On request it also sends a worker to each site.
+// Package check implements "zorilla sites check". [Sites] logs in to each site and reports on its
+// login, scratch space, Java, inner hosts and scheduler. It leaves nothing behind. [ProbeSite] also
+// runs a small worker at a site.
 package check

@@ -63,128 +63,145 @@ func (cloudKind) describe(p *sitePlanner) error {
 	return nil
 }
 
-func (cloudKind) newDriver(s *Site) driver { return newCloudSite(s) }
-
-// A cloudSite is hosts that package cloud rents. It is that package's [cloud.Hosts].
-type cloudSite struct {
-	hostsSite
-	rented *cloud.Site
-	token  wire.Token
+func (cloudKind) newDriver(s *Site) driver {
+	d := &cloudDriver{hostsDriver: newHostsDriver(s), token: newToken(wire.RolePilot, budget.MaxOrders*s.request.Count())}
+	d.renter = s.deps.Cloud.NewRenter(cloud.Options{
+		Request: &s.request,
+		Gat:     s.deps.Login,
+		Run:     s.deps.Run,
+		Events:  s.deps.Events,
+		Hosts:   d,
+	})
+	return d
 }
 
-func newCloudSite(r *Site) *cloudSite {
-	s := &cloudSite{hostsSite: hostsSite{r}, token: newToken(wire.RolePilot, budget.MaxOrders*r.request.Count())}
-	s.rented = r.deps.Cloud.Site(cloud.Options{Request: &r.request, Gat: r.deps.Login, Run: r.deps.Run, Events: r.deps.Events, Hosts: s})
-	return s
+// A cloudDriver starts agents on the hosts that package cloud rents. It implements [cloud.Hosts].
+type cloudDriver struct {
+	*hostsDriver
+	renter *cloud.Renter
+	token  wire.Token // admits all pilots of the site
 }
 
-func (s *cloudSite) deploy(ctx context.Context) error {
-	r := s.r
-	if err := cmp.Or(s.rented.Start(ctx), r.admitAnywhere(s.token)); err != nil {
-		return gat.AtSite(r.site.Name, err)
+func (d *cloudDriver) deploy(ctx context.Context) error {
+	if err := cmp.Or(d.renter.Start(ctx), d.admitViaPublicHubs(d.token)); err != nil {
+		return gat.AtSite(d.Name(), err)
 	}
-	r.deps.Node.Do(func(now time.Duration, n *core.Node) { n.Admit(now, r.site.Name, []wire.Token{s.token}) })
-	r.wg.Go(func() { s.rented.Loop(ctx) })
+	d.deps.Node.Do(func(now time.Duration, n *core.Node) { n.Admit(now, d.Name(), []wire.Token{d.token}) })
+	d.wg.Go(func() { d.renter.Loop(ctx) })
 	return nil
 }
 
-// finish takes the place of cleaning hosts: they go as a whole.
-func (s *cloudSite) finish(ctx context.Context) {
-	r := s.r
-	if made, err := s.rented.Finish(ctx, func() { r.state(record.SiteCleaning) }); err != nil {
-		r.update(func() { r.unclean = err })
-		r.change(func(c *record.SiteChanged) {
-			c.State, c.Leftovers, c.Error = record.SiteUnclean, 1, format.OneLine(err)
-		})
-	} else if made {
-		r.deps.Events.Emit(r.Transferred())
-		r.state(record.SiteClean)
+// finish terminates the instances, so their files need no cleaning.
+func (d *cloudDriver) finish(ctx context.Context, _ bool) {
+	rented, err := d.renter.Finish(ctx, func() { d.status.set(record.SiteCleaning) })
+	if err != nil {
+		d.cleaner.setUnclean(err, format.OneLine(err), 1)
+	} else if rented {
+		d.status.emitTransferred()
+		d.status.set(record.SiteClean)
 	}
 }
 
-func (s *cloudSite) mayGrow() bool                          { return s.rented.MayGrow() }
-func (s *cloudSite) giveUp(err error)                       { s.rented.Stop(err) }
-func (s *cloudSite) pilotDenied(_ wire.Peer, err error)     { s.rented.Abandon(err) }
-func (s *cloudSite) pilotDown(p wire.Peer, why wire.Reason) { s.rented.PilotDown(p.Name, why) }
+func (d *cloudDriver) mayGrow() bool                          { return d.renter.MayGrow() }
+func (d *cloudDriver) stop(err error)                         { d.renter.Stop(err) }
+func (d *cloudDriver) pilotDenied(_ wire.Peer, err error)     { d.renter.Abandon(err) }
+func (d *cloudDriver) pilotDown(p wire.Peer, why wire.Reason) { d.renter.PilotDown(p.Name, why) }
 
-func (s *cloudSite) pilotUp(p wire.Peer) {
-	s.rented.PilotUp(p.Name)
-	s.hostsSite.pilotUp(p)
+func (d *cloudDriver) pilotUp(p wire.Peer) {
+	d.renter.PilotUp(p.Name)
+	d.hostsDriver.pilotUp(p)
 }
 
-func (s *cloudSite) room(fit func(cores int) int) (workers int, known bool) {
-	workers, known = s.hostsSite.room(fit)
-	return workers / s.r.request.Count(), known // each host has one pilot
+func (d *cloudDriver) capacity(fit func(cores int) int) (workers int, known bool) {
+	workers, known = d.hostsDriver.capacity(fit)
+	return workers / d.pilotsPerHost(), known // each instance has only one pilot
 }
 
-func (s *cloudSite) Demand(ctx context.Context) (budget.Demand, error) {
-	d := s.r.deps.Demand.Unpaid()
-	if err := s.r.deps.Node.Call(ctx, func(_ time.Duration, n *core.Node) { d.Want, d.Busy = core.HostsOf(n, s.r.site.Name).Load() }); err != nil {
+// Demand implements [cloud.Hosts].
+func (d *cloudDriver) Demand(ctx context.Context) (budget.Demand, error) {
+	demand := d.deps.Demand.Unpaid()
+	err := d.deps.Node.Call(ctx, func(_ time.Duration, n *core.Node) {
+		demand.Want, demand.Busy = core.HostsOf(n, d.Name()).Load()
+	})
+	if err != nil {
 		return budget.Demand{}, err
 	}
-	return d, nil
+	return demand, nil
 }
 
-func (s *cloudSite) Report(instances int, err error) {
-	r := s.r
-	r.changeIfNew(func(c *record.SiteChanged) { cloud.Show(c, instances, err) })
-	r.update(func() { r.err = err })
+// Report implements [cloud.Hosts].
+func (d *cloudDriver) Report(instances int, err error) {
+	d.status.changeIfNew(func(c *record.SiteChanged) { cloud.Show(c, instances, err) })
+	d.update(func() { d.err = err })
 }
 
-func (s *cloudSite) Build(ctx context.Context, platform string) error {
-	b, err := s.r.deps.Binaries.Find(ctx, platform)
-	if err == nil {
-		_, err = b.Gzip()
+// Build implements [cloud.Hosts].
+func (d *cloudDriver) Build(ctx context.Context, platform string) error {
+	b, err := d.deps.Binaries.Find(ctx, platform)
+	if err != nil {
+		return err
 	}
+	_, err = b.Gzip()
 	return err
 }
 
-func (s *cloudSite) Equip(ctx context.Context, id string, login *gat.Site) (cloud.Host, error) {
-	r := s.r
-	h := &siteHost{Host: &host.Host{Name: login.Name(), Behind: id, Gat: login}, r: r, upkeep: s, token: &s.token, bulk: true, rental: ctx}
-	err := r.installer.LookAt(ctx, h.Host, guest.Scratch)
-	if err == nil {
-		err = r.installer.Bring(ctx, h.Host, false)
+// Equip implements [cloud.Hosts].
+func (d *cloudDriver) Equip(ctx context.Context, id string, login *gat.Site) (cloud.Host, error) {
+	h := &siteHost{
+		Host:       &host.Host{Name: login.Name(), Behind: id, Gat: login},
+		site:       d.Site,
+		upkeep:     remoteUpkeep{},
+		rental:     ctx,
+		pilotToken: d.token,
+		bulk:       true,
 	}
-	if err != nil {
+	if err := d.installer.Probe(ctx, h.Host, guest.Scratch); err != nil {
+		return nil, err
+	}
+	if err := d.installer.Upload(ctx, h.Host, false); err != nil {
 		return nil, err
 	}
 	h.Hostname = id
-	r.add(h)
-	return rentedHost{h}, r.installer.HasPaths(ctx, h.Host)
+	d.addHost(h)
+	return rentedHost{h, d}, d.installer.HasPaths(ctx, h.Host)
 }
 
-// A rentedHost is a [cloud.Host].
-type rentedHost struct{ *siteHost }
+// A rentedHost implements [cloud.Host].
+type rentedHost struct {
+	*siteHost
+	driver *cloudDriver
+}
 
 func (h rentedHost) StartHub(address string) (listening string, err error) {
-	if err = h.startHub(h.rental, true); err != nil {
+	if err := h.startHub(h.rental, true); err != nil {
 		return "", err
 	}
-	if listening, err = h.listenAt(h.rental, address); err == nil {
-		h.noteListening(listening)
+	listening, err = h.listen(h.rental, wire.Listen{Host: address})
+	if err == nil {
+		h.addHubAddresses(listening)
 	}
 	return "tcp:" + listening, err
 }
 
 func (h rentedHost) StartPilot(hub string, life time.Duration) error {
-	h.hubs, h.walltime = []string{hub}, life
-	return h.startPilot(h.rental)
+	h.pilotHubs, h.pilotWalltime = []string{hub}, life
+	return h.driver.startPilot(h.rental, h.siteHost)
 }
 
 func (h rentedHost) Spare() {
-	h.r.deps.Node.Do(func(now time.Duration, n *core.Node) { core.HostsOf(n, h.r.site.Name).Spare(now, h.Hostname) })
+	s := h.site
+	s.deps.Node.Do(func(now time.Duration, n *core.Node) { core.HostsOf(n, s.Name()).Spare(now, h.Hostname) })
 }
 
 func (h rentedHost) Forget() {
-	r := h.r
-	r.deps.Node.Do(func(now time.Duration, n *core.Node) {
-		core.HostsOf(n, r.site.Name).Gone(now, h.Hostname, wire.Reason{Code: wire.ReasonInstanceEnded}, returnPatience)
+	s := h.site
+	s.deps.Node.Do(func(now time.Duration, n *core.Node) {
+		core.HostsOf(n, s.Name()).Gone(now, h.Hostname, wire.Reason{Code: wire.ReasonInstanceEnded}, rejoinTimeout)
 	})
-	r.update(func() {
-		r.hosts = slices.DeleteFunc(slices.Clone(r.hosts), func(o *siteHost) bool { return o == h.siteHost })
+	s.update(func() {
+		s.hosts = slices.DeleteFunc(s.hosts, func(other *siteHost) bool { return other == h.siteHost })
 	})
-	for _, other := range r.p.Sites() {
-		other.Nudge() // it may have had their public hub
+	for _, other := range s.owner.Sites() {
+		other.Nudge() // the host may have run the public hub that they use
 	}
 }

@@ -1,30 +1,32 @@
-// Package provision gets pilots to the sites of a session, and leaves nothing there.
+// Package provision starts pilots at the sites of a session, and removes everything afterwards.
 //
-// A [Site] is one site's part in a session: its login, its hosts, its hub and its pilots.
-// The site's kind decides how pilots get there. On this machine they are processes that dial
-// this node. On hosts the launcher starts them over the login. A queueing system starts them
-// when it has room; they join at the hub on its head node or, where it has no shell, at the public
-// hub of another site. At a cloud the hosts are rented first, see package cloud.
-// The backend declares the kind before any login ([gat.Kind]).
+// A [Provisioner] manages a set of sites that can grow while it runs. It takes a plain [Config] and
+// reaches the rest of the launcher only through the small interfaces in [Deps]. It knows nothing of
+// programs, files or workers. Of the jobs it sees only their total [Demand].
 //
-// The one rule: everything goes into the ledger before it is made, so that a later clean-up
-// knows where to look even if this process has died.
+// Every remote resource is written to the ledger before it is created. Package cleanup can therefore
+// remove it even if this process dies.
 //
-// The package knows nothing of programs, files and workers. [Shared] holds what sites need of
-// their session. Of its jobs they know only how much these want, all together.
+// # Kinds of sites
 //
-// # Who waits for whom
+// Each kind of site implements the interface kind in a file of its own:
 //
-// Each may wait for those to its right, and never for one to its left:
+//   - local.go: pilots are processes on this machine that dial the launcher's socket.
+//   - hosts.go: the launcher starts pilots over a login, on that host or on hosts behind it.
+//   - queue.go: a scheduler starts pilots, which join at a hub on the head node.
+//   - noshell.go: a scheduler without a head node starts pilots, which join at another site's public hub.
+//   - cloud.go: package cloud rents hosts, which are then used like other hosts.
 //
-//	work on logins > the node's loop > a queue site's loop > the jobs' lock > a site's lock
+// A kind sizes the pilots for a job ([Requests]), describes what it would do ([Describe]), and
+// creates the driver that does it for a running [Site]. Other packages never ask for the kind of
+// a site. They ask for its [Traits].
 //
-// One goroutine owns the state of each queue (see queueLoop). The two locks guard counters
-// and lists; nobody holds them during I/O.
+// # Lock order
 //
-// # Plans
+// Each of these may wait for those to its right, and never for one to its left:
 //
-// [PlanSite] describes what a run would do at each site: logins, files, ports,
-// submissions and scripts. It logs in nowhere. Package provision does what is described
-// here, so the two change together.
+//	work over logins > the node's loop > a queue's loop > the lock of the Demand > a site's lock
+//
+// One goroutine owns the state of each queue. The site's lock guards counters and lists, and is never
+// held during I/O. The locks of a site's status, login and tokens are leaves.
 package provision

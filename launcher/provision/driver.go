@@ -6,31 +6,47 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// A driver starts and ends the pilots of one site. Its [kind] creates it.
+// A driver starts and ends the pilots of one site. The site's [kind] creates it.
 type driver interface {
-	// deploy starts pilots, or asks for them. They may come later.
+	lifecycle
+	pilotTracker
+}
+
+// A lifecycle controls the supply of pilots at a site.
+type lifecycle interface {
+	// deploy starts pilots or requests them. They may join after it has returned.
 	deploy(ctx context.Context) error
 
-	// drain ends the pilots that cleaning the site's hosts would not end.
-	drain(ctx context.Context) error
-
-	// mayGrow reports whether more pilots may still come up. The site's lock is held.
-	mayGrow() bool
-
-	// room returns how many workers fit on the site's pilots where the sites file does not
-	// say. Fit gives the workers for a number of cores.
-	room(fit func(cores int) int) (workers int, known bool)
-
-	// hostOf returns the name of a pilot's host, empty for the host that is logged in to,
-	// and whether [Site.Finish] cleans that host.
-	hostOf(p wire.Peer) (name string, cleaned bool)
-
-	// nudge says that the jobs' demand or the site's hub has changed. It does not wait.
+	// nudge reports that the demand or the site's hub has changed. It does not block.
 	nudge()
 
-	// These take what happened to pilots. MayGrow is up to date when they return.
+	// stop reports that the site has failed, so that no more pilots are started.
+	stop(err error)
+
+	// mayGrow reports whether more pilots may still join. The caller holds the site's lock.
+	mayGrow() bool
+
+	// finish ends all agents and removes the site's resources. If failed is set, it may first
+	// fetch the agents' logs.
+	finish(ctx context.Context, failed bool)
+}
+
+// A pilotTracker follows the pilots of a site. The result of mayGrow is up to date when one of its
+// methods returns.
+type pilotTracker interface {
 	pilotUp(p wire.Peer)
-	pilotDown(p wire.Peer, reason wire.Reason) // the kind replaces it while there is work
-	pilotDenied(p wire.Peer, err error)        // its host does not allow it, or cannot run the job
-	giveUp(err error)                          // no more pilots will come
+
+	// pilotDown handles a pilot that has left. It replaces the pilot while there is work.
+	pilotDown(p wire.Peer, reason wire.Reason)
+
+	// pilotDenied handles a pilot whose host forbids it or cannot run the job.
+	pilotDenied(p wire.Peer, err error)
+
+	// hostName returns the name of a pilot's host, which is empty for the login host. It also
+	// reports whether finish cleans that host.
+	hostName(p wire.Peer) (name string, cleaned bool)
+
+	// capacity returns how many workers fit on the site's pilots if the sites file gives no size.
+	// The function fit returns the number of workers for a number of cores.
+	capacity(fit func(cores int) int) (workers int, known bool)
 }

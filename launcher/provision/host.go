@@ -7,81 +7,110 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// A siteHost is one host's part in a session. It starts the agents there, stays connected to
-// them, and cleans up after them.
+// A siteHost is a host that the launcher has a login to. It starts agents there, stays connected
+// to them, and cleans up after them.
 type siteHost struct {
 	*host.Host
-	r      *Site
+	site   *Site
 	upkeep upkeep
 
-	upWithHub bool // the site counts as up once the hub here has joined
-	bulk      bool // pilots here listen on sockets for bulk data that bypasses the hub
+	upWithHub bool            // the site counts as up once this host's hub has joined
+	rental    context.Context // ends with a rented host; nil for other hosts
+	publish   []string        // files in which the hub writes its addresses
+	store     *host.Host      // a head node's shared directory, if it is not in the scratch directory
 
-	rental   context.Context // of an instance: it ends with that; nil for other hosts
-	walltime time.Duration   // of its pilot
-
-	publish []string   // files in which a hub there is to say where it listens
-	store   *host.Host // for a head node, where else something is for the compute nodes; may be nil
-
-	hubs  []string    // addresses that pilots here join at; none means that they are called
-	token *wire.Token // what they join by
-	hub   wire.NodeID // the hub here, once it is part of the session
+	// These are set before the first pilot starts.
+	pilotHubs     []string      // the addresses at which pilots join; if empty, the launcher calls them
+	pilotToken    wire.Token    // the token with which they join there
+	pilotWalltime time.Duration // the remaining lifetime of a rented host
+	bulk          bool          // pilots listen on sockets for bulk data that bypasses the hub
 
 	// The site's lock guards these.
-	listening   []string // where pilots on other hosts call the hub here, HOST:PORT
-	agents      int      // started here, ever
-	pilots      int      // pilots among them
-	seen        int      // cores, once a pilot is started here; -1 when they are not known
-	restarts    int      // pilots started in the place of dead ones
-	hubRestarts int
-	restores    int       // how often it was prepared again
-	forgiven    time.Time // when these three were set to 0
+	hub          wire.NodeID     // zero until the hub has joined
+	hubAddresses []string        // where pilots on other hosts call the hub, as HOST:PORT
+	agents       int             // the number of agents that were started here
+	pilots       int             // the number of pilots among them
+	hasPilot     bool            // a pilot is or was about to start here, so the host's cores count
+	direct       map[string]bool // the sockets of pilots that have a bulk connection
+	losses       losses
 
-	restoring sync.Mutex // held while it is prepared again
-	restored  int        // how many pilots of the site had joined by the last time
+	restoring       sync.Mutex // held while the host is prepared again
+	joinedAtRestore int        // the site's count of joined pilots at the last restore
 
-	hubSought            atomic.Bool  // that of an earlier launcher
-	hubStarted, hubEnded atomic.Int32 // numbers of the newest hub here, and of one whose process has ended
-
-	direct  map[string]bool // sockets of pilots that this node is connected to past the hub
-	bridges atomic.Int32    // for single bulk streams
+	soughtOldHub         atomic.Bool  // the hub of a previous launcher was looked for
+	hubStarted, hubEnded atomic.Int32 // the agent numbers of the newest hub, and of the last that has exited
+	bridges              atomic.Int32 // the bridges that carry single bulk streams
 }
 
-// life ends when the agents here need no more watching.
-func (h *siteHost) life() context.Context { return cmp.Or(h.rental, h.r.p.life) }
-
-// upkeep is how the launcher looks after a host that it has prepared.
+// upkeep maintains a host after it was prepared.
 type upkeep interface {
-	// equipped reports whether the session's directory and the pilot binary are there.
+	// equipped reports whether the session's directory and the pilot binary exist.
 	equipped(ctx context.Context, h *siteHost) (bool, error)
 
 	// restore prepares the host again if they are gone.
 	restore(ctx context.Context, h *siteHost) error
 
-	// halt ends processes that would not leave by themselves. It reports whether the host
-	// is known to be clean, so that no script has to look.
+	// halt ends processes that would not leave by themselves. It reports whether the host is
+	// known to be clean, so that no script has to check.
 	halt(ctx context.Context, h *siteHost) (clean bool, err error)
 }
 
-// An installSite is a site as its installer sees it.
-type installSite struct{ *Site }
+// life returns a context that ends when the host's agents need no more watching.
+func (h *siteHost) life() context.Context { return cmp.Or(h.rental, h.site.owner.life) }
 
-func (s installSite) Patience() time.Duration      { return s.patience() }
-func (s installSite) State(state record.SiteState) { s.state(state) }
-func (s installSite) Sent(bytes int)               { s.moved(bytes, 0) }
+// dir returns the session's directory on the host.
+func (h *siteHost) dir() string { return h.SessionDir(h.site.cfg.Session) }
 
-func (s installSite) AtLogin() (hub, pilots bool) { return s.traits.Hub, s.traits.LoginRunsPilots }
+func (h *siteHost) hubSocket() string             { return h.site.fileName("hub.sock") }
+func (h *siteHost) pilotSocket(number int) string { return h.site.fileName("pilot-%d.sock", number) }
 
-func (s installSite) Answered(platform string) {
-	s.heard()
-	s.change(func(c *record.SiteChanged) { c.Platform = platform })
+// prepare registers the host for the clean-up, creates the session's directory and uploads the pilot.
+func (h *siteHost) prepare(ctx context.Context) error {
+	s := h.site
+	s.addHost(h)
+	if err := s.installer.Equip(ctx, h.Host, s.config.Keep); err != nil {
+		s.installer.SkipSurvey()
+		return err
+	}
+	return s.installer.HasPaths(ctx, h.Host)
 }
 
-func (s installSite) Retry(ctx context.Context, h *host.Host, what string, do func() error) error {
-	return s.retry(ctx, h, what, do)
+// clean removes the session from the host and updates the ledger. It returns what is left there.
+func (h *siteHost) clean(ctx context.Context) (left []string, err error) {
+	s := h.site
+	clean, err := h.upkeep.halt(ctx, h)
+	if err != nil {
+		return nil, err
+	}
+	if !clean {
+		left, err = h.Clean(ctx, s.cfg.Session, "", leaveTimeout)
+		if err != nil || len(left) > 0 {
+			return left, err
+		}
+	}
+	if h.store != nil {
+		left, err = h.store.Clean(ctx, s.cfg.Session, "", 0)
+		if err != nil || len(left) > 0 {
+			return left, err
+		}
+	}
+	gone := s.ledger.open(func(m record.Made) bool {
+		return m.Host == h.Behind && m.Leftover() && m.Kind != record.KindJob && m.Kind != record.KindResults
+	})
+	return nil, s.ledger.removeAll(gone, "clean at the end")
+}
+
+// processes returns the agents that the ledger lists for the host.
+func (h *siteHost) processes() (ids []gat.JobID) {
+	ledger := h.site.ledger
+	for _, m := range ledger.open(func(m record.Made) bool { return m.Host == h.Behind && m.What.Job != "" }) {
+		ids = append(ids, gat.JobID(m.What.Job))
+	}
+	return ids
 }

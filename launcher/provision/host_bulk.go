@@ -3,30 +3,50 @@ package provision
 import (
 	"context"
 	"io"
+	"net"
 	"path"
 	"sync"
 
-	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// maxDirect is the number of pilots of a host that are given a connection of
-// their own for bulk data: servers allow ten conversations over a login.
-const maxDirect = 4
+// An SSH server allows ten sessions per login by default. These limits apply to each host.
+const (
+	maxDirect  = 4 // pilots with a connection of their own for bulk data
+	maxBridges = 2 // bulk streams with a bridge of their own, if the server does not forward to sockets
+)
 
-// bypassHub connects this node to the pilots of the host once more, past the hub,
-// for bulk data: each process less on the way is a copy less. It is an
-// improvement only, so what fails is not tried again before the next change.
+// bypassHub gives the host's pilots a second connection, for bulk data, that saves the copy through
+// the hub. It is only an optimization, so a failure is not retried before the next call.
 func (h *siteHost) bypassHub(ctx context.Context) {
-	r := h.r
+	s := h.site
 	ctx, cancel := context.WithTimeout(ctx, attachTimeout)
 	defer cancel()
-	r.mu.Lock()
-	var sockets []string
+	for _, socket := range h.claimDirect() {
+		release := func(error) {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			delete(h.direct, socket)
+		}
+		peer, err := h.connectBulk(s.owner.life, ctx, socket, release)
+		if err != nil {
+			release(err)
+			s.log.Info("no connection past the hub", "socket", socket, "error", err)
+			continue
+		}
+		s.deps.Rerouted(peer.ID)
+	}
+}
+
+// claimDirect returns the sockets of pilots that should get a bulk connection, and marks them as connected.
+func (h *siteHost) claimDirect() (sockets []string) {
+	s := h.site
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	for number := range h.pilots {
-		socket := r.pilotSocket(number)
+		socket := h.pilotSocket(number)
 		if h.direct[socket] || len(h.direct) >= maxDirect || !h.bulk {
 			continue
 		}
@@ -36,85 +56,74 @@ func (h *siteHost) bypassHub(ctx context.Context) {
 		h.direct[socket] = true
 		sockets = append(sockets, socket)
 	}
-	r.mu.Unlock()
-	for _, socket := range sockets {
-		forget := func(error) {
-			r.mu.Lock()
-			defer r.mu.Unlock()
-			delete(h.direct, socket)
-		}
-		peer, err := h.connectBulk(r.p.life, ctx, socket, forget)
-		if err != nil {
-			forget(err)
-			r.deps.Log.Info("no connection past the hub", "site", r.site.Name, "socket", socket, "error", err)
-			continue
-		}
-		r.deps.Rerouted(peer.ID)
-	}
+	return sockets
 }
 
-// connectBulk makes a further connection to an agent, for bulk data: the site's own
-// server connects to the socket where it is willing to, which spares the
-// copies of a bridge, else by a bridge. tctx bounds the making of the
-// connection, ctx its life.
-func (h *siteHost) connectBulk(ctx, tctx context.Context, socket string, closed func(error)) (transport.Peer, error) {
-	r := h.r
-	o := transport.Options{Bulk: true, Path: wire.PathSSH, OnClose: closed, More: h.dialBulk(socket)}
-	conn, err := h.Gat.Forward(tctx, "unix", path.Join(h.SessionDir(r.cfg.Session), socket))
+// forward asks the host's server to connect to an agent's socket, which is faster than a bridge.
+func (h *siteHost) forward(ctx context.Context, socket string) (net.Conn, error) {
+	conn, err := h.Gat.Forward(ctx, "unix", path.Join(h.dir(), socket))
 	if err != nil {
-		r.deps.Log.Debug("not forwarded to a socket", "site", r.site.Name, "error", err)
-		return h.bridge(ctx, tctx, socket, o)
+		return nil, err
 	}
-	peer, err := r.deps.Links.Connect(tctx, host.Counted(conn, r.moved), transport.Local, o)
+	return host.Counted(conn, h.site.status.countBytes), nil
+}
+
+// connectBulk makes a further link to an agent, for bulk data. The link lasts until ctx ends, and
+// setup limits the time to make it.
+func (h *siteHost) connectBulk(ctx, setup context.Context, socket string, closed func(error)) (transport.Peer, error) {
+	s := h.site
+	o := transport.Options{Bulk: true, Path: wire.PathSSH, OnClose: closed, More: h.dialBulk(socket)}
+	conn, err := h.forward(setup, socket)
+	if err != nil {
+		s.log.Debug("not forwarded to a socket", "error", err)
+		return s.connect(ctx, setup, socket, h.bridgeTo(socket), o)
+	}
+	peer, err := s.deps.Links.Connect(setup, conn, transport.Local, o)
 	if err != nil {
 		conn.Close()
 	}
 	return peer, err
 }
 
-// maxBridges is how many bulk streams to one host may have a bridge of their own
-// at a time, where the server does not connect to sockets: each takes one of the
-// conversations that it allows.
-const maxBridges = 2
-
 // dialBulk returns a function that opens a connection to an agent for one bulk stream.
 func (h *siteHost) dialBulk(socket string) func(context.Context) (io.ReadWriteCloser, error) {
-	r := h.r
+	s := h.site
 	return func(ctx context.Context) (io.ReadWriteCloser, error) {
-		address := path.Join(h.SessionDir(r.cfg.Session), socket)
-		conn, err := h.Gat.Forward(ctx, "unix", address)
+		conn, err := h.forward(ctx, socket)
 		if err == nil {
-			return host.Counted(conn, r.moved), nil
+			return conn, nil
 		}
 		if h.bridges.Add(1) > maxBridges {
 			h.bridges.Add(-1)
 			return nil, err
 		}
-		// The command outlives this call: it ends with the connection.
-		cctx, cancel := context.WithCancel(r.p.life)
+		command, cancel := context.WithCancel(s.owner.life) // the command ends with the connection
 		stop := context.AfterFunc(ctx, cancel)
-		p, err := h.Gat.Run(cctx, gat.Command{Argv: []string{h.Binary, "attach", address}})
+		p, err := h.bridgeTo(socket)(command)
 		if err == nil && !stop() {
 			p.Close()
 			err = ctx.Err()
 		}
-		done := sync.OnceFunc(func() { cancel(); h.bridges.Add(-1) })
+		release := sync.OnceFunc(func() {
+			cancel()
+			h.bridges.Add(-1)
+		})
 		if err != nil {
-			done()
+			release()
 			return nil, err
 		}
-		return &extraBridge{host.NewBridgeConn(p, r.moved), done}, nil
+		return &bulkBridge{host.NewBridgeConn(p, s.status.countBytes), release}, nil
 	}
 }
 
-// extraBridge is a bridge that is counted.
-type extraBridge struct {
+// A bulkBridge is a bridge that counts against maxBridges until it is closed.
+type bulkBridge struct {
 	*host.BridgeConn
-	done func()
+	release func()
 }
 
 // Close implements io.Closer.
-func (b *extraBridge) Close() error {
-	defer b.done()
+func (b *bulkBridge) Close() error {
+	defer b.release()
 	return b.BridgeConn.Close()
 }

@@ -2,7 +2,6 @@ package provision
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"path"
@@ -15,27 +14,9 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
-	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
-	"github.com/zorilla-grid/zorilla/pilot/core"
 )
-
-// fileName makes a name in the session's directory unique to this site. Two sites share that
-// directory when they are queues of one cluster.
-func (r *Site) fileName(name string, args ...any) string {
-	name = fmt.Sprintf(name, args...)
-	if r.number == 0 {
-		return name
-	}
-	return fmt.Sprintf("%d-%s", r.number, name)
-}
-
-// hubSocket is the name of the hub's socket.
-func (r *Site) hubSocket() string { return r.fileName("hub.sock") }
-
-// pilotSocket is the name of the socket of one of a host's pilots.
-func (r *Site) pilotSocket(number int) string { return r.fileName("pilot-%d.sock", number) }
 
 // hostsKind is a host that the launcher logs in to, or several hosts behind it.
 type hostsKind struct{}
@@ -108,151 +89,128 @@ func hostsText(hosts []string) string {
 	return fmt.Sprintf("%s, %s ... %s (%d hosts)", hosts[0], hosts[1], hosts[len(hosts)-1], len(hosts))
 }
 
-func (hostsKind) newDriver(s *Site) driver { return hostsSite{s} }
+func (hostsKind) newDriver(s *Site) driver { return newHostsDriver(s) }
 
-// A hostsSite is hosts over a login: the one logged in to, or those behind it.
-type hostsSite struct{ r *Site }
+// A hostsDriver starts pilots over logins, and replaces those that are lost.
+type hostsDriver struct {
+	*Site
+	noteSlowSetup func()
 
-// deploy logs in, brings the pilot binary, starts the hub and the pilots.
-func (s hostsSite) deploy(ctx context.Context) error {
-	r := s.r
-	r.deps.Binaries.Prefetch(host.UsualPlatform)
-	r.state(record.SiteConnecting)
-	if err := r.gat.Login(ctx); err != nil {
+	// The site's lock guards these.
+	starts    map[uint32]*pilotStart // by number
+	missed    int                    // pilots that never joined
+	lastJoin  time.Time              // when the newest pilot joined
+	resting   []*siteHost            // one entry for each pilot to start again when there is work
+	userLogin <-chan struct{}        // if not nil, resting pilots must wait until it is closed
+}
+
+func newHostsDriver(s *Site) *hostsDriver {
+	return &hostsDriver{Site: s, noteSlowSetup: slowSetupNote(s), starts: make(map[uint32]*pilotStart)}
+}
+
+// deploy logs in, uploads the pilot binary, and starts the hub and the pilots.
+func (d *hostsDriver) deploy(ctx context.Context) error {
+	d.deps.Binaries.Prefetch(host.UsualPlatform)
+	d.status.set(record.SiteConnecting)
+	if err := d.login.Login(ctx); err != nil {
 		return err
 	}
-	head := &siteHost{r: r, Host: &host.Host{Name: r.site.Name, Gat: r.gat}, upkeep: s, upWithHub: true}
+	head := &siteHost{
+		Host:      &host.Host{Name: d.Name(), Gat: d.login.Site},
+		site:      d.Site,
+		upkeep:    remoteUpkeep{},
+		upWithHub: true,
+	}
 	if err := head.prepare(ctx); err != nil {
 		return err
 	}
-	r.state(record.SiteStarting)
-	if !r.traits.Hub {
-		if r.traits.LoginRunsPilots {
-			return head.startPilots(ctx, r.request.Count())
+	d.status.set(record.SiteStarting)
+	if !d.traits.Hub {
+		if d.traits.LoginRunsPilots {
+			return d.startPilots(ctx, head, d.request.Count())
 		}
-		return head.deployInner(ctx)
+		return d.deployBehind(ctx, head)
 	}
-	if err := head.useTokens(ctx); err != nil {
+	if err := d.admitPilots(ctx, head); err != nil {
 		return err
 	}
-	if !r.traits.LoginRunsPilots {
-		if err := head.startHub(ctx, true); err != nil {
-			return err
-		}
-		return head.deployInner(ctx)
+	if d.traits.LoginRunsPilots {
+		return d.deployBesideHub(ctx, head)
 	}
-	// The pilots wait for the hub by themselves: start both at once.
-	head.hubs = []string{"unix:" + path.Join(head.SessionDir(r.cfg.Session), r.hubSocket())}
+	if err := head.startHub(ctx, true); err != nil {
+		return err
+	}
+	return d.deployBehind(ctx, head)
+}
+
+// idleJoins is how often each pilot may return after it has left for lack of work.
+const idleJoins = 1000
+
+// newPilotToken returns a token for all pilots of the site and their replacements.
+func (d *hostsDriver) newPilotToken() wire.Token {
+	if d.waitsForWork() {
+		return newToken(wire.RolePilot, idleJoins*d.request.Count())
+	}
+	return newToken(wire.RolePilot, 3*d.request.Count()+maxRestarts)
+}
+
+// admitPilots chooses the token of the site's pilots, and makes it valid at the hub on a host.
+func (d *hostsDriver) admitPilots(ctx context.Context, head *siteHost) error {
+	t := d.newPilotToken()
+	if d.earlier != nil && len(d.earlier.PilotTokens) > 0 {
+		t = d.earlier.PilotTokens[0] // running pilots renew their certificates with it
+	}
+	head.pilotToken = t
+	if err := d.admitViaPublicHubs(t); err != nil {
+		return err
+	}
+	return d.tokens.atHub(ctx, func() []wire.Token { return []wire.Token{t} })
+}
+
+// deployBesideHub starts the hub and the pilots on the login host. The pilots wait for the hub by
+// themselves, so both can start at once.
+func (d *hostsDriver) deployBesideHub(ctx context.Context, head *siteHost) error {
+	head.pilotHubs = []string{"unix:" + path.Join(head.dir(), head.hubSocket())}
 	head.bulk = true
-	if r.gat.Attended() && r.earlier == nil {
-		// There is one connection, on which the server may allow one session only: that
-		// to the hub, which stays.
-		if err := head.startPilots(ctx, r.request.Count()); err != nil {
+	if d.login.Attended() && d.earlier == nil {
+		// There is only one connection, and the server may allow only one session on it. The
+		// session to the hub stays open, so it must come last.
+		if err := d.startPilots(ctx, head, d.request.Count()); err != nil {
 			return err
 		}
 		return head.startHub(ctx, false)
 	}
 	hub := make(chan error, 1)
 	go func() { hub <- head.startHub(ctx, false) }()
-	err := head.startPilots(ctx, r.request.Count())
+	err := d.startPilots(ctx, head, d.request.Count())
 	return errors.Join(<-hub, err)
 }
 
-func (s hostsSite) hostOf(p wire.Peer) (name string, cleaned bool) {
-	s.r.mu.Lock()
-	defer s.r.mu.Unlock()
-	if h := s.r.hostOf(p); h != nil {
-		name = h.Behind
-	}
-	return name, true
+// pilotsPerHost returns the number of pilots on each host that runs any.
+func (d *hostsDriver) pilotsPerHost() int {
+	return max(1, d.request.Count()/max(1, len(d.config.Hosts)))
 }
 
-func (s hostsSite) mayGrow() bool {
-	r := s.r
-	return r.status.Submitted > r.joined+r.gaveUp || r.mayWake()
-}
-
-func (s hostsSite) pilotUp(p wire.Peer) { s.r.change(func(c *record.SiteChanged) { countUp(c, p) }) }
-
-func (s hostsSite) pilotDown(p wire.Peer, reason wire.Reason) {
-	unneeded := s.r.unneeded(reason)
-	s.r.mu.Lock()
-	defer s.r.mu.Unlock()
-	if started := s.r.starts[p.Start]; started != nil && started.replaced {
-		return
-	}
-	if h := s.r.hostOf(p); h != nil && unneeded && s.r.status.State != record.SiteFailed {
-		s.r.resting = append(s.r.resting, h)
-	} else {
-		s.r.replacePilot(h, goneText(p, reason))
-	}
-}
-
-func (s hostsSite) pilotDenied(p wire.Peer, err error) {
-	r := s.r
-	r.update(func() {
-		r.err = err
-		if started := r.starts[p.Start]; started != nil && started.awaited() {
-			started.missed = true // so its end is no news
-			r.gaveUp++
-		}
-	})
-	r.showFailure(err)
-}
-
-func (s hostsSite) giveUp(error) {
-	r := s.r
-	r.update(func() {
-		r.gaveUp, r.resting = max(r.gaveUp, r.status.Submitted-r.joined), nil
-		for _, started := range r.starts {
-			started.missed = !started.joined
-		}
-	})
-}
-
-// drain does nothing: pilots end when their hosts are cleaned.
-func (hostsSite) drain(context.Context) error { return nil }
-
-// room counts the cores that the hosts reported when they were probed.
-func (s hostsSite) room(fit func(cores int) int) (workers int, known bool) {
-	r := s.r
-	each := r.request.Count() / max(1, len(r.site.Hosts))
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for _, h := range r.hosts {
-		switch {
-		case h.seen < 0:
-			return 0, false
-		case h.seen > 0:
-			workers += max(1, each) * fit(h.seen)
-		}
-	}
-	return workers, workers > 0
-}
-
-// halt ends the lines of setup that may still run.
-func (s hostsSite) halt(ctx context.Context, h *siteHost) (clean bool, err error) {
-	if ids := h.submitted(); len(s.r.site.Setup) > 0 && len(ids) > 0 {
-		return false, h.Gat.Cancel(ctx, ids...)
-	}
-	return false, nil
-}
-
-// deployInner brings up the pilots on the hosts behind the site's own.
-func (h *siteHost) deployInner(ctx context.Context) error {
-	r := h.r
-	per := max(1, r.request.Count()/len(r.site.Hosts))
+// deployBehind starts pilots on the hosts behind the login host. It fails only if all hosts fail.
+func (d *hostsDriver) deployBehind(ctx context.Context, head *siteHost) error {
 	var wg sync.WaitGroup
 	var mu sync.Mutex
 	var errs []error
 	semaphore := make(chan struct{}, host.MaxHosts)
-	for _, name := range r.site.Hosts {
+	for _, name := range d.config.Hosts {
 		wg.Go(func() {
 			semaphore <- struct{}{}
 			release := sync.OnceFunc(func() { <-semaphore })
 			defer release()
-			if err := h.deployBehind(ctx, name, per, release); err != nil && ctx.Err() == nil {
-				r.warn(format.OneLine(err))
+			h, err := d.prepareBehind(ctx, head, name)
+			if err == nil {
+				if d.earlier != nil {
+					release() // other hosts need not wait until its pilots have returned
+				}
+				err = d.startPilots(ctx, h, d.pilotsPerHost())
+			}
+			if err != nil && ctx.Err() == nil {
+				d.status.warn(format.OneLine(err))
 				mu.Lock()
 				errs = append(errs, err)
 				mu.Unlock()
@@ -260,111 +218,74 @@ func (h *siteHost) deployInner(ctx context.Context) error {
 		})
 	}
 	wg.Wait()
-	if len(errs) == len(r.site.Hosts) {
+	if len(errs) == len(d.config.Hosts) {
 		return errors.Join(errs...)
 	}
 	return ctx.Err()
 }
 
-// deployBehind brings up the pilots of one host behind the site's own.
-func (h *siteHost) deployBehind(ctx context.Context, name string, pilots int, release func()) error {
-	r := h.r
-	inner, err := h.loginBehind(ctx, name)
-	if err != nil && broken(h.Host) && ctx.Err() == nil {
-		// It was the way there that failed.
-		if r.retry(ctx, h.Host, "the login to "+name, func() error { _, err := h.Script(ctx, ":", nil); return err }) == nil {
-			inner, err = h.loginBehind(ctx, name)
+// prepareBehind logs in to a host behind the login host, and prepares it for pilots.
+func (d *hostsDriver) prepareBehind(ctx context.Context, head *siteHost, name string) (*siteHost, error) {
+	inner, err := d.loginBehind(ctx, head, name)
+	if err != nil && broken(head.Host) && ctx.Err() == nil {
+		// The connection to the login host has failed, not the host behind it.
+		ping := func() error {
+			_, err := head.Script(ctx, ":", nil)
+			return err
+		}
+		if d.login.retry(ctx, head.Host, "the login to "+name, ping) == nil {
+			inner, err = d.loginBehind(ctx, head, name)
 		}
 	}
 	if err != nil {
-		r.survey.Failed(r.site.Name)
-		return err
+		d.installer.SkipSurvey()
+		return nil, err
 	}
-	behind := &siteHost{r: r, Host: &host.Host{Name: inner.Name(), Behind: name, Gat: inner}, upkeep: h.upkeep}
-	if err := behind.prepare(ctx); err != nil {
-		return err
+	h := &siteHost{Host: &host.Host{Name: inner.Name(), Behind: name, Gat: inner}, site: d.Site, upkeep: head.upkeep}
+	if err := h.prepare(ctx); err != nil {
+		return nil, err
 	}
-	if !h.hubID().IsZero() && behind.From != "" {
-		address, err := h.listenAt(ctx, behind.From)
-		if err != nil {
-			r.deps.Log.Info("the hub does not listen", "site", r.site.Name, "address", behind.From, "error", err)
-		} else {
-			behind.hubs = []string{"tcp:" + address}
-			behind.token = h.token
-			h.noteListening(address)
+	if head.hubID().IsZero() || h.From == "" {
+		return h, nil
+	}
+	address, err := head.listen(ctx, wire.Listen{Host: h.From})
+	if err != nil {
+		d.log.Info("the hub does not listen", "address", h.From, "error", err)
+		return h, nil // the launcher calls its pilots instead
+	}
+	h.pilotHubs, h.pilotToken = []string{"tcp:" + address}, head.pilotToken
+	head.addHubAddresses(address)
+	return h, nil
+}
+
+// loginBehind logs in to a host behind the login host. If the server forwards no connections, it
+// goes through the hub or through a command there.
+func (d *hostsDriver) loginBehind(ctx context.Context, head *siteHost, name string) (*gat.Site, error) {
+	inner, err := d.login.Inner(ctx, name, nil)
+	if !errors.Is(err, gat.ErrForwarding) {
+		return inner, err
+	}
+	if head.hubID().IsZero() {
+		return d.login.Inner(ctx, name, host.RelayThrough(d.login.Site))
+	}
+	return d.login.Inner(ctx, name, head.dialThroughHub)
+}
+
+// capacity uses the cores that the hosts reported when they were probed.
+func (d *hostsDriver) capacity(fit func(cores int) int) (workers int, known bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, h := range d.hosts {
+		if !h.hasPilot {
+			continue
 		}
-	}
-	if r.earlier != nil {
-		release() // other hosts need not wait for its pilots to return
-	}
-	return behind.startPilots(ctx, pilots)
-}
-
-// loginBehind logs in to a host behind this one.
-func (h *siteHost) loginBehind(ctx context.Context, name string) (*gat.Site, error) {
-	inner, err := h.r.gat.Inner(ctx, name, nil)
-	if errors.Is(err, gat.ErrForwarding) {
-		dial := host.RelayThrough(h.r.gat)
-		if !h.hubID().IsZero() {
-			dial = h.dialThrough()
+		if h.Cores <= 0 {
+			return 0, false
 		}
-		inner, err = h.r.gat.Inner(ctx, name, dial)
+		workers += d.pilotsPerHost() * fit(h.Cores)
 	}
-	return inner, err
+	return workers, workers > 0
 }
 
-// prepare registers a new host for the clean-up and equips it.
-func (h *siteHost) prepare(ctx context.Context) error {
-	r := h.r
-	r.add(h)
-	if err := r.installer.Equip(ctx, h.Host, r.site.Keep); err != nil {
-		r.survey.Failed(r.site.Name)
-		return err
-	}
-	return r.installer.HasPaths(ctx, h.Host)
-}
-
-// add makes a host known to the final clean-up.
-func (r *Site) add(h *siteHost) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if len(r.hosts) == 0 {
-		r.asked = time.Now()
-	}
-	r.hosts = append(r.hosts, h)
-}
-
-// useTokens has the hub admit the site's pilots by a token.
-func (h *siteHost) useTokens(ctx context.Context) error {
-	r := h.r
-	t := r.pilotToken()
-	if r.earlier != nil && len(r.earlier.PilotTokens) > 0 {
-		t = r.earlier.PilotTokens[0] // its pilots renew their certificates by it
-	}
-	h.token = &t
-	if err := r.admitAnywhere(t); err != nil {
-		return err
-	}
-	return r.deps.Node.Call(ctx, func(now time.Duration, n *core.Node) { n.Admit(now, r.site.Name, []wire.Token{t}) })
-}
-
-func (r *Site) pilotToken() wire.Token {
-	if r.waitsForWork() {
-		return newToken(wire.RolePilot, sessionJoins*r.request.Count())
-	}
-	return newToken(wire.RolePilot, 3*r.request.Count()+maxRestarts)
-}
-
-// tokenLife is how long a join token is good for at most; it ends with the run.
-const tokenLife = 30 * 24 * time.Hour
-
-func newToken(role wire.Role, joins int) wire.Token {
-	secret := make([]byte, 32)
-	rand.Read(secret)
-	return wire.Token{Name: rand.Text()[:12], Secret: secret, Role: role, Joins: uint32(joins), TTL: tokenLife}
-}
-
-// admit lets this node's own signer admit the site's agents by a token.
-func (r *Site) admit(t wire.Token) error {
-	return r.deps.Signer.AddToken(ca.Token{Name: t.Name, Secret: t.Secret, Role: t.Role, Site: r.site.Name, Joins: int(t.Joins)})
-}
+// finish cleans the hosts, which also ends the pilots.
+func (d *hostsDriver) finish(ctx context.Context, failed bool) { d.cleaner.run(ctx, failed, nil) }

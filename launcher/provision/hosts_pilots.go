@@ -2,8 +2,10 @@ package provision
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
+	"sync"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
@@ -12,148 +14,373 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/boot"
 	"github.com/zorilla-grid/zorilla/pilot/host/loginenv"
 )
 
-// joinPatience is how long a pilot may take from its start to its joining, without its lines of setup.
-const joinPatience = 60 * time.Second
+// joinTimeout is how long a pilot may take from its start until it joins, without its setup commands.
+const joinTimeout = 60 * time.Second
 
-// setupPatience is how much longer a site's pilots may take for their lines of setup.
-func setupPatience(site *sites.Site) time.Duration {
+// setupTimeout returns how much longer a site's pilots may take for their setup commands.
+func setupTimeout(site *sites.Site) time.Duration {
 	if len(site.Setup) == 0 {
 		return 0
 	}
 	return loginenv.SetupPatience
 }
 
-// noteSlowSetup tells, once, why the site's pilots may not have joined yet.
-func (r *Site) noteSlowSetup() {
-	if !r.slowSetup.Swap(true) {
-		text := fmt.Sprintf("a pilot has not joined after %v; its lines of setup run first, and may take %v", joinPatience, setupPatience(r.site))
-		r.deps.Events.Emit(record.Noted{Site: r.site.Name, Text: text})
-	}
+// slowSetupNote returns a function that explains, once, why the site's pilots have not joined yet.
+func slowSetupNote(s *Site) func() {
+	return sync.OnceFunc(func() {
+		s.status.note(fmt.Sprintf("a pilot has not joined after %v; its lines of setup run first, and may take %v", joinTimeout, setupTimeout(s.config)))
+	})
 }
 
-// A pilotStart is one pilot that the launcher has started on a host. The pilot says its number
+// A pilotStart is one pilot that the launcher has started on a host. The pilot reports its number
 // when it joins. The site's lock guards the flags.
 type pilotStart struct {
-	h      *siteHost
+	host   *siteHost
 	number uint32
 
 	joined   bool
-	missed   bool // it counts among those that never came up
-	replaced bool // another one was started in its place
+	missed   bool // it counts among the pilots that never joined
+	replaced bool // another pilot was started in its place
 }
 
-// newStart numbers a pilot at random: those of an earlier launcher may still be there.
-func (h *siteHost) newStart() *pilotStart {
-	r, s := h.r, &pilotStart{h: h}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for s.number == 0 || r.starts[s.number] != nil {
-		s.number = rand.Uint32()
+// startPilots starts the given number of pilots on a host, less those of a previous launcher.
+func (d *hostsDriver) startPilots(ctx context.Context, h *siteHost, count int) error {
+	if d.earlier != nil {
+		count = d.adoptPilots(ctx, h, count)
 	}
-	r.starts[s.number] = s
-	return s
-}
-
-// join notes that the pilot is up, also if it was given up before. The lock is held.
-func (s *pilotStart) join() {
-	if s.joined = true; s.missed {
-		s.missed = false
-		s.h.r.gaveUp--
+	for range count {
+		if err := d.startPilot(ctx, h); err != nil {
+			return err
+		}
 	}
+	return nil
 }
 
-// awaited reports whether the pilot is still to join. The lock is held.
-func (s *pilotStart) awaited() bool { return !s.joined && !s.missed && !s.h.r.finishing }
-
-// lateAt returns when the pilot is late, and whether it is still to join. A busy hub admits
-// pilots one after the other: none is late while others of the site join.
-func (s *pilotStart) lateAt(began time.Time) (time.Time, bool) {
-	r := s.h.r
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	late := began.Add(joinPatience + setupPatience(r.site))
-	if quiet := r.lastJoin.Add(joinPatience); quiet.After(late) {
-		late = quiet
+// adoptPilots waits for the pilots that a previous launcher has started on a host, and returns
+// how many of count are missing.
+func (d *hostsDriver) adoptPilots(ctx context.Context, h *siteHost, count int) int {
+	started := d.earlier.Pilots[h.Behind]
+	d.update(func() { h.pilots = started })
+	if len(h.pilotHubs) == 0 {
+		for i := range started {
+			d.wg.Go(func() { h.stayAttached(d.owner.life, h.pilotSocket(i), nil) })
+		}
 	}
-	return late, s.awaited()
+	if !d.earlier.Wanted(ctx) {
+		return 0
+	}
+	d.countCores(h)
+	alive := d.earlier.Alive(ctx, h.Hostname)
+	d.status.change(func(c *record.SiteChanged) { c.Submitted += alive })
+	return count - alive
 }
 
-// watch handles a pilot that ends before it joins, or never joins.
-func (s *pilotStart) watch(ctx context.Context, p hostProcess) {
-	h, r := s.h, s.h.r
+// countCores adds a host's cores to the site's limit on workers.
+func (d *hostsDriver) countCores(h *siteHost) {
+	d.mu.Lock()
+	h.hasPilot = true
+	d.mu.Unlock()
+	d.UpdateLimit()
+}
+
+// startPilot starts one pilot. A pilot without a hub waits on a socket until the launcher calls it.
+func (d *hostsDriver) startPilot(ctx context.Context, h *siteHost) error {
+	d.countCores(h)
+	called := len(h.pilotHubs) == 0
+	rec := d.cfg.bootRecord(&d.request, wire.RolePilot)
+	rec.Hubs = h.pilotHubs
+	rec.Walltime = max(rec.Walltime, boot.Duration(h.pilotWalltime))
+	token := h.pilotToken
+	var err error
+	switch {
+	case called:
+		token = newToken(wire.RolePilot, 1)
+		err = d.tokens.atLauncher(token)
+	case h.Behind != "":
+		d.awaitRentedHub(ctx)
+		rec.Hubs = d.withPublicHubs(h.pilotHubs)
+		err = d.admitViaPublicHubs(token) // a site with such a hub may have been added meanwhile
+	}
+	if err != nil {
+		return err
+	}
+	start, number := d.newStart(h)
+	rec.Start = start.number
+	if h.bulk || called {
+		rec.Socket = h.pilotSocket(number)
+	}
+	if number == 0 {
+		if err := h.recordCaches(rec); err != nil {
+			return err
+		}
+	}
+	p, err := h.startAgent(ctx, record.KindPilot, rec, token)
+	if err != nil {
+		return err
+	}
+	d.status.change(func(c *record.SiteChanged) { c.Submitted++ })
+	if h.rental == nil { // package cloud replaces the whole host if its pilot does not join
+		d.wg.Go(func() { d.watchStart(h.life(), start, p) })
+	}
+	if called {
+		d.wg.Go(func() { h.stayAttached(d.owner.life, rec.Socket, nil) })
+	}
+	return nil
+}
+
+// newStart registers a pilot, and also returns its position among the pilots of its host. The
+// start's number is random, since pilots of a previous launcher may still exist.
+func (d *hostsDriver) newStart(h *siteHost) (start *pilotStart, position int) {
+	start = &pilotStart{host: h}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for start.number == 0 || d.starts[start.number] != nil {
+		start.number = rand.Uint32()
+	}
+	d.starts[start.number] = start
+	h.pilots++
+	return start, h.pilots - 1
+}
+
+// awaited reports whether a pilot is still expected to join. The caller holds the site's lock.
+func (d *hostsDriver) awaited(start *pilotStart) bool {
+	return !start.joined && !start.missed && !d.finishing
+}
+
+// deadline returns when a pilot is late, and whether it is still expected to join. A busy hub admits
+// pilots one after another, so none is late while other pilots of the site are joining.
+func (d *hostsDriver) deadline(start *pilotStart, began time.Time) (time.Time, bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	deadline := began.Add(joinTimeout + setupTimeout(d.config))
+	if quiet := d.lastJoin.Add(joinTimeout); quiet.After(deadline) {
+		deadline = quiet
+	}
+	return deadline, d.awaited(start)
+}
+
+// watchStart handles a pilot that exits before it joins, or that never joins.
+func (d *hostsDriver) watchStart(ctx context.Context, start *pilotStart, p agentProcess) {
+	h := start.host
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	ended := make(chan int, 1)
-	r.wg.Go(func() {
-		if status, ok := h.awaitEnd(ctx, p); ok {
-			ended <- status.Exit
+	exited := make(chan int, 1)
+	d.wg.Go(func() {
+		if status, ok := h.awaitExit(ctx, p); ok {
+			exited <- status.Exit
 		}
 	})
-	for began, wait := time.Now(), joinPatience; ; {
+	for began, wait := time.Now(), joinTimeout; ; {
 		select {
 		case <-ctx.Done():
 			return
-		case exit := <-ended:
-			if _, awaited := s.lateAt(began); awaited {
-				s.neverJoined("ended before it joined", h.lastOutput(ctx, p.stderr), exit)
+		case exit := <-exited:
+			if _, awaited := d.deadline(start, began); awaited {
+				d.neverJoined(start, "ended before it joined", h.lastOutput(ctx, p), exit)
 			}
 			return
 		case <-time.After(wait):
 		}
-		late, awaited := s.lateAt(began)
+		deadline, awaited := d.deadline(start, began)
 		if !awaited {
 			return
 		}
-		if wait = time.Until(late); wait <= 0 {
-			output := h.lastOutput(ctx, p.stderr)
-			h.endLate(ctx, p)
-			s.neverJoined(fmt.Sprintf("was started and did not join within %v", joinPatience+setupPatience(r.site)), output, 0)
+		wait = time.Until(deadline)
+		if wait <= 0 {
+			output := h.lastOutput(ctx, p)
+			d.cancelLate(ctx, h, p)
+			d.neverJoined(start, fmt.Sprintf("was started and did not join within %v", joinTimeout+setupTimeout(d.config)), output, 0)
 			return
 		}
-		if setupPatience(r.site) > 0 {
-			r.noteSlowSetup()
+		if setupTimeout(d.config) > 0 {
+			d.noteSlowSetup()
 		}
 	}
 }
 
-// endLate ends a pilot that is late. If it joined beside the next one, the two would offer
+// cancelLate ends a pilot that is late. If it joined beside its replacement, the two would offer
 // the host's slots twice.
-func (h *siteHost) endLate(ctx context.Context, p hostProcess) {
+func (d *hostsDriver) cancelLate(ctx context.Context, h *siteHost, p agentProcess) {
 	if p.id == "" || broken(h.Host) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, attachTimeout)
 	defer cancel()
 	if err := h.Gat.Cancel(ctx, p.id); err != nil {
-		h.r.deps.Log.Info("a late pilot was not ended", "site", h.r.site.Name, "host", h.Hostname, "error", err)
+		d.log.Info("a late pilot was not ended", "host", h.Hostname, "error", err)
 	}
 }
 
-// neverJoined gives the pilot up. It replaces one that was killed or stopped for too long.
-// It does not replace one that printed an error, since the next would fail too.
-func (s *pilotStart) neverJoined(what string, output host.AgentOutput, exit int) {
-	h, r := s.h, s.h.r
-	what = fmt.Sprintf("a pilot on %s %s", h.Hostname, what)
-	err := host.Denied(r.site.Name, h.Hostname, output.Reason, exit)
-	again := err == nil && (output.Text == "" || output.Reason.Code == wire.ReasonNotAdmitted)
+// neverJoined gives a pilot up. It replaces a pilot that was killed or stopped for too long. It does
+// not replace one that printed an error, since the next would fail too.
+func (d *hostsDriver) neverJoined(start *pilotStart, symptom string, output host.AgentOutput, exit int) {
+	h := start.host
+	symptom = fmt.Sprintf("a pilot on %s %s", h.Hostname, symptom)
+	err := host.Denied(d.Name(), h.Hostname, output.Reason, exit)
+	retry := err == nil && (output.Text == "" || output.Reason.Code == wire.ReasonNotAdmitted)
 	if err == nil {
-		err = gat.SiteErrorf(r.site.Name, "%s%s", what, format.Because(output.Text))
+		err = gat.SiteErrorf(d.Name(), "%s%s", symptom, format.Because(output.Text))
 	}
 	failed := false
-	r.update(func() {
-		if !s.awaited() {
+	d.update(func() {
+		if !d.awaited(start) {
 			return
 		}
-		s.missed, s.replaced = true, again && r.replacePilot(h, what)
-		r.gaveUp++
-		if failed = !s.replaced; failed {
-			r.err = err
+		start.missed = true
+		d.missed++
+		start.replaced = retry && d.replacePilot(h, symptom)
+		failed = !start.replaced
+		if failed {
+			d.err = err
 		}
 	})
 	if failed {
-		r.showFailure(err)
+		d.status.pilotFailed(err)
 	}
+}
+
+// hostOf returns the host on which a pilot was started, or nil. The caller holds the site's lock.
+func (d *hostsDriver) hostOf(p wire.Peer) *siteHost {
+	if start := d.starts[p.Start]; start != nil {
+		return start.host
+	}
+	for _, h := range d.hosts { // a previous launcher has started it
+		if h.Hostname == p.Name && h.pilots > 0 {
+			return h
+		}
+	}
+	return nil
+}
+
+func (d *hostsDriver) hostName(p wire.Peer) (name string, cleaned bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if h := d.hostOf(p); h != nil {
+		name = h.Behind
+	}
+	return name, true
+}
+
+func (d *hostsDriver) pilotUp(p wire.Peer) {
+	d.mu.Lock()
+	d.joined++
+	d.lastJoin = time.Now()
+	if start := d.starts[p.Start]; start != nil {
+		if start.missed { // it has joined after it was given up
+			d.missed--
+		}
+		start.joined, start.missed = true, false
+	}
+	if h := d.hostOf(p); h != nil && !d.finishing {
+		d.wg.Go(func() { h.bypassHub(h.life()) })
+	}
+	d.mu.Unlock()
+	d.status.change(func(c *record.SiteChanged) { countUp(c, p) })
+}
+
+func (d *hostsDriver) pilotDown(p wire.Peer, reason wire.Reason) {
+	idle := d.leftIdle(reason)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	h, start := d.hostOf(p), d.starts[p.Start]
+	switch {
+	case h == nil, start != nil && start.replaced:
+	case idle && !d.status.is(record.SiteFailed):
+		d.resting = append(d.resting, h)
+	default:
+		d.replacePilot(h, goneText(p, reason))
+	}
+}
+
+func (d *hostsDriver) pilotDenied(p wire.Peer, err error) {
+	d.update(func() {
+		d.err = err
+		if start := d.starts[p.Start]; start != nil && d.awaited(start) {
+			start.missed = true // so that its exit is not reported again
+			d.missed++
+		}
+	})
+	d.status.pilotFailed(err)
+}
+
+// replacePilot starts a pilot in place of one that is gone, unless that has happened too often on the
+// host. It reports whether it does. The caller holds the site's lock.
+func (d *hostsDriver) replacePilot(h *siteHost, gone string) bool {
+	losses := h.recentLosses()
+	if losses.pilots >= maxRestarts || d.finishing || d.deps.Demand.Over() {
+		return false
+	}
+	losses.pilots++
+	d.status.warn(gone + "; starting another")
+	d.restartPilot(h)
+	return true
+}
+
+// restartPilot starts a pilot in the background, on a host that has had one. The caller holds the
+// site's lock.
+func (d *hostsDriver) restartPilot(h *siteHost) {
+	d.deploying++
+	if d.waitsForWork() && !d.status.is(record.SiteFailed) {
+		d.err = nil // it belongs to an earlier attempt
+	}
+	d.owner.spawn(func(ctx context.Context) {
+		err := h.restartAgent(ctx, func() error { return d.startPilot(ctx, h) })
+		if err != nil && ctx.Err() == nil {
+			d.status.warn(format.OneLine(err))
+		}
+		canWait := err != nil && d.waitsForWork()
+		needsUser := canWait && errors.Is(err, gat.ErrDetached)
+		d.update(func() {
+			d.deploying--
+			if needsUser || canWait && d.status.is(record.SiteDetached) {
+				d.resting = append(d.resting, h) // until the login is back
+				d.userLogin = nil
+			}
+			if needsUser {
+				d.userLogin = d.login.nextRedial()
+			} else if err != nil && d.err == nil && ctx.Err() == nil {
+				d.err = err
+			}
+		})
+	})
+}
+
+// nudge restarts resting pilots if there is work for them.
+func (d *hostsDriver) nudge() {
+	d.mu.Lock()
+	wake := d.mayWake() && (d.userLogin == nil || isClosed(d.userLogin))
+	d.mu.Unlock()
+	if wake {
+		wake, _ = d.deps.Demand.Wants(time.Now(), d.Name())
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for wake && len(d.resting) > 0 && d.deploying < host.MaxHosts && !d.deps.Demand.Over() {
+		d.restartPilot(d.resting[0])
+		d.resting = d.resting[1:]
+	}
+}
+
+// mayWake reports whether pilots rest at a site that is not known to be unreachable. The caller
+// holds the site's lock.
+func (d *hostsDriver) mayWake() bool {
+	return len(d.resting) > 0 && (!d.status.is(record.SiteDetached) || d.err == nil)
+}
+
+func (d *hostsDriver) mayGrow() bool {
+	return d.status.get().Submitted > d.joined+d.missed || d.mayWake()
+}
+
+func (d *hostsDriver) stop(error) {
+	d.update(func() {
+		d.missed = max(d.missed, d.status.get().Submitted-d.joined)
+		d.resting = nil
+		for _, start := range d.starts {
+			start.missed = !start.joined
+		}
+	})
 }

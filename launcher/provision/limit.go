@@ -9,35 +9,28 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
-// bound returns how many workers the site's pilots may run at a time. It goes by the sites
-// file, else by the cores of the hosts or of the queue's largest node.
-func (r *Site) bound() (workers int, known bool) {
-	s := &r.request
-	needs := &wire.Requirements{Cores: uint32(r.deps.Demand.Workload().Cores)} // not asked with the site's lock held
+// MaxWorkers returns how many workers the site's pilots may run at a time, or 0 if no limit is
+// known. A pilot that offers more than it was asked for gets no more workers.
+func (s *Site) MaxWorkers() int { return int(s.maxWorkers.Load()) }
+
+// UpdateLimit recomputes [Site.MaxWorkers] for the current workload, and passes it to the launcher's
+// node. The limit follows from the sites file, or else from the cores of the hosts or nodes.
+func (s *Site) UpdateLimit() {
+	needs := &wire.Requirements{Cores: uint32(s.deps.Demand.Workload().Cores)}
 	fit := func(slots, cores int) int {
 		take, _ := flood.PerWorker(&wire.Offer{Slots: uint32(slots), Cores: uint32(cores)}, needs)
 		return max(1, slots/max(1, take))
 	}
-	if slots := cmp.Or(s.Slots, s.Cores); slots > 0 {
-		return s.Count() * fit(slots, s.Cores), true
+	var workers int
+	slots := cmp.Or(s.request.Slots, s.request.Cores)
+	known := slots > 0
+	if known {
+		workers = s.request.Count() * fit(slots, s.request.Cores)
+	} else {
+		workers, known = s.driver.capacity(func(cores int) int { return fit(cores, cores) })
 	}
-	return r.driver.room(func(cores int) int { return fit(cores, cores) })
-}
-
-// allot adds the host's cores to the site's bound, before a pilot starts there.
-func (h *siteHost) allot() {
-	h.r.mu.Lock()
-	if h.seen = h.Cores; h.seen == 0 {
-		h.seen = -1
-	}
-	h.r.mu.Unlock()
-	h.r.TellBound()
-}
-
-// TellBound tells the job's primary how many workers the site was asked for.
-func (r *Site) TellBound() {
-	if workers, known := r.bound(); known {
-		r.most.Store(int64(workers))
-		r.deps.Node.Do(func(_ time.Duration, n *core.Node) { n.Allot(r.site.Name, workers) })
+	if known {
+		s.maxWorkers.Store(int64(workers))
+		s.deps.Node.Do(func(_ time.Duration, n *core.Node) { n.Allot(s.Name(), workers) })
 	}
 }

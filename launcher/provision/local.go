@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -79,66 +80,39 @@ func (localKind) describe(p *sitePlanner) error {
 	return nil
 }
 
-func (localKind) newDriver(s *Site) driver { return localSite{hostsSite{s}} }
+func (localKind) newDriver(s *Site) driver { return localDriver{newHostsDriver(s)} }
 
-// A localSite is this machine. Its pilots dial this node's own socket; nothing is copied
-// and nothing listens.
-type localSite struct{ hostsSite }
+// A localDriver starts pilots on this machine. They dial the launcher's own socket, so nothing is
+// uploaded and no port is opened. It is also the [upkeep] of its host.
+type localDriver struct{ *hostsDriver }
 
-func (l localSite) deploy(ctx context.Context) error {
-	r := l.r
-	r.state(record.SiteStarting)
-	h := &siteHost{r: r, Host: &host.Host{Name: r.site.Name, Gat: r.gat}, upkeep: l}
-	r.heard()
+func (d localDriver) deploy(ctx context.Context) error {
+	d.status.set(record.SiteStarting)
+	h := &siteHost{Host: &host.Host{Name: d.Name(), Gat: d.login.Site}, site: d.Site, upkeep: d}
+	d.login.noteAnswer()
 	h.Hostname, _ = os.Hostname()
-	if err := r.installer.HasPaths(ctx, h.Host); err != nil {
+	if err := d.installer.HasPaths(ctx, h.Host); err != nil {
 		return err
 	}
-	err := h.localScratch(ctx)
+	err := d.makeScratch(ctx, h)
 	if err != nil {
 		return err
 	}
-	if h.Binary, err = r.deps.Binaries.Local(ctx, h.SessionDir(r.cfg.Session)); err != nil {
+	h.Binary, err = d.deps.Binaries.Local(ctx, h.dir())
+	if err != nil {
 		return err
 	}
-	t := r.pilotToken()
-	h.token, h.hubs = &t, []string{"unix:" + r.cfg.Socket}
-	if err := r.admit(t); err != nil {
+	h.pilotHubs, h.pilotToken = []string{"unix:" + d.cfg.Socket}, d.newPilotToken()
+	if err := d.tokens.atLauncher(h.pilotToken); err != nil {
 		return err
 	}
-	return h.startPilots(ctx, r.request.Count())
+	return d.startPilots(ctx, h, d.request.Count())
 }
 
-// room is not known before the pilots are up.
-func (l localSite) room(func(int) int) (int, bool) { return 0, false }
-
-// restore makes the session's directory again, which the last agent to leave removes with
-// the pilot in it.
-func (l localSite) restore(ctx context.Context, h *siteHost) error {
-	err := errors.Join(disk.SafeDir(h.Base), disk.SafeDir(h.SessionDir(l.r.cfg.Session)))
-	if err == nil {
-		_, err = l.r.deps.Binaries.Local(ctx, h.SessionDir(l.r.cfg.Session))
-	}
-	return err
-}
-
-func (l localSite) equipped(_ context.Context, h *siteHost) (bool, error) {
-	_, err := os.Stat(h.Binary)
-	return !errors.Is(err, os.ErrNotExist), nil
-}
-
-func (l localSite) halt(ctx context.Context, h *siteHost) (clean bool, err error) {
-	if _, err := l.hostsSite.halt(ctx, h); err != nil {
-		return false, err
-	}
-	return h.leftByItself(ctx), nil
-}
-
-// localScratch makes the session's directory on this machine.
-func (h *siteHost) localScratch(ctx context.Context) error {
-	r := h.r
-	candidates := []string{r.site.Scratch}
-	if r.site.Scratch == "" {
+// makeScratch creates the session's directory in the first usable scratch directory.
+func (d localDriver) makeScratch(ctx context.Context, h *siteHost) error {
+	candidates := []string{d.config.Scratch}
+	if d.config.Scratch == "" {
 		candidates = []string{os.TempDir(), "/tmp", "/var/tmp", "/dev/shm"}
 	}
 	var errs []error
@@ -147,24 +121,86 @@ func (h *siteHost) localScratch(ctx context.Context) error {
 			continue
 		}
 		h.Base = filepath.Join(parent, disk.BaseName(os.Getuid()))
-		seq, err := r.Record(record.KindDir, "", record.What{Path: h.SessionDir(r.cfg.Session)})
+		seq, err := d.ledger.Add(record.KindDir, "", record.What{Path: h.dir()})
 		if err != nil {
 			return err
 		}
 		base, err := sessiondir.TryScratch(ctx, parent)
 		if err == nil {
 			h.Base = base
-			err = disk.SafeDir(h.SessionDir(r.cfg.Session))
+			err = disk.SafeDir(h.dir())
 		}
 		if err == nil {
-			r.add(h)
-			return r.deps.Run.Ledger.Confirm(seq, func(w *record.What) { w.Path = h.SessionDir(r.cfg.Session) })
+			d.addHost(h)
+			return d.ledger.Confirm(seq, func(w *record.What) { w.Path = h.dir() })
 		}
 		errs = append(errs, err)
-		if err := r.deps.Run.Ledger.Remove(seq, "could not be made"); err != nil {
+		if err := d.ledger.Remove(seq, "could not be made"); err != nil {
 			return err
 		}
 	}
 	h.Base = ""
-	return &gat.Error{Class: gat.Permanent, Op: "find scratch", Site: r.site.Name, Err: errors.Join(errs...), Hint: host.ScratchHint}
+	return &gat.Error{Class: gat.Permanent, Op: "find scratch", Site: d.Name(), Err: errors.Join(errs...), Hint: host.ScratchHint}
+}
+
+// capacity is unknown until the pilots have joined.
+func (localDriver) capacity(func(int) int) (int, bool) { return 0, false }
+
+// restore creates the session's directory again. The last agent to leave removes it, together with
+// the pilot binary.
+func (d localDriver) restore(ctx context.Context, h *siteHost) error {
+	if err := errors.Join(disk.SafeDir(h.Base), disk.SafeDir(h.dir())); err != nil {
+		return err
+	}
+	_, err := d.deps.Binaries.Local(ctx, h.dir())
+	return err
+}
+
+func (localDriver) equipped(_ context.Context, h *siteHost) (bool, error) {
+	_, err := os.Stat(h.Binary)
+	return !errors.Is(err, os.ErrNotExist), nil
+}
+
+func (localDriver) halt(ctx context.Context, h *siteHost) (clean bool, err error) {
+	if _, err := (remoteUpkeep{}).halt(ctx, h); err != nil {
+		return false, err
+	}
+	return agentsLeave(ctx, h), nil
+}
+
+// agentsLeave waits until the agents on this machine have left and removed their directory, which is
+// faster than the clean-up script. Each agent creates a file there when it starts. Without any such
+// file the wait is short.
+func agentsLeave(ctx context.Context, h *siteHost) bool {
+	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
+	defer cancel()
+	tick := time.NewTicker(2 * time.Millisecond)
+	defer tick.Stop()
+	began := time.Now()
+	for {
+		if _, err := os.Lstat(h.dir()); errors.Is(err, fs.ErrNotExist) && !agentsRun(ctx, h) {
+			return true
+		}
+		if time.Since(began) > leaveTimeout/6 {
+			if files, _ := filepath.Glob(filepath.Join(h.dir(), "agent-*")); len(files) == 0 {
+				return false
+			}
+		}
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return false
+		}
+	}
+}
+
+// agentsRun reports whether an agent may still run on the host. An agent lives for a moment after
+// it has removed its directory.
+func agentsRun(ctx context.Context, h *siteHost) bool {
+	ids := h.processes()
+	if len(ids) == 0 {
+		return false
+	}
+	list, err := h.Gat.Status(ctx, ids...)
+	return err != nil || slices.ContainsFunc(list, func(s gat.JobStatus) bool { return s.State == gat.Queued || s.State == gat.Running })
 }

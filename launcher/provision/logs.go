@@ -13,66 +13,57 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
-// logPatience bounds the fetching of an agent's log.
-const logPatience = 3 * time.Second
+// logTimeout limits the fetch of an agent's log.
+const logTimeout = 3 * time.Second
 
-// A logFetcher brings the logs of a site's agents home.
+// A logFetcher copies the logs of a site's agents to the launcher.
 type logFetcher struct {
-	r    *Site
-	busy sync.Mutex // held during a fetch; nobody waits for it
+	site *Site
+	busy sync.Mutex // held during a fetch
 }
 
-// fetch copies the end of the hub's log, or of a pilot's where there is no hub, into the
-// run's directory. It is called after a failure, and acts only in verbose runs.
+// fetch copies the end of the hub's log into the run's directory, or that of a pilot if there is
+// no hub. It does nothing unless the session is verbose.
 func (f *logFetcher) fetch(ctx context.Context) {
-	r := f.r
-	if !r.cfg.Verbose || !f.busy.TryLock() {
-		return // whoever holds it brings the same log
+	s := f.site
+	if !s.cfg.Verbose || !f.busy.TryLock() {
+		return // a fetch in progress gets the same log
 	}
 	defer f.busy.Unlock()
-	ctx, cancel := context.WithTimeout(ctx, logPatience)
+	ctx, cancel := context.WithTimeout(ctx, logTimeout)
 	defer cancel()
-	w, ok := f.source(ctx)
+	agent, ok := f.source(ctx)
 	if !ok {
 		return
 	}
-	path := filepath.Join(r.deps.Run.Path, "log-"+r.site.Name)
-	data, err := r.deps.Hubs.Log(ctx, w.node)
+	path := filepath.Join(s.deps.Run.Path, "log-"+s.Name())
+	data, err := s.deps.Hubs.Log(ctx, agent.ID)
 	if err == nil {
 		err = os.WriteFile(path, data, 0o600)
 	}
 	if err != nil {
-		r.warn(fmt.Sprintf("the log of the %s on %s was not to be had: %s", w.role, w.host, format.OneLine(err)))
+		s.status.warn(fmt.Sprintf("the log of the %s on %s was not to be had: %s", agent.Role, agent.Name, format.OneLine(err)))
 		return
 	}
-	r.warn(fmt.Sprintf("the log of the %s on %s is in %s", w.role, w.host, path))
+	s.status.warn(fmt.Sprintf("the log of the %s on %s is in %s", agent.Role, agent.Name, path))
 }
 
-// A logSource is an agent that may have seen what went wrong at a site.
-type logSource struct {
-	node       wire.NodeID
-	role, host string
-}
-
-// source returns the site's hub, or else a pilot that is up.
-func (f *logFetcher) source(ctx context.Context) (logSource, bool) {
-	r := f.r
-	r.mu.Lock()
-	for _, h := range r.hosts {
-		if !h.hub.IsZero() {
-			r.mu.Unlock()
-			return logSource{h.hub, "hub", h.Hostname}, true
+// source returns the site's hub, or else one of its pilots.
+func (f *logFetcher) source(ctx context.Context) (wire.Peer, bool) {
+	s := f.site
+	for _, h := range s.allHosts() {
+		if hub := h.hubID(); !hub.IsZero() {
+			return wire.Peer{ID: hub, Role: wire.RoleHub, Name: h.Hostname}, true
 		}
 	}
-	r.mu.Unlock()
 	var peers []wire.Peer
-	if err := r.deps.Node.Call(ctx, func(_ time.Duration, n *core.Node) { peers = n.Peers() }); err != nil {
-		return logSource{}, false
+	if err := s.deps.Node.Call(ctx, func(_ time.Duration, n *core.Node) { peers = n.Peers() }); err != nil {
+		return wire.Peer{}, false
 	}
 	for _, p := range peers {
-		if p.Role == wire.RolePilot && p.Site == r.site.Name {
-			return logSource{p.ID, "pilot", p.Name}, true
+		if p.Role == wire.RolePilot && p.Site == s.Name() {
+			return p, true
 		}
 	}
-	return logSource{}, false
+	return wire.Peer{}, false
 }

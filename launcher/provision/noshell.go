@@ -36,17 +36,14 @@ func (noShellKind) describe(p *sitePlanner) error {
 	return describeSubmission(p)
 }
 
-// Bounds at a site without a shell.
-const (
-	parallelSubmits = 4
-	emptyNoShell    = time.Minute // for our jobs to leave: its middleware polls the scheduler in turn
-)
+// parallelSubmits limits the concurrent submissions to a site without a shell.
+const parallelSubmits = 4
 
-// submitApart submits n pilots to a site without a shell. There a token travels in the job's
-// description, which the middleware stores as it likes. So each job gets a token of its own that
-// admits only its pilots, once, and the loop withdraws it when it stops waiting for them.
-func (b *queueSite) submitApart(ctx, sctx context.Context, n int) (ids []gat.JobID, each int, err error) {
-	jobs := make([][]gat.JobID, b.job(n).Count)
+// submitApart submits n pilots to a site without a shell. There the token is part of the job's
+// description, which the middleware may store anywhere. Each job therefore gets its own token, which
+// admits only its pilots, once. The loop withdraws the token when it stops waiting for them.
+func (d *queueDriver) submitApart(ctx, sctx context.Context, n int) (ids []gat.JobID, each int, err error) {
+	jobs := make([][]gat.JobID, d.job(n).Count)
 	each = n / len(jobs)
 	group, going := errgroup.WithContext(ctx)
 	group.SetLimit(parallelSubmits)
@@ -56,10 +53,10 @@ func (b *queueSite) submitApart(ctx, sctx context.Context, n int) (ids []gat.Job
 				return err
 			}
 			t := newToken(wire.RolePilot, each)
-			if jobs[i], _, err = b.trySubmit(ctx, sctx, each, t); len(jobs[i]) == 0 {
-				b.r.deps.Signer.Withdraw(t.Name)
+			if jobs[i], _, err = d.trySubmit(ctx, sctx, each, t); len(jobs[i]) == 0 {
+				d.tokens.Withdraw(t.Name)
 			} else {
-				b.call(func(l *queueLoop) { l.ownTokens[jobs[i][0]] = t.Name })
+				d.call(func(l *queueLoop) { l.ownTokens[jobs[i][0]] = t.Name })
 			}
 			return err
 		})
@@ -68,20 +65,22 @@ func (b *queueSite) submitApart(ctx, sctx context.Context, n int) (ids []gat.Job
 	return slices.Concat(jobs...), each, err
 }
 
-// withdraw lets no more pilots join with the tokens of these jobs.
+// withdraw invalidates the tokens of the given jobs for new pilots.
 func (l *queueLoop) withdraw(ids []gat.JobID) {
 	for _, id := range ids {
 		if name, ok := l.ownTokens[id]; ok {
-			l.r.deps.Signer.Withdraw(name)
+			l.d.tokens.Withdraw(name)
 			delete(l.ownTokens, id)
 		}
 	}
 }
 
-// checkHubs has the jobs replaced when no hub that they know is left: a cloud's next one has another address.
+// checkHubs replaces waiting jobs when all hubs that they know are gone. The next hub of a cloud has
+// a different address.
 func (l *queueLoop) checkHubs() {
-	hubs := l.r.withPublicHubs(nil)
-	if l.b.head == nil && len(l.hubs) > 0 && !slices.ContainsFunc(l.hubs, func(h string) bool { return slices.Contains(hubs, h) }) {
+	d := l.d
+	hubs := d.withPublicHubs(nil)
+	if d.head == nil && len(l.hubs) > 0 && !slices.ContainsFunc(l.hubs, func(h string) bool { return slices.Contains(hubs, h) }) {
 		l.queue.Outdate()
 	}
 	l.hubs = hubs

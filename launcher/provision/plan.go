@@ -18,70 +18,67 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/host/policy"
 )
 
-// Plan is what a run would do, as far as can be told without logging in anywhere.
+// A Plan describes what a run would do, as far as that is known without a login.
 type Plan struct {
 	App      string     `json:"app"`
-	Kind     string     `json:"kind"` // what the application is, such as "jar"
+	Kind     string     `json:"kind"` // the type of the application, such as "jar"
 	Workers  int        `json:"workers"`
 	Min      int        `json:"min"`
-	Tasks    int        `json:"tasks,omitempty"`      // of a sweep
-	First    string     `json:"first_task,omitempty"` // its command
-	Inputs   int64      `json:"inputs"`               // bytes that go to each host that runs workers
-	Copies   int64      `json:"copies"`               // bytes of each worker's own copy; they take no room where the file system shares blocks
-	Takes    string     `json:"takes,omitempty"`      // what goes along, in a phrase
-	InPlace  bool       `json:"in_place,omitempty"`   // results go where the program would have put them here
-	OnEnd    bool       `json:"on_end,omitempty"`     // a command runs here at the end
-	Pilot    int64      `json:"pilot,omitempty"`      // bytes of the pilot binary; 0 when it has to be built first
-	Room     int        `json:"room"`                 // workers that fit on the sites whose capacity is known
-	AllKnown bool       `json:"all_known"`            // that is all of them
+	Tasks    int        `json:"tasks,omitempty"`      // the number of tasks of a sweep
+	First    string     `json:"first_task,omitempty"` // the command of the first task
+	Inputs   int64      `json:"inputs"`               // the bytes sent to each host that runs workers
+	Copies   int64      `json:"copies"`               // the bytes of each worker's own copy, unless the file system shares blocks
+	Takes    string     `json:"takes,omitempty"`      // a phrase that describes the input files
+	InPlace  bool       `json:"in_place,omitempty"`   // output files go where a local run would put them
+	OnEnd    bool       `json:"on_end,omitempty"`     // a command runs on this machine at the end
+	Pilot    int64      `json:"pilot,omitempty"`      // the size of the pilot binary; 0 if it must be built first
+	Room     int        `json:"room"`                 // the workers that fit on the sites whose capacity is known
+	AllKnown bool       `json:"all_known"`            // the capacity of all sites is known
 	Sites    []SitePlan `json:"sites"`
 
-	Notes      []string              `json:"notes,omitempty"`      // what a run would say at its start
-	Directives []jobscript.Directive `json:"directives,omitempty"` // of a job script
+	Notes      []string              `json:"notes,omitempty"`      // the notes that a run would print at its start
+	Directives []jobscript.Directive `json:"directives,omitempty"` // the directives of a job script
 
-	// Scripts are those of ours that are run at the sites, exactly; what goes to a queueing
-	// system is in Queue.
+	// Scripts holds the exact text of the launcher's own scripts. Job scripts are in SitePlan.Queue.
 	Scripts []ScriptPlan `json:"scripts"`
 
 	Capacity sites.Capacity `json:"-"`
 }
 
-// SitePlan is what a run would do at one site.
+// A SitePlan describes what a run would do at one site.
 type SitePlan struct {
 	Site   string   `json:"site"`
-	URLs   []string `json:"urls"` // tried in order; without secrets
+	URLs   []string `json:"urls"` // in the order in which they are tried, without secrets
 	Hosts  []string `json:"hosts,omitempty"`
 	Pilots int      `json:"pilots"`
-	After  float64  `json:"after_s,omitempty"` // nothing is done there before, see [sites.Site]
+	After  float64  `json:"after_s,omitempty"` // the delay before the site is used
 
-	// Steps says in sentences what is done there, in order: logins, what is put where
-	// and goes when, what runs on which host.
+	// Steps describes the logins, files and processes at the site, in order, as sentences.
 	Steps []string `json:"steps"`
 
-	// Ports says which ports are opened by us, and for whom.
+	// Ports describes the ports that the run opens, and who may use them.
 	Ports []string `json:"ports"`
 
-	Packages *PackagesPlan `json:"packages,omitempty"` // that go there; nil: none
+	Packages *PackagesPlan `json:"packages,omitempty"` // nil if the job has no packages
 
-	Hub    *HubPlan `json:"hub,omitempty"`    // that would run there; nil: none
-	Policy string   `json:"policy,omitempty"` // what the administrator allows, where that is known; empty: everything
+	Hub    *HubPlan `json:"hub,omitempty"`    // nil if the site has no hub
+	Policy string   `json:"policy,omitempty"` // the limits that the host's administrator has set, if known
 
-	Queue *QueuePlan  `json:"queue,omitempty"` // of a site with a queueing system
+	Queue *QueuePlan  `json:"queue,omitempty"` // nil if the site has no scheduler
 	Cloud *cloud.Plan `json:"cloud,omitempty"`
 }
 
-// HubPlan is what a hub would be on the host that is logged in to. What its
-// administrator's policy takes away from that is known only there.
+// A HubPlan describes the hub on a site's login host. The host's policy may restrict it further,
+// which is known only after a login.
 type HubPlan struct {
-	Nice      int     `json:"nice"`                      // its scheduling priority: 19 is the lowest
-	CPU       float64 `json:"cpu_percent,omitempty"`     // of one core, at most; 0: no bound
-	Bandwidth int64   `json:"bandwidth_bytes,omitempty"` // per second, both ways together, at most; 0: no bound
-	Ports     int     `json:"ports"`                     // TCP ports it opens, at most, each on one inner address
-	Public    string  `json:"public,omitempty"`          // where pilots of all sites can call it; empty: nowhere
+	Nice      int     `json:"nice"`                      // its scheduling priority; 19 is the lowest
+	CPU       float64 `json:"cpu_percent,omitempty"`     // the limit in percent of one core; 0 means none
+	Bandwidth int64   `json:"bandwidth_bytes,omitempty"` // the limit per second for both directions together; 0 means none
+	Ports     int     `json:"ports"`                     // the most TCP ports that it opens on internal addresses
+	Public    string  `json:"public,omitempty"`          // the address for pilots of other sites, if any
 }
 
-// String says it in a phrase, such as "nice 19, at most 10% of a core and 10
-// MB/s, one inner port".
+// String returns a phrase such as "nice 19, at most 10% of a core and 10 MB/s, one inner port".
 func (h *HubPlan) String() string {
 	text := fmt.Sprintf("nice %d", h.Nice)
 	var caps []string
@@ -283,14 +280,14 @@ func (p *sitePlanner) keptText() string {
 	return ""
 }
 
-// PackagesPlan is what a site would get of the job's packages.
+// A PackagesPlan describes the job's packages at a site.
 type PackagesPlan struct {
-	From  string `json:"from"`            // what names them, such as "uv.lock"
-	Bytes int64  `json:"bytes,omitempty"` // for each host, as far as that is known; 0: it is not
-	Error string `json:"error,omitempty"` // why they cannot be had there
+	From  string `json:"from"`            // the file that lists them, such as "uv.lock"
+	Bytes int64  `json:"bytes,omitempty"` // the size on each host; 0 means unknown
+	Error string `json:"error,omitempty"` // why they are not available at the site
 }
 
-// String says it in a sentence.
+// String returns a sentence for the user.
 func (p *PackagesPlan) String() string {
 	switch {
 	case p.Error != "":

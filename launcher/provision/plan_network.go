@@ -47,7 +47,7 @@ func NoteNetwork(site *sites.Site, way string) {
 	}
 }
 
-// networkFile is empty where the user has no cache.
+// networkFile returns the path of a site's cache file, or "" if the user has no cache directory.
 func networkFile(site *sites.Site) string {
 	dir, err := os.UserCacheDir()
 	if err != nil {

@@ -65,13 +65,13 @@ func (p *Provisioner) Add(list ...*sites.Site) error {
 	}
 	// The observer must know of all sites before the first one can fail.
 	starts := make([]func(), len(added))
-	for i, s := range added {
-		starts[i] = p.announce(s)
+	for i, site := range added {
+		starts[i] = p.announce(site)
 	}
-	for i, s := range added {
+	for i, site := range added {
 		go func() { // register has added it to the wait groups
 			defer p.deploys.Done()
-			if s.earlier != nil {
+			if site.rediscover {
 				defer p.rediscoveries.Done()
 			}
 			starts[i]()
@@ -80,8 +80,18 @@ func (p *Provisioner) Add(list ...*sites.Site) error {
 	return nil
 }
 
+// A pendingSite is a site that was added and has no driver yet.
+type pendingSite struct {
+	request    sites.PilotRequest
+	number     int
+	login      *login
+	ledger     siteLedger
+	survey     *host.Survey // nil if its hosts are not asked for paths
+	rediscover bool         // a previous launcher has created something there
+}
+
 // register checks the new sites, numbers them and counts their deployments.
-func (p *Provisioner) register(list []*sites.Site) ([]*Site, error) {
+func (p *Provisioner) register(list []*sites.Site) ([]*pendingSite, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.stopping {
@@ -91,70 +101,113 @@ func (p *Provisioner) register(list []*sites.Site) ([]*Site, error) {
 	for _, r := range p.requests {
 		all = append(all, r.Site)
 	}
-	var logins []*gat.Site
-	for _, site := range list {
-		if slices.Contains(sites.Names(all), site.Name) {
-			return nil, gat.AtSite(site.Name, ErrDuplicate)
+	all = append(all, list...)
+	requests := Requests(all, p.cfg.Needs)
+	var added []*pendingSite
+	for number := len(p.requests); number < len(all); number++ {
+		name := all[number].Name
+		if slices.Contains(sites.Names(all[:number]), name) {
+			return nil, gat.AtSite(name, ErrDuplicate)
 		}
-		cfg := p.deps.Login
-		cfg.Name, cfg.URLs = site.Name, site.URLs
-		cfg.PollEvery, cfg.Grace = TraitsOf(site).polling(p.cfg.Poll)
-		login, err := gat.NewSite(cfg)
+		site, err := p.newPendingSite(requests[number], number)
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, site)
-		logins = append(logins, login)
+		added = append(added, site)
 	}
-	requests := Requests(all, p.cfg.Needs)[len(p.requests):]
-	var added []*Site
-	for i, site := range list {
-		var survey *host.Survey
-		if len(host.SurveyedPaths(p.cfg.Paths, all)) > 0 {
-			survey = p.survey
-			survey.Expect(site)
+	surveyed := len(host.SurveyedPaths(p.cfg.Paths, all)) > 0
+	for _, site := range added {
+		if surveyed {
+			site.survey = p.survey
+			p.survey.Expect(site.request.Site)
 		}
-		s := newSite(p, requests[i], len(p.requests)+i, logins[i], survey)
 		p.deploys.Add(1)
-		if s.earlier != nil {
+		if site.rediscover {
 			p.rediscoveries.Add(1)
 		}
-		added = append(added, s)
+		p.requests = append(slices.Clip(p.requests), site.request)
 	}
-	p.requests = slices.Concat(p.requests, requests)
 	return added, nil
 }
 
+// newPendingSite checks a site's URLs. It does not log in.
+func (p *Provisioner) newPendingSite(request sites.PilotRequest, number int) (*pendingSite, error) {
+	site := request.Site
+	traits := TraitsOf(site)
+	cfg := p.deps.Login
+	cfg.Name, cfg.URLs = site.Name, site.URLs
+	cfg.PollEvery, cfg.Grace = traits.polling(p.cfg.Poll)
+	conn, err := gat.NewSite(cfg)
+	if err != nil {
+		return nil, err
+	}
+	return &pendingSite{
+		request: request,
+		number:  number,
+		login: &login{
+			Site:     conn,
+			session:  p.cfg.Session,
+			lease:    p.cfg.leaseAt(site),
+			status:   newReporter(site.Name, p.deps.Events, request.Count()),
+			redialed: make(chan struct{}),
+		},
+		ledger:     siteLedger{Ledger: p.deps.Run.Ledger, site: site.Name, local: !traits.Remote},
+		rediscover: p.deps.Earlier[site.Name] != nil,
+	}, nil
+}
+
 // announce reports a site to the observer, and returns the function that deploys it.
-func (p *Provisioner) announce(s *Site) (start func()) {
-	if !s.site.Look {
-		p.publish(s)
-		return func() { s.run(p.work) }
+func (p *Provisioner) announce(pending *pendingSite) (start func()) {
+	if !pending.request.Site.Look {
+		s := p.publish(pending)
+		return func() { s.run(p.work, nil) }
 	}
 	added := p.deps.Observer.Expect()
 	return func() {
-		s.look(p.work, func(site *sites.Site) sites.PilotRequest {
-			if scheduler := TraitsOf(site).Scheduler; scheduler != "" {
-				p.deps.Events.Emit(record.Noted{Site: site.Name, Text: fmt.Sprintf("it has %s, so pilots go through its queue; --site ssh://... means the host itself", scheduler)})
-			}
-			request := Requests([]*sites.Site{site}, p.cfg.Needs)[0]
-			if request.Note != "" {
-				p.deps.Events.Emit(record.Noted{Site: site.Name, Text: request.Note})
-			}
-			return request
-		})
-		p.publish(s)
+		err := pending.detect(p.work, p.cfg.Needs)
+		s := p.publish(pending)
 		added()
-		s.run(p.work)
+		s.run(p.work, err)
 	}
 }
 
-// publish makes a site visible once its kind is known.
-func (p *Provisioner) publish(s *Site) {
+// detect logs in to find out whether the site's host has a scheduler, and sizes the request again.
+func (s *pendingSite) detect(ctx context.Context, needs sites.Needs) error {
+	status := s.login.status
+	status.set(record.SiteConnecting)
+	if err := s.ledger.addLogin(s.request.Site); err != nil {
+		return err
+	}
+	if err := s.login.Login(ctx); err != nil {
+		return err
+	}
+	site, err := s.request.Site.Looked(ctx, s.login.Site)
+	if err != nil {
+		return err
+	}
+	if scheduler := TraitsOf(site).Scheduler; scheduler != "" {
+		status.note(fmt.Sprintf("it has %s, so pilots go through its queue; --site ssh://... means the host itself", scheduler))
+	}
+	s.request = Requests([]*sites.Site{site}, needs)[0]
+	status.note(s.request.Note)
+	status.setWanted(s.request.Count())
+	return nil
+}
+
+// publish creates a site once its kind is known, and makes it visible.
+func (p *Provisioner) publish(pending *pendingSite) *Site {
+	s := newSite(p, pending)
 	p.mu.Lock()
 	p.sites = append(p.sites, s)
 	p.mu.Unlock()
 	p.deps.Observer.SiteAdded(s)
+	return s
+}
+
+// spawn runs work that may create remote resources in the background. [Provisioner.Stop] cancels
+// its context and waits for it.
+func (p *Provisioner) spawn(work func(context.Context)) {
+	p.deploys.Go(func() { work(p.work) })
 }
 
 // Sites returns the sites whose kind is known.
@@ -189,7 +242,7 @@ func (p *Provisioner) Redial(ctx context.Context) error {
 	errs := make([]error, len(all))
 	var wg sync.WaitGroup
 	for i, s := range all {
-		wg.Go(func() { errs[i] = s.redial(ctx) })
+		wg.Go(func() { errs[i] = s.login.redial(ctx, s.allHosts()) })
 	}
 	wg.Wait()
 	return errors.Join(errs...)

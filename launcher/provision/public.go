@@ -3,12 +3,8 @@ package provision
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
-	"syscall"
 
-	"github.com/zorilla-grid/zorilla/launcher/format"
-	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -47,66 +43,47 @@ func fixedPublicHubs(all []sites.PilotRequest, site *sites.Site) []string {
 
 // mayUseRentedHub reports whether the site's pilots may need the public hub of a cloud. Rented
 // hosts always reach their own hub.
-func (r *Site) mayUseRentedHub() bool { return !r.traits.Paid && !r.site.NoHub }
+func (s *Site) mayUseRentedHub() bool { return !s.traits.Paid && !s.config.NoHub }
 
 // publicHubs returns the addresses of the other sites' public hubs. If platform is not empty, it
 // returns only hubs that can serve the pilot binary for it: each hub has only its own.
-func (r *Site) publicHubs(platform string) []string {
-	list := fixedPublicHubs(r.p.Requests(), r.site)
-	for _, other := range r.p.Sites() {
-		other.mu.Lock()
-		has := other.status.Platform
-		other.mu.Unlock()
+func (s *Site) publicHubs(platform string) []string {
+	list := fixedPublicHubs(s.owner.Requests(), s.config)
+	for _, other := range s.owner.Sites() {
+		has := other.status.get().Platform
 		if platform != "" && has != "" && has != platform {
-			list = slices.DeleteFunc(list, func(address string) bool { return address == other.site.Public })
+			list = slices.DeleteFunc(list, func(address string) bool { return address == other.config.Public })
 		}
 	}
-	if r.mayUseRentedHub() {
-		list = append(list, r.deps.Cloud.PublicHubs(platform)...)
+	if s.mayUseRentedHub() {
+		list = append(list, s.deps.Cloud.PublicHubs(platform)...)
 	}
 	return list
 }
 
 // awaitRentedHub waits while a cloud is about to start a public hub. A pilot learns the address
 // only when it is started.
-func (r *Site) awaitRentedHub(ctx context.Context) {
-	if r.mayUseRentedHub() {
-		onlyHub := r.traits.NeedsPublicHub && len(fixedPublicHubs(r.p.Requests(), r.site)) == 0
-		r.deps.Cloud.AwaitPublicHub(ctx, onlyHub)
+func (s *Site) awaitRentedHub(ctx context.Context) {
+	if s.mayUseRentedHub() {
+		onlyHub := s.traits.NeedsPublicHub && len(fixedPublicHubs(s.owner.Requests(), s.config)) == 0
+		s.deps.Cloud.AwaitPublicHub(ctx, onlyHub)
 	}
 }
 
 // withPublicHubs returns the hubs for a pilot's boot record: its site's own, then the public ones.
-func (r *Site) withPublicHubs(own []string) []string {
+func (s *Site) withPublicHubs(own []string) []string {
 	list := slices.Clone(own)
-	for _, address := range r.publicHubs("") {
+	for _, address := range s.publicHubs("") {
 		list = append(list, "public:"+address)
 	}
 	return list
 }
 
-// admitAnywhere has this node admit the site's pilots that come by the public hub of
-// another site.
-func (r *Site) admitAnywhere(t wire.Token) error {
-	if !hasPublicHub(r.p.Requests(), r.site) {
+// admitViaPublicHubs lets pilots with a token join through the public hub of another site, if there
+// is one. The launcher admits these pilots itself.
+func (s *Site) admitViaPublicHubs(t wire.Token) error {
+	if !hasPublicHub(s.owner.Requests(), s.config) {
 		return nil
 	}
-	return r.admit(t)
-}
-
-// openToAll has the site's hub listen for pilots of all sites, and finds out whether it
-// can be called from here.
-func (h *siteHost) openToAll(ctx context.Context) {
-	r, port := h.r, h.r.request.PublicPort
-	_, err := h.listenOn(ctx, wire.Listen{Public: port})
-	if err != nil {
-		err = fmt.Errorf("the hub on %s cannot listen on port %d for other sites: %w; write another port under public", h.Hostname, port, err)
-	} else if r.site.Public == "" {
-		return // a cloud: the run has opened the port itself
-	} else if err = host.CallPublic(ctx, r.deps.Login.Dial, r.site.Public); errors.Is(err, syscall.ECONNREFUSED) {
-		err = fmt.Errorf("%s refuses connections, though the hub on %s listens on port %d: a firewall rejects them, or the name leads to another host", r.site.Public, h.Hostname, port)
-	}
-	if err != nil && ctx.Err() == nil && !r.ending() {
-		r.warn(format.OneLine(r.request.Located(err)))
-	}
+	return s.tokens.atLauncherOnce(t)
 }

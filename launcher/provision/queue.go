@@ -3,8 +3,8 @@ package provision
 import (
 	"cmp"
 	"context"
+	"errors"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -39,7 +39,7 @@ func (queueKind) configure(rec *boot.Record, cfg *Config, _ *sites.Site) {
 	}
 }
 
-func (queueKind) newDriver(s *Site) driver { return newQueueSite(s) }
+func (queueKind) newDriver(s *Site) driver { return newQueueDriver(s) }
 
 // sharedNone is the value of the key shared for compute nodes that share no directory with the head node.
 const sharedNone = "none"
@@ -55,160 +55,208 @@ func sharedDir(site *sites.Site) string {
 // holdTimeout returns how long the scheduler may hold or refuse pilots before the site is given up.
 func holdTimeout(site *sites.Site) time.Duration { return cmp.Or(site.Patience, sites.DefaultPatience) }
 
-// describeTimeout is how long a queueing system may take to describe itself; one that does not is
-// used all the same.
+// describeTimeout limits the query for a scheduler's queues and nodes. A scheduler that does not
+// answer is used anyway.
 const describeTimeout = 20 * time.Second
 
-// A queueSite gets its pilots from a queueing system. What changes during a run belongs to
-// its [queueLoop]. The methods of queueSite run on other goroutines and may wait.
-type queueSite struct {
-	r *Site
+// A queueDriver gets pilots from a scheduler. The state that changes during a session belongs to its
+// [queueLoop]. The driver's own methods run on other goroutines and may block.
+type queueDriver struct {
+	*Site
+	noteSlowSetup func()
 
 	calls chan loopCall
-	wake  chan struct{} // takes one value
+	wake  chan struct{} // has a buffer of one
 
-	// Deploy sets these before the first submission. They do not change afterwards.
-	head      *siteHost  // nil where the site has no shell
-	platform  string     // of the compute nodes
-	shared    *host.Host // where nodes find the pilot; nil when it is brought to them
-	addresses []string   // on which the hub listens for pilots, HOST:PORT
+	// deploy sets these before the first submission. They do not change afterwards.
+	head      *siteHost  // nil if the site has no shell
+	platform  string     // the platform of the compute nodes
+	shared    *host.Host // the directory that nodes share with the head node, or nil
+	addresses []string   // where the hub listens for pilots, as HOST:PORT
 
-	resources   gat.Resources // of each pilot
+	resources   gat.Resources // the request for each pilot
 	gpusChosen  bool          // the scheduler grants GPUs of the requested model, so pilots need not check
-	maxWalltime time.Duration // of its queue; 0: none, or not known
+	maxWalltime time.Duration // the queue's limit; 0 means none or unknown
 
 	// These are for callers that must not wait for the loop.
-	growing   atomic.Bool  // more pilots may still come up
+	growing   atomic.Bool  // more pilots may still join
 	asked     atomic.Int64 // the wall time of the latest submission
-	nodeCores atomic.Int64 // of the largest node; 0 when it is not known
+	nodeCores atomic.Int64 // the cores of the largest node; 0 means unknown
 }
 
-// newQueueSite starts the site's loop, which ends with the session's network.
-func newQueueSite(r *Site) *queueSite {
-	b := &queueSite{r: r, platform: host.UsualPlatform, calls: make(chan loopCall), wake: make(chan struct{}, 1)}
-	r.wg.Go(newQueueLoop(b).run)
-	return b
+// newQueueDriver returns a driver and starts its loop, which ends with the provisioner's context.
+func newQueueDriver(s *Site) *queueDriver {
+	d := &queueDriver{
+		Site:          s,
+		noteSlowSetup: slowSetupNote(s),
+		calls:         make(chan loopCall),
+		wake:          make(chan struct{}, 1),
+		platform:      host.UsualPlatform,
+	}
+	d.wg.Go(newQueueLoop(d).run)
+	return d
 }
 
 // deploy logs in, prepares the head node if there is one, and lets the loop submit pilots
 // until ctx ends.
-func (b *queueSite) deploy(ctx context.Context) error {
-	r := b.r
-	r.deps.Binaries.Prefetch(host.UsualPlatform)
-	if err := checkPublicHub(r.p.Requests(), r.site); err != nil {
-		return gat.AtSite(r.site.Name, err)
+func (d *queueDriver) deploy(ctx context.Context) error {
+	d.deps.Binaries.Prefetch(host.UsualPlatform)
+	if err := checkPublicHub(d.owner.Requests(), d.config); err != nil {
+		return gat.AtSite(d.Name(), err)
 	}
-	if r.site.NoHub {
-		r.warn(noHubWarning + noHubHint)
+	if d.config.NoHub {
+		d.status.warn(noHubWarning + noHubHint)
 	}
-	r.state(record.SiteConnecting)
-	if err := r.gat.Login(ctx); err != nil {
+	d.status.set(record.SiteConnecting)
+	if err := d.login.Login(ctx); err != nil {
 		return err
 	}
-	info := sync.OnceValue(func() gat.QueueInfo { return b.describe(ctx) })
-	r.wg.Go(func() { info() }) // while the head node is prepared
-	if !r.traits.Shell {
-		r.warn(noHubWarning)
-		r.state(record.SiteStarting)
-	} else if err := b.deployHead(ctx, info); err != nil {
+	info := d.describeInBackground(ctx) // while the head node is prepared
+	if !d.traits.Shell {
+		d.status.warn(noHubWarning)
+		d.status.set(record.SiteStarting)
+	} else if err := d.deployHead(ctx, info); err != nil {
 		return err
 	}
-	if err := b.addNames(ctx); err != nil {
+	if err := d.addNames(ctx); err != nil {
 		return err
 	}
-	b.maxWalltime = b.chosenQueue(info()).MaxWalltime
-	b.fitNodes(info())
-	r.TellBound()
-	if r.earlier != nil && !b.findJobs(ctx) {
+	d.maxWalltime = d.chosenQueue(info()).MaxWalltime
+	d.fitNodes(info())
+	d.UpdateLimit()
+	if d.earlier != nil && !d.adoptJobs(ctx) {
 		return ctx.Err()
 	}
-	b.call(func(l *queueLoop) { l.phase = active })
-	// The session waits for Deploys before it cleans up. No submission may begin after that.
-	r.p.deploys.Go(func() {
+	d.call(func(l *queueLoop) { l.phase = active })
+	// Stop waits for this goroutine, so no submission begins during the clean-up.
+	d.owner.spawn(func(ctx context.Context) {
 		<-ctx.Done()
-		b.call(func(l *queueLoop) { l.phase = stopped })
+		d.call(func(l *queueLoop) { l.phase = stopped })
 	})
 	return ctx.Err()
 }
 
 // hubText names the hubs that pilots try first, for messages.
-func (b *queueSite) hubText() string {
-	if b.head == nil {
-		return strings.Join(b.r.publicHubs(b.platform), ", ")
+func (d *queueDriver) hubText() string {
+	if d.head == nil {
+		return strings.Join(d.publicHubs(d.platform), ", ")
 	}
-	return strings.Join(b.addresses, ", ")
+	return strings.Join(d.addresses, ", ")
+}
+
+// describeInBackground calls describe on another goroutine. The returned function waits for the result.
+func (d *queueDriver) describeInBackground(ctx context.Context) func() gat.QueueInfo {
+	var info gat.QueueInfo
+	done := make(chan struct{})
+	d.wg.Go(func() {
+		defer close(done)
+		info = d.describe(ctx)
+	})
+	return func() gat.QueueInfo {
+		<-done
+		return info
+	}
 }
 
 // describe asks the queueing system about its queues and nodes.
-func (b *queueSite) describe(ctx context.Context) gat.QueueInfo {
+func (d *queueDriver) describe(ctx context.Context) gat.QueueInfo {
 	ctx, cancel := context.WithTimeout(ctx, describeTimeout)
 	defer cancel()
-	defer b.expectAnswer()()
-	info, err := b.r.gat.Describe(ctx)
+	defer d.expectAnswer()()
+	info, err := d.login.Describe(ctx)
 	if err != nil {
-		b.r.deps.Log.Info("the queueing system does not describe itself", "site", b.r.site.Name, "error", err)
+		d.log.Info("the queueing system does not describe itself", "error", err)
 	}
 	return info
 }
 
-// fitNodes makes pilots smaller if we chose their size and it exceeds a node.
-func (b *queueSite) fitNodes(info gat.QueueInfo) {
-	request, most, largest := &b.r.request, b.chosenQueue(info).NodeCores, 0
+// fitNodes adjusts the size of pilots to the nodes, unless the sites file has fixed it.
+func (d *queueDriver) fitNodes(info gat.QueueInfo) {
+	request, most, largest := &d.request, d.chosenQueue(info).NodeCores, 0
 	for _, q := range info.Queues {
 		largest = max(largest, q.NodeCores)
 	}
-	b.nodeCores.Store(int64(largest))
+	d.nodeCores.Store(int64(largest))
 	if most == 0 {
 		most = largest // the scheduler chooses
 	}
 	if request.AllCores {
-		b.resources.Cores = max(b.resources.Cores, most)
+		d.resources.Cores = max(d.resources.Cores, most)
 	}
-	pilots, cores, ok := fitToNodes(request, most, max(1, b.r.deps.Demand.Workload().Cores))
+	pilots, cores, ok := fitToNodes(request, most, max(1, d.deps.Demand.Workload().Cores))
 	if !ok {
 		return
 	}
-	b.resources.Cores = cores
-	b.call(func(l *queueLoop) { l.queue.Resize(pilots, cores) })
-	b.r.change(func(c *record.SiteChanged) { c.Wanted = pilots })
+	d.resources.Cores = cores
+	d.call(func(l *queueLoop) { l.queue.Resize(pilots, cores) })
+	d.status.change(func(c *record.SiteChanged) { c.Wanted = pilots })
 }
 
-// hostOf returns a compute node. The launcher has no login there.
-func (b *queueSite) hostOf(p wire.Peer) (name string, cleaned bool) { return p.Name, false }
+// hostName returns the name of a compute node. The launcher has no login there.
+func (d *queueDriver) hostName(p wire.Peer) (name string, cleaned bool) { return p.Name, false }
 
-func (b *queueSite) mayGrow() bool { return b.growing.Load() }
+func (d *queueDriver) mayGrow() bool { return d.growing.Load() }
 
-// room counts every pilot as the largest node that the scheduler describes.
-func (b *queueSite) room(fit func(cores int) int) (workers int, known bool) {
-	cores := int(b.nodeCores.Load())
+// capacity assumes that every pilot gets the largest node that the scheduler describes.
+func (d *queueDriver) capacity(fit func(cores int) int) (workers int, known bool) {
+	cores := int(d.nodeCores.Load())
 	if cores == 0 {
 		return 0, false
 	}
-	return b.r.request.Count() * fit(cores), true
+	return d.request.Count() * fit(cores), true
 }
 
-func (b *queueSite) pilotUp(p wire.Peer) {
-	b.call(func(l *queueLoop) { l.pilotUp(p) })
+func (d *queueDriver) pilotUp(p wire.Peer) {
+	d.mu.Lock()
+	d.joined++
+	d.mu.Unlock()
+	d.call(func(l *queueLoop) { l.pilotUp(p) })
 }
 
-func (b *queueSite) pilotDown(p wire.Peer, reason wire.Reason) {
-	if b.r.needed() && !b.r.unneeded(reason) {
-		b.r.warn(goneText(p, reason))
+func (d *queueDriver) pilotDown(p wire.Peer, reason wire.Reason) {
+	if d.needed() && !d.leftIdle(reason) {
+		d.status.warn(goneText(p, reason))
 	}
-	b.call(func(l *queueLoop) { l.pilotDown(p, reason) })
+	d.call(func(l *queueLoop) { l.pilotDown(p, reason) })
 }
 
-func (b *queueSite) pilotDenied(_ wire.Peer, err error) { b.denied(err) }
+func (d *queueDriver) pilotDenied(_ wire.Peer, err error) { d.denied(err) }
 
-// denied gives the site up unless other nodes run pilots: the next job would be denied too.
-func (b *queueSite) denied(err error) {
+// denied gives the site up, because the next job would be denied too. It does nothing while other
+// nodes run pilots.
+func (d *queueDriver) denied(err error) {
 	alone := false
-	b.call(func(l *queueLoop) { alone = l.queue.Counts().Up == 0 })
+	d.call(func(l *queueLoop) { alone = l.queue.Counts().Up == 0 })
 	if alone {
-		b.r.giveUp(err)
+		d.giveUp(err)
 	}
 }
 
-func (b *queueSite) giveUp(err error) {
-	b.call(func(l *queueLoop) { l.queue.GiveUp(err) })
+func (d *queueDriver) stop(err error) {
+	d.call(func(l *queueLoop) { l.queue.GiveUp(err) })
+}
+
+// adoptJobs takes over the jobs that a previous launcher has left in the queue. It reports whether
+// pilots are still wanted.
+func (d *queueDriver) adoptJobs(ctx context.Context) bool {
+	if !d.earlier.Wanted(ctx) {
+		return false
+	}
+	ids, err := d.findLost(ctx, doubt{since: time.Now().Add(-doubtTime)})
+	if err != nil { // their pilots are counted when they join
+		d.log.Info("jobs of the earlier launcher not found", "error", err)
+	}
+	each := 1
+	if d.config.Shape == gat.Multi {
+		each = d.request.Count()
+	}
+	d.call(func(l *queueLoop) {
+		l.issued, l.growth.jobs = d.earlier.PilotTokens, ids
+		l.submissions = int(d.deps.Keys.Epoch) << 16 // so that boot files get new names
+		l.submitted(ids, each, nil)
+		if d.config.MaxCoreHours > 0 {
+			l.queue.GiveUp(errors.New("how much of max_core_hours is left is not known, so no more pilots are submitted"))
+		}
+	})
+	return true
 }

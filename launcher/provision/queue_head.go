@@ -9,7 +9,6 @@ import (
 	"path"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
@@ -17,107 +16,104 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Files of pilots in the directory that head node and compute nodes share.
+// The names of files in the directory that the head node shares with the compute nodes.
 const (
-	bootName   = "boot-%d"       // of one submission
+	bootName   = "boot-%d"       // the boot record of one submission
 	stderrName = "stderr-pilots" // the standard error of all pilots
-	hubsName   = "hubs"          // the hub's addresses, which the hub keeps
+	hubsName   = "hubs"          // the hub's addresses, which the hub updates
 )
 
-// Where compute nodes get the pilot from, as SiteChanged.Files tells it, when it is no
-// directory.
+// The values of SiteChanged.Files for a site without a shared directory.
 const (
 	fetched = "fetched from the hub"
 	handed  = "handed over by the scheduler"
 )
 
-// maxListen is on how many addresses a hub listens for the pilots in a queue.
+// maxListen limits the addresses on which a hub listens for the pilots of a queue.
 const maxListen = 3
 
 // deployHead prepares the head node and starts a hub there that compute nodes can reach.
-func (b *queueSite) deployHead(ctx context.Context, info func() gat.QueueInfo) (err error) {
-	r := b.r
-	b.head = &siteHost{r: r, Host: &host.Host{Name: r.site.Name, Gat: r.gat.Head()}, upkeep: headNode{hostsSite{r}}}
-	if err := b.prepare(ctx); err != nil {
+func (d *queueDriver) deployHead(ctx context.Context, info func() gat.QueueInfo) (err error) {
+	d.head = &siteHost{Host: &host.Host{Name: d.Name(), Gat: d.login.Head()}, site: d.Site, upkeep: headNode{}}
+	if err := d.prepare(ctx); err != nil {
 		return err
 	}
-	b.platform = b.head.Platform
-	r.state(record.SiteStarting)
-	if r.site.NoHub {
+	d.platform = d.head.Platform
+	d.status.set(record.SiteStarting)
+	if d.config.NoHub {
 		return nil
 	}
-	if err := b.head.startHub(ctx, true); err != nil {
+	if err := d.head.startHub(ctx, true); err != nil {
 		return err
 	}
-	b.addresses, err = b.listen(ctx, info().Nodes)
-	b.head.noteListening(b.addresses...)
+	d.addresses, err = d.listen(ctx, info().Nodes)
+	d.head.addHubAddresses(d.addresses...)
 	return err
 }
 
-// prepare brings the pilot binary to the head node, and decides where the
-// nodes get it from.
-func (b *queueSite) prepare(ctx context.Context) error {
-	r, head := b.r, b.head
-	r.add(head)
-	r.state(record.SiteProbing)
-	if err := r.installer.LookAt(ctx, head.Host, r.site.Scratch); err != nil {
-		// Scratch of the compute nodes need not be there on the head node.
-		if r.site.Scratch == "" || ctx.Err() != nil || gat.ClassOf(err) != gat.Permanent {
+// prepare uploads the pilot binary to the head node, and decides how the compute nodes get it.
+func (d *queueDriver) prepare(ctx context.Context) error {
+	head := d.head
+	d.addHost(head)
+	d.status.set(record.SiteProbing)
+	if err := d.installer.Probe(ctx, head.Host, d.config.Scratch); err != nil {
+		// The scratch directory of the compute nodes need not exist on the head node.
+		if d.config.Scratch == "" || ctx.Err() != nil || gat.ClassOf(err) != gat.Permanent {
 			return err
 		}
-		if err := r.installer.LookAt(ctx, head.Host, ""); err != nil {
+		if err := d.installer.Probe(ctx, head.Host, ""); err != nil {
 			return err
 		}
 	}
-	if err := r.installer.HasPaths(ctx, head.Host); err != nil {
+	if err := d.installer.HasPaths(ctx, head.Host); err != nil {
 		return err
 	}
 	store := head.Host
-	switch shared := r.site.Shared; {
+	switch shared := d.config.Shared; {
 	case shared == sharedNone:
 	case shared != "":
-		store = &host.Host{Name: head.Name, Gat: head.Gat, Beside: head.SessionDir(r.cfg.Session)}
-		if err := r.installer.LookAt(ctx, store, shared); err != nil {
+		store = &host.Host{Name: head.Name, Gat: head.Gat, Beside: head.dir()}
+		if err := d.installer.Probe(ctx, store, shared); err != nil {
 			return err
 		}
-		b.shared = store
+		d.shared = store
 		if store.Base != head.Base {
 			head.store = store
 		}
 	case head.Networked():
-		b.shared = head.Host
+		d.shared = head.Host
 	}
-	if b.shared != nil && !r.site.NoHub {
-		head.publish = []string{b.hubsFile()}
+	if d.shared != nil && !d.config.NoHub {
+		head.publish = []string{d.hubsFile()}
 	}
-	if err := r.installer.Bring(ctx, store, r.site.Keep); err != nil {
+	if err := d.installer.Upload(ctx, store, d.config.Keep); err != nil {
 		return err
 	}
 	head.Binary = store.Binary
-	r.change(func(c *record.SiteChanged) {
+	d.status.change(func(c *record.SiteChanged) {
 		switch {
-		case b.shared != nil:
-			c.Files = path.Dir(b.shared.Base)
-		case r.site.NoHub:
+		case d.shared != nil:
+			c.Files = path.Dir(d.shared.Base)
+		case d.config.NoHub:
 			c.Files = handed
 		default:
 			c.Files = fetched
 		}
 	})
-	return head.recordKept(r.bootRecord(wire.RolePilot))
+	return head.recordCaches(d.cfg.bootRecord(&d.request, wire.RolePilot))
 }
 
-// hubsFile is the file in which the hub says where it listens.
-func (b *queueSite) hubsFile() string {
-	return path.Join(b.shared.SessionDir(b.r.cfg.Session), b.r.fileName(hubsName))
+// hubsFile returns the path of the file in which the hub publishes its addresses.
+func (d *queueDriver) hubsFile() string {
+	return path.Join(d.shared.SessionDir(d.cfg.Session), d.fileName(hubsName))
 }
 
-// listen has the hub listen toward the compute nodes, or, where nobody can name one, on
-// the private addresses of the head node.
-func (b *queueSite) listen(ctx context.Context, nodes []string) (list []string, err error) {
+// listen makes the hub listen on the addresses that lead to the given compute nodes. If that fails,
+// it uses the private addresses of the head node.
+func (d *queueDriver) listen(ctx context.Context, nodes []string) (list []string, err error) {
 	var errs []error
 	add := func(want wire.Listen) {
-		address, err := b.head.listenOn(ctx, want)
+		address, err := d.head.listen(ctx, want)
 		if err != nil {
 			errs = append(errs, err)
 		} else if !slices.Contains(list, address) {
@@ -130,9 +126,9 @@ func (b *queueSite) listen(ctx context.Context, nodes []string) (list []string, 
 	if len(list) > 0 {
 		return list, nil
 	}
-	out, err := b.head.Script(ctx, privateScript, nil)
+	out, err := d.head.Script(ctx, privateScript, nil)
 	if err != nil {
-		return nil, gat.SiteErrorf(b.r.site.Name, "look for an address that compute nodes reach: %w", errors.Join(append(errs, err)...))
+		return nil, gat.SiteErrorf(d.Name(), "look for an address that compute nodes reach: %w", errors.Join(append(errs, err)...))
 	}
 	for _, address := range strings.Fields(string(out)) {
 		if len(list) < maxListen && private(address) {
@@ -140,7 +136,7 @@ func (b *queueSite) listen(ctx context.Context, nodes []string) (list []string, 
 		}
 	}
 	if len(list) == 0 {
-		return nil, &gat.Error{Class: gat.Permanent, Op: "find an address of the head node that compute nodes reach", Site: b.r.site.Name,
+		return nil, &gat.Error{Class: gat.Permanent, Op: "find an address of the head node that compute nodes reach", Site: d.Name(),
 			Err: cmp.Or(errors.Join(errs...), errors.New("it has no private one"))}
 	}
 	return list, nil
@@ -149,36 +145,35 @@ func (b *queueSite) listen(ctx context.Context, nodes []string) (list []string, 
 // privateScript prints the addresses of a host.
 const privateScript = `hostname -I 2>/dev/null || ip -o -4 addr 2>/dev/null | while read -r _ _ _ a _; do echo "${a%%/*}"; done`
 
-// private reports whether an address is one of a network of the site's own.
+// private reports whether an address is in a private network or in the range for carrier-grade NAT.
 func private(address string) bool {
 	ip, err := netip.ParseAddr(address)
 	return err == nil && (ip.IsPrivate() || ip.Is4() && ip.As4()[0] == 100 && ip.As4()[1]&0xc0 == 64)
 }
 
 // headNode is the upkeep of a host that runs no pilots.
-type headNode struct{ hostsSite }
+type headNode struct{ remoteUpkeep }
 
-// halt has nothing to do: jobs are ended with the queue, and the hub leaves by itself.
+// halt does nothing: drain ends the jobs, and the hub leaves by itself.
 func (headNode) halt(context.Context, *siteHost) (clean bool, err error) { return false, nil }
 
-// lastOutput returns the last line that pilots wrote to their standard error where we can
-// read it.
-func (b *queueSite) lastOutput(ctx context.Context) host.AgentOutput {
-	if b.shared == nil {
+// lastOutput returns the last line of the pilots' standard error. It is available only with a
+// shared directory.
+func (d *queueDriver) lastOutput(ctx context.Context) host.AgentOutput {
+	if d.shared == nil {
 		return host.AgentOutput{}
 	}
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, outputTimeout)
 	defer cancel()
 	var text bytes.Buffer
-	if err := b.head.Gat.Get(ctx, b.stderrFile(), &text, 4096); err != nil {
+	if err := d.head.Gat.Get(ctx, d.stderrFile(), &text, maxOutput); err != nil {
 		return host.AgentOutput{}
 	}
 	lines := strings.Split(strings.TrimSpace(text.String()), "\n")
 	return host.ParseAgentOutput(lines[len(lines)-1])
 }
 
-// stderrFile is the file that takes what pilots write to their standard error, in the
-// directory that they share with the head node.
-func (b *queueSite) stderrFile() string {
-	return path.Join(b.shared.SessionDir(b.r.cfg.Session), b.r.fileName(stderrName))
+// stderrFile returns the path of the pilots' standard error in the shared directory.
+func (d *queueDriver) stderrFile() string {
+	return path.Join(d.shared.SessionDir(d.cfg.Session), d.fileName(stderrName))
 }

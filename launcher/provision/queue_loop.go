@@ -19,38 +19,37 @@ import (
 // A queueLoop owns the changing state of a site with a queueing system. One goroutine
 // runs all its methods, so it has no lock.
 //
-// The loop never waits for a login, a disk or another loop. For such work it starts a
-// goroutine, which hands its result back by [queueSite.call]. Therefore everybody may wait
-// for this loop, also the loop of the launcher's node.
+// The loop never waits for a login, a disk or another loop. For such work it starts a goroutine, which
+// returns its result through [queueDriver.call]. Any goroutine may therefore wait for this loop,
+// including the loop of the launcher's node.
 type queueLoop struct {
-	b *queueSite
-	r *Site
+	d *queueDriver
 
 	phase phase
 	queue *queue.Queue
 
-	submitting  bool // a submission is under way
+	submitting  bool // a submission is in progress
 	submissions int
-	tokens      []wire.Token // of the latest submissions
-	doubt       doubt        // about the last submission
+	issued      []wire.Token // the tokens of the latest submissions
+	doubt       doubt        // set if the answer to the last submission was lost
 	growth      growth       // what the hub does while the launcher is away
 
-	ownTokens map[gat.JobID]string // their names; see [queueSite.submitApart]
-	hubs      []string             // the public ones, at the last step
+	ownTokens map[gat.JobID]string // the name of each job's token; see [queueDriver.submitApart]
+	hubs      []string             // the public hubs at the last step
 
-	unwanted   []gat.JobID // to be cancelled next
-	cancelling bool        // a cancellation is under way
+	unwanted   []gat.JobID // the jobs to cancel next
+	cancelling bool        // a cancellation is in progress
 
 	inside  bool // the launcher calls pilots through the scheduler
-	reached bool // a pilot has called by itself
+	reached bool // a pilot has reached a hub by itself
 
-	toldFailure bool // the user knows why the site was given up
-	toldSilence bool // the user knows that the scheduler did not answer
+	reportedFailure bool // the user knows why the site was given up
+	reportedSilence bool // the user knows that the scheduler did not answer
 
 	left chan struct{} // closed when no pilot is up; nil unless drain waits for that
 }
 
-// A phase is a part of a loop's life. They follow in this order.
+// A phase is a stage in the life of a queueLoop. The phases follow in this order.
 type phase int
 
 const (
@@ -59,22 +58,22 @@ const (
 	stopped                // the session ends; the loop only counts pilots
 )
 
-func newQueueLoop(b *queueSite) *queueLoop {
-	site := b.r.site
+func newQueueLoop(d *queueDriver) *queueLoop {
+	site := d.config
 	limits := queue.Limits{
-		Pilots:   b.r.request.Count(),
-		Lost:     maxRestarts * b.r.request.Count(),
-		Patience: holdTimeout(site),
-		Join:     joinPatience,
-		Setup:    setupPatience(b.r.site),
-		Settle:   b.r.cfg.Idle,
-		Cores:    pilotResources(&b.r.request).Cores,
+		Pilots:   d.request.Count(),
+		Lost:     maxRestarts * d.request.Count(),
+		Hold:     holdTimeout(site),
+		Join:     joinTimeout,
+		Setup:    setupTimeout(d.config),
+		Settle:   d.cfg.Idle,
+		Cores:    pilotResources(&d.request).Cores,
 		CoreTime: time.Duration(site.MaxCoreHours * float64(time.Hour)),
 	}
 	if site.NoHub {
 		limits.Join, limits.Setup = callSoon, 0
 	}
-	return &queueLoop{b: b, r: b.r, queue: queue.New(limits), inside: site.NoHub, ownTokens: make(map[gat.JobID]string)}
+	return &queueLoop{d: d, queue: queue.New(limits), inside: site.NoHub, ownTokens: make(map[gat.JobID]string)}
 }
 
 type loopCall struct {
@@ -84,58 +83,61 @@ type loopCall struct {
 
 // call runs f on the loop and returns when the loop has acted on the change, so that
 // mayGrow is up to date. It does nothing once the loop has ended. The caller holds no lock.
-func (b *queueSite) call(f func(*queueLoop)) {
+func (d *queueDriver) call(f func(*queueLoop)) {
 	c := loopCall{f, make(chan struct{})}
 	select {
-	case b.calls <- c:
+	case d.calls <- c:
 		<-c.done
-	case <-b.r.p.life.Done():
+	case <-d.owner.life.Done():
 	}
 }
 
-func (b *queueSite) nudge() {
+func (d *queueDriver) nudge() {
 	select {
-	case b.wake <- struct{}{}:
+	case d.wake <- struct{}{}:
 	default:
 	}
 }
 
 func (l *queueLoop) run() {
+	d := l.d
 	var due <-chan time.Time
 	for {
 		select {
-		case c := <-l.b.calls:
+		case c := <-d.calls:
 			c.f(l)
 			due = l.step()
 			close(c.done)
-		case <-l.b.wake:
+		case <-d.wake:
 			due = l.step()
 		case <-due:
 			due = l.step()
-		case <-l.r.p.life.Done():
+		case <-d.owner.life.Done():
 			return
 		}
 	}
 }
 
-// step does what the state asks for. The channel tells when the next step is due; it is nil
-// when only an event can bring more to do.
+// step acts on the current state. The returned channel fires when the next step is due. It is nil
+// if only an event can cause more work.
 func (l *queueLoop) step() <-chan time.Time {
+	d := l.d
 	if l.left != nil && l.queue.Counts().Up == 0 {
 		close(l.left)
 		l.left = nil
 	}
-	if l.phase != active || l.r.p.work.Err() != nil {
+	if l.phase != active || d.owner.work.Err() != nil {
 		return nil
 	}
 	now := time.Now()
 	l.checkHubs()
 	l.updateDemand(now)
-	d := l.queue.Next(now)
-	l.do(d)
+	decision := l.queue.Next(now)
+	l.do(decision)
 	l.publish(now)
-	next := d.Next
-	if at := l.updateOrder(now); !at.IsZero() && (next.IsZero() || at.Before(next)) {
+	next := decision.Next
+	at := l.updateOrder(now)
+	if !at.IsZero() && (next.IsZero() || at.Before(next)) {
 		next = at
 	}
 	if next.IsZero() {
@@ -146,115 +148,114 @@ func (l *queueLoop) step() <-chan time.Time {
 
 // updateDemand tells the queue whether more pilots are wanted.
 func (l *queueLoop) updateDemand(now time.Time) {
-	r := l.r
-	wanted, ending := r.deps.Demand.Wants(now, r.site.Name)
-	if r.waitsForWork() && l.submissions == 0 {
+	d := l.d
+	wanted, ending := d.deps.Demand.Wants(now, d.Name())
+	if d.waitsForWork() && l.submissions == 0 {
 		wanted = true // the first pilots are submitted ahead of their work
 	}
-	if (r.waitsForWork() || r.runsTasks()) && r.deps.Cloud.Renting() {
+	if (d.waitsForWork() || d.runsTasks()) && d.deps.Cloud.Renting() {
 		wanted = true // later jobs and tasks can run here instead of on paid instances
 	}
 	l.queue.Full(now, !wanted)
 	l.queue.Ending(ending)
 }
 
-// spawn does work that may wait on a goroutine of its own.
-func (l *queueLoop) spawn(work func(context.Context)) {
-	p := l.r.p
-	p.deploys.Go(func() { work(p.work) })
-}
-
-// do starts what the queue has decided.
-func (l *queueLoop) do(d queue.Do) {
-	b, r := l.b, l.r
-	if d.Drain {
-		r.warn(fmt.Sprintf("max_core_hours = %g is reached: its pilots leave", r.site.MaxCoreHours))
-		d.Cancel = l.queue.Unfinished()
+// do starts the actions that the queue has decided on.
+func (l *queueLoop) do(next queue.Do) {
+	d := l.d
+	if next.Drain {
+		d.status.warn(fmt.Sprintf("max_core_hours = %g is reached: its pilots leave", d.config.MaxCoreHours))
+		next.Cancel = l.queue.Unfinished()
 	}
-	l.withdraw(slices.Concat(d.Cancel, d.Late, d.Ended))
-	l.unwanted = append(l.unwanted, d.Cancel...)
-	if ids := l.unwanted; len(ids) > 0 && !l.cancelling {
+	l.withdraw(slices.Concat(next.Cancel, next.Late, next.Ended))
+	l.unwanted = append(l.unwanted, next.Cancel...)
+	if len(l.unwanted) > 0 && !l.cancelling {
+		ids := l.unwanted
 		l.unwanted, l.cancelling = nil, true
-		l.spawn(func(ctx context.Context) {
-			b.cancel(ctx, ids)
-			b.call(func(l *queueLoop) { l.cancelling = false })
+		d.owner.spawn(func(ctx context.Context) {
+			d.cancel(ctx, ids)
+			d.call(func(l *queueLoop) { l.cancelling = false })
 		})
 	}
-	switch reached := l.reached; {
+	reached := l.reached
+	switch {
 	case l.inside:
-		for _, id := range d.Late {
+		for _, id := range next.Late {
 			for node := range l.queue.Pilots(id) {
-				r.wg.Go(func() { b.stayInside(r.p.life, id, node) })
+				d.wg.Go(func() { d.stayInside(d.owner.life, id, node) })
 			}
 		}
-	case len(d.Late) > 0:
-		l.spawn(func(ctx context.Context) { b.late(ctx, d.Late, reached) })
-	case len(d.Slow) > 0:
-		l.spawn(func(ctx context.Context) { b.slow(ctx, d.Slow, reached) })
+	case len(next.Late) > 0:
+		d.owner.spawn(func(ctx context.Context) { d.late(ctx, next.Late, reached) })
+	case len(next.Slow) > 0:
+		d.owner.spawn(func(ctx context.Context) { d.slow(ctx, next.Slow, reached) })
 	}
-	if len(d.Ended) > 0 && l.wasAway() {
-		l.queue.Drop(d.Ended)
-		b.nudge()
-	} else if len(d.Ended) > 0 {
-		l.spawn(func(ctx context.Context) {
-			b.failed(ctx, d.Ended, func(id gat.JobID) error { return fmt.Errorf("job %s ended before its pilot called", id) })
+	if len(next.Ended) > 0 && d.login.wasAway() {
+		l.queue.Drop(next.Ended)
+		d.nudge()
+	} else if len(next.Ended) > 0 {
+		d.owner.spawn(func(ctx context.Context) {
+			d.failed(ctx, next.Ended, func(id gat.JobID) error { return fmt.Errorf("job %s ended before its pilot called", id) })
 		})
 	}
-	if doubt := l.doubt; d.Submit > 0 {
+	if next.Submit > 0 {
+		doubt := l.doubt
 		l.submitting = true
-		l.spawn(func(ctx context.Context) { b.submit(ctx, d.Submit, doubt) })
+		d.owner.spawn(func(ctx context.Context) { d.submit(ctx, next.Submit, doubt) })
 	}
 }
 
 func (l *queueLoop) pilotUp(p wire.Peer) {
+	d := l.d
 	l.reached = l.reached || !l.inside
 	if l.queue.Up(time.Now(), gat.JobID(p.Job), p.ID, int(p.Offer.Cores)) {
-		l.r.deps.Log.Info("the scheduler runs a job again", "site", l.r.site.Name, "job", p.Job, "node", p.Name)
+		d.log.Info("the scheduler runs a job again", "job", p.Job, "node", p.Name)
 	}
-	longest := cmp.Or(l.r.site.Walltime, l.b.maxWalltime)
-	l.r.deps.Observer.Lasts(time.Now(), p, cmp.Or(time.Duration(l.b.asked.Load()), longest), longest)
+	longest := cmp.Or(d.config.Walltime, d.maxWalltime)
+	d.deps.Observer.Lasts(time.Now(), p, cmp.Or(time.Duration(d.asked.Load()), longest), longest)
 	counts := l.queue.Counts()
-	l.r.change(func(c *record.SiteChanged) {
+	d.status.change(func(c *record.SiteChanged) {
 		countUp(c, p)
 		c.Queued, c.Held = counts.Queued, counts.Held
 	})
 }
 
 func (l *queueLoop) pilotDown(p wire.Peer, reason wire.Reason) {
+	d := l.d
 	why := queue.Lost
-	if l.wasAway() {
+	if d.login.wasAway() {
 		why = queue.Expired
 	}
-	if l.r.unneeded(reason) {
+	if d.leftIdle(reason) {
 		why = queue.Unneeded
-		l.r.deps.Signer.Revoke(l.ownTokens[gat.JobID(p.Job)])
+		d.tokens.Revoke(l.ownTokens[gat.JobID(p.Job)])
 	}
 	switch reason.Code {
 	case wire.ReasonWalltime, wire.ReasonLifetime:
 		why = queue.Expired
-		l.r.deps.Signer.Revoke(l.ownTokens[gat.JobID(p.Job)]) // makes room for the token of its successor
+		d.tokens.Revoke(l.ownTokens[gat.JobID(p.Job)]) // makes room for the token of its successor
 	case wire.ReasonRequeued:
 		why = queue.Restarted
-		l.r.deps.Log.Info("the scheduler runs a job again", "site", l.r.site.Name, "job", p.Job, "node", p.Name)
+		d.log.Info("the scheduler runs a job again", "job", p.Job, "node", p.Name)
 	}
 	l.queue.Down(time.Now(), p.ID, why)
 }
 
-// publish tells the user and the session's jobs what has changed.
+// publish reports changes to the user and to the observer.
 func (l *queueLoop) publish(now time.Time) {
-	r := l.r
+	d := l.d
 	c, hours, growing := l.queue.Counts(), l.queue.Spent(now).Hours(), l.queue.MayGrow()
 	err := l.queue.Err()
-	failed := err != nil && !l.toldFailure
+	failed := err != nil && !l.reportedFailure
 	if failed {
-		l.toldFailure = true
-		err = gat.AtSite(r.site.Name, err)
-		r.update(func() { r.err = err })
+		l.reportedFailure = true
+		err = gat.AtSite(d.Name(), err)
+		d.update(func() { d.err = err })
 	}
-	r.changeIfNew(func(s *record.SiteChanged) {
+	d.status.changeIfNew(func(s *record.SiteChanged) {
 		s.Queued, s.Held = c.Queued, c.Held
 		s.Since, s.Start = c.Since.Round(0), c.Start.Round(0)
-		s.Reason = gat.TrimSite(r.site.Name, strings.Join(strings.Fields(c.Reason), " "))
+		s.Reason = gat.TrimSite(d.Name(), strings.Join(strings.Fields(c.Reason), " "))
 		if math.Abs(hours-s.CoreHours) >= 0.1 {
 			s.CoreHours = rounded3(hours)
 		}
@@ -267,9 +268,9 @@ func (l *queueLoop) publish(now time.Time) {
 			s.State = record.SiteQueued
 		}
 	})
-	// This comes last: a job that ends for want of pilots must find the reason.
-	if l.b.growing.Swap(growing) != growing {
-		r.deps.Observer.Changed()
+	// This comes last, so that a job that fails for lack of pilots finds the reason.
+	if d.growing.Swap(growing) != growing {
+		d.deps.Observer.Changed()
 	}
 }
 

@@ -8,40 +8,38 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
-// namesTimeout is how long a queueing system may take to say which names it knows. Without an answer
-// nothing is submitted: another queue or account would pay.
+// namesTimeout limits the query for the names that a scheduler knows. Without an answer nothing is
+// submitted, since the wrong queue or account might be charged.
 const namesTimeout = 2 * time.Minute
 
-// addNames asks the queueing system which of a job script's names it knows, has the pilots ask for
-// these, and tells the user.
-func (b *queueSite) addNames(ctx context.Context) error {
-	request := &b.r.request
-	b.resources = pilotResources(request)
+// addNames sets the resources of a pilot. It adds those of a job script's names that the scheduler
+// knows, and reports them to the user.
+func (d *queueDriver) addNames(ctx context.Context) error {
+	request := &d.request
+	d.resources = pilotResources(request)
 	if len(request.Names) == 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, namesTimeout)
 	defer cancel()
-	defer b.expectAnswer()()
-	resources, known, err := b.r.gat.AddNames(ctx, b.resources, request.Names)
+	defer d.expectAnswer()()
+	resources, known, err := d.login.AddNames(ctx, d.resources, request.Names)
 	if err == nil {
-		b.resources = resources
+		d.resources = resources
 	} else if !errors.Is(err, gat.ErrCannot) {
 		return err
 	}
-	b.gpusChosen = slices.ContainsFunc(known, func(n gat.Name) bool { return n.Kind == gat.GPUName })
-	if text := namesText(request.Names, known); text != "" {
-		b.r.deps.Events.Emit(record.Noted{Site: b.r.site.Name, Text: text})
-	}
+	d.gpusChosen = slices.ContainsFunc(known, func(n gat.Name) bool { return n.Kind == gat.GPUName })
+	d.status.note(namesText(request.Names, known))
 	return nil
 }
 
-// chosenQueue returns the queue that pilots go to, the first of several; a zero one if that is not known.
-func (b *queueSite) chosenQueue(info gat.QueueInfo) gat.QueueState {
-	name, _, _ := strings.Cut(b.resources.Queue, ",")
+// chosenQueue returns the queue that pilots go to, or the first of several. It returns the zero value
+// if the queue is unknown.
+func (d *queueDriver) chosenQueue(info gat.QueueInfo) gat.QueueState {
+	name, _, _ := strings.Cut(d.resources.Queue, ",")
 	for _, q := range info.Queues {
 		if q.Name == name || name == "" && q.Default {
 			return q
@@ -50,14 +48,14 @@ func (b *queueSite) chosenQueue(info gat.QueueInfo) gat.QueueState {
 	return gat.QueueState{}
 }
 
-// job is a submission of n pilots, without the command.
-func (b *queueSite) job(n int) gat.JobSpec {
-	spec := pilotJob(b.r.cfg.Session, b.resources, n)
-	load := b.r.deps.Demand.Workload()
+// job returns a submission of n pilots, without its command.
+func (d *queueDriver) job(n int) gat.JobSpec {
+	spec := pilotJob(d.cfg.Session, d.resources, n)
+	load := d.deps.Demand.Workload()
 	wanted := load.Walltime
-	if load.SoftWalltime && b.maxWalltime > 0 {
-		wanted = min(wanted, b.maxWalltime) // a refusal would cost all jobs the site
+	if load.SoftWalltime && d.maxWalltime > 0 {
+		wanted = min(wanted, d.maxWalltime) // a refusal would make the site fail for all jobs
 	}
-	spec.Resources.Walltime = pilotWalltime(&b.r.request, wanted, b.maxWalltime, b.r.runsTasks())
+	spec.Resources.Walltime = pilotWalltime(&d.request, wanted, d.maxWalltime, d.runsTasks())
 	return spec
 }

@@ -13,55 +13,55 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
-// Bounds on submissions.
+// Limits on submissions.
 const (
 	submitTimeout = 2 * time.Minute
-	submitHalt    = 3 * time.Second // for a submission under way when the run ends
-	maxBatchToken = 64              // submissions whose pilots may still join for the first time
+	submitHalt    = 3 * time.Second // how long a submission may continue after the session has stopped
+	maxBatchToken = 64              // how many of the latest submissions have a valid token
 	joinsPerPilot = 3               // a scheduler may run a job again
 )
 
 // submit submits n pilots, unless it finds the jobs of a submission that is in doubt.
-func (b *queueSite) submit(ctx context.Context, n int, d doubt) {
-	b.r.awaitRentedHub(ctx)
-	// A submission under way may finish when the run ends: its jobs must be known.
+func (d *queueDriver) submit(ctx context.Context, n int, unsure doubt) {
+	d.awaitRentedHub(ctx)
+	// A submission in progress gets time to finish when the session stops, so that its jobs are known.
 	sctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), submitTimeout)
 	defer cancel()
 	stop := context.AfterFunc(ctx, func() { time.AfterFunc(submitHalt, cancel) })
 	defer stop()
-	ids, err := b.findLost(sctx, d)
-	each := d.each
+	ids, err := d.findLost(sctx, unsure)
+	each := unsure.each
 	if err == nil {
-		d = doubt{}
+		unsure = doubt{}
 	}
 	if err == nil && len(ids) == 0 && ctx.Err() == nil {
-		if b.head == nil {
-			ids, each, err = b.submitApart(ctx, sctx, n)
+		if d.head == nil {
+			ids, each, err = d.submitApart(ctx, sctx, n)
 		} else {
-			ids, each, err = b.trySubmit(ctx, sctx, n, newToken(wire.RolePilot, joinsPerPilot*n))
+			ids, each, err = d.trySubmit(ctx, sctx, n, newToken(wire.RolePilot, joinsPerPilot*n))
 		}
 		if errors.Is(err, gat.ErrUnsure) {
-			d = doubt{time.Now(), each}
+			unsure = doubt{time.Now(), each}
 		}
 	}
-	b.call(func(l *queueLoop) {
-		l.submitting, l.doubt = false, d
-		l.submitted(ids, each, b.r.request.Located(err))
+	d.call(func(l *queueLoop) {
+		l.submitting, l.doubt = false, unsure
+		l.submitted(ids, each, d.request.Located(err))
 	})
 }
 
-// submitted takes the result of a submission, which may have succeeded in part.
+// submitted handles the result of a submission, which may have succeeded in part.
 func (l *queueLoop) submitted(ids []gat.JobID, each int, err error) {
+	d := l.d
 	now := time.Now()
 	l.queue.Submitted(now, ids, each)
 	l.follow(ids, each)
-	if err == nil || l.r.p.work.Err() != nil {
+	if err == nil || d.owner.work.Err() != nil {
 		return
 	}
-	l.r.deps.Log.Info("not submitted", "site", l.r.site.Name, "error", err)
+	d.log.Info("not submitted", "error", err)
 	if errors.Is(err, gat.ErrDetached) || errors.Is(err, gat.ErrClosed) {
 		l.queue.Postpone(now)
 		return
@@ -70,115 +70,113 @@ func (l *queueLoop) submitted(ids []gat.JobID, each int, err error) {
 	l.queue.Refused(now, err, class == gat.Invalid || class == gat.Denied || class == gat.NotFound)
 }
 
-// trySubmit submits n pilots in jobs of so many each. The ledger knows of them before
-// the scheduler does.
-func (b *queueSite) trySubmit(ctx, sctx context.Context, n int, t wire.Token) (ids []gat.JobID, each int, err error) {
-	r := b.r
-	spec := b.job(n)
+// trySubmit records a submission of n pilots in the ledger, and then makes it. It returns the jobs and
+// the number of pilots in each.
+func (d *queueDriver) trySubmit(ctx, sctx context.Context, n int, t wire.Token) (ids []gat.JobID, each int, err error) {
+	spec := d.job(n)
 	each = n / spec.Count
-	b.asked.Store(int64(spec.Resources.Walltime))
-	if err := b.equip(ctx, &spec, t); err != nil {
+	d.asked.Store(int64(spec.Resources.Walltime))
+	if err := d.equip(ctx, &spec, t); err != nil {
 		return nil, each, err
 	}
-	seq, err := r.Record(record.KindJob, "", record.What{Name: spec.Name})
+	seq, err := d.ledger.Add(record.KindJob, "", record.What{Name: spec.Name})
 	if err != nil {
 		return nil, each, err
 	}
-	answered := b.expectAnswer()
-	ids, err = r.gat.Submit(sctx, spec)
+	answered := d.expectAnswer()
+	ids, err = d.login.Submit(sctx, spec)
 	answered()
 	switch {
 	case len(ids) > 0:
-		err = errors.Join(err, r.deps.Run.Ledger.Confirm(seq, func(w *record.What) { w.Jobs = jobTexts(ids) }))
+		err = errors.Join(err, d.ledger.Confirm(seq, func(w *record.What) { w.Jobs = jobTexts(ids) }))
 	case err != nil && gat.ClassOf(err) != gat.Transient && sctx.Err() == nil:
-		err = errors.Join(err, r.deps.Run.Ledger.Remove(seq, "refused by the scheduler"))
+		err = errors.Join(err, d.ledger.Remove(seq, "refused by the scheduler"))
 	}
 	return ids, each, err
 }
 
-// admit lets pilots join with a token. The site's hub admits them, or this node if they come
-// through the scheduler or a public hub.
-func (b *queueSite) admit(ctx context.Context, t wire.Token, inside bool) error {
+// admit makes a token valid at the site's hub. It makes it valid at the launcher for pilots that
+// come through the scheduler or a public hub.
+func (d *queueDriver) admit(ctx context.Context, t wire.Token, inside bool) error {
 	if inside {
-		return b.r.admit(t)
+		return d.tokens.atLauncher(t)
 	}
-	if err := b.r.admitAnywhere(t); err != nil || b.head == nil {
+	if err := d.admitViaPublicHubs(t); err != nil || d.head == nil {
 		return err
 	}
-	return b.r.deps.Node.Call(ctx, func(now time.Duration, n *core.Node) {
-		// Read here, so that an older list never replaces a newer one.
-		var tokens []wire.Token
-		b.call(func(l *queueLoop) { tokens = slices.Clone(l.tokens) })
-		n.Admit(now, b.r.site.Name, tokens)
+	return d.tokens.atHub(ctx, func() (list []wire.Token) {
+		d.call(func(l *queueLoop) { list = slices.Clone(l.issued) })
+		return list
 	})
 }
 
-// addToken notes the token of a new submission and returns the submission's number.
+// addToken stores the token of a new submission and returns the submission's number.
 func (l *queueLoop) addToken(t wire.Token) int {
-	l.tokens = append(l.tokens, t)
-	l.tokens = l.tokens[max(0, len(l.tokens)-maxBatchToken):]
+	l.issued = append(l.issued, t)
+	l.issued = l.issued[max(0, len(l.issued)-maxBatchToken):]
 	l.submissions++
 	return l.submissions
 }
 
 // equip gives a submission its command and a boot record with a token.
 // The record goes into the shared directory, or else travels with the job.
-func (b *queueSite) equip(ctx context.Context, spec *gat.JobSpec, t wire.Token) error {
+func (d *queueDriver) equip(ctx context.Context, spec *gat.JobSpec, t wire.Token) error {
 	var number int
 	var inside bool // this can change during a run
-	b.call(func(l *queueLoop) { number, inside = l.addToken(t), l.inside })
-	if err := b.admit(ctx, t, inside); err != nil {
+	d.call(func(l *queueLoop) { number, inside = l.addToken(t), l.inside })
+	if err := d.admit(ctx, t, inside); err != nil {
 		return err
 	}
 	spec.Resources.Inside = inside
-	boot := b.r.bootRecord(wire.RolePilot)
-	boot.Scratch = b.r.site.Scratch
-	if b.gpusChosen {
-		boot.GPUModel = ""
+	rec := d.cfg.bootRecord(&d.request, wire.RolePilot)
+	rec.Scratch = d.config.Scratch
+	if d.gpusChosen {
+		rec.GPUModel = ""
 	}
 	if inside {
-		boot.Socket = insideSocket
+		rec.Socket = insideSocket
 	} else {
-		for _, address := range b.addresses {
-			boot.Hubs = append(boot.Hubs, "tcp:"+address)
+		for _, address := range d.addresses {
+			rec.Hubs = append(rec.Hubs, "tcp:"+address)
 		}
-		boot.Hubs = b.r.withPublicHubs(boot.Hubs)
+		rec.Hubs = d.withPublicHubs(rec.Hubs)
 	}
-	if b.shared == nil {
-		binary, err := b.r.deps.Binaries.Find(ctx, b.platform)
+	if d.shared == nil {
+		binary, err := d.deps.Binaries.Find(ctx, d.platform)
 		if err != nil {
-			return gat.AtSite(b.r.site.Name, err)
+			return gat.AtSite(d.Name(), err)
 		}
-		program := host.Program{Digest: binary.Digest, Wait: b.r.patience()}
+		program := host.Program{Digest: binary.Digest, Wait: d.cfg.agentLeaseAt(d.config)}
 		if !inside {
-			program.Hubs, program.Name = slices.Concat(b.addresses, b.r.publicHubs(b.platform)), b.r.cfg.BinaryName
+			program.Hubs, program.Name = slices.Concat(d.addresses, d.publicHubs(d.platform)), d.cfg.BinaryName
 			if len(program.Hubs) == 0 {
-				return &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Site: b.r.site.Name, Err: fmt.Errorf("no public hub has the pilot for %s", b.platform),
+				return &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Site: d.Name(), Err: fmt.Errorf("no public hub has the pilot for %s", d.platform),
 					Hint: "write public at a site of that platform; a cloud with public_hub needs --max-cost, and a type of that platform"}
 			}
 		}
-		data, err := b.r.encodeBoot(boot, t)
+		data, err := d.tokens.encodeBoot(rec, t)
 		if err != nil {
 			return err
 		}
-		startFromFiles(spec, b.r.cfg.Session, program, data)
+		startFromFiles(spec, d.cfg.Session, program, data)
 		return nil
 	}
-	if boot.Keep = true; boot.Socket == "" {
-		boot.HubsFile = b.hubsFile()
+	rec.Keep = true
+	if rec.Socket == "" {
+		rec.HubsFile = d.hubsFile()
 	}
-	if b.shared == b.head.Host {
-		boot.Scratch = "" // that directory is shared; what a pilot makes is its node's alone
+	if d.shared == d.head.Host {
+		rec.Scratch = "" // that directory is shared, but each pilot needs one on its own node
 	}
-	data, err := b.r.encodeBoot(boot, t)
+	data, err := d.tokens.encodeBoot(rec, t)
 	if err != nil {
 		return err
 	}
-	file := path.Join(b.shared.SessionDir(b.r.cfg.Session), b.r.fileName(bootName, number))
-	if err := b.head.Gat.Put(ctx, file, 0o600, bytes.NewReader(data)); err != nil {
-		return gat.AtSite(b.r.site.Name, err)
+	file := path.Join(d.shared.SessionDir(d.cfg.Session), d.fileName(bootName, number))
+	if err := d.head.Gat.Put(ctx, file, 0o600, bytes.NewReader(data)); err != nil {
+		return gat.AtSite(d.Name(), err)
 	}
-	startFromShared(spec, b.r.cfg.Session, b.shared.Binary, file, b.stderrFile())
+	startFromShared(spec, d.cfg.Session, d.shared.Binary, file, d.stderrFile())
 	return nil
 }
 
@@ -194,54 +192,49 @@ func startFromShared(spec *gat.JobSpec, session wire.SessionID, binary, bootFile
 	spec.Stderr = stderrFile
 }
 
-// doubtTime is how long a scheduler may still be at a submission whose answer was lost.
+// doubtTime is how long a scheduler may still be processing a submission whose answer was lost.
 const doubtTime = 10 * time.Second
 
-// A doubt is about a submission whose answer was lost: its jobs may be in the queue.
+// A doubt describes a submission whose answer was lost. Its jobs may be in the queue.
 type doubt struct {
-	since time.Time // zero: there is none
-	each  int       // pilots of each of its jobs
+	since time.Time // zero if there is no such submission
+	each  int       // the pilots in each of its jobs
 }
 
 // findLost looks for the jobs of a submission whose answer was lost: they have the session's
 // name, and the loop does not know them. This may take a minute, since all runs share one listing.
-func (b *queueSite) findLost(ctx context.Context, d doubt) (ids []gat.JobID, err error) {
-	if d.since.IsZero() {
+func (d *queueDriver) findLost(ctx context.Context, unsure doubt) (ids []gat.JobID, err error) {
+	if unsure.since.IsZero() {
 		return nil, nil
 	}
-	r := b.r
 	settled := doubtTime
-	if r.cfg.Poll > 0 {
-		settled = min(settled, r.cfg.Poll)
+	if d.cfg.Poll > 0 {
+		settled = min(settled, d.cfg.Poll)
 	}
-	found, err := r.gat.Find(ctx, jobName(b.r.cfg.Session), d.since.Add(settled))
+	found, err := d.login.Find(ctx, jobName(d.cfg.Session), unsure.since.Add(settled))
 	if err != nil && !errors.Is(err, gat.ErrCannot) {
 		return nil, fmt.Errorf("look for jobs of a submission whose answer was lost: %w", err)
 	}
-	b.call(func(l *queueLoop) {
+	d.call(func(l *queueLoop) {
 		for _, st := range found {
 			if !l.queue.Knows(st.ID) {
 				ids = append(ids, st.ID)
 			}
 		}
 	})
-	if err := b.recordFound(ids); err != nil {
+	if err := d.recordFound(ids); err != nil {
 		return nil, err
 	}
-	r.deps.Log.Info("jobs found of a submission whose answer was lost", "site", r.site.Name, "jobs", len(ids))
+	d.log.Info("jobs found of a submission whose answer was lost", "jobs", len(ids))
 	return ids, nil
 }
 
-// recordFound enters jobs into the ledger that are in the queue already.
-func (b *queueSite) recordFound(ids []gat.JobID) error {
+// recordFound adds jobs that are already in the queue to the ledger.
+func (d *queueDriver) recordFound(ids []gat.JobID) error {
 	if len(ids) == 0 {
 		return nil
 	}
-	seq, err := b.r.Record(record.KindJob, "", record.What{Name: jobName(b.r.cfg.Session), Jobs: jobTexts(ids)})
-	if err != nil {
-		return err
-	}
-	return b.r.deps.Run.Ledger.Confirm(seq, nil)
+	return d.ledger.addExisting(record.KindJob, "", record.What{Name: jobName(d.cfg.Session), Jobs: jobTexts(ids)})
 }
 
 func jobTexts(ids []gat.JobID) (texts []string) {

@@ -3,9 +3,8 @@ package provision
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"net/url"
+	"log/slog"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -21,403 +20,297 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
-// Bounds on what is done for one site.
-const (
-	maxReason   = 600 // bytes of why something is left, which each host may add to
-	maxRestarts = 3   // of pilots and hubs that died, for each host
-)
+// maxRestarts is how often a dead pilot or hub is replaced on one host.
+const maxRestarts = 3
 
-// A Site is one site's part in a session: its login, the hosts used there, and
-// how many pilots are wanted, submitted and up.
+// A Site is one site in a running session. It holds the state that all kinds of sites have, and
+// leaves the rest to its driver. Its methods are safe for concurrent use.
 type Site struct {
-	p       *Provisioner
-	cfg     *Config
-	deps    *Deps
-	survey  *host.Survey
-	site    *sites.Site
-	traits  Traits
+	owner *Provisioner
+	cfg   *Config
+	deps  *Deps
+
 	request sites.PilotRequest
-	driver  driver
-	number  int // of the site in the session, from 0
-	gat     *gat.Site
-	wg      sync.WaitGroup // what was started for the site beside Run
+	config  *sites.Site // request.Site
+	traits  Traits
+	number  int               // the site's position in the session, from 0
+	earlier *record.SavedSite // nil unless a previous launcher has created something here
 
-	earlier *record.SavedSite // nil: no earlier launcher has made anything here
-	awayAt  atomic.Int64      // see wasAway; seconds since 1970
-
+	log       *slog.Logger
+	status    *reporter
+	ledger    siteLedger
+	login     *login
+	tokens    *admission
 	installer *host.Installer
-	logs      logFetcher
+	cleaner   *cleaner
+	logs      *logFetcher
+	driver    driver
 
-	most      atomic.Int64 // workers that its pilots may have, see TellBound; 0: no bound is known
-	slowSetup atomic.Bool  // see noteSlowSetup
+	wg         sync.WaitGroup // goroutines that watch the site's agents
+	maxWorkers atomic.Int64
 
-	// mu guards what follows. Its holder waits for nothing: see the package comment.
+	// mu guards the fields below, and the counters of the site's hosts and of a hostsDriver.
 	mu        sync.Mutex
-	status    record.SiteChanged
-	sent, got int64
-	hosts     []*siteHost            // where something was or may have been made
-	starts    map[uint32]*pilotStart // of pilots, by their numbers
-	resting   []*siteHost            // one for each pilot that is to come again when there is work
-	needsUser bool                   // they cannot before somebody logs in again
-	looked    error                  // why the first look at a host of unknown kind failed
-	asked     time.Time              // when the first of them was told to do something
-	answered  bool                   // one of them has done something
-	deploying int                    // things under way that may bring pilots
-	joined    int                    // pilots that have ever been up
-	lastJoin  time.Time              // of the newest of them
-	gaveUp    int                    // pilots that never came up
-	err       error                  // why the site failed
-	unclean   error                  // why something may have stayed behind
+	hosts     []*siteHost // the hosts on which something may have been created
+	deploying int         // operations in progress that may bring pilots
+	joined    int         // pilots that have ever joined
+	err       error       // why the site has failed
 	finishing bool
-	remains   []core.Remains // on nodes of a cluster
-	again     chan struct{}  // closed, and replaced, when somebody logged in again
 }
 
-// newSite returns a site that has not started. Survey is nil if its hosts are not asked for paths.
-func newSite(p *Provisioner, request sites.PilotRequest, number int, login *gat.Site, survey *host.Survey) *Site {
-	site := request.Site
-	r := &Site{
-		p:         p,
+// newSite returns a site whose kind is known and that has not started.
+func newSite(p *Provisioner, pending *pendingSite) *Site {
+	config := pending.request.Site
+	s := &Site{
+		owner:     p,
 		cfg:       &p.cfg,
 		deps:      &p.deps,
-		site:      site,
-		traits:    TraitsOf(site),
-		request:   request,
-		earlier:   p.deps.Earlier[site.Name],
-		number:    number,
-		gat:       login,
-		survey:    survey,
+		request:   pending.request,
+		config:    config,
+		traits:    TraitsOf(config),
+		number:    pending.number,
+		earlier:   p.deps.Earlier[config.Name],
+		log:       p.deps.Log.With("site", config.Name),
+		status:    pending.login.status,
+		ledger:    pending.ledger,
+		login:     pending.login,
 		deploying: 1,
-		again:     make(chan struct{}),
-		starts:    make(map[uint32]*pilotStart),
-		status:    record.SiteChanged{Site: site.Name, Wanted: request.Count()},
 	}
-	r.installer = host.NewInstaller(host.InstallConfig{ID: r.cfg.Session, Ledger: r.deps.Run.Ledger, Pilots: r.deps.Binaries, Survey: survey, Log: r.deps.Log}, installSite{r})
-	r.logs.r = r
-	r.driver = kindOf(r.site).newDriver(r)
-	return r
+	s.tokens = &admission{Signer: p.deps.Signer, site: config.Name, node: p.deps.Node, keys: p.deps.Keys, log: s.log}
+	s.installer = host.NewInstaller(host.InstallConfig{
+		Session:     p.cfg.Session,
+		Site:        config,
+		Lease:       p.cfg.agentLeaseAt(config),
+		LoginHub:    s.traits.Hub,
+		LoginPilots: s.traits.LoginRunsPilots,
+		Ledger:      s.ledger,
+		Binaries:    p.deps.Binaries,
+		Survey:      pending.survey,
+		Progress:    installProgress{s.login},
+		Retry:       s.login.retry,
+		Log:         s.log,
+	})
+	s.cleaner = &cleaner{site: s}
+	s.logs = &logFetcher{site: s}
+	s.driver = kindOf(config).newDriver(s)
+	return s
 }
 
-// look finds out whether the site's host has a queueing system. It must return before any
-// other method is called. Sized gets the site as it was found, and decides what to ask of it.
-func (r *Site) look(ctx context.Context, sized func(*sites.Site) sites.PilotRequest) {
-	r.state(record.SiteConnecting)
-	_, err := r.Record(record.KindLogin, "", record.What{URLs: urlTexts(r.site.URLs)})
-	if err == nil {
-		err = r.gat.Login(ctx)
-	}
-	if err != nil {
-		r.looked = err
-		return
-	}
-	site, err := r.site.Looked(ctx, r.gat)
-	if err != nil {
-		r.looked = err
-		return
-	}
-	request := sized(site)
-	r.mu.Lock() // other sites read r.site
-	r.site, r.traits, r.request = site, TraitsOf(site), request
-	r.status.Wanted = r.request.Count()
-	r.driver = kindOf(r.site).newDriver(r)
-	r.mu.Unlock()
-}
+// Name returns the site's name.
+func (s *Site) Name() string { return s.config.Name }
 
-// Spec is the site as the sites file has it.
-func (r *Site) Spec() *sites.Site { return r.site }
+// Traits returns the properties of the site. They reflect a scheduler that the first login found.
+func (s *Site) Traits() Traits { return s.traits }
 
-// Name is the site's.
-func (r *Site) Name() string { return r.site.Name }
+// Request returns the pilots that are requested at the site, and its configuration.
+func (s *Site) Request() sites.PilotRequest { return s.request }
 
 // Paid reports whether the site's pilots cost money.
-func (r *Site) Paid() bool { return r.traits.Paid }
+func (s *Site) Paid() bool { return s.traits.Paid }
 
-// Traits returns the properties of the site as it was detected.
-func (r *Site) Traits() Traits { return r.traits }
-
-// Request returns the pilots that are requested at the site.
-func (r *Site) Request() sites.PilotRequest { return r.request }
-
-// Most is how many workers the site's pilots may have; 0 when no bound is known.
-func (r *Site) MaxWorkers() int { return int(r.most.Load()) }
-
-// lease is how long workers at the site go on without a sign of life from us.
-func (r *Site) lease() time.Duration { return r.cfg.leaseAt(r.site) }
-
-// patience is how long everything else lives there without one.
-func (r *Site) patience() time.Duration { return r.cfg.agentLeaseAt(r.site) }
+// Transferred returns the bytes that were sent to the site and received from it.
+func (s *Site) Transferred() record.Transferred { return s.status.transferred() }
 
 // Nudge makes the site check soon whether more pilots are wanted.
-func (r *Site) Nudge() { r.driver.nudge() }
+func (s *Site) Nudge() { s.driver.nudge() }
 
-// run brings the site up and tells how that went.
-func (r *Site) run(ctx context.Context) {
-	err := r.deploy(ctx)
-	r.survey.Done(r.site.Name)
-	r.update(func() {
-		r.deploying--
-		if err != nil && ctx.Err() == nil && !r.finishing {
-			r.err = err
-		}
-	})
-	if err != nil && ctx.Err() == nil {
-		r.change(func(c *record.SiteChanged) { c.State, c.Error = record.SiteFailed, err.Error() })
-	}
+// MayGrow reports whether more pilots may still join.
+func (s *Site) MayGrow() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return !s.finishing && (s.deploying > 0 || s.driver.mayGrow())
 }
 
-// deploy waits until the site is wanted and brings it up.
-func (r *Site) deploy(ctx context.Context) error {
-	if r.looked != nil {
-		return r.looked
-	}
-	if r.deps.Earlier != nil && r.Paid() {
-		return gat.SiteErrorf(r.site.Name, "its cap was for the launcher that died, so nothing more is rented")
-	}
-	if r.traits.Deferred && r.earlier == nil {
-		if !backoff.Sleep(ctx, r.site.After) {
-			return ctx.Err()
-		}
-		for {
-			short, changed := r.deps.Demand.Short()
-			if short {
-				break
-			}
-			select {
-			case <-changed:
-			case <-ctx.Done():
-				return ctx.Err()
-			}
-		}
-	}
-	r.TellBound()
-	if _, err := r.Record(record.KindLogin, "", record.What{URLs: urlTexts(r.site.URLs), Hosts: r.site.Hosts, Path: r.site.Scratch}); err != nil {
-		return err
-	}
-	return r.driver.deploy(ctx)
+// Failure returns why the site has supplied fewer pilots than requested, or nil.
+func (s *Site) Failure() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.err
 }
 
-// change changes the site's status and emits it.
-func (r *Site) change(f func(*record.SiteChanged)) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	f(&r.status)
-	r.deps.Events.Emit(r.status) // under the lock, so that the last event has the latest status
-}
-
-// changeIfNew is like change, but emits nothing if the status stays the same.
-func (r *Site) changeIfNew(f func(*record.SiteChanged)) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	old := r.status
-	if f(&r.status); r.status != old {
-		r.deps.Events.Emit(r.status)
-	}
-}
-
-// update runs f under the site's lock. Then it tells the jobs that the answer of MayGrow
-// or Failure may have changed.
-func (r *Site) update(f func()) {
-	r.mu.Lock()
-	f()
-	r.mu.Unlock()
-	r.deps.Observer.Changed()
-}
-
-func (r *Site) warn(text string) { r.deps.Events.Emit(record.Warned{Site: r.site.Name, Text: text}) }
-
-// needed reports whether the session still has use for the site's pilots.
-func (r *Site) needed() bool { return !r.ending() && !r.deps.Demand.Over() }
-
-func (r *Site) state(state record.SiteState) {
-	r.change(func(c *record.SiteChanged) { c.State = state })
-}
-
-// Record writes down what is about to be made.
-func (r *Site) Record(kind record.Kind, host string, what record.What) (int, error) {
-	return r.deps.Run.Ledger.Make(record.Made{Site: r.site.Name, Host: host, Kind: kind, Local: !r.traits.Remote, What: what})
-}
-
-// PilotUp counts a pilot that joined.
-func (r *Site) PilotUp(p wire.Peer) {
+// PilotUp counts a pilot that has joined.
+func (s *Site) PilotUp(p wire.Peer) {
 	if p.Offer.Slots == 0 {
-		return // it only came to say why there is no pilot
+		return // it has joined only to report why it cannot work
 	}
-	r.mu.Lock()
-	r.joined, r.lastJoin = r.joined+1, time.Now()
-	if s := r.starts[p.Start]; s != nil {
-		s.join()
-	}
-	if h := r.hostOf(p); h != nil && !r.finishing {
-		r.wg.Go(func() { h.bypassHub(h.life()) })
-	}
-	r.mu.Unlock()
-	if text := freeText(p.Offer, r.deps.Demand.Workload().Cores, r.runsTasks()); text != "" {
-		r.deps.Events.Emit(record.Noted{Site: r.site.Name, Text: text})
-	}
-	r.driver.pilotUp(p)
+	s.status.note(freeText(p.Offer, s.deps.Demand.Workload().Cores, s.runsTasks()))
+	s.driver.pilotUp(p)
 }
 
-// countUp adds a pilot to the status of a site.
-func countUp(c *record.SiteChanged, p wire.Peer) {
-	c.State = record.SiteUp
-	c.Up++
-	c.Slots += int(p.Offer.Slots)
-}
-
-// PilotDown counts a pilot that is gone, and has another one started in its
-// place while the job goes on.
-func (r *Site) PilotDown(p wire.Peer, reason wire.Reason) {
+// PilotDown counts a pilot that has left. The site replaces it while there is work.
+func (s *Site) PilotDown(p wire.Peer, reason wire.Reason) {
 	if p.Offer.Slots == 0 {
-		if err := host.Denied(r.site.Name, p.Name, reason, 0); err != nil {
-			r.driver.pilotDenied(p, err)
+		if err := host.Denied(s.Name(), p.Name, reason, 0); err != nil {
+			s.driver.pilotDenied(p, err)
 		}
 		return
 	}
-	r.change(func(c *record.SiteChanged) {
-		c.Up = max(0, c.Up-1)
-		c.Slots = max(0, c.Slots-int(p.Offer.Slots))
-	})
-	if r.needed() && !r.unneeded(reason) {
-		r.p.deploys.Go(func() { r.logs.fetch(r.p.work) })
+	s.status.change(func(c *record.SiteChanged) { countDown(c, p) })
+	if s.needed() && !s.leftIdle(reason) {
+		s.owner.spawn(s.logs.fetch)
 	}
-	r.driver.pilotDown(p, reason)
+	s.driver.pilotDown(p, reason)
+}
+
+// Behind returns the name of a node's host. It is empty for the host that the launcher logs in to.
+func (s *Site) Behind(p wire.Peer) string {
+	if p.Role == wire.RoleHub {
+		return ""
+	}
+	name, _ := s.driver.hostName(p)
+	return name
+}
+
+// run deploys the site and reports the result. If detection has failed, it only reports that error.
+func (s *Site) run(ctx context.Context, detection error) {
+	err := detection
+	if err == nil {
+		err = s.deploy(ctx)
+	}
+	s.installer.EndSurvey()
+	failed := err != nil && ctx.Err() == nil
+	s.update(func() {
+		s.deploying--
+		if failed && !s.finishing {
+			s.err = err
+		}
+	})
+	if failed {
+		s.status.fail(err.Error())
+	}
+}
+
+// deploy waits until the site is wanted, and then starts its driver.
+func (s *Site) deploy(ctx context.Context) error {
+	if s.deps.Earlier != nil && s.Paid() {
+		return gat.SiteErrorf(s.Name(), "its cap was for the launcher that died, so nothing more is rented")
+	}
+	if s.traits.Deferred && s.earlier == nil {
+		if err := awaitShortage(ctx, s.deps.Demand, s.request.After); err != nil {
+			return err
+		}
+	}
+	s.UpdateLimit()
+	if err := s.ledger.addLogin(s.config); err != nil {
+		return err
+	}
+	return s.driver.deploy(ctx)
+}
+
+// awaitShortage waits for the given time, and then until the jobs want more workers than fit.
+func awaitShortage(ctx context.Context, demand Demand, after time.Duration) error {
+	if !backoff.Sleep(ctx, after) {
+		return ctx.Err()
+	}
+	for {
+		short, changed := demand.Short()
+		if short {
+			return nil
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// update runs f under the site's lock. It then tells the observer that the result of MayGrow or
+// Failure may have changed.
+func (s *Site) update(f func()) {
+	s.mu.Lock()
+	f()
+	s.mu.Unlock()
+	s.deps.Observer.Changed()
+}
+
+// giveUp marks the site as failed and stops its driver.
+func (s *Site) giveUp(err error) {
+	s.update(func() { s.err = err })
+	s.status.fail(format.OneLine(err))
+	s.driver.stop(err)
+	s.expectPilots(0)
+}
+
+// expectPilots gives the site's unreachable pilots a time to come back.
+func (s *Site) expectPilots(within time.Duration) {
+	s.deps.Node.Do(func(now time.Duration, n *core.Node) { n.Expect(now, s.Name(), within) })
+}
+
+// reportKilled tells the launcher's node that an agent is certainly dead.
+func (s *Site) reportKilled(id wire.NodeID) {
+	s.deps.Node.Do(func(now time.Duration, n *core.Node) { n.Gone(now, id, wire.Reason{Code: wire.ReasonKilled}) })
+}
+
+// ending reports whether the clean-up has begun.
+func (s *Site) ending() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.finishing
+}
+
+// needed reports whether the session still has a use for the site's pilots.
+func (s *Site) needed() bool { return !s.ending() && !s.deps.Demand.Over() }
+
+// waitsForWork reports whether pilots wait for more work, leave when none comes, and are started
+// again on demand.
+func (s *Site) waitsForWork() bool { return s.cfg.Idle > 0 }
+
+// leftIdle reports whether a pilot has left for lack of work, which is not a loss.
+func (s *Site) leftIdle(reason wire.Reason) bool {
+	if !s.waitsForWork() {
+		return false
+	}
+	return reason.Code == wire.ReasonNoWork || reason.Code == wire.ReasonLeaseOver || s.deps.Demand.Workload().Jobs == 0
+}
+
+// runsTasks reports whether the workers run the tasks of a sweep. Only sweeps can be taken over.
+func (s *Site) runsTasks() bool { return s.cfg.Needs.Elastic || s.deps.Earlier != nil }
+
+// addHost registers a host for the clean-up.
+func (s *Site) addHost(h *siteHost) {
+	s.login.noteUse()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.hosts = append(s.hosts, h)
+}
+
+func (s *Site) allHosts() []*siteHost {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Clone(s.hosts)
+}
+
+// fileName makes a name in the session's directory unique to this site. Two sites share that
+// directory if they are queues of one cluster.
+func (s *Site) fileName(pattern string, args ...any) string {
+	name := fmt.Sprintf(pattern, args...)
+	if s.number == 0 {
+		return name
+	}
+	return fmt.Sprintf("%d-%s", s.number, name)
+}
+
+// close closes the site's logins and waits for its goroutines.
+func (s *Site) close() {
+	for _, h := range s.allHosts() {
+		if h.Gat != s.login.Site {
+			h.Gat.Close()
+		}
+	}
+	s.login.Close()
+	s.wg.Wait()
 }
 
 func goneText(p wire.Peer, reason wire.Reason) string {
 	return fmt.Sprintf("a pilot on %s is gone (%s)", p.Name, cmp.Or(format.Reason(reason), "no reason known"))
 }
 
-// hostOf returns the host on which a pilot was started, or nil. The lock is held.
-func (r *Site) hostOf(p wire.Peer) *siteHost {
-	if s := r.starts[p.Start]; s != nil {
-		return s.h
-	}
-	for _, h := range r.hosts { // an earlier launcher has started it
-		if h.Hostname == p.Name && h.pilots > 0 {
-			return h
-		}
-	}
-	return nil
-}
+// maxErrorText limits the bytes of an error in an event, since each host can add to it.
+const maxErrorText = 600
 
-// Behind returns the name of a node's host; it is empty for the host that is logged in to.
-func (r *Site) Behind(p wire.Peer) string {
-	if p.Role == wire.RoleHub {
-		return ""
-	}
-	name, _ := r.driver.hostOf(p)
-	return name
-}
-
-// showFailure tells why a pilot has not joined.
-func (r *Site) showFailure(err error) {
-	r.change(func(c *record.SiteChanged) {
-		if c.Up == 0 {
-			c.State = record.SiteFailed
-		}
-		c.Error = err.Error()
-	})
-}
-
-// MayGrow reports whether more pilots may still come up.
-func (r *Site) MayGrow() bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return !r.finishing && (r.deploying > 0 || r.driver.mayGrow())
-}
-
-// Failure is why the site gave less than it should.
-func (r *Site) Failure() error {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.err
-}
-
-// UncleanReason says why something may have stayed behind; nothing when the site is clean.
-func (r *Site) UncleanReason() string {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.unclean == nil {
-		return ""
-	}
-	return format.Shortened(format.OneLine(r.unclean), maxReason)
-}
-
-// moved counts bytes to and from the site.
-func (r *Site) moved(sent, got int) {
-	r.mu.Lock()
-	r.sent += int64(sent)
-	r.got += int64(got)
-	r.mu.Unlock()
-}
-
-// Transferred is how much has moved to and from the site.
-func (r *Site) Transferred() record.Transferred {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return record.Transferred{Site: r.site.Name, Up: r.sent, Down: r.got}
-}
-
-// redial logs in again to a site that was lost, and to hosts behind it that need
-// the user for it too.
-func (r *Site) redial(ctx context.Context) error {
-	lost := r.gat.Detached()
-	select {
-	case <-r.gat.Broken():
-		lost = true
-	default:
-	}
-	if lost {
-		if err := r.gat.Login(ctx); err != nil {
-			return err
-		}
-	}
-	r.mu.Lock()
-	hosts := slices.Clone(r.hosts)
-	r.mu.Unlock()
-	var errs []error
-	for _, h := range hosts {
-		if h.Gat != r.gat && h.Gat.Detached() {
-			lost = true
-			errs = append(errs, h.Gat.Login(ctx))
-		}
-	}
-	if lost {
-		r.mu.Lock()
-		close(r.again)
-		r.again, r.needsUser = make(chan struct{}), false
-		r.mu.Unlock()
-	}
-	return errors.Join(errs...)
-}
-
-// loggedIn returns a channel that is closed when somebody has logged in again.
-func (r *Site) loggedIn() <-chan struct{} {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.again
-}
-
-// detached tells the user that the connection to the site is lost, and how to bring it back.
-func (r *Site) detached(err error, lost time.Time) {
-	text := format.OneLine(err)
-	if errors.Is(err, gat.ErrDetached) || r.gat.Detached() {
-		text = fmt.Sprintf("\"zorilla attach %s\" brings it back, its login needs you; what runs there goes on until %s",
-			r.cfg.Session, lost.Add(r.lease()).Format("15:04"))
-	}
-	r.changeIfNew(func(c *record.SiteChanged) { c.State, c.Error = record.SiteDetached, text })
-}
-
-func urlTexts(urls []*url.URL) []string {
-	var texts []string
-	for _, u := range urls {
-		texts = append(texts, u.String())
-	}
-	return texts
-}
-
-// runsTasks reports whether the workers run the tasks of a sweep. Only sweeps can be taken over.
-func (r *Site) runsTasks() bool { return r.cfg.Needs.Elastic || r.deps.Earlier != nil }
+// shortText returns an error as one line of limited length.
+func shortText(err error) string { return format.Shortened(format.OneLine(err), maxErrorText) }
 
 // freeText describes the free part of a host that other users also use, for workers with the
 // given number of cores. It returns "" if the whole host is free.

@@ -32,12 +32,13 @@ func (h holders) Locate(ctx context.Context, node wire.NodeID) (results.Location
 	if site == nil {
 		return results.Location{}, results.ErrNodeGone
 	}
+	config := site.Request().Site
 	return results.Location{
 		Role:   peer.Role,
-		Site:   site.Spec(),
+		Site:   config,
 		Local:  !site.Traits().Remote,
 		Behind: site.Behind(peer),
-		Lease:  h.leases.At(site.Spec()),
+		Lease:  h.leases.At(config),
 	}, nil
 }
 

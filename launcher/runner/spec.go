@@ -173,7 +173,7 @@ func (j *jobRun) needs() wire.Requirements {
 
 // account is what clouds may rent for the job.
 func (j *jobRun) account() *cloud.Account {
-	return &cloud.Account{Cap: j.cfg.MaxCost, Job: cloud.Job{Wanted: j.job.Wanted(), Platforms: platformsOf(j.app)}}
+	return &cloud.Account{Cap: j.cfg.MaxCost, Job: cloud.Workload{Wanted: j.job.Wanted(), Platforms: platformsOf(j.app)}}
 }
 
 // platformsOf lists the platforms that an application runs on; none means all.

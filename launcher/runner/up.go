@@ -89,7 +89,7 @@ func pilotsForAnyJob(cfg *Config) session.Pilots {
 		Idle:       cmp.Or(cfg.Idle, defaultIdle),
 		Walltime:   cmp.Or(cfg.Size.Walltime, defaultPilotTime),
 		JobNetwork: true,
-		Cloud:      &cloud.Account{Cap: cfg.MaxCost, Job: cloud.Job{Wanted: cfg.Size.Wanted()}},
+		Cloud:      &cloud.Account{Cap: cfg.MaxCost, Job: cloud.Workload{Wanted: cfg.Size.Wanted()}},
 	}
 	if cache, err := packages.OpenCache(""); err == nil { // the first job with packages reports the error
 		pilots.PackageDir = cache.Installed()

@@ -78,7 +78,7 @@ func (s *Session) Site(name string) *provision.Site { return s.provisioner.Site(
 // size of the workers, so it can change with each new job.
 func (s *Session) UpdateLimits() {
 	for _, site := range s.provisioner.Sites() {
-		site.TellBound()
+		site.UpdateLimit()
 	}
 }
 

@@ -7,9 +7,9 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// MaxLogins is how many logins a command makes at once. By default sshd begins to refuse
+// maxLogins is how many logins a command makes at once. By default sshd begins to refuse
 // connections when ten have not authenticated yet.
-const MaxLogins = 10
+const maxLogins = 10
 
 // Access is what a command needs to log in to sites.
 type Access struct {
@@ -23,10 +23,10 @@ type Access struct {
 }
 
 // Config returns a configuration that still lacks a site's name and URLs. All sites made
-// from copies of it share [MaxLogins], and ask the user one question at a time.
+// from copies of it share [maxLogins], and ask the user one question at a time.
 func (a Access) Config() gat.SiteConfig {
 	return gat.SiteConfig{
 		Backends: a.Backends, Dial: a.Dial, Home: a.Home, Logger: a.Log, Ask: a.Ask, AskTimeout: a.AskTimeout,
-		Logins: gat.NewSemaphore(MaxLogins), Questions: make(chan struct{}, 1),
+		Logins: gat.NewSemaphore(maxLogins), Questions: make(chan struct{}, 1),
 	}
 }

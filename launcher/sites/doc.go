@@ -1,4 +1,9 @@
-// Package sites reads the sites file: which sites there are, how to log in to
-// each, what its pilots are to offer, and which queueing systems the file
-// itself describes. A mistake in the file is told with its line and what to write.
+// Package sites reads the sites file. The file lists the sites, how to log in to each, the size of
+// their pilots, and custom queueing systems. An error in the file is reported with its line and a hint.
+//
+// A [Site] holds only what the file says. A [PilotRequest] holds the pilots that a session requests
+// there for a particular job, and [CapacityOf] computes how many workers fit on them.
+//
+// This package checks which keys are valid for a site's backend. All other decisions that depend on the
+// kind of a site belong to package provision.
 package sites

@@ -6,16 +6,13 @@ import (
 	"path/filepath"
 )
 
-// This file tells whether what lies somewhere may be followed without having been
-// named: settings and source that are found in the directory a command is typed in run
-// programs as the user, and others may have put them there.
+// CheckOwnership returns an error if another user may have created or changed a file. Callers use it
+// for files that they find in the current directory and that can run programs as the user. A file that
+// the user names explicitly needs no check.
 //
-// The rule is that of git, and a little more: a file is trusted when it and its directory
-// belong to the user or to root, and nobody else may write them. The members of a group that
-// is the user's alone are nobody else. What the user names is trusted, whoever owns it.
-
-// CheckOwnership returns why a file may have been put there, or changed, by somebody else; nil when
-// it was not. Symbolic links are followed, and what they lead to is held to the same rule.
+// The rule is a stricter form of git's. The file and its directory must belong to the user or to root,
+// and nobody else may write to them. A group whose only member is the user does not count as somebody
+// else. The same rule applies to the target of a symbolic link.
 func CheckOwnership(path string) error {
 	path, err := filepath.Abs(path)
 	if err != nil {

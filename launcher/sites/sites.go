@@ -164,7 +164,7 @@ func LocalSite() *Site {
 // the flag is not looked for here.
 //
 // A sites file has commands that run as the user. So ./sites.toml is an error when
-// others can have put it there; see package ownership.
+// others can have put it there; see [CheckOwnership].
 func Find(dir, flag string) (path string, err error) {
 	if flag != "" {
 		return format.PathIn(dir, flag), nil

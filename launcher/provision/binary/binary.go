@@ -31,14 +31,14 @@ import (
 )
 
 const (
-	// MaxSize is the largest binary that is shipped, in bytes. A stripped pilot has
+	// maxSize is the largest binary that is shipped, in bytes. A stripped pilot has
 	// less than a tenth of that.
-	MaxSize = 128 << 20
-	// BuildLimit bounds a build from source, waiting for a build of another
+	maxSize = 128 << 20
+	// buildTimeout bounds a build from source, waiting for a build of another
 	// process included.
-	BuildLimit = 5 * time.Minute
-	// PilotPackage is the package of the pilot's main.
-	PilotPackage = "github.com/zorilla-grid/zorilla/cmd/zorilla-pilot"
+	buildTimeout = 5 * time.Minute
+	// pilotPackage is the package of the pilot's main.
+	pilotPackage = "github.com/zorilla-grid/zorilla/cmd/zorilla-pilot"
 )
 
 // Options say where to look. The zero value is the default of each.
@@ -108,7 +108,7 @@ func (b *Binary) gzip() ([]byte, error) {
 		return nil, err
 	}
 	sum := sha256.New()
-	n, err := io.Copy(io.MultiWriter(z, sum), io.LimitReader(r, MaxSize+1))
+	n, err := io.Copy(io.MultiWriter(z, sum), io.LimitReader(r, maxSize+1))
 	if err == nil {
 		err = z.Close()
 	}
@@ -198,7 +198,7 @@ func (f *Finder) start(platform string) *search {
 	if s := f.found[platform]; s != nil {
 		return s
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), BuildLimit)
+	ctx, cancel := context.WithTimeout(context.Background(), buildTimeout)
 	s := &search{done: make(chan struct{}), cancel: cancel}
 	f.found[platform] = s
 	f.wg.Go(func() {

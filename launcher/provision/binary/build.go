@@ -82,7 +82,7 @@ func build(ctx context.Context, gocmd, dir, platform, out string) error {
 	args := append([]string{"build"}, Flags()...)
 	_, err := run(ctx, dir, []string{"CGO_ENABLED=0", "GOOS=" + goos, "GOARCH=" + goarch, "GOAMD64=v1", "GOARM64=v8.0",
 		"GOFLAGS=-buildvcs=false", "GOWORK=off"},
-		gocmd, append(args, "-o", out, PilotPackage)...)
+		gocmd, append(args, "-o", out, pilotPackage)...)
 	return err
 }
 

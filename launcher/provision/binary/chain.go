@@ -17,9 +17,9 @@ import (
 	"strings"
 )
 
-// EnvPilot is the environment variable that names a pilot binary, for all
+// envPilot is the environment variable that names a pilot binary, for all
 // platforms that it fits.
-const EnvPilot = "ZORILLA_PILOT"
+const envPilot = "ZORILLA_PILOT"
 
 // LocalName is the name by which this program plays the pilot.
 const LocalName = "zorilla-pilot"
@@ -41,7 +41,7 @@ func (f *Finder) search(ctx context.Context, platform string) (*Binary, error) {
 		b.Source = from
 		return b, nil
 	}
-	tries := []Try{{"given by --pilot or $" + EnvPilot, errors.New("not given")}}
+	tries := []Try{{"given by --pilot or $" + envPilot, errors.New("not given")}}
 	for _, way := range f.ways() {
 		b, err := accept(way.find(ctx, platform))
 		if err == nil {
@@ -107,7 +107,7 @@ func (f *Finder) explicit() (path, from string) {
 	if f.opts.Pilot != "" {
 		return f.opts.Pilot, "given by --pilot"
 	}
-	return os.Getenv(EnvPilot), "given by $" + EnvPilot
+	return os.Getenv(envPilot), "given by $" + envPilot
 }
 
 // embedded takes the binary that a release put into this program.
@@ -124,7 +124,7 @@ func (f *Finder) embedded(_ context.Context, platform string) (*Binary, error) {
 	if err != nil {
 		return nil, err
 	}
-	data, err := io.ReadAll(io.LimitReader(r, MaxSize+1))
+	data, err := io.ReadAll(io.LimitReader(r, maxSize+1))
 	if err != nil {
 		return nil, err
 	}
@@ -167,7 +167,7 @@ func (f *Finder) beside(_ context.Context, platform string) (*Binary, error) {
 		return nil, err
 	}
 	ours, ok := debug.ReadBuildInfo()
-	if !ok || theirs.Path != PilotPackage || sources(theirs) != sources(ours) {
+	if !ok || theirs.Path != pilotPackage || sources(theirs) != sources(ours) {
 		return nil, fmt.Errorf("%s is of other sources than this program", path)
 	}
 	return inspectFile(path, platform)
@@ -256,7 +256,7 @@ func (f *Finder) localProgram(ctx context.Context, platform string) (string, err
 	}
 	b, err := f.Find(ctx, platform)
 	if err != nil {
-		return "", fmt.Errorf("%w\n  hint: install zorilla or Go on the PATH, or set $%s", err, EnvPilot)
+		return "", fmt.Errorf("%w\n  hint: install zorilla or Go on the PATH, or set $%s", err, envPilot)
 	}
 	if b.Path == "" {
 		return "", errors.New("the embedded pilot cannot be written to the cache; set XDG_CACHE_HOME")

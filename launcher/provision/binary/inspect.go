@@ -49,8 +49,8 @@ func inspect(r io.ReaderAt, size int64, platform string) (*Binary, error) {
 	switch {
 	case size == 0:
 		return nil, errors.New("is empty")
-	case size > MaxSize:
-		return nil, fmt.Errorf("is %d bytes, more than %d", size, MaxSize)
+	case size > maxSize:
+		return nil, fmt.Errorf("is %d bytes, more than %d", size, maxSize)
 	}
 	is, static, err := platformOf(r)
 	if err != nil {

@@ -56,7 +56,7 @@ func checkCompatible(path string) error {
 	if err != nil {
 		return err
 	}
-	if info.Path != PilotPackage && info.Path != commandPackage {
+	if info.Path != pilotPackage && info.Path != commandPackage {
 		return fmt.Errorf("is the program %s", info.Path)
 	}
 	own, _ := debug.ReadBuildInfo()

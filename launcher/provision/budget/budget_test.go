@@ -22,7 +22,7 @@ func config() budget.Config {
 
 // A bench is a site at a provider that does what it is told, unless a test says otherwise.
 type bench struct {
-	*budget.Site
+	*budget.Planner
 	now      time.Time
 	demand   budget.Demand
 	refuse   func(*budget.Order) iaas.Cause
@@ -34,7 +34,7 @@ type bench struct {
 }
 
 func newBench(spending *budget.Budget, cfg budget.Config, want int) *bench {
-	return &bench{Site: spending.Add(cfg), now: time.Unix(1e9, 0), demand: budget.Demand{Want: want, Least: 1, Busy: map[string]bool{}},
+	return &bench{Planner: spending.Add(cfg), now: time.Unix(1e9, 0), demand: budget.Demand{Want: want, Least: 1, Busy: map[string]bool{}},
 		refuse: func(*budget.Order) iaas.Cause { return "" }}
 }
 

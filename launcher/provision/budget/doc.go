@@ -1,16 +1,15 @@
-// Package budget decides when a run rents instances, which ones, for how long, and when it
-// gives them back. It is pure: package cloud drives it with a real provider, package burstsim
+// Package budget decides when a session rents instances, which types, for how long, and when it
+// returns them. It is pure: package cloud drives it with a real provider, and package budgetsim
 // with one that fails at every step.
 //
-// The one rule: money is reserved before it is spent. An order has an expiry, and before it is
-// sent the most that its instances can cost until then is taken off the cap. Money comes back only
-// on evidence. So the cap is a bound on the sum, not a filter on prices, and it holds by
-// arithmetic, with nobody alive to watch. A provider's own budgets play no part: they lag
-// by hours.
+// Money is reserved before it is spent. Each order has an expiry time. Before the order is sent, the
+// most that its instances can cost until then is subtracted from the cap. A reservation is released
+// only when the provider confirms that it is not needed. The cap therefore limits the total cost even
+// if the launcher dies. A provider's own budgets are not used, because they lag by hours.
 //
-// The arithmetic rests on three clocks, each of which ends an instance without the launcher:
+// Three timers each end an instance without the launcher:
 //
-//	idle      in the guest: no agent is left, for there is no work and no result to keep
+//	idle      in the guest, when all agents have left for lack of work and results
 //	lifetime  in the guest, whatever runs there
 //	expiry    at the provider, for a guest that hangs or never ran its user-data
 //
@@ -18,6 +17,6 @@
 //
 //	booting > ready > serving > finishing > relaying > ending > gone
 //
-// A listing that lacks an instance ends no work: only the provider's word that it has ended,
-// or its pilot's silence, does.
+// An instance that is missing from a listing is not considered gone. That needs the provider's report
+// that it has ended, or the silence of its pilot.
 package budget

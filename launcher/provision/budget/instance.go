@@ -38,7 +38,7 @@ type Instance struct {
 }
 
 // Listed takes a listing of the site's instances.
-func (s *Site) Listed(l iaas.Listing) {
+func (s *Planner) Listed(l iaas.Listing) {
 	for _, t := range l.Things {
 		if t.Kind == iaas.KindInstance && t.Order >= 1 && t.Order <= len(s.orders) {
 			s.see(l.Now, t)
@@ -57,7 +57,7 @@ func (s *Site) Listed(l iaas.Listing) {
 	s.listed, s.doubt = l.Now, false
 }
 
-func (s *Site) see(now time.Time, t iaas.Thing) {
+func (s *Planner) see(now time.Time, t iaas.Thing) {
 	in := s.byID[t.ID]
 	if in == nil {
 		o := s.orders[t.Order-1]
@@ -73,7 +73,7 @@ func (s *Site) see(now time.Time, t iaas.Thing) {
 	in.Thing = t
 	if t.State != iaas.Alive && in.state < ending {
 		switch {
-		case now.Sub(s.listed) >= LoginPatience: // without the launcher it has ended by its clocks
+		case now.Sub(s.listed) >= LoginTimeout: // without the launcher it has ended by its clocks
 		case in.state < serving:
 			s.fail(in.Order, fmt.Sprintf("instance %s ended before its pilot had joined; its image needs nftables, or a way to install that", in.ID))
 		case in.state == serving:
@@ -93,7 +93,7 @@ func (s *Site) see(now time.Time, t iaas.Thing) {
 }
 
 // bury gives back what an instance has not used of its money.
-func (s *Site) bury(now time.Time, in *Instance) {
+func (s *Planner) bury(now time.Time, in *Instance) {
 	o, hourly := in.Order, in.Order.Hourly()
 	if i := slices.IndexFunc(o.Types, func(t Type) bool { return t.Name == in.Type }); i >= 0 {
 		hourly = o.Types[i].Hourly
@@ -106,7 +106,7 @@ func (s *Site) bury(now time.Time, in *Instance) {
 	s.fx.Gone = append(s.fx.Gone, in)
 }
 
-func (s *Site) end(in *Instance) {
+func (s *Planner) end(in *Instance) {
 	in.state, s.lacks = max(in.state, ending), nil
 	if s.head == in {
 		s.head = nil
@@ -115,7 +115,7 @@ func (s *Site) end(in *Instance) {
 
 // Ready says that we are logged in to an instance. It reports whether that is still wanted: only
 // then may programs run there, which send traffic.
-func (s *Site) Ready(now time.Time, id string) bool {
+func (s *Planner) Ready(now time.Time, id string) bool {
 	in := s.byID[id]
 	if in == nil || in.state != booting {
 		return false
@@ -126,7 +126,7 @@ func (s *Site) Ready(now time.Time, id string) bool {
 }
 
 // Joined says that the pilot of an instance is up.
-func (s *Site) Joined(now time.Time, id string) {
+func (s *Planner) Joined(now time.Time, id string) {
 	if in := s.byID[id]; in != nil && in.state == ready {
 		in.state, in.since, in.joined = serving, now, now
 	}
@@ -134,7 +134,7 @@ func (s *Site) Joined(now time.Time, id string) {
 
 // Left says that the pilot of an instance has left in good order. An instance that the provider
 // takes back is left to the provider, which may then not charge for it.
-func (s *Site) Left(now time.Time, id string, takenBack bool) {
+func (s *Planner) Left(now time.Time, id string, takenBack bool) {
 	in := s.byID[id]
 	if in == nil || in.state >= relaying {
 		return
@@ -150,7 +150,7 @@ func (s *Site) Left(now time.Time, id string, takenBack bool) {
 }
 
 // Failed says that an instance is of no use.
-func (s *Site) Failed(id, why string) {
+func (s *Planner) Failed(id, why string) {
 	if in := s.byID[id]; in != nil && in.state < ending {
 		s.fail(in.Order, fmt.Sprintf("instance %s is given up: %s", id, why))
 		s.end(in)
@@ -158,7 +158,7 @@ func (s *Site) Failed(id, why string) {
 }
 
 // Sealed takes the bytes that an instance has sent, which can send no more.
-func (s *Site) Sealed(id string, out, inner int64) {
+func (s *Planner) Sealed(id string, out, inner int64) {
 	if in := s.byID[id]; in != nil && out >= 0 && inner >= 0 {
 		quota := in.Order.Traffic
 		in.traffic = min(in.traffic, s.cfg.Fees.Out.Of(min(out, quota))+s.cfg.Fees.Inner.Of(min(inner, InnerTraffic*quota)))
@@ -166,14 +166,14 @@ func (s *Site) Sealed(id string, out, inner int64) {
 }
 
 // Terminated says that the provider has taken a call to terminate instances, or does not know them.
-func (s *Site) Terminated(list []*Instance) {
+func (s *Planner) Terminated(list []*Instance) {
 	for _, in := range list {
 		in.told = true
 	}
 }
 
 // Head returns the instance that is to carry the site's hub; it is empty while there is none.
-func (s *Site) Head() string {
+func (s *Planner) Head() string {
 	if s.head == nil {
 		return ""
 	}
@@ -182,7 +182,7 @@ func (s *Site) Head() string {
 
 // chooseHead prefers an instance on demand, and then the longest lifetime. It waits for one on
 // demand only while no pilot needs a hub.
-func (s *Site) chooseHead() {
+func (s *Planner) chooseHead() {
 	if s.head != nil {
 		return
 	}
@@ -200,22 +200,22 @@ func (s *Site) chooseHead() {
 }
 
 // needed reports whether other sites, or other instances up to a state, depend on the hub of this one.
-func (s *Site) needed(in *Instance, upTo state) bool {
+func (s *Planner) needed(in *Instance, upTo state) bool {
 	if s.public && (in == s.head || s.head == nil && in.state < serving) {
 		return true
 	}
 	return in == s.head && s.has(func(other *Instance) bool { return other != in && other.state <= upTo })
 }
 
-func (s *Site) tickInstance(now time.Time, in *Instance, d Demand) {
+func (s *Planner) tickInstance(now time.Time, in *Instance, d Demand) {
 	switch waited := now.Sub(in.since); {
 	case in.state == ending:
 	case !now.Before(in.Order.Expires):
 		s.end(in)
-	case in.state == booting && waited >= LoginPatience:
-		s.Failed(in.ID, fmt.Sprintf("it let nobody in within %.0f minutes; it needs an image with cloud-init and a subnet that leads to the internet", LoginPatience.Minutes()))
-	case in.state == ready && waited >= JoinPatience:
-		s.Failed(in.ID, fmt.Sprintf("its pilot did not join within %.0f minutes", JoinPatience.Minutes()))
+	case in.state == booting && waited >= LoginTimeout:
+		s.Failed(in.ID, fmt.Sprintf("it let nobody in within %.0f minutes; it needs an image with cloud-init and a subnet that leads to the internet", LoginTimeout.Minutes()))
+	case in.state == ready && waited >= JoinTimeout:
+		s.Failed(in.ID, fmt.Sprintf("its pilot did not join within %.0f minutes", JoinTimeout.Minutes()))
 	case in.state >= serving && d.Busy[in.ID]:
 		in.since, in.worked = now, now.Sub(in.joined) >= time.Minute
 	case in.state == serving && d.Least > 1 && s.coming(): // the job waits for the others
@@ -236,14 +236,14 @@ func (s *Site) tickInstance(now time.Time, in *Instance, d Demand) {
 	}
 }
 
-func (s *Site) finish(now time.Time, in *Instance) {
+func (s *Planner) finish(now time.Time, in *Instance) {
 	in.state, in.since = finishing, now
 	s.fx.Finish = append(s.fx.Finish, in)
 }
 
 // shrink gives back instances for which there is room elsewhere: first those without a pilot,
 // then those without work, the head last. No worker is cut off.
-func (s *Site) shrink(now time.Time, d Demand) {
+func (s *Planner) shrink(now time.Time, d Demand) {
 	spare, sure := s.room(d)-d.Want, d.Others-d.Want // with and without pilots that are still to come
 	for _, site := range s.budget.sites {
 		for _, in := range site.live {
@@ -269,7 +269,7 @@ func (s *Site) shrink(now time.Time, d Demand) {
 }
 
 // Shut says that the run is over, and that its caller removes everything.
-func (s *Site) Shut() {
+func (s *Planner) Shut() {
 	for _, o := range s.orders {
 		o.waiting, o.closing = false, true
 	}
@@ -279,7 +279,7 @@ func (s *Site) Shut() {
 }
 
 // Removed says that nothing of the site was left at a time. Then all costs are final.
-func (s *Site) Removed(now time.Time) {
+func (s *Planner) Removed(now time.Time) {
 	for _, in := range s.live {
 		s.bury(now, in)
 	}

@@ -29,11 +29,11 @@ const (
 // A Budget is the money of one run, which its cloud sites share.
 type Budget struct {
 	Cap   iaas.Money // of all sites together; 0: only their own caps count
-	sites []*Site
+	sites []*Planner
 }
 
 // free returns what a site may still reserve. Without any cap that is nothing.
-func (s *Site) free() iaas.Money {
+func (s *Planner) free() iaas.Money {
 	free := cmp.Or(s.cfg.Cap, s.budget.Cap) - s.Committed()
 	if all := s.budget.Cap; all > 0 {
 		for _, other := range s.budget.sites {
@@ -45,7 +45,7 @@ func (s *Site) free() iaas.Money {
 }
 
 // Committed returns the most that the site will have cost if it orders nothing more.
-func (s *Site) Committed() (sum iaas.Money) {
+func (s *Planner) Committed() (sum iaas.Money) {
 	for _, o := range s.orders {
 		sum += o.Cost()
 	}
@@ -93,10 +93,10 @@ func (q Quote) Workers() int {
 
 // Quote returns the best that the free money buys for want workers, and for no fewer than
 // least. Its Count is 0 if there is nothing.
-func (s *Site) Quote(want, least int) Quote { return s.quote(s.cfg.Types, want, least) }
+func (s *Planner) Quote(want, least int) Quote { return s.quote(s.cfg.Types, want, least) }
 
 // quote prefers a good lifetime, then more workers, then the lower price.
-func (s *Site) quote(types []Type, want, least int) (best Quote) {
+func (s *Planner) quote(types []Type, want, least int) (best Quote) {
 	instances, workers := s.capacity()
 	if s.cfg.Workers > 0 {
 		want = min(want, s.cfg.Workers-workers)

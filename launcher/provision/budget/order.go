@@ -44,7 +44,7 @@ func (q Quote) Names() (names []string) {
 }
 
 // grow orders instances while the job is short of workers, or other sites lack their public hub.
-func (s *Site) grow(now time.Time, d Demand) {
+func (s *Planner) grow(now time.Time, d Demand) {
 	s.lacks = nil
 	forHub := s.calledAt.Equal(now) && s.head == nil && s.Count() == 0
 	if d.Want <= d.Others && !forHub {
@@ -93,7 +93,7 @@ func (s *Site) grow(now time.Time, d Demand) {
 }
 
 // whyNot explains why nothing can be ordered; it returns nil if waiting may help.
-func (s *Site) whyNot(d Demand, want, least int) error {
+func (s *Planner) whyNot(d Demand, want, least int) error {
 	for _, site := range s.budget.sites {
 		if site.has(func(in *Instance) bool { return in.state == ending }) ||
 			slices.ContainsFunc(site.orders, func(o *Order) bool { return !o.settled && !o.waiting && o.unseen() > 0 && !o.inUse() }) {
@@ -120,7 +120,7 @@ var (
 
 // place reserves the money for a quote and orders it. One instance, which can carry the hub,
 // is on demand and outlives the others.
-func (s *Site) place(now time.Time, q Quote) {
+func (s *Planner) place(now time.Time, q Quote) {
 	var headLeft time.Duration
 	for _, o := range s.orders {
 		if !o.Spot && (o.awaited() || o.inUse()) {
@@ -153,7 +153,7 @@ func (o *Order) inUse() bool {
 }
 
 // Launched takes the provider's answer to an order.
-func (s *Site) Launched(now time.Time, o *Order, r iaas.Refusal) {
+func (s *Planner) Launched(now time.Time, o *Order, r iaas.Refusal) {
 	switch {
 	case r.Cause == "":
 		o.unsure = false
@@ -164,10 +164,10 @@ func (s *Site) Launched(now time.Time, o *Order, r iaas.Refusal) {
 }
 
 // Unanswered says that the provider may or may not have taken an order.
-func (s *Site) Unanswered(o *Order) { o.unsure = true }
+func (s *Planner) Unanswered(o *Order) { o.unsure = true }
 
 // Explained takes the reason why instances of an order do not come.
-func (s *Site) Explained(now time.Time, o *Order, r iaas.Refusal) {
+func (s *Planner) Explained(now time.Time, o *Order, r iaas.Refusal) {
 	switch {
 	case r.Cause == iaas.Busy:
 		s.pausedTo = now.Add(retryPause)
@@ -189,13 +189,13 @@ func (s *Site) Explained(now time.Time, o *Order, r iaas.Refusal) {
 }
 
 // Closed says that an order's fleet is removed.
-func (s *Site) Closed(o *Order) { o.closed = true }
+func (s *Planner) Closed(o *Order) { o.closed = true }
 
-func (s *Site) tickOrder(now time.Time, o *Order) {
+func (s *Planner) tickOrder(now time.Time, o *Order) {
 	due := now.Sub(o.tried) >= retryPause
 	switch {
 	case o.closed:
-	case o.awaited() && s.listed.Sub(o.at) >= fillPatience, o.awaited() && now.Sub(o.at) > iaas.Lag:
+	case o.awaited() && s.listed.Sub(o.at) >= fillTimeout, o.awaited() && now.Sub(o.at) > iaas.Lag:
 		// The rest may still come, so its money stays reserved.
 		o.waiting, s.pausedTo = false, now.Add(time.Second)
 		if o.unsure {
@@ -204,11 +204,11 @@ func (s *Site) tickOrder(now time.Time, o *Order) {
 			s.fx.Explain = append(s.fx.Explain, o)
 		}
 	case o.awaited():
-		if o.unsure && s.cfg.Fleets && due && len(o.instances) == 0 && now.Sub(o.at) < fillPatience {
+		if o.unsure && s.cfg.Fleets && due && len(o.instances) == 0 && now.Sub(o.at) < fillTimeout {
 			o.tried = now
 			s.fx.Launch = append(s.fx.Launch, o)
 		}
-	case o.unsure && s.listed.Sub(o.at) < fillPatience+iaas.Lag+time.Minute: // its fleet may not be listed yet
+	case o.unsure && s.listed.Sub(o.at) < fillTimeout+iaas.Lag+time.Minute: // its fleet may not be listed yet
 	case due && !slices.ContainsFunc(o.instances, func(in *Instance) bool { return in.state != gone }):
 		// Not sooner: a fleet that is removed would take its instances along, or no longer end them.
 		o.tried, o.closing = now, true
@@ -230,7 +230,7 @@ func (o *Order) settle(listed time.Time) {
 }
 
 // fail counts an order that was of no use. Failures cost money, so a few in a row stop the site.
-func (s *Site) fail(o *Order, why string) {
+func (s *Planner) fail(o *Order, why string) {
 	s.warn("%s", why)
 	if o.failed {
 		return

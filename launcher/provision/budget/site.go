@@ -11,14 +11,14 @@ import (
 
 // Bounds on waiting.
 const (
-	LoginPatience = 5 * time.Minute  // from an instance's first listing to our login
-	JoinPatience  = 10 * time.Minute // from then to its pilot's joining
-	EmptyPause    = 10 * time.Minute // a pool without capacity is left alone
+	LoginTimeout = 5 * time.Minute  // from an instance's first listing to our login
+	JoinTimeout  = 10 * time.Minute // from then to its pilot's joining
+	EmptyPause   = 10 * time.Minute // a pool without capacity is left alone
 
-	fillPatience = 90 * time.Second // for the instances of an order to be listed
-	retryPause   = 10 * time.Second // between tries of one call
-	spotNotice   = 3 * time.Minute  // for the provider to take an instance back
-	remembered   = 30 * time.Minute // a terminated instance is surely listed for so long
+	fillTimeout = 90 * time.Second // for the instances of an order to be listed
+	retryPause  = 10 * time.Second // between tries of one call
+	spotNotice  = 3 * time.Minute  // for the provider to take an instance back
+	remembered  = 30 * time.Minute // a terminated instance is surely listed for so long
 
 	listSoon   = 3 * time.Second // while instances come
 	listSeldom = time.Minute
@@ -61,7 +61,7 @@ type Demand struct {
 	Busy map[string]bool // instances with workers, or with results that are not home
 }
 
-// Effects are what the caller of [Site.Tick] is to do, in this order. Calls that fail are asked
+// Effects are what the caller of [Planner.Tick] is to do, in this order. Calls that fail are asked
 // for again.
 type Effects struct {
 	Warnings  []string
@@ -75,9 +75,9 @@ type Effects struct {
 	List      bool        // answer with Listed
 }
 
-// A Site holds the orders and instances of a run at one cloud. Its times are the provider's; the
+// A Planner holds the orders and instances of a run at one cloud. Its times are the provider's; the
 // caller's estimate of that clock may be late, but not early.
-type Site struct {
+type Planner struct {
 	cfg    Config
 	budget *Budget
 	fx     Effects
@@ -106,18 +106,18 @@ type market struct {
 }
 
 // Add adds a site to a budget. Types without a price, or without room, are never used.
-func (b *Budget) Add(cfg Config) *Site {
+func (b *Budget) Add(cfg Config) *Planner {
 	cfg.Types = slices.DeleteFunc(slices.Clone(cfg.Types), func(t Type) bool { return t.Hourly <= 0 || t.Workers <= 0 })
 	slices.SortStableFunc(cfg.Types, func(a, b Type) int { return cmp.Compare(a.Hourly, b.Hourly) })
 	cfg.Least = max(cfg.Least, time.Second)
-	s := &Site{cfg: cfg, budget: b, byID: make(map[string]*Instance), empty: make(map[market]time.Time)}
+	s := &Planner{cfg: cfg, budget: b, byID: make(map[string]*Instance), empty: make(map[market]time.Time)}
 	s.could = s.Quote(1, 1).Workers() // dearer sites wait for its first Tick
 	b.sites = append(b.sites, s)
 	return s
 }
 
 // Tick decides what is to be done now. It is wanted every second or so, and after each answer.
-func (s *Site) Tick(now time.Time, d Demand) Effects {
+func (s *Planner) Tick(now time.Time, d Demand) Effects {
 	if s.cfg.PublicHub && d.Least > 0 && (d.More || d.Others > 0) {
 		s.calledAt = now
 	}
@@ -138,14 +138,14 @@ func (s *Site) Tick(now time.Time, d Demand) Effects {
 }
 
 // Flush returns the effects of answers, and decides nothing new.
-func (s *Site) Flush() Effects {
+func (s *Planner) Flush() Effects {
 	fx := s.fx
 	s.fx = Effects{}
 	return fx
 }
 
 // listEvery returns how often a listing is needed; 0 means never.
-func (s *Site) listEvery() time.Duration {
+func (s *Planner) listEvery() time.Duration {
 	switch {
 	case s.doubt, slices.ContainsFunc(s.orders, (*Order).awaited), s.has(func(in *Instance) bool { return in.state == booting && !in.called }):
 		return listSoon
@@ -158,17 +158,17 @@ func (s *Site) listEvery() time.Duration {
 }
 
 // Doubt asks for a listing soon: an instance does not answer.
-func (s *Site) Doubt() { s.doubt = true }
+func (s *Planner) Doubt() { s.doubt = true }
 
 // Stop orders nothing more. Instances that work go on.
-func (s *Site) Stop(err error) {
+func (s *Planner) Stop(err error) {
 	if s.err == nil {
 		s.err, s.could = err, 0
 	}
 }
 
 // Abandon is Stop, and ends the instances that have no pilot yet.
-func (s *Site) Abandon(err error) {
+func (s *Planner) Abandon(err error) {
 	s.Stop(err)
 	for _, in := range s.live {
 		if in.state < serving {
@@ -178,26 +178,26 @@ func (s *Site) Abandon(err error) {
 }
 
 // Err returns why the site gives no more instances, if that is so.
-func (s *Site) Err() error { return cmp.Or(s.err, s.lacks) }
+func (s *Planner) Err() error { return cmp.Or(s.err, s.lacks) }
 
 // MayGrow reports whether more pilots may still come up.
-func (s *Site) MayGrow() bool { return s.coming() || s.Err() == nil }
+func (s *Planner) MayGrow() bool { return s.coming() || s.Err() == nil }
 
 // Count returns how many instances are ordered or in use.
-func (s *Site) Count() int {
+func (s *Planner) Count() int {
 	n, _ := s.capacity()
 	return n
 }
 
-func (s *Site) has(is func(*Instance) bool) bool { return slices.ContainsFunc(s.live, is) }
+func (s *Planner) has(is func(*Instance) bool) bool { return slices.ContainsFunc(s.live, is) }
 
-func (s *Site) coming() bool {
+func (s *Planner) coming() bool {
 	return slices.ContainsFunc(s.orders, (*Order).awaited) || s.has(func(in *Instance) bool { return in.state < serving })
 }
 
 // capacity counts the instances that are ordered or have a pilot, and the workers that fit on
 // those that take new work.
-func (s *Site) capacity() (instances, workers int) {
+func (s *Planner) capacity() (instances, workers int) {
 	for _, o := range s.orders {
 		if o.awaited() {
 			instances += o.unseen()
@@ -216,7 +216,7 @@ func (s *Site) capacity() (instances, workers int) {
 }
 
 // room is how many workers fit on everything that the run has or has ordered.
-func (s *Site) room(d Demand) int {
+func (s *Planner) room(d Demand) int {
 	for _, site := range s.budget.sites {
 		_, workers := site.capacity()
 		d.Others += workers
@@ -224,6 +224,6 @@ func (s *Site) room(d Demand) int {
 	return d.Others
 }
 
-func (s *Site) warn(format string, args ...any) {
+func (s *Planner) warn(format string, args ...any) {
 	s.fx.Warnings = append(s.fx.Warnings, fmt.Sprintf(format, args...))
 }

@@ -1,5 +1,8 @@
-// Package cleanup finishes what runs could not, from what their ledgers say: [Run] logs in again
-// wherever something was made, ends what lives there and removes the rest.
+// Package cleanup implements "zorilla gc". [Run] reads the ledgers of runs whose launcher has ended,
+// logs in to each site that still has resources, cancels jobs, ends processes and removes files.
+// It removes results of which a host has the only copy only if the caller asks for that.
+//
+// A running session uses [CancelQueued] to empty a queue at its end.
 package cleanup
 
 import (

@@ -14,8 +14,6 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
-// This file takes a run's jobs out of a queueing system, at its end or in a later clean-up.
-
 // queuePollBackoff paces the checks whether cancelled jobs have left the queue.
 var queuePollBackoff = backoff.Policy{First: 500 * time.Millisecond, Max: 4 * time.Second}
 

@@ -1,14 +1,15 @@
-// Package cloud rents instances for a run, and leaves none behind.
+// Package cloud rents instances for a session, and terminates all of them afterwards.
 //
-// A [Site] does what package burst decides: one goroutine calls the provider, and one for each
-// instance logs in there. Its [Hosts] start the agents, as on any SSH host. One instance is the
-// head: it has the site's hub, which the other pilots call at its private address. The launcher
-// logs in to each instance at its public address. So results count towards the traffic quota
-// of the instance that made them, and any instance can take the head's place.
+// A [Renter] carries out the decisions of package budget. One goroutine calls the provider, and one
+// goroutine per instance logs in there. Its [Hosts] start the agents, as on any SSH host.
 //
-// With public_hub the head also takes calls of other sites' pilots. These do not follow to the
-// next head, which has another address: their sites replace them.
+// One instance is the head. It runs the site's hub, which the other pilots call at its private
+// address. The launcher logs in to each instance at its public address. Results therefore count
+// towards the traffic quota of the instance that produced them, and any instance can replace the head.
 //
-// The one rule: an order is in the ledger, with its token and its money, before it is sent.
-// [Client.Clean] needs only that ledger, and [Client.Reap] not even that.
+// With public_hub the head also accepts pilots of other sites. These cannot follow to the next head,
+// which has a different address, so their sites replace them.
+//
+// Each order is written to the ledger, with its token and its cost, before it is sent.
+// [Client.Clean] needs only that ledger. [Client.Reap] needs no ledger at all.
 package cloud

@@ -19,14 +19,14 @@ import (
 )
 
 const (
-	sealTimeout  = 5 * time.Second
-	headPatience = time.Minute // for a head that does not answer while other instances do
+	sealTimeout = 5 * time.Second
+	headTimeout = time.Minute // for a head that does not answer while other instances do
 )
 
 // An instance is one that the launcher logs in to.
 type instance struct {
 	iaas.Thing
-	s      *Site
+	s      *Renter
 	order  *budget.Order
 	login  *guest.Login
 	host   Host // once it is equipped
@@ -38,7 +38,7 @@ type instance struct {
 }
 
 // connect starts the goroutine of an instance.
-func (s *Site) connect(ctx context.Context, in *budget.Instance) {
+func (s *Renter) connect(ctx context.Context, in *budget.Instance) {
 	id := in.ID
 	fail := func(err error) { s.tell(func(time.Time) { s.plan.Failed(id, format.OneLine(err)) }) }
 	kept := s.orders[in.Order]
@@ -71,7 +71,7 @@ func (s *Site) connect(ctx context.Context, in *budget.Instance) {
 }
 
 // release has instances power off, which needs no credentials, and takes what they have sent.
-func (s *Site) release(ids []string) {
+func (s *Renter) release(ids []string) {
 	ctx, cancel := context.WithTimeout(context.Background(), sealTimeout)
 	defer cancel()
 	var wg sync.WaitGroup
@@ -103,7 +103,7 @@ func (x *instance) broken() bool {
 	}
 }
 
-// enter logs in as soon as the instance has booted. Package burst bounds the wait.
+// enter logs in as soon as the instance has booted. Package budget limits the wait.
 func (x *instance) enter(ctx context.Context) (wanted bool) {
 	s := x.s
 	for began, told := time.Now(), false; ; {
@@ -112,7 +112,7 @@ func (x *instance) enter(ctx context.Context) (wanted bool) {
 			break
 		}
 		s.locked(func(time.Time) { s.trouble = true })
-		if !told && time.Since(began) > budget.LoginPatience/2 {
+		if !told && time.Since(began) > budget.LoginTimeout/2 {
 			told = true
 			s.warn(fmt.Sprintf("%s lets nobody in so far: %s", x.ID, format.OneLine(err)))
 		}
@@ -156,11 +156,11 @@ func (x *instance) serve(ctx context.Context) error {
 		})
 		if !down {
 			lost = time.Time{}
-		} else if time.Since(reached) > headPatience/4 || lost.IsZero() { // it may be this machine that is cut off
+		} else if time.Since(reached) > headTimeout/4 || lost.IsZero() { // it may be this machine that is cut off
 			lost = time.Now()
 		}
 		switch {
-		case down && head == x.ID && time.Since(lost) > headPatience:
+		case down && head == x.ID && time.Since(lost) > headTimeout:
 			return errors.New("it has the hub and does not answer, while other instances do")
 		case down:
 			if x.login.Gat.Login(ctx) != nil {

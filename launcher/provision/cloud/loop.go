@@ -28,7 +28,7 @@ type order struct {
 }
 
 // Loop rents and gives back instances until ctx ends. Start must have succeeded.
-func (s *Site) Loop(ctx context.Context) {
+func (s *Renter) Loop(ctx context.Context) {
 	s.running.Lock()
 	defer s.running.Unlock()
 	signal(s.wake)
@@ -45,7 +45,7 @@ func (s *Site) Loop(ctx context.Context) {
 		var count int
 		var trouble bool
 		s.locked(func(now time.Time) {
-			if !slices.ContainsFunc(s.account.sites, func(o *Site) bool { return !o.started }) { // a cheaper site may still come
+			if !slices.ContainsFunc(s.account.sites, func(o *Renter) bool { return !o.started }) { // a cheaper site may still come
 				fx = s.plan.Tick(now, d)
 			}
 			count, err = s.plan.Count(), s.plan.Err()
@@ -64,7 +64,7 @@ func (s *Site) Loop(ctx context.Context) {
 
 // report passes on how the site does. A site that still has instances does not count as failed,
 // so a warning tells why no more come.
-func (s *Site) report(count int, err error) {
+func (s *Renter) report(count int, err error) {
 	if errors.Is(err, budget.ErrFull) {
 		err = nil
 	}
@@ -78,7 +78,7 @@ func (s *Site) report(count int, err error) {
 	s.Hosts.Report(count, err)
 }
 
-func (s *Site) do(ctx context.Context, fx budget.Effects) {
+func (s *Renter) do(ctx context.Context, fx budget.Effects) {
 	for _, text := range fx.Warnings {
 		s.warn(text)
 	}
@@ -111,7 +111,7 @@ func (s *Site) do(ctx context.Context, fx budget.Effects) {
 	}
 }
 
-func (s *Site) list(ctx context.Context) bool {
+func (s *Renter) list(ctx context.Context) bool {
 	l, err := call(ctx, s.client, iaas.Cloud.List, iaas.Filter{Run: s.Run.Name, Site: s.config.Name})
 	if !s.failed(err) {
 		s.listed(l)
@@ -119,7 +119,7 @@ func (s *Site) list(ctx context.Context) bool {
 	return err == nil
 }
 
-func (s *Site) listed(l iaas.Listing) {
+func (s *Renter) listed(l iaas.Listing) {
 	s.tell(func(time.Time) {
 		s.epoch = l.Now.Add(-clock.Now())
 		s.plan.Listed(l)
@@ -129,7 +129,7 @@ func (s *Site) listed(l iaas.Listing) {
 
 // record writes things into the ledger once their identifiers are known. Without that they are
 // still found by their tags.
-func (s *Site) record(things ...iaas.Thing) {
+func (s *Renter) record(things ...iaas.Thing) {
 	for _, t := range things {
 		if s.entries[t.ID] != 0 {
 			continue
@@ -143,7 +143,7 @@ func (s *Site) record(things ...iaas.Thing) {
 }
 
 // bury writes down what instances have cost.
-func (s *Site) bury(list []*budget.Instance) {
+func (s *Renter) bury(list []*budget.Instance) {
 	for _, in := range list {
 		if x := s.instances[in.ID]; x != nil {
 			x.cancel()
@@ -154,7 +154,7 @@ func (s *Site) bury(list []*budget.Instance) {
 	}
 }
 
-func (s *Site) terminate(ctx context.Context, list []*budget.Instance) {
+func (s *Renter) terminate(ctx context.Context, list []*budget.Instance) {
 	var ids []string
 	var things []iaas.Thing
 	for _, in := range list {
@@ -168,13 +168,13 @@ func (s *Site) terminate(ctx context.Context, list []*budget.Instance) {
 	}
 }
 
-func (s *Site) tags(order int, expires time.Time) iaas.Tags {
+func (s *Renter) tags(order int, expires time.Time) iaas.Tags {
 	begun := s.Run.Ledger.Begun()
 	return iaas.Tags{Run: s.Run.Name, Site: s.config.Name, Owner: begun.User + "@" + begun.Machine, Order: order, Expires: expires}
 }
 
 // admit sees to it that the firewall exists and lets this machine in.
-func (s *Site) admit(ctx context.Context, expires time.Time) error {
+func (s *Renter) admit(ctx context.Context, expires time.Time) error {
 	want := iaas.Firewall{Tags: s.tags(0, expires), Network: s.offer.Network, Allow: s.config.Cloud.Allow, Port: s.Request.PublicPort}
 	if s.firewall.Run == "" {
 		entry, err := s.Run.Ledger.Make(record.Made{Site: s.config.Name, Kind: record.KindOrder, What: record.What{Name: want.Name(), Account: s.client.account}})
@@ -198,7 +198,7 @@ func (s *Site) admit(ctx context.Context, expires time.Time) error {
 }
 
 // prepare makes all that an order needs, and writes it into the ledger.
-func (s *Site) prepare(ctx context.Context, o *budget.Order) error {
+func (s *Renter) prepare(ctx context.Context, o *budget.Order) error {
 	arch := o.Types[0].Arch
 	if err := s.Hosts.Build(ctx, "linux/"+arch); err != nil {
 		return err
@@ -236,12 +236,12 @@ func (s *Site) prepare(ctx context.Context, o *budget.Order) error {
 }
 
 // left returns what is left of the lifetime of an order's instances.
-func (s *Site) left(o *budget.Order) (d time.Duration) {
+func (s *Renter) left(o *budget.Order) (d time.Duration) {
 	s.locked(func(now time.Time) { d = o.Expires.Sub(now) })
 	return d
 }
 
-func (s *Site) launch(ctx context.Context, o *budget.Order) {
+func (s *Renter) launch(ctx context.Context, o *budget.Order) {
 	if s.orders[o] == nil {
 		if err := s.prepare(ctx, o); err != nil {
 			r := iaas.Refusal{Cause: iaas.Final, Text: format.OneLine(err)}
@@ -267,7 +267,7 @@ func (s *Site) launch(ctx context.Context, o *budget.Order) {
 	s.tell(func(now time.Time) { s.plan.Launched(now, o, a.Refusal) })
 }
 
-func (s *Site) explain(ctx context.Context, o *budget.Order) {
+func (s *Renter) explain(ctx context.Context, o *budget.Order) {
 	why := iaas.Refusal{Cause: iaas.Capacity, Text: "the provider gives no reason"}
 	for _, t := range s.orders[o].made {
 		if t.Kind != iaas.KindFleet {
@@ -281,7 +281,7 @@ func (s *Site) explain(ctx context.Context, o *budget.Order) {
 }
 
 // close removes the fleet and the template of an order.
-func (s *Site) close(ctx context.Context, o *budget.Order) error {
+func (s *Renter) close(ctx context.Context, o *budget.Order) error {
 	kept := s.orders[o]
 	if kept == nil {
 		return nil // it was never sent

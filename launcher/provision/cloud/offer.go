@@ -31,8 +31,8 @@ const (
 	defaultScratch  = 20 << 30
 )
 
-// Job is what instances are chosen for.
-type Job struct {
+// Workload is what instances are chosen for.
+type Workload struct {
 	sites.Wanted
 	Platforms []string // none means all
 }
@@ -52,7 +52,7 @@ type offer struct {
 }
 
 // offerOf chooses the types that suit a job. Images are not looked at if the catalogue has none.
-func offerOf(r *sites.PilotRequest, job Job, cat iaas.Catalogue) (offer, error) {
+func offerOf(r *sites.PilotRequest, job Workload, cat iaas.Catalogue) (offer, error) {
 	site := r.Site
 	c := site.Cloud
 	o := offer{Catalogue: cat, gib: systemGiB, config: budget.Config{
@@ -122,7 +122,7 @@ func offerOf(r *sites.PilotRequest, job Job, cat iaas.Catalogue) (offer, error) 
 
 // candidates returns the types that the site names. Without names they are the usual ones, with
 // x86-64 unless program or image are for arm64: what a script loads is likelier to exist for that.
-func candidates(site *sites.Site, job Job, cat iaas.Catalogue) (list []iaas.Type, err error) {
+func candidates(site *sites.Site, job Workload, cat iaas.Catalogue) (list []iaas.Type, err error) {
 	c, arch := site.Cloud, "amd64"
 	if cat.Images != nil && cat.Images[arch].ID == "" || slices.Equal(job.Platforms, []string{"linux/arm64"}) {
 		arch = "arm64"
@@ -146,7 +146,7 @@ func candidates(site *sites.Site, job Job, cat iaas.Catalogue) (list []iaas.Type
 }
 
 // quote returns what a budget buys for the whole job, or says what the least would cost.
-func (o offer) quote(limit iaas.Money, job Job) (budget.Quote, error) {
+func (o offer) quote(limit iaas.Money, job Workload) (budget.Quote, error) {
 	site := (&budget.Budget{Cap: limit}).Add(o.config)
 	for _, least := range []int{job.Min, 1} {
 		if q := site.Quote(job.Workers, least); q.Count > 0 {
@@ -238,7 +238,7 @@ func (c *Client) Check(ctx context.Context, site *sites.Site) (notes []string, e
 		return nil, err
 	}
 	request := site.Request()
-	o, err := offerOf(&request, Job{}, cat)
+	o, err := offerOf(&request, Workload{}, cat)
 	if err != nil {
 		return nil, err
 	}

@@ -11,8 +11,8 @@ import (
 
 // For how long other sites wait for the public hub of a cloud.
 const (
-	spareHubPatience = 3 * time.Minute // their pilots have another hub too
-	onlyHubPatience  = budget.EmptyPause + budget.LoginPatience + budget.JoinPatience
+	spareHubTimeout = 3 * time.Minute // their pilots have another hub too
+	onlyHubTimeout  = budget.EmptyPause + budget.LoginTimeout + budget.JoinTimeout
 )
 
 // A hub is that of a site, on its head.
@@ -23,7 +23,7 @@ type hub struct {
 }
 
 // publicHub returns where pilots of other sites can call now. The account's lock is held.
-func (s *Site) publicHub() string {
+func (s *Renter) publicHub() string {
 	if s.plan == nil || s.plan.Head() != s.hub.instance {
 		return ""
 	}
@@ -31,7 +31,7 @@ func (s *Site) publicHub() string {
 }
 
 // publicHubComes reports whether waiting for it may help. The account's lock is held.
-func (s *Site) publicHubComes() bool {
+func (s *Renter) publicHubComes() bool {
 	return s.Request.PublicPort != 0 && (!s.started || s.plan != nil && (s.plan.Head() != "" || s.plan.MayGrow()))
 }
 
@@ -51,9 +51,9 @@ func (a *Account) PublicHubs(platform string) (list []string) {
 // AwaitPublicHub waits while no cloud has a public hub and one is about to start. It waits longer
 // if that would be the caller's only hub.
 func (a *Account) AwaitPublicHub(ctx context.Context, onlyHub bool) {
-	timeout := spareHubPatience
+	timeout := spareHubTimeout
 	if onlyHub {
-		timeout = onlyHubPatience
+		timeout = onlyHubTimeout
 	}
 	for a.worthWaiting(timeout) {
 		if !backoff.Sleep(ctx, 250*time.Millisecond) {
@@ -62,14 +62,14 @@ func (a *Account) AwaitPublicHub(ctx context.Context, onlyHub bool) {
 	}
 }
 
-func (a *Account) worthWaiting(patience time.Duration) bool {
+func (a *Account) worthWaiting(timeout time.Duration) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if slices.ContainsFunc(a.sites, func(s *Site) bool { return s.publicHub() != "" }) {
+	if slices.ContainsFunc(a.sites, func(s *Renter) bool { return s.publicHub() != "" }) {
 		return false
 	}
 	if a.hubMissed.IsZero() {
 		a.hubMissed = time.Now()
 	}
-	return time.Since(a.hubMissed) < patience && slices.ContainsFunc(a.sites, (*Site).publicHubComes)
+	return time.Since(a.hubMissed) < timeout && slices.ContainsFunc(a.sites, (*Renter).publicHubComes)
 }

@@ -26,12 +26,12 @@ import (
 // An Account is what the cloud sites of a run share.
 type Account struct {
 	Cap iaas.Money // of all together, and the user's yes; 0: each site's own cap is asked about
-	Job Job
+	Job Workload
 
 	// mu guards the budget and the sites' shared fields. Its holder waits for nothing.
 	mu        sync.Mutex
 	budget    budget.Budget
-	sites     []*Site
+	sites     []*Renter
 	hubMissed time.Time // since when sites have waited for a public hub
 }
 
@@ -39,7 +39,7 @@ type Account struct {
 func (a *Account) Renting() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return slices.ContainsFunc(a.sites, func(s *Site) bool { return s.plan != nil && s.plan.Count() > 0 })
+	return slices.ContainsFunc(a.sites, func(s *Renter) bool { return s.plan != nil && s.plan.Count() > 0 })
 }
 
 // Hosts is what a site needs of the session. Its methods may wait.
@@ -71,8 +71,8 @@ type Options struct {
 	Hosts   Hosts
 }
 
-// A Site is one cloud's part in a run.
-type Site struct {
+// A Renter rents and returns the instances of one cloud site.
+type Renter struct {
 	Options
 	config  *sites.Site
 	account *Account
@@ -96,16 +96,16 @@ type Site struct {
 
 	// The account's lock guards these.
 	started bool // Start has returned
-	plan    *budget.Site
+	plan    *budget.Planner
 	epoch   time.Time // the provider's time when the core's clock was 0
 	hub     hub
 	trouble bool      // a login has failed
 	reached time.Time // when an instance other than the head last answered
 }
 
-// Site adds a site to the account. It may be called while other sites run.
-func (a *Account) Site(o Options) *Site {
-	s := &Site{
+// NewRenter adds a site to the account. It may be called while other sites run.
+func (a *Account) NewRenter(o Options) *Renter {
+	s := &Renter{
 		Options:   o,
 		config:    o.Request.Site,
 		account:   a,
@@ -121,7 +121,7 @@ func (a *Account) Site(o Options) *Site {
 }
 
 // locked runs f under the account's lock, with the provider's time.
-func (s *Site) locked(f func(now time.Time)) {
+func (s *Renter) locked(f func(now time.Time)) {
 	s.account.mu.Lock()
 	defer s.account.mu.Unlock()
 	f(s.epoch.Add(clock.Now()))
@@ -129,19 +129,19 @@ func (s *Site) locked(f func(now time.Time)) {
 }
 
 // tell is locked for news that the loop should act on.
-func (s *Site) tell(f func(now time.Time)) {
+func (s *Renter) tell(f func(now time.Time)) {
 	s.locked(f)
 	signal(s.wake)
 }
 
-func (s *Site) note(format string, args ...any) {
+func (s *Renter) note(format string, args ...any) {
 	s.Events.Emit(record.Noted{Site: s.config.Name, Text: fmt.Sprintf(format, args...)})
 }
 
-func (s *Site) warn(text string) { s.Events.Emit(record.Warned{Site: s.config.Name, Text: text}) }
+func (s *Renter) warn(text string) { s.Events.Emit(record.Warned{Site: s.config.Name, Text: text}) }
 
 // Start finds out what the provider has, and gets the user's yes. It creates nothing.
-func (s *Site) Start(ctx context.Context) (err error) {
+func (s *Renter) Start(ctx context.Context) (err error) {
 	s.running.Lock()
 	defer s.running.Unlock()
 	defer s.locked(func(time.Time) { s.started = true })
@@ -205,7 +205,7 @@ func insist[With, Result any](ctx context.Context, c *Client, method func(iaas.C
 }
 
 // consent asks the user whether the site's own cap may be spent.
-func (s *Site) consent(ctx context.Context, limit iaas.Money, q budget.Quote) error {
+func (s *Renter) consent(ctx context.Context, limit iaas.Money, q budget.Quote) error {
 	ctx, cancel := context.WithTimeout(ctx, gat.DefaultAskTimeout)
 	defer cancel()
 	answer, err := "", errors.New("nobody can be asked")
@@ -219,19 +219,19 @@ func (s *Site) consent(ctx context.Context, limit iaas.Money, q budget.Quote) er
 }
 
 // MayGrow reports whether more pilots may still come up. It takes no lock.
-func (s *Site) MayGrow() bool { return s.grows.Load() }
+func (s *Renter) MayGrow() bool { return s.grows.Load() }
 
 // Stop has the site order nothing more.
-func (s *Site) Stop(err error) { s.tell(func(time.Time) { s.plan.Stop(err) }) }
+func (s *Renter) Stop(err error) { s.tell(func(time.Time) { s.plan.Stop(err) }) }
 
 // Abandon is Stop for an error that every new instance would have: those without a pilot end.
-func (s *Site) Abandon(err error) { s.tell(func(time.Time) { s.plan.Abandon(err) }) }
+func (s *Renter) Abandon(err error) { s.tell(func(time.Time) { s.plan.Abandon(err) }) }
 
 // PilotUp takes the pilot of an instance.
-func (s *Site) PilotUp(id string) { s.tell(func(now time.Time) { s.plan.Joined(now, id) }) }
+func (s *Renter) PilotUp(id string) { s.tell(func(now time.Time) { s.plan.Joined(now, id) }) }
 
 // PilotDown takes the end of an instance's pilot.
-func (s *Site) PilotDown(id string, reason wire.Reason) {
+func (s *Renter) PilotDown(id string, reason wire.Reason) {
 	text := format.Reason(reason)
 	switch reason.Code {
 	case wire.ReasonSpotReclaimed:
@@ -247,8 +247,8 @@ func (s *Site) PilotDown(id string, reason wire.Reason) {
 }
 
 // Finish terminates all instances, removes everything else, and verifies that. The context of
-// [Site.Loop] must have ended. It reports whether anything had been made.
-func (s *Site) Finish(ctx context.Context, cleaning func()) (made bool, err error) {
+// [Renter.Loop] must have ended. It reports whether anything had been made.
+func (s *Renter) Finish(ctx context.Context, cleaning func()) (made bool, err error) {
 	s.running.Lock()
 	defer s.running.Unlock()
 	if s.finished = true; s.client != nil {
@@ -285,7 +285,7 @@ func (s *Site) Finish(ctx context.Context, cleaning func()) (made bool, err erro
 }
 
 // strike writes into the ledger that things of the site are gone.
-func (s *Site) strike(which func(record.Made) bool) (err error) {
+func (s *Renter) strike(which func(record.Made) bool) (err error) {
 	for _, m := range s.Run.Ledger.Open() {
 		if m.Site == s.config.Name && m.Leftover() && which(m) {
 			if m.Kind == record.KindResults {
@@ -298,7 +298,7 @@ func (s *Site) strike(which func(record.Made) bool) (err error) {
 }
 
 // failed tells an error, unless it was the last one too, and reports whether there is one.
-func (s *Site) failed(err error) bool {
+func (s *Renter) failed(err error) bool {
 	if err != nil && !errors.Is(err, context.Canceled) && format.OneLine(err) != s.complained {
 		s.complained = format.OneLine(err)
 		s.warn(s.complained)

@@ -14,9 +14,9 @@ import (
 )
 
 // Clean makes sure that nothing of the session is left at the host, and
-// returns what is, one line each. With patience it first gives the agents
-// there time to leave by themselves.
-func (h *Host) Clean(ctx context.Context, session wire.SessionID, binary string, patience time.Duration) (left []string, err error) {
+// returns what is, one line each. It first gives the agents
+// there the grace period to leave by themselves.
+func (h *Host) Clean(ctx context.Context, session wire.SessionID, binary string, grace time.Duration) (left []string, err error) {
 	bases := []string{h.Base}
 	if h.Base == "" { // nobody lived or waited to hear where it is
 		if bases, err = h.find(ctx, session); err != nil {
@@ -25,15 +25,15 @@ func (h *Host) Clean(ctx context.Context, session wire.SessionID, binary string,
 	}
 	var errs []error
 	for _, base := range bases {
-		l, err := h.cleanBase(ctx, base, session, binary, patience)
+		l, err := h.cleanBase(ctx, base, session, binary, grace)
 		left, errs = append(left, l...), append(errs, err)
 	}
 	return left, errors.Join(errs...)
 }
 
-func (h *Host) cleanBase(ctx context.Context, base string, session wire.SessionID, binary string, patience time.Duration) ([]string, error) {
+func (h *Host) cleanBase(ctx context.Context, base string, session wire.SessionID, binary string, grace time.Duration) ([]string, error) {
 	out, err := h.Script(ctx, CleanScript, nil, base, sessiondir.Name(session), binary,
-		strconv.Itoa(int(patience/(100*time.Millisecond))))
+		strconv.Itoa(int(grace/(100*time.Millisecond))))
 	if err != nil {
 		return nil, gat.SiteErrorf(h.Name, "clean up: %w", err)
 	}

@@ -100,8 +100,8 @@ func (h *Host) Script(ctx context.Context, text string, stdin io.Reader, args ..
 		return nil, err
 	}
 	defer p.Close()
-	begun(ctx)
-	said, err := gat.Collect(ctx, heard{p, &countingReader{p.Stderr(), func(int) { begun(ctx) }}}, stdin, maxAnswer, maxAnswer)
+	scriptRuns(ctx)
+	said, err := gat.Collect(ctx, heard{p, &countingReader{p.Stderr(), func(int) { scriptRuns(ctx) }}}, stdin, maxAnswer, maxAnswer)
 	switch {
 	case err != nil:
 		return said.Stdout, err

@@ -14,25 +14,39 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// This file gets the hosts of a site ready for agents: it finds scratch space, reads the
-// host's policy, looks for the paths of the command, and brings the pilot binary.
-//
-// What it makes goes into the ledger first. It starts nothing and removes nothing.
-
-// MaxHosts is how many hosts behind a site's own are to be brought up at once.
+// MaxHosts limits how many hosts behind a login host are prepared at a time.
 const MaxHosts = 10
 
-// maxUploads is how many of them are sent the pilot at once. All goes over one login, and what
-// pilots that are up say waits behind it.
+// maxUploads limits how many of these hosts receive the pilot at a time. All uploads share one
+// login, and the messages of running pilots wait behind them.
 const maxUploads = 2
 
-// InstallConfig is what the installers of all sites share.
+// InstallConfig configures the [Installer] of a site.
 type InstallConfig struct {
-	ID     wire.SessionID
-	Ledger *record.Ledger
-	Pilots Finder
-	Survey *Survey // may be nil
-	Log    *slog.Logger
+	Session wire.SessionID
+	Site    *sites.Site
+	Lease   time.Duration // how long the session's directory lasts without the launcher
+
+	// LoginHub and LoginPilots say which agents will run on the login host, for the check of its policy.
+	LoginHub, LoginPilots bool
+
+	Ledger   Ledger
+	Binaries Finder
+	Survey   *Survey // may be nil
+	Progress Progress
+	Log      *slog.Logger
+
+	// Retry calls do, and repeats it after transient errors. Step names it in messages.
+	Retry func(ctx context.Context, h *Host, step string, do func() error) error
+}
+
+// A Ledger records the resources of a site.
+type Ledger interface {
+	// Add records a resource that is about to be created, and returns the entry's number.
+	Add(kind record.Kind, host string, what record.What) (int, error)
+
+	// Confirm records that the resource exists.
+	Confirm(seq int, change func(*record.What)) error
 }
 
 // Finder returns the pilot binary for a platform. See [binary.Finder].
@@ -40,52 +54,42 @@ type Finder interface {
 	Find(ctx context.Context, platform string) (*binary.Binary, error)
 }
 
-// Site is what an installer needs of the site that its hosts belong to.
-type Site interface {
-	Spec() *sites.Site
-	AtLogin() (hub, pilots bool) // which agents run on the host that is logged in to
-	Patience() time.Duration     // how long what is made there stays without a sign of life
-
-	// Record writes into the ledger what is about to be made.
-	Record(kind record.Kind, host string, what record.What) (int, error)
-
-	// Retry repeats a step after transient errors.
-	Retry(ctx context.Context, h *Host, what string, do func() error) error
-
-	// These take the progress.
-	State(state record.SiteState)
+// Progress receives the progress of an [Installer].
+type Progress interface {
+	State(record.SiteState)
 	Answered(platform string)
 	Sent(bytes int)
 }
 
-// An Installer works on the hosts of one site. It is safe for concurrent use on different hosts.
+// An Installer prepares the hosts of one site for agents. It finds scratch space, checks the host's
+// policy and paths, and uploads the pilot binary. It adds each resource to the ledger before it
+// creates it. It is safe for concurrent use on different hosts.
 type Installer struct {
-	session InstallConfig
-	site    Site
+	cfg     InstallConfig
 	uploads chan struct{} // a semaphore
 }
 
-// NewInstaller makes the installer of a site.
-func NewInstaller(session InstallConfig, site Site) *Installer {
-	return &Installer{session, site, make(chan struct{}, maxUploads)}
+// NewInstaller returns the installer of a site.
+func NewInstaller(cfg InstallConfig) *Installer {
+	return &Installer{cfg: cfg, uploads: make(chan struct{}, maxUploads)}
 }
 
-// Equip finds scratch space on a host and brings the pilot binary there. With keep the binary
+// Equip finds scratch space on a host and uploads the pilot binary. If keep is set, the binary
 // outlives the session.
 func (in *Installer) Equip(ctx context.Context, h *Host, keep bool) error {
 	if h.Behind == "" {
-		in.site.State(record.SiteProbing)
+		in.cfg.Progress.State(record.SiteProbing)
 	}
-	if err := in.LookAt(ctx, h, in.site.Spec().Scratch); err != nil {
+	if err := in.Probe(ctx, h, in.cfg.Site.Scratch); err != nil {
 		return err
 	}
-	return in.Bring(ctx, h, keep)
+	return in.Upload(ctx, h, keep)
 }
 
-// LookAt probes a host and makes the session's directory there, below scratch if that is set.
-func (in *Installer) LookAt(ctx context.Context, h *Host, scratch string) error {
+// Probe inspects a host and creates the session's directory there, below scratch if that is set.
+func (in *Installer) Probe(ctx context.Context, h *Host, scratch string) error {
 	h.Scratch = scratch
-	seq, err := in.site.Record(record.KindDir, h.Behind, record.What{Path: h.Scratch})
+	seq, err := in.cfg.Ledger.Add(record.KindDir, h.Behind, record.What{Path: h.Scratch})
 	if err != nil {
 		return err
 	}
@@ -93,11 +97,11 @@ func (in *Installer) LookAt(ctx context.Context, h *Host, scratch string) error 
 	if b := in.atHand(ctx, UsualPlatform); b != nil {
 		digests[UsualPlatform] = b.Digest
 	}
-	if err := in.site.Retry(ctx, h, "the look at "+h.Name, func() error { return h.Look(ctx, in.session.ID, in.site.Patience(), digests) }); err != nil {
+	if err := in.cfg.Retry(ctx, h, "the look at "+h.Name, func() error { return h.Look(ctx, in.cfg.Session, in.cfg.Lease, digests) }); err != nil {
 		return err
 	}
-	in.site.Answered(h.Platform)
-	if err := in.session.Ledger.Confirm(seq, func(w *record.What) { w.Path = h.SessionDir(in.session.ID) }); err != nil {
+	in.cfg.Progress.Answered(h.Platform)
+	if err := in.cfg.Ledger.Confirm(seq, func(w *record.What) { w.Path = h.SessionDir(in.cfg.Session) }); err != nil {
 		return err
 	}
 	return in.permitted(h)
@@ -106,19 +110,19 @@ func (in *Installer) LookAt(ctx context.Context, h *Host, scratch string) error 
 // UsualPlatform is the one that hosts are taken for before they are looked at.
 const UsualPlatform = "linux/amd64"
 
-// Bring uploads the pilot binary to a host, unless an earlier run has left it there.
-func (in *Installer) Bring(ctx context.Context, h *Host, keep bool) error {
+// Upload copies the pilot binary to a host, unless an earlier run has left it there.
+func (in *Installer) Upload(ctx context.Context, h *Host, keep bool) error {
 	if h.CachedPilot != "" {
 		h.Binary = h.CachedPilot
 		return nil
 	}
-	b, err := in.session.Pilots.Find(ctx, h.Platform)
+	b, err := in.cfg.Binaries.Find(ctx, h.Platform)
 	if err != nil {
 		return gat.AtSite(h.Name, err)
 	}
 	if keep && h.Platform != UsualPlatform {
 		// Whether this one is kept there has not been asked yet.
-		if err := h.Look(ctx, in.session.ID, in.site.Patience(), map[string]string{h.Platform: b.Digest}); err != nil {
+		if err := h.Look(ctx, in.cfg.Session, in.cfg.Lease, map[string]string{h.Platform: b.Digest}); err != nil {
 			return err
 		}
 		if h.CachedPilot != "" {
@@ -128,12 +132,12 @@ func (in *Installer) Bring(ctx context.Context, h *Host, keep bool) error {
 	}
 	if keep {
 		what := record.What{Path: path.Join(h.Base, "pilot-"+b.Digest), Digest: b.Digest, Keep: true}
-		if _, err := in.site.Record(record.KindBinary, h.Behind, what); err != nil {
+		if _, err := in.cfg.Ledger.Add(record.KindBinary, h.Behind, what); err != nil {
 			return err
 		}
 	}
 	if h.Behind == "" {
-		in.site.State(record.SiteUploading)
+		in.cfg.Progress.State(record.SiteUploading)
 	}
 	data, err := readBinary(b)
 	if err != nil {
@@ -147,8 +151,8 @@ func (in *Installer) Bring(ctx context.Context, h *Host, keep bool) error {
 			return ctx.Err()
 		}
 	}
-	return in.site.Retry(ctx, h, "the upload of the pilot to "+h.Name, func() error {
-		return h.Put(ctx, in.session.ID, in.site.Patience(), data, keep, in.site.Sent)
+	return in.cfg.Retry(ctx, h, "the upload of the pilot to "+h.Name, func() error {
+		return h.upload(ctx, in.cfg.Session, in.cfg.Lease, data, keep, in.cfg.Progress.Sent)
 	})
 }
 
@@ -156,27 +160,27 @@ func (in *Installer) Bring(ctx context.Context, h *Host, keep bool) error {
 func (in *Installer) atHand(ctx context.Context, platform string) *binary.Binary {
 	ctx, cancel := context.WithTimeout(ctx, 200*time.Millisecond)
 	defer cancel()
-	b, err := in.session.Pilots.Find(ctx, platform)
+	b, err := in.cfg.Binaries.Find(ctx, platform)
 	if err != nil {
 		return nil
 	}
 	return b
 }
 
-func readBinary(b *binary.Binary) (PilotBinary, error) {
+func readBinary(b *binary.Binary) (pilotBinary, error) {
 	f, err := b.Open()
 	if err != nil {
-		return PilotBinary{}, err
+		return pilotBinary{}, err
 	}
 	defer f.Close()
 	raw, err := io.ReadAll(f)
-	return PilotBinary{Raw: raw, Digest: b.Digest, Gzip: b.Gzip}, err
+	return pilotBinary{Raw: raw, Digest: b.Digest, Gzip: b.Gzip}, err
 }
 
 // permitted returns an error if a host's policy forbids the hub or pilots that would run
 // there.
 func (in *Installer) permitted(h *Host) error {
-	hub, pilots := in.site.AtLogin()
+	hub, pilots := in.cfg.LoginHub, in.cfg.LoginPilots
 	if h.Behind != "" {
 		hub, pilots = false, true
 	}
@@ -184,5 +188,5 @@ func (in *Installer) permitted(h *Host) error {
 	if d == nil {
 		return nil
 	}
-	return &DeniedError{Site: in.site.Spec().Name, Denial: d}
+	return &DeniedError{Site: in.cfg.Site.Name, Denial: d}
 }

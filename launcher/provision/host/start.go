@@ -9,23 +9,15 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// This file renders the small start of a pilot: a script for sh of a few KB that
-// travels in a job of a queueing system, fetches the pilot's program from the hub of the
-// site, and becomes it.
-//
-// Queueing systems bound what a job may bring: Slurm takes scripts of 4 MiB. The start
-// does not grow with the pilot. It needs what every compute node has: sh, one tool that
-// can ask by HTTP or open a connection (curl, wget, python3, perl, bash or nc), and one
-// that knows SHA-256.
-//
-// The one rule: nobody can make a job run another program than the one that was meant,
-// for the digest is in the script. How the hub gives its program is told in the package
-// pilot.
-
 //go:embed start.sh
 var text string
 
-// StartScript returns the script, without the few lines before it that differ from run to run.
+// StartScript returns the start script, without the first lines, which differ between runs.
+//
+// The script travels in a job, fetches the pilot binary from a hub and executes it. Schedulers limit
+// the size of a job script (Slurm to 4 MiB), so the job cannot carry the binary itself. The script needs
+// only sh, a tool for SHA-256, and one of curl, wget, python3, perl, bash and nc. It contains the
+// binary's digest, so nobody can make the job run a different program.
 func StartScript() string { return strings.TrimPrefix(text, "\n") }
 
 // Files in the directory of a start.

@@ -10,12 +10,6 @@ import (
 	"time"
 )
 
-// This file finds out which sites have the paths that a command names and this machine lacks.
-//
-// Nobody can tell from a word such as /gpfs/genomes/hg38.fa or /api/v1 whether it is a file. So
-// each host is asked, after the login and before anything is started there. A host is left out
-// when another one has all that it has, and more. A word that no host knows keeps none out.
-
 // SurveyScript prints a digit for each of its arguments: 2 if the path exists, 1 if its directory does,
 // so that it can be an output, else 0.
 const SurveyScript = `for p; do
@@ -32,8 +26,13 @@ const (
 // SurveyTimeout is how long a host that lacks a path waits for the answers of the others.
 const SurveyTimeout = 2 * time.Minute
 
-// A Survey collects the answers of a run's hosts. It is safe for concurrent use; a nil one asks
-// for nothing.
+// A Survey finds the hosts that have the paths which a command names and this machine lacks.
+//
+// A word such as /gpfs/genomes/hg38.fa or /api/v1 may or may not name a file. Each host is therefore
+// asked after the login, before anything starts there. A host is left out if another host has all of
+// its paths and more. A word that exists on no host excludes none.
+//
+// A Survey is safe for concurrent use. A nil Survey asks for nothing.
 type Survey struct {
 	paths []string
 
@@ -65,8 +64,8 @@ func (s *Survey) Done(site string) {
 	s.change(func() { delete(s.awaited, site) })
 }
 
-// Failed says that one host of a site will not answer.
-func (s *Survey) Failed(site string) {
+// skip says that one host of a site will not answer.
+func (s *Survey) skip(site string) {
 	s.change(func() { s.awaited[site]-- })
 }
 
@@ -86,7 +85,7 @@ func (s *Survey) change(f func()) {
 // Unless it has all paths that waits for the other hosts.
 func (s *Survey) Answer(ctx context.Context, site, host, digits string) error {
 	if len(digits) != len(s.paths) || strings.Trim(digits, "012") != "" {
-		s.Failed(site)
+		s.skip(site)
 		return nil // its workers will tell what they miss
 	}
 	s.change(func() {

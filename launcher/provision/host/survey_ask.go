@@ -29,15 +29,21 @@ func (s *Survey) Expect(site *sites.Site) {
 // HasPaths returns an error for a host that lacks paths of the command which another one has. A
 // head node answers for the nodes of its queue.
 func (in *Installer) HasPaths(ctx context.Context, h *Host) error {
-	paths := in.session.Survey.Paths()
-	if len(paths) == 0 || h.Behind == "" && len(in.site.Spec().Hosts) > 0 {
+	paths := in.cfg.Survey.Paths()
+	if len(paths) == 0 || h.Behind == "" && len(in.cfg.Site.Hosts) > 0 {
 		return nil
 	}
 	look, cancel := context.WithTimeout(ctx, pathsTimeout)
 	defer cancel()
 	digits, err := h.Script(look, SurveyScript, nil, paths...)
 	if err != nil {
-		in.session.Log.Info("paths not looked for", "host", h.Name, "error", err)
+		in.cfg.Log.Info("paths not looked for", "host", h.Name, "error", err)
 	}
-	return in.session.Survey.Answer(ctx, in.site.Spec().Name, h.Name, string(digits))
+	return in.cfg.Survey.Answer(ctx, in.cfg.Site.Name, h.Name, string(digits))
 }
+
+// SkipSurvey records that one host of the site will not answer the survey.
+func (in *Installer) SkipSurvey() { in.cfg.Survey.skip(in.cfg.Site.Name) }
+
+// EndSurvey records that no more hosts of the site will answer the survey.
+func (in *Installer) EndSurvey() { in.cfg.Survey.Done(in.cfg.Site.Name) }

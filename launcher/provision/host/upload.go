@@ -14,16 +14,16 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// PilotBinary is a pilot for one platform.
-type PilotBinary struct {
+// pilotBinary is a pilot for one platform.
+type pilotBinary struct {
 	Raw    []byte
 	Digest string // SHA-256, hexadecimal
 	Gzip   func() ([]byte, error)
 }
 
-// Put brings the pilot binary to the host: into the session's directory, or
+// upload brings the pilot binary to the host: into the session's directory, or
 // beside it when the site keeps it. It counts the bytes sent.
-func (h *Host) Put(ctx context.Context, session wire.SessionID, lease time.Duration, b PilotBinary, keep bool, sent func(int)) error {
+func (h *Host) upload(ctx context.Context, session wire.SessionID, lease time.Duration, b pilotBinary, keep bool, sent func(int)) error {
 	dir, name := h.SessionDir(session), "zorilla-pilot"
 	if keep {
 		dir, name = h.Base, "pilot-"+b.Digest

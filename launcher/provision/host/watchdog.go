@@ -6,39 +6,39 @@ import (
 	"time"
 )
 
-// A Patience bounds a look at a site: its context lasts as long as hosts there answer, however
-// busy they are, and ends when nothing was heard of them for a while.
-type Patience struct {
-	silence time.Duration // borne before an answer
-	work    time.Duration // borne of a script of ours that has begun
-	cancel  context.CancelCauseFunc
-	timer   *time.Timer
+// A Watchdog ends a context when the hosts of a site have been silent for too long. The context
+// lasts as long as they answer, however slow they are.
+type Watchdog struct {
+	silence       time.Duration // the timeout for an answer
+	scriptSilence time.Duration // the timeout while one of our scripts runs
+	cancel        context.CancelCauseFunc
+	timer         *time.Timer
 }
 
-type patienceKey struct{}
+type watchdogKey struct{}
 
-// WithPatience returns a context that ends when nothing was heard for silence, or for work
-// while a script of ours runs.
-func WithPatience(ctx context.Context, silence, work time.Duration) (context.Context, *Patience) {
-	p := &Patience{silence: silence, work: work}
-	ctx, p.cancel = context.WithCancelCause(ctx)
-	p.timer = time.AfterFunc(silence, func() { p.cancel(fmt.Errorf("nothing was heard of it for %v", silence.Round(time.Second))) })
-	return context.WithValue(ctx, patienceKey{}, p), p
+// WithWatchdog returns a context that ends after the given time without an answer. While a script
+// of [Host.Script] runs, scriptSilence applies if it is longer.
+func WithWatchdog(ctx context.Context, silence, scriptSilence time.Duration) (context.Context, *Watchdog) {
+	w := &Watchdog{silence: silence, scriptSilence: scriptSilence}
+	ctx, w.cancel = context.WithCancelCause(ctx)
+	w.timer = time.AfterFunc(silence, func() { w.cancel(fmt.Errorf("nothing was heard of it for %v", silence.Round(time.Second))) })
+	return context.WithValue(ctx, watchdogKey{}, w), w
 }
 
-// begun notes that a script of ours has begun at a host, or gets on there.
-func begun(ctx context.Context) {
-	if p, ok := ctx.Value(patienceKey{}).(*Patience); ok {
-		p.timer.Reset(max(p.silence, p.work))
+// scriptRuns tells the context's watchdog, if any, that a script has started or made progress.
+func scriptRuns(ctx context.Context) {
+	if w, ok := ctx.Value(watchdogKey{}).(*Watchdog); ok {
+		w.timer.Reset(max(w.silence, w.scriptSilence))
 	}
 }
 
-// Answered notes that a host is done.
-func (p *Patience) Answered() { p.timer.Reset(p.silence) }
+// Answered restarts the timeout after a host has finished.
+func (w *Watchdog) Answered() { w.timer.Reset(w.silence) }
 
-// End gives up what the context holds, and reports whether it had ended by itself.
-func (p *Patience) End() (ended bool) {
-	ended = !p.timer.Stop()
-	p.cancel(nil)
-	return ended
+// Stop ends the context, and reports whether it had already timed out.
+func (w *Watchdog) Stop() (timedOut bool) {
+	timedOut = !w.timer.Stop()
+	w.cancel(nil)
+	return timedOut
 }

@@ -1,13 +1,12 @@
-// Package queue knows what became of one site's pilots in a queueing system
-// and decides what is to be done about it: when to submit more, which to cancel,
-// when to give the site up.
+// Package queue tracks the pilots of one site in a queueing system. It decides when to submit more,
+// which jobs to cancel, and when to give the site up.
 //
-// The one rule: a pilot's own call home is the truth and the queue's word a
-// hint. A queued job is never late, however long it waits; a job that the
-// queue has no news of is not dead; a job that the queue calls ended while its
-// pilot talks to us lives.
+// A pilot's own connection is authoritative, and the scheduler's status is only a hint:
 //
-// It is not what talks to schedulers: a [Queue] has no clock and does no I/O. Its
-// caller tells it what happened, with the time, and does what [Queue.Next]
-// says.
+//   - A queued job is never late, however long it waits.
+//   - A job that the scheduler does not list is not considered dead.
+//   - A job whose pilot is connected is alive, even if the scheduler reports that it has ended.
+//
+// A [Queue] has no clock and does no I/O. Its caller reports events together with the time, and
+// carries out the actions that [Queue.Next] returns.
 package queue

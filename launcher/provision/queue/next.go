@@ -52,8 +52,8 @@ func (q *Queue) Next(now time.Time) (d Do) {
 	for _, j := range q.order {
 		switch {
 		case j.pending() == 0 || j.late || len(j.up) > 0:
-		case j.state == gat.Held && due(j.since.Add(q.lim.Patience)):
-			q.close(fmt.Errorf("job %s was held for %v: %s", j.id, q.lim.Patience, orUnknown(j.reason)))
+		case j.state == gat.Held && due(j.since.Add(q.lim.Hold)):
+			q.close(fmt.Errorf("job %s was held for %v: %s", j.id, q.lim.Hold, orUnknown(j.reason)))
 		case j.state == gat.Running && j.reason == "" && due(j.since.Add(q.lim.Join+q.lim.Setup)):
 			j.late = true
 			d.Late = append(d.Late, j.id)

@@ -11,7 +11,7 @@ import (
 )
 
 func TestOutdatedJobsAreReplacedUnlessTheyWork(t *testing.T) {
-	q, now, pilot := queue.New(queue.Limits{Pilots: 2, Lost: 5, Patience: time.Hour, Join: time.Minute}), time.Unix(1e9, 0), wire.NodeID{1}
+	q, now, pilot := queue.New(queue.Limits{Pilots: 2, Lost: 5, Hold: time.Hour, Join: time.Minute}), time.Unix(1e9, 0), wire.NodeID{1}
 	replaced := func(id gat.JobID) {
 		t.Helper()
 		if d := q.Next(now); !slices.Equal(d.Cancel, []gat.JobID{id}) || d.Submit != 1 {

@@ -16,7 +16,7 @@ import (
 // brought no pilot, a site is given up.
 const (
 	MaxRefused = 10
-	MaxFailed  = 3
+	maxFailed  = 3
 )
 
 // Times of what is decided.
@@ -31,12 +31,12 @@ var submitBackoff = backoff.Policy{First: 2 * time.Second, Max: time.Minute}
 
 // Limits say what is wanted of a queue and what is borne.
 type Limits struct {
-	Pilots   int           // wanted
-	Lost     int           // how many lost pilots are replaced
-	Patience time.Duration // with jobs that are held, and with submissions that are refused
-	Join     time.Duration // from the start of a job to the call of its pilot
-	Setup    time.Duration // more than Join, for lines of setup
-	Settle   time.Duration // without work for them, before queued jobs are cancelled; 0 means a moment
+	Pilots int           // wanted
+	Lost   int           // how many lost pilots are replaced
+	Hold   time.Duration // the timeout for held jobs and for refused submissions
+	Join   time.Duration // from the start of a job to the call of its pilot
+	Setup  time.Duration // more than Join, for lines of setup
+	Settle time.Duration // without work for them, before queued jobs are cancelled; 0 means a moment
 
 	Cores    int           // a pilot counts for so many; 0 means what it offers
 	CoreTime time.Duration // cores times time that all pilots may take together; 0 means no bound
@@ -193,8 +193,8 @@ func (q *Queue) Refused(now time.Time, err error, final bool) {
 	case q.live()+q.waited() > 0:
 	case q.refused >= MaxRefused:
 		q.close(fmt.Errorf("%d submissions were refused: %w", q.refused, err))
-	case now.Sub(q.refusedAt) >= q.lim.Patience:
-		q.close(fmt.Errorf("submissions were refused for %v: %w", q.lim.Patience, err))
+	case now.Sub(q.refusedAt) >= q.lim.Hold:
+		q.close(fmt.Errorf("submissions were refused for %v: %w", q.lim.Hold, err))
 	}
 	q.backOff(now, q.refused)
 }
@@ -318,7 +318,7 @@ func (q *Queue) Fail(now time.Time, id gat.JobID, err error) {
 	j.failed, q.trouble = true, err
 	q.failed++
 	q.lost++
-	if q.failed >= MaxFailed && q.live() == 0 {
+	if q.failed >= maxFailed && q.live() == 0 {
 		q.close(fmt.Errorf("%d jobs started and brought no pilot: %w", q.failed, err))
 	}
 	q.backOff(now, q.failed)

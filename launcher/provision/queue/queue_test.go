@@ -24,8 +24,8 @@ type trial struct {
 
 func begin(t *testing.T, l queue.Limits) *trial {
 	t.Parallel()
-	if l.Patience == 0 {
-		l.Patience = 10 * time.Minute
+	if l.Hold == 0 {
+		l.Hold = 10 * time.Minute
 	}
 	if l.Join == 0 {
 		l.Join = time.Minute
@@ -73,7 +73,7 @@ func node(n byte) wire.NodeID { return wire.NodeID{n} }
 // Why no pilot comes is told until one does: a refusal, a job that the scheduler does not
 // list, one that has ended.
 func TestTrouble(t *testing.T) {
-	x := begin(t, queue.Limits{Pilots: 1, Lost: 3, Patience: time.Hour})
+	x := begin(t, queue.Limits{Pilots: 1, Lost: 3, Hold: time.Hour})
 	says := func(want string) {
 		t.Helper()
 		if c := x.Counts(); !strings.Contains(c.Reason, want) || want == "" && c.Reason != "" {
@@ -101,7 +101,7 @@ func TestTrouble(t *testing.T) {
 // TestLimitOfJobs: where an array of five is one too many, those that the limit allows are
 // submitted, and the others are tried for again without an end.
 func TestLimitOfJobs(t *testing.T) {
-	x := begin(t, queue.Limits{Pilots: 5, Patience: time.Minute})
+	x := begin(t, queue.Limits{Pilots: 5, Hold: time.Minute})
 	allowed, there, tries := 3, 0, 0
 	for range 200 {
 		if there == 5 {
@@ -234,7 +234,7 @@ func TestFailedStartsBesideOthers(t *testing.T) {
 
 // Pilots that are held, or refused, for too long are the end, with the scheduler's words.
 func TestHeld(t *testing.T) {
-	x := begin(t, queue.Limits{Pilots: 2, Patience: time.Minute})
+	x := begin(t, queue.Limits{Pilots: 2, Hold: time.Minute})
 	ids := x.submit(2)
 	x.pass(time.Hour).told(gat.Held, "PartitionNodeLimit", ids[1])
 	x.pass(30*time.Second).told(gat.Queued, "", ids[1]) // released
@@ -448,7 +448,7 @@ func TestPostpone(t *testing.T) {
 // that was submitted.
 func TestForeignJob(t *testing.T) {
 	const foreign = gat.JobID("15_7")
-	x := begin(t, queue.Limits{Pilots: 1, Join: time.Minute, Patience: time.Hour})
+	x := begin(t, queue.Limits{Pilots: 1, Join: time.Minute, Hold: time.Hour})
 	x.want(queue.Do{Submit: 1})
 	x.Up(x.now, foreign, node(1), 1) // quicker than the scheduler's answer
 	if x.Knows(foreign) || len(x.Unfinished()) > 0 {
@@ -474,7 +474,7 @@ func TestForeignJob(t *testing.T) {
 
 // A pilot that was counted for another job goes to its own when that is told of.
 func TestOwnJobIsToldLate(t *testing.T) {
-	x := begin(t, queue.Limits{Pilots: 1, Lost: 2, Patience: time.Hour})
+	x := begin(t, queue.Limits{Pilots: 1, Lost: 2, Hold: time.Hour})
 	ids := x.submit(1)
 	x.Up(x.now, "7", node(1), 1) // of a submission that a hub made, or whose answer is on its way
 	if c := x.Counts(); c.Up != 1 || c.Queued != 0 {

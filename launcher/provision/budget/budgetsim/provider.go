@@ -13,7 +13,7 @@ import (
 type provider struct {
 	*world
 	cfg    budget.Config
-	site   *budget.Site
+	site   *budget.Planner
 	guests []*guest
 	byID   map[string]*guest
 	fleets map[*budget.Order]bool

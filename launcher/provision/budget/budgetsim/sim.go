@@ -1,4 +1,4 @@
-// Package budgetsim runs package burst against providers, guests and a laptop that fail at every
+// Package budgetsim runs package budget against providers, guests and a laptop that fail at every
 // step, in virtual time, from a seed.
 //
 // The decisions are those of the real code. Provider and guest are models, and the provider
@@ -157,7 +157,7 @@ func (p *provider) call(do func()) bool {
 // stepGuest tells the launcher what it would notice of a guest.
 func (p *provider) stepGuest(now time.Time, g *guest) {
 	if p.now.Sub(p.heard) > p.cfg.Idle && g.clocks && !g.joined {
-		g.endBy(p.heard.Add(budget.JoinPatience))
+		g.endBy(p.heard.Add(budget.JoinTimeout))
 	}
 	switch up := p.now.Before(g.end) && p.now.Before(g.cut); {
 	case g.joined && !up:

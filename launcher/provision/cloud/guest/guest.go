@@ -61,7 +61,7 @@ func (b Boot) UserData() []byte {
 		spot = string(wire.ReasonSpotReclaimed)
 	}
 	text := fmt.Appendf(nil, "#cloud-boothook\n#!/bin/sh\nexpires=%d lifetime=%d login=%d join=%d idle=%d out=%d inner=%d last=%d hub=%d\n",
-		b.Expires.Unix(), b.Lifetime/time.Second, budget.LoginPatience/time.Second, budget.JoinPatience/time.Second, agentless/time.Second,
+		b.Expires.Unix(), b.Lifetime/time.Second, budget.LoginTimeout/time.Second, budget.JoinTimeout/time.Second, agentless/time.Second,
 		b.Traffic, budget.InnerTraffic*b.Traffic, lastBytes, b.Port)
 	for _, v := range [][2]string{
 		{"run", b.Run}, {"spot", spot}, {"traffic", string(wire.ReasonTrafficUsed)}, {"allow", set(b.Allow)}, {"subnets", set(b.Inner)},

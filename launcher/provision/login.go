@@ -1,0 +1,184 @@
+package provision
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/backoff"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/provision/host"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// redialBackoff paces the attempts to connect to a host again.
+var redialBackoff = backoff.Policy{First: 500 * time.Millisecond, Max: 10 * time.Second}
+
+// recentLoss is how long a lost connection to the hub can explain why a pilot was not seen.
+const recentLoss = 3 * time.Minute
+
+// A login is the connection to a site, together with its history. It is safe for concurrent use.
+type login struct {
+	*gat.Site
+	session wire.SessionID
+	lease   time.Duration // how long the site's workers continue without the connection
+	status  *reporter
+
+	mu        sync.Mutex
+	firstUse  time.Time     // when the first host was asked to do something
+	answered  bool          // some host has answered
+	hubLostAt time.Time     // when the connection to the hub was last found broken, by the wall clock
+	redialed  chan struct{} // closed and replaced when the user has logged in again
+}
+
+// noteUse records that a host is about to be asked to do something.
+func (l *login) noteUse() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.firstUse.IsZero() {
+		l.firstUse = time.Now()
+	}
+}
+
+// noteAnswer records that a host of the site has answered.
+func (l *login) noteAnswer() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.answered = true
+}
+
+// silence reports whether no host has ever answered, and since when an answer is awaited.
+func (l *login) silence() (silent bool, since time.Time) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return !l.answered, l.firstUse
+}
+
+// noteHubLost records that the connection to the site's hub is broken.
+func (l *login) noteHubLost() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.hubLostAt = time.Now().Truncate(time.Second)
+}
+
+// lastHubLoss returns the time of the last call to noteHubLost, or zero.
+func (l *login) lastHubLoss() time.Time {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.hubLostAt
+}
+
+// wasAway reports whether the connection to the hub broke recently. A pilot that has left or was
+// never seen may then have done its work under a manager.
+func (l *login) wasAway() bool { return time.Since(l.lastHubLoss()) < recentLoss }
+
+// nextRedial returns a channel that is closed when the user has logged in again.
+func (l *login) nextRedial() <-chan struct{} {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.redialed
+}
+
+// redial logs in again if the connection is lost. It then does the same for those of the hosts
+// behind it whose login needs the user.
+func (l *login) redial(ctx context.Context, hosts []*siteHost) error {
+	lost := l.Detached() || isClosed(l.Broken())
+	if lost {
+		if err := l.Login(ctx); err != nil {
+			return err
+		}
+	}
+	var errs []error
+	for _, h := range hosts {
+		if h.Gat != l.Site && h.Gat.Detached() {
+			lost = true
+			errs = append(errs, h.Gat.Login(ctx))
+		}
+	}
+	if lost {
+		l.mu.Lock()
+		close(l.redialed)
+		l.redialed = make(chan struct{})
+		l.mu.Unlock()
+	}
+	return errors.Join(errs...)
+}
+
+// reportDetached tells the user that the connection has been lost since the given time, and how
+// to restore it.
+func (l *login) reportDetached(err error, since time.Time) {
+	text := format.OneLine(err)
+	if errors.Is(err, gat.ErrDetached) || l.Detached() {
+		text = fmt.Sprintf("\"zorilla attach %s\" brings it back, its login needs you; what runs there goes on until %s",
+			l.session, since.Add(l.lease).Format("15:04"))
+	}
+	l.status.changeIfNew(func(c *record.SiteChanged) { c.State, c.Error = record.SiteDetached, text })
+}
+
+// retry repeats a step on a host after transient errors, and warns once. While the login is broken
+// it tries until the lease ends, otherwise a few times. It does not repeat a step that timed out
+// at a site that has never answered.
+func (l *login) retry(ctx context.Context, h *host.Host, step string, do func() error) error {
+	var firstFailure time.Time
+	wait, tries := redialBackoff.First, 0
+	for {
+		redialed := l.nextRedial()
+		err := do()
+		detached := errors.Is(err, gat.ErrDetached)
+		if err == nil || ctx.Err() != nil || !detached && gat.ClassOf(err) != gat.Transient {
+			return err
+		}
+		if !broken(h) {
+			tries++
+		}
+		first := firstFailure.IsZero()
+		if first {
+			firstFailure = time.Now()
+		}
+		silent, _ := l.silence()
+		if silent && errors.Is(err, context.DeadlineExceeded) || tries > maxRestarts || time.Since(firstFailure) > l.lease {
+			return err
+		}
+		if first {
+			l.status.warn(fmt.Sprintf("%s did not succeed and is tried again: %s", step, shortText(err)))
+		}
+		if detached {
+			l.reportDetached(err, firstFailure)
+		}
+		select {
+		case <-time.After(wait):
+		case <-redialed:
+		case <-ctx.Done():
+			return err
+		}
+		wait = redialBackoff.Next(wait)
+	}
+}
+
+// broken reports whether there is no login to a host at present.
+func broken(h *host.Host) bool { return isClosed(h.Gat.Broken()) }
+
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}
+
+// installProgress connects a [host.Installer] to the login and the status of its site.
+type installProgress struct{ login *login }
+
+func (p installProgress) State(state record.SiteState) { p.login.status.set(state) }
+func (p installProgress) Sent(bytes int)               { p.login.status.countBytes(bytes, 0) }
+
+func (p installProgress) Answered(platform string) {
+	l := p.login
+	l.noteAnswer()
+	l.status.change(func(c *record.SiteChanged) { c.Platform = platform })
+}

@@ -1,0 +1,113 @@
+package provision
+
+import (
+	"sync"
+	"sync/atomic"
+
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// A reporter holds the status of a site as the user sees it, and emits the site's events.
+// It is safe for concurrent use.
+type reporter struct {
+	site   string
+	events *record.Emitter
+
+	sent, received atomic.Int64 // bytes over the site's logins
+
+	mu     sync.Mutex
+	status record.SiteChanged
+}
+
+func newReporter(site string, events *record.Emitter, wanted int) *reporter {
+	return &reporter{site: site, events: events, status: record.SiteChanged{Site: site, Wanted: wanted}}
+}
+
+func (r *reporter) get() record.SiteChanged {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.status
+}
+
+// is reports whether the site is in the given state.
+func (r *reporter) is(state record.SiteState) bool { return r.get().State == state }
+
+// change modifies the status and emits it.
+func (r *reporter) change(f func(*record.SiteChanged)) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	f(&r.status)
+	r.events.Emit(r.status) // under the lock, so that the last event has the latest status
+}
+
+// changeIfNew is like change, but emits nothing if the status stays the same.
+func (r *reporter) changeIfNew(f func(*record.SiteChanged)) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	old := r.status
+	f(&r.status)
+	if r.status != old {
+		r.events.Emit(r.status)
+	}
+}
+
+func (r *reporter) set(state record.SiteState) {
+	r.change(func(c *record.SiteChanged) { c.State = state })
+}
+
+// setWanted changes the number of wanted pilots for the next event.
+func (r *reporter) setWanted(pilots int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.status.Wanted = pilots
+}
+
+// fail marks the site as failed, with a message for the user.
+func (r *reporter) fail(text string) {
+	r.change(func(c *record.SiteChanged) { c.State, c.Error = record.SiteFailed, text })
+}
+
+// pilotFailed shows why a pilot has not joined. The site fails only if no other pilot is up.
+func (r *reporter) pilotFailed(err error) {
+	r.change(func(c *record.SiteChanged) {
+		if c.Up == 0 {
+			c.State = record.SiteFailed
+		}
+		c.Error = err.Error()
+	})
+}
+
+// countUp adds a pilot to a status.
+func countUp(c *record.SiteChanged, p wire.Peer) {
+	c.State = record.SiteUp
+	c.Up++
+	c.Slots += int(p.Offer.Slots)
+}
+
+// countDown removes a pilot from a status.
+func countDown(c *record.SiteChanged, p wire.Peer) {
+	c.Up = max(0, c.Up-1)
+	c.Slots = max(0, c.Slots-int(p.Offer.Slots))
+}
+
+func (r *reporter) warn(text string) { r.events.Emit(record.Warned{Site: r.site, Text: text}) }
+
+// note emits a note, unless the text is empty.
+func (r *reporter) note(text string) {
+	if text != "" {
+		r.events.Emit(record.Noted{Site: r.site, Text: text})
+	}
+}
+
+// countBytes adds to the bytes that were sent to the site and received from it.
+func (r *reporter) countBytes(sent, received int) {
+	r.sent.Add(int64(sent))
+	r.received.Add(int64(received))
+}
+
+func (r *reporter) transferred() record.Transferred {
+	return record.Transferred{Site: r.site, Up: r.sent.Load(), Down: r.received.Load()}
+}
+
+func (r *reporter) emitTransferred() { r.events.Emit(r.transferred()) }
