@@ -1,0 +1,395 @@
+package provision_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/gatmem"
+	"github.com/zorilla-grid/zorilla/launcher/provision"
+	"github.com/zorilla-grid/zorilla/launcher/provision/host/hosttest"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// wantSubmissions checks the number of jobs in each submission so far.
+func (q *scheduler) wantSubmissions(want ...int) {
+	q.w.t.Helper()
+	var got []int
+	for _, spec := range q.submitted() {
+		got = append(got, spec.Count)
+	}
+	if !slices.Equal(got, want) {
+		q.w.t.Fatalf("got submissions of %v jobs, want %v", got, want)
+	}
+}
+
+func TestQueueSubmitsAndCancelsSurplus(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		site, q := w.queueSite("das", 3)
+		q.fail(gat.OpSubmit, func(context.Context) error {
+			if !slices.Contains(w.leftovers(), record.KindJob) {
+				t.Error("jobs are submitted before they are in the ledger")
+			}
+			return nil
+		})
+		w.start(site)
+		pass(time.Second)
+		q.set(1, gat.Queued, "Priority", -1)
+		pass(time.Hour)
+		if s := w.status("das"); s.State != record.SiteQueued || s.Submitted != 3 || s.Queued != 3 || s.Reason != "Priority" {
+			t.Fatalf("got %+v, want 3 queued pilots with the scheduler's reason", s)
+		}
+		q.start(2)
+		q.start(0)
+		w.want("das", record.SiteUp, 2)
+		w.setWanted(false)
+		pass(5 * time.Second)
+		if cancelled, running := q.count(gat.Cancelled), q.count(gat.Running); cancelled != 1 || running != 2 {
+			t.Errorf("%d jobs are cancelled and %d run, want 1 and 2", cancelled, running)
+		}
+		q.wantSubmissions(3)
+		w.endClean()
+	})
+}
+
+func TestQueueRefusesForGood(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		site, q := w.queueSite("das", 1)
+		site.File, site.Keys = "/home/me/sites.toml", map[string]int{"queue": 9}
+		refusal := errors.New("invalid partition")
+		q.fail(gat.OpSubmit, func(context.Context) error { return &gat.Error{Class: gat.Invalid, Err: refusal, Key: "queue"} })
+		w.start(site)
+		pass(time.Hour)
+		err := w.wantFailed("das")
+		if !errors.Is(err, refusal) || !strings.Contains(w.status("das").Error, "sites.toml:9") {
+			t.Errorf("got %v, want the scheduler's error with the line of the key", err)
+		}
+		q.wantSubmissions(1)
+		if slices.Contains(w.leftovers(), record.KindJob) {
+			t.Error("the ledger lists a job that was refused")
+		}
+		w.endClean()
+	})
+}
+
+func TestQueueRefusesForAWhile(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		site, q := w.queueSite("das", 1)
+		q.fail(gat.OpSubmit, gatmem.Fail(gat.Permanent, "limit reached"))
+		w.start(site)
+		pass(3 * time.Second)
+		if s := w.status("das"); s.State != record.SiteQueued || s.Reason == "" {
+			t.Errorf("got %+v, want a waiting site with the reason", s)
+		}
+		q.fail(gat.OpSubmit, nil)
+		pass(time.Minute)
+		q.wantSubmissions(1, 1, 1)
+		q.start(0)
+		w.want("das", record.SiteUp, 1)
+		w.endClean()
+	})
+}
+
+func TestHeldJobsFailTheSite(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		site, q := w.queueSite("das", 2)
+		w.start(site)
+		pass(time.Second)
+		q.set(0, gat.Held, "PartitionNodeLimit", -1)
+		q.set(1, gat.Held, "PartitionNodeLimit", -1)
+		pass(sites.DefaultPatience - time.Minute)
+		if s := w.status("das"); s.Held != 2 || s.Reason != "PartitionNodeLimit" {
+			t.Errorf("got %+v, want 2 held pilots with the reason", s)
+		}
+		pass(2 * time.Minute)
+		w.wantFailed("das")
+		if n := q.count(gat.Cancelled); n != 2 {
+			t.Errorf("%d jobs are cancelled, want 2", n)
+		}
+		w.endClean()
+	})
+}
+
+func TestJobsWithoutPilotsFailTheSite(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		const output = "exec format error"
+		site, q := w.queueSite("das", 5)
+		site.Shared = hosttest.Base
+		w.start(site)
+		pass(time.Second)
+		must(t, q.head.WriteFile(q.submitted()[0].Stderr, []byte(output), 0o600))
+		for n := range 5 {
+			q.set(n, gat.Failed, "", 126)
+		}
+		pass(time.Hour)
+		w.wantFailed("das")
+		if got := w.status("das").Error; !strings.Contains(got, output) || !strings.Contains(got, "126") {
+			t.Errorf("got %q, want the output and the exit status of the jobs", got)
+		}
+		q.wantSubmissions(5)
+		w.endClean()
+	})
+}
+
+func TestLostQueuePilotIsReplaced(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		site, q := w.queueSite("das", 2)
+		w.start(site)
+		pass(time.Second)
+		q.start(1)
+		q.start(0)
+		w.last(wire.RolePilot).leave(wire.ReasonKilled)
+		pass(time.Minute)
+		q.wantSubmissions(2, 1)
+		q.start(2)
+		q.start(0) // the scheduler runs the job again, as after the failure of its node
+		w.want("das", record.SiteUp, 3)
+		w.endClean()
+	})
+}
+
+func TestPilotsJoinWhileASubmissionHangs(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		site, q := w.queueSite("das", 2)
+		w.start(site)
+		pass(time.Second)
+		q.start(0)
+		q.fail(gat.OpSubmit, gatmem.Hang)
+		w.last(wire.RolePilot).leave(wire.ReasonKilled)
+		pass(30 * time.Second)
+		q.wantSubmissions(2, 1)
+		q.start(1)
+		w.want("das", record.SiteUp, 1)
+		began := time.Now()
+		w.endClean()
+		if took := time.Since(began); took > 15*time.Second {
+			t.Errorf("the end took %v", took)
+		}
+	})
+}
+
+func TestLostAnswerOfSubmission(t *testing.T) {
+	t.Parallel()
+	t.Run("jobs are adopted", func(t *testing.T) {
+		inWorld(t, func(t *testing.T, w *world) {
+			site, q := w.queueSite("das", 2)
+			q.lose = 1
+			w.start(site)
+			pass(time.Minute)
+			if s := w.status("das"); s.Submitted != 2 || q.count(gat.Queued) != 2 {
+				t.Errorf("got %+v, want the 2 jobs that are in the queue", s)
+			}
+			q.wantSubmissions(2)
+			w.endClean()
+		})
+	})
+	t.Run("jobs are cancelled by name", func(t *testing.T) {
+		inWorld(t, func(t *testing.T, w *world) {
+			site, q := w.queueSite("das", 2)
+			q.lose = 1
+			w.start(site)
+			pass(time.Second)
+			q.wantSubmissions(2)
+			w.endClean()
+		})
+	})
+}
+
+func TestSilentSchedulerLeavesTimeForFiles(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		site, q := w.queueSite("das", 1)
+		q.before = func(ctx context.Context, _ gat.Op) error { return gatmem.Hang(ctx) }
+		w.start(site)
+		pass(time.Minute)
+		if n := len(eventsOf[record.Warned](w)); n != 1 {
+			t.Errorf("%d warnings about the scheduler, want 1", n)
+		}
+		w.end()
+		w.want("das", record.SiteUnclean, 0)
+		if left := w.leftovers(); !slices.Equal(left, []record.Kind{record.KindJob}) || len(q.head.Sessions()) > 0 {
+			t.Errorf("the ledger lists %v and the head node has %q; want only the job", left, q.head.Sessions())
+		}
+	})
+}
+
+// Pilots that work do not depend on the scheduler, and the clean-up waits for it to come back.
+func TestSchedulerOutage(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		site, q := w.queueSite("das", 2)
+		w.start(site)
+		pass(time.Second)
+		back := time.Now().Add(time.Hour + 5*time.Second)
+		q.locked(func() {
+			q.before = func(context.Context, gat.Op) error {
+				if time.Now().Before(back) {
+					return &gat.Error{Class: gat.Transient, Err: errors.New("no controller")}
+				}
+				return nil
+			}
+		})
+		q.start(0)
+		q.start(1)
+		pass(time.Hour)
+		w.want("das", record.SiteUp, 2)
+		q.wantSubmissions(2)
+		w.endClean()
+	})
+}
+
+func TestCoreHoursEndThePilots(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		site, q := w.queueSite("das", 2)
+		site.MaxCoreHours = 1
+		w.start(site)
+		pass(time.Second)
+		q.start(0)
+		q.start(1)
+		pass(29 * time.Minute)
+		w.want("das", record.SiteUp, 2)
+		pass(2 * time.Minute)
+		if s := w.p.Site("das"); q.count(gat.Cancelled) != 2 || s.Failure() == nil || s.MayGrow() {
+			t.Errorf("%d jobs are cancelled, Failure() = %v; want 2 and an error", q.count(gat.Cancelled), s.Failure())
+		}
+		q.wantSubmissions(2)
+		w.endClean()
+	})
+}
+
+func TestRequestFitsTheQueue(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.cfg.Needs = sites.Needs{Workers: 16}
+		w.workload = provision.Workload{Jobs: 1, Walltime: 4 * time.Hour, SoftWalltime: true}
+		site, q := w.queueSite("das", 0)
+		site.Cores = 0
+		q.info.Queues = []gat.QueueState{{Default: true, NodeCores: 4, MaxWalltime: time.Hour}}
+		w.start(site)
+		pass(time.Second)
+		q.wantSubmissions(4)
+		if r := q.submitted()[0].Resources; r.Cores != 4 || r.Walltime != time.Hour {
+			t.Errorf("a pilot asks for %d cores for %v, want 4 for 1h", r.Cores, r.Walltime)
+		}
+		if site.Pilots != 0 || site.Cores != 0 {
+			t.Errorf("sizing has changed the site: %+v", site)
+		}
+	})
+}
+
+func TestQueueWorkerLimit(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		name         string
+		slots, cores int
+		nodeCores    []int
+		want         int
+	}{
+		{name: "declared slots", slots: 4, want: 12},
+		{name: "declared cores", cores: 8, want: 12},
+		{name: "largest node", nodeCores: []int{4, 16}, want: 24},
+		{name: "unknown", nodeCores: []int{0}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *world) {
+				site, q := w.queueSite("das", 3)
+				site.Slots, site.Cores = c.slots, c.cores
+				if c.slots == 0 {
+					w.workload.Cores = 2
+				}
+				for _, cores := range c.nodeCores {
+					q.info.Queues = append(q.info.Queues, gat.QueueState{NodeCores: cores})
+				}
+				w.start(site)
+				pass(time.Second)
+				if got := w.p.Site("das").MaxWorkers(); got != c.want {
+					t.Errorf("MaxWorkers() = %d, want %d", got, c.want)
+				}
+			})
+		})
+	}
+}
+
+func TestNoShellNeedsAPublicHub(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		site, q := w.noShellSite("gram", 1)
+		w.start(site)
+		w.wantFailed("gram")
+		q.wantSubmissions()
+	})
+}
+
+func TestNoShellJobsHaveOwnTokens(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		site, q := w.noShellSite("gram", 2)
+		public, _ := w.hostSite("public")
+		public.Public, public.After = "192.0.2.1:7420", 24*time.Hour
+		w.start(site, public)
+		pass(time.Second)
+		q.wantSubmissions(1, 1)
+		first, second := q.boot(0), q.boot(1)
+		if first.Token == second.Token || !w.admits(first) || !w.admits(second) || !slices.Equal(first.Hubs, []string{"public:" + public.Public}) {
+			t.Fatalf("got the boot records %+v and %+v, want two valid tokens for the public hub", first, second)
+		}
+		q.start(0)
+		w.setWanted(false)
+		pass(5 * time.Second)
+		if w.admits(second) {
+			t.Error("the token of a cancelled job is still valid")
+		}
+		w.endClean()
+		if n := q.head.Calls(gat.OpRun); n > 0 {
+			t.Errorf("%d commands ran at a site without a shell", n)
+		}
+	})
+}
+
+// The plan describes the submission and the hub that a run with the same configuration makes.
+func TestPlanAgreesWithRun(t *testing.T) {
+	t.Parallel()
+	for name, change := range map[string]func(*sites.Site){
+		"sized by the job": func(s *sites.Site) { s.Pilots, s.Cores = 0, 0 },
+		"one job":          func(s *sites.Site) { s.Shape, s.Queue, s.GPUs = gat.Multi, "gpu", 2 },
+		"fixed wall time":  func(s *sites.Site) { s.Walltime, s.StopBefore, s.HubCPU = 2*time.Hour, time.Minute, 100 },
+		"shared directory": func(s *sites.Site) { s.Shared = hosttest.Base },
+		"no hub":           func(s *sites.Site) { s.NoHub = true },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *world) {
+				w.cfg.Needs, w.workload.Walltime = sites.Needs{Workers: 20}, time.Hour
+				site, q := w.queueSite("das", 3)
+				change(site)
+				plans, _, err := provision.Describe(w.cfg, []*sites.Site{site}, provision.PlanOptions{Backends: w.backends(), Walltime: time.Hour})
+				must(t, err)
+				if n := q.head.Calls(gat.OpLogIn); n > 0 {
+					t.Errorf("the plan has logged in %d times", n)
+				}
+				w.start(site)
+				pass(time.Second)
+				plan, got := plans[0], q.submitted()[0]
+				if diff := cmp.Diff(outline(got), outline(q.rendered)); diff != "" || plan.Queue.Jobs != got.Count {
+					t.Errorf("the plan has %d jobs; submission (-run +plan):\n%s", plan.Queue.Jobs, diff)
+				}
+				hubs := w.started(wire.RoleHub)
+				if (plan.Hub != nil) != (len(hubs) > 0) || plan.Hub != nil && plan.Hub.CPU*10 != float64(hubs[0].boot.HubCPU) {
+					t.Errorf("the plan has the hub %v, the run %d hubs", plan.Hub, len(hubs))
+				}
+			})
+		})
+	}
+}
+
+// outline returns the parts of a submission that contain no secrets and no paths.
+func outline(spec gat.JobSpec) []any {
+	parts := []any{spec.Count, spec.Resources, len(spec.Argv), spec.Stderr != ""}
+	for _, f := range spec.Files {
+		parts = append(parts, fmt.Sprint(f.Name, f.Mode))
+	}
+	return parts
+}
