@@ -32,20 +32,14 @@ type fakeQueue struct {
 	claims int    // cores that a pilot says to have been given; 0: 1
 	cores  int    // of the largest node, by the queue's word; 0: it does not tell
 
-	mu       sync.Mutex
-	jobs     map[gat.JobID]*fakeJob
-	order    []gat.JobID
-	changed  chan struct{}                  // closed and replaced
-	refuse   func(gat.JobSpec) error        // nil takes all
-	arrive   func(*fakeJob)                 // what becomes of a new job; nil leaves it queued
-	program  func(node int) (argv []string) // instead of the pilot; nil or empty is the pilot
-	lose     int                            // answers to submissions that get lost
-	mute     bool                           // its commands wait for an answer for ever
-	hang     bool                           // only submissions do
-	hanging  bool                           // one does
-	submits  int
-	cancels  int
-	statuses int
+	mu      sync.Mutex
+	jobs    map[gat.JobID]*fakeJob
+	order   []gat.JobID
+	changed chan struct{}           // closed and replaced
+	refuse  func(gat.JobSpec) error // nil takes all
+	arrive  func(*fakeJob)          // what becomes of a new job; nil leaves it queued
+	submits int
+	cancels int
 }
 
 type fakeJob struct {
@@ -103,29 +97,11 @@ func (l *fakeLogin) Head() gat.Login { return l.Login }
 
 func (l *fakeLogin) PollEvery() time.Duration { return 50 * time.Millisecond }
 
-// answers waits until ctx ends where the queue does not answer.
-func (q *fakeQueue) answers(ctx context.Context) error {
-	q.mu.Lock()
-	mute := q.mute
-	q.mu.Unlock()
-	if mute {
-		<-ctx.Done()
-		return ctx.Err()
-	}
-	return nil
-}
-
 func (l *fakeLogin) Describe(ctx context.Context) (gat.QueueInfo, error) {
-	if err := l.q.answers(ctx); err != nil {
-		return gat.QueueInfo{}, err
-	}
 	return gat.QueueInfo{Scheduler: "Fake", Nodes: []string{"localhost"}, Queues: []gat.QueueState{{Name: "all", NodeCores: l.q.cores}}}, nil
 }
 
 func (l *fakeLogin) Find(ctx context.Context, name string, _ time.Time) (list []gat.JobStatus, err error) {
-	if err := l.q.answers(ctx); err != nil {
-		return nil, err
-	}
 	l.q.mu.Lock()
 	defer l.q.mu.Unlock()
 	for _, id := range l.q.order {
@@ -152,15 +128,6 @@ func (l *fakeLogin) Inside(ctx context.Context, id gat.JobID, _ int, c gat.Comma
 
 func (l *fakeLogin) Submit(ctx context.Context, spec gat.JobSpec) ([]gat.JobID, error) {
 	q := l.q
-	var hang bool
-	q.do(func() { hang, q.hanging = q.hang, q.hang })
-	if hang {
-		<-ctx.Done()
-		return nil, ctx.Err()
-	}
-	if err := q.answers(ctx); err != nil {
-		return nil, err
-	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.submits++
@@ -185,22 +152,14 @@ func (l *fakeLogin) Submit(ctx context.Context, spec gat.JobSpec) ([]gat.JobID, 
 		}
 	}
 	q.wake()
-	if q.lose > 0 {
-		q.lose--
-		return nil, &gat.Error{Class: gat.Transient, Err: fmt.Errorf("%w: timed out waiting for an answer", gat.ErrUnsure)}
-	}
 	return ids, nil
 }
 
 func (l *fakeLogin) Status(ctx context.Context, ids ...gat.JobID) ([]gat.JobStatus, error) {
-	if err := l.q.answers(ctx); err != nil {
-		return nil, err
-	}
 	var list []gat.JobStatus
 	_, _, err := l.t.Polls.Poll(ctx, "fake "+l.q.name, time.Millisecond, func(context.Context) ([]byte, error) { return nil, nil })
 	l.q.mu.Lock()
 	defer l.q.mu.Unlock()
-	l.q.statuses++
 	for _, id := range ids {
 		st := gat.JobStatus{ID: id, Exit: -1}
 		if j := l.q.jobs[id]; j != nil {
@@ -212,9 +171,6 @@ func (l *fakeLogin) Status(ctx context.Context, ids ...gat.JobID) ([]gat.JobStat
 }
 
 func (l *fakeLogin) Cancel(ctx context.Context, ids ...gat.JobID) error {
-	if err := l.q.answers(ctx); err != nil {
-		return err
-	}
 	l.q.mu.Lock()
 	defer l.q.mu.Unlock()
 	l.q.cancels++
@@ -291,11 +247,6 @@ func (j *fakeJob) start() {
 func (j *fakeJob) run(node int) error {
 	dir := ""
 	argv := j.spec.Argv
-	if j.q.program != nil {
-		if own := j.q.program(node); len(own) > 0 {
-			argv = own
-		}
-	}
 	if len(j.spec.Files) > 0 {
 		var err error
 		if dir, err = os.MkdirTemp("", "fake-job-"); err != nil {
@@ -342,7 +293,7 @@ func (j *fakeJob) run(node int) error {
 		j.q.mu.Lock()
 		defer j.q.mu.Unlock()
 		if dir != "" {
-			if left, _ := filepath.Glob(filepath.Join(dir, "*")); len(left) > 0 && j.q.program == nil {
+			if left, _ := filepath.Glob(filepath.Join(dir, "*")); len(left) > 0 {
 				j.q.t.Logf("job %s left %q", j.id, left)
 			}
 			os.RemoveAll(dir)

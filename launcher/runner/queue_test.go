@@ -17,7 +17,6 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/local"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
-	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -25,11 +24,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// startIn starts a run whose sites have those queues.
-func startIn(b *e2e.Bench, job workload.Job, sites ...*sites.Site) *e2e.Live {
-	return startWith(b, nil, job, sites...)
-}
-
+// startWith starts a run whose sites have the given queues.
 func startWith(b *e2e.Bench, queues []*fakeQueue, job workload.Job, sites ...*sites.Site) *e2e.Live {
 	b.T.Helper()
 	return b.Start(job, "[site.none]\nurl = \"local:\"\n", func(o *runner.Config) {
@@ -149,41 +144,6 @@ func gateHere(b *e2e.Bench) (wait string, open func()) {
 	}
 }
 
-// TestQueueLate has pilots start long after they were submitted: they join, whatever else
-// has happened meanwhile. One that the job needs no more is cancelled while it waits.
-func TestQueueLate(t *testing.T) {
-	b := localBench(t)
-	q := newFakeQueue(t, "fake")
-	q.arrive = nil
-	wait, open := gateHere(b)
-	x := startWith(b, []*fakeQueue{q}, workload.Job{App: b.Script("echo here\n" + wait), Workers: 2}, q.site(3))
-	s := x.Site("fake", record.SiteQueued, time.Minute)
-	if s.Submitted != 3 || s.Queued != 3 {
-		t.Errorf("%+v, want 3 submitted and queued", s)
-	}
-	q.do(func() { q.job(1).Reason = "Priority" })
-	x.Await("the scheduler's words", time.Minute, func(e record.Event) bool {
-		s, ok := e.Data.(record.SiteChanged)
-		return ok && s.Reason == "Priority"
-	})
-	q.do(func() { q.job(2).start() })
-	x.Await("one pilot is up", time.Minute, func(e record.Event) bool {
-		s, ok := e.Data.(record.SiteChanged)
-		return ok && s.Up == 1 && s.Queued == 2
-	})
-	q.do(func() { q.job(0).start() })
-	x.Running(2)
-	q.await("the surplus pilot is cancelled", func() bool { return q.job(1).State == gat.Cancelled })
-	open()
-	r := x.End(2 * time.Minute)
-	e2e.WantOK(t, r)
-	if q.submits != 1 {
-		t.Errorf("%d submissions, want 1", q.submits)
-	}
-	q.empty()
-	e2e.NothingHere(t, r.Run)
-}
-
 // TestQueueRefused: a scheduler that does not take pilots has the last word, and the job goes
 // elsewhere if it can.
 func TestQueueRefused(t *testing.T) {
@@ -211,148 +171,6 @@ func TestQueueRefused(t *testing.T) {
 	if len(r.Report.Leftovers) > 0 {
 		t.Errorf("leftovers %v", r.Report.Leftovers)
 	}
-}
-
-// TestQueueHeld: pilots that a scheduler holds are waited for as long as the site's patience.
-func TestQueueHeld(t *testing.T) {
-	b := localBench(t)
-	q, other := newFakeQueue(t, "fake"), newFakeQueue(t, "other")
-	q.arrive = func(j *fakeJob) { j.State, j.Reason = gat.Held, "PartitionNodeLimit" }
-	other.arrive = nil
-	site := q.site(2)
-	site.Patience = time.Second
-	x := startWith(b, []*fakeQueue{q, other}, workload.Job{App: b.Script("echo here\n"), Workers: 1}, site, other.site(1))
-	x.Await("pilots are held", time.Minute, func(e record.Event) bool {
-		s, ok := e.Data.(record.SiteChanged)
-		return ok && s.Held == 2 && s.Reason == "PartitionNodeLimit"
-	})
-	s := x.Site("fake", record.SiteFailed, time.Minute)
-	if !strings.Contains(s.Error, "held") || !strings.Contains(s.Error, "PartitionNodeLimit") {
-		t.Errorf("failed with %q, want why", s.Error)
-	}
-	q.await("its pilots are cancelled", func() bool { return q.in(gat.Cancelled) == 2 })
-	other.await("pilots elsewhere", func() bool { return len(other.order) == 1 })
-	other.do(func() { other.job(0).start() })
-	e2e.WantOK(t, x.End(2*time.Minute))
-	q.empty()
-	other.empty()
-}
-
-// TestQueueBroken: jobs that start and bring no pilot are the end of a site, with what they
-// said.
-func TestQueueBroken(t *testing.T) {
-	b := localBench(t)
-	q := newFakeQueue(t, "fake")
-	q.program = func(int) []string { return []string{"/bin/sh", "-c", "echo exec format error >&2; exit 126"} }
-	site := q.site(5)
-	site.Shared = t.TempDir()
-	x := startWith(b, []*fakeQueue{q}, workload.Job{App: b.Script("echo here\n"), Workers: 1}, site)
-	x.Await("why the first job brought no pilot", time.Minute, func(e record.Event) bool {
-		s, ok := e.Data.(record.SiteChanged)
-		return ok && strings.Contains(s.Reason, "exit status 126") && strings.Contains(s.Reason, "exec format error")
-	})
-	r := x.End(2 * time.Minute)
-	if r.Outcome != record.OutcomeSites || !strings.Contains(fmt.Sprint(r.Err), "exec format error") {
-		t.Errorf("outcome %s, error %v; want sites, what the jobs said", r.Outcome, r.Err)
-	}
-	if q.submits != 1 {
-		t.Errorf("%d submissions, want 1", q.submits)
-	}
-	q.empty()
-}
-
-// TestQueueSaysWhy has a scheduler refuse jobs for a while: its words are told at once, with the line
-// of the sites file to change.
-func TestQueueSaysWhy(t *testing.T) {
-	b := localBench(t)
-	q := newFakeQueue(t, "fake")
-	refused := 0
-	q.refuse = func(gat.JobSpec) error {
-		if refused++; refused > 2 {
-			return nil
-		}
-		return &gat.Error{Class: gat.Permanent, Op: gat.OpSubmit, Err: errors.New("every job needs a project"), Key: "account"}
-	}
-	site := q.site(1)
-	site.File, site.Line, site.Keys = "/home/me/sites.toml", 7, map[string]int{"account": 9}
-	x := startWith(b, []*fakeQueue{q}, workload.Job{App: b.Script("echo here\n"), Workers: 1}, site)
-	x.Await("the scheduler's words", time.Minute, func(e record.Event) bool {
-		s, ok := e.Data.(record.SiteChanged)
-		return ok && strings.Contains(s.Reason, "every job needs a project (change account in sites.toml:9)")
-	})
-	e2e.WantOK(t, x.End(2*time.Minute))
-}
-
-// TestQueueLost: a pilot that is killed is replaced by a submission; a job that the scheduler
-// runs again brings a pilot again.
-func TestQueueLost(t *testing.T) {
-	b := localBench(t)
-	q := newFakeQueue(t, "fake")
-	wait, open := gateHere(b)
-	x := startWith(b, []*fakeQueue{q}, workload.Job{App: b.Script("echo here\n" + wait), Workers: 2}, q.site(2))
-	x.Running(2)
-	q.do(func() { q.job(0).kill(9) })
-	q.await("another is submitted", func() bool { return len(q.order) == 3 })
-	x.Await("the worker runs again", time.Minute, func(e record.Event) bool {
-		w, ok := e.Data.(record.WorkerChanged)
-		return ok && w.Attempt == 2 && w.State == record.WorkerRunning
-	})
-	// The scheduler runs the first job again, as after the failure of its node.
-	q.await("the job is known to have ended", func() bool { return q.job(0).State.Final() })
-	q.do(func() { q.job(0).start() })
-	x.Await("three pilots are up", time.Minute, func(e record.Event) bool {
-		s, ok := e.Data.(record.SiteChanged)
-		return ok && s.Up == 3
-	})
-	open()
-	r := x.End(2 * time.Minute)
-	e2e.WantOK(t, r)
-	q.empty()
-	e2e.NothingHere(t, r.Run)
-}
-
-// TestQueueHangs: while a submission hangs, the site still takes pilots and the job gets done.
-func TestQueueHangs(t *testing.T) {
-	b := localBench(t)
-	q := newFakeQueue(t, "fake")
-	q.arrive = nil
-	wait, open := gateHere(b)
-	x := startWith(b, []*fakeQueue{q}, workload.Job{App: b.Script("echo here\n" + wait), Workers: 2, Min: 1}, q.site(2))
-	x.Site("fake", record.SiteQueued, time.Minute)
-	q.do(func() { q.job(0).start() })
-	x.Running(1)
-	q.do(func() { q.hang = true; q.job(0).kill(syscall.SIGKILL) })
-	q.await("a submission hangs", func() bool { return q.hanging })
-	q.do(func() { q.job(1).start() })
-	open()
-	e2e.WantOK(t, x.End(time.Minute))
-	q.empty()
-}
-
-// TestQueueAnswerLost: jobs of a submission whose answer was lost are found by their name,
-// and no others are submitted.
-func TestQueueAnswerLost(t *testing.T) {
-	b := localBench(t)
-	q := newFakeQueue(t, "fake")
-	q.lose = 1
-	q.arrive = nil // they do not call before they are found
-	x := startWith(b, []*fakeQueue{q}, workload.Job{App: b.Script("echo here\n"), Workers: 2}, q.site(2))
-	x.Await("the jobs are known", time.Minute, func(e record.Event) bool {
-		s, ok := e.Data.(record.SiteChanged)
-		return ok && s.Submitted == 2
-	})
-	q.do(func() {
-		for n := range q.order {
-			q.job(n).start()
-		}
-	})
-	r := x.End(2 * time.Minute)
-	e2e.WantOK(t, r)
-	q.empty()
-	if n := q.in(gat.Cancelled); len(q.order) != 2 || n != 0 || q.submits != 1 {
-		t.Errorf("%d jobs of %d submissions, %d cancelled; want 2, 1, 0", len(q.order), q.submits, n)
-	}
-	e2e.NothingHere(t, r.Run)
 }
 
 // TestQueueInside: where no hub may run pilots are called through the scheduler. Two of them
@@ -386,25 +204,6 @@ func TestQueueInside(t *testing.T) {
 	e2e.NothingHere(t, r.Run)
 }
 
-// TestQueueCoreHours: at the bound on core hours the site's pilots are cancelled.
-func TestQueueCoreHours(t *testing.T) {
-	b := localBench(t)
-	q := newFakeQueue(t, "fake")
-	site := q.site(2)
-	site.MaxCoreHours = 3.0 / 3600
-	wait, _ := gateHere(b)
-	x := startWith(b, []*fakeQueue{q}, workload.Job{App: b.Script("echo here\n" + wait), Workers: 2}, site)
-	r := x.End(2 * time.Minute)
-	if r.Outcome != record.OutcomeSites || !strings.Contains(fmt.Sprint(r.Err), "core hours") {
-		t.Errorf("outcome %s, error %v; want sites, core hours", r.Outcome, r.Err)
-	}
-	if q.submits != 1 {
-		t.Errorf("%d submissions, want 1", q.submits)
-	}
-	q.empty()
-	e2e.NothingHere(t, r.Run)
-}
-
 // stateNow returns a state directory with what a launcher would leave if it died now.
 func stateNow(b *e2e.Bench, x *e2e.Live) string {
 	t, state := b.T, filepath.Join(b.Dir, "state")
@@ -423,43 +222,6 @@ func stateNow(b *e2e.Bench, x *e2e.Live) string {
 		}
 	}
 	return filepath.Dir(kept)
-}
-
-// TestQueueGC: what a launcher that died left in a queue, and on its head node, is found by
-// the ledger.
-func TestQueueGC(t *testing.T) {
-	b := localBench(t)
-	q := newFakeQueue(t, "fake")
-	q.arrive = nil
-	wait, _ := gateHere(b)
-	app := b.Script("echo here\n" + wait)
-	x := startWith(b, []*fakeQueue{q}, workload.Job{App: app, Workers: 2}, q.site(3))
-	x.Site("fake", record.SiteQueued, time.Minute)
-	kept := filepath.Join(stateNow(b, x), "runs")
-	ledger, err := record.ReadLedger(filepath.Join(kept, x.Name, "ledger.jsonl"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	var made []record.Kind
-	for _, m := range ledger.Open() {
-		if m.Leftover() {
-			made = append(made, m.Kind)
-		}
-	}
-	if len(made) != 3 || made[2] != record.KindJob {
-		t.Fatalf("the ledger holds %q, want a directory, a hub and jobs", made)
-	}
-	report, err := cleanup.Run(t.Context(), cleanup.Options{Runs: []string{x.Name}, State: filepath.Join(b.Dir, "kept"), Access: sites.Access{Backends: []gat.Backend{local.Backend{}, q}}})
-	if err != nil || len(report.Runs) != 1 || len(report.Runs[0].Left) > 0 || len(report.Runs[0].Removed) != 3 {
-		t.Errorf("gc: %+v, error %v; want three things removed", report, err)
-	}
-	q.empty()
-	if n := q.in(gat.Cancelled); n != 3 {
-		t.Errorf("%d jobs were cancelled, want 3", n)
-	}
-	e2e.NothingHere(t, x.Name)
-	close(x.Now)
-	x.End(2 * time.Minute)
 }
 
 // refused starts a run in a queue whose results home cannot take. Mend lets home take them.

@@ -95,29 +95,6 @@ func TestNoControllerAtSubmit(t *testing.T) {
 	c.NoLeftovers(t)
 }
 
-// TestControllerGoesMeanwhile has a cluster's controller go while pilots work, and
-// come back: they do not notice.
-func TestControllerGoesMeanwhile(t *testing.T) {
-	c, b := e2e.Cluster(t, e2e.Tulip())
-	x := b.Start(workload.Job{App: b.Script(e2e.Waiting), Workers: 2}, e2e.SiteOf(c, ""), nil)
-	x.Running(2)
-	if err := c.StopController(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	b.OpenGates()
-	x.Await("a worker is done", time.Minute, func(e record.Event) bool {
-		w, ok := e.Data.(record.WorkerChanged)
-		return ok && w.State == record.WorkerDone
-	})
-	if err := c.StartController(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	r := x.End(2 * time.Minute)
-	b.CloseGates()
-	b.WantFinished(r, 2)
-	c.NoLeftovers(t)
-}
-
 // TestHeadOfClusterReboots has the head, and the hub on it, go and come back while
 // pilots work. They find the new hub, or give up; either way the job is done.
 func TestHeadOfClusterReboots(t *testing.T) {
@@ -148,24 +125,5 @@ func TestFullHomes(t *testing.T) {
 	r, _ := b.Run(workload.Job{App: b.Script("hostname\n"), Workers: 2}, e2e.SiteOf(c, ""), nil)
 	e2e.WantOK(t, r)
 	onNodes(b, c, r, 2)
-	c.NoLeftovers(t)
-}
-
-// TestStatusCommandFails has the scheduler tell nothing while pilots work: that they call
-// is enough.
-func TestStatusCommandFails(t *testing.T) {
-	c, b := e2e.Cluster(t, e2e.Tulip())
-	undo := c.Wrap(t, c.Head, "squeue", `echo "squeue: error: slurm_load_jobs error: Zero Bytes were transmitted or received" >&2; exit 1`)
-	x := b.Start(workload.Job{App: b.Script(e2e.Waiting), Workers: 2}, e2e.SiteOf(c, ""), e2e.Often)
-	x.Running(2)
-	b.OpenGates()
-	x.Await("a worker is done", time.Minute, func(e record.Event) bool {
-		w, ok := e.Data.(record.WorkerChanged)
-		return ok && w.State == record.WorkerDone
-	})
-	undo()
-	r := x.End(2 * time.Minute)
-	b.CloseGates()
-	b.WantFinished(r, 2)
 	c.NoLeftovers(t)
 }

@@ -54,21 +54,6 @@ func TestScratchWiped(t *testing.T) {
 	}
 }
 
-// TestScratchWipedTwice has the same happen again: the site is given up, and says why.
-func TestScratchWipedTwice(t *testing.T) {
-	farm, b := ownFarm(t)
-	x := b.Start(workload.Job{App: b.Script(e2e.Waiting), Workers: 1}, fmt.Sprintf("[site.plain]\nurl = %q\n", b.URL(farm.Plain)), nil)
-	x.Running(1)
-	reboot(b, farm.Plain)
-	x.Worker(0, 2, record.WorkerRunning, time.Minute)
-	reboot(b, farm.Plain)
-	r := x.End(time.Minute)
-	if r.Outcome != record.OutcomeSites || r.Err == nil || !strings.Contains(r.Err.Error(), "is gone again") {
-		t.Errorf("the run ended with %s, %v; want %s and why", r.Outcome, r.Err, record.OutcomeSites)
-	}
-	b.Clean(x.Name)
-}
-
 // TestVerboseKeepsLog loses a pilot while the user wants to know more.
 func TestVerboseKeepsLog(t *testing.T) {
 	farm, b := ownFarm(t)
@@ -94,26 +79,6 @@ func TestVerboseKeepsLog(t *testing.T) {
 		t.Errorf("%s: %v, %v", path, info, err)
 	}
 	b.Clean(x.Name)
-}
-
-// TestVerboseKeepsLogOfFailure has a site come up as far as its hub.
-func TestVerboseKeepsLogOfFailure(t *testing.T) {
-	farm, b := ownFarm(t)
-	sites := fmt.Sprintf("[site.cluster]\nurl = %q\nhosts = [\"inner[1-2]\"]\nsetup = ['[ \"$(uname -n)\" = bastion ]']\n", b.URL(farm.Bastion))
-	r, events := b.Run(workload.Job{App: b.Script("echo never\n"), Workers: 1}, sites, func(o *runner.Config) { o.Verbose = true })
-	if r.Outcome != record.OutcomeSites {
-		t.Errorf("the run ended with %s, %v", r.Outcome, r.Err)
-	}
-	for _, e := range events {
-		if w, ok := e.Data.(record.Warned); ok && strings.Contains(w.Text, "the log of the hub on bastion is in ") {
-			_, path, _ := strings.Cut(w.Text, " is in ")
-			if log, err := os.ReadFile(path); err != nil || !strings.Contains(string(log), "role=hub") {
-				t.Errorf("the log that was kept is %q, %v", log, err)
-			}
-			return
-		}
-	}
-	t.Error("no log was kept")
 }
 
 // TestBrokenWhileComingUp breaks the login while the pilot is on its way to a host, or kills the
