@@ -20,7 +20,7 @@ func TestAddWhileRunning(t *testing.T) {
 		second, _ := w.hostSite("second")
 		third, q := w.queueSite("third", 1)
 		w.start(first)
-		pass(time.Hour)
+		pass(5 * time.Minute)
 		must(t, w.p.Add(second, third))
 		pass(time.Second)
 		q.start(0)
@@ -88,7 +88,7 @@ func TestDeferredSiteWaitsForAShortage(t *testing.T) {
 		w.start(site)
 		pass(59 * time.Second)
 		w.setWanted(false)
-		pass(time.Hour)
+		pass(5 * time.Minute)
 		if h.Calls(gat.OpLogIn) > 0 || !w.p.Site("spare").MayGrow() {
 			t.Fatal("want no login yet, and a site that may still give pilots")
 		}

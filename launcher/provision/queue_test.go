@@ -44,7 +44,7 @@ func TestQueueSubmitsAndCancelsSurplus(t *testing.T) {
 		w.start(site)
 		pass(time.Second)
 		q.set(1, gat.Queued, "Priority", -1)
-		pass(time.Hour)
+		pass(5 * time.Minute)
 		if s := w.status("das"); s.State != record.SiteQueued || s.Submitted != 3 || s.Queued != 3 || s.Reason != "Priority" {
 			t.Fatalf("got %+v, want 3 queued pilots with the scheduler's reason", s)
 		}
@@ -68,7 +68,7 @@ func TestQueueRefusesForGood(t *testing.T) {
 		refusal := errors.New("invalid partition")
 		q.fail(gat.OpSubmit, func(context.Context) error { return &gat.Error{Class: gat.Invalid, Err: refusal, Key: "queue"} })
 		w.start(site)
-		pass(time.Hour)
+		pass(5 * time.Minute)
 		err := w.wantFailed("das")
 		if !errors.Is(err, refusal) || !strings.Contains(w.status("das").Error, "sites.toml:9") {
 			t.Errorf("got %v, want the scheduler's error with the line of the key", err)
@@ -130,7 +130,7 @@ func TestJobsWithoutPilotsFailTheSite(t *testing.T) {
 		for n := range 5 {
 			q.set(n, gat.Failed, "", 126)
 		}
-		pass(time.Hour)
+		pass(5 * time.Minute)
 		w.wantFailed("das")
 		if got := w.status("das").Error; !strings.Contains(got, output) || !strings.Contains(got, "126") {
 			t.Errorf("got %q, want the output and the exit status of the jobs", got)
@@ -227,7 +227,7 @@ func TestSchedulerOutage(t *testing.T) {
 		site, q := w.queueSite("das", 2)
 		w.start(site)
 		pass(time.Second)
-		back := time.Now().Add(time.Hour + 5*time.Second)
+		back := time.Now().Add(5*time.Minute + 5*time.Second)
 		q.locked(func() {
 			q.before = func(context.Context, gat.Op) error {
 				if time.Now().Before(back) {
@@ -238,7 +238,7 @@ func TestSchedulerOutage(t *testing.T) {
 		})
 		q.start(0)
 		q.start(1)
-		pass(time.Hour)
+		pass(5 * time.Minute)
 		w.want("das", record.SiteUp, 2)
 		q.wantSubmissions(2)
 		w.endClean()
@@ -248,12 +248,12 @@ func TestSchedulerOutage(t *testing.T) {
 func TestCoreHoursEndThePilots(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		site, q := w.queueSite("das", 2)
-		site.MaxCoreHours = 1
+		site.MaxCoreHours = 0.1
 		w.start(site)
 		pass(time.Second)
 		q.start(0)
 		q.start(1)
-		pass(29 * time.Minute)
+		pass(2 * time.Minute)
 		w.want("das", record.SiteUp, 2)
 		pass(2 * time.Minute)
 		if s := w.p.Site("das"); q.count(gat.Cancelled) != 2 || s.Failure() == nil || s.MayGrow() {

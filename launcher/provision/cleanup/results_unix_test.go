@@ -17,12 +17,13 @@ import (
 
 // Results of which a host has the only copy are removed only after a fetch or on request. This
 // test uses a real shell, since the scripts handle the user's data.
+//
+// It must not run in parallel. A child process that is being started would briefly hold the lock of
+// another test's run, which would then count as running.
 func TestResults(t *testing.T) {
-	t.Parallel()
 	for _, kind := range []record.Kind{record.KindResults, record.KindDir} {
 		for name, action := range map[string]cleanup.Action{"keep": cleanup.Keep, "fetch": cleanup.Fetch, "discard": cleanup.Discard} {
 			t.Run(string(kind)+" "+name, func(t *testing.T) {
-				t.Parallel()
 				const worker = sessiondir.FinishedPrefix + "0"
 				dir := filepath.Join(t.TempDir(), "scratch", "base", sessiondir.Name(session))
 				result := filepath.Join(dir, worker, "result")
