@@ -11,6 +11,8 @@ import (
 	"runtime/debug"
 	"slices"
 	"strings"
+
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
 
 // commandPackage is the package of the zorilla command, which can also be the pilot.
@@ -35,7 +37,14 @@ func firstInstalled[T any](inspect func(path string) (T, error)) (result T, err 
 		if err != nil {
 			continue
 		}
-		if err = checkCompatible(path); err == nil {
+		// The user has chosen the PATH, but this program may be in a directory such as /tmp.
+		if filepath.IsAbs(name) {
+			err = sites.CheckOwnership(path)
+		}
+		if err == nil {
+			err = checkCompatible(path)
+		}
+		if err == nil {
 			result, err = inspect(path)
 		}
 		if err == nil {
