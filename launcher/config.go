@@ -47,7 +47,7 @@ type Config struct {
 	// Version is the version of the calling program, for reports. If it is set, a session in the
 	// background takes jobs only from the same version.
 	Version string
-	// CommandLine is what "zorilla ps" shows for the session.
+	// CommandLine is what "zorilla ps" shows for the session. Nil means the name of this program.
 	CommandLine []string
 }
 
@@ -85,6 +85,10 @@ func (cfg *Config) forRunner() (runner.Config, error) {
 	if m.Dir, err = filepath.Abs(m.Dir); err != nil {
 		return runner.Config{}, err
 	}
+	commandLine := cfg.CommandLine
+	if commandLine == nil {
+		commandLine = []string{filepath.Base(os.Args[0])}
+	}
 	return runner.Config{
 		Access:      sites.Access{Backends: catalog.Backends(), Ask: cfg.Ask, Log: cfg.Log},
 		Sites:       list,
@@ -98,7 +102,7 @@ func (cfg *Config) forRunner() (runner.Config, error) {
 		Pilot:       format.PathIn(cfg.Dir, m.Pilot),
 		SelfPilot:   cfg.Self,
 		Version:     cfg.Version,
-		Command:     cfg.CommandLine,
+		Command:     commandLine,
 		Verbose:     m.Verbose,
 		Events:      cfg.Events,
 	}, nil
