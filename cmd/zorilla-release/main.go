@@ -1,4 +1,4 @@
-// Command release builds what people install: the program for Linux, macOS and
+// Command zorilla-release builds what people install: the program for Linux, macOS and
 // Windows, with the pilots for all sites inside.
 //
 //	go run ./cmd/zorilla-release --out dist

@@ -1,7 +1,7 @@
 // Package python is the pool of Python processes: the Python package zorilla_grid in this directory, and
 // the process that it starts, "zorilla __pool".
 //
-//	Executor ── pipes ── [Pool] ── package channel ── _worker.py, one in each slot
+//	Executor ── pipes ── [Pool] ── channel ── _worker.py, one in each slot
 //
 // The Executor decides: which call goes where, and how many workers it wants. The Pool runs these as
 // jobs of a session, and passes frames on without reading them. A frame on the pipes has the number of

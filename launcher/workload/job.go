@@ -59,8 +59,8 @@ type Job struct {
 	// GangWait is how long pilots are held for a job that has fewer than Min slots.
 	// Zero means [job.defaultGangWait].
 	GangWait  time.Duration
-	OnFailure job.Policy // for lost workers; empty means that they are replaced
-	Retries   int        // restarts of a program that failed by itself
+	OnFailure job.FailurePolicy // for lost workers; empty means that they are replaced
+	Retries   int               // restarts of a program that failed by itself
 
 	// Network is host or job. Empty means host if all workers are at one site, else job.
 	Network wire.Network

@@ -187,7 +187,7 @@ func (r *resolver) checkNumbers() error {
 	if err := cmp.Or(errs...); err != nil {
 		return err
 	}
-	policy, err := job.ParsePolicy(string(cmp.Or(j.OnFailure, job.Replace)))
+	policy, err := job.ParseFailurePolicy(string(cmp.Or(j.OnFailure, job.Replace)))
 	if err != nil {
 		return fmt.Errorf("--on-failure %w", err)
 	}

@@ -59,7 +59,7 @@ type Spec struct {
 	Retries int `json:"retries,omitempty"`
 	// OnFailure is "replace", "ignore" or "cancel": what to do when a worker is lost with its
 	// machine. Empty means what the job script asks for, else "replace".
-	OnFailure job.Policy `json:"on_failure,omitempty"`
+	OnFailure job.FailurePolicy `json:"on_failure,omitempty"`
 	// GangWait is how long pilots are held for a job that lacks others. Zero means 10 minutes.
 	GangWait time.Duration `json:"gang_wait,omitempty"`
 

@@ -147,7 +147,7 @@ func (s *stage) command(line string) {
 	case "wait": // DURATION
 		s.wait(span(arg(0)))
 	case "submit": // NAME JOB want= [min=] [retries=] [policy=] [lease=] [alone=] [cores=] [walltime=] [limit=] [files=yes]
-		policy, err := job.ParsePolicy(cmp.Or(opt["policy"], "replace"))
+		policy, err := job.ParseFailurePolicy(cmp.Or(opt["policy"], "replace"))
 		if err != nil {
 			s.t.Fatal(err)
 		}

@@ -17,20 +17,20 @@ const (
 	defaultKillGrace = 5 * time.Second
 )
 
-// Policy says what happens when a worker is lost: its node died, its pilot
+// FailurePolicy says what happens when a worker is lost: its node died, its pilot
 // left, we killed it, or it could not be started.
-type Policy string
+type FailurePolicy string
 
 // The policies.
 const (
-	Replace Policy = "replace" // start the rank again on other slots
-	Ignore  Policy = "ignore"  // go on without it
-	Cancel  Policy = "cancel"  // end the job
+	Replace FailurePolicy = "replace" // start the rank again on other slots
+	Ignore  FailurePolicy = "ignore"  // go on without it
+	Cancel  FailurePolicy = "cancel"  // end the job
 )
 
-// ParsePolicy reads the name of a policy.
-func ParsePolicy(s string) (Policy, error) {
-	switch p := Policy(s); p {
+// ParseFailurePolicy reads the name of a policy.
+func ParseFailurePolicy(s string) (FailurePolicy, error) {
+	switch p := FailurePolicy(s); p {
 	case Replace, Ignore, Cancel:
 		return p, nil
 	}
@@ -45,8 +45,8 @@ type Spec struct {
 	Needs   wire.Requirements
 	Program wire.Program
 
-	OnFailure Policy // empty means Replace
-	Retries   int    // how often, for each rank, a program that failed by itself is started again
+	OnFailure FailurePolicy // empty means Replace
+	Retries   int           // how often, for each rank, a program that failed by itself is started again
 
 	// Sweep makes the job one: the workers run task after task, as many at once as there are
 	// slots, up to Want. Its own Retries count.
@@ -129,7 +129,7 @@ func (s Spec) Complete() (Spec, error) {
 	if s.OnFailure == "" {
 		s.OnFailure = Replace
 	}
-	_, unknown := ParsePolicy(string(s.OnFailure))
+	_, unknown := ParseFailurePolicy(string(s.OnFailure))
 	switch {
 	case s.ID == wire.JobID{}:
 		return s, errors.New("job without identity")

@@ -1,10 +1,10 @@
 // Package membership tells the workers of a job who is there. It follows JEL (Join, Elect, Leave; Drost
 // et al., 2011), the registry of the original Zorilla.
 //
-//	worker ── HTTP ── pilot: Replica ── PoolRequests ──> primary: Sequencer
-//	     (package jelserver)         <── PoolEvents ───
+//	worker ── HTTP ── pilot: Replica ── MembershipRequests ──> primary: Sequencer
+//	     (pilot/jel/server)          <── MembershipEvents ───
 //
-// The one rule to know: the job's primary numbers all events, and every pilot gets all of them in
+// The job's primary numbers all events, and every pilot gets all of them in
 // that order. So members agree on who is there and who has won an election. While the primary
 // cannot be reached, requests wait and no event happens.
 //
