@@ -108,19 +108,10 @@ func (r *PilotRequest) Located(err error) error {
 	if place == "" {
 		return err
 	}
-	if e, ok := unjoin(err).(*gat.Error); ok && e.Key != "" { //nolint:errorlint // a wrapped error cannot be replaced
+	if e, ok := err.(*gat.Error); ok && e.Key != "" { //nolint:errorlint // a wrapped error cannot be replaced
 		return e.WithKeyHint(place)
 	}
 	return fmt.Errorf("%w (%s)", err, place)
-}
-
-// unjoin returns the only error that [errors.Join] has combined into err, or else err.
-func unjoin(err error) error {
-	joined, ok := err.(interface{ Unwrap() []error }) //nolint:errorlint // only the outermost error counts
-	if ok && len(joined.Unwrap()) == 1 {
-		return unjoin(joined.Unwrap()[0])
-	}
-	return err
 }
 
 // scriptKeys are the keys that a job script can set for a site. Each has a flag of the same name.
