@@ -67,11 +67,7 @@ func (p *Project) Left() (line string, likely bool) {
 		var names, flags []string
 		for _, e := range list[:min(maxListed, len(list))] {
 			name := p.shown(e.at)
-			arg := name
-			if !strings.HasPrefix(name, `"`) { // a name with unprintable characters is quoted already
-				arg = shellquote.Readable(name)
-			}
-			flags = append(flags, "--input "+arg)
+			flags = append(flags, "--input "+shellArgument(name))
 			if e.bytes >= largeLeft {
 				name += " (" + bytesize.FormatCoarse(e.bytes) + ")"
 			}
@@ -94,6 +90,17 @@ func (p *Project) Left() (line string, likely bool) {
 		warnings = append(warnings, text)
 	}
 	return strings.Join(append(parts, warnings...), "; "), likely || len(warnings) > 0
+}
+
+// shellArgument quotes a result of [Shown] for a shell.
+func shellArgument(name string) string {
+	if strings.HasPrefix(name, `"`) { // a name with unprintable characters is quoted already
+		return name
+	}
+	if rest, ok := strings.CutPrefix(name, "~/"); ok { // a shell does not expand a quoted tilde
+		return "~/" + shellquote.Readable(rest)
+	}
+	return shellquote.Readable(name)
 }
 
 // listLeft returns the entries that Left names, the most important first.
