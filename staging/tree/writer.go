@@ -163,7 +163,11 @@ func (w *Writer) makeParents(name string) error {
 	if err := w.makeParents(parent); err != nil {
 		return err
 	}
-	return w.in(parent, func(dir *disk.CachedDir) error { return w.Policy.Umask.Mkdir(dir, base, 0o777) })
+	err = w.in(parent, func(dir *disk.CachedDir) error { return w.Policy.Umask.Mkdir(dir, base, 0o777) })
+	if errors.Is(err, fs.ErrExist) { // it was created meanwhile, and may not be a directory
+		return w.in(name, func(*disk.CachedDir) error { return nil })
+	}
+	return err
 }
 
 func (w *Writer) addDir(e *Entry) error {
