@@ -212,3 +212,21 @@ func TestDefaults(t *testing.T) {
 		}
 	}
 }
+
+// The standard input of a job script is relative to the directory in which the script starts.
+func TestScriptStdin(t *testing.T) {
+	dir := newProject(t)
+	for directives, want := range map[string]string{
+		"-i list":          "list",
+		"-D data -i a.csv": "data/a.csv",
+	} {
+		text := "#!/bin/sh\n#SBATCH " + directives + "\n"
+		if err := os.WriteFile(filepath.Join(dir, "stdin.slurm"), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		job := resolve(t, workload.Spec{Dir: dir, Command: []string{"stdin.slurm"}}, workload.Target{})
+		if job.Stdin != want {
+			t.Errorf("%s: Stdin = %q, want %q", directives, job.Stdin, want)
+		}
+	}
+}

@@ -108,6 +108,7 @@ func (r *resolver) applyScript() error {
 	}
 	s.Memory = cmp.Or(j.Memory, s.Memory)
 	s.Walltime = cmp.Or(j.Walltime, s.Walltime)
+	s.Stdin = s.locateStdin(j)
 	j.useScript(s.Script)
 	if s.Requeue {
 		j.Retries = 1
@@ -131,6 +132,18 @@ func (r *resolver) applyScript() error {
 	s.placeFiles(j)
 	s.sendVariables(j)
 	return s.Validate()
+}
+
+// locateStdin returns the file that the script names as its standard input. As for a scheduler, a
+// file in the directory in which the script starts takes precedence.
+func (s *scriptFile) locateStdin(j *Job) string {
+	if s.Stdin == "" || path.IsAbs(s.Stdin) || s.Dir == "" {
+		return s.Stdin
+	}
+	if file := path.Join(s.Dir, s.Stdin); exists(j.Path(file)) {
+		return file
+	}
+	return s.Stdin
 }
 
 // useScript gives the job the sizes and the standard input of a script. The job's own disk space
