@@ -108,6 +108,9 @@ func newJobRun(cfg *Config, sessionID, name string, want workload.Job, opts Opti
 	want.Locate()
 	want.Umask = cmp.Or(want.Umask, disk.ProcessUmask())
 	want.CommandLine = maskedCommand(want.CommandLine)
+	if want.Sweep == nil { // only a rerun needs the exact command
+		want.Request.Spec.Command = record.MaskEnv(want.Request.Spec.Command)
+	}
 	j := &jobRun{
 		cfg:       cfg,
 		sessionID: sessionID,
