@@ -9,6 +9,7 @@ import (
 	"os/signal"
 	"runtime"
 	"syscall"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 
@@ -60,7 +61,7 @@ func execute(argv []string) error {
 }
 
 // runInNewNamespaces runs the helper again, as a child in a new user and mount namespace, and
-// returns the child's exit status as a shell reports it.
+// returns the child's exit status. If a signal kills the child, this process dies of the same one.
 //
 // The child has its own process group. So a signal for this process's group reaches it only once,
 // when this process forwards it.
@@ -95,7 +96,21 @@ func runInNewNamespaces(args []string) (status int, err error) {
 			if child.ProcessState == nil {
 				return 0, err
 			}
+			if s, ok := child.ProcessState.Sys().(syscall.WaitStatus); ok && s.Signaled() {
+				dieOf(s.Signal())
+			}
 			return process.ShellStatus(child.ProcessState), nil
 		}
 	}
+}
+
+// dieOf kills this process with a signal, without a core dump. It returns only if that fails.
+// The caller must be locked to its thread.
+func dieOf(sig syscall.Signal) {
+	const sigsetBytes = 8
+	_ = unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0)
+	// Package signal cannot restore the default action. The call fails for SIGKILL, which has no other.
+	var action [4]uint64 // a struct sigaction with SIG_DFL
+	_, _, _ = unix.RawSyscall6(unix.SYS_RT_SIGACTION, uintptr(sig), uintptr(unsafe.Pointer(&action)), 0, sigsetBytes, 0, 0)
+	_ = unix.Tgkill(os.Getpid(), unix.Gettid(), sig)
 }

@@ -105,6 +105,21 @@ func TestSignalsAndStatus(t *testing.T) {
 	}
 }
 
+func TestDeathBySignal(t *testing.T) {
+	needNamespaces(t)
+	spec := enter.Spec{Binds: []mountns.Bind{{Path: t.TempDir(), Real: t.TempDir()}}}
+	for name, want := range map[string]syscall.Signal{"KILL": syscall.SIGKILL, "TERM": syscall.SIGTERM, "ALRM": syscall.SIGALRM} {
+		cmd := command(t, spec, "sh", "-c", `kill -s "$0" $$`, name)
+		err := cmd.Run()
+		if cmd.ProcessState == nil {
+			t.Fatal(err)
+		}
+		if status, ok := cmd.ProcessState.Sys().(syscall.WaitStatus); !ok || status.Signal() != want {
+			t.Errorf("the program died of SIG%s, but the helper ended with %v", name, err)
+		}
+	}
+}
+
 // The program must never run with only a part of its Spec.
 func TestFailureStartsNothing(t *testing.T) {
 	marker := filepath.Join(t.TempDir(), "ran")
