@@ -40,6 +40,7 @@ type launch struct {
 	follower *replica.Follower
 	peers    *peers
 	network  *network.Worker
+	began    time.Time
 	tempDir  string
 	script   *batchjob.Allocation
 	once     *once

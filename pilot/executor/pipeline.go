@@ -32,6 +32,7 @@ func newPipeline() pipeline {
 		// Network.
 		{worker, awaitRoster},
 		{worker, joinNetwork},
+		{worker, startClock},
 		{worker | sweep, openReversePorts},
 
 		// Environment and command line.

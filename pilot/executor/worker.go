@@ -11,7 +11,6 @@ import (
 // runWorker starts the process of a prepared launch, waits for its exit, and collects its results.
 // An error means that the process could not be started.
 func (t *attempt) runWorker(ctx context.Context, l *launch) (wire.Result, error) {
-	began := time.Now()
 	proc, err := l.start(ctx)
 	if err != nil {
 		return wire.Result{}, err
@@ -27,7 +26,7 @@ func (t *attempt) runWorker(ctx context.Context, l *launch) (wire.Result, error)
 	o := outcome{
 		Result: wire.Result{Exit: exitWithin(l.program, exit), Memory: exit.Memory},
 		ended:  time.Now(),
-		ran:    time.Since(began),
+		ran:    time.Since(l.began),
 	}
 	l.runExitHooks(&o)
 
@@ -50,6 +49,13 @@ func (t *attempt) runWorker(ctx context.Context, l *launch) (wire.Result, error)
 	}
 	t.collect(l, save, &o.Result)
 	return o.Result, nil
+}
+
+// startClock starts the worker's run time. That includes the waits for the login environment and for
+// the meeting, which would recur on another pilot and so count against the pilot's wall time.
+func startClock(_ context.Context, l *launch) (func(), error) {
+	l.began = time.Now()
+	return nil, nil
 }
 
 // watchMemory warns about a memory limit that this system cannot enforce, and about shared memory
