@@ -38,9 +38,9 @@ linters:
       require-explanation: true
   exclusions:
     rules:
-      # Code that writes a file checks Close, or syncs the file first. Everywhere else
-      # Close only releases a resource. A deadline cannot be set only on a closed
-      # connection, whose next read or write fails.
+      # Code that writes a file checks Close, or syncs the file first, unless the file is a
+      # log, a lock or a cache. Everywhere else Close only releases a resource. Setting a
+      # deadline fails only on a closed connection, whose next read or write fails too.
       - linters: [errcheck]
         text: '\.(Close|Set(Read|Write)?Deadline)` is not checked'
       # Tests and their fake peers ignore errors that their assertions would reveal.

@@ -39,7 +39,7 @@ func attach(ctx context.Context, socket string, in io.Reader, out io.Writer) err
 			conn.Close()
 			return
 		}
-		conn.CloseWrite()
+		_ = conn.CloseWrite() // the copy below reports a broken connection
 	}()
 	_, err = io.CopyBuffer(struct{ io.Writer }{out}, struct{ io.Reader }{conn}, make([]byte, 256<<10))
 	if err != nil && !errors.Is(err, net.ErrClosed) {

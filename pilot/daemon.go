@@ -126,7 +126,7 @@ func runDaemon(ctx context.Context, boot *boot.Record, policyFile, self, program
 		if err := os.Chdir(dir.Path); err != nil {
 			return err
 		}
-		defer os.Chdir("/")
+		defer os.Chdir("/") //nolint:errcheck // the root directory always exists
 	}
 	mark, err := dir.Sign()
 	if err != nil {

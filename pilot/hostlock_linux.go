@@ -25,13 +25,13 @@ func lockOnHost(kind string, number int) *hostLock {
 	}
 	name := "@" + kind + "-" + strconv.Itoa(number)
 	if err := unix.Bind(fd, &unix.SockaddrUnix{Name: name}); err != nil {
-		unix.Close(fd) //nolint:errcheck // nothing was written
+		unix.Close(fd)
 		return nil
 	}
 	return &hostLock{fd, number}
 }
 
-func (l *hostLock) release() { unix.Close(l.fd) } //nolint:errcheck // nothing was written
+func (l *hostLock) release() { unix.Close(l.fd) }
 
 // bindToCores binds this process, and what it starts, to as many processors as it has
 // locks: pilots of one user get different ones, those of several users mostly do.

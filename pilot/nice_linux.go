@@ -52,7 +52,7 @@ func renice(nice int) error {
 	if !reniceSession(nice) {
 		go func() { // ends with the process at the latest, and must not delay its start
 			for range sessionTries {
-				time.Sleep(sessionPause + rand.N(sessionPause))
+				time.Sleep(sessionPause + rand.N(sessionPause)) //nolint:forbidigo // the kernel limits the rate of these changes
 				if reniceSession(nice) {
 					return
 				}

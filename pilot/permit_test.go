@@ -223,7 +223,7 @@ func TestStayPermitted(t *testing.T) {
 		go func() { defer close(left); r.stayPermitted(t.Context(), path) }()
 		for _, text := range []string{"", "max_pilots = 0", "deny = perhaps"} {
 			write(text)
-			time.Sleep(2 * policyEvery)
+			time.Sleep(2 * policyEvery) //nolint:forbidigo // it advances the fake clock
 			synctest.Wait()
 			select {
 			case <-left:

@@ -3,6 +3,7 @@
 package pilot
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -363,7 +364,7 @@ func TestTaken(t *testing.T) {
 				}
 				pid := map[rune]int{'w': running.PID, 'p': p.cmd.Process.Pid}[who]
 				err := syscall.Kill(pid, syscall.SIGTERM)
-				if err == syscall.ESRCH && i > 0 {
+				if errors.Is(err, syscall.ESRCH) && i > 0 {
 					err = nil // its pilot has told it
 				}
 				if err != nil {

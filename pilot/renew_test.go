@@ -112,7 +112,7 @@ func TestRenewal(t *testing.T) {
 		over := make(chan struct{})
 		go func() { defer close(over); r.run(ctx, first) }()
 		for hour := 1; hour <= 7*24; hour++ {
-			time.Sleep(time.Hour)
+			time.Sleep(time.Hour) //nolint:forbidigo // it advances the fake clock
 			synctest.Wait()
 			mu.Lock()
 			away = hour >= 72 && hour < 96

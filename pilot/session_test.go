@@ -146,12 +146,12 @@ func (w *world) Collect(ctx context.Context, c core.Collect) error {
 }
 
 func (w *world) output(ctx context.Context, s *transport.Stream) {
-	out, err := spool.ReadOutput(ctx, s)
+	out, err := transport.ReadRequest[wire.Output](ctx, s, wire.StreamOutput)
 	if err != nil {
 		s.Reset()
 		return
 	}
-	w.sinkOf(out.Job).Accept(ctx, s, out)
+	w.sinkOf(out.Job).Accept(ctx, s, *out)
 }
 
 func (w *world) sinkOf(id wire.JobID) *spool.Sink {

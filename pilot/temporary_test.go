@@ -19,7 +19,7 @@ func TestTemporaryFiles(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	b, _ := w.queued()
-	place, err := os.MkdirTemp("/tmp", "z") // a short path
+	place, err := os.MkdirTemp("/tmp", "z") //nolint:usetesting // the path must be short
 	if err != nil {
 		t.Fatal(err)
 	}

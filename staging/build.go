@@ -304,7 +304,7 @@ func (b *builder) entries(n int) iter.Seq2[*given, error] {
 			}
 			return nil
 		}}
-		if err := w.walk(b.ctx, root, t.dst); err != nil && err != stopped {
+		if err := w.walk(b.ctx, root, t.dst); err != nil && !errors.Is(err, stopped) {
 			yield(nil, fmt.Errorf("input %s: %w", t.name, err))
 		}
 	}

@@ -88,7 +88,7 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 	st, err := launcher.Status(ctx)
 	// A launcher that has just taken the run over may not answer yet.
 	for end := time.Now().Add(launcherStart); errors.Is(err, record.ErrNotRunning) && (info.Running || taken && !info.Ended) && !info.Elsewhere() && time.Now().Before(end); {
-		time.Sleep(50 * time.Millisecond)
+		time.Sleep(50 * time.Millisecond) //nolint:forbidigo // it polls another process for at most launcherStart
 		if info, err = state.Run(info.Begun.Run); err == nil {
 			st, err = launcher.Status(ctx)
 		}

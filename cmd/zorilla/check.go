@@ -183,7 +183,7 @@ func newCheckTable(out io.Writer, sites []*sites.Site) checkTable {
 func (t checkTable) add(s check.SiteCheck) {
 	t.Row(s.Site, yesNo(s.Usable), loginCell(s), dash(s.Platform), orDash(s.Cores), size(s.Memory), scratchCell(s),
 		dash(s.Forwarding), hostsCell(s), clockCell(s), dash(s.Outbound), dash(s.Network), dash(s.By), javaCell(s))
-	t.Flush(t.least...)
+	_ = t.Flush(t.least...)
 }
 
 // printCheck writes what there is to say about one site.
@@ -261,7 +261,7 @@ func printQueues(out io.Writer, queues []check.QueueLimit) {
 		}
 		fmt.Fprintf(w, "  %s\t%s\t%s\t%d\t%s\t%s\n", name, limit, orDash(q.Nodes), q.Free, orDash(q.Slots), why)
 	}
-	w.Flush()
+	_ = w.Flush()
 }
 
 func yesNo(b bool) string {
@@ -344,7 +344,7 @@ func say(out io.Writer, text string) {
 	}
 	var b strings.Builder
 	help.Wrap(&b, text, "  ", "    ", width)
-	io.WriteString(out, b.String())
+	_, _ = io.WriteString(out, b.String())
 }
 
 func javaCell(s check.SiteCheck) string {

@@ -149,7 +149,7 @@ func newApp(stdout, stderr *os.File) *cli.App {
 		DisableSliceFlagSeparator: true, // a comma belongs to the value
 		Commands:                  commands,
 		OnUsageError:              onUsage,
-		ExitErrHandler:            func(*cli.Context, error) {}, // Main does it
+		ExitErrHandler:            func(*cli.Context, error) {}, // runMain does it
 		Writer:                    stdout,
 		ErrWriter:                 stderr,
 		CustomAppHelpTemplate:     appHelp,
@@ -166,7 +166,7 @@ func newApp(stdout, stderr *os.File) *cli.App {
 			case word != "":
 				return usage("zorilla", "unknown command %q%s", word, help.UnknownCommand(word, commands))
 			}
-			cli.ShowAppHelp(c)
+			_ = cli.ShowAppHelp(c)
 			return exitStatus(record.ExitUsage)
 		},
 	}

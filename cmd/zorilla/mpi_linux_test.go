@@ -57,7 +57,7 @@ func TestMPIOverSites(t *testing.T) {
 	}
 	p.Cmds["outage"] = func(*testscript.TestScript, bool, []string) {
 		wan.Sites[1].Cut()
-		time.Sleep(25 * time.Second)
+		time.Sleep(25 * time.Second) //nolint:forbidigo // this is the length of the outage
 		wan.Sites[1].Restore()
 	}
 	p.Cmds["traffic"] = func(ts *testscript.TestScript, _ bool, _ []string) {

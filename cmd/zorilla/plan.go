@@ -172,7 +172,7 @@ func printDirectives(out io.Writer, directives []jobscript.Directive) {
 	for _, d := range directives {
 		fmt.Fprintf(table, "%d\t%s\t%s\t%s\n", d.Line, format.Shortened(strings.ReplaceAll(d.Text, "\t", " "), 48), d.Effect, d.Meaning)
 	}
-	table.Flush()
+	_ = table.Flush()
 }
 
 // printScripts lists our scripts, and writes them whole if that is wanted.

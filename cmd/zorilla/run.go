@@ -338,7 +338,7 @@ func printEnd(stdout *os.File, result launcher.Result) {
 	if result.Err != nil {
 		end.Error = result.Err.Error()
 	}
-	terminal.PrintEvent(stdout, record.Event{Time: time.Now(), Run: result.Run, Data: end})
+	_ = terminal.PrintEvent(stdout, record.Event{Time: time.Now(), Run: result.Run, Data: end})
 }
 
 // hasPipedInput reports whether standard input is a pipe or a socket with unread data.

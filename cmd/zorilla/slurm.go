@@ -212,7 +212,7 @@ func queueForShell(c *cli.Context, r workload.Request, cfg slurm.Config, stdout,
 
 // serveQueue writes the line for the shell, or an error, and stays until the session has ended.
 func serveQueue(ctx context.Context, session *launcher.Session, cfg slurm.Config, starter io.Writer) error {
-	os.Unsetenv(backgroundVariable)
+	_ = os.Unsetenv(backgroundVariable)
 	signal.Ignore(syscall.SIGPIPE, syscall.SIGHUP)
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()

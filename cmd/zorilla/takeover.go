@@ -51,7 +51,7 @@ func takeOverInTurn(c *cli.Context, state *record.State, info record.RunInfo, st
 		if waits == 1 { // until then the other terminal may have been after the same sweep
 			fmt.Fprintf(stderr, "zorilla: another sweep of the same session is being brought home; run %s goes on, and follows then\n", info.Begun.Run)
 		}
-		time.Sleep(time.Second)
+		time.Sleep(time.Second) //nolint:forbidigo // it polls another launcher
 		var err error
 		if info, err = state.Run(info.Begun.Run); err != nil {
 			return err

@@ -78,7 +78,7 @@ func up(c *cli.Context, r workload.Request, stdout, stderr *os.File) error {
 	if os.Getenv(backgroundVariable) == "" {
 		return startSession(r, name, stdout, stderr)
 	}
-	os.Unsetenv(backgroundVariable)
+	_ = os.Unsetenv(backgroundVariable)
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE, syscall.SIGHUP)
 	ctx, stop := signal.NotifyContext(c.Context, os.Interrupt, syscall.SIGTERM)
 	defer stop()

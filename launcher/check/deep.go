@@ -73,7 +73,7 @@ func ProbeSite(ctx context.Context, site *sites.Site, wait time.Duration, o Prob
 	if err != nil {
 		return ProbeCheck{Error: err.Error()}
 	}
-	defer disk.Remove(dir)
+	defer disk.Remove(dir) //nolint:errcheck // a leftover temporary directory does not change the result
 	app := filepath.Join(dir, "probe.sh")
 	if err := os.WriteFile(app, []byte(checkDeepScript+checkNetworkScript+checkJavaScript), 0o700); err != nil {
 		return ProbeCheck{Error: err.Error()}

@@ -43,7 +43,7 @@ func Main(m *testing.M) {
 	if text := os.Getenv(childEnv); text != "" {
 		os.Exit(childMain(text))
 	}
-	os.Unsetenv("SSH_AUTH_SOCK") // keys are those that a test has
+	_ = os.Unsetenv("SSH_AUTH_SOCK") // keys are those that a test has
 	os.Exit(testbed.Main(m))
 }
 

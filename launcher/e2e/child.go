@@ -66,7 +66,7 @@ func childMain(text string) int {
 		}
 		line, err := record.EncodeEvent(e)
 		if err == nil {
-			os.Stdout.Write(line)
+			_, _ = os.Stdout.Write(line)
 		}
 	}
 	r := runner.Run(context.Background(), o, workload.Job{App: c.App, Workers: c.Workers, Min: c.Min, WorkerOptions: wire.WorkerOptions{Checkpoint: c.Checkpoint}, Out: c.Out}, runner.Options{}, runner.Stopper{})

@@ -86,8 +86,8 @@ func (d *queueDriver) runInside(ctx context.Context, id gat.JobID, node int, c g
 	}
 	defer p.Close()
 	p.Stdin().Close()
-	go io.Copy(io.Discard, p.Stdout())
-	go io.Copy(io.Discard, p.Stderr())
+	go io.Copy(io.Discard, p.Stdout()) //nolint:errcheck // it only drains the stream
+	go io.Copy(io.Discard, p.Stderr()) //nolint:errcheck // it only drains the stream
 	status, err := p.Wait()
 	if err == nil && status != 0 {
 		err = fmt.Errorf("a command in job %s: exit status %d", id, status)

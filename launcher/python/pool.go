@@ -156,9 +156,10 @@ func (p *Pool) do(ctx context.Context, q request) {
 func (p *Pool) write(worker int, data []byte, flush bool) {
 	p.writing.Lock()
 	defer p.writing.Unlock()
-	p.out.Write(binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint32(nil, uint32(worker)), uint64(len(data))))
-	if p.out.Write(data); flush {
-		p.out.Flush()
+	_, _ = p.out.Write(binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint32(nil, uint32(worker)), uint64(len(data))))
+	_, _ = p.out.Write(data)
+	if flush {
+		_ = p.out.Flush()
 	}
 }
 

@@ -62,7 +62,7 @@ func (p *Pool) relay(w *worker, ended <-chan struct{}) {
 	p.wg.Go(func() {
 		select {
 		case <-ended:
-			w.conn.SetReadDeadline(time.Now().Add(endPatience)) //nolint:errcheck // it may be closed
+			w.conn.SetReadDeadline(time.Now().Add(endPatience))
 		case <-over:
 		}
 	})

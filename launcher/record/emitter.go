@@ -81,7 +81,7 @@ func (e *Emitter) deliver() {
 		e.queue = nil
 		e.mu.Unlock()
 		for _, t := range list {
-			e.journal.Write(t.event) // the first error was already reported
+			_ = e.journal.Write(t.event) // the first error was already reported
 			e.user(t.event)
 			if t.heard != nil {
 				close(t.heard)

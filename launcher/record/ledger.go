@@ -164,7 +164,7 @@ func OpenLedger(path string) (*Ledger, error) {
 		return nil, fmt.Errorf("open ledger: %w", err)
 	}
 	if got.first != nil {
-		file.close()
+		_ = file.close() // nothing was written
 		return nil, fmt.Errorf("read ledger %s: %w", path, got.first)
 	}
 	l.file = file

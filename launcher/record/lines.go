@@ -82,7 +82,7 @@ func (f *lineFile) replace(lines []byte) error {
 
 // close ends the writing. It returns the error of the first write that failed, too.
 func (f *lineFile) close() error {
-	if f.file == nil || f.err == errClosed {
+	if f.file == nil || errors.Is(f.err, errClosed) {
 		return nil
 	}
 	err := errors.Join(f.err, f.file.Close())
@@ -109,9 +109,12 @@ func readLines(r io.Reader, longest int, take func(line []byte) error) (reading,
 		line, err := readLine(br, longest)
 		size := int64(len(line))
 		wrong := err
-		if err == errLongLine {
-			for err = nil; err == nil && line[len(line)-1] != '\n' || err == bufio.ErrBufferFull; size += int64(len(line)) {
+		if errors.Is(err, errLongLine) {
+			// Skip the rest of the line.
+			err = nil
+			for err == nil && line[len(line)-1] != '\n' || errors.Is(err, bufio.ErrBufferFull) {
 				line, err = br.ReadSlice('\n')
+				size += int64(len(line))
 			}
 		}
 		if err == io.EOF {
@@ -145,7 +148,7 @@ func readLine(br *bufio.Reader, longest int) ([]byte, error) {
 		switch {
 		case len(line) > longest+1:
 			return line, errLongLine
-		case err == bufio.ErrBufferFull:
+		case errors.Is(err, bufio.ErrBufferFull):
 		case err != nil:
 			return nil, err
 		default:

@@ -161,7 +161,7 @@ func (s *PollStore) remember(f *os.File, key string, p poll) {
 		if err == nil {
 			return
 		}
-		f.Truncate(0)
+		_ = f.Truncate(0)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

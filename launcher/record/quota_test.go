@@ -36,7 +36,7 @@ func TestEventsOfASiteAreBounded(t *testing.T) {
 		}
 		e.Emit(record.Warned{Site: "good", Text: "of another site"})
 		e.Emit(record.Warned{Text: "of the launcher"})
-		time.Sleep(time.Minute) // of the fake clock
+		time.Sleep(time.Minute) //nolint:forbidigo // it advances the fake clock
 		e.Emit(record.Warned{Site: "bad", Text: "later"})
 		e.Close()
 

@@ -119,7 +119,7 @@ func (r *Dir) live() {
 				return
 			}
 			if _, err := lock.WriteAt([]byte("alive\n"), 0); err == nil {
-				lock.Sync()
+				_ = lock.Sync() // the next heartbeat tries again
 			}
 			disk.Sync(filepath.Join(r.Path, operationsName)) //nolint:errcheck // attach finds the addresses of hubs in it, and can do without
 		}
@@ -139,7 +139,7 @@ func (s *State) Create(b Begun) (*Dir, error) {
 	if b.PID == 0 {
 		b.PID = os.Getpid()
 	}
-	s.Prune(KeepRuns) // what stays for a reason or an error is shown by Runs
+	_, _ = s.Prune(KeepRuns) // what stays for a reason or an error is shown by Runs
 	path := filepath.Join(s.dir, b.Run)
 	// Nobody sees the run before its lock is held.
 	hidden := filepath.Join(s.dir, ".new-"+b.Run)
@@ -156,7 +156,7 @@ func (s *State) Create(b Begun) (*Dir, error) {
 		}
 	}
 	if err != nil {
-		disk.Remove(hidden)
+		_ = disk.Remove(hidden) // best effort: the first error is reported
 		return nil, fmt.Errorf("state of run %s: %w", b.Run, err)
 	}
 	r.Path, r.Ledger.newDirs = path, []string{path, s.dir}

@@ -111,7 +111,7 @@ func mendOutputs(path string) error {
 	whole := int64(0)
 	for o, err := range sweep.Outputs(f) {
 		if err != nil {
-			return f.Truncate(whole)
+			return errors.Join(f.Truncate(whole), f.Close())
 		}
 		whole += o.Size()
 	}

@@ -195,7 +195,7 @@ func (h *Mirrors) MoveAside(rank uint32, to string, stays func(name string) bool
 		}
 	}
 	if h.Tasks {
-		h.Out.Remove(c.dir) //nolint:errcheck // the result replaces it anyway
+		h.Out.Remove(c.dir) // the result replaces it anyway
 	}
 	names := c.names()
 	c.mirror = newMirror(h.Out, h.Umask, c.dir)

@@ -88,7 +88,7 @@ func (o *Outputs) Receive(ctx context.Context, set *ResultSet, store func(contex
 	switch {
 	case err == nil:
 		return nil
-	case context.Cause(receiving) == ErrOver:
+	case context.Cause(receiving) == ErrOver: //nolint:errorlint // only this cause itself counts, not an error that wraps it
 		return &ParkedError{o.Park(ctx, set, ErrOver)}
 	case receiving.Err() != nil:
 		return errors.Join(err, context.Cause(receiving))

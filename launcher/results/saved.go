@@ -196,7 +196,7 @@ func (v *Saves) Close() {
 			v.cfg.Events.Emit(record.Warned{Text: fmt.Sprintf("what worker %d had saved when it was told to stop is lost: %v", rank, err)})
 		default:
 			v.cfg.Events.Emit(record.Warned{Text: fmt.Sprintf("worker %d is not done; what it had saved when it was told to stop is in %s", rank, filepath.Join(v.cfg.Out.Path, record.WorkerName(int(rank))))})
-			v.cfg.Out.Root.Remove(filepath.Join(record.WorkerName(int(rank)), snapshot.MarkerName)) //nolint:errcheck // most have none
+			v.cfg.Out.Root.Remove(filepath.Join(record.WorkerName(int(rank)), snapshot.MarkerName)) // most have none
 		}
 		for _, set := range sets {
 			set.store.Close()

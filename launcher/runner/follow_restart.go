@@ -79,7 +79,7 @@ func (j *jobRun) dropState(dir string) (left bool) {
 		case name == "stdout" || name == "stderr":
 			left = true
 		case state.Match(name), strings.HasPrefix(name, ".zorilla-"), len(outputs) > 0 && !outputs.Match(name):
-			j.out.Root.Remove(at) //nolint:errcheck // it only takes room
+			j.out.Root.Remove(at) // it only takes room
 		default:
 			left = true
 		}
@@ -89,7 +89,7 @@ func (j *jobRun) dropState(dir string) (left bool) {
 		dirs = dirs[2:]
 	}
 	for _, at := range slices.Backward(dirs) {
-		j.out.Root.Remove(at) //nolint:errcheck // only if it is empty
+		j.out.Root.Remove(at) // only if it is empty
 	}
 	return left
 }

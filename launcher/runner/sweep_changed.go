@@ -40,7 +40,7 @@ func contents(set *staging.Set) map[string]string {
 		h := blake3.New()
 		fmt.Fprintf(h, "%o %d %s", f.Mode, f.Size, f.Link)
 		for _, c := range f.Chunks {
-			h.Write(c.Digest[:])
+			_, _ = h.Write(c.Digest[:])
 		}
 		all[f.Path] = hex.EncodeToString(h.Sum(nil)[:16])
 	}

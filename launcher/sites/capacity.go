@@ -161,7 +161,7 @@ func (c Capacity) Table() string {
 		}
 		fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%s\n", s.Site, s.Pilots, slots, workers, s.Why)
 	}
-	w.Flush()
+	_ = w.Flush()
 	lines := strings.Split(strings.TrimSuffix(b.String(), "\n"), "\n")
 	for i := range lines {
 		lines[i] = strings.TrimRight(lines[i], " ")

@@ -29,7 +29,7 @@ func Records() (string, error) {
 func LeavePath() {
 	if dir := os.Getenv(Variable); dir != "" {
 		ours := func(bin string) bool { return filepath.Dir(filepath.Dir(bin)) == filepath.Dir(dir) }
-		os.Setenv("PATH", strings.Join(slices.DeleteFunc(filepath.SplitList(os.Getenv("PATH")), ours), string(os.PathListSeparator)))
-		os.Unsetenv(Variable)
+		_ = os.Setenv("PATH", strings.Join(slices.DeleteFunc(filepath.SplitList(os.Getenv("PATH")), ours), string(os.PathListSeparator)))
+		_ = os.Unsetenv(Variable)
 	}
 }

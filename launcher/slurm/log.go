@@ -57,7 +57,7 @@ func CreateLog(all string) (_ *Log, err error) {
 	old, _ := queueDirs(all) // ReadLogs reports the error
 	for _, q := range old {
 		if !q.alive && time.Since(q.changed) > logRetention {
-			disk.Remove(q.dir)
+			_ = disk.Remove(q.dir) // the next queue tries again
 		}
 	}
 	l := new(Log)

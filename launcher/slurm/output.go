@@ -136,7 +136,7 @@ func removeEmpty(dir string) {
 	list, _ := os.ReadDir(dir) // then it stays
 	for _, e := range list {
 		if e.Name() == "__pycache__" {
-			disk.Remove(filepath.Join(dir, e.Name()))
+			_ = disk.Remove(filepath.Join(dir, e.Name()))
 		} else if e.IsDir() {
 			removeEmpty(filepath.Join(dir, e.Name()))
 		}

@@ -231,7 +231,7 @@ func Requests(t testing.TB, from *transport.Endpoint, to wire.NodeID, obeyed map
 // an error only if that takes too long.
 func Send(s *transport.Stream, m wire.Message) error {
 	defer s.Close()
-	s.SetDeadline(time.Now().Add(timeout)) //nolint:errcheck // the handler may have reset the stream already
+	s.SetDeadline(time.Now().Add(timeout))
 	// The handler may have reset the stream already.
 	_ = wire.WriteFrame(s, m)
 	_ = s.CloseWrite()

@@ -205,7 +205,7 @@ func Serve(l net.Listener, most int, handle func(net.Conn)) {
 			return
 		}
 		if err != nil { // there are no descriptors left
-			time.Sleep(100 * time.Millisecond)
+			time.Sleep(100 * time.Millisecond) //nolint:forbidigo // no event reports that a descriptor is free again
 			continue
 		}
 		semaphore <- struct{}{}

@@ -41,7 +41,7 @@ func hold(ctx context.Context, home wire.NodeID, port uint16, served func()) (*h
 		} else if missed++; missed > 100 {
 			return nil, err
 		} else {
-			time.Sleep(10 * time.Millisecond) // the other has just begun, or just ended
+			time.Sleep(10 * time.Millisecond) //nolint:forbidigo // it polls another process, which has just started or ended
 		}
 	}
 	return nil, ctx.Err()

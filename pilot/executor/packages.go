@@ -62,7 +62,7 @@ func (s *installs) drop(job wire.JobID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if i := s.jobs[job]; i != nil && i.place != nil {
-		i.place.Close() //nolint:errcheck // it is whole: nothing is removed
+		i.place.Close()
 	}
 	delete(s.jobs, job)
 }
@@ -73,7 +73,7 @@ func (s *installs) close() {
 	defer s.mu.Unlock()
 	for _, i := range s.jobs {
 		if i.place != nil {
-			i.place.Close() //nolint:errcheck // as above
+			i.place.Close()
 		}
 	}
 	clear(s.jobs)

@@ -57,9 +57,9 @@ func TestNotice(t *testing.T) {
 					n.Give(wire.Reason{Code: wire.ReasonSignal})
 					n.Give(wire.Reason{Code: wire.ReasonSecondSignal})
 				})
-				time.Sleep(start) // the bubble's clock
+				time.Sleep(start) //nolint:forbidigo // it advances the fake clock
 				ended := time.Now()
-				time.Sleep(c.asked)
+				time.Sleep(c.asked) //nolint:forbidigo // it advances the fake clock
 				synctest.Wait()
 				if d := cmp.Diff(c.want, n.explain(t.Context(), c.exit, ended, ran)); d != "" {
 					t.Errorf("exit (-want +got):\n%s", d)

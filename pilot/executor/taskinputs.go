@@ -59,7 +59,7 @@ func (in *taskInputs) fetch(ctx context.Context, s *bundles, b *wire.Batch, hold
 	defer root.Close()
 	in.dir = filepath.Join(at, "worker-0")
 	files := staging.NewResults(root)
-	defer files.Close() //nolint:errcheck // all goes with the batch
+	defer files.Close()
 	set := staging.Name{Root: b.Root, Times: b.Times}
 	request := staging.Request{Job: s.job, Set: set, Holders: holders, Open: s.x.files.open, Log: s.log}
 	_, err = files.Fetch(ctx, staging.ResultRequest{Request: request}, 0, 1)

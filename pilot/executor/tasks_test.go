@@ -284,7 +284,7 @@ func TestTasksRecalled(t *testing.T) {
 	long := words("echo > " + flag + "; sleep 1000")
 	s := newSweep(t, 1, nil, wire.Program{Argv: []string{"/bin/sh", "-c", "?"}}, long, long, long, long)
 	s.give(false, 0, 4)
-	for deadline := time.Now().Add(20 * time.Second); ; time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(20 * time.Second); ; time.Sleep(time.Millisecond) { //nolint:forbidigo // it polls a file until the deadline
 		if _, err := os.Stat(flag); err == nil {
 			break
 		} else if time.Now().After(deadline) {

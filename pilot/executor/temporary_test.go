@@ -10,7 +10,7 @@ import (
 // The next worker of a slot finds an empty directory, whatever the last one has done.
 func TestTemporariesCleared(t *testing.T) {
 	t.Parallel()
-	dir, err := os.MkdirTemp("/tmp", "z") // a short path
+	dir, err := os.MkdirTemp("/tmp", "z") //nolint:usetesting // the path must be short
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -297,7 +297,7 @@ func (s *sweepCache) remove() {
 	}
 	clear(s.tasks)
 	if s.store != nil {
-		s.store.Close() //nolint:errcheck // the directory is removed
+		s.store.Close()
 	}
 	if s.dir == "" {
 		return

@@ -381,7 +381,7 @@ func (k *holder) removeIfUnused(j *heldJob) {
 	delete(k.jobs, j.id)
 	k.busy.Go(func() {
 		k.agent.Library().Remove(j.id, j.store)
-		j.store.Close() //nolint:errcheck // the directory is removed
+		j.store.Close()
 		if err := disk.Remove(j.dir); err != nil {
 			k.log.Warn("results not removed", "error", err)
 		}

@@ -227,7 +227,7 @@ func removeGroups(dirs ...string) {
 		if len(dirs) == 0 || pause == retry.Max {
 			return
 		}
-		time.Sleep(pause)
+		time.Sleep(pause) //nolint:forbidigo // it retries a limited number of times
 	}
 }
 

@@ -56,7 +56,7 @@ func (g *guardian) launch(l launch) error {
 		if !errors.Is(err, syscall.ETXTBSY) {
 			break
 		}
-		time.Sleep(5 * time.Millisecond)
+		time.Sleep(5 * time.Millisecond) //nolint:forbidigo // no event reports that a fork has closed the file
 	}
 	for _, fd := range g.fds[:want] {
 		unix.Close(fd)
@@ -166,7 +166,7 @@ func (g *guardian) killAll() (killed, left uint64) {
 	a += quick
 	// A process shows as dead while its last threads still close their files.
 	for n := 0; b == 0 && n < lastThreads && g.reap(); n++ {
-		time.Sleep(time.Millisecond)
+		time.Sleep(time.Millisecond) //nolint:forbidigo // it polls a limited number of times
 	}
 	return uint64(a), uint64(b)
 }
@@ -205,7 +205,7 @@ func (g *guardian) killChildren() int {
 			idle = 0
 			continue
 		}
-		time.Sleep(200 * time.Microsecond) // they die asynchronously
+		time.Sleep(200 * time.Microsecond) //nolint:forbidigo // killed processes die asynchronously
 	}
 	return len(killed)
 }

@@ -40,7 +40,7 @@ func TestMain(m *testing.M) {
 			syscall.Exit(memoryMain(os.Args[2], os.Args[3], os.Args[4]))
 		case "sleep":
 			fmt.Println(os.Getpid())
-			time.Sleep(time.Hour)
+			time.Sleep(time.Hour) //nolint:forbidigo // the test kills this process
 		}
 	}
 	os.Exit(m.Run())

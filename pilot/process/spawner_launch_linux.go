@@ -95,7 +95,7 @@ func (k *spawner) launch(ctx context.Context, p *Process, program, dir string) e
 	// The right to read the replies is ours now. Who waits for them and who
 	// reads them is the same goroutine: handing them on would wake a thread.
 	stop := context.AfterFunc(ctx, func() { g.end(ctx.Err()) })
-	g.replies.SetReadDeadline(time.Now().Add(k.sup.cfg.StartTimeout)) //nolint:errcheck // a pipe has deadlines
+	g.replies.SetReadDeadline(time.Now().Add(k.sup.cfg.StartTimeout))
 	g.awaitBriefly()
 	for !p.link.told && err == nil {
 		err = g.read(p)
@@ -125,7 +125,7 @@ func (k *spawner) launch(ctx context.Context, p *Process, program, dir string) e
 
 // follow reads the replies to the end of the process.
 func (k *spawner) follow(g *guard, p *Process) {
-	g.replies.SetReadDeadline(time.Time{}) //nolint:errcheck // a pipe has deadlines
+	g.replies.SetReadDeadline(time.Time{})
 	for !p.link.over {
 		if err := g.read(p); err != nil {
 			g.end(err)
@@ -245,7 +245,7 @@ func (o outputPipe) copyUntilDone(p *Process) *os.File {
 	f := os.NewFile(uintptr(o.fd), "output")
 	p.copying.Go(func() {
 		<-p.done
-		f.SetReadDeadline(time.Now()) //nolint:errcheck // it is closed if the copy has ended
+		f.SetReadDeadline(time.Now())
 	})
 	p.copying.Go(func() {
 		defer f.Close()

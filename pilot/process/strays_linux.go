@@ -47,7 +47,7 @@ func endStrays(root *os.Root) (*os.File, error) {
 		if !errors.Is(err, ErrInUse) || time.Now().After(end) {
 			return f, err
 		}
-		time.Sleep(pause)
+		time.Sleep(pause) //nolint:forbidigo // it polls a lock until the deadline
 		pause = retry.Next(pause)
 	}
 }

@@ -147,7 +147,7 @@ func (k *killer) killAll(limit time.Duration, reap func()) (killed, left int) {
 		if time.Now().After(end) {
 			return max(0, len(k.killed)-n), n
 		}
-		time.Sleep(pause) // they die asynchronously
+		time.Sleep(pause) //nolint:forbidigo // killed processes die asynchronously
 		pause = poll.Next(pause)
 	}
 }

@@ -235,7 +235,7 @@ func removeLocks(root *os.Root) error {
 			return err
 		}
 	}
-	os.Remove(root.Name()) //nolint:errcheck // not empty: not ours to remove
+	os.Remove(root.Name()) // not empty: not ours to remove
 	return nil
 }
 

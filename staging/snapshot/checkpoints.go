@@ -329,7 +329,7 @@ func (c *Checkpoints) Restore(ctx context.Context, v *Version, replaceInputs boo
 		case !replaceInputs && c.replacesInput(root, &f):
 			r.Inputs = append(r.Inputs, f.Path)
 		default:
-			root.Remove(f.Path) //nolint:errcheck // an input may have the name; WriteFiles fails if it stays
+			root.Remove(f.Path) // an input may have the name; WriteFiles fails if it stays
 			missing = append(missing, f)
 		}
 	}

@@ -94,16 +94,6 @@ func NewSink(job wire.JobID, dir *os.Root, o SinkOptions) *Sink {
 	}
 }
 
-// ReadOutput reads the request of an output stream, which names the worker. The caller then finds
-// the job's sink, checks that the peer runs the worker, and calls [Sink.Accept] or closes the stream.
-func ReadOutput(ctx context.Context, s staging.Stream) (wire.Output, error) {
-	out, err := transport.ReadRequest[wire.Output](ctx, s, wire.StreamOutput)
-	if err != nil {
-		return wire.Output{}, fmt.Errorf("read whose output it is: %w", err)
-	}
-	return *out, nil
-}
-
 // Accept receives an output over one stream, from where the stream before it
 // ended: nil when all has come. It closes the stream. An older attempt is
 // refused; the error matches [ErrSuperseded]. A new stream for the same output

@@ -119,9 +119,6 @@ func (s *Spool) Run(ctx context.Context, open func(context.Context) (staging.Str
 	return err
 }
 
-// Done is closed when all is acknowledged, or superseded.
-func (s *Spool) Done() <-chan struct{} { return s.done }
-
 // Ended is closed when the pipe has been read to its end, or superseded.
 func (s *Spool) Ended() <-chan struct{} { return s.ended }
 

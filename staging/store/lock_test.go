@@ -20,7 +20,7 @@ func TestWaitForLiveHolderOnly(t *testing.T) {
 			}
 		}
 		slow, stopped := t.TempDir()+"/slow", t.TempDir()+"/stopped"
-		go oneFirst(t.Context(), slow, func() error { time.Sleep(3 * lockTimeout); return nil })
+		go oneFirst(t.Context(), slow, func() error { time.Sleep(3 * lockTimeout); return nil }) //nolint:forbidigo // it advances the fake clock
 		synctest.Wait()
 		waits(slow, 3*lockTimeout)
 

@@ -47,9 +47,9 @@ func readAnswer(ctx context.Context, in, out *os.File, secret bool) (string, err
 			return "", err
 		}
 		defer func() {
-			unix.IoctlSetTermios(fd, setTermiosFlush, before)
+			_ = unix.IoctlSetTermios(fd, setTermiosFlush, before) // the terminal may be gone
 			if ctx.Err() == nil {
-				out.WriteString("\n")
+				_, _ = out.WriteString("\n")
 			}
 		}()
 	}

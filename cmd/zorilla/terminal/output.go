@@ -132,7 +132,7 @@ func (s *stream) tellState(now time.Time) {
 	case s.next.IsZero():
 		s.next, s.wait = now.Add(partialLineBackoff.First/2), partialLineBackoff.First
 	case !now.Before(s.next):
-		s.lines.Show()
+		_ = s.lines.Show()
 		s.next, s.wait = now.Add(s.wait), partialLineBackoff.Next(s.wait)
 	}
 }

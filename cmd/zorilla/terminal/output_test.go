@@ -78,13 +78,14 @@ func TestOutputStates(t *testing.T) {
 			p.Event(record.Event{Data: record.OutputWritten{Rank: 1, Stream: record.Stderr, Data: []byte(text)}})
 		}
 		write("0%")
-		time.Sleep(50 * time.Millisecond) // so that nothing is written just when a state is shown
+		// The offset keeps writes from coinciding with the display of a line.
+		time.Sleep(50 * time.Millisecond) //nolint:forbidigo // it advances the fake clock
 		for i := range 100 {
 			write(fmt.Sprintf("\r%d%%", i))
-			time.Sleep(100 * time.Millisecond)
+			time.Sleep(100 * time.Millisecond) //nolint:forbidigo // it advances the fake clock
 		}
 		write("\r100%\nafter")
-		time.Sleep(2 * time.Second)
+		time.Sleep(2 * time.Second) //nolint:forbidigo // it advances the fake clock
 		p.Close()
 		if d := cmp.Diff([]string{"9%", "19%", "39%", "79%", "100%", "after", ""}, strings.Split(told.String(), "\n")); d != "" {
 			t.Errorf("told (-want +got):\n%s", d)

@@ -115,7 +115,7 @@ func (s *Screen) Say(format string, args ...any) {
 	if s.midway[s.at(s.stderr)] {
 		text = "\n" + text
 	}
-	s.write(s.stderr, []byte(text))
+	_, _ = s.write(s.stderr, []byte(text))
 }
 
 // Stdout returns the writer for what workers print. What is written to it stays, byte for
@@ -168,7 +168,7 @@ func (s *Screen) clear() {
 	if s.drawn > 1 {
 		up = fmt.Sprintf("\x1b[%dA", s.drawn-1)
 	}
-	io.WriteString(s.stderr, "\r"+up+"\x1b[J")
+	_, _ = io.WriteString(s.stderr, "\r"+up+"\x1b[J")
 	s.drawn = 0
 }
 
@@ -192,7 +192,7 @@ func (s *Screen) draw() {
 		b.WriteString(l + "\x1b[K")
 	}
 	b.WriteString("\x1b[J")
-	io.WriteString(s.stderr, b.String())
+	_, _ = io.WriteString(s.stderr, b.String())
 	s.drawn, s.dirty, s.last = len(lines), false, time.Now()
 }
 

@@ -202,7 +202,7 @@ func onlyX(name string, size int64) error {
 			continue
 		}
 		if n != size {
-			return fmt.Errorf("%s holds %d bytes, want %d: %v", name, n, size, err)
+			return fmt.Errorf("%s holds %d bytes, want %d: %w", name, n, size, err)
 		}
 		return nil
 	}

@@ -204,7 +204,7 @@ func (p *programs) launches(b *testing.B) {
 			b.Fatal(err)
 		}
 		b.Cleanup(func() { os.RemoveAll(dir) })
-		rate, err := process.LaunchRate(b.Context(), process.Config{Root: filepath.Join(dir, "w"), Guard: []string{p.pilot, "guard"}, Slots: 2}, 2000)
+		rate, err := measureLaunches(b.Context(), process.Config{Root: filepath.Join(dir, "w"), Guard: []string{p.pilot, "guard"}, Slots: 2}, 2000)
 		if err != nil {
 			b.Fatal(err)
 		}

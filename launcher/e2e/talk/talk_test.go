@@ -126,7 +126,7 @@ func TestLinkBreaks(t *testing.T) {
 	x.Running(2)
 	for _, outage := range []time.Duration{20 * time.Second, 35 * time.Second} { // the login surely ends in the second
 		west.Cut()
-		time.Sleep(outage)
+		time.Sleep(outage) //nolint:forbidigo // this is the length of the outage
 		west.Restore()
 		back := time.Now()
 		x.Beyond(2, back, time.Minute)

@@ -102,7 +102,7 @@ func goBuildID(r io.ReaderAt) []byte {
 // touch notes that a cached binary was used.
 func touch(path string) {
 	now := time.Now()
-	os.Chtimes(path, now, now) // best effort: it only orders what is forgotten first
+	_ = os.Chtimes(path, now, now) // best effort: it only orders what is forgotten first
 }
 
 // store writes a cached binary in one step and forgets the oldest ones.

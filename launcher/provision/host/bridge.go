@@ -26,7 +26,7 @@ func NewBridgeConn(p gat.Process, moved func(sent, got int)) *BridgeConn {
 		defer close(c.ended)
 		c.status, _ = p.Wait()
 	}()
-	go io.Copy(io.Discard, p.Stderr()) // shells of hosts chatter there; the exit status tells enough
+	go io.Copy(io.Discard, p.Stderr()) //nolint:errcheck // it only drains the stream; the exit status reports failures
 	return c
 }
 

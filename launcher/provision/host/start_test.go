@@ -135,7 +135,7 @@ func TestAnother(t *testing.T) {
 		t.Errorf("the program printed %q, want %q; error %v, complaints %q", out, want, err, complaints)
 	}
 	out, complaints, err = run(t, host.Program{Hubs: []string{nobody, other}, Name: name, Digest: digest(program)}, tools...)
-	exit, _ := err.(*exec.ExitError)
+	exit, _ := errors.AsType[*exec.ExitError](err)
 	if out != "" || exit == nil || exit.ExitCode() != host.ExitNoProgram || !strings.Contains(complaints, other) {
 		t.Errorf("printed %q, error %v, complaints %q; want exit status %d and the addresses", out, err, complaints, host.ExitNoProgram)
 	}

@@ -184,7 +184,7 @@ func (k *Tracker) exportAll(ctx context.Context, running bool) {
 	}
 	finish(k.install(written), written...)
 	if len(changes) > 0 || !running {
-		k.Out.Remove(DirName) //nolint:errcheck // only when it is empty
+		k.Out.Remove(DirName) // only when it is empty
 	}
 }
 

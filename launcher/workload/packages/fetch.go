@@ -64,7 +64,7 @@ func (c *Cache) fetchOne(ctx context.Context, d *downloader, a artefact) error {
 	if err != nil {
 		return err
 	}
-	defer os.Remove(f.Name()) //nolint:errcheck // it has another name when all went well
+	defer os.Remove(f.Name()) // it has another name when all went well
 	n, err := io.Copy(io.MultiWriter(f, h), io.LimitReader(from, maxArtefact+1))
 	if err = errors.Join(err, f.Close()); err != nil {
 		return err

@@ -2,6 +2,7 @@ package packages
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -114,7 +115,7 @@ func (h *host) install(p *Packages) (*install.Place, error) {
 			return place, nil
 		}
 		place.Close()
-		lacking, ok := err.(*install.LackingError)
+		lacking, ok := errors.AsType[*install.LackingError](err)
 		if !ok || len(lacks) > 0 {
 			return nil, err
 		}

@@ -99,17 +99,6 @@ func (s *Sweep) Each() int {
 // Name returns the name of a task's directory, and of a column.
 func Name(number int) string { return "task-" + strconv.Itoa(number) }
 
-// names lists the parameters of --grid, for people.
-func (s *Sweep) names() string {
-	var list []string
-	for _, p := range s.Params {
-		if p.Name != "" {
-			list = append(list, "{"+p.Name+"}")
-		}
-	}
-	return strings.Join(list, ", ")
-}
-
 // Check finds what is wrong with a sweep that was read from a file.
 func (s *Sweep) Check() error {
 	for _, p := range s.Params {

@@ -201,7 +201,7 @@ func FuzzTable(f *testing.F) {
 			return
 		}
 		var b, c strings.Builder
-		one.Write(&b) //nolint:errcheck // it cannot fail
+		one.Write(&b)
 		two := tasks.NewTable(s)
 		if err := two.Read([]byte(b.String())); err != nil {
 			t.Fatalf("%q: %v", b.String(), err)

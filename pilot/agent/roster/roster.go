@@ -106,15 +106,6 @@ func (j *Roster) Soon(ctx context.Context, ok func(*Table) bool) (*Table, bool) 
 	return t, err == nil
 }
 
-// Granted reports whether a node has a live worker of the job. Nobody has one of a nil Job.
-func (j *Roster) Granted(ctx context.Context, node wire.NodeID) bool {
-	if j == nil {
-		return false
-	}
-	_, ok := j.Soon(ctx, func(t *Table) bool { return t.Has(node) })
-	return ok
-}
-
 // Open opens a stream to another pilot of the job, or to its primary.
 func (j *Roster) Open(ctx context.Context, node wire.NodeID, kind wire.StreamKind) (*transport.Stream, error) {
 	self := j.Self()

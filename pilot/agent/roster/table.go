@@ -56,11 +56,6 @@ func (t *Table) Member(rank int) Member {
 	return t.Members[rank]
 }
 
-// Has reports whether a node has a live member.
-func (t *Table) Has(node wire.NodeID) bool {
-	return slices.ContainsFunc(t.Members, func(m Member) bool { return m.State == Live && m.Node == node })
-}
-
 // Complete reports whether the pilots of all live members have told their addresses.
 func (t *Table) Complete() bool {
 	return !slices.ContainsFunc(t.Members, func(m Member) bool { return m.State == Live && m.Address == "" })

@@ -179,7 +179,7 @@ func (j *Allocation) end(order string) error {
 	if err := j.order(order, syscall.SIGTERM); err != nil {
 		return err
 	}
-	time.Sleep(killWait)
+	time.Sleep(killWait) //nolint:forbidigo // the signal ends this process first
 	return nil
 }
 

@@ -97,7 +97,7 @@ func (j *Allocation) reserve(allowed []int, nodes, cores, gpus, devices int, got
 	busy := func(node int) bool {
 		return len(free(start(node), j.Cores, cores)) < cores || len(free(start(node)+j.Cores, devices, gpus)) < gpus
 	}
-	for ; ; time.Sleep(reserveEvery) {
+	for ; ; time.Sleep(reserveEvery) { //nolint:forbidigo // locks of other processes can only be polled
 		if found := slices.DeleteFunc(slices.Clone(allowed), busy); len(found) >= nodes {
 			for i, node := range found[:nodes] {
 				take(start(node), j.Cores, cores)

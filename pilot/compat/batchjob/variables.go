@@ -34,7 +34,7 @@ func isJobVariable(name string) bool {
 // setenv gives variables of this process, whose names stand apart by spaces, a value.
 func setenv(names string, value any) {
 	for name := range strings.FieldsSeq(names) {
-		os.Setenv(name, fmt.Sprint(value))
+		_ = os.Setenv(name, fmt.Sprint(value))
 	}
 }
 

@@ -18,11 +18,8 @@ const (
 	Cache = "{cache}" // a directory beside the tree, where programs may write
 )
 
-// Limits of a recipe.
-const (
-	MaxRecipe = 1 << 20 // bytes
-	maxSteps  = 64
-)
+// maxSteps limits the steps of a recipe.
+const maxSteps = 64
 
 // A Recipe says how packages are installed from artefacts.
 type Recipe struct {

@@ -70,7 +70,7 @@ func ParseKind(s string) (Kind, error) {
 	return Auto, fmt.Errorf("runtime %q: want auto, command, native or jvm", s)
 }
 
-// What Inspect refuses. The error that wraps one of these says which file and
+// What InspectAs refuses. The error that wraps one of these says which file and
 // what to do about it.
 var (
 	ErrMissing       = errors.New("no such application")
@@ -83,7 +83,7 @@ var (
 	ErrNoMain        = errors.New("jar has no main class")
 )
 
-// App is what Inspect found out about an application.
+// App is what InspectAs found out about an application.
 type App struct {
 	Path string // as given
 	Kind Kind
@@ -107,32 +107,9 @@ type App struct {
 	Interpreter string
 }
 
-// Runs reports whether the application can run on a platform, named in Go's
-// words.
-func (a App) Runs(goos, goarch string) bool {
-	switch {
-	case a.Kind == JVM, a.Kind == Command:
-		return true
-	case a.Kind == Script:
-		return goos != "windows"
-	}
-	if a.OS != "" && a.OS != goos || a.Machine == "" {
-		return a.OS == "" || a.OS == goos
-	}
-	for m := range strings.SplitSeq(a.Machine, ",") {
-		if m == goarch {
-			return true
-		}
-	}
-	return false
-}
-
-// Inspect recognises the application by its content.
-func Inspect(path string) (App, error) { return InspectAs(path, Auto) }
-
-// InspectAs is Inspect for a user who says what the application is: with JVM
-// the file must be a jar, with Native it must be executable but may be of any
-// format the remote system knows.
+// InspectAs examines an application. With Auto it recognises the kind by the file's content.
+// With JVM the file must be a jar. With Native it must be executable, but may have any format
+// that the remote system knows.
 func InspectAs(path string, kind Kind) (App, error) {
 	if kind == Command {
 		if path == "" || strings.ContainsAny(path, `/\`) {

@@ -76,7 +76,7 @@ func TestInspectJar(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			p := write(t, "any.name", tt.jar, 0o644)
-			got, err := runtimes.Inspect(p)
+			got, err := runtimes.InspectAs(p, runtimes.Auto)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -125,33 +125,33 @@ func TestInspectRefuses(t *testing.T) {
 		{"damaged mach-o", []byte("\xcf\xfa\xed\xfe" + strings.Repeat("\xff", 100)), 0o755, runtimes.ErrUnknown, "damaged"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			if runtime.GOOS == "windows" && tt.is == runtimes.ErrNotExecutable {
+			if runtime.GOOS == "windows" && errors.Is(tt.is, runtimes.ErrNotExecutable) {
 				t.Skip("no such permission on Windows")
 			}
-			app, err := runtimes.Inspect(write(t, "app", tt.content, tt.mode))
+			app, err := runtimes.InspectAs(write(t, "app", tt.content, tt.mode), runtimes.Auto)
 			if !errors.Is(err, tt.is) || !strings.Contains(fmt.Sprint(err), tt.say) {
 				t.Errorf("Inspect = %+v, %v; want %v with %q", app, err, tt.is, tt.say)
 			}
 		})
 	}
 	dir := t.TempDir()
-	if _, err := runtimes.Inspect(dir); !errors.Is(err, runtimes.ErrDirectory) {
+	if _, err := runtimes.InspectAs(dir, runtimes.Auto); !errors.Is(err, runtimes.ErrDirectory) {
 		t.Errorf("directory: %v", err)
 	}
-	if _, err := runtimes.Inspect(filepath.Join(dir, "none")); !errors.Is(err, runtimes.ErrMissing) {
+	if _, err := runtimes.InspectAs(filepath.Join(dir, "none"), runtimes.Auto); !errors.Is(err, runtimes.ErrMissing) {
 		t.Errorf("missing: %v", err)
 	}
 	link := filepath.Join(dir, "link")
 	if os.Symlink("none", link) == nil {
-		if _, err := runtimes.Inspect(link); !errors.Is(err, runtimes.ErrMissing) || !strings.Contains(err.Error(), "symbolic link") {
+		if _, err := runtimes.InspectAs(link, runtimes.Auto); !errors.Is(err, runtimes.ErrMissing) || !strings.Contains(err.Error(), "symbolic link") {
 			t.Errorf("dangling link: %v", err)
 		}
 	}
-	if _, err := runtimes.Inspect(write(t, "A.java", []byte("class A {}"), 0o644)); !errors.Is(err, runtimes.ErrUnknown) || !strings.Contains(err.Error(), "javac") {
+	if _, err := runtimes.InspectAs(write(t, "A.java", []byte("class A {}"), 0o644), runtimes.Auto); !errors.Is(err, runtimes.ErrUnknown) || !strings.Contains(err.Error(), "javac") {
 		t.Errorf("source: %v", err)
 	}
 	if os.Geteuid() != 0 && runtime.GOOS != "windows" {
-		if _, err := runtimes.Inspect(write(t, "app", good, 0)); !errors.Is(err, runtimes.ErrUnreadable) {
+		if _, err := runtimes.InspectAs(write(t, "app", good, 0), runtimes.Auto); !errors.Is(err, runtimes.ErrUnreadable) {
 			t.Errorf("unreadable: %v", err)
 		}
 	}
@@ -162,16 +162,16 @@ func TestInspectNative(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	app, err := runtimes.Inspect(exe)
+	app, err := runtimes.InspectAs(exe, runtimes.Auto)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if app.Kind != runtimes.Native || app.OS != runtime.GOOS || app.Machine != runtime.GOARCH || !app.Runs(runtime.GOOS, runtime.GOARCH) || app.Runs("plan9", "mips") {
+	if app.Kind != runtimes.Native || app.OS != runtime.GOOS || app.Machine != runtime.GOARCH {
 		t.Errorf("this test is %+v", app)
 	}
 
 	script := write(t, "s", []byte("#!/usr/bin/env python3\nprint()\n"), 0o755)
-	app, err = runtimes.Inspect(script)
+	app, err = runtimes.InspectAs(script, runtimes.Auto)
 	if want := (runtimes.App{Path: script, Kind: runtimes.Script, Interpreter: "/usr/bin/env python3"}); err != nil || app != want {
 		t.Errorf("script is %+v, %v; want %+v", app, err, want)
 	}

@@ -1,6 +1,6 @@
 // Package runtimes says what an application is and how it is run.
 //
-// It has two halves. [Inspect] runs where the user is: it recognises an
+// It has two halves. [InspectAs] runs where the user is: it recognises an
 // application by its content, whatever its name, and refuses early, in words
 // that help, what could not run anywhere. A [Finder] runs where the worker will
 // be: it turns the [App] into the [Launch] of a worker, for which it may have

@@ -1,4 +1,4 @@
-package process
+package numbers_test
 
 import (
 	"context"
@@ -9,36 +9,33 @@ import (
 	"strconv"
 	"sync"
 	"time"
+
+	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
-// Rate is how many processes per second were launched, run to their end and
+// launchRate is how many processes per second were launched, run to their end and
 // cleared away.
-type Rate struct {
+type launchRate struct {
 	Supervised float64 // by a supervisor: own working directory, guard, both streams read to their end
 	Bare       float64 // by as many goroutines that call exec.Command(...).Run()
 }
 
 // Ratio is the supervisor's share of the bare rate.
-func (r Rate) Ratio() float64 { return r.Supervised / r.Bare }
+func (r launchRate) Ratio() float64 { return r.Supervised / r.Bare }
 
-// LaunchRate measures both rates on this machine with cfg.Slots in parallel
+// measureLaunches measures both rates on this machine with cfg.Slots in parallel
 // and n launches of the program true each way. The two take turns in short
 // rounds, so that other load on the machine meets both, and the median round of
-// each counts. The guards are started before the clock.
-func LaunchRate(ctx context.Context, cfg Config, n int) (Rate, error) {
-	sup, err := Open(cfg)
+// each counts, which leaves out the start of the guards.
+func measureLaunches(ctx context.Context, cfg process.Config, n int) (launchRate, error) {
+	sup, err := process.Open(cfg)
 	if err != nil {
-		return Rate{}, err
+		return launchRate{}, err
 	}
-	defer sup.Close() //nolint:errcheck // the measurement counts
-	for s := range cfg.Slots {
-		if err := sup.spawner.ready(s); err != nil {
-			return Rate{}, err
-		}
-	}
+	defer sup.Close()
 	program, err := exec.LookPath("true")
 	if err != nil {
-		return Rate{}, fmt.Errorf("measure launches: %w", err)
+		return launchRate{}, fmt.Errorf("measure launches: %w", err)
 	}
 	supervised := func(slot, i int) error {
 		id := strconv.Itoa(slot) + "-" + strconv.Itoa(i)
@@ -46,15 +43,15 @@ func LaunchRate(ctx context.Context, cfg Config, n int) (Rate, error) {
 		if err != nil {
 			return err
 		}
-		p, err := sup.Start(ctx, Spec{Slot: slot, ID: id, Argv: []string{program}})
+		p, err := sup.Start(ctx, process.Spec{Slot: slot, ID: id, Argv: []string{program}})
 		if err != nil {
 			return err
 		}
 		defer p.Stderr.Close()
 		defer p.Stdout.Close()
 		var wg sync.WaitGroup
-		wg.Go(func() { io.Copy(io.Discard, p.Stderr) }) //nolint:errcheck // it is empty
-		io.Copy(io.Discard, p.Stdout)                   //nolint:errcheck // as above
+		wg.Go(func() { io.Copy(io.Discard, p.Stderr) })
+		io.Copy(io.Discard, p.Stdout)
 		wg.Wait()
 		if e := p.Exit(); !e.Success() {
 			return fmt.Errorf("%s: %v", program, e)
@@ -87,7 +84,7 @@ func LaunchRate(ctx context.Context, cfg Config, n int) (Rate, error) {
 			*way.t = append(*way.t, time.Since(start))
 			for _, err := range errs {
 				if err != nil {
-					return Rate{}, fmt.Errorf("measure launches: %w", err)
+					return launchRate{}, fmt.Errorf("measure launches: %w", err)
 				}
 			}
 		}
@@ -97,5 +94,5 @@ func LaunchRate(ctx context.Context, cfg Config, n int) (Rate, error) {
 		slices.Sort(times)
 		return float64(round*cfg.Slots) / times[len(times)/2].Seconds()
 	}
-	return Rate{Supervised: perSecond(supervisedTimes), Bare: perSecond(bareTimes)}, nil
+	return launchRate{Supervised: perSecond(supervisedTimes), Bare: perSecond(bareTimes)}, nil
 }
