@@ -64,11 +64,11 @@ type BuildOptions struct {
 type Built struct {
 	*Set
 	// Outside are links that lead out of what is sent, as "PATH -> TARGET"; at
-	// most [MaxSkipped]. They lead to the same absolute place everywhere, and so
+	// most maxSkipped. They lead to the same absolute place everywhere, and so
 	// need something there.
 	Outside []string
 	// Skipped are sockets and devices in the directories that were given; they do
-	// not go along. At most [MaxSkipped].
+	// not go along. At most maxSkipped.
 	Skipped []string
 }
 
@@ -343,14 +343,14 @@ func (b *builder) entry(n uint32, f *found) (*given, error) {
 			return nil, fmt.Errorf("%s: %w", b.name(n, f.path), err)
 		}
 		to, inside := b.target(n, f.path, target)
-		if !inside && len(b.out.Outside) < MaxSkipped {
+		if !inside && len(b.out.Outside) < maxSkipped {
 			b.out.Outside = append(b.out.Outside, b.userPath(n, f.path)+" -> "+to)
 		}
 		return &given{entry: entry{file: wire.File{Path: f.path, Mode: wire.ModeLink | 0o777, Link: to}, input: n}, info: f.info}, nil
 	case f.info.Mode()&fs.ModeNamedPipe != 0: // a program that opens it would wait for ever
 		return nil, fmt.Errorf("%s: it is a named pipe, whose other end is on this machine; remove it, or put a file in its place", b.name(n, f.path))
 	case !f.info.Mode().IsRegular():
-		if len(b.out.Skipped) < MaxSkipped {
+		if len(b.out.Skipped) < maxSkipped {
 			b.out.Skipped = append(b.out.Skipped, fmt.Sprintf("%s (%s)", b.userPath(n, f.path), absenceOf(f.info.Mode())))
 		}
 		return nil, nil

@@ -22,7 +22,7 @@ type Collected struct {
 	// Unmatched are the globs that matched nothing new or changed.
 	Unmatched []string
 	// Skipped is what matched and cannot travel, in order of names; at most
-	// [MaxSkipped]. SkippedCount counts all, Lost those whose content is missing
+	// maxSkipped. SkippedCount counts all, Lost those whose content is missing
 	// at home: see [wire.Absence.Lost].
 	Skipped      []Skipped
 	SkippedCount int
@@ -36,8 +36,8 @@ type Skipped struct {
 	Detail string       // where a link leads, or what the system said; any bytes
 }
 
-// MaxSkipped bounds the list of what cannot travel.
-const MaxSkipped = 10_000
+// maxSkipped bounds the list of what cannot travel.
+const maxSkipped = 10_000
 
 // Collect makes a set of what is new or changed in a working directory since before:
 // everything when there are no globs, else what at least one of them matches
@@ -121,7 +121,7 @@ func (l *skippedList) add(name string, why wire.Absence, detail string) {
 	if why.Lost() {
 		l.lost++
 	}
-	if len(l.list) < MaxSkipped {
+	if len(l.list) < maxSkipped {
 		l.list = append(l.list, Skipped{name, why, detail})
 	}
 }

@@ -108,8 +108,8 @@ func (l *digestList) load() {
 	}
 }
 
-// Find returns the chunks that a file had when it had this stamp, or nil.
-func (l *digestList) Find(name string, s Stamp) (chunks []wire.Chunk) {
+// find returns the chunks that a file had when it had this stamp, or nil.
+func (l *digestList) find(name string, s Stamp) (chunks []wire.Chunk) {
 	for r := range slices.Chunk(l.old[cacheKey(name, s)], chunkSize) {
 		chunks = append(chunks, wire.Chunk{Digest: wire.Digest(r), Size: binary.LittleEndian.Uint32(r[digestSize:])})
 	}
@@ -173,9 +173,9 @@ func (c *DigestCache) prune() {
 	}
 }
 
-// Forget removes the lists that were used, because a file was not what they say. After Save it is safe for
+// forget removes the lists that were used, because a file was not what they say. After Save it is safe for
 // concurrent use. It does nothing on nil.
-func (c *DigestCache) Forget() {
+func (c *DigestCache) forget() {
 	if c == nil {
 		return
 	}

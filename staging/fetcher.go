@@ -278,7 +278,7 @@ func (f *fetcher) drain(ctx context.Context, h *holder, take func(wire.Chunk, []
 				s.Touch()
 				if err := s.want(f.r.Job, more, f.most); err != nil {
 					s.Stop()
-					return s.Cause(err)
+					return s.cause(err)
 				}
 			}
 		}
@@ -383,7 +383,7 @@ func (s *fetchStream) next(it *item) (data []byte, missing *wire.Missing, err er
 	size, missing, err := wire.ReadAnswer(s.r)
 	switch {
 	case err != nil:
-		return nil, nil, s.Cause(err)
+		return nil, nil, s.cause(err)
 	case missing != nil && missing.Digest != it.Digest:
 		return nil, nil, fmt.Errorf("%w: an answer that was not asked for", wire.ErrInvalid)
 	case missing == nil && it.Size != 0 && size != it.Size:
@@ -395,7 +395,7 @@ func (s *fetchStream) next(it *item) (data []byte, missing *wire.Missing, err er
 	data = s.buf[:size]
 	for part := range slices.Chunk(data, pieceSize) {
 		if _, err := io.ReadFull(s.r, part); err != nil {
-			return nil, nil, s.Cause(err)
+			return nil, nil, s.cause(err)
 		}
 		s.Touch()
 	}

@@ -52,7 +52,7 @@ func (m *maker) hashJobs() (jobs []hashJob) {
 			}
 		} else if m.known != nil {
 			e.known = m.known(e.input)
-			if e.file.Chunks = e.known.Find(e.file.Path, e.stamp); e.file.Chunks != nil {
+			if e.file.Chunks = e.known.find(e.file.Path, e.stamp); e.file.Chunks != nil {
 				continue
 			}
 		}

@@ -67,10 +67,10 @@ type ResultRequest struct {
 type Arrived struct {
 	Files int   // regular files
 	Bytes int64 // their total size
-	// Changed lists the first [MaxSkipped] entries that got another name or mode.
+	// Changed lists the first maxSkipped entries that got another name or mode.
 	Changed      []Changed
 	ChangedCount int
-	// Skipped lists the first [MaxSkipped] entries that were not sent or not created.
+	// Skipped lists the first maxSkipped entries that were not sent or not created.
 	Skipped      []Skipped
 	SkippedCount int
 }
@@ -84,14 +84,14 @@ type Changed struct {
 
 func (a *Arrived) changed(f *wire.File, local string) {
 	a.ChangedCount++
-	if len(a.Changed) < MaxSkipped {
+	if len(a.Changed) < maxSkipped {
 		a.Changed = append(a.Changed, Changed{f.Path, f.Mode & 0o777, local})
 	}
 }
 
 func (a *Arrived) skip(f *wire.File, why wire.Absence) {
 	a.SkippedCount++
-	if len(a.Skipped) < MaxSkipped {
+	if len(a.Skipped) < maxSkipped {
 		a.Skipped = append(a.Skipped, Skipped{f.Path, why, f.Link})
 	}
 }

@@ -64,7 +64,7 @@ func Serve(ctx context.Context, s Stream, lookup func(wire.JobID) (Source, error
 				return nil
 			}
 			if err != nil {
-				return w.Cause(fmt.Errorf("read wants: %w", err))
+				return w.cause(fmt.Errorf("read wants: %w", err))
 			}
 			w.Touch()
 			if n := outstanding.Add(int64(len(m.Digests))); n > maxOutstanding {
@@ -89,13 +89,13 @@ func Serve(ctx context.Context, s Stream, lookup func(wire.JobID) (Source, error
 			var ok bool
 			if out != nil && len(wants) == 0 {
 				if err := out.Flush(); err != nil {
-					return w.Cause(fmt.Errorf("send chunk: %w", err))
+					return w.cause(fmt.Errorf("send chunk: %w", err))
 				}
 			}
 			select {
 			case q, ok = <-wants:
 			case <-ctx.Done():
-				return w.Cause(ctx.Err())
+				return w.cause(ctx.Err())
 			}
 			if !ok {
 				return s.CloseWrite()
@@ -130,7 +130,7 @@ func Serve(ctx context.Context, s Stream, lookup func(wire.JobID) (Source, error
 				err = writeBlob(out, w, blob)
 			}
 			if err != nil {
-				return w.Cause(fmt.Errorf("send chunk: %w", err))
+				return w.cause(fmt.Errorf("send chunk: %w", err))
 			}
 			w.Touch()
 			outstanding.Add(-1)
@@ -197,8 +197,8 @@ func (w *Watchdog) Stop() {
 	w.s.Close()
 }
 
-// Cause returns the reason for an error of the stream.
-func (w *Watchdog) Cause(err error) error {
+// cause returns the reason for an error of the stream.
+func (w *Watchdog) cause(err error) error {
 	if w.fired.Load() {
 		return fmt.Errorf("nothing moved for %v: %w", w.limit, err)
 	}

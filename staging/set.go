@@ -190,7 +190,7 @@ func (s *Set) Blob(_ context.Context, d wire.Digest, buf []byte) ([]byte, error)
 		failed = cmp.Or(failed, err)
 	}
 	if failed != nil {
-		s.digests.Forget() // a file may have changed without its stamp
+		s.digests.forget() // a file may have changed without its stamp
 		return nil, failed
 	}
 	return s.lists.get(d)

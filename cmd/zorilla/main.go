@@ -25,10 +25,10 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
-func main() { os.Exit(Main(os.Args, os.Stdout, os.Stderr)) }
+func main() { os.Exit(runMain(os.Args, os.Stdout, os.Stderr)) }
 
-// Main runs the program and returns its exit status.
-func Main(args []string, stdout, stderr *os.File) int {
+// runMain runs the program and returns its exit status.
+func runMain(args []string, stdout, stderr *os.File) int {
 	if commands.Answers(args[0]) {
 		return commands.Main(args, os.Stdin, stdout, stderr)
 	}

@@ -36,7 +36,7 @@ import (
 // as zorilla-pilot on the machines of their sites.
 func TestMain(m *testing.M) {
 	if strings.TrimSuffix(filepath.Base(os.Args[0]), ".exe") == "zorilla" || pilot.Answers(os.Args[0]) || commands.Answers(os.Args[0]) {
-		os.Exit(Main(os.Args, os.Stdout, os.Stderr))
+		os.Exit(runMain(os.Args, os.Stdout, os.Stderr))
 	}
 	load.Oversubscribe()
 	testscript.Main(m, map[string]func(){"zorilla": func() {}})

@@ -203,14 +203,14 @@ func run(c *cli.Context, r workload.Request, view workload.View, stdout, stderr 
 	}
 	job := submission.Resolved()
 	stop := interrupts(screen, asker)
-	defer stop.Close()
+	defer stop.close()
 	printer := terminal.NewPrinter(screen, terminal.PrinterOptions{
 		Workers: job.Workers,
 		JSON:    view.JSON,
 		Prefix:  view.Prefix,
 		Quiet:   view.Quiet,
 		Verbose: view.Verbose,
-		Gone:    stop.Gone,
+		Gone:    stop.gone,
 	})
 	warned := false
 	warnOfPipe := func() {
@@ -222,14 +222,14 @@ func run(c *cli.Context, r workload.Request, view workload.View, stdout, stderr 
 	hooks := launcher.Hooks{
 		Events: func(e record.Event) {
 			if _, ok := e.Data.(record.RunStarted); ok {
-				stop.Began(e.Run)
+				stop.began(e.Run)
 				warnOfPipe()
 			}
 			printer.Event(e)
 		},
 		HideTaskOutput: printer.HidesTasks(),
 		Notes:          printer.Notes,
-		Stop:           stop.Stopper(),
+		Stop:           stop.stopper(),
 	}
 	screen.Start()
 
@@ -238,7 +238,7 @@ func run(c *cli.Context, r workload.Request, view workload.View, stdout, stderr 
 	}
 	ctx := context.Background()
 	if job.Resume {
-		ctx = stop.Detaches(ctx)
+		ctx = stop.detaches(ctx)
 	}
 	result := submission.Run(ctx, hooks)
 	if job.Resume && result.State == "" {

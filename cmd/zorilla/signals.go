@@ -169,21 +169,21 @@ func interrupts(s *terminal.Screen, a *terminal.Asker) *stopper {
 	return st
 }
 
-// Stopper returns the channels that the signals close.
-func (st *stopper) Stopper() launcher.Stopper {
+// stopper returns the channels that the signals close.
+func (st *stopper) stopper() launcher.Stopper {
 	return launcher.Stopper{Graceful: st.graceful, Now: st.now}
 }
 
-// Detaches has signals end the context that it returns, and leave the run alone.
-func (st *stopper) Detaches(ctx context.Context) context.Context {
+// detaches has signals end the context that it returns, and leave the run alone.
+func (st *stopper) detaches(ctx context.Context) context.Context {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	ctx, st.detach = context.WithCancel(ctx)
 	return ctx
 }
 
-// Began says which run it is that may be stopped.
-func (st *stopper) Began(run string) {
+// began says which run it is that may be stopped.
+func (st *stopper) began(run string) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	st.run = run
@@ -252,9 +252,9 @@ func (st *stopper) hangUp() {
 	}
 }
 
-// Gone stops the run because nobody reads what we write any more, unless it is because the
+// gone stops the run because nobody reads what we write any more, unless it is because the
 // terminal was closed.
-func (st *stopper) Gone() {
+func (st *stopper) gone() {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	if st.count > 0 || st.closed || st.terminal && !terminal.HaveTerminal() {
@@ -269,8 +269,8 @@ func (st *stopper) Gone() {
 	st.say("nobody reads the output any more; stopping the workers")
 }
 
-// Close gives the signals their usual meaning back.
-func (st *stopper) Close() {
+// close gives the signals their usual meaning back.
+func (st *stopper) close() {
 	signal.Stop(st.signals)
 	close(st.done)
 	st.wg.Wait()

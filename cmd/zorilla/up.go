@@ -97,16 +97,16 @@ func startSession(r workload.Request, name string, stdout, stderr *os.File) erro
 	asker := terminal.NewAsker(screen)
 	defer asker.Close()
 	stop := interrupts(screen, asker)
-	defer stop.Close()
-	printer := terminal.NewPrinter(screen, terminal.PrinterOptions{JSON: view.JSON, Quiet: view.Quiet, Verbose: view.Verbose, Gone: stop.Gone})
+	defer stop.close()
+	printer := terminal.NewPrinter(screen, terminal.PrinterOptions{JSON: view.JSON, Quiet: view.Quiet, Verbose: view.Verbose, Gone: stop.gone})
 	cfg.Ask = asker.Ask
 	cfg.Events = func(e record.Event) {
-		stop.Began(e.Run)
+		stop.began(e.Run)
 		printer.Event(e)
 	}
 	screen.Start()
 	cmd := &exec.Cmd{Path: self, Args: os.Args, Env: append(os.Environ(), backgroundVariable+"=1")}
-	info, end, err := launcher.StartBackground(cmd, cfg, name, stop.Stopper())
+	info, end, err := launcher.StartBackground(cmd, cfg, name, stop.stopper())
 	switch {
 	case err != nil:
 		return err

@@ -46,11 +46,11 @@ const (
 
 // Ended reports whether the program no longer runs.
 func (s WorkerState) Ended() bool {
-	return s == WorkerExited || s.Final()
+	return s == WorkerExited || s.final()
 }
 
-// Final reports whether the attempt changes its state no more.
-func (s WorkerState) Final() bool {
+// final reports whether the attempt changes its state no more.
+func (s WorkerState) final() bool {
 	return s == WorkerDone || s == WorkerLost || s == WorkerStopped
 }
 

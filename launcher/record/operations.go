@@ -109,8 +109,8 @@ func (o *operations) Listen(site, host, address string) {
 	o.take(operationKey{site: site, host: host, op: OpListen, detail: address}, gat.Operation{At: time.Now()})
 }
 
-// Listening returns the addresses that hubs of a site have listened on for its own pilots.
-func (o *operations) Listening(site string) (list []string) {
+// listening returns the addresses that hubs of a site have listened on for its own pilots.
+func (o *operations) listening(site string) (list []string) {
 	for _, c := range o.all() {
 		if at, err := netip.ParseAddrPort(c.Detail); err == nil && c.Site == site && c.Op == OpListen && !at.Addr().IsUnspecified() {
 			list = append(list, c.Detail)

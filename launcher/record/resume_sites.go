@@ -37,7 +37,7 @@ func (k *Keys) Earlier(run *Dir, sweep string, a *agent.Agent, over func() bool)
 		}
 		s := sites[m.Site]
 		if s == nil {
-			s = &SavedSite{name: m.Site, job: k.Sweeps[sweep].Job, agent: a, over: over, Pilots: make(map[string]int), Addresses: run.Operations.Listening(m.Site),
+			s = &SavedSite{name: m.Site, job: k.Sweeps[sweep].Job, agent: a, over: over, Pilots: make(map[string]int), Addresses: run.Operations.listening(m.Site),
 				HubTokens: slices.Clone(k.Tokens[tokensKey(m.Site, wire.RoleHub)]), PilotTokens: slices.Clone(k.Tokens[tokensKey(m.Site, wire.RolePilot)])}
 			sites[m.Site] = s
 		}

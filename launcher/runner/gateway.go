@@ -62,16 +62,16 @@ func newGateway(size int, shared []uint16) *gateway {
 	return g
 }
 
-// ReversePorts is what pilots are told of the shared ports; nil when there are none.
-func (g *gateway) ReversePorts(home wire.NodeID) *wire.ReversePorts {
+// reversePorts is what pilots are told of the shared ports; nil when there are none.
+func (g *gateway) reversePorts(home wire.NodeID) *wire.ReversePorts {
 	if len(g.reverse) == 0 {
 		return nil
 	}
 	return &wire.ReversePorts{Ports: g.reverse, Home: home, Localhost: access.Localhost()}
 }
 
-// Changed takes what has happened to a worker.
-func (g *gateway) Changed(e core.WorkerChanged) {
+// changed takes what has happened to a worker.
+func (g *gateway) changed(e core.WorkerChanged) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.workers[e.Key.Rank] = worker{e.Key, e.Peer.ID, e.Peer.Site, e.Change}
@@ -80,9 +80,9 @@ func (g *gateway) Changed(e core.WorkerChanged) {
 	}
 }
 
-// Listen serves forward and shell at a socket in the run's state directory. Open opens a stream of
+// listen serves forward and shell at a socket in the run's state directory. Open opens a stream of
 // [wire.StreamAccess].
-func (g *gateway) Listen(dir string, open func(context.Context, wire.NodeID) (net.Conn, error)) error {
+func (g *gateway) listen(dir string, open func(context.Context, wire.NodeID) (net.Conn, error)) error {
 	l, err := control.Listen(filepath.Join(dir, record.AccessSocket))
 	if err != nil {
 		return fmt.Errorf("zorilla forward and shell will not reach this run: %w", err)

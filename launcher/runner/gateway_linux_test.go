@@ -29,7 +29,7 @@ func TestServePilot(t *testing.T) {
 	id, pilot, shared := wire.JobID{1}, wire.NodeID{1}, ports[0]
 	g := newGateway(1, []uint16{shared, closed})
 	defer g.Close()
-	g.Changed(core.WorkerChanged{Change: job.Granted, Peer: wire.Peer{ID: pilot}})
+	g.changed(core.WorkerChanged{Change: job.Granted, Peer: wire.Peer{ID: pilot}})
 	ask := func(from wire.NodeID, op access.Op, of wire.JobID, port uint16) (string, error) {
 		c, home := net.Pipe()
 		go func() {

@@ -166,8 +166,8 @@ func (r *Runner) AddSite(site *sites.Site) error {
 	return nil
 }
 
-// Name returns the name of the session.
-func (r *Runner) Name() string { return cmp.Or(r.cfg.Name, r.dir.Name) }
+// name returns the name of the session.
+func (r *Runner) name() string { return cmp.Or(r.cfg.Name, r.dir.Name) }
 
 // Sites returns the sites of the session. The caller must not change them.
 func (r *Runner) Sites() []*sites.Site { return r.session.Sites() }
@@ -247,7 +247,7 @@ type JobInfo struct {
 func (r *Runner) Info() Info {
 	list := r.Sites()
 	info := Info{
-		Name:   r.Name(),
+		Name:   r.name(),
 		Run:    r.dir.Name,
 		Cores:  r.cfg.Size.Cores,
 		GPUs:   r.cfg.Size.GPUs,

@@ -24,7 +24,7 @@ func (r *Runner) RunJob(ctx context.Context, job workload.Job, opts Options, sto
 	cfg.Sites = r.Sites()
 	j := newJobRun(&cfg, r.dir.Name, string(session.NewID()), job, opts)
 	if !r.beginCall() {
-		return j.refuse(record.OutcomeSites, record.ExitSites, fmt.Errorf("session %s goes down and takes no more jobs", r.Name()))
+		return j.refuse(record.OutcomeSites, record.ExitSites, fmt.Errorf("session %s goes down and takes no more jobs", r.name()))
 	}
 	defer r.endCall()
 	if err := stop.During(ctx, r.admit); err != nil {
@@ -153,7 +153,7 @@ func (r *Runner) enter(ctx context.Context, j *jobRun) {
 	})
 	j.saves = j.sink.Saves
 	if !j.job.Unlisted || j.job.Submitted() { // scancel sends signals through the gateway
-		if err := j.gateway.Listen(j.dir, j.agent.OpenAccess); err != nil {
+		if err := j.gateway.listen(j.dir, j.agent.OpenAccess); err != nil {
 			j.events.Emit(record.Warned{Text: err.Error()})
 		}
 	}
@@ -204,7 +204,7 @@ func (r *Runner) execute(ctx context.Context, j *jobRun, stop Stopper) (end core
 // named session. The job may outlive that client.
 func (r *Runner) moveStdin(j *jobRun) error {
 	from := j.job.Stdin
-	dir, _ := r.state.SessionPath(r.Name()) // an invalid name has no directory
+	dir, _ := r.state.SessionPath(r.name()) // an invalid name has no directory
 	if filepath.Dir(from) != dir {
 		return nil
 	}

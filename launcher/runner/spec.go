@@ -136,7 +136,7 @@ func (j *jobRun) spec(set *staging.Set) job.Spec {
 	if want.Script != nil {
 		p.Script = &want.Script.Script
 	}
-	p.ReversePorts, p.Once = j.gateway.ReversePorts(j.session.NodeID()), want.Once
+	p.ReversePorts, p.Once = j.gateway.reversePorts(j.session.NodeID()), want.Once
 	p.ReadOnly, p.SiteInputs = j.readOnlyInputs(), j.exports.Inputs()
 	if want.Stdin != "" {
 		p.Stdin = stdinName

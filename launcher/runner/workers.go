@@ -68,7 +68,7 @@ func (j *jobRun) worker(e core.WorkerChanged) {
 	}
 	tellNetwork(j, e)
 	j.meter.Worker(time.Now(), e, j.job.Cores)
-	j.gateway.Changed(e)
+	j.gateway.changed(e)
 	switch e.Change {
 	case job.HeldByHub:
 		j.sink.HeldByHub(e.Key, e.Peer)

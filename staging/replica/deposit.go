@@ -176,7 +176,7 @@ func (f *Follower) depositAt(ctx context.Context, hub wire.Address, depots *wire
 func (f *Follower) withdraw(ctx context.Context) {
 	for hub, use := range f.deposited {
 		if use.has > 0 {
-			f.node.Call(ctx, hub, &wire.Deposit{Depot: f.launcherState().depots.Ticket, Rank: f.Of.Rank, Done: true}, probeTimeout) //nolint:errcheck // else home has them dropped
+			f.node.call(ctx, hub, &wire.Deposit{Depot: f.launcherState().depots.Ticket, Rank: f.Of.Rank, Done: true}, probeTimeout) //nolint:errcheck // else home has them dropped
 		}
 	}
 }

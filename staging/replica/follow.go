@@ -283,7 +283,7 @@ func (f *Follower) call(ctx context.Context, m wire.Message, within time.Duratio
 			}
 		}
 	})
-	return f.node.Call(ctx, to, m, within)
+	return f.node.call(ctx, to, m, within)
 }
 
 // pollDelay is the pause that keeps the repeated calls of all workers together at some hundred a second.

@@ -206,8 +206,8 @@ func serve(ctx context.Context, s *transport.Stream, m wire.Message, answer Answ
 	transport.Reply(s, &reply)
 }
 
-// Call sends a message to a node and waits for its reply. An error means that none came in time.
-func (n *Node) Call(ctx context.Context, to wire.NodeID, m wire.Message, within time.Duration) (*wire.VersionReply, error) {
+// call sends a message to a node and waits for its reply. An error means that none came in time.
+func (n *Node) call(ctx context.Context, to wire.NodeID, m wire.Message, within time.Duration) (*wire.VersionReply, error) {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
 	return transport.Call[wire.VersionReply](ctx, n.Endpoint, to, wire.StreamVersions, m)
@@ -215,7 +215,7 @@ func (n *Node) Call(ctx context.Context, to wire.NodeID, m wire.Message, within 
 
 // Order is Call for which a refusal is an error, too.
 func (n *Node) Order(ctx context.Context, to wire.NodeID, m wire.Message, within time.Duration) (*wire.VersionReply, error) {
-	reply, err := n.Call(ctx, to, m, within)
+	reply, err := n.call(ctx, to, m, within)
 	if err == nil && reply.Error != "" {
 		err = errors.New(reply.Error)
 	}

@@ -56,7 +56,7 @@ func Of(name string, c *cli.Command, width int) string {
 func flagHead(names []string, d cli.DocGenerationFlag) string {
 	var heads []string
 	for _, n := range names {
-		heads = append(heads, Dashed(n))
+		heads = append(heads, dashed(n))
 	}
 	head := strings.Join(heads, ", ")
 	if value, _ := flagWords(d); value != "" {
@@ -65,8 +65,8 @@ func flagHead(names []string, d cli.DocGenerationFlag) string {
 	return head
 }
 
-// Dashed returns the name of a flag as it is typed.
-func Dashed(name string) string {
+// dashed returns the name of a flag as it is typed.
+func dashed(name string) string {
 	if len(name) == 1 {
 		return "-" + name
 	}

@@ -80,7 +80,7 @@ func manOf(b *strings.Builder, name string, c *cli.Command) {
 		var heads []string
 		value, _ := flagWords(d)
 		for _, n := range f.Names() {
-			heads = append(heads, `\fB`+roff(Dashed(n))+`\fR`)
+			heads = append(heads, `\fB`+roff(dashed(n))+`\fR`)
 		}
 		head := strings.Join(heads, ", ")
 		if value != "" {

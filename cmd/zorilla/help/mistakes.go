@@ -24,7 +24,7 @@ var joined = lazyregexp.New(`^([a-z])([0-9]+)$`)
 func FlagMistake(c *cli.Context, err error) string {
 	text := err.Error()
 	if name, ok := strings.CutPrefix(text, "flag provided but not defined: -"); ok {
-		text = "unknown flag " + Dashed(name)
+		text = "unknown flag " + dashed(name)
 		var known []string
 		for _, f := range c.Command.Flags {
 			known = append(known, f.Names()...)
@@ -35,15 +35,15 @@ func FlagMistake(c *cli.Context, err error) string {
 		if instead := insteadOf(name); instead != "" && (c.Command.Name == "run" || c.Command.Name == "plan") {
 			text += "; " + instead
 		} else if n := format.Nearest(name, known); n != "" {
-			text += "; did you mean " + Dashed(n) + "?"
+			text += "; did you mean " + dashed(n) + "?"
 		}
 		return text
 	}
 	if name, ok := strings.CutPrefix(text, "flag needs an argument: -"); ok {
-		return Dashed(name) + " needs a value"
+		return dashed(name) + " needs a value"
 	}
 	if m := badValue.FindStringSubmatch(text); m != nil {
-		return Dashed(m[2]) + " " + m[1] + ": want a whole number"
+		return dashed(m[2]) + " " + m[1] + ": want a whole number"
 	}
 	return text
 }

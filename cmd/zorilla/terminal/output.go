@@ -137,10 +137,10 @@ func (s *stream) tellState(now time.Time) {
 	}
 }
 
-// Again says that a worker is started again: what it wrote before does not count. A
+// again says that a worker is started again: what it wrote before does not count. A
 // regular file that only this worker's bytes were written to is cut back.
-func (o *output) Again(rank, attempt int) {
-	o.Finish(rank)
+func (o *output) again(rank, attempt int) {
+	o.finish(rank)
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.newest[rank] = attempt
@@ -157,8 +157,8 @@ func (o *output) Mixed() int {
 	return len(o.mixed)
 }
 
-// Finish shows what is left of a worker's output.
-func (o *output) Finish(rank int) {
+// finish shows what is left of a worker's output.
+func (o *output) finish(rank int) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, name := range []record.Stream{record.Stdout, record.Stderr} {
@@ -177,7 +177,7 @@ func (o *output) Close() {
 		o.wg.Wait()
 	}
 	for key := range o.streams {
-		o.Finish(key.rank)
+		o.finish(key.rank)
 	}
 }
 

@@ -97,7 +97,7 @@ func (p *Printer) Event(e record.Event) {
 	p.mu.Lock()
 	p.tally.Add(e)
 	p.mu.Unlock()
-	p.screen.Changed()
+	p.screen.changed()
 	if _, ok := e.Data.(record.RunEnded); ok {
 		p.ended = true
 	}
@@ -105,10 +105,10 @@ func (p *Printer) Event(e record.Event) {
 		switch w.State {
 		case record.WorkerGranted:
 			if w.Attempt > 1 && !w.GoesOn {
-				p.output.Again(w.Rank, w.Attempt)
+				p.output.again(w.Rank, w.Attempt)
 			}
 		case record.WorkerDone, record.WorkerLost, record.WorkerStopped:
-			p.output.Finish(w.Rank)
+			p.output.finish(w.Rank)
 		}
 	}
 	if text := p.line(e); text != "" {

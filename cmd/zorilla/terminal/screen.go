@@ -100,8 +100,8 @@ func (s *Screen) setView(view func() []string) {
 	s.view, s.dirty = view, true
 }
 
-// Changed says that the live view is out of date.
-func (s *Screen) Changed() {
+// changed says that the live view is out of date.
+func (s *Screen) changed() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.dirty = true

@@ -149,7 +149,7 @@ func TestScreenRedrawsInTime(t *testing.T) {
 	s.Start()
 	defer s.Close()
 	for range 2 {
-		s.Changed()
+		s.changed()
 		select {
 		case <-drawn:
 		case <-time.After(10 * time.Second):

@@ -83,8 +83,8 @@ type Quote struct {
 // Hourly is the price of the dearest type. It is also the ceiling for spot instances.
 func (q Quote) Hourly() iaas.Money { return q.Types[len(q.Types)-1].Hourly }
 
-// Workers is how many fit on all instances.
-func (q Quote) Workers() int {
+// workers is how many fit on all instances.
+func (q Quote) workers() int {
 	if q.Count == 0 {
 		return 0
 	}
@@ -121,7 +121,7 @@ func (s *Planner) quote(types []Type, want, least int) (best Quote) {
 		}
 		if best.Count == 0 || cmp.Or(
 			cmp.Compare(min(q.Lifetime, good), min(best.Lifetime, good)),
-			cmp.Compare(min(q.Workers(), want), min(best.Workers(), want)),
+			cmp.Compare(min(q.workers(), want), min(best.workers(), want)),
 			cmp.Compare(price(best), price(q))) > 0 {
 			best = q
 		}

@@ -78,7 +78,7 @@ func (s *Planner) grow(now time.Time, d Demand) {
 		return
 	}
 	types := slices.DeleteFunc(slices.Clone(s.cfg.Types), func(t Type) bool { return now.Before(s.empty[market{t.Name, false}]) })
-	s.could = s.quote(types, want, 1).Workers()
+	s.could = s.quote(types, want, 1).workers()
 	switch q := s.quote(types, want, least); {
 	case q.Count == 0:
 		s.lacks = s.whyNot(d, want, least)

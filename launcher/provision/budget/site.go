@@ -111,7 +111,7 @@ func (b *Budget) Add(cfg Config) *Planner {
 	slices.SortStableFunc(cfg.Types, func(a, b Type) int { return cmp.Compare(a.Hourly, b.Hourly) })
 	cfg.Least = max(cfg.Least, time.Second)
 	s := &Planner{cfg: cfg, budget: b, byID: make(map[string]*Instance), empty: make(map[market]time.Time)}
-	s.could = s.Quote(1, 1).Workers() // dearer sites wait for its first Tick
+	s.could = s.Quote(1, 1).workers() // dearer sites wait for its first Tick
 	b.sites = append(b.sites, s)
 	return s
 }

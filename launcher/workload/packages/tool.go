@@ -15,8 +15,8 @@ import (
 	"strings"
 )
 
-// InstallUV is what to type where neither uv nor pip is found.
-const InstallUV = "curl -LsSf https://astral.sh/uv/install.sh | sh"
+// installUV is what to type where neither uv nor pip is found.
+const installUV = "curl -LsSf https://astral.sh/uv/install.sh | sh"
 
 // A tool is uv on this machine.
 type tool struct {
@@ -50,7 +50,7 @@ func (c *Cache) uv(ctx context.Context, tell func(string)) (*tool, error) {
 	tell("brings uv into the cache, by pip")
 	err := c.uvByPip(ctx, t.path)
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("packages need uv, which is not here; to install it type: %s", InstallUV), old, err)
+		return nil, errors.Join(fmt.Errorf("packages need uv, which is not here; to install it type: %s", installUV), old, err)
 	}
 	return t, nil
 }

@@ -205,7 +205,7 @@ func canRead(file string) bool {
 }
 
 // measure adds the size of a file or directory to total. It stops and returns false when total
-// exceeds [MaxFiles] or [MaxBytes].
+// exceeds maxFiles or maxBytes.
 func measure(file string, total *amount) bool {
 	err := filepath.WalkDir(Real(file), func(_ string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
@@ -215,7 +215,7 @@ func measure(file string, total *amount) bool {
 		if err == nil {
 			total.add(info.Size())
 		}
-		if total.files > MaxFiles || total.bytes > MaxBytes {
+		if total.files > maxFiles || total.bytes > maxBytes {
 			return errMany
 		}
 		return nil

@@ -15,10 +15,10 @@ import (
 
 // Limits of what goes along by itself. A single file that the command names does not count.
 const (
-	MaxBytes = 1 << 30
-	MaxFiles = 20_000
+	maxBytes = 1 << 30
+	maxFiles = 20_000
 
-	maxSeen = 10 * MaxFiles // more are not looked at, to say which are the largest
+	maxSeen = 10 * maxFiles // more are not looked at, to say which are the largest
 )
 
 // tally counts what goes along.
@@ -56,7 +56,7 @@ func (t *tally) file(at string, info fs.FileInfo, named bool) error {
 		t.named.add(bytes)
 		return nil
 	}
-	if bytes < MaxBytes/100 {
+	if bytes < maxBytes/100 {
 		at = parent(at)
 	}
 	for ; at != "" && at != "/"; at = parent(at) {
@@ -74,7 +74,7 @@ func (t *tally) file(at string, info fs.FileInfo, named bool) error {
 // check refuses what is too much, with the largest entries and the cure.
 func (t *tally) check(p *Project) error {
 	counted := amount{t.files - t.named.files - p.followed.files, t.bytes - t.named.bytes - p.followed.bytes}
-	if counted.files <= MaxFiles && counted.bytes <= MaxBytes {
+	if counted.files <= maxFiles && counted.bytes <= maxBytes {
 		return nil
 	}
 	more := ""
@@ -91,13 +91,13 @@ func (t *tally) check(p *Project) error {
 		cure = fmt.Sprintf("write what the program does not need into .zorillaignore, such as /%s; what --input names has no limit", largest[0])
 	}
 	return fmt.Errorf("%s is too large to go along: %s%s, where 1 GiB and %d files may; the largest: %s; %s",
-		Shown(p.start, p.Root), more, counted, MaxFiles, strings.Join(list, ", "), cure)
+		Shown(p.start, p.Root), more, counted, maxFiles, strings.Join(list, ", "), cure)
 }
 
 // weight is how much of a limit an entry takes.
 func (t *tally) weight(at string) float64 {
 	e := t.entries[at]
-	return max(float64(e.bytes)/MaxBytes, float64(e.files)/MaxFiles)
+	return max(float64(e.bytes)/maxBytes, float64(e.files)/maxFiles)
 }
 
 // largest returns the entries that take the most, three at most. Of directories in each other it

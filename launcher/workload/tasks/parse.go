@@ -86,8 +86,8 @@ func Parse(w Wanted, files Files) (*Sweep, error) {
 
 // bounded refuses too many tasks.
 func bounded(n *big.Int) error {
-	if n.Cmp(big.NewInt(MaxTasks)) > 0 {
-		return fmt.Errorf("that makes %v tasks; a sweep has at most %d", n, MaxTasks)
+	if n.Cmp(big.NewInt(maxTasks)) > 0 {
+		return fmt.Errorf("that makes %v tasks; a sweep has at most %d", n, maxTasks)
 	}
 	return nil
 }
@@ -119,8 +119,8 @@ func (s *Sweep) array(text string) error {
 		switch {
 		case err != nil:
 			return err
-		case one.decimals > 0 || one.first < 0 || one.last > MaxNumber:
-			return fmt.Errorf("%s: want whole numbers from 0 to %d", part, MaxNumber)
+		case one.decimals > 0 || one.first < 0 || one.last > maxNumber:
+			return fmt.Errorf("%s: want whole numbers from 0 to %d", part, maxNumber)
 		}
 		spans = append(spans, one)
 		n.Add(n, new(big.Int).SetUint64(one.count()))

@@ -5,14 +5,13 @@ import (
 	"slices"
 	"sort"
 	"strconv"
-	"strings"
 )
 
-// MaxTasks is how many tasks a sweep has at most.
-const MaxTasks = 1 << 20
+// maxTasks is how many tasks a sweep has at most.
+const maxTasks = 1 << 20
 
-// MaxNumber is the largest number of a task.
-const MaxNumber = 1<<31 - 1
+// maxNumber is the largest number of a task.
+const maxNumber = 1<<31 - 1
 
 // A Sweep is the tasks of a job. Task number and place are two things: tasks have an index,
 // from 0, and a number, which the user sees.
@@ -102,11 +101,11 @@ func Name(number int) string { return "task-" + strconv.Itoa(number) }
 // Check finds what is wrong with a sweep that was read from a file.
 func (s *Sweep) Check() error {
 	for _, p := range s.Params {
-		if len(p.Values) == 0 || len(p.Values) > MaxTasks {
+		if len(p.Values) == 0 || len(p.Values) > maxTasks {
 			return fmt.Errorf("parameter %q has %d values", p.Name, len(p.Values))
 		}
 	}
-	if n := s.Count(); n < 1 || n > MaxTasks || s.Numbers != nil && len(s.Params) > 0 {
+	if n := s.Count(); n < 1 || n > maxTasks || s.Numbers != nil && len(s.Params) > 0 {
 		return fmt.Errorf("a sweep of %d tasks", n)
 	}
 	return nil

@@ -94,8 +94,8 @@ func (t *Table) head() []string {
 	return append(head, columns[1:]...)
 }
 
-// AppendHead appends the first line.
-func (t *Table) AppendHead(b []byte) []byte { return appendLine(b, t.head()) }
+// appendHead appends the first line.
+func (t *Table) appendHead(b []byte) []byte { return appendLine(b, t.head()) }
 
 // AppendRow appends the line of the task with an index.
 func (t *Table) AppendRow(b []byte, index int) []byte {
@@ -127,7 +127,7 @@ func appendLine(b []byte, fields []string) []byte {
 
 // Write writes the whole table.
 func (t *Table) Write(w io.Writer) error {
-	b := t.AppendHead(nil)
+	b := t.appendHead(nil)
 	for i := range t.rows {
 		if b = t.AppendRow(b, i); len(b) > 64<<10 {
 			if _, err := w.Write(b); err != nil {

@@ -179,7 +179,7 @@ func TestInspectNative(t *testing.T) {
 	// A universal Mach-O file begins like a class.
 	fat := binary.BigEndian.AppendUint32(nil, 0xcafebabe)
 	fat = append(fat, 0, 0, 0, 2)
-	if _, err := runtimes.Inspect(write(t, "fat", append(fat, make([]byte, 60)...), 0o755)); err == nil || strings.Contains(err.Error(), "class") {
+	if _, err := runtimes.InspectAs(write(t, "fat", append(fat, make([]byte, 60)...), 0o755), runtimes.Auto); err == nil || strings.Contains(err.Error(), "class") {
 		t.Errorf("universal file: %v", err)
 	}
 

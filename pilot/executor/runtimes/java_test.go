@@ -196,7 +196,7 @@ func TestRealJava(t *testing.T) {
 	if err := os.WriteFile(p, jar("META-INF/MANIFEST.MF", "Manifest-Version: 1.0\nMain-Class: Main\n", "Main.class", string(b)), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	app, err := runtimes.Inspect(p)
+	app, err := runtimes.InspectAs(p, runtimes.Auto)
 	if want := (runtimes.App{Path: p, Kind: runtimes.JVM, Java: 11, MainClass: "Main"}); err != nil || app != want {
 		t.Fatalf("Inspect = %+v, %v; want %+v", app, err, want)
 	}

@@ -30,8 +30,8 @@ func (b Bits) Has(piece int) bool {
 // Add puts a piece into the set.
 func (b Bits) Add(piece int) { b[piece/64] |= 1 << (piece % 64) }
 
-// With returns a copy of the set that has one more piece.
-func (b Bits) With(piece int) Bits {
+// with returns a copy of the set that has one more piece.
+func (b Bits) with(piece int) Bits {
 	b = slices.Clone(b)
 	b.Add(piece)
 	return b

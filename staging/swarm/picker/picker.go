@@ -149,7 +149,7 @@ func (p *Picker) Got(now time.Duration, id wire.NodeID, piece int) {
 		p.expect(s)
 	}
 	if isNew {
-		p.have = p.have.With(piece)
+		p.have = p.have.with(piece)
 		p.wanted.remove(piece)
 		p.missing--
 	}
