@@ -28,7 +28,7 @@ func eachThread(do func(tid int) error) error {
 				continue
 			}
 			done[tid], more = true, true
-			if err := do(tid); err != nil && err != unix.ESRCH {
+			if err := do(tid); err != nil && !errors.Is(err, unix.ESRCH) {
 				return err
 			}
 		}

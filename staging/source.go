@@ -97,7 +97,7 @@ func (l *Library) Lookup(job wire.JobID) (Source, error) {
 type sources []Source
 
 func (s sources) Blob(ctx context.Context, d wire.Digest, buf []byte) ([]byte, error) {
-	failed := error(ErrNotHeld)
+	failed := ErrNotHeld
 	for _, src := range s {
 		b, err := src.Blob(ctx, d, buf)
 		if err == nil || ctx.Err() != nil {

@@ -27,7 +27,6 @@ import (
 type fakeQueue struct {
 	name   string
 	t      testing.TB
-	shared bool   // nodes see the head node's directories
 	temp   string // the nodes' TMPDIR; empty: this machine's
 	claims int    // cores that a pilot says to have been given; 0: 1
 	cores  int    // of the largest node, by the queue's word; 0: it does not tell

@@ -38,7 +38,7 @@ func copyOf(t *testing.T, program string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f, err := os.CreateTemp("", "zorilla-test-")
+	f, err := os.CreateTemp("", "zorilla-test-") //nolint:usetesting // other users cannot enter t.TempDir
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strconv"
 	"syscall"
 	"testing"
@@ -39,7 +40,8 @@ func memoryMain(kind, file, size string) int {
 	}
 	hold, _ := time.ParseDuration(os.Getenv("HOLD"))
 	<-time.After(hold)
-	fmt.Println("kept", sum&0)
+	runtime.KeepAlive(sum) // the reads must not be optimised away
+	fmt.Println("kept", 0)
 	return 0
 }
 

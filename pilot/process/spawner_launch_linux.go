@@ -231,8 +231,8 @@ func (o outputPipe) drain() {
 	defer drainBuffers.Put(buf)
 	left, err := unix.IoctlGetInt(o.fd, unix.TIOCINQ)
 	for err == nil && left > 0 {
-		var n int
-		if n, err = unix.Read(o.fd, buf[:]); n <= 0 {
+		n, _ := unix.Read(o.fd, buf[:])
+		if n <= 0 { // an error, or the end of the file
 			return
 		}
 		left -= n

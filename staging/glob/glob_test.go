@@ -26,8 +26,7 @@ func oracle(pattern, name []string) bool {
 
 // Every pattern of up to four elements against every path of up to four.
 func TestGlobAgainstRecursion(t *testing.T) {
-	var combine func(elems []string, n int, yield func([]string))
-	combine = func(elems []string, n int, yield func([]string)) {
+	combine := func(elems []string, n int, yield func([]string)) {
 		var rec func(prefix []string)
 		rec = func(prefix []string) {
 			if len(prefix) > 0 {

@@ -199,11 +199,7 @@ func (p *programs) sshCold(b *testing.B) {
 
 func (p *programs) launches(b *testing.B) {
 	for b.Loop() {
-		dir, err := os.MkdirTemp("", "zorilla-launches-")
-		if err != nil {
-			b.Fatal(err)
-		}
-		b.Cleanup(func() { os.RemoveAll(dir) })
+		dir := b.TempDir()
 		rate, err := measureLaunches(b.Context(), process.Config{Root: filepath.Join(dir, "w"), Guard: []string{p.pilot, "guard"}, Slots: 2}, 2000)
 		if err != nil {
 			b.Fatal(err)

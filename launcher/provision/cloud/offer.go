@@ -77,7 +77,7 @@ func offerOf(r *sites.PilotRequest, job Workload, cat iaas.Catalogue) (offer, er
 	case cfg.Least > cfg.Lifetime:
 		return o, fmt.Errorf("a lifetime of %s is too short for the job's wall time; it needs %s", format.FormatDuration(cfg.Lifetime), format.FormatDuration(cfg.Least))
 	case gpus > 0 && c.Image == "":
-		return o, errors.New(`Debian's image has no drivers for GPUs; write image = "ami-..." for one that has`)
+		return o, errors.New(`Debian's image has no drivers for GPUs; write image = "ami-..." for one that has`) //nolint:staticcheck // Debian is a name
 	case c.Price > 0:
 		o.Source = "the sites file"
 	}

@@ -73,7 +73,7 @@ func (c *Cache) fetchOne(ctx context.Context, d *downloader, a artefact) error {
 		return fmt.Errorf("it has more than %d GiB; download it, and name the file", maxArtefact>>30)
 	}
 	if got := hex.EncodeToString(h.Sum(nil)); got != want {
-		return fmt.Errorf("what came is not what was locked: its hash is %.16s..., want %.16s...", got, want)
+		return fmt.Errorf("what came is not what was locked: its hash is %.16s..., want %.16s...", got, want) //nolint:staticcheck // the dots mark a shortened hash
 	}
 	return os.Rename(f.Name(), to)
 }

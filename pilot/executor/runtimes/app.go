@@ -182,7 +182,7 @@ func inspect(r io.ReaderAt, size int64, kind Kind, name string) (App, error) {
 	case magic("MZ"):
 		app, err = inspectPE(r)
 	case strings.HasSuffix(name, ".java"):
-		err = fmt.Errorf("%w: it is Java source; compile it and make a jar: javac -d classes %s && jar --create --file app.jar --main-class %s -C classes .",
+		err = fmt.Errorf("%w: it is Java source; compile it and make a jar: javac -d classes %s && jar --create --file app.jar --main-class %s -C classes .", //nolint:staticcheck // the dot is an argument of jar
 			ErrUnknown, name, strings.TrimSuffix(name, ".java"))
 	case kind == Auto && size > 0 && jarAtEnd(r, size):
 		return inspectJar(r, size) // a jar with something put before it
@@ -203,7 +203,7 @@ func isClass(head []byte) bool {
 }
 
 func classFile() error {
-	return fmt.Errorf("%w: it is a single Java class; put it into a jar: jar --create --file app.jar --main-class CLASS -C DIR .", ErrUnknown)
+	return fmt.Errorf("%w: it is a single Java class; put it into a jar: jar --create --file app.jar --main-class CLASS -C DIR .", ErrUnknown) //nolint:staticcheck // the dot is an argument of jar
 }
 
 func inspectScript(head []byte) (App, error) {
