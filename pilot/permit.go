@@ -51,7 +51,8 @@ func permission(boot *boot.Record, path string) (*permit, error) {
 		if boot.Cores > 0 {
 			want = min(want, boot.Cores)
 		}
-		if m.cores = m.take("core", most, want); m.cores == 0 {
+		m.cores = m.take("core", most, want)
+		if m.cores == 0 {
 			return nil, m.taken("max_cpu = " + policy.FormatCPU(m.CPU))
 		}
 		bindToCores(m.held[len(m.held)-m.cores:])

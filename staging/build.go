@@ -132,7 +132,8 @@ func Build(ctx context.Context, inputs []Input, o BuildOptions) (*Built, error) 
 	m := newMaker(ctx, b, dir)
 	m.set.snapshot = o.Snapshot
 	m.failed, m.local, m.groups = b.failed, b.local, o.Group
-	if m.set.digests = o.Digests; o.Digests != nil {
+	m.set.digests = o.Digests
+	if o.Digests != nil {
 		m.known = func(input uint32) *digestList { return o.Digests.listOf(b.inputs[input].src) }
 	}
 	var inodes inodeNumbers

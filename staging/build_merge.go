@@ -56,7 +56,8 @@ func (b *builder) mergeAhead(add func(entry) error) error {
 			}
 		}
 		err := b.merge(func(e entry) error {
-			if batch = append(batch, e); len(batch) < batchSize {
+			batch = append(batch, e)
+			if len(batch) < batchSize {
 				return nil
 			}
 			return send()

@@ -101,7 +101,8 @@ func (l *digestList) load() {
 	}
 	l.old = make(map[key][]byte)
 	for b = b[:end]; len(b) >= headSize; b = b[end:] {
-		if end = headSize + chunkSize*int(binary.LittleEndian.Uint32(b[headSize-4:])); end > len(b) {
+		end = headSize + chunkSize*int(binary.LittleEndian.Uint32(b[headSize-4:]))
+		if end > len(b) {
 			return
 		}
 		l.old[key(b)] = b[headSize:end]
@@ -167,7 +168,8 @@ func (c *DigestCache) prune() {
 	slices.SortFunc(all, func(a, b fs.FileInfo) int { return b.ModTime().Compare(a.ModTime()) })
 	var size int64
 	for i, info := range all {
-		if size += info.Size(); size > maxAll || i >= maxLists || c.began.Sub(info.ModTime()) > lease {
+		size += info.Size()
+		if size > maxAll || i >= maxLists || c.began.Sub(info.ModTime()) > lease {
 			os.Remove(filepath.Join(c.dir, info.Name()))
 		}
 	}

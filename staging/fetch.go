@@ -312,7 +312,8 @@ func (s *Store) fetchLists(ctx context.Context, f *fetcher, opts FetchOptions, d
 	if opts.Swarm != nil && !f.longLists && lacks() { // only a holder knows how long they are
 		f.most = uint32(min(opts.Large/listPart+1, wire.MaxManifest))
 		err := f.get(ctx, unsized(missing), put)
-		if f.most = 0; err != nil {
+		f.most = 0
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -389,7 +389,8 @@ func (s *fetchStream) next(it *item) (data []byte, missing *wire.Missing, err er
 	case missing == nil && it.Size != 0 && size != it.Size:
 		return nil, nil, fmt.Errorf("chunk %s of %d bytes, not %d: %w", it.Digest, size, it.Size, ErrWrongBytes)
 	}
-	if s.Touch(); cap(s.buf) < int(size) {
+	s.Touch()
+	if cap(s.buf) < int(size) {
 		s.buf = make([]byte, size)
 	}
 	data = s.buf[:size]

@@ -47,12 +47,14 @@ func (m *maker) hashJobs() (jobs []hashJob) {
 	for i := range m.batch {
 		e := &m.batch[i]
 		if e.file.Size <= min(hashBatch, room) { // it is read for its copy
-			if room -= e.file.Size; m.groups && len(m.batch) >= groupFrom && small.add(e) {
+			room -= e.file.Size
+			if m.groups && len(m.batch) >= groupFrom && small.add(e) {
 				continue
 			}
 		} else if m.known != nil {
 			e.known = m.known(e.input)
-			if e.file.Chunks = e.known.find(e.file.Path, e.stamp); e.file.Chunks != nil {
+			e.file.Chunks = e.known.find(e.file.Path, e.stamp)
+			if e.file.Chunks != nil {
 				continue
 			}
 		}
@@ -133,7 +135,8 @@ func (m *maker) settle(e *entry) error {
 		}
 		n++
 	}
-	if e.file.Chunks = e.file.Chunks[:n]; e.known != nil {
+	e.file.Chunks = e.file.Chunks[:n]
+	if e.known != nil {
 		e.known.add(e.file.Path, e.stamp, e.file.Chunks)
 	}
 	return nil
@@ -192,7 +195,8 @@ func (m *maker) hashRange(ctx context.Context, e *entry, first int64, h *hasher)
 	if m.local != nil && len(e.file.Chunks) == 1 {
 		buf := h.buffer(e.file.Size)
 		if h.small.Read(m.local(e.input, e.file.Path), buf, e.mtime) && !disk.IsZero(buf) {
-			if e.file.Chunks[0].Digest = blake3.Sum256(buf); m.set.snapshot != nil {
+			e.file.Chunks[0].Digest = blake3.Sum256(buf)
+			if m.set.snapshot != nil {
 				e.snapshotOffsets = []int64{m.set.snapshot.add(buf)}
 			}
 			return nil

@@ -259,7 +259,8 @@ func (s *Set) CompleteSnapshot(ctx context.Context) (InPlace, error) {
 			return rest, context.Cause(ctx)
 		}
 		if name, ok := s.snapshotFile(ctx, int(f.leaf), int(f.entry)); !ok {
-			if rest.Files++; rest.Files == 1 {
+			rest.Files++
+			if rest.Files == 1 {
 				rest.First = name
 			}
 			rest.Bytes += f.size

@@ -167,7 +167,8 @@ func (l *listing) check(next *leaf) error {
 		if l.last != "" && wire.ComparePaths(l.last, f.Path) >= 0 {
 			return fmt.Errorf("%w: manifests not in order at %q", wire.ErrInvalid, f.Path)
 		}
-		if l.last = f.Path; f.Grouped() && !l.grouped {
+		l.last = f.Path
+		if f.Grouped() && !l.grouped {
 			return fmt.Errorf("%w: %q shares a chunk, as inputs alone may", wire.ErrInvalid, f.Path)
 		}
 		if f.Absent != 0 {

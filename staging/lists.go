@@ -41,7 +41,8 @@ func (l *lists) put(data []byte) (wire.Digest, error) {
 	if l.held == nil {
 		l.held = make(map[wire.Digest]listAt)
 	}
-	if l.used += int64(len(data)); l.used <= listsInMemory || l.dir == nil || runtime.GOOS == "windows" {
+	l.used += int64(len(data))
+	if l.used <= listsInMemory || l.dir == nil || runtime.GOOS == "windows" {
 		l.held[d] = listAt{data: data}
 		return d, nil
 	}

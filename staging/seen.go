@@ -85,7 +85,8 @@ func (s *Seen) get(ctx context.Context, f *fetcher, chunks []wire.Chunk, take fu
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		if buf = slices.Grow(buf[:0], int(c.Size))[:c.Size]; !s.read(c.Digest, buf) {
+		buf = slices.Grow(buf[:0], int(c.Size))[:c.Size]
+		if !s.read(c.Digest, buf) {
 			missing = append(missing, c)
 		} else if err := take(c, buf); err != nil {
 			return err

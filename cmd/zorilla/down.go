@@ -74,7 +74,8 @@ func down(c *cli.Context, stdout, stderr *os.File) error {
 		}
 		jobs := fmt.Sprintf("%d running %s", n, format.Plural(n, "job"))
 		answer, _ := asker.Ask(ctx, "", fmt.Sprintf("End session %s with its %s? [y/N]", info.Name, jobs), false) // no answer is no
-		if answer = strings.ToLower(strings.TrimSpace(answer)); answer != "y" && answer != "yes" {
+		answer = strings.ToLower(strings.TrimSpace(answer))
+		if answer != "y" && answer != "yes" {
 			return usage("", "session %s stays up for its %s; --yes ends it all the same", info.Name, jobs)
 		}
 	}

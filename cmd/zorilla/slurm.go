@@ -106,7 +106,8 @@ func runSlurm(c *cli.Context, r workload.Request, cfg slurm.Config, stdout, stde
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
 	defer signal.Stop(signals)
-	if signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE); !signal.Ignored(syscall.SIGHUP) { // else COMMAND is to ignore it too
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
+	if !signal.Ignored(syscall.SIGHUP) { // else COMMAND is to ignore it too
 		signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
 	}
 	if !slices.Contains(cfg.Commands, c.Args().First()) { // a program submits many jobs
@@ -142,7 +143,8 @@ func runWithQueue(q *slurm.Queue, cmd *exec.Cmd, signals <-chan os.Signal, quiet
 		case <-ended:
 			running = false
 		case s := <-signals: // the command decides whether it ends
-			if interrupted = time.Now(); s != os.Interrupt || !terminal.HaveTerminal() { // else it has got it too
+			interrupted = time.Now()
+			if s != os.Interrupt || !terminal.HaveTerminal() { // else it has got it too
 				cmd.Process.Signal(s) //nolint:errcheck // it has ended
 			}
 		}

@@ -363,8 +363,11 @@ func (c *SiteCheck) facts(site *sites.Site, f host.Facts, err error) {
 		if d := f.Denial(traits.Hub, traits.LoginRunsPilots); d != nil {
 			c.Policy = "denied"
 			c.wrong("%v", d)
-		} else if c.Policy = f.Policy.Bounds(); c.Policy != "" {
-			c.note("its administrator allows %s", c.Policy)
+		} else {
+			c.Policy = f.Policy.Bounds()
+			if c.Policy != "" {
+				c.note("its administrator allows %s", c.Policy)
+			}
 		}
 	}
 	if err != nil {
@@ -429,7 +432,8 @@ func (c *SiteCheck) behind() {
 			continue
 		}
 		c.Behind[i].Error = strings.Join(strings.Fields(h.Error), " ")
-		if bad++; bad <= 3 {
+		bad++
+		if bad <= 3 {
 			c.note("host %s: %s", h.Host, h.Error)
 		}
 	}

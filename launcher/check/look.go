@@ -24,7 +24,8 @@ func (c *SiteCheck) surroundings(s surroundings) {
 		c.note("its clock is %v off; runs do not mind", off)
 	}
 	way, why, _ := strings.Cut(s.network, " ")
-	if c.Network = way; why != "" {
+	c.Network = way
+	if why != "" {
 		c.note("a job cannot have a network of its own there: %s; with several sites, -n needs --network host", why)
 	}
 	if s.outbound == "none" {

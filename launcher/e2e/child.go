@@ -56,7 +56,8 @@ func childMain(text string) int {
 	o := runner.Config{Sites: takeAll(file.List, c.Sites), Access: sites.Access{Home: c.Home}, State: c.State, SelfPilot: true}
 	Impatient(c.Lease)(&o)
 	o.Patience = c.Patience
-	if o.Poll = c.Poll; c.Poll > 0 {
+	o.Poll = c.Poll
+	if c.Poll > 0 {
 		o.Backends = all.Registry()
 	}
 	o.Events = func(e record.Event) {

@@ -87,7 +87,8 @@ func (b *Bench) Fails(c Bad) {
 	if limit == 0 {
 		limit = 40 * time.Second // hosts and tests share few cores
 	}
-	if limit = load.Stretch(limit); took > limit {
+	limit = load.Stretch(limit)
+	if took > limit {
 		b.T.Errorf("the run took %v to fail, want less than %v", took, limit)
 	}
 }

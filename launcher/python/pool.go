@@ -178,7 +178,8 @@ func (p *Pool) tellStatus(ctx context.Context, others *yielder) {
 	}
 	slots, sites := 0, []string{}
 	for _, site := range info.Sites {
-		if slots += site.Slots; site.State != record.SiteFailed {
+		slots += site.Slots
+		if site.State != record.SiteFailed {
 			sites = append(sites, site.Site)
 		}
 	}
@@ -212,7 +213,8 @@ func (y *yielder) due(now time.Time, jobs []launcher.JobInfo) bool {
 	if !wanted || served > y.served {
 		*y = yielder{}
 	}
-	if y.served = served; !wanted || now.Before(y.next) {
+	y.served = served
+	if !wanted || now.Before(y.next) {
 		return false
 	}
 	y.pause = min(y.pause+time.Second, mostYieldPause)

@@ -30,7 +30,8 @@ const maxCommand = 16 << 10
 func ShortCommand(command []string) []string {
 	left := maxCommand
 	for i, arg := range command {
-		if left -= len(arg) + 1; left < 0 {
+		left -= len(arg) + 1
+		if left < 0 {
 			return append(slices.Clone(command[:i]), fmt.Sprintf("... (%d more)", len(command)-i))
 		}
 	}

@@ -145,7 +145,8 @@ func checkEmpty(path string) error {
 	defer d.Close()
 	names, err := d.Readdirnames(len(reports) + 2)
 	if i := slices.Index(names, ignoreName); i >= 0 {
-		if names = slices.Delete(names, i, i+1); len(names) == 0 {
+		names = slices.Delete(names, i, i+1)
+		if len(names) == 0 {
 			removeIgnore(path)
 			_, err = d.Seek(0, io.SeekStart)
 			if err == nil {

@@ -99,7 +99,8 @@ func (s *PollStore) Poll(ctx context.Context, key string, every time.Duration, a
 	if err != nil && ctx.Err() != nil {
 		return nil, p.Asked, err // it was not the scheduler's
 	}
-	if p.Size = len(p.answer); err != nil {
+	p.Size = len(p.answer)
+	if err != nil {
 		p.Size, p.answer, p.Error, p.Class = 0, nil, err.Error(), gat.ClassOf(err)
 	}
 	s.remember(f, key, p)

@@ -80,7 +80,8 @@ func (k *Keys) Forget(run string) error {
 	if _, ok := k.Sweeps[run]; !ok {
 		return nil
 	}
-	if delete(k.Sweeps, run); len(k.Sweeps) == 0 {
+	delete(k.Sweeps, run)
+	if len(k.Sweeps) == 0 {
 		return os.Remove(k.path)
 	}
 	return k.write()

@@ -177,7 +177,8 @@ func (t *Tally) Status() Status {
 	if t.tasks != nil {
 		s.Sweep = t.tasks.status()
 	}
-	if s.Checkpoints = t.safe.list(false); len(s.Checkpoints) > maxInStatus {
+	s.Checkpoints = t.safe.list(false)
+	if len(s.Checkpoints) > maxInStatus {
 		s.Checkpoints, s.MoreCheckpoints = s.Checkpoints[:maxInStatus], len(s.Checkpoints)-maxInStatus
 	}
 	sites := make(map[string]*SiteStatus)

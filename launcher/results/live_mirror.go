@@ -88,7 +88,8 @@ func (s source) Blob(ctx context.Context, d wire.Digest, buf []byte) ([]byte, er
 	if err == nil || !ok {
 		return data, err
 	}
-	if data = s.read(at.path, at.off, int64(at.Size)); staging.ChunkOf(data) != at.Chunk {
+	data = s.read(at.path, at.off, int64(at.Size))
+	if staging.ChunkOf(data) != at.Chunk {
 		s.files[at.path[len(s.dir)+1:]] = mirrored{}
 		return nil, fmt.Errorf("%s: %w", at.path, staging.ErrChanged)
 	}
@@ -120,11 +121,13 @@ func (m *mirror) update(ctx context.Context, v *snapshot.Version, here index, ro
 		f := &v.Files[i]
 		name := staging.ResultName(f.Path)
 		old := m.files[name]
-		if delete(gone, name); !f.IsRegular() || old.info != nil && f.Equal(&old.File) {
+		delete(gone, name)
+		if !f.IsRegular() || old.info != nil && f.Equal(&old.File) {
 			continue
 		}
 		grows := from.extends(ctx, f, &old)
-		if left -= snapshot.Stored(*f); grows {
+		left -= snapshot.Stored(*f)
+		if grows {
 			left += snapshot.Stored(old.File)
 		}
 		switch {
@@ -161,7 +164,8 @@ func (s source) extends(ctx context.Context, f *snapshot.File, old *mirrored) bo
 	common := true
 	for i := 0; off < old.Size; i++ {
 		c := f.Chunks[i]
-		if common = common && c == old.Chunks[i]; !common {
+		common = common && c == old.Chunks[i]
+		if !common {
 			data, err := snapshot.Read(ctx, s, c)
 			n := min(int64(c.Size), old.Size-off)
 			if err != nil || !bytes.Equal(data[:n], s.read(path.Join(s.dir, staging.ResultName(f.Path)), off, n)) {

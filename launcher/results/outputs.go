@@ -405,7 +405,8 @@ func (o *Outputs) TellFiles(r *record.Report) {
 }
 
 func fileNamed(name string, f record.FileReport) record.FileReport {
-	if f.Name = strings.ToValidUTF8(name, "\uFFFD"); f.Name != name {
+	f.Name = strings.ToValidUTF8(name, "\uFFFD")
+	if f.Name != name {
 		f.Bytes = []byte(name)
 	}
 	return f

@@ -59,7 +59,8 @@ func (v *Saves) fetch(ctx context.Context, c core.Collect, request staging.Resul
 		if f.Mode&wire.ModeDir != 0 || f.Path == staging.ChangesName {
 			continue
 		}
-		if saved.files++; saved.files <= maxNamed {
+		saved.files++
+		if saved.files <= maxNamed {
 			saved.names = append(saved.names, f.Path)
 		}
 	}

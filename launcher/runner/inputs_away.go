@@ -23,7 +23,8 @@ func (j *jobRun) checkAway() error {
 		if err := session.CheckSource(j.cfg.Sites, in.Site); err != nil {
 			return fmt.Errorf("input %s:%s: %w", in.Site, in.Src, err)
 		}
-		if n++; n > wire.MaxSiteInputs {
+		n++
+		if n > wire.MaxSiteInputs {
 			return fmt.Errorf("more than %d inputs lie at sites; name the directories that they are in", wire.MaxSiteInputs)
 		}
 	}

@@ -48,7 +48,8 @@ func PlanRun(ctx context.Context, cfg Config, job workload.Job, opts Options) (*
 	if j.sweep != nil {
 		p.Tasks, p.First = j.sweep.tasks.Count(), j.sweep.first(0)
 	}
-	if p.Notes = job.Remarks; job.Script != nil {
+	p.Notes = job.Remarks
+	if job.Script != nil {
 		p.Kind, p.Directives = "job script", job.Script.Directives
 	}
 	if job.Once != nil {

@@ -138,7 +138,8 @@ func (s *sweepRun) tellOfManager(site, trouble string) {
 	if m.ready == nil {
 		m.ready = make(map[string]bool)
 	}
-	if m.ready[site] = trouble == ""; m.ready[site] {
+	m.ready[site] = trouble == ""
+	if m.ready[site] {
 		j.events.Emit(record.Noted{Site: site, Text: fmt.Sprintf("it can now go on for %s without this machine", format.FormatDuration(j.session.Terms(site, j.demand).Lease))})
 	} else {
 		j.events.Emit(record.Warned{Site: site, Text: "without this machine it cannot do all of its share, for its hub lacks files: " + trouble})

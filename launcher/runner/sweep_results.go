@@ -193,7 +193,8 @@ func readPack(path string, all map[uint32]said) error {
 		if err != nil {
 			return err
 		}
-		if size += o.Size(); size > sweep.MaxPackSize {
+		size += o.Size()
+		if size > sweep.MaxPackSize {
 			return fmt.Errorf("%w: more than %d bytes of packed outputs", wire.ErrInvalid, sweep.MaxPackSize)
 		}
 		if _, ok := all[o.Index]; ok {

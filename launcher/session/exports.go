@@ -101,7 +101,8 @@ func (x *Exports) Add(ctx context.Context, h Hubs, site, src, dst string) (outsi
 func (x *Exports) add(ctx context.Context, e *export) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if x.list = append(x.list, e); x.stop == nil {
+	x.list = append(x.list, e)
+	if x.stop == nil {
 		ctx, x.stop = context.WithCancel(context.WithoutCancel(ctx))
 		x.following.Go(func() { x.follow(ctx) })
 	}

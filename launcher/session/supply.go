@@ -160,7 +160,8 @@ func (u *Supply) Unpaid() (b budget.Demand) {
 		if d.over {
 			continue
 		}
-		if b.Least = max(b.Least, 1); !d.began {
+		b.Least = max(b.Least, 1)
+		if !d.began {
 			b.Least = max(b.Least, d.job.Min)
 		}
 		room := 0

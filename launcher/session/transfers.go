@@ -34,7 +34,8 @@ func SwarmFrom(requests []sites.PilotRequest, workers int) int64 {
 			pilots += r.Count()
 		}
 	}
-	if pilots = min(pilots, workers); pilots < 2 {
+	pilots = min(pilots, workers)
+	if pilots < 2 {
 		return 0
 	}
 	return max(homeBytes/int64(pilots), leastSet)

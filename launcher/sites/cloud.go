@@ -118,7 +118,8 @@ func (r *sitesReader) cloud(path []string, t map[string]any, s *Site) {
 			options.Add(key, value)
 		}
 	}
-	if s.URLs[0].RawQuery = options.Encode(); r.rules.URL != nil {
+	s.URLs[0].RawQuery = options.Encode()
+	if r.rules.URL != nil {
 		if err := r.rules.URL(s.URLs[0]); err != nil {
 			r.errorf(append(path, "endpoint"), s.Name, "%v", err)
 		}

@@ -29,7 +29,8 @@ func parseHosts(pattern string, limit int) ([]string, error) {
 func parseHost(s string) (string, error) {
 	user, host, port := "", strings.TrimSuffix(strings.TrimPrefix(s, "ssh://"), "/"), ""
 	if i := strings.LastIndexByte(host, '@'); i >= 0 {
-		if user, host = host[:i+1], host[i+1:]; i == 0 {
+		user, host = host[:i+1], host[i+1:]
+		if i == 0 {
 			return "", fmt.Errorf(`%q has no user before "@"`, s)
 		}
 		if plain, err := url.PathUnescape(user); err == nil && strings.HasPrefix(s, "ssh://") {

@@ -105,7 +105,8 @@ func siteName(host string) string {
 		}
 		return '-'
 	}, host)
-	if name = cut(strings.Trim(name, "-"), maxSiteName); name == "" {
+	name = cut(strings.Trim(name, "-"), maxSiteName)
+	if name == "" {
 		return "local" // a URL without a host is this machine
 	}
 	return name

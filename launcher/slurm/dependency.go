@@ -111,7 +111,8 @@ func (q *Queue) readDependency(text string) (dependency, error) {
 			continue
 		case "after", "afterany", "afterok", "afternotok", "aftercorr":
 		default: // a bare number goes on with the kind before it
-			if kind, ids = "afterany", part; len(d.conditions) > 0 {
+			kind, ids = "afterany", part
+			if len(d.conditions) > 0 {
 				kind = d.conditions[len(d.conditions)-1].kind
 			}
 		}

@@ -42,7 +42,8 @@ func (t *template) outputPaths(j *LoggedJob) (stdout, stderr string) {
 			return fmt.Sprintf("%0*d", width, n)
 		}))
 	}
-	switch stdout = t.script.Stdout; {
+	stdout = t.script.Stdout
+	switch {
 	case stdout != "" || t.caller != nil:
 	case j.Task >= 0:
 		stdout = "slurm-%A_%a.out"

@@ -146,7 +146,8 @@ func (r *run) workerChanged(name string, w record.WorkerChanged) {
 			j.exited = w.Exit != nil
 			q.wakeScheduler()
 		case record.WorkerLost:
-			if j.granted, j.exited = false, false; j.unwanted {
+			j.granted, j.exited = false, false
+			if j.unwanted {
 				j.stopAs(Cancelled)
 			} else if j.State == Running && r.script.NoRequeue {
 				j.stopAs(NodeFail)
@@ -179,7 +180,8 @@ func (r *run) conclude(result launcher.Result) (state State, reason string, exit
 	var stoppedAs State
 	r.q.change(func() { stoppedAs = r.job.stoppedAs })
 	err := cmp.Or(result.Err, r.err)
-	switch state, reason, exit = Failed, badLaunch, 1; {
+	state, reason, exit = Failed, badLaunch, 1
+	switch {
 	case result.Outcome == record.OutcomeOK && err == nil:
 		state, reason, exit = Completed, noReason, 0
 	case stoppedAs == NodeFail:
@@ -187,7 +189,8 @@ func (r *run) conclude(result launcher.Result) (state State, reason string, exit
 	case result.Outcome == record.OutcomeInterrupted || stoppedAs != "":
 		state, reason, exit, err = Cancelled, noReason, 0, nil
 	case result.Outcome == record.OutcomeApp:
-		if reason, exit = badExit, result.Exit; r.why == "" {
+		reason, exit = badExit, result.Exit
+		if r.why == "" {
 			err = r.err
 		}
 	case result.Outcome == record.OutcomeLimit && r.site != "":

@@ -138,7 +138,8 @@ func Answer(c net.Conn, refusal error) bool {
 
 // Relay answers a request with the result of a dial, and joins the two connections.
 func Relay(ctx context.Context, c, to net.Conn, dialErr error) {
-	if Answer(c, dialErr); dialErr == nil {
+	Answer(c, dialErr)
+	if dialErr == nil {
 		Join(ctx, c, to)
 	}
 }

@@ -62,7 +62,8 @@ func (ps *ReversePorts) Add(ctx context.Context, job wire.JobID, s *wire.Reverse
 	}
 	for _, number := range s.Ports {
 		p := ps.port(ctx, job, s.Home, number)
-		if <-p.ready; p.err != nil {
+		<-p.ready
+		if p.err != nil {
 			return fmt.Errorf("--share %d: %w", number, p.err)
 		}
 	}
@@ -112,7 +113,8 @@ func (ps *ReversePorts) Drop(job wire.JobID) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	for _, p := range ps.ports {
-		if p.jobs = slices.DeleteFunc(p.jobs, func(id wire.JobID) bool { return id == job }); len(p.jobs) == 0 {
+		p.jobs = slices.DeleteFunc(p.jobs, func(id wire.JobID) bool { return id == job })
+		if len(p.jobs) == 0 {
 			p.close()
 		}
 	}
@@ -169,7 +171,8 @@ func (p *port) run(open, life context.Context) {
 				p.serve(open, life, held, tell)
 			}
 			tell()
-			if listens = p.listensAtHome(open, Await); !listens {
+			listens = p.listensAtHome(open, Await)
+			if !listens {
 				backoff.Sleep(open, retryPause)
 			}
 		}
@@ -182,7 +185,8 @@ func (p *port) serve(open, life context.Context, held *heldPort, listening func(
 	open, stop := context.WithCancel(open)
 	defer stop()
 	listeners := held.listen(open)
-	if listening(); len(listeners) == 0 {
+	listening()
+	if len(listeners) == 0 {
 		backoff.Sleep(open, retryPause)
 		return
 	}
@@ -198,7 +202,8 @@ func (p *port) serve(open, life context.Context, held *heldPort, listening func(
 				Join(life, c, home)
 				return
 			}
-			if Reset(c); !errors.Is(err, ErrBusy) {
+			Reset(c)
+			if !errors.Is(err, ErrBusy) {
 				stop()
 			}
 		})

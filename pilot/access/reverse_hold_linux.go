@@ -38,9 +38,11 @@ func hold(ctx context.Context, home wire.NodeID, port uint16, served func()) (*h
 			if err := waitAt(ctx, c, served); err != nil {
 				return nil, err
 			}
-		} else if missed++; missed > 100 {
-			return nil, err
 		} else {
+			missed++
+			if missed > 100 {
+				return nil, err
+			}
 			time.Sleep(10 * time.Millisecond) //nolint:forbidigo // it polls another process, which has just started or ended
 		}
 	}

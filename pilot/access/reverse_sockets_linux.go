@@ -55,7 +55,8 @@ func askKernel(from, to netip.AddrPort) (s socket, ok bool) {
 	host.PutUint16(packet[4:], unix.SOCK_DIAG_BY_FAMILY)
 	host.PutUint16(packet[6:], unix.NLM_F_REQUEST)
 	request := packet[unix.NLMSG_HDRLEN:] // struct inet_diag_req_v2
-	if request[0], request[1] = unix.AF_INET6, unix.IPPROTO_TCP; from.Addr().Is4() {
+	request[0], request[1] = unix.AF_INET6, unix.IPPROTO_TCP
+	if from.Addr().Is4() {
 		request[0] = unix.AF_INET
 	}
 	binary.BigEndian.PutUint16(request[8:], from.Port())

@@ -29,7 +29,8 @@ func EnvChanges(before, now []string, dirs ...string) (changes []string) {
 	for _, kv := range now {
 		name, value, _ := strings.Cut(kv, "=")
 		was, had := old[name]
-		if delete(old, name); had && was == value {
+		delete(old, name)
+		if had && was == value {
 			continue
 		}
 		if i := strings.Index(":"+value+":", ":"+was+":"); was != "" && i >= 0 {
@@ -53,7 +54,8 @@ func applyEnvChanges(changes []string) []string {
 		for i := 1; i < len(parts); i += 2 {
 			parts[i] = os.Getenv(parts[i])
 		}
-		if value = strings.Join(parts, ""); len(parts) > 1 {
+		value = strings.Join(parts, "")
+		if len(parts) > 1 {
 			value = strings.Trim(value, ":") // an empty entry of a list would mean the current directory
 		}
 		if set {

@@ -96,7 +96,8 @@ func (s *server) start(l *link, first *start) (*child, error) {
 	cmd.Dir = s.directory(string(first.Dir))
 	cmd.Env = append(applyEnvChanges(words.Env), "PWD="+cmd.Dir)
 	p := &child{cmd: cmd}
-	if ownGroup(cmd); first.Terminal == nil {
+	ownGroup(cmd)
+	if first.Terminal == nil {
 		cmd.Stdout, cmd.Stderr = output{l, false}, output{l, true}
 		p.stdin, err = cmd.StdinPipe()
 	} else if p.terminal, err = openTerminal(cmd, *first.Terminal, output{l, false}); err == nil {

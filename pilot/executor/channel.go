@@ -22,7 +22,8 @@ type channels struct {
 func (c *channels) add(n int, dir string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.open += n; c.open == 0 {
+	c.open += n
+	if c.open == 0 {
 		disk.Remove(dir) //nolint:errcheck // it goes with the session's directory
 	}
 }

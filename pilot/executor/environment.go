@@ -52,7 +52,8 @@ func FindEnvironment(ctx context.Context, rec *boot.Record, inJob bool) (*Enviro
 	}
 	find := func() {
 		defer close(s.known)
-		if s.env = base; s.desktop {
+		s.env = base
+		if s.desktop {
 			return
 		}
 		env, err := s.shells.Environment(ctx, base)

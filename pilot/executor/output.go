@@ -65,7 +65,8 @@ func (o *output) drain(ctx context.Context, every time.Duration) bool {
 			case !isDrained(o.pipe):
 				held = 0
 			default:
-				if held++; held == maxHoldProbes {
+				held++
+				if held == maxHoldProbes {
 					o.pipe.Close()
 				}
 			}

@@ -96,7 +96,8 @@ func (in *taskInputs) lend(ctx context.Context, index uint32, space *staging.Wor
 func (in *taskInputs) ended() error {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	if in.tasks--; in.tasks > 0 || in.dir == "" {
+	in.tasks--
+	if in.tasks > 0 || in.dir == "" {
 		return nil
 	}
 	return disk.Remove(filepath.Dir(in.dir))

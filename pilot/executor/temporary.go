@@ -110,7 +110,8 @@ func (t *taskTemp) clear() error {
 	if err := os.Mkdir(t.path, 0o700); err != nil {
 		return err
 	}
-	if t.empty = nil; os.Chtimes(t.path, time.Time{}, time.Now().Add(-time.Hour)) != nil {
+	t.empty = nil
+	if os.Chtimes(t.path, time.Time{}, time.Now().Add(-time.Hour)) != nil {
 		return nil // then it is made anew for each task
 	}
 	t.empty, err = os.Lstat(t.path)

@@ -253,7 +253,8 @@ func (k *holder) reserve(id wire.JobID, room int64) (j *heldJob, release func(),
 	if err := k.fits(room); err != nil {
 		return nil, nil, err
 	}
-	if j = k.jobs[id]; j == nil {
+	j = k.jobs[id]
+	if j == nil {
 		dir, err := os.MkdirTemp(k.dir, id.Short()+"-")
 		if err != nil {
 			return nil, nil, err

@@ -214,7 +214,8 @@ func (e exited) exit() Exit {
 	switch ws := syscall.WaitStatus(e.status); {
 	case ws.Signaled():
 		x.Code, x.Signal = -1, ws.Signal()
-		if x.SignalName = unix.SignalName(x.Signal); x.SignalName == "" {
+		x.SignalName = unix.SignalName(x.Signal)
+		if x.SignalName == "" {
 			x.SignalName = "signal " + strconv.Itoa(int(x.Signal)) // a real-time one
 		}
 	default:

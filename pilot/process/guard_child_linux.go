@@ -201,7 +201,8 @@ func (g *guardian) killChildren() int {
 			}
 		}
 		g.reap()
-		if idle++; len(killed) > before || g.behind {
+		idle++
+		if len(killed) > before || g.behind {
 			idle = 0
 			continue
 		}

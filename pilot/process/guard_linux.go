@@ -180,7 +180,8 @@ func (g *guardian) loop() error {
 		if g.pid == 0 {
 			fds = fds[:1]
 		} else {
-			if timeout = orphanTick; g.behind {
+			timeout = orphanTick
+			if g.behind {
 				timeout = 0
 			}
 			for _, at := range []time.Time{g.killAt, g.tellAt} {

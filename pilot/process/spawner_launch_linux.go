@@ -74,7 +74,8 @@ func (k *spawner) launch(ctx context.Context, p *Process, program, dir string) e
 	}
 	groupDir, group := "", (*group)(nil)
 	if p.spec.Memory > 0 {
-		if group = k.groups.make(p.spec.Memory); group != nil {
+		group = k.groups.make(p.spec.Memory)
+		if group != nil {
 			groupDir, p.memory.end = group.dir, group.end
 		}
 	}

@@ -151,7 +151,8 @@ func (sup *Supervisor) NewWorkDir(slot int, id string) (*WorkDir, error) {
 		return nil, fmt.Errorf("make working directory %s: %w", id, err)
 	}
 	s := &WorkDir{supervisor: sup, id: id, slot: slot, parent: sl.dir, path: filepath.Join(sup.path, slotDir(slot), id)}
-	if s.list = sl.spare.take(id); s.list == nil {
+	s.list = sl.spare.take(id)
+	if s.list == nil {
 		if err := sl.dir.Mkdir(id, 0o700); err != nil {
 			return nil, fmt.Errorf("make working directory %s: %w", id, err)
 		}

@@ -66,7 +66,8 @@ func Family(pid int) (pids []int) {
 	if err != nil || main.Zombie {
 		return nil
 	}
-	if pids = childrenBelow(main.Parent); len(pids) > 0 {
+	pids = childrenBelow(main.Parent)
+	if len(pids) > 0 {
 		return pids
 	}
 	all, _ := processes() // the kernel does not list children

@@ -123,7 +123,8 @@ func (w *Writer) encode(block []byte) bool {
 	w.skip, w.sampled = 0, after
 	w.spent += min(after.Sub(before), period/10) // in a longer time the process did not run
 	if passed := after.Sub(w.began); passed >= period {
-		if w.began = after; w.spent > passed/2 {
+		w.began = after
+		if w.spent > passed/2 {
 			w.began = after.Add(pause)
 		}
 		w.spent = 0
@@ -161,7 +162,8 @@ func (r *Reader) Read(p []byte) (n int, err error) {
 		return n, nil
 	}
 	n, err = r.r.Read(p[:min(len(p), r.raw)])
-	if r.raw -= n; r.raw > 0 {
+	r.raw -= n
+	if r.raw > 0 {
 		err = unexpected(err)
 	}
 	return n, err

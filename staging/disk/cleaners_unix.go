@@ -46,7 +46,8 @@ func freshen(ctx context.Context, dir *os.File, v view, left *int, depth int) {
 	for depth < maxDepth {
 		entries, err := dir.ReadDir(batch)
 		for _, e := range entries {
-			if *left--; *left < 0 || ctx.Err() != nil {
+			*left--
+			if *left < 0 || ctx.Err() != nil {
 				return
 			}
 			switch {

@@ -31,7 +31,8 @@ func (r *SmallReader) Close() {
 // modification time, in nanoseconds since 1970.
 func (r *SmallReader) Read(path string, buf []byte, mtime int64) bool {
 	dir, base := filepath.Split(path)
-	if dir = cmp.Or(dir, "."); dir != r.dir {
+	dir = cmp.Or(dir, ".")
+	if dir != r.dir {
 		r.Close()
 		fd, err := unix.Open(dir, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 		if err != nil {

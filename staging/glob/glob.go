@@ -93,7 +93,8 @@ func unbrace(pattern string, most int) (texts []string, ok bool) {
 			if depth == 0 {
 				continue
 			}
-			if depth--; depth > 0 || len(commas) == 0 {
+			depth--
+			if depth > 0 || len(commas) == 0 {
 				continue
 			}
 			from := open + 1

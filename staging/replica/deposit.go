@@ -81,7 +81,8 @@ func (f *Follower) launcherState() launcherState {
 func (f *Follower) watchLauncher(ctx context.Context) {
 	for due := !f.Task; ; due = false {
 		f.updateLauncherState(func(h *launcherState) {
-			if due = due || time.Since(h.asked) >= askEvery+f.pollDelay(); due {
+			due = due || time.Since(h.asked) >= askEvery+f.pollDelay()
+			if due {
 				h.asked = time.Now()
 			}
 		})
@@ -91,12 +92,14 @@ func (f *Follower) watchLauncher(ctx context.Context) {
 				return
 			}
 			f.updateLauncherState(func(h *launcherState) {
-				if h.away = err != nil; err == nil && reply.Depots != nil {
+				h.away = err != nil
+				if err == nil && reply.Depots != nil {
 					h.depots = reply.Depots
 				}
 			})
 		}
-		if f.wakeDepositor(); !backoff.Sleep(ctx, askEvery+f.pollDelay()) {
+		f.wakeDepositor()
+		if !backoff.Sleep(ctx, askEvery+f.pollDelay()) {
 			return
 		}
 	}
@@ -145,7 +148,8 @@ func (f *Follower) deposit(ctx context.Context) {
 		default:
 			use.failed = time.Now()
 		}
-		if f.deposited[hub.ID] = use; use.has == m.Checkpoint {
+		f.deposited[hub.ID] = use
+		if use.has == m.Checkpoint {
 			return
 		}
 	}

@@ -58,7 +58,8 @@ func (n *Node) tellLease() {
 	n.mu.Lock()
 	for ticket, d := range n.depots {
 		left := d.lease - time.Since(d.renewed)
-		if longest = max(longest, left); left <= 0 {
+		longest = max(longest, left)
+		if left <= 0 {
 			unwanted = append(unwanted, d.deposits...)
 			delete(n.depots, ticket)
 		}
@@ -130,7 +131,8 @@ func (n *Node) evict(d *depot, from wire.NodeID, rank uint32, keep int) int {
 		if x.From != from || x.rank != rank || x.Seq <= d.listed {
 			continue
 		}
-		if keep--; keep < 0 {
+		keep--
+		if keep < 0 {
 			unwanted, d.deposits = append(unwanted, x), slices.Delete(d.deposits, i, i+1)
 		}
 	}

@@ -178,7 +178,8 @@ func (f *Follower) Finish(ctx context.Context, again bool) {
 		take = f.points.TakeRest
 	}
 	v, err := take(ctx)
-	if f.queue(ctx, v, err); f.launcherState().away {
+	f.queue(ctx, v, err)
+	if f.launcherState().away {
 		f.deposit(ctx)
 	}
 	for len(f.waiting) > 0 {

@@ -56,7 +56,8 @@ func (n *Node) Hold(v *snapshot.Version) wire.FileVersion {
 func (n *Node) HoldAs(t wire.Ticket, v *snapshot.Version) {
 	n.mu.Lock()
 	old := n.held[t]
-	if n.held[t] = v; v == nil {
+	n.held[t] = v
+	if v == nil {
 		delete(n.held, t)
 	}
 	n.mu.Unlock()
@@ -84,7 +85,8 @@ func (n *Node) request(name wire.FileVersion, from []wire.Address) staging.Reque
 		if at.ID == n.Endpoint.ID() {
 			continue // the store has what it has
 		}
-		if r.Holders = append(r.Holders, at.ID); len(at.Hubs) > 0 {
+		r.Holders = append(r.Holders, at.ID)
+		if len(at.Hubs) > 0 {
 			n.Endpoint.SetHubs(at.ID, at.Hubs)
 		}
 	}

@@ -188,7 +188,8 @@ func (c *Checkpoints) takeMarked(ctx context.Context) (v *Version, marked bool, 
 		return c.commit(next), true, nil
 	}
 	next.version.Release()
-	if c.missed++; c.missed >= maxMissed && unfinished != "" {
+	c.missed++
+	if c.missed >= maxMissed && unfinished != "" {
 		err = fmt.Errorf("%q was written after the marker, before the checkpoint was copied: save less often, or leave it out of the pattern", unfinished)
 	}
 	return nil, true, err

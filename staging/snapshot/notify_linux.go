@@ -64,7 +64,8 @@ func (n *notifier) wait(ctx context.Context, most time.Duration) {
 		if err != nil {
 			return
 		}
-		if n.take(n.buf[:size]); !n.news {
+		n.take(n.buf[:size])
+		if !n.news {
 			backoff.Sleep(ctx, eventPause)
 		}
 	}

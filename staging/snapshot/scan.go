@@ -256,7 +256,8 @@ func (e *entry) read(ctx context.Context, v *Version, skip map[wire.Digest]bool,
 			}
 			c = staging.ChunkOf(data)
 		}
-		if e.Chunks = append(e.Chunks, c); !c.IsHole() && !skip[c.Digest] {
+		e.Chunks = append(e.Chunks, c)
+		if !c.IsHole() && !skip[c.Digest] {
 			if err := v.Put(c.Digest, data); err != nil {
 				return false, err
 			}

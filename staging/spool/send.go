@@ -96,7 +96,8 @@ func (s *Spool) send(ctx context.Context, stream staging.Stream) error {
 
 	limit := int64(math.MaxInt64) // where this stream ends
 	if s.o.Pause > 0 {
-		if limit, _ = s.Size(); limit == resume.Offset {
+		limit, _ = s.Size()
+		if limit == resume.Offset {
 			return errBatchSent
 		}
 	}
@@ -171,7 +172,8 @@ func (s *Spool) sendBlocks(ctx context.Context, stream staging.Stream, off, limi
 		if err != nil {
 			return 0, err
 		}
-		if n = int(min(int64(n), limit-off)); off == limit && !end {
+		n = int(min(int64(n), limit-off))
+		if off == limit && !end {
 			return off, nil
 		}
 		if n == 0 && !end {

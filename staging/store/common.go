@@ -61,7 +61,8 @@ func (s *Store) join(ctx context.Context, job wire.JobID) (*holding, *jobDir) {
 			return
 		}
 		d := &jobDir{path: filepath.Join(s.Common, jobName(job)), packs: make(map[string]*segment)}
-		if d.lock = awaitLock(ctx, d.path+lockSuffix, filelock.Shared); d.lock == nil {
+		d.lock = awaitLock(ctx, d.path+lockSuffix, filelock.Shared)
+		if d.lock == nil {
 			return
 		}
 		removeStale(s.Common, d.path)

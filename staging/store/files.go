@@ -150,10 +150,12 @@ func (s *Store) arrived(h *holding, d wire.Digest, at extent) {
 		return
 	}
 	rest[i] = rest[0]
-	if h.awaited[d] = rest[1:]; len(rest) == 1 {
+	h.awaited[d] = rest[1:]
+	if len(rest) == 1 {
 		delete(h.awaited, d)
 	}
-	if at.segment.missing--; at.segment.missing == 0 {
+	at.segment.missing--
+	if at.segment.missing == 0 {
 		at.segment.stamp = stampOf(at.segment.path)
 	}
 	h.add(d, at)
@@ -209,7 +211,8 @@ func (s *Store) useFile(f *wire.File) *segment {
 	right := now == known || now.size == seg.size && seg.intact()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if seg.damaged = seg.damaged || !right; seg.damaged {
+	seg.damaged = seg.damaged || !right
+	if seg.damaged {
 		s.release(seg) //nolint:errcheck // Close tries again, and tells
 		return nil
 	}

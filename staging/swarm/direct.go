@@ -62,7 +62,8 @@ func (j *offeredJob) addStreams(id wire.NodeID, n int) {
 	if j.alone[id] == nil {
 		j.alone[id] = new(directFetch)
 	}
-	if j.alone[id].streams += n; j.alone[id].streams == 0 {
+	j.alone[id].streams += n
+	if j.alone[id].streams == 0 {
 		delete(j.alone, id)
 	}
 }

@@ -114,7 +114,8 @@ func (m *Member) Chunks(ctx context.Context, files iter.Seq[*wire.File], size in
 	m.update(func() { m.pieces, m.have, m.missing = pieces, have, missing })
 	m.Enter()
 	if err := m.fetch(m.life); err != nil {
-		if m.leave(err); ctx.Err() == nil {
+		m.leave(err)
+		if ctx.Err() == nil {
 			m.Log.Info("the rest of the files comes from their origin", "job", m.Job.Short(), "reason", err)
 		}
 	}
@@ -282,7 +283,8 @@ func (m *Member) status() *wire.SwarmStatus {
 
 // received counts bytes from a source, and keeps to the site's limit.
 func (m *Member) received(from wire.Neighbour, count *counter, n int) error {
-	if count.bytes.Add(int64(n)); from.Site == m.Site {
+	count.bytes.Add(int64(n))
+	if from.Site == m.Site {
 		return nil
 	}
 	return m.in.Take(n)

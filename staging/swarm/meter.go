@@ -35,7 +35,8 @@ func (m *meter) Read(p []byte) (int, error) {
 func (m *meter) Write(p []byte) (done int, err error) {
 	for part := range slices.Chunk(p, meterStep) {
 		n, err := m.Stream.Write(part)
-		if done += n; n > 0 && m.wrote != nil {
+		done += n
+		if n > 0 && m.wrote != nil {
 			err = cmp.Or(err, m.wrote(n))
 		}
 		if err != nil {

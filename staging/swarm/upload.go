@@ -107,7 +107,8 @@ func (u *upload) tellNews() error {
 
 // tell tells the client which pieces there are.
 func (u *upload) tell() error {
-	if u.told, u.changed = u.have(); !u.allowed() {
+	u.told, u.changed = u.have()
+	if !u.allowed() {
 		return staging.ErrNotHeld
 	}
 	return wire.WriteFrame(u.out, &wire.Have{Pieces: u.told})

@@ -104,7 +104,8 @@ func escapeName(name string) string {
 
 // isDevice reports whether Windows reserves a name for a device.
 func isDevice(stem string) bool {
-	switch stem = strings.ToUpper(stem); stem {
+	stem = strings.ToUpper(stem)
+	switch stem {
 	case "CON", "PRN", "AUX", "NUL":
 		return true
 	}

@@ -200,7 +200,8 @@ func (p *Printer) line(e record.Event) string {
 	switch d := e.Data.(type) {
 	case record.RunStarted:
 		p.sweep.started = d.Sweep
-		if p.session = d.Workers == 0; p.o.Quiet || p.session {
+		p.session = d.Workers == 0
+		if p.o.Quiet || p.session {
 			return ""
 		}
 		switch {

@@ -74,7 +74,8 @@ func (s *Planner) grow(now time.Time, d Demand) {
 	}
 	// Sites whose waits end at about the same time compete by price.
 	wait := max(after-now.Sub(s.shortSince), s.pausedTo.Sub(now))
-	if s.could = 0; wait > listSoon {
+	s.could = 0
+	if wait > listSoon {
 		return
 	}
 	types := slices.DeleteFunc(slices.Clone(s.cfg.Types), func(t Type) bool { return now.Before(s.empty[market{t.Name, false}]) })
@@ -223,7 +224,8 @@ func (o *Order) settle(listed time.Time) {
 	case o.closedAt.IsZero():
 		o.closedAt = listed
 	case listed.Sub(o.closedAt) >= iaas.Lag:
-		if o.settled = true; !o.blind {
+		o.settled = true
+		if !o.blind {
 			o.unseenCost = 0
 		}
 	}
@@ -236,7 +238,8 @@ func (s *Planner) fail(o *Order, why string) {
 		return
 	}
 	o.failed = true
-	if s.failures++; s.failures >= maxFailures {
+	s.failures++
+	if s.failures >= maxFailures {
 		s.Stop(fmt.Errorf("instances of %d orders in a row have failed; the last: %s", maxFailures, why))
 	}
 }

@@ -65,7 +65,8 @@ func (c *caches) emptyOf(ctx context.Context, run *record.Dir) (err error) {
 		}
 		if _, tried := c.removed[key]; !tried && c.sites[urls] != nil {
 			e = removeCache(ctx, c.sites[urls], m)
-			if c.removed[key] = e == nil; e == nil {
+			c.removed[key] = e == nil
+			if e == nil {
 				c.emptied = append(c.emptied, m)
 			}
 		}

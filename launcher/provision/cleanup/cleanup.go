@@ -329,7 +329,8 @@ func cleanFiles(ctx context.Context, r *rescue, site *gat.Site, h *host.Host, p 
 	}
 	var errs []error
 	for _, d := range dirs {
-		if h.Base = d.base; d.below != "" {
+		h.Base = d.base
+		if d.below != "" {
 			h.Scratch = d.below
 		}
 		left, err := h.Clean(ctx, wire.SessionID(run.Name), "", 0)

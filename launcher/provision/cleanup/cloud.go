@@ -49,7 +49,8 @@ func Clouds(ctx context.Context, o Options, list []*sites.Site) ([]string, error
 		if !asked[u] {
 			asked[u] = true
 			wg.Go(func() {
-				if found[i], errs[i] = reap(ctx, o, site); errs[i] != nil {
+				found[i], errs[i] = reap(ctx, o, site)
+				if errs[i] != nil {
 					errs[i] = gat.AtSite(site.Name, errs[i])
 				}
 			})

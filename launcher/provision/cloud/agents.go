@@ -28,7 +28,8 @@ func Configure(rec *boot.Record, site *sites.Site) {
 
 // Show puts what a site reports into its status.
 func Show(c *record.SiteChanged, instances int, err error) {
-	switch c.Wanted = max(instances, c.Up); {
+	c.Wanted = max(instances, c.Up)
+	switch {
 	case c.Up > 0:
 	case instances > 0:
 		c.State, c.Error = record.SiteStarting, ""

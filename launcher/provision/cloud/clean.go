@@ -47,7 +47,8 @@ func (c *Client) removeAll(ctx context.Context, w *removal) error {
 	poll := backoff.Policy{First: 250 * time.Millisecond, Max: 10 * time.Second}
 	for wait, failures := poll.First, 0; ; wait = poll.Next(wait) {
 		l, listErr := call(ctx, c, iaas.Cloud.List, w.filter)
-		if failures++; listErr == nil {
+		failures++
+		if listErr == nil {
 			failures = 0
 		} else {
 			l = iaas.Listing{} // what is known is removed all the same
@@ -70,7 +71,8 @@ func (w *removal) left(l iaas.Listing) (left []iaas.Thing) {
 	}
 	listed := make(map[string]bool)
 	for _, t := range l.Things {
-		if listed[t.ID] = true; t.State == iaas.Gone || t.Kind != iaas.KindInstance {
+		listed[t.ID] = true
+		if t.State == iaas.Gone || t.Kind != iaas.KindInstance {
 			delete(w.young, t.ID) // an instance must be seen terminated
 		}
 		if t.State != iaas.Gone {
@@ -105,7 +107,8 @@ func (c *Client) removeRound(ctx context.Context, w *removal, left []iaas.Thing)
 				continue
 			}
 			for _, t := range part {
-				if w.removed[t.ID] = t; kind != iaas.KindInstance {
+				w.removed[t.ID] = t
+				if kind != iaas.KindInstance {
 					delete(w.young, t.ID)
 				}
 			}

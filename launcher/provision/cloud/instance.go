@@ -144,10 +144,12 @@ func (x *instance) serve(ctx context.Context) error {
 		var reached time.Time
 		down := x.broken()
 		s.locked(func(time.Time) {
-			if head, reached = s.plan.Head(), s.reached; head == s.hub.instance {
+			head, reached = s.plan.Head(), s.reached
+			if head == s.hub.instance {
 				hub = s.hub.address
 			}
-			if s.trouble = s.trouble || down; down && lost.IsZero() {
+			s.trouble = s.trouble || down
+			if down && lost.IsZero() {
 				s.plan.Doubt()
 			}
 			if !down && head != x.ID {

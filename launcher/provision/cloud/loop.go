@@ -49,7 +49,8 @@ func (s *Renter) Loop(ctx context.Context) {
 				fx = s.plan.Tick(now, d)
 			}
 			count, err = s.plan.Count(), s.plan.Err()
-			if trouble = s.trouble && time.Since(s.admitted) > admitEvery; trouble {
+			trouble = s.trouble && time.Since(s.admitted) > admitEvery
+			if trouble {
 				s.trouble = false
 				s.plan.Doubt()
 			}
@@ -160,7 +161,8 @@ func (s *Renter) terminate(ctx context.Context, list []*budget.Instance) {
 	for _, in := range list {
 		ids, things = append(ids, in.ID), append(things, in.Thing)
 	}
-	if s.release(ids); len(list) == 0 {
+	s.release(ids)
+	if len(list) == 0 {
 		return
 	}
 	if err := s.client.remove(ctx, things); gat.ClassOf(err) == gat.NotFound || !s.failed(err) {
@@ -296,7 +298,8 @@ func (s *Renter) close(ctx context.Context, o *budget.Order) error {
 		if t.Order != o.Number || done[t.ID] || t.Kind != iaas.KindFleet && t.Kind != iaas.KindTemplate {
 			continue
 		}
-		if done[t.ID] = true; t.State != iaas.Gone {
+		done[t.ID] = true
+		if t.State != iaas.Gone {
 			if err := s.client.remove(ctx, []iaas.Thing{t}); err != nil && (!old || gat.ClassOf(err) != gat.NotFound) {
 				return err
 			}

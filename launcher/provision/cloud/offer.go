@@ -69,7 +69,8 @@ func offerOf(r *sites.PilotRequest, job Workload, cat iaas.Catalogue) (offer, er
 		PublicHub: r.PublicPort != 0,
 	}}
 	cfg := &o.config
-	if cfg.Least = min(cfg.Lifetime, spareTime); job.Walltime > 0 {
+	cfg.Least = min(cfg.Lifetime, spareTime)
+	if job.Walltime > 0 {
 		cfg.Lifetime, cfg.Least = cmp.Or(c.Lifetime, job.Walltime+spareTime), job.Walltime+bootTime
 	}
 	gpus := max(job.GPUs, site.GPUs)
@@ -98,7 +99,8 @@ func offerOf(r *sites.PilotRequest, job Workload, cat iaas.Catalogue) (offer, er
 		has := wire.Offer{Slots: uint32(cmp.Or(site.Slots, cores)), Cores: uint32(cores), Memory: cmp.Or(site.Memory, t.Memory/6*5), Disk: scratch, GPUs: uint32(cmp.Or(site.GPUs, t.GPUs))}
 		slots, fits := flood.PerWorker(&has, &needs)
 		why := ""
-		switch t.Price = cmp.Or(c.Price, t.Price); {
+		t.Price = cmp.Or(c.Price, t.Price)
+		switch {
 		case cat.Images != nil && cat.Images[t.Arch].ID == "":
 			why = fmt.Sprintf("has an %s processor, and the image %s is for another", t.Arch, cmp.Or(c.Image, "of Debian"))
 		case len(job.Platforms) > 0 && !slices.Contains(job.Platforms, "linux/"+t.Arch):

@@ -212,7 +212,8 @@ func (s *Renter) consent(ctx context.Context, limit iaas.Money, q budget.Quote) 
 	if s.Gat.Ask != nil {
 		answer, err = s.Gat.Ask(ctx, s.config.Name, fmt.Sprintf("it may start %s. Spend up to %v there? (yes/no)", s.offer.text(q), limit), false)
 	}
-	if answer = strings.ToLower(strings.TrimSpace(answer)); err != nil || answer != "yes" && answer != "y" {
+	answer = strings.ToLower(strings.TrimSpace(answer))
+	if err != nil || answer != "yes" && answer != "y" {
 		return fmt.Errorf("no instance starts, since nobody has agreed to its max_cost; --max-cost %v agrees", limit.Dollars())
 	}
 	return nil
@@ -251,7 +252,8 @@ func (s *Renter) PilotDown(id string, reason wire.Reason) {
 func (s *Renter) Finish(ctx context.Context, cleaning func()) (made bool, err error) {
 	s.running.Lock()
 	defer s.running.Unlock()
-	if s.finished = true; s.client != nil {
+	s.finished = true
+	if s.client != nil {
 		defer s.client.Close()
 	}
 	if s.firewall.Run == "" {
@@ -273,7 +275,8 @@ func (s *Renter) Finish(ctx context.Context, cleaning func()) (made bool, err er
 		}
 		fx, spent = s.plan.Flush(), s.plan.Committed()
 	})
-	if s.bury(fx.Gone); err != nil {
+	s.bury(fx.Gone)
+	if err != nil {
 		s.warn(fmt.Sprintf(`the provider has not confirmed that all is gone; instances end by their own clocks, for at most %v in all; "zorilla gc %s" tries again`, spent, s.Run.Name))
 		return true, err
 	}

@@ -352,7 +352,8 @@ func thingText(t Thing) string {
 	case record.KindOrder:
 		text = "the order " + t.Name
 	case record.KindRented:
-		if text = t.Name + " " + ids; t.Cost > 0 {
+		text = t.Name + " " + ids
+		if t.Cost > 0 {
 			text += fmt.Sprintf(" (%s, at most %v)", t.Type, money(t.Cost))
 		}
 	case record.KindHub:

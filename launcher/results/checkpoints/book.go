@@ -221,7 +221,8 @@ func (b *book) next(to place, can func(*point) bool) func(*unit) *point {
 func (b *book) prune(now time.Time) {
 	gang, slowest := 0, int64(math.MaxInt64)
 	for _, u := range b.units {
-		if b.drop(u, func(p *point) bool { return !p.exists() }); u.inGang {
+		b.drop(u, func(p *point) bool { return !p.exists() })
+		if u.inGang {
 			gang++
 			slowest = min(slowest, cmp.Or(u.newest((*point).exists), &point{step: wire.NoStep}).step)
 		}

@@ -194,7 +194,8 @@ func (k *Tracker) copied(rank uint32, u *unit, p *point, to place, name wire.Fil
 	case err != nil:
 		p.failures[to]++
 		s.notBefore = time.Now().Add(copyBackoff.Delay(s.failures))
-		if s.failures++; s.failures == maxTries {
+		s.failures++
+		if s.failures == maxTries {
 			k.Warn(rank, fmt.Sprintf("checkpoints cannot be copied to %s: %s", cmp.Or(s.node.Site, "this machine"), format.OneLine(err)))
 		}
 	default:
@@ -257,7 +258,8 @@ func (k *Tracker) sendDrops(ctx context.Context) {
 			_, err := k.order(ctx, node, m, dropTimeout)
 			k.mu.Lock()
 			defer k.mu.Unlock()
-			if delete(k.dropping, node); err != nil {
+			delete(k.dropping, node)
+			if err != nil {
 				return
 			}
 			if rest := k.unwanted[node]; len(rest) > len(m.Drop) {

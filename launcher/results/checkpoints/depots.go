@@ -123,7 +123,8 @@ func (k *Tracker) watchDepot(ctx context.Context, d *depot) {
 		done := k.change()
 		if err == nil {
 			for _, x := range reply.Deposits {
-				if d.after = x.Seq; !k.takeDeposit(d.hub, x) {
+				d.after = x.Seq
+				if !k.takeDeposit(d.hub, x) {
 					k.dropAt(d.hub.ID, x.Ticket)
 				}
 			}
@@ -131,7 +132,8 @@ func (k *Tracker) watchDepot(ctx context.Context, d *depot) {
 				d.known, d.awaited = asked, time.Time{}
 			}
 		}
-		if done(); more || err != nil && !backoff.Sleep(ctx, lookEvery) {
+		done()
+		if more || err != nil && !backoff.Sleep(ctx, lookEvery) {
 			continue
 		}
 		select {
@@ -185,7 +187,8 @@ func (k *Tracker) awaitDepots(ctx context.Context) {
 			if !d.known.Before(since) {
 				continue
 			}
-			if d.awaited = cmp.Or(d.awaited, time.Now()); time.Since(d.awaited) < depotPatience {
+			d.awaited = cmp.Or(d.awaited, time.Now())
+			if time.Since(d.awaited) < depotPatience {
 				waits = true
 				select {
 				case d.wake <- struct{}{}:

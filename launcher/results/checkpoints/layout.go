@@ -20,7 +20,8 @@ func (l *Layout) Granted(rank uint32, site, name string) (changed bool) {
 	if rank == 0 || l.lowest == nil {
 		l.lowest, l.now, l.unknown = make(map[string]uint32), nil, false
 	}
-	if l.unknown = l.unknown || name == ""; l.unknown {
+	l.unknown = l.unknown || name == ""
+	if l.unknown {
 		return false
 	}
 	host := site + " " + name

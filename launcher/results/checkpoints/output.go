@@ -52,7 +52,8 @@ func (k *Tracker) writePart(ctx context.Context, v *snapshot.Version, site strin
 	if len(skipped) > 0 {
 		k.Warn(rank, fmt.Sprintf("links that lead out of its directory are not kept in %s, so a rerun will not find them: %s", DirName, format.Shortened(strconv.Quote(skipped[0]), 200)))
 	}
-	if root.Close(); err != nil {
+	root.Close()
+	if err != nil {
 		return errors.Join(err, k.remove(part))
 	}
 	return nil
@@ -272,7 +273,8 @@ func (k *Tracker) readEarlier(ctx context.Context) {
 			site, _ := os.ReadFile(filepath.Join(dir, siteName))
 			v, err := snapshot.ReadCheckpoint(ctx, snapshot.Config{Dir: dir, Globs: k.Globs, Store: k.Node.Store})
 			defer k.change()()
-			if e.read, k.reading = true, k.reading-1; err != nil {
+			e.read, k.reading = true, k.reading-1
+			if err != nil {
 				e.err = fmt.Errorf("%w; remove %s to begin anew", err, dir)
 			} else if v != nil {
 				p := &point{name: k.Node.Hold(v), order: orderOf(0, 1), step: snapshot.StepOf(ctx, v), site: string(site), heard: time.Now()}

@@ -130,7 +130,8 @@ func (k *Tracker) Announced(from wire.Peer, m *wire.NewVersion) (wait bool) {
 	defer k.change()()
 	u, order := k.unit(m.Of.Rank), orderOf(m.Of.Attempt, m.Checkpoint)
 	p := k.tickets[m.Version.Ticket]
-	switch k.runs(from, m.Of); {
+	k.runs(from, m.Of)
+	switch {
 	case p != nil:
 		if p.origin.ID.IsZero() && p.order == order { // a depot has told of it first
 			p.origin = from
@@ -231,7 +232,8 @@ func (k *Tracker) Wanted(ctx context.Context, from wire.Peer, m *wire.Checkpoint
 		u.start.decided = false
 	}
 	if !u.start.decided {
-		if reply.Wait = k.newerComes(u); reply.Wait {
+		reply.Wait = k.newerComes(u)
+		if reply.Wait {
 			return reply, nil
 		}
 		if err := k.choose(rank, u, from.Site); err != nil {

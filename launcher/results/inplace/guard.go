@@ -142,7 +142,8 @@ func (g *guard) entry(path string) string {
 // forbiddenName says why nothing of this name is written anywhere; empty: it may be.
 func forbiddenName(name string) string {
 	for part := range strings.SplitSeq(name, `\`) {
-		switch part = plainName(part); {
+		part = plainName(part)
+		switch {
 		case historyName.MatchString(part):
 			return whyHistory
 		case settingsName.MatchString(part):

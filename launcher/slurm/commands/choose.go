@@ -33,7 +33,8 @@ func (c *invocation) choose(ids []string, since time.Time, o options) ([]*slurm.
 		return nil, err
 	}
 	if len(ids) > 0 {
-		if jobs = slices.DeleteFunc(jobs, func(j *slurm.LoggedJob) bool { return !wanted.has(j) }); len(jobs) == 0 {
+		jobs = slices.DeleteFunc(jobs, func(j *slurm.LoggedJob) bool { return !wanted.has(j) })
+		if len(jobs) == 0 {
 			return nil, errNoJob
 		}
 	}

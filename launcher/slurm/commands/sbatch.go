@@ -95,7 +95,8 @@ func (c *invocation) script(list []getopt.Option, args []string) (name, text str
 		name, from = filepath.Base(args[0]), f
 	}
 	data, err := io.ReadAll(io.LimitReader(from, maxScript+1))
-	switch text = string(command.Mend(data)); {
+	text = string(command.Mend(data))
+	switch {
 	case err != nil:
 	case len(data) > maxScript || strings.Contains(text, "\x00"):
 		err = errors.New("this is no script, or has more than 4 MiB; --wrap runs a program")
@@ -143,13 +144,15 @@ func (c *invocation) srun(args []string) error {
 			o, rest, err = ofJob.Next(args)
 			list = append(list, o)
 		}
-		if args = rest; err != nil {
+		args = rest
+		if err != nil {
 			return err
 		} else if o.Name == "pty" || o.Name == "array" {
 			return fmt.Errorf("under zorilla srun has no --%s", o.Name)
 		}
 	}
-	if args = operands(args); len(args) == 0 {
+	args = operands(args)
+	if len(args) == 0 {
 		return errors.New("no program is named")
 	}
 	s, _, err := c.submission(filepath.Base(args[0]), "#!/bin/sh\nexec srun \"$@\"\n", list)

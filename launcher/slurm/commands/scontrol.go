@@ -100,7 +100,8 @@ func (c *invocation) showJobs(jobs []job, oneLine bool) {
 	}
 	all := c.jobFields(true)
 	for _, j := range jobs {
-		if fmt.Fprintf(c.stdout, "JobId=%d", j.Number); j.Task >= 0 {
+		fmt.Fprintf(c.stdout, "JobId=%d", j.Number)
+		if j.Task >= 0 {
 			fmt.Fprintf(c.stdout, " ArrayJobId=%d ArrayTaskId=%d", j.Array, j.Task)
 		}
 		fmt.Fprintf(c.stdout, " JobName=%s", printable(j.Name))

@@ -143,7 +143,8 @@ func (c *invocation) sacct(args []string) error {
 	}
 	columns := c.sacctColumns(o)
 	if !o.has("noheader") {
-		if printTitles(c.stdout, columns); columns[0].width > 0 {
+		printTitles(c.stdout, columns)
+		if columns[0].width > 0 {
 			fmt.Fprint(c.stdout, line(columns, func(c *column[job]) string { return strings.Repeat("-", c.width) }))
 		}
 	}
@@ -157,7 +158,8 @@ var sacctWidths = map[string]int{"JobID": -16, "JobIDRaw": -16, "ExitCode": 8, "
 func (c *invocation) sacctColumns(o options) (columns []column[job]) {
 	names := o.list("format")
 	if len(names) == 0 {
-		if names = strings.Fields("JobID JobName Partition Account AllocCPUS State ExitCode"); o.has("brief") {
+		names = strings.Fields("JobID JobName Partition Account AllocCPUS State ExitCode")
+		if o.has("brief") {
 			names = strings.Fields("JobID State ExitCode")
 		}
 	}
@@ -166,7 +168,8 @@ func (c *invocation) sacctColumns(o options) (columns []column[job]) {
 		name, size, _ := strings.Cut(strings.TrimSpace(one), "%")
 		col := column[job]{suffix: cmp.Or(o.last("delimiter"), "|")}
 		col.field, name = all.named(name, "")
-		if col.title = name; !o.has("parsable") && !o.has("parsable2") {
+		col.title = name
+		if !o.has("parsable") && !o.has("parsable2") {
 			width := cmp.Or(number(size), sacctWidths[name], 10)
 			col.width, col.right, col.mark, col.suffix = min(max(width, -width, 1), maxWidth), width > 0, "+", " "
 		}

@@ -33,7 +33,8 @@ func (c *Command) Paths(change func(word string) string) {
 			continue
 		}
 		if to := change(text); to != text {
-			if to = shellquote.Word(to); isPattern(w) {
+			to = shellquote.Word(to)
+			if isPattern(w) {
 				to = wildcards.ReplaceAllString(to, "'$0'")
 			}
 			line = line[:w.Pos().Offset()] + to + line[w.End().Offset():]

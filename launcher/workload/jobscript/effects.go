@@ -90,7 +90,8 @@ func (r *reader) addName(kind gat.NameKind, value string) {
 }
 
 func (r *reader) keepName(kind gat.NameKind, value string) {
-	if r.last().Warning = unfilled(value); r.last().Warning != "" {
+	r.last().Warning = unfilled(value)
+	if r.last().Warning != "" {
 		return
 	}
 	for value := range strings.FieldsFuncSeq(value, func(c rune) bool { return c == ',' && kind == gat.QueueName }) {

@@ -165,7 +165,8 @@ func pbsJoin(r *reader, value string) {
 
 func join(r *reader, on bool) {
 	meaning := ""
-	if r.Join = on; on {
+	r.Join = on
+	if on {
 		meaning = "standard output and error are one"
 	}
 	r.obey("join", "%s", cmp.Or(meaning, "standard output and error stay apart"))

@@ -164,7 +164,8 @@ func (r *reader) readLine(line string) {
 		}
 		var o getopt.Option
 		o, r.rest, err = r.options.Next(r.rest)
-		switch r.text = o.Text; {
+		r.text = o.Text
+		switch {
 		case err != nil:
 			r.refuse("%v", err)
 		case o.Name == "":
@@ -188,7 +189,8 @@ func (r *reader) operands() string {
 
 // stray takes words that belong to no option.
 func (r *reader) stray() {
-	if r.text = r.operands(); r.text == "hetjob" || r.text == "packjob" {
+	r.text = r.operands()
+	if r.text == "hetjob" || r.text == "packjob" {
 		r.refuse("it asks for a job of several parts; %s", alike)
 		return
 	}

@@ -76,7 +76,8 @@ func (r *reader) total() {
 	if r.joinToStderr {
 		r.Stdout = r.Stderr
 	}
-	if r.Join = r.Join || r.Stdout != "" && r.Stdout == r.Stderr; r.Join {
+	r.Join = r.Join || r.Stdout != "" && r.Stdout == r.Stderr
+	if r.Join {
 		r.Stderr = ""
 	}
 }
@@ -162,7 +163,8 @@ func stdin(r *reader, value string) {
 // export takes a list such as A,B=1.
 func export(r *reader, value string) {
 	for one := range strings.SplitSeq(value, ",") {
-		switch one = strings.TrimSpace(one); strings.ToUpper(one) {
+		one = strings.TrimSpace(one)
+		switch strings.ToUpper(one) {
 		case "", "ALL", "NONE", "NIL":
 		default:
 			r.Export = append(r.Export, one)
@@ -188,7 +190,8 @@ func exportOnly(r *reader, value string) {
 // requeue takes whether a job may be started again.
 func requeue(r *reader, value string) {
 	const key = "requeue"
-	switch r.Requeue, r.NoRequeue = yes(value), !yes(value); {
+	r.Requeue, r.NoRequeue = yes(value), !yes(value)
+	switch {
 	case r.NoRequeue:
 		r.obey(key, "a worker that is lost with its host does not start again (--on-failure cancel); tasks of a sweep always do")
 	case r.given(FlagRetries):
@@ -211,7 +214,8 @@ func fixed(h handler, value string) handler { return func(r *reader, _ string) {
 // each handles the parts of a list, each as a directive of its own.
 func (r *reader) each(option string, parts []string, h func(name, value, part string)) {
 	for _, part := range parts {
-		if part = strings.TrimSpace(part); part != "" && len(r.Directives) < maxDirectives {
+		part = strings.TrimSpace(part)
+		if part != "" && len(r.Directives) < maxDirectives {
 			name, value, _ := strings.Cut(part, "=")
 			r.text = option + part
 			h(name, value, part)

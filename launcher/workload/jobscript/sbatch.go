@@ -23,7 +23,8 @@ func Sbatch(text string, options []getopt.Option) (s *Script, queue map[string]s
 	readLines(text, Flags{}, r)
 	r.line, r.rest = 0, nil
 	for _, o := range options {
-		if r.text = o.Text; o.Name == "" {
+		r.text = o.Text
+		if o.Name == "" {
 			r.unknown()
 		} else {
 			r.handlers[o.Name](r, o.Value)

@@ -126,7 +126,8 @@ func slurmGPUs(r *reader, to *int, value, what string) {
 		number = "1"
 	}
 	if set(r, to, count, number, what, FlagGPUs) {
-		if r.GPUModel = model; model != "" {
+		r.GPUModel = model
+		if model != "" {
 			r.last().Meaning += ", of a host whose GPUs are named " + model
 		}
 	}
@@ -159,7 +160,8 @@ func slurmPath(value string) string {
 
 func openMode(r *reader, value string) {
 	meaning := "output files begin anew"
-	if r.Append = strings.HasPrefix(strings.ToLower(value), "a"); r.Append {
+	r.Append = strings.HasPrefix(strings.ToLower(value), "a")
+	if r.Append {
 		meaning = "output is added to its files"
 	}
 	r.obey("open-mode", "%s", meaning)

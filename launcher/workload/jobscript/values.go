@@ -47,7 +47,8 @@ func size(unit int64) form[int64] {
 func parseSize(s string, unit int64, kilo float64) (int64, bool) {
 	suffix := strings.TrimLeft(s, "0123456789.")
 	n, err := strconv.ParseFloat(s[:len(s)-len(suffix)], 64)
-	if suffix = strings.ToLower(suffix); suffix == "" {
+	suffix = strings.ToLower(suffix)
+	if suffix == "" {
 		n *= float64(unit)
 	} else if i := strings.IndexByte("kmgtp", suffix[0]); i >= 0 {
 		n, suffix = n*math.Pow(kilo, float64(i+1)), suffix[1:]

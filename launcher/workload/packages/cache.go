@@ -127,7 +127,8 @@ func (c *Cache) prune(most int64) error {
 	var total int64
 	var errs []error
 	for _, info := range infos {
-		if total += info.Size(); total > most {
+		total += info.Size()
+		if total > most {
 			errs = append(errs, os.Remove(c.at(filesName, info.Name())), disk.Remove(c.at(usedName, info.Name())))
 		}
 	}

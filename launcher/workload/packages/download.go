@@ -31,7 +31,8 @@ func Download(ctx context.Context, dir, url, sha256 string, dial Dial, begin fun
 	}
 	defer lock.Close()
 	a := artefact{URL: url, Hashes: map[string]string{"sha256": sha256}}
-	if path = c.fileOf(a); isFile(path) {
+	path = c.fileOf(a)
+	if isFile(path) {
 		return path, nil // its time stays: another run may be sending it
 	}
 	begin()

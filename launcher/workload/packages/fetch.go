@@ -139,7 +139,8 @@ type resuming struct {
 
 func (r *resuming) Read(p []byte) (int, error) {
 	n, err := r.ReadCloser.Read(p)
-	if r.read += int64(n); err == nil || err == io.EOF || r.read == r.from || r.resumes == maxResumes {
+	r.read += int64(n)
+	if err == nil || err == io.EOF || r.read == r.from || r.resumes == maxResumes {
 		return n, err
 	}
 	r.from, r.resumes = r.read, r.resumes+1

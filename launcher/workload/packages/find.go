@@ -70,7 +70,8 @@ func Find(o Options) (*Packages, error) {
 		return nil, err
 	}
 	o.Root = cmp.Or(o.Root, o.Dir)
-	if o.uv = readUVRun(o.Command); !o.uv.Is {
+	o.uv = readUVRun(o.Command)
+	if !o.uv.Is {
 		o.uv = uvRunOf(o.Calls)
 	}
 	s, err := o.find()

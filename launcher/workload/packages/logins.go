@@ -142,7 +142,8 @@ func (w *preparation) useRegistries(lists []string) {
 			Tool  struct{ UV struct{ Index []index } }
 		}
 		text := expanded(file)
-		if texts = append(texts, text); toml.Unmarshal([]byte(text), &config) == nil {
+		texts = append(texts, text)
+		if toml.Unmarshal([]byte(text), &config) == nil {
 			indexes = slices.Concat(indexes, config.Index, config.Tool.UV.Index)
 		}
 	}

@@ -40,7 +40,8 @@ func (s *nodeSource) read() (*nodeLock, error) {
 	if err := json.Unmarshal(data, &l.all); err != nil {
 		return nil, fmt.Errorf("%s: %w", s.path, err)
 	}
-	if l.packages, _ = l.all["packages"].(map[string]any); l.packages == nil {
+	l.packages, _ = l.all["packages"].(map[string]any)
+	if l.packages == nil {
 		return nil, fmt.Errorf("%s is of an old npm: \"npm install --package-lock-only\" renews it", s.path)
 	}
 	return l, nil
@@ -88,7 +89,8 @@ func allows(list any, value string) bool {
 			return true
 		}
 		if not, ok := strings.CutPrefix(s, "!"); ok {
-			if negative = true; not == value {
+			negative = true
+			if not == value {
 				return false
 			}
 		}

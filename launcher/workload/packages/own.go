@@ -92,7 +92,8 @@ func ownPackageOf(root, dir, locked string) (*ownPackage, error) {
 	if p.Tool.UV.Package != nil {
 		isPackage = *p.Tool.UV.Package
 	}
-	if p.Project.Name = cmp.Or(p.Project.Name, locked); locked == "" && (p.Project.Name == "" || !isPackage) {
+	p.Project.Name = cmp.Or(p.Project.Name, locked)
+	if locked == "" && (p.Project.Name == "" || !isPackage) {
 		return nil, nil
 	}
 	if p.Build != nil && slices.ContainsFunc(compiled, func(s string) bool { return strings.HasPrefix(p.Build.Backend, s) }) {

@@ -41,7 +41,8 @@ func (c *Cache) uv(ctx context.Context, tell func(string)) (*tool, error) {
 		if !isFile(path) {
 			continue
 		}
-		if t.path = path; t.knowsLocks(ctx) {
+		t.path = path
+		if t.knowsLocks(ctx) {
 			return t, nil
 		}
 		old = fmt.Errorf("%s is too old: type \"uv self update\"", path)
@@ -104,7 +105,8 @@ func complaint(text string, err error) string {
 	if _, after, ok := strings.Cut(text, "error: "); ok {
 		text = after
 	}
-	if text = strings.Join(strings.Fields(text), " "); text == "" {
+	text = strings.Join(strings.Fields(text), " ")
+	if text == "" {
 		return err.Error()
 	}
 	const most = 600

@@ -82,7 +82,8 @@ func New(o Options) (*Project, error) {
 	o.Script = o.Script || o.Dir != "" // who names it wants it
 	p := newProject(workDir, start, o.Script)
 	p.own, p.command = o.Own, o.Command
-	if p.few = isShared(start); p.few {
+	p.few = isShared(start)
+	if p.few {
 		return p, nil
 	}
 	root := rootOf(start)

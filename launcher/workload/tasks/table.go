@@ -129,7 +129,8 @@ func appendLine(b []byte, fields []string) []byte {
 func (t *Table) Write(w io.Writer) error {
 	b := t.appendHead(nil)
 	for i := range t.rows {
-		if b = t.AppendRow(b, i); len(b) > 64<<10 {
+		b = t.AppendRow(b, i)
+		if len(b) > 64<<10 {
 			if _, err := w.Write(b); err != nil {
 				return err
 			}
@@ -173,7 +174,8 @@ func (t *Table) Read(data []byte) error {
 		index := number - 1
 		if t.sweep.Numbers != nil {
 			i, ok := indices[number]
-			if index = i; !ok {
+			index = i
+			if !ok {
 				index = -1
 			}
 		}

@@ -74,7 +74,8 @@ func (j *Roster) greet(node wire.NodeID, h hello) (known bool) {
 	}
 	j.change(func() {
 		old := j.pilots[node]
-		if known = old != nil; !known || old.Address != "" {
+		known = old != nil
+		if !known || old.Address != "" {
 			return
 		}
 		p := *old

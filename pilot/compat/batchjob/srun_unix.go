@@ -244,7 +244,8 @@ func supervise(cmds []*exec.Cmd, killOnFailure bool) (status int, err error) {
 		case s := <-signals:
 			send(s)
 		case one := <-ended:
-			if left--; !killOnFailure {
+			left--
+			if !killOnFailure {
 				status = max(status, one)
 			} else if status == 0 && one != 0 {
 				status = one

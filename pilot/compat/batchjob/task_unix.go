@@ -152,7 +152,8 @@ const maxLine = 64 << 10
 
 func (l *labelled) Write(p []byte) (int, error) {
 	for part := range bytes.Lines(p) {
-		if l.line = append(l.line, part...); part[len(part)-1] == '\n' || len(l.line) > maxLine {
+		l.line = append(l.line, part...)
+		if part[len(part)-1] == '\n' || len(l.line) > maxLine {
 			l.flush()
 		}
 	}

@@ -99,7 +99,8 @@ func (p *Plan) WriteHosts(path string, ranks []int) ([]string, error) {
 		if n > 0 { // Open MPI 5 cannot have two daemons at one address
 			prte = fmt.Appendf(prte, "%s slots=%d\n", w.Name, n)
 		}
-		if delete(byName, w.Name); !first { // only the agent has to know the name of a further daemon
+		delete(byName, w.Name)
+		if !first { // only the agent has to know the name of a further daemon
 			w.Name = roster.Name(w.Rank)
 		}
 		if n := byDaemon[w.Rank]; n > 0 {

@@ -87,7 +87,8 @@ func Environ(env, more []string) []string {
 			kept = append(kept, had)
 		}
 		env = kept
-		if value = strings.ReplaceAll(value, "{"+name+"}", old); value != "" {
+		value = strings.ReplaceAll(value, "{"+name+"}", old)
+		if value != "" {
 			env = append(env, name+"="+value)
 		}
 	}

@@ -70,7 +70,8 @@ func (o Options) path() string {
 	if err != nil { // both are local
 		return o.App
 	}
-	if rel = filepath.ToSlash(rel); strings.HasPrefix(rel, "../") {
+	rel = filepath.ToSlash(rel)
+	if strings.HasPrefix(rel, "../") {
 		return rel
 	}
 	return "./" + rel

@@ -195,7 +195,10 @@ func (g *Growth) listed(asked []string, out string) {
 		if state, ok := states[j.ID]; ok {
 			j.State, j.misses = state, 0
 			j.joined = j.joined && state != wire.GrowQueued // else the scheduler runs it again
-		} else if j.misses++; j.misses >= growMisses {
+			continue
+		}
+		j.misses++
+		if j.misses >= growMisses {
 			j.State = wire.GrowDone
 		}
 	}

@@ -23,7 +23,8 @@ func Link(b Bind) (remove func(), err error) {
 	}
 	dir := "/"
 	for name := range strings.SplitSeq(filepath.Dir(b.Path), "/") {
-		if dir = filepath.Join(dir, name); existing(dir) != dir {
+		dir = filepath.Join(dir, name)
+		if existing(dir) != dir {
 			if err = os.Mkdir(dir, 0o700); err != nil {
 				break
 			}

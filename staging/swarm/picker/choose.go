@@ -25,11 +25,13 @@ func (p *Picker) assign(now time.Duration) {
 	}
 	outside := p.imports | wire.AllQuarters&^atSite
 	for _, s := range p.peers {
-		if s.use = outside; s.near {
+		s.use = outside
+		if s.near {
 			s.use = wire.AllQuarters
 		}
 	}
-	if p.origin.use = outside; !p.feeds {
+	p.origin.use = outside
+	if !p.feeds {
 		p.origin.use &^= atSeniorSites
 	}
 }
@@ -93,7 +95,8 @@ func (p *Picker) rarest(s *source) (piece, fewest int) {
 	piece, fewest = -1, math.MaxInt
 	i, compared, ties, mask := p.rand.IntN(len(p.wanted)), 0, 0, maskOf(s.use)
 	for n := 0; n < len(p.wanted) && compared < maxCompared; n++ {
-		if i++; i == len(p.wanted) {
+		i++
+		if i == len(p.wanted) {
 			i = 0
 		}
 		word := p.wanted[i] & s.has[i] & mask
@@ -105,7 +108,8 @@ func (p *Picker) rarest(s *source) (piece, fewest int) {
 			if o.state != open {
 				continue
 			}
-			if holders.add(o.has[i] & word); o.near && !s.near {
+			holders.add(o.has[i] & word)
+			if o.near && !s.near {
 				word &^= o.has[i]
 			}
 		}

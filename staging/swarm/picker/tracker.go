@@ -62,7 +62,8 @@ func (t *Tracker) Join(n wire.Neighbour) {
 	s := t.sites[n.Site]
 	if s == nil {
 		s = &site{SiteRate: t.limits[n.Site], members: mesh[*member]{degree: siteDegree, rand: t.wide.rand, changed: t.change}}
-		if t.sites[n.Site] = s; !s.Metered {
+		t.sites[n.Site] = s
+		if !s.Metered {
 			s.vertex = t.wide.add(s)
 		}
 	}
@@ -80,11 +81,13 @@ func (t *Tracker) Leave(id wire.NodeID) {
 	}
 	delete(t.members, id)
 	s := t.sites[m.Site]
-	if s.members.remove(m.vertex); len(s.members.vertices) > 0 {
+	s.members.remove(m.vertex)
+	if len(s.members.vertices) > 0 {
 		t.appoint(s)
 		return
 	}
-	if delete(t.sites, m.Site); s.vertex != nil {
+	delete(t.sites, m.Site)
+	if s.vertex != nil {
 		t.wide.remove(s.vertex)
 		for _, v := range t.wide.oldest(quarterFeeders) {
 			t.changeImporters(v.of)
@@ -107,7 +110,8 @@ func (t *Tracker) appoint(s *site) {
 	}
 	s.importers = []*member{first}
 	for _, v := range oldest[1:] {
-		if s.importers = append(s.importers, v.of); v.of.Imports == 0 {
+		s.importers = append(s.importers, v.of)
+		if v.of.Imports == 0 {
 			v.of.Imports = left & -left
 			left &^= v.of.Imports
 		}
@@ -129,7 +133,8 @@ func (t *Tracker) appoint(s *site) {
 // Changed returns the members whose roster has changed since the last call.
 func (t *Tracker) Changed() (ids []wire.NodeID) {
 	for _, m := range t.changed {
-		if m.changed = false; t.members[m.ID] == m {
+		m.changed = false
+		if t.members[m.ID] == m {
 			ids = append(ids, m.ID)
 		}
 	}

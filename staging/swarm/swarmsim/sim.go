@@ -74,7 +74,8 @@ func Run(c Config) (Result, error) {
 	}
 	w := newWorld(c)
 	for w.waiting > 0 {
-		if w.advance(); w.now().Seconds() > 120+20*c.bound() {
+		w.advance()
+		if w.now().Seconds() > 120+20*c.bound() {
 			return Result{}, fmt.Errorf("seed %d: %d nodes lack pieces after %v", c.Seed, w.waiting, w.now())
 		}
 	}

@@ -109,7 +109,8 @@ func (w *world) serve(s *stream) {
 		w.post(message{stream: s, kind: wire.KindHave, have: s.source.have})
 	}
 	for len(s.asks) > 0 && !s.busy && !s.source.stalls {
-		if s.piece = s.asks[0].Piece; s.source == w.origin {
+		s.piece = s.asks[0].Piece
+		if s.source == w.origin {
 			s.piece = w.seeder.Answer(s.asks[0])
 		}
 		s.asks = slices.Delete(s.asks, 0, 1)

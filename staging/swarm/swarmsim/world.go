@@ -189,7 +189,8 @@ func (w *world) got(n, from *node, piece int) {
 		n.closeSources()
 	}
 	if from == w.origin && w.OriginLeaves {
-		if w.out.Add(piece); w.out.Len() == w.pieces {
+		w.out.Add(piece)
+		if w.out.Len() == w.pieces {
 			w.kill(w.origin)
 		}
 	}

@@ -145,7 +145,8 @@ func (p *provider) list() iaas.Listing {
 // bill returns what the provider charges by a time, and how many instances lived too long.
 func (p *provider) bill(until time.Time) (sum iaas.Money, leaked int) {
 	for _, g := range p.guests {
-		if g.endBy(until); !g.start.Before(g.end) {
+		g.endBy(until)
+		if !g.start.Before(g.end) {
 			continue
 		}
 		hours, gigabytes := max(time.Minute, g.end.Sub(g.start)).Hours(), float64(g.sent)/1e9

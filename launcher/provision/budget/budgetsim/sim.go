@@ -101,7 +101,8 @@ func (p *provider) step(d budget.Demand) (room int) {
 	now := p.now.Add(-p.upTo(2 * time.Second)) // as the launcher reckons
 	for _, g := range p.guests {
 		p.stepGuest(now, g)
-		if d.Busy[g.ID] = g.joined && d.Least == 1; g.joined {
+		d.Busy[g.ID] = g.joined && d.Least == 1
+		if g.joined {
 			room += g.kind.Workers
 		}
 	}
@@ -167,14 +168,16 @@ func (p *provider) stepGuest(now time.Time, g *guest) {
 		g.joined = false
 		p.site.Left(now, g.ID, g.order.Spot && g.end.Before(g.order.Expires))
 	case g.called && up && g.clocks && p.now.After(g.boots):
-		if g.called = false; p.site.Ready(now, g.ID) {
+		g.called = false
+		if p.site.Ready(now, g.ID) {
 			g.ready, g.sent = true, min(g.order.Traffic, p.rand.Int64N(2*g.order.Traffic))
 			if p.NoQuota {
 				g.sent *= 100
 			}
 		}
 	case g.ready && up && p.site.Head() != "":
-		if g.ready = false; !p.fault(0.3) {
+		g.ready = false
+		if !p.fault(0.3) {
 			g.joined = true
 			p.site.Joined(now, g.ID)
 		}
