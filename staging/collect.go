@@ -36,7 +36,7 @@ type Skipped struct {
 	Detail string       // where a link leads, or what the system said; any bytes
 }
 
-// maxSkipped bounds the list of what cannot travel.
+// maxSkipped bounds the list of entries that cannot be transferred.
 const maxSkipped = 10_000
 
 // Collect makes a set of what is new or changed in a working directory since before:

@@ -182,7 +182,7 @@ func (st *stopper) detaches(ctx context.Context) context.Context {
 	return ctx
 }
 
-// began says which run it is that may be stopped.
+// began records the run that a signal stops.
 func (st *stopper) began(run string) {
 	st.mu.Lock()
 	defer st.mu.Unlock()

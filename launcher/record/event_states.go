@@ -49,7 +49,7 @@ func (s WorkerState) Ended() bool {
 	return s == WorkerExited || s.final()
 }
 
-// final reports whether the attempt changes its state no more.
+// final reports whether the state of the attempt can no longer change.
 func (s WorkerState) final() bool {
 	return s == WorkerDone || s == WorkerLost || s == WorkerStopped
 }

@@ -62,7 +62,7 @@ func newGateway(size int, shared []uint16) *gateway {
 	return g
 }
 
-// reversePorts is what pilots are told of the shared ports; nil when there are none.
+// reversePorts returns the list of shared ports for pilots, or nil if there are none.
 func (g *gateway) reversePorts(home wire.NodeID) *wire.ReversePorts {
 	if len(g.reverse) == 0 {
 		return nil
@@ -70,7 +70,7 @@ func (g *gateway) reversePorts(home wire.NodeID) *wire.ReversePorts {
 	return &wire.ReversePorts{Ports: g.reverse, Home: home, Localhost: access.Localhost()}
 }
 
-// changed takes what has happened to a worker.
+// changed handles a change of a worker's state.
 func (g *gateway) changed(e core.WorkerChanged) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

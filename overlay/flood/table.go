@@ -129,7 +129,7 @@ func (t *Tables) Distrust(now time.Duration, hub wire.NodeID) bool {
 	return r.strikes == 1
 }
 
-// trust notes that a hub had what it said.
+// trust records that a hub had the slots that it advertised.
 func (t *Tables) trust(hub wire.NodeID) {
 	if i, found := t.index(hub); found {
 		t.rows[i].strikes, t.rows[i].trustAt = 0, 0

@@ -100,7 +100,7 @@ func (s *Screen) setView(view func() []string) {
 	s.view, s.dirty = view, true
 }
 
-// changed says that the live view is out of date.
+// changed marks the live view as out of date.
 func (s *Screen) changed() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

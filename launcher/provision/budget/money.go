@@ -83,7 +83,7 @@ type Quote struct {
 // Hourly is the price of the dearest type. It is also the ceiling for spot instances.
 func (q Quote) Hourly() iaas.Money { return q.Types[len(q.Types)-1].Hourly }
 
-// workers is how many fit on all instances.
+// workers returns the number of workers that fit on all instances.
 func (q Quote) workers() int {
 	if q.Count == 0 {
 		return 0

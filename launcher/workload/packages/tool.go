@@ -15,7 +15,7 @@ import (
 	"strings"
 )
 
-// installUV is what to type where neither uv nor pip is found.
+// installUV is the command that installs uv on a machine without pip.
 const installUV = "curl -LsSf https://astral.sh/uv/install.sh | sh"
 
 // A tool is uv on this machine.

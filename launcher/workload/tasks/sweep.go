@@ -7,7 +7,7 @@ import (
 	"strconv"
 )
 
-// maxTasks is how many tasks a sweep has at most.
+// maxTasks limits the number of tasks of a sweep.
 const maxTasks = 1 << 20
 
 // maxNumber is the largest number of a task.
