@@ -44,7 +44,7 @@ func TestMemoryGroup(t *testing.T) {
 		{"files", `head -c 150000000 /dev/zero >f && cat f f >/dev/null`, 100, false},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			s := sh(strings.ReplaceAll(tt.name, " ", "-"), "cat /proc/self/cgroup; "+tt.script)
+			s := sh(strings.ReplaceAll(tt.name, " ", "-"), "export HOLD=1s; cat /proc/self/cgroup; "+tt.script)
 			s.Argv, s.Memory = append(s.Argv, self()), tt.limit*mib
 			p := start(t, sup, s)
 			out, serr := drain(p)
