@@ -13,6 +13,7 @@ import (
 	"log/slog"
 	"maps"
 	"math"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -183,6 +184,9 @@ func (s *scenario) condemn(place string) error {
 // forty real ones, at four sites, and compares what they send and how soon they
 // recover. It is not parallel: other tests would change the distances that nodes measure.
 func TestWANCalibration(t *testing.T) {
+	if os.Getenv("ZORILLA_LONG") == "" {
+		t.Skip("a measurement of two minutes: set ZORILLA_LONG")
+	}
 	testbed.Require(t)
 	text, ok := sim.BuiltIn("calibration")
 	if !ok {

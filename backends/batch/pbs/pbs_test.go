@@ -19,7 +19,10 @@ func fake(t *testing.T) *batchtest.Fake {
 	return batchtest.PBS(t, pbs.Dialect(), local.Backend{})
 }
 
-func TestConformance(t *testing.T) { fake(t).Conformance(t) }
+func TestConformance(t *testing.T) {
+	t.Parallel()
+	fake(t).Conformance(t)
+}
 
 // A job of several nodes runs its command once on each: by pbsdsh, which has no input, where
 // nothing of it is private, else by ssh, and not at all where ssh lets nobody in.

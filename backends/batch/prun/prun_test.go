@@ -18,7 +18,10 @@ func fake(t *testing.T) *batchtest.Fake {
 	return batchtest.PRun(t, prun.Dialect(), local.Backend{})
 }
 
-func TestConformance(t *testing.T) { fake(t).Conformance(t) }
+func TestConformance(t *testing.T) {
+	t.Parallel()
+	fake(t).Conformance(t)
+}
 
 // A job leaves nothing in the home directory, whether it ends or is cancelled, and
 // waits until prun has nodes for it.

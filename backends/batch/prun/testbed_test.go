@@ -28,4 +28,8 @@ func real(t *testing.T) queuetest.Harness {
 
 func TestRealConformance(t *testing.T) { queuetest.Conformance(t, real(t)) }
 
-func TestRealQueue(t *testing.T) { queuetest.Test(t, real(t)) }
+func TestRealQueue(t *testing.T) {
+	h := real(t)
+	h.MoreClusters = 1
+	queuetest.Test(t, h)
+}

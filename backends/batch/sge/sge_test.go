@@ -20,7 +20,10 @@ func fake(t *testing.T) *batchtest.Fake {
 	return batchtest.SGE(t, sge.Dialect(), local.Backend{})
 }
 
-func TestConformance(t *testing.T) { fake(t).Conformance(t) }
+func TestConformance(t *testing.T) {
+	t.Parallel()
+	fake(t).Conformance(t)
+}
 
 // A command inside a job is data on the way, and has the job's own streams.
 func TestInside(t *testing.T) {

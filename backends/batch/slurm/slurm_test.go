@@ -18,7 +18,10 @@ func fake(t *testing.T) *batchtest.Fake {
 	return batchtest.Slurm(t, slurm.Dialect(), local.Backend{})
 }
 
-func TestConformance(t *testing.T) { fake(t).Conformance(t) }
+func TestConformance(t *testing.T) {
+	t.Parallel()
+	fake(t).Conformance(t)
+}
 
 func TestDescribe(t *testing.T) {
 	t.Parallel()

@@ -50,27 +50,30 @@ func TestThroughTheScheduler(t *testing.T) {
 }
 
 // A pilot that has not called after a minute may be behind a firewall, or in its lines of setup.
-func TestSilentPilot(t *testing.T) {
-	t.Parallel()
-	const inside, slow = "called through the scheduler", "its lines of setup run first"
-	for name, test := range map[string]struct {
-		spec             testbed.Spec
-		setup, says, not string
-	}{
-		"firewall":   {testbed.Spec{Name: "aster", System: testbed.Slurm, Nodes: 2, Walled: true}, "true", inside, slow},
-		"slow setup": {testbed.Spec{Name: "lotus", System: testbed.Slurm, Nodes: 2}, "sleep 75", slow, inside},
-	} {
-		t.Run(name, func(t *testing.T) {
-			c, b := e2e.Cluster(t, test.spec)
-			x := b.Start(workload.Job{App: b.Script("hostname\n"), Workers: 2}, e2e.SiteOf(c, fmt.Sprintf("setup = [%q]", test.setup)), e2e.Often)
-			e2e.WantOK(t, x.End(3*time.Minute))
-			told := func(text string) int {
-				return x.Count(func(e record.Event) bool { return strings.Contains(fmt.Sprint(e.Data), text) })
-			}
-			if told(test.says) != 1 || told(test.not) != 0 {
-				t.Errorf("want to be told %q once, and never %q", test.says, test.not)
-			}
-			c.NoLeftovers(t)
-		})
+func TestSilentPilotBehindFirewall(t *testing.T) {
+	silentPilot(t, testbed.Spec{Name: "aster", System: testbed.Slurm, Nodes: 2, Walled: true}, "true", calledInside, slowSetup)
+}
+
+func TestSilentPilotWithSlowSetup(t *testing.T) {
+	silentPilot(t, testbed.Spec{Name: "lotus", System: testbed.Slurm, Nodes: 2}, "sleep 75", slowSetup, calledInside)
+}
+
+// The two explanations for a pilot that does not join.
+const (
+	calledInside = "called through the scheduler"
+	slowSetup    = "its lines of setup run first"
+)
+
+// silentPilot runs a job, and expects one explanation once and the other never.
+func silentPilot(t *testing.T, spec testbed.Spec, setup, want, unwanted string) {
+	c, b := e2e.Cluster(t, spec)
+	x := b.Start(workload.Job{App: b.Script("hostname\n"), Workers: 2}, e2e.SiteOf(c, fmt.Sprintf("setup = [%q]", setup)), e2e.Often)
+	e2e.WantOK(t, x.End(3*time.Minute))
+	count := func(text string) int {
+		return x.Count(func(e record.Event) bool { return strings.Contains(fmt.Sprint(e.Data), text) })
 	}
+	if count(want) != 1 || count(unwanted) != 0 {
+		t.Errorf("want %q once, and never %q", want, unwanted)
+	}
+	c.NoLeftovers(t)
 }
