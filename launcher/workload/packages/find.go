@@ -261,6 +261,12 @@ func isFile(path string) bool {
 
 // readSmall reads a text file that people or their tools write, and returns it as UTF-8.
 func readSmall(path string) ([]byte, error) {
+	data, err := readExact(path)
+	return format.UTF8(data), err
+}
+
+// readExact returns the bytes of a file of at most 64 MiB.
+func readExact(path string) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
@@ -274,7 +280,7 @@ func readSmall(path string) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	return format.UTF8(data), nil
+	return data, nil
 }
 
 // readIfThere is readSmall, and nothing for a file that is not there.

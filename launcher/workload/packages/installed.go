@@ -123,7 +123,7 @@ func installedFiles(prefix, info string, withScripts bool) (map[string]string, e
 		case !filepath.IsLocal(name):
 			name = dataDir + "data/" + filepath.ToSlash(inPrefix)
 		}
-		data, err := readSmall(file)
+		data, err := readExact(file)
 		if err != nil {
 			return nil, err
 		}
